@@ -1,7 +1,6 @@
 package transport
 
 import (
-	"crypto/tls"
 	"errors"
 	"net"
 	"syscall"
@@ -16,7 +15,7 @@ type probing struct{ on, idle, interval, count, giveUp int }
 
 func probingOf(t *testing.T, c net.Conn) (p probing) {
 	t.Helper()
-	if s, ok := c.(*tls.Conn); ok {
+	if s, ok := c.(interface{ NetConn() net.Conn }); ok {
 		c = s.NetConn()
 	}
 	raw := must(c.(syscall.Conn).SyscallConn())
@@ -37,7 +36,7 @@ func probingOf(t *testing.T, c net.Conn) (p probing) {
 func TestResend(t *testing.T) {
 	dialed, accepted := connect(t, listenTLS(t, Config{}), listenTLS(t, Config{}))
 	for name, c := range map[string]Conn{"dialed": dialed, "accepted": accepted} {
-		sock := c.(*streamConn).stream.(*tls.Conn).NetConn().(syscall.Conn)
+		sock := c.(*streamConn).stream.(interface{ NetConn() net.Conn }).NetConn().(syscall.Conn)
 		err := must(sock.SyscallConn()).Control(func(fd uintptr) {
 			pause, err := unix.GetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_RTO_MAX_MS)
 			if errors.Is(err, unix.ENOPROTOOPT) {

@@ -2,7 +2,6 @@ package transport
 
 import (
 	"bufio"
-	"crypto/tls"
 	"errors"
 
 	"github.com/vatwork/vatwork/transport/internal/quick"
@@ -128,12 +127,8 @@ func loanOf(s *streamConn) *quick.Loan {
 		return nil
 	}
 	in := func() *bufio.Reader { return s.in.r }
-	if secure, isTLS := s.stream.(*tls.Conn); isTLS {
-		raw, _ := secure.NetConn().(*tlsSocket)
-		if raw == nil {
-			return nil
-		}
-		return quick.NewLoan(raw.socket, true, in)
+	if secure, isTLS := s.stream.(*quick.TLS); isTLS {
+		return quick.NewLoan(secure.NetConn().(*tlsSocket).socket, true, in)
 	}
 	return quick.NewLoan(s.stream, false, in)
 }

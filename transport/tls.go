@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"io"
 	"math"
+
+	"github.com/vatwork/vatwork/transport/internal/quick"
 )
 
 // ALPN is the application protocol that both sides of a TLS connection must name.
@@ -59,7 +61,7 @@ func (n *socketNetwork) secure(sock socket, want VatID, c *pendingConn) (stream,
 			return nil
 		},
 	}
-	raw := &tlsSocket{socket: sock, allowed: maxHandshakeBytes, pending: c}
+	raw := &tlsSocket{socket: sock, out: sock, allowed: maxHandshakeBytes, pending: c}
 	var conn *tls.Conn
 	if want != "" {
 		// No authority has signed the certificate of a vat. VerifyConnection compares its key with
@@ -76,6 +78,10 @@ func (n *socketNetwork) secure(sock socket, want VatID, c *pendingConn) (stream,
 		return nil, "", err
 	}
 	raw.allowed, raw.pending = math.MaxInt64, nil
+	var fast *quick.TLS
+	if fast, raw.out = quick.NewTLS(conn, sock); fast != nil {
+		return fast, proven, nil
+	}
 	return conn, proven, nil
 }
 
@@ -92,9 +98,12 @@ const maxHandshakeBytes = 32 << 10
 // arrived.
 type tlsSocket struct {
 	socket
+	out     io.Writer    // the socket, or the queue of a quick.TLS
 	allowed int64        // how many bytes the peer may still send. Once the handshake is done, it never gets to 0
 	pending *pendingConn // nil if the connection was dialed, or the handshake is done
 }
+
+func (c *tlsSocket) Write(p []byte) (int, error) { return c.out.Write(p) }
 
 func (c *tlsSocket) Read(p []byte) (int, error) {
 	if c.allowed == 0 {

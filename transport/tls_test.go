@@ -180,7 +180,7 @@ func TestTLSWithoutGoodbye(t *testing.T) {
 	alice, bob := listenTLS(t, Config{}), listenTLS(t, Config{})
 	a, b := connect(t, alice, bob)
 	write(t, a, 1)
-	a.(*streamConn).stream.(*tls.Conn).NetConn().(*tlsSocket).CloseWrite()
+	a.(*streamConn).stream.(interface{ NetConn() net.Conn }).NetConn().(*tlsSocket).CloseWrite()
 	want(t, b, 1)
 	if _, err := b.ReadFrame(); !errors.Is(err, io.ErrUnexpectedEOF) {
 		t.Errorf("%v, want io.ErrUnexpectedEOF: anyone on the way could have cut it", err)

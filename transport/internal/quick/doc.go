@@ -1,8 +1,9 @@
-// Package quick makes the connections of package transport faster than package net does, for small messages on Linux. Three functions
+// Package quick makes the connections of package transport faster than package net does, for small messages on Linux. Four names
 // are all that the rest needs of it:
 //
 //	sock = quick.New(sock)      // hides its system calls from Go's scheduler
 //	quick.TryWriter             // a write that never waits for the peer
+//	quick.NewTLS(conn, sock)    // the same through TLS
 //	loan := quick.NewLoan(sock) // lets callers read their results themselves
 //
 // On other systems, and in programs with the build tag plainsockets, New returns the socket of package net, which cannot be lent. Everything

@@ -1,0 +1,142 @@
+package quick
+
+import (
+	"crypto/tls"
+	"errors"
+	"io"
+	"sync"
+	"time"
+
+	"github.com/vatwork/vatwork/internal/spare"
+)
+
+// A TLS is a TLS connection that is a TryWriter. crypto/tls alone is none, because its connections break if the socket takes only a part of
+// a record. So the records go into a queue, and from there to the socket, several in one system call.
+type TLS struct {
+	*tls.Conn
+	records records
+
+	mu    sync.Mutex // held while a method writes
+	ahead int        // bytes at the beginning of the next write whose records are in the queue already
+}
+
+const (
+	// pieceBytes is how much is encrypted for one system call. The peer decrypts one piece while this side encrypts the next.
+	pieceBytes = 128 << 10
+	// maxRecordBytes bounds the queue. Only a peer that asks for new keys again and again, and never reads, can fill it.
+	maxRecordBytes = 8 * pieceBytes
+	// goodbyeWait is how long CloseWrite waits for the peer, as in crypto/tls.
+	goodbyeWait = 5 * time.Second
+)
+
+// NewTLS returns nil if sock, the socket below conn, is no TryWriter. Otherwise, conn must write to below from now on, in place of sock.
+// Its handshake must be done.
+func NewTLS(conn *tls.Conn, sock io.Writer) (c *TLS, below io.Writer) {
+	try, ok := sock.(TryWriter)
+	if !ok {
+		return nil, sock
+	}
+	c = &TLS{Conn: conn, records: records{try: try.TryWrite, write: sock.Write}}
+	return c, &c.records
+}
+
+// Write implements net.Conn.
+func (c *TLS) Write(p []byte) (int, error) { return c.write(p, c.records.write) }
+
+// TryWrite implements TryWriter. If it writes less than p, the next write must begin with the rest.
+func (c *TLS) TryWrite(p []byte) (int, error) { return c.write(p, c.records.try) }
+
+func (c *TLS) write(p []byte, to func([]byte) (int, error)) (n int, err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for n < len(p) {
+		if c.ahead == 0 {
+			c.ahead = min(len(p)-n, pieceBytes)
+			c.records.hold(c.ahead)
+			if _, err := c.Conn.Write(p[n : n+c.ahead]); err != nil {
+				c.ahead = 0
+				return n, err
+			}
+		}
+		if isEmpty, err := c.records.send(to); !isEmpty {
+			return n, err
+		}
+		n, c.ahead = n+c.ahead, 0
+	}
+	return n, nil
+}
+
+// CloseWrite says goodbye in TLS.
+func (c *TLS) CloseWrite() error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.records.hold(0)
+	if err := c.Conn.CloseWrite(); err != nil {
+		return err
+	}
+	_ = c.SetWriteDeadline(time.Now().Add(goodbyeWait)) // An error shows in send.
+	_, err := c.records.send(c.records.write)
+	return err
+}
+
+// records is the queue between crypto/tls and the socket. Its Write never waits for the peer: crypto/tls holds a lock meanwhile, which
+// TryWrite needs, too.
+type records struct {
+	try, write func([]byte) (int, error) // of the socket
+
+	mu     sync.Mutex // guards what follows
+	queue  []byte     // nil while it is empty, so that idle connections keep no memory
+	sent   int        // bytes of queue
+	isHeld bool       // a method of TLS will send the queue, or does
+}
+
+var errRecords = errors.New("the peer asks for new TLS keys, but does not read them")
+
+// hold makes Write collect records until send. They carry about n bytes.
+func (r *records) hold(n int) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.isHeld = true; r.queue == nil {
+		r.queue = spare.Bytes(n + n/32 + 32)[:0]
+	}
+}
+
+// Write takes a record. crypto/tls also writes some by itself, when it reads or closes: nobody else would send those.
+func (r *records) Write(record []byte) (int, error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if len(r.queue)+len(record) > maxRecordBytes {
+		return 0, errRecords
+	}
+	if r.queue = append(r.queue, record...); r.isHeld {
+		return len(record), nil
+	}
+	n, err := r.try(r.queue[r.sent:])
+	r.advanceLocked(n)
+	return len(record), err
+}
+
+// send sends the queue, or as much as the function to takes.
+func (r *records) send(to func([]byte) (int, error)) (isEmpty bool, err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.isHeld = true
+	for isFull := false; r.queue != nil && !isFull && err == nil; {
+		rest := r.queue[r.sent:]
+		r.mu.Unlock()
+		var n int
+		n, err = to(rest)
+		r.mu.Lock()
+		isFull = n < len(rest)
+		r.advanceLocked(n)
+	}
+	r.isHeld = false
+	return r.queue == nil && err == nil, err
+}
+
+func (r *records) advanceLocked(n int) {
+	if r.sent += n; r.sent == len(r.queue) {
+		spare.Give(r.queue)
+		r.queue, r.sent = nil, 0
+	}
+}
