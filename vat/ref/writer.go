@@ -5,6 +5,8 @@ import (
 	"math"
 
 	"capnproto.org/go/capnp/v3"
+
+	"github.com/vatwork/vatwork/vat/internal/wire"
 )
 
 // A Writer writes values into a new struct of a message. It finds fields like a [Reader].
@@ -80,7 +82,7 @@ func (w Writer) SetNewText(i uint16, v string) {
 // SetData writes data, or null for nil.
 func (w Writer) SetData(i uint16, v []byte) {
 	if w.s.IsValid() && v != nil {
-		w.t.fail(w.s.SetData(i, v))
+		w.t.fail(wire.SetData(w.s, i, v))
 	}
 }
 

@@ -44,7 +44,9 @@ func poolFor[Address ~uint32](func(*capnp.ReadOnlySingleSegment, capnp.Size, *ca
 func (g *growing[Address]) Allocate(size capnp.Size, _ *capnp.Message, _ *capnp.Segment) (*capnp.Segment, Address, error) {
 	segment := g.Segment(0)
 	at := len(segment.Data())
-	return segment, Address(at), g.extend(at, int64(size))
+	more, err := g.extend(int64(size))
+	clear(more)
+	return segment, Address(at), err
 }
 
 func (a *arena) made() *arena { return a }
@@ -74,20 +76,49 @@ func newArena(bytes int) *arena {
 // segment returns the first n bytes of the segment in a.memory.
 func (a *arena) segment(n int) []byte { return a.memory[frameRoom : frameRoom+n] }
 
-// extend adds size bytes of zeros to the segment, whose length is at.
-func (a *arena) extend(at int, size int64) error {
-	need, data := int64(at)+size, a.Segment(0).Data()
+// extend adds size bytes to the segment, and returns them. They have arbitrary contents.
+func (a *arena) extend(size int64) ([]byte, error) {
+	data := a.Segment(0).Data()
+	at, need := len(data), int64(len(data))+size
 	if need > min(math.MaxUint32, math.MaxInt) {
-		return errTooLarge
+		return nil, errTooLarge
 	}
 	if need > int64(cap(data)) {
 		data = a.grow(data, int(need))
 	}
 	data = data[:need]
-	clear(data[at:])
 	a.ReadOnlySingleSegment.Release()
 	a.ReplaceData(data)
-	return nil
+	return data[at:], nil
+}
+
+// maxListLength is the most elements that a list pointer can count.
+const maxListLength = 1<<29 - 1
+
+// SetData is s.SetData. It writes large data once, where go-capnp would first fill the memory with zeros.
+func SetData(s capnp.Struct, i uint16, v []byte) error {
+	if len(v) < leastLent || len(v) > maxListLength {
+		return s.SetData(i, v)
+	}
+	a := arenaOf((*Content)(s.Message()))
+	if a == nil {
+		return s.SetData(i, v)
+	}
+	more, err := a.extend(int64(len(v)+word-1) / word * word)
+	if err != nil {
+		return err
+	}
+	clear(more[copy(more, v):])
+	// go-capnp makes a Ptr for existing bytes only by reading a pointer to them. The root pointer lends its place for that.
+	data := a.Segment(0).Data()
+	root := le.Uint64(data)
+	le.PutUint64(data, moved(listPointer|byteList<<32|uint64(len(v))<<35, (len(data)-len(more))/word-1))
+	list, err := a.msg.Root()
+	le.PutUint64(data, root)
+	if err != nil {
+		return err
+	}
+	return s.SetPtr(i, list)
 }
 
 // grow returns data in new memory, with a capacity of need or more.

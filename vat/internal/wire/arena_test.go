@@ -1,0 +1,33 @@
+package wire
+
+import (
+	"bytes"
+	"testing"
+
+	"capnproto.org/go/capnp/v3"
+)
+
+// TestSetData writes data into memory that was used before, which also has to grow. The message must be the one that go-capnp writes:
+// old bytes in the padding would reach the peer.
+func TestSetData(t *testing.T) {
+	size := capnp.ObjectSize{PointerCount: 2}
+	for _, n := range []int{5, leastLent - 1, leastLent, leastLent + 3, 100<<10 + 1} {
+		c, s, err := NewContentFor(size, n)
+		check(err)
+		old := c.Arena.Segment(0).Data()
+		old = old[len(old):cap(old)]
+		copy(old, bytes.Repeat([]byte{0xff}, len(old)))
+
+		_, seg := capnp.NewSingleSegmentMessage(nil)
+		want := must(capnp.NewRootStruct(seg, size))
+		for i := range uint16(2) {
+			data := bytes.Repeat([]byte{byte(1 + i)}, n)
+			check(SetData(s, i, data))
+			check(want.SetData(i, data))
+		}
+		if !bytes.Equal(c.Arena.Segment(0).Data(), seg.Data()) {
+			t.Errorf("with %d bytes, the message differs from that of go-capnp", n)
+		}
+		c.Release()
+	}
+}
