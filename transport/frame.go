@@ -184,7 +184,10 @@ func (f *frameReader) peek(n int) ([]byte, error) {
 // beginBody allocates memory for the beginning of a body.
 func (f *frameReader) beginBody() {
 	if len(f.sizes) == 1 {
-		f.frame = inFrames.Get().(*inFrame)
+		if f.frame = inFrames.Get().(*inFrame); f.total <= smallBody {
+			f.body = f.frame.small[:f.total]
+			return
+		}
 	}
 	size := min(f.total, max(bodyChunk, f.most))
 	if !f.take(size) {

@@ -13,9 +13,13 @@ import (
 type inFrame struct {
 	capnp.ReadOnlySingleSegment // the arena; its Release keeps the bytes
 	msg                         capnp.Message
-	body                        []byte // from package spare
+	body                        []byte // from package spare, or in small
 	isCut                       bool   // see IsCut
+	small                       [smallBody]byte
 }
+
+// smallBody is the size up to which a body needs no memory of its own. With it, an inFrame takes 512 bytes.
+const smallBody = 336
 
 // IsCut reports whether ReadFrame has kept only the beginning of a message, because the peer may not take more memory at the moment: see
 // Actor.SetShare.
@@ -50,7 +54,11 @@ func Recycle(msg *capnp.Message) (taken bool) {
 		return false
 	}
 	msg.Release()
-	spare.Give(in.body)
+	if len(in.body) > smallBody {
+		spare.Give(in.body)
+	} else {
+		spare.Spoil(in.body)
+	}
 	in.body, in.isCut = nil, false
 	inFrames.Put(in)
 	return true

@@ -48,11 +48,15 @@ func Give(b []byte) {
 	if cap(b) != size {
 		return
 	}
+	Spoil(b[:size])
+	spares[class].Put(b[:0])
+}
+
+// Spoil overwrites b if the program was built with the race detector, so that tests fail if something still reads it.
+func Spoil(b []byte) {
 	if racing {
-		b = b[:size]
 		for i := range b {
-			b[i] = 0xdb // so that tests fail if something still reads b
+			b[i] = 0xdb
 		}
 	}
-	spares[class].Put(b[:0])
 }
