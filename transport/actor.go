@@ -139,6 +139,9 @@ func (a *Actor) Buffer(size int) []byte { return spare.Bytes(size)[:0] }
 // written, it drops the frame and returns 0.
 func (a *Actor) Queue(frame []byte) (bytes int) { return a.QueueOwned(frame, nil) }
 
+// CanJoin reports whether Queue also takes several frames in one slice. They count as one then.
+func (a *Actor) CanJoin() bool { return a.outbox.direct != nil }
+
 // An Owner owns the memory of frames. Written is called once for each frame, when nobody reads the frame any more. It must not
 // block or call the Actor. If the connection ends first, Written may never be called.
 type Owner interface{ Written() }

@@ -39,6 +39,7 @@ type request struct {
 	reader    engine.Reader // the connection that the caller may read, or nil
 	onEnd     func(error)   // returned by Config.OnCall; may be nil
 	mode      mode
+	isWaited  bool   // Wait has sent c, so its goroutine goes on as soon as the results are there
 	follows   bool   // streaming calls on the reference were under way when c was made
 	number    uint32 // of a streaming call on its reference; of another call, how many streaming calls came before
 }
@@ -55,6 +56,7 @@ type flight struct {
 // An outcome is set before the program learns of the end.
 type outcome struct {
 	isHeld    bool // the core keeps the results until End
+	isWoken   bool // the loop counts the caller: see turns.Loop.Woke
 	err       error
 	host      *session.Session // of a call that failed after it was sent
 	results   table
@@ -226,12 +228,19 @@ func (c *Call) dispatch() error {
 	if t, ok := c.ctx.(tailContext); ok && c.endsMethod(t) {
 		return c.endMethod(t.ending)
 	}
+	host := c.to.host.Load()
 	if c.mode == awaited {
-		c.reader = c.e.ReaderFor(c.to.host.Load())
+		c.reader = c.e.ReaderFor(host)
 	}
-	if c.isPosted() {
+	if c.reader != nil { // Nothing else is open. To wait for more calls would wake a thread, which takes longer than a second write.
+		c.local.MayLead = false
+	}
+	switch {
+	case c.isPosted():
 		c.e.Loop.Post(c)
-	} else {
+	case host != nil:
+		c.e.Loop.Join(c)
+	default:
 		c.e.Loop.Do(c)
 	}
 	return nil
@@ -240,13 +249,15 @@ func (c *Call) dispatch() error {
 // Wait waits for the results, and sends c first unless Start did. The results are valid until End.
 func (c *Call) Wait() Reader {
 	if c.mode == unsent {
-		c.local.IsSole = true
+		c.local.IsSole, c.isWaited = true, true
 		c.start()
 	}
 	var root capnp.Struct
 	if c.returnsResults() {
 		if c.done != nil {
-			c.await()
+			if c.await(); c.isWoken {
+				c.e.Loop.Resumed()
+			}
 			c.done = nil
 		}
 		root = c.resultStruct()

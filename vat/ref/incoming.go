@@ -181,17 +181,17 @@ func (m *Incoming) AllocResults(size capnp.ObjectSize) (capnp.Struct, error) {
 	return w.s, w.Err()
 }
 
-// run runs the method. It reports false if the method called Go, because another goroutine runs the next calls then.
-func (m *Incoming) run() (isNext bool) {
+// run implements work. If the method has called Go, another goroutine runs the next calls.
+func (m *Incoming) run() (answer turns.Event, isNext bool) {
 	m.state.CompareAndSwap(isWaiting, isStarting)
 	if m.state.Load() == isDropped {
 		m.binding.answered(m.call)
 	} else {
 		err := m.runMethod()
 		m.binding.answered(m.call)
-		m.end(err)
+		answer = m.conclude(err)
 	}
-	return !m.wentOn.Swap(true)
+	return answer, !m.wentOn.Swap(true)
 }
 
 // runMethod runs the method, unless the caller has given up, or an earlier call of the same stream has failed.
@@ -235,6 +235,13 @@ func (m *Incoming) Begins(on *host.Instance) {
 
 // end hands the results, or err, to the loop.
 func (m *Incoming) end(err error) {
+	if answer := m.conclude(err); answer != nil {
+		m.binding.e.Loop.Do(answer)
+	}
+}
+
+// conclude releases the parameters, and returns the event that answers the caller. It returns nil if a tail call does that.
+func (m *Incoming) conclude(err error) turns.Event {
 	e := m.binding.e
 	if m.args != nil {
 		m.args.Release()
@@ -256,13 +263,13 @@ func (m *Incoming) end(err error) {
 		e.Report(m.call, engine.Observed{Object: object, Method: m.method(), Began: m.began, Err: m.err})
 	}
 	if !m.hasTail {
-		e.Loop.Do((*returned)(m))
-		return
+		return (*returned)(m)
 	}
 	m.End()
 	if m.content != nil {
 		m.content.Release()
 	}
+	return nil
 }
 
 // returned is the event that a method has returned.
@@ -328,7 +335,7 @@ func (m *Incoming) ServedBy(c *server.Call) { m.served = c }
 // GoOn lets the next call on the object begin.
 func (m *Incoming) GoOn() {
 	if !m.wentOn.Swap(true) {
-		m.binding.queue.goOn(m.binding.e.Loop)
+		m.binding.goOn()
 	}
 }
 

@@ -28,15 +28,20 @@ type queue struct {
 // An entry of a queue is an *Incoming, or a function of the object's actor.
 type entry struct {
 	binding *binding
-	work    interface{ run() (isNext bool) } // run reports false if another goroutine runs the next entries.
+	work    work
 	next    *entry
+}
+
+type work interface {
+	// run returns the event that answers the caller, or nil. isNext is false if another goroutine runs the next entries.
+	run() (answer turns.Event, isNext bool)
 }
 
 type function func()
 
-func (f function) run() bool {
+func (f function) run() (turns.Event, bool) {
 	f()
-	return true
+	return nil, true
 }
 
 const (
@@ -74,30 +79,28 @@ func (q *queue) add(x *entry) turns.Task {
 type starting binding
 
 func (s *starting) Do() {
-	s.e.Loop.Start(run{&s.queue, s.e.Loop}, s.queue.took.Load() < int64(shortMethod))
+	s.e.Loop.Start((*run)(s), s.queue.took.Load() < int64(shortMethod))
 }
 
 // goOn runs the next entries when a method has called Go. That method is likely to take long.
-func (q *queue) goOn(on *turns.Loop) {
-	if r := q.reader.Load(); r != nil {
+func (b *binding) goOn() {
+	if r := b.queue.reader.Load(); r != nil {
 		r.Leave()
 	}
-	on.Start(run{q, on}, false)
+	b.e.Loop.Start((*run)(b), false)
 }
 
-// A run is the turns.Job that runs a queue, on goroutines of a loop.
-type run struct {
-	*queue
-	on *turns.Loop
-}
+// A run is the turns.Job that runs the queue of an object, on goroutines of the loop of one vat.
+type run binding
 
 // Run implements turns.Job.
-func (q run) Run(r *turns.Reader) (isReading bool) {
+func (job *run) Run(r *turns.Reader) (isReading bool) {
 	isReading = true
-	began := time.Now()
+	q, start := &job.queue, time.Now()
+	var began time.Duration // since start, which is cheaper to get than a time
 	for n := 0; ; n++ {
 		if r != nil && n == maxShort {
-			q.on.Start(q, false)
+			job.e.Loop.Start(job, false)
 			return isReading
 		}
 		x := q.next()
@@ -108,22 +111,36 @@ func (q run) Run(r *turns.Reader) (isReading bool) {
 		q.reader.Store(r)
 		q.latest.Store(x)
 		q.begun.Add(1)
-		isNext := x.work.run()
+		answer, isNext := x.work.run()
 		q.latest.CompareAndSwap(x, nil)
 		if isNext {
 			q.reader.Store(nil)
-			mean := q.took.Load()
-			ended := time.Now()
-			q.took.Store(mean + (int64(min(ended.Sub(began), longestMethod))-mean)/8)
+			mean, ended := q.took.Load(), time.Since(start)
+			q.took.Store(mean + (int64(min(ended-began, longestMethod))-mean)/8)
 			began = ended
 		}
-		if !r.End(step) {
+		if !job.finish(x, answer, r, step) {
 			r, isReading = nil, false
 		}
 		if !isNext {
 			return isReading
 		}
+		if r == nil {
+			began = time.Since(start) // finish has written the results. If that counted, the methods would never seem short again.
+		}
 	}
+}
+
+// finish hands the answer of x to its vat, and ends the step of r. Only results for a peer of the reader's vat wait for those of later calls.
+func (job *run) finish(x *entry, answer turns.Event, r *turns.Reader, step uint64) (isReading bool) {
+	if answer == nil {
+		return r.End(step)
+	}
+	if e := x.binding.e; e != job.e || x.work.(*Incoming).call.From == nil {
+		e.Loop.Do(answer)
+		return r.End(step)
+	}
+	return job.e.Loop.Finish(r, step, answer)
 }
 
 // next returns the next entry. If there is none, it returns nil, and ends the run.

@@ -37,13 +37,14 @@ type reference struct {
 
 	// Any goroutine may use these:
 	isReleased atomic.Bool
-	host       atomic.Pointer[session.Session] // of the latest call: the next call waits while the queue of this session is full
+	host       atomic.Pointer[session.Session] // where the next call probably goes. It waits while the queue of this session is full
 	window     atomic.Pointer[Window]          // of streaming calls
 }
 
 var (
 	errNull     = errors.New("call on a null reference")
 	errReleased = errors.New("call on a reference that was released")
+	released    = &graph.Broken{Err: errReleased}
 )
 
 // newRef returns a reference for the program to d. It takes ownership of d.
@@ -77,7 +78,16 @@ func (x Ref) IsValid() bool { return x.r != nil }
 func (x Ref) Release() {
 	if x.r != nil {
 		runtime.SetFinalizer(x.r, nil)
-		x.r.release(func(e *engine.Engine, event turns.Event) { e.Loop.Post(event) })
+		x.r.release(x.r.post)
+	}
+}
+
+// post hands the release of r to e. The message to a peer waits for the next one anyway, so it is not worth waking a goroutine.
+func (r *reference) post(e *engine.Engine, event turns.Event) {
+	if r.host.Load() != nil && !e.IsInBubble() {
+		e.Loop.Defer(event)
+	} else {
+		e.Loop.Post(event)
 	}
 }
 
@@ -100,7 +110,7 @@ type releasing reference
 
 func (r *releasing) Handle() {
 	if r.to != nil {
-		(*reference)(r).breakOff(errReleased)
+		(*reference)(r).breakOff(released)
 		if c := r.client; c.IsValid() {
 			r.e.Load().After(turns.Func(c.Release))
 		}
@@ -108,9 +118,9 @@ func (r *releasing) Handle() {
 }
 
 // breakOff makes r lead nowhere, in a turn.
-func (r *reference) breakOff(err error) {
+func (r *reference) breakOff(broken *graph.Broken) {
 	d := r.to
-	r.to = &graph.Broken{Err: err}
+	r.to = broken
 	for _, w := range slices.Clone(r.waiters) {
 		w.promise.Unwatch(w)
 		w.check()

@@ -8,6 +8,7 @@ import (
 	"capnproto.org/go/capnp/v3/exc"
 
 	"github.com/vatwork/vatwork/vat/internal/engine"
+	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/session"
 	"github.com/vatwork/vatwork/vat/internal/turns"
 	"github.com/vatwork/vatwork/vat/internal/wire"
@@ -71,7 +72,12 @@ func (c *Call) take(o *session.Response) {
 		take = o.Take // Later calls may still look for capabilities in the results.
 	} else {
 		for _, d := range o.Caps() {
-			c.results.refs = append(c.results.refs, newRef(c.e, d.Hold()))
+			x := newRef(c.e, d.Hold())
+			x.r.host.Store(session.NextHostOf(d))
+			c.results.refs = append(c.results.refs, x)
+		}
+		for _, p := range c.pipelined {
+			p.ref.host.Store(session.NextHostOf(p.ref.to))
 		}
 	}
 	content, isTaken := take()
@@ -126,7 +132,7 @@ func (c *Call) giveUp(err error) {
 	c.host = session.HostOf(to)
 	ended := c.end(c.e.Explain(c, to, err))
 	for _, p := range c.pipelined {
-		p.ref.breakOff(engine.ExceptionOf(c.err))
+		p.ref.breakOff(&graph.Broken{Err: engine.ExceptionOf(c.err)})
 	}
 	if c.ctx.Err() != nil && IsForgotten(c.ctx) {
 		c.local.Results.LetBegin()
@@ -163,6 +169,9 @@ func (x *ended) Do() {
 	switch c.mode {
 	case awaited:
 		done, reader := c.done, c.reader // The caller may end c as soon as done has its value.
+		if c.isWoken = c.isWaited && c.to.host.Load() != nil; c.isWoken {
+			c.e.Loop.Woke()
+		}
 		done <- struct{}{}
 		if reader != nil {
 			reader.Wake(done)

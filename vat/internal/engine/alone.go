@@ -36,6 +36,9 @@ func (noConnections) PeerOf(*session.Session) (id rpc.VatID, name string) { retu
 // such a test may use its channels.
 func InBubble() bool { return time.Now().Year() < 2010 }
 
+// IsInBubble reports whether the vat was made in such a test.
+func (e *Engine) IsInBubble() bool { return e.inBubble }
+
 // Drop handles x at some later time. The garbage collector calls it from outside any synctest bubble. If the vat lives in a bubble, x
 // waits for the next turn.
 func (e *Engine) Drop(x turns.Event) {

@@ -27,6 +27,10 @@ type conn struct {
 	load   atomic.Int32  // see load
 	reader *turns.Reader // handles the messages of a read, and runs short methods
 
+	// These belong to the loop:
+	joined  []byte  // small frames that go into the queue together; nil after peer.send
+	urgency urgency // the highest of theirs
+
 	// These belong to the goroutine that reads:
 	arrival *arrival      // the messages since the last Pause, or nil
 	free    chan *arrival // handled arrivals, for reuse
@@ -64,9 +68,43 @@ func (p *peer) codec() *wire.Codec {
 
 // queue adds a frame for the next Do to write, between turns. transport.Actor.QueueOwned describes owner.
 func (c *conn) queue(frame []byte, owner transport.Owner, u urgency) {
+	c.queueJoined()
+	c.peer.all.tapOut(&c.hello, frame)
+	c.queueBytes(frame, owner, u)
+}
+
+const (
+	maxJoined  = 1 << 10 // bytes of a payload whose frame shares its memory with others
+	smallFrame = 256     // is enough for most frames without their payload
+)
+
+// join is like queue, for a small message that n-1 others follow. Their frames share one piece of memory, and one place in the queue.
+func (c *conn) join(m *rpc.Message, n int) (frame []byte, err error) {
+	size := m.Payload.Size + smallFrame
+	if cap(c.joined)-len(c.joined) < size {
+		c.queueJoined()
+		c.joined = c.actor.Buffer(min(n*size, maxWaiting))
+	}
+	start := len(c.joined)
+	if c.joined, err = c.codec.Append(c.joined, m); err != nil {
+		return nil, err
+	}
+	c.urgency = max(c.urgency, urgencyOf(m))
+	c.peer.all.tapOut(&c.hello, c.joined[start:])
+	return c.joined[start:], nil
+}
+
+// queueJoined adds the frames of join to the queue.
+func (c *conn) queueJoined() {
+	if len(c.joined) > 0 {
+		c.queueBytes(c.joined, nil, c.urgency)
+	}
+	c.joined, c.urgency = nil, nothing
+}
+
+func (c *conn) queueBytes(frames []byte, owner transport.Owner, u urgency) {
 	x := c.peer.all
-	x.tapOut(&c.hello, frame)
-	queued := c.actor.QueueOwned(frame, owner)
+	queued := c.actor.QueueOwned(frames, owner)
 	if queued >= x.limits.QueueBytes {
 		x.crowded.Store(c.peer.session, c.actor)
 	}

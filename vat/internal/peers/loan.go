@@ -12,7 +12,7 @@ import (
 type load = int32
 
 const (
-	quiet load = iota // nothing, and the peer has nothing to call
+	quiet load = iota // no call, and the peer has nothing to call
 	lone              // one call of this vat, and the peer has nothing to call
 	usual
 	busy // several calls, so others are likely to have more to write
@@ -21,16 +21,19 @@ const (
 // count records how much is open, in a turn or between turns.
 func (c *conn) count() {
 	n := c.peer.session.Counts()
+	sent, received := c.peer.session.OpenCalls()
 	now := quiet
 	switch {
-	case n.Questions+n.Answers > 1:
+	case sent+received > 1:
 		now = busy
 	case n.Answers+n.Exports+n.Embargoes > 0:
 		now = usual
-	case n.Questions == 1:
+	case sent == 1:
 		now = lone
 	}
-	c.load.Store(now)
+	if c.load.Load() != now {
+		c.load.Store(now)
+	}
 }
 
 // ReaderFor implements engine.Readers.

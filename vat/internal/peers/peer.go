@@ -130,7 +130,7 @@ func (p *peer) send() turns.Task {
 	out := p.session.Take(p.spare)
 	p.spare = out
 	for i := range out {
-		if err := p.encode(&out[i]); err != nil {
+		if err := p.encode(&out[i], len(out)-i); err != nil {
 			p.all.cfg.Logger.Error("message cannot be sent", "peer", p.id, "err", err)
 			p.session.End(err)
 			break
@@ -140,6 +140,7 @@ func (p *peer) send() turns.Task {
 	if p.conn == nil {
 		return nil
 	}
+	p.conn.queueJoined()
 	p.conn.count()
 	return p.conn
 }
@@ -151,8 +152,8 @@ func (p *peer) isTrusted() bool {
 	return !isCluster || id.IsTwoParty() || members.NameOf(id) != ""
 }
 
-// encode queues m for the connection, and keeps it if the peer may never read it there.
-func (p *peer) encode(m *rpc.Message) error {
+// encode queues m for the connection, and keeps it if the peer may never read it there. m is the first of n messages.
+func (p *peer) encode(m *rpc.Message, n int) error {
 	if m.Exception != nil {
 		if public := m.Exception.ForStranger(); public != m.Exception && !p.isTrusted() {
 			m.Exception = public
@@ -164,10 +165,23 @@ func (p *peer) encode(m *rpc.Message) error {
 		p.unread.keep(frame, 0)
 		return err
 	}
-	frame, owner, err := c.codec.Frame(m, c.actor.Buffer)
-	if err != nil {
+	if m.Payload.Size <= maxJoined && c.actor.CanJoin() {
+		frame, err := c.join(m, n)
+		if err == nil {
+			p.keepUnread(frame)
+		}
 		return err
 	}
+	frame, owner, err := c.codec.Frame(m, c.actor.Buffer)
+	if err == nil {
+		p.keepUnread(frame)
+		c.queue(frame, owner, urgencyOf(m))
+	}
+	return err
+}
+
+// keepUnread keeps a copy of frame while the peer may never read it.
+func (p *peer) keepUnread(frame []byte) {
 	limit := p.all.limits.QueueBytes
 	if p.state == connDialed {
 		limit = 0 // The peer may not read them there.
@@ -175,8 +189,6 @@ func (p *peer) encode(m *rpc.Message) error {
 	if p.unread.isComplete {
 		p.unread.keep(bytes.Clone(frame), limit)
 	}
-	c.queue(frame, owner, urgencyOf(m))
-	return nil
 }
 
 // receive handles a message, in a turn.

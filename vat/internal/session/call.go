@@ -187,6 +187,9 @@ func (s *Session) sendCall(call *Call, to *remote) {
 	s.callsSent++
 	question.isWatch, question.isProbe = s.vat.isWatch(call), call.isProbe()
 	question.callee, question.ordinal = call.Method.Interface, call.Method.Ordinal
+	if question.isAwaited() {
+		s.awaited++
+	}
 	msg := rpc.Message{
 		Kind: rpc.Call, ID: question.id, Target: to.target, Method: call.Method, MayLead: call.MayLead,
 		Payload:                 rpc.Payload{Content: call.Content, Size: call.Size},

@@ -39,6 +39,20 @@ func HostOf(dest graph.Destination) *Session {
 	return sessionOf(last)
 }
 
+// NextHostOf is like HostOf, but for a capability that the next call will pick up, it returns the session with its host, if there is one.
+func NextHostOf(dest graph.Destination) *Session {
+	if ref, ok := graph.End(dest).(*graph.Reference); ok {
+		if c, ok := ref.Contact().(*contact); ok {
+			return c.from.vat.sessions[c.Host]
+		}
+	}
+	return HostOf(dest)
+}
+
+// OpenCalls returns how many calls the peer has yet to return, and how many of its own calls run or wait. Calls that only watch an
+// object don't count.
+func (s *Session) OpenCalls() (sent, received int) { return s.awaited, s.calls - s.watches }
+
 // IsLost reports whether messages to dest fail as disconnected, without being sent.
 func IsLost(dest graph.Destination) bool {
 	last := graph.End(dest)

@@ -75,6 +75,16 @@ func (q *question) isInFlight() bool {
 	return q.state == questionOpen && q.results != nil && !q.isWatch
 }
 
+// isAwaited reports whether q counts in Session.OpenCalls.
+func (q *question) isAwaited() bool { return q.state == questionOpen && q.callee != 0 && !q.isWatch }
+
+// endWait is called before the state of q changes.
+func (q *question) endWait() {
+	if q.isAwaited() {
+		q.s.awaited--
+	}
+}
+
 func (q *question) hold() { q.holds++ }
 
 // release gives up a hold. The last release sends the Finish, whether the Return has come or not.
@@ -90,6 +100,7 @@ func (q *question) release() {
 		q.close()
 		return
 	}
+	q.endWait()
 	q.state, q.s.finished = questionFinished, q.s.finished+1
 }
 
@@ -98,6 +109,7 @@ func (q *question) close() {
 	if q.state == questionFinished {
 		finished--
 	}
+	q.endWait()
 	q.state, q.s.finished = questionClosed, finished
 	q.s.providing -= int(q.provides)
 	q.s.questions.remove(q.id)

@@ -25,6 +25,7 @@ func (s *Session) receiveReturn(msg *rpc.Message) error {
 	}
 	closes := question.closesWith(msg)
 	if !closes {
+		question.endWait()
 		question.state = questionReturned
 	}
 	question.hold()

@@ -31,6 +31,7 @@ type Session struct {
 	embargoes table[graph.Embargo]
 
 	finished int                          // questions that the peer has not returned, although nobody needs the results
+	awaited  int                          // questions for which isAwaited is true
 	exported map[graph.Destination]*entry // exports that may be sent again
 	offered  graph.Destination            // the latest bootstrap capability; not held
 

@@ -511,6 +511,7 @@ func (w *world) leftovers() string {
 	for _, s := range w.sessions {
 		all["questions"] += s.questions.len()
 		all["finished questions"] += s.finished
+		all["awaited calls"] += s.awaited
 		all["answers"] += s.answers.len()
 		all["exports"] += s.exports.len()
 		all["exports by key"] += len(s.exported)

@@ -10,7 +10,8 @@
 // # Order
 //
 // Events are handled in the order in which Do and Post were called. When Do returns, the event is at least in the queue,
-// so an event that is added afterwards cannot overtake it.
+// so an event that is added afterwards cannot overtake it. That also holds for events that wait for others, to be handled together: see
+// batch.go.
 //
 // # Errors
 //

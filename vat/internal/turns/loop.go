@@ -64,6 +64,7 @@ type Loop struct {
 	runners runners.Pool
 	resume  func() // l.run, made once
 	jobs    jobs
+	woken   atomic.Int32 // see Woke
 
 	mu      sync.Mutex
 	queue   []Event
@@ -75,7 +76,7 @@ type Loop struct {
 // New returns an idle loop.
 func New(turn func(Event), collect func(Tasks) Tasks) *Loop {
 	l := &Loop{turn: turn, collect: collect}
-	l.resume = l.run
+	l.resume, l.jobs.loop = l.run, l
 	return l
 }
 
@@ -106,13 +107,6 @@ func (l *Loop) Run(f func()) {
 // nothing else bounds the number of their events.
 func (l *Loop) IsFull() bool { return l.full.Load() }
 
-// IsIdle reports whether all events added so far were handled.
-func (l *Loop) IsIdle() bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return !l.running
-}
-
 // Post adds e to the queue. A goroutine of the loop handles it.
 func (l *Loop) Post(e Event) {
 	if l.Add(e) {
@@ -133,11 +127,20 @@ func (l *Loop) continueLater() {
 func (l *Loop) Add(e Event) (isIdle bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	l.appendLocked(e)
+	return l.claimLocked()
+}
+
+func (l *Loop) appendLocked(e Event) {
 	l.queue = append(l.queue, e)
 	if len(l.queue) == l.Limit {
 		l.full.Store(true)
 	}
-	if l.running {
+}
+
+// claimLocked reports whether the caller has to handle the events that wait, because nobody else does.
+func (l *Loop) claimLocked() bool {
+	if l.running || len(l.queue) == 0 {
 		return false
 	}
 	l.running = true

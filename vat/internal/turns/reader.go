@@ -21,20 +21,24 @@ type Reader struct {
 	loop   *Loop
 	readOn func()
 
-	step atomic.Uint64 // odd between Begin and End
-	seen uint64        // step at the last check; guarded by jobs.mu
+	step        atomic.Uint64 // odd between Begin and End
+	seen        uint64        // step at the last check; guarded by jobs.mu
+	hasDeferred atomic.Bool   // see Finish
 }
 
 // jobs are the short jobs of a loop.
 type jobs struct {
-	mu        sync.Mutex // guards what follows
-	waiting   []Job
-	readers   []*Reader // readers that will do waiting jobs before they read on
-	isWatched bool      // check will be called, by timer
-	timer     *time.Timer
+	loop      *Loop
+	isWatched atomic.Bool // check will be called, by timer
+
+	mu      sync.Mutex // guards what follows
+	waiting []Job
+	readers []*Reader // readers that will do waiting jobs before they read on
+	timer   *time.Timer
+	hasRead bool // a reader has entered since the last check
 }
 
-// checkEvery is how often check looks for blocked readers.
+// checkEvery is how often check looks for blocked readers, and for deferred events.
 const checkEvery = time.Millisecond
 
 // NewReader returns a Reader. If Do returns false, another goroutine calls readOn, which continues to read.
@@ -60,11 +64,24 @@ func (r *Reader) Do(e Event) (isReading bool) {
 func (x *jobs) enter(r *Reader) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.readers = append(x.readers, r)
-	if x.isWatched {
+	x.readers, x.hasRead = append(x.readers, r), true
+	x.watchLocked()
+}
+
+// watch starts the timer of check, unless it runs.
+func (x *jobs) watch() {
+	if !x.isWatched.Load() {
+		x.mu.Lock()
+		defer x.mu.Unlock()
+		x.watchLocked()
+	}
+}
+
+func (x *jobs) watchLocked() {
+	if x.isWatched.Load() {
 		return
 	}
-	x.isWatched = true
+	x.isWatched.Store(true)
 	if x.timer == nil {
 		x.timer = time.AfterFunc(checkEvery, x.check)
 	} else {
@@ -90,6 +107,9 @@ func (x *jobs) next(r *Reader) Job {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if len(x.waiting) == 0 {
+		if r.hasDeferred.Swap(false) {
+			return (*settling)(x.loop)
+		}
 		i := slices.Index(x.readers, r)
 		x.readers = slices.Delete(x.readers, i, i+1)
 		return nil
@@ -147,8 +167,9 @@ func (r *Reader) leave(step uint64) {
 }
 
 // check replaces the readers that have been in one step since the last check. It runs again while there are readers, because any of them
-// may block.
+// may block, and while they keep coming, because starting the timer again would wake one more thread.
 func (x *jobs) check() {
+	defer x.loop.settleLater() // last: until isWatched is false, Defer relies on this call
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	for _, r := range x.readers {
@@ -158,8 +179,8 @@ func (x *jobs) check() {
 			r.seen = step
 		}
 	}
-	x.isWatched = len(x.readers) > 0
-	if x.isWatched {
-		x.timer.Reset(checkEvery)
+	if x.isWatched.Store(false); len(x.readers) > 0 || x.hasRead {
+		x.watchLocked()
 	}
+	x.hasRead = false
 }

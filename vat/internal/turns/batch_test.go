@@ -1,0 +1,130 @@
+package turns
+
+import (
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// A recorder is a loop that records which events were handled together.
+type recorder struct {
+	*Loop
+	open []int
+
+	mu      sync.Mutex
+	batches [][]int
+}
+
+func inBubble(t *testing.T, test func(*testing.T, *recorder)) {
+	synctest.Test(t, func(t *testing.T) {
+		r := new(recorder)
+		r.Loop = New(func(e Event) { e.Handle() }, func(tasks Tasks) Tasks {
+			r.mu.Lock()
+			defer r.mu.Unlock()
+			if len(r.open) > 0 {
+				r.batches, r.open = append(r.batches, r.open), nil
+			}
+			return tasks
+		})
+		defer r.Close()
+		test(t, r)
+	})
+}
+
+func (r *recorder) event(n int) Event { return Func(func() { r.open = append(r.open, n) }) }
+
+// want checks the batches since the last check. No time passes.
+func (r *recorder) want(t *testing.T, want ...[]int) {
+	t.Helper()
+	synctest.Wait()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !slices.EqualFunc(r.batches, want, slices.Equal) {
+		t.Errorf("handled %v, want %v", r.batches, want)
+	}
+	r.batches = nil
+}
+
+func TestDefer(t *testing.T) {
+	inBubble(t, func(t *testing.T, r *recorder) {
+		r.Defer(r.event(1))
+		r.want(t)
+		r.Do(r.event(2))
+		r.want(t, []int{1, 2})
+
+		for range 2 { // the second time, the timer has stopped
+			r.Defer(r.event(3))
+			time.Sleep(checkEvery)
+			r.want(t, []int{3})
+		}
+
+		for range maxDeferred {
+			r.Defer(r.event(4))
+		}
+		r.want(t, slices.Repeat([]int{4}, maxDeferred))
+	})
+}
+
+// TestJoin wakes three callers. The calls of the first two wait for the third one, which makes none.
+func TestJoin(t *testing.T) {
+	inBubble(t, func(t *testing.T, r *recorder) {
+		for range 3 {
+			r.Woke()
+		}
+		for n := range 2 {
+			r.Resumed()
+			r.Join(r.event(n))
+		}
+		r.want(t)
+		r.Resumed()
+		r.want(t, []int{0, 1})
+		r.Join(r.event(2))
+		r.want(t, []int{2})
+	})
+}
+
+// A method is a job that leaves an event, when it may end.
+type method struct {
+	on     *recorder
+	n      int
+	mayEnd chan struct{} // nil if it ends at once
+}
+
+func (m method) Run(r *Reader) bool {
+	step := r.Begin()
+	if m.mayEnd != nil {
+		<-m.mayEnd
+	}
+	return m.on.Finish(r, step, m.on.event(m.n))
+}
+
+// read runs the methods on a reader.
+func (r *recorder) read(methods ...method) {
+	r.NewReader(func() {}).Do(Func(func() {
+		for _, m := range methods {
+			r.Start(m, true)
+		}
+	}))
+}
+
+func TestResultsOfOneRead(t *testing.T) {
+	inBubble(t, func(t *testing.T, r *recorder) {
+		r.read(method{r, 1, nil}, method{r, 2, nil}, method{r, 3, nil})
+		r.want(t, []int{1, 2, 3})
+	})
+}
+
+// TestResultsAroundSlowMethod shows that a method that blocks its reader holds back no other results for long, and that its own go at once.
+func TestResultsAroundSlowMethod(t *testing.T) {
+	inBubble(t, func(t *testing.T, r *recorder) {
+		mayEnd := make(chan struct{})
+		go r.read(method{r, 1, nil}, method{r, 2, mayEnd}, method{r, 3, nil})
+		time.Sleep(2 * checkEvery)
+		r.want(t, []int{1}, []int{3})
+		time.Sleep(10 * checkEvery)
+		close(mayEnd)
+		r.want(t, []int{2})
+	})
+}
