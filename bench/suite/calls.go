@@ -87,7 +87,7 @@ func (s *benchRun) addComputing(ctx context.Context, c connection) error {
 func setUpData(ctx context.Context, s *benchRun) error {
 	const kib, pieces = 1 << 10, 32
 	for _, transport := range []systems.Transport{systems.TCP, systems.TLS} {
-		for _, system := range echoSystems(transport, 2) {
+		for _, system := range append(echoSystems(transport, 2), systems.VatworkInPlace) {
 			c, err := s.connect(ctx, Role{System: system.Name, Transport: transport}, 2)
 			if err != nil {
 				return err

@@ -17,6 +17,14 @@ type object struct {
 }
 
 func (o object) Echo(ctx context.Context, data []byte) error {
+	got, err := o.to.Echo(ctx, data)
+	return checkEchoed(got, data, err)
+}
+
+// inPlace is an object that does not copy results.
+type inPlace struct{ object }
+
+func (o inPlace) Echo(ctx context.Context, data []byte) error {
 	return wire.Echo(o.to).EchoInPlace(ctx, data, func(got []byte) error { return checkEchoed(got, data, nil) })
 }
 

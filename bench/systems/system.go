@@ -108,6 +108,8 @@ var (
 	Vatwork = register(vatwork{}.system("vatwork"))
 	// VatworkProxied is Vatwork without handoffs and forwarded calls: every call passes through the broker.
 	VatworkProxied = register(vatwork{isProxied: true}.system("vatwork-proxied"))
+	// VatworkInPlace is Vatwork with a caller that reads results in the message, as the C++ library does.
+	VatworkInPlace = register(vatwork{isInPlace: true}.system("vatwork-in-place"))
 	// VatworkActors is Vatwork with a host whose objects are supervised actors.
 	VatworkActors = register(vatwork{hasActors: true}.system("vatwork-actors"))
 	// VatworkCapnpGo is Vatwork with the clients and servers of go-capnp.

@@ -15,7 +15,7 @@ import (
 )
 
 // vatwork is a variant of Vatwork. The address of a server is "<vat id>|<address>".
-type vatwork struct{ isProxied, hasActors, isCapnpGo bool }
+type vatwork struct{ isProxied, hasActors, isCapnpGo, isInPlace bool }
 
 func (s vatwork) system(name string) System { return System{name, s.serve, s.dial} }
 
@@ -90,7 +90,11 @@ func (s vatwork) dial(ctx context.Context, t Transport, addr string) (Caller, er
 	if s.isCapnpGo {
 		return greet(ctx, client{c, v.Close})
 	}
-	return greet(ctx, object{vat.FromClient[wire.Peer](v, c), v.Close})
+	o := object{vat.FromClient[wire.Peer](v, c), v.Close}
+	if s.isInPlace {
+		return greet(ctx, inPlace{o})
+	}
+	return greet(ctx, o)
 }
 
 // bootstrap returns the bootstrap capability of the vat at addr to v.
