@@ -99,8 +99,8 @@ func (n *Node) announceAgain(seq uint64) {
 
 // gossipAgain makes memberlist send the announcement again, with a greater incarnation number.
 func (n *Node) gossipAgain() {
-	n.updating <- struct{}{} // UpdateNode is not safe for concurrent use
-	defer func() { <-n.updating }()
+	n.updating.Lock() // UpdateNode is not safe for concurrent use
+	defer n.updating.Unlock()
 	if !n.isListed() { // UpdateNode would panic. The node has left, or memberlist has forgotten it.
 		return
 	}

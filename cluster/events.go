@@ -31,10 +31,18 @@ func (n *Node) post(e event) {
 // CatchUp waits for the callbacks of all changes that Members already shows. It returns early if ctx ends or the node closes. A callback must
 // not call it.
 func (n *Node) CatchUp(ctx context.Context) {
+	select {
+	case n.order <- struct{}{}: // The events of those changes are in the queue.
+		n.order.Unlock()
+	case <-ctx.Done():
+		return
+	}
 	reached := make(chan struct{})
-	n.order.Lock()
-	n.post(event{reached: reached})
-	n.order.Unlock()
+	select {
+	case n.events <- event{reached: reached}:
+	case <-ctx.Done():
+	case <-n.closing:
+	}
 	select {
 	case <-reached:
 	case <-ctx.Done():

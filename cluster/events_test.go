@@ -153,3 +153,21 @@ func TestRestartedReported(t *testing.T) {
 		}
 	}
 }
+
+// TestCatchUpQueueFull ends the context while CatchUp waits for room in the queue, and while it waits behind gossip that waits for room.
+func TestCatchUpQueueFull(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := listener(Config{})
+		defer n.stop()
+		for range maxEvents {
+			n.post(says("b", Alive))
+		}
+		for range 2 {
+			short, cancel := context.WithTimeout(t.Context(), time.Second)
+			n.CatchUp(short) // If it hangs, synctest reports a deadlock.
+			cancel()
+			go n.add(nil, func(*announcement, time.Time) []event { return []event{says("c", Alive)} })
+			synctest.Wait()
+		}
+	})
+}

@@ -53,13 +53,13 @@ type Node struct {
 	goodbye    *goodbye  // the goodbye of this node, or nil
 	asked      time.Time // see askMember
 
-	order      sync.Mutex // held from a change of dir until its events are queued, which keeps them in order
+	order      lock       // held from a change of dir until its events are queued, which keeps them in order
 	events     chan event // for the callbacks
 	broadcasts memberlist.TransmitLimitedQueue
 
 	settling sync.Mutex    // guards copy, and self besides mu
 	copy     *announcement // a live process with the same key, or nil
-	updating chan struct{} // a lock: see gossipAgain. In tests with fake time, a goroutine that waits for a mutex stops the clock
+	updating lock          // see gossipAgain
 
 	keysMu sync.Mutex                  // held while the keys in keyring change
 	states atomic.Pointer[stateReader] // set soon after list has begun to listen. Before that, a member that leaves counts as failed
@@ -67,6 +67,12 @@ type Node struct {
 	lifecycle
 	close func() error // shutDown, once
 }
+
+// A lock is a mutex that a select can wait for. Unlike with a sync.Mutex, the fake time of tests passes meanwhile.
+type lock chan struct{}
+
+func (l lock) Lock()   { l <- struct{}{} }
+func (l lock) Unlock() { <-l }
 
 // Addresses returns where the vat listens, the best address first, or nil unless the vat is alive.
 // This method makes a Node a vat.Config.Directory.
