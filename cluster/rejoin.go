@@ -93,7 +93,7 @@ func (n *Node) updateContacts(saved []string) []string {
 	if n.cfg.SaveContacts == nil || len(now) == 0 || slices.Equal(now, saved) {
 		return saved
 	}
-	n.runLater(func() { n.cfg.SaveContacts(now) })
+	n.cfg.SaveContacts(now) // not by runLater, which may drop it
 	return now
 }
 

@@ -100,6 +100,23 @@ func TestContacts(t *testing.T) {
 	start(t, cfg).waits(bob.id)
 }
 
+// TestContactsWhileBusy saves the contacts while runLater drops all tasks.
+func TestContactsWhileBusy(t *testing.T) {
+	var saved []string
+	n := listener(Config{SaveContacts: func(addresses []string) { saved = addresses }})
+	bob := newTestIdentity("bob").says("bob", netip.MustParseAddrPort("127.0.0.1:7947"), 1)
+	if err := n.dir.admit(bob, time.Now()); err != nil {
+		t.Fatal(err)
+	}
+	n.add(bob, n.dir.join)
+	for range maxTasks {
+		n.later <- struct{}{}
+	}
+	if want := n.updateContacts(nil); len(want) != 1 || !slices.Equal(saved, want) {
+		t.Errorf("SaveContacts got %q, but %q count as saved", saved, want)
+	}
+}
+
 func TestContactEvery(t *testing.T) {
 	for _, tt := range []struct {
 		live         int
