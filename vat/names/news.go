@@ -40,6 +40,7 @@ type conflict struct {
 	own    *ownName
 	with   Record
 	lost   bool // the other node keeps the name
+	byHost bool // if lost: because its host is alive, and not because it has published the name earlier
 	forged bool // the other node claims an impossible date, for the first time
 }
 
@@ -119,7 +120,7 @@ func (t *table) conflictWith(x *otherNode, r Record) (conflict, bool) {
 		o.beaten = t.taken(r).Error()
 		return conflict{}, false
 	}
-	c := conflict{own: o, with: r, lost: r.before(o.Record)}
+	c := conflict{own: o, with: r, lost: r.before(o.Record), byHost: r.State != o.State}
 	if c.lost && !x.contestable[r.Name] {
 		c.lost, c.forged = false, !x.forged
 		x.forged = true

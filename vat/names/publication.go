@@ -283,7 +283,7 @@ func (r *Registry) settle(c conflict) {
 			"name", name, "member", holder, "published", c.with.Published())
 	case c.lost:
 		reason := "which published the name earlier"
-		if c.with.State != c.own.State {
+		if c.byHost {
 			reason = "whose host is alive"
 		}
 		c.own.pub.end(fmt.Sprintf("lost to %s, %s, at node %s", r.display(c.with.Publisher), reason, holder))

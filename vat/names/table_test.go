@@ -3,6 +3,7 @@ package names
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -151,6 +152,24 @@ func TestConflict(t *testing.T) {
 		if len(atA) != 1 || len(atB) != 1 || atA[0].lost == atB[0].lost {
 			t.Errorf("stamps %+v: conflict at a = %+v, at b = %+v; want one that is lost", c, atA, atB)
 		}
+	}
+}
+
+// The reason for a lost name is decided with the conflict. The host may go before settle runs, which does not hold the mutex.
+func TestConflictReason(t *testing.T) {
+	x := tables("a", "b")
+	a, b := x[0], x[1]
+	held(t, a, "n", 1)
+	o := held(t, b, "n", 2)
+	r := New(Config{ID: b.self})
+	defer r.Close()
+	r.table = b
+	o.pub = &publication{registry: r, own: o, stop: func() {}, ended: make(chan struct{})}
+	_, conflicts, _ := b.merge(a.self, a.news(nil, true), 20)
+	o.State = Gone
+	r.settle(conflicts[0])
+	if want := "which published the name earlier"; !strings.Contains(o.pub.why, want) {
+		t.Errorf("the publication has ended with %q, want %q", o.pub.why, want)
 	}
 }
 
