@@ -1,7 +1,10 @@
 package names_test
 
 import (
+	"context"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/vatwork/vatwork/examples/api/greeting"
 	"github.com/vatwork/vatwork/transport"
@@ -29,5 +32,18 @@ func TestLocalDirectory(t *testing.T) {
 	}
 	if text, err := found.Greet(t.Context(), "world"); text != "Hello, world!" || err != nil {
 		t.Errorf("Greet() = %q, %v", text, err)
+	}
+}
+
+// TestLocalDirectoryClosed calls the directory of a registry that was closed before Start.
+func TestLocalDirectoryClosed(t *testing.T) {
+	registry := names.New(names.Config{ID: "plain:node", Name: "node"})
+	registry.Close()
+	local := registry.Local()
+	defer local.Release()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	if _, err := names.Describe(ctx, local, "greeter"); err == nil || !strings.Contains(err.Error(), "the node is closing") {
+		t.Errorf("Describe() = %v, want that the node is closing", err)
 	}
 }

@@ -90,9 +90,12 @@ func (r *Registry) Local() Directory {
 
 // localLater returns a promise for Local.
 func (r *Registry) localLater() Directory {
-	promise, resolver := capnp.NewLocalPromise[Directory]()
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if r.ctx.Err() != nil {
+		return Directory(capnp.ErrorClient(errClosing))
+	}
+	promise, resolver := capnp.NewLocalPromise[Directory]()
 	r.spawnLocked(func() {
 		select {
 		case <-r.ready:
