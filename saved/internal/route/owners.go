@@ -32,9 +32,14 @@ type answer struct {
 	by      string // the node that answered
 }
 
-// doubt makes owner ask again, unless it already knows another node for the slot.
-func (o *owners) doubt(slot int, node string) {
-	o.asking.Lock()
+// doubt makes owner ask again, unless it already knows another node for the slot. If ctx ends first, it finishes in the background.
+func (o *owners) doubt(ctx context.Context, slot int, node string) {
+	select {
+	case o.asking <- struct{}{}:
+	case <-ctx.Done():
+		go o.doubt(context.Background(), slot, node)
+		return
+	}
 	defer o.asking.Unlock()
 	if o.known.slots != nil && o.known.slots[slot] == node {
 		o.known.slots = nil
@@ -44,7 +49,11 @@ func (o *owners) doubt(slot int, node string) {
 // owner returns the node that has a slot.
 func (k *Kind) owner(ctx context.Context, slot int) (string, error) {
 	o := &k.owners
-	o.asking.Lock()
+	select {
+	case o.asking <- struct{}{}:
+	case <-ctx.Done():
+		return "", ctx.Err()
+	}
 	defer o.asking.Unlock()
 	if o.known.slots == nil {
 		now, err := k.ask(ctx, o.known, 0)

@@ -120,7 +120,7 @@ func (k *Kind) enter(ctx context.Context, slot int, patience time.Duration, trie
 			err = &refusal{err}
 		}
 	}
-	k.owners.doubt(slot, node)
+	k.owners.doubt(ctx, slot, node)
 	return Session{}, err
 }
 
