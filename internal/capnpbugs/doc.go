@@ -8,5 +8,6 @@
 //	same_client.go      Client.IsSame is false for an object that comes back
 //	server_queue.go     a server hides its methods and its queue
 //
-// The public functions of go-capnp do not suffice for that, so the package uses private fields, with the functions of private.go.
+// The public functions of go-capnp do not suffice for that, so the package uses private fields, with the functions of private.go. It does so only
+// with that version: for others, see other_version.go. [Promise] combines the first three workarounds.
 package capnpbugs

@@ -12,14 +12,20 @@ import (
 )
 
 // RedirectFields makes the fields that were taken from p lead to other clients, although p has no results yet. client returns them. A client
-// that the program does not keep is released. hold and release are those of HoldDuringCalls, which does not see these fields any more.
-// RedirectFields returns false if p is locked: then call UnlockAbandoned first. AreWorkedAround must be true.
-func RedirectFields(p *capnp.Promise, client func([]capnp.PipelineOp) capnp.Client, hold, release func()) (ok bool) {
-	mu := promiseLock.of(p)
+// that the program does not keep is released. If p is locked, RedirectFields returns false, and calls retry as soon as p is unlocked.
+func (p *Promise) RedirectFields(client func([]capnp.PipelineOp) capnp.Client, retry func()) (ok bool) {
+	if !isOn {
+		return true
+	}
+	mu := promiseLock.of(p.promise)
 	if !mu.TryLock() {
+		p.call.Go(func() {
+			p.unlockAbandoned()
+			retry()
+		})
 		return false
 	}
-	fields := takenFields(p)
+	fields := takenFields(p.promise)
 	all := reflect.ValueOf(fields.Interface())
 	fields.SetZero()
 	mu.Unlock()
@@ -28,11 +34,16 @@ func RedirectFields(p *capnp.Promise, client func([]capnp.PipelineOp) capnp.Clie
 		for i := range path {
 			path[i].Field = uint16(name.String()[2*i]) | uint16(name.String()[2*i+1])<<8
 		}
-		old, to := clientOf(taken), client(path)
-		holdDuringCalls(old, hold, release)
-		private(taken.Interface(), "promise").Interface().(capnp.Resolver[capnp.Client]).Fulfill(to)
-		to.Release()
-		old.Release()
+		p.redirect(taken, client(path))
 	}
 	return true
+}
+
+// redirect resolves one of the takenFields, which go-capnp no longer knows. It takes ownership of to.
+func (p *Promise) redirect(taken reflect.Value, to capnp.Client) {
+	old := clientOf(taken)
+	p.holdDuringCalls(old) // holdFields won't find it.
+	private(taken.Interface(), "promise").Interface().(capnp.Resolver[capnp.Client]).Fulfill(to)
+	to.Release()
+	old.Release()
 }

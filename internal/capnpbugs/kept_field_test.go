@@ -20,8 +20,7 @@ func (x counted) Shutdown() { *x.ended = append(*x.ended, x.field) }
 // kept only by another promise, which was resolved to it.
 func TestRedirectFields(t *testing.T) {
 	needsFields(t)
-	c := &caller{}
-	c.promise = capnp.NewPromise(capnp.Method{}, c, nil)
+	c := newCaller()
 	take := func(field uint16) capnp.Client { return c.promise.Answer().Field(field, nil).Client() }
 	kept := take(1).AddRef()
 	take(2)
@@ -30,13 +29,12 @@ func TestRedirectFields(t *testing.T) {
 	resolver.Fulfill(take(3))
 
 	call := kept.Snapshot() // go-capnp holds one during a call
-	calls := 0
 	var ended []uint16
-	RedirectFields(c.promise, func(path []capnp.PipelineOp) capnp.Client {
+	c.RedirectFields(func(path []capnp.PipelineOp) capnp.Client {
 		return capnp.NewClient(counted{field: path[0].Field, ended: &ended})
-	}, func() { calls++ }, func() { calls-- })
-	if call.Release(); calls != 1 { // The other promise has not followed its field yet.
-		t.Errorf("calls may be on their way through %d fields, want 1", calls)
+	}, nil)
+	if call.Release(); c.heldFields() != 1 { // The other promise has not followed its field yet.
+		t.Errorf("calls may be on their way through %d fields, want 1", c.heldFields())
 	}
 	if !slices.Equal(ended, []uint16{2}) {
 		t.Errorf("fields %v are not in use, want field 2", ended)

@@ -14,7 +14,7 @@ import (
 
 // AllowRetake lets the program take the field at transform again, because a call was made on it. It does nothing once p
 // resolves: go-capnp reads the fields without a lock then.
-func AllowRetake(p *capnp.Promise, transform []capnp.PipelineOp) {
+func (p *Promise) AllowRetake(transform []capnp.PipelineOp) {
 	if !isOn {
 		return
 	}
@@ -22,11 +22,11 @@ func AllowRetake(p *capnp.Promise, transform []capnp.PipelineOp) {
 	for _, op := range transform {
 		name = append(name, byte(op.Field), byte(op.Field>>8)) // as go-capnp does it
 	}
-	mu := promiseLock.of(p)
+	mu := promiseLock.of(p.promise)
 	mu.Lock()
 	defer mu.Unlock()
-	if *promiseCaller.of(p) != nil {
-		forget(p, string(name))
+	if *promiseCaller.of(p.promise) != nil {
+		forget(p.promise, string(name))
 	}
 }
 
@@ -48,9 +48,9 @@ func forget(p *capnp.Promise, name string) {
 	}
 }
 
-// IsLocked reports whether p is locked at the moment, perhaps forever. AreWorkedAround must be true.
-func IsLocked(p *capnp.Promise) bool {
-	mu := promiseLock.of(p)
+// isLocked reports whether p is locked at the moment, perhaps forever.
+func (p *Promise) isLocked() bool {
+	mu := promiseLock.of(p.promise)
 	if !mu.TryLock() {
 		return true
 	}
@@ -58,15 +58,29 @@ func IsLocked(p *capnp.Promise) bool {
 	return false
 }
 
-// UnlockAbandoned waits until p is not locked. It returns true if it had to unlock p itself, because go-capnp has left the lock behind.
+// lockedTooLong is how long go-capnp may take to resolve a promise before we suspect an abandoned lock.
+const lockedTooLong = 10 * time.Millisecond
+
+// resolveUnlocking resolves p, even if the program takes a field twice before or meanwhile.
+func (p *Promise) resolveUnlocking(results capnp.Ptr, err error) {
+	late := time.AfterFunc(lockedTooLong, func() {
+		for p.unlockAbandoned() {
+			p.call.WarnLate()
+		}
+	})
+	p.promise.Resolve(results, err)
+	late.Stop()
+	p.removeUser()
+}
+
+// unlockAbandoned waits until p is not locked. It returns true if it had to unlock p itself, because go-capnp has left the lock behind.
 //
 // Only such a lock is held for long: go-capnp never waits while it holds the lock, and a sync.Mutex serves those who wait for it in their
-// order, however busy it is. UnlockAbandoned looks at the clock 20 times, in case that the whole process was suspended meanwhile.
-func UnlockAbandoned(p *capnp.Promise) (wasAbandoned bool) {
-	if !isOn {
-		return false
-	}
-	mu, isFree := promiseLock.of(p), make(chan struct{})
+// order, however busy it is. unlockAbandoned looks at the clock 20 times, in case that the whole process was suspended meanwhile.
+func (p *Promise) unlockAbandoned() (wasAbandoned bool) {
+	p.unlocking.Lock() // Otherwise two callers could time out together, and both unlock.
+	defer p.unlocking.Unlock()
+	mu, isFree := promiseLock.of(p.promise), make(chan struct{})
 	go func() {
 		mu.Lock()
 		close(isFree)
@@ -79,9 +93,9 @@ func UnlockAbandoned(p *capnp.Promise) (wasAbandoned bool) {
 		case <-time.After(5 * time.Millisecond):
 		}
 	}
-	for _, key := range takenFields(p).MapKeys() {
+	for _, key := range takenFields(p.promise).MapKeys() {
 		if key.Len()%2 == 0 { // otherwise it was renamed before
-			forget(p, key.String())
+			forget(p.promise, key.String())
 		}
 	}
 	mu.Unlock()

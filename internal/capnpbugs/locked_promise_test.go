@@ -3,17 +3,24 @@ package capnpbugs
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"capnproto.org/go/capnp/v3"
 )
 
-// caller is a capnp.PipelineCaller like that of a vat.
-type caller struct{ promise *capnp.Promise }
+// caller is a Call like that of a vat.
+type caller struct{ Promise }
+
+func newCaller() *caller {
+	c := &caller{}
+	c.Init(capnp.Method{}, c)
+	return c
+}
 
 func (c *caller) PipelineSend(_ context.Context, transform []capnp.PipelineOp, s capnp.Send) (*capnp.Answer, capnp.ReleaseFunc) {
-	AllowRetake(c.promise, transform)
+	c.AllowRetake(transform)
 	return capnp.ErrorAnswer(s.Method, capnp.Unimplemented("a test")), func() {}
 }
 
@@ -21,27 +28,29 @@ func (c *caller) PipelineRecv(context.Context, []capnp.PipelineOp, capnp.Recv) c
 	panic("not called here")
 }
 
-func (c *caller) Fulfill(capnp.Ptr) {}
-func (c *caller) Reject(error)      {}
+func (c *caller) Go(f func()) { go f() }
+func (c *caller) WarnLate()   {}
+func (c *caller) End()        {}
+
+// heldFields returns through how many fields calls may be on their way, before Resolve and Release.
+func (c *caller) heldFields() int32 { return c.users.Load() - 2 }
 
 // TestBugLockedPromise shows the bug. It does not use a promise again that go-capnp has left locked.
 func TestBugLockedPromise(t *testing.T) {
 	needsFields(t)
-	c := &caller{}
-	c.promise = capnp.NewPromise(capnp.Method{}, c, nil)
+	c := newCaller()
 	c.promise.Answer().Field(1, nil).Client()
 	c.promise.Answer().Field(1, nil).Client()
-	if !IsLocked(c.promise) {
+	if !c.isLocked() {
 		t.Error("go-capnp has mended the bug: delete locked_promise.go")
 	}
 }
 
 func TestAllowRetake(t *testing.T) {
 	needsFields(t)
-	c := &caller{}
-	c.promise = capnp.NewPromise(capnp.Method{}, c, nil)
+	c := newCaller()
 	for range 256 {
-		if IsLocked(c.promise) {
+		if c.isLocked() {
 			t.Fatal("the promise stays locked")
 		}
 		_, release := c.promise.Answer().Field(1, nil).Client().SendCall(t.Context(), capnp.Send{})
@@ -54,30 +63,48 @@ func TestAllowRetake(t *testing.T) {
 // TestUnlockAbandoned takes a field twice, and then once more.
 func TestUnlockAbandoned(t *testing.T) {
 	needsFields(t)
-	c := &caller{}
-	c.promise = capnp.NewPromise(capnp.Method{}, c, nil)
+	c := newCaller()
 	field := c.promise.Answer().Field(1, nil)
 	field.Client()
-	if UnlockAbandoned(c.promise) {
-		t.Error("UnlockAbandoned() = true before the second take, want false")
+	if c.unlockAbandoned() {
+		t.Error("unlockAbandoned() = true before the second take, want false")
 	}
 	field.Client()
-	if !UnlockAbandoned(c.promise) {
-		t.Fatal("UnlockAbandoned() = false after the second take, want true")
+	if !c.unlockAbandoned() {
+		t.Fatal("unlockAbandoned() = false after the second take, want true")
 	}
 	field.Client()
-	if IsLocked(c.promise) {
+	if c.isLocked() {
 		t.Error("the next take has left the promise locked")
 	}
 	c.promise.Reject(capnp.Unimplemented("a test"))
 	c.promise.ReleaseClients()
 }
 
-// TestUnlockAbandonedBusy lets goroutines take turns with the lock, so that it is never free. UnlockAbandoned must not take it from them.
+// TestUnlockAbandonedTogether lets several goroutines find the same abandoned lock. Only one of them may unlock it.
+func TestUnlockAbandonedTogether(t *testing.T) {
+	needsFields(t)
+	c := newCaller()
+	c.promise.Answer().Field(1, nil).Client()
+	c.promise.Answer().Field(1, nil).Client()
+	var unlocks atomic.Int32
+	var all sync.WaitGroup
+	for range 16 {
+		all.Go(func() {
+			if c.unlockAbandoned() {
+				unlocks.Add(1)
+			}
+		})
+	}
+	if all.Wait(); unlocks.Load() != 1 {
+		t.Errorf("the lock was unlocked %d times, want 1", unlocks.Load())
+	}
+}
+
+// TestUnlockAbandonedBusy lets goroutines take turns with the lock, so that it is never free. unlockAbandoned must not take it from them.
 func TestUnlockAbandonedBusy(t *testing.T) {
 	needsFields(t)
-	c := &caller{}
-	c.promise = capnp.NewPromise(capnp.Method{}, c, nil)
+	c := newCaller()
 	mu := promiseLock.of(c.promise)
 	ctx, cancel := context.WithCancel(t.Context())
 	var users sync.WaitGroup
@@ -90,8 +117,8 @@ func TestUnlockAbandonedBusy(t *testing.T) {
 			}
 		})
 	}
-	if UnlockAbandoned(c.promise) {
-		t.Error("UnlockAbandoned() = true, although others use the lock")
+	if c.unlockAbandoned() {
+		t.Error("unlockAbandoned() = true, although others use the lock")
 	}
 	cancel()
 	users.Wait()
@@ -100,7 +127,8 @@ func TestUnlockAbandonedBusy(t *testing.T) {
 // lateCaller makes a call on field 1 of its promise while the promise resolves.
 type lateCaller struct{ caller }
 
-func (c *lateCaller) Reject(error) { AllowRetake(c.promise, []capnp.PipelineOp{{Field: 1}}) }
+func (c *lateCaller) Fulfill(capnp.Ptr) {}
+func (c *lateCaller) Reject(error)      { c.AllowRetake([]capnp.PipelineOp{{Field: 1}}) }
 
 // TestAllowRetakeWhileResolving checks that AllowRetake does not change the fields of a resolving promise, which go-capnp reads without a lock.
 func TestAllowRetakeWhileResolving(t *testing.T) {

@@ -1,7 +1,10 @@
 package capnpbugs
 
 import (
+	"cmp"
 	"reflect"
+	"runtime/debug"
+	"slices"
 	"sync"
 	"unsafe"
 
@@ -13,8 +16,20 @@ import (
 // ./check public sets it with the linker.
 var publicOnly string
 
-// isOn is false if go-capnp lacks a private field that this package uses. Then it is another version.
-var isOn = publicOnly == "" && hasFields()
+// isOn is true only for the version of go-capnp that the workarounds were written for.
+var isOn = publicOnly == "" && !isOtherVersion(debug.ReadBuildInfo()) && hasFields()
+
+// The version must be the one in go.mod. Before you change it, check each workaround against the new source.
+const capnpModule, capnpVersion = "capnproto.org/go/capnp/v3", "v3.1.0-alpha.2"
+
+// isOtherVersion reports whether the program was built with another version of go-capnp, or with a replacement. That may have the same
+// fields and behave differently. If the build does not list its modules, hasFields decides alone.
+func isOtherVersion(build *debug.BuildInfo, ok bool) bool {
+	return ok && slices.ContainsFunc(build.Deps, func(m *debug.Module) bool {
+		used := cmp.Or(m.Replace, m)
+		return m.Path == capnpModule && (used.Path != capnpModule || used.Version != capnpVersion)
+	})
+}
 
 // AreWorkedAround reports whether this is the version of go-capnp whose bugs the package works around.
 func AreWorkedAround() bool { return isOn }
@@ -31,14 +46,17 @@ func hasFields() (ok bool) {
 	serverPending.find("wg")
 	serverQueue.find("callQueue")
 
-	p := capnp.NewPromise(capnp.Method{}, capnp.NewAnswerQueue(capnp.Method{}), nil)
+	p := &Promise{promise: capnp.NewPromise(capnp.Method{}, capnp.NewAnswerQueue(capnp.Method{}), nil)}
+	p.users.Store(1) // p has no call that could end.
 	field := p.Answer().Field(0, nil).Client()
-	forget(p, "\x00\x00")
+	forget(p.promise, "\x00\x00")
 	s := field.Snapshot()
 	defer s.Release()
-	before := RedirectClient(field, s)
+	before := redirectClient(field, s)
 	before.Release()
-	RedirectFields(p, func([]capnp.PipelineOp) capnp.Client { return capnp.Client{} }, func() {}, func() {})
+	for _, taken := range takenFields(p.promise).Seq2() {
+		p.redirect(taken, capnp.Client{})
+	}
 
 	c, resolver := capnp.NewPromisedClient(server.New(nil, nil, nil))
 	defer c.Release()

@@ -1,6 +1,11 @@
 package capnpbugs
 
-import "testing"
+import (
+	"os"
+	"runtime/debug"
+	"strings"
+	"testing"
+)
 
 // needsFields skips a test if publicOnly has turned the package off. With another version of go-capnp the test fails, so that somebody checks
 // whether the bugs are mended there.
@@ -11,5 +16,26 @@ func needsFields(t *testing.T) {
 		t.Fatal("this version of go-capnp has other fields: are its bugs mended?")
 	default:
 		t.Skip("the private fields of go-capnp are not used")
+	}
+}
+
+// TestVersion reads go.mod, because a test binary does not list its modules.
+func TestVersion(t *testing.T) {
+	if mod, err := os.ReadFile("../../go.mod"); !strings.Contains(string(mod), capnpModule+" "+capnpVersion) {
+		t.Errorf("go.mod does not require go-capnp %s: check each workaround against the new version. Error: %v", capnpVersion, err)
+	}
+	for _, tt := range []struct {
+		dep  debug.Module
+		want bool
+	}{
+		{debug.Module{Path: capnpModule, Version: capnpVersion}, false},
+		{debug.Module{Path: "example.com/other", Version: "v1.0.0"}, false},
+		{debug.Module{Path: capnpModule, Version: "v3.1.0"}, true},
+		{debug.Module{Path: capnpModule, Version: capnpVersion, Replace: &debug.Module{Path: "example.com/fork", Version: capnpVersion}}, true},
+		{debug.Module{Path: capnpModule, Version: "v3.1.0", Replace: &debug.Module{Path: capnpModule, Version: capnpVersion}}, false},
+	} {
+		if got := isOtherVersion(&debug.BuildInfo{Deps: []*debug.Module{&tt.dep}}, true); got != tt.want {
+			t.Errorf("isOtherVersion(%+v) = %v, want %v", tt.dep, got, tt.want)
+		}
 	}
 }

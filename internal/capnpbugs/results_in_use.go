@@ -10,36 +10,35 @@ import (
 	"capnproto.org/go/capnp/v3"
 )
 
-// HoldDuringCalls calls hold for each field that was taken from p. It calls release for the field when no call is on its way through the
-// results any more: such a call still reads them. go-capnp may hold locks when release is called.
-//
-// The method Fulfill of p's resolver must call it. After that, go-capnp resolves the fields, and later calls go directly to
-// their capabilities.
-func HoldDuringCalls(p *capnp.Promise, hold, release func()) {
+// holdFields keeps the results while calls on the fields that were taken from p may still read them. It is called before go-capnp resolves the
+// fields. Later calls go directly to their capabilities.
+func (p *Promise) holdFields() {
 	if !isOn {
 		return
 	}
-	all := takenFields(p)
+	all := takenFields(p.promise)
 	if all.Len() == 0 { // Seq2 allocates memory.
 		return
 	}
 	for _, taken := range all.Seq2() {
-		holdDuringCalls(clientOf(taken), hold, release)
+		p.holdDuringCalls(clientOf(taken))
 	}
 }
 
-// holdDuringCalls calls hold, and calls release with the last reference to the hook of c, which calls hold while they look for their target.
-func holdDuringCalls(c capnp.Client, hold, release func()) {
+// holdDuringCalls keeps the results until the last reference to the hook of c is gone. Each call has one while it looks for its target.
+func (p *Promise) holdDuringCalls(c capnp.Client) {
 	s := c.Snapshot() // Otherwise go-capnp could use the field "release" meanwhile.
 	defer s.Release()
 	if !s.IsValid() {
 		return
 	}
-	hold()
+	p.users.Add(1)
 	field := private(&s, "hook", "cell", "release")
 	shutdown := field.Interface().(func())
 	field.Set(reflect.ValueOf(func() {
 		shutdown()
-		release()
+		if p.users.Add(-1) == 0 {
+			p.call.Go(p.end) // go-capnp may hold locks here.
+		}
 	}))
 }

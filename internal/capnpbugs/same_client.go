@@ -12,8 +12,15 @@ import (
 )
 
 // RedirectClient makes c, and all clients that AddRef has made from it, lead to another hook. It returns the hook to which they have led. The
-// caller must release it.
+// caller must release it. With another version of go-capnp, it does nothing, and the hook is not valid.
 func RedirectClient(c capnp.Client, to capnp.ClientSnapshot) (before capnp.ClientSnapshot) {
+	if !isOn {
+		return before
+	}
+	return redirectClient(c, to)
+}
+
+func redirectClient(c capnp.Client, to capnp.ClientSnapshot) (before capnp.ClientSnapshot) {
 	cursor := []string{"client", "state", "val", "cursor", "cell", "value", "hook"}
 	mu := private(&c, append(cursor, "mu")...).Addr().Interface().(*sync.Mutex)
 	hook := private(&c, append(cursor, "val")...)

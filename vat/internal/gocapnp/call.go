@@ -21,24 +21,14 @@ type call struct {
 	v       *Adapter
 	to      target
 	toRef   ref.Ref
-	promise *capnp.Promise
+	promise capnpbugs.Promise
 	clients []capnp.Client // for the capabilities in the results
 
-	// users counts those who need the results: the caller until it releases them, deliver until the caller has them, and calls that go-capnp
-	// still sends to a capability in them. The last one ends the call.
-	users      atomic.Int32
 	isReleased atomic.Bool // by the caller
 
 	streamed int                      // the size of a streaming call, which counts in the window of its client; otherwise -1
 	streams  atomic.Pointer[sync.Map] // by the paths of the capabilities in the results; nil if there are none
-
-	forUnknown // for a version of go-capnp that package capnpbugs does not know
 }
-
-var (
-	_ capnp.PipelineCaller      = (*call)(nil)
-	_ capnp.Resolver[capnp.Ptr] = (*call)(nil)
-)
 
 // callKey is the key of the call in the metadata of its answer.
 type callKey struct{}
@@ -91,8 +81,7 @@ func (c *call) start(m capnp.Method, err error) *capnp.Answer {
 	if err != nil {
 		c.Refuse(err)
 	}
-	c.users.Store(2) // the caller and deliver
-	c.promise = capnp.NewPromise(m, c, c)
+	c.promise.Init(m, c)
 	answer := c.promise.Answer()
 	answer.Metadata().Put(callKey{}, c)
 	c.Then(c.deliver)
@@ -107,23 +96,13 @@ func methodOf(m capnp.Method) rpc.Method {
 }
 
 func (c *call) PipelineSend(ctx context.Context, transform []capnp.PipelineOp, s capnp.Send) (*capnp.Answer, capnp.ReleaseFunc) {
-	capnpbugs.AllowRetake(c.promise, transform)
+	c.promise.AllowRetake(transform)
 	return c.v.send(ctx, s, target{call: c, path: pathOf(transform)})
 }
 
 func (c *call) PipelineRecv(ctx context.Context, transform []capnp.PipelineOp, r capnp.Recv) capnp.PipelineCaller {
 	return c.v.receive(ctx, r, target{call: c, path: pathOf(transform)})
 }
-
-// Fulfill implements capnp.Resolver. Calls on fields that were taken may still be on their way when the caller releases
-// the results. The results stay until these calls have found their targets.
-func (c *call) Fulfill(capnp.Ptr) {
-	c.resolves()
-	capnpbugs.HoldDuringCalls(c.promise, c.addUser, c.removeUserLocked)
-}
-
-// Reject implements capnp.Resolver.
-func (c *call) Reject(error) { c.resolves() }
 
 // copyArgs copies the parameters of a call that go-capnp has queued. If the caller has released one of their capabilities by
 // mistake, go-capnp panics.

@@ -79,11 +79,13 @@ func (v *Adapter) newClient(d graph.Destination) capnp.Client {
 // object that comes back. Calls on the server itself would be fast, too, but meet bugs of go-capnp by which a peer can end the process.
 func (c *client) replace(weak capnp.WeakClient, to capnp.Client, s capnp.ClientSnapshot) capnp.Client {
 	own, isUsed := weak.AddRef()
-	if !isUsed || !capnpbugs.AreWorkedAround() || EngineOf(own) != nil { // It may lead through another vat already.
+	if isUsed && EngineOf(own) == nil { // It may lead through another vat already.
+		c.server = capnpbugs.RedirectClient(own, s)
+	}
+	if !c.server.IsValid() {
 		c.v.After(turns.Func(own.Release))
 		return to
 	}
-	c.server = capnpbugs.RedirectClient(own, s)
 	c.v.After(turns.Func(to.Release))
 	return own
 }

@@ -26,8 +26,13 @@ func Methods(all []server.Method, s *capnpbugs.Server) []ref.Method {
 
 var errNoVat = errors.New("the method was called without a vat")
 
-// serve runs a method of capnpc-go's code, which needs a server.Call. Only a server of go-capnp makes one, for a call in its queue. If the
-// program has such a server, the method waits in the queue of s, and so never runs beside calls that have reached s without the vat.
+// serve runs a method of capnpc-go's code on this goroutine. The method needs a server.Call, which only a server of go-capnp can make, and that
+// server does not report Call.Go: it just begins its next call. So serve queues two calls of its own:
+//
+//  1. lend hands its server.Call to the method, and keeps the server busy until the method returns.
+//  2. noticeGo begins when lend has ended, or earlier if the method calls Go. Then it lets package ref begin the next call, too.
+//
+// s is the program's server, if it has one. Using its queue keeps the method from running beside calls that have reached s without the vat.
 func serve(ctx context.Context, s *capnpbugs.Server, method func(context.Context, *server.Call) error) error {
 	in := ref.IncomingOf(ctx)
 	if in == nil {
@@ -35,12 +40,12 @@ func serve(ctx context.Context, s *capnpbugs.Server, method func(context.Context
 	}
 	begun, returned := make(chan *server.Call), make(chan struct{})
 	defer close(returned)
-	holdTurn := func(_ context.Context, c *server.Call) error { // for method, until it returns or calls Go
+	lend := func(_ context.Context, c *server.Call) error {
 		begun <- c
 		<-returned
 		return nil
 	}
-	passTurn := func(context.Context, *server.Call) error { // to the next call, which waits in the queue of package ref
+	noticeGo := func(context.Context, *server.Call) error {
 		select {
 		case <-returned:
 		default:
@@ -48,7 +53,7 @@ func serve(ctx context.Context, s *capnpbugs.Server, method func(context.Context
 		}
 		return nil
 	}
-	enqueue(s, recvOf(in), []server.Method{{Impl: holdTurn}, {Method: capnp.Method{MethodID: 1}, Impl: passTurn}})
+	enqueue(s, recvOf(in), []server.Method{{Impl: lend}, {Method: capnp.Method{MethodID: 1}, Impl: noticeGo}})
 	c := <-begun
 	in.ServedBy(c)
 	defer in.ServedBy(nil) // Otherwise in would keep itself in memory.

@@ -61,7 +61,8 @@ func goOn(to capnp.Client, s *engine.Stream) {
 	}
 }
 
-// streaming records for each method that local code has called whether its calls are streaming.
+// streaming records for each method that local code has called whether its calls are streaming. That is a fact of the schema, so all vats share it.
+// It saves time, and it has the answer when an interceptor has hidden the caller from isStreamCall.
 var streaming = struct {
 	sync.RWMutex
 	methods map[rpc.Method]bool
