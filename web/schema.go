@@ -22,9 +22,11 @@ import (
 
 // A schemaSet has the types of a published object. Each type is read when it is first needed, because most objects use few of them.
 type schemaSet struct {
-	*dynamic.Codec // its mutex guards what follows
-	nodes          types.Nodes
-	interfaces     map[uint64][]*interfaceType // by id; they differ in their type arguments
+	*dynamic.Codec
+	nodes types.Nodes // only the codec uses them once interfaceFor has returned
+
+	mu         sync.Mutex
+	interfaces map[uint64][]*interfaceType // by id; they differ in their type arguments
 }
 
 // An interfaceType has the methods of an interface and of its superclasses.
@@ -131,8 +133,8 @@ func (s *schemaSet) interfaceOf(of types.Branded) *interfaceType {
 	if of.ID == 0 {
 		return nil
 	}
-	s.Lock()
-	defer s.Unlock()
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	for _, t := range s.interfaces[of.ID] {
 		if t.of.Brand.Equal(of.Brand) {
 			return t
@@ -145,17 +147,11 @@ func (s *schemaSet) interfaceOf(of types.Branded) *interfaceType {
 }
 
 func (t *interfaceType) read() error {
-	t.set.Lock()
-	defer t.set.Unlock()
-	n, err := t.set.nodes.FindKind(t.of.ID, schema.Node_Which_interface)
+	name, all, err := t.set.Interface(t.of)
 	if err != nil {
 		return err
 	}
-	all, err := t.set.nodes.Methods([]types.Branded{t.of})
-	if err != nil {
-		return err
-	}
-	t.name, t.byName = types.Name(n), map[string]*method{}
+	t.name, t.byName = name, map[string]*method{}
 	for _, m := range all {
 		x := &method{Method: m.Method, isStreaming: m.IsStreaming(), set: t.set, of: m}
 		x.load = sync.OnceValue(x.read)

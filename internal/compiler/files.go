@@ -11,7 +11,7 @@ import (
 	"capnproto.org/go/capnp/v3/std/capnp/compat/bytestream"
 	"capnproto.org/go/capnp/v3/std/capnp/compat/httpovercapnp"
 
-	"github.com/vatwork/vatwork/internal/dynamic"
+	"github.com/vatwork/vatwork/internal/schematext"
 	"github.com/vatwork/vatwork/internal/types"
 )
 
@@ -31,8 +31,7 @@ func StandardFolders(own string) (folders []string, err error) {
 	registry := &schemas.Registry{}
 	bytestream.RegisterSchema(registry)
 	httpovercapnp.RegisterSchema(registry)
-	s := dynamic.Schemas{Nodes: types.Nodes{Fetch: registry.Find}}
-	http, err := s.Describe(types.Unbranded([]uint64{httpovercapnp.HttpService_TypeID, bytestream.ByteStream_TypeID}))
+	http, err := schematext.File(&types.Nodes{Fetch: registry.Find}, types.Unbranded([]uint64{httpovercapnp.HttpService_TypeID, bytestream.ByteStream_TypeID}))
 	if err != nil {
 		return nil, err
 	}

@@ -8,6 +8,7 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
+	"github.com/vatwork/vatwork/internal/schematext"
 	"github.com/vatwork/vatwork/internal/types"
 )
 
@@ -115,7 +116,7 @@ func TestDescribeAnnotations(t *testing.T) {
 	if _, err := before.Add(capnpTool(t, "", "compile", "-o-", "testdata/annotated.capnp")); err != nil {
 		t.Fatal(err)
 	}
-	text, err := before.Describe([]types.Branded{{ID: annotated}})
+	text, err := schematext.File(&before.Nodes, []types.Branded{{ID: annotated}})
 	if err != nil {
 		t.Fatal(err)
 	}

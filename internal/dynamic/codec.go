@@ -15,12 +15,12 @@ import (
 type Codec struct {
 	dialect *Dialect
 
-	sync.Mutex // guards what follows. A Node does not change once it is loaded, so it is used without the mutex.
-	schemas    *types.Nodes
-	nodes      map[key]*Node
+	mu      sync.Mutex // guards what follows. A Node does not change once it is loaded, so it is used without the mutex.
+	schemas *types.Nodes
+	nodes   map[key]*Node
 }
 
-// NewCodec returns a codec for the types in schemas, which the mutex of the codec guards from now on.
+// NewCodec returns a codec for the types in schemas, which nobody else may use while other goroutines use the codec.
 func NewCodec(schemas *types.Nodes, d *Dialect) *Codec {
 	return &Codec{schemas: schemas, dialect: d, nodes: map[key]*Node{}}
 }
@@ -86,10 +86,22 @@ func (t *Type) isPointer() bool {
 
 // Struct returns the type of a struct, and reads its fields.
 func (c *Codec) Struct(of types.Branded) (*Type, error) {
-	c.Lock()
+	c.mu.Lock()
 	t := &Type{Kind: schema.Type_Which_structType, Of: of, Node: c.node(of.ID, schema.Node_Which_structNode)}
-	c.Unlock()
+	c.mu.Unlock()
 	return t, t.Node.load()
+}
+
+// Interface returns the name of an interface, and its methods with those that it inherits.
+func (c *Codec) Interface(of types.Branded) (name string, methods []types.Method, err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	n, err := c.schemas.FindKind(of.ID, schema.Node_Which_interface)
+	if err != nil {
+		return "", nil, err
+	}
+	methods, err = c.schemas.Methods([]types.Branded{of})
+	return types.Name(n), methods, err
 }
 
 // node returns a node that is read on first use. The caller must hold the mutex.
@@ -101,12 +113,13 @@ func (c *Codec) node(id uint64, kind schema.Node_Which) *Node {
 	return c.nodes[of]
 }
 
+// load reads n from the schema, once. Only the functions that it calls use types.Must: all others return errors.
 func (n *Node) load() (err error) {
 	if n.isLoaded.Load() {
 		return nil
 	}
-	n.codec.Lock()
-	defer n.codec.Unlock()
+	n.codec.mu.Lock()
+	defer n.codec.mu.Unlock()
 	if n.isLoaded.Load() {
 		return nil
 	}
@@ -141,53 +154,34 @@ func (n *Node) readStruct(declared schema.Node) {
 	if d.hasNotes && !n.union.isSet {
 		n.union = discriminatorOf(declared, "")
 	}
-	n.Fields = make([]Field, 0, len(all))
-	var members []Field // of the union
-	for _, x := range all {
-		f, err := n.field(declared, x)
-		if err != nil {
+	fields := make([]Field, len(all))
+	for i, x := range all {
+		var err error
+		if fields[i], err = n.field(declared, x); err != nil {
 			types.Fail(fmt.Errorf("%s: %w", x.Name, err))
 		}
-		switch {
-		case d.use == forPages && f.Kind == schema.Type_Which_void && !f.isMember(): // Go has no such fields either.
-		case d.hasNotes && f.isMember():
-			members = append(members, f)
-		default:
-			n.Fields = append(n.Fields, f)
-		}
 	}
-	n.Fields = append(n.Fields, members...)
+	n.Fields = d.arrange(fields)
 }
 
 // field reads a field of n. parent is the node in the schema.
 func (n *Node) field(parent schema.Node, declared types.Field) (f Field, err error) {
 	defer types.Recover(&err)
 	f = Field{declared: declared.Field, Name: declared.Name, Key: declared.Name, Member: declared.DiscriminantValue()}
-	d := n.codec.dialect
-	if d.use == forPages {
-		f.Key = types.Property(f.Name)
-	}
-	if d.hasNotes {
-		f.annotate(n.union.valueKey)
-	}
 	if declared.Which() == schema.Field_Which_group {
 		id := declared.Group().TypeId()
 		f.Type = Type{Kind: schema.Type_Which_structType, isGroup: true, Of: types.Branded{ID: id}, Node: n.codec.node(id, schema.Node_Which_structNode)}
-		f.Node.union = f.union
-		return f, nil
+	} else {
+		slot := declared.Slot()
+		f.Type = types.Must(n.codec.typeOf(types.Must(types.Brand(nil).Field(slot))))
+		f.Offset = slot.Offset()
+		if value := types.Must(slot.DefaultValue()); !f.isPointer() {
+			f.defaultBits = types.Bits(value)
+		} else if slot.HadExplicitDefault() {
+			f.defaultPtr = types.Must(types.Pointer(value, nil))
+		}
 	}
-	slot := declared.Slot()
-	f.Type = types.Must(n.codec.typeOf(types.Must(types.Brand(nil).Field(slot))))
-	f.Offset = slot.Offset()
-	value := types.Must(slot.DefaultValue())
-	switch {
-	case !f.isPointer():
-		f.defaultBits = types.Bits(value)
-	case slot.HadExplicitDefault():
-		f.defaultPtr = types.Must(types.Pointer(value, nil))
-	case f.Kind == schema.Type_Which_structType && d.use == forPages:
-		f.isEndless = isEndless(n.codec.schemas, &f, parent)
-	}
+	n.codec.dialect.adapt(&f, n, parent)
 	return f, nil
 }
 
@@ -233,8 +227,8 @@ func (f *Field) bound(parent *Type) (*Type, error) {
 		return nil, err
 	}
 	c := parent.Node.codec
-	c.Lock()
-	defer c.Unlock()
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	t, err = c.typeOf(of)
 	return &t, err
 }

@@ -7,57 +7,48 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/std/capnp/schema"
 	"github.com/go-json-experiment/json/jsontext"
+
+	"github.com/vatwork/vatwork/internal/jsontree"
 )
 
-// A Dialect says how text spells values.
+// A Dialect says how JSON spells values. There are two: Shell and CapnWeb.
 type Dialect struct {
-	use
-	hasNotes           bool      // follows the annotations of json.capnp
-	object, list       [2]string // around fields, and around elements
+	rules
 	comma, colon       string
+	list               [2]string // around elements
 	long               [2]string // around an integer with 64 bits
-	null               string    // the value of Void
 	nan, inf, minusInf string
-	maxText            int // bytes
+
+	hasNotes     bool // follows the annotations of json.capnp
+	omitsNull    bool // null pointers are left out, unless they show which member of a union is set
+	hasDoubles   bool // numbers are those of JavaScript: long ones are rounded, and too large ones are infinite
+	allowsHalves bool // a string may have half of a surrogate pair
+
+	maxText      int // bytes of JSON that a Writer writes
+	maxExpansion int // bytes of structs and lists that a Reader makes
 }
 
-// A use says who reads and writes the text.
-type use int
+// rules are the differences between dialects that need code.
+type rules interface {
+	// adapt sets what the dialect needs to know about a field of n. arrange returns the fields that JSON has, in their order.
+	adapt(f *Field, n *Node, declared schema.Node)
+	arrange(all []Field) []Field
 
-const (
-	forCommands use = iota // JSON as in the C++ library: with the annotations of json.capnp, and without null pointers
-	forPages               // JSON of Cap'n Web
-	forSchemas             // the schema language
-)
+	appendName(b []byte, name string) []byte // a key or an enumerant
+	appendText(b, text []byte) []byte
+	writeData(w *Writer, data []byte)
+	writeAny(w *Writer, t *Type, p capnp.Ptr) error // p has no known type, and is neither null nor a capability
 
-var (
-	// Shell is the JSON of commands.
-	Shell = Dialect{
-		use: forCommands, hasNotes: true, object: [2]string{"{", "}"}, list: [2]string{"[", "]"}, comma: ", ", colon: ": ", long: [2]string{`"`, `"`},
-		null: "null", nan: `"NaN"`, inf: `"Infinity"`, minusInf: `"-Infinity"`, maxText: maxResults,
-	}
-	// CapnWeb is the JSON of pages.
-	CapnWeb = Dialect{
-		use: forPages, object: [2]string{"{", "}"}, list: [2]string{"[[", "]]"}, comma: ",", colon: ":", long: [2]string{`["bigint","`, `"]`},
-		null: "null", nan: `["nan"]`, inf: `["inf"]`, minusInf: `["-inf"]`, maxText: MaxPage,
-	}
-	// literals are values in a schema.
-	literals = Dialect{
-		use: forSchemas, object: [2]string{"(", ")"}, list: [2]string{"[", "]"}, comma: ", ", colon: " = ",
-		null: "void", nan: "nan", inf: "inf", minusInf: "-inf", maxText: maxResults,
-	}
-)
-
-// Limits of the text of a value.
-const (
-	maxResults = 64 << 20
-	MaxPage    = 31 << 20 // bytes of the JSON of a result, or of the parameters of a callback, because capnweb takes 32 MiB; beyond: the call fails
-)
-
-// ErrLong is the error for a value with more text than MaxPage.
-var ErrLong = CapnWeb.checkLength(MaxPage + 1)
+	isDefault(t *Type, v jsontree.Value) bool // v stands for the default of the schema
+	takesText(t *Type) bool                   // a string can stand for a pointer without a known type
+	number(v jsontree.Value) string           // its text, which need not be valid; "" for other values
+	elements(v jsontree.Value) (array jsontree.Value, isList bool)
+	readData(r *Reader, seg *capnp.Segment, v jsontree.Value) (capnp.Ptr, error)
+	readFields(r *Reader, t *Type, to capnp.Struct, object jsontree.Value) error
+}
 
 func (d *Dialect) checkLength(n int) error {
 	if n <= d.maxText {
@@ -71,7 +62,7 @@ func (d *Dialect) appendBits(b []byte, t *Type, v uint64) ([]byte, error) {
 	unused := 64 - t.size
 	switch t.Kind {
 	case schema.Type_Which_void:
-		return append(b, d.null...), nil
+		return append(b, "null"...), nil
 	case schema.Type_Which_bool:
 		return strconv.AppendBool(b, v != 0), nil
 	case schema.Type_Which_int8, schema.Type_Which_int16, schema.Type_Which_int32:
@@ -103,20 +94,7 @@ func (d *Dialect) appendFloat(b []byte, v float64, size int) []byte {
 	if x := math.Abs(v); x != 0 && (x < 1e-6 || x >= 1e21) { // as in JavaScript
 		format = 'e'
 	}
-	if d.use == forSchemas {
-		format = 'g'
-	}
 	return strconv.AppendFloat(b, v, format, -1, size)
-}
-
-func appendText[T string | []byte](d *Dialect, b []byte, text T) []byte {
-	switch {
-	case d.use == forPages:
-		return AppendText(b, text)
-	case d.use == forSchemas:
-		return append(b, quoted(string(text))...)
-	}
-	return AppendVisible(b, string(AppendText(nil, text)))
 }
 
 // AppendText appends a string of JSON. Bytes that are not UTF-8 become U+FFFD, because browsers end a connection that has any.

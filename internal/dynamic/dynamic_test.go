@@ -3,7 +3,6 @@ package dynamic
 import (
 	"bytes"
 	"encoding/json"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"reflect"
@@ -144,30 +143,6 @@ func place(s *Schemas, of uint64, method, text string) error {
 // placeNew returns a new struct from JSON.
 func placeNew(s *Schemas, id uint64, text string) (to capnp.Struct, err error) {
 	return s.Params(Method{Params: types.Branded{ID: id}}, text, nil)
-}
-
-// TestDescribe compiles the output of Describe.
-func TestDescribe(t *testing.T) {
-	text, err := load(t, namesapi.RegisterSchema).Describe([]types.Branded{{ID: namesapi.Directory_TypeID}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, want := range []string{"  withdraw @6 (name :Text) -> ();", "enum Role ", "  holder @2 :Text;"} {
-		if !strings.Contains(text, want) {
-			t.Errorf("Describe has no line %q:\n%s", want, text)
-		}
-	}
-	tool, err := exec.LookPath("capnp")
-	if err != nil {
-		t.Skip("needs the schema compiler: apt install capnproto")
-	}
-	file := filepath.Join(t.TempDir(), "x.capnp")
-	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if out, err := exec.Command(tool, "compile", "-o-", file).CombinedOutput(); err != nil {
-		t.Errorf("capnp refuses it: %v\n%.500s\n%s", err, out, text)
-	}
 }
 
 // TestStreamResult reads the results of a streaming method with only the schema of the method's

@@ -8,6 +8,7 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
+	"github.com/vatwork/vatwork/internal/schematext"
 	"github.com/vatwork/vatwork/internal/types"
 )
 
@@ -137,7 +138,7 @@ func TestAnyPointer(t *testing.T) {
 func TestDescribeGeneric(t *testing.T) {
 	x := loadType(t, "testdata/generic.capnp", "Uses", usesID)
 	all := []types.Branded{{ID: storeID}, {ID: shopID}, {ID: usesID}}
-	text, err := x.Describe(all)
+	text, err := schematext.File(&x.Nodes, all)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -171,7 +172,7 @@ func (x toolType) wantSameDescribed(t *testing.T, text string, all []types.Brand
 		t.Fatal(err)
 	}
 	again := loadType(t, file, x.name, x.id)
-	if got, err := again.Describe(all); err != nil || got != text {
+	if got, err := schematext.File(&again.Nodes, all); err != nil || got != text {
 		t.Errorf("Describe of its own description = %v\n%s\nwant\n%s", err, got, text)
 	}
 	return again

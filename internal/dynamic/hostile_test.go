@@ -10,6 +10,7 @@ import (
 	"capnproto.org/go/capnp/v3/std/capnp/schema"
 
 	"github.com/vatwork/vatwork/internal/jsontree"
+	"github.com/vatwork/vatwork/internal/schematext"
 	"github.com/vatwork/vatwork/internal/types"
 )
 
@@ -92,8 +93,8 @@ func TestDamagedStruct(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			_, err = s.Describe([]types.Branded{{ID: id}})
-			t.Logf("Describe() = %v", err) // It may describe types that cannot be used.
+			_, err = schematext.File(&s.Nodes, []types.Branded{{ID: id}})
+			t.Logf("schematext.File() = %v", err) // It may describe types that cannot be used.
 			_, seg := capnp.NewSingleSegmentMessage(nil)
 			x, err := capnp.NewRootStruct(seg, capnp.ObjectSize{DataSize: 8, PointerCount: 1})
 			if err != nil {
@@ -147,8 +148,8 @@ func TestEndlessSuperclasses(t *testing.T) {
 	}}}
 	_, err := s.Method([]types.Branded{{ID: 1}}, "x")
 	wantError(t, "Method", err, "more than 1000 interfaces")
-	_, err = s.Describe([]types.Branded{{ID: 1}})
-	wantError(t, "Describe", err, "more than 10000 types")
+	_, err = schematext.File(&s.Nodes, []types.Branded{{ID: 1}})
+	wantError(t, "schematext.File", err, "more than 10000 types")
 }
 
 // TestLongResults prints a list whose elements have a long name in the schema.
@@ -318,8 +319,32 @@ func TestManyTypeParameters(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, err = s.Describe([]types.Branded{{ID: 7}})
-	wantError(t, "Describe", err, "damaged")
+	_, err = schematext.File(&s.Nodes, []types.Branded{{ID: 7}})
+	wantError(t, "schematext.File", err, "damaged")
+}
+
+// TestEndlessDefault describes a field whose default is a struct with a group that contains itself.
+func TestEndlessDefault(t *testing.T) {
+	s := &Schemas{}
+	_, err := s.Add(request(t, func(n schema.Node) {
+		n.SetId(7)
+		n.SetStructNode()
+		fields := types.Must(n.StructNode().NewFields(2))
+		setType(t, fields.At(0), 0, func(x schema.Type) {
+			x.SetStructType()
+			x.StructType().SetTypeId(7)
+		})
+		value := types.Must(capnp.NewStruct(n.Segment(), capnp.ObjectSize{DataSize: 8}))
+		types.Fail(types.Must(fields.At(0).Slot().NewDefaultValue()).SetStructValue(value.ToPtr()))
+		fields.At(1).SetCodeOrder(1)
+		fields.At(1).SetGroup()
+		fields.At(1).Group().SetTypeId(7)
+	}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = schematext.File(&s.Nodes, []types.Branded{{ID: 7}})
+	wantError(t, "schematext.File", err, "too many structs in each other")
 }
 
 // TestUnknownBrand uses a kind of brand that a future version of the C++ tool could write. It binds nothing.
@@ -358,9 +383,9 @@ func TestUnknownBrand(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	text, err := s.Describe([]types.Branded{{ID: 7}})
+	text, err := schematext.File(&s.Nodes, []types.Branded{{ID: 7}})
 	if err != nil || !strings.Contains(text, "x @0 :Box;") {
-		t.Errorf("Describe() = %s, %v, want a field without type parameters", text, err)
+		t.Errorf("schematext.File() = %s, %v, want a field without type parameters", text, err)
 	}
 	to, err := placeNew(s, 7, `{"x": {"x": {}}}`)
 	if err != nil {

@@ -1,6 +1,7 @@
 package dynamic
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -9,12 +10,10 @@ import (
 	jsonapi "capnproto.org/go/capnp/v3/std/capnp/compat/json"
 
 	"github.com/vatwork/vatwork/internal/jsontree"
-	"github.com/vatwork/vatwork/internal/types"
 )
 
 // json writes a Value of json.capnp, which can hold any JSON.
-func (w *Writer) json(v jsonapi.Value) (err error) {
-	defer types.Recover(&err)
+func (w *Writer) json(v jsonapi.Value) error {
 	w.depth++
 	defer func() { w.depth-- }()
 	if w.depth > maxDepth {
@@ -31,27 +30,36 @@ func (w *Writer) json(v jsonapi.Value) (err error) {
 	case jsonapi.Value_Which_number:
 		w.Text = w.dialect.appendFloat(w.Text, v.Number(), 64)
 	case jsonapi.Value_Which_stringValue:
-		w.Text = appendText(w.dialect, w.Text, types.Must(v.StringValue()))
+		text, err := v.StringValueBytes()
+		w.Text = w.dialect.appendText(w.Text, text)
+		return err
 	case jsonapi.Value_Which_array:
-		all := types.Must(v.Array())
+		all, err := v.Array()
 		w.Text = append(w.Text, '[')
-		for i := range all.Len() {
+		for i := 0; err == nil && i < all.Len(); i++ {
 			if i > 0 {
 				w.Text = append(w.Text, w.dialect.comma...)
 			}
-			types.Fail(w.json(all.At(i)))
+			err = w.json(all.At(i))
 		}
 		w.Text = append(w.Text, ']')
+		return err
 	case jsonapi.Value_Which_object:
-		all := types.Must(v.Object())
+		all, err := v.Object()
 		w.Text = append(w.Text, '{')
-		for i := range all.Len() {
-			w.key(types.Must(all.At(i).Name()))
-			types.Fail(w.json(types.Must(all.At(i).Value())))
+		for i := 0; err == nil && i < all.Len(); i++ {
+			name, nameErr := all.At(i).Name()
+			value, valueErr := all.At(i).Value()
+			w.key(name)
+			err = cmp.Or(nameErr, valueErr, w.json(value))
 		}
 		w.Text = append(w.Text, '}')
+		return err
 	case jsonapi.Value_Which_raw:
-		raw := types.Must(v.Raw())
+		raw, err := v.Raw()
+		if err != nil {
+			return err
+		}
 		if !json.Valid([]byte(raw)) {
 			return errors.New("a raw value is no JSON")
 		}

@@ -64,25 +64,13 @@ func (r *Reader) bits(t *Type, v jsontree.Value) (uint64, error) {
 	return uint64(n) & (math.MaxUint64 >> (64 - size)), nil
 }
 
-// number returns the text of a number, or a text that is none. 64-bit integers do not fit into JavaScript numbers: commands write them as
-// strings, and pages as in ["bigint", "5"].
-func (r *Reader) number(v jsontree.Value) string {
-	switch {
-	case r.dialect.use == forPages && v.IsExpression("bigint") && v.Len() == 2:
-		v = v.Element(1)
-	case !v.Is('0') && (r.dialect.use == forPages || !v.Is('"')):
-		return ""
-	}
-	return string(v.Raw())
-}
-
 const maxExact = 15 // digits of whole numbers that JavaScript always writes exactly
 
 // digits returns a whole number without exponent and fraction, or a text that is not a number. Many programs write whole numbers as 1e3 or
 // 1000.0. JavaScript writes 2 ** 60 as 1152921504606847000, which is another number, so digits computes the exact one.
 func (r *Reader) digits(v jsontree.Value) string {
-	text := r.number(v)
-	isRounded := r.dialect.use == forPages && len(text) > maxExact
+	text := r.dialect.number(v)
+	isRounded := r.dialect.hasDoubles && len(text) > maxExact
 	if !v.Is('0') || !isRounded && text != "-0" && !strings.ContainsAny(text, ".eE") {
 		return text
 	}
@@ -103,18 +91,13 @@ func (r *Reader) digits(v jsontree.Value) string {
 
 // float returns the bits of a floating-point number with 32 or 64 bits.
 func (r *Reader) float(v jsontree.Value, size int) (uint64, error) {
-	text := r.number(v)
+	text := r.dialect.number(v)
 	if v.Is('n') { // as in JavaScript
 		text = "NaN"
 	}
-	for _, name := range []string{"nan", "inf", "-inf"} {
-		if r.dialect.use == forPages && v.IsExpression(name) {
-			text = name
-		}
-	}
 	x, err := strconv.ParseFloat(text, size)
 	switch isTooLarge := errors.Is(err, strconv.ErrRange); {
-	case isTooLarge && r.dialect.use != forPages:
+	case isTooLarge && !r.dialect.hasDoubles:
 		greatest := math.MaxFloat64
 		if size == 32 {
 			greatest = math.MaxFloat32
@@ -136,7 +119,7 @@ func (r *Reader) textOf(v jsontree.Value) ([]byte, error) {
 		return nil, Want("a text", v)
 	}
 	text, raw := v.Bytes(), v.Raw()
-	if r.dialect.use != forPages && count(text, "\ufffd") > count(raw, "\ufffd")+count(bytes.ToLower(raw), `\ufffd`) { // Pages may cut a text anywhere.
+	if !r.dialect.allowsHalves && count(text, "\ufffd") > count(raw, "\ufffd")+count(bytes.ToLower(raw), `\ufffd`) {
 		return nil, fmt.Errorf("%q is no text: it has half of a pair such as \\ud83d\\ude00", text)
 	}
 	return text, nil
@@ -151,30 +134,6 @@ func (r *Reader) newText(seg *capnp.Segment, v jsontree.Value) (capnp.Ptr, error
 	}
 	x, err := capnp.NewTextFromBytes(seg, text)
 	return x.ToPtr(), err
-}
-
-// newData returns Data. A command can give an array of numbers, or a string with the bytes.
-func (r *Reader) newData(seg *capnp.Segment, v jsontree.Value) (capnp.Ptr, error) {
-	switch {
-	case r.dialect.use == forPages:
-		if v.IsExpression("blob") && v.Len() == 3 {
-			v = v.Element(2)
-		}
-		if !v.IsExpression("bytes") || v.Len() < 2 {
-			return capnp.Ptr{}, Want("a Uint8Array", v)
-		}
-		return newEncoded(seg, "base64", v.Element(1))
-	case v.Is('"'):
-		text, err := r.textOf(v)
-		if err != nil {
-			return capnp.Ptr{}, err
-		}
-		x, err := capnp.NewData(seg, text)
-		return x.ToPtr(), err
-	case v.Is('['):
-		return r.list(&Type{Kind: schema.Type_Which_uint8, size: 8}, seg, v)
-	}
-	return capnp.Ptr{}, Want(`Data, as in "text" or [1, 255]`, v)
 }
 
 // newEncoded returns Data from a string in base64 or hex.

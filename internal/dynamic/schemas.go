@@ -47,7 +47,7 @@ func (s *Schemas) Results(m Method, results capnp.Struct) (json.RawMessage, erro
 
 // Call returns a call of m as JSON: an object with the name of the method and the parameters.
 func (s *Schemas) Call(m Method, params capnp.Struct) (json.RawMessage, error) {
-	b, err := s.write(append(appendText(&Shell, []byte{'{'}, m.MethodName), Shell.colon...), m.Params, params)
+	b, err := s.write(append(Shell.appendName([]byte{'{'}, m.MethodName), Shell.colon...), m.Params, params)
 	return append(b, '}'), err
 }
 
@@ -73,7 +73,7 @@ func (w *capNames) WriteCap(t *Type, _ capnp.Ptr) {
 	if n, err := w.schemas.FindKind(t.Of.ID, schema.Node_Which_interface); t.Of.ID != 0 && err == nil {
 		name = types.Name(n)
 	}
-	w.Text = append(appendText(w.dialect, append(w.Text, `{"cap": `...), name), '}')
+	w.Text = append(w.dialect.appendName(append(w.Text, `{"cap": `...), name), '}')
 }
 
 // SizeOfResults returns the size of the results of m.
@@ -205,18 +205,22 @@ func (s *Schemas) Capability(m Method, path []string) (ops []capnp.PipelineOp, i
 			err = fmt.Errorf("the results of %s: %w", m.MethodName, err)
 		}
 	}()
-	defer types.Recover(&err)
-	in := types.Must(s.begin().Struct(m.Results))
-	for {
-		f := in.choose(path)
-		in = types.Must(f.In(in))
+	in, err := s.begin().Struct(m.Results)
+	for err == nil {
+		var f *Field
+		if f, err = in.choose(path); err == nil {
+			in, err = f.In(in)
+		}
+		if err != nil {
+			break
+		}
 		path = path[min(1, len(path)):]
 		if !in.isGroup {
 			ops = append(ops, capnp.PipelineOp{Field: uint16(f.Offset)})
 		}
 		switch {
 		case in.Kind == schema.Type_Which_structType:
-			types.Fail(in.Node.load())
+			err = in.Node.load()
 		case in.Kind == schema.Type_Which_interface && len(path) == 0:
 			return ops, []types.Branded{in.Of}, nil
 		case (in.IsCap || in.IsAny) && len(path) == 0:
@@ -225,36 +229,52 @@ func (s *Schemas) Capability(m Method, path []string) (ops []capnp.PipelineOp, i
 			return nil, nil, fmt.Errorf("%s is no capability", f.Name)
 		}
 	}
+	return nil, nil, err
 }
 
 // choose returns the first field of path, or the only capability if path is empty.
-func (t *Type) choose(path []string) (chosen *Field) {
-	var found, names []string
-	for i := range t.Node.Fields {
-		f := &t.Node.Fields[i]
-		if len(path) > 0 && f.Name == path[0] || len(path) == 0 && types.Must(f.In(t)).IsCap {
-			chosen, found = f, append(found, f.Name)
+func (t *Type) choose(path []string) (*Field, error) {
+	if len(path) > 0 {
+		var names []string
+		for i, f := range t.Node.Fields {
+			if f.Name == path[0] {
+				return &t.Node.Fields[i], nil
+			}
+			names = append(names, f.Name)
 		}
+		return nil, fmt.Errorf("there is no field %q%s", path[0], Nearest(path[0], names))
+	}
+	found, err := t.capabilities()
+	switch {
+	case err != nil:
+		return nil, err
+	case len(found) == 0:
+		return nil, errors.New("none of their fields is a capability")
+	case len(found) == 1:
+		return found[0], nil
+	}
+	var names []string
+	for _, f := range found {
 		names = append(names, f.Name)
 	}
-	switch {
-	case len(found) == 1:
-	case len(path) > 0:
-		types.Fail(fmt.Errorf("there is no field %q%s", path[0], Nearest(path[0], names)))
-	case len(found) == 0:
-		types.Fail(errors.New("none of their fields is a capability"))
-	default:
-		types.Fail(fmt.Errorf("%d of the fields are capabilities: name one, as in .%s", len(found), strings.Join(found, " or .")))
-	}
-	return chosen
+	return nil, fmt.Errorf("%d of the fields are capabilities: name one, as in .%s", len(names), strings.Join(names, " or ."))
 }
 
 // Capabilities returns the fields of a struct that are capabilities.
-func (s *Schemas) Capabilities(in types.Branded) (found []*Field, err error) {
-	defer types.Recover(&err)
-	of := types.Must(s.begin().Struct(in))
-	for i := range of.Node.Fields {
-		if f := &of.Node.Fields[i]; types.Must(f.In(of)).IsCap {
+func (s *Schemas) Capabilities(in types.Branded) ([]*Field, error) {
+	t, err := s.begin().Struct(in)
+	if err != nil {
+		return nil, err
+	}
+	return t.capabilities()
+}
+
+func (t *Type) capabilities() (found []*Field, err error) {
+	for i := range t.Node.Fields {
+		f := &t.Node.Fields[i]
+		if of, err := f.In(t); err != nil {
+			return nil, err
+		} else if of.IsCap {
 			found = append(found, f)
 		}
 	}

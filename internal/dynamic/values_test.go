@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/vatwork/vatwork/internal/schematext"
 	"github.com/vatwork/vatwork/internal/types"
 )
 
@@ -112,7 +113,7 @@ func TestReadableData(t *testing.T) {
 func TestDescribeValues(t *testing.T) {
 	x := loadType(t, "testdata/values.capnp", "Values", valuesID)
 	all := []types.Branded{{ID: valuesID}}
-	text, err := x.Describe(all)
+	text, err := schematext.File(&x.Nodes, all)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,14 +1,10 @@
 package dynamic
 
 import (
-	"bytes"
 	"encoding/base64"
 	"encoding/hex"
-	"errors"
 	"fmt"
 	"strconv"
-	"unicode"
-	"unicode/utf8"
 
 	"capnproto.org/go/capnp/v3"
 	jsonapi "capnproto.org/go/capnp/v3/std/capnp/compat/json"
@@ -48,11 +44,11 @@ func (w *Writer) Struct(t *Type, from capnp.Struct) error {
 	if t.isJSON() && w.dialect.hasNotes {
 		return w.json(jsonapi.Value(from))
 	}
-	w.Text = append(w.Text, w.dialect.object[0]...)
+	w.Text = append(w.Text, '{')
 	if err := w.members(t, "", from); err != nil {
 		return err
 	}
-	w.Text = append(w.Text, w.dialect.object[1]...)
+	w.Text = append(w.Text, '}')
 	return nil
 }
 
@@ -79,7 +75,7 @@ func (w *Writer) members(t *Type, prefix string, from capnp.Struct) error {
 		}
 		if f.isMember() && n.union.tag != "" {
 			w.key(prefix + n.union.tag)
-			if w.Text = appendText(w.dialect, w.Text, f.variant); f.Kind == schema.Type_Which_void {
+			if w.Text = w.dialect.appendName(w.Text, f.variant); f.Kind == schema.Type_Which_void {
 				continue
 			}
 		}
@@ -87,12 +83,8 @@ func (w *Writer) members(t *Type, prefix string, from capnp.Struct) error {
 		if f.isFlat {
 			err = w.flat(f, t, prefix+f.prefix, from)
 		} else {
-			begin := len(w.Text)
-			w.key(joined(prefix, f.Key))
+			w.key(prefix + f.Key)
 			err = w.Field(f, t, from)
-			if w.dialect.use == forSchemas && f.isGroup && !w.showsChoice(f) && bytes.HasSuffix(w.Text, []byte("= ()")) {
-				w.Text = w.Text[:begin] // It has only defaults.
-			}
 		}
 		if err == nil {
 			err = w.dialect.checkLength(len(w.Text))
@@ -105,44 +97,17 @@ func (w *Writer) members(t *Type, prefix string, from capnp.Struct) error {
 	return nil
 }
 
-// showsChoice reports whether f is needed to see which member of its union is set. In a schema, that is the first one by default.
-func (w *Writer) showsChoice(f *Field) bool {
-	return f.isMember() && (f.Member != 0 || w.dialect.use != forSchemas)
-}
-
-// omits reports whether f is left out. Commands leave out null pointers, and schemas all defaults.
+// omits reports whether f is left out.
 func (w *Writer) omits(f *Field, from capnp.Struct) bool {
-	switch {
-	case w.dialect.use == forPages || f.isGroup || w.showsChoice(f):
-		return false
-	case f.isPointer():
-		return !from.HasPtr(uint16(f.Offset))
-	}
-	return w.dialect.use == forSchemas && types.ReadBits(from, f.Offset*f.size, f.size) == 0
+	return w.dialect.omitsNull && f.isPointer() && !f.isMember() && !from.HasPtr(uint16(f.Offset))
 }
 
 // key writes the key of a field into the object that the text ends in.
 func (w *Writer) key(key string) {
-	if last := w.Text[len(w.Text)-1]; last != w.dialect.object[0][0] {
+	if last := w.Text[len(w.Text)-1]; last != '{' {
 		w.Text = append(w.Text, w.dialect.comma...)
 	}
-	switch {
-	case w.dialect.use == forSchemas:
-		w.Text = append(w.Text, key...)
-	case w.dialect.use == forPages: // Names need no escape sequences.
-		w.Text = append(append(append(w.Text, '"'), key...), '"')
-	default:
-		w.Text = appendText(w.dialect, w.Text, key)
-	}
-	w.Text = append(w.Text, w.dialect.colon...)
-}
-
-// joined saves a call for the usual case that there is no prefix.
-func joined(prefix, key string) string {
-	if prefix == "" {
-		return key
-	}
-	return prefix + key
+	w.Text = append(w.dialect.appendName(w.Text, key), w.dialect.colon...)
 }
 
 // flat writes the fields of f, which is flattened, into the object that the text ends in.
@@ -196,7 +161,7 @@ func (w *Writer) encoded(format string, data []byte) {
 	if format == "base64" {
 		text = base64.StdEncoding.EncodeToString(data)
 	}
-	w.Text = appendText(w.dialect, w.Text, text)
+	w.Text = AppendText(w.Text, text)
 }
 
 // bits writes a value that is no pointer.
@@ -208,72 +173,33 @@ func (w *Writer) bits(t *Type, v uint64) (err error) {
 	if err := t.Node.load(); err != nil {
 		return err
 	}
-	switch {
-	case v >= uint64(len(t.Node.names)): // of a newer version
+	if v < uint64(len(t.Node.names)) {
+		w.Text = w.dialect.appendName(w.Text, t.Node.names[v])
+	} else { // of a newer version
 		w.Text = strconv.AppendUint(w.Text, v, 10)
-	case w.dialect.use == forSchemas:
-		w.Text = append(w.Text, t.Node.names[v]...)
-	default:
-		w.Text = appendText(w.dialect, w.Text, t.Node.names[v])
 	}
 	return nil
 }
 
 // pointer writes the value that p points to. Null is an empty object, unless it is a capability.
 func (w *Writer) pointer(t *Type, p capnp.Ptr) error {
-	switch t.Kind {
-	case schema.Type_Which_text:
-		w.Text = appendText(w.dialect, w.Text, p.TextBytes())
-		return nil
-	case schema.Type_Which_data:
-		w.data(p.Data())
-		return nil
-	case schema.Type_Which_structType:
-		return w.Struct(t, p.Struct())
-	case schema.Type_Which_list:
-		return w.list(t.element, p.List())
-	}
-	text := p.TextBytes()
 	switch {
+	case t.Kind == schema.Type_Which_text:
+		w.Text = w.dialect.appendText(w.Text, p.TextBytes())
+	case t.Kind == schema.Type_Which_data:
+		w.dialect.writeData(w, p.Data())
+	case t.Kind == schema.Type_Which_structType:
+		return w.Struct(t, p.Struct())
+	case t.Kind == schema.Type_Which_list:
+		return w.list(t.element, p.List())
 	case !p.IsValid():
 		w.Text = append(w.Text, "null"...)
 	case p.Interface().IsValid():
 		w.Caps.WriteCap(t, p)
-	case text != nil && !t.IsCap && (w.dialect.use == forPages || isReadable(text)): // Nearly all such lists of bytes are texts.
-		w.Text = appendText(w.dialect, w.Text, text)
-	case w.dialect.use == forPages:
-		return errors.New("a value of any type can only be a text or an object")
-	case p.Struct().IsValid():
-		w.Text = append(w.Text, `{"any": "struct"}`...)
 	default:
-		w.Text = append(w.Text, `{"any": "list"}`...)
+		return w.dialect.writeAny(w, t, p)
 	}
 	return nil
-}
-
-func (w *Writer) data(data []byte) {
-	switch {
-	case w.dialect.use == forSchemas:
-		w.Text = appendText(w.dialect, w.Text, data)
-	case w.dialect.use == forPages:
-		w.Text = append(base64.RawStdEncoding.AppendEncode(append(w.Text, `["bytes","`...), data), `"]`...)
-	case w.ReadableData && isReadable(data):
-		w.Text = appendText(w.dialect, w.Text, data)
-	default:
-		w.Text = append(w.Text, '[')
-		for i, x := range data {
-			if i > 0 {
-				w.Text = append(w.Text, w.dialect.comma...)
-			}
-			w.Text = strconv.AppendUint(w.Text, uint64(x), 10)
-		}
-		w.Text = append(w.Text, ']')
-	}
-}
-
-// isReadable reports whether text is UTF-8 with only printable characters and spaces.
-func isReadable(text []byte) bool {
-	return utf8.Valid(text) && !bytes.ContainsFunc(text, func(r rune) bool { return !unicode.IsPrint(r) && !unicode.IsSpace(r) })
 }
 
 func (w *Writer) list(t *Type, l capnp.List) (err error) {

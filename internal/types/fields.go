@@ -48,10 +48,13 @@ func Pointer(v schema.Value, err error) (capnp.Ptr, error) {
 	return capnp.Struct(v).Ptr(0) // All pointers share this place in the union.
 }
 
-// Note returns the text of an annotation on x, if x has the annotation.
-func Note(x interface {
+// Annotated is a part of the schema that can have annotations.
+type Annotated interface {
 	Annotations() (schema.Annotation_List, error)
-}, id uint64) (text string, found bool, err error) {
+}
+
+// Note returns the text of an annotation on x, if x has the annotation.
+func Note(x Annotated, id uint64) (text string, found bool, err error) {
 	all, err := x.Annotations()
 	for i := range Length(all) {
 		if all.At(i).Id() == id {
@@ -60,6 +63,16 @@ func Note(x interface {
 		}
 	}
 	return "", false, err
+}
+
+// Argument returns a text in the struct that is the value of an annotation.
+func Argument(of schema.Annotation, i uint16) (string, error) {
+	p, err := Pointer(of.Value())
+	if err != nil {
+		return "", err
+	}
+	text, err := p.Struct().Ptr(i)
+	return text.Text(), err
 }
 
 // NoMember is the discriminant of a field that is in no union.

@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"github.com/vatwork/vatwork/internal/schematext"
 )
 
 func newCallCommand() *cobra.Command {
@@ -79,7 +81,7 @@ address of any server of Cap'n Proto: unix:PATH or tcp:HOST:PORT.`,
 		func(ctx context.Context, on target, _ []string) error {
 			schemas, unlock := x.catalog.lock(ctx)
 			defer unlock()
-			text, err := schemas.Describe(on.interfaces)
+			text, err := schematext.File(&schemas.Nodes, on.interfaces)
 			if err == nil {
 				fmt.Fprint(x.out, visible(text))
 			}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/vatwork/vatwork/internal/control"
 	"github.com/vatwork/vatwork/internal/dynamic"
+	"github.com/vatwork/vatwork/internal/schematext"
 	"github.com/vatwork/vatwork/internal/storeapi"
 	"github.com/vatwork/vatwork/internal/types"
 	"github.com/vatwork/vatwork/settings"
@@ -139,7 +140,7 @@ func (x *caller) suggestStep(schemas *dynamic.Schemas, interfaces []types.Brande
 			}
 			found = append(found, suggestion("+", "call another method of the same object"))
 			if !hasParams {
-				signature, err := schemas.Signature(m)
+				signature, err := schematext.Signature(&schemas.Nodes, m)
 				return cobra.AppendActiveHelp(found, visible(m.MethodName+" "+signature)), err
 			}
 			return found, nil
@@ -160,7 +161,7 @@ func (x *caller) suggestStep(schemas *dynamic.Schemas, interfaces []types.Brande
 		return nil, err
 	}
 	for _, m := range methods {
-		signature, err := schemas.Signature(m)
+		signature, err := schematext.Signature(&schemas.Nodes, m)
 		if err != nil {
 			return nil, err
 		}

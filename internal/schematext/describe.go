@@ -1,4 +1,4 @@
-package dynamic
+package schematext
 
 import (
 	"errors"
@@ -14,16 +14,16 @@ import (
 	"github.com/vatwork/vatwork/internal/types"
 )
 
-// Describe returns a schema file that declares interfaces and all types that they use.
-func (s *Schemas) Describe(interfaces []types.Branded) (text string, err error) {
+// File returns a schema file that declares interfaces and all types that they use.
+func File(s *types.Nodes, interfaces []types.Branded) (text string, err error) {
 	defer types.Recover(&err)
 	d := newDescription(s)
 	for _, of := range interfaces {
 		d.ids = append(d.ids, of.ID)
 	}
 	for i := 0; i < len(d.ids); i++ {
-		if d.Len() > maxResults {
-			return "", fmt.Errorf("the description has more than %d MiB", maxResults>>20)
+		if d.Len() > maxText {
+			return "", fmt.Errorf("the description has more than %d MiB", maxText>>20)
 		}
 		if len(d.ids) > maxTypes {
 			return "", fmt.Errorf("the object has more than %d types", maxTypes)
@@ -44,7 +44,7 @@ func (s *Schemas) Describe(interfaces []types.Branded) (text string, err error) 
 }
 
 // Signature returns the type parameters, the parameters and the results of a method in the schema language.
-func (s *Schemas) Signature(m Method) (text string, err error) {
+func Signature(s *types.Nodes, m types.Method) (text string, err error) {
 	defer types.Recover(&err)
 	n := types.Must(s.FindKind(m.InterfaceID, schema.Node_Which_interface))
 	methods := types.Must(n.Interface().Methods())
@@ -54,18 +54,22 @@ func (s *Schemas) Signature(m Method) (text string, err error) {
 	return newDescription(s).signature(n, methods.At(int(m.MethodID))), nil
 }
 
-const maxTypes = 10_000 // of a description
+// Limits of a description.
+const (
+	maxTypes = 10_000
+	maxText  = 64 << 20 // bytes
+)
 
 // A description is a schema file that is being written.
 type description struct {
-	*Schemas
+	*types.Nodes
 	strings.Builder
 	ids      []uint64          // declared, or still to be declared
 	names    map[string]uint64 // ids of the declared names; type parameters have ofParameters
 	nameOfID map[uint64]string
 	same     map[string]int // how many other types share each name
 	hasJSON  bool           // the file uses json.capnp
-	literals *Writer        // of defaults
+	defaults literals       // Its limits are for their sum: a damaged schema can use one value in many places.
 
 	parameterNames map[types.Parameter]string
 	ofMethod       []string // type parameters of the method that is being declared
@@ -74,9 +78,10 @@ type description struct {
 // ofParameters stands for the id of type parameters in names.
 const ofParameters = 0
 
-func newDescription(s *Schemas) *description {
+func newDescription(s *types.Nodes) *description {
 	return &description{
-		Schemas: s, names: map[string]uint64{}, nameOfID: map[uint64]string{}, same: map[string]int{}, parameterNames: map[types.Parameter]string{}, literals: newLiterals(s),
+		Nodes: s, names: map[string]uint64{}, nameOfID: map[uint64]string{}, same: map[string]int{}, parameterNames: map[types.Parameter]string{},
+		defaults: literals{Nodes: s},
 	}
 }
 
@@ -192,7 +197,7 @@ const maxIndent = 200
 
 // declareFields writes the fields of a struct or group.
 func (d *description) declareFields(n schema.Node, indent string) {
-	if len(indent) > maxIndent || d.Len() > maxResults { // In a damaged schema, a group can contain itself.
+	if len(indent) > maxIndent || d.Len() > maxText { // In a damaged schema, a group can contain itself.
 		types.Fail(errors.New("the schema has too many groups in each other"))
 	}
 	isOpen := false
@@ -252,4 +257,41 @@ func (d *description) typeName(t types.Type) string {
 		return "UInt" + name[4:]
 	}
 	return strings.ToUpper(name[:1]) + name[1:]
+}
+
+// annotations returns the annotations of json.capnp on a declaration, in the schema language. It leaves
+// out damaged ones.
+func (d *description) annotations(of types.Annotated) string {
+	var b strings.Builder
+	all, _ := of.Annotations()
+	for i := range types.Length(all) {
+		a := all.At(i)
+		switch a.Id() {
+		case jsonapi.Name:
+			if p, err := types.Pointer(a.Value()); err == nil {
+				fmt.Fprintf(&b, " $Json.name(%s)", quoted(p.Text()))
+			}
+		case jsonapi.Flatten:
+			fmt.Fprintf(&b, " $Json.flatten(%s)", argumentList(a, "prefix"))
+		case jsonapi.Discriminator:
+			fmt.Fprintf(&b, " $Json.discriminator(%s)", argumentList(a, "name", "valueName"))
+		case jsonapi.Base64:
+			b.WriteString(" $Json.base64")
+		case jsonapi.Hex:
+			b.WriteString(" $Json.hex")
+		}
+	}
+	d.hasJSON = d.hasJSON || b.Len() > 0
+	return b.String()
+}
+
+// argumentList returns the texts in the struct that is the value of an annotation, as in `name = "kind"`.
+func argumentList(a schema.Annotation, names ...string) string {
+	var all []string
+	for i, name := range names {
+		if text, err := types.Argument(a, uint16(i)); err == nil && text != "" {
+			all = append(all, name+" = "+quoted(text))
+		}
+	}
+	return strings.Join(all, ", ")
 }

@@ -1,0 +1,149 @@
+package dynamic
+
+import (
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"slices"
+
+	"capnproto.org/go/capnp/v3"
+	"capnproto.org/go/capnp/v3/std/capnp/schema"
+
+	"github.com/vatwork/vatwork/internal/jsontree"
+	"github.com/vatwork/vatwork/internal/types"
+)
+
+// CapnWeb is the JSON of pages: see package web.
+var CapnWeb = Dialect{
+	rules: capnWeb{}, comma: ",", colon: ":", list: [2]string{"[[", "]]"}, long: [2]string{`["bigint","`, `"]`},
+	nan: `["nan"]`, inf: `["inf"]`, minusInf: `["-inf"]`, hasDoubles: true, allowsHalves: true, maxText: MaxPage, maxExpansion: maxExpansion,
+}
+
+const (
+	MaxPage      = 31 << 20 // bytes of the JSON of a result, or of the parameters of a callback, because capnweb takes 32 MiB; beyond: the call fails
+	maxExpansion = 64 << 20 // bytes of structs and lists in the parameters of a call from a page; beyond: the call fails
+)
+
+// ErrLong is the error for a value with more text than MaxPage.
+var ErrLong = CapnWeb.checkLength(MaxPage + 1)
+
+type capnWeb struct{}
+
+func (capnWeb) adapt(f *Field, n *Node, declared schema.Node) {
+	f.Key = types.Property(f.Name)
+	if f.Kind == schema.Type_Which_structType && !f.isGroup && !f.declared.Slot().HadExplicitDefault() {
+		f.isEndless = isEndless(n.codec.schemas, f, declared)
+	}
+}
+
+// arrange leaves out Void, unless it is in a union. Go has no such fields either.
+func (capnWeb) arrange(all []Field) []Field {
+	return slices.DeleteFunc(all, func(f Field) bool { return f.Kind == schema.Type_Which_void && !f.isMember() })
+}
+
+// appendName escapes nothing, because the names are those of the program's own schemas.
+func (capnWeb) appendName(b []byte, name string) []byte {
+	return append(append(append(b, '"'), name...), '"')
+}
+
+func (capnWeb) appendText(b, text []byte) []byte { return AppendText(b, text) }
+
+func (capnWeb) writeData(w *Writer, data []byte) {
+	w.Text = append(base64.RawStdEncoding.AppendEncode(append(w.Text, `["bytes","`...), data), `"]`...)
+}
+
+func (capnWeb) writeAny(w *Writer, t *Type, p capnp.Ptr) error {
+	if t.IsCap || p.TextBytes() == nil {
+		return errors.New("a value of any type can only be a text or an object")
+	}
+	w.Text = AppendText(w.Text, p.TextBytes())
+	return nil
+}
+
+func (capnWeb) isDefault(_ *Type, v jsontree.Value) bool { return v.IsNothing() }
+func (capnWeb) takesText(t *Type) bool                   { return !t.IsCap }
+
+func (capnWeb) number(v jsontree.Value) string {
+	switch {
+	case v.Is('0'):
+		return string(v.Raw())
+	case v.IsExpression("bigint") && v.Len() == 2:
+		return string(v.Element(1).Raw())
+	case v.IsExpression("nan"), v.IsExpression("inf"), v.IsExpression("-inf"):
+		return v.First().Text()
+	}
+	return ""
+}
+
+func (capnWeb) elements(v jsontree.Value) (jsontree.Value, bool) {
+	if v.IsArray() {
+		return v.First(), true
+	}
+	return v, false
+}
+
+func (capnWeb) readData(_ *Reader, seg *capnp.Segment, v jsontree.Value) (capnp.Ptr, error) {
+	if v.IsExpression("blob") && v.Len() == 3 {
+		v = v.Element(2)
+	}
+	if !v.IsExpression("bytes") || v.Len() < 2 {
+		return capnp.Ptr{}, Want("a Uint8Array", v)
+	}
+	return newEncoded(seg, "base64", v.Element(1))
+}
+
+// readFields takes each field by its property, or else by its name in the schema.
+func (capnWeb) readFields(r *Reader, t *Type, to capnp.Struct, object jsontree.Value) error {
+	if err := t.Node.load(); err != nil {
+		return err
+	}
+	properties := cursor{object: object, next: object.First(), left: object.Len() / 2}
+	chosen, null := make([]*Field, 0, 2), make([]*Field, 0, 2)
+	for i := range t.Node.Fields {
+		f := &t.Node.Fields[i]
+		v, found := properties.get(f.Key)
+		if !found && f.Key != f.Name {
+			v, found = properties.get(f.Name)
+		}
+		if !found || v.IsExpression("undefined") {
+			continue
+		}
+		if err := r.Field(f, t, to, v); err != nil {
+			return fmt.Errorf("%s: %w", f.Key, err)
+		}
+		if f.isMember() && isNull(&f.Type, v) {
+			null = append(null, f)
+		} else if f.isMember() {
+			chosen = append(chosen, f)
+		}
+	}
+	if err := choose(to, t.Node, chosen, null, ""); err != nil || properties.left == 0 {
+		return err
+	}
+	var known []string
+	for _, f := range t.Node.Fields {
+		known = append(known, f.Key, f.Name)
+	}
+	return checkKeys(object, known)
+}
+
+// A cursor finds the values of an object. It is fast if they have the order of the schema, as most have.
+type cursor struct {
+	object jsontree.Value
+	next   jsontree.Value // the key after the last one that was found
+	left   int            // values that were not found yet
+}
+
+func (c *cursor) get(key string) (v jsontree.Value, found bool) {
+	if c.left == 0 {
+		return v, false
+	}
+	if c.next.IsBefore(c.object.Next()) && c.next.Equals(key) {
+		v = c.next.Next()
+	} else if v, found = c.object.Member(key); !found {
+		return v, false
+	}
+	c.left--
+	c.next = v.Next()
+	return v, true
+}
