@@ -238,7 +238,7 @@ func (c *Call) dispatch() error {
 	switch {
 	case c.isPosted():
 		c.e.Loop.Post(c)
-	case host != nil:
+	case host != nil && !c.params.hasOwn():
 		c.e.Loop.Join(c)
 	default:
 		c.e.Loop.Do(c)

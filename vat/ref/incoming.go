@@ -272,6 +272,9 @@ func (m *Incoming) conclude(err error) turns.Event {
 	return nil
 }
 
+// canWait reports whether the results of m may wait for those of later calls.
+func (m *Incoming) canWait() bool { return m.call.From != nil && !m.results.hasOwn() }
+
 // returned is the event that a method has returned.
 type returned Incoming
 

@@ -218,6 +218,9 @@ func (r *reference) end() any {
 	}
 	var end graph.Destination
 	e.Loop.Run(func() { end = graph.End(r.to) })
+	if end == released { // All released references lead there.
+		return r
+	}
 	if o, ok := end.(*session.Object); ok {
 		if b, ok := o.Host.(*binding); ok {
 			return b.object

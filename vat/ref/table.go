@@ -2,6 +2,7 @@ package ref
 
 import (
 	"errors"
+	"slices"
 
 	"capnproto.org/go/capnp/v3"
 
@@ -42,6 +43,12 @@ func (t *table) releaseOthers() {
 			x.Release()
 		}
 	}
+}
+
+// hasOwn reports whether a reference was made for an object of the program. Until the turn that passes it on, the message doesn't hold
+// that object, and a Release would shut it down. So that turn must not wait for others.
+func (t *table) hasOwn() bool {
+	return slices.ContainsFunc(t.refs, func(x Ref) bool { return x.r.own != nil })
 }
 
 // add returns the pointer for x.
