@@ -22,7 +22,8 @@ func (l *Loop) addDeferred(e Event) (mustRun bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.appendLocked(e)
-	return len(l.queue) >= maxDeferred && l.claimLocked()
+	n := len(l.queue)
+	return (n >= maxDeferred || l.Limit > 0 && 2*n >= l.Limit) && l.claimLocked() // A full loop refuses calls.
 }
 
 func (l *Loop) claim() bool {

@@ -67,6 +67,19 @@ func TestDefer(t *testing.T) {
 	})
 }
 
+// TestDeferWithLowLimit shows that events which only wait for others don't fill the loop: calls would be refused, though the vat is idle.
+func TestDeferWithLowLimit(t *testing.T) {
+	inBubble(t, func(t *testing.T, r *recorder) {
+		r.Limit = 4
+		for n := range 2 * r.Limit {
+			r.Defer(r.event(n))
+			if synctest.Wait(); r.IsFull() {
+				t.Fatalf("the loop is full after %d events", n+1)
+			}
+		}
+	})
+}
+
 // TestJoin wakes three callers. The calls of the first two wait for the third one, which makes none.
 func TestJoin(t *testing.T) {
 	inBubble(t, func(t *testing.T, r *recorder) {
