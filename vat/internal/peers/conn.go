@@ -78,12 +78,13 @@ const (
 	smallFrame = 256     // is enough for most frames without their payload
 )
 
-// join is like queue, for a small message that n-1 others follow. Their frames share one piece of memory, and one place in the queue.
-func (c *conn) join(m *rpc.Message, n int) (frame []byte, err error) {
-	size := m.Payload.Size + smallFrame
-	if cap(c.joined)-len(c.joined) < size {
+// join is like queue, for the first message of out, which is small. The frames of small messages share one piece of memory, and one place
+// in the queue.
+func (c *conn) join(out []rpc.Message) (frame []byte, err error) {
+	m := &out[0]
+	if cap(c.joined)-len(c.joined) < m.Payload.Size+smallFrame {
 		c.queueJoined()
-		c.joined = c.actor.Buffer(min(n*size, maxWaiting))
+		c.joined = c.actor.Buffer(joinedSize(out))
 	}
 	start := len(c.joined)
 	if c.joined, err = c.codec.Append(c.joined, m); err != nil {
@@ -92,6 +93,14 @@ func (c *conn) join(m *rpc.Message, n int) (frame []byte, err error) {
 	c.urgency = max(c.urgency, urgencyOf(m))
 	c.peer.all.tapOut(&c.hello, c.joined[start:])
 	return c.joined[start:], nil
+}
+
+// joinedSize returns the memory for the small messages at the beginning of out. What stays unused would count in no limit.
+func joinedSize(out []rpc.Message) (size int) {
+	for i := 0; i < len(out) && out[i].Payload.Size <= maxJoined && size < maxWaiting; i++ {
+		size += out[i].Payload.Size + smallFrame
+	}
+	return min(size, maxWaiting)
 }
 
 // queueJoined adds the frames of join to the queue.

@@ -130,7 +130,7 @@ func (p *peer) send() turns.Task {
 	out := p.session.Take(p.spare)
 	p.spare = out
 	for i := range out {
-		if err := p.encode(&out[i], len(out)-i); err != nil {
+		if err := p.encode(out[i:]); err != nil {
 			p.all.cfg.Logger.Error("message cannot be sent", "peer", p.id, "err", err)
 			p.session.End(err)
 			break
@@ -152,8 +152,9 @@ func (p *peer) isTrusted() bool {
 	return !isCluster || id.IsTwoParty() || members.NameOf(id) != ""
 }
 
-// encode queues m for the connection, and keeps it if the peer may never read it there. m is the first of n messages.
-func (p *peer) encode(m *rpc.Message, n int) error {
+// encode queues the first message of out for the connection, and keeps it if the peer may never read it there.
+func (p *peer) encode(out []rpc.Message) error {
+	m := &out[0]
 	if m.Exception != nil {
 		if public := m.Exception.ForStranger(); public != m.Exception && !p.isTrusted() {
 			m.Exception = public
@@ -166,7 +167,7 @@ func (p *peer) encode(m *rpc.Message, n int) error {
 		return err
 	}
 	if m.Payload.Size <= maxJoined && c.actor.CanJoin() {
-		frame, err := c.join(m, n)
+		frame, err := c.join(out)
 		if err == nil {
 			p.keepUnread(frame)
 		}
