@@ -50,3 +50,25 @@ func TestTryWriteTLS(t *testing.T) {
 }
 
 func first[T any](x, _ T) T { return x }
+
+// A fullSocket takes nothing without waiting.
+type fullSocket struct{ io.Writer }
+
+func (fullSocket) TryWrite([]byte) (int, error) { return 0, nil }
+
+// TestCloseTLSWhenFull closes a connection whose socket has no room for the goodbye. Without that, the peer takes the end for a cut.
+func TestCloseTLSWhenFull(t *testing.T) {
+	a, b := connect(t, listenTLS(t, Config{}), listenTLS(t, Config{}))
+	from, isQuick := a.(*streamConn).stream.(*quick.TLS)
+	if !isQuick {
+		t.Skip("this build has no quick sockets")
+	}
+	raw := from.NetConn().(*tlsSocket)
+	from, raw.out = quick.NewTLS(from.Conn, fullSocket{raw.socket})
+	if err := from.Close(); err != nil {
+		t.Error(err)
+	}
+	if _, err := b.ReadFrame(); err != io.EOF {
+		t.Errorf("%v, want io.EOF", err)
+	}
+}

@@ -16,8 +16,9 @@ type TLS struct {
 	*tls.Conn
 	records records
 
-	mu    sync.Mutex // held while a method writes
-	ahead int        // bytes at the beginning of the next write whose records are in the queue already
+	mu      sync.Mutex // held while a method writes
+	ahead   int        // bytes at the beginning of the next write whose records are in the queue already
+	isEnded bool       // the goodbye was sent, or that has failed
 }
 
 const (
@@ -70,6 +71,22 @@ func (c *TLS) write(p []byte, to func([]byte) (int, error)) (n int, err error) {
 func (c *TLS) CloseWrite() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	return c.goodbyeLocked()
+}
+
+// Close implements net.Conn. As in crypto/tls, it says goodbye first, unless it has to end a write.
+func (c *TLS) Close() error {
+	if c.mu.TryLock() {
+		if c.ahead == 0 && !c.isEnded {
+			_ = c.goodbyeLocked() // The peer may be gone.
+		}
+		c.mu.Unlock()
+	}
+	return c.Conn.Close()
+}
+
+func (c *TLS) goodbyeLocked() error {
+	c.isEnded = true
 	c.records.hold(0)
 	if err := c.Conn.CloseWrite(); err != nil {
 		return err
