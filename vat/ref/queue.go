@@ -140,7 +140,10 @@ func (job *run) finish(x *entry, answer turns.Event, r *turns.Reader, step uint6
 		e.Loop.Do(answer)
 		return r.End(step)
 	}
-	return job.e.Loop.Finish(r, step, answer)
+	isReading = job.e.Loop.Finish(r, step, answer)
+	// The context ends before the next method begins. Before Finish, that would cancel the calls whose references are in the results.
+	x.work.(*Incoming).End()
+	return isReading
 }
 
 // next returns the next entry. If there is none, it returns nil, and ends the run.

@@ -45,3 +45,27 @@ func TestReturnReference(t *testing.T) {
 		}
 	})
 }
+
+// TestContextEndsBeforeNextMethod runs two methods on a reader, where the results of the first one wait for the second one.
+func TestContextEndsBeforeNextMethod(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		defer time.Sleep(time.Minute) // for timers of the vats
+		var first context.Context
+		seen := make(chan error, 1)
+		x := ref.New([]ref.Method{
+			ref.Handle(open, func(ctx context.Context, _ *ref.Incoming) error {
+				first = ctx
+				thenGreet(t.Context(), ref.Self[anyShop](ctx).Ref, "next")
+				return nil
+			}),
+			ref.Handle(greet, func(context.Context, *ref.Incoming) error {
+				seen <- first.Err()
+				return nil
+			}),
+		}, nil)
+		defer callOpen(t.Context(), startPair(t, vat.Config{Offer: anyShop{x}}).shop).Release()
+		if <-seen == nil {
+			t.Error("the context of a method that has returned has not ended")
+		}
+	})
+}
