@@ -25,7 +25,7 @@ const (
 	// pieceBytes is how much is encrypted for one system call. The peer decrypts one piece while this side encrypts the next.
 	pieceBytes = 128 << 10
 	// maxRecordBytes bounds the queue. Only a peer that asks for new keys again and again, and never reads, can fill it.
-	maxRecordBytes = 8 * pieceBytes
+	maxRecordBytes = pieceBytes + pieceBytes/4
 	// goodbyeWait is how long CloseWrite waits for the peer, as in crypto/tls.
 	goodbyeWait = 5 * time.Second
 )
