@@ -198,7 +198,7 @@ func (c *Call) prepare() (err error) {
 		return err
 	}
 	c.e = c.to.engineFor(c.ctx)
-	localize(c.e, c.params.refs)
+	c.params.bind(c.e)
 	if host := c.to.host.Load(); host != nil && !c.isPosted() && c.e.Connections.AwaitRoom(c.ctx, host) != nil {
 		return engine.CallerError(c.ctx)
 	}
@@ -238,7 +238,7 @@ func (c *Call) dispatch() error {
 	switch {
 	case c.isPosted():
 		c.e.Loop.Post(c)
-	case host != nil && !c.params.hasOwn():
+	case host != nil:
 		c.e.Loop.Join(c)
 	default:
 		c.e.Loop.Do(c)

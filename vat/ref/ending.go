@@ -102,7 +102,7 @@ func Early(ctx context.Context, refs ...Object) error {
 		return errEarlyTwice
 	}
 	e := m.binding.e
-	localize(e, early.results.refs)
+	early.results.bind(e)
 	e.Loop.Do(turns.Func(func() { m.call.Results.SetPipeline(early.content, passAll(e, early.results.refs)) }))
 	return nil
 }

@@ -253,7 +253,7 @@ func (m *Incoming) conclude(err error) turns.Event {
 	}
 	if err = m.bound.end(err); err == nil {
 		err = m.results.err
-		localize(e, m.results.refs)
+		m.results.bind(e)
 	}
 	if !m.hasTail { // Otherwise the tail call answers the caller.
 		m.err = err
@@ -271,9 +271,6 @@ func (m *Incoming) conclude(err error) turns.Event {
 	}
 	return nil
 }
-
-// canWait reports whether the results of m may wait for those of later calls.
-func (m *Incoming) canWait() bool { return m.call.From != nil && !m.results.hasOwn() }
 
 // returned is the event that a method has returned.
 type returned Incoming

@@ -131,12 +131,12 @@ func (job *run) Run(r *turns.Reader) (isReading bool) {
 	}
 }
 
-// finish hands the answer of x to its vat, and ends the step of r. Only results in the reader's vat wait for those of later calls.
+// finish hands the answer of x to its vat, and ends the step of r. Only results for peers of the reader's vat wait for those of later calls.
 func (job *run) finish(x *entry, answer turns.Event, r *turns.Reader, step uint64) (isReading bool) {
 	if answer == nil {
 		return r.End(step)
 	}
-	if e := x.binding.e; e != job.e || !x.work.(*Incoming).canWait() {
+	if e := x.binding.e; e != job.e || x.work.(*Incoming).call.From == nil {
 		e.Loop.Do(answer)
 		return r.End(step)
 	}

@@ -28,6 +28,7 @@ type reference struct {
 	own           *object      // the object, if object.ref made r; otherwise nil
 	client        capnp.Client // that r was made from, if any. r owns it. go-capnp keeps more data with it, such as that of a live reference
 	isIntercepted bool         // calls go through client: see Through
+	isOfMessage   bool         // only a message has r, until its turn: see table.bind
 
 	// e is the vat that calls go through. For a new object, it is set when the object is first called or passed on. The loop of e owns to
 	// and waiters.
@@ -97,11 +98,10 @@ func (r *reference) release(post func(*engine.Engine, turns.Event)) {
 		return
 	}
 	held.Add(-1)
-	if r.own != nil {
-		r.own.unuse()
-	}
 	if e := r.e.Load(); e != nil {
 		post(e, (*releasing)(r))
+	} else if r.own != nil {
+		r.own.unuse()
 	}
 }
 
@@ -109,6 +109,9 @@ func (r *reference) release(post func(*engine.Engine, turns.Event)) {
 type releasing reference
 
 func (r *releasing) Handle() {
+	if r.own != nil {
+		r.e.Load().After(turns.Func(r.own.unuse))
+	}
 	if r.to != nil {
 		(*reference)(r).breakOff(released)
 		if c := r.client; c.IsValid() {

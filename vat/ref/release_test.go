@@ -84,6 +84,45 @@ func TestReleaseAfterStart(t *testing.T) {
 	})
 }
 
+// TestReleaseBeforeTurn releases an object right after it was passed in a call, while another goroutine runs the loop.
+func TestReleaseBeforeTurn(t *testing.T) {
+	for _, isOfOtherVat := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			defer time.Sleep(time.Minute) // for timers of the vats
+			p := newPair(t, &shop{greet: polite}, vat.Config{})
+			var client *engine.Engine
+			spy := newShop(&shop{greet: func(ctx context.Context, _ string) (string, error) {
+				client, _ = engine.Serving(ctx)
+				return "", nil
+			}})
+			if _, err := callAsk(t.Context(), p.shop, spy, ""); err != nil {
+				t.Fatal(err)
+			}
+			s := &shop{ended: make(chan struct{}), greet: polite}
+			passed := newShop(s)
+			if isOfOtherVat { // A call without a vat gives the reference one of its own.
+				if _, err := callGreet(t.Context(), passed, "first"); err != nil {
+					t.Fatal(err)
+				}
+			}
+
+			mayGoOn := make(chan struct{})
+			go client.Loop.Run(func() { <-mayGoOn })
+			synctest.Wait()
+			c := ref.Begin(t.Context(), p.shop, ask, two, 0)
+			c.Params().SetRef(0, passed)
+			c.Start()
+			passed.Release()
+			wantAlive(t, s)
+			close(mayGoOn)
+			if err := c.Wait().Err(); err != nil {
+				t.Error(err)
+			}
+			c.End()
+		})
+	}
+}
+
 func TestReleasedAreNotSame(t *testing.T) {
 	p := newPair(t, &shop{greet: polite}, vat.Config{})
 	a, b := callOpen(t.Context(), p.shop), callOpen(t.Context(), p.shop)

@@ -2,7 +2,6 @@ package ref
 
 import (
 	"errors"
-	"slices"
 
 	"capnproto.org/go/capnp/v3"
 
@@ -45,10 +44,16 @@ func (t *table) releaseOthers() {
 	}
 }
 
-// hasOwn reports whether a reference was made for an object of the program. Until the turn that passes it on, the message doesn't hold
-// that object, and a Release would shut it down. So that turn must not wait for others.
-func (t *table) hasOwn() bool {
-	return slices.ContainsFunc(t.refs, func(x Ref) bool { return x.r.own != nil })
+// bind prepares the references for a message of e. The message holds its objects only from its turn on, and the program may release them
+// before. So their releases have to follow that turn, in the same loop.
+func (t *table) bind(e *engine.Engine) {
+	localize(e, t.refs)
+	for i, x := range t.refs {
+		if own := x.r.own; own != nil && !x.r.e.CompareAndSwap(nil, e) && x.r.e.Load() != e { // The object serves several vats.
+			t.refs[i] = own.ref()
+			t.refs[i].r.isOfMessage = true
+		}
+	}
 }
 
 // add returns the pointer for x.
@@ -75,7 +80,9 @@ func passAll(e *engine.Engine, refs []Ref) []graph.Destination {
 	}
 	all := make([]graph.Destination, len(refs))
 	for i, x := range refs {
-		all[i] = x.r.destinationFor(e)
+		if all[i] = x.r.destinationFor(e); x.r.isOfMessage {
+			x.Release()
+		}
 	}
 	return all
 }
