@@ -14,6 +14,7 @@ import (
 // TestImportsGoOneWay.
 var mayImport = map[string][]string{
 	"actors":         {"internal"},
+	"compiler":       {"internal"},
 	"transport":      {"actors", "internal"},
 	"vat":            {"transport", "actors", "internal"},
 	"vat/names":      {"internal/directoryapi", "internal/follow", "vat", "transport", "internal"},
@@ -45,7 +46,7 @@ var mayImport = map[string][]string{
 	"web":      {".", "vat", "actors", "internal"},
 	"examples": {".", "saved", "settings", "web", "web/client", "vat", "cluster", "transport", "actors"},
 	"bench":    {".", "saved", "web", "vat", "cluster", "transport", "actors", "examples", "internal"},
-	"cmd":      {".", "saved", "internal/directoryapi", "internal/storeapi", "settings", "vat/names", "vat", "cluster", "transport", "actors", "examples", "internal", "internal/control"},
+	"cmd":      {".", "compiler", "saved", "internal/directoryapi", "internal/storeapi", "settings", "vat/names", "vat", "cluster", "transport", "actors", "examples", "internal", "internal/control"},
 }
 
 // partOf returns the part that a folder belongs to.
