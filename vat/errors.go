@@ -52,7 +52,7 @@ func ReasonOf(err error) string {
 }
 
 // WithDetail returns an error that wraps err and carries data for the program that gets it. The data can be anything, such as JSON or a
-// Cap'n Proto message. The id tells its kind: make one with `capnp id`. The data is sent as an Exception.Detail of rpc.capnp, so
+// Cap'n Proto message. The id tells its kind: make one with `vatgen id`. The data is sent as an Exception.Detail of rpc.capnp, so
 // programs with the C++ library can send and read it, too.
 //
 // Callers in other vats get the first 16 details of an error, with at most 16 KiB in all. Each ErrorCode counts as one.

@@ -4,7 +4,7 @@
 //	go get -tool github.com/vatwork/vatwork/cmd/vatgen
 //	go tool vatgen greeting/greeting.capnp
 //
-// It needs the schema compiler: apt install capnproto, or brew install capnp. For "go generate", add this line to a Go file beside the schema:
+// It has a schema compiler of its own, so it needs only Go. For "go generate", add this line to a Go file beside the schema:
 //
 //	//go:generate go tool vatgen greeting.capnp
 //
@@ -79,6 +79,19 @@
 //
 //	import type { Greeter } from "./greeting/greeting.vat.d.ts"
 //
+// # Other commands
+//
+// A new schema begins with an id, which the first of these commands prints. The second one formats all schemas below the current folder, and has
+// the flags -l and -w of gofmt:
+//
+//	go tool vatgen id
+//	go tool vatgen fmt -w .
+//
+// "vatgen compile" stands in for "capnp compile", with its flags -o, -I and --src-prefix. It runs the plugins of other languages, which write
+// code for the schemas. With -o-, it prints the CodeGeneratorRequest that they read:
+//
+//	go tool vatgen compile -o rust:src greeting/greeting.capnp
+//
 // # Changes
 //
 // This command compares all schemas below the current folder with a Git revision, another folder or a file. It prints the changes that make old
@@ -95,21 +108,36 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"strings"
 
 	"github.com/vatwork/vatwork/cmd/vatgen/internal/code"
 	"github.com/vatwork/vatwork/cmd/vatgen/internal/model"
 	"github.com/vatwork/vatwork/cmd/vatgen/internal/source"
 	"github.com/vatwork/vatwork/cmd/vatgen/internal/typescript"
+	"github.com/vatwork/vatwork/compiler/syntax"
 )
+
+const usage = `usage: vatgen [flags] greeting/greeting.capnp...  write Go code
+       vatgen -against main                       find changes that break old programs
+       vatgen id                                  print an id for a new schema
+       vatgen fmt [-l] [-w] [FILE or FOLDER]...   format schemas
+       vatgen compile -o PLUGIN FILE...           run the plugin of another language
+`
 
 func main() {
 	if err := run(os.Args[1:]); err != nil {
-		fmt.Fprintln(os.Stderr, "vatgen:", err)
+		if all, _ := errors.AsType[syntax.Errors](err); len(all) == 0 || !strings.HasPrefix(err.Error(), all[0].File) { // Editors look for it there.
+			fmt.Fprint(os.Stderr, "vatgen: ")
+		}
+		fmt.Fprintln(os.Stderr, err)
 		os.Exit(exitCode(err))
 	}
 }
 
 func run(args []string) error {
+	if len(args) > 0 && commands[args[0]] != nil {
+		return commands[args[0]](args[1:], os.Stdin, os.Stdout)
+	}
 	var o source.Options
 	flags := flag.NewFlagSet("vatgen", flag.ExitOnError)
 	flags.StringVar(&o.Out, "o", "", "`folder` for the code, seen from that of the schema, which has it otherwise")
@@ -123,7 +151,7 @@ func run(args []string) error {
 		"Without schemas, compare all below this folder")
 	fail := flags.String("fail", failOnMessages, "exit with 1 if -against finds changes that break `messages`. With \"programs\", also if they break only these")
 	flags.Usage = func() {
-		fmt.Fprint(flags.Output(), "usage: vatgen [flags] greeting/greeting.capnp...\n       vatgen -against main\n")
+		fmt.Fprint(flags.Output(), usage)
 		flags.PrintDefaults()
 	}
 	if err := flags.Parse(args); err != nil {
@@ -141,7 +169,6 @@ func run(args []string) error {
 	if err != nil {
 		return err
 	}
-	defer l.Close()
 	if len(l.Sources) == 0 {
 		fmt.Fprintln(os.Stderr, "vatgen: there is no code to write, because these schemas declare only annotations")
 		return nil

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"os"
 	"path/filepath"
 	"strings"
@@ -88,6 +89,10 @@ func TestSchemasOfOthers(t *testing.T) {
 	if !strings.Contains(read(t, "a/a.vat.go"), `"example.com/user/twoparty"`) {
 		t.Error("the package of the other schema is not imported")
 	}
+	if err := run([]string{"-capnpgo=false", "-o", "twoparty", "/capnp/rpc.capnp"}); err != nil { // A second standard file joins the package.
+		t.Fatal(err)
+	}
+	runGo(t, dir, "vet", "./...")
 }
 
 // TestImportsOfImports imports a schema that imports a schema of another module.
@@ -121,8 +126,7 @@ func TestErrors(t *testing.T) {
 		{"a file that is not there", nil, []string{"a/a.capnp", "no such file"}},
 		{"a folder", map[string]string{"a/a.capnp/a.capnp": person}, []string{"a/a.capnp is a folder", "*.capnp"}},
 		{"a mistake in a schema", map[string]string{"a/a.capnp": "@0xb329c2347609f1e1;\nstruct A { b @0 :C; }\n"},
-			[]string{"a/a.capnp:2:", "Not defined: C"}},
-		{"line ends of old Macs", map[string]string{"a/a.capnp": "# Persons\r" + strings.ReplaceAll(person, "\n", "\r")}, []string{"a/a.capnp:", "carriage returns"}},
+			[]string{"a/a.capnp:2:", "C is not declared"}},
 		{"a comment in Latin-1", map[string]string{"a/a.capnp": person + "# caf\xe9\n"}, []string{"a/a.capnp:", "not in UTF-8"}},
 		{"a package of capnpc-go", map[string]string{"a/a.capnp": person, "a/a.capnp.go": "package a\n"},
 			[]string{"programs may import that", "vatgen -o api a.capnp"}},
@@ -135,8 +139,10 @@ interface A { close @0 (force :Bool); }
 interface B { close @0 (); }
 interface C extends(A, B) {}
 `}, []string{"C inherits another method close from B", `$Go.name("other")`}},
+		{"an import from outside of the module", map[string]string{"a/a.capnp": "@0xb329c2347609f1e1;\nusing X = import \"../../x.capnp\";\n"},
+			[]string{"a/a.capnp:2:", "outside of the folder"}},
 		{"an import that is not there", map[string]string{"a/a.capnp": "@0xb329c2347609f1e1;\nusing X = import \"/other/x.capnp\";\n"},
-			[]string{"a/a.capnp:2:", "Import failed"}},
+			[]string{"a/a.capnp:2:", "vatgen -I FOLDER"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			dir := newModule(t, c.files)
@@ -164,21 +170,29 @@ func TestFolderNames(t *testing.T) {
 	}
 }
 
-// TestMissingTools runs without the schema compiler, and outside of a module.
-func TestMissingTools(t *testing.T) {
+func TestOutsideOfModule(t *testing.T) {
 	dir := t.TempDir()
 	writeFiles(t, dir, map[string]string{"a.capnp": person})
 	if err := run([]string{filepath.Join(dir, "a.capnp")}); err == nil || !strings.Contains(err.Error(), "go mod init") {
-		t.Errorf("without a module: %v", err)
+		t.Errorf("got %v, want an error that says what to do", err)
 	}
-	module := newModule(t, map[string]string{"a.capnp": person})
-	only := t.TempDir()
-	writeFiles(t, only, map[string]string{"go": "#!/bin/sh\nexec " + which(t, "go") + ` "$@"` + "\n"})
-	if err := os.Chmod(filepath.Join(only, "go"), 0o777); err != nil {
-		t.Fatal(err)
-	}
-	t.Setenv("PATH", only)
-	if err := run([]string{filepath.Join(module, "a.capnp")}); err == nil || !strings.Contains(err.Error(), "apt install capnproto") {
-		t.Errorf("without the schema compiler: %v", err)
+}
+
+// TestSavedForms writes the same code for a schema however an editor has saved it, with no other program at hand.
+func TestSavedForms(t *testing.T) {
+	const text = "@0xb329c2347609f1e6;\nusing Go = import \"/go.capnp\";\n$Go.import(\"example.com/user/b\");\nstruct Person {\n  # Somebody.\n  name @0 :Text;\n}\n"
+	dir := newModule(t, nil)
+	t.Setenv("PATH", "")
+	first := ""
+	for _, saved := range []string{text, "\ufeff" + strings.ReplaceAll(text, "\n", "\r\n"), strings.ReplaceAll(text, "\n", "\r"),
+		"\xff\xfe" + strings.Join(strings.Split(text, ""), "\x00") + "\x00"} {
+		writeFiles(t, dir, map[string]string{"a/a.capnp": saved, "b/a.vat.go": ""})
+		if err := run([]string{"-capnpgo=false", filepath.Join(dir, "a/a.capnp")}); err != nil {
+			t.Fatalf("%q: %v", saved, err)
+		}
+		code := read(t, filepath.Join(dir, "b/a.vat.go"))
+		if first = cmp.Or(first, code); code != first || !strings.Contains(code, "Somebody.\n") {
+			t.Errorf("%q becomes:\n%s", saved, code)
+		}
 	}
 }

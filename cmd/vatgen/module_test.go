@@ -11,9 +11,6 @@ import (
 // newModule returns the folder of a Go module that depends on this one, with some files.
 func newModule(t *testing.T, files map[string]string) string {
 	t.Helper()
-	if _, err := exec.LookPath("capnp"); err != nil {
-		t.Skip("this needs the schema compiler")
-	}
 	root, err := filepath.Abs("../..")
 	if err != nil {
 		t.Fatal(err)
@@ -61,13 +58,4 @@ func runGo(t *testing.T, dir string, args ...string) string {
 		t.Fatalf("go %s: %v\n%.5000s", strings.Join(args, " "), err, out)
 	}
 	return string(out)
-}
-
-func which(t *testing.T, name string) string {
-	t.Helper()
-	file, err := exec.LookPath(name)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return file
 }

@@ -91,7 +91,6 @@ func TestOtherSchemas(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer l.Close()
 	imports, structs := "", ""
 	for f, file := range l.Sources {
 		name := fmt.Sprintf("p%x", f.ID)
@@ -116,13 +115,13 @@ func TestOtherSchemas(t *testing.T) {
 	for f, file := range l.Sources {
 		for _, n := range f.Nodes {
 			if n.Which() == schema.Node_Which_structNode && !n.StructNode().IsGroup() && !n.IsAnonymous() {
-				t.Run(f.Name+":"+n.Title, func(t *testing.T) { compare(t, l, dir, file, n, m) })
+				t.Run(f.Name+":"+n.Title, func(t *testing.T) { compare(t, dir, file, n, m) })
 			}
 		}
 	}
 }
 
-func compare(t *testing.T, l *source.Load, dir, file string, n *model.Node, m *samples.Maker) {
+func compare(t *testing.T, dir, file string, n *model.Node, m *samples.Maker) {
 	var before bytes.Buffer
 	out := capnp.NewEncoder(&before)
 	for range 20 {
@@ -141,12 +140,12 @@ func compare(t *testing.T, l *source.Load, dir, file string, n *model.Node, m *s
 		t.Fatal(err, string(err.(*exec.ExitError).Stderr))
 	}
 	for _, format := range []string{"text", "canonical"} {
-		x, err := convert(l, before.Bytes(), format, file, n.Title)
+		x, err := convert(dir, before.Bytes(), format, file, n.Title)
 		if err != nil {
 			t.Logf("capnp has no %s of this: %v", format, err)
 			continue
 		}
-		y, err := convert(l, after, format, file, n.Title)
+		y, err := convert(dir, after, format, file, n.Title)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -161,8 +160,8 @@ func compare(t *testing.T, l *source.Load, dir, file string, n *model.Node, m *s
 }
 
 // convert returns messages in another format of the command capnp.
-func convert(l *source.Load, data []byte, format, file, name string) (string, error) {
-	args := append([]string{"convert", "--quiet", "--short"}, l.ImportFlags()...)
+func convert(dir string, data []byte, format, file, name string) (string, error) {
+	args := []string{"convert", "--quiet", "--short", "--no-standard-import", "-I" + dir, "-I../../compiler/std"}
 	cmd := exec.Command("capnp", append(args, "binary:"+format, file, name)...)
 	cmd.Stdin = bytes.NewReader(data)
 	out, err := cmd.Output()

@@ -2,7 +2,6 @@ package main
 
 import (
 	"os"
-	"os/exec"
 	"path/filepath"
 	"testing"
 
@@ -13,14 +12,10 @@ import (
 // TestTypeScript compares the types for each construct of the schema language with the committed ones. The test of web/client compiles
 // programs with these.
 func TestTypeScript(t *testing.T) {
-	if _, err := exec.LookPath("capnp"); err != nil {
-		t.Skip("this needs the schema compiler")
-	}
 	l, err := source.Read([]string{"../../internal/all/all.capnp"}, source.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer l.Close()
 	compared := 0
 	for f, file := range l.Sources {
 		if l.IsGiven(f) {

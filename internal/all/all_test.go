@@ -3,10 +3,12 @@ package all
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"maps"
 	"math"
 	"os/exec"
 	"slices"
+	"strings"
 	"testing"
 
 	"capnproto.org/go/capnp/v3"
@@ -86,7 +88,8 @@ func TestMinusZero(t *testing.T) {
 	}
 }
 
-// TestRoundTrip reads random messages of each struct, and writes them again. The command capnp must find no difference.
+// TestRoundTrip reads random messages of each struct, and writes them again. Their canonical forms are the same,
+// also for the command capnp if it is there.
 func TestRoundTrip(t *testing.T) {
 	m := maker(t)
 	ids := m.Structs("all.capnp")
@@ -110,8 +113,14 @@ func TestRoundTrip(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
+				if x, y := canonical(data), canonical(again); x != y {
+					t.Fatalf("before:\n%.2000s\nafter:\n%.2000s", x, y)
+				}
 				before.Write(data)
 				after.Write(again)
+			}
+			if _, err := exec.LookPath("capnp"); err != nil {
+				return
 			}
 			for _, format := range []string{"text", "canonical"} {
 				if x, y := convert(t, before.Bytes(), format, name), convert(t, after.Bytes(), format, name); x != y {
@@ -122,11 +131,32 @@ func TestRoundTrip(t *testing.T) {
 	}
 }
 
+// canonical returns a message as text, without the zeros and nulls at the end of its structs. capnp.Canonicalize panics on some lists.
+func canonical(message []byte) string {
+	var text func(p capnp.Ptr) string
+	text = func(p capnp.Ptr) string {
+		var data []byte
+		var parts []string
+		s, list := p.Struct(), p.List()
+		for i := range s.Size().DataSize {
+			data = append(data, s.Uint8(capnp.DataOffset(i)))
+		}
+		for i := range s.Size().PointerCount {
+			parts = append(parts, text(types.Must(s.Ptr(i))))
+		}
+		for i := range list.Len() {
+			parts = append(parts, fmt.Sprint(capnp.BitList(list).At(i), text(list.Struct(i).ToPtr())))
+		}
+		if !p.IsValid() {
+			return ""
+		}
+		return fmt.Sprintf("(%x %s)", bytes.TrimRight(data, "\x00"), strings.TrimRight(strings.Join(parts, ","), ","))
+	}
+	return text(types.Must(types.Must(capnp.Unmarshal(message)).Root()))
+}
+
 // convert returns messages in another format.
 func convert(t *testing.T, data []byte, format, name string) string {
-	if _, err := exec.LookPath("capnp"); err != nil {
-		t.Skip("this needs the schema compiler")
-	}
 	cmd := exec.Command("capnp", "convert", "--quiet", "--short", "binary:"+format, "all.capnp", name)
 	cmd.Stdin = bytes.NewReader(data)
 	out, err := cmd.Output()

@@ -113,7 +113,7 @@ func TestAnnotationErrors(t *testing.T) {
 // JSON stays the same.
 func TestDescribeAnnotations(t *testing.T) {
 	before, after := &Schemas{}, &Schemas{}
-	if _, err := before.Add(capnpTool(t, "", "compile", "-o-", "testdata/annotated.capnp")); err != nil {
+	if _, err := before.Add(compile(t, "testdata/annotated.capnp")); err != nil {
 		t.Fatal(err)
 	}
 	text, err := schematext.File(&before.Nodes, []types.Branded{{ID: annotated}})
@@ -124,7 +124,7 @@ func TestDescribeAnnotations(t *testing.T) {
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := after.Add(capnpTool(t, "", "compile", "-o-", file)); err != nil {
+	if _, err := after.Add(compile(t, file)); err != nil {
 		t.Fatal(err)
 	}
 	for _, json := range []string{`{}`, `{"animal": "fish", "flat-Text": "x", "union2": {"number": 8}, "color": "light-blue", "base64": "aGk="}`} {

@@ -3,8 +3,6 @@ package dynamic
 import (
 	"bytes"
 	"encoding/json"
-	"os/exec"
-	"path/filepath"
 	"reflect"
 	"strings"
 	"testing"
@@ -72,23 +70,8 @@ func TestRoundTrip(t *testing.T) {
 
 // TestLikeCPP compares the JSON with the output of the C++ tool.
 func TestLikeCPP(t *testing.T) {
-	tool, err := exec.LookPath("capnp")
-	if err != nil {
-		t.Skip("needs the schema compiler: apt install capnproto")
-	}
-	found, err := filepath.Glob("/usr/include/capnp/schema.capnp")
-	if err != nil || len(found) == 0 {
-		t.Skip("needs schema.capnp: apt install libcapnp-dev")
-	}
 	request, root := example(t, greeting.RegisterSchema, greeting.Greeter_TypeID) // without AnyPointer, which capnp rejects
-	cmd := exec.Command(tool, "convert", "binary:json", found[0], "CodeGeneratorRequest")
-	cmd.Stdin = bytes.NewReader(request)
-	var stderr bytes.Buffer
-	cmd.Stderr = &stderr
-	theirs, err := cmd.Output()
-	if err != nil {
-		t.Fatalf("capnp convert: %v\n%s", err, &stderr)
-	}
+	theirs := capnpConvert(t, string(request), "binary:json", "../../compiler/std/capnp/schema.capnp", "CodeGeneratorRequest")
 	ours, err := load(t, schema.RegisterSchema).Results(Method{Results: types.Branded{ID: schema.CodeGeneratorRequest_TypeID}}, root)
 	if err != nil {
 		t.Fatal(err)

@@ -2,33 +2,62 @@ package dynamic
 
 import (
 	"bytes"
+	"crypto/sha256"
 	"encoding/json"
 	"errors"
+	"flag"
+	"fmt"
+	"os"
 	"os/exec"
 	"reflect"
+	"strconv"
 	"strings"
 	"testing"
 
 	"capnproto.org/go/capnp/v3"
 
+	"github.com/vatwork/vatwork/compiler"
 	"github.com/vatwork/vatwork/internal/types"
 )
 
-// capnpTool runs the C++ tool, and returns its output. The test is skipped without it.
-func capnpTool(t *testing.T, stdin string, args ...string) []byte {
+var record = flag.Bool("record", false, "add the answers of the command capnp to "+answersFile)
+
+// answersFile has what "capnp convert" has answered, for machines without it. Each line has the hash of a question, and the quoted answer.
+const answersFile = "testdata/answers.txt"
+
+// capnpConvert returns the answer of "capnp convert" for a struct in a file.
+func capnpConvert(t *testing.T, stdin, formats, file, name string) []byte {
 	t.Helper()
-	cmd := exec.Command("capnp", args...)
+	question := fmt.Sprintf("%.8x ", sha256.Sum256([]byte(formats+name+stdin)))
+	answers := types.Must(os.ReadFile(answersFile))
+	_, recorded, isRecorded := strings.Cut(string(answers), question)
+	if _, err := exec.LookPath("capnp"); err != nil && isRecorded {
+		return []byte(types.Must(strconv.Unquote(types.Must(strconv.QuotedPrefix(recorded)))))
+	}
+	cmd := exec.Command("capnp", "convert", "--no-standard-import", "-I../../compiler/std", formats, file, name)
 	cmd.Stdin = strings.NewReader(stdin)
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()
-	if errors.Is(err, exec.ErrNotFound) || strings.Contains(stderr.String(), "Import failed: /capnp/compat/json.capnp") {
-		t.Skip("needs the schema compiler and json.capnp: apt install capnproto libcapnp-dev")
-	}
-	if err != nil {
-		t.Fatalf("capnp %q of %s: %v\n%s", args, stdin, err, &stderr)
+	switch {
+	case err != nil:
+		t.Fatalf("capnp convert %s of %.1000q: %v\n%s", formats, stdin, err, &stderr)
+	case isRecorded:
+	case !*record:
+		t.Errorf("%s has no answer for this: run go test -record", answersFile)
+	default:
+		types.Fail(os.WriteFile(answersFile, fmt.Appendf(answers, "%s%q\n", question, out), 0o666))
 	}
 	return out
+}
+
+func compile(t *testing.T, file string) []byte {
+	t.Helper()
+	result, err := compiler.Config{}.Compile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return types.Must(result.Request.Message().Marshal())
 }
 
 // A toolType is a struct type that both this package and the C++ tool convert.
@@ -41,7 +70,7 @@ type toolType struct {
 func loadType(t *testing.T, file, name string, id uint64) toolType {
 	t.Helper()
 	s := &Schemas{}
-	if _, err := s.Add(capnpTool(t, "", "compile", "-o-", file)); err != nil {
+	if _, err := s.Add(compile(t, file)); err != nil {
 		t.Fatal(err)
 	}
 	return toolType{s, file, name, id}
@@ -50,7 +79,7 @@ func loadType(t *testing.T, file, name string, id uint64) toolType {
 // convert runs capnp convert.
 func (x toolType) convert(t *testing.T, stdin, formats string) []byte {
 	t.Helper()
-	return capnpTool(t, stdin, "convert", formats, x.file, x.name)
+	return capnpConvert(t, stdin, formats, x.file, x.name)
 }
 
 // wantAlike converts JSON to a message and back, and compares the results with the C++ tool. Each reads what the other

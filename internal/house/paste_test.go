@@ -149,9 +149,6 @@ func TestCommands(t *testing.T) {
 func pasteAll(t *testing.T, document, folder string, env []string) {
 	for _, c := range chapters(document) {
 		t.Run(c.heading, func(t *testing.T) {
-			if _, err := exec.LookPath("capnp"); err != nil && strings.Contains(c.script(), "go tool vatgen") {
-				t.Skip("needs the schema compiler: apt install capnproto")
-			}
 			printed, err := pasteInto(t, folder, c.script(), env)
 			if err != nil {
 				t.Fatalf("the commands fail: %v\n%s", err, printed)

@@ -4,13 +4,13 @@ package schematext
 
 import (
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"capnproto.org/go/capnp/v3/schemas"
 
+	"github.com/vatwork/vatwork/compiler"
 	"github.com/vatwork/vatwork/internal/types"
 	"github.com/vatwork/vatwork/vat/names/namesapi"
 )
@@ -28,15 +28,11 @@ func TestFile(t *testing.T) {
 			t.Errorf("the file has no line %q:\n%s", want, text)
 		}
 	}
-	tool, err := exec.LookPath("capnp")
-	if err != nil {
-		t.Skip("needs the schema compiler: apt install capnproto")
-	}
 	file := filepath.Join(t.TempDir(), "x.capnp")
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if out, err := exec.Command(tool, "compile", "-o-", file).CombinedOutput(); err != nil {
-		t.Errorf("capnp refuses it: %v\n%.500s\n%s", err, out, text)
+	if _, err := (compiler.Config{}).Compile(file); err != nil {
+		t.Errorf("it does not compile: %v\n%s", err, text)
 	}
 }

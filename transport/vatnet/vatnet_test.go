@@ -2,8 +2,10 @@ package vatnet
 
 import (
 	"os"
-	"os/exec"
 	"testing"
+
+	"github.com/vatwork/vatwork/compiler"
+	"github.com/vatwork/vatwork/internal/types"
 )
 
 // TestSchemaForAll checks that the schema in package transport is the one that this package is generated
@@ -19,10 +21,11 @@ func TestSchemaForAll(t *testing.T) {
 	if read("vatnet.capnp") != read("../vatnet.capnp")+read("go.annotations") {
 		t.Error("vatnet.capnp is not what go generate makes of ../vatnet.capnp")
 	}
-	if _, err := exec.LookPath("capnp"); err != nil {
-		t.Skip("needs the schema compiler: apt install capnproto")
+	result, err := compiler.Config{}.Compile("../vatnet.capnp")
+	if err != nil {
+		t.Fatal(err)
 	}
-	if out, err := exec.Command("capnp", "compile", "--no-standard-import", "-o-", "../vatnet.capnp").CombinedOutput(); err != nil {
-		t.Errorf("capnp compile = %v\n%s", err, out)
+	if imports := types.Must(types.Must(result.Request.RequestedFiles()).At(0).Imports()); imports.Len() > 0 {
+		t.Errorf("../vatnet.capnp imports %v", imports)
 	}
 }

@@ -56,7 +56,7 @@ func (x *caller) command(cmd *cobra.Command, use func(ctx context.Context, on ta
 		return x.with(cmd, args, use)
 	}
 	cmd.Flags().StringVar(&x.via, "via", "", "look the name up at this member, and not at the node itself")
-	cmd.Flags().StringVar(&x.catalog.file, "schema", "", "file with the schema of the object: NAME.capnp, or what \"capnp compile -o-\" has made of it")
+	cmd.Flags().StringVar(&x.catalog.file, "schema", "", "file with the schema of the object: NAME.capnp, or what \"vatgen compile -o-\" has made of it")
 	cmd.Flags().StringArrayVarP(&x.catalog.imports, "import-path", "I", nil, "folder of files that the one of --schema imports by a path with a slash in front")
 	return cmd
 }
@@ -161,7 +161,7 @@ func (x *caller) dialServer(ctx context.Context, network, address string, use fu
 // withObject calls use with c and the interfaces of c. It takes ownership of c.
 func (x *caller) withObject(ctx context.Context, c capnp.Client, args []string, use func(context.Context, target, []string) error) error {
 	defer c.Release()
-	if err := x.catalog.readFile(ctx); err != nil {
+	if err := x.catalog.readFile(); err != nil {
 		return err
 	}
 	interfaces, err := x.catalog.identify(ctx, c)

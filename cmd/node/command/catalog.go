@@ -26,17 +26,17 @@ type catalog struct {
 }
 
 // readFile reads the file of --schema, if there is one.
-func (c *catalog) readFile(ctx context.Context) error {
+func (c *catalog) readFile() error {
 	if c.file == "" {
 		return nil
 	}
-	request, err := readSchema(ctx, c.file, c.imports)
+	request, err := readSchema(c.file, c.imports)
 	if err != nil {
 		return fmt.Errorf("--schema %s: %w", c.file, err)
 	}
 	interfaces, err := c.schemas.Add(request)
 	if err != nil {
-		return fmt.Errorf("--schema %s: want a file NAME.capnp, or what \"capnp compile -o-\" writes: %w", c.file, err)
+		return fmt.Errorf("--schema %s: want a file NAME.capnp, or what \"vatgen compile -o-\" writes: %w", c.file, err)
 	}
 	c.ofFile = types.Unbranded(interfaces)
 	return nil

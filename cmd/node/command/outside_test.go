@@ -61,6 +61,7 @@ func buildOutside(t *testing.T, folder string) {
 	if example == nil {
 		t.Fatal("the documentation of go-capnp has no interface Arith any more")
 	}
+	run("go", "build", "-o", "vatgen", "github.com/vatwork/vatwork/cmd/vatgen")
 	run("go", "build", "-o", "capnpc-go", "capnproto.org/go/capnp/v3/capnpc-go")
 	for name, schema := range map[string]string{
 		"notes": read("testdata/outside/notes.capnp"), "digests": read("testdata/outside/digests.capnp"), "arith": example[1],
@@ -72,7 +73,7 @@ func buildOutside(t *testing.T, folder string) {
 		if err := os.WriteFile(file, []byte(schema), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		run("capnp", "compile", "-I"+library+"/std", "-o./capnpc-go", name+"/"+name+".capnp")
+		run("./vatgen", "compile", "-o./capnpc-go", name+"/"+name+".capnp")
 	}
 	run("go", "build", "-o", "outside", ".")
 }
@@ -82,9 +83,6 @@ func buildOutside(t *testing.T, folder string) {
 func TestCallOutside(t *testing.T) {
 	longtests.Only(t) // It builds a program.
 	t.Parallel()
-	if _, err := exec.LookPath("capnp"); err != nil {
-		t.Skip("needs the schema compiler: apt install capnproto")
-	}
 	v := newVillage(t)
 	buildOutside(t, v.folder)
 	service, _, _ := vatnode(t, v.folder)

@@ -66,7 +66,7 @@ func TestSecondSignal(t *testing.T) {
 }
 
 func TestEndlessSchema(t *testing.T) {
-	if _, err := readSchema(t.Context(), "/dev/zero", nil); err == nil || !strings.Contains(err.Error(), "larger than") {
+	if _, err := readSchema("/dev/zero", nil); err == nil || !strings.Contains(err.Error(), "larger than") {
 		t.Errorf("readSchema() of a device = %v, want that it is too large", err)
 	}
 }

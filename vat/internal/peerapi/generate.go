@@ -1,3 +1,3 @@
 package peerapi
 
-//go:generate sh -c "capnp compile -I$(go list -m -f '{{.Dir}}' capnproto.org/go/capnp/v3)/std -o- peerapi.capnp | go tool capnpc-go -structstrings=false"
+//go:generate sh -c "go run ../../../cmd/vatgen compile -o- peerapi.capnp | go tool capnpc-go -structstrings=false"

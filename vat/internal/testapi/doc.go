@@ -1,4 +1,4 @@
 // Package testapi has the interface of the engine's own tests. It has the code of capnpc-go, which many of them test.
 package testapi
 
-//go:generate sh -c "capnp compile -I$(go list -m -f '{{.Dir}}' capnproto.org/go/capnp/v3)/std -o- testapi.capnp | go tool capnpc-go -structstrings=false"
+//go:generate sh -c "go run ../../../cmd/vatgen compile -o- testapi.capnp | go tool capnpc-go -structstrings=false"

@@ -1,3 +1,3 @@
 package namesapi
 
-//go:generate sh -c "capnp compile -I$(go list -m -f '{{.Dir}}' capnproto.org/go/capnp/v3)/std -ogo names.capnp"
+//go:generate sh -c "go run ../../../cmd/vatgen compile -o- names.capnp | go tool capnpc-go"

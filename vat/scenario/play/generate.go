@@ -1,3 +1,3 @@
 package play
 
-//go:generate sh -c "capnp compile -I$(go list -m -f '{{.Dir}}' capnproto.org/go/capnp/v3)/std -ogo play.capnp"
+//go:generate sh -c "go run ../../../cmd/vatgen compile -o- play.capnp | go tool capnpc-go"

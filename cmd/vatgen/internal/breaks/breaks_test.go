@@ -3,7 +3,6 @@ package breaks
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -105,10 +104,6 @@ var rules = []struct {
 
 // TestRules compares two folders that have a file for each rule.
 func TestRules(t *testing.T) {
-	if _, err := exec.LookPath("capnp"); err != nil {
-		t.Skip("this needs the schema compiler")
-	}
-	options := source.Options{Imports: []string{goSchemas(t)}}
 	t.Chdir(t.TempDir())
 	for i, r := range rules {
 		for dir, text := range map[string]string{"older": r.older, "newer": r.newer} {
@@ -121,7 +116,7 @@ func TestRules(t *testing.T) {
 			}
 		}
 	}
-	older, newer, err := source.Versions([]string{"newer"}, "older", options)
+	older, newer, err := source.Versions([]string{"newer"}, "older", source.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -148,7 +143,7 @@ func TestRules(t *testing.T) {
 func TestLines(t *testing.T) {
 	lines := linesOf([]byte(`# struct Not {
 using X = import "x{.capnp".X;
-interface I(T) extends(X) @0x9c0a54ed9bb4f3d1 {
+interface I @0x9c0a54ed9bb4f3d1 (T) extends(X) {
   struct @0 (a :Text = "}",
     b :Int8);
   struct Inner {
@@ -169,14 +164,4 @@ const c :Text = "struct J {";
 			t.Errorf("%s is in line %d, want %d", name, lines[name], want)
 		}
 	}
-}
-
-// goSchemas returns the folder that has go.capnp.
-func goSchemas(t *testing.T) string {
-	t.Helper()
-	dir, err := exec.Command("go", "list", "-m", "-f", "{{.Dir}}", "capnproto.org/go/capnp/v3").Output()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return filepath.Join(strings.TrimSpace(string(dir)), "std")
 }

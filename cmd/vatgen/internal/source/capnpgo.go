@@ -32,7 +32,7 @@ func (l *Load) WriteCapnpGo() error {
 		if err != nil {
 			return err
 		}
-		cmd := exec.Command("go", "run", "-mod=readonly", standard+"/capnpc-go")
+		cmd := exec.Command("go", "run", "-mod=readonly", "capnproto.org/go/capnp/v3/capnpc-go")
 		cmd.Dir, cmd.Stdin = l.main.dir, bytes.NewReader(req)
 		if out, err := cmd.CombinedOutput(); err != nil {
 			return fmt.Errorf("capnpc-go cannot write its code for %s, which only programs on go-capnp need: leave it out by -capnpgo=false\n%s",

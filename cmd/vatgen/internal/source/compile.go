@@ -1,44 +1,30 @@
 package source
 
 import (
-	"context"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"strings"
 
-	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/std/capnp/schema"
 
-	"github.com/vatwork/vatwork/internal/compiler"
+	"github.com/vatwork/vatwork/compiler"
 	"github.com/vatwork/vatwork/internal/types"
 )
 
-// standard is the module with the schemas of Cap'n Proto itself, and go.capnp.
-const standard = "capnproto.org/go/capnp/v3"
-
-// A tree has the folders where the schema compiler looks for files, in order.
+// A tree says where the schemas of a module find their imports.
 type tree struct {
-	main    module
-	roots   []root
-	flags   string            // -I, as the user gave it
-	temp    string            // the folder around the next ones
-	links   string            // a folder with links to modules that today requires
-	today   module            // main, also in the tree of an older version
-	given   map[uint64]string // the files of the last compilation, by their ids
-	modules map[string]module // the modules of other files, by their folders
+	main     module
+	today    module            // main, also in the tree of an older version
+	folders  []string          // those of -I, and then that of main
+	flags    string            // -I, as the user gave it
+	paths    map[uint64]string // the files of the last compilation, by their ids
+	modules  map[string]module // the modules of other files, by their folders
+	required map[string]module // the modules that schemas were imported from, by their paths
 }
 
-// A root is a folder whose files are imported by their path in it, as in import "/capnp/schema.capnp".
-type root struct {
-	dir    string
-	module module // where Go finds the package of a file in it, or the zero value
-}
-
-// newTree returns the tree for a module. folders come first, as for the schema compiler. The caller must close the tree.
 func newTree(main module, folders []string) (*tree, error) {
-	t := &tree{main: main, today: main, modules: map[string]module{}}
+	t := &tree{main: main, today: main, modules: map[string]module{}, required: map[string]module{}}
 	for _, dir := range folders {
 		abs, err := filepath.Abs(dir)
 		if err != nil {
@@ -47,43 +33,32 @@ func newTree(main module, folders []string) (*tree, error) {
 		if !isFolder(abs) {
 			return nil, fmt.Errorf("-I %s: there is no such folder", dir)
 		}
-		t.roots, t.flags = append(t.roots, root{dir: abs}), t.flags+"-I "+dir+" "
+		t.folders, t.flags = append(t.folders, abs), t.flags+"-I "+dir+" "
 	}
-	t.roots = append(t.roots, root{main.dir, main})
-	if main.path != "" { // main is a Go module.
-		std, err := main.dependency(standard)
-		if err != nil {
-			return nil, err
-		}
-		std.dir, std.path = filepath.Join(std.dir, "std"), std.path+"/std"
-		t.roots = append(t.roots, root{std.dir, std})
-	}
-	var err error
-	if t.temp, err = os.MkdirTemp("", "vatgen"); err != nil {
-		return nil, err
-	}
-	t.links = filepath.Join(t.temp, "modules")
-	standard, err := compiler.StandardFolders(filepath.Join(t.temp, "schemas"))
-	if err := errors.Join(os.Mkdir(t.links, 0o777), err); err != nil {
-		return nil, errors.Join(err, t.close())
-	}
-	for _, dir := range append([]string{t.links}, standard...) {
-		t.roots = append(t.roots, root{dir: dir})
-	}
+	t.folders = append(t.folders, main.dir)
 	return t, nil
 }
 
-func (t *tree) close() error { return os.RemoveAll(t.temp) }
+func (t *tree) compile(files ...string) (schema.CodeGeneratorRequest, error) {
+	result, err := compiler.Config{Imports: t.folders, Prefixes: t.folders, Locate: t.inRequiredModule}.Compile(files...)
+	if err != nil {
+		return schema.CodeGeneratorRequest{}, err
+	}
+	t.paths = result.Paths
+	return result.Request, nil
+}
 
-// link makes the required module available that has the file for an import, as in import "/github.com/owner/module/folder/file.capnp". It
-// returns false if there is no such module, or if it was available already.
-func (t *tree) link(path string) (isNew bool, err error) {
+var errNotFound = errors.New(`there is no such file. If it exists, name the folder in which its path begins, as in "vatgen -I FOLDER". ` +
+	`If another module has it, add that by "go get"`)
+
+// inRequiredModule returns the file for an import such as "/github.com/owner/module/folder/file.capnp".
+func (t *tree) inRequiredModule(path string) (string, error) {
 	if t.today.path == "" {
-		return false, nil
+		return "", errNotFound
 	}
 	mod, err := readGoMod(t.today.dir)
 	if err != nil {
-		return false, err
+		return "", err
 	}
 	name := ""
 	for _, r := range mod.Require { // A module can be in the folder of another one.
@@ -91,95 +66,37 @@ func (t *tree) link(path string) (isNew bool, err error) {
 			name = r.Mod.Path
 		}
 	}
-	link := filepath.Join(t.links, filepath.FromSlash(name))
-	if _, err := os.Lstat(link); name == "" || err == nil {
-		return false, nil
+	if name == "" {
+		return "", errNotFound
 	}
-	m, err := t.today.dependency(name)
-	if err != nil {
-		return false, err
+	m, ok := t.required[name]
+	if !ok {
+		if m, err = t.today.dependency(name); err != nil {
+			return "", err
+		}
+		t.required[name] = m
 	}
-	return true, errors.Join(os.MkdirAll(filepath.Dir(link), 0o777), os.Symlink(m.dir, link))
+	return filepath.Join(m.dir, filepath.FromSlash(path[len(name)+1:])), nil
 }
 
-// folders returns the folders of imports.
-func (t *tree) folders() (all []string) {
-	for _, r := range t.roots {
-		all = append(all, r.dir)
-	}
-	return all
-}
-
-// ImportFlags returns the flags that tell the command capnp where it finds imports.
-func (t *tree) ImportFlags() []string { return compiler.ImportFlags(t.folders()) }
-
-// compile runs the schema compiler on files, and again with the modules whose schemas they import.
-func (t *tree) compile(files []string) (req schema.CodeGeneratorRequest, err error) {
-	out, warnings, err := compiler.Compile(context.Background(), t.folders(), files...)
-	if wrong, ok := errors.AsType[*compiler.Error](err); ok {
-		isMissing := false
-		for _, path := range wrong.Missing {
-			if isNew, err := t.link(path); isNew {
-				return t.compile(files)
-			} else if err != nil {
-				return req, err
-			}
-			isMissing = isMissing || strings.HasPrefix(path, "/")
-		}
-		switch {
-		case wrong.IsOutside:
-			err = fmt.Errorf("a schema imports a file outside of the module %s: import it by its own module, as in "+
-				"import \"/github.com/owner/module/file.capnp\", or copy it", t.main.path)
-		case isMissing:
-			err = fmt.Errorf("%w\nIf the file exists, name the folder in which its path begins, as in \"vatgen -I FOLDER\"", err)
-		}
-	}
+// locate returns the file for the path of an import. That of a standard file is the same path.
+func (t *tree) locate(path string) (string, error) {
+	req, err := t.compile(path)
 	if err != nil {
-		return req, err
+		return "", err
 	}
-	if warnings != "" {
-		fmt.Fprintln(os.Stderr, warnings)
+	if file := t.paths[types.Must(req.RequestedFiles()).At(0).Id()]; file != "" {
+		return file, nil
 	}
-	msg, err := capnp.Unmarshal(out)
-	if err != nil {
-		return req, fmt.Errorf("what the schema compiler has written: %w", err)
-	}
-	msg.ResetReadLimit(1 << 40)
-	defer types.Recover(&err)
-	req = types.Must(schema.ReadRootCodeGeneratorRequest(msg))
-	t.given = map[uint64]string{} // Two files can have the same name in their folders of imports.
-	for i, f := range types.Each(req.RequestedFiles()) {
-		t.given[f.Id()] = files[i]
-	}
-	return req, nil
+	return path, nil
 }
 
 // fileOf returns the path of the schema file that n stands for, and its module, if known.
 func (t *tree) fileOf(n schema.Node) (file string, m module) {
-	if file := t.given[n.Id()]; file != "" {
+	if file := t.paths[n.Id()]; file != "" {
 		return file, t.moduleAround(file)
 	}
-	return t.locate(types.Must(n.DisplayName()))
-}
-
-// locate returns the path of the file that is imported as name, and its module, if known.
-func (t *tree) locate(name string) (file string, m module) {
-	for _, r := range t.roots {
-		file := filepath.Join(r.dir, filepath.FromSlash(name))
-		if !isFile(file) {
-			continue
-		}
-		if r.dir == t.links {
-			if real, err := filepath.EvalSymlinks(file); err == nil {
-				file = real
-			}
-		}
-		if r.module != (module{}) {
-			return file, r.module
-		}
-		return file, t.moduleAround(file)
-	}
-	return name, module{}
+	return "/" + types.Must(n.DisplayName()), module{}
 }
 
 // moduleAround returns the module that a file belongs to, or the zero value.

@@ -3,7 +3,9 @@ package source
 import (
 	"bytes"
 	"fmt"
+	"io/fs"
 	"os"
+	"path"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -12,6 +14,8 @@ import (
 	"capnproto.org/go/capnp/v3/std/capnp/schema"
 
 	"github.com/vatwork/vatwork/cmd/vatgen/internal/model"
+	"github.com/vatwork/vatwork/compiler"
+	"github.com/vatwork/vatwork/internal/textfile"
 )
 
 // Options say where schemas are, and where their code goes.
@@ -35,14 +39,11 @@ func (l *Load) IsGiven(f *model.File) bool { return slices.Contains(l.given, l.S
 // Schema returns the output of the schema compiler.
 func (l *Load) Schema() schema.CodeGeneratorRequest { return l.schema }
 
-// Close removes temporary files.
-func (l *Load) Close() error { return l.close() }
-
 // Read reads schema files. It also reads the other schemas of their packages, and imported schemas that have no Go code yet.
 //
 // Files of other modules have the path that an import would have, such as /github.com/owner/module/file.capnp. Their code goes into
 // a folder of this module.
-func Read(files []string, o Options) (l *Load, err error) {
+func Read(files []string, o Options) (*Load, error) {
 	all, imports, err := sorted(files)
 	if err != nil {
 		return nil, err
@@ -62,22 +63,15 @@ func Read(files []string, o Options) (l *Load, err error) {
 	if err != nil {
 		return nil, err
 	}
-	defer func() {
+	for _, name := range imports {
+		found, err := t.locate(name)
 		if err != nil {
-			t.close()
-		}
-	}()
-	for _, path := range imports {
-		if _, err := t.link(path); err != nil {
 			return nil, err
-		}
-		found, _ := t.locate(path[1:])
-		if !isFile(found) {
-			return nil, fmt.Errorf("%s: no such file, also in the folders for imports. If another module has it, add that by \"go get\"", path)
 		}
 		all = append(all, found)
 	}
-	if l, err = read(t, slices.Clone(all), o); err == nil {
+	l, err := read(t, slices.Clone(all), o)
+	if err == nil {
 		l.given = all
 	}
 	return l, err
@@ -129,7 +123,7 @@ func read(t *tree, files []string, o Options) (*Load, error) {
 			p.requested[file] = true
 		}
 		p.known, p.missing = map[string]*model.Package{}, nil
-		req, err := t.compile(files)
+		req, err := t.compile(files...)
 		if err != nil {
 			return nil, err
 		}
@@ -157,16 +151,9 @@ func read(t *tree, files []string, o Options) (*Load, error) {
 	}
 }
 
-// checkText returns an error if a schema is not in UTF-8, or has only one line because its lines end in carriage returns. The compiler accepts
-// other characters in comments and texts, but Go code cannot have them. It takes everything behind a "#" for a comment, without an error.
+// checkText returns an error if a schema is not in Unicode. The compiler accepts any bytes in comments and texts, but Go code cannot have them.
 func checkText(file string) error {
-	text, err := os.ReadFile(file)
-	switch {
-	case err != nil:
-		return err
-	case bytes.ContainsRune(text, '\r') && !bytes.ContainsRune(text, '\n'):
-		return fmt.Errorf("%s: the lines end in carriage returns alone, as on old Macs: save the file again with the line ends of Unix or Windows", file)
-	}
+	text := textOf(file)
 	number := 1
 	for line := range bytes.Lines(text) {
 		if !utf8.Valid(line) {
@@ -177,11 +164,24 @@ func checkText(file string) error {
 	return nil
 }
 
+// textOf returns a schema in UTF-8, or nothing: then the compiler says why.
+func textOf(file string) []byte {
+	const limit = 64 << 20 // The compiler has a lower one.
+	text, _ := textfile.Read(file, limit)
+	return text
+}
+
 // withNeighbours adds the schemas whose code is in the same packages already: their names must not clash, and one function
 // registers all schemas of a package.
 func (p *packages) withNeighbours(files []string) []string {
 	for _, file := range slices.Clone(files) {
 		neighbours, _ := filepath.Glob(filepath.Join(filepath.Dir(file), "*.capnp"))
+		if isImport(file) {
+			neighbours, _ = fs.Glob(compiler.StandardFiles(), path.Join(path.Dir(file), "*.capnp")[1:])
+			for i, x := range neighbours {
+				neighbours[i] = "/" + x
+			}
+		}
 		for _, x := range neighbours {
 			if isFile(p.output(x, Extension)) && p.folder(x) == p.folder(file) {
 				files = append(files, x)

@@ -113,8 +113,7 @@ var importAnnotation = regexp.MustCompile(`\$(?:\w+\s*\.\s*)?import\s*\(\s*"([^"
 
 // home returns the folder of the package that a schema names by $Go.import, or else the folder of the schema.
 func (m module) home(file string) string {
-	text, _ := os.ReadFile(file) // If it cannot be read, the schema compiler says so.
-	if match := importAnnotation.FindSubmatch(text); match != nil {
+	if match := importAnnotation.FindSubmatch(textOf(file)); match != nil {
 		if rel, ok := strings.CutPrefix(string(match[1]), m.path+"/"); ok && m.path != "" {
 			return filepath.Join(m.dir, filepath.FromSlash(rel))
 		}

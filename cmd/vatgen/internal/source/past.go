@@ -81,11 +81,7 @@ func checkOut(repository, commit, to string) error {
 	}
 	var patterns []string
 	for _, file := range schemas {
-		text, err := os.ReadFile(filepath.Join(files, file))
-		if err != nil {
-			return err
-		}
-		for _, match := range embedded.FindAllSubmatch(text, -1) {
+		for _, match := range embedded.FindAllSubmatch(textOf(filepath.Join(files, file)), -1) {
 			patterns = append(patterns, "*"+path.Base(string(match[1])))
 		}
 	}
@@ -156,16 +152,12 @@ func (p *past) counterpart(abs string) string {
 func (p *past) tree(now *tree) *tree {
 	older := *now
 	older.main = module{now.main.path, p.dir}
-	older.roots = slices.Clone(now.roots)
-	for i, r := range older.roots {
-		if rel, err := filepath.Rel(p.main.dir, r.dir); err == nil && filepath.IsLocal(rel) {
-			older.roots[i].dir = filepath.Join(p.dir, rel)
-		}
-		if r.module == now.main {
-			older.roots[i].module = older.main
+	older.folders = slices.Clone(now.folders)
+	for i, dir := range older.folders {
+		if rel, err := filepath.Rel(p.main.dir, dir); err == nil && filepath.IsLocal(rel) {
+			older.folders[i] = filepath.Join(p.dir, rel)
 		}
 	}
-	older.roots = slices.DeleteFunc(older.roots, func(r root) bool { return !isFolder(r.dir) }) // The compiler refuses missing folders.
 	return &older
 }
 

@@ -1,7 +1,6 @@
 package source
 
 import (
-	"errors"
 	"fmt"
 	"io/fs"
 	"maps"
@@ -61,7 +60,6 @@ func Versions(files []string, older string, o Options) (before, now *Version, er
 	if err != nil {
 		return nil, nil, err
 	}
-	defer func() { err = errors.Join(err, t.close()) }()
 	now = &Version{Schemas: map[string]*Schema{}, tree: t, paths: is, today: main.dir}
 	before = &Version{Schemas: map[string]*Schema{}, tree: p.tree(t), paths: was, today: main.dir, name: older}
 	for _, v := range []*Version{now, before} {
@@ -90,13 +88,9 @@ func (v *Version) read(file string) error {
 	if v.Schemas[path] != nil {
 		return nil
 	}
-	text, err := os.ReadFile(file)
-	if err != nil {
-		return err
-	}
-	req, err := v.compile([]string{file}) // One at a time: copies of a schema have the same ids.
+	req, err := v.compile(file) // One at a time: copies of a schema have the same ids.
 	if err == nil {
-		v.Schemas[path] = &Schema{Text: text}
+		v.Schemas[path] = &Schema{Text: textOf(file)}
 		v.Schemas[path].Request, err = model.Read(req, v.packages())
 	}
 	switch {
