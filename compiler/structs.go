@@ -94,7 +94,7 @@ func (s *structShape) place(m *member) {
 		m.space.AddVoid()
 	}
 	l := s.top.layout
-	s.spend(s.top, m.Name.Span, l.Steps/slotsPerStep)
+	s.spend(s.top, m.Name.Span, stepsPerField+l.Steps/slotsPerStep)
 	if l.Steps %= slotsPerStep; l.IsDisputed {
 		s.errorf(s.top, m.Name.Span, "compilers disagree on the place of this field, in a union in a union (issue 344 of Cap'n Proto): "+
 			"move the inner union into a struct of its own, or give its largest field the lowest number")
