@@ -48,6 +48,9 @@ type ClientConfig struct {
 	// Give each program a key of its own: nodes end the session of a program when another one with the same key connects.
 	Key string
 
+	// Ticket lets the client in with any key, to use a saved reference: saved.Dial sets it. Only the vats in Nodes get to see it.
+	Ticket []byte
+
 	// LooseModes also accepts a Key that other users can access, as on volumes that give all files the same mode.
 	LooseModes bool
 
@@ -119,7 +122,7 @@ func Dial(ctx context.Context, cfg ClientConfig) (_ *Client, err error) {
 	if err != nil {
 		return nil, err
 	}
-	network, err := transport.ListenTLS("", key, transport.Config{Name: cmp.Or(cfg.Name, "client"), Logger: cfg.Logger})
+	network, err := transport.ListenTLS("", key, transport.Config{Name: cmp.Or(cfg.Name, "client"), Ticket: c.showing(cfg.Ticket), Logger: cfg.Logger})
 	if err != nil {
 		return nil, err
 	}
@@ -158,6 +161,19 @@ func Dial(ctx context.Context, cfg ClientConfig) (_ *Client, err error) {
 		return nil, errors.Join(explainDial(key.ID(), err), c.Close())
 	}
 	return c, nil
+}
+
+// showing returns a function that shows ticket to the nodes of c, and not to the hosts of handoffs.
+func (c *Client) showing(ticket []byte) func(transport.VatID) []byte {
+	ticket = slices.Clone(ticket)
+	return func(peer transport.VatID) []byte {
+		for _, n := range c.nodes {
+			if at, ok := n.(nodeAddress); ok && at.id == peer {
+				return ticket
+			}
+		}
+		return nil
+	}
 }
 
 // nodes returns the nodes that the client can ask.
@@ -235,7 +251,7 @@ func explainDial(client transport.VatID, err error) error {
 		hint = " (the function that the nodes give to vatwork.PublishFor has no object for this id)"
 	case strings.Contains(text, cluster.ErrNotAdmitted.Error()):
 		hint = " (to find all names, it needs its id in the file of --allow, or Config.Allow, which nodes read at their start and after vatnode reload; " +
-			"a device or customer needs an object of its own: vatwork.PublishFor)"
+			"a device or customer needs an object of its own: vatwork.PublishFor, or a link: saved.Dial)"
 	}
 	return fmt.Errorf("vatwork: no node answers the client %s%s: %w", client, hint, err)
 }

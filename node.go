@@ -1,6 +1,7 @@
 package vatwork
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -20,6 +21,7 @@ import (
 	"github.com/vatwork/vatwork/internal/control"
 	"github.com/vatwork/vatwork/internal/control/greeting"
 	"github.com/vatwork/vatwork/internal/datadir"
+	"github.com/vatwork/vatwork/internal/guests"
 	"github.com/vatwork/vatwork/internal/health"
 	"github.com/vatwork/vatwork/internal/membership"
 	"github.com/vatwork/vatwork/internal/page"
@@ -62,6 +64,7 @@ type Node struct {
 
 	beforeStop stopFuncs
 	outsiders  outsiders
+	door       *guests.Door
 
 	exposing sync.Mutex // guards exposed
 	exposed  map[string]capnp.Client
@@ -82,6 +85,7 @@ func Start(ctx context.Context, cfg Config) (_ *Node, err error) {
 	n := &Node{
 		cfg: cfg, log: cfg.Logger, started: time.Now(), failed: make(chan error, 2), closed: make(chan struct{}), metrics: prometheus.NewRegistry(),
 	}
+	n.door = guests.NewDoor(cmp.Or(cfg.Limits.Sessions, vat.DefaultLimits().Sessions))
 	if err := n.start(ctx, lists); err != nil {
 		return nil, errors.Join(cfg.explain(err), n.tearDown())
 	}
@@ -179,6 +183,7 @@ func (n *Node) startVat() (err error) {
 		return err
 	}
 	n.ctx, n.stop = context.WithCancelCause(n.vat.Context())
+	context.AfterFunc(n.ctx, n.door.Give(n.vat))
 	n.member.Serve(n.vat)
 	n.page.Start(n.vat, n.Member())
 	n.checks = &health.Checks{Vat: n.vat, Registry: n.registry, Accepted: n.Member().Accepted, IsStopping: n.isStopping.Load}

@@ -12,6 +12,7 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
+	"github.com/vatwork/vatwork/internal/guests"
 	"github.com/vatwork/vatwork/internal/private"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
@@ -66,11 +67,22 @@ type outsiders struct {
 	names map[string]findFunc
 }
 
+func (o *outsiders) hasNames() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return len(o.names) > 0
+}
+
+var errNoNames = errors.New("PublishFor was not called")
+
 // admit returns nil if program finds any name.
 func (o *outsiders) admit(ctx context.Context, program transport.VatID) error {
 	o.mu.Lock()
 	all := maps.Clone(o.names)
 	o.mu.Unlock()
+	if len(all) == 0 {
+		return errNoNames
+	}
 	var errs []error
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		c, err := all[name](ctx, program)
@@ -83,10 +95,11 @@ func (o *outsiders) admit(ctx context.Context, program transport.VatID) error {
 	return errors.Join(errs...)
 }
 
-// admit adds the programs of PublishFor to those that next admits.
+// admit adds guests with the URI of a saved reference, and the programs of PublishFor, to those that next admits.
 func (n *Node) admit(next func(context.Context, transport.VatID) error) func(context.Context, transport.VatID) error {
 	return func(ctx context.Context, peer transport.VatID) error {
-		if !n.isConfined(peer) {
+		guest := transport.GuestOf(ctx)
+		if !n.isStranger(peer) || guest == nil && !n.outsiders.hasNames() {
 			return next(ctx, peer)
 		}
 		if err := n.member.RefuseExpelled(ctx, peer); err != nil {
@@ -95,6 +108,9 @@ func (n *Node) admit(next func(context.Context, transport.VatID) error) func(con
 		unknown := n.outsiders.admit(ctx, peer)
 		if unknown == nil {
 			return nil
+		}
+		if guest != nil {
+			return n.door.Admit(ctx, peer, guest)
 		}
 		if err := next(ctx, peer); err != nil {
 			return fmt.Errorf("%w; %s: %w", err, nothingPublished, private.Error(unknown))
@@ -106,13 +122,15 @@ func (n *Node) admit(next func(context.Context, transport.VatID) error) func(con
 // nothingPublished is a part of the error for a program that no function of PublishFor knows.
 const nothingPublished = "nothing is published for it"
 
-// isConfined reports whether a vat finds only the names of PublishFor. Nothing is remembered about such vats: a program could connect again and again,
-// with a new key each time.
+// isStranger reports whether a vat is neither a member nor allowed.
+func (n *Node) isStranger(peer transport.VatID) bool {
+	return !n.cfg.Open && n.member.NameOf(peer) == "" && !n.member.Admission().IsAllowed(peer)
+}
+
+// isConfined reports whether a vat finds only the names of PublishFor, and the stores of saved references that this node has. Nothing is remembered
+// about such vats: a program could connect again and again, with a new key each time.
 func (n *Node) isConfined(peer transport.VatID) bool {
-	n.outsiders.mu.Lock()
-	hasNames := len(n.outsiders.names) > 0
-	n.outsiders.mu.Unlock()
-	return hasNames && !n.cfg.Open && n.member.NameOf(peer) == "" && !n.member.Admission().IsAllowed(peer)
+	return (n.outsiders.hasNames() || n.door.WasOpen()) && n.isStranger(peer)
 }
 
 // directoryFor returns the directory of names for a peer.
@@ -125,13 +143,17 @@ func (n *Node) directoryFor(peer transport.VatID) capnp.Client {
 		n.outsiders.mu.Lock()
 		find, all := n.outsiders.names[name], slices.Sorted(maps.Keys(n.outsiders.names))
 		n.outsiders.mu.Unlock()
-		switch {
+		switch store := n.door.Store(name); {
 		case find != nil:
 			c, err := find(ctx, peer)
 			if err != nil {
 				n.log.Warn("a program outside the cluster does not find its object", "peer", peer, "name", name, "err", err)
 			}
 			return c, private.Error(err)
+		case isConfined && store != nil:
+			return store.Published(), nil
+		case isConfined && strings.HasPrefix(name, "saved/"):
+			return capnp.Client{}, guests.ErrNoStore
 		case isConfined:
 			return capnp.Client{}, fmt.Errorf("no such name for programs outside the cluster: %q; there are: %s", name, strings.Join(all, ", "))
 		}

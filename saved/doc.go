@@ -17,6 +17,10 @@
 //	room := saved.Live[chat.Room](node, uri) // goes on when the host starts again
 //	room, err := saved.Restore[chat.Room](ctx, node, uri)
 //
+// Any other program needs only the URI:
+//
+//	room, client, err := saved.Dial[chat.Room](ctx, uri)
+//
 // [Serve] and [At] are for objects that have a key instead of a URI: the first call on a key creates the object. See docs/keys.md.
 //
 // # Objects
@@ -46,14 +50,14 @@
 //
 // Whoever has the URI can restore the reference, unless it was saved [For] certain vats. Refusals are logged, and [Store.Refused]
 // counts them. The store keeps only a digest of the secret in the URI. A caller sends the secret only to a node that the key of the
-// store vouches for. Programs outside the cluster can restore references, too: see [Nodes].
+// store vouches for. The URI also lets a program into the node, for that object alone: see [Dial]. [Only] allows fewer methods.
 //
 // [Store.Revoke] ends a reference at once for everyone who uses it: calls fail as "revoked", including running calls. The context of a
 // running method ends, with that error as its cause. If the method ignores its context, it continues, and its results are dropped.
-// Calls on other references to the object are not affected, and neither are objects that methods have returned. The same happens when
-// a reference expires.
+// Calls on other references to the object are not affected. Neither are objects that methods have returned, unless the reference was
+// saved with [Only]. Programs that the reference has let in lose their connections. The same happens when a reference expires.
 //
-// The holder of a reference can get more URIs with [Save]: these end with that reference. URIs from Kind.Save and Store.Share are
+// The holder of a reference can get more URIs with [Save]: these end with that reference, or by [Revoke]. URIs from Kind.Save and Store.Share are
 // independent.
 //
 // # Several nodes

@@ -10,6 +10,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/internal/methods"
 	"github.com/vatwork/vatwork/internal/storeapi"
 	"github.com/vatwork/vatwork/saved/database"
 	"github.com/vatwork/vatwork/saved/internal/references"
@@ -51,7 +52,7 @@ type Options struct {
 	Shared SharedDatabase
 
 	// Nodes are the nodes that URIs name, for programs outside the cluster: see [Nodes] and ClientConfig.Nodes of package vatwork. nil means this
-	// node, and also others if the store is shared, but only nodes that other machines can reach. An empty list means none.
+	// node, and also others if the store is shared. Loopback addresses are named only if this node has no other one. An empty list means none.
 	Nodes []string
 
 	// Idle is the time without calls after which an object is shut down. This may take up to twice as long. 0 means a minute.
@@ -97,7 +98,8 @@ func (s *Store) SaveKey(ctx context.Context, kind, key string, all ...Term) (uri
 	return s.store.SaveKey(ctx, kind, key, termsOf(all))
 }
 
-// Share returns another URI for the object of a reference. The new reference is independent. id is as for Revoke.
+// Share returns another URI for the object of a reference. The new reference is independent, but allows no methods that the old one forbids.
+// id is as for Revoke.
 func (s *Store) Share(ctx context.Context, id string, all ...Term) (uri string, err error) {
 	return s.store.Share(ctx, id, termsOf(all))
 }
@@ -120,6 +122,9 @@ type Listed struct {
 	Object     string    // references with the same Object have the same object
 	Origin     string    // the ID of the reference that it ends with; "" for none
 	IsDamaged  bool      // the store can read only the ID; Revoke works
+
+	Methods []string          // that it allows, such as "Room.read"; empty: all
+	Holders []transport.VatID // other vats that hold it at the moment, at most 64
 }
 
 // List yields all references of the store, in the order of their ids.
@@ -142,6 +147,10 @@ func listedOf(from storeapi.Listed) Listed {
 	for _, id := range r.Terms.Recipients {
 		l.Recipients = append(l.Recipients, transport.VatID(id))
 	}
+	for _, id := range from.Holders {
+		l.Holders = append(l.Holders, transport.VatID(id))
+	}
+	l.Methods = r.Terms.MethodNames()
 	return l
 }
 
@@ -180,6 +189,20 @@ func For(vats ...transport.VatID) Term {
 // Expires ends the reference at the given time, even while it is in use. This may take Options.Idle longer. The store
 // removes the reference, and its object with the last one, ten minutes later or more: the clock may be wrong for a moment.
 func Expires(at time.Time) Term { return func(t *terms) { t.Expires = nanoseconds(at) } }
+
+// Only allows the methods of an interface, or those among them that have the given names, as vat.Only does:
+//
+//	uri, err := rooms.Save(ctx, recipe, saved.Only(chat.RoomMethods, "read"))
+//
+// Other calls fail as vat.Forbidden. References in the results of allowed methods are narrowed in the same way, and end with the saved
+// reference, as do callbacks: see vat.Narrow. References that [Save] and [Store.Share] make from it never allow more.
+func Only[S any](generated func([]ref.Method, S) []ref.Method, names ...string) Term {
+	return func(t *terms) {
+		for _, m := range methods.Pick(generated, names) {
+			t.Methods = append(t.Methods, storeapi.Method{InterfaceID: m.InterfaceID, Ordinal: m.MethodID, Name: m.MethodName})
+		}
+	}
+}
 
 // Label gives the reference a note for people: `vatnode saved list` shows it.
 func Label(text string) Term { return func(t *terms) { t.Label = text } }
@@ -241,13 +264,38 @@ func Save[C ref.Kind](ctx context.Context, x C, all ...Term) (uri string, err er
 	return references.Save(ctx, c, termsOf(all))
 }
 
-// Nodes returns the nodes that a URI names. With them and a key, a program outside the cluster can
-// restore the reference:
+// Revoke ends a URI that [Save] has made from x, like [Store.Revoke]. So a holder can take back what it has passed on.
+func Revoke[C ref.Kind](ctx context.Context, x C, uri string) error {
+	c := vat.ToClient(nil, x)
+	defer c.Release()
+	return references.RevokeSaved(ctx, c, uri)
+}
+
+// Dial returns the object of a saved reference to a program that has nothing but the URI: no node, no key file, and no entry in a list.
 //
-//	client, err := vatwork.Dial(ctx, vatwork.ClientConfig{Nodes: saved.Nodes(uri), Key: "client.key"})
-//	room := saved.Live[chat.Room](client, uri)
+//	room, client, err := saved.Dial[chat.Room](ctx, uri)
+//	if err != nil { … }
+//	defer client.Close()
 //
-// There are none if Options.Nodes says so, or if the host listened only for programs on its machine when the reference was saved.
+// The node lets the program in for that object, and shows it no names. The reference is live, as with [Live]. ctx applies only to Dial. The
+// caller must close the client, and release a reference of capnpc-go's code. If the reference was revoked or has expired, the error is [Gone].
+//
+// set changes the settings of the client. A reference that was saved [For] certain vats needs ClientConfig.Key, and ClientConfig.Nodes replaces
+// the nodes in the URI.
+func Dial[C ref.Kind](ctx context.Context, uri string, set ...func(*vatwork.ClientConfig)) (x C, client *vatwork.Client, err error) {
+	var cfg vatwork.ClientConfig
+	for _, f := range set {
+		f(&cfg)
+	}
+	c, client, err := references.Dial(ctx, uri, cfg)
+	if err != nil {
+		return x, nil, err
+	}
+	return vat.FromClient[C](client.Vat(), c), client, nil
+}
+
+// Nodes returns the nodes that a URI names, as ClientConfig.Nodes of package vatwork takes them. [Dial] connects to these. There are none if
+// Options.Nodes says so, or if the host listened only on a Unix socket when the reference was saved.
 func Nodes(uri string) []string { return references.Nodes(uri) }
 
 // Gone is the error code of Restore, and of calls, when a saved reference was revoked or has

@@ -128,7 +128,7 @@ func (c *pendingConn) run() {
 
 // handshake returns the connection when the peer is proven and admitted. It sends our hello last: a
 // dialer that has read the hello keeps its connection, and any other dialer tries again.
-func (c *pendingConn) handshake() (*streamConn, error) {
+func (c *pendingConn) handshake() (_ *streamConn, err error) {
 	n := c.network
 	stop := closeWhenDone(c.ctx, c.sock)
 	conn, err := c.hear()
@@ -138,7 +138,13 @@ func (c *pendingConn) handshake() (*streamConn, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := n.cfg.admitted(withPeer(c.ctx, conn.Peer()), conn.Peer().ID); err != nil {
+	ctx := withGuest(withPeer(c.ctx, conn.Peer()), conn)
+	defer func() {
+		if err != nil && conn.ended != nil {
+			conn.ended()
+		}
+	}()
+	if err := n.cfg.admitted(ctx, conn.Peer().ID); err != nil {
 		return nil, err
 	}
 	if !c.queue.Finish(c.slot) {

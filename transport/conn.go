@@ -112,6 +112,10 @@ type Config struct {
 	// every peer.
 	Admit func(ctx context.Context, peer VatID) error
 
+	// Ticket returns what this vat shows to a peer that it dials, or nil. The Admit of the peer finds it with GuestOf. A ticket is sent over
+	// TLS only, when the peer has proven its id, and may have up to 1 KiB. nil means no tickets.
+	Ticket func(peer VatID) []byte
+
 	// KnownAddress reports whether the address probably belongs to a peer that Admit admits. Half of
 	// the slots of Limits.MaxHandshakes are kept for such addresses. It is called for each connection
 	// that is accepted, and must not block. nil means that no address is known.

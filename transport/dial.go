@@ -202,7 +202,7 @@ func (n *socketNetwork) greetDialed(sock socket, addr string, want VatID) (*stre
 	}
 	// If sending fails, the peer has closed the connection. It may have sent the reason before
 	// that.
-	unsent := sendHello(s, n.local)
+	unsent := sendHello(s, n.helloFor(proven))
 	conn, err := receiveHello(s, addr, n.local, proven, n.cfg.Limits)
 	if err != nil {
 		if unsent != nil && endedEarly(err) {

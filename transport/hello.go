@@ -62,6 +62,7 @@ type Hello struct {
 
 	listens   listening
 	dialsOnly bool
+	ticket    string // see Config.Ticket
 }
 
 // Addrs returns the addresses at which the vat says that it listens: its Network.Addrs. Only dialing
@@ -87,6 +88,11 @@ func (h Hello) frame() ([]byte, error) {
 	if err := errors.Join(h.ID.Encode(vat), wire.SetName(h.Name), h.listens.write(wire.NewAddresses)); err != nil {
 		return nil, err
 	}
+	if h.ticket != "" {
+		if err := wire.SetTicket([]byte(h.ticket)); err != nil {
+			return nil, err
+		}
+	}
 	return msg.Marshal()
 }
 
@@ -111,6 +117,8 @@ func decodeHello(msg *capnp.Message) (h Hello, err error) {
 	}
 	h.Features, h.Epoch, h.dialsOnly = Features(wire.Features()), wire.Epoch(), wire.DialsOnly()
 	h.listens = readListening(wire.Addresses())
+	ticket, _ := wire.Ticket() // A ticket that can't be read is none.
+	h.ticket = string(ticket)
 	return h, checkName(h.Name)
 }
 

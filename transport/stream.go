@@ -25,6 +25,7 @@ type streamConn struct {
 
 	closing  sync.Once
 	closeErr error
+	ended    func() // ends Guest.Connected; nil unless the peer has shown a ticket
 }
 
 // streamOf returns the stream that c reads from, or nil. Valves only change writing.
@@ -74,7 +75,12 @@ func (c *streamConn) ReadFrame() (*capnp.Message, error) { return c.in.next() }
 func (c *streamConn) CloseWrite() error                  { return c.stream.CloseWrite() }
 
 func (c *streamConn) Close() error {
-	c.closing.Do(func() { c.closeErr = c.stream.Close() })
+	c.closing.Do(func() {
+		c.closeErr = c.stream.Close()
+		if c.ended != nil {
+			c.ended()
+		}
+	})
 	return c.closeErr
 }
 

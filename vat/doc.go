@@ -31,6 +31,8 @@
 // Parameters and results belong to the program that gets them. The exception is Data in the parameters of
 // a method: copy it before the method returns.
 //
+// [Narrow] makes a reference that allows fewer methods, and that can be taken back.
+//
 // # Order
 //
 // Calls on one reference are delivered in the order in which they were made. The order holds for the life of the

@@ -30,25 +30,26 @@ func (v *Vat) References(isWanted func(Reference) bool, max int) (all []Referenc
 	if isWanted == nil {
 		isWanted = func(Reference) bool { return true }
 	}
-	var sessions []*session.Session
-	v.local.Loop.Run(func() { sessions = v.core.Sessions() })
-	add := func(h session.Held) {
-		if hasMore {
-			return
-		}
+	v.eachHeld(func(h session.Held) bool {
 		if r := referenceOf(h); isWanted(r) {
 			if hasMore = len(all) == max; !hasMore {
 				all = append(all, r)
 			}
 		}
-	}
-	for _, s := range sessions {
-		if hasMore {
-			break
-		}
-		v.local.Loop.Run(func() { s.EachHeld(add) }) // One turn for each session, because messages wait for the end of a turn.
-	}
+		return !hasMore
+	})
 	return all, hasMore
+}
+
+// eachHeld calls f, in turns, for each reference between v and a peer, until f returns false.
+func (v *Vat) eachHeld(f func(session.Held) (goesOn bool)) {
+	var sessions []*session.Session
+	v.local.Loop.Run(func() { sessions = v.core.Sessions() })
+	goesOn := true
+	for i := 0; i < len(sessions) && goesOn; i++ {
+		// One turn for each session, because messages wait for the end of a turn.
+		v.local.Loop.Run(func() { sessions[i].EachHeld(func(h session.Held) { goesOn = goesOn && f(h) }) })
+	}
 }
 
 func referenceOf(h session.Held) Reference {

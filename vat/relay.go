@@ -2,7 +2,6 @@ package vat
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"sync/atomic"
@@ -33,6 +32,10 @@ type Relay struct {
 	choose func() capnp.Client   // see Distribute; nil without it. Does not change after the first call
 	moves  bool                  // see HoldWhenLost; does not change after the first call
 	why    atomic.Pointer[error] // see Explain
+
+	// See Bind and Only. These are nil without them, and do not change after the first call:
+	membrane *session.Membrane // held while the relay is in use
+	only     methodSet
 
 	// These belong to the loop:
 	object   *session.Object
@@ -92,12 +95,49 @@ type answerer struct {
 	by          func() capnp.Client
 }
 
-// Bind binds the calls that the relay forwards to ctx. When ctx ends, the contexts of methods that still run end, too, and their calls
-// fail with the cause of ctx. If a method ignores its context, its call fails when it returns. This includes tail calls of the methods,
-// but not calls that another vat runs. Call Bind before anybody else has the relay.
+// Bind binds the calls that the relay forwards to ctx. When ctx ends, they fail with its cause, and the contexts of methods that still run
+// end, too, in whichever vat. Results then come back through the relay. Call Bind before anybody else has the relay.
 //
 // ctx does not end the relay: see End. The relay and the calls hold ctx.
-func (x *Relay) Bind(ctx context.Context) { x.bound = ctx }
+func (x *Relay) Bind(ctx context.Context) {
+	m := x.makeMembrane()
+	stop := context.AfterFunc(ctx, func() {
+		x.v.local.Loop.Do(turns.Func(func() { m.Revoke(engine.ExceptionOf(context.Cause(ctx))) }))
+	})
+	x.bound, m.Unused = ctx, func() { stop() }
+}
+
+// Only makes the relay forward only these methods, and narrows the references in their parameters and results, as [Narrow] does. These
+// references end with the context of Bind. Only does not apply to the interfaces of Answer. Call it before anybody else has the relay.
+func (x *Relay) Only(methods ...capnp.Method) {
+	x.makeMembrane().IsShallow = false
+	x.only = newMethodSet(methods)
+}
+
+// makeMembrane returns the membrane of x, and makes it first if there is none.
+func (x *Relay) makeMembrane() *session.Membrane {
+	if x.membrane == nil {
+		m := x.v.core.NewMembrane()
+		m.Owner, m.IsShallow, m.Check, m.Unused = x, true, x.check, func() {}
+		x.membrane = m
+	}
+	return x.membrane
+}
+
+// check implements session.Membrane.Check.
+func (x *Relay) check(c *session.Call, isCallback bool) error {
+	if x.bound != nil && x.bound.Err() != nil { // The membrane is revoked a moment later.
+		return engine.ExceptionOf(context.Cause(x.bound))
+	}
+	if x.only == nil {
+		return nil
+	}
+	x.v.dropClients(c)
+	if isCallback {
+		return nil
+	}
+	return x.only.check(c.Method)
+}
 
 // Distribute sends each call to the object that choose returns, instead of the object set by Connect. The relay borrows the client.
 // choose must not block. Call Distribute before anybody else has the relay.
@@ -201,7 +241,7 @@ func (r *relayed) Deliver(c *session.Call) turns.Task {
 				to := x.others[other].by()
 				local.Loop.Do(&turns.Attempt{Try: func() {
 					c.Object.Release()
-					x.forward(c, local.Take(to))
+					x.forward(c, local.Take(to), nil)
 				}, GiveUp: c.Results.Fail})
 			})
 		})
@@ -209,7 +249,7 @@ func (r *relayed) Deliver(c *session.Call) turns.Task {
 		c.Fail(engine.ExceptionOf(x.err))
 		return nil
 	case x.choose != nil:
-		x.forward(c, local.Target(x.choose()))
+		x.forward(c, local.Target(x.choose()), x.membrane)
 		return nil
 	}
 	if x.moves && x.next == nil && x.to != nil && session.IsLost(x.to) {
@@ -220,21 +260,20 @@ func (r *relayed) Deliver(c *session.Call) turns.Task {
 		x.waits++
 		x.next, x.to = local.BeginPromise(x.endWait)
 	}
-	x.forward(c, x.to.Hold())
+	x.forward(c, x.to.Hold(), x.membrane)
 	return nil
 }
 
-// maxRelays is how many relays of this vat can forward a call, one after the other.
-const maxRelays = 100
-
-var errCircle = &rpc.Exception{Reason: fmt.Sprintf(
-	"the call goes in a circle: %d references of this vat have forwarded it; one of them leads back to itself", maxRelays)}
-
-// forward forwards c to d, between turns. It takes ownership of d.
-func (x *Relay) forward(c *session.Call, d graph.Destination) {
+// forward forwards c to d, between turns, through m unless that is nil. It takes ownership of d.
+func (x *Relay) forward(c *session.Call, d graph.Destination, m *session.Membrane) {
 	defer d.Release()
-	if c.Relays == maxRelays {
-		c.Fail(errCircle)
+	if m != nil {
+		engine.Bind(c, x.bound)
+		m.Forward(c, d)
+		return
+	}
+	if c.Relays == session.MaxRelays {
+		c.Fail(session.ErrCircle)
 		return
 	}
 	next := &session.Call{Method: c.Method, Content: c.Content, Size: c.Size, Caps: c.Caps, Caller: c.Caller, Relays: c.Relays + 1}
@@ -266,6 +305,9 @@ func (r *relayed) Unused(o *session.Object) turns.Task {
 		to := x.to
 		x.to = nil
 		release(to)
+	}
+	if x.membrane != nil {
+		x.membrane.Release()
 	}
 	x.checkUnused()
 	return nil

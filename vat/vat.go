@@ -57,6 +57,7 @@ type Vat struct {
 	panicked   sync.Map                   // methods that have panicked, with their names, by interface and method id: see object.named
 	reported   sync.Map                   // names of relays: see Relay.Report
 	relays     map[*Relay]struct{}        // in use; belongs to the loop
+	guards     map[string]*guard          // of the narrowed references that the vat checks, by their ids; belongs to the loop
 
 	offer      func(peer transport.VatID) graph.Destination // returns the bootstrap capability, in a turn, or nil
 	bootstrap  capnp.Client
@@ -78,7 +79,7 @@ func New(cfg Config) (*Vat, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	v := &Vat{network: cfg.Network, log: cmp.Or(cfg.Logger, slog.Default()), relays: map[*Relay]struct{}{}}
+	v := &Vat{network: cfg.Network, log: cmp.Or(cfg.Logger, slog.Default()), relays: map[*Relay]struct{}{}, guards: map[string]*guard{}}
 	v.offer = func(transport.VatID) graph.Destination { return nil }
 	v.ctx, v.cancel = context.WithCancel(context.Background())
 	if err := v.startActors(); err != nil {
@@ -91,6 +92,8 @@ func New(cfg Config) (*Vat, error) {
 		EarlyReturns: earlyReturns(cfg.EarlyReturn),
 		ForwardCalls: cfg.ForwardCalls,
 		Watched:      vatnet.Watched_TypeID,
+		Narrowing:    vatnet.Narrowing_TypeID,
+		Narrow:       v.answerNarrowing,
 		Refused:      v.logRefusal,
 		Streams:      new(engine.FailedStreams),
 		NameOf:       func(id rpc.VatID) string { return v.peers.NameOf(id) },
@@ -315,6 +318,7 @@ func (v *Vat) end() {
 	v.cancel()
 	v.mu.Unlock()
 	v.endRelays()
+	v.endGuards()
 	v.goroutines.Wait()
 	if v.offered != nil {
 		v.local.Loop.Run(v.offered.Release)

@@ -122,6 +122,7 @@ func New(cfg Config) *Page {
 	p.templates["enter"] = parse("enter")
 	mux.HandleFunc("POST /enter", p.enter)
 	mux.HandleFunc("POST /revoke", p.revoke)
+	mux.HandleFunc("POST /revoke-narrowed", p.revokeNarrowed)
 	mux.Handle("GET /static/", http.FileServerFS(static))
 	for _, v := range []view{
 		{path: "/{$}", name: "cluster", data: p.clusterView},

@@ -30,6 +30,8 @@ type savedRow struct {
 	ID, Label, Kind  string
 	actor            string   // storeapi.ActorName of the object
 	For              []string // who may restore it; none for all
+	Only             []string // methods; none for all
+	Holders          []string
 	Created, Expires time.Time
 }
 
@@ -131,6 +133,10 @@ func (p *Page) savedRow(l storeapi.Listed) savedRow {
 	for _, id := range r.Terms.Recipients {
 		row.For = append(row.For, p.called(transport.VatID(id)))
 	}
+	for _, id := range l.Holders {
+		row.Holders = append(row.Holders, p.called(transport.VatID(id)))
+	}
+	row.Only = r.Terms.MethodNames()
 	return row
 }
 

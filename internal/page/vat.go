@@ -21,6 +21,7 @@ type vatData struct {
 	Methods      []count
 	Panics       []vat.PanicEvent
 	Saved        savedData
+	Narrowed     narrowedData
 	Close        []closeLimit
 	Refused      map[string]uint64 // how often each limit was reached
 }
@@ -80,7 +81,7 @@ func (p *Page) vatView(r *http.Request) any {
 	search := strings.TrimSpace(r.FormValue("find"))
 	d := vatData{
 		Search: search, Sort: cmp.Or(r.FormValue("sort"), sortings[0].Key), Sorts: sortings,
-		Panics: p.calls.latestPanics(), Saved: p.saved(search), Refused: p.vat.Exceeded(),
+		Panics: p.calls.latestPanics(), Saved: p.saved(search), Narrowed: p.narrowed(search), Refused: p.vat.Exceeded(),
 	}
 	for i, x := range d.Panics {
 		d.Panics[i].Object = cmp.Or(p.labels().of(x.Object), x.Object)

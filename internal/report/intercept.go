@@ -20,7 +20,7 @@ import (
 // these calls: an interceptor that requires a tenant would disable the directory of names.
 func IsInternal(m capnp.Method) bool { return internalInterfaces[m.InterfaceID] }
 
-var internalInterfaces = map[uint64]bool{vatnet.Serving_TypeID: true, storeapi.WakeMethod.InterfaceID: true}
+var internalInterfaces = map[uint64]bool{vatnet.Serving_TypeID: true, vatnet.Narrowing_TypeID: true, storeapi.WakeMethod.InterfaceID: true}
 
 func init() {
 	for _, m := range slices.Concat(control.ControlMethods(nil, nil), insightapi.InsightMethods(nil, nil),

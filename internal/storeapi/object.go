@@ -32,3 +32,11 @@ func Time(nanoseconds int64) time.Time {
 
 // WakeMethod is called only by the host of an object by key. It belongs to no schema, so callers do not see it.
 var WakeMethod = capnp.Method{InterfaceID: 0xb0c4d5e9a1f27386, InterfaceName: "saved.Waker", MethodName: "Wake"}
+
+// MethodNames returns the names of the methods that t allows. None means all.
+func (t *Terms) MethodNames() (names []string) {
+	for _, m := range t.Methods {
+		names = append(names, m.Name)
+	}
+	return names
+}

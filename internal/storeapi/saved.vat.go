@@ -38,7 +38,7 @@ func (x Store) ProveInPlace(ctx context.Context, use func(signature []byte) erro
 // or if it is for other vats than the caller. Fails as disconnected if the object cannot be had now.
 //
 // The object has the interface Persistent of persistent.capnp, too. Its save takes Terms as sealFor, or nothing, and returns
-// a URI, a Text, as sturdyRef.
+// a URI, a Text, as sturdyRef. It also has the interface Origin.
 func (x Store) Restore(ctx context.Context, secret []byte) (object ref.Ref) {
 	c := ref.Begin(ctx, x.Ref, &store_restore, capnp.ObjectSize{PointerCount: 1}, len(secret))
 	p := c.Params()
@@ -57,7 +57,7 @@ type StoreServer interface {
 	// or if it is for other vats than the caller. Fails as disconnected if the object cannot be had now.
 	//
 	// The object has the interface Persistent of persistent.capnp, too. Its save takes Terms as sealFor, or nothing, and returns
-	// a URI, a Text, as sturdyRef.
+	// a URI, a Text, as sturdyRef. It also has the interface Origin.
 	Restore(ctx context.Context, secret []byte) (object ref.Ref, err error)
 }
 
@@ -101,6 +101,61 @@ var (
 	store_restore = capnp.Method{InterfaceID: 0xb2693f841c998ce7, MethodID: 1, InterfaceName: "saved.capnp:Store", MethodName: "restore"}
 )
 
+// The object of a saved reference has this interface, too.
+type Origin struct{ ref.Ref }
+
+// Revokes a reference that was saved by this one, directly or indirectly. digest is the SHA-256 digest of its secret. Succeeds if there is no
+// such reference.
+func (x Origin) Revoke(ctx context.Context, digest []byte) error {
+	c := ref.Begin(ctx, x.Ref, &origin_revoke, capnp.ObjectSize{PointerCount: 1}, len(digest))
+	p := c.Params()
+	p.SetData(0, digest)
+	r := c.Wait()
+	defer c.End()
+	return r.Err()
+}
+
+// OriginServer has the methods of an object. It must not keep the data that it gets, as with io.Writer.
+type OriginServer interface {
+	// Revokes a reference that was saved by this one, directly or indirectly. digest is the SHA-256 digest of its secret. Succeeds if there is no
+	// such reference.
+	Revoke(ctx context.Context, digest []byte) error
+}
+
+// NewOrigin returns a reference to a new object, which runs its calls one at a time.
+func NewOrigin(s OriginServer) Origin {
+	return Origin{Ref: ref.New(OriginMethods(nil, s), s)}
+}
+
+// OriginFunc returns a new Origin that calls f for Revoke. It must not keep the data that it gets, as with io.Writer.
+func OriginFunc(f func(ctx context.Context, digest []byte) error) Origin {
+	return NewOrigin(origin_func(f))
+}
+
+type origin_func func(ctx context.Context, digest []byte) error
+
+func (f origin_func) Revoke(ctx context.Context, digest []byte) error {
+	return f(ctx, digest)
+}
+
+// OriginMethods adds the methods of s, for vat.Spawn and saved.KindOf.
+func OriginMethods(all []ref.Method, s OriginServer) []ref.Method {
+	return append(all,
+		ref.Handle(&origin_revoke, func(ctx context.Context, c *ref.Incoming) error {
+			p := c.Params()
+			digest := p.BorrowData(0)
+			if err := p.Err(); err != nil {
+				return err
+			}
+			return s.Revoke(ctx, digest)
+		}),
+	)
+}
+
+var (
+	origin_revoke = capnp.Method{InterfaceID: 0x868a28362dfc1145, MethodID: 0, InterfaceName: "saved.capnp:Origin", MethodName: "revoke"}
+)
+
 // What a saved reference is bound to.
 type Terms struct {
 	// The ids of the vats that may restore it. Empty: any vat that has the URI.
@@ -109,20 +164,48 @@ type Terms struct {
 	Expires int64
 	// A note for people: `vatnode saved list` shows it.
 	Label string
+	// What its holders may call. Empty: everything.
+	//
+	// A store that does not know this field would allow everything. So in entries and in calls of save, terms with methods have "narrowed " in
+	// front of each recipient, or that text alone if there are none. Such a store then refuses them.
+	Methods []Method
 }
 
-func (*Terms) CapnpSize() capnp.ObjectSize { return capnp.ObjectSize{DataSize: 8, PointerCount: 2} }
+func (*Terms) CapnpSize() capnp.ObjectSize { return capnp.ObjectSize{DataSize: 8, PointerCount: 3} }
 
 func (x *Terms) ReadCapnp(r ref.Reader) {
 	x.Recipients = r.Texts(0)
 	x.Expires = r.Int64(0)
 	x.Label = r.Text(1)
+	x.Methods = ref.Structs[Method](r, 2)
 }
 
 func (x *Terms) WriteCapnp(w ref.Writer) {
 	w.SetTexts(0, x.Recipients)
 	w.SetInt64(0, x.Expires)
 	w.SetText(1, x.Label)
+	ref.SetStructs(w, 2, x.Methods)
+}
+
+type Method struct {
+	InterfaceID uint64
+	Ordinal     uint16
+	// For people, such as "View.status". Nothing is decided by it.
+	Name string
+}
+
+func (*Method) CapnpSize() capnp.ObjectSize { return capnp.ObjectSize{DataSize: 16, PointerCount: 1} }
+
+func (x *Method) ReadCapnp(r ref.Reader) {
+	x.InterfaceID = r.Uint64(0)
+	x.Ordinal = r.Uint16(8)
+	x.Name = r.Text(0)
+}
+
+func (x *Method) WriteCapnp(w ref.Writer) {
+	w.SetUint64(0, x.InterfaceID)
+	w.SetUint16(8, x.Ordinal)
+	w.SetText(0, x.Name)
 }
 
 // An entry of a store: "r" and the SHA-256 digest of the secret.
@@ -264,18 +347,22 @@ type Listed struct {
 	Digest    []byte
 	Reference Reference
 	Kind      string
+	// The ids of the vats that hold it at the moment, at most 64.
+	Holders []string
 }
 
-func (*Listed) CapnpSize() capnp.ObjectSize { return capnp.ObjectSize{PointerCount: 3} }
+func (*Listed) CapnpSize() capnp.ObjectSize { return capnp.ObjectSize{PointerCount: 4} }
 
 func (x *Listed) ReadCapnp(r ref.Reader) {
 	x.Digest = r.Data(0)
 	x.Reference.ReadCapnp(r.Struct(1))
 	x.Kind = r.Text(2)
+	x.Holders = r.Texts(3)
 }
 
 func (x *Listed) WriteCapnp(w ref.Writer) {
 	w.SetData(0, x.Digest)
 	w.SetNested(1, x.Reference.CapnpSize(), x.Reference.WriteCapnp)
 	w.SetText(2, x.Kind)
+	w.SetTexts(3, x.Holders)
 }

@@ -17,7 +17,15 @@ interface Store {
   # or if it is for other vats than the caller. Fails as disconnected if the object cannot be had now.
   #
   # The object has the interface Persistent of persistent.capnp, too. Its save takes Terms as sealFor, or nothing, and returns
-  # a URI, a Text, as sturdyRef.
+  # a URI, a Text, as sturdyRef. It also has the interface Origin.
+}
+
+interface Origin {
+  # The object of a saved reference has this interface, too.
+
+  revoke @0 (digest :Data) -> ();
+  # Revokes a reference that was saved by this one, directly or indirectly. digest is the SHA-256 digest of its secret. Succeeds if there is no
+  # such reference.
 }
 
 struct Terms {
@@ -31,6 +39,19 @@ struct Terms {
 
   label @2 :Text;
   # A note for people: `vatnode saved list` shows it.
+
+  methods @3 :List(Method);
+  # What its holders may call. Empty: everything.
+  #
+  # A store that does not know this field would allow everything. So in entries and in calls of save, terms with methods have "narrowed " in
+  # front of each recipient, or that text alone if there are none. Such a store then refuses them.
+}
+
+struct Method {
+  interfaceId @0 :UInt64;
+  ordinal @1 :UInt16;
+  name @2 :Text;
+  # For people, such as "View.status". Nothing is decided by it.
 }
 
 struct Reference {
@@ -77,4 +98,6 @@ struct Listed {
   digest @0 :Data;
   reference @1 :Reference;
   kind @2 :Text;
+  holders @3 :List(Text);
+  # The ids of the vats that hold it at the moment, at most 64.
 }

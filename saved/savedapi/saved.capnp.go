@@ -527,18 +527,321 @@ func (p Store_restore_Results_Future) Object() capnp.Client {
 	return p.Future.Field(0, nil).Client()
 }
 
+type Origin capnp.Client
+
+// Origin_TypeID is the unique identifier for the type Origin.
+const Origin_TypeID = 0x868a28362dfc1145
+
+func (c Origin) Revoke(ctx context.Context, params func(Origin_revoke_Params) error) (Origin_revoke_Results_Future, capnp.ReleaseFunc) {
+
+	s := capnp.Send{
+		Method: capnp.Method{
+			InterfaceID:   0x868a28362dfc1145,
+			MethodID:      0,
+			InterfaceName: "saved.capnp:Origin",
+			MethodName:    "revoke",
+		},
+	}
+	if params != nil {
+		s.ArgsSize = capnp.ObjectSize{DataSize: 0, PointerCount: 1}
+		s.PlaceArgs = func(s capnp.Struct) error { return params(Origin_revoke_Params(s)) }
+	}
+
+	ans, release := capnp.Client(c).SendCall(ctx, s)
+	return Origin_revoke_Results_Future{Future: ans.Future()}, release
+
+}
+
+func (c Origin) WaitStreaming() error {
+	return capnp.Client(c).WaitStreaming()
+}
+
+// String returns a string that identifies this capability for debugging
+// purposes.  Its format should not be depended on: in particular, it
+// should not be used to compare clients.  Use IsSame to compare clients
+// for equality.
+func (c Origin) String() string {
+	return "Origin(" + capnp.Client(c).String() + ")"
+}
+
+// AddRef creates a new Client that refers to the same capability as c.
+// If c is nil or has resolved to null, then AddRef returns nil.
+func (c Origin) AddRef() Origin {
+	return Origin(capnp.Client(c).AddRef())
+}
+
+// Release releases a capability reference.  If this is the last
+// reference to the capability, then the underlying resources associated
+// with the capability will be released.
+//
+// Release will panic if c has already been released, but not if c is
+// nil or resolved to null.
+func (c Origin) Release() {
+	capnp.Client(c).Release()
+}
+
+// Resolve blocks until the capability is fully resolved or the Context
+// expires.
+func (c Origin) Resolve(ctx context.Context) error {
+	return capnp.Client(c).Resolve(ctx)
+}
+
+func (c Origin) EncodeAsPtr(seg *capnp.Segment) capnp.Ptr {
+	return capnp.Client(c).EncodeAsPtr(seg)
+}
+
+func (Origin) DecodeFromPtr(p capnp.Ptr) Origin {
+	return Origin(capnp.Client{}.DecodeFromPtr(p))
+}
+
+// IsValid reports whether c is a valid reference to a capability.
+// A reference is invalid if it is nil, has resolved to null, or has
+// been released.
+func (c Origin) IsValid() bool {
+	return capnp.Client(c).IsValid()
+}
+
+// IsSame reports whether c and other refer to a capability created by the
+// same call to NewClient.  This can return false negatives if c or other
+// are not fully resolved: use Resolve if this is an issue.  If either
+// c or other are released, then IsSame panics.
+func (c Origin) IsSame(other Origin) bool {
+	return capnp.Client(c).IsSame(capnp.Client(other))
+}
+
+// Update the flowcontrol.FlowLimiter used to manage flow control for
+// this client. This affects all future calls, but not calls already
+// waiting to send. Passing nil sets the value to flowcontrol.NopLimiter,
+// which is also the default.
+func (c Origin) SetFlowLimiter(lim fc.FlowLimiter) {
+	capnp.Client(c).SetFlowLimiter(lim)
+}
+
+// Get the current flowcontrol.FlowLimiter used to manage flow control
+// for this client.
+func (c Origin) GetFlowLimiter() fc.FlowLimiter {
+	return capnp.Client(c).GetFlowLimiter()
+}
+
+// A Origin_Server is a Origin with a local implementation.
+type Origin_Server interface {
+	Revoke(context.Context, Origin_revoke) error
+}
+
+// Origin_NewServer creates a new Server from an implementation of Origin_Server.
+func Origin_NewServer(s Origin_Server) *server.Server {
+	c, _ := s.(server.Shutdowner)
+	return server.New(Origin_Methods(nil, s), s, c)
+}
+
+// Origin_ServerToClient creates a new Client from an implementation of Origin_Server.
+// The caller is responsible for calling Release on the returned Client.
+func Origin_ServerToClient(s Origin_Server) Origin {
+	return Origin(capnp.NewClient(Origin_NewServer(s)))
+}
+
+// Origin_Methods appends Methods to a slice that invoke the methods on s.
+// This can be used to create a more complicated Server.
+func Origin_Methods(methods []server.Method, s Origin_Server) []server.Method {
+	if cap(methods) == 0 {
+		methods = make([]server.Method, 0, 1)
+	}
+
+	methods = append(methods, server.Method{
+		Method: capnp.Method{
+			InterfaceID:   0x868a28362dfc1145,
+			MethodID:      0,
+			InterfaceName: "saved.capnp:Origin",
+			MethodName:    "revoke",
+		},
+		Impl: func(ctx context.Context, call *server.Call) error {
+			return s.Revoke(ctx, Origin_revoke{call})
+		},
+	})
+
+	return methods
+}
+
+// Origin_revoke holds the state for a server call to Origin.revoke.
+// See server.Call for documentation.
+type Origin_revoke struct {
+	*server.Call
+}
+
+// Args returns the call's arguments.
+func (c Origin_revoke) Args() Origin_revoke_Params {
+	return Origin_revoke_Params(c.Call.Args())
+}
+
+// AllocResults allocates the results struct.
+func (c Origin_revoke) AllocResults() (Origin_revoke_Results, error) {
+	r, err := c.Call.AllocResults(capnp.ObjectSize{DataSize: 0, PointerCount: 0})
+	return Origin_revoke_Results(r), err
+}
+
+// Origin_List is a list of Origin.
+type Origin_List = capnp.CapList[Origin]
+
+// NewOrigin_List creates a new list of Origin.
+func NewOrigin_List(s *capnp.Segment, sz int32) (Origin_List, error) {
+	l, err := capnp.NewPointerList(s, sz)
+	return capnp.CapList[Origin](l), err
+}
+
+type Origin_revoke_Params capnp.Struct
+
+// Origin_revoke_Params_TypeID is the unique identifier for the type Origin_revoke_Params.
+const Origin_revoke_Params_TypeID = 0xe9a02622350c12f0
+
+func NewOrigin_revoke_Params(s *capnp.Segment) (Origin_revoke_Params, error) {
+	st, err := capnp.NewStruct(s, capnp.ObjectSize{DataSize: 0, PointerCount: 1})
+	return Origin_revoke_Params(st), err
+}
+
+func NewRootOrigin_revoke_Params(s *capnp.Segment) (Origin_revoke_Params, error) {
+	st, err := capnp.NewRootStruct(s, capnp.ObjectSize{DataSize: 0, PointerCount: 1})
+	return Origin_revoke_Params(st), err
+}
+
+func ReadRootOrigin_revoke_Params(msg *capnp.Message) (Origin_revoke_Params, error) {
+	root, err := msg.Root()
+	return Origin_revoke_Params(root.Struct()), err
+}
+
+func (s Origin_revoke_Params) String() string {
+	str, _ := text.Marshal(0xe9a02622350c12f0, capnp.Struct(s))
+	return str
+}
+
+func (s Origin_revoke_Params) EncodeAsPtr(seg *capnp.Segment) capnp.Ptr {
+	return capnp.Struct(s).EncodeAsPtr(seg)
+}
+
+func (Origin_revoke_Params) DecodeFromPtr(p capnp.Ptr) Origin_revoke_Params {
+	return Origin_revoke_Params(capnp.Struct{}.DecodeFromPtr(p))
+}
+
+func (s Origin_revoke_Params) ToPtr() capnp.Ptr {
+	return capnp.Struct(s).ToPtr()
+}
+func (s Origin_revoke_Params) IsValid() bool {
+	return capnp.Struct(s).IsValid()
+}
+
+func (s Origin_revoke_Params) Message() *capnp.Message {
+	return capnp.Struct(s).Message()
+}
+
+func (s Origin_revoke_Params) Segment() *capnp.Segment {
+	return capnp.Struct(s).Segment()
+}
+func (s Origin_revoke_Params) Digest() ([]byte, error) {
+	p, err := capnp.Struct(s).Ptr(0)
+	return []byte(p.Data()), err
+}
+
+func (s Origin_revoke_Params) HasDigest() bool {
+	return capnp.Struct(s).HasPtr(0)
+}
+
+func (s Origin_revoke_Params) SetDigest(v []byte) error {
+	return capnp.Struct(s).SetData(0, v)
+}
+
+// Origin_revoke_Params_List is a list of Origin_revoke_Params.
+type Origin_revoke_Params_List = capnp.StructList[Origin_revoke_Params]
+
+// NewOrigin_revoke_Params creates a new list of Origin_revoke_Params.
+func NewOrigin_revoke_Params_List(s *capnp.Segment, sz int32) (Origin_revoke_Params_List, error) {
+	l, err := capnp.NewCompositeList(s, capnp.ObjectSize{DataSize: 0, PointerCount: 1}, sz)
+	return capnp.StructList[Origin_revoke_Params](l), err
+}
+
+// Origin_revoke_Params_Future is a wrapper for a Origin_revoke_Params promised by a client call.
+type Origin_revoke_Params_Future struct{ *capnp.Future }
+
+func (f Origin_revoke_Params_Future) Struct() (Origin_revoke_Params, error) {
+	p, err := f.Future.Ptr()
+	return Origin_revoke_Params(p.Struct()), err
+}
+
+type Origin_revoke_Results capnp.Struct
+
+// Origin_revoke_Results_TypeID is the unique identifier for the type Origin_revoke_Results.
+const Origin_revoke_Results_TypeID = 0x97e0f747df4e4e18
+
+func NewOrigin_revoke_Results(s *capnp.Segment) (Origin_revoke_Results, error) {
+	st, err := capnp.NewStruct(s, capnp.ObjectSize{DataSize: 0, PointerCount: 0})
+	return Origin_revoke_Results(st), err
+}
+
+func NewRootOrigin_revoke_Results(s *capnp.Segment) (Origin_revoke_Results, error) {
+	st, err := capnp.NewRootStruct(s, capnp.ObjectSize{DataSize: 0, PointerCount: 0})
+	return Origin_revoke_Results(st), err
+}
+
+func ReadRootOrigin_revoke_Results(msg *capnp.Message) (Origin_revoke_Results, error) {
+	root, err := msg.Root()
+	return Origin_revoke_Results(root.Struct()), err
+}
+
+func (s Origin_revoke_Results) String() string {
+	str, _ := text.Marshal(0x97e0f747df4e4e18, capnp.Struct(s))
+	return str
+}
+
+func (s Origin_revoke_Results) EncodeAsPtr(seg *capnp.Segment) capnp.Ptr {
+	return capnp.Struct(s).EncodeAsPtr(seg)
+}
+
+func (Origin_revoke_Results) DecodeFromPtr(p capnp.Ptr) Origin_revoke_Results {
+	return Origin_revoke_Results(capnp.Struct{}.DecodeFromPtr(p))
+}
+
+func (s Origin_revoke_Results) ToPtr() capnp.Ptr {
+	return capnp.Struct(s).ToPtr()
+}
+func (s Origin_revoke_Results) IsValid() bool {
+	return capnp.Struct(s).IsValid()
+}
+
+func (s Origin_revoke_Results) Message() *capnp.Message {
+	return capnp.Struct(s).Message()
+}
+
+func (s Origin_revoke_Results) Segment() *capnp.Segment {
+	return capnp.Struct(s).Segment()
+}
+
+// Origin_revoke_Results_List is a list of Origin_revoke_Results.
+type Origin_revoke_Results_List = capnp.StructList[Origin_revoke_Results]
+
+// NewOrigin_revoke_Results creates a new list of Origin_revoke_Results.
+func NewOrigin_revoke_Results_List(s *capnp.Segment, sz int32) (Origin_revoke_Results_List, error) {
+	l, err := capnp.NewCompositeList(s, capnp.ObjectSize{DataSize: 0, PointerCount: 0}, sz)
+	return capnp.StructList[Origin_revoke_Results](l), err
+}
+
+// Origin_revoke_Results_Future is a wrapper for a Origin_revoke_Results promised by a client call.
+type Origin_revoke_Results_Future struct{ *capnp.Future }
+
+func (f Origin_revoke_Results_Future) Struct() (Origin_revoke_Results, error) {
+	p, err := f.Future.Ptr()
+	return Origin_revoke_Results(p.Struct()), err
+}
+
 type Terms capnp.Struct
 
 // Terms_TypeID is the unique identifier for the type Terms.
 const Terms_TypeID = 0x98af255beef0c3b4
 
 func NewTerms(s *capnp.Segment) (Terms, error) {
-	st, err := capnp.NewStruct(s, capnp.ObjectSize{DataSize: 8, PointerCount: 2})
+	st, err := capnp.NewStruct(s, capnp.ObjectSize{DataSize: 8, PointerCount: 3})
 	return Terms(st), err
 }
 
 func NewRootTerms(s *capnp.Segment) (Terms, error) {
-	st, err := capnp.NewRootStruct(s, capnp.ObjectSize{DataSize: 8, PointerCount: 2})
+	st, err := capnp.NewRootStruct(s, capnp.ObjectSize{DataSize: 8, PointerCount: 3})
 	return Terms(st), err
 }
 
@@ -623,12 +926,36 @@ func (s Terms) SetLabel(v string) error {
 	return capnp.Struct(s).SetText(1, v)
 }
 
+func (s Terms) Methods() (Method_List, error) {
+	p, err := capnp.Struct(s).Ptr(2)
+	return Method_List(p.List()), err
+}
+
+func (s Terms) HasMethods() bool {
+	return capnp.Struct(s).HasPtr(2)
+}
+
+func (s Terms) SetMethods(v Method_List) error {
+	return capnp.Struct(s).SetPtr(2, v.ToPtr())
+}
+
+// NewMethods sets the methods field to a newly
+// allocated Method_List, preferring placement in s's segment.
+func (s Terms) NewMethods(n int32) (Method_List, error) {
+	l, err := NewMethod_List(capnp.Struct(s).Segment(), n)
+	if err != nil {
+		return Method_List{}, err
+	}
+	err = capnp.Struct(s).SetPtr(2, l.ToPtr())
+	return l, err
+}
+
 // Terms_List is a list of Terms.
 type Terms_List = capnp.StructList[Terms]
 
 // NewTerms creates a new list of Terms.
 func NewTerms_List(s *capnp.Segment, sz int32) (Terms_List, error) {
-	l, err := capnp.NewCompositeList(s, capnp.ObjectSize{DataSize: 8, PointerCount: 2}, sz)
+	l, err := capnp.NewCompositeList(s, capnp.ObjectSize{DataSize: 8, PointerCount: 3}, sz)
 	return capnp.StructList[Terms](l), err
 }
 
@@ -638,6 +965,104 @@ type Terms_Future struct{ *capnp.Future }
 func (f Terms_Future) Struct() (Terms, error) {
 	p, err := f.Future.Ptr()
 	return Terms(p.Struct()), err
+}
+
+type Method capnp.Struct
+
+// Method_TypeID is the unique identifier for the type Method.
+const Method_TypeID = 0xf33aff6b8ac30769
+
+func NewMethod(s *capnp.Segment) (Method, error) {
+	st, err := capnp.NewStruct(s, capnp.ObjectSize{DataSize: 16, PointerCount: 1})
+	return Method(st), err
+}
+
+func NewRootMethod(s *capnp.Segment) (Method, error) {
+	st, err := capnp.NewRootStruct(s, capnp.ObjectSize{DataSize: 16, PointerCount: 1})
+	return Method(st), err
+}
+
+func ReadRootMethod(msg *capnp.Message) (Method, error) {
+	root, err := msg.Root()
+	return Method(root.Struct()), err
+}
+
+func (s Method) String() string {
+	str, _ := text.Marshal(0xf33aff6b8ac30769, capnp.Struct(s))
+	return str
+}
+
+func (s Method) EncodeAsPtr(seg *capnp.Segment) capnp.Ptr {
+	return capnp.Struct(s).EncodeAsPtr(seg)
+}
+
+func (Method) DecodeFromPtr(p capnp.Ptr) Method {
+	return Method(capnp.Struct{}.DecodeFromPtr(p))
+}
+
+func (s Method) ToPtr() capnp.Ptr {
+	return capnp.Struct(s).ToPtr()
+}
+func (s Method) IsValid() bool {
+	return capnp.Struct(s).IsValid()
+}
+
+func (s Method) Message() *capnp.Message {
+	return capnp.Struct(s).Message()
+}
+
+func (s Method) Segment() *capnp.Segment {
+	return capnp.Struct(s).Segment()
+}
+func (s Method) InterfaceId() uint64 {
+	return capnp.Struct(s).Uint64(0)
+}
+
+func (s Method) SetInterfaceId(v uint64) {
+	capnp.Struct(s).SetUint64(0, v)
+}
+
+func (s Method) Ordinal() uint16 {
+	return capnp.Struct(s).Uint16(8)
+}
+
+func (s Method) SetOrdinal(v uint16) {
+	capnp.Struct(s).SetUint16(8, v)
+}
+
+func (s Method) Name() (string, error) {
+	p, err := capnp.Struct(s).Ptr(0)
+	return p.Text(), err
+}
+
+func (s Method) HasName() bool {
+	return capnp.Struct(s).HasPtr(0)
+}
+
+func (s Method) NameBytes() ([]byte, error) {
+	p, err := capnp.Struct(s).Ptr(0)
+	return p.TextBytes(), err
+}
+
+func (s Method) SetName(v string) error {
+	return capnp.Struct(s).SetText(0, v)
+}
+
+// Method_List is a list of Method.
+type Method_List = capnp.StructList[Method]
+
+// NewMethod creates a new list of Method.
+func NewMethod_List(s *capnp.Segment, sz int32) (Method_List, error) {
+	l, err := capnp.NewCompositeList(s, capnp.ObjectSize{DataSize: 16, PointerCount: 1}, sz)
+	return capnp.StructList[Method](l), err
+}
+
+// Method_Future is a wrapper for a Method promised by a client call.
+type Method_Future struct{ *capnp.Future }
+
+func (f Method_Future) Struct() (Method, error) {
+	p, err := f.Future.Ptr()
+	return Method(p.Struct()), err
 }
 
 type Reference capnp.Struct
@@ -1435,12 +1860,12 @@ type Listed capnp.Struct
 const Listed_TypeID = 0x9b34b0ed466c842c
 
 func NewListed(s *capnp.Segment) (Listed, error) {
-	st, err := capnp.NewStruct(s, capnp.ObjectSize{DataSize: 0, PointerCount: 3})
+	st, err := capnp.NewStruct(s, capnp.ObjectSize{DataSize: 0, PointerCount: 4})
 	return Listed(st), err
 }
 
 func NewRootListed(s *capnp.Segment) (Listed, error) {
-	st, err := capnp.NewRootStruct(s, capnp.ObjectSize{DataSize: 0, PointerCount: 3})
+	st, err := capnp.NewRootStruct(s, capnp.ObjectSize{DataSize: 0, PointerCount: 4})
 	return Listed(st), err
 }
 
@@ -1531,12 +1956,36 @@ func (s Listed) SetKind(v string) error {
 	return capnp.Struct(s).SetText(2, v)
 }
 
+func (s Listed) Holders() (capnp.TextList, error) {
+	p, err := capnp.Struct(s).Ptr(3)
+	return capnp.TextList(p.List()), err
+}
+
+func (s Listed) HasHolders() bool {
+	return capnp.Struct(s).HasPtr(3)
+}
+
+func (s Listed) SetHolders(v capnp.TextList) error {
+	return capnp.Struct(s).SetPtr(3, v.ToPtr())
+}
+
+// NewHolders sets the holders field to a newly
+// allocated capnp.TextList, preferring placement in s's segment.
+func (s Listed) NewHolders(n int32) (capnp.TextList, error) {
+	l, err := capnp.NewTextList(capnp.Struct(s).Segment(), n)
+	if err != nil {
+		return capnp.TextList{}, err
+	}
+	err = capnp.Struct(s).SetPtr(3, l.ToPtr())
+	return l, err
+}
+
 // Listed_List is a list of Listed.
 type Listed_List = capnp.StructList[Listed]
 
 // NewListed creates a new list of Listed.
 func NewListed_List(s *capnp.Segment, sz int32) (Listed_List, error) {
-	l, err := capnp.NewCompositeList(s, capnp.ObjectSize{DataSize: 0, PointerCount: 3}, sz)
+	l, err := capnp.NewCompositeList(s, capnp.ObjectSize{DataSize: 0, PointerCount: 4}, sz)
 	return capnp.StructList[Listed](l), err
 }
 
@@ -1551,79 +2000,96 @@ func (p Listed_Future) Reference() Reference_Future {
 	return Reference_Future{Future: p.Future.Field(1, nil)}
 }
 
-const schema_c2d90f6b3a7e4815 = "x\xda\x84U_h\x1c\xd5\x17>\xdf\xbd3\xbb\xf9\xfd" +
-	"\xd8m2\x99\x15Z\xa9,\x95Dm\xb0\xd1$\x16q" +
-	"\x156\xad\xb5M!\xc1\xbdi\xabE\x0dd\xb3{\x93" +
-	"N\x93\xec\x86\x99I\xac`M\xab)\x89\x10\xa5\x84\"" +
-	"\xb6\x92\x87>X\x91\xaa\x91\xd2\xa7\xbeH\xec\x83\x05\xf1" +
-	"\xa1 \x8a\x0f\xa2\x82\xd2\x97\xfa\x17\x8a4PF\xee\xec" +
-	"\xce\xcel6\xd5\xb7\x0b\xfb\xedw\xbe\xf3\x9d\xef\x9cy" +
-	"\xf4\x0c\xeb\xd5\xba\x92\x8f\xc7\x88\x89>=\xe6\x9d\x7f~" +
-	"\xccM~\xf6\xe4\xebd\xb4\x82HG\x9c\xa8\x07\x9c\x81" +
-	"`\xea<K\xf0\xd6\x86\xbf<\xdb4|s!\x0ah" +
-	"\xaf\x00\xb6\xfb\x80\xcbW\xff\xf8\xed\xc5\xf6\x95wI$" +
-	"\x00\xef\x9e\xbe\xd72\xe3\xcd\xdf}N:\x8b\x13\x99\x03" +
-	"|\xc9<\xc4\xd5K\xf0\x15\x82\xf7\xf0\xdc\xc4\xde_?" +
-	"}\xec=2\x12Q\xac\x8f\xb8\xc3\xcf\x99\xba\xa6^\xd0" +
-	"\x14\xb6\xf9\xb4\xe7>\xf0\xfb\x0f\x17H\xb4\"(m." +
-	"kk\x04\xf3\xbc\xf62\xc1\xeb\xfe`\xb5\xeb\x91\x07\xbf" +
-	"\xf8\xa8\"\xcd\xff\xa7\xa1\xaf\x91\xe6\xddX<\xbbu." +
-	"k]\"#\xc1\xc3*\x04\xf3\x96\xb6d\xde\xf1\x81\xb7" +
-	"\xb5ys\xbf\x1e'\xf2\xbe\xbf\xb5\xc3c\xdf\xfe\xef\xca" +
-	"F\x92\xba\xf4s\xe6\x13\x0ae\xee\xd4\x95\xa4\xeb'V" +
-	".\xbc\xbd\xed\xf2j\xc4\x0c\xf3+\xfd/\x82y]W" +
-	"^\\\xbc\xf2\xf4\xbe\x9b{\x97\xbf\xaeJV\x95z\xfe" +
-	"\xd4\xff\xaf\xcc\xba\xed\x03\xf6\xdd\x98\xff\xe6\xc7\x03\xab?" +
-	"5(\xdb\x12[2\xb7\xc5\x14\xdf}\xb1ysR\xbd" +
-	"\xbc\x8b\xcb[\xaf\x9e|c\xe8\xe7\xa8\xf5\x87b\xad\x8a" +
-	"m(\xa6\xd8\xae\xfd\xbd\xf3\x93\xcd\x1d\xcf\xfd\x12\x05\x1c" +
-	"\x8f\xf9\xe5N\xf9\x80\xd8;\xd7\x92+\x9b\x16\xbd\xf5\xb3" +
-	"\xf1-x?v\xc9\xfcX\x15\xea\xf90\x96\x06\xed\xf0" +
-	"\x9c\xfc\x8c,v\x16\xf2|\xaa4\x95\xd9U\x9c\xb4J" +
-	"\x9d\xb6\x9c)\x8f\xcb\xb6\\\xde\xceO:$4\xae\x11" +
-	"i 2\x92\xf7\x12\x89&\x0e\x91b\xe0V\x11\x09b" +
-	"H\x10\xea9\x0e\xb8e[vN\xd9\xe5\x19\xd96(" +
-	"\x9d\xe9\x09\xb7\x9ec\x90H$8\xc4f\x06\xcf\xb1\xc6" +
-	"Jyw\xda&H$\x89!\x19!\x83\";(\xed" +
-	"I89@$j\x0c\xcf\xbc@$\xf6p\x88a\x06" +
-	" \xa5<7\x86v\x13\x89\xc3\x1c\xa2\xc8`0\xa4\xc0" +
-	"\x88\x8c|7\x91x\x89C\x1ca\xf0lY\xb0\xa6," +
-	"Y\"\xee:\xd8D\xc8q\xf8\xfa7\x11f\xe5\xb1)" +
-	"\xcb\x96\x0etb\xd0\x09\xe9\x89\xfc\x88\x9ch\xe8\xce\x17" +
-	"\xd4o9.\x97\xc5u\x8a2D\xa2\x97C\xf43\x18" +
-	"\x81\xa4\xfd\xaa\xd1>\x0eqPIb\x15I\xa2\x83H" +
-	"\xf4s\x88\xc3\x0c\xd9\xa25&\x1d\xb7\xd6\xb8-G\xa5" +
-	"-K\x05eFK8E\x02Z\x08\xcd\xe3V\xa9\xd1" +
-	"p\x16\x0em\xc2r\xdc\xb6\xc1l\xc5p\xd1T\xd3\xb6" +
-	"]\xb9\xf5\x10\x87\xd8\x13\xba\xb5K\xb9\xf5\x14\x87\xe8c" +
-	"\x91\xb2\\\xd6\x8ci\x09w\x96\xe0[t$\xef\x0c\x94" +
-	"m\x09\x10\x03\xd6+\x88\x8e<[\x89M\xbdk\x0a\x00" +
-	"\xa9Lk\xe2:Qm\x89\x11\x1c\x1a\xa3\xab\x9b\x98\xd1" +
-	"\x1eG\x98o\x04\x9b`l\xd9M\xccH\xc6\xd3~\x81" +
-	"^\xcc\xda\xd2Q\x05{\x91\xc3\xba\xe9<;rT\xf2" +
-	"\x82\xbbn:\x1d\x1bM'S\x0dQ.2\x9d\x81\xfb" +
-	"\xc3\x91\xd5\x19\x9e\xf5\xd3S\xcbh|\\\xbe\xf2\x9f\xb3" +
-	"\xc8\xa5}#\xa2\xd1\xef\x0e\xd7'\x9d\x1fu\xa5\xdd\x10" +
-	"\xfa\xc6-\x0cV\x88\xeeF4Z\x9e.\x15\x1b\xe6\x82" +
-	"\x80\x08\xa5\xd0\xf6\xe0\x92!\xb8\xb2FWG`{\xf0" +
-	"M@p\xce\x8c-\x19\xdf\xf6f\xd5M\xaf\xb2@\xe9" +
-	"\xa97=\xb2\xf0\xd5\xa1T\xf5\xa2\xae\xefL(7[" +
-	"\x1e9*\x0b.Z5N@+\xfd+W\xf5\x02\xd1" +
-	"\xdd\xb8\x1cY\xb0\xa5\xbb\xf1\xe5\x18\x94\xa32\xadr\xed" +
-	"\xc7.U#8\xae\xbc;\xc6!\xe6\"i8\xa9X" +
-	"_\xe5\x10\x0b\x0c\xa8\x86\xe1\x94Z\x92\x13\x1cb\x91\xc1" +
-	"\xe0,\x05Nd\xbc\xa9\x80s\x1c\xe24\x83\xa1\xf1\x14" +
-	"4\"\xe3-\x15\xb0\x05\x0eq\x86!\xedJ{\xd2A" +
-	"K\xf8\x85\xac\xeco\xd0wU\xebl\xc1\x96yW\x16" +
-	"\x83\x93\x93-\xdb\xd6\x98U\x0a~n\xb6\xcb\xe5\x1a\xf6" +
-	"\x9f\x00\x00\x00\xff\xff%s\xd6\xf9"
+const schema_c2d90f6b3a7e4815 = "x\xda\x8cV]l\x14U\x14>\xe7\xde\xd9\x9d\xc5\xec" +
+	"\xd2\xceNI\xc0\x90l$\x80H\x04m\x11\x13W\xc9" +
+	"\x96\xdfBB\xb1\xb7\xa0\x12\x95\x84\xe9\xcem;tw" +
+	"g\x9d\x99\"$\xe0\x82V\xa9\x04\x0c!F\xa0\x86D" +
+	"^\xf0\x01c\x85\xc0\x83\xbc\x98\xca\x83\x18\x9fL\xfc\x09" +
+	"\x0f\x04H$\x84\x04\x145\x84@$c\xee\xcc\xce\xcf" +
+	"nA|\x9b\xb4g\xce\xf9~\xce\xf9f\x9f]N;" +
+	"\xa5\xf6\xcc!\x19\x08\xdb\x98H\xba\xc7^\x1bp2\xdf" +
+	"\xbc\xf8.(Y\x04H\xa0\x0c\xb0\xe8$%\x08\xa8\x9e" +
+	"\xa1\x05@w\xa5\xf2\xcf\x82\xe7\xe7\xed\xfd\x00\x944u" +
+	"\xa7\xad~'?\xd4r\xe1[\x00T\x7f\xa6c\xeaE" +
+	"*\x03\xa8\x17h\x97\x8a\x92\x0c\xe0\xde\xdb\xfc\xc3\x91\xd4" +
+	"\xe6\x1b\xa3\xf1n\xd7\xfdn7\xbdn\xd3\xd7\xad\xbb\xd4" +
+	"u\xe7\xf2!PT\x04\x10\xef,R\xa4,\x82\xe4\x9e" +
+	">w\xeb\xf77\xe6\x8c\x1f\x06\x96F\x8c\x06%\xbc\x09" +
+	"w\xe9A\x7f\x82z\x9f^\x03t\x9f\x1e)\xad\xba\xf9" +
+	"\xd5s\x9f\x82\x92\x8e\xd7z\x15\xb7\xa51\xf5\xbe\xf7t" +
+	"W\x12\xb5-\x07\\g\xee\x1f\x97\x8e\x03\xcbb\x00J" +
+	"\xbd\x92\xb8\x07\xa8^M\xbc\x0d\xe8v|>\xd1\xfe\xcc" +
+	"\x93\xdf}\xe1\x83\xf6\xde|%y\x0f$\xf7\xda\xbe#" +
+	"3G\x0a\xc6\xa9I\xd4_H\x1eT\x97&E\xe1\x92" +
+	"\xe4\x1eu\xbfxr/\xde^\xe0\x92_\xa7\x9cm\x82" +
+	"\xe4\xc1\x1fN\x8e\xa9;\xbd\xfa\xed\xc9q@\xf7\xc7]" +
+	"\xe3\xc7?z\xe2\xf4DL&U\x91\xff\x02T\xa7\xc9" +
+	"B\xa5\x13g\x97w\xddXu\xf4\xa7:dO\xa6\xc5" +
+	"\xf2cB\xc6%^A\xd7\xb5=\xbf\\^?qe" +
+	"\x12\xb2M\xf2A\x95\xcb\xa2\x9f&\xefQO\x8a'\xf7" +
+	"\xc4\xd1\x99\xe7v\xbf\xb7\xe9\xb7\xb8)G\xe4\xac\xe8v" +
+	"\xcc\xebv\xfe\xce\xe2/\xa7\xcf\x7f\xf5j\xbc`\xc2\x1f" +
+	"\xf7\xbdWp+\x9b^<k\xeeg\xd7}\xd7\xea\xb6" +
+	"\xfa\x05\x7fz\x05\x86|n\xef\x90\x9b\xff[\x98Gb" +
+	"\xec}f\xa91uFJ<MK\x09\xf6\xc9O\xce" +
+	"g\xc6\xa7\xees\x9b\x9d\xf6\x94?\x99:\xa5~-\x8a" +
+	"\x17\x9dI\xe5\x10\x16\xb8\xb6\xb6\x95\xeb\x0b\x8b\x1a\xadV" +
+	"\xaa\xf9\xa5z\xd9\xa8,\xb4\xf8Vs\x88\xcf\xee\xd1," +
+	"\xadl\x03\x93\xa8\x04 !\x80\x92y\x1c\x80\xa5(\xb2" +
+	"6\x82\xd4\xd01\x0d\x04\xd3\x80a\x0f\x14=^\xb6\x8c" +
+	"\x01jTz\x10\x99D\x13\x00!;\x0c\x96SQ\xf2" +
+	"@\x94\x84\\\xf0\x07ub\x0fb#\x8e\xf5\x8ei\xf1" +
+	"\x85U\xcb\xdc\xcag\xf7r{\xb8\xe44\xe2\xe8\x05`" +
+	"i\x8al:A\xd76\x06*\x9a3l\x01r\xcc\x00" +
+	"\xc1\x0c45\x13\x80\"V~;\xb4\x1bAo\xe0V" +
+	"\x19m\x81\xb95\x9c\xa2\xbd\x0e\xc06Sd;\x08\"" +
+	"\xb6\x89MQ\xb6/\x03`\x0eE\xb6\x8b\xa0B\xb0\x0d" +
+	"\x09\x80\xb2\xb3\x03\x80m\xa3\xc8F\x08*\x94\xb4!\x05" +
+	"Pv\x8b\xca\x1d\x14\xd9a\x82\xae\xc5\x8bF\xd5\xe0\x15" +
+	"\xa0\x8e\x8dS\x01{(z\xe2M\x05\xac\xf1mU\xc3" +
+	"\xe26&\x80`\x020W\xd2\xfax)\x90\xb6V\xe6" +
+	"\xce\xa0\xa9\x87/\xb5F\xab\x00(\xfe\xd8Hc\xada" +
+	";\x94\xebM<\xf2\x00\xecM\x8al\x90\xa0\x12\x10\xe1" +
+	"BB\x9d\"\xab\x0a\"\xc4'R\x9e\x0f\xc0\x06)2" +
+	"G\x10\xa1>\x91\xb7\x04\x91\x12E6J\xb0\xa0\x1b\x03" +
+	"\xdcvB\x9d-\xde\xcf-^)\x0a\xed[\xa3\xc5\x03" +
+	"\xc4V\xc0\x96!\xa3\x12\xeeHm\xd0,\xe9\xdcjf" +
+	"\x1f\xc2'\xd1\xfa\x95\x0c\xdb\x99\xdd[\xf0mg\xa9\x90" +
+	"\xc7S\xc2\x8fy\x14\xd9\x8a\xc8\x8f\xa5\x02\xdcK\x14\xd9" +
+	"j\x12CCyL\xb00\xcb|\xc1j\x83\x9a\xddm" +
+	"Z\x1c\x11\x08b3\x82\xf8\xe2\x15\xfc\x03hTX\x14" +
+	" \x17\x02\xa7\xbc\xe5\x0e\xc2\x0d\x83hV\xda;\x80(" +
+	"sd\x8c\xee\x1e\x83\x84Pf,\x03\xa2d\xe4\x9c7" +
+	"\xa0\x13k\x16\xb7\xc5\xc0\xc6\x0b\xf0\xaf\xa8o\x0b\xa7E" +
+	"G\x0cJ\x87\x0a\xac\x14\xfetRdkcN\xae\x11" +
+	"\xf6\xae\xa0\xc8zbNv\xcf\x02`\xab)\xb2\x0d\xa4" +
+	"\xd1\x87\x82\xb7\x8a\xe1\xa5\xc8C|\xfb\xa43n\xf6\xa2" +
+	"'\xe7\x09\x11?\xc0\x8e(\x08rZ\xbf\xc3\xad\x07\x9f" +
+	"^C\x9e\x04\x87\x0c\x0fk\xd4o\x0eW\xf4I\xbe`" +
+	"\xd0\x08+\x91\xecA\xc2c\xf0\xf5Q\xda\xe7\x07\xb2\x07" +
+	"\x9f\\\x0cb^\x99\x91\xf7do\x11l:\xf1Q\xb1" +
+	"S7%L\x8a8\xdc|\x04\xb7`\xf6m\xe1E\x07" +
+	"\xb3\x12\x05\xc4,\xfcg\xafz\x96\xc2\xc3z\xd9\xbch" +
+	"q\xe7\xff\xe4\xd7\xa3:5]h\x83\x8a\xdd\xdc\x19\xa4" +
+	"\xa6\xde\xb4T}\xb1\xfdA\xc9_\xaa\xeee\xd1\xfe`" +
+	"}\xa7\x98\xd8\xbe\xb5\x14\xd9F\x82\xaeQq\xb8\xd5\xaf" +
+	"\x15A\xe6kt\x9c\x02\x04\xa7\x00\xd6LK7*Z" +
+	"\x09e (\x03\xb6T\xb42\x7f\xf0W\xa2\x97\xf7\xf3" +
+	"\x9c8V\xef\x96\xdaB4\x0dY\x1a\xac\xf8\xee|=" +
+	"KG#4\xef\x0b\x84\xbb(\xb2}\xb1\xd0\xfdP\x14" +
+	"\x8ePd\x07\x08*\x12mC\x09@\xd9/p\x8fR" +
+	"d\x1f\x13\xcc9\xdc*\xdb\xd8\x1a\xfd\x1c\xf2\xb3*0" +
+	"\xb3.[\xadhq\xcd\xe1z\x10\xca\x05\xd3\xf3 \xf8" +
+	"w\x8be\x9aa\xed\xbf\x01\x00\x00\xff\xff\"\x1cc("
 
 func RegisterSchema(reg *schemas.Registry) {
 	reg.Register(&schemas.Schema{
 		String: schema_c2d90f6b3a7e4815,
 		Nodes: []uint64{
 			0x823bbf0d746757a1,
+			0x868a28362dfc1145,
 			0x88ec600899cb60fa,
+			0x97e0f747df4e4e18,
 			0x98af255beef0c3b4,
 			0x9b34b0ed466c842c,
 			0xa6dfef2674ff900f,
@@ -1635,6 +2101,8 @@ func RegisterSchema(reg *schemas.Registry) {
 			0xe1c153e0d687e747,
 			0xe45d8381c31c9dab,
 			0xe5562a18ae35f7c8,
+			0xe9a02622350c12f0,
+			0xf33aff6b8ac30769,
 			0xff8c0eaf0dc89606,
 		},
 		Compressed: true,

@@ -40,6 +40,10 @@ struct Hello {
 
   dialsOnly @6 :Bool;
   # The sender listens nowhere. So it is no new member of a cluster, and a peer that does not know it can refuse it at once.
+
+  ticket @7 :Data;
+  # Why a listener that does not know the sender should admit it. Only a dialer sends one, after TLS has proven the listener.
+  # Nodes take the tickets of saved references. Empty: none.
 }
 
 enum Feature {
@@ -181,6 +185,39 @@ interface Described {
   schema @1 (id :UInt64) -> (request :Data);
   # A CodeGeneratorRequest of schema.capnp, as a message in the standard stream framing, that has the node with the id. Fails if the vat
   # has none.
+}
+
+interface Narrowing {
+  # Every capability that a vat of this network hosts has this interface, too. The vat answers it in place of the object.
+
+  narrow @0 (object :Capability, terms :Terms) -> (narrowed :Capability, host :Text, id :Text);
+  # Returns another capability for the object, whose calls the vat checks. So are the calls on capabilities in their results. Calls on
+  # capabilities in their parameters are not checked, but end with the others. host is the id of the vat, as text. id is a secret, for revoke.
+  #
+  # object is the capability that is called. If it is another one, the answer is unimplemented: a proxy has forwarded the call, and the
+  # result would lead around that proxy.
+
+  revoke @1 (host :Text, id :Text) -> ();
+  # Fails all calls on the result of narrow, running ones included. Any capability of the vat takes this call, such as its bootstrap
+  # capability in a new session. It succeeds if the id is unknown, and fails if the vat is not host.
+
+  struct Terms {
+    methods @0 :List(Method);
+    # What may be called, at most 256. Empty: all. Watched, Serving, Described and Narrowing are always allowed, and Persistent never is.
+    timeout @1 :UInt64;
+    # Nanoseconds until the vat revokes the capability. 0: never.
+    calls @2 :UInt64;
+    # How many calls are allowed in all. 0: any number.
+    callsPerSecond @3 :UInt32;
+    # How many calls are allowed each second. 0: any number.
+  }
+
+  struct Method {
+    interfaceId @0 :UInt64;
+    ordinal @1 :UInt16;
+    name @2 :Text;
+    # For people, such as "View.status". Nothing is decided by it.
+  }
 }
 
 interface NoOp {

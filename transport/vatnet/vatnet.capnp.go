@@ -154,12 +154,12 @@ type Hello capnp.Struct
 const Hello_TypeID = 0xe658ad71ccda1c0e
 
 func NewHello(s *capnp.Segment) (Hello, error) {
-	st, err := capnp.NewStruct(s, capnp.ObjectSize{DataSize: 24, PointerCount: 3})
+	st, err := capnp.NewStruct(s, capnp.ObjectSize{DataSize: 24, PointerCount: 4})
 	return Hello(st), err
 }
 
 func NewRootHello(s *capnp.Segment) (Hello, error) {
-	st, err := capnp.NewRootStruct(s, capnp.ObjectSize{DataSize: 24, PointerCount: 3})
+	st, err := capnp.NewRootStruct(s, capnp.ObjectSize{DataSize: 24, PointerCount: 4})
 	return Hello(st), err
 }
 
@@ -292,12 +292,25 @@ func (s Hello) SetDialsOnly(v bool) {
 	capnp.Struct(s).SetBit(16, v)
 }
 
+func (s Hello) Ticket() ([]byte, error) {
+	p, err := capnp.Struct(s).Ptr(3)
+	return []byte(p.Data()), err
+}
+
+func (s Hello) HasTicket() bool {
+	return capnp.Struct(s).HasPtr(3)
+}
+
+func (s Hello) SetTicket(v []byte) error {
+	return capnp.Struct(s).SetData(3, v)
+}
+
 // Hello_List is a list of Hello.
 type Hello_List = capnp.StructList[Hello]
 
 // NewHello creates a new list of Hello.
 func NewHello_List(s *capnp.Segment, sz int32) (Hello_List, error) {
-	l, err := capnp.NewCompositeList(s, capnp.ObjectSize{DataSize: 24, PointerCount: 3}, sz)
+	l, err := capnp.NewCompositeList(s, capnp.ObjectSize{DataSize: 24, PointerCount: 4}, sz)
 	return capnp.StructList[Hello](l), err
 }
 
@@ -2335,6 +2348,823 @@ func (f Described_schema_Results_Future) Struct() (Described_schema_Results, err
 	return Described_schema_Results(p.Struct()), err
 }
 
+type Narrowing capnp.Client
+
+// Narrowing_TypeID is the unique identifier for the type Narrowing.
+const Narrowing_TypeID = 0x8b5bfb0a3ef95669
+
+func (c Narrowing) Narrow(ctx context.Context, params func(Narrowing_narrow_Params) error) (Narrowing_narrow_Results_Future, capnp.ReleaseFunc) {
+
+	s := capnp.Send{
+		Method: capnp.Method{
+			InterfaceID:   0x8b5bfb0a3ef95669,
+			MethodID:      0,
+			InterfaceName: "vatnet.capnp:Narrowing",
+			MethodName:    "narrow",
+		},
+	}
+	if params != nil {
+		s.ArgsSize = capnp.ObjectSize{DataSize: 0, PointerCount: 2}
+		s.PlaceArgs = func(s capnp.Struct) error { return params(Narrowing_narrow_Params(s)) }
+	}
+
+	ans, release := capnp.Client(c).SendCall(ctx, s)
+	return Narrowing_narrow_Results_Future{Future: ans.Future()}, release
+
+}
+
+func (c Narrowing) Revoke(ctx context.Context, params func(Narrowing_revoke_Params) error) (Narrowing_revoke_Results_Future, capnp.ReleaseFunc) {
+
+	s := capnp.Send{
+		Method: capnp.Method{
+			InterfaceID:   0x8b5bfb0a3ef95669,
+			MethodID:      1,
+			InterfaceName: "vatnet.capnp:Narrowing",
+			MethodName:    "revoke",
+		},
+	}
+	if params != nil {
+		s.ArgsSize = capnp.ObjectSize{DataSize: 0, PointerCount: 2}
+		s.PlaceArgs = func(s capnp.Struct) error { return params(Narrowing_revoke_Params(s)) }
+	}
+
+	ans, release := capnp.Client(c).SendCall(ctx, s)
+	return Narrowing_revoke_Results_Future{Future: ans.Future()}, release
+
+}
+
+func (c Narrowing) WaitStreaming() error {
+	return capnp.Client(c).WaitStreaming()
+}
+
+// String returns a string that identifies this capability for debugging
+// purposes.  Its format should not be depended on: in particular, it
+// should not be used to compare clients.  Use IsSame to compare clients
+// for equality.
+func (c Narrowing) String() string {
+	return "Narrowing(" + capnp.Client(c).String() + ")"
+}
+
+// AddRef creates a new Client that refers to the same capability as c.
+// If c is nil or has resolved to null, then AddRef returns nil.
+func (c Narrowing) AddRef() Narrowing {
+	return Narrowing(capnp.Client(c).AddRef())
+}
+
+// Release releases a capability reference.  If this is the last
+// reference to the capability, then the underlying resources associated
+// with the capability will be released.
+//
+// Release will panic if c has already been released, but not if c is
+// nil or resolved to null.
+func (c Narrowing) Release() {
+	capnp.Client(c).Release()
+}
+
+// Resolve blocks until the capability is fully resolved or the Context
+// expires.
+func (c Narrowing) Resolve(ctx context.Context) error {
+	return capnp.Client(c).Resolve(ctx)
+}
+
+func (c Narrowing) EncodeAsPtr(seg *capnp.Segment) capnp.Ptr {
+	return capnp.Client(c).EncodeAsPtr(seg)
+}
+
+func (Narrowing) DecodeFromPtr(p capnp.Ptr) Narrowing {
+	return Narrowing(capnp.Client{}.DecodeFromPtr(p))
+}
+
+// IsValid reports whether c is a valid reference to a capability.
+// A reference is invalid if it is nil, has resolved to null, or has
+// been released.
+func (c Narrowing) IsValid() bool {
+	return capnp.Client(c).IsValid()
+}
+
+// IsSame reports whether c and other refer to a capability created by the
+// same call to NewClient.  This can return false negatives if c or other
+// are not fully resolved: use Resolve if this is an issue.  If either
+// c or other are released, then IsSame panics.
+func (c Narrowing) IsSame(other Narrowing) bool {
+	return capnp.Client(c).IsSame(capnp.Client(other))
+}
+
+// Update the flowcontrol.FlowLimiter used to manage flow control for
+// this client. This affects all future calls, but not calls already
+// waiting to send. Passing nil sets the value to flowcontrol.NopLimiter,
+// which is also the default.
+func (c Narrowing) SetFlowLimiter(lim fc.FlowLimiter) {
+	capnp.Client(c).SetFlowLimiter(lim)
+}
+
+// Get the current flowcontrol.FlowLimiter used to manage flow control
+// for this client.
+func (c Narrowing) GetFlowLimiter() fc.FlowLimiter {
+	return capnp.Client(c).GetFlowLimiter()
+}
+
+// A Narrowing_Server is a Narrowing with a local implementation.
+type Narrowing_Server interface {
+	Narrow(context.Context, Narrowing_narrow) error
+
+	Revoke(context.Context, Narrowing_revoke) error
+}
+
+// Narrowing_NewServer creates a new Server from an implementation of Narrowing_Server.
+func Narrowing_NewServer(s Narrowing_Server) *server.Server {
+	c, _ := s.(server.Shutdowner)
+	return server.New(Narrowing_Methods(nil, s), s, c)
+}
+
+// Narrowing_ServerToClient creates a new Client from an implementation of Narrowing_Server.
+// The caller is responsible for calling Release on the returned Client.
+func Narrowing_ServerToClient(s Narrowing_Server) Narrowing {
+	return Narrowing(capnp.NewClient(Narrowing_NewServer(s)))
+}
+
+// Narrowing_Methods appends Methods to a slice that invoke the methods on s.
+// This can be used to create a more complicated Server.
+func Narrowing_Methods(methods []server.Method, s Narrowing_Server) []server.Method {
+	if cap(methods) == 0 {
+		methods = make([]server.Method, 0, 2)
+	}
+
+	methods = append(methods, server.Method{
+		Method: capnp.Method{
+			InterfaceID:   0x8b5bfb0a3ef95669,
+			MethodID:      0,
+			InterfaceName: "vatnet.capnp:Narrowing",
+			MethodName:    "narrow",
+		},
+		Impl: func(ctx context.Context, call *server.Call) error {
+			return s.Narrow(ctx, Narrowing_narrow{call})
+		},
+	})
+
+	methods = append(methods, server.Method{
+		Method: capnp.Method{
+			InterfaceID:   0x8b5bfb0a3ef95669,
+			MethodID:      1,
+			InterfaceName: "vatnet.capnp:Narrowing",
+			MethodName:    "revoke",
+		},
+		Impl: func(ctx context.Context, call *server.Call) error {
+			return s.Revoke(ctx, Narrowing_revoke{call})
+		},
+	})
+
+	return methods
+}
+
+// Narrowing_narrow holds the state for a server call to Narrowing.narrow.
+// See server.Call for documentation.
+type Narrowing_narrow struct {
+	*server.Call
+}
+
+// Args returns the call's arguments.
+func (c Narrowing_narrow) Args() Narrowing_narrow_Params {
+	return Narrowing_narrow_Params(c.Call.Args())
+}
+
+// AllocResults allocates the results struct.
+func (c Narrowing_narrow) AllocResults() (Narrowing_narrow_Results, error) {
+	r, err := c.Call.AllocResults(capnp.ObjectSize{DataSize: 0, PointerCount: 3})
+	return Narrowing_narrow_Results(r), err
+}
+
+// Narrowing_revoke holds the state for a server call to Narrowing.revoke.
+// See server.Call for documentation.
+type Narrowing_revoke struct {
+	*server.Call
+}
+
+// Args returns the call's arguments.
+func (c Narrowing_revoke) Args() Narrowing_revoke_Params {
+	return Narrowing_revoke_Params(c.Call.Args())
+}
+
+// AllocResults allocates the results struct.
+func (c Narrowing_revoke) AllocResults() (Narrowing_revoke_Results, error) {
+	r, err := c.Call.AllocResults(capnp.ObjectSize{DataSize: 0, PointerCount: 0})
+	return Narrowing_revoke_Results(r), err
+}
+
+// Narrowing_List is a list of Narrowing.
+type Narrowing_List = capnp.CapList[Narrowing]
+
+// NewNarrowing_List creates a new list of Narrowing.
+func NewNarrowing_List(s *capnp.Segment, sz int32) (Narrowing_List, error) {
+	l, err := capnp.NewPointerList(s, sz)
+	return capnp.CapList[Narrowing](l), err
+}
+
+type Narrowing_Terms capnp.Struct
+
+// Narrowing_Terms_TypeID is the unique identifier for the type Narrowing_Terms.
+const Narrowing_Terms_TypeID = 0xf265c264d4404bc8
+
+func NewNarrowing_Terms(s *capnp.Segment) (Narrowing_Terms, error) {
+	st, err := capnp.NewStruct(s, capnp.ObjectSize{DataSize: 24, PointerCount: 1})
+	return Narrowing_Terms(st), err
+}
+
+func NewRootNarrowing_Terms(s *capnp.Segment) (Narrowing_Terms, error) {
+	st, err := capnp.NewRootStruct(s, capnp.ObjectSize{DataSize: 24, PointerCount: 1})
+	return Narrowing_Terms(st), err
+}
+
+func ReadRootNarrowing_Terms(msg *capnp.Message) (Narrowing_Terms, error) {
+	root, err := msg.Root()
+	return Narrowing_Terms(root.Struct()), err
+}
+
+func (s Narrowing_Terms) String() string {
+	str, _ := text.Marshal(0xf265c264d4404bc8, capnp.Struct(s))
+	return str
+}
+
+func (s Narrowing_Terms) EncodeAsPtr(seg *capnp.Segment) capnp.Ptr {
+	return capnp.Struct(s).EncodeAsPtr(seg)
+}
+
+func (Narrowing_Terms) DecodeFromPtr(p capnp.Ptr) Narrowing_Terms {
+	return Narrowing_Terms(capnp.Struct{}.DecodeFromPtr(p))
+}
+
+func (s Narrowing_Terms) ToPtr() capnp.Ptr {
+	return capnp.Struct(s).ToPtr()
+}
+func (s Narrowing_Terms) IsValid() bool {
+	return capnp.Struct(s).IsValid()
+}
+
+func (s Narrowing_Terms) Message() *capnp.Message {
+	return capnp.Struct(s).Message()
+}
+
+func (s Narrowing_Terms) Segment() *capnp.Segment {
+	return capnp.Struct(s).Segment()
+}
+func (s Narrowing_Terms) Methods() (Narrowing_Method_List, error) {
+	p, err := capnp.Struct(s).Ptr(0)
+	return Narrowing_Method_List(p.List()), err
+}
+
+func (s Narrowing_Terms) HasMethods() bool {
+	return capnp.Struct(s).HasPtr(0)
+}
+
+func (s Narrowing_Terms) SetMethods(v Narrowing_Method_List) error {
+	return capnp.Struct(s).SetPtr(0, v.ToPtr())
+}
+
+// NewMethods sets the methods field to a newly
+// allocated Narrowing_Method_List, preferring placement in s's segment.
+func (s Narrowing_Terms) NewMethods(n int32) (Narrowing_Method_List, error) {
+	l, err := NewNarrowing_Method_List(capnp.Struct(s).Segment(), n)
+	if err != nil {
+		return Narrowing_Method_List{}, err
+	}
+	err = capnp.Struct(s).SetPtr(0, l.ToPtr())
+	return l, err
+}
+func (s Narrowing_Terms) Timeout() uint64 {
+	return capnp.Struct(s).Uint64(0)
+}
+
+func (s Narrowing_Terms) SetTimeout(v uint64) {
+	capnp.Struct(s).SetUint64(0, v)
+}
+
+func (s Narrowing_Terms) Calls() uint64 {
+	return capnp.Struct(s).Uint64(8)
+}
+
+func (s Narrowing_Terms) SetCalls(v uint64) {
+	capnp.Struct(s).SetUint64(8, v)
+}
+
+func (s Narrowing_Terms) CallsPerSecond() uint32 {
+	return capnp.Struct(s).Uint32(16)
+}
+
+func (s Narrowing_Terms) SetCallsPerSecond(v uint32) {
+	capnp.Struct(s).SetUint32(16, v)
+}
+
+// Narrowing_Terms_List is a list of Narrowing_Terms.
+type Narrowing_Terms_List = capnp.StructList[Narrowing_Terms]
+
+// NewNarrowing_Terms creates a new list of Narrowing_Terms.
+func NewNarrowing_Terms_List(s *capnp.Segment, sz int32) (Narrowing_Terms_List, error) {
+	l, err := capnp.NewCompositeList(s, capnp.ObjectSize{DataSize: 24, PointerCount: 1}, sz)
+	return capnp.StructList[Narrowing_Terms](l), err
+}
+
+// Narrowing_Terms_Future is a wrapper for a Narrowing_Terms promised by a client call.
+type Narrowing_Terms_Future struct{ *capnp.Future }
+
+func (f Narrowing_Terms_Future) Struct() (Narrowing_Terms, error) {
+	p, err := f.Future.Ptr()
+	return Narrowing_Terms(p.Struct()), err
+}
+
+type Narrowing_Method capnp.Struct
+
+// Narrowing_Method_TypeID is the unique identifier for the type Narrowing_Method.
+const Narrowing_Method_TypeID = 0xca564e2486c0e43c
+
+func NewNarrowing_Method(s *capnp.Segment) (Narrowing_Method, error) {
+	st, err := capnp.NewStruct(s, capnp.ObjectSize{DataSize: 16, PointerCount: 1})
+	return Narrowing_Method(st), err
+}
+
+func NewRootNarrowing_Method(s *capnp.Segment) (Narrowing_Method, error) {
+	st, err := capnp.NewRootStruct(s, capnp.ObjectSize{DataSize: 16, PointerCount: 1})
+	return Narrowing_Method(st), err
+}
+
+func ReadRootNarrowing_Method(msg *capnp.Message) (Narrowing_Method, error) {
+	root, err := msg.Root()
+	return Narrowing_Method(root.Struct()), err
+}
+
+func (s Narrowing_Method) String() string {
+	str, _ := text.Marshal(0xca564e2486c0e43c, capnp.Struct(s))
+	return str
+}
+
+func (s Narrowing_Method) EncodeAsPtr(seg *capnp.Segment) capnp.Ptr {
+	return capnp.Struct(s).EncodeAsPtr(seg)
+}
+
+func (Narrowing_Method) DecodeFromPtr(p capnp.Ptr) Narrowing_Method {
+	return Narrowing_Method(capnp.Struct{}.DecodeFromPtr(p))
+}
+
+func (s Narrowing_Method) ToPtr() capnp.Ptr {
+	return capnp.Struct(s).ToPtr()
+}
+func (s Narrowing_Method) IsValid() bool {
+	return capnp.Struct(s).IsValid()
+}
+
+func (s Narrowing_Method) Message() *capnp.Message {
+	return capnp.Struct(s).Message()
+}
+
+func (s Narrowing_Method) Segment() *capnp.Segment {
+	return capnp.Struct(s).Segment()
+}
+func (s Narrowing_Method) InterfaceId() uint64 {
+	return capnp.Struct(s).Uint64(0)
+}
+
+func (s Narrowing_Method) SetInterfaceId(v uint64) {
+	capnp.Struct(s).SetUint64(0, v)
+}
+
+func (s Narrowing_Method) Ordinal() uint16 {
+	return capnp.Struct(s).Uint16(8)
+}
+
+func (s Narrowing_Method) SetOrdinal(v uint16) {
+	capnp.Struct(s).SetUint16(8, v)
+}
+
+func (s Narrowing_Method) Name() (string, error) {
+	p, err := capnp.Struct(s).Ptr(0)
+	return p.Text(), err
+}
+
+func (s Narrowing_Method) HasName() bool {
+	return capnp.Struct(s).HasPtr(0)
+}
+
+func (s Narrowing_Method) NameBytes() ([]byte, error) {
+	p, err := capnp.Struct(s).Ptr(0)
+	return p.TextBytes(), err
+}
+
+func (s Narrowing_Method) SetName(v string) error {
+	return capnp.Struct(s).SetText(0, v)
+}
+
+// Narrowing_Method_List is a list of Narrowing_Method.
+type Narrowing_Method_List = capnp.StructList[Narrowing_Method]
+
+// NewNarrowing_Method creates a new list of Narrowing_Method.
+func NewNarrowing_Method_List(s *capnp.Segment, sz int32) (Narrowing_Method_List, error) {
+	l, err := capnp.NewCompositeList(s, capnp.ObjectSize{DataSize: 16, PointerCount: 1}, sz)
+	return capnp.StructList[Narrowing_Method](l), err
+}
+
+// Narrowing_Method_Future is a wrapper for a Narrowing_Method promised by a client call.
+type Narrowing_Method_Future struct{ *capnp.Future }
+
+func (f Narrowing_Method_Future) Struct() (Narrowing_Method, error) {
+	p, err := f.Future.Ptr()
+	return Narrowing_Method(p.Struct()), err
+}
+
+type Narrowing_narrow_Params capnp.Struct
+
+// Narrowing_narrow_Params_TypeID is the unique identifier for the type Narrowing_narrow_Params.
+const Narrowing_narrow_Params_TypeID = 0xa8f9b64c3f3ec855
+
+func NewNarrowing_narrow_Params(s *capnp.Segment) (Narrowing_narrow_Params, error) {
+	st, err := capnp.NewStruct(s, capnp.ObjectSize{DataSize: 0, PointerCount: 2})
+	return Narrowing_narrow_Params(st), err
+}
+
+func NewRootNarrowing_narrow_Params(s *capnp.Segment) (Narrowing_narrow_Params, error) {
+	st, err := capnp.NewRootStruct(s, capnp.ObjectSize{DataSize: 0, PointerCount: 2})
+	return Narrowing_narrow_Params(st), err
+}
+
+func ReadRootNarrowing_narrow_Params(msg *capnp.Message) (Narrowing_narrow_Params, error) {
+	root, err := msg.Root()
+	return Narrowing_narrow_Params(root.Struct()), err
+}
+
+func (s Narrowing_narrow_Params) String() string {
+	str, _ := text.Marshal(0xa8f9b64c3f3ec855, capnp.Struct(s))
+	return str
+}
+
+func (s Narrowing_narrow_Params) EncodeAsPtr(seg *capnp.Segment) capnp.Ptr {
+	return capnp.Struct(s).EncodeAsPtr(seg)
+}
+
+func (Narrowing_narrow_Params) DecodeFromPtr(p capnp.Ptr) Narrowing_narrow_Params {
+	return Narrowing_narrow_Params(capnp.Struct{}.DecodeFromPtr(p))
+}
+
+func (s Narrowing_narrow_Params) ToPtr() capnp.Ptr {
+	return capnp.Struct(s).ToPtr()
+}
+func (s Narrowing_narrow_Params) IsValid() bool {
+	return capnp.Struct(s).IsValid()
+}
+
+func (s Narrowing_narrow_Params) Message() *capnp.Message {
+	return capnp.Struct(s).Message()
+}
+
+func (s Narrowing_narrow_Params) Segment() *capnp.Segment {
+	return capnp.Struct(s).Segment()
+}
+func (s Narrowing_narrow_Params) Object() capnp.Client {
+	p, _ := capnp.Struct(s).Ptr(0)
+	return p.Interface().Client()
+}
+
+func (s Narrowing_narrow_Params) HasObject() bool {
+	return capnp.Struct(s).HasPtr(0)
+}
+
+func (s Narrowing_narrow_Params) SetObject(c capnp.Client) error {
+	if !c.IsValid() {
+		return capnp.Struct(s).SetPtr(0, capnp.Ptr{})
+	}
+	seg := s.Segment()
+	in := capnp.NewInterface(seg, seg.Message().CapTable().Add(c))
+	return capnp.Struct(s).SetPtr(0, in.ToPtr())
+}
+func (s Narrowing_narrow_Params) Terms() (Narrowing_Terms, error) {
+	p, err := capnp.Struct(s).Ptr(1)
+	return Narrowing_Terms(p.Struct()), err
+}
+
+func (s Narrowing_narrow_Params) HasTerms() bool {
+	return capnp.Struct(s).HasPtr(1)
+}
+
+func (s Narrowing_narrow_Params) SetTerms(v Narrowing_Terms) error {
+	return capnp.Struct(s).SetPtr(1, capnp.Struct(v).ToPtr())
+}
+
+// NewTerms sets the terms field to a newly
+// allocated Narrowing_Terms struct, preferring placement in s's segment.
+func (s Narrowing_narrow_Params) NewTerms() (Narrowing_Terms, error) {
+	ss, err := NewNarrowing_Terms(capnp.Struct(s).Segment())
+	if err != nil {
+		return Narrowing_Terms{}, err
+	}
+	err = capnp.Struct(s).SetPtr(1, capnp.Struct(ss).ToPtr())
+	return ss, err
+}
+
+// Narrowing_narrow_Params_List is a list of Narrowing_narrow_Params.
+type Narrowing_narrow_Params_List = capnp.StructList[Narrowing_narrow_Params]
+
+// NewNarrowing_narrow_Params creates a new list of Narrowing_narrow_Params.
+func NewNarrowing_narrow_Params_List(s *capnp.Segment, sz int32) (Narrowing_narrow_Params_List, error) {
+	l, err := capnp.NewCompositeList(s, capnp.ObjectSize{DataSize: 0, PointerCount: 2}, sz)
+	return capnp.StructList[Narrowing_narrow_Params](l), err
+}
+
+// Narrowing_narrow_Params_Future is a wrapper for a Narrowing_narrow_Params promised by a client call.
+type Narrowing_narrow_Params_Future struct{ *capnp.Future }
+
+func (f Narrowing_narrow_Params_Future) Struct() (Narrowing_narrow_Params, error) {
+	p, err := f.Future.Ptr()
+	return Narrowing_narrow_Params(p.Struct()), err
+}
+func (p Narrowing_narrow_Params_Future) Object() capnp.Client {
+	return p.Future.Field(0, nil).Client()
+}
+func (p Narrowing_narrow_Params_Future) Terms() Narrowing_Terms_Future {
+	return Narrowing_Terms_Future{Future: p.Future.Field(1, nil)}
+}
+
+type Narrowing_narrow_Results capnp.Struct
+
+// Narrowing_narrow_Results_TypeID is the unique identifier for the type Narrowing_narrow_Results.
+const Narrowing_narrow_Results_TypeID = 0xbe6adc7aa773b8af
+
+func NewNarrowing_narrow_Results(s *capnp.Segment) (Narrowing_narrow_Results, error) {
+	st, err := capnp.NewStruct(s, capnp.ObjectSize{DataSize: 0, PointerCount: 3})
+	return Narrowing_narrow_Results(st), err
+}
+
+func NewRootNarrowing_narrow_Results(s *capnp.Segment) (Narrowing_narrow_Results, error) {
+	st, err := capnp.NewRootStruct(s, capnp.ObjectSize{DataSize: 0, PointerCount: 3})
+	return Narrowing_narrow_Results(st), err
+}
+
+func ReadRootNarrowing_narrow_Results(msg *capnp.Message) (Narrowing_narrow_Results, error) {
+	root, err := msg.Root()
+	return Narrowing_narrow_Results(root.Struct()), err
+}
+
+func (s Narrowing_narrow_Results) String() string {
+	str, _ := text.Marshal(0xbe6adc7aa773b8af, capnp.Struct(s))
+	return str
+}
+
+func (s Narrowing_narrow_Results) EncodeAsPtr(seg *capnp.Segment) capnp.Ptr {
+	return capnp.Struct(s).EncodeAsPtr(seg)
+}
+
+func (Narrowing_narrow_Results) DecodeFromPtr(p capnp.Ptr) Narrowing_narrow_Results {
+	return Narrowing_narrow_Results(capnp.Struct{}.DecodeFromPtr(p))
+}
+
+func (s Narrowing_narrow_Results) ToPtr() capnp.Ptr {
+	return capnp.Struct(s).ToPtr()
+}
+func (s Narrowing_narrow_Results) IsValid() bool {
+	return capnp.Struct(s).IsValid()
+}
+
+func (s Narrowing_narrow_Results) Message() *capnp.Message {
+	return capnp.Struct(s).Message()
+}
+
+func (s Narrowing_narrow_Results) Segment() *capnp.Segment {
+	return capnp.Struct(s).Segment()
+}
+func (s Narrowing_narrow_Results) Narrowed() capnp.Client {
+	p, _ := capnp.Struct(s).Ptr(0)
+	return p.Interface().Client()
+}
+
+func (s Narrowing_narrow_Results) HasNarrowed() bool {
+	return capnp.Struct(s).HasPtr(0)
+}
+
+func (s Narrowing_narrow_Results) SetNarrowed(c capnp.Client) error {
+	if !c.IsValid() {
+		return capnp.Struct(s).SetPtr(0, capnp.Ptr{})
+	}
+	seg := s.Segment()
+	in := capnp.NewInterface(seg, seg.Message().CapTable().Add(c))
+	return capnp.Struct(s).SetPtr(0, in.ToPtr())
+}
+func (s Narrowing_narrow_Results) Host() (string, error) {
+	p, err := capnp.Struct(s).Ptr(1)
+	return p.Text(), err
+}
+
+func (s Narrowing_narrow_Results) HasHost() bool {
+	return capnp.Struct(s).HasPtr(1)
+}
+
+func (s Narrowing_narrow_Results) HostBytes() ([]byte, error) {
+	p, err := capnp.Struct(s).Ptr(1)
+	return p.TextBytes(), err
+}
+
+func (s Narrowing_narrow_Results) SetHost(v string) error {
+	return capnp.Struct(s).SetText(1, v)
+}
+
+func (s Narrowing_narrow_Results) Id() (string, error) {
+	p, err := capnp.Struct(s).Ptr(2)
+	return p.Text(), err
+}
+
+func (s Narrowing_narrow_Results) HasId() bool {
+	return capnp.Struct(s).HasPtr(2)
+}
+
+func (s Narrowing_narrow_Results) IdBytes() ([]byte, error) {
+	p, err := capnp.Struct(s).Ptr(2)
+	return p.TextBytes(), err
+}
+
+func (s Narrowing_narrow_Results) SetId(v string) error {
+	return capnp.Struct(s).SetText(2, v)
+}
+
+// Narrowing_narrow_Results_List is a list of Narrowing_narrow_Results.
+type Narrowing_narrow_Results_List = capnp.StructList[Narrowing_narrow_Results]
+
+// NewNarrowing_narrow_Results creates a new list of Narrowing_narrow_Results.
+func NewNarrowing_narrow_Results_List(s *capnp.Segment, sz int32) (Narrowing_narrow_Results_List, error) {
+	l, err := capnp.NewCompositeList(s, capnp.ObjectSize{DataSize: 0, PointerCount: 3}, sz)
+	return capnp.StructList[Narrowing_narrow_Results](l), err
+}
+
+// Narrowing_narrow_Results_Future is a wrapper for a Narrowing_narrow_Results promised by a client call.
+type Narrowing_narrow_Results_Future struct{ *capnp.Future }
+
+func (f Narrowing_narrow_Results_Future) Struct() (Narrowing_narrow_Results, error) {
+	p, err := f.Future.Ptr()
+	return Narrowing_narrow_Results(p.Struct()), err
+}
+func (p Narrowing_narrow_Results_Future) Narrowed() capnp.Client {
+	return p.Future.Field(0, nil).Client()
+}
+
+type Narrowing_revoke_Params capnp.Struct
+
+// Narrowing_revoke_Params_TypeID is the unique identifier for the type Narrowing_revoke_Params.
+const Narrowing_revoke_Params_TypeID = 0xec3ad90df0968532
+
+func NewNarrowing_revoke_Params(s *capnp.Segment) (Narrowing_revoke_Params, error) {
+	st, err := capnp.NewStruct(s, capnp.ObjectSize{DataSize: 0, PointerCount: 2})
+	return Narrowing_revoke_Params(st), err
+}
+
+func NewRootNarrowing_revoke_Params(s *capnp.Segment) (Narrowing_revoke_Params, error) {
+	st, err := capnp.NewRootStruct(s, capnp.ObjectSize{DataSize: 0, PointerCount: 2})
+	return Narrowing_revoke_Params(st), err
+}
+
+func ReadRootNarrowing_revoke_Params(msg *capnp.Message) (Narrowing_revoke_Params, error) {
+	root, err := msg.Root()
+	return Narrowing_revoke_Params(root.Struct()), err
+}
+
+func (s Narrowing_revoke_Params) String() string {
+	str, _ := text.Marshal(0xec3ad90df0968532, capnp.Struct(s))
+	return str
+}
+
+func (s Narrowing_revoke_Params) EncodeAsPtr(seg *capnp.Segment) capnp.Ptr {
+	return capnp.Struct(s).EncodeAsPtr(seg)
+}
+
+func (Narrowing_revoke_Params) DecodeFromPtr(p capnp.Ptr) Narrowing_revoke_Params {
+	return Narrowing_revoke_Params(capnp.Struct{}.DecodeFromPtr(p))
+}
+
+func (s Narrowing_revoke_Params) ToPtr() capnp.Ptr {
+	return capnp.Struct(s).ToPtr()
+}
+func (s Narrowing_revoke_Params) IsValid() bool {
+	return capnp.Struct(s).IsValid()
+}
+
+func (s Narrowing_revoke_Params) Message() *capnp.Message {
+	return capnp.Struct(s).Message()
+}
+
+func (s Narrowing_revoke_Params) Segment() *capnp.Segment {
+	return capnp.Struct(s).Segment()
+}
+func (s Narrowing_revoke_Params) Host() (string, error) {
+	p, err := capnp.Struct(s).Ptr(0)
+	return p.Text(), err
+}
+
+func (s Narrowing_revoke_Params) HasHost() bool {
+	return capnp.Struct(s).HasPtr(0)
+}
+
+func (s Narrowing_revoke_Params) HostBytes() ([]byte, error) {
+	p, err := capnp.Struct(s).Ptr(0)
+	return p.TextBytes(), err
+}
+
+func (s Narrowing_revoke_Params) SetHost(v string) error {
+	return capnp.Struct(s).SetText(0, v)
+}
+
+func (s Narrowing_revoke_Params) Id() (string, error) {
+	p, err := capnp.Struct(s).Ptr(1)
+	return p.Text(), err
+}
+
+func (s Narrowing_revoke_Params) HasId() bool {
+	return capnp.Struct(s).HasPtr(1)
+}
+
+func (s Narrowing_revoke_Params) IdBytes() ([]byte, error) {
+	p, err := capnp.Struct(s).Ptr(1)
+	return p.TextBytes(), err
+}
+
+func (s Narrowing_revoke_Params) SetId(v string) error {
+	return capnp.Struct(s).SetText(1, v)
+}
+
+// Narrowing_revoke_Params_List is a list of Narrowing_revoke_Params.
+type Narrowing_revoke_Params_List = capnp.StructList[Narrowing_revoke_Params]
+
+// NewNarrowing_revoke_Params creates a new list of Narrowing_revoke_Params.
+func NewNarrowing_revoke_Params_List(s *capnp.Segment, sz int32) (Narrowing_revoke_Params_List, error) {
+	l, err := capnp.NewCompositeList(s, capnp.ObjectSize{DataSize: 0, PointerCount: 2}, sz)
+	return capnp.StructList[Narrowing_revoke_Params](l), err
+}
+
+// Narrowing_revoke_Params_Future is a wrapper for a Narrowing_revoke_Params promised by a client call.
+type Narrowing_revoke_Params_Future struct{ *capnp.Future }
+
+func (f Narrowing_revoke_Params_Future) Struct() (Narrowing_revoke_Params, error) {
+	p, err := f.Future.Ptr()
+	return Narrowing_revoke_Params(p.Struct()), err
+}
+
+type Narrowing_revoke_Results capnp.Struct
+
+// Narrowing_revoke_Results_TypeID is the unique identifier for the type Narrowing_revoke_Results.
+const Narrowing_revoke_Results_TypeID = 0x804870976350afe1
+
+func NewNarrowing_revoke_Results(s *capnp.Segment) (Narrowing_revoke_Results, error) {
+	st, err := capnp.NewStruct(s, capnp.ObjectSize{DataSize: 0, PointerCount: 0})
+	return Narrowing_revoke_Results(st), err
+}
+
+func NewRootNarrowing_revoke_Results(s *capnp.Segment) (Narrowing_revoke_Results, error) {
+	st, err := capnp.NewRootStruct(s, capnp.ObjectSize{DataSize: 0, PointerCount: 0})
+	return Narrowing_revoke_Results(st), err
+}
+
+func ReadRootNarrowing_revoke_Results(msg *capnp.Message) (Narrowing_revoke_Results, error) {
+	root, err := msg.Root()
+	return Narrowing_revoke_Results(root.Struct()), err
+}
+
+func (s Narrowing_revoke_Results) String() string {
+	str, _ := text.Marshal(0x804870976350afe1, capnp.Struct(s))
+	return str
+}
+
+func (s Narrowing_revoke_Results) EncodeAsPtr(seg *capnp.Segment) capnp.Ptr {
+	return capnp.Struct(s).EncodeAsPtr(seg)
+}
+
+func (Narrowing_revoke_Results) DecodeFromPtr(p capnp.Ptr) Narrowing_revoke_Results {
+	return Narrowing_revoke_Results(capnp.Struct{}.DecodeFromPtr(p))
+}
+
+func (s Narrowing_revoke_Results) ToPtr() capnp.Ptr {
+	return capnp.Struct(s).ToPtr()
+}
+func (s Narrowing_revoke_Results) IsValid() bool {
+	return capnp.Struct(s).IsValid()
+}
+
+func (s Narrowing_revoke_Results) Message() *capnp.Message {
+	return capnp.Struct(s).Message()
+}
+
+func (s Narrowing_revoke_Results) Segment() *capnp.Segment {
+	return capnp.Struct(s).Segment()
+}
+
+// Narrowing_revoke_Results_List is a list of Narrowing_revoke_Results.
+type Narrowing_revoke_Results_List = capnp.StructList[Narrowing_revoke_Results]
+
+// NewNarrowing_revoke_Results creates a new list of Narrowing_revoke_Results.
+func NewNarrowing_revoke_Results_List(s *capnp.Segment, sz int32) (Narrowing_revoke_Results_List, error) {
+	l, err := capnp.NewCompositeList(s, capnp.ObjectSize{DataSize: 0, PointerCount: 0}, sz)
+	return capnp.StructList[Narrowing_revoke_Results](l), err
+}
+
+// Narrowing_revoke_Results_Future is a wrapper for a Narrowing_revoke_Results promised by a client call.
+type Narrowing_revoke_Results_Future struct{ *capnp.Future }
+
+func (f Narrowing_revoke_Results_Future) Struct() (Narrowing_revoke_Results, error) {
+	p, err := f.Future.Ptr()
+	return Narrowing_revoke_Results(p.Struct()), err
+}
+
 type NoOp capnp.Client
 
 // NoOp_TypeID is the unique identifier for the type NoOp.
@@ -2626,139 +3456,174 @@ func (f NoOp_nothing_Results_Future) Struct() (NoOp_nothing_Results, error) {
 	return NoOp_nothing_Results(p.Struct()), err
 }
 
-const schema_d1b6a2c5f0e34a97 = "x\xda\xacVkl\x14\xd7\x15>g\xee\x8c\xc7[{" +
-	"Y\xdf\x8c#\x14JC\x93\xb8j\xa0\x8deH,\x05" +
-	"$k\xb1\x0d&\xb8\xa2\xf1\xac\xc9\x03\x94D\x8cw\xaf" +
-	"\xbd#\xcf\xce,3\xb3\x18ZQ\x83\x94\x94Z$J" +
-	"\x88\xfa\x88h\x9b*Ui\x14\xabV\x1f\x02*h\x1c" +
-	"%()i\x05\xc1P\xd2Vi\x7f\xa4\xadZ\x8a\xd2" +
-	"TX\xad\"\xa8\xd2Nufwv\xc7\xbb\x86\xe6G" +
-	"\xff\xdd\xbd{\xeey}\xdf\xf9\xcet\xed\x95\xd7\xcb\xab" +
-	"\x93/&@\xd2\x8bJSpl4\x98\xb9vyj" +
-	"\x0a\xf8R\x04\x90U\x80\xbbO\xc8\x83\x08r0\x7f{" +
-	"\x9b\xfe\xab\xf9\xaf?\x07\xfcf\x04P\x90\xfe:\"/" +
-	"C@mFN\x03\x06\xcd_m{l\xc8\xff\xf2\xb7" +
-	"\xcb\x06\xe1\xd3\xb3r\x1f==\xb0\xb3\xed\xf4O\x1e\x19" +
-	"\xff\x0e\xf0$\x06\xdf\x18\xfc\xd3\x957\xbe{\xfc<(" +
-	"\x92\x0a\xa0\x1d\x93\xa7\xb5Y2\xd6N\xc8\x13\x80\xc1\xef" +
-	"\xaf\x16\x0e\x1e\x7f\xef\xc8\xb1r\x02\xe50\xb7(k(" +
-	"\xccm\x0a\x85I?\xb5\xef\xc9\xe7\xceu\xbd\x0c<\xc9" +
-	"j\xce\x00\xb5^eZ\xdb\xac\x90\xa7\x8d\xca&\xad@" +
-	"\xa7\xa0\xf9\x95\xd7~4u\xee\xd0,\xf0\xa4\xb4\xc0\xf8" +
-	"\x01eZ{44\xde\xa6\xfc\x100x\xb1[\xde\xf9" +
-	"\x9bS\xf3\xaf5x=\xabLko\x87\x86\xe7\x95M" +
-	"\xda\xbfC\xaf\x99\xec\xca\x99W\xf8\xa6\xd3\x0d\xc6\x7fV" +
-	"Nj\xef\x87\xc6\x97\x95\x03ZO\x13\x19\x1f\xff\xf0\xd0" +
-	"c\xef\xb5}\xedt\xac-\x9fj\x0a;\x9a\x1e\xb0\xaf" +
-	"\xfdaz\xdb[um\x09\x9b\xc1\x9bNi\xb7\xd0{" +
-	"\xed\xe6\xa6K\x80\xc1\xc5\xb9\x17\x06\x0a83\x07z\x12" +
-	"c\xc6\x1bQ\x95\x004E=\xac%U\xb2N\xa8\xd4" +
-	"D\xe3\xf9O\xe7\xbf\xc7>\x98\x03~S\x14S\xa8\x1f" +
-	"\xa3\x98\xcb\xf8\x8e/\xf6\\8x\xa1!\xf5-\xea\xb3" +
-	"\xda\x03\xa1\x0b]\xdd\xa4\xed\xa1S\xf0\x99\xc3O\xec\xbd" +
-	"cv\xd5\xaf\xeb\x82*a^\x86zR3\xd5\xb2\xeb" +
-	"\xd3\x08\x18\\\xba0\xf4V\xeb\xfe\xa5\xbf\x8b\x05}4" +
-	"q\x13\x05\xed\xf2;\xbe\xd4\xdb\x95~7\x8e\xe9\xc6D" +
-	"\x860\xd5\x13\x84\xe9\xc13?\x7fP\xfb\xf8\xc0\x1f\x81" +
-	"'\xe5\x05Y\xedO\x9c\xd4\xa6\x12*\xc0\xf0\xe3\x09\x86" +
-	"\xc3\xcf$$\x04\x08\x96,\x7f\xe7\xcc\xce\x99\x87\xffB" +
-	"y\xc5\xaaP\x18\xe5\xf5D\xe2\xb0\xf6\x14=\xb9{*" +
-	"\xf14\xe5\xf5\xfd\xaf\xdc\xdaztd\xcb\xdf\x17c\xdf" +
-	"\xea\x96S\xda\xda\x16:u\xb7P\xe3\x0e\xfd\xeb\x1d\xbb" +
-	"\xeb\x9ew\xe7c`\xbd\xd0\x12\xd6p\xc7\xcfn\xed>" +
-	"\xf7\xf0\xeb\xff\x00})F\x7fM\xb5\xac\xa2\x1a\x0e\xb5" +
-	"P\x0d\xdf<\xf0\xfcK?\xdd\xf5\x83\x0f(\xa9\x18\xd7" +
-	"\xc2j\xb5\x1f\xb7\xfcR\x9b\x0d\xe3\x9ch!8\xef\x93" +
-	";\xf8\xbe\xa7\x8f^]\x0c\xfa#\xad\xd3\xdaL+\x9d" +
-	"^j\xbd\x04w\x05\xbb\x0c\xdf\x16~gV6\x8av" +
-	"q\xdd\x06\xe1e]sD\xe4:M\xdb\x17\xee\xa8\x91" +
-	"\x15^\xc7\x90\xe1\x1a\x05\x0f\xa0j\xcbB\xdba\xe1\xee" +
-	"2\xed\xb1\xcel^d\xc7;2\xc2+Y\xcc\xf7t" +
-	"\x99\xc9\x002\x02\xf0\xe4*\x00\xbd\x99\xa1\xde.aj" +
-	"\xa4\xe4\xed\xc1V\x90\xb0\x15\xb0\xea\xa8)t\xf4\x90\xe1" +
-	"g\xf3\"\xd7Y\xb2}\xd3\xeas\x9dqaG1#" +
-	"\xc3\xd0n\xc0qS\x13\x86\x9b\x1bB\xd4\x9b\xabQV" +
-	".\x03\xd0;\x18\xea]\x12r\xc4v\xea\x1f\xbf+\x03" +
-	"\xa0\x7f\x96\xa1~\xaf\x84\xccw\xb0\xadFq@l\x03" +
-	"\x0c<s\xcc6\xfc\x92\x0b(0\x09\x12&ci\xb1" +
-	"\xba^x\xd9\xbc(\x18\x1d\x19\xb1\xc2+Y\x0bK\xec" +
-	"\xab\x958\xe9\x8a\x9d%\xe1\xf9\x0d\xee0jW\x8a\xfa" +
-	"E\xd9\xcbL\x01\xa8\xd2\x01#\xf1\xe3|\x0dH\\Q" +
-	"W\x84-]\x8fCX\xefd@\x18)\xbf\xe4\x0ar" +
-	"\xb2\x1c%\x00\xbe\xa5\x8f*\xe2\x1bG\x00P\xe2\xbd\xcf" +
-	"\x02 \xe3\xbd_\x00@\x99\xf7\xd0/\x85\xf7l\x07\xc0" +
-	"&\xbev\x04`2o\xd89gt4\x18\x17E\x9f" +
-	" \x03\xd5\xf2\xbd`\xd4q\xa9\xb1\x02s\xfd\x8e\xed\x1b" +
-	"Y\x1f\xbd kX\xd6\x80\xe3N@\xdaps\xa6=" +
-	"\x16\xb8\"\xac~+:\xdb\x9c\x92\xeb\x09\x0bG\x03g" +
-	"\xc2\xde`\x1a\x96\x00\x96\xf5\xc3\x17\xf4\x1eT\xb1\xdb\xaf" +
-	"K\xfc!\xc3O\x11\xc8\xb5\xea#A\xc7H\xc28\x1f" +
-	"\x01\x89'\xd4 \xe2\x01\xa8\xe3\xc2^\xac\x0b\x1b\x84\x97" +
-	".CS\xa6\x02\xb9\x8bV\x0bFr\xc0Wo\x07\x89" +
-	"\xafT\x11\xab\xd3\x85\x91\xfc\xf3O\xac\x03\x89s5\x88" +
-	"X\x0eLx\xeb1]\x06zaH\xf9\xba\x1c\xcd\x94" +
-	"\x1b\x12\x1b\x0c)\xb4\xdd\xea\xf4;\x85\xa2%|\x01\x94" +
-	"_[\x95-\xc6v\x00}\x07C\xdd\x8aQ\xd5\\\x03" +
-	"\xa0\xe7\x18\xeaE\x09\xb9$\xb5\x87\xa8\x16\x88\xbf\x16C" +
-	"}\xb7\x84\x9c\xb1vd\x00\xbc4\x08\xa0\xfb\x0c\xf5g" +
-	"$\xa4\xcc]'W\xa2\xcc\xddFz\xaf\xb0\x1d;[" +
-	"#\xb6+\xb2f\xd1\x146\xa0\xbf\xc8(T\xd0\xf7\x00" +
-	"\x00\x97\x00\x0e1\xc4\xb6\xdaV\x05\xa4\xcb:\x04\x1e4" +
-	"|\xb69\x1a\xc4\xd6 (Ob_m\x12\x93\xf8\x9f" +
-	"\xa02\x8aT\xdf\x9d\x0c\xf5{$\x9c\x14\xb95\xdd\xdd" +
-	"\xab\xd7F\x89\xad(Z\x86i7\xc8By\xfe>\xef" +
-	"\xdc_\xec\xb4\x1d?o\xdac\x8d\x1a\x84\x91\x0d\x16k" +
-	"\x9c\x8a6\x13F\xdb\x82\xf3\xbep\xa2&+~\x16c" +
-	"\xd3V\xa7?]f=9\xfad\x15\xad\xf3$_g" +
-	"\x18\xea\xbf\x8d\xa1\xf56\x01s\x91\xa1~%\x86\xd6\xfb" +
-	"T\xe2_\x19\xea\xff\x94\x10+`\xcd\x13\xd6W\x18\xea" +
-	"\x1fJ\xc8e\xd6\x8e2\x00\xbfF\x97W\x19\x0e\xcb(" +
-	"!W\xe4vT\x004\xc4\x0c@\x06\x19\x0e\xb7\xd2u" +
-	"\x93\xd2\x8eM\xb4lq\x10`\xb8\x99\xee;\xe8^\xc5" +
-	"\xf6P\xedo\xc3u\x00\xc3\xcb\xe9\xfeN\x940\x95w" +
-	"\xbc\xc5P5r9Wx\x9e\x00\xf4\"T\xa9\xcfK" +
-	"\x1a\xc8Q0\xf6\xd0\x9c\x1b\xc0\xdc\x1c\"HHk\xed" +
-	"\xc6\xf4\xfa?\x10*\xed\x8c\xf6\x1b\x96U\x0dx\x03\xec" +
-	"\xcbs\x86\xdeG\xd9U\x91m\\\xa3o\xafht\x87" +
-	"\x84\xaa\x99\xabv#Q\xeeF\x1d\x1b\x8c\x11'\xed\xfa" +
-	"\x9bs\x16il\x85\x99\xc0qU\xca\xccY\xa2\xce\xf6" +
-	">a1\xcb\x09\xb5\xb8\x1a\xed\x18\x0d\xe9Q\x86\xfa\xab" +
-	"1\xd6\xcc\xd2\xe5\xcb\x0c\xf57c\xacy\x83X\xf3*" +
-	"C\xfdL\x8d5\xbf\xa0\\_g\xa8\xcf\x11k\xb0\xcc" +
-	"\x9a\xb3D\xc47\x19\xea\x17\x894RH\x1a~\x9e\x88" +
-	"8\xc7P\xff\x1bQ\xa6-\xa4\x0c\xbf\x9c\xa9\x111(" +
-	"\xba\x8e\xefd\x1d\x8bPPAB\x95\x90\x11\xb4\xf3D" +
-	"\x88\x0c\xd5\x9f\x00\\!\x8aN6\x1f\xfdRw\x19\x8b" +
-	" \x9a\xb2\x8d\x82\xa8\x8e\xe9\xf5\x99\x15\xe4L\xc3\xf2\xee" +
-	"\xb7-\xc0=\x0d\xc8\x96\xc5\xf1s\x95\xc5c\xf9P\xb7" +
-	"\xc7WU\xd4c}\xacq=\xd4\xa3{\x19\xea\x1b$" +
-	"L\x15\x0d?\x1f\x05T\x17\xa5\xf2\x8d>PB\x05\x89" +
-	"\x91\xe8:K~\xc8H\x91\xd2\xc4\xf9\xb3\xac\xb6\xe3\x99" +
-	"\x99\x8b:UWW\x7fe\xf9\x89\xdd>\xd4\xcb>\xe9" +
-	"\xe2#\x0c\xf5\xbc\x84Qab\xb0\xa2\xfa\xfbb\x8c\xd8" +
-	"\xbb\x0e@\xdf\xcdP\x7f\x9cT\x7fG\x99\x12\xfbG\x00" +
-	"\xf4}\x0c\xf5'%\x9c\xf4\xcd\x82pJ~5\x87\x82" +
-	"\xf0\x8d\x9c\xe1\x1b\xb1I\xab@\x91\xf6|W\x18\x05l" +
-	"\x06\x09\x9bi\xa0\xbd\xe1\xf0\x02T\xd3\x1ek\xc0&R" +
-	"\xc2\xde\xd4\x84a\xfau\xe9g>\xf2\xd6\xa2B\xf3Q" +
-	"\xfe\x15J\xef\xcfT\xf2\xff\x96\xf4?tc!\x98\x93" +
-	"\x95\xef\x8d\x9a\x82T?\xb5++\xe9\xfa<\xfco\x00" +
-	"\x00\x00\xff\xff}\xbf\xd5\xfc"
+const schema_d1b6a2c5f0e34a97 = "x\xda\xacW}l\x1b\xf5\xf9\x7f\x9e\xfb\xda>'\xb2" +
+	"c\x7f{A\x88\xfe\x80\xfc\x80 h\xb7VM \x12" +
+	"D\x0bN\xd36}\x81@.\x09\x1d0@\\\xeco" +
+	"\xea#\xf6\x9d{wnZF\x97T\x1a\x94\xaaL[" +
+	"\xd1x\x11\x1blLc\x8c\x88\x8ai\x82n\xea\x06\x1a" +
+	"\xd5\xb62\x84\xa00\xd8\x80u\x12ll\xc0\xa0S\xc3" +
+	"\x06\xa2\x1b\xdaM\xcf\xbd\xd8\x17;i\xf9c\xff\x9d\xcf" +
+	"\x8f\x9f\xb7\xcf\xe7\xf9<\x8fW}\x14\xef\x8fu\xa53" +
+	")\x90\xd4;\xe3\x09\xf7\xad\xc7\x87\xf3\xf7V6\xcc\x00" +
+	"?\x1d\x01b2\xc0E\xc7\xe2\xdd\x081\xf7\xc9\x09w" +
+	"\xff\x89\xf7\xf6\xec\x89|\xf3j|\x13}\xa3o>q" +
+	"Y\xeb\xbf\xbf\xb4\x17x\x9a\xb9\xf7n\xfa\xf3\xf1_}" +
+	"\xef\xc0K\x00\xa8<\x13?\xa8\xfc&~\x01\x80\xf2\xc7" +
+	"\xf8neEB\x06p\xe7\xce\xcd\xaa\xbf\x9d\xbb\xe7>" +
+	"\xe0\xa7!@\x1c\xc9\xcfi\x89\xa5\x08\xa8\x9c\x95\xc8\x01" +
+	"\xba\xc9ofo\x1cvn\x7f\xc07\xf0\xe2\xf4%\x06" +
+	"(\xce\xee\xad\xd9\xc3?\xbe~\xf2;\xc0\xd3X\x8f\x13" +
+	"\x97d\x00\xe5\xfc\xc4\xac\x1f@Y\x96\x98\x02t\xaf~" +
+	"\xf6\xb2\xdc\x15\x07N\xfc\xd0\xcf\xd6\xb3\xb9hOb9" +
+	"\x85\xd9\xe7\x19\x1c\xfd\xa4\xbc\xf7\xc0\xfb\x0f?\x19\x18x" +
+	"y\x1cKt\x93\xc1G^\x1e\xb9\xaf\xcd\xdcy\xdf\x8b" +
+	"\xab~\xdeT\xd5i\xf2\xacr\x96L\xa1\xce\x90\xd7+" +
+	"\xab\xe9\xc9M>\xfd\xcc\x8f\xf6\xbc\xb8\xef)\xe0ii" +
+	"\x9e\xf12yV\xe9\xf2\x8cW\xc8\x8f\x03\xba\x8f\xff\xd4" +
+	"~\xe4\x96\xa37?\x1d\x84e\x14\xf6!\xd9\x0b\xfb\xa8" +
+	"g\xf0HOl\xeb\xef\x0f\xcd=\xd3\x14v]rV" +
+	"\x19J\x92\xa7\x8d\xc9\xf5J\x95\x9e\xdc\x91\xfc\xb2\xfdO" +
+	"\xf3\xf5\x87\x9b\x8coH\x1eT\x84g\xac%w+O" +
+	"z\xc6\x07>\xddw\xe3\xfb\xd9\xbb\x0fG\x1a\xfb@\xd2" +
+	"\x03\xf0\x0bo\xff\xe2\xf6\xce+7?\x07\xea\xe9(\xd5" +
+	"\xe1\xf4\x9a\xa2\xecI~\xa8\xdc\xed\xb9\xda\x97\xa4\x04s" +
+	"\x83\xc6\x89\xb7f\xaf}\xa1\x01\x85\x98Wc\xcb!\xa5" +
+	"\xa7\x85\x9e\xbaZ\xde\x01t_9\xf2\xd0`\x19\xf7\x1f" +
+	"\x015\x8d\x11\xe3u(K\x00\xca9\xad\xf7+\xcbZ" +
+	"=\xf4Z\x09\x12\xed\xc1\x0b\x8a\xdfg\x1f\x1f\x01\xbe$" +
+	"LpWk+%\xb8\x94\xdf\xf4\xe5\xbe\x97\xf7\xbe\xdc" +
+	"T\xa7\xdez\x97\xb2\xd5sQn]\xaf\xdcMO\xee" +
+	"\xe7\xee\xbfm\xe7yO-\xff]C\xd0\xb8\xc7\x8e\x9d" +
+	"\xad\x07\x95\xdbZ}\xd7\x87\x11\xd0}\xe7\xe5\xe1\x17R" +
+	"\xbbN\xffC$\xe8\x8e\xd4\x12\x0a\xba\xca\xe9\xfc\xca\xea" +
+	"U\xb97\xa3\x0c\xd1R#\x04U9E\x0c\xd9\xfb\xfc" +
+	"\xaf7+\xff7\xf8'\xe0\xe9\xd8\xbc\xac\x1eH\x1dT" +
+	"\x1eN\xc9\x00\xa3\xdfM1\x1c},%!\x80\xdbv" +
+	"\xe6\x1b\xcfo\xdd\x7f\xcd_)/\xd6\xd8\xb9\x87R\xf7" +
+	"+\x8f\xd2O.z8\xe5\xe5\xd5}\xdb=\xc7\xd3\xaf" +
+	"\xf7~0\x8f\xc0m>\x81\xdb\xa8[?\xb8\xe3\xec\xd4" +
+	"\x13\xe3C\x7f_h\x1a\x8e\xb5\x1dR>j\xa3\xa79" +
+	"\xcfv\xdf\xbf\xde0V]\xfc\xe6\\\x04\xfa\x1b2^" +
+	"\x91\xcf^\xde\xffJ\xe1\x90\xf8\x90\xa0g\x8d\xd0\xaf\xcb" +
+	"\xfcMQ3\xf44\x94!8\xcf\xfb\xd9\xd9=/^" +
+	"\xf3\xcb\x7f\x90q\xe8\xa7'\xeb\xe5\xd4\x97\xa5\x8e|k" +
+	"\xf7\x83\x8f\xfed\xdbc\x1fS\x89\x919\xf0\xbd\xdd\x90" +
+	"}N\xd1\xb3\xf4$\xb2\xe4mC\xac\x93\xcf|\xfd\x89" +
+	"O\x16\"\x92\xcag\x95k9=]\xcd\xdf\x81\x15\xee" +
+	"6\xcd1\x84\xb32\xcf\xb4\x8aQ\xe9\xbdR\xb3,s" +
+	"J7\xb6\xac\xb4\xc46sRt\x8e\x88\x0e\xbbZr" +
+	"\xec\x9a]\xcc\xb3[+\xec\xbc\xa5\x8f\x8b\xc2J\xddp" +
+	"\x845\xa1\xe5\x85\xdd9\xacYZ\xd9\x06\xa8\xd9b\xe8" +
+	"3\xe7;U\x93\x88\xf5\xbe\xf0\x96\xee\xfa|\xf0xo" +
+	"\xc7\x98\xb0\xcavnH8E\xb3\xa0&Y\x1c\xa0&" +
+	"6\x18N7\xef\xea\x05\x89\x9f/c\x1dG\x0c\x95\x95" +
+	"\x9fA\xdf\xa5\xe5\x9c\xe1U\xd1\x8f9\xbf\x88~\x1cF" +
+	"l(tTX\xdb\xa8\xcc|Q\xe4';G\x84]" +
+	"-1\xc7Vc,\x06\x10C\x00\x9e^\x0e\xa0&\x19" +
+	"\xaa\xed\x12f\xc6\xab\xf6\x0eL\x81\x84)\xa8;Jx" +
+	"\x8e\xbe\xa89\xf9\xa2(\xac\xac\x1a\x8e^\x1a\xb0\xccI" +
+	"a\x84\x8d\x08\x0d=\xbbA\xd3\xcaLiVa\x18Q" +
+	"M\xd6\xa2,[\x0a\xa0v2TWI\xc8\x11\xdb\x09" +
+	"|\xbeb\x04@\xfd<C\xf5\x12\x09\x99cb\xb6>" +
+	"\xed\x80\x98\x05tm}\x8b\xa19U\x0bP`\x1a$" +
+	"L\x03.\x0a\xa4\xdf\x8c\xcea-CIEc\xf7." +
+	"\x14\xbb\x1b@\xbd\x90\xa1z\xb1\x849s\xfcf\x91w" +
+	"pI\x8c\x01\xe2\x12\xc0\x0e\x87\x10\xc2l\x1d\xc3 \x9f" +
+	"\xf9\xb1\xeb\xe4\xb0\xf3EQ\xd6j$\x8a\xb6w\xa0\xde" +
+	"\xdeiKl\xad\x0a\xdbi*\x05C\xa82\x84\x15u" +
+	".\xe6\xb1\"\x1c:\x0cW\x1e\xe7\xdd \xf1\xb8\xdc\xe1" +
+	"\xc19\x1fo\xdf\xc9\xa0\xd02N\xd5\x12\xe4\xe4L\x94" +
+	"\x00\xf8\xd0\x00e\xcf\xd7\x8d\x03\xa0\xc4W\xdf\x05\x80\x8c" +
+	"\xaf\xbe\x05\x00c\xbc\x8f>\xc5y\xdfu\x00\x98\xe0\x97" +
+	"\x8e\x03L\x175\xa3`NL\xb8\x93\xa2\xe2\x10]@" +
+	"\xa6\xa9\x980-\x02U`a\x8di8Z\xdeA\xdb" +
+	"\xcdk\xa5\xd2\xa0iMAN\xb3\x0a\xba\xb1\xc5\xb5\x84" +
+	"W\xfd\x18\x9a\xd7\x9aU\xcb\x16%\x9cp\xcd)c\xad" +
+	"\xae\x95\x04\xb0\xbc\xe3\xfd\x82~\x0f\xb2\xd8\xee\x9c\x0a\xc8" +
+	"Z3S\xb5f\xae\xdb\x04\xa0\xaee\xa8\x0eG\x90\x1c" +
+	"\"\x02o`\xa8\x8eI\xc8%\xa9\xdd+Z%\xbe]" +
+	"\xc1P\xbdFB\xd7w(\x0a\x00P\xc78S4m" +
+	"'\xe4:\xd3\x0bM\xb4\xc7\x90\xf6\x19\xe2}\x1d\x94\xf0" +
+	"\xba\xc0p\x1br>\x0e\x12o\x91\xddp4@\x9e\x14" +
+	"\xc6B\xe0\xac\x15v\xceg\x8c?\x1d\xe4.<\x8a0" +
+	"\\\x16\xbc\xeb:\x90\xf82\x9a\xfcP-1<5\xf8" +
+	"Y4\xf9\\vC5\x02&\xec~\xcc\xf9\xfc\x9b\x1f" +
+	"2\xb6\xe8\xd8\x8e\xf88E\x04Lj\x80`\xa8\xc3\x13" +
+	"'\xca2\xd2\xfd\xf1h\xf7cA\xf7\x07\xea\xdd\xc7\xb0" +
+	"\xf9\xcb#\xcd\xafe*\x8b\x8d\x05l\x01\x09[\x00\xa7" +
+	"Mb\x8cVB\x19$\x94\x013\x86V\x16M\x08\xf8" +
+	"Y\x8d\x99k\xccr\xa5$\x1c\x01\x94O\xb6\x96\x8fv" +
+	"\x1d\x80z\x13C\xb5\x14a\x83Ns]`\xa8V\"" +
+	"l(\x93\xd0\x94\x18\xaa\xdb%\xe4\x8c\xb5#\x03\xe0U" +
+	"\"\x93\xc3P\xfd\x86\x9f\xa5e\x16\xaa\xd4O\xabY\x87" +
+	":\x0c\xd3\xc8\xd7\x15\xc8\x12y\xbd\xa2\x0b\x03\xd0Y@" +
+	"\xb3\x82Q\xb1\x89mm\x80\xc3\x0c1[?<\x01\xe9" +
+	"e\x03/6k\x0e\xdb\x18*f\xcau}\xd9\x1a\xa8" +
+	"\xcbV\x1a\xff\xe36\xeb\xd6\xb4(t\xf7\xf4t]\x1a" +
+	"&\xd6Q)i\xba\xd1\xd4\xc6`\xbe\xcc\xab*+\x0d" +
+	"\xd3)\xea\xc6\x96E7\x98y\x15V\xeaL\x0f\xaf)" +
+	"\x0c/\x1c\xce\x07<\xf9\x99\x0e\xfc,\xc4\xf11sM" +
+	"\xce\x97\x08r\xf4\xff5\xb4^\"R<\xcfP}-" +
+	"\x82\xd6\xab\x04\xcc+\x0c\xd5\xe3\x11\xb4\x8eQ\x89\xef2" +
+	"T\xff)!\x06`\xcd\x11\xd6\xc7\x19\xaa\x9fJ\xc8c" +
+	"\xac\x1dc\x00\xfc\x04\xbd\xfc\x84\xe1h\x0c%\xe4\xf1X" +
+	";\xc6\x01\x14\xc4\x11\x80\x11d8\x9a\xa2\xd7\x89x;" +
+	"&\x00\x94\x16\xdc\x040\x9a\xa4\xf7\x9d\xf4^\xc6v\xef" +
+	"\xa68\x07{\x01F\xcf\xa4\xf7\x17\xa2\x14\xc8B3\xaa" +
+	"Z\xa1`\x09\xdb\x16\x80v\x88*\xf5\xb9\xad\x89\x1ce" +
+	"m\x07\x89\xa2\x06\xcc* \x82\x84t\x8a\x9d\x9c^\xff" +
+	"\x03B\xe5\xcc\x895Z\xa9T\x0bx\x12\xec\xfd\xe9\xc7" +
+	"\xcft\xe9\x84\xb6\xd1\x85vn\xb0\xd0:%\x94\xf5B" +
+	"\xad\x1b-~7\x1a\xd8\xa0\x8d\x9b9\xcb\xd9X(\xd1" +
+	"B\x0a\x98\x09\x1c\x97g\xf4BI4\xd8n\x10%V" +
+	"2\x1bXCCz\x84\xa1z4\xc2\x9a\xd7\xe9\xe5k" +
+	"\x0c\xd5\xb7#\xacy\x8bXs\x94\xa1\xfan\x9d5\x7f" +
+	"\xa1\\\xdfd\xa8~@\xacA\x9f5\xef\x11\x11\xdf\x0e" +
+	"8\x17\x97<\xd2\xf0cD\xc4\x0f\x18\x8e&=\xced" +
+	"}\xce\xc4\x89J\xa31\xe2F\xd6\xe3\x0c\xf39\x93\xf6" +
+	"8\xe3q\xa9\x1d%t+\x96\xe9\x98y\xb3D\x08\x05" +
+	"\x8a\xe6N\x08:\\\x84\x87Z\xa0z\x1d\xa2b\xe6\x8b" +
+	"\xe1'y\x9b\xb6\x00\xda\xf3\x95pq\xd6\xb9\x05]+" +
+	"\xd9W\x19%\xc0\x1d!\xea9G\xcfO\x0a\xe7\x94\x97" +
+	"Rp\xf2.p)-_\xe8RZZW\x9cS." +
+	"M_\xb2/\x0fn\x87\x92\x03\x0dg`\x18\xa0?\x12" +
+	"\xa0\x8f\x90\xbb\x84\xa1\xbaV\xc2LEs\x8aa\xa9\xf2" +
+	"\x82\x03v\xb2\xfb\xd6\xd3\xb5\x08\xb5\x1b\xf7\xdaX\x86\x0e" +
+	"\xbb\x865B:{\xbd\xbf\x1c\xc2\x94\xaa\xf4\xae\xc2P" +
+	"\xbd\x95\x18\x86>\xc3vt\x07\x0bc\x86\xb6H\xcc\xa7" +
+	"\xd8\xce[\x00\xd4[\x19\xaawH8]\xf6\xb6\xa6]" +
+	"\x9f\xd2\xda\xd9\xefO\xe9\xb4\xa3\x97\x85Yuj\x84\xa0" +
+	"\x83\xc8\x0e?y\xe7\x91=,,\xc8\x8d\x8a\xbci\x14" +
+	"0\x09\x12&O}v\x86@F\x86ti\xfd\xea$" +
+	"\x98\xc2\x08\xf3\xfb\xb2&8\xc7\xc4v\x07`\x91\xa6\x14" +
+	"\xebM\x11\x9b\x82\xd5:\x13\x19\xbb\x9dt\\og\xa8" +
+	"~\x95\x9ar\x93\xdf\x94]t)\xcc0T\xef\x94\x9a" +
+	"jv\xcb\xc2\xd1\x0a\x9a\xa3E\xe4,\xe0t\xcev," +
+	"\xa1\x95ke\xeb\xf6\xa8\xf7\x02d\xdd\xd8\xd2$m\xe1" +
+	"\xbaY\x9d\x99\xd2t\xa7!\xfd\x91\xcf|\x1aP\xa1\xc5" +
+	"0\xff@7v\x8d\x04\xf9\x7f[:\x858\xcf\xe7\xe6" +
+	"tp\x01\xd7\x09P\xfb\x8b\x1d\xec\xfd\xc5\x07\xfa\xbf\x01" +
+	"\x00\x00\xff\xff\x04\xb0\x00\xf2"
 
 func RegisterSchema(reg *schemas.Registry) {
 	reg.Register(&schemas.Schema{
 		String: schema_d1b6a2c5f0e34a97,
 		Nodes: []uint64{
+			0x804870976350afe1,
 			0x8989e9f9adff66b5,
+			0x8b5bfb0a3ef95669,
 			0x9896f1d3511022f1,
 			0x9d8674505e109408,
 			0x9f6b5cb2c7107187,
+			0xa8f9b64c3f3ec855,
 			0xb5a5ebb68b6df8dc,
 			0xbc30cf988c808d3f,
 			0xbd91cf89b0c1be08,
+			0xbe6adc7aa773b8af,
 			0xc1f1c2d7710435a7,
 			0xc74711bead296352,
 			0xc79510eb5e91fcb6,
+			0xca564e2486c0e43c,
 			0xce59aae1f96e463f,
 			0xd0ad016d46a1d0d4,
 			0xd0f603a468279e61,
@@ -2768,8 +3633,10 @@ func RegisterSchema(reg *schemas.Registry) {
 			0xe03f30417e247430,
 			0xe2461b1356c6cc8b,
 			0xe658ad71ccda1c0e,
+			0xec3ad90df0968532,
 			0xee4d62b40c1e88a6,
 			0xf1e034306edafa91,
+			0xf265c264d4404bc8,
 			0xf3c458cf351ebb23,
 			0xf6ac76b7a99e879b,
 			0xf8b48f8011240448,

@@ -282,7 +282,7 @@ func (w *waiter) Moved(*graph.Reference) { w.check() }
 
 // check ends w if the destination is known, or waits for its next change.
 func (w *waiter) check() {
-	to := w.of.destination()
+	to := session.Behind(w.of.destination(), nil)
 	graph.PickUpEagerly(to)
 	end := graph.End(to)
 	if r, ok := end.(*graph.Reference); ok && r.State() != graph.AtContact {

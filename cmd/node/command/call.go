@@ -18,7 +18,7 @@ func newCallCommand() *cobra.Command {
 			Short: "Call any method of a published object",
 			Long: `Calls a method of the object that is published under the name, and prints the results. Parameters and results are JSON, as the
 tool "capnp convert" has it. NAME can also be KIND/KEY for an object by key, the URI of a saved reference, or the address of any server of
-Cap'n Proto: unix:PATH or tcp:HOST:PORT.
+Cap'n Proto: unix:PATH or tcp:HOST:PORT. A URI needs no node: without --data, the command connects to the nodes that the URI names.
 
 After .FIELD comes a method of a capability in the results, in one round trip. A dot alone means the only capability that there is.
 After + comes another method of the same object. Only the last results are printed.
@@ -38,6 +38,7 @@ The program of the object tells its schemas: see WithSchema of package vatwork. 
   vatnode call store open '{"name": "plan.txt"}' .file write - + close <lines.json
   vatnode call exchange subscribe --watch
   vatnode call room/plans say '{"text": "hello"}'
+  vatnode call "$(cat room.txt)" read
   vatnode call store list --metadata authorization="Bearer $TOKEN"
   vatnode call tcp:127.0.0.1:4711 greet '{"name": "world"}' --schema greeting.capnp`,
 		},

@@ -29,6 +29,7 @@ type caller struct {
 	*query
 	catalog    catalog
 	via        string   // member to ask for names; "" for the node itself
+	key        string   // path of the key file, for a saved reference without a node; "" for a new key
 	isWatching bool     // print the calls of callbacks
 	metadata   []string // the metadata of calls, as KEY=VALUE
 
@@ -56,6 +57,7 @@ func (x *caller) command(cmd *cobra.Command, use func(ctx context.Context, on ta
 		return x.with(cmd, args, use)
 	}
 	cmd.Flags().StringVar(&x.via, "via", "", "look the name up at this member, and not at the node itself")
+	cmd.Flags().StringVar(&x.key, "key", "", "key file of this command, for a saved reference that is only for certain vats")
 	cmd.Flags().StringVar(&x.catalog.file, "schema", "", "file with the schema of the object: NAME.capnp, or what \"vatgen compile -o-\" has made of it")
 	cmd.Flags().StringArrayVarP(&x.catalog.imports, "import-path", "I", nil, "folder of files that the one of --schema imports by a path with a slash in front")
 	return cmd
@@ -77,7 +79,17 @@ func (x *caller) with(cmd *cobra.Command, args []string, use func(ctx context.Co
 			return x.withObject(cmd.Context(), c, args, use)
 		}))
 	}
-	if at := addressIn(args[0]); at != "" && cmp.Or(x.data, os.Getenv(settings.Variable("data"))) == "" {
+	hasNode := cmp.Or(x.data, os.Getenv(settings.Variable("data"))) != ""
+	if strings.HasPrefix(strings.TrimSpace(args[0]), saved.Scheme) && !hasNode {
+		if err := x.check(); err != nil {
+			return err
+		}
+		return failed(x.withLink(cmd.Context(), args, use))
+	}
+	if x.key != "" {
+		return errors.New("--key is for the URI of a saved reference, without --data: otherwise the node makes the calls, with its own key")
+	}
+	if at := addressIn(args[0]); at != "" && !hasNode {
 		return fmt.Errorf("%q is a name here, and --data, the folder of a node that knows names, is missing: for the server at that address give %s", args[0], at)
 	}
 	return x.ask(cmd.Context(), args, func(ctx context.Context, node control.Control, args []string) (err error) {

@@ -175,7 +175,7 @@ func completeFlags(cmd *cobra.Command) {
 	file := cobra.FixedCompletions(nil, cobra.ShellCompDirectiveDefault)
 	values := func(all ...string) cobra.CompletionFunc { return cobra.FixedCompletions(all, noFiles) }
 	for name, complete := range map[string]cobra.CompletionFunc{
-		"schema": file, "gossip-key": file, "allow": file, "trace": file, "report": file,
+		"schema": file, "key": file, "gossip-key": file, "allow": file, "trace": file, "report": file,
 		"http-token": file, "http-cert": file, "http-key": file, "http-client-ca": file,
 		"config":     cobra.FixedCompletions([]string{"toml"}, cobra.ShellCompDirectiveFilterFileExt),
 		"log-format": values("text", "json"), "log-level": values("debug", "info", "warn", "error"), "until": values(stateNames...),

@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
 	"time"
@@ -14,9 +15,11 @@ import (
 	"capnproto.org/go/capnp/v3/exc"
 	"github.com/spf13/cobra"
 
+	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/internal/control"
 	"github.com/vatwork/vatwork/internal/storeapi"
 	"github.com/vatwork/vatwork/saved"
+	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat/names"
 )
 
@@ -75,7 +78,9 @@ type savedReference struct {
 	Recipients []string   `json:"recipients,omitempty"` // vat ids; none: any vat
 	Created    time.Time  `json:"created"`
 	Expires    *time.Time `json:"expires,omitempty"`
-	Origin     string     `json:"origin,omitempty"` // the reference through which it was saved, and with which it ends
+	Origin     string     `json:"origin,omitempty"`  // the reference through which it was saved, and with which it ends
+	Methods    []string   `json:"methods,omitempty"` // that it allows; none: all
+	Holders    []string   `json:"holders,omitempty"` // ids of the vats that hold it at the moment
 	Damaged    bool       `json:"damaged,omitempty"`
 }
 
@@ -86,7 +91,8 @@ func newSavedListCommand() *cobra.Command {
 			Use:   "list",
 			Short: "List the saved references of a node",
 			Long: `Lists the saved references of a node whose program has a store of them. If you ask another node, the error says which one that is.
-Lines with one OBJECT lead to one object. The URIs are not listed: the store does not know them.`,
+Lines with one OBJECT lead to one object. ONLY has the methods that a reference allows, and HELD BY the vats that hold it at the moment.
+The URIs are not listed: the store does not know them.`,
 			Example: "  vatnode saved list --data data/chat",
 		},
 		func(ctx context.Context, node control.Control, _ []string) error {
@@ -99,17 +105,22 @@ Lines with one OBJECT lead to one object. The URIs are not listed: the store doe
 			if err != nil {
 				return plain(err)
 			}
-			return q.printTable(all, "ID\tKIND\tOBJECT\tLABEL\tFOR\tCREATED\tEXPIRES", func(line func(...any)) {
+			return q.printTable(all, "ID\tKIND\tOBJECT\tLABEL\tFOR\tCREATED\tEXPIRES\tONLY\tHELD BY", func(line func(...any)) {
 				for _, r := range all {
 					if r.Damaged {
-						line(r.ID[:8], "?", "?", "damaged: revoke it", "?", "?", "?")
+						line(r.ID[:8], "?", "?", "damaged: revoke it", "?", "?", "?", "?", "?")
 						continue
 					}
 					expires := "never"
 					if r.Expires != nil {
 						expires = r.Expires.Format(time.DateTime)
 					}
-					line(r.ID[:8], r.Kind, r.Object[:8], r.Label, cmp.Or(strings.Join(r.Recipients, ","), "any"), r.Created.Format(time.DateTime), expires)
+					var holders []string
+					for _, id := range r.Holders {
+						holders = append(holders, transport.VatID(id).Short())
+					}
+					line(r.ID[:8], r.Kind, r.Object[:8], r.Label, cmp.Or(strings.Join(r.Recipients, ","), "any"), r.Created.Format(time.DateTime), expires,
+						cmp.Or(strings.Join(r.Methods, ","), "all"), cmp.Or(strings.Join(holders, ","), "-"))
 				}
 			})
 		}))
@@ -141,6 +152,24 @@ the same object go on. REFERENCE is a URI, or an ID of "vatnode saved list".`,
 func (x *caller) restore(ctx context.Context, uri string) (capnp.Client, error) {
 	c, err := saved.RestoreBy(ctx, x.directory.AddRef, x.hostOf, uri)
 	return c, plain(err)
+}
+
+// withLink calls use with the object of the saved reference in args[0], without a node on this machine.
+func (x *caller) withLink(ctx context.Context, args []string, use func(context.Context, target, []string) error) error {
+	dialing, cancel := x.bounded(ctx)
+	defer cancel()
+	object, client, err := saved.Dial[capnp.Client](dialing, args[0], func(cfg *vatwork.ClientConfig) {
+		cfg.Name, cfg.Key, cfg.Logger, cfg.Metadata = "vatnode", x.key, slog.New(slog.DiscardHandler), map[string]string{}
+		for _, pair := range x.metadata {
+			key, value, _ := strings.Cut(pair, "=")
+			cfg.Metadata[key] = value
+		}
+	})
+	if err != nil {
+		return err
+	}
+	x.query.vat = client.Vat()
+	return cmp.Or(x.withObject(ctx, object, args, use), client.Close())
 }
 
 // savedStore returns the store of a node. The caller must release it.
@@ -189,7 +218,7 @@ func readSaved(l storeapi.Listed) savedReference {
 	r := l.Reference
 	to := savedReference{
 		ID: hex.EncodeToString(l.Digest), Kind: l.Kind, Object: r.Name(), Label: r.Terms.Label, Recipients: r.Terms.Recipients,
-		Created: storeapi.Time(r.Created), Origin: hex.EncodeToString(r.Origin), Damaged: len(r.Object) == 0,
+		Created: storeapi.Time(r.Created), Origin: hex.EncodeToString(r.Origin), Damaged: len(r.Object) == 0, Methods: r.Terms.MethodNames(), Holders: l.Holders,
 	}
 	if at := storeapi.Time(r.Terms.Expires); !at.IsZero() {
 		to.Expires = &at

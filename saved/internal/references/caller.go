@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/ed25519"
 	"encoding/base64"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -126,7 +127,7 @@ func Save(ctx context.Context, c capnp.Client, t storeapi.Terms) (uri string, er
 	if err := checkTerms(t); err != nil {
 		return "", err
 	}
-	params := &saveParams{SealFor: t}
+	params := &saveParams{SealFor: sealed(t)}
 	answer, release := c.SendCall(ctx, capnp.Send{
 		Method: persistentMethod, ArgsSize: params.CapnpSize(), PlaceArgs: func(to capnp.Struct) error { return ref.WriteStruct(nil, params, to) },
 	})
@@ -134,6 +135,9 @@ func Save(ctx context.Context, c capnp.Client, t storeapi.Terms) (uri string, er
 	results, err := answer.Struct()
 	if capnp.IsUnimplemented(err) {
 		return "", fmt.Errorf("saved: only objects of a store can be saved, see Kind.Save: %w", err)
+	}
+	if err != nil && strings.Contains(err.Error(), `vat id "`+sealMark) {
+		return "", errors.New("saved: the host of the object is too old to know saved.Only: nothing was saved")
 	}
 	if err != nil {
 		return "", err

@@ -31,10 +31,11 @@ const (
 
 var (
 	Parse     = parse
-	NamesOf   = namesOf
 	ErrNone   = errNone
 	ErrClosed = errClosed
 )
+
+func NamesOf(id string, addrs []string) []string { return namesOf(id, addrs, false) }
 
 func (s secret) Digest() Digest        { return s.digest() }
 func (r *reference) Digest() Digest    { return r.digest }

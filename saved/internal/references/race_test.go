@@ -242,7 +242,7 @@ func TestSaveLimit(t *testing.T) {
 
 // TestSecretsInErrors passes malformed URIs with a secret. Errors must not repeat the secret, because they get into logs.
 func TestSecretsInErrors(t *testing.T) {
-	h := serve(t, configure(t, "host"), Options{})
+	h := serve(t, configure(t, "host"), Options{Nodes: []string{}}) // The URI then ends with its secret.
 	uri := h.save(t, "")
 	secret := uri[strings.LastIndex(uri, "/")+1:]
 	for _, wrong := range []string{secret, uri + "x", "x" + uri, "http://" + uri} {

@@ -12,6 +12,7 @@ import (
 
 	"capnproto.org/go/capnp/v3/exc"
 
+	"github.com/vatwork/vatwork/internal/methods"
 	"github.com/vatwork/vatwork/internal/storeapi"
 	"github.com/vatwork/vatwork/saved/database"
 	"github.com/vatwork/vatwork/saved/internal/exception"
@@ -47,7 +48,9 @@ func (d digest) String() string { return fmt.Sprintf("%.4x", string(d)) }
 
 // entries returns the database entries for r.
 func (r *reference) entries() ([]database.Entry, error) {
-	value, err := ref.Marshal(&r.Reference)
+	entry := r.Reference
+	entry.Terms = sealed(r.Terms)
+	value, err := ref.Marshal(&entry)
 	all := []database.Entry{{Key: references + string(r.digest), Value: value}}
 	for _, key := range r.indexes() {
 		all = append(all, database.Entry{Key: key, Value: present})
@@ -86,6 +89,7 @@ func decode(d digest, value []byte) (*reference, error) {
 	if err := ref.Unmarshal(value, &r.Reference); err != nil {
 		return nil, &database.DamagedError{Err: err}
 	}
+	r.Terms = unsealed(r.Terms)
 	return r, nil
 }
 
@@ -158,12 +162,19 @@ func (s *Store) add(ctx context.Context, what storeapi.Reference, others ...data
 	return format(s.public(), secret, s.nodes()...), nil
 }
 
-// share saves another reference to the object of the reference d. If endsWithIt is set, the new reference ends with d at the latest.
+// share saves another reference to the object of the reference d. The new reference allows no methods that d forbids. If endsWithIt is set,
+// it ends with d at the latest.
 func (s *Store) share(ctx context.Context, d digest, t storeapi.Terms, endsWithIt bool) (uri string, err error) {
 	s.revoking.RLock()
 	defer s.revoking.RUnlock()
 	from, err := s.read(ctx, d)
 	if err != nil {
+		return "", err
+	}
+	if err := checkTerms(t); err != nil {
+		return "", err
+	}
+	if t.Methods, err = within(from.Terms.Methods, t.Methods); err != nil {
 		return "", err
 	}
 	r := storeapi.Reference{Terms: t, Object: from.Object}
@@ -202,6 +213,9 @@ func checkTerms(t storeapi.Terms) error {
 	}
 	if t.Expires < 0 {
 		return fmt.Errorf("saved: a reference that expires before %d or after %d", storage.FirstTime.Year(), storage.LastTime.Year()-1)
+	}
+	if err := methods.Check(methodsOf(t)); err != nil {
+		return fmt.Errorf("saved: %w", err)
 	}
 	for _, id := range t.Recipients {
 		if _, err := transport.ParseVatID(id); err != nil {

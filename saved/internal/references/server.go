@@ -66,13 +66,15 @@ func (s *Store) restore(ctx context.Context, d digest, caller transport.VatID) (
 	return s.inUse.client(r, k)
 }
 
+const notFor = "the saved reference is not for the vat"
+
 // refuses returns why a vat cannot restore a reference now, or nil.
 func refuses(t storeapi.Terms, vat transport.VatID, now time.Time) error {
 	switch {
 	case hasExpired(t, now):
 		return errExpired
 	case len(t.Recipients) > 0 && !slices.Contains(t.Recipients, string(vat)):
-		return exception.Failed("the saved reference is not for the vat %s", vat)
+		return exception.Failed("%s %s", notFor, vat)
 	}
 	return nil
 }
@@ -81,7 +83,7 @@ func refuses(t storeapi.Terms, vat transport.VatID, now time.Time) error {
 func (s *Store) newSaver(held digest) persistentObject {
 	return persistent.PersistentFunc(func(ctx context.Context, p saveParams) (r saveResults, err error) {
 		vat.Go(ctx)
-		r.SturdyRef, err = s.shareByHolder(ctx, held, p.SealFor)
+		r.SturdyRef, err = s.shareByHolder(ctx, held, unsealed(p.SealFor))
 		return r, err
 	})
 }
@@ -134,12 +136,14 @@ func (a adminServer) Revoke(ctx context.Context, id string) (found bool, err err
 // List yields the references whose digests are greater than after, in order. A damaged one only has its digest.
 func (s *Store) List(ctx context.Context, after string) iter.Seq2[storeapi.Listed, error] {
 	return func(yield func(storeapi.Listed, error) bool) {
+		holders := s.inUse.holders()
 		for e, err := range s.database().Range(ctx, references, references+after) {
 			if err != nil && !storage.IsDamaged(err) {
 				yield(storeapi.Listed{}, err)
 				return
 			}
 			l := storeapi.Listed{Digest: []byte(e.Key[len(references):]), Kind: "?"}
+			l.Holders = holders[digest(l.Digest)]
 			if err == nil {
 				if r, err := decode(digest(l.Digest), e.Value); err == nil {
 					l.Reference = r.Reference
@@ -211,13 +215,17 @@ func (s *Store) nodes() []string {
 	if s.Options.Nodes != nil {
 		return s.Options.Nodes
 	}
-	all := namesOf(string(s.Node.Vat().ID()), s.Node.Vat().Addrs())
+	v := s.Node.Vat()
+	all, isLocal := namesOf(string(v.ID()), v.Addrs(), false), false
+	if len(all) == 0 { // Only programs on this machine can use the URI.
+		all, isLocal = namesOf(string(v.ID()), v.Addrs(), true), true
+	}
 	if s.Shared == nil {
 		return all
 	}
 	for _, m := range s.Node.Member().Members() { // One of them may be the next host.
-		if m.State == cluster.Alive && m.ID != s.Node.Vat().ID() && len(all) < maxNodes {
-			all = append(all, namesOf(string(m.ID), m.Addresses)...)
+		if m.State == cluster.Alive && m.ID != v.ID() && len(all) < maxNodes {
+			all = append(all, namesOf(string(m.ID), m.Addresses, isLocal)...)
 		}
 	}
 	return all
@@ -226,12 +234,12 @@ func (s *Store) nodes() []string {
 // maxNodes is how many nodes a URI names by default.
 const maxNodes = 3
 
-// namesOf returns a vat with its first address that other machines may reach, or nothing.
-func namesOf(id string, addrs []string) []string {
+// namesOf returns a vat with its first TCP address, or nothing. Unless isLocal is set, other machines must be able to reach the address.
+func namesOf(id string, addrs []string, isLocal bool) []string {
 	for _, a := range addrs {
 		address, isTCP := strings.CutPrefix(a, "tcp!")
 		host, _, err := net.SplitHostPort(address)
-		if ip := net.ParseIP(host); isTCP && err == nil && (ip == nil || !ip.IsLoopback()) {
+		if ip := net.ParseIP(host); isTCP && err == nil && (isLocal || ip == nil || !ip.IsLoopback()) {
 			return []string{id + "@" + address}
 		}
 	}

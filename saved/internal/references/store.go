@@ -16,6 +16,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/internal/guests"
 	"github.com/vatwork/vatwork/internal/storeapi"
 	"github.com/vatwork/vatwork/saved/database"
 	"github.com/vatwork/vatwork/saved/internal/activation"
@@ -117,6 +118,7 @@ func Open(ctx context.Context, node *vatwork.Node, o Options, kinds []*Kind) (_ 
 		return nil, err
 	}
 	node.Expose("saved", capnp.ClientKind(vat.ToClient(node.Vat(), storeapi.NewAdmin(adminServer{s}))))
+	context.AfterFunc(running, guests.Invite(node.Vat(), published(s.public()), forGuests{s}))
 	s.tasks.Go(func() { s.sweep(running) })
 	if s.hasRemove {
 		s.tasks.Go(func() { s.remover(running) })
@@ -303,5 +305,7 @@ func (s *Store) retryAndLog(ctx context.Context, failure string, f func() error)
 func (s *Store) leave(l *lease.Lease, why error) error {
 	l.Finish()
 	s.inUse.endAll(why)
+	// The references that narrowed calls have returned must end here: the next host can't revoke them.
+	defer s.inUse.endWhere(why, func(t storeapi.Terms) bool { return len(t.Methods) > 0 })
 	return l.GiveUp(time.Now().Add(lease.Patience), s.Logger)
 }

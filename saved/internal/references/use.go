@@ -3,6 +3,7 @@ package references
 import (
 	"context"
 	"maps"
+	"slices"
 	"sync"
 	"time"
 	"weak"
@@ -31,12 +32,13 @@ type usedReference struct {
 	object *object
 }
 
-// An access is the context of all calls on one saved reference. Revoke ends it. Only the relay and the calls hold it: the store has a weak pointer.
-// So Revoke also reaches calls whose callers have released the reference, without counting calls.
+// An access is the context of all calls on one saved reference. Revoke ends it. Only relays, calls, guests and the references that
+// narrowed calls have returned hold it: the store has a weak pointer. So Revoke also reaches calls whose callers have released the reference, without counting calls.
 type access struct {
 	context.Context
-	end   context.CancelCauseFunc
-	terms storeapi.Terms
+	end    context.CancelCauseFunc
+	terms  storeapi.Terms
+	relays []weak.Pointer[vat.Relay] // that are bound to it; guarded by inUse.mu
 }
 
 // Client returns a reference of the program that hosts the object. It ends with the last saved reference.
@@ -81,18 +83,63 @@ func (u *inUse) client(r *reference, k *Kind) (capnp.Client, error) {
 	}
 	c, relay := vat.NewRelay[capnp.Client](s.Node.Vat())
 	relay.Answer(persistentMethod.InterfaceID, func() capnp.Client { return vat.ToClient(s.Node.Vat(), s.newSaver(r.digest)) })
+	relay.Answer(originMethod.InterfaceID, func() capnp.Client { return vat.ToClient(s.Node.Vat(), s.newOrigin(r.digest)) })
+	a := u.accessLocked(r)
+	a.relays = append(slices.DeleteFunc(a.relays, func(x weak.Pointer[vat.Relay]) bool { return x.Value() == nil }), weak.Make(relay))
+	relay.Bind(a)
+	if len(r.Terms.Methods) > 0 {
+		relay.Only(methodsOf(r.Terms)...)
+	}
+	relay.Connect(o.Client.AddRef())
+	o.uses++
+	o.isSpare = false
+	u.references[r.digest] = &usedReference{relay, o}
+	return c, nil
+}
+
+// access returns the access of a reference. The caller holds Store.revoking for reading.
+func (u *inUse) access(r *reference) *access {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return u.accessLocked(r)
+}
+
+func (u *inUse) accessLocked(r *reference) *access {
 	a := u.accesses[r.digest].Value()
 	if a == nil {
 		a = &access{terms: r.Terms}
 		a.Context, a.end = context.WithCancelCause(context.Background())
 		u.accesses[r.digest] = weak.Make(a)
 	}
-	relay.Bind(a)
-	relay.Connect(o.Client.AddRef())
-	o.uses++
-	o.isSpare = false
-	u.references[r.digest] = &usedReference{relay, o}
-	return c, nil
+	return a
+}
+
+const maxHolders = 64 // holders of one saved reference that a list shows; beyond: the rest is left out
+
+// holders returns the ids of the vats that hold each reference.
+func (u *inUse) holders() map[digest][]string {
+	digests := map[*vat.Relay]digest{}
+	u.mu.Lock()
+	for d, weak := range u.accesses {
+		if a := weak.Value(); a != nil {
+			for _, relay := range a.relays {
+				digests[relay.Value()] = d
+			}
+		}
+	}
+	u.mu.Unlock()
+	if len(digests) == 0 {
+		return nil
+	}
+	all := map[digest][]string{}
+	for relay, ids := range u.store.Node.Vat().RelayHolders() {
+		for _, id := range ids {
+			if d, ok := digests[relay]; ok && len(all[d]) < maxHolders && !slices.Contains(all[d], string(id)) {
+				all[d] = append(all[d], string(id))
+			}
+		}
+	}
+	return all
 }
 
 // dropLocked forgets a reference that nothing uses any more. The caller must hold mu.
@@ -124,12 +171,17 @@ func (u *inUse) end(d digest, err error) {
 
 // endExpired ends the use of references that end before now. Their entries stay.
 func (u *inUse) endExpired(now time.Time) {
+	u.endWhere(errExpired, func(t storeapi.Terms) bool { return hasExpired(t, now) })
+}
+
+// endWhere ends the use of references with certain terms.
+func (u *inUse) endWhere(err error, isMeant func(storeapi.Terms) bool) {
 	u.mu.Lock()
 	accesses := maps.Clone(u.accesses)
 	u.mu.Unlock()
 	for d, weak := range accesses {
-		if a := weak.Value(); a != nil && hasExpired(a.terms, now) {
-			u.end(d, errExpired)
+		if a := weak.Value(); a != nil && isMeant(a.terms) {
+			u.end(d, err)
 		}
 	}
 }

@@ -59,9 +59,12 @@ func (r *Running) Cancel() {
 	}
 }
 
-// LossOf returns the error that ended the session with the caller of c, or nil if the caller has canceled the call itself. It is
-// called between turns.
+// LossOf returns the error that ended the session with the caller of c, or that revoked its reference. It returns nil if the caller has
+// canceled the call itself. It is called between turns.
 func LossOf(c *session.Call) error {
+	if err := c.CutBy(); err != nil {
+		return ErrorOf(err)
+	}
 	if c.From == nil || c.From.Err() == nil {
 		return nil
 	}

@@ -206,6 +206,8 @@ func (a *answer) lose() {
 		if response := a.results; response.question == nil && response.source == nil {
 			response.call.cancel()
 			response.Fail(a.s.err)
+		} else if x := response.awaitedCrossing(); x != nil {
+			x.cut(a.s.err)
 		}
 	}
 }

@@ -18,7 +18,7 @@ type Call struct {
 	Caller  *rpc.CallContext // may be nil
 	MayLead bool             // The caller does not wait, and may make more calls at once. Then one write for all is cheaper.
 
-	// Relays counts the objects of the layer above that have forwarded the call, one after the other.
+	// Relays counts the gates, and the objects of the layer above, that have forwarded the call, one after the other.
 	Relays uint8
 
 	// IsSole says that the layer above won't refer to a LocalCall after it has taken the results: see IsFree.
@@ -74,6 +74,8 @@ func (o *Object) Put(msg graph.Message) {
 		msg.Fail(errStrayDisembargo)
 	case call.isProbe():
 		call.Fail(errUnknownMethod)
+	case o.vat.isNarrowing(call):
+		o.vat.answerNarrowing(call, o)
 	case !call.isOver():
 		// All at once: if the turn fails, a call that has an object counts as listed.
 		o.vat.work.Calls, call.Object, call.Results.call = append(o.vat.work.Calls, call), o, call

@@ -70,6 +70,11 @@ type Config struct {
 	// HasCalls does not count them. 0 means none.
 	Watched uint64
 
+	// Narrow answers the calls of the interface Narrowing, in place of the object or gate that they have reached. It ends call.Results, and
+	// borrows the rest. It runs in turns. Nil: objects answer the calls.
+	Narrow    func(call *Call, object graph.Destination)
+	Narrowing uint64
+
 	// ReportHandoffs lists handoffs in Work.Handoffs.
 	ReportHandoffs bool
 

@@ -59,6 +59,8 @@
 //
 //	kept.go              early returns: a method returns promises before it gets the call, and results are kept for a third vat
 //	forward.go, take.go  forwarded and tail calls: results do not return by the route of the call
+//	membrane.go          narrowed references: gates check calls, and can be revoked
+//	crossing.go          a call through such a gate
 //	cycle.go             cycles of promises
 //	failed_stream.go     calls that follow a failed streaming call
 //	forgotten.go         old C++ callers

@@ -36,6 +36,9 @@ func (o *Response) forget() (goesOn bool) {
 	if o.question != nil { // see releaseQuestion
 		return false
 	}
+	if o.crossing() != nil && o.call == nil { // No object is going to answer it: see crossing.returned.
+		return false
+	}
 	if charge := o.charge; charge != nil && charge.session.forgotten[o] == 0 {
 		charge.session.forgot++
 		charge.session.forgotten[o] = charge.session.forgot

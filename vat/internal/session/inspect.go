@@ -252,8 +252,9 @@ func (v *Core) Provisions() int { return v.provisions.Len() }
 // A Held is the right of a vat to call an object.
 type Held struct {
 	Holder, Host rpc.VatID
-	Object       *Object   // nil if it is in another vat
-	Introducer   rpc.VatID // the vat that introduced the holder to it; "" if none did
+	Object       *Object     // nil if it is in another vat
+	Introducer   rpc.VatID   // the vat that introduced the holder to it; "" if none did
+	Membranes    []*Membrane // that calls cross in this vat
 }
 
 // EachHeld calls f for each capability that this vat imports from the peer or exports to it. It
@@ -265,7 +266,7 @@ func (s *Session) EachHeld(f func(Held)) {
 			return
 		}
 		h := Held{Holder: s.peer, Host: self, Introducer: export.introducer}
-		last := graph.End(export)
+		last := Behind(export, func(m *Membrane) { h.Membranes = append(h.Membranes, m) })
 		if object, ok := last.(*Object); ok {
 			h.Object = object
 		} else if host := HostOf(last); host != nil {

@@ -15,7 +15,7 @@ type Response struct {
 	holds int32 // answers, local callers and other responses that need it
 
 	// Owner belongs to the layer above. If it is not nil, Work.Returned lists the response once the
-	// call has returned.
+	// call has returned. Behind a membrane, it is the crossing.
 	Owner   any
 	answer  *answer  // whose Return carries the results, or nil
 	waiters []func() // called when the call has returned
@@ -96,6 +96,7 @@ func (o *Response) Unused() {
 	o.state = responseClosed
 	o.uncount()
 	if isOpen {
+		o.crossing().leave()
 		o.failStream(errCanceled)
 		o.call.cancel()
 		o.answer.cancelAccept()
@@ -146,7 +147,7 @@ func (o *Response) At(path rpc.Path) graph.Destination {
 		return &graph.Broken{Err: errCanceled}
 	case o.question != nil && o.question.s.hasEnded():
 		return &graph.Broken{Err: o.question.s.err}
-	case o.source != nil && o.state == responseOpen:
+	case o.source != nil && o.state == responseOpen && o.source.crossing() == nil:
 		return o.source.At(path)
 	case o.failure != nil, o.state == responseReturned && !o.isPassedBy():
 		return o.at(path)
@@ -157,6 +158,8 @@ func (o *Response) At(path rpc.Path) graph.Destination {
 	o.parts = append(o.parts, part{path, ref})
 	ref.Hold()
 	switch {
+	case o.awaitedCrossing() != nil:
+		ref.Become(o.source.crossing().at(path))
 	case o.question != nil:
 		ref.MoveTo(o.question.at(path))
 	case o.early != nil && o.early.index(path) >= 0:

@@ -47,7 +47,7 @@ func (o *Response) take(other *Response) {
 		other.payload.holds++
 		o.results = results{payload: other.payload, caps: make([]graph.Destination, len(other.caps))}
 		for i, dest := range other.caps {
-			o.caps[i] = o.sameAs(i, dest)
+			o.caps[i] = other.crossing().wrap(o.sameAs(i, dest))
 		}
 	}
 	o.end()

@@ -1,0 +1,6 @@
+// Package guests lets programs into a node that know nothing but the URI of a saved reference.
+//
+// Such a program shows a ticket in its Hello. So until the store has accepted the ticket, the program is only a connection in its
+// handshake, for which package transport bounds places, bytes and time. Package saved makes tickets and checks them, and the node asks
+// its [Door].
+package guests

@@ -1,0 +1,157 @@
+package guests
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"time"
+
+	"capnproto.org/go/capnp/v3"
+
+	"github.com/vatwork/vatwork/transport"
+)
+
+// A Store is a store of saved references that a node has.
+type Store interface {
+	// Invite returns the invitation that proof stands for, or why peer has none. The peer gets the text of the error.
+	Invite(ctx context.Context, peer transport.VatID, proof string) (Invitation, error)
+	// Published returns the object that is published under the name of the store. The caller must release it.
+	Published() capnp.Client
+}
+
+// An Invitation lets guests stay.
+type Invitation struct {
+	Group string            // guests of one group share its places
+	Until []context.Context // the first that ends sends the guest away
+}
+
+// Ticket returns the ticket for a store, by the name under which the store is published.
+func Ticket(store, proof string) []byte { return []byte(store + " " + proof) }
+
+// Guests get only a part of vat.Limits.Sessions, so that they can't keep members out, nor the holders of one URI those of others.
+const (
+	partOfAll   = 2  // guests of a node have one in so many of its `Sessions`; beyond: new guests are refused
+	partOfGroup = 16 // guests with one saved reference, and those saved by it, have one in so many of `Sessions`; beyond: new ones are refused
+)
+
+// farewell is how long a guest stays after the end of its invitation, so that its calls fail with the reason.
+const farewell = time.Second
+
+// A Door admits the guests of one node. Its methods may be called from any goroutine.
+type Door struct {
+	sessions int // vat.Limits.Sessions
+
+	mu      sync.Mutex       // guards the fields below
+	stores  map[string]Store // by their names; nil before the first one
+	inside  int
+	ofGroup map[string]int
+}
+
+// NewDoor returns a door without stores, for a vat that may have so many sessions.
+func NewDoor(sessions int) *Door { return &Door{sessions: sessions, ofGroup: map[string]int{}} }
+
+var doors sync.Map // of a vat: *Door
+
+// Give makes d the door of a vat, until the returned function is called.
+func (d *Door) Give(vat any) (end func()) {
+	doors.Store(vat, d)
+	return func() { doors.Delete(vat) }
+}
+
+// Invite lets the guests of a store into the node of a vat, until the returned function is called.
+func Invite(vat any, name string, s Store) (end func()) {
+	found, _ := doors.Load(vat)
+	d, _ := found.(*Door)
+	if d == nil { // The node has closed.
+		return func() {}
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.stores == nil {
+		d.stores = map[string]Store{}
+	}
+	d.stores[name] = s
+	return func() {
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		if d.stores[name] == s {
+			delete(d.stores, name)
+		}
+	}
+}
+
+// WasOpen reports whether guests may have come in.
+func (d *Door) WasOpen() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.stores != nil
+}
+
+// Store returns the store with that name, or nil.
+func (d *Door) Store(name string) Store {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.stores[name]
+}
+
+// ErrNoStore is the error for a guest whose store is closed, or at another node.
+var ErrNoStore = errors.New("this node does not have the store of the saved reference at the moment")
+
+// Admit returns nil if guest may come in. It then closes the connection when the invitation has ended.
+func (d *Door) Admit(ctx context.Context, peer transport.VatID, guest *transport.Guest) error {
+	name, proof, _ := strings.Cut(string(guest.Ticket), " ")
+	store := d.Store(name)
+	if store == nil {
+		return ErrNoStore
+	}
+	invitation, err := store.Invite(ctx, peer, proof)
+	if err != nil {
+		return err
+	}
+	if err := d.enter(invitation.Group); err != nil {
+		return err
+	}
+	var stops []func() bool
+	for _, until := range invitation.Until {
+		stops = append(stops, context.AfterFunc(until, func() {
+			select {
+			case <-time.After(farewell):
+				_ = guest.Close()
+			case <-guest.Connected.Done():
+			}
+		}))
+	}
+	context.AfterFunc(guest.Connected, func() {
+		for _, stop := range stops {
+			stop()
+		}
+		d.leave(invitation.Group)
+	})
+	return nil
+}
+
+// enter takes a place.
+func (d *Door) enter(group string) error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if most := max(d.sessions/partOfGroup, 1); d.ofGroup[group] >= most {
+		return fmt.Errorf("%d programs are connected with this saved reference, a part of Limits.Sessions: try again later", most)
+	}
+	if most := d.sessions / partOfAll; d.inside >= most {
+		return fmt.Errorf("%d programs are connected with saved references, a part of Limits.Sessions: try again later", most)
+	}
+	d.inside++
+	d.ofGroup[group]++
+	return nil
+}
+
+func (d *Door) leave(group string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.inside--
+	if d.ofGroup[group]--; d.ofGroup[group] == 0 {
+		delete(d.ofGroup, group)
+	}
+}

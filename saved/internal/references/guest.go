@@ -1,0 +1,128 @@
+package references
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"capnproto.org/go/capnp/v3"
+
+	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/cluster"
+	"github.com/vatwork/vatwork/internal/follow"
+	"github.com/vatwork/vatwork/internal/guests"
+	"github.com/vatwork/vatwork/internal/private"
+	"github.com/vatwork/vatwork/internal/storeapi"
+	"github.com/vatwork/vatwork/saved/internal/exception"
+	"github.com/vatwork/vatwork/transport"
+	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/names"
+)
+
+// A guest is a program that gets into a node by a URI alone. Its ticket has the digest, and not the secret: a node that the URI names may
+// have left the cluster since.
+
+// forGuests implements guests.Store.
+type forGuests struct{ *Store }
+
+func (s forGuests) Published() capnp.Client {
+	store := storeapi.NewStore(storeServer(s))
+	defer store.Release()
+	return vat.ToClient(s.Node.Vat(), store)
+}
+
+func (s forGuests) Invite(ctx context.Context, peer transport.VatID, proof string) (none guests.Invitation, err error) {
+	if len(proof) != sha256.Size {
+		return none, errNone
+	}
+	s.revoking.RLock() // as in restore
+	defer s.revoking.RUnlock()
+	lease := s.database()
+	if err := lease.Check(); err != nil {
+		return none, private.Error(err)
+	}
+	r, err := s.read(ctx, digest(proof))
+	if err == errNone {
+		return none, err
+	} else if err != nil {
+		return none, private.Error(err)
+	}
+	if err := refuses(r.Terms, peer, time.Now()); err != nil {
+		s.Refused.Add(1) // The node logs the refusal.
+		return none, err
+	}
+	return guests.Invitation{
+		Group: string(cmp.Or(digest(r.Root), r.digest)),
+		Until: []context.Context{s.inUse.access(r), s.running, lease.Lost},
+	}, nil
+}
+
+// Dial is saved.Dial. The caller must release the reference.
+func Dial(ctx context.Context, uri string, cfg vatwork.ClientConfig) (capnp.Client, *vatwork.Client, error) {
+	key, s, err := parse(uri)
+	if err != nil {
+		return capnp.Client{}, nil, err
+	}
+	if len(cfg.Nodes) == 0 {
+		cfg.Nodes = Nodes(uri)
+	}
+	if len(cfg.Nodes) == 0 {
+		return capnp.Client{}, nil, errors.New("saved: the URI names no node to connect to: it was cut off after its secret, or its host gave none in Options.Nodes")
+	}
+	cfg.Ticket = guests.Ticket(published(key), string(s.digest()))
+	client, err := vatwork.Dial(ctx, cfg)
+	if err != nil {
+		return capnp.Client{}, nil, cmp.Or(goneIn(err), refusalIn(err), err)
+	}
+	object := Live(guestClient{client}, uri)
+	if err := names.Ready(ctx, object); err != nil {
+		object.Release()
+		return capnp.Client{}, nil, errors.Join(fmt.Errorf("saved: %w", err), client.Close())
+	}
+	return object, client, nil
+}
+
+// A guestClient ends live references when a node refuses their ticket for good. Otherwise their calls would wait for another node.
+type guestClient struct{ *vatwork.Client }
+
+// Directory implements vatwork.Finder.
+func (c guestClient) Directory() names.Directory {
+	d := c.Client.Directory()
+	ctx, cancel := context.WithTimeout(c.Vat().Context(), patience)
+	defer cancel()
+	answer, release := d.Identify(ctx, nil)
+	defer release()
+	if _, err := answer.Struct(); goneIn(err) != nil {
+		d.Release()
+		return names.Directory(capnp.ErrorClient(&follow.Final{Err: goneIn(err)}))
+	}
+	return d
+}
+
+// goneIn returns an error with the code Gone if err says that a node has refused a ticket for that reason. A refusal has only a text.
+func goneIn(err error) error {
+	for _, gone := range []error{errNone, errExpired} {
+		if err != nil && strings.Contains(err.Error(), gone.Error()) {
+			return gone
+		}
+	}
+	return nil
+}
+
+// refusalIn returns the reason in err if the only node has refused a ticket, or else nil.
+func refusalIn(err error) error {
+	_, reason, isRefused := strings.Cut(err.Error(), " is not admitted: ")
+	switch {
+	case !isRefused || strings.Contains(reason, "\n"):
+		return nil
+	case strings.Contains(reason, cluster.ErrNotAdmitted.Error()):
+		return exception.Failed("saved: the node is too old to let a program in by a URI alone: it needs the id of the program in the file of --allow")
+	case strings.Contains(reason, notFor):
+		return exception.Failed("saved: %s: connect with the key of one of its recipients", reason)
+	}
+	return exception.Disconnected("saved: the node refuses: %s", reason)
+}

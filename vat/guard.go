@@ -1,0 +1,303 @@
+package vat
+
+import (
+	"cmp"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"capnproto.org/go/capnp/v3"
+
+	"github.com/vatwork/vatwork/internal/budget"
+	"github.com/vatwork/vatwork/transport"
+	"github.com/vatwork/vatwork/transport/vatnet"
+	"github.com/vatwork/vatwork/vat/internal/engine"
+	"github.com/vatwork/vatwork/vat/internal/graph"
+	"github.com/vatwork/vatwork/vat/internal/rpc"
+	"github.com/vatwork/vatwork/vat/internal/session"
+	"github.com/vatwork/vatwork/vat/internal/turns"
+	"github.com/vatwork/vatwork/vat/internal/wire"
+)
+
+// A guard checks the calls on a narrowed reference: it is the host's part of Narrow. It belongs to the loop.
+type guard struct {
+	terms
+	vat      *Vat
+	id       string
+	by       transport.VatID // has asked for it
+	only     methodSet       // nil for all
+	membrane *session.Membrane
+	expiry   *time.Timer // nil without an end
+
+	called uint64    // calls so far
+	paid   time.Time // when the calls so far are paid for, at the rate of perSecond
+}
+
+const maxNarrowed = 32 // times that a reference is narrowed, one after the other; beyond: vat.Narrow fails
+
+var (
+	errRevoked = engine.ExceptionOf(Revoked)
+	errExpired = engine.ExceptionOf(fmt.Errorf("%w: it has expired", Revoked))
+)
+
+// guard returns a narrowed reference to object, and the id of its guard, in a turn. from is the session that asks, or nil. The caller must
+// release the reference.
+func (v *Vat) guard(object graph.Destination, t terms, from *session.Session) (graph.Destination, string, error) {
+	depth := 0
+	if broken, ok := session.Behind(object, func(*session.Membrane) { depth++ }).(*graph.Broken); ok {
+		return nil, "", engine.ErrorOf(broken.Err)
+	}
+	if depth >= maxNarrowed {
+		return nil, "", fmt.Errorf("the reference was narrowed %d times already: more is not allowed", depth)
+	}
+	if v.ctx.Err() != nil {
+		return nil, "", rpc.ErrClosed
+	}
+	g := &guard{terms: t, vat: v, id: rand.Text(), by: v.ID(), membrane: v.core.NewMembrane()}
+	size := 2048 + 512*len(t.methods)
+	var share *budget.Share
+	if from != nil {
+		g.by, share = transport.VatID(from.Peer()), from.Share()
+	}
+	if !share.Take(size) {
+		return nil, "", v.core.Overloaded("PeerBytes", v.core.Limits().PeerBytes, "narrowed references of one peer, beside the memory of the others")
+	}
+	if len(t.methods) > 0 {
+		g.only = newMethodSet(t.methods)
+	}
+	if !t.until.IsZero() {
+		g.expiry = time.AfterFunc(time.Until(t.until), func() { v.local.Loop.Do(turns.Func(func() { g.revoke(errExpired) })) })
+	}
+	g.membrane.Owner, g.membrane.Check = g, g.check
+	g.membrane.Unused = func() {
+		g.revoke(errRevoked)
+		share.Add(-size)
+	}
+	v.guards[g.id] = g
+	defer g.membrane.Release()
+	return g.membrane.Gate(object), g.id, nil
+}
+
+func (g *guard) revoke(why error) {
+	delete(g.vat.guards, g.id)
+	if g.expiry != nil {
+		g.expiry.Stop()
+	}
+	g.membrane.Revoke(why)
+}
+
+// endGuards revokes all narrowed references with the vat.
+func (v *Vat) endGuards() {
+	v.local.Loop.Run(func() {
+		for _, g := range v.guards {
+			g.revoke(rpc.ErrClosed)
+		}
+	})
+}
+
+// check implements session.Membrane.Check.
+func (g *guard) check(c *session.Call, isCallback bool) error {
+	if g.expiry != nil && !time.Now().Before(g.until) { // The timer may be late.
+		return errExpired
+	}
+	g.vat.dropClients(c)
+	if isCallback || isAlwaysAllowed(c.Method) {
+		return nil
+	}
+	if err := g.only.check(c.Method); err != nil {
+		return err
+	}
+	if g.calls != 0 && g.called == g.calls {
+		return engine.ExceptionOf(fmt.Errorf("%w: its %d calls are used up", Forbidden, g.calls))
+	}
+	if g.perSecond != 0 {
+		now, paid := time.Now(), g.paid
+		if paid.Before(now) {
+			paid = now
+		}
+		if paid = paid.Add(time.Second / time.Duration(g.perSecond)); paid.Sub(now) > time.Second {
+			return &rpc.Exception{Type: rpc.Overloaded, Reason: fmt.Sprintf("the reference allows %d calls a second", g.perSecond)}
+		}
+		g.paid = paid
+	}
+	g.called++
+	return nil
+}
+
+// dropClients removes the clients that a local caller with capnpc-go's code has put into the parameters of c, in a turn. A local method would
+// get them in place of their gates.
+func (v *Vat) dropClients(c *session.Call) {
+	if content, ok := c.Content.(*wire.Content); ok && len(c.Caps) > 0 {
+		table := content.Message().CapTable()
+		for i := range table.Len() {
+			v.local.After(turns.Func(table.At(i).AddRef().Release)) // The last release may block.
+		}
+		table.Reset()
+	}
+}
+
+// A methodSet has the methods that a narrowed reference allows. nil allows all.
+type methodSet map[rpc.Method]bool
+
+func newMethodSet(all []capnp.Method) methodSet {
+	set := make(methodSet, len(all))
+	for _, m := range all {
+		set[rpc.Method{Interface: m.InterfaceID, Ordinal: m.MethodID}] = true
+	}
+	return set
+}
+
+// persistentID is the interface Persistent of persistent.capnp. A reference that it saves would be neither narrowed nor revoked.
+const persistentID = 0xc8cb212fcd9f5691
+
+var (
+	errForbidden = engine.ExceptionOf(fmt.Errorf("%w: it was narrowed to other methods", Forbidden))
+	errNoSaving  = engine.ExceptionOf(fmt.Errorf("%w: a narrowed reference can't be saved; save the original one with saved.Only", Forbidden))
+)
+
+func (s methodSet) check(m rpc.Method) error {
+	switch {
+	case m.Interface == persistentID:
+		return errNoSaving
+	case s == nil, s[m], isAlwaysAllowed(m):
+		return nil
+	}
+	return errForbidden
+}
+
+// isAlwaysAllowed reports whether m only asks whether an object is there, or what its schema is.
+func isAlwaysAllowed(m rpc.Method) bool {
+	return m.Interface == vatnet.Watched_TypeID || m.Interface == vatnet.Serving_TypeID || m.Interface == vatnet.Described_TypeID
+}
+
+// answerNarrowing implements session.Config.Narrow.
+func (v *Vat) answerNarrowing(c *session.Call, object graph.Destination) {
+	var params capnp.Ptr
+	var err error
+	if content, ok := c.Content.(*wire.Content); ok {
+		params, err = content.Message().Root()
+	}
+	switch {
+	case err != nil:
+	case c.Method.Ordinal == 0 && len(c.Caps) == 1 && graph.End(c.Caps[0]) == object:
+		err = v.answerNarrow(c, object, vatnet.Narrowing_narrow_Params(params.Struct()))
+	case c.Method.Ordinal == 1:
+		err = v.answerRevoke(c, vatnet.Narrowing_revoke_Params(params.Struct()))
+	default:
+		err = capnp.Unimplemented("unimplemented")
+	}
+	if err != nil {
+		c.Results.Fail(engine.ExceptionOf(err))
+	}
+}
+
+func (v *Vat) answerNarrow(c *session.Call, object graph.Destination, p vatnet.Narrowing_narrow_Params) error {
+	t, err := readTerms(p)
+	if err != nil {
+		return err
+	}
+	content, s, err := wire.NewContent(capnp.ObjectSize{PointerCount: 3})
+	if err != nil {
+		return err
+	}
+	narrowed, id, err := v.guard(object, t, c.From)
+	if err != nil {
+		return err
+	}
+	results := vatnet.Narrowing_narrow_Results(s)
+	if err := errors.Join(s.SetPtr(0, capnp.NewInterface(s.Segment(), 0).ToPtr()), results.SetHost(string(v.ID())), results.SetId(id)); err != nil {
+		narrowed.Release()
+		return err
+	}
+	c.Results.Return(content, content.Size(), []graph.Destination{narrowed})
+	return nil
+}
+
+func (v *Vat) answerRevoke(c *session.Call, p vatnet.Narrowing_revoke_Params) error {
+	if host, _ := p.Host(); host != string(v.ID()) {
+		return fmt.Errorf("the call has reached the vat %s, which is not the host", v.ID())
+	}
+	id, err := p.Id()
+	if err != nil {
+		return err
+	}
+	if g := v.guards[id]; g != nil {
+		g.revoke(errRevoked)
+	}
+	c.Results.Return(nil, 0, nil)
+	return nil
+}
+
+// A Narrowed describes a result of [Narrow] whose calls a vat checks.
+type Narrowed struct {
+	ID      string            // a secret, for Vat.RevokeNarrowed
+	By      transport.VatID   // has asked for it
+	Holders []transport.VatID // peers that hold it, or a reference that they got from it
+	Methods []string          // as By has named them; none means all
+	Expires time.Time         // zero means never
+}
+
+// Narrowed returns the narrowed references that v checks, in the order of their ids.
+func (v *Vat) Narrowed() (all []Narrowed) {
+	_, holders := v.holders()
+	v.local.Loop.Run(func() {
+		for _, g := range v.guards {
+			n := Narrowed{ID: g.id, By: g.by, Holders: holders[g], Expires: g.until}
+			for _, m := range g.methods {
+				n.Methods = append(n.Methods, m.MethodName)
+			}
+			all = append(all, n)
+		}
+	})
+	slices.SortFunc(all, func(a, b Narrowed) int { return cmp.Compare(a.ID, b.ID) })
+	return all
+}
+
+// RevokeNarrowed is like Grant.Revoke, for the vat that checks the reference. It reports whether there was one with this id.
+func (v *Vat) RevokeNarrowed(id string) (found bool) {
+	v.local.Loop.Run(func() {
+		if g := v.guards[id]; g != nil {
+			g.revoke(errRevoked)
+			found = true
+		}
+	})
+	return found
+}
+
+// RelayHolders returns the peers whose references lead through each relay of v.
+func (v *Vat) RelayHolders() map[*Relay][]transport.VatID {
+	holders, _ := v.holders()
+	return holders
+}
+
+// holders returns the peers whose references lead through each relay and guard.
+func (v *Vat) holders() (ofRelays map[*Relay][]transport.VatID, ofGuards map[*guard][]transport.VatID) {
+	ofRelays, ofGuards = map[*Relay][]transport.VatID{}, map[*guard][]transport.VatID{}
+	v.eachHeld(func(h session.Held) bool {
+		holder := transport.VatID(h.Holder)
+		if h.Object != nil {
+			if x, ok := h.Object.Host.(*relayed); ok {
+				addHolder(ofRelays, (*Relay)(x), holder)
+			}
+		}
+		for _, m := range h.Membranes {
+			switch owner := m.Owner.(type) {
+			case *Relay:
+				addHolder(ofRelays, owner, holder)
+			case *guard:
+				addHolder(ofGuards, owner, holder)
+			}
+		}
+		return true
+	})
+	return ofRelays, ofGuards
+}
+
+// addHolder adds holder to those of key, once. The references of one holder come one after the other.
+func addHolder[K comparable](holders map[K][]transport.VatID, key K, holder transport.VatID) {
+	if all := holders[key]; len(all) == 0 || all[len(all)-1] != holder {
+		holders[key] = append(all, holder)
+	}
+}

@@ -1,0 +1,192 @@
+package session
+
+import (
+	"fmt"
+
+	"github.com/vatwork/vatwork/internal/budget"
+	"github.com/vatwork/vatwork/vat/internal/graph"
+	"github.com/vatwork/vatwork/vat/internal/rpc"
+)
+
+// A Membrane stands between objects and the holders of a narrowed reference. Calls cross it at gates. It checks them, and can end them
+// all at once.
+//
+// A gate is no graph.Passage, so no descriptor names what is behind it. And a call that crosses gets a response of its own, without an
+// answer. So its results come back through the membrane, even after a tail call to another vat.
+type Membrane struct {
+	// These belong to the layer above, which sets them before the first call.
+	Owner any
+	// Check returns why a call must not cross, or nil. isCallback is true if the call goes out, to a capability from parameters. Check runs in
+	// turns.
+	Check func(call *Call, isCallback bool) error
+	// IsShallow leaves the capabilities in parameters and results as they are. Otherwise each of them gets a gate.
+	IsShallow bool
+	// Unused is called in a turn when the membrane has no gate, call or other holder any more.
+	Unused func()
+
+	vat   *Core
+	holds int
+	err   error // of Revoke; nil before
+	gates map[gateKey]*gate
+	calls *crossing // the latest of those that have not returned
+}
+
+// NewMembrane returns a membrane without gates. The caller must release it. NewMembrane needs no turn.
+func (v *Core) NewMembrane() *Membrane { return &Membrane{vat: v, holds: 1} }
+
+// Release counts one holder less.
+func (m *Membrane) Release() {
+	m.holds--
+	graph.CheckHolds(m.holds)
+	if m.holds == 0 {
+		m.Unused()
+	}
+}
+
+// Revoke fails all calls that have crossed m and not returned, and all later ones. Only the first Revoke counts.
+func (m *Membrane) Revoke(err error) {
+	if m.err != nil {
+		return
+	}
+	m.err = err
+	for m.calls != nil {
+		m.calls.cut(err)
+	}
+	gates := m.gates
+	m.gates = nil
+	for _, g := range gates {
+		g.leadTo(&graph.Broken{Err: err})
+	}
+}
+
+// Gate returns a destination that leads through m to dest. It borrows dest. The caller must release the result.
+func (m *Membrane) Gate(dest graph.Destination) graph.Destination {
+	return m.wrap(dest.Hold(), false, nil)
+}
+
+// gateBytes is the memory that a gate counts for in the share of the peer whose call has made it.
+const gateBytes = 1024
+
+// wrap returns dest as the other side of m gets it. It takes ownership of dest. from is the session of the call that carries dest, or nil.
+//
+// A capability that comes back keeps its gate. Otherwise a holder could pass its narrowed reference to the object, which would then call
+// forbidden methods on itself.
+func (m *Membrane) wrap(dest graph.Destination, isCallback bool, from *Session) graph.Destination {
+	if m.IsShallow {
+		return dest
+	}
+	defer dest.Release()
+	key := gateKey{graph.End(dest), isCallback}
+	switch last := key.target.(type) {
+	case *graph.Broken:
+		return last
+	case *gate:
+		if last.membrane == m && (isCallback || !last.isCallback) { // Another gate would check nothing more.
+			return last.Hold()
+		}
+	}
+	if m.err != nil {
+		return &graph.Broken{Err: m.err}
+	}
+	if g := m.gates[key]; g != nil {
+		return g.Hold()
+	}
+	g := &gate{membrane: m, gateKey: key, holds: 1}
+	if from != nil {
+		if g.share = from.share; !g.share.Take(gateBytes) {
+			return &graph.Broken{Err: from.overShare("narrowed references")}
+		}
+	}
+	if m.gates == nil {
+		m.gates = map[gateKey]*gate{}
+	}
+	g.to, m.gates[key], m.holds = key.target.Hold(), g, m.holds+1
+	return g
+}
+
+// A gate is a destination that leads through a membrane.
+type gate struct {
+	graph.Attachment
+	gateKey
+	membrane *Membrane
+	to       graph.Destination // held; the target, and broken after Revoke
+	holds    int
+	share    *budget.Share // that gateBytes count in; may be nil
+}
+
+// A gateKey identifies a gate in its membrane, so that an object keeps its identity on the other side.
+type gateKey struct {
+	target     graph.Destination
+	isCallback bool
+}
+
+func (g *gate) Hold() graph.Destination { g.holds++; return g }
+
+func (g *gate) Release() {
+	g.holds--
+	graph.CheckHolds(g.holds)
+	if g.holds == 0 {
+		delete(g.membrane.gates, g.gateKey)
+		g.share.Add(-gateBytes)
+		g.leadTo(Null) // Revoke may be about to look at g.
+		g.membrane.Release()
+	}
+}
+
+// leadTo releases what g leads to.
+func (g *gate) leadTo(broken graph.Destination) {
+	old := g.to
+	g.to = broken
+	old.Release()
+}
+
+func (g *gate) Put(msg graph.Message) {
+	call, ok := msg.(*Call)
+	switch v := g.membrane.vat; {
+	case !ok:
+		msg.Fail(errStrayDisembargo)
+	case call.isProbe(): // Calls don't wait at a gate, so all earlier ones have crossed.
+		call.Fail(errUnknownMethod)
+	case v.isNarrowing(call):
+		v.answerNarrowing(call, g)
+	default:
+		g.membrane.cross(call, g.to, g.isCallback)
+	}
+}
+
+// Behind returns the end of the route from dest, as graph.End does, but continues behind gates. It calls crossed, unless that is nil, with
+// the membrane of each gate. The caller must not release the result.
+func Behind(dest graph.Destination, crossed func(*Membrane)) graph.Destination {
+	for range MaxRelays { // A promise behind a gate may lead to that gate.
+		g, ok := graph.End(dest).(*gate)
+		if !ok {
+			break
+		}
+		if dest = g.to; crossed != nil {
+			crossed(g.membrane)
+		}
+	}
+	return graph.End(dest)
+}
+
+// isNarrowing reports whether the vat answers call in place of its object.
+func (v *Core) isNarrowing(call *Call) bool {
+	return call.Method.Interface == v.cfg.Narrowing && v.cfg.Narrow != nil
+}
+
+// answerNarrowing answers a call of Config.Narrowing, which has reached object.
+func (v *Core) answerNarrowing(call *Call, object graph.Destination) {
+	if call.isOver() {
+		return
+	}
+	call.Results.call = nil
+	v.cfg.Narrow(call, object)
+	call.releaseParams()
+}
+
+// MaxRelays is how many relays and gates of this vat can forward a call, one after the other.
+const MaxRelays = 100
+
+// ErrCircle is the error of a call beyond MaxRelays.
+var ErrCircle = &rpc.Exception{Reason: fmt.Sprintf(
+	"the call goes in a circle: %d references of this vat have forwarded it; one of them leads back to itself", MaxRelays)}
