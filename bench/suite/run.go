@@ -44,6 +44,7 @@ var Benches = []Bench{
 	{"handoff", "a capability of a third vat arrives, is called once, and is released", 50, setUpHandoff},
 	{"scenario", "a promise, pipelined calls, a handoff under embargo, and every release", 15, setUpScenario},
 	{"shortened", "a call through the introducer, one after the handoff, and a direct one", 40, setUpShortened},
+	{"narrowed", "a call on a narrowed reference and on a plain one, after two handoffs", 15, setUpNarrowed},
 	{"forward", "a call that the broker forwards to the host", 25, setUpForward},
 	{"local", "a call on an object of the same vat", 12, setUpLocal},
 	{"scale", "what it costs to have many", 30, setUpScale},
