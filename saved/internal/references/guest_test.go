@@ -381,3 +381,56 @@ func TestHoldersOnPage(t *testing.T) {
 		t.Errorf("Read() after the button = %v", err)
 	}
 }
+
+// TestGuestTakeOver moves a shared store to another node that the URI names. The guest follows.
+func TestGuestTakeOver(t *testing.T) {
+	db := newSharedFile(t)
+	one := serve(t, configure(t, "one"), Options{Shared: db})
+	two := make(chan *host)
+	go func() { two <- serve(t, configure(t, "two"), Options{Shared: db}) }()
+	<-db.asked
+	var uri string
+	eventually(t, "the URI names both nodes", func() bool {
+		uri = one.save(t, "plans", Only(plain.RoomMethods, "read"))
+		return len(Nodes(uri)) == 2
+	})
+	room, guest := dial[plain.Room](t, uri)
+	wantPlain(t, room, "plans")
+	db.lose()
+	next := <-two
+	eventually(t, "the guest has followed", func() bool {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		_, _, err := room.Read(ctx)
+		return err == nil && hasSession(next.node, guest)
+	})
+	_, err := room.Say(t.Context(), "more")
+	wantForbidden(t, "Say() at the next host", err)
+}
+
+// TestRevokeByKey revokes the URI of an object by key while another node than that of the store runs a call on it.
+func TestRevokeByKey(t *testing.T) {
+	x := vault{begun: make(chan struct{}), goOn: make(chan struct{})}
+	one := start(t, configure(t, "one"))
+	service, err := Serve(t.Context(), one, ServeOptions{}, x.kind())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer service.Close()
+	defer close(x.goOn)
+	cfg := configure(t, "two")
+	cfg.Join = []string{one.Member().GossipAddr()}
+	h := serve(t, cfg, Options{})
+	uri, err := h.store.SaveKey(t.Context(), "vault", "first")
+	if err != nil {
+		t.Fatal(err)
+	}
+	remote, _ := dial[vaultapi.Vault](t, uri)
+	result := make(chan error, 1)
+	go func() { result <- remote.Wait(t.Context(), true) }()
+	<-x.begun
+	if err := h.store.Revoke(t.Context(), uri); err != nil {
+		t.Fatal(err)
+	}
+	wantGone(t, <-result, "revoked")
+}
