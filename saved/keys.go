@@ -56,41 +56,55 @@ type Service struct {
 // Serve makes a node serve the objects of the given kinds by key, together with all other nodes that use the same database. Give all of them the
 // same kinds. [At] returns references to the objects.
 //
-// The caller must close the service. When the node stops, the service first leaves its objects to other nodes.
+// A node has one service at a time, which the caller must close. When the node stops, the service first leaves its objects to other nodes.
 func Serve(ctx context.Context, node *vatwork.Node, o ServeOptions, kinds ...AnyKind) (*Service, error) {
-	o.Logger, o.Idle = cmp.Or(o.Logger, node.Logger()), cmp.Or(o.Idle, time.Minute)
-	if o.Idle < 0 {
-		return nil, fmt.Errorf("saved: ServeOptions.Idle is %v: want a positive time", o.Idle)
+	s := &Service{node: node}
+	if _, isServing := services.LoadOrStore(node, s); isServing {
+		return nil, fmt.Errorf("saved: node %s serves objects by key already: give all kinds to one call of Serve", node.Name())
 	}
-	storage.LogTo(o.Logger, o.Shared)
-	all, err := byName(kinds)
-	if err != nil {
+	if err := s.start(ctx, o, kinds); err != nil {
+		services.CompareAndDelete(node, s)
 		return nil, err
 	}
-	s := &Service{node: node, kinds: all}
+	return s, nil
+}
+
+// services has the service of each node. Callers find it under the name of the node, so a second one would hide the first.
+var services sync.Map // of *vatwork.Node: *Service
+
+func (s *Service) start(ctx context.Context, o ServeOptions, kinds []AnyKind) (err error) {
+	node := s.node
+	o.Logger, o.Idle = cmp.Or(o.Logger, node.Logger()), cmp.Or(o.Idle, time.Minute)
+	if o.Idle < 0 {
+		return fmt.Errorf("saved: ServeOptions.Idle is %v: want a positive time", o.Idle)
+	}
+	storage.LogTo(o.Logger, o.Shared)
+	if s.kinds, err = byName(kinds); err != nil {
+		return err
+	}
 	c := s.config(o)
 	if o.Shared == nil {
 		if s.file, err = home.Open(ctx, node, o.Logger, slices.Sorted(maps.Keys(s.kinds))); err != nil {
-			return nil, err
+			return err
 		}
 		c.Database, c.IsCutOff = &home.SoleOwner{Database: s.file}, nil
 	}
 	err = lease.Acquire(ctx, node.Context(), func(ctx context.Context) (err error) { s.service, err = keyed.Start(ctx, node.Vat(), c); return err })
 	if err != nil {
-		return nil, err
+		return err
 	}
 	s.running, s.stop = context.WithCancel(context.Background())
 	s.closing = sync.OnceValue(s.close)
 	if err := s.publish(ctx); err != nil {
-		return nil, errors.Join(err, s.Close())
+		return errors.Join(err, s.Close())
 	}
 	for _, m := range s.service.Metrics() {
 		if err := node.Metrics().Register(m); err != nil {
-			return nil, errors.Join(err, s.Close())
+			return errors.Join(err, s.Close())
 		}
 	}
 	node.BeforeStop(func(context.Context) { _ = s.Close() }) // Close returns the same error to the program.
-	return s, nil
+	return nil
 }
 
 func byName(kinds []AnyKind) (map[string]*activation.Kind, error) {
@@ -157,6 +171,7 @@ func (s *Service) publish(ctx context.Context) error {
 func (s *Service) Close() error { return s.closing() }
 
 func (s *Service) close() error {
+	defer services.CompareAndDelete(s.node, s)
 	for _, m := range s.service.Metrics() {
 		s.node.Metrics().Unregister(m)
 	}
@@ -256,6 +271,24 @@ func Remove(ctx context.Context) error { return keyed.Remove(ctx) }
 // When Write returns nil, the changes are on disk, even if ctx has ended. When the database fails, nobody knows: then the object is shut down, its
 // callers get disconnected, and the next call opens it again from what is on disk. Like [SetRecipe], Write fails if the object has been shut down since.
 func Write(ctx context.Context, changes ...Change) error { return keyed.Write(ctx, changes...) }
+
+// StartWrite is like [Write], but does not wait for the disk. So a busy object is not limited to one commit for each call:
+//
+//	x.Count++
+//	return x.Count, saved.StartWrite(ctx, saved.Recipe(x.Recipe))
+//
+// The next call on the object begins when the method has returned. But its results, those of later methods, and calls that are made with the context
+// of a method wait until the changes are on disk. So do [Get], [Range] and Write. Call [Sync] before any other effect, such as an HTTP request.
+//
+// If the write fails, the object is shut down, its callers get disconnected, and its later writes are dropped. If StartWrite itself returns an error,
+// for example because a change is too large, the object is shut down, too, and the method fails with that error.
+func StartWrite(ctx context.Context, changes ...Change) error {
+	return keyed.StartWrite(ctx, changes...)
+}
+
+// Sync waits until all changes of [StartWrite] are on disk. ctx must come from a method of the object. After an error, the object's memory may have
+// changes that are lost.
+func Sync(ctx context.Context) error { return keyed.Sync(ctx) }
 
 // A Change is a part of a [Write]: [Recipe], [Entries] or [Wake].
 type Change = keyed.Change

@@ -120,15 +120,16 @@ func testHang(t *testing.T, hang func(*sim, *simNode)) {
 // A sim is one run.
 type sim struct {
 	*testing.T
-	rand   *rand.Rand // of run
-	server *simServer
-	memory *transport.Memory
-	client *vat.Vat
-	guide  saved.Guide
-	over   chan struct{} // closed when callers have to stop
-	ran    sync.Map      // the calls that rooms have begun
-	clock  *clock.Clock  // of all machines
-	began  time.Time
+	rand    *rand.Rand // of run
+	server  *simServer
+	memory  *transport.Memory
+	client  *vat.Vat
+	guide   saved.Guide
+	over    chan struct{} // closed when callers have to stop
+	ran     sync.Map      // the calls that rooms have begun
+	learned sync.Map      // of simLine
+	clock   *clock.Clock  // of all machines
+	began   time.Time
 
 	mu          sync.Mutex // guards the fields below, except for names
 	nodes       []*simNode // that live
@@ -215,8 +216,11 @@ func (s *sim) start(name string) {
 		rooms := saved.KindOf("room", chat.RoomMethods, func(_ context.Context, r chat.Recipe) (chat.RoomServer, error) {
 			return &simRoom{r, s, guide}, nil
 		})
+		tallies := saved.KindOf("tally", chat.RoomMethods, func(_ context.Context, r chat.Recipe) (chat.RoomServer, error) {
+			return &simTally{r, s}, nil
+		})
 		failed, isAlone := func() []string { return s.lostBy(v.ID()) }, func() bool { return s.isAlone(v.ID()) }
-		n.service, err = saved.StartAt(context.Background(), v, failed, isAlone, saved.ServeOptions{Shared: db, Logger: quiet}, rooms)
+		n.service, err = saved.StartAt(context.Background(), v, failed, isAlone, saved.ServeOptions{Shared: db, Logger: quiet}, rooms, tallies)
 		if err != nil {
 			return nil, err
 		}
@@ -288,6 +292,8 @@ func (s *sim) run() {
 		c := &simCaller{sim: s, key: fmt.Sprint("key", i), rand: rand.New(rand.NewPCG(s.rand.Uint64(), 0))}
 		callers.Go(c.talk)
 	}
+	random := rand.New(rand.NewPCG(s.rand.Uint64(), 0))
+	callers.Go(func() { s.callTallies(random) })
 	for range 1 + s.rand.IntN(4) {
 		time.Sleep(s.upTo(time.Second))
 		s.disturb()
@@ -309,7 +315,9 @@ func (s *sim) run() {
 		s.client.Close()
 	}
 	<-answered
+	s.awaitWoken()
 	s.end()
+	s.checkTallies()
 }
 
 // end stops all vats.

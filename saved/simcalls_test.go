@@ -3,6 +3,7 @@ package saved_test
 import (
 	"cmp"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -62,7 +63,11 @@ func (x *simRoom) setWake(ctx context.Context) (uint32, error) {
 	if rand.IntN(2) == 0 {
 		at = at.Add(time.Hour)
 	}
-	return uint32(at.Sub(x.sim.began).Milliseconds()), saved.WakeAt(ctx, at)
+	write := saved.Write
+	if rand.IntN(2) == 0 {
+		write = saved.StartWrite
+	}
+	return uint32(at.Sub(x.sim.began).Milliseconds()), write(ctx, saved.Wake(at))
 }
 
 // Wake saves the time as the title. It may fail, after it has set its next time.
@@ -118,6 +123,8 @@ func (c *simCaller) talk() {
 			c.setWake()
 		case 2:
 			c.ring()
+		case 3, 4:
+			c.setWakeOnce()
 		default:
 			c.say()
 		}
@@ -189,6 +196,36 @@ func (c *simCaller) setWake() {
 			return
 		}
 		time.Sleep(10 * time.Millisecond)
+	}
+}
+
+// setWakeOnce sets the time to wake of a new room, and does not try again. If the time is on disk all the same, the room has to wake: see awaitWoken.
+func (c *simCaller) setWakeOnce() {
+	c.calls++
+	if _, err := (chat.Room{Ref: c.guide.At("room", fmt.Sprint(c.key, " once ", c.calls))}).Say(context.Background(), "wake"); err != nil && !mayFail(err) {
+		c.Errorf("a time to wake: %v", err)
+	}
+}
+
+// awaitWoken waits until no time to wake on disk has passed.
+func (s *sim) awaitWoken() {
+	now := string(binary.BigEndian.AppendUint64(nil, uint64(s.clock.Now().UnixNano())))
+	isDue := func(slot int) bool {
+		for key := range s.server.entriesOf(slot, "w") {
+			if key < now {
+				return true
+			}
+		}
+		return false
+	}
+	until := time.Now().Add(5 * time.Minute)
+	for slot := range saved.Slots {
+		for ; isDue(slot); time.Sleep(time.Second) {
+			if time.Now().After(until) {
+				s.Errorf("an object in slot %d is not woken", slot)
+				return
+			}
+		}
 	}
 }
 

@@ -77,22 +77,52 @@ func (s *simServer) run(statement string, args []driver.NamedValue, work time.Du
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.awaitLocks(statement, args)
-	if !strings.Contains(statement, "WITH held AS") || work == 0 {
+	parts := partsOf(statement, args)
+	if parts == nil {
 		return s.answer(statement, args)
 	}
-	store, before := args[0].Value.(string), s.stores[args[0].Value.(string)]
-	if before == nil || before.term != args[1].Value.(int64) {
-		return s.answer(statement, args)
+	parts = slices.DeleteFunc(parts, func(p simPart) bool { return s.stores[p.store] == nil || s.stores[p.store].term != p.term })
+	if work > 0 && len(parts) > 0 {
+		ended := make(chan struct{})
+		defer close(ended)
+		for _, p := range parts {
+			w := &simWrite{store: p.store, lock: lockOf(statement), ended: ended}
+			s.writing[w] = struct{}{}
+			defer delete(s.writing, w)
+		}
+		s.mu.Unlock()
+		time.Sleep(work)
+		s.mu.Lock()
 	}
-	w := &simWrite{store: store, lock: lockOf(statement), ended: make(chan struct{})}
-	s.writing[w] = struct{}{}
-	s.mu.Unlock()
-	time.Sleep(work)
-	s.mu.Lock()
-	delete(s.writing, w)
-	close(w.ended)
-	s.set(store, args[2].Value.(string))
-	return row(int64(1), nil)
+	var written simAnswer
+	for _, p := range parts {
+		s.set(p.store, p.changes)
+		written.rows = append(written.rows, []driver.Value{p.store, nil})
+	}
+	if strings.Contains(statement, "WITH held AS") {
+		return row(int64(len(parts)), nil)
+	}
+	return written
+}
+
+// A simPart is what a statement writes to one store, if that has the term.
+type simPart struct {
+	store   string
+	term    int64
+	changes string
+}
+
+// partsOf returns nil for statements that write no entries.
+func partsOf(statement string, args []driver.NamedValue) (all []simPart) {
+	if strings.Contains(statement, "WITH held AS") {
+		return []simPart{{args[0].Value.(string), args[1].Value.(int64), args[2].Value.(string)}}
+	}
+	if strings.Contains(statement, "WITH given AS") {
+		for _, p := range decode[[][3]json.RawMessage](args[0].Value.(string)) {
+			all = append(all, simPart{decode[string](string(p[0])), decode[int64](string(p[1])), string(p[2])})
+		}
+	}
+	return all
 }
 
 // lockOf returns which lock a statement has on the rows of vatwork_stores that it reads or changes.
@@ -199,13 +229,6 @@ func (s *simServer) answer(statement string, args []driver.NamedValue) simAnswer
 		}
 		x.term = number(2)
 		return changed(true)
-	case is("WITH held AS"):
-		x := s.stores[text(0)]
-		if x == nil || x.term != number(1) {
-			return row(int64(0), nil)
-		}
-		s.set(text(0), text(2))
-		return row(int64(1), nil)
 	case is("(SELECT value FROM vatwork_entries"):
 		if value, has := s.entries[text(0)][text(1)]; has {
 			return row(false, slices.Clone(value))
@@ -305,6 +328,19 @@ func (s *simServer) page(store, prefix, after, behind string, most int64) (a sim
 		return row(false, nil, nil, nil)
 	}
 	return a
+}
+
+// entriesOf returns the entries of a slot that begin with a prefix, without it.
+func (s *simServer) entriesOf(slot int, prefix string) map[string]string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	all := map[string]string{}
+	for key, value := range s.entries[fmt.Sprint("saved#", slot)] {
+		if rest, has := strings.CutPrefix(key, prefix); has {
+			all[rest] = string(value)
+		}
+	}
+	return all
 }
 
 // holders returns how many slots each member has.

@@ -57,7 +57,7 @@ func setUpKeys(ctx context.Context, s *benchRun) error {
 	s.addOwn("the same, with At for each call", "tcp", func(ctx context.Context) error { return callRoom(ctx, room(client, "held")) }, 1, 64)
 	var next atomic.Int64 // Objects beyond Config.Many are new ones, which take as long.
 	s.addOwn(firstCall, "tcp", func(ctx context.Context) error { return callRoom(ctx, room(client, roomKey(next.Add(1)))) }, 1)
-	return nil
+	return s.addWrites(ctx, client, database.Address())
 }
 
 // Cases that Vatwork and protoactor-go have in common.
@@ -114,7 +114,7 @@ func (s *benchRun) serveRooms(ctx context.Context, database string) (client *vat
 		}
 		quiet := slog.New(slog.DiscardHandler)
 		shared := postgres.New(pool, postgres.Options{Takeover: 10 * time.Second, Logger: quiet})
-		service, err := saved.Serve(ctx, host, saved.ServeOptions{Shared: shared, Logger: quiet}, roomKind(uint32(i)))
+		service, err := saved.Serve(ctx, host, saved.ServeOptions{Shared: shared, Logger: quiet}, roomKind(uint32(i)), tallyKind())
 		if err != nil {
 			return nil, err
 		}

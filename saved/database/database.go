@@ -16,7 +16,7 @@ type Database interface {
 	// Get returns the value of a key, or nil if there is none. For a damaged entry, it returns a *DamagedError.
 	Get(ctx context.Context, key string) ([]byte, error)
 	// Set changes all entries or none. When it returns nil, the changes survive a crash of the machine. Entries without a value are
-	// removed.
+	// removed. If several have the same key, the last one counts.
 	Set(ctx context.Context, entries ...Entry) error
 	// Range yields the entries whose keys begin with prefix and are greater than after, in order. The values are valid until the next
 	// one. The caller must not call Set during the iteration. A *DamagedError comes with the key of its entry, and further entries can
@@ -80,6 +80,20 @@ type Membership interface {
 	Take(ctx context.Context, slots []int) (map[int]Held, error)
 	// Close ends the membership. The caller closes its slots before that.
 	Close() error
+}
+
+// A GroupWriter is a Membership that can change several slots with one commit. Implementing it is optional.
+type GroupWriter interface {
+	// SetTogether tries what Set does for each of the slots, and sets IsDone for those whose changes are on disk. For the others, the caller then
+	// calls Set with the same entries, and this attempt must not take effect after that. Any goroutine may call SetTogether.
+	SetTogether(ctx context.Context, writes []SlotWrite)
+}
+
+// A SlotWrite is the part of one slot in [GroupWriter.SetTogether].
+type SlotWrite struct {
+	Slot    Held // from Take
+	Entries []Entry
+	IsDone  bool
 }
 
 // A Presence is what a node tells the others with each renewal.

@@ -24,7 +24,7 @@ type connection struct {
 func (c connection) bind(statement string, args []any) (string, []any) {
 	for i, arg := range args {
 		switch list := arg.(type) {
-		case [][2]any, [][2][]byte:
+		case [][2]any, [][3]any, [][2][]byte:
 			text, _ := json.Marshal(list) // It never fails for such types.
 			args[i] = string(text)
 		}
@@ -103,13 +103,16 @@ func withConnection[T any](ctx context.Context, d *Database, f func(context.Cont
 			c.Close()
 			return value, err
 		}
-		_ = c.Raw(func(any) error { return driver.ErrBadConn }) // This makes the pool close it.
+		discard(c)
 		c.Close()
 		if old--; old < 0 || ctx.Err() != nil || !isOfConnection(err) {
 			return value, explain(err)
 		}
 	}
 }
+
+// discard makes the pool close a connection.
+func discard(c *sql.Conn) { _ = c.Raw(func(any) error { return driver.ErrBadConn }) }
 
 var errNoAnswer = errors.New("the server does not answer")
 

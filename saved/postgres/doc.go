@@ -23,7 +23,8 @@
 // # Fencing
 //
 // A host that does not answer may still be running, and continue later. It can do no harm:
-//   - Each write checks, in the same statement, that no other node has taken over. So late writes change nothing.
+//   - Each write checks, in the same statement, that no other node has taken over. So late writes change nothing. Writes of objects by key
+//     share statements, which check that for each slot.
 //   - The host keeps renewing its claim. If it cannot, it stops before another node may begin: calls fail as disconnected, even if their methods
 //     have returned, and the contexts of running methods end.
 //

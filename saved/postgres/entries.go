@@ -26,7 +26,17 @@ SELECT count(*), CASE current_setting('synchronous_commit') WHEN 'off' THEN set_
 // Set implements saved.Database. It continues after ctx ends. If the server does not answer, the write may still happen, and must not undo
 // later writes. So Set gives up the claim, and the next claim has a new epoch.
 func (h *held) Set(ctx context.Context, entries ...saved.Entry) error {
-	latest := map[string]int{} // The statement can change each row only once.
+	changes := changesOf(entries)
+	_, err := ask(context.WithoutCancel(ctx), h, func(ctx context.Context, c connection) (any, error) { return nil, h.write(ctx, c, changes) })
+	if errors.Is(err, errNoAnswer) {
+		h.lose()
+	}
+	return err
+}
+
+// changesOf returns the key and the last value of each entry: a statement can change each row only once.
+func changesOf(entries []saved.Entry) [][2][]byte {
+	latest := map[string]int{}
 	for i, e := range entries {
 		latest[e.Key] = i
 	}
@@ -36,11 +46,7 @@ func (h *held) Set(ctx context.Context, entries ...saved.Entry) error {
 			changes = append(changes, [2][]byte{[]byte(e.Key), e.Value})
 		}
 	}
-	_, err := ask(context.WithoutCancel(ctx), h, func(ctx context.Context, c connection) (any, error) { return nil, h.write(ctx, c, changes) })
-	if errors.Is(err, errNoAnswer) {
-		h.lose()
-	}
-	return err
+	return changes
 }
 
 // write changes entries by the statement set, unless another node has taken over. changes has pairs of keys and values.

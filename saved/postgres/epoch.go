@@ -47,6 +47,15 @@ func (h *held) currentEpoch(ctx context.Context, c connection) (int64, error) {
 	return h.epoch.number, nil
 }
 
+// usableEpoch returns the epoch of the holder, unless it is outdated or being changed.
+func (h *held) usableEpoch() (number int64, isUsable bool) {
+	if !h.epoch.changing.TryLock() {
+		return 0, false
+	}
+	defer h.epoch.changing.Unlock()
+	return h.epoch.number, h.epoch.next == 0
+}
+
 // inEpoch runs a statement that returns errLost if the row of the store does not have the given epoch.
 func (h *held) inEpoch(ctx context.Context, c connection, run func(epoch int64) error) error {
 	for last := int64(-1); ; {

@@ -8,6 +8,7 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
+	"github.com/vatwork/vatwork/internal/gate"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/session"
@@ -193,6 +194,9 @@ func (c *Call) prepare() (err error) {
 		return c.to.err
 	case c.ctx.Err() != nil && !IsForgotten(c.ctx):
 		return engine.CallerError(c.ctx)
+	}
+	if err := gate.Pass(c.ctx); err != nil {
+		return err
 	}
 	if err := c.followStream(); err != nil {
 		return err

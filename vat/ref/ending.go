@@ -8,6 +8,7 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
+	"github.com/vatwork/vatwork/internal/gate"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/session"
 	"github.com/vatwork/vatwork/vat/internal/turns"
@@ -89,6 +90,9 @@ func Early(ctx context.Context, refs ...Object) error {
 	if len(refs) > len(m.resultRefs) || len(refs) == 0 {
 		method := m.method()
 		return fmt.Errorf("vat.ReturnEarly got %d references, but the results of %v have %d", len(refs), &method, len(m.resultRefs))
+	}
+	if err := gate.Pass(ctx); err != nil {
+		return err
 	}
 	early := Incoming{entry: entry{binding: m.binding}}
 	w := early.Results(capnp.ObjectSize{PointerCount: slices.Max(m.resultRefs) + 1}, 0)

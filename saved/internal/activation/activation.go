@@ -7,6 +7,8 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/vatwork/vatwork/internal/gate"
+	"github.com/vatwork/vatwork/saved/internal/commit"
 	"github.com/vatwork/vatwork/saved/internal/exception"
 	"github.com/vatwork/vatwork/saved/internal/lease"
 )
@@ -24,6 +26,8 @@ type Activation struct {
 	isRemoved atomic.Bool    // see Remove
 	remover   *methodContext // of the method that has called Remove; nil before
 
+	latest atomic.Pointer[commit.Write] // of StartWrite; nil before the first one
+
 	broken context.Context         // ends when the activation is broken
 	fail   context.CancelCauseFunc // ends broken
 }
@@ -40,15 +44,30 @@ func Of(ctx context.Context) *Activation {
 func (a *Activation) Write(ctx context.Context, f func() error) error {
 	a.Object.Updating.Lock()
 	defer a.Object.Updating.Unlock()
+	if err := a.mayWrite(ctx); err != nil {
+		return err
+	}
+	err := f()
+	a.breakIfUnsure(err)
+	return err
+}
+
+// mayWrite returns an error if the method with ctx must not write. The caller holds Object.Updating.
+func (a *Activation) mayWrite(ctx context.Context) error {
+	if err := context.Cause(a.broken); err != nil {
+		return err
+	}
 	if a.isOver || a.remover != nil && a.remover != methodOf(ctx) {
 		return errors.New("saved: nothing is written: the object was shut down since, and may have another server")
 	}
-	err := f()
+	return nil
+}
+
+// breakIfUnsure breaks the activation if err is that of a write with an unknown outcome.
+func (a *Activation) breakIfUnsure(err error) {
 	if _, isUnsure := errors.AsType[*lease.UnsureError](err); isUnsure {
-		a.isOver = true
 		a.fail(exception.Disconnected("the object was closed, because a write has failed and may still be on disk: %w", err))
 	}
-	return err
 }
 
 // Remove calls f, which removes the object. The next call opens a new server, and other methods that still run can't write the object again.
@@ -60,11 +79,12 @@ func (a *Activation) Remove(ctx context.Context, f func() error) error {
 	})
 }
 
-// end keeps methods that still run from writing.
+// end keeps methods that still run from writing, and waits for the writes that have started: the next server reads the disk.
 func (a *Activation) end() {
 	a.Object.Updating.Lock()
 	defer a.Object.Updating.Unlock()
 	a.isOver = true
+	_ = a.Sync()
 }
 
 // A methodContext is the context of a method. It also ends when this node loses the object, its activation breaks, or the method returns. Most methods
@@ -74,6 +94,8 @@ type methodContext struct {
 	shutdown        context.Context // see Backend
 	lease           *lease.Lease
 	activation      *Activation // set before anybody else has the context
+
+	refusal atomic.Pointer[error] // the first error of StartWrite
 
 	mu    sync.Mutex // guards the fields below
 	bound context.Context
@@ -128,8 +150,11 @@ func (c *methodContext) Done() <-chan struct{} { return c.bind().Done() }
 func (c *methodContext) Err() error            { return c.now().Err() }
 
 func (c *methodContext) Value(key any) any {
-	if key == (methodKey{}) {
+	switch key {
+	case methodKey{}:
 		return c
+	case gate.Key{}:
+		return c.activation
 	}
 	if value := c.shutdown.Value(key); value != nil {
 		return value

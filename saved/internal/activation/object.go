@@ -8,7 +8,6 @@ import (
 	"regexp"
 	"runtime/debug"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -45,7 +44,7 @@ type Object struct {
 	Client capnp.Client              // set by Start
 	actor  atomic.Pointer[vat.Actor] // nil before the first call
 
-	mu          sync.Mutex  // guards the fields below; held while a server is opened or shut down
+	mu          lock.Lock   // guards the fields below; held while a server is opened or shut down
 	active      *Activation // nil while the object rests
 	instance    *instance   // the latest
 	running     int         // methods
@@ -59,10 +58,14 @@ var Policy = actors.Policy{Restarts: 1000, MaxBackoff: time.Second}
 
 // Start starts the actor of o.
 func (o *Object) Start(v *vat.Vat, name string) (err error) {
+	o.mu = lock.New()
 	withoutCall := func(c *actors.HostConfig) { c.WithoutCall = ref.IsOwn(o.Methods) }
 	o.Client, err = vat.Spawn[capnp.Client](v, addMethods, o.newInstance, vat.Named(name), vat.Supervised(Policy), withoutCall)
 	return err
 }
+
+// Forward is called in place of Start, for an object that has no server: its calls go to c.
+func (o *Object) Forward(c capnp.Client) { o.mu, o.Client = lock.New(), c }
 
 // An instance gets the calls until a method panics. Then the actor makes another one.
 type instance struct{ *Object }
@@ -107,13 +110,19 @@ func (o *Object) run(caller context.Context, method func(context.Context, *Serve
 		return err
 	}
 	hasPanicked := true
-	defer func() { o.end(hasPanicked) }()
+	defer func() {
+		if hasPanicked {
+			_ = a.Sync() // The caller gets the text of the panic.
+		}
+		o.end(hasPanicked)
+	}()
 	err = method(ctx, a.server)
 	hasPanicked = false
+	err = cmp.Or(ctx.awaitDisk(), err)
 	if lost := o.Lease.Confirm(caller); lost != nil {
 		return lost // The results may be older than what another node has acknowledged.
 	}
-	return cmp.Or(context.Cause(a.broken), err)
+	return err
 }
 
 // begin returns the activation for a method. The caller must call end.

@@ -3,5 +3,5 @@
 // A [Service] is the part of one node. Keys fall into slots, and package slots decides which node has which of them. The objects of a slot are in
 // memory while they are called. Callers reach them by a session with the slot, and leave before the slot moves to another node: see slot.Leave.
 //
-// Everything that an object keeps on disk is written by record.write.
+// Everything that an object keeps on disk is written by record.start.
 package keyed

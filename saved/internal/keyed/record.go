@@ -2,17 +2,14 @@ package keyed
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"iter"
 	"regexp"
 	"time"
-
-	"capnproto.org/go/capnp/v3/exc"
 
 	"github.com/vatwork/vatwork/internal/storeapi"
 	"github.com/vatwork/vatwork/saved/database"
 	"github.com/vatwork/vatwork/saved/internal/activation"
+	"github.com/vatwork/vatwork/saved/internal/commit"
 	"github.com/vatwork/vatwork/saved/internal/exception"
 	"github.com/vatwork/vatwork/saved/internal/lock"
 	"github.com/vatwork/vatwork/saved/internal/storage"
@@ -29,6 +26,8 @@ const (
 
 // A record is what an object has on disk: an entry with its recipe, any number of entries of its own, and a time to wake. The lock updating is held by all
 // who call its methods, except for ReadRecipe, beginWake and afterWake. It is also Object.Updating.
+//
+// Its fields assume that all writes succeed. If one fails, so do all later ones, until settle has made the record forget what it assumed.
 type record struct {
 	slot    *slot
 	kind    *activation.Kind
@@ -39,12 +38,24 @@ type record struct {
 	isRemoving bool      // The object was removed, and its own entries are still being removed.
 	due        *due      // when it is woken; nil if that has to be read
 	waking     time.Time // for which Wake runs; zero while it doesn't
+
+	latest *commit.Write // nil if settle has seen the end of all writes
+	ahead  int           // at least the bytes of the writes that have not ended
+}
+
+// settle waits for all writes. The caller is no method: those of a server must not write again after a failure.
+func (r *record) settle() {
+	if r.latest.Wait() != nil {
+		r.due = nil
+	}
+	r.latest = nil
 }
 
 // ReadRecipe implements activation.Backend. An object without an entry has a zero recipe.
 func (r *record) ReadRecipe(ctx context.Context) ([]byte, error) {
 	r.updating.Lock()
 	defer r.updating.Unlock()
+	r.settle()
 	value, err := r.slot.Get(ctx, storage.Objects+r.id)
 	if err != nil {
 		return nil, exception.Unread("the objects by key", err)
@@ -82,48 +93,59 @@ func (r *record) WriteRecipe(ctx context.Context, recipe []byte) error {
 	return r.write(ctx, &Changes{own: own})
 }
 
-// write makes all changes durable, or none. The first write also creates the entry with the recipe.
+// write makes all changes durable, or none.
 func (r *record) write(ctx context.Context, c *Changes) error {
-	all, own := c.entries, c.own
+	w, err := r.start(ctx, c)
+	if err != nil {
+		return err
+	}
+	return w.Wait()
+}
+
+const maxAhead = 4 << 20 // bytes of an object's writes that wait for the database; beyond: StartWrite waits, too
+
+// start hands the changes to the queue of the node. The first write also creates the entry with the recipe.
+func (r *record) start(ctx context.Context, c *Changes) (*commit.Write, error) {
+	if r.ahead > maxAhead || !r.latest.IsPending() {
+		_ = r.latest.Wait() // After an error, the next write fails, too.
+		r.ahead = 0
+	}
+	w, own := &commit.Write{Entries: c.entries, After: []*commit.Write{r.latest}}, c.own
+	if c.ended != nil {
+		w.Ended = append(w.Ended, c.ended)
+	}
 	var next due
 	if c.wake != nil {
 		now, err := r.readDue(ctx)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		next = c.wake(now)
-		all = append(all, now.replace(next)...)
+		w.Entries = append(w.Entries, now.replace(next)...)
+		w.Ended = append(w.Ended, func(error) { r.slot.expect(next.at) }) // also after an error: the changes may be on disk all the same
 	}
 	if own.Key == "" && (!r.isKept || r.isRemoving) {
 		recipe, err := r.kind.Blank()
 		if err != nil {
-			return err
+			return nil, err
 		}
 		if own, err = r.entry(recipe); err != nil {
-			return err
+			return nil, err
 		}
 	}
 	if own.Key != "" {
-		all = append(all, own)
+		w.Entries = append(w.Entries, own)
 	}
 	if err := r.finishRemoving(ctx); err != nil {
-		return err
+		return nil, err
 	}
-	if c.wake != nil {
-		r.due = nil // Nobody knows the time if the write fails.
-	}
-	err := r.slot.Set(ctx, all...)
-	if c.wake != nil {
-		r.slot.expect(next.at) // also after an error: the changes may be on disk all the same
-	}
-	if err != nil {
-		return err
-	}
-	r.isKept = true
+	r.slot.writes.Add(w)
+	r.latest, r.isKept = w, true
+	r.ahead += w.Size()
 	if c.wake != nil {
 		r.due = &next
 	}
-	return nil
+	return w, nil
 }
 
 // remove removes the object. The number of its entries is not bounded. So the first write only marks the object as removed: its entry names no kind
@@ -186,146 +208,3 @@ func newObject(x *slot, id string, k *activation.Kind, key string) (*object, err
 
 // Shutdown implements activation.Backend.
 func (o *object) Shutdown() context.Context { return o.slot.ending.Load() }
-
-// What follows is for the methods of an object. Package saved exports these functions, and describes them.
-
-// Bounds of the entries of an object.
-const (
-	MaxEntryKeyBytes = 64
-	MaxEntryBytes    = 1 << 20
-	MaxEntries       = 1000
-)
-
-// methodOf returns the activation and the object by key whose method runs with ctx.
-func methodOf(ctx context.Context) (*activation.Activation, *object, error) {
-	if a := activation.Of(ctx); a != nil {
-		if o, is := a.Object.Backend.(*object); is {
-			return a, o, nil
-		}
-	}
-	return nil, nil, errors.New("saved: the context is not that of a method of an object by key: see Serve")
-}
-
-func Key(ctx context.Context) string {
-	if _, o, err := methodOf(ctx); err == nil {
-		return o.key
-	}
-	return ""
-}
-
-func Now(ctx context.Context) time.Time {
-	if _, o, err := methodOf(ctx); err == nil {
-		return o.slot.service.clock.Now()
-	}
-	return time.Now()
-}
-
-func Get(ctx context.Context, key string) ([]byte, error) {
-	_, o, err := methodOf(ctx)
-	if err != nil {
-		return nil, err
-	}
-	value, err := o.slot.Get(ctx, ownEntries+o.id+key)
-	return value, unreadEntry(err)
-}
-
-// unreadEntry returns the error of a method that cannot read an entry. Unless the entry is damaged, the caller should try again.
-func unreadEntry(err error) error {
-	if err == nil || storage.IsDamaged(err) || exc.IsType(err, exc.Disconnected) {
-		return err
-	}
-	return exception.Unread("the object", err)
-}
-
-func Range(ctx context.Context, prefix, after string) iter.Seq2[database.Entry, error] {
-	return func(yield func(database.Entry, error) bool) {
-		_, o, err := methodOf(ctx)
-		if err != nil {
-			yield(database.Entry{}, err)
-			return
-		}
-		own := ownEntries + o.id
-		if after != "" {
-			after = own + after
-		}
-		for e, err := range o.slot.Range(ctx, own+prefix, after) {
-			if len(e.Key) >= len(own) {
-				e.Key = e.Key[len(own):]
-			}
-			if !yield(e, unreadEntry(err)) {
-				return
-			}
-		}
-	}
-}
-
-func Remove(ctx context.Context) error {
-	a, o, err := methodOf(ctx)
-	if err != nil {
-		return err
-	}
-	return a.Remove(ctx, func() error { return o.remove(ctx) })
-}
-
-func Write(ctx context.Context, changes ...Change) error {
-	a, o, err := methodOf(ctx)
-	if err != nil {
-		return err
-	}
-	c := &Changes{object: o}
-	for _, change := range changes {
-		if err := change(c); err != nil {
-			return err
-		}
-	}
-	return a.Write(ctx, func() error { return o.write(ctx, c) })
-}
-
-// A Change is a part of a Write.
-type Change func(*Changes) error
-
-// Changes are those of one Write.
-type Changes struct {
-	object  *object
-	own     database.Entry // with the recipe; zero if that does not change
-	entries []database.Entry
-	wake    func(now due) (next due) // nil if the time to wake does not change
-}
-
-// Recipe replaces the recipe by the result of encode.
-func Recipe(encode func(*activation.Kind) ([]byte, error)) Change {
-	return func(c *Changes) error {
-		recipe, err := encode(c.object.kind)
-		if err != nil {
-			return err
-		}
-		c.own, err = c.object.entry(recipe)
-		return err
-	}
-}
-
-func Entries(entries ...database.Entry) Change {
-	return func(c *Changes) error {
-		if n := len(c.entries) + len(entries); n > MaxEntries {
-			return fmt.Errorf("saved: %d entries in one write: at most %d are allowed", n, MaxEntries)
-		}
-		for _, e := range entries {
-			if len(e.Key) > MaxEntryKeyBytes || len(e.Value) > MaxEntryBytes {
-				return fmt.Errorf("saved: the entry %.80q has %d bytes: want a key of at most %d bytes, and a value of at most %d",
-					e.Key, len(e.Value), MaxEntryKeyBytes, MaxEntryBytes)
-			}
-			c.entries = append(c.entries, database.Entry{Key: ownEntries + c.object.id + e.Key, Value: e.Value})
-		}
-		return nil
-	}
-}
-
-func Wake(at time.Time) Change {
-	return func(c *Changes) error {
-		if !at.IsZero() && (at.Before(storage.FirstTime) || at.After(storage.LastTime)) {
-			return fmt.Errorf("saved: a time to wake of %v: want a time from 1971 to 2261", at)
-		}
-		c.wake = func(now due) due { return now.set(at.Round(0), c.object.waking) }
-		return nil
-	}
-}

@@ -17,6 +17,7 @@ import (
 	"github.com/vatwork/vatwork/internal/storeapi"
 	"github.com/vatwork/vatwork/saved/database"
 	"github.com/vatwork/vatwork/saved/internal/activation"
+	"github.com/vatwork/vatwork/saved/internal/commit"
 	"github.com/vatwork/vatwork/saved/internal/exception"
 	"github.com/vatwork/vatwork/saved/internal/lease"
 	"github.com/vatwork/vatwork/saved/internal/lock"
@@ -49,6 +50,7 @@ type Service struct {
 	vat     *vat.Vat
 	member  database.Membership
 	slots   *slots.Manager[*slot]
+	writes  commit.Queue
 	clock   *clock.Clock    // nil except in tests
 	running context.Context // ends when the node has left all slots
 	stop    context.CancelCauseFunc
@@ -66,6 +68,7 @@ func Start(ctx context.Context, v *vat.Vat, c Config) (*Service, error) {
 		return nil, err
 	}
 	s := &Service{Config: c, vat: v, member: member, clock: clock.Of(v), waking: make(chan struct{}, 1)}
+	s.writes.Group, _ = member.(database.GroupWriter)
 	s.running, s.stop = context.WithCancelCause(context.Background())
 	s.slots = slots.New(slots.Config[*slot]{
 		Node: string(v.ID()), Member: member, Log: c.Log, Failed: c.Failed, IsCutOff: c.IsCutOff,

@@ -13,6 +13,7 @@ import (
 	"github.com/vatwork/vatwork/internal/storeapi"
 	"github.com/vatwork/vatwork/saved/database"
 	"github.com/vatwork/vatwork/saved/internal/activation"
+	"github.com/vatwork/vatwork/saved/internal/commit"
 	"github.com/vatwork/vatwork/saved/internal/lease"
 	"github.com/vatwork/vatwork/vat"
 )
@@ -23,6 +24,7 @@ type slot struct {
 	service *Service
 	number  int
 	ending  atomic.Pointer[ending]
+	writes  commit.Lane
 
 	mu      sync.Mutex // guards the fields below
 	remote  sessions   // of callers from other vats
@@ -35,6 +37,7 @@ type slot struct {
 
 func newSlot(s *Service, number int, held database.Held) *slot {
 	x := &slot{Lease: lease.New(held, s.member.Confirm), service: s, number: number, objects: map[string]*object{}, waking: map[string]bool{}}
+	x.writes = commit.Lane{Queue: &s.writes, Held: held, Set: x.Set}
 	x.resume()
 	return x
 }

@@ -178,6 +178,7 @@ func (x *slot) hostByID(ctx context.Context, id string) (*object, error) {
 func (r *record) beginWake(ctx context.Context, d due) (isDue bool, err error) {
 	r.updating.Lock()
 	defer r.updating.Unlock()
+	r.settle()
 	if isDue, err = r.isDue(ctx, d); isDue {
 		r.waking = d.at
 	}
@@ -188,6 +189,8 @@ func (r *record) beginWake(ctx context.Context, d due) (isDue bool, err error) {
 func (r *record) afterWake(ctx context.Context, d due, next func(due) due) error {
 	r.updating.Lock()
 	defer r.updating.Unlock()
+	r.settle()
+	defer r.settle()
 	r.waking = time.Time{}
 	if isDue, err := r.isDue(ctx, d); !isDue {
 		return err

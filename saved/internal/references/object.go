@@ -211,7 +211,7 @@ func (u *inUse) hostLocked(id string, k *Kind) (*object, error) {
 	o := &object{store: s, id: id}
 	o.Object = activation.Object{Backend: o, Kind: &k.Kind, Lease: s.database(), Log: s.Logger, Methods: k.Methods, Updating: lock.New()}
 	if k.atKey != nil {
-		o.Client = k.atKey()
+		o.Forward(k.atKey())
 		return o, nil
 	}
 	u.hosted++

@@ -6,6 +6,7 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
+	"github.com/vatwork/vatwork/internal/gate"
 	"github.com/vatwork/vatwork/vat/internal/turns"
 	"github.com/vatwork/vatwork/vat/internal/wire"
 	"github.com/vatwork/vatwork/vat/ref"
@@ -38,6 +39,9 @@ func SetPipeline(ctx context.Context, results capnp.Struct) error {
 		return nil
 	case !m.BeginEarly():
 		return errPipelineTwice
+	}
+	if err := gate.Pass(ctx); err != nil {
+		return err
 	}
 	// The method may still write to its results, so the core gets a copy.
 	early, s, err := wire.NewContent(results.Size())

@@ -1,0 +1,64 @@
+package activation
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/vatwork/vatwork/saved/internal/commit"
+	"github.com/vatwork/vatwork/saved/internal/exception"
+	"github.com/vatwork/vatwork/vat/ref"
+)
+
+// The memory of a server may be ahead of its disk, by the writes of StartWrite. Nobody sees that, because nothing leaves the server before these writes
+// have ended: results wait in awaitDisk, and calls in Sync, which makes the activation a gate.Gate.
+
+// StartWrite is like Write, but f only starts the write. It has to depend on the previous one, and to call ended.
+//
+// The server has changed its memory already. So if f fails, the activation is broken, too, and the method fails with that error.
+func (a *Activation) StartWrite(ctx context.Context, f func(ended func(error)) (*commit.Write, error)) error {
+	a.Object.Updating.Lock()
+	defer a.Object.Updating.Unlock()
+	var w *commit.Write
+	err := a.mayWrite(ctx)
+	if err == nil {
+		w, err = f(a.breakIfUnsure)
+	}
+	if err != nil {
+		methodOf(ctx).refusal.CompareAndSwap(nil, &err)
+		_ = a.Sync() // Otherwise end would not wait for the earlier writes.
+		a.fail(exception.Disconnected("the object was closed, because a write was refused: %v", err))
+		w = commit.Failed(err)
+	}
+	a.latest.Store(w)
+	return err
+}
+
+// Sync waits until all writes that have started are on disk.
+func (a *Activation) Sync() error { return a.await(a.latest.Load()) }
+
+func (a *Activation) await(w *commit.Write) error {
+	if err := w.Wait(); err != nil {
+		return cmp.Or(context.Cause(a.broken), err)
+	}
+	return nil
+}
+
+// awaitDisk is called when a method has returned. It waits until what the method may have seen is on disk, and lets the next call begin meanwhile. An
+// error replaces the results.
+func (c *methodContext) awaitDisk() error {
+	a := c.activation
+	if refusal := c.refusal.Load(); refusal != nil {
+		return *refusal
+	}
+	if err := context.Cause(a.broken); err != nil {
+		return err
+	}
+	w := a.latest.Load()
+	if w.IsPending() {
+		// After a streaming call has failed, the later ones must not run. So they have to wait for its outcome.
+		if call := ref.IncomingOf(c.Context); call != nil && call.Stream() == 0 {
+			call.Go()
+		}
+	}
+	return a.await(w)
+}

@@ -1,0 +1,203 @@
+package keyed
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"time"
+
+	"capnproto.org/go/capnp/v3/exc"
+
+	"github.com/vatwork/vatwork/internal/gate"
+	"github.com/vatwork/vatwork/saved/database"
+	"github.com/vatwork/vatwork/saved/internal/activation"
+	"github.com/vatwork/vatwork/saved/internal/commit"
+	"github.com/vatwork/vatwork/saved/internal/exception"
+	"github.com/vatwork/vatwork/saved/internal/storage"
+)
+
+// This file is for the methods of an object. Package saved exports these functions, and describes them.
+
+// Bounds of the entries of an object.
+const (
+	MaxEntryKeyBytes = 64
+	MaxEntryBytes    = 1 << 20
+	MaxEntries       = 1000
+)
+
+// methodOf returns the activation and the object by key whose method runs with ctx.
+func methodOf(ctx context.Context) (*activation.Activation, *object, error) {
+	if a := activation.Of(ctx); a != nil {
+		if o, is := a.Object.Backend.(*object); is {
+			return a, o, nil
+		}
+	}
+	return nil, nil, errors.New("saved: the context is not that of a method of an object by key: see Serve")
+}
+
+func Key(ctx context.Context) string {
+	if _, o, err := methodOf(ctx); err == nil {
+		return o.key
+	}
+	return ""
+}
+
+func Now(ctx context.Context) time.Time {
+	if _, o, err := methodOf(ctx); err == nil {
+		return o.slot.service.clock.Now()
+	}
+	return time.Now()
+}
+
+// synced returns the object whose method runs with ctx, once the writes that it has started are on disk.
+func synced(ctx context.Context) (*object, error) {
+	_, o, err := methodOf(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return o, gate.Pass(ctx)
+}
+
+func Sync(ctx context.Context) error {
+	_, err := synced(ctx)
+	return err
+}
+
+func Get(ctx context.Context, key string) ([]byte, error) {
+	o, err := synced(ctx)
+	if err != nil {
+		return nil, err
+	}
+	value, err := o.slot.Get(ctx, ownEntries+o.id+key)
+	return value, unreadEntry(err)
+}
+
+// unreadEntry returns the error of a method that cannot read an entry. Unless the entry is damaged, the caller should try again.
+func unreadEntry(err error) error {
+	if err == nil || storage.IsDamaged(err) || exc.IsType(err, exc.Disconnected) {
+		return err
+	}
+	return exception.Unread("the object", err)
+}
+
+func Range(ctx context.Context, prefix, after string) iter.Seq2[database.Entry, error] {
+	return func(yield func(database.Entry, error) bool) {
+		o, err := synced(ctx)
+		if err != nil {
+			yield(database.Entry{}, err)
+			return
+		}
+		own := ownEntries + o.id
+		if after != "" {
+			after = own + after
+		}
+		for e, err := range o.slot.Range(ctx, own+prefix, after) {
+			if len(e.Key) >= len(own) {
+				e.Key = e.Key[len(own):]
+			}
+			if !yield(e, unreadEntry(err)) {
+				return
+			}
+		}
+	}
+}
+
+func Remove(ctx context.Context) error {
+	a, o, err := methodOf(ctx)
+	if err != nil {
+		return err
+	}
+	return a.Remove(ctx, func() error { return o.remove(ctx) })
+}
+
+func Write(ctx context.Context, changes ...Change) error {
+	a, o, err := methodOf(ctx)
+	if err != nil {
+		return err
+	}
+	c, err := o.collect(changes)
+	if err != nil {
+		return err
+	}
+	return a.Write(ctx, func() error { return o.write(ctx, c) })
+}
+
+func StartWrite(ctx context.Context, changes ...Change) error {
+	a, o, err := methodOf(ctx)
+	if err != nil {
+		return err
+	}
+	return a.StartWrite(ctx, func(ended func(error)) (*commit.Write, error) {
+		c, err := o.collect(changes)
+		if err != nil {
+			return nil, err
+		}
+		for i, e := range c.entries {
+			c.entries[i].Value = bytes.Clone(e.Value) // The method may use the memory again.
+		}
+		c.ended = ended
+		return o.start(context.WithoutCancel(ctx), c) // A caller who gives up must not break the object.
+	})
+}
+
+func (o *object) collect(changes []Change) (*Changes, error) {
+	c := &Changes{object: o}
+	for _, change := range changes {
+		if err := change(c); err != nil {
+			return nil, err
+		}
+	}
+	return c, nil
+}
+
+// A Change is a part of a Write.
+type Change func(*Changes) error
+
+// Changes are those of one Write.
+type Changes struct {
+	object  *object
+	own     database.Entry // with the recipe; zero if that does not change
+	entries []database.Entry
+	ended   func(error)              // may be nil
+	wake    func(now due) (next due) // nil if the time to wake does not change
+}
+
+// Recipe replaces the recipe by the result of encode.
+func Recipe(encode func(*activation.Kind) ([]byte, error)) Change {
+	return func(c *Changes) error {
+		recipe, err := encode(c.object.kind)
+		if err != nil {
+			return err
+		}
+		c.own, err = c.object.entry(recipe)
+		return err
+	}
+}
+
+func Entries(entries ...database.Entry) Change {
+	return func(c *Changes) error {
+		if n := len(c.entries) + len(entries); n > MaxEntries {
+			return fmt.Errorf("saved: %d entries in one write: at most %d are allowed", n, MaxEntries)
+		}
+		for _, e := range entries {
+			if len(e.Key) > MaxEntryKeyBytes || len(e.Value) > MaxEntryBytes {
+				return fmt.Errorf("saved: the entry %.80q has %d bytes: want a key of at most %d bytes, and a value of at most %d",
+					e.Key, len(e.Value), MaxEntryKeyBytes, MaxEntryBytes)
+			}
+			c.entries = append(c.entries, database.Entry{Key: ownEntries + c.object.id + e.Key, Value: e.Value})
+		}
+		return nil
+	}
+}
+
+func Wake(at time.Time) Change {
+	return func(c *Changes) error {
+		if !at.IsZero() && (at.Before(storage.FirstTime) || at.After(storage.LastTime)) {
+			return fmt.Errorf("saved: a time to wake of %v: want a time from 1971 to 2261", at)
+		}
+		c.wake = func(now due) due { return now.set(at.Round(0), c.object.waking) }
+		return nil
+	}
+}

@@ -1,0 +1,106 @@
+//go:build unix
+
+package postgres
+
+import (
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/vatwork/vatwork/internal/pg"
+	"github.com/vatwork/vatwork/saved"
+	"github.com/vatwork/vatwork/saved/database"
+)
+
+// takeThree joins the nodes of a store, and takes its first three slots.
+func takeThree(t *testing.T, d *Database) (*members, map[int]saved.Held) {
+	t.Helper()
+	m, err := d.Join(t.Context(), "a")
+	if err != nil {
+		t.Fatal(err)
+	}
+	held, err := m.Take(t.Context(), []int{0, 1, 2})
+	if err != nil || len(held) != 3 {
+		t.Fatalf("Take() = %v, %v", held, err)
+	}
+	return m.(*members), held
+}
+
+// setTogether changes entries in all three slots, and reports for which it is done.
+func setTogether(t *testing.T, m *members, held map[int]saved.Held, entries ...saved.Entry) (done [3]bool) {
+	var writes []database.SlotWrite
+	for i := range done {
+		writes = append(writes, database.SlotWrite{Slot: held[i], Entries: entries})
+	}
+	m.SetTogether(t.Context(), writes)
+	for i, w := range writes {
+		done[i] = w.IsDone
+	}
+	return done
+}
+
+// TestSetTogether changes three slots with one statement, while another node is taking one of them. That slot stays as it is.
+func TestSetTogether(t *testing.T) {
+	pool, _ := connect(t)
+	m, held := takeThree(t, New(pool, Options{Store: t.Name(), Takeover: time.Hour}))
+	if done := setTogether(t, m, held, saved.Entry{Key: "x", Value: []byte("old")}, saved.Entry{Key: "y", Value: []byte{}}); done != [3]bool{true, true, true} {
+		t.Fatalf("done: %v, want all", done)
+	}
+	taking, err := pool.Begin()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer taking.Rollback()
+	if _, err := taking.Exec(takeSlots, `[["`+m.slotStore(1)+`", 1]]`, "b"); err != nil {
+		t.Fatal(err)
+	}
+	var writing sync.WaitGroup
+	writing.Go(func() {
+		done := setTogether(t, m, held, saved.Entry{Key: "x"}, saved.Entry{Key: "x", Value: []byte("new")}, saved.Entry{Key: "y"})
+		if done != [3]bool{true, false, true} {
+			t.Errorf("done: %v, want all but the second", done)
+		}
+	})
+	for waits := false; !waits && !t.Failed(); {
+		if err := pool.QueryRow(`SELECT EXISTS (SELECT 1 FROM pg_locks WHERE NOT granted)`).Scan(&waits); err != nil {
+			t.Error(err)
+		}
+	}
+	if err := taking.Commit(); err != nil {
+		t.Error(err)
+	}
+	writing.Wait()
+	for i, want := range []string{"new", "old", "new"} {
+		wantEntry(t, held[i], want)
+		if y, err := held[i].Get(t.Context(), "y"); err != nil || (y != nil) != (want == "old") {
+			t.Errorf("slot %d: Get(y) = %#v, %v", i, y, err)
+		}
+	}
+}
+
+// TestLateGroup breaks the connection of a statement for several slots. The server gets it after later writes, and it changes nothing then.
+func TestLateGroup(t *testing.T) {
+	w := newWire(t)
+	m, held := takeThree(t, New(openPool(t, w.Address()), Options{Store: t.Name(), Takeover: time.Hour}))
+	later, ran := make(chan struct{}), make(chan struct{})
+	w.Handle(func(r *pg.Request) {
+		if strings.Contains(r.Text(), "WITH given") {
+			r.Break()
+			<-later
+			r.Run()
+			close(ran)
+		}
+	})
+	if done := setTogether(t, m, held, saved.Entry{Key: "x", Value: []byte("old")}); done != [3]bool{} {
+		t.Errorf("done: %v, want none", done)
+	}
+	for _, h := range held {
+		write(t, h, "new")
+	}
+	close(later)
+	<-ran
+	for _, h := range held {
+		wantEntry(t, h, "new")
+	}
+}
