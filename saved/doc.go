@@ -21,7 +21,8 @@
 //
 //	room, client, err := saved.Dial[chat.Room](ctx, uri)
 //
-// [Serve] and [At] are for objects that have a key instead of a URI: the first call on a key creates the object. See docs/keys.md.
+// [Serve] and [At] are for objects that have a key instead of a URI: the first call on a key creates the object. [Follow] reads
+// the events of such objects. See docs/keys.md.
 //
 // # Objects
 //

@@ -3,7 +3,7 @@ package saved
 import (
 	"cmp"
 	"context"
-	"time"
+	"iter"
 
 	"github.com/vatwork/vatwork/internal/storeapi"
 	"github.com/vatwork/vatwork/saved/internal/keyed"
@@ -17,11 +17,12 @@ import (
 // returns the vats that v takes for failed, and isAlone whether v reaches nobody.
 func StartAt(ctx context.Context, v *vat.Vat, failed func() []string, isAlone func() bool, o ServeOptions, kinds ...AnyKind) (*keyed.Service, error) {
 	all, err := byName(kinds)
-	if err != nil {
+	if err := cmp.Or(err, o.complete()); err != nil {
 		return nil, err
 	}
 	return keyed.Start(ctx, v, keyed.Config{
-		Name: string(v.ID()), Database: o.Shared, Kinds: all, Idle: cmp.Or(o.Idle, time.Minute), Log: o.Logger, Failed: failed, IsCutOff: isAlone,
+		Name: string(v.ID()), Database: o.Shared, Kinds: all, Idle: o.Idle, Log: o.Logger, Failed: failed, IsCutOff: isAlone,
+		EventAge: o.EventAge, EventCount: o.EventCount,
 		Find: func(ctx context.Context, id string) (storeapi.Host, error) {
 			return vat.Bootstrap[storeapi.Host](ctx, v, transport.VatID(id)), nil
 		},
@@ -42,4 +43,9 @@ func NewGuide(v *vat.Vat, find route.FindFunc) Guide { return Guide{v, route.New
 // At is like the function [At].
 func (g Guide) At(kind, key string) ref.Ref {
 	return vat.FromClient[ref.Ref](g.vat, g.router.To(kind).At(key))
+}
+
+// Follow is like the function [FollowKey], or like [Follow] if key is "".
+func (g Guide) Follow(ctx context.Context, kind, key, cursor string) iter.Seq2[Event, error] {
+	return events(g.router.To(kind).Follow(ctx, key, cursor))
 }

@@ -38,6 +38,27 @@ type ServeOptions struct {
 
 	// Logger gets errors that no caller sees. nil means the logger of the node.
 	Logger *slog.Logger
+
+	// EventAge is how long events are kept for followers. 0 means seven days.
+	EventAge time.Duration
+
+	// EventCount is how many events of a kind are kept in each of the 256 slots: an event stays at least until as many others of its kind have
+	// followed it, unless it is too old. 0 means a million.
+	EventCount int64
+}
+
+// complete sets the defaults, except for the logger.
+func (o *ServeOptions) complete() error {
+	o.Idle, o.EventAge, o.EventCount = cmp.Or(o.Idle, time.Minute), cmp.Or(o.EventAge, 7*24*time.Hour), cmp.Or(o.EventCount, 1_000_000)
+	switch {
+	case o.Idle < 0:
+		return fmt.Errorf("saved: ServeOptions.Idle is %v: want a positive time", o.Idle)
+	case o.EventAge < 0:
+		return fmt.Errorf("saved: ServeOptions.EventAge is %v: want a positive time", o.EventAge)
+	case o.EventCount < 0:
+		return fmt.Errorf("saved: ServeOptions.EventCount is %d: want a positive number", o.EventCount)
+	}
+	return nil
 }
 
 // A Service serves objects by key at one node.
@@ -74,9 +95,9 @@ var services sync.Map // of *vatwork.Node: *Service
 
 func (s *Service) start(ctx context.Context, o ServeOptions, kinds []AnyKind) (err error) {
 	node := s.node
-	o.Logger, o.Idle = cmp.Or(o.Logger, node.Logger()), cmp.Or(o.Idle, time.Minute)
-	if o.Idle < 0 {
-		return fmt.Errorf("saved: ServeOptions.Idle is %v: want a positive time", o.Idle)
+	o.Logger = cmp.Or(o.Logger, node.Logger())
+	if err := o.complete(); err != nil {
+		return err
 	}
 	storage.LogTo(o.Logger, o.Shared)
 	if s.kinds, err = byName(kinds); err != nil {
@@ -121,7 +142,7 @@ func byName(kinds []AnyKind) (map[string]*activation.Kind, error) {
 func (s *Service) config(o ServeOptions) keyed.Config {
 	member := s.node.Member()
 	return keyed.Config{
-		Name: s.node.Name(), Database: o.Shared, Kinds: s.kinds, Idle: o.Idle, Log: o.Logger,
+		Name: s.node.Name(), Database: o.Shared, Kinds: s.kinds, Idle: o.Idle, Log: o.Logger, EventAge: o.EventAge, EventCount: o.EventCount,
 		Find: func(ctx context.Context, id string) (storeapi.Host, error) {
 			return vatwork.Lookup[storeapi.Host](ctx, s.node, storeapi.HostName(id))
 		},
@@ -290,7 +311,7 @@ func StartWrite(ctx context.Context, changes ...Change) error {
 // changes that are lost.
 func Sync(ctx context.Context) error { return keyed.Sync(ctx) }
 
-// A Change is a part of a [Write]: [Recipe], [Entries] or [Wake].
+// A Change is a part of a [Write]: [Recipe], [Entries], [Emit] or [Wake].
 type Change = keyed.Change
 
 // Recipe replaces the recipe, as [SetRecipe] does.

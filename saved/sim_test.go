@@ -36,8 +36,8 @@ var (
 )
 
 // TestSim has nodes join, leave, crash, hang and lose their database, while objects by key are called. All of it runs in one process and in fake
-// time, with the code of package postgres and a server in memory. No acknowledged write or time to wake is lost, no call runs twice, and in the end
-// all calls are answered and the slots are even.
+// time, with the code of package postgres and a server in memory. No acknowledged write or time to wake is lost, no call runs twice, no event
+// is missing, repeated or out of order, and in the end all calls are answered and the slots are even.
 func TestSim(t *testing.T) {
 	for i := range *runs {
 		if t.Failed() && *stop {
@@ -294,6 +294,7 @@ func (s *sim) run() {
 	}
 	random := rand.New(rand.NewPCG(s.rand.Uint64(), 0))
 	callers.Go(func() { s.callTallies(random) })
+	finishFollowers := s.startFollowers()
 	for range 1 + s.rand.IntN(4) {
 		time.Sleep(s.upTo(time.Second))
 		s.disturb()
@@ -316,6 +317,7 @@ func (s *sim) run() {
 	}
 	<-answered
 	s.awaitWoken()
+	finishFollowers()
 	s.end()
 	s.checkTallies()
 }

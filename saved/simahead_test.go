@@ -37,6 +37,7 @@ func (x *simTally) Say(ctx context.Context, name string) (uint32, error) {
 	x.Said++
 	x.Title = name
 	changes := []saved.Change{saved.Recipe(x.Recipe), saved.Entries(saved.Entry{Key: lineKey(x.Said), Value: []byte(name)})}
+	changes = append(changes, saved.EmitBytes([]byte(name)))
 	if rand.IntN(10) == 0 {
 		return x.Said, saved.Write(ctx, changes...)
 	}

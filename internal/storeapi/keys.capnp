@@ -14,6 +14,43 @@ interface Host {
 
   changed @2 ();
   # Says that a slot has become free. The node then looks at once, and not only when it is time to.
+
+  events @3 (kind :Text, key :Text, from :List(Position)) -> (parts :List(Part));
+  # Returns the next events of a kind in some of the given slots: those of one object, or of all if key is empty. If there are none, it waits up to
+  # a second. Fails as disconnected if the node lacks one of the slots.
+}
+
+struct Position {
+  slot @0 :UInt16;
+  after @1 :Int64;
+  # The number of the last event that the follower has seen there. -1 asks only for the Bounds, as after and last of a Part.
+}
+
+struct Part {
+  # The events with numbers greater than after, up to last. If after is greater than in the Position, those in between are gone.
+
+  slot @0 :UInt16;
+  after @1 :Int64;
+  last @2 :Int64;
+  events @3 :List(Event);
+}
+
+struct Event {
+  # Also an entry on disk.
+
+  number @0 :Int64;
+  # Counts the events of a kind in a slot, from 1 and without gaps.
+  time @1 :Int64;
+  # In nanoseconds since 1970.
+  key @2 :Text;
+  data @3 :Data;
+}
+
+struct Bounds {
+  # An entry on disk. The feed of a kind in a slot has the events with numbers greater than removed, up to last.
+
+  removed @0 :Int64;
+  last @1 :Int64;
 }
 
 interface Slot {

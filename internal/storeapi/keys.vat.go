@@ -47,6 +47,20 @@ func (x Host) Changed(ctx context.Context) error {
 	return r.Err()
 }
 
+// Returns the next events of a kind in some of the given slots: those of one object, or of all if key is empty. If there are none, it waits up to
+// a second. Fails as disconnected if the node lacks one of the slots.
+func (x Host) Events(ctx context.Context, kind string, key string, from []Position) (parts []Part, err error) {
+	c := ref.Begin(ctx, x.Ref, &host_events, capnp.ObjectSize{PointerCount: 3}, len(kind)+len(key))
+	p := c.Params()
+	p.SetText(0, kind)
+	p.SetText(1, key)
+	ref.SetStructs(p, 2, from)
+	r := c.Wait()
+	defer c.End()
+	parts = ref.Structs[Part](r, 0)
+	return parts, r.Err()
+}
+
 // HostServer has the methods of an object.
 type HostServer interface {
 	// Returns who has the slots. slots has a value for each: the place of its node in nodes, counted from 1, or 0 if nobody has it. version grows when
@@ -56,6 +70,9 @@ type HostServer interface {
 	Enter(ctx context.Context, kind string, slot uint16) (slotResult Slot, err error)
 	// Says that a slot has become free. The node then looks at once, and not only when it is time to.
 	Changed(ctx context.Context) error
+	// Returns the next events of a kind in some of the given slots: those of one object, or of all if key is empty. If there are none, it waits up to
+	// a second. Fails as disconnected if the node lacks one of the slots.
+	Events(ctx context.Context, kind string, key string, from []Position) (parts []Part, err error)
 }
 
 // NewHost returns a reference to a new object, which runs its calls one at a time.
@@ -101,6 +118,22 @@ func HostMethods(all []ref.Method, s HostServer) []ref.Method {
 		ref.Handle(&host_changed, func(ctx context.Context, _ *ref.Incoming) error {
 			return s.Changed(ctx)
 		}),
+		ref.Handle(&host_events, func(ctx context.Context, c *ref.Incoming) error {
+			p := c.Params()
+			kind := p.Text(0)
+			key := p.Text(1)
+			from := ref.Structs[Position](p, 2)
+			if err := p.Err(); err != nil {
+				return err
+			}
+			parts, err := s.Events(ctx, kind, key, from)
+			if err != nil {
+				return err
+			}
+			r := c.Results(capnp.ObjectSize{PointerCount: 1}, 0)
+			ref.SetStructs(r, 0, parts)
+			return r.Err()
+		}),
 	)
 }
 
@@ -108,7 +141,94 @@ var (
 	host_owners  = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 0, InterfaceName: "keys.capnp:Host", MethodName: "owners"}
 	host_enter   = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 1, InterfaceName: "keys.capnp:Host", MethodName: "enter"}
 	host_changed = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 2, InterfaceName: "keys.capnp:Host", MethodName: "changed"}
+	host_events  = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 3, InterfaceName: "keys.capnp:Host", MethodName: "events"}
 )
+
+type Position struct {
+	Slot uint16
+	// The number of the last event that the follower has seen there. -1 asks only for the Bounds, as after and last of a Part.
+	After int64
+}
+
+func (*Position) CapnpSize() capnp.ObjectSize { return capnp.ObjectSize{DataSize: 16} }
+
+func (x *Position) ReadCapnp(r ref.Reader) {
+	x.Slot = r.Uint16(0)
+	x.After = r.Int64(8)
+}
+
+func (x *Position) WriteCapnp(w ref.Writer) {
+	w.SetUint16(0, x.Slot)
+	w.SetInt64(8, x.After)
+}
+
+// The events with numbers greater than after, up to last. If after is greater than in the Position, those in between are gone.
+type Part struct {
+	Slot   uint16
+	After  int64
+	Last   int64
+	Events []Event
+}
+
+func (*Part) CapnpSize() capnp.ObjectSize { return capnp.ObjectSize{DataSize: 24, PointerCount: 1} }
+
+func (x *Part) ReadCapnp(r ref.Reader) {
+	x.Slot = r.Uint16(0)
+	x.After = r.Int64(8)
+	x.Last = r.Int64(16)
+	x.Events = ref.Structs[Event](r, 0)
+}
+
+func (x *Part) WriteCapnp(w ref.Writer) {
+	w.SetUint16(0, x.Slot)
+	w.SetInt64(8, x.After)
+	w.SetInt64(16, x.Last)
+	ref.SetStructs(w, 0, x.Events)
+}
+
+// Also an entry on disk.
+type Event struct {
+	// Counts the events of a kind in a slot, from 1 and without gaps.
+	Number int64
+	// In nanoseconds since 1970.
+	Time int64
+	Key  string
+	Data []byte
+}
+
+func (*Event) CapnpSize() capnp.ObjectSize { return capnp.ObjectSize{DataSize: 16, PointerCount: 2} }
+
+func (x *Event) ReadCapnp(r ref.Reader) {
+	x.Number = r.Int64(0)
+	x.Time = r.Int64(8)
+	x.Key = r.Text(0)
+	x.Data = r.Data(1)
+}
+
+func (x *Event) WriteCapnp(w ref.Writer) {
+	w.SetInt64(0, x.Number)
+	w.SetInt64(8, x.Time)
+	w.SetText(0, x.Key)
+	w.SetData(1, x.Data)
+}
+
+// An entry on disk. The feed of a kind in a slot has the events with numbers greater than removed, up to last.
+type Bounds struct {
+	Removed int64
+	Last    int64
+}
+
+func (*Bounds) CapnpSize() capnp.ObjectSize { return capnp.ObjectSize{DataSize: 16} }
+
+func (x *Bounds) ReadCapnp(r ref.Reader) {
+	x.Removed = r.Int64(0)
+	x.Last = r.Int64(8)
+}
+
+func (x *Bounds) WriteCapnp(w ref.Writer) {
+	w.SetInt64(0, x.Removed)
+	w.SetInt64(8, x.Last)
+}
 
 // The objects of one kind in a slot, for one visitor.
 type Slot struct{ ref.Ref }
@@ -221,32 +341,37 @@ func RegisterSchema(to *schemas.Registry) {
 }
 
 const capnp_schema = `
-eNqUWGtsHNX1P+fOPu21d8djREBBi4EAMX872MR/mm3QriHGocTE40ALKZG89t7Yg9czy8zYwVJaE5qQgAiiQGmSYgQfmghRNS2CSkRVqiRqCapSqWrVqi/l
-IWgaRNKIqKRJk0517+w89mnzyeu5Z875ndfvnDt3pkKZQFfTWAyI/FIwZD1aeHDu8N4LJwGDQKS+0HppSeg2EKzH++nmaxe98gqIjYInBCh9EHpG6gqFAaSO
-0IfSD9kv643Xr5z44tRvngU5gQgQYKdnQ58DSm+F0oBWcN+iTMfm83PF8yBhAr8MXwaUTob2A1rn9L/e/eaero8cAWQC90Q+BZTeD28CtK69b+zPP7+64wyI
-Cfd8JsIsdETSgP+5cnG5uOngv/lpwD68DAHrjd9t6G/7+7F/gHtw10yEIAQsZbjv+JnXZy9U+HdD9BlpMsIklUgYpWiUObhhF7n5v2uvveQ3L0dPAUrBKHNw
-zVXlu+qlj475z3dGGfxefr7v41N9+xYP7/ZwSDujDOC+LRtS79xx7KAP4M4oB/j5a3ctWfng8Iu+V56LnoKAdXj92je/CH/yvO9gW/RTCFivLr9+/YqjK7f5
-QRziIKc4iF3npO5fHej+S0mQH2hgKH8aZUG+ZvW3UxPxPx0GDAGRsHFEWtGwXZpruBuIdfqF3Yu3ppV3QYwJniCgNND4snS2gak607BdWtHIwtW971DXsts+
-/BGILQ7Evkbm7uXhX++ODH+2wz7gCO7a1kgQUOppZBiPXuz58aL2r3/iFzjU2MAEprjAO3OLj2z5zoaP/QLBWAsT+IAL9IlXOv7/9uefrQDaE9sjXWXwpEuN
-/VJbjAE93xLruenWN8+AKLnaJmPcXFuMaVv00EPH+y+e+L4twPPzJLMWsN47cv7cN5fs3wVyDH2hCwo8U00vSwqzINHYaUBLCR95fsJKXWDCxCds13nzHmmm
-if2aamLNEHrtaNP+5hescs08jjT+rtTRzHAsbU4ioPW3f3VY5I/RAyDGKmBck9gjPRLnxRpnmvtPb//DiXWHTlbEhiZeloIJJoiJ7ZLMflm/fXr/3hfb3jvk
-i7Q0l2AtJydYaOIvWeat/zy+F+QWr5yWiqypdyZYOb31jTGz6RdffcafKiryZF8n8lweuK//s/vnfl/UwKP7lsij/wgX+L+t+fvP/mT5D8p844F4u2WPtFtk
-v74n8hCrJtXVbJ4sM0xNp9mCsmyCzhido/FsQS3IEUQfp0XbfQQQbI+v1gwzvi6vmZb9TrYAglpwdQrlOpnK1GrNQHMQUY4JQR8JosN2opwCIvaF0eM3dHhM
-XNENROwII3Goy8dVbfcCEa8Jp7VNKtWNDCYpw5HB2dHxrDpGcxkcRHSRhm0oJjhoa4E1O22Ftwxm9eykAXJACAAEEEBsageQIwLKrQTjBqUqRoFgFDwrpFxH
-kitxQxSc1+oQNabypgEgx1y7fd0AckZA+XGCImIrKwPxMfbwYQHlAkEkrUgAxMl7AeRxAWWTYFLVctTAZsBBATEGhP1MGnnNdB+G7Yez01Q3FG1+b4bSNjjX
-nUBtd3gybknbQZQjri9LWQxvEVC+k6DjSgd7druA8nKC8QlFzXG4McA4g8thhqvBsm0MZuMLjbH9ghPimpllRkWv9AFRrG1+iCZLg1LHfrEyndKCSp2ORDFw
-X0ap7RYaFSVfJmHUb4F1ec3u1wTvV2emozO8xSfbgYiU9aszr9GZz+JjrCcHwkjcwYzOIBZ72Xs9YRTcEYzOrGVVQcQbwnGtQNUMzuZpdlpRxzIYz9ONZgbj
-DF9pP4dsqOa8zpidTKnTif6c3+TlPDxBZ5yiK0mKT0FWD/szEpjHoNMsfospz2JaG3mCjprYEhAAsaWm2SFqxBdQXvyFYtiql1eJxMLKq+SVivKKVJcwFpAR
-llWXG6uAZKcLDzeXd7mpurqKMNbRx/6vVi/dXvaS2Y0m1WtXjK1i4S5webdiqrBlxmPLexjJf0VAeRWxG6OM42fHs8aAplNEIIg10bkRMbLTNLfMyJJpmmPY
-+P9MXlAL8o2IvqV2RbdvcexJedud2NXtbW9iR8rbzsSlQ77la2nKt10t6fatLm2p5DoWnfRaXRlT1OTDVJ800gPUHNdy1hDdSHWqjgLS9FreN8ne3KSiptco
-hklzcgSJdeKOmZsTs28fBDlBsPdGtN5f1Xwr/uzOkyAvJti7ksUHRPya7W+2oDBejwF04RBaY4o5PjXSORrQJpdNZ81Nmj7h/nXiw99CBcByIgThglpw4yeU
-x4+Fm7kEwOg0wunU2fnR2fHFLrbiLGF06mz16Gzv4nWMTpvCyYKuTdMMzuqUV5DNhI4ddAwhdbEEamHp5Krc3nPOSbmAQxALVViN7Yb4EoPyIoKWoYypWXNK
-B6TYBASbwHMgWqGsSCQlka9muxiPaquan2oNOqpTs8KuUFMRuH4H57XtLWwLJfo69l2SrVdUvENQZUUV4EXl3M/QuYeJItupg+G0Tqe1iWr1wnQIilrXT7sT
-O20d88U4p4xRo0aMqyqCL2HbjXE9vQuKHacVuyETriPZ9QDysIDyZo9lZxjLmgLKTxMUCdr79bfYCHhKQHkrQVEgrSgAiFuY5GYB5V0ELZ2OKgWFqiCYFbxM
-nyooOjUwCASDgMl8doTmnRkyO8mpzn0p4fEpIHtYmj/mxzyucu7EnH31cq8SIwDyKgHlQXaVCNi+DjAPVgsoP+xdJWQ2edYIKD9KirfGjdlRCNMHcs41YVbT
-c4qazTv7eVzNTlJ3JJagZVAELVcXLuf4OFVHKUPc6iIuibmTnS2pYsx3eIi3MS+eFlB+wZec55jgVgHllwiKAaEVAwDiTubbDgHlVwkmTVYRmPBmGSAmwG3b
-YkHPjuo0a9Kck7y0xmvPOY7rmlZZ/Oj4lWTDi9ZvambOuSi72WovXvzW+Hx/IOVLISk6P3CTl8KSK1SaV6RLuiWLbikjjDxBhVGzLkg+dP3jzPn6gc5nDrGr
-3RlnzocNdD5giNel+DiL5xXDzGBtcmJmUK07eziSTqbIuf/V39TKU0PKlSTnn3c+cefS51/V1hcvsas8EullJblSQHk1p4biEiNQX5e7G5Dd5RXLWy3A7r47
-P+IiPzp3cV+crvfiJCi5irqIVugocnedwVwiXu2m7c/NRm1KzVW4KtTUA3Wrky+DNuH5uJ11y+MCyuO+FqJsNcnZ307cFpps9z6eiIJg88eTLIN5m2jKZ5zu
-baWY8DZemz9KmnB2XMvnqF4+EUqrnsEXaO5/AQAA//9+GiHv
+eNqUWH9wFOX5f5/dOzYHyd1tNuGHg98TBJRoggnw9et9ce4SiYASyQarQmUmm9xLsuZu99hdgsxgQygIMuooiAUqjj9mpIy1VEc7o2NtkZlW2klnGDvt2JYR
+GKnFUWu1arXS7by7++6+9zv+lc3ts8/7eX59nud5r5sQ0qH2hi1RxMk/Ck+x78rfeuTN5z47hyCMOGlcWC+1CkOIt+9egbfNmLl/PxKn8YEQAunyuh1SThAQ
+WqwKAkiROgEh+8knvjn7xfnf3Y/kOABCIQEhSa77FIEUrkshsMNHZ6Zbt31yxHsf5ojAwsjXCKTuuuMI7I+Nv1z/1OH2U1QAiMDTkQ8QSLMiWxDYM24a+tPr
+l/ZcRGLcf38mQk54NJJC8O9vvlwibnnjX87bkPvyaxSyn3x7w4o5f534G/JfLD4T4QCF7PHtl65deeeMRz2FvHPgVKJwIkIQ/fLmzmf6Fzy7mz3wH1MJ4gNT
+iUnPvn3n0kOvJ3cheRpwgYecs9Vpz0gXppKnc1MJ+O5Yl3hHXBknsow3XaW4foe0bhp5+s609xHYTbcNXPxq///sL1Ls+qynYa8k1ztP9UR41azfXJU+Gf9n
+ORQnGvZJNzaQpxsaCAq1v/vdi0+MfVYSUiW6Q3qRCC5+oUEAqSdKQrrhIHflf9bM+Iq1/0D0PAJpVZTYv/qS+qj21akJ9v3pKAnYLuf90ffOdx+d3X8o8Lx0
+OkpCcnR8Q/L5aybeYEJyOuqE5NPHF89fdmv/w8wnE9HzKGS/uX7NU18IF/YyL05FP0Ah+7Ell62/4a1lu1gQ4RgB+aoD4uDHUsevXuv4c0FaPRQjKD+PEp80
+r/xeciT2zpsIpiBO6o4PSPfFdkvnYtcjzn7/wUOzd6bUl5BYzweCJOPi+6T2OFHVGt8t3Uee7I6jJ9oXXfXrHyOxkUJ8IE7M/br/t4fq+j/c475wECw+FecA
+gbQ1TjC+9eXSn8xsueMCKxAWpxKBVx2B54/MPjn+/Q3vsQKryDNIlxyBbvGb1v+9eu/9JUC3ioelTpFguVFcIWHyZH/SWL907oKnLiJR8rW96B6HRaJt5m23
+vbviy7M/cAWc+LxCTgvZL5/85OPvzj9+EMn1wLjOrZ2Jxn3SC85Zx0SSmapwcu+InfyMCHOMsBOCcemw9PNG8vRqIym2KY+/1XA8+qBdrNnx47Gml6RNEsGR
+kxKAwD7zeavN/THyGhLrS2Csaz4sHWpykrWJaF7x/u4/nF174lyJb44175NWNRPB7ubd0gHyZJ/efvy5h+e8fILxtHSumXDCgWbimtgjtrXg7+8+h+TGIJ1y
+0wkpnG4m6fT0nUNWwy/+fwcbqmPTnWBvmO7E8rWbVnx485Hfexoc716Y7nj/kCNw7c7szR/9dMkPi2xzHPHRjMPSmenk6Z3pjos1CxuakuUWmZZuYCWvLhrB
+W822wZiS1/LyTACGxhe2BJQlzr8l4CRxfkvAOeKcjoBTxMuTDGnMaomt1E3L7tVN1VJ1DSEU61UMK9E9ijUr1aVv1jJmbG1Wt2wXhZJHvJb3UfLFKAnI5Erd
+BKsXQI7zYaaRAO0Y4qYk4kQsQNAjgPYCcV0H4sQeAThK/wzfd3YhTlwqAO8zPVBKFxcSnZcLKX2Lhg0zDQlMMKZhbHBY0YZwJg0pTIwy09AL4JsjuHgtRE2q
+ZJHV5mqe16sYSs5EcogPIRQChMSGFoTkOh7kJg5iJsYaRBAHERScwhXrSDhKfD+Ga57ah83NWctESK73z+3uQEhO8yDfzYEI0ESyj/gPybfzIOc5AK4JOITE
+XBdC8jAPssVBQtMz2IQogl4eoB5x5DFhZnXL/1FwfxwbxYap6rWt6Uu54HxzQpXNcaIyL+U6Ua7zbVlIfDiPB/k6DqgpreS3q3mQl3AQG1G1jAO3HkGMwHVg
+CuVguWf0KrHJ+tj9gLq4YmTJoWJQPQhArHx8H04UOqXK+V6K0tRCpTqphOe4b6PUNQtMX2mkvIQ5iRJwK8gvASYVW7xUXM2k4qq5CMnLeZB7ORA5Lxd7iORK
+HuRMUVCFEbzVD/BGQ8/RdIwHJIeA/FjG5R6uyZeV90VQVkzQO7ygz+MgkVeMoDDiAcPWQFJSEuWZslc3Ew7xErYsXwy+N1s7mGpgCyChbLSwQWZ9CDOQwNWv
+WoKqa7VwKAZlbIpBIRju5kEeZjBggqGfBznLRFQlkhmPcfgm4AnjJD3G2VkVbCyrmBb9x+PnwNl+BytydthFXIOzu0cxrxUblSxnVEtgFGVMdW5gk8iDZ1RL
+QKMpbXNugDHEUnOY/lOQyRnFUqABcdBQFBunxSJUIzJd+mZBy5hF+dFVLj8YthwzcE4fxZmyfi5A4bR4qJWna7M629HpHgF0YRA3tdCOTncEoDuBuK7L6+j+
+MgB0+Bc7W2hHp2M/0PmeVAHp6DE9j7U0jGWxMqpqQ2mIZfFGKw0xgq+wmU9xodZIDCLRRpRSvmBrf25A+GwYCwqdUaAYAks4oRoHUlpgT0wGJ6b0gXvwoAWN
+IR4BNFY8tg+bsUn0FucDz23le0uBxOR6S8EnJb2lrryEOYmIkKj6DF4GJHk7eXc78j4Ll1dX4sYq+sj/5fKlI4ieR20VM8ZVMXkTHHk/Y8p0h3QwKt1IGOH/
+eJCXc25hFA14Y8OK2aMbGABxABXR+R4xlVGcWWQq3CjOEGzO/0Se1/LyFQDMIn1DB7OsLk0GG6XY3hFsjGJrMtgIxYV9zMK3MMlsdPM7mHVpTjKxlngntcZQ
+h1QtcTs2cmaqB1vDesbuwxuxgbVBBDi1xqmbRGcmp2qp1app4YxcB5x99pqtV8bHjr2B5DgHnVeA/cry6AL42XXnkDybg85lxD9IhFtce5W8SlpNPULt0Af2
+kGoNbx5oGwzpuUWjirVFN0b8v9Q/zlegImRTDyEhr+V9//HF/iPuJiYh5FJ6mLlnAHqvILaTJWg+oVN6kwD0xkCcRei0QUjkDX0UpwnVOxnkMiE9B+hBgH0s
+oUpY2hxVfu3R91yxACWIySosx3Z9zgYD8kwObFMd0hRrs4EA+x2S6oqUKPOIpMDz5c72/FFuT2Op1sSDBrZKzuUrKkK+3eGaZ5cdK6sSfZXzfZKtllROhYAz
+R4acpKJ3QkDvfkSRbMhhIWXgUX2kXL4QHbyqVbXTrcQ2V0ctH2fUIWxW8HFZRehbnO37uJreSfnOoRW3IJlRcb03FW4LWHYrYVmLB3k7GX/BHRXvIy3gXnfU
+FXnOHRXHieQ2HuSDHNgGHlTzKtYQb5XwMr43rxrYpLNZIqsM4CztIWM5h+qYkdjnU28kLogfsaOGqQ53QoaYyixvA8yeBiHX1p4ub0+7PZiKZdJ5VvMg38V5
+N1UblUEk4FUZekcwphsZVVOydNyPaUoO+y2xAC2BwuuZqnAdjo9hbRATxE0+4gKf0+iMJz2f7wkQ7yJWbOdBfpAJzgNEcCcP8iMciCG+CUIIiQ8R2/bwID/G
+QcIiGQHxoJchgDjyy9ZL6LFBAytWMGWndCf36OuYoeulyQ/UrgRpXrh6UZPj3MG71qqdLLdqzw1CWLBqp5yM9Em3YNAtZISBezA/aFUF6TRdtp3RG1egV6ti
+ewttZ/QyFeilqTgr6bSzWFY1rTRUJidyDGhVe4+DpI0oopc/1Se14tBwxUoStfsdI05vfNhRbb23ky0PSKSTpOQyHuSVDjV4QwyPmSr3JyC3ykuGt0qA/Xm3
+NmKPH+lFHOOnywI/8WqmJC8iJTo87q7SmAvEy12zsbHZ6GykxabyFfWgqtnpDIMu4dW6BuhjVn5aQuzKL/Le5cYmEsGsSzTFPc4IplKIBxOvyx8FRTg2rGcz
+2CjuCIVZT+DzOPPfAAAA//97mYit
 `

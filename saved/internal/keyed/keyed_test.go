@@ -53,6 +53,7 @@ func serve(t *testing.T, db database.Database, idle time.Duration) (s *Service, 
 	node := nodetest.New(t).Start("one")
 	s, err := Start(t.Context(), node.Vat(), Config{
 		Database: &home.SoleOwner{Database: db}, Kinds: map[string]*activation.Kind{"room": rooms}, Idle: idle, Log: node.Logger(),
+		EventAge: time.Hour, EventCount: 1000,
 		IsMember: func(transport.VatID) bool { return true }, Failed: func() []string { return nil }, Withdraw: func() {},
 	})
 	if err != nil {

@@ -11,6 +11,7 @@ import (
 	"capnproto.org/go/capnp/v3/exc"
 
 	"github.com/vatwork/vatwork/internal/gate"
+	"github.com/vatwork/vatwork/internal/storeapi"
 	"github.com/vatwork/vatwork/saved/database"
 	"github.com/vatwork/vatwork/saved/internal/activation"
 	"github.com/vatwork/vatwork/saved/internal/commit"
@@ -20,11 +21,13 @@ import (
 
 // This file is for the methods of an object. Package saved exports these functions, and describes them.
 
-// Bounds of the entries of an object.
+// Bounds of the entries and events of an object.
 const (
 	MaxEntryKeyBytes = 64
 	MaxEntryBytes    = 1 << 20
 	MaxEntries       = 1000
+	MaxEventBytes    = 64 << 10
+	MaxEvents        = 1000
 )
 
 // methodOf returns the activation and the object by key whose method runs with ctx.
@@ -160,6 +163,7 @@ type Changes struct {
 	object  *object
 	own     database.Entry // with the recipe; zero if that does not change
 	entries []database.Entry
+	events  []storeapi.Event
 	ended   func(error)              // may be nil
 	wake    func(now due) (next due) // nil if the time to wake does not change
 }
@@ -188,6 +192,23 @@ func Entries(entries ...database.Entry) Change {
 			}
 			c.entries = append(c.entries, database.Entry{Key: ownEntries + c.object.id + e.Key, Value: e.Value})
 		}
+		return nil
+	}
+}
+
+// Emit adds the event that encode returns.
+func Emit(encode func() ([]byte, error)) Change {
+	return func(c *Changes) error {
+		data, err := encode()
+		switch {
+		case err != nil:
+			return err
+		case len(data) > MaxEventBytes:
+			return fmt.Errorf("saved: an event of %d bytes: at most %d are allowed", len(data), MaxEventBytes)
+		case len(c.events) == MaxEvents:
+			return fmt.Errorf("saved: too many events in one write: at most %d are allowed", MaxEvents)
+		}
+		c.events = append(c.events, storeapi.Event{Time: c.object.slot.service.clock.Now().UnixNano(), Key: c.object.key, Data: data})
 		return nil
 	}
 }

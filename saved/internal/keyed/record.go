@@ -16,7 +16,7 @@ import (
 	"github.com/vatwork/vatwork/vat"
 )
 
-// Prefixes of entries in a slot, besides storage.Objects. The id of the object follows.
+// Prefixes of entries in a slot, besides storage.Objects and those of package feed. The id of the object follows.
 const (
 	ownEntries = "e" // then its key
 	wakeTimes  = "t" // when the object is woken
@@ -139,7 +139,11 @@ func (r *record) start(ctx context.Context, c *Changes) (*commit.Write, error) {
 	if err := r.finishRemoving(ctx); err != nil {
 		return nil, err
 	}
-	r.slot.writes.Add(w)
+	if len(c.events) == 0 {
+		r.slot.writes.Add(w)
+	} else if err := r.slot.feeds[r.kind.Name].Append(ctx, w, c.events); err != nil {
+		return nil, unreadEntry(err)
+	}
 	r.latest, r.isKept = w, true
 	r.ahead += w.Size()
 	if c.wake != nil {

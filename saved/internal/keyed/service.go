@@ -37,6 +37,9 @@ type Config struct {
 	Idle     time.Duration // without calls, after which an object is shut down
 	Log      *slog.Logger
 
+	EventAge   time.Duration // see saved.ServeOptions
+	EventCount int64
+
 	Find     func(ctx context.Context, node string) (storeapi.Host, error) // returns the Host of another node
 	IsMember func(transport.VatID) bool                                    // of the cluster
 	Failed   func() []string                                               // see slots.Config
@@ -86,7 +89,8 @@ func Start(ctx context.Context, v *vat.Vat, c Config) (*Service, error) {
 	s.slots.Start(s.running)
 	context.AfterFunc(s.running, s.clock.Serve(s))
 	s.tasks.Go(func() { s.keepWaking(s.running) })
-	s.tasks.Go(func() { s.sweep(s.running) })
+	s.tasks.Go(func() { s.every(s.Idle, s.sweep) })
+	s.tasks.Go(func() { s.every(min(s.Idle, time.Minute), s.trimFeeds) })
 	return s, nil
 }
 
@@ -105,19 +109,24 @@ func (s *Service) Leave() error {
 	return err
 }
 
-// sweep shuts down idle objects until ctx ends.
-func (s *Service) sweep(ctx context.Context) {
-	tick := time.NewTicker(s.Idle)
+// every calls f again and again, until the node has left all slots.
+func (s *Service) every(interval time.Duration, f func(context.Context)) {
+	tick := time.NewTicker(interval)
 	defer tick.Stop()
 	for {
 		select {
-		case <-ctx.Done():
+		case <-s.running.Done():
 			return
 		case <-tick.C:
+			f(s.running)
 		}
-		for _, x := range s.slots.Slots() {
-			x.sweep()
-		}
+	}
+}
+
+// sweep shuts down idle objects.
+func (s *Service) sweep(context.Context) {
+	for _, x := range s.slots.Slots() {
+		x.sweep()
 	}
 }
 
@@ -175,12 +184,11 @@ func (s *Service) Owners(ctx context.Context, seen uint64) (nodes []string, slot
 
 // Enter implements storeapi.HostServer.
 func (s *Service) Enter(ctx context.Context, kind string, number uint16) (storeapi.Slot, error) {
-	caller := vat.Caller(ctx).ID
-	isLocal := caller == s.vat.ID()
-	if !isLocal && !caller.IsTwoParty() && !s.IsMember(caller) { // Those without an identity, such as vatnode, come through the control socket of a node.
-		return storeapi.Slot{}, exception.Failed("only members of the cluster reach objects by key: ask one for a reference")
+	k, err := s.admit(ctx, kind)
+	if err != nil {
+		return storeapi.Slot{}, err
 	}
-	slot, err := s.enter(kind, int(number), isLocal)
+	slot, err := s.enter(k, int(number), vat.Caller(ctx).ID == s.vat.ID())
 	if err == nil { // The caller may be gone already. Then the session would last until the next garbage collection.
 		context.AfterFunc(ctx, func() {
 			vat.ToClient(s.vat, slot).Release() // waits for the turn that ends ctx, and returns the slot to the caller
@@ -190,20 +198,33 @@ func (s *Service) Enter(ctx context.Context, kind string, number uint16) (storea
 	return slot, err
 }
 
-func (s *Service) enter(kind string, number int, isLocal bool) (storeapi.Slot, error) {
-	k := s.Kinds[kind]
-	if k == nil {
-		return storeapi.Slot{}, exception.Disconnected("node %s serves no objects of the kind %q", s.Name, kind)
+// admit returns a kind, if the node serves it to the caller of the method with ctx.
+func (s *Service) admit(ctx context.Context, kind string) (*activation.Kind, error) {
+	caller := vat.Caller(ctx).ID
+	if caller != s.vat.ID() && !caller.IsTwoParty() && !s.IsMember(caller) { // Those without an identity, such as vatnode, come through the control socket of a node.
+		return nil, exception.Failed("only members of the cluster reach objects by key: ask one for a reference")
 	}
-	x, has := s.slots.At(number)
-	if has {
+	if k := s.Kinds[kind]; k != nil {
+		return k, nil
+	}
+	return nil, exception.Disconnected("node %s serves no objects of the kind %q", s.Name, kind)
+}
+
+func (s *Service) enter(k *activation.Kind, number int, isLocal bool) (storeapi.Slot, error) {
+	if x, has := s.slots.At(number); has {
 		if session := x.enter(k, isLocal); session != nil {
 			return storeapi.NewSlot(session), nil
 		}
-	} else if err := s.slots.Err(); err != nil {
-		return storeapi.Slot{}, s.unavailable(err)
 	}
-	return storeapi.Slot{}, exception.Disconnected("node %s does not have the slot %d of the objects by key", s.Name, number)
+	return storeapi.Slot{}, s.lacks(number)
+}
+
+// lacks tells callers that a slot is not here.
+func (s *Service) lacks(slot int) error {
+	if err := s.slots.Err(); err != nil {
+		return s.unavailable(err)
+	}
+	return exception.Disconnected("node %s does not have the slot %d of the objects by key", s.Name, slot)
 }
 
 // unavailable tells callers why a node has no objects.

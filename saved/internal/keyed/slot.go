@@ -14,6 +14,7 @@ import (
 	"github.com/vatwork/vatwork/saved/database"
 	"github.com/vatwork/vatwork/saved/internal/activation"
 	"github.com/vatwork/vatwork/saved/internal/commit"
+	"github.com/vatwork/vatwork/saved/internal/feed"
 	"github.com/vatwork/vatwork/saved/internal/lease"
 	"github.com/vatwork/vatwork/vat"
 )
@@ -25,6 +26,7 @@ type slot struct {
 	number  int
 	ending  atomic.Pointer[ending]
 	writes  commit.Lane
+	feeds   map[string]*feed.Feed // by kind
 
 	mu      sync.Mutex // guards the fields below
 	remote  sessions   // of callers from other vats
@@ -38,6 +40,11 @@ type slot struct {
 func newSlot(s *Service, number int, held database.Held) *slot {
 	x := &slot{Lease: lease.New(held, s.member.Confirm), service: s, number: number, objects: map[string]*object{}, waking: map[string]bool{}}
 	x.writes = commit.Lane{Queue: &s.writes, Held: held, Set: x.Set}
+	x.feeds = map[string]*feed.Feed{}
+	for kind := range s.Kinds {
+		x.feeds[kind] = feed.New(kind, x.Lease, &x.writes)
+		context.AfterFunc(x.Lost, x.feeds[kind].Notify) // Its followers go to the next node.
+	}
 	x.resume()
 	return x
 }

@@ -115,8 +115,7 @@ func (k *Kind) enter(ctx context.Context, slot int, patience time.Duration, trie
 		if err = s.Resolve(ctx); err == nil {
 			return Session{s, node}, nil
 		}
-		deadline, _ := ctx.Deadline() // The vat looks at the clock, and may end a call before ctx.Err returns anything.
-		if t := exc.TypeOf(err); ctx.Err() == nil && time.Now().Before(deadline) && t != exc.Disconnected && t != exc.Overloaded {
+		if isRefusal(ctx, err) {
 			err = &refusal{err}
 		}
 	}
@@ -128,6 +127,13 @@ func (k *Kind) enter(ctx context.Context, slot int, patience time.Duration, trie
 type refusal struct{ error }
 
 func (e *refusal) Unwrap() error { return e.error }
+
+// isRefusal reports whether err, which a node has returned for a call with ctx, makes retries useless.
+func isRefusal(ctx context.Context, err error) bool {
+	deadline, _ := ctx.Deadline() // The vat looks at the clock, and may end a call before ctx.Err returns anything.
+	t := exc.TypeOf(err)
+	return ctx.Err() == nil && time.Now().Before(deadline) && t != exc.Disconnected && t != exc.Overloaded
+}
 
 // complainAfter is how long calls wait for a node before the log says so, and how long it is quiet after that.
 const complainAfter = 20 * time.Second

@@ -1,0 +1,46 @@
+package main
+
+import (
+	"cmp"
+	"context"
+
+	"capnproto.org/go/capnp/v3/exc"
+
+	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/examples/billing/jobapi"
+	"github.com/vatwork/vatwork/saved"
+)
+
+// bill adds each finished job to the books, until it fails. Run it again then: it goes on where the books end.
+func bill(ctx context.Context, node vatwork.Finder) error {
+	books := saved.At[jobapi.Books](node, "books", "all")
+	balance, err := books.Read(ctx)
+	if err != nil {
+		return err
+	}
+	for event, err := range saved.Follow(ctx, node, "job", balance.Cursor) {
+		var job jobapi.Finished
+		if err := cmp.Or(err, event.Read(&job)); err != nil {
+			return err
+		}
+		if err := books.Add(ctx, job.Cents, balance.Cursor, event.Cursor); err != nil {
+			return err
+		}
+		balance.Cursor = event.Cursor
+	}
+	return nil
+}
+
+// books keep the sums and the cursor in one recipe. So each job counts once, whatever crashes, and however many nodes run bill.
+type books struct{ jobapi.Balance }
+
+func (b *books) Read(context.Context) (jobapi.Balance, error) { return b.Balance, nil }
+
+// Add counts a job, unless another follower was faster.
+func (b *books) Add(ctx context.Context, cents uint64, before, after string) error {
+	if before != b.Cursor {
+		return exc.New(exc.Disconnected, "", "the books have another cursor") // vat.Retry starts bill again.
+	}
+	b.Balance = jobapi.Balance{Jobs: b.Jobs + 1, Cents: b.Cents + cents, Cursor: after}
+	return saved.StartWrite(ctx, saved.Recipe(b.Balance))
+}

@@ -1,0 +1,38 @@
+@0xc78b9ab5d5ecf46a;
+# The interfaces of the billing example, and what its nodes keep of each object.
+
+interface Job {
+  start @0 (cents :UInt64, seconds :Float64);
+  # Starts a job that takes some time, and has a price. It can be called again.
+}
+
+struct Status {
+  state @0 :State;
+  cents @1 :UInt64;
+}
+
+enum State {
+  none @0;
+  running @1;
+  finished @2;
+}
+
+struct Finished {
+  # An event of a job.
+
+  cents @0 :UInt64;
+}
+
+interface Books {
+  read @0 () -> (balance :Balance);
+
+  add @1 (cents :UInt64, before :Text, after :Text);
+  # Adds the price of a job, and replaces the cursor. Fails as disconnected unless the books have the cursor before.
+}
+
+struct Balance {
+  jobs @0 :UInt64;
+  cents @1 :UInt64;
+  cursor @2 :Text;
+  # In the feed of all jobs: the sums have all events up to here.
+}

@@ -1,0 +1,51 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"testing"
+
+	"github.com/vatwork/vatwork/examples/billing/jobapi"
+	"github.com/vatwork/vatwork/nodetest"
+	"github.com/vatwork/vatwork/saved"
+	"github.com/vatwork/vatwork/vat"
+)
+
+// TestCrashWhileBilling has two followers bill the same jobs, and kills the node with the jobs and the books halfway through. Each job counts once.
+func TestCrashWhileBilling(t *testing.T) {
+	nodes := nodetest.New(t)
+	host, client := nodes.Start("host"), nodes.Start("client")
+	service, err := serve(t.Context(), host)
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, stop := context.WithCancel(t.Context())
+	var billing sync.WaitGroup
+	defer billing.Wait()
+	defer stop()
+	for range 2 {
+		billing.Go(func() { _ = vat.Retry(ctx, func() error { return bill(ctx, client) }) }) // The slower one may give up.
+	}
+	const jobs = 20
+	for i := range jobs {
+		if i == jobs/2 {
+			if _, err := awaitJobs(ctx, client, 1); err != nil {
+				t.Fatal(err)
+			}
+			nodes.Kill(host)
+			_ = service.Close()
+			if service, err = serve(ctx, nodes.Start("host")); err != nil {
+				t.Fatal(err)
+			}
+			defer service.Close()
+		}
+		job := saved.At[jobapi.Job](client, "job", fmt.Sprint(i))
+		if err := vat.Retry(ctx, func() error { return job.Start(ctx, 1<<i, 0) }); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if got, err := awaitJobs(ctx, client, jobs); got.Jobs != jobs || got.Cents != 1<<jobs-1 || err != nil {
+		t.Errorf("the books have %d jobs for %b cents, want a one for each of %d: %v", got.Jobs, got.Cents, jobs, err)
+	}
+}

@@ -1,0 +1,180 @@
+package saved
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/examples/saved/chat"
+	"github.com/vatwork/vatwork/internal/storeapi"
+	"github.com/vatwork/vatwork/saved/internal/home"
+)
+
+// A loudRoom emits each word that is said.
+type loudRoom struct{ chat.RoomServer }
+
+func (loudRoom) Say(ctx context.Context, text string) (uint32, error) {
+	if text == "remove" {
+		return 0, Remove(ctx)
+	}
+	var events []Change
+	for word := range strings.FieldsSeq(text) {
+		events = append(events, Emit(chat.Recipe{Title: word}))
+	}
+	return 0, Write(ctx, events...)
+}
+
+func serveLoud(t *testing.T, node *vatwork.Node, o ServeOptions) *Service {
+	t.Helper()
+	s, err := Serve(t.Context(), node, o, KindOf("room", chat.RoomMethods, func(context.Context, chat.Recipe) (chat.RoomServer, error) { return loudRoom{}, nil }))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return s
+}
+
+func shout(t *testing.T, node *vatwork.Node, key, text string) {
+	t.Helper()
+	if _, err := At[chat.Room](node, "room", key).Say(t.Context(), text); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// wantWords expects the next events of a feed, as keys and words, and returns the cursor after them. "missed" stands for that error.
+func wantWords(t *testing.T, feed iter.Seq2[Event, error], want ...string) (cursor string) {
+	t.Helper()
+	var got []string
+	for event, err := range feed {
+		var word chat.Recipe
+		if errors.Is(err, Missed) {
+			got = append(got, "missed")
+		} else if err := errors.Join(err, event.Read(&word)); err != nil {
+			t.Fatal(err)
+		} else {
+			got = append(got, event.Key+":"+word.Title)
+		}
+		if cursor = event.Cursor; len(got) == len(want) {
+			break
+		}
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("the feed has %q, want %q", got, want)
+	}
+	return cursor
+}
+
+// twinOf returns another key in the same slot.
+func twinOf(key string) string {
+	for i := 0; ; i++ {
+		if twin := fmt.Sprint(i); storeapi.SlotOf(storeapi.KeyID("room", twin)) == storeapi.SlotOf(storeapi.KeyID("room", key)) {
+			return twin
+		}
+	}
+}
+
+// TestFollow goes on from cursors, after the object was removed and the service has started again.
+func TestFollow(t *testing.T) {
+	ctx, node, twin := t.Context(), start(t, configure(t, "one")), twinOf("a")
+	service := serveLoud(t, node, ServeOptions{})
+	shout(t, node, "a", "one two")
+	ofAll := wantWords(t, Follow(ctx, node, "room", ""), "a:one")
+	ofOne := wantWords(t, FollowKey(ctx, node, "room", "a", ""), "a:one", "a:two")
+	shout(t, node, twin, "three")
+	shout(t, node, "a", "remove")
+	latest, err := Latest(ctx, node, "room", "")
+	if err := errors.Join(err, service.Close()); err != nil {
+		t.Fatal(err)
+	}
+	serveLoud(t, node, ServeOptions{})
+	shout(t, node, "a", "four")
+	wantWords(t, Follow(ctx, node, "room", ofAll), "a:two", twin+":three", "a:four")
+	wantWords(t, FollowKey(ctx, node, "room", "a", ofOne), "a:four")
+	wantWords(t, Follow(ctx, node, "room", latest), "a:four")
+}
+
+// TestFollowLong reads more events than fit into one answer.
+func TestFollowLong(t *testing.T) {
+	node := start(t, configure(t, "one"))
+	serveLoud(t, node, ServeOptions{})
+	var words, want []string
+	for i := range MaxEvents {
+		word := fmt.Sprint(i, strings.Repeat("x", 3*i))
+		words, want = append(words, word), append(want, "a:"+word)
+	}
+	shout(t, node, "a", strings.Join(words, " "))
+	wantWords(t, Follow(t.Context(), node, "room", ""), want...)
+}
+
+// TestFeedRefusals gives writes and followers what they can't use.
+func TestFeedRefusals(t *testing.T) {
+	ctx, node := t.Context(), start(t, configure(t, "one"))
+	first := serveLoud(t, node, ServeOptions{})
+	_, err := At[chat.Room](node, "room", "a").Say(ctx, "fine "+strings.Repeat("x", MaxEventBytes))
+	wantError(t, err, "at most 65536")
+	_, err = At[chat.Room](node, "room", "a").Say(ctx, strings.Repeat("x ", MaxEvents+1))
+	wantError(t, err, "at most 1000")
+	shout(t, node, "a", "one")
+	cursor := wantWords(t, Follow(ctx, node, "room", ""), "a:one")
+	if err := first.Close(); err != nil {
+		t.Fatal(err)
+	}
+	serveLoud(t, node, ServeOptions{Shared: &home.SoleOwner{Database: open(t, t.TempDir()+"/other.db")}})
+	for _, tt := range []struct {
+		feed iter.Seq2[Event, error]
+		want string
+	}{
+		{Follow(ctx, node, "room", cursor), "ahead of the feed"},
+		{Follow(ctx, node, "hall", cursor), "no cursor of this feed"},
+		{Follow(ctx, node, "room", cursor[:len(cursor)-4]), "no cursor of this feed"},
+		{Follow(ctx, node, "room", "?"), "no cursor of this feed"},
+		{FollowKey(ctx, node, "room", "a", cursor), "no cursor of this feed"},
+		{FollowKey(ctx, node, "room", "", ""), "a key of 0 bytes"},
+	} {
+		for _, err := range tt.feed {
+			wantError(t, err, tt.want)
+		}
+	}
+}
+
+// TestOldEvents removes events by number and by age. A follower that has not read them is told, and can go on.
+func TestOldEvents(t *testing.T) {
+	for name, tt := range map[string]struct {
+		ServeOptions
+		kept []string
+	}{"by number": {ServeOptions{EventCount: 2}, []string{"a:three", "a:four"}}, "by age": {ServeOptions{EventAge: time.Nanosecond}, nil}} {
+		t.Run(name, func(t *testing.T) {
+			ctx, node, path := t.Context(), start(t, configure(t, "one")), t.TempDir()+"/objects.db"
+			db := open(t, path)
+			before := serveLoud(t, node, ServeOptions{Shared: &home.SoleOwner{Database: db}})
+			shout(t, node, "a", "one two three four")
+			cursor := wantWords(t, Follow(ctx, node, "room", ""), "a:one")
+			if err := before.Close(); err != nil {
+				t.Fatal(err)
+			}
+			db = open(t, path)
+			tt.Idle, tt.Shared = time.Millisecond, &home.SoleOwner{Database: db}
+			trimming := serveLoud(t, node, tt.ServeOptions)
+			for left := 4; left > len(tt.kept); time.Sleep(time.Millisecond) {
+				left = 0
+				for range db.Range(ctx, storeapi.KeyID("room", "a")[:1]+"froom/", "") {
+					left++
+				}
+			}
+			if err := trimming.Close(); err != nil {
+				t.Fatal(err)
+			}
+			serveLoud(t, node, ServeOptions{Shared: &home.SoleOwner{Database: open(t, path)}})
+			shout(t, node, "a", "five")
+			want := append(tt.kept, "a:five")
+			wantWords(t, Follow(ctx, node, "room", ""), want...)
+			wantWords(t, Follow(ctx, node, "room", cursor), append([]string{"missed"}, want...)...)
+			wantWords(t, Follow(ctx, node, "room", wantWords(t, Follow(ctx, node, "room", cursor), "missed")), want...)
+		})
+	}
+}

@@ -1,0 +1,175 @@
+package feed
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"sync"
+
+	"github.com/vatwork/vatwork/internal/storeapi"
+	"github.com/vatwork/vatwork/saved/database"
+	"github.com/vatwork/vatwork/saved/internal/commit"
+	"github.com/vatwork/vatwork/saved/internal/lease"
+	"github.com/vatwork/vatwork/saved/internal/lock"
+	"github.com/vatwork/vatwork/vat/ref"
+)
+
+// Prefixes of entries in a slot. The name of the feed follows.
+const (
+	bounds = "b" // a storeapi.Bounds
+	events = "f" // then "/" and the number of the event
+)
+
+// A Feed has the events of one kind in one slot.
+type Feed struct {
+	name  string
+	lease *lease.Lease
+	lane  *commit.Lane
+
+	oldest int64 // the time of the first event, or an earlier one; belongs to Trim
+
+	writing lock.Lock       // guards planned and latest; locked before mu
+	planned storeapi.Bounds // if all writes succeed
+	latest  *commit.Write
+
+	mu          sync.Mutex // guards the fields below
+	isKnown     bool       // false at first, and after a write has failed
+	onDisk      storeapi.Bounds
+	recent      []storeapi.Event // the last ones on disk, for followers that keep up
+	recentBytes int
+	watchers    map[chan<- struct{}]bool
+}
+
+// New returns a feed in the slot that has the lease and the lane.
+func New(name string, l *lease.Lease, lane *commit.Lane) *Feed {
+	return &Feed{name: name, lease: l, lane: lane, writing: lock.New()}
+}
+
+func (f *Feed) prefix() string { return events + f.name + "/" }
+
+func (f *Feed) key(number int64) string {
+	return string(binary.BigEndian.AppendUint64([]byte(f.prefix()), uint64(number)))
+}
+
+// loadLocked reads the bounds if they are unknown. The caller holds writing.
+func (f *Feed) loadLocked(ctx context.Context) error {
+	if _, _, isKnown := f.peek(); isKnown {
+		return nil
+	}
+	_ = f.latest.Wait() // The writes after a failed one are dropped.
+	value, err := f.lease.Get(ctx, bounds+f.name)
+	var found storeapi.Bounds
+	if err == nil && value != nil {
+		err = ref.Unmarshal(value, &found)
+	}
+	if err != nil {
+		return err
+	}
+	f.planned, f.latest = found, nil
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.isKnown, f.onDisk, f.recent, f.recentBytes = true, found, nil, 0
+	return nil
+}
+
+func (f *Feed) peek() (onDisk storeapi.Bounds, recent []storeapi.Event, isKnown bool) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.onDisk, f.recent, f.isKnown
+}
+
+// look returns what is on disk.
+func (f *Feed) look(ctx context.Context) (storeapi.Bounds, []storeapi.Event, error) {
+	for {
+		if onDisk, recent, isKnown := f.peek(); isKnown {
+			return onDisk, recent, nil
+		}
+		f.writing.Lock()
+		err := f.loadLocked(ctx)
+		f.writing.Unlock()
+		if err != nil {
+			return storeapi.Bounds{}, nil, fmt.Errorf("the bounds of the feed: %w", err)
+		}
+	}
+}
+
+// Append numbers the events, adds them to w, and adds w to the lane.
+func (f *Feed) Append(ctx context.Context, w *commit.Write, added []storeapi.Event) error {
+	return f.write(ctx, w, added, 0)
+}
+
+// write is like Append. w also removes the events up to the number removed.
+func (f *Feed) write(ctx context.Context, w *commit.Write, added []storeapi.Event, removed int64) error {
+	f.writing.Lock()
+	defer f.writing.Unlock()
+	if err := f.loadLocked(ctx); err != nil {
+		return err
+	}
+	next := storeapi.Bounds{Removed: max(f.planned.Removed, removed), Last: f.planned.Last}
+	var failed error
+	put := func(key string, x ref.Struct) {
+		value, err := ref.Marshal(x)
+		w.Entries, failed = append(w.Entries, database.Entry{Key: key, Value: value}), errors.Join(failed, err)
+	}
+	for i := range added {
+		next.Last++
+		added[i].Number = next.Last
+		put(f.key(next.Last), &added[i])
+	}
+	if put(bounds+f.name, &next); failed != nil {
+		return failed
+	}
+	w.After = append(w.After, f.latest)
+	w.Ended = append(w.Ended, func(err error) { f.ended(next, added, err) })
+	f.lane.Add(w)
+	f.planned, f.latest = next, w
+	return nil
+}
+
+// maxRecentBytes is about how much memory the recent events of a feed take.
+const maxRecentBytes = 16 << 10
+
+func sizeOf(e storeapi.Event) int { return 64 + len(e.Key) + len(e.Data) }
+
+// ended shows followers the outcome of a write.
+func (f *Feed) ended(now storeapi.Bounds, added []storeapi.Event, err error) {
+	defer f.Notify()
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if err != nil {
+		f.isKnown = false
+		return
+	}
+	f.onDisk, f.recent = now, append(f.recent, added...)
+	for _, e := range added {
+		f.recentBytes += sizeOf(e)
+	}
+	for ; f.recentBytes > maxRecentBytes; f.recent = f.recent[1:] {
+		f.recentBytes -= sizeOf(f.recent[0])
+	}
+}
+
+// Watch signals changed after each write, until stop is called.
+func (f *Feed) Watch(changed chan<- struct{}) (stop func()) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.watchers == nil {
+		f.watchers = map[chan<- struct{}]bool{}
+	}
+	f.watchers[changed] = true
+	return func() {
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		delete(f.watchers, changed)
+	}
+}
+
+// Notify signals all who watch the feed.
+func (f *Feed) Notify() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for changed := range f.watchers {
+		lock.Signal(changed)
+	}
+}

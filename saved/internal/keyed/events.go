@@ -1,0 +1,86 @@
+package keyed
+
+import (
+	"context"
+	"math/rand/v2"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/vatwork/vatwork/internal/storeapi"
+	"github.com/vatwork/vatwork/saved/internal/exception"
+	"github.com/vatwork/vatwork/saved/internal/feed"
+	"github.com/vatwork/vatwork/vat"
+)
+
+const (
+	// eventPatience is how long Events waits for news. A follower learns from the empty answer that the node lives.
+	eventPatience = time.Second
+
+	// maxParts is how many slots one answer of Events has.
+	maxParts = 16
+)
+
+// Events implements storeapi.HostServer.
+func (s *Service) Events(ctx context.Context, kind, key string, from []storeapi.Position) ([]storeapi.Part, error) {
+	if _, err := s.admit(ctx, kind); err != nil {
+		return nil, err
+	}
+	if len(from) > storeapi.Slots {
+		return nil, exception.Failed("positions in %d slots: there are only %d", len(from), storeapi.Slots)
+	}
+	ctx = vat.GoUntilShutdown(ctx)
+	feeds, changed := make([]*feed.Feed, len(from)), make(chan struct{}, 1)
+	for i, p := range from {
+		x, has := s.slots.At(int(p.Slot))
+		if !has || x.Lost.Err() != nil || x.Confirm(ctx) != nil {
+			return nil, s.lacks(int(p.Slot))
+		}
+		feeds[i] = x.feeds[kind]
+		defer feeds[i].Watch(changed)()
+	}
+	ready := withNews(feeds, from)
+	if len(ready) == 0 {
+		select {
+		case <-changed:
+		case <-time.After(eventPatience):
+		case <-ctx.Done():
+			return nil, exception.Disconnected("node %s has stopped to wait for events: %w", s.Name, context.Cause(ctx))
+		}
+		ready = withNews(feeds, from)
+	}
+	parts := make([]storeapi.Part, len(ready))
+	var reading errgroup.Group
+	for n, i := range ready {
+		reading.Go(func() (err error) {
+			parts[n], err = feeds[i].Read(ctx, key, from[i])
+			return err
+		})
+	}
+	return parts, reading.Wait()
+}
+
+// withNews returns the indexes of some feeds that have news. It chooses at random, so that busy ones don't keep the others waiting.
+func withNews(feeds []*feed.Feed, from []storeapi.Position) (ready []int) {
+	for i, f := range feeds {
+		if !f.IsQuiet(from[i].After) {
+			ready = append(ready, i)
+		}
+	}
+	rand.Shuffle(len(ready), func(i, j int) { ready[i], ready[j] = ready[j], ready[i] })
+	return ready[:min(len(ready), maxParts)]
+}
+
+// trimFeeds removes old events.
+func (s *Service) trimFeeds(ctx context.Context) {
+	for _, x := range s.slots.Slots() {
+		for kind, f := range x.feeds {
+			if ctx.Err() != nil || x.Check() != nil {
+				break
+			}
+			if err := f.Trim(ctx, s.clock.Now().Add(-s.EventAge), s.EventCount); err != nil && ctx.Err() == nil && x.Check() == nil {
+				s.Log.Warn("old events are removed later", "kind", kind, "slot", x.number, "err", err)
+			}
+		}
+	}
+}
