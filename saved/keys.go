@@ -280,7 +280,7 @@ func Range(ctx context.Context, prefix, after string) iter.Seq2[Entry, error] {
 	return keyed.Range(ctx, prefix, after)
 }
 
-// Remove removes the object whose method runs with ctx: its recipe, its entries and its time to wake. The next call finds a new object, and
+// Remove removes the object whose method runs with ctx: its recipe, its entries and its reminders. The next call finds a new object, and
 // other methods that still run can't write the old one again. If Remove fails, the object may be removed later.
 func Remove(ctx context.Context) error { return keyed.Remove(ctx) }
 
@@ -311,7 +311,7 @@ func StartWrite(ctx context.Context, changes ...Change) error {
 // changes that are lost.
 func Sync(ctx context.Context) error { return keyed.Sync(ctx) }
 
-// A Change is a part of a [Write]: [Recipe], [Entries], [Emit] or [Wake].
+// A Change is a part of a [Write]: [Recipe], [Entries], [Emit], [Wake] or [Reminder].
 type Change = keyed.Change
 
 // Recipe replaces the recipe, as [SetRecipe] does.
@@ -332,7 +332,7 @@ type Waker interface {
 }
 
 // WakeAt makes the method Wake of an object run at the given time of day, or soon after it if no node serves the object then: see [Waker]. ctx must come
-// from a method of the object, such as Wake itself. An object has only one such time: a later call replaces it, and the zero time removes it.
+// from a method of the object, such as Wake itself. A later call replaces the time, and the zero time removes it. For several times, see [Reminder].
 //
 // When WakeAt returns nil, the time is on disk. Wake runs at least once: if its node fails meanwhile, it runs again at the next one. An object needs
 // no memory while it waits.
@@ -340,6 +340,26 @@ type Waker interface {
 // A time that is set while Wake runs, or while it waits to be retried, counts once Wake has succeeded. So Wake can set its next time first, and then
 // do work that may fail.
 func WakeAt(ctx context.Context, at time.Time) error { return Write(ctx, Wake(at)) }
+
+// Bounds of the reminders of an object.
+const (
+	MaxReminders         = keyed.MaxReminders         // reminders with a name that an object has at a time; beyond: the write fails
+	MaxReminderNameBytes = keyed.MaxReminderNameBytes // bytes of the name of a reminder; beyond: the write fails
+)
+
+// Reminder sets the time of a reminder with a name, as a part of a [Write] or [StartWrite]. The zero time removes it.
+//
+//	err := saved.Write(ctx, saved.Reminder("warn", end.Add(-time.Hour)), saved.Reminder("expire", end))
+//
+// The object has to be a [ReminderHandler]. Each name behaves as [WakeAt] describes, and on its own: one that fails is retried, and does not delay the
+// others.
+func Reminder(name string, at time.Time) Change { return keyed.Reminder(name, at) }
+
+// A ReminderHandler is an object that is called at the times that it has set with [Reminder].
+type ReminderHandler interface {
+	// OnReminder runs like any other method of the object, and is retried like Wake.
+	OnReminder(ctx context.Context, name string) error
+}
 
 // Now returns the time for an object by key. ctx must come from one of its methods, or from the function that opens it.
 //

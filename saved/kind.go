@@ -83,13 +83,19 @@ func newKind[S, R any](name string, methods func([]server.Method, S) []server.Me
 	return &Kind[R]{references.Kind{Kind: kind}, form}
 }
 
-// wakeOf returns the method Wake of a server.
-func wakeOf(kind string, server any) func(context.Context) error {
-	if w, is := server.(Waker); is {
-		return w.Wake
-	}
-	return func(context.Context) error {
-		return exception.Failed("saved: WakeAt: the server %T of the kind %q has no method Wake(context.Context) error", server, kind)
+// wakeOf returns a function that calls the method of a server for a reminder. The one without a name is for Wake.
+func wakeOf(kind string, server any) func(ctx context.Context, reminder string) error {
+	return func(ctx context.Context, reminder string) error {
+		if reminder == "" {
+			if w, is := server.(Waker); is {
+				return w.Wake(ctx)
+			}
+			return exception.Failed("saved: WakeAt: the server %T of the kind %q has no method Wake(context.Context) error", server, kind)
+		}
+		if r, is := server.(ReminderHandler); is {
+			return r.OnReminder(ctx, reminder)
+		}
+		return exception.Failed("saved: Reminder: the server %T of the kind %q has no method OnReminder(context.Context, string) error", server, kind)
 	}
 }
 

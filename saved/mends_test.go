@@ -28,12 +28,13 @@ func TestRulesMatter(t *testing.T) {
 		{"calls wait for the disk", "../vat/ref/call.go", "gate.Pass(c.ctx)", "gate.Pass(context.Background())"},
 		{"a write is dropped after a failed one", "internal/keyed/record.go", ", After: []*commit.Write{r.latest}", ""},
 		{"a refused write fails its method", "internal/keyed/method.go", "if err != nil {\n			return nil, err\n		}\n		for i, e", "if err != nil {\n			return nil, nil\n		}\n		for i, e"},
-		{"an unsure write can set a time to wake", "internal/keyed/record.go", "func(error) { r.slot.expect(next.at) }", "func(err error) {\nif err == nil { r.slot.expect(next.at) } }"},
+		{"an unsure write can set a time to wake", "internal/keyed/record.go", "func(error) { r.expect(next, c.reminders) }", "func(err error) {\nif err == nil { r.expect(next, c.reminders) } }"},
+		{"reminders are read again after an unsure write", "internal/keyed/record.go", "		r.schedule = nil\n", ""},
 		{"events are dropped after a failed write", "internal/feed/feed.go", "	w.After = append(w.After, f.latest)\n", ""},
 		{"a feed is read again after an unsure write", "internal/feed/feed.go", "		f.isKnown = false\n", "		f.latest, f.planned = nil, f.onDisk\n"},
 		{"followers get only what is on disk", "internal/feed/feed.go", "	f.lane.Add(w)\n", "	f.lane.Add(w)\n	f.ended(next, added, nil)\n	added = nil\n"},
 		{"only members are members", "postgres/tables.go", "isMember && memberID.MatchString(id)", "isMember"},
-		{"a failed Wake runs again", "internal/keyed/wake.go", "if isWaking || isUnfinished && at.After(d.at) {", "if false && isWaking && isUnfinished {"},
+		{"a failed Wake runs again", "internal/keyed/due.go", "if isRunning || isUnfinished && at.After(d.at) {", "if false && isRunning && isUnfinished {"},
 		{"a reminder comes after a sleep", "../internal/clock/clock.go", "min(t.Sub(c.Now()), lookEvery)", "t.Sub(c.Now())"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

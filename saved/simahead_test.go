@@ -2,7 +2,9 @@ package saved_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"strconv"
 	"strings"
@@ -38,6 +40,10 @@ func (x *simTally) Say(ctx context.Context, name string) (uint32, error) {
 	x.Title = name
 	changes := []saved.Change{saved.Recipe(x.Recipe), saved.Entries(saved.Entry{Key: lineKey(x.Said), Value: []byte(name)})}
 	changes = append(changes, saved.EmitBytes([]byte(name)))
+	if isRemembered(x.Said) {
+		soon := saved.Now(ctx).Add(rand.N(2 * time.Second))
+		changes = append(changes, saved.Reminder(lineKey(x.Said), soon), saved.Reminder(hopeless, soon))
+	}
 	if rand.IntN(10) == 0 {
 		return x.Said, saved.Write(ctx, changes...)
 	}
@@ -60,6 +66,23 @@ func (x *simTally) Say(ctx context.Context, name string) (uint32, error) {
 		}
 	}
 	return x.Said, nil
+}
+
+// isRemembered reports whether a line sets a reminder. Its name is the key of the line.
+func isRemembered(number uint32) bool { return number%4 == 0 }
+
+// hopeless is a reminder that always fails.
+const hopeless = "hopeless"
+
+// OnReminder records that it has run. It may fail before that.
+func (x *simTally) OnReminder(ctx context.Context, name string) error {
+	if name == hopeless || rand.IntN(8) == 0 {
+		return errors.New("not now")
+	}
+	if name > lineKey(x.Said) {
+		x.sim.Errorf("%s has %d lines, and is reminded of %s", saved.Key(ctx), x.Said, name)
+	}
+	return saved.StartWrite(ctx, saved.Entries(saved.Entry{Key: "reminded of " + name, Value: []byte("yes")}))
 }
 
 // Read returns the last line and its number, from memory.
@@ -87,10 +110,16 @@ type simLine struct {
 	name   string
 }
 
-// lines returns what a tally has on disk.
-func (s *sim) lines(key string) map[string]string {
+// entries returns the entries that a tally has on disk.
+func (s *sim) entries(key string) map[string]string {
 	id := storeapi.KeyID("tally", key)
 	return s.server.entriesOf(storeapi.SlotOf(id), "e"+id)
+}
+
+func (s *sim) lines(key string) map[string]string {
+	all := s.entries(key)
+	maps.DeleteFunc(all, func(key, _ string) bool { return key[0] != '#' })
+	return all
 }
 
 // learn checks that a line is on disk, and remembers it for checkTallies.
@@ -145,14 +174,19 @@ func (s *sim) callTally(key, name string, isRead bool) error {
 	return err
 }
 
-// checkTallies expects that all lines are still there that somebody has learned of, and that none is there without those before it.
+// checkTallies expects that all lines are still there that somebody has learned of, that none is there without those before it, and that their
+// reminders have come.
 func (s *sim) checkTallies() {
 	all := map[string]map[string]string{}
 	for _, key := range tallyKeys {
 		all[key] = s.lines(key)
+		entries := s.entries(key)
 		for i := range uint32(len(all[key])) {
 			if all[key][lineKey(i+1)] == "" {
 				s.Errorf("%s has %d lines, but not line %d", key, len(all[key]), i+1)
+			}
+			if isRemembered(i+1) && entries["reminded of "+lineKey(i+1)] == "" {
+				s.Errorf("%s was not reminded of line %d", key, i+1)
 			}
 		}
 	}

@@ -207,12 +207,17 @@ func (c *simCaller) setWakeOnce() {
 	}
 }
 
-// awaitWoken waits until no time to wake on disk has passed.
+// awaitWoken waits until no time to wake on disk has passed, and all reminders with a name have come.
 func (s *sim) awaitWoken() {
 	now := string(binary.BigEndian.AppendUint64(nil, uint64(s.clock.Now().UnixNano())))
 	isDue := func(slot int) bool {
 		for key := range s.server.entriesOf(slot, "w") {
 			if key < now {
+				return true
+			}
+		}
+		for key := range s.server.entriesOf(slot, "m") {
+			if !strings.HasSuffix(key, hopeless) {
 				return true
 			}
 		}

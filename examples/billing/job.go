@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/vatwork/vatwork/examples/billing/jobapi"
@@ -17,14 +18,19 @@ func (j *job) Start(ctx context.Context, cents uint64, seconds float64) error {
 	}
 	j.Status = jobapi.Status{State: jobapi.StateRunning, Cents: cents}
 	end := saved.Now(ctx).Add(time.Duration(seconds * float64(time.Second)))
-	return saved.StartWrite(ctx, saved.Recipe(j.Status), saved.Wake(end))
+	return saved.StartWrite(ctx, saved.Recipe(j.Status), saved.Reminder("finish", end), saved.Reminder("forget", end.Add(24*time.Hour)))
 }
 
-// Wake finishes the job. The event is there if and only if the new state is.
-func (j *job) Wake(ctx context.Context) error {
-	if j.State != jobapi.StateRunning {
-		return nil // Wake can run twice.
+// OnReminder finishes the job, and removes it a day later. A reminder can come twice.
+func (j *job) OnReminder(ctx context.Context, name string) error {
+	switch {
+	case name == "finish" && j.State == jobapi.StateRunning:
+		j.State = jobapi.StateFinished
+		return saved.StartWrite(ctx, saved.Recipe(j.Status), saved.Emit(jobapi.Finished{Cents: j.Cents}))
+	case name == "forget" && j.State == jobapi.StateRunning:
+		return errors.New("the job has not finished yet") // After a long outage, both are due, and come in any order.
+	case name == "forget":
+		return saved.Remove(ctx)
 	}
-	j.State = jobapi.StateFinished
-	return saved.StartWrite(ctx, saved.Recipe(j.Status), saved.Emit(jobapi.Finished{Cents: j.Cents}))
+	return nil
 }

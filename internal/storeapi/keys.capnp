@@ -67,3 +67,16 @@ interface Slot {
   keys @3 (after :Text) -> (keys :List(Text), hasMore :Bool);
   # Returns keys of objects that have something on disk, in an order of their own: those behind the given one, or the first ones.
 }
+
+struct Reminders {
+  # An entry on disk: the reminders of an object that have a name.
+
+  all @0 :List(Reminder);
+}
+
+struct Reminder {
+  # A copy of its entry in the queue of the slot.
+
+  key @0 :Data;
+  value @1 :Data;
+}

@@ -30,7 +30,8 @@ func Time(nanoseconds int64) time.Time {
 	return time.Unix(0, nanoseconds)
 }
 
-// WakeMethod is called only by the host of an object by key. It belongs to no schema, so callers do not see it.
+// WakeMethod is called only by the host of an object by key. It belongs to no schema, so callers do not see it. Its parameter is the name of the
+// reminder, as Data.
 var WakeMethod = capnp.Method{InterfaceID: 0xb0c4d5e9a1f27386, InterfaceName: "saved.Waker", MethodName: "Wake"}
 
 // MethodNames returns the names of the methods that t allows. None means all.

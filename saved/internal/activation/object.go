@@ -268,10 +268,18 @@ type Server struct {
 }
 
 // WithWake adds the method by which the host of an object by key wakes it.
-func WithWake(methods []server.Method, wake func(context.Context) error) []server.Method {
-	m := server.Method{Method: storeapi.WakeMethod, Impl: func(ctx context.Context, _ *server.Call) error { return wake(ctx) }}
+func WithWake(methods []server.Method, wake func(ctx context.Context, reminder string) error) []server.Method {
+	m := server.Method{Method: storeapi.WakeMethod, Impl: func(ctx context.Context, call *server.Call) error {
+		name, err := call.Args().Ptr(0)
+		if err != nil {
+			return err
+		}
+		return wake(ctx, string(name.Data()))
+	}}
 	if ref.IsOwn(methods) { // code of vatgen
-		m = ref.Handle(&storeapi.WakeMethod, func(ctx context.Context, _ *ref.Incoming) error { return wake(ctx) })
+		m = ref.Handle(&storeapi.WakeMethod, func(ctx context.Context, call *ref.Incoming) error {
+			return wake(ctx, string(call.Params().BorrowData(0)))
+		})
 	}
 	return append(slices.Clip(methods), m)
 }

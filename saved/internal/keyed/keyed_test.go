@@ -33,7 +33,7 @@ func (r room) Say(ctx context.Context, text string) (uint32, error) {
 
 func (r room) Read(context.Context) (string, []string, error) { return "", nil, nil }
 
-func (r room) Wake(ctx context.Context) error {
+func (r room) Wake(ctx context.Context, _ string) error {
 	r.woken <- Key(ctx)
 	return nil
 }
@@ -121,7 +121,7 @@ func TestWakeBehindUnknown(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		due := dueKey(time.Unix(1, 0), id)
+		due := due{id: id, at: time.Unix(1, 0)}.key()
 		if err := held[slot].Set(t.Context(), own, database.Entry{Key: due, Value: []byte{0}}, database.Entry{Key: wakeTimes + id, Value: []byte(due[1:9])}); err != nil {
 			t.Fatal(err)
 		}
@@ -140,11 +140,12 @@ func TestStaleWake(t *testing.T) {
 	s.say(t, "plans", "a")
 	id := storeapi.KeyID("room", "plans")
 	x, _ := s.slots.At(storeapi.SlotOf(id))
-	stale := dueKey(time.Now(), id)
+	d := due{id: id, at: time.Now()}
+	stale := d.key()
 	if err := x.Set(t.Context(), database.Entry{Key: stale, Value: []byte{0}}); err != nil {
 		t.Fatal(err)
 	}
-	x.expect(time.Now())
+	x.expect(d)
 	for {
 		if value, err := x.Get(t.Context(), stale); err != nil {
 			t.Fatal(err)

@@ -21,13 +21,16 @@ import (
 
 // This file is for the methods of an object. Package saved exports these functions, and describes them.
 
-// Bounds of the entries and events of an object.
+// Bounds of the entries, events and reminders of an object.
 const (
 	MaxEntryKeyBytes = 64
 	MaxEntryBytes    = 1 << 20
 	MaxEntries       = 1000
 	MaxEventBytes    = 64 << 10
 	MaxEvents        = 1000
+
+	MaxReminders         = 100
+	MaxReminderNameBytes = 64
 )
 
 // methodOf returns the activation and the object by key whose method runs with ctx.
@@ -160,12 +163,12 @@ type Change func(*Changes) error
 
 // Changes are those of one Write.
 type Changes struct {
-	object  *object
-	own     database.Entry // with the recipe; zero if that does not change
-	entries []database.Entry
-	events  []storeapi.Event
-	ended   func(error)              // may be nil
-	wake    func(now due) (next due) // nil if the time to wake does not change
+	object    *object
+	own       database.Entry // with the recipe; zero if that does not change
+	entries   []database.Entry
+	events    []storeapi.Event
+	ended     func(error) // may be nil
+	reminders []reschedule
 }
 
 // Recipe replaces the recipe by the result of encode.
@@ -213,12 +216,24 @@ func Emit(encode func() ([]byte, error)) Change {
 	}
 }
 
-func Wake(at time.Time) Change {
+// Reminder sets a reminder with a name.
+func Reminder(name string, at time.Time) Change {
+	if name == "" || len(name) > MaxReminderNameBytes {
+		return func(*Changes) error {
+			return fmt.Errorf("saved: the reminder %.80q: want a name of 1 to %d bytes", name, MaxReminderNameBytes)
+		}
+	}
+	return remind(name, at)
+}
+
+func Wake(at time.Time) Change { return remind("", at) }
+
+func remind(name string, at time.Time) Change {
 	return func(c *Changes) error {
 		if !at.IsZero() && (at.Before(storage.FirstTime) || at.After(storage.LastTime)) {
 			return fmt.Errorf("saved: a time to wake of %v: want a time from 1971 to 2261", at)
 		}
-		c.wake = func(now due) due { return now.set(at.Round(0), c.object.waking) }
+		c.reminders = append(c.reminders, reschedule{name, func(now due) due { return now.set(at.Round(0), c.object.running[name]) }})
 		return nil
 	}
 }

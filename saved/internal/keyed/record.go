@@ -18,13 +18,16 @@ import (
 
 // Prefixes of entries in a slot, besides storage.Objects and those of package feed. The id of the object follows.
 const (
-	ownEntries = "e" // then its key
-	wakeTimes  = "t" // when the object is woken
+	ownEntries    = "e" // then its key
+	wakeTimes     = "t" // when Wake is called
+	reminderLists = "n" // the reminders with a name
 
-	dueObjects = "w" // The same in the order of time: the time comes before the id.
+	// The same in the order of time, which comes before the id: see due.
+	dueObjects   = "w"
+	dueReminders = "m"
 )
 
-// A record is what an object has on disk: an entry with its recipe, any number of entries of its own, and a time to wake. The lock updating is held by all
+// A record is what an object has on disk: an entry with its recipe, any number of entries of its own, and its reminders. The lock updating is held by all
 // who call its methods, except for ReadRecipe, beginWake and afterWake. It is also Object.Updating.
 //
 // Its fields assume that all writes succeed. If one fails, so do all later ones, until settle has made the record forget what it assumed.
@@ -34,10 +37,10 @@ type record struct {
 	id, key string
 
 	updating   lock.Lock
-	isKept     bool      // it has an entry with a recipe, or isRemoving
-	isRemoving bool      // The object was removed, and its own entries are still being removed.
-	due        *due      // when it is woken; nil if that has to be read
-	waking     time.Time // for which Wake runs; zero while it doesn't
+	isKept     bool                 // it has an entry with a recipe, or isRemoving
+	isRemoving bool                 // The object was removed, and its own entries are still being removed.
+	schedule   schedule             // nil if it has to be read
+	running    map[string]time.Time // the times of the reminders whose methods run, by name
 
 	latest *commit.Write // nil if settle has seen the end of all writes
 	ahead  int           // at least the bytes of the writes that have not ended
@@ -46,7 +49,7 @@ type record struct {
 // settle waits for all writes. The caller is no method: those of a server must not write again after a failure.
 func (r *record) settle() {
 	if r.latest.Wait() != nil {
-		r.due = nil
+		r.schedule = nil
 	}
 	r.latest = nil
 }
@@ -114,15 +117,15 @@ func (r *record) start(ctx context.Context, c *Changes) (*commit.Write, error) {
 	if c.ended != nil {
 		w.Ended = append(w.Ended, c.ended)
 	}
-	var next due
-	if c.wake != nil {
-		now, err := r.readDue(ctx)
-		if err != nil {
+	var next schedule
+	if len(c.reminders) > 0 {
+		var entries []database.Entry
+		var err error
+		if next, entries, err = r.plan(ctx, c.reminders); err != nil {
 			return nil, err
 		}
-		next = c.wake(now)
-		w.Entries = append(w.Entries, now.replace(next)...)
-		w.Ended = append(w.Ended, func(error) { r.slot.expect(next.at) }) // also after an error: the changes may be on disk all the same
+		w.Entries = append(w.Entries, entries...)
+		w.Ended = append(w.Ended, func(error) { r.expect(next, c.reminders) }) // also after an error: the changes may be on disk all the same
 	}
 	if own.Key == "" && (!r.isKept || r.isRemoving) {
 		recipe, err := r.kind.Blank()
@@ -146,10 +149,19 @@ func (r *record) start(ctx context.Context, c *Changes) (*commit.Write, error) {
 	}
 	r.latest, r.isKept = w, true
 	r.ahead += w.Size()
-	if c.wake != nil {
-		r.due = &next
+	if next != nil {
+		r.schedule = next
 	}
 	return w, nil
+}
+
+// expect tells the slot of reminders that were changed.
+func (r *record) expect(now schedule, changes []reschedule) {
+	for _, c := range changes {
+		if d, isSet := now[c.name]; isSet {
+			r.slot.expect(d)
+		}
+	}
 }
 
 // remove removes the object. The number of its entries is not bounded. So the first write only marks the object as removed: its entry names no kind
@@ -159,7 +171,15 @@ func (r *record) remove(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := r.write(ctx, &Changes{own: own, wake: func(due) due { return due{id: r.id} }}); err != nil {
+	all, err := r.readSchedule(ctx)
+	if err != nil {
+		return err
+	}
+	c := &Changes{own: own}
+	for name := range all {
+		c.reminders = append(c.reminders, reschedule{name, func(d due) due { return d.movedTo(time.Time{}) }})
+	}
+	if err := r.write(ctx, c); err != nil {
 		return err
 	}
 	r.isRemoving = true

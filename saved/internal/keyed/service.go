@@ -58,7 +58,7 @@ type Service struct {
 	running context.Context // ends when the node has left all slots
 	stop    context.CancelCauseFunc
 	tasks   sync.WaitGroup
-	waking  chan struct{} // has a value if keepWaking should look soon
+	dueSoon chan struct{} // has a value if keepWaking should look soon
 	hosted  atomic.Int64  // objects so far, for the names of their actors
 
 	failedWakes atomic.Uint64 // reminders
@@ -70,13 +70,13 @@ func Start(ctx context.Context, v *vat.Vat, c Config) (*Service, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Service{Config: c, vat: v, member: member, clock: clock.Of(v), waking: make(chan struct{}, 1)}
+	s := &Service{Config: c, vat: v, member: member, clock: clock.Of(v), dueSoon: make(chan struct{}, 1)}
 	s.writes.Group, _ = member.(database.GroupWriter)
 	s.running, s.stop = context.WithCancelCause(context.Background())
 	s.slots = slots.New(slots.Config[*slot]{
 		Node: string(v.ID()), Member: member, Log: c.Log, Failed: c.Failed, IsCutOff: c.IsCutOff,
 		Begin: func(number int, held database.Held) *slot {
-			lock.Signal(s.waking)
+			lock.Signal(s.dueSoon)
 			return newSlot(s, number, held)
 		},
 		Tell: func(ctx context.Context, node string) {

@@ -16,6 +16,7 @@ import (
 	"github.com/vatwork/vatwork/saved/internal/commit"
 	"github.com/vatwork/vatwork/saved/internal/feed"
 	"github.com/vatwork/vatwork/saved/internal/lease"
+	"github.com/vatwork/vatwork/saved/internal/lock"
 	"github.com/vatwork/vatwork/vat"
 )
 
@@ -28,17 +29,18 @@ type slot struct {
 	writes  commit.Lane
 	feeds   map[string]*feed.Feed // by kind
 
+	unhosted lock.Lock // record.updating of all objects that have a reminder, and cannot be hosted
+
 	mu      sync.Mutex // guards the fields below
 	remote  sessions   // of callers from other vats
 	local   sessions
 	objects map[string]*object
-	waking  map[string]bool // objects whose method Wake runs
-
-	nextWake time.Time // when to look for the next object to wake; zero: now
+	alarms  [2]alarm
 }
 
 func newSlot(s *Service, number int, held database.Held) *slot {
-	x := &slot{Lease: lease.New(held, s.member.Confirm), service: s, number: number, objects: map[string]*object{}, waking: map[string]bool{}}
+	x := &slot{Lease: lease.New(held, s.member.Confirm), service: s, number: number, objects: map[string]*object{}, unhosted: lock.New()}
+	x.alarms = [2]alarm{{queue: dueObjects}, {queue: dueReminders}}
 	x.writes = commit.Lane{Queue: &s.writes, Held: held, Set: x.Set}
 	x.feeds = map[string]*feed.Feed{}
 	for kind := range s.Kinds {
@@ -193,7 +195,7 @@ func (x *slot) forget(o *object) {
 	if o.relay != nil && !o.relay.IsUnused() {
 		return
 	}
-	if x.objects[o.id] == o && !x.waking[o.id] && o.Forget(false) {
+	if x.objects[o.id] == o && !x.isWakingLocked(o.id) && o.Forget(false) {
 		delete(x.objects, o.id)
 		if o.relay != nil {
 			o.relay.End(lease.ErrElsewhere) // It still refers to the object.

@@ -2,7 +2,8 @@ package keyed
 
 import (
 	"context"
-	"encoding/binary"
+	"errors"
+	"slices"
 	"time"
 
 	"capnproto.org/go/capnp/v3"
@@ -15,17 +16,28 @@ import (
 	"github.com/vatwork/vatwork/saved/internal/storage"
 )
 
-// expect makes keepWaking look at the slot at the given time, unless it is zero.
-func (x *slot) expect(at time.Time) {
-	if at.IsZero() {
-		return
-	}
+// An alarm wakes the objects in one of the two queues of a slot: see due. The mutex of the slot guards its fields.
+type alarm struct {
+	queue   string
+	next    time.Time // when to look at the queue again; zero: now
+	running []due     // whose methods run
+}
+
+// expect makes keepWaking look at the slot when d is due.
+func (x *slot) expect(d due) {
 	x.mu.Lock()
-	if at.Before(x.nextWake) {
-		x.nextWake = at
+	for i := range x.alarms {
+		if a := &x.alarms[i]; a.queue == d.queue() && d.at.Before(a.next) {
+			a.next = d.at
+		}
 	}
 	x.mu.Unlock()
-	lock.Signal(x.service.waking)
+	lock.Signal(x.service.dueSoon)
+}
+
+// isWakingLocked reports whether a reminder of an object runs. The caller holds mu.
+func (x *slot) isWakingLocked(id string) bool {
+	return slices.ContainsFunc(slices.Concat(x.alarms[0].running, x.alarms[1].running), func(d due) bool { return d.id == id })
 }
 
 // keepWaking wakes objects at their times, until ctx ends.
@@ -33,13 +45,15 @@ func (s *Service) keepWaking(ctx context.Context) {
 	for {
 		next := storage.LastTime
 		for _, x := range s.slots.Slots() {
-			if at := x.wakeDue(ctx); at.Before(next) {
-				next = at
+			for i := range x.alarms {
+				if at := x.wakeDue(ctx, &x.alarms[i]); at.Before(next) {
+					next = at
+				}
 			}
 		}
 		select {
 		case <-time.After(s.clock.Until(next)):
-		case <-s.waking:
+		case <-s.dueSoon:
 		case <-ctx.Done():
 			return
 		}
@@ -49,26 +63,44 @@ func (s *Service) keepWaking(ctx context.Context) {
 // maxPause is the longest time between a failure of Wake and the next attempt.
 const maxPause = time.Hour
 
-// maxWaking is how many objects of a slot are woken at a time.
-const maxWaking = 16
+// How many reminders of a queue run at a time: in all, and of one object, which may be stuck.
+const (
+	maxWaking      = 16
+	maxWakingOfOne = 4
+)
+
+// begin counts d as running, unless it runs already or has to wait for others.
+func (a *alarm) begin(d due) bool {
+	ofSame := 0
+	for _, other := range a.running {
+		if other.id != d.id {
+			continue
+		}
+		if ofSame++; other.name == d.name || ofSame == maxWakingOfOne {
+			return false
+		}
+	}
+	a.running = append(a.running, d)
+	return true
+}
 
 // wakeDue wakes the objects whose time has come, and returns when to look again.
-func (x *slot) wakeDue(ctx context.Context) time.Time {
+func (x *slot) wakeDue(ctx context.Context, a *alarm) time.Time {
 	now := x.service.clock.Now()
 	x.mu.Lock()
 	if x.remote.ending.Err() != nil {
 		x.mu.Unlock()
 		return storage.LastTime // The next node wakes the objects.
 	}
-	if x.nextWake.After(now) {
+	if a.next.After(now) {
 		defer x.mu.Unlock()
-		return x.nextWake
+		return a.next
 	}
-	x.nextWake = storage.LastTime // WakeAt may set an earlier time from here on.
-	room := maxWaking - len(x.waking)
+	a.next = storage.LastTime // WakeAt may set an earlier time from here on.
+	room := maxWaking - len(a.running)
 	x.mu.Unlock()
 	next := storage.LastTime
-	for e, err := range x.Range(ctx, dueObjects, "") {
+	for e, err := range x.Range(ctx, a.queue, "") {
 		if err != nil && !storage.IsDamaged(err) {
 			next = now.Add(time.Second)
 			break
@@ -82,57 +114,65 @@ func (x *slot) wakeDue(ctx context.Context) time.Time {
 			break
 		}
 		x.mu.Lock()
-		isNew := !x.waking[d.id]
-		x.waking[d.id] = true
+		isNew := a.begin(d)
 		x.mu.Unlock()
 		if isNew {
 			room--
-			x.service.tasks.Go(func() { x.wake(ctx, d) })
+			x.service.tasks.Go(func() { x.wake(ctx, a, d) })
 		}
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if next.Before(x.nextWake) {
-		x.nextWake = next
+	if next.Before(a.next) {
+		a.next = next
 	}
-	return x.nextWake
+	return a.next
 }
 
 // wake wakes an object, and then makes room for the next one.
-func (x *slot) wake(ctx context.Context, d due) {
+func (x *slot) wake(ctx context.Context, a *alarm, d due) {
 	x.Begin() // If the slot is left meanwhile, it waits for the next time, too.
 	name, isOver := x.tryWake(ctx, d)
 	x.End()
 	x.mu.Lock()
-	delete(x.waking, d.id)
-	if x.nextWake = (time.Time{}); !isOver {
-		x.nextWake = x.service.clock.Now().Add(time.Second)
+	a.running = slices.DeleteFunc(a.running, func(other due) bool { return other == d })
+	if a.next = (time.Time{}); !isOver {
+		a.next = x.service.clock.Now().Add(time.Second)
 	}
 	x.mu.Unlock()
-	lock.Signal(x.service.waking)
+	lock.Signal(x.service.dueSoon)
 	x.service.clock.Woke(name)
 }
 
-// tryWake calls the method Wake of an object, and then sets its next time. isOver is false if the entry of d may still be there.
+// tryWake calls the method of an object for a reminder, and then sets its next time. isOver is false if the entry of d may still be there.
 func (x *slot) tryWake(ctx context.Context, d due) (name string, isOver bool) {
 	ctx, end := lease.Bind(ctx, x.Lost)
 	defer end(nil)
 	o, err := x.hostByID(ctx, d.id)
+	if err == errRemoved && d.name != "" { // by a node of an earlier version, which does not know these reminders
+		return storeapi.ObjectName(d.id), x.Set(ctx, database.Entry{Key: d.key()}) == nil
+	}
 	// If this fails, for example, only another version of the program serves the kind. Other objects must not wait for that.
-	r, longest, name := &record{slot: x, id: d.id, updating: lock.New()}, time.Minute, storeapi.ObjectName(d.id)
+	r, longest, name := &record{slot: x, id: d.id, updating: x.unhosted}, time.Minute, storeapi.ObjectName(d.id)
 	if err == nil {
 		r, longest, name = &o.record, maxPause, o.kind.Name+"/"+o.key
+		if d.name != "" {
+			name += " for " + d.name
+		}
 		if isDue, err := r.beginWake(ctx, d); !isDue {
 			return name, err == nil
 		}
-		answer, release := o.Client.SendCall(ctx, capnp.Send{Method: storeapi.WakeMethod})
+		answer, release := o.Client.SendCall(ctx, capnp.Send{
+			Method: storeapi.WakeMethod, ArgsSize: capnp.ObjectSize{PointerCount: 1},
+			PlaceArgs: func(s capnp.Struct) error { return s.SetData(0, []byte(d.name)) },
+		})
 		_, err = answer.Struct()
 		release()
 	}
 	if ctx.Err() != nil || err == lease.ErrElsewhere || x.Confirm(ctx) != nil { // The next node wakes the object.
 		return name, false
 	}
-	next := func(d due) due { return due{id: d.id, at: d.next} }
+	next := func(d due) due { return d.movedTo(d.next) }
 	if err != nil {
 		pause := min(time.Second<<min(d.attempts, 12), longest)
 		next = func(d due) due { return d.retry(x.service.clock.Now(), pause) }
@@ -145,6 +185,8 @@ func (x *slot) tryWake(ctx context.Context, d due) (name string, isOver bool) {
 	}
 	return name, true
 }
+
+var errRemoved = errors.New("the object was removed")
 
 // hostByID returns an object that has entries, or lease.ErrElsewhere if it may be hosted later.
 func (x *slot) hostByID(ctx context.Context, id string) (*object, error) {
@@ -161,6 +203,9 @@ func (x *slot) hostByID(ctx context.Context, id string) (*object, error) {
 	if err != nil {
 		return nil, lease.ErrElsewhere
 	}
+	if value == nil {
+		return nil, errRemoved
+	}
 	e, err := storage.ReadObject(id, value)
 	if err != nil {
 		return nil, err
@@ -174,34 +219,37 @@ func (x *slot) hostByID(ctx context.Context, id string) (*object, error) {
 	return x.hostLocked(k, e.Key)
 }
 
-// beginWake records for which time Wake runs. It returns false if isDue does.
+// beginWake records for which time a reminder runs. It returns false if isDue does.
 func (r *record) beginWake(ctx context.Context, d due) (isDue bool, err error) {
 	r.updating.Lock()
 	defer r.updating.Unlock()
 	r.settle()
 	if isDue, err = r.isDue(ctx, d); isDue {
-		r.waking = d.at
+		if r.running == nil {
+			r.running = map[string]time.Time{}
+		}
+		r.running[d.name] = d.at
 	}
 	return isDue, err
 }
 
-// afterWake changes the time of an object after Wake has run, unless the object was removed meanwhile.
+// afterWake changes a reminder after its method has run, unless the object was removed meanwhile.
 func (r *record) afterWake(ctx context.Context, d due, next func(due) due) error {
 	r.updating.Lock()
 	defer r.updating.Unlock()
 	r.settle()
 	defer r.settle()
-	r.waking = time.Time{}
+	delete(r.running, d.name)
 	if isDue, err := r.isDue(ctx, d); !isDue {
 		return err
 	}
 	r.isKept = true // Only objects with an entry have a time to wake. If Wake could not run, r may not have read its entry, and must not write a blank one.
-	return r.write(ctx, &Changes{wake: next})
+	return r.write(ctx, &Changes{reminders: []reschedule{{d.name, next}}})
 }
 
 // WakeDue implements clock.Service.
 func (s *Service) WakeDue(ctx context.Context) (first time.Time, shares map[string]float64) {
-	lock.Signal(s.waking)
+	lock.Signal(s.dueSoon)
 	first, share := storage.LastTime, 0.
 	for _, x := range s.slots.Slots() {
 		at, err := x.firstDue(ctx)
@@ -222,108 +270,17 @@ func (s *Service) WakeDue(ctx context.Context) (first time.Time, shares map[stri
 
 // firstDue returns the first time at which an object has to be woken.
 func (x *slot) firstDue(ctx context.Context) (time.Time, error) {
-	for e, err := range x.Range(ctx, dueObjects, "") {
-		if err != nil && !storage.IsDamaged(err) {
-			return time.Time{}, err
-		}
-		return dueOf(e).at, nil
-	}
-	return storage.LastTime, nil
-}
-
-func timeBytes(at time.Time) []byte { return binary.BigEndian.AppendUint64(nil, uint64(at.UnixNano())) }
-func readTime(b []byte) time.Time   { return time.Unix(0, int64(binary.BigEndian.Uint64(b))) }
-
-func dueKey(at time.Time, id string) string { return dueObjects + string(timeBytes(at)) + id }
-
-// A due object has to be woken. The value of its entry is the number of failed attempts, and then next if there is one. Earlier versions read only the
-// number. They find the object, and lose next if Wake succeeds there without setting it again.
-type due struct {
-	id       string
-	at       time.Time // zero if the object has no time to wake
-	attempts byte      // that have failed
-	next     time.Time // replaces at when Wake has succeeded
-}
-
-// dueOf returns the object of an entry with the key dueKey.
-func dueOf(e database.Entry) due {
-	rest := e.Key[len(dueObjects):]
-	d := due{id: rest[8:], at: readTime([]byte(rest))}
-	if len(e.Value) > 0 {
-		d.attempts = e.Value[0]
-	}
-	if len(e.Value) > 8 {
-		d.next = readTime(e.Value[1:])
-	}
-	return d
-}
-
-// set returns what is due after the object has set a time, or has removed it with the zero time. Wake runs for the time waking.
-func (d due) set(at, waking time.Time) due {
-	isWaking := !d.at.IsZero() && d.at.Equal(waking)
-	isUnfinished := d.attempts > 0 || !d.next.IsZero() // Wake has begun, and has not succeeded yet.
-	if isWaking || isUnfinished && at.After(d.at) {
-		d.next = at
-		return d
-	}
-	return due{id: d.id, at: at}
-}
-
-// retry returns what is due after a failure of Wake.
-func (d due) retry(now time.Time, pause time.Duration) due {
-	again := due{id: d.id, at: now.Add(pause), attempts: min(d.attempts, 254) + 1, next: d.next}
-	if !d.next.After(again.at) { // One call is enough for both.
-		again.next = time.Time{}
-		if d.next.After(now) {
-			again.at = d.next
+	first := storage.LastTime
+	for _, queue := range []string{dueObjects, dueReminders} {
+		for e, err := range x.Range(ctx, queue, "") {
+			if err != nil && !storage.IsDamaged(err) {
+				return time.Time{}, err
+			}
+			if at := dueOf(e).at; at.Before(first) {
+				first = at
+			}
+			break
 		}
 	}
-	return again
-}
-
-// replace returns the entries that put next in place of d.
-func (d due) replace(next due) (all []database.Entry) {
-	if !d.at.IsZero() {
-		all = append(all, database.Entry{Key: wakeTimes + d.id}, database.Entry{Key: dueKey(d.at, d.id)})
-	}
-	if next.at.IsZero() {
-		return all
-	}
-	value := []byte{next.attempts}
-	if !next.next.IsZero() {
-		value = append(value, timeBytes(next.next)...)
-	}
-	return append(all, database.Entry{Key: wakeTimes + d.id, Value: timeBytes(next.at)}, database.Entry{Key: dueKey(next.at, d.id), Value: value})
-}
-
-// readDue returns when the object is woken.
-func (r *record) readDue(ctx context.Context) (due, error) {
-	if r.due != nil {
-		return *r.due, nil
-	}
-	d := due{id: r.id}
-	at, err := r.slot.Get(ctx, wakeTimes+r.id)
-	if err != nil {
-		return d, err
-	}
-	if at != nil {
-		key := dueObjects + string(at) + r.id
-		value, err := r.slot.Get(ctx, key)
-		if err != nil && !storage.IsDamaged(err) {
-			return d, err
-		}
-		d = dueOf(database.Entry{Key: key, Value: value})
-	}
-	r.due = &d
-	return d, nil
-}
-
-// isDue reports whether d.at is the object's time to wake. Otherwise the object has set another time since, or a write that came too late has left the
-// entry of d behind. isDue removes that entry: it would wake the object again and again.
-func (r *record) isDue(ctx context.Context, d due) (bool, error) {
-	now, err := r.readDue(ctx)
-	if err != nil || now.at.Equal(d.at) {
-		return err == nil, err
-	}
-	return false, r.slot.Set(ctx, database.Entry{Key: dueKey(d.at, d.id)})
+	return first, nil
 }
