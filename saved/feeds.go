@@ -80,6 +80,14 @@ func Latest(ctx context.Context, at vatwork.Finder, kind, key string) (cursor st
 	return kindAt(at, kind).Latest(ctx, key)
 }
 
+// WatchKeys is for a live list of all objects of a kind. It yields the keys that [Keys] does, and then the key of each object that emits an event, until
+// ctx ends. Call the object for its state each time. Several events count as one while the loop is busy, so a slow loop does not fall behind.
+//
+// An object should emit an event before it calls [Remove]. Any error is the last value: begin again with an empty list then.
+func WatchKeys(ctx context.Context, at vatwork.Finder, kind string) iter.Seq2[string, error] {
+	return kindAt(at, kind).WatchKeys(ctx)
+}
+
 func events(all iter.Seq2[route.Event, error]) iter.Seq2[Event, error] {
 	return func(yield func(Event, error) bool) {
 		for e, err := range all {

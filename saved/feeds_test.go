@@ -178,3 +178,28 @@ func TestOldEvents(t *testing.T) {
 		})
 	}
 }
+
+// TestWatchKeys changes objects while the loop is busy with them. Each key comes again, and many events count as few.
+func TestWatchKeys(t *testing.T) {
+	node := start(t, configure(t, "one"))
+	serveLoud(t, node, ServeOptions{})
+	shout(t, node, "a", "old")
+	var got []string
+	for key, err := range WatchKeys(t.Context(), node, "room") {
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got = append(got, key); key == "last" {
+			break
+		}
+		switch len(got) {
+		case 1, 2:
+			shout(t, node, "a", strings.Repeat("new ", 100))
+		case 3:
+			shout(t, node, "last", "new")
+		}
+	}
+	if len(got) > 100 {
+		t.Errorf("WatchKeys() yields %d keys for 200 events of one object", len(got))
+	}
+}

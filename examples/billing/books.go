@@ -19,9 +19,12 @@ func bill(ctx context.Context, node vatwork.Finder) error {
 		return err
 	}
 	for event, err := range saved.Follow(ctx, node, "job", balance.Cursor) {
-		var job jobapi.Finished
+		var job jobapi.Status
 		if err := cmp.Or(err, event.Read(&job)); err != nil {
 			return err
+		}
+		if job.State != jobapi.StateFinished {
+			continue
 		}
 		if err := books.Add(ctx, job.Cents, balance.Cursor, event.Cursor); err != nil {
 			return err

@@ -9,8 +9,10 @@ import (
 	"github.com/vatwork/vatwork/saved"
 )
 
-// A job knows nothing of billing. It only says when it has finished.
+// A job knows nothing of billing. It only emits its status when that changes.
 type job struct{ jobapi.Status }
+
+func (j *job) Read(context.Context) (jobapi.Status, error) { return j.Status, nil }
 
 func (j *job) Start(ctx context.Context, cents uint64, seconds float64) error {
 	if j.State != jobapi.StateNone {
@@ -18,7 +20,8 @@ func (j *job) Start(ctx context.Context, cents uint64, seconds float64) error {
 	}
 	j.Status = jobapi.Status{State: jobapi.StateRunning, Cents: cents}
 	end := saved.Now(ctx).Add(time.Duration(seconds * float64(time.Second)))
-	return saved.StartWrite(ctx, saved.Recipe(j.Status), saved.Reminder("finish", end), saved.Reminder("forget", end.Add(24*time.Hour)))
+	return saved.StartWrite(ctx, saved.Recipe(j.Status), saved.Emit(j.Status),
+		saved.Reminder("finish", end), saved.Reminder("forget", end.Add(24*time.Hour)))
 }
 
 // OnReminder finishes the job, and removes it a day later. A reminder can come twice.
@@ -26,10 +29,13 @@ func (j *job) OnReminder(ctx context.Context, name string) error {
 	switch {
 	case name == "finish" && j.State == jobapi.StateRunning:
 		j.State = jobapi.StateFinished
-		return saved.StartWrite(ctx, saved.Recipe(j.Status), saved.Emit(jobapi.Finished{Cents: j.Cents}))
+		return saved.StartWrite(ctx, saved.Recipe(j.Status), saved.Emit(j.Status))
 	case name == "forget" && j.State == jobapi.StateRunning:
 		return errors.New("the job has not finished yet") // After a long outage, both are due, and come in any order.
 	case name == "forget":
+		if err := saved.Write(ctx, saved.Emit(jobapi.Status{})); err != nil {
+			return err
+		}
 		return saved.Remove(ctx)
 	}
 	return nil

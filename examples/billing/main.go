@@ -39,6 +39,9 @@ func run(ctx context.Context) (err error) {
 		return err
 	}
 	defer service.Close()
+	if err := vatwork.Publish(ctx, node, "office", jobapi.NewOffice(office{node})); err != nil {
+		return err
+	}
 	before, err := awaitJobs(ctx, node, 0) // Objects stay when the program ends.
 	if err != nil {
 		return err

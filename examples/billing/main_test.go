@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/vatwork/vatwork/examples/billing/jobapi"
 	"github.com/vatwork/vatwork/nodetest"
@@ -48,4 +49,34 @@ func TestCrashWhileBilling(t *testing.T) {
 	if got, err := awaitJobs(ctx, client, jobs); got.Jobs != jobs || got.Cents != 1<<jobs-1 || err != nil {
 		t.Errorf("the books have %d jobs for %b cents, want a one for each of %d: %v", got.Jobs, got.Cents, jobs, err)
 	}
+}
+
+// TestLiveList watches a job that is there already, until it is removed.
+func TestLiveList(t *testing.T) {
+	nodes := nodetest.New(t)
+	node := nodes.Start("host")
+	service, err := serve(t.Context(), node)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer service.Close()
+	if err := saved.At[jobapi.Job](node, "job", "a").Start(t.Context(), 100, time.Hour.Seconds()); err != nil {
+		t.Fatal(err)
+	}
+	shown := make(chan jobapi.State, 10)
+	ctx, stop := context.WithCancel(t.Context())
+	wait := vat.Start(ctx, func(ctx context.Context) error {
+		return jobapi.NewOffice(office{node}).Watch(ctx, jobapi.ViewerFunc(func(_ context.Context, _ string, status jobapi.Status) error {
+			shown <- status.State
+			return nil
+		}))
+	})
+	for _, want := range []jobapi.State{jobapi.StateRunning, jobapi.StateFinished, jobapi.StateNone} {
+		if got := <-shown; got != want {
+			t.Errorf("the job is %v, want %v", got, want)
+		}
+		nodes.Advance(20 * time.Hour)
+	}
+	stop()
+	_ = wait()
 }

@@ -4,9 +4,13 @@
 interface Job {
   start @0 (cents :UInt64, seconds :Float64);
   # Starts a job that takes some time, and has a price. It can be called again.
+
+  read @1 () -> (status :Status);
 }
 
 struct Status {
+  # The recipe of a job, and the event for each change.
+
   state @0 :State;
   cents @1 :UInt64;
 }
@@ -17,10 +21,13 @@ enum State {
   finished @2;
 }
 
-struct Finished {
-  # An event of a job.
+interface Office {
+  watch @0 (viewer :Viewer);
+  # Shows all jobs, and then each one that has changed, until the caller gives up.
+}
 
-  cents @0 :UInt64;
+interface Viewer {
+  show @0 (key :Text, status :Status);
 }
 
 interface Books {

@@ -23,26 +23,24 @@ func (x Job) Start(ctx context.Context, cents uint64, seconds float64) error {
 	return r.Err()
 }
 
+func (x Job) Read(ctx context.Context) (status Status, err error) {
+	c := ref.Begin(ctx, x.Ref, &job_read, capnp.ObjectSize{}, 0)
+	r := c.Wait()
+	defer c.End()
+	status.ReadCapnp(r.Struct(0))
+	return status, r.Err()
+}
+
 // JobServer has the methods of an object.
 type JobServer interface {
 	// Starts a job that takes some time, and has a price. It can be called again.
 	Start(ctx context.Context, cents uint64, seconds float64) error
+	Read(ctx context.Context) (status Status, err error)
 }
 
 // NewJob returns a reference to a new object, which runs its calls one at a time.
 func NewJob(s JobServer) Job {
 	return Job{Ref: ref.New(JobMethods(nil, s), s)}
-}
-
-// JobFunc returns a new Job that calls f for Start.
-func JobFunc(f func(ctx context.Context, cents uint64, seconds float64) error) Job {
-	return NewJob(job_func(f))
-}
-
-type job_func func(ctx context.Context, cents uint64, seconds float64) error
-
-func (f job_func) Start(ctx context.Context, cents uint64, seconds float64) error {
-	return f(ctx, cents, seconds)
 }
 
 // JobMethods adds the methods of s, for vat.Spawn and saved.KindOf.
@@ -57,13 +55,24 @@ func JobMethods(all []ref.Method, s JobServer) []ref.Method {
 			}
 			return s.Start(ctx, cents, seconds)
 		}),
+		ref.Handle(&job_read, func(ctx context.Context, c *ref.Incoming) error {
+			status, err := s.Read(ctx)
+			if err != nil {
+				return err
+			}
+			r := c.Results(capnp.ObjectSize{PointerCount: 1}, 0)
+			r.SetNested(0, status.CapnpSize(), status.WriteCapnp)
+			return r.Err()
+		}),
 	)
 }
 
 var (
 	job_start = capnp.Method{InterfaceID: 0xb67b9c461955913e, MethodID: 0, InterfaceName: "job.capnp:Job", MethodName: "start"}
+	job_read  = capnp.Method{InterfaceID: 0xb67b9c461955913e, MethodID: 1, InterfaceName: "job.capnp:Job", MethodName: "read"}
 )
 
+// The recipe of a job, and the event for each change.
 type Status struct {
 	State State
 	Cents uint64
@@ -98,20 +107,110 @@ func (x State) MarshalText() ([]byte, error) { return []byte(x.String()), nil }
 
 func (x *State) UnmarshalText(text []byte) error { return ref.ParseEnum(state_names, text, x) }
 
-// An event of a job.
-type Finished struct {
-	Cents uint64
+type Office struct{ ref.Ref }
+
+// Shows all jobs, and then each one that has changed, until the caller gives up.
+func (x Office) Watch(ctx context.Context, viewer Viewer) error {
+	c := ref.Begin(ctx, x.Ref, &office_watch, capnp.ObjectSize{PointerCount: 1}, 0)
+	p := c.Params()
+	p.SetRef(0, viewer.Ref)
+	r := c.Wait()
+	defer c.End()
+	return r.Err()
 }
 
-func (*Finished) CapnpSize() capnp.ObjectSize { return capnp.ObjectSize{DataSize: 8} }
-
-func (x *Finished) ReadCapnp(r ref.Reader) {
-	x.Cents = r.Uint64(0)
+// OfficeServer has the methods of an object.
+type OfficeServer interface {
+	// Shows all jobs, and then each one that has changed, until the caller gives up.
+	Watch(ctx context.Context, viewer Viewer) error
 }
 
-func (x *Finished) WriteCapnp(w ref.Writer) {
-	w.SetUint64(0, x.Cents)
+// NewOffice returns a reference to a new object, which runs its calls one at a time.
+func NewOffice(s OfficeServer) Office {
+	return Office{Ref: ref.New(OfficeMethods(nil, s), s)}
 }
+
+// OfficeFunc returns a new Office that calls f for Watch.
+func OfficeFunc(f func(ctx context.Context, viewer Viewer) error) Office {
+	return NewOffice(office_func(f))
+}
+
+type office_func func(ctx context.Context, viewer Viewer) error
+
+func (f office_func) Watch(ctx context.Context, viewer Viewer) error {
+	return f(ctx, viewer)
+}
+
+// OfficeMethods adds the methods of s, for vat.Spawn and saved.KindOf.
+func OfficeMethods(all []ref.Method, s OfficeServer) []ref.Method {
+	return append(all,
+		ref.Handle(&office_watch, func(ctx context.Context, c *ref.Incoming) error {
+			p := c.Params()
+			viewer := Viewer{Ref: p.Ref(0)}
+			if err := p.Err(); err != nil {
+				return err
+			}
+			return s.Watch(ctx, viewer)
+		}),
+	)
+}
+
+var (
+	office_watch = capnp.Method{InterfaceID: 0xae1954145769df76, MethodID: 0, InterfaceName: "job.capnp:Office", MethodName: "watch"}
+)
+
+type Viewer struct{ ref.Ref }
+
+func (x Viewer) Show(ctx context.Context, key string, status Status) error {
+	c := ref.Begin(ctx, x.Ref, &viewer_show, capnp.ObjectSize{PointerCount: 2}, len(key))
+	p := c.Params()
+	p.SetText(0, key)
+	p.SetNested(1, status.CapnpSize(), status.WriteCapnp)
+	r := c.Wait()
+	defer c.End()
+	return r.Err()
+}
+
+// ViewerServer has the methods of an object.
+type ViewerServer interface {
+	Show(ctx context.Context, key string, status Status) error
+}
+
+// NewViewer returns a reference to a new object, which runs its calls one at a time.
+func NewViewer(s ViewerServer) Viewer {
+	return Viewer{Ref: ref.New(ViewerMethods(nil, s), s)}
+}
+
+// ViewerFunc returns a new Viewer that calls f for Show.
+func ViewerFunc(f func(ctx context.Context, key string, status Status) error) Viewer {
+	return NewViewer(viewer_func(f))
+}
+
+type viewer_func func(ctx context.Context, key string, status Status) error
+
+func (f viewer_func) Show(ctx context.Context, key string, status Status) error {
+	return f(ctx, key, status)
+}
+
+// ViewerMethods adds the methods of s, for vat.Spawn and saved.KindOf.
+func ViewerMethods(all []ref.Method, s ViewerServer) []ref.Method {
+	return append(all,
+		ref.Handle(&viewer_show, func(ctx context.Context, c *ref.Incoming) error {
+			p := c.Params()
+			key := p.Text(0)
+			var status Status
+			status.ReadCapnp(p.Struct(1))
+			if err := p.Err(); err != nil {
+				return err
+			}
+			return s.Show(ctx, key, status)
+		}),
+	)
+}
+
+var (
+	viewer_show = capnp.Method{InterfaceID: 0xea05dcceffd02ea9, MethodID: 0, InterfaceName: "job.capnp:Viewer", MethodName: "show"}
+)
 
 type Books struct{ ref.Ref }
 
@@ -204,15 +303,18 @@ func RegisterSchema(to *schemas.Registry) {
 }
 
 const capnp_schema = `
-eNqUVE9oHGUUf+/7ZjL5283XScEcwpLSgg01SZd6MKhJF1Ptaul+scFDLs7ufIkbNzPrzKwKglvTg7Ra0N5aKmgQEUX0YlH8c1DEgwheROhBJBdFC1WIYA9l
-5JvtzDe72TTb087y3vd7v/d7v/em95I57chQQwPCj+o94erW9Z8/vfza94AaEPMcWTDvJytAw4ffXBw9fuWlq8D6qUoCND8inlknBoD5HHnUvCS/wvz1wrt/
-vNz3N/A9SAA0GR2n1wDNS+QFwLDUc34882BuE9geTMKboIVnfvjs65tTG9eA9yNRZaKMt+h5c5TKr31Ugrx++u2L9TPfrQPrJy2MfqTr5oUo8Rw9BRh+MPDf
-+4tLvV9KUGwD1bXL5ldR7ud0FjC8cfjqt8Xq4Xe2tbmorZv/Ron/0FfNY/JxKLY27S/2jvwObDhu46Qm2xDLf00v/dZ7qxnQUUYuaH8Cmsc0WeXDX9775Oml
-G+vAh1EmRPLN61KgV7SPAcONm1ee+umseTaFPK9L5Oe/eXxj69Qbv7YJ1CxxS79oPqTLrwd0iSJetNZqVeHTqVKlWq04K1OrbsmqVeTPZNmqOVjj9yCmZnto
-vxoBOziT0ng8p3RkY4WUUGM5xYqN5o2CW5p9MrCCup+VPyI8XnEq/jPCBoBs3nWf9Rt5q2o5ZRHGPABru5PN1mYKbqmIyDWqp0yGsZsYywFhupH1A8sL5rAo
-px1XaL5Oqug7VYnSJiOEA0XLs+iaz3upBqAhADuUA+AHKPJpggxxRE6P3ZcH4PdS5EcJZsvCCXzsA4J9gA1flF3H9nEACA6AokM6lLk7bgvCrxvVwO8MmURj
-TG1nzOasAKSyu3WaS3Xqy+FiRnkEEDPQpkCorJYU6paUiCgNygvCxiYkPNuXB0DChgoAGcd1RMOrO07FWQmXlceSkj0xTFxv53JNi1JhN+0VizAk++2lyEfI
-HfpKHnfTWLQAt7XWUzcE45vBjkwAYQcNVGcC43PARvcDYUNGxhOWPYeGZdutNjfiAru3HOVNSiBpQMNaa7FSh2gX9ky9WhB+pl4N/LSaeaVmo9Q8ATisjgcg
-DrfuSAe87mlYtp1s8GBCYl6OdI4if4JgbOsTMwD8EYq8SJARHIkcd1ImPkaRn26f/WxJLLuewEEgOAiYtZYD4cX/ttNP8bg78p1WvEO0G9NFYqOI9klJMaGk
-SFb8RE5pgeS2FDNKisyqW0qUaNOlXPd8d7sSqAj8HwAA//88c4zz
+eNqUVV1oW+Ubf57z2Xbt0vd/+r8IOMJqJ1rWr6AI2TA1qHPV0Zxa3cUQPUnerOnSnCwnba1jdnSUaRWdvVN2oUUFkaoTNhxSYWoZYyhTGMIQN3oz2SqbsyIV
+uiPvOT0faVKXXuWU5+nv+b2/5+PXeYfrFroarknAqXFRMgeXFi+devf1c4ACcMo836dk+FHgzUfefjb4xIlDp4HU8V4SoEKEgnKSlwGUWf6YssK+zNhizwe/
+vVJ7C9TNyAEILDopXAZUVvhRQDMhTW0N7AwvANmMbngBBDO48625+vt2LJYEfgLBnP7z3tnE9EPf2QERWWTeQhwTooDmkQtffr3cMXMZ1DrkPH4WwqPilDJn
+fZ0RWPU3+t+bHj4yPwGkjit5ykFxQukSWWKb2AtojlzJ7G3qD35a9uZ3xClFsxKfF3cpk+zLfPXv2eOHXt5xDghxGV4SbwMqr4mM4Z47twIvbMUbdlyww/+A
+YH7cftH84RfxelkVUZpSvreqnBd3KX9YVfQLk1f7H1Y/XK3Csehh6Tqg8pfI3rb85hd1J8ev/O6rcli6DYJ5c/vpb+PZ7e+XVflRmlAOSixxSDqmzLEvky4t
+pL76X9M1II0OynmJ9Yemb3Tuu1qzYgfsR9bKrPycxB75yc8fff7ivpsToDaiy++sbHVe+gzQnFk+sffiUeWoD/mszJBHvnlqZqn3+K9rGmiXGKuZVs7I7OuU
+zFDoS9pQPksNviORyWYzuf0dg3pCy2fYT3tSy+cwr96D6BvarmZvREhbxDcDD4R9fd4W8bVja8Sn2pawR5EEY3KPnog+U9SKw0aI/dBobzqdSdLocxk6Sguh
+mK4fMMZjWlbLJanp0ALM3517KB/p0RNxRLWGF33LhM7WkK4wcGSbjOjuCzr7QYKtwJEGOWQUtUKxGwMFqqW6MY7okbALuETE9YhYae0WUEtcK2j8kKHW8AKA
+gMB0A1BbeFQ7OSSITazfpC0GoN7Po/ogh6EkzRUNrAUOawHHDZrUcykDNwGHm8Cjw1UoszFufdQYlrNFozKkG60Skwlm8RjCMsSS2EbwGIksXzRUwdWvIQKg
+1vCoNnEYNaxJwkZvSAGxsVylEjCXgbA+A3tEAexx+u/ehX29Y4QoBrw9AcQArOmp6a2bW6haUtSiVM/sgWxpZfDk/zEA5EhDD0Agp+foeGE4l8vk9pvpTC5j
+DNAUALglJQfGqbd+OXszbQ0Ea6WcW43OUSaErZQoh0a1YnKgdF/QQ6im53ZuuwXUEg+xYVm37SPWsUDiHR2mQ2nbK+FtmEdflM1M6YpUTqiiffaJ8+vpuBI6
+9kNIq6VnwBjQR8vkdACqeYad285wWuJawFLTN8jNlQY54g2yfICOYT1wWA/VbVmFehul2UdDZWJXjFehteUj4JmB48zoODHpanXMwDFfdEyWBJstM1g1AVlL
+rbEC2Slw9yWy8twDKDNZfM+rEK1CNN9/9VEjwDTxb0rM25TxhO2k2Oi5cHnvKuBVT0NLpVyXq3dJPM6OYjeP6tMcOvO1m83XYzyqcQ4Jh03WDdvDEp/kUe1f
+63zRBE3rBepMYUhLF2nB+aucvo/HxshXssEK0WqGzhIbqXWhPSlaPSncXdsd9rRAblWKiCdFYFBPuEqs0SU5XDD0ciXQI/BvAAAA//8aj/Yf
 `

@@ -1,0 +1,31 @@
+package main
+
+import (
+	"context"
+
+	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/examples/billing/jobapi"
+	"github.com/vatwork/vatwork/saved"
+	"github.com/vatwork/vatwork/vat"
+)
+
+// An office has the live list of all jobs, for pages and other programs.
+type office struct{ node vatwork.Finder }
+
+// Watch shows all jobs, and then each one that has changed. A job that was removed has the state none.
+func (o office) Watch(ctx context.Context, viewer jobapi.Viewer) error {
+	ctx = vat.GoUntilShutdown(ctx)
+	for key, err := range saved.WatchKeys(ctx, o.node, "job") {
+		if err != nil {
+			return err
+		}
+		status, err := saved.At[jobapi.Job](o.node, "job", key).Read(ctx)
+		if err != nil {
+			return err
+		}
+		if err := viewer.Show(ctx, key, status); err != nil {
+			return err
+		}
+	}
+	return nil
+}
