@@ -26,6 +26,8 @@ type keyCalls struct {
 	Slowest   time.Duration
 	Slow      []slowCall
 	Wrong     []string
+	Events    int // that the follower has got
+	Emitting  int // acknowledged calls with events
 }
 
 // A move is an object's way from one process to the next, as a caller saw it.
@@ -57,7 +59,7 @@ type keyCaller struct {
 	all *keyCalls // The callers of a node share it.
 }
 
-// callKeys starts a caller for each ledger, and the witnesses.
+// callKeys starts a caller for each ledger, those of the meters, and the witnesses.
 func (p *party) callKeys(w keyWork) (err error) {
 	p.stop, p.keyCalls = make(chan struct{}), &keyCalls{Numbers: map[string]uint32{}, Failures: map[string]int{}}
 	for i := range w.Ledgers {
@@ -65,6 +67,7 @@ func (p *party) callKeys(w keyWork) (err error) {
 		c.room = saved.At[roomapi.Room](p.node, "ledger", c.key)
 		p.callers.Go(c.run)
 	}
+	p.meters = p.readMeters()
 	p.recorder, err = newRecorder(p.Folder)
 	for i := range w.Witnesses {
 		p.callers.Go(p.newWitness(i).run)

@@ -8,6 +8,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"strconv"
 	"time"
 
@@ -41,6 +42,9 @@ func (p *party) serveKeys(ctx context.Context, database string) error {
 	}
 	_, err := saved.Serve(ctx, p.node, options,
 		saved.KindOf("ledger", roomapi.RoomMethods, p.openLedger),
+		saved.KindOf("meter", roomapi.RoomMethods, func(_ context.Context, r roomapi.Recipe) (roomapi.RoomServer, error) {
+			return &meter{Recipe: r}, nil
+		}),
 		saved.KindOf("register", roomapi.RoomMethods, openRegister),
 		saved.KindOf("list", roomapi.RoomMethods, func(_ context.Context, r roomapi.Recipe) (roomapi.RoomServer, error) {
 			return &list{Recipe: r}, nil
@@ -94,7 +98,22 @@ func (x *ledger) Remind(ctx context.Context, id string, seconds float64) error {
 	if err := saved.Set(ctx, saved.Entry{Key: "reminder", Value: []byte(id)}); err != nil {
 		return err
 	}
-	return saved.WakeAt(ctx, saved.Now(ctx).Add(time.Duration(seconds*float64(time.Second))))
+	at := saved.Now(ctx).Add(time.Duration(seconds * float64(time.Second)))
+	if rand.IntN(2) == 0 {
+		return saved.WakeAt(ctx, at)
+	}
+	return saved.StartWrite(ctx, saved.Reminder(id, at), saved.Reminder(hopeless, at))
+}
+
+// hopeless is a reminder that always fails.
+const hopeless = "hopeless"
+
+func (x *ledger) OnReminder(ctx context.Context, id string) error {
+	if id == hopeless {
+		return errors.New("this reminder always fails")
+	}
+	_, err := x.add(ctx, woken+id)
+	return err
 }
 
 // woken begins the ids of the lines that Wake adds. The id of the reminder follows.

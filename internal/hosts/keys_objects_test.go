@@ -14,7 +14,7 @@ import (
 	"github.com/vatwork/vatwork/vat"
 )
 
-// These objects are written as docs/keys.md advises: nothing changes in memory before all is on disk, and what callers repeat does no harm. The models
+// These objects are written as docs/keys.md advises: memory is ahead of the disk only with StartWrite, and what callers repeat does no harm. The models
 // of history_test.go say what they do. All have the interface of a room: Say changes them, and Read returns their state.
 
 // A list keeps each line in its own entry, and takes a line once, however often it is said.
@@ -62,10 +62,8 @@ func openRegister(ctx context.Context, _ roomapi.Recipe) (roomapi.RoomServer, er
 
 func (x *register) Say(ctx context.Context, change string) (uint32, string, error) {
 	if expected, next, _ := strings.Cut(change, ">"); expected == x.value {
-		if err := saved.Set(ctx, saved.Entry{Key: "value", Value: []byte(next)}); err != nil {
-			return 0, "", err
-		}
 		x.value = next
+		return 0, next, saved.StartWrite(ctx, saved.Entries(saved.Entry{Key: "value", Value: []byte(next)}))
 	}
 	return 0, x.value, nil
 }
@@ -109,7 +107,7 @@ func (x *account) Say(ctx context.Context, move string) (_ uint32, balance strin
 		next.Reminders = append(slices.Clone(x.Reminders), roomapi.Reminder{Text: move})
 		changes = append(changes, saved.Recipe(next), saved.Wake(saved.Now(ctx)))
 	}
-	if err := saved.Write(ctx, changes...); err != nil {
+	if err := saved.StartWrite(ctx, changes...); err != nil {
 		return 0, "", err
 	}
 	x.Recipe = next

@@ -38,8 +38,8 @@ const (
 )
 
 // TestHostsServeKeys calls objects by key while random faults hit their nodes, the network and the database server. No line and no reminder that was
-// acknowledged may be lost, no call may run twice, no server may write after the next one has begun, each history has to be linearizable, and each object
-// has to answer in the end.
+// acknowledged may be lost, no call may run twice, no server may write after the next one has begun, each history has to be linearizable, followers have
+// to get each event once and in order, and each object has to answer in the end.
 func TestHostsServeKeys(t *testing.T) {
 	c := newCampaign(t, 0)
 	ofServers, ofAll := slices.Concat(processFaults, databaseFaults, writeFaults), commonFaults
@@ -215,6 +215,7 @@ func (c *campaign) checkCalls() {
 		for _, w := range r.Calls.Wrong {
 			c.Errorf("%s: %s", n.Name, w)
 		}
+		c.Logf("%s has followed %d events, among them those of its %d acknowledged calls", n.Name, r.Calls.Events, r.Calls.Emitting)
 		maps.Copy(numbers, r.Calls.Numbers)
 		for text, count := range r.Calls.Failures {
 			failures[text] += count

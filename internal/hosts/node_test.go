@@ -141,6 +141,7 @@ type party struct {
 	callers  sync.WaitGroup
 	stop     chan struct{} // ends the callers when it is closed; nil without any
 	keyCalls *keyCalls     // nil without callers of objects by key
+	meters   *meterReader  // nil, too
 	recorder *recorder     // nil without witnesses
 }
 
@@ -209,7 +210,9 @@ func (p *party) obey(o order) (r report, err error) {
 	case o.Reminded != "":
 		return r, p.awaitReminder(o.Reminded)
 	case o.Rest:
-		p.rest()
+		if p.rest(); p.meters != nil {
+			p.meters.finish()
+		}
 		r.Calls = p.keyCalls
 	case o.Usage:
 		r.Usage, err = p.usage()
