@@ -3,15 +3,20 @@ package saved
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"capnproto.org/go/capnp/v3/exc"
 
+	"github.com/vatwork/vatwork/examples/printing"
 	"github.com/vatwork/vatwork/examples/saved/chat"
 	"github.com/vatwork/vatwork/saved/internal/home"
+	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/ref"
 )
 
 // A slowDatabase lets each write wait for its outcome, until outcomes is closed. A write with an error changes nothing.
@@ -117,6 +122,60 @@ func TestStartWriteRefused(t *testing.T) {
 	}
 	if n, err := room.Say(t.Context(), "again"); n != 11 || err != nil {
 		t.Errorf("Say() = %d, %v, want 11", n, err)
+	}
+}
+
+// A hastyPrinter starts a write in each method, and then tells ran.
+type hastyPrinter struct {
+	printing.PrinterServer
+	ran chan<- string
+}
+
+func (x hastyPrinter) Add(ctx context.Context, page printing.Page) error {
+	defer func() { x.ran <- page.Text }()
+	return StartWrite(ctx, Entries(Entry{Key: "page", Value: []byte(page.Text)}))
+}
+
+func (x hastyPrinter) Print(ctx context.Context, text string) (printing.Job, uint32, error) {
+	_ = x.Add(ctx, printing.Page{Text: text})
+	job := printing.NewJob(nil)
+	x.ran <- fmt.Sprint("early: ", vat.ReturnEarly(ctx, job) == nil)
+	return job, 0, nil
+}
+
+// TestStartWriteHoldsBack lets writes fail. The next call in a stream does not run, and no reference is returned early.
+func TestStartWriteHoldsBack(t *testing.T) {
+	db, ran := &slowDatabase{Database: open(t, t.TempDir()+"/objects.db"), outcomes: make(chan error)}, make(chan string, 10)
+	methods := func(all []ref.Method, x hastyPrinter) []ref.Method {
+		return printing.PagesMethods(printing.PrinterMethods(all, x), x)
+	}
+	ctx, node := t.Context(), start(t, configure(t, "one"))
+	_, err := Serve(ctx, node, ServeOptions{Shared: &home.SoleOwner{Database: db}},
+		KindOf("printer", methods, func(context.Context, chat.Recipe) (hastyPrinter, error) { return hastyPrinter{ran: ran}, nil }))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer close(db.outcomes)
+	fail := func() {
+		<-ran
+		time.Sleep(50 * time.Millisecond) // What is not held back goes on meanwhile.
+		db.outcomes <- errors.New("the connection is broken")
+	}
+	pages := At[printing.Pages](node, "printer", "a")
+	if err := errors.Join(pages.Add(ctx, printing.Page{Text: "one"}), pages.Add(ctx, printing.Page{Text: "two"})); err != nil {
+		t.Fatal(err)
+	}
+	fail()
+	if err := pages.WaitStreaming(ctx); !exc.IsType(err, exc.Disconnected) || len(ran) > 0 {
+		t.Fatalf("the stream ends with %v, and %d more calls have run", err, len(ran))
+	}
+	wait := vat.Start(ctx, func(ctx context.Context) error {
+		_, _, err := At[printing.Printer](node, "printer", "b").Print(ctx, "three")
+		return err
+	})
+	fail()
+	if err, early := wait(), <-ran; !exc.IsType(err, exc.Disconnected) || early != "early: false" {
+		t.Errorf("Print() = %v, %s", err, early)
 	}
 }
 

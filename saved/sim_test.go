@@ -131,6 +131,8 @@ type sim struct {
 	clock   *clock.Clock  // of all machines
 	began   time.Time
 
+	wrapHost func(storeapi.HostServer) storeapi.HostServer // for the next nodes; may be nil
+
 	mu          sync.Mutex // guards the fields below, except for names
 	nodes       []*simNode // that live
 	far         []string   // vats on the other side of a split
@@ -226,7 +228,9 @@ func (s *sim) start(name string) {
 		}
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.hosts[v.ID()] = n.service
+		if s.hosts[v.ID()] = n.service; s.wrapHost != nil {
+			s.hosts[v.ID()] = s.wrapHost(n.service)
+		}
 		return storeapi.NewHost(s.hosts[v.ID()]), nil
 	})
 	s.mu.Lock()
@@ -337,7 +341,7 @@ func (s *sim) end() {
 
 // disturb lets something happen to the nodes.
 func (s *sim) disturb() {
-	what := s.rand.IntN(13)
+	what := s.rand.IntN(15)
 	if len(s.nodes) == 0 {
 		what = 0
 	}
@@ -375,6 +379,12 @@ func (s *sim) disturb() {
 	case 12:
 		s.split(s.nodes[:s.rand.IntN(len(s.nodes))], s.rand.IntN(2) == 0, s.upTo(20*time.Second))
 		time.Sleep(s.upTo(10 * time.Second))
+	case 13, 14:
+		d := s.upTo(4 * time.Second)
+		for _, n := range s.nodes {
+			n.link.fill(d)
+		}
+		time.Sleep(d / 2)
 	}
 }
 

@@ -5,7 +5,13 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
+	"testing"
+	"testing/synctest"
 	"time"
+
+	"capnproto.org/go/capnp/v3"
+
+	"github.com/vatwork/vatwork/internal/storeapi"
 )
 
 // A simFollower follows the lines of all tallies, or of one. It starts again and again from its cursor.
@@ -75,4 +81,30 @@ func (s *sim) startFollowers() (finish func()) {
 			}
 		}
 	}
+}
+
+// An oldHost is the service of a version without feeds.
+type oldHost struct{ storeapi.HostServer }
+
+func (oldHost) Events(context.Context, string, string, []storeapi.Position) ([]storeapi.Part, error) {
+	return nil, capnp.Unimplemented("unimplemented")
+}
+
+// TestFollowDuringUpdate has followers wait for a node without feeds, until a new node has taken its place.
+func TestFollowDuringUpdate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSim(t, 1)
+		s.wrapHost = func(h storeapi.HostServer) storeapi.HostServer { return oldHost{h} }
+		s.join()
+		s.wrapHost = nil
+		if err := s.callTally("a", "first", false); err != nil {
+			t.Error(err)
+		}
+		finish := s.startFollowers()
+		time.Sleep(10 * time.Second)
+		s.ending.Go(s.remove().stop)
+		s.join()
+		finish()
+		s.end()
+	})
 }

@@ -5,6 +5,7 @@ import (
 	"database/sql/driver"
 	"errors"
 	"math/rand/v2"
+	"strings"
 	"sync"
 	"time"
 )
@@ -20,6 +21,7 @@ type simLink struct {
 	healthy time.Time     // until then, statements and answers are late or lost
 	silent  time.Time     // until then, the node hangs, and sends nothing
 	shaky   time.Time     // until then, connections break
+	full    time.Time     // until then, the server refuses many writes
 	down    time.Time     // until then, there are no connections
 	cut     chan struct{} // closed and replaced when all connections break
 }
@@ -56,6 +58,25 @@ func (l *simLink) shake(d time.Duration) {
 	defer l.mu.Unlock()
 	l.shaky = time.Now().Add(d)
 }
+
+// fill makes the server refuse half of all writes for a while, as if its disk were nearly full. The node keeps its slots, and later writes can succeed.
+func (l *simLink) fill(d time.Duration) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.full = time.Now().Add(d)
+}
+
+func (l *simLink) refuses(statement string) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return time.Now().Before(l.full) && strings.Contains(statement, "INSERT INTO vatwork_entries") && l.rand.IntN(2) == 0
+}
+
+// A diskFull is the error of a statement that the server has rolled back.
+type diskFull struct{}
+
+func (diskFull) Error() string    { return "no space left on device" }
+func (diskFull) SQLState() string { return "53100" }
 
 // breakAll breaks all connections, and refuses new ones for a while. The server goes on with the statements that have arrived.
 func (l *simLink) breakAll(d time.Duration) {
@@ -132,6 +153,10 @@ type simConn struct {
 
 // run runs a statement.
 func (c *simConn) run(ctx context.Context, statement string, args []driver.NamedValue) (answer simAnswer, err error) {
+	if c.refuses(statement) {
+		time.Sleep(5 * time.Millisecond)
+		return answer, diskFull{}
+	}
 	f := c.fate()
 	answers := make(chan simAnswer, 1)
 	go func() { // It continues after the client has given up.

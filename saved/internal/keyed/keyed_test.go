@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/saved/chat"
 	"github.com/vatwork/vatwork/internal/storeapi"
 	"github.com/vatwork/vatwork/nodetest"
@@ -189,5 +190,18 @@ func TestWakeUnserved(t *testing.T) {
 	}
 	if after, err := x.Get(t.Context(), storage.Objects+id); err != nil || string(after) != string(before) {
 		t.Errorf("the entry of the object is %q, %v, want %q", after, err, before)
+	}
+}
+
+// TestEventsOnlyForMembers asks for events from a vat that the service does not take for a member of its cluster.
+func TestEventsOnlyForMembers(t *testing.T) {
+	nodes := nodetest.New(t)
+	node, other := nodes.Start("one"), nodes.Start("other")
+	s := &Service{vat: node.Vat(), Config: Config{Kinds: map[string]*activation.Kind{"room": {}}, IsMember: func(transport.VatID) bool { return false }}}
+	if err := vatwork.Publish(t.Context(), node, "host", storeapi.NewHost(s)); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := vatwork.Find[storeapi.Host](other, "host").Events(t.Context(), "room", "", nil); !strings.Contains(fmt.Sprint(err), "only members") {
+		t.Errorf("Events() = %v, want a refusal", err)
 	}
 }
