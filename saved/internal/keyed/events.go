@@ -17,8 +17,8 @@ const (
 	// eventPatience is how long Events waits for news. A follower learns from the empty answer that the node lives.
 	eventPatience = time.Second
 
-	// maxParts is how many slots one answer of Events has.
-	maxParts = 16
+	maxParts     = 16 // slots in one answer of Events
+	partsAtATime = 4  // of them are read at once
 )
 
 // Events implements storeapi.HostServer.
@@ -49,9 +49,13 @@ func (s *Service) Events(ctx context.Context, kind, key string, from []storeapi.
 		}
 		ready = withNews(feeds, from)
 	}
-	parts := make([]storeapi.Part, len(ready))
+	parts, began := make([]storeapi.Part, len(ready)), time.Now()
 	var reading errgroup.Group
+	reading.SetLimit(partsAtATime)
 	for n, i := range ready {
+		if n >= partsAtATime && time.Since(began) > eventPatience { // Otherwise a slow database would make the follower give up each time.
+			return parts[:n], reading.Wait()
+		}
 		reading.Go(func() (err error) {
 			parts[n], err = feeds[i].Read(ctx, key, from[i])
 			return err

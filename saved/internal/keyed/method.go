@@ -144,7 +144,7 @@ func StartWrite(ctx context.Context, changes ...Change) error {
 			c.entries[i].Value = bytes.Clone(e.Value) // The method may use the memory again.
 		}
 		c.ended = ended
-		return o.start(context.WithoutCancel(ctx), c) // A caller who gives up must not break the object.
+		return o.start(ctx, c)
 	})
 }
 

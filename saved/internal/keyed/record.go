@@ -109,6 +109,7 @@ const maxAhead = 4 << 20 // bytes of an object's writes that wait for the databa
 
 // start hands the changes to the queue of the node. The first write also creates the entry with the recipe.
 func (r *record) start(ctx context.Context, c *Changes) (*commit.Write, error) {
+	ctx = context.WithoutCancel(ctx) // A caller who gives up stops no write.
 	if r.ahead > maxAhead || !r.latest.IsPending() {
 		_ = r.latest.Wait() // After an error, the next write fails, too.
 		r.ahead = 0

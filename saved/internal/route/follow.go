@@ -80,6 +80,10 @@ func (k *Kind) Follow(ctx context.Context, key, cursor string) iter.Seq2[Event, 
 					}
 				}
 				for _, e := range p.Events {
+					if ctx.Err() != nil {
+						yield(Event{}, context.Cause(ctx))
+						return
+					}
 					if f.after[p.Slot] = e.Number; !yield(Event{e, f.cursor()}, nil) {
 						return
 					}
