@@ -17,30 +17,21 @@ type show struct{ ticketapi.ShowRecipe }
 
 func (s *show) Reserve(ctx context.Context, order string, number uint32) error {
 	if i := slices.IndexFunc(s.Seats, func(x ticketapi.Seat) bool { return x.Number == number }); i < 0 {
-		return s.set(ctx, append(slices.Clone(s.Seats), ticketapi.Seat{Number: number, Order: order}))
+		s.Seats = append(s.Seats, ticketapi.Seat{Number: number, Order: order})
 	} else if s.Seats[i].Order != order {
 		return fmt.Errorf("seat %d: %w", number, taken)
 	}
-	return nil
+	return saved.StartWrite(ctx, saved.Recipe(s.ShowRecipe))
 }
 
 func (s *show) Sell(ctx context.Context, order string) error {
-	next := slices.Clone(s.Seats)
-	for i := range next {
-		next[i].IsSold = next[i].IsSold || next[i].Order == order
+	for i, seat := range s.Seats {
+		s.Seats[i].IsSold = seat.IsSold || seat.Order == order
 	}
-	return s.set(ctx, next)
+	return saved.StartWrite(ctx, saved.Recipe(s.ShowRecipe))
 }
 
 func (s *show) Release(ctx context.Context, order string) error {
-	return s.set(ctx, slices.DeleteFunc(slices.Clone(s.Seats), func(x ticketapi.Seat) bool { return x.Order == order }))
-}
-
-func (s *show) set(ctx context.Context, seats []ticketapi.Seat) error {
-	next := ticketapi.ShowRecipe{Seats: seats}
-	if err := saved.SetRecipe(ctx, next); err != nil {
-		return err
-	}
-	s.ShowRecipe = next
-	return nil
+	s.Seats = slices.DeleteFunc(s.Seats, func(x ticketapi.Seat) bool { return x.Order == order })
+	return saved.StartWrite(ctx, saved.Recipe(s.ShowRecipe))
 }

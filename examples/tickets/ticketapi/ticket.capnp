@@ -15,6 +15,7 @@ interface Order {
 enum Step {
   none @0;
   reserve @1;
+  # The order is under way. The next three mean the same, in recipes of an earlier version.
   pay @2;
   sell @3;
   release @4;

@@ -154,6 +154,7 @@ type Step uint16
 
 const (
 	StepNone Step = iota
+	// The order is under way. The next three mean the same, in recipes of an earlier version.
 	StepReserve
 	StepPay
 	StepSell
