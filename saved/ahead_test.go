@@ -169,12 +169,10 @@ func TestStartWriteHoldsBack(t *testing.T) {
 	if err := pages.WaitStreaming(ctx); !exc.IsType(err, exc.Disconnected) || len(ran) > 0 {
 		t.Fatalf("the stream ends with %v, and %d more calls have run", err, len(ran))
 	}
-	wait := vat.Start(ctx, func(ctx context.Context) error {
-		_, _, err := At[printing.Printer](node, "printer", "b").Print(ctx, "three")
-		return err
-	})
+	_, wait := At[printing.Printer](node, "printer", "b").Print(ctx, "three")
 	fail()
-	if err, early := wait(), <-ran; !exc.IsType(err, exc.Disconnected) || early != "early: false" {
+	_, err = wait()
+	if early := <-ran; !exc.IsType(err, exc.Disconnected) || early != "early: false" {
 		t.Errorf("Print() = %v, %s", err, early)
 	}
 }

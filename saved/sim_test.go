@@ -137,6 +137,7 @@ type sim struct {
 	nodes       []*simNode // that live
 	far         []string   // vats on the other side of a split
 	isScattered bool       // the vats in far do not reach each other either
+	starting    string     // the vat that start is making
 	names       int        // of nodes so far
 	hosts       map[transport.VatID]storeapi.HostServer
 
@@ -196,6 +197,9 @@ func (s *sim) find(ctx context.Context, v *vat.Vat, name string) (storeapi.Host,
 			}
 		}
 	}
+	if id == s.starting { // It has slots before it is published.
+		return storeapi.Host{}, fmt.Errorf("no node has the name %s yet", name)
+	}
 	if id == string(v.ID()) { // It can't connect to itself.
 		return vat.FromClient[storeapi.Host](v, vat.ToClient(v, storeapi.NewHost(s.hosts[v.ID()]))), nil
 	}
@@ -213,6 +217,9 @@ func (s *sim) start(name string) {
 	n.pool, n.link = s.server.connect(s.rand.Uint64())
 	db := postgres.New(n.pool, postgres.Options{Logger: quiet})
 	n.vat = s.newVat(n.name, func(v *vat.Vat) (_ ref.Object, err error) {
+		s.mu.Lock()
+		s.starting = string(v.ID())
+		s.mu.Unlock()
 		context.AfterFunc(v.Context(), s.clock.Give(v))
 		guide := s.guideOf(v)
 		rooms := saved.KindOf("room", chat.RoomMethods, func(_ context.Context, r chat.Recipe) (chat.RoomServer, error) {
@@ -235,7 +242,7 @@ func (s *sim) start(name string) {
 	})
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.nodes = append(s.nodes, n)
+	s.nodes, s.starting = append(s.nodes, n), ""
 }
 
 // remove returns a node, which then does not count as one that lives.
