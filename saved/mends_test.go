@@ -33,6 +33,7 @@ func TestRulesMatter(t *testing.T) {
 		{"events are dropped after a failed write", "internal/feed/feed.go", "	w.After = append(w.After, f.latest)\n", ""},
 		{"a feed is read again after an unsure write", "internal/feed/feed.go", "		f.isKnown = false\n", "		f.latest, f.planned = nil, f.onDisk\n"},
 		{"followers get only what is on disk", "internal/feed/feed.go", "	f.lane.Add(w)\n", "	f.lane.Add(w)\n	f.ended(next, added, nil)\n	added = nil\n"},
+		{"an object closes if a write cannot read", "internal/keyed/record.go", "lease.Unsure(unreadEntry(err))", "lease.Unsure(unreadEntry(err)).(*lease.UnsureError).Unwrap()"},
 		{"only members are members", "postgres/tables.go", "isMember && memberID.MatchString(id)", "isMember"},
 		{"a failed Wake runs again", "internal/keyed/due.go", "if isRunning || isUnfinished && at.After(d.at) {", "if false && isRunning && isUnfinished {"},
 		{"a reminder comes after a sleep", "../internal/clock/clock.go", "min(t.Sub(c.Now()), lookEvery)", "t.Sub(c.Now())"},

@@ -149,7 +149,7 @@ func (r *record) readSchedule(ctx context.Context) (schedule, error) {
 func (r *record) plan(ctx context.Context, changes []reschedule) (next schedule, entries []database.Entry, err error) {
 	now, err := r.readSchedule(ctx)
 	if err != nil {
-		return nil, nil, err
+		return nil, nil, unreadForWrite(err)
 	}
 	next = maps.Clone(now)
 	for _, c := range changes {

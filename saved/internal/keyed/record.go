@@ -11,6 +11,7 @@ import (
 	"github.com/vatwork/vatwork/saved/internal/activation"
 	"github.com/vatwork/vatwork/saved/internal/commit"
 	"github.com/vatwork/vatwork/saved/internal/exception"
+	"github.com/vatwork/vatwork/saved/internal/lease"
 	"github.com/vatwork/vatwork/saved/internal/lock"
 	"github.com/vatwork/vatwork/saved/internal/storage"
 	"github.com/vatwork/vatwork/vat"
@@ -141,12 +142,12 @@ func (r *record) start(ctx context.Context, c *Changes) (*commit.Write, error) {
 		w.Entries = append(w.Entries, own)
 	}
 	if err := r.finishRemoving(ctx); err != nil {
-		return nil, err
+		return nil, unreadForWrite(err)
 	}
 	if len(c.events) == 0 {
 		r.slot.writes.Add(w)
 	} else if err := r.slot.feeds[r.kind.Name].Append(ctx, w, c.events); err != nil {
-		return nil, unreadEntry(err)
+		return nil, unreadForWrite(err)
 	}
 	r.latest, r.isKept = w, true
 	r.ahead += w.Size()
@@ -154,6 +155,14 @@ func (r *record) start(ctx context.Context, c *Changes) (*commit.Write, error) {
 		r.schedule = next
 	}
 	return w, nil
+}
+
+// unreadForWrite returns the error of a write that could not read what it needs. To the object, that is a failure of the database like any other.
+func unreadForWrite(err error) error {
+	if storage.IsDamaged(err) {
+		return err
+	}
+	return lease.Unsure(unreadEntry(err))
 }
 
 // expect tells the slot of reminders that were changed.

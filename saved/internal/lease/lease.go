@@ -154,13 +154,16 @@ func Acquire(ctx, running context.Context, f func(context.Context) error) error 
 // *UnsureError.
 func (l *Lease) Set(ctx context.Context, entries ...database.Entry) error {
 	if err := l.Database.Set(ctx, entries...); err != nil {
-		return &UnsureError{err}
+		return Unsure(err)
 	}
 	return nil
 }
 
 // An UnsureError is the error of a write that may be on disk all the same.
 type UnsureError struct{ error }
+
+// Unsure returns err as an *UnsureError.
+func Unsure(err error) error { return &UnsureError{err} }
 
 func (e *UnsureError) Unwrap() error { return e.error }
 
