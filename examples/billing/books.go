@@ -23,10 +23,7 @@ func bill(ctx context.Context, node vatwork.Finder) error {
 		if err := cmp.Or(err, event.Read(&job)); err != nil {
 			return err
 		}
-		if job.State != jobapi.StateFinished {
-			continue
-		}
-		if err := books.Add(ctx, job.Cents, balance.Cursor, event.Cursor); err != nil {
+		if err := books.Add(ctx, job, balance.Cursor, event.Cursor); err != nil {
 			return err
 		}
 		balance.Cursor = event.Cursor
@@ -39,11 +36,14 @@ type books struct{ jobapi.Balance }
 
 func (b *books) Read(context.Context) (jobapi.Balance, error) { return b.Balance, nil }
 
-// Add counts a job, unless another follower was faster.
-func (b *books) Add(ctx context.Context, cents uint64, before, after string) error {
+// Add takes an event, unless another follower was faster.
+func (b *books) Add(ctx context.Context, job jobapi.Status, before, after string) error {
 	if before != b.Cursor {
 		return exc.New(exc.Disconnected, "", "the books have another cursor") // vat.Retry starts bill again.
 	}
-	b.Balance = jobapi.Balance{Jobs: b.Jobs + 1, Cents: b.Cents + cents, Cursor: after}
+	if b.Cursor = after; job.State == jobapi.StateFinished {
+		b.Jobs++
+		b.Cents += job.Cents
+	}
 	return saved.StartWrite(ctx, saved.Recipe(b.Balance))
 }

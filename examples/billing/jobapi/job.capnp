@@ -33,8 +33,8 @@ interface Viewer {
 interface Books {
   read @0 () -> (balance :Balance);
 
-  add @1 (cents :UInt64, before :Text, after :Text);
-  # Adds the price of a job, and replaces the cursor. Fails as disconnected unless the books have the cursor before.
+  add @1 (event :Status, before :Text, after :Text);
+  # Adds the price of a job if it has finished, and replaces the cursor. Fails as disconnected unless the books have the cursor before.
 }
 
 struct Balance {

@@ -222,13 +222,13 @@ func (x Books) Read(ctx context.Context) (balance Balance, err error) {
 	return balance, r.Err()
 }
 
-// Adds the price of a job, and replaces the cursor. Fails as disconnected unless the books have the cursor before.
-func (x Books) Add(ctx context.Context, cents uint64, before string, after string) error {
-	c := ref.Begin(ctx, x.Ref, &books_add, capnp.ObjectSize{DataSize: 8, PointerCount: 2}, len(before)+len(after))
+// Adds the price of a job if it has finished, and replaces the cursor. Fails as disconnected unless the books have the cursor before.
+func (x Books) Add(ctx context.Context, event Status, before string, after string) error {
+	c := ref.Begin(ctx, x.Ref, &books_add, capnp.ObjectSize{PointerCount: 3}, len(before)+len(after))
 	p := c.Params()
-	p.SetUint64(0, cents)
-	p.SetText(0, before)
-	p.SetText(1, after)
+	p.SetNested(0, event.CapnpSize(), event.WriteCapnp)
+	p.SetText(1, before)
+	p.SetText(2, after)
 	r := c.Wait()
 	defer c.End()
 	return r.Err()
@@ -237,8 +237,8 @@ func (x Books) Add(ctx context.Context, cents uint64, before string, after strin
 // BooksServer has the methods of an object.
 type BooksServer interface {
 	Read(ctx context.Context) (balance Balance, err error)
-	// Adds the price of a job, and replaces the cursor. Fails as disconnected unless the books have the cursor before.
-	Add(ctx context.Context, cents uint64, before string, after string) error
+	// Adds the price of a job if it has finished, and replaces the cursor. Fails as disconnected unless the books have the cursor before.
+	Add(ctx context.Context, event Status, before string, after string) error
 }
 
 // NewBooks returns a reference to a new object, which runs its calls one at a time.
@@ -260,13 +260,14 @@ func BooksMethods(all []ref.Method, s BooksServer) []ref.Method {
 		}),
 		ref.Handle(&books_add, func(ctx context.Context, c *ref.Incoming) error {
 			p := c.Params()
-			cents := p.Uint64(0)
-			before := p.Text(0)
-			after := p.Text(1)
+			var event Status
+			event.ReadCapnp(p.Struct(0))
+			before := p.Text(1)
+			after := p.Text(2)
 			if err := p.Err(); err != nil {
 				return err
 			}
-			return s.Add(ctx, cents, before, after)
+			return s.Add(ctx, event, before, after)
 		}),
 	)
 }
@@ -303,18 +304,18 @@ func RegisterSchema(to *schemas.Registry) {
 }
 
 const capnp_schema = `
-eNqUVV1oW+Ubf57z2Xbt0vd/+r8IOMJqJ1rWr6AI2TA1qHPV0Zxa3cUQPUnerOnSnCwnba1jdnSUaRWdvVN2oUUFkaoTNhxSYWoZYyhTGMIQN3oz2SqbsyIV
-uiPvOT0faVKXXuWU5+nv+b2/5+PXeYfrFroarknAqXFRMgeXFi+devf1c4ACcMo836dk+FHgzUfefjb4xIlDp4HU8V4SoEKEgnKSlwGUWf6YssK+zNhizwe/
-vVJ7C9TNyAEILDopXAZUVvhRQDMhTW0N7AwvANmMbngBBDO48625+vt2LJYEfgLBnP7z3tnE9EPf2QERWWTeQhwTooDmkQtffr3cMXMZ1DrkPH4WwqPilDJn
-fZ0RWPU3+t+bHj4yPwGkjit5ykFxQukSWWKb2AtojlzJ7G3qD35a9uZ3xClFsxKfF3cpk+zLfPXv2eOHXt5xDghxGV4SbwMqr4mM4Z47twIvbMUbdlyww/+A
-YH7cftH84RfxelkVUZpSvreqnBd3KX9YVfQLk1f7H1Y/XK3Csehh6Tqg8pfI3rb85hd1J8ev/O6rcli6DYJ5c/vpb+PZ7e+XVflRmlAOSixxSDqmzLEvky4t
-pL76X9M1II0OynmJ9Yemb3Tuu1qzYgfsR9bKrPycxB75yc8fff7ivpsToDaiy++sbHVe+gzQnFk+sffiUeWoD/mszJBHvnlqZqn3+K9rGmiXGKuZVs7I7OuU
-zFDoS9pQPksNviORyWYzuf0dg3pCy2fYT3tSy+cwr96D6BvarmZvREhbxDcDD4R9fd4W8bVja8Sn2pawR5EEY3KPnog+U9SKw0aI/dBobzqdSdLocxk6Sguh
-mK4fMMZjWlbLJanp0ALM3517KB/p0RNxRLWGF33LhM7WkK4wcGSbjOjuCzr7QYKtwJEGOWQUtUKxGwMFqqW6MY7okbALuETE9YhYae0WUEtcK2j8kKHW8AKA
-gMB0A1BbeFQ7OSSITazfpC0GoN7Po/ogh6EkzRUNrAUOawHHDZrUcykDNwGHm8Cjw1UoszFufdQYlrNFozKkG60Skwlm8RjCMsSS2EbwGIksXzRUwdWvIQKg
-1vCoNnEYNaxJwkZvSAGxsVylEjCXgbA+A3tEAexx+u/ehX29Y4QoBrw9AcQArOmp6a2bW6haUtSiVM/sgWxpZfDk/zEA5EhDD0Agp+foeGE4l8vk9pvpTC5j
-DNAUALglJQfGqbd+OXszbQ0Ea6WcW43OUSaErZQoh0a1YnKgdF/QQ6im53ZuuwXUEg+xYVm37SPWsUDiHR2mQ2nbK+FtmEdflM1M6YpUTqiiffaJ8+vpuBI6
-9kNIq6VnwBjQR8vkdACqeYad285wWuJawFLTN8jNlQY54g2yfICOYT1wWA/VbVmFehul2UdDZWJXjFehteUj4JmB48zoODHpanXMwDFfdEyWBJstM1g1AVlL
-rbEC2Slw9yWy8twDKDNZfM+rEK1CNN9/9VEjwDTxb0rM25TxhO2k2Oi5cHnvKuBVT0NLpVyXq3dJPM6OYjeP6tMcOvO1m83XYzyqcQ4Jh03WDdvDEp/kUe1f
-63zRBE3rBepMYUhLF2nB+aucvo/HxshXssEK0WqGzhIbqXWhPSlaPSncXdsd9rRAblWKiCdFYFBPuEqs0SU5XDD0ciXQI/BvAAAA//8aj/Yf
+eNqUVV1sFFUUPmd+29KyvU592ESyAYvRBgrdaEwW4taNilYJO7XKAzE6u3sXFrYzy862FQmWlBC0GsW+aXhQoibGoGICkZiaoBJCiAZNiAkxQnjBAAZEjMGk
+jLl3Oj/bncr2aW57zn7nu985536rbwv9Ul/HJQUEPSsrztabV88eee+Nk4ASCNoJcVAriWMgOo+881z8iQM7jwJpE4MkQI1IVe2wqAJoh8R92gw7OZmrAx/+
+/mrrddAXowAgsehe6RygNiOOATo5ZXJpbG3yIpDF6IcvguTE17493X7fmqt1gZ9Bcqb+uvdQbuqh792AjCxygiPukNKAzu7TX31za9XBc6C3oRDw4wiPypPa
+ND8dk1j1N4fenxrZfWICSJtQd5Xt8oTWJ7PElfIGQGf0fGlj11D8s4Y7vytPagZPfEFep+1lJ+e1fw7t3/nKmpNAiM/wrHwDUHtdZgzX374ee3EpXnHjkhv+
+FyTnk94zzo+/ypcbqsjKpPYDr3JKXqf9yatYp/deGHpY/2i2isCiu5TLgNrfMrvbrbe+bDs8fv6PUJVdyg2QnGsrjn6XLa/4oKHKT8qEtl1hicPKPm2anRx6
+82Lh67u6LgHp9FBOKaw/tHhl9aYLLTNuwL1kq8rKTyvskp/+8vEXL226NjEb52NxXOWNVz4HdA7eOrDxzB5tTwj4uMqAR799+uDNDft/m9M/t8KOlintmMpO
+R1SGQl82hitlaourcqVyuWRuXrXVyhmVEvv05o2KiRX9HsTQzPYtCyaErEyFRuCBZKjNy1OhbixNhURbkgwoknhGHbBy6WdrRm3ETrAPTW8oFkt5mn6+RMdo
+NZGxrG32eMYoG2aeOh4twMqduScqqQErl0XUW0Q5tEvoLQ3pS4JAlquI/rqgtx4k3gMC6VATds2o1voxVqVGoR+ziAEJt4BPRJ6PCE/r5UDdWaNqiMO23iJK
+ABIC0w1A7xZRXy0gQexC9s+VGQD9fhH1BwVM5KlZs7EVBGwFHLdp3jILNi4CARdBQEeIKLMwboPUHlHLNTsa0o82ickE4zyGsQGxLrYQPEaiLNZsXfL160gB
+6C0i6l0Cpm0+SdgZDCkgdjaqVAfmM5DmZ+COKIA7Tv/fu2Sod4wQxViwJ4AYgzk9dYJ18ws1S4pySu3MHciSHgZP7s4AoEA6BgBipmXS8eqIaZbMzU6xZJbs
+LbQAAH5JxYPx6s1fzt1MVwOJr5T3VKP3JhPCVkpWE2NGLb+lfl8wQGim525uLwfqzibYsMzb9lH+WCAJHh2mQ33bo/AWzGMwzWamfkWiE5pon/vEhfX0TAk9
+9yGkh+sZs7dYYw1yegDNXMPN7WU43VkjxtUMDfKyqEFOBYOsbqM7sB0EbIfmtiyi3kJpDtJEg9iR8Sa05j4CgRl4xoyeEZO+Hs8MPO9Fz2RJfBk3g1kTUI3C
+HCtQvQJ3XiKe5z+AKpMldL2IaBOihX41SO0Y0yS8KZlgU8ZzrpNiZ+DCjb2LwGuehlEo+C7X7pN4nD2K/SLqz4QG7Ck2YI+JqGcFJILQxR+x9SzzSRH1IQET
+dJSatcZBS+do0apSbyATRrFGq95fjTcJUVrYPaIcMSLazPxx3ZHyxzpQpSdKlWSgCnqipAJRYlutnG8d9UaSzo9UbatRCQwI/BcAAP//Evf8Zw==
 `
