@@ -32,6 +32,9 @@ var tallyKeys = func() []string {
 	return []string{"a", strconv.Itoa(twin), "b", "c"}
 }()
 
+// lastLine is an entry with the key of the last line. It only grows.
+const lastLine = "last line"
+
 func lineKey(number uint32) string { return fmt.Sprintf("#%06d", number) }
 
 // Say adds a line, and returns its number.
@@ -39,7 +42,7 @@ func (x *simTally) Say(ctx context.Context, name string) (uint32, error) {
 	x.Said++
 	x.Title = name
 	changes := []saved.Change{saved.Recipe(x.Recipe), saved.Entries(saved.Entry{Key: lineKey(x.Said), Value: []byte(name)})}
-	changes = append(changes, saved.EmitBytes([]byte(name)))
+	changes = append(changes, saved.EmitBytes([]byte(name)), saved.Entries(saved.Entry{Key: lastLine, Value: []byte(lineKey(x.Said))}))
 	if isRemembered(x.Said) {
 		soon := saved.Now(ctx).Add(rand.N(2 * time.Second))
 		changes = append(changes, saved.Reminder(lineKey(x.Said), soon), saved.Reminder(hopeless, soon))
@@ -177,6 +180,9 @@ func (s *sim) callTally(key, name string, isRead bool) error {
 // checkTallies expects that all lines are still there that somebody has learned of, that none is there without those before it, and that their
 // reminders have come.
 func (s *sim) checkTallies() {
+	if err := s.server.undone; err != nil {
+		s.Error(err)
+	}
 	all := map[string]map[string]string{}
 	for _, key := range tallyKeys {
 		all[key] = s.lines(key)

@@ -22,6 +22,7 @@ type simServer struct {
 	stores  map[string]*simStore
 	entries map[string]map[string][]byte // by store and key
 	writing map[*simWrite]struct{}       // that have checked their term, and have not changed their entries yet
+	undone  error                        // set if an entry lastLine has gone back
 }
 
 // A simWrite is a running statement that changes the entries of a store.
@@ -310,8 +311,12 @@ func (s *simServer) set(store, changes string) {
 			delete(all, string(key))
 			continue
 		}
+		old := string(all[string(key)])
 		if all[string(key)], err = base64.StdEncoding.DecodeString(*c[1]); err != nil {
 			panic(err)
+		}
+		if now := string(all[string(key)]); strings.HasSuffix(string(key), lastLine) && now < old {
+			s.undone = fmt.Errorf("a late write has put line %s in place of %s", now, old)
 		}
 	}
 }
