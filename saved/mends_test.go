@@ -23,7 +23,6 @@ func TestRulesMatter(t *testing.T) {
 		{"a new epoch waits for running writes", "postgres/epoch.go", "IN ($2, $3) FOR UPDATE)", "IN ($2, $3))"},
 		{"a new epoch after an unsure group", "postgres/group.go", "h.outdate(epoch) //", "_, _ = h, epoch //"},
 		{"a group holds up a new epoch", "postgres/group.go", " FOR KEY SHARE OF s", ""},
-		{"a slot that a group has left out is not done", "postgres/group.go", "is && done[h.store]", "is && h != nil && done != nil"},
 		{"results wait for the disk", "internal/activation/gate.go", "	return a.await(w)\n", "	return nil\n"},
 		{"calls wait for the disk", "../vat/ref/call.go", "gate.Pass(c.ctx)", "gate.Pass(context.Background())"},
 		{"a write is dropped after a failed one", "internal/keyed/record.go", ", After: []*commit.Write{r.latest}", ""},

@@ -348,7 +348,7 @@ func (s *sim) end() {
 
 // disturb lets something happen to the nodes.
 func (s *sim) disturb() {
-	what := s.rand.IntN(15)
+	what := s.rand.IntN(16)
 	if len(s.nodes) == 0 {
 		what = 0
 	}
@@ -392,6 +392,11 @@ func (s *sim) disturb() {
 			n.link.fill(d)
 		}
 		time.Sleep(d / 2)
+	case 15:
+		for _, n := range s.nodes {
+			n.link.mute(2 * time.Second)
+		}
+		time.Sleep(2 * time.Second)
 	}
 }
 

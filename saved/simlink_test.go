@@ -22,6 +22,7 @@ type simLink struct {
 	silent  time.Time     // until then, the node hangs, and sends nothing
 	shaky   time.Time     // until then, connections break
 	full    time.Time     // until then, the server refuses many writes
+	muted   time.Time     // until then, the answers to writes are lost
 	down    time.Time     // until then, there are no connections
 	cut     chan struct{} // closed and replaced when all connections break
 }
@@ -69,7 +70,18 @@ func (l *simLink) fill(d time.Duration) {
 func (l *simLink) refuses(statement string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return time.Now().Before(l.full) && strings.Contains(statement, "INSERT INTO vatwork_entries") && l.rand.IntN(2) == 0
+	return time.Now().Before(l.full) && isWrite(statement) && l.rand.IntN(2) == 0
+}
+
+func isWrite(statement string) bool {
+	return strings.Contains(statement, "INSERT INTO vatwork_entries")
+}
+
+// mute breaks the connection of each write after its commit, for a while. The node keeps its slots, and never learns the outcome.
+func (l *simLink) mute(d time.Duration) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.muted = time.Now().Add(d)
 }
 
 // A diskFull is the error of a statement that the server has rolled back.
@@ -100,7 +112,7 @@ type fate struct {
 	isBroken              bool          // the client gets an error in place of the answer, half-way through work
 }
 
-func (l *simLink) fate() (f fate) {
+func (l *simLink) fate(statement string) (f fate) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.isDead {
@@ -108,6 +120,9 @@ func (l *simLink) fate() (f fate) {
 	}
 	if silent := time.Until(l.silent); silent > 0 {
 		return fate{request: silent}
+	}
+	if time.Now().Before(l.muted) && isWrite(statement) {
+		return fate{isBroken: true}
 	}
 	if time.Now().Before(l.shaky) {
 		switch l.rand.IntN(8) {
@@ -157,7 +172,7 @@ func (c *simConn) run(ctx context.Context, statement string, args []driver.Named
 		time.Sleep(5 * time.Millisecond)
 		return answer, diskFull{}
 	}
-	f := c.fate()
+	f := c.fate(statement)
 	answers := make(chan simAnswer, 1)
 	go func() { // It continues after the client has given up.
 		time.Sleep(f.request)
