@@ -186,7 +186,7 @@ func For(vats ...transport.VatID) Term {
 	}
 }
 
-// Expires ends the reference at the given time, even while it is in use. This may take Options.Idle longer. The store
+// Expires ends the reference at the given time, even while it is in use. The store
 // removes the reference, and its object with the last one, ten minutes later or more: the clock may be wrong for a moment.
 func Expires(at time.Time) Term { return func(t *terms) { t.Expires = nanoseconds(at) } }
 

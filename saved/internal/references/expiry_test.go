@@ -1,6 +1,7 @@
 package references_test
 
 import (
+	"context"
 	"testing"
 	"time"
 
@@ -24,4 +25,19 @@ func TestClockAhead(t *testing.T) {
 	}
 	defer again.Release()
 	wantTitle(t, again, "plans")
+}
+
+// TestExpiresInUse lets a reference expire while its holder calls it. No sweep comes to help.
+func TestExpiresInUse(t *testing.T) {
+	cfg := configure(t, "host")
+	h := serve(t, cfg, Options{Idle: time.Hour})
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	room, err := Restore[chat.Room](ctx, h.node, h.save(t, "plans", Expires(time.Now().Add(time.Second))))
+	defer room.Release()
+	for err == nil {
+		time.Sleep(10 * time.Millisecond)
+		_, err = read(ctx, room)
+	}
+	wantGone(t, err, "expired")
 }

@@ -80,7 +80,10 @@ func Open(ctx context.Context, node *vatwork.Node, o Options, kinds []*Kind) (_ 
 		Options: o, Node: node, kinds: map[string]*Kind{}, removed: make(chan struct{}, 1),
 		heldDatabase: heldDatabase{running: running}, stop: func() { stop(errClosed) }, shutdown: vat.WithShutdown(context.Background(), running),
 	}
-	s.inUse = inUse{store: s, references: map[digest]*usedReference{}, accesses: map[digest]weak.Pointer[access]{}, objects: map[string]*object{}}
+	s.inUse = inUse{
+		store: s, references: map[digest]*usedReference{}, accesses: map[digest]weak.Pointer[access]{}, expiries: map[digest]*time.Timer{},
+		objects: map[string]*object{},
+	}
 	s.closing = sync.OnceValue(s.close)
 	if s.Idle < 0 {
 		return nil, fmt.Errorf("saved: Options.Idle is %v: want a positive time", o.Idle)
@@ -150,6 +153,7 @@ func (s *Store) Close() error { return s.closing() }
 func (s *Store) close() error {
 	s.stop()
 	s.tasks.Wait()
+	defer s.inUse.stopExpiries()
 	return s.leave(s.database(), errClosed)
 }
 

@@ -22,6 +22,7 @@ type inUse struct {
 	mu         sync.Mutex // guards the fields below; locked after Store.revoking
 	references map[digest]*usedReference
 	accesses   map[digest]weak.Pointer[access]
+	expiries   map[digest]*time.Timer // end the accesses that have an end
 	objects    map[string]*object
 	hosted     int // objects so far, for the names of their actors
 }
@@ -111,7 +112,19 @@ func (u *inUse) accessLocked(r *reference) *access {
 		a.Context, a.end = context.WithCancelCause(context.Background())
 		u.accesses[r.digest] = weak.Make(a)
 	}
+	if d := r.digest; r.Terms.Expires != 0 && u.expiries[d] == nil {
+		u.expiries[d] = time.AfterFunc(time.Until(storeapi.Time(r.Terms.Expires)), func() { u.end(d, errExpired) })
+	}
 	return a
+}
+
+// forgetAccessLocked removes the access of a reference, and its timer.
+func (u *inUse) forgetAccessLocked(d digest) {
+	if timer := u.expiries[d]; timer != nil {
+		timer.Stop()
+	}
+	delete(u.expiries, d)
+	delete(u.accesses, d)
 }
 
 const maxHolders = 64 // holders of one saved reference that a list shows; beyond: the rest is left out
@@ -159,7 +172,7 @@ func (u *inUse) end(d digest, err error) {
 		used.object.uses--
 	}
 	a := u.accesses[d].Value()
-	delete(u.accesses, d)
+	u.forgetAccessLocked(d)
 	u.mu.Unlock()
 	if used != nil {
 		used.relay.End(err)
@@ -169,9 +182,19 @@ func (u *inUse) end(d digest, err error) {
 	}
 }
 
-// endExpired ends the use of references that end before now. Their entries stay.
+// endExpired ends the use of references that end before now. Their entries stay. Their timers are late if the clock was set, or the machine
+// has slept.
 func (u *inUse) endExpired(now time.Time) {
 	u.endWhere(errExpired, func(t storeapi.Terms) bool { return hasExpired(t, now) })
+}
+
+// stopExpiries stops the timers of a closed store, which would keep it in memory.
+func (u *inUse) stopExpiries() {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	for _, timer := range u.expiries {
+		timer.Stop()
+	}
 }
 
 // endWhere ends the use of references with certain terms.
@@ -209,7 +232,11 @@ func (u *inUse) dropUnused() {
 			u.dropLocked(d)
 		}
 	}
-	maps.DeleteFunc(u.accesses, func(_ digest, a weak.Pointer[access]) bool { return a.Value() == nil })
+	for d, a := range u.accesses {
+		if a.Value() == nil {
+			u.forgetAccessLocked(d)
+		}
+	}
 }
 
 // shutDownIdle shuts down the objects that had no calls since it was last called.
