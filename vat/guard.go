@@ -110,7 +110,7 @@ func (g *guard) check(c *session.Call, isCallback bool) error {
 		return err
 	}
 	if g.calls != 0 && g.called == g.calls {
-		return engine.ExceptionOf(fmt.Errorf("%w: its %d calls are used up", Forbidden, g.calls))
+		return engine.ExceptionOf(fmt.Errorf("%w: its calls are used up: it allows %d", Forbidden, g.calls))
 	}
 	if g.perSecond != 0 {
 		now, paid := time.Now(), g.paid
