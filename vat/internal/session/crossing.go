@@ -1,6 +1,7 @@
 package session
 
 import (
+	"github.com/vatwork/vatwork/internal/budget"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 )
@@ -17,9 +18,13 @@ type crossing struct {
 	isWatching bool  // the call is of Config.Watched, and its object is in this vat
 	cause      error // of cut; nil before
 
+	share          *budget.Share // that crossingBytes count in while it is listed; may be nil
 	earlier, later *crossing
 	waiters        [1]func() // the memory for inner.waiters
 }
+
+// crossingBytes is the memory that a crossing counts for in the share of the calling peer, who can put many membranes in front of an object.
+const crossingBytes = 512
 
 // Forward sends call through m to dest. It takes ownership of call, and borrows dest.
 func (m *Membrane) Forward(call *Call, dest graph.Destination) { m.cross(call, dest, false) }
@@ -41,6 +46,12 @@ func (m *Membrane) cross(call *Call, dest graph.Destination, isCallback bool) {
 	if err == nil {
 		err = m.Check(call, isCallback)
 	}
+	var share *budget.Share // The call itself counts for its first crossing.
+	if err == nil && call.Relays > 0 && call.From != nil {
+		if share = call.From.share; !share.Take(crossingBytes) {
+			err = call.From.overShare("calls on narrowed references")
+		}
+	}
 	if err != nil {
 		call.Fail(err)
 		return
@@ -48,7 +59,7 @@ func (m *Membrane) cross(call *Call, dest graph.Destination, isCallback bool) {
 	outer.enter()
 	defer outer.Release()
 	x := m.begin(outer, isCallback)
-	x.isWatching = m.vat.isWatch(call) && HostOf(Behind(dest, nil)) == nil
+	x.share, x.isWatching = share, m.vat.isWatch(call) && HostOf(Behind(dest, nil)) == nil
 	x.call = Call{
 		Method: call.Method, Content: call.Content, Size: call.Size, Caps: call.Caps, Results: &x.inner, Caller: call.Caller,
 		MayLead: call.MayLead, Relays: call.Relays + 1, From: call.From, Owner: call.Owner,
@@ -103,6 +114,7 @@ func (x *crossing) returned() {
 		return
 	}
 	x.outer.take(&x.inner)
+	x.outer = nil // The results keep x in memory, and must not keep the crossings in front of it.
 }
 
 // leave removes x from its membrane: the call has returned, or nobody needs it. x may be nil.
@@ -119,6 +131,7 @@ func (x *crossing) leave() {
 		x.membrane.calls = x.earlier
 	}
 	x.isListed, x.earlier, x.later = false, nil, nil
+	x.share.Add(-crossingBytes)
 	x.membrane.Release()
 }
 

@@ -101,6 +101,7 @@ func (m *Membrane) wrap(dest graph.Destination, isCallback bool, from *Session) 
 		m.gates = map[gateKey]*gate{}
 	}
 	g.to, m.gates[key], m.holds = key.target.Hold(), g, m.holds+1
+	g.Moved(nil)
 	return g
 }
 
@@ -110,6 +111,7 @@ type gate struct {
 	gateKey
 	membrane *Membrane
 	to       graph.Destination // held; the target, and broken after Revoke
+	awaited  *graph.Reference  // the latest promise on the route from to that g has watched; may be nil
 	holds    int
 	share    *budget.Share // that gateBytes count in; may be nil
 }
@@ -133,8 +135,23 @@ func (g *gate) Release() {
 	}
 }
 
+// Moved implements graph.Watcher. A promise behind g may have been resolved to g, which would then hold itself for good. So g breaks if no
+// call can get through the gates behind it.
+func (g *gate) Moved(moved *graph.Reference) {
+	if ref, ok := graph.End(g.to).(*graph.Reference); ok {
+		g.awaited = ref
+		ref.Watch(g)
+	} else if _, isCircle := Behind(g, nil).(*gate); isCircle && moved != nil {
+		g.leadTo(&graph.Broken{Err: ErrCircle})
+	}
+}
+
 // leadTo releases what g leads to.
 func (g *gate) leadTo(broken graph.Destination) {
+	if g.awaited != nil {
+		g.awaited.Unwatch(g)
+		g.awaited = nil
+	}
 	old := g.to
 	g.to = broken
 	old.Release()
