@@ -108,6 +108,9 @@ func (a *Actor) SetShare(share *budget.Share) {
 	a.outbox.share = share
 	if a.stream != nil {
 		a.stream.in.share = share
+		if guest := a.stream.guest; guest != nil && guest.Group != nil {
+			share.Join(guest.Group)
+		}
 	}
 }
 

@@ -1,6 +1,10 @@
 package transport
 
-import "context"
+import (
+	"context"
+
+	"github.com/vatwork/vatwork/internal/budget"
+)
 
 // A Guest is a connection whose peer has shown a ticket: see Config.Ticket.
 type Guest struct {
@@ -9,6 +13,8 @@ type Guest struct {
 	Connected context.Context
 	// Close closes the connection.
 	Close func() error
+	// Group is set by the Admit of a node. Guests of one group count as one peer in vat.Limits.PeerBytes.
+	Group *budget.Group
 }
 
 type guestKey struct{}
@@ -27,7 +33,7 @@ func withGuest(ctx context.Context, conn *streamConn) context.Context {
 	}
 	guest := &Guest{Ticket: []byte(conn.peer.ticket), Close: conn.Close}
 	guest.Connected, conn.ended = context.WithCancel(context.Background())
-	conn.peer.ticket = "" // Hellos get into traces.
+	conn.guest, conn.peer.ticket = guest, "" // Hellos get into traces.
 	return context.WithValue(ctx, guestKey{}, guest)
 }
 

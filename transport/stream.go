@@ -26,6 +26,7 @@ type streamConn struct {
 	closing  sync.Once
 	closeErr error
 	ended    func() // ends Guest.Connected; nil unless the peer has shown a ticket
+	guest    *Guest // nil unless the peer has shown a ticket
 }
 
 // streamOf returns the stream that c reads from, or nil. Valves only change writing.

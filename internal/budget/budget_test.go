@@ -19,7 +19,7 @@ func TestGreedyUsers(t *testing.T) {
 		}
 		part := total / (users + 1)
 		for i, s := range shares {
-			if got := int(s.held.Load()); got < part*9/10 || got > part*11/10 {
+			if got := int(s.group.Load().held.Load()); got < part*9/10 || got > part*11/10 {
 				t.Errorf("user %d of %d has %d bytes, want about %d", i, users, got, part)
 			}
 		}

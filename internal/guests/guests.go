@@ -10,6 +10,7 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
+	"github.com/vatwork/vatwork/internal/budget"
 	"github.com/vatwork/vatwork/transport"
 )
 
@@ -23,7 +24,7 @@ type Store interface {
 
 // An Invitation lets guests stay.
 type Invitation struct {
-	Group string            // guests of one group share its places
+	Group string            // guests of one group share its places, and count as one peer in vat.Limits.PeerBytes
 	Until []context.Context // the first that ends sends the guest away
 }
 
@@ -46,11 +47,16 @@ type Door struct {
 	mu      sync.Mutex       // guards the fields below
 	stores  map[string]Store // by their names; nil before the first one
 	inside  int
-	ofGroup map[string]int
+	ofGroup map[string]*group // that have guests inside
+}
+
+type group struct {
+	inside int
+	memory budget.Group
 }
 
 // NewDoor returns a door without stores, for a vat that may have so many sessions.
-func NewDoor(sessions int) *Door { return &Door{sessions: sessions, ofGroup: map[string]int{}} }
+func NewDoor(sessions int) *Door { return &Door{sessions: sessions, ofGroup: map[string]*group{}} }
 
 var doors sync.Map // of a vat: *Door
 
@@ -110,7 +116,7 @@ func (d *Door) Admit(ctx context.Context, peer transport.VatID, guest *transport
 	if err != nil {
 		return err
 	}
-	if err := d.enter(invitation.Group); err != nil {
+	if guest.Group, err = d.enter(invitation.Group); err != nil {
 		return err
 	}
 	var stops []func() bool
@@ -132,26 +138,32 @@ func (d *Door) Admit(ctx context.Context, peer transport.VatID, guest *transport
 	return nil
 }
 
-// enter takes a place.
-func (d *Door) enter(group string) error {
+// enter takes a place in the group with that name, and returns the memory of the group.
+func (d *Door) enter(name string) (*budget.Group, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if most := max(d.sessions/partOfGroup, 1); d.ofGroup[group] >= most {
-		return fmt.Errorf("%d programs are connected with this saved reference, a part of Limits.Sessions: try again later", most)
+	g := d.ofGroup[name]
+	if g == nil {
+		g = &group{}
+	}
+	if most := max(d.sessions/partOfGroup, 1); g.inside >= most {
+		return nil, fmt.Errorf("%d programs are connected with this saved reference, a part of Limits.Sessions: try again later", most)
 	}
 	if most := d.sessions / partOfAll; d.inside >= most {
-		return fmt.Errorf("%d programs are connected with saved references, a part of Limits.Sessions: try again later", most)
+		return nil, fmt.Errorf("%d programs are connected with saved references, a part of Limits.Sessions: try again later", most)
 	}
 	d.inside++
-	d.ofGroup[group]++
-	return nil
+	g.inside++
+	d.ofGroup[name] = g
+	return &g.memory, nil
 }
 
-func (d *Door) leave(group string) {
+func (d *Door) leave(name string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	g := d.ofGroup[name]
 	d.inside--
-	if d.ofGroup[group]--; d.ofGroup[group] == 0 {
-		delete(d.ofGroup, group)
+	if g.inside--; g.inside == 0 {
+		delete(d.ofGroup, name)
 	}
 }

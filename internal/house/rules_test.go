@@ -30,7 +30,7 @@ var mayImport = map[string][]string{
 	"internal/storeapi":     {"vat"},
 	"internal/directoryapi": {"vat"},
 	"internal/follow":       {"internal/directoryapi"},
-	"internal/guests":       {"transport"},
+	"internal/guests":       {"transport", "internal"},
 	"internal/page":         {"cluster", "internal/storeapi", "vat", "transport"},
 	"internal/setting":      {"cluster", "internal"},
 	"internal/webserver":    {"internal/setting", "internal"},
