@@ -52,7 +52,7 @@ type Options struct {
 	Shared SharedDatabase
 
 	// Nodes are the nodes that URIs name, for programs outside the cluster: see [Nodes] and ClientConfig.Nodes of package vatwork. nil means this
-	// node, and also others if the store is shared. Loopback addresses are named only if this node has no other one. An empty list means none.
+	// node, and also others if the store is shared. Loopback addresses are named only if this node has no other one, and only for [Dial]. An empty list means none.
 	Nodes []string
 
 	// Idle is the time without calls after which an object is shut down. This may take up to twice as long. 0 means a minute.
@@ -295,7 +295,7 @@ func Dial[C ref.Kind](ctx context.Context, uri string, set ...func(*vatwork.Clie
 }
 
 // Nodes returns the nodes that a URI names, as ClientConfig.Nodes of package vatwork takes them. [Dial] connects to these. There are none if
-// Options.Nodes says so, or if the host listened only on a Unix socket when the reference was saved.
+// Options.Nodes says so, or if the host listened only for programs on its machine when the reference was saved. Dial also finds such a host.
 func Nodes(uri string) []string { return references.Nodes(uri) }
 
 // Gone is the error code of Restore, and of calls, when a saved reference was revoked or has

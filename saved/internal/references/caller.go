@@ -164,8 +164,12 @@ func format(key ed25519.PublicKey, s secret, nodes ...string) string {
 	uri := Scheme + encode(key) + "/" + encode(s[:])
 	for _, n := range nodes {
 		id, address, _ := strings.Cut(n, "@")
+		mark := ""
+		if rest, isLocal := strings.CutPrefix(id, localMark); isLocal {
+			id, mark = rest, localMark
+		}
 		if key, ok := transport.VatID(id).PublicKey(); ok {
-			uri += "/" + encode(key) + "@" + address
+			uri += "/" + mark + encode(key) + "@" + address
 		}
 	}
 	return uri
@@ -190,12 +194,20 @@ func parse(uri string) (key ed25519.PublicKey, s secret, err error) {
 	return key, secret(text), nil
 }
 
-func Nodes(uri string) []string {
-	var all []string
+// localMark precedes a node that only programs on its machine can reach. Dial tries it, but Nodes leaves it out, as earlier releases do: programs
+// that find no node there use the data folder.
+const localMark = "local."
+
+// Nodes is saved.Nodes.
+func Nodes(uri string) []string { return nodesAfter("", uri) }
+
+// nodesAfter returns the nodes of a URI that have the given mark.
+func nodesAfter(mark, uri string) (all []string) {
 	parts := strings.Split(strings.TrimSpace(uri), "/")
 	for _, part := range parts[min(2, len(parts)):] {
+		part, isMarked := strings.CutPrefix(part, mark)
 		text, address, _ := strings.Cut(part, "@")
-		if key, err := strictly.DecodeString(text); err == nil && len(key) == ed25519.PublicKeySize && address != "" {
+		if key, err := strictly.DecodeString(text); isMarked && err == nil && len(key) == ed25519.PublicKeySize && address != "" {
 			all = append(all, string(transport.KeyVatID(key))+"@"+address)
 		}
 	}

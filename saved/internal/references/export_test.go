@@ -119,3 +119,6 @@ func (s *Store) Used() (references, accesses int) {
 	defer s.inUse.mu.Unlock()
 	return len(s.inUse.references), len(s.inUse.accesses)
 }
+
+// LocalNodes returns the nodes of a URI that only Dial tries.
+func LocalNodes(uri string) []string { return nodesAfter(localMark, uri) }

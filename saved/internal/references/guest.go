@@ -68,7 +68,7 @@ func Dial(ctx context.Context, uri string, cfg vatwork.ClientConfig) (capnp.Clie
 		return capnp.Client{}, nil, err
 	}
 	if len(cfg.Nodes) == 0 {
-		cfg.Nodes = Nodes(uri)
+		cfg.Nodes = append(Nodes(uri), nodesAfter(localMark, uri)...)
 	}
 	if len(cfg.Nodes) == 0 {
 		return capnp.Client{}, nil, errors.New("saved: the URI names no node to connect to: it was cut off after its secret, or its host gave none in Options.Nodes")

@@ -95,15 +95,18 @@ func TestGuest(t *testing.T) {
 func TestGuestRefused(t *testing.T) {
 	h := serve(t, configure(t, "host"), Options{})
 	uri := h.save(t, "plans")
+	if nodes := Nodes(uri); len(nodes) > 0 {
+		t.Errorf("Nodes() = %q, want none for a host on loopback, as in earlier releases", nodes)
+	}
 	parts := strings.Split(uri, "/")
-	_, err := vatwork.Dial(t.Context(), vatwork.ClientConfig{Nodes: Nodes(uri)})
+	_, err := vatwork.Dial(t.Context(), vatwork.ClientConfig{Nodes: references.LocalNodes(uri)})
 	wantError(t, err, "is not admitted")
 	wantGone(t, dialError(t, parts[0]+"/"+strings.Repeat("A", 22)+"/"+parts[2]), "no such saved reference")
 	wantGone(t, dialError(t, h.save(t, "old", Expires(time.Now().Add(-time.Second)))), "expired")
 	wantError(t, dialError(t, parts[0]+"/"+parts[1]), "names no node")
 	wantError(t, dialError(t, "plans"), "is no saved reference")
 	for _, ticket := range []string{" ", "saved/", "saved/" + parts[0][len(Scheme):] + " short"} {
-		_, err := vatwork.Dial(t.Context(), vatwork.ClientConfig{Nodes: Nodes(uri), Ticket: []byte(ticket)})
+		_, err := vatwork.Dial(t.Context(), vatwork.ClientConfig{Nodes: references.LocalNodes(uri), Ticket: []byte(ticket)})
 		wantError(t, err, "is not admitted")
 	}
 
@@ -392,7 +395,7 @@ func TestGuestTakeOver(t *testing.T) {
 	var uri string
 	eventually(t, "the URI names both nodes", func() bool {
 		uri = one.save(t, "plans", Only(plain.RoomMethods, "read"))
-		return len(Nodes(uri)) == 2
+		return len(references.LocalNodes(uri)) == 2
 	})
 	room, guest := dial[plain.Room](t, uri)
 	wantPlain(t, room, "plans")

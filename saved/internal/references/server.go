@@ -240,6 +240,9 @@ func namesOf(id string, addrs []string, isLocal bool) []string {
 		address, isTCP := strings.CutPrefix(a, "tcp!")
 		host, _, err := net.SplitHostPort(address)
 		if ip := net.ParseIP(host); isTCP && err == nil && (isLocal || ip == nil || !ip.IsLoopback()) {
+			if isLocal {
+				id = localMark + id
+			}
 			return []string{id + "@" + address}
 		}
 	}
