@@ -10,14 +10,14 @@ import (
 // setSlots is like set, for several slots. It returns those that still have the given epochs, and changes only their entries.
 const setSlots = `
 WITH given AS (SELECT e->>0 AS store, (e->>1)::bigint AS term, e->2 AS changes FROM json_array_elements($1::text::json) e),
-held AS MATERIALIZED (SELECT g.store, g.changes FROM given g JOIN vatwork_stores s ON s.store = g.store AND s.term = g.term FOR KEY SHARE OF s),
+held AS MATERIALIZED (SELECT g.store, g.term, g.changes FROM given g JOIN vatwork_stores s ON s.store = g.store AND s.term = g.term FOR KEY SHARE OF s),
 changes AS MATERIALIZED (SELECT store, decode(e->>0, 'base64') AS key, decode(e->>1, 'base64') AS value FROM held, json_array_elements(held.changes) e),
 removed AS (DELETE FROM vatwork_entries o USING changes c WHERE o.store = c.store AND o.key = c.key AND c.value IS NULL),
 written AS (
 	INSERT INTO vatwork_entries SELECT store, key, value FROM changes WHERE value IS NOT NULL
 	ON CONFLICT (store, key) DO UPDATE SET value = excluded.value
 )
-SELECT store, CASE current_setting('synchronous_commit') WHEN 'off' THEN set_config('synchronous_commit', 'on', true) END FROM held`
+SELECT store, term, CASE current_setting('synchronous_commit') WHEN 'off' THEN set_config('synchronous_commit', 'on', true) END FROM held`
 
 var _ database.GroupWriter = (*members)(nil)
 
@@ -39,7 +39,7 @@ func (m *members) SetTogether(ctx context.Context, writes []database.SlotWrite) 
 	if len(given) < 2 {
 		return
 	}
-	done, err := await(ctx, m.lease.takeover, nil, func(ctx context.Context) (map[string]bool, error) { return m.writeSlots(ctx, given) })
+	done, err := await(ctx, m.lease.takeover, nil, func(ctx context.Context) (map[string]int64, error) { return m.writeSlots(ctx, given) })
 	if err != nil {
 		for h, epoch := range epochs {
 			h.outdate(epoch) // The server may still run the statement.
@@ -47,23 +47,25 @@ func (m *members) SetTogether(ctx context.Context, writes []database.SlotWrite) 
 		return
 	}
 	for i, w := range writes {
-		h, is := w.Slot.(*slotHeld)
-		writes[i].IsDone = is && done[h.store]
+		h, _ := w.Slot.(*slotHeld)
+		epoch, isGiven := epochs[h]
+		writes[i].IsDone = isGiven && done[h.store] == epoch // A slot that was lost and taken again can be there twice.
 	}
 }
 
-// writeSlots runs the statement setSlots once, and returns the stores that it has changed.
-func (m *members) writeSlots(ctx context.Context, given [][3]any) (done map[string]bool, err error) {
+// writeSlots runs the statement setSlots once, and returns the epochs of the stores that it has changed.
+func (m *members) writeSlots(ctx context.Context, given [][3]any) (done map[string]int64, err error) {
 	conn, err := m.pool.Conn(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer conn.Close()
-	done = map[string]bool{}
+	done = map[string]int64{}
 	err = connection{conn, m.isInline}.query(ctx, func(rows *sql.Rows) error {
 		var store string
-		err := rows.Scan(&store, new(sql.NullString))
-		done[store] = true
+		var epoch int64
+		err := rows.Scan(&store, &epoch, new(sql.NullString))
+		done[store] = epoch
 		return err
 	}, setSlots, given)
 	if err != nil {

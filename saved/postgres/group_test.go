@@ -104,3 +104,24 @@ func TestLateGroup(t *testing.T) {
 		wantEntry(t, h, "new")
 	}
 }
+
+// TestGroupWithLostSlot has two writes for one slot in a group: one from before the node has lost the slot, and one from after it has taken it again.
+func TestGroupWithLostSlot(t *testing.T) {
+	pool, _ := connect(t)
+	m, held := takeThree(t, New(pool, Options{Store: t.Name(), Takeover: time.Hour}))
+	lost := held[1]
+	if _, err := m.Renew(t.Context(), saved.Presence{}); err != nil { // It reads the epochs.
+		t.Fatal(err)
+	}
+	again, err := m.Take(t.Context(), []int{1})
+	if err != nil || len(again) != 1 {
+		t.Fatalf("Take() = %v, %v", again, err)
+	}
+	held[2] = again[1]
+	for _, when := range []string{"before", "after"} {
+		if done := setTogether(t, m, held, saved.Entry{Key: "x", Value: []byte("new")}); done != [3]bool{true, false, true} {
+			t.Errorf("%s the loss is noticed, done: %v, want all but the second", when, done)
+		}
+		lost.Close()
+	}
+}
