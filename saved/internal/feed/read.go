@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"iter"
+	"math"
 	"time"
 
 	"github.com/vatwork/vatwork/internal/storeapi"
@@ -93,12 +94,13 @@ const trimmedAtOnce = 1000
 
 // Trim removes the events from before a time, and those that more than keep others follow. Only one goroutine may call it.
 func (f *Feed) Trim(ctx context.Context, before time.Time, keep int64) error {
-	for {
+	for last := int64(math.MaxInt64); ; {
 		onDisk, _, err := f.look(ctx)
 		if err != nil {
 			return err
 		}
-		upTo := max(onDisk.Removed, onDisk.Last-keep)
+		last = min(last, onDisk.Last) // Events that come meanwhile don't count, or a busy feed would never let Trim return.
+		upTo := max(onDisk.Removed, last-keep)
 		if upTo == onDisk.Removed && f.oldest < before.UnixNano() {
 			if upTo, err = f.lastBefore(ctx, before, onDisk); err != nil {
 				return err
