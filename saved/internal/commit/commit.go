@@ -176,8 +176,9 @@ func (q *Queue) write(group []batch) {
 	alone.Wait()
 }
 
-// prepare drops the writes that depend on a failed one, and returns the entries of the others.
+// prepare drops the writes that depend on a failed one, and returns the last change of each entry in the others.
 func (b batch) prepare() (entries []database.Entry) {
+	places := map[string]int{} // in entries, by key
 	for _, w := range b.writes {
 		for _, earlier := range w.After { // If it is in this batch and was not dropped, it shares the fate of w.
 			if earlier != nil {
@@ -185,7 +186,13 @@ func (b batch) prepare() (entries []database.Entry) {
 			}
 		}
 		if w.err == nil {
-			entries = append(entries, w.Entries...)
+			for _, e := range w.Entries {
+				if i, isThere := places[e.Key]; isThere {
+					entries[i] = e
+				} else {
+					places[e.Key], entries = len(entries), append(entries, e)
+				}
+			}
 		}
 	}
 	return entries

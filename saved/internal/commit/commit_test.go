@@ -85,3 +85,19 @@ func TestLargeAndSlow(t *testing.T) {
 		}
 	})
 }
+
+// TestEachKeyOnce changes the same entries several times. A database gets only the last change of each, because it may apply them in any order.
+func TestEachKeyOnce(t *testing.T) {
+	var got []string
+	l := &Lane{Queue: new(Queue), Set: func(_ context.Context, entries ...database.Entry) error {
+		for _, e := range entries {
+			got = append(got, e.Key+"="+string(e.Value))
+		}
+		return nil
+	}}
+	w := &Write{Entries: []database.Entry{{Key: "a", Value: []byte("1")}, {Key: "b", Value: []byte("2")}, {Key: "a"}, {Key: "b", Value: []byte("3")}}}
+	l.Add(w)
+	if err := w.Wait(); err != nil || !slices.Equal(got, []string{"a=", "b=3"}) {
+		t.Errorf("the database got %q: %v", got, err)
+	}
+}
