@@ -267,8 +267,20 @@ type Server struct {
 	Shutdown func()          // may be nil
 }
 
+// A reminderBackend is the Backend of an object by key.
+type reminderBackend interface {
+	// BeginReminder reports whether a reminder is still set, now that its call has reached the server.
+	BeginReminder(ctx context.Context, name string) (bool, error)
+}
+
 // WithWake adds the method by which the host of an object by key wakes it.
-func WithWake(methods []server.Method, wake func(ctx context.Context, reminder string) error) []server.Method {
+func WithWake(methods []server.Method, handle func(ctx context.Context, reminder string) error) []server.Method {
+	wake := func(ctx context.Context, reminder string) error {
+		if isSet, err := Of(ctx).Object.Backend.(reminderBackend).BeginReminder(ctx, reminder); !isSet {
+			return err
+		}
+		return handle(ctx, reminder)
+	}
 	m := server.Method{Method: storeapi.WakeMethod, Impl: func(ctx context.Context, call *server.Call) error {
 		name, err := call.Args().Ptr(0)
 		if err != nil {

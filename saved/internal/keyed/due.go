@@ -63,9 +63,9 @@ func dueOf(e database.Entry) due {
 // movedTo returns the same reminder at another time, without its past.
 func (d due) movedTo(at time.Time) due { return due{id: d.id, name: d.name, at: at} }
 
-// set returns what is due after the object has set a time, or has removed it with the zero time. The method runs for the time running.
-func (d due) set(at, running time.Time) due {
-	isRunning := !d.at.IsZero() && d.at.Equal(running)
+// set returns what is due after the object has set a time, or has removed it with the zero time.
+func (d due) set(at time.Time, call reminderCall) due {
+	isRunning := !d.at.IsZero() && d.at.Equal(call.at) && (call.hasBegun || !at.IsZero())
 	isUnfinished := d.attempts > 0 || !d.next.IsZero() // The method has begun, and has not succeeded yet.
 	if isRunning || isUnfinished && at.After(d.at) {
 		d.next = at

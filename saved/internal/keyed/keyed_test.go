@@ -205,3 +205,30 @@ func TestEventsOnlyForMembers(t *testing.T) {
 		t.Errorf("Events() = %v, want a refusal", err)
 	}
 }
+
+// TestReminderOfRemoved finds a reminder of an object that was removed by a version without named reminders. It does not come, and the next write
+// still makes the entry of the object.
+func TestReminderOfRemoved(t *testing.T) {
+	s, woken := serve(t, open(t), time.Minute)
+	d := due{id: storeapi.KeyID("room", "plans"), name: "old", at: time.Unix(1e9, 0)}
+	x, _ := s.slots.At(storeapi.SlotOf(d.id))
+	c, err := x.open(s.Kinds["room"], "plans")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Release()
+	list, err := schedule{d.name: d}.list()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := x.Set(t.Context(), database.Entry{Key: d.key(), Value: d.value()}, database.Entry{Key: reminderLists + d.id, Value: list}); err != nil {
+		t.Fatal(err)
+	}
+	for x.expect(d); list != nil && err == nil; time.Sleep(time.Millisecond) {
+		list, err = x.Get(t.Context(), reminderLists+d.id)
+	}
+	s.say(t, "plans", "a")
+	if own, err := x.Get(t.Context(), storage.Objects+d.id); own == nil || err != nil || len(woken) > 0 {
+		t.Errorf("the entry of the object is %q, %v, and %d reminders came, want an entry and no reminder", own, err, len(woken))
+	}
+}

@@ -29,7 +29,7 @@ const (
 )
 
 // A record is what an object has on disk: an entry with its recipe, any number of entries of its own, and its reminders. The lock updating is held by all
-// who call its methods, except for ReadRecipe, beginWake and afterWake. It is also Object.Updating.
+// who call its methods, except for ReadRecipe, beginWake, BeginReminder and afterWake. It is also Object.Updating.
 //
 // Its fields assume that all writes succeed. If one fails, so do all later ones, until settle has made the record forget what it assumed.
 type record struct {
@@ -38,10 +38,10 @@ type record struct {
 	id, key string
 
 	updating   lock.Lock
-	isKept     bool                 // it has an entry with a recipe, or isRemoving
-	isRemoving bool                 // The object was removed, and its own entries are still being removed.
-	schedule   schedule             // nil if it has to be read
-	running    map[string]time.Time // the times of the reminders whose methods run, by name
+	isKept     bool                    // it has an entry with a recipe, or isRemoving
+	isRemoving bool                    // The object was removed, and its own entries are still being removed.
+	schedule   schedule                // nil if it has to be read
+	running    map[string]reminderCall // by name
 
 	latest *commit.Write // nil if settle has seen the end of all writes
 	ahead  int           // at least the bytes of the writes that have not ended

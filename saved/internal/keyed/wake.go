@@ -219,6 +219,13 @@ func (x *slot) hostByID(ctx context.Context, id string) (*object, error) {
 	return x.hostLocked(k, e.Key)
 }
 
+// A reminderCall is the call of an object for a reminder, from beginWake to afterWake. It may have to wait for other calls.
+type reminderCall struct {
+	at        time.Time // of the reminder
+	hasBegun  bool      // see BeginReminder
+	isDropped bool      // The reminder was removed while the call waited.
+}
+
 // beginWake records for which time a reminder runs. It returns false if isDue does.
 func (r *record) beginWake(ctx context.Context, d due) (isDue bool, err error) {
 	r.updating.Lock()
@@ -226,11 +233,26 @@ func (r *record) beginWake(ctx context.Context, d due) (isDue bool, err error) {
 	r.settle()
 	if isDue, err = r.isDue(ctx, d); isDue {
 		if r.running == nil {
-			r.running = map[string]time.Time{}
+			r.running = map[string]reminderCall{}
 		}
-		r.running[d.name] = d.at
+		r.running[d.name] = reminderCall{at: d.at}
 	}
 	return isDue, err
+}
+
+// BeginReminder is for activation.WithWake. An object without an entry has no reminders: a node of an earlier version has left them behind.
+func (r *record) BeginReminder(ctx context.Context, name string) (isSet bool, err error) {
+	r.updating.Lock()
+	defer r.updating.Unlock()
+	call, isCalled := r.running[name]
+	now, err := r.readSchedule(ctx)
+	if err != nil || !isCalled {
+		return false, err
+	}
+	call.hasBegun = now[name].at.Equal(call.at)
+	call.isDropped = !call.hasBegun
+	r.running[name] = call
+	return call.hasBegun && r.isKept, nil
 }
 
 // afterWake changes a reminder after its method has run, unless the object was removed meanwhile.
@@ -239,11 +261,15 @@ func (r *record) afterWake(ctx context.Context, d due, next func(due) due) error
 	defer r.updating.Unlock()
 	r.settle()
 	defer r.settle()
-	delete(r.running, d.name)
+	call := r.running[d.name]
+	if delete(r.running, d.name); call.isDropped { // If the reminder is there again, it has not come yet.
+		return nil
+	}
 	if isDue, err := r.isDue(ctx, d); !isDue {
 		return err
 	}
-	r.isKept = true // Only objects with an entry have a time to wake. If Wake could not run, r may not have read its entry, and must not write a blank one.
+	defer func(was bool) { r.isKept = was }(r.isKept)
+	r.isKept = true // If Wake could not run, r may not have read its entry, and must not write a blank one.
 	return r.write(ctx, &Changes{reminders: []reschedule{{d.name, next}}})
 }
 

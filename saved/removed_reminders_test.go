@@ -1,0 +1,62 @@
+package saved
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/vatwork/vatwork/examples/saved/chat"
+	"github.com/vatwork/vatwork/vat"
+)
+
+// A hesitantRoom sets reminders that are due at once, and tells came of those that come.
+type hesitantRoom struct {
+	chat.RoomServer
+	came chan<- string
+}
+
+func (x hesitantRoom) OnReminder(_ context.Context, name string) error {
+	x.came <- name
+	return nil
+}
+
+// Say takes several steps in one call. So a reminder that one step sets waits for the object during the next ones.
+func (x hesitantRoom) Say(ctx context.Context, steps string) (_ uint32, err error) {
+	for step := range strings.FieldsSeq(steps) {
+		switch verb, name, _ := strings.Cut(step, ":"); verb {
+		case "set":
+			err = Write(ctx, Reminder(name, time.Unix(1e9, 0)))
+			time.Sleep(50 * time.Millisecond) // The host calls the object meanwhile.
+		case "unset":
+			err = Write(ctx, Reminder(name, time.Time{}))
+		case "remove":
+			err = Remove(ctx)
+		case "go":
+			vat.Go(ctx) // The call of the reminder passes.
+		}
+		if err != nil {
+			return 0, err
+		}
+	}
+	return 0, nil
+}
+
+// TestReminderRemovedWhileDue removes a reminder whose call waits for the object. It does not come, unless it is set again.
+func TestReminderRemovedWhileDue(t *testing.T) {
+	node, came := start(t, configure(t, "one")), make(chan string, 10)
+	_, err := Serve(t.Context(), node, ServeOptions{},
+		KindOf("room", chat.RoomMethods, func(context.Context, chat.Recipe) (chat.RoomServer, error) { return hesitantRoom{came: came}, nil }))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, steps := range []string{"set:old unset:old", "set:old remove", "set:new unset:new set:new", "set:new unset:new go set:new"} {
+		if shout(t, node, steps, steps); !strings.Contains(steps, "new") {
+			shout(t, node, steps, "set:new")
+		}
+		if name := <-came; name != "new" {
+			t.Errorf("after %q, the reminder %q came", steps, name)
+			<-came
+		}
+	}
+}
