@@ -40,6 +40,9 @@ type Config struct {
 	// current folder. Plugins name their output after it, and relative imports cannot leave that folder.
 	Prefixes []string
 
+	// AnyTargets lets the annotations of standard files stand on any declaration, such as $Json.base64 on a parameter. capnp refuses that.
+	AnyTargets bool
+
 	// ReadFile reads files in place of the operating system, if it is not nil. Its error for a missing file is [io/fs.ErrNotExist].
 	ReadFile func(file string) ([]byte, error)
 }

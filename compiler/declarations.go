@@ -170,7 +170,7 @@ func (c *compilation) annotate(scope *node, d *syntax.Decl) (all []annotation) {
 		c.shape(r.node)
 		c.need(r.node)
 		name, typ := scope.file.Source(a.Name.Span), c.bind(scope, a.Name.Span, r.node.typ, r.brand)
-		if !slices.Contains(r.node.Targets, d.Kind) {
+		if isFree := c.AnyTargets && r.node.file.path == ""; !isFree && !slices.Contains(r.node.Targets, d.Kind) {
 			c.errorf(scope, a.Name.Span, "$%s is not for this %s: its targets are %s", name, d.Kind, r.node.Targets)
 		}
 		var v value

@@ -61,6 +61,7 @@ var mistakes = []struct{ name, text, want string }{
 	{"extends without parentheses", "interface A {} interface B extends »A {}", "extends(Base)"},
 	{"a number as a generic argument", "struct Box(T) {} struct A { a @0 :Box(»Int32); }", "wrap Int32 in a struct"},
 	{"a list of a generic parameter", "struct Box(T) { all @0 :»List(T); }", "use a struct with a field of that type"},
+	{"a standard annotation in the wrong place", `interface I { put @0 (a :Data $»import "/capnp/compat/json.capnp".hex); }`, "targets are [field]"},
 	{"an annotation in the wrong place", "annotation a(field) :Void; struct A $»a {}", "its targets are [field]"},
 }
 

@@ -42,7 +42,8 @@ func readSchema(file string, folders []string) ([]byte, error) {
 	if _, err := os.Stat(file); err != nil {
 		return nil, err
 	}
-	result, err := compiler.Config{Imports: folders, Prefixes: folders, Locate: func(string) (string, error) {
+	root := []string{"/"} // No output is named after the file, so its relative imports may lead anywhere.
+	result, err := compiler.Config{Imports: folders, Prefixes: root, AnyTargets: true, Locate: func(string) (string, error) {
 		return "", errors.New("--import-path has to name the folder in which the path begins")
 	}}.Compile(file)
 	if err != nil {

@@ -167,7 +167,7 @@ func TestImports(t *testing.T) {
 		$import "/go.capnp".package("x");
 		$import "/rust.capnp".parentModule("x");
 		interface Sink extends(Persistent(Text, Text)) {
-			write @0 (data :Data) -> stream $Json.name("put");
+			write @0 (data :Data $Json.base64) -> stream $Json.name("put");
 			tell @1 (json :Json.Value) -> ();
 		}`)
 	request, err := readSchema(file, nil)
@@ -188,6 +188,13 @@ func TestImports(t *testing.T) {
 	write(utf16("@0xd1c0b3a495867715;\r\ninterface X {}\r\n"))
 	if _, err := readSchema(file, nil); err != nil {
 		t.Errorf("readSchema() of a file from PowerShell = %v", err)
+	}
+
+	above := filepath.Dir(filepath.Dir(file))
+	types.Fail(os.WriteFile(filepath.Join(above, "above.capnp"), []byte("@0xd1c0b3a495867716; struct Above {}"), 0o600))
+	write(`@0xd1c0b3a495867717; struct X { above @0 :import "../above.capnp".Above; }`)
+	if _, err := readSchema(file, []string{filepath.Dir(file)}); err != nil {
+		t.Errorf("readSchema() with an import from above the folder of --import-path = %v", err)
 	}
 
 	write(`@0xd1c0b3a495867714; using Other = import "/other.capnp".Other; struct X { other @0 :Other; }`)
