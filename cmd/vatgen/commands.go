@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"crypto/rand"
 	"errors"
 	"flag"
 	"fmt"
@@ -16,6 +17,7 @@ import (
 
 	"github.com/vatwork/vatwork/compiler"
 	"github.com/vatwork/vatwork/compiler/syntax"
+	"github.com/vatwork/vatwork/internal/system"
 )
 
 // commands are the words that can follow "vatgen".
@@ -108,7 +110,7 @@ func format(args []string, in io.Reader, out io.Writer) error {
 			root += string(filepath.Separator) // It may be a link.
 		}
 		_ = filepath.WalkDir(root, func(file string, d fs.DirEntry, err error) error {
-			if err == nil && !d.IsDir() && (file == root || filepath.Ext(file) == ".capnp") {
+			if err == nil && !d.IsDir() && (file == root || filepath.Ext(file) == ".capnp" && d.Name()[0] != '.') { // Editors leave hidden files.
 				err = formatFile(file, *list, *write, out)
 			}
 			all = append(all, err)
@@ -119,7 +121,7 @@ func format(args []string, in io.Reader, out io.Writer) error {
 }
 
 func formatFile(file string, list, write bool, out io.Writer) error {
-	f, err := os.Open(file)
+	f, err := system.OpenRegular(file, os.O_RDONLY, 0)
 	if err != nil {
 		return err
 	}
@@ -133,7 +135,7 @@ func formatFile(file string, list, write bool, out io.Writer) error {
 			fmt.Fprintln(out, file)
 		}
 		if write {
-			err = replace(file, formatted)
+			err = replace(file, text, formatted)
 		}
 	}
 	return err
@@ -146,24 +148,21 @@ func readAndFormat(name string, in io.Reader) (text, formatted []byte, err error
 	return text, formatted, err
 }
 
-// replace gives a file another content, or leaves it as it is: a full disk must not cut a schema short.
-func replace(file string, content []byte) error {
-	file, err := filepath.EvalSymlinks(file)
+// replace gives a file another content. It writes in place, which keeps the owner and the links, and respects the permissions. A copy has
+// the old content meanwhile: a full disk must not cut a schema short.
+func replace(file string, old, content []byte) error {
+	f, err := system.OpenRegular(file, os.O_WRONLY, 0)
 	if err != nil {
 		return err
 	}
-	info, err := os.Stat(file)
-	if err != nil {
+	defer f.Close()
+	backup := file + "." + rand.Text()[:8]
+	if err := system.ReplaceFile(backup, old); err != nil {
 		return err
 	}
-	temp, err := os.CreateTemp(filepath.Dir(file), ".vatgen")
-	if err != nil {
-		return err
+	_, err = f.Write(content)
+	if err := errors.Join(err, f.Truncate(int64(len(content))), f.Sync()); err != nil {
+		return fmt.Errorf("%w: the schema is in %s now", err, backup)
 	}
-	defer os.Remove(temp.Name())
-	_, err = temp.Write(content)
-	if err := errors.Join(err, temp.Chmod(info.Mode()), temp.Close()); err != nil {
-		return err
-	}
-	return os.Rename(temp.Name(), file)
+	return os.Remove(backup)
 }

@@ -19,6 +19,9 @@ func Format(name string, text []byte) ([]byte, error) {
 		f.gap(end)
 		f.write()
 		end = p.token().End
+		if len(f.out) >= MaxSize {
+			return nil, Errors{p.Errorf(p.token().Span, "formatted, the file would have more than %d bytes: split it, or embed its large values", MaxSize)}
+		}
 	}
 	if len(f.out) > 0 {
 		f.out = append(f.out, '\n')

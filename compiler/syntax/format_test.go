@@ -1,6 +1,9 @@
 package syntax
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 // TestFormat shows the style. The tests of package compiler check that formatting keeps the meaning of random schemas.
 func TestFormat(t *testing.T) {
@@ -18,5 +21,13 @@ func TestFormat(t *testing.T) {
 		if got, err := Format("a.capnp", []byte(c.text)); err != nil || string(got) != c.want {
 			t.Errorf("%s: got %v and\n%s\nwant\n%s", c.name, err, got, c.want)
 		}
+	}
+}
+
+// TestFormatTooLarge formats a schema that its indentation would make too large to be read again.
+func TestFormatTooLarge(t *testing.T) {
+	text := "const a :A = " + strings.Repeat("[\n", 60) + strings.Repeat("1,\n", MaxSize/100) + strings.Repeat("]", 60) + ";"
+	if got, err := Format("a.capnp", []byte(text)); err == nil || !strings.Contains(err.Error(), "split it") {
+		t.Errorf("got %d bytes and %v, want an error", len(got), err)
 	}
 }
