@@ -36,7 +36,8 @@ type place struct{ folder, name string }
 type file struct {
 	*syntax.File
 	place
-	path        string // absolute, or "" for a standard file
+	path        string      // absolute, or "" for a standard file
+	info        fs.FileInfo // may be nil
 	root        *node
 	isRequested bool
 	uses        []use // of names
@@ -142,8 +143,14 @@ func (c *compilation) load(wanted place) (*file, error) {
 		key, shown = cmp.Or(real, abs), shortened(abs)
 	}
 	f := c.byPath[key]
+	info, _ := os.Stat(abs)
+	for _, other := range c.byPath { // Hard links have paths of their own.
+		if f == nil && os.SameFile(info, other.info) {
+			f = other
+		}
+	}
 	if f == nil {
-		f = &file{place: at, path: abs}
+		f = &file{place: at, path: abs, info: info}
 		c.byPath[key] = f
 		c.parse(f, shown, text)
 	}

@@ -111,6 +111,33 @@ func TestImports(t *testing.T) {
 	}
 }
 
+// TestLinks imports a file by two names.
+func TestLinks(t *testing.T) {
+	for name, link := range map[string]func(string, string) error{"hard": os.Link, "symbolic": os.Symlink} {
+		t.Run(name, func(t *testing.T) {
+			t.Chdir(t.TempDir())
+			types.Fail(os.WriteFile("a.capnp", []byte(header+`struct A { b @0 :import "b.capnp".B; c @1 :import "c.capnp".B; }`), 0o666))
+			types.Fail(os.WriteFile("b.capnp", []byte("@0xe5d4c3b2a1908f0b; struct B {}"), 0o666))
+			if err := link("b.capnp", "c.capnp"); err != nil {
+				t.Skip(err)
+			}
+			if _, err := (Config{}).Compile("a.capnp"); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+}
+
+// TestEmbeddedList embeds a message whose root is a list, where a struct belongs.
+func TestEmbeddedList(t *testing.T) {
+	t.Chdir(t.TempDir())
+	types.Fail(os.WriteFile("a.capnp", []byte(header+`struct A {} const a :A = embed "list.bin";`), 0o666))
+	types.Fail(os.WriteFile("list.bin", []byte("\x00\x00\x00\x00\x02\x00\x00\x00"+"\x01\x00\x00\x00\x42\x00\x00\x00"+"8 bytes."), 0o666))
+	if _, err := (Config{}).Compile("a.capnp"); err == nil || !strings.Contains(err.Error(), "its root is no struct") {
+		t.Errorf("got %v, want an error about the root", err)
+	}
+}
+
 // TestStandardFilesAreCopies compiles each standard file, and compares it with that of go-capnp.
 func TestStandardFilesAreCopies(t *testing.T) {
 	module := bytes.TrimSpace(types.Must(exec.Command("go", "list", "-m", "-f", "{{.Dir}}", "capnproto.org/go/capnp/v3").Output()))

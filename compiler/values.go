@@ -2,6 +2,7 @@ package compiler
 
 import (
 	"encoding/binary"
+	"errors"
 	"math"
 
 	"capnproto.org/go/capnp/v3"
@@ -378,6 +379,9 @@ func copyOfRoot(message []byte) (capnp.Struct, error) {
 	root, err := msg.Root()
 	if err != nil {
 		return capnp.Struct{}, err
+	}
+	if root.IsValid() && !root.Struct().IsValid() {
+		return capnp.Struct{}, errors.New("its root is no struct")
 	}
 	copied, _ := capnp.NewSingleSegmentMessage(nil)
 	if err := copied.SetRoot(root); err != nil {
