@@ -23,6 +23,7 @@ const (
 	stepsPerField      = 12
 	stepsPerAnnotation = 8
 	slotsPerStep       = 4  // of a union, that a field is tried in
+	scopesPerStep      = 4  // that a name is looked up in
 	bytesPerStep       = 64 // of a text
 )
 

@@ -45,7 +45,7 @@ func sortMembers(all []*member) {
 // member returns the member with a name, or nil.
 func (n *node) member(name string) *member {
 	if n.byName == nil {
-		n.byName = map[string]*member{}
+		n.byName, n.isBroken = map[string]*member{}, hasBadMember(n.Decl)
 		for _, m := range n.members {
 			n.byName[m.Name.Text] = m
 		}

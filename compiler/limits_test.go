@@ -89,6 +89,9 @@ func TestHardInputs(t *testing.T) {
 		{"a wide union", "struct S { union { a :group {" + closed(repeat("f%d@%d:Int64;", size), "} b @%d :Void; } }"), "steps"},
 		{"deep groups", "struct S {" + strings.Repeat("g :group {", 60) + repeat("f%d@%d:Bool;", size) + strings.Repeat("}", 61), ""},
 		{"unknown enumerants", "enum E { ! " + repeat("e%d@%d;", size/2) + "} const a :List(E) = [" + repeat("x,", size/2) + "];", "expected an enumerant"},
+		{"unknown fields", "struct S { g :group {" + repeat("f%d@%d:Bool;", size/2) + "! } } const a :S = (" + repeat("x=1,", size/2) + ");", "expected a field"},
+		{"names from far outside", strings.Repeat("struct A(P) {", 60) + "interface I extends(" +
+			repeat("J,", size) + ") {}" + strings.Repeat("}", 60) + "interface J {}", "steps"},
 		{"generic parameters", "struct S(" + repeat("T%d,", size) + ") {}", "more than 1000 generic parameters"},
 		{"a file that is too large", strings.Repeat(" ", syntax.MaxSize), "at most 8388608 bytes"},
 	} {

@@ -37,6 +37,7 @@ type node struct {
 	// These are set by shape.
 	members  []*member // in the order of their ordinals
 	byName   map[string]*member
+	isBroken bool // a syntax error may hide a member of byName
 	layout   *layout.Struct
 	union    *layout.Union
 	unnamed  []*node // the groups of a struct at all depths, or the lists of an interface

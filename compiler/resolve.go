@@ -75,8 +75,10 @@ func (c *compilation) resolve(scope *node, x *syntax.Expr) (r ref) {
 // lookUp finds a name in the nearest scope that has it. An alias doesn't see itself, so `using Id = Id;` takes a name from further out.
 func (c *compilation) lookUp(scope *node, x *syntax.Expr) ref {
 	isCircular := false
-	for n := scope; n != nil; n = n.parent {
-		c.expand(n)
+	for n, depth := scope, 1; n != nil; n, depth = n.parent, depth+1 {
+		if c.expand(n); depth%scopesPerStep == 0 {
+			c.spend(scope, x.Span, 1)
+		}
 		switch found := n.names[x.Text]; {
 		case found == nil:
 		case found.Kind != syntax.UsingDecl:

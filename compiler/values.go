@@ -194,7 +194,7 @@ func (c *compilation) unknownValue(scope *node, x *syntax.Expr, typ ref) value {
 }
 
 func (c *compilation) noMember(scope *node, at syntax.Span, typ ref, what, name string) {
-	if c.spend(scope, at, len(typ.node.Members)/8); !hasBadMember(typ.node.Decl) {
+	if !typ.node.isBroken {
 		c.errorf(scope, at, "%s has no %s %s%s", typ.name(), what, name, didYouMean(name, typ.node.byName))
 	}
 }
