@@ -29,6 +29,20 @@ func TestText(t *testing.T) {
 	}
 }
 
+// TestTextColumns has a last cell below a row without ratios.
+func TestTextColumns(t *testing.T) {
+	var b strings.Builder
+	if err := Text(&b, []suite.Row{rows[2], rows[1]}); err != nil {
+		t.Fatal(err)
+	}
+	lines := strings.Split(b.String(), "\n")
+	head, _, _ := strings.Cut(lines[1], "× vatwork")
+	row, _, _ := strings.Cut(lines[3], "0.40")
+	if len([]rune(head)) != len([]rune(row)) {
+		t.Errorf("the ratio is not below its heading:\n%s", b.String())
+	}
+}
+
 func TestMarkdown(t *testing.T) {
 	page := "# Head\n" + beginMark + "\nold\n" + endMark + "\ntail\n"
 	got, err := Markdown(page, rows, "a machine", "plots")

@@ -12,13 +12,17 @@ import (
 // Text writes one table for each bench, for a terminal.
 func Text(w io.Writer, rows []suite.Row) error {
 	for _, b := range byBench(rows) {
-		fmt.Fprintf(w, "%s: %s\n", b.Name, b.What)
-		t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+		var table strings.Builder
+		fmt.Fprintf(&table, "%s: %s\n", b.Name, b.What)
+		t := tabwriter.NewWriter(&table, 0, 0, 2, ' ', 0)
 		for _, line := range cells(b.rows) {
-			fmt.Fprintln(t, strings.TrimRight(strings.Join(line, "\t"), "\t"))
+			fmt.Fprintln(t, strings.Join(line, "\t")) // with its empty cells: a short line would end the columns for the lines below it
 		}
-		if err := t.Flush(); err != nil {
-			return err
+		_ = t.Flush() // A strings.Builder takes everything.
+		for line := range strings.Lines(table.String()) {
+			if _, err := fmt.Fprintln(w, strings.TrimRight(line, " \n")); err != nil {
+				return err
+			}
 		}
 	}
 	return nil
