@@ -122,7 +122,7 @@ func (s *Session) startPending(err error) {
 		if start.ref != nil {
 			start.ref.Changing() // before s forgets it
 		}
-		s.pending = s.pending[1:]
+		s.pending[0], s.pending = pendingStart{}, s.pending[1:] // The array stays, and would keep the calls of an Accept in memory.
 		start.start(err)
 	}
 }
