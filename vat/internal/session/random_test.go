@@ -43,6 +43,13 @@ var worlds = []struct {
 // keptByMarker is a known limitation: see the package comment.
 const keptByMarker = "runs with a method that only a marker waits for"
 
+// TestJoinBehindEndingJoin repeats a run in which a join waits for another one, while that delivers its calls.
+func TestJoinBehindEndingJoin(t *testing.T) {
+	if w := run(202612250316, options{late: true, acts: 30}); w.failure != "" {
+		t.Error(w.failure)
+	}
+}
+
 func TestRandom(t *testing.T) {
 	for _, tt := range worlds {
 		t.Run(tt.name, func(t *testing.T) {

@@ -118,7 +118,7 @@ func (j *join) Moved(*graph.Reference) {
 func (j *join) waitsForItself() bool {
 	for ref := j.awaited; ref != j.ref; {
 		next, ok := ref.Owner().(*join)
-		if !ok {
+		if !ok || next.awaited == nil { // A join that is about to end waits for nothing.
 			return false
 		}
 		ref = next.awaited
