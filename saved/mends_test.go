@@ -19,10 +19,10 @@ func TestRulesMatter(t *testing.T) {
 	}
 	for _, tt := range []struct{ name, file, line, broken string }{
 		{"an object closes after an unsure write", "internal/activation/activation.go", "; isUnsure {", "; isUnsure && false {"},
-		{"a new epoch after an unsure write", "postgres/entries.go", "			h.outdate(epoch)\n", ""},
+		{"a new epoch after an unsure write", "postgres/write.go", "				h.outdate(epoch)\n", ""},
 		{"a new epoch waits for running writes", "postgres/epoch.go", "IN ($2, $3) FOR UPDATE)", "IN ($2, $3))"},
-		{"a new epoch after an unsure group", "postgres/group.go", "h.outdate(epoch) //", "_, _ = h, epoch //"},
-		{"a group holds up a new epoch", "postgres/group.go", " FOR KEY SHARE OF s", ""},
+		{"a new epoch after an unsure group", "postgres/write.go", "h.outdate(epoch) //", "_, _ = h, epoch //"},
+		{"a write holds up a new epoch", "postgres/write.go", " FOR KEY SHARE)", ")"},
 		{"results wait for the disk", "internal/activation/gate.go", "	return a.await(w)\n", "	return nil\n"},
 		{"calls wait for the disk", "../vat/ref/call.go", "gate.Pass(c.ctx)", "gate.Pass(context.Background())"},
 		{"a write is dropped after a failed one", "internal/keyed/record.go", ", After: []*commit.Write{r.latest}", ""},

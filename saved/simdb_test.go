@@ -3,7 +3,6 @@ package saved_test
 import (
 	"database/sql"
 	"database/sql/driver"
-	"encoding/base64"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -78,16 +77,16 @@ func (s *simServer) run(statement string, args []driver.NamedValue, work time.Du
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.awaitLocks(statement, args)
-	parts := partsOf(statement, args)
-	if parts == nil {
+	if !isWrite(statement) {
 		return s.answer(statement, args)
 	}
-	parts = slices.DeleteFunc(parts, func(p simPart) bool { return s.stores[p.store] == nil || s.stores[p.store].term != p.term })
+	parts := decode[[]simPart](args[0].Value.(string))
+	parts = slices.DeleteFunc(parts, func(p simPart) bool { return s.stores[p.Store] == nil || s.stores[p.Store].term != p.Term })
 	if work > 0 && len(parts) > 0 {
 		ended := make(chan struct{})
 		defer close(ended)
 		for _, p := range parts {
-			w := &simWrite{store: p.store, lock: lockOf(statement), ended: ended}
+			w := &simWrite{store: p.Store, lock: lockOf(statement), ended: ended}
 			s.writing[w] = struct{}{}
 			defer delete(s.writing, w)
 		}
@@ -97,33 +96,17 @@ func (s *simServer) run(statement string, args []driver.NamedValue, work time.Du
 	}
 	var written simAnswer
 	for _, p := range parts {
-		s.set(p.store, p.changes)
-		written.rows = append(written.rows, []driver.Value{p.store, nil})
-	}
-	if strings.Contains(statement, "WITH held AS") {
-		return row(int64(len(parts)), nil)
+		s.set(p)
+		written.rows = append(written.rows, []driver.Value{p.Store, p.Term, nil})
 	}
 	return written
 }
 
 // A simPart is what a statement writes to one store, if that has the term.
 type simPart struct {
-	store   string
-	term    int64
-	changes string
-}
-
-// partsOf returns nil for statements that write no entries.
-func partsOf(statement string, args []driver.NamedValue) (all []simPart) {
-	if strings.Contains(statement, "WITH held AS") {
-		return []simPart{{args[0].Value.(string), args[1].Value.(int64), args[2].Value.(string)}}
-	}
-	if strings.Contains(statement, "WITH given AS") {
-		for _, p := range decode[[][3]json.RawMessage](args[0].Value.(string)) {
-			all = append(all, simPart{decode[string](string(p[0])), decode[int64](string(p[1])), string(p[2])})
-		}
-	}
-	return all
+	Store        string
+	Term         int64
+	Keys, Values [][]byte
 }
 
 // lockOf returns which lock a statement has on the rows of vatwork_stores that it reads or changes.
@@ -191,6 +174,8 @@ func (s *simServer) answer(statement string, args []driver.NamedValue) simAnswer
 		return row("on")
 	case is("to_regclass"):
 		return row("user", "schema", true, true)
+	case is("to_regprocedure"): // The user may not create the function, so each write shows its locks.
+		return row(nil, false)
 	case is("WHERE beat > 0"): // stores that are named like a slot
 		return simAnswer{}
 	case is("generate_series"):
@@ -296,28 +281,22 @@ func (s *simServer) atTerm(wanted string) map[string]*simStore {
 	return all
 }
 
-func (s *simServer) set(store, changes string) {
-	all := s.entries[store]
+func (s *simServer) set(p simPart) {
+	all := s.entries[p.Store]
 	if all == nil {
 		all = map[string][]byte{}
-		s.entries[store] = all
+		s.entries[p.Store] = all
 	}
-	for _, c := range decode[[][2]*string](changes) {
-		key, err := base64.StdEncoding.DecodeString(*c[0])
-		if err != nil {
-			panic(err)
-		}
-		if c[1] == nil {
-			delete(all, string(key))
+	for i, value := range p.Values {
+		key := string(p.Keys[i])
+		if value == nil {
+			delete(all, key)
 			continue
 		}
-		old := string(all[string(key)])
-		if all[string(key)], err = base64.StdEncoding.DecodeString(*c[1]); err != nil {
-			panic(err)
+		if old := string(all[key]); strings.HasSuffix(key, lastLine) && string(value) < old {
+			s.undone = fmt.Errorf("a late write has put line %s in place of %s", value, old)
 		}
-		if now := string(all[string(key)]); strings.HasSuffix(string(key), lastLine) && now < old {
-			s.undone = fmt.Errorf("a late write has put line %s in place of %s", now, old)
-		}
+		all[key] = value
 	}
 }
 

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"math/rand/v2"
 	"os"
-	"strings"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -97,7 +96,7 @@ func aWrite(f func(*keyServer, *pg.Request)) func(*campaign, *keyServer, time.Du
 		var isFound atomic.Bool
 		over := make(chan struct{})
 		s.proxy.Handle(func(r *pg.Request) {
-			if strings.Contains(r.Text(), "INSERT INTO vatwork_entries") && isFound.CompareAndSwap(false, true) {
+			if r.IsWrite() && isFound.CompareAndSwap(false, true) {
 				f(s, r)
 				close(over)
 			}

@@ -17,14 +17,14 @@ import (
 
 // A connection is a connection of the pool. Its methods run statements like those of sql.Conn. A slice of arguments becomes one in JSON.
 type connection struct {
-	conn     *sql.Conn
-	isInline bool // see inline
+	conn *sql.Conn
+	*Database
 }
 
 func (c connection) bind(statement string, args []any) (string, []any) {
 	for i, arg := range args {
 		switch list := arg.(type) {
-		case [][2]any, [][3]any, [][2][]byte:
+		case [][2]any, []part:
 			text, _ := json.Marshal(list) // It never fails for such types.
 			args[i] = string(text)
 		}
@@ -93,7 +93,7 @@ func withConnection[T any](ctx context.Context, d *Database, f func(context.Cont
 		if err != nil {
 			return value, err
 		}
-		value, err = f(ctx, connection{c, d.isInline})
+		value, err = f(ctx, connection{c, d})
 		isConflict := stateOf(err) == "40001" && ctx.Err() == nil // Servers that make all transactions serializable ask for another attempt.
 		if isConflict {
 			c.Close()

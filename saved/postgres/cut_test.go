@@ -3,7 +3,6 @@
 package postgres
 
 import (
-	"strings"
 	"sync"
 	"syscall"
 	"testing"
@@ -26,7 +25,7 @@ func newWire(t *testing.T) *wire {
 	w := &wire{Proxy: pg.NewProxy(t, running), passed: make(chan struct{}, 1000)}
 	w.folder = w.Folder
 	w.Handle(func(r *pg.Request) {
-		if strings.Contains(r.Text(), "INSERT INTO vatwork_entries") {
+		if r.IsWrite() {
 			w.passed <- struct{}{}
 		}
 	})

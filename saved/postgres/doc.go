@@ -59,6 +59,9 @@
 //
 //	GRANT SELECT, INSERT, UPDATE, DELETE ON vatwork_stores, vatwork_entries TO chat;
 //
+// A node that may create tables also creates the function vatwork_write_1, because the server keeps the plans of functions. Without the function,
+// writes work all the same, but the server plans each one, unless the driver prepares statements, as pgx does.
+//
 // The tables have the recipes, and the private key of the store. Anyone who can read them cannot restore references, but can run a node that
 // collects the secrets of others. With lib/pq, the log of the server also has the recipes of writes that failed.
 package postgres

@@ -181,7 +181,7 @@ func TestUnreplicated(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 		defer cancel()
 		_, err := withConnection(ctx, host.Database, func(ctx context.Context, c connection) (any, error) {
-			return nil, host.write(ctx, c, [][2][]byte{{[]byte("x"), []byte("x")}})
+			return c.write(ctx, host.partOf(host.epoch.number, []saved.Entry{{Key: "x", Value: []byte("x")}}))
 		})
 		return err == nil, ctx.Err() != nil
 	}

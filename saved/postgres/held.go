@@ -1,7 +1,6 @@
 package postgres
 
 import (
-	"cmp"
 	"context"
 	"sync"
 	"sync/atomic"
@@ -94,19 +93,6 @@ func ask[T any](ctx context.Context, h *held, f func(context.Context, connection
 		h.lose()
 	}
 	return value, answered(ctx, err)
-}
-
-// Get implements saved.Database.
-func (h *held) Get(ctx context.Context, key string) ([]byte, error) {
-	return ask(ctx, h, func(ctx context.Context, c connection) (value []byte, err error) {
-		if _, err := h.currentEpoch(ctx, c); err != nil {
-			return nil, err
-		}
-		isReplica := false
-		err = c.queryRow(ctx, `SELECT pg_is_in_recovery(), (SELECT value FROM vatwork_entries WHERE store = $1 AND key = $2)`, h.store, []byte(key)).
-			Scan(&isReplica, &value)
-		return value, cmp.Or(err, onReplica(isReplica))
-	})
 }
 
 // storeHeld is held for a whole store, which has a claim of its own. Slots have slotHeld.

@@ -37,6 +37,8 @@ type Database struct {
 	ofKeys   time.Duration // Takeover for objects by key
 	hasLog   bool          // the logger was set by Options.Logger
 	log      atomic.Pointer[slog.Logger]
+
+	hasFunction atomic.Bool // see createFunction
 }
 
 // New returns a Database that uses the given pool. It does not connect yet. The pool belongs to the caller, who can close it after the
@@ -153,7 +155,7 @@ func (d *Database) read(ctx context.Context) (claim, error) {
 	})
 }
 
-// prepare checks the server, and creates the tables and the row of the store. needed are the rights that the user needs on vatwork_stores.
+// prepare checks the server, and creates the tables, the function and the row of the store. needed are the rights that the user needs on vatwork_stores.
 func (d *Database) prepare(ctx context.Context, c connection, needed string) error {
 	var fsync string
 	if err := c.queryRow(ctx, `SELECT current_setting('fsync')`).Scan(&fsync); err != nil {
@@ -163,6 +165,9 @@ func (d *Database) prepare(ctx context.Context, c connection, needed string) err
 		return permanent{errors.New("the server would lose what it has acknowledged: set fsync = on in its configuration")}
 	}
 	if err := c.createTables(ctx, needed); err != nil {
+		return err
+	}
+	if err := c.findFunction(ctx); err != nil {
 		return err
 	}
 	return c.mayChange(ctx, `INSERT INTO vatwork_stores VALUES ($1, 0, 0, '') ON CONFLICT DO NOTHING`, d.store)

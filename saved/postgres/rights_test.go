@@ -3,7 +3,6 @@
 package postgres
 
 import (
-	"database/sql"
 	"regexp"
 	"strings"
 	"testing"
@@ -13,19 +12,11 @@ import (
 // TestRights opens a store as users who lack rights. Each error has a statement that mends it.
 func TestRights(t *testing.T) {
 	pool, address := connect(t)
-	run := func(on *sql.DB, statements ...string) {
-		t.Helper()
-		for _, s := range statements {
-			if _, err := on.Exec(s); err != nil {
-				t.Fatal(err)
-			}
-		}
-	}
-	run(pool, `CREATE DATABASE rights`, `CREATE ROLE "first-user" LOGIN`, `CREATE ROLE second LOGIN`)
-	t.Cleanup(func() { run(pool, `DROP DATABASE rights WITH (FORCE)`, `DROP ROLE "first-user", second`) })
+	run(t, pool, `CREATE DATABASE rights`, `CREATE ROLE "first-user" LOGIN`, `CREATE ROLE second LOGIN`)
+	t.Cleanup(func() { run(t, pool, `DROP DATABASE rights WITH (FORCE)`, `DROP ROLE "first-user", second`) })
 	address += " dbname=rights"
 	admin := openPool(t, address)
-	run(admin, `REVOKE CREATE ON SCHEMA public FROM PUBLIC`) // as in PostgreSQL 15 and later
+	run(t, admin, `REVOKE CREATE ON SCHEMA public FROM PUBLIC`) // as in PostgreSQL 15 and later
 	statement := regexp.MustCompile(`GRANT .*`)
 	for _, user := range []string{"first-user", "second"} {
 		d := New(openPool(t, address+" user="+user), Options{Store: user, Takeover: time.Hour})
@@ -34,7 +25,7 @@ func TestRights(t *testing.T) {
 			t.Fatalf("%s: Join() = %v, want an error with a statement", user, err)
 		}
 		t.Log(err)
-		run(admin, statement.FindString(err.Error()))
+		run(t, admin, statement.FindString(err.Error()))
 		m, err := d.Join(t.Context(), "a")
 		if err != nil {
 			t.Fatal(err)

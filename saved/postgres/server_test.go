@@ -77,3 +77,12 @@ func TestLogTo(t *testing.T) {
 		}
 	}
 }
+
+func run(t *testing.T, on *sql.DB, statements ...string) {
+	t.Helper()
+	for _, s := range statements {
+		if _, err := on.Exec(s); err != nil {
+			t.Fatal(err)
+		}
+	}
+}

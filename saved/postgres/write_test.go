@@ -85,7 +85,7 @@ func TestLateGroup(t *testing.T) {
 	m, held := takeThree(t, New(openPool(t, w.Address()), Options{Store: t.Name(), Takeover: time.Hour}))
 	later, ran := make(chan struct{}), make(chan struct{})
 	w.Handle(func(r *pg.Request) {
-		if strings.Contains(r.Text(), "WITH given") {
+		if r.IsWrite() && strings.Contains(r.Text(), "#0") && strings.Contains(r.Text(), "#1") {
 			r.Break()
 			<-later
 			r.Run()
@@ -124,4 +124,35 @@ func TestGroupWithLostSlot(t *testing.T) {
 		}
 		lost.Close()
 	}
+}
+
+// TestFunction writes with the function, after somebody has removed it, and as a user who may not create it. Each commit waits for the disk, although
+// the database is set not to.
+func TestFunction(t *testing.T) {
+	pool, address := connect(t)
+	run(t, pool, `CREATE DATABASE hasty`, `ALTER DATABASE hasty SET synchronous_commit = off`, `CREATE ROLE guest LOGIN`)
+	t.Cleanup(func() { run(t, pool, `DROP DATABASE hasty WITH (FORCE)`, `DROP ROLE guest`) })
+	address += " dbname=hasty"
+	admin := openPool(t, address)
+	owner := hold(t, New(admin, Options{Store: "owner", Takeover: time.Hour}), "a")
+	run(t, admin, `REVOKE CREATE ON SCHEMA public FROM PUBLIC`, `GRANT ALL ON vatwork_stores, vatwork_entries TO guest`,
+		`CREATE TABLE commits (is_by_function bool, setting text)`, `GRANT ALL ON commits TO guest`,
+		`CREATE FUNCTION note() RETURNS trigger LANGUAGE plpgsql AS
+			$$ BEGIN INSERT INTO commits VALUES (current_query() LIKE '%vatwork_write_1%', current_setting('synchronous_commit')); RETURN NULL; END $$`,
+		`CREATE CONSTRAINT TRIGGER note AFTER INSERT OR UPDATE ON vatwork_entries INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION note()`)
+	check := func(h saved.Held, value, want string) {
+		t.Helper()
+		write(t, h, value)
+		wantEntry(t, h, value)
+		var got string
+		err := admin.QueryRow(`DELETE FROM commits RETURNING 'function: ' || is_by_function || ', synchronous: ' || setting`).Scan(&got)
+		if err != nil || got != want {
+			t.Errorf("the %s write has %q, %v, want %q", value, got, err, want)
+		}
+	}
+	check(owner, "first", "function: true, synchronous: on")
+	run(t, admin, `DROP FUNCTION vatwork_write_1`)
+	check(owner, "second", "function: false, synchronous: on")
+	guest := hold(t, New(openPool(t, address+" user=guest"), Options{Store: "guest", Takeover: time.Hour}), "a")
+	check(guest, "guest's", "function: false, synchronous: on")
 }
