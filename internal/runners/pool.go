@@ -1,18 +1,27 @@
 package runners
 
-import "sync"
+import (
+	"sync"
+	"time"
+)
 
 // A Pool runs functions on goroutines, and keeps some of the goroutines for later functions. A new goroutine would have
 // to grow its stack several times in a turn of a session, which takes longer than most turns. The zero value is ready
 // for use.
 type Pool struct {
-	mu    sync.Mutex
-	idle  []chan func() // one for each idle goroutine, which waits for its next function
-	ended bool
+	mu       sync.Mutex
+	idle     []chan func() // one for each idle goroutine, which waits for its next function
+	ended    bool
+	trimming *time.Timer // calls trim; nil unless more than spareRunners have been idle since its last call
 }
 
-// spareRunners is how many goroutines stay idle.
-const spareRunners = 4
+const (
+	spareRunners = 4 // goroutines that stay idle for ever
+
+	// Methods that wait for the same thing, such as a commit, end together, and the next ones begin right afterwards. So more goroutines stay for a moment.
+	burstRunners = 256
+	burstTime    = 200 * time.Millisecond
+)
 
 // Go runs f. It does not wait.
 func (p *Pool) Go(f func()) {
@@ -43,11 +52,31 @@ func (p *Pool) run(f func()) {
 func (p *Pool) rest(next chan func()) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.ended || len(p.idle) >= spareRunners {
+	if p.ended || len(p.idle) >= burstRunners {
 		return false
 	}
 	p.idle = append(p.idle, next)
+	if len(p.idle) > spareRunners && p.trimming == nil {
+		p.trimming = time.AfterFunc(burstTime, p.trim)
+	}
 	return true
+}
+
+// trim ends all idle goroutines but the spare ones.
+func (p *Pool) trim() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.keepLocked(spareRunners)
+}
+
+func (p *Pool) keepLocked(most int) {
+	if p.trimming != nil {
+		p.trimming.Stop()
+		p.trimming = nil
+	}
+	for ; len(p.idle) > most; p.idle = p.idle[1:] {
+		close(p.idle[0])
+	}
 }
 
 // End ends the idle goroutines, and the others after their functions. Go still works after that, but keeps no
@@ -56,8 +85,5 @@ func (p *Pool) End() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.ended = true
-	for _, next := range p.idle {
-		close(next)
-	}
-	p.idle = nil
+	p.keepLocked(0)
 }

@@ -5,9 +5,10 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 )
 
-// A pool keeps a few idle goroutines, and none after End. It runs all functions, also later ones.
+// A pool keeps a few idle goroutines, more of them for a moment, and none after End. It runs all functions, also later ones.
 func TestPool(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var r Pool
@@ -34,6 +35,8 @@ func TestPool(t *testing.T) {
 			t.Fatalf("%d have been run, want all", n)
 		}
 		close(hold)
+		idle(2 * spareRunners)
+		time.Sleep(burstTime)
 		idle(spareRunners)
 
 		again := make(chan struct{})

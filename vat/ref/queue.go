@@ -87,7 +87,17 @@ func (b *binding) goOn() {
 	if r := b.queue.reader.Load(); r != nil {
 		r.Leave()
 	}
-	b.e.Loop.Start((*run)(b), false)
+	if !b.queue.rest() {
+		b.e.Loop.Start((*run)(b), false)
+	}
+}
+
+// rest ends the run if no entry waits, and reports whether it has.
+func (q *queue) rest() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.isRunning = q.head != nil
+	return !q.isRunning
 }
 
 // A run is the turns.Job that runs the queue of an object, on goroutines of the loop of one vat.

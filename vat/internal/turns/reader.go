@@ -158,11 +158,11 @@ func (r *Reader) Leave() {
 
 func (r *Reader) leave(step uint64) {
 	if r.step.CompareAndSwap(step, step+1) {
-		go func() {
+		r.loop.runners.Go(func() {
 			if r.doJobs() {
 				r.readOn()
 			}
-		}()
+		})
 	}
 }
 
