@@ -203,3 +203,22 @@ func TestWatchKeys(t *testing.T) {
 		t.Errorf("WatchKeys() yields %d keys for 200 events of one object", len(got))
 	}
 }
+
+// TestDamagedBounds damages the entry that has the number of the last event. The feed goes on with the right number.
+func TestDamagedBounds(t *testing.T) {
+	ctx, node, path := t.Context(), start(t, configure(t, "one")), t.TempDir()+"/objects.db"
+	db := open(t, path)
+	before := serveLoud(t, node, ServeOptions{Shared: &home.SoleOwner{Database: db}})
+	shout(t, node, "a", "one two")
+	cursor := wantWords(t, Follow(ctx, node, "room", ""), "a:one")
+	damaged := Entry{Key: storeapi.KeyID("room", "a")[:1] + "broom", Value: []byte("damaged")}
+	if value, err := db.Get(ctx, damaged.Key); value == nil {
+		t.Fatalf("the feed has no bounds: %v", err)
+	}
+	if err := errors.Join(db.Set(ctx, damaged), before.Close()); err != nil {
+		t.Fatal(err)
+	}
+	serveLoud(t, node, ServeOptions{Shared: &home.SoleOwner{Database: open(t, path)}})
+	shout(t, node, "a", "three")
+	wantWords(t, Follow(ctx, node, "room", cursor), "a:two", "a:three")
+}

@@ -12,6 +12,7 @@ import (
 	"github.com/vatwork/vatwork/saved/internal/commit"
 	"github.com/vatwork/vatwork/saved/internal/lease"
 	"github.com/vatwork/vatwork/saved/internal/lock"
+	"github.com/vatwork/vatwork/saved/internal/storage"
 	"github.com/vatwork/vatwork/vat/ref"
 )
 
@@ -58,11 +59,7 @@ func (f *Feed) loadLocked(ctx context.Context) error {
 		return nil
 	}
 	_ = f.latest.Wait() // The writes after a failed one are dropped.
-	value, err := f.lease.Get(ctx, bounds+f.name)
-	var found storeapi.Bounds
-	if err == nil && value != nil {
-		err = ref.Unmarshal(value, &found)
-	}
+	found, err := f.readBounds(ctx)
 	if err != nil {
 		return err
 	}
@@ -71,6 +68,28 @@ func (f *Feed) loadLocked(ctx context.Context) error {
 	defer f.mu.Unlock()
 	f.isKnown, f.onDisk, f.recent, f.recentBytes = true, found, nil, 0
 	return nil
+}
+
+// readBounds reads the bounds. If their entry is damaged, the keys of the events tell them.
+func (f *Feed) readBounds(ctx context.Context) (storeapi.Bounds, error) {
+	var stored, counted storeapi.Bounds
+	value, err := f.lease.Get(ctx, bounds+f.name)
+	if !storage.IsDamaged(err) && (err != nil || value == nil || ref.Unmarshal(value, &stored) == nil) {
+		return stored, err
+	}
+	for entry, err := range f.lease.Range(ctx, f.prefix(), "") {
+		if err != nil && !storage.IsDamaged(err) {
+			return counted, err
+		}
+		if len(entry.Key) == len(f.key(0)) {
+			number := int64(binary.BigEndian.Uint64([]byte(entry.Key[len(f.prefix()):])))
+			if counted.Last == 0 {
+				counted.Removed = number - 1
+			}
+			counted.Last = number
+		}
+	}
+	return counted, nil
 }
 
 func (f *Feed) peek() (onDisk storeapi.Bounds, recent []storeapi.Event, isKnown bool) {
