@@ -25,6 +25,8 @@
 //
 // TestHostsKeepWrites is a short one with the faults that lose writes soonest.
 //
+// TestHostsUpdate builds a node of the last release, and replaces it by one of today while its objects are called.
+//
 // The other tests need the command ip, and root or a kernel that lets users create namespaces. However they
 // end, they leave no process and no network behind: a node ends when its standard input closes, and the
 // kernel removes a namespace with its last process.
