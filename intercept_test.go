@@ -66,7 +66,7 @@ func TestInterceptors(t *testing.T) {
 	if _, err := c.Control.Status(t.Context()); err != nil {
 		t.Errorf("Status() = %v", err)
 	}
-	byCommand := greeting.Greeter(vat.ToClient(c.Vat(), c.Control.Exposed(t.Context(), "greeter")))
+	byCommand := greeting.Greeter(vat.ToClient(c.Vat, c.Control.Exposed(t.Context(), "greeter")))
 	defer byCommand.Release()
 	if err := greet(t.Context(), byCommand, "x"); err == nil {
 		t.Error("Greet() by a command without metadata = nil, want an error")

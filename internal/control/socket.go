@@ -103,7 +103,7 @@ func (e *NotRunningError) Unwrap() error { return e.Err }
 // A Connection is a connection to the node of a data folder.
 type Connection struct {
 	Control Control
-	vat     *vat.Vat
+	Vat     *vat.Vat // has the connection
 }
 
 // retryEvery is the time between two attempts to reach a node that is not there yet.
@@ -154,48 +154,42 @@ func dialOnce(ctx context.Context, folder string) (*Connection, error) {
 	if err != nil {
 		return nil, err
 	}
-	c, err := attach(conn)
-	if err != nil {
-		return nil, err
-	}
-	// A node opens its socket before it is ready. The first answer shows that it is ready.
-	if _, err := c.Control.Status(ctx); err != nil {
-		_ = c.Close() // It adds nothing to err.
-		switch {
-		case ctx.Err() != nil:
-			return nil, context.Cause(ctx)
-		case exc.TypeOf(err) == exc.Disconnected:
-			return nil, &NotRunningError{folder, err}
-		}
-		return nil, err
-	}
-	return c, nil
-}
-
-// attach makes a Connection of conn. It takes ownership of conn.
-func attach(conn net.Conn) (*Connection, error) {
-	// The command is a vat that listens nowhere: it calls capabilities of other nodes through this
-	// one.
-	network, err := transport.ListenPlain("", "vatnode-command", transport.Config{})
+	v, err := NewVat(vat.Config{})
 	if err != nil {
 		return nil, errors.Join(err, conn.Close())
 	}
-	v, err := vat.New(vat.Config{Network: network})
-	if err != nil {
-		return nil, errors.Join(err, network.Close(), conn.Close())
-	}
-	c, err := v.AttachTwoParty(conn)
+	node, err := v.AttachTwoParty(conn)
 	if err != nil {
 		return nil, errors.Join(err, v.Close())
 	}
-	return &Connection{vat.FromClient[Control](v, c), v}, nil
+	c := &Connection{vat.FromClient[Control](v, node), v}
+	// A node opens its socket before it is ready. The first answer shows that it is ready.
+	if _, err = c.Control.Status(ctx); err == nil {
+		return c, nil
+	}
+	_ = c.Close() // It adds nothing to err.
+	switch {
+	case ctx.Err() != nil:
+		return nil, context.Cause(ctx)
+	case exc.TypeOf(err) == exc.Disconnected:
+		return nil, &NotRunningError{folder, err}
+	}
+	return nil, err
 }
 
-// Vat returns the vat that has the connection. It belongs to the connection.
-func (c *Connection) Vat() *vat.Vat { return c.vat }
+// NewVat returns a vat for a command. It listens nowhere, and calls objects over two-party connections.
+func NewVat(cfg vat.Config) (v *vat.Vat, err error) {
+	if cfg.Network, err = transport.ListenPlain("", "vatnode-command", transport.Config{}); err != nil {
+		return nil, err
+	}
+	if v, err = vat.New(cfg); err != nil {
+		return nil, errors.Join(err, cfg.Network.Close())
+	}
+	return v, nil
+}
 
 // Close ends the connection.
 func (c *Connection) Close() error {
 	c.Control.Release()
-	return c.vat.Close()
+	return c.Vat.Close()
 }

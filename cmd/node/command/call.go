@@ -11,12 +11,13 @@ import (
 )
 
 func newCallCommand() *cobra.Command {
-	x := newCaller()
-	cmd := x.command(
-		&cobra.Command{
-			Use:   "call NAME METHOD [PARAMETERS] [.FIELD METHOD [PARAMETERS]]... [+ METHOD [PARAMETERS]]...",
-			Short: "Call any method of a published object",
-			Long: `Calls a method of the object that is published under the name, and prints the results. Parameters and results are JSON, as the
+	var x caller
+	var steps []step
+	var metadata []string
+	cmd := x.command(&cobra.Command{
+		Use:   "call NAME METHOD [PARAMETERS] [.FIELD METHOD [PARAMETERS]]... [+ METHOD [PARAMETERS]]...",
+		Short: "Call any method of a published object",
+		Long: `Calls a method of the object that is published under the name, and prints the results. Parameters and results are JSON, as the
 tool "capnp convert" has it. NAME can also be KIND/KEY for an object by key, the URI of a saved reference, or the address of any server of
 Cap'n Proto: unix:PATH or tcp:HOST:PORT. A URI needs no node: without --data, the command connects to the nodes that the URI names.
 
@@ -34,61 +35,53 @@ prints the calls that it gets, and Data in them as text where it is that. The co
 when it is interrupted.
 
 The program of the object tells its schemas: see WithSchema of package vatwork. Otherwise give --schema.`,
-			Example: `  vatnode call greeting greet '{"name": "world"}' --data carol
+		Example: `  vatnode call greeting greet '{"name": "world"}' --data carol
   vatnode call store open '{"name": "plan.txt"}' .file write - + close <lines.json
   vatnode call exchange subscribe --watch
   vatnode call room/plans say '{"text": "hello"}'
   vatnode call "$(cat room.txt)" read
   vatnode call store list --metadata authorization="Bearer $TOKEN"
   vatnode call tcp:127.0.0.1:4711 greet '{"name": "world"}' --schema greeting.capnp`,
-		},
-		func(ctx context.Context, on target, args []string) error {
-			steps, err := parseSteps(args[1:])
-			if err != nil {
-				return err
-			}
-			return x.callAll(ctx, on, steps)
-		})
-	cmd.Args = func(_ *cobra.Command, args []string) error {
+	}, func(ctx context.Context, on target) error { return x.callAll(ctx, on, steps) })
+	cmd.Args = func(_ *cobra.Command, args []string) (err error) {
 		if len(args) < 2 {
 			example, _, _ := strings.Cut(strings.TrimSpace(cmd.Example), "\n")
 			return fmt.Errorf("%s is missing, as in: %s", []string{"NAME", "METHOD"}[len(args)], example)
 		}
-		for _, m := range x.metadata {
-			if key, _, hasValue := strings.Cut(m, "="); key == "" || !hasValue {
+		for _, m := range metadata {
+			key, value, hasValue := strings.Cut(m, "=")
+			if key == "" || !hasValue {
 				return fmt.Errorf("--metadata %q: want KEY=VALUE, as in --metadata tenant=7", m)
 			}
+			x.metadata = append(x.metadata, key, value)
 		}
-		_, err := parseSteps(args[1:])
+		steps, err = parseSteps(args[1:])
 		return err
 	}
-	cmd.Flags().StringArrayVar(&x.metadata, "metadata", nil, "KEY=VALUE that the methods find by vat.Metadata; may be given several times")
+	cmd.Flags().StringArrayVar(&metadata, "metadata", nil, "KEY=VALUE that the methods find by vat.Metadata; may be given several times")
 	cmd.Flags().BoolVar(&x.isWatching, "watch", false, "print the calls of parameters that are capabilities")
 	cmd.ValidArgsFunction = x.completeCall
 	return cmd
 }
 
 func newDescribeCommand() *cobra.Command {
-	x := newCaller()
-	cmd := x.command(
-		&cobra.Command{
-			Use:   "describe NAME",
-			Short: "Print the interface of a published object",
-			Long: `Prints the methods of the object that is published under the name, and the types that they use, as a file in the language of
+	var x caller
+	return x.command(&cobra.Command{
+		Use:   "describe NAME",
+		Short: "Print the interface of a published object",
+		Long: `Prints the methods of the object that is published under the name, and the types that they use, as a file in the language of
 schemas. The program of the object tells them: see WithSchema of package vatwork. NAME can also be the URI of a saved reference, or the
 address of any server of Cap'n Proto: unix:PATH or tcp:HOST:PORT.`,
-			Example: "  vatnode describe store --data carol",
-		},
-		func(ctx context.Context, on target, _ []string) error {
-			schemas, unlock := x.catalog.lock(ctx)
-			defer unlock()
-			text, err := schematext.File(&schemas.Nodes, on.interfaces)
-			if err == nil {
-				fmt.Fprint(x.out, visible(text))
-			}
-			return err
-		})
-	return cmd
+		Example: "  vatnode describe store --data carol",
+	}, func(ctx context.Context, on target) error {
+		schemas, unlock := x.lock(ctx)
+		defer unlock()
+		text, err := schematext.File(&schemas.Nodes, on.interfaces)
+		if err == nil {
+			fmt.Fprint(x.out, visible(text))
+		}
+		return err
+	})
 }
 
 // A step is a call on an object, or on a capability in the results of the previous step.

@@ -34,7 +34,7 @@ func (x *caller) newCallback(schemas *dynamic.Schemas, of types.Branded) (capnp.
 
 // printCall prints the method and the parameters of a call to a callback. The results are empty.
 func (x *caller) printCall(ctx context.Context, m dynamic.Method, c *server.Call) error {
-	schemas, unlock := x.catalog.lock(ctx)
+	schemas, unlock := x.lock(ctx)
 	defer unlock()
 	text, err := schemas.Call(m, c.Args())
 	if err != nil {

@@ -3,20 +3,17 @@ package command
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"maps"
 	"os"
 	"slices"
-	"strings"
 	"time"
 
 	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/exc"
 
 	"github.com/vatwork/vatwork/internal/dynamic"
-	"github.com/vatwork/vatwork/internal/textfile"
 	"github.com/vatwork/vatwork/internal/types"
 )
 
@@ -30,8 +27,8 @@ type sentCall struct {
 // callAll makes the calls of all steps, and prints the results of the last one. If there are
 // callbacks, it then waits for their end.
 func (x *caller) callAll(whole context.Context, on target, steps []step) error {
-	x.catalog.schemas.ReadableData = x.isWatching // Only a person uses --watch.
-	ctx := whole                                  // Callbacks, and parameters from standard input, can arrive at any time.
+	x.schemas.ReadableData = x.isWatching // Only a person uses --watch.
+	ctx := whole                          // Callbacks, and parameters from standard input, can arrive at any time.
 	if !x.isWatching && !slices.ContainsFunc(steps, func(s step) bool { return s.params == "-" }) {
 		var cancel context.CancelFunc
 		ctx, cancel = x.bounded(whole)
@@ -73,26 +70,29 @@ func (x *caller) callAll(whole context.Context, on target, steps []step) error {
 	return x.awaitCallbacks(whole, object) // The results stay held meanwhile: releasing them can end a subscription.
 }
 
-// finish waits for the results of calls, and prints the last ones if hasLast is set.
-func (x *caller) finish(ctx context.Context, sent []sentCall, hasLast bool) error {
-	for i, c := range sent {
-		results, err := c.answer.Struct()
+// finish waits for the results of calls, and prints the last ones if hasLast is set. With --watch, it leaves out empty results.
+func (x *caller) finish(ctx context.Context, sent []sentCall, hasLast bool) (err error) {
+	var results capnp.Struct
+	for _, c := range sent {
+		results, err = c.answer.Struct()
+		if capnp.IsUnimplemented(err) { // A schema from a file may not match the object.
+			return fmt.Errorf("the object does not implement %s of %s: %w", c.MethodName, c.InterfaceName, plain(err))
+		}
 		if err != nil {
-			return callFailed(c.Method, err)
-		}
-		if i == len(sent)-1 && hasLast {
-			return x.printResults(ctx, c.Method, results)
+			return plain(err)
 		}
 	}
-	return nil
-}
-
-// callFailed returns the error of a call of m. A schema from a file may not match the object.
-func callFailed(m dynamic.Method, err error) error {
-	if capnp.IsUnimplemented(err) {
-		return fmt.Errorf("the object does not implement %s of %s: %w", m.MethodName, m.InterfaceName, plain(err))
+	if !hasLast {
+		return nil
 	}
-	return plain(err)
+	schemas, unlock := x.lock(ctx)
+	defer unlock()
+	text, err := schemas.Results(sent[len(sent)-1].Method, results)
+	if err != nil || x.isWatching && string(text) == "{}" {
+		return err
+	}
+	_, err = fmt.Fprintf(x.out, "%s\n", text)
+	return err
 }
 
 // awaitCallbacks waits until nobody can call the callbacks anymore, or ctx ends. It returns an
@@ -108,7 +108,7 @@ func (x *caller) awaitCallbacks(ctx context.Context, object target) error {
 		return nil
 	case <-ended:
 	}
-	if _, err := x.catalog.interfacesOf(ctx, object.client); exc.TypeOf(err) == exc.Disconnected && ctx.Err() == nil {
+	if _, err := x.interfacesOf(ctx, object.client); exc.TypeOf(err) == exc.Disconnected && ctx.Err() == nil {
 		return plain(err)
 	}
 	return nil
@@ -116,7 +116,7 @@ func (x *caller) awaitCallbacks(ctx context.Context, object target) error {
 
 // capability returns the target at a path in the results of a call. The results own it.
 func (x *caller) capability(ctx context.Context, of sentCall, path []string) (target, error) {
-	schemas, unlock := x.catalog.lock(ctx)
+	schemas, unlock := x.lock(ctx)
 	defer unlock()
 	ops, interfaces, err := schemas.Capability(of.Method, path)
 	if err != nil {
@@ -132,18 +132,18 @@ func (x *caller) capability(ctx context.Context, of sentCall, path []string) (ta
 // method returns a method of on. It first asks for the interfaces of on if they are unknown.
 func (x *caller) method(ctx context.Context, on *target, name string) (m dynamic.Method, err error) {
 	if len(on.interfaces) == 0 {
-		if on.interfaces, err = x.catalog.identify(ctx, on.client); err != nil {
+		if on.interfaces, err = x.identify(ctx, on.client); err != nil {
 			return m, err
 		}
 	}
-	schemas, unlock := x.catalog.lock(ctx)
+	schemas, unlock := x.lock(ctx)
 	defer unlock()
 	m, err = schemas.Method(on.interfaces, name)
 	if err == nil {
 		return m, nil
 	}
 	// An object can have more interfaces than its vat reports, or than the type of a result says.
-	if more, err := schemas.Method(x.catalog.ofFile, name); err == nil {
+	if more, err := schemas.Method(x.ofFile, name); err == nil {
 		return more, nil
 	}
 	return m, err
@@ -152,7 +152,7 @@ func (x *caller) method(ctx context.Context, on *target, name string) (m dynamic
 // params returns a call with parameters in JSON. If fill is set, missing capabilities become
 // callbacks. The caller must call release when the parameters are sent.
 func (x *caller) params(ctx context.Context, m dynamic.Method, text string, fill bool) (send capnp.Send, release func(), err error) {
-	schemas, unlock := x.catalog.lock(ctx)
+	schemas, unlock := x.lock(ctx)
 	defer unlock()
 	if fill {
 		if text, err = withCallbacks(schemas, m, text); err != nil {
@@ -209,43 +209,40 @@ func (x *caller) send(ctx context.Context, on target, m dynamic.Method, params s
 	return c, nil
 }
 
-// printResults prints the results of a call. With --watch, it leaves out empty results.
-func (x *caller) printResults(ctx context.Context, m dynamic.Method, results capnp.Struct) error {
-	schemas, unlock := x.catalog.lock(ctx) // The call may have used up its time.
-	defer unlock()
-	text, err := schemas.Results(m, results)
-	if err != nil || x.isWatching && string(text) == "{}" {
+// callInput calls a method once for each value in a stream of parameters.
+func (x *caller) callInput(whole context.Context, in io.Reader, on target, m dynamic.Method) error {
+	if !m.IsStreaming() {
+		return eachValue(whole, in, func(params string) error { return x.callOnce(whole, on, m, params) })
+	}
+	ctx, cancel := context.WithCancelCause(whole)
+	defer cancel(nil)
+	// The vat blocks a streaming call while too much is in flight. If such a wait takes longer than --timeout, all calls fail.
+	await := func(wait func() error) error {
+		timer := time.AfterFunc(x.timeout, func() {
+			cancel(late(fmt.Sprintf("the object has not taken the stream within %v: --timeout allows more", x.timeout)))
+		})
+		defer timer.Stop()
+		err := wait()
+		if err != nil && ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+		return plain(err)
+	}
+	err := eachValue(whole, in, func(params string) error {
+		send, release, err := x.params(ctx, m, params, false)
+		if err != nil {
+			return err
+		}
+		defer release()
+		if err := await(func() error { return on.client.SendStreamCall(ctx, send) }); err != nil {
+			return fmt.Errorf("this call or one before it: %w", err)
+		}
+		return nil
+	})
+	if err != nil {
 		return err
 	}
-	_, err = fmt.Fprintf(x.out, "%s\n", text)
-	return err
-}
-
-// callInput calls a method once for each value in a stream of parameters.
-func (x *caller) callInput(ctx context.Context, in io.Reader, on target, m dynamic.Method) error {
-	call, end := func(params string) error { return x.callOnce(ctx, on, m, params) }, func() error { return nil }
-	if m.IsStreaming() {
-		s := &callStream{caller: x, on: on, method: m}
-		s.ctx, s.cancel = context.WithCancelCause(ctx)
-		defer s.cancel(nil)
-		call, end = s.write, func() error { return s.within(on.client.WaitStreaming) }
-	}
-	all := newInput(in)
-	for {
-		params, err := all.next(ctx)
-		if ctx.Err() != nil {
-			return ctx.Err()
-		}
-		if params == "" {
-			return errors.Join(err, end())
-		}
-		if strings.Contains(params, "\x00") {
-			return fmt.Errorf("line %d: %w", all.line, textfile.ErrEncoding)
-		}
-		if err := call(params); err != nil {
-			return fmt.Errorf("line %d: %w", all.line, err)
-		}
-	}
+	return await(on.client.WaitStreaming)
 }
 
 // callOnce makes a call, and prints its results.
@@ -258,40 +255,4 @@ func (x *caller) callOnce(whole context.Context, on target, m dynamic.Method, pa
 	}
 	defer c.release()
 	return x.finish(whole, []sentCall{c}, true)
-}
-
-// A callStream calls a streaming method repeatedly. The vat blocks a call while too much is in
-// flight.
-type callStream struct {
-	*caller
-	on     target
-	method dynamic.Method
-	ctx    context.Context // the context of all calls
-	cancel context.CancelCauseFunc
-}
-
-// write begins a call. It may return the error of an earlier call.
-func (s *callStream) write(params string) error {
-	send, release, err := s.params(s.ctx, s.method, params, false)
-	if err != nil {
-		return err
-	}
-	defer release()
-	if err := s.within(func() error { return s.on.client.SendStreamCall(s.ctx, send) }); err != nil {
-		return fmt.Errorf("this call or one before it: %w", err)
-	}
-	return nil
-}
-
-// within runs wait, and makes all calls fail if it takes longer than --timeout.
-func (s *callStream) within(wait func() error) error {
-	late := time.AfterFunc(s.timeout, func() {
-		s.cancel(late(fmt.Sprintf("the object has not taken the stream within %v: --timeout allows more", s.timeout)))
-	})
-	defer late.Stop()
-	err := wait()
-	if err != nil && s.ctx.Err() != nil {
-		return context.Cause(s.ctx)
-	}
-	return plain(err)
 }

@@ -19,7 +19,7 @@ func TestInputInterrupted(t *testing.T) {
 	defer w.Close()
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	x := newCaller()
+	var x caller
 	if err := x.callInput(ctx, r, target{}, dynamic.Method{}); !errors.Is(err, context.Canceled) {
 		t.Errorf("callInput = %v, want %v", err, context.Canceled)
 	}

@@ -1,6 +1,7 @@
 package command
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -107,5 +108,5 @@ func fetch(ctx context.Context, from vatnet.Described, id uint64) ([]byte, error
 		return nil, plain(err)
 	}
 	request, err := res.Request()
-	return append([]byte(nil), request...), err
+	return bytes.Clone(request), err
 }

@@ -2,7 +2,6 @@ package command
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -10,35 +9,8 @@ import (
 	"runtime/debug"
 	"syscall"
 
-	"capnproto.org/go/capnp/v3/exc"
 	"github.com/spf13/cobra"
-
-	"github.com/vatwork/vatwork/internal/control"
 )
-
-// Exit codes.
-const (
-	exitOK         = 0
-	exitFailed     = 1
-	exitUsage      = 2
-	exitNotFound   = 3 // no such name, no such member
-	exitNotRunning = 4 // no node runs on the data folder
-	exitGone       = 5 // the host of a name, or a member, does not answer
-)
-
-// A failure is an error of a command that has started. Other errors are about the command line.
-type failure struct{ err error }
-
-func (f *failure) Error() string { return f.err.Error() }
-func (f *failure) Unwrap() error { return f.err }
-
-// failed returns err as a failure, or nil if err is nil.
-func failed(err error) error {
-	if err == nil {
-		return nil
-	}
-	return &failure{err}
-}
 
 // Run carries out a command line and returns the exit code. A signal ends the command gracefully. A
 // second signal ends it at once, because it may be waiting for a file that is a pipe. SIGHUP is an
@@ -105,21 +77,4 @@ func version() string {
 		}
 	}
 	return module.Version + " (" + info.GoVersion + ")"
-}
-
-func exitCodeOf(err error) int {
-	if _, ok := errors.AsType[*failure](err); !ok {
-		return exitUsage
-	}
-	if _, ok := errors.AsType[*notFound](err); ok {
-		return exitNotFound
-	}
-	if _, ok := errors.AsType[*control.NotRunningError](err); ok {
-		return exitNotRunning
-	}
-	e, ok := errors.AsType[*exc.Exception](err)
-	if ok && e.Type == exc.Disconnected || errors.Is(err, context.DeadlineExceeded) {
-		return exitGone
-	}
-	return exitFailed
 }

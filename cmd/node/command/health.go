@@ -3,7 +3,6 @@ package command
 import (
 	"context"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 	"time"
@@ -15,13 +14,10 @@ import (
 )
 
 func newHealthCommand() *cobra.Command {
-	q := &query{}
-	var cmd *cobra.Command
-	cmd = q.short(
-		&cobra.Command{
-			Use:   "health [NAME]",
-			Short: "Say by the exit code whether the node, or the object under a name, answers",
-			Long: `Exits with 0 and prints nothing if the node serves, and the object under NAME answers, which may be at any node. Otherwise
+	cmd := newQuickQuery(&cobra.Command{
+		Use:   "health [NAME]",
+		Short: "Say by the exit code whether the node, or the object under a name, answers",
+		Long: `Exits with 0 and prints nothing if the node serves, and the object under NAME answers, which may be at any node. Otherwise
 it says why not, and exits with
   1  the node is stopping, the other members do not accept it, or the object refuses calls
   3  nothing is published under the name
@@ -31,41 +27,40 @@ It does not wait for a node to start, nor for a name to be published.
 
 If another vat has the name of the node, as after two clusters have merged, it says so and exits with 0: the node serves those
 members that know it.`,
-			Example: "  vatnode health greeting --data carol",
-		},
-		func(ctx context.Context, node control.Control, args []string) error {
-			name := ""
-			if len(args) > 0 {
-				name = args[0]
-			}
-			found, err := node.Health(ctx, name)
-			if err := orMissing(found || name == "", err, noName(name)); err != nil {
-				return err
-			}
-			return warnOfRival(ctx, node, cmd.ErrOrStderr())
-		})
+		Example: "  vatnode health greeting --data carol",
+	}, func(ctx context.Context, q *query, args []string) error {
+		name := ""
+		if len(args) > 0 {
+			name = args[0]
+		}
+		found, err := q.node.Health(ctx, name)
+		if err := orMissing(found || name == "", err, noName(name)); err != nil {
+			return err
+		}
+		return q.warnOfRival(ctx)
+	})
 	setDefault(cmd, "wait", 0)
 	setDefault(cmd, "timeout", 2*time.Second)
 	return cmd
 }
 
 // warnOfRival prints a warning if another vat has the name of the node.
-func warnOfRival(ctx context.Context, node control.Control, to io.Writer) error {
-	members, err := node.Members(ctx)
+func (q *query) warnOfRival(ctx context.Context) error {
+	members, err := q.node.Members(ctx)
 	if err != nil {
 		return plain(err)
 	}
 	self := slices.IndexFunc(members, func(m control.Member) bool { return m.Self })
 	for _, m := range members {
 		if self >= 0 && m.Name == members[self].Name && m.State == cluster.Refused.String() {
-			fmt.Fprintf(to, "vat %s at %s has the name %s, too: some members see one, some the other: start one with another name\n",
+			fmt.Fprintf(q.log, "vat %s at %s has the name %s, too: some members see one, some the other: start one with another name\n",
 				m.ID, strings.Join(m.Addresses, " "), m.Name)
 		}
 	}
 	return nil
 }
 
-// setDefault changes the default of a duration that query.command has defined.
+// setDefault changes the default of a duration that newQuery has defined.
 func setDefault(cmd *cobra.Command, flag string, value time.Duration) {
 	f := cmd.Flags().Lookup(flag)
 	f.DefValue = value.String()

@@ -3,8 +3,11 @@ package command
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
+	"fmt"
 	"io"
+	"strings"
 
 	"github.com/vatwork/vatwork/internal/textfile"
 )
@@ -26,27 +29,38 @@ func newInput(in io.Reader) *input {
 	return x
 }
 
-// next returns the next parameters, or "" at the end. It stops waiting when ctx ends, because an interrupt does not end a
-// read from a terminal.
-func (x *input) next(ctx context.Context) (string, error) {
-	var text string
-	var err error
-	hasRead := make(chan struct{})
-	go func() {
-		defer close(hasRead)
-		text, err = x.value()
-	}()
-	select {
-	case <-hasRead:
-		return text, err
-	case <-ctx.Done():
-		return "", ctx.Err()
+// eachValue calls use with each value of in, until an error. It stops waiting for the next one when ctx ends, because an interrupt does not
+// end a read from a terminal.
+func eachValue(ctx context.Context, in io.Reader, use func(value string) error) error {
+	all := newInput(in)
+	for {
+		var value string
+		read := make(chan error, 1)
+		go func() {
+			var err error
+			value, err = all.next()
+			read <- err
+		}()
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case err := <-read:
+			if err = cmp.Or(ctx.Err(), err); err != nil || value == "" {
+				return err
+			}
+		}
+		if strings.Contains(value, "\x00") {
+			return fmt.Errorf("line %d: %w", all.line, textfile.ErrEncoding)
+		}
+		if err := use(value); err != nil {
+			return fmt.Errorf("line %d: %w", all.line, err)
+		}
 	}
 }
 
-// value reads the next value. It ends with the line on which all brackets are closed. A line break inside a text is invalid JSON,
+// next reads the next value, or "" at the end. A value ends with the line on which all brackets are closed. A line break inside a text is invalid JSON,
 // so it also ends the value.
-func (x *input) value() (string, error) {
+func (x *input) next() (string, error) {
 	var value []byte
 	open := 0 // objects and arrays
 	for x.lines.Scan() {

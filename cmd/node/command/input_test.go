@@ -27,7 +27,7 @@ func TestInput(t *testing.T) {
 			x := newInput(strings.NewReader(tt.text))
 			var got []string
 			for {
-				params, err := x.next(t.Context())
+				params, err := x.next()
 				if err != nil {
 					t.Fatal(err)
 				}

@@ -13,7 +13,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/vatwork/vatwork/internal/control"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 )
@@ -29,24 +28,21 @@ type status struct {
 }
 
 func newIDCommand() *cobra.Command {
-	q := &query{}
-	cmd := q.withJSON(q.short(
-		&cobra.Command{
-			Use:   "id [FILE]",
-			Short: "Print the vat id of the node, or of a key file",
-			Long: `Prints the vat id of the node: "ed25519:" and its public key. The file of --allow takes such ids. With --json it also
+	cmd := withJSON(newQuickQuery(&cobra.Command{
+		Use:   "id [FILE]",
+		Short: "Print the vat id of the node, or of a key file",
+		Long: `Prints the vat id of the node: "ed25519:" and its public key. The file of --allow takes such ids. With --json it also
 prints the node's name, its addresses, the address of its gossip, the time of its start and its process id.
 
 With FILE it asks no node, but prints the id of the program or node that has this key. FILE can also be a data folder.`,
-			Example: "  vatnode id --data carol\n  vatnode id client.pem >>allowed",
-		},
-		func(ctx context.Context, node control.Control, _ []string) error {
-			s, err := node.Status(ctx)
-			if err != nil {
-				return plain(err)
-			}
-			return q.print(status{s.Name, s.ID, s.Addresses, s.Gossip, time.Unix(0, s.Started), s.Process}, s.ID+"\n")
-		}))
+		Example: "  vatnode id --data carol\n  vatnode id client.pem >>allowed",
+	}, func(ctx context.Context, q *query, _ []string) error {
+		s, err := q.node.Status(ctx)
+		if err != nil {
+			return plain(err)
+		}
+		return q.print(status{s.Name, s.ID, s.Addresses, s.Gossip, time.Unix(0, s.Started), s.Process}, s.ID+"\n")
+	}))
 	ofNode := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if len(args) == 0 {
@@ -56,8 +52,7 @@ With FILE it asks no node, but prints the id of the program or node that has thi
 		if err != nil {
 			return &failure{err}
 		}
-		q.out = cmd.OutOrStdout()
-		return q.print(map[string]transport.VatID{"id": id}, string(id)+"\n")
+		return queryOf(cmd).print(map[string]transport.VatID{"id": id}, string(id)+"\n")
 	}
 	return cmd
 }
@@ -93,35 +88,30 @@ type member struct {
 }
 
 func newMembersCommand() *cobra.Command {
-	q := &query{}
-	return q.withJSON(q.short(
-		&cobra.Command{
-			Use:   "members",
-			Short: "List the members of the cluster, as the node sees it",
-			Long: `Lists the members of the cluster, as the node sees it. Their states are
+	return withJSON(newQuickQuery(&cobra.Command{
+		Use:   "members",
+		Short: "List the members of the cluster, as the node sees it",
+		Long: `Lists the members of the cluster, as the node sees it. Their states are
   alive     it answers, or is only suspected to have failed
   failed    it does not answer any more
   left      it was told to stop
   expelled  all members refuse it: see vatnode expel
   refused   it has the name of another member, as after two clusters have merged: start one of them with another name.
             If it is the node itself, vatnode health says why the others do not accept it`,
-			Example: "  vatnode members --data carol",
-		},
-		func(ctx context.Context, node control.Control, _ []string) error {
-			found, err := node.Members(ctx)
-			if err != nil {
-				return plain(err)
-			}
-			members := make([]member, len(found))
-			for i, m := range found {
-				members[i] = member(m)
-			}
-			return q.printTable(members, "NAME\tSTATE\tID\tADDRESSES", func(line func(...any)) {
-				for _, m := range members {
-					line(m.Name, m.State, m.ID, strings.Join(m.Addresses, " "))
-				}
-			})
-		}))
+		Example: "  vatnode members --data carol",
+	}, func(ctx context.Context, q *query, _ []string) error {
+		found, err := q.node.Members(ctx)
+		if err != nil {
+			return plain(err)
+		}
+		members := make([]member, len(found))
+		for i, m := range found {
+			members[i] = member(m)
+		}
+		return printTable(q, members, "NAME\tSTATE\tID\tADDRESSES", func(m member) []string {
+			return []string{m.Name, m.State, m.ID, strings.Join(m.Addresses, " ")}
+		})
+	}))
 }
 
 // pong is what `vatnode ping` prints.
@@ -132,24 +122,21 @@ type pong struct {
 }
 
 func newPingCommand() *cobra.Command {
-	q := &query{}
-	return q.withJSON(q.short(
-		&cobra.Command{
-			Use:     "ping MEMBER",
-			Short:   "Call a member and print how long that took",
-			Long:    "Calls a member from the node. The time to connect does not count.",
-			Example: "  vatnode ping bob --data carol",
-		},
-		func(ctx context.Context, node control.Control, args []string) error {
-			found, id, took, err := node.Ping(ctx, args[0])
-			switch {
-			case err != nil:
-				return explain(err, args[0]+" is alive, but has no directory of names, which ping calls: vatnode run starts members that have one")
-			case !found:
-				return noMember(args[0])
-			}
-			return q.print(pong{args[0], id, took}, fmt.Sprintf("%s answers in %v\n", args[0], time.Duration(took).Round(time.Microsecond)))
-		}))
+	return withJSON(newQuickQuery(&cobra.Command{
+		Use:     "ping MEMBER",
+		Short:   "Call a member and print how long that took",
+		Long:    "Calls a member from the node. The time to connect does not count.",
+		Example: "  vatnode ping bob --data carol",
+	}, func(ctx context.Context, q *query, args []string) error {
+		found, id, took, err := q.node.Ping(ctx, args[0])
+		switch {
+		case err != nil:
+			return explain(err, args[0]+" is alive, but has no directory of names, which ping calls: vatnode run starts members that have one")
+		case !found:
+			return noMember(args[0])
+		}
+		return q.print(pong{args[0], id, took}, fmt.Sprintf("%s answers in %v\n", args[0], time.Duration(took).Round(time.Microsecond)))
+	}))
 }
 
 func noMember(name string) error {
@@ -157,26 +144,23 @@ func noMember(name string) error {
 }
 
 func newTreeCommand() *cobra.Command {
-	q := &query{}
-	return q.withJSON(q.short(
-		&cobra.Command{
-			Use:   "tree",
-			Short: "Draw the actor tree of the node's vat",
-			Long: `Draws the actor tree of the node's vat. The mailbox of an object counts the calls that run or wait.
+	return withJSON(newQuickQuery(&cobra.Command{
+		Use:   "tree",
+		Short: "Draw the actor tree of the node's vat",
+		Long: `Draws the actor tree of the node's vat. The mailbox of an object counts the calls that run or wait.
 
 If calls hang, run it twice, some seconds apart. An object is "blocked" if its next call has waited since the first time: a method
 of it waits for something. Other calls can run meanwhile if it calls vat.Go before.`,
-			Example: "  vatnode tree --data carol",
-		},
-		func(ctx context.Context, node control.Control, _ []string) error {
-			text, err := node.Tree(ctx)
-			if err != nil {
-				return plain(err)
-			}
-			var tree vat.Node
-			if err := json.Unmarshal([]byte(text), &tree); err != nil {
-				return err
-			}
-			return q.print(tree, tree.String())
-		}))
+		Example: "  vatnode tree --data carol",
+	}, func(ctx context.Context, q *query, _ []string) error {
+		text, err := q.node.Tree(ctx)
+		if err != nil {
+			return plain(err)
+		}
+		var tree vat.Node
+		if err := json.Unmarshal([]byte(text), &tree); err != nil {
+			return err
+		}
+		return q.print(tree, tree.String())
+	}))
 }

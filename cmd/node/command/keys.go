@@ -16,33 +16,33 @@ import (
 
 // lookupKey returns the object by key that a name such as room/plans stands for. The caller must release it. unpublished says that
 // nothing is published under the name, and is returned if the name has no key.
-func (x *caller) lookupKey(ctx context.Context, name string, unpublished error) (c capnp.Client, err error) {
+func (q *query) lookupKey(ctx context.Context, name string, unpublished error) (c capnp.Client, err error) {
 	kind, key, isKey := strings.Cut(name, "/")
 	if !isKey {
 		return c, unpublished
 	}
-	if !saved.IsServed(ctx, x, kind) {
+	if !saved.IsServed(ctx, q, kind) {
 		return c, fmt.Errorf("no node serves objects of the kind %q by key, and %w", kind, unpublished)
 	}
 	err = vat.Retry(ctx, func() (err error) { // The object may be moving to another node.
-		c, err = saved.Lookup[capnp.Client](ctx, x, kind, key)
+		c, err = saved.Lookup[capnp.Client](ctx, q, kind, key)
 		return err
 	})
 	return c, plain(err)
 }
 
-// findKey returns where an object by key is: see lookupKey.
-func (x *caller) findKey(ctx context.Context, of string, unpublished error) (n name, err error) {
-	c, err := x.lookupKey(ctx, of, unpublished)
+// describeKey returns where an object by key is: see lookupKey.
+func (q *query) describeKey(ctx context.Context, of string, unpublished error) (n name, err error) {
+	c, err := q.lookupKey(ctx, of, unpublished)
 	if err != nil {
 		return n, err
 	}
 	defer c.Release()
-	host, err := x.hostOf(ctx, c)
+	host, err := q.hostOf(ctx, c)
 	if err != nil {
 		return n, plain(err)
 	}
-	members, err := x.node.Members(ctx)
+	members, err := q.node.Members(ctx)
 	n = name{Name: of, State: names.Live.String(), Holder: string(host)}
 	for _, m := range members {
 		if m.ID == n.Holder {
@@ -53,9 +53,9 @@ func (x *caller) findKey(ctx context.Context, of string, unpublished error) (n n
 }
 
 // hostOf returns the vat to which the node sends the calls on c.
-func (x *caller) hostOf(ctx context.Context, c capnp.Client) (transport.VatID, error) {
-	object := vat.FromClient[ref.Ref](x.query.vat, c.AddRef())
+func (q *query) hostOf(ctx context.Context, c capnp.Client) (transport.VatID, error) {
+	object := vat.FromClient[ref.Ref](q.vat, c.AddRef())
 	defer object.Release()
-	id, err := x.node.HostOf(ctx, object)
+	id, err := q.node.HostOf(ctx, object)
 	return transport.VatID(id), err
 }

@@ -3,10 +3,8 @@ package command
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -14,11 +12,9 @@ import (
 	"capnproto.org/go/capnp/v3/exc"
 	"github.com/spf13/cobra"
 
-	"github.com/vatwork/vatwork/internal/control"
 	"github.com/vatwork/vatwork/internal/directoryapi"
 	"github.com/vatwork/vatwork/internal/dynamic"
 	"github.com/vatwork/vatwork/transport"
-	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/names"
 )
 
@@ -43,23 +39,21 @@ func newName(r names.Record) name {
 }
 
 func (q *query) printNames(all ...name) error {
-	return q.printTable(all, "NAME\tSTATE\tNODE\tROLE\tPUBLISHER\tSINCE\tWAITING\tWHY", func(line func(...any)) {
-		for _, n := range all {
-			publisher, since, waiting := "", "", ""
-			if !n.Since.IsZero() {
-				publisher, since = transport.VatID(n.Publisher).Short(), n.Since.Format(time.DateTime)
-			}
-			if n.Waiting > 0 {
-				waiting = strconv.FormatUint(uint64(n.Waiting), 10)
-			}
-			line(n.Name, n.State, n.Node, n.Role, publisher, since, waiting, n.Why)
+	return printTable(q, all, "NAME\tSTATE\tNODE\tROLE\tPUBLISHER\tSINCE\tWAITING\tWHY", func(n name) []string {
+		publisher, since, waiting := "", "", ""
+		if !n.Since.IsZero() {
+			publisher, since = transport.VatID(n.Publisher).Short(), n.Since.Format(time.DateTime)
 		}
+		if n.Waiting > 0 {
+			waiting = fmt.Sprint(n.Waiting)
+		}
+		return []string{n.Name, n.State, n.Node, n.Role, publisher, since, waiting, n.Why}
 	})
 }
 
 // addWaiting adds to all the number of the node's calls that wait for each name, including unpublished names.
-func addWaiting(ctx context.Context, node control.Control, all []name) ([]name, error) {
-	waiting, err := node.Waiting(ctx)
+func (q *query) addWaiting(ctx context.Context, all []name) ([]name, error) {
+	waiting, err := q.node.Waiting(ctx)
 	for _, w := range waiting {
 		at := slices.IndexFunc(all, func(n name) bool { return n.Name == w.Name })
 		if at < 0 {
@@ -74,93 +68,49 @@ func addWaiting(ctx context.Context, node control.Control, all []name) ([]name, 
 	return all, plain(err)
 }
 
-// directory returns the directory of a member, or of the node itself if member is "". The caller
-// must release it.
-func directory(ctx context.Context, node control.Control, member string) (names.Directory, error) {
-	for deadline := time.Now().Add(joining); ; time.Sleep(joining / 40) {
-		d, err := findDirectory(ctx, node, member)
-		if _, isMissing := errors.AsType[*notFound](err); !isMissing || ctx.Err() != nil || time.Now().After(deadline) {
-			return d, err
-		}
-	}
-}
-
-func findDirectory(ctx context.Context, node control.Control, member string) (names.Directory, error) {
-	d, wait := node.Directory(ctx, member)
-	defer d.Release()
-	found, err := wait()
-	if err != nil {
-		return names.Directory{}, plain(err)
-	}
-	if !found {
-		return names.Directory{}, noMember(member)
-	}
-	return names.Directory(vat.ToClient(nil, d)), nil
-}
-
-// listNames returns the names that the node knows.
-func listNames(ctx context.Context, node control.Control) ([]names.Record, error) {
-	d, err := findDirectory(ctx, node, "")
-	if err != nil {
-		return nil, err
-	}
-	defer d.Release()
-	all, err := names.List(ctx, d)
-	return all, plain(err)
-}
-
-// joining is how long a command waits for a member that may have just started.
-const joining = 2 * time.Second
-
 func newNamesCommand() *cobra.Command {
-	q := &query{}
-	return q.withJSON(q.short(
-		&cobra.Command{
-			Use:   "names",
-			Short: "List the names that are published in the cluster",
-			Long: `Lists the names that are published in the cluster. A group has a line for each node: active ones share the clients, and
+	return withJSON(newQuickQuery(&cobra.Command{
+		Use:   "names",
+		Short: "List the names that are published in the cluster",
+		Long: `Lists the names that are published in the cluster. A group has a line for each node: active ones share the clients, and
 a standby gets them while no active one is alive.
 
 WAITING is how many calls of the node itself wait for a name, because nobody has published it, or its host is gone.`,
-			Example: "  vatnode names --data carol",
-		},
-		func(ctx context.Context, node control.Control, _ []string) error {
-			records, err := listNames(ctx, node)
-			if err != nil {
-				return err
-			}
-			all := make([]name, len(records))
-			for i, r := range records {
-				all[i] = newName(r)
-			}
-			if all, err = addWaiting(ctx, node, all); err != nil {
-				return err
-			}
-			return q.printNames(all...)
-		}))
+		Example: "  vatnode names --data carol",
+	}, func(ctx context.Context, q *query, _ []string) error {
+		records, err := names.List(ctx, q.directory)
+		if err != nil {
+			return plain(err)
+		}
+		all := make([]name, len(records))
+		for i, r := range records {
+			all[i] = newName(r)
+		}
+		if all, err = q.addWaiting(ctx, all); err != nil {
+			return err
+		}
+		return q.printNames(all...)
+	}))
 }
 
 func newPublishCommand() *cobra.Command {
-	q := &query{}
 	var overwrite, group, standby bool
-	cmd := q.short(
-		&cobra.Command{
-			Use:   "publish NAME",
-			Short: "Publish a greeter that the node hosts",
-			Long: `Makes a greeter on the node, an object for trying things out, and publishes it under the name. The name ends when
+	cmd := newQuickQuery(&cobra.Command{
+		Use:   "publish NAME",
+		Short: "Publish a greeter that the node hosts",
+		Long: `Makes a greeter on the node, an object for trying things out, and publishes it under the name. The name ends when
 the node stops, or when it is withdrawn. With --group or --standby other nodes can publish under the same name.`,
-			Example: "  vatnode publish greeting --data carol",
-		},
-		func(ctx context.Context, node control.Control, args []string) error {
-			role := directoryapi.RoleSole
-			if group {
-				role = directoryapi.RoleActive
-			}
-			if standby {
-				role = directoryapi.RoleStandby
-			}
-			return plain(node.Host(ctx, args[0], overwrite, role))
-		})
+		Example: "  vatnode publish greeting --data carol",
+	}, func(ctx context.Context, q *query, args []string) error {
+		role := directoryapi.RoleSole
+		if group {
+			role = directoryapi.RoleActive
+		}
+		if standby {
+			role = directoryapi.RoleStandby
+		}
+		return plain(q.node.Host(ctx, args[0], overwrite, role))
+	})
 	cmd.Flags().BoolVar(&overwrite, "overwrite", false, "replace what this node has published under the name")
 	cmd.Flags().BoolVar(&group, "group", false, "share the name and its clients with other nodes")
 	cmd.Flags().BoolVar(&standby, "standby", false, "like --group, but get clients only while no member without --standby is alive")
@@ -168,17 +118,14 @@ the node stops, or when it is withdrawn. With --group or --standby other nodes c
 }
 
 func newWithdrawCommand() *cobra.Command {
-	q := &query{}
-	return q.short(
-		&cobra.Command{
-			Use:     "withdraw NAME",
-			Short:   "Withdraw a name that the node has published",
-			Example: "  vatnode withdraw greeting --data carol",
-		},
-		func(ctx context.Context, node control.Control, args []string) error {
-			found, err := node.Withdraw(ctx, args[0])
-			return orMissing(found, err, noName(args[0]))
-		})
+	return newQuickQuery(&cobra.Command{
+		Use:     "withdraw NAME",
+		Short:   "Withdraw a name that the node has published",
+		Example: "  vatnode withdraw greeting --data carol",
+	}, func(ctx context.Context, q *query, args []string) error {
+		found, err := q.node.Withdraw(ctx, args[0])
+		return orMissing(found, err, noName(args[0]))
+	})
 }
 
 // noName returns the error for an unknown name. others are the known names.
@@ -187,13 +134,13 @@ func noName(name string, others ...string) error {
 }
 
 // describe returns the entry of a name.
-func describe(ctx context.Context, d names.Directory, of string) (name, error) {
-	r, err := names.Describe(ctx, d, of)
+func (q *query) describe(ctx context.Context, of string) (name, error) {
+	r, err := names.Describe(ctx, q.directory, of)
 	if err != nil {
 		return name{}, explain(err, "this member has no directory of names: look the name up at one that vatnode run started")
 	}
 	if r.State == names.Absent {
-		records, _ := names.List(ctx, d) // The error is just less helpful without them.
+		records, _ := names.List(ctx, q.directory) // The error is just less helpful without them.
 		others := make([]string, len(records))
 		for i, r := range records {
 			others[i] = r.Name
@@ -204,77 +151,57 @@ func describe(ctx context.Context, d names.Directory, of string) (name, error) {
 }
 
 func newLookupCommand() *cobra.Command {
-	x := newCaller()
-	q := x.query
-	cmd := q.withJSON(q.short(
-		&cobra.Command{
-			Use:     "lookup NAME",
-			Short:   "Look a name up, and print where it is published",
-			Long:    "Looks a name up, and prints where it is published. For an object by key, give KIND/KEY: NODE is the one that has the object now.",
-			Example: "  vatnode lookup greeting --data carol\n  vatnode lookup room/plans --data carol",
-		},
-		func(ctx context.Context, node control.Control, args []string) error {
-			d, err := directory(ctx, node, x.via)
-			if err != nil {
+	return withVia(withJSON(newQuickQuery(&cobra.Command{
+		Use:     "lookup NAME",
+		Short:   "Look a name up, and print where it is published",
+		Long:    "Looks a name up, and prints where it is published. For an object by key, give KIND/KEY: NODE is the one that has the object now.",
+		Example: "  vatnode lookup greeting --data carol\n  vatnode lookup room/plans --data carol",
+	}, func(ctx context.Context, q *query, args []string) error {
+		n, err := q.describe(ctx, args[0])
+		if err != nil {
+			if n, err = q.describeKey(ctx, args[0], err); err != nil {
 				return err
 			}
-			defer d.Release()
-			x.node, x.directory = node, d
-			n, err := describe(ctx, d, args[0])
-			if err != nil {
-				if n, err = x.findKey(ctx, args[0], err); err != nil {
-					return err
-				}
-				return q.printNames(n)
-			}
-			c, err := names.Lookup[capnp.Client](ctx, d, args[0])
-			if err != nil {
-				return plain(err)
-			}
-			c.Release()
 			return q.printNames(n)
-		}))
-	cmd.Flags().StringVar(&x.via, "via", "", "look the name up at this member, and not at the node itself")
-	return cmd
+		}
+		c, err := names.Lookup[capnp.Client](ctx, q.directory, args[0])
+		if err != nil {
+			return plain(err)
+		}
+		c.Release()
+		return q.printNames(n)
+	})))
 }
 
 func newWatchCommand() *cobra.Command {
-	q := &query{}
 	var until string
-	cmd := q.withJSON(q.command(
-		&cobra.Command{
-			Use:   "watch NAME",
-			Short: "Print the state of a name whenever it changes",
-			Long: `Prints a line with the state of a name, and another one whenever it changes. It ends when it is interrupted, or when
+	cmd := withJSON(newQuery(&cobra.Command{
+		Use:   "watch NAME",
+		Short: "Print the state of a name whenever it changes",
+		Long: `Prints a line with the state of a name, and another one whenever it changes. It ends when it is interrupted, or when
 the name is in the state that --until names. With --json each line is an object.`,
-			Example: "  vatnode watch greeting --until live --data carol",
-		},
-		func(ctx context.Context, node control.Control, args []string) error {
-			if until != "" && !slices.Contains(stateNames, until) {
-				return fmt.Errorf("--until %q: want one of %v", until, stateNames)
-			}
-			d, err := directory(ctx, node, "")
+		Example: "  vatnode watch greeting --until live --data carol",
+	}, func(ctx context.Context, q *query, args []string) error {
+		if until != "" && !slices.Contains(stateNames, until) {
+			return fmt.Errorf("--until %q: want one of %v", until, stateNames)
+		}
+		for r, err := range names.Watch(ctx, q.directory, args[0]) {
 			if err != nil {
+				return plain(err)
+			}
+			n := newName(r)
+			if err := q.printLine(n, fmt.Sprint(time.Now().Format(time.TimeOnly), " ", n.State, " ", n.Node, " ", n.Why)); err != nil {
 				return err
 			}
-			defer d.Release()
-			for r, err := range names.Watch(ctx, d, args[0]) {
-				if err != nil {
-					return plain(err)
-				}
-				n := newName(r)
-				if err := q.printLine(n, fmt.Sprint(time.Now().Format(time.TimeOnly), " ", n.State, " ", n.Node, " ", n.Why)); err != nil {
-					return err
-				}
-				if n.State == until {
-					return nil
-				}
+			if n.State == until {
+				return nil
 			}
-			if until != "" {
-				return fmt.Errorf("interrupted before the name was %s", until)
-			}
-			return nil
-		}))
+		}
+		if until != "" {
+			return fmt.Errorf("interrupted before the name was %s", until)
+		}
+		return nil
+	}))
 	cmd.Flags().StringVar(&until, "until", "", "end when the name is absent, live or gone")
 	return cmd
 }

@@ -3,6 +3,7 @@ package command
 import (
 	"context"
 	"fmt"
+	"io"
 	"os"
 	"os/signal"
 	"syscall"
@@ -11,6 +12,7 @@ import (
 	"go.opentelemetry.io/otel"
 
 	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/internal/system"
 	"github.com/vatwork/vatwork/settings"
 )
 
@@ -109,4 +111,33 @@ func runNode(signals nodeSignals, cfg vatwork.Config) error {
 		}
 	}()
 	return n.Run(ctx)
+}
+
+// hasTerminal reports whether this process must end with its terminal. It returns false under
+// nohup. Call it before handling SIGHUP.
+func hasTerminal() bool {
+	if signal.Ignored(syscall.SIGHUP) {
+		return false
+	}
+	tty, err := os.OpenFile("/dev/tty", os.O_RDWR|syscall.O_NOCTTY, 0)
+	if err != nil {
+		return false
+	}
+	tty.Close()
+	return true
+}
+
+// A logPipe writes to standard error. It calls closed when the reader is gone, for example when an
+// ssh connection without a terminal breaks.
+type logPipe struct {
+	io.Writer
+	closed func()
+}
+
+func (p logPipe) Write(b []byte) (int, error) {
+	n, err := p.Writer.Write(b)
+	if system.IsErrno(err, syscall.EPIPE) {
+		p.closed()
+	}
+	return n, err
 }

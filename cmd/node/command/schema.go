@@ -15,8 +15,8 @@ import (
 // maxRequest is many times the size of the largest schemas.
 const maxRequest = 64 << 20
 
-// readFile reads a file or a pipe, up to a limit: a device may be endless.
-func readFile(file string) ([]byte, error) {
+// readLimited reads a file or a pipe, up to a limit: a device may be endless.
+func readLimited(file string) ([]byte, error) {
 	f, err := os.Open(file)
 	if err != nil {
 		return nil, err
@@ -32,7 +32,7 @@ func readFile(file string) ([]byte, error) {
 // readSchema returns the CodeGeneratorRequest in a file, or compiles a file with declarations.
 func readSchema(file string, folders []string) ([]byte, error) {
 	if !strings.EqualFold(filepath.Ext(file), ".capnp") {
-		content, err := readFile(file)
+		content, err := readLimited(file)
 		if err == nil && textfile.HasMark(content) {
 			err = fmt.Errorf("it is a text, and no compiled schema: give the file NAME.capnp itself. If PowerShell has saved it, do that by: "+
 				"cmd /c \"vatgen compile -o- FILE.capnp > %s\"", filepath.Base(file))

@@ -345,7 +345,7 @@ func TestSavedCommands(t *testing.T) {
 	v.want(exitNotFound, "no such saved reference", "store", "saved", "revoke", uri)
 	var left []savedReference
 	v.ask(&left, "store", "saved", "list")
-	if len(left) != 1 || left[0].Label != "for bob" || left[0].Expires == nil {
+	if len(left) != 1 || left[0].Label != "for bob" || left[0].Expires.IsZero() {
 		t.Fatalf("vatnode saved list has %+v, want the reference for bob alone", left)
 	}
 	v.want(exitOK, "", "store", "saved", "revoke", left[0].ID[:8])
