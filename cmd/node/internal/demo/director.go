@@ -6,14 +6,11 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"maps"
 	"os"
 	"path/filepath"
-	"slices"
 	"time"
 
 	"github.com/vatwork/vatwork/internal/subprocess"
-	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat/trace"
 )
 
@@ -32,6 +29,7 @@ type director struct {
 	events  map[string][]trace.Event // by player
 	table   table
 	arrived map[int]int // number of messages that have arrived, by row
+	onWay   int         // messages that were sent, and have not arrived
 	err     error
 }
 
@@ -60,12 +58,12 @@ func play(ctx context.Context, hold time.Duration) *director {
 	// Bob provides the object to Alice, and forwards bar (5 to 7). His Resolves (8 and 9) let her send Accepts to Carol (10 and 11), and
 	// Disembargoes to him (12). Carol answers his Provide (13).
 	if hold > 0 {
-		d.open(bobName, aliceName) // Alice reaches Carol before Bob does.
+		d.open(resolves) // Alice reaches Carol before Bob does.
 	}
 	d.tell(bobName, "resolve")
 	if hold == 0 {
 		d.await(7, 1)
-		d.open(bobName, aliceName)
+		d.open(resolves)
 		d.await(13, 1)
 	}
 	d.await(11, 1)
@@ -74,16 +72,16 @@ func play(ctx context.Context, hold time.Duration) *director {
 	// Alice calls the second bar and creek at Carol (14). Each waits for a Disembargo that Bob forwards (15 and 16). Carol returns (17).
 	d.tell(aliceName, "use")
 	d.await(14, 2)
-	d.open(bobName, carolName) // the Disembargo for the second bar
+	d.open(firstDisembargo) // for the second bar
 	d.until("the second bar", func() bool { return len(d.states[carolName].Calls) >= 2 })
-	d.open(bobName, carolName) // the one for creek
+	d.open(secondDisembargo) // for creek
 	d.await(17, 3)
 	d.tell(carolName, "go on")
 	d.await(17, 4)
 
 	// Finishes and Releases: Alice's to Carol (18) and to Bob (19), and Bob's to Carol (20).
-	d.open(aliceName, carolName)
-	d.open(aliceName, bobName)
+	d.open(finishes)
+	d.open(releases)
 	d.await(18, 3)
 	d.await(19, 6)
 	d.await(20, 2)
@@ -100,17 +98,13 @@ func (d *director) gather() {
 	key := make([]byte, 32)
 	rand.Read(key) // never fails
 	d.folder, d.err = os.MkdirTemp("", "vatnode-demo-")
-	vats := map[string]transport.VatID{}
+	var join []string
 	for _, name := range []string{carolName, aliceName, bobName} {
-		s := &settings{Name: name, Folder: filepath.Join(d.folder, name), Key: key, Hold: d.hold}
-		if name != carolName {
-			s.Join = []string{d.states[carolName].Gossip}
-		}
-		d.start(s)
-		vats[name] = d.states[name].Vat
+		d.start(&settings{Name: name, Folder: filepath.Join(d.folder, name), Join: join, Key: key, Hold: d.hold})
+		join = []string{d.states[carolName].Gossip}
 	}
 	for _, name := range playerNames {
-		d.ask(name, order{Vats: vats})
+		d.until("the cluster", func() bool { return d.states[name].Members == len(playerNames) })
 	}
 }
 
@@ -134,8 +128,8 @@ func (d *director) start(s *settings) {
 // tell gives a player an order: see player.do.
 func (d *director) tell(name, what string) { d.ask(name, order{Do: what}) }
 
-// open lets a player open its next gate for a peer.
-func (d *director) open(name, peer string) { d.ask(name, order{Open: peer}) }
+// open lets the messages go on that wait at a gate.
+func (d *director) open(g gate) { d.ask(g.From, order{Open: &g}) }
 
 // ask gives a player an order, and records the answer.
 func (d *director) ask(name string, o order) {
@@ -156,7 +150,10 @@ func (d *director) ask(name string, o order) {
 	d.states[name] = s
 	d.events[name] = append(d.events[name], s.Events...)
 	for _, e := range s.Events {
-		if !e.Out {
+		if e.Out {
+			d.onWay++
+		} else {
+			d.onWay--
 			d.arrived[d.table.row(e.Line)]++
 		}
 	}
@@ -185,20 +182,12 @@ func (d *director) until(what string, happened func() bool) {
 
 // isOver reports whether all tables are empty, and each message that was sent has arrived.
 func (d *director) isOver() bool {
-	sent, arrived := 0, 0
-	for _, e := range slices.Concat(slices.Collect(maps.Values(d.events))...) {
-		if e.Out {
-			sent++
-		} else {
-			arrived++
-		}
-	}
 	for _, s := range d.states {
 		if !s.Tables.Empty() {
 			return false
 		}
 	}
-	return sent == arrived
+	return d.onWay == 0
 }
 
 // close ends all players and removes their files.

@@ -1,6 +1,7 @@
 package demo
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -37,10 +38,9 @@ var playerNames = []string{aliceName, bobName, carolName}
 
 // An order is a request to a player. It has one field set.
 type order struct {
-	Start *settings                  // the first order: start a vat
-	Vats  map[string]transport.VatID // the vats of all players
-	Do    string                     // see player.do
-	Open  string                     // the peer for whom the next gate opens
+	Start *settings // the first order: start a vat
+	Do    string    // see player.do
+	Open  *gate
 }
 
 type settings struct {
@@ -52,13 +52,42 @@ type settings struct {
 
 // A state is the answer to an order.
 type state struct {
-	Vat    transport.VatID
-	Gossip string
-	Events []trace.Event // messages since the last answer
-	Calls  []string      // all calls of the player's objects, in order
-	Result string        // of creek
-	Tables vat.Tables
-	Error  string
+	Gossip  string
+	Members int           // of the cluster, as the player sees it
+	Events  []trace.Event // messages since the last answer
+	Calls   []string      // all calls of the player's objects, in order
+	Result  string        // of creek
+	Tables  vat.Tables
+	Error   string
+}
+
+// A gate holds back the N-th message of a kind on a link, and all behind it, until the director opens it. The network may deliver messages
+// in many orders, and the demo shows that of the protocol's table.
+type gate struct {
+	From, To string
+	Kind     rpc.Message_Which
+	N        int32
+}
+
+var (
+	resolves         = gate{bobName, aliceName, rpc.Message_Which_resolve, 1}
+	firstDisembargo  = gate{bobName, carolName, rpc.Message_Which_disembargo, 1}
+	secondDisembargo = gate{bobName, carolName, rpc.Message_Which_disembargo, 2}
+	finishes         = gate{aliceName, carolName, rpc.Message_Which_finish, 1}
+	releases         = gate{aliceName, bobName, rpc.Message_Which_release, 1}
+
+	gates = []gate{resolves, firstDisembargo, secondDisembargo, finishes, releases}
+)
+
+// newValve returns a valve that works as g.
+func (g gate) newValve() *transport.Valve {
+	var seen atomic.Int32
+	valve := transport.NewValve()
+	valve.HoldIf(func(frame *capnp.Message) bool {
+		msg, err := rpc.ReadRootMessage(frame)
+		return err == nil && msg.Which() == g.Kind && seen.Add(1) == g.N
+	})
+	return valve
 }
 
 // player is one process of the demo.
@@ -67,23 +96,24 @@ type player struct {
 	vat     *vat.Vat
 	member  *cluster.Node
 	decoder *trace.Decoder
-	gates   map[string][]*transport.Valve // see newGates
-	freed   map[string]int                // how many gates are open, by peer
+	valves  map[gate]*transport.Valve
 	alice   threeparty.Alice
 	bob     *threeparty.Bob
 	using   sync.WaitGroup // Alice's call of use
 	goOn    chan struct{}  // closed to let a call return, see called
 
-	mu    sync.Mutex // guards the fields below
+	mu    sync.Mutex // guards state
 	state state
-	vats  map[string]transport.VatID
 }
 
 // Play runs one of the demo's processes. If in ends, the player leaves.
 func Play(in io.Reader, out io.Writer) error {
 	registry := new(schemas.Registry)
 	partyapi.RegisterSchema(registry)
-	p := &player{goOn: make(chan struct{}), freed: make(map[string]int)}
+	p := &player{goOn: make(chan struct{}), valves: map[gate]*transport.Valve{}}
+	for _, g := range gates {
+		p.valves[g] = g.newValve()
+	}
 	p.decoder = trace.NewDecoder(p.nameOf, registry)
 	return errors.Join(subprocess.Serve(in, out, p.obey), p.leave())
 }
@@ -104,19 +134,14 @@ func (p *player) obey(ctx context.Context, o order) any {
 	case o.Start != nil:
 		p.settings = *o.Start
 		err = p.start(ctx)
-	case o.Vats != nil:
-		p.mu.Lock()
-		p.vats = o.Vats
-		p.mu.Unlock()
-		err = p.member.WaitFor(ctx, o.Vats[aliceName], o.Vats[bobName], o.Vats[carolName])
 	case o.Do != "":
 		err = p.do(ctx, o.Do)
-	case o.Open != "":
-		err = p.open(o.Open)
+	case o.Open != nil:
+		p.valves[*o.Open].Free()
 	}
-	var tables vat.Tables
+	var now state // It is read without the lock, which a turn of the vat may need in tap.
 	if p.vat != nil {
-		tables = p.vat.Tables()
+		now = state{Gossip: p.member.GossipAddr(), Members: len(p.member.Members()), Tables: p.vat.Tables()}
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -124,7 +149,7 @@ func (p *player) obey(ctx context.Context, o order) any {
 		p.state.Error = err.Error()
 	}
 	answer := p.state
-	answer.Tables = tables
+	answer.Gossip, answer.Members, answer.Tables = now.Gossip, now.Members, now.Tables
 	p.state.Events = nil
 	return answer
 }
@@ -136,7 +161,6 @@ func (p *player) start(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	p.gates = newGates(p.Name)
 	network, err := transport.ListenTLS("127.0.0.1:0", key, transport.Config{Name: p.Name, Wrap: p.wrap, Logger: log})
 	if err != nil {
 		return err
@@ -162,7 +186,6 @@ func (p *player) start(ctx context.Context) error {
 	if err != nil {
 		return errors.Join(err, p.member.Close(), network.Close())
 	}
-	p.state.Vat, p.state.Gossip = key.ID(), p.member.GossipAddr()
 	return nil
 }
 
@@ -170,11 +193,13 @@ func (p *player) start(ctx context.Context) error {
 func (p *player) do(ctx context.Context, what string) error {
 	switch what {
 	case "fetch":
-		return p.bob.Start(ctx, p.vat, p.vats[carolName])
+		carol, _ := p.member.Lookup(carolName)
+		return p.bob.Start(ctx, p.vat, carol)
 	case "ask":
-		return p.alice.Ask(ctx, p.vat, p.vats[bobName], "first")
+		bob, _ := p.member.Lookup(bobName)
+		return p.alice.Ask(ctx, p.vat, bob, "first")
 	case "resolve":
-		p.gates[carolName][0].Delay(p.Hold, nil)
+		p.valves[firstDisembargo].Delay(p.Hold, nil)
 		p.bob.Resolve()
 	case "use":
 		p.using.Go(func() {
@@ -199,17 +224,6 @@ func (p *player) do(ctx context.Context, what string) error {
 	return nil
 }
 
-// open opens the next gate for a peer.
-func (p *player) open(peer string) error {
-	next := p.freed[peer]
-	if next >= len(p.gates[peer]) {
-		return fmt.Errorf("%s has no closed gate for %q", p.Name, peer)
-	}
-	p.gates[peer][next].Free()
-	p.freed[peer]++
-	return nil
-}
-
 // called records a call of an object of the player. Foo waits until the call that is pipelined on it has arrived, and the second bar
 // until creek has returned. If the second bar has overtaken the first, both go on.
 func (p *player) called(ctx context.Context, what string) {
@@ -225,37 +239,13 @@ func (p *player) called(ctx context.Context, what string) {
 	}
 }
 
-// newGates returns valves that hold back messages, by peer and in the order in which the director frees them. The network may deliver
-// messages in many orders, and the demo shows that of the protocol's table.
-func newGates(name string) map[string][]*transport.Valve {
-	switch name {
-	case aliceName: // Her finishes and releases after the handoff come last in the table.
-		return map[string][]*transport.Valve{carolName: {holdFrom(rpc.Message_Which_finish, 1)}, bobName: {holdFrom(rpc.Message_Which_release, 1)}}
-	case bobName: // There are two Disembargoes.
-		return map[string][]*transport.Valve{
-			aliceName: {holdFrom(rpc.Message_Which_resolve, 1)},
-			carolName: {holdFrom(rpc.Message_Which_disembargo, 1), holdFrom(rpc.Message_Which_disembargo, 2)},
-		}
-	}
-	return nil
-}
-
-// holdFrom returns a valve that holds back the n-th message of a kind and all behind it.
-func holdFrom(kind rpc.Message_Which, n int32) *transport.Valve {
-	var seen atomic.Int32
-	valve := transport.NewValve()
-	valve.HoldIf(func(frame *capnp.Message) bool {
-		msg, err := rpc.ReadRootMessage(frame)
-		return err == nil && msg.Which() == kind && seen.Add(1) == n
-	})
-	return valve
-}
-
 // wrap adds the gates for a peer to a new connection.
 func (p *player) wrap(conn transport.Conn) transport.Conn {
 	conn = tamper(conn)
-	for _, valve := range slices.Backward(p.gates[p.nameOf(conn.Peer().ID)]) {
-		conn = valve.Wrap(conn)
+	for _, g := range slices.Backward(gates) {
+		if g.From == p.Name && g.To == p.nameOf(conn.Peer().ID) {
+			conn = p.valves[g].Wrap(conn)
+		}
 	}
 	return conn
 }
@@ -263,16 +253,7 @@ func (p *player) wrap(conn transport.Conn) transport.Conn {
 // tamper lets a test break the rules of order, to check that the demo notices.
 var tamper = func(conn transport.Conn) transport.Conn { return conn }
 
-func (p *player) nameOf(id transport.VatID) string {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for name, known := range p.vats {
-		if known == id {
-			return name
-		}
-	}
-	return id.Short()
-}
+func (p *player) nameOf(id transport.VatID) string { return cmp.Or(p.member.NameOf(id), id.Short()) }
 
 // tap records a message. If it cannot be decoded completely, the event has the error.
 func (p *player) tap(tapped vat.TapEvent) {

@@ -1,13 +1,11 @@
 package demo
 
 import (
-	"bufio"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -60,18 +58,14 @@ func Run(ctx context.Context, opts Options, stdout, stderr io.Writer) error {
 }
 
 func writeTrace(w io.Writer, exchange []trace.Message, v *verdict) error {
-	out := bufio.NewWriter(w)
-	lines := json.NewEncoder(out)
+	lines := json.NewEncoder(w)
 	lines.SetEscapeHTML(false)
 	for _, m := range exchange {
 		if err := lines.Encode(m.Line); err != nil {
 			return err
 		}
 	}
-	if err := lines.Encode(map[string]*verdict{"verdict": v}); err != nil {
-		return err
-	}
-	return out.Flush()
+	return lines.Encode(map[string]*verdict{"verdict": v})
 }
 
 // verdict has the results that the demo checks. Its JSON is the last line of the trace.
@@ -102,12 +96,9 @@ func (d *director) judge(exchange []trace.Message, played error) *verdict {
 	if want := []string{"bar first", "bar second", "creek water"}; !slices.Equal(v.Deliveries, want) {
 		fault("Carol's objects were called in the order %q, not %q", v.Deliveries, want)
 	}
-	missing := map[int]bool{}
-	for row := range lastRow {
-		missing[row+1] = true
-	}
+	seen := map[int]bool{} // rows
 	for _, m := range exchange {
-		delete(missing, m.Row)
+		seen[m.Row] = true
 		if m.From == aliceName && m.To == bobName && m.Msg == "call" && m.Row == 0 {
 			v.ThroughBob++
 		}
@@ -116,26 +107,37 @@ func (d *director) judge(exchange []trace.Message, played error) *verdict {
 		fault("%d of Alice's calls after the handoff passed through Bob", v.ThroughBob)
 	}
 	for _, name := range playerNames {
-		s, known := d.states[name]
-		if !known {
-			fault("%s's tables are unknown", name)
-			continue
+		if s, isKnown := d.states[name]; isKnown {
+			v.Tables[name] = s.Tables
 		}
-		if v.Tables[name] = s.Tables; !s.Tables.Empty() {
-			fault("%s's tables are not empty: %s", name, tableText(s.Tables))
+		if text := v.tablesOf(name); text != "empty" {
+			fault("%s's tables are %s", name, text)
+		}
+	}
+	var missing []string
+	for row := 1; row <= lastRow; row++ {
+		if !seen[row] {
+			missing = append(missing, fmt.Sprint(row))
 		}
 	}
 	if len(missing) > 0 {
-		fault("these rows of the table did not happen: %s", strings.Trim(fmt.Sprint(slices.Sorted(maps.Keys(missing))), "[]"))
+		fault("these rows of the table did not happen: %s", strings.Join(missing, " "))
 	}
 	v.OK = len(v.faults) == 0
 	return v
 }
 
-// tableText lists the kinds of entries by their names in the trace.
-func tableText(tables vat.Tables) string {
+// tablesOf says what is left in the tables of a player. Kinds of entries have their names in the trace.
+func (v *verdict) tablesOf(name string) string {
+	tables, isKnown := v.Tables[name]
+	switch {
+	case !isKnown:
+		return "unknown"
+	case tables.Empty():
+		return "empty"
+	}
 	text, _ := json.Marshal(tables) // Numbers can always be encoded.
-	return string(text)
+	return "not empty: " + string(text)
 }
 
 func (v *verdict) write(w io.Writer) error {
@@ -144,14 +146,7 @@ func (v *verdict) write(w io.Writer) error {
 	fmt.Fprintf(&b, "at Carol's:      %s\n", strings.Join(v.Deliveries, ", "))
 	fmt.Fprintf(&b, "through Bob:     %d of Alice's calls after the handoff\n", v.ThroughBob)
 	for _, name := range playerNames {
-		state := "unknown"
-		if tables, ok := v.Tables[name]; ok {
-			state = tableText(tables)
-			if tables.Empty() {
-				state = "empty"
-			}
-		}
-		fmt.Fprintf(&b, "%-17s%s\n", name+"'s tables:", state)
+		fmt.Fprintf(&b, "%-17s%s\n", name+"'s tables:", v.tablesOf(name))
 	}
 	for _, f := range v.faults {
 		fmt.Fprintf(&b, "FAILED: %s\n", f)
