@@ -2,7 +2,6 @@ package command
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -50,16 +49,12 @@ func runSoak(ctx context.Context, o soak.Options, file string, out, log io.Write
 		return err
 	}
 	if file != "" {
-		f, err := os.Create(file)
-		if err != nil {
-			return err
-		}
-		_, err = fmt.Fprintf(f, soakHeading, o.For, o.Every, o.Workers)
-		if err := errors.Join(err, result.Write(f), f.Close()); err != nil {
+		heading := fmt.Sprintf(soakHeading, o.For, o.Every, o.Workers)
+		if err := os.WriteFile(file, []byte(heading+result.Markdown()), 0o666); err != nil {
 			return err
 		}
 	}
-	if err := result.Write(out); err != nil {
+	if _, err := io.WriteString(out, result.Markdown()); err != nil {
 		return err
 	}
 	if n := len(result.Violations); n > 0 {

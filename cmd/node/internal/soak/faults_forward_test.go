@@ -17,14 +17,14 @@ func (f *faultRun) reachForwarded() {
 	}
 	held := map[string][2]string{"forwarded": {"bob", "carol"}, "announced": {"carol", "alice"}, "kept back": {"carol", "bob"}}[f.phase]
 	if f.phase != "awaited" && f.phase != "picked up" {
-		f.hold(held[0], held[1], true)
+		f.network.hold(held[0], held[1], true)
 	}
-	f.hold("bob", "alice", true)
+	f.network.hold("bob", "alice", true)
 	f.call("tail", "tail")
 	f.call("creek", "creek")
 	f.await("bob", "in call", 3) // capBla, bar, creek
 	if f.phase != "awaited" {
-		f.hold("bob", "alice", false)
+		f.network.hold("bob", "alice", false)
 		f.await("alice", "in return awaitFromThirdParty", 1)
 	}
 	const before = 3 // two bootstraps and capBla

@@ -112,7 +112,7 @@ type faultRun struct {
 }
 
 func newFaultRun(t *testing.T, m matrix, phase, fault string) *faultRun {
-	r := &run{command: "scene", players: map[string]*process{}, proxies: map[[2]string]*proxy{}}
+	r := &run{command: "scene"}
 	t.Cleanup(r.close)
 	if err := r.open(t.TempDir()); err != nil {
 		t.Fatal(err)
@@ -150,12 +150,6 @@ func (f *faultRun) call(what, name string) {
 	f.calls = append(f.calls, name)
 }
 
-// hold stalls the messages from one vat to another, or lets them go on.
-func (f *faultRun) hold(from, to string, hold bool) {
-	f.proxies[[2]string{from, to}].hold(onward, hold)
-	f.proxies[[2]string{to, from}].hold(back, hold)
-}
-
 // row runs the exchange. It returns the line for the table, and the part that says what alice saw.
 func (f *faultRun) row() (line, saw string) {
 	f.matrix.reach(f)
@@ -182,7 +176,7 @@ func (f *faultRun) reach() {
 		f.await("bob", "in call", 3) // foo, bar, creek
 		return
 	case "resolving":
-		f.hold("bob", "alice", true)
+		f.network.hold("bob", "alice", true)
 		f.do("bob", "resolve")
 		f.await("carol", "in provide", 1)
 		f.await("carol", "in call", 2) // capBla, bar
@@ -190,14 +184,14 @@ func (f *faultRun) reach() {
 		f.call("bar", "second")
 		f.await("bob", "in call", 4)
 	case "accepting":
-		f.hold("bob", "carol", true)
+		f.network.hold("bob", "carol", true)
 		f.do("bob", "resolve")
 		f.await("carol", "in accept", 2)
 		f.call("creek", "creek")
 		f.call("bar", "second")
 		f.await("carol", "in call", 3) // capBla, creek, second
 	case "lifting":
-		f.hold("carol", "alice", true)
+		f.network.hold("carol", "alice", true)
 		f.do("bob", "resolve")
 		f.await("carol", "in disembargo", 2)
 		f.call("creek", "creek")
@@ -232,8 +226,7 @@ func (f *faultRun) strike() {
 		f.players[what].Kill()
 	case verb == "cut":
 		a, b, _ := strings.Cut(what, "–")
-		f.proxies[[2]string{a, b}].cut()
-		f.proxies[[2]string{b, a}].cut()
+		f.network.cut(a, b)
 	case verb == "stall":
 		p := f.players[what]
 		if err := p.Signal(pauseSignal); err != nil {
@@ -249,8 +242,8 @@ func (f *faultRun) strike() {
 	default:
 		f.do("bob", "panic")
 	}
-	for _, link := range f.proxies {
-		link.stall(false)
+	for l := range f.network.listeners {
+		f.network.hold(l.from, l.to, false)
 	}
 }
 

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"strconv"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -37,7 +36,7 @@ func (h *host) CapBla(context.Context) (party.CapBla, error) { return h.bla, nil
 // Foo returns a capability of a random vat, or a promise for it.
 func (h *host) Foo(ctx context.Context) (party.CapBla, error) {
 	vat.Go(ctx)
-	carol := h.p.anyVat()
+	carol := anyOf(names)
 	if rand.IntN(2) == 0 {
 		return h.p.fetch(ctx, carol)
 	}
@@ -79,7 +78,7 @@ type capBar struct {
 }
 
 func (c *capBar) Creek(_ context.Context, arg string) (string, error) {
-	n, err := strconv.ParseInt(strings.TrimSpace(arg), 10, 64)
+	n, err := strconv.ParseInt(arg, 10, 64)
 	if err != nil {
 		return "", err
 	}

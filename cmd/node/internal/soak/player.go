@@ -12,7 +12,6 @@ import (
 	"path/filepath"
 	"runtime"
 	"runtime/debug"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -139,17 +138,8 @@ func (p *player) Addresses(id transport.VatID) []string {
 	return nil
 }
 
-// anyVat returns the name of a random vat, possibly this one.
-func (p *player) anyVat() string { return names[rand.IntN(len(names))] }
-
-// otherVat returns the name of a random vat other than this one.
-func (p *player) otherVat() string {
-	for {
-		if name := p.anyVat(); name != p.name {
-			return name
-		}
-	}
-}
+// anyOf returns a random name.
+func anyOf(names []string) string { return names[rand.IntN(len(names))] }
 
 // bootstrap returns the bootstrap capability of a vat.
 func (p *player) bootstrap(ctx context.Context, name string) (to ref.Ref, release func()) {
@@ -209,13 +199,9 @@ func (f faults) Write(line []byte) (int, error) {
 
 // rss returns the resident memory of the process in MiB, or 0 where the system has no /proc.
 func rss() float64 {
-	statm, err := os.ReadFile("/proc/self/statm")
-	if err != nil {
-		return 0
-	}
 	var total, resident int
-	if _, err := fmt.Sscan(strings.TrimSpace(string(statm)), &total, &resident); err != nil {
-		return 0
+	if statm, err := os.ReadFile("/proc/self/statm"); err == nil {
+		_, _ = fmt.Sscan(string(statm), &total, &resident)
 	}
 	return float64(resident*os.Getpagesize()) / (1 << 20)
 }

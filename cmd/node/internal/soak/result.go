@@ -3,7 +3,6 @@ package soak
 import (
 	"cmp"
 	"fmt"
-	"io"
 	"maps"
 	"runtime"
 	"slices"
@@ -20,7 +19,7 @@ type Result struct {
 }
 
 func newResult(o Options) Result {
-	return Result{o, Account{Failed: map[string]uint64{}}, map[string]int{}, map[string]int{}, map[string]Account{}, map[string]Account{}}
+	return Result{Options: o, Account: Account{Failed: map[string]uint64{}}, Faults: map[string]int{}, Restarts: map[string]int{}}
 }
 
 // add adds the account of a process.
@@ -39,25 +38,22 @@ func (r *Result) add(a Account) {
 // Idle sessions need some.
 const maxNewGoroutines = 16
 
-// note stores the account of a process at the start or at the end. At the end, nothing may be
-// left.
-func (r *Result) note(name string, a Account, first bool) {
-	if first {
-		r.Start[name] = a
-		return
-	}
-	r.End[name] = a
-	r.add(a)
-	if !a.Tables.Empty() {
-		r.Violations = append(r.Violations, fmt.Sprintf("%s has table entries at the end: %+v", name, a.Tables))
-	}
-	if was := r.Start[name].Goroutines; a.Goroutines > was+maxNewGoroutines {
-		r.Violations = append(r.Violations, fmt.Sprintf("%s has %d goroutines, and had %d", name, a.Goroutines, was))
+// finish adds the accounts of all processes at the end, when nothing may be left.
+func (r *Result) finish(accounts map[string]Account) {
+	r.End = accounts
+	for name, a := range accounts {
+		r.add(a)
+		if !a.Tables.Empty() {
+			r.Violations = append(r.Violations, fmt.Sprintf("%s has table entries at the end: %+v", name, a.Tables))
+		}
+		if was := r.Start[name].Goroutines; a.Goroutines > was+maxNewGoroutines {
+			r.Violations = append(r.Violations, fmt.Sprintf("%s has %d goroutines, and had %d", name, a.Goroutines, was))
+		}
 	}
 }
 
-// Write writes the result as Markdown.
-func (r *Result) Write(w io.Writer) error {
+// Markdown returns the result as two tables.
+func (r *Result) Markdown() string {
 	var text strings.Builder
 	line := func(format string, args ...any) { fmt.Fprintf(&text, format+"\n", args...) }
 	line("Three processes with %d workers each, for %v, on %d cores (%s/%s, %s).",
@@ -88,8 +84,7 @@ func (r *Result) Write(w io.Writer) error {
 	for _, v := range r.Violations {
 		line("\n- %s", v)
 	}
-	_, err := io.WriteString(w, text.String())
-	return err
+	return text.String()
 }
 
 // byCount returns the keys of m, the highest count first.

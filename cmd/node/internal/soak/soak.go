@@ -1,6 +1,7 @@
 package soak
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,7 +9,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"strings"
+	"slices"
 	"time"
 
 	"github.com/vatwork/vatwork/internal/subprocess"
@@ -24,12 +25,17 @@ type Options struct {
 
 var names = []string{"alice", "bob", "carol"}
 
+// othersOf returns all names but one.
+func othersOf(name string) []string {
+	return slices.DeleteFunc(slices.Clone(names), func(other string) bool { return other == name })
+}
+
 // run is the state of Run. Like the director of the demo, it does nothing more after an error.
 type run struct {
 	Options
 	command string // of this program, for a process
 	players map[string]*process
-	proxies map[[2]string]*proxy // by dialing vat and dialed vat
+	network *network
 	result  Result
 	err     error
 }
@@ -37,7 +43,7 @@ type run struct {
 // Run runs three processes as o says, and returns the counts. The result also lists violations by
 // the vats. An error means that the run itself failed.
 func Run(ctx context.Context, o Options) (*Result, error) {
-	r := &run{Options: o, command: "soak-vat", players: map[string]*process{}, proxies: map[[2]string]*proxy{}, result: newResult(o)}
+	r := &run{Options: o, command: "soak-vat", result: newResult(o)}
 	folder, err := os.MkdirTemp("", "vatnode-soak-")
 	if err != nil {
 		return nil, err
@@ -51,25 +57,13 @@ func Run(ctx context.Context, o Options) (*Result, error) {
 	return &r.result, r.err
 }
 
-// open starts the processes and the proxies between them.
+// open starts the processes and the network between them. The caller must close r, even after an error.
 func (r *run) open(folder string) error {
-	for _, from := range names {
-		for _, to := range names {
-			if from == to {
-				continue
-			}
-			link, err := newProxy()
-			if err != nil {
-				return err
-			}
-			r.proxies[[2]string{from, to}] = link
-		}
-	}
+	r.players = map[string]*process{}
+	r.network, r.err = newNetwork()
 	for _, name := range names {
 		r.players[name] = &process{name: name, folder: filepath.Join(folder, name)}
-		if err := os.Mkdir(r.players[name].folder, 0o700); err != nil {
-			return err
-		}
+		r.err = cmp.Or(r.err, os.Mkdir(r.players[name].folder, 0o700))
 		r.start(r.players[name])
 	}
 	for _, name := range names {
@@ -114,14 +108,15 @@ func (r *run) askAll(o order) {
 	}
 }
 
-// introduce gives a process the addresses of the others, and points their proxies at it.
+// introduce gives a process the addresses of the others, and tells the network where it is.
 func (r *run) introduce(name string) {
+	if r.err != nil {
+		return
+	}
+	r.network.setTarget(name, r.players[name].where.Addr)
 	peers := map[string]peer{}
-	for _, other := range names {
-		if other != name {
-			r.proxies[[2]string{other, name}].setTarget(strings.TrimPrefix(r.players[name].where.Addr, "tcp!"))
-			peers[other] = peer{r.players[other].where.ID, r.proxies[[2]string{name, other}].addr()}
-		}
+	for _, other := range othersOf(name) {
+		peers[other] = peer{r.players[other].where.ID, r.network.addr(name, other)}
 	}
 	r.ask(name, order{Peers: peers})
 }
@@ -132,9 +127,7 @@ func (r *run) close() {
 			p.Kill()
 		}
 	}
-	for _, w := range r.proxies {
-		w.close()
-	}
+	r.network.close()
 }
 
 // soak runs the workers without faults and counts, then runs them with faults and counts again.
@@ -142,7 +135,7 @@ func (r *run) soak(ctx context.Context) {
 	r.askAll(order{Work: r.Workers})
 	r.pause(ctx, min(r.For/10, 5*time.Second))
 	r.askAll(order{Rest: true})
-	r.collect(true)
+	r.result.Start = r.collect()
 	r.askAll(order{Work: r.Workers})
 	for begin := time.Now(); time.Since(begin) < r.For && ctx.Err() == nil && r.err == nil; {
 		r.pause(ctx, r.Every)
@@ -150,7 +143,7 @@ func (r *run) soak(ctx context.Context) {
 	}
 	r.pause(ctx, r.Every)
 	r.askAll(order{Rest: true})
-	r.collect(false)
+	r.result.finish(r.collect())
 }
 
 func (r *run) pause(ctx context.Context, d time.Duration) {
@@ -163,9 +156,9 @@ func (r *run) pause(ctx context.Context, d time.Duration) {
 	}
 }
 
-// collect records the accounts of all processes. Their tables have 10 seconds to become empty. Each question also makes a process
+// collect returns the accounts of all processes. Their tables have 10 seconds to become empty. Each question also makes a process
 // collect garbage, and so release what it holds of the others.
-func (r *run) collect(first bool) {
+func (r *run) collect() map[string]Account {
 	accounts := map[string]Account{}
 	for range 50 {
 		isEmpty := true
@@ -178,15 +171,7 @@ func (r *run) collect(first bool) {
 		}
 		time.Sleep(200 * time.Millisecond)
 	}
-	for name, account := range accounts {
-		r.result.note(name, account, first)
-	}
-}
-
-// A fault is what the soak test does to processes or connections. run causes it, and ends it.
-type fault struct {
-	kind, detail string
-	run          func()
+	return accounts
 }
 
 // fault causes a random fault, and ends it.
@@ -194,33 +179,29 @@ func (r *run) fault(ctx context.Context) {
 	order := rand.Perm(len(names))
 	who, other := names[order[0]], names[order[1]]
 	while := time.Duration(500+rand.IntN(4500)) * time.Millisecond
-	there, back := r.proxies[[2]string{who, other}], r.proxies[[2]string{other, who}]
-	p := r.players[who]
-	both := who + "–" + other
-	cut := fault{"a connection cut", both, func() {
-		there.cut()
-		back.cut()
-	}}
-	faults := []fault{cut, cut, { // Cuts are twice as frequent as the others.
-		"killed and started again", who, func() { r.restart(ctx, p, while) },
-	}, {"a connection stalled for a while", both, func() {
-		there.stall(true)
-		back.stall(true)
+	kind, victim := "", who+"–"+other
+	switch n := rand.IntN(5); {
+	case n < 2: // Cuts are twice as frequent as the others.
+		kind = "a connection cut"
+		r.network.cut(who, other)
+	case n == 2:
+		kind, victim = "killed and started again", who
+		r.restart(ctx, r.players[who], while)
+	case n == 3 && pauseSignal != nil:
+		kind, victim = "stopped for a while", who
+		r.err = errors.Join(r.err, r.players[who].Signal(pauseSignal))
 		r.pause(ctx, while)
-		there.stall(false)
-		back.stall(false)
-	}}}
-	if pauseSignal != nil {
-		faults = append(faults, fault{"stopped for a while", who, func() {
-			r.err = errors.Join(r.err, p.Signal(pauseSignal))
-			r.pause(ctx, while)
-			r.err = errors.Join(r.err, p.Signal(goOnSignal))
-		}})
+		r.err = errors.Join(r.err, r.players[who].Signal(goOnSignal))
+	default:
+		kind = "a connection stalled for a while"
+		r.network.hold(who, other, true)
+		r.network.hold(other, who, true)
+		r.pause(ctx, while)
+		r.network.hold(who, other, false)
+		r.network.hold(other, who, false)
 	}
-	f := faults[rand.IntN(len(faults))]
-	f.run()
-	r.result.Faults[f.kind]++
-	fmt.Fprintf(r.Log, "%s: %s\n", f.kind, f.detail)
+	r.result.Faults[kind]++
+	fmt.Fprintf(r.Log, "%s: %s\n", kind, victim)
 }
 
 // restart kills a process and starts it again. It first adds the process's account to the result.

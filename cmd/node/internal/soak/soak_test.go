@@ -3,7 +3,6 @@ package soak
 import (
 	"fmt"
 	"os"
-	"strings"
 	"testing"
 	"time"
 
@@ -35,11 +34,7 @@ func TestSoak(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var text strings.Builder
-	if err := result.Write(&text); err != nil {
-		t.Error(err)
-	}
-	t.Log(text.String())
+	t.Log(result.Markdown())
 	if result.Calls == 0 || len(result.Faults) == 0 || len(result.Violations) > 0 {
 		t.Errorf("Run() has %d calls, faults %v and violations %q, want calls, faults and no violation",
 			result.Calls, result.Faults, result.Violations)
@@ -60,7 +55,7 @@ func TestSoakNoticesViolations(t *testing.T) {
 	bar.arrived(2)
 	bar.arrived(2)
 	p.account.Tables.Answers = 1
-	r.note("alice", p.account, false)
+	r.finish(map[string]Account{"alice": p.account})
 	if len(r.Violations) != 3 {
 		t.Errorf("violations %q, want 3", r.Violations)
 	}

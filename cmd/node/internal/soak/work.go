@@ -19,7 +19,7 @@ import (
 func (p *player) round() {
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
-	bob, release := p.bootstrap(ctx, p.otherVat())
+	bob, release := p.bootstrap(ctx, anyOf(othersOf(p.name)))
 	defer release()
 	bla := party.BobAPI{Ref: bob}.Foo(ctx)
 	defer bla.Release()
