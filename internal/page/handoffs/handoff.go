@@ -44,11 +44,11 @@ func (s Step) Cap(which string) *trace.Cap {
 }
 
 // All returns the handoffs that this vat has recorded, or others told about, the latest last.
-func (l *Log) All() (all []*Handoff) {
-	l.mu.Lock()
-	own, _ := l.own.changed(0, MaxOwn)
-	records := slices.Concat(l.heard, own)
-	l.mu.Unlock()
+func (x *Log) All() (all []*Handoff) {
+	own, _ := x.changed(0, MaxOwn)
+	x.mu.Lock()
+	records := slices.Concat(x.heard, own)
+	x.mu.Unlock()
 	byNonce := map[string]map[string]*record{}
 	for _, r := range records {
 		if byNonce[r.Nonce] == nil {
@@ -57,7 +57,7 @@ func (l *Log) All() (all []*Handoff) {
 		byNonce[r.Nonce][r.teller] = r
 	}
 	for _, records := range byNonce {
-		all = append(all, l.join(records))
+		all = append(all, x.join(records))
 	}
 	slices.SortFunc(all, func(a, b *Handoff) int { return cmp.Or(a.Began.Compare(b.Began), cmp.Compare(b.Nonce, a.Nonce)) })
 	return all
@@ -71,13 +71,13 @@ func Latest(all []*Handoff, n int) []*Handoff {
 }
 
 // join combines the records of one handoff, by the ids of the vats that made them.
-func (l *Log) join(records map[string]*record) *Handoff {
-	first := records[l.self] // It says who the three are.
+func (x *Log) join(records map[string]*record) *Handoff {
+	first := records[x.self] // It says who the three are.
 	if first == nil {
 		first = common(records)
 	}
 	h := &Handoff{
-		Vats:  Vats{l.nameOf(first.Introducer), l.nameOf(first.Recipient), l.nameOf(first.Host)},
+		Vats:  Vats{x.nameOf(first.Introducer), x.nameOf(first.Recipient), x.nameOf(first.Host)},
 		Nonce: first.Nonce, Began: first.Began, Outcome: Unknown,
 	}
 	var ended time.Time
@@ -89,7 +89,7 @@ func (l *Log) join(records map[string]*record) *Handoff {
 		}
 		r := records[id]
 		if r == nil {
-			h.Silent = append(h.Silent, l.nameOf(id))
+			h.Silent = append(h.Silent, x.nameOf(id))
 			continue
 		}
 		if r.Outcome != Unknown {
@@ -107,21 +107,21 @@ func (l *Log) join(records map[string]*record) *Handoff {
 	case h.Outcome == Open:
 		h.Took = time.Since(h.Began)
 	}
-	h.Steps = l.steps(h, order(logs, h.Began))
+	h.Steps = x.steps(h, order(logs, h.Began))
 	return h
 }
 
 // steps returns the steps of h for its messages, which are in causal order.
-func (l *Log) steps(h *Handoff, messages []trace.Message) (steps []Step) {
+func (x *Log) steps(h *Handoff, messages []trace.Message) (steps []Step) {
 	questions := map[entryID]trace.Line{}
 	for _, m := range messages {
-		s := Step{Line: l.named(m.Line), Of: h}
+		s := Step{Line: x.named(m.Line), Of: h}
 		s.At = cmp.Or(m.T, m.At)
 		if n := len(steps); n > 0 && s.At.Before(steps[n-1].At) { // The clocks of two vats differ a little.
 			s.At = steps[n-1].At
 		}
 		isRare := slices.ContainsFunc(RareMessages, func(r rpc.Message_Which) bool { return r.String() == m.Msg }) // Others may be unrecorded.
-		s.IsOnWay = isRare && m.At.IsZero() && time.Since(m.T) > l.late && h.Outcome == Open && slices.Contains(h.tellers, m.To)
+		s.IsOnWay = isRare && m.At.IsZero() && time.Since(m.T) > x.late && h.Outcome == Open && slices.Contains(h.tellers, m.To)
 		switch {
 		case m.ID == nil || m.Msg == "resolve":
 		case m.Msg == "return":
@@ -161,18 +161,18 @@ func order(logs [][]trace.Event, began time.Time) []trace.Message {
 }
 
 // named returns m with the names of vats instead of their ids.
-func (l *Log) named(m trace.Line) trace.Line {
+func (x *Log) named(m trace.Line) trace.Line {
 	names := func(ids []string) []string {
 		ids = slices.Clone(ids)
 		for i, id := range ids {
-			ids[i] = l.nameOf(id)
+			ids[i] = x.nameOf(id)
 		}
 		return ids
 	}
-	m.From, m.To, m.Recipient, m.Introducer, m.By = l.nameOf(m.From), l.nameOf(m.To), l.nameOf(m.Recipient), l.nameOf(m.Introducer), names(m.By)
+	m.From, m.To, m.Recipient, m.Introducer, m.By = x.nameOf(m.From), x.nameOf(m.To), x.nameOf(m.Recipient), x.nameOf(m.Introducer), names(m.By)
 	m.Caps = slices.Clone(m.Caps)
 	for i, c := range m.Caps {
-		m.Caps[i].Vat, m.Caps[i].Introducer, m.Caps[i].By = l.nameOf(c.Vat), l.nameOf(c.Introducer), names(c.By)
+		m.Caps[i].Vat, m.Caps[i].Introducer, m.Caps[i].By = x.nameOf(c.Vat), x.nameOf(c.Introducer), names(c.By)
 	}
 	return m
 }

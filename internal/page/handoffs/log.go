@@ -1,6 +1,8 @@
 package handoffs
 
 import (
+	"cmp"
+	"encoding/hex"
 	"encoding/json"
 	"slices"
 	"sync"
@@ -8,6 +10,7 @@ import (
 
 	"capnproto.org/go/capnp/v3/std/capnp/rpc"
 
+	"github.com/vatwork/vatwork/internal/page/format"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/trace"
 )
@@ -23,10 +26,25 @@ type Log struct {
 	late   time.Duration
 	nameOf func(id string) string
 
-	mu    sync.Mutex // guards what follows
-	own   *recorder
-	heard []*record // what other vats told, the latest last, at most maxHeard
+	mu      sync.Mutex   // guards what follows
+	isFull  bool         // the log gets all messages, not only RareMessages
+	version uint64       // grows with each change of records, also across restarts of the node
+	records []*ownRecord // the latest last, at most MaxOwn
+	heard   []*record    // what other vats told, the latest last, at most maxHeard
+
+	early     map[string]trace.Event    // Disembargoes that arrived before their Accept, by embargo
+	questions map[entryID]question      // without a Return
+	promises  map[entryID][]trace.Event // the question and the Return that led to a promise
 }
+
+// Limits of what is recorded.
+const (
+	MaxOwn       = 100     // handoffs of this vat
+	maxSteps     = 40      // messages of a handoff
+	maxQuestions = 1 << 12 // questions, and promises
+	maxKept      = 8       // third-party results of one call
+	maxID        = 64      // length of a nonce or an embargo id. Vatwork's own have 32 digits.
+)
 
 // Limits of what vats tell each other.
 const (
@@ -38,35 +56,66 @@ const (
 // New returns the Log of the vat with the id self. nameOf returns the name of a vat. A sent message counts as on its way if its receiver has
 // not told about it after late.
 func New(self string, late time.Duration, nameOf func(id string) string) *Log {
-	return &Log{self: self, late: late, nameOf: nameOf, own: newRecorder(self)}
+	return &Log{
+		self: self, late: late, nameOf: nameOf, version: uint64(time.Now().UnixNano()),
+		early: map[string]trace.Event{}, questions: map[entryID]question{}, promises: map[entryID][]trace.Event{},
+	}
 }
 
-// SetFull says whether all messages are added, or only RareMessages.
-func (l *Log) SetFull(isFull bool) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.own.setFull(isFull)
-}
-
-// Add records a message of this vat, if it belongs to a handoff or may lead to one.
-func (l *Log) Add(e trace.Event) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.own.add(e)
+// SetFull says whether all messages are added, or only RareMessages. It forgets questions and promises: without their Return or Release,
+// later ones with the same ids would be mistaken for them.
+func (x *Log) SetFull(isFull bool) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.isFull = isFull
+	clear(x.questions)
+	clear(x.promises)
 }
 
 // End records the end of a handoff to this vat.
-func (l *Log) End(e vat.HandoffEvent) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.own.end(e)
+func (x *Log) End(e vat.HandoffEvent) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	r := x.open(hex.EncodeToString(e.Nonce[:]), string(e.Introducer), e.Began)
+	r.Vats = Vats{Introducer: string(e.Introducer), Recipient: x.self, Host: string(e.Host)}
+	r.Ended, r.Outcome = e.At, Done
+	if e.Err != nil {
+		r.Outcome, r.Err = Indirect, format.Cut(e.Err.Error())
+		if e.IsBroken {
+			r.Outcome = Broken
+		}
+	}
+}
+
+// changed returns copies of at most n records that changed after a version, and the version to continue from. The oldest changes come first, so
+// no record is left out forever.
+func (x *Log) changed(after uint64, n int) (all []*record, version uint64) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if after > x.version { // The caller got it from this vat before a restart, when the clock was ahead.
+		after = 0
+	}
+	changed := slices.DeleteFunc(slices.Clone(x.records), func(r *ownRecord) bool { return r.version <= after })
+	slices.SortFunc(changed, func(a, b *ownRecord) int { return cmp.Compare(a.version, b.version) })
+	version = x.version
+	if len(changed) > n {
+		changed, version = changed[:n], changed[n-1].version
+	}
+	for _, r := range changed {
+		c := r.record
+		if isBlind := r.isPartial && c.Recipient != x.self; c.Outcome == Open && (isBlind || time.Since(c.Began) > maxOpen) {
+			c.Outcome = Unknown
+		}
+		c.Events = slices.Clone(r.Events)
+		slices.SortStableFunc(c.Events, func(a, b trace.Event) int { return a.At.Compare(b.At) })
+		all = append(all, &c)
+	}
+	return all, version
 }
 
 // Tell returns records for another vat: those that changed after a version, and the version to continue from.
-func (l *Log) Tell(after uint64) (texts []string, version uint64) {
-	l.mu.Lock()
-	records, version := l.own.changed(after, MaxAnswer)
-	l.mu.Unlock()
+func (x *Log) Tell(after uint64) (texts []string, version uint64) {
+	records, version := x.changed(after, MaxAnswer)
 	for _, r := range records {
 		if text, err := json.Marshal(r); err == nil && len(text) <= maxRecord {
 			texts = append(texts, string(text))
@@ -76,24 +125,24 @@ func (l *Log) Tell(after uint64) (texts []string, version uint64) {
 }
 
 // Hear records what another vat told. Its clock is ahead of this vat's by ahead.
-func (l *Log) Hear(teller string, texts []string, ahead time.Duration) {
+func (x *Log) Hear(teller string, texts []string, ahead time.Duration) {
 	for _, text := range texts[:min(len(texts), MaxAnswer)] {
 		r, err := readRecord([]byte(text), teller, ahead)
 		if err != nil { // Peers of the vat may have written the record.
 			continue
 		}
-		l.mu.Lock()
-		l.heard = slices.DeleteFunc(l.heard, func(old *record) bool { return old.Nonce == r.Nonce && old.teller == teller })
-		l.heard = limit(append(l.heard, r), maxHeard, func(r *record) string { return r.teller })
-		l.mu.Unlock()
+		x.mu.Lock()
+		x.heard = slices.DeleteFunc(x.heard, func(old *record) bool { return old.Nonce == r.Nonce && old.teller == teller })
+		x.heard = limit(append(x.heard, r), maxHeard, func(r *record) string { return r.teller })
+		x.mu.Unlock()
 	}
 }
 
 // Forget drops what other vats told.
-func (l *Log) Forget() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.heard = nil
+func (x *Log) Forget() {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.heard = nil
 }
 
 // limit removes the oldest entries of the owners that have the most, until n are left. So a busy or hostile vat does not hide the others.

@@ -34,7 +34,7 @@ func TestFailedHandoffStays(t *testing.T) {
 	for i := range 3 * MaxOwn {
 		x.End(vat.HandoffEvent{Introducer: "plain:bob", Host: "plain:carol", Nonce: [16]byte{2, byte(i)}, Began: now, At: now})
 	}
-	all, _ := x.own.changed(0, MaxOwn)
+	all, _ := x.changed(0, MaxOwn)
 	if n := len(all); n != MaxOwn || all[0].Err != "no way" || all[0].Outcome != Indirect {
 		t.Errorf("changed() has %d handoffs, and the first one is %+v", n, all[0])
 	}
@@ -47,7 +47,7 @@ func TestQuestionReused(t *testing.T) {
 	x.End(vat.HandoffEvent{Introducer: "plain:bob", Host: "plain:carol", Nonce: [16]byte{0xab}, Began: now, At: now.Add(time.Millisecond)})
 	x.SetFull(true)
 	x.Add(x.event(trace.Line{Msg: "return", From: "plain:carol", To: "plain:alice", ID: id(0)}, now.Add(time.Minute)))
-	all, _ := x.own.changed(0, MaxOwn)
+	all, _ := x.changed(0, MaxOwn)
 	if h := all[0]; h.Ended.Sub(h.Began) != time.Millisecond || len(h.Events) != 1 {
 		t.Errorf("after the Return of another call, the handoff took %v in %d messages, want 1ms in 1", h.Ended.Sub(h.Began), len(h.Events))
 	}
@@ -66,9 +66,9 @@ func TestHostileHandoff(t *testing.T) {
 		x.Add(x.event(trace.Line{Msg: "return", From: "plain:alice", To: "plain:bob", ID: id(i), Error: strings.Repeat("x", 10_000)}, now))
 		x.Add(x.event(trace.Line{Msg: "return", From: "plain:alice", To: "plain:bob", ID: id(i + 1000)}, now))
 	}
-	h := x.own.records[0]
-	if len(x.own.records) != 1 || len(h.Events) > maxSteps || len(x.own.questions) != 0 || h.embargo != "0" {
-		t.Errorf("%d handoffs, %d messages, %d questions, embargo %q; want 1, at most %d, 0, and the first embargo", len(x.own.records), len(h.Events), len(x.own.questions), h.embargo, maxSteps)
+	h := x.records[0]
+	if len(x.records) != 1 || len(h.Events) > maxSteps || len(x.questions) != 0 || h.embargo != "0" {
+		t.Errorf("%d handoffs, %d messages, %d questions, embargo %q; want 1, at most %d, 0, and the first embargo", len(x.records), len(h.Events), len(x.questions), h.embargo, maxSteps)
 	}
 	text, err := json.Marshal(h.record)
 	if err != nil || len(text) > maxRecord {
@@ -81,7 +81,7 @@ func TestNoEmbargo(t *testing.T) {
 	x, now := newTestLog("plain:alice"), time.Now()
 	x.Add(x.event(trace.Line{Msg: "accept", From: "plain:bob", To: "plain:alice", ID: id(0), Introducer: "plain:carol", Nonce: nonce}, now))
 	x.Add(x.event(trace.Line{Msg: "disembargo", From: "plain:carol", To: "plain:alice", Context: "accept"}, now))
-	if n := len(x.own.records[0].Events); n != 1 {
+	if n := len(x.records[0].Events); n != 1 {
 		t.Errorf("the handoff has %d messages, want only its Accept", n)
 	}
 }
@@ -92,7 +92,7 @@ func TestLongIDs(t *testing.T) {
 	x.Add(x.event(trace.Line{Msg: "accept", From: "plain:bob", To: "plain:alice", ID: id(0), Nonce: long}, now))
 	x.Add(x.event(trace.Line{Msg: "accept", From: "plain:bob", To: "plain:alice", ID: id(0), Nonce: nonce, Embargo: long}, now))
 	x.Add(x.event(trace.Line{Msg: "disembargo", From: "plain:carol", To: "plain:alice", Context: "accept", Embargo: long}, now))
-	all, _ := x.own.changed(0, MaxOwn)
+	all, _ := x.changed(0, MaxOwn)
 	if len(all) != 1 || len(all[0].Events) != 2 {
 		t.Fatalf("changed() = %d handoffs, want one with 2 messages", len(all))
 	}
@@ -111,12 +111,12 @@ func TestFloodOfHandoffs(t *testing.T) {
 	for i := range flood {
 		x.Add(x.event(trace.Line{Msg: "accept", From: "plain:mallory", To: "plain:alice", ID: id(0), Introducer: "plain:bob", Nonce: fmt.Sprint(i)}, now))
 	}
-	if all, _ := x.own.changed(0, MaxOwn); len(all) != MaxOwn || all[0].Nonce != nonce {
+	if all, _ := x.changed(0, MaxOwn); len(all) != MaxOwn || all[0].Nonce != nonce {
 		t.Errorf("changed() has %d handoffs, want %d, and that of bob", len(all), MaxOwn)
 	}
 	seen, after := map[string]bool{}, uint64(0)
 	for len(seen) < MaxOwn {
-		all, version := x.own.changed(after, MaxAnswer)
+		all, version := x.changed(after, MaxAnswer)
 		if len(all) == 0 {
 			t.Fatalf("changed() has told %d handoffs, want %d", len(seen), MaxOwn)
 		}
@@ -125,7 +125,7 @@ func TestFloodOfHandoffs(t *testing.T) {
 		}
 		after = version
 	}
-	if all, _ := x.own.changed(after, MaxAnswer); len(all) != 0 || !seen[nonce] {
+	if all, _ := x.changed(after, MaxAnswer); len(all) != 0 || !seen[nonce] {
 		t.Errorf("changed() has %d handoffs more, want none, and that of bob before", len(all))
 	}
 }

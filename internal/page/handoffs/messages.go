@@ -10,8 +10,41 @@ import (
 	"github.com/vatwork/vatwork/vat/trace"
 )
 
-// add records a message. Each kind of message has a function below, which finds the handoffs that it belongs to.
-func (x *recorder) add(e trace.Event) {
+// An entryID identifies an entry in the tables of two vats: a question of one of them, or an export.
+type entryID struct {
+	from, to string
+	id       uint32
+}
+
+// A question is a call, Provide or Accept that has not returned. It may lead to a handoff, or be part of one.
+type question struct {
+	trace.Event
+	nonce string // of the handoff that it is part of, or ""
+}
+
+// An ownRecord is the record of this vat about a handoff, with what identifies further messages.
+type ownRecord struct {
+	record
+	version   uint64    // of the latest change
+	peer      string    // the peer that first mentioned the handoff
+	embargo   string    // of the Accept
+	targets   []entryID // the promises and vines that stand for the object at the recipient: Disembargoes target them
+	isPartial bool      // it began while the recorder got only RareMessages
+}
+
+// owner is for limit: a peer has the slow and failed handoffs apart, so that they are kept longer.
+func (r *ownRecord) owner() string {
+	if r.Err != "" || !r.Ended.IsZero() && r.Ended.Sub(r.Began) >= Slow {
+		return r.peer + " in trouble"
+	}
+	return r.peer
+}
+
+// Add records a message of this vat, if it belongs to a handoff or may lead to one. Each kind of message has a function below, which finds
+// the handoffs that it belongs to. These need x.mu.
+func (x *Log) Add(e trace.Event) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
 	l := &e.Line
 	l.Embargo = strings.Clone(l.Embargo[:min(len(l.Embargo), maxID)])
 	if l.ID == nil && l.Msg != "disembargo" { // It is damaged.
@@ -35,7 +68,7 @@ func (x *recorder) add(e trace.Event) {
 	}
 }
 
-func (x *recorder) accept(e trace.Event) {
+func (x *Log) accept(e trace.Event) {
 	l := e.Line
 	r := x.addTo(l.Nonce, Vats{l.Introducer, l.From, l.To}, e)
 	x.addQuestion(e, r)
@@ -50,7 +83,7 @@ func (x *recorder) accept(e trace.Event) {
 }
 
 // disembargo records a Disembargo for an Accept. The first one to the introducer says which embargo belongs to which promise.
-func (x *recorder) disembargo(e trace.Event) {
+func (x *Log) disembargo(e trace.Event) {
 	l := e.Line
 	r := x.latest(func(r *ownRecord) bool { return r.embargo == l.Embargo })
 	if r == nil && l.Target != nil && l.Target.Import != nil {
@@ -69,7 +102,7 @@ func (x *recorder) disembargo(e trace.Event) {
 	x.early[l.Embargo] = trimmed(e, "")
 }
 
-func (x *recorder) call(e trace.Event) {
+func (x *Log) call(e trace.Event) {
 	l := e.Line
 	if l.ResultsTo == "thirdParty" && len(l.Nonces) > 0 {
 		for _, nonce := range l.Nonces[:min(len(l.Nonces), maxKept)] {
@@ -89,7 +122,7 @@ func (x *recorder) call(e trace.Event) {
 	x.introduce(e, nil)
 }
 
-func (x *recorder) returned(e trace.Event) {
+func (x *Log) returned(e trace.Event) {
 	l := e.Line
 	id := entryID{l.To, l.From, *l.ID}
 	q, isKnown := x.questions[id]
@@ -120,7 +153,7 @@ func (r *ownRecord) answered(asked trace.Line, e trace.Event) {
 }
 
 // introduce records that a message tells its receiver where objects are. before has the messages that led to it.
-func (x *recorder) introduce(e trace.Event, before []trace.Event) {
+func (x *Log) introduce(e trace.Event, before []trace.Event) {
 	l, n := e.Line, 0
 	for _, c := range l.Caps {
 		if c.Which != "thirdPartyHosted" || n == maxKept {
@@ -152,7 +185,7 @@ func (r *ownRecord) prepend(before []trace.Event) {
 }
 
 // addQuestion keeps a question until its Return. r is the handoff that it is part of, or nil.
-func (x *recorder) addQuestion(e trace.Event, r *ownRecord) {
+func (x *Log) addQuestion(e trace.Event, r *ownRecord) {
 	if !x.isFull || len(x.questions) >= maxQuestions {
 		return
 	}
@@ -164,7 +197,7 @@ func (x *recorder) addQuestion(e trace.Event, r *ownRecord) {
 }
 
 // addPromises keeps the promises in the results of a question, because a handoff may follow.
-func (x *recorder) addPromises(question, results trace.Event) {
+func (x *Log) addPromises(question, results trace.Event) {
 	for _, c := range results.Line.Caps {
 		if c.Which == "senderPromise" {
 			if len(x.promises) >= maxQuestions {
@@ -176,7 +209,7 @@ func (x *recorder) addPromises(question, results trace.Event) {
 }
 
 // latest returns the latest record for which is returns true, or nil.
-func (x *recorder) latest(is func(*ownRecord) bool) *ownRecord {
+func (x *Log) latest(is func(*ownRecord) bool) *ownRecord {
 	for _, r := range slices.Backward(x.records) {
 		if is(r) {
 			return r
@@ -185,13 +218,13 @@ func (x *recorder) latest(is func(*ownRecord) bool) *ownRecord {
 	return nil
 }
 
-func (x *recorder) withNonce(nonce string) *ownRecord {
+func (x *Log) withNonce(nonce string) *ownRecord {
 	return x.latest(func(r *ownRecord) bool { return r.Nonce == nonce })
 }
 
 // open returns the record with a nonce, and begins one if the nonce is new. peer is the one that mentioned it. It returns nil if the nonce is
 // invalid.
-func (x *recorder) open(nonce, peer string, now time.Time) *ownRecord {
+func (x *Log) open(nonce, peer string, now time.Time) *ownRecord {
 	if nonce == "" || len(nonce) > maxID {
 		return nil
 	}
@@ -206,7 +239,7 @@ func (x *recorder) open(nonce, peer string, now time.Time) *ownRecord {
 }
 
 // addTo adds a message to the handoff with a nonce, and records who its vats are. It returns nil if the nonce is invalid.
-func (x *recorder) addTo(nonce string, vats Vats, e trace.Event) *ownRecord {
+func (x *Log) addTo(nonce string, vats Vats, e trace.Event) *ownRecord {
 	peer := e.Line.From
 	if peer == x.self {
 		peer = cmp.Or(e.Line.Introducer, e.Line.Recipient, e.Line.To) // for which this vat sent the message
@@ -219,7 +252,7 @@ func (x *recorder) addTo(nonce string, vats Vats, e trace.Event) *ownRecord {
 	return r
 }
 
-func (x *recorder) addEvent(r *ownRecord, e trace.Event) {
+func (x *Log) addEvent(r *ownRecord, e trace.Event) {
 	if len(r.Events) < maxSteps {
 		r.Events = append(r.Events, trimmed(e, r.Nonce))
 	}
