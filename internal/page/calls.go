@@ -45,13 +45,7 @@ type count struct {
 // Mean returns the average duration of a call.
 func (c count) Mean() time.Duration { return c.Took / time.Duration(max(1, c.Calls)) }
 
-func newCalls() *calls {
-	c := &calls{}
-	c.reset()
-	return c
-}
-
-// reset forgets all calls, but no panics.
+// reset forgets all calls, but no panics. It must come before the first add.
 func (c *calls) reset() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -11,7 +11,8 @@ import (
 )
 
 func TestSlowCalls(t *testing.T) {
-	c := newCalls()
+	var c calls
+	c.reset()
 	for i := range 1000 {
 		took := time.Millisecond
 		if i%20 == 0 {
@@ -30,7 +31,8 @@ func TestSlowCalls(t *testing.T) {
 
 // TestCanceledCalls checks that a canceled subscription does not count as an error, but a failure does.
 func TestCanceledCalls(t *testing.T) {
-	c := newCalls()
+	var c calls
+	c.reset()
 	for _, err := range []error{nil, context.Canceled, fmt.Errorf("watch: %w", context.Canceled), errors.New("out of paper"), context.Canceled} {
 		c.add(vat.CallEvent{Object: "object/x", Err: err})
 	}

@@ -58,8 +58,10 @@ const (
 
 func (p *Page) clusterView(r *http.Request) any {
 	d := clusterData{Search: strings.TrimSpace(r.FormValue("find")), Unasked: p.unasked()}
-	p.others.search(d.Search)
-	latest, answers, sessions := p.latest(), p.answers(), map[transport.VatID]vat.Session{}
+	p.viewers.search(d.Search)
+	latest := p.latest()
+	answers, apart := latest.answers, latest.apart
+	sessions := map[transport.VatID]vat.Session{}
 	for _, x := range latest.sessions {
 		sessions[x.Peer] = x
 	}
@@ -88,7 +90,7 @@ func (p *Page) clusterView(r *http.Request) any {
 			d.Others = append(d.Others, row(cluster.Member{ID: x.Peer, Name: p.called(x.Peer)}))
 		}
 	}
-	pairs, apart := pairsOf(known, answers), p.others.findApart(answers)
+	pairs := pairsOf(known, answers)
 	d.Sessions, d.More = pairRows(pairs, d.Search)
 	d.Splits = p.splits(apart)
 	d.Map, d.MoreNodes = newMap(d.Members, pairs, apart)

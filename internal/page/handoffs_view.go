@@ -27,7 +27,7 @@ func (p *Page) handoffsView(r *http.Request) any {
 	if between.Recipient != "" {
 		d.Between = []string{between.Recipient, between.Introducer, between.Host}
 		for _, name := range d.Between {
-			p.others.search(name)
+			p.viewers.search(name)
 		}
 	}
 	for _, h := range p.latest().handoffs() {

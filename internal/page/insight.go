@@ -46,14 +46,16 @@ func (x *insight) Sessions(ctx context.Context) (sessions []insightapi.Session, 
 	if err := x.enter(ctx, "cluster"); err != nil {
 		return nil, nil, err
 	}
-	sessions, _ = first(x.page.ownSessions(), maxTold)
-	failed, _ = first(x.page.ownFailed(), maxTold)
+	own := x.page.ownAnswer(x.page.latest())
+	sessions, _ = first(own.sessions, maxTold)
+	failed, _ = first(own.failed, maxTold)
 	return sessions, failed, nil
 }
 
-// ownSessions returns the sessions of this node with other members, the busiest first.
-func (p *Page) ownSessions() (all []insightapi.Session) {
-	latest := p.latest()
+// ownAnswer returns what this node tells about its cluster: its sessions with other members, the busiest first, and the members that do not
+// answer it.
+func (p *Page) ownAnswer(latest *sample) memberInfo {
+	own := memberInfo{latest: answerFull, heard: time.Now()}
 	for _, x := range latest.sessions {
 		if p.member.NameOf(x.Peer) == "" {
 			continue
@@ -63,23 +65,17 @@ func (p *Page) ownSessions() (all []insightapi.Session) {
 		if !trip.Heard.IsZero() {
 			s.HeardAgo = uint64(max(1, time.Since(trip.Heard)))
 		}
-		all = append(all, s)
+		own.sessions = append(own.sessions, s)
 	}
-	slices.SortFunc(all, func(a, b insightapi.Session) int {
+	slices.SortFunc(own.sessions, func(a, b insightapi.Session) int {
 		return cmp.Or(cmp.Compare(b.Sent+b.Received, a.Sent+a.Received), cmp.Compare(a.Peer, b.Peer))
 	})
-	return all
-}
-
-// ownFailed returns the ids of members that do not answer this node.
-func (p *Page) ownFailed() (all []string) {
-	trips := p.latest().trips
 	for _, m := range p.member.Members() {
-		if m.State == cluster.Failed || m.State == cluster.Alive && trips[m.ID].IsLost {
-			all = append(all, string(m.ID))
+		if m.State == cluster.Failed || m.State == cluster.Alive && latest.trips[m.ID].IsLost {
+			own.failed = append(own.failed, string(m.ID))
 		}
 	}
-	return all
+	return own
 }
 
 // Handoffs implements insightapi.InsightServer.

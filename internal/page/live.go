@@ -90,16 +90,6 @@ func (p *Page) stream(w http.ResponseWriter, r *http.Request, v view) {
 	}
 }
 
-// latest returns the latest sample, or a new one if nothing is measured.
-func (p *Page) latest() *sample {
-	if x := p.sample.Load(); x != nil {
-		return x
-	}
-	x := p.newSample()
-	x.sessions = p.vat.Sessions()
-	return x
-}
-
 // withTimeout limits how long the page waits for others.
 func (p *Page) withTimeout() (context.Context, context.CancelFunc) {
 	return context.WithTimeout(p.ctx, 5*time.Second)

@@ -27,12 +27,10 @@ const maxHolders = 64
 // narrowed returns the references with a text in the names of their methods or vats.
 func (p *Page) narrowed(find string) (d narrowedData) {
 	for _, n := range p.vat.Narrowed() {
-		row := narrowedRow{ID: n.ID, By: p.called(n.By), Expires: n.Expires}
+		holders, _ := first(n.Holders, maxHolders)
+		row := narrowedRow{ID: n.ID, By: p.called(n.By), Holders: calledAll(p, holders), Expires: n.Expires}
 		for _, name := range n.Methods {
 			row.Only = append(row.Only, format.Cut(name))
-		}
-		for _, id := range n.Holders[:min(len(n.Holders), maxHolders)] {
-			row.Holders = append(row.Holders, p.called(id))
 		}
 		if slices.ContainsFunc(slices.Concat(row.Only, row.Holders, []string{row.By}), func(s string) bool { return strings.Contains(s, find) }) {
 			d.All = append(d.All, row)

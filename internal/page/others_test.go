@@ -20,21 +20,27 @@ func TestChoose(t *testing.T) {
 			sessions = append(sessions, vat.Session{Peer: idOf(n)})
 		}
 	}
-	x := newOthers(&Page{cfg: Config{ID: idOf("node-200x")}})
-	first := x.chooseLocked(alive, sessions)
+	s := newSampler(&Page{cfg: Config{ID: idOf("node-200x")}})
+	choose := func(searches ...string) []transport.VatID {
+		chosen := s.choose(alive, sessions, searches)
+		for _, id := range chosen {
+			s.answers[id] = memberInfo{latest: answerFull}
+		}
+		return chosen
+	}
+	first := choose()
 	if len(first) != maxAsked || !slices.Contains(first, idOf("node-030")) || !slices.Contains(first, idOf("node-201")) {
 		t.Errorf("the page asks %v, want %d, with those that have a session, and others that follow it", first, maxAsked)
 	}
 	for _, id := range first { // The page has connected to them.
 		sessions = append(sessions, vat.Session{Peer: id})
 	}
-	x.search("node-007")
-	second := x.chooseLocked(alive, sessions)
+	second := choose("node-007")
 	isNew := func(id transport.VatID) bool { return !slices.Contains(first, id) }
 	if added := slices.DeleteFunc(slices.Clone(second), func(id transport.VatID) bool { return !isNew(id) }); len(second) != maxAsked || !slices.Equal(added, []transport.VatID{idOf("node-007")}) {
 		t.Errorf("the page asks %v in addition, want node-007 alone", added)
 	}
-	if third := x.chooseLocked(alive, sessions); !slices.Equal(third, second) {
+	if third := choose("node-007"); !slices.Equal(third, second) {
 		t.Errorf("the page asks %v, want still %v", third, second)
 	}
 }

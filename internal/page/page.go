@@ -66,7 +66,7 @@ type Page struct {
 	handler   http.Handler
 	templates map[string]*template.Template
 
-	calls     *calls
+	calls     calls
 	handoffs  *handoffs.Log
 	decoder   *trace.Decoder
 	savedList savedList
@@ -79,8 +79,7 @@ type Page struct {
 	tasks    sync.WaitGroup
 	ready    chan struct{}                                             // closed when the vat is there
 	reach    func(context.Context, transport.VatID) insightapi.Insight // returns the bootstrap capability of a member, to release
-	viewers  *viewers
-	others   *others
+	viewers  viewers
 
 	windows atomic.Int32           // open streams
 	sample  atomic.Pointer[sample] // the latest; nil while nothing is measured
@@ -105,10 +104,10 @@ func New(cfg Config) *Page {
 		register(registry)
 	}
 	p := &Page{
-		cfg: cfg, templates: map[string]*template.Template{}, calls: newCalls(), ready: make(chan struct{}),
+		cfg: cfg, templates: map[string]*template.Template{}, ready: make(chan struct{}),
 		decoder: trace.NewDecoder(func(id transport.VatID) string { return string(id) }, registry),
 	}
-	p.viewers, p.others = &viewers{page: p, seen: map[viewer]time.Time{}}, newOthers(p)
+	p.viewers = viewers{page: p, seen: map[viewer]time.Time{}, searches: map[string]time.Time{}}
 	p.handoffs = handoffs.New(string(cfg.ID), answersFor, func(id string) string { return p.called(transport.VatID(id)) })
 	p.reach = func(ctx context.Context, id transport.VatID) insightapi.Insight {
 		return vat.Bootstrap[insightapi.Insight](ctx, p.vat, id)
@@ -174,4 +173,12 @@ func (p *Page) called(id transport.VatID) string {
 		return "unknown"
 	}
 	return id.Short()
+}
+
+// calledAll returns the names of some vats.
+func calledAll[ID ~string](p *Page, ids []ID) (names []string) {
+	for _, id := range ids {
+		names = append(names, p.called(transport.VatID(id)))
+	}
+	return names
 }

@@ -40,22 +40,22 @@ func pairsOf(members map[transport.VatID]cluster.Member, answers map[transport.V
 	all := map[pair]*pairRow{}
 	for by, t := range answers {
 		for _, s := range t.sessions {
-			id := transport.VatID(s.Peer)
-			if id == by || members[id].State != cluster.Alive || members[by].State != cluster.Alive || members[id].Name == "" {
+			teller, peer := members[by], members[transport.VatID(s.Peer)]
+			if teller.Name == peer.Name || teller.State != cluster.Alive || peer.State != cluster.Alive || peer.Name == "" {
 				continue
 			}
-			k := pairOf(by, id)
-			r := all[k]
-			if r == nil {
-				r = &pairRow{From: members[k[0]].Name, To: members[k[1]].Name, There: math.NaN(), Back: math.NaN()}
+			k := pairOf(by, peer.ID)
+			r, isKnown := all[k]
+			if !isKnown {
+				r = &pairRow{From: min(teller.Name, peer.Name), To: max(teller.Name, peer.Name)}
 				all[k] = r
 			}
 			sent, received := &r.There, &r.Back
-			if by != k[0] {
+			if teller.Name != r.From {
 				sent, received = received, sent
 			}
 			*sent = float64(s.Sent)
-			if math.IsNaN(*received) { // Otherwise the other member's count is better: it leaves out the calls of its page.
+			if !isKnown { // Otherwise the other member's count is better: it leaves out the calls of its page.
 				*received = float64(s.Received)
 			}
 			if r.IsOpen = r.IsOpen || s.IsOpen; r.Trip == 0 || by == k[0] && s.RoundTrip > 0 {
@@ -73,9 +73,6 @@ func duration(told uint64) time.Duration { return time.Duration(min(told, uint64
 func pairRows(pairs map[pair]*pairRow, search string) (rows []*pairRow, more int) {
 	for _, r := range pairs {
 		if strings.Contains(r.From, search) || strings.Contains(r.To, search) {
-			if r.From > r.To {
-				r.From, r.To, r.There, r.Back = r.To, r.From, r.Back, r.There
-			}
 			rows = append(rows, r)
 		}
 	}

@@ -60,10 +60,10 @@ const (
 
 func (p *Page) referencesView(r *http.Request) any {
 	d := referencesData{Search: strings.TrimSpace(r.FormValue("find")), Selected: r.FormValue("of"), Unasked: p.unasked()}
-	p.others.search(d.Search)
+	p.viewers.search(d.Search)
 	isWanted := func(x held) bool { return d.Search == "" || strings.Contains(x.Holder+"\x00"+x.Object, d.Search) }
 	called := p.labels()
-	answers := p.answers()
+	answers := p.latest().answers
 	all, hasMore := p.ownReferences(func(x reference) bool {
 		return !(x.Holder == string(p.cfg.ID) && answers[x.Host].references != nil) && isWanted(p.held(x, called)) // Their hosts know more about these references.
 	})

@@ -15,15 +15,17 @@ import (
 	"github.com/vatwork/vatwork/vat"
 )
 
-// A sampler measures while a window is open, or members ask.
+// A sampler measures this node and asks other members, each second, while a window is open or members ask.
 type sampler struct {
-	page   *Page
-	former []*sample // at most ratesOver
+	page      *Page
+	former    []*sample  // at most ratesOver
+	suspected suspicions // members that may be unable to reach each other
 
 	mu      sync.Mutex // guards what follows
 	changed chan struct{}
 	trips   map[transport.VatID]trip
 	own     map[transport.VatID]uint64 // calls of the page itself
+	answers map[transport.VatID]memberInfo
 }
 
 // A trip is a call to a member and back.
@@ -38,21 +40,27 @@ type trip struct {
 // ratesOver is the number of samples that a rate covers.
 const ratesOver = 3
 
-// A sample is one second's measurement, shared by all windows.
+// A sample is one second's measurement, shared by all windows. It does not change.
 type sample struct {
 	at       time.Time
 	sessions []vat.Session
 	own      map[transport.VatID]uint64
 	rates    map[transport.VatID]rates
 	trips    map[transport.VatID]trip
+	answers  map[transport.VatID]memberInfo // what each member told, and what this node would tell
+	apart    []pair                         // members that cannot reach each other
 
 	// These are computed once for all windows and members. The vat handles no messages while it looks for references.
 	handoffs func() []*handoffs.Handoff
 	hosted   func() (references []insightapi.Reference, hasMore bool)
 }
 
-func (p *Page) newSample() *sample {
-	return &sample{at: time.Now(), rates: map[transport.VatID]rates{}, handoffs: sync.OnceValue(p.handoffs.All), hosted: sync.OnceValues(p.hosted)}
+// latest returns the latest sample, or a new one if nothing is measured.
+func (p *Page) latest() *sample {
+	if x := p.sample.Load(); x != nil {
+		return x
+	}
+	return newSampler(p).measure()
 }
 
 // rates has the calls a second in each direction of a session. It leaves out the calls that this vat's page makes.
@@ -62,7 +70,10 @@ type rates struct{ Sent, Received float64 }
 func (r rates) All() float64 { return r.Sent + r.Received }
 
 func newSampler(p *Page) *sampler {
-	return &sampler{page: p, changed: make(chan struct{}), trips: map[transport.VatID]trip{}, own: map[transport.VatID]uint64{}}
+	return &sampler{
+		page: p, changed: make(chan struct{}),
+		trips: map[transport.VatID]trip{}, own: map[transport.VatID]uint64{}, answers: map[transport.VatID]memberInfo{},
+	}
 }
 
 // next returns a channel that is closed when the next sample is ready.
@@ -78,11 +89,25 @@ func (s *sampler) run() {
 	defer tick.Stop()
 	p := s.page
 	for {
-		views := p.viewers.setLoad(s.measure())
+		now := s.measure()
+		load := 0.0
+		for _, r := range now.rates {
+			load += r.All()
+		}
+		views, searches := p.viewers.setLoad(load)
 		if views == nil {
 			return
 		}
-		p.others.ask(s, views)
+		if !views["cluster"] { // Members are not asked whom they cannot reach.
+			s.suspected = nil
+		}
+		now.apart, s.suspected = s.suspected.find(now.at, now.answers)
+		p.sample.Store(now)
+		alive := p.alive()
+		s.ping(alive, now.sessions) // after measure, because its calls are not counted in the sessions yet
+		if views["cluster"] || views["handoffs"] || views["references"] {
+			s.ask(s.choose(alive, now.sessions, searches), views)
+		}
 		s.mu.Lock()
 		close(s.changed)
 		s.changed = make(chan struct{})
@@ -95,25 +120,21 @@ func (s *sampler) run() {
 	}
 }
 
-// measure takes a sample. It returns the vat's calls a second.
-func (s *sampler) measure() (load float64) {
-	now := s.page.newSample()
+// measure takes a sample.
+func (s *sampler) measure() *sample {
+	p := s.page
+	now := &sample{at: time.Now(), rates: map[transport.VatID]rates{}, handoffs: sync.OnceValue(p.handoffs.All), hosted: sync.OnceValues(p.hosted)}
 	s.mu.Lock()
-	now.trips, now.own = maps.Clone(s.trips), maps.Clone(s.own)
+	now.trips, now.own, now.answers = maps.Clone(s.trips), maps.Clone(s.own), maps.Clone(s.answers)
 	s.mu.Unlock()
-	now.sessions = s.page.vat.Sessions()
-	s.ping(now.sessions) // Last, because its calls are not counted in the sessions yet.
+	now.sessions = p.vat.Sessions()
 	if len(s.former) > 0 {
 		now.addRates(s.former[0])
-		s.page.calls.tick(now.at.Sub(s.former[len(s.former)-1].at).Seconds())
+		p.calls.tick(now.at.Sub(s.former[len(s.former)-1].at).Seconds())
 	}
-	for _, r := range now.rates {
-		load += r.All()
-	}
-	s.former = append(s.former, now)
-	s.former = s.former[max(0, len(s.former)-ratesOver):]
-	s.page.sample.Store(now)
-	return load
+	now.answers[p.cfg.ID] = p.ownAnswer(now)
+	s.former = append(s.former[max(0, len(s.former)+1-ratesOver):], now)
+	return now
 }
 
 // addRates computes rates from the difference to an earlier sample.
@@ -135,8 +156,7 @@ func (x *sample) addRates(former *sample) {
 const maxPings = 32
 
 // ping calls members that the vat has, or had, a session with. The member with the oldest call comes first.
-func (s *sampler) ping(sessions []vat.Session) {
-	alive := s.page.alive()
+func (s *sampler) ping(alive map[transport.VatID]cluster.Member, sessions []vat.Session) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, x := range sessions {

@@ -12,7 +12,6 @@ import (
 
 	"github.com/vatwork/vatwork/internal/page/format"
 	"github.com/vatwork/vatwork/internal/storeapi"
-	"github.com/vatwork/vatwork/transport"
 )
 
 // savedData has the node's saved references.
@@ -102,16 +101,16 @@ type labels map[string]string
 
 // labelsOf gives each object the label of its oldest labeled reference. all has the latest references first.
 func labelsOf(all []savedRow) labels {
-	of, actors := labels{}, map[string]string{}
+	of, isTaken := labels{}, map[string]bool{}
 	for _, x := range slices.Backward(all) {
 		if x.Label == "" || of[x.actor] != "" {
 			continue
 		}
 		of[x.actor] = x.Label
-		if _, isTaken := actors[x.Label]; isTaken {
+		if isTaken[x.Label] {
 			of[x.actor] += " (" + x.actor + ")"
 		}
-		actors[x.Label] = x.actor
+		isTaken[x.Label] = true
 	}
 	return of
 }
@@ -127,17 +126,11 @@ func (l labels) of(object string) string {
 
 func (p *Page) savedRow(l storeapi.Listed) savedRow {
 	r := l.Reference
-	row := savedRow{
-		ID: hex.EncodeToString(l.Digest), Label: r.Terms.Label, Kind: l.Kind, actor: storeapi.ActorName(l.Kind, string(r.Object)), Created: storeapi.Time(r.Created), Expires: storeapi.Time(r.Terms.Expires),
+	return savedRow{
+		ID: hex.EncodeToString(l.Digest), Label: r.Terms.Label, Kind: l.Kind, actor: storeapi.ActorName(l.Kind, string(r.Object)),
+		For: calledAll(p, r.Terms.Recipients), Only: r.Terms.MethodNames(), Holders: calledAll(p, l.Holders),
+		Created: storeapi.Time(r.Created), Expires: storeapi.Time(r.Terms.Expires),
 	}
-	for _, id := range r.Terms.Recipients {
-		row.For = append(row.For, p.called(transport.VatID(id)))
-	}
-	for _, id := range l.Holders {
-		row.Holders = append(row.Holders, p.called(transport.VatID(id)))
-	}
-	row.Only = r.Terms.MethodNames()
-	return row
 }
 
 // revoke ends a saved reference.

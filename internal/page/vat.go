@@ -113,9 +113,7 @@ func (p *Page) addSessions(d *vatData, s *sample) {
 		}
 		d.Sessions = append(d.Sessions, row)
 	}
-	slices.SortStableFunc(d.Sessions, func(a, b sessionRow) int {
-		return cmp.Compare(b.Rates.Sent+b.Rates.Received, a.Rates.Sent+a.Rates.Received)
-	})
+	slices.SortStableFunc(d.Sessions, func(a, b sessionRow) int { return cmp.Compare(b.Rates.All(), a.Rates.All()) })
 	d.Sessions, d.MoreSessions = first(d.Sessions, maxSessionRows)
 	for i := range d.Sessions {
 		x := &d.Sessions[i]

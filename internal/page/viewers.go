@@ -2,6 +2,7 @@ package page
 
 import (
 	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -19,11 +20,12 @@ type viewer struct {
 type viewers struct {
 	page *Page
 
-	mu      sync.Mutex           // guards what follows
-	seen    map[viewer]time.Time // when each last looked
-	load    float64              // the vat's calls a second
-	reports reports              // what the vat reports to the page
-	sampler *sampler             // nil while nothing is measured
+	mu       sync.Mutex           // guards what follows
+	seen     map[viewer]time.Time // when each last looked
+	searches map[string]time.Time // parts of the names of members that windows search for, and when each was last searched for
+	load     float64              // the vat's calls a second
+	reports  reports              // what the vat reports to the page
+	sampler  *sampler             // nil while nothing is measured
 }
 
 // reports are what the vat reports to the page.
@@ -50,6 +52,18 @@ func (x *viewers) look(v viewer) *sampler {
 	return x.updateLocked()
 }
 
+// searchFor is how long a member is asked after a search for it.
+const searchFor = 5 * time.Second
+
+// search lets the page ask members whose names contain a text, for the next few seconds.
+func (x *viewers) search(text string) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if text != "" && len(x.searches) < maxStreams {
+		x.searches[text] = time.Now()
+	}
+}
+
 // close ends the page's context. No sampler starts after it.
 func (x *viewers) close() {
 	x.mu.Lock()
@@ -57,25 +71,27 @@ func (x *viewers) close() {
 	x.page.cancel()
 }
 
-// setLoad returns the views that windows of this node show, or nil if nothing is to be measured any more. load is the vat's calls a second.
-func (x *viewers) setLoad(load float64) (shown map[string]bool) {
+// setLoad returns the views that windows of this node show, or nil if nothing is to be measured any more, and what they search for. load is
+// the vat's calls a second.
+func (x *viewers) setLoad(load float64) (shown map[string]bool, searches []string) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.load = load
 	if x.updateLocked() == nil {
-		return nil
+		return nil, nil
 	}
 	shown = map[string]bool{}
 	for v := range x.seen {
 		shown[v.view] = shown[v.view] || !v.isMember
 	}
-	return shown
+	return shown, slices.Collect(maps.Keys(x.searches))
 }
 
 // updateLocked forgets viewers that have left, and adjusts what is measured and reported. It returns the sampler, or nil if none is needed.
 func (x *viewers) updateLocked() *sampler {
 	p := x.page
 	maps.DeleteFunc(x.seen, func(_ viewer, at time.Time) bool { return time.Since(at) >= linger })
+	maps.DeleteFunc(x.searches, func(_ string, at time.Time) bool { return time.Since(at) > searchFor })
 	var now reports
 	for v := range x.seen {
 		now.calls = now.calls || !v.isMember
@@ -92,7 +108,6 @@ func (x *viewers) updateLocked() *sampler {
 	case len(x.seen) == 0:
 		x.sampler = nil
 		p.sample.Store(nil)
-		p.others.forget()
 		p.handoffs.Forget()
 	case x.sampler == nil:
 		x.sampler = newSampler(p)
