@@ -3,7 +3,6 @@ package webserver
 import (
 	"crypto/tls"
 	"crypto/x509"
-	"fmt"
 	"log/slog"
 	"strings"
 	"sync/atomic"
@@ -67,15 +66,13 @@ func (a Access) LoadTLS() (*tls.Config, error) {
 		return cfg, nil
 	}
 	text, err := textfile.Read(a.ClientCA, maxBytes)
-	if err == nil {
-		cfg.ClientCAs = x509.NewCertPool()
-		cfg.ClientAuth = tls.VerifyClientCertIfGiven // Without one, the page asks for the token. Health checks need neither.
-		if !cfg.ClientCAs.AppendCertsFromPEM(text) {
-			err = fmt.Errorf("%s has no certificate in PEM", a.ClientCA)
-		}
-	}
 	if err != nil {
 		return nil, setting.Errorf("{HTTPClientCA}: %w", err)
+	}
+	cfg.ClientCAs = x509.NewCertPool()
+	cfg.ClientAuth = tls.VerifyClientCertIfGiven // Without one, the page asks for the token. Health checks need neither.
+	if !cfg.ClientCAs.AppendCertsFromPEM(text) {
+		return nil, setting.Errorf("{HTTPClientCA}: %s has no certificate in PEM", a.ClientCA)
 	}
 	return cfg, nil
 }

@@ -27,26 +27,26 @@ type Servers struct {
 	log *slog.Logger
 	all []*server
 	at  map[string]*server // by Endpoint.Setting
+
+	ctx      context.Context // of all requests; ends when Close begins
+	cancel   context.CancelFunc
+	requests sync.RWMutex // each request holds it for reading, so that Close can wait for them
+	serving  sync.WaitGroup
 }
 
 // A server serves the pages at one address.
 type server struct {
+	http.Server
 	listener net.Listener
-	pages    *http.ServeMux
-	http     *http.Server
-	ended    chan struct{}      // closed when http has ended; nil before it serves
-	cancel   context.CancelFunc // ends the contexts of all requests
-	isSecure bool               // by TLS; http gets a TLSConfig in any case, when it serves
-	paths    []string           // of its pages, for the log
-
-	mu       sync.Mutex // guards the fields below
-	isClosed bool
-	requests sync.WaitGroup // no request is added after isClosed is set
+	pages    http.ServeMux
+	isSecure bool     // by TLS; Server gets a TLSConfig in any case, when it serves
+	paths    []string // of its pages, for the log
 }
 
 // Listen listens at the addresses of all endpoints. Requests wait until Serve.
 func Listen(log *slog.Logger, endpoints ...Endpoint) (*Servers, error) {
 	s, byAddress := &Servers{log: log, at: map[string]*server{}}, map[string]*server{}
+	s.ctx, s.cancel = context.WithCancel(context.Background())
 	for _, e := range endpoints {
 		if e.Address == "" {
 			continue
@@ -57,28 +57,36 @@ func Listen(log *slog.Logger, endpoints ...Endpoint) (*Servers, error) {
 			if err != nil {
 				return nil, errors.Join(setting.ExplainAddress(e.Setting, e.Address, err), s.Close())
 			}
-			one = newServer(l, log)
+			one = s.newServer(l)
 			byAddress[e.Address] = one
 			s.all = append(s.all, one)
 		}
 		if e.TLS != nil {
-			one.http.TLSConfig, one.isSecure = e.TLS, true
+			one.TLSConfig, one.isSecure = e.TLS, true
 		}
 		s.at[e.Setting] = one
 	}
 	return s, nil
 }
 
-func newServer(l net.Listener, log *slog.Logger) *server {
-	ctx, cancel := context.WithCancel(context.Background())
-	s := &server{listener: newListener(ctx, l), pages: http.NewServeMux(), cancel: cancel}
-	// Without the timeouts, clients that read nothing or send no further request could use up the file descriptors.
-	s.http = &http.Server{
-		Handler: http.HandlerFunc(s.serveHTTP), BaseContext: func(net.Listener) context.Context { return ctx },
-		ReadHeaderTimeout: 10 * time.Second, ReadTimeout: time.Minute, WriteTimeout: time.Minute, IdleTimeout: 2 * time.Minute,
-		MaxHeaderBytes: 16 << 10, ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelWarn),
+func (s *Servers) newServer(l net.Listener) *server {
+	one := &server{listener: newListener(s.ctx, l)}
+	serve := func(w http.ResponseWriter, r *http.Request) {
+		s.requests.RLock()
+		defer s.requests.RUnlock()
+		if s.ctx.Err() != nil {
+			http.Error(w, "the node is stopping", http.StatusServiceUnavailable)
+			return
+		}
+		one.pages.ServeHTTP(w, r)
 	}
-	return s
+	// Without the timeouts, clients that read nothing or send no further request could use up the file descriptors.
+	one.Server = http.Server{
+		Handler: http.HandlerFunc(serve), BaseContext: func(net.Listener) context.Context { return s.ctx },
+		ReadHeaderTimeout: 10 * time.Second, ReadTimeout: time.Minute, WriteTimeout: time.Minute, IdleTimeout: 2 * time.Minute,
+		MaxHeaderBytes: 16 << 10, ErrorLog: slog.NewLogLogger(s.log.Handler(), slog.LevelWarn),
+	}
+	return one
 }
 
 // Handle adds a page to the server of a setting. pattern is as for http.ServeMux. Without an address for the
@@ -90,33 +98,18 @@ func (s *Servers) Handle(setting, pattern string, page http.Handler) {
 	}
 }
 
-// serveHTTP lets close wait for the request.
-func (s *server) serveHTTP(w http.ResponseWriter, r *http.Request) {
-	s.mu.Lock()
-	if s.isClosed {
-		s.mu.Unlock()
-		return // The connection is closed, too.
-	}
-	s.requests.Add(1)
-	s.mu.Unlock()
-	defer s.requests.Done()
-	s.pages.ServeHTTP(w, r)
-}
-
 // Serve answers requests until Close. It does not wait.
 func (s *Servers) Serve() {
 	for _, one := range s.all {
-		one.ended = make(chan struct{})
-		go func() {
-			defer close(one.ended)
-			serve := one.http.Serve
+		s.serving.Go(func() {
+			serve := one.Serve
 			if one.isSecure {
-				serve = func(l net.Listener) error { return one.http.ServeTLS(l, "", "") }
+				serve = func(l net.Listener) error { return one.ServeTLS(l, "", "") }
 			}
 			if err := serve(one.listener); !errors.Is(err, http.ErrServerClosed) {
 				s.log.Error("web server failed", "at", one.listener.Addr(), "err", err)
 			}
-		}()
+		})
 		s.log.Info("web pages served", "at", one.url(), "paths", strings.Join(one.paths, " "))
 	}
 }
@@ -138,24 +131,14 @@ func (s *server) url() string {
 }
 
 // Close ends the servers, and waits for all requests.
-func (s *Servers) Close() error {
-	var errs []error
-	for _, one := range s.all {
-		errs = append(errs, one.close())
-	}
-	return errors.Join(errs...)
-}
-
-func (s *server) close() error {
+func (s *Servers) Close() (err error) {
 	s.cancel()
-	if s.ended == nil {
-		return s.listener.Close()
+	for _, one := range s.all {
+		err = errors.Join(err, one.Close())
+		_ = one.listener.Close() // A server closes it only if it has served.
 	}
-	s.mu.Lock()
-	s.isClosed = true
-	s.mu.Unlock()
-	err := s.http.Close()
-	<-s.ended
-	s.requests.Wait()
+	s.serving.Wait()
+	s.requests.Lock()
+	defer s.requests.Unlock()
 	return err
 }
