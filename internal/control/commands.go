@@ -69,12 +69,12 @@ func (c *Commands) Members(context.Context) (all []Member, err error) {
 
 // find returns the member with the given name.
 func (c *Commands) find(name string) (cluster.Member, bool) {
-	members := c.Member.Cluster().Members()
-	i := slices.IndexFunc(members, func(m cluster.Member) bool { return m.Name == name })
-	if i < 0 {
-		return cluster.Member{}, false
+	for _, m := range c.Member.Cluster().Members() {
+		if m.Name == name {
+			return m, true
+		}
 	}
-	return members[i], true
+	return cluster.Member{}, false
 }
 
 // Ping implements ControlServer.
@@ -108,15 +108,12 @@ func (c *Commands) Directory(ctx context.Context, name string) (d directoryapi.D
 	if err != nil {
 		return d, false, err
 	}
-	return lend[directoryapi.Directory](ctx, c.Vat, capnp.Client(directory)), true, nil
+	return directoryapi.Directory{Ref: c.lend(ctx, capnp.Client(directory))}, true, nil
 }
 
 // lend returns a reference for the results of the method with ctx, which is released after them. It takes ownership of object.
-func lend[C interface {
-	ref.Kind
-	Release()
-}](ctx context.Context, v *vat.Vat, object capnp.Client) C {
-	x := vat.FromClient[C](v, object)
+func (c *Commands) lend(ctx context.Context, object capnp.Client) ref.Ref {
+	x := vat.FromClient[ref.Ref](c.Vat, object)
 	context.AfterFunc(ctx, x.Release)
 	return x
 }
@@ -216,7 +213,7 @@ func (c *Commands) SetMetadata(ctx context.Context, pairs []string) error {
 
 // Exposed implements ControlServer.
 func (c *Commands) Exposed(ctx context.Context, name string) (ref.Ref, error) {
-	return lend[ref.Ref](ctx, c.Vat, c.Expose(name)), nil
+	return c.lend(ctx, c.Expose(name)), nil
 }
 
 // maxWaitingLines limits the answer to Waiting.

@@ -113,15 +113,13 @@ const retryEvery = 20 * time.Millisecond
 // bounds everything, including the start of a node that has opened its socket but does not answer yet.
 // The caller must close the connection.
 func Dial(ctx context.Context, folder string, wait time.Duration) (*Connection, error) {
-	retry := time.NewTicker(retryEvery)
-	defer retry.Stop()
 	for deadline := time.Now().Add(wait); ; {
 		c, err := dialOnce(ctx, folder)
 		if _, absent := errors.AsType[*NotRunningError](err); !absent || !time.Now().Before(deadline) {
 			return c, err
 		}
 		select {
-		case <-retry.C:
+		case <-time.After(retryEvery):
 		case <-ctx.Done():
 			return nil, context.Cause(ctx)
 		}
