@@ -67,6 +67,7 @@ type savedReference struct {
 	Recipients []string  `json:"recipients,omitempty"` // vat ids; none: any vat
 	Created    time.Time `json:"created"`
 	Expires    time.Time `json:"expires,omitzero"`
+	Expired    bool      `json:"expired,omitempty"` // The store keeps such a reference for a while.
 	Origin     string    `json:"origin,omitempty"`  // the reference through which it was saved, and with which it ends
 	Methods    []string  `json:"methods,omitempty"` // that it allows; none: all
 	Holders    []string  `json:"holders,omitempty"` // ids of the vats that hold it at the moment
@@ -74,11 +75,11 @@ type savedReference struct {
 }
 
 func readSaved(l storeapi.Listed) savedReference {
-	r := l.Reference
+	r, expires := l.Reference, storeapi.Time(l.Reference.Terms.Expires)
 	return savedReference{
 		ID: hex.EncodeToString(l.Digest), Kind: l.Kind, Object: r.Name(), Label: r.Terms.Label, Recipients: r.Terms.Recipients,
-		Created: storeapi.Time(r.Created), Expires: storeapi.Time(r.Terms.Expires), Origin: hex.EncodeToString(r.Origin),
-		Methods: r.Terms.MethodNames(), Holders: l.Holders, Damaged: len(r.Object) == 0,
+		Created: storeapi.Time(r.Created), Expires: expires, Expired: !expires.IsZero() && !expires.After(time.Now()),
+		Origin: hex.EncodeToString(r.Origin), Methods: r.Terms.MethodNames(), Holders: l.Holders, Damaged: len(r.Object) == 0,
 	}
 }
 
@@ -90,6 +91,8 @@ func (r savedReference) cells() []string {
 	expires := r.Expires.Format(time.DateTime)
 	if r.Expires.IsZero() {
 		expires = "never"
+	} else if r.Expired {
+		expires += " (expired)"
 	}
 	var holders []string
 	for _, id := range r.Holders {

@@ -345,12 +345,17 @@ func TestSavedCommands(t *testing.T) {
 	v.want(exitNotFound, "no such saved reference", "store", "saved", "revoke", uri)
 	var left []savedReference
 	v.ask(&left, "store", "saved", "list")
-	if len(left) != 1 || left[0].Label != "for bob" || left[0].Expires.IsZero() {
+	if len(left) != 1 || left[0].Label != "for bob" || left[0].Expires.IsZero() || left[0].Expired {
 		t.Fatalf("vatnode saved list has %+v, want the reference for bob alone", left)
 	}
 	v.want(exitOK, "", "store", "saved", "revoke", left[0].ID[:8])
 	v.want(exitOK, "[]", "store", "saved", "list", "--json")
 	v.want(exitFailed, "want its URI, or the id", "store", "saved", "revoke", "bob")
+	if _, err := greeters.Save(t.Context(), nil, saved.Expires(time.Now().Add(-time.Second))); err != nil {
+		t.Fatal(err)
+	}
+	v.want(exitOK, "(expired)", "store", "saved", "list")
+	v.want(exitOK, `"expired": true`, "store", "saved", "list", "--json")
 }
 
 // TestCallSaved calls a saved object by its URI, from another node and from the store's own node.
