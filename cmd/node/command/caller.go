@@ -156,6 +156,9 @@ func (x *caller) lookup(ctx context.Context, name string) (capnp.Client, error) 
 		if at := addressIn(name); at != "" {
 			return capnp.Client{}, fmt.Errorf("%w; give %s for the server at that address", err, at)
 		}
+		if kind, _, isKey := strings.Cut(name, "/"); isKey && x.wait > 0 {
+			x.awaitKind(ctx, kind)
+		}
 		return x.lookupKey(ctx, name, err)
 	}
 	c, err := names.Lookup[capnp.Client](ctx, x.directory, name)

@@ -7,6 +7,7 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
+	"github.com/vatwork/vatwork/internal/storeapi"
 	"github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
@@ -29,6 +30,16 @@ func (q *query) lookupKey(ctx context.Context, name string, unpublished error) (
 		return err
 	})
 	return c, plain(err)
+}
+
+// awaitKind waits until a node serves a kind, or ctx ends. A program serves its kinds only some time after its node has started.
+func (q *query) awaitKind(ctx context.Context, kind string) {
+	defer q.sayIfSlow("waiting up to %v for a node that serves objects of the kind %q", q.timeout, kind)()
+	for r, err := range names.Watch(ctx, q.directory, storeapi.GroupName(kind)) {
+		if err != nil || r.State == names.Live {
+			return
+		}
+	}
 }
 
 // describeKey returns where an object by key is: see lookupKey.

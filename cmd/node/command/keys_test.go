@@ -8,6 +8,7 @@ import (
 
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/rooms/roomapi"
+	"github.com/vatwork/vatwork/internal/vaultapi"
 	"github.com/vatwork/vatwork/nodetest"
 	"github.com/vatwork/vatwork/saved"
 )
@@ -37,5 +38,44 @@ func TestLookupByKey(t *testing.T) {
 		if code := execute(t.Context(), []string{"lookup", test.name, "--data", data}, &out, &out); code != test.code || !strings.Contains(out.String(), test.says) {
 			t.Errorf("vatnode lookup %s: exit code %d, want %d, saying %q:\n%s", test.name, code, test.code, test.says, &out)
 		}
+	}
+}
+
+// A notice is closed when a command says that it waits for a kind.
+type notice chan struct{}
+
+func (n notice) Write(b []byte) (int, error) {
+	if bytes.Contains(b, []byte(`serves objects of the kind "vault"`+"\n")) {
+		close(n)
+	}
+	return len(b), nil
+}
+
+type openVault struct{ vaultapi.VaultServer }
+
+func (openVault) Open(context.Context) error { return nil }
+
+// TestCallAwaitsKind calls an object whose kind is served only after the command has begun.
+func TestCallAwaitsKind(t *testing.T) {
+	host := nodetest.New(t).Start("host", func(c *vatwork.Config) { c.Schemas = append(c.Schemas, vaultapi.RegisterSchema) })
+	call := []string{"call", "vault/a", "open", "--data", host.Data(), "--timeout", "5m"}
+	if code := execute(t.Context(), append(call, "--wait", "0"), t.Output(), t.Output()); code != exitNotFound {
+		t.Errorf("with --wait 0, the exit code is %d, want %d", code, exitNotFound)
+	}
+	isWaiting, ended := make(notice), make(chan int, 1)
+	go func() { ended <- execute(t.Context(), call, t.Output(), isWaiting) }()
+	select {
+	case <-isWaiting:
+	case code := <-ended:
+		t.Fatalf("the command has not waited: exit code %d", code)
+	}
+	vaults := saved.KindOf("vault", vaultapi.VaultMethods, func(context.Context, roomapi.Recipe) (vaultapi.VaultServer, error) { return openVault{}, nil })
+	service, err := saved.Serve(t.Context(), host, saved.ServeOptions{}, vaults)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer service.Close()
+	if code := <-ended; code != exitOK {
+		t.Errorf("exit code %d, want %d", code, exitOK)
 	}
 }
