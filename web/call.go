@@ -120,15 +120,9 @@ func (x *running) read(r ref.Reader) (value, error) {
 
 // capabilityAt returns the capability that a path of pointers leads to.
 func capabilityAt(s capnp.Struct, path []uint16) (c capnp.CapabilityID, found bool) {
-	for i, at := range path {
-		p, err := s.Ptr(at)
-		if err != nil {
-			return 0, false
-		}
-		if i == len(path)-1 {
-			return p.Interface().Capability(), p.Interface().IsValid()
-		}
-		s = p.Struct()
+	p := s.ToPtr()
+	for _, at := range path {
+		p, _ = p.Struct().Ptr(at) // A pointer that cannot be read is null.
 	}
-	return 0, false
+	return p.Interface().Capability(), p.Interface().IsValid()
 }

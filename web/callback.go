@@ -33,7 +33,7 @@ type callback struct {
 type kind int
 
 const (
-	unknown  kind = iota // see findKind
+	unknown  kind = iota // see property
 	instance             // by the names of its methods
 	function             // by itself
 )
@@ -161,30 +161,22 @@ func (x *callback) property(ctx context.Context, m *method) (string, error) {
 	}
 	name := strconv.Quote(m.MethodName)
 	if x.kind == unknown && len(x.of.methods) == 1 {
-		if err := x.findKind(ctx, name); err != nil {
+		answer := x.ask(name, nil) // If x has no method with this name, it is a function.
+		defer x.s.drop(answer)
+		v, err := x.s.receive(ctx, answer)
+		if err != nil {
 			return "", err
+		}
+		x.kind = function
+		if v.IsExpression("export") && v.Len() == 2 {
+			x.kind = instance
+			x.s.discard(v, false, 0)
 		}
 	}
 	if x.kind == function {
 		return "", nil
 	}
 	return name, nil
-}
-
-// findKind asks the page whether x has a method with this name. If it has none, x is a function.
-func (x *callback) findKind(ctx context.Context, name string) error {
-	answer := x.ask(name, nil)
-	defer x.s.drop(answer)
-	v, err := x.s.receive(ctx, answer)
-	if err != nil {
-		return err
-	}
-	x.kind = function
-	if v.IsExpression("export") && v.Len() == 2 {
-		x.kind = instance
-		x.s.discard(v, false, 0)
-	}
-	return nil
 }
 
 // ask calls a method of x in the page. Without arguments, it asks for the property instead. The caller must drop the result.

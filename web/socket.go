@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"sync"
 	"time"
 
 	"capnproto.org/go/capnp/v3/exc"
@@ -41,21 +42,18 @@ func serveSocket(w http.ResponseWriter, r *http.Request, s *session) error {
 		defer close(written)
 		s.sendAll(conn)
 	}()
-	go s.watch(conn)
-	closed := make(chan struct{})
-	context.AfterFunc(s.ctx, func() {
-		defer close(closed)
-		s.close(context.Cause(s.ctx))
-		select {
-		case <-written:
-		case <-time.After(farewell):
-		}
-		s.free()
-		_ = c.Close(websocket.StatusGoingAway, "") // The page may be gone.
-	})
-	err = s.receiveAll(c)
-	s.end(err)
-	<-closed
+	var reading sync.WaitGroup
+	defer reading.Wait()
+	reading.Go(func() { s.guard(func() { s.end(s.receiveAll(c)) }) })
+	s.watch(conn)
+
+	s.close(context.Cause(s.ctx))
+	select {
+	case <-written:
+	case <-time.After(farewell):
+	}
+	s.free()
+	_ = c.Close(websocket.StatusGoingAway, "") // The page may be gone.
 	if err = context.Cause(s.ctx); websocket.CloseStatus(err) >= 0 || errors.Is(err, io.EOF) {
 		return nil
 	}
@@ -104,8 +102,10 @@ func (s *session) sendAll(to *pageConn) {
 	}
 }
 
-// watch keeps the connection open in proxies, and notices when the page is gone. An answer can't overtake what is on its way in either direction:
-// bytes of the page are as good as an answer, and those for the page give it more time.
+// watch keeps the connection open in proxies, and notices when the page is gone. It returns when the session has ended.
+//
+// An answer can't overtake what is on its way in either direction: bytes of the page are as good as an answer, and those for the page give
+// it more time.
 func (s *session) watch(c *pageConn) {
 	heard := int64(0)
 	for silence := time.Duration(0); ; silence += pause {
