@@ -129,7 +129,8 @@ const joining = 2 * time.Second
 func (q *query) findDirectory(ctx context.Context) (names.Directory, error) {
 	ctx, cancel := q.bounded(ctx)
 	defer cancel()
-	for deadline := time.Now().Add(min(joining, q.timeout/2)); ; time.Sleep(joining / 40) {
+	deadline := time.Now().Add(min(joining, q.timeout/2)) // before ctx ends, whose error would say less
+	for ; ; time.Sleep(joining / 40) {
 		d, wait := q.node.Directory(ctx, q.via)
 		found, err := wait()
 		if found {

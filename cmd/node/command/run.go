@@ -35,58 +35,40 @@ Traces and metrics are exported by OTLP over HTTP if the standard variables ask 
 OTEL_EXPORTER_OTLP_ENDPOINT=http://localhost:4318.`,
 		Example: "  vatnode run --name carol --data carol",
 		Args:    positional,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			// The signals come first, because reading the settings can take long, for example if a
-			// host does not resolve.
-			signals := catchSignals(cmd.Context())
-			defer signals.ignore()
-			node.Log = logPipe{os.Stderr, signals.stop}
-			cfg, err := node.Load()
-			if err != nil {
-				return err
-			}
-			if node.Check {
-				if err := cfg.Check(); err != nil {
-					return &failure{err}
-				}
-				_, err := fmt.Fprintln(cmd.OutOrStdout(), "ok")
-				return err
-			}
-			return failed(runNode(signals, cfg))
-		},
+		RunE:    func(cmd *cobra.Command, _ []string) error { return runNode(cmd, node) },
 	}
 	node = settings.Define(cmd.Flags(), vatwork.Config{})
 	return cmd
 }
 
-// nodeSignals are the signals to a node.
-type nodeSignals struct {
-	end    context.Context // done when the node must stop
-	stop   func()          // ends end
-	reload chan os.Signal
-}
-
-func catchSignals(parent context.Context) nodeSignals {
+// runNode runs a node until a signal ends it, or only checks its settings.
+func runNode(cmd *cobra.Command, node *settings.Settings) error {
+	// The signals come first, because reading the settings can take long, for example if a host does not resolve.
 	ends, reload := []os.Signal{os.Interrupt, syscall.SIGTERM}, make(chan os.Signal, 1)
+	defer close(reload)
 	if hasTerminal() {
 		ends = append(ends, syscall.SIGHUP)
 	} else {
 		signal.Notify(reload, syscall.SIGHUP)
+		defer signal.Stop(reload)
 	}
-	// parent ends with each SIGHUP.
-	end, stop := signal.NotifyContext(context.WithoutCancel(parent), ends...)
-	return nodeSignals{end, stop, reload}
-}
+	ctx, stop := signal.NotifyContext(context.WithoutCancel(cmd.Context()), ends...) // The context of cmd ends with each SIGHUP.
+	defer stop()
 
-func (s nodeSignals) ignore() {
-	s.stop()
-	signal.Stop(s.reload)
-	close(s.reload)
-}
+	node.Log = logPipe{os.Stderr, stop}
+	cfg, err := node.Load()
+	if err != nil {
+		return err
+	}
+	if node.Check {
+		if err := cfg.Check(); err != nil {
+			return failed(err)
+		}
+		_, err := fmt.Fprintln(cmd.OutOrStdout(), "ok")
+		return err
+	}
 
-// runNode runs a node until a signal ends it.
-func runNode(signals nodeSignals, cfg vatwork.Config) error {
-	ctx, log := signals.end, cfg.Logger
+	log := cfg.Logger
 	signal.Ignore(syscall.SIGPIPE) // logPipe ends the node gracefully instead.
 	otel.SetErrorHandler(otel.ErrorHandlerFunc(func(err error) { log.Warn("telemetry failed", "err", err) }))
 	n, err := vatwork.Start(ctx, cfg)
@@ -95,7 +77,7 @@ func runNode(signals nodeSignals, cfg vatwork.Config) error {
 		return nil
 	}
 	if err != nil {
-		return err
+		return failed(err)
 	}
 	defer context.AfterFunc(ctx, func() {
 		// A terminal that closes sends several SIGHUPs. A second signal of any other kind ends the
@@ -104,13 +86,13 @@ func runNode(signals nodeSignals, cfg vatwork.Config) error {
 		signal.Reset(os.Interrupt, syscall.SIGTERM)
 	})()
 	go func() {
-		for range signals.reload {
+		for range reload {
 			if err := n.Reload(); err != nil {
 				log.Error("reload failed, keeping the old settings", "err", err)
 			}
 		}
 	}()
-	return n.Run(ctx)
+	return failed(n.Run(ctx))
 }
 
 // hasTerminal reports whether this process must end with its terminal. It returns false under

@@ -29,7 +29,7 @@ type ownRecord struct {
 	peer      string    // the peer that first mentioned the handoff
 	embargo   string    // of the Accept
 	targets   []entryID // the promises and vines that stand for the object at the recipient: Disembargoes target them
-	isPartial bool      // it began while the recorder got only RareMessages
+	isPartial bool      // it began while the log got only RareMessages
 }
 
 // owner is for limit: a peer has the slow and failed handoffs apart, so that they are kept longer.
