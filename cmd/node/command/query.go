@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -147,16 +148,15 @@ func (q *query) findDirectory(ctx context.Context) (names.Directory, error) {
 // sayAfter is how long a command waits silently.
 const sayAfter = 500 * time.Millisecond
 
-// sayIfSlow tells the user what the command waits for, unless done is called soon.
+// sayIfSlow tells the user what the command waits for, unless done is called within sayAfter.
 func (q *query) sayIfSlow(format string, args ...any) (done func()) {
-	said := make(chan struct{})
-	say := time.AfterFunc(sayAfter, func() {
-		defer close(said)
-		fmt.Fprintln(q.log, "vatnode:", fmt.Sprintf(format, args...))
-	})
+	say := sync.OnceFunc(func() { fmt.Fprintln(q.log, "vatnode:", fmt.Sprintf(format, args...)) })
+	began := time.Now()
+	timer := time.AfterFunc(sayAfter, say)
 	return func() {
-		if !say.Stop() {
-			<-said
+		timer.Stop()
+		if time.Since(began) >= sayAfter { // The timer may be late, or still writing.
+			say()
 		}
 	}
 }
