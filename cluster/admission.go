@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/netip"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/vatwork/vatwork/transport"
@@ -35,11 +36,12 @@ type Admission struct {
 	// Patience replaces AdmissionPatience unless it is 0. Set it before the first connection.
 	Patience time.Duration
 
-	mu      sync.Mutex
+	refused atomic.Uint64
+
+	mu      sync.Mutex // guards what follows
 	allowed map[transport.VatID]bool
 	node    *Node
 	changed chan struct{} // closed and replaced whenever allowed or node changes
-	refused uint64
 
 	addresses   map[netip.Addr]bool // a cache for KnowsAddress
 	addressesAt chan struct{}       // Node.changed when addresses was made
@@ -88,26 +90,19 @@ func (a *Admission) notifyLocked() {
 // because members listen.
 //
 // An expelled vat is refused at once, even if it is on the list.
-func (a *Admission) Admit(ctx context.Context, peer transport.VatID) error {
-	err := a.await(ctx, peer)
-	if err != nil {
-		a.mu.Lock()
-		defer a.mu.Unlock()
-		a.refused++
-	}
-	return err
-}
-
-func (a *Admission) await(ctx context.Context, peer transport.VatID) error {
+func (a *Admission) Admit(ctx context.Context, peer transport.VatID) (err error) {
+	defer func() {
+		if err != nil {
+			a.refused.Add(1)
+		}
+	}()
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(a.Patience, AdmissionPatience))
 	defer cancel()
 	again := time.NewTicker(askEvery)
 	for {
 		admitted, changed, gossip, err := a.look(peer)
 		switch {
-		case admitted:
-			return nil
-		case err != nil:
+		case admitted || err != nil:
 			return err
 		case transport.DialsOnly(ctx):
 			return ErrNotAdmitted
@@ -147,11 +142,7 @@ func (a *Admission) look(peer transport.VatID) (admitted bool, changed, gossip <
 }
 
 // Refused returns the number of refusals.
-func (a *Admission) Refused() uint64 {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return a.refused
-}
+func (a *Admission) Refused() uint64 { return a.refused.Load() }
 
 // KnowsAddress reports whether a live member gossips from this address. Use it as transport.Config.KnownAddress:
 // in a flood of connections, those of members come first.

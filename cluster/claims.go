@@ -64,7 +64,7 @@ func (n *Node) conclude(e *entry, found presence) (hasEnded bool) {
 	if rival := n.rivalOf(e); rival != nil {
 		// The first exchange may only tell the rival which incarnation number it has to exceed.
 		for range 2 {
-			n.contactOne([]string{rival.gossip.String()}, 0)
+			_ = n.exchange(rival.gossip.String()) // If it fails, e stays current.
 			if !n.isCurrent(e) {
 				return true
 			}

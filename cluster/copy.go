@@ -82,14 +82,9 @@ func (n *Node) announceAgain(seq uint64) {
 	self := *n.self
 	self.started, self.seq = self.firstSeq(), seq
 	self.signature = n.cfg.sign(self.statement())
-	meta, err := encode(&self)
-	if err != nil {
-		n.logger.Error("cluster: cannot announce this vat again", "err", err)
-		return
-	}
 	now := time.Now()
 	n.mu.Lock()
-	n.self, n.meta = &self, meta
+	n.self = &self
 	n.dir.remember(&self, now)
 	n.dir.join(&self, now)
 	n.notifyLocked()

@@ -318,6 +318,16 @@ func (d *directory) admissible(id transport.VatID, now time.Time) bool {
 	return v != nil && v.entry != nil && (v.entry.state == Alive || now.Sub(v.entry.since) < NameHold)
 }
 
+// size returns the number of members that are Alive.
+func (d *directory) size() (alive int) {
+	for _, e := range d.names {
+		if e.state == Alive {
+			alive++
+		}
+	}
+	return alive
+}
+
 // missing returns the ids that are not Alive.
 func (d *directory) missing(ids []transport.VatID) []transport.VatID {
 	return slices.DeleteFunc(slices.Clone(ids), func(id transport.VatID) bool { return d.live(id) != nil })

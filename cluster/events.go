@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"time"
 
 	"github.com/vatwork/vatwork/transport"
 )
@@ -20,11 +21,24 @@ type event struct {
 	reached chan struct{} // set by CatchUp, and closed instead of a callback
 }
 
+// update calls change with mu held, and then queues the events that it returns.
+func (n *Node) update(change func(now time.Time) []event) {
+	n.order.Lock()
+	defer n.order.Unlock()
+	n.mu.Lock()
+	events := change(time.Now())
+	n.notifyLocked()
+	n.mu.Unlock()
+	for _, e := range events {
+		n.post(e)
+	}
+}
+
 // post queues an event for the callbacks, unless the node closes. The caller must hold order.
 func (n *Node) post(e event) {
 	select {
 	case n.events <- e:
-	case <-n.closing:
+	case <-n.closing.Done():
 	}
 }
 
@@ -41,12 +55,12 @@ func (n *Node) CatchUp(ctx context.Context) {
 	select {
 	case n.events <- event{reached: reached}:
 	case <-ctx.Done():
-	case <-n.closing:
+	case <-n.closing.Done():
 	}
 	select {
 	case <-reached:
 	case <-ctx.Done():
-	case <-n.closing:
+	case <-n.closing.Done():
 	}
 }
 
@@ -54,7 +68,7 @@ func (n *Node) CatchUp(ctx context.Context) {
 func (n *Node) dispatch() {
 	for {
 		select {
-		case <-n.closing:
+		case <-n.closing.Done():
 			return
 		case e := <-n.events:
 			n.deliver(e)
@@ -63,31 +77,19 @@ func (n *Node) dispatch() {
 }
 
 func (n *Node) deliver(e event) {
-	// dispatch may have taken the event although the node closes, if both were ready.
-	select {
-	case <-n.closing:
-		return
-	default:
-	}
-	if e.reached != nil {
+	switch cfg := n.cfg; {
+	case n.closing.Err() != nil: // dispatch may have taken the event anyway, if both were ready.
+	case e.reached != nil:
 		close(e.reached)
-		return
-	}
-	because := func(f func(transport.VatID, string)) {
-		if f != nil {
-			f(e.id, e.reason)
-		}
-	}
-	switch {
-	case e.isRestart && n.cfg.OnRestarted != nil:
-		n.cfg.OnRestarted(e.id, e.reason)
-	case e.state == Alive && n.cfg.OnJoin != nil:
-		n.cfg.OnJoin(e.id)
-	case e.state == Left && n.cfg.OnLeave != nil:
-		n.cfg.OnLeave(e.id)
-	case e.state == Failed:
-		because(n.cfg.OnFailed)
-	case e.state == Expelled:
-		because(n.cfg.OnExpelled)
+	case e.isRestart && cfg.OnRestarted != nil:
+		cfg.OnRestarted(e.id, e.reason)
+	case e.state == Alive && cfg.OnJoin != nil:
+		cfg.OnJoin(e.id)
+	case e.state == Left && cfg.OnLeave != nil:
+		cfg.OnLeave(e.id)
+	case e.state == Failed && cfg.OnFailed != nil:
+		cfg.OnFailed(e.id, e.reason)
+	case e.state == Expelled && cfg.OnExpelled != nil:
+		cfg.OnExpelled(e.id, e.reason)
 	}
 }

@@ -14,9 +14,7 @@ import (
 // listener returns a node without gossip.
 func listener(cfg Config) *Node {
 	cfg.Logger = quiet
-	n := newNode(&cfg, newTestIdentity("alice").says("alice", loopback, 1), time.Now())
-	n.socket = &socket{cancel: func() {}}
-	return n
+	return newNode(&cfg, newTestIdentity("alice").says("alice", loopback, 1), time.Now())
 }
 
 func says(id transport.VatID, state State) event {
@@ -166,7 +164,7 @@ func TestCatchUpQueueFull(t *testing.T) {
 			short, cancel := context.WithTimeout(t.Context(), time.Second)
 			n.CatchUp(short) // If it hangs, synctest reports a deadlock.
 			cancel()
-			go n.add(nil, func(*announcement, time.Time) []event { return []event{says("c", Alive)} })
+			go n.update(func(time.Time) []event { return []event{says("c", Alive)} })
 			synctest.Wait()
 		}
 	})

@@ -17,7 +17,7 @@ type gossip struct{ node *Node }
 func (g *gossip) NodeMeta(int) []byte {
 	g.node.mu.RLock()
 	defer g.node.mu.RUnlock()
-	return g.node.meta
+	return g.node.encode(g.node.self)
 }
 
 // NotifyMsg implements memberlist.Delegate.

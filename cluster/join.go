@@ -6,9 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
-	"net/netip"
 	"slices"
-	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -40,7 +38,7 @@ func (n *Node) enter(ctx context.Context) error {
 	}
 	n.mu.RLock()
 	defer n.mu.RUnlock()
-	if d := n.dir.decisions[n.id]; d != nil && !d.readmitted {
+	if d := n.dir.decisions[n.id]; n.dir.expelled(n.id) {
 		return &Refusal{Cause: BeenExpelled, Name: n.name, ID: n.id, Detail: fmt.Sprintf("by %s: %s", n.displayName(d.by), d.reason)}
 	}
 	return nil
@@ -48,20 +46,17 @@ func (n *Node) enter(ctx context.Context) error {
 
 // joinSeeds contacts all addresses of Config.Join. It fails if none answers, unless there are none.
 func (n *Node) joinSeeds(ctx context.Context) error {
-	seeds := n.cfg.Join
-	var failures []error
-	for _, seed := range seeds {
-		if err := ctx.Err(); err != nil {
-			return fmt.Errorf("cluster: join: %w", errors.Join(append(failures, err)...))
+	var results []error
+	for _, seed := range n.cfg.Join {
+		if ctx.Err() != nil {
+			return fmt.Errorf("cluster: join: %w", errors.Join(append(results, ctx.Err())...))
 		}
-		if err := n.joinSeed(ctx, seed); err != nil {
-			failures = append(failures, err)
-		}
+		results = append(results, n.joinSeed(ctx, seed))
 	}
-	if len(failures) == 0 || len(failures) < len(seeds) {
+	if len(results) == 0 || slices.Contains(results, nil) {
 		return nil
 	}
-	return fmt.Errorf("cluster: join: none of %d addresses answered: %w", len(seeds), errors.Join(append(failures, ctx.Err())...))
+	return fmt.Errorf("cluster: join: none of %d addresses answered: %w", len(results), errors.Join(append(results, ctx.Err())...))
 }
 
 // joinSeed contacts the addresses of seed until one answers. It succeeds if the only address is this node's:
@@ -75,7 +70,7 @@ func (n *Node) joinSeed(ctx context.Context, seed string) error {
 		if address == n.at.String() {
 			continue
 		}
-		if _, err = n.list.Join([]string{address}); err == nil || ctx.Err() != nil {
+		if err = n.exchange(address); err == nil || ctx.Err() != nil {
 			return err
 		}
 	}
@@ -89,17 +84,13 @@ func (n *Node) resolve(ctx context.Context, seed string) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	number, err := strconv.ParseUint(port, 10, 16)
-	if err != nil {
-		return nil, err
-	}
 	ips, err := n.cfg.lookupHost(ctx, "ip", host)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", seed, err)
 	}
 	addresses := make([]string, len(ips))
 	for i, ip := range ips {
-		addresses[i] = netip.AddrPortFrom(ip.Unmap(), uint16(number)).String()
+		addresses[i] = net.JoinHostPort(ip.Unmap().String(), port)
 	}
 	return addresses, nil
 }
@@ -136,13 +127,20 @@ func saysLost(err error) bool {
 		func(errno syscall.Errno) bool { return system.SaysErrno(err, errno) })
 }
 
-// undoJoin leaves the cluster after a start that was canceled. Otherwise the members that this node has reached
+// undoJoin ends a start that was canceled. It leaves the cluster: otherwise the members that this node has reached
 // would report it as failed some seconds later, and ignore its next start until then.
 func (n *Node) undoJoin() {
+	defer n.stop()
 	if n.rival() != nil { // The members would think that the other vat is leaving.
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
 	_ = n.Leave(ctx) // If no member answers, they will notice the failure.
+}
+
+// exchange makes a full exchange with the member at a gossip address: each side learns all that the other one knows.
+func (n *Node) exchange(address string) error {
+	_, err := n.list.Join([]string{address})
+	return err
 }

@@ -1,8 +1,8 @@
 package cluster
 
 import (
-	"bufio"
 	"bytes"
+	"cmp"
 	"crypto/rand"
 	"encoding/base64"
 	"errors"
@@ -10,6 +10,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 
@@ -60,6 +61,13 @@ func loadKeys(path string, prepare func(*os.File)) (keys [][]byte, err error) {
 	return ParseKeys(file)
 }
 
+func howToMakeKeys(path string) string {
+	if runtime.GOOS == "windows" {
+		return "make one of 32 random bytes in base64, or copy that of another node"
+	}
+	return fmt.Sprintf("make one by: (umask 077; head -c 32 /dev/urandom | base64 > %s)", path)
+}
+
 // ParseKeys reads gossip keys from the contents of a file for [LoadKeys]. Its errors are *ConfigError.
 func ParseKeys(file []byte) ([][]byte, error) {
 	bad := func(format string, args ...any) ([][]byte, error) {
@@ -73,15 +81,14 @@ func ParseKeys(file []byte) ([][]byte, error) {
 		return bad("%v", err)
 	}
 	var keys [][]byte
-	lines := bufio.NewScanner(bytes.NewReader(file))
-	for n := 1; lines.Scan(); n++ {
-		line := strings.TrimSpace(lines.Text())
+	for i, line := range strings.Split(string(file), "\n") {
+		line = strings.TrimSpace(line)
 		if line == "" || line[0] == '#' {
 			continue
 		}
 		key, err := base64.StdEncoding.DecodeString(line)
 		if err != nil { // err could quote a part of the key
-			return bad("line %d is not base64", n)
+			return bad("line %d is not base64", i+1)
 		}
 		keys = append(keys, key)
 	}
@@ -102,11 +109,15 @@ func checkKeys(keys [][]byte) error {
 		if memberlist.ValidateKey(key) != nil {
 			return fmt.Errorf("key %d has %d bytes: use 16, 24 or 32 random ones", i+1, len(key))
 		}
-		if slices.ContainsFunc(keys[:i], func(other []byte) bool { return bytes.Equal(key, other) }) {
+		if hasKey(keys[:i], key) {
 			return fmt.Errorf("key %d appears twice", i+1)
 		}
 	}
 	return nil
+}
+
+func hasKey(keys [][]byte, key []byte) bool {
+	return slices.ContainsFunc(keys, func(other []byte) bool { return bytes.Equal(key, other) })
 }
 
 // SetKeys replaces the gossip keys of a running node. The first one encrypts, and all decrypt. To change the
@@ -128,39 +139,26 @@ func (n *Node) SetKeys(keys ...[]byte) error {
 	return setRing(n.keyring, keys)
 }
 
-// setRing replaces the keys in ring.
+// setRing replaces the keys in ring by keys that checkKeys accepts.
 //
 // RemoveKey has a data race: it shifts the keys behind the removed one, in a slice that memberlist reads
 // without a lock. The other methods are safe. So setRing first moves the keys to remove to the end, by
 // calling UseKey for all others. For some microseconds, a key encrypts that other members may not know yet.
 // Gossip repeats messages that are lost because of that.
-func setRing(ring *memberlist.Keyring, keys [][]byte) error {
+func setRing(ring *memberlist.Keyring, keys [][]byte) (err error) {
 	for _, key := range keys {
-		if err := ring.AddKey(slices.Clone(key)); err != nil {
-			return err
-		}
+		err = cmp.Or(err, ring.AddKey(slices.Clone(key)))
 	}
-	if err := ring.UseKey(keys[0]); err != nil {
-		return err
-	}
-	stays := func(key []byte) bool {
-		return slices.ContainsFunc(keys, func(k []byte) bool { return bytes.Equal(k, key) })
-	}
-	held := slices.Clone(ring.GetKeys())
-	if slices.ContainsFunc(held[:len(keys)], func(key []byte) bool { return !stays(key) }) {
+	err = cmp.Or(err, ring.UseKey(keys[0]))
+	if slices.ContainsFunc(ring.GetKeys()[:len(keys)], func(key []byte) bool { return !hasKey(keys, key) }) {
 		for _, key := range slices.Backward(keys) {
-			if err := ring.UseKey(key); err != nil {
-				return err
-			}
-		}
-		held = slices.Clone(ring.GetKeys())
-	}
-	for _, key := range slices.Backward(held[len(keys):]) {
-		if err := ring.RemoveKey(key); err != nil {
-			return err
+			err = cmp.Or(err, ring.UseKey(key))
 		}
 	}
-	return nil
+	for _, key := range slices.Backward(slices.Clone(ring.GetKeys()[len(keys):])) {
+		err = cmp.Or(err, ring.RemoveKey(key))
+	}
+	return err
 }
 
 // UserKeyFile returns the path of the gossip keys that all nodes of a user share on a machine:

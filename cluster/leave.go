@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"capnproto.org/go/capnp/v3"
@@ -30,7 +31,7 @@ func (n *Node) Leave(ctx context.Context) error {
 	if err := ctx.Err(); err != nil {
 		return fmt.Errorf("cluster: leave: %w", err)
 	}
-	n.leave.Do(func() { close(n.leaving) })
+	n.beginLeave()
 	done := make(chan struct{})
 	// On another goroutine, because memberlist takes no context. Close waits for it.
 	if !n.spawn(func() { n.sayGoodbye(); close(done) }) {
@@ -53,10 +54,7 @@ func (n *Node) sayGoodbye() {
 	// memberlist's Leave waits until its message was sent to enough live members, which is in vain if
 	// these leave, too. Without time to wait it still queues the message.
 	_ = n.list.Leave(time.Nanosecond)
-	members := n.others()
-	for len(members) > 0 {
-		contacts := members[:min(len(members), leaveContacts)]
-		members = members[len(contacts):]
+	for contacts := range slices.Chunk(n.others(), leaveContacts) {
 		if n.notify(contacts) {
 			return
 		}
@@ -67,10 +65,7 @@ func (n *Node) sayGoodbye() {
 func (n *Node) notify(addresses []string) (notified bool) {
 	answers := make(chan error, len(addresses))
 	for _, address := range addresses {
-		n.tasks.Go(func() {
-			_, err := n.list.Join([]string{address}) // a full exchange
-			answers <- err
-		})
+		n.tasks.Go(func() { answers <- n.exchange(address) })
 	}
 	var enough <-chan time.Time
 	for range addresses {
@@ -125,24 +120,25 @@ func (n *Node) signGoodbye() {
 
 // receiveGoodbye frees the name of a vat that has left, and gossips the goodbye on.
 func (n *Node) receiveGoodbye(g *goodbye) {
-	if g.vat == n.id {
-		return // An earlier run or a copy has sent it.
+	if g.vat == n.id || g.vat.IsPlain() {
+		return // An earlier run or a copy has sent it, or nobody has signed it.
 	}
-	n.order.Lock()
-	defer n.order.Unlock()
-	n.mu.RLock()
-	e := n.dir.leaver(g)
-	n.mu.RUnlock()
-	if e == nil || g.vat.IsPlain() || g.statement().verify(g.vat, g.signature) != nil {
+	var left *entry
+	n.update(func(now time.Time) []event {
+		e := n.dir.leaver(g)
+		if e == nil || g.statement().verify(g.vat, g.signature) != nil {
+			return nil
+		}
+		left = e
+		e.sayGoodbye()
+		return n.departLocked(e, Left, now)
+	})
+	if left == nil {
 		return
 	}
-	n.mu.Lock()
-	e.sayGoodbye()
-	n.mu.Unlock()
-	n.departLocked(e, Left)
 	n.gossipGoodbye(g)
-	if n.rivalOf(e) != nil {
-		n.runLater(func() { n.conclude(e, leaving) })
+	if n.rivalOf(left) != nil {
+		n.runLater(func() { n.conclude(left, leaving) })
 	}
 }
 

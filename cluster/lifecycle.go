@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"context"
 	"fmt"
 	"sync"
 	"time"
@@ -9,41 +10,33 @@ import (
 // maxTasks bounds the tasks of runLater.
 const maxTasks = 64
 
-// lifecycle has the stages of a node, and its goroutines. A stage begins when its channel is closed. A node can close without leaving.
+// lifecycle has the stages of a node, and its goroutines. A node can close without leaving.
 type lifecycle struct {
-	joined  chan struct{} // Start has joined the cluster
-	leaving chan struct{} // Leave was called
-	closing chan struct{} // Close was called
+	joined  chan struct{}   // closed when Start has joined the cluster
+	leaving context.Context // ends when Leave is called
+	closing context.Context // ends when Close is called
 
-	leave sync.Once      // closes leaving
+	beginLeave, beginClose context.CancelFunc
+
 	tasks sync.WaitGroup // all goroutines of this package
 	later chan struct{}  // holds one value for each task of runLater
 
-	// spawning is held while a task starts, and while closing is closed. No other lock is taken meanwhile.
+	// spawning is held while a task starts, and during beginClose. No other lock is taken meanwhile.
 	spawning sync.Mutex
 }
 
 // HasLeft reports whether Leave was called.
-func (l *lifecycle) HasLeft() bool {
-	select {
-	case <-l.leaving:
-		return true
-	default:
-		return false
-	}
-}
+func (l *lifecycle) HasLeft() bool { return l.leaving.Err() != nil }
 
 // spawn runs a task on another goroutine, for which Close waits. It returns false if the node is closing.
 func (l *lifecycle) spawn(task func()) bool {
 	l.spawning.Lock()
 	defer l.spawning.Unlock()
-	select {
-	case <-l.closing:
+	if l.closing.Err() != nil {
 		return false
-	default:
-		l.tasks.Go(task)
-		return true
 	}
+	l.tasks.Go(task)
+	return true
 }
 
 // runLater runs a task on another goroutine when the node has joined, and until it leaves. Notifications of memberlist use it, because they
@@ -58,7 +51,7 @@ func (l *lifecycle) runLater(task func()) {
 		defer func() { <-l.later }()
 		select {
 		case <-l.joined:
-		case <-l.closing:
+		case <-l.closing.Done():
 			return
 		}
 		if !l.HasLeft() {
@@ -75,8 +68,8 @@ func (l *lifecycle) wait(pause time.Duration) bool {
 	select {
 	case <-time.After(pause):
 		return true
-	case <-l.leaving:
-	case <-l.closing:
+	case <-l.leaving.Done():
+	case <-l.closing.Done():
 	}
 	return false
 }
@@ -96,11 +89,10 @@ func (n *Node) shutDown() error {
 	return nil
 }
 
-// stop ends the callbacks, and waits until all goroutines of the node have ended.
-func (n *Node) stop() {
-	n.spawning.Lock()
-	close(n.closing)
-	n.spawning.Unlock()
-	n.socket.endStreams()
-	n.tasks.Wait()
+// stop ends the callbacks and the streams, and waits until all goroutines of the node have ended.
+func (l *lifecycle) stop() {
+	l.spawning.Lock()
+	l.beginClose()
+	l.spawning.Unlock()
+	l.tasks.Wait()
 }

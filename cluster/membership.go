@@ -41,27 +41,8 @@ func (n *Node) admit(peer *memberlist.Node) error {
 
 // join adds an admitted peer to the directory, or updates its entry.
 func (n *Node) join(peer *memberlist.Node) {
-	if peer.Name == n.name {
-		return
-	}
-	a, err := decodePeer(peer)
-	if err != nil {
-		n.logger.Error("cluster: cannot decode an admitted announcement", "member", peer.Name, "err", err)
-		return
-	}
-	n.add(a, n.dir.join)
-}
-
-// add adds a vat to the directory by join, a method of the directory, and posts its events.
-func (n *Node) add(a *announcement, join func(*announcement, time.Time) []event) {
-	n.order.Lock()
-	defer n.order.Unlock()
-	n.mu.Lock()
-	events := join(a, time.Now())
-	n.notifyLocked()
-	n.mu.Unlock()
-	for _, e := range events {
-		n.post(e)
+	if a, err := decodePeer(peer); err == nil && peer.Name != n.name {
+		n.update(func(now time.Time) []event { return n.dir.join(a, now) })
 	}
 }
 
@@ -75,54 +56,45 @@ func (n *Node) joinEarly(former, peer *memberlist.Node) {
 	if err != nil {
 		return
 	}
-	n.mu.RLock()
-	e := n.dir.names[a.name]
-	isOther := e != nil && e.id != a.id // The vat of e has ended, or admit would have refused the peer.
-	isNewer := isOther || n.dir.restarted(a)
-	n.mu.RUnlock()
-	if isNewer {
-		n.add(a, n.dir.joinEarly)
-	}
-	if !isOther {
+	n.update(func(now time.Time) []event {
+		if e := n.dir.names[a.name]; e != nil && e.id != a.id {
+			return n.dir.joinEarly(a, now) // The vat of e has ended, or admit would have refused the peer.
+		}
 		to := former.FullAddress()
 		n.runLater(func() { n.notifyFormer(to, a) })
-	}
+		if !n.dir.restarted(a) {
+			return nil
+		}
+		return n.dir.joinEarly(a, now)
+	})
 }
 
 // depart records that a member, which may be this node, has failed or left.
 func (n *Node) depart(peer *memberlist.Node, state State) {
-	n.order.Lock()
-	defer n.order.Unlock()
-	n.mu.RLock()
-	e := n.dir.names[peer.Name]
-	n.mu.RUnlock()
-	if e != nil && e.state == Alive && e.isEarly {
-		n.replaceFormer(e, state)
-		return
-	}
-	if e != nil {
-		n.departLocked(e, state)
-	}
+	n.update(func(now time.Time) []event {
+		e := n.dir.names[peer.Name]
+		if e != nil && e.state == Alive && e.isEarly {
+			n.replaceFormer(e, state)
+			return nil
+		}
+		return n.departLocked(e, state, now)
+	})
 }
 
-// departLocked records that the vat of e has failed or left. The caller must hold order.
-func (n *Node) departLocked(e *entry, state State) {
-	n.mu.Lock()
-	isNews := n.dir.depart(e.name, state, time.Now())
-	n.notifyLocked()
-	n.mu.Unlock()
-	if !isNews || e.id == n.id {
-		return
+// departLocked records that the vat of e has failed or left, unless e is nil or no longer current. It returns the events for update.
+func (n *Node) departLocked(e *entry, state State, now time.Time) []event {
+	if e == nil || !n.dir.isCurrent(e) || !n.dir.depart(e.name, state, now) || e.id == n.id {
+		return nil
 	}
-	n.post(event{id: e.id, state: state, reason: fmt.Sprintf("cluster: member %s no longer answers at %s", e.name, e.gossip)})
 	n.checkMissingSoon(e)
+	return []event{{id: e.id, state: state, reason: fmt.Sprintf("cluster: member %s no longer answers at %s", e.name, e.gossip)}}
 }
 
 // replaceFormer makes memberlist accept e, which joinEarly has added, after the former member with that name has
 // failed or left. memberlist has not probed e so far. If e does not answer, it has departed, too.
 func (n *Node) replaceFormer(e *entry, state State) {
 	n.runLater(func() {
-		_, _ = n.list.Join([]string{e.gossip.String()}) // If this succeeds, memberlist has called join.
+		_ = n.exchange(e.gossip.String()) // If this succeeds, memberlist has called join.
 		n.departUnlessAccepted(e, state)
 	})
 	time.AfterFunc(NameHold, func() { n.departUnlessAccepted(e, state) }) // runLater may drop the task.
@@ -130,9 +102,5 @@ func (n *Node) replaceFormer(e *entry, state State) {
 
 // departUnlessAccepted records that the vat of e has failed or left, unless join has replaced the entry.
 func (n *Node) departUnlessAccepted(e *entry, state State) {
-	n.order.Lock()
-	defer n.order.Unlock()
-	if n.isCurrent(e) {
-		n.departLocked(e, state)
-	}
+	n.update(func(now time.Time) []event { return n.departLocked(e, state, now) })
 }

@@ -102,7 +102,7 @@ func (n *Node) encodeDecisions(g *goodbye) []byte {
 }
 
 // encode returns a message as it is sent. It only fails for contents that this node should not have.
-func (n *Node) encode(m *message) []byte {
+func (n *Node) encode(m coded) []byte {
 	b, err := encode(m)
 	if err != nil {
 		n.logger.Error("cluster: cannot encode a message", "err", err)

@@ -44,7 +44,6 @@ type Node struct {
 
 	mu         sync.RWMutex // guards the fields below
 	self       *announcement
-	meta       []byte // self, encoded
 	dir        *directory
 	changed    chan struct{} // closed and replaced by each change of dir
 	refused    map[Cause]uint64
@@ -144,7 +143,7 @@ func (n *Node) WaitFor(ctx context.Context, ids ...transport.VatID) error {
 				short[i] = id.Short()
 			}
 			return fmt.Errorf("cluster: still missing %s: %w", strings.Join(short, ", "), ctx.Err())
-		case <-n.closing:
+		case <-n.closing.Done():
 			return ErrClosed
 		}
 	}

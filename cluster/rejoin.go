@@ -118,7 +118,7 @@ func (n *Node) contactOne(addresses []string, attempt int) {
 	if len(addresses) == 0 {
 		return
 	}
-	if _, err := n.list.Join([]string{addresses[attempt%len(addresses)]}); err != nil {
+	if err := n.exchange(addresses[attempt%len(addresses)]); err != nil {
 		n.logger.Debug("cluster: no answer from a member", "err", err)
 	}
 }
@@ -140,13 +140,7 @@ func (n *Node) others() []string {
 func (n *Node) size() int {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
-	live := 0
-	for _, e := range n.dir.names {
-		if e.state == Alive {
-			live++
-		}
-	}
-	return live
+	return n.dir.size()
 }
 
 // lost returns the last gossip addresses of failed members, and the addresses of seeds without a live member.
@@ -154,7 +148,7 @@ func (n *Node) size() int {
 func (n *Node) lost(seeds []string) []string {
 	var candidates []string
 	for _, seed := range seeds {
-		addresses, err := n.resolve(n.socket.context(), seed)
+		addresses, err := n.resolve(n.closing, seed)
 		if err != nil {
 			n.logger.Debug("cluster: cannot resolve an address to join", "err", err)
 		}
@@ -170,12 +164,7 @@ func (n *Node) lost(seeds []string) []string {
 			candidates = append(candidates, e.gossip.String())
 		}
 	}
-	var lost []string
-	for _, address := range candidates {
-		if !live[address] {
-			lost = append(lost, address)
-		}
-	}
+	lost := slices.DeleteFunc(candidates, func(address string) bool { return live[address] })
 	slices.Sort(lost)
 	return slices.Compact(lost)
 }
@@ -185,8 +174,7 @@ func (n *Node) warnAlone() {
 	if len(n.others()) > 0 {
 		return
 	}
-	ctx := n.socket.context()
-	if err := n.joinSeeds(ctx); err != nil && ctx.Err() == nil {
+	if err := n.joinSeeds(n.closing); err != nil && n.closing.Err() == nil {
 		n.logger.Warn("cluster: still alone, because no member answers", "waited", aloneAfter, "err", err)
 	}
 }

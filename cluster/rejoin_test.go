@@ -108,7 +108,7 @@ func TestContactsWhileBusy(t *testing.T) {
 	if err := n.dir.admit(bob, time.Now()); err != nil {
 		t.Fatal(err)
 	}
-	n.add(bob, n.dir.join)
+	n.dir.join(bob, time.Now())
 	for range maxTasks {
 		n.later <- struct{}{}
 	}

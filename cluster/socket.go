@@ -3,7 +3,6 @@ package cluster
 import (
 	"context"
 	"net"
-	"sync"
 	"time"
 
 	"github.com/hashicorp/memberlist"
@@ -19,16 +18,7 @@ type carrier struct {
 type socket struct {
 	carrier
 	inbound *inbound
-
-	mu     sync.Mutex      // guards what follows
-	ctx    context.Context // of all streams that memberlist opens
-	cancel context.CancelFunc
-}
-
-func newSocket(c carrier) *socket {
-	s := &socket{carrier: c, inbound: newInbound(c.StreamCh())}
-	s.renewStreams()
-	return s
+	closing context.Context // ends the streams that memberlist opens
 }
 
 // StreamCh implements memberlist.Transport.
@@ -43,14 +33,13 @@ func (s *socket) Shutdown() error {
 
 // DialAddressTimeout implements memberlist.NodeAwareTransport.
 func (s *socket) DialAddressTimeout(to memberlist.Address, timeout time.Duration) (net.Conn, error) {
-	ctx := s.context()
-	inTime, cancel := context.WithTimeout(ctx, timeout)
+	inTime, cancel := context.WithTimeout(s.closing, timeout)
 	defer cancel()
 	conn, err := s.dial(inTime, "tcp", to.Addr)
 	if err != nil {
 		return nil, err
 	}
-	return &boundConn{conn, context.AfterFunc(ctx, func() { conn.Close() })}, nil
+	return &boundConn{conn, context.AfterFunc(s.closing, func() { conn.Close() })}, nil
 }
 
 // connects reports whether a member accepts streams. The member ignores this one, which has only a label.
@@ -61,25 +50,6 @@ func (s *socket) connects(address, label string, timeout time.Duration) bool {
 	}
 	defer conn.Close()
 	return memberlist.AddLabelHeaderToStream(conn, label) == nil
-}
-
-// renewStreams allows new streams, at the start and after endStreams.
-func (s *socket) renewStreams() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.ctx, s.cancel = context.WithCancel(context.Background())
-}
-
-func (s *socket) context() context.Context {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.ctx
-}
-
-func (s *socket) endStreams() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.cancel()
 }
 
 // boundConn is a connection that closes when its context is done.

@@ -26,20 +26,12 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, fmt.Errorf("cluster: start: %w", err)
 	}
-	n, sock, err := prepare(&cfg)
+	n, err := prepare(cfg)
 	if err != nil {
 		return nil, err
 	}
 	n.tasks.Go(n.dispatch)
-	n.socket = newSocket(sock)
-	if len(cfg.Keys) > 0 {
-		// The second argument is the key that encrypts.
-		n.keyring, err = memberlist.NewKeyring(cfg.Keys[1:], cfg.Keys[0])
-	}
-	if err == nil {
-		n.list, err = memberlist.Create(n.memberlistConfig())
-	}
-	if err != nil {
+	if n.list, err = memberlist.Create(n.memberlistConfig()); err != nil {
 		n.stop()
 		return nil, errors.Join(fmt.Errorf("cluster: start: %w", err), discard(n.socket))
 	}
@@ -47,12 +39,12 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 	if cfg.Admission != nil {
 		cfg.Admission.follow(n)
 	}
-	giveUp := context.AfterFunc(ctx, n.socket.cancel) // not endStreams, which could run after renewStreams
+	giveUp := sync.OnceFunc(n.undoJoin)
+	stop := context.AfterFunc(ctx, giveUp) // memberlist takes no context.
 	err = n.enter(ctx)
-	if !giveUp() { // ctx has ended, and has closed the streams. undoJoin needs new ones.
+	if !stop() {
+		giveUp() // waits for the call that has begun
 		err = cmp.Or(err, fmt.Errorf("cluster: join: %w", ctx.Err()))
-		n.socket.renewStreams()
-		n.undoJoin()
 	}
 	if err != nil {
 		return nil, errors.Join(err, n.Close())
@@ -66,83 +58,74 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 
 // Check returns the error of Start that can be known without other members. It listens at the address of the gossip for a moment.
 func Check(cfg Config) error {
-	_, sock, err := prepare(&cfg)
+	n, err := prepare(cfg)
 	if err != nil {
 		return err
 	}
-	return discard(sock)
+	return discard(n.socket)
 }
 
-// prepare returns a node that has sent nothing yet, with its sockets. It completes cfg.
-func prepare(cfg *Config) (n *Node, sock carrier, err error) {
+// prepare returns a node that has sent nothing yet, with its sockets.
+func prepare(cfg Config) (*Node, error) {
 	now := time.Now()
-	complete, bind, err := cfg.validate(now)
+	cfg, bind, err := cfg.validate(now)
 	if err != nil {
-		return nil, sock, err
+		return nil, err
 	}
-	*cfg = complete
 	warnings := newRepeats(cfg.Logger.Handler())
 	cfg.Logger = slog.New(warnings)
-	sock, at, err := cfg.open(bind, cfg.Logger)
+	sockets, at, err := cfg.open(bind, cfg.Logger)
 	if err != nil {
-		return nil, sock, err
+		return nil, err
 	}
-	self, meta, err := introduce(cfg, at)
-	if err == nil {
-		n = newNode(cfg, self, now)
-		n.meta, n.warnings = meta, warnings
-		err = n.restore(cfg.Decisions)
+	self := &announcement{name: cfg.Name, gossip: at, id: cfg.ID, addresses: cfg.Addresses, seq: cfg.Seq}
+	self.signature = cfg.sign(self.statement())
+	n := newNode(&cfg, self, now)
+	n.warnings = warnings
+	n.socket = &socket{carrier: sockets, inbound: newInbound(sockets.StreamCh()), closing: n.closing}
+	if len(cfg.Keys) > 0 {
+		n.keyring, err = memberlist.NewKeyring(cfg.Keys[1:], cfg.Keys[0]) // The second argument is the key that encrypts.
 	}
-	if err != nil {
-		err = errors.Join(err, discard(sock))
+	if err := cmp.Or(err, n.checkAnnouncement(), n.restore(cfg.Decisions)); err != nil {
+		return nil, errors.Join(err, discard(n.socket))
 	}
-	return n, sock, err
+	return n, nil
 }
 
 func newNode(cfg *Config, self *announcement, now time.Time) *Node {
 	n := &Node{
-		name:     self.name,
-		id:       self.id,
-		at:       self.gossip,
-		logger:   cfg.Logger,
-		cfg:      cfg,
-		events:   make(chan event, maxEvents),
-		order:    make(lock, 1),
-		updating: make(lock, 1),
-		dir:      newDirectory(self, maxVats, now),
-		changed:  make(chan struct{}),
-		refused:  make(map[Cause]uint64),
-		visits:   make(map[*visit]bool),
-		self:     self,
-		lifecycle: lifecycle{
-			joined:  make(chan struct{}),
-			leaving: make(chan struct{}),
-			closing: make(chan struct{}),
-			later:   make(chan struct{}, maxTasks),
-		},
+		name:      self.name,
+		id:        self.id,
+		at:        self.gossip,
+		logger:    cfg.Logger,
+		cfg:       cfg,
+		events:    make(chan event, maxEvents),
+		order:     make(lock, 1),
+		updating:  make(lock, 1),
+		dir:       newDirectory(self, maxVats, now),
+		changed:   make(chan struct{}),
+		refused:   make(map[Cause]uint64),
+		visits:    make(map[*visit]bool),
+		self:      self,
+		lifecycle: lifecycle{joined: make(chan struct{}), later: make(chan struct{}, maxTasks)},
 	}
+	n.leaving, n.beginLeave = context.WithCancel(context.Background())
+	n.closing, n.beginClose = context.WithCancel(context.Background())
 	n.close = sync.OnceValue(n.shutDown)
 	n.broadcasts.RetransmitMult, n.broadcasts.NumNodes = retransmitMult, n.size
 	return n
 }
 
-// introduce returns the signed announcement of this node, and its encoding. It checks the signature and the size.
-func introduce(cfg *Config, at netip.AddrPort) (*announcement, []byte, error) {
-	self := &announcement{name: cfg.Name, gossip: at, id: cfg.ID, addresses: cfg.Addresses, seq: cfg.Seq}
-	self.signature = cfg.sign(self.statement())
-	if err := self.verify(); err != nil {
-		return nil, nil, &ConfigError{"Sign", fmt.Sprintf("it does not sign for %s: %v", cfg.ID, err)}
+// checkAnnouncement checks the signature and the size of this node's announcement.
+func (n *Node) checkAnnouncement() error {
+	if err := n.self.verify(); err != nil {
+		return &ConfigError{"Sign", fmt.Sprintf("it does not sign for %s: %v", n.id, err)}
 	}
-	meta, err := encode(self)
-	if err != nil {
-		return nil, nil, fmt.Errorf("cluster: announcement: %w", err)
+	if size := len(n.encode(n.self)); size > maxMetadataBytes { // memberlist would panic.
+		return &ConfigError{"Addresses", fmt.Sprintf(
+			"the announcement takes %d bytes and gossip carries %d: use fewer or shorter addresses", size, maxMetadataBytes)}
 	}
-	// memberlist panics if it is larger.
-	if len(meta) > maxMetadataBytes {
-		return nil, nil, &ConfigError{"Addresses", fmt.Sprintf(
-			"the announcement takes %d bytes and gossip carries %d: use fewer or shorter addresses", len(meta), maxMetadataBytes)}
-	}
-	return self, meta, nil
+	return nil
 }
 
 // listen opens the sockets for gossip before memberlist starts. memberlist needs the signed announcement when it

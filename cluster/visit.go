@@ -37,7 +37,7 @@ func (n *Node) visit(a *announcement) presence {
 	n.mu.Lock()
 	n.visits[v] = true
 	n.mu.Unlock()
-	_, err := n.list.Join([]string{a.gossip.String()})
+	err := n.exchange(a.gossip.String())
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	delete(n.visits, v)
@@ -74,9 +74,9 @@ const checkPause = 100 * time.Millisecond
 
 // checkMissingSoon calls checkMissing after a random time. All nodes hear of a missing member at about the
 // same time. If they all contacted it at once, it might be too busy to answer probes, and be reported
-// again. With random times, most nodes hear that it is alive before they have to ask.
+// again. With random times, most nodes hear that it is alive before they have to ask. The caller must hold mu.
 func (n *Node) checkMissingSoon(e *entry) {
-	longest := min(time.Duration(n.size()+1)*checkPause, NameHold/3)
+	longest := min(time.Duration(n.dir.size()+1)*checkPause, NameHold/3)
 	time.AfterFunc(rand.N(longest), func() { n.runLater(func() { n.checkMissing(e) }) })
 }
 
@@ -94,7 +94,7 @@ func (n *Node) checkMissing(e *entry) {
 			n.conclude(e, found)
 			return
 		}
-		if _, err := n.list.Join([]string{e.gossip.String()}); err != nil || !n.holdName(e) {
+		if n.exchange(e.gossip.String()) != nil || !n.holdName(e) {
 			return
 		}
 		// The member answers, but memberlist still takes it for dead, because the false report had the greatest
@@ -106,12 +106,9 @@ func (n *Node) checkMissing(e *entry) {
 }
 
 // holdName reserves the name of e for another NameHold. It returns false if e is no longer missing.
-func (n *Node) holdName(e *entry) bool {
+func (n *Node) holdName(e *entry) (isHeld bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if !n.dir.holdName(e, time.Now()) {
-		return false
-	}
-	n.notifyLocked()
-	return true
+	defer n.notifyLocked()
+	return n.dir.holdName(e, time.Now())
 }
