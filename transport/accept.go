@@ -130,18 +130,14 @@ func (c *pendingConn) run() {
 // dialer that has read the hello keeps its connection, and any other dialer tries again.
 func (c *pendingConn) handshake() (_ *streamConn, err error) {
 	n := c.network
-	stop := closeWhenDone(c.ctx, c.sock)
-	conn, err := c.hear()
-	if cause := stop(); cause != nil && err == nil {
-		err = cause
-	}
+	conn, err := greetWithin(c.ctx, c.sock, c.hear)
 	if err != nil {
 		return nil, err
 	}
-	ctx := withGuest(withPeer(c.ctx, conn.Peer()), conn)
+	ctx := forAdmit(c.ctx, conn)
 	defer func() {
-		if err != nil && conn.ended != nil {
-			conn.ended()
+		if err != nil {
+			conn.guest.end()
 		}
 	}()
 	if err := n.cfg.admitted(ctx, conn.Peer().ID); err != nil {
@@ -166,9 +162,8 @@ func (c *pendingConn) hear() (*streamConn, error) {
 	if err != nil {
 		return nil, err
 	}
-	err = c.heard()
-	c.paused()
-	return conn, err
+	defer c.paused()
+	return conn, c.heard()
 }
 
 // heard moves the connection from the silent queue to the speaking one, when the peer's first
@@ -223,7 +218,7 @@ func (c *pendingConn) refuse(cause error) {
 	if c.ctx.Err() != nil || endedEarly(cause) || c.sock.SetDeadline(time.Now().Add(n.cfg.Limits.CloseGrace)) != nil {
 		return
 	}
-	defer closeWhenDone(c.ctx, c.sock)()
+	defer context.AfterFunc(c.ctx, func() { c.sock.Close() })()
 	if c.secured != nil {
 		abort, err := abortFrame(fmt.Sprintf("vat %s: %v", n.local.ID, private.Public(cause)))
 		if err != nil || sendHello(c.secured, n.local) != nil {

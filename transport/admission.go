@@ -19,26 +19,14 @@ func (e *RefusedError) Error() string {
 	return fmt.Sprintf("transport: %s: %v", notAdmitted(e.Peer), e.Reason)
 }
 
+func (e *RefusedError) Unwrap() error { return e.Reason }
+
 // notAdmitted returns the text in the Abort for a vat that Config.Admit refuses: see docs/wire.md.
 func notAdmitted(id VatID) string { return fmt.Sprintf("vat %s is not admitted", id) }
 
 // IsRefusal reports whether an Abort with the given reason says that the peer's Config.Admit refuses the vat self. If the Abort is the
 // peer's first message, the peer has read nothing but our Hello.
 func IsRefusal(reason string, self VatID) bool { return strings.Contains(reason, notAdmitted(self)) }
-
-func (e *RefusedError) Unwrap() error { return e.Reason }
-
-type dialsOnlyKey struct{}
-
-func withPeer(ctx context.Context, peer Hello) context.Context {
-	return context.WithValue(ctx, dialsOnlyKey{}, peer.dialsOnly)
-}
-
-// DialsOnly reports whether the peer that Config.Admit has to decide about says that it listens nowhere. ctx is the context of Admit.
-func DialsOnly(ctx context.Context) bool {
-	dialsOnly, _ := ctx.Value(dialsOnlyKey{}).(bool)
-	return dialsOnly
-}
 
 // admitted asks Admit about peer. Its error is a *RefusedError.
 func (c Config) admitted(ctx context.Context, peer VatID) error {

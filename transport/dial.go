@@ -63,7 +63,7 @@ func (n *socketNetwork) Dial(ctx context.Context, peer VatID, addrs []string) (C
 		if conn != nil {
 			return conn, nil
 		}
-		if len(again) == 0 || try > dialRetries || !n.pause(ctx, dialRetryAfter<<(try-1)) {
+		if len(again) == 0 || try > dialRetries || !pause(ctx, dialRetryAfter<<(try-1)) {
 			break
 		}
 		left = again
@@ -140,15 +140,14 @@ func (n *socketNetwork) checkDial(peer VatID, to place) error {
 }
 
 // pause waits for half of d or more, at random, so that dialers which were refused together do not
-// return together. It reports false if ctx or the network ends first.
-func (n *socketNetwork) pause(ctx context.Context, d time.Duration) bool {
+// return together. It reports false if ctx ends first.
+func pause(ctx context.Context, d time.Duration) bool {
 	select {
 	case <-time.After(d/2 + rand.N(d/2)):
 		return true
 	case <-ctx.Done():
-	case <-n.ctx.Done():
+		return false
 	}
-	return false
 }
 
 // endedEarly reports whether err says that the peer ended the connection, or never took it off the
@@ -177,11 +176,7 @@ func (n *socketNetwork) openDialed(ctx context.Context, sock socket, addr string
 	ctx, cancel := within(ctx, limit)
 	defer cancel()
 	keepAlive(sock, n.cfg.Limits.KeepAlive)
-	stop := closeWhenDone(ctx, sock)
-	conn, err := n.greetDialed(sock, addr, want)
-	if cause := stop(); cause != nil && err == nil {
-		err = cause
-	}
+	conn, err := greetWithin(ctx, sock, func() (*streamConn, error) { return n.greetDialed(sock, addr, want) })
 	if err != nil {
 		sock.Close()
 		err = explain(ctx, err)
@@ -200,9 +195,13 @@ func (n *socketNetwork) greetDialed(sock socket, addr string, want VatID) (*stre
 	if err != nil {
 		return nil, err
 	}
+	hello := n.local
+	if n.cfg.Ticket != nil && proven != "" {
+		hello.ticket = string(n.cfg.Ticket(proven))
+	}
 	// If sending fails, the peer has closed the connection. It may have sent the reason before
 	// that.
-	unsent := sendHello(s, n.helloFor(proven))
+	unsent := sendHello(s, hello)
 	conn, err := receiveHello(s, addr, n.local, proven, n.cfg.Limits)
 	if err != nil {
 		if unsent != nil && endedEarly(err) {

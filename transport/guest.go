@@ -15,33 +15,41 @@ type Guest struct {
 	Close func() error
 	// Group is set by the Admit of a node. Guests of one group count as one peer in vat.Limits.PeerBytes.
 	Group *budget.Group
+
+	disconnect context.CancelFunc // ends Connected
 }
 
-type guestKey struct{}
+// end ends Connected, unless g is nil.
+func (g *Guest) end() {
+	if g != nil {
+		g.disconnect()
+	}
+}
+
+type connKey struct{}
+
+// forAdmit returns the context in which Config.Admit decides about an accepted connection. If the peer has shown a ticket, it makes
+// the connection a guest.
+func forAdmit(ctx context.Context, conn *streamConn) context.Context {
+	if conn.peer.ticket != "" {
+		conn.guest = &Guest{Ticket: []byte(conn.peer.ticket), Close: conn.Close}
+		conn.guest.Connected, conn.guest.disconnect = context.WithCancel(context.Background())
+		conn.peer.ticket = "" // Hellos get into traces.
+	}
+	return context.WithValue(ctx, connKey{}, conn)
+}
 
 // GuestOf returns the connection that Config.Admit has to decide about, or nil if its peer has shown no ticket. ctx is the context of
 // Admit.
 func GuestOf(ctx context.Context) *Guest {
-	guest, _ := ctx.Value(guestKey{}).(*Guest)
-	return guest
+	if conn, ok := ctx.Value(connKey{}).(*streamConn); ok {
+		return conn.guest
+	}
+	return nil
 }
 
-// withGuest returns a context for GuestOf.
-func withGuest(ctx context.Context, conn *streamConn) context.Context {
-	if conn.peer.ticket == "" {
-		return ctx
-	}
-	guest := &Guest{Ticket: []byte(conn.peer.ticket), Close: conn.Close}
-	guest.Connected, conn.ended = context.WithCancel(context.Background())
-	conn.guest, conn.peer.ticket = guest, "" // Hellos get into traces.
-	return context.WithValue(ctx, guestKey{}, guest)
-}
-
-// helloFor returns the hello for a peer that this vat has dialed, and TLS has proven.
-func (n *socketNetwork) helloFor(proven VatID) Hello {
-	hello := n.local
-	if n.cfg.Ticket != nil && proven != "" {
-		hello.ticket = string(n.cfg.Ticket(proven))
-	}
-	return hello
+// DialsOnly reports whether the peer that Config.Admit has to decide about says that it listens nowhere. ctx is the context of Admit.
+func DialsOnly(ctx context.Context) bool {
+	conn, ok := ctx.Value(connKey{}).(*streamConn)
+	return ok && conn.peer.dialsOnly
 }

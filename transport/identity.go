@@ -20,34 +20,17 @@ type Identity struct {
 
 // NewIdentity makes an identity with a new key, which is lost when the process ends. LoadIdentity
 // keeps the key in a file.
-func NewIdentity() (*Identity, error) {
-	_, key, err := ed25519.GenerateKey(rand.Reader)
-	if err != nil {
-		return nil, fmt.Errorf("transport: making a key: %w", err)
-	}
-	return newIdentity(key)
+func NewIdentity() (*Identity, error) { return newIdentity(newKey()) }
+
+func newKey() ed25519.PrivateKey {
+	seed := make([]byte, ed25519.SeedSize)
+	rand.Read(seed) // never fails
+	return ed25519.NewKeyFromSeed(seed)
 }
 
-func newIdentity(key ed25519.PrivateKey) (*Identity, error) {
-	cert, err := selfSigned(key)
-	if err != nil {
-		return nil, fmt.Errorf("transport: making a certificate: %w", err)
-	}
-	return &Identity{key: key, id: KeyVatID(key.Public().(ed25519.PublicKey)), cert: cert}, nil
-}
-
-// ID returns the VatID, which is the public half of the key.
-func (i *Identity) ID() VatID { return i.id }
-
-// Sign returns a signature of message. The message must begin with a label for its purpose, so that
-// the signature has no other use. TLS signs with the same key: its messages begin with 64 spaces.
-func (i *Identity) Sign(message []byte) []byte {
-	return ed25519.Sign(i.key, message)
-}
-
-// selfSigned returns a certificate with the key, for TLS. Peers only check the key. The rest never
+// newIdentity signs a certificate with the key, for TLS. Peers only check the key. The rest never
 // changes, so peers that log certificates see the same one each time.
-func selfSigned(key ed25519.PrivateKey) (tls.Certificate, error) {
+func newIdentity(key ed25519.PrivateKey) (*Identity, error) {
 	template := &x509.Certificate{
 		SerialNumber: big.NewInt(1),
 		Subject:      pkix.Name{CommonName: "vatwork"},
@@ -58,7 +41,17 @@ func selfSigned(key ed25519.PrivateKey) (tls.Certificate, error) {
 	}
 	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
 	if err != nil {
-		return tls.Certificate{}, err
+		return nil, fmt.Errorf("transport: making a certificate: %w", err)
 	}
-	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}, nil
+	cert := tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}
+	return &Identity{key: key, id: KeyVatID(key.Public().(ed25519.PublicKey)), cert: cert}, nil
+}
+
+// ID returns the VatID, which is the public half of the key.
+func (i *Identity) ID() VatID { return i.id }
+
+// Sign returns a signature of message. The message must begin with a label for its purpose, so that
+// the signature has no other use. TLS signs with the same key: its messages begin with 64 spaces.
+func (i *Identity) Sign(message []byte) []byte {
+	return ed25519.Sign(i.key, message)
 }

@@ -11,6 +11,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"syscall"
 
 	"github.com/vatwork/vatwork/internal/strict"
 	"github.com/vatwork/vatwork/internal/system"
@@ -57,29 +58,20 @@ func ReadIdentity(path string) (*Identity, error) {
 	if err != nil {
 		return nil, fmt.Errorf("transport: key file: %w", err)
 	}
-	key, err := parseKey(path, file)
-	if err != nil {
-		return nil, err
-	}
-	return newIdentity(key)
+	return parseKey(path, file)
 }
 
 // A fileCheck returns a *KeyFileError for a file that is not safe for a key.
 type fileCheck func(path string, info fs.FileInfo) error
 
 func loadIdentity(path string, check fileCheck) (*Identity, error) {
-	key, err := readKey(path, check)
-	if errors.Is(err, fs.ErrNotExist) {
-		if err := createKey(path); err != nil {
-			return nil, fmt.Errorf("transport: making key file %s: %w", path, err)
-		}
-		// Another process may have created its file first.
-		key, err = readKey(path, check)
+	if key, err := readKey(path, check); !errors.Is(err, fs.ErrNotExist) {
+		return key, err
 	}
-	if err != nil {
-		return nil, err
+	if err := createKey(path); err != nil {
+		return nil, fmt.Errorf("transport: making key file %s: %w", path, err)
 	}
-	return newIdentity(key)
+	return readKey(path, check) // Another process may have created its file first.
 }
 
 func checkOwner(path string, info fs.FileInfo) error {
@@ -104,8 +96,8 @@ func checkSecret(path string, info fs.FileInfo) error {
 // openKey opens a key file without following a link that another user could have made.
 func openKey(path string) (*os.File, error) {
 	// Without O_NONBLOCK, opening a named pipe would block.
-	f, err := os.OpenFile(path, os.O_RDONLY|system.NoWait|noFollow, 0)
-	if !isLink(err) {
+	f, err := os.OpenFile(path, os.O_RDONLY|system.NoWait|system.NoFollow, 0)
+	if !system.IsErrno(err, syscall.ELOOP, syscall.EMLINK) { // FreeBSD returns EMLINK for a link.
 		return f, err
 	}
 	if strict.IsLinkOfRoot(path) {
@@ -118,7 +110,7 @@ func openKey(path string) (*os.File, error) {
 	return nil, &KeyFileError{path, "is a symbolic link", remedy}
 }
 
-func readKey(path string, check fileCheck) (key ed25519.PrivateKey, err error) {
+func readKey(path string, check fileCheck) (_ *Identity, err error) {
 	defer func() {
 		if _, ok := errors.AsType[*KeyFileError](err); err != nil && !ok {
 			err = fmt.Errorf("transport: key file: %w", err)
@@ -148,7 +140,7 @@ func readKey(path string, check fileCheck) (key ed25519.PrivateKey, err error) {
 	return parseKey(path, file)
 }
 
-func parseKey(path string, file []byte) (ed25519.PrivateKey, error) {
+func parseKey(path string, file []byte) (*Identity, error) {
 	malformed := func(what string) error {
 		return &KeyFileError{path, what, "restore it from a backup, or move it away to get a new key, and with it a new VatID"}
 	}
@@ -176,7 +168,7 @@ func parseKey(path string, file []byte) (ed25519.PrivateKey, error) {
 	if !ok {
 		return nil, malformed(fmt.Sprintf("holds a %T, not an Ed25519 key", parsed))
 	}
-	return key, nil
+	return newIdentity(key)
 }
 
 // createKey creates a key at path. It does nothing if a file is there already.
@@ -184,11 +176,7 @@ func createKey(path string) error {
 	if err := system.MkdirPrivate(filepath.Dir(path)); err != nil {
 		return err
 	}
-	_, key, err := ed25519.GenerateKey(nil)
-	if err != nil {
-		return err
-	}
-	der, err := x509.MarshalPKCS8PrivateKey(key)
+	der, err := x509.MarshalPKCS8PrivateKey(newKey())
 	if err != nil {
 		return err
 	}

@@ -11,24 +11,16 @@ import (
 type memConn struct {
 	streamConn // reads from inbox
 	inbox      *inbox
-	link       *Link // from here to the peer
 	lane       *lane
 }
 
-// newMemConn makes the end of n for a connection to peer. It can write after join.
-func newMemConn(n *memNetwork, peer Hello) *memConn {
-	box := &inbox{}
-	box.change.L = &box.mu
+// newMemConn makes the end of n for a connection to peer. It reads from in, and writes to out.
+func newMemConn(n *memNetwork, peer Hello, in, out *inbox) *memConn {
 	return &memConn{
-		streamConn: streamConn{local: n.local, peer: peer, remote: memAddr(peer.ID), in: newFrameReader(box, n.cfg.Limits)},
-		inbox:      box,
-		link:       n.memory.Link(n.local.ID, peer.ID),
+		streamConn: streamConn{local: n.local, peer: peer, remote: memAddr(peer.ID), in: newFrameReader(in, n.cfg.Limits)},
+		inbox:      in,
+		lane:       n.memory.Link(n.local.ID, peer.ID).newLane(out),
 	}
-}
-
-// join connects what c writes to far.
-func (c *memConn) join(far *memConn) {
-	c.lane = c.link.newLane(far.inbox)
 }
 
 func (c *memConn) WriteFrames(frames [][]byte) error { return c.lane.write(frames) }
@@ -48,6 +40,12 @@ type inbox struct {
 	frames [][]byte
 	ended  bool  // the writer has closed; frames can still be read
 	err    error // set if the reader has closed, or the link was cut: nothing can be read
+}
+
+func newInbox() *inbox {
+	b := &inbox{}
+	b.change.L = &b.mu
+	return b
 }
 
 // Read returns bytes of one frame at most. So a frameReader never reads ahead, and a cut loses

@@ -146,10 +146,8 @@ func (n *memNetwork) dialOne(ctx context.Context, peer VatID, addr string) (Conn
 	if err != nil {
 		return nil, err
 	}
-	here, far := newMemConn(n, theirs), newMemConn(there, ours)
-	here.join(far)
-	far.join(here)
-
+	in, out := newInbox(), newInbox()
+	here, far := newMemConn(n, theirs, in, out), newMemConn(there, ours, out, in)
 	accepted := there.cfg.Wrap(far)
 	if err := there.offer(accepted); err != nil {
 		accepted.Close()

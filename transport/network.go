@@ -38,9 +38,13 @@ type socketNetwork struct {
 }
 
 // startSockets listens on addr, as ListenTLS does, unless it is "". key is nil in plain mode.
-func startSockets(addr string, local Hello, cfg Config, key *Identity) (Network, error) {
+func startSockets(addr string, id VatID, key *Identity, cfg Config) (Network, error) {
+	cfg, err := cfg.withDefaults(timeEpoch())
+	if err != nil {
+		return nil, err
+	}
 	n := &socketNetwork{
-		local:     local,
+		local:     cfg.hello(id),
 		cfg:       cfg,
 		key:       key,
 		ready:     make(chan Conn),
@@ -60,14 +64,12 @@ func startSockets(addr string, local Hello, cfg Config, key *Identity) (Network,
 			return nil, fmt.Errorf("transport: %w", err)
 		}
 	}
-	ln, err := n.at.listen()
-	if err != nil {
+	if n.listen, err = n.at.listen(); err != nil {
 		return nil, fmt.Errorf("transport: %w", err)
 	}
-	n.listen = ln
 	if key == nil {
-		if err := checkLocalAddr(ln.Addr()); err != nil {
-			ln.Close()
+		if err := checkLocalAddr(n.listen.Addr()); err != nil {
+			n.listen.Close()
 			return nil, err
 		}
 	}

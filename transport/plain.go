@@ -14,11 +14,7 @@ func ListenPlain(addr string, name string, cfg Config) (Network, error) {
 	if err != nil {
 		return nil, err
 	}
-	cfg, err = cfg.withDefaults(timeEpoch())
-	if err != nil {
-		return nil, err
-	}
-	return startSockets(addr, cfg.hello(id), cfg, nil)
+	return startSockets(addr, id, nil, cfg)
 }
 
 var errNotLoopback = errors.New("plain mode is for loopback addresses only: use TLS")

@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -25,7 +26,6 @@ type streamConn struct {
 
 	closing  sync.Once
 	closeErr error
-	ended    func() // ends Guest.Connected; nil unless the peer has shown a ticket
 	guest    *Guest // nil unless the peer has shown a ticket
 }
 
@@ -78,21 +78,17 @@ func (c *streamConn) CloseWrite() error                  { return c.stream.Close
 func (c *streamConn) Close() error {
 	c.closing.Do(func() {
 		c.closeErr = c.stream.Close()
-		if c.ended != nil {
-			c.ended()
-		}
+		c.guest.end()
 	})
 	return c.closeErr
 }
 
-// closeWhenDone closes s once ctx is done, which ends reads and writes in progress. stop cancels that, and returns
-// the cause of ctx if ctx was done first.
-func closeWhenDone(ctx context.Context, s io.Closer) (stop func() error) {
-	cancel := context.AfterFunc(ctx, func() { s.Close() })
-	return func() error {
-		if !cancel() {
-			return context.Cause(ctx)
-		}
-		return nil
+// greetWithin calls greet, which reads and writes sock. If ctx ends meanwhile, it closes sock, and fails.
+func greetWithin(ctx context.Context, sock io.Closer, greet func() (*streamConn, error)) (*streamConn, error) {
+	stop := context.AfterFunc(ctx, func() { sock.Close() })
+	conn, err := greet()
+	if !stop() {
+		return nil, cmp.Or(err, context.Cause(ctx))
 	}
+	return conn, err
 }

@@ -22,11 +22,7 @@ func ListenTLS(addr string, id *Identity, cfg Config) (Network, error) {
 	if id == nil || id.key == nil {
 		return nil, errors.New("transport: ListenTLS needs an identity: see LoadIdentity")
 	}
-	cfg, err := cfg.withDefaults(timeEpoch())
-	if err != nil {
-		return nil, err
-	}
-	return startSockets(addr, cfg.hello(id.ID()), cfg, id)
+	return startSockets(addr, id.ID(), id, cfg)
 }
 
 // secure turns a socket into the stream that carries frames. It returns the VatID that the peer has

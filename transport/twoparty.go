@@ -38,7 +38,7 @@ func TwoParty(rw net.Conn, cfg Config) Conn {
 	}
 	c := Conn(&streamConn{
 		peer:   Hello{ID: twoPartyID(rw.RemoteAddr())},
-		remote: twoPartyAddr(rw.RemoteAddr()),
+		remote: rw.RemoteAddr().Network() + "!" + rw.RemoteAddr().String(),
 		stream: s,
 		in:     newFrameReader(s, limits),
 		out:    frameWriter{w: s},
@@ -63,8 +63,6 @@ func twoPartyID(addr net.Addr) VatID {
 	id := fmt.Sprintf("%s%d@%s", twoPartyPrefix, twoPartySerial.Add(1), visible)
 	return VatID(id[:min(len(id), len(plainPrefix)+MaxNameBytes)])
 }
-
-func twoPartyAddr(addr net.Addr) string { return addr.Network() + "!" + addr.String() }
 
 // wholeConn is a connection whose directions end together, such as a net.Pipe.
 type wholeConn struct{ net.Conn }

@@ -46,9 +46,7 @@ func (v *Valve) newLane(s sink) *lane {
 
 // forget removes a lane that has ended. The caller must hold v.mu.
 func (v *Valve) forget(l *lane) {
-	if i := slices.Index(v.lanes, l); i >= 0 {
-		v.lanes = slices.Delete(v.lanes, i, i+1)
-	}
+	v.lanes = slices.DeleteFunc(v.lanes, func(other *lane) bool { return other == l })
 }
 
 // Hold holds back all frames that are written from now on, until Free.

@@ -85,7 +85,7 @@ func (q *fastSocket) Read(p []byte) (int, error) {
 	if len(p) == 0 || len(p) > MaxBytes {
 		return q.Socket.Read(p)
 	}
-	n, err := q.move(&q.in, p)
+	n, err := q.move(&q.in, p, q.in.try)
 	hasRead()
 	if n == 0 && err == nil {
 		err = io.EOF
@@ -101,7 +101,7 @@ func (q *fastSocket) Write(p []byte) (written int, err error) {
 	wrote()
 	for err == nil && len(p) > 0 {
 		var n int
-		n, err = q.move(&q.out, p)
+		n, err = q.move(&q.out, p, q.out.try)
 		written, p = written+n, p[n:]
 	}
 	return written, err
@@ -110,33 +110,21 @@ func (q *fastSocket) Write(p []byte) (written int, err error) {
 // TryWrite implements TryWriter.
 func (q *fastSocket) TryWrite(p []byte) (n int, err error) {
 	wrote()
-	t := &q.out
+	return q.move(&q.out, p, q.out.atOnce)
+}
+
+// move reads or writes some bytes of p. With t.try, it waits until the socket is ready, and with t.atOnce it doesn't.
+func (q *fastSocket) move(t *transfer, p []byte, try func(fd uintptr) (done bool)) (int, error) {
 	t.p, t.n, t.errno = p, 0, 0
-	err = t.when(t.atOnce)
+	err := t.when(try)
 	t.p = nil
 	if err == nil && t.errno == 0 {
 		return t.n, nil
 	}
-	return 0, q.failure(t, err)
-}
-
-// move waits until some bytes of p have been read or written.
-func (q *fastSocket) move(t *transfer, p []byte) (int, error) {
-	t.p, t.n, t.errno = p, 0, 0
-	err := t.when(t.try)
-	t.p = nil
-	if err == nil && t.errno == 0 {
-		return t.n, nil
-	}
-	return 0, q.failure(t, err)
-}
-
-// failure returns the error of t. err is the error of the runtime, or nil if the system call has failed.
-func (q *fastSocket) failure(t *transfer, err error) error {
-	if op := (*net.OpError)(nil); errors.As(err, &op) { // closed, or past its deadline
+	if op, ok := errors.AsType[*net.OpError](err); ok { // closed, or past its deadline
 		err = op.Err
 	} else if err == nil {
 		err = os.NewSyscallError(t.call, t.errno)
 	}
-	return &net.OpError{Op: t.op, Net: q.LocalAddr().Network(), Source: q.LocalAddr(), Addr: q.RemoteAddr(), Err: err}
+	return 0, &net.OpError{Op: t.op, Net: q.LocalAddr().Network(), Source: q.LocalAddr(), Addr: q.RemoteAddr(), Err: err}
 }
