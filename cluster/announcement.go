@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"cmp"
 	"crypto/ed25519"
 	"encoding/binary"
 	"errors"
@@ -9,7 +8,6 @@ import (
 	"net/netip"
 	"strings"
 
-	"capnproto.org/go/capnp/v3"
 	"github.com/hashicorp/memberlist"
 
 	"github.com/vatwork/vatwork/transport"
@@ -52,46 +50,6 @@ func (a *announcement) statement() statement {
 
 // verify checks that the vat itself made this announcement.
 func (a *announcement) verify() error { return a.statement().verify(a.id, a.signature) }
-
-func (*announcement) size() capnp.ObjectSize {
-	return capnp.ObjectSize{DataSize: 16, PointerCount: 3}
-}
-
-// code implements coded. The name and the gossip address are not in the metadata.
-func (a *announcement) code(x coder) {
-	x.vatIDs(0, &a.id)
-	addresses := capnp.TextList(x.list(1, len(a.addresses), capnp.ObjectSize{}, maxAddresses, "addresses"))
-	for i := range addresses.Len() {
-		if x.writes {
-			x.note(addresses.Set(i, a.addresses[i]))
-			continue
-		}
-		address, err := addresses.At(i)
-		x.note(cmp.Or(err, checkAddress(address)))
-		a.addresses = append(a.addresses, address)
-	}
-	x.uint64(0, &a.seq)
-	x.signature(2, &a.signature)
-	x.uint64(8, &a.started)
-}
-
-// decodeAnnouncement decodes the metadata of a member, which may be malicious.
-func decodeAnnouncement(name string, gossip netip.AddrPort, meta []byte) (*announcement, error) {
-	if err := checkName(name); err != nil {
-		return nil, err
-	}
-	if !gossip.IsValid() {
-		return nil, errors.New("no gossip address")
-	}
-	if len(meta) > maxMetadataBytes {
-		return nil, fmt.Errorf("metadata of %d bytes, at most %d are allowed", len(meta), maxMetadataBytes)
-	}
-	a := &announcement{name: name, gossip: gossip}
-	if err := decode(meta, a, 16*maxMetadataBytes); err != nil {
-		return nil, err
-	}
-	return a, nil
-}
 
 // checkName accepts names that are safe in a log line, and in memberlist's notation "name/address".
 func checkName(name string) error {

@@ -21,7 +21,7 @@ func TestAnnouncementRoundTrip(t *testing.T) {
 		{"plain", plainSays("plain:alice", "alice", 3)},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			got, err := decodeAnnouncement(tt.a.name, tt.a.gossip, encoded(t, tt.a))
+			got, err := decodeAnnouncement(tt.a.name, tt.a.gossip, tt.a.encode())
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -94,16 +94,16 @@ func TestDecodeMalformed(t *testing.T) {
 		{"noise", "alice", loopback, bytes.Repeat([]byte{0xff}, 64), ""},
 		{"an empty struct", "alice", loopback, append([]byte{4: 1}, make([]byte, 11)...), "a key of 0 bytes"},
 		{"too long", "alice", loopback, make([]byte, maxMetadataBytes+1), "513 bytes"},
-		{"no name", "", loopback, encoded(t, alice.says("", loopback, 1)), "empty"},
-		{"an odd name", "a\nb", loopback, encoded(t, alice.says("a\nb", loopback, 1)), "odd character"},
-		{"a slash", "a/b", loopback, encoded(t, alice.says("a/b", loopback, 1)), "odd character"},
-		{"a long name", strings.Repeat("a", 65), loopback, encoded(t, alice.says("a", loopback, 1)), "65 bytes"},
-		{"no gossip", "alice", netip.AddrPort{}, encoded(t, alice.says("alice", loopback, 1)), "gossip address"},
-		{"many addresses", "alice", loopback, encoded(t, alice.says("alice", loopback, 1, many...)), "17 addresses"},
-		{"an odd address", "alice", loopback, encoded(t, alice.says("alice", loopback, 1, "a! b")), "network!address"},
-		{"no network", "alice", loopback, encoded(t, alice.says("alice", loopback, 1, "127.0.0.1:1")), "network!address"},
-		{"a long address", "alice", loopback, encoded(t, alice.says("alice", loopback, 1, "a!"+strings.Repeat("b", 127))), "129 bytes"},
-		{"long signature", "alice", loopback, encoded(t, &announcement{id: alice.id, signature: make([]byte, 65)}), "65 bytes"},
+		{"no name", "", loopback, alice.says("", loopback, 1).encode(), "empty"},
+		{"an odd name", "a\nb", loopback, alice.says("a\nb", loopback, 1).encode(), "odd character"},
+		{"a slash", "a/b", loopback, alice.says("a/b", loopback, 1).encode(), "odd character"},
+		{"a long name", strings.Repeat("a", 65), loopback, alice.says("a", loopback, 1).encode(), "65 bytes"},
+		{"no gossip", "alice", netip.AddrPort{}, alice.says("alice", loopback, 1).encode(), "gossip address"},
+		{"many addresses", "alice", loopback, alice.says("alice", loopback, 1, many...).encode(), "17 addresses"},
+		{"an odd address", "alice", loopback, alice.says("alice", loopback, 1, "a! b").encode(), "network!address"},
+		{"no network", "alice", loopback, alice.says("alice", loopback, 1, "127.0.0.1:1").encode(), "network!address"},
+		{"a long address", "alice", loopback, alice.says("alice", loopback, 1, "a!"+strings.Repeat("b", 127)).encode(), "129 bytes"},
+		{"long signature", "alice", loopback, (&announcement{id: alice.id, signature: make([]byte, 65)}).encode(), "65 bytes"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			a, err := decodeAnnouncement(tt.member, tt.at, tt.meta)
@@ -120,32 +120,22 @@ func TestDecodeMalformed(t *testing.T) {
 // TestDecodeAmplified sends a list that claims more elements than could ever have been sent.
 func TestDecodeAmplified(t *testing.T) {
 	alice := newTestIdentity("alice")
-	msg, seg := capnp.NewSingleSegmentMessage(nil)
-	root, err := capnp.NewRootStruct(seg, (*announcement)(nil).size())
-	if err != nil {
-		t.Fatal(err)
-	}
-	if (&announcement{id: alice.id}).code(coder{root, true, &err}); err != nil {
-		t.Fatal(err)
-	}
+	root := newRoot(announcementSize)
+	setVatIDs(root, alice.id)
 	// A list of void takes no room however long it claims to be.
-	void := capnp.NewVoidList(seg, 1<<28)
+	void := capnp.NewVoidList(root.Segment(), 1<<28)
 	if err := root.SetPtr(1, void.ToPtr()); err != nil {
 		t.Fatal(err)
 	}
-	meta, err := msg.Marshal()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if a, err := decodeAnnouncement("alice", loopback, meta); err == nil {
+	if a, err := decodeAnnouncement("alice", loopback, marshal(root)); err == nil {
 		t.Errorf("accepted as %+v", a)
 	}
 }
 
 func FuzzDecodeAnnouncement(f *testing.F) {
 	alice := newTestIdentity("alice")
-	f.Add("alice", encoded(f, alice.says("alice", loopback, 7, "tcp!127.0.0.1:4711")))
-	f.Add("alice", encoded(f, plainSays("plain:alice", "alice", 1)))
+	f.Add("alice", alice.says("alice", loopback, 7, "tcp!127.0.0.1:4711").encode())
+	f.Add("alice", plainSays("plain:alice", "alice", 1).encode())
 	f.Add("", []byte{})
 	f.Fuzz(func(t *testing.T, name string, meta []byte) {
 		a, err := decodeAnnouncement(name, loopback, meta)
@@ -154,7 +144,7 @@ func FuzzDecodeAnnouncement(f *testing.F) {
 		}
 		// An accepted announcement is well-formed: it stays the same when it is encoded and decoded
 		// again.
-		meta = encoded(t, a)
+		meta = a.encode()
 		if len(meta) > maxMetadataBytes {
 			return // Fields that share bytes in a malicious message take more room when they are encoded again.
 		}

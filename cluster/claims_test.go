@@ -112,7 +112,7 @@ func TestStrangerClaims(t *testing.T) {
 		for _, at := range []string{bob.GossipAddr(), carol.GossipAddr(), "127.0.0.1:9"} {
 			gossip := netip.MustParseAddrPort(at)
 			peer := &memberlist.Node{
-				Name: "bob", Addr: gossip.Addr().AsSlice(), Port: gossip.Port(), Meta: encoded(t, mallory.says("bob", gossip, 1)),
+				Name: "bob", Addr: gossip.Addr().AsSlice(), Port: gossip.Port(), Meta: mallory.says("bob", gossip, 1).encode(),
 			}
 			for range 10 {
 				var refusal *Refusal

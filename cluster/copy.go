@@ -119,7 +119,7 @@ func (n *Node) beListed() {
 // notifyFormer sends a member a newer announcement of its own vat, from another address. If the member was an
 // earlier run that has ended, nobody gets the packet.
 func (n *Node) notifyFormer(former memberlist.Address, newer *announcement) {
-	if err := n.list.SendToAddress(former, n.encode(&message{copy: newer})); err != nil {
+	if err := n.list.SendToAddress(former, (&message{copy: newer}).encode()); err != nil {
 		n.logger.Debug("cluster: cannot reach an earlier run of a vat", "err", err)
 	}
 }

@@ -226,24 +226,24 @@ func (d *directory) depart(name string, state State, now time.Time) (isNews bool
 }
 
 // decide records a decision. It returns false if a newer one is known.
-func (d *directory) decide(new *decision, now time.Time) (changed bool, err error) {
-	if !new.replaces(d.decisions[new.vat]) {
+func (d *directory) decide(next *decision, now time.Time) (changed bool, err error) {
+	if !next.replaces(d.decisions[next.vat]) {
 		return false, nil
 	}
-	if new.by.IsPlain() != d.self.IsPlain() {
+	if next.by.IsPlain() != d.self.IsPlain() {
 		return false, fmt.Errorf("members of this cluster have ids like %s", d.self)
 	}
-	if err := new.check(now); err != nil {
+	if err := next.check(now); err != nil {
 		return false, err
 	}
-	if d.expelled(new.by) {
+	if d.expelled(next.by) {
 		return false, errors.New("the member that decided is itself expelled")
 	}
-	if d.decisions[new.vat] == nil && len(d.decisions) >= maxDecisions && !d.forgetReadmission() {
+	if d.decisions[next.vat] == nil && len(d.decisions) >= maxDecisions && !d.forgetReadmission() {
 		return false, fmt.Errorf("%d vats are expelled, which is the limit: readmit some, and change the gossip keys to keep "+
 			"their owners out", maxDecisions)
 	}
-	d.decisions[new.vat] = new
+	d.decisions[next.vat] = next
 	return true, nil
 }
 

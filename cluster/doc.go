@@ -43,7 +43,7 @@
 // change and fail. The node records that in its directory, which has the rules for names (membership.go, directory.go, entry.go), and then
 // calls the callbacks (events.go). When the gossip can't tell what has happened, the node visits vats: those that are missing (visit.go) or
 // whose names are claimed (claims.go), lost members (rejoin.go), and a second process with its own key (copy.go).
-// All that runs in goroutines that end with the node (lifecycle.go).
+// All that runs in goroutines that end with the node (lifecycle.go). encoding.go reads and writes what nodes send.
 //
 // # Consistency
 //

@@ -7,8 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"capnproto.org/go/capnp/v3"
-
 	"github.com/vatwork/vatwork/transport"
 )
 
@@ -93,7 +91,7 @@ func (n *Node) apply(d *decision, now time.Time) error {
 	if err != nil || !changed {
 		return err
 	}
-	n.broadcasts.QueueBroadcast(&broadcast{string(d.vat), n.encode(&message{decisions: []*decision{d}})})
+	n.broadcast(string(d.vat), message{decisions: []*decision{d}})
 	switch {
 	case d.vat == n.id && !d.readmitted:
 		n.logger.Error("cluster: this vat was expelled", "by", by, "reason", d.reason)
@@ -179,15 +177,4 @@ func (d *decision) check(now time.Time) error {
 		return fmt.Errorf("dated more than %v ahead: compare the clocks", maxClockAhead)
 	}
 	return d.statement().verify(d.by, d.signature)
-}
-
-func (*decision) size() capnp.ObjectSize { return capnp.ObjectSize{DataSize: 16, PointerCount: 4} }
-
-// code implements coded.
-func (d *decision) code(x coder) {
-	x.vatIDs(0, &d.vat, &d.by)
-	x.uint64(0, &d.stamp)
-	x.bool(64, &d.readmitted)
-	x.text(2, &d.reason)
-	x.signature(3, &d.signature)
 }

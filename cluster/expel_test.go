@@ -147,20 +147,17 @@ func TestDirectoryDecisionsBounded(t *testing.T) {
 	if news, err := s.dir.decide(carol.decides(vat(maxDecisions+1), false, now), now); news || err == nil {
 		t.Errorf("decide() = %v, %v, want an error", news, err)
 	}
-	if all, err := encode(&message{decisions: []*decision{carol.decides(vat(1), false, now)}}); err != nil || len(all) > 512 {
-		t.Errorf("a decision takes %d bytes, %v, want one that fits into a gossip packet", len(all), err)
+	if all := (&message{decisions: []*decision{carol.decides(vat(1), false, now)}}).encode(); len(all) > 512 {
+		t.Errorf("a decision takes %d bytes, want one that fits into a gossip packet", len(all))
 	}
 }
 
 func FuzzDecodeMessage(f *testing.F) {
 	bob := newTestIdentity("bob")
-	valid, err := encode(&message{
+	valid := (&message{
 		decisions: []*decision{newTestIdentity("carol").decides(bob.id, false, time.Unix(1, 0))},
 		copy:      bob.says("bob", loopback, 1, "tcp!a:1"),
-	})
-	if err != nil {
-		f.Fatal(err)
-	}
+	}).encode()
 	f.Add(valid)
 	f.Fuzz(func(t *testing.T, b []byte) {
 		m, err := decodeMessage(b)

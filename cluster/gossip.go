@@ -17,7 +17,7 @@ type gossip struct{ node *Node }
 func (g *gossip) NodeMeta(int) []byte {
 	g.node.mu.RLock()
 	defer g.node.mu.RUnlock()
-	return g.node.encode(g.node.self)
+	return g.node.self.encode()
 }
 
 // NotifyMsg implements memberlist.Delegate.

@@ -6,8 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"capnproto.org/go/capnp/v3"
-
 	"github.com/vatwork/vatwork/transport"
 )
 
@@ -95,15 +93,6 @@ func (g *goodbye) statement() statement {
 	return s
 }
 
-func (*goodbye) size() capnp.ObjectSize { return capnp.ObjectSize{DataSize: 8, PointerCount: 2} }
-
-// code implements coded.
-func (g *goodbye) code(x coder) {
-	x.vatIDs(0, &g.vat)
-	x.uint64(0, &g.seq)
-	x.signature(1, &g.signature)
-}
-
 // signGoodbye signs the goodbye of this node, for gossip and for all further exchanges. Plain vats need none,
 // because they hold no names.
 func (n *Node) signGoodbye() {
@@ -143,6 +132,4 @@ func (n *Node) receiveGoodbye(g *goodbye) {
 }
 
 // gossipGoodbye queues a goodbye for the other members.
-func (n *Node) gossipGoodbye(g *goodbye) {
-	n.broadcasts.QueueBroadcast(&broadcast{"goodbye " + string(g.vat), n.encode(&message{goodbye: g})})
-}
+func (n *Node) gossipGoodbye(g *goodbye) { n.broadcast("goodbye "+string(g.vat), message{goodbye: g}) }

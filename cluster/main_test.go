@@ -73,12 +73,3 @@ func (p testIdentity) says(name string, at netip.AddrPort, seq uint64, addresses
 func plainSays(id transport.VatID, name string, seq uint64) *announcement {
 	return &announcement{name: name, gossip: loopback, id: id, seq: seq}
 }
-
-func encoded(t testing.TB, a *announcement) []byte {
-	t.Helper()
-	meta, err := encode(a)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return meta
-}

@@ -3,11 +3,9 @@ package cluster
 import (
 	"cmp"
 	"maps"
-	"net/netip"
 	"slices"
 	"time"
 
-	"capnproto.org/go/capnp/v3"
 	"github.com/hashicorp/memberlist"
 )
 
@@ -16,55 +14,6 @@ type message struct {
 	decisions []*decision
 	copy      *announcement // announces a second process with the key of the receiver
 	goodbye   *goodbye
-}
-
-func (*message) size() capnp.ObjectSize { return capnp.ObjectSize{PointerCount: 3} }
-
-// code implements coded.
-func (m *message) code(x coder) {
-	list := x.list(0, len(m.decisions), (*decision)(nil).size(), maxDecisions, "expulsions")
-	if !x.writes {
-		m.decisions = make([]*decision, list.Len())
-	}
-	for i := range list.Len() {
-		if !x.writes {
-			m.decisions[i] = &decision{}
-		}
-		m.decisions[i].code(coder{list.Struct(i), x.writes, x.err})
-	}
-	if x.has(1, m.copy != nil) {
-		m.codeCopy(x.child(1, capnp.ObjectSize{PointerCount: 3}))
-	}
-	if x.has(2, m.goodbye != nil) {
-		if !x.writes {
-			m.goodbye = &goodbye{}
-		}
-		m.goodbye.code(x.child(2, m.goodbye.size()))
-	}
-}
-
-func (m *message) codeCopy(x coder) {
-	var name, gossip string
-	var meta []byte
-	var err error
-	if x.writes {
-		name, gossip = m.copy.name, m.copy.gossip.String()
-		meta, err = encode(m.copy)
-	}
-	x.text(0, &name)
-	x.text(1, &gossip)
-	x.data(2, &meta)
-	if !x.writes {
-		at, _ := netip.ParseAddrPort(gossip) // decodeAnnouncement refuses an invalid one.
-		m.copy, err = decodeAnnouncement(name, at, meta)
-	}
-	x.note(err)
-}
-
-// decodeMessage reads a Message from any sender. It verifies no signature, and keeps nothing of b.
-func decodeMessage(b []byte) (*message, error) {
-	m := &message{}
-	return m, decode(b, m, maxDecisions*1024)
 }
 
 // receive handles a message from another member.
@@ -98,16 +47,12 @@ func (n *Node) encodeDecisions(g *goodbye) []byte {
 	if len(m.decisions) == 0 && g == nil {
 		return nil
 	}
-	return n.encode(&m)
+	return m.encode()
 }
 
-// encode returns a message as it is sent. It only fails for contents that this node should not have.
-func (n *Node) encode(m coded) []byte {
-	b, err := encode(m)
-	if err != nil {
-		n.logger.Error("cluster: cannot encode a message", "err", err)
-	}
-	return b
+// broadcast queues a message for all other members. The caller must not hold mu, which the queue takes.
+func (n *Node) broadcast(subject string, m message) {
+	n.broadcasts.QueueBroadcast(&broadcast{subject, m.encode()})
 }
 
 // broadcast is an encoded message in the queue for other members. A newer one about the same subject replaces it.

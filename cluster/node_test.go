@@ -315,7 +315,7 @@ func TestFormerRunFound(t *testing.T) {
 			defer alice.stop()
 			run := func(port uint16, seq uint64) *memberlist.Node {
 				at := netip.AddrPortFrom(loopback.Addr(), port)
-				peer := &memberlist.Node{Name: "bob", Addr: at.Addr().AsSlice(), Port: port, Meta: encoded(t, bob.says("bob", at, seq))}
+				peer := &memberlist.Node{Name: "bob", Addr: at.Addr().AsSlice(), Port: port, Meta: bob.says("bob", at, seq).encode()}
 				if err := alice.admit(peer); err != nil {
 					t.Fatal(err)
 				}

@@ -41,12 +41,9 @@ func TestDecisionsRestoredOutOfOrder(t *testing.T) {
 		{"clock set back", now.Add(2 * maxClockAhead)},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			saved, err := encode(&message{decisions: []*decision{
+			saved := (&message{decisions: []*decision{
 				bob.decides(carol.id, false, now), carol.decides(mallory.id, false, tt.byCarol),
-			}})
-			if err != nil {
-				t.Fatal(err)
-			}
+			}}).encode()
 			cfg := configOf("alice")
 			cfg.Decisions = saved
 			if got := start(t, cfg).Expelled(); len(got) != 2 {
@@ -60,12 +57,9 @@ func TestDecisionsRestoredOutOfOrder(t *testing.T) {
 func TestDecisionsOutOfOrder(t *testing.T) {
 	bob, carol, mallory := newTestIdentity("bob"), newTestIdentity("carol"), newTestIdentity("mallory")
 	now := time.Now()
-	b, err := encode(&message{decisions: []*decision{
+	b := (&message{decisions: []*decision{
 		bob.decides(carol.id, false, now), carol.decides(mallory.id, false, now.Add(-time.Minute)),
-	}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	}}).encode()
 	alice := start(t, configOf("alice"))
 	alice.receive(b)
 	if got := alice.Expelled(); len(got) != 2 {

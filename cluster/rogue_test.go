@@ -84,7 +84,7 @@ func TestAnnouncementRefused(t *testing.T) {
 			cfg.Seq, cfg.Addresses, cfg.Join = 5, []string{"tcp!127.0.0.1:4711"}, []string{alice.GossipAddr()}
 			start(t, cfg)
 			alice.sees("join " + string(bob.id))
-			r := newRogue(t, tt.member, func(at netip.AddrPort) []byte { return encoded(t, tt.says(at)) })
+			r := newRogue(t, tt.member, func(at netip.AddrPort) []byte { return tt.says(at).encode() })
 			if got := r.meets(alice); got[tt.want] != 1 || len(got) != 1 {
 				t.Errorf("refused %v, want one %v", got, tt.want)
 			}
@@ -114,7 +114,7 @@ func forge(of, signer testIdentity, name string, at netip.AddrPort, seq uint64) 
 func TestAnnouncementAccepted(t *testing.T) {
 	alice, mallory := start(t, configOf("alice")), newTestIdentity("mallory")
 	r := newRogue(t, "mallory", func(at netip.AddrPort) []byte {
-		return encoded(t, mallory.says("mallory", at, 1, "tcp!127.0.0.1:6666"))
+		return mallory.says("mallory", at, 1, "tcp!127.0.0.1:6666").encode()
 	})
 	if got := r.meets(alice); len(got) != 0 {
 		t.Errorf("refused %v", got)

@@ -121,7 +121,7 @@ func (n *Node) checkAnnouncement() error {
 	if err := n.self.verify(); err != nil {
 		return &ConfigError{"Sign", fmt.Sprintf("it does not sign for %s: %v", n.id, err)}
 	}
-	if size := len(n.encode(n.self)); size > maxMetadataBytes { // memberlist would panic.
+	if size := len(n.self.encode()); size > maxMetadataBytes { // memberlist would panic.
 		return &ConfigError{"Addresses", fmt.Sprintf(
 			"the announcement takes %d bytes and gossip carries %d: use fewer or shorter addresses", size, maxMetadataBytes)}
 	}

@@ -25,10 +25,7 @@ func TestSameBytes(t *testing.T) {
 		},
 		goodbye: &goodbye{vat: key, seq: 9, signature: bytes.Repeat([]byte{3}, 64)},
 	}
-	b, err := encode(m)
-	if err != nil {
-		t.Fatal(err)
-	}
+	b := m.encode()
 	if got, want := fmt.Sprintf("%x", sha256.Sum256(b)), "dbb1e837c753cdc90695a86f84a3bb0200d0ac90ef71353361c6544468ba29ef"; got != want {
 		t.Errorf("the message has the hash %s, want %s", got, want)
 	}
