@@ -31,44 +31,22 @@ func Ready[C ref.Kind](ctx context.Context, x C) error {
 		}
 		return errors.New("the reference is null, or was released")
 	}
-	for {
-		now, changed := live.get()
+	var now Connection
+	for now = range live.changes(ctx) {
 		if now.Err == nil {
 			return nil
 		}
-		select {
-		case <-changed:
-		case <-live.ended:
-			now, _ = live.get()
-			return fmt.Errorf("waiting for %q: %w", live.name, now.Err)
-		case <-ctx.Done():
-			return fmt.Errorf("waiting for %q: %w (%w)", live.name, context.Cause(ctx), now.Err)
-		}
 	}
+	if ctx.Err() != nil {
+		return fmt.Errorf("waiting for %q: %w (%w)", live.name, context.Cause(ctx), now.Err)
+	}
+	return fmt.Errorf("waiting for %q: %w", live.name, now.Err)
 }
 
 // Connections yields the connection of a live reference, now and after each change, until ctx or the reference ends. If
 // the loop is slower than the changes, it only gets the latest. For any other reference it yields nothing.
 func Connections[C ref.Kind](ctx context.Context, x C) iter.Seq[Connection] {
-	return func(yield func(Connection) bool) {
-		for live := connectionOf(x); live != nil; {
-			now, changed := live.get()
-			if !yield(now) {
-				return
-			}
-			select {
-			case <-changed:
-			case <-live.ended:
-				select {
-				case <-changed: // The last change was not yielded yet.
-				default:
-					return
-				}
-			case <-ctx.Done():
-				return
-			}
-		}
-	}
+	return func(yield func(Connection) bool) { connectionOf(x).changes(ctx)(yield) }
 }
 
 // A connection has the current Connection of a live reference.
@@ -90,6 +68,27 @@ func (x *connection) get() (Connection, <-chan struct{}) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	return x.now, x.changed
+}
+
+// changes implements Connections. x may be nil.
+func (x *connection) changes(ctx context.Context) iter.Seq[Connection] {
+	return func(yield func(Connection) bool) {
+		for x != nil {
+			now, changed := x.get()
+			if !yield(now) {
+				return
+			}
+			select {
+			case <-changed:
+			case <-x.ended:
+				if _, latest := x.get(); latest == changed { // Otherwise the last change was not yielded yet.
+					return
+				}
+			case <-ctx.Done():
+				return
+			}
+		}
+	}
 }
 
 func (x *connection) set(now Connection) {

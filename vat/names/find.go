@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"math/rand/v2"
 	"time"
 
 	"capnproto.org/go/capnp/v3"
@@ -80,9 +81,10 @@ type finder struct {
 	balancer   *balancer // that the finder is part of, or nil
 
 	// These belong to run.
-	tried   Record    // a live record whose host was not found, or was lost at once
-	waiting time.Time // when calls began to wait
-	report  missing
+	tried    Record     // a live record whose host was not found, or was lost at once
+	waiting  time.Time  // when calls began to wait
+	isLogged bool       // the log says that the name is missing
+	level    slog.Level // of that line
 }
 
 func (f *finder) set(now Connection) {
@@ -106,9 +108,7 @@ func (f *finder) run() {
 		case <-ctx.Done():
 		}
 	}()
-	f.waiting, f.report = time.Now(), missing{finder: f}
-	err := follow.Run(ctx, follow.Finder{Find: f.find, Wait: f.await, Longest: longestPause})
-	if err != nil {
+	if err := f.follow(ctx); err != nil {
 		f.set(Connection{Err: err})
 		f.relay.End(err)
 		return
@@ -116,20 +116,38 @@ func (f *finder) run() {
 	f.set(Connection{Err: errUnused})
 }
 
-const longestPause = 5 * time.Second
+// Pauses between two look-ups. They double, and vary by half.
+const firstPause, longestPause = 10 * time.Millisecond, 5 * time.Second
 
-// find implements follow.Finder.
-func (f *finder) find(ctx context.Context) (follow.Host, error) {
-	h, err := f.lookup(ctx)
-	if err != nil {
-		f.set(Connection{Err: err})
-		if _, isFinal := errors.AsType[*follow.Final](err); !isFinal && ctx.Err() == nil {
-			f.report.note(time.Since(f.waiting), err)
+// settled is how long a host has to be there so that the next one is looked for at once. Otherwise the next one may be broken, too.
+const settled = time.Second
+
+// follow sends the calls to one host after the other. It returns nil when ctx ends, or the error after which there will be no host any more.
+func (f *finder) follow(ctx context.Context) error {
+	f.waiting = time.Now()
+	for pause := firstPause; ctx.Err() == nil; {
+		host, err := f.lookup(ctx)
+		if final, isFinal := errors.AsType[*follow.Final](err); isFinal {
+			return final.Err
 		}
-		return nil, err
+		found := time.Now()
+		if err == nil {
+			f.logFound(host.HolderName)
+			err = f.use(ctx, host)
+		} else if ctx.Err() == nil {
+			f.logMissing(err)
+		}
+		f.set(Connection{Err: err})
+		switch {
+		case time.Since(found) > settled:
+			f.tried, f.waiting, pause = Record{}, time.Now(), firstPause
+		case f.await(ctx, pause/2+rand.N(pause)):
+			pause = firstPause // The first look-up may still use the old session.
+		default:
+			pause = min(2*pause, longestPause)
+		}
 	}
-	f.report.end(h.HolderName)
-	return &host{f, h, time.Now()}, nil
+	return nil
 }
 
 // open returns the directory. The caller must release it.
@@ -159,27 +177,17 @@ func (f *finder) lookup(ctx context.Context) (*offer, error) {
 	return &h, nil
 }
 
-// A host implements follow.Host.
-type host struct {
-	*finder
-	*offer
-	found time.Time
-}
-
-// Serve implements follow.Host. If there is a better host before this one stops, it returns that one.
-func (h *host) Serve(ctx context.Context) (follow.Host, error) {
-	h.set(Connection{Nodes: []string{h.HolderName}}) // before the host gets a call
-	h.relay.Connect(h.cap.AddRef())
-	better, err := h.untilLost(ctx)
-	go h.leave(h.relay.Hold())
-	if better != nil {
-		return &host{h.finder, better, h.found}, nil
+// use sends the calls to host, and then to each better member of its group. When the last one stops or is lost, use holds the
+// calls, and returns the reason. It takes ownership of host.
+func (f *finder) use(ctx context.Context, host *offer) (why error) {
+	for host != nil {
+		f.set(Connection{Nodes: []string{host.HolderName}}) // before the host gets a call
+		f.relay.Connect(host.cap.AddRef())
+		former := host
+		host, why = f.untilLost(ctx, host)
+		go f.leave(former, f.relay.Hold())
 	}
-	h.set(Connection{Err: err})
-	if time.Since(h.found) > follow.Settled {
-		h.tried, h.waiting = Record{}, time.Now()
-	}
-	return nil, err
+	return why
 }
 
 // longestLeave is how long a former host may take to finish its calls. A node that stops usually waits a shorter time,
@@ -187,8 +195,8 @@ func (h *host) Serve(ctx context.Context) (follow.Host, error) {
 const longestLeave = time.Minute
 
 // leave releases h when all calls on it have arrived, or after longestLeave. last is the client to which the relay sent them.
-func (h *host) leave(last capnp.Client) {
-	ctx, cancel := context.WithTimeout(h.vat.Context(), longestLeave) // An object that is busy does not hold up Vat.Shutdown.
+func (f *finder) leave(h *offer, last capnp.Client) {
+	ctx, cancel := context.WithTimeout(f.vat.Context(), longestLeave) // An object that is busy does not hold up Vat.Shutdown.
 	defer cancel()
 	follow.Arrived(ctx, last)
 	h.release()
@@ -196,17 +204,17 @@ func (h *host) leave(last capnp.Client) {
 
 // untilLost waits until h stops or is lost, and returns the reason. If h is a member of a group, untilLost may instead
 // return another member that the vat should use from now on.
-func (h *host) untilLost(ctx context.Context) (*offer, error) {
+func (f *finder) untilLost(ctx context.Context, h *offer) (*offer, error) {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	var stopping <-chan error // nil if the host does not report that it stops
 	if h.host.IsValid() {
-		stopping = h.vat.Watch(ctx, h.host)
+		stopping = f.vat.Watch(ctx, h.host)
 	}
-	lost := h.vat.Watch(ctx, h.cap)
+	lost := f.vat.Watch(ctx, h.cap)
 	better := make(chan *offer)
 	if h.isShared() {
-		go h.findBetter(ctx, h.Holder, better)
+		go f.findBetter(ctx, h.Holder, better)
 	}
 	var err error
 	select {
@@ -262,8 +270,10 @@ func (f *finder) awaitBetter(ctx context.Context, now transport.VatID) *offer {
 	return nil
 }
 
-// await implements follow.Finder. It returns when another host has published the name, or the node of the last host is back.
-func (f *finder) await(ctx context.Context, _ error) {
+// await waits for a pause. It returns true as soon as another host has published the name, or the node of the last host is back.
+func (f *finder) await(ctx context.Context, pause time.Duration) (hasChanged bool) {
+	ctx, cancel := context.WithTimeout(ctx, pause)
+	defer cancel()
 	d := f.open()
 	defer d.Release()
 	for r, err := range watchTurn(ctx, d, f.name, f.turn) {
@@ -274,10 +284,11 @@ func (f *finder) await(ctx context.Context, _ error) {
 			f.tried = Record{} // If the name comes back, its host may be back, too.
 		} else if r != f.tried {
 			f.tried = r
-			return
+			return true
 		}
 	}
 	<-ctx.Done()
+	return false
 }
 
 // A name that is not found is logged twice. The first line is only information, because a host may take that long to restart.
@@ -286,30 +297,23 @@ const (
 	warnAfter = 30 * time.Second
 )
 
-// missing logs that a name is not found.
-type missing struct {
-	finder  *finder
-	isNoted bool       // there is a line in the log
-	level   slog.Level // of that line
-}
-
-// note logs that the name has not been found for some time, and why.
-func (m *missing) note(waited time.Duration, why error) {
-	level := slog.LevelInfo
+// logMissing logs that the name has not been found for some time, and why.
+func (f *finder) logMissing(why error) {
+	waited, level := time.Since(f.waiting), slog.LevelInfo
 	if waited >= warnAfter {
 		level = slog.LevelWarn
 	}
-	if waited < logAfter || m.isNoted && m.level == level {
+	if waited < logAfter || f.isLogged && f.level == level {
 		return
 	}
-	m.isNoted, m.level = true, level
-	m.finder.vat.Logger().Log(context.Background(), level, "nothing found under a name, calls wait", "name", m.finder.name, "err", why)
+	f.isLogged, f.level = true, level
+	f.vat.Logger().Log(context.Background(), level, "nothing found under a name, calls wait", "name", f.name, "err", why)
 }
 
-// end logs where the name was found, if the log says that it was missing.
-func (m *missing) end(node string) {
-	if m.isNoted {
-		m.isNoted = false
-		m.finder.vat.Logger().Info("name found", "name", m.finder.name, "node", node)
+// logFound logs where the name was found, if the log says that it was missing.
+func (f *finder) logFound(node string) {
+	if f.isLogged {
+		f.isLogged = false
+		f.vat.Logger().Info("name found", "name", f.name, "node", node)
 	}
 }

@@ -410,7 +410,7 @@ func TestFinderLeavesSilentHost(t *testing.T) {
 		left := make(chan struct{})
 		go func() {
 			defer close(left)
-			(&host{finder: &finder{vat: tc.nodes["client"].vat}, offer: &offer{}}).leave(silent)
+			(&finder{vat: tc.nodes["client"].vat}).leave(&offer{}, silent)
 		}()
 		select {
 		case <-left:

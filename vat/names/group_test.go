@@ -297,7 +297,7 @@ func TestGroupSilentMembers(t *testing.T) {
 			tc.join(at, newGuestbook(), InGroup())
 		}
 		client := tc.nodes["client"].registry
-		choices := client.known(t.Context(), "book", client.cfg.ID, 0)
+		choices := client.known(t.Context(), query{name: "book", client: client.cfg.ID})
 		for _, silent := range choices[:3] {
 			tc.memory.Link(silent.Holder, client.cfg.ID).Hold()
 		}

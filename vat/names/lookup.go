@@ -84,7 +84,7 @@ func (r *Registry) lookup(ctx context.Context, q query) (offer, error) {
 	}
 	// If a holder no longer has the name, get removes its record. The next attempt then finds another one.
 	for range 4 {
-		choices := r.known(ctx, q.name, q.client, q.turn)
+		choices := r.known(ctx, q)
 		isMissing := len(choices) == 0 || choices[0].State == Gone
 		switch {
 		case isMissing && r.cfg.HasLeft():
@@ -199,31 +199,36 @@ func (r *Registry) get(ctx context.Context, found Record, q query) (offer, error
 	return offer{}, nil
 }
 
-// known returns table.choices. If there are none, it first asks the members that have not told all their names yet. They answer only members.
-func (r *Registry) known(ctx context.Context, name string, client transport.VatID, turn uint16) []Record {
-	choices := func() []Record {
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		return r.table.choices(name, client, turn)
-	}
-	if known := choices(); len(known) > 0 || r.cfg.HasLeft() {
+// known is like choices. If there are none, it first asks the members that have not told all their names yet. They answer only members.
+func (r *Registry) known(ctx context.Context, q query) []Record {
+	if known := r.choices(q); len(known) > 0 || r.cfg.HasLeft() {
 		return known
 	}
-	r.askAll(ctx, func() bool { return len(choices()) > 0 })
-	return choices()
+	r.askAll(ctx, func() bool { return len(r.choices(q)) > 0 })
+	return r.choices(q)
+}
+
+// choices returns the records from which the client can get the object, the best one first.
+func (r *Registry) choices(q query) []Record {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.table.choices(q.name, q.client, q.turn)
 }
 
 // Describe returns the record of a name. Its state is Absent if there is no such name. For a group, it is the record of the
 // member that Lookup chooses for this node.
 func (r *Registry) Describe(ctx context.Context, name string) Record {
-	return r.describe(ctx, name, r.cfg.ID)
+	return r.describe(ctx, query{name: name, client: r.cfg.ID})
 }
 
-func (r *Registry) describe(ctx context.Context, name string, client transport.VatID) Record {
-	if choices := r.known(ctx, name, client, 0); len(choices) > 0 {
-		return r.named(choices[0])
+func (r *Registry) describe(ctx context.Context, q query) Record { return r.first(q, r.known(ctx, q)) }
+
+// first returns the first of choices as directories tell it, or an absent record.
+func (r *Registry) first(q query, choices []Record) Record {
+	if len(choices) == 0 {
+		return Record{Name: q.name}
 	}
-	return Record{Name: name}
+	return r.named(choices[0])
 }
 
 // List returns the records of all names, ordered by name.
@@ -263,16 +268,6 @@ func page(all []Record, after string) (records []Record, more bool) {
 
 // named returns a record with the member name of the holder.
 func (r *Registry) named(rec Record) Record {
-	if rec.State != Absent {
-		rec.HolderName = r.memberName(rec.Holder)
-	}
+	rec.HolderName = r.memberName(rec.Holder)
 	return rec
-}
-
-// changedLocked wakes the watches of a name, and clears the cache of list. The caller must hold mu.
-func (r *Registry) changedLocked(name string) {
-	r.listed = nil
-	for w := range r.watches[name] {
-		signal(w.changed)
-	}
 }

@@ -74,6 +74,8 @@ func (s directoryState) isReported() bool { return s >= directoryUnreachable }
 
 func (x *otherNode) isAlive() bool { return x.state != nodeDeparted }
 
+func (x *otherNode) names() []string { return slices.Collect(maps.Keys(x.records)) }
+
 // isCallable reports whether x is alive and may have a directory.
 func (x *otherNode) isCallable() bool { return x.isAlive() && x.directory != directoryMissing }
 
@@ -146,7 +148,7 @@ func (t *table) departed(id transport.VatID, how string, now time.Time) []string
 		return nil
 	}
 	x.state, x.departure, x.departed = nodeDeparted, how, now
-	return slices.Collect(maps.Keys(x.records))
+	return x.names()
 }
 
 // forgetDeparted removes a node that has been gone for Hold, and returns the names that it had.
@@ -156,7 +158,7 @@ func (t *table) forgetDeparted(id transport.VatID, now time.Time) []string {
 		return nil
 	}
 	delete(t.others, id)
-	return slices.Collect(maps.Keys(x.records))
+	return x.names()
 }
 
 // directories returns the other nodes that can be called.

@@ -76,9 +76,7 @@ func (r *Registry) askLocked(id transport.VatID) <-chan struct{} {
 func (r *Registry) send(id transport.VatID, o *outbox) {
 	pause := minPause
 	for {
-		r.mu.Lock()
-		m, ok := r.takeLocked(id, o)
-		r.mu.Unlock()
+		m, ok := r.take(id, o)
 		if !ok {
 			return
 		}
@@ -116,9 +114,11 @@ type message struct {
 	sent chan struct{}
 }
 
-// takeLocked empties the outbox. If there is nothing to send, or the member cannot be called, it removes the outbox and
-// returns false. The caller must hold mu.
-func (r *Registry) takeLocked(id transport.VatID, o *outbox) (message, bool) {
+// take empties the outbox. If there is nothing to send, or the member cannot be called, it removes the outbox and
+// returns false.
+func (r *Registry) take(id transport.VatID, o *outbox) (message, bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	m := message{ask: o.ask, sent: o.sent}
 	changed, all := o.changed, o.all
 	o.changed, o.all, o.ask, o.sent = map[string]bool{}, false, false, make(chan struct{})
@@ -239,7 +239,7 @@ func (r *Registry) ask(ctx context.Context, id transport.VatID) {
 	answered := r.askLocked(id)
 	r.mu.Unlock()
 	if answered != nil {
-		r.await(ctx, []<-chan struct{}{answered})
+		r.await(ctx, answered)
 	}
 }
 
@@ -253,11 +253,11 @@ func (r *Registry) tellAll(ctx context.Context, name string) {
 		}
 	}
 	r.mu.Unlock()
-	r.await(ctx, sent)
+	r.await(ctx, sent...)
 }
 
 // await waits until all channels are closed, for up to Patience.
-func (r *Registry) await(ctx context.Context, all []<-chan struct{}) {
+func (r *Registry) await(ctx context.Context, all ...<-chan struct{}) {
 	ctx, cancel := r.bounded(ctx)
 	defer cancel()
 	for _, c := range all {

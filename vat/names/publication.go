@@ -17,12 +17,12 @@ type publication struct {
 	registry *Registry
 	own      *ownName
 	stop     context.CancelFunc // ends the watch of the published capability
-	ended    chan struct{}      // closed when the publication has lost its name, for the reason in why
+	ended    chan struct{}      // closed when the publication has lost its name
+	why      string             // the reason; set before ended is closed
 
 	// Registry.mu guards what follows.
 	published capnp.Client
 	server    capnp.WeakClient // the one client that all callers of publish share
-	why       string
 }
 
 // publish publishes c under name, if all members agree. If publisher already has the name, publish replaces the
@@ -203,7 +203,7 @@ func (r *Registry) Publish(ctx context.Context, name string, c capnp.Client, opt
 
 // Withdraw withdraws a name that publisher has published at this node. It returns false if there is no such name.
 func (r *Registry) Withdraw(ctx context.Context, name string, publisher transport.VatID) (found bool, err error) {
-	known := r.known(ctx, name, publisher, 0)
+	known := r.known(ctx, query{name: name, client: publisher})
 	if len(known) == 0 {
 		return false, nil
 	}
@@ -254,9 +254,7 @@ func (r *Registry) hear(from transport.VatID, says directoryapi.News) error {
 	}
 	r.mu.Lock()
 	changed, conflicts, err := r.table.merge(from, n, uint64(time.Now().UnixNano()))
-	for _, name := range changed {
-		r.changedLocked(name)
-	}
+	r.changedLocked(changed...)
 	for _, c := range conflicts {
 		if !c.lost {
 			r.tellLocked(from, c.own.Name)

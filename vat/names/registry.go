@@ -146,9 +146,7 @@ func (r *Registry) Joined(id transport.VatID) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	known := r.table.joined(id)
-	for name := range r.table.others[id].records {
-		r.changedLocked(name)
-	}
+	r.changedLocked(r.table.others[id].names()...)
 	// Most members of a large cluster have nothing to tell or ask each other, and need no session.
 	if !known && len(r.table.own) == 0 && r.table.others[id].directory == directoryAnswers {
 		return
@@ -160,18 +158,14 @@ func (r *Registry) Joined(id transport.VatID) {
 func (r *Registry) Departed(id transport.VatID, how string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for _, name := range r.table.departed(id, fmt.Sprintf("node %s %s", r.display(id), how), time.Now()) {
-		r.changedLocked(name)
-	}
+	r.changedLocked(r.table.departed(id, fmt.Sprintf("node %s %s", r.display(id), how), time.Now())...)
 	if o := r.outboxes[id]; o != nil {
 		signal(o.woken)
 	}
 	time.AfterFunc(Hold, func() {
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		for _, name := range r.table.forgetDeparted(id, time.Now()) {
-			r.changedLocked(name)
-		}
+		r.changedLocked(r.table.forgetDeparted(id, time.Now())...)
 	})
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/vatwork/vatwork/transport/vatnet"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/internal/engine"
+	"github.com/vatwork/vatwork/vat/names/namesapi"
 	"github.com/vatwork/vatwork/vat/ref"
 )
 
@@ -25,19 +26,22 @@ type directoryServer struct {
 	client   capnp.WeakClient
 }
 
-// The interface ids of Directory, Peer and Publication.
-var (
-	ofDirectory   = idOf(directoryapi.DirectoryMethods(nil, nil))
-	ofPeer        = idOf(directoryapi.PeerMethods(nil, nil))
-	ofPublication = idOf(directoryapi.PublicationMethods(nil, nil))
-)
-
-// idOf returns the id of the interface with these methods. Those that it inherits come first.
-func idOf(methods []ref.Method) uint64 { return methods[len(methods)-1].InterfaceID }
+// ownNames are names that only one vat finds.
+type ownNames struct {
+	find   func(ctx context.Context, name string) (capnp.Client, error) // nil if there are none
+	areAll bool                                                         // the vat finds no other names
+}
 
 // BootstrapFor returns the directory for a peer. Use it as vat.Config.BootstrapFor. It does not block.
 func (r *Registry) BootstrapFor(peer transport.VatID) capnp.Client {
 	return r.bootstrap(peer, ownNames{})
+}
+
+// BootstrapForOutsider returns the directory for a vat that is not in the cluster. The vat gets what find returns for a name. If that is null, it gets
+// what the cluster has under the name, unless isConfined is set. A confined vat can't list or publish names either. When this node stops, the vat's
+// live references move to another node, like all others. BootstrapForOutsider does not block.
+func (r *Registry) BootstrapForOutsider(peer transport.VatID, isConfined bool, find func(ctx context.Context, name string) (capnp.Client, error)) capnp.Client {
+	return r.bootstrap(peer, ownNames{find, isConfined})
 }
 
 func (r *Registry) bootstrap(peer transport.VatID, own ownNames) capnp.Client {
@@ -51,7 +55,7 @@ func (r *Registry) bootstrap(peer transport.VatID, own ownNames) capnp.Client {
 	s := &directoryServer{registry: r, peer: peer, own: own}
 	methods := directoryapi.PeerMethods(nil, s)
 	if own.areAll {
-		methods = forOutsiders(methods)
+		methods = slices.DeleteFunc(methods, func(m server.Method) bool { return m.MethodName != "lookup" && m.MethodName != "identify" })
 	}
 	// A client that is not a member watches the directory, and moves to another node when this one stops.
 	methods = vatnet.Watched_Methods(methods, r.hostServer)
@@ -120,12 +124,12 @@ func (r *Registry) guarded(peer transport.VatID, methods []server.Method) []serv
 				}
 			}()
 			switch m.InterfaceID {
-			case ofPeer:
+			case namesapi.Peer_TypeID:
 				// A node that has left the cluster may still call get, to find the next host for the calls that it forwards. It could also call lookup.
 				if err := r.checkMember(ctx, peer); err != nil && m.MethodName != "get" {
 					return err
 				}
-			case ofDirectory, ofPublication:
+			case namesapi.Directory_TypeID, namesapi.Publication_TypeID:
 				q := &r.waiting
 				if m.MethodName == "ended" {
 					q = &r.watching
@@ -200,9 +204,25 @@ func (s *directoryServer) lookup(ctx context.Context, q query) (offer, error) {
 	return o, err
 }
 
+// lookupOwn returns an offer for what find has returned, and takes ownership of it. This node counts as the holder of all such names.
+func (s *directoryServer) lookupOwn(q query, object capnp.Client) (offer, error) {
+	defer object.Release()
+	r := s.registry
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !r.host.IsValid() {
+		return offer{}, errClosing
+	}
+	o := offer{Record: Record{Name: q.name, State: Live, Holder: r.cfg.ID, Publisher: r.cfg.ID}, cap: object.AddRef()}
+	if q.isLive {
+		o.host = r.host.AddRef()
+	}
+	return o, nil
+}
+
 // Describe implements directoryapi.DirectoryServer.
 func (s *directoryServer) Describe(ctx context.Context, name string) (directoryapi.Entry, error) {
-	return s.registry.describe(ctx, name, s.peer).entry(), ctx.Err()
+	return s.registry.describe(ctx, query{name: name, client: s.peer}).entry(), ctx.Err()
 }
 
 // List implements directoryapi.DirectoryServer.
@@ -212,17 +232,6 @@ func (s *directoryServer) List(ctx context.Context, after string) (entries []dir
 		entries = append(entries, s.registry.named(r).entry())
 	}
 	return entries, more, ctx.Err()
-}
-
-// Watch implements directoryapi.DirectoryServer.
-func (s *directoryServer) Watch(ctx context.Context, name string, watcher directoryapi.Watcher, turn uint16) (directoryapi.Watch, error) {
-	w, err := s.registry.watch(name, turn, watcher, s.peer)
-	if err != nil {
-		return directoryapi.Watch{}, err
-	}
-	x := directoryapi.NewWatch(w)
-	context.AfterFunc(ctx, x.Release) // Then w ends with the last reference of the caller.
-	return x, nil
 }
 
 // Identify implements directoryapi.DirectoryServer.
@@ -262,48 +271,8 @@ func (p *publication) Withdraw(ctx context.Context) error {
 func (p *publication) Ended(ctx context.Context) (why string, err error) {
 	select {
 	case <-p.ended:
+		return p.why, nil
 	case <-ctx.Done():
 		return "", fmt.Errorf("the publication has not ended: %w", ctx.Err())
 	}
-	p.registry.mu.Lock()
-	defer p.registry.mu.Unlock()
-	return p.why, nil
-}
-
-// ownNames are names that only one vat finds.
-type ownNames struct {
-	find   func(ctx context.Context, name string) (capnp.Client, error) // nil if there are none
-	areAll bool                                                         // the vat finds no other names
-}
-
-// BootstrapForOutsider returns the directory for a vat that is not in the cluster. The vat gets what find returns for a name. If that is null, it gets
-// what the cluster has under the name, unless isConfined is set. A confined vat can't list or publish names either. When this node stops, the vat's
-// live references move to another node, like all others. BootstrapForOutsider does not block.
-func (r *Registry) BootstrapForOutsider(peer transport.VatID, isConfined bool, find func(ctx context.Context, name string) (capnp.Client, error)) capnp.Client {
-	return r.bootstrap(peer, ownNames{find, isConfined})
-}
-
-// forOutsiders returns the methods that work without access to the names of the cluster.
-func forOutsiders(all []server.Method) []server.Method {
-	return slices.DeleteFunc(all, func(m server.Method) bool {
-		return m.InterfaceID != ofDirectory || m.MethodName != "lookup" && m.MethodName != "identify"
-	})
-}
-
-// lookupOwn returns what find has returned. This node counts as the holder of all such names.
-func (s *directoryServer) lookupOwn(q query, object capnp.Client) (offer, error) {
-	r := s.registry
-	r.mu.Lock()
-	host := r.host.AddRef()
-	r.mu.Unlock()
-	o := offer{Record{Name: q.name, State: Live, Holder: r.cfg.ID, Publisher: r.cfg.ID}, object, host}
-	if !host.IsValid() {
-		o.release()
-		return offer{}, errClosing
-	}
-	if !q.isLive {
-		host.Release()
-		o.host = capnp.Client{}
-	}
-	return o, nil
 }

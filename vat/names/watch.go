@@ -4,93 +4,85 @@ import (
 	"context"
 
 	"github.com/vatwork/vatwork/internal/directoryapi"
-	"github.com/vatwork/vatwork/transport"
 )
 
-// watch tells a watcher about changes of one name. It implements directoryapi.WatchServer.
+// A watch tells a watcher about changes of one name. It implements directoryapi.WatchServer.
 type watch struct {
-	registry *Registry
-	peer     transport.VatID // the vat that watches
-	name     string
-	turn     uint16 // see lookup in names.capnp
-	watcher  directoryapi.Watcher
-	changed  chan struct{} // capacity 1: the name has changed
-	ctx      context.Context
-	stop     context.CancelFunc
-	leave    func() // see quota
+	changed chan struct{} // capacity 1: the name has changed
+	stop    context.CancelFunc
 }
 
-// watch starts a watch for a vat. It takes ownership of watcher.
-func (r *Registry) watch(name string, turn uint16, watcher directoryapi.Watcher, peer transport.VatID) (w *watch, err error) {
-	defer func() {
-		if err != nil {
-			watcher.Release()
-		}
-	}()
-	if err := checkName(name); err != nil {
+// Shutdown implements server.Shutdowner. It ends the watch when the last reference to it is released.
+func (w *watch) Shutdown() { w.stop() }
+
+// Watch implements directoryapi.DirectoryServer.
+func (s *directoryServer) Watch(ctx context.Context, name string, watcher directoryapi.Watcher, turn uint16) (directoryapi.Watch, error) {
+	w, err := s.registry.startWatch(query{name: name, turn: turn, client: s.peer}, watcher)
+	if err != nil {
+		watcher.Release()
+		return directoryapi.Watch{}, err
+	}
+	x := directoryapi.NewWatch(w)
+	context.AfterFunc(ctx, x.Release) // Then w ends with the last reference of the caller.
+	return x, nil
+}
+
+// startWatch takes ownership of watcher, unless it fails.
+func (r *Registry) startWatch(q query, watcher directoryapi.Watcher) (*watch, error) {
+	if err := checkName(q.name); err != nil {
 		return nil, err
 	}
 	if !watcher.IsValid() {
-		return nil, failed("cannot watch %q: the watcher is null", name)
-	}
-	leave, err := r.watching.enter(peer)
-	if err != nil {
-		return nil, err
+		return nil, failed("cannot watch %q: the watcher is null", q.name)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.ctx.Err() != nil {
-		leave()
 		return nil, errClosing
 	}
-	w = &watch{registry: r, peer: peer, name: name, turn: turn, watcher: watcher, changed: make(chan struct{}, 1), leave: leave}
-	w.ctx, w.stop = context.WithCancel(r.ctx)
-	if r.watches[name] == nil {
-		r.watches[name] = map[*watch]bool{}
+	leave, err := r.watching.enter(q.client)
+	if err != nil {
+		return nil, err
 	}
-	r.watches[name][w] = true
-	r.spawnLocked(w.run)
+	ctx, stop := context.WithCancel(r.ctx)
+	w := &watch{changed: make(chan struct{}, 1), stop: stop}
+	if r.watches[q.name] == nil {
+		r.watches[q.name] = map[*watch]bool{}
+	}
+	r.watches[q.name][w] = true
+	r.spawnLocked(func() {
+		r.report(ctx, q, w.changed, watcher)
+		stop()
+		watcher.Release()
+		leave()
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		if delete(r.watches[q.name], w); len(r.watches[q.name]) == 0 {
+			delete(r.watches, q.name)
+		}
+	})
 	return w, nil
 }
 
-func (w *watch) run() {
-	defer w.end()
-	r := w.registry
-	r.known(w.ctx, w.name, w.peer, w.turn)
-	var last Record
-	for first := true; ; first = false {
-		r.mu.Lock()
-		now := Record{Name: w.name}
-		if choices := r.table.choices(w.name, w.peer, w.turn); len(choices) > 0 {
-			now = choices[0]
-		}
-		r.mu.Unlock()
-		if first || now != last {
-			if err := w.watcher.Changed(w.ctx, r.named(now).entry()); err != nil {
-				return
-			}
-			last = now
-		}
+// report calls watcher with the record of a name, now and after each change, until a call fails or ctx ends.
+func (r *Registry) report(ctx context.Context, q query, changed <-chan struct{}, watcher directoryapi.Watcher) {
+	now, last := r.describe(ctx, q), Record{}
+	for now == last || watcher.Changed(ctx, now.entry()) == nil {
 		select {
-		case <-w.changed:
-		case <-w.ctx.Done():
+		case <-changed:
+			now, last = r.first(q, r.choices(q)), now
+		case <-ctx.Done():
 			return
 		}
 	}
 }
 
-func (w *watch) end() {
-	w.stop()
-	w.watcher.Release()
-	w.leave()
-	r := w.registry
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	delete(r.watches[w.name], w)
-	if len(r.watches[w.name]) == 0 {
-		delete(r.watches, w.name)
+// changedLocked wakes the watches of some names, and clears the cache of list. The caller must hold mu.
+func (r *Registry) changedLocked(names ...string) {
+	for _, name := range names {
+		r.listed = nil
+		for w := range r.watches[name] {
+			signal(w.changed)
+		}
 	}
 }
-
-// Shutdown implements server.Shutdowner. It ends the watch when the last reference to it is released.
-func (w *watch) Shutdown() { w.stop() }
