@@ -3,6 +3,7 @@
 package quick
 
 import (
+	"cmp"
 	"os"
 	"syscall"
 	"time"
@@ -41,12 +42,13 @@ func (q *fastSocket) newBell() (bell, error) {
 		n, _ := syscall.EpollWait(b.epoll, make([]syscall.EpollEvent, 1), 0)
 		return n > 0
 	}
+	var refused error
 	if b.instance, err = b.file.SyscallConn(); err == nil {
 		err = sock.Control(func(fd uintptr) {
-			err = os.NewSyscallError("epoll_ctl", syscall.EpollCtl(epoll, syscall.EPOLL_CTL_ADD, int(fd), &syscall.EpollEvent{Events: syscall.EPOLLONESHOT}))
+			refused = syscall.EpollCtl(epoll, syscall.EPOLL_CTL_ADD, int(fd), &syscall.EpollEvent{Events: syscall.EPOLLONESHOT})
 		})
 	}
-	if err != nil {
+	if err := cmp.Or(err, os.NewSyscallError("epoll_ctl", refused)); err != nil {
 		b.file.Close()
 		return nil, err
 	}
