@@ -203,21 +203,18 @@ func (c Config) complete() (Config, datadir.Lists, error) {
 // makeAbsolute keeps the paths of c valid when the program changes directory. Package transport does the same for socket
 // paths.
 func (c *Config) makeAbsolute() error {
-	for _, p := range []struct {
-		setting string
-		path    *string
-	}{
-		{"{Data}", &c.Data}, {"{GossipKey}", &c.GossipKey}, {"{Allow}", &c.Allow}, {"{HTTPToken}", &c.HTTPToken},
-		{"{HTTPCert}", &c.HTTPCert}, {"{HTTPKey}", &c.HTTPKey}, {"{HTTPClientCA}", &c.HTTPClientCA},
+	for field, path := range map[string]*string{
+		"{Data}": &c.Data, "{GossipKey}": &c.GossipKey, "{Allow}": &c.Allow, "{HTTPToken}": &c.HTTPToken,
+		"{HTTPCert}": &c.HTTPCert, "{HTTPKey}": &c.HTTPKey, "{HTTPClientCA}": &c.HTTPClientCA,
 	} {
-		if *p.path == "" {
+		if *path == "" {
 			continue
 		}
-		absolute, err := filepath.Abs(*p.path)
+		absolute, err := filepath.Abs(*path)
 		if err != nil {
-			return setting.Errorf(p.setting+" %s: %w", *p.path, err)
+			return setting.Errorf(field+" %s: %w", *path, err)
 		}
-		*p.path = absolute
+		*path = absolute
 	}
 	return nil
 }
@@ -293,6 +290,8 @@ func (c *Config) validate() error {
 		}
 		if err != nil || host == "" {
 			bad("{Join} %s: want the host and port of a member's gossip, such as 127.0.0.1:7946", seed)
+		} else if ip := net.ParseIP(host); ip != nil {
+			found = append(found, c.checkLoopback("{Join}", seed, ip))
 		}
 	}
 	return setting.Join(append(found, c.validatePages())...)
@@ -326,8 +325,7 @@ func invalidAddress(field, address string, err error) error {
 	return setting.Errorf(field+" %s: %w", address, err)
 }
 
-// resolve returns an address to listen on with the IP address of its host. It refuses addresses that
-// other machines reach, unless a setting says who may connect.
+// resolve returns an address to listen on with the IP address of its host.
 func (c *Config) resolve(field, address string) (string, error) {
 	at, err := net.ResolveTCPAddr("tcp", address)
 	if err != nil {
@@ -336,11 +334,16 @@ func (c *Config) resolve(field, address string) (string, error) {
 	if at.IP == nil {
 		at.IP = net.IPv4zero
 	}
-	if !at.IP.IsLoopback() && c.GossipKey == "" && !c.Open {
-		return address, setting.Errorf(field+" %s is not loopback, and nodes on other machines need the same gossip key: "+
-			"give {GossipKey}, or {Open} to let any vat connect", address)
+	return at.String(), c.checkLoopback(field, address, at.IP)
+}
+
+// checkLoopback refuses an address beyond this machine, unless a setting says who may connect.
+func (c *Config) checkLoopback(field, address string, ip net.IP) error {
+	if ip.IsLoopback() || c.GossipKey != "" || c.Open {
+		return nil
 	}
-	return at.String(), nil
+	return setting.Errorf(field+" %s is not loopback, and nodes on other machines need the same gossip key: "+
+		"give {GossipKey}, or {Open} to let any vat connect", address)
 }
 
 // isLocal reports whether the node joins the other nodes of this user on this machine.

@@ -23,6 +23,14 @@ func TestListenBeyondLoopback(t *testing.T) {
 	}
 }
 
+// TestJoinBeyondLoopback only reads the settings. The keys of this user are of no use at other machines.
+func TestJoinBeyondLoopback(t *testing.T) {
+	err := Config{Name: "n", Data: "d", Join: []string{"192.0.2.1:7946"}}.Validate()
+	if want := "Config.Join 192.0.2.1:7946 is not loopback"; err == nil || !strings.Contains(err.Error(), want) {
+		t.Errorf("Validate() = %v, want %q", err, want)
+	}
+}
+
 // TestUserKeyFolderWritable lets others write to the folder of the gossip key that a node uses by
 // default.
 func TestUserKeyFolderWritable(t *testing.T) {
