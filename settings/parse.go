@@ -70,13 +70,7 @@ func parse(args []string, own *flag.FlagSet, defaults vatwork.Config, stdout, st
 		fmt.Fprintln(stdout, "ok")
 		return vatwork.Config{}, exitOK
 	}
-	return cfg, parseRest(own, flags.Args())
-}
-
-// parseRest marks the flags of the program as parsed, with args as the remaining arguments.
-func parseRest(own *flag.FlagSet, args []string) (code int) {
-	if err := own.Parse(append([]string{"--"}, args...)); err != nil {
-		panic(err) // There are no flags to parse.
-	}
-	return goOn
+	// This marks the flags of the program as parsed, and gives it the other arguments. It can't fail, because there are no flags.
+	_ = own.Parse(append([]string{"--"}, flags.Args()...))
+	return cfg, goOn
 }

@@ -38,7 +38,7 @@ func (s *Settings) read(environment []string) (others []ignored, err error) {
 	}
 	file, err := readFile(s.path)
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("--config %s: %w", s.path, err)
 	}
 	var wrong []error
 	s.flags.VisitAll(func(f *pflag.Flag) {
@@ -113,30 +113,27 @@ func (s *Settings) checkFile() error {
 // maxBytes is the size of the largest file of settings.
 const maxBytes = 1 << 20
 
-func readFile(path string) (map[string]any, error) {
+// readFile returns the settings in the file at path, or none if path is empty.
+func readFile(path string) (values map[string]any, err error) {
 	if path == "" {
 		return nil, nil
 	}
-	values := map[string]any{}
 	f, err := os.Open(path)
 	if err != nil {
-		return nil, fmt.Errorf("--config %s: %w", path, err)
+		return nil, err
 	}
 	defer f.Close()
 	text, err := io.ReadAll(io.LimitReader(f, maxBytes+1)) // it may be a pipe
-	if err == nil && len(text) > maxBytes {
-		err = fmt.Errorf("it is larger than %d bytes", maxBytes)
-	}
-	if err == nil {
-		text, err = textfile.Decode(text)
-	}
-	if err == nil {
-		_, err = toml.Decode(string(text), &values)
-	}
 	if err != nil {
-		return nil, fmt.Errorf("--config %s: %w", path, err)
+		return nil, err
 	}
-	return values, nil
+	if len(text) > maxBytes {
+		return nil, fmt.Errorf("it is larger than %d bytes", maxBytes)
+	}
+	if text, err = textfile.Decode(text); err == nil {
+		err = toml.Unmarshal(text, &values)
+	}
+	return values, err
 }
 
 // set sets a flag to a value of TOML.
