@@ -45,7 +45,7 @@ func (n *Node) tryAddresses(lists datadir.Lists, isRunning bool) (err error) {
 	} else if err == nil {
 		addresses = n.network.Addrs()
 	}
-	if err := n.member.Check(n.cfg.Listen, addresses); isWrong(err) {
+	if err := n.member.Check(addresses); isWrong(err) {
 		return err
 	}
 	return nil

@@ -145,15 +145,7 @@ func Dial(ctx context.Context, cfg ClientConfig) (_ *Client, err error) {
 		return nil, errors.Join(err, network.Close(), c.calls.Close())
 	}
 	c.key = cfg.lockKey()
-	err = untilOne(ctx, len(c.nodes), func(ctx context.Context, i int) error {
-		if err := c.ask(i); err != nil {
-			return err
-		}
-		if err := c.check(ctx); err != nil {
-			return fmt.Errorf("%s: %w", c.nodes[i], err)
-		}
-		return nil
-	})
+	err = untilOne(ctx, len(c.nodes), c.try)
 	if err != nil && cfg.Data != "" {
 		return nil, errors.Join(fmt.Errorf("vatwork: %w", err), c.Close())
 	}
@@ -224,8 +216,11 @@ func (c *ClientConfig) lockKey() *os.File {
 func untilOne(ctx context.Context, n int, attempt func(ctx context.Context, i int) error) error {
 	var failed []error
 	for i := range n {
-		ctx, cancel := shareOf(ctx, n-i)
-		err := attempt(ctx, i)
+		share, cancel := ctx, func() {}
+		if deadline, ok := ctx.Deadline(); ok {
+			share, cancel = context.WithTimeout(ctx, time.Until(deadline)/time.Duration(n-i))
+		}
+		err := attempt(share, i)
 		cancel()
 		if err == nil {
 			return nil
@@ -233,14 +228,6 @@ func untilOne(ctx context.Context, n int, attempt func(ctx context.Context, i in
 		failed = append(failed, err)
 	}
 	return errors.Join(failed...)
-}
-
-// shareOf returns a context for the first of left attempts.
-func shareOf(ctx context.Context, left int) (context.Context, context.CancelFunc) {
-	if deadline, ok := ctx.Deadline(); ok {
-		return context.WithTimeout(ctx, time.Until(deadline)/time.Duration(left))
-	}
-	return context.WithCancel(ctx)
 }
 
 // explainDial adds to err what to do if nodes have refused the client.
@@ -277,21 +264,23 @@ func parseNodes(texts []string) ([]directoryNode, error) {
 	return nodes, nil
 }
 
-// check returns nil if the selected node answers.
-func (c *Client) check(ctx context.Context) error {
+// try selects a node, and returns nil if it answers.
+func (c *Client) try(ctx context.Context, i int) error {
+	c.mu.Lock()
+	err := c.askLocked(i)
+	c.mu.Unlock()
+	if err != nil {
+		return err
+	}
 	d := c.Directory()
 	defer d.Release()
-	return membership.Identify(ctx, d)
+	if err := membership.Identify(ctx, d); err != nil {
+		return fmt.Errorf("%s: %w", c.nodes[i], err)
+	}
+	return nil
 }
 
-// ask selects the node that the client asks for names.
-func (c *Client) ask(i int) error {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.askLocked(i)
-}
-
-// askLocked is ask with mu held. After an error, calls on the directory fail with that error.
+// askLocked selects the node that the client asks for names. After an error, calls on the directory fail with that error.
 func (c *Client) askLocked(i int) error {
 	c.directory.Release()
 	c.asked = i
@@ -369,8 +358,12 @@ func (n localNode) String() string { return "the node of " + n.folder }
 
 // directoryOf returns the directory of the node, after it has set the metadata of all later calls. The caller must release it.
 func (n localNode) directoryOf(v *vat.Vat, node control.Control) (names.Directory, error) {
-	if len(n.metadata) > 0 {
-		if err := node.SetMetadata(context.Background(), pairsOf(n.metadata)); err != nil {
+	var pairs []string
+	for key, value := range n.metadata {
+		pairs = append(pairs, key, value)
+	}
+	if len(pairs) > 0 {
+		if err := node.SetMetadata(context.Background(), pairs); err != nil {
 			return names.Directory{}, err
 		}
 	}
@@ -378,14 +371,6 @@ func (n localNode) directoryOf(v *vat.Vat, node control.Control) (names.Director
 	defer found.Release()
 	_, err := wait()
 	return names.Directory(vat.ToClient(v, found)), err
-}
-
-// pairsOf returns alternating keys and values.
-func pairsOf(metadata map[string]string) (pairs []string) {
-	for key, value := range metadata {
-		pairs = append(pairs, key, value)
-	}
-	return pairs
 }
 
 // addMetadata returns a hook that gives calls metadata.

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"capnproto.org/go/capnp/v3"
-	"capnproto.org/go/capnp/v3/exc"
 	"capnproto.org/go/capnp/v3/server"
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -55,23 +54,20 @@ type Node struct {
 	page     *page.Page
 	checks   *health.Checks
 	metrics  *prometheus.Registry
+	door     *guests.Door
 
 	ctx        context.Context
 	stop       context.CancelCauseFunc // ends ctx
-	isStopping atomic.Bool             // set when Close begins
+	isStopping atomic.Bool             // set after the functions of BeforeStop
 	tasks      sync.WaitGroup
-	failed     chan error // gets the error of a part that has failed
+	failed     chan error   // gets the error of a part that has failed
+	close      func() error // shutDown, once
 
-	beforeStop stopFuncs
-	outsiders  outsiders
-	door       *guests.Door
-
-	exposing sync.Mutex // guards exposed
-	exposed  map[string]capnp.Client
-
-	closing  sync.Once
-	closed   chan struct{} // closed when Close has finished
-	closeErr error
+	mu           sync.Mutex // guards the fields below. Turns of the vat take it, so nothing waits while it is held
+	beforeStop   []func(context.Context)
+	hasBegunStop bool                    // beforeStop is being called, or was
+	exposed      map[string]capnp.Client // see Expose
+	forOutsiders map[string]findFunc     // see PublishFor
 }
 
 // Start starts a node. ctx applies only to Start. The caller must close the node, with Run or Close.
@@ -83,9 +79,11 @@ func Start(ctx context.Context, cfg Config) (_ *Node, err error) {
 		return nil, cfg.explain(err)
 	}
 	n := &Node{
-		cfg: cfg, log: cfg.Logger, started: time.Now(), failed: make(chan error, 2), closed: make(chan struct{}), metrics: prometheus.NewRegistry(),
+		cfg: cfg, log: cfg.Logger, started: time.Now(), failed: make(chan error, 1), metrics: prometheus.NewRegistry(),
+		door:    guests.NewDoor(cmp.Or(cfg.Limits.Sessions, vat.DefaultLimits().Sessions)),
+		exposed: map[string]capnp.Client{}, forOutsiders: map[string]findFunc{},
 	}
-	n.door = guests.NewDoor(cmp.Or(cfg.Limits.Sessions, vat.DefaultLimits().Sessions))
+	n.close = sync.OnceValue(n.shutDown)
 	if err := n.start(ctx, lists); err != nil {
 		return nil, errors.Join(cfg.explain(err), n.tearDown())
 	}
@@ -129,7 +127,7 @@ func (n *Node) start(ctx context.Context, lists datadir.Lists) (err error) {
 		ID: n.key.ID(), Name: n.cfg.Name, Epoch: epoch, Member: n.member.NameOf, CatchUp: n.member.CatchUp, HasLeft: n.member.HasLeft,
 		Methods: n.insight, Logger: n.log,
 	})
-	if err := n.member.Join(ctx, n.registry, n.cfg.Listen, n.network.Addrs()); err != nil {
+	if err := n.member.Join(ctx, n.registry, n.network.Addrs()); err != nil {
 		return err
 	}
 	if err := n.startVat(); err != nil {
@@ -147,7 +145,7 @@ func (n *Node) listen(epoch uint64, lists datadir.Lists) (err error) {
 			ID: n.key.ID(), Name: n.cfg.Name, Cluster: n.cfg.Cluster, Bind: n.cfg.Gossip, Join: n.cfg.Join, Open: n.cfg.Open, Sign: n.key.Sign, Seq: epoch,
 			Logger: n.log,
 		},
-		Folder: n.folder, IsLocal: n.cfg.isLocal(), Access: n.cfg.access(), Lists: lists, Setting: n.cfg.settingName,
+		Listen: n.cfg.Listen, Folder: n.folder, IsLocal: n.cfg.isLocal(), Access: n.cfg.access(), Lists: lists, Setting: n.cfg.settingName,
 	})
 	ofNetwork := transport.Config{Name: n.cfg.Name, Epoch: epoch, Limits: n.cfg.Connections, Logger: n.log}
 	n.member.Guard(&ofNetwork)
@@ -266,162 +264,13 @@ func (n *Node) Logger() *slog.Logger { return n.log }
 // Member returns the node's view of the cluster. It belongs to the node.
 func (n *Node) Member() *cluster.Node { return n.member.Cluster() }
 
+// Metrics returns the registry of the page that Config.Metrics serves, so that a program can add its own metrics:
+//
+//	sold := promauto.With(node.Metrics()).NewCounter(prometheus.CounterOpts{Name: "shop_tickets_sold_total"})
+func (n *Node) Metrics() prometheus.Registerer { return n.metrics }
+
 // Reload reads the files of Config.GossipKey and Config.Allow again. Vats that are not allowed anymore lose their sessions.
 // After an error, the settings are unchanged.
 func (n *Node) Reload() error { return n.cfg.explain(n.reload()) }
 
 func (n *Node) reload() error { return n.member.Reload(n.cfg.readFiles) }
-
-// ErrClosed is the error of calls after their node has closed. Test for it with errors.Is, and do not retry the calls.
-var ErrClosed = vat.ErrClosed
-
-// errEnded is the cause of Node.Context. Its type tells callers to try again, at the next host.
-var errEnded = error(&exc.Exception{Type: exc.Disconnected, Cause: stoppingError{}})
-
-type stoppingError struct{}
-
-func (stoppingError) Error() string { return health.ErrStopping.Error() }
-func (stoppingError) Unwrap() error { return ErrClosed }
-
-// Context returns a context that ends when the node begins to stop: because of Close, because the context of Run has ended, or because
-// the node has failed. Use it for goroutines that belong to the node. Methods that run as long as their clients want use
-// vat.GoUntilShutdown.
-func (n *Node) Context() context.Context { return n.ctx }
-
-// Run serves until ctx ends, or until the node fails. Then it closes the node. It returns why the
-// node has failed, or nil if ctx has ended and all went well.
-func (n *Node) Run(ctx context.Context) error {
-	var failure error
-	select {
-	case <-ctx.Done():
-	case <-n.closed:
-	case <-n.vat.Done():
-		failure = n.vat.Err()
-	case failure = <-n.failed:
-	}
-	if failure != nil {
-		n.log.Error("node failed", "err", failure)
-	}
-	return errors.Join(failure, n.Close())
-}
-
-// BeforeStop makes the node call f when it begins to stop, while it is still a member of the cluster and takes calls. So f can
-// move work to other nodes. The node waits for f, which should return when ctx ends: after Config.Grace. If the node is stopping
-// already, f is called at once.
-func (n *Node) BeforeStop(f func(ctx context.Context)) {
-	n.beforeStop.mu.Lock()
-	haveBegun := n.beforeStop.haveBegun
-	if !haveBegun {
-		n.beforeStop.all = append(n.beforeStop.all, f)
-	}
-	n.beforeStop.mu.Unlock()
-	if haveBegun {
-		f(context.Background())
-	}
-}
-
-// stopFuncs are the functions of BeforeStop.
-type stopFuncs struct {
-	mu        sync.Mutex // guards the fields below
-	all       []func(context.Context)
-	haveBegun bool
-}
-
-// call calls all functions at the same time.
-func (s *stopFuncs) call(ctx context.Context) {
-	s.mu.Lock()
-	s.haveBegun = true
-	all := s.all
-	s.mu.Unlock()
-	var calls sync.WaitGroup
-	for _, f := range all {
-		calls.Go(func() { f(ctx) })
-	}
-	calls.Wait()
-}
-
-// Close shuts the node down gracefully. It leaves the cluster, moves live references to other hosts (see Find), refuses new
-// calls, and lets calls in flight finish within Config.Grace. Longer calls are cut off, and members that do not answer take the node for
-// dead; both are logged, but are no errors.
-// Close returns when all parts of the node have ended. It may be called again.
-func (n *Node) Close() error {
-	n.closing.Do(func() {
-		defer close(n.closed)
-		n.closeErr = n.shutDown()
-	})
-	<-n.closed
-	return n.closeErr
-}
-
-func (n *Node) shutDown() error {
-	grace := max(n.cfg.Grace, 0)
-	n.log.Info("node stopping", "grace", grace)
-	before, done := context.WithTimeout(context.Background(), grace)
-	n.beforeStop.call(before)
-	done()
-	n.isStopping.Store(true)
-	n.stop(errEnded)
-	n.member.SaveExpulsions() // Readmissions by other members are not saved yet.
-	leave := n.Member().Leave(context.Background())
-	if errors.Is(leave, context.DeadlineExceeded) {
-		n.log.Warn("no other member knows yet that this node has left: they will take it for dead", "err", leave)
-		leave = nil
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), grace)
-	defer cancel()
-	n.retire(ctx, grace/2) // The other half is for calls in flight.
-	n.registry.Close()
-	err := n.vat.Shutdown(ctx)
-	if errors.Is(err, context.DeadlineExceeded) {
-		n.log.Warn("calls in flight cut off", "grace", grace, "err", err)
-		err = nil
-	}
-	return errors.Join(leave, err, n.tearDown())
-}
-
-// retire moves live references from objects of this node to other hosts.
-func (n *Node) retire(ctx context.Context, longest time.Duration) {
-	ctx, cancel := context.WithTimeout(ctx, longest)
-	defer cancel()
-	n.registry.Retire(ctx)
-	if ctx.Err() != nil {
-		n.log.Warn("live references still lead here: methods without vat.Go keep their objects busy, or their vats do not answer", "waited", longest)
-	}
-}
-
-// tearDown ends all parts that have started, without waiting for calls.
-func (n *Node) tearDown() error {
-	var errs []error
-	if n.web != nil {
-		errs = append(errs, n.web.Close())
-	}
-	if n.page != nil {
-		n.page.Close()
-	}
-	if n.registry != nil {
-		n.registry.Close()
-	}
-	n.hideAll()
-	if n.vat != nil {
-		errs = append(errs, n.vat.Close()) // It also closes the network and the control socket.
-	} else {
-		if n.network != nil {
-			errs = append(errs, n.network.Close())
-		}
-		if n.control != nil {
-			errs = append(errs, n.control.Close())
-		}
-	}
-	errs = append(errs, n.calls.Close())
-	if n.member != nil {
-		errs = append(errs, n.member.Close())
-	}
-	n.tasks.Wait()
-	if n.member != nil {
-		errs = append(errs, n.member.Forget())
-	}
-	if n.folder != nil {
-		errs = append(errs, n.folder.Close())
-	}
-	return errors.Join(errs...)
-}

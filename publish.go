@@ -2,6 +2,7 @@ package vatwork
 
 import (
 	"context"
+	"maps"
 
 	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/schemas"
@@ -81,32 +82,29 @@ func Expose[C ref.Kind](n *Node, name string, x C) {
 // of the node, like vatnode. Other vats cannot get it. Expose takes ownership of c, and releases the client
 // that had the name. After the node has closed, Expose only releases c.
 func (n *Node) Expose(name string, c capnp.ClientKind) {
-	n.exposing.Lock()
-	defer n.exposing.Unlock()
-	if n.isStopping.Load() {
-		capnp.Client(c).Release()
-		return
+	unused := capnp.Client(c)
+	n.mu.Lock()
+	if !n.isStopping.Load() {
+		unused, n.exposed[name] = n.exposed[name], capnp.Client(c)
 	}
-	if n.exposed == nil {
-		n.exposed = map[string]capnp.Client{}
-	}
-	n.exposed[name].Release()
-	n.exposed[name] = capnp.Client(c)
+	n.mu.Unlock()
+	unused.Release()
 }
 
 // exposedAs returns the client that is exposed under name, or null. The caller must release it.
 func (n *Node) exposedAs(name string) capnp.Client {
-	n.exposing.Lock()
-	defer n.exposing.Unlock()
+	n.mu.Lock()
+	defer n.mu.Unlock()
 	return n.exposed[name].AddRef()
 }
 
 // hideAll releases all exposed clients.
 func (n *Node) hideAll() {
-	n.exposing.Lock()
-	defer n.exposing.Unlock()
-	for _, c := range n.exposed {
+	n.mu.Lock()
+	all := maps.Clone(n.exposed)
+	clear(n.exposed)
+	n.mu.Unlock()
+	for _, c := range all {
 		c.Release()
 	}
-	n.exposed = nil
 }

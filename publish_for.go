@@ -8,7 +8,6 @@ import (
 	"runtime/debug"
 	"slices"
 	"strings"
-	"sync"
 
 	"capnproto.org/go/capnp/v3"
 
@@ -35,12 +34,9 @@ import (
 // All nodes to which these programs connect need the same. To take the object from a program, let find return an error, and then end
 // the sessions of the program by `vatnode expel`.
 func PublishFor[C ref.Object](n *Node, name string, find func(ctx context.Context, program transport.VatID) (C, error)) {
-	n.outsiders.mu.Lock()
-	defer n.outsiders.mu.Unlock()
-	if n.outsiders.names == nil {
-		n.outsiders.names = map[string]findFunc{}
-	}
-	n.outsiders.names[name] = func(ctx context.Context, program transport.VatID) (_ capnp.Client, err error) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.forOutsiders[name] = func(ctx context.Context, program transport.VatID) (_ capnp.Client, err error) {
 		defer func() { // A program that nobody knows must not be able to end the process.
 			if p := recover(); p != nil {
 				n.log.Error("the function for PublishFor panicked", "peer", program, "name", name, "panic", p, "stack", string(debug.Stack()))
@@ -61,27 +57,17 @@ func PublishFor[C ref.Object](n *Node, name string, find func(ctx context.Contex
 
 type findFunc func(context.Context, transport.VatID) (capnp.Client, error)
 
-// outsiders have the names of PublishFor.
-type outsiders struct {
-	mu    sync.Mutex // guards names
-	names map[string]findFunc
+// publishedFor returns the names of PublishFor, with their functions.
+func (n *Node) publishedFor() map[string]findFunc {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return maps.Clone(n.forOutsiders)
 }
 
-func (o *outsiders) hasNames() bool {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return len(o.names) > 0
-}
-
-var errNoNames = errors.New("PublishFor was not called")
-
-// admit returns nil if program finds any name.
-func (o *outsiders) admit(ctx context.Context, program transport.VatID) error {
-	o.mu.Lock()
-	all := maps.Clone(o.names)
-	o.mu.Unlock()
+// findAny returns nil if program finds one of the names of PublishFor.
+func findAny(ctx context.Context, all map[string]findFunc, program transport.VatID) error {
 	if len(all) == 0 {
-		return errNoNames
+		return errors.New("PublishFor was not called")
 	}
 	var errs []error
 	for _, name := range slices.Sorted(maps.Keys(all)) {
@@ -98,14 +84,14 @@ func (o *outsiders) admit(ctx context.Context, program transport.VatID) error {
 // admit adds guests with the URI of a saved reference, and the programs of PublishFor, to those that next admits.
 func (n *Node) admit(next func(context.Context, transport.VatID) error) func(context.Context, transport.VatID) error {
 	return func(ctx context.Context, peer transport.VatID) error {
-		guest := transport.GuestOf(ctx)
-		if !n.isStranger(peer) || guest == nil && !n.outsiders.hasNames() {
+		guest, published := transport.GuestOf(ctx), n.publishedFor()
+		if !n.isStranger(peer) || guest == nil && len(published) == 0 {
 			return next(ctx, peer)
 		}
 		if err := n.member.RefuseExpelled(ctx, peer); err != nil {
 			return err
 		}
-		unknown := n.outsiders.admit(ctx, peer)
+		unknown := findAny(ctx, published, peer)
 		if unknown == nil {
 			return nil
 		}
@@ -130,7 +116,7 @@ func (n *Node) isStranger(peer transport.VatID) bool {
 // isConfined reports whether a vat finds only the names of PublishFor, and the stores of saved references that this node has. Nothing is remembered
 // about such vats: a program could connect again and again, with a new key each time.
 func (n *Node) isConfined(peer transport.VatID) bool {
-	return (n.outsiders.hasNames() || n.door.WasOpen()) && n.isStranger(peer)
+	return (len(n.publishedFor()) > 0 || n.door.WasOpen()) && n.isStranger(peer)
 }
 
 // directoryFor returns the directory of names for a peer.
@@ -140,10 +126,8 @@ func (n *Node) directoryFor(peer transport.VatID) capnp.Client {
 	}
 	isConfined := n.isConfined(peer)
 	return n.registry.BootstrapForOutsider(peer, isConfined, func(ctx context.Context, name string) (capnp.Client, error) {
-		n.outsiders.mu.Lock()
-		find, all := n.outsiders.names[name], slices.Sorted(maps.Keys(n.outsiders.names))
-		n.outsiders.mu.Unlock()
-		switch store := n.door.Store(name); {
+		published := n.publishedFor()
+		switch find, store := published[name], n.door.Store(name); {
 		case find != nil:
 			c, err := find(ctx, peer)
 			if err != nil {
@@ -155,6 +139,7 @@ func (n *Node) directoryFor(peer transport.VatID) capnp.Client {
 		case isConfined && strings.HasPrefix(name, "saved/"):
 			return capnp.Client{}, guests.ErrNoStore
 		case isConfined:
+			all := slices.Sorted(maps.Keys(published))
 			return capnp.Client{}, fmt.Errorf("no such name for programs outside the cluster: %q; there are: %s", name, strings.Join(all, ", "))
 		}
 		return capnp.Client{}, nil

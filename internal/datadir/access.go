@@ -1,8 +1,6 @@
 package datadir
 
 import (
-	"bufio"
-	"bytes"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -81,8 +79,11 @@ func (a Access) readKeys(path string, load func(string) ([][]byte, error)) ([][]
 	return nil, setting.Errorf("{GossipKey}: %w ({LooseModes} skips this check)", setting.Advice{Of: refused})
 }
 
-// userKeys reads the gossip keys that the nodes of this user share.
-func (a Access) userKeys() ([][]byte, error) {
+// Keys returns the gossip keys of a node: those of lists, none if the node is open, or else those that the nodes of this user share.
+func (a Access) Keys(lists Lists) ([][]byte, error) {
+	if len(lists.GossipKeys) > 0 || a.IsOpen {
+		return lists.GossipKeys, nil
+	}
 	path, err := cluster.UserKeyFile()
 	if err != nil {
 		return nil, setting.FromCluster(err)
@@ -90,38 +91,14 @@ func (a Access) userKeys() ([][]byte, error) {
 	return a.readKeys(path, func(string) ([][]byte, error) { return cluster.UserKeys() })
 }
 
-// KeysToStart returns the keys for cluster.Start. If there are none, cluster.Start reads the keys of this user itself.
-func (a Access) KeysToStart(lists Lists) ([][]byte, error) {
-	if len(lists.GossipKeys) > 0 || a.IsOpen || !a.IsLoose {
-		return lists.GossipKeys, nil
-	}
-	if _, err := cluster.UserKeys(); err == nil {
-		return nil, nil
-	}
-	return a.userKeys()
-}
-
-// KeysToCheck returns the keys for cluster.Check. It doesn't create the keys of this user, but returns others if there are none.
+// KeysToCheck is like Keys, for cluster.Check. It doesn't create the keys of this user, but returns others if there are none.
 func (a Access) KeysToCheck(lists Lists) ([][]byte, error) {
-	if len(lists.GossipKeys) > 0 || a.IsOpen {
-		return lists.GossipKeys, nil
+	if path, err := cluster.UserKeyFile(); err == nil && a.GossipKey == "" && !a.IsOpen {
+		if _, err := os.Lstat(path); errors.Is(err, fs.ErrNotExist) {
+			return [][]byte{make([]byte, 32)}, checkWritable("{GossipKey} is missing, and", filepath.Dir(path), a.IsLoose)
+		}
 	}
-	path, err := cluster.UserKeyFile()
-	if err != nil {
-		return nil, setting.FromCluster(err)
-	}
-	if _, err := os.Lstat(path); errors.Is(err, fs.ErrNotExist) {
-		return [][]byte{make([]byte, 32)}, checkWritable("{GossipKey} is missing, and", filepath.Dir(path), a.IsLoose)
-	}
-	return a.userKeys()
-}
-
-// KeysToReload returns the keys for cluster.Node.SetKeys, or nil if the node gossips without a key.
-func (a Access) KeysToReload(lists Lists) ([][]byte, error) {
-	if len(lists.GossipKeys) > 0 || a.IsOpen {
-		return lists.GossipKeys, nil
-	}
-	return a.userKeys()
+	return a.Keys(lists)
 }
 
 // readAllowed reads a file with a vat id on each line. It skips empty lines, and comments that
@@ -132,17 +109,16 @@ func readAllowed(path string) ([]transport.VatID, error) {
 		return nil, err
 	}
 	var ids []transport.VatID
-	lines := bufio.NewScanner(bytes.NewReader(list))
-	for number := 1; lines.Scan(); number++ {
-		line, _, _ := strings.Cut(lines.Text(), "#")
+	for i, line := range strings.Split(string(list), "\n") {
+		line, _, _ = strings.Cut(line, "#")
 		if line = strings.TrimSpace(line); line == "" {
 			continue
 		}
 		id, err := transport.ParseVatID(line)
 		if err != nil || id.IsPlain() {
-			return nil, fmt.Errorf(`%s, line %d: %.100q is no vat id: want "ed25519:" and 64 hex digits, as vatnode id prints it`, path, number, line)
+			return nil, fmt.Errorf(`%s, line %d: %.100q is no vat id: want "ed25519:" and 64 hex digits, as vatnode id prints it`, path, i+1, line)
 		}
 		ids = append(ids, id)
 	}
-	return ids, lines.Err()
+	return ids, nil
 }

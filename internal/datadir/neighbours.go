@@ -25,7 +25,7 @@ type Neighbours struct {
 
 	folder string
 	own    string   // path of this node's file
-	turn   *os.File // locked while a node looks for the others and enters its own address
+	lock   *os.File // locked while a node looks for the others and enters its own address
 	entry  *os.File // this node's file, locked; nil before Enter
 }
 
@@ -53,7 +53,7 @@ func FindNeighbours(ctx context.Context, ofCluster string, id transport.VatID) (
 	if err := os.MkdirAll(n.folder, 0o700); err != nil {
 		return nil, err
 	}
-	if n.turn, err = lockFile(ctx, filepath.Join(n.folder, "lock")); err != nil {
+	if n.lock, err = lockFile(ctx, filepath.Join(n.folder, "lock")); err != nil {
 		return nil, err
 	}
 	if err := n.read(); err != nil {
@@ -71,8 +71,6 @@ func lockFile(ctx context.Context, path string) (*os.File, error) {
 		return nil, err
 	}
 	strict.Reclaim(f)
-	again := time.NewTicker(5 * time.Millisecond)
-	defer again.Stop()
 	for {
 		err := system.TryLock(f)
 		if err == nil {
@@ -80,7 +78,7 @@ func lockFile(ctx context.Context, path string) (*os.File, error) {
 		}
 		if errors.Is(err, system.ErrLocked) {
 			select {
-			case <-again.C:
+			case <-time.After(5 * time.Millisecond):
 				continue
 			case <-ctx.Done():
 				err = context.Cause(ctx)
@@ -99,7 +97,7 @@ func (n *Neighbours) read() error {
 	}
 	for _, e := range entries {
 		path := filepath.Join(n.folder, e.Name())
-		if path == n.turn.Name() || path == n.own || len(n.Addresses) == maxNeighbours {
+		if path == n.lock.Name() || path == n.own || len(n.Addresses) == maxNeighbours {
 			continue
 		}
 		address, err := readNeighbour(path)
@@ -146,7 +144,7 @@ func (n *Neighbours) Enter(address string) (err error) {
 }
 
 // Unlock lets other nodes look for their neighbours.
-func (n *Neighbours) Unlock() { _ = n.turn.Close() } // Nothing was written.
+func (n *Neighbours) Unlock() { _ = n.lock.Close() } // Nothing was written.
 
 // Leave removes the file of this node. Windows keeps the file if another node is reading it: then it is a leftover.
 func (n *Neighbours) Leave() error {

@@ -3,6 +3,7 @@ package membership
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"slices"
@@ -21,6 +22,7 @@ import (
 type Config struct {
 	cluster.Config // as far as it comes from vatwork.Config, and from the data folder
 
+	Listen  string // where the vat listens
 	Folder  *datadir.Folder
 	IsLocal bool // join the other nodes of this user on this machine, and ignore Join
 	Access  datadir.Access
@@ -78,14 +80,10 @@ func (m *Membership) RefuseExpelled(ctx context.Context, peer transport.VatID) e
 	return nil
 }
 
-// Join joins the cluster. Other members learn that the vat listens on listen, and has these addresses.
-func (m *Membership) Join(ctx context.Context, registry *names.Registry, listen string, addresses []string) error {
+// Join joins the cluster. Other members learn that the vat has these addresses.
+func (m *Membership) Join(ctx context.Context, registry *names.Registry, addresses []string) error {
 	m.names = registry
-	keys, err := m.cfg.Access.KeysToStart(m.cfg.Lists)
-	if err != nil {
-		return err
-	}
-	cfg, err := m.configure(listen, addresses, keys)
+	cfg, err := m.configure(addresses, m.cfg.Access.Keys)
 	if err != nil {
 		return err
 	}
@@ -111,21 +109,21 @@ func (m *Membership) Join(ctx context.Context, registry *names.Registry, listen 
 }
 
 // Check returns the error of Join that can be known without other members.
-func (m *Membership) Check(listen string, addresses []string) error {
-	keys, err := m.cfg.Access.KeysToCheck(m.cfg.Lists)
-	if err != nil {
-		return err
-	}
-	cfg, err := m.configure(listen, addresses, keys)
+func (m *Membership) Check(addresses []string) error {
+	cfg, err := m.configure(addresses, m.cfg.Access.KeysToCheck)
 	if err != nil {
 		return err
 	}
 	return m.explain(cluster.Check(cfg))
 }
 
-func (m *Membership) configure(listen string, addresses []string, keys [][]byte) (cfg cluster.Config, err error) {
+// configure completes the settings of the gossip.
+func (m *Membership) configure(addresses []string, keys func(datadir.Lists) ([][]byte, error)) (cfg cluster.Config, err error) {
 	cfg = m.cfg.Config
-	cfg.Addresses, cfg.Keys, cfg.Admission = reachedFirst(addresses, listen, cfg.Bind), keys, m.admission
+	if cfg.Keys, err = keys(m.cfg.Lists); err != nil {
+		return cfg, err
+	}
+	cfg.Addresses, cfg.Admission = reachedFirst(addresses, m.cfg.Listen, cfg.Bind), m.admission
 	cfg.Contacts, cfg.SaveContacts, cfg.KeepTrying = m.cfg.Folder.Contacts(cfg.Join), m.saveContacts, true
 	cfg.OnJoin, cfg.OnLeave, cfg.OnExpelled = m.onJoin, m.onLeave, m.onExpelled
 	cfg.OnFailed, cfg.OnRestarted = m.onFailed, m.onRestarted
@@ -133,11 +131,8 @@ func (m *Membership) configure(listen string, addresses []string, keys [][]byte)
 	return cfg, err
 }
 
-// explain adds to an error of package cluster what to do about it.
+// explain adds to an error of package cluster what to do about it. err may be nil.
 func (m *Membership) explain(err error) error {
-	if err == nil {
-		return nil
-	}
 	return m.cfg.Folder.ExplainExpulsions(setting.ExplainAddress("{Gossip}", m.cfg.Bind, err))
 }
 
@@ -201,18 +196,14 @@ func (m *Membership) HasLeft() bool { return m.Cluster() != nil && m.Cluster().H
 // called returns what logs call a vat: its member name, or a short id.
 func (m *Membership) called(id transport.VatID) string { return cmp.Or(m.NameOf(id), id.Short()) }
 
-// Close ends the node's membership at once. To leave gracefully, first call Leave of Cluster.
-func (m *Membership) Close() error {
+// Close ends the node's membership at once, and removes the file by which other nodes on this machine find this one. To leave
+// gracefully, first call Leave of Cluster.
+func (m *Membership) Close() (err error) {
 	if member := m.Cluster(); member != nil {
-		return member.Close()
+		err = member.Close()
 	}
-	return nil
-}
-
-// Forget removes the file by which other nodes on this machine find this one. Call it last, when the node has ended.
-func (m *Membership) Forget() error {
-	if m.neighbours == nil {
-		return nil
+	if m.neighbours != nil {
+		err = errors.Join(err, m.neighbours.Leave())
 	}
-	return m.neighbours.Leave()
+	return err
 }

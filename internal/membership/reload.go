@@ -17,7 +17,7 @@ func (m *Membership) Reload(read func() (datadir.Lists, error)) error {
 	if err != nil {
 		return err
 	}
-	keys, err := m.cfg.Access.KeysToReload(lists)
+	keys, err := m.cfg.Access.Keys(lists)
 	if err != nil {
 		return err
 	}
