@@ -86,8 +86,8 @@ func (c connection) write(ctx context.Context, parts ...part) (map[string]int64,
 		done[store] = epoch
 		return err
 	}, statement, parts)
-	switch {
-	case stateOf(err) == "42883" && statement == callFunction: // Somebody has removed the function.
+	switch state := stateOf(err); {
+	case statement == callFunction && (state == "42883" || state == "42501"): // Somebody has removed the function, or the right to call it.
 		c.hasFunction.Store(false)
 		return c.write(ctx, parts...)
 	case err != nil:

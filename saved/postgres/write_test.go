@@ -126,8 +126,8 @@ func TestGroupWithLostSlot(t *testing.T) {
 	}
 }
 
-// TestFunction writes with the function, after somebody has removed it, and as a user who may not create it. Each commit waits for the disk, although
-// the database is set not to.
+// TestFunction writes with the function, after somebody has removed it or the right to call it, and as a user who may not create it. Each commit waits
+// for the disk, although the database is set not to.
 func TestFunction(t *testing.T) {
 	pool, address := connect(t)
 	run(t, pool, `CREATE DATABASE hasty`, `ALTER DATABASE hasty SET synchronous_commit = off`, `CREATE ROLE guest LOGIN`)
@@ -151,6 +151,9 @@ func TestFunction(t *testing.T) {
 		}
 	}
 	check(owner, "first", "function: true, synchronous: on")
+	early := hold(t, New(openPool(t, address+" user=guest"), Options{Store: "early", Takeover: time.Hour}), "a")
+	run(t, admin, `REVOKE EXECUTE ON FUNCTION vatwork_write_1 FROM PUBLIC`)
+	check(early, "early guest's", "function: false, synchronous: on")
 	run(t, admin, `DROP FUNCTION vatwork_write_1`)
 	check(owner, "second", "function: false, synchronous: on")
 	guest := hold(t, New(openPool(t, address+" user=guest"), Options{Store: "guest", Takeover: time.Hour}), "a")
