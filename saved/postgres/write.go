@@ -11,13 +11,15 @@ import (
 
 // writeParts changes the entries of those stores and slots that still have the given epochs, and returns them. It is a single statement, so that a
 // stalled process holds no lock. Statements of other holders wait for the lock on the row, and then see that the row has changed.
+//
+// ANY makes the server look up each entry that it removes. With a plain =, a plan that was made for a tiny table reads the whole index.
 const writeParts = `
 WITH held AS MATERIALIZED (
 	SELECT given.* FROM json_to_recordset($1::text::json) given (store text, term bigint, keys text[], "values" text[]),
 	LATERAL (SELECT FROM vatwork_stores s WHERE s.store = given.store AND s.term = given.term FOR KEY SHARE) s
 ),
 changes AS MATERIALIZED (SELECT store, decode(key, 'base64') AS key, decode(value, 'base64') AS value FROM held, unnest(keys, "values") e (key, value)),
-removed AS (DELETE FROM vatwork_entries o USING changes c WHERE o.store = c.store AND o.key = c.key AND c.value IS NULL),
+removed AS (DELETE FROM vatwork_entries o USING changes c WHERE o.store = ANY (ARRAY[c.store]) AND o.key = c.key AND c.value IS NULL),
 written AS (
 	INSERT INTO vatwork_entries SELECT store, key, value FROM changes WHERE value IS NOT NULL
 	ON CONFLICT (store, key) DO UPDATE SET value = excluded.value

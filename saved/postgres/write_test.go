@@ -159,3 +159,36 @@ func TestFunction(t *testing.T) {
 	guest := hold(t, New(openPool(t, address+" user=guest"), Options{Store: "guest", Takeover: time.Hour}), "a")
 	check(guest, "guest's", "function: false, synchronous: on")
 }
+
+// TestPlanOfSmallTable lets the server plan writes while it knows that the table has one row. After the table has grown, a write still reads only
+// the rows that it changes.
+func TestPlanOfSmallTable(t *testing.T) {
+	admin, address := connect(t)
+	run(t, admin, `CREATE SCHEMA growing`)
+	t.Cleanup(func() { run(t, admin, `DROP SCHEMA growing CASCADE`) })
+	pool := openPool(t, address+" search_path=growing")
+	pool.SetMaxOpenConns(1) // Each connection has its own plans.
+	_, held := takeThree(t, New(pool, Options{Takeover: time.Hour}))
+	write(t, held[0], "first")
+	run(t, pool, `ALTER TABLE vatwork_entries SET (autovacuum_enabled = off)`, `VACUUM ANALYZE vatwork_entries`)
+	for range 10 { // The server keeps a plan from the sixth time on.
+		write(t, held[0], "next")
+	}
+	run(t, pool, `INSERT INTO vatwork_entries SELECT 'saved#0', int4send(i), '' FROM generate_series(1, 1000) i`, `BEGIN`)
+	defer run(t, pool, `COMMIT`)
+	rowsRead := func() (n int) {
+		const count = `SELECT sum(pg_stat_get_xact_tuples_returned(r)) FROM unnest('{vatwork_entries, vatwork_entries_pkey}'::regclass[]) r`
+		if err := pool.QueryRow(count).Scan(&n); err != nil {
+			t.Fatal(err)
+		}
+		return n
+	}
+	before := rowsRead()
+	if err := held[0].Set(t.Context(), saved.Entry{Key: "x"}); err != nil {
+		t.Fatal(err)
+	}
+	if n := rowsRead() - before; n > 20 {
+		t.Errorf("the server reads %d rows to remove one", n)
+	}
+	wantEntry(t, held[0], "")
+}
