@@ -62,7 +62,8 @@ func isPermanent(err error) bool {
 	}
 	_, isMarked := errors.AsType[permanent](err)
 	_, isOfAddress := errors.AsType[*url.Error](err)
-	return isMarked || isOfAddress || addressErrors.MatchString(err.Error()) || permanentStates.MatchString(stateOf(err))
+	state := stateOf(err) // 42710 says that the type of a table exists: another node has just created it.
+	return isMarked || isOfAddress || addressErrors.MatchString(err.Error()) || permanentStates.MatchString(state) && state != "42710"
 }
 
 // permanentStates matches these classes of PostgreSQL's error codes: unsupported features, wrong data, refused users, unknown databases and schemas,

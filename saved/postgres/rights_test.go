@@ -9,6 +9,16 @@ import (
 	"time"
 )
 
+// TestTablesAtOnce has the errors that a node can get while another one creates the tables. It has to try again after each of them.
+func TestTablesAtOnce(t *testing.T) {
+	pool, _ := connect(t)
+	for _, name := range []string{"unique_violation", "duplicate_table", "duplicate_object"} {
+		if _, err := pool.Exec(`DO $$ BEGIN RAISE ` + name + `; END $$`); stateOf(err) == "" || isPermanent(err) {
+			t.Errorf("%s: the node gives up after %v", name, err)
+		}
+	}
+}
+
 // TestRights opens a store as users who lack rights. Each error has a statement that mends it.
 func TestRights(t *testing.T) {
 	pool, address := connect(t)
