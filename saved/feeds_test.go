@@ -142,6 +142,18 @@ func TestFeedRefusals(t *testing.T) {
 	}
 }
 
+// awaitEvents waits until a file has no more than some events in the slot of the room a.
+func awaitEvents(t *testing.T, db Database, most int) {
+	for left := most + 1; left > most; time.Sleep(time.Millisecond) {
+		left = 0
+		for e := range db.Range(t.Context(), storeapi.KeyID("room", "a")[:1]+"froom/", "") {
+			if len(e.Value) > 0 {
+				left++
+			}
+		}
+	}
+}
+
 // TestOldEvents removes events by number and by age. A follower that has not read them is told, and can go on.
 func TestOldEvents(t *testing.T) {
 	for name, tt := range map[string]struct {
@@ -160,12 +172,7 @@ func TestOldEvents(t *testing.T) {
 			db = open(t, path)
 			tt.Idle, tt.Shared = time.Millisecond, &home.SoleOwner{Database: db}
 			trimming := serveLoud(t, node, tt.ServeOptions)
-			for left := 4; left > len(tt.kept); time.Sleep(time.Millisecond) {
-				left = 0
-				for range db.Range(ctx, storeapi.KeyID("room", "a")[:1]+"froom/", "") {
-					left++
-				}
-			}
+			awaitEvents(t, db, len(tt.kept))
 			if err := trimming.Close(); err != nil {
 				t.Fatal(err)
 			}
@@ -221,4 +228,25 @@ func TestDamagedBounds(t *testing.T) {
 	serveLoud(t, node, ServeOptions{Shared: &home.SoleOwner{Database: open(t, path)}})
 	shout(t, node, "a", "three")
 	wantWords(t, Follow(ctx, node, "room", cursor), "a:two", "a:three")
+}
+
+// TestDamagedBoundsOfEmptyFeed damages the bounds after all events have gone by age. A follower that has seen them gets all new ones.
+func TestDamagedBoundsOfEmptyFeed(t *testing.T) {
+	ctx, node, path := t.Context(), start(t, configure(t, "one")), t.TempDir()+"/objects.db"
+	before := serveLoud(t, node, ServeOptions{Shared: &home.SoleOwner{Database: open(t, path)}})
+	shout(t, node, "a", "one two")
+	cursor := wantWords(t, Follow(ctx, node, "room", ""), "a:one", "a:two")
+	if err := before.Close(); err != nil {
+		t.Fatal(err)
+	}
+	db := open(t, path)
+	trimming := serveLoud(t, node, ServeOptions{Idle: time.Millisecond, EventAge: time.Nanosecond, Shared: &home.SoleOwner{Database: db}})
+	awaitEvents(t, db, 0)
+	if err := errors.Join(db.Set(ctx, Entry{Key: storeapi.KeyID("room", "a")[:1] + "broom", Value: []byte("damaged")}), trimming.Close()); err != nil {
+		t.Fatal(err)
+	}
+	serveLoud(t, node, ServeOptions{Shared: &home.SoleOwner{Database: open(t, path)}})
+	shout(t, node, "a", "three four five")
+	wantWords(t, Follow(ctx, node, "room", cursor), "a:three")
+	wantWords(t, Follow(ctx, node, "room", ""), "a:three")
 }

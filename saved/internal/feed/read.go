@@ -109,8 +109,9 @@ func (f *Feed) Trim(ctx context.Context, before time.Time, keep int64) error {
 		if upTo = min(upTo, onDisk.Removed+trimmedAtOnce); upTo == onDisk.Removed {
 			return nil
 		}
-		w := new(commit.Write)
-		for number := onDisk.Removed + 1; number <= upTo; number++ {
+		// The key of the last event that goes stays until the next time, with an empty value. So readBounds finds its number if no event is left.
+		w := &commit.Write{Entries: []database.Entry{{Key: f.key(upTo), Value: []byte{}}}}
+		for number := onDisk.Removed; number < upTo; number++ {
 			w.Entries = append(w.Entries, database.Entry{Key: f.key(number)})
 		}
 		if err := f.write(ctx, w, nil, upTo); err != nil {
