@@ -3,6 +3,7 @@ package saved
 import (
 	"context"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -58,5 +59,36 @@ func TestReminderRemovedWhileDue(t *testing.T) {
 			t.Errorf("after %q, the reminder %q came", steps, name)
 			<-came
 		}
+	}
+}
+
+// A rebornRoom removes itself when its reminder comes for the first time, and is then made again, with the same reminder.
+type rebornRoom struct {
+	hesitantRoom
+	isFirst *atomic.Bool
+}
+
+func (x rebornRoom) OnReminder(ctx context.Context, name string) error {
+	if x.isFirst.Swap(false) {
+		_, err := x.Say(ctx, "remove set:"+name)
+		return err
+	}
+	return x.hesitantRoom.OnReminder(ctx, name)
+}
+
+// TestReminderAfterRemove sets a reminder with the name and the time of one that still runs, and that was removed with its object. It comes.
+func TestReminderAfterRemove(t *testing.T) {
+	node, came := start(t, configure(t, "one")), make(chan string, 1)
+	room := rebornRoom{hesitantRoom{came: came}, new(atomic.Bool)}
+	room.isFirst.Store(true)
+	_, err := Serve(t.Context(), node, ServeOptions{}, KindOf("room", chat.RoomMethods, func(context.Context, chat.Recipe) (chat.RoomServer, error) { return room, nil }))
+	if err != nil {
+		t.Fatal(err)
+	}
+	shout(t, node, "a", "set:end")
+	select {
+	case <-came:
+	case <-time.After(time.Minute):
+		t.Error("the reminder of the new object does not come")
 	}
 }

@@ -192,6 +192,10 @@ func (r *record) remove(ctx context.Context) error {
 	if err := r.write(ctx, c); err != nil {
 		return err
 	}
+	for name, call := range r.running { // A reminder that is set from now on is another one, even for the same time.
+		call.isDropped = true
+		r.running[name] = call
+	}
 	r.isRemoving = true
 	return r.finishRemoving(ctx)
 }
