@@ -24,7 +24,7 @@ func TestRulesMatter(t *testing.T) {
 		{"a new epoch after an unsure group", "postgres/write.go", "h.outdate(epoch) //", "_, _ = h, epoch //"},
 		{"a write holds up a new epoch", "postgres/write.go", " FOR KEY SHARE)", ")"},
 		{"results wait for the disk", "internal/activation/gate.go", "	return a.await(w)\n", "	return nil\n"},
-		{"calls wait for the disk", "../vat/ref/call.go", "gate.Pass(c.ctx)", "gate.Pass(context.Background())"},
+		{"calls wait for the disk", "../vat/internal/calls/call.go", "gate.Pass(c.ctx)", "gate.Pass(context.Background())"},
 		{"a write is dropped after a failed one", "internal/keyed/record.go", ", After: []*commit.Write{r.latest}", ""},
 		{"a refused write fails its method", "internal/keyed/method.go", "if err != nil {\n			return nil, err\n		}\n		for i, e", "if err != nil {\n			return nil, nil\n		}\n		for i, e"},
 		{"an unsure write can set a time to wake", "internal/keyed/record.go", "func(error) { r.expect(next, c.reminders) }", "func(err error) {\nif err == nil { r.expect(next, c.reminders) } }"},

@@ -9,6 +9,7 @@ import (
 
 	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/transport/vatnet"
+	"github.com/vatwork/vatwork/vat/internal/calls"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/gocapnp"
 	"github.com/vatwork/vatwork/vat/ref"
@@ -152,7 +153,7 @@ func intercept(o *actors.HostConfig, around engine.AroundMethod) {
 		methods, shutdown := produce()
 		for i, m := range methods {
 			methods[i].Impl = func(ctx context.Context, _ *server.Call) error {
-				return around(ctx, m.Method, ref.IncomingOf(ctx), func(ctx context.Context) error { return m.Impl(ctx, nil) })
+				return around(ctx, m.Method, calls.IncomingOf(ctx), func(ctx context.Context) error { return m.Impl(ctx, nil) })
 			}
 		}
 		return methods, shutdown

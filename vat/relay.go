@@ -9,6 +9,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/transport/vatnet"
+	"github.com/vatwork/vatwork/vat/internal/calls"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/gocapnp"
 	"github.com/vatwork/vatwork/vat/internal/graph"
@@ -230,7 +231,7 @@ func (r *relayed) Deliver(c *session.Call) turns.Task {
 	other := slices.IndexFunc(x.others, func(o answerer) bool { return o.interfaceID == c.Method.Interface })
 	switch {
 	case c.Method.Interface == vatnet.Watched_TypeID:
-		return ref.Answer(local.Engine, c, func(m *ref.Incoming) error { return park(m, x.ended.Done(), func() error { return x.err }) })
+		return calls.Answer(local.Engine, c, func(m *calls.Incoming) error { return park(m, x.ended.Done(), func() error { return x.err }) })
 	case other >= 0:
 		c.Object.Hold()
 		bound := engine.BoundOf(c)

@@ -17,6 +17,7 @@ import (
 	"github.com/vatwork/vatwork/internal/host"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/transport/vatnet"
+	"github.com/vatwork/vatwork/vat/internal/calls"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/gocapnp"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
@@ -98,8 +99,8 @@ type object struct {
 }
 
 var (
-	_ ref.Actor  = (*object)(nil)
-	_ host.Owner = (*object)(nil)
+	_ calls.Actor = (*object)(nil)
+	_ host.Owner  = (*object)(nil)
 )
 
 func (v *Vat) spawn(cfg actors.HostConfig) (*object, error) {
@@ -135,11 +136,11 @@ func (v *Vat) endObjects(err error) {
 	_ = v.system.Root.StopFuture(v.root).Wait()
 }
 
-// Host implements ref.Actor.
+// Host implements calls.Actor.
 func (o *object) Host() *host.Host { return o.host }
 
-// Aside implements ref.Actor.
-func (o *object) Aside(interfaceID uint64) func(*ref.Incoming) error {
+// Aside implements calls.Actor.
+func (o *object) Aside(interfaceID uint64) func(*calls.Incoming) error {
 	switch interfaceID {
 	case vatnet.Watched_TypeID:
 		return o.park
@@ -149,10 +150,10 @@ func (o *object) Aside(interfaceID uint64) func(*ref.Incoming) error {
 	return nil
 }
 
-func (o *object) park(m *ref.Incoming) error { return park(m, o.host.Broken(), o.host.Err) }
+func (o *object) park(m *calls.Incoming) error { return park(m, o.host.Broken(), o.host.Err) }
 
 // answerCheck answers a call of vatnet.Serving. It does not wait for the calls on the object.
-func (o *object) answerCheck(m *ref.Incoming) error {
+func (o *object) answerCheck(m *calls.Incoming) error {
 	if err := o.host.Err(); err != nil {
 		return err
 	}

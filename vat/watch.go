@@ -6,9 +6,9 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/transport/vatnet"
+	"github.com/vatwork/vatwork/vat/internal/calls"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/gocapnp"
-	"github.com/vatwork/vatwork/vat/ref"
 )
 
 // Watch reports when c is lost for good: its object has stopped, the session is lost, or the node
@@ -61,7 +61,7 @@ func (v *Vat) untilBroken(ctx context.Context, c capnp.Client) error {
 
 // park holds a call of Watched.untilBroken until its caller gives up, or the object has ended. why then
 // returns the error of the object.
-func park(call *ref.Incoming, ended <-chan struct{}, why func() error) error {
+func park(call *calls.Incoming, ended <-chan struct{}, why func() error) error {
 	call.Begins(nil)
 	select {
 	case <-ended:

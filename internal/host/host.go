@@ -69,7 +69,7 @@ type Host struct {
 	restarts *budget       // nil while no method has panicked
 }
 
-// A Queue orders the calls on an object. Package ref has one for spawned objects and all others.
+// A Queue orders the calls on an object. Package calls has one for spawned objects and all others.
 //
 // For each call, the queue calls Host.Admit or Host.Stream when the call arrives, Host.Call to run the method, and Host.Answered or
 // Host.Streamed before the caller gets the results. If it has a method Shutdown(), that is called when the object ends, and must not

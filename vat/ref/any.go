@@ -5,6 +5,8 @@ import (
 	"strings"
 
 	"capnproto.org/go/capnp/v3"
+
+	"github.com/vatwork/vatwork/vat/internal/calls"
 )
 
 // An Any is a value of any type: AnyPointer in a schema. The zero Any is null. An Any never changes, so copies may share its value.
@@ -12,7 +14,7 @@ type Any struct{ v *anyValue }
 
 type anyValue struct {
 	p    capnp.Ptr // in a message of its own
-	refs []Ref
+	refs []*calls.Ref
 }
 
 // NewAny returns a copy of v: a string, a reference, a struct that vatgen has generated, or a slice.
@@ -22,9 +24,9 @@ func NewAny[T any](v T) (Any, error) {
 	if err != nil {
 		return Any{}, err
 	}
-	w := newWriter(s, new(newTable))
+	w := newWriter(s, new(calls.NewTable))
 	w.setPtr(0, w.put(&v))
-	a := newReader(s, &w.t.table).Any(0)
+	a := newReader(s, &w.t.Table).Any(0)
 	return a, w.Err()
 }
 
@@ -38,7 +40,7 @@ func As[T any](a Any) (v T, err error) {
 	return v, r.Err()
 }
 
-func (a Any) reader() Reader { return newReader(capnp.Struct{}, &table{refs: a.v.refs}) }
+func (a Any) reader() Reader { return newReader(capnp.Struct{}, &calls.Table{Refs: a.v.refs}) }
 
 // IsValid reports whether a has a value.
 func (a Any) IsValid() bool { return a.v != nil }
@@ -50,25 +52,25 @@ func (r Reader) any(p capnp.Ptr) Any {
 	}
 	msg, _ := capnp.NewSingleSegmentMessage(nil)
 	if err := msg.SetRoot(p); err != nil {
-		r.t.fail(err)
+		r.t.Fail(err)
 		return Any{}
 	}
 	msg.CapTable().Reset()
 	msg.ResetReadLimit(math.MaxUint64) // The copy is a tree, and copying already counted against the limit of the original.
 	root, err := msg.Root()
-	r.t.fail(err)
+	r.t.Fail(err)
 	return Any{&anyValue{root, r.refsIn(nil, p)}}
 }
 
 // refsIn appends the references behind p to all, in the order in which go-capnp copies their pointers. Each copy gets the next index.
-func (r Reader) refsIn(all []Ref, p capnp.Ptr) []Ref {
-	if len(r.t.refs) == 0 {
+func (r Reader) refsIn(all []*calls.Ref, p capnp.Ptr) []*calls.Ref {
+	if len(r.t.Refs) == 0 {
 		return nil
 	}
 	if p.Interface().IsValid() {
-		x := r.t.at(p)
-		if !x.IsValid() { // Each copied pointer needs a reference, even if the message has none for p.
-			x = Broken(errNull)
+		x := r.t.At(p)
+		if x == nil { // Each copied pointer needs a reference, even if the message has none for p.
+			x = calls.Broken(calls.ErrNull)
 		}
 		return append(all, x)
 	}
@@ -83,11 +85,11 @@ func (r Reader) refsIn(all []Ref, p capnp.Ptr) []Ref {
 	return r.refsInStruct(all, p.Struct())
 }
 
-func (r Reader) refsInStruct(all []Ref, s capnp.Struct) []Ref {
+func (r Reader) refsInStruct(all []*calls.Ref, s capnp.Struct) []*calls.Ref {
 	for i := range s.Size().PointerCount {
 		p, err := s.Ptr(i)
 		if err != nil {
-			r.t.fail(err)
+			r.t.Fail(err)
 			return all
 		}
 		all = r.refsIn(all, p)
@@ -102,25 +104,25 @@ func (w Writer) any(v Any) capnp.Ptr {
 	if v.v == nil || !w.s.IsValid() {
 		return capnp.Ptr{}
 	}
-	// go-capnp appends the capabilities of a copy to the capability table. Their indexes match w.t.refs if both tables have the
+	// go-capnp appends the capabilities of a copy to the capability table. Their indexes match w.t.Refs if both tables have the
 	// same length.
 	caps := w.s.Message().CapTable()
-	for caps.Len() < len(w.t.refs) {
+	for caps.Len() < len(w.t.Refs) {
 		caps.Add(capnp.Client{})
 	}
 	holder := w.newStruct(capnp.ObjectSize{PointerCount: 1})
 	holder.setPtr(0, v.v.p)
 	caps.Reset()
 	from := v.reader()
-	w.t.refs = append(w.t.refs, from.refsIn(nil, v.v.p)...)
-	w.t.fail(from.Err())
+	w.t.Refs = append(w.t.Refs, from.refsIn(nil, v.v.p)...)
+	w.t.Fail(from.Err())
 	if w.Err() != nil {
 		return capnp.Ptr{}
 	}
 	p, err := holder.s.Ptr(0)
-	w.t.fail(err)
-	w.t.fail(holder.s.SetPtr(0, capnp.Ptr{}))
-	w.t.spare = holder.s
+	w.t.Fail(err)
+	w.t.Fail(holder.s.SetPtr(0, capnp.Ptr{}))
+	w.t.Spare = holder.s
 	return p
 }
 

@@ -1,15 +1,16 @@
-// Package ref is the runtime of the code that vatgen generates: references to objects, calls, and the values that calls carry.
+// Package ref has the references and values of the code that vatgen generates.
 //
-// Programs use it directly for references without a type ([Ref]), values of any type ([Any]), and structs as bytes ([Marshal] and
-// [Unmarshal]). The rest is called by generated code, and by other packages of this module: those functions take types of internal packages.
+// # For programs
 //
-// # Where things are
+// A [Ref] is a reference without a type, and each generated reference embeds one. An [Any] is a value of any type. [Marshal] and [Unmarshal]
+// convert structs to bytes and back.
 //
-//	references   ref.go, kind.go for those with a type; collect.go frees those that the program has forgotten
-//	calls        call.go, sent.go for what the loop of the vat does with them, stream.go, start.go
-//	objects      object.go with the interface runner, server.go and actor.go that implement it; queue.go orders the calls
-//	methods      incoming.go for the call that a method serves, ending.go for tail calls and early returns
-//	values       value.go, reader.go, writer.go, list.go, reflect.go, any.go, enum.go; table.go has the references of a message
-//	schemas      schema.go, message.go for structs as bytes
-//	go-capnp     gocapnp.go for the adapter of capnpc-go's code, intercepted.go for calls with interceptors
+// # For generated code
+//
+// It makes a [Call] with [Begin], and an object with [New], whose methods come from [Handle] and get an [Incoming]. A [Writer] puts values into
+// parameters and results, and a [Reader] takes them out.
+//
+// # For Vatwork
+//
+// The functions in module.go connect other packages of this module with references. Programs use those of package vat instead.
 package ref

@@ -42,7 +42,7 @@ func (r Reader) list(p capnp.Ptr) capnp.List {
 
 // newSlice returns a slice for the elements of l, or nil if l is invalid or too large for the budget.
 func newSlice[T any](r Reader, l capnp.List) []T {
-	if !l.IsValid() || !r.t.spend(l.Message(), l.Len()*sizeOf[T]()) {
+	if !l.IsValid() || !r.t.Spend(l.Message(), l.Len()*sizeOf[T]()) {
 		return nil
 	}
 	return make([]T, l.Len())
@@ -86,7 +86,7 @@ func texts(r Reader, p capnp.Ptr) []string {
 // element returns an element of a list of pointers.
 func (r Reader) element(l capnp.List, i int) capnp.Ptr {
 	p, err := capnp.PointerList(l).At(i)
-	r.t.fail(err)
+	r.t.Fail(err)
 	return p
 }
 
@@ -162,7 +162,7 @@ func SetStructs[T any, P interface {
 	}
 	l, err := capnp.NewCompositeList(w.s.Segment(), P(nil).CapnpSize(), int32(len(v)))
 	if err != nil {
-		w.t.fail(err)
+		w.t.Fail(err)
 		return
 	}
 	for j := range v {
@@ -173,7 +173,7 @@ func SetStructs[T any, P interface {
 
 // newList returns the pointer to the new list l, or null after an error.
 func (w Writer) newList(l capnp.List, err error) capnp.Ptr {
-	w.t.fail(err)
+	w.t.Fail(err)
 	return l.ToPtr()
 }
 
@@ -194,7 +194,7 @@ func (w Writer) texts(v []string) capnp.Ptr {
 	}
 	l, err := capnp.NewTextList(w.s.Segment(), int32(len(v)))
 	for i := range capnp.List(l).Len() {
-		w.t.fail(l.Set(i, v[i]))
+		w.t.Fail(l.Set(i, v[i]))
 	}
 	return w.newList(capnp.List(l), err)
 }

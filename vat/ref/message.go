@@ -5,6 +5,8 @@ import (
 	"errors"
 
 	"capnproto.org/go/capnp/v3"
+
+	"github.com/vatwork/vatwork/vat/internal/calls"
 )
 
 // Marshal encodes x as a message, in the format of the capnp command and other languages.
@@ -35,10 +37,10 @@ func newMessage(x Struct) (*capnp.Message, error) {
 	if err != nil {
 		return nil, err
 	}
-	w := newWriter(s, new(newTable))
+	w := newWriter(s, new(calls.NewTable))
 	x.WriteCapnp(w)
-	if len(w.t.refs) > 0 {
-		w.t.fail(errStored)
+	if len(w.t.Refs) > 0 {
+		w.t.Fail(errStored)
 	}
 	return msg, w.Err()
 }
@@ -74,7 +76,7 @@ func readMessage(msg *capnp.Message, x Struct, size int) error {
 	if err != nil {
 		return err
 	}
-	r := newReader(capnp.Struct{}, new(table)).structOf(root)
+	r := newReader(capnp.Struct{}, new(calls.Table)).structOf(root)
 	x.ReadCapnp(r)
 	return r.Err()
 }

@@ -6,6 +6,8 @@ import (
 	"math"
 
 	"capnproto.org/go/capnp/v3"
+
+	"github.com/vatwork/vatwork/vat/internal/calls"
 )
 
 // A Reader copies values out of a struct in a message. Numbers are found by their offset in bytes, bits by their offset in bits, and
@@ -14,13 +16,13 @@ import (
 // Values that cannot be read are zero. All readers of a message share the first error.
 type Reader struct {
 	s capnp.Struct
-	t *table
+	t *calls.Table
 }
 
-func newReader(s capnp.Struct, t *table) Reader { return Reader{s, t} }
+func newReader(s capnp.Struct, t *calls.Table) Reader { return Reader{s, t} }
 
 // Err returns the first error in reading the message.
-func (r Reader) Err() error { return r.t.err }
+func (r Reader) Err() error { return r.t.Err }
 
 // Has reports whether pointer i is not null.
 func (r Reader) Has(i uint16) bool { return r.s.HasPtr(i) }
@@ -61,13 +63,13 @@ func (r Reader) TextOr(i uint16, normal string) string {
 
 func (r Reader) ptr(i uint16) capnp.Ptr {
 	p, err := r.s.Ptr(i)
-	r.t.fail(err)
+	r.t.Fail(err)
 	return p
 }
 
 // mismatch records an error: the schema has want, but the message has something else.
 func (r Reader) mismatch(want string) {
-	r.t.fail(fmt.Errorf("the message has something else where its schema has %s", want))
+	r.t.Fail(fmt.Errorf("the message has something else where its schema has %s", want))
 }
 
 func (r Reader) text(p capnp.Ptr) string {
@@ -78,7 +80,7 @@ func (r Reader) text(p capnp.Ptr) string {
 	if b == nil {
 		r.mismatch("a text")
 	}
-	if !r.t.spend(p.Message(), len(b)) {
+	if !r.t.Spend(p.Message(), len(b)) {
 		return ""
 	}
 	return string(b)
@@ -86,7 +88,7 @@ func (r Reader) text(p capnp.Ptr) string {
 
 func (r Reader) data(p capnp.Ptr) []byte {
 	b := r.bytes(p)
-	if !r.t.spend(p.Message(), len(b)) {
+	if !r.t.Spend(p.Message(), len(b)) {
 		return nil
 	}
 	return bytes.Clone(b)
@@ -116,5 +118,5 @@ func (r Reader) ref(p capnp.Ptr) Ref {
 	if p.IsValid() && !p.Interface().IsValid() {
 		r.mismatch("a reference")
 	}
-	return r.t.at(p)
+	return Ref{r.t.At(p)}
 }

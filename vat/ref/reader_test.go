@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"capnproto.org/go/capnp/v3"
+
+	"github.com/vatwork/vatwork/vat/internal/calls"
 )
 
 // TestAllocations reads and writes a text and a number. Only the text that the program gets is allocated.
@@ -13,7 +15,7 @@ func TestAllocations(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	x := new(newTable)
+	x := new(calls.NewTable)
 	var text string
 	var number uint32
 	if n := testing.AllocsPerRun(100, func() {
@@ -24,12 +26,12 @@ func TestAllocations(t *testing.T) {
 		t.Errorf("writing took %v allocations", n)
 	}
 	if n := testing.AllocsPerRun(100, func() {
-		r := newReader(s, &x.table)
+		r := newReader(s, &x.Table)
 		text, number = r.Text(0), r.Uint32(0)
 	}); n != 1 {
 		t.Errorf("reading took %v allocations, want one for the text", n)
 	}
-	if text != "a text" || number != 7 || x.err != nil {
-		t.Errorf("got %q, %d, %v", text, number, x.err)
+	if text != "a text" || number != 7 || x.Err != nil {
+		t.Errorf("got %q, %d, %v", text, number, x.Err)
 	}
 }

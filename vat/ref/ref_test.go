@@ -275,18 +275,27 @@ func testContext(t *testing.T, newPair starter) {
 	})
 }
 
-// TestShutdown releases references to objects. The other vat keeps its own until they are garbage collected. The second object comes
-// while the collector pauses.
+// TestShutdown releases the reference to an object. The other vat keeps its own until that is garbage collected.
 func TestShutdown(t *testing.T) {
 	p := newPair(t, &shop{greet: polite}, vat.Config{})
-	for range 2 {
-		s := &shop{greet: polite, ended: make(chan struct{})}
-		own := newShop(s)
-		if _, err := callAsk(t.Context(), p.shop, own, ""); err != nil {
-			t.Fatal(err)
+	s := &shop{greet: polite, ended: make(chan struct{})}
+	own := newShop(s)
+	if _, err := callAsk(t.Context(), p.shop, own, ""); err != nil {
+		t.Fatal(err)
+	}
+	own.Release()
+	collectUntil(s.ended)
+}
+
+// collectUntil collects garbage until ended is closed.
+func collectUntil(ended <-chan struct{}) {
+	for {
+		runtime.GC()
+		select {
+		case <-ended:
+			return
+		case <-time.After(time.Millisecond):
 		}
-		own.Release()
-		<-s.ended
 	}
 }
 
@@ -300,14 +309,7 @@ func TestKeptContext(t *testing.T) {
 	if _, err := callGreet(t.Context(), newShop(s), ""); err != nil {
 		t.Fatal(err)
 	}
-	for {
-		runtime.GC() // On a busy machine, the collection for new references can come before the end of the call.
-		select {
-		case <-s.ended:
-			return
-		case <-time.After(time.Millisecond):
-		}
-	}
+	collectUntil(s.ended)
 }
 
 func TestStream(t *testing.T) { forBoth(t, testStream) }

@@ -46,17 +46,17 @@ func unknownType(v reflect.Value) error {
 func (r Reader) getOther(p capnp.Ptr, v reflect.Value) {
 	switch v.Kind() {
 	case reflect.Pointer:
-		if p.IsValid() && r.t.spend(p.Message(), int(v.Type().Elem().Size())) {
+		if p.IsValid() && r.t.Spend(p.Message(), int(v.Type().Elem().Size())) {
 			v.Set(reflect.New(v.Type().Elem()))
 			r.get(p, v.Interface())
 		}
 	case reflect.Slice:
-		if l := r.list(p); l.IsValid() && r.t.spend(l.Message(), l.Len()*int(v.Type().Elem().Size())) {
+		if l := r.list(p); l.IsValid() && r.t.Spend(l.Message(), l.Len()*int(v.Type().Elem().Size())) {
 			v.Set(reflect.MakeSlice(v.Type(), l.Len(), l.Len()))
 			r.getElements(l, v)
 		}
 	default:
-		r.t.fail(unknownType(v))
+		r.t.Fail(unknownType(v))
 	}
 }
 
@@ -110,7 +110,7 @@ func getNumber(x reflect.Value, from capnp.Struct) {
 func (w Writer) putOther(v reflect.Value) capnp.Ptr {
 	switch {
 	case v.Kind() != reflect.Pointer && v.Kind() != reflect.Slice:
-		w.t.fail(unknownType(v))
+		w.t.Fail(unknownType(v))
 		return capnp.Ptr{}
 	case v.IsNil():
 		return capnp.Ptr{}
@@ -137,7 +137,7 @@ func (w Writer) putOther(v reflect.Value) capnp.Ptr {
 		case structElement:
 			x.(Struct).WriteCapnp(Writer{l.Struct(i), w.t})
 		case pointerElement:
-			w.t.fail(capnp.PointerList(l).Set(i, w.put(x)))
+			w.t.Fail(capnp.PointerList(l).Set(i, w.put(x)))
 		}
 	}
 	return w.newList(l, err)

@@ -17,15 +17,6 @@ type Struct interface {
 	WriteCapnp(Writer)
 }
 
-// A referrer is a pointer to a Ref, or to a struct that embeds one.
-type referrer interface {
-	setRef(Ref)
-	getRef() Ref
-}
-
-func (x *Ref) setRef(y Ref) { *x = y }
-func (x *Ref) getRef() Ref  { return *x }
-
 // Get returns the value that pointer i leads to, as a T. Generated code uses it for parameters of generic types, and for lists of
 // lists.
 func Get[T any](r Reader, i uint16) (v T) {
@@ -64,7 +55,7 @@ func (r Reader) get(p capnp.Ptr, v any) {
 	case *Any:
 		*v = r.any(p)
 	case referrer:
-		v.setRef(r.ref(p))
+		v.set(r.ref(p).r)
 	case Struct:
 		v.ReadCapnp(r.structOf(p))
 	case *[]bool:
@@ -89,7 +80,7 @@ func (w Writer) put(v any) capnp.Ptr {
 	case *Any:
 		return w.any(*v)
 	case referrer:
-		return w.t.add(w.s.Segment(), v.getRef())
+		return w.t.Add(w.s.Segment(), v.shared())
 	case Struct:
 		s := w.newStruct(v.CapnpSize())
 		v.WriteCapnp(s)

@@ -6,6 +6,7 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
+	"github.com/vatwork/vatwork/vat/internal/calls"
 	"github.com/vatwork/vatwork/vat/internal/wire"
 )
 
@@ -14,19 +15,19 @@ import (
 // After an error, the message is incomplete. All writers of a message share the first error.
 type Writer struct {
 	s capnp.Struct
-	t *newTable
+	t *calls.NewTable
 }
 
-func newWriter(s capnp.Struct, t *newTable) Writer { return Writer{s, t} }
+func newWriter(s capnp.Struct, t *calls.NewTable) Writer { return Writer{s, t} }
 
 // Err returns the first error in writing the message.
-func (w Writer) Err() error { return w.t.err }
+func (w Writer) Err() error { return w.t.Err }
 
 // Raw returns the struct that w writes. Its pointers to references come from RawRef.
 func (w Writer) Raw() capnp.Struct { return w.s }
 
 // RawRef returns a pointer for x.
-func (w Writer) RawRef(x Ref) capnp.Ptr { return w.t.add(w.s.Segment(), x) }
+func (w Writer) RawRef(x Ref) capnp.Ptr { return w.t.Add(w.s.Segment(), x.r) }
 
 func (w Writer) SetBool(bit uint32, v bool) {
 	if w.s.IsValid() {
@@ -75,20 +76,20 @@ func (w Writer) SetText(i uint16, v string) {
 // SetNewText writes a text, even "", for a field with another default.
 func (w Writer) SetNewText(i uint16, v string) {
 	if w.s.IsValid() {
-		w.t.fail(w.s.SetNewText(i, v))
+		w.t.Fail(w.s.SetNewText(i, v))
 	}
 }
 
 // SetData writes data, or null for nil.
 func (w Writer) SetData(i uint16, v []byte) {
 	if w.s.IsValid() && v != nil {
-		w.t.fail(wire.SetData(w.s, i, v))
+		w.t.Fail(wire.SetData(w.s, i, v))
 	}
 }
 
 func (w Writer) SetRef(i uint16, x Ref) {
 	if w.s.IsValid() && x.IsValid() {
-		w.setPtr(i, w.t.add(w.s.Segment(), x))
+		w.setPtr(i, w.t.Add(w.s.Segment(), x.r))
 	}
 }
 
@@ -111,7 +112,7 @@ func (w Writer) SetNested(i uint16, size capnp.ObjectSize, write func(Writer)) {
 		return
 	}
 	if write(s); isDefault(s.s) {
-		w.t.spare = s.s
+		w.t.Spare = s.s
 		return
 	}
 	w.setPtr(i, s.s.ToPtr())
@@ -122,18 +123,20 @@ func (w Writer) newStruct(size capnp.ObjectSize) Writer {
 	if !w.s.IsValid() {
 		return w
 	}
-	if spare := w.t.spare; spare.IsValid() && fits(size, spare.Size()) {
-		w.t.spare = capnp.Struct{}
+	if spare := w.t.Spare; spare.IsValid() && fits(size, spare.Size()) {
+		w.t.Spare = capnp.Struct{}
 		return Writer{spare, w.t}
 	}
 	s, err := capnp.NewStruct(w.s.Segment(), size)
-	w.t.fail(err)
+	w.t.Fail(err)
 	return Writer{s, w.t}
 }
 
 func fits(small, large capnp.ObjectSize) bool {
 	return small.DataSize <= large.DataSize && small.PointerCount <= large.PointerCount
 }
+
+const wordLength = 8
 
 // isDefault reports whether s is all zero and null, like a new struct.
 func isDefault(s capnp.Struct) bool {
@@ -160,7 +163,7 @@ func (w Writer) text(v string) capnp.Ptr {
 
 func (w Writer) setPtr(i uint16, p capnp.Ptr) {
 	if w.s.IsValid() && p.IsValid() {
-		w.t.fail(w.s.SetPtr(i, p))
+		w.t.Fail(w.s.SetPtr(i, p))
 	}
 }
 
@@ -175,7 +178,7 @@ type Union struct {
 // Union returns the union whose member number is at offset at. unknown is the number of a member that only a newer schema has, or 0.
 func (w Writer) Union(at uint32, name string, unknown uint16) Union {
 	if unknown != 0 {
-		w.t.fail(fmt.Errorf("%s has member %d of a newer schema, which this program cannot write: generate its code from that schema", name, unknown))
+		w.t.Fail(fmt.Errorf("%s has member %d of a newer schema, which this program cannot write: generate its code from that schema", name, unknown))
 	}
 	return Union{w: w, at: at, name: name}
 }
@@ -183,7 +186,7 @@ func (w Writer) Union(at uint32, name string, unknown uint16) Union {
 // Set sets member n. It is an error if another member is set already.
 func (u *Union) Set(n uint16, member string) {
 	if u.isSet != "" {
-		u.w.t.fail(fmt.Errorf("%s has both %s and %s, but only one member of a union can be set", u.name, u.isSet, member))
+		u.w.t.Fail(fmt.Errorf("%s has both %s and %s, but only one member of a union can be set", u.name, u.isSet, member))
 	}
 	u.isSet = member
 	u.w.SetUint16(u.at, n)

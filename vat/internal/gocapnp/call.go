@@ -9,18 +9,18 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/internal/capnpbugs"
+	"github.com/vatwork/vatwork/vat/internal/calls"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
-	"github.com/vatwork/vatwork/vat/ref"
 )
 
 // A call is a call of local code, together with the answer that the code gets.
 type call struct {
-	*ref.Call
+	*calls.Call
 	v       *Adapter
 	to      target
-	toRef   ref.Ref
+	toRef   *calls.Ref
 	promise capnpbugs.Promise
 	clients []capnp.Client // for the capabilities in the results
 
@@ -46,12 +46,13 @@ func (v *Adapter) sendNow(ctx context.Context, s capnp.Send, to target) (*capnp.
 	c := v.begin(ctx, s.Method, s.ArgsSize, to, false)
 	var err error
 	if s.PlaceArgs != nil {
-		err = s.PlaceArgs(c.Params().Raw())
+		params, _ := c.Params()
+		err = s.PlaceArgs(params)
 	}
 	if err == nil && isStreaming {
-		if err = ref.WindowOf(to.root().to).Await(ctx, v.Core.Limits()); err == nil {
+		if err = to.root().to.Window().Await(ctx, v.Core.Limits()); err == nil {
 			c.streamed = c.Size()
-			ref.WindowOf(to.root().to).Begin(c.streamed, v.Core.Limits())
+			to.root().to.Window().Begin(c.streamed, v.Core.Limits())
 		}
 	}
 	return c.start(s.Method, err), c.release
@@ -65,7 +66,7 @@ func (v *Adapter) begin(ctx context.Context, m capnp.Method, size capnp.ObjectSi
 	} else {
 		c.toRef = to.call.RefAt(to.path)
 	}
-	c.Call = ref.BeginRaw(ctx, c.toRef, &m, size, &ref.Raw{Target: to.destination, Caps: v.Targets, Take: c.take, IsPosted: isPosted})
+	c.Call = calls.BeginRaw(ctx, c.toRef, &m, size, &calls.Raw{Target: to.destination, Caps: v.Targets, Take: c.take, IsPosted: isPosted})
 	return c
 }
 
@@ -118,7 +119,8 @@ func copyArgs(to, from capnp.Struct) (err error) {
 // receive makes a call that go-capnp forwards. It only adds an event, because go-capnp holds locks. The results are copied.
 func (v *Adapter) receive(ctx context.Context, r capnp.Recv, to target) capnp.PipelineCaller {
 	c := v.begin(ctx, r.Method, r.Args.Size(), to, true)
-	err := copyArgs(c.Params().Raw(), r.Args)
+	params, _ := c.Params()
+	err := copyArgs(params, r.Args)
 	r.ReleaseArgs()
 	answer := c.start(r.Method, err)
 	v.Runners.Go(func() {

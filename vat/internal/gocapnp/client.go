@@ -7,17 +7,17 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/internal/capnpbugs"
+	"github.com/vatwork/vatwork/vat/internal/calls"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/turns"
-	"github.com/vatwork/vatwork/vat/ref"
 )
 
 // A client is the hook of a capnp.Client that leads into the core of the vat.
 type client struct {
 	v  *Adapter
-	to ref.Ref
+	to *calls.Ref
 
 	server capnp.ClientSnapshot // to which the program's own client led before: see replace
 
@@ -59,7 +59,7 @@ func (v *Adapter) Client(d graph.Destination) capnp.Client {
 
 // newClient returns the first client for d. It takes ownership of d.
 func (v *Adapter) newClient(d graph.Destination) capnp.Client {
-	h := &client{v: v, to: ref.RefTo(v.Engine, d)}
+	h := &client{v: v, to: calls.NewRef(v.Engine, d)}
 	own := serverAt(d)
 	if own == nil {
 		c := capnp.NewClient(h)
@@ -160,7 +160,7 @@ type target struct {
 // destination returns the destination of t, in a turn. The caller must release it.
 func (t target) destination() graph.Destination {
 	if t.client != nil {
-		return ref.DestinationOf(t.client.to, t.client.v.Engine)
+		return t.client.to.DestinationFor(t.client.v.Engine)
 	}
 	return t.call.At(t.path)
 }

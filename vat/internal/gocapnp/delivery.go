@@ -4,13 +4,12 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/vat/internal/turns"
-	"github.com/vatwork/vatwork/vat/ref"
 )
 
 // deliver gives local code the results of a call, after the turn.
 func (c *call) deliver() {
 	if c.streamed >= 0 {
-		ref.WindowOf(c.to.root().to).End(c.streamed, c.v.Core.Limits()) // go-capnp keeps the error.
+		c.to.root().to.Window().End(c.streamed, c.v.Core.Limits()) // go-capnp keeps the error.
 	}
 	s, err := c.RawResults()
 	if msg := s.Message(); msg != nil {

@@ -9,7 +9,6 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/session"
 	"github.com/vatwork/vatwork/vat/internal/turns"
-	"github.com/vatwork/vatwork/vat/ref"
 )
 
 // Find returns the destination of c in the core. The caller must release it, in a turn. Find waits for a turn.
@@ -57,7 +56,7 @@ func (v *Adapter) Target(c capnp.Client) graph.Destination {
 	switch {
 	case hook == nil:
 	case hook.v == v:
-		return ref.DestinationOf(hook.to, v.Engine)
+		return hook.to.DestinationFor(v.Engine)
 	case hook.server.IsValid():
 		return v.objectOf(hook.server, c, false)
 	}

@@ -6,8 +6,8 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
+	"github.com/vatwork/vatwork/vat/internal/calls"
 	"github.com/vatwork/vatwork/vat/internal/engine"
-	"github.com/vatwork/vatwork/vat/ref"
 )
 
 // A Sender sends a call, and returns its answer.
@@ -47,7 +47,7 @@ func (v *Adapter) send(ctx context.Context, s capnp.Send, to target) (*capnp.Ans
 	}
 	tail := ctx
 	return v.aroundSend.send(ctx, s, to, func(ctx context.Context) (*capnp.Answer, capnp.ReleaseFunc) {
-		return v.sendNow(ref.KeepTail(ctx, tail), s, to)
+		return v.sendNow(calls.KeepTail(ctx, tail), s, to)
 	})
 }
 
@@ -57,7 +57,7 @@ func (around AroundSend) send(ctx context.Context, s capnp.Send, to target, next
 		return next(ctx) // which refuses the call
 	}
 	// streamOf looks at the stack, so it must be called before the interceptors.
-	kind := engine.CallKind{IsTail: ref.IsTail(ctx)}
+	kind := engine.CallKind{IsTail: calls.IsTail(ctx)}
 	if stream, isStreaming := to.streamOf(ctx, methodOf(s.Method)); isStreaming {
 		kind.Stream = stream
 	}
@@ -83,7 +83,7 @@ type intercepted struct {
 // Intercept returns a client for the destination of c, with around as the interceptor of its calls. It
 // takes ownership of c, and waits for a turn. The caller must release the new client.
 func (v *Adapter) Intercept(c capnp.Client, around AroundSend) capnp.Client {
-	x := &intercepted{client{v: v, to: ref.RefTo(v.Engine, v.Find(c))}, around}
+	x := &intercepted{client{v: v, to: calls.NewRef(v.Engine, v.Find(c))}, around}
 	c.Release()
 	return capnp.NewClient(x)
 }

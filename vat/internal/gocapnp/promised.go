@@ -4,16 +4,15 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/internal/capnpbugs"
+	"github.com/vatwork/vatwork/vat/internal/calls"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/turns"
-	"github.com/vatwork/vatwork/vat/ref"
 )
 
 // A promised is the hook of a client whose destination is not known yet. go-capnp replaces it when
 // the promise is resolved, and Client.Resolve waits for that.
 type promised struct {
 	client
-	lead     func(graph.Destination) // sets the destination of client, in a turn
 	resolver capnpbugs.Resolver
 	self     capnp.WeakClient
 	awaited  *graph.Reference // notifies p when it moves; nil once p is resolved. It belongs to the loop
@@ -21,8 +20,7 @@ type promised struct {
 
 // newPromised returns a client and its hook. The caller must call begin on the hook, in a turn.
 func (v *Adapter) newPromised() (capnp.Client, *promised) {
-	p := &promised{client: client{v: v}}
-	p.to, p.lead = ref.Leading(v.Engine)
+	p := &promised{client: client{v: v, to: calls.NewRef(v.Engine, nil)}}
 	c, resolver := capnpbugs.NewPromisedClient(p)
 	p.resolver, p.self = resolver, c.WeakRef()
 	return c, p
@@ -30,7 +28,7 @@ func (v *Adapter) newPromised() (capnp.Client, *promised) {
 
 // begin sets the destination of p, in a turn. It takes ownership of d.
 func (p *promised) begin(d graph.Destination) {
-	p.lead(d)
+	p.to.Lead(d)
 	if r := unresolved(graph.End(d)); r != nil {
 		attach(r, p.self)
 	}
@@ -44,7 +42,7 @@ func (p *promised) Moved(*graph.Reference) { p.await() }
 // up a capability of a third vat at once, because code that has waited for a promise is going to
 // call it.
 func (p *promised) await() {
-	to := ref.DestinationOf(p.to, p.v.Engine)
+	to := p.to.DestinationFor(p.v.Engine)
 	defer to.Release()
 	graph.PickUpEagerly(to)
 	end := graph.End(to)

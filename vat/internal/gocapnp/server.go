@@ -9,14 +9,14 @@ import (
 	"capnproto.org/go/capnp/v3/server"
 
 	"github.com/vatwork/vatwork/internal/capnpbugs"
+	"github.com/vatwork/vatwork/vat/internal/calls"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/session"
-	"github.com/vatwork/vatwork/vat/ref"
 )
 
-// Methods makes methods of capnpc-go's code run for package ref. s is the server of go-capnp that has them, or nil.
-func Methods(all []server.Method, s *capnpbugs.Server) []ref.Method {
+// Methods makes methods of capnpc-go's code run for package calls. s is the server of go-capnp that has them, or nil.
+func Methods(all []server.Method, s *capnpbugs.Server) []server.Method {
 	for i := range all {
 		method := all[i].Impl
 		all[i].Impl = func(ctx context.Context, _ *server.Call) error { return serve(ctx, s, method) }
@@ -30,11 +30,11 @@ var errNoVat = errors.New("the method was called without a vat")
 // server does not report Call.Go: it just begins its next call. So serve queues two calls of its own:
 //
 //  1. lend hands its server.Call to the method, and keeps the server busy until the method returns.
-//  2. noticeGo begins when lend has ended, or earlier if the method calls Go. Then it lets package ref begin the next call, too.
+//  2. noticeGo begins when lend has ended, or earlier if the method calls Go. Then it lets package calls begin the next call, too.
 //
 // s is the program's server, if it has one. Using its queue keeps the method from running beside calls that have reached s without the vat.
 func serve(ctx context.Context, s *capnpbugs.Server, method func(context.Context, *server.Call) error) error {
-	in := ref.IncomingOf(ctx)
+	in := calls.IncomingOf(ctx)
 	if in == nil {
 		return errNoVat
 	}
@@ -78,20 +78,20 @@ func enqueue(s *capnpbugs.Server, r capnp.Recv, methods []server.Method) {
 
 // Args returns the parameters of c, with clients for the capabilities in them.
 func Args(c engine.Served) capnp.Struct {
-	args, in := c.Args(), c.(*ref.Incoming)
+	args, in := c.Args(), c.(*calls.Incoming)
 	if msg := args.Message(); msg != nil && msg.CapTable().Len() == 0 {
 		e, _ := in.Serving()
-		_ = ref.AddClients(msg, e, in.Refs()) // fails only without a vat
+		_ = calls.AddClients(msg, e, in.Refs()) // fails only without a vat
 	}
 	return args
 }
 
 // recvOf returns in for code that go-capnp calls. The call ends when its method returns.
-func recvOf(in *ref.Incoming) capnp.Recv {
+func recvOf(in *calls.Incoming) capnp.Recv {
 	return capnp.Recv{Args: Args(in), ReleaseArgs: func() {}, Returner: returner{in}}
 }
 
-type returner struct{ *ref.Incoming }
+type returner struct{ *calls.Incoming }
 
 func (r returner) AllocResults(size capnp.ObjectSize) (capnp.Struct, error) {
 	e, _ := r.Serving()
@@ -123,7 +123,7 @@ func (v *Adapter) objectOf(s capnp.ClientSnapshot, own capnp.Client, isOfVat boo
 	defer md.Unlock()
 	if x, ok := md.Get(objectKey{v}); ok {
 		o := x.(*session.Object)
-		if c, isUsed := ref.TagOf(o).(*clientObject); isUsed {
+		if c, isUsed := calls.TagOf(o).(*clientObject); isUsed {
 			c.own = own.WeakRef()
 			return o.Hold()
 		}
@@ -136,13 +136,13 @@ func (v *Adapter) objectOf(s capnp.ClientSnapshot, own capnp.Client, isOfVat boo
 	return o
 }
 
-// describe tells package ref how to call c. s is the server of c, or nil if c only forwards calls to its client.
-func (c *clientObject) describe(s *capnpbugs.Server) *ref.Server {
+// describe tells package calls how to call c. s is the server of c, or nil if c only forwards calls to its client.
+func (c *clientObject) describe(s *capnpbugs.Server) *calls.Server {
 	value, isServer := server.IsServer(c.brand)
 	if s == nil {
-		return &ref.Server{Tag: c, Value: value, Find: c.forwarding, IsForeign: true, IsOutside: !isServer}
+		return &calls.Server{Tag: c, Value: value, Find: c.forwarding, IsForeign: true, IsOutside: !isServer}
 	}
-	return &ref.Server{Tag: c, Value: value, Methods: Methods(slices.Clone(s.Methods), s), Find: func(m capnp.Method) *ref.Method {
+	return &calls.Server{Tag: c, Value: value, Methods: Methods(slices.Clone(s.Methods), s), Find: func(m capnp.Method) *server.Method {
 		if s.HandleUnknownMethod == nil {
 			return nil
 		}
@@ -155,7 +155,7 @@ func (c *clientObject) describe(s *capnpbugs.Server) *ref.Server {
 
 // serverAt returns the server of go-capnp in this program that d leads to, in a turn, or nil.
 func serverAt(d graph.Destination) *clientObject {
-	if c, ok := ref.TagOf(d).(*clientObject); ok {
+	if c, ok := calls.TagOf(d).(*clientObject); ok {
 		if _, isServer := server.IsServer(c.brand); isServer {
 			return c
 		}
@@ -164,9 +164,9 @@ func serverAt(d graph.Destination) *clientObject {
 }
 
 // forwarding returns a method that makes a call of m on the client, and returns its results.
-func (c *clientObject) forwarding(m capnp.Method) *ref.Method {
-	return &ref.Method{Method: m, Impl: func(ctx context.Context, _ *server.Call) error {
-		in := ref.IncomingOf(ctx)
+func (c *clientObject) forwarding(m capnp.Method) *server.Method {
+	return &server.Method{Method: m, Impl: func(ctx context.Context, _ *server.Call) error {
+		in := calls.IncomingOf(ctx)
 		if _, call := in.Serving(); c.isOfVat {
 			ctx = engine.Forwarded{Context: ctx, Caller: call.Caller}
 		}

@@ -15,7 +15,7 @@ import (
 // streamOf returns the Stream that a call on t belongs to or, if belongs is false, follows. It may be nil. The goroutine that makes the
 // call must call streamOf.
 func (t target) streamOf(ctx context.Context, m rpc.Method) (s *engine.Stream, belongs bool) {
-	if s, belongs = engine.StreamOf(ctx, m); s != nil { // Package ref makes the call.
+	if s, belongs = engine.StreamOf(ctx, m); s != nil { // Package calls makes the call.
 		return s, belongs
 	}
 	switch {

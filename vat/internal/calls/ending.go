@@ -1,4 +1,4 @@
-package ref
+package calls
 
 import (
 	"context"
@@ -12,6 +12,7 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/session"
 	"github.com/vatwork/vatwork/vat/internal/turns"
+	"github.com/vatwork/vatwork/vat/internal/wire"
 )
 
 // Tail implements vat.Tail.
@@ -51,7 +52,7 @@ func (c *Call) endMethod(m *Incoming) error {
 		return err
 	}
 	if c.follows {
-		caller = c.to.streams().stream.Mark(caller, false)
+		caller = c.to.Window().stream.Mark(caller, false)
 	}
 	if c.mode == awaited {
 		c.mode = unawaited // The results are the caller's.
@@ -82,7 +83,7 @@ func (c *Call) endMethod(m *Incoming) error {
 var errEarlyTwice = errors.New("the references of a call were returned early already")
 
 // Early implements vat.ReturnEarly.
-func Early(ctx context.Context, refs ...Object) error {
+func Early(ctx context.Context, refs []*Ref) error {
 	m := IncomingOf(ctx)
 	if m == nil || m.served != nil { // Code of capnpc-go has SetPipeline.
 		return nil
@@ -94,20 +95,22 @@ func Early(ctx context.Context, refs ...Object) error {
 	if err := gate.Pass(ctx); err != nil {
 		return err
 	}
-	early := Incoming{entry: entry{binding: m.binding}}
-	w := early.Results(capnp.ObjectSize{PointerCount: slices.Max(m.resultRefs) + 1}, 0)
-	for i, x := range refs {
-		w.SetRef(m.resultRefs[i], Of(x))
-	}
-	if err := w.Err(); err != nil {
+	content, results, err := wire.NewContentFor(capnp.ObjectSize{PointerCount: slices.Max(m.resultRefs) + 1}, 0)
+	if err != nil {
 		return err
+	}
+	var early Table
+	for i, r := range refs {
+		if err := results.SetPtr(m.resultRefs[i], early.Add(results.Segment(), r)); err != nil {
+			return err
+		}
 	}
 	if !m.BeginEarly() {
 		return errEarlyTwice
 	}
 	e := m.binding.e
-	early.results.bind(e)
-	e.Loop.Do(turns.Func(func() { m.call.Results.SetPipeline(early.content, passAll(e, early.results.refs)) }))
+	early.bind(e)
+	e.Loop.Do(turns.Func(func() { m.call.Results.SetPipeline(content, passAll(e, early.Refs)) }))
 	return nil
 }
 

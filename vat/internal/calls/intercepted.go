@@ -1,4 +1,4 @@
-package ref
+package calls
 
 import (
 	"context"
@@ -22,27 +22,21 @@ type clientCall struct {
 // isIntercepted reports whether interceptors surround the sending of c.
 func (c *Call) isIntercepted() bool { return c.raw == nil && (c.e.HasAroundSend || c.to.isIntercepted) }
 
-// Through returns a reference whose calls go through c, because c has interceptors. It takes ownership of c.
-func Through[C Kind](e *engine.Engine, c capnp.Client) C {
-	x := FromClient[C](e, c)
-	if o, isRef := any(x).(Object); isRef {
-		o.shared().isIntercepted = true
-	}
-	return x
-}
+// Intercept makes the calls on r go through the client that FromClient has made r from, because that has interceptors.
+func (r *Ref) Intercept() { r.isIntercepted = true }
 
 // sendByClient sends c through a client of go-capnp.
 func (c *Call) sendByClient() error {
 	content := c.local.Content.(*wire.Content)
 	defer content.Release()
-	if err := AddClients(content.Message(), c.e, c.params.refs); err != nil {
+	if err := AddClients(content.Message(), c.e, c.params.Refs); err != nil {
 		return err
 	}
-	client := clientOf(c.e, Ref{c.to})
+	client := c.to.Client(c.e)
 	defer client.Release()
 	ctx := withoutStart(c.ctx)
 	if c.mode == streamed || c.follows { // The next call may go through another client, so the context identifies the stream.
-		ctx = engine.WithStream(ctx, c.local.Method, &c.to.streams().stream, c.mode == streamed)
+		ctx = engine.WithStream(ctx, c.local.Method, &c.to.Window().stream, c.mode == streamed)
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	answer, release := client.SendCall(ctx, capnp.Send{
@@ -66,7 +60,7 @@ func (c *Call) sendByClient() error {
 func (c *Call) awaitAnswer(answer *capnp.Answer) {
 	results, err := answer.Struct()
 	if err == nil && c.returnsResults() {
-		c.results.refs, err = refsOf(c.e, results)
+		c.results.Refs, err = RefsOf(c.e, results)
 	}
 	if c.viaClient.results = results; err != nil {
 		err = engine.ExceptionOf(err)
@@ -83,7 +77,7 @@ func (c *Call) awaitAnswer(answer *capnp.Answer) {
 func (c *Call) observe() {
 	var kind engine.CallKind
 	if c.mode == streamed {
-		kind.Stream = &c.to.streams().stream
+		kind.Stream = &c.to.Window().stream
 	}
 	tail, isTail := c.ctx.(tailContext)
 	kind.IsTail = isTail && c.endsMethod(tail)

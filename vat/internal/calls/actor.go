@@ -1,8 +1,6 @@
-package ref
+package calls
 
 import (
-	"reflect"
-
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/internal/host"
@@ -20,34 +18,13 @@ type Actor interface {
 }
 
 // NewActor returns the first reference to a, an object of the vat that e runs. The Host of a closes when nothing refers to a any more.
-func NewActor[C Kind](e *engine.Engine, a Actor) (x C) {
+func NewActor(e *engine.Engine, a Actor) *Ref {
 	o := &object{runner: actor{a}}
 	o.first.object, o.first.e = o, e
 	a.Host().QueueIn(&o.first)
-	if to, isRef := any(&x).(referrer); isRef {
-		r := o.ref()
-		r.r.e.Store(e)
-		to.setRef(r)
-		return x
-	}
-	var c capnp.Client
-	e.Loop.Run(func() { c = e.Clients.Client(o.in(e)) })
-	return clientAs[C](c)
-}
-
-// codeOf returns the address of a method's code.
-func codeOf(m Method) uintptr { return reflect.ValueOf(m.Impl).Pointer() }
-
-var ownCode = codeOf(Handle(&capnp.Method{}, nil))
-
-// IsOwn reports whether Handle made all methods.
-func IsOwn(methods []Method) bool {
-	for _, m := range methods {
-		if codeOf(m) != ownCode {
-			return false
-		}
-	}
-	return true
+	r := o.ref()
+	r.e.Store(e)
+	return r
 }
 
 // actor is the runner of an Actor.

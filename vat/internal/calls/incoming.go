@@ -1,4 +1,4 @@
-package ref
+package calls
 
 import (
 	"context"
@@ -32,11 +32,11 @@ type Incoming struct {
 	isEarly     bool        // Early was called
 
 	args   *wire.Content
-	params table
+	params Table
 	served *server.Call // see ServedBy; nil for most methods
 
 	content    *wire.Content // of the results
-	results    newTable
+	results    NewTable
 	caps       func(*capnp.Message) []graph.Destination // see SetCaps; nil for most methods
 	resultRefs []uint16                                 // see ResultRefs
 	fewRefs    [4]uint16                                // the memory of resultRefs while it is short
@@ -87,7 +87,7 @@ func (b *binding) take(c *session.Call) *Incoming {
 	c.Object.Hold()
 	m.args, _ = c.Content.(*wire.Content)
 	for _, d := range c.Caps {
-		m.params.refs = append(m.params.refs, newRef(b.e, d))
+		m.params.Refs = append(m.params.Refs, NewRef(b.e, d))
 	}
 	c.Content, c.Caps = nil, nil
 	if b.e.IsObserved() {
@@ -145,40 +145,40 @@ func (m *Incoming) Value(key any) any {
 	return m.Running.Value(key)
 }
 
-// Params returns the parameters. They are valid until the method returns.
-func (m *Incoming) Params() Reader { return newReader(m.Args(), &m.params) }
+// Params returns the parameters, and their table. They are valid until the method returns.
+func (m *Incoming) Params() (capnp.Struct, *Table) { return m.Args(), &m.params }
 
 // Args implements engine.Served.
 func (m *Incoming) Args() capnp.Struct {
-	if m.binding == nil { // see runAlone
+	if m.binding == nil { // see RunAlone
 		return m.served.Args()
 	}
 	if m.args == nil {
 		return capnp.Struct{}
 	}
 	root, err := m.args.Message().Root()
-	m.params.fail(err)
+	m.params.Fail(err)
 	return root.Struct()
 }
 
 var errResultsTwice = errors.New("the results were written twice")
 
-// Results returns the writer for the results. size is the size of the result struct, and bytes an estimate of its text and data.
-func (m *Incoming) Results(size capnp.ObjectSize, bytes int) Writer {
+// Results returns the result struct, and the table for its references. bytes is an estimate of its text and data.
+func (m *Incoming) Results(size capnp.ObjectSize, bytes int) (capnp.Struct, *NewTable) {
 	if m.content != nil {
-		m.results.fail(errResultsTwice)
-		return newWriter(capnp.Struct{}, &m.results)
+		m.results.Fail(errResultsTwice)
+		return capnp.Struct{}, &m.results
 	}
 	content, s, err := wire.NewContentFor(size, bytes)
-	m.results.fail(err)
+	m.results.Fail(err)
 	m.content = content
-	return newWriter(s, &m.results)
+	return s, &m.results
 }
 
-// AllocResults returns the result struct, for code that writes it without a Writer.
+// AllocResults returns the result struct, for code that puts no Ref into it.
 func (m *Incoming) AllocResults(size capnp.ObjectSize) (capnp.Struct, error) {
-	w := m.Results(size, 0)
-	return w.s, w.Err()
+	s, t := m.Results(size, 0)
+	return s, t.Err
 }
 
 // run implements work. If the method has called Go, another goroutine runs the next calls.
@@ -203,15 +203,6 @@ func (m *Incoming) runMethod() error {
 		return err
 	}
 	return m.binding.run(m)
-}
-
-// Stream returns the id of the streaming calls that m belongs to, or that it follows before its caller knows whether one has failed. Otherwise it
-// returns 0.
-func (m *Incoming) Stream() uint32 {
-	if m.call == nil || m.call.Caller == nil {
-		return 0
-	}
-	return m.call.Caller.Stream
 }
 
 // method returns the method that m calls, with its names in the schema if the object knows them.
@@ -247,12 +238,12 @@ func (m *Incoming) conclude(err error) turns.Event {
 		m.args.Release()
 		m.args = nil
 	}
-	m.params.releaseOthers()
+	m.params.ReleaseOthers()
 	if err != nil && !m.hasTail {
 		e.Core.Streams().Fail(m.call.Caller, err) // at once, because the next call may run before the next turn
 	}
 	if err = m.bound.end(err); err == nil {
-		err = m.results.err
+		err = m.results.Err
 		m.results.bind(e)
 	}
 	if !m.hasTail { // Otherwise the tail call answers the caller.
@@ -297,7 +288,7 @@ func (m *Incoming) resultCaps() []graph.Destination {
 	if m.caps != nil {
 		return m.caps(m.content.Message())
 	}
-	return passAll(m.binding.e, m.results.refs)
+	return passAll(m.binding.e, m.results.Refs)
 }
 
 // Fail implements turns.Failer.
@@ -332,6 +323,9 @@ func (m *Incoming) Go() {
 // ServedBy tells that the method has a turn of a server of go-capnp, where its calls also wait. When the turn ends, GoOn has to be called.
 func (m *Incoming) ServedBy(c *server.Call) { m.served = c }
 
+// IsServedBy reports whether c is the argument of ServedBy, or nil without one.
+func (m *Incoming) IsServedBy(c *server.Call) bool { return m.served == c }
+
 // GoOn lets the next call on the object begin.
 func (m *Incoming) GoOn() {
 	if !m.wentOn.Swap(true) {
@@ -344,11 +338,4 @@ func (m *Incoming) GoOn() {
 func IsForgotten(ctx context.Context) bool {
 	m := IncomingOf(ctx)
 	return m != nil && m.isForgotten.Load()
-}
-
-// Go lets the next call on the object begin. ctx is the context of a method. If a test calls the method directly, Go does nothing.
-func Go(ctx context.Context) {
-	if m := IncomingOf(ctx); m != nil {
-		m.Go()
-	}
 }

@@ -1,9 +1,8 @@
-package ref
+package calls
 
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"runtime/debug"
 
@@ -16,27 +15,8 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/session"
 )
 
-// A Method is a method of an object. Generated code makes methods for New, vat.Spawn and saved.KindOf.
-type Method = server.Method
-
-// Handle returns a method that calls run.
-//
-//go:noinline
-func Handle(m *capnp.Method, run func(context.Context, *Incoming) error) Method {
-	return Method{Method: *m, Impl: func(ctx context.Context, c *server.Call) error {
-		if in := IncomingOf(ctx); in != nil && in.served == c {
-			return run(ctx, in)
-		}
-		if c != nil {
-			return runAlone(ctx, c, run)
-		}
-		return errors.New("the method was called without a vat")
-	}}
-}
-
-// New returns a reference to a new object, which runs its calls one at a time. If x, which has the methods, has a method Shutdown(), that
-// is called when nothing refers to the object any more.
-func New(methods []Method, x any) Ref {
+// New returns a reference to a new object. x has its methods, and may have a method Shutdown.
+func New(methods []server.Method, x any) *Ref {
 	s := &Server{Methods: methods, Value: x}
 	if d, ok := x.(server.Shutdowner); ok {
 		s.Release = func() { go d.Shutdown() }
@@ -47,14 +27,14 @@ func New(methods []Method, x any) Ref {
 
 // A Server has the methods of an object that is no actor. Package gocapnp sets the fields after Release, for objects that it makes.
 type Server struct {
-	Methods []Method
+	Methods []server.Method
 	Value   any    // has the methods; for logs
 	Release func() // called when the vat does not refer to the object any more; may be nil
 
-	Find      func(capnp.Method) *Method // returns a method that is not in Methods, or nil; may be nil
-	Tag       any                        // see TagOf
-	IsForeign bool                       // Its interfaces are not known, and it may block when it gets a call.
-	IsOutside bool                       // Interceptors do not see its calls.
+	Find      func(capnp.Method) *server.Method // returns a method that is not in Methods, or nil; may be nil
+	Tag       any                               // see TagOf
+	IsForeign bool                              // Its interfaces are not known, and it may block when it gets a call.
+	IsOutside bool                              // Interceptors do not see its calls.
 }
 
 // In returns the destination for a new object of s in the vat of e, in a turn. The caller must release it.
@@ -114,7 +94,7 @@ func (s *Server) run(m *Incoming) (err error) {
 	return x.Impl(m, nil)
 }
 
-func (s *Server) find(m capnp.Method) *Method {
+func (s *Server) find(m capnp.Method) *server.Method {
 	for i := range s.Methods {
 		if x := &s.Methods[i]; x.MethodID == m.MethodID && x.InterfaceID == m.InterfaceID {
 			return x
@@ -155,17 +135,17 @@ func (s *Server) interfaces() (ids []uint64) {
 	return ids
 }
 
-// runAlone runs a method that a server of go-capnp has called without a vat. ctx may belong to another method, which has made the call.
+// RunAlone runs a method that a server of go-capnp has called without a vat. ctx may belong to another method, which has made the call.
 // Only then can the parameters and results have references.
-func runAlone(ctx context.Context, c *server.Call, run func(context.Context, *Incoming) error) (err error) {
+func RunAlone(ctx context.Context, c *server.Call, run func(context.Context, *Incoming) error) (err error) {
 	e, _ := engine.Serving(ctx)
 	in := &Incoming{served: c}
-	if in.params.refs, err = refsOf(e, c.Args()); err != nil {
+	if in.params.Refs, err = RefsOf(e, c.Args()); err != nil {
 		return err
 	}
-	defer in.params.releaseOthers()
-	if err := run(aloneContext{ctx, in}, in); err != nil || in.results.err != nil || in.content == nil {
-		return cmp.Or(err, in.results.err)
+	defer in.params.ReleaseOthers()
+	if err := run(aloneContext{ctx, in}, in); err != nil || in.results.Err != nil || in.content == nil {
+		return cmp.Or(err, in.results.Err)
 	}
 	defer in.content.Release()
 	root, err := in.content.Message().Root()
@@ -176,7 +156,7 @@ func runAlone(ctx context.Context, c *server.Call, run func(context.Context, *In
 	if err != nil {
 		return err
 	}
-	if err := AddClients(in.content.Message(), e, in.results.refs); err != nil {
+	if err := AddClients(in.content.Message(), e, in.results.Refs); err != nil {
 		return err
 	}
 	return to.CopyFrom(root.Struct())

@@ -1,4 +1,4 @@
-package ref
+package calls
 
 import (
 	"context"
@@ -72,9 +72,9 @@ func (c *Call) take(o *session.Response) {
 		take = o.Take // Later calls may still look for capabilities in the results.
 	} else {
 		for _, d := range o.Caps() {
-			x := newRef(c.e, d.Hold())
-			x.r.host.Store(session.NextHostOf(d))
-			c.results.refs = append(c.results.refs, x)
+			x := NewRef(c.e, d.Hold())
+			x.host.Store(session.NextHostOf(d))
+			c.results.Refs = append(c.results.Refs, x)
 		}
 		for _, p := range c.pipelined {
 			p.ref.host.Store(session.NextHostOf(p.ref.to))
@@ -152,7 +152,7 @@ func (c *Call) Fail(err error) {
 func (c *Call) end(err error) turns.Task {
 	c.isOver, c.err = true, err
 	if err != nil && c.mode == streamed {
-		c.to.streams().fail(c)
+		c.to.Window().fail(c)
 	}
 	return (*ended)(c)
 }
@@ -179,7 +179,7 @@ func (x *ended) Do() {
 	case calledBack:
 		c.callback()
 	case streamed:
-		c.to.streams().End(c.local.Size, c.e.Core.Limits())
+		c.to.Window().End(c.local.Size, c.e.Core.Limits())
 	}
 }
 

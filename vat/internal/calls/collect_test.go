@@ -1,4 +1,4 @@
-package ref
+package calls
 
 import (
 	"testing"
@@ -10,13 +10,27 @@ import (
 // On a busy machine, a collection takes seconds. A hundred times as long would be minutes.
 func init() { collectAfter, maxShare = 10*time.Millisecond, 10 }
 
+// A forgotten is an object that reports its end.
+type forgotten chan struct{}
+
+func (f forgotten) Shutdown() { close(f) }
+
+// TestForgottenAreCollected forgets references in a program that makes no garbage. The second one comes while the collector pauses.
+func TestForgottenAreCollected(t *testing.T) {
+	for range 2 {
+		ended := make(forgotten)
+		New(nil, ended)
+		<-ended
+	}
+}
+
 // TestRefusedCallsAreReleased releases the references that calls were to return, but could not be sent. Other tests may leave references to
 // the garbage collector, so the number that is held is not exact.
 func TestRefusedCallsAreReleased(t *testing.T) {
 	const calls = 10_000
 	before := held.Load()
 	for range calls {
-		c := Begin(t.Context(), Ref{}, &capnp.Method{}, capnp.ObjectSize{}, 0)
+		c := Begin(t.Context(), nil, &capnp.Method{}, capnp.ObjectSize{}, 0)
 		x := c.Ref(0)
 		c.Send()
 		x.Release()

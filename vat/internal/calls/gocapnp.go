@@ -1,4 +1,4 @@
-package ref
+package calls
 
 import (
 	"context"
@@ -13,7 +13,9 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/wire"
 )
 
-// A Raw belongs to a call whose messages have other references than those of a Reader and Writer. Its functions are called in turns.
+// This file has what only package gocapnp needs.
+
+// A Raw belongs to a call whose messages have clients of go-capnp in place of a Table. Its functions are called in turns.
 type Raw struct {
 	Target   func() graph.Destination                        // returns the destination of the call, even if its reference is released already
 	Caps     func(params *capnp.Message) []graph.Destination // returns the capabilities in the parameters
@@ -22,8 +24,8 @@ type Raw struct {
 }
 
 // BeginRaw is like Begin, for a call that interceptors surround already. Then sends it, and RawResults returns its results.
-func BeginRaw(ctx context.Context, x Ref, m *capnp.Method, size capnp.ObjectSize, raw *Raw) *Call {
-	c := Begin(ctx, x, m, size, 0)
+func BeginRaw(ctx context.Context, to *Ref, m *capnp.Method, size capnp.ObjectSize, raw *Raw) *Call {
+	c := Begin(ctx, to, m, size, 0)
 	c.raw = raw
 	return c
 }
@@ -47,24 +49,24 @@ func (c *Call) Ask() {
 func (c *Call) Size() int { return c.local.Content.(*wire.Content).Size() }
 
 // Refuse makes c fail with err instead of being sent.
-func (c *Call) Refuse(err error) { c.params.fail(err) }
+func (c *Call) Refuse(err error) { c.params.Fail(err) }
 
 // RawResults returns the results of c, which has ended. They are valid until End.
 func (c *Call) RawResults() (capnp.Struct, error) {
 	if c.err != nil {
 		return capnp.Struct{}, engine.ErrorOf(c.err)
 	}
-	return c.resultStruct(), c.results.err
+	return c.resultStruct(), c.results.Err
 }
 
 // RefAt returns the reference at path in the results of c, which was sent. The caller must release it. Otherwise it keeps c going.
-func (c *Call) RefAt(path rpc.Path) Ref {
+func (c *Call) RefAt(path rpc.Path) *Ref {
 	if c.e == nil {
 		return Broken(c.err)
 	}
-	x, lead := Leading(c.e)
-	c.e.Loop.Post(turns.Func(func() { lead(c.At(path)) }))
-	return x
+	r := NewRef(c.e, nil)
+	c.e.Loop.Post(turns.Func(func() { r.Lead(c.At(path)) }))
+	return r
 }
 
 // At is like RefAt, in a turn.
@@ -100,21 +102,6 @@ func (c *Call) Abandon() {
 	}
 }
 
-// Leading returns a reference that leads nowhere until lead is called, in a turn. lead takes ownership of the destination.
-func Leading(e *engine.Engine) (x Ref, lead func(graph.Destination)) {
-	x = newRef(e, nil)
-	return x, func(d graph.Destination) { x.r.to = d }
-}
-
-// WindowOf returns the window for the streaming calls on x.
-func WindowOf(x Ref) *Window { return x.r.streams() }
-
-// DestinationOf returns the destination of x for a message of e, in a turn of e. The caller must release it.
-func DestinationOf(x Ref, e *engine.Engine) graph.Destination { return x.r.destinationFor(e) }
-
-// RefTo returns a reference to d. It takes ownership of d.
-func RefTo(e *engine.Engine, d graph.Destination) Ref { return newRef(e, d) }
-
 // KeepTail returns ctx, which was derived from tail, as a context of Tail if tail is one.
 func KeepTail(ctx, tail context.Context) context.Context {
 	if t, isTail := tail.(tailContext); isTail {
@@ -130,9 +117,9 @@ func IsTail(ctx context.Context) bool {
 }
 
 // Refs returns the references in the parameters. A capability in Args is an index.
-func (m *Incoming) Refs() []Ref { return m.params.refs }
+func (m *Incoming) Refs() []*Ref { return m.params.Refs }
 
-// SetCaps makes the results have other references than those of a Writer: caps returns them, in a turn.
+// SetCaps makes the results have other references than those of their Table: caps returns them, in a turn.
 func (m *Incoming) SetCaps(caps func(*capnp.Message) []graph.Destination) { m.caps = caps }
 
 // HasResults reports whether s belongs to the results of m.

@@ -1,4 +1,4 @@
-package ref
+package calls
 
 import (
 	"cmp"
@@ -16,8 +16,7 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/wire"
 )
 
-// A Call is a call made by generated code. After Begin, the code writes the parameters, and then calls one of Wait, Start, Send, Then and
-// Stream.
+// A Call is a call of local code. After Begin, the code writes the parameters, and then calls one of Wait, Start, Send, Then and Stream.
 //
 // The goroutine of the caller runs the methods in this file. Once the call is sent, the loop of the vat runs those in sent.go.
 type Call struct {
@@ -28,11 +27,11 @@ type Call struct {
 
 // A request is what the program asks for. It does not change from Send to End.
 type request struct {
-	to        *reference
+	to        *Ref
 	ctx       context.Context
 	method    *capnp.Method
 	root      capnp.Struct // of the parameters
-	params    newTable
+	params    NewTable
 	pipelined []pipelined
 	raw       *Raw          // see BeginRaw; otherwise nil
 	callback  func()        // of Then
@@ -60,7 +59,7 @@ type outcome struct {
 	isWoken   bool // the loop counts the caller: see turns.Loop.Woke
 	err       error
 	host      *session.Session // of a call that failed after it was sent
-	results   table
+	results   Table
 	content   *wire.Content
 	viaClient *clientCall // nil unless interceptors surround the call
 }
@@ -80,7 +79,7 @@ const (
 // A pipelined reference is in the results, and the program uses it before they arrive.
 type pipelined struct {
 	path rpc.Path
-	ref  *reference
+	ref  *Ref
 }
 
 // spareCalls has the memory of calls that have ended. A call takes a kilobyte, and a program with many callers makes hundreds of thousands
@@ -88,28 +87,27 @@ type pipelined struct {
 var spareCalls = sync.Pool{New: func() any { return new(Call) }}
 
 // Begin begins a call of m. size is the size of the parameter struct, and bytes an estimate of its text and data.
-func Begin(ctx context.Context, x Ref, m *capnp.Method, size capnp.ObjectSize, bytes int) *Call {
+func Begin(ctx context.Context, to *Ref, m *capnp.Method, size capnp.ObjectSize, bytes int) *Call {
 	c := spareCalls.Get().(*Call)
-	c.to, c.ctx, c.method = x.r, ctx, m
+	c.to, c.ctx, c.method = to, ctx, m
 	content, root, err := wire.NewContentFor(size, bytes)
 	if err != nil {
-		c.params.fail(err)
+		c.params.Fail(err)
 		return c
 	}
 	c.local.Content, c.root = content, root
 	return c
 }
 
-// Params returns the writer for the parameters.
-func (c *Call) Params() Writer { return newWriter(c.root, &c.params) }
+// Params returns the parameter struct, and the table for its references.
+func (c *Call) Params() (capnp.Struct, *NewTable) { return c.root, &c.params }
 
-// Ref returns the reference in a field of the results, before they arrive. path leads to the field, through the structs around it. Ref
-// must be called before the call is sent.
-func (c *Call) Ref(path ...uint16) Ref {
-	r := new(reference)
+// Ref returns the reference at path in the results, before they arrive. It must be called before the call is sent.
+func (c *Call) Ref(path ...uint16) *Ref {
+	r := new(Ref)
 	r.begin()
 	c.pipelined = append(c.pipelined, pipelined{rpc.PathOf(path...), r})
-	return Ref{r}
+	return r
 }
 
 // Send sends the call when the program needs only the references from Ref, not the other results.
@@ -129,26 +127,13 @@ func (c *Call) start() {
 	_ = c.send(awaited) // Wait returns the error.
 }
 
-// Then sends c, and calls f once it has ended. f gets the results from Wait, which does not block then. This needs no goroutine that waits.
-//
-// f runs on a goroutine that may be about to run other methods, so it must not wait for anything.
+// Then sends c, and calls f once it has ended. f must not block.
 func (c *Call) Then(f func()) {
 	c.local.MayLead = true
 	c.callback = f
 	if c.send(calledBack) != nil {
 		f()
 	}
-}
-
-// Later sends c, and returns a function that waits for its results. read is called once, however often the function is called.
-func Later(c *Call, read func(Reader)) (wait func() error) {
-	c.Start()
-	return sync.OnceValue(func() error {
-		r := c.Wait()
-		defer c.End()
-		read(r)
-		return r.Err()
-	})
 }
 
 // send hands c to its vat. If that fails, it sets c.err, and breaks the references from Ref.
@@ -186,10 +171,10 @@ func (c *Call) prepare() (err error) {
 	switch {
 	case c.ctx == nil:
 		return errNilContext
-	case c.params.err != nil:
-		return c.params.err
+	case c.params.Err != nil:
+		return c.params.Err
 	case c.to == nil:
-		return errNull
+		return ErrNull
 	case c.to.err != nil:
 		return c.to.err
 	case c.ctx.Err() != nil && !IsForgotten(c.ctx):
@@ -216,7 +201,7 @@ func (c *Call) prepare() (err error) {
 	c.local.Method = rpc.Method{Interface: c.method.InterfaceID, Ordinal: c.method.MethodID}
 	c.local.Size = c.local.Content.(*wire.Content).Size()
 	if c.local.Caller, err = c.callContext(); err == nil && c.mode == streamed {
-		c.number = c.to.streams().Begin(c.local.Size, c.e.Core.Limits())
+		c.number = c.to.Window().Begin(c.local.Size, c.e.Core.Limits())
 	}
 	return err
 }
@@ -250,13 +235,12 @@ func (c *Call) dispatch() error {
 	return nil
 }
 
-// Wait waits for the results, and sends c first unless Start did. The results are valid until End.
-func (c *Call) Wait() Reader {
+// Wait waits for the results, and sends c first unless Start did. The results are valid until End. Their table has the error.
+func (c *Call) Wait() (root capnp.Struct, _ *Table) {
 	if c.mode == unsent {
 		c.local.IsSole, c.isWaited = true, true
 		c.start()
 	}
-	var root capnp.Struct
 	if c.returnsResults() {
 		if c.done != nil {
 			if c.await(); c.isWoken {
@@ -267,8 +251,8 @@ func (c *Call) Wait() Reader {
 		root = c.resultStruct()
 		c.err = cmp.Or(c.streamFailure(), c.failure())
 	}
-	c.results.fail(c.err)
-	return newReader(root, &c.results)
+	c.results.Fail(c.err)
+	return root, &c.results
 }
 
 // returnsResults reports whether the program reads the results of c.
@@ -314,7 +298,7 @@ func (c *Call) resultStruct() capnp.Struct {
 		return capnp.Struct{}
 	}
 	root, err := c.content.Message().Root()
-	c.results.fail(err)
+	c.results.Fail(err)
 	return root.Struct()
 }
 
@@ -330,7 +314,7 @@ func (c *Call) Cancel() {
 
 // End releases the results.
 func (c *Call) End() {
-	c.results.releaseOthers()
+	c.results.ReleaseOthers()
 	switch {
 	case c.viaClient != nil:
 		c.viaClient.release()

@@ -1,4 +1,4 @@
-package ref
+package calls
 
 import (
 	"sync"
@@ -56,13 +56,13 @@ var (
 )
 
 // ref returns another reference to o.
-func (o *object) ref() Ref {
+func (o *object) ref() *Ref {
 	o.mu.Lock()
 	o.users++
 	o.mu.Unlock()
-	r := &reference{own: o}
+	r := &Ref{own: o}
 	r.begin()
-	return Ref{r}
+	return r
 }
 
 // in returns the destination for o in the vat of e, in a turn of that vat. The caller must release it.

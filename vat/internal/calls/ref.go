@@ -1,4 +1,4 @@
-package ref
+package calls
 
 import (
 	"context"
@@ -15,20 +15,14 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/turns"
 )
 
-// A Ref is a reference to an object. The zero Ref is null. Generated types such as Greeter embed a Ref.
-//
-// References can be copied and passed on freely. The garbage collector releases them. [Ref.Release] releases a reference and all its
-// copies immediately.
-type Ref struct{ r *reference }
-
-// A reference is shared by all copies of a Ref.
-type reference struct {
+// A Ref is a reference of the program to an object. The nil *Ref is null. The garbage collector releases a Ref, unless Release does.
+type Ref struct {
 	// These do not change after r was made, except for err if the call that returns r is refused:
 	err           error        // of a broken reference; otherwise nil
 	own           *object      // the object, if object.ref made r; otherwise nil
 	client        capnp.Client // that r was made from, if any. r owns it. go-capnp keeps more data with it, such as that of a live reference
-	isIntercepted bool         // calls go through client: see Through
-	isOfMessage   bool         // only a message has r, until its turn: see table.bind
+	isIntercepted bool         // calls go through client: see Intercept
+	isOfMessage   bool         // only a message has r, until its turn: see Table.bind
 
 	// e is the vat that calls go through. For a new object, it is set when the object is first called or passed on. The loop of e owns to
 	// and waiters.
@@ -43,48 +37,48 @@ type reference struct {
 }
 
 var (
-	errNull     = errors.New("call on a null reference")
+	ErrNull     = errors.New("call on a null reference")
 	errReleased = errors.New("call on a reference that was released")
 	released    = &graph.Broken{Err: errReleased}
 )
 
-// newRef returns a reference for the program to d. It takes ownership of d.
-func newRef(e *engine.Engine, d graph.Destination) Ref {
-	r := &reference{to: d}
+// NewRef returns a reference for the program to d. It takes ownership of d.
+func NewRef(e *engine.Engine, d graph.Destination) *Ref {
+	r := &Ref{to: d}
 	r.e.Store(e)
 	r.begin()
-	return Ref{r}
+	return r
 }
 
 // begin counts r, and makes the garbage collector release it.
-func (r *reference) begin() {
-	runtime.SetFinalizer(r, (*reference).finalize)
+func (r *Ref) begin() {
+	runtime.SetFinalizer(r, (*Ref).finalize)
 	countReference()
 }
 
 // finalize is called by the garbage collector, outside of the synctest bubble that the vat may run in.
-func (r *reference) finalize() { r.release((*engine.Engine).Drop) }
+func (r *Ref) finalize() { r.release((*engine.Engine).Drop) }
+
+// Lead sets the destination of r, which NewRef has made without one, in a turn. It takes ownership of d.
+func (r *Ref) Lead(d graph.Destination) { r.to = d }
 
 // Broken returns a reference whose calls fail with err.
-func Broken(err error) Ref {
-	r := &reference{err: err}
+func Broken(err error) *Ref {
+	r := &Ref{err: err}
 	r.isReleased.Store(true) // There is nothing to release, and begin has not counted r.
-	return Ref{r}
+	return r
 }
 
-// IsValid reports whether x is not null. Callers can pass null references to a method.
-func (x Ref) IsValid() bool { return x.r != nil }
-
-// Release releases x, and all copies of it, now. Otherwise, the garbage collector does so some time after the last use.
-func (x Ref) Release() {
-	if x.r != nil {
-		runtime.SetFinalizer(x.r, nil)
-		x.r.release(x.r.post)
+// Release releases r now. r may be null.
+func (r *Ref) Release() {
+	if r != nil {
+		runtime.SetFinalizer(r, nil)
+		r.release(r.post)
 	}
 }
 
 // post hands the release of r to e. The message to a peer waits for the next one anyway, so it is not worth waking a goroutine.
-func (r *reference) post(e *engine.Engine, event turns.Event) {
+func (r *Ref) post(e *engine.Engine, event turns.Event) {
 	if r.host.Load() != nil && !e.IsInBubble() {
 		e.Loop.Defer(event)
 	} else {
@@ -93,7 +87,7 @@ func (r *reference) post(e *engine.Engine, event turns.Event) {
 }
 
 // release releases r in a turn that post starts.
-func (r *reference) release(post func(*engine.Engine, turns.Event)) {
+func (r *Ref) release(post func(*engine.Engine, turns.Event)) {
 	if r.isReleased.Swap(true) {
 		return
 	}
@@ -106,14 +100,14 @@ func (r *reference) release(post func(*engine.Engine, turns.Event)) {
 }
 
 // releasing is the event that a reference is released.
-type releasing reference
+type releasing Ref
 
 func (r *releasing) Handle() {
 	if r.own != nil {
 		r.e.Load().After(turns.Func(r.own.unuse))
 	}
 	if r.to != nil {
-		(*reference)(r).breakOff(released)
+		(*Ref)(r).breakOff(released)
 		if c := r.client; c.IsValid() {
 			r.e.Load().After(turns.Func(c.Release))
 		}
@@ -121,7 +115,7 @@ func (r *releasing) Handle() {
 }
 
 // breakOff makes r lead nowhere, in a turn.
-func (r *reference) breakOff(broken *graph.Broken) {
+func (r *Ref) breakOff(broken *graph.Broken) {
 	d := r.to
 	r.to = broken
 	for _, w := range slices.Clone(r.waiters) {
@@ -133,7 +127,7 @@ func (r *reference) breakOff(broken *graph.Broken) {
 
 // engineFor returns the vat that calls on r go through. A new object gets the vat of the method that calls it first, or a vat of its
 // own.
-func (r *reference) engineFor(ctx context.Context) *engine.Engine {
+func (r *Ref) engineFor(ctx context.Context) *engine.Engine {
 	if e := r.e.Load(); e != nil {
 		return e
 	}
@@ -146,16 +140,16 @@ func (r *reference) engineFor(ctx context.Context) *engine.Engine {
 }
 
 // destination returns the destination of r, in a turn of its vat. The caller must not release it.
-func (r *reference) destination() graph.Destination {
+func (r *Ref) destination() graph.Destination {
 	if r.to == nil {
 		r.to = r.own.in(r.e.Load())
 	}
 	return r.to
 }
 
-// destinationFor returns the destination of r for a message of e, in a turn of e. The caller must call localize before, and release the
-// result.
-func (r *reference) destinationFor(e *engine.Engine) graph.Destination {
+// DestinationFor returns the destination of r for a message of e, in a turn of e. r must not lead through another vat: see localize. The
+// caller must release the result.
+func (r *Ref) DestinationFor(e *engine.Engine) graph.Destination {
 	switch {
 	case r.err != nil:
 		return &graph.Broken{Err: engine.ExceptionOf(r.err)}
@@ -165,17 +159,30 @@ func (r *reference) destinationFor(e *engine.Engine) graph.Destination {
 	return r.destination().Hold()
 }
 
+var errOfOther = errors.New("the object that was offered belongs to another vat")
+
+// Offered is like DestinationFor, for the bootstrap capability of e. It returns nil if r is null.
+func (r *Ref) Offered(e *engine.Engine) graph.Destination {
+	switch {
+	case r == nil:
+		return nil
+	case r.err == nil && r.own == nil && r.e.Load() != e:
+		return &graph.Broken{Err: engine.ExceptionOf(errOfOther)}
+	}
+	return r.DestinationFor(e)
+}
+
 // localize replaces references that lead through another vat of this program with references that lead through e.
-func localize(e *engine.Engine, refs []Ref) {
-	for i, x := range refs {
-		if from := x.r.e.Load(); from != nil && from != e && x.r.own == nil {
-			refs[i] = convert(from, e, x.r)
+func localize(e *engine.Engine, refs []*Ref) {
+	for i, r := range refs {
+		if from := r.e.Load(); from != nil && from != e && r.own == nil {
+			refs[i] = convert(from, e, r)
 		}
 	}
 }
 
 // convert returns a reference through e for r, which leads through another vat.
-func convert(from, e *engine.Engine, r *reference) Ref {
+func convert(from, e *engine.Engine, r *Ref) *Ref {
 	var own *object
 	from.Loop.Run(func() {
 		if o, ok := graph.End(r.to).(*session.Object); ok {
@@ -193,25 +200,23 @@ func convert(from, e *engine.Engine, r *reference) Ref {
 	var c capnp.Client
 	from.Loop.Run(func() { c = from.Clients.Client(r.to.Hold()) })
 	defer c.Release()
-	return newRef(e, e.Clients.Find(c))
+	return NewRef(e, e.Clients.Find(c))
 }
 
-// IsSame reports whether x and y refer to the same object. It may be false for equal references: call Resolve on both first, because
-// a promise does not know its object yet.
-func (x Ref) IsSame(y Object) bool {
-	a, b := x.r, y.shared()
+// IsSame reports whether r and other are known to refer to the same object. Both may be null.
+func (r *Ref) IsSame(other *Ref) bool {
 	switch {
-	case a == b:
+	case r == other:
 		return true
-	case a == nil, b == nil, a.err != nil, b.err != nil:
+	case r == nil, other == nil, r.err != nil, other.err != nil:
 		return false
 	}
-	return a.end() == b.end()
+	return r.end() == other.end()
 }
 
 // end returns the object that r leads to. For an object in another vat, it returns the destination
 // through which the vat of r reaches the object.
-func (r *reference) end() any {
+func (r *Ref) end() any {
 	e := r.e.Load()
 	switch {
 	case r.own != nil:
@@ -235,26 +240,24 @@ func (r *reference) end() any {
 var errNoSelf = errors.New("vat.Self: the context is not that of a method which a vat has called")
 
 // Self returns a reference to the object whose method was called with ctx.
-func Self[C Kind](ctx context.Context) C {
+func Self(ctx context.Context) (self *Ref) {
 	e, call := engine.Serving(ctx)
 	if call == nil {
-		return To[C](nil, Broken(errNoSelf))
+		return Broken(errNoSelf)
 	}
-	var self Ref
-	e.Loop.Run(func() { self = newRef(e, call.Object.Hold()) })
-	return To[C](e, self)
+	e.Loop.Run(func() { self = NewRef(e, call.Object.Hold()) })
+	return self
 }
 
-// Resolve waits until x leads to a known object. If it never will, for example because the call that should have returned x failed,
-// Resolve returns the error.
-func (x Ref) Resolve(ctx context.Context) error {
+// Resolve waits until r leads to a known object. If it never will, Resolve returns the reason. r may be null.
+func (r *Ref) Resolve(ctx context.Context) error {
 	switch {
-	case x.r == nil:
-		return errNull
-	case x.r.err != nil:
-		return x.r.err
+	case r == nil:
+		return ErrNull
+	case r.err != nil:
+		return r.err
 	}
-	e, w := x.r.engineFor(ctx), &waiter{of: x.r, done: make(chan error, 1)}
+	e, w := r.engineFor(ctx), &waiter{of: r, done: make(chan error, 1)}
 	e.Loop.Do(turns.Func(w.check))
 	select {
 	case err := <-w.done:
@@ -272,7 +275,7 @@ func (x Ref) Resolve(ctx context.Context) error {
 
 // A waiter waits until a promise resolves.
 type waiter struct {
-	of      *reference
+	of      *Ref
 	promise *graph.Reference // nil unless w waits; belongs to the loop
 	done    chan error
 }

@@ -1,12 +1,8 @@
-package ref
+package calls
 
 import (
-	"cmp"
 	"context"
-	"iter"
 	"sync"
-
-	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
@@ -27,8 +23,8 @@ type Window struct {
 	changed    chan struct{} // closed when there is room again, or no call is left; nil if nobody waits for that
 }
 
-// streams returns the Window of r.
-func (r *reference) streams() *Window {
+// Window returns the window for the streaming calls on r.
+func (r *Ref) Window() *Window {
 	if r.window.Load() == nil {
 		w := new(Window)
 		w.stream.Renew()
@@ -143,19 +139,11 @@ func (c *Call) Stream() error {
 	if c.to == nil || c.to.err != nil || c.ctx == nil {
 		return c.send(streamed)
 	}
-	w := c.to.streams()
+	w := c.to.Window()
 	if err := w.Await(c.ctx, c.to.engineFor(c.ctx).Core.Limits()); err != nil {
 		return c.explain(err)
 	}
 	return w.report(c.send(streamed), nil)
-}
-
-// A Stream stands for the streaming calls of a page on an object. After one has failed, the host refuses the others, until Renew.
-type Stream = engine.Stream
-
-// InStream returns a context for a call of m by Call.Then. The call belongs to s if it is streaming. Otherwise it follows the calls of s.
-func InStream(ctx context.Context, m *capnp.Method, s *Stream, isStreaming bool) context.Context {
-	return engine.WithStream(ctx, rpc.Method{Interface: m.InterfaceID, Ordinal: m.MethodID}, s, isStreaming)
 }
 
 // followStream makes c, which does not stream, follow the streaming calls that have begun on the reference. If one of them is known to have
@@ -190,7 +178,7 @@ func (c *Call) streamFailure() error {
 
 // callContext returns what the host gets of the context of c.
 func (c *Call) callContext() (*rpc.CallContext, error) {
-	if c.mode == calledBack { // A page may have made the call: see InStream.
+	if c.mode == calledBack { // A page may have made the call: see ref.InStream.
 		if s, isStreaming := engine.StreamOf(c.ctx, c.local.Method); s != nil {
 			return s.CallContextOf(c.ctx, c.local.Method, isStreaming)
 		}
@@ -198,24 +186,13 @@ func (c *Call) callContext() (*rpc.CallContext, error) {
 	if c.mode != streamed && !c.follows || c.isIntercepted() {
 		return engine.CallContextOf(c.ctx)
 	}
-	return c.to.streams().stream.CallContextOf(c.ctx, c.local.Method, c.mode == streamed)
+	return c.to.Window().stream.CallContextOf(c.ctx, c.local.Method, c.mode == streamed)
 }
 
-// WaitStreaming waits until all streaming calls on x have returned, and returns the error of the first one that failed. Until then, later
-// streaming calls on x fail with that error, because the object could miss what the failed call has sent.
-func (x Ref) WaitStreaming(ctx context.Context) error {
-	if x.r == nil {
-		return errNull
+// WaitStreaming waits until all streaming calls on r have returned, and returns the error of the first one that failed. r may be null.
+func (r *Ref) WaitStreaming(ctx context.Context) error {
+	if r == nil {
+		return ErrNull
 	}
-	return x.r.streams().finish(ctx)
-}
-
-// SendAll sends values with send, a streaming method of x, and waits until all of them have arrived. If one fails, it sends no more.
-func SendAll[T any](ctx context.Context, x Ref, values iter.Seq[T], send func(context.Context, T) error) error {
-	for v := range values {
-		if err := send(ctx, v); err != nil {
-			return cmp.Or(x.WaitStreaming(ctx), err)
-		}
-	}
-	return x.WaitStreaming(ctx)
+	return r.Window().finish(ctx)
 }

@@ -1,0 +1,127 @@
+package calls
+
+import (
+	"errors"
+
+	"capnproto.org/go/capnp/v3"
+
+	"github.com/vatwork/vatwork/vat/internal/engine"
+	"github.com/vatwork/vatwork/vat/internal/graph"
+	"github.com/vatwork/vatwork/vat/internal/wire"
+)
+
+// A Table holds the references in a message. The capability pointers of the message are indexes into the table. The capability table of
+// the message itself stays empty. All readers and writers of a message share a table, and record the first error there.
+type Table struct {
+	Refs  []*Ref
+	taken uint64 // a bit for each of the first 64 references, set when the program gets it
+	Err   error
+	budget
+}
+
+// A NewTable is the table of a message that is being written.
+type NewTable struct {
+	Table
+	Spare capnp.Struct // a new struct that turned out not to be needed
+}
+
+// At returns the reference that p stands for.
+func (t *Table) At(p capnp.Ptr) *Ref {
+	i := p.Interface()
+	if !i.IsValid() || int(i.Capability()) >= len(t.Refs) {
+		return nil
+	}
+	t.taken |= 1 << i.Capability()
+	return t.Refs[i.Capability()]
+}
+
+// ReleaseOthers releases the references that the program has not read from the message.
+func (t *Table) ReleaseOthers() {
+	for i, r := range t.Refs {
+		if i < 64 && t.taken&(1<<i) == 0 {
+			r.Release()
+		}
+	}
+}
+
+// bind prepares the references for a message of e. The message holds its objects only from its turn on, and the program may release them
+// before. So their releases have to follow that turn, in the same loop.
+func (t *Table) bind(e *engine.Engine) {
+	localize(e, t.Refs)
+	for i, r := range t.Refs {
+		if own := r.own; own != nil && !r.e.CompareAndSwap(nil, e) && r.e.Load() != e { // The object serves several vats.
+			t.Refs[i] = own.ref()
+			t.Refs[i].isOfMessage = true
+		}
+	}
+}
+
+// Add returns the pointer for r.
+func (t *Table) Add(seg *capnp.Segment, r *Ref) capnp.Ptr {
+	if r == nil {
+		return capnp.Ptr{}
+	}
+	t.Refs = append(t.Refs, r)
+	return capnp.NewInterface(seg, capnp.CapabilityID(len(t.Refs)-1)).ToPtr()
+}
+
+// caps returns the capabilities in the parameters, in a turn.
+func (c *Call) caps() []graph.Destination {
+	if c.raw != nil {
+		return c.raw.Caps(c.local.Content.(*wire.Content).Message())
+	}
+	return passAll(c.e, c.params.Refs)
+}
+
+// passAll returns the destinations of refs for a message, in a turn.
+func passAll(e *engine.Engine, refs []*Ref) []graph.Destination {
+	if len(refs) == 0 {
+		return nil
+	}
+	all := make([]graph.Destination, len(refs))
+	for i, r := range refs {
+		if all[i] = r.DestinationFor(e); r.isOfMessage {
+			r.Release()
+		}
+	}
+	return all
+}
+
+// A budget limits the memory for values read from a message. A list of a million empty structs takes a few bytes in a message, and any
+// number of pointers may lead to the same text.
+type budget struct {
+	used, size int // size is the size of the message, or 0 before it is needed
+}
+
+const (
+	freeBytes = 4 << 20 // allowed for any message
+	expansion = 32      // how many times larger than its message a value may be
+)
+
+var errExpansion = errors.New("the values of a message need more than 4 MiB and 32 times its size: it was made to exhaust memory")
+
+// Spend takes bytes of memory for values of msg from the budget. If the budget is exceeded, it records the error and
+// reports false.
+func (t *Table) Spend(msg *capnp.Message, bytes int) bool {
+	t.used += bytes
+	if t.used <= freeBytes {
+		return true
+	}
+	if t.size == 0 && msg != nil {
+		size, err := msg.TotalSize()
+		t.Fail(err)
+		t.size = int(size)
+	}
+	if t.used-freeBytes > t.size*expansion {
+		t.Fail(errExpansion)
+		return false
+	}
+	return true
+}
+
+// Fail records err, which may be nil, if it is the first error.
+func (t *Table) Fail(err error) {
+	if t.Err == nil {
+		t.Err = err
+	}
+}

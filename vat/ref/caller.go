@@ -1,0 +1,75 @@
+package ref
+
+import (
+	"cmp"
+	"context"
+	"iter"
+	"sync"
+
+	"capnproto.org/go/capnp/v3"
+
+	"github.com/vatwork/vatwork/vat/internal/calls"
+)
+
+// A Call is a call made by generated code. After Begin, the code writes the parameters, and then calls one of Wait, Start, Send, Then and
+// Stream.
+type Call calls.Call
+
+func (c *Call) inner() *calls.Call { return (*calls.Call)(c) }
+
+// Begin begins a call of m. size is the size of the parameter struct, and bytes an estimate of its text and data.
+func Begin(ctx context.Context, x Ref, m *capnp.Method, size capnp.ObjectSize, bytes int) *Call {
+	return (*Call)(calls.Begin(ctx, x.r, m, size, bytes))
+}
+
+// Params returns the writer for the parameters.
+func (c *Call) Params() Writer { return newWriter(c.inner().Params()) }
+
+// Ref returns the reference in a field of the results, before they arrive. path leads to the field, through the structs around it. Ref
+// must be called before the call is sent.
+func (c *Call) Ref(path ...uint16) Ref { return Ref{c.inner().Ref(path...)} }
+
+// Wait waits for the results, and sends c first unless Start did. The results are valid until End.
+func (c *Call) Wait() Reader { return newReader(c.inner().Wait()) }
+
+// Start sends the call. Wait returns the results later.
+func (c *Call) Start() { c.inner().Start() }
+
+// Send sends the call when the program needs only the references from Ref, not the other results.
+func (c *Call) Send() { c.inner().Send() }
+
+// Then sends c, and calls f once it has ended. f gets the results from Wait, which does not block then. This needs no goroutine that waits.
+//
+// f runs on a goroutine that may be about to run other methods, so it must not wait for anything.
+func (c *Call) Then(f func()) { c.inner().Then(f) }
+
+// Stream sends a streaming call without waiting for its end. It blocks while too many calls are under way. The error may come from an
+// earlier call on the reference.
+func (c *Call) Stream() error { return c.inner().Stream() }
+
+// Cancel gives c up, as if its context had ended. It may be called after Then has returned, and also after the end of c.
+func (c *Call) Cancel() { c.inner().Cancel() }
+
+// End releases the results.
+func (c *Call) End() { c.inner().End() }
+
+// Later sends c, and returns a function that waits for its results. read is called once, however often the function is called.
+func Later(c *Call, read func(Reader)) (wait func() error) {
+	c.Start()
+	return sync.OnceValue(func() error {
+		r := c.Wait()
+		defer c.End()
+		read(r)
+		return r.Err()
+	})
+}
+
+// SendAll sends values with send, a streaming method of x, and waits until all of them have arrived. If one fails, it sends no more.
+func SendAll[T any](ctx context.Context, x Ref, values iter.Seq[T], send func(context.Context, T) error) error {
+	for v := range values {
+		if err := send(ctx, v); err != nil {
+			return cmp.Or(x.WaitStreaming(ctx), err)
+		}
+	}
+	return x.WaitStreaming(ctx)
+}

@@ -1,0 +1,70 @@
+package ref
+
+import (
+	"context"
+	"errors"
+	"reflect"
+	"slices"
+
+	"capnproto.org/go/capnp/v3"
+	"capnproto.org/go/capnp/v3/server"
+
+	"github.com/vatwork/vatwork/vat/internal/calls"
+)
+
+// New returns a reference to a new object, which runs its calls one at a time. If x, which has the methods, has a method Shutdown(), that
+// is called when nothing refers to the object any more.
+func New(methods []Method, x any) Ref { return Ref{calls.New(methods, x)} }
+
+// A Method is a method of an object. Generated code makes methods for New, vat.Spawn and saved.KindOf.
+type Method = server.Method
+
+// Handle returns a method that calls run.
+func Handle(m *capnp.Method, run func(context.Context, *Incoming) error) Method {
+	return Method{Method: *m, Impl: handler(run).serve}
+}
+
+// A handler is the function of a method that Handle has made.
+type handler func(context.Context, *Incoming) error
+
+// serve is the Impl of all such methods. A vat calls it with a nil *server.Call, and a server of go-capnp with one of its own.
+func (run handler) serve(ctx context.Context, c *server.Call) error {
+	if in := calls.IncomingOf(ctx); in != nil && in.IsServedBy(c) {
+		return run(ctx, (*Incoming)(in))
+	}
+	if c == nil {
+		return errors.New("the method was called without a vat")
+	}
+	return calls.RunAlone(ctx, c, func(ctx context.Context, in *calls.Incoming) error { return run(ctx, (*Incoming)(in)) })
+}
+
+// IsOwn reports whether Handle made all methods. Others need a *server.Call, which makes their calls slower.
+//
+// The mark of such a method is its Impl. Method is a struct of go-capnp without a spare field, and the code of capnpc-go gives its
+// methods the same ids and names. A program that wraps Impl removes the mark, as it should: its function may use the *server.Call.
+func IsOwn(methods []Method) bool {
+	serve := reflect.ValueOf(handler(nil).serve).Pointer()
+	return !slices.ContainsFunc(methods, func(m Method) bool { return reflect.ValueOf(m.Impl).Pointer() != serve })
+}
+
+// An Incoming is a call that an object runs.
+type Incoming calls.Incoming
+
+func (m *Incoming) inner() *calls.Incoming { return (*calls.Incoming)(m) }
+
+// Params returns the parameters. They are valid until the method returns.
+func (m *Incoming) Params() Reader { return newReader(m.inner().Params()) }
+
+// Results returns the writer for the results. size is the size of the result struct, and bytes an estimate of its text and data.
+func (m *Incoming) Results(size capnp.ObjectSize, bytes int) Writer {
+	return newWriter(m.inner().Results(size, bytes))
+}
+
+// ResultRefs says which pointers in the results are references, for vat.ReturnEarly.
+func (m *Incoming) ResultRefs(pointers ...uint16) { m.inner().ResultRefs(pointers...) }
+
+// Go lets the next call on the object begin.
+func (m *Incoming) Go() { m.inner().Go() }
+
+// Value makes m a context.Context, like that of its method.
+func (m *Incoming) Value(key any) any { return m.inner().Value(key) }
