@@ -39,7 +39,6 @@ type request struct {
 	reader    engine.Reader // the connection that the caller may read, or nil
 	onEnd     func(error)   // returned by Config.OnCall; may be nil
 	mode      mode
-	isWaited  bool   // Wait has sent c, so its goroutine goes on as soon as the results are there
 	follows   bool   // streaming calls on the reference were under way when c was made
 	number    uint32 // of a streaming call on its reference; of another call, how many streaming calls came before
 }
@@ -49,13 +48,11 @@ type flight struct {
 	e       *engine.Engine
 	local   session.LocalCall
 	watched engine.Watched
-	isOver  bool
-	isKept  bool // the call goes on when ctx ends
+	phase   phase
 }
 
 // An outcome is set before the program learns of the end.
 type outcome struct {
-	isHeld    bool // the core keeps the results until End
 	isWoken   bool // the loop counts the caller: see turns.Loop.Woke
 	err       error
 	host      *session.Session // of a call that failed after it was sent
@@ -71,10 +68,28 @@ const (
 	unsent     mode = iota
 	refused         // It could not be sent.
 	unawaited       // Nobody waits for the end: see Send and Tail.
-	awaited         // Wait returns the results.
+	started         // Start has sent it, and Wait returns the results later.
+	blocking        // Wait has sent it, so the caller goes on as soon as the results are there.
 	calledBack      // Then calls a function, which gets the results.
 	streamed        // The Window of the reference counts the call.
 )
+
+func (m mode) isAwaited() bool { return m == started || m == blocking }
+
+// returnsResults reports whether the program reads the results.
+func (m mode) returnsResults() bool { return m.isAwaited() || m == calledBack }
+
+// A phase says how far a call has come. A call can skip phases, but never goes back.
+type phase uint8
+
+const (
+	underWay phase = iota
+	kept           // It is under way, and goes on when its context ends.
+	over           // The outcome is set.
+	holding        // It is over, and the core keeps its results until End.
+)
+
+func (c *Call) isOver() bool { return c.phase >= over }
 
 // A pipelined reference is in the results, and the program uses it before they arrive.
 type pipelined struct {
@@ -119,12 +134,12 @@ func (c *Call) Send() {
 // Start sends the call. Wait returns the results later.
 func (c *Call) Start() {
 	c.local.MayLead = true
-	c.start()
+	c.start(started)
 }
 
-func (c *Call) start() {
+func (c *Call) start(m mode) {
 	c.done = make(chan struct{}, 1)
-	_ = c.send(awaited) // Wait returns the error.
+	_ = c.send(m) // Wait returns the error.
 }
 
 // Then sends c, and calls f once it has ended. f must not block.
@@ -154,7 +169,7 @@ func (c *Call) send(m mode) error {
 		}
 		return nil
 	}
-	c.mode, c.isOver, c.err = refused, true, c.explain(err)
+	c.mode, c.phase, c.err = refused, over, c.explain(err)
 	for _, p := range c.pipelined {
 		p.ref.err = c.err
 	}
@@ -215,10 +230,10 @@ func (c *Call) dispatch() error {
 		return c.sendByClient()
 	}
 	if t, ok := c.ctx.(tailContext); ok && c.endsMethod(t) {
-		return c.endMethod(t.ending)
+		return c.endMethod(t.method)
 	}
 	host := c.to.host.Load()
-	if c.mode == awaited {
+	if c.mode.isAwaited() {
 		c.reader = c.e.ReaderFor(host)
 	}
 	if c.reader != nil { // Nothing else is open. To wait for more calls would wake a thread, which takes longer than a second write.
@@ -238,10 +253,10 @@ func (c *Call) dispatch() error {
 // Wait waits for the results, and sends c first unless Start did. The results are valid until End. Their table has the error.
 func (c *Call) Wait() (root capnp.Struct, _ *Table) {
 	if c.mode == unsent {
-		c.local.IsSole, c.isWaited = true, true
-		c.start()
+		c.local.IsSole = true
+		c.start(blocking)
 	}
-	if c.returnsResults() {
+	if c.mode.returnsResults() {
 		if c.done != nil {
 			if c.await(); c.isWoken {
 				c.e.Loop.Resumed()
@@ -254,9 +269,6 @@ func (c *Call) Wait() (root capnp.Struct, _ *Table) {
 	c.results.Fail(c.err)
 	return root, &c.results
 }
-
-// returnsResults reports whether the program reads the results of c.
-func (c *Call) returnsResults() bool { return c.mode == awaited || c.mode == calledBack }
 
 // await waits for the results, or until the context ends.
 func (c *Call) await() {
@@ -319,7 +331,7 @@ func (c *Call) End() {
 	case c.viaClient != nil:
 		c.viaClient.release()
 		c.viaClient.cancel()
-	case c.isHeld:
+	case c.phase == holding:
 		c.e.Loop.Do(turns.Func(c.local.Results.Forget))
 	case c.content != nil:
 		c.content.Release()
@@ -332,7 +344,7 @@ func (c *Call) End() {
 // reuse keeps the memory of c, which has ended, if nothing can still refer to it. That is so if only Wait has used it, and a peer has
 // returned its results.
 func (c *Call) reuse() {
-	if c.err != nil || c.isHeld || len(c.pipelined) > 0 || c.onEnd != nil || !c.local.IsFree() {
+	if c.err != nil || c.phase == holding || len(c.pipelined) > 0 || c.onEnd != nil || !c.local.IsFree() {
 		return
 	}
 	*c = Call{} // without its channel: a synctest bubble must not use that of another one

@@ -15,6 +15,15 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/wire"
 )
 
+// An ending says what a method has done about its results so far.
+type ending uint8
+
+const (
+	plain         ending = iota // The caller gets what the method returns.
+	returnedEarly               // The references in the results are out: see Early.
+	tailCalled                  // Another call answers the caller: see Tail.
+)
+
 // Tail implements vat.Tail.
 func Tail(ctx context.Context) context.Context {
 	in := IncomingOf(ctx)
@@ -26,17 +35,17 @@ func Tail(ctx context.Context) context.Context {
 
 type tailContext struct {
 	context.Context
-	ending *Incoming
+	method *Incoming
 }
 
 // endsMethod reports whether c, whose context is t, ends the method of t. Only a call through the vat of the method can
 // do that. Otherwise the method waits for the results, and returns them.
-func (c *Call) endsMethod(t tailContext) bool { return t.ending.binding.e == c.e && c.mode != streamed }
+func (c *Call) endsMethod(t tailContext) bool { return t.method.binding.e == c.e && c.mode != streamed }
 
 // freeObject lets the next call on the object of a method begin if a call that was sent with the context ctx is the last one of the method.
 func freeObject(ctx context.Context) {
-	if t, isTail := ctx.(tailContext); isTail && !t.ending.hasTail {
-		t.ending.Go()
+	if t, isTail := ctx.(tailContext); isTail && t.method.ending != tailCalled {
+		t.method.Go()
 	}
 }
 
@@ -44,7 +53,7 @@ var errTailTwice = errors.New("the method has ended in a call already: use the c
 
 // endMethod ends method m with the tail call c. The method gets empty results, and its own return value is ignored.
 func (c *Call) endMethod(m *Incoming) error {
-	if m.hasTail {
+	if m.ending == tailCalled {
 		return errTailTwice
 	}
 	caller, err := engine.CallContextFor(c.ctx, m.call)
@@ -54,7 +63,7 @@ func (c *Call) endMethod(m *Incoming) error {
 	if c.follows {
 		caller = c.to.Window().stream.Mark(caller, false)
 	}
-	if c.mode == awaited {
+	if c.mode.isAwaited() {
 		c.mode = unawaited // The results are the caller's.
 	}
 	if c.onEnd != nil {
@@ -63,7 +72,7 @@ func (c *Call) endMethod(m *Incoming) error {
 	for _, p := range c.pipelined {
 		p.ref.err = errors.New("the results of a tail call are the caller's")
 	}
-	m.hasTail = true
+	m.ending = tailCalled
 	next := &session.Call{Method: c.local.Method, Content: c.local.Content, Size: c.local.Size, Caller: caller}
 	engine.Bind(next, m.Bound())
 	to := c.to // End clears c.to.
@@ -114,10 +123,13 @@ func Early(ctx context.Context, refs []*Ref) error {
 	return nil
 }
 
-// BeginEarly reports whether the method of m has not returned references early before.
-func (m *Incoming) BeginEarly() (isFirst bool) {
-	isFirst, m.isEarly = !m.isEarly, true
-	return isFirst
+// BeginEarly reports whether the method of m may return references early: only once, and not after a tail call.
+func (m *Incoming) BeginEarly() bool {
+	if m.ending != plain {
+		return false
+	}
+	m.ending = returnedEarly
+	return true
 }
 
 // ResultRefs says which pointers in the results are references, for Early.

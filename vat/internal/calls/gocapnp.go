@@ -34,7 +34,7 @@ func (c *Call) isPosted() bool { return c.raw != nil && c.raw.IsPosted }
 
 // Ask implements engine.Curious.
 func (c *Call) Ask() {
-	if c.isOver {
+	if c.isOver() {
 		return
 	}
 	to := c.to.destination()
@@ -74,7 +74,7 @@ func (c *Call) At(path rpc.Path) graph.Destination {
 	switch {
 	case c.err != nil:
 		return &graph.Broken{Err: engine.ExceptionOf(c.err)}
-	case c.isOver && !c.isHeld, c.local.Results == nil:
+	case c.phase == over, c.local.Results == nil:
 		return session.Null
 	}
 	return c.local.Results.At(path)
@@ -82,10 +82,10 @@ func (c *Call) At(path rpc.Path) graph.Destination {
 
 // Keep lets c go on when its context ends, in a turn. It reports false if c has ended already.
 func (c *Call) Keep() bool {
-	if c.isOver {
+	if c.isOver() {
 		return false
 	}
-	c.isKept = true
+	c.phase = kept
 	c.e.After(c.e.Unwatch(c))
 	return true
 }
@@ -97,7 +97,7 @@ var errAbandoned = &rpc.Exception{Reason: "call canceled by its caller", Cause: 
 
 // Abandon gives c up, in a turn, unless a capability of its results is in use.
 func (c *Call) Abandon() {
-	if !c.isOver && !c.local.Results.Abandon() {
+	if !c.isOver() && !c.local.Results.Abandon() {
 		c.giveUp(errAbandoned)
 	}
 }
@@ -105,7 +105,7 @@ func (c *Call) Abandon() {
 // KeepTail returns ctx, which was derived from tail, as a context of Tail if tail is one.
 func KeepTail(ctx, tail context.Context) context.Context {
 	if t, isTail := tail.(tailContext); isTail {
-		return tailContext{ctx, t.ending}
+		return tailContext{ctx, t.method}
 	}
 	return ctx
 }

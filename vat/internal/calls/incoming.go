@@ -25,11 +25,10 @@ type Incoming struct {
 	instance *host.Instance // that runs the method; nil if the object has no actor
 	bound    *bound         // nil for most calls
 
-	state       atomic.Int32
+	stage       atomicStage
+	ending      ending      // belongs to the method
 	isForgotten atomic.Bool // see IsForgotten
 	wentOn      atomic.Bool // Go was called, or the method has returned
-	hasTail     bool        // the method has ended with a tail call: see Tail; belongs to the method, as the next field
-	isEarly     bool        // Early was called
 
 	args   *wire.Content
 	params Table
@@ -45,14 +44,27 @@ type Incoming struct {
 	began time.Time // when the object was given the call; zero unless somebody observes the vat
 }
 
-// The states of an Incoming. Canceled decides what happens to a call that nobody needs any more, unless its method runs.
+// A stage says how far an Incoming has come on the way to its method. The queue of the object moves it forward, while Canceled may
+// decide in the loop that nobody needs it any more:
+//
+//	waiting → starting → running    the usual way
+//	waiting → dropped               canceled in time
+//	waiting, starting → mustBegin → running
+type stage int32
+
 const (
-	isWaiting  int32 = iota
-	isStarting       // the method answers the call, but an actor may have no instance yet
-	isRunning        // the method has begun
-	isDropped        // the call was answered before its method began
-	mustBegin        // the method has to begin, and its context ends then: see session.Call.MustBegin
+	waiting   stage = iota // in the queue
+	starting               // The method answers the call, but an actor may have no instance yet.
+	running                // The method has begun.
+	dropped                // The call was answered before its method began.
+	mustBegin              // The method has to begin, and its context ends then: see session.Call.MustBegin.
 )
+
+type atomicStage struct{ v atomic.Int32 }
+
+func (s *atomicStage) load() stage              { return stage(s.v.Load()) }
+func (s *atomicStage) swap(to stage) stage      { return stage(s.v.Swap(int32(to))) }
+func (s *atomicStage) move(from, to stage) bool { return s.v.CompareAndSwap(int32(from), int32(to)) }
 
 var (
 	_ context.Context    = (*Incoming)(nil)
@@ -111,7 +123,7 @@ func (m *Incoming) bind(e *engine.Engine, c *session.Call) {
 	}
 	m.Running.Bind(ctx)
 	drop := turns.Func(func() {
-		if m.state.CompareAndSwap(isWaiting, isDropped) {
+		if m.stage.move(waiting, dropped) {
 			e.After(turns.Func(func() { m.end(context.Cause(ctx)) }))
 		}
 	})
@@ -183,8 +195,8 @@ func (m *Incoming) AllocResults(size capnp.ObjectSize) (capnp.Struct, error) {
 
 // run implements work. If the method has called Go, another goroutine runs the next calls.
 func (m *Incoming) run() (answer turns.Event, isNext bool) {
-	m.state.CompareAndSwap(isWaiting, isStarting)
-	if m.state.Load() == isDropped {
+	m.stage.move(waiting, starting)
+	if m.stage.load() == dropped {
 		m.binding.answered(m.call)
 	} else {
 		err := m.runMethod()
@@ -219,7 +231,7 @@ func (m *Incoming) Life() context.Context {
 // Begins implements host.Beginner.
 func (m *Incoming) Begins(on *host.Instance) {
 	m.instance = on
-	if m.state.Swap(isRunning) == mustBegin {
+	if m.stage.swap(running) == mustBegin {
 		m.End()
 	}
 }
@@ -239,21 +251,21 @@ func (m *Incoming) conclude(err error) turns.Event {
 		m.args = nil
 	}
 	m.params.ReleaseOthers()
-	if err != nil && !m.hasTail {
+	if err != nil && m.ending != tailCalled {
 		e.Core.Streams().Fail(m.call.Caller, err) // at once, because the next call may run before the next turn
 	}
 	if err = m.bound.end(err); err == nil {
 		err = m.results.Err
 		m.results.bind(e)
 	}
-	if !m.hasTail { // Otherwise the tail call answers the caller.
+	if m.ending != tailCalled { // Otherwise the tail call answers the caller.
 		m.err = err
 	}
 	if !m.began.IsZero() {
 		object, _ := m.binding.About()
 		e.Report(m.call, engine.Observed{Object: object, Method: m.method(), Began: m.began, Err: m.err})
 	}
-	if !m.hasTail {
+	if m.ending != tailCalled {
 		return (*returned)(m)
 	}
 	m.End()
@@ -301,12 +313,12 @@ func (m *Incoming) Canceled() {
 	}
 	if m.call.MustBegin() {
 		m.isForgotten.Store(true)
-		if m.state.CompareAndSwap(isWaiting, mustBegin) || m.state.CompareAndSwap(isStarting, mustBegin) {
+		if m.stage.move(waiting, mustBegin) || m.stage.move(starting, mustBegin) {
 			return // Begins ends the context.
 		}
 	}
 	m.Cancel()
-	if m.state.CompareAndSwap(isWaiting, isDropped) {
+	if m.stage.move(waiting, dropped) {
 		m.binding.e.After(turns.Func(func() { m.end(context.Canceled) }))
 	}
 }

@@ -59,14 +59,14 @@ func (c *Call) sendByClient() error {
 // awaitAnswer waits for the results of a call that was made by a client. The call must go on until its references have arrived.
 func (c *Call) awaitAnswer(answer *capnp.Answer) {
 	results, err := answer.Struct()
-	if err == nil && c.returnsResults() {
+	if err == nil && c.mode.returnsResults() {
 		c.results.Refs, err = RefsOf(c.e, results)
 	}
 	if c.viaClient.results = results; err != nil {
 		err = engine.ExceptionOf(err)
 		c.e.Loop.Run(func() { c.host = session.HostOf(c.to.destination()) })
 	}
-	if !c.returnsResults() {
+	if !c.mode.returnsResults() {
 		c.viaClient.release()
 		c.viaClient.cancel()
 	}
@@ -82,6 +82,6 @@ func (c *Call) observe() {
 	tail, isTail := c.ctx.(tailContext)
 	kind.IsTail = isTail && c.endsMethod(tail)
 	if c.ctx, c.onEnd = c.e.OnCall(c.ctx, *c.method, kind); kind.IsTail {
-		c.ctx = tailContext{c.ctx, tail.ending}
+		c.ctx = tailContext{c.ctx, tail.method}
 	}
 }

@@ -161,6 +161,6 @@ func Answer(e *engine.Engine, c *session.Call, answer func(*Incoming) error) tur
 }
 
 func (m *Incoming) answerBy(answer func(*Incoming) error) turns.Task {
-	m.state.Store(isRunning)
+	m.stage.swap(running)
 	return turns.Func(func() { m.binding.e.Runners.Go(func() { m.end(answer(m)) }) })
 }

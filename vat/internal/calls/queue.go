@@ -72,13 +72,13 @@ func (q *queue) add(x *entry) turns.Task {
 		return nil
 	}
 	q.isRunning = true
-	return (*starting)(x.binding)
+	return (*startRun)(x.binding)
 }
 
-// starting is the task that runs the queue of an object.
-type starting binding
+// startRun is the task that runs the queue of an object.
+type startRun binding
 
-func (s *starting) Do() {
+func (s *startRun) Do() {
 	s.e.Loop.Start((*run)(s), s.queue.took.Load() < int64(shortMethod))
 }
 

@@ -28,7 +28,7 @@ func (c *Call) Handle() {
 		p.ref.to = results.At(p.path)
 	}
 	switch done := c.ctx.Done(); {
-	case c.mode == awaited && (c.reader == nil || done == nil): // Wait looks at the context.
+	case c.mode.isAwaited() && (c.reader == nil || done == nil): // Wait looks at the context.
 	case done != nil:
 		c.e.After(c.e.Watch(c.ctx, done, c))
 	case c.mode == unawaited && c.onEnd == nil: // The references keep the call going.
@@ -40,32 +40,32 @@ func (c *Call) Handle() {
 func (c *Call) Returned() turns.Task {
 	o := c.local.Results
 	failure := o.Failure()
-	if c.isOver || failure != nil && c.isOverdue() {
+	if c.isOver() || failure != nil && c.isOverdue() {
 		return nil // The caller gets the error of its own context.
 	}
 	c.e.EndInquiry(c)
 	c.e.After(c.e.Unwatch(c))
-	var err error
-	switch {
-	case failure != nil:
-		err, c.host = failure, session.HostOf(c.to.destination())
+	if failure != nil {
+		c.host = session.HostOf(c.to.destination())
 		o.Forget()
-	case c.returnsResults():
-		c.take(o)
-	default:
-		o.Forget()
+		return c.end(failure)
 	}
-	return c.end(err)
+	if !c.mode.returnsResults() {
+		o.Forget()
+		return c.end(nil)
+	}
+	c.phase = c.take(o)
+	return (*ended)(c)
 }
 
 // isOverdue reports whether the caller's deadline has passed, so the call is about to be given up.
 func (c *Call) isOverdue() bool {
 	d, ok := c.ctx.Deadline()
-	return ok && !c.isKept && !time.Now().Before(d)
+	return ok && c.phase != kept && !time.Now().Before(d)
 }
 
-// take takes the results.
-func (c *Call) take(o *session.Response) {
+// take takes the results, and returns the last phase of c.
+func (c *Call) take(o *session.Response) phase {
 	take := o.TakeAll
 	if c.raw != nil {
 		c.raw.Take(o.Caps())
@@ -85,9 +85,14 @@ func (c *Call) take(o *session.Response) {
 		content = o.Content()
 	}
 	c.content, _ = content.(*wire.Content)
-	if c.isHeld = !isTaken && (c.content != nil || c.raw != nil); !isTaken && !c.isHeld {
+	switch {
+	case isTaken:
+	case c.content != nil || c.raw != nil:
+		return holding
+	default:
 		o.Forget()
 	}
+	return over
 }
 
 // Watched implements engine.Waiter.
@@ -95,7 +100,7 @@ func (c *Call) Watched() *engine.Watched { return &c.watched }
 
 // watch makes c give up when its context ends, and ask what it waits for. Wait delays this, because most calls end sooner.
 func (c *Call) watch() {
-	if !c.isOver {
+	if !c.isOver() {
 		c.e.After(c.e.Watch(c.ctx, c.ctx.Done(), c))
 	}
 }
@@ -103,9 +108,9 @@ func (c *Call) watch() {
 // GiveUp implements engine.Waiter: the context of the caller has ended.
 func (c *Call) GiveUp() {
 	switch {
-	case c.isOver:
+	case c.isOver():
 	case c.mode == streamed && context.Cause(c.ctx) == engine.ErrReturned:
-		c.isKept = true // The method that made the call has returned without waiting for it.
+		c.phase = kept // The method that made the call has returned without waiting for it.
 	default:
 		c.giveUp(engine.CallerError(c.ctx))
 	}
@@ -121,7 +126,7 @@ func canceledContext() context.Context {
 
 // canceled is the event that Cancel was called.
 func (c *Call) canceled() {
-	if !c.isOver {
+	if !c.isOver() {
 		c.e.After(c.e.Unwatch(c))
 		c.giveUp(errCanceled)
 	}
@@ -143,14 +148,14 @@ func (c *Call) giveUp(err error) {
 
 // Fail implements turns.Failer and engine.Caller.
 func (c *Call) Fail(err error) {
-	if !c.isOver {
+	if !c.isOver() {
 		c.e.After(c.end(engine.ExceptionOf(err)))
 	}
 }
 
 // end ends c with err, which may be nil. It returns the task that tells the program.
 func (c *Call) end(err error) turns.Task {
-	c.isOver, c.err = true, err
+	c.phase, c.err = over, err
 	if err != nil && c.mode == streamed {
 		c.to.Window().fail(c)
 	}
@@ -167,9 +172,9 @@ func (x *ended) Do() {
 		tell(c.failure())
 	}
 	switch c.mode {
-	case awaited:
+	case started, blocking:
 		done, reader := c.done, c.reader // The caller may end c as soon as done has its value.
-		if c.isWoken = c.isWaited && c.to.host.Load() != nil; c.isWoken {
+		if c.isWoken = c.mode == blocking && c.to.host.Load() != nil; c.isWoken {
 			c.e.Loop.Woke()
 		}
 		done <- struct{}{}
