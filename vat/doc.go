@@ -125,7 +125,7 @@
 // # Garbage collection
 //
 // References that a program does not release are released by the garbage collector. So after new references were
-// made, the vat also starts collections itself, which take at most a hundredth of one processor's time.
+// made, the vat also starts collections itself. [SetForcedGC] says when, and switches them off.
 //
 // The settings of the collector are up to the program. Go collects a small heap after every 4 MB of garbage, which is
 // some thousand calls. Set the environment variable GOGC=400 if the program makes or serves many small calls, and

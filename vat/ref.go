@@ -6,6 +6,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/transport"
+	"github.com/vatwork/vatwork/vat/internal/calls"
 	"github.com/vatwork/vatwork/vat/ref"
 )
 
@@ -61,6 +62,15 @@ func HostOf[C ref.Kind](v *Vat, x C) transport.VatID {
 	defer c.Release()
 	return v.HostOf(capnp.ClientKind(c))
 }
+
+// SetForcedGC says whether the vats of this process may start garbage collections. By default they do, so that references that the
+// program has forgotten don't keep objects alive in other vats:
+//   - 5 seconds after new references were made. These collections take at most a hundredth of one processor's time.
+//   - at once when more than 16,384 references are held, and twice as many as after the last collection.
+//
+// Switch them off if the program has to decide about collections itself. It should then call Release on its references, including those in
+// parameters. Otherwise they wait for Go's next collection, and calls fail if they reach Limits.Exports meanwhile.
+func SetForcedGC(enabled bool) { calls.SetForcedGC(enabled) }
 
 // ToClient returns a client for the same object as x, for the code of capnpc-go:
 //

@@ -4,68 +4,70 @@ import (
 	"runtime"
 	"sync/atomic"
 	"time"
-
-	"github.com/vatwork/vatwork/vat/internal/engine"
 )
 
-// A reference takes little memory here, but it keeps an object alive in another program, and takes up an entry in the bounded tables
-// of two vats. So programs with references need more collections than their memory use causes:
-//   - soon after new references were made, because an idle program makes no garbage
-//   - at once when the number of references has doubled, because a large heap is collected rarely.
-const alwaysHeld = 16 << 10 // references that may be held without a collection
+// A collector forces garbage collections, so that forgotten references are released.
+//
+// Go collects when the heap has grown, or after two minutes. That suits memory, but a reference of a few bytes keeps an object alive in
+// another program, and takes an entry in the bounded tables of two vats. So the collector starts a collection:
+//   - soon after new references were made, because an idle program makes no garbage. A pause follows, which bounds the cost.
+//   - at once when the number of references has doubled, because a program with a large heap would fill the tables first.
+//
+// The garbage collector belongs to the process, so all vats share one collector.
+type collector struct {
+	gc    func()        // runs a collection
+	delay time.Duration // from a new reference to its collection
+	share time.Duration // the pause after such a collection is this many times as long as the collection
 
-var (
-	collectAfter               = 5 * time.Second // less in tests
-	maxShare     time.Duration = 100             // collections take at most a hundredth of one processor's time; more in tests
+	isOff  atomic.Bool
+	held   atomic.Int64 // references that were not released yet
+	seen   atomic.Int64 // those that the latest collection has left
+	hasNew atomic.Bool  // there are references that no collection has seen yet
 
-	held, enough atomic.Int64 // references not released yet, and the number that starts a collection at once
-	hasNew       atomic.Bool  // there are references that no collection has seen yet
-	isCollecting atomic.Bool  // a collection is due, running, or just over
-	isUrgent     atomic.Bool
-)
+	isScheduled atomic.Bool // a delayed collection is due, runs, or pauses
+	isUrgent    atomic.Bool // one that was started at once runs
+}
 
-func init() { enough.Store(alwaysHeld) }
+const alwaysHeld = 16 << 10 // references that may be held without a collection at once
 
-// countReference counts a new reference, and schedules a collection.
-func countReference() {
-	isMany := held.Add(1) > enough.Load()
-	if engine.InBubble() { // where a timer would run on fake time
+var forced = collector{gc: runtime.GC, delay: 5 * time.Second, share: 100}
+
+// SetForcedGC implements vat.SetForcedGC.
+func SetForcedGC(enabled bool) { forced.isOff.Store(!enabled) }
+
+// schedule sees to it that a collection follows a new reference, which held counts already.
+func (c *collector) schedule() {
+	if c.isOff.Load() {
 		return
 	}
-	if !hasNew.Load() {
-		hasNew.Store(true)
+	if !c.hasNew.Load() { // A load is cheaper than a store.
+		c.hasNew.Store(true)
 	}
-	if isMany && isUrgent.CompareAndSwap(false, true) {
-		go collect()
-	} else {
-		collectSoon()
+	if c.held.Load() > max(alwaysHeld, 2*c.seen.Load()) && c.isUrgent.CompareAndSwap(false, true) {
+		go c.collect()
+	} else if c.isScheduled.CompareAndSwap(false, true) {
+		time.AfterFunc(c.delay, c.collectAndPause)
 	}
 }
 
-// collectSoon schedules a collection of new references, unless one is due. References made during the pause after a collection
-// wait for the next one.
-func collectSoon() {
-	if !isCollecting.CompareAndSwap(false, true) {
-		return
-	}
-	time.AfterFunc(collectAfter, func() {
-		hasNew.Store(false)
-		pause := maxShare * collect()
-		time.AfterFunc(pause, func() {
-			isCollecting.Store(false)
-			if hasNew.Load() {
-				collectSoon()
-			}
-		})
+// collectAndPause is a delayed collection. References that are made during the pause wait for the next one.
+func (c *collector) collectAndPause() {
+	c.hasNew.Store(false)
+	began := time.Now()
+	c.collect()
+	time.AfterFunc(c.share*time.Since(began), func() {
+		c.isScheduled.Store(false)
+		if c.hasNew.Load() {
+			c.schedule()
+		}
 	})
 }
 
-// collect collects garbage, and returns how long that took.
-func collect() time.Duration {
-	began := time.Now()
-	runtime.GC()
-	runtime.GC() // During this one, most finalizers of the first run.
-	enough.Store(max(alwaysHeld, 2*held.Load()))
-	isUrgent.Store(false)
-	return time.Since(began)
+func (c *collector) collect() {
+	if !c.isOff.Load() {
+		c.gc()
+		c.gc() // During this one, most finalizers of the first run.
+	}
+	c.seen.Store(c.held.Load())
+	c.isUrgent.Store(false)
 }

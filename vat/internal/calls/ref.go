@@ -53,7 +53,10 @@ func NewRef(e *engine.Engine, d graph.Destination) *Ref {
 // begin counts r, and makes the garbage collector release it.
 func (r *Ref) begin() {
 	runtime.SetFinalizer(r, (*Ref).finalize)
-	countReference()
+	forced.held.Add(1)
+	if !engine.InBubble() { // where a timer would run on fake time
+		forced.schedule()
+	}
 }
 
 // finalize is called by the garbage collector, outside of the synctest bubble that the vat may run in.
@@ -91,7 +94,7 @@ func (r *Ref) release(post func(*engine.Engine, turns.Event)) {
 	if r.isReleased.Swap(true) {
 		return
 	}
-	held.Add(-1)
+	forced.held.Add(-1)
 	if e := r.e.Load(); e != nil {
 		post(e, (*releasing)(r))
 	} else if r.own != nil {
