@@ -9,6 +9,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/std/capnp/rpc"
 
+	"github.com/vatwork/vatwork/internal/host"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/peers"
@@ -92,8 +93,11 @@ func (v *Vat) observeLocked() {
 	}
 	v.local.Observe(func(x engine.Observed) {
 		e := CallEvent{Method: x.Method, Caller: transport.VatID(x.By), Began: x.Began, Took: time.Since(x.Began), Err: x.Err}
-		if own, ok := x.Object.(*object); ok {
-			e.Object, e.Method = own.host.Name(), own.named(x.Method)
+		if h, ok := x.Object.(*host.Host); ok {
+			e.Object = h.Name()
+			if named, ok := v.panicked.Load(x.Method); ok { // A panic has ended the instance, and with it the names of its methods.
+				e.Method = named.(capnp.Method)
+			}
 		}
 		for _, o := range all {
 			if o.Called != nil {
@@ -117,25 +121,8 @@ func (o *Observer) messages() (kinds peers.Kinds) {
 	return kinds
 }
 
-// named returns m with the names that it has in the schema.
-func (o *object) named(m capnp.Method) capnp.Method {
-	if x, ok := o.host.Find(m); ok {
-		return x
-	}
-	if x, ok := o.vat.panicked.Load(m); ok { // A panic has ended the instance, and its methods with it.
-		return x.(capnp.Method)
-	}
-	return m
-}
-
-// Panicked implements host.Owner.
-func (o *object) Panicked(m capnp.Method, reason any) {
-	o.vat.panicked.Store(capnp.Method{InterfaceID: m.InterfaceID, MethodID: m.MethodID}, m)
-	o.report(PanicEvent{Object: o.host.Name(), Method: m, Reason: reason, At: time.Now()})
-}
-
-func (o *object) report(e PanicEvent) {
-	for _, x := range *o.vat.observed.Load() {
+func (v *Vat) reportPanic(e PanicEvent) {
+	for _, x := range *v.observed.Load() {
 		if x.Panicked != nil {
 			x.Panicked(e)
 		}

@@ -3,6 +3,7 @@ package vat
 import (
 	"capnproto.org/go/capnp/v3"
 
+	"github.com/vatwork/vatwork/internal/host"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/session"
@@ -59,8 +60,8 @@ func referenceOf(h session.Held) Reference {
 	}
 	own, m := engine.About(h.Object)
 	r.Method = m
-	if o, ok := own.(*object); ok {
-		r.Object = o.host.Name()
+	if actor, ok := own.(*host.Host); ok {
+		r.Object = actor.Name()
 	}
 	return r
 }

@@ -231,7 +231,7 @@ func (r *relayed) Deliver(c *session.Call) turns.Task {
 	other := slices.IndexFunc(x.others, func(o answerer) bool { return o.interfaceID == c.Method.Interface })
 	switch {
 	case c.Method.Interface == vatnet.Watched_TypeID:
-		return calls.Answer(local.Engine, c, func(m *calls.Incoming) error { return park(m, x.ended.Done(), func() error { return x.err }) })
+		return calls.Answer(local.Engine, c, func(m *calls.Incoming) error { return m.Park(x.ended.Done(), func() error { return x.err }) })
 	case other >= 0:
 		c.Object.Hold()
 		bound := engine.BoundOf(c)

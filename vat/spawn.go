@@ -10,14 +10,11 @@ import (
 	"time"
 
 	"capnproto.org/go/capnp/v3"
-	"capnproto.org/go/capnp/v3/exc"
 	"capnproto.org/go/capnp/v3/server"
 
 	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/internal/host"
 	"github.com/vatwork/vatwork/transport"
-	"github.com/vatwork/vatwork/transport/vatnet"
-	"github.com/vatwork/vatwork/vat/internal/calls"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/gocapnp"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
@@ -85,25 +82,15 @@ func Spawn[C ref.Kind, S any](v *Vat, methods func([]server.Method, S) []server.
 		opt(&cfg)
 	}
 	withoutCall = cfg.WithoutCall
-	o, err := v.spawn(cfg)
+	h, err := v.spawn(cfg)
 	if err != nil {
 		return x, err
 	}
-	return ref.NewActor[C](v.local.Engine, o), nil
+	return ref.NewActor[C](v.local.Engine, h), nil
 }
 
-// An object was made by Spawn. Its actor is a child of the vat's actor, which supervises it.
-type object struct {
-	vat  *Vat
-	host *host.Host
-}
-
-var (
-	_ calls.Actor = (*object)(nil)
-	_ host.Owner  = (*object)(nil)
-)
-
-func (v *Vat) spawn(cfg actors.HostConfig) (*object, error) {
+// spawn starts the actor of an object, as a child of the vat's actor, which supervises it.
+func (v *Vat) spawn(cfg actors.HostConfig) (*host.Host, error) {
 	if strings.ContainsAny(cfg.Name, "/ ") || len(cfg.Name) > transport.MaxNameBytes {
 		return nil, fmt.Errorf("vat: object name %q: want at most %d bytes, no space, no slash", cfg.Name, transport.MaxNameBytes)
 	}
@@ -111,7 +98,7 @@ func (v *Vat) spawn(cfg actors.HostConfig) (*object, error) {
 		cfg.Name = strconv.FormatUint(v.unnamed.Add(1), 10)
 	}
 	intercept(&cfg, v.onMethod)
-	o := &object{vat: v}
+	o := &owner{vat: v}
 	cfg.Name, cfg.Owner = "object/"+cfg.Name, o
 	var err error
 	if o.host, err = v.supervisor.Spawn(v.root, cfg); err != nil {
@@ -125,7 +112,7 @@ func (v *Vat) spawn(cfg actors.HostConfig) (*object, error) {
 		return nil, rpc.ErrClosed
 	}
 	o.host.Begin()
-	return o, nil
+	return o.host, nil
 }
 
 // endObjects ends all objects with err, and their actors.
@@ -136,47 +123,28 @@ func (v *Vat) endObjects(err error) {
 	_ = v.system.Root.StopFuture(v.root).Wait()
 }
 
-// Host implements calls.Actor.
-func (o *object) Host() *host.Host { return o.host }
-
-// Aside implements calls.Actor.
-func (o *object) Aside(interfaceID uint64) func(*calls.Incoming) error {
-	switch interfaceID {
-	case vatnet.Watched_TypeID:
-		return o.park
-	case vatnet.Serving_TypeID:
-		return o.answerCheck
-	}
-	return nil
+// An owner tells the vat what happens to one of its objects.
+type owner struct {
+	vat  *Vat
+	host *host.Host
 }
 
-func (o *object) park(m *calls.Incoming) error { return park(m, o.host.Broken(), o.host.Err) }
-
-// answerCheck answers a call of vatnet.Serving. It does not wait for the calls on the object.
-func (o *object) answerCheck(m *calls.Incoming) error {
-	if err := o.host.Err(); err != nil {
-		return err
-	}
-	if state, _ := o.host.State(); state != "serving" {
-		return exc.New(exc.Overloaded, "", o.host.Name()+" is "+state+": calls wait")
-	}
-	results, err := m.AllocResults(capnp.ObjectSize{PointerCount: 1})
-	if why := o.host.Busy(); err == nil && why != "" && !o.vat.schemas.isHidden {
-		err = vatnet.Serving_check_Results(results).SetBusy(why)
-	}
-	return err
+// Panicked implements host.Owner.
+func (o *owner) Panicked(m capnp.Method, reason any) {
+	o.vat.panicked.Store(capnp.Method{InterfaceID: m.InterfaceID, MethodID: m.MethodID}, m)
+	o.vat.reportPanic(PanicEvent{Object: o.host.Name(), Method: m, Reason: reason, At: time.Now()})
 }
 
 // Stopped implements host.Owner.
-func (o *object) Stopped(err error) {
+func (o *owner) Stopped(err error) {
 	if err != nil && o.vat.ctx.Err() == nil { // not worth reporting if the vat ends, too
-		o.report(PanicEvent{Object: o.host.Name(), Reason: err, HasEnded: true, At: time.Now()})
+		o.vat.reportPanic(PanicEvent{Object: o.host.Name(), Reason: err, HasEnded: true, At: time.Now()})
 		o.vat.log.Error("object stopped", "object", o.host.Name(), "err", err)
 	}
 }
 
 // Escalated implements host.Owner: the failure of the object ends the vat.
-func (o *object) Escalated(err error) {
+func (o *owner) Escalated(err error) {
 	o.vat.log.Error("object failed, and the vat with it", "err", err)
 	o.vat.mu.Lock()
 	if o.vat.failure == nil {
@@ -188,15 +156,15 @@ func (o *object) Escalated(err error) {
 
 // An Actor is an object made by Spawn, as its own methods see it. It is not a reference: it does not
 // keep the object alive.
-type Actor struct{ object *object }
+type Actor struct{ host *host.Host }
 
 // ActorOf returns the object whose method got ctx. It panics if Spawn has not made that object.
 func ActorOf(ctx context.Context) Actor {
-	o, ok := engine.OwnOf(ctx).(*object)
+	h, ok := engine.OwnOf(ctx).(*host.Host)
 	if !ok {
 		panic("vat: ActorOf: the context is not that of a method of an object that Spawn has made")
 	}
-	return Actor{o}
+	return Actor{h}
 }
 
 // Do runs f as if it were a method of the object: after the calls that wait already, and while no
@@ -205,4 +173,4 @@ func ActorOf(ctx context.Context) Actor {
 //
 // Do does not wait for f. It reports false if the object has ended. If the object ends before f begins,
 // f does not run. A panic in f counts as one in a method.
-func (a Actor) Do(f func()) bool { return a.object.host.InTurn(f) }
+func (a Actor) Do(f func()) bool { return a.host.InTurn(f) }

@@ -54,7 +54,7 @@ type Vat struct {
 	observing  sync.Mutex                 // guards observers, and is held while observed is set
 	observers  []*Observer                // added by Observe
 	observed   atomic.Pointer[[]Observer] // copies of observers, which get the events
-	panicked   sync.Map                   // methods that have panicked, with their names, by interface and method id: see object.named
+	panicked   sync.Map                   // methods that have panicked, with their names, by interface and method id
 	reported   sync.Map                   // names of relays: see Relay.Report
 	relays     map[*Relay]struct{}        // in use; belongs to the loop
 	guards     map[string]*guard          // of the narrowed references that the vat checks, by their ids; belongs to the loop

@@ -6,7 +6,6 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/transport/vatnet"
-	"github.com/vatwork/vatwork/vat/internal/calls"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/gocapnp"
 )
@@ -56,17 +55,5 @@ func (v *Vat) untilBroken(ctx context.Context, c capnp.Client) error {
 		return engine.ErrorOf(reason())
 	case <-ctx.Done():
 		return nil
-	}
-}
-
-// park holds a call of Watched.untilBroken until its caller gives up, or the object has ended. why then
-// returns the error of the object.
-func park(call *calls.Incoming, ended <-chan struct{}, why func() error) error {
-	call.Begins(nil)
-	select {
-	case <-ended:
-		return why()
-	case <-call.Done():
-		return call.Err()
 	}
 }

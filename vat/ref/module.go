@@ -9,6 +9,7 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
+	"github.com/vatwork/vatwork/internal/host"
 	"github.com/vatwork/vatwork/vat/internal/calls"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/graph"
@@ -65,7 +66,7 @@ func Through[C Kind](e *engine.Engine, c capnp.Client) C {
 }
 
 // NewActor returns the first reference to an object of vat.Spawn.
-func NewActor[C Kind](e *engine.Engine, a calls.Actor) C { return To[C](e, Ref{calls.NewActor(e, a)}) }
+func NewActor[C Kind](e *engine.Engine, h *host.Host) C { return To[C](e, Ref{calls.NewActor(e, h)}) }
 
 // Offered returns the destination of x, a result of vat.Config.OfferFor, in a turn of e, or nil if x is null. The caller must release it.
 func Offered(e *engine.Engine, x Object) graph.Destination {

@@ -2,72 +2,79 @@ package calls
 
 import (
 	"capnproto.org/go/capnp/v3"
+	"capnproto.org/go/capnp/v3/exc"
 
 	"github.com/vatwork/vatwork/internal/host"
+	"github.com/vatwork/vatwork/transport/vatnet"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/session"
 )
 
-// An Actor is a supervised object, as its vat knows it.
-type Actor interface {
-	// Host runs the methods.
-	Host() *host.Host
-	// Aside returns a function that answers the calls of an interface in place of the methods, or nil. Aside must not block, but the
-	// function may.
-	Aside(interfaceID uint64) func(*Incoming) error
-}
-
-// NewActor returns the first reference to a, an object of the vat that e runs. The Host of a closes when nothing refers to a any more.
-func NewActor(e *engine.Engine, a Actor) *Ref {
-	o := &object{runner: actor{a}}
+// NewActor returns the first reference to an object of the vat that e runs, whose methods h runs. h closes when nothing refers to the
+// object any more.
+func NewActor(e *engine.Engine, h *host.Host) *Ref {
+	o := &object{runner: actor{h}}
 	o.first.object, o.first.e = o, e
-	a.Host().QueueIn(&o.first)
+	h.QueueIn(&o.first)
 	r := o.ref()
 	r.e.Store(e)
 	return r
 }
 
-// actor is the runner of an Actor.
-type actor struct{ Actor }
+// actor is the runner of a supervised object.
+type actor struct{ *host.Host }
 
 func (a actor) aside(b *binding, c *session.Call) func(*Incoming) error {
-	if answer := b.describe(c); answer != nil {
-		return answer
+	switch c.Method.Interface {
+	case vatnet.Watched_TypeID:
+		return func(m *Incoming) error { return m.Park(a.Broken(), a.Err) }
+	case vatnet.Serving_TypeID:
+		return a.answerCheck
 	}
-	return a.Aside(c.Method.Interface)
+	return b.describe(c)
+}
+
+// answerCheck answers a health check.
+func (a actor) answerCheck(m *Incoming) error {
+	if err := a.Err(); err != nil {
+		return err
+	}
+	if state, _ := a.State(); state != "serving" {
+		return exc.New(exc.Overloaded, "", a.Name()+" is "+state+": calls wait")
+	}
+	results, err := m.AllocResults(capnp.ObjectSize{PointerCount: 1})
+	showsMethods := m.binding.e.Describe != nil
+	if why := a.Busy(); err == nil && why != "" && showsMethods {
+		err = vatnet.Serving_check_Results(results).SetBusy(why)
+	}
+	return err
 }
 
 func (a actor) admit(_ *binding, c *session.Call) bool {
 	if isStreaming(c) {
-		a.Host().Stream()
+		a.Stream()
 		return true
 	}
-	err := a.Host().Admit(c.Size)
+	err := a.Admit(c.Size)
 	if err != nil {
 		c.Fail(engine.ExceptionOf(err))
 	}
 	return err == nil
 }
 
-func (a actor) run(m *Incoming) error { return a.Host().Call(m, idsOf(m.call)) }
+func (a actor) run(m *Incoming) error { return a.Call(m, idsOf(m.call)) }
 
 func (a actor) answered(c *session.Call) {
 	if isStreaming(c) {
-		a.Host().Streamed()
+		a.Streamed()
 	} else {
-		a.Host().Answered(c.Size)
+		a.Answered(c.Size)
 	}
 }
 
 func isStreaming(c *session.Call) bool { return c.Caller != nil && c.Caller.IsStreaming }
 
-func (a actor) close() { a.Host().Close() }
-
-func (a actor) name() string { return a.Host().Name() }
-
 func (a actor) withNames(_ *engine.Engine, m capnp.Method) capnp.Method {
-	m, _ = a.Host().Find(m)
+	m, _ = a.Find(m)
 	return m
 }
-
-func (a actor) interfaces() []uint64 { return a.Host().Interfaces() }

@@ -34,12 +34,12 @@ type runner interface {
 	run(m *Incoming) error
 	// answered is called before the caller of an admitted call gets the answer, because it may then make the next call at once.
 	answered(c *session.Call)
-	// close is called when nothing refers to the object any more.
-	close()
+	// Close is called when nothing refers to the object any more.
+	Close()
 
-	name() string                                            // for logs
+	Name() string                                            // for logs
 	withNames(e *engine.Engine, m capnp.Method) capnp.Method // adds the names in the schema to m, if they are known
-	interfaces() []uint64
+	Interfaces() []uint64
 }
 
 // A binding is an object in one vat. It is the Host of a session.Object.
@@ -104,7 +104,7 @@ func (o *object) unuse() {
 	isLast := o.users == 0
 	o.mu.Unlock()
 	if isLast {
-		o.close()
+		o.Close()
 	}
 }
 
@@ -133,7 +133,7 @@ func (b *binding) Unused(x *session.Object) turns.Task {
 func (b *binding) About() (own any, first capnp.Method) {
 	switch r := b.runner.(type) {
 	case actor:
-		own = r.Actor
+		own = r.Host
 	case *Server:
 		if len(r.Methods) > 0 {
 			first = r.Methods[0].Method
@@ -147,7 +147,7 @@ func (b *binding) describe(c *session.Call) func(*Incoming) error {
 	if !b.e.Describes(c) {
 		return nil
 	}
-	return func(m *Incoming) error { return b.e.Describe(idsOf(c), m.Args(), b.interfaces(), m.AllocResults) }
+	return func(m *Incoming) error { return b.e.Describe(idsOf(c), m.Args(), b.Interfaces(), m.AllocResults) }
 }
 
 func idsOf(c *session.Call) capnp.Method {
@@ -163,4 +163,15 @@ func Answer(e *engine.Engine, c *session.Call, answer func(*Incoming) error) tur
 func (m *Incoming) answerBy(answer func(*Incoming) error) turns.Task {
 	m.stage.swap(running)
 	return turns.Func(func() { m.binding.e.Runners.Go(func() { m.end(answer(m)) }) })
+}
+
+// Park holds m, a call of Watched.untilBroken, until its caller gives up, or the object has ended. why then returns the error of the object.
+func (m *Incoming) Park(ended <-chan struct{}, why func() error) error {
+	m.Begins(nil)
+	select {
+	case <-ended:
+		return why()
+	case <-m.Done():
+		return m.Err()
+	}
 }

@@ -203,7 +203,7 @@ func (b *busyObject) Latest() (object, method string) {
 			method = called.String()
 		}
 	}
-	return b.name(), method
+	return b.Name(), method
 }
 
 // Report implements busy.Queue.

@@ -108,13 +108,13 @@ func (s *Server) find(m capnp.Method) *server.Method {
 
 func (s *Server) answered(*session.Call) {}
 
-func (s *Server) close() {
+func (s *Server) Close() {
 	if s.Release != nil {
 		s.Release()
 	}
 }
 
-func (s *Server) name() string { return fmt.Sprintf("%T", s.Value) }
+func (s *Server) Name() string { return fmt.Sprintf("%T", s.Value) }
 
 func (s *Server) withNames(e *engine.Engine, m capnp.Method) capnp.Method {
 	if s.IsForeign {
@@ -126,7 +126,7 @@ func (s *Server) withNames(e *engine.Engine, m capnp.Method) capnp.Method {
 	return m
 }
 
-func (s *Server) interfaces() (ids []uint64) {
+func (s *Server) Interfaces() (ids []uint64) {
 	for _, m := range s.Methods {
 		if len(ids) == 0 || ids[len(ids)-1] != m.InterfaceID {
 			ids = append(ids, m.InterfaceID)
