@@ -150,7 +150,7 @@ func bitsOf[T Number](v T) uint64 {
 }
 
 // SetNumbers sets pointer i to a list of numbers or enumerants.
-func SetNumbers[T Number](w Writer, i uint16, v []T) { w.setPtr(i, newNumbers(w, v)) }
+func SetNumbers[T Number](w Writer, i uint16, v []T) { w.setPtr(i, newNumbers(w, v, sizeOf[T]())) }
 
 // SetStructs sets pointer i to a list of structs.
 func SetStructs[T any, P interface {
@@ -199,12 +199,13 @@ func (w Writer) texts(v []string) capnp.Ptr {
 	return w.newList(capnp.List(l), err)
 }
 
-func newNumbers[T Number](w Writer, v []T) capnp.Ptr {
+// newNumbers returns a list whose elements have size bytes.
+func newNumbers[T Number](w Writer, v []T, size int) capnp.Ptr {
 	if v == nil || !w.s.IsValid() {
 		return capnp.Ptr{}
 	}
 	seg, n := w.s.Segment(), int32(len(v))
-	switch sizeOf[T]() {
+	switch size {
 	case 1:
 		l, err := capnp.NewUInt8List(seg, n)
 		for i := range capnp.List(l).Len() {

@@ -101,8 +101,7 @@ func getNumber(x reflect.Value, from capnp.Struct) {
 	case reflect.Uint8, reflect.Uint16, reflect.Uint32, reflect.Uint64:
 		x.SetUint(bits)
 	default:
-		unused := 64 - 8*x.Type().Size()
-		x.SetInt(int64(bits<<unused) >> unused) // extends the sign
+		x.SetInt(int64(bits)) // A smaller type keeps the low bits, with their sign.
 	}
 }
 
@@ -157,21 +156,5 @@ func (w Writer) putNumbers(v reflect.Value, size capnp.Size) capnp.Ptr {
 			bits[i] = uint64(x.Int())
 		}
 	}
-	switch size {
-	case 1:
-		return newNumbers(w, narrow[uint8](bits))
-	case 2:
-		return newNumbers(w, narrow[uint16](bits))
-	case 4:
-		return newNumbers(w, narrow[uint32](bits))
-	}
-	return newNumbers(w, bits)
-}
-
-func narrow[T Number](bits []uint64) []T {
-	s := make([]T, len(bits))
-	for i, b := range bits {
-		s[i] = T(b)
-	}
-	return s
+	return newNumbers(w, bits, int(size))
 }

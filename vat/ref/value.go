@@ -76,7 +76,7 @@ func (w Writer) put(v any) capnp.Ptr {
 	case *string:
 		return w.text(*v)
 	case *[]byte:
-		return newNumbers(w, *v)
+		return newNumbers(w, *v, 1)
 	case *Any:
 		return w.any(*v)
 	case referrer:
