@@ -1,6 +1,7 @@
 package calls
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync/atomic"
@@ -23,7 +24,7 @@ type Incoming struct {
 	entry
 	call     *session.Call
 	instance *host.Instance // that runs the method; nil if the object has no actor
-	bound    *bound         // nil for most calls
+	unbind   func() bool    // see bind; nil for most calls
 
 	stage       atomicStage
 	ending      ending      // belongs to the method
@@ -108,14 +109,8 @@ func (b *binding) take(c *session.Call) *Incoming {
 	return m
 }
 
-// A bound ends a call when the context that the call is bound to ends: see vat.Relay.Bind. That also ends the context of a running
-// method, and keeps a waiting call from beginning.
-type bound struct {
-	context.Context
-	stop func() bool
-}
-
-// bind binds m to the context that c is bound to, if any.
+// bind ends m when the context ends that c is bound to, if any: see vat.Relay.Bind. That also ends the context of a running method, and
+// keeps a waiting call from beginning.
 func (m *Incoming) bind(e *engine.Engine, c *session.Call) {
 	ctx := engine.BoundOf(c)
 	if ctx == nil {
@@ -127,19 +122,7 @@ func (m *Incoming) bind(e *engine.Engine, c *session.Call) {
 			e.After(turns.Func(func() { m.end(context.Cause(ctx)) }))
 		}
 	})
-	m.bound = &bound{ctx, context.AfterFunc(ctx, func() { e.Loop.Do(drop) })}
-}
-
-// end returns the error that the caller gets. err is the error that the method returned.
-func (b *bound) end(err error) error {
-	if b == nil {
-		return err
-	}
-	b.stop()
-	if b.Err() != nil {
-		return context.Cause(b) // even if the method has not noticed
-	}
-	return err
+	m.unbind = context.AfterFunc(ctx, func() { e.Loop.Do(drop) })
 }
 
 // IncomingOf returns the call whose method got ctx, or nil if no vat has called the method.
@@ -254,7 +237,11 @@ func (m *Incoming) conclude(err error) turns.Event {
 	if err != nil && m.ending != tailCalled {
 		e.Core.Streams().Fail(m.call.Caller, err) // at once, because the next call may run before the next turn
 	}
-	if err = m.bound.end(err); err == nil {
+	if bound := m.Bound(); bound != nil {
+		m.unbind()
+		err = cmp.Or(context.Cause(bound), err) // even if the method has not noticed
+	}
+	if err == nil {
 		err = m.results.Err
 		m.results.bind(e)
 	}

@@ -55,6 +55,14 @@ var (
 	_ host.Queue   = (*binding)(nil)
 )
 
+// bindingAt returns the binding that d is the destination for, in a turn, or nil.
+func bindingAt(d graph.Destination) (b *binding) {
+	if o, isObject := d.(*session.Object); isObject {
+		b, _ = o.Host.(*binding)
+	}
+	return b
+}
+
 // ref returns another reference to o.
 func (o *object) ref() *Ref {
 	o.mu.Lock()

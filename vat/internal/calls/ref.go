@@ -186,17 +186,11 @@ func localize(e *engine.Engine, refs []*Ref) {
 
 // convert returns a reference through e for r, which leads through another vat.
 func convert(from, e *engine.Engine, r *Ref) *Ref {
-	var own *object
-	from.Loop.Run(func() {
-		if o, ok := graph.End(r.to).(*session.Object); ok {
-			if b, ok := o.Host.(*binding); ok {
-				own = b.object
-			}
-		}
-	})
+	var local *binding
+	from.Loop.Run(func() { local = bindingAt(graph.End(r.to)) })
 	switch {
-	case own != nil:
-		return own.ref()
+	case local != nil:
+		return local.ref()
 	case from.Clients == nil || e.Clients == nil:
 		return Broken(errors.New("a promise of an object that no vat has called cannot be passed on: wait for it with Resolve"))
 	}
@@ -232,10 +226,8 @@ func (r *Ref) end() any {
 	if end == released { // All released references lead there.
 		return r
 	}
-	if o, ok := end.(*session.Object); ok {
-		if b, ok := o.Host.(*binding); ok {
-			return b.object
-		}
+	if b := bindingAt(end); b != nil {
+		return b.object
 	}
 	return end
 }

@@ -3,6 +3,7 @@ package calls
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"capnproto.org/go/capnp/v3/exc"
@@ -116,13 +117,8 @@ func (c *Call) GiveUp() {
 	}
 }
 
-var errCanceled = engine.CallerError(canceledContext())
-
-func canceledContext() context.Context {
-	ctx, cancel := context.WithCancel(context.Background())
-	cancel()
-	return ctx
-}
+// errCanceled is what engine.CallerError returns for a canceled context.
+var errCanceled = &exc.Exception{Cause: fmt.Errorf("call canceled by its caller: %w", context.Canceled)}
 
 // canceled is the event that Cancel was called.
 func (c *Call) canceled() {

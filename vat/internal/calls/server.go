@@ -45,11 +45,9 @@ func (s *Server) In(e *engine.Engine) *session.Object {
 
 // TagOf returns the Tag of the Server that d leads to, in a turn. It returns nil for other objects, and after the last use.
 func TagOf(d graph.Destination) any {
-	if o, isObject := d.(*session.Object); isObject {
-		if b, isOurs := o.Host.(*binding); isOurs && b.in == o {
-			if s, isServer := b.runner.(*Server); isServer {
-				return s.Tag
-			}
+	if b := bindingAt(d); b != nil && b.in == d {
+		if s, isServer := b.runner.(*Server); isServer {
+			return s.Tag
 		}
 	}
 	return nil
