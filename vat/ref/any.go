@@ -128,14 +128,9 @@ func (w Writer) any(v Any) capnp.Ptr {
 
 // ParseAny returns the value in a packed message. Generated code calls it for constants.
 func ParseAny(packed string) Any {
-	msg, err := capnp.NewPackedDecoder(strings.NewReader(packed)).Decode()
+	root, err := readGenerated(strings.NewReader(packed))
 	if err != nil {
 		panic("ref: a constant in generated code is damaged: " + err.Error())
 	}
-	root, err := msg.Root()
-	if err != nil {
-		panic("ref: a constant in generated code is damaged: " + err.Error())
-	}
-	msg.ResetReadLimit(math.MaxUint64)
 	return Any{&anyValue{p: root}}
 }

@@ -3,6 +3,8 @@ package ref
 import (
 	"bytes"
 	"errors"
+	"io"
+	"math"
 
 	"capnproto.org/go/capnp/v3"
 
@@ -10,39 +12,29 @@ import (
 )
 
 // Marshal encodes x as a message, in the format of the capnp command and other languages.
-func Marshal(x Struct) ([]byte, error) {
-	msg, err := newMessage(x)
-	if err != nil {
-		return nil, err
-	}
-	defer msg.Release()
-	return msg.Marshal()
-}
+func Marshal(x Struct) ([]byte, error) { return marshal(x, (*capnp.Message).Marshal) }
 
 // MarshalPacked is like Marshal, but packs the message: most messages have many zeros.
-func MarshalPacked(x Struct) ([]byte, error) {
-	msg, err := newMessage(x)
-	if err != nil {
-		return nil, err
-	}
-	defer msg.Release()
-	return msg.MarshalPacked()
-}
+func MarshalPacked(x Struct) ([]byte, error) { return marshal(x, (*capnp.Message).MarshalPacked) }
 
 var errStored = errors.New("a struct with references cannot be stored: save these as URIs, with package saved")
 
-func newMessage(x Struct) (*capnp.Message, error) {
+func marshal(x Struct, encode func(*capnp.Message) ([]byte, error)) ([]byte, error) {
 	msg, seg := capnp.NewSingleSegmentMessage(nil)
+	defer msg.Release()
 	s, err := capnp.NewRootStruct(seg, x.CapnpSize())
 	if err != nil {
 		return nil, err
 	}
-	w := newWriter(s, new(calls.NewTable))
-	x.WriteCapnp(w)
-	if len(w.t.Refs) > 0 {
-		w.t.Fail(errStored)
+	t := new(calls.NewTable)
+	x.WriteCapnp(Writer{s, t})
+	if len(t.Refs) > 0 {
+		t.Fail(errStored)
 	}
-	return msg, w.Err()
+	if t.Err != nil {
+		return nil, t.Err
+	}
+	return encode(msg)
 }
 
 // Unmarshal decodes a message written by Marshal into x, which must be zero.
@@ -79,4 +71,14 @@ func readMessage(msg *capnp.Message, x Struct, size int) error {
 	r := newReader(capnp.Struct{}, new(calls.Table)).structOf(root)
 	x.ReadCapnp(r)
 	return r.Err()
+}
+
+// readGenerated returns the root of a packed message in generated code, which may be read any number of times.
+func readGenerated(packed io.Reader) (capnp.Ptr, error) {
+	msg, err := capnp.NewPackedDecoder(packed).Decode()
+	if err != nil {
+		return capnp.Ptr{}, err
+	}
+	msg.ResetReadLimit(math.MaxUint64)
+	return msg.Root()
 }

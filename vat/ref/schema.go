@@ -6,7 +6,6 @@ import (
 	"strings"
 	"sync"
 
-	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/schemas"
 )
 
@@ -28,11 +27,7 @@ func readSchema(text string) (*schemas.Schema, error) {
 	if err != nil {
 		return nil, err
 	}
-	msg, err := capnp.NewPackedDecoder(z).Decode()
-	if err != nil {
-		return nil, err
-	}
-	root, err := msg.Root()
+	root, err := readGenerated(z)
 	if err != nil {
 		return nil, err
 	}
@@ -44,7 +39,7 @@ func readSchema(text string) (*schemas.Schema, error) {
 	for i := range nodes.List().Len() {
 		s.Nodes = append(s.Nodes, nodes.List().Struct(i).Uint64(0))
 	}
-	s.Bytes, err = msg.Marshal()
+	s.Bytes, err = root.Message().Marshal()
 	return s, err
 }
 
