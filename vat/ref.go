@@ -42,6 +42,29 @@ func Tail(ctx context.Context) context.Context { return ref.Tail(ctx) }
 // BuyEarly.
 func ReturnEarly(ctx context.Context, refs ...ref.Object) error { return ref.Early(ctx, refs...) }
 
+// Self returns a reference to the object whose method got ctx, for example to pass it on:
+//
+//	err := news.Subscribe(ctx, vat.Self[ticker.Subscriber](ctx))
+//
+// An object that keeps the reference never ends, because there is always a reference to it.
+func Self[C ref.Kind](ctx context.Context) C { return ref.Self[C](ctx) }
+
+// Start runs f, which makes a call, and returns as soon as the call is on its way. So one goroutine can have several calls under way, and
+// they arrive in order:
+//
+//	var first, second string
+//	waitFirst := vat.Start(ctx, func(ctx context.Context) (err error) { first, err = greeter.Greet(ctx, "Alice"); return err })
+//	waitSecond := vat.Start(ctx, func(ctx context.Context) (err error) { second, err = greeter.Greet(ctx, "Bob"); return err })
+//	err := errors.Join(waitFirst(), waitSecond())
+//
+// wait waits until f has returned, and returns its error. Calling it is optional, and it can be called more than once.
+//
+// f must make the call with the context that it gets. If it makes several, only the first one is sure to arrive before later calls of this
+// goroutine. If it makes none, Start waits until f returns. f runs on a goroutine of its own.
+func Start(ctx context.Context, f func(context.Context) error) (wait func() error) {
+	return ref.Start(ctx, f)
+}
+
 // Bootstrap returns the bootstrap capability of peer, as [Vat.Bootstrap] does:
 //
 //	greeter := vat.Bootstrap[greeting.Greeter](ctx, alice, bob.ID(), bob.Addrs()...)
@@ -71,22 +94,3 @@ func HostOf[C ref.Kind](v *Vat, x C) transport.VatID {
 // Switch them off if the program has to decide about collections itself. It should then call Release on its references, including those in
 // parameters. Otherwise they wait for Go's next collection, and calls fail if they reach Limits.Exports meanwhile.
 func SetForcedGC(enabled bool) { calls.SetForcedGC(enabled) }
-
-// ToClient returns a client for the same object as x, for the code of capnpc-go:
-//
-//	old := oldgreeting.Greeter(vat.ToClient(v, greeter))
-//
-// The caller must release it. x can be of either kind. If v is nil, the client belongs to the vat that x came from.
-func ToClient[C ref.Kind](v *Vat, x C) capnp.Client {
-	if v == nil {
-		return ref.ToClient(nil, x)
-	}
-	return ref.ToClient(v.local.Engine, x)
-}
-
-// FromClient returns a reference to the same object as c, a client of capnpc-go's code:
-//
-//	greeter := vat.FromClient[greeting.Greeter](v, capnp.Client(old))
-//
-// It takes ownership of c.
-func FromClient[C ref.Kind](v *Vat, c capnp.Client) C { return ref.FromClient[C](v.local.Engine, c) }

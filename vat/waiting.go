@@ -2,6 +2,7 @@ package vat
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 )
 
@@ -19,31 +20,17 @@ func (x *Relay) Report(name string) { x.v.reported.Store(x, name) }
 // Waiting returns how many calls wait for relays, ordered by their names in Relay.Report. Names without waiting calls are included, as
 // long as something refers to their relays.
 func (v *Vat) Waiting() []Waiting {
-	byName := map[string]*Waiting{}
-	relays := map[*Relay]*Waiting{}
-	for key, name := range v.reported.Range {
-		x, name := key.(*Relay), name.(string)
-		w := byName[name]
-		if w == nil {
-			w = &Waiting{Name: name}
-			byName[name] = w
-		}
-		if why := (*relayed)(x).Waits(); why != nil {
-			w.Why = why
-		}
-		relays[x] = w
-	}
+	byName := map[string]Waiting{}
 	v.local.Loop.Run(func() {
-		for x, w := range relays {
+		for key, value := range v.reported.Range {
+			x, name := key.(*Relay), value.(string)
+			w := byName[name]
+			w.Name, w.Why = name, cmp.Or(w.Why, (*relayed)(x).Waits())
 			if x.next != nil {
 				w.Calls += x.next.Waiting()
 			}
+			byName[name] = w
 		}
 	})
-	all := make([]Waiting, 0, len(byName))
-	for _, w := range byName {
-		all = append(all, *w)
-	}
-	slices.SortFunc(all, func(a, b Waiting) int { return cmp.Compare(a.Name, b.Name) })
-	return all
+	return slices.SortedFunc(maps.Values(byName), func(a, b Waiting) int { return cmp.Compare(a.Name, b.Name) })
 }

@@ -179,13 +179,14 @@ func (c *Call) send(m mode) error {
 	return c.err
 }
 
-var errNilContext = errors.New("the context of the call is nil: use context.Background()")
+// ErrNilContext is the error of a call without a context.
+var ErrNilContext = errors.New("the context of the call is nil: use context.Background()")
 
 // prepare prepares c for the loop. It waits while too much is queued for the peer.
 func (c *Call) prepare() (err error) {
 	switch {
 	case c.ctx == nil:
-		return errNilContext
+		return ErrNilContext
 	case c.params.Err != nil:
 		return c.params.Err
 	case c.to == nil:

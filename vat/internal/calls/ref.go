@@ -36,11 +36,11 @@ type Ref struct {
 	window     atomic.Pointer[Window]          // of streaming calls
 }
 
-var (
-	ErrNull     = errors.New("call on a null reference")
-	errReleased = errors.New("call on a reference that was released")
-	released    = &graph.Broken{Err: errReleased}
-)
+// ErrNull is the error of a call on null.
+var ErrNull = errors.New("call on a null reference")
+
+// released is where all released references lead.
+var released = &graph.Broken{Err: errors.New("call on a reference that was released")}
 
 // NewRef returns a reference for the program to d. It takes ownership of d.
 func NewRef(e *engine.Engine, d graph.Destination) *Ref {

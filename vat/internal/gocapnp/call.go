@@ -36,7 +36,7 @@ type callKey struct{}
 // sendNow makes a call of local code, without interceptors.
 func (v *Adapter) sendNow(ctx context.Context, s capnp.Send, to target) (*capnp.Answer, capnp.ReleaseFunc) {
 	if ctx == nil {
-		return capnp.ErrorAnswer(s.Method, errNilContext), func() {}
+		return capnp.ErrorAnswer(s.Method, calls.ErrNilContext), func() {}
 	}
 	m := methodOf(s.Method)
 	stream, isStreaming := to.streamOf(ctx, m)

@@ -9,6 +9,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/internal/capnpbugs/workarounds"
+	"github.com/vatwork/vatwork/vat/internal/calls"
 	"github.com/vatwork/vatwork/vat/internal/testapi"
 	"github.com/vatwork/vatwork/vat/internal/turns"
 	"github.com/vatwork/vatwork/vat/internal/wire"
@@ -191,8 +192,8 @@ func TestNilContext(t *testing.T) {
 	//lint:ignore SA1012 this is the mistake to test
 	answer, release := remote.Self(nil, nil)
 	defer release()
-	if _, err := answer.Struct(); !errors.Is(err, errNilContext) {
-		t.Errorf("Self() without a context = %v, want %v", err, errNilContext)
+	if _, err := answer.Struct(); !errors.Is(err, calls.ErrNilContext) {
+		t.Errorf("Self() without a context = %v, want %v", err, calls.ErrNilContext)
 	}
 	echo(t, remote, "the session goes on")
 }

@@ -8,8 +8,6 @@ import (
 	"capnproto.org/go/capnp/v3/exc"
 )
 
-var errNilContext = errors.New("the context of the call is nil: use context.Background()")
-
 // WithoutMethod returns the error of a call without the name of the method, which go-capnp puts before
 // the text. Functions that make the call for their caller need it.
 func WithoutMethod(err error) error {

@@ -24,8 +24,7 @@ func Tail(ctx context.Context, results capnp.Struct, to capnp.Client) (tail cont
 	if err := v.awaitForeign(ctx, to); err != nil {
 		return ctx, c, true, err
 	}
-	d := v.Find(to)
-	v.Loop.Run(func() { c = v.Client(d) })
+	v.Loop.Run(func() { c = v.Client(v.Target(to)) })
 	return calls.Tail(ctx), c, true, nil
 }
 
