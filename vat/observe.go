@@ -194,8 +194,8 @@ type Object struct {
 	State string // serving, restarting or stopped
 	Calls Usage  // calls that run or wait
 
-	// Blocked is how long the next call has been waiting, counted from when Objects or Tree first saw it. If that is long, a
-	// method waits for something without having called Go, and holds up all other calls on the object.
+	// Blocked is how long the running method has kept the next call waiting, in whole seconds. If that is long, the method waits for
+	// something without having called Go, and holds up all other calls on the object.
 	Blocked time.Duration
 }
 

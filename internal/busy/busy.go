@@ -66,20 +66,27 @@ func (w *Watch) isOverdue(begun uint32) bool {
 	return true
 }
 
-// Text says what the calls wait for, or "" if none has to wait for long. w may be nil.
-func (w *Watch) Text(begun uint32) string {
+// Waited returns how long the latest method has kept calls waiting, in whole looks. begun is how many methods have begun. w may be nil.
+func (w *Watch) Waited(begun uint32) time.Duration {
 	if w == nil {
-		return ""
+		return 0
 	}
 	w.mu.Lock()
-	waited := time.Since(w.since)
-	isSame := begun == w.begun
-	w.mu.Unlock()
-	if !isSame || waited < often {
+	defer w.mu.Unlock()
+	if begun != w.begun {
+		return 0
+	}
+	return time.Since(w.since).Truncate(often)
+}
+
+// Text says what the calls wait for, or "" if none has to wait for long. w may be nil.
+func (w *Watch) Text(begun uint32) string {
+	waited := w.Waited(begun)
+	if waited == 0 {
 		return ""
 	}
 	object, method := w.q.Latest()
-	return fmt.Sprintf("%s has run %s for %v without a call of Go", object, method, waited.Truncate(often))
+	return fmt.Sprintf("%s has run %s for %v without a call of Go", object, method, waited)
 }
 
 // Log logs the warning of Report.

@@ -5,12 +5,14 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/ref"
 )
 
 // TestLongMethodWithoutGo calls an object from another vat while a long method keeps the object busy. The error and the log name that
@@ -47,5 +49,34 @@ func testLongMethodWithoutGo(t *testing.T, newPair starter) {
 		if err := <-first; err != nil {
 			t.Error(err)
 		}
+	})
+}
+
+// TestBlocked lets a method of an actor keep the next call waiting. The first look at the object tells for how long.
+func TestBlocked(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		defer time.Sleep(time.Minute) // for timers of the vats
+		p, goOn := newPair(t, &shop{}, vat.Config{}), make(chan struct{})
+		slow := &shop{greet: func(context.Context, string) (string, error) { <-goOn; return "", nil }}
+		x, err := vat.Spawn[ref.Ref](p.server, methodsOf, func() *shop { return slow })
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer x.Release()
+		wantBlocked := func(want time.Duration) {
+			t.Helper()
+			synctest.Wait()
+			if all := slices.Collect(p.server.Objects()); len(all) != 1 || all[0].Blocked != want {
+				t.Errorf("Objects() = %v, want one that is blocked for %v", all, want)
+			}
+		}
+		for range 2 {
+			go callGreet(t.Context(), x, "")
+			wantBlocked(0)
+		}
+		time.Sleep(3500 * time.Millisecond)
+		wantBlocked(3 * time.Second)
+		close(goOn)
+		wantBlocked(0)
 	})
 }

@@ -18,7 +18,6 @@ type queue struct {
 	begun  atomic.Uint32                // how many have begun
 
 	mu         sync.Mutex // guards what follows
-	seen       uint32     // Unix time when Blocked first saw head wait, or 0
 	head, tail *entry     // those that wait, linked by next
 	waiting    int32      // their number
 	isRunning  bool       // a goroutine runs the entries, or is about to
@@ -165,7 +164,6 @@ func (q *queue) next() *entry {
 		q.isRunning = false
 		return nil
 	}
-	q.seen = 0
 	if q.head, x.next = x.next, nil; q.head == nil {
 		q.tail = nil // Otherwise the queue would keep the memory of the call for as long as the object lives.
 	}
@@ -210,27 +208,16 @@ func (b *busyObject) Latest() (object, method string) {
 func (b *busyObject) Report(object, method string) { busy.Log(b.e.Logger, object, method) }
 
 // Busy implements host.Queue: it says which method keeps calls waiting, or "" if none does for long.
-func (b *binding) Busy() string {
-	q := &b.queue
-	q.mu.Lock()
-	watched := q.watched
-	q.mu.Unlock()
-	return watched.Text(q.begun.Load())
-}
+func (b *binding) Busy() string { return b.queue.watch().Text(b.queue.begun.Load()) }
 
 // Blocked implements host.Queue.
-func (b *binding) Blocked() time.Duration {
-	q := &b.queue
+func (b *binding) Blocked() time.Duration { return b.queue.watch().Waited(b.queue.begun.Load()) }
+
+// watch returns the watch over the waiting calls, or nil.
+func (q *queue) watch() *busy.Watch {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.head == nil {
-		return 0
-	}
-	now := uint32(time.Now().Unix())
-	if q.seen == 0 {
-		q.seen = now
-	}
-	return time.Duration(max(0, int32(now-q.seen))) * time.Second
+	return q.watched
 }
 
 // Do implements host.Queue.
