@@ -26,13 +26,14 @@ import (
 // reports the end of a relay, and nothing else.
 type Relay struct {
 	v      *Vat
-	unused event
-	ended  event                 // see End
 	others []answerer            // see Answer; does not change after the first call
 	bound  context.Context       // see Bind; nil without it. Does not change after the first call
 	choose func() capnp.Client   // see Distribute; nil without it. Does not change after the first call
 	moves  bool                  // see HoldWhenLost; does not change after the first call
 	why    atomic.Pointer[error] // see Explain
+
+	inUse  context.Context // see Unused. Unlike a channel, it takes little memory until somebody waits
+	endUse context.CancelFunc
 
 	// See Bind and Only. These are nil without them, and do not change after the first call:
 	membrane *session.Membrane // held while the relay is in use
@@ -44,7 +45,8 @@ type Relay struct {
 	next     *gocapnp.Promise  // the promise that to refers to while calls wait for Connect; otherwise nil
 	waits    int               // promises that calls may still wait on
 	isUnused bool
-	err      error // of End; nil before
+	err      error         // of End; nil before
+	ended    chan struct{} // closed by End; nil unless somebody has watched the relay before
 }
 
 // NewRelay returns a relay that holds its calls, and a reference to it. If the reference is a client of capnpc-go's code, the
@@ -52,6 +54,7 @@ type Relay struct {
 // with its vat.
 func NewRelay[C ref.Kind](v *Vat) (C, *Relay) {
 	x := &Relay{v: v}
+	x.inUse, x.endUse = context.WithCancel(context.Background())
 	var c capnp.Client
 	v.local.Loop.Run(func() {
 		x.object = v.core.NewObject((*relayed)(x))
@@ -201,7 +204,9 @@ func (x *Relay) End(err error) {
 		to, next := x.to, x.next
 		x.to, x.next, x.err = nil, nil, err
 		x.v.reported.Delete(x)
-		x.ended.happen()
+		if x.ended != nil {
+			close(x.ended)
+		}
 		if next != nil {
 			next.Resolve(&graph.Broken{Err: engine.ExceptionOf(err)})
 		}
@@ -211,10 +216,10 @@ func (x *Relay) End(err error) {
 
 // Unused returns a channel that is closed when nothing refers to the relay any more, and no call
 // waits.
-func (x *Relay) Unused() <-chan struct{} { return x.unused.Done() }
+func (x *Relay) Unused() <-chan struct{} { return x.inUse.Done() }
 
 // IsUnused reports whether the channel of Unused is closed.
-func (x *Relay) IsUnused() bool { return x.unused.is() }
+func (x *Relay) IsUnused() bool { return x.inUse.Err() != nil }
 
 // relayed implements engine.Host for a Relay.
 type relayed Relay
@@ -230,8 +235,11 @@ func (r *relayed) Deliver(c *session.Call) turns.Task {
 	x, local := (*Relay)(r), r.v.local
 	other := slices.IndexFunc(x.others, func(o answerer) bool { return o.interfaceID == c.Method.Interface })
 	switch {
-	case c.Method.Interface == vatnet.Watched_TypeID:
-		return calls.Answer(local.Engine, c, func(m *calls.Incoming) error { return m.Park(x.ended.Done(), func() error { return x.err }) })
+	case c.Method.Interface == vatnet.Watched_TypeID && x.err == nil:
+		if x.ended == nil {
+			x.ended = make(chan struct{})
+		}
+		return calls.Answer(local.Engine, c, func(m *calls.Incoming) error { return m.Park(x.ended, func() error { return x.err }) })
 	case other >= 0:
 		c.Object.Hold()
 		bound := engine.BoundOf(c)
@@ -325,6 +333,6 @@ func (x *Relay) checkUnused() {
 	if x.isUnused && x.waits == 0 {
 		delete(x.v.relays, x)
 		x.v.reported.Delete(x)
-		x.unused.happen()
+		x.endUse()
 	}
 }
