@@ -24,7 +24,7 @@ func NewAny[T any](v T) (Any, error) {
 	if err != nil {
 		return Any{}, err
 	}
-	w := newWriter(s, new(calls.NewTable))
+	w := newWriter(s, new(calls.OutTable))
 	w.setPtr(0, w.put(&v))
 	a := newReader(s, &w.t.Table).Any(0)
 	return a, w.Err()

@@ -26,7 +26,7 @@ func marshal(x Struct, encode func(*capnp.Message) ([]byte, error)) ([]byte, err
 	if err != nil {
 		return nil, err
 	}
-	t := new(calls.NewTable)
+	t := new(calls.OutTable)
 	x.WriteCapnp(Writer{s, t})
 	if len(t.Refs) > 0 {
 		t.Fail(errStored)

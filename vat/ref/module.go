@@ -134,7 +134,7 @@ func WriteStruct(e *engine.Engine, x Struct, to capnp.Struct) error {
 		}
 	}
 	others := to.Message().CapTable().Len()
-	t := &calls.NewTable{Table: calls.Table{Refs: make([]*calls.Ref, others)}}
+	t := &calls.OutTable{Table: calls.Table{Refs: make([]*calls.Ref, others)}}
 	x.WriteCapnp(Writer{to, t})
 	if t.Err != nil {
 		return t.Err

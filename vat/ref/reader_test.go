@@ -15,7 +15,7 @@ func TestAllocations(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	x := new(calls.NewTable)
+	x := new(calls.OutTable)
 	var text string
 	var number uint32
 	if n := testing.AllocsPerRun(100, func() {

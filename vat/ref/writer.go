@@ -15,10 +15,10 @@ import (
 // After an error, the message is incomplete. All writers of a message share the first error.
 type Writer struct {
 	s capnp.Struct
-	t *calls.NewTable
+	t *calls.OutTable
 }
 
-func newWriter(s capnp.Struct, t *calls.NewTable) Writer { return Writer{s, t} }
+func newWriter(s capnp.Struct, t *calls.OutTable) Writer { return Writer{s, t} }
 
 // Err returns the first error in writing the message.
 func (w Writer) Err() error { return w.t.Err }

@@ -31,7 +31,7 @@ type request struct {
 	ctx       context.Context
 	method    *capnp.Method
 	root      capnp.Struct // of the parameters
-	params    NewTable
+	params    OutTable
 	pipelined []pipelined
 	raw       *Raw          // see BeginRaw; otherwise nil
 	callback  func()        // of Then
@@ -115,7 +115,7 @@ func Begin(ctx context.Context, to *Ref, m *capnp.Method, size capnp.ObjectSize,
 }
 
 // Params returns the parameter struct, and the table for its references.
-func (c *Call) Params() (capnp.Struct, *NewTable) { return c.root, &c.params }
+func (c *Call) Params() (capnp.Struct, *OutTable) { return c.root, &c.params }
 
 // Ref returns the reference at path in the results, before they arrive. It must be called before the call is sent.
 func (c *Call) Ref(path ...uint16) *Ref {

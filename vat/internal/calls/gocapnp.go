@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"capnproto.org/go/capnp/v3"
+	"capnproto.org/go/capnp/v3/server"
 
 	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/graph"
@@ -31,19 +32,6 @@ func BeginRaw(ctx context.Context, to *Ref, m *capnp.Method, size capnp.ObjectSi
 }
 
 func (c *Call) isPosted() bool { return c.raw != nil && c.raw.IsPosted }
-
-// Ask implements engine.Curious.
-func (c *Call) Ask() {
-	if c.isOver() {
-		return
-	}
-	to := c.to.destination()
-	if c.raw != nil {
-		to = c.raw.Target()
-		defer to.Release()
-	}
-	c.e.Inquire(c, to)
-}
 
 // Size returns the size of the parameters.
 func (c *Call) Size() int { return c.local.Content.(*wire.Content).Size() }
@@ -90,9 +78,6 @@ func (c *Call) Keep() bool {
 	return true
 }
 
-// Results returns the response of c, in a turn.
-func (c *Call) Results() *session.Response { return c.local.Results }
-
 var errAbandoned = &rpc.Exception{Reason: "call canceled by its caller", Cause: context.Canceled}
 
 // Abandon gives c up, in a turn, unless a capability of its results is in use.
@@ -116,8 +101,8 @@ func IsTail(ctx context.Context) bool {
 	return isTail
 }
 
-// Refs returns the references in the parameters. A capability in Args is an index.
-func (m *Incoming) Refs() []*Ref { return m.params.Refs }
+// ServedBy tells that the method has a turn of a server of go-capnp, where its calls also wait. When the turn ends, GoOn has to be called.
+func (m *Incoming) ServedBy(c *server.Call) { m.served = c }
 
 // SetCaps makes the results have other references than those of their Table: caps returns them, in a turn.
 func (m *Incoming) SetCaps(caps func(*capnp.Message) []graph.Destination) { m.caps = caps }

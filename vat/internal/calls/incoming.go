@@ -36,7 +36,7 @@ type Incoming struct {
 	served *server.Call // see ServedBy; nil for most methods
 
 	content    *wire.Content // of the results
-	results    NewTable
+	results    OutTable
 	caps       func(*capnp.Message) []graph.Destination // see SetCaps; nil for most methods
 	resultRefs []uint16                                 // see ResultRefs
 	fewRefs    [4]uint16                                // the memory of resultRefs while it is short
@@ -159,7 +159,7 @@ func (m *Incoming) Args() capnp.Struct {
 var errResultsTwice = errors.New("the results were written twice")
 
 // Results returns the result struct, and the table for its references. bytes is an estimate of its text and data.
-func (m *Incoming) Results(size capnp.ObjectSize, bytes int) (capnp.Struct, *NewTable) {
+func (m *Incoming) Results(size capnp.ObjectSize, bytes int) (capnp.Struct, *OutTable) {
 	if m.content != nil {
 		m.results.Fail(errResultsTwice)
 		return capnp.Struct{}, &m.results
@@ -318,9 +318,6 @@ func (m *Incoming) Go() {
 	}
 	m.GoOn()
 }
-
-// ServedBy tells that the method has a turn of a server of go-capnp, where its calls also wait. When the turn ends, GoOn has to be called.
-func (m *Incoming) ServedBy(c *server.Call) { m.served = c }
 
 // IsServedBy reports whether c is the argument of ServedBy, or nil without one.
 func (m *Incoming) IsServedBy(c *server.Call) bool { return m.served == c }

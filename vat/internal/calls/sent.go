@@ -106,6 +106,19 @@ func (c *Call) watch() {
 	}
 }
 
+// Ask implements engine.Curious.
+func (c *Call) Ask() {
+	if c.isOver() {
+		return
+	}
+	to := c.to.destination()
+	if c.raw != nil {
+		to = c.raw.Target()
+		defer to.Release()
+	}
+	c.e.Inquire(c, to)
+}
+
 // GiveUp implements engine.Waiter: the context of the caller has ended.
 func (c *Call) GiveUp() {
 	switch {

@@ -19,8 +19,8 @@ type Table struct {
 	budget
 }
 
-// A NewTable is the table of a message that is being written.
-type NewTable struct {
+// An OutTable is the table of a message that is being written.
+type OutTable struct {
 	Table
 	Spare capnp.Struct // a new struct that turned out not to be needed
 }

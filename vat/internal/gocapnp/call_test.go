@@ -10,6 +10,7 @@ import (
 
 	"github.com/vatwork/vatwork/internal/capnpbugs/workarounds"
 	"github.com/vatwork/vatwork/vat/internal/calls"
+	"github.com/vatwork/vatwork/vat/internal/session"
 	"github.com/vatwork/vatwork/vat/internal/testapi"
 	"github.com/vatwork/vatwork/vat/internal/turns"
 	"github.com/vatwork/vatwork/vat/internal/wire"
@@ -364,6 +365,16 @@ func BenchmarkCall(b *testing.B) {
 	}
 }
 
+// A returning is an object that answers a call with its results at once, between turns.
+type returning struct{ results *wire.Content }
+
+func (r returning) Deliver(c *session.Call) turns.Task {
+	c.Results.Return(r.results, r.results.Size(), nil)
+	return nil
+}
+
+func (returning) Unused(*session.Object) turns.Task { return nil }
+
 // TestReleaseBeforeDelivery releases a call when its results have come, and are about to be delivered. The
 // release does not wait for the delivery.
 func TestReleaseBeforeDelivery(t *testing.T) {
@@ -379,7 +390,7 @@ func TestReleaseBeforeDelivery(t *testing.T) {
 	isNext, goOn := make(chan struct{}), make(chan struct{})
 	go v.Loop.Do(turns.Func(func() {
 		v.After(turns.Func(func() { close(isNext); <-goOn })) // before the delivery
-		v.callOf(answer).Results().Return(results, results.Size(), nil)
+		p.Resolve(v.Core.NewObject(returning{results}))
 	}))
 	<-isNext
 	release()

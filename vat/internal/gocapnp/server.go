@@ -78,10 +78,11 @@ func enqueue(s *capnpbugs.Server, r capnp.Recv, methods []server.Method) {
 
 // Args returns the parameters of c, with clients for the capabilities in them.
 func Args(c engine.Served) capnp.Struct {
-	args, in := c.Args(), c.(*calls.Incoming)
+	in := c.(*calls.Incoming)
+	args, table := in.Params()
 	if msg := args.Message(); msg != nil && msg.CapTable().Len() == 0 {
 		e, _ := in.Serving()
-		_ = calls.AddClients(msg, e, in.Refs()) // fails only without a vat
+		_ = calls.AddClients(msg, e, table.Refs) // fails only without a vat
 	}
 	return args
 }
