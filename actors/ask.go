@@ -22,24 +22,9 @@ import (
 //
 // An actor that panics while it handles the request, and is restarted, does not respond. Ask then waits until
 // ctx ends.
-func Ask[R any](ctx context.Context, system *actor.ActorSystem, to *actor.PID, msg any, sent func()) (R, error) {
-	reply, err := ask(ctx, system, to, msg, sent)
-	var none R
-	if err != nil {
-		return none, err
-	}
-	switch x := reply.(type) {
-	case error:
-		return none, x
-	case R:
-		return x, nil
-	}
-	return none, exc.New(exc.Failed, "", fmt.Sprintf("actor %s answered %T with %T, want %T", to.GetId(), msg, reply, none))
-}
-
-func ask(ctx context.Context, system *actor.ActorSystem, to *actor.PID, msg any, sent func()) (any, error) {
+func Ask[R any](ctx context.Context, system *actor.ActorSystem, to *actor.PID, msg any, sent func()) (none R, _ error) {
 	if err := context.Cause(ctx); err != nil {
-		return nil, err
+		return none, err
 	}
 	a := &asker{response: make(chan any, 1)}
 	self, _ := system.ProcessRegistry.Add(a, "ask"+system.ProcessRegistry.NextId())
@@ -57,13 +42,18 @@ func ask(ctx context.Context, system *actor.ActorSystem, to *actor.PID, msg any,
 		sent()
 	}
 	select {
-	case r := <-a.response:
-		if _, gone := r.(*actor.Terminated); gone {
-			return nil, exc.New(exc.Disconnected, "", "actor "+to.GetId()+" has stopped")
-		}
-		return r, nil
 	case <-ctx.Done():
-		return nil, context.Cause(ctx)
+		return none, context.Cause(ctx)
+	case response := <-a.response:
+		switch x := response.(type) {
+		case *actor.Terminated:
+			return none, exc.New(exc.Disconnected, "", "actor "+to.GetId()+" has stopped")
+		case error:
+			return none, x
+		case R:
+			return x, nil
+		}
+		return none, exc.New(exc.Failed, "", fmt.Sprintf("actor %s answered %T with %T, want %T", to.GetId(), msg, response, none))
 	}
 }
 
