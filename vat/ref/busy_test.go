@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork/vat"
-	"github.com/vatwork/vatwork/vat/ref"
 )
 
 // TestLongMethodWithoutGo calls an object from another vat while a long method keeps the object busy. The error and the log name that
@@ -56,13 +55,9 @@ func testLongMethodWithoutGo(t *testing.T, newPair starter) {
 func TestBlocked(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		defer time.Sleep(time.Minute) // for timers of the vats
-		p, goOn := newPair(t, &shop{}, vat.Config{}), make(chan struct{})
+		goOn := make(chan struct{})
 		slow := &shop{greet: func(context.Context, string) (string, error) { <-goOn; return "", nil }}
-		x, err := vat.Spawn[ref.Ref](p.server, methodsOf, func() *shop { return slow })
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer x.Release()
+		p := newActorPair(t, slow, vat.Config{})
 		wantBlocked := func(want time.Duration) {
 			t.Helper()
 			synctest.Wait()
@@ -71,7 +66,7 @@ func TestBlocked(t *testing.T) {
 			}
 		}
 		for range 2 {
-			go callGreet(t.Context(), x, "")
+			go callGreet(t.Context(), p.shop, "")
 			wantBlocked(0)
 		}
 		time.Sleep(3500 * time.Millisecond)
