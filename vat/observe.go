@@ -54,14 +54,14 @@ type PanicEvent struct {
 // Observe adds an Observer. The returned function replaces it with another one, and each event goes to exactly one of the two. Replace it
 // with an empty Observer to stop observing.
 func (v *Vat) Observe(o Observer) (replace func(Observer)) {
-	at := new(Observer)
+	var current *Observer
 	replace = func(o Observer) {
 		v.observing.Lock()
 		defer v.observing.Unlock()
-		v.observers = slices.DeleteFunc(v.observers, func(x *Observer) bool { return x == at })
+		v.observers = slices.DeleteFunc(slices.Clone(v.observers), func(x *Observer) bool { return x == current })
 		if o.Tap != nil || o.Called != nil || o.Panicked != nil {
-			*at = o
-			v.observers = append(v.observers, at)
+			current = &o
+			v.observers = append(v.observers, current)
 		}
 		v.observeLocked()
 	}
@@ -71,15 +71,11 @@ func (v *Vat) Observe(o Observer) (replace func(Observer)) {
 
 // observeLocked directs events to the current observers. The caller must hold observing.
 func (v *Vat) observeLocked() {
-	var all []Observer // copies, because replace changes the originals
+	all := v.observers
 	var messages peers.Kinds
-	isCalled := false
-	for _, o := range v.observers {
-		all = append(all, *o)
+	for _, o := range all {
 		messages |= o.messages()
-		isCalled = isCalled || o.Called != nil
 	}
-	v.observed.Store(&all)
 	v.peers.SetTap(tap(func(e TapEvent) {
 		for _, o := range all {
 			if m := o.messages(); m == peers.AllKinds || m&(1<<e.Message.Which()) != 0 {
@@ -87,7 +83,7 @@ func (v *Vat) observeLocked() {
 			}
 		}
 	}), messages)
-	if !isCalled {
+	if !slices.ContainsFunc(all, func(o *Observer) bool { return o.Called != nil }) {
 		v.local.Observe(nil)
 		return
 	}
@@ -122,7 +118,10 @@ func (o *Observer) messages() (kinds peers.Kinds) {
 }
 
 func (v *Vat) reportPanic(e PanicEvent) {
-	for _, x := range *v.observed.Load() {
+	v.observing.Lock()
+	all := v.observers
+	v.observing.Unlock()
+	for _, x := range all {
 		if x.Panicked != nil {
 			x.Panicked(e)
 		}

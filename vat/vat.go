@@ -47,17 +47,16 @@ type Vat struct {
 	// system has an actor for the vat, root. It supervises the sessions and the objects.
 	system     *actor.ActorSystem
 	root       *actor.PID
-	supervisor *host.Supervisor           // of the objects
-	unnamed    atomic.Uint64              // counts objects without a name
-	onMethod   engine.AroundMethod        // for the objects; nil for none
-	schemas    catalog                    // shown to the callers of the vat
-	observing  sync.Mutex                 // guards observers, and is held while observed is set
-	observers  []*Observer                // added by Observe
-	observed   atomic.Pointer[[]Observer] // copies of observers, which get the events
-	panicked   sync.Map                   // methods that have panicked, with their names, by interface and method id
-	reported   sync.Map                   // names of relays: see Relay.Report
-	relays     map[*Relay]struct{}        // in use; belongs to the loop
-	guards     map[string]*guard          // of the narrowed references that the vat checks, by their ids; belongs to the loop
+	supervisor *host.Supervisor    // of the objects
+	unnamed    atomic.Uint64       // counts objects without a name
+	onMethod   engine.AroundMethod // for the objects; nil for none
+	schemas    catalog             // shown to the callers of the vat
+	observing  sync.Mutex          // guards observers
+	observers  []*Observer         // Observe replaces the slice, and never changes it
+	panicked   sync.Map            // methods that have panicked, with their names, by interface and method id
+	reported   sync.Map            // names of relays: see Relay.Report
+	relays     map[*Relay]struct{} // in use; belongs to the loop
+	guards     map[string]*guard   // of the narrowed references that the vat checks, by their ids; belongs to the loop
 
 	offer      func(peer transport.VatID) graph.Destination // returns the bootstrap capability, in a turn, or nil
 	bootstrap  capnp.Client
