@@ -16,7 +16,7 @@ import (
 // Call Fulfill or Reject once: a second call panics. The argument of Fulfill may be null. With a client of capnpc-go's code, Fulfill takes
 // ownership of its argument, and the caller must release the client that NewPromise returns.
 func NewPromise[C ref.Kind](v *Vat) (C, capnp.Resolver[C]) {
-	c, p := v.local.NewPromise(nil)
+	c, p := v.local.NewPromise()
 	return FromClient[C](v, c), resolver[C]{v, p}
 }
 

@@ -248,7 +248,7 @@ func TestPromise(t *testing.T) {
 	w.vat("plain:carol", capnp.Client(service))
 	_, ofBob := newProbe()
 	bob := w.vat("plain:bob", capnp.Client(ofBob))
-	client, promise := bob.NewPromise(nil)
+	client, promise := bob.NewPromise()
 	local := ofBob.AddRef()
 	defer local.Release()
 	keep(t, local, testapi.Probe(client))
@@ -279,9 +279,9 @@ func TestPromiseOfClosedVat(t *testing.T) {
 	v := newWorld(t).vat("plain:alice", capnp.Client{})
 	v.Loop.Run(v.endPromises)
 	hasEnded := false
-	client, _ := v.NewPromise(func() { hasEnded = true })
-	client.Release()
 	v.Loop.Run(func() {
+		_, d := v.BeginPromise(func() { hasEnded = true })
+		defer d.Release()
 		if !hasEnded {
 			t.Error("the promise lasts after the vat")
 		}
@@ -290,7 +290,7 @@ func TestPromiseOfClosedVat(t *testing.T) {
 
 func TestRejectedPromise(t *testing.T) {
 	v := newWorld(t).vat("plain:alice", capnp.Client{})
-	client, promise := v.NewPromise(nil)
+	client, promise := v.NewPromise()
 	defer client.Release()
 	answer, release := testapi.Probe(client).Self(t.Context(), nil)
 	defer release()
@@ -379,7 +379,7 @@ func (returning) Unused(*session.Object) turns.Task { return nil }
 // release does not wait for the delivery.
 func TestReleaseBeforeDelivery(t *testing.T) {
 	v := newWorld(t).vat("plain:alice", capnp.Client{})
-	client, p := v.NewPromise(nil)
+	client, p := v.NewPromise()
 	defer p.Reject(errors.New("not needed"))
 	defer client.Release()
 	answer, release := client.SendCall(t.Context(), capnp.Send{})

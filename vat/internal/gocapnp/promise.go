@@ -15,21 +15,21 @@ import (
 type Promise struct {
 	v          *Adapter
 	isResolved atomic.Bool
-	ended      func() // called in a turn, when the promise is resolved, or nothing needs it any more; may be nil
+	ended      func() // see BeginPromise
 
 	ref *graph.Reference // belongs to the loop; nil once it was resolved, or is unused
 }
 
-// NewPromise returns a client and the promise that it stands for. The caller must release the client. ended is
-// called in a turn, when the promise is resolved, or nothing needs it any more. It may be nil.
-func (v *Adapter) NewPromise(ended func()) (capnp.Client, *Promise) {
-	p := &Promise{v: v, ended: ended}
+// NewPromise returns a client and the promise that it stands for. The caller must release the client.
+func (v *Adapter) NewPromise() (capnp.Client, *Promise) {
+	p := &Promise{v: v, ended: func() {}}
 	c, h := v.newPromised()
 	v.Loop.Do(turns.Func(func() { h.begin(p.begin()) }))
 	return c, p
 }
 
-// BeginPromise is like NewPromise, in a turn. The caller must release the destination.
+// BeginPromise is like NewPromise, in a turn. The caller must release the destination. ended is called in a turn, when the promise is
+// resolved, or nothing needs it any more.
 func (v *Adapter) BeginPromise(ended func()) (*Promise, graph.Destination) {
 	p := &Promise{v: v, ended: ended}
 	return p, p.begin()
@@ -38,9 +38,7 @@ func (v *Adapter) BeginPromise(ended func()) (*Promise, graph.Destination) {
 // begin makes the reference for p, in a turn. The caller must release it.
 func (p *Promise) begin() graph.Destination {
 	if p.v.isClosed {
-		if p.ended != nil {
-			p.ended()
-		}
+		p.ended()
 		return &graph.Broken{Err: rpc.ErrClosed}
 	}
 	p.ref = p.v.Core.NewPromise(p)
@@ -61,9 +59,7 @@ func (p *Promise) end() {
 	p.ref = nil
 	delete(p.v.promises, p)
 	ref.Disown()
-	if p.ended != nil {
-		p.ended()
-	}
+	p.ended()
 }
 
 // Waiting returns how many calls wait for p, in a turn.
