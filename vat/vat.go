@@ -3,7 +3,6 @@ package vat
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -84,22 +83,18 @@ func New(cfg Config) (*Vat, error) {
 	if err := v.startActors(); err != nil {
 		return nil, fmt.Errorf("vat: %w", err)
 	}
-	v.core = session.New(session.Config{
+	v.core = engine.NewCore(session.Config{
 		ID:           rpc.VatID(cfg.Network.LocalID()),
 		Limits:       session.Limits(cfg.Limits),
-		NewNonce:     newNonce,
 		EarlyReturns: earlyReturns(cfg.EarlyReturn),
 		ForwardCalls: cfg.ForwardCalls,
 		Watched:      vatnet.Watched_TypeID,
 		Narrowing:    vatnet.Narrowing_TypeID,
 		Narrow:       v.answerNarrowing,
 		Refused:      v.logRefusal,
-		Streams:      new(engine.FailedStreams),
 		NameOf:       func(id rpc.VatID) string { return v.peers.NameOf(id) },
-
-		NewIncoming:    func() *session.Incoming { return v.local.NewIncoming() },
-		ReportHandoffs: cfg.OnHandoff != nil,
-		Bootstrap:      func(peer rpc.VatID) graph.Destination { return v.offer(transport.VatID(peer)) },
+		OnHandoff:    v.onHandoff(cfg.OnHandoff),
+		Bootstrap:    func(peer rpc.VatID) graph.Destination { return v.offer(transport.VatID(peer)) },
 	})
 	v.peers = peers.New(peers.Config{
 		Network: cfg.Network, Directory: cfg.Directory, Core: v.core, System: v.system, Parent: v.root,
@@ -109,7 +104,7 @@ func New(cfg Config) (*Vat, error) {
 	v.local = gocapnp.New(gocapnp.Config{Config: engine.Config{
 		Core: v.core, Connections: v.peers, Logger: v.log,
 		Describe: v.describer(&cfg), Described: vatnet.Described_TypeID, Checked: vatnet.Serving_TypeID,
-		OnHandoffEvent: onHandoffEvent(cfg.OnHandoff), NameOf: v.schemas.nameOf, AroundMethod: v.onMethod, OnCall: onCall(cfg.CallHooks),
+		NameOf: v.schemas.nameOf, AroundMethod: v.onMethod, OnCall: onCall(cfg.CallHooks),
 	}, AroundSend: aroundSend(cfg.ClientInterceptors)})
 	if s, ok := cfg.Network.(turns.Scheduler); ok {
 		v.local.Loop.Schedule = s.Schedule
@@ -173,11 +168,6 @@ func (v *Vat) logRefusal(peer, introducer rpc.VatID, err error) {
 	}
 }
 
-func newNonce() (n rpc.Nonce) {
-	_, _ = rand.Read(n[:]) // never fails: it ends the process first
-	return n
-}
-
 // tap returns a peers.Tap that decodes each message for f.
 func tap(f func(TapEvent)) peers.Tap {
 	return func(out bool, peer *transport.Hello, frame *capnp.Message) {
@@ -187,17 +177,21 @@ func tap(f func(TapEvent)) peers.Tap {
 	}
 }
 
-// onHandoffEvent returns a function that reports the end of a handoff to f. If f is nil, the vat never calls it.
-func onHandoffEvent(f func(HandoffEvent)) func(session.HandoffEvent, time.Time) {
-	return func(p session.HandoffEvent, ended time.Time) {
-		e := HandoffEvent{
-			Introducer: transport.VatID(p.Introducer), Host: transport.VatID(p.Host), Nonce: p.Nonce, Began: p.Began, At: ended,
-			Err: p.Err, IsBroken: p.Result == session.HandoffBroken,
+// onHandoff returns the session.Config.OnHandoff that calls report after a handoff, or nil if report is nil.
+func (v *Vat) onHandoff(report func(HandoffEvent)) func(*rpc.Contact, *rpc.CallContext) func(session.HandoffResult, error) {
+	if report == nil {
+		return nil
+	}
+	return func(c *rpc.Contact, caller *rpc.CallContext) func(session.HandoffResult, error) {
+		begun := HandoffEvent{Introducer: transport.VatID(c.Introducer), Host: transport.VatID(c.Host), Nonce: c.Nonce, Began: time.Now()}
+		if caller != nil {
+			begun.Metadata = mapOf(caller.Metadata)
 		}
-		if p.For != nil {
-			e.Metadata = mapOf(p.For.Metadata)
+		return func(result session.HandoffResult, err error) {
+			e := begun
+			e.At, e.Err, e.IsBroken = time.Now(), err, result == session.HandoffBroken
+			v.local.After(turns.Func(func() { report(e) }))
 		}
-		f(e)
 	}
 }
 

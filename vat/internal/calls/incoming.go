@@ -68,10 +68,9 @@ func (s *atomicStage) swap(to stage) stage      { return stage(s.v.Swap(int32(to
 func (s *atomicStage) move(from, to stage) bool { return s.v.CompareAndSwap(int32(from), int32(to)) }
 
 var (
-	_ context.Context    = (*Incoming)(nil)
-	_ engine.Method      = (*Incoming)(nil)
-	_ engine.Replaceable = (*Incoming)(nil)
-	_ engine.Canceler    = (*Incoming)(nil)
+	_ context.Context = (*Incoming)(nil)
+	_ engine.Method   = (*Incoming)(nil)
+	_ engine.Canceler = (*Incoming)(nil)
 )
 
 type incomingKey struct{}
@@ -93,7 +92,7 @@ func (b *binding) take(c *session.Call) *Incoming {
 		m = new(Incoming)
 		m.bind(b.e, c)
 		c.Owner = m
-		b.e.SetMemory(newIncoming)
+		b.e.Core.SetMemory(newIncoming)
 	}
 	m.Running.Begin(b.e, c)
 	m.entry, m.call = entry{binding: b, work: m}, c
@@ -203,7 +202,7 @@ func (m *Incoming) runMethod() error {
 // method returns the method that m calls, with its names in the schema if the object knows them.
 func (m *Incoming) method() capnp.Method { return m.binding.withNames(m.binding.e, idsOf(m.call)) }
 
-// Life implements engine.Replaceable.
+// Life implements engine.Method.
 func (m *Incoming) Life() context.Context {
 	if m.instance == nil {
 		return nil

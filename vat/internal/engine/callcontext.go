@@ -15,6 +15,8 @@ type Method interface {
 	context.Context
 	// Serving returns the engine of the vat, and the call.
 	Serving() (*Engine, *session.Call)
+	// Life returns a context that ends when a new instance of the object gets the next calls, or nil if the object never starts again.
+	Life() context.Context
 }
 
 // MethodKey is the context key of the Method.
@@ -28,9 +30,6 @@ func Serving(ctx context.Context) (*Engine, *session.Call) {
 	return nil, nil
 }
 
-// metadataKey is the context key of the metadata for calls.
-type metadataKey struct{}
-
 // ObjectOf returns the object whose method got ctx, or nil if no vat has called the method.
 func ObjectOf(ctx context.Context) *session.Object {
 	if _, c := Serving(ctx); c != nil {
@@ -38,6 +37,9 @@ func ObjectOf(ctx context.Context) *session.Object {
 	}
 	return nil
 }
+
+// metadataKey is the context key of the metadata for calls.
+type metadataKey struct{}
 
 // WithMetadata returns a copy of ctx that adds a key to the metadata of its calls, or replaces the key's
 // value.
@@ -137,7 +139,7 @@ func SetPeerMetadata(ctx context.Context, pairs []string) error {
 // returns "" if the method was not called through a vat.
 func CallerOf(ctx context.Context) (id rpc.VatID, name string) {
 	e, c := Serving(ctx)
-	if c == nil {
+	if c == nil || e.Connections == nil {
 		return "", ""
 	}
 	return e.Connections.PeerOf(c.From)
@@ -153,12 +155,6 @@ func WithShutdown(ctx, stopping context.Context) context.Context {
 	return context.WithValue(ctx, stoppingKey{}, stopping)
 }
 
-// A Replaceable is the context of a method whose object starts again after a panic.
-type Replaceable interface {
-	// Life returns a context that ends when a new instance of the object gets the next calls, or nil if the object never starts again.
-	Life() context.Context
-}
-
 // UntilShutdown returns a context that also ends when the vat begins to shut down, when the context of WithShutdown ends, or when the
 // object is replaced because a method has panicked. ctx is the context of a method, which identifies the vat and the object.
 func UntilShutdown(ctx context.Context) (context.Context, context.CancelFunc) {
@@ -169,13 +165,11 @@ func UntilShutdown(ctx context.Context) (context.Context, context.CancelFunc) {
 			ends = append(ends, context.AfterFunc(other, func() { cancel(context.Cause(other)) }))
 		}
 	}
-	if e, _ := Serving(ctx); e != nil {
-		ends = append(ends, context.AfterFunc(e.stopping, func() { cancel(errStopping) }))
-	}
-	if stopping, ok := ctx.Value(stoppingKey{}).(context.Context); ok {
-		endWith(stopping)
-	}
-	if m, ok := ctx.Value(MethodKey{}).(Replaceable); ok {
+	stopping, _ := ctx.Value(stoppingKey{}).(context.Context)
+	endWith(stopping)
+	if m, ok := ctx.Value(MethodKey{}).(Method); ok {
+		e, _ := m.Serving()
+		endWith(e.stopping)
 		endWith(m.Life())
 	}
 	return until, func() {

@@ -1,7 +1,7 @@
 // Package engine runs the turns of a vat: it passes events to package session, and does the work that they leave. It
 // has no generated code. Package ref and the adapter for capnpc-go's code are built on it.
 //
-//	e := engine.New(engine.Config{Core: core, Connections: peers, Logger: log})
+//	e := engine.New(engine.Config{Core: engine.NewCore(cfg), Connections: peers, Logger: log})
 //	e.Loop.Do(event) // a turn
 //
 // The layer above implements three interfaces, and sets them in fields of package session:

@@ -2,11 +2,10 @@ package engine
 
 import (
 	"context"
+	"crypto/rand"
 	"fmt"
 	"log/slog"
-	"sync"
 	"sync/atomic"
-	"time"
 
 	"capnproto.org/go/capnp/v3"
 
@@ -32,6 +31,9 @@ type Connections interface {
 	// PeerOf returns the id and the name of the vat at the other end of s, or of this vat if s is nil. It
 	// must not be called in a turn.
 	PeerOf(s *session.Session) (id rpc.VatID, name string)
+
+	// ReaderFor returns the connection of s, or nil if the caller cannot read it.
+	ReaderFor(s *session.Session) Reader
 }
 
 // A Reader is a connection that callers can read while they wait for results.
@@ -40,12 +42,6 @@ type Reader interface {
 	Await(done chan struct{})
 	// Wake must be called after an element was sent to done.
 	Wake(done chan struct{})
-}
-
-// Readers are Connections that callers can read.
-type Readers interface {
-	// ReaderFor returns the connection of s, or nil if the caller cannot read it.
-	ReaderFor(s *session.Session) Reader
 }
 
 // A Host runs the calls on an object of this vat. Its methods are called between turns, so they must not block.
@@ -82,14 +78,11 @@ type Clients interface {
 	Targets(msg *capnp.Message) []graph.Destination
 }
 
-// Config has the settings of an Engine. OnHandoffEvent may be nil.
+// Config has the settings of an Engine.
 type Config struct {
 	Core        *session.Core
-	Connections Connections
+	Connections Connections // nil if the core gets no sessions
 	Logger      *slog.Logger
-
-	// OnHandoffEvent is called when a handoff of Work.Handoffs has ended, with the time of its end.
-	OnHandoffEvent func(p session.HandoffEvent, ended time.Time)
 
 	// Describe answers the calls of the interface Described on objects whose interfaces are known. It gets the ids of the
 	// interfaces, and may block. If it is nil, the objects answer the calls.
@@ -113,9 +106,6 @@ type Engine struct {
 	Runners runners.Pool // run code of users, which may block
 	Config
 
-	Watches Watches
-	readers Readers // nil if callers cannot read
-
 	// Clients converts references for the code of capnpc-go. It is nil for an engine without such code.
 	Clients Clients
 	// HasAroundSend is true if local code must make its calls through Clients, because interceptors surround them.
@@ -127,26 +117,30 @@ type Engine struct {
 	stop     context.CancelCauseFunc
 	refused  atomic.Uint64 // local calls that were refused because the loop was full
 	observer atomic.Pointer[func(Observed)]
-	memory   atomic.Pointer[func() *session.Incoming] // see SetMemory
-	ticking  atomic.Pointer[chan struct{}]            // see Tick
-
-	inBubble   bool // see Drop
-	hasDropped atomic.Bool
-	dropping   sync.Mutex // guards what follows
-	dropped    []turns.Event
+	ticking  atomic.Pointer[chan struct{}] // see Tick
+	watches  watches
+	inBubble bool // see Drop
 
 	// These belong to the loop:
-	work  session.Work // reused for the next TakeWork
-	tasks turns.Tasks  // added by turns, in addition to the work of the core
-
+	work      session.Work        // reused for the next TakeWork
+	tasks     turns.Tasks         // added by turns, in addition to the work of the core
 	inquiries map[Waiter]*inquiry // see Inquire
+}
+
+// NewCore is session.New with what that package cannot have itself: random nonces, and a lock for the failed streams.
+func NewCore(cfg session.Config) *session.Core {
+	cfg.Streams = &failedStreams{errs: map[uint32]error{}}
+	cfg.NewNonce = func() (n rpc.Nonce) {
+		_, _ = rand.Read(n[:]) // never fails: it ends the process first
+		return n
+	}
+	return session.New(cfg)
 }
 
 // New returns an engine. The caller must Close it.
 func New(cfg Config) *Engine {
-	e := &Engine{Config: cfg, inBubble: InBubble()}
-	e.readers, _ = cfg.Connections.(Readers)
-	e.Watches.all = map[<-chan struct{}]*watch{}
+	e := &Engine{Config: cfg, inBubble: InBubble(), inquiries: map[Waiter]*inquiry{}}
+	e.watches.all = map[<-chan struct{}]*watch{}
 	e.closed, e.close = context.WithCancelCause(context.Background())
 	e.stopping, e.stop = context.WithCancelCause(e.closed)
 	e.Loop = turns.New(e.turn, e.collect)
@@ -168,29 +162,17 @@ func (e *Engine) Closed() context.Context { return e.closed }
 func (e *Engine) Close(last func()) {
 	e.close(errStopping)
 	e.Loop.Do(&turns.Attempt{Try: last, GiveUp: func(error) { last() }})
-	e.Watches.end()
+	e.watches.end()
 	e.Runners.End()
 	e.Loop.Close()
 }
 
-// SetMemory makes NewIncoming call f. A Host calls SetMemory when it gets a call without the memory that this kind of Host needs. Most
-// vats have only one kind of Host, so later calls come with the right memory.
-func (e *Engine) SetMemory(f func() *session.Incoming) { e.memory.Store(&f) }
-
-// NewIncoming is the session.Config.NewIncoming of the core.
-func (e *Engine) NewIncoming() *session.Incoming {
-	if f := e.memory.Load(); f != nil {
-		return (*f)()
-	}
-	return new(session.Incoming)
-}
-
-// ReaderFor returns the connection of s if its caller can read it while it waits, or nil.
+// ReaderFor returns the connection of s if its caller can read it while it waits, or nil. s may be nil.
 func (e *Engine) ReaderFor(s *session.Session) Reader {
-	if e.readers == nil || s == nil {
+	if s == nil {
 		return nil
 	}
-	return e.readers.ReaderFor(s)
+	return e.Connections.ReaderFor(s)
 }
 
 // CheckLoop returns an exception if local code cannot make a call: the vat is closed, or too many calls wait for their turn.
@@ -255,28 +237,15 @@ func (e *Engine) list(w *session.Work) {
 		e.protect(func() { e.After(e.Connections.Close(s)) }, nil)
 	}
 	for _, c := range w.Released {
-		e.After((*Released)(c.(*wire.Content)))
-	}
-	e.report(w.Handoffs)
-}
-
-// report records when handoffs begin, and reports their ends. A handoff that begins and ends in the same batch is listed twice.
-func (e *Engine) report(all []*session.HandoffEvent) {
-	for _, p := range all {
-		now := time.Now()
-		if p.Began.IsZero() {
-			p.Began = now
-		} else {
-			e.After(turns.Func(func() { e.OnHandoffEvent(*p, now) }))
-		}
+		e.After((*released)(c.(*wire.Content)))
 	}
 }
 
-// Released is the task to release content that the core does not need any more.
-type Released wire.Content
+// released is the task to release content that the core does not need any more.
+type released wire.Content
 
 // Do implements turns.Task.
-func (r *Released) Do() { (*wire.Content)(r).Release() }
+func (r *released) Do() { (*wire.Content)(r).Release() }
 
 // After adds t, unless it is nil, to the tasks that are done after the turn.
 func (e *Engine) After(t turns.Task) {
@@ -287,9 +256,6 @@ func (e *Engine) After(t turns.Task) {
 
 // turn handles x in a turn of the core.
 func (e *Engine) turn(x turns.Event) {
-	if e.hasDropped.Load() {
-		e.protect(e.handleDropped, nil)
-	}
 	var fail func(error)
 	if f, ok := x.(turns.Failer); ok {
 		fail = f.Fail

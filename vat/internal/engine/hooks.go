@@ -6,6 +6,7 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
+	"github.com/vatwork/vatwork/transport/vatnet"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/session"
 	"github.com/vatwork/vatwork/vat/internal/wire"
@@ -100,7 +101,7 @@ func (e *Engine) AnswerCheck(c *session.Call, busy func() string) bool {
 	}
 	if why := busy(); why != "" && e.Describe != nil { // without Describe, the vat does not reveal its methods
 		content, results, err := wire.NewContent(capnp.ObjectSize{PointerCount: 1})
-		if err == nil && results.SetText(0, why) == nil {
+		if err == nil && vatnet.Serving_check_Results(results).SetBusy(why) == nil {
 			c.Results.Return(content, content.Size(), nil)
 			return true
 		}

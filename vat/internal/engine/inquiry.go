@@ -10,6 +10,7 @@ import (
 
 	"capnproto.org/go/capnp/v3/exc"
 
+	"github.com/vatwork/vatwork/transport/vatnet"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/session"
@@ -20,13 +21,6 @@ import (
 // When a caller gives up, its error should say what the call was waiting for. The host knows, but by then it is too late to ask, because
 // the caller gets its error at once. So the vat asks shortly before the deadline of a call. It does not ask for calls without a
 // deadline: most of them are meant to take long, and nobody gives them up.
-
-// Curious is a Waiter that can ask what its call waits for.
-type Curious interface {
-	Waiter
-	// Ask calls Inquire, in a turn.
-	Ask()
-}
 
 // An inquiry is a health check, which the host answers even if the object is busy. It implements Caller.
 type inquiry struct {
@@ -44,21 +38,15 @@ func (e *Engine) Inquire(w Waiter, d graph.Destination) {
 	x := new(inquiry)
 	e.Core.Begin(&x.LocalCall, x)
 	x.Method = rpc.Method{Interface: e.Checked}
-	if e.inquiries == nil {
-		e.inquiries = map[Waiter]*inquiry{}
-	}
 	e.inquiries[w] = x
 	d.Put(&x.Call)
 }
 
 func (x *inquiry) Returned() turns.Task {
 	if content, ok := x.Results.Content().(*wire.Content); ok && x.Results.Failure() == nil {
-		root, err := content.Message().Root()
-		if err == nil {
-			why, _ := root.Struct().Ptr(0)
-			if text := why.Text(); text != "" {
-				x.why = errors.New(text)
-			}
+		root, _ := content.Message().Root() // Unreadable results give no reason.
+		if busy, _ := vatnet.Serving_check_Results(root.Struct()).Busy(); busy != "" {
+			x.why = errors.New(busy)
 		}
 	}
 	x.end()
@@ -101,7 +89,7 @@ func (e *Engine) Tick() <-chan struct{} {
 	time.AfterFunc(time.Second, func() {
 		e.ticking.Store(nil)
 		close(c)
-		if e.Watches.schedule() && e.closed.Err() == nil {
+		if e.watches.schedule() && e.closed.Err() == nil {
 			e.Tick()
 		}
 	})
@@ -109,17 +97,17 @@ func (e *Engine) Tick() <-chan struct{} {
 }
 
 // schedule makes calls ask if their deadline comes before the next tick. It reports whether other calls have a later deadline.
-func (x *Watches) schedule() (more bool) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	for _, w := range x.all {
+func (ws *watches) schedule() (more bool) {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	for _, w := range ws.all {
 		more = w.schedule() || more
 	}
 	return more
 }
 
 // schedule makes the calls of w ask if their deadline comes before the next tick. It reports whether the deadline is later. The caller must
-// hold Watches.mu.
+// hold watches.mu.
 func (w *watch) schedule() (isLater bool) {
 	deadline, ok := w.ctx.Deadline()
 	if !ok || w.hasAsked || len(w.calls) == 0 {
@@ -140,14 +128,12 @@ const mostInquiries = 64
 
 // ask calls Ask on the calls of w, in a turn.
 func (w *watch) ask() {
-	x := &w.e.Watches
-	x.mu.Lock()
+	ws := &w.e.watches
+	ws.mu.Lock()
 	calls := slices.Clone(w.calls[:min(len(w.calls), mostInquiries)])
-	x.mu.Unlock()
+	ws.mu.Unlock()
 	for _, c := range calls {
-		if a, ok := c.(Curious); ok {
-			a.Ask()
-		}
+		c.Ask()
 	}
 }
 

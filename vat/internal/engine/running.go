@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"sync"
@@ -48,7 +49,7 @@ func (r *Running) End() {
 
 // Cancel ends the context between turns, because nobody needs the results any more.
 func (r *Running) Cancel() {
-	cause := LossOf(r.call)
+	cause := lossOf(r.call)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if cause != nil {
@@ -59,9 +60,9 @@ func (r *Running) Cancel() {
 	}
 }
 
-// LossOf returns the error that ended the session with the caller of c, or that revoked its reference. It returns nil if the caller has
+// lossOf returns the error that ended the session with the caller of c, or that revoked its reference. It returns nil if the caller has
 // canceled the call itself. It is called between turns.
-func LossOf(c *session.Call) error {
+func lossOf(c *session.Call) error {
 	if err := c.CutBy(); err != nil {
 		return ErrorOf(err)
 	}
@@ -69,22 +70,6 @@ func LossOf(c *session.Call) error {
 		return nil
 	}
 	return ErrorOf(c.From.Err())
-}
-
-// Within returns a context that ends with within, at the deadline, or when the returned function is called. A zero deadline means none.
-func Within(within context.Context, deadline time.Time) (context.Context, context.CancelCauseFunc) {
-	ctx, end := context.WithCancelCause(within)
-	if deadline.IsZero() {
-		return ctx, end
-	}
-	ctx, stop := context.WithDeadline(ctx, deadline)
-	return ctx, func(cause error) {
-		if cause == nil && !time.Now().Before(deadline) {
-			cause = context.DeadlineExceeded // The caller gave up for the same reason.
-		}
-		end(cause)
-		stop()
-	}
 }
 
 // Deadline implements context.Context. It returns the deadline of the caller.
@@ -121,17 +106,25 @@ func (r *Running) watch() context.Context {
 	return r.watchLocked()
 }
 
+// watchLocked returns a context of package context that ends with r.
 func (r *Running) watchLocked() context.Context {
-	if r.watched == nil {
-		within := r.bound
-		if within == nil {
-			within = context.Background()
+	if r.watched != nil {
+		return r.watched
+	}
+	r.watched, r.end = context.WithCancelCause(cmp.Or(r.bound, context.Background()))
+	if deadline, ok := r.Deadline(); ok {
+		end := r.end
+		ctx, stop := context.WithDeadline(r.watched, deadline)
+		r.watched, r.end = ctx, func(cause error) {
+			if cause == nil && !time.Now().Before(deadline) {
+				cause = context.DeadlineExceeded // The caller gave up for the same reason.
+			}
+			end(cause)
+			stop()
 		}
-		deadline, _ := r.Deadline()
-		r.watched, r.end = Within(within, deadline)
-		if r.isEnded {
-			r.end(nil)
-		}
+	}
+	if r.isEnded {
+		r.end(nil)
 	}
 	return r.watched
 }

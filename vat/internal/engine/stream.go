@@ -10,7 +10,6 @@ import (
 	"sync/atomic"
 
 	"github.com/vatwork/vatwork/vat/internal/rpc"
-	"github.com/vatwork/vatwork/vat/internal/session"
 )
 
 // A Stream stands for the streaming calls on a capability. It must not be copied.
@@ -95,22 +94,20 @@ const streamKey = "vatwork-stream"
 
 func streamValue(m rpc.Method) string { return fmt.Sprintf("%#x.%d", m.Interface, m.Ordinal) }
 
-// FailedStreams implements session.Streams. A caller can make more calls before it learns that one has failed. They are refused, because they
+// failedStreams implements session.Streams. A caller can make more calls before it learns that one has failed. They are refused, because they
 // may rely on what the failed call has sent: a file must not be closed and kept if a part is missing.
-type FailedStreams struct {
+type failedStreams struct {
 	mu     sync.Mutex
 	errs   map[uint32]error // of the first call that has failed, by rpc.CallContext.Stream
 	oldest []uint32         // the keys of errs, the oldest one first
 }
-
-var _ session.Streams = (*FailedStreams)(nil)
 
 const (
 	maxFailedStreams = 4096    // failed streams that a vat remembers, to refuse later calls; beyond: the oldest one is forgotten
 	maxFailure       = 1 << 10 // bytes of the reason for that; beyond: the rest is cut off
 )
 
-func (f *FailedStreams) Fail(c *rpc.CallContext, err error) {
+func (f *failedStreams) Fail(c *rpc.CallContext, err error) {
 	if c == nil || !c.IsStreaming || c.Stream == 0 {
 		return
 	}
@@ -118,9 +115,6 @@ func (f *FailedStreams) Fail(c *rpc.CallContext, err error) {
 	defer f.mu.Unlock()
 	if f.errs[c.Stream] != nil {
 		return
-	}
-	if f.errs == nil {
-		f.errs = map[uint32]error{}
 	}
 	if len(f.oldest) == maxFailedStreams {
 		delete(f.errs, f.oldest[0])
@@ -132,7 +126,7 @@ func (f *FailedStreams) Fail(c *rpc.CallContext, err error) {
 	f.oldest = append(f.oldest, c.Stream)
 }
 
-func (f *FailedStreams) Failure(c *rpc.CallContext) error {
+func (f *failedStreams) Failure(c *rpc.CallContext) error {
 	if c == nil || c.Stream == 0 {
 		return nil
 	}

@@ -10,22 +10,24 @@ import (
 
 // A Waiter is a call of local code. It is given up when the context of its caller ends.
 type Waiter interface {
-	// Watched returns a field of the call, which Watches uses.
+	// Watched returns a field of the call, which belongs to the engine.
 	Watched() *Watched
 	// GiveUp ends the call, in a turn.
 	GiveUp()
+	// Ask calls Inquire, in a turn.
+	Ask()
 }
 
-// Watched is what Watches keeps with a call. The zero value is ready for use.
+// Watched is what the engine keeps with a call. The zero value is ready for use.
 type Watched struct {
 	by    *watch // nil if the context never ends, and after the end of the call
 	index int    // in the calls of by
 }
 
-// Watches give calls up when the contexts of their callers end. Watching a context costs more than
+// watches give calls up when the contexts of their callers end. Watching a context costs more than
 // the rest of a call, and many calls have the same context. So calls whose contexts have the same
 // Done channel share a watch.
-type Watches struct {
+type watches struct {
 	mu   sync.Mutex                 // guards what follows
 	all  map[<-chan struct{}]*watch // by the Done channel of their contexts
 	idle *watch                     // the watch without calls, or nil
@@ -36,10 +38,10 @@ type Watches struct {
 type watch struct {
 	e      *Engine
 	ctx    context.Context // of the first call
-	calls  []Waiter        // guarded by Watches.mu
+	calls  []Waiter        // guarded by watches.mu
 	isOver atomic.Bool     // the context is not watched any more
 
-	// These are also guarded by Watches.mu. They control when the calls ask what they wait for:
+	// These are also guarded by watches.mu. They control when the calls ask what they wait for:
 	isOld    bool // a tick has seen w
 	hasAsked bool
 
@@ -52,19 +54,19 @@ func (e *Engine) Watch(ctx context.Context, done <-chan struct{}, c Waiter) turn
 	if done == nil {
 		return nil
 	}
-	x := &e.Watches
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	w, isKnown := x.all[done]
+	ws := &e.watches
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	w, isKnown := ws.all[done]
 	if !isKnown {
 		w = &watch{e: e, ctx: ctx}
-		x.all[done] = w
+		ws.all[done] = w
 		if _, hasDeadline := ctx.Deadline(); hasDeadline {
 			e.Tick()
 		}
 	}
-	if x.idle == w {
-		x.idle = nil
+	if ws.idle == w {
+		ws.idle = nil
 	}
 	at := c.Watched()
 	at.by, at.index = w, len(w.calls)
@@ -78,9 +80,9 @@ func (e *Engine) Watch(ctx context.Context, done <-chan struct{}, c Waiter) turn
 // Unwatch removes a call that has ended from its watch. It returns a task that ends the watch of another
 // context, or nil.
 func (e *Engine) Unwatch(c Waiter) turns.Task {
-	x, at := &e.Watches, c.Watched()
-	x.mu.Lock()
-	defer x.mu.Unlock()
+	ws, at := &e.watches, c.Watched()
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
 	w := at.by
 	if w == nil {
 		return nil
@@ -91,31 +93,31 @@ func (e *Engine) Unwatch(c Waiter) turns.Task {
 	w.calls[last] = nil
 	w.calls = w.calls[:last]
 	at.by = nil
-	if last > 0 || x.all[w.ctx.Done()] != w {
+	if last > 0 || ws.all[w.ctx.Done()] != w {
 		return nil
 	}
-	ended := x.endIdleLocked()
-	x.idle = w
+	ended := ws.endIdleLocked()
+	ws.idle = w
 	return ended
 }
 
 // endIdleLocked returns a task that ends the watch without calls, or nil. The caller must hold mu.
-func (x *Watches) endIdleLocked() turns.Task {
-	w := x.idle
+func (ws *watches) endIdleLocked() turns.Task {
+	w := ws.idle
 	if w == nil {
 		return nil
 	}
-	x.idle = nil
-	delete(x.all, w.ctx.Done())
+	ws.idle = nil
+	delete(ws.all, w.ctx.Done())
 	w.isOver.Store(true)
 	return w
 }
 
 // end ends the watch without calls.
-func (x *Watches) end() {
-	x.mu.Lock()
-	t := x.endIdleLocked()
-	x.mu.Unlock()
+func (ws *watches) end() {
+	ws.mu.Lock()
+	t := ws.endIdleLocked()
+	ws.mu.Unlock()
 	if t != nil {
 		t.Do()
 	}
@@ -144,14 +146,14 @@ func (w *watch) giveUp() {
 
 // next returns one of the calls of w, or nil. New calls get another watch.
 func (w *watch) next() Waiter {
-	x := &w.e.Watches
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	if done := w.ctx.Done(); x.all[done] == w {
-		delete(x.all, done)
+	ws := &w.e.watches
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	if done := w.ctx.Done(); ws.all[done] == w {
+		delete(ws.all, done)
 	}
-	if x.idle == w {
-		x.idle = nil
+	if ws.idle == w {
+		ws.idle = nil
 	}
 	if len(w.calls) == 0 {
 		return nil

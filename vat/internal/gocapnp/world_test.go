@@ -2,7 +2,6 @@ package gocapnp
 
 import (
 	"context"
-	"crypto/rand"
 	"log/slog"
 	"os"
 	"slices"
@@ -46,13 +45,8 @@ func (w *world) at(id rpc.VatID) *testVat {
 // vat starts a vat that offers bootstrap, of which it takes ownership.
 func (w *world) vat(id rpc.VatID, bootstrap capnp.Client) *testVat {
 	x := &testVat{world: w, id: id, codec: &wire.Codec{Self: id, Capabilities: 4096}}
-	core := session.New(session.Config{
-		NewIncoming: func() *session.Incoming { return x.Adapter.NewIncoming() },
-		ID:          id,
-		NewNonce: func() (n rpc.Nonce) {
-			_, _ = rand.Read(n[:])
-			return n
-		},
+	core := engine.NewCore(session.Config{
+		ID:        id,
 		Bootstrap: func(rpc.VatID) graph.Destination { return x.bootstrap.Hold() },
 	})
 	x.Adapter = New(Config{Config: engine.Config{
@@ -112,6 +106,9 @@ func (x *testVat) AwaitRoom(context.Context, *session.Session) error { return ni
 
 // PeerOf implements Connections.
 func (x *testVat) PeerOf(*session.Session) (rpc.VatID, string) { return "", "" }
+
+// ReaderFor implements Connections.
+func (x *testVat) ReaderFor(*session.Session) engine.Reader { return nil }
 
 // Close implements Connections.
 func (x *testVat) Close(*session.Session) turns.Task { return nil }

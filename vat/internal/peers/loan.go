@@ -36,7 +36,7 @@ func (c *conn) count() {
 	}
 }
 
-// ReaderFor implements engine.Readers.
+// ReaderFor implements engine.Connections.
 func (x *Peers) ReaderFor(s *session.Session) engine.Reader {
 	if x, ok := x.open.Load(s); ok {
 		if c := x.(*conn); c.IsQuiet() && c.actor.CanRead() {

@@ -41,7 +41,7 @@ type Config struct {
 	MethodName func(rpc.Method) string // for texts
 }
 
-// Peers are the vats at the other ends of all sessions. They implement engine.Connections and engine.Readers.
+// Peers are the vats at the other ends of all sessions. They implement engine.Connections.
 type Peers struct {
 	cfg        Config
 	limits     session.Limits

@@ -2,7 +2,6 @@ package peers_test
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -92,12 +91,8 @@ type testVat struct {
 
 func newVat(t testing.TB, network transport.Network, directory peers.Directory, offer testapi.Probe, l session.Limits) *testVat {
 	v := &testVat{t: t, local: offer}
-	core := session.New(session.Config{
-		ID: rpc.VatID(network.LocalID()), Limits: l, NewIncoming: func() *session.Incoming { return v.Adapter.NewIncoming() },
-		NewNonce: func() (n rpc.Nonce) {
-			_, _ = rand.Read(n[:])
-			return n
-		},
+	core := engine.NewCore(session.Config{
+		ID: rpc.VatID(network.LocalID()), Limits: l,
 		Bootstrap: func(rpc.VatID) graph.Destination { return v.offer.Hold() },
 	})
 	v.core = core

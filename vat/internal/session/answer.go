@@ -60,6 +60,10 @@ type Incoming struct {
 	Call     Call
 }
 
+// SetMemory makes f allocate the memory for later calls of peers, as a part of something larger. f may set Call.Owner. The layer above
+// calls SetMemory between turns, when an object gets a call without the memory that it needs.
+func (v *Core) SetMemory(f func() *Incoming) { v.newIncoming = f }
+
 // checkAnswerID returns a fault if the peer must not open a question with the id.
 func (s *Session) checkAnswerID(id uint32) error {
 	switch {

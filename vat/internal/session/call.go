@@ -231,7 +231,7 @@ func (s *Session) sendCall(call *Call, to *remote) {
 // receiveCall handles a Call: "Message type initiating a method call on a capability."
 func (s *Session) receiveCall(msg *rpc.Message) {
 	s.callsReceived++
-	payload, incoming := take(msg), s.vat.cfg.NewIncoming()
+	payload, incoming := take(msg), s.vat.newIncoming()
 	a, response, call := &incoming.answer, &incoming.response, &incoming.Call
 	response.vat, response.holds = s.vat, 1
 	call.Method, call.Content, call.Size, call.Results = msg.Method, payload.Content, payload.Size, response

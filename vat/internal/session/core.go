@@ -33,7 +33,8 @@ type Core struct {
 
 	ended provision.Ended // provisions and awaits
 
-	budget *budget.Budget // Limits.PeerBytes
+	budget      *budget.Budget   // Limits.PeerBytes
+	newIncoming func() *Incoming // see SetMemory
 
 	work Work
 	turn turn
@@ -50,10 +51,6 @@ type Config struct {
 
 	// NewNonce returns 16 random bytes. Required.
 	NewNonce func() rpc.Nonce
-
-	// NewIncoming returns memory for a call, which may be part of something larger. It may set
-	// Call.Owner. Nil: new(Incoming).
-	NewIncoming func() *Incoming
 
 	// Bootstrap returns what the vat offers to a peer, or nil. The session takes ownership of it.
 	// It runs in turns. Nil: the vat offers nothing.
@@ -75,14 +72,15 @@ type Config struct {
 	Narrow    func(call *Call, object graph.Destination)
 	Narrowing uint64
 
-	// ReportHandoffs lists handoffs in Work.Handoffs.
-	ReportHandoffs bool
+	// OnHandoff is called when this vat begins to pick up a capability of a third vat. caller is of the latest call on the capability,
+	// or nil. ended is called with the result, and with the reason if calls don't go to the host. Both run in turns. It may be nil.
+	OnHandoff func(c *rpc.Contact, caller *rpc.CallContext) (ended func(HandoffResult, error))
 
 	// Refused is called in turns for an Accept or a ThirdPartyAnswer that was refused because it is
 	// for another vat. It may be nil.
 	Refused func(peer, introducer rpc.VatID, err error)
 
-	// Streams remembers failed streams, whose later calls are refused. If it is nil, they run.
+	// Streams remembers failed streams, whose later calls are refused. Required if calls have streams.
 	Streams Streams
 }
 
@@ -98,12 +96,6 @@ func (v *Core) refused(name string, peer, introducer rpc.VatID, err error) {
 // New returns a vat without sessions.
 func New(cfg Config) *Core {
 	cfg.Limits, cfg.Parts = cfg.Limits.withDefaults(), cmp.Or(cfg.Parts, 64)
-	if cfg.NewIncoming == nil {
-		cfg.NewIncoming = func() *Incoming { return new(Incoming) }
-	}
-	if cfg.Streams == nil {
-		cfg.Streams = noStreams{}
-	}
 	if cfg.NameOf == nil {
 		cfg.NameOf = rpc.VatID.Short
 	}
@@ -117,8 +109,8 @@ func New(cfg Config) *Core {
 		Cancel:  func(deadline int) { delete(v.deadlines, deadline) },
 		Refused: func(a *provision.Accept, err error) { v.refused("refused Accepts", a.By, a.Introducer, err) },
 	}
-	v.turn.number = 1
-	if cfg.ReportHandoffs {
+	v.turn.number, v.newIncoming = 1, func() *Incoming { return new(Incoming) }
+	if cfg.OnHandoff != nil {
 		v.graph.OriginOf = callerOf
 	}
 	return v
@@ -131,15 +123,14 @@ func (v *Core) NewPromise(owner graph.Owner) *graph.Reference { return v.graph.N
 // Work is what turns leave to the layer above. That layer does the work outside of turns and in the
 // order of the fields: messages must be encoded before their content is released.
 type Work struct {
-	Connect  []*Session      // sessions that need a connection
-	Send     []*Session      // sessions with messages to take, by Session.Take
-	Calls    []*Call         // calls for their Object to run, in this order
-	Canceled []*Call         // calls that an object runs and whose results nobody needs
-	Returned []*Response     // results for local callers: those with an Owner
-	Unused   []*Object       // objects that nobody refers to any more
-	Closed   []*Session      // sessions that have ended, and whose connection must be closed
-	Released []rpc.Content   // content that is not needed any more
-	Handoffs []*HandoffEvent // handoffs to this vat that have begun or ended
+	Connect  []*Session    // sessions that need a connection
+	Send     []*Session    // sessions with messages to take, by Session.Take
+	Calls    []*Call       // calls for their Object to run, in this order
+	Canceled []*Call       // calls that an object runs and whose results nobody needs
+	Returned []*Response   // results for local callers: those with an Owner
+	Unused   []*Object     // objects that nobody refers to any more
+	Closed   []*Session    // sessions that have ended, and whose connection must be closed
+	Released []rpc.Content // content that is not needed any more
 }
 
 // TakeWork returns the work of all turns since the last call. It reuses the slices of spare, which
@@ -149,7 +140,6 @@ func (v *Core) TakeWork(spare Work) Work {
 	v.work = Work{
 		emptied(spare.Connect), emptied(spare.Send), emptied(spare.Calls), emptied(spare.Canceled),
 		emptied(spare.Returned), emptied(spare.Unused), emptied(spare.Closed), emptied(spare.Released),
-		emptied(spare.Handoffs),
 	}
 	for _, session := range work.Send {
 		session.listed = false
@@ -165,8 +155,7 @@ func emptied[T any](s []T) []T {
 
 // IsEmpty reports whether there is nothing to do.
 func (w *Work) IsEmpty() bool {
-	return len(w.Connect)+len(w.Send)+len(w.Calls)+len(w.Canceled)+len(w.Returned)+len(w.Unused)+len(w.Closed)+len(w.Released)+
-		len(w.Handoffs) == 0
+	return len(w.Connect)+len(w.Send)+len(w.Calls)+len(w.Canceled)+len(w.Returned)+len(w.Unused)+len(w.Closed)+len(w.Released) == 0
 }
 
 // A deadline ends something that waits for another vat.

@@ -10,11 +10,6 @@ type Streams interface {
 	Failure(c *rpc.CallContext) error
 }
 
-type noStreams struct{}
-
-func (noStreams) Fail(*rpc.CallContext, error)   {}
-func (noStreams) Failure(*rpc.CallContext) error { return nil }
-
 // Streams returns Config.Streams.
 func (v *Core) Streams() Streams { return v.cfg.Streams }
 
@@ -29,14 +24,16 @@ func (o *Response) failStream(err error) {
 // isOver reports whether c must not continue: its caller has canceled it, or an earlier call of the same stream has failed. It
 // then drops c.
 func (c *Call) isOver() bool {
-	o := c.Results
-	if o.state != responseClosed {
-		err := o.vat.cfg.Streams.Failure(c.Caller)
+	if response := c.Results; response.state != responseClosed {
+		if c.Caller == nil || c.Caller.Stream == 0 {
+			return false
+		}
+		err := response.vat.cfg.Streams.Failure(c.Caller)
 		if err == nil {
 			c.joinStream()
 			return false
 		}
-		o.Fail(err)
+		response.Fail(err)
 	}
 	c.releaseParams()
 	return true

@@ -35,7 +35,10 @@ func (c *contact) Release() { c.vine.Release() }
 func (c *contact) Accept(ref *graph.Reference, embargo bool) {
 	v := c.from.vat
 	a := &openAccept{contact: c, ref: ref}
-	a.report()
+	if v.cfg.OnHandoff != nil {
+		caller, _ := ref.Origin().(*rpc.CallContext)
+		a.ended = v.cfg.OnHandoff(&c.Contact, caller)
+	}
 	if embargo {
 		nonce := v.cfg.NewNonce()
 		a.embargo = string(nonce[:])
@@ -72,8 +75,8 @@ type openAccept struct {
 	since    time.Duration // when the Accept was sent
 	deadline int
 
-	isDecided bool          // Deliver or Refuse was called. If that turn fails, a deadline may be left, which calls Refuse again
-	event     *HandoffEvent // nil unless Config.ReportHandoffs is set
+	isDecided bool                       // Deliver or Refuse was called. If that turn fails, a deadline may be left, which calls Refuse again
+	ended     func(HandoffResult, error) // of Config.OnHandoff; may be nil
 
 	// retrieved is the question with a result that this vat accepts for itself: see retrieve. It is nil for a handoff,
 	// where another vat has sent the contact.
@@ -257,27 +260,13 @@ func (q *question) overdue() *rpc.Exception {
 	return rpc.Disconnect("%s within %v: Limits.Dial and Limits.Handoff", what, limits.Dial+limits.Handoff)
 }
 
-// A HandoffEvent is a handoff as its recipient sees it: a capability of a third vat that this vat tries to
-// pick up. Work.Handoffs lists it when it begins, and when it ends.
-type HandoffEvent struct {
-	Host, Introducer rpc.VatID
-	Nonce            rpc.Nonce        // of the Provide and the Accept
-	For              *rpc.CallContext // of the latest call on the capability; nil if it has none
-
-	Result HandoffResult
-	Err    error // why calls do not go to the host, or nil
-
-	Began time.Time // belongs to the layer above
-}
-
-// HandoffResult is the state of a HandoffEvent. All except HandoffBegun are final.
+// HandoffResult says how a handoff has ended for its recipient.
 type HandoffResult uint8
 
 const (
-	HandoffBegun    HandoffResult = iota
-	HandoffAccepted               // calls go to the host
-	HandoffRelayed                // refused, or the host was not reached: calls go through the introducer
-	HandoffBroken                 // lost, because the session with the host has ended
+	HandoffAccepted HandoffResult = iota // calls go to the host
+	HandoffRelayed                       // refused, or the host was not reached: calls go through the introducer
+	HandoffBroken                        // lost, because the session with the host has ended
 
 	handoffResults = iota
 )
@@ -293,27 +282,12 @@ func callerOf(msg graph.Message) any {
 	return nil
 }
 
-// report lists a in Work.Handoffs when it begins.
-func (a *openAccept) report() {
-	v := a.from.vat
-	if !v.cfg.ReportHandoffs {
-		return
-	}
-	caller, _ := a.ref.Origin().(*rpc.CallContext)
-	a.event = &HandoffEvent{Host: a.Host, Introducer: a.Introducer, Nonce: a.Nonce, For: caller}
-	v.work.Handoffs = append(v.work.Handoffs, a.event)
-}
-
-// count counts how a has ended, and lists it in Work.Handoffs again. A result that this vat retrieves for
-// itself is not a handoff.
+// count counts and reports how a has ended. A result that this vat retrieves for itself is not a handoff.
 func (a *openAccept) count(result HandoffResult, err error) {
-	if a.retrieved != nil {
-		return
+	if a.retrieved == nil {
+		a.from.vat.handoffs[result]++
 	}
-	v := a.from.vat
-	v.handoffs[result]++
-	if event := a.event; event != nil {
-		event.Result, event.Err = result, err
-		v.work.Handoffs = append(v.work.Handoffs, event)
+	if a.ended != nil {
+		a.ended(result, err)
 	}
 }

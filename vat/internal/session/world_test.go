@@ -30,7 +30,7 @@ type world struct {
 	last                          map[int]int // the last call on each reference
 	alive                         map[int]int // copies of each call that still exist
 	running                       map[*Call]*callInfo
-	pickups                       map[*HandoffEvent]int // how often each was listed
+	handoffEnds                   []int // how often the end of each handoff was reported
 	failure                       string
 	seen                          map[string]int // how often something happened
 }
@@ -128,7 +128,7 @@ func (v *testVat) try(turn func() *Failure) bool {
 func (v *testVat) work() {
 	for {
 		work := v.v.TakeWork(Work{})
-		n := len(work.Connect) + len(work.Send) + len(work.Calls) + len(work.Canceled) + len(work.Returned) + len(work.Unused) + len(work.Released) + len(work.Handoffs)
+		n := len(work.Connect) + len(work.Send) + len(work.Calls) + len(work.Canceled) + len(work.Returned) + len(work.Unused) + len(work.Released)
 		if n == 0 {
 			return
 		}
@@ -148,9 +148,6 @@ func (v *testVat) work() {
 				v.w.fail("call %d was canceled by nobody while it ran", i.id)
 			}
 			v.tasks = append(v.tasks, func() { c.Object.Host.(*testVat).endLasting(c) })
-		}
-		for _, p := range work.Handoffs {
-			v.w.pickups[p]++
 		}
 		for _, c := range work.Released {
 			c.(interface{ release() }).release()
@@ -528,9 +525,9 @@ func (w *world) leftovers() string {
 		all["Accepts and provisions"] += s.accepts + s.provides + s.providing
 	}
 	all["methods"] = len(w.running)
-	for p, n := range w.pickups {
-		if n != 2 || p.Result == HandoffBegun {
-			all["handoffs that were not reported once at each end"]++
+	for _, n := range w.handoffEnds {
+		if n != 1 {
+			all["handoffs whose end was not reported once"]++
 		}
 	}
 	all["contents"] = w.contents
@@ -576,11 +573,16 @@ func (w *world) newNonce() (n rpc.Nonce) {
 	return n
 }
 
+func (w *world) onHandoff(*rpc.Contact, *rpc.CallContext) func(HandoffResult, error) {
+	i := len(w.handoffEnds)
+	w.handoffEnds = append(w.handoffEnds, 0)
+	return func(HandoffResult, error) { w.handoffEnds[i]++ }
+}
+
 func newWorld(seed uint64, opt options) *world {
 	w := &world{
 		Rand: rand.New(rand.NewPCG(seed, 7)), opt: opt, seen: map[string]int{},
 		arrived: map[int]bool{}, last: map[int]int{}, alive: map[int]int{}, running: map[*Call]*callInfo{},
-		pickups: map[*HandoffEvent]int{},
 	}
 	n := opt.vats
 	if n == 0 {
@@ -611,7 +613,7 @@ func (w *world) newVat(i int) *testVat {
 	}
 	early := &EarlyReturn{Content: earlyContent{}, Paths: paths}
 	v.v = New(Config{
-		ID: v.name, NewNonce: w.newNonce, Limits: limits, Parts: parts, ForwardCalls: true, ReportHandoffs: true,
+		ID: v.name, NewNonce: w.newNonce, Limits: limits, Parts: parts, ForwardCalls: true, OnHandoff: w.onHandoff,
 		Bootstrap:    func(rpc.VatID) graph.Destination { return v.obj.Hold() },
 		EarlyReturns: map[rpc.Method]*EarlyReturn{methods[1]: early},
 	})

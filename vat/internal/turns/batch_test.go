@@ -141,3 +141,20 @@ func TestResultsAroundSlowMethod(t *testing.T) {
 		r.want(t, []int{2})
 	})
 }
+
+// TestPark shows that parked events wait for the next one, and that calls aren't refused because of them meanwhile.
+func TestPark(t *testing.T) {
+	inBubble(t, func(t *testing.T, r *recorder) {
+		r.Limit = 2
+		for n := range 3 {
+			r.Park(r.event(n))
+		}
+		time.Sleep(10 * checkEvery)
+		r.want(t)
+		if r.IsFull() {
+			t.Error("the loop is full")
+		}
+		r.Do(r.event(3))
+		r.want(t, []int{0, 1, 2, 3})
+	})
+}

@@ -114,6 +114,13 @@ func (l *Loop) Post(e Event) {
 	}
 }
 
+// Park adds e to the queue, where it waits for the next event. It wakes no goroutine, and starts no timer.
+func (l *Loop) Park(e Event) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.queue = append(l.queue, e)
+}
+
 // continueLater leaves the waiting events to another goroutine.
 func (l *Loop) continueLater() {
 	if l.Schedule != nil {
@@ -133,7 +140,7 @@ func (l *Loop) Add(e Event) (isIdle bool) {
 
 func (l *Loop) appendLocked(e Event) {
 	l.queue = append(l.queue, e)
-	if len(l.queue) == l.Limit {
+	if l.Limit > 0 && len(l.queue) >= l.Limit {
 		l.full.Store(true)
 	}
 }
