@@ -13,6 +13,17 @@ type Destination interface {
 	Release()
 }
 
+// Holds counts the holders of something that Release gives up.
+type Holds int32
+
+// Drop counts one holder less, and reports whether that was the last one.
+func (h *Holds) Drop() (wasLast bool) {
+	if *h--; *h < 0 {
+		panic("graph: released more often than held")
+	}
+	return *h == 0
+}
+
 // A Message is a call, or a marker: a Disembargo or a probe that follows calls on their route.
 type Message interface {
 	// Fail is called if the message cannot be delivered, with the reason.

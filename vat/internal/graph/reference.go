@@ -8,7 +8,7 @@ import "slices"
 type Reference struct {
 	Attachment
 	graph *Graph
-	holds int
+	holds Holds
 	state State
 
 	// via is where messages go. It is nil in AtContact, and in Held before a first destination is
@@ -130,9 +130,7 @@ func (r *Reference) Waiting() int { return len(r.queue) }
 func (r *Reference) Hold() Destination { r.holds++; return r }
 
 func (r *Reference) Release() {
-	r.holds--
-	CheckHolds(r.holds)
-	if r.holds > 0 {
+	if !r.holds.Drop() {
 		r.checkUse()
 		return
 	}
@@ -336,11 +334,4 @@ func (r *Reference) Notify() {
 		w.Moved(r)
 	}
 	r.notifying = nil
-}
-
-// CheckHolds panics if something was released more often than held.
-func CheckHolds(n int) {
-	if n < 0 {
-		panic("graph: released more often than held")
-	}
 }

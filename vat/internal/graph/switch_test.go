@@ -20,7 +20,7 @@ func (m *message) WaitAt(*Reference) bool { return true }
 // sent to it.
 type place struct {
 	name    string
-	holds   int
+	holds   Holds
 	markers []*Embargo
 	mover   *Reference
 }
@@ -30,7 +30,7 @@ func (p *place) Put(m Message) {
 	*x.log = append(*x.log, x.name+" at "+p.name)
 }
 func (p *place) Hold() Destination   { p.holds++; return p }
-func (p *place) Release()            { p.holds--; CheckHolds(p.holds) }
+func (p *place) Release()            { p.holds.Drop() }
 func (p *place) Loopback(e *Embargo) { p.markers = append(p.markers, e) }
 func (p *place) Probe(e *Embargo)    { p.markers = append(p.markers, e) }
 func (p *place) Mover() **Reference  { return &p.mover }

@@ -28,10 +28,7 @@ func (x *Peers) inFlight() string {
 	}
 	x.loop.Run(func() {
 		for _, s := range x.cfg.Core.Sessions() {
-			sent, received := s.MethodsInFlight()
-			if _, n := s.InFlight(); n > len(received) {
-				received = append(received, make([]rpc.Method, n-len(received))...)
-			}
+			sent, received := s.InFlight()
 			add(sent, " to "+x.NameOf(s.Peer()))
 			add(received, " from "+x.NameOf(s.Peer()))
 		}

@@ -45,9 +45,12 @@ const (
 	answersProvide
 )
 
-// newAnswer opens an answer. checkAnswerID has accepted id. newAnswer takes ownership of a hold on response.
-func (s *Session) newAnswer(id uint32, kind answerKind, response *Response) *answer {
-	a := &answer{s: s, id: id, kind: kind, results: response}
+// newAnswer opens the answer to a Bootstrap, an Accept or a Provide. checkAnswerID has accepted id.
+func (s *Session) newAnswer(id uint32, kind answerKind) *answer {
+	a := &answer{s: s, id: id, kind: kind}
+	if kind != answersProvide {
+		a.results = &Response{vat: s.vat, holds: 1, answer: a}
+	}
 	s.answers.put(id, a)
 	return a
 }
@@ -131,16 +134,16 @@ func (a *answer) roomFor(r results) *rpc.Exception {
 
 // returnKnown sends the Return of a call whose results or failure are in a.results.
 func (a *answer) returnKnown() {
-	response := a.results
-	failure := response.failure
+	known := a.results.results
+	failure := known.failure
 	if failure == nil {
-		failure = a.roomFor(response.results)
+		failure = a.roomFor(known)
 	}
 	if failure != nil {
 		a.send(rpc.Message{Returns: rpc.Failure, Exception: failure})
 		return
 	}
-	a.sendResults(response.results)
+	a.sendResults(known)
 }
 
 // sendResults sends the Return with r. It puts the capabilities, as described to the peer, into
@@ -207,11 +210,11 @@ func (a *answer) lose() {
 	defer a.finish() // even after a panic: otherwise the next attempt to end the session would panic here, too
 	switch a.kind {
 	case answersCall, answersEarly, answersYourself:
-		if response := a.results; response.question == nil && response.source == nil {
+		if response := a.results; response.isHere() {
 			response.call.cancel()
 			response.Fail(a.s.err)
-		} else if x := response.awaitedCrossing(); x != nil {
-			x.cut(a.s.err)
+		} else if crossing := response.awaitedCrossing(); crossing != nil {
+			crossing.cut(a.s.err)
 		}
 	}
 }

@@ -34,18 +34,14 @@ func (s *Session) askBootstrap(response *Response, err error) {
 
 // receiveBootstrap handles a Bootstrap: "Get the bootstrap interface exported by the remote vat."
 func (s *Session) receiveBootstrap(msg *rpc.Message) {
-	response := &Response{vat: s.vat, holds: 1}
-	response.answer = s.newAnswer(msg.ID, answersCall, response)
+	response := s.newAnswer(msg.ID, answersCall).results
 	if s.vat.refusal != nil { // Calls on the answer would not be refused.
 		response.Fail(s.vat.refusal)
-		return
-	}
-	dest := s.offer()
-	if dest == nil {
+	} else if dest := s.offer(); dest == nil {
 		response.Fail(errNoOffer)
-		return
+	} else {
+		response.Return(rpc.Sole{}, 0, []graph.Destination{dest})
 	}
-	response.Return(rpc.Sole{}, 0, []graph.Destination{dest})
 }
 
 // offer returns the bootstrap capability for the peer, or nil. As long as the peer holds the capability,

@@ -43,7 +43,7 @@ type Call struct {
 type Object struct {
 	graph.Attachment
 	vat   *Core
-	holds int
+	holds graph.Holds
 
 	// Host runs the calls. It belongs to the layer above.
 	Host any
@@ -56,9 +56,7 @@ func (v *Core) NewObject(host any) *Object { return &Object{vat: v, holds: 1, Ho
 func (o *Object) Hold() graph.Destination { o.holds++; return o }
 
 func (o *Object) Release() {
-	o.holds--
-	graph.CheckHolds(o.holds)
-	if o.holds == 0 {
+	if o.holds.Drop() {
 		o.vat.work.Unused = append(o.vat.work.Unused, o)
 	}
 }
@@ -231,7 +229,7 @@ func (s *Session) sendCall(call *Call, to *remote) {
 // receiveCall handles a Call: "Message type initiating a method call on a capability."
 func (s *Session) receiveCall(msg *rpc.Message) {
 	s.callsReceived++
-	payload, incoming := take(msg), s.vat.newIncoming()
+	payload, incoming := takePayload(msg), s.vat.newIncoming()
 	a, response, call := &incoming.answer, &incoming.response, &incoming.Call
 	response.vat, response.holds = s.vat, 1
 	call.Method, call.Content, call.Size, call.Results = msg.Method, payload.Content, payload.Size, response

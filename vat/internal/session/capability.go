@@ -7,8 +7,8 @@ import (
 
 // checkCaps returns a fault if a descriptor names something that does not exist.
 func (s *Session) checkCaps(caps ...rpc.Descriptor) error {
-	if max := s.vat.cfg.Limits.Imports; s.imports.len()+len(caps) > max {
-		return s.faultLimit("Imports", max)
+	if limit := s.vat.cfg.Limits.Imports; s.imports.len()+len(caps) > limit {
+		return s.faultLimit("Imports", limit)
 	}
 	for _, desc := range caps {
 		switch desc.Kind {

@@ -58,116 +58,116 @@ func (m *Membrane) cross(call *Call, dest graph.Destination, isCallback bool) {
 	}
 	outer.enter()
 	defer outer.Release()
-	x := m.begin(outer, isCallback)
-	x.share, x.isWatching = share, m.vat.isWatch(call) && HostOf(Behind(dest, nil)) == nil
-	x.call = Call{
-		Method: call.Method, Content: call.Content, Size: call.Size, Caps: call.Caps, Results: &x.inner, Caller: call.Caller,
+	c := m.begin(outer, isCallback)
+	c.share, c.isWatching = share, m.vat.isWatch(call) && HostOf(Behind(dest, nil)) == nil
+	c.call = Call{
+		Method: call.Method, Content: call.Content, Size: call.Size, Caps: call.Caps, Results: &c.inner, Caller: call.Caller,
 		MayLead: call.MayLead, Relays: call.Relays + 1, From: call.From, Owner: call.Owner,
 	}
 	call.Content, call.Caps, call.Owner = nil, nil, nil
-	for i, param := range x.call.Caps {
-		x.call.Caps[i] = m.wrap(param, !isCallback, call.From)
+	for i, param := range c.call.Caps {
+		c.call.Caps[i] = m.wrap(param, !isCallback, call.From)
 	}
-	x.inner.enter()
-	defer x.inner.Release()
-	dest.Put(&x.call)
+	c.inner.enter()
+	defer c.inner.Release()
+	dest.Put(&c.call)
 	for _, part := range outer.parts { // Pipelined calls follow the call.
 		if part.ref.State() == graph.Held {
-			part.ref.Become(x.at(part.path))
+			part.ref.Become(c.at(part.path))
 		}
 	}
 }
 
 // begin makes outer wait for the results of a new crossing.
 func (m *Membrane) begin(outer *Response, isCallback bool) *crossing {
-	x := &crossing{membrane: m, outer: outer, isCallback: isCallback, isListed: true, earlier: m.calls}
-	x.waiters[0] = x.returned
-	x.inner = Response{vat: m.vat, holds: 1, Owner: x, waiters: x.waiters[:], charge: outer.charge}
+	c := &crossing{membrane: m, outer: outer, isCallback: isCallback, isListed: true, earlier: m.calls}
+	c.waiters[0] = c.returned
+	c.inner = Response{vat: m.vat, holds: 1, Owner: c, waiters: c.waiters[:], charge: outer.charge}
 	if outer.charge != nil { // The call counts for as long as it runs, which may be longer than outer lives.
 		delete(outer.charge.session.forgotten, outer)
 	}
 	if m.calls != nil {
-		m.calls.later = x
+		m.calls.later = c
 	}
-	m.calls, m.holds, outer.source, outer.charge = x, m.holds+1, &x.inner, nil
-	return x
+	m.calls, m.holds, outer.source, outer.charge = c, m.holds+1, &c.inner, nil
+	return c
 }
 
 // at returns the capability at path in the results, as the caller gets it. The caller must release it.
-func (x *crossing) at(path rpc.Path) graph.Destination { return x.wrap(x.inner.At(path)) }
+func (c *crossing) at(path rpc.Path) graph.Destination { return c.wrap(c.inner.At(path)) }
 
-// wrap returns a capability of the results as the caller gets it. It takes ownership of dest. x may be nil.
-func (x *crossing) wrap(dest graph.Destination) graph.Destination {
-	if x == nil {
+// wrap returns a capability of the results as the caller gets it. It takes ownership of dest. c may be nil.
+func (c *crossing) wrap(dest graph.Destination) graph.Destination {
+	if c == nil {
 		return dest
 	}
-	return x.membrane.wrap(dest, x.isCallback, x.call.From)
+	return c.membrane.wrap(dest, c.isCallback, c.call.From)
 }
 
 // returned passes the results on to the caller.
-func (x *crossing) returned() {
-	defer x.leave()
-	if failure := x.inner.failure; x.isWatching && x.outer.state == responseOpen && failure != nil && failure.Type == rpc.NotImplemented {
+func (c *crossing) returned() {
+	defer c.leave()
+	if failure := c.inner.failure; c.isWatching && c.outer.state == responseOpen && failure != nil && failure.Type == rpc.NotImplemented {
 		// The object never breaks, but the membrane may be revoked. So the watch goes on, as a crossing that no object answers.
-		x.membrane.begin(x.outer, x.isCallback)
-		x.inner.Release()
+		c.membrane.begin(c.outer, c.isCallback)
+		c.inner.Release()
 		return
 	}
-	x.outer.take(&x.inner)
-	x.outer = nil // The results keep x in memory, and must not keep the crossings in front of it.
+	c.outer.take(&c.inner)
+	c.outer = nil // The results keep c in memory, and must not keep the crossings in front of it.
 }
 
-// leave removes x from its membrane: the call has returned, or nobody needs it. x may be nil.
-func (x *crossing) leave() {
-	if x == nil || !x.isListed {
+// leave removes c from its membrane: the call has returned, or nobody needs it. c may be nil.
+func (c *crossing) leave() {
+	if c == nil || !c.isListed {
 		return
 	}
-	if x.earlier != nil {
-		x.earlier.later = x.later
+	if c.earlier != nil {
+		c.earlier.later = c.later
 	}
-	if x.later != nil {
-		x.later.earlier = x.earlier
+	if c.later != nil {
+		c.later.earlier = c.earlier
 	} else {
-		x.membrane.calls = x.earlier
+		c.membrane.calls = c.earlier
 	}
-	x.isListed, x.earlier, x.later = false, nil, nil
-	x.share.Add(-crossingBytes)
-	x.membrane.Release()
+	c.isListed, c.earlier, c.later = false, nil, nil
+	c.share.Add(-crossingBytes)
+	c.membrane.Release()
 }
 
 // cut fails the call at once, and cancels it, wherever it waits or runs.
-func (x *crossing) cut(err error) {
-	inner := &x.inner
+func (c *crossing) cut(err error) {
+	inner := &c.inner
 	inner.enter()
 	defer inner.Release()
-	defer x.leave()
+	defer c.leave()
 	if next := inner.awaitedCrossing(); next != nil {
 		next.cut(err)
 		return
 	}
-	x.cause, inner.mustBegin = err, false
+	c.cause, inner.mustBegin = err, false
 	inner.call.cancel()
 	inner.Fail(err)
 }
 
-// crossing returns the crossing whose inner response is o, or nil. It has no field of its own, because every call would grow.
-func (o *Response) crossing() *crossing {
-	x, _ := o.Owner.(*crossing)
-	return x
+// crossing returns the crossing whose inner response is r, or nil. It has no field of its own, because every call would grow.
+func (r *Response) crossing() *crossing {
+	c, _ := r.Owner.(*crossing)
+	return c
 }
 
-// awaitedCrossing returns the crossing whose results o waits for, or nil.
-func (o *Response) awaitedCrossing() *crossing {
-	if o.source == nil || o.state != responseOpen {
+// awaitedCrossing returns the crossing whose results r waits for, or nil.
+func (r *Response) awaitedCrossing() *crossing {
+	if r.source == nil || r.state != responseOpen {
 		return nil
 	}
-	return o.source.crossing()
+	return r.source.crossing()
 }
 
 // CutBy returns the error with which a membrane has ended c, or nil.
 func (c *Call) CutBy() error {
-	if x := c.Results.crossing(); x != nil {
-		return x.cause
+	if crossing := c.Results.crossing(); crossing != nil {
+		return crossing.cause
 	}
 	return nil
 }

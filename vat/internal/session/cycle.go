@@ -2,6 +2,7 @@ package session
 
 import (
 	"encoding/binary"
+	"fmt"
 
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
@@ -28,22 +29,22 @@ type cycleState struct {
 	test  *cycleTest // the latest test of the entry, or of the entry whose call returned it
 }
 
-// passTo makes l the state of dest, if that is a new export.
-func (l cycleState) passTo(dest graph.Destination) {
+// passTo makes c the state of dest, if that is a new export.
+func (c cycleState) passTo(dest graph.Destination) {
 	if export, ok := dest.(*entry); ok && export.calls == 0 {
-		export.cycleState = l
+		export.cycleState = c
 	}
 }
 
 // A cycleTest is a test that was sent along the route of an entry.
 type cycleTest struct {
-	entry *entry // nil if the test has ended
-	id    uint64
-	o     *Response // held
+	entry    *entry // nil if the test has ended
+	id       uint64
+	response *Response // held
 }
 
-// isRunning reports whether x has not returned.
-func (x *cycleTest) isRunning() bool { return x != nil && x.entry != nil }
+// isRunning reports whether t has not returned.
+func (t *cycleTest) isRunning() bool { return t != nil && t.entry != nil }
 
 // findCycle counts a call on e. Each time the count has doubled, it looks for a cycle through e.
 func (e *entry) findCycle(method rpc.Method) {
@@ -59,28 +60,28 @@ func (e *entry) findCycle(method rpc.Method) {
 	id := v.cfg.NewNonce()
 	test := &cycleTest{e, binary.LittleEndian.Uint64(id[:]), v.NewResponse(nil)}
 	e.test = test
-	test.o.whenReturned(test.end)
-	e.Put(&Call{Method: rpc.Method{Interface: test.id, Ordinal: cycleOrdinal}, Results: test.o})
+	test.response.whenReturned(test.end)
+	e.Put(&Call{Method: rpc.Method{Interface: test.id, Ordinal: cycleOrdinal}, Results: test.response})
 }
 
-// hasDoubled reports whether n is min, or has doubled since.
-func hasDoubled(n, min uint32) bool { return n >= min && n&(n-1) == 0 }
+// hasDoubled reports whether n is least, or has doubled since.
+func hasDoubled(n, least uint32) bool { return n >= least && n&(n-1) == 0 }
 
 // breakCycle breaks the cycle through export if method belongs to a test that has come back there.
 func (s *Session) breakCycle(export *entry, method rpc.Method) {
 	if export.test == nil || method.Ordinal != cycleOrdinal || method.Interface != export.test.id {
 		return
 	}
-	s.vat.exceeded["rings of promises"]++
+	s.vat.Exceed("rings of promises")
 	if vine := vineOf(export); vine != nil {
 		export = vine // a Disembargo may come for it
 	}
-	export.leadTo(&graph.Broken{Err: &rpc.Exception{Cause: graph.ErrCycle, Reason: "promise resolved to itself: vat " +
-		s.vat.cfg.NameOf(s.vat.cfg.ID) + " passes calls on, and they come back by way of vat " + s.vat.cfg.NameOf(s.peer)}})
+	reason := fmt.Sprintf("%v: vat %s passes calls on, and they come back by way of vat %s", graph.ErrCycle, s.vat.cfg.NameOf(s.vat.cfg.ID), s.name())
+	export.leadTo(&graph.Broken{Err: &rpc.Exception{Reason: reason, Cause: graph.ErrCycle}})
 }
 
 // end cancels the test, if it has not returned.
-func (x *cycleTest) end() {
-	x.entry = nil
-	x.o.Release()
+func (t *cycleTest) end() {
+	t.entry = nil
+	t.response.Release()
 }

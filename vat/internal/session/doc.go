@@ -58,7 +58,8 @@
 // Skip these files unless you need the feature:
 //
 //	kept.go              early returns: a method returns promises before it gets the call, and results are kept for a third vat
-//	forward.go, take.go  forwarded and tail calls: results do not return by the route of the call
+//	forward.go           forwarded and tail calls: results do not return by the route of the call
+//	awaited.go, take.go  how the caller gets such results
 //	membrane.go          narrowed references: gates check calls, and can be revoked
 //	crossing.go          a call through such a gate
 //	cycle.go             cycles of promises

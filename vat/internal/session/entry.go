@@ -13,7 +13,7 @@ type entry struct {
 	id    uint32   // of an export
 	path  rpc.Path // in the results of an answer
 	calls uint32   // of the peer, so far
-	holds int
+	holds graph.Holds
 	to    graph.Destination
 
 	sent int               // descriptors that named the export, less the count of Releases
@@ -38,9 +38,7 @@ func (e *entry) Next() graph.Destination { return e.to }
 func (e *entry) Hold() graph.Destination { e.holds++; return e }
 
 func (e *entry) Release() {
-	e.holds--
-	graph.CheckHolds(e.holds)
-	if e.holds > 0 {
+	if !e.holds.Drop() {
 		return
 	}
 	if e.test.isRunning() && e.test.entry == e {

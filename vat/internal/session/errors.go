@@ -1,6 +1,8 @@
 package session
 
 import (
+	"fmt"
+
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 )
@@ -37,3 +39,25 @@ func unimplemented(reason string) *rpc.Exception {
 
 // Null stands for a null capability.
 var Null graph.Destination = &graph.Broken{Err: errNull}
+
+// fault returns the error for a mistake of the peer, which ends the session.
+func fault(format string, args ...any) error {
+	return &rpc.Fault{Reason: fmt.Sprintf(format, args...)}
+}
+
+// exception returns err as the exception that a peer gets.
+func exception(err error) *rpc.Exception {
+	if exc, ok := err.(*rpc.Exception); ok {
+		return exc
+	}
+	return &rpc.Exception{Type: rpc.Failed, Reason: err.Error(), Cause: err}
+}
+
+// disconnected returns the exception for something that is lost with a connection, or that a limit
+// makes unreachable.
+func disconnected(err error) *rpc.Exception {
+	if exc, ok := err.(*rpc.Exception); ok && (exc.Type == rpc.Disconnected || exc.Type == rpc.Overloaded) {
+		return exc
+	}
+	return &rpc.Exception{Type: rpc.Disconnected, Reason: err.Error(), Cause: err}
+}

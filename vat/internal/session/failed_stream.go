@@ -13,11 +13,11 @@ type Streams interface {
 // Streams returns Config.Streams.
 func (v *Core) Streams() Streams { return v.cfg.Streams }
 
-// failStream records that the call of o has failed, if it is a streaming call. Each vat on its route does that. A call can fail before it
+// failStream records that the call of r has failed, if it is a streaming call. Each vat on its route does that. A call can fail before it
 // reaches its object, and later calls can take another route: a relay may lead to another host when it has lost the first one.
-func (o *Response) failStream(err error) {
-	if o.stream != 0 {
-		o.vat.cfg.Streams.Fail(&rpc.CallContext{Stream: o.stream, IsStreaming: true}, err)
+func (r *Response) failStream(err error) {
+	if r.stream != 0 {
+		r.vat.cfg.Streams.Fail(&rpc.CallContext{Stream: r.stream, IsStreaming: true}, err)
 	}
 }
 

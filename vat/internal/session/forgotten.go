@@ -20,43 +20,43 @@ type forgottenCalls struct {
 	forgot    uint64               // the latest number
 }
 
-// LetBegin lets the call of o begin before it is canceled.
-func (o *Response) LetBegin() { o.mustBegin = true }
+// LetBegin lets the call of r begin before it is canceled.
+func (r *Response) LetBegin() { r.mustBegin = true }
 
 // MustBegin reports whether the method of a call in Work.Canceled must begin before its context ends.
 func (c *Call) MustBegin() bool { return c.Results.mustBegin }
 
-// forget lets the call of o go on, although nobody needs it. It returns false if o can be closed, because another response or
+// forget lets the call of r go on, although nobody needs it. It returns false if r can be closed, because another response or
 // the peer then lets the call begin.
-func (o *Response) forget() (goesOn bool) {
-	if o.source != nil {
-		o.source.mustBegin = true
+func (r *Response) forget() (goesOn bool) {
+	if r.source != nil {
+		r.source.mustBegin = true
 		return false
 	}
-	if o.question != nil { // see releaseQuestion
+	if r.question != nil { // see releaseQuestion
 		return false
 	}
-	if o.crossing() != nil && o.call == nil { // No object is going to answer it: see crossing.returned.
+	if r.crossing() != nil && r.call == nil { // No object is going to answer it: see crossing.returned.
 		return false
 	}
-	if charge := o.charge; charge != nil && charge.session.forgotten[o] == 0 {
+	if charge := r.charge; charge != nil && charge.session.forgotten[r] == 0 {
 		charge.session.forgot++
-		charge.session.forgotten[o] = charge.session.forgot
+		charge.session.forgotten[r] = charge.session.forgot
 	}
-	if call := o.call; call != nil && call.Object != nil && !call.isCanceled {
-		call.isCanceled, o.vat.work.Canceled = true, append(o.vat.work.Canceled, call)
+	if r.isRunning() && !r.call.isCanceled {
+		r.call.isCanceled, r.vat.work.Canceled = true, append(r.vat.work.Canceled, r.call)
 	}
 	return true
 }
 
 // loseForgotten ends the forgotten calls of the peer that still wait: see lose. Methods end by themselves.
 func (s *Session) loseForgotten() {
-	inOrder := func(response, other *Response) int { return cmp.Compare(s.forgotten[response], s.forgotten[other]) }
-	for _, o := range slices.SortedFunc(maps.Keys(s.forgotten), inOrder) {
-		if o.call == nil || o.call.Object == nil {
-			o.mustBegin = false
-			o.call.cancel()
-			o.Fail(s.err)
+	inOrder := func(a, b *Response) int { return cmp.Compare(s.forgotten[a], s.forgotten[b]) }
+	for _, response := range slices.SortedFunc(maps.Keys(s.forgotten), inOrder) {
+		if !response.isRunning() {
+			response.mustBegin = false
+			response.call.cancel()
+			response.Fail(s.err)
 		}
 	}
 }

@@ -12,7 +12,7 @@ import (
 // particular capability implemented by the receiver available to a third party for direct access".
 func (s *Session) receiveProvide(msg *rpc.Message) {
 	entry := s.target(msg.Target)
-	answer := s.newAnswer(msg.ID, answersProvide, nil)
+	answer := s.newAnswer(msg.ID, answersProvide)
 	answer.returned = !s.has(OwnDialect)
 	answer.provide(msg.Await.By(s.peer), msg.Await.Recipient, entry)
 }
@@ -60,15 +60,13 @@ func (s *Session) lostIntroducer() *rpc.Exception {
 	if !s.hasEnded() {
 		return errWithdrawn
 	}
-	return rpc.Disconnect("the introducer %s is lost: %s", s.vat.cfg.NameOf(s.peer), s.err.Reason).Lost(s.peer)
+	return rpc.Disconnect("the introducer %s is lost: %s", s.name(), s.err.Reason).Lost(s.peer)
 }
 
 // receiveAccept handles an Accept: "Message type sent to pick up a capability hosted by the
 // receiving vat and provided by a third party."
 func (s *Session) receiveAccept(msg *rpc.Message) {
-	response := &Response{vat: s.vat, holds: 1}
-	answer := s.newAnswer(msg.ID, answersAccept, response)
-	response.answer = answer
+	answer := s.newAnswer(msg.ID, answersAccept)
 	answer.about = msg.Completion.Introduction()
 	s.accepts++
 	if msg.Completion.Forged {
@@ -83,6 +81,7 @@ func (s *Session) receiveAccept(msg *rpc.Message) {
 	s.vat.provisions.Accept(provision.Accept{Accepter: answer, By: s.peer, Completion: msg.Completion, Embargo: msg.Embargo})
 }
 
+// Deliver implements provision.Accepter.
 func (a *answer) Deliver(capability graph.Destination) {
 	a.s.accepts--
 	a.results.Return(rpc.Sole{}, 0, []graph.Destination{capability})

@@ -12,7 +12,7 @@ type remote struct {
 	s        *Session
 	target   rpc.Target // how messages to the peer address it
 	q        *question  // the question whose results it is in; nil for an import
-	holds    int
+	holds    graph.Holds
 	received uint32           // descriptors that named an import: a Release returns this count
 	mover    *graph.Reference // leads here, and may lead elsewhere later; not held
 
@@ -51,6 +51,20 @@ func (r *remote) Probe(embargo *graph.Embargo) {
 	r.Put(&Call{Method: rpc.NoOp, Results: response})
 }
 
+// lostRoute returns why calls that went before a probe may be lost, or nil. f is the exception that the
+// probe has returned. Only NotImplemented proves that the route was intact.
+func lostRoute(f *rpc.Exception) error {
+	switch {
+	case f == nil:
+		return errProbe
+	case f.Type == rpc.NotImplemented:
+		return nil
+	case f.Type == rpc.Overloaded: // the capability does not come back when there is room again
+		return rpc.Disconnect("%s: %s", errProbe.Reason, f.Reason)
+	}
+	return f // the route ends at a broken capability
+}
+
 func (r *remote) Mover() **graph.Reference { return &r.mover }
 
 func (r *remote) Hold() graph.Destination {
@@ -62,12 +76,10 @@ func (r *remote) Hold() graph.Destination {
 }
 
 func (r *remote) Release() {
-	r.holds--
-	graph.CheckHolds(r.holds)
-	switch {
+	switch wasLast := r.holds.Drop(); {
 	case r.q != nil:
 		r.q.release()
-	case r.holds == 0 && !r.s.hasEnded():
+	case wasLast && !r.s.hasEnded():
 		r.s.imports.remove(r.target.ID)
 		r.s.send(rpc.Message{Kind: rpc.Release, ID: r.target.ID, Count: r.received})
 	}

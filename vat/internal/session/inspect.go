@@ -1,6 +1,7 @@
 package session
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -21,9 +22,7 @@ func (s *Session) Counts() Counts {
 
 // IsIdle reports whether neither side holds anything of the other. Then the session can end without a
 // loss, unless the peer asks for something at that moment.
-func (s *Session) IsIdle() bool {
-	return s.Counts() == Counts{} && len(s.pending) == 0 && len(s.out) == 0
-}
+func (s *Session) IsIdle() bool { return s.finished == 0 && s.IsUnused() }
 
 // IsUnused is like IsIdle, but the peer may still have to return calls that this vat has finished. Some peers never return a canceled call.
 func (s *Session) IsUnused() bool {
@@ -75,11 +74,7 @@ func (s *Session) SetCaller(c *rpc.CallContext) bool {
 
 // Sessions returns the sessions that have not ended, in the order of their peers.
 func (v *Core) Sessions() []*Session {
-	all := make([]*Session, 0, len(v.sessions))
-	for _, peer := range slices.Sorted(maps.Keys(v.sessions)) {
-		all = append(all, v.sessions[peer])
-	}
-	return all
+	return slices.SortedFunc(maps.Values(v.sessions), func(a, b *Session) int { return cmp.Compare(a.peer, b.peer) })
 }
 
 // RefuseCalls makes calls of peers fail with err from now on. It still accepts calls that one of our calls may wait
@@ -87,29 +82,20 @@ func (v *Core) Sessions() []*Session {
 // returned.
 func (v *Core) RefuseCalls(err *rpc.Exception) { v.refusal = err }
 
-// HasCalls reports whether a call of a peer runs or waits, or a peer has not returned a call of ours.
+// HasCalls reports whether a call of a peer runs or waits, or a peer has not returned a call of ours. Calls of Config.Watched
+// do not count.
 func (v *Core) HasCalls() bool {
 	for _, session := range v.sessions {
-		if sent, received := session.InFlight(); sent+received > 0 {
+		if session.calls > session.watches || session.hasQuestion((*question).isInFlight) {
 			return true
 		}
 	}
 	return false
 }
 
-// InFlight returns how many calls the peer has not returned, and how many of its own run or wait. Calls of
-// Config.Watched do not count.
-func (s *Session) InFlight() (sent, received int) {
-	s.questions.each(func(_ uint32, q *question) {
-		if q.isInFlight() {
-			sent++
-		}
-	})
-	return sent, s.calls - s.watches
-}
-
-// MethodsInFlight returns the method of each call that InFlight counts, except for calls of the peer that still run after their Return.
-func (s *Session) MethodsInFlight() (sent, received []rpc.Method) {
+// InFlight returns the methods of the calls that HasCalls waits for. It has the zero method for a call of the peer that still runs after
+// its Return.
+func (s *Session) InFlight() (sent, received []rpc.Method) {
 	s.questions.each(func(_ uint32, q *question) {
 		if q.isInFlight() {
 			sent = append(sent, q.method())
@@ -120,6 +106,9 @@ func (s *Session) MethodsInFlight() (sent, received []rpc.Method) {
 			received = append(received, a.method)
 		}
 	})
+	for len(received) < s.calls-s.watches {
+		received = append(received, rpc.Method{})
+	}
 	return sent, received
 }
 
@@ -240,7 +229,7 @@ func (e *entry) String() string {
 	if e.isVine() {
 		return "vine"
 	}
-	if ref, ok := graph.End(e).(*graph.Reference); ok && ref.State() != graph.Fixed {
+	if _, canMove := graph.End(e).(*graph.Reference); canMove {
 		return fmt.Sprintf("promise, %d references", e.sent)
 	}
 	return fmt.Sprintf("settled, %d references", e.sent)

@@ -31,9 +31,9 @@ func (s *Session) introduce(r *remote) (rpc.Descriptor, graph.Destination) {
 	return rpc.Descriptor{Kind: rpc.ThirdPartyHosted, ID: entry.id, Contact: c}, entry.Hold()
 }
 
-// provide sends a Provide for l, which the peer of s has. The caller must hold the question: its
+// provide sends a Provide for r, which the peer of s has. The caller must hold the question: its
 // Finish withdraws the provision.
-func (s *Session) provide(l *remote, to *rpc.Await) *question {
+func (s *Session) provide(r *remote, to *rpc.Await) *question {
 	q := &question{s: s, provides: 1}
 	s.providing++
 	if s.has(OwnDialect) {
@@ -44,7 +44,7 @@ func (s *Session) provide(l *remote, to *rpc.Await) *question {
 		q.state = questionReturned
 		s.questions.addFrom(1<<31, q, &q.id)
 	}
-	s.send(rpc.Message{Kind: rpc.Provide, ID: q.id, Target: l.target, Await: to})
+	s.send(rpc.Message{Kind: rpc.Provide, ID: q.id, Target: r.target, Await: to})
 	return q
 }
 

@@ -37,14 +37,11 @@ func (s *Session) returnEarly(a *answer, call *Call, target rpc.Target, to *entr
 // of a peer, the other call must return first, to show what this call waits for.
 func (a *answer) decideEarly(to graph.Destination) {
 	ref, ok := graph.End(to).(*graph.Reference)
-	waits := ok && ref.State() == graph.Held
-	if waits {
-		if response, ok := ref.Owner().(*Response); ok && response.state == responseOpen && response.answer != nil {
-			ref.Watch(a)
-			return
-		}
+	if !ok || ref.State() != graph.Held {
+		return
 	}
-	if !waits {
+	if response, ok := ref.Owner().(*Response); ok && response.state == responseOpen && response.answer != nil {
+		ref.Watch(a)
 		return
 	}
 	promises := make([]graph.Destination, len(a.early.Paths))
@@ -59,17 +56,15 @@ func (a *answer) decideEarly(to graph.Destination) {
 // Moved implements graph.Watcher: the call on which a is pipelined has returned.
 func (a *answer) Moved(ref *graph.Reference) {
 	response := a.results
-	isRunning := response.call != nil && response.call.Object != nil
-	if response.state == responseOpen && !isRunning && response.question == nil && response.source == nil && !a.returned && !a.s.hasEnded() {
+	if response.state == responseOpen && response.isHere() && !response.isRunning() && !a.returned && !a.s.hasEnded() {
 		a.decideEarly(ref)
 	}
 }
 
-// keepResults asks the callee to keep the results of a call that was returned early, for its
-// caller.
-func (s *Session) keepResults(call *Call, q *question, msg *rpc.Message) {
-	q.await = &rpc.Await{Recipient: call.Results.answer.s.peer}
-	for _, path := range call.Results.answer.early.Paths {
+// keepResults asks the callee of q to keep the results for the caller of a, which was returned early.
+func (s *Session) keepResults(a *answer, q *question, msg *rpc.Message) {
+	q.await = &rpc.Await{Recipient: a.s.peer}
+	for _, path := range a.early.Paths {
 		q.await.Kept = append(q.await.Kept, rpc.KeptResult{Path: path, Nonce: s.vat.cfg.NewNonce()})
 	}
 	q.provides = int32(len(q.await.Kept))
@@ -107,25 +102,29 @@ func (r *remote) canRetrieve() bool {
 
 // retrieve accepts ref from its host, if ref is one of the results that bypass this vat.
 func retrieve(ref *graph.Reference) {
-	p, ok := ref.Via().(*remote)
-	if !ok || p.q == nil || p.q.passedFor == nil || ref.State() != graph.AtPeer || !p.s.IsOpen() || !p.s.has(Handoff) {
+	result, ok := ref.Via().(*remote)
+	if !ok || result.q == nil || result.q.passedFor == nil || ref.State() != graph.AtPeer {
 		return
 	}
-	question, v := p.q, p.s.vat
-	if question.s.roomForQuestions(2) != nil {
-		question.cannotRetrieve = true
-	}
-	if question.cannotRetrieve {
-		ref.Become(p.Hold()) // this vat will learn nothing more about it
+	q, host, self := result.q, result.s, result.s.vat.cfg.ID
+	if !host.IsOpen() || !host.has(Handoff) {
 		return
 	}
-	nonce := v.cfg.NewNonce()
-	provide := question.s.provide(p, &rpc.Await{Recipient: v.cfg.ID, Nonce: nonce})
+	if host.roomForQuestions(2) != nil {
+		q.cannotRetrieve = true
+	}
+	if q.cannotRetrieve {
+		ref.Become(result.Hold()) // this vat will learn nothing more about it
+		return
+	}
+	nonce := host.vat.cfg.NewNonce()
+	provide := host.provide(result, &rpc.Await{Recipient: self, Nonce: nonce})
 	provide.hold()
 	ref.Hold()
-	c := rpc.Contact{Host: question.s.peer, Completion: rpc.Completion{Introducer: v.cfg.ID, Nonce: nonce}}
-	p.Hold()
-	(&openAccept{contact: &contact{question.s, c, p}, ref: ref, retrieved: question}).start(question.s, nil)
+	result.Hold() // as the vine
+	c := &contact{host, rpc.Contact{Host: host.peer, Completion: rpc.Completion{Introducer: self, Nonce: nonce}}, result}
+	accept := &openAccept{contact: c, ref: ref, retrieved: q}
+	accept.start(host, nil)
 	provide.release() // the host has seen the Accept before the Finish
 }
 

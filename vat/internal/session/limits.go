@@ -112,6 +112,9 @@ type load struct {
 	providing int // provisions that the peer was sent
 }
 
+// cost returns how many bytes a message counts for in limits.
+func cost(size, caps int) int { return size + 256 + 1024*caps }
+
 // roomFor returns an exception if a message with size bytes and caps capabilities is too much for the
 // peer.
 func (s *Session) roomFor(what string, size, caps int) *rpc.Exception {
@@ -215,12 +218,12 @@ func (v *Core) isWatch(call *Call) bool {
 }
 
 // uncount ends what countCall began.
-func (o *Response) uncount() {
-	charge := o.charge
+func (r *Response) uncount() {
+	charge := r.charge
 	if charge == nil {
 		return
 	}
-	o.charge = nil
+	r.charge = nil
 	session := charge.session
 	session.calls--
 	session.callBytes -= charge.bytes
@@ -228,5 +231,5 @@ func (o *Response) uncount() {
 	if charge.isWatch {
 		session.watches--
 	}
-	delete(session.forgotten, o)
+	delete(session.forgotten, r)
 }

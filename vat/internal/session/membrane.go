@@ -25,7 +25,7 @@ type Membrane struct {
 	Unused func()
 
 	vat   *Core
-	holds int
+	holds graph.Holds
 	err   error // of Revoke; nil before
 	gates map[gateKey]*gate
 	calls *crossing // the latest of those that have not returned
@@ -36,9 +36,7 @@ func (v *Core) NewMembrane() *Membrane { return &Membrane{vat: v, holds: 1} }
 
 // Release counts one holder less.
 func (m *Membrane) Release() {
-	m.holds--
-	graph.CheckHolds(m.holds)
-	if m.holds == 0 {
+	if m.holds.Drop() {
 		m.Unused()
 	}
 }
@@ -112,7 +110,7 @@ type gate struct {
 	membrane *Membrane
 	to       graph.Destination // held; the target, and broken after Revoke
 	awaited  *graph.Reference  // the latest promise on the route from to that g has watched; may be nil
-	holds    int
+	holds    graph.Holds
 	share    *budget.Share // that gateBytes count in; may be nil
 }
 
@@ -125,9 +123,7 @@ type gateKey struct {
 func (g *gate) Hold() graph.Destination { g.holds++; return g }
 
 func (g *gate) Release() {
-	g.holds--
-	graph.CheckHolds(g.holds)
-	if g.holds == 0 {
+	if g.holds.Drop() {
 		delete(g.membrane.gates, g.gateKey)
 		g.share.Add(-gateBytes)
 		g.leadTo(Null) // Revoke may be about to look at g.

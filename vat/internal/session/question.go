@@ -20,8 +20,8 @@ type question struct {
 	mustBegin      bool // the Finish asks that the call begins: see forget
 	hasUnread      bool // the capabilities of the results were not read: the Finish releases them
 
-	holds  int32  // of its response, its paths, and vines
-	callee uint64 // the interface of the method; 0 unless this is a call
+	holds  graph.Holds // of its response, its paths, and vines
+	callee uint64      // the interface of the method; 0 unless this is a call
 
 	results *Response // gets the results; nil if nobody needs them
 	paths   []*remote
@@ -78,39 +78,40 @@ func (q *question) isInFlight() bool {
 // isAwaited reports whether q counts in Session.OpenCalls.
 func (q *question) isAwaited() bool { return q.state == questionOpen && q.callee != 0 && !q.isWatch }
 
-// endWait is called before the state of q changes.
-func (q *question) endWait() {
-	if q.isAwaited() {
-		q.s.awaited--
+// setState changes the state of q, and with it the counts of its session.
+func (q *question) setState(next questionState) {
+	s := q.s
+	awaited, finished := s.awaited, s.finished
+	switch {
+	case q.isAwaited():
+		awaited--
+	case q.state == questionFinished:
+		finished--
 	}
+	if next == questionFinished {
+		finished++
+	}
+	q.state, s.awaited, s.finished = next, awaited, finished // all at once, in case the turn fails
 }
 
 func (q *question) hold() { q.holds++ }
 
 // release gives up a hold. The last release sends the Finish, whether the Return has come or not.
 func (q *question) release() {
-	q.holds--
-	graph.CheckHolds(int(q.holds))
-	if q.holds > 0 || q.state >= questionFinished {
+	if !q.holds.Drop() || q.state >= questionFinished {
 		return
 	}
 	// If there is no Return yet, receiveReturn will not read its capabilities.
 	q.s.send(rpc.Message{Kind: rpc.Finish, ID: q.id, LetBegin: q.mustBegin, ReleaseResultCaps: q.state == questionOpen || q.hasUnread})
 	if q.state == questionReturned {
 		q.close()
-		return
+	} else {
+		q.setState(questionFinished)
 	}
-	q.endWait()
-	q.state, q.s.finished = questionFinished, q.s.finished+1
 }
 
 func (q *question) close() {
-	finished := q.s.finished
-	if q.state == questionFinished {
-		finished--
-	}
-	q.endWait()
-	q.state, q.s.finished = questionClosed, finished
+	q.setState(questionClosed)
 	q.s.providing -= int(q.provides)
 	q.s.questions.remove(q.id)
 }
@@ -167,13 +168,10 @@ func (q *question) changing() {
 func (q *question) lose(err *rpc.Exception) {
 	q.changing()
 	q.close()
-	if q.passedFor != nil {
+	if q.passedFor != nil && q.isForwarded() {
 		q.loseForwarded(err)
 	}
-	if call := q.pipelined; call != nil {
-		q.pipelined = nil
-		call.Fail(err)
-	}
+	q.failPipelined(err)
 	q.hold()
 	for _, remote := range slices.Clone(q.paths) {
 		if q.passedFor != nil {
@@ -194,6 +192,14 @@ func (q *question) lose(err *rpc.Exception) {
 		response.Release()
 	}
 	q.release()
+}
+
+// failPipelined fails the call that q has kept to send it again, if there is one.
+func (q *question) failPipelined(err error) {
+	if call := q.pipelined; call != nil {
+		q.pipelined = nil
+		call.Fail(err)
+	}
 }
 
 // at returns the capability at path in the results of q. It is called once for each path, because a

@@ -6,13 +6,14 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 )
 
-// take returns the payload of msg, whose content the caller has to release.
-func take(msg *rpc.Message) rpc.Payload {
+// takePayload returns the payload of msg, whose content the caller has to release.
+func takePayload(msg *rpc.Message) rpc.Payload {
 	payload := msg.Payload
 	msg.Payload.Content = nil
 	return payload
 }
 
+// receive handles a message, and returns a fault if it breaks the rules.
 func (s *Session) receive(msg *rpc.Message) error {
 	if msg.Kind == rpc.Unknown || msg.Kind >= rpc.Provide && !s.has(Handoff) {
 		original := *msg // msg is used again after the turn

@@ -113,36 +113,36 @@ func (a *openAccept) start(host *Session, err error) {
 
 // decide handles the Return of an Accept.
 func (q *question) decide(msg *rpc.Message) {
-	openAccept := q.endAccept()
+	accept := q.endAccept()
 	if msg.Returns != rpc.Results {
-		openAccept.Refuse(cmp.Or(msg.Exception, errNoResults))
+		accept.Refuse(cmp.Or(msg.Exception, errNoResults))
 		return
 	}
-	for _, x := range openAccept.sent {
-		x.pipelined.releaseParams()
-		if x.failed != nil {
-			x.pipelined.Results.Fail(x.failed)
+	for _, sent := range accept.sent {
+		sent.pipelined.releaseParams()
+		if sent.failed != nil {
+			sent.pipelined.Results.Fail(sent.failed)
 		} else {
-			x.carry(x.pipelined.Results)
+			sent.carry(sent.pipelined.Results)
 		}
-		x.pipelined = nil
-		x.release()
+		sent.pipelined = nil
+		sent.release()
 	}
-	openAccept.count(HandoffAccepted, nil)
-	response := &Response{vat: q.s.vat, parts: []part{{"", openAccept.ref}}} // nothing else refers to the results
+	accept.count(HandoffAccepted, nil)
+	response := &Response{vat: q.s.vat, parts: []part{{"", accept.ref}}} // nothing else refers to the results
 	response.setResults(msg.Payload.Content, 0, nil)
 	graph.ReleaseAll(q.s.switchParts(response, msg.Payload.Caps))
-	q.s.setIntroducer(exportsIn(msg.Payload.Caps...), openAccept.Introducer)
-	openAccept.ref.Release()
-	openAccept.vine.Release()
+	q.s.setIntroducer(exportsIn(msg.Payload.Caps...), accept.Introducer)
+	accept.ref.Release()
+	accept.vine.Release()
 }
 
 // endAccept ends the wait for the answer to the Accept q.
 func (q *question) endAccept() *openAccept {
 	a := q.openAccept
 	a.ref.Changing() // before q forgets it
-	for _, x := range a.sent {
-		x.changing()
+	for _, sent := range a.sent {
+		sent.changing()
 	}
 	q.openAccept = nil
 	delete(q.s.vat.deadlines, a.deadline)
@@ -172,7 +172,7 @@ func (a *openAccept) Refuse(err error) {
 	if a.from.hasEnded() {
 		a.vine.Release()
 		next = &graph.Broken{Err: rpc.Disconnect("%s; and the way through %s is lost: %s",
-			a.lost(err).Reason, a.from.vat.cfg.NameOf(a.from.peer), a.from.err.Reason).Lost(a.Host)}
+			a.lost(err).Reason, a.from.name(), a.from.err.Reason).Lost(a.Host)}
 	}
 	for _, question := range a.sent {
 		next.Put(question.pipelined)
@@ -191,22 +191,19 @@ func (a *openAccept) become(dest graph.Destination) {
 // loseAccept handles the end of the session with the host. It is not known whether the calls that
 // were pipelined on the Accept have been delivered.
 func (q *question) loseAccept(err *rpc.Exception) {
-	openAccept := q.endAccept()
-	if len(openAccept.sent) == 0 {
-		openAccept.Refuse(err)
+	accept := q.endAccept()
+	if len(accept.sent) == 0 {
+		accept.Refuse(err)
 		return
 	}
-	err = openAccept.lost(err)
-	openAccept.count(HandoffBroken, err)
-	for _, x := range openAccept.sent {
-		if call := x.pipelined; call != nil { // otherwise the end of the session has already failed it
-			x.pipelined = nil
-			call.Fail(err)
-		}
-		x.release()
+	err = accept.lost(err)
+	accept.count(HandoffBroken, err)
+	for _, sent := range accept.sent {
+		sent.failPipelined(err) // unless the end of the session has done so
+		sent.release()
 	}
-	openAccept.become(&graph.Broken{Err: err})
-	openAccept.vine.Release()
+	accept.become(&graph.Broken{Err: err})
+	accept.vine.Release()
 }
 
 // lost returns the exception for a capability that cannot be picked up because of err.
@@ -240,8 +237,8 @@ func (q *question) checkAccept() {
 // overdue returns why the Accept q is given up, or nil. The results of a call take as long as the
 // call, so their host is only asked for a sign of life.
 func (q *question) overdue() *rpc.Exception {
-	limits, session, waits := &q.s.vat.cfg.Limits, q.s, q.s.vat.now-q.openAccept.since
-	what := "no answer"
+	session, limits := q.s, &q.s.vat.cfg.Limits
+	what, waits := "no answer", session.vat.now-q.openAccept.since
 	if q.openAccept.OfCall {
 		if waits >= limits.Results {
 			session.vat.Exceed("Results")

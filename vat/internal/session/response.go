@@ -1,6 +1,8 @@
 package session
 
 import (
+	"slices"
+
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 )
@@ -12,7 +14,7 @@ import (
 type Response struct {
 	vat   *Core
 	state responseState
-	holds int32 // answers, local callers and other responses that need it
+	holds graph.Holds // answers, local callers and other responses that need it
 
 	// Owner belongs to the layer above. If it is not nil, Work.Returned lists the response once the
 	// call has returned. Behind a membrane, it is the crossing.
@@ -42,7 +44,7 @@ type Response struct {
 // responseState is the state of a response.
 //
 //	responseOpen      the call returns or fails, or its results bypass this vat: responseReturned.
-//	                 Nobody needs it or one of its parts: responseClosed, and the call is canceled
+//	                  Nobody needs it or one of its parts: responseClosed, and the call is canceled
 //	responseReturned  nobody needs it: responseClosed
 //	responseClosed    final
 type responseState uint8
@@ -55,7 +57,13 @@ const (
 
 // isPassedBy reports whether the call has returned, and its results bypass this vat. All parts then
 // lead to the question.
-func (o *Response) isPassedBy() bool { return o.state == responseReturned && o.question != nil }
+func (r *Response) isPassedBy() bool { return r.state == responseReturned && r.question != nil }
+
+// isHere reports whether the results come from an object of this vat, as far as is known, and not from a peer or another call.
+func (r *Response) isHere() bool { return r.question == nil && r.source == nil }
+
+// isRunning reports whether an object of this vat has got the call.
+func (r *Response) isRunning() bool { return r.call != nil && r.call.Object != nil }
 
 // A part is a capability that was addressed before the results were there.
 type part struct {
@@ -68,354 +76,286 @@ type part struct {
 func (v *Core) NewResponse(owner any) *Response { return &Response{vat: v, holds: 1, Owner: owner} }
 
 // Hold counts one more user of the results.
-func (o *Response) Hold() { o.holds++ }
+func (r *Response) Hold() { r.holds++ }
 
 // Release counts one user less. The last release cancels a call that has not returned, unless a
 // capability of its results is in use.
-func (o *Response) Release() {
-	o.holds--
-	graph.CheckHolds(int(o.holds))
-	o.Unused()
+func (r *Response) Release() {
+	r.holds.Drop()
+	r.Unused()
 }
 
 // Forget releases the response for the local caller. Work.Returned will not list it.
-func (o *Response) Forget() {
-	o.Owner = nil
-	o.Release()
+func (r *Response) Forget() {
+	r.Owner = nil
+	r.Release()
 }
 
-// Unused implements graph.Owner. It closes o, if nothing else needs it.
-func (o *Response) Unused() {
-	if o.state == responseClosed || o.holds > 0 || o.state == responseOpen && (o.hasUsedPart() || o.mustBegin && o.forget()) {
+// Unused implements graph.Owner. It closes r, if nothing else needs it.
+func (r *Response) Unused() {
+	isOpen := r.state == responseOpen
+	if r.state == responseClosed || r.holds > 0 || isOpen && (r.hasUsedPart() || r.mustBegin && r.forget()) {
 		return
 	}
-	isOpen := o.state == responseOpen
-	if o.abandoned { // all at once, in case the turn fails
-		o.state, o.failure, o.abandoned, o.holds, o.vat.work.Returned = responseClosed, errCanceled, false, 1, append(o.vat.work.Returned, o)
+	if r.abandoned { // all at once, in case the turn fails
+		r.state, r.failure, r.abandoned, r.holds, r.vat.work.Returned = responseClosed, errCanceled, false, 1, append(r.vat.work.Returned, r)
 	}
-	o.state = responseClosed
-	o.uncount()
+	r.state = responseClosed
+	r.uncount()
 	if isOpen {
-		o.crossing().leave()
-		o.failStream(errCanceled)
-		o.call.cancel()
-		o.answer.cancelAccept()
+		r.crossing().leave()
+		r.failStream(errCanceled)
+		r.call.cancel()
+		r.answer.cancelAccept()
 	}
-	if o.source != nil {
-		o.source.Release()
+	if r.source != nil {
+		r.source.Release()
 	}
-	for _, part := range o.parts {
+	for _, part := range r.parts {
 		if part.ref.IsShared() {
 			retrieve(part.ref)
 		}
 		part.ref.Disown()
 	}
-	o.vat.release(o.results)
-	o.dropEarly()
-	o.releaseQuestion()
+	r.vat.release(r.results)
+	r.dropEarly()
+	r.releaseQuestion()
 }
 
-// releaseQuestion releases the question that the call of o was sent as. If nothing else needs the
+// releaseQuestion releases the question that the call of r was sent as. If nothing else needs the
 // question, the peer gets a Finish.
-func (o *Response) releaseQuestion() {
-	if question := o.question; question != nil {
-		o.question, question.mustBegin = nil, question.mustBegin || o.mustBegin
+func (r *Response) releaseQuestion() {
+	if question := r.question; question != nil {
+		r.question, question.mustBegin = nil, question.mustBegin || r.mustBegin
 		question.release()
 	}
 }
 
 // hasUsedPart reports whether a capability of the results is in use, so that the call must go on.
-func (o *Response) hasUsedPart() bool {
-	for _, part := range o.parts {
-		if part.ref.IsShared() {
-			return true
-		}
-	}
-	return false
+func (r *Response) hasUsedPart() bool {
+	return slices.ContainsFunc(r.parts, func(p part) bool { return p.ref.IsShared() })
 }
 
 // At returns the capability at path in the results, which may not be there yet. The caller must
 // release it.
-func (o *Response) At(path rpc.Path) graph.Destination {
-	for _, p := range o.parts {
+func (r *Response) At(path rpc.Path) graph.Destination {
+	for _, p := range r.parts {
 		if p.path == path {
 			return p.ref.Hold()
 		}
 	}
 	switch {
-	case o.state == responseClosed:
+	case r.state == responseClosed:
 		return &graph.Broken{Err: errCanceled}
-	case o.question != nil && o.question.s.hasEnded():
-		return &graph.Broken{Err: o.question.s.err}
-	case o.source != nil && o.state == responseOpen && o.source.crossing() == nil:
-		return o.source.At(path)
-	case o.failure != nil, o.state == responseReturned && !o.isPassedBy():
-		return o.at(path)
-	case len(o.parts) >= o.vat.cfg.Parts:
-		return &graph.Broken{Err: o.vat.partsFull()}
+	case r.question != nil && r.question.s.hasEnded():
+		return &graph.Broken{Err: r.question.s.err}
+	case r.source != nil && r.state == responseOpen && r.source.crossing() == nil:
+		return r.source.At(path)
+	case r.failure != nil, r.state == responseReturned && !r.isPassedBy():
+		return r.at(path)
+	case len(r.parts) >= r.vat.cfg.Parts:
+		return &graph.Broken{Err: r.vat.partsFull()}
 	}
-	ref := o.vat.graph.NewReference(o)
-	o.parts = append(o.parts, part{path, ref})
+	ref := r.vat.graph.NewReference(r)
+	r.parts = append(r.parts, part{path, ref})
 	ref.Hold()
 	switch {
-	case o.awaitedCrossing() != nil:
-		ref.Become(o.source.crossing().at(path))
-	case o.question != nil:
-		ref.MoveTo(o.question.at(path))
-	case o.early != nil && o.early.index(path) >= 0:
-		ref.Become(o.early.at(path))
+	case r.awaitedCrossing() != nil:
+		ref.Become(r.source.crossing().at(path))
+	case r.question != nil:
+		ref.MoveTo(r.question.at(path))
+	case r.early != nil && r.early.index(path) >= 0:
+		ref.Become(r.early.at(path))
 	}
 	return ref
 }
 
 // Failure returns the exception that the call has returned, or nil.
-func (o *Response) Failure() *rpc.Exception { return o.failure }
+func (r *Response) Failure() *rpc.Exception { return r.failure }
 
 // Content returns the content of the results. It is valid until the response is released.
-func (o *Response) Content() rpc.Content {
-	if o.payload == nil {
+func (r *Response) Content() rpc.Content {
+	if r.payload == nil {
 		return nil
 	}
-	return o.payload.Content
+	return r.payload.Content
 }
 
 // Take returns the content of results that have no capabilities and that nothing else needs, and
 // then forgets the response. The caller must release the content. If isTaken is false, nothing has
 // changed.
-func (o *Response) Take() (content rpc.Content, isTaken bool) {
-	if len(o.caps)+len(o.parts) > 0 {
+func (r *Response) Take() (content rpc.Content, isTaken bool) {
+	if len(r.caps)+len(r.parts) > 0 {
 		return nil, false
 	}
-	return o.TakeAll()
+	return r.TakeAll()
 }
 
 // TakeAll is like Take, but the results may have capabilities. The caller must already hold those
 // that it needs.
-func (o *Response) TakeAll() (content rpc.Content, isTaken bool) {
-	if o.payload == nil || o.payload.holds > 1 || o.holds > 1 {
+func (r *Response) TakeAll() (content rpc.Content, isTaken bool) {
+	if r.payload == nil || r.payload.holds > 1 || r.holds > 1 {
 		return nil, false
 	}
-	content, o.payload.Content = o.payload.Content, nil
-	o.Forget()
+	content, r.payload.Content = r.payload.Content, nil
+	r.Forget()
 	return content, true
 }
 
 // Caps returns the capability table of the results. The response keeps them.
-func (o *Response) Caps() []graph.Destination { return o.caps }
+func (r *Response) Caps() []graph.Destination { return r.caps }
 
 // Return ends the call with results of this vat. It takes ownership of them.
-func (o *Response) Return(content rpc.Content, size int, caps []graph.Destination) {
-	if o.state != responseOpen {
+func (r *Response) Return(content rpc.Content, size int, caps []graph.Destination) {
+	if r.state != responseOpen {
 		graph.ReleaseAll(caps)
-		o.vat.releaseContent(content)
+		r.vat.releaseContent(content)
 		return
 	}
-	o.enter()
-	defer o.Release()
-	o.setResults(content, size, caps)
-	if answer := o.answer; answer != nil && !answer.returned {
-		if err := answer.roomFor(o.results); err != nil {
-			o.caps = nil
+	r.enter()
+	defer r.Release()
+	r.setResults(content, size, caps)
+	if answer := r.answer; answer != nil && !answer.returned {
+		if err := answer.roomFor(r.results); err != nil {
+			r.caps = nil
 			graph.ReleaseAll(caps)
-			o.Fail(err)
+			r.Fail(err)
 			return
 		}
-		for _, part := range o.parts {
+		for _, part := range r.parts {
 			// A contact that was already called is picked up, not forwarded.
-			if i := o.index(part.path); i >= 0 && part.ref.Waiting() > 0 {
+			if i := r.index(part.path); i >= 0 && part.ref.Waiting() > 0 {
 				graph.PickUp(caps[i])
 			}
 		}
-		answer.sendResults(o.results)
-		o.caps = answer.sent.caps
-		for _, dest := range o.caps {
+		answer.sendResults(r.results)
+		r.caps = answer.sent.caps
+		for _, dest := range r.caps {
 			dest.Hold()
 		}
 		graph.ReleaseAll(caps)
 	}
-	o.fixParts()
-	o.end()
+	r.fixParts()
+	r.end()
 }
 
 // fixParts fixes the parts to the results. Parts that wait for a Disembargo or a probe are left out: they continue
 // where that marker comes out.
-func (o *Response) fixParts() {
-	for _, part := range o.parts {
+func (r *Response) fixParts() {
+	for _, part := range r.parts {
 		if part.ref.State() == graph.AtPeer || part.ref.Via() == nil {
-			part.ref.Become(o.at(part.path))
+			part.ref.Become(r.at(part.path))
 		}
 	}
 }
 
-func (o *Response) setResults(content rpc.Content, size int, caps []graph.Destination) {
-	o.own = payload{content, size, 1}
-	o.results = results{payload: &o.own, caps: caps}
+func (r *Response) setResults(content rpc.Content, size int, caps []graph.Destination) {
+	r.own = payload{content, size, 1}
+	r.results = results{payload: &r.own, caps: caps}
 }
 
 // Fail ends the call with an exception.
-func (o *Response) Fail(err error) {
-	if o.state != responseOpen {
+func (r *Response) Fail(err error) {
+	if r.state != responseOpen {
 		return
 	}
-	o.enter()
-	defer o.Release()
-	o.failure = exception(err)
-	o.failStream(o.failure)
-	o.fixParts()
-	o.end()
+	r.enter()
+	defer r.Release()
+	r.failure = exception(err)
+	r.failStream(r.failure)
+	r.fixParts()
+	r.end()
 }
 
 // end ends the call. The caller has set its parts, and its results or its failure.
-func (o *Response) end() {
-	if o.state != responseOpen {
+func (r *Response) end() {
+	if r.state != responseOpen {
 		return
 	}
-	o.enter()
-	defer o.Release()
-	if answer := o.answer; answer != nil && !answer.returned {
+	r.enter()
+	defer r.Release()
+	if answer := r.answer; answer != nil && !answer.returned {
 		answer.returnKnown()
 	}
-	o.state, o.call = responseReturned, nil
-	o.uncount()
-	o.dropEarly()
-	if o.undescribed {
-		for _, dest := range o.caps {
+	r.state, r.call = responseReturned, nil
+	r.uncount()
+	r.dropEarly()
+	if r.undescribed {
+		for _, dest := range r.caps {
 			graph.PickUpEagerly(dest)
 		}
-		for _, part := range o.parts {
+		for _, part := range r.parts {
 			graph.PickUpEagerly(part.ref)
 		}
 	}
-	o.notify()
-	o.tellWaiters()
+	r.notify()
+	r.tellWaiters()
 }
 
-func (o *Response) tellWaiters() {
-	for len(o.waiters) > 0 {
-		o.waiters[0]()
-		o.waiters = o.waiters[1:]
+func (r *Response) tellWaiters() {
+	for len(r.waiters) > 0 {
+		r.waiters[0]()
+		r.waiters = r.waiters[1:]
 	}
 }
 
 // whenReturned calls f when the call has returned.
-func (o *Response) whenReturned(f func()) {
-	if o.state == responseReturned {
+func (r *Response) whenReturned(f func()) {
+	if r.state == responseReturned {
 		f()
 		return
 	}
-	o.waiters = append(o.waiters, f)
+	r.waiters = append(r.waiters, f)
 }
 
 // Abandon gives up the local caller's hold on a call if others use its results, and reports whether
 // they do. Work.Returned still lists the response when the call has returned, or when nobody needs
 // it any more. Then the caller must Forget it as usual.
-func (o *Response) Abandon() bool {
+func (r *Response) Abandon() bool {
 	switch {
-	case o.state == responseReturned:
+	case r.state == responseReturned:
 		return true // Work.Returned lists it already.
-	case o.state != responseOpen || o.holds == 1 && !o.hasUsedPart():
+	case r.state != responseOpen || r.holds == 1 && !r.hasUsedPart():
 		return false
 	}
-	o.abandoned = true
-	o.Release()
+	r.abandoned = true
+	r.Release()
 	return true
 }
 
 // notify lists the response for the local caller.
-func (o *Response) notify() {
-	holds := o.holds
-	if o.abandoned {
+func (r *Response) notify() {
+	holds := r.holds
+	if r.abandoned {
 		holds++
 	}
-	if o.Owner != nil { // all at once, in case the turn fails
-		o.abandoned, o.holds, o.vat.work.Returned = false, holds, append(o.vat.work.Returned, o)
+	if r.Owner != nil { // all at once, in case the turn fails
+		r.abandoned, r.holds, r.vat.work.Returned = false, holds, append(r.vat.work.Returned, r)
 	}
 }
 
 // SetPipeline sends pipelined calls on to the capabilities in caps before the method returns. The
 // method must still return, with the same capabilities in the same places. SetPipeline takes
 // ownership of its arguments. Later calls of SetPipeline do nothing.
-func (o *Response) SetPipeline(content rpc.Content, caps []graph.Destination) {
+func (r *Response) SetPipeline(content rpc.Content, caps []graph.Destination) {
 	early := results{payload: &payload{content, 0, 1}, caps: caps}
-	if o.state != responseOpen || o.early != nil {
-		o.vat.release(early)
+	if r.state != responseOpen || r.early != nil {
+		r.vat.release(early)
 		return
 	}
-	o.enter()
-	defer o.Release()
-	o.early = &early
-	for _, part := range o.parts {
+	r.enter()
+	defer r.Release()
+	r.early = &early
+	for _, part := range r.parts {
 		if part.ref.State() == graph.Held && early.index(part.path) >= 0 {
 			part.ref.Become(early.at(part.path))
 		}
 	}
 }
 
-func (o *Response) dropEarly() {
-	if early := o.early; early != nil {
-		o.early = nil
-		o.vat.release(*early)
-	}
-}
-
-// A payload is content that several responses may need.
-type payload struct {
-	rpc.Content
-	size  int
-	holds int
-}
-
-func (v *Core) releaseContent(content rpc.Content) {
-	if content != nil && content != (rpc.Sole{}) {
-		v.work.Released = append(v.work.Released, content)
-	}
-}
-
-// results are what a call returns. The zero value has no capabilities.
-type results struct {
-	payload *payload
-	caps    []graph.Destination // the capability table; held
-	failure *rpc.Exception      // why there are none
-}
-
-// index returns the index of the capability at path, or NullCap or NotACap.
-func (r results) index(path rpc.Path) int {
-	if r.payload == nil || r.payload.Content == nil {
-		return rpc.NullCap
-	}
-	i := r.payload.CapAt(path)
-	if i >= len(r.caps) {
-		return rpc.NullCap
-	}
-	return i
-}
-
-// at returns the capability at path, or a destination that fails all calls if there is none. The
-// caller must release it.
-func (r results) at(path rpc.Path) graph.Destination {
-	if r.failure != nil {
-		return &graph.Broken{Err: r.failure}
-	}
-	if i := r.index(path); i >= 0 {
-		return r.caps[i].Hold()
-	} else if i == rpc.NotACap {
-		return &graph.Broken{Err: errNotACap}
-	}
-	return Null
-}
-
-// cost returns how many bytes r counts for in limits.
-func (r results) cost() int { return cost(r.payload.size, len(r.caps)) }
-
-// cost returns how many bytes a message counts for in limits.
-func cost(size, caps int) int { return size + 256 + 1024*caps }
-
-// release gives the results back.
-func (v *Core) release(r results) {
-	graph.ReleaseAll(r.caps)
-	if payload := r.payload; payload != nil {
-		if payload.holds--; payload.holds == 0 {
-			v.releaseContent(payload.Content)
-		}
+func (r *Response) dropEarly() {
+	if early := r.early; early != nil {
+		r.early = nil
+		r.vat.release(*early)
 	}
 }

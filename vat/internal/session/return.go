@@ -10,32 +10,40 @@ import (
 // receiveReturn handles a Return: "Message type sent from callee to caller indicating that the call
 // has completed."
 func (s *Session) receiveReturn(msg *rpc.Message) error {
-	question := s.questions.get(msg.ID)
-	if question == nil || question.state == questionReturned {
+	q := s.questions.get(msg.ID)
+	if q == nil || q.state == questionReturned {
 		return fault("Return for question %d, which is not open", msg.ID)
 	}
-	if question.pipelined != nil && msg.Returns != rpc.Failure && msg.Returns != rpc.Canceled {
+	if q.pipelined != nil && msg.Returns != rpc.Failure && msg.Returns != rpc.Canceled {
 		return fault("results of question %d before the Accept that it was pipelined on has returned", msg.ID)
 	}
-	if question.state == questionFinished {
+	if q.state == questionFinished {
 		msg.Payload.Caps, msg.Payload.TooMany, msg.Payload.IsCut = nil, 0, false // the Finish has released them
 	}
 	if msg.Payload.IsUnread() {
-		question.hasUnread, msg.Returns, msg.Exception = true, rpc.Failure, s.unread(&msg.Payload)
+		q.hasUnread, msg.Returns, msg.Exception = true, rpc.Failure, s.unread(&msg.Payload)
 	}
-	closes := question.closesWith(msg)
+	closes := q.closesWith(msg)
 	if !closes {
-		question.endWait()
-		question.state = questionReturned
+		q.setState(questionReturned)
 	}
-	question.hold()
-	question.pass(msg, closes)
-	if closes && question.state != questionClosed {
-		question.close()
+	q.hold()
+	switch {
+	case q.openAccept != nil:
+		q.decide(msg)
+	case q.pipelined != nil:
+		q.failed = cmp.Or(msg.Exception, errCanceled)
+	case q.passedFor != nil && q.state == questionOpen && closes:
+		q.lose(cmp.Or(msg.Exception, errHere))
+	default:
+		s.returnTo(q.detach(), msg)
 	}
-	question.release()
+	if closes && q.state != questionClosed {
+		q.close()
+	}
+	q.release()
 	if msg.ReleaseParamCaps { // not before: the results may name such a capability
-		return s.releaseAll(question.params)
+		return s.releaseAll(q.params)
 	}
 	return nil
 }
@@ -47,20 +55,7 @@ func (q *question) closesWith(msg *rpc.Message) bool {
 	return q.state == questionFinished || msg.NoFinishNeeded && isLast && len(msg.Payload.Caps) == 0 && !q.hasUnread
 }
 
-// pass hands the results in msg to those who wait for them.
-func (q *question) pass(msg *rpc.Message, closes bool) {
-	switch {
-	case q.openAccept != nil:
-		q.decide(msg)
-	case q.pipelined != nil:
-		q.failed = cmp.Or(msg.Exception, errCanceled)
-	case q.passedFor != nil && q.state == questionOpen && closes:
-		q.lose(cmp.Or(msg.Exception, errHere))
-	default:
-		q.s.returnTo(q.detach(), msg)
-	}
-}
-
+// checkReturn returns a fault if msg refers to capabilities or results that it must not.
 func (s *Session) checkReturn(msg *rpc.Message) error {
 	isElsewhere := msg.Returns == rpc.TakeFromOtherQuestion || msg.Returns == rpc.AwaitFromThirdParty
 	if question := s.questions.get(msg.ID); isElsewhere && question != nil && question.isProbe {
@@ -90,7 +85,7 @@ func (s *Session) returnTo(response *Response, msg *rpc.Message) {
 	defer response.Release()
 	switch msg.Returns {
 	case rpc.Results:
-		s.receiveResults(response, take(msg))
+		s.receiveResults(response, takePayload(msg))
 	case rpc.Failure:
 		response.Fail(msg.Exception)
 	case rpc.Canceled:

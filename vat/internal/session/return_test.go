@@ -18,7 +18,7 @@ func TestResultsNameEachOther(t *testing.T) {
 	q := s.ask(nil)
 	q.carry(ours)
 	theirs.takeFrom(ours, nil)
-	s.newAnswer(7, answersCall, theirs)
+	s.newAnswer(7, answersCall).results = theirs
 
 	caps := []rpc.Descriptor{{Kind: rpc.SenderHosted, ID: 5}, {Kind: rpc.ReceiverAnswer, ID: 7, Path: paths[0]}}
 	s.Receive(&rpc.Message{Kind: rpc.Return, ID: q.id, Payload: rpc.Payload{Content: earlyContent{}, Caps: caps}})

@@ -29,9 +29,9 @@ var rules = []struct {
 	{"a Return names no capability of an open question", "capability.go", "at.q != nil && (binds || ", "at.q != nil && (", "hold"},
 	{"two paths to one capability count as used together", "return.go", "if part.ref.IsUsed() {", "if false {", "hold"},
 	{"a call is canceled with its last capability", "../graph/reference.go", "		r.owner.Unused()\n", "", "methods"},
-	{"a forgotten call begins", "response.go", "o.mustBegin && o.forget()", "false", "hold"},
+	{"a forgotten call begins", "response.go", "r.mustBegin && r.forget()", "false", "hold"},
 	{"a marker that nobody needs is given up", "../graph/reference.go", "		r.activeEmbargo.giveUp()\n", "", "methods"},
-	{"results that went past are retrieved", "kept.go", "	if !ok || p.q == nil ||", "	if true || !ok ||", "hold"},
+	{"results that went past are retrieved", "kept.go", "!ok || result.q == nil || result.q.passedFor", "true || !ok || result.q.passedFor", "hold"},
 }
 
 // TestRulesMatter breaks one rule at a time. Random runs that do not notice prove nothing.

@@ -1,7 +1,6 @@
 package session
 
 import (
-	"fmt"
 	"time"
 
 	"github.com/vatwork/vatwork/internal/budget"
@@ -44,7 +43,7 @@ type Session struct {
 	load
 	addressBook
 	forgottenCalls
-	unreachable map[rpc.VatID]*unreachable // vats that the peer could not reach to answer them
+	unreachable map[rpc.VatID]unreachable // vats that the peer could not reach to answer them
 }
 
 // sessionState is the state of a session.
@@ -92,7 +91,7 @@ func (v *Core) Session(peer rpc.VatID) *Session {
 	}
 	session := &Session{
 		vat: v, peer: peer, exported: map[graph.Destination]*entry{}, load: load{share: v.budget.Share()},
-		forgottenCalls: forgottenCalls{forgotten: map[*Response]uint64{}}, unreachable: map[rpc.VatID]*unreachable{},
+		forgottenCalls: forgottenCalls{forgotten: map[*Response]uint64{}}, unreachable: map[rpc.VatID]unreachable{},
 	}
 	v.sessions[peer], v.work.Connect = session, append(v.work.Connect, session) // all at once, in case the turn fails
 	return session
@@ -142,7 +141,11 @@ func (s *Session) whenOpen(ref *graph.Reference, f func(error)) {
 	}
 }
 
+// Peer returns the id of the vat at the other end.
 func (s *Session) Peer() rpc.VatID { return s.peer }
+
+// name returns the name of the peer for errors.
+func (s *Session) name() string { return s.vat.cfg.NameOf(s.peer) }
 
 // Share returns the share of the peer in the memory for all peers.
 func (s *Session) Share() *budget.Share { return s.share }
@@ -162,10 +165,6 @@ func (s *Session) IsOpen() bool { return s.state == sessionOpen }
 
 // hasEnded reports whether the session has ended, or ends with this turn.
 func (s *Session) hasEnded() bool { return s.state == sessionEnded }
-
-func fault(format string, args ...any) error {
-	return &rpc.Fault{Reason: fmt.Sprintf(format, args...)}
-}
 
 // Abort ends the session with the turn, and tells the peer why.
 func (s *Session) Abort(err error) {
@@ -209,21 +208,4 @@ func (s *Session) end() {
 		imported.breakOff(s.err)
 	})
 	_ = s.countEntries()
-}
-
-// exception returns err as the exception that a peer gets.
-func exception(err error) *rpc.Exception {
-	if exc, ok := err.(*rpc.Exception); ok {
-		return exc
-	}
-	return &rpc.Exception{Type: rpc.Failed, Reason: err.Error(), Cause: err}
-}
-
-// disconnected returns the exception for something that is lost with a connection, or that a limit
-// makes unreachable.
-func disconnected(err error) *rpc.Exception {
-	if exc, ok := err.(*rpc.Exception); ok && (exc.Type == rpc.Disconnected || exc.Type == rpc.Overloaded) {
-		return exc
-	}
-	return &rpc.Exception{Type: rpc.Disconnected, Reason: err.Error(), Cause: err}
 }

@@ -6,32 +6,32 @@ import (
 
 // A call can take its results from another call, which this vat or a third one answers.
 
-// takeFrom makes o return what other returns. Until then, calls on the parts of o need a route: lead is
+// takeFrom makes r return what other returns. Until then, calls on the parts of r need a route: lead is
 // called for each part, and makes it lead to the same path of other.
-func (o *Response) takeFrom(other *Response, lead func(p part)) {
+func (r *Response) takeFrom(other *Response, lead func(p part)) {
 	for response := other; response != nil; response = response.source {
-		if response == o {
-			o.Fail(graph.ErrCycle)
+		if response == r {
+			r.Fail(graph.ErrCycle)
 			return
 		}
 	}
-	for _, p := range o.parts {
+	for _, p := range r.parts {
 		lead(p)
 	}
 	other.Hold()
-	o.source = other
-	other.whenReturned(func() { o.take(other) })
+	r.source = other
+	other.whenReturned(func() { r.take(other) })
 }
 
-// take ends o with the results of other, which has returned.
-func (o *Response) take(other *Response) {
-	if o.state != responseOpen {
+// take ends r with the results of other, which has returned.
+func (r *Response) take(other *Response) {
+	if r.state != responseOpen {
 		return
 	}
-	o.enter()
-	defer o.Release()
-	o.source = nil
-	for _, part := range o.parts {
+	r.enter()
+	defer r.Release()
+	r.source = nil
+	for _, part := range r.parts {
 		// Parts that are still at the peer have kept their old route until now. New calls reached the
 		// object sooner that way than behind a probe.
 		if part.ref.State() == graph.AtPeer {
@@ -40,27 +40,27 @@ func (o *Response) take(other *Response) {
 	}
 	switch {
 	case other.failure != nil:
-		o.failure = other.failure
+		r.failure = other.failure
 	case other.isPassedBy(): // only a peer that breaks the protocol gets here
-		o.failure = errElsewhere
+		r.failure = errElsewhere
 	default:
 		other.payload.holds++
-		o.results = results{payload: other.payload, caps: make([]graph.Destination, len(other.caps))}
+		r.results = results{payload: other.payload, caps: make([]graph.Destination, len(other.caps))}
 		for i, dest := range other.caps {
-			o.caps[i] = other.crossing().wrap(o.sameAs(i, dest))
+			r.caps[i] = other.crossing().wrap(r.sameAs(i, dest))
 		}
 	}
-	o.end()
+	r.end()
 	other.Release() // the capabilities hold what they need
 }
 
-// sameAs returns capability i of the results that o takes from another response. dest is the capability
-// in that response. If calls were already made on the capability as a part of o, new calls stay behind
+// sameAs returns capability i of the results that r takes from another response. dest is the capability
+// in that response. If calls were already made on the capability as a part of r, new calls stay behind
 // them. The caller must release the capability.
-func (o *Response) sameAs(i int, dest graph.Destination) graph.Destination {
+func (r *Response) sameAs(i int, dest graph.Destination) graph.Destination {
 	var refs []*graph.Reference
-	for _, part := range o.parts {
-		if o.index(part.path) == i {
+	for _, part := range r.parts {
+		if r.index(part.path) == i {
 			refs = append(refs, part.ref)
 		}
 	}
@@ -70,7 +70,7 @@ func (o *Response) sameAs(i int, dest graph.Destination) graph.Destination {
 	case 1:
 		return refs[0].Hold()
 	}
-	return o.vat.join(refs)
+	return r.vat.join(refs)
 }
 
 // A join is a reference whose calls stay behind the calls on several others, which are the same

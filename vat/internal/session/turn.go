@@ -91,14 +91,14 @@ func (s *Session) takePart() {
 	}
 }
 
-// enter holds o while its call returns. If the turn fails first, the call fails, too.
-func (o *Response) enter() {
-	o.Hold()
-	o.changing()
+// enter holds r while its call returns. If the turn fails first, the call fails, too.
+func (r *Response) enter() {
+	r.Hold()
+	r.changing()
 }
 
-// changing records that o is about to return, in case the turn fails.
-func (o *Response) changing() { o.vat.turn.responses = append(o.vat.turn.responses, o) }
+// changing records that r is about to return, in case the turn fails.
+func (r *Response) changing() { r.vat.turn.responses = append(r.vat.turn.responses, r) }
 
 // maxAttempts is how often rescue tries to end the sessions, if that panics, too.
 const maxAttempts = 1000
@@ -157,11 +157,7 @@ func (v *Core) forgetChanging() {
 
 // attempt runs f, and reports whether it returned without a panic.
 func attempt(f func()) (ok bool) {
-	defer func() {
-		if !ok {
-			_ = recover()
-		}
-	}()
+	defer func() { _ = recover() }()
 	f()
 	return true
 }

@@ -500,7 +500,7 @@ func (w *world) leftovers() string {
 		all["provisions"] += v.v.provisions.Len()
 		all["awaited answers"] += len(v.v.awaits)
 		all["deadlines"] += len(v.v.deadlines)
-		all["objects"] += v.obj.holds
+		all["objects"] += int(v.obj.holds)
 		if !v.closed {
 			all["objects"]-- // the application's variable
 		}

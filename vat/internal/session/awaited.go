@@ -1,0 +1,190 @@
+package session
+
+import (
+	"github.com/vatwork/vatwork/vat/internal/rpc"
+	"github.com/vatwork/vatwork/vat/internal/session/provision"
+)
+
+// The caller's part of a forwarded call: a Return says that the results are those of another call in this vat, or that a third vat will
+// send them. That vat sends a ThirdPartyAnswer.
+
+// receiveRedirect handles a Return that says where the results are.
+func (s *Session) receiveRedirect(response *Response, msg *rpc.Message) {
+	if msg.Returns == rpc.AwaitFromThirdParty {
+		at := msg.Await.By(s.peer)
+		awaited := s.vat.expected(at)
+		awaited.named, awaited.original = msg.Await.Recipient, response
+		if response.state == responseOpen { // the peer can relay the answer as long as the question is open
+			response.question = s.questions.get(msg.ID)
+			response.question.hold()
+		}
+		s.vat.match(at)
+		return
+	}
+	answer := s.answers.get(msg.OtherQuestion)
+	answer.kind = answersElsewhere // "takeFromOtherQuestion can only used once per question"
+	if response.state != responseOpen {
+		return
+	}
+	response.takeFrom(answer.results, func(p part) {
+		s.switchRoute(p.ref, rpc.Descriptor{Kind: rpc.ReceiverAnswer, ID: msg.OtherQuestion, Path: p.path})
+	})
+}
+
+// An awaitedAnswer is where awaitFromThirdParty and ThirdPartyAnswer meet. Either may come first.
+type awaitedAnswer struct {
+	named    rpc.VatID // the vat that answers, from the Return; empty until the Return has come
+	original *Response // of the question that returned
+	answered *Response // the third party's; held. Nil before its ThirdPartyAnswer
+	question *question // of answered; held. If its session is lost, the answer comes through the introducer
+	deadline int
+}
+
+// expected returns the awaitedAnswer for a forwarded call. The first of its two messages makes it.
+func (v *Core) expected(at rpc.Introduction) *awaitedAnswer {
+	awaited := v.awaits[at]
+	if awaited == nil {
+		awaited = &awaitedAnswer{}
+		awaited.deadline = v.await("Awaited", v.cfg.Limits.Awaited, func() {
+			err := rpc.Disconnect("%s forwarded the call to %s, which has not answered within %v: Limits.Awaited",
+				v.cfg.NameOf(at.Introducer), v.cfg.NameOf(awaited.named), v.cfg.Limits.Awaited).Lost(awaited.named)
+			if awaited.named != "" {
+				v.ended.Add(at, err)
+			}
+			v.giveUpAnswer(at, err)
+		})
+		v.awaits[at] = awaited
+	}
+	return awaited
+}
+
+// receiveThirdPartyAnswer handles a ThirdPartyAnswer: "When a call has sendResultsTo.thirdParty,
+// the callee directly connects to the given third party and sends it a ThirdPartyAnswer in order to
+// adopt the call into its connection." The answer becomes a question here, with an id that the peer
+// has chosen.
+func (s *Session) receiveThirdPartyAnswer(msg *rpc.Message) error {
+	limit := 2 * s.vat.cfg.Limits.Questions
+	switch {
+	case !rpc.IsThirdPartyAnswer(msg.ID) || s.questions.get(msg.ID) != nil:
+		return fault("third-party answer with the id %d, which is not free", msg.ID)
+	case s.questions.len() >= limit:
+		return s.faultLimit("Questions", limit)
+	}
+	q := &question{s: s, id: msg.ID}
+	s.questions.put(msg.ID, q)
+	response := s.vat.NewResponse(nil)
+	q.carry(response)
+	at := msg.Completion.Introduction()
+	if at.Introducer == s.vat.cfg.ID {
+		s.relayAnswer(response, at)
+		return nil
+	}
+	awaited := s.vat.awaits[at]
+	introducer := s.vat.sessions[at.Introducer]
+	switch {
+	case awaited != nil && awaited.answered != nil, s.vat.ended.Reason(at) != nil, // only the first one counts
+		awaited == nil && introducer == s,                             // it would have sent its Return before
+		awaited == nil && (introducer == nil || !introducer.IsOpen()): // its Return cannot come
+		response.Release()
+	case awaited == nil && s.hasTooManyAnswers():
+		s.vat.Exceed("Parked")
+		response.Release()
+	default:
+		awaited = s.vat.expected(at)
+		awaited.answered, awaited.question = response, q
+		q.hold()
+		s.vat.match(at)
+	}
+	return nil
+}
+
+// hasTooManyAnswers reports whether Limits.Parked third-party answers of the peer wait for the
+// Return that names the peer.
+func (s *Session) hasTooManyAnswers() bool {
+	limit, n := s.vat.cfg.Limits.Parked, 0
+	if len(s.vat.awaits) < limit {
+		return false
+	}
+	for _, awaited := range s.vat.awaits {
+		if awaited.named == "" && awaited.question.s == s {
+			n++
+		}
+	}
+	return n >= limit
+}
+
+// match switches the original call to the third party's answer when both have come.
+func (v *Core) match(at rpc.Introduction) {
+	awaited := v.awaits[at]
+	if awaited.answered == nil || awaited.named == "" {
+		return
+	}
+	by := awaited.question.s.peer
+	if by != awaited.named && by != at.Introducer {
+		v.refused("refused answers", by, at.Introducer, errNotForwarded)
+		awaited.dropAnswer() // knowing the nonce is not enough
+		return
+	}
+	response := awaited.original
+	response.enter()
+	defer response.Release()
+	v.forgetAwaited(at)
+	if by != awaited.named { // the named vat may still answer, too, if the introducer has given up on it
+		v.ended.Add(at, errElsewhere)
+	}
+	defer awaited.dropAnswer()
+	if response.state != responseOpen {
+		return
+	}
+	response.releaseQuestion()
+	response.takeFrom(awaited.answered, func(p part) {
+		if !p.ref.IsUsed() {
+			p.ref.SwitchToAnswer(awaited.answered.At(p.path))
+		}
+	})
+}
+
+// loseAwaited gives up the forwarded calls that wait for a message of the peer, whose session has
+// ended. If the peer's answer is incomplete, and the Return that names the peer has not come yet,
+// the answer comes through the introducer instead.
+func (s *Session) loseAwaited() {
+	isLost := func(at rpc.Introduction, awaited *awaitedAnswer) bool {
+		return at.Introducer == s.peer ||
+			awaited.answered != nil && awaited.question.s == s && (awaited.answered.state == responseOpen || len(awaited.answered.caps) > 0)
+	}
+	for _, at := range provision.Keys(s.vat.awaits, isLost) {
+		s.vat.giveUpAnswer(at, s.err)
+	}
+}
+
+// giveUpAnswer gives up on a forwarded call, if it still waits for one of its two messages. The
+// call fails with err.
+func (v *Core) giveUpAnswer(at rpc.Introduction, err error) {
+	awaited := v.awaits[at]
+	if awaited == nil {
+		return
+	}
+	if awaited.original != nil {
+		awaited.original.changing()
+	}
+	v.forgetAwaited(at)
+	if awaited.original != nil {
+		awaited.original.Fail(err)
+		awaited.original.releaseQuestion()
+	}
+	awaited.dropAnswer()
+}
+
+func (v *Core) forgetAwaited(at rpc.Introduction) {
+	awaited := v.awaits[at]
+	delete(v.awaits, at)
+	delete(v.deadlines, awaited.deadline)
+}
+
+func (w *awaitedAnswer) dropAnswer() {
+	if w.answered != nil {
+		w.answered.Release()
+		w.question.release()
+		w.answered, w.question = nil, nil
+	}
+}
