@@ -40,7 +40,7 @@ func (c *Codec) lentFrame(a *arena, m *rpc.Message) []byte {
 	lent := a.memory[:frameRoom+len(data)]
 	x := coder{Codec: c, writes: true, b: lent[:0:frameRoom], lent: lent}
 	frame, err := x.append(m)
-	if err != nil || len(frame) != len(lent) {
+	if err != nil || len(frame) != len(lent) || &frame[0] != &lent[0] { // A frame that outgrows frameRoom moves to other memory.
 		a.Written()
 		return nil
 	}

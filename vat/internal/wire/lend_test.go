@@ -112,6 +112,19 @@ func TestFrameWithoutRoom(t *testing.T) {
 	wantLarge(t, frame, 1, size)
 }
 
+// TestFrameAsLongAsContent sends so many capabilities that the frame without its content is as long as a complete one would be.
+func TestFrameAsLongAsContent(t *testing.T) {
+	caps := make([]rpc.Descriptor, 600)
+	bare := must(codecOf('a').Append(nil, &rpc.Message{Kind: rpc.Call, Payload: rpc.Payload{Caps: caps}}))
+	size := len(bare) - frameRoom - 2*word // The content also has a root and a struct.
+	m, content := newLarge(1, size)
+	defer content.Release()
+	m.Payload.Caps = caps
+	frame, _, err := codecOf('a').Frame(m, newBuffer)
+	check(err)
+	wantLarge(t, frame, 1, size)
+}
+
 // TestContentGrows writes more bytes than it has announced to NewContentFor.
 func TestContentGrows(t *testing.T) {
 	for _, announced := range []int{0, 100, 5000} {
