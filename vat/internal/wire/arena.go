@@ -111,10 +111,10 @@ func SetData(s capnp.Struct, i uint16, v []byte) error {
 	clear(more[copy(more, v):])
 	// go-capnp makes a Ptr for existing bytes only by reading a pointer to them. The root pointer lends its place for that.
 	data := a.Segment(0).Data()
-	root := le.Uint64(data)
-	le.PutUint64(data, moved(listPointer|byteList<<32|uint64(len(v))<<35, (len(data)-len(more))/word-1))
+	root := pointerAt(data, 0)
+	listOf(byteList, len(v)).moved((len(data)-len(more))/word-1).writeAt(data, 0)
 	list, err := a.msg.Root()
-	le.PutUint64(data, root)
+	root.writeAt(data, 0)
 	if err != nil {
 		return err
 	}

@@ -1,7 +1,6 @@
 package wire
 
 import (
-	"errors"
 	"fmt"
 	"time"
 
@@ -63,10 +62,10 @@ func (c *Codec) Peek(frame *capnp.Message, m *rpc.Message) error {
 
 func (x *coder) read(frame *capnp.Message, m *rpc.Message) error {
 	*m = rpc.Message{}
-	x.isCut = transport.IsCut(frame)
+	x.isCut, x.ofLevelOne = transport.IsCut(frame), x.LevelOne
 	var root object
 	err := try(func() {
-		root = x.child(object{pointer: 1 << 48, seg: frame.Arena.Segment(0)}, 0, 1, 1)
+		root = x.child(object{pointer: onePointer, seg: frame.Arena.Segment(0)}, 0, 1, 1)
 		x.message(root, m)
 		if !x.peeks && !x.isCut {
 			x.takeContent(frame, m)
@@ -77,10 +76,7 @@ func (x *coder) read(frame *capnp.Message, m *rpc.Message) error {
 	}
 	var number uint16
 	x.uint16(root, 0, &number)
-	e := &rpc.Fault{}
-	errors.As(err, &e)
-	e.Reason = fmt.Sprintf("%v: %v", rpccp.Message_Which(number), err)
-	return e
+	return &rpc.Fault{Reason: fmt.Sprintf("%v: %v", rpccp.Message_Which(number), err)}
 }
 
 // Append appends the frame of m to b. It reads the content, and changes nothing of m. An error is a
@@ -109,11 +105,12 @@ func (x *coder) append(m *rpc.Message) ([]byte, error) {
 	return x.b, nil
 }
 
-// A failure is a panic of check. Nearly every field of a message can have an error, and all errors
-// have the same effect.
-type failure struct{ error }
+// NumberOf returns which member of the union Message is set in a frame that a Codec has written.
+func NumberOf(frame []byte) rpccp.Message_Which {
+	return rpccp.Message_Which(le.Uint16(frame[2*word:])) // behind the header and the root
+}
 
-// try calls f. If check ends f, try returns the error.
+// try calls f. If refuse ends f, try returns the error.
 func try(f func()) (err error) {
 	isDone := false
 	defer func() {
@@ -121,28 +118,17 @@ func try(f func()) (err error) {
 			return // recover is slow
 		}
 		r := recover()
-		x, ok := r.(failure)
+		fault, ok := r.(*rpc.Fault)
 		if !ok {
 			panic(r)
 		}
-		err = x.error
+		err = fault
 	}()
 	f()
 	isDone = true
 	return nil
 }
 
-// check ends the function that try has called if err is not nil.
-func check(err error) {
-	if err != nil {
-		panic(failure{err})
-	}
-}
-
-func must[T any](v T, err error) T {
-	check(err)
-	return v
-}
-
-// refuse ends the decoding or encoding of a message.
-func refuse(format string, args ...any) { check(&rpc.Fault{Reason: fmt.Sprintf(format, args...)}) }
+// refuse ends the decoding or encoding of a message, in try. It panics, because nearly every field can have an error, and all errors have
+// the same effect.
+func refuse(format string, args ...any) { panic(&rpc.Fault{Reason: fmt.Sprintf(format, args...)}) }

@@ -9,18 +9,22 @@ import "bytes"
 // the schema compiler lists them (capnp compile -ocapnp).
 type coder struct {
 	*Codec
-	writes bool
-	peeks  bool   // the content stays where it is
-	isCut  bool   // the payload is not there: see transport.IsCut
-	b      []byte // the frames so far, if the coder writes
-	lent   []byte // the memory of the content. b begins there, too: see Codec.Frame
-
+	writes    bool
 	payloadOf object // the Payload of the message
+
+	// Of a coder that reads:
+	peeks      bool // the content stays where it is
+	isCut      bool // the payload is not there: see transport.IsCut
+	ofLevelOne bool // Codec.LevelOne
+
+	// Of a coder that writes:
+	b         []byte // the frames so far
+	lent      []byte // the memory of the content. b begins there, too: see Codec.Frame
 	contentAt int    // where b has the pointer to the content
 }
 
 // add appends an object of size bytes. Its pointer is p, without the offset.
-func (x *coder) add(p uint64, size int) object {
+func (x *coder) add(p pointer, size int) object {
 	at := len(x.b)
 	if size <= len(zeros) {
 		x.b = append(x.b, zeros[:size]...)
@@ -31,12 +35,10 @@ func (x *coder) add(p uint64, size int) object {
 }
 
 // point makes the pointer at b[at:] lead to o.
-func (x *coder) point(at int, o object) {
-	le.PutUint64(x.b[at:], moved(o.pointer, (o.at-at-word)/word))
-}
+func (x *coder) point(at int, o object) { o.moved((o.at-at-word)/word).writeAt(x.b, at) }
 
 // field returns what pointer i of o leads to.
-func (x *coder) field(o object, i uint16) object {
+func (x *coder) field(o object, i int) object {
 	to, ok := o.field(i)
 	if !ok {
 		refuse("unreadable pointer")
@@ -46,9 +48,9 @@ func (x *coder) field(o object, i uint16) object {
 
 // child returns the struct that pointer i of o leads to. A coder that writes makes one, with the
 // given numbers of data words and pointers.
-func (x *coder) child(o object, i uint16, data, pointers int) object {
+func (x *coder) child(o object, i, data, pointers int) object {
 	if x.writes {
-		to := x.add(uint64(data)<<32|uint64(pointers)<<48, (data+pointers)*word)
+		to := x.add(structOf(data, pointers), (data+pointers)*word)
 		x.point(o.fieldAt(i), to)
 		return to
 	}
@@ -67,7 +69,7 @@ func (x *coder) data(o object, at int) []byte {
 	switch {
 	case x.writes:
 		return x.b[o.at+at:]
-	case at/word >= int(uint16(o.pointer>>32)):
+	case at/word >= o.dataWords():
 		return zeros
 	}
 	return o.seg.Data()[o.at+at:]
@@ -126,7 +128,9 @@ func (x *coder) either(o object, at int, v *bool, name string) {
 		n = 1
 	}
 	union(x, o, at, &n, 1, name)
-	*v = n == 1
+	if !x.writes {
+		*v = n == 1
+	}
 }
 
 // A layout has the words of data and the pointers in the structs of a list. It is zero for a list of
@@ -135,7 +139,7 @@ type layout struct{ data, pointers int }
 
 // list returns the first of *n structs in the list that pointer i of o leads to. A coder that
 // writes makes the list. A coder that reads refuses a list that is longer than most.
-func (x *coder) list(o object, i uint16, n *int, of layout, most int, name string) object {
+func (x *coder) list(o object, i int, n *int, of layout, most int, name string) object {
 	if x.writes {
 		if *n == 0 {
 			return object{}
@@ -151,14 +155,27 @@ func (x *coder) list(o object, i uint16, n *int, of layout, most int, name strin
 	return first
 }
 
+// each reads or writes all, as list does. It calls element for each of its structs.
+func each[T any](x *coder, o object, i int, all *[]T, of layout, most int, name string, element func(object, *T)) {
+	n := len(*all)
+	next := x.list(o, i, &n, of, most, name)
+	if !x.writes && n > 0 {
+		*all = make([]T, n)
+	}
+	for i := range *all {
+		element(next, &(*all)[i])
+		next.at += next.size
+	}
+}
+
 // structs returns the first of the n structs in the list that pointer i of o leads to.
-func (x *coder) structs(o object, i uint16) (first object, n int) {
+func (x *coder) structs(o object, i int) (first object, n int) {
 	l := x.field(o, i)
-	if l.pointer&3 != listPointer {
+	if l.kind() != listPointer {
 		return object{}, 0
 	}
 	first, n, ok := l.structs()
-	if !ok || l.pointer>>32&7 < pointerList && l.pointer>>35 > 0 {
+	if !ok || l.code() < pointerList && l.length() > 0 {
 		refuse("unreadable list")
 	}
 	return first, n
@@ -166,7 +183,7 @@ func (x *coder) structs(o object, i uint16) (first object, n int) {
 
 // has reports whether the list that pointer i of o leads to has structs. A coder that writes has not
 // made the list yet, and n is its length.
-func (x *coder) has(o object, i uint16, n int) bool {
+func (x *coder) has(o object, i, n int) bool {
 	if !x.writes {
 		_, n = x.structs(o, i)
 	}
@@ -177,18 +194,18 @@ func (x *coder) has(o object, i uint16, n int) bool {
 func (x *coder) newList(n int, of layout) (list, first object) {
 	words := of.data + of.pointers
 	if words == 0 {
-		l := x.add(listPointer|pointerList<<32|uint64(n)<<35, n*word)
-		return l, object{pointer: 1 << 48, at: l.at, size: word}
+		l := x.add(listOf(pointerList, n), n*word)
+		return l, object{pointer: onePointer, at: l.at, size: word}
 	}
-	l := x.add(listPointer|compositeList<<32|uint64(n*words)<<35, (n*words+1)*word)
-	p := uint64(of.data)<<32 | uint64(of.pointers)<<48
-	le.PutUint64(x.b[l.at:], uint64(n)<<2|p) // the tag
+	l := x.add(listOf(compositeList, n*words), (n*words+1)*word)
+	p := structOf(of.data, of.pointers)
+	p.moved(n).writeAt(x.b, l.at) // The tag has the count in place of an offset.
 	return l, object{pointer: p, at: l.at + word, size: words * word}
 }
 
 // numbers reads or writes a list of numbers. v has their bytes, and code is the size of one, as in
 // a list pointer.
-func (x *coder) numbers(o object, i uint16, v *string, code uint64) {
+func (x *coder) numbers(o object, i int, v *string, code int) {
 	if x.writes {
 		x.addNumbers(o, i, *v, len(*v), code)
 	} else {
@@ -198,24 +215,23 @@ func (x *coder) numbers(o object, i uint16, v *string, code uint64) {
 
 // addNumbers appends a list with the bytes of v, and with zeros up to size, and makes pointer i of
 // o lead to it.
-func (x *coder) addNumbers(o object, i uint16, v string, size int, code uint64) {
-	n := size >> (code - byteList)
-	l := x.add(listPointer|code<<32|uint64(n)<<35, (size+word-1)/word*word)
+func (x *coder) addNumbers(o object, i int, v string, size, code int) {
+	l := x.add(listOf(code, size>>(code-byteList)), (size+word-1)/word*word)
 	copy(x.b[l.at:], v)
 	x.point(o.fieldAt(i), l)
 }
 
 // bytes returns the bytes of a list of numbers, as they lie in the message.
-func (x *coder) bytes(o object, i uint16, code uint64) []byte {
+func (x *coder) bytes(o object, i, code int) []byte {
 	l := x.field(o, i)
-	if l.pointer&3 != listPointer || l.pointer>>32&7 != code {
+	if l.kind() != listPointer || l.code() != code {
 		return nil
 	}
-	return l.seg.Data()[l.at:][:int(l.pointer>>35)<<(code-byteList)]
+	return l.seg.Data()[l.at:][:l.length()<<(code-byteList)]
 }
 
 // text reads or writes a Text, which ends with a zero byte. An empty one is null.
-func (x *coder) text(o object, i uint16, v *string) {
+func (x *coder) text(o object, i int, v *string) {
 	switch {
 	case !x.writes:
 		text, ok := bytes.CutSuffix(x.bytes(o, i, byteList), zeros[:1])
@@ -227,9 +243,10 @@ func (x *coder) text(o object, i uint16, v *string) {
 	}
 }
 
-// room allocates n elements if the coder reads.
-func room[T any](x *coder, all *[]T, n int) {
-	if !x.writes && n > 0 {
-		*all = make([]T, n)
+// made returns *v. A coder that reads allocates it first.
+func made[T any](x *coder, v **T) *T {
+	if !x.writes {
+		*v = new(T)
 	}
+	return *v
 }

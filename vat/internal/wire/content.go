@@ -40,11 +40,11 @@ func NewContentFor(size capnp.ObjectSize, bytes int) (*Content, capnp.Struct, er
 		return nil, s, err
 	}
 	// The struct is the first object, so its pointer has the offset 0. This is faster than SetRoot.
-	root := uint64(size.PointerCount)<<48 | uint64(size.DataSize+word-1)/word<<32
+	root := structOf(int(size.DataSize+word-1)/word, int(size.PointerCount))
 	if root == 0 {
 		root = emptyStruct
 	}
-	le.PutUint64(seg.Data(), root)
+	root.writeAt(seg.Data(), 0)
 	return (*Content)(&a.msg), s, nil
 }
 
@@ -67,12 +67,12 @@ func (c *Content) CapAt(path rpc.Path) int {
 		if !o.isStruct() {
 			return rpc.NotACap
 		}
-		if o, ok = o.field(path.Field(i)); !ok {
+		if o, ok = o.field(int(path.Field(i))); !ok {
 			return rpc.NotACap
 		}
 	}
 	switch {
-	case !ok, o.pointer != 0 && o.pointer&3 != capPointer:
+	case !ok, o.pointer != 0 && o.kind() != capPointer:
 		return rpc.NotACap
 	case o.pointer == 0:
 		return rpc.NullCap
@@ -103,12 +103,12 @@ func (x *coder) takeContent(frame *capnp.Message, m *rpc.Message) {
 		}
 		// The content becomes the root of the message.
 		at := x.payloadOf.fieldAt(0)
-		p := le.Uint64(x.payloadOf.seg.Data()[at:])
-		if p&3 != farPointer {
+		p := pointerAt(x.payloadOf.seg.Data(), at)
+		if p.kind() != farPointer {
 			// The pointer stays where it is, and serves as the landing pad of a far pointer.
-			p = uint64(x.payloadOf.seg.ID())<<32 | uint64(at/word)<<3 | farPointer
+			p = pointer(x.payloadOf.seg.ID())<<32 | pointer(at/word)<<3 | farPointer
 		}
-		le.PutUint64(c.Arena.Segment(0).Data(), p)
+		p.writeAt(c.Arena.Segment(0).Data(), 0)
 		c.allowRereads()
 	default:
 		return
@@ -116,46 +116,44 @@ func (x *coder) takeContent(frame *capnp.Message, m *rpc.Message) {
 	m.Payload.Content, m.Payload.Size = c, c.Size()
 }
 
-var errForeignContent = errors.New("content that was not made by this package")
-
 // appendContent appends the content of m to the frame, and sets the pointer at contentAt.
 func (x *coder) appendContent(m *rpc.Message) error {
 	if m.Kind == rpc.Unimplemented {
 		m = m.Original
 	}
+	var p pointer
 	switch c := m.Payload.Content.(type) {
 	case nil:
+		return nil
 	case rpc.Sole:
-		le.PutUint64(x.b[x.contentAt:], capPointer)
+		p = capPointer
 	case *Content:
-		seg := c.Arena.Segment(0)
-		switch {
-		case x.lent != nil:
-			x.completeLent()
-			return nil
-		case arenaOf(c) != nil:
-			x.appendWhole(seg.Data())
-			return nil
+		if seg := c.Arena.Segment(0); arenaOf(c) != nil {
+			p = x.appendWhole(seg.Data())
+		} else {
+			root, _ := follow(seg, 0)
+			copied := copier{x.b, c.Size()}
+			p = copied.copy(root, x.contentAt, maxDepth)
+			x.b = copied.b
 		}
-		o, _ := follow(seg, 0)
-		copied := copier{x.b, c.Size()}
-		copied.copyAt(x.contentAt, o, maxDepth)
-		x.b = copied.b
 	default:
-		return errForeignContent
+		return errors.New("content that was not made by this package")
 	}
+	p.writeAt(x.b, x.contentAt)
 	return nil
 }
 
-// appendWhole appends the segment of a message made here. Its root pointer becomes the pointer to
-// the content.
-func (x *coder) appendWhole(data []byte) {
-	p, at := le.Uint64(data), x.contentAt
-	if p&3 == capPointer || uint32(p) == emptyStruct || p == 0 {
-		le.PutUint64(x.b[at:], p)
-		return
+// appendWhole appends the segment of a message made here, and returns its root pointer for the place contentAt.
+func (x *coder) appendWhole(segment []byte) pointer {
+	root, start := pointerAt(segment, 0), len(x.b)
+	switch {
+	case !root.hasBody():
+		return root
+	case x.lent == nil:
+		x.b = append(x.b, segment[word:]...)
+	case start <= frameRoom: // The segment is behind the frame already. If the frame is longer, lentFrame gives up.
+		clear(x.lent[start:frameRoom]) // The peer must not see what was there before.
+		x.b, start = x.lent, frameRoom+word
 	}
-	// All objects move alike, so only the offset of this pointer changes.
-	le.PutUint64(x.b[at:], moved(p, (len(x.b)-at-word)/word))
-	x.b = append(x.b, data[word:]...)
+	return root.moved((start - x.contentAt - word) / word) // All objects move alike, so no other pointer changes.
 }

@@ -17,14 +17,14 @@
 //
 // # Where things are
 //
-// codec.go has the [Codec]. message.go, handoff.go and caller.go describe the messages, and each description both reads and writes: see
+// codec.go has the [Codec]. message.go and handoff.go describe the messages, and each description both reads and writes: see
 // coder. Objects are read in place: see pointer.go. Nearly all messages of a busy session have numbers and content only, so plain.go writes
 // them into a copy of a prepared frame.
 //
 // Parameters and results are built once, in memory that is used again: see content.go and arena.go. They are a message of their own, and all
 // pointers in it are relative, so Append copies its bytes behind the rest of the frame and sets one pointer. Frame does not even copy large
 // content: see lend.go. Content of a peer is passed on object by object, because its frame also has ids, nonces and addresses that are not
-// for other vats.
+// for other vats: see walk.go.
 //
 // Until content is released, any number of goroutines may read it, and Append may read it at the same time.
 //

@@ -30,48 +30,35 @@ func (x *coder) embargo(o object, m *rpc.Message, least int) {
 }
 
 // await reads or writes the ToAwait that pointer i of o leads to.
-func (x *coder) await(o object, i uint16, m *rpc.Message) {
-	if !x.writes {
-		m.Await = &rpc.Await{}
-	}
-	to, a := x.child(o, i, 0, 4), m.Await
+func (x *coder) await(o object, i int, m *rpc.Message) {
+	a, to := made(x, &m.Await), x.child(o, i, 0, 4)
 	x.vatID(to, 0, &a.Recipient, "recipient")
 	if !x.has(to, 2, len(a.Kept)) || m.Kind != rpc.Call {
 		x.nonce(to, 1, &a.Nonce)
 	}
 	if m.Kind == rpc.Call {
 		x.addresses(to, 3, &a.Addresses)
-		x.kept(to, &a.Kept)
+		each(x, to, 2, &a.Kept, layout{0, 2}, maxKept, "kept results", x.kept)
 	}
 }
 
-func (x *coder) kept(o object, all *[]rpc.KeptResult) {
-	n := len(*all)
-	k := x.list(o, 2, &n, layout{0, 2}, maxKept, "kept results")
-	room(x, all, n)
-	for i := range *all {
-		result := &(*all)[i]
-		x.numbers(k, 0, (*string)(&result.Path), uint16List)
-		if n := result.Path.Len(); n > maxFields {
-			refuse("path with %d fields, at most %d are allowed", n, maxFields)
-		}
-		x.nonce(k, 1, &result.Nonce)
-		k.at += k.size
+func (x *coder) kept(o object, result *rpc.KeptResult) {
+	x.numbers(o, 0, (*string)(&result.Path), uint16List)
+	if n := result.Path.Len(); n > maxFields {
+		refuse("path with %d fields, at most %d are allowed", n, maxFields)
 	}
+	x.nonce(o, 1, &result.Nonce)
 }
 
 // thirdPartyHosted reads or writes a contact. It reads the vine, which leads to the same capability,
 // in place of a contact that cannot be used.
 func (x *coder) thirdPartyHosted(o object, d *rpc.Descriptor) {
 	x.uint32(o, 0, &d.ID)
-	if x.LevelOne && !x.writes {
+	if x.ofLevelOne {
 		d.Kind = rpc.SenderHosted
 		return
 	}
-	if !x.writes {
-		d.Contact = &rpc.Contact{}
-	}
-	to, c := x.child(o, 0, 1, 6), x.signed(d.Contact)
+	c, to := x.signed(made(x, &d.Contact)), x.child(o, 0, 1, 6)
 	x.vatID(to, 0, &c.Host, "host")
 	x.addresses(to, 1, &c.Addresses)
 	x.nonce(to, 2, &c.Nonce)
@@ -89,10 +76,7 @@ func (x *coder) thirdPartyHosted(o object, d *rpc.Descriptor) {
 
 // completion reads or writes the ToComplete that the first pointer of o leads to.
 func (x *coder) completion(o object, m *rpc.Message) {
-	if !x.writes {
-		m.Completion = &rpc.Completion{}
-	}
-	to, c := x.child(o, 0, 0, 4), m.Completion
+	c, to := made(x, &m.Completion), x.child(o, 0, 0, 4)
 	x.vatID(to, 0, &c.Introducer, "introducer")
 	x.nonce(to, 1, &c.Nonce)
 	if x.has(to, 3, len(c.Forwards)) {
@@ -104,52 +88,46 @@ func (x *coder) completion(o object, m *rpc.Message) {
 	}
 }
 
-func (x *coder) forwards(o object, i uint16, all *[]rpc.Forward) {
-	n := len(*all)
-	f := x.list(o, i, &n, layout{0, 2}, transport.MaxForwards, "forwards")
-	room(x, all, n)
-	for i := range *all {
-		forward := &(*all)[i]
-		x.vatID(f, 0, &forward.To, "forward")
-		x.numbers(f, 1, &forward.Signature, byteList)
+func (x *coder) forwards(o object, i int, all *[]rpc.Forward) {
+	each(x, o, i, all, layout{0, 2}, transport.MaxForwards, "forwards", func(o object, forward *rpc.Forward) {
+		x.vatID(o, 0, &forward.To, "forward")
+		x.numbers(o, 1, &forward.Signature, byteList)
 		if n := len(forward.Signature); n != 0 && n != ed25519.SignatureSize {
 			refuse("forward with a signature of %d bytes", n)
 		}
-		f.at += f.size
-	}
+	})
 }
 
-// vatID reads or writes the VatId that pointer i of o leads to.
-func (x *coder) vatID(o object, i uint16, id *rpc.VatID, name string) {
+// vatID reads or writes the VatId that pointer i of o leads to: the name of a plain vat, or a key.
+func (x *coder) vatID(o object, i int, id *rpc.VatID, role string) {
 	const plain = "plain:"
-	to, next := x.child(o, i, 1, 1), *id
-	value, isPlain := strings.CutPrefix(string(*id), plain)
-	x.either(to, 0, &isPlain, name)
+	to := x.child(o, i, 1, 1)
+	name, isPlain := strings.CutPrefix(string(*id), plain)
+	x.either(to, 0, &isPlain, role)
 	if isPlain {
-		if x.text(to, 0, &value); !x.writes {
-			next = rpc.VatID(plain + value)
+		if x.text(to, 0, &name); !x.writes {
+			*id = rpc.VatID(plain + name)
 		}
-		if _, err := transport.ParseVatID(string(next)); err != nil {
-			refuse("%s: %v", name, err)
+		if _, err := transport.ParseVatID(string(*id)); err != nil {
+			refuse("%s: %v", role, err)
 		}
-	} else {
-		key, _ := transport.VatID(*id).PublicKey()
-		if !x.writes {
-			key = x.bytes(to, 0, byteList)
-		}
-		if len(key) != ed25519.PublicKeySize {
-			refuse("%s: a key of %d bytes, want %d", name, len(key), ed25519.PublicKeySize)
-		}
-		if x.writes {
-			x.addNumbers(to, 0, string(key), len(key), byteList)
-		} else {
-			next = rpc.VatID(transport.KeyVatID(key))
-		}
+		return
 	}
-	*id = next
+	key, _ := transport.VatID(*id).PublicKey()
+	if !x.writes {
+		key = x.bytes(to, 0, byteList)
+	}
+	switch {
+	case len(key) != ed25519.PublicKeySize:
+		refuse("%s: a key of %d bytes, want %d", role, len(key), ed25519.PublicKeySize)
+	case x.writes:
+		x.addNumbers(to, 0, string(key), len(key), byteList)
+	default:
+		*id = rpc.VatID(transport.KeyVatID(key))
+	}
 }
 
-func (x *coder) nonce(o object, i uint16, n *rpc.Nonce) {
+func (x *coder) nonce(o object, i int, n *rpc.Nonce) {
 	if x.writes {
 		x.addNumbers(o, i, string(n[:]), len(n), byteList)
 		return
@@ -163,34 +141,30 @@ func (x *coder) nonce(o object, i uint16, n *rpc.Nonce) {
 	}
 }
 
-func (x *coder) addresses(o object, i uint16, all *[]string) {
-	n := len(*all)
-	a := x.list(o, i, &n, layout{}, maxAddresses, "addresses")
-	room(x, all, n)
-	for i := range *all {
-		x.text(a, 0, &(*all)[i])
-		if n := len((*all)[i]); n > maxAddressBytes {
+func (x *coder) addresses(o object, i int, all *[]string) {
+	each(x, o, i, all, layout{}, maxAddresses, "addresses", func(o object, address *string) {
+		x.text(o, 0, address)
+		if n := len(*address); n > maxAddressBytes {
 			refuse("address of %d bytes, at most %d are allowed", n, maxAddressBytes)
 		}
-		a.at += a.size
-	}
+	})
 }
 
 // introduced returns the introduction that the signatures of forwards cover.
-func introduced(host rpc.VatID, x *rpc.Completion) transport.Introduced {
+func introduced(host rpc.VatID, c *rpc.Completion) transport.Introduced {
 	in := transport.Introduced{
-		Host: transport.VatID(host), Introducer: transport.VatID(x.Introducer), Nonce: x.Nonce,
-		Recipient: transport.VatID(x.Recipient), Forwards: make([]transport.Hop, len(x.Forwards)),
+		Host: transport.VatID(host), Introducer: transport.VatID(c.Introducer), Nonce: c.Nonce,
+		Recipient: transport.VatID(c.Recipient), Forwards: make([]transport.Hop, len(c.Forwards)),
 	}
-	for i, f := range x.Forwards {
+	for i, f := range c.Forwards {
 		in.Forwards[i] = transport.Hop{To: transport.VatID(f.To), Signature: []byte(f.Signature)}
 	}
 	return in
 }
 
-// isForged reports whether a signature in x, for a capability of host, is wrong.
-func isForged(host rpc.VatID, x *rpc.Completion) bool {
-	return len(x.Forwards) > 0 && introduced(host, x).Verify() != nil
+// isForged reports whether a signature in c, for a capability of host, is wrong.
+func isForged(host rpc.VatID, c *rpc.Completion) bool {
+	return len(c.Forwards) > 0 && introduced(host, c).Verify() != nil
 }
 
 // signed returns c with all signatures. If the last forward has none yet, this vat forwards the
@@ -202,7 +176,10 @@ func (x *coder) signed(c *rpc.Contact) *rpc.Contact {
 	}
 	before := c.Completion
 	before.Forwards = before.Forwards[:last]
-	in := must(introduced(c.Host, &before).Forward(transport.VatID(c.Forwards[last].To), x.Sign))
+	in, err := introduced(c.Host, &before).Forward(transport.VatID(c.Forwards[last].To), x.Sign)
+	if err != nil {
+		refuse("%v", err)
+	}
 	next := *c
 	next.Forwards = slices.Clone(c.Forwards)
 	next.Forwards[last].Signature = string(in.Forwards[last].Signature)

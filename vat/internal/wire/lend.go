@@ -46,14 +46,3 @@ func (c *Codec) lentFrame(a *arena, m *rpc.Message) []byte {
 	}
 	return frame
 }
-
-// completeLent makes the frame in x.lent lead to the content behind it, if the frame ends before the content.
-func (x *coder) completeLent() {
-	p, at := le.Uint64(x.lent[frameRoom:]), x.contentAt
-	if len(x.b) > frameRoom || p&3 == capPointer || uint32(p) == emptyStruct || p == 0 {
-		return
-	}
-	clear(x.lent[len(x.b):frameRoom]) // The peer must not see what was there before.
-	le.PutUint64(x.b[at:], moved(p, (frameRoom-at)/word))
-	x.b = x.lent
-}

@@ -2,6 +2,7 @@ package wire
 
 import (
 	"strings"
+	"time"
 
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 )
@@ -36,7 +37,7 @@ var kinds = func() (kinds [15]rpc.Kind) {
 // frame writes a frame, without the content.
 func (x *coder) frame(m *rpc.Message) {
 	x.add(0, word) // the header
-	root := x.add(1<<48, word)
+	root := x.add(onePointer, word)
 	x.message(x.child(root, 0, 1, 1), m)
 }
 
@@ -44,7 +45,7 @@ func (x *coder) frame(m *rpc.Message) {
 func (x *coder) message(o object, m *rpc.Message) {
 	number := uint16(forms[m.Kind].number)
 	x.uint16(o, 0, &number)
-	if !x.writes && int(number) < len(kinds) && !(x.LevelOne && kinds[number] >= rpc.Provide) {
+	if !x.writes && int(number) < len(kinds) && !(x.ofLevelOne && kinds[number] >= rpc.Provide) {
 		m.Kind = kinds[number]
 	}
 	f := &forms[m.Kind]
@@ -56,7 +57,7 @@ func (x *coder) message(o object, m *rpc.Message) {
 	case rpc.Unimplemented:
 		x.unimplemented(o, m)
 	case rpc.Abort:
-		x.exception(x.child(o, 0, f.data, f.pointers), &m.Exception)
+		x.exception(o, m)
 	case rpc.Disembargo:
 		x.disembargo(x.child(o, 0, f.data, f.pointers), m)
 	default:
@@ -79,7 +80,7 @@ func (x *coder) body(o object, m *rpc.Message) {
 		isBroken := m.Exception != nil
 		x.either(o, 4, &isBroken, "promise")
 		if isBroken {
-			x.exception(x.child(o, 0, 1, 3), &m.Exception)
+			x.exception(o, m)
 		} else {
 			x.descriptor(x.child(o, 0, 1, 1), &m.Cap)
 		}
@@ -123,7 +124,7 @@ func (x *coder) call(o object, m *rpc.Message) {
 	union(x, o, 6, &m.ResultsTo, rpc.ThirdParty, "sendResultsTo")
 	x.uint64(o, 8, &m.Method.Interface)
 	x.bool(o, 128, &m.AllowThirdPartyTailCall, false)
-	if m.ResultsTo == rpc.ThirdParty && x.LevelOne && !x.writes {
+	if m.ResultsTo == rpc.ThirdParty && x.ofLevelOne {
 		*m = rpc.Message{} // Unknown
 		return
 	}
@@ -139,6 +140,39 @@ func (x *coder) call(o object, m *rpc.Message) {
 	x.caller(m)
 }
 
+// caller reads or writes the CallContext of a Call. The Payload has an additional pointer for it, after
+// those of rpc.capnp.
+func (x *coder) caller(m *rpc.Message) {
+	const at = 2
+	if !x.writes && !x.LevelOne && x.field(x.payloadOf, at).pointer != 0 {
+		m.Caller = &rpc.CallContext{}
+	}
+	c := m.Caller
+	if c == nil {
+		return
+	}
+	o, timeout := x.child(x.payloadOf, at, 2, 1), uint64(0)
+	if !c.Deadline.IsZero() {
+		timeout = uint64(max(c.Deadline.Sub(x.now()), 1))
+	}
+	x.uint64(o, 0, &timeout)
+	if d := time.Duration(timeout); !x.writes && d > 0 { // otherwise there is no deadline, or it never passes
+		c.Deadline = x.now().Add(d)
+	}
+	x.uint32(o, 8, &c.Stream)
+	x.bool(o, 96, &c.IsStreaming, false)
+	size := 0
+	each(x, o, 0, &c.Metadata, layout{}, 2*rpc.MaxMetadataPairs, "texts of metadata", func(o object, text *string) {
+		x.text(o, 0, text)
+		if size += len(*text); size > rpc.MaxMetadataBytes {
+			refuse("metadata of more than %d bytes", rpc.MaxMetadataBytes)
+		}
+	})
+	if len(c.Metadata)%2 != 0 {
+		refuse("metadata has a key without a value")
+	}
+}
+
 func (x *coder) ret(o object, m *rpc.Message) {
 	x.bool(o, 32, &m.ReleaseParamCaps, true)
 	x.bool(o, 33, &m.NoFinishNeeded, false)
@@ -147,11 +181,11 @@ func (x *coder) ret(o object, m *rpc.Message) {
 	case rpc.Results:
 		x.payload(o, 0, &m.Payload, 2)
 	case rpc.Failure:
-		x.exception(x.child(o, 0, 1, 3), &m.Exception)
+		x.exception(o, m)
 	case rpc.TakeFromOtherQuestion:
 		x.uint32(o, 8, &m.OtherQuestion)
 	case rpc.AwaitFromThirdParty:
-		if x.LevelOne && !x.writes {
+		if x.ofLevelOne {
 			refuse("awaitFromThirdParty, which was not allowed")
 		}
 		x.await(o, 0, m)
@@ -169,13 +203,10 @@ func (x *coder) disembargo(o object, m *rpc.Message) {
 }
 
 // target reads or writes the MessageTarget that pointer i of o leads to.
-func (x *coder) target(o object, i uint16, t *rpc.Target) {
-	to, onAnswer := x.child(o, i, 1, 1), t.OnAnswer
-	x.either(to, 4, &onAnswer, "target")
-	if !x.writes {
-		t.OnAnswer = onAnswer
-	}
-	if onAnswer {
+func (x *coder) target(o object, i int, t *rpc.Target) {
+	to := x.child(o, i, 1, 1)
+	x.either(to, 4, &t.OnAnswer, "target")
+	if t.OnAnswer {
 		x.answer(to, &t.ID, &t.Path)
 	} else {
 		x.uint32(to, 0, &t.ID)
@@ -213,8 +244,9 @@ func (x *coder) answer(o object, id *uint32, path *rpc.Path) {
 
 // payload reads or writes a Payload, whose struct has the given number of pointers. A coder that writes
 // puts the Payload behind its capability table, so that it can append the content.
-func (x *coder) payload(o object, i uint16, p *rpc.Payload, pointers int) {
-	if p.IsCut = x.isCut; p.IsCut {
+func (x *coder) payload(o object, i int, p *rpc.Payload, pointers int) {
+	if x.isCut {
+		p.IsCut = true
 		return
 	}
 	n, size := len(p.Caps), layout{1, 1}
@@ -223,9 +255,10 @@ func (x *coder) payload(o object, i uint16, p *rpc.Payload, pointers int) {
 		to = x.child(o, i, 0, pointers)
 		d = x.list(to, 1, &n, size, 1<<30, "")
 		if n > x.Capabilities {
-			p.TooMany, n = n, 0
+			p.TooMany = n
+		} else if n > 0 {
+			p.Caps = make([]rpc.Descriptor, n)
 		}
-		room(x, &p.Caps, n)
 	} else if n > 0 {
 		table, d = x.newList(n, size)
 	}
@@ -264,22 +297,20 @@ func (x *coder) descriptor(o object, d *rpc.Descriptor) {
 	}
 }
 
-func (x *coder) exception(o object, e **rpc.Exception) {
-	var v rpc.Exception
-	if x.writes {
-		v = **e
-	}
-	kind, reason, trace := uint16(v.Type), cut(v.Reason), cut(v.Trace)
-	x.uint16(o, 4, &kind)
-	x.text(o, 0, &reason)
-	x.text(o, 1, &trace)
+// exception reads or writes the Exception that the first pointer of o leads to.
+func (x *coder) exception(o object, m *rpc.Message) {
+	to, e := x.child(o, 0, 1, 3), made(x, &m.Exception)
+	kind, reason, trace := uint16(e.Type), cut(e.Reason), cut(e.Trace)
+	x.uint16(to, 4, &kind)
+	x.text(to, 0, &reason)
+	x.text(to, 1, &trace)
 	if !x.writes {
-		*e = &rpc.Exception{Reason: cut(reason), Trace: cut(trace)}
+		e.Reason, e.Trace = cut(reason), cut(trace)
 		if kind <= uint16(rpc.NotImplemented) {
-			(*e).Type = rpc.ExceptionType(kind)
+			e.Type = rpc.ExceptionType(kind)
 		}
 	}
-	x.details(o, &(*e).Details)
+	x.details(to, &e.Details)
 }
 
 // details reads or writes the details of an exception. It stops at the first one that is beyond the bounds.
@@ -291,30 +322,27 @@ func (x *coder) details(o object, all *[]rpc.Detail) {
 			size += len((*all)[n].Data)
 			n++
 		}
-		d := x.list(o, at, &n, layout{1, 1}, n, "details")
-		for _, v := range (*all)[:n] {
-			x.detail(&d, &v)
-		}
+		fitting := (*all)[:n]
+		each(x, o, at, &fitting, layout{1, 1}, n, "details", x.detail)
 		return
 	}
 	d, n := x.structs(o, at)
 	size := 0
 	for range min(n, rpc.MaxDetails) {
 		// The size is checked before the data is copied: several pointers can lead to the same data.
-		if size += int(x.field(d, 0).pointer >> 35); size > rpc.MaxDetailBytes {
+		if size += x.field(d, 0).length(); size > rpc.MaxDetailBytes {
 			return
 		}
 		var v rpc.Detail
-		x.detail(&d, &v)
+		x.detail(d, &v)
 		*all = append(*all, v)
+		d.at += d.size
 	}
 }
 
-// detail reads or writes the detail at d, and moves d to the next one.
-func (x *coder) detail(d *object, v *rpc.Detail) {
-	x.uint64(*d, 0, &v.ID)
-	x.numbers(*d, 0, &v.Data, byteList)
-	d.at += d.size
+func (x *coder) detail(o object, v *rpc.Detail) {
+	x.uint64(o, 0, &v.ID)
+	x.numbers(o, 0, &v.Data, byteList)
 }
 
 const maxText = 16 << 10 // bytes of an exception's reason, and of its trace; beyond: the rest is cut off

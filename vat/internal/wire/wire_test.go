@@ -554,3 +554,15 @@ func TestDecodeRefuses(t *testing.T) {
 		})
 	}
 }
+
+// must and check panic on an error that only a mistake in these tests can cause.
+func must[T any](v T, err error) T {
+	check(err)
+	return v
+}
+
+func check(err error) {
+	if err != nil {
+		panic(err)
+	}
+}
