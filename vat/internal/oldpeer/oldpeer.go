@@ -29,7 +29,8 @@ func (c Conn) WriteFrames(frames [][]byte) error {
 
 // withDefault returns f. If f is a Finish, it asks for requireEarlyCancellationWorkaround, which is the default in rpc.capnp.
 func (c Conn) withDefault(f []byte) []byte {
-	msg, err := capnp.Unmarshal(slices.Clone(f))
+	old := slices.Clone(f)
+	msg, err := capnp.Unmarshal(old) // in place
 	if err != nil {
 		return f
 	}
@@ -42,9 +43,5 @@ func (c Conn) withDefault(f []byte) []byte {
 		return f
 	}
 	finish.SetRequireEarlyCancellationWorkaround(true)
-	old, err := msg.Marshal()
-	if err != nil {
-		return f
-	}
 	return old
 }

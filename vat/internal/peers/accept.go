@@ -13,27 +13,28 @@ import (
 )
 
 // serve takes connections until the network is closed.
-func (x *Peers) serve() {
+func (ps *Peers) serve() {
 	for {
-		c, err := x.cfg.Network.Accept()
+		c, err := ps.cfg.Network.Accept()
 		if err != nil {
 			if !errors.Is(err, net.ErrClosed) {
-				x.cfg.Logger.Error("network accepts no more connections", "err", err)
+				ps.cfg.Logger.Error("network accepts no more connections", "err", err)
 			}
 			return
 		}
-		listed := x.addressesOf(rpc.VatID(c.Peer().ID))
-		x.attempt(rpc.VatID(c.Peer().ID), c, func() { x.accepted(c, listed) })
+		id := rpc.VatID(c.Peer().ID)
+		listed := ps.addressesOf(id)
+		ps.attempt(id, c, func() { ps.accepted(c, listed) })
 	}
 }
 
 // attempt runs f in a turn, to make c the connection of a session. If f panics, c and the session end. c may be nil.
-func (x *Peers) attempt(id rpc.VatID, c transport.Conn, f func()) {
-	x.loop.Do(&turns.Attempt{Try: f, GiveUp: func(err error) {
+func (ps *Peers) attempt(id rpc.VatID, c transport.Conn, f func()) {
+	ps.loop.Do(&turns.Attempt{Try: f, GiveUp: func(err error) {
 		if c != nil {
 			c.Close()
 		}
-		if p := x.at(id); p != nil {
+		if p := ps.at(id); p != nil {
 			p.session.Abort(err)
 		}
 	}})
@@ -41,26 +42,26 @@ func (x *Peers) attempt(id rpc.VatID, c transport.Conn, f func()) {
 
 // accepted handles a connection that a peer has made, in a turn. listed are the addresses of the peer
 // in the directory. If there is a session already, docs/wire.md has the rules: One session for two vats.
-func (x *Peers) accepted(c transport.Conn, listed []string) {
-	if x.ctx.Err() != nil {
+func (ps *Peers) accepted(c transport.Conn, listed []string) {
+	if ps.ctx.Err() != nil {
 		c.Close()
 		return
 	}
 	hello := c.Peer()
 	id := rpc.VatID(hello.ID)
-	p := x.at(id)
+	p := ps.at(id)
 	if p != nil {
-		switch p.judge(hello, x.self) {
+		switch p.judge(hello, ps.self) {
 		case refusesOldRun:
-			x.refuse(c, &rpc.Exception{Reason: "there is a session with a later run of " + p.name() +
+			ps.refuse(c, &rpc.Exception{Reason: "there is a session with a later run of " + p.name() +
 				": its clock was set back, or two processes have its key"})
 			p.suspect("another run of " + p.name() + " has connected")
 			return
 		case begins:
-			x.cfg.Core.Turn(func() { p.session.Abort(rpc.Disconnect("%s has started a new session", p.name())) })
+			ps.cfg.Core.Turn(func() { p.session.Abort(rpc.Disconnect("%s has started a new session", p.name())) })
 			p = nil
 		case stays:
-			x.refuse(c, nil)
+			ps.refuse(c, nil)
 			if p.state == connAnswered {
 				p.suspect(p.name() + " has connected anew")
 			}
@@ -68,15 +69,13 @@ func (x *Peers) accepted(c transport.Conn, listed []string) {
 		}
 	}
 	if p == nil {
-		if err := x.checkAccept(); err != nil {
-			x.refuse(c, err)
+		if err := ps.checkAccept(); err != nil {
+			ps.refuse(c, err)
 			return
 		}
-		p = x.newPeer(x.cfg.Core.Session(id))
+		p = ps.newPeer(ps.cfg.Core.Session(id))
 	}
-	delete(x.unreached, id)
-	p.session.AddListed(listed)
-	p.open(c, connAccepted)
+	p.open(c, connAccepted, listed)
 }
 
 // A verdict says what happens to the session with a peer that has connected anew.
@@ -107,14 +106,15 @@ func (p *peer) judge(hello transport.Hello, self rpc.VatID) verdict {
 	return moves
 }
 
-func (x *Peers) checkAccept() error {
+// checkAccept returns why there must be no new session with a peer that has connected, or nil.
+func (ps *Peers) checkAccept() error {
 	switch {
-	case x.ctx.Err() != nil:
-		return x.closing()
-	case x.drained != nil:
+	case ps.ctx.Err() != nil:
+		return ps.closing()
+	case ps.drained != nil:
 		return errShutdown
-	case len(x.live) >= x.limits.Sessions:
-		return x.cfg.Core.Overloaded("Sessions", x.limits.Sessions, "sessions")
+	case len(ps.live) >= ps.limits.Sessions:
+		return ps.cfg.Core.Overloaded("Sessions", ps.limits.Sessions, "sessions")
 	}
 	return nil
 }
@@ -125,17 +125,17 @@ const maxRefusals = 16 // peers that read at the same time why they are refused;
 // nil. If we closed the connection while bytes of the peer are unread, TCP would drop the Abort. So
 // refuse reads and drops them until the peer closes, or for Limits.CloseGrace. It does not wait for
 // that.
-func (x *Peers) refuse(c transport.Conn, err error) {
+func (ps *Peers) refuse(c transport.Conn, err error) {
 	select {
-	case x.refusals <- struct{}{}:
+	case ps.refusals <- struct{}{}:
 	default:
 		c.Close()
 		return
 	}
-	x.goroutines.Go(func() {
-		defer func() { <-x.refusals }()
+	ps.goroutines.Go(func() {
+		defer func() { <-ps.refusals }()
 		defer c.Close()
-		ctx, cancel := context.WithTimeout(x.ctx, c.Limits().CloseGrace)
+		ctx, cancel := context.WithTimeout(ps.ctx, c.Limits().CloseGrace)
 		defer cancel()
 		defer context.AfterFunc(ctx, func() { c.Close() })()
 		if err != nil {
@@ -143,7 +143,7 @@ func (x *Peers) refuse(c transport.Conn, err error) {
 			if err == errShutdown || err == rpc.ErrClosed { // as in each restart
 				level = slog.LevelDebug
 			}
-			x.cfg.Logger.Log(ctx, level, "connection refused", "peer", c.Peer().ID, "from", c.RemoteAddr(), "err", err)
+			ps.cfg.Logger.Log(ctx, level, "connection refused", "peer", c.Peer().ID, "from", c.RemoteAddr(), "err", err)
 			if c.WriteFrames([][]byte{abortFrame(err)}) != nil {
 				return
 			}

@@ -25,6 +25,7 @@ type conn struct {
 	pid    *actor.PID
 	out    *sender
 	load   atomic.Int32  // see load
+	isFull atomic.Bool   // the queue has reached Limits.QueueBytes: see AwaitRoom
 	reader *turns.Reader // handles the messages of a read, and runs short methods
 
 	// These belong to the loop:
@@ -112,10 +113,9 @@ func (c *conn) queueJoined() {
 }
 
 func (c *conn) queueBytes(frames []byte, owner transport.Owner, u urgency) {
-	x := c.peer.all
 	queued := c.actor.QueueOwned(frames, owner)
-	if queued >= x.limits.QueueBytes {
-		x.crowded.Store(c.peer.session, c.actor)
+	if queued >= c.peer.all.limits.QueueBytes {
+		c.isFull.Store(true)
 	}
 	if queued >= maxWaiting || !c.actor.IsStream() {
 		u = urgent
@@ -126,16 +126,16 @@ func (c *conn) queueBytes(frames []byte, owner transport.Owner, u urgency) {
 // AwaitRoom waits while Limits.QueueBytes or more are queued for the peer of s. It returns the cause of
 // ctx if that ends first. Local callers call it before they make a call that s will send. It must not be
 // called in a turn.
-func (x *Peers) AwaitRoom(ctx context.Context, s *session.Session) error {
-	a, isCrowded := x.crowded.Load(s)
-	if !isCrowded {
+func (ps *Peers) AwaitRoom(ctx context.Context, s *session.Session) error {
+	c := connOf(s)
+	if c == nil || !c.isFull.Load() {
 		return nil
 	}
-	if !a.(*transport.Actor).AwaitRoom(ctx, x.limits.QueueBytes) {
-		x.loop.Do(turns.Func(func() { x.cfg.Core.Exceed("QueueBytes") }))
+	if !c.actor.AwaitRoom(ctx, ps.limits.QueueBytes) {
+		ps.loop.Do(turns.Func(func() { ps.cfg.Core.Exceed("QueueBytes") }))
 		return context.Cause(ctx)
 	}
-	x.crowded.CompareAndDelete(s, a)
+	c.isFull.Store(false)
 	return nil
 }
 
@@ -210,15 +210,13 @@ func (a *arrival) Handle() {
 	p := a.conn.peer
 	p.session.Share().Add(-a.held) // the session counts the parameters from here on
 	a.held = 0
-	for i := range a.messages {
-		if p.conn == a.conn { // otherwise the connection was given up
-			p.receive(&a.messages[i])
-		}
-	}
-	if a.err != nil && p.conn == a.conn {
-		p.abort(a.err.(*rpc.Fault))
+	for i := 0; i < len(a.messages) && p.conn == a.conn; i++ { // A message may end the use of its connection.
+		p.receive(&a.messages[i])
 	}
 	if p.conn == a.conn {
+		if a.err != nil {
+			p.abort(a.err.(*rpc.Fault))
+		}
 		p.noteUse()
 		a.conn.count()
 	}

@@ -24,9 +24,9 @@ type unreached struct {
 const maxUnreached = 1024 // peers that handoffs avoid (Limits.Unreached); beyond: handoffs try the others each time
 
 // dialing returns a context that ends with the vat, or when Limits.Dial is over.
-func (x *Peers) dialing(ctx context.Context) (context.Context, context.CancelFunc) {
-	ctx, cancel := context.WithTimeoutCause(ctx, x.limits.Dial, tooLate(x.limits.Dial))
-	stop := context.AfterFunc(x.ctx, cancel)
+func (ps *Peers) dialing(ctx context.Context) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithTimeoutCause(ctx, ps.limits.Dial, tooLate(ps.limits.Dial))
+	stop := context.AfterFunc(ps.ctx, cancel)
 	return ctx, func() { stop(); cancel() }
 }
 
@@ -39,19 +39,19 @@ func (t tooLate) Error() string {
 func (t tooLate) Unwrap() error { return context.DeadlineExceeded }
 
 // checkDial returns why the peer of s must not be dialed, or nil.
-func (x *Peers) checkDial(s *session.Session) error {
+func (ps *Peers) checkDial(s *session.Session) error {
 	id := s.Peer()
-	u, isUnreached := x.unreached[id]
+	u, isUnreached := ps.unreached[id]
 	switch {
-	case x.ctx.Err() != nil:
+	case ps.ctx.Err() != nil:
 		return rpc.ErrClosed
-	case id == x.self:
-		return rpc.Disconnect("%s is this vat itself", x.NameOf(id))
-	case len(x.live) > x.limits.Sessions:
-		return x.cfg.Core.Overloaded("Sessions", x.limits.Sessions, "sessions")
+	case id == ps.self:
+		return rpc.Disconnect("%s is this vat itself", ps.NameOf(id))
+	case len(ps.live) > ps.limits.Sessions:
+		return ps.cfg.Core.Overloaded("Sessions", ps.limits.Sessions, "sessions")
 	case isUnreached && time.Now().Before(u.until):
-		x.cfg.Core.Exceed("Unreached")
-		return rpc.Disconnect("%v; not tried again within %v: Limits.Unreached", u.err, x.limits.Unreached)
+		ps.cfg.Core.Exceed("Unreached")
+		return rpc.Disconnect("%v; not tried again within %v: Limits.Unreached", u.err, ps.limits.Unreached)
 	}
 	return nil
 }
@@ -61,13 +61,13 @@ func (p *peer) dial() {
 	if !p.isConnecting() {
 		return
 	}
-	x, known := p.all, p.session.Addresses()
+	ps, known := p.all, p.session.Addresses()
 	var before <-chan struct{} // closed when an earlier connection has ended
-	if c := x.leaving[p.id]; c != nil {
+	if c := ps.leaving[p.id]; c != nil {
 		before = c.actor.Done()
 	}
-	x.goroutines.Go(func() {
-		ctx, cancel := x.dialing(x.ctx)
+	ps.goroutines.Go(func() {
+		ctx, cancel := ps.dialing(ps.ctx)
 		defer cancel()
 		if before != nil {
 			select {
@@ -75,24 +75,24 @@ func (p *peer) dial() {
 			case <-ctx.Done():
 			}
 		}
-		c, err := x.reach(ctx, p.id, known)
-		listed := x.addressesOf(p.id)
-		x.attempt(p.id, c, func() { p.dialed(c, err, listed) })
+		c, err := ps.reach(ctx, p.id, known)
+		listed := ps.addressesOf(p.id)
+		ps.attempt(p.id, c, func() { p.dialed(c, err, listed) })
 	})
 }
 
 // reach dials a vat at all addresses that are known. If that fails, it asks the directory again,
 // because the vat may have moved.
-func (x *Peers) reach(ctx context.Context, id rpc.VatID, known []string) (transport.Conn, error) {
+func (ps *Peers) reach(ctx context.Context, id rpc.VatID, known []string) (transport.Conn, error) {
 	var tried []string
 	var failures []error
 	for ctx.Err() == nil {
-		addresses := slices.Concat(x.addressesOf(id), known)
+		addresses := slices.Concat(ps.addressesOf(id), known)
 		addresses = slices.DeleteFunc(addresses, func(a string) bool { return slices.Contains(tried, a) })
 		if len(addresses) == 0 {
 			break
 		}
-		conn, err := x.cfg.Network.Dial(ctx, transport.VatID(id), addresses)
+		conn, err := ps.cfg.Network.Dial(ctx, transport.VatID(id), addresses)
 		if err == nil {
 			return conn, nil
 		}
@@ -109,18 +109,18 @@ func (x *Peers) reach(ctx context.Context, id rpc.VatID, known []string) (transp
 }
 
 // addressesOf returns the addresses that the directory has for a vat.
-func (x *Peers) addressesOf(id rpc.VatID) []string {
-	if x.cfg.Directory == nil || transport.VatID(id).IsTwoParty() {
+func (ps *Peers) addressesOf(id rpc.VatID) []string {
+	if ps.cfg.Directory == nil || transport.VatID(id).IsTwoParty() {
 		return nil
 	}
-	return x.cfg.Directory.Addresses(transport.VatID(id))
+	return ps.cfg.Directory.Addresses(transport.VatID(id))
 }
 
-// locate records the addresses at which the peer says it listens, for vats that are introduced to it.
-func (p *peer) locate(c transport.Conn) {
-	addresses := c.Peer().Addrs()
-	near := slices.DeleteFunc(slices.Clone(addresses), func(a string) bool { return !isNear(a) })
-	p.session.AddSaid(slices.DeleteFunc(addresses, isNear), near, isNear(c.RemoteAddr()))
+// locate records the addresses of the peer, for vats that are introduced to it: those in the directory, or else those that it has said.
+func (p *peer) locate(c transport.Conn, listed []string) {
+	said := c.Peer().Addrs()
+	near := slices.DeleteFunc(slices.Clone(said), func(a string) bool { return !isNear(a) })
+	p.session.Locate(listed, slices.DeleteFunc(said, isNear), near, isNear(c.RemoteAddr()))
 }
 
 // isNear reports whether only vats on one machine can reach an address: it is a Unix socket, or a loopback address of TCP.
@@ -148,21 +148,19 @@ func (p *peer) dialed(c transport.Conn, err error, listed []string) {
 		}
 		p.session.End(lost)
 	default:
-		delete(p.all.unreached, p.id)
-		p.session.AddListed(listed)
-		p.open(c, connDialed)
+		p.open(c, connDialed, listed)
 	}
 }
 
 // remember records that a peer could not be reached, or has refused this vat.
-func (x *Peers) remember(id rpc.VatID, err error) {
+func (ps *Peers) remember(id rpc.VatID, err error) {
 	now := time.Now()
-	for id, u := range x.unreached {
+	for id, u := range ps.unreached {
 		if !now.Before(u.until) {
-			delete(x.unreached, id)
+			delete(ps.unreached, id)
 		}
 	}
-	if len(x.unreached) < maxUnreached {
-		x.unreached[id] = unreached{now.Add(x.limits.Unreached), err}
+	if len(ps.unreached) < maxUnreached {
+		ps.unreached[id] = unreached{now.Add(ps.limits.Unreached), err}
 	}
 }

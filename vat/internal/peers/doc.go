@@ -11,9 +11,11 @@
 // Start with the states of a peer in peer.go. A peer is the vat at the other end of one session:
 //
 //	dial.go, accept.go, twoparty.go  make its connection
+//	redial.go                        replaces a connection on which the peer has read nothing
 //	idle.go                          ends its session when nobody uses it, or the peer seems dead
 //	conn.go, loan.go                 read messages, and bring them to the loop
 //	sender.go                        decides when messages are written
+//	close.go                         ends all sessions, at once or after their calls
 //	session_actor.go                 has the actors of the session
 //
 // # Goroutines and locks

@@ -22,7 +22,7 @@ func (p *peer) noteUse() {
 		p.session.End(rpc.Disconnect("nothing of %s is used any more", p.name()))
 		return
 	}
-	p.unread.begin()
+	p.unread = unread{isComplete: true}
 	if p.idle == nil {
 		var timer *time.Timer
 		timer = time.AfterFunc(p.all.limits.Idle, func() {
@@ -57,22 +57,11 @@ func (p *peer) endIdle() {
 	p.session.End(rpc.Disconnect(vatnet.AbortIdle)) // a peer of level 1 would take an Abort for a fault
 }
 
-// endedIdle handles the Abort of a peer that has ended an idle session. The peer has read nothing that was
-// sent since the session was idle, so those messages are sent again.
-func (p *peer) endedIdle() {
-	if !p.session.IsIdle() && p.unread.isComplete && p.redials < maxRedials {
-		p.redials++
-		p.reconnect(0)
-		return
-	}
-	p.session.End(rpc.Disconnect("%s has ended the session, which it did not use", p.name()))
-}
-
 // Suspect ends the session with a peer for the given reason, unless the peer shows within
 // Limits.Probe that it lives. It does not wait for that.
-func (x *Peers) Suspect(id rpc.VatID, reason string) {
-	x.loop.Do(turns.Func(func() {
-		if p := x.at(id); p != nil {
+func (ps *Peers) Suspect(id rpc.VatID, reason string) {
+	ps.loop.Do(turns.Func(func() {
+		if p := ps.at(id); p != nil {
 			p.suspect(reason)
 		}
 	}))

@@ -37,11 +37,9 @@ func (c *conn) count() {
 }
 
 // ReaderFor implements engine.Connections.
-func (x *Peers) ReaderFor(s *session.Session) engine.Reader {
-	if x, ok := x.open.Load(s); ok {
-		if c := x.(*conn); c.IsQuiet() && c.actor.CanRead() {
-			return c
-		}
+func (ps *Peers) ReaderFor(s *session.Session) engine.Reader {
+	if c := connOf(s); c != nil && c.IsQuiet() && c.actor.CanRead() {
+		return c
 	}
 	return nil
 }

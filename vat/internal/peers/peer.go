@@ -3,8 +3,8 @@ package peers
 import (
 	"bytes"
 	"errors"
-	"fmt"
 	"io"
+	"sync/atomic"
 	"time"
 
 	"github.com/vatwork/vatwork/transport"
@@ -25,8 +25,9 @@ type peer struct {
 	spare   []rpc.Message // memory for Session.Take
 
 	state   connState
-	conn    *conn           // nil in the state connDialing, and once the session has ended
-	hello   transport.Hello // of the latest connection
+	conn    *conn                // nil in the state connDialing, and once the session has ended
+	shared  atomic.Pointer[conn] // conn, for callers outside of the loop
+	hello   transport.Hello      // of the latest connection
 	unread  unread
 	redials int // how often this vat has dialed again since the peer sent anything but an idle Abort
 
@@ -53,35 +54,37 @@ const (
 	connAccepted
 )
 
-// peerRole says how long the connection to a peer of level 1 lasts, and who has made it.
-//
-//	rolePeer    all others
-//	roleClient  ServeTwoParty has accepted it. It counts in Peers.twoParty. When it is closed: rolePeer
-//	roleServer  passed to AttachTwoParty. It ends when neither side uses it
-type peerRole uint8
+// peerOf returns the peer of s, or nil if s has just begun.
+func peerOf(s *session.Session) *peer {
+	p, _ := s.Owner.Load().(*peer)
+	return p
+}
 
-const (
-	rolePeer peerRole = iota
-	roleClient
-	roleServer
-)
+// connOf returns the connection of s, or nil. It needs no turn.
+func connOf(s *session.Session) *conn {
+	if p := peerOf(s); p != nil {
+		return p.shared.Load()
+	}
+	return nil
+}
 
 // isConnecting reports whether p has no connection yet.
 func (p *peer) isConnecting() bool { return p.conn == nil && p.session.Err() == nil }
 
-func (x *Peers) newPeer(s *session.Session) *peer {
-	p := &peer{all: x, session: s, id: s.Peer(), ended: make(chan struct{})}
-	s.Owner = p
-	x.live[p.id] = p
-	p.unread.begin()
+func (ps *Peers) newPeer(s *session.Session) *peer {
+	p := &peer{all: ps, session: s, id: s.Peer(), ended: make(chan struct{}), unread: unread{isComplete: true}}
+	s.Owner.Store(p)
+	ps.live[p.id] = p
 	if err := p.spawn(); err != nil {
 		s.End(rpc.Disconnect("no actor: %v", err))
 	}
 	return p
 }
 
-// open gives p a connection, which may replace another one. state is connDialed or connAccepted.
-func (p *peer) open(c transport.Conn, state connState) {
+// open gives p a connection, which may replace another one. state is connDialed or connAccepted. listed are the addresses of the peer in
+// the directory.
+func (p *peer) open(c transport.Conn, state connState, listed []string) {
+	delete(p.all.unreached, p.id)
 	hello := c.Peer()
 	if p.conn != nil {
 		p.leave()
@@ -100,12 +103,12 @@ func (p *peer) open(c transport.Conn, state connState) {
 		return
 	}
 	p.conn = conn
-	p.all.open.Store(p.session, conn)
+	p.shared.Store(conn)
 	for _, frame := range p.unread.frames {
 		conn.queue(bytes.Clone(frame), nil, urgent)
 	}
 	conn.actor.Flush()
-	p.locate(c)
+	p.locate(c, listed)
 	p.session.Open(features)
 	p.noteUse()
 }
@@ -163,7 +166,7 @@ func (p *peer) encode(out []rpc.Message) error {
 	c := p.conn
 	if c == nil {
 		frame, err := p.codec().Append(nil, m)
-		p.unread.keep(frame, 0)
+		p.keepUnread(frame)
 		return err
 	}
 	if m.Payload.Size <= maxJoined && c.actor.CanJoin() {
@@ -179,17 +182,6 @@ func (p *peer) encode(out []rpc.Message) error {
 		c.queue(frame, owner, urgencyOf(m))
 	}
 	return err
-}
-
-// keepUnread keeps a copy of frame while the peer may never read it.
-func (p *peer) keepUnread(frame []byte) {
-	limit := p.all.limits.QueueBytes
-	if p.state == connDialed {
-		limit = 0 // The peer may not read them there.
-	}
-	if p.unread.isComplete {
-		p.unread.keep(bytes.Clone(frame), limit)
-	}
 }
 
 // receive handles a message, in a turn.
@@ -221,10 +213,9 @@ func (p *peer) refused(why *rpc.Exception) {
 
 // lost handles the end of the connection, in a turn.
 func (p *peer) lost(err error) {
-	x := p.all
-	if errors.Is(err, io.EOF) && p.state == connDialed && x.self > p.id && p.redials < maxRedials {
-		p.redials++
-		p.reconnect(redialAfter << p.redials)
+	ps := p.all
+	if errors.Is(err, io.EOF) && p.state == connDialed && ps.self > p.id && p.redials < maxRedials {
+		p.redial(redialAfter << p.redials)
 		return
 	}
 	if bad, ok := errors.AsType[*transport.FrameError](err); ok {
@@ -232,9 +223,9 @@ func (p *peer) lost(err error) {
 		return
 	}
 	if slow, ok := errors.AsType[*transport.SlowPeerError](err); ok && slow.IsUnfair {
-		x.cfg.Core.Exceed("PeerBytes")
+		ps.cfg.Core.Exceed("PeerBytes")
 	} else if ok {
-		x.cfg.Core.Exceed("MaxQueuedBytes")
+		ps.cfg.Core.Exceed("MaxQueuedBytes")
 	}
 	p.session.End(rpc.LostConnection("connection to "+p.name()+" lost", err))
 }
@@ -245,40 +236,21 @@ func (p *peer) abort(f *rpc.Fault) {
 	p.session.Abort(f)
 }
 
-// Bounds for dialing again after a peer with a lower id has closed the connection: see accepted. The
-// pause doubles each time.
-const (
-	maxRedials  = 6 // 3 s in all: longer than it takes the peer to find that an old session is dead
-	redialAfter = 25 * time.Millisecond
-)
-
-// reconnect dials the peer again. open then sends the frames in unread once more.
-func (p *peer) reconnect(after time.Duration) {
-	p.state = connDialing
-	p.leave()
-	if after == 0 {
-		p.dial()
-		return
-	}
-	time.AfterFunc(after, func() { p.do(p.dial) })
-}
-
 // end handles the end of the session, between turns.
 func (p *peer) end() {
-	x := p.all
+	ps := p.all
 	err := p.session.Err()
 	if _, isFault := errors.AsType[*rpc.Fault](err); isFault {
-		x.cfg.Logger.Warn("session aborted: the peer broke the protocol", "peer", p.id, "err", err)
+		ps.cfg.Logger.Warn("session aborted: the peer broke the protocol", "peer", p.id, "err", err)
 	} else {
-		x.cfg.Logger.Debug("session ended", "peer", p.id, "err", err)
+		ps.cfg.Logger.Debug("session ended", "peer", p.id, "err", err)
 	}
 	p.actor.isEnded.Store(true)
 	close(p.ended)
-	if x.live[p.id] == p {
-		delete(x.live, p.id)
+	if ps.live[p.id] == p {
+		delete(ps.live, p.id)
 	}
 	p.stopIdle()
-	x.crowded.Delete(p.session)
 	if p.conn != nil {
 		p.leave()
 	} else {
@@ -288,46 +260,21 @@ func (p *peer) end() {
 
 // leave closes the connection when the queued frames are written, and the peer has closed it, too.
 func (p *peer) leave() {
-	c, x, isReplaced := p.conn, p.all, p.session.Err() == nil
+	c, ps, isReplaced := p.conn, p.all, p.session.Err() == nil
 	p.conn = nil
-	x.open.CompareAndDelete(p.session, c)
-	x.leaving[p.id] = c
+	p.shared.Store(nil)
+	ps.leaving[p.id] = c
 	c.close()
-	x.goroutines.Go(func() {
+	ps.goroutines.Go(func() {
 		<-c.actor.Done()
 		if isReplaced { // Otherwise the actor stops with the session's actor.
-			x.cfg.System.Root.Stop(c.pid)
+			ps.cfg.System.Root.Stop(c.pid)
 		}
-		x.loop.Do(turns.Func(func() {
-			if x.leaving[p.id] == c {
-				delete(x.leaving, p.id)
+		ps.loop.Do(turns.Func(func() {
+			if ps.leaving[p.id] == c {
+				delete(ps.leaving, p.id)
 			}
 			p.uncountTwoParty()
 		}))
 	})
-}
-
-// unread has the frames that the peer may not have read. It collects them from the beginning of the
-// session, or from the moment the session becomes idle, until the next message of the peer.
-type unread struct {
-	isComplete bool // frames has all of them
-	frames     [][]byte
-	bytes      int
-}
-
-func (u *unread) begin() { *u = unread{isComplete: true} }
-
-// keep adds frame, and takes ownership of it. Beyond limit bytes, it drops all frames. 0 means no limit.
-func (u *unread) keep(frame []byte, limit int) {
-	u.frames = append(u.frames, frame)
-	if u.bytes += len(frame); limit > 0 && u.bytes > limit {
-		*u = unread{}
-	}
-}
-
-var errShutdown = rpc.Closing("the vat is shutting down")
-
-// closing returns the exception that ends sessions when the vat closes.
-func (x *Peers) closing() *rpc.Exception {
-	return rpc.Closing(fmt.Sprintf("the vat %s is closing", x.NameOf(x.self)))
 }

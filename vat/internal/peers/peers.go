@@ -52,8 +52,6 @@ type Peers struct {
 	goroutines sync.WaitGroup
 	refusals   chan struct{} // has an element for each connection that is being refused
 	tapping    atomic.Pointer[tapping]
-	open       sync.Map // *session.Session -> *conn
-	crowded    sync.Map // *session.Session -> *transport.Actor with Limits.QueueBytes in its queue
 
 	// These belong to the loop:
 	live      map[rpc.VatID]*peer // whose session has not ended
@@ -67,24 +65,24 @@ type Peers struct {
 
 // New returns Peers without sessions. The caller must call SetLoop and Start.
 func New(cfg Config) *Peers {
-	x := &Peers{
+	ps := &Peers{
 		cfg: cfg, limits: cfg.Core.Limits(), self: rpc.VatID(cfg.Network.LocalID()), refusals: make(chan struct{}, maxRefusals),
 		live: map[rpc.VatID]*peer{}, leaving: map[rpc.VatID]*conn{}, unreached: map[rpc.VatID]unreached{},
 		joining: map[net.Conn]bool{},
 	}
-	x.ctx, x.cancel = context.WithCancelCause(context.Background())
-	return x
+	ps.ctx, ps.cancel = context.WithCancelCause(context.Background())
+	return ps
 }
 
 // SetLoop sets the loop of the vat. It must be called before all other methods.
-func (x *Peers) SetLoop(loop *turns.Loop) { x.loop = loop }
+func (ps *Peers) SetLoop(loop *turns.Loop) { ps.loop = loop }
 
 // Start accepts connections. The caller must call CloseAll in the end.
-func (x *Peers) Start() { x.goroutines.Go(x.serve) }
+func (ps *Peers) Start() { ps.goroutines.Go(ps.serve) }
 
 // at returns the peer with the given id if its session has not ended, or nil.
-func (x *Peers) at(id rpc.VatID) *peer {
-	if p := x.live[id]; p != nil && p.session.Err() == nil {
+func (ps *Peers) at(id rpc.VatID) *peer {
+	if p := ps.live[id]; p != nil && p.session.Err() == nil {
 		return p
 	}
 	return nil
@@ -92,17 +90,17 @@ func (x *Peers) at(id rpc.VatID) *peer {
 
 // Bootstrap returns the bootstrap capability of a vat, in a turn. The caller must release it. The vat is
 // dialed even if it could not be reached a moment ago.
-func (x *Peers) Bootstrap(id rpc.VatID, addresses []string) graph.Destination {
-	delete(x.unreached, id)
-	s := x.cfg.Core.Session(id)
+func (ps *Peers) Bootstrap(id rpc.VatID, addresses []string) graph.Destination {
+	delete(ps.unreached, id)
+	s := ps.cfg.Core.Session(id)
 	s.AddAddresses(addresses)
 	return s.Bootstrap()
 }
 
 // EndSession ends the session with a peer, if there is one, and tells the peer why.
-func (x *Peers) EndSession(id rpc.VatID, reason string) {
-	x.loop.Run(func() {
-		if p := x.at(id); p != nil {
+func (ps *Peers) EndSession(id rpc.VatID, reason string) {
+	ps.loop.Run(func() {
+		if p := ps.at(id); p != nil {
 			p.session.Abort(rpc.Disconnect("%s", reason))
 		}
 	})
@@ -110,49 +108,50 @@ func (x *Peers) EndSession(id rpc.VatID, reason string) {
 
 // EndOf returns a channel that is closed when the session for calls on d ends, and a function that returns the reason
 // after that. It returns nil if calls on d stay in this vat.
-func (x *Peers) EndOf(d graph.Destination) (ended <-chan struct{}, why func() error) {
-	x.loop.Run(func() {
-		if s := session.HostOf(d); s != nil {
-			if p, ok := s.Owner.(*peer); ok {
-				ended, why = p.ended, s.Err
-			}
+func (ps *Peers) EndOf(d graph.Destination) (ended <-chan struct{}, why func() error) {
+	ps.loop.Run(func() {
+		if s := session.HostOf(d); s != nil && peerOf(s) != nil {
+			ended, why = peerOf(s).ended, s.Err
 		}
 	})
 	return ended, why
 }
 
-func (x *Peers) Connect(s *session.Session) turns.Task {
-	if s.Owner != nil {
+// Connect implements engine.Connections.
+func (ps *Peers) Connect(s *session.Session) turns.Task {
+	if peerOf(s) != nil {
 		return nil // the peer has made the connection
 	}
-	p := x.newPeer(s)
-	if err := x.checkDial(s); err != nil {
+	p := ps.newPeer(s)
+	if err := ps.checkDial(s); err != nil {
 		s.End(err)
 		return nil
 	}
 	p.dial()
-	x.afterTurn()
+	ps.afterTurn()
 	return nil
 }
 
-func (x *Peers) Send(s *session.Session) turns.Task {
-	x.afterTurn()
-	return s.Owner.(*peer).send()
+// Send implements engine.Connections.
+func (ps *Peers) Send(s *session.Session) turns.Task {
+	ps.afterTurn()
+	return peerOf(s).send()
 }
 
-func (x *Peers) Close(s *session.Session) turns.Task {
-	p := s.Owner.(*peer)
+// Close implements engine.Connections.
+func (ps *Peers) Close(s *session.Session) turns.Task {
+	p := peerOf(s)
 	p.end()
 	return p.actor
 }
 
 // PeerOf implements engine.Connections.
-func (x *Peers) PeerOf(s *session.Session) (id rpc.VatID, name string) {
+func (ps *Peers) PeerOf(s *session.Session) (id rpc.VatID, name string) {
 	if s == nil {
-		return x.self, ""
+		return ps.self, ""
 	}
-	x.loop.Run(func() {
-		if p, ok := s.Owner.(*peer); ok {
+	ps.loop.Run(func() {
+		if p := peerOf(s); p != nil {
 			name = p.hello.Name
 		}
 	})
@@ -161,19 +160,19 @@ func (x *Peers) PeerOf(s *session.Session) (id rpc.VatID, name string) {
 
 // NameOf returns the name of a vat for errors: the name that the vat gives itself or that the directory knows, and the
 // short id. It is called in turns.
-func (x *Peers) NameOf(id rpc.VatID) string {
-	if id == x.self {
-		return x.nameOf(id, x.cfg.Network.LocalName())
+func (ps *Peers) NameOf(id rpc.VatID) string {
+	if id == ps.self {
+		return ps.nameOf(id, ps.cfg.Network.LocalName())
 	}
-	if p := x.live[id]; p != nil {
+	if p := ps.live[id]; p != nil {
 		return p.name()
 	}
-	return x.nameOf(id, "")
+	return ps.nameOf(id, "")
 }
 
 // nameOf is like NameOf. name is the name that the vat gives itself, or "".
-func (x *Peers) nameOf(id rpc.VatID, name string) string {
-	if names, ok := x.cfg.Directory.(namer); ok && name == "" {
+func (ps *Peers) nameOf(id rpc.VatID, name string) string {
+	if names, ok := ps.cfg.Directory.(namer); ok && name == "" {
 		name = names.NameOf(transport.VatID(id))
 	}
 	short := id.Short()
@@ -183,73 +182,34 @@ func (x *Peers) nameOf(id rpc.VatID, name string) string {
 	return fmt.Sprintf("%s (%s)", name, short)
 }
 
-// CloseAll ends all sessions and connections, and stops accepting. It returns when no goroutine is
-// left.
-func (x *Peers) CloseAll() error {
-	x.loop.Run(func() {
-		x.cancel(x.closing()) // first, in case the turn fails
-		for _, p := range x.live {
-			p.session.Abort(x.closing())
-		}
-	})
-	x.loop.Run(func() {}) // After this turn, Close was called for all sessions, and no new goroutine starts.
-	err := x.cfg.Network.Close()
-	x.goroutines.Wait()
-	return err
-}
-
-// Drain refuses new connections, and new calls of peers. It waits until no call of a peer runs, and all
-// peers have returned the calls of this vat. Meanwhile, it accepts calls that an open call of this vat may
-// wait for. If ctx ends first, the error wraps its cause and names the peers of calls in flight.
-func (x *Peers) Drain(ctx context.Context) error {
-	drained, end := context.WithCancel(context.Background())
-	defer end()
-	x.loop.Run(func() {
-		x.drained = end
-		x.cfg.Core.RefuseCalls(errShutdown)
-		x.afterTurn()
-	})
-	select {
-	case <-drained.Done():
-	case <-x.ctx.Done():
-	case <-ctx.Done():
-		select {
-		case <-drained.Done(): // nothing was in flight
-		default:
-			return fmt.Errorf("calls in flight: %s: %w", x.inFlight(), context.Cause(ctx))
-		}
-	}
-	return nil
-}
-
 // tickEvery is how often the core looks for things that have waited too long.
 const tickEvery = time.Second
 
 // afterTurn starts the ticks of the core if something in it waits, and ends Drain if no call is in
 // flight.
-func (x *Peers) afterTurn() {
-	if x.drained != nil && !x.cfg.Core.HasCalls() {
-		x.drained()
+func (ps *Peers) afterTurn() {
+	if ps.drained != nil && !ps.cfg.Core.HasCalls() {
+		ps.drained()
 	}
-	if x.ticked.IsZero() && x.cfg.Core.Waits() {
-		x.ticked = time.Now()
-		x.tickLater()
+	if ps.ticked.IsZero() && ps.cfg.Core.Waits() {
+		ps.ticked = time.Now()
+		ps.tickLater()
 	}
 }
 
-func (x *Peers) tickLater() {
-	time.AfterFunc(tickEvery, func() { x.loop.Do(turns.Func(x.tick)) })
+func (ps *Peers) tickLater() {
+	time.AfterFunc(tickEvery, func() { ps.loop.Do(turns.Func(ps.tick)) })
 }
 
-func (x *Peers) tick() {
-	elapsed := time.Since(x.ticked)
+func (ps *Peers) tick() {
+	elapsed := time.Since(ps.ticked)
 	defer func() { // even if the tick panics
-		if x.ctx.Err() != nil || !x.cfg.Core.Waits() {
-			x.ticked = time.Time{}
+		if ps.ctx.Err() != nil || !ps.cfg.Core.Waits() {
+			ps.ticked = time.Time{}
 			return
 		}
-		x.ticked = x.ticked.Add(elapsed)
-		x.tickLater()
+		ps.ticked = ps.ticked.Add(elapsed)
+		ps.tickLater()
 	}()
-	x.cfg.Core.Tick(elapsed)
+	ps.cfg.Core.Tick(elapsed)
 }

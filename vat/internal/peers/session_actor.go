@@ -41,10 +41,10 @@ func (p *peer) spawn() (err error) {
 
 // spawn spawns an actor below parent. It adds a number to a name that is taken: peers can have the same
 // short name, and an earlier actor may still be stopping.
-func (x *Peers) spawn(parent *actor.PID, name string, props *actor.Props) (*actor.PID, error) {
-	pid, err := actorsystem.SpawnBelow(x.cfg.System, parent, name, props)
+func (ps *Peers) spawn(parent *actor.PID, name string, props *actor.Props) (*actor.PID, error) {
+	pid, err := actorsystem.SpawnBelow(ps.cfg.System, parent, name, props)
 	for n := 2; errors.Is(err, actor.ErrNameExists); n++ {
-		pid, err = actorsystem.SpawnBelow(x.cfg.System, parent, fmt.Sprintf("%s-%d", name, n), props)
+		pid, err = actorsystem.SpawnBelow(ps.cfg.System, parent, fmt.Sprintf("%s-%d", name, n), props)
 	}
 	return pid, err
 }
@@ -53,8 +53,8 @@ func (x *Peers) spawn(parent *actor.PID, name string, props *actor.Props) (*acto
 // written. It must be called in a turn. A session that has begun in the same turn has no actor yet. A
 // session that is not open has no connection.
 func Actors(s *session.Session) (name, connection string, queued int) {
-	p, ok := s.Owner.(*peer)
-	if !ok {
+	p := peerOf(s)
+	if p == nil {
 		return "", "", 0
 	}
 	name = strings.TrimPrefix(p.actor.pid.Id, p.all.cfg.Parent.Id+"/")
@@ -78,12 +78,12 @@ var errStopped = errors.New("it was stopped")
 
 // lost ends the session, because one of its actors has failed. It may be called on any goroutine.
 func (a *sessionActor) lost(who *actor.PID, reason any) {
-	x := a.peer.all
-	if a.isEnded.Load() || reason == errStopped && x.ctx.Err() != nil { // The vat closes, and stops all actors.
+	ps := a.peer.all
+	if a.isEnded.Load() || reason == errStopped && ps.ctx.Err() != nil { // The vat closes, and stops all actors.
 		return
 	}
-	x.cfg.Logger.Error("actor failed, and its session with it", "actor", who.Id, "err", reason)
-	x.loop.Post(turns.Func(func() { a.peer.session.Abort(rpc.Disconnect("actor %s has failed: %v", who.Id, reason)) }))
+	ps.cfg.Logger.Error("actor failed, and its session with it", "actor", who.Id, "err", reason)
+	ps.loop.Post(turns.Func(func() { a.peer.session.Abort(rpc.Disconnect("actor %s has failed: %v", who.Id, reason)) }))
 }
 
 // Do implements turns.Task: the session has ended, and its actors stop.

@@ -27,17 +27,17 @@ type tapping struct {
 
 // SetTap replaces the Tap. From now on, tap is called for messages of the given kinds. It may be nil. For
 // other messages, only the first bytes are read.
-func (x *Peers) SetTap(tap Tap, kinds Kinds) {
+func (ps *Peers) SetTap(tap Tap, kinds Kinds) {
 	if tap == nil || kinds == 0 {
-		x.tapping.Store(nil)
+		ps.tapping.Store(nil)
 		return
 	}
-	x.tapping.Store(&tapping{tap, kinds})
+	ps.tapping.Store(&tapping{tap, kinds})
 }
 
 // tapOut shows the tap a frame that is going to be sent.
-func (x *Peers) tapOut(hello *transport.Hello, frame []byte) {
-	if t := x.tapping.Load(); t != nil && t.kinds.has(wire.NumberOf(frame)) {
+func (ps *Peers) tapOut(hello *transport.Hello, frame []byte) {
+	if t := ps.tapping.Load(); t != nil && t.kinds.has(wire.NumberOf(frame)) {
 		if msg, err := capnp.Unmarshal(frame); err == nil {
 			t.tap(true, hello, msg)
 		}
@@ -45,8 +45,8 @@ func (x *Peers) tapOut(hello *transport.Hello, frame []byte) {
 }
 
 // tapIn shows the tap a frame that has arrived.
-func (x *Peers) tapIn(hello *transport.Hello, frame *capnp.Message) {
-	if t := x.tapping.Load(); t != nil {
+func (ps *Peers) tapIn(hello *transport.Hello, frame *capnp.Message) {
+	if t := ps.tapping.Load(); t != nil {
 		if m, err := rpccp.ReadRootMessage(frame); err == nil && t.kinds.has(m.Which()) {
 			t.tap(false, hello, frame)
 		}

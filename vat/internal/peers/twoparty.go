@@ -18,11 +18,24 @@ import (
 // A peer of level 1 has no identity, no Hello and no handoff. Its session has a made-up id and no
 // features. So the core forwards calls between such a peer and third vats.
 
+// peerRole says how long the connection to a peer of level 1 lasts, and who has made it.
+//
+//	rolePeer    all others
+//	roleClient  ServeTwoParty has accepted it. It counts in Peers.twoParty. When it is closed: rolePeer
+//	roleServer  passed to AttachTwoParty. It ends when neither side uses it
+type peerRole uint8
+
+const (
+	rolePeer peerRole = iota
+	roleClient
+	roleServer
+)
+
 // ServeTwoParty accepts connections of level 1 peers on l. It returns nil when l or the vat is closed.
 // It closes l. At most Limits.TwoParty peers are connected at a time. Beyond that, a new peer replaces one
 // that has not sent anything yet. If there is none, the new peer is refused with an Abort.
-func (x *Peers) ServeTwoParty(l net.Listener) error {
-	defer context.AfterFunc(x.ctx, func() { l.Close() })()
+func (ps *Peers) ServeTwoParty(l net.Listener) error {
+	defer context.AfterFunc(ps.ctx, func() { l.Close() })()
 	defer l.Close()
 	const minPause, maxPause = 5 * time.Millisecond, time.Second
 	for pause := minPause; ; {
@@ -30,23 +43,23 @@ func (x *Peers) ServeTwoParty(l net.Listener) error {
 		switch {
 		case err == nil:
 			pause = minPause
-			x.loop.Run(func() {
-				if x.ctx.Err() != nil {
+			ps.loop.Run(func() {
+				if ps.ctx.Err() != nil {
 					c.Close()
 					return
 				}
-				err := x.countTwoParty(c) // Not in admit: a later connection could be counted first.
-				x.goroutines.Go(func() { x.admit(c, err) })
+				err := ps.countTwoParty(c) // Not in admit: a later connection could be counted first.
+				ps.goroutines.Go(func() { ps.admit(c, err) })
 			})
-		case errors.Is(err, net.ErrClosed) || x.ctx.Err() != nil:
+		case errors.Is(err, net.ErrClosed) || ps.ctx.Err() != nil:
 			return nil
 		case !isTemporary(err):
 			return fmt.Errorf("vat: accepting two-party connections: %w", err)
 		default:
-			x.cfg.Logger.Warn("accepting connections fails, trying again", "err", err, "pause", pause)
+			ps.cfg.Logger.Warn("accepting connections fails, trying again", "err", err, "pause", pause)
 			select {
 			case <-time.After(pause):
-			case <-x.ctx.Done():
+			case <-ps.ctx.Done():
 			}
 			pause = min(2*pause, maxPause)
 		}
@@ -61,41 +74,41 @@ func isTemporary(err error) bool {
 
 // admit makes a session of an accepted connection, or refuses it with err. The peer is counted before
 // the handshake.
-func (x *Peers) admit(c net.Conn, err error) {
-	t := transport.TwoParty(c, x.cfg.TwoParty)
+func (ps *Peers) admit(c net.Conn, err error) {
+	t := transport.TwoParty(c, ps.cfg.TwoParty)
 	if err != nil {
-		x.refuse(t, err)
+		ps.refuse(t, err)
 		return
 	}
-	err = handshake(x.ctx, c, t)
-	x.loop.Run(func() {
-		delete(x.joining, c)
+	err = handshake(ps.ctx, c, t)
+	ps.loop.Run(func() {
+		delete(ps.joining, c)
 		if err == nil {
-			err = x.checkAccept()
+			err = ps.checkAccept()
 		}
 		if err != nil {
-			x.twoParty--
+			ps.twoParty--
 			return
 		}
-		x.attach(t).role = roleClient
+		ps.attach(t).role = roleClient
 	})
 	if err != nil {
-		x.refuse(t, err)
+		ps.refuse(t, err)
 	}
 }
 
 // countTwoParty counts an accepted connection, or returns an exception if there are too many. It must
 // be called in a turn. A connection that is replaced stays until its peer has read the Abort, so there
 // can be twice as many for a moment.
-func (x *Peers) countTwoParty(c net.Conn) error {
-	if limit := x.limits.TwoParty; x.twoParty >= limit {
-		err := x.cfg.Core.Overloaded("TwoParty", limit, "two-party sessions")
-		if x.twoParty >= 2*limit || !x.endSilentTwoParty(err) {
+func (ps *Peers) countTwoParty(c net.Conn) error {
+	if limit := ps.limits.TwoParty; ps.twoParty >= limit {
+		err := ps.cfg.Core.Overloaded("TwoParty", limit, "two-party sessions")
+		if ps.twoParty >= 2*limit || !ps.endSilentTwoParty(err) {
 			return err
 		}
 	}
-	x.twoParty++
-	x.joining[c] = true
+	ps.twoParty++
+	ps.joining[c] = true
 	return nil
 }
 
@@ -109,15 +122,15 @@ func (p *peer) uncountTwoParty() {
 
 // endSilentTwoParty ends a connection whose peer has not sent a message yet. It picks one at random,
 // so that silent peers do not keep others out. It reports false if there is none.
-func (x *Peers) endSilentTwoParty(err error) bool {
-	for _, p := range x.live {
+func (ps *Peers) endSilentTwoParty(err error) bool {
+	for _, p := range ps.live {
 		if p.role == roleClient && p.received == 0 && p.session.Err() == nil {
 			p.session.Abort(err)
 			return true
 		}
 	}
-	for c := range x.joining {
-		delete(x.joining, c)
+	for c := range ps.joining {
+		delete(ps.joining, c)
 		if t, ok := c.(*tls.Conn); ok {
 			c = t.NetConn() // closing t would wait for its handshake
 		}
@@ -139,21 +152,21 @@ func handshake(ctx context.Context, c net.Conn, t transport.Conn) error {
 }
 
 // attach makes a session of t, in a turn.
-func (x *Peers) attach(t transport.Conn) *peer {
-	p := x.newPeer(x.cfg.Core.Session(rpc.VatID(t.Peer().ID)))
-	p.open(t, connAccepted)
+func (ps *Peers) attach(t transport.Conn) *peer {
+	p := ps.newPeer(ps.cfg.Core.Session(rpc.VatID(t.Peer().ID)))
+	p.open(t, connAccepted, nil)
 	return p
 }
 
 // AttachTwoParty returns the bootstrap capability of the level 1 peer at the other end of c. The caller
 // must release it, in a turn. AttachTwoParty takes ownership of c. The session ends, and c with it, when
 // neither side uses it any more. ctx bounds the handshake, if c is a connection of TLS.
-func (x *Peers) AttachTwoParty(ctx context.Context, c net.Conn) (d graph.Destination, err error) {
-	t := transport.TwoParty(c, x.cfg.TwoParty)
+func (ps *Peers) AttachTwoParty(ctx context.Context, c net.Conn) (d graph.Destination, err error) {
+	t := transport.TwoParty(c, ps.cfg.TwoParty)
 	if err = handshake(ctx, c, t); err == nil {
-		x.loop.Run(func() {
-			if err = x.checkAccept(); err == nil {
-				p := x.attach(t)
+		ps.loop.Run(func() {
+			if err = ps.checkAccept(); err == nil {
+				p := ps.attach(t)
 				d = p.session.Bootstrap()
 				p.role = roleServer
 			}
@@ -169,13 +182,13 @@ func (x *Peers) AttachTwoParty(ctx context.Context, c net.Conn) (d graph.Destina
 // DialTwoParty connects to the level 1 peer at an address of the network "tcp" or "unix", and
 // returns its bootstrap capability as AttachTwoParty does. cfg is for TLS, or nil. ctx bounds the
 // dialing and the handshake only.
-func (x *Peers) DialTwoParty(ctx context.Context, network, address string, cfg *tls.Config) (graph.Destination, error) {
+func (ps *Peers) DialTwoParty(ctx context.Context, network, address string, cfg *tls.Config) (graph.Destination, error) {
 	switch network {
 	case "tcp", "tcp4", "tcp6", "unix":
 	default:
 		return nil, fmt.Errorf("vat: two-party connections are made over tcp and unix, not over %q", network)
 	}
-	dialing, cancel := x.dialing(ctx)
+	dialing, cancel := ps.dialing(ctx)
 	defer cancel()
 	c, err := new(net.Dialer).DialContext(dialing, network, address)
 	if err != nil {
@@ -187,5 +200,5 @@ func (x *Peers) DialTwoParty(ctx context.Context, network, address string, cfg *
 		}
 		c = tls.Client(c, cfg)
 	}
-	return x.AttachTwoParty(ctx, c)
+	return ps.AttachTwoParty(ctx, c)
 }

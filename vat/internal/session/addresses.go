@@ -24,21 +24,15 @@ func (s *Session) AddAddresses(addresses []string) {
 	}
 }
 
-// AddListed adds the addresses that the directory of this vat has for the peer.
-func (s *Session) AddListed(addresses []string) {
-	s.isListed = len(addresses) > 0
-	s.AddAddresses(addresses)
-}
-
-// AddSaid adds the addresses at which the peer says it listens, unless the directory of this vat knows the peer. near
-// are addresses that only vats on the same machine can reach. isNear says whether the peer is on the machine of this
-// vat.
-func (s *Session) AddSaid(addresses, near []string, isNear bool) {
-	s.isNear = isNear
+// Locate adds the addresses that are listed for the peer in the directory of this vat. If there are none, it adds those at which the peer
+// has said that it listens. near are those of them that only vats on its machine can reach, and isNear says whether this vat is one.
+func (s *Session) Locate(listed, said, near []string, isNear bool) {
+	s.isListed, s.isNear = len(listed) > 0, isNear
 	if s.isListed {
+		s.AddAddresses(listed)
 		return
 	}
-	s.AddAddresses(addresses)
+	s.AddAddresses(said)
 	if isNear {
 		s.near = near
 	}

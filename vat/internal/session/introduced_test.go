@@ -47,7 +47,7 @@ func TestIntroducedWithAddresses(t *testing.T) {
 	}
 }
 
-func listed(s *Session) { s.AddListed([]string{"listed"}) }
+func listed(s *Session) { s.Locate([]string{"listed"}, nil, nil, false) }
 
 // said sets up a peer that the directory does not know. The peer says that it listens at the addresses. isNear is true
 // if the peer is on this machine.
@@ -55,6 +55,6 @@ func said(isNear bool, addresses ...string) func(*Session) {
 	return func(s *Session) {
 		isLoopback := func(a string) bool { return a == "tcp!127.0.0.1:1" }
 		near := slices.DeleteFunc(slices.Clone(addresses), func(a string) bool { return !isLoopback(a) })
-		s.AddSaid(slices.DeleteFunc(slices.Clone(addresses), isLoopback), near, isNear)
+		s.Locate(nil, slices.DeleteFunc(slices.Clone(addresses), isLoopback), near, isNear)
 	}
 }

@@ -1,6 +1,7 @@
 package session
 
 import (
+	"sync/atomic"
 	"time"
 
 	"github.com/vatwork/vatwork/internal/budget"
@@ -11,8 +12,8 @@ import (
 // A Session is the state shared with one peer: the tables of rpc.capnp, and what features keep beside them. Each of the embedded types is in
 // the file of its feature.
 type Session struct {
-	// Owner belongs to the layer above.
-	Owner any
+	// Owner belongs to the layer above, which also reads it outside of turns.
+	Owner atomic.Value
 
 	vat      *Core
 	peer     rpc.VatID

@@ -26,12 +26,6 @@ func (l *Loop) addDeferred(e Event) (mustRun bool) {
 	return (n >= maxDeferred || l.Limit > 0 && 2*n >= l.Limit) && l.claimLocked() // A full loop refuses calls.
 }
 
-func (l *Loop) claim() bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.claimLocked()
-}
-
 // settleLater leaves the deferred events, if there are any, to another goroutine.
 func (l *Loop) settleLater() {
 	if l.claim() {

@@ -1,17 +1,24 @@
 // Package turns runs the events of a vat one at a time, on the goroutines that bring them.
 //
 //	loop := turns.New(vat.turn, vat.collect)
-//	loop.Do(event)   // the event has been handled when Do returns, or another goroutine will handle it
-//	loop.Post(event) // the same for callers that hold locks: it never handles an event itself
+//	loop.Do(event) // the event has been handled when Do returns, or another goroutine will handle it
 //
 // A [Loop] has the events of one vat. A [Reader] is a goroutine that reads a connection, adds what has arrived as an event, and then runs the
 // short [Job] that the event may leave, such as a method. Package engine has the loop, package peers the readers, and package ref the jobs.
 //
+// # Adding an event
+//
+//	method       the event is handled
+//	Loop.Do      at once, by the caller if the loop is idle. Run also waits for that, and Add with RunAdded does it in two steps
+//	Loop.Post    at once, by another goroutine
+//	Loop.Join    with the next calls of the callers that were just woken
+//	Loop.Finish  with the results of the other jobs of a reader
+//	Loop.Defer   with the next event, or after a millisecond
+//	Loop.Park    with the next event
+//
 // # Order
 //
-// Events are handled in the order in which Do and Post were called. When Do returns, the event is at least in the queue,
-// so an event that is added afterwards cannot overtake it. That also holds for events that wait for others, to be handled together: see
-// batch.go.
+// All these methods add to the same queue before they return, so an event that is added afterwards cannot overtake an earlier one.
 //
 // # Errors
 //

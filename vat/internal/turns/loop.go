@@ -107,7 +107,7 @@ func (l *Loop) Run(f func()) {
 // nothing else bounds the number of their events.
 func (l *Loop) IsFull() bool { return l.full.Load() }
 
-// Post adds e to the queue. A goroutine of the loop handles it.
+// Post adds e to the queue. A goroutine of the loop handles it, so the caller may hold locks.
 func (l *Loop) Post(e Event) {
 	if l.Add(e) {
 		l.continueLater()
@@ -145,7 +145,13 @@ func (l *Loop) appendLocked(e Event) {
 	}
 }
 
-// claimLocked reports whether the caller has to handle the events that wait, because nobody else does.
+// claim reports whether the caller has to handle the events that wait, because nobody else does.
+func (l *Loop) claim() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.claimLocked()
+}
+
 func (l *Loop) claimLocked() bool {
 	if l.running || len(l.queue) == 0 {
 		return false

@@ -26,7 +26,7 @@ type Reader struct {
 	hasDeferred atomic.Bool   // see Finish
 }
 
-// jobs are the short jobs of a loop.
+// jobs are the short jobs of a loop, and the timer that looks after its readers and its deferred events.
 type jobs struct {
 	loop      *Loop
 	isWatched atomic.Bool // check will be called, by timer
@@ -61,31 +61,31 @@ func (r *Reader) Do(e Event) (isReading bool) {
 }
 
 // enter adds r to the readers that do short jobs, and starts the timer of check.
-func (x *jobs) enter(r *Reader) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	x.readers, x.hasRead = append(x.readers, r), true
-	x.watchLocked()
+func (j *jobs) enter(r *Reader) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.readers, j.hasRead = append(j.readers, r), true
+	j.watchLocked()
 }
 
 // watch starts the timer of check, unless it runs.
-func (x *jobs) watch() {
-	if !x.isWatched.Load() {
-		x.mu.Lock()
-		defer x.mu.Unlock()
-		x.watchLocked()
+func (j *jobs) watch() {
+	if !j.isWatched.Load() {
+		j.mu.Lock()
+		defer j.mu.Unlock()
+		j.watchLocked()
 	}
 }
 
-func (x *jobs) watchLocked() {
-	if x.isWatched.Load() {
+func (j *jobs) watchLocked() {
+	if j.isWatched.Load() {
 		return
 	}
-	x.isWatched.Store(true)
-	if x.timer == nil {
-		x.timer = time.AfterFunc(checkEvery, x.check)
+	j.isWatched.Store(true)
+	if j.timer == nil {
+		j.timer = time.AfterFunc(checkEvery, j.check)
 	} else {
-		x.timer.Reset(checkEvery)
+		j.timer.Reset(checkEvery)
 	}
 }
 
@@ -103,19 +103,19 @@ func (r *Reader) doJobs() (isReading bool) {
 }
 
 // next returns a job for r. If there is none, it removes r from the readers, and returns nil.
-func (x *jobs) next(r *Reader) Job {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	if len(x.waiting) == 0 {
+func (j *jobs) next(r *Reader) Job {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if len(j.waiting) == 0 {
 		if r.hasDeferred.Swap(false) {
-			return (*settling)(x.loop)
+			return (*settling)(j.loop)
 		}
-		i := slices.Index(x.readers, r)
-		x.readers = slices.Delete(x.readers, i, i+1)
+		i := slices.Index(j.readers, r)
+		j.readers = slices.Delete(j.readers, i, i+1)
 		return nil
 	}
-	job := x.waiting[0]
-	x.waiting = slices.Delete(x.waiting, 0, 1)
+	job := j.waiting[0]
+	j.waiting = slices.Delete(j.waiting, 0, 1)
 	return job
 }
 
@@ -128,13 +128,13 @@ func (l *Loop) Start(job Job, isShort bool) {
 }
 
 // add leaves a job to the readers. It returns false if there are none.
-func (x *jobs) add(job Job) bool {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	if len(x.readers) == 0 {
+func (j *jobs) add(job Job) bool {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if len(j.readers) == 0 {
 		return false
 	}
-	x.waiting = append(x.waiting, job)
+	j.waiting = append(j.waiting, job)
 	return true
 }
 
@@ -168,19 +168,19 @@ func (r *Reader) leave(step uint64) {
 
 // check replaces the readers that have been in one step since the last check. It runs again while there are readers, because any of them
 // may block, and while they keep coming, because starting the timer again would wake one more thread.
-func (x *jobs) check() {
-	defer x.loop.settleLater() // last: until isWatched is false, Defer relies on this call
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	for _, r := range x.readers {
+func (j *jobs) check() {
+	defer j.loop.settleLater() // last: until isWatched is false, Defer relies on this call
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	for _, r := range j.readers {
 		if step := r.step.Load(); step%2 == 1 && step == r.seen {
 			r.leave(step)
 		} else {
 			r.seen = step
 		}
 	}
-	if x.isWatched.Store(false); len(x.readers) > 0 || x.hasRead {
-		x.watchLocked()
+	if j.isWatched.Store(false); len(j.readers) > 0 || j.hasRead {
+		j.watchLocked()
 	}
-	x.hasRead = false
+	j.hasRead = false
 }
