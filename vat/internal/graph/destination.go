@@ -49,9 +49,9 @@ type Wire interface {
 	// Probe sends a call that no object implements behind all earlier messages. When it has been
 	// answered, e is lifted. Before it sends the call, it sets e.GiveUp.
 	Probe(e *Embargo)
-	// Mover returns a pointer to a field of the wire. The field has the only reference in the state
+	// Promise returns a pointer to a field of the wire. The field has the only reference in the state
 	// AtPeer that leads here, or nil.
-	Mover() **Reference
+	Promise() **Reference
 }
 
 // A Contact is a capability at a third vat that has not been picked up yet.

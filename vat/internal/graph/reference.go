@@ -84,7 +84,7 @@ func (g *Graph) NewReference(o Owner) *Reference { return &Reference{graph: g, h
 // ownership of w. The caller must release the reference.
 func (g *Graph) NewAt(w Wire) *Reference {
 	r := &Reference{graph: g, holds: 1, state: AtPeer, via: w}
-	*w.Mover() = r
+	*w.Promise() = r
 	return r
 }
 
@@ -245,7 +245,7 @@ func (r *Reference) moveTo(d Destination, state State) {
 	r.holds++ // a queued message may be the last holder
 	defer r.Release()
 	if state == AtPeer {
-		*d.(Wire).Mover() = r
+		*d.(Wire).Promise() = r
 	} else if End(d) == r {
 		d.Release()
 		d = &Broken{ErrCycle}
@@ -293,8 +293,8 @@ func (r *Reference) HoldCalls() {
 func (r *Reference) MarkUsed() { r.used = true }
 
 func (r *Reference) leave() {
-	if w, ok := r.via.(Wire); ok && *w.Mover() == r {
-		*w.Mover() = nil
+	if w, ok := r.via.(Wire); ok && *w.Promise() == r {
+		*w.Promise() = nil
 	}
 }
 

@@ -22,18 +22,18 @@ type place struct {
 	name    string
 	holds   Holds
 	markers []*Embargo
-	mover   *Reference
+	promise *Reference
 }
 
 func (p *place) Put(m Message) {
 	x := m.(*message)
 	*x.log = append(*x.log, x.name+" at "+p.name)
 }
-func (p *place) Hold() Destination   { p.holds++; return p }
-func (p *place) Release()            { p.holds.Drop() }
-func (p *place) Loopback(e *Embargo) { p.markers = append(p.markers, e) }
-func (p *place) Probe(e *Embargo)    { p.markers = append(p.markers, e) }
-func (p *place) Mover() **Reference  { return &p.mover }
+func (p *place) Hold() Destination    { p.holds++; return p }
+func (p *place) Release()             { p.holds.Drop() }
+func (p *place) Loopback(e *Embargo)  { p.markers = append(p.markers, e) }
+func (p *place) Probe(e *Embargo)     { p.markers = append(p.markers, e) }
+func (p *place) Promise() **Reference { return &p.promise }
 
 // An entry is a destination that leads to a place.
 type entry struct{ *place }

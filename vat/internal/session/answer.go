@@ -8,19 +8,19 @@ import (
 // An answer is an open call of the peer, or its Bootstrap, Accept or Provide. It lives until the
 // peer's Finish.
 type answer struct {
-	s       *Session
-	id      uint32
-	kind    answerKind
-	method  rpc.Method // of a call
-	results *Response  // held. Nil for a Provide
+	s        *Session
+	id       uint32
+	kind     answerKind
+	method   rpc.Method // of a call
+	response *Response  // held. Nil for a Provide
 
 	returned       bool // the Return was sent
 	mayForward     bool // the Return may be awaitFromThirdParty
 	releasesParams bool // the Return releases the capabilities of the parameters, which were not read
 
-	about   rpc.Introduction // of an Accept, or of answersForwarded
-	early   *EarlyReturn     // set if the call may return before it is delivered
-	relayed *answer          // of answersForwarded: the call from the vat that forwarded it. Results go there if s is lost. May be nil
+	introduction rpc.Introduction // of an Accept, or of answersForwarded
+	early        *EarlyReturn     // set if the call may return before it is delivered
+	relayed      *answer          // of answersForwarded: the call from the vat that forwarded it. Results go there if s is lost. May be nil
 
 	entries []*entry // the results that the peer has addressed
 
@@ -49,7 +49,7 @@ const (
 func (s *Session) newAnswer(id uint32, kind answerKind) *answer {
 	a := &answer{s: s, id: id, kind: kind}
 	if kind != answersProvide {
-		a.results = &Response{vat: s.vat, holds: 1, answer: a}
+		a.response = &Response{vat: s.vat, holds: 1, answer: a}
 	}
 	s.answers.put(id, a)
 	return a
@@ -89,17 +89,17 @@ func (a *answer) at(path rpc.Path) *entry {
 	}
 	export := &entry{s: a.s, path: path, holds: 1}
 	switch {
-	case a.results == nil:
+	case a.response == nil:
 		export.to = &graph.Broken{Err: errNotACap}
 		return export
 	case len(a.entries) >= a.s.vat.cfg.Parts:
 		export.to = &graph.Broken{Err: a.s.vat.partsFull()}
 	case a.sent.payload == nil:
-		export.to = a.results.At(path)
+		export.to = a.response.At(path)
 	default:
 		export.to = a.sent.at(path)
 	}
-	export.cycleState = a.results.cycleState
+	export.cycleState = a.response.cycleState
 	if _, broken := export.to.(*graph.Broken); !broken {
 		a.entries = append(a.entries, export)
 	}
@@ -123,7 +123,7 @@ func (a *answer) send(msg rpc.Message) {
 
 // roomFor returns an exception if the results are beyond a limit.
 func (a *answer) roomFor(r results) *rpc.Exception {
-	if limit := a.s.vat.cfg.Limits.ResultBytes; a.s.results+r.cost() > limit {
+	if limit := a.s.vat.cfg.Limits.ResultBytes; a.s.resultBytes+r.cost() > limit {
 		return a.s.vat.Overloaded("ResultBytes", limit, "results that the caller has not finished")
 	}
 	if !a.s.share.Fits(r.cost()) {
@@ -132,9 +132,9 @@ func (a *answer) roomFor(r results) *rpc.Exception {
 	return a.s.roomFor("results", r.payload.size, len(r.caps))
 }
 
-// returnKnown sends the Return of a call whose results or failure are in a.results.
+// returnKnown sends the Return of a call whose results or failure are in a.response.
 func (a *answer) returnKnown() {
-	known := a.results.results
+	known := a.response.results
 	failure := known.failure
 	if failure == nil {
 		failure = a.roomFor(known)
@@ -157,13 +157,13 @@ func (a *answer) sendResults(r results) {
 		return
 	}
 	a.size = r.cost()
-	a.s.results += a.size
+	a.s.resultBytes += a.size
 	a.s.share.Add(a.size)
 	msg.Payload.Caps = make([]rpc.Descriptor, len(r.caps))
 	described := make([]graph.Destination, len(r.caps))
 	for i, dest := range r.caps {
 		msg.Payload.Caps[i], described[i] = a.s.describe(dest, true)
-		a.results.passTo(described[i])
+		a.response.passTo(described[i])
 		for _, entry := range a.entries {
 			if r.index(entry.path) == i {
 				entry.leadTo(described[i].Hold())
@@ -173,7 +173,7 @@ func (a *answer) sendResults(r results) {
 	a.sent, a.exports = results{payload: r.payload, caps: described}, exportsIn(msg.Payload.Caps...)
 	if a.kind == answersAccept {
 		for _, id := range a.exports {
-			a.s.exports.get(id).introducer = a.about.Introducer
+			a.s.exports.get(id).introducer = a.introduction.Introducer
 		}
 	}
 	a.send(msg)
@@ -189,8 +189,8 @@ func (s *Session) receiveFinish(msg *rpc.Message) error {
 		return nil // it was returned with noFinishNeeded
 	}
 	exports := answer.exports
-	if msg.LetBegin && answer.results != nil && answer.kind != answersAccept {
-		answer.results.LetBegin()
+	if msg.LetBegin && answer.response != nil && answer.kind != answersAccept {
+		answer.response.LetBegin()
 	}
 	answer.finish()
 	if msg.ReleaseResultCaps {
@@ -203,14 +203,14 @@ func (s *Session) receiveFinish(msg *rpc.Message) error {
 // even if others use its results: its own parameters may lead to the results, and would keep the
 // call alive.
 func (a *answer) lose() {
-	if a.kind == answersForwarded && !a.results.isPassedBy() {
-		a.results.Hold()
-		defer a.relayed.relay(a.results, a.about)
+	if a.kind == answersForwarded && !a.response.isBypassed() {
+		a.response.Hold()
+		defer a.relayed.relay(a.response, a.introduction)
 	}
 	defer a.finish() // even after a panic: otherwise the next attempt to end the session would panic here, too
 	switch a.kind {
 	case answersCall, answersEarly, answersYourself:
-		if response := a.results; response.isHere() {
+		if response := a.response; response.isHere() {
 			response.call.cancel()
 			response.Fail(a.s.err)
 		} else if crossing := response.awaitedCrossing(); crossing != nil {
@@ -223,18 +223,18 @@ func (a *answer) lose() {
 func (a *answer) finish() {
 	session := a.s
 	session.answers.remove(a.id)
-	if a.results != nil {
-		defer a.results.Release() // even if the turn fails: nothing else refers to them
+	if a.response != nil {
+		defer a.response.Release() // even if the turn fails: nothing else refers to them
 	}
-	session.results -= a.size
+	session.resultBytes -= a.size
 	session.share.Add(-a.size)
 	if !a.returned {
-		if a.results != nil {
-			a.results.undescribed = true // others may need them
+		if a.response != nil {
+			a.response.undescribed = true // others may need them
 		}
 		a.send(rpc.Message{Returns: rpc.Canceled})
 	}
-	session.provides -= len(a.provided)
+	session.provisionsHere -= len(a.provided)
 	for _, at := range a.provided {
 		session.vat.provisions.Withdraw(at, session.lostIntroducer())
 	}

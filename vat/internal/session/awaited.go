@@ -26,7 +26,7 @@ func (s *Session) receiveRedirect(response *Response, msg *rpc.Message) {
 	if response.state != responseOpen {
 		return
 	}
-	response.takeFrom(answer.results, func(p part) {
+	response.takeFrom(answer.response, func(p part) {
 		s.switchRoute(p.ref, rpc.Descriptor{Kind: rpc.ReceiverAnswer, ID: msg.OtherQuestion, Path: p.path})
 	})
 }

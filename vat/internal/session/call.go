@@ -100,7 +100,7 @@ func (v *Core) Begin(c *LocalCall, owner any) {
 func (c *LocalCall) IsFree() bool {
 	q := &c.question
 	return c.IsSole && c.response.state == responseClosed && c.waitsAt == nil && q.s != nil && q.state == questionClosed && len(q.paths) == 0 &&
-		q.openAccept == nil && q.pipelined == nil && q.passedFor == nil
+		q.openAccept == nil && q.pipelined == nil && q.bypassFor == nil
 }
 
 // isProbe reports whether the call expects the answer "unimplemented": it only follows earlier calls.
@@ -186,7 +186,7 @@ func (s *Session) sendCall(call *Call, to *remote) {
 	call.memory = nil
 	s.callsSent++
 	question.isWatch, question.isProbe = s.vat.isWatch(call), call.isProbe()
-	question.callee, question.ordinal = call.Method.Interface, call.Method.Ordinal
+	question.interfaceID, question.ordinal = call.Method.Interface, call.Method.Ordinal
 	if question.isAwaited() {
 		s.awaited++
 	}
@@ -237,7 +237,7 @@ func (s *Session) receiveCall(msg *rpc.Message) {
 	// There is no answer msg.ID yet: a call must neither wait for itself nor hold its own results.
 	to := s.target(msg.Target)
 	call.Caps = s.receiveCaps(payload.Caps)
-	*a = answer{s: s, id: msg.ID, method: msg.Method, results: response, mayForward: msg.AllowThirdPartyTailCall, releasesParams: payload.IsUnread()}
+	*a = answer{s: s, id: msg.ID, method: msg.Method, response: response, mayForward: msg.AllowThirdPartyTailCall, releasesParams: payload.IsUnread()}
 	s.answers.put(msg.ID, a)
 	if msg.ResultsTo == rpc.Caller {
 		response.answer = a

@@ -26,10 +26,10 @@ type Core struct {
 	handoffs [handoffResults]uint64
 	refusal  *rpc.Exception // the error for calls of peers after RefuseCalls; nil before
 
-	provisions *provision.Table
-	awaits     map[rpc.Introduction]*awaitedAnswer
-	deadlines  map[int]deadline
-	awaited    int // the last key of deadlines
+	provisions   *provision.Table
+	awaits       map[rpc.Introduction]*awaitedAnswer
+	deadlines    map[int]deadline
+	lastDeadline int // key in deadlines
 
 	ended provision.Ended // provisions and awaits
 
@@ -169,9 +169,9 @@ type deadline struct {
 // await sets a deadline that calls expire, unless the deadline is deleted before. It returns the
 // key in Core.deadlines.
 func (v *Core) await(limit string, after time.Duration, expire func()) int {
-	v.awaited++
-	v.deadlines[v.awaited] = deadline{at: v.now + after, limit: limit, expire: expire}
-	return v.awaited
+	v.lastDeadline++
+	v.deadlines[v.lastDeadline] = deadline{at: v.now + after, limit: limit, expire: expire}
+	return v.lastDeadline
 }
 
 // Waits reports whether something in the vat waits for another vat and has a deadline. While Waits

@@ -6,10 +6,10 @@ import "github.com/vatwork/vatwork/vat/internal/rpc"
 // begin.
 func (w *world) askToBegin(to *Session, m *rpc.Message) {
 	a := to.answers.get(m.ID)
-	if a == nil || a.results == nil || !m.LetBegin && !w.coin(3) {
+	if a == nil || a.response == nil || !m.LetBegin && !w.coin(3) {
 		return
 	}
-	o, c := a.results, a.results.call
+	o, c := a.response, a.response.call
 	waits := o.state == responseOpen && o.question == nil && o.source == nil && c != nil && c.Object == nil
 	switch i := w.running[c]; {
 	case w.opt.lasting && (i == nil || !i.lasts):

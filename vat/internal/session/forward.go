@@ -16,7 +16,7 @@ func (s *Session) chooseResultsTo(call *Call, q *question, msg *rpc.Message) {
 	switch {
 	case answer == nil, answer.s.hasEnded(): // No peer waits for the results.
 	case call.isProbe(): // It must come back on its own route.
-	case len(response.waiters) > 0, response.early != nil: // The results are needed in this vat.
+	case len(response.waiters) > 0, response.pipeline != nil: // The results are needed in this vat.
 	case response.stream != 0: // So is the error of a streaming call: see failStream.
 	case answer.kind == answersEarly:
 		if answer.s != s && s.has(KeptResults|Handoff) && s.isKnownTo(answer.s) && s.mayProvide(len(answer.early.Paths)) {
@@ -47,7 +47,7 @@ func (q *question) redirectResults(response *Response, msg *rpc.Message) {
 		response.answer.send(rpc.Message{Returns: rpc.AwaitFromThirdParty, Await: await})
 	}
 	q.hold()
-	q.passedFor = response.answer
+	q.bypassFor = response.answer
 	response.question = q
 	for _, part := range response.parts {
 		part.ref.MoveTo(q.at(part.path))
@@ -73,7 +73,7 @@ func (s *Session) checkResultsTo(msg *rpc.Message) error {
 // receiveResultsTo prepares an answer whose results do not go to the peer.
 func (s *Session) receiveResultsTo(a *answer, msg *rpc.Message) {
 	a.kind = answersElsewhere
-	a.results.undescribed = true
+	a.response.undescribed = true
 	a.send(rpc.Message{Returns: rpc.ResultsSentElsewhere})
 	switch {
 	case msg.ResultsTo == rpc.Yourself:
@@ -83,17 +83,17 @@ func (s *Session) receiveResultsTo(a *answer, msg *rpc.Message) {
 			a.provide(rpc.Introduction{Introducer: s.peer, Nonce: kept.Nonce}, msg.Await.Recipient, a.at(kept.Path))
 		}
 	default:
-		a.results.changing() // If the turn fails, the caller gets that as its answer.
-		a.results.Hold()
+		a.response.changing() // If the turn fails, the caller gets that as its answer.
+		a.response.Hold()
 		at := msg.Await.By(s.peer)
 		caller := s.vat.Session(msg.Await.Recipient)
 		caller.AddAddresses(msg.Await.Addresses)
 		caller.whenOpen(nil, func(err error) {
 			if err != nil || !caller.has(Handoff|TailToThird) {
-				a.relay(a.results, at)
+				a.relay(a.response, at)
 				return
 			}
-			caller.announce(a.results, at, a)
+			caller.announce(a.response, at, a)
 		})
 	}
 }
@@ -101,7 +101,7 @@ func (s *Session) receiveResultsTo(a *answer, msg *rpc.Message) {
 // announce tells the peer that response is the answer to its call. It takes ownership of a hold on response. relay is
 // the call of the vat in between, or nil. If the peer is lost before it has the results, they return through that call.
 func (s *Session) announce(response *Response, of rpc.Introduction, relay *answer) {
-	a := &answer{s: s, kind: answersForwarded, results: response, mayForward: true, about: of, relayed: relay}
+	a := &answer{s: s, kind: answersForwarded, response: response, mayForward: true, introduction: of, relayed: relay}
 	s.answers.addFrom(rpc.FirstThirdPartyAnswer, a, &a.id)
 	if response.state == responseOpen {
 		response.answer = a
@@ -129,7 +129,7 @@ func (s *Session) relayAnswer(response *Response, of rpc.Introduction) {
 	var call *answer
 	s.questions.each(func(_ uint32, q *question) {
 		if q.isForwarded() && q.await.Nonce == of.Nonce {
-			call = q.passedFor
+			call = q.bypassFor
 		}
 	})
 	if call != nil {
@@ -172,5 +172,5 @@ func (q *question) loseForwarded(err *rpc.Exception) {
 	response := v.NewResponse(nil)
 	response.Fail(&rpc.Exception{Type: rpc.Disconnected, Cause: err, Reason: fmt.Sprintf(
 		"%s forwarded the call to %s: %s", v.cfg.NameOf(v.cfg.ID), q.s.name(), err.Reason)})
-	q.passedFor.relay(response, q.await.By(v.cfg.ID))
+	q.bypassFor.relay(response, q.await.By(v.cfg.ID))
 }

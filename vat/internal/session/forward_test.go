@@ -11,13 +11,13 @@ import (
 type oldRoute struct {
 	*Object
 	embargo *graph.Embargo
-	mover   *graph.Reference
+	promise *graph.Reference
 }
 
-func (r *oldRoute) Put(graph.Message)        {}
-func (r *oldRoute) Loopback(*graph.Embargo)  {}
-func (r *oldRoute) Probe(e *graph.Embargo)   { r.embargo = e }
-func (r *oldRoute) Mover() **graph.Reference { return &r.mover }
+func (r *oldRoute) Put(graph.Message)          {}
+func (r *oldRoute) Loopback(*graph.Embargo)    {}
+func (r *oldRoute) Probe(e *graph.Embargo)     { r.embargo = e }
+func (r *oldRoute) Promise() **graph.Reference { return &r.promise }
 
 // TestOnlyUnimplementedProvesRoute answers a probe in several ways. Random runs take too long to find a
 // mistake here: a session has to be lost behind the probe, and the earlier calls must still arrive.

@@ -24,7 +24,7 @@ func (a *answer) provide(at rpc.Introduction, recipient rpc.VatID, export *entry
 	var err *rpc.Exception
 	if provisions.IsProvided(at) {
 		err = errNonceUsed
-	} else if limit := session.vat.cfg.Limits.Provisions; session.provides >= limit && recipient != session.peer { // see retrieve
+	} else if limit := session.vat.cfg.Limits.Provisions; session.provisionsHere >= limit && recipient != session.peer { // see retrieve
 		err = session.vat.Overloaded("Provisions", limit, "capabilities that one vat provides to others")
 		provisions.Withdraw(at, err) // the recipient continues through its vine
 	}
@@ -34,7 +34,7 @@ func (a *answer) provide(at rpc.Introduction, recipient rpc.VatID, export *entry
 		}
 		return
 	}
-	session.provides++
+	session.provisionsHere++
 	a.provided = append(a.provided, at) // first: if the turn fails, the end of a withdraws the provision
 	export.Hold()
 	provisions.Provide(at, recipient, export, func() {
@@ -67,14 +67,14 @@ func (s *Session) lostIntroducer() *rpc.Exception {
 // receiving vat and provided by a third party."
 func (s *Session) receiveAccept(msg *rpc.Message) {
 	answer := s.newAnswer(msg.ID, answersAccept)
-	answer.about = msg.Completion.Introduction()
+	answer.introduction = msg.Completion.Introduction()
 	s.accepts++
 	if msg.Completion.Forged {
 		s.vat.refused("refused Accepts", s.peer, msg.Completion.Introducer, errForged)
 		answer.Refuse(errForged)
 		return
 	}
-	if limit := s.vat.cfg.Limits.Parked; s.accepts > limit && !s.vat.provisions.IsProvided(answer.about) {
+	if limit := s.vat.cfg.Limits.Parked; s.accepts > limit && !s.vat.provisions.IsProvided(answer.introduction) {
 		answer.Refuse(s.vat.Overloaded("Parked", limit, "Accepts that wait for their provision"))
 		return
 	}
@@ -84,13 +84,13 @@ func (s *Session) receiveAccept(msg *rpc.Message) {
 // Deliver implements provision.Accepter.
 func (a *answer) Deliver(capability graph.Destination) {
 	a.s.accepts--
-	a.results.Return(rpc.Sole{}, 0, []graph.Destination{capability})
+	a.response.Return(rpc.Sole{}, 0, []graph.Destination{capability})
 }
 
 // Refuse implements provision.Accepter. The peer then resends the calls that it pipelined on the Accept.
 func (a *answer) Refuse(err error) {
 	a.s.accepts--
-	a.results.Fail(err)
+	a.response.Fail(err)
 }
 
 // cancelAccept forgets the Accept that a answers, if there is one, because nobody needs the capability any more. The
@@ -99,6 +99,6 @@ func (a *answer) Refuse(err error) {
 func (a *answer) cancelAccept() {
 	if a != nil && a.kind == answersAccept {
 		a.s.accepts--
-		a.s.vat.provisions.Forget(a.about, a)
+		a.s.vat.provisions.Forget(a.introduction, a)
 	}
 }

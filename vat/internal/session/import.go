@@ -14,7 +14,7 @@ type remote struct {
 	q        *question  // the question whose results it is in; nil for an import
 	holds    graph.Holds
 	received uint32           // descriptors that named an import: a Release returns this count
-	mover    *graph.Reference // leads here, and may lead elsewhere later; not held
+	promise  *graph.Reference // leads here until the peer says what the capability is; not held
 
 	introducer rpc.VatID // has introduced this vat to an import; "" if no vat has
 }
@@ -65,7 +65,8 @@ func lostRoute(f *rpc.Exception) error {
 	return f // the route ends at a broken capability
 }
 
-func (r *remote) Mover() **graph.Reference { return &r.mover }
+// Promise implements graph.Wire.
+func (r *remote) Promise() **graph.Reference { return &r.promise }
 
 func (r *remote) Hold() graph.Destination {
 	r.holds++
@@ -96,7 +97,7 @@ func (r *remote) descriptor() rpc.Descriptor {
 
 // reference returns a reference that leads to r now, and can be retrieved. The caller must release it.
 func (r *remote) reference() *graph.Reference {
-	ref := r.mover
+	ref := r.promise
 	if ref != nil {
 		ref.Hold()
 	} else {
@@ -108,15 +109,15 @@ func (r *remote) reference() *graph.Reference {
 
 // changing records that the reference to r is about to change, in case the turn fails.
 func (r *remote) changing() {
-	if r.mover != nil {
-		r.mover.Changing()
+	if r.promise != nil {
+		r.promise.Changing()
 	}
 }
 
 // breakOff breaks the reference that leads to r, if it could still lead elsewhere.
 func (r *remote) breakOff(err error) {
-	if r.mover != nil {
-		r.mover.Become(&graph.Broken{Err: err})
+	if r.promise != nil {
+		r.promise.Become(&graph.Broken{Err: err})
 	}
 }
 
@@ -145,9 +146,9 @@ func (s *Session) importCap(id uint32) *remote {
 // release it.
 func (s *Session) importPromise(id uint32) graph.Destination {
 	imported := s.importCap(id)
-	if imported.mover != nil {
+	if imported.promise != nil {
 		imported.Release()
-		return imported.mover.Hold()
+		return imported.promise.Hold()
 	}
 	return s.vat.graph.NewAt(imported)
 }

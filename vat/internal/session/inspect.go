@@ -142,10 +142,10 @@ func (s *Session) Usage() []Usage {
 		{"Answers", s.answers.len(), limits.Answers},
 		{"Calls", s.calls, limits.Calls},
 		{"CallBytes", s.callBytes, limits.CallBytes},
-		{"ResultBytes", s.results, limits.ResultBytes},
+		{"ResultBytes", s.resultBytes, limits.ResultBytes},
 		{"Exports", s.exports.len(), limits.Exports},
 		{"Imports", s.imports.len(), limits.Imports},
-		{"Provisions", s.provides, limits.Provisions},
+		{"Provisions", s.provisionsHere, limits.Provisions},
 	}
 }
 
@@ -185,7 +185,7 @@ func (s *Session) Entries(max int) []Entry {
 
 func (q *question) String() string {
 	switch {
-	case q.passedFor != nil:
+	case q.bypassFor != nil:
 		return "results elsewhere"
 	case q.state == questionOpen:
 		return "asked"
@@ -201,7 +201,7 @@ func (a *answer) String() string {
 		return "returned"
 	case a.kind == answersAccept:
 		return "parked"
-	case a.results != nil && a.results.question != nil:
+	case a.response != nil && a.response.question != nil:
 		return "forwarded"
 	}
 	return "running"
@@ -209,17 +209,17 @@ func (a *answer) String() string {
 
 // waiting returns the number of calls that wait for the results of a.
 func (a *answer) waiting() (n int) {
-	if a.results == nil {
+	if a.response == nil {
 		return 0
 	}
-	for _, part := range a.results.parts {
+	for _, part := range a.response.parts {
 		n += part.ref.Waiting()
 	}
 	return n
 }
 
 func (r *remote) String() string {
-	if r.mover != nil {
+	if r.promise != nil {
 		return fmt.Sprintf("promise, %d references", r.received)
 	}
 	return fmt.Sprintf("settled, %d references", r.received)

@@ -35,7 +35,7 @@ func (s *Session) introduce(r *remote) (rpc.Descriptor, graph.Destination) {
 // Finish withdraws the provision.
 func (s *Session) provide(r *remote, to *rpc.Await) *question {
 	q := &question{s: s, provides: 1}
-	s.providing++
+	s.provisionsThere++
 	if s.has(OwnDialect) {
 		s.questions.add(q, &q.id)
 	} else {
@@ -52,7 +52,7 @@ func (s *Session) provide(r *remote, to *rpc.Await) *question {
 // of this vat.
 func (s *Session) mayProvide(n int) bool {
 	limits := &s.vat.cfg.Limits
-	return s.providing+n <= limits.Provisions && s.questions.len() < limits.Questions
+	return s.provisionsThere+n <= limits.Provisions && s.questions.len() < limits.Questions
 }
 
 // canMeet reports whether the peer can pick up a capability from host.

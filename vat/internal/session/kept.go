@@ -46,7 +46,7 @@ func (a *answer) decideEarly(to graph.Destination) {
 	}
 	promises := make([]graph.Destination, len(a.early.Paths))
 	for i, path := range a.early.Paths {
-		promises[i] = a.results.At(path)
+		promises[i] = a.response.At(path)
 	}
 	a.kind = answersEarly
 	a.sendResults(results{payload: &payload{Content: a.early.Content, size: a.early.Size}, caps: promises})
@@ -55,7 +55,7 @@ func (a *answer) decideEarly(to graph.Destination) {
 
 // Moved implements graph.Watcher: the call on which a is pipelined has returned.
 func (a *answer) Moved(ref *graph.Reference) {
-	response := a.results
+	response := a.response
 	if response.state == responseOpen && response.isHere() && !response.isRunning() && !a.returned && !a.s.hasEnded() {
 		a.decideEarly(ref)
 	}
@@ -68,7 +68,7 @@ func (s *Session) keepResults(a *answer, q *question, msg *rpc.Message) {
 		q.await.Kept = append(q.await.Kept, rpc.KeptResult{Path: path, Nonce: s.vat.cfg.NewNonce()})
 	}
 	q.provides = int32(len(q.await.Kept))
-	s.providing += len(q.await.Kept)
+	s.provisionsThere += len(q.await.Kept)
 	msg.ResultsTo, msg.Await = rpc.ThirdParty, q.await
 }
 
@@ -97,13 +97,13 @@ func (s *Session) mayAccept(dest graph.Destination) bool { return s.keptResult(d
 
 // canRetrieve reports whether r is a result that can be retrieved.
 func (r *remote) canRetrieve() bool {
-	return r.q != nil && r.q.passedFor != nil && !r.q.cannotRetrieve
+	return r.q != nil && r.q.bypassFor != nil && !r.q.cannotRetrieve
 }
 
 // retrieve accepts ref from its host, if ref is one of the results that bypass this vat.
 func retrieve(ref *graph.Reference) {
 	result, ok := ref.Via().(*remote)
-	if !ok || result.q == nil || result.q.passedFor == nil || ref.State() != graph.AtPeer {
+	if !ok || result.q == nil || result.q.bypassFor == nil || ref.State() != graph.AtPeer {
 		return
 	}
 	q, host, self := result.q, result.s, result.s.vat.cfg.ID
@@ -150,7 +150,7 @@ func (e *entry) expire() {
 // it expires.
 func (s *Session) hosted(id uint32) graph.Passage {
 	entry := s.exports.get(id)
-	if entry.provide != nil && entry.provide.passedFor != nil && !entry.isExpired {
+	if entry.provide != nil && entry.provide.bypassFor != nil && !entry.isExpired {
 		return keptVine{entry}
 	}
 	return entry

@@ -100,16 +100,16 @@ func (s *Session) faultLimit(name string, limit int) error {
 type load struct {
 	share *budget.Share // of the memory for all peers
 
-	calls     int // of the peer, that run or wait: see countCall
-	watches   int // how many of them call the interface Config.Watched
-	callBytes int // of their parameters
-	results   int // bytes of results that the peer has not finished: see answer.sendResults
-	entries   int // bytes of the tables that count in share: see countEntries
+	calls       int // of the peer, that run or wait: see countCall
+	watches     int // how many of them call the interface Config.Watched
+	callBytes   int // of their parameters
+	resultBytes int // bytes of results that the peer has not finished: see answer.sendResults
+	tableBytes  int // bytes of the tables that count in share: see countEntries
 
 	// Of handoffs:
-	accepts   int // of the peer, that wait for their provision
-	provides  int // provisions that the peer has announced
-	providing int // provisions that the peer was sent
+	accepts         int // of the peer, that wait for their provision
+	provisionsHere  int // provisions that the peer has announced
+	provisionsThere int // provisions that the peer was sent
 }
 
 // cost returns how many bytes a message counts for in limits.
@@ -141,12 +141,12 @@ const entryBytes, entryStep = 512, 128
 // countEntries counts what the peer holds in the share of the peer. It returns a fault if that is more than the peer may have.
 func (s *Session) countEntries() error {
 	now := (s.answers.len() + s.exports.len() + s.imports.len()) / entryStep * entryStep * entryBytes
-	more := now - s.entries
+	more := now - s.tableBytes
 	if more > 0 && !s.share.Fits(more) {
 		return s.faultLimit("PeerBytes", s.vat.cfg.Limits.PeerBytes)
 	}
 	s.share.Add(more)
-	s.entries = now
+	s.tableBytes = now
 	return nil
 }
 

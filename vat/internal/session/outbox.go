@@ -4,11 +4,11 @@ import "github.com/vatwork/vatwork/vat/internal/rpc"
 
 // An outbox has the messages for a peer, until the layer above takes them.
 type outbox struct {
-	out    []rpc.Message
-	sent   int           // how many messages in out are from earlier turns
-	turn   uint64        // the last turn that the session had a part in
-	listed bool          // in Work.Send
-	broken []rpc.Message // Resolves of broken capabilities, sent behind the message that names them
+	out       []rpc.Message
+	committed int           // how many messages in out are from earlier turns, and are sent even if this one fails
+	turn      uint64        // the last turn that the session had a part in
+	listed    bool          // in Work.Send
+	broken    []rpc.Message // Resolves of broken capabilities, sent behind the message that names them
 }
 
 // send adds msg to the messages that Take returns.

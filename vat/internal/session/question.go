@@ -11,7 +11,7 @@ import (
 type question struct {
 	s       *Session
 	id      uint32
-	ordinal uint16 // with callee, the method of a call. These are two fields because a question must not grow: see ref.Call
+	ordinal uint16 // with interfaceID, the method of a call. These are two fields because a question must not grow: see ref.Call
 	state   questionState
 
 	isWatch        bool // a call of Config.Watched
@@ -20,12 +20,12 @@ type question struct {
 	mustBegin      bool // the Finish asks that the call begins: see forget
 	hasUnread      bool // the capabilities of the results were not read: the Finish releases them
 
-	holds  graph.Holds // of its response, its paths, and vines
-	callee uint64      // the interface of the method; 0 unless this is a call
+	holds       graph.Holds // of its response, its paths, and vines
+	interfaceID uint64      // of the method; 0 unless this is a call
 
-	results *Response // gets the results; nil if nobody needs them
-	paths   []*remote
-	params  []uint32 // exports named in the parameters, for a Return with releaseParamCaps
+	response *Response // gets the results; nil if nobody needs them
+	paths    []*remote
+	params   []uint32 // exports named in the parameters, for a Return with releaseParamCaps
 
 	openAccept *openAccept // of an Accept that may be refused
 
@@ -37,7 +37,7 @@ type question struct {
 	provides int32 // how many capabilities it provides to third vats
 
 	// Of a call whose results bypass this vat.
-	passedFor *answer    // the answer that the results belong to; nil unless they bypass this vat
+	bypassFor *answer    // the answer that the results belong to; nil unless they bypass this vat
 	await     *rpc.Await // the vat that gets them, and how; nil if the peer gets them
 }
 
@@ -68,15 +68,19 @@ func (s *Session) ask(memory *question) *question {
 }
 
 // method returns the method of a call, or zero.
-func (q *question) method() rpc.Method { return rpc.Method{Interface: q.callee, Ordinal: q.ordinal} }
+func (q *question) method() rpc.Method {
+	return rpc.Method{Interface: q.interfaceID, Ordinal: q.ordinal}
+}
 
 // isInFlight reports whether the peer has not returned a call, unless that only watches an object.
 func (q *question) isInFlight() bool {
-	return q.state == questionOpen && q.results != nil && !q.isWatch
+	return q.state == questionOpen && q.response != nil && !q.isWatch
 }
 
 // isAwaited reports whether q counts in Session.OpenCalls.
-func (q *question) isAwaited() bool { return q.state == questionOpen && q.callee != 0 && !q.isWatch }
+func (q *question) isAwaited() bool {
+	return q.state == questionOpen && q.interfaceID != 0 && !q.isWatch
+}
 
 // setState changes the state of q, and with it the counts of its session.
 func (q *question) setState(next questionState) {
@@ -112,7 +116,7 @@ func (q *question) release() {
 
 func (q *question) close() {
 	q.setState(questionClosed)
-	q.s.providing -= int(q.provides)
+	q.s.provisionsThere -= int(q.provides)
 	q.s.questions.remove(q.id)
 }
 
@@ -124,7 +128,7 @@ func (q *question) carry(response *Response) {
 	response.enter()
 	defer response.Release()
 	q.hold()
-	q.results, response.question = response, q
+	q.response, response.question = response, q
 	for _, part := range response.parts {
 		if part.ref.State() != graph.Fixed {
 			part.ref.MoveTo(q.at(part.path))
@@ -135,12 +139,12 @@ func (q *question) carry(response *Response) {
 // detach ends what carry began: q has returned, or is lost. It returns a closed response if nobody needs
 // the results. The caller must release the response.
 func (q *question) detach() *Response {
-	response := q.results
+	response := q.response
 	if response == nil {
 		response = &Response{vat: q.s.vat, state: responseClosed}
 	}
 	response.enter()
-	q.results = nil
+	q.response = nil
 	if response.state != responseClosed {
 		response.question = nil
 		q.release()
@@ -150,8 +154,8 @@ func (q *question) detach() *Response {
 
 // changing records the waiters of q, in case the turn fails.
 func (q *question) changing() {
-	if q.results != nil {
-		q.results.changing()
+	if q.response != nil {
+		q.response.changing()
 	}
 	if q.pipelined != nil {
 		q.pipelined.Results.changing()
@@ -168,18 +172,18 @@ func (q *question) changing() {
 func (q *question) lose(err *rpc.Exception) {
 	q.changing()
 	q.close()
-	if q.passedFor != nil && q.isForwarded() {
+	if q.bypassFor != nil && q.isForwarded() {
 		q.loseForwarded(err)
 	}
 	q.failPipelined(err)
 	q.hold()
 	for _, remote := range slices.Clone(q.paths) {
-		if q.passedFor != nil {
+		if q.bypassFor != nil {
 			remote.breakOff(err)
-		} else if remote.mover != nil {
+		} else if remote.promise != nil {
 			// Another vat may answer the call in place of the peer. If calls on its results went
 			// through the peer, they are lost, and so are the capabilities.
-			if response, ok := remote.mover.Owner().(*Response); ok && response.source != nil {
+			if response, ok := remote.promise.Owner().(*Response); ok && response.source != nil {
 				response.Fail(err)
 			}
 		}

@@ -328,7 +328,7 @@ func (w *world) answerTo(q *question) *Response {
 		return nil
 	}
 	if a := w.linkOf(q.s).to.answers.get(q.id); a != nil {
-		return a.results
+		return a.response
 	}
 	return nil
 }

@@ -244,9 +244,9 @@ func (q *question) overdue() *rpc.Exception {
 			session.vat.Exceed("Results")
 			return rpc.Disconnect("the call has not ended within %v: Limits.Results", limits.Results)
 		}
-		what, waits = "no sign of life", min(waits, session.vat.now-session.heard)
-		if waits >= limits.Handoff && session.asked <= session.heard {
-			session.asked = session.vat.now
+		what, waits = "no sign of life", min(waits, session.vat.now-session.heardAt)
+		if waits >= limits.Handoff && session.askedAt <= session.heardAt {
+			session.askedAt = session.vat.now
 			session.Bootstrap().Release() // every vat answers it
 		}
 	}

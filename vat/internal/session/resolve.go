@@ -62,14 +62,14 @@ func (s *Session) receiveResolve(msg *rpc.Message) {
 		}
 		return
 	}
-	if imported == nil || imported.mover == nil {
+	if imported == nil || imported.promise == nil {
 		// "a Resolve may be received for a promise of which the receiver has no knowledge, because
 		// it already released it earlier. In this case, the receiver should simply release the
 		// capability to which the promise resolved."
 		s.receiveCap(msg.Cap).Release()
 		return
 	}
-	ref := imported.mover
+	ref := imported.promise
 	ref.Hold()
 	if msg.Cap.Kind == rpc.ThirdPartyHosted {
 		ref.MarkUsed() // so that it is picked up at once: a program that has waited for a promise is going to call it

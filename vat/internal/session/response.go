@@ -32,7 +32,7 @@ type Response struct {
 	own     payload // the memory for their payload
 
 	// Each of the other fields belongs to one feature.
-	early       *results // SetPipeline: results that the method has set while it runs
+	pipeline    *results // SetPipeline: results that the method has set while it runs
 	abandoned   bool     // Abandon: Owner has no hold, and gets one with the results
 	undescribed bool     // forward.go: an answer was returned without a description of the results
 	mustBegin   bool     // forgotten.go: a Finish asked that the call begin
@@ -55,9 +55,9 @@ const (
 	responseClosed
 )
 
-// isPassedBy reports whether the call has returned, and its results bypass this vat. All parts then
+// isBypassed reports whether the call has returned, and its results bypass this vat. All parts then
 // lead to the question.
-func (r *Response) isPassedBy() bool { return r.state == responseReturned && r.question != nil }
+func (r *Response) isBypassed() bool { return r.state == responseReturned && r.question != nil }
 
 // isHere reports whether the results come from an object of this vat, as far as is known, and not from a peer or another call.
 func (r *Response) isHere() bool { return r.question == nil && r.source == nil }
@@ -118,7 +118,7 @@ func (r *Response) Unused() {
 		part.ref.Disown()
 	}
 	r.vat.release(r.results)
-	r.dropEarly()
+	r.dropPipeline()
 	r.releaseQuestion()
 }
 
@@ -151,7 +151,7 @@ func (r *Response) At(path rpc.Path) graph.Destination {
 		return &graph.Broken{Err: r.question.s.err}
 	case r.source != nil && r.state == responseOpen && r.source.crossing() == nil:
 		return r.source.At(path)
-	case r.failure != nil, r.state == responseReturned && !r.isPassedBy():
+	case r.failure != nil, r.state == responseReturned && !r.isBypassed():
 		return r.at(path)
 	case len(r.parts) >= r.vat.cfg.Parts:
 		return &graph.Broken{Err: r.vat.partsFull()}
@@ -164,8 +164,8 @@ func (r *Response) At(path rpc.Path) graph.Destination {
 		ref.Become(r.source.crossing().at(path))
 	case r.question != nil:
 		ref.MoveTo(r.question.at(path))
-	case r.early != nil && r.early.index(path) >= 0:
-		ref.Become(r.early.at(path))
+	case r.pipeline != nil && r.pipeline.index(path) >= 0:
+		ref.Become(r.pipeline.at(path))
 	}
 	return ref
 }
@@ -279,7 +279,7 @@ func (r *Response) end() {
 	}
 	r.state, r.call = responseReturned, nil
 	r.uncount()
-	r.dropEarly()
+	r.dropPipeline()
 	if r.undescribed {
 		for _, dest := range r.caps {
 			graph.PickUpEagerly(dest)
@@ -338,24 +338,24 @@ func (r *Response) notify() {
 // method must still return, with the same capabilities in the same places. SetPipeline takes
 // ownership of its arguments. Later calls of SetPipeline do nothing.
 func (r *Response) SetPipeline(content rpc.Content, caps []graph.Destination) {
-	early := results{payload: &payload{content, 0, 1}, caps: caps}
-	if r.state != responseOpen || r.early != nil {
-		r.vat.release(early)
+	pipeline := results{payload: &payload{content, 0, 1}, caps: caps}
+	if r.state != responseOpen || r.pipeline != nil {
+		r.vat.release(pipeline)
 		return
 	}
 	r.enter()
 	defer r.Release()
-	r.early = &early
+	r.pipeline = &pipeline
 	for _, part := range r.parts {
-		if part.ref.State() == graph.Held && early.index(part.path) >= 0 {
-			part.ref.Become(early.at(part.path))
+		if part.ref.State() == graph.Held && pipeline.index(part.path) >= 0 {
+			part.ref.Become(pipeline.at(part.path))
 		}
 	}
 }
 
-func (r *Response) dropEarly() {
-	if early := r.early; early != nil {
-		r.early = nil
-		r.vat.release(*early)
+func (r *Response) dropPipeline() {
+	if pipeline := r.pipeline; pipeline != nil {
+		r.pipeline = nil
+		r.vat.release(*pipeline)
 	}
 }

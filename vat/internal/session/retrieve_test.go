@@ -16,7 +16,7 @@ func TestKeptVineNamedByPeer(t *testing.T) {
 	recipient.Open(AllFeatures)
 	host.Open(AllFeatures)
 	q := host.ask(nil)
-	q.passedFor, q.await = &answer{}, &rpc.Await{Recipient: "recipient", Kept: []rpc.KeptResult{{Nonce: rpc.Nonce{2}}}}
+	q.bypassFor, q.await = &answer{}, &rpc.Await{Recipient: "recipient", Kept: []rpc.KeptResult{{Nonce: rpc.Nonce{2}}}}
 	result := q.at("")
 
 	vine, _ := recipient.describe(result, true)

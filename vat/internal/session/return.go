@@ -33,7 +33,7 @@ func (s *Session) receiveReturn(msg *rpc.Message) error {
 		q.decide(msg)
 	case q.pipelined != nil:
 		q.failed = cmp.Or(msg.Exception, errCanceled)
-	case q.passedFor != nil && q.state == questionOpen && closes:
+	case q.bypassFor != nil && q.state == questionOpen && closes:
 		q.lose(cmp.Or(msg.Exception, errHere))
 	default:
 		s.returnTo(q.detach(), msg)

@@ -18,7 +18,7 @@ func TestResultsNameEachOther(t *testing.T) {
 	q := s.ask(nil)
 	q.carry(ours)
 	theirs.takeFrom(ours, nil)
-	s.newAnswer(7, answersCall).results = theirs
+	s.newAnswer(7, answersCall).response = theirs
 
 	caps := []rpc.Descriptor{{Kind: rpc.SenderHosted, ID: 5}, {Kind: rpc.ReceiverAnswer, ID: 7, Path: paths[0]}}
 	s.Receive(&rpc.Message{Kind: rpc.Return, ID: q.id, Payload: rpc.Payload{Content: earlyContent{}, Caps: caps}})
@@ -37,7 +37,7 @@ func TestForwardedCallEndsHere(t *testing.T) {
 		s := v.Session("b")
 		s.Open(AllFeatures)
 		q := s.ask(nil)
-		q.passedFor = &answer{}
+		q.bypassFor = &answer{}
 		r := v.graph.NewAt(q.at("P0"))
 		m.ID = q.id
 		s.Receive(&m)

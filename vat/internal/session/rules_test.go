@@ -31,7 +31,7 @@ var rules = []struct {
 	{"a call is canceled with its last capability", "../graph/reference.go", "		r.owner.Unused()\n", "", "methods"},
 	{"a forgotten call begins", "response.go", "r.mustBegin && r.forget()", "false", "hold"},
 	{"a marker that nobody needs is given up", "../graph/reference.go", "		r.activeEmbargo.giveUp()\n", "", "methods"},
-	{"results that went past are retrieved", "kept.go", "!ok || result.q == nil || result.q.passedFor", "true || !ok || result.q.passedFor", "hold"},
+	{"results that went past are retrieved", "kept.go", "!ok || result.q == nil || result.q.bypassFor", "true || !ok || result.q.bypassFor", "hold"},
 }
 
 // TestRulesMatter breaks one rule at a time. Random runs that do not notice prove nothing.

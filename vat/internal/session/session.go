@@ -37,8 +37,8 @@ type Session struct {
 
 	callsSent, callsReceived uint64 // so far
 
-	heard time.Duration // when the peer has sent its latest message, by Core.now: see question.overdue
-	asked time.Duration // when it was asked for a sign of life
+	heardAt time.Duration // when the peer has sent its latest message, by Core.now: see question.overdue
+	askedAt time.Duration // when it was asked for a sign of life
 
 	outbox
 	load

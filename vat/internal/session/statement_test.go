@@ -263,7 +263,7 @@ func (b *testbed) callAbout() *Call {
 // running returns the response of a running call of the peer, on which another call is pipelined.
 func (b *testbed) running() *Response {
 	b.receive(b.incoming(1))()
-	b.about = b.s.answers.get(1).results
+	b.about = b.s.answers.get(1).response
 	b.about.At(paths[0]).Put(b.call())
 	return b.about
 }

@@ -36,7 +36,7 @@ func (w *world) printTables() {
 			for _, n := range a.provided {
 				fmt.Printf("    nonce %x\n", n.Nonce[:4])
 			}
-			if o := a.results; o != nil {
+			if o := a.response; o != nil {
 				fmt.Printf("    response state %d holds %d\n", o.state, o.holds)
 				for _, p := range o.parts {
 					fmt.Printf("        part %q: %s\n", p.path, show(p.ref))
@@ -50,7 +50,7 @@ func (w *world) printTables() {
 			fmt.Println(name, "export", id, "sent", e.sent, "holds", e.holds, "vine", e.isVine(), "to", show(e.to))
 		})
 		s.imports.each(func(id uint32, i *remote) {
-			fmt.Println(name, "import", id, "holds", i.holds, "mover", i.mover != nil)
+			fmt.Println(name, "import", id, "holds", i.holds, "promise", i.promise != nil)
 		})
 	}
 }

@@ -41,7 +41,7 @@ func (r *Response) take(other *Response) {
 	switch {
 	case other.failure != nil:
 		r.failure = other.failure
-	case other.isPassedBy(): // only a peer that breaks the protocol gets here
+	case other.isBypassed(): // only a peer that breaks the protocol gets here
 		r.failure = errElsewhere
 	default:
 		other.payload.holds++

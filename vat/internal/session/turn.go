@@ -60,7 +60,7 @@ func (v *Core) Turn(f func()) (failure *Failure) {
 func (s *Session) Receive(msg *rpc.Message) *Failure {
 	return s.vat.Turn(func() {
 		s.takePart()
-		s.heard = s.vat.now
+		s.heardAt = s.vat.now
 		if s.IsOpen() {
 			err := s.receive(msg)
 			if counted := s.countEntries(); err == nil {
@@ -86,7 +86,7 @@ func (v *Core) endSessions() {
 // takePart records that s takes part in the turn. If the turn fails, s ends.
 func (s *Session) takePart() {
 	if t := &s.vat.turn; s.turn != t.number {
-		s.turn, s.sent = t.number, len(s.out)
+		s.turn, s.committed = t.number, len(s.out)
 		t.sessions = append(t.sessions, s)
 	}
 }
@@ -108,7 +108,7 @@ const maxAttempts = 1000
 func (v *Core) rescue(f *Failure) {
 	err := &rpc.Exception{Reason: f.Error(), Cause: f}
 	for _, session := range v.turn.sessions {
-		session.out, session.broken = session.out[:min(session.sent, len(session.out))], nil
+		session.out, session.broken = session.out[:min(session.committed, len(session.out))], nil
 		attempt(func() { session.Abort(err) })
 		v.work.Send = append(v.work.Send, session) // once more, if need be
 	}

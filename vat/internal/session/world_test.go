@@ -521,8 +521,8 @@ func (w *world) leftovers() string {
 			all["calls"] += s.calls + s.callBytes
 			all["shared bytes"] = s.vat.budget.Used()
 		}
-		all["bytes of results"] += s.results
-		all["Accepts and provisions"] += s.accepts + s.provides + s.providing
+		all["bytes of results"] += s.resultBytes
+		all["Accepts and provisions"] += s.accepts + s.provisionsHere + s.provisionsThere
 	}
 	all["methods"] = len(w.running)
 	for _, n := range w.handoffEnds {
