@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// TooLong is how long a method may keep others waiting before it is reported.
-const TooLong = 5 * time.Second
+// tooLong is how long a method may keep others waiting before it is reported.
+const tooLong = 5 * time.Second
 
 // often is how often a Watch looks. It is also how long a method must keep others waiting before Text reports it.
 const often = time.Second
@@ -20,13 +20,12 @@ type Queue interface {
 	Look() (begun uint32, waits bool)
 	// Latest returns the names of the object and of the method that has begun last.
 	Latest() (object, method string)
-	// Report tells the programmer that a method keeps others waiting for TooLong. It is called once for each such method.
-	Report(object, method string)
 }
 
 // A Watch looks at a Queue as long as calls wait there.
 type Watch struct {
-	q Queue
+	q   Queue
+	log *slog.Logger
 
 	mu         sync.Mutex // guards the fields below
 	begun      uint32     // how many methods had begun at the last look
@@ -34,9 +33,10 @@ type Watch struct {
 	isReported bool
 }
 
-// Start watches q, where a call waits. begun is from q.Look.
-func Start(q Queue, begun uint32) *Watch {
-	w := &Watch{q: q, begun: begun, since: time.Now()}
+// Start watches q, where a call waits. begun is from q.Look. log gets one warning for each method that keeps others waiting for
+// tooLong.
+func Start(q Queue, begun uint32, log *slog.Logger) *Watch {
+	w := &Watch{q: q, log: log, begun: begun, since: time.Now()}
 	time.AfterFunc(often, w.look)
 	return w
 }
@@ -47,19 +47,21 @@ func (w *Watch) look() {
 		return
 	}
 	if w.isOverdue(begun) {
-		w.q.Report(w.q.Latest())
+		object, method := w.q.Latest()
+		w.log.Warn("a method keeps the other calls on its object waiting: it must call Go before it does what takes long",
+			"object", object, "method", method, "for", tooLong)
 	}
 	time.AfterFunc(often, w.look)
 }
 
-// isOverdue records the result of a look. It reports true once for each method that keeps others waiting for TooLong.
+// isOverdue records the result of a look. It reports true once for each method that keeps others waiting for tooLong.
 func (w *Watch) isOverdue(begun uint32) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if begun != w.begun {
 		w.begun, w.since, w.isReported = begun, time.Now(), false
 	}
-	if w.isReported || time.Since(w.since) < TooLong {
+	if w.isReported || time.Since(w.since) < tooLong {
 		return false
 	}
 	w.isReported = true
@@ -87,10 +89,4 @@ func (w *Watch) Text(begun uint32) string {
 	}
 	object, method := w.q.Latest()
 	return fmt.Sprintf("%s has run %s for %v without a call of Go", object, method, waited)
-}
-
-// Log logs the warning of Report.
-func Log(to *slog.Logger, object, method string) {
-	to.Warn("a method keeps the other calls on its object waiting: it must call Go before it does what takes long",
-		"object", object, "method", method, "for", TooLong)
 }

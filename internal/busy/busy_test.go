@@ -1,6 +1,7 @@
 package busy
 
 import (
+	"log/slog"
 	"slices"
 	"sync"
 	"testing"
@@ -24,10 +25,12 @@ func (l *line) Look() (begun uint32, waits bool) {
 
 func (l *line) Latest() (object, method string) { return "shelf", "find" }
 
-func (l *line) Report(string, string) {
+// Write takes a warning.
+func (l *line) Write(b []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.reported = append(l.reported, l.begun)
+	return len(b), nil
 }
 
 func (l *line) next() (begun uint32) {
@@ -42,7 +45,7 @@ func (l *line) next() (begun uint32) {
 func TestWatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &line{}
-		w := Start(l, 0)
+		w := Start(l, 0, slog.New(slog.NewTextHandler(l, nil)))
 		for _, takes := range []time.Duration{time.Second / 2, 4 * time.Second, 20 * time.Second, time.Second, 7 * time.Second} {
 			begun := l.next()
 			time.Sleep(takes - time.Millisecond)

@@ -66,7 +66,7 @@ func (q *queue) add(x *entry) turns.Task {
 	q.waiting++
 	if q.isRunning {
 		if q.watched == nil {
-			q.watched = busy.Start((*busyObject)(x.binding), q.begun.Load())
+			q.watched = busy.Start((*busyObject)(x.binding), q.begun.Load(), x.binding.e.Logger)
 		}
 		return nil
 	}
@@ -203,9 +203,6 @@ func (b *busyObject) Latest() (object, method string) {
 	}
 	return b.Name(), method
 }
-
-// Report implements busy.Queue.
-func (b *busyObject) Report(object, method string) { busy.Log(b.e.Logger, object, method) }
 
 // Busy implements host.Queue: it says which method keeps calls waiting, or "" if none does for long.
 func (b *binding) Busy() string { return b.queue.watch().Text(b.queue.begun.Load()) }
