@@ -72,9 +72,10 @@ func (q *question) method() rpc.Method {
 	return rpc.Method{Interface: q.interfaceID, Ordinal: q.ordinal}
 }
 
-// isInFlight reports whether the peer has not returned a call, unless that only watches an object.
+// isInFlight reports whether the peer has not returned a call whose results are needed, unless that only watches an object.
 func (q *question) isInFlight() bool {
-	return q.state == questionOpen && q.response != nil && !q.isWatch
+	isNeeded := q.response != nil || q.pipelined != nil && q.pipelined.Results.state == responseOpen
+	return q.state == questionOpen && isNeeded && !q.isWatch
 }
 
 // isAwaited reports whether q counts in Session.OpenCalls.

@@ -27,3 +27,20 @@ func TestAcceptedReferenceCountsAsUsed(t *testing.T) {
 		}
 	}
 }
+
+// TestCallBehindAcceptIsInFlight makes the first call on a capability of a third vat. A vat that shuts down has to wait for that call, even
+// before the host has answered the Accept.
+func TestCallBehindAcceptIsInFlight(t *testing.T) {
+	b := newTestbed()
+	host := b.v.Session("host")
+	host.Open(AllFeatures)
+	contact := &rpc.Contact{Host: "host", Completion: rpc.Completion{Nonce: rpc.Nonce{2}}}
+	call := b.call()
+	b.s.receiveCap(rpc.Descriptor{Kind: rpc.ThirdPartyHosted, ID: 2, Contact: contact}).Put(call)
+	if sent, _ := host.InFlight(); !b.v.HasCalls() || len(sent) != 1 || sent[0] != call.Method {
+		t.Errorf("HasCalls() = %v with %v in flight, want the call", b.v.HasCalls(), sent)
+	}
+	if call.Results.Forget(); b.v.HasCalls() {
+		t.Error("a call that was canceled is in flight")
+	}
+}
