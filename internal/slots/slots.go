@@ -35,10 +35,24 @@ type Slot struct {
 	close            func()
 }
 
-// A Source is where a pending connection comes from.
+// A Source is where a pending connection comes from. All Unix sockets have the zero Source.
 type Source struct {
-	address netip.Addr // zero for a Unix socket
-	known   bool       // see SourceOf
+	address, network netip.Prefix // for IPv6, the /64 that one machine may have to itself, and the /48 of a site
+	known            bool
+}
+
+// SourceOf returns the source of a connection from remote. known may be nil.
+func SourceOf(remote net.Addr, known func(netip.Addr) bool) Source {
+	tcp, ok := remote.(*net.TCPAddr)
+	if !ok {
+		return Source{}
+	}
+	ip := tcp.AddrPort().Addr().Unmap().WithZone("")
+	machine, site := 32, 24
+	if ip.Is6() {
+		machine, site = 64, 48
+	}
+	return Source{netip.PrefixFrom(ip, machine).Masked(), netip.PrefixFrom(ip, site).Masked(), known != nil && known(ip)}
 }
 
 // NewQueue returns a queue with a number of slots.
@@ -79,9 +93,7 @@ func (q *Queue) tryEnter(src Source, close func()) (*Slot, time.Duration) {
 		q.removeLocked(victim)
 		victim.close()
 	}
-	s := &Slot{since: now, source: src, close: close}
-	address, network := src.prefixes()
-	s.address, s.network = q.countLocked(address), q.countLocked(network)
+	s := &Slot{since: now, source: src, close: close, address: q.countLocked(src.address), network: q.countLocked(src.network)}
 	if src.known {
 		q.known++
 	}
@@ -151,8 +163,7 @@ func (q *Queue) removeLocked(s *Slot) {
 	if s.source.known {
 		q.known--
 	}
-	address, network := s.source.prefixes()
-	for _, p := range []netip.Prefix{address, network} {
+	for _, p := range []netip.Prefix{s.source.address, s.source.network} {
 		if *q.sources[p]--; *q.sources[p] == 0 {
 			delete(q.sources, p)
 		}
@@ -168,27 +179,4 @@ func (q *Queue) countLocked(p netip.Prefix) *int {
 	}
 	*n++
 	return n
-}
-
-// prefixes returns the address and the network that slots are counted by. For IPv6 these are the
-// /64 that one machine may have to itself, and the /48 of a site.
-func (s Source) prefixes() (address, network netip.Prefix) {
-	bits := [2]int{32, 24}
-	if s.address.Is6() {
-		bits = [2]int{64, 48}
-	}
-	// Prefix fails only for the zero address. All Unix sockets share the zero prefix.
-	address, _ = s.address.Prefix(bits[0])
-	network, _ = s.address.Prefix(bits[1])
-	return address, network
-}
-
-// SourceOf returns the source of a connection from remote.
-func SourceOf(remote net.Addr, known func(netip.Addr) bool) Source {
-	tcp, ok := remote.(*net.TCPAddr)
-	if !ok {
-		return Source{}
-	}
-	address := tcp.AddrPort().Addr().Unmap().WithZone("")
-	return Source{address, known != nil && known(address)}
 }

@@ -31,10 +31,11 @@ func TestQueueVictim(t *testing.T) {
 				q := NewQueue(4)
 				var closed []string
 				for i, from := range tt.from {
-					src := Source{known: from == known}
+					var src Source
 					if from != "" {
-						src.address = netip.MustParseAddr(from)
+						src = SourceOf(&net.TCPAddr{IP: net.ParseIP(from)}, nil)
 					}
+					src.known = from == known
 					q.Enter(t.Context(), src, func() { closed = append(closed, string(rune('0'+i))) })
 				}
 				if !slices.Equal(closed, tt.want) {
@@ -88,7 +89,7 @@ func TestSourceOf(t *testing.T) {
 		{"2001:db8:1:2:3::4", "2001:db8:1:2::/64", "2001:db8:1::/48"},
 	} {
 		src := SourceOf(net.TCPAddrFromAddrPort(netip.AddrPortFrom(netip.MustParseAddr(tt.address), 4711)), nil)
-		if address, network := src.prefixes(); address.String() != tt.machine || network.String() != tt.site {
+		if address, network := src.address, src.network; address.String() != tt.machine || network.String() != tt.site {
 			t.Errorf("prefixes of %s = %v, %v, want %s, %s", tt.address, address, network, tt.machine, tt.site)
 		}
 	}
