@@ -106,7 +106,7 @@ func (c *Call) watch() {
 	}
 }
 
-// Ask implements engine.Curious.
+// Ask implements engine.Waiter.
 func (c *Call) Ask() {
 	if c.isOver() {
 		return
