@@ -47,7 +47,7 @@ func (c Probe) Echo(ctx context.Context, params func(Content) error) (Content_Fu
 		},
 	}
 	if params != nil {
-		s.ArgsSize = capnp.ObjectSize{DataSize: 0, PointerCount: 1}
+		s.ArgsSize = capnp.ObjectSize{DataSize: 0, PointerCount: 2}
 		s.PlaceArgs = func(s capnp.Struct) error { return params(Content(s)) }
 	}
 
@@ -234,6 +234,126 @@ func (c Probe) Many(ctx context.Context, params func(Group) error) (Group_Future
 
 }
 
+func (c Probe) Notes(ctx context.Context, params func(Nothing) error) (Probe_notes_Results_Future, capnp.ReleaseFunc) {
+
+	s := capnp.Send{
+		Method: capnp.Method{
+			InterfaceID:   0x814fc3f9ee656f7c,
+			MethodID:      11,
+			InterfaceName: "testapi.capnp:Probe",
+			MethodName:    "notes",
+		},
+	}
+	if params != nil {
+		s.ArgsSize = capnp.ObjectSize{DataSize: 0, PointerCount: 0}
+		s.PlaceArgs = func(s capnp.Struct) error { return params(Nothing(s)) }
+	}
+
+	ans, release := capnp.Client(c).SendCall(ctx, s)
+	return Probe_notes_Results_Future{Future: ans.Future()}, release
+
+}
+
+func (c Probe) Make(ctx context.Context, params func(Nothing) error) (Group_Future, capnp.ReleaseFunc) {
+
+	s := capnp.Send{
+		Method: capnp.Method{
+			InterfaceID:   0x814fc3f9ee656f7c,
+			MethodID:      12,
+			InterfaceName: "testapi.capnp:Probe",
+			MethodName:    "make",
+		},
+	}
+	if params != nil {
+		s.ArgsSize = capnp.ObjectSize{DataSize: 0, PointerCount: 0}
+		s.PlaceArgs = func(s capnp.Struct) error { return params(Nothing(s)) }
+	}
+
+	ans, release := capnp.Client(c).SendCall(ctx, s)
+	return Group_Future{Future: ans.Future()}, release
+
+}
+
+func (c Probe) Twice(ctx context.Context, params func(Nothing) error) (Group_Future, capnp.ReleaseFunc) {
+
+	s := capnp.Send{
+		Method: capnp.Method{
+			InterfaceID:   0x814fc3f9ee656f7c,
+			MethodID:      13,
+			InterfaceName: "testapi.capnp:Probe",
+			MethodName:    "twice",
+		},
+	}
+	if params != nil {
+		s.ArgsSize = capnp.ObjectSize{DataSize: 0, PointerCount: 0}
+		s.PlaceArgs = func(s capnp.Struct) error { return params(Nothing(s)) }
+	}
+
+	ans, release := capnp.Client(c).SendCall(ctx, s)
+	return Group_Future{Future: ans.Future()}, release
+
+}
+
+func (c Probe) Promise(ctx context.Context, params func(Nothing) error) (Reference_Future, capnp.ReleaseFunc) {
+
+	s := capnp.Send{
+		Method: capnp.Method{
+			InterfaceID:   0x814fc3f9ee656f7c,
+			MethodID:      14,
+			InterfaceName: "testapi.capnp:Probe",
+			MethodName:    "promise",
+		},
+	}
+	if params != nil {
+		s.ArgsSize = capnp.ObjectSize{DataSize: 0, PointerCount: 0}
+		s.PlaceArgs = func(s capnp.Struct) error { return params(Nothing(s)) }
+	}
+
+	ans, release := capnp.Client(c).SendCall(ctx, s)
+	return Reference_Future{Future: ans.Future()}, release
+
+}
+
+func (c Probe) Settle(ctx context.Context, params func(Reference) error) (Nothing_Future, capnp.ReleaseFunc) {
+
+	s := capnp.Send{
+		Method: capnp.Method{
+			InterfaceID:   0x814fc3f9ee656f7c,
+			MethodID:      15,
+			InterfaceName: "testapi.capnp:Probe",
+			MethodName:    "settle",
+		},
+	}
+	if params != nil {
+		s.ArgsSize = capnp.ObjectSize{DataSize: 0, PointerCount: 1}
+		s.PlaceArgs = func(s capnp.Struct) error { return params(Reference(s)) }
+	}
+
+	ans, release := capnp.Client(c).SendCall(ctx, s)
+	return Nothing_Future{Future: ans.Future()}, release
+
+}
+
+func (c Probe) Hang(ctx context.Context, params func(Reference) error) (Reference_Future, capnp.ReleaseFunc) {
+
+	s := capnp.Send{
+		Method: capnp.Method{
+			InterfaceID:   0x814fc3f9ee656f7c,
+			MethodID:      16,
+			InterfaceName: "testapi.capnp:Probe",
+			MethodName:    "hang",
+		},
+	}
+	if params != nil {
+		s.ArgsSize = capnp.ObjectSize{DataSize: 0, PointerCount: 1}
+		s.PlaceArgs = func(s capnp.Struct) error { return params(Reference(s)) }
+	}
+
+	ans, release := capnp.Client(c).SendCall(ctx, s)
+	return Reference_Future{Future: ans.Future()}, release
+
+}
+
 func (c Probe) WaitStreaming() error {
 	return capnp.Client(c).WaitStreaming()
 }
@@ -328,6 +448,18 @@ type Probe_Server interface {
 	CallBack(context.Context, Probe_callBack) error
 
 	Many(context.Context, Probe_many) error
+
+	Notes(context.Context, Probe_notes) error
+
+	Make(context.Context, Probe_make) error
+
+	Twice(context.Context, Probe_twice) error
+
+	Promise(context.Context, Probe_promise) error
+
+	Settle(context.Context, Probe_settle) error
+
+	Hang(context.Context, Probe_hang) error
 }
 
 // Probe_NewServer creates a new Server from an implementation of Probe_Server.
@@ -346,7 +478,7 @@ func Probe_ServerToClient(s Probe_Server) Probe {
 // This can be used to create a more complicated Server.
 func Probe_Methods(methods []server.Method, s Probe_Server) []server.Method {
 	if cap(methods) == 0 {
-		methods = make([]server.Method, 0, 11)
+		methods = make([]server.Method, 0, 17)
 	}
 
 	methods = append(methods, server.Method{
@@ -481,6 +613,78 @@ func Probe_Methods(methods []server.Method, s Probe_Server) []server.Method {
 		},
 	})
 
+	methods = append(methods, server.Method{
+		Method: capnp.Method{
+			InterfaceID:   0x814fc3f9ee656f7c,
+			MethodID:      11,
+			InterfaceName: "testapi.capnp:Probe",
+			MethodName:    "notes",
+		},
+		Impl: func(ctx context.Context, call *server.Call) error {
+			return s.Notes(ctx, Probe_notes{call})
+		},
+	})
+
+	methods = append(methods, server.Method{
+		Method: capnp.Method{
+			InterfaceID:   0x814fc3f9ee656f7c,
+			MethodID:      12,
+			InterfaceName: "testapi.capnp:Probe",
+			MethodName:    "make",
+		},
+		Impl: func(ctx context.Context, call *server.Call) error {
+			return s.Make(ctx, Probe_make{call})
+		},
+	})
+
+	methods = append(methods, server.Method{
+		Method: capnp.Method{
+			InterfaceID:   0x814fc3f9ee656f7c,
+			MethodID:      13,
+			InterfaceName: "testapi.capnp:Probe",
+			MethodName:    "twice",
+		},
+		Impl: func(ctx context.Context, call *server.Call) error {
+			return s.Twice(ctx, Probe_twice{call})
+		},
+	})
+
+	methods = append(methods, server.Method{
+		Method: capnp.Method{
+			InterfaceID:   0x814fc3f9ee656f7c,
+			MethodID:      14,
+			InterfaceName: "testapi.capnp:Probe",
+			MethodName:    "promise",
+		},
+		Impl: func(ctx context.Context, call *server.Call) error {
+			return s.Promise(ctx, Probe_promise{call})
+		},
+	})
+
+	methods = append(methods, server.Method{
+		Method: capnp.Method{
+			InterfaceID:   0x814fc3f9ee656f7c,
+			MethodID:      15,
+			InterfaceName: "testapi.capnp:Probe",
+			MethodName:    "settle",
+		},
+		Impl: func(ctx context.Context, call *server.Call) error {
+			return s.Settle(ctx, Probe_settle{call})
+		},
+	})
+
+	methods = append(methods, server.Method{
+		Method: capnp.Method{
+			InterfaceID:   0x814fc3f9ee656f7c,
+			MethodID:      16,
+			InterfaceName: "testapi.capnp:Probe",
+			MethodName:    "hang",
+		},
+		Impl: func(ctx context.Context, call *server.Call) error {
+			return s.Hang(ctx, Probe_hang{call})
+		},
+	})
+
 	return methods
 }
 
@@ -514,7 +718,7 @@ func (c Probe_echo) Args() Content {
 
 // AllocResults allocates the results struct.
 func (c Probe_echo) AllocResults() (Content, error) {
-	r, err := c.Call.AllocResults(capnp.ObjectSize{DataSize: 0, PointerCount: 1})
+	r, err := c.Call.AllocResults(capnp.ObjectSize{DataSize: 0, PointerCount: 2})
 	return Content(r), err
 }
 
@@ -669,6 +873,108 @@ func (c Probe_many) Args() Group {
 func (c Probe_many) AllocResults() (Group, error) {
 	r, err := c.Call.AllocResults(capnp.ObjectSize{DataSize: 0, PointerCount: 2})
 	return Group(r), err
+}
+
+// Probe_notes holds the state for a server call to Probe.notes.
+// See server.Call for documentation.
+type Probe_notes struct {
+	*server.Call
+}
+
+// Args returns the call's arguments.
+func (c Probe_notes) Args() Nothing {
+	return Nothing(c.Call.Args())
+}
+
+// AllocResults allocates the results struct.
+func (c Probe_notes) AllocResults() (Probe_notes_Results, error) {
+	r, err := c.Call.AllocResults(capnp.ObjectSize{DataSize: 0, PointerCount: 1})
+	return Probe_notes_Results(r), err
+}
+
+// Probe_make holds the state for a server call to Probe.make.
+// See server.Call for documentation.
+type Probe_make struct {
+	*server.Call
+}
+
+// Args returns the call's arguments.
+func (c Probe_make) Args() Nothing {
+	return Nothing(c.Call.Args())
+}
+
+// AllocResults allocates the results struct.
+func (c Probe_make) AllocResults() (Group, error) {
+	r, err := c.Call.AllocResults(capnp.ObjectSize{DataSize: 0, PointerCount: 2})
+	return Group(r), err
+}
+
+// Probe_twice holds the state for a server call to Probe.twice.
+// See server.Call for documentation.
+type Probe_twice struct {
+	*server.Call
+}
+
+// Args returns the call's arguments.
+func (c Probe_twice) Args() Nothing {
+	return Nothing(c.Call.Args())
+}
+
+// AllocResults allocates the results struct.
+func (c Probe_twice) AllocResults() (Group, error) {
+	r, err := c.Call.AllocResults(capnp.ObjectSize{DataSize: 0, PointerCount: 2})
+	return Group(r), err
+}
+
+// Probe_promise holds the state for a server call to Probe.promise.
+// See server.Call for documentation.
+type Probe_promise struct {
+	*server.Call
+}
+
+// Args returns the call's arguments.
+func (c Probe_promise) Args() Nothing {
+	return Nothing(c.Call.Args())
+}
+
+// AllocResults allocates the results struct.
+func (c Probe_promise) AllocResults() (Reference, error) {
+	r, err := c.Call.AllocResults(capnp.ObjectSize{DataSize: 0, PointerCount: 1})
+	return Reference(r), err
+}
+
+// Probe_settle holds the state for a server call to Probe.settle.
+// See server.Call for documentation.
+type Probe_settle struct {
+	*server.Call
+}
+
+// Args returns the call's arguments.
+func (c Probe_settle) Args() Reference {
+	return Reference(c.Call.Args())
+}
+
+// AllocResults allocates the results struct.
+func (c Probe_settle) AllocResults() (Nothing, error) {
+	r, err := c.Call.AllocResults(capnp.ObjectSize{DataSize: 0, PointerCount: 0})
+	return Nothing(r), err
+}
+
+// Probe_hang holds the state for a server call to Probe.hang.
+// See server.Call for documentation.
+type Probe_hang struct {
+	*server.Call
+}
+
+// Args returns the call's arguments.
+func (c Probe_hang) Args() Reference {
+	return Reference(c.Call.Args())
+}
+
+// AllocResults allocates the results struct.
+func (c Probe_hang) AllocResults() (Reference, error) {
+	r, err := c.Call.AllocResults(capnp.ObjectSize{DataSize: 0, PointerCount: 1})
+	return Reference(r), err
 }
 
 // Probe_List is a list of Probe.
@@ -1003,6 +1309,89 @@ func (p Probe_callBack_Params_Future) Probe() Probe {
 	return Probe(p.Future.Field(0, nil).Client())
 }
 
+type Probe_notes_Results capnp.Struct
+
+// Probe_notes_Results_TypeID is the unique identifier for the type Probe_notes_Results.
+const Probe_notes_Results_TypeID = 0xd170f7eb866d4b5f
+
+func NewProbe_notes_Results(s *capnp.Segment) (Probe_notes_Results, error) {
+	st, err := capnp.NewStruct(s, capnp.ObjectSize{DataSize: 0, PointerCount: 1})
+	return Probe_notes_Results(st), err
+}
+
+func NewRootProbe_notes_Results(s *capnp.Segment) (Probe_notes_Results, error) {
+	st, err := capnp.NewRootStruct(s, capnp.ObjectSize{DataSize: 0, PointerCount: 1})
+	return Probe_notes_Results(st), err
+}
+
+func ReadRootProbe_notes_Results(msg *capnp.Message) (Probe_notes_Results, error) {
+	root, err := msg.Root()
+	return Probe_notes_Results(root.Struct()), err
+}
+
+func (s Probe_notes_Results) EncodeAsPtr(seg *capnp.Segment) capnp.Ptr {
+	return capnp.Struct(s).EncodeAsPtr(seg)
+}
+
+func (Probe_notes_Results) DecodeFromPtr(p capnp.Ptr) Probe_notes_Results {
+	return Probe_notes_Results(capnp.Struct{}.DecodeFromPtr(p))
+}
+
+func (s Probe_notes_Results) ToPtr() capnp.Ptr {
+	return capnp.Struct(s).ToPtr()
+}
+func (s Probe_notes_Results) IsValid() bool {
+	return capnp.Struct(s).IsValid()
+}
+
+func (s Probe_notes_Results) Message() *capnp.Message {
+	return capnp.Struct(s).Message()
+}
+
+func (s Probe_notes_Results) Segment() *capnp.Segment {
+	return capnp.Struct(s).Segment()
+}
+func (s Probe_notes_Results) Notes() (capnp.UInt32List, error) {
+	p, err := capnp.Struct(s).Ptr(0)
+	return capnp.UInt32List(p.List()), err
+}
+
+func (s Probe_notes_Results) HasNotes() bool {
+	return capnp.Struct(s).HasPtr(0)
+}
+
+func (s Probe_notes_Results) SetNotes(v capnp.UInt32List) error {
+	return capnp.Struct(s).SetPtr(0, v.ToPtr())
+}
+
+// NewNotes sets the notes field to a newly
+// allocated capnp.UInt32List, preferring placement in s's segment.
+func (s Probe_notes_Results) NewNotes(n int32) (capnp.UInt32List, error) {
+	l, err := capnp.NewUInt32List(capnp.Struct(s).Segment(), n)
+	if err != nil {
+		return capnp.UInt32List{}, err
+	}
+	err = capnp.Struct(s).SetPtr(0, l.ToPtr())
+	return l, err
+}
+
+// Probe_notes_Results_List is a list of Probe_notes_Results.
+type Probe_notes_Results_List = capnp.StructList[Probe_notes_Results]
+
+// NewProbe_notes_Results creates a new list of Probe_notes_Results.
+func NewProbe_notes_Results_List(s *capnp.Segment, sz int32) (Probe_notes_Results_List, error) {
+	l, err := capnp.NewCompositeList(s, capnp.ObjectSize{DataSize: 0, PointerCount: 1}, sz)
+	return capnp.StructList[Probe_notes_Results](l), err
+}
+
+// Probe_notes_Results_Future is a wrapper for a Probe_notes_Results promised by a client call.
+type Probe_notes_Results_Future struct{ *capnp.Future }
+
+func (f Probe_notes_Results_Future) Struct() (Probe_notes_Results, error) {
+	p, err := f.Future.Ptr()
+	return Probe_notes_Results(p.Struct()), err
+}
+
 type Nothing capnp.Struct
 
 // Nothing_TypeID is the unique identifier for the type Nothing.
@@ -1149,12 +1538,12 @@ type Content capnp.Struct
 const Content_TypeID = 0x8190b44d8af74624
 
 func NewContent(s *capnp.Segment) (Content, error) {
-	st, err := capnp.NewStruct(s, capnp.ObjectSize{DataSize: 0, PointerCount: 1})
+	st, err := capnp.NewStruct(s, capnp.ObjectSize{DataSize: 0, PointerCount: 2})
 	return Content(st), err
 }
 
 func NewRootContent(s *capnp.Segment) (Content, error) {
-	st, err := capnp.NewRootStruct(s, capnp.ObjectSize{DataSize: 0, PointerCount: 1})
+	st, err := capnp.NewRootStruct(s, capnp.ObjectSize{DataSize: 0, PointerCount: 2})
 	return Content(st), err
 }
 
@@ -1198,12 +1587,30 @@ func (s Content) SetData(v []byte) error {
 	return capnp.Struct(s).SetData(0, v)
 }
 
+func (s Content) Probe() Probe {
+	p, _ := capnp.Struct(s).Ptr(1)
+	return Probe(p.Interface().Client())
+}
+
+func (s Content) HasProbe() bool {
+	return capnp.Struct(s).HasPtr(1)
+}
+
+func (s Content) SetProbe(v Probe) error {
+	if !v.IsValid() {
+		return capnp.Struct(s).SetPtr(1, capnp.Ptr{})
+	}
+	seg := s.Segment()
+	in := capnp.NewInterface(seg, seg.Message().CapTable().Add(capnp.Client(v)))
+	return capnp.Struct(s).SetPtr(1, in.ToPtr())
+}
+
 // Content_List is a list of Content.
 type Content_List = capnp.StructList[Content]
 
 // NewContent creates a new list of Content.
 func NewContent_List(s *capnp.Segment, sz int32) (Content_List, error) {
-	l, err := capnp.NewCompositeList(s, capnp.ObjectSize{DataSize: 0, PointerCount: 1}, sz)
+	l, err := capnp.NewCompositeList(s, capnp.ObjectSize{DataSize: 0, PointerCount: 2}, sz)
 	return capnp.StructList[Content](l), err
 }
 
@@ -1213,6 +1620,9 @@ type Content_Future struct{ *capnp.Future }
 func (f Content_Future) Struct() (Content, error) {
 	p, err := f.Future.Ptr()
 	return Content(p.Struct()), err
+}
+func (p Content_Future) Probe() Probe {
+	return Probe(p.Future.Field(1, nil).Client())
 }
 
 type Group capnp.Struct
@@ -1450,62 +1860,72 @@ func (p Group_Nested_Future) Nested() Group_Nested_Future {
 	return Group_Nested_Future{Future: p.Future.Field(2, nil)}
 }
 
-const schema_c0e1d2f3a4b59687 = "x\xda\x8cT]h\x1cU\x14>\xdf\xbd3{\x93\x92" +
-	"d2\xb9\xd1>\xf8\x10\x94\x80\x1aM\x88\x89E\xb3\xa8" +
-	";h\xabUl\xdc\x11\x95\x8a\x94:\xdd\xdc5k7" +
-	"3\xd3\x9d\x09\xe9J\x10D\xa5R\x1fTDA\xa5/" +
-	"\xb5\x82}Pi\xb1\x8fB\xaa\xa2Oy\xa8 \xa2 " +
-	"\"\xf8\xf3\xa6H\xb1\xeaC\x19\xb9\xd3\xccObB|" +
-	"\xda\xc3\x9es\xbe\xef;\xdf73\x93\xfb\x99c\xdc\xd2" +
-	"\x7f[\x85\x98\xbb\xd7\xac$\xcb\x81\xfa\xed\x9f\xcf\x1ez" +
-	"\x8e\xec\x01\x9e\x1c{\xf3\xdc\xa9\x8b_\xfd\xb8B\x04\x09" +
-	"~R\xf6rA4m\xf2/\x99<o\x08\xa2d\xf4" +
-	"\xde\xbf\x8e\xef\xfb\xf8U=\x8db\xda\x84 \x92\xa7\x8d" +
-	"\xb3\xf2\x8c\x9e\x92\x1f\x185B\xf2\xfcr\xfb\xae\xab\x9f" +
-	"\xf5\x8e\x93;\x0c\x10\xe9\xce\xf4\xaa\xc1@\x90\x17\x8c%" +
-	"B\xd2|\xe5\xf7\xc7nzf\xf9]\xb2\x87\x91|\xff" +
-	"\xce\xcb\xdf\xbc\xf7\xcb\xcc\x17djN9n~'g" +
-	"L]\xed2?\"$?<=?\xff\xd2'w\x9c" +
-	"Z\x03K\x19\xa7W\xcd+h\xa6F;\xfa~u\xb6" +
-	"58\xb9R\xa6\x1b\xaf\xec\xd0\x03\xbb*Z\xcf\xd7\x1f" +
-	"\xee\xbct\xf1\xfac\x9f\xaf\x83x\xb4r\x9d\x9e8P" +
-	"\xd1$\xb9\x86\xf5\xd71-\xe3\xcf\xcaIy\xb9\xb2\x93" +
-	"H\x9aB\xd3\xbd\xbe\xff\xc0\xe8OO\xfe\xfd\xebfN" +
-	"\x1c\x11\x9f\xca\xae\xd0\xd5\xa2\xd0\xcc\xea\x85k.t\x17" +
-	"\x0f^Z?\x9bZ\xf5\x868+O\x08AO$\xb1" +
-	"\x8ab/lM\xa0\xe1\x85~X\xadwDpH\xd5" +
-	"\x01\xf7fn\x12\xe5n\"\x03\x93.\xc6\x88\xc9=\x10" +
-	"@\x9e\x0b\xb2B\xce\xa4\xddq\x08\xb0\x9c\x1f\x99hy" +
-	"m\xda\xbd\x0a\x02<\xbf\xa4@\xee\xd5]\xfb\xb2\x80\xf1" +
-	"\xdfU\xfb\x0f\xdd\xfbY\xc0\xcc3\xc9\x17\xedouo" +
-	"U\xa0\xb2\xc9\xdey\xdd;' \xf2\xa4\xe0\x9fYY" +
-	"\x9a~\xfb\xe0[\xf6\xe9)b\xf6\x09\x81\x9eBL\xbe" +
-	"\xf7\x9a\xde{Q\xa07\x0f\xb0\xe0\xeb>@\xcc>\"" +
-	"\xb0#\x8f\x0eYa+\xbd\xf7\xb8\xb0\xfc V\x0e," +
-	"\xd5\x98\x0f\x1cX\x91j7\x1dX\x87\x95\x0a\xd3\x9f0" +
-	"v`5\xbdV\xdb\x81\xb5\xe4\xb5b\x07#K\x9dV" +
-	"\xba\x11zQ\xe4 ix\xed\xf6\xdd^\xe30\x119" +
-	"\xb0\x16<\xbf\xeb\xa0\x0el\xcc\xeb\x9e`\xc4\x8f\x95\x1f" +
-	"\xeb\xc4\x0cn\x10\x19 \xb2\xfb\xc7\x88\xdc\x1e\x0ew\x98" +
-	"\xc1\x9a\xf3b\x0f\xfd\xc4\xd0O\xc5:\xcf\xe2\x0e\x0e\xa9" +
-	"\x09\xadu\xb4\xeeu\xbc\x85H\xafe(7j\x94Q" +
-	"\x0ew\x92\xc1\x06\xd2\xc7\xd7\x1e\x1f\"ro\xe0po" +
-	"e\xb0\x9a\x9d`\x01=\xc4\xd0C\x80\x9fU9\x09\xbb" +
-	"Br_'X\x0c'fU\x14s5\xa7\x85\xf6\xe5" +
-	"\x14{4\x85\xc3\xe1>X\xa2\xb8\x7f\x8a\xc8\xdd\xcd\xe1" +
-	"\xd6\x19l\xc6\x86\xc1\x88\xec}U\"w/\x87\xfb\x08" +
-	"\x83\x15\xab\xa31\xfa\x88\xa1\x8f0\x12\xea\x1b`\x17\x9f" +
-	"\x14\x02lB\xcdWQ\xac\xe60X\xbc\xf0\x04\x0cn" +
-	"\xe5\x81\x0ec\x1b\x0fr\x0b\xaa%\x0b\xe2n\xa8 \x88" +
-	"A\x10j\x1d\xe5E\x81\x9f)\xdb\x9c(\xcd9c\xa2" +
-	"rhCEh\x9b\x98\xb9\x0e${:4\x8e\xf0\x16" +
-	"\xa2\xb2\xa5S\x85\xa5\xb9\xa3ceG\xb1\xe6\xe8P\xe1" +
-	"\xe8V&n\x970\xb2\x84E\xb0\x18\xba\x06\xca_W" +
-	"Tk\xb3i\x04e;\xabkv:\xa5\xbc\xef\xd4\x7f" +
-	"\xde\xce\xe1\xeef\xa8\xa5B\"\x0c\x10\xea\x1c\x1b\x04\x0d" +
-	"\xfc\x9fT\xd7\x1e\xba\x87USu\x94\xdfP\xb4\xe1\xd5" +
-	"\x98*\\\xde\xea\xea\x8d\xe7\xcd\x06#\xf1|\xcb\x7f\xaa" +
-	"\x0e\xfc\x1b\x00\x00\xff\xffH\xfd\xde3"
+const schema_c0e1d2f3a4b59687 = "x\xda\x94U_h\x1c\xd5\x17>\xdf\x9d\xdd\xbd\xbb\xfd" +
+	"e\xb3\x99\xde\xf0+\xe2\xc3\x82l\xd1F\x12\x92T\xc1" +
+	".\xea\x0e5\xb5\xfei\xe2NQ\x11$\xc4\xc9\xe6\xa6" +
+	"Y\xb3;3\xecLH#A)Z\xab\x95PE\x14" +
+	"\xaaO\xd6\x16|\xa9\xd2b\x1f|(\x04\xb5J\x1e|" +
+	"\x88P\x04!HA\x14\x11\xf5\xa1\xd8\xda\xa7\x95;\xdd" +
+	"\x99\xd9$\x1b\x82O{w\xcf9\xdfw\xce\xf7\x9d{" +
+	"w\xf0[f$\x86\xb2\xa7R\xc4\xccC\xc9Ts\xd1" +
+	"\x91\x7f\xde\xfa\xea\xa9c\xa4wk\xcd\x13\xef_:{" +
+	"\xfd\xfbk\xcbD\x10\xfd\xda\x19q\xbf\xc6\x89\xf6\x0ei" +
+	"\x07\x13b-\xc9\x89\x9a\x85Go\x9e\x1c\xfd\xfcm\x95" +
+	"\x8d8;\xc98\x91\xb8\x92\xbc(\xbeSYb%9" +
+	"Oh\xbe\xbaX{\xf8\xff/['\xc9\xec\x05\x88\x12" +
+	"\x0ajw\x8a\x81 \xf6\xa4T\xc2\xf4\xa9\xbf\x9e\xbd\xf7" +
+	"\xa5\xc5\x8fI\xefEs\xed\xc3\xb7~8\xf7\xcb\xbeo" +
+	"(\xa98\xc5\xf1\xd4\x8f\xe2\x9d\x94:-\xa5>#4" +
+	"\x7fzqf\xe6\x8d\xcb\x0f\x9em\x81%\x11\xa0\xf1\xdb" +
+	"h\\\xa1\x1d\xfd\xa48V\xed\x19\\n\xa7;\xcew" +
+	"\xa8\x84%^\"4\xaf~\xba\xeb\xc6\xf5\xbbO|\xbd" +
+	"\x0e\xe2<\xbfKe\\\xe2\x8a$\xea\xa1\xc3t\xa3\xe9" +
+	"3\xe2\x99\xf4.\"1\x9eVt\x13O\xd6_\xff\xfd" +
+	"\xa6\xbb\xaa\x9a\x0f\xc1V\xd2;\x15\xd8jZ\xd1\xbd\xfb" +
+	"\xdcx\xe1\xe7\x17\xfe\xf9u\x03\x98J\x14\xc8|)2" +
+	"\x19uJfT\xae|\xed\xce\xd5\x85\xb9\x89\x1b\xebs" +
+	"\xd5\x08bw\xe6\xa2\xe8\xcfpz\xbe\xe9K\xcf\xb7\xdc" +
+	"\xea\x00*\x96k\xbb\xc5r\x83;\x93\xb2\x0c\x98#Z" +
+	"\x92(\x92\x1b!\x98\xd0Y\x1f1\x91d\x1c\x88\x8cC" +
+	"x\x10\xb7\xa0\xa2\x7f\x80\x83E\xfc\x08\x9b\x16\xd7\x82\xe8" +
+	"Uph\xd1$1\xf2J\x10\xbd\x0c\x8eD\x87\xda\x0b" +
+	"A\xf4\x1c8\x92\x91oq\xed\xe9 \xba\x04\x8eT\x87" +
+	"\xdacAt\x0e\x1c<r\x14\xf6\x85\xe5\xf9\xbd\x1fL" +
+	"\x9c\x16U\x0c\x13\x13\xe3\xe0H\xc7]E\xb5fP{" +
+	"\x00\x1c\x99\xc8\xec\x98w\x1f\x9e &\x86\xc0\xb1#2" +
+	"\x1a\xe1A\xec\x0ej\xef\x00\xc7\xff\xe2\xaeB\x8fE6" +
+	"\xe0\x058\xba\xe2hX\xab\xff\xddGL\xff\x8d#\xdb" +
+	"!\xb66LL_\xe5\xe8\xde<\xab~e?1\xfd" +
+	"\x0b\x8e\xdcf\x85\xf5\xf3Eb\xfaG\x1c=\x9b\xe7\xd4" +
+	"\xdfS|o\xf2\x9c\xed\xf8\xd2@NVf\x1c\x039" +
+	"O\xd6\xa6\x0d\xe4f\xa5t\x83\x0f\xd77\x90\x9b\xb6\xaa" +
+	"5\x03\xb9y\xab\xea\x1b\xc8\xcf7\xaaA\x85ky\x9e" +
+	"\x81f\xc5\xaa\xd5\xf6[\x95Y\"2\x90\xab[\xf6\x82" +
+	"\x81\xbc\x02\xf5\x82\xaf\xb3\xd2@\xde\x9f\xafV\xa4\x81W" +
+	"\xdc\x86S\xafz\xd2@\xc9\x93\xbe_S(3\x96}" +
+	"\xc4@\x19\xd8\xb8\x99\x8f8y\xdb\x97\xb6\xafv3\xad" +
+	"%\x88\x12 \xd2\xf7\xf4\x11\x99\x05\x0d\xe6 \x83\x0e\x04" +
+	"wP\xef\x1f&2\xef\xd1`\xde\xc7\x90\x9b\xb2|\x0b" +
+	"Yb\xc8\x12\xf2n\xc3\x99\x94\xd0\xe3\xf7\x89\x00\x9db" +
+	".-\xbc\x05\xce\xa4\x1cPM\x17\xcaV\xc3\xaa{\xb4" +
+	"-\xe5\xce6\xca\xe9\x86SG\x9a\x18\xd2\x04\xd8\xe1)" +
+	"\"a\xb7I\x0e6\x9c9w`Lz\xbe&\xa7\xd4" +
+	"T]\x11\xc5\x01Eah0\x0f\xb5Q<\xae\xa6\x1a" +
+	"\xd1`\x96\x19t\xc6z\xc1\x88\xf4\xd1\"\x91\xf9\x98\x06" +
+	"\xf3i\x86\x9c/\x8f\xfa\xe8\"\x86\xae\xadG-\xd9\xd2" +
+	"\xf3\xe5\x14z\xe2\x87\x92\x80\x9e\xad4PVo\xa3A" +
+	"$A\xb1M\x02\x7f\xc1\x95\xe0\xc4\xc0\x09\xa5\x86\xb4<" +
+	"\xc7\x0e;\xebL\x14lQ\xc8Df\"\xa2\xca*e" +
+	"\xd3\x1a\xcc^\xd6I\xccu \xe1\xee)\x1cn\xd5\xbd" +
+	"vI\x87cI#E\xfb\xda\x15EK\xd1\x9d\xb1\xa2" +
+	"[\x89\xb8\x9d\xc3\x08\x1d\xe6\xce\x9ck&\xd0\xfe\xaf\x84" +
+	"bi,\xb0\xa0]\xcebKN\xa3\xcd\xef\x87\xd4\x8f" +
+	"\x0fh0G\x18JA#\x1e\xba\x09e\x0d\x1b\x1a\xea" +
+	"\xfe\xcf\xae\x06\xd7\xb1pXzs5\x1f^\xbb\xd8\xc3" +
+	"-\xb1\x0b\xacuiCJ5b\xf7\xe6%>,\xa7" +
+	"eC\xda\x15Ij\x83;\x00\xf5\xb2\xedo]K\xae" +
+	"1'\xef\xcfT\xed#e\xe0\xdf\x00\x00\x00\xff\xff\xe0" +
+	"\xf0V\xc4"
 
 func RegisterSchema(reg *schemas.Registry) {
 	reg.Register(&schemas.Schema{
@@ -1519,6 +1939,7 @@ func RegisterSchema(reg *schemas.Registry) {
 			0xc03010694e3aa878,
 			0xc48727f3f617aed5,
 			0xc639e6a5d78b9bdd,
+			0xd170f7eb866d4b5f,
 			0xe7f860e4245d5893,
 			0xf65f7579d11b8465,
 		},

@@ -28,6 +28,8 @@ const (
 
 // A target is the bootstrap of a vat under attack.
 type target struct {
+	testapi.Probe_Server // nil: floods call no other methods
+
 	vat *vat.Vat
 
 	mu       sync.Mutex

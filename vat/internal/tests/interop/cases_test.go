@@ -15,15 +15,15 @@ import (
 
 	"github.com/vatwork/vatwork/examples/threeparty/partyapi"
 	"github.com/vatwork/vatwork/internal/capnpbugs/workarounds"
-	"github.com/vatwork/vatwork/vat/internal/peerapi"
+	"github.com/vatwork/vatwork/vat/internal/testapi"
 )
 
 type drive struct {
 	name string
-	run  func(t *testing.T, p peerapi.Peer)
+	run  func(t *testing.T, p testapi.Probe)
 }
 
-// cases are the tests that every pair of implementations passes: run calls p, a Peer that the other
+// cases are the tests that every pair of implementations passes: run calls p, a Probe that the other
 // implementation hosts. It borrows p, and releases every other reference that it gets.
 var cases = []drive{
 	{"echo", caseEcho},
@@ -51,13 +51,13 @@ var notByGo = []drive{
 	{"cancellation by release", caseRelease},
 }
 
-// notOnGo are the cases that fail if go-capnp's rpc hosts the Peer: if a result holds two
+// notOnGo are the cases that fail if go-capnp's rpc hosts the Probe: if a result holds two
 // capabilities, it never releases one of them.
 var notOnGo = []drive{
 	{"the same twice", caseTwice},
 }
 
-func caseEcho(t *testing.T, p peerapi.Peer) {
+func caseEcho(t *testing.T, p testapi.Probe) {
 	for _, size := range []int{0, 1, 100, 1 << 20, 9 << 20} {
 		data := bytes.Repeat([]byte{7}, size)
 		if got, err := echo(t.Context(), p, data); err != nil || !bytes.Equal(got, data) {
@@ -77,7 +77,7 @@ func counted(n uint32) []uint32 {
 
 // sendNotes calls note with the numbers from..to, without waiting for results. wait waits for all
 // of them.
-func sendNotes(ctx context.Context, p peerapi.Peer, from, to uint32) (wait func() error) {
+func sendNotes(ctx context.Context, p testapi.Probe, from, to uint32) (wait func() error) {
 	var waits []func() error
 	for n := from; n <= to; n++ {
 		ans, release := p.Note(ctx, noting(n))
@@ -95,7 +95,7 @@ func sendNotes(ctx context.Context, p peerapi.Peer, from, to uint32) (wait func(
 	}
 }
 
-func wantNotes(t *testing.T, p peerapi.Peer, n uint32) {
+func wantNotes(t *testing.T, p testapi.Probe, n uint32) {
 	t.Helper()
 	got, err := notes(t.Context(), p)
 	if err != nil || !slices.Equal(got, counted(n)) {
@@ -103,25 +103,25 @@ func wantNotes(t *testing.T, p peerapi.Peer, n uint32) {
 	}
 }
 
-// newRecorder returns a new Peer, with no notes yet, that is hosted where p is.
-func newRecorder(t *testing.T, p peerapi.Peer) peerapi.Peer {
+// newRecorder returns a new Probe, with no notes yet, that is hosted where p is.
+func newRecorder(t *testing.T, p testapi.Probe) testapi.Probe {
 	t.Helper()
-	ans, release := p.Self(t.Context(), nil)
+	ans, release := p.Make(t.Context(), nil)
 	defer release()
 	res, err := ans.Struct()
 	if err != nil {
 		t.Fatal(err)
 	}
-	in, err := res.Inside()
+	in, err := res.Nested()
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := in.Peer().AddRef()
+	r := in.Probe().AddRef()
 	t.Cleanup(r.Release)
 	return r
 }
 
-func caseOrder(t *testing.T, p peerapi.Peer) {
+func caseOrder(t *testing.T, p testapi.Probe) {
 	r := newRecorder(t, p)
 	if err := sendNotes(t.Context(), r, 1, 200)(); err != nil {
 		t.Fatal(err)
@@ -129,10 +129,10 @@ func caseOrder(t *testing.T, p peerapi.Peer) {
 	wantNotes(t, r, 200)
 }
 
-func caseExceptions(t *testing.T, p peerapi.Peer) {
+func caseExceptions(t *testing.T, p testapi.Probe) {
 	for _, kind := range []exc.Type{exc.Failed, exc.Overloaded, exc.Disconnected, exc.Unimplemented} {
-		ans, release := p.Fail(t.Context(), func(a peerapi.Peer_fail_Params) error {
-			a.SetKind(uint16(kind))
+		ans, release := p.Fail(t.Context(), func(a testapi.Probe_fail_Params) error {
+			a.SetType(uint16(kind))
 			return a.SetReason("because of " + kind.String())
 		})
 		_, err := ans.Struct()
@@ -148,21 +148,21 @@ func wantError(t *testing.T, err error, kind exc.Type, text string) {
 	}
 }
 
-func caseUnimplemented(t *testing.T, p peerapi.Peer) {
+func caseUnimplemented(t *testing.T, p testapi.Probe) {
 	ans, release := partyapi.BobAPI(p).Foo(t.Context(), nil)
 	defer release()
 	_, err := ans.Struct()
 	wantError(t, err, exc.Unimplemented, "")
 }
 
-func casePipelining(t *testing.T, p peerapi.Peer) {
-	first, release := p.Self(t.Context(), nil)
+func casePipelining(t *testing.T, p testapi.Probe) {
+	first, release := p.Make(t.Context(), nil)
 	defer release()
-	inside := first.Inside().Peer()
+	inside := first.Nested().Probe()
 	wait := sendNotes(t.Context(), inside, 1, 20)
-	second, release := inside.Self(t.Context(), nil)
+	second, release := inside.Make(t.Context(), nil)
 	defer release()
-	deep := second.Inside().Peer()
+	deep := second.Nested().Probe()
 	deepWait := sendNotes(t.Context(), deep, 1, 20)
 	wantNotes(t, deep, 20)
 	wantNotes(t, inside, 20)
@@ -173,14 +173,20 @@ func casePipelining(t *testing.T, p peerapi.Peer) {
 
 // A result holds the same capability twice: both references lead to one object, which lives until
 // both are released.
-func caseTwice(t *testing.T, p peerapi.Peer) {
+func caseTwice(t *testing.T, p testapi.Probe) {
 	ans, release := p.Twice(t.Context(), nil)
 	defer release()
 	res, err := ans.Struct()
 	if err != nil {
 		t.Fatal(err)
 	}
-	one, two := res.One().AddRef(), res.Two()
+	both, err := res.Probes()
+	if err != nil || both.Len() != 2 {
+		t.Fatalf("%d probes, %v; want 2", both.Len(), err)
+	}
+	one, _ := both.At(0)
+	two, _ := both.At(1)
+	one = one.AddRef()
 	defer one.Release()
 	if err := errors.Join(note(t.Context(), one, 1), note(t.Context(), two, 2)); err != nil {
 		t.Fatal(err)
@@ -206,20 +212,20 @@ func awaitNotes(t *testing.T, o *object, n int) {
 // this, go-capnp's Conn.Close can wait forever for a method that still waits for such a result. An
 // object answers calls in order: when to has answered our echo, its earlier results are sent, and
 // p's host reads them before our echo to p.
-func settled(t *testing.T, p, to peerapi.Peer) {
+func settled(t *testing.T, p, to testapi.Probe) {
 	t.Helper()
-	for _, of := range []peerapi.Peer{to, p} {
+	for _, of := range []testapi.Probe{to, p} {
 		if _, err := echo(t.Context(), of, nil); err != nil {
 			t.Fatal(err)
 		}
 	}
 }
 
-func caseCancel(t *testing.T, p peerapi.Peer) {
+func caseCancel(t *testing.T, p testapi.Probe) {
 	o, to := local(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	ans, release := p.Hang(ctx, giving[peerapi.Reference](to))
+	ans, release := p.Hang(ctx, giving[testapi.Reference](to))
 	defer release()
 	awaitNotes(t, o, 1)
 	cancel()
@@ -230,20 +236,20 @@ func caseCancel(t *testing.T, p peerapi.Peer) {
 	settled(t, p, to)
 }
 
-func caseRelease(t *testing.T, p peerapi.Peer) {
+func caseRelease(t *testing.T, p testapi.Probe) {
 	o, to := local(t)
-	_, release := p.Hang(t.Context(), giving[peerapi.Reference](to))
+	_, release := p.Hang(t.Context(), giving[testapi.Reference](to))
 	awaitNotes(t, o, 1)
 	release()
 	awaitNotes(t, o, 2)
 	settled(t, p, to)
 }
 
-func caseStreaming(t *testing.T, p peerapi.Peer) {
+func caseStreaming(t *testing.T, p testapi.Probe) {
 	r := newRecorder(t, p)
 	r.SetFlowLimiter(flowcontrol.NewFixedLimiter(1 << 10))
-	writing := func(n uint32) func(peerapi.Number) error {
-		return func(a peerapi.Number) error {
+	writing := func(n uint32) func(testapi.Probe_write_Params) error {
+		return func(a testapi.Probe_write_Params) error {
 			a.SetN(n)
 			return nil
 		}
@@ -262,12 +268,12 @@ func caseStreaming(t *testing.T, p peerapi.Peer) {
 	wantError(t, err, exc.Failed, "bad write")
 }
 
-func caseCallBack(t *testing.T, p peerapi.Peer) {
+func caseCallBack(t *testing.T, p testapi.Probe) {
 	o, to := local(t)
 	for n := uint32(1); n <= 5; n++ {
-		ans, release := p.CallBack(t.Context(), func(a peerapi.Reference) error {
+		ans, release := p.CallBack(t.Context(), func(a testapi.Probe_callBack_Params) error {
 			a.SetN(n)
-			return a.SetPeer(to.AddRef())
+			return a.SetProbe(to.AddRef())
 		})
 		_, err := ans.Struct()
 		release()
@@ -282,7 +288,7 @@ func caseCallBack(t *testing.T, p peerapi.Peer) {
 
 // An object of ours that the peer keeps lives until the peer releases it, and is the same object
 // when the peer sends it back.
-func caseKept(t *testing.T, p peerapi.Peer) {
+func caseKept(t *testing.T, p testapi.Probe) {
 	workarounds.Need(t)
 	o, to := newObject(nil)
 	released := false
@@ -301,7 +307,7 @@ func caseKept(t *testing.T, p peerapi.Peer) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		back := res.Peer()
+		back := res.Probe()
 		if err := back.Resolve(t.Context()); err != nil {
 			t.Fatal(err)
 		}
@@ -316,7 +322,7 @@ func caseKept(t *testing.T, p peerapi.Peer) {
 		t.Fatal("an object went that the peer held")
 	default:
 	}
-	if err := keep(t.Context(), p, peerapi.Peer{}); err != nil {
+	if err := keep(t.Context(), p, testapi.Probe{}); err != nil {
 		t.Fatal(err)
 	}
 	select {
@@ -326,13 +332,13 @@ func caseKept(t *testing.T, p peerapi.Peer) {
 	}
 }
 
-func caseForward(t *testing.T, p peerapi.Peer) {
+func caseForward(t *testing.T, p testapi.Probe) {
 	_, to := local(t)
-	ans, release := p.Forward(t.Context(), func(a peerapi.Content) error {
+	ans, release := p.Echo(t.Context(), func(a testapi.Content) error {
 		if err := a.SetData([]byte("there and back")); err != nil {
 			return err
 		}
-		return a.SetPeer(to.AddRef())
+		return a.SetProbe(to.AddRef())
 	})
 	defer release()
 	res, err := ans.Struct()

@@ -11,7 +11,7 @@ import (
 
 	"github.com/vatwork/vatwork/internal/capnpbugs/workarounds"
 	"github.com/vatwork/vatwork/vat"
-	"github.com/vatwork/vatwork/vat/internal/peerapi"
+	"github.com/vatwork/vatwork/vat/internal/testapi"
 )
 
 // cppCases are the cases that the C++ program can run: see cpp/driver.h.
@@ -49,7 +49,7 @@ func TestCallCpp(t *testing.T) {
 				t.Fatal(err)
 			}
 			t.Cleanup(p.Release)
-			c.run(t, peerapi.Peer(p))
+			c.run(t, testapi.Probe(p))
 		})
 	}
 }
@@ -64,7 +64,7 @@ func TestCppTailCallStaysHere(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(c.Release)
-	caseForward(t, peerapi.Peer(c))
+	caseForward(t, testapi.Probe(c))
 	for _, want := range []string{`"resultsTo":"yourself"`, `"which":"takeFromOtherQuestion"`, `"which":"resultsSentElsewhere"`} {
 		if !strings.Contains(o.said.String(), want) {
 			t.Errorf("no message with %s in %s", want, o.said)
@@ -103,18 +103,18 @@ func TestCppSeesDisconnect(t *testing.T) {
 func TestCppIsKilled(t *testing.T) {
 	program(t)
 	v, _ := newVat(t, "vat", nil)
-	dialed := func(p *process) peerapi.Peer {
+	dialed := func(p *process) testapi.Probe {
 		c, err := v.DialTwoParty(t.Context(), "tcp", p.address())
 		if err != nil {
 			t.Fatal(err)
 		}
 		t.Cleanup(c.Release)
-		return peerapi.Peer(c)
+		return testapi.Probe(c)
 	}
 	one, two := start(t, "serve", "127.0.0.1:0"), start(t, "serve", "127.0.0.1:0")
 	dies, stays := dialed(one), dialed(two)
 	o, to := local(t)
-	ans, release := dies.Hang(t.Context(), giving[peerapi.Reference](to))
+	ans, release := dies.Hang(t.Context(), giving[testapi.Reference](to))
 	defer release()
 	awaitNotes(t, o, 1)
 	one.kill()

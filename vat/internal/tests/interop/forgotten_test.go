@@ -10,7 +10,7 @@ import (
 
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
-	"github.com/vatwork/vatwork/vat/internal/peerapi"
+	"github.com/vatwork/vatwork/vat/internal/testapi"
 )
 
 // A busy object runs nothing before open is closed.
@@ -19,34 +19,34 @@ type busy struct {
 	open chan struct{}
 }
 
-func newBusy(open chan struct{}) peerapi.Peer_Server {
+func newBusy(open chan struct{}) testapi.Probe_Server {
 	o := &object{live: new(atomic.Int32), down: make(chan struct{}), changed: make(chan struct{}, 1)}
 	return busy{o, open}
 }
 
-func (b busy) Note(ctx context.Context, c peerapi.Peer_note) error {
+func (b busy) Note(ctx context.Context, c testapi.Probe_note) error {
 	<-b.open
 	return b.object.Note(ctx, c)
 }
 
 // A front forwards its calls, with tail calls or with calls of its own.
 type front struct {
-	peerapi.Peer_Server
-	to    peerapi.Peer
+	testapi.Probe_Server
+	to    testapi.Probe
 	tails bool
 }
 
 func (f front) Shutdown() { f.to.Release() }
 
-func (f front) Note(ctx context.Context, c peerapi.Peer_note) error {
+func (f front) Note(ctx context.Context, c testapi.Probe_note) error {
 	if f.tails {
-		return vat.TailCall(ctx, c, f.to, peerapi.Peer.Note, noting(c.Args().N()))
+		return vat.TailCall(ctx, c, f.to, testapi.Probe.Note, noting(c.Args().N()))
 	}
 	return note(ctx, f.to, c.Args().N())
 }
 
-func (f front) Notes(ctx context.Context, c peerapi.Peer_notes) error {
-	return vat.TailCall(ctx, c, f.to, peerapi.Peer.Notes, nil)
+func (f front) Notes(ctx context.Context, c testapi.Probe_notes) error {
+	return vat.TailCall(ctx, c, f.to, testapi.Probe.Notes, nil)
 }
 
 // A shop makes references of several kinds for a vat.
@@ -56,12 +56,12 @@ type shop struct {
 }
 
 // spawned returns a new object that is an actor, and busy until open is closed.
-func (s shop) spawned(open chan struct{}) peerapi.Peer {
-	return s.spawn(func() peerapi.Peer_Server { return newBusy(open) })
+func (s shop) spawned(open chan struct{}) testapi.Probe {
+	return s.spawn(func() testapi.Probe_Server { return newBusy(open) })
 }
 
-func (s shop) spawn(produce func() peerapi.Peer_Server) peerapi.Peer {
-	c, err := vat.Spawn[peerapi.Peer](s.v, peerapi.Peer_Methods, produce)
+func (s shop) spawn(produce func() testapi.Probe_Server) testapi.Probe {
+	c, err := vat.Spawn[testapi.Probe](s.v, testapi.Probe_Methods, produce)
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -69,13 +69,13 @@ func (s shop) spawn(produce func() peerapi.Peer_Server) peerapi.Peer {
 }
 
 // elsewhere returns a reference to the bootstrap capability of another vat, which is busy until open is closed.
-func (s shop) elsewhere(memory *transport.Memory, open chan struct{}) peerapi.Peer {
+func (s shop) elsewhere(memory *transport.Memory, open chan struct{}) testapi.Probe {
 	other, _ := newVat(s.t, "other", func(c *vat.Config) {
 		c.Bootstrap.Release()
 		c.Bootstrap, c.Network = capnp.Client{}, vatOf(s.t, memory, "other")
 		c.Serve = func(v *vat.Vat) (capnp.Client, error) { return capnp.Client(shop{s.t, v}.spawned(open)), nil }
 	})
-	return peerapi.Peer(s.v.Bootstrap(context.Background(), other.ID()))
+	return testapi.Probe(s.v.Bootstrap(context.Background(), other.ID()))
 }
 
 func vatOf(t *testing.T, memory *transport.Memory, name string) transport.Network {
@@ -94,23 +94,23 @@ func TestCppForgets(t *testing.T) {
 		name string
 		// makes returns the capability that the peer calls. open is closed when all calls have arrived and are
 		// finished.
-		makes func(s shop, memory *transport.Memory, open chan struct{}) peerapi.Peer
+		makes func(s shop, memory *transport.Memory, open chan struct{}) testapi.Probe
 	}{
-		{"object", func(s shop, _ *transport.Memory, open chan struct{}) peerapi.Peer {
-			return peerapi.Peer_ServerToClient(newBusy(open))
+		{"object", func(s shop, _ *transport.Memory, open chan struct{}) testapi.Probe {
+			return testapi.Probe_ServerToClient(newBusy(open))
 		}},
-		{"actor", func(s shop, _ *transport.Memory, open chan struct{}) peerapi.Peer { return s.spawned(open) }},
+		{"actor", func(s shop, _ *transport.Memory, open chan struct{}) testapi.Probe { return s.spawned(open) }},
 		{"object of another vat", shop.elsewhere},
-		{"promise", func(s shop, _ *transport.Memory, open chan struct{}) peerapi.Peer {
-			p, r := vat.NewPromise[peerapi.Peer](s.v)
+		{"promise", func(s shop, _ *transport.Memory, open chan struct{}) testapi.Probe {
+			p, r := vat.NewPromise[testapi.Probe](s.v)
 			go func() {
 				<-open
 				r.Fulfill(s.spawned(open))
 			}()
 			return p
 		}},
-		{"promise of an object of another vat", func(s shop, memory *transport.Memory, open chan struct{}) peerapi.Peer {
-			p, r := vat.NewPromise[peerapi.Peer](s.v)
+		{"promise of an object of another vat", func(s shop, memory *transport.Memory, open chan struct{}) testapi.Probe {
+			p, r := vat.NewPromise[testapi.Probe](s.v)
 			to := s.elsewhere(memory, open)
 			go func() {
 				<-open
@@ -118,8 +118,8 @@ func TestCppForgets(t *testing.T) {
 			}()
 			return p
 		}},
-		{"relay", func(s shop, memory *transport.Memory, open chan struct{}) peerapi.Peer {
-			c, relay := vat.NewRelay[peerapi.Peer](s.v)
+		{"relay", func(s shop, memory *transport.Memory, open chan struct{}) testapi.Probe {
+			c, relay := vat.NewRelay[testapi.Probe](s.v)
 			to := s.elsewhere(memory, open)
 			go func() {
 				<-open
@@ -129,13 +129,13 @@ func TestCppForgets(t *testing.T) {
 			}()
 			return c
 		}},
-		{"tail calls", func(s shop, memory *transport.Memory, open chan struct{}) peerapi.Peer {
+		{"tail calls", func(s shop, memory *transport.Memory, open chan struct{}) testapi.Probe {
 			to := s.elsewhere(memory, open)
-			return s.spawn(func() peerapi.Peer_Server { return front{to: to, tails: true} })
+			return s.spawn(func() testapi.Probe_Server { return front{to: to, tails: true} })
 		}},
-		{"calls that the method makes", func(s shop, memory *transport.Memory, open chan struct{}) peerapi.Peer {
+		{"calls that the method makes", func(s shop, memory *transport.Memory, open chan struct{}) testapi.Probe {
 			to := s.elsewhere(memory, open)
-			return s.spawn(func() peerapi.Peer_Server { return front{to: to} })
+			return s.spawn(func() testapi.Probe_Server { return front{to: to} })
 		}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
@@ -150,7 +150,7 @@ func TestCppForgets(t *testing.T) {
 			close(open)
 			p.wait()
 			o.held.Release() // The other vat's tables are checked before o is shut down.
-			o.held = peerapi.Peer{}
+			o.held = testapi.Probe{}
 		})
 	}
 }

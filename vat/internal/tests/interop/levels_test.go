@@ -7,7 +7,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 	rpccp "capnproto.org/go/capnp/v3/std/capnp/rpc"
 
-	"github.com/vatwork/vatwork/vat/internal/peerapi"
+	"github.com/vatwork/vatwork/vat/internal/testapi"
 )
 
 // A wire is a peer whose messages the test writes and reads one by one.
@@ -116,7 +116,7 @@ func TestVineForTheNameless(t *testing.T) {
 			return err
 		}
 		c.SetQuestionId(2)
-		c.SetInterfaceId(peerapi.Peer_TypeID)
+		c.SetInterfaceId(testapi.Probe_TypeID)
 		c.SetMethodId(callBack)
 		target, err := c.NewTarget()
 		if err != nil {

@@ -20,7 +20,7 @@ import (
 	_ "github.com/vatwork/vatwork/internal/lightactors"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
-	"github.com/vatwork/vatwork/vat/internal/peerapi"
+	"github.com/vatwork/vatwork/vat/internal/testapi"
 	"github.com/vatwork/vatwork/vat/trace"
 )
 
@@ -58,8 +58,8 @@ func eventually(t *testing.T, what func() string, cond func() bool) {
 func newVat(t *testing.T, name string, with func(*vat.Config)) (*vat.Vat, *object) {
 	t.Helper()
 	var v *vat.Vat
-	o, client := newObject(func() (peerapi.Peer, capnp.Resolver[peerapi.Peer]) {
-		return vat.NewPromise[peerapi.Peer](v)
+	o, client := newObject(func() (testapi.Probe, capnp.Resolver[testapi.Probe]) {
+		return vat.NewPromise[testapi.Probe](v)
 	})
 	cfg := vat.Config{Bootstrap: capnp.Client(client)}
 	if with != nil {
@@ -142,14 +142,14 @@ func serve(t *testing.T, v *vat.Vat, l net.Listener) {
 
 // dial connects v to the level 1 peer at l and returns the peer's bootstrap, which is released at
 // the end of the test.
-func dial(t *testing.T, v *vat.Vat, l net.Addr) peerapi.Peer {
+func dial(t *testing.T, v *vat.Vat, l net.Addr) testapi.Probe {
 	t.Helper()
 	c, err := v.DialTwoParty(t.Context(), l.Network(), l.String())
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(c.Release)
-	return peerapi.Peer(c)
+	return testapi.Probe(c)
 }
 
 // goConn starts go-capnp's rpc on a connection, with a new object as its bootstrap. The connection
@@ -197,8 +197,8 @@ func goServe(t *testing.T, l net.Listener) (conns chan *rpc.Conn) {
 	return conns
 }
 
-func goBootstrap(t *testing.T, conn *rpc.Conn) peerapi.Peer {
-	p := peerapi.Peer(conn.Bootstrap(context.Background()))
+func goBootstrap(t *testing.T, conn *rpc.Conn) testapi.Probe {
+	p := testapi.Probe(conn.Bootstrap(context.Background()))
 	t.Cleanup(p.Release)
 	return p
 }

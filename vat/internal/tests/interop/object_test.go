@@ -11,15 +11,17 @@ import (
 	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/exc"
 
-	"github.com/vatwork/vatwork/vat/internal/peerapi"
+	"github.com/vatwork/vatwork/vat/internal/testapi"
 )
 
 // newPromise makes the promises that an object hands out. It is nil for an object outside a vat,
 // which uses capnp.NewLocalPromise.
-type newPromise func() (peerapi.Peer, capnp.Resolver[peerapi.Peer])
+type newPromise func() (testapi.Probe, capnp.Resolver[testapi.Probe])
 
-// An object implements Peer in Go, both for vats and for go-capnp's rpc.
+// An object implements Probe in Go, both for vats and for go-capnp's rpc.
 type object struct {
+	testapi.Probe_Server // nil: these tests call no other methods
+
 	newPromise newPromise
 	said       *exchange     // the messages of the vat whose bootstrap this is; otherwise nil
 	live       *atomic.Int32 // how many objects live: the first one and all that it made
@@ -29,25 +31,25 @@ type object struct {
 
 	mu        sync.Mutex
 	notes     []uint32
-	resolvers []capnp.Resolver[peerapi.Peer]
-	held      peerapi.Peer
+	resolvers []capnp.Resolver[testapi.Probe]
+	held      testapi.Probe
 	// promises are the Clients that NewLocalPromise returned, kept until Shutdown: when such a
 	// Client is released, all other references to the promise become null, even in the middle of
 	// Fulfill.
-	promises []peerapi.Peer
+	promises []testapi.Probe
 }
 
-func newObject(p newPromise) (*object, peerapi.Peer) { return another(p, new(atomic.Int32)) }
+func newObject(p newPromise) (*object, testapi.Probe) { return another(p, new(atomic.Int32)) }
 
-func another(p newPromise, live *atomic.Int32) (*object, peerapi.Peer) {
+func another(p newPromise, live *atomic.Int32) (*object, testapi.Probe) {
 	live.Add(1)
 	o := &object{newPromise: p, live: live, down: make(chan struct{}), changed: make(chan struct{}, 1)}
-	return o, peerapi.Peer_ServerToClient(o)
+	return o, testapi.Probe_ServerToClient(o)
 }
 
 // local returns a new object of the test's own, to be passed to the peer. It is released at the end
 // of the test.
-func local(t *testing.T) (*object, peerapi.Peer) {
+func local(t *testing.T) (*object, testapi.Probe) {
 	o, c := newObject(nil)
 	t.Cleanup(c.Release)
 	return o, c
@@ -57,7 +59,7 @@ func local(t *testing.T) (*object, peerapi.Peer) {
 func (o *object) Shutdown() {
 	o.mu.Lock()
 	held := append(o.promises, o.held)
-	o.promises, o.held = nil, peerapi.Peer{}
+	o.promises, o.held = nil, testapi.Probe{}
 	o.mu.Unlock()
 	for _, p := range held {
 		p.Release()
@@ -69,7 +71,7 @@ func (o *object) Shutdown() {
 // gated is like local, but the object's method note returns only after open was called. Without
 // this, go-capnp's rpc panics when it fulfills a promise with an object of ours that answers one of
 // the waiting calls too fast.
-func gated(t *testing.T) (o *object, c peerapi.Peer, open func()) {
+func gated(t *testing.T) (o *object, c testapi.Probe, open func()) {
 	o, c = local(t)
 	o.gate = make(chan struct{})
 	open = sync.OnceFunc(func() { close(o.gate) })
@@ -93,19 +95,7 @@ func (o *object) seen() []uint32 {
 	return append([]uint32{}, o.notes...)
 }
 
-func (o *object) Echo(_ context.Context, c peerapi.Peer_echo) error {
-	data, err := c.Args().Data()
-	if err != nil {
-		return err
-	}
-	res, err := c.AllocResults()
-	if err != nil {
-		return err
-	}
-	return res.SetData(data)
-}
-
-func (o *object) Note(ctx context.Context, c peerapi.Peer_note) error {
+func (o *object) Note(ctx context.Context, c testapi.Probe_note) error {
 	o.record(c.Args().N())
 	if o.gate == nil {
 		return nil
@@ -119,7 +109,7 @@ func (o *object) Note(ctx context.Context, c peerapi.Peer_note) error {
 	}
 }
 
-func (o *object) Notes(_ context.Context, c peerapi.Peer_notes) error {
+func (o *object) Notes(_ context.Context, c testapi.Probe_notes) error {
 	res, err := c.AllocResults()
 	if err != nil {
 		return err
@@ -135,35 +125,36 @@ func (o *object) Notes(_ context.Context, c peerapi.Peer_notes) error {
 	return nil
 }
 
-func (o *object) Self(_ context.Context, c peerapi.Peer_self) error {
+func (o *object) Make(_ context.Context, c testapi.Probe_make) error {
 	res, err := c.AllocResults()
 	if err != nil {
 		return err
 	}
-	inside, err := res.NewInside()
+	inside, err := res.NewNested()
 	if err != nil {
 		return err
 	}
-	if err := inside.SetName("inside"); err != nil {
+	if err := inside.SetText("inside"); err != nil {
 		return err
 	}
 	_, peer := another(o.newPromise, o.live)
-	return inside.SetPeer(peer)
+	return inside.SetProbe(peer)
 }
 
-func (o *object) Twice(_ context.Context, c peerapi.Peer_twice) error {
+func (o *object) Twice(_ context.Context, c testapi.Probe_twice) error {
 	res, err := c.AllocResults()
 	if err != nil {
 		return err
 	}
-	_, peer := another(o.newPromise, o.live)
-	if err := res.SetOne(peer); err != nil {
+	both, err := res.NewProbes(2)
+	if err != nil {
 		return err
 	}
-	return res.SetTwo(peer.AddRef())
+	_, peer := another(o.newPromise, o.live)
+	return errors.Join(both.Set(0, peer), both.Set(1, peer.AddRef()))
 }
 
-func (o *object) Promise(_ context.Context, c peerapi.Peer_promise) error {
+func (o *object) Promise(_ context.Context, c testapi.Probe_promise) error {
 	res, err := c.AllocResults()
 	if err != nil {
 		return err
@@ -173,20 +164,20 @@ func (o *object) Promise(_ context.Context, c peerapi.Peer_promise) error {
 	if o.newPromise != nil {
 		p, r := o.newPromise()
 		o.resolvers = append(o.resolvers, r)
-		return res.SetPeer(p)
+		return res.SetProbe(p)
 	}
-	p, r := capnp.NewLocalPromise[peerapi.Peer]()
+	p, r := capnp.NewLocalPromise[testapi.Probe]()
 	o.resolvers = append(o.resolvers, r)
 	o.promises = append(o.promises, p)
-	return res.SetPeer(p.AddRef())
+	return res.SetProbe(p.AddRef())
 }
 
-func (o *object) Settle(_ context.Context, c peerapi.Peer_settle) error {
+func (o *object) Settle(_ context.Context, c testapi.Probe_settle) error {
 	o.mu.Lock()
 	resolvers := o.resolvers
 	o.resolvers = nil
 	o.mu.Unlock()
-	to := c.Args().Peer().AddRef()
+	to := c.Args().Probe().AddRef()
 	defer to.Release()
 	c.Go() // the calls that wait on the promises may call back
 	for _, r := range resolvers {
@@ -199,16 +190,16 @@ func (o *object) Settle(_ context.Context, c peerapi.Peer_settle) error {
 	return nil
 }
 
-func (o *object) Fail(_ context.Context, c peerapi.Peer_fail) error {
+func (o *object) Fail(_ context.Context, c testapi.Probe_fail) error {
 	reason, err := c.Args().Reason()
 	if err != nil {
 		return err
 	}
-	return exc.New(exc.Type(c.Args().Kind()), "", reason)
+	return exc.New(exc.Type(c.Args().Type()), "", reason)
 }
 
-func (o *object) Hang(ctx context.Context, c peerapi.Peer_hang) error {
-	to := c.Args().Peer().AddRef()
+func (o *object) Hang(ctx context.Context, c testapi.Probe_hang) error {
+	to := c.Args().Probe().AddRef()
 	defer to.Release()
 	c.Go()
 	late, cancel := context.WithTimeout(context.WithoutCancel(ctx), patience)
@@ -220,7 +211,7 @@ func (o *object) Hang(ctx context.Context, c peerapi.Peer_hang) error {
 	return errors.Join(ctx.Err(), note(late, to, 2))
 }
 
-func (o *object) Write(_ context.Context, c peerapi.Peer_write) error {
+func (o *object) Write(_ context.Context, c testapi.Probe_write) error {
 	n := c.Args().N()
 	if n == 0 {
 		return errors.New("bad write")
@@ -229,48 +220,48 @@ func (o *object) Write(_ context.Context, c peerapi.Peer_write) error {
 	return nil
 }
 
-func (o *object) CallBack(ctx context.Context, c peerapi.Peer_callBack) error {
-	to, n := c.Args().Peer().AddRef(), c.Args().N()
+func (o *object) CallBack(ctx context.Context, c testapi.Probe_callBack) error {
+	to, n := c.Args().Probe().AddRef(), c.Args().N()
 	defer to.Release()
 	c.Go()
 	return note(ctx, to, n)
 }
 
-func (o *object) Pass(_ context.Context, c peerapi.Peer_pass) error {
+func (o *object) Pass(_ context.Context, c testapi.Probe_pass) error {
 	res, err := c.AllocResults()
 	if err != nil {
 		return err
 	}
-	return res.SetPeer(c.Args().Peer().AddRef())
+	return res.SetProbe(c.Args().Probe().AddRef())
 }
 
-func (o *object) Keep(_ context.Context, c peerapi.Peer_keep) error {
+func (o *object) Keep(_ context.Context, c testapi.Probe_keep) error {
 	o.mu.Lock()
 	old := o.held
-	o.held = c.Args().Peer().AddRef()
+	o.held = c.Args().Probe().AddRef()
 	o.mu.Unlock()
 	old.Release()
 	return nil
 }
 
-func (o *object) Kept(_ context.Context, c peerapi.Peer_kept) error {
+func (o *object) Kept(_ context.Context, c testapi.Probe_kept) error {
 	res, err := c.AllocResults()
 	if err != nil {
 		return err
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return res.SetPeer(o.held.AddRef())
+	return res.SetProbe(o.held.AddRef())
 }
 
-func (o *object) Forward(ctx context.Context, c peerapi.Peer_forward) error {
+func (o *object) Echo(ctx context.Context, c testapi.Probe_echo) error {
 	data, err := c.Args().Data()
 	if err != nil {
 		return err
 	}
-	if to := c.Args().Peer().AddRef(); to.IsValid() {
+	if to := c.Args().Probe().AddRef(); to.IsValid() {
 		defer to.Release()
-		ans, release := to.Forward(ctx, func(a peerapi.Content) error { return a.SetData(data) })
+		ans, release := to.Echo(ctx, func(a testapi.Content) error { return a.SetData(data) })
 		defer release()
 		got, err := ans.Struct()
 		if err != nil {
@@ -290,22 +281,22 @@ func (o *object) Forward(ctx context.Context, c peerapi.Peer_forward) error {
 // patience is how long a test waits for something that should happen at once.
 const patience = 30 * time.Second
 
-func noting(n uint32) func(peerapi.Number) error {
-	return func(p peerapi.Number) error {
+func noting(n uint32) func(testapi.Probe_note_Params) error {
+	return func(p testapi.Probe_note_Params) error {
 		p.SetN(n)
 		return nil
 	}
 }
 
-func note(ctx context.Context, p peerapi.Peer, n uint32) error {
+func note(ctx context.Context, p testapi.Probe, n uint32) error {
 	ans, release := p.Note(ctx, noting(n))
 	defer release()
 	_, err := ans.Struct()
 	return err
 }
 
-func echo(ctx context.Context, p peerapi.Peer, data []byte) ([]byte, error) {
-	ans, release := p.Echo(ctx, func(a peerapi.Content) error { return a.SetData(data) })
+func echo(ctx context.Context, p testapi.Probe, data []byte) ([]byte, error) {
+	ans, release := p.Echo(ctx, func(a testapi.Content) error { return a.SetData(data) })
 	defer release()
 	res, err := ans.Struct()
 	if err != nil {
@@ -316,26 +307,26 @@ func echo(ctx context.Context, p peerapi.Peer, data []byte) ([]byte, error) {
 }
 
 // giving sets the parameter peer to a new reference to x. The caller keeps its own.
-func giving[P interface{ SetPeer(peerapi.Peer) error }](x peerapi.Peer) func(P) error {
-	return func(p P) error { return p.SetPeer(x.AddRef()) }
+func giving[P interface{ SetProbe(testapi.Probe) error }](x testapi.Probe) func(P) error {
+	return func(p P) error { return p.SetProbe(x.AddRef()) }
 }
 
 // settle makes p resolve its promises to the object to, and waits until p has done so.
-func settle(ctx context.Context, p, to peerapi.Peer) error {
-	ans, release := p.Settle(ctx, func(a peerapi.Reference) error { return a.SetPeer(to.AddRef()) })
+func settle(ctx context.Context, p, to testapi.Probe) error {
+	ans, release := p.Settle(ctx, func(a testapi.Reference) error { return a.SetProbe(to.AddRef()) })
 	defer release()
 	_, err := ans.Struct()
 	return err
 }
 
-func keep(ctx context.Context, p, x peerapi.Peer) error {
-	ans, release := p.Keep(ctx, giving[peerapi.Reference](x))
+func keep(ctx context.Context, p, x testapi.Probe) error {
+	ans, release := p.Keep(ctx, giving[testapi.Reference](x))
 	defer release()
 	_, err := ans.Struct()
 	return err
 }
 
-func notes(ctx context.Context, p peerapi.Peer) ([]uint32, error) {
+func notes(ctx context.Context, p testapi.Probe) ([]uint32, error) {
 	ans, release := p.Notes(ctx, nil)
 	defer release()
 	res, err := ans.Struct()

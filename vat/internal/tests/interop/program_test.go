@@ -62,7 +62,7 @@ func build() {
 		built.err = err
 		return
 	}
-	for _, schema := range []string{"../../peerapi/peerapi.capnp", "../../../../examples/threeparty/partyapi/threeparty.capnp"} {
+	for _, schema := range []string{"../../testapi/testapi.capnp", "../../../../examples/threeparty/partyapi/threeparty.capnp"} {
 		_, err = output("", "capnp", "compile", "-I"+filepath.Join(std, "std"), "-oc++:"+built.dir,
 			"--src-prefix="+filepath.Dir(schema), schema)
 		if err != nil {
@@ -71,7 +71,7 @@ func build() {
 		}
 	}
 	args := []string{"-std=c++17", "-O0", "-I.", "-o", "peer", filepath.Join(here, "peer.c++"),
-		"peerapi.capnp.c++", "threeparty.capnp.c++"}
+		"testapi.capnp.c++", "threeparty.capnp.c++"}
 	_, built.err = output(built.dir, "g++", append(args, strings.Fields(flags)...)...)
 }
 

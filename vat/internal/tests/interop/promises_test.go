@@ -8,11 +8,11 @@ import (
 
 	"capnproto.org/go/capnp/v3/exc"
 
-	"github.com/vatwork/vatwork/vat/internal/peerapi"
+	"github.com/vatwork/vatwork/vat/internal/testapi"
 )
 
 // promised asks p for a promise and returns it unresolved.
-func promised(t *testing.T, p peerapi.Peer) peerapi.Peer {
+func promised(t *testing.T, p testapi.Probe) testapi.Probe {
 	t.Helper()
 	ans, release := p.Promise(t.Context(), nil)
 	defer release()
@@ -20,7 +20,7 @@ func promised(t *testing.T, p peerapi.Peer) peerapi.Peer {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := res.Peer().AddRef()
+	c := res.Probe().AddRef()
 	t.Cleanup(c.Release)
 	return c
 }
@@ -29,7 +29,7 @@ func promised(t *testing.T, p peerapi.Peer) peerapi.Peer {
 // promise with 1 to 150. It makes 50 calls before p resolves the promise, 50 after that (or
 // meanwhile, if meanwhile is set), and 50 after the promise has resolved here. It calls open as
 // soon as p has resolved the promise.
-func whileItResolves(t *testing.T, p, to peerapi.Peer, meanwhile bool, open func()) {
+func whileItResolves(t *testing.T, p, to testapi.Probe, meanwhile bool, open func()) {
 	t.Helper()
 	c := promised(t, p)
 	waits := []func() error{sendNotes(t.Context(), c, 1, 50)}
@@ -55,23 +55,23 @@ func whileItResolves(t *testing.T, p, to peerapi.Peer, meanwhile bool, open func
 }
 
 // A promise of the peer's resolves to another object of the peer's.
-func casePromise(t *testing.T, p peerapi.Peer) {
+func casePromise(t *testing.T, p testapi.Probe) {
 	to := newRecorder(t, p)
 	whileItResolves(t, p, to, false, func() {})
 	wantNotes(t, to, 150)
 }
 
-func casePromiseMeanwhile(t *testing.T, p peerapi.Peer) {
+func casePromiseMeanwhile(t *testing.T, p testapi.Probe) {
 	to := newRecorder(t, p)
 	whileItResolves(t, p, to, true, func() {})
 	wantNotes(t, to, 150)
 }
 
-func caseBroken(t *testing.T, p peerapi.Peer) {
+func caseBroken(t *testing.T, p testapi.Probe) {
 	c := promised(t, p)
 	ans, release := c.Note(t.Context(), noting(1))
 	defer release()
-	if err := settle(t.Context(), p, peerapi.Peer{}); err != nil {
+	if err := settle(t.Context(), p, testapi.Probe{}); err != nil {
 		t.Fatal(err)
 	}
 	_, err := ans.Struct()
@@ -84,10 +84,10 @@ func caseBroken(t *testing.T, p peerapi.Peer) {
 
 // A promise of the peer's resolves to an object of the caller's. Later calls are made directly;
 // they must come after the calls that are still on their way through the peer.
-func caseEmbargo(t *testing.T, p peerapi.Peer)          { embargo(t, p, false) }
-func caseEmbargoMeanwhile(t *testing.T, p peerapi.Peer) { embargo(t, p, true) }
+func caseEmbargo(t *testing.T, p testapi.Probe)          { embargo(t, p, false) }
+func caseEmbargoMeanwhile(t *testing.T, p testapi.Probe) { embargo(t, p, true) }
 
-func embargo(t *testing.T, p peerapi.Peer, meanwhile bool) {
+func embargo(t *testing.T, p testapi.Probe, meanwhile bool) {
 	o, to, open := gated(t)
 	whileItResolves(t, p, to, meanwhile, open)
 	if got := o.seen(); !slices.Equal(got, counted(150)) {
@@ -97,11 +97,11 @@ func embargo(t *testing.T, p peerapi.Peer, meanwhile bool) {
 
 // Calls are pipelined on results that turn out to hold an object of the caller's. Calls made
 // directly must come after them.
-func caseEmbargoResults(t *testing.T, p peerapi.Peer) {
+func caseEmbargoResults(t *testing.T, p testapi.Probe) {
 	o, to, open := gated(t)
-	ans, release := p.Pass(t.Context(), giving[peerapi.Reference](to))
+	ans, release := p.Pass(t.Context(), giving[testapi.Reference](to))
 	defer release()
-	c := ans.Peer()
+	c := ans.Probe()
 	before := sendNotes(t.Context(), c, 1, 50)
 	if _, err := ans.Struct(); err != nil {
 		t.Fatal(err)
@@ -115,7 +115,7 @@ func caseEmbargoResults(t *testing.T, p peerapi.Peer) {
 	}
 }
 
-func caseTwoPromises(t *testing.T, p peerapi.Peer) {
+func caseTwoPromises(t *testing.T, p testapi.Probe) {
 	a, toA, open := gated(t)
 	one, two := promised(t, p), promised(t, p)
 	waits := []func() error{sendNotes(t.Context(), one, 1, 10), sendNotes(t.Context(), two, 11, 20)}

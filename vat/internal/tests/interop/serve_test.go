@@ -23,7 +23,7 @@ import (
 	rpccp "capnproto.org/go/capnp/v3/std/capnp/rpc"
 
 	"github.com/vatwork/vatwork/vat"
-	"github.com/vatwork/vatwork/vat/internal/peerapi"
+	"github.com/vatwork/vatwork/vat/internal/testapi"
 )
 
 func TestUnixSocket(t *testing.T) {
@@ -84,7 +84,7 @@ func TestTLS(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Release()
-	caseOrder(t, peerapi.Peer(c))
+	caseOrder(t, testapi.Probe(c))
 
 	// A server whose certificate the caller does not trust is refused.
 	if _, err := caller.DialTwoPartyTLS(t.Context(), "tcp", l.Addr().String(), &tls.Config{}); err == nil {
@@ -96,7 +96,7 @@ func TestTLS(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer silent.Close()
-	if err := note(t.Context(), peerapi.Peer(c), 1); err != nil {
+	if err := note(t.Context(), testapi.Probe(c), 1); err != nil {
 		t.Error(err)
 	}
 }
@@ -123,7 +123,7 @@ func TestTLSPlacesComeBack(t *testing.T) {
 			return false
 		}
 		defer c.Release()
-		return note(t.Context(), peerapi.Peer(c), 1) == nil
+		return note(t.Context(), testapi.Probe(c), 1) == nil
 	})
 }
 
@@ -145,7 +145,7 @@ func TestTLSSilentPeerReplaced(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Release()
-	if err := note(t.Context(), peerapi.Peer(c), 1); err != nil {
+	if err := note(t.Context(), testapi.Probe(c), 1); err != nil {
 		t.Error(err)
 	}
 }
@@ -186,7 +186,7 @@ func TestTooMany(t *testing.T) {
 			_ = conn.Close() // the vat may have closed it
 			<-conn.Done()
 		}()
-		p := peerapi.Peer(conn.Bootstrap(t.Context()))
+		p := testapi.Probe(conn.Bootstrap(t.Context()))
 		defer p.Release()
 		return note(t.Context(), p, 1) == nil
 	})
@@ -203,7 +203,7 @@ func TestShutdown(t *testing.T) {
 	o, to := local(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	_, release := theirs.Hang(ctx, giving[peerapi.Reference](to))
+	_, release := theirs.Hang(ctx, giving[testapi.Reference](to))
 	awaitNotes(t, o, 1)
 	over := make(chan error, 1)
 	go func() { over <- v.Shutdown(t.Context()) }()
@@ -340,19 +340,19 @@ func TestUnusedSessionEnds(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p, conn := peerapi.Peer(c), <-conns
-	ans, release := p.Self(t.Context(), nil)
+	p, conn := testapi.Probe(c), <-conns
+	ans, release := p.Make(t.Context(), nil)
 	res, err := ans.Struct()
 	if err != nil {
 		t.Fatal(err)
 	}
-	inside, err := res.Inside()
+	inside, err := res.Nested()
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := inside.Peer().AddRef()
+	r := inside.Probe().AddRef()
 	release()
-	theirs := peerapi.Peer(conn.Bootstrap(t.Context()))
+	theirs := testapi.Probe(conn.Bootstrap(t.Context()))
 	if err := note(t.Context(), theirs, 1); err != nil {
 		t.Fatal(err)
 	}
@@ -398,9 +398,9 @@ func TestDisconnect(t *testing.T) {
 			theirs := goBootstrap(t, <-conns)
 			a, toA := local(t)
 			b, toB := local(t)
-			there, release := ours.Hang(t.Context(), giving[peerapi.Reference](toA))
+			there, release := ours.Hang(t.Context(), giving[testapi.Reference](toA))
 			defer release()
-			back, release := theirs.Hang(t.Context(), giving[peerapi.Reference](toB))
+			back, release := theirs.Hang(t.Context(), giving[testapi.Reference](toB))
 			defer release()
 			awaitNotes(t, a, 1)
 			awaitNotes(t, b, 1)

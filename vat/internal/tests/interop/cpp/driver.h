@@ -1,4 +1,4 @@
-// The test cases of the C++ side: the calls that it makes on the Peer of another implementation.
+// The test cases of the C++ side: the calls that it makes on the Probe of another implementation.
 #pragma once
 
 #include <kj/async-io.h>
@@ -11,19 +11,19 @@
 
 // Own is an object to pass to the peer, with its capability.
 struct Own {
-  Own(): Own(kj::heap<PeerImpl>()) {}
-  explicit Own(kj::Own<PeerImpl> o): object(*o), cap(kj::mv(o)) {}
-  PeerImpl& object;
-  Peer::Client cap;
+  Own(): Own(kj::heap<ProbeImpl>()) {}
+  explicit Own(kj::Own<ProbeImpl> o): object(*o), cap(kj::mv(o)) {}
+  ProbeImpl& object;
+  Probe::Client cap;
 };
 
 struct Driver {
   kj::AsyncIoContext& io;
-  Peer::Client peer;
+  Probe::Client peer;
 
-  kj::Promise<void> notes(Peer::Client to, uint32_t from, uint32_t upTo) {
+  kj::Promise<void> notes(Probe::Client to, uint32_t from, uint32_t upTo) {
     kj::Vector<kj::Promise<void>> all;
-    for (auto n = from; n <= upTo; n++) all.add(PeerImpl::noteOn(to, n));
+    for (auto n = from; n <= upTo; n++) all.add(ProbeImpl::noteOn(to, n));
     return kj::joinPromises(all.releaseAsArray());
   }
 
@@ -32,7 +32,7 @@ struct Driver {
     for (uint32_t i = 0; i < n; i++) KJ_ASSERT(got[i] == i + 1, "out of order", i, got[i]);
   }
 
-  void wantNotes(Peer::Client of, uint32_t n) {
+  void wantNotes(Probe::Client of, uint32_t n) {
     auto response = of.notesRequest().send().wait(io.waitScope);
     std::vector<uint32_t> got;
     for (auto x: response.getNotes()) got.push_back(x);
@@ -49,12 +49,12 @@ struct Driver {
     KJ_ASSERT(!done, "no error", text);
   }
 
-  Peer::Client recorder() { return peer.selfRequest().send().wait(io.waitScope).getInside().getPeer(); }
-  Peer::Client promised() { return peer.promiseRequest().send().wait(io.waitScope).getPeer(); }
+  Probe::Client recorder() { return peer.makeRequest().send().wait(io.waitScope).getNested().getProbe(); }
+  Probe::Client promised() { return peer.promiseRequest().send().wait(io.waitScope).getProbe(); }
 
-  kj::Promise<void> settle(Peer::Client to) {
+  kj::Promise<void> settle(Probe::Client to) {
     auto request = peer.settleRequest();
-    request.setPeer(to);
+    request.setProbe(to);
     return request.send().ignoreResult();
   }
 
@@ -78,7 +78,7 @@ struct Driver {
     using T = kj::Exception::Type;
     for (auto type: {T::FAILED, T::OVERLOADED, T::DISCONNECTED, T::UNIMPLEMENTED}) {
       auto request = peer.failRequest();
-      request.setKind(static_cast<uint16_t>(type));
+      request.setType(static_cast<uint16_t>(type));
       request.setReason("because of it");
       wantError(request.send().ignoreResult(), type, "because of it");
     }
@@ -89,9 +89,9 @@ struct Driver {
   }
 
   void pipelining() {
-    auto inside = peer.selfRequest().send().getInside().getPeer();
+    auto inside = peer.makeRequest().send().getNested().getProbe();
     auto first = notes(inside, 1, 20);
-    auto deep = inside.selfRequest().send().getInside().getPeer();
+    auto deep = inside.makeRequest().send().getNested().getProbe();
     auto second = notes(deep, 1, 20);
     wantNotes(deep, 20);
     wantNotes(inside, 20);
@@ -100,7 +100,7 @@ struct Driver {
   }
 
   // Makes calls before, while and after a promise resolves to an object.
-  void whileItResolves(Peer::Client to) {
+  void whileItResolves(Probe::Client to) {
     auto c = promised();
     auto before = notes(c, 1, 50);
     auto settled = settle(to);
@@ -121,10 +121,10 @@ struct Driver {
 
   void broken() {
     auto c = promised();
-    auto first = PeerImpl::noteOn(c, 1);
+    auto first = ProbeImpl::noteOn(c, 1);
     peer.settleRequest().send().ignoreResult().wait(io.waitScope);
     wantError(kj::mv(first), kj::Exception::Type::FAILED, "denied");
-    wantError(PeerImpl::noteOn(c, 2), kj::Exception::Type::FAILED, "denied");
+    wantError(ProbeImpl::noteOn(c, 2), kj::Exception::Type::FAILED, "denied");
   }
 
   void embargo() {
@@ -136,9 +136,9 @@ struct Driver {
   void embargoResults() {
     Own to;
     auto request = peer.passRequest();
-    request.setPeer(to.cap);
+    request.setProbe(to.cap);
     auto answer = request.send();
-    auto c = answer.getPeer();
+    auto c = answer.getProbe();
     auto before = notes(c, 1, 50);
     auto response = answer.wait(io.waitScope);
     notes(c, 51, 100).wait(io.waitScope);
@@ -150,7 +150,7 @@ struct Driver {
     Own to;
     {
       auto request = peer.hangRequest();
-      request.setPeer(to.cap);
+      request.setProbe(to.cap);
       auto answer = request.send();
       to.object.awaitNotes(1).wait(io.waitScope);
     }
@@ -160,14 +160,14 @@ struct Driver {
 
   // Makes calls and drops their promises at once. This version of the library asks in each Finish for the call to begin.
   void forget() {
-    auto r = peer.keptRequest().send().wait(io.waitScope).getPeer();
-    for (uint32_t n = 1; n <= 1000; n++) PeerImpl::noteOn(r, n);
+    auto r = peer.keptRequest().send().wait(io.waitScope).getProbe();
+    for (uint32_t n = 1; n <= 1000; n++) ProbeImpl::noteOn(r, n);
     peer.echoRequest().send().wait(io.waitScope);
     std::cout << "forgotten" << std::endl;
     wantNotes(r, 1000);
   }
 
-  kj::Promise<void> write(Peer::Client to, uint32_t n) {
+  kj::Promise<void> write(Probe::Client to, uint32_t n) {
     auto request = to.writeRequest();
     request.setN(n);
     return request.send();
@@ -187,7 +187,7 @@ struct Driver {
     Own to;
     for (uint32_t n = 1; n <= 5; n++) {
       auto request = peer.callBackRequest();
-      request.setPeer(to.cap);
+      request.setProbe(to.cap);
       request.setN(n);
       request.send().wait(io.waitScope);
     }
@@ -197,18 +197,18 @@ struct Driver {
   void kept() {
     Own to;
     auto request = peer.keepRequest();
-    request.setPeer(to.cap);
+    request.setProbe(to.cap);
     request.send().wait(io.waitScope);
-    auto back = peer.keptRequest().send().wait(io.waitScope).getPeer();
+    auto back = peer.keptRequest().send().wait(io.waitScope).getProbe();
     back.whenResolved().wait(io.waitScope);
-    PeerImpl::noteOn(back, 1).wait(io.waitScope);
+    ProbeImpl::noteOn(back, 1).wait(io.waitScope);
     wantCounted(to.object.seen, 1);
     peer.keepRequest().send().wait(io.waitScope);
   }
 
   void tailCall() {
-    auto request = peer.forwardRequest();
-    request.setPeer(kj::heap<PeerImpl>());
+    auto request = peer.echoRequest();
+    request.setProbe(kj::heap<ProbeImpl>());
     request.setData(kj::StringPtr("there and back").asBytes());
     auto response = request.send().wait(io.waitScope);
     KJ_ASSERT(response.getData() == kj::StringPtr("there and back").asBytes());
@@ -216,16 +216,16 @@ struct Driver {
 
   void twice() {
     auto response = peer.twiceRequest().send().wait(io.waitScope);
-    PeerImpl::noteOn(response.getOne(), 1).wait(io.waitScope);
-    PeerImpl::noteOn(response.getTwo(), 2).wait(io.waitScope);
-    wantNotes(response.getOne(), 2);
+    ProbeImpl::noteOn(response.getProbes()[0], 1).wait(io.waitScope);
+    ProbeImpl::noteOn(response.getProbes()[1], 2).wait(io.waitScope);
+    wantNotes(response.getProbes()[0], 2);
   }
 
   // The other side disconnects during a call, with or without an Abort. The test decides when.
   void disconnect() {
     Own to;
     auto request = peer.hangRequest();
-    request.setPeer(to.cap);
+    request.setProbe(to.cap);
     auto answer = request.send();
     to.object.awaitNotes(1).wait(io.waitScope);
     std::cout << "hanging" << std::endl;

@@ -1,19 +1,14 @@
-// The Peer of the C++ side.
+// The Probe of the C++ side.
 #pragma once
 
 #include <kj/async.h>
 #include <kj/debug.h>
 #include <vector>
 
-#include "peerapi.capnp.h"
+#include "testapi.capnp.h"
 
-class PeerImpl final: public Peer::Server {
+class ProbeImpl final: public Probe::Server {
 public:
-  kj::Promise<void> echo(EchoContext context) override {
-    context.getResults().setData(context.getParams().getData());
-    return kj::READY_NOW;
-  }
-
   kj::Promise<void> note(NoteContext context) override {
     record(context.getParams().getN());
     return kj::READY_NOW;
@@ -25,25 +20,25 @@ public:
     return kj::READY_NOW;
   }
 
-  kj::Promise<void> self(SelfContext context) override {
-    auto inside = context.getResults().initInside();
-    inside.setName("inside");
-    inside.setPeer(kj::heap<PeerImpl>());
+  kj::Promise<void> make(MakeContext context) override {
+    auto inside = context.getResults().initNested();
+    inside.setText("inside");
+    inside.setProbe(kj::heap<ProbeImpl>());
     return kj::READY_NOW;
   }
 
   kj::Promise<void> promise(PromiseContext context) override {
-    auto paf = kj::newPromiseAndFulfiller<Peer::Client>();
+    auto paf = kj::newPromiseAndFulfiller<Probe::Client>();
     fulfillers.push_back(kj::mv(paf.fulfiller));
-    context.getResults().setPeer(kj::mv(paf.promise));
+    context.getResults().setProbe(kj::mv(paf.promise));
     return kj::READY_NOW;
   }
 
   kj::Promise<void> settle(SettleContext context) override {
     auto params = context.getParams();
     for (auto& f: fulfillers) {
-      if (params.hasPeer()) {
-        f->fulfill(params.getPeer());
+      if (params.hasProbe()) {
+        f->fulfill(params.getProbe());
       } else {
         f->reject(KJ_EXCEPTION(FAILED, "denied"));
       }
@@ -54,13 +49,13 @@ public:
 
   kj::Promise<void> fail(FailContext context) override {
     auto params = context.getParams();
-    return kj::Exception(static_cast<kj::Exception::Type>(params.getKind()), __FILE__, __LINE__,
+    return kj::Exception(static_cast<kj::Exception::Type>(params.getType()), __FILE__, __LINE__,
                          kj::str(params.getReason()));
   }
 
   kj::Promise<void> hang(HangContext context) override {
     context.allowCancellation();
-    auto to = context.getParams().getPeer();
+    auto to = context.getParams().getProbe();
     auto last = kj::defer([to]() mutable { noteOn(to, 2).detach([](kj::Exception&&) {}); });
     return noteOn(to, 1).then([]() -> kj::Promise<void> { return kj::NEVER_DONE; }).attach(kj::mv(last));
   }
@@ -74,47 +69,47 @@ public:
 
   kj::Promise<void> callBack(CallBackContext context) override {
     auto params = context.getParams();
-    return noteOn(params.getPeer(), params.getN());
+    return noteOn(params.getProbe(), params.getN());
   }
 
   kj::Promise<void> pass(PassContext context) override {
-    context.getResults().setPeer(context.getParams().getPeer());
+    context.getResults().setProbe(context.getParams().getProbe());
     return kj::READY_NOW;
   }
 
   kj::Promise<void> keep(KeepContext context) override {
     auto params = context.getParams();
     held = nullptr;
-    if (params.hasPeer()) held = params.getPeer();
+    if (params.hasProbe()) held = params.getProbe();
     return kj::READY_NOW;
   }
 
   kj::Promise<void> kept(KeptContext context) override {
-    KJ_IF_MAYBE(h, held) context.getResults().setPeer(*h);
+    KJ_IF_MAYBE(h, held) context.getResults().setProbe(*h);
     return kj::READY_NOW;
   }
 
-  kj::Promise<void> forward(ForwardContext context) override {
+  kj::Promise<void> echo(EchoContext context) override {
     auto params = context.getParams();
-    if (!params.hasPeer()) {
+    if (!params.hasProbe()) {
       context.getResults().setData(params.getData());
       return kj::READY_NOW;
     }
-    auto request = params.getPeer().forwardRequest();
+    auto request = params.getProbe().echoRequest();
     request.setData(params.getData());
     return context.tailCall(kj::mv(request));
   }
 
   kj::Promise<void> twice(TwiceContext context) override {
-    Peer::Client peer = kj::heap<PeerImpl>();
-    auto results = context.getResults();
-    results.setOne(peer);
-    results.setTwo(peer);
+    Probe::Client peer = kj::heap<ProbeImpl>();
+    auto both = context.getResults().initProbes(2);
+    both.set(0, peer);
+    both.set(1, peer);
     return kj::READY_NOW;
   }
 
-  // noteOn calls note on another Peer.
-  static kj::Promise<void> noteOn(Peer::Client to, uint32_t n) {
+  // noteOn calls note on another Probe.
+  static kj::Promise<void> noteOn(Probe::Client to, uint32_t n) {
     auto request = to.noteRequest();
     request.setN(n);
     return request.send().ignoreResult();
@@ -131,8 +126,8 @@ public:
   std::vector<uint32_t> seen;
 
 private:
-  std::vector<kj::Own<kj::PromiseFulfiller<Peer::Client>>> fulfillers;
-  kj::Maybe<Peer::Client> held;
+  std::vector<kj::Own<kj::PromiseFulfiller<Probe::Client>>> fulfillers;
+  kj::Maybe<Probe::Client> held;
   kj::Maybe<kj::Own<kj::PromiseFulfiller<void>>> waiting;
 
   void record(uint32_t n) {

@@ -1,7 +1,7 @@
 // The other side of the tests against the C++ library:
 //
-//   peer serve ADDRESS          serves a Peer
-//   peer call ADDRESS CASE      runs CASE against the Peer at ADDRESS
+//   peer serve ADDRESS          serves a Probe
+//   peer call ADDRESS CASE      runs CASE against the Probe at ADDRESS
 //   peer carol ADDRESS          serves as Carol of the three-party scenario
 //   peer bob ADDRESS CAROL      serves as Bob, who resolves his promises to objects of CAROL for a byte of input
 //   peer alice BOB              acts as Alice
@@ -40,7 +40,7 @@ void run(int argc, char* argv[]) {
   kj::StringPtr mode = argv[1], address = argv[2];
   auto io = kj::setupAsyncIo();
   if (mode == "serve") {
-    serve(io, address, kj::heap<PeerImpl>(), []() {});
+    serve(io, address, kj::heap<ProbeImpl>(), []() {});
   } else if (mode == "carol") {
     serve(io, address, kj::heap<Carol>(), []() {});
   } else if (mode == "alice") {
@@ -48,7 +48,7 @@ void run(int argc, char* argv[]) {
     alice(io.waitScope, bob.client.bootstrap().castAs<BobAPI>());
   } else if (argc == 4 && mode == "call") {
     Connection c(io, address);
-    Driver{io, c.client.bootstrap().castAs<Peer>()}.run(argv[3]);
+    Driver{io, c.client.bootstrap().castAs<Probe>()}.run(argv[3]);
   } else if (argc == 4 && mode == "bob") {
     Connection carol(io, argv[3]);
     auto bla = carol.client.bootstrap().castAs<CarolAPI>().capBlaRequest().send().wait(io.waitScope).getCapBla();
