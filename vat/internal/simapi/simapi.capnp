@@ -21,10 +21,10 @@ interface Node {
     fails @3;
   }
 
-  give @1 (node :Node, height :UInt64) -> Nothing;
+  give @1 Reference -> Nothing;
   # The vat of the object holds node from then on.
 
-  take @2 Height -> Reference;
+  take @2 Reference -> Reference;
   # Something that the vat holds, or null if it holds nothing of that height.
 
   pass @3 Reference -> Reference;
@@ -33,10 +33,10 @@ interface Node {
   make @4 Nothing -> Reference;
   # A new object.
 
-  late @5 Height -> Reference;
+  late @5 Reference -> Reference;
   # A promise of that height, which is resolved some time after the call has returned.
 
-  slow @6 Height -> Reference;
+  slow @6 Reference -> Reference;
   # As take, but it takes its time.
 
   front @7 Reference -> Reference;
@@ -45,10 +45,8 @@ interface Node {
 
 struct Nothing {}
 
-struct Height {
-  height @0 :UInt64;
-}
-
 struct Reference {
   node @0 :Node;
+  height @1 :UInt64;
+  # Of node for give, and of the result for take, late and slow.
 }

@@ -34,7 +34,7 @@ func (c Node) Note(ctx context.Context, params func(Node_note_Params) error) (No
 
 }
 
-func (c Node) Give(ctx context.Context, params func(Node_give_Params) error) (Nothing_Future, capnp.ReleaseFunc) {
+func (c Node) Give(ctx context.Context, params func(Reference) error) (Nothing_Future, capnp.ReleaseFunc) {
 
 	s := capnp.Send{
 		Method: capnp.Method{
@@ -46,7 +46,7 @@ func (c Node) Give(ctx context.Context, params func(Node_give_Params) error) (No
 	}
 	if params != nil {
 		s.ArgsSize = capnp.ObjectSize{DataSize: 8, PointerCount: 1}
-		s.PlaceArgs = func(s capnp.Struct) error { return params(Node_give_Params(s)) }
+		s.PlaceArgs = func(s capnp.Struct) error { return params(Reference(s)) }
 	}
 
 	ans, release := capnp.Client(c).SendCall(ctx, s)
@@ -54,7 +54,7 @@ func (c Node) Give(ctx context.Context, params func(Node_give_Params) error) (No
 
 }
 
-func (c Node) Take(ctx context.Context, params func(Height) error) (Reference_Future, capnp.ReleaseFunc) {
+func (c Node) Take(ctx context.Context, params func(Reference) error) (Reference_Future, capnp.ReleaseFunc) {
 
 	s := capnp.Send{
 		Method: capnp.Method{
@@ -65,8 +65,8 @@ func (c Node) Take(ctx context.Context, params func(Height) error) (Reference_Fu
 		},
 	}
 	if params != nil {
-		s.ArgsSize = capnp.ObjectSize{DataSize: 8, PointerCount: 0}
-		s.PlaceArgs = func(s capnp.Struct) error { return params(Height(s)) }
+		s.ArgsSize = capnp.ObjectSize{DataSize: 8, PointerCount: 1}
+		s.PlaceArgs = func(s capnp.Struct) error { return params(Reference(s)) }
 	}
 
 	ans, release := capnp.Client(c).SendCall(ctx, s)
@@ -85,7 +85,7 @@ func (c Node) Pass(ctx context.Context, params func(Reference) error) (Reference
 		},
 	}
 	if params != nil {
-		s.ArgsSize = capnp.ObjectSize{DataSize: 0, PointerCount: 1}
+		s.ArgsSize = capnp.ObjectSize{DataSize: 8, PointerCount: 1}
 		s.PlaceArgs = func(s capnp.Struct) error { return params(Reference(s)) }
 	}
 
@@ -114,7 +114,7 @@ func (c Node) Make(ctx context.Context, params func(Nothing) error) (Reference_F
 
 }
 
-func (c Node) Late(ctx context.Context, params func(Height) error) (Reference_Future, capnp.ReleaseFunc) {
+func (c Node) Late(ctx context.Context, params func(Reference) error) (Reference_Future, capnp.ReleaseFunc) {
 
 	s := capnp.Send{
 		Method: capnp.Method{
@@ -125,8 +125,8 @@ func (c Node) Late(ctx context.Context, params func(Height) error) (Reference_Fu
 		},
 	}
 	if params != nil {
-		s.ArgsSize = capnp.ObjectSize{DataSize: 8, PointerCount: 0}
-		s.PlaceArgs = func(s capnp.Struct) error { return params(Height(s)) }
+		s.ArgsSize = capnp.ObjectSize{DataSize: 8, PointerCount: 1}
+		s.PlaceArgs = func(s capnp.Struct) error { return params(Reference(s)) }
 	}
 
 	ans, release := capnp.Client(c).SendCall(ctx, s)
@@ -134,7 +134,7 @@ func (c Node) Late(ctx context.Context, params func(Height) error) (Reference_Fu
 
 }
 
-func (c Node) Slow(ctx context.Context, params func(Height) error) (Reference_Future, capnp.ReleaseFunc) {
+func (c Node) Slow(ctx context.Context, params func(Reference) error) (Reference_Future, capnp.ReleaseFunc) {
 
 	s := capnp.Send{
 		Method: capnp.Method{
@@ -145,8 +145,8 @@ func (c Node) Slow(ctx context.Context, params func(Height) error) (Reference_Fu
 		},
 	}
 	if params != nil {
-		s.ArgsSize = capnp.ObjectSize{DataSize: 8, PointerCount: 0}
-		s.PlaceArgs = func(s capnp.Struct) error { return params(Height(s)) }
+		s.ArgsSize = capnp.ObjectSize{DataSize: 8, PointerCount: 1}
+		s.PlaceArgs = func(s capnp.Struct) error { return params(Reference(s)) }
 	}
 
 	ans, release := capnp.Client(c).SendCall(ctx, s)
@@ -165,7 +165,7 @@ func (c Node) Front(ctx context.Context, params func(Reference) error) (Referenc
 		},
 	}
 	if params != nil {
-		s.ArgsSize = capnp.ObjectSize{DataSize: 0, PointerCount: 1}
+		s.ArgsSize = capnp.ObjectSize{DataSize: 8, PointerCount: 1}
 		s.PlaceArgs = func(s capnp.Struct) error { return params(Reference(s)) }
 	}
 
@@ -406,8 +406,8 @@ type Node_give struct {
 }
 
 // Args returns the call's arguments.
-func (c Node_give) Args() Node_give_Params {
-	return Node_give_Params(c.Call.Args())
+func (c Node_give) Args() Reference {
+	return Reference(c.Call.Args())
 }
 
 // AllocResults allocates the results struct.
@@ -423,13 +423,13 @@ type Node_take struct {
 }
 
 // Args returns the call's arguments.
-func (c Node_take) Args() Height {
-	return Height(c.Call.Args())
+func (c Node_take) Args() Reference {
+	return Reference(c.Call.Args())
 }
 
 // AllocResults allocates the results struct.
 func (c Node_take) AllocResults() (Reference, error) {
-	r, err := c.Call.AllocResults(capnp.ObjectSize{DataSize: 0, PointerCount: 1})
+	r, err := c.Call.AllocResults(capnp.ObjectSize{DataSize: 8, PointerCount: 1})
 	return Reference(r), err
 }
 
@@ -446,7 +446,7 @@ func (c Node_pass) Args() Reference {
 
 // AllocResults allocates the results struct.
 func (c Node_pass) AllocResults() (Reference, error) {
-	r, err := c.Call.AllocResults(capnp.ObjectSize{DataSize: 0, PointerCount: 1})
+	r, err := c.Call.AllocResults(capnp.ObjectSize{DataSize: 8, PointerCount: 1})
 	return Reference(r), err
 }
 
@@ -463,7 +463,7 @@ func (c Node_make) Args() Nothing {
 
 // AllocResults allocates the results struct.
 func (c Node_make) AllocResults() (Reference, error) {
-	r, err := c.Call.AllocResults(capnp.ObjectSize{DataSize: 0, PointerCount: 1})
+	r, err := c.Call.AllocResults(capnp.ObjectSize{DataSize: 8, PointerCount: 1})
 	return Reference(r), err
 }
 
@@ -474,13 +474,13 @@ type Node_late struct {
 }
 
 // Args returns the call's arguments.
-func (c Node_late) Args() Height {
-	return Height(c.Call.Args())
+func (c Node_late) Args() Reference {
+	return Reference(c.Call.Args())
 }
 
 // AllocResults allocates the results struct.
 func (c Node_late) AllocResults() (Reference, error) {
-	r, err := c.Call.AllocResults(capnp.ObjectSize{DataSize: 0, PointerCount: 1})
+	r, err := c.Call.AllocResults(capnp.ObjectSize{DataSize: 8, PointerCount: 1})
 	return Reference(r), err
 }
 
@@ -491,13 +491,13 @@ type Node_slow struct {
 }
 
 // Args returns the call's arguments.
-func (c Node_slow) Args() Height {
-	return Height(c.Call.Args())
+func (c Node_slow) Args() Reference {
+	return Reference(c.Call.Args())
 }
 
 // AllocResults allocates the results struct.
 func (c Node_slow) AllocResults() (Reference, error) {
-	r, err := c.Call.AllocResults(capnp.ObjectSize{DataSize: 0, PointerCount: 1})
+	r, err := c.Call.AllocResults(capnp.ObjectSize{DataSize: 8, PointerCount: 1})
 	return Reference(r), err
 }
 
@@ -514,7 +514,7 @@ func (c Node_front) Args() Reference {
 
 // AllocResults allocates the results struct.
 func (c Node_front) AllocResults() (Reference, error) {
-	r, err := c.Call.AllocResults(capnp.ObjectSize{DataSize: 0, PointerCount: 1})
+	r, err := c.Call.AllocResults(capnp.ObjectSize{DataSize: 8, PointerCount: 1})
 	return Reference(r), err
 }
 
@@ -664,94 +664,6 @@ func (f Node_note_Params_Future) Struct() (Node_note_Params, error) {
 	return Node_note_Params(p.Struct()), err
 }
 
-type Node_give_Params capnp.Struct
-
-// Node_give_Params_TypeID is the unique identifier for the type Node_give_Params.
-const Node_give_Params_TypeID = 0x8a6cabbafa572cb8
-
-func NewNode_give_Params(s *capnp.Segment) (Node_give_Params, error) {
-	st, err := capnp.NewStruct(s, capnp.ObjectSize{DataSize: 8, PointerCount: 1})
-	return Node_give_Params(st), err
-}
-
-func NewRootNode_give_Params(s *capnp.Segment) (Node_give_Params, error) {
-	st, err := capnp.NewRootStruct(s, capnp.ObjectSize{DataSize: 8, PointerCount: 1})
-	return Node_give_Params(st), err
-}
-
-func ReadRootNode_give_Params(msg *capnp.Message) (Node_give_Params, error) {
-	root, err := msg.Root()
-	return Node_give_Params(root.Struct()), err
-}
-
-func (s Node_give_Params) EncodeAsPtr(seg *capnp.Segment) capnp.Ptr {
-	return capnp.Struct(s).EncodeAsPtr(seg)
-}
-
-func (Node_give_Params) DecodeFromPtr(p capnp.Ptr) Node_give_Params {
-	return Node_give_Params(capnp.Struct{}.DecodeFromPtr(p))
-}
-
-func (s Node_give_Params) ToPtr() capnp.Ptr {
-	return capnp.Struct(s).ToPtr()
-}
-func (s Node_give_Params) IsValid() bool {
-	return capnp.Struct(s).IsValid()
-}
-
-func (s Node_give_Params) Message() *capnp.Message {
-	return capnp.Struct(s).Message()
-}
-
-func (s Node_give_Params) Segment() *capnp.Segment {
-	return capnp.Struct(s).Segment()
-}
-func (s Node_give_Params) Node() Node {
-	p, _ := capnp.Struct(s).Ptr(0)
-	return Node(p.Interface().Client())
-}
-
-func (s Node_give_Params) HasNode() bool {
-	return capnp.Struct(s).HasPtr(0)
-}
-
-func (s Node_give_Params) SetNode(v Node) error {
-	if !v.IsValid() {
-		return capnp.Struct(s).SetPtr(0, capnp.Ptr{})
-	}
-	seg := s.Segment()
-	in := capnp.NewInterface(seg, seg.Message().CapTable().Add(capnp.Client(v)))
-	return capnp.Struct(s).SetPtr(0, in.ToPtr())
-}
-
-func (s Node_give_Params) Height() uint64 {
-	return capnp.Struct(s).Uint64(0)
-}
-
-func (s Node_give_Params) SetHeight(v uint64) {
-	capnp.Struct(s).SetUint64(0, v)
-}
-
-// Node_give_Params_List is a list of Node_give_Params.
-type Node_give_Params_List = capnp.StructList[Node_give_Params]
-
-// NewNode_give_Params creates a new list of Node_give_Params.
-func NewNode_give_Params_List(s *capnp.Segment, sz int32) (Node_give_Params_List, error) {
-	l, err := capnp.NewCompositeList(s, capnp.ObjectSize{DataSize: 8, PointerCount: 1}, sz)
-	return capnp.StructList[Node_give_Params](l), err
-}
-
-// Node_give_Params_Future is a wrapper for a Node_give_Params promised by a client call.
-type Node_give_Params_Future struct{ *capnp.Future }
-
-func (f Node_give_Params_Future) Struct() (Node_give_Params, error) {
-	p, err := f.Future.Ptr()
-	return Node_give_Params(p.Struct()), err
-}
-func (p Node_give_Params_Future) Node() Node {
-	return Node(p.Future.Field(0, nil).Client())
-}
-
 type Nothing capnp.Struct
 
 // Nothing_TypeID is the unique identifier for the type Nothing.
@@ -812,85 +724,18 @@ func (f Nothing_Future) Struct() (Nothing, error) {
 	return Nothing(p.Struct()), err
 }
 
-type Height capnp.Struct
-
-// Height_TypeID is the unique identifier for the type Height.
-const Height_TypeID = 0xc757f656c84dd566
-
-func NewHeight(s *capnp.Segment) (Height, error) {
-	st, err := capnp.NewStruct(s, capnp.ObjectSize{DataSize: 8, PointerCount: 0})
-	return Height(st), err
-}
-
-func NewRootHeight(s *capnp.Segment) (Height, error) {
-	st, err := capnp.NewRootStruct(s, capnp.ObjectSize{DataSize: 8, PointerCount: 0})
-	return Height(st), err
-}
-
-func ReadRootHeight(msg *capnp.Message) (Height, error) {
-	root, err := msg.Root()
-	return Height(root.Struct()), err
-}
-
-func (s Height) EncodeAsPtr(seg *capnp.Segment) capnp.Ptr {
-	return capnp.Struct(s).EncodeAsPtr(seg)
-}
-
-func (Height) DecodeFromPtr(p capnp.Ptr) Height {
-	return Height(capnp.Struct{}.DecodeFromPtr(p))
-}
-
-func (s Height) ToPtr() capnp.Ptr {
-	return capnp.Struct(s).ToPtr()
-}
-func (s Height) IsValid() bool {
-	return capnp.Struct(s).IsValid()
-}
-
-func (s Height) Message() *capnp.Message {
-	return capnp.Struct(s).Message()
-}
-
-func (s Height) Segment() *capnp.Segment {
-	return capnp.Struct(s).Segment()
-}
-func (s Height) Height() uint64 {
-	return capnp.Struct(s).Uint64(0)
-}
-
-func (s Height) SetHeight(v uint64) {
-	capnp.Struct(s).SetUint64(0, v)
-}
-
-// Height_List is a list of Height.
-type Height_List = capnp.StructList[Height]
-
-// NewHeight creates a new list of Height.
-func NewHeight_List(s *capnp.Segment, sz int32) (Height_List, error) {
-	l, err := capnp.NewCompositeList(s, capnp.ObjectSize{DataSize: 8, PointerCount: 0}, sz)
-	return capnp.StructList[Height](l), err
-}
-
-// Height_Future is a wrapper for a Height promised by a client call.
-type Height_Future struct{ *capnp.Future }
-
-func (f Height_Future) Struct() (Height, error) {
-	p, err := f.Future.Ptr()
-	return Height(p.Struct()), err
-}
-
 type Reference capnp.Struct
 
 // Reference_TypeID is the unique identifier for the type Reference.
 const Reference_TypeID = 0xa1e03567daa91374
 
 func NewReference(s *capnp.Segment) (Reference, error) {
-	st, err := capnp.NewStruct(s, capnp.ObjectSize{DataSize: 0, PointerCount: 1})
+	st, err := capnp.NewStruct(s, capnp.ObjectSize{DataSize: 8, PointerCount: 1})
 	return Reference(st), err
 }
 
 func NewRootReference(s *capnp.Segment) (Reference, error) {
-	st, err := capnp.NewRootStruct(s, capnp.ObjectSize{DataSize: 0, PointerCount: 1})
+	st, err := capnp.NewRootStruct(s, capnp.ObjectSize{DataSize: 8, PointerCount: 1})
 	return Reference(st), err
 }
 
@@ -939,12 +784,20 @@ func (s Reference) SetNode(v Node) error {
 	return capnp.Struct(s).SetPtr(0, in.ToPtr())
 }
 
+func (s Reference) Height() uint64 {
+	return capnp.Struct(s).Uint64(0)
+}
+
+func (s Reference) SetHeight(v uint64) {
+	capnp.Struct(s).SetUint64(0, v)
+}
+
 // Reference_List is a list of Reference.
 type Reference_List = capnp.StructList[Reference]
 
 // NewReference creates a new list of Reference.
 func NewReference_List(s *capnp.Segment, sz int32) (Reference_List, error) {
-	l, err := capnp.NewCompositeList(s, capnp.ObjectSize{DataSize: 0, PointerCount: 1}, sz)
+	l, err := capnp.NewCompositeList(s, capnp.ObjectSize{DataSize: 8, PointerCount: 1}, sz)
 	return capnp.StructList[Reference](l), err
 }
 

@@ -43,7 +43,7 @@ func (m *member) step(r *rand.Rand) {
 	case n < 60:
 		given, height := m.copyOf(math.MaxUint64)
 		placed := false // stays false if the reference is known to be broken
-		ans, release := x.node.Give(forever, func(p simapi.Node_give_Params) error {
+		ans, release := x.node.Give(forever, func(p simapi.Reference) error {
 			placed = true
 			p.SetHeight(height)
 			return p.SetNode(given)
@@ -222,8 +222,8 @@ func (m *member) asking(ctx context.Context, x *ref, n int, height, below uint64
 	return m.askingWith(ctx, "front", x.node.Front, below)
 }
 
-func withHeight(height uint64) func(simapi.Height) error {
-	return func(p simapi.Height) error { p.SetHeight(height); return nil }
+func withHeight(height uint64) func(simapi.Reference) error {
+	return func(p simapi.Reference) error { p.SetHeight(height); return nil }
 }
 
 // askingWith calls method with a reference whose height is not above the given one.

@@ -46,40 +46,36 @@ func (f *front) Note(ctx context.Context, c simapi.Node_note) error {
 }
 
 func (f *front) Give(ctx context.Context, c simapi.Node_give) error {
-	return vat.TailCall(ctx, c, f.to, simapi.Node.Give, func(p simapi.Node_give_Params) error {
-		p.SetHeight(c.Args().Height())
-		return p.SetNode(c.Args().Node().AddRef())
-	})
+	return vat.TailCall(ctx, c, f.to, simapi.Node.Give, same(c.Args()))
 }
 
 func (f *front) Take(ctx context.Context, c simapi.Node_take) error {
-	return vat.TailCall(ctx, c, f.to, simapi.Node.Take, sameHeight(c.Args()))
+	return vat.TailCall(ctx, c, f.to, simapi.Node.Take, same(c.Args()))
 }
 
 func (f *front) Slow(ctx context.Context, c simapi.Node_slow) error {
-	return vat.TailCall(ctx, c, f.to, simapi.Node.Slow, sameHeight(c.Args()))
+	return vat.TailCall(ctx, c, f.to, simapi.Node.Slow, same(c.Args()))
 }
 
 func (f *front) Late(ctx context.Context, c simapi.Node_late) error {
-	return vat.TailCall(ctx, c, f.to, simapi.Node.Late, sameHeight(c.Args()))
+	return vat.TailCall(ctx, c, f.to, simapi.Node.Late, same(c.Args()))
 }
 
 func (f *front) Pass(ctx context.Context, c simapi.Node_pass) error {
-	return vat.TailCall(ctx, c, f.to, simapi.Node.Pass, sameNode(c.Args()))
+	return vat.TailCall(ctx, c, f.to, simapi.Node.Pass, same(c.Args()))
 }
 
 func (f *front) Front(ctx context.Context, c simapi.Node_front) error {
-	return vat.TailCall(ctx, c, f.to, simapi.Node.Front, sameNode(c.Args()))
+	return vat.TailCall(ctx, c, f.to, simapi.Node.Front, same(c.Args()))
 }
 
 func (f *front) Make(ctx context.Context, c simapi.Node_make) error {
 	return vat.TailCall(ctx, c, f.to, simapi.Node.Make, nil)
 }
 
-func sameHeight(from simapi.Height) func(simapi.Height) error {
-	return func(p simapi.Height) error { p.SetHeight(from.Height()); return nil }
-}
-
-func sameNode(from simapi.Reference) func(simapi.Reference) error {
-	return func(p simapi.Reference) error { return p.SetNode(from.Node().AddRef()) }
+func same(from simapi.Reference) func(simapi.Reference) error {
+	return func(p simapi.Reference) error {
+		p.SetHeight(from.Height())
+		return p.SetNode(from.Node().AddRef())
+	}
 }
