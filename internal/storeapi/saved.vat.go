@@ -38,7 +38,7 @@ func (x Store) ProveInPlace(ctx context.Context, use func(signature []byte) erro
 // or if it is for other vats than the caller. Fails as disconnected if the object cannot be had now.
 //
 // The object has the interface Persistent of persistent.capnp, too. Its save takes Terms as sealFor, or nothing, and returns
-// a URI, a Text, as sturdyRef. It also has the interface Origin.
+// a URI, a Text, as sturdyRef. It also has the interface Origin of origin.capnp.
 func (x Store) Restore(ctx context.Context, secret []byte) (object ref.Ref) {
 	c := ref.Begin(ctx, x.Ref, &store_restore, capnp.ObjectSize{PointerCount: 1}, len(secret))
 	p := c.Params()
@@ -57,7 +57,7 @@ type StoreServer interface {
 	// or if it is for other vats than the caller. Fails as disconnected if the object cannot be had now.
 	//
 	// The object has the interface Persistent of persistent.capnp, too. Its save takes Terms as sealFor, or nothing, and returns
-	// a URI, a Text, as sturdyRef. It also has the interface Origin.
+	// a URI, a Text, as sturdyRef. It also has the interface Origin of origin.capnp.
 	Restore(ctx context.Context, secret []byte) (object ref.Ref, err error)
 }
 
@@ -99,61 +99,6 @@ func StoreMethods(all []ref.Method, s StoreServer) []ref.Method {
 var (
 	store_prove   = capnp.Method{InterfaceID: 0xb2693f841c998ce7, MethodID: 0, InterfaceName: "saved.capnp:Store", MethodName: "prove"}
 	store_restore = capnp.Method{InterfaceID: 0xb2693f841c998ce7, MethodID: 1, InterfaceName: "saved.capnp:Store", MethodName: "restore"}
-)
-
-// The object of a saved reference has this interface, too.
-type Origin struct{ ref.Ref }
-
-// Revokes a reference that was saved by this one, directly or indirectly. digest is the SHA-256 digest of its secret. Succeeds if there is no
-// such reference.
-func (x Origin) Revoke(ctx context.Context, digest []byte) error {
-	c := ref.Begin(ctx, x.Ref, &origin_revoke, capnp.ObjectSize{PointerCount: 1}, len(digest))
-	p := c.Params()
-	p.SetData(0, digest)
-	r := c.Wait()
-	defer c.End()
-	return r.Err()
-}
-
-// OriginServer has the methods of an object. It must not keep the data that it gets, as with io.Writer.
-type OriginServer interface {
-	// Revokes a reference that was saved by this one, directly or indirectly. digest is the SHA-256 digest of its secret. Succeeds if there is no
-	// such reference.
-	Revoke(ctx context.Context, digest []byte) error
-}
-
-// NewOrigin returns a reference to a new object, which runs its calls one at a time.
-func NewOrigin(s OriginServer) Origin {
-	return Origin{Ref: ref.New(OriginMethods(nil, s), s)}
-}
-
-// OriginFunc returns a new Origin that calls f for Revoke. It must not keep the data that it gets, as with io.Writer.
-func OriginFunc(f func(ctx context.Context, digest []byte) error) Origin {
-	return NewOrigin(origin_func(f))
-}
-
-type origin_func func(ctx context.Context, digest []byte) error
-
-func (f origin_func) Revoke(ctx context.Context, digest []byte) error {
-	return f(ctx, digest)
-}
-
-// OriginMethods adds the methods of s, for vat.Spawn and saved.KindOf.
-func OriginMethods(all []ref.Method, s OriginServer) []ref.Method {
-	return append(all,
-		ref.Handle(&origin_revoke, func(ctx context.Context, c *ref.Incoming) error {
-			p := c.Params()
-			digest := p.BorrowData(0)
-			if err := p.Err(); err != nil {
-				return err
-			}
-			return s.Revoke(ctx, digest)
-		}),
-	)
-}
-
-var (
-	origin_revoke = capnp.Method{InterfaceID: 0x868a28362dfc1145, MethodID: 0, InterfaceName: "saved.capnp:Origin", MethodName: "revoke"}
 )
 
 // What a saved reference is bound to.

@@ -17,15 +17,7 @@ interface Store {
   # or if it is for other vats than the caller. Fails as disconnected if the object cannot be had now.
   #
   # The object has the interface Persistent of persistent.capnp, too. Its save takes Terms as sealFor, or nothing, and returns
-  # a URI, a Text, as sturdyRef. It also has the interface Origin.
-}
-
-interface Origin {
-  # The object of a saved reference has this interface, too.
-
-  revoke @0 (digest :Data) -> ();
-  # Revokes a reference that was saved by this one, directly or indirectly. digest is the SHA-256 digest of its secret. Succeeds if there is no
-  # such reference.
+  # a URI, a Text, as sturdyRef. It also has the interface Origin of origin.capnp.
 }
 
 struct Terms {

@@ -527,309 +527,6 @@ func (p Store_restore_Results_Future) Object() capnp.Client {
 	return p.Future.Field(0, nil).Client()
 }
 
-type Origin capnp.Client
-
-// Origin_TypeID is the unique identifier for the type Origin.
-const Origin_TypeID = 0x868a28362dfc1145
-
-func (c Origin) Revoke(ctx context.Context, params func(Origin_revoke_Params) error) (Origin_revoke_Results_Future, capnp.ReleaseFunc) {
-
-	s := capnp.Send{
-		Method: capnp.Method{
-			InterfaceID:   0x868a28362dfc1145,
-			MethodID:      0,
-			InterfaceName: "saved.capnp:Origin",
-			MethodName:    "revoke",
-		},
-	}
-	if params != nil {
-		s.ArgsSize = capnp.ObjectSize{DataSize: 0, PointerCount: 1}
-		s.PlaceArgs = func(s capnp.Struct) error { return params(Origin_revoke_Params(s)) }
-	}
-
-	ans, release := capnp.Client(c).SendCall(ctx, s)
-	return Origin_revoke_Results_Future{Future: ans.Future()}, release
-
-}
-
-func (c Origin) WaitStreaming() error {
-	return capnp.Client(c).WaitStreaming()
-}
-
-// String returns a string that identifies this capability for debugging
-// purposes.  Its format should not be depended on: in particular, it
-// should not be used to compare clients.  Use IsSame to compare clients
-// for equality.
-func (c Origin) String() string {
-	return "Origin(" + capnp.Client(c).String() + ")"
-}
-
-// AddRef creates a new Client that refers to the same capability as c.
-// If c is nil or has resolved to null, then AddRef returns nil.
-func (c Origin) AddRef() Origin {
-	return Origin(capnp.Client(c).AddRef())
-}
-
-// Release releases a capability reference.  If this is the last
-// reference to the capability, then the underlying resources associated
-// with the capability will be released.
-//
-// Release will panic if c has already been released, but not if c is
-// nil or resolved to null.
-func (c Origin) Release() {
-	capnp.Client(c).Release()
-}
-
-// Resolve blocks until the capability is fully resolved or the Context
-// expires.
-func (c Origin) Resolve(ctx context.Context) error {
-	return capnp.Client(c).Resolve(ctx)
-}
-
-func (c Origin) EncodeAsPtr(seg *capnp.Segment) capnp.Ptr {
-	return capnp.Client(c).EncodeAsPtr(seg)
-}
-
-func (Origin) DecodeFromPtr(p capnp.Ptr) Origin {
-	return Origin(capnp.Client{}.DecodeFromPtr(p))
-}
-
-// IsValid reports whether c is a valid reference to a capability.
-// A reference is invalid if it is nil, has resolved to null, or has
-// been released.
-func (c Origin) IsValid() bool {
-	return capnp.Client(c).IsValid()
-}
-
-// IsSame reports whether c and other refer to a capability created by the
-// same call to NewClient.  This can return false negatives if c or other
-// are not fully resolved: use Resolve if this is an issue.  If either
-// c or other are released, then IsSame panics.
-func (c Origin) IsSame(other Origin) bool {
-	return capnp.Client(c).IsSame(capnp.Client(other))
-}
-
-// Update the flowcontrol.FlowLimiter used to manage flow control for
-// this client. This affects all future calls, but not calls already
-// waiting to send. Passing nil sets the value to flowcontrol.NopLimiter,
-// which is also the default.
-func (c Origin) SetFlowLimiter(lim fc.FlowLimiter) {
-	capnp.Client(c).SetFlowLimiter(lim)
-}
-
-// Get the current flowcontrol.FlowLimiter used to manage flow control
-// for this client.
-func (c Origin) GetFlowLimiter() fc.FlowLimiter {
-	return capnp.Client(c).GetFlowLimiter()
-}
-
-// A Origin_Server is a Origin with a local implementation.
-type Origin_Server interface {
-	Revoke(context.Context, Origin_revoke) error
-}
-
-// Origin_NewServer creates a new Server from an implementation of Origin_Server.
-func Origin_NewServer(s Origin_Server) *server.Server {
-	c, _ := s.(server.Shutdowner)
-	return server.New(Origin_Methods(nil, s), s, c)
-}
-
-// Origin_ServerToClient creates a new Client from an implementation of Origin_Server.
-// The caller is responsible for calling Release on the returned Client.
-func Origin_ServerToClient(s Origin_Server) Origin {
-	return Origin(capnp.NewClient(Origin_NewServer(s)))
-}
-
-// Origin_Methods appends Methods to a slice that invoke the methods on s.
-// This can be used to create a more complicated Server.
-func Origin_Methods(methods []server.Method, s Origin_Server) []server.Method {
-	if cap(methods) == 0 {
-		methods = make([]server.Method, 0, 1)
-	}
-
-	methods = append(methods, server.Method{
-		Method: capnp.Method{
-			InterfaceID:   0x868a28362dfc1145,
-			MethodID:      0,
-			InterfaceName: "saved.capnp:Origin",
-			MethodName:    "revoke",
-		},
-		Impl: func(ctx context.Context, call *server.Call) error {
-			return s.Revoke(ctx, Origin_revoke{call})
-		},
-	})
-
-	return methods
-}
-
-// Origin_revoke holds the state for a server call to Origin.revoke.
-// See server.Call for documentation.
-type Origin_revoke struct {
-	*server.Call
-}
-
-// Args returns the call's arguments.
-func (c Origin_revoke) Args() Origin_revoke_Params {
-	return Origin_revoke_Params(c.Call.Args())
-}
-
-// AllocResults allocates the results struct.
-func (c Origin_revoke) AllocResults() (Origin_revoke_Results, error) {
-	r, err := c.Call.AllocResults(capnp.ObjectSize{DataSize: 0, PointerCount: 0})
-	return Origin_revoke_Results(r), err
-}
-
-// Origin_List is a list of Origin.
-type Origin_List = capnp.CapList[Origin]
-
-// NewOrigin_List creates a new list of Origin.
-func NewOrigin_List(s *capnp.Segment, sz int32) (Origin_List, error) {
-	l, err := capnp.NewPointerList(s, sz)
-	return capnp.CapList[Origin](l), err
-}
-
-type Origin_revoke_Params capnp.Struct
-
-// Origin_revoke_Params_TypeID is the unique identifier for the type Origin_revoke_Params.
-const Origin_revoke_Params_TypeID = 0xe9a02622350c12f0
-
-func NewOrigin_revoke_Params(s *capnp.Segment) (Origin_revoke_Params, error) {
-	st, err := capnp.NewStruct(s, capnp.ObjectSize{DataSize: 0, PointerCount: 1})
-	return Origin_revoke_Params(st), err
-}
-
-func NewRootOrigin_revoke_Params(s *capnp.Segment) (Origin_revoke_Params, error) {
-	st, err := capnp.NewRootStruct(s, capnp.ObjectSize{DataSize: 0, PointerCount: 1})
-	return Origin_revoke_Params(st), err
-}
-
-func ReadRootOrigin_revoke_Params(msg *capnp.Message) (Origin_revoke_Params, error) {
-	root, err := msg.Root()
-	return Origin_revoke_Params(root.Struct()), err
-}
-
-func (s Origin_revoke_Params) String() string {
-	str, _ := text.Marshal(0xe9a02622350c12f0, capnp.Struct(s))
-	return str
-}
-
-func (s Origin_revoke_Params) EncodeAsPtr(seg *capnp.Segment) capnp.Ptr {
-	return capnp.Struct(s).EncodeAsPtr(seg)
-}
-
-func (Origin_revoke_Params) DecodeFromPtr(p capnp.Ptr) Origin_revoke_Params {
-	return Origin_revoke_Params(capnp.Struct{}.DecodeFromPtr(p))
-}
-
-func (s Origin_revoke_Params) ToPtr() capnp.Ptr {
-	return capnp.Struct(s).ToPtr()
-}
-func (s Origin_revoke_Params) IsValid() bool {
-	return capnp.Struct(s).IsValid()
-}
-
-func (s Origin_revoke_Params) Message() *capnp.Message {
-	return capnp.Struct(s).Message()
-}
-
-func (s Origin_revoke_Params) Segment() *capnp.Segment {
-	return capnp.Struct(s).Segment()
-}
-func (s Origin_revoke_Params) Digest() ([]byte, error) {
-	p, err := capnp.Struct(s).Ptr(0)
-	return []byte(p.Data()), err
-}
-
-func (s Origin_revoke_Params) HasDigest() bool {
-	return capnp.Struct(s).HasPtr(0)
-}
-
-func (s Origin_revoke_Params) SetDigest(v []byte) error {
-	return capnp.Struct(s).SetData(0, v)
-}
-
-// Origin_revoke_Params_List is a list of Origin_revoke_Params.
-type Origin_revoke_Params_List = capnp.StructList[Origin_revoke_Params]
-
-// NewOrigin_revoke_Params creates a new list of Origin_revoke_Params.
-func NewOrigin_revoke_Params_List(s *capnp.Segment, sz int32) (Origin_revoke_Params_List, error) {
-	l, err := capnp.NewCompositeList(s, capnp.ObjectSize{DataSize: 0, PointerCount: 1}, sz)
-	return capnp.StructList[Origin_revoke_Params](l), err
-}
-
-// Origin_revoke_Params_Future is a wrapper for a Origin_revoke_Params promised by a client call.
-type Origin_revoke_Params_Future struct{ *capnp.Future }
-
-func (f Origin_revoke_Params_Future) Struct() (Origin_revoke_Params, error) {
-	p, err := f.Future.Ptr()
-	return Origin_revoke_Params(p.Struct()), err
-}
-
-type Origin_revoke_Results capnp.Struct
-
-// Origin_revoke_Results_TypeID is the unique identifier for the type Origin_revoke_Results.
-const Origin_revoke_Results_TypeID = 0x97e0f747df4e4e18
-
-func NewOrigin_revoke_Results(s *capnp.Segment) (Origin_revoke_Results, error) {
-	st, err := capnp.NewStruct(s, capnp.ObjectSize{DataSize: 0, PointerCount: 0})
-	return Origin_revoke_Results(st), err
-}
-
-func NewRootOrigin_revoke_Results(s *capnp.Segment) (Origin_revoke_Results, error) {
-	st, err := capnp.NewRootStruct(s, capnp.ObjectSize{DataSize: 0, PointerCount: 0})
-	return Origin_revoke_Results(st), err
-}
-
-func ReadRootOrigin_revoke_Results(msg *capnp.Message) (Origin_revoke_Results, error) {
-	root, err := msg.Root()
-	return Origin_revoke_Results(root.Struct()), err
-}
-
-func (s Origin_revoke_Results) String() string {
-	str, _ := text.Marshal(0x97e0f747df4e4e18, capnp.Struct(s))
-	return str
-}
-
-func (s Origin_revoke_Results) EncodeAsPtr(seg *capnp.Segment) capnp.Ptr {
-	return capnp.Struct(s).EncodeAsPtr(seg)
-}
-
-func (Origin_revoke_Results) DecodeFromPtr(p capnp.Ptr) Origin_revoke_Results {
-	return Origin_revoke_Results(capnp.Struct{}.DecodeFromPtr(p))
-}
-
-func (s Origin_revoke_Results) ToPtr() capnp.Ptr {
-	return capnp.Struct(s).ToPtr()
-}
-func (s Origin_revoke_Results) IsValid() bool {
-	return capnp.Struct(s).IsValid()
-}
-
-func (s Origin_revoke_Results) Message() *capnp.Message {
-	return capnp.Struct(s).Message()
-}
-
-func (s Origin_revoke_Results) Segment() *capnp.Segment {
-	return capnp.Struct(s).Segment()
-}
-
-// Origin_revoke_Results_List is a list of Origin_revoke_Results.
-type Origin_revoke_Results_List = capnp.StructList[Origin_revoke_Results]
-
-// NewOrigin_revoke_Results creates a new list of Origin_revoke_Results.
-func NewOrigin_revoke_Results_List(s *capnp.Segment, sz int32) (Origin_revoke_Results_List, error) {
-	l, err := capnp.NewCompositeList(s, capnp.ObjectSize{DataSize: 0, PointerCount: 0}, sz)
-	return capnp.StructList[Origin_revoke_Results](l), err
-}
-
-// Origin_revoke_Results_Future is a wrapper for a Origin_revoke_Results promised by a client call.
-type Origin_revoke_Results_Future struct{ *capnp.Future }
-
-func (f Origin_revoke_Results_Future) Struct() (Origin_revoke_Results, error) {
-	p, err := f.Future.Ptr()
-	return Origin_revoke_Results(p.Struct()), err
-}
-
 type Terms capnp.Struct
 
 // Terms_TypeID is the unique identifier for the type Terms.
@@ -2000,96 +1697,88 @@ func (p Listed_Future) Reference() Reference_Future {
 	return Reference_Future{Future: p.Future.Field(1, nil)}
 }
 
-const schema_c2d90f6b3a7e4815 = "x\xda\x8cV]l\x14U\x14>\xe7\xde\xd9\x9d\xc5\xec" +
-	"\xd2\xceNI\xc0\x90l$\x80H\x04m\x11\x13W\xc9" +
-	"\x96\xdfBB\xb1\xb7\xa0\x12\x95\x84\xe9\xcem;tw" +
-	"g\x9d\x99\"$\xe0\x82V\xa9\x04\x0c!F\xa0\x86D" +
-	"^\xf0\x01c\x85\xc0\x83\xbc\x98\xca\x83\x18\x9fL\xfc\x09" +
-	"\x0f\x04H$\x84\x04\x145\x84@$c\xee\xcc\xce\xcf" +
-	"nA|\x9b\xb4g\xce\xf9~\xce\xf9f\x9f]N;" +
-	"\xa5\xf6\xcc!\x19\x08\xdb\x98H\xba\xc7^\x1bp2\xdf" +
-	"\xbc\xf8.(Y\x04H\xa0\x0c\xb0\xe8$%\x08\xa8\x9e" +
-	"\xa1\x05@w\xa5\xf2\xcf\x82\xe7\xe7\xed\xfd\x00\x944u" +
-	"\xa7\xad~'?\xd4r\xe1[\x00T\x7f\xa6c\xeaE" +
-	"*\x03\xa8\x17h\x97\x8a\x92\x0c\xe0\xde\xdb\xfc\xc3\x91\xd4" +
-	"\xe6\x1b\xa3\xf1n\xd7\xfdn7\xbdn\xd3\xd7\xad\xbb\xd4" +
-	"u\xe7\xf2!PT\x04\x10\xef,R\xa4,\x82\xe4\x9e" +
-	">w\xeb\xf77\xe6\x8c\x1f\x06\x96F\x8c\x06%\xbc\x09" +
-	"w\xe9A\x7f\x82z\x9f^\x03t\x9f\x1e)\xad\xba\xf9" +
-	"\xd5s\x9f\x82\x92\x8e\xd7z\x15\xb7\xa51\xf5\xbe\xf7t" +
-	"W\x12\xb5-\x07\\g\xee\x1f\x97\x8e\x03\xcbb\x00J" +
-	"\xbd\x92\xb8\x07\xa8^M\xbc\x0d\xe8v|>\xd1\xfe\xcc" +
-	"\x93\xdf}\xe1\x83\xf6\xde|%y\x0f$\xf7\xda\xbe#" +
-	"3G\x0a\xc6\xa9I\xd4_H\x1eT\x97&E\xe1\x92" +
-	"\xe4\x1eu\xbfxr/\xde^\xe0\x92_\xa7\x9cm\x82" +
-	"\xe4\xc1\x1fN\x8e\xa9;\xbd\xfa\xed\xc9q@\xf7\xc7]" +
-	"\xe3\xc7?z\xe2\xf4DL&U\x91\xff\x02T\xa7\xc9" +
-	"B\xa5\x13g\x97w\xddXu\xf4\xa7:dO\xa6\xc5" +
-	"\xf2cB\xc6%^A\xd7\xb5=\xbf\\^?qe" +
-	"\x12\xb2M\xf2A\x95\xcb\xa2\x9f&\xefQO\x8a'\xf7" +
-	"\xc4\xd1\x99\xe7v\xbf\xb7\xe9\xb7\xb8)G\xe4\xac\xe8v" +
-	"\xcc\xebv\xfe\xce\xe2/\xa7\xcf\x7f\xf5j\xbc`\xc2\x1f" +
-	"\xf7\xbdWp+\x9b^<k\xeeg\xd7}\xd7\xea\xb6" +
-	"\xfa\x05\x7fz\x05\x86|n\xef\x90\x9b\xff[\x98Gb" +
-	"\xec}f\xa91uFJ<MK\x09\xf6\xc9O\xce" +
-	"g\xc6\xa7\xees\x9b\x9d\xf6\x94?\x99:\xa5~-\x8a" +
-	"\x17\x9dI\xe5\x10\x16\xb8\xb6\xb6\x95\xeb\x0b\x8b\x1a\xadV" +
-	"\xaa\xf9\xa5z\xd9\xa8,\xb4\xf8Vs\x88\xcf\xee\xd1," +
-	"\xadl\x03\x93\xa8\x04 !\x80\x92y\x1c\x80\xa5(\xb2" +
-	"6\x82\xd4\xd01\x0d\x04\xd3\x80a\x0f\x14=^\xb6\x8c" +
-	"\x01jTz\x10\x99D\x13\x00!;\x0c\x96SQ\xf2" +
-	"@\x94\x84\\\xf0\x07ub\x0fb#\x8e\xf5\x8ei\xf1" +
-	"\x85U\xcb\xdc\xcag\xf7r{\xb8\xe44\xe2\xe8\x05`" +
-	"i\x8al:A\xd76\x06*\x9a3l\x01r\xcc\x00" +
-	"\xc1\x0c45\x13\x80\"V~;\xb4\x1bAo\xe0V" +
-	"\x19m\x81\xb95\x9c\xa2\xbd\x0e\xc06Sd;\x08\"" +
-	"\xb6\x89MQ\xb6/\x03`\x0eE\xb6\x8b\xa0B\xb0\x0d" +
-	"\x09\x80\xb2\xb3\x03\x80m\xa3\xc8F\x08*\x94\xb4!\x05" +
-	"Pv\x8b\xca\x1d\x14\xd9a\x82\xae\xc5\x8bF\xd5\xe0\x15" +
-	"\xa0\x8e\x8dS\x01{(z\xe2M\x05\xac\xf1mU\xc3" +
-	"\xe26&\x80`\x020W\xd2\xfax)\x90\xb6V\xe6" +
-	"\xce\xa0\xa9\x87/\xb5F\xab\x00(\xfe\xd8Hc\xada" +
-	";\x94\xebM<\xf2\x00\xecM\x8al\x90\xa0\x12\x10\xe1" +
-	"BB\x9d\"\xab\x0a\"\xc4'R\x9e\x0f\xc0\x06)2" +
-	"G\x10\xa1>\x91\xb7\x04\x91\x12E6J\xb0\xa0\x1b\x03" +
-	"\xdcvB\x9d-\xde\xcf-^)\x0a\xed[\xa3\xc5\x03" +
-	"\xc4V\xc0\x96!\xa3\x12\xeeHm\xd0,\xe9\xdcjf" +
-	"\x1f\xc2'\xd1\xfa\x95\x0c\xdb\x99\xdd[\xf0mg\xa9\x90" +
-	"\xc7S\xc2\x8fy\x14\xd9\x8a\xc8\x8f\xa5\x02\xdcK\x14\xd9" +
-	"j\x12CCyL\xb00\xcb|\xc1j\x83\x9a\xddm" +
-	"Z\x1c\x11\x08b3\x82\xf8\xe2\x15\xfc\x03hTX\x14" +
-	" \x17\x02\xa7\xbc\xe5\x0e\xc2\x0d\x83hV\xda;\x80(" +
-	"sd\x8c\xee\x1e\x83\x84Pf,\x03\xa2d\xe4\x9c7" +
-	"\xa0\x13k\x16\xb7\xc5\xc0\xc6\x0b\xf0\xaf\xa8o\x0b\xa7E" +
-	"G\x0cJ\x87\x0a\xac\x14\xfetRdkcN\xae\x11" +
-	"\xf6\xae\xa0\xc8zbNv\xcf\x02`\xab)\xb2\x0d\xa4" +
-	"\xd1\x87\x82\xb7\x8a\xe1\xa5\xc8C|\xfb\xa43n\xf6\xa2" +
-	"'\xe7\x09\x11?\xc0\x8e(\x08rZ\xbf\xc3\xad\x07\x9f" +
-	"^C\x9e\x04\x87\x0c\x0fk\xd4o\x0eW\xf4I\xbe`" +
-	"\xd0\x08+\x91\xecA\xc2c\xf0\xf5Q\xda\xe7\x07\xb2\x07" +
-	"\x9f\\\x0cb^\x99\x91\xf7do\x11l:\xf1Q\xb1" +
-	"S7%L\x8a8\xdc|\x04\xb7`\xf6m\xe1E\x07" +
-	"\xb3\x12\x05\xc4,\xfcg\xafz\x96\xc2\xc3z\xd9\xbch" +
-	"q\xe7\xff\xe4\xd7\xa3:5]h\x83\x8a\xdd\xdc\x19\xa4" +
-	"\xa6\xde\xb4T}\xb1\xfdA\xc9_\xaa\xeee\xd1\xfe`" +
-	"}\xa7\x98\xd8\xbe\xb5\x14\xd9F\x82\xaeQq\xb8\xd5\xaf" +
-	"\x15A\xe6kt\x9c\x02\x04\xa7\x00\xd6LK7*Z" +
-	"\x09e (\x03\xb6T\xb42\x7f\xf0W\xa2\x97\xf7\xf3" +
-	"\x9c8V\xef\x96\xdaB4\x0dY\x1a\xac\xf8\xee|=" +
-	"KG#4\xef\x0b\x84\xbb(\xb2}\xb1\xd0\xfdP\x14" +
-	"\x8ePd\x07\x08*\x12mC\x09@\xd9/p\x8fR" +
-	"d\x1f\x13\xcc9\xdc*\xdb\xd8\x1a\xfd\x1c\xf2\xb3*0" +
-	"\xb3.[\xadhq\xcd\xe1z\x10\xca\x05\xd3\xf3 \xf8" +
-	"w\x8be\x9aa\xed\xbf\x01\x00\x00\xff\xff\"\x1cc("
+const schema_c2d90f6b3a7e4815 = "x\xda|V[l\x14e\x1b~\x9f\xef\xdb\xd9\xd9\xfe" +
+	"\xd9\xa5\x9dN\xff\x04\xfe\x90l\xf8\x03\x1e\x88\xa0-z" +
+	"\xb3\x9alA\xe4\x90\xb4\xb1_\xc1C<$Lw\xbe" +
+	"\xb6Cww\xca\xcc\x14i\x02.\xd5\x1a\xaaAE\xa2" +
+	"\x060\\x\x83\x17\x18k\x08^HBL\xe5B\x12" +
+	"\xafL<\xc4\x0b\xa2$\x12n\xf0\x10\x0dQI\xcc\x98" +
+	"ovgwv+\xdeMv\x9fy\xdf\xe7\xf0\xbe\xef" +
+	"\xee}\x7f\xb0\xc1T\x7f\xee\xf5411\xa4\xa5\xc3w" +
+	"\x9f\x98\x08r\x9f<\xf8\x02\x19\xbd \xd2\xa0\x13m\xda" +
+	"\xc0\x19\x08f?/\x12\xc2[{>?\x99\xd9sc" +
+	"!\x09\x10u\xc0c\x11\xe0\xfc\xa5_~zz\xdd\xe2" +
+	"\x09\x12Y \xfc\xef\x8e\xe7\x0bS\xdd\xdf~J\x1a\xd7" +
+	"\x89\xccY~\xdc\x9c\x8b\x9e\x0e\xf1\xeb\x84\xf0\x9e\xf9\xf2" +
+	"\xb6\x1f?\xbc\xff\x1d2\xb2IlJ!fR\xa7\xcc" +
+	"C\xd1\xd3lJa\xbb\x8f\x85\xc1\x1d?\x7fw\x86D" +
+	"/\xe2\xd6\xa6\xa5\xdd\"\x98R{\x8e\x10\x0e\xbc\xb7\xd4" +
+	"\x7f\xef\x9d\x9f\xbd_\xa7\x16\xbd\xf9\x95v\x8bR\xe1\xf5" +
+	"\xa3'W\xcf\x17\x9dsddy\xab\x0b\xc1\xfcX;" +
+	"n.i\x0axQ;b\xe6\xd2:Qx\xe5\xe6\x86" +
+	"\x90}\xd3u\xa1\x83RD\xfa\xa6v\xca\xfc+\xc2\xff" +
+	"\xa9-\x12\xc2/\x0e/\x9eym\xcd\xf9\xa5\x84\x19\xe6" +
+	"\x1b\xe9_\x09\xe6[i\xe5\xc5\xd9\x0b\x0fo\xbf\xb1\xed" +
+	"\xf4\x97\x0d\xca\x8a\xd2\xa6\x8f\xd2\xffQf]\x8c\x00\xdb" +
+	"\xaf\x1f\xf9\xfa\xfb]KW\x971\xbb\x92>n^S" +
+	"|\xcc\xab\xe9#f\xbf\xae\x98\x9d=\xbd\xfa\xd2\xdc\x8b" +
+	"\xcf\xfe\x90\xb4~\x95\xde\xab\xaa\xad\xd1U\xb5\xcb\xbf?" +
+	"\xf0\xc1\xca\xf5\x8f_K\x026\xebQ\xbb\x9d\x11\xc0\xd1" +
+	"/\xbd2\x15\x16~S\xd9\xb0\x84\xb8\x88\xb8\xa3\x9f2" +
+	"\xf7\xa9FfEW\xe2\xd2o_\xce-\xae8\x1av" +
+	"\x06\x19\x19\xdb\x959g\x1a\x19\xd5 \x97\xc9\x836\x84" +
+	"\xbe\xb5_\xda\x1bK\x16\x9f\xaeN\x176\xdb\x15\xa7\xba" +
+	"\xd1\x93\xfb\xdd)\xb9v\xc4\xf2\xac\x8aO\"\xc5SD" +
+	")\x10\x19\xb9\xff\x11\x89\x0c\x87\xe8c\xe0\x8e\x8d,1" +
+	"d\x09\xed5v\x05\xae'7N{\xee~\xb9vT" +
+	"\xfa3\xe5\xa0\xbd\xc6(\x91\xc8r\x88\x95\x0c\xa1\xefL" +
+	"T\xad`\xc6#H\xe4\x88!\x97(\x06Ul\xb7\xf4" +
+	"*\xf0G\x00\xd1\xd3\xac`=E$\xf6p\x88\x83\x0c" +
+	"@\x9f\x0a\xc8\x98\xddB$\x02\x0eq\x98\xc1`\xe8\x03" +
+	"#2\x0e\x0d\x10\x89\x03\x1cb\x9e\xc1\xe0\xac\x0f\x9c\xc8" +
+	"\x98S\xc8\x83\x1c\xe2\x04C\xe8\xc9\x923\xed\xc8*\xf1" +
+	"\xc0\xc7\x0a\xc2\x08G$j\x05\xa1&\x0fL;\x9e\xf4" +
+	"\xa1\x11\x83F\xc8\x97\xad1Y\x8e%\xd7*2\x98t" +
+	"\xed\xe6K=\xad\x88\x08\xea\xc3v\x19C\x8e\x1fpi" +
+	"w\xe8(\x10\x89g8\xc4$\x83\x11\x0b\x91\xca\x1e\x9b" +
+	"CL+!\xac.\xa4\xb2\x9eHLr\x88@\x09\xe1" +
+	"u!\xfb\x94\x902\x87X`(\xda\xce\x84\xf4\x83\xa6" +
+	"\x87\x9e\x1c\x97\x9e\xac\x96\x94\xaf=\xad\x81 \xa0\x87\xd0" +
+	"=\xe5T\x9b\xd9\xd5&\xdd\xb2-\xbdN\xf5M\xfa\xac" +
+	"5\x16e\xc7\x0f\xd6\x8e\x16\xeb\x91\x8aLS\xc7\xdd*" +
+	"\x8f\xbb8\xc4\xd6V\x1e\x9b\x15\xb9\x878\xc4\x0e\x96`" +
+	"\xc3e\xc2\xb0\xe6\x09\xa9\x1bV\x9b\xb4\xfca\xd7\x93\x00" +
+	"1\xa0\x93Ar\xa8\x8a\xf5\xc1lwX\x01 \x95\xc1" +
+	"\x19\xae\x115o\x0a\xe2\xbbg\xf4\x0f\x103\xd6\xe9h" +
+	"\xad\x1b\xe2\xc54Vm!f\xe4\xf4|\xd4`\x105" +
+	"O\xfa\xaa\xe1 F\xd0\x91\xe4\xa3c{%/\x05\xaa" +
+	"Q\xb6\xe9\xc0#*\x9fA\x0e1\x94Hr\xa7\x8aw" +
+	"+\x87\x18I$9\xfc\x7f\"\xb1\x83C\xecf\xed9" +
+	"\x14\xa3Qln\x81>%g\x97\xadWg\x16#\xf9" +
+	"\xc8\x88\xe4r\x0d\xb4\x164o\x8d\x07\xd2[\xb6V\xcb" +
+	"\xf7<^R\xba]\xa1qw\xa6j/\xcb\x05q!" +
+	"T[\xb6\xc7\x87\x15\xf1\xd17\xfa\xd7\xc7\xb6\xc7?Q" +
+	"\x88\xaf\xab\xb1\xaa\x10\xd9\xde\xad\xd4\x0c*\x0b\x14\x9fv" +
+	"\xd3\x13'\xa5\x11J\x83/\xdat\x17Zt\x8b\xee\xd8" +
+	"^Y\x0a\xd0\x9b\xe2\x04\xf4\xd2\xbf\xd6j\xdc8\xba]" +
+	"-_\x96<\x19\xfc\xf3m\x1a\x96\xc1$w\xed\x8eQ" +
+	"\x18K\xa4\x8eT}\x14\x86\xb7\xb4RGc\x12\x84\x9a" +
+	"\x99!\x0e\xf1$C\xe8T\x03\xe9\x8d[%\xd2\xe5N" +
+	"\x1b]\xc4\xd0E\xa8\xb9\x9e\xedT\xad2tb\xd0\x09" +
+	"\xddU\xab\"\x97\x0dEDeT\x8e\xcb\xbcZ\xb1h" +
+	"\x03\xfa\x9al\xda.`<\x98s\x85\xc6\x05\\h\xb1" +
+	"yI1<\xcc!\x8e&N\xe5\xcb\x0a8\xcf!\x8e" +
+	"1\x18)\xde\x87\x14\x91\xf1\xaa\xe2\xbd\xc0!\xded\xc8" +
+	"\x07\xd2\xab\xf8\xe8i\xfdw\xa8_\x988\x82\x86m\xb5" +
+	"\x92'\xad@\xda\xf1)-\xba\x9e3\xe1T\xe3\xaf\xbb" +
+	"=\xd7mb\xff\x0e\x00\x00\xff\xff\x0a\xda\x14\xb5"
 
 func RegisterSchema(reg *schemas.Registry) {
 	reg.Register(&schemas.Schema{
 		String: schema_c2d90f6b3a7e4815,
 		Nodes: []uint64{
 			0x823bbf0d746757a1,
-			0x868a28362dfc1145,
 			0x88ec600899cb60fa,
-			0x97e0f747df4e4e18,
 			0x98af255beef0c3b4,
 			0x9b34b0ed466c842c,
 			0xa6dfef2674ff900f,
@@ -2101,7 +1790,6 @@ func RegisterSchema(reg *schemas.Registry) {
 			0xe1c153e0d687e747,
 			0xe45d8381c31c9dab,
 			0xe5562a18ae35f7c8,
-			0xe9a02622350c12f0,
 			0xf33aff6b8ac30769,
 			0xff8c0eaf0dc89606,
 		},
