@@ -38,6 +38,7 @@ func File(r *model.Request, f *model.File) (code []byte, err error) {
 	for _, n := range f.Nodes {
 		w.declare(n)
 	}
+	w.writeIDs(f.Nodes)
 	if f == f.Package.Files[0] {
 		w.registerSchema()
 	}

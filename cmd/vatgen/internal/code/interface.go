@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"capnproto.org/go/capnp/v3/std/capnp/schema"
+
 	"github.com/vatwork/vatwork/cmd/vatgen/internal/model"
 	"github.com/vatwork/vatwork/internal/types"
 )
@@ -38,7 +40,6 @@ func (w *file) writeInterface(n *model.Node) {
 		w.writeFunc(n, methods[0])
 	}
 	w.writeMethods(n, methods)
-	w.writeIDs(n, methods)
 }
 
 // writeFunc writes the function that makes an object from a function, as for a callback.
@@ -80,17 +81,21 @@ func borrows(methods []model.Method) string {
 	return ""
 }
 
-// writeIDs writes the variables that identify the methods.
-func (w *file) writeIDs(n *model.Node, methods []model.Method) {
-	if len(methods) == 0 {
-		return
+// writeIDs writes the variables that identify the methods of all interfaces among nodes.
+func (w *file) writeIDs(nodes []*model.Node) {
+	var all []string
+	for _, n := range nodes {
+		if n.Which() != schema.Node_Which_interface {
+			continue
+		}
+		for _, m := range w.Methods(n) {
+			all = append(all, fmt.Sprintf("%s = %s{InterfaceID: %#x, MethodID: %d, InterfaceName: %q, MethodName: %q}",
+				n.Unexported(m.Schema), w.lib("capnp.Method"), n.Id(), m.Ordinal, n.File.Name+":"+n.Title, m.Schema))
+		}
 	}
-	w.p("var (")
-	for _, m := range methods {
-		w.p("%s = %s{InterfaceID: %#x, MethodID: %d, InterfaceName: %q, MethodName: %q}", n.Unexported(m.Schema), w.lib("capnp.Method"), n.Id(), m.Ordinal,
-			n.File.Name+":"+n.Title, m.Schema)
+	if len(all) > 0 {
+		w.p("var (\n%s\n)\n", strings.Join(all, "\n"))
 	}
-	w.p(")\n")
 }
 
 // An inheritance is a method that an interface inherits from another one.

@@ -100,14 +100,19 @@ func returned(results []variable) string {
 }
 
 func declarations(all []variable) string {
-	texts := make([]string, len(all))
-	for i, v := range all {
-		texts[i] = v.name + " " + v.typ
-	}
-	return strings.Join(texts, ", ")
+	return join(all, func(v variable) string { return v.name + " " + v.typ })
 }
 
 func list(all []variable) string { return strings.Join(namesOf(all), ", ") }
+
+// join returns the texts for all, with commas between them.
+func join[T any](all []T, text func(T) string) string {
+	texts := make([]string, len(all))
+	for i, x := range all {
+		texts[i] = text(x)
+	}
+	return strings.Join(texts, ", ")
+}
 
 func namesOf(all []variable) (names []string) {
 	for _, v := range all {
@@ -162,6 +167,11 @@ func (w *file) writeValues(to string, all []variable) {
 	}
 }
 
+// needsStatements reports whether no single expression reads v.
+func needsStatements(v variable) bool {
+	return v.Type.Kind == model.Struct || v.HasDefault && v.Type.IsPointer() && v.Type.Kind != model.Text
+}
+
 // readValues writes the statements that set variables from a ref.Reader.
 func (w *file) readValues(from string, all []variable) {
 	for _, v := range all {
@@ -192,11 +202,17 @@ func (w *file) writeCall(n *model.Node, m model.Method) {
 	switch {
 	case s.isStream:
 		w.p("return %s.Stream()", call)
+	case len(s.results) == 0:
+		w.p("return %s(%s)", w.lib("ref.Run"), call)
 	case len(references) == 0:
 		reader := s.names.Claim("r")
 		w.p("%s := %s.Wait()\ndefer %s.End()", reader, call, call)
-		w.readValues(reader, others)
-		w.p("return %s", strings.Join(append(namesOf(others), reader+".Err()"), ", "))
+		if len(others) <= 2 && !slices.ContainsFunc(others, needsStatements) { // More are easier to read with their names.
+			w.p("return %s, %s.Err()", join(others, func(v variable) string { return w.get(reader, v.Field) }), reader)
+		} else {
+			w.readValues(reader, others)
+			w.p("return %s, %s.Err()", list(others), reader)
+		}
 	default:
 		w.writeReferences(call, fieldsOf(references))
 		if len(others) == 0 {
@@ -218,11 +234,12 @@ func (w *file) beginCall(n *model.Node, m model.Method, s *signature, declaratio
 		size = s.params[0].name + ".CapnpSize()"
 	}
 	w.p("%s := %s(ctx, %s.Ref, &%s, %s, %s)", call, w.lib("ref.Begin"), receiver, n.Unexported(m.Schema), size, lengths(s.params))
-	if len(s.params) > 0 {
-		writer := s.names.Claim("p")
+	writer := call + ".Params()"
+	if len(s.params) > 1 {
+		writer = s.names.Claim("p")
 		w.p("%s := %s.Params()", writer, call)
-		w.writeValues(writer, s.params)
 	}
+	w.writeValues(writer, s.params)
 	return call
 }
 
@@ -387,7 +404,7 @@ func (w *file) referencesIn(results []variable) (all []model.Field) {
 func (w *file) declareValues(from string, values []variable) {
 	for _, v := range values {
 		switch {
-		case v.Type.Kind == model.Struct, v.HasDefault && v.Type.IsPointer() && v.Type.Kind != model.Text:
+		case needsStatements(v):
 			w.p("var %s %s", v.name, v.typ)
 			w.readValues(from, []variable{v})
 		case v.Type.Kind == model.Data:
