@@ -15,19 +15,16 @@ type Echo struct{ ref.Ref }
 // Returns data.
 func (x Echo) Echo(ctx context.Context, data []byte) (dataResult []byte, err error) {
 	c := ref.Begin(ctx, x.Ref, &echo_echo, capnp.ObjectSize{PointerCount: 1}, len(data))
-	p := c.Params()
-	p.SetData(0, data)
+	c.Params().SetData(0, data)
 	r := c.Wait()
 	defer c.End()
-	dataResult = r.Data(0)
-	return dataResult, r.Err()
+	return r.Data(0), r.Err()
 }
 
 // EchoInPlace is Echo without a copy of the data, which is there until use returns.
 func (x Echo) EchoInPlace(ctx context.Context, data []byte, use func(dataResult []byte) error) error {
 	c := ref.Begin(ctx, x.Ref, &echo_echo, capnp.ObjectSize{PointerCount: 1}, len(data))
-	p := c.Params()
-	p.SetData(0, data)
+	c.Params().SetData(0, data)
 	r := c.Wait()
 	defer c.End()
 	dataResult := r.BorrowData(0)
@@ -40,19 +37,15 @@ func (x Echo) EchoInPlace(ctx context.Context, data []byte, use func(dataResult 
 // Ignores data.
 func (x Echo) Push(ctx context.Context, data []byte) error {
 	c := ref.Begin(ctx, x.Ref, &echo_push, capnp.ObjectSize{PointerCount: 1}, len(data))
-	p := c.Params()
-	p.SetData(0, data)
+	c.Params().SetData(0, data)
 	return c.Stream()
 }
 
 // Computes for that long.
 func (x Echo) Compute(ctx context.Context, microseconds uint32) error {
 	c := ref.Begin(ctx, x.Ref, &echo_compute, capnp.ObjectSize{DataSize: 8}, 0)
-	p := c.Params()
-	p.SetUint32(0, microseconds)
-	r := c.Wait()
-	defer c.End()
-	return r.Err()
+	c.Params().SetUint32(0, microseconds)
+	return ref.Run(c)
 }
 
 // EchoServer has the methods of an object. It must not keep the data that it gets, as with io.Writer.
@@ -106,20 +99,13 @@ func EchoMethods(all []ref.Method, s EchoServer) []ref.Method {
 	)
 }
 
-var (
-	echo_echo    = capnp.Method{InterfaceID: 0xf0d83ef32268d393, MethodID: 0, InterfaceName: "wire.capnp:Echo", MethodName: "echo"}
-	echo_push    = capnp.Method{InterfaceID: 0xf0d83ef32268d393, MethodID: 1, InterfaceName: "wire.capnp:Echo", MethodName: "push"}
-	echo_compute = capnp.Method{InterfaceID: 0xf0d83ef32268d393, MethodID: 2, InterfaceName: "wire.capnp:Echo", MethodName: "compute"}
-)
-
 // The bootstrap of a vat, which is an Echo itself. A broker passes on objects of its host.
 type Peer struct{ ref.Ref }
 
 // Returns an object, and how many are left in stock.
 func (x Peer) Get(ctx context.Context, source Source) (echo Echo, wait func() (left uint32, err error)) {
 	c := ref.Begin(ctx, x.Ref, &peer_get, capnp.ObjectSize{DataSize: 8}, 0)
-	p := c.Params()
-	p.SetUint16(0, uint16(source))
+	c.Params().SetUint16(0, uint16(source))
 	echo = Echo{Ref: c.Ref(0)}
 	var left uint32
 	done := ref.Later(c, func(r ref.Reader) {
@@ -134,18 +120,14 @@ func (x Peer) Get(ctx context.Context, source Source) (echo Echo, wait func() (l
 // Fetches new objects from the host, until count of them are in stock.
 func (x Peer) Stock(ctx context.Context, count uint32) error {
 	c := ref.Begin(ctx, x.Ref, &peer_stock, capnp.ObjectSize{DataSize: 8}, 0)
-	p := c.Params()
-	p.SetUint32(0, count)
-	r := c.Wait()
-	defer c.End()
-	return r.Err()
+	c.Params().SetUint32(0, count)
+	return ref.Run(c)
 }
 
 // Returns a Bla if number is 0. Otherwise, it returns a promise for that of the host.
 func (x Peer) Bla(ctx context.Context, number uint32) (bla Bla) {
 	c := ref.Begin(ctx, x.Ref, &peer_bla, capnp.ObjectSize{DataSize: 8}, 0)
-	p := c.Params()
-	p.SetUint32(0, number)
+	c.Params().SetUint32(0, number)
 	bla = Bla{Ref: c.Ref(0)}
 	c.Send()
 	return bla
@@ -154,11 +136,8 @@ func (x Peer) Bla(ctx context.Context, number uint32) (bla Bla) {
 // Resolves the promise with that number.
 func (x Peer) Fulfill(ctx context.Context, number uint32) error {
 	c := ref.Begin(ctx, x.Ref, &peer_fulfill, capnp.ObjectSize{DataSize: 8}, 0)
-	p := c.Params()
-	p.SetUint32(0, number)
-	r := c.Wait()
-	defer c.End()
-	return r.Err()
+	c.Params().SetUint32(0, number)
+	return ref.Run(c)
 }
 
 // Returns data.
@@ -248,13 +227,6 @@ func PeerMethods(all []ref.Method, s PeerServer) []ref.Method {
 	)
 }
 
-var (
-	peer_get     = capnp.Method{InterfaceID: 0xe8080ac9ead8b003, MethodID: 0, InterfaceName: "wire.capnp:Peer", MethodName: "get"}
-	peer_stock   = capnp.Method{InterfaceID: 0xe8080ac9ead8b003, MethodID: 1, InterfaceName: "wire.capnp:Peer", MethodName: "stock"}
-	peer_bla     = capnp.Method{InterfaceID: 0xe8080ac9ead8b003, MethodID: 2, InterfaceName: "wire.capnp:Peer", MethodName: "bla"}
-	peer_fulfill = capnp.Method{InterfaceID: 0xe8080ac9ead8b003, MethodID: 3, InterfaceName: "wire.capnp:Peer", MethodName: "fulfill"}
-)
-
 type Source uint16
 
 const (
@@ -284,8 +256,7 @@ type Bla struct{ ref.Ref }
 // Returns a new Bar. The results are a capability only, so an early return is possible.
 func (x Bla) Bar(ctx context.Context, text string) (bar Bar) {
 	c := ref.Begin(ctx, x.Ref, &bla_bar, capnp.ObjectSize{PointerCount: 1}, len(text))
-	p := c.Params()
-	p.SetText(0, text)
+	c.Params().SetText(0, text)
 	bar = Bar{Ref: c.Ref(0)}
 	c.Send()
 	return bar
@@ -334,21 +305,15 @@ func BlaMethods(all []ref.Method, s BlaServer) []ref.Method {
 	)
 }
 
-var (
-	bla_bar = capnp.Method{InterfaceID: 0xae62e9a78d1982d9, MethodID: 0, InterfaceName: "wire.capnp:Bla", MethodName: "bar"}
-)
-
 type Bar struct{ ref.Ref }
 
 // Returns text and the text of the call that returned this Bar.
 func (x Bar) Creek(ctx context.Context, text string) (textResult string, err error) {
 	c := ref.Begin(ctx, x.Ref, &bar_creek, capnp.ObjectSize{PointerCount: 1}, len(text))
-	p := c.Params()
-	p.SetText(0, text)
+	c.Params().SetText(0, text)
 	r := c.Wait()
 	defer c.End()
-	textResult = r.Text(0)
-	return textResult, r.Err()
+	return r.Text(0), r.Err()
 }
 
 // BarServer has the methods of an object.
@@ -394,7 +359,15 @@ func BarMethods(all []ref.Method, s BarServer) []ref.Method {
 }
 
 var (
-	bar_creek = capnp.Method{InterfaceID: 0xfd49d6f5a581435c, MethodID: 0, InterfaceName: "wire.capnp:Bar", MethodName: "creek"}
+	echo_echo    = capnp.Method{InterfaceID: 0xf0d83ef32268d393, MethodID: 0, InterfaceName: "wire.capnp:Echo", MethodName: "echo"}
+	echo_push    = capnp.Method{InterfaceID: 0xf0d83ef32268d393, MethodID: 1, InterfaceName: "wire.capnp:Echo", MethodName: "push"}
+	echo_compute = capnp.Method{InterfaceID: 0xf0d83ef32268d393, MethodID: 2, InterfaceName: "wire.capnp:Echo", MethodName: "compute"}
+	peer_get     = capnp.Method{InterfaceID: 0xe8080ac9ead8b003, MethodID: 0, InterfaceName: "wire.capnp:Peer", MethodName: "get"}
+	peer_stock   = capnp.Method{InterfaceID: 0xe8080ac9ead8b003, MethodID: 1, InterfaceName: "wire.capnp:Peer", MethodName: "stock"}
+	peer_bla     = capnp.Method{InterfaceID: 0xe8080ac9ead8b003, MethodID: 2, InterfaceName: "wire.capnp:Peer", MethodName: "bla"}
+	peer_fulfill = capnp.Method{InterfaceID: 0xe8080ac9ead8b003, MethodID: 3, InterfaceName: "wire.capnp:Peer", MethodName: "fulfill"}
+	bla_bar      = capnp.Method{InterfaceID: 0xae62e9a78d1982d9, MethodID: 0, InterfaceName: "wire.capnp:Bla", MethodName: "bar"}
+	bar_creek    = capnp.Method{InterfaceID: 0xfd49d6f5a581435c, MethodID: 0, InterfaceName: "wire.capnp:Bar", MethodName: "creek"}
 )
 
 // RegisterSchema registers the schema. Pass it to vatwork.WithSchema.

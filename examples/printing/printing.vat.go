@@ -16,8 +16,7 @@ type Printer struct{ ref.Ref }
 // Returns how many pages it took.
 func (x Printer) Print(ctx context.Context, text string) (job Job, wait func() (pages uint32, err error)) {
 	c := ref.Begin(ctx, x.Ref, &printer_print, capnp.ObjectSize{PointerCount: 1}, len(text))
-	p := c.Params()
-	p.SetText(0, text)
+	c.Params().SetText(0, text)
 	job = Job{Ref: c.Ref(0)}
 	var pages uint32
 	done := ref.Later(c, func(r ref.Reader) {
@@ -32,11 +31,8 @@ func (x Printer) Print(ctx context.Context, text string) (job Job, wait func() (
 // Scans what lies in the feeder, and returns when that is empty.
 func (x Printer) Scan(ctx context.Context, to Pages) error {
 	c := ref.Begin(ctx, x.Ref, &printer_scan, capnp.ObjectSize{PointerCount: 1}, 0)
-	p := c.Params()
-	p.SetRef(0, to.Ref)
-	r := c.Wait()
-	defer c.End()
-	return r.Err()
+	c.Params().SetRef(0, to.Ref)
+	return ref.Run(c)
 }
 
 // PrinterServer has the methods of an object.
@@ -82,18 +78,11 @@ func PrinterMethods(all []ref.Method, s PrinterServer) []ref.Method {
 	)
 }
 
-var (
-	printer_print = capnp.Method{InterfaceID: 0xb67f412d30e2c554, MethodID: 0, InterfaceName: "printing.capnp:Printer", MethodName: "print"}
-	printer_scan  = capnp.Method{InterfaceID: 0xb67f412d30e2c554, MethodID: 1, InterfaceName: "printing.capnp:Printer", MethodName: "scan"}
-)
-
 type Job struct{ ref.Ref }
 
 func (x Job) Cancel(ctx context.Context) error {
 	c := ref.Begin(ctx, x.Ref, &job_cancel, capnp.ObjectSize{}, 0)
-	r := c.Wait()
-	defer c.End()
-	return r.Err()
+	return ref.Run(c)
 }
 
 // JobServer has the methods of an object.
@@ -124,16 +113,11 @@ func JobMethods(all []ref.Method, s JobServer) []ref.Method {
 	)
 }
 
-var (
-	job_cancel = capnp.Method{InterfaceID: 0x9cf2de894999fce4, MethodID: 0, InterfaceName: "printing.capnp:Job", MethodName: "cancel"}
-)
-
 type Pages struct{ ref.Ref }
 
 func (x Pages) Add(ctx context.Context, page Page) error {
 	c := ref.Begin(ctx, x.Ref, &pages_add, capnp.ObjectSize{PointerCount: 1}, 0)
-	p := c.Params()
-	p.SetNested(0, page.CapnpSize(), page.WriteCapnp)
+	c.Params().SetNested(0, page.CapnpSize(), page.WriteCapnp)
 	return c.Stream()
 }
 
@@ -176,10 +160,6 @@ func PagesMethods(all []ref.Method, s PagesServer) []ref.Method {
 	)
 }
 
-var (
-	pages_add = capnp.Method{InterfaceID: 0xf4623d0fb733ccb6, MethodID: 0, InterfaceName: "printing.capnp:Pages", MethodName: "add"}
-)
-
 type Page struct {
 	Number uint32
 	Text   string
@@ -196,6 +176,13 @@ func (x *Page) WriteCapnp(w ref.Writer) {
 	w.SetUint32(0, x.Number)
 	w.SetText(0, x.Text)
 }
+
+var (
+	printer_print = capnp.Method{InterfaceID: 0xb67f412d30e2c554, MethodID: 0, InterfaceName: "printing.capnp:Printer", MethodName: "print"}
+	printer_scan  = capnp.Method{InterfaceID: 0xb67f412d30e2c554, MethodID: 1, InterfaceName: "printing.capnp:Printer", MethodName: "scan"}
+	job_cancel    = capnp.Method{InterfaceID: 0x9cf2de894999fce4, MethodID: 0, InterfaceName: "printing.capnp:Job", MethodName: "cancel"}
+	pages_add     = capnp.Method{InterfaceID: 0xf4623d0fb733ccb6, MethodID: 0, InterfaceName: "printing.capnp:Pages", MethodName: "add"}
+)
 
 // RegisterSchema registers the schema. Pass it to vatwork.WithSchema.
 func RegisterSchema(to *schemas.Registry) {

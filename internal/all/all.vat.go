@@ -789,8 +789,7 @@ type Shop struct{ ref.Ref }
 // Both structs have names, so they can grow.
 func (x Shop) Buy(ctx context.Context, order Order) (receipt Receipt, err error) {
 	c := ref.Begin(ctx, x.Ref, &shop_buy, order.CapnpSize(), 0)
-	p := c.Params()
-	order.WriteCapnp(p)
+	order.WriteCapnp(c.Params())
 	r := c.Wait()
 	defer c.End()
 	receipt.ReadCapnp(r)
@@ -800,8 +799,7 @@ func (x Shop) Buy(ctx context.Context, order Order) (receipt Receipt, err error)
 // BuyEarly is Buy, but returns at once a struct that has the references alone. Calls on them need not wait.
 func (x Shop) BuyEarly(ctx context.Context, order Order) (early Receipt, wait func() (receipt Receipt, err error)) {
 	c := ref.Begin(ctx, x.Ref, &shop_buy, order.CapnpSize(), 0)
-	p := c.Params()
-	order.WriteCapnp(p)
+	order.WriteCapnp(c.Params())
 	early.Lamp = parts.Lamp{Ref: c.Ref(0)}
 	var receipt Receipt
 	done := ref.Later(c, func(r ref.Reader) {
@@ -816,8 +814,7 @@ func (x Shop) BuyEarly(ctx context.Context, order Order) (early Receipt, wait fu
 // The reference comes at once.
 func (x Shop) Open(ctx context.Context, name string) (shop Shop) {
 	c := ref.Begin(ctx, x.Ref, &shop_open, capnp.ObjectSize{PointerCount: 1}, len(name))
-	p := c.Params()
-	p.SetText(0, name)
+	c.Params().SetText(0, name)
 	shop = Shop{Ref: c.Ref(0)}
 	c.Send()
 	return shop
@@ -826,8 +823,7 @@ func (x Shop) Open(ctx context.Context, name string) (shop Shop) {
 // One result comes at once, and a function waits for the others.
 func (x Shop) Lend(ctx context.Context, lamps []parts.Lamp) (first parts.Lamp, wait func() (count uint32, rest []parts.Lamp, err error)) {
 	c := ref.Begin(ctx, x.Ref, &shop_lend, capnp.ObjectSize{PointerCount: 1}, 0)
-	p := c.Params()
-	ref.Set(p, 0, lamps)
+	ref.Set(c.Params(), 0, lamps)
 	first = parts.Lamp{Ref: c.Ref(0)}
 	var count uint32
 	var rest []parts.Lamp
@@ -870,8 +866,7 @@ func (x Shop) Echo(ctx context.Context, any ref.Any, cap ref.Ref, data []byte) (
 
 func (x Shop) Send(ctx context.Context, chunk []byte) error {
 	c := ref.Begin(ctx, x.Ref, &shop_send, capnp.ObjectSize{PointerCount: 1}, len(chunk))
-	p := c.Params()
-	p.SetData(0, chunk)
+	c.Params().SetData(0, chunk)
 	return c.Stream()
 }
 
@@ -883,9 +878,7 @@ func (x Shop) Defaults(ctx context.Context, count uint32, text string, color par
 	p.SetStruct(1, color.CapnpSize(), color.WriteCapnp)
 	r := c.Wait()
 	defer c.End()
-	countResult = r.Uint32(0) ^ 7
-	textResult = r.TextOr(0, "none")
-	return countResult, textResult, r.Err()
+	return r.Uint32(0) ^ 7, r.TextOr(0, "none"), r.Err()
 }
 
 func (x_ Shop) Names(ctx context.Context, ctx_ string, len_ string, x int32, c int32, p int32, r int32, s int32, err_ string, parts_ string) (errorResult string, sResult string, err error) {
@@ -902,15 +895,12 @@ func (x_ Shop) Names(ctx context.Context, ctx_ string, len_ string, x int32, c i
 	p_.SetText(3, parts_)
 	r_ := c_.Wait()
 	defer c_.End()
-	errorResult = r_.Text(0)
-	sResult = r_.Text(1)
-	return errorResult, sResult, r_.Err()
+	return r_.Text(0), r_.Text(1), r_.Err()
 }
 
 func (x Shop) Generic(ctx context.Context, item ref.Any) (pair Pair[ref.Any, string], err error) {
 	c := ref.Begin(ctx, x.Ref, &shop_generic, capnp.ObjectSize{PointerCount: 1}, 0)
-	p := c.Params()
-	p.SetAny(0, item)
+	c.Params().SetAny(0, item)
 	r := c.Wait()
 	defer c.End()
 	pair.ReadCapnp(r.Struct(0))
@@ -920,28 +910,22 @@ func (x Shop) Generic(ctx context.Context, item ref.Any) (pair Pair[ref.Any, str
 // Hides the method of the same name that all references have.
 func (x Shop) Release(ctx context.Context) error {
 	c := ref.Begin(ctx, x.Ref, &shop_release, capnp.ObjectSize{}, 0)
-	r := c.Wait()
-	defer c.End()
-	return r.Err()
+	return ref.Run(c)
 }
 
 // Can be read in place, too.
 func (x Shop) Read(ctx context.Context, from uint64) (data []byte, size uint64, err error) {
 	c := ref.Begin(ctx, x.Ref, &shop_read, capnp.ObjectSize{DataSize: 8}, 0)
-	p := c.Params()
-	p.SetUint64(0, from)
+	c.Params().SetUint64(0, from)
 	r := c.Wait()
 	defer c.End()
-	data = r.Data(0)
-	size = r.Uint64(0)
-	return data, size, r.Err()
+	return r.Data(0), r.Uint64(0), r.Err()
 }
 
 // ReadInPlace is Read without a copy of the data, which is there until use returns.
 func (x Shop) ReadInPlace(ctx context.Context, from uint64, use func(data []byte, size uint64) error) error {
 	c := ref.Begin(ctx, x.Ref, &shop_read, capnp.ObjectSize{DataSize: 8}, 0)
-	p := c.Params()
-	p.SetUint64(0, from)
+	c.Params().SetUint64(0, from)
 	r := c.Wait()
 	defer c.End()
 	data := r.BorrowData(0)
@@ -954,8 +938,7 @@ func (x Shop) ReadInPlace(ctx context.Context, from uint64, use func(data []byte
 
 func (x Shop) Draw(ctx context.Context, shape Shape) (shapeResult Shape, err error) {
 	c := ref.Begin(ctx, x.Ref, &shop_draw, capnp.ObjectSize{PointerCount: 1}, 0)
-	p := c.Params()
-	p.SetNested(0, shape.CapnpSize(), shape.WriteCapnp)
+	c.Params().SetNested(0, shape.CapnpSize(), shape.WriteCapnp)
 	r := c.Wait()
 	defer c.End()
 	shapeResult.ReadCapnp(r.Struct(0))
@@ -1173,40 +1156,22 @@ func ShopMethods(all []ref.Method, s ShopServer) []ref.Method {
 	)
 }
 
-var (
-	shop_buy      = capnp.Method{InterfaceID: 0xb48be296c474c182, MethodID: 0, InterfaceName: "all.capnp:Shop", MethodName: "buy"}
-	shop_open     = capnp.Method{InterfaceID: 0xb48be296c474c182, MethodID: 1, InterfaceName: "all.capnp:Shop", MethodName: "open"}
-	shop_lend     = capnp.Method{InterfaceID: 0xb48be296c474c182, MethodID: 2, InterfaceName: "all.capnp:Shop", MethodName: "lend"}
-	shop_pair     = capnp.Method{InterfaceID: 0xb48be296c474c182, MethodID: 3, InterfaceName: "all.capnp:Shop", MethodName: "pair"}
-	shop_echo     = capnp.Method{InterfaceID: 0xb48be296c474c182, MethodID: 4, InterfaceName: "all.capnp:Shop", MethodName: "echo"}
-	shop_send     = capnp.Method{InterfaceID: 0xb48be296c474c182, MethodID: 5, InterfaceName: "all.capnp:Shop", MethodName: "send"}
-	shop_defaults = capnp.Method{InterfaceID: 0xb48be296c474c182, MethodID: 6, InterfaceName: "all.capnp:Shop", MethodName: "defaults"}
-	shop_names    = capnp.Method{InterfaceID: 0xb48be296c474c182, MethodID: 7, InterfaceName: "all.capnp:Shop", MethodName: "names"}
-	shop_generic  = capnp.Method{InterfaceID: 0xb48be296c474c182, MethodID: 8, InterfaceName: "all.capnp:Shop", MethodName: "generic"}
-	shop_release  = capnp.Method{InterfaceID: 0xb48be296c474c182, MethodID: 9, InterfaceName: "all.capnp:Shop", MethodName: "release"}
-	shop_read     = capnp.Method{InterfaceID: 0xb48be296c474c182, MethodID: 10, InterfaceName: "all.capnp:Shop", MethodName: "read"}
-	shop_draw     = capnp.Method{InterfaceID: 0xb48be296c474c182, MethodID: 11, InterfaceName: "all.capnp:Shop", MethodName: "draw"}
-)
-
 // A generic interface.
 type Store[Key, Value any] struct{ ref.Ref }
 
 func (x Store[Key, Value]) Get(ctx context.Context, key Key) (value Value, err error) {
 	c := ref.Begin(ctx, x.Ref, &store_get, capnp.ObjectSize{PointerCount: 1}, 0)
-	p := c.Params()
-	ref.Set(p, 0, key)
+	ref.Set(c.Params(), 0, key)
 	r := c.Wait()
 	defer c.End()
-	value = ref.Get[Value](r, 0)
-	return value, r.Err()
+	return ref.Get[Value](r, 0), r.Err()
 }
 
 func (x Store[Key, Value]) List(ctx context.Context) (pairs []Pair[Key, Value], err error) {
 	c := ref.Begin(ctx, x.Ref, &store_list, capnp.ObjectSize{}, 0)
 	r := c.Wait()
 	defer c.End()
-	pairs = ref.Structs[Pair[Key, Value]](r, 0)
-	return pairs, r.Err()
+	return ref.Structs[Pair[Key, Value]](r, 0), r.Err()
 }
 
 // StoreServer has the methods of an object.
@@ -1249,19 +1214,12 @@ func StoreMethods[Key, Value any](all []ref.Method, s StoreServer[Key, Value]) [
 	)
 }
 
-var (
-	store_get  = capnp.Method{InterfaceID: 0xe3e77a768ab1c8ca, MethodID: 0, InterfaceName: "all.capnp:Store", MethodName: "get"}
-	store_list = capnp.Method{InterfaceID: 0xe3e77a768ab1c8ca, MethodID: 1, InterfaceName: "all.capnp:Store", MethodName: "list"}
-)
-
 // Has the methods of others, too.
 type Mall struct{ ref.Ref }
 
 func (x Mall) Close(ctx context.Context) error {
 	c := ref.Begin(ctx, x.Ref, &mall_close, capnp.ObjectSize{}, 0)
-	r := c.Wait()
-	defer c.End()
-	return r.Err()
+	return ref.Run(c)
 }
 
 // Both structs have names, so they can grow.
@@ -1348,10 +1306,6 @@ func MallMethods(all []ref.Method, s MallServer) []ref.Method {
 	)
 }
 
-var (
-	mall_close = capnp.Method{InterfaceID: 0xc3bf1d115449de4c, MethodID: 0, InterfaceName: "all.capnp:Mall", MethodName: "close"}
-)
-
 // Of everything.
 const Answer int32 = 42
 
@@ -1378,6 +1332,24 @@ var Red = parts.Color{Red: 255, Alpha: new(float32(1))}
 var Words = Pair[string, string]{First: "a", Swapped: &Pair[string, string]{Second: "b"}}
 
 var Something = Pointers{Color: parts.Color{Alpha: new(float32(1))}, Any: ref.ParseAny("\x10\x02\x10\x01\x01\xff")}
+
+var (
+	shop_buy      = capnp.Method{InterfaceID: 0xb48be296c474c182, MethodID: 0, InterfaceName: "all.capnp:Shop", MethodName: "buy"}
+	shop_open     = capnp.Method{InterfaceID: 0xb48be296c474c182, MethodID: 1, InterfaceName: "all.capnp:Shop", MethodName: "open"}
+	shop_lend     = capnp.Method{InterfaceID: 0xb48be296c474c182, MethodID: 2, InterfaceName: "all.capnp:Shop", MethodName: "lend"}
+	shop_pair     = capnp.Method{InterfaceID: 0xb48be296c474c182, MethodID: 3, InterfaceName: "all.capnp:Shop", MethodName: "pair"}
+	shop_echo     = capnp.Method{InterfaceID: 0xb48be296c474c182, MethodID: 4, InterfaceName: "all.capnp:Shop", MethodName: "echo"}
+	shop_send     = capnp.Method{InterfaceID: 0xb48be296c474c182, MethodID: 5, InterfaceName: "all.capnp:Shop", MethodName: "send"}
+	shop_defaults = capnp.Method{InterfaceID: 0xb48be296c474c182, MethodID: 6, InterfaceName: "all.capnp:Shop", MethodName: "defaults"}
+	shop_names    = capnp.Method{InterfaceID: 0xb48be296c474c182, MethodID: 7, InterfaceName: "all.capnp:Shop", MethodName: "names"}
+	shop_generic  = capnp.Method{InterfaceID: 0xb48be296c474c182, MethodID: 8, InterfaceName: "all.capnp:Shop", MethodName: "generic"}
+	shop_release  = capnp.Method{InterfaceID: 0xb48be296c474c182, MethodID: 9, InterfaceName: "all.capnp:Shop", MethodName: "release"}
+	shop_read     = capnp.Method{InterfaceID: 0xb48be296c474c182, MethodID: 10, InterfaceName: "all.capnp:Shop", MethodName: "read"}
+	shop_draw     = capnp.Method{InterfaceID: 0xb48be296c474c182, MethodID: 11, InterfaceName: "all.capnp:Shop", MethodName: "draw"}
+	store_get     = capnp.Method{InterfaceID: 0xe3e77a768ab1c8ca, MethodID: 0, InterfaceName: "all.capnp:Store", MethodName: "get"}
+	store_list    = capnp.Method{InterfaceID: 0xe3e77a768ab1c8ca, MethodID: 1, InterfaceName: "all.capnp:Store", MethodName: "list"}
+	mall_close    = capnp.Method{InterfaceID: 0xc3bf1d115449de4c, MethodID: 0, InterfaceName: "all.capnp:Mall", MethodName: "close"}
+)
 
 // RegisterSchema registers the schema. Pass it to vatwork.WithSchema.
 func RegisterSchema(to *schemas.Registry) {

@@ -27,16 +27,14 @@ func (x Control) Members(ctx context.Context) (members []Member, err error) {
 	c := ref.Begin(ctx, x.Ref, &control_members, capnp.ObjectSize{}, 0)
 	r := c.Wait()
 	defer c.End()
-	members = ref.Structs[Member](r, 0)
-	return members, r.Err()
+	return ref.Structs[Member](r, 0), r.Err()
 }
 
 // Calls the member of that name, and returns how long that took. Not found: there is no such member. Fails as
 // disconnected if the member does not answer.
 func (x Control) Ping(ctx context.Context, member string) (found bool, id string, nanoseconds uint64, err error) {
 	c := ref.Begin(ctx, x.Ref, &control_ping, capnp.ObjectSize{PointerCount: 1}, len(member))
-	p := c.Params()
-	p.SetText(0, member)
+	c.Params().SetText(0, member)
 	r := c.Wait()
 	defer c.End()
 	found = r.Bool(0)
@@ -50,15 +48,13 @@ func (x Control) Tree(ctx context.Context) (json string, err error) {
 	c := ref.Begin(ctx, x.Ref, &control_tree, capnp.ObjectSize{}, 0)
 	r := c.Wait()
 	defer c.End()
-	json = r.Text(0)
-	return json, r.Err()
+	return r.Text(0), r.Err()
 }
 
 // Returns the directory of names of a member, or of this node if member is empty.
 func (x Control) Directory(ctx context.Context, member string) (directory directoryapi.Directory, wait func() (found bool, err error)) {
 	c := ref.Begin(ctx, x.Ref, &control_directory, capnp.ObjectSize{PointerCount: 1}, len(member))
-	p := c.Params()
-	p.SetText(0, member)
+	c.Params().SetText(0, member)
 	directory = directoryapi.Directory{Ref: c.Ref(0)}
 	var found bool
 	done := ref.Later(c, func(r ref.Reader) {
@@ -78,20 +74,16 @@ func (x Control) Host(ctx context.Context, name string, overwrite bool, role dir
 	p.SetText(0, name)
 	p.SetBool(0, overwrite)
 	p.SetUint16(2, uint16(role))
-	r := c.Wait()
-	defer c.End()
-	return r.Err()
+	return ref.Run(c)
 }
 
 // Withdraws a name that this node has published itself. Not found: nothing is published under the name.
 func (x Control) Withdraw(ctx context.Context, name string) (found bool, err error) {
 	c := ref.Begin(ctx, x.Ref, &control_withdraw, capnp.ObjectSize{PointerCount: 1}, len(name))
-	p := c.Params()
-	p.SetText(0, name)
+	c.Params().SetText(0, name)
 	r := c.Wait()
 	defer c.End()
-	found = r.Bool(0)
-	return found, r.Err()
+	return r.Bool(0), r.Err()
 }
 
 // Has all members end their sessions with a vat and refuse it from then on. The vat is a member name or a vat id. Not
@@ -103,46 +95,38 @@ func (x Control) Expel(ctx context.Context, vat string, reason string) (found bo
 	p.SetText(1, reason)
 	r := c.Wait()
 	defer c.End()
-	found = r.Bool(0)
-	return found, r.Err()
+	return r.Bool(0), r.Err()
 }
 
 // Undoes expel.
 func (x Control) Readmit(ctx context.Context, vat string) (found bool, err error) {
 	c := ref.Begin(ctx, x.Ref, &control_readmit, capnp.ObjectSize{PointerCount: 1}, len(vat))
-	p := c.Params()
-	p.SetText(0, vat)
+	c.Params().SetText(0, vat)
 	r := c.Wait()
 	defer c.End()
-	found = r.Bool(0)
-	return found, r.Err()
+	return r.Bool(0), r.Err()
 }
 
 // Reads the files of --gossip-key and --allow again.
 func (x Control) Reload(ctx context.Context) error {
 	c := ref.Begin(ctx, x.Ref, &control_reload, capnp.ObjectSize{}, 0)
-	r := c.Wait()
-	defer c.End()
-	return r.Err()
+	return ref.Run(c)
 }
 
 // Fails if the node is stopping, or if the object that is published under name does not answer. An empty name asks about
 // the node alone. Not found: nothing is published under the name.
 func (x Control) Health(ctx context.Context, name string) (found bool, err error) {
 	c := ref.Begin(ctx, x.Ref, &control_health, capnp.ObjectSize{PointerCount: 1}, len(name))
-	p := c.Params()
-	p.SetText(0, name)
+	c.Params().SetText(0, name)
 	r := c.Wait()
 	defer c.End()
-	found = r.Bool(0)
-	return found, r.Err()
+	return r.Bool(0), r.Err()
 }
 
 // Returns what the program of the node has given vatwork.Node.Expose under name. Null: nothing.
 func (x Control) Exposed(ctx context.Context, name string) (cap ref.Ref) {
 	c := ref.Begin(ctx, x.Ref, &control_exposed, capnp.ObjectSize{PointerCount: 1}, len(name))
-	p := c.Params()
-	p.SetText(0, name)
+	c.Params().SetText(0, name)
 	cap = c.Ref(0)
 	c.Send()
 	return cap
@@ -151,22 +135,17 @@ func (x Control) Exposed(ctx context.Context, name string) (cap ref.Ref) {
 // Returns the id of the vat that the node's calls on an object go to now.
 func (x Control) HostOf(ctx context.Context, object ref.Ref) (vat string, err error) {
 	c := ref.Begin(ctx, x.Ref, &control_hostOf, capnp.ObjectSize{PointerCount: 1}, 0)
-	p := c.Params()
-	p.SetRef(0, object)
+	c.Params().SetRef(0, object)
 	r := c.Wait()
 	defer c.End()
-	vat = r.Text(0)
-	return vat, r.Err()
+	return r.Text(0), r.Err()
 }
 
 // Gives metadata to all later calls on this connection: keys and values in turn.
 func (x Control) SetMetadata(ctx context.Context, pairs []string) error {
 	c := ref.Begin(ctx, x.Ref, &control_setMetadata, capnp.ObjectSize{PointerCount: 1}, 0)
-	p := c.Params()
-	p.SetTexts(0, pairs)
-	r := c.Wait()
-	defer c.End()
-	return r.Err()
+	c.Params().SetTexts(0, pairs)
+	return ref.Run(c)
 }
 
 // The names for which calls on live references of this node wait, at most 1,024.
@@ -174,8 +153,7 @@ func (x Control) Waiting(ctx context.Context) (names []Waiting, err error) {
 	c := ref.Begin(ctx, x.Ref, &control_waiting, capnp.ObjectSize{}, 0)
 	r := c.Wait()
 	defer c.End()
-	names = ref.Structs[Waiting](r, 0)
-	return names, r.Err()
+	return ref.Structs[Waiting](r, 0), r.Err()
 }
 
 // ControlServer has the methods of an object.
@@ -402,24 +380,6 @@ func ControlMethods(all []ref.Method, s ControlServer) []ref.Method {
 	)
 }
 
-var (
-	control_status      = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 0, InterfaceName: "control.capnp:Control", MethodName: "status"}
-	control_members     = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 1, InterfaceName: "control.capnp:Control", MethodName: "members"}
-	control_ping        = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 2, InterfaceName: "control.capnp:Control", MethodName: "ping"}
-	control_tree        = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 3, InterfaceName: "control.capnp:Control", MethodName: "tree"}
-	control_directory   = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 4, InterfaceName: "control.capnp:Control", MethodName: "directory"}
-	control_host        = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 5, InterfaceName: "control.capnp:Control", MethodName: "host"}
-	control_withdraw    = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 6, InterfaceName: "control.capnp:Control", MethodName: "withdraw"}
-	control_expel       = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 7, InterfaceName: "control.capnp:Control", MethodName: "expel"}
-	control_readmit     = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 8, InterfaceName: "control.capnp:Control", MethodName: "readmit"}
-	control_reload      = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 9, InterfaceName: "control.capnp:Control", MethodName: "reload"}
-	control_health      = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 10, InterfaceName: "control.capnp:Control", MethodName: "health"}
-	control_exposed     = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 11, InterfaceName: "control.capnp:Control", MethodName: "exposed"}
-	control_hostOf      = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 12, InterfaceName: "control.capnp:Control", MethodName: "hostOf"}
-	control_setMetadata = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 13, InterfaceName: "control.capnp:Control", MethodName: "setMetadata"}
-	control_waiting     = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 14, InterfaceName: "control.capnp:Control", MethodName: "waiting"}
-)
-
 type Waiting struct {
 	Name  string
 	Calls uint32
@@ -498,6 +458,24 @@ func (x *Member) WriteCapnp(w ref.Writer) {
 	w.SetTexts(3, x.Addresses)
 	w.SetBool(0, x.Self)
 }
+
+var (
+	control_status      = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 0, InterfaceName: "control.capnp:Control", MethodName: "status"}
+	control_members     = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 1, InterfaceName: "control.capnp:Control", MethodName: "members"}
+	control_ping        = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 2, InterfaceName: "control.capnp:Control", MethodName: "ping"}
+	control_tree        = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 3, InterfaceName: "control.capnp:Control", MethodName: "tree"}
+	control_directory   = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 4, InterfaceName: "control.capnp:Control", MethodName: "directory"}
+	control_host        = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 5, InterfaceName: "control.capnp:Control", MethodName: "host"}
+	control_withdraw    = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 6, InterfaceName: "control.capnp:Control", MethodName: "withdraw"}
+	control_expel       = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 7, InterfaceName: "control.capnp:Control", MethodName: "expel"}
+	control_readmit     = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 8, InterfaceName: "control.capnp:Control", MethodName: "readmit"}
+	control_reload      = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 9, InterfaceName: "control.capnp:Control", MethodName: "reload"}
+	control_health      = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 10, InterfaceName: "control.capnp:Control", MethodName: "health"}
+	control_exposed     = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 11, InterfaceName: "control.capnp:Control", MethodName: "exposed"}
+	control_hostOf      = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 12, InterfaceName: "control.capnp:Control", MethodName: "hostOf"}
+	control_setMetadata = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 13, InterfaceName: "control.capnp:Control", MethodName: "setMetadata"}
+	control_waiting     = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 14, InterfaceName: "control.capnp:Control", MethodName: "waiting"}
+)
 
 // RegisterSchema registers the schema. Pass it to vatwork.WithSchema.
 func RegisterSchema(to *schemas.Registry) {

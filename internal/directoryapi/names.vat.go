@@ -62,8 +62,7 @@ func (x Directory) Lookup(ctx context.Context, name string, live bool, turn uint
 // Returns the entry of a name. Its state is absent if there is no such name.
 func (x Directory) Describe(ctx context.Context, name string) (entry Entry, err error) {
 	c := ref.Begin(ctx, x.Ref, &directory_describe, capnp.ObjectSize{PointerCount: 1}, len(name))
-	p := c.Params()
-	p.SetText(0, name)
+	c.Params().SetText(0, name)
 	r := c.Wait()
 	defer c.End()
 	entry.ReadCapnp(r.Struct(0))
@@ -75,13 +74,10 @@ func (x Directory) Describe(ctx context.Context, name string) (entry Entry, err 
 // name, and all of them are in one answer. Names whose host is gone are listed for a while.
 func (x Directory) List(ctx context.Context, after string) (entries []Entry, more bool, err error) {
 	c := ref.Begin(ctx, x.Ref, &directory_list, capnp.ObjectSize{PointerCount: 1}, len(after))
-	p := c.Params()
-	p.SetText(0, after)
+	c.Params().SetText(0, after)
 	r := c.Wait()
 	defer c.End()
-	entries = ref.Structs[Entry](r, 0)
-	more = r.Bool(0)
-	return entries, more, r.Err()
+	return ref.Structs[Entry](r, 0), r.Bool(0), r.Err()
 }
 
 // Calls watcher with the entry of name, now and after each change. turn is as in lookup. Ends when the watch is released, or a call of the
@@ -102,20 +98,15 @@ func (x Directory) Identify(ctx context.Context) (id string, name string, err er
 	c := ref.Begin(ctx, x.Ref, &directory_identify, capnp.ObjectSize{}, 0)
 	r := c.Wait()
 	defer c.End()
-	id = r.Text(0)
-	name = r.Text(1)
-	return id, name, r.Err()
+	return r.Text(0), r.Text(1), r.Err()
 }
 
 // Ends what the publisher has published under name at this node. Succeeds if there is no such name. Fails if another vat
 // has published it, or another node holds it.
 func (x Directory) Withdraw(ctx context.Context, name string) error {
 	c := ref.Begin(ctx, x.Ref, &directory_withdraw, capnp.ObjectSize{PointerCount: 1}, len(name))
-	p := c.Params()
-	p.SetText(0, name)
-	r := c.Wait()
-	defer c.End()
-	return r.Err()
+	c.Params().SetText(0, name)
+	return ref.Run(c)
 }
 
 // DirectoryServer has the methods of an object.
@@ -264,35 +255,20 @@ func DirectoryMethods(all []ref.Method, s DirectoryServer) []ref.Method {
 	)
 }
 
-var (
-	directory_publish  = capnp.Method{InterfaceID: 0xa572b19b356fd44c, MethodID: 0, InterfaceName: "names.capnp:Directory", MethodName: "publish"}
-	directory_lookup   = capnp.Method{InterfaceID: 0xa572b19b356fd44c, MethodID: 1, InterfaceName: "names.capnp:Directory", MethodName: "lookup"}
-	directory_describe = capnp.Method{InterfaceID: 0xa572b19b356fd44c, MethodID: 2, InterfaceName: "names.capnp:Directory", MethodName: "describe"}
-	directory_list     = capnp.Method{InterfaceID: 0xa572b19b356fd44c, MethodID: 3, InterfaceName: "names.capnp:Directory", MethodName: "list"}
-	directory_watch    = capnp.Method{InterfaceID: 0xa572b19b356fd44c, MethodID: 4, InterfaceName: "names.capnp:Directory", MethodName: "watch"}
-	directory_identify = capnp.Method{InterfaceID: 0xa572b19b356fd44c, MethodID: 5, InterfaceName: "names.capnp:Directory", MethodName: "identify"}
-	directory_withdraw = capnp.Method{InterfaceID: 0xa572b19b356fd44c, MethodID: 6, InterfaceName: "names.capnp:Directory", MethodName: "withdraw"}
-)
-
 // The right to change a published name. Releasing it withdraws nothing.
 type Publication struct{ ref.Ref }
 
 // Publishes another capability under the name. Look-ups find the old or the new one at any moment.
 func (x Publication) Replace(ctx context.Context, cap ref.Ref) error {
 	c := ref.Begin(ctx, x.Ref, &publication_replace, capnp.ObjectSize{PointerCount: 1}, 0)
-	p := c.Params()
-	p.SetRef(0, cap)
-	r := c.Wait()
-	defer c.End()
-	return r.Err()
+	c.Params().SetRef(0, cap)
+	return ref.Run(c)
 }
 
 // Returns when all members that can be reached know that the name is withdrawn.
 func (x Publication) Withdraw(ctx context.Context) error {
 	c := ref.Begin(ctx, x.Ref, &publication_withdraw, capnp.ObjectSize{}, 0)
-	r := c.Wait()
-	defer c.End()
-	return r.Err()
+	return ref.Run(c)
 }
 
 // Returns when the publication has lost the name: it was withdrawn, its host was gone for too long, or a vat in the
@@ -301,8 +277,7 @@ func (x Publication) Ended(ctx context.Context) (why string, err error) {
 	c := ref.Begin(ctx, x.Ref, &publication_ended, capnp.ObjectSize{}, 0)
 	r := c.Wait()
 	defer c.End()
-	why = r.Text(0)
-	return why, r.Err()
+	return r.Text(0), r.Err()
 }
 
 // PublicationServer has the methods of an object.
@@ -347,21 +322,12 @@ func PublicationMethods(all []ref.Method, s PublicationServer) []ref.Method {
 	)
 }
 
-var (
-	publication_replace  = capnp.Method{InterfaceID: 0xe532230ecfa9c387, MethodID: 0, InterfaceName: "names.capnp:Publication", MethodName: "replace"}
-	publication_withdraw = capnp.Method{InterfaceID: 0xe532230ecfa9c387, MethodID: 1, InterfaceName: "names.capnp:Publication", MethodName: "withdraw"}
-	publication_ended    = capnp.Method{InterfaceID: 0xe532230ecfa9c387, MethodID: 2, InterfaceName: "names.capnp:Publication", MethodName: "ended"}
-)
-
 type Watcher struct{ ref.Ref }
 
 func (x Watcher) Changed(ctx context.Context, entry Entry) error {
 	c := ref.Begin(ctx, x.Ref, &watcher_changed, capnp.ObjectSize{PointerCount: 1}, 0)
-	p := c.Params()
-	p.SetNested(0, entry.CapnpSize(), entry.WriteCapnp)
-	r := c.Wait()
-	defer c.End()
-	return r.Err()
+	c.Params().SetNested(0, entry.CapnpSize(), entry.WriteCapnp)
+	return ref.Run(c)
 }
 
 // WatcherServer has the methods of an object.
@@ -399,10 +365,6 @@ func WatcherMethods(all []ref.Method, s WatcherServer) []ref.Method {
 		}),
 	)
 }
-
-var (
-	watcher_changed = capnp.Method{InterfaceID: 0xcdca0995e4d2518c, MethodID: 0, InterfaceName: "names.capnp:Watcher", MethodName: "changed"}
-)
 
 // Releasing it ends a watch.
 type Watch struct{ ref.Ref }
@@ -522,9 +484,7 @@ func (x Peer) Claim(ctx context.Context, name string, stamp uint64, shared bool)
 	p.SetBool(64, shared)
 	r := c.Wait()
 	defer c.End()
-	free = r.Bool(0)
-	reason = r.Text(0)
-	return free, reason, r.Err()
+	return r.Bool(0), r.Text(0), r.Err()
 }
 
 // Reports changes at the caller. If answer is set, returns all names that this node holds.
@@ -685,12 +645,6 @@ func PeerMethods(all []ref.Method, s PeerServer) []ref.Method {
 	)
 }
 
-var (
-	peer_claim = capnp.Method{InterfaceID: 0xe970051a69ffa037, MethodID: 0, InterfaceName: "names.capnp:Peer", MethodName: "claim"}
-	peer_tell  = capnp.Method{InterfaceID: 0xe970051a69ffa037, MethodID: 1, InterfaceName: "names.capnp:Peer", MethodName: "tell"}
-	peer_get   = capnp.Method{InterfaceID: 0xe970051a69ffa037, MethodID: 2, InterfaceName: "names.capnp:Peer", MethodName: "get"}
-)
-
 type News struct {
 	// grows with each start of the node. Names of earlier epochs are withdrawn
 	Epoch uint64
@@ -716,6 +670,23 @@ func (x *News) WriteCapnp(w ref.Writer) {
 	w.SetBool(128, x.Complete)
 	ref.SetStructs(w, 0, x.Entries)
 }
+
+var (
+	directory_publish    = capnp.Method{InterfaceID: 0xa572b19b356fd44c, MethodID: 0, InterfaceName: "names.capnp:Directory", MethodName: "publish"}
+	directory_lookup     = capnp.Method{InterfaceID: 0xa572b19b356fd44c, MethodID: 1, InterfaceName: "names.capnp:Directory", MethodName: "lookup"}
+	directory_describe   = capnp.Method{InterfaceID: 0xa572b19b356fd44c, MethodID: 2, InterfaceName: "names.capnp:Directory", MethodName: "describe"}
+	directory_list       = capnp.Method{InterfaceID: 0xa572b19b356fd44c, MethodID: 3, InterfaceName: "names.capnp:Directory", MethodName: "list"}
+	directory_watch      = capnp.Method{InterfaceID: 0xa572b19b356fd44c, MethodID: 4, InterfaceName: "names.capnp:Directory", MethodName: "watch"}
+	directory_identify   = capnp.Method{InterfaceID: 0xa572b19b356fd44c, MethodID: 5, InterfaceName: "names.capnp:Directory", MethodName: "identify"}
+	directory_withdraw   = capnp.Method{InterfaceID: 0xa572b19b356fd44c, MethodID: 6, InterfaceName: "names.capnp:Directory", MethodName: "withdraw"}
+	publication_replace  = capnp.Method{InterfaceID: 0xe532230ecfa9c387, MethodID: 0, InterfaceName: "names.capnp:Publication", MethodName: "replace"}
+	publication_withdraw = capnp.Method{InterfaceID: 0xe532230ecfa9c387, MethodID: 1, InterfaceName: "names.capnp:Publication", MethodName: "withdraw"}
+	publication_ended    = capnp.Method{InterfaceID: 0xe532230ecfa9c387, MethodID: 2, InterfaceName: "names.capnp:Publication", MethodName: "ended"}
+	watcher_changed      = capnp.Method{InterfaceID: 0xcdca0995e4d2518c, MethodID: 0, InterfaceName: "names.capnp:Watcher", MethodName: "changed"}
+	peer_claim           = capnp.Method{InterfaceID: 0xe970051a69ffa037, MethodID: 0, InterfaceName: "names.capnp:Peer", MethodName: "claim"}
+	peer_tell            = capnp.Method{InterfaceID: 0xe970051a69ffa037, MethodID: 1, InterfaceName: "names.capnp:Peer", MethodName: "tell"}
+	peer_get             = capnp.Method{InterfaceID: 0xe970051a69ffa037, MethodID: 2, InterfaceName: "names.capnp:Peer", MethodName: "get"}
+)
 
 // RegisterSchema registers the schema. Pass it to vatwork.WithSchema.
 func RegisterSchema(to *schemas.Registry) {

@@ -18,8 +18,7 @@ type Host struct{ ref.Ref }
 // a node takes slots. If seen is not 0, it waits for a greater version.
 func (x Host) Owners(ctx context.Context, seen uint64) (nodes []string, slots []uint16, version uint64, err error) {
 	c := ref.Begin(ctx, x.Ref, &host_owners, capnp.ObjectSize{DataSize: 8}, 0)
-	p := c.Params()
-	p.SetUint64(0, seen)
+	c.Params().SetUint64(0, seen)
 	r := c.Wait()
 	defer c.End()
 	nodes = r.Texts(0)
@@ -42,9 +41,7 @@ func (x Host) Enter(ctx context.Context, kind string, slot uint16) (slotResult S
 // Says that a slot has become free. The node then looks at once, and not only when it is time to.
 func (x Host) Changed(ctx context.Context) error {
 	c := ref.Begin(ctx, x.Ref, &host_changed, capnp.ObjectSize{}, 0)
-	r := c.Wait()
-	defer c.End()
-	return r.Err()
+	return ref.Run(c)
 }
 
 // Returns the next events of a kind in some of the given slots: those of one object, or of all if key is empty. If there are none, it waits up to
@@ -57,8 +54,7 @@ func (x Host) Events(ctx context.Context, kind string, key string, from []Positi
 	ref.SetStructs(p, 2, from)
 	r := c.Wait()
 	defer c.End()
-	parts = ref.Structs[Part](r, 0)
-	return parts, r.Err()
+	return ref.Structs[Part](r, 0), r.Err()
 }
 
 // HostServer has the methods of an object.
@@ -136,13 +132,6 @@ func HostMethods(all []ref.Method, s HostServer) []ref.Method {
 		}),
 	)
 }
-
-var (
-	host_owners  = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 0, InterfaceName: "keys.capnp:Host", MethodName: "owners"}
-	host_enter   = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 1, InterfaceName: "keys.capnp:Host", MethodName: "enter"}
-	host_changed = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 2, InterfaceName: "keys.capnp:Host", MethodName: "changed"}
-	host_events  = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 3, InterfaceName: "keys.capnp:Host", MethodName: "events"}
-)
 
 type Position struct {
 	Slot uint16
@@ -235,8 +224,7 @@ type Slot struct{ ref.Ref }
 
 func (x Slot) Open(ctx context.Context, key string) (object ref.Ref) {
 	c := ref.Begin(ctx, x.Ref, &slot_open, capnp.ObjectSize{PointerCount: 1}, len(key))
-	p := c.Params()
-	p.SetText(0, key)
+	c.Params().SetText(0, key)
 	object = c.Ref(0)
 	c.Send()
 	return object
@@ -245,29 +233,22 @@ func (x Slot) Open(ctx context.Context, key string) (object ref.Ref) {
 // Returns when the node is about to leave the slot to another one. The visitor then makes no new calls on the objects.
 func (x Slot) Leaving(ctx context.Context) error {
 	c := ref.Begin(ctx, x.Ref, &slot_leaving, capnp.ObjectSize{}, 0)
-	r := c.Wait()
-	defer c.End()
-	return r.Err()
+	return ref.Run(c)
 }
 
 // Says that all earlier calls of the visitor have arrived. The node waits for this, or until the visitor is lost. It does not wait for long, though.
 func (x Slot) Left(ctx context.Context) error {
 	c := ref.Begin(ctx, x.Ref, &slot_left, capnp.ObjectSize{}, 0)
-	r := c.Wait()
-	defer c.End()
-	return r.Err()
+	return ref.Run(c)
 }
 
 // Returns keys of objects that have something on disk, in an order of their own: those behind the given one, or the first ones.
 func (x Slot) Keys(ctx context.Context, after string) (keys []string, hasMore bool, err error) {
 	c := ref.Begin(ctx, x.Ref, &slot_keys, capnp.ObjectSize{PointerCount: 1}, len(after))
-	p := c.Params()
-	p.SetText(0, after)
+	c.Params().SetText(0, after)
 	r := c.Wait()
 	defer c.End()
-	keys = r.Texts(0)
-	hasMore = r.Bool(0)
-	return keys, hasMore, r.Err()
+	return r.Texts(0), r.Bool(0), r.Err()
 }
 
 // SlotServer has the methods of an object.
@@ -328,13 +309,6 @@ func SlotMethods(all []ref.Method, s SlotServer) []ref.Method {
 	)
 }
 
-var (
-	slot_open    = capnp.Method{InterfaceID: 0xf37f9ce9df456069, MethodID: 0, InterfaceName: "keys.capnp:Slot", MethodName: "open"}
-	slot_leaving = capnp.Method{InterfaceID: 0xf37f9ce9df456069, MethodID: 1, InterfaceName: "keys.capnp:Slot", MethodName: "leaving"}
-	slot_left    = capnp.Method{InterfaceID: 0xf37f9ce9df456069, MethodID: 2, InterfaceName: "keys.capnp:Slot", MethodName: "left"}
-	slot_keys    = capnp.Method{InterfaceID: 0xf37f9ce9df456069, MethodID: 3, InterfaceName: "keys.capnp:Slot", MethodName: "keys"}
-)
-
 // An entry on disk: the reminders of an object that have a name.
 type Reminders struct {
 	All []Reminder
@@ -367,6 +341,17 @@ func (x *Reminder) WriteCapnp(w ref.Writer) {
 	w.SetData(0, x.Key)
 	w.SetData(1, x.Value)
 }
+
+var (
+	host_owners  = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 0, InterfaceName: "keys.capnp:Host", MethodName: "owners"}
+	host_enter   = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 1, InterfaceName: "keys.capnp:Host", MethodName: "enter"}
+	host_changed = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 2, InterfaceName: "keys.capnp:Host", MethodName: "changed"}
+	host_events  = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 3, InterfaceName: "keys.capnp:Host", MethodName: "events"}
+	slot_open    = capnp.Method{InterfaceID: 0xf37f9ce9df456069, MethodID: 0, InterfaceName: "keys.capnp:Slot", MethodName: "open"}
+	slot_leaving = capnp.Method{InterfaceID: 0xf37f9ce9df456069, MethodID: 1, InterfaceName: "keys.capnp:Slot", MethodName: "leaving"}
+	slot_left    = capnp.Method{InterfaceID: 0xf37f9ce9df456069, MethodID: 2, InterfaceName: "keys.capnp:Slot", MethodName: "left"}
+	slot_keys    = capnp.Method{InterfaceID: 0xf37f9ce9df456069, MethodID: 3, InterfaceName: "keys.capnp:Slot", MethodName: "keys"}
+)
 
 // RegisterSchema registers the schema. Pass it to vatwork.WithSchema.
 func RegisterSchema(to *schemas.Registry) {

@@ -16,11 +16,8 @@ type Origin struct{ ref.Ref }
 // such reference.
 func (x Origin) Revoke(ctx context.Context, digest []byte) error {
 	c := ref.Begin(ctx, x.Ref, &origin_revoke, capnp.ObjectSize{PointerCount: 1}, len(digest))
-	p := c.Params()
-	p.SetData(0, digest)
-	r := c.Wait()
-	defer c.End()
-	return r.Err()
+	c.Params().SetData(0, digest)
+	return ref.Run(c)
 }
 
 // OriginServer has the methods of an object. It must not keep the data that it gets, as with io.Writer.

@@ -18,8 +18,7 @@ func (x Store) Prove(ctx context.Context) (signature []byte, err error) {
 	c := ref.Begin(ctx, x.Ref, &store_prove, capnp.ObjectSize{}, 0)
 	r := c.Wait()
 	defer c.End()
-	signature = r.Data(0)
-	return signature, r.Err()
+	return r.Data(0), r.Err()
 }
 
 // ProveInPlace is Prove without a copy of the data, which is there until use returns.
@@ -41,8 +40,7 @@ func (x Store) ProveInPlace(ctx context.Context, use func(signature []byte) erro
 // a URI, a Text, as sturdyRef. It also has the interface Origin of origin.capnp.
 func (x Store) Restore(ctx context.Context, secret []byte) (object ref.Ref) {
 	c := ref.Begin(ctx, x.Ref, &store_restore, capnp.ObjectSize{PointerCount: 1}, len(secret))
-	p := c.Params()
-	p.SetData(0, secret)
+	c.Params().SetData(0, secret)
 	object = c.Ref(0)
 	c.Send()
 	return object
@@ -95,11 +93,6 @@ func StoreMethods(all []ref.Method, s StoreServer) []ref.Method {
 		}),
 	)
 }
-
-var (
-	store_prove   = capnp.Method{InterfaceID: 0xb2693f841c998ce7, MethodID: 0, InterfaceName: "saved.capnp:Store", MethodName: "prove"}
-	store_restore = capnp.Method{InterfaceID: 0xb2693f841c998ce7, MethodID: 1, InterfaceName: "saved.capnp:Store", MethodName: "restore"}
-)
 
 // What a saved reference is bound to.
 type Terms struct {
@@ -215,24 +208,19 @@ type Admin struct{ ref.Ref }
 // Returns the references whose digests are greater than after, in their order.
 func (x Admin) List(ctx context.Context, after []byte) (references []Listed, hasMore bool, err error) {
 	c := ref.Begin(ctx, x.Ref, &admin_list, capnp.ObjectSize{PointerCount: 1}, len(after))
-	p := c.Params()
-	p.SetData(0, after)
+	c.Params().SetData(0, after)
 	r := c.Wait()
 	defer c.End()
-	references = ref.Structs[Listed](r, 0)
-	hasMore = r.Bool(0)
-	return references, hasMore, r.Err()
+	return ref.Structs[Listed](r, 0), r.Bool(0), r.Err()
 }
 
 // Revokes a reference. id is its URI, or at least the first 8 hexadecimal digits of its digest. Fails if that fits several.
 func (x Admin) Revoke(ctx context.Context, id string) (found bool, err error) {
 	c := ref.Begin(ctx, x.Ref, &admin_revoke, capnp.ObjectSize{PointerCount: 1}, len(id))
-	p := c.Params()
-	p.SetText(0, id)
+	c.Params().SetText(0, id)
 	r := c.Wait()
 	defer c.End()
-	found = r.Bool(0)
-	return found, r.Err()
+	return r.Bool(0), r.Err()
 }
 
 // AdminServer has the methods of an object. It must not keep the data that it gets, as with io.Writer.
@@ -283,11 +271,6 @@ func AdminMethods(all []ref.Method, s AdminServer) []ref.Method {
 	)
 }
 
-var (
-	admin_list   = capnp.Method{InterfaceID: 0xe1c153e0d687e747, MethodID: 0, InterfaceName: "saved.capnp:Admin", MethodName: "list"}
-	admin_revoke = capnp.Method{InterfaceID: 0xe1c153e0d687e747, MethodID: 1, InterfaceName: "saved.capnp:Admin", MethodName: "revoke"}
-)
-
 type Listed struct {
 	Digest    []byte
 	Reference Reference
@@ -311,3 +294,10 @@ func (x *Listed) WriteCapnp(w ref.Writer) {
 	w.SetText(2, x.Kind)
 	w.SetTexts(3, x.Holders)
 }
+
+var (
+	store_prove   = capnp.Method{InterfaceID: 0xb2693f841c998ce7, MethodID: 0, InterfaceName: "saved.capnp:Store", MethodName: "prove"}
+	store_restore = capnp.Method{InterfaceID: 0xb2693f841c998ce7, MethodID: 1, InterfaceName: "saved.capnp:Store", MethodName: "restore"}
+	admin_list    = capnp.Method{InterfaceID: 0xe1c153e0d687e747, MethodID: 0, InterfaceName: "saved.capnp:Admin", MethodName: "list"}
+	admin_revoke  = capnp.Method{InterfaceID: 0xe1c153e0d687e747, MethodID: 1, InterfaceName: "saved.capnp:Admin", MethodName: "revoke"}
+)

@@ -42,8 +42,7 @@ type Worker struct{ ref.Ref }
 // Done at once.
 func (x Worker) Work(ctx context.Context, token uint64) (receipt Receipt, err error) {
 	c := ref.Begin(ctx, x.Ref, &worker_work, capnp.ObjectSize{DataSize: 8}, 0)
-	p := c.Params()
-	p.SetUint64(0, token)
+	c.Params().SetUint64(0, token)
 	r := c.Wait()
 	defer c.End()
 	receipt.ReadCapnp(r.Struct(0))
@@ -53,8 +52,7 @@ func (x Worker) Work(ctx context.Context, token uint64) (receipt Receipt, err er
 // Done when the test lets it.
 func (x Worker) Hold(ctx context.Context, token uint64) (receipt Receipt, err error) {
 	c := ref.Begin(ctx, x.Ref, &worker_hold, capnp.ObjectSize{DataSize: 8}, 0)
-	p := c.Params()
-	p.SetUint64(0, token)
+	c.Params().SetUint64(0, token)
 	r := c.Wait()
 	defer c.End()
 	receipt.ReadCapnp(r.Struct(0))
@@ -66,9 +64,7 @@ func (x Worker) Tally(ctx context.Context) (run uint64, done uint64, err error) 
 	c := ref.Begin(ctx, x.Ref, &worker_tally, capnp.ObjectSize{}, 0)
 	r := c.Wait()
 	defer c.End()
-	run = r.Uint64(0)
-	done = r.Uint64(8)
-	return run, done, r.Err()
+	return r.Uint64(0), r.Uint64(8), r.Err()
 }
 
 // WorkerServer has the methods of an object.
@@ -129,12 +125,6 @@ func WorkerMethods(all []ref.Method, s WorkerServer) []ref.Method {
 		}),
 	)
 }
-
-var (
-	worker_work  = capnp.Method{InterfaceID: 0xe7e94c22f4e9f758, MethodID: 0, InterfaceName: "town.capnp:Worker", MethodName: "work"}
-	worker_hold  = capnp.Method{InterfaceID: 0xe7e94c22f4e9f758, MethodID: 1, InterfaceName: "town.capnp:Worker", MethodName: "hold"}
-	worker_tally = capnp.Method{InterfaceID: 0xe7e94c22f4e9f758, MethodID: 2, InterfaceName: "town.capnp:Worker", MethodName: "tally"}
-)
 
 // Has the node make calls of its own.
 type Desk struct{ ref.Ref }
@@ -217,8 +207,11 @@ func DeskMethods(all []ref.Method, s DeskServer) []ref.Method {
 }
 
 var (
-	desk_errand = capnp.Method{InterfaceID: 0x98b8a17d179d3477, MethodID: 0, InterfaceName: "town.capnp:Desk", MethodName: "errand"}
-	desk_pass   = capnp.Method{InterfaceID: 0x98b8a17d179d3477, MethodID: 1, InterfaceName: "town.capnp:Desk", MethodName: "pass"}
+	worker_work  = capnp.Method{InterfaceID: 0xe7e94c22f4e9f758, MethodID: 0, InterfaceName: "town.capnp:Worker", MethodName: "work"}
+	worker_hold  = capnp.Method{InterfaceID: 0xe7e94c22f4e9f758, MethodID: 1, InterfaceName: "town.capnp:Worker", MethodName: "hold"}
+	worker_tally = capnp.Method{InterfaceID: 0xe7e94c22f4e9f758, MethodID: 2, InterfaceName: "town.capnp:Worker", MethodName: "tally"}
+	desk_errand  = capnp.Method{InterfaceID: 0x98b8a17d179d3477, MethodID: 0, InterfaceName: "town.capnp:Desk", MethodName: "errand"}
+	desk_pass    = capnp.Method{InterfaceID: 0x98b8a17d179d3477, MethodID: 1, InterfaceName: "town.capnp:Desk", MethodName: "pass"}
 )
 
 // RegisterSchema registers the schema. Pass it to vatwork.WithSchema.

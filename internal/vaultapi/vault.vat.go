@@ -15,12 +15,10 @@ type Window struct{ ref.Ref }
 // Records number, and returns how many numbers there are.
 func (x Window) Look(ctx context.Context, number uint32) (count uint32, err error) {
 	c := ref.Begin(ctx, x.Ref, &window_look, capnp.ObjectSize{DataSize: 8}, 0)
-	p := c.Params()
-	p.SetUint32(0, number)
+	c.Params().SetUint32(0, number)
 	r := c.Wait()
 	defer c.End()
-	count = r.Uint32(0)
-	return count, r.Err()
+	return r.Uint32(0), r.Err()
 }
 
 func (x Window) Itself(ctx context.Context) (vault Window) {
@@ -35,8 +33,7 @@ func (x Window) Hidden(ctx context.Context) (anything ref.Any, err error) {
 	c := ref.Begin(ctx, x.Ref, &window_hidden, capnp.ObjectSize{}, 0)
 	r := c.Wait()
 	defer c.End()
-	anything = r.Any(0)
-	return anything, r.Err()
+	return r.Any(0), r.Err()
 }
 
 // Returns a promise for the vault.
@@ -66,17 +63,13 @@ func (x Window) Next(ctx context.Context) (vault Window) {
 // Passes the vault to visitor, and keeps visitor.
 func (x Window) Visit(ctx context.Context, visitor Visitor) error {
 	c := ref.Begin(ctx, x.Ref, &window_visit, capnp.ObjectSize{PointerCount: 1}, 0)
-	p := c.Params()
-	p.SetRef(0, visitor.Ref)
-	r := c.Wait()
-	defer c.End()
-	return r.Err()
+	c.Params().SetRef(0, visitor.Ref)
+	return ref.Run(c)
 }
 
 func (x Window) Echo(ctx context.Context, window Window) (windowResult Window) {
 	c := ref.Begin(ctx, x.Ref, &window_echo, capnp.ObjectSize{PointerCount: 1}, 0)
-	p := c.Params()
-	p.SetRef(0, window.Ref)
+	c.Params().SetRef(0, window.Ref)
 	windowResult = Window{Ref: c.Ref(0)}
 	c.Send()
 	return windowResult
@@ -85,31 +78,22 @@ func (x Window) Echo(ctx context.Context, window Window) (windowResult Window) {
 // Calls open on other.
 func (x Window) OpenOther(ctx context.Context, other Window) error {
 	c := ref.Begin(ctx, x.Ref, &window_openOther, capnp.ObjectSize{PointerCount: 1}, 0)
-	p := c.Params()
-	p.SetRef(0, other.Ref)
-	r := c.Wait()
-	defer c.End()
-	return r.Err()
+	c.Params().SetRef(0, other.Ref)
+	return ref.Run(c)
 }
 
 // Waits for the end of its context, or else for the test.
 func (x Window) Wait(ctx context.Context, isDeaf bool) error {
 	c := ref.Begin(ctx, x.Ref, &window_wait, capnp.ObjectSize{DataSize: 8}, 0)
-	p := c.Params()
-	p.SetBool(0, isDeaf)
-	r := c.Wait()
-	defer c.End()
-	return r.Err()
+	c.Params().SetBool(0, isDeaf)
+	return ref.Run(c)
 }
 
 // Ends in a tail call of wait on the next vault.
 func (x Window) WaitNext(ctx context.Context, isDeaf bool) error {
 	c := ref.Begin(ctx, x.Ref, &window_waitNext, capnp.ObjectSize{DataSize: 8}, 0)
-	p := c.Params()
-	p.SetBool(0, isDeaf)
-	r := c.Wait()
-	defer c.End()
-	return r.Err()
+	c.Params().SetBool(0, isDeaf)
+	return ref.Run(c)
 }
 
 // WindowServer has the methods of an object.
@@ -257,27 +241,11 @@ func WindowMethods(all []ref.Method, s WindowServer) []ref.Method {
 	)
 }
 
-var (
-	window_look      = capnp.Method{InterfaceID: 0xe997a98f6e744c61, MethodID: 0, InterfaceName: "vault.capnp:Window", MethodName: "look"}
-	window_itself    = capnp.Method{InterfaceID: 0xe997a98f6e744c61, MethodID: 1, InterfaceName: "vault.capnp:Window", MethodName: "itself"}
-	window_hidden    = capnp.Method{InterfaceID: 0xe997a98f6e744c61, MethodID: 2, InterfaceName: "vault.capnp:Window", MethodName: "hidden"}
-	window_later     = capnp.Method{InterfaceID: 0xe997a98f6e744c61, MethodID: 3, InterfaceName: "vault.capnp:Window", MethodName: "later"}
-	window_early     = capnp.Method{InterfaceID: 0xe997a98f6e744c61, MethodID: 4, InterfaceName: "vault.capnp:Window", MethodName: "early"}
-	window_next      = capnp.Method{InterfaceID: 0xe997a98f6e744c61, MethodID: 5, InterfaceName: "vault.capnp:Window", MethodName: "next"}
-	window_visit     = capnp.Method{InterfaceID: 0xe997a98f6e744c61, MethodID: 6, InterfaceName: "vault.capnp:Window", MethodName: "visit"}
-	window_echo      = capnp.Method{InterfaceID: 0xe997a98f6e744c61, MethodID: 7, InterfaceName: "vault.capnp:Window", MethodName: "echo"}
-	window_openOther = capnp.Method{InterfaceID: 0xe997a98f6e744c61, MethodID: 8, InterfaceName: "vault.capnp:Window", MethodName: "openOther"}
-	window_wait      = capnp.Method{InterfaceID: 0xe997a98f6e744c61, MethodID: 9, InterfaceName: "vault.capnp:Window", MethodName: "wait"}
-	window_waitNext  = capnp.Method{InterfaceID: 0xe997a98f6e744c61, MethodID: 10, InterfaceName: "vault.capnp:Window", MethodName: "waitNext"}
-)
-
 type Vault struct{ ref.Ref }
 
 func (x Vault) Open(ctx context.Context) error {
 	c := ref.Begin(ctx, x.Ref, &vault_open, capnp.ObjectSize{}, 0)
-	r := c.Wait()
-	defer c.End()
-	return r.Err()
+	return ref.Run(c)
 }
 
 // Records number, and returns how many numbers there are.
@@ -354,19 +322,12 @@ func VaultMethods(all []ref.Method, s VaultServer) []ref.Method {
 	)
 }
 
-var (
-	vault_open = capnp.Method{InterfaceID: 0x993708ba56e2b0e3, MethodID: 0, InterfaceName: "vault.capnp:Vault", MethodName: "open"}
-)
-
 type Visitor struct{ ref.Ref }
 
 func (x Visitor) Meet(ctx context.Context, vault Window) error {
 	c := ref.Begin(ctx, x.Ref, &visitor_meet, capnp.ObjectSize{PointerCount: 1}, 0)
-	p := c.Params()
-	p.SetRef(0, vault.Ref)
-	r := c.Wait()
-	defer c.End()
-	return r.Err()
+	c.Params().SetRef(0, vault.Ref)
+	return ref.Run(c)
 }
 
 // VisitorServer has the methods of an object.
@@ -405,7 +366,19 @@ func VisitorMethods(all []ref.Method, s VisitorServer) []ref.Method {
 }
 
 var (
-	visitor_meet = capnp.Method{InterfaceID: 0xba511f68f51c426f, MethodID: 0, InterfaceName: "vault.capnp:Visitor", MethodName: "meet"}
+	window_look      = capnp.Method{InterfaceID: 0xe997a98f6e744c61, MethodID: 0, InterfaceName: "vault.capnp:Window", MethodName: "look"}
+	window_itself    = capnp.Method{InterfaceID: 0xe997a98f6e744c61, MethodID: 1, InterfaceName: "vault.capnp:Window", MethodName: "itself"}
+	window_hidden    = capnp.Method{InterfaceID: 0xe997a98f6e744c61, MethodID: 2, InterfaceName: "vault.capnp:Window", MethodName: "hidden"}
+	window_later     = capnp.Method{InterfaceID: 0xe997a98f6e744c61, MethodID: 3, InterfaceName: "vault.capnp:Window", MethodName: "later"}
+	window_early     = capnp.Method{InterfaceID: 0xe997a98f6e744c61, MethodID: 4, InterfaceName: "vault.capnp:Window", MethodName: "early"}
+	window_next      = capnp.Method{InterfaceID: 0xe997a98f6e744c61, MethodID: 5, InterfaceName: "vault.capnp:Window", MethodName: "next"}
+	window_visit     = capnp.Method{InterfaceID: 0xe997a98f6e744c61, MethodID: 6, InterfaceName: "vault.capnp:Window", MethodName: "visit"}
+	window_echo      = capnp.Method{InterfaceID: 0xe997a98f6e744c61, MethodID: 7, InterfaceName: "vault.capnp:Window", MethodName: "echo"}
+	window_openOther = capnp.Method{InterfaceID: 0xe997a98f6e744c61, MethodID: 8, InterfaceName: "vault.capnp:Window", MethodName: "openOther"}
+	window_wait      = capnp.Method{InterfaceID: 0xe997a98f6e744c61, MethodID: 9, InterfaceName: "vault.capnp:Window", MethodName: "wait"}
+	window_waitNext  = capnp.Method{InterfaceID: 0xe997a98f6e744c61, MethodID: 10, InterfaceName: "vault.capnp:Window", MethodName: "waitNext"}
+	vault_open       = capnp.Method{InterfaceID: 0x993708ba56e2b0e3, MethodID: 0, InterfaceName: "vault.capnp:Vault", MethodName: "open"}
+	visitor_meet     = capnp.Method{InterfaceID: 0xba511f68f51c426f, MethodID: 0, InterfaceName: "vault.capnp:Visitor", MethodName: "meet"}
 )
 
 // RegisterSchema registers the schema. Pass it to vatwork.WithSchema.

@@ -15,11 +15,8 @@ type File struct{ ref.Ref }
 // Writes the file to a sink, and returns when the sink has all of it.
 func (x File) Read(ctx context.Context, to Sink) error {
 	c := ref.Begin(ctx, x.Ref, &file_read, capnp.ObjectSize{PointerCount: 1}, 0)
-	p := c.Params()
-	p.SetRef(0, to.Ref)
-	r := c.Wait()
-	defer c.End()
-	return r.Err()
+	c.Params().SetRef(0, to.Ref)
+	return ref.Run(c)
 }
 
 // Replaces the file by what is written to the upload. Returns when that is complete, so write to it before.
@@ -67,17 +64,11 @@ func FileMethods(all []ref.Method, s FileServer) []ref.Method {
 	)
 }
 
-var (
-	file_read    = capnp.Method{InterfaceID: 0x99d082730a4966a6, MethodID: 0, InterfaceName: "files.capnp:File", MethodName: "read"}
-	file_replace = capnp.Method{InterfaceID: 0x99d082730a4966a6, MethodID: 1, InterfaceName: "files.capnp:File", MethodName: "replace"}
-)
-
 type Sink struct{ ref.Ref }
 
 func (x Sink) Write(ctx context.Context, data []byte) error {
 	c := ref.Begin(ctx, x.Ref, &sink_write, capnp.ObjectSize{PointerCount: 1}, len(data))
-	p := c.Params()
-	p.SetData(0, data)
+	c.Params().SetData(0, data)
 	return c.Stream()
 }
 
@@ -114,17 +105,11 @@ func SinkMethods(all []ref.Method, s SinkServer) []ref.Method {
 	)
 }
 
-var (
-	sink_write = capnp.Method{InterfaceID: 0xcd1586e0dcf6f1fb, MethodID: 0, InterfaceName: "files.capnp:Sink", MethodName: "write"}
-)
-
 type Upload struct{ ref.Ref }
 
 func (x Upload) Complete(ctx context.Context) error {
 	c := ref.Begin(ctx, x.Ref, &upload_complete, capnp.ObjectSize{}, 0)
-	r := c.Wait()
-	defer c.End()
-	return r.Err()
+	return ref.Run(c)
 }
 
 func (x Upload) Write(ctx context.Context, data []byte) error {
@@ -153,6 +138,9 @@ func UploadMethods(all []ref.Method, s UploadServer) []ref.Method {
 }
 
 var (
+	file_read       = capnp.Method{InterfaceID: 0x99d082730a4966a6, MethodID: 0, InterfaceName: "files.capnp:File", MethodName: "read"}
+	file_replace    = capnp.Method{InterfaceID: 0x99d082730a4966a6, MethodID: 1, InterfaceName: "files.capnp:File", MethodName: "replace"}
+	sink_write      = capnp.Method{InterfaceID: 0xcd1586e0dcf6f1fb, MethodID: 0, InterfaceName: "files.capnp:Sink", MethodName: "write"}
 	upload_complete = capnp.Method{InterfaceID: 0xf5fa5e63d75b3a5c, MethodID: 0, InterfaceName: "files.capnp:Upload", MethodName: "complete"}
 )
 

@@ -59,10 +59,6 @@ func CarolAPIMethods(all []ref.Method, s CarolAPIServer) []ref.Method {
 	)
 }
 
-var (
-	carolAPI_capBla = capnp.Method{InterfaceID: 0x8ca216476604d309, MethodID: 0, InterfaceName: "threeparty.capnp:CarolAPI", MethodName: "capBla"}
-)
-
 // Bob's bootstrap.
 type BobAPI struct{ ref.Ref }
 
@@ -112,18 +108,13 @@ func BobAPIMethods(all []ref.Method, s BobAPIServer) []ref.Method {
 	)
 }
 
-var (
-	bobAPI_foo = capnp.Method{InterfaceID: 0x84edfc9fc1eb33cc, MethodID: 0, InterfaceName: "threeparty.capnp:BobAPI", MethodName: "foo"}
-)
-
 type CapBla struct{ ref.Ref }
 
 // Returns a CapBar that remembers barArg. The only result is a capability, so a vat may
 // answer with a promise before the call has reached its object: see threeparty.EarlyReturns.
 func (x CapBla) Bar(ctx context.Context, barArg string) (capBar CapBar) {
 	c := ref.Begin(ctx, x.Ref, &capBla_bar, capnp.ObjectSize{PointerCount: 1}, len(barArg))
-	p := c.Params()
-	p.SetText(0, barArg)
+	c.Params().SetText(0, barArg)
 	capBar = CapBar{Ref: c.Ref(0)}
 	c.Send()
 	return capBar
@@ -173,21 +164,15 @@ func CapBlaMethods(all []ref.Method, s CapBlaServer) []ref.Method {
 	)
 }
 
-var (
-	capBla_bar = capnp.Method{InterfaceID: 0x9d50afaa86e5ada7, MethodID: 0, InterfaceName: "threeparty.capnp:CapBla", MethodName: "bar"}
-)
-
 type CapBar struct{ ref.Ref }
 
 // Names creekArg and the barArg of this CapBar.
 func (x CapBar) Creek(ctx context.Context, creekArg string) (creekResult string, err error) {
 	c := ref.Begin(ctx, x.Ref, &capBar_creek, capnp.ObjectSize{PointerCount: 1}, len(creekArg))
-	p := c.Params()
-	p.SetText(0, creekArg)
+	c.Params().SetText(0, creekArg)
 	r := c.Wait()
 	defer c.End()
-	creekResult = r.Text(0)
-	return creekResult, r.Err()
+	return r.Text(0), r.Err()
 }
 
 // CapBarServer has the methods of an object.
@@ -233,7 +218,10 @@ func CapBarMethods(all []ref.Method, s CapBarServer) []ref.Method {
 }
 
 var (
-	capBar_creek = capnp.Method{InterfaceID: 0xc9d6d067a0e050a7, MethodID: 0, InterfaceName: "threeparty.capnp:CapBar", MethodName: "creek"}
+	carolAPI_capBla = capnp.Method{InterfaceID: 0x8ca216476604d309, MethodID: 0, InterfaceName: "threeparty.capnp:CarolAPI", MethodName: "capBla"}
+	bobAPI_foo      = capnp.Method{InterfaceID: 0x84edfc9fc1eb33cc, MethodID: 0, InterfaceName: "threeparty.capnp:BobAPI", MethodName: "foo"}
+	capBla_bar      = capnp.Method{InterfaceID: 0x9d50afaa86e5ada7, MethodID: 0, InterfaceName: "threeparty.capnp:CapBla", MethodName: "bar"}
+	capBar_creek    = capnp.Method{InterfaceID: 0xc9d6d067a0e050a7, MethodID: 0, InterfaceName: "threeparty.capnp:CapBar", MethodName: "creek"}
 )
 
 // RegisterSchema registers the schema. Pass it to vatwork.WithSchema.

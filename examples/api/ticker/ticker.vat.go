@@ -16,11 +16,8 @@ type Ticker struct{ ref.Ref }
 // to end that. A slow subscriber misses some prices, but never the last one.
 func (x Ticker) Subscribe(ctx context.Context, subscriber Subscriber) error {
 	c := ref.Begin(ctx, x.Ref, &ticker_subscribe, capnp.ObjectSize{PointerCount: 1}, 0)
-	p := c.Params()
-	p.SetRef(0, subscriber.Ref)
-	r := c.Wait()
-	defer c.End()
-	return r.Err()
+	c.Params().SetRef(0, subscriber.Ref)
+	return ref.Run(c)
 }
 
 // TickerServer has the methods of an object.
@@ -60,19 +57,12 @@ func TickerMethods(all []ref.Method, s TickerServer) []ref.Method {
 	)
 }
 
-var (
-	ticker_subscribe = capnp.Method{InterfaceID: 0x9faebd1a800f44c9, MethodID: 0, InterfaceName: "ticker.capnp:Ticker", MethodName: "subscribe"}
-)
-
 type Subscriber struct{ ref.Ref }
 
 func (x Subscriber) Update(ctx context.Context, price uint32) error {
 	c := ref.Begin(ctx, x.Ref, &subscriber_update, capnp.ObjectSize{DataSize: 8}, 0)
-	p := c.Params()
-	p.SetUint32(0, price)
-	r := c.Wait()
-	defer c.End()
-	return r.Err()
+	c.Params().SetUint32(0, price)
+	return ref.Run(c)
 }
 
 // SubscriberServer has the methods of an object.
@@ -111,6 +101,7 @@ func SubscriberMethods(all []ref.Method, s SubscriberServer) []ref.Method {
 }
 
 var (
+	ticker_subscribe  = capnp.Method{InterfaceID: 0x9faebd1a800f44c9, MethodID: 0, InterfaceName: "ticker.capnp:Ticker", MethodName: "subscribe"}
 	subscriber_update = capnp.Method{InterfaceID: 0xd305f2807103238c, MethodID: 0, InterfaceName: "ticker.capnp:Subscriber", MethodName: "update"}
 )
 

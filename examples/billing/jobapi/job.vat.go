@@ -18,9 +18,7 @@ func (x Job) Start(ctx context.Context, cents uint64, seconds float64) error {
 	p := c.Params()
 	p.SetUint64(0, cents)
 	p.SetFloat64(8, seconds)
-	r := c.Wait()
-	defer c.End()
-	return r.Err()
+	return ref.Run(c)
 }
 
 func (x Job) Read(ctx context.Context) (status Status, err error) {
@@ -67,11 +65,6 @@ func JobMethods(all []ref.Method, s JobServer) []ref.Method {
 	)
 }
 
-var (
-	job_start = capnp.Method{InterfaceID: 0xb67b9c461955913e, MethodID: 0, InterfaceName: "job.capnp:Job", MethodName: "start"}
-	job_read  = capnp.Method{InterfaceID: 0xb67b9c461955913e, MethodID: 1, InterfaceName: "job.capnp:Job", MethodName: "read"}
-)
-
 // The recipe of a job, and the event for each change.
 type Status struct {
 	State State
@@ -112,11 +105,8 @@ type Office struct{ ref.Ref }
 // Shows all jobs, and then each one that has changed, until the caller gives up.
 func (x Office) Watch(ctx context.Context, viewer Viewer) error {
 	c := ref.Begin(ctx, x.Ref, &office_watch, capnp.ObjectSize{PointerCount: 1}, 0)
-	p := c.Params()
-	p.SetRef(0, viewer.Ref)
-	r := c.Wait()
-	defer c.End()
-	return r.Err()
+	c.Params().SetRef(0, viewer.Ref)
+	return ref.Run(c)
 }
 
 // OfficeServer has the methods of an object.
@@ -155,10 +145,6 @@ func OfficeMethods(all []ref.Method, s OfficeServer) []ref.Method {
 	)
 }
 
-var (
-	office_watch = capnp.Method{InterfaceID: 0xae1954145769df76, MethodID: 0, InterfaceName: "job.capnp:Office", MethodName: "watch"}
-)
-
 type Viewer struct{ ref.Ref }
 
 func (x Viewer) Show(ctx context.Context, key string, status Status) error {
@@ -166,9 +152,7 @@ func (x Viewer) Show(ctx context.Context, key string, status Status) error {
 	p := c.Params()
 	p.SetText(0, key)
 	p.SetNested(1, status.CapnpSize(), status.WriteCapnp)
-	r := c.Wait()
-	defer c.End()
-	return r.Err()
+	return ref.Run(c)
 }
 
 // ViewerServer has the methods of an object.
@@ -208,10 +192,6 @@ func ViewerMethods(all []ref.Method, s ViewerServer) []ref.Method {
 	)
 }
 
-var (
-	viewer_show = capnp.Method{InterfaceID: 0xea05dcceffd02ea9, MethodID: 0, InterfaceName: "job.capnp:Viewer", MethodName: "show"}
-)
-
 type Books struct{ ref.Ref }
 
 func (x Books) Read(ctx context.Context) (balance Balance, err error) {
@@ -229,9 +209,7 @@ func (x Books) Add(ctx context.Context, event Status, before string, after strin
 	p.SetNested(0, event.CapnpSize(), event.WriteCapnp)
 	p.SetText(1, before)
 	p.SetText(2, after)
-	r := c.Wait()
-	defer c.End()
-	return r.Err()
+	return ref.Run(c)
 }
 
 // BooksServer has the methods of an object.
@@ -272,11 +250,6 @@ func BooksMethods(all []ref.Method, s BooksServer) []ref.Method {
 	)
 }
 
-var (
-	books_read = capnp.Method{InterfaceID: 0xa12c6c50c3b62cef, MethodID: 0, InterfaceName: "job.capnp:Books", MethodName: "read"}
-	books_add  = capnp.Method{InterfaceID: 0xa12c6c50c3b62cef, MethodID: 1, InterfaceName: "job.capnp:Books", MethodName: "add"}
-)
-
 type Balance struct {
 	Jobs  uint64
 	Cents uint64
@@ -297,6 +270,15 @@ func (x *Balance) WriteCapnp(w ref.Writer) {
 	w.SetUint64(8, x.Cents)
 	w.SetText(0, x.Cursor)
 }
+
+var (
+	job_start    = capnp.Method{InterfaceID: 0xb67b9c461955913e, MethodID: 0, InterfaceName: "job.capnp:Job", MethodName: "start"}
+	job_read     = capnp.Method{InterfaceID: 0xb67b9c461955913e, MethodID: 1, InterfaceName: "job.capnp:Job", MethodName: "read"}
+	office_watch = capnp.Method{InterfaceID: 0xae1954145769df76, MethodID: 0, InterfaceName: "job.capnp:Office", MethodName: "watch"}
+	viewer_show  = capnp.Method{InterfaceID: 0xea05dcceffd02ea9, MethodID: 0, InterfaceName: "job.capnp:Viewer", MethodName: "show"}
+	books_read   = capnp.Method{InterfaceID: 0xa12c6c50c3b62cef, MethodID: 0, InterfaceName: "job.capnp:Books", MethodName: "read"}
+	books_add    = capnp.Method{InterfaceID: 0xa12c6c50c3b62cef, MethodID: 1, InterfaceName: "job.capnp:Books", MethodName: "add"}
+)
 
 // RegisterSchema registers the schema. Pass it to vatwork.WithSchema.
 func RegisterSchema(to *schemas.Registry) {

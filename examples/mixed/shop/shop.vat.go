@@ -14,12 +14,10 @@ type Shop struct{ ref.Ref }
 
 func (x Shop) Buy(ctx context.Context, order Order) (total uint32, err error) {
 	c := ref.Begin(ctx, x.Ref, &shop_buy, capnp.ObjectSize{PointerCount: 1}, 0)
-	p := c.Params()
-	p.SetNested(0, order.CapnpSize(), order.WriteCapnp)
+	c.Params().SetNested(0, order.CapnpSize(), order.WriteCapnp)
 	r := c.Wait()
 	defer c.End()
-	total = r.Uint32(0)
-	return total, r.Err()
+	return r.Uint32(0), r.Err()
 }
 
 // ShopServer has the methods of an object.
@@ -64,10 +62,6 @@ func ShopMethods(all []ref.Method, s ShopServer) []ref.Method {
 	)
 }
 
-var (
-	shop_buy = capnp.Method{InterfaceID: 0xd17390a793f20f45, MethodID: 0, InterfaceName: "shop.capnp:Shop", MethodName: "buy"}
-)
-
 type Order struct {
 	Item  string
 	Count uint32
@@ -84,6 +78,10 @@ func (x *Order) WriteCapnp(w ref.Writer) {
 	w.SetText(0, x.Item)
 	w.SetUint32(0, x.Count)
 }
+
+var (
+	shop_buy = capnp.Method{InterfaceID: 0xd17390a793f20f45, MethodID: 0, InterfaceName: "shop.capnp:Shop", MethodName: "buy"}
+)
 
 // RegisterSchema registers the schema. Pass it to vatwork.WithSchema.
 func RegisterSchema(to *schemas.Registry) {

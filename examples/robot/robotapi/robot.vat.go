@@ -16,16 +16,13 @@ func (x View) Position(ctx context.Context) (meters int32, err error) {
 	c := ref.Begin(ctx, x.Ref, &view_position, capnp.ObjectSize{}, 0)
 	r := c.Wait()
 	defer c.End()
-	meters = r.Int32(0)
-	return meters, r.Err()
+	return r.Int32(0), r.Err()
 }
 
 // Returns when the robot has moved.
 func (x View) AwaitMove(ctx context.Context) error {
 	c := ref.Begin(ctx, x.Ref, &view_awaitMove, capnp.ObjectSize{}, 0)
-	r := c.Wait()
-	defer c.End()
-	return r.Err()
+	return ref.Run(c)
 }
 
 // ViewServer has the methods of an object.
@@ -58,20 +55,12 @@ func ViewMethods(all []ref.Method, s ViewServer) []ref.Method {
 	)
 }
 
-var (
-	view_position  = capnp.Method{InterfaceID: 0xe5b8108c4cbe7fd0, MethodID: 0, InterfaceName: "robot.capnp:View", MethodName: "position"}
-	view_awaitMove = capnp.Method{InterfaceID: 0xe5b8108c4cbe7fd0, MethodID: 1, InterfaceName: "robot.capnp:View", MethodName: "awaitMove"}
-)
-
 type Robot struct{ ref.Ref }
 
 func (x Robot) Move(ctx context.Context, meters int32) error {
 	c := ref.Begin(ctx, x.Ref, &robot_move, capnp.ObjectSize{DataSize: 8}, 0)
-	p := c.Params()
-	p.SetInt32(0, meters)
-	r := c.Wait()
-	defer c.End()
-	return r.Err()
+	c.Params().SetInt32(0, meters)
+	return ref.Run(c)
 }
 
 func (x Robot) Position(ctx context.Context) (meters int32, err error) {
@@ -109,20 +98,13 @@ func RobotMethods(all []ref.Method, s RobotServer) []ref.Method {
 	)
 }
 
-var (
-	robot_move = capnp.Method{InterfaceID: 0xc532df12b77dde68, MethodID: 0, InterfaceName: "robot.capnp:Robot", MethodName: "move"}
-)
-
 // What a company offers to the others.
 type Company struct{ ref.Ref }
 
 func (x Company) Lend(ctx context.Context, robot View) error {
 	c := ref.Begin(ctx, x.Ref, &company_lend, capnp.ObjectSize{PointerCount: 1}, 0)
-	p := c.Params()
-	p.SetRef(0, robot.Ref)
-	r := c.Wait()
-	defer c.End()
-	return r.Err()
+	c.Params().SetRef(0, robot.Ref)
+	return ref.Run(c)
 }
 
 // CompanyServer has the methods of an object.
@@ -160,10 +142,6 @@ func CompanyMethods(all []ref.Method, s CompanyServer) []ref.Method {
 	)
 }
 
-var (
-	company_lend = capnp.Method{InterfaceID: 0xd2add0d11bd469d2, MethodID: 0, InterfaceName: "robot.capnp:Company", MethodName: "lend"}
-)
-
 type Recipe struct {
 	Meters int32
 }
@@ -177,6 +155,13 @@ func (x *Recipe) ReadCapnp(r ref.Reader) {
 func (x *Recipe) WriteCapnp(w ref.Writer) {
 	w.SetInt32(0, x.Meters)
 }
+
+var (
+	view_position  = capnp.Method{InterfaceID: 0xe5b8108c4cbe7fd0, MethodID: 0, InterfaceName: "robot.capnp:View", MethodName: "position"}
+	view_awaitMove = capnp.Method{InterfaceID: 0xe5b8108c4cbe7fd0, MethodID: 1, InterfaceName: "robot.capnp:View", MethodName: "awaitMove"}
+	robot_move     = capnp.Method{InterfaceID: 0xc532df12b77dde68, MethodID: 0, InterfaceName: "robot.capnp:Robot", MethodName: "move"}
+	company_lend   = capnp.Method{InterfaceID: 0xd2add0d11bd469d2, MethodID: 0, InterfaceName: "robot.capnp:Company", MethodName: "lend"}
+)
 
 // RegisterSchema registers the schema. Pass it to vatwork.WithSchema.
 func RegisterSchema(to *schemas.Registry) {

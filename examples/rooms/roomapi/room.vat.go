@@ -15,24 +15,19 @@ type Room struct{ ref.Ref }
 // Adds a line, and returns how many there are and which node has the room.
 func (x Room) Say(ctx context.Context, text string) (number uint32, node string, err error) {
 	c := ref.Begin(ctx, x.Ref, &room_say, capnp.ObjectSize{PointerCount: 1}, len(text))
-	p := c.Params()
-	p.SetText(0, text)
+	c.Params().SetText(0, text)
 	r := c.Wait()
 	defer c.End()
-	number = r.Uint32(0)
-	node = r.Text(0)
-	return number, node, r.Err()
+	return r.Uint32(0), r.Text(0), r.Err()
 }
 
 // Returns the lines behind the given number, at most 100.
 func (x Room) Read(ctx context.Context, after uint32) (lines []string, err error) {
 	c := ref.Begin(ctx, x.Ref, &room_read, capnp.ObjectSize{DataSize: 8}, 0)
-	p := c.Params()
-	p.SetUint32(0, after)
+	c.Params().SetUint32(0, after)
 	r := c.Wait()
 	defer c.End()
-	lines = r.Texts(0)
-	return lines, r.Err()
+	return r.Texts(0), r.Err()
 }
 
 // Adds a line after some time.
@@ -41,9 +36,7 @@ func (x Room) Remind(ctx context.Context, text string, seconds float64) error {
 	p := c.Params()
 	p.SetText(0, text)
 	p.SetFloat64(0, seconds)
-	r := c.Wait()
-	defer c.End()
-	return r.Err()
+	return ref.Run(c)
 }
 
 // RoomServer has the methods of an object.
@@ -105,12 +98,6 @@ func RoomMethods(all []ref.Method, s RoomServer) []ref.Method {
 	)
 }
 
-var (
-	room_say    = capnp.Method{InterfaceID: 0xd1b2b10e23fbb3a1, MethodID: 0, InterfaceName: "room.capnp:Room", MethodName: "say"}
-	room_read   = capnp.Method{InterfaceID: 0xd1b2b10e23fbb3a1, MethodID: 1, InterfaceName: "room.capnp:Room", MethodName: "read"}
-	room_remind = capnp.Method{InterfaceID: 0xd1b2b10e23fbb3a1, MethodID: 2, InterfaceName: "room.capnp:Room", MethodName: "remind"}
-)
-
 type Recipe struct {
 	Said uint32
 	// The earliest one comes first.
@@ -146,6 +133,12 @@ func (x *Reminder) WriteCapnp(w ref.Writer) {
 	w.SetInt64(0, x.At)
 	w.SetText(0, x.Text)
 }
+
+var (
+	room_say    = capnp.Method{InterfaceID: 0xd1b2b10e23fbb3a1, MethodID: 0, InterfaceName: "room.capnp:Room", MethodName: "say"}
+	room_read   = capnp.Method{InterfaceID: 0xd1b2b10e23fbb3a1, MethodID: 1, InterfaceName: "room.capnp:Room", MethodName: "read"}
+	room_remind = capnp.Method{InterfaceID: 0xd1b2b10e23fbb3a1, MethodID: 2, InterfaceName: "room.capnp:Room", MethodName: "remind"}
+)
 
 // RegisterSchema registers the schema. Pass it to vatwork.WithSchema.
 func RegisterSchema(to *schemas.Registry) {

@@ -17,27 +17,19 @@ func (x Show) Reserve(ctx context.Context, order string, seat uint32) error {
 	p := c.Params()
 	p.SetText(0, order)
 	p.SetUint32(0, seat)
-	r := c.Wait()
-	defer c.End()
-	return r.Err()
+	return ref.Run(c)
 }
 
 func (x Show) Sell(ctx context.Context, order string) error {
 	c := ref.Begin(ctx, x.Ref, &show_sell, capnp.ObjectSize{PointerCount: 1}, len(order))
-	p := c.Params()
-	p.SetText(0, order)
-	r := c.Wait()
-	defer c.End()
-	return r.Err()
+	c.Params().SetText(0, order)
+	return ref.Run(c)
 }
 
 func (x Show) Release(ctx context.Context, order string) error {
 	c := ref.Begin(ctx, x.Ref, &show_release, capnp.ObjectSize{PointerCount: 1}, len(order))
-	p := c.Params()
-	p.SetText(0, order)
-	r := c.Wait()
-	defer c.End()
-	return r.Err()
+	c.Params().SetText(0, order)
+	return ref.Run(c)
 }
 
 // ShowServer has the methods of an object.
@@ -83,12 +75,6 @@ func ShowMethods(all []ref.Method, s ShowServer) []ref.Method {
 	)
 }
 
-var (
-	show_reserve = capnp.Method{InterfaceID: 0xa3230486d288418c, MethodID: 0, InterfaceName: "ticket.capnp:Show", MethodName: "reserve"}
-	show_sell    = capnp.Method{InterfaceID: 0xa3230486d288418c, MethodID: 1, InterfaceName: "ticket.capnp:Show", MethodName: "sell"}
-	show_release = capnp.Method{InterfaceID: 0xa3230486d288418c, MethodID: 2, InterfaceName: "ticket.capnp:Show", MethodName: "release"}
-)
-
 type Order struct{ ref.Ref }
 
 // Returns when the seat is sold or refused. It can be called again.
@@ -99,8 +85,7 @@ func (x Order) Buy(ctx context.Context, show string, seat uint32) (step Step, er
 	p.SetUint32(0, seat)
 	r := c.Wait()
 	defer c.End()
-	step = Step(r.Uint16(0))
-	return step, r.Err()
+	return Step(r.Uint16(0)), r.Err()
 }
 
 // OrderServer has the methods of an object.
@@ -145,10 +130,6 @@ func OrderMethods(all []ref.Method, s OrderServer) []ref.Method {
 		}),
 	)
 }
-
-var (
-	order_buy = capnp.Method{InterfaceID: 0xbf570ab8bc24c5a0, MethodID: 0, InterfaceName: "ticket.capnp:Order", MethodName: "buy"}
-)
 
 type Step uint16
 
@@ -227,6 +208,13 @@ func (x *OrderRecipe) WriteCapnp(w ref.Writer) {
 	w.SetText(0, x.Show)
 	w.SetUint32(4, x.Seat)
 }
+
+var (
+	show_reserve = capnp.Method{InterfaceID: 0xa3230486d288418c, MethodID: 0, InterfaceName: "ticket.capnp:Show", MethodName: "reserve"}
+	show_sell    = capnp.Method{InterfaceID: 0xa3230486d288418c, MethodID: 1, InterfaceName: "ticket.capnp:Show", MethodName: "sell"}
+	show_release = capnp.Method{InterfaceID: 0xa3230486d288418c, MethodID: 2, InterfaceName: "ticket.capnp:Show", MethodName: "release"}
+	order_buy    = capnp.Method{InterfaceID: 0xbf570ab8bc24c5a0, MethodID: 0, InterfaceName: "ticket.capnp:Order", MethodName: "buy"}
+)
 
 // RegisterSchema registers the schema. Pass it to vatwork.WithSchema.
 func RegisterSchema(to *schemas.Registry) {

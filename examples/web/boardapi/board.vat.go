@@ -69,28 +69,19 @@ func BoardMethods(all []ref.Method, s BoardServer) []ref.Method {
 	)
 }
 
-var (
-	board_join = capnp.Method{InterfaceID: 0xc0c7673e7fb810b4, MethodID: 0, InterfaceName: "board.capnp:Board", MethodName: "join"}
-)
-
 type Pen struct{ ref.Ref }
 
 // Draws a line through points, which are x and y in turns. The board is 4000 wide and high.
 func (x Pen) Draw(ctx context.Context, points []uint16) error {
 	c := ref.Begin(ctx, x.Ref, &pen_draw, capnp.ObjectSize{PointerCount: 1}, 0)
-	p := c.Params()
-	ref.SetNumbers(p, 0, points)
-	r := c.Wait()
-	defer c.End()
-	return r.Err()
+	ref.SetNumbers(c.Params(), 0, points)
+	return ref.Run(c)
 }
 
 // Erases the whole board.
 func (x Pen) Erase(ctx context.Context) error {
 	c := ref.Begin(ctx, x.Ref, &pen_erase, capnp.ObjectSize{}, 0)
-	r := c.Wait()
-	defer c.End()
-	return r.Err()
+	return ref.Run(c)
 }
 
 // PenServer has the methods of an object.
@@ -123,20 +114,12 @@ func PenMethods(all []ref.Method, s PenServer) []ref.Method {
 	)
 }
 
-var (
-	pen_draw  = capnp.Method{InterfaceID: 0xebade58e311e2873, MethodID: 0, InterfaceName: "board.capnp:Pen", MethodName: "draw"}
-	pen_erase = capnp.Method{InterfaceID: 0xebade58e311e2873, MethodID: 1, InterfaceName: "board.capnp:Pen", MethodName: "erase"}
-)
-
 type Viewer struct{ ref.Ref }
 
 func (x Viewer) Show(ctx context.Context, news News) error {
 	c := ref.Begin(ctx, x.Ref, &viewer_show, capnp.ObjectSize{PointerCount: 1}, 0)
-	p := c.Params()
-	p.SetNested(0, news.CapnpSize(), news.WriteCapnp)
-	r := c.Wait()
-	defer c.End()
-	return r.Err()
+	c.Params().SetNested(0, news.CapnpSize(), news.WriteCapnp)
+	return ref.Run(c)
 }
 
 // ViewerServer has the methods of an object.
@@ -174,10 +157,6 @@ func ViewerMethods(all []ref.Method, s ViewerServer) []ref.Method {
 		}),
 	)
 }
-
-var (
-	viewer_show = capnp.Method{InterfaceID: 0xb2d573c9ef77872c, MethodID: 0, InterfaceName: "board.capnp:Viewer", MethodName: "show"}
-)
 
 type News struct {
 	// The lines before these are gone.
@@ -235,6 +214,13 @@ func (x *Person) WriteCapnp(w ref.Writer) {
 	w.SetText(0, x.Name)
 	w.SetUint16(0, x.Hue)
 }
+
+var (
+	board_join  = capnp.Method{InterfaceID: 0xc0c7673e7fb810b4, MethodID: 0, InterfaceName: "board.capnp:Board", MethodName: "join"}
+	pen_draw    = capnp.Method{InterfaceID: 0xebade58e311e2873, MethodID: 0, InterfaceName: "board.capnp:Pen", MethodName: "draw"}
+	pen_erase   = capnp.Method{InterfaceID: 0xebade58e311e2873, MethodID: 1, InterfaceName: "board.capnp:Pen", MethodName: "erase"}
+	viewer_show = capnp.Method{InterfaceID: 0xb2d573c9ef77872c, MethodID: 0, InterfaceName: "board.capnp:Viewer", MethodName: "show"}
+)
 
 // RegisterSchema registers the schema. Pass it to vatwork.WithSchema.
 func RegisterSchema(to *schemas.Registry) {

@@ -57,12 +57,10 @@ type Lamp struct{ ref.Ref }
 
 func (x Lamp) Switch(ctx context.Context, on bool) (wasOn bool, err error) {
 	c := ref.Begin(ctx, x.Ref, &lamp_switch, capnp.ObjectSize{DataSize: 8}, 0)
-	p := c.Params()
-	p.SetBool(0, on)
+	c.Params().SetBool(0, on)
 	r := c.Wait()
 	defer c.End()
-	wasOn = r.Bool(0)
-	return wasOn, r.Err()
+	return r.Bool(0), r.Err()
 }
 
 // LampServer has the methods of an object.
@@ -106,11 +104,11 @@ func LampMethods(all []ref.Method, s LampServer) []ref.Method {
 	)
 }
 
+var White = Color{Red: 255, Green: 255, Blue: 255, Alpha: new(float32(1))}
+
 var (
 	lamp_switch = capnp.Method{InterfaceID: 0xa8d316d1ee377c25, MethodID: 0, InterfaceName: "parts.capnp:Lamp", MethodName: "switch"}
 )
-
-var White = Color{Red: 255, Green: 255, Blue: 255, Alpha: new(float32(1))}
 
 // RegisterSchema registers the schema. Pass it to vatwork.WithSchema.
 func RegisterSchema(to *schemas.Registry) {

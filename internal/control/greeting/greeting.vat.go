@@ -16,12 +16,10 @@ type Greeter struct{ ref.Ref }
 // Greets name, and says which node answers.
 func (x Greeter) Greet(ctx context.Context, name string) (greeting string, err error) {
 	c := ref.Begin(ctx, x.Ref, &greeter_greet, capnp.ObjectSize{PointerCount: 1}, len(name))
-	p := c.Params()
-	p.SetText(0, name)
+	c.Params().SetText(0, name)
 	r := c.Wait()
 	defer c.End()
-	greeting = r.Text(0)
-	return greeting, r.Err()
+	return r.Text(0), r.Err()
 }
 
 // GreeterServer has the methods of an object.

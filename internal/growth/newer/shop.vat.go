@@ -17,8 +17,7 @@ func (x Named) Name(ctx context.Context) (name string, err error) {
 	c := ref.Begin(ctx, x.Ref, &named_name, capnp.ObjectSize{}, 0)
 	r := c.Wait()
 	defer c.End()
-	name = r.Text(0)
-	return name, r.Err()
+	return r.Text(0), r.Err()
 }
 
 // NamedServer has the methods of an object.
@@ -57,10 +56,6 @@ func NamedMethods(all []ref.Method, s NamedServer) []ref.Method {
 	)
 }
 
-var (
-	named_name = capnp.Method{InterfaceID: 0xe5c0f7a1b3946d28, MethodID: 0, InterfaceName: "shop.capnp:Named", MethodName: "name"}
-)
-
 type Shop struct{ ref.Ref }
 
 func (x Shop) Buy(ctx context.Context, item string, count uint32) (price uint32, currency string, err error) {
@@ -70,15 +65,12 @@ func (x Shop) Buy(ctx context.Context, item string, count uint32) (price uint32,
 	p.SetUint32(0, count^1)
 	r := c.Wait()
 	defer c.End()
-	price = r.Uint32(0)
-	currency = r.TextOr(0, "EUR")
-	return price, currency, r.Err()
+	return r.Uint32(0), r.TextOr(0, "EUR"), r.Err()
 }
 
 func (x Shop) Order(ctx context.Context, order Order) (receipt Receipt, err error) {
 	c := ref.Begin(ctx, x.Ref, &shop_order, order.CapnpSize(), 0)
-	p := c.Params()
-	order.WriteCapnp(p)
+	order.WriteCapnp(c.Params())
 	r := c.Wait()
 	defer c.End()
 	receipt.ReadCapnp(r)
@@ -87,8 +79,7 @@ func (x Shop) Order(ctx context.Context, order Order) (receipt Receipt, err erro
 
 func (x Shop) Reserve(ctx context.Context, reservation Reservation) (reserved Reserved, err error) {
 	c := ref.Begin(ctx, x.Ref, &shop_reserve, reservation.CapnpSize(), 0)
-	p := c.Params()
-	reservation.WriteCapnp(p)
+	reservation.WriteCapnp(c.Params())
 	r := c.Wait()
 	defer c.End()
 	reserved.ReadCapnp(r)
@@ -97,18 +88,15 @@ func (x Shop) Reserve(ctx context.Context, reservation Reservation) (reserved Re
 
 func (x Shop) Visit(ctx context.Context, guest Visitor) (greeting string, err error) {
 	c := ref.Begin(ctx, x.Ref, &shop_visit, capnp.ObjectSize{PointerCount: 1}, 0)
-	p := c.Params()
-	p.SetRef(0, guest.Ref)
+	c.Params().SetRef(0, guest.Ref)
 	r := c.Wait()
 	defer c.End()
-	greeting = r.Text(0)
-	return greeting, r.Err()
+	return r.Text(0), r.Err()
 }
 
 func (x Shop) Find(ctx context.Context, name string) (lamp Lamp, wait func() (shelf uint32, err error)) {
 	c := ref.Begin(ctx, x.Ref, &shop_find, capnp.ObjectSize{PointerCount: 1}, len(name))
-	p := c.Params()
-	p.SetText(0, name)
+	c.Params().SetText(0, name)
 	lamp = Lamp{Ref: c.Ref(0)}
 	var shelf uint32
 	done := ref.Later(c, func(r ref.Reader) {
@@ -122,8 +110,7 @@ func (x Shop) Find(ctx context.Context, name string) (lamp Lamp, wait func() (sh
 
 func (x Shop) Tell(ctx context.Context, text string) error {
 	c := ref.Begin(ctx, x.Ref, &shop_tell, capnp.ObjectSize{PointerCount: 1}, len(text))
-	p := c.Params()
-	p.SetText(0, text)
+	c.Params().SetText(0, text)
 	return c.Stream()
 }
 
@@ -134,9 +121,7 @@ func (x Shop) TellAll(ctx context.Context, values iter.Seq[string]) error {
 
 func (x Shop) Close(ctx context.Context) error {
 	c := ref.Begin(ctx, x.Ref, &shop_close, capnp.ObjectSize{}, 0)
-	r := c.Wait()
-	defer c.End()
-	return r.Err()
+	return ref.Run(c)
 }
 
 func (x Shop) Name(ctx context.Context) (name string, err error) {
@@ -254,16 +239,6 @@ func ShopMethods(all []ref.Method, s ShopServer) []ref.Method {
 	)
 }
 
-var (
-	shop_buy     = capnp.Method{InterfaceID: 0xd2b54a3d7bd1f6a5, MethodID: 0, InterfaceName: "shop.capnp:Shop", MethodName: "buy"}
-	shop_order   = capnp.Method{InterfaceID: 0xd2b54a3d7bd1f6a5, MethodID: 1, InterfaceName: "shop.capnp:Shop", MethodName: "order"}
-	shop_reserve = capnp.Method{InterfaceID: 0xd2b54a3d7bd1f6a5, MethodID: 2, InterfaceName: "shop.capnp:Shop", MethodName: "reserve"}
-	shop_visit   = capnp.Method{InterfaceID: 0xd2b54a3d7bd1f6a5, MethodID: 3, InterfaceName: "shop.capnp:Shop", MethodName: "visit"}
-	shop_find    = capnp.Method{InterfaceID: 0xd2b54a3d7bd1f6a5, MethodID: 4, InterfaceName: "shop.capnp:Shop", MethodName: "find"}
-	shop_tell    = capnp.Method{InterfaceID: 0xd2b54a3d7bd1f6a5, MethodID: 5, InterfaceName: "shop.capnp:Shop", MethodName: "tell"}
-	shop_close   = capnp.Method{InterfaceID: 0xd2b54a3d7bd1f6a5, MethodID: 6, InterfaceName: "shop.capnp:Shop", MethodName: "close"}
-)
-
 type Reservation struct {
 	Item string
 	Days uint32
@@ -308,19 +283,15 @@ type Visitor struct{ ref.Ref }
 
 func (x Visitor) Hello(ctx context.Context, name string) (answer string, err error) {
 	c := ref.Begin(ctx, x.Ref, &visitor_hello, capnp.ObjectSize{PointerCount: 1}, len(name))
-	p := c.Params()
-	p.SetText(0, name)
+	c.Params().SetText(0, name)
 	r := c.Wait()
 	defer c.End()
-	answer = r.Text(0)
-	return answer, r.Err()
+	return r.Text(0), r.Err()
 }
 
 func (x Visitor) Bye(ctx context.Context) error {
 	c := ref.Begin(ctx, x.Ref, &visitor_bye, capnp.ObjectSize{}, 0)
-	r := c.Wait()
-	defer c.End()
-	return r.Err()
+	return ref.Run(c)
 }
 
 // VisitorServer has the methods of an object.
@@ -357,21 +328,14 @@ func VisitorMethods(all []ref.Method, s VisitorServer) []ref.Method {
 	)
 }
 
-var (
-	visitor_hello = capnp.Method{InterfaceID: 0xf46d8b26da5ac45b, MethodID: 0, InterfaceName: "shop.capnp:Visitor", MethodName: "hello"}
-	visitor_bye   = capnp.Method{InterfaceID: 0xf46d8b26da5ac45b, MethodID: 1, InterfaceName: "shop.capnp:Visitor", MethodName: "bye"}
-)
-
 type Lamp struct{ ref.Ref }
 
 func (x Lamp) Switch(ctx context.Context, on bool) (wasOn bool, err error) {
 	c := ref.Begin(ctx, x.Ref, &lamp_switch, capnp.ObjectSize{DataSize: 8}, 0)
-	p := c.Params()
-	p.SetBool(0, on)
+	c.Params().SetBool(0, on)
 	r := c.Wait()
 	defer c.End()
-	wasOn = r.Bool(0)
-	return wasOn, r.Err()
+	return r.Bool(0), r.Err()
 }
 
 // LampServer has the methods of an object.
@@ -414,10 +378,6 @@ func LampMethods(all []ref.Method, s LampServer) []ref.Method {
 		}),
 	)
 }
-
-var (
-	lamp_switch = capnp.Method{InterfaceID: 0x9bd05a0dd0e2c0b1, MethodID: 0, InterfaceName: "shop.capnp:Lamp", MethodName: "switch"}
-)
 
 type Order struct {
 	Item     string
@@ -572,6 +532,20 @@ func (x *Receipt) WriteCapnp(w ref.Writer) {
 	w.SetNested(0, x.Order.CapnpSize(), x.Order.WriteCapnp)
 	w.SetUint32(8, x.Total)
 }
+
+var (
+	named_name    = capnp.Method{InterfaceID: 0xe5c0f7a1b3946d28, MethodID: 0, InterfaceName: "shop.capnp:Named", MethodName: "name"}
+	shop_buy      = capnp.Method{InterfaceID: 0xd2b54a3d7bd1f6a5, MethodID: 0, InterfaceName: "shop.capnp:Shop", MethodName: "buy"}
+	shop_order    = capnp.Method{InterfaceID: 0xd2b54a3d7bd1f6a5, MethodID: 1, InterfaceName: "shop.capnp:Shop", MethodName: "order"}
+	shop_reserve  = capnp.Method{InterfaceID: 0xd2b54a3d7bd1f6a5, MethodID: 2, InterfaceName: "shop.capnp:Shop", MethodName: "reserve"}
+	shop_visit    = capnp.Method{InterfaceID: 0xd2b54a3d7bd1f6a5, MethodID: 3, InterfaceName: "shop.capnp:Shop", MethodName: "visit"}
+	shop_find     = capnp.Method{InterfaceID: 0xd2b54a3d7bd1f6a5, MethodID: 4, InterfaceName: "shop.capnp:Shop", MethodName: "find"}
+	shop_tell     = capnp.Method{InterfaceID: 0xd2b54a3d7bd1f6a5, MethodID: 5, InterfaceName: "shop.capnp:Shop", MethodName: "tell"}
+	shop_close    = capnp.Method{InterfaceID: 0xd2b54a3d7bd1f6a5, MethodID: 6, InterfaceName: "shop.capnp:Shop", MethodName: "close"}
+	visitor_hello = capnp.Method{InterfaceID: 0xf46d8b26da5ac45b, MethodID: 0, InterfaceName: "shop.capnp:Visitor", MethodName: "hello"}
+	visitor_bye   = capnp.Method{InterfaceID: 0xf46d8b26da5ac45b, MethodID: 1, InterfaceName: "shop.capnp:Visitor", MethodName: "bye"}
+	lamp_switch   = capnp.Method{InterfaceID: 0x9bd05a0dd0e2c0b1, MethodID: 0, InterfaceName: "shop.capnp:Lamp", MethodName: "switch"}
+)
 
 // RegisterSchema registers the schema. Pass it to vatwork.WithSchema.
 func RegisterSchema(to *schemas.Registry) {

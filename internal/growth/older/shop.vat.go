@@ -14,18 +14,15 @@ type Shop struct{ ref.Ref }
 
 func (x Shop) Buy(ctx context.Context, item string) (price uint32, err error) {
 	c := ref.Begin(ctx, x.Ref, &shop_buy, capnp.ObjectSize{PointerCount: 1}, len(item))
-	p := c.Params()
-	p.SetText(0, item)
+	c.Params().SetText(0, item)
 	r := c.Wait()
 	defer c.End()
-	price = r.Uint32(0)
-	return price, r.Err()
+	return r.Uint32(0), r.Err()
 }
 
 func (x Shop) Order(ctx context.Context, order Order) (receipt Receipt, err error) {
 	c := ref.Begin(ctx, x.Ref, &shop_order, order.CapnpSize(), 0)
-	p := c.Params()
-	order.WriteCapnp(p)
+	order.WriteCapnp(c.Params())
 	r := c.Wait()
 	defer c.End()
 	receipt.ReadCapnp(r)
@@ -40,24 +37,20 @@ func (x Shop) Reserve(ctx context.Context, item string, days uint32) (number uin
 	p.SetUint32(0, days)
 	r := c.Wait()
 	defer c.End()
-	number = r.Uint64(0)
-	return number, r.Err()
+	return r.Uint64(0), r.Err()
 }
 
 func (x Shop) Visit(ctx context.Context, guest Guest) (greeting string, err error) {
 	c := ref.Begin(ctx, x.Ref, &shop_visit, capnp.ObjectSize{PointerCount: 1}, 0)
-	p := c.Params()
-	p.SetRef(0, guest.Ref)
+	c.Params().SetRef(0, guest.Ref)
 	r := c.Wait()
 	defer c.End()
-	greeting = r.Text(0)
-	return greeting, r.Err()
+	return r.Text(0), r.Err()
 }
 
 func (x Shop) Find(ctx context.Context, name string) (lamp Lamp) {
 	c := ref.Begin(ctx, x.Ref, &shop_find, capnp.ObjectSize{PointerCount: 1}, len(name))
-	p := c.Params()
-	p.SetText(0, name)
+	c.Params().SetText(0, name)
 	lamp = Lamp{Ref: c.Ref(0)}
 	c.Send()
 	return lamp
@@ -66,11 +59,8 @@ func (x Shop) Find(ctx context.Context, name string) (lamp Lamp) {
 // Is a stream in the next version.
 func (x Shop) Tell(ctx context.Context, text string) error {
 	c := ref.Begin(ctx, x.Ref, &shop_tell, capnp.ObjectSize{PointerCount: 1}, len(text))
-	p := c.Params()
-	p.SetText(0, text)
-	r := c.Wait()
-	defer c.End()
-	return r.Err()
+	c.Params().SetText(0, text)
+	return ref.Run(c)
 }
 
 // ShopServer has the methods of an object.
@@ -177,25 +167,14 @@ func ShopMethods(all []ref.Method, s ShopServer) []ref.Method {
 	)
 }
 
-var (
-	shop_buy     = capnp.Method{InterfaceID: 0xd2b54a3d7bd1f6a5, MethodID: 0, InterfaceName: "shop.capnp:Shop", MethodName: "buy"}
-	shop_order   = capnp.Method{InterfaceID: 0xd2b54a3d7bd1f6a5, MethodID: 1, InterfaceName: "shop.capnp:Shop", MethodName: "order"}
-	shop_reserve = capnp.Method{InterfaceID: 0xd2b54a3d7bd1f6a5, MethodID: 2, InterfaceName: "shop.capnp:Shop", MethodName: "reserve"}
-	shop_visit   = capnp.Method{InterfaceID: 0xd2b54a3d7bd1f6a5, MethodID: 3, InterfaceName: "shop.capnp:Shop", MethodName: "visit"}
-	shop_find    = capnp.Method{InterfaceID: 0xd2b54a3d7bd1f6a5, MethodID: 4, InterfaceName: "shop.capnp:Shop", MethodName: "find"}
-	shop_tell    = capnp.Method{InterfaceID: 0xd2b54a3d7bd1f6a5, MethodID: 5, InterfaceName: "shop.capnp:Shop", MethodName: "tell"}
-)
-
 type Guest struct{ ref.Ref }
 
 func (x Guest) Hello(ctx context.Context, name string) (answer string, err error) {
 	c := ref.Begin(ctx, x.Ref, &guest_hello, capnp.ObjectSize{PointerCount: 1}, len(name))
-	p := c.Params()
-	p.SetText(0, name)
+	c.Params().SetText(0, name)
 	r := c.Wait()
 	defer c.End()
-	answer = r.Text(0)
-	return answer, r.Err()
+	return r.Text(0), r.Err()
 }
 
 // GuestServer has the methods of an object.
@@ -239,20 +218,14 @@ func GuestMethods(all []ref.Method, s GuestServer) []ref.Method {
 	)
 }
 
-var (
-	guest_hello = capnp.Method{InterfaceID: 0xf46d8b26da5ac45b, MethodID: 0, InterfaceName: "shop.capnp:Guest", MethodName: "hello"}
-)
-
 type Lamp struct{ ref.Ref }
 
 func (x Lamp) Switch(ctx context.Context, on bool) (wasOn bool, err error) {
 	c := ref.Begin(ctx, x.Ref, &lamp_switch, capnp.ObjectSize{DataSize: 8}, 0)
-	p := c.Params()
-	p.SetBool(0, on)
+	c.Params().SetBool(0, on)
 	r := c.Wait()
 	defer c.End()
-	wasOn = r.Bool(0)
-	return wasOn, r.Err()
+	return r.Bool(0), r.Err()
 }
 
 // LampServer has the methods of an object.
@@ -295,10 +268,6 @@ func LampMethods(all []ref.Method, s LampServer) []ref.Method {
 		}),
 	)
 }
-
-var (
-	lamp_switch = capnp.Method{InterfaceID: 0x9bd05a0dd0e2c0b1, MethodID: 0, InterfaceName: "shop.capnp:Lamp", MethodName: "switch"}
-)
 
 type Order struct {
 	Item     string
@@ -387,6 +356,17 @@ func (x *Receipt) WriteCapnp(w ref.Writer) {
 	w.SetUint64(0, x.Number)
 	w.SetNested(0, x.Order.CapnpSize(), x.Order.WriteCapnp)
 }
+
+var (
+	shop_buy     = capnp.Method{InterfaceID: 0xd2b54a3d7bd1f6a5, MethodID: 0, InterfaceName: "shop.capnp:Shop", MethodName: "buy"}
+	shop_order   = capnp.Method{InterfaceID: 0xd2b54a3d7bd1f6a5, MethodID: 1, InterfaceName: "shop.capnp:Shop", MethodName: "order"}
+	shop_reserve = capnp.Method{InterfaceID: 0xd2b54a3d7bd1f6a5, MethodID: 2, InterfaceName: "shop.capnp:Shop", MethodName: "reserve"}
+	shop_visit   = capnp.Method{InterfaceID: 0xd2b54a3d7bd1f6a5, MethodID: 3, InterfaceName: "shop.capnp:Shop", MethodName: "visit"}
+	shop_find    = capnp.Method{InterfaceID: 0xd2b54a3d7bd1f6a5, MethodID: 4, InterfaceName: "shop.capnp:Shop", MethodName: "find"}
+	shop_tell    = capnp.Method{InterfaceID: 0xd2b54a3d7bd1f6a5, MethodID: 5, InterfaceName: "shop.capnp:Shop", MethodName: "tell"}
+	guest_hello  = capnp.Method{InterfaceID: 0xf46d8b26da5ac45b, MethodID: 0, InterfaceName: "shop.capnp:Guest", MethodName: "hello"}
+	lamp_switch  = capnp.Method{InterfaceID: 0x9bd05a0dd0e2c0b1, MethodID: 0, InterfaceName: "shop.capnp:Lamp", MethodName: "switch"}
+)
 
 // RegisterSchema registers the schema. Pass it to vatwork.WithSchema.
 func RegisterSchema(to *schemas.Registry) {

@@ -22,9 +22,7 @@ func (x Insight) Sessions(ctx context.Context) (sessions []Session, failed []str
 	c := ref.Begin(ctx, x.Ref, &insight_sessions, capnp.ObjectSize{}, 0)
 	r := c.Wait()
 	defer c.End()
-	sessions = ref.Structs[Session](r, 0)
-	failed = r.Texts(1)
-	return sessions, failed, r.Err()
+	return ref.Structs[Session](r, 0), r.Texts(1), r.Err()
 }
 
 // Returns what the node has recorded of handoffs, as far as that has changed after a version, and the version for the next question.
@@ -32,8 +30,7 @@ func (x Insight) Sessions(ctx context.Context) (sessions []Session, failed []str
 // the node's clock, in nanoseconds since 1970.
 func (x Insight) Handoffs(ctx context.Context, after uint64) (records []string, version uint64, now int64, err error) {
 	c := ref.Begin(ctx, x.Ref, &insight_handoffs, capnp.ObjectSize{DataSize: 8}, 0)
-	p := c.Params()
-	p.SetUint64(0, after)
+	c.Params().SetUint64(0, after)
 	r := c.Wait()
 	defer c.End()
 	records = r.Texts(0)
@@ -47,9 +44,7 @@ func (x Insight) References(ctx context.Context) (references []Reference, hasMor
 	c := ref.Begin(ctx, x.Ref, &insight_references, capnp.ObjectSize{}, 0)
 	r := c.Wait()
 	defer c.End()
-	references = ref.Structs[Reference](r, 0)
-	hasMore = r.Bool(0)
-	return references, hasMore, r.Err()
+	return ref.Structs[Reference](r, 0), r.Bool(0), r.Err()
 }
 
 // InsightServer has the methods of an object.
@@ -110,12 +105,6 @@ func InsightMethods(all []ref.Method, s InsightServer) []ref.Method {
 		}),
 	)
 }
-
-var (
-	insight_sessions   = capnp.Method{InterfaceID: 0xb83e1aeb7c413d87, MethodID: 0, InterfaceName: "insight.capnp:Insight", MethodName: "sessions"}
-	insight_handoffs   = capnp.Method{InterfaceID: 0xb83e1aeb7c413d87, MethodID: 1, InterfaceName: "insight.capnp:Insight", MethodName: "handoffs"}
-	insight_references = capnp.Method{InterfaceID: 0xb83e1aeb7c413d87, MethodID: 2, InterfaceName: "insight.capnp:Insight", MethodName: "references"}
-)
 
 type Session struct {
 	// a vat id
@@ -178,6 +167,12 @@ func (x *Reference) WriteCapnp(w ref.Writer) {
 	w.SetText(2, x.Object)
 	w.SetUint32(0, x.Times)
 }
+
+var (
+	insight_sessions   = capnp.Method{InterfaceID: 0xb83e1aeb7c413d87, MethodID: 0, InterfaceName: "insight.capnp:Insight", MethodName: "sessions"}
+	insight_handoffs   = capnp.Method{InterfaceID: 0xb83e1aeb7c413d87, MethodID: 1, InterfaceName: "insight.capnp:Insight", MethodName: "handoffs"}
+	insight_references = capnp.Method{InterfaceID: 0xb83e1aeb7c413d87, MethodID: 2, InterfaceName: "insight.capnp:Insight", MethodName: "references"}
+)
 
 // RegisterSchema registers the schema. Pass it to vatwork.WithSchema.
 func RegisterSchema(to *schemas.Registry) {

@@ -231,8 +231,7 @@ type Library struct{ ref.Ref }
 
 func (x Library) Echo(ctx context.Context, value Everything) (valueResult Everything, err error) {
 	c := ref.Begin(ctx, x.Ref, &library_echo, capnp.ObjectSize{PointerCount: 1}, 0)
-	p := c.Params()
-	p.SetNested(0, value.CapnpSize(), value.WriteCapnp)
+	c.Params().SetNested(0, value.CapnpSize(), value.WriteCapnp)
 	r := c.Wait()
 	defer c.End()
 	valueResult.ReadCapnp(r.Struct(0))
@@ -246,8 +245,7 @@ func (x Library) Add(ctx context.Context, a int32, b int32) (sum int32, err erro
 	p.SetInt32(4, b)
 	r := c.Wait()
 	defer c.End()
-	sum = r.Int32(0)
-	return sum, r.Err()
+	return r.Int32(0), r.Err()
 }
 
 func (x Library) Divide(ctx context.Context, a int64, b int64) (quotient int64, remainder int64, err error) {
@@ -257,23 +255,18 @@ func (x Library) Divide(ctx context.Context, a int64, b int64) (quotient int64, 
 	p.SetInt64(8, b)
 	r := c.Wait()
 	defer c.End()
-	quotient = r.Int64(0)
-	remainder = r.Int64(8)
-	return quotient, remainder, r.Err()
+	return r.Int64(0), r.Int64(8), r.Err()
 }
 
 func (x Library) Nothing(ctx context.Context) error {
 	c := ref.Begin(ctx, x.Ref, &library_nothing, capnp.ObjectSize{}, 0)
-	r := c.Wait()
-	defer c.End()
-	return r.Err()
+	return ref.Run(c)
 }
 
 // Takes as long as the test wants.
 func (x Library) Open(ctx context.Context, name string) (book Book) {
 	c := ref.Begin(ctx, x.Ref, &library_open, capnp.ObjectSize{PointerCount: 1}, len(name))
-	p := c.Params()
-	p.SetText(0, name)
+	c.Params().SetText(0, name)
 	book = Book{Ref: c.Ref(0)}
 	c.Send()
 	return book
@@ -281,8 +274,7 @@ func (x Library) Open(ctx context.Context, name string) (book Book) {
 
 func (x Library) Find(ctx context.Context, name string) (book Book, wait func() (pages uint32, err error)) {
 	c := ref.Begin(ctx, x.Ref, &library_find, capnp.ObjectSize{PointerCount: 1}, len(name))
-	p := c.Params()
-	p.SetText(0, name)
+	c.Params().SetText(0, name)
 	book = Book{Ref: c.Ref(0)}
 	var pages uint32
 	done := ref.Later(c, func(r ref.Reader) {
@@ -298,44 +290,34 @@ func (x Library) All(ctx context.Context) (books []Book, err error) {
 	c := ref.Begin(ctx, x.Ref, &library_all, capnp.ObjectSize{}, 0)
 	r := c.Wait()
 	defer c.End()
-	books = ref.Get[[]Book](r, 0)
-	return books, r.Err()
+	return ref.Get[[]Book](r, 0), r.Err()
 }
 
 // Tells reader some titles in order.
 func (x Library) Subscribe(ctx context.Context, reader Reader) error {
 	c := ref.Begin(ctx, x.Ref, &library_subscribe, capnp.ObjectSize{PointerCount: 1}, 0)
-	p := c.Params()
-	p.SetRef(0, reader.Ref)
-	r := c.Wait()
-	defer c.End()
-	return r.Err()
+	c.Params().SetRef(0, reader.Ref)
+	return ref.Run(c)
 }
 
 // Tells reader a title after it has returned, until that fails.
 func (x Library) Keep(ctx context.Context, reader Reader) error {
 	c := ref.Begin(ctx, x.Ref, &library_keep, capnp.ObjectSize{PointerCount: 1}, 0)
-	p := c.Params()
-	p.SetRef(0, reader.Ref)
-	r := c.Wait()
-	defer c.End()
-	return r.Err()
+	c.Params().SetRef(0, reader.Ref)
+	return ref.Run(c)
 }
 
 func (x Library) Inspect(ctx context.Context, inspector Inspector) (report string, err error) {
 	c := ref.Begin(ctx, x.Ref, &library_inspect, capnp.ObjectSize{PointerCount: 1}, 0)
-	p := c.Params()
-	p.SetRef(0, inspector.Ref)
+	c.Params().SetRef(0, inspector.Ref)
 	r := c.Wait()
 	defer c.End()
-	report = r.Text(0)
-	return report, r.Err()
+	return r.Text(0), r.Err()
 }
 
 func (x Library) Swap(ctx context.Context, book Book) (bookResult Book) {
 	c := ref.Begin(ctx, x.Ref, &library_swap, capnp.ObjectSize{PointerCount: 1}, 0)
-	p := c.Params()
-	p.SetRef(0, book.Ref)
+	c.Params().SetRef(0, book.Ref)
 	bookResult = Book{Ref: c.Ref(0)}
 	c.Send()
 	return bookResult
@@ -348,8 +330,7 @@ func (x Library) Compare(ctx context.Context, a Book, b Book) (same bool, err er
 	p.SetRef(1, b.Ref)
 	r := c.Wait()
 	defer c.End()
-	same = r.Bool(0)
-	return same, r.Err()
+	return r.Bool(0), r.Err()
 }
 
 func (x Library) Fail(ctx context.Context, text string, how string) error {
@@ -357,9 +338,7 @@ func (x Library) Fail(ctx context.Context, text string, how string) error {
 	p := c.Params()
 	p.SetText(0, text)
 	p.SetText(1, how)
-	r := c.Wait()
-	defer c.End()
-	return r.Err()
+	return ref.Run(c)
 }
 
 func (x Library) Any(ctx context.Context, value ref.Any, object ref.Ref) (objectResult ref.Ref, wait func() (valueResult ref.Any, err error)) {
@@ -380,8 +359,7 @@ func (x Library) Any(ctx context.Context, value ref.Any, object ref.Ref) (object
 
 func (x Library) Write(ctx context.Context, data []byte) error {
 	c := ref.Begin(ctx, x.Ref, &library_write, capnp.ObjectSize{PointerCount: 1}, len(data))
-	p := c.Params()
-	p.SetData(0, data)
+	c.Params().SetData(0, data)
 	return c.Stream()
 }
 
@@ -391,9 +369,7 @@ func (x Library) Copy(ctx context.Context, to Notebook, isTorn bool) error {
 	p := c.Params()
 	p.SetRef(0, to.Ref)
 	p.SetBool(0, isTorn)
-	r := c.Wait()
-	defer c.End()
-	return r.Err()
+	return ref.Run(c)
 }
 
 // LibraryServer has the methods of an object. It must not keep the data that it gets, as with io.Writer.
@@ -623,31 +599,11 @@ func LibraryMethods(all []ref.Method, s LibraryServer) []ref.Method {
 	)
 }
 
-var (
-	library_echo      = capnp.Method{InterfaceID: 0xb456b6f62e473c83, MethodID: 0, InterfaceName: "library.capnp:Library", MethodName: "echo"}
-	library_add       = capnp.Method{InterfaceID: 0xb456b6f62e473c83, MethodID: 1, InterfaceName: "library.capnp:Library", MethodName: "add"}
-	library_divide    = capnp.Method{InterfaceID: 0xb456b6f62e473c83, MethodID: 2, InterfaceName: "library.capnp:Library", MethodName: "divide"}
-	library_nothing   = capnp.Method{InterfaceID: 0xb456b6f62e473c83, MethodID: 3, InterfaceName: "library.capnp:Library", MethodName: "nothing"}
-	library_open      = capnp.Method{InterfaceID: 0xb456b6f62e473c83, MethodID: 4, InterfaceName: "library.capnp:Library", MethodName: "open"}
-	library_find      = capnp.Method{InterfaceID: 0xb456b6f62e473c83, MethodID: 5, InterfaceName: "library.capnp:Library", MethodName: "find"}
-	library_all       = capnp.Method{InterfaceID: 0xb456b6f62e473c83, MethodID: 6, InterfaceName: "library.capnp:Library", MethodName: "all"}
-	library_subscribe = capnp.Method{InterfaceID: 0xb456b6f62e473c83, MethodID: 7, InterfaceName: "library.capnp:Library", MethodName: "subscribe"}
-	library_keep      = capnp.Method{InterfaceID: 0xb456b6f62e473c83, MethodID: 8, InterfaceName: "library.capnp:Library", MethodName: "keep"}
-	library_inspect   = capnp.Method{InterfaceID: 0xb456b6f62e473c83, MethodID: 9, InterfaceName: "library.capnp:Library", MethodName: "inspect"}
-	library_swap      = capnp.Method{InterfaceID: 0xb456b6f62e473c83, MethodID: 10, InterfaceName: "library.capnp:Library", MethodName: "swap"}
-	library_compare   = capnp.Method{InterfaceID: 0xb456b6f62e473c83, MethodID: 11, InterfaceName: "library.capnp:Library", MethodName: "compare"}
-	library_fail      = capnp.Method{InterfaceID: 0xb456b6f62e473c83, MethodID: 12, InterfaceName: "library.capnp:Library", MethodName: "fail"}
-	library_any       = capnp.Method{InterfaceID: 0xb456b6f62e473c83, MethodID: 13, InterfaceName: "library.capnp:Library", MethodName: "any"}
-	library_write     = capnp.Method{InterfaceID: 0xb456b6f62e473c83, MethodID: 14, InterfaceName: "library.capnp:Library", MethodName: "write"}
-	library_copy      = capnp.Method{InterfaceID: 0xb456b6f62e473c83, MethodID: 15, InterfaceName: "library.capnp:Library", MethodName: "copy"}
-)
-
 type Notebook struct{ ref.Ref }
 
 func (x Notebook) Write(ctx context.Context, line string) error {
 	c := ref.Begin(ctx, x.Ref, &notebook_write, capnp.ObjectSize{PointerCount: 1}, len(line))
-	p := c.Params()
-	p.SetText(0, line)
+	c.Params().SetText(0, line)
 	return c.Stream()
 }
 
@@ -658,9 +614,7 @@ func (x Notebook) WriteAll(ctx context.Context, values iter.Seq[string]) error {
 
 func (x Notebook) Done(ctx context.Context) error {
 	c := ref.Begin(ctx, x.Ref, &notebook_done, capnp.ObjectSize{}, 0)
-	r := c.Wait()
-	defer c.End()
-	return r.Err()
+	return ref.Run(c)
 }
 
 // NotebookServer has the methods of an object.
@@ -691,36 +645,26 @@ func NotebookMethods(all []ref.Method, s NotebookServer) []ref.Method {
 	)
 }
 
-var (
-	notebook_write = capnp.Method{InterfaceID: 0x8dbf2d0419245662, MethodID: 0, InterfaceName: "library.capnp:Notebook", MethodName: "write"}
-	notebook_done  = capnp.Method{InterfaceID: 0x8dbf2d0419245662, MethodID: 1, InterfaceName: "library.capnp:Notebook", MethodName: "done"}
-)
-
 type Book struct{ ref.Ref }
 
 func (x Book) Title(ctx context.Context) (title string, err error) {
 	c := ref.Begin(ctx, x.Ref, &book_title, capnp.ObjectSize{}, 0)
 	r := c.Wait()
 	defer c.End()
-	title = r.Text(0)
-	return title, r.Err()
+	return r.Text(0), r.Err()
 }
 
 func (x Book) Write(ctx context.Context, text string) error {
 	c := ref.Begin(ctx, x.Ref, &book_write, capnp.ObjectSize{PointerCount: 1}, len(text))
-	p := c.Params()
-	p.SetText(0, text)
-	r := c.Wait()
-	defer c.End()
-	return r.Err()
+	c.Params().SetText(0, text)
+	return ref.Run(c)
 }
 
 func (x Book) Read(ctx context.Context) (text string, err error) {
 	c := ref.Begin(ctx, x.Ref, &book_read, capnp.ObjectSize{}, 0)
 	r := c.Wait()
 	defer c.End()
-	text = r.Text(0)
-	return text, r.Err()
+	return r.Text(0), r.Err()
 }
 
 // BookServer has the methods of an object.
@@ -767,21 +711,12 @@ func BookMethods(all []ref.Method, s BookServer) []ref.Method {
 	)
 }
 
-var (
-	book_title = capnp.Method{InterfaceID: 0xe554c8d324f6ef98, MethodID: 0, InterfaceName: "library.capnp:Book", MethodName: "title"}
-	book_write = capnp.Method{InterfaceID: 0xe554c8d324f6ef98, MethodID: 1, InterfaceName: "library.capnp:Book", MethodName: "write"}
-	book_read  = capnp.Method{InterfaceID: 0xe554c8d324f6ef98, MethodID: 2, InterfaceName: "library.capnp:Book", MethodName: "read"}
-)
-
 type Reader struct{ ref.Ref }
 
 func (x Reader) Tell(ctx context.Context, title string) error {
 	c := ref.Begin(ctx, x.Ref, &reader_tell, capnp.ObjectSize{PointerCount: 1}, len(title))
-	p := c.Params()
-	p.SetText(0, title)
-	r := c.Wait()
-	defer c.End()
-	return r.Err()
+	c.Params().SetText(0, title)
+	return ref.Run(c)
 }
 
 // ReaderServer has the methods of an object.
@@ -819,26 +754,19 @@ func ReaderMethods(all []ref.Method, s ReaderServer) []ref.Method {
 	)
 }
 
-var (
-	reader_tell = capnp.Method{InterfaceID: 0xcb89259b63b214e7, MethodID: 0, InterfaceName: "library.capnp:Reader", MethodName: "tell"}
-)
-
 type Inspector struct{ ref.Ref }
 
 func (x Inspector) Look(ctx context.Context, title string) (remarks []string, err error) {
 	c := ref.Begin(ctx, x.Ref, &inspector_look, capnp.ObjectSize{PointerCount: 1}, len(title))
-	p := c.Params()
-	p.SetText(0, title)
+	c.Params().SetText(0, title)
 	r := c.Wait()
 	defer c.End()
-	remarks = r.Texts(0)
-	return remarks, r.Err()
+	return r.Texts(0), r.Err()
 }
 
 func (x Inspector) Rate(ctx context.Context, title string) (book Book, wait func() (stars uint8, err error)) {
 	c := ref.Begin(ctx, x.Ref, &inspector_rate, capnp.ObjectSize{PointerCount: 1}, len(title))
-	p := c.Params()
-	p.SetText(0, title)
+	c.Params().SetText(0, title)
 	book = Book{Ref: c.Ref(0)}
 	var stars uint8
 	done := ref.Later(c, func(r ref.Reader) {
@@ -897,11 +825,6 @@ func InspectorMethods(all []ref.Method, s InspectorServer) []ref.Method {
 	)
 }
 
-var (
-	inspector_look = capnp.Method{InterfaceID: 0xb5277e0c61b12f3f, MethodID: 0, InterfaceName: "library.capnp:Inspector", MethodName: "look"}
-	inspector_rate = capnp.Method{InterfaceID: 0xb5277e0c61b12f3f, MethodID: 1, InterfaceName: "library.capnp:Inspector", MethodName: "rate"}
-)
-
 type BookShelf struct{ ref.Ref }
 
 // BookShelfServer has the methods of an object.
@@ -925,8 +848,7 @@ func (x BookShelfURLLabel) Text(ctx context.Context) (text string, err error) {
 	c := ref.Begin(ctx, x.Ref, &bookShelfURLLabel_text, capnp.ObjectSize{}, 0)
 	r := c.Wait()
 	defer c.End()
-	text = r.Text(0)
-	return text, r.Err()
+	return r.Text(0), r.Err()
 }
 
 // BookShelfURLLabelServer has the methods of an object.
@@ -964,10 +886,6 @@ func BookShelfURLLabelMethods(all []ref.Method, s BookShelfURLLabelServer) []ref
 		}),
 	)
 }
-
-var (
-	bookShelfURLLabel_text = capnp.Method{InterfaceID: 0xc130822e39c12aad, MethodID: 0, InterfaceName: "library.capnp:Shelf.Label", MethodName: "text"}
-)
 
 type Shop struct{ ref.Ref }
 
@@ -1017,6 +935,34 @@ func NewShopDesk_(s ShopDesk_Server) ShopDesk_ {
 func ShopDesk_Methods(all []ref.Method, s ShopDesk_Server) []ref.Method {
 	return all
 }
+
+var (
+	library_echo           = capnp.Method{InterfaceID: 0xb456b6f62e473c83, MethodID: 0, InterfaceName: "library.capnp:Library", MethodName: "echo"}
+	library_add            = capnp.Method{InterfaceID: 0xb456b6f62e473c83, MethodID: 1, InterfaceName: "library.capnp:Library", MethodName: "add"}
+	library_divide         = capnp.Method{InterfaceID: 0xb456b6f62e473c83, MethodID: 2, InterfaceName: "library.capnp:Library", MethodName: "divide"}
+	library_nothing        = capnp.Method{InterfaceID: 0xb456b6f62e473c83, MethodID: 3, InterfaceName: "library.capnp:Library", MethodName: "nothing"}
+	library_open           = capnp.Method{InterfaceID: 0xb456b6f62e473c83, MethodID: 4, InterfaceName: "library.capnp:Library", MethodName: "open"}
+	library_find           = capnp.Method{InterfaceID: 0xb456b6f62e473c83, MethodID: 5, InterfaceName: "library.capnp:Library", MethodName: "find"}
+	library_all            = capnp.Method{InterfaceID: 0xb456b6f62e473c83, MethodID: 6, InterfaceName: "library.capnp:Library", MethodName: "all"}
+	library_subscribe      = capnp.Method{InterfaceID: 0xb456b6f62e473c83, MethodID: 7, InterfaceName: "library.capnp:Library", MethodName: "subscribe"}
+	library_keep           = capnp.Method{InterfaceID: 0xb456b6f62e473c83, MethodID: 8, InterfaceName: "library.capnp:Library", MethodName: "keep"}
+	library_inspect        = capnp.Method{InterfaceID: 0xb456b6f62e473c83, MethodID: 9, InterfaceName: "library.capnp:Library", MethodName: "inspect"}
+	library_swap           = capnp.Method{InterfaceID: 0xb456b6f62e473c83, MethodID: 10, InterfaceName: "library.capnp:Library", MethodName: "swap"}
+	library_compare        = capnp.Method{InterfaceID: 0xb456b6f62e473c83, MethodID: 11, InterfaceName: "library.capnp:Library", MethodName: "compare"}
+	library_fail           = capnp.Method{InterfaceID: 0xb456b6f62e473c83, MethodID: 12, InterfaceName: "library.capnp:Library", MethodName: "fail"}
+	library_any            = capnp.Method{InterfaceID: 0xb456b6f62e473c83, MethodID: 13, InterfaceName: "library.capnp:Library", MethodName: "any"}
+	library_write          = capnp.Method{InterfaceID: 0xb456b6f62e473c83, MethodID: 14, InterfaceName: "library.capnp:Library", MethodName: "write"}
+	library_copy           = capnp.Method{InterfaceID: 0xb456b6f62e473c83, MethodID: 15, InterfaceName: "library.capnp:Library", MethodName: "copy"}
+	notebook_write         = capnp.Method{InterfaceID: 0x8dbf2d0419245662, MethodID: 0, InterfaceName: "library.capnp:Notebook", MethodName: "write"}
+	notebook_done          = capnp.Method{InterfaceID: 0x8dbf2d0419245662, MethodID: 1, InterfaceName: "library.capnp:Notebook", MethodName: "done"}
+	book_title             = capnp.Method{InterfaceID: 0xe554c8d324f6ef98, MethodID: 0, InterfaceName: "library.capnp:Book", MethodName: "title"}
+	book_write             = capnp.Method{InterfaceID: 0xe554c8d324f6ef98, MethodID: 1, InterfaceName: "library.capnp:Book", MethodName: "write"}
+	book_read              = capnp.Method{InterfaceID: 0xe554c8d324f6ef98, MethodID: 2, InterfaceName: "library.capnp:Book", MethodName: "read"}
+	reader_tell            = capnp.Method{InterfaceID: 0xcb89259b63b214e7, MethodID: 0, InterfaceName: "library.capnp:Reader", MethodName: "tell"}
+	inspector_look         = capnp.Method{InterfaceID: 0xb5277e0c61b12f3f, MethodID: 0, InterfaceName: "library.capnp:Inspector", MethodName: "look"}
+	inspector_rate         = capnp.Method{InterfaceID: 0xb5277e0c61b12f3f, MethodID: 1, InterfaceName: "library.capnp:Inspector", MethodName: "rate"}
+	bookShelfURLLabel_text = capnp.Method{InterfaceID: 0xc130822e39c12aad, MethodID: 0, InterfaceName: "library.capnp:Shelf.Label", MethodName: "text"}
+)
 
 // RegisterSchema registers the schema. Pass it to vatwork.WithSchema.
 func RegisterSchema(to *schemas.Registry) {

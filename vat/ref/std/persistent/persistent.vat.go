@@ -14,8 +14,7 @@ type Persistent[SturdyRef, Owner any] struct{ ref.Ref }
 
 func (x Persistent[SturdyRef, Owner]) Save(ctx context.Context, saveParams PersistentSaveParams[SturdyRef, Owner]) (saveResults PersistentSaveResults[SturdyRef, Owner], err error) {
 	c := ref.Begin(ctx, x.Ref, &persistent_save, saveParams.CapnpSize(), 0)
-	p := c.Params()
-	saveParams.WriteCapnp(p)
+	saveParams.WriteCapnp(c.Params())
 	r := c.Wait()
 	defer c.End()
 	saveResults.ReadCapnp(r)
@@ -64,10 +63,6 @@ func PersistentMethods[SturdyRef, Owner any](all []ref.Method, s PersistentServe
 	)
 }
 
-var (
-	persistent_save = capnp.Method{InterfaceID: 0xc8cb212fcd9f5691, MethodID: 0, InterfaceName: "persistent.capnp:Persistent", MethodName: "save"}
-)
-
 type PersistentSaveParams[SturdyRef, Owner any] struct {
 	SealFor Owner
 }
@@ -99,6 +94,10 @@ func (x *PersistentSaveResults[SturdyRef, Owner]) ReadCapnp(r ref.Reader) {
 func (x *PersistentSaveResults[SturdyRef, Owner]) WriteCapnp(w ref.Writer) {
 	ref.Set(w, 0, x.SturdyRef)
 }
+
+var (
+	persistent_save = capnp.Method{InterfaceID: 0xc8cb212fcd9f5691, MethodID: 0, InterfaceName: "persistent.capnp:Persistent", MethodName: "save"}
+)
 
 // RegisterSchema registers the schema. Pass it to vatwork.WithSchema.
 func RegisterSchema(to *schemas.Registry) {
