@@ -45,8 +45,8 @@ func (s *olderShop) Visit(ctx context.Context, guest older.Guest) (string, error
 	return guest.Hello(ctx, "old shop")
 }
 
-func (s *olderShop) Find(context.Context, string) (older.Lamp, error) {
-	return older.NewLamp(&lamp{}), nil
+func (s *olderShop) Find(context.Context, string) (older.Guest, error) {
+	return older.NewGuest(guest{}), nil
 }
 
 // A newerShop serves the second version of the schema.
@@ -88,19 +88,11 @@ func (s *newerShop) Visit(ctx context.Context, guest newer.Visitor) (string, err
 	return answer, nil
 }
 
-func (s *newerShop) Find(context.Context, string) (newer.Lamp, uint32, error) {
-	return newer.NewLamp(&lamp{}), 3, nil
+func (s *newerShop) Find(context.Context, string) (newer.Visitor, uint32, error) {
+	return newer.NewVisitor(guest{}), 3, nil
 }
 
 func (s *newerShop) Close(context.Context) error { return nil }
-
-// A lamp serves the interface Lamp of both versions.
-type lamp struct{ isOn bool }
-
-func (l *lamp) Switch(_ context.Context, on bool) (wasOn bool, err error) {
-	wasOn, l.isOn = l.isOn, on
-	return wasOn, nil
-}
 
 // A guest serves the interface Guest of the first version, and Visitor of the second.
 type guest struct{}
@@ -168,8 +160,8 @@ func TestOlderClient(t *testing.T) {
 	c.want(uint64(7), err, number)
 	greeting, err := shop.Visit(t.Context(), older.NewGuest(guest{}))
 	c.want("a guest of the new shop, who cannot say bye", err, greeting)
-	wasOn, err := shop.Find(t.Context(), "lamp").Switch(t.Context(), true)
-	c.want(false, err, wasOn)
+	greeting, err = shop.Find(t.Context(), "Alice").Hello(t.Context(), "town")
+	c.want("a guest of the town", err, greeting)
 	c.want(nil, errors.Join(shop.Tell(t.Context(), "a"), shop.Tell(t.Context(), "b")), nil)
 	c.want("ab", nil, server.told)
 }
@@ -195,11 +187,11 @@ func TestNewerClient(t *testing.T) {
 	c.want(newer.Reserved{Number: 7}, err, reserved)
 	greeting, err := shop.Visit(t.Context(), newer.NewVisitor(guest{}))
 	c.want("a guest of the old shop", err, greeting)
-	lamp, wait := shop.Find(t.Context(), "lamp")
-	wasOn, err := lamp.Switch(t.Context(), true)
-	c.want(false, err, wasOn)
-	shelf, err := wait()
-	c.want(uint32(0), err, shelf)
+	found, wait := shop.Find(t.Context(), "Alice")
+	greeting, err = found.Hello(t.Context(), "town")
+	c.want("a guest of the town", err, greeting)
+	room, err := wait()
+	c.want(uint32(0), err, room)
 
 	c.want(nil, errors.Join(shop.Tell(t.Context(), "a"), shop.Tell(t.Context(), "b"), shop.WaitStreaming(t.Context())), nil)
 	c.want("ab", nil, server.told)

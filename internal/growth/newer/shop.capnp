@@ -8,7 +8,7 @@ interface Shop @0xd2b54a3d7bd1f6a5 extends(Named) {
   order @1 Order -> Receipt;
   reserve @2 Reservation -> Reserved;
   visit @3 (guest :Visitor) -> (greeting :Text);
-  find @4 (name :Text) -> (lamp :Lamp, shelf :UInt32);
+  find @4 (name :Text) -> (guest :Visitor, room :UInt32);
   tell @5 (text :Text) -> stream;
   close @6 () -> ();
 }
@@ -21,8 +21,6 @@ interface Visitor @0xf46d8b26da5ac45b {
   hello @0 (name :Text) -> (answer :Text);
   bye @1 () -> ();
 }
-
-interface Lamp @0x9bd05a0dd0e2c0b1 { switch @0 (on :Bool) -> (wasOn :Bool); }
 
 struct Order @0x8f3c9d4f5d1ea2c3 {
   item @0 :Text;

@@ -94,17 +94,17 @@ func (x Shop) Visit(ctx context.Context, guest Visitor) (greeting string, err er
 	return r.Text(0), r.Err()
 }
 
-func (x Shop) Find(ctx context.Context, name string) (lamp Lamp, wait func() (shelf uint32, err error)) {
+func (x Shop) Find(ctx context.Context, name string) (guest Visitor, wait func() (room uint32, err error)) {
 	c := ref.Begin(ctx, x.Ref, &shop_find, capnp.ObjectSize{PointerCount: 1}, len(name))
 	c.Params().SetText(0, name)
-	lamp = Lamp{Ref: c.Ref(0)}
-	var shelf uint32
+	guest = Visitor{Ref: c.Ref(0)}
+	var room uint32
 	done := ref.Later(c, func(r ref.Reader) {
-		shelf = r.Uint32(0)
+		room = r.Uint32(0)
 	})
-	return lamp, func() (uint32, error) {
+	return guest, func() (uint32, error) {
 		err := done()
-		return shelf, err
+		return room, err
 	}
 }
 
@@ -135,7 +135,7 @@ type ShopServer interface {
 	Order(ctx context.Context, order Order) (receipt Receipt, err error)
 	Reserve(ctx context.Context, reservation Reservation) (reserved Reserved, err error)
 	Visit(ctx context.Context, guest Visitor) (greeting string, err error)
-	Find(ctx context.Context, name string) (lamp Lamp, shelf uint32, err error)
+	Find(ctx context.Context, name string) (guest Visitor, room uint32, err error)
 	Tell(ctx context.Context, text string) error
 	Close(ctx context.Context) error
 }
@@ -216,13 +216,13 @@ func ShopMethods(all []ref.Method, s ShopServer) []ref.Method {
 			if err := p.Err(); err != nil {
 				return err
 			}
-			lamp, shelf, err := s.Find(ctx, name)
+			guest, room, err := s.Find(ctx, name)
 			if err != nil {
 				return err
 			}
 			r := c.Results(capnp.ObjectSize{DataSize: 8, PointerCount: 1}, 0)
-			r.SetRef(0, lamp.Ref)
-			r.SetUint32(0, shelf)
+			r.SetRef(0, guest.Ref)
+			r.SetUint32(0, room)
 			return r.Err()
 		}),
 		ref.Handle(&shop_tell, func(ctx context.Context, c *ref.Incoming) error {
@@ -324,57 +324,6 @@ func VisitorMethods(all []ref.Method, s VisitorServer) []ref.Method {
 		}),
 		ref.Handle(&visitor_bye, func(ctx context.Context, _ *ref.Incoming) error {
 			return s.Bye(ctx)
-		}),
-	)
-}
-
-type Lamp struct{ ref.Ref }
-
-func (x Lamp) Switch(ctx context.Context, on bool) (wasOn bool, err error) {
-	c := ref.Begin(ctx, x.Ref, &lamp_switch, capnp.ObjectSize{DataSize: 8}, 0)
-	c.Params().SetBool(0, on)
-	r := c.Wait()
-	defer c.End()
-	return r.Bool(0), r.Err()
-}
-
-// LampServer has the methods of an object.
-type LampServer interface {
-	Switch(ctx context.Context, on bool) (wasOn bool, err error)
-}
-
-// NewLamp returns a reference to a new object, which runs its calls one at a time.
-func NewLamp(s LampServer) Lamp {
-	return Lamp{Ref: ref.New(LampMethods(nil, s), s)}
-}
-
-// LampFunc returns a new Lamp that calls f for Switch.
-func LampFunc(f func(ctx context.Context, on bool) (wasOn bool, err error)) Lamp {
-	return NewLamp(lamp_func(f))
-}
-
-type lamp_func func(ctx context.Context, on bool) (wasOn bool, err error)
-
-func (f lamp_func) Switch(ctx context.Context, on bool) (wasOn bool, err error) {
-	return f(ctx, on)
-}
-
-// LampMethods adds the methods of s, for vat.Spawn and saved.KindOf.
-func LampMethods(all []ref.Method, s LampServer) []ref.Method {
-	return append(all,
-		ref.Handle(&lamp_switch, func(ctx context.Context, c *ref.Incoming) error {
-			p := c.Params()
-			on := p.Bool(0)
-			if err := p.Err(); err != nil {
-				return err
-			}
-			wasOn, err := s.Switch(ctx, on)
-			if err != nil {
-				return err
-			}
-			r := c.Results(capnp.ObjectSize{DataSize: 8}, 0)
-			r.SetBool(0, wasOn)
-			return r.Err()
 		}),
 	)
 }
@@ -544,7 +493,6 @@ var (
 	shop_close    = capnp.Method{InterfaceID: 0xd2b54a3d7bd1f6a5, MethodID: 6, InterfaceName: "shop.capnp:Shop", MethodName: "close"}
 	visitor_hello = capnp.Method{InterfaceID: 0xf46d8b26da5ac45b, MethodID: 0, InterfaceName: "shop.capnp:Visitor", MethodName: "hello"}
 	visitor_bye   = capnp.Method{InterfaceID: 0xf46d8b26da5ac45b, MethodID: 1, InterfaceName: "shop.capnp:Visitor", MethodName: "bye"}
-	lamp_switch   = capnp.Method{InterfaceID: 0x9bd05a0dd0e2c0b1, MethodID: 0, InterfaceName: "shop.capnp:Lamp", MethodName: "switch"}
 )
 
 // RegisterSchema registers the schema. Pass it to vatwork.WithSchema.
@@ -553,28 +501,26 @@ func RegisterSchema(to *schemas.Registry) {
 }
 
 const capnp_schema = `
-eNqUWH9sHFfxn9m99d75zj6/7zpfmjThSpUExyJO4zRRudbcOcJqbeLa6xKqBLVw53uxT7lf7O7FcVAbYVVqKZQW2khJwKJOE4JBKUoBQSsFJWpLyR9ITqFC
-TaESkYogIIRKRJRCWDTvvD/Od1ef/8plZ97MvM/MfGae7xhVkoGtbQ+2gqQfVFpstW/tL87vLP4cUAFJm1f2ah9TToNsd+Wf+/Hc9fPvAQvLnhKg9mvlSe2I
-ogJo31Tu1V6mX/Zr6xdeemJg5AYwhgABEl5UrkLADl9/9vTwyZlvVQQKkiTU8j6gdk5JANqn/nXpy31DP32zxstmdUa7Sba33VDeQI2pHwGwQzs2/Cz+b+U4
-6B3omptTLwNqq9UpQPvPt67XTibZC1UKG4JXALUjQuFXfOydrsu7Z4F1uHIevEoGghTP15/ZdOO2rm9c8MvngxTvHiHv+udU5viA8Ue//C/C/qyQ33rme3tf
-ne6brwqAh8jBH4IUwJ/+71P/eGcmfcZv4FSIDOwJkYGBmf03/3r2yg8r8kBFTEju0LbfedvdL16rErwPAfvob1ddlY2/vw16GNHDUJFI5aHWV7TZEP06FvoR
-oP38G4Prfr/h+omlyiKOt1pPaHor/RpupVg//9reyxu/lr9Wk5xN4ePaRaH4euvj2qowlcD87zYOfeaXj74LTHMuto2HJSRow3Szu0qPvjvR9f9n/Qqnwq2k
-sEco/ODhHV8ZnMu/WFEQN5wP0w03/u3jFweLfeeqBB9AwD57/spC296Fb9cE+FZ4RpsNi2uH79UuiADP5C7NHf3PyE8WUyPMtEUotReE+46b14bnQoO/8cuH
-Ix8Aahgh+asnPvrQyOw9TxN0Pm+KLFqh7UmtP0JX6os8iID2fent6evtb58HnaHsnd0tqygjav3tbwJqj7RRToLPfvH7bPjx79ZRlVDWzrW/AqhtbaeMPBXp
-2fHCd1YtAAvXpHprdEY70y7AEbqPLaQOP3zP/EvAwlIVOHuiM9q6KCmujo4A2um7n94Veu/SabqYtLQmQh3HtUGhPBClYLMFixuFVE7eMmEUp6zJLQU+xY0t
-5mSx1DOeKhVKAHoXoo8+Bnt9XT7Q7dUr60979cj6h3z11r/Tl9u+bg8U9sleHwjbu3233Nrt3YRt3hm7P5XnmegDk8WSPcZNbhxIWaBmi4XF//EMABz+XNbM
-WkUjuiuVL8VGjAw3ovcXLR59IHuIHx7j4zxbsmznciAXSssDkIgLz6OIekBWfOSIDhky1g0SU9RoIZXnSRxFdF1goVQ5DuB6Uhp5qmj2kJX1oykjJedN15C0
-VBw1UnlzZTbHuFlWc5apB+QAQAABWFs3gB6UUe+UUISPEZAwAtjI8RiPmeWcZS6PWyxOuSLY1grYHLJHh9TZpdtBYq+r6PUiOhlnL/eCxM6oKLn1hU5tsbmd
-ILEjKsou/aPD8+yrdO4RFQMutaPD4exLlCauouKyNhbOnp/advwLx9gekg2r2OIyNjoMzfrJ5nZVTZenkxgrUlUl8bBRKbskxg5Q0SUxui9byCQxavFcLomx
-8VzR5EnUA/7uAXCBVQslgRA4SDZMIWn1pMvToijypsiYk8BNlMD1Mup3SIjYiYjINvdS08qo3ylhNGvxvJPU2HixXLAwCBIL4pIcVzmRmyot9wgVVs5C0x9X
-b524hgD0T8io3yVhrGRkxzmFgkFAe7xsGLwwPg0Ai8ECw9vVgd1j9YN0SrnZKEWKnKv567/Xq//YRJmbFjKPtwCR1YPJsdZsD/oO1etBgiUio36LhPaEwbmV
-LUx4QDT0X9OKywRA5VkpIVw5BVRZUFdwbXFGFIhsmR9WuADVhZtL5UvIvLlRSUbMnOS5fW7d1A9xjJvRlSBDHbscMhY/aDVGxrGwEmQEQdQl+irxioqscsjt
-jgZGayon0NDq4qiNWtligbg84qIzQOgkZdR3eQkcpG+fllEflZBJ2IkSABteA6DfJ6P+2SV0FM2kpk0nlXJ6ugZedAJIHEhRAE3Hy1HMa1+1xT+82hKFcj7N
-DQyBhCHAWLlgZXON41EP8EwTwSxuIwCVYBTfWo3O+sy20nTZQFPQWZjRWZDZapqQbWpskudyxSSq6ek6+4XwIheNJmpkMaAeYW/9aEzMkxVxQajWSmUoLTvF
-qk+NJcTMqHIe95wnUgVzihs17uVaQxU7Te1Xzsn0NHeb1d8iVfIKOCu06jJPI7POvZvZn2iJ9dZO572DzsOGsbhYOxPmVNYan6wuDNou6PzyeSGtnooJBxR/
-UtZ4SZGLBUSQcOnqUGWhadj8pxzYGk3mqZQ5srzv5rFNxMXbgMC9xfV4jIr/ORn15z2OmKVvR2XUT0qIEvregWxuCCQmS50YAGBPUbRPLOrRxuc+Atkc9bci
-dWILIq2noD8mo/7MUi40s4c4Rr33DyBGAe0Mz2UPcIMWo1ihaHET2wFHZcQO790ESB8rG1WjFY+IQty5qUYRmj2ub2L9iG1X6Hwg7vH+OvyvjZ0oE/Xv9Kh/
-nXTTljvpvcmG4x75J0rZ8f3lErQcTmUyBjdN5/KJXHF8PzfqTvWqUHC6CdatnChFCQ4aAWttW+pEhabAkMf4FHqgE4MAxMDuXmpnsqaAkBYwFSRUAWP7sgd5
-piY6F9JEj4C+mZamx+iSyeTbg5g7mtb4FiH/5lFvSir0QitafNlWj8XpGSymuMjkul6xVK2ifyTB/TEzn8rlYrmUMcGjk+UJ7jppoQ0ie2h5J/HFV3Zl6PnW
-hXiddaHXvy5Ii+tCr69iloxl8fbCDu/vB4DYARizilYqVzdBIhq5ZP0vAAD//wtIOwg=
+eNqUV39sG3cVf+/Ol7OTOM6XS2DdWjxNaUkjmq7pUi3eQryIiCUsSy6joBVtYMffJafad+bunMxFLFo0tHUwNrFNrBERS1cYBXWoQwiYNNRpg9E/kNqJCq1D
+k6hUBAUhNCaqgcqhd879cGwvzl+5+L3v+/n5ft773nwpko7si0/FQFDzUosjD2//1ZlR4xeAEgjKNumQshr5DohOb+GZn65dPXMZWJsYKAEqw9LjiiTJAApK
+n1F205fzRs+5lx8bm/oAGEOACAmHpCsQcdquPv3i5Inlb1cEEpKkLL0HqOyRRgCd7//7/FeHJ372Vo2X1ZZlpUC292vSm6g83PIxACd2YOfPU/+VVkDtRN8c
+ky8CKkdbFgGdv9zQo5xIsxeqFJ6VLwEqkkwKv+Uz7/RePLgKrNOXX5CvkAGZ4vnmU7s/uLH3W6+F5duiFO9ZV977r8Xcypj5p7D83ijZj0dJfsOpHxx6vTx8
+siqAC1FyMBmlAP78kU/9853l7Kmwge4YGTjrGhhbPnztb6cv/bgij1TEVMkDyuAtN9720vtVgvcg4jz3++4rovmPt0FtQwxqKAmk8rvYK0o8Rl+x2E8Aneff
+HN/xx51Xj29UduMYaz2uvOYqvxqjWL/4xqGLu75ReL+mOcdaV5ShVlIcbH1U+Tp9OSf/sGvis7956F1gipfY/gutAlJpWymzW4sPvTvX+9HTYYXutlZSOOsq
+/Oj+Aw+PrxVeqii4GW5rowx3/f0TZ8eN4VerBP+BiPP68Y/fN7V6+5OUTShCSSSV+9ofV+Jt5CXW9gUEdO7MDmavdrx9BlSGYnD2oCijiKjE428BKuPtVKbo
+01/+IZt89Ht1VAUUlaPxVwCVa+1UpCfa+w+88N3uc8Daaqp/Lb6slOP0VYqT7iPnMkv3337yZWBtQlVBd3YsK391FS/HpwCd7G1P3hW7fP5FSkzY2KYLHStK
+d4cL/Q4KVtNtbuqZvLh3zjQW7fm9Ol/k5l5r3ij2z2aKehFA7UEM3eg7BkIXb7gvgBAbygYQYUMTIQgMjQZ1YIMDobz39YUS29MXBM92jybvzhR4LnHPvFF0
+ZrjFzYWMDbJm6Ov/8RwALH1eszTbMJNTZo6bibsNmyfu0Y7wpRk+y7Wi7XipgKgXN093JOU6nUZUI6IUYif02IixPhCYJCf0TIGncRrRd4F6sXIcwPckNfJU
+0ewnKz3TGTMjFizfkLBRnDAzBWtrNme4VZLztqVGxAhABAFYvA9AjYqodgnoho/tIGA7YCPHMzxplfK2tXndkilqE5Vtu1s2j23RY1V2/iYQ2K9lRB8K6DWb
+/XIABHZKRsFHE3pIYmujILBnZRR9/kWPaNlROvc1GSM+t6JHouwr1CYuo+TTJuqnzyzuX/nSMXYvySZlbPEpEz2KZHeQzUFZzpbKaUwahKo0LpkVxKUxuUB4
+S2PiAU3PpTFh83w+jcnZvGHxNKqR8F0B8Asr60W3QuBVsmELSas/Wyq7oChYbse8Bu6mBvaIqN4sIGIXIiLbMwCg9oqo3iJgQrN5wWtqctYo6TZGQWBR3NDj
+KidiU9DyjxCw8jZa4bgG6sQ1AaB+UkT1VgGTRVOb5RQKRgGd2ZJpcn22DADrwQLDm+SxgzP1g/Sg3GyUbou81ML4Hwjwn5wrcctGFrAUILJ6ZfKsNXsHQ4fq
+3UEqS7uI6nUCOnMm57amzwWFaOi/5ipuEgDBswIh3DoFVFmQt5C2e8YFiGh/KECA2D4AbqNuJEzDKPi4qR/iDLcSW6kM3djNKmPzB+3GlfEsbKUyLkHUJfoq
+8ZZAVjnk344GRmuQE2lodX3KJmzN0InL2/3qjFF10iKqdwUNHKffPi2iOi0gE7ALBQA2eT2AeqeI6uc20FEilylbXivFbLmmvOgFMLKQoQCajpejO69DaEvV
+QVuIJkf0UiHLTYyBgDHAZEm3tXzjeOQFnmsimPVFBKASjBTaa9HbX9k+mi47aQp6Gyt6GyrbRhMyLifneT5vpFHOluvsF64X0TCbwMh6QP2uvZ7ppDtPtsQF
+sVorlaG06RSrPjUz4s6MKuepwPlIRrcWuVnjXqw1VLHT1H7lncyWuX9Zw1ekSl4pzhat+szTyKyXdzN7p7u/EnSu82t0jBr0jIjq8wGOV+m350RUTwiIAoZe
+JmxtAgQmCl0YAWBPEN4fW9ejrcR/lrA1wqAkdGELIq1QoD4iovrUxvtqaUc4JoL1HBATgE6O57UFbtLwTuqGzS3sAJwWETuDtR6QfqxM/UZrCIHZzbmpZrqa
+/b5vYqZ2x6lQzlgq4KYd+D8Hu1AkehoN6GmHcM0Ru+gFxCZTAUGNFLXZw6UitCxlcjmTW5aX/EjemD3MzbqTpyoULDfBDJUTxQSVg2hqu+MIXSgRU00ErESh
+R7owCkAs4e9OTk6z3BLSkiCDgDJg8gHtQZ6ric4v6Ui/W/pm1nZ6MG1gz9CSyXz6vD60ZYanYz0ml+gVYdh8U5pIpuip5k4at5M7Bty5301/BJefklYhk88n
+8xlzjifmS3Pcd9JCU047srmT1PpLsELMoZGWqjPSBsIjTVgfaQMhxGwYHe77ADuD5y0gdgImbcPO5Os2yI1GLNr/DwAA//9zA6KX
 `

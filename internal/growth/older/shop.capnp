@@ -7,14 +7,12 @@ interface Shop @0xd2b54a3d7bd1f6a5 {
   reserve @2 (item :Text, days :UInt32) -> (number :UInt64);
   # Has a list of parameters here, and a struct in the next version.
   visit @3 (guest :Guest) -> (greeting :Text);
-  find @4 (name :Text) -> (lamp :Lamp);
+  find @4 (name :Text) -> (guest :Guest);
   tell @5 (text :Text) -> ();
   # Is a stream in the next version.
 }
 
 interface Guest @0xf46d8b26da5ac45b { hello @0 (name :Text) -> (answer :Text); }
-
-interface Lamp @0x9bd05a0dd0e2c0b1 { switch @0 (on :Bool) -> (wasOn :Bool); }
 
 struct Order @0x8f3c9d4f5d1ea2c3 {
   item @0 :Text;

@@ -48,12 +48,12 @@ func (x Shop) Visit(ctx context.Context, guest Guest) (greeting string, err erro
 	return r.Text(0), r.Err()
 }
 
-func (x Shop) Find(ctx context.Context, name string) (lamp Lamp) {
+func (x Shop) Find(ctx context.Context, name string) (guest Guest) {
 	c := ref.Begin(ctx, x.Ref, &shop_find, capnp.ObjectSize{PointerCount: 1}, len(name))
 	c.Params().SetText(0, name)
-	lamp = Lamp{Ref: c.Ref(0)}
+	guest = Guest{Ref: c.Ref(0)}
 	c.Send()
-	return lamp
+	return guest
 }
 
 // Is a stream in the next version.
@@ -70,7 +70,7 @@ type ShopServer interface {
 	// Has a list of parameters here, and a struct in the next version.
 	Reserve(ctx context.Context, item string, days uint32) (number uint64, err error)
 	Visit(ctx context.Context, guest Guest) (greeting string, err error)
-	Find(ctx context.Context, name string) (lamp Lamp, err error)
+	Find(ctx context.Context, name string) (guest Guest, err error)
 	// Is a stream in the next version.
 	Tell(ctx context.Context, text string) error
 }
@@ -148,12 +148,12 @@ func ShopMethods(all []ref.Method, s ShopServer) []ref.Method {
 			if err := p.Err(); err != nil {
 				return err
 			}
-			lamp, err := s.Find(ctx, name)
+			guest, err := s.Find(ctx, name)
 			if err != nil {
 				return err
 			}
 			r := c.Results(capnp.ObjectSize{PointerCount: 1}, 0)
-			r.SetRef(0, lamp.Ref)
+			r.SetRef(0, guest.Ref)
 			return r.Err()
 		}),
 		ref.Handle(&shop_tell, func(ctx context.Context, c *ref.Incoming) error {
@@ -213,57 +213,6 @@ func GuestMethods(all []ref.Method, s GuestServer) []ref.Method {
 			}
 			r := c.Results(capnp.ObjectSize{PointerCount: 1}, len(answer))
 			r.SetText(0, answer)
-			return r.Err()
-		}),
-	)
-}
-
-type Lamp struct{ ref.Ref }
-
-func (x Lamp) Switch(ctx context.Context, on bool) (wasOn bool, err error) {
-	c := ref.Begin(ctx, x.Ref, &lamp_switch, capnp.ObjectSize{DataSize: 8}, 0)
-	c.Params().SetBool(0, on)
-	r := c.Wait()
-	defer c.End()
-	return r.Bool(0), r.Err()
-}
-
-// LampServer has the methods of an object.
-type LampServer interface {
-	Switch(ctx context.Context, on bool) (wasOn bool, err error)
-}
-
-// NewLamp returns a reference to a new object, which runs its calls one at a time.
-func NewLamp(s LampServer) Lamp {
-	return Lamp{Ref: ref.New(LampMethods(nil, s), s)}
-}
-
-// LampFunc returns a new Lamp that calls f for Switch.
-func LampFunc(f func(ctx context.Context, on bool) (wasOn bool, err error)) Lamp {
-	return NewLamp(lamp_func(f))
-}
-
-type lamp_func func(ctx context.Context, on bool) (wasOn bool, err error)
-
-func (f lamp_func) Switch(ctx context.Context, on bool) (wasOn bool, err error) {
-	return f(ctx, on)
-}
-
-// LampMethods adds the methods of s, for vat.Spawn and saved.KindOf.
-func LampMethods(all []ref.Method, s LampServer) []ref.Method {
-	return append(all,
-		ref.Handle(&lamp_switch, func(ctx context.Context, c *ref.Incoming) error {
-			p := c.Params()
-			on := p.Bool(0)
-			if err := p.Err(); err != nil {
-				return err
-			}
-			wasOn, err := s.Switch(ctx, on)
-			if err != nil {
-				return err
-			}
-			r := c.Results(capnp.ObjectSize{DataSize: 8}, 0)
-			r.SetBool(0, wasOn)
 			return r.Err()
 		}),
 	)
@@ -365,7 +314,6 @@ var (
 	shop_find    = capnp.Method{InterfaceID: 0xd2b54a3d7bd1f6a5, MethodID: 4, InterfaceName: "shop.capnp:Shop", MethodName: "find"}
 	shop_tell    = capnp.Method{InterfaceID: 0xd2b54a3d7bd1f6a5, MethodID: 5, InterfaceName: "shop.capnp:Shop", MethodName: "tell"}
 	guest_hello  = capnp.Method{InterfaceID: 0xf46d8b26da5ac45b, MethodID: 0, InterfaceName: "shop.capnp:Guest", MethodName: "hello"}
-	lamp_switch  = capnp.Method{InterfaceID: 0x9bd05a0dd0e2c0b1, MethodID: 0, InterfaceName: "shop.capnp:Lamp", MethodName: "switch"}
 )
 
 // RegisterSchema registers the schema. Pass it to vatwork.WithSchema.
@@ -374,21 +322,19 @@ func RegisterSchema(to *schemas.Registry) {
 }
 
 const capnp_schema = `
-eNqUVl9sFNUa/76ZnZ3d0rI9d3pvuHBhr1qwbUKBYv2zgLtpJEiFtFNCYmrQTLvHdsLs7DAzS2kVGhqMBkXwScXwAIimGh5KJPpkIBjjI8UQFSKJJBgghvgH
-Nag45pxldmbbbrp9m8x3zu/3fb/z/Vt5SsxEVtW9KYOgPi1FPXnd/z4905H/BFACQSGRXuWsOACid+K3yRfWdZ6+AGSeGBwCVO5GxpS7ogyw+o74Mio3IjKA
-F3946cepP6XDQOoRQEIZQGmXLgGzpwG964salXcz5Dio9YgA7I5SkK4CKs0Ss/9w/IEPUw/KX9+zFwF+kv4AVHRpCNA7tv05/dbCzRdDAKtXRQUEVK5xhC9o
-z+WmS1uPhD3YEb0JqCyNMvtrh5rv/L/p9bNh++noz4AK5famX4ayh9fb34Xtv0aZh+Pcvujke73nhteNl0UoM/wb3P79vx7/8fJY38mwvSDzCGVmf2LNsdol
-t65/ULQXBZBvQsR75rPeS8tezd2eJvRReb+iy+wglTcoB9iXN/7Vss6nPt9zBQgpsXwrsyje4CyPWnuuDDT9ZyJsXxxjMk5y+8SZq+fres+/M41sY2xMITF2
-vC62QWlnX95JY/LoW391fRR+tL0xRtYeY2D1d29vPhrf+GXYfpaTFbj93LEl27qOrD0I6jzEgE1iyaPciO9XTjOa1ROxJAJ6T/a19/0+/5szoBIM3d0qyigg
-KttqLgAqF+MsGfad10afXTt+Csg8oSyK3TVjilrD4DfXPALo9a05uCl+bfL9qR4U06vmsJLjh/UahqqbLrVNzRBXDNj5IXdwRd7IUnuFM5i3Wvs1y7QA1AWI
-ocpobgm93tK2kLr3tQQRkMVtIY//2xJ4Rf7dkdgymLeSGwrUcRObtJyV7LKz1E5s0UfoaA/tp7rler4HIJrW7F4mUwyyG1FdIEqh0kS/BsnE/SCQE3JIZfRd
-Im+3gUAOyCiUShL90iN7O0AgBRnFUrGhX1VEZ/e2yRgpFRL6FUPUFhDIehmlUpGgXw3kMWZbLst9heEMJvMs+AyO2tSh9k6aweRO3dHdDCae181sBhMuNYwM
-diOWRJFNiwcMvjCVdOGnWvsKw43dmq3lHAA1IkYAIghA6loA1JiIaoOACd2lOawFAWsh4BGmIog5p/QY0uykPdQpGC46YdK2gDRp2Xo/xRgIGKvEyiBkw62a
-9p6Kjd1aggWsxkrMzSzcRhHVlQIiNrDqJcvZvyYR1YemSJDIasNOZc98lnRR1rk610OTTJgyXVKBLmmzkOujNsZBwHiIPj4dh8NUmQY8rfxnrPQkA6wqkQQ1
-DohkJgl8tMRcBChe8t807EMngFororpAQG/AptTVzQEAqJySPlRRyWodYCVVrIXyrAyXgqnlaGVeH0GeQ9j8Dn8s0a1Ia2g5C0nQTysJ74Ml5hI36yGzxe3S
-XW7luH2EucTN7/hxV4CcFknFJp9O8ZHBunyEd3l/MUB/AyCEdWRJTg5Sw8iX90w0reJ9gCrc5ydbOYwf9JzTpQwjWW2jCN/ytanUJzTTGaL2rOQ9aepUJ3Ey
-xeZxoLC/DaG/9hCS4gqnnSHd7R+cPpbY/dn7ETvVWoSYSd6FQYxi3kQEAXFKfGUIVYsbvjWTuOFOOKQ5XbNzV69tOsXXHCZuQ4lxN8ukXSKq+4KhtJf9e1FE
-9RUB2RoYbInkpU4QiCg0YASA7GDeGsVzJCI0oAT8BKj7RFQPTZ1ojj5CMRFsZYCYAPSy1NB3UnsYAJJm3qUOzgfsFpHfm88O6E5/vmC6rBvLIKAM5UXFo6qq
-qPjJ1hIhm821nteAApvOqWA6L8a/PWxAkQ3ojmBApy29f3vBguiols3a1HFmTPwyEhyuanfURyh7lhj3hLTx1htvA0g6Oc0wkoZmD9ASSZS1L32Ezp7l93ZZ
-AA4eLCKpGRaRtlCc5eO/uCBifbBcA2L9lEfgVKLl/hMAAP//OjpmUA==
+eNqkVl9sFFUXP2fuzM5uKGzvN/t9gQ9h/VOwNKHgIioLtWsDQSuETgkxYNDMdq/thNnZcWaW0io0JRgNivDiAyQ8AKJBwwMmRF80GIzxUUiIAgkJJhhCDDFq
+NGp0zL3L7MwWNt3Gt8mce36/c37n3HPu8rWkID8y+2ACJH2DkgjUnvs+O9dX+QRQAUmbJNu0HvIckODkrxde6ek/exHoLBIdAtTK8l6tTFSAFSZ5HbWtsgoQ
+pB5b9HH+T+UI0HYEUFAF0E7KV4DbewGDm/M7tHcL9ATo7YgA3Ee7IX8HqB0W9h9OPPRh/mH12zv2GoCh/AGoXZZHAYPjO140b/9/46UYwIpjioSA2haFI3zF
+Bq92XtlyNB7BdeUWoPaOsL91aMnv93e+/XncvijxE6B2Sdg7fx4tHVnnXo/bWYJHOC/B7fNPv7ft/FjPqYYMExx/q7B//58nf7y6t3g6br8h/A8L+9rVx9sW
+3r75Qc1eEyBxC+Tg+S+2XVn8ZvmXu4Sm6n7tcoIfvJRYr/3Fv4JT3yzuf/bLPdeA0jrLRpVngSpnecLZc224839n4vYDKpfxKWE/f3zh9k1H1xwEfRZixKbw
+empnk/u1SZUru1vNImDwdHFl8bc5l8+BTjHmu4WoKCFqS1IXAbVjSV6ffV8bEy+sOfUR0FlSQxbPpPZqC1Icfl7qccCguPrghtSNC+9PjUCE+mnqiLZKHF6Z
+4qim7TPXNiyybNitjPojyypWibnLvJGK0z1kOLYDoGcQY836QFdM0AW5KGg6LxcL8r9dUSCU9qU3j1Sc7Poq8/zsJrfE3PRmc5xNDLIhZjp+EPIBsZ3pY8rm
+OdoAoj6XKLG7geEloGceBImeVGOaYhgNPZwDiR5QUarfCQx7n072gUSrKpJ6t2PY1tTkfttVlOudjGHLUr0LJLpORaXepRi2I13FbUtVtVgdK2C2wpMv4ITL
+PObuZAXM7jQ90y9g+iXTLhUw7TPLKuAAYl0U1XZEwhAK00wXcaq7WB3rGDBco+wB6DKRAWQEoLO7APQkQT0jYdr0WRnbQMI2iHikqQik7NWLoUxPOsi8quWj
+FyfNRaRZxzWHGCZBwmQzVg6hWn7LtHdU7Bgw0jxhPVlnXsLT7SCoL5cQMcNHGl3K/3US1B+dIkG6ZIx5zSMLWXprss40uEGW5cI06JKPdOm1q+UiczEFEqZi
+9Km7cQRMi20g2iosY7OSDPMLiTS60YBI7yVBiJaeiQA1p7Cm8Rj6AfQ2gvpcCYNhlzHftIcBoHlLhlA1JVsNgF+p2l1o7Mr4VbCNMmvOGyKoM0hb+IhiEf/f
+Kx+ipWeSOB8i0yXus11+88RDhJkkLnzCxJtA3pVJ0ynfmxfrgo95WYz5cDVjuIMp5SNZUbMjzLIqjUMTbafmD9BC+OJkt4AJk55xvzRgZFudFHGvUJtmg8Kw
+vVHmTks+2Mu8ViUWu5hLnKlT7ubZ7iKo74sm5yT/9ypB/Q0J+cskerjQ1/pBokTKoAxAX+YtbtXOUVnKoALiBOj7COqHpo5dzxxnmI5eDYCYBgxKzDJ3MncM
+ALJ2xWcezgEcICj85vADpjdUqdo+HxkqSKhCY+FFVi0VXpzsrhPyBdIWBBmU+ArJRytkAf4dYAYJ3yJ90RbpdcyhHVUHEhNGqeQyz7tncRpIcKylB445znhZ
+kiISmhPjIZUDyHplw7KyluEOszpJgl8xc5xNvxruPLgABHi0LfP32Ja5WJ6NO6r2isH26PEHiO1TiiCoiOP/EwAA///e6s/x
 `

@@ -1,6 +1,7 @@
 @0xb7a1c93d5e2f4086;
 # The interface of the simulation's objects. Its methods share structs, because capnpc-go writes much code for each.
 
+using import "/testapi/testapi.capnp".Nothing;
 using Go = import "/go.capnp";
 $Go.package("simapi");
 $Go.import("github.com/vatwork/vatwork/vat/internal/simapi");
@@ -42,8 +43,6 @@ interface Node {
   front @7 Reference -> Reference;
   # A new object that answers each call with a tail call of node.
 }
-
-struct Nothing {}
 
 struct Reference {
   node @0 :Node;

@@ -7,6 +7,7 @@ import (
 	fc "capnproto.org/go/capnp/v3/flowcontrol"
 	server "capnproto.org/go/capnp/v3/server"
 	context "context"
+	testapi "github.com/vatwork/vatwork/vat/internal/testapi"
 )
 
 type Node capnp.Client
@@ -14,7 +15,7 @@ type Node capnp.Client
 // Node_TypeID is the unique identifier for the type Node.
 const Node_TypeID = 0x93cc2dee4487c2d3
 
-func (c Node) Note(ctx context.Context, params func(Node_note_Params) error) (Nothing_Future, capnp.ReleaseFunc) {
+func (c Node) Note(ctx context.Context, params func(Node_note_Params) error) (testapi.Nothing_Future, capnp.ReleaseFunc) {
 
 	s := capnp.Send{
 		Method: capnp.Method{
@@ -30,11 +31,11 @@ func (c Node) Note(ctx context.Context, params func(Node_note_Params) error) (No
 	}
 
 	ans, release := capnp.Client(c).SendCall(ctx, s)
-	return Nothing_Future{Future: ans.Future()}, release
+	return testapi.Nothing_Future{Future: ans.Future()}, release
 
 }
 
-func (c Node) Give(ctx context.Context, params func(Reference) error) (Nothing_Future, capnp.ReleaseFunc) {
+func (c Node) Give(ctx context.Context, params func(Reference) error) (testapi.Nothing_Future, capnp.ReleaseFunc) {
 
 	s := capnp.Send{
 		Method: capnp.Method{
@@ -50,7 +51,7 @@ func (c Node) Give(ctx context.Context, params func(Reference) error) (Nothing_F
 	}
 
 	ans, release := capnp.Client(c).SendCall(ctx, s)
-	return Nothing_Future{Future: ans.Future()}, release
+	return testapi.Nothing_Future{Future: ans.Future()}, release
 
 }
 
@@ -94,7 +95,7 @@ func (c Node) Pass(ctx context.Context, params func(Reference) error) (Reference
 
 }
 
-func (c Node) Make(ctx context.Context, params func(Nothing) error) (Reference_Future, capnp.ReleaseFunc) {
+func (c Node) Make(ctx context.Context, params func(testapi.Nothing) error) (Reference_Future, capnp.ReleaseFunc) {
 
 	s := capnp.Send{
 		Method: capnp.Method{
@@ -106,7 +107,7 @@ func (c Node) Make(ctx context.Context, params func(Nothing) error) (Reference_F
 	}
 	if params != nil {
 		s.ArgsSize = capnp.ObjectSize{DataSize: 0, PointerCount: 0}
-		s.PlaceArgs = func(s capnp.Struct) error { return params(Nothing(s)) }
+		s.PlaceArgs = func(s capnp.Struct) error { return params(testapi.Nothing(s)) }
 	}
 
 	ans, release := capnp.Client(c).SendCall(ctx, s)
@@ -394,9 +395,9 @@ func (c Node_note) Args() Node_note_Params {
 }
 
 // AllocResults allocates the results struct.
-func (c Node_note) AllocResults() (Nothing, error) {
+func (c Node_note) AllocResults() (testapi.Nothing, error) {
 	r, err := c.Call.AllocResults(capnp.ObjectSize{DataSize: 0, PointerCount: 0})
-	return Nothing(r), err
+	return testapi.Nothing(r), err
 }
 
 // Node_give holds the state for a server call to Node.give.
@@ -411,9 +412,9 @@ func (c Node_give) Args() Reference {
 }
 
 // AllocResults allocates the results struct.
-func (c Node_give) AllocResults() (Nothing, error) {
+func (c Node_give) AllocResults() (testapi.Nothing, error) {
 	r, err := c.Call.AllocResults(capnp.ObjectSize{DataSize: 0, PointerCount: 0})
-	return Nothing(r), err
+	return testapi.Nothing(r), err
 }
 
 // Node_take holds the state for a server call to Node.take.
@@ -457,8 +458,8 @@ type Node_make struct {
 }
 
 // Args returns the call's arguments.
-func (c Node_make) Args() Nothing {
-	return Nothing(c.Call.Args())
+func (c Node_make) Args() testapi.Nothing {
+	return testapi.Nothing(c.Call.Args())
 }
 
 // AllocResults allocates the results struct.
@@ -662,66 +663,6 @@ type Node_note_Params_Future struct{ *capnp.Future }
 func (f Node_note_Params_Future) Struct() (Node_note_Params, error) {
 	p, err := f.Future.Ptr()
 	return Node_note_Params(p.Struct()), err
-}
-
-type Nothing capnp.Struct
-
-// Nothing_TypeID is the unique identifier for the type Nothing.
-const Nothing_TypeID = 0x93717d3b83c0c236
-
-func NewNothing(s *capnp.Segment) (Nothing, error) {
-	st, err := capnp.NewStruct(s, capnp.ObjectSize{DataSize: 0, PointerCount: 0})
-	return Nothing(st), err
-}
-
-func NewRootNothing(s *capnp.Segment) (Nothing, error) {
-	st, err := capnp.NewRootStruct(s, capnp.ObjectSize{DataSize: 0, PointerCount: 0})
-	return Nothing(st), err
-}
-
-func ReadRootNothing(msg *capnp.Message) (Nothing, error) {
-	root, err := msg.Root()
-	return Nothing(root.Struct()), err
-}
-
-func (s Nothing) EncodeAsPtr(seg *capnp.Segment) capnp.Ptr {
-	return capnp.Struct(s).EncodeAsPtr(seg)
-}
-
-func (Nothing) DecodeFromPtr(p capnp.Ptr) Nothing {
-	return Nothing(capnp.Struct{}.DecodeFromPtr(p))
-}
-
-func (s Nothing) ToPtr() capnp.Ptr {
-	return capnp.Struct(s).ToPtr()
-}
-func (s Nothing) IsValid() bool {
-	return capnp.Struct(s).IsValid()
-}
-
-func (s Nothing) Message() *capnp.Message {
-	return capnp.Struct(s).Message()
-}
-
-func (s Nothing) Segment() *capnp.Segment {
-	return capnp.Struct(s).Segment()
-}
-
-// Nothing_List is a list of Nothing.
-type Nothing_List = capnp.StructList[Nothing]
-
-// NewNothing creates a new list of Nothing.
-func NewNothing_List(s *capnp.Segment, sz int32) (Nothing_List, error) {
-	l, err := capnp.NewCompositeList(s, capnp.ObjectSize{DataSize: 0, PointerCount: 0}, sz)
-	return capnp.StructList[Nothing](l), err
-}
-
-// Nothing_Future is a wrapper for a Nothing promised by a client call.
-type Nothing_Future struct{ *capnp.Future }
-
-func (f Nothing_Future) Struct() (Nothing, error) {
-	p, err := f.Future.Ptr()
-	return Nothing(p.Struct()), err
 }
 
 type Reference capnp.Struct

@@ -96,10 +96,8 @@ interface Inspector {
 }
 
 interface Shelf $Go.name("bookShelf") {
-  interface Label $Go.name("urlLabel") {
+  interface Label $Go.name("urlLabel") {}
   # In Go, this is a BookShelfURLLabel.
-    text @0 () -> (text :Text);
-  }
 }
 
 interface Shop { interface Desk {} }

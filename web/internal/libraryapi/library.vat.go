@@ -844,16 +844,8 @@ func BookShelfMethods(all []ref.Method, s BookShelfServer) []ref.Method {
 // In Go, this is a BookShelfURLLabel.
 type BookShelfURLLabel struct{ ref.Ref }
 
-func (x BookShelfURLLabel) Text(ctx context.Context) (text string, err error) {
-	c := ref.Begin(ctx, x.Ref, &bookShelfURLLabel_text, capnp.ObjectSize{}, 0)
-	r := c.Wait()
-	defer c.End()
-	return r.Text(0), r.Err()
-}
-
 // BookShelfURLLabelServer has the methods of an object.
 type BookShelfURLLabelServer interface {
-	Text(ctx context.Context) (text string, err error)
 }
 
 // NewBookShelfURLLabel returns a reference to a new object, which runs its calls one at a time.
@@ -861,30 +853,9 @@ func NewBookShelfURLLabel(s BookShelfURLLabelServer) BookShelfURLLabel {
 	return BookShelfURLLabel{Ref: ref.New(BookShelfURLLabelMethods(nil, s), s)}
 }
 
-// BookShelfURLLabelFunc returns a new BookShelfURLLabel that calls f for Text.
-func BookShelfURLLabelFunc(f func(ctx context.Context) (text string, err error)) BookShelfURLLabel {
-	return NewBookShelfURLLabel(bookShelfURLLabel_func(f))
-}
-
-type bookShelfURLLabel_func func(ctx context.Context) (text string, err error)
-
-func (f bookShelfURLLabel_func) Text(ctx context.Context) (text string, err error) {
-	return f(ctx)
-}
-
 // BookShelfURLLabelMethods adds the methods of s, for vat.Spawn and saved.KindOf.
 func BookShelfURLLabelMethods(all []ref.Method, s BookShelfURLLabelServer) []ref.Method {
-	return append(all,
-		ref.Handle(&bookShelfURLLabel_text, func(ctx context.Context, c *ref.Incoming) error {
-			text, err := s.Text(ctx)
-			if err != nil {
-				return err
-			}
-			r := c.Results(capnp.ObjectSize{PointerCount: 1}, len(text))
-			r.SetText(0, text)
-			return r.Err()
-		}),
-	)
+	return all
 }
 
 type Shop struct{ ref.Ref }
@@ -937,31 +908,30 @@ func ShopDesk_Methods(all []ref.Method, s ShopDesk_Server) []ref.Method {
 }
 
 var (
-	library_echo           = capnp.Method{InterfaceID: 0xb456b6f62e473c83, MethodID: 0, InterfaceName: "library.capnp:Library", MethodName: "echo"}
-	library_add            = capnp.Method{InterfaceID: 0xb456b6f62e473c83, MethodID: 1, InterfaceName: "library.capnp:Library", MethodName: "add"}
-	library_divide         = capnp.Method{InterfaceID: 0xb456b6f62e473c83, MethodID: 2, InterfaceName: "library.capnp:Library", MethodName: "divide"}
-	library_nothing        = capnp.Method{InterfaceID: 0xb456b6f62e473c83, MethodID: 3, InterfaceName: "library.capnp:Library", MethodName: "nothing"}
-	library_open           = capnp.Method{InterfaceID: 0xb456b6f62e473c83, MethodID: 4, InterfaceName: "library.capnp:Library", MethodName: "open"}
-	library_find           = capnp.Method{InterfaceID: 0xb456b6f62e473c83, MethodID: 5, InterfaceName: "library.capnp:Library", MethodName: "find"}
-	library_all            = capnp.Method{InterfaceID: 0xb456b6f62e473c83, MethodID: 6, InterfaceName: "library.capnp:Library", MethodName: "all"}
-	library_subscribe      = capnp.Method{InterfaceID: 0xb456b6f62e473c83, MethodID: 7, InterfaceName: "library.capnp:Library", MethodName: "subscribe"}
-	library_keep           = capnp.Method{InterfaceID: 0xb456b6f62e473c83, MethodID: 8, InterfaceName: "library.capnp:Library", MethodName: "keep"}
-	library_inspect        = capnp.Method{InterfaceID: 0xb456b6f62e473c83, MethodID: 9, InterfaceName: "library.capnp:Library", MethodName: "inspect"}
-	library_swap           = capnp.Method{InterfaceID: 0xb456b6f62e473c83, MethodID: 10, InterfaceName: "library.capnp:Library", MethodName: "swap"}
-	library_compare        = capnp.Method{InterfaceID: 0xb456b6f62e473c83, MethodID: 11, InterfaceName: "library.capnp:Library", MethodName: "compare"}
-	library_fail           = capnp.Method{InterfaceID: 0xb456b6f62e473c83, MethodID: 12, InterfaceName: "library.capnp:Library", MethodName: "fail"}
-	library_any            = capnp.Method{InterfaceID: 0xb456b6f62e473c83, MethodID: 13, InterfaceName: "library.capnp:Library", MethodName: "any"}
-	library_write          = capnp.Method{InterfaceID: 0xb456b6f62e473c83, MethodID: 14, InterfaceName: "library.capnp:Library", MethodName: "write"}
-	library_copy           = capnp.Method{InterfaceID: 0xb456b6f62e473c83, MethodID: 15, InterfaceName: "library.capnp:Library", MethodName: "copy"}
-	notebook_write         = capnp.Method{InterfaceID: 0x8dbf2d0419245662, MethodID: 0, InterfaceName: "library.capnp:Notebook", MethodName: "write"}
-	notebook_done          = capnp.Method{InterfaceID: 0x8dbf2d0419245662, MethodID: 1, InterfaceName: "library.capnp:Notebook", MethodName: "done"}
-	book_title             = capnp.Method{InterfaceID: 0xe554c8d324f6ef98, MethodID: 0, InterfaceName: "library.capnp:Book", MethodName: "title"}
-	book_write             = capnp.Method{InterfaceID: 0xe554c8d324f6ef98, MethodID: 1, InterfaceName: "library.capnp:Book", MethodName: "write"}
-	book_read              = capnp.Method{InterfaceID: 0xe554c8d324f6ef98, MethodID: 2, InterfaceName: "library.capnp:Book", MethodName: "read"}
-	reader_tell            = capnp.Method{InterfaceID: 0xcb89259b63b214e7, MethodID: 0, InterfaceName: "library.capnp:Reader", MethodName: "tell"}
-	inspector_look         = capnp.Method{InterfaceID: 0xb5277e0c61b12f3f, MethodID: 0, InterfaceName: "library.capnp:Inspector", MethodName: "look"}
-	inspector_rate         = capnp.Method{InterfaceID: 0xb5277e0c61b12f3f, MethodID: 1, InterfaceName: "library.capnp:Inspector", MethodName: "rate"}
-	bookShelfURLLabel_text = capnp.Method{InterfaceID: 0xc130822e39c12aad, MethodID: 0, InterfaceName: "library.capnp:Shelf.Label", MethodName: "text"}
+	library_echo      = capnp.Method{InterfaceID: 0xb456b6f62e473c83, MethodID: 0, InterfaceName: "library.capnp:Library", MethodName: "echo"}
+	library_add       = capnp.Method{InterfaceID: 0xb456b6f62e473c83, MethodID: 1, InterfaceName: "library.capnp:Library", MethodName: "add"}
+	library_divide    = capnp.Method{InterfaceID: 0xb456b6f62e473c83, MethodID: 2, InterfaceName: "library.capnp:Library", MethodName: "divide"}
+	library_nothing   = capnp.Method{InterfaceID: 0xb456b6f62e473c83, MethodID: 3, InterfaceName: "library.capnp:Library", MethodName: "nothing"}
+	library_open      = capnp.Method{InterfaceID: 0xb456b6f62e473c83, MethodID: 4, InterfaceName: "library.capnp:Library", MethodName: "open"}
+	library_find      = capnp.Method{InterfaceID: 0xb456b6f62e473c83, MethodID: 5, InterfaceName: "library.capnp:Library", MethodName: "find"}
+	library_all       = capnp.Method{InterfaceID: 0xb456b6f62e473c83, MethodID: 6, InterfaceName: "library.capnp:Library", MethodName: "all"}
+	library_subscribe = capnp.Method{InterfaceID: 0xb456b6f62e473c83, MethodID: 7, InterfaceName: "library.capnp:Library", MethodName: "subscribe"}
+	library_keep      = capnp.Method{InterfaceID: 0xb456b6f62e473c83, MethodID: 8, InterfaceName: "library.capnp:Library", MethodName: "keep"}
+	library_inspect   = capnp.Method{InterfaceID: 0xb456b6f62e473c83, MethodID: 9, InterfaceName: "library.capnp:Library", MethodName: "inspect"}
+	library_swap      = capnp.Method{InterfaceID: 0xb456b6f62e473c83, MethodID: 10, InterfaceName: "library.capnp:Library", MethodName: "swap"}
+	library_compare   = capnp.Method{InterfaceID: 0xb456b6f62e473c83, MethodID: 11, InterfaceName: "library.capnp:Library", MethodName: "compare"}
+	library_fail      = capnp.Method{InterfaceID: 0xb456b6f62e473c83, MethodID: 12, InterfaceName: "library.capnp:Library", MethodName: "fail"}
+	library_any       = capnp.Method{InterfaceID: 0xb456b6f62e473c83, MethodID: 13, InterfaceName: "library.capnp:Library", MethodName: "any"}
+	library_write     = capnp.Method{InterfaceID: 0xb456b6f62e473c83, MethodID: 14, InterfaceName: "library.capnp:Library", MethodName: "write"}
+	library_copy      = capnp.Method{InterfaceID: 0xb456b6f62e473c83, MethodID: 15, InterfaceName: "library.capnp:Library", MethodName: "copy"}
+	notebook_write    = capnp.Method{InterfaceID: 0x8dbf2d0419245662, MethodID: 0, InterfaceName: "library.capnp:Notebook", MethodName: "write"}
+	notebook_done     = capnp.Method{InterfaceID: 0x8dbf2d0419245662, MethodID: 1, InterfaceName: "library.capnp:Notebook", MethodName: "done"}
+	book_title        = capnp.Method{InterfaceID: 0xe554c8d324f6ef98, MethodID: 0, InterfaceName: "library.capnp:Book", MethodName: "title"}
+	book_write        = capnp.Method{InterfaceID: 0xe554c8d324f6ef98, MethodID: 1, InterfaceName: "library.capnp:Book", MethodName: "write"}
+	book_read         = capnp.Method{InterfaceID: 0xe554c8d324f6ef98, MethodID: 2, InterfaceName: "library.capnp:Book", MethodName: "read"}
+	reader_tell       = capnp.Method{InterfaceID: 0xcb89259b63b214e7, MethodID: 0, InterfaceName: "library.capnp:Reader", MethodName: "tell"}
+	inspector_look    = capnp.Method{InterfaceID: 0xb5277e0c61b12f3f, MethodID: 0, InterfaceName: "library.capnp:Inspector", MethodName: "look"}
+	inspector_rate    = capnp.Method{InterfaceID: 0xb5277e0c61b12f3f, MethodID: 1, InterfaceName: "library.capnp:Inspector", MethodName: "rate"}
 )
 
 // RegisterSchema registers the schema. Pass it to vatwork.WithSchema.
@@ -970,51 +940,50 @@ func RegisterSchema(to *schemas.Registry) {
 }
 
 const capnp_schema = `
-eNq8Wn90FNd1vndmV6Pfq9FbIRCIRUJyjRwEEggHGrJCgVA4ONZKwadwyikjaZA2Wu2sd1fIuIkBJy7BRi00wQFiGtuAj0mMY3GQa2ywEYEGsKGObdLgNG1w
-7WPTc+SYpGDjU5ie+2ZndiTtot2tT/8Q7Nz53r3fu++++95982Y35Dc66gqkCSC0oDNL/+Uzl6+9NXn4JGA2COxaXpjdyP0n1p93Nwh67uzGguuX3jkMcqEQ
-BwKyivw97IM8CYBdzrsXUN9y5u8Cc251Pgu+QhTjyCUOyQHADhQ8zUryJYA5cv7fI6D+0M889/TOe+wl8LlRjDcucUgIwMoL/wjIdhb0AeqPDr/4tWPv/OKJ
-UciVDgkFRLa78BwgkwsJumfpC3v//NdrTxIHW7ecZJhdcp9jOwuJwo7CpU5A/btfWVp7/cX7joBcKI7omlp6mP3KTcjzbsnBfKUSgF5//eba1U2nfgPyBARw
-Ir0+UFqMgGxVqRdQn5vzyYoLV05/ZgcMl5YR4CkOmDHlmfUfu1btA98ERAAHAe6fmEuAK6VEv3jvwPt1r587ZwccnchN9EwkDa/uefeObe++9x4BhBhg4aRK
-AgxOJA2/9b6/764fPHzeDjg7qYYA8ycR4NJX13cPl+x6zyDJ3/+K3jv0886LPed+dPFR25tLk+rpzZv3/03/tN7NR+wdqyjjtC5OIlofbTm1f8u+rk12gL+M
-97y8jADd0/92dt2dt67ZAQOGBpUDnB/vW3Lz/JuXYz03EA2TuYpDZUS88OS8z6p+2/ALG72Fk3OJ3vP/sHb/D64v/LVd+c7JXPn8yaT8w72nNx579Z5n7IDf
-TV5AgB0cUH2iq7XowfxDNt0fTG4i3SVfn7968PH1u+xNZ07hui/zpouPz1fkiy8fsDVtmFJGTedP+lbdPZt6huxNN0/hQ1E3hZr29bf91ff1P/6rHXB2Sj0B
-vsMBrrs3bev8zb6rdoBczo2f5oBjvRfuu+H45Pd2wKpy7rSCcgIsefLprMVv7HsnBhB4z8s5h5Xl5NW775SeWbPl3u32iKueyjlc4hrU80Xvzz6y+5Bdw8Gp
-nEPFVNLwH67mdxq2HPq+zQEDU7kDho5caCma8dEn9qYNHh7uh3jTjsGaoU9XOc7YAUc9XHedhwCOlsM/HW597i17/3Aa79+gh9hd+ckfbjQJzW+MCJtHpnEV
-N7mKS9/b/l3H45c+ttHrn8bptd1XNckx87X+MbP/yrSX2dZplDEembaFXaRfurbPO1zy6NarIJdadmZU8In3u2nEZHvD1ocr1/7FTgPA7dRVcDs7/6Xww5/1
-5x2wvZlPLR36rj9cr3r7zDc/GMPgeMUe1lBBDOoqfskO0i/de2XOT9Y8FH0bZGalhgqB1Ny77ZUtw62fPWm8MbjdrOB+Hqggbp8WfTj8nx+vfdsOWFQpEOAa
-B3w4sfD5j4aWv2zTvaSSz62nHhkafm/XUH/8DVtW+Tk49M8v+jd9Le/NE3adWw2dCyu5Tvfh9h9Xb319TOeOVv6Uba4kTd+pXMoO0C/9UunP//3cz/ExkEss
-bTcqjVDh2rZ/us1T1v/G6waAM8TpxcTQO2tAyX/ozwbH2Fkz/SS7ye3cqNzClk0nO396a/Nr+dlTXwF5omVn73Q+jL7pZOfb/zjc+fy75/5kB1ybzifMbg64
-cOve+4KPLTtsByys4hqucsC+8NCFB/aH+sE3MR6SQ1VGCq6ikPzhylf25MzY8uMxjLH6aXa8qpSdrfKw4SqJ/gD0QzVD82sfnj0EsluMt6VVp/otdqNKYjeq
-PKy8eilbUk3w0rtWr7wjsHkfyGWmp9ZU8zT+pYcezxXa73jNeBNbwKp5GlxVzdPgnvNnvt3xo+Gx8Vi9hz1VXQrADlZL9Aeg6/9c5vj6V4/+F8hMjLcEZEPV
-J9kAQdihaon+AHTftld3TDh6/PgYzaerX2aDHDxQLRnN9D61bZY/GFXFcFAJzAr428JKeIMS8ps/az3tSigY8n0J0bY78dXEtwbyPfXxrYC8bLVtpV/WZJv4
-S5bb5uCSGlvMLlpgC6yFLbYxW1hv89P8GlvXGpa7Wv0Pqp7WLiWk6kvWq+EN0S4/iMHOjSsM5vo3tKjapmndAOBq0rRub4uqdKhhfVkwElLboxpg2NPapQbW
-uVq7tJBO/yxWIwT3ZaOg//6uDdOLNh58FXxFAi6ahvrg4sI78MXZl8E3RcBFjYj5ADKu1k2ngRjyA5C0Dveg3umPdvW21bY7tZ5Z65Vonxbutv43vT7C6by5
-qa0WDMdbA+RINkActqDVLz6oNiP68mkrIpfXAyDKJQsAUJAL6gE8kR4lEPD2qB3+3h5PQAl3qpYttOlI2WCXpIS4xSmiA8CBiPJgDYDvBRF9xwQsQF1306SU
-j9cD+F4S0XdKwHLhlo5uTnFoAYDvmIi+MwIWiDd1tG1T5dMtIJQ7/oewTgB5oAnA95yBRSfatqny6RoQ5CzRjdkA8iHS+ayIviMCuoJKj4r5IBjj1LSxN0iS
-Dk9I8wejkOVt94fbAyrmgYB5gHpYbY8qwc4AoLoxpAU2dGpBLARsFpFDCgFd6/yBgNcfjPg7VCyKzwBALAIc403uIMudzvHcqYTUWuLgIRKqL1t0FKEbRQB5
-BjmwSkTfbAFlFNzoQJRnUlfvFNE3V0BPn78j2mX2xNul+ju7osbjiU+8tqASEhtLjyR5geaI6MinIc4ihjVxhuV4SxfclPDkmfVxjq6gFlQhy9OuBbRwbFgw
-MTHDQKqkzLkf7ASgcFxrhCMA2yHUALRuE0Rs3SWQ65AHJNvJ5dtJ/gTJBSMi2W6hHqD1hyR/kuSi4X+2l8t3kXw/yR3oRiqznuLyJ0j+LMmdRTxa2QEuf5Lk
-z5E8K4d7iR0UFgC07if5CySXnG6UENkhLn+W5EdInm1EMxvg8udI/hLJc7LdmAPABoUmgNYXSH6M5LlON+YCsKNcfoTkJwQBMc+NeQDsOO/uSyQ+RfB8dNOU
-YENcfozkZ0heUOzGAgB2mstPkPwNkhcKbiwEYGd5t06R/E2Su0Q3ugDYeS4/Q/L3SV7kcGMRVaqc/r+R/DOSy043ygDsmrAcoPW/SV4kCigXZ7mxGIAViKQn
-WxSxtYrkTHIjA2AVXD6F5F8muTvbjW4A1sDls0m+guQlOW4soT2TSHYXk3wtySfkunECAFvD8X9J8u+RvDTPjbTMbhaJzyaSbxMFdLVpWgARBERAlz8Y/TIK
-IKAA6PEHo3XzUAQBReNpTj06QECH8TRvLjpBQCegp5e3ywIBswC9vUZDCQSUYo9z6qn8l7PN53lzMQcEzAHcuC6gKfQ+FwTMNZ/nzTWntyuqPhA1J5CrQ4kq
-WAACFgC6Iv4HVXTF12lAdAF6IjSrxiYsD3U0YuY4NHKcl3OxpE5Dqsc4RABgVFL0EB0Lnx8TEi1LWBATEj1LOJImWeY0rfcj6XJDSltANV/H/nPE+EW11miY
-pwBIllvseSLVRW6F38MfKa80ik7bwQSaBxDsKtaAwD6gmWwdOqB5uMAuYSUI7DxKKFgHCmgeHLAhXAACG0QJReuwAM2zAXYQm0Bge1HC+LEAmuU/28HtPoIS
-Oq2SH83Snm3gb3tQwiyrmkezeGcKZ7USJZSsgh3NwpwtwxYQ2CKUMNuqydGsvVkD1zwDJcyxym40y2tWzjnLKGGuVVKjWTozJ7WVb0iYZ1XLaFbF8nATCPJl
-CfOtOhjNele+SO3OSlhgFbpoFrTy8UoQ5AEJC60SFoMDJ/rm7Pnr3fKBehDk3RK6rOoVzSJV7iedmyWX2t6lNaKkdHQ0orfDv97foTbixqDGY6URXVpIDTbS
-4h/sIFgg0Ih6pLct0h72twGqjejqVtVQI270GxvLRnRF+hQStGs9ISVMiHWKP0CNgxsa0dMX9kdJ2K6FNjRiM47ZOphhZ4Vp1nhhajxRT6qalbDSgxGfw1wH
-+fbPly2izy2gZ70S6KVkYG3ZR+1exOQqM6LTokZ6A2L0C+Vj6kyXkNLRYfQlYuxfYnxmFNv3V8YmQZ5ZHN+7oGKmeWwzfyUjaLeRCT/et+jI8auM+0uK9Pak
-QsFUky4FI/6pB5LSE0nTSbHVD9vMX8kYjrSSIccWNeLqDURHkFwe52ORrGsB8M0W0fcVAfX7e7WoXw1GaaEwSYbVHsUf7FABwykSN02nyzyWVKqaFRdFSDIr
-o2EZWmlRPRHOchwzFi5NO5QYE6Wbmni42ouwpE6168mIQ6IcYyfRpmndKMePH6g0HodOpimGVokvwid2PRlxsHximx22Ks2awfYSLbGfPCGlU43QdhWzxyGc
-cWIOBOJJM1lWs2My0J8osZoLUZXAd8Pd1u5zpBMKb5NrbZrTZWVuItQqr9ExO7UF8YDxhvnBFcrxM7PbR/AYxRYzli4zo28RSBWX8GQrqR3aOCWaLf+Xztt1
-pjsivK0VxLczkGmkx/aIZmq3d5qWqXwRfRMF1P3xM0qU46ejt+/5KN2ZUjOXg+QDEtLC0fES2GhtaU+OPiU0XiJNL6/bNWbE5otdZkaoTJdPrLKwwii9fdoY
-jtiWOu9RpjNlnijK7M6M0CIZO4UZj0qmMUZVmRVjidfJuAsrbQul/QhG6tL6xl3NbYYyIjleThoJSnd1DG5IWBbVJ3KD/djZqN2KQcBiQK/W9i21PYrFDhGQ
-BEmXTJu5TKhaC/n/D9VMV3de5fOOij1Jo9x+fJeMxAhF6U+30IZEIV6WYCto85cY1VCOf7wzMoLXH/mmFg6OPyvjJjOiO16wjwSleJT3Dc1rfA5sRvRl87M8
-855B/Liorh4EuVrC+BUDNG8UyJNqQJALJOv0pkMLqglPbyxLqXbe/FAZH2lJSR4yAX8wafWQWFPaPKhrVsAlMzEClJEFGkIpQX2aBJXiQDdpojHI+XyQzasc
-aN7ckH00yEtokM27GmjeyZDn07uZEgrWZQw0L1/IFRQAJZIn6o8GVNsxHm1QEwYCZ2LRlsejrXXXctVmchzvfWpbbVs7c48Oyc7iOCxZbCVSlOq4N42ISSKf
-LLrtK6vFIDeZljRcYLSLM0/Uu9GYFL9A8rYUBVa5NerTw1hAOn7jDU1SafktO5mW1PzWorqo9KK55OBzybw5hOYNIVmmOeGUXFE1EEg4B2I6Uu2wcUWjltTF
-tySZRGsiRZmQsFb/2+gfs0MYJ17MCyhhiK9F5mUpNC9FyXU15lpkXoNC87qTuRa5AprWTRlIiY5ainJGW0ptxC18LWlOtBKlPACJVaU6BKNaW0e9NiZN8bOb
-jWG1Rwl3j/4KOQ6ldA9x483J31+Qc+yqMiSS6By8PsH2rsa2HY5ElXDE/D6dYuGaxGwaF4bUwDqfA9F2yw7rPSuUNjXgc6CgX+2fVVq89uhJ8DkEXOSOXbBq
-0Ylea5caAFwH0Cw6E6QZQ3nq91jUwLpaMowBnt2SGl+u94YDnCGAmQXNS39o3vGzZcEHoiPnoTDWYKqjHG8TqCXFVc0eJdFHg6S4TO20eNXbVuYJlxpxHGWp
-R4mohXiQxO88Yo1rsRrpTjbyohZKfeC1UC2/5NeMOEqfNBqSWsps7fIa9wbHasRRiP8NAAD//22VE30=
+eNq8Wn90FNd1vndmV6Pfq9FbIRDIK8SSGqXISBgcaMgKBeLCMbFWit3apz5lJA3SRqud9e4KRW5iwIlLsFFrmpAAMY0x4GMS4xgOuMYGBxFoABvq2CYNTmmD
+a47t9sgxSY0hp2Z67hvN7JO0i3a3PvlDsHPne/d+77777nv3zZvz30VNroaSv6gAKXjVnWf+/KmLH70+dfgYYD5IbHtRjO0o/Cc2r+g2kMzCOU0lV86/uR/U
+UikJBGSniraxwSIFgG0ouhPQXH/y78Jzr3c9DcFSlJPIpS7FBcBWlDzJjhB67qGiv0dA88Ef+1b0zX/0BQh6UU42rnApCMBOlPwOkC0q6Qc0Hxl+/ouH3/zZ
+42OQd7kUlBDZ4tLTgOwQh267/bntf/bLlceIg9AtdzHRXOc9zRaVEoUFpbe7Ac1vfv72+ivP330A1FJ5VNdKKvezAS8h+7yKi12bpACYjVc+WXlv8/FfgToJ
+AdxIr1dUliMgw8oAoHlrwYd3nH3/xFURsLmyigDLOGDWtKdWf+C5ZycEJyECuAgwZXIhATZVEv3y7fveaXjl9GkRoE3mJiomk4aXt731mY1vvf02AaQRwKXJ
+tQS4bzJp+HXgnZ2f/c5DZ0TA/VPqCHCRA85/YXXPcMWWty2S/P0AvXeZZ9znek9//9wjwpt1UxrpzWv3/81gTd+6A2LHTk3htL4xhWi9t/74rvU7u9eKALWK
+9/wEB/TM+Ns5DTdf/0gE3FPFNZRUEcD9wc6ln5x57eJIzy3EBUvFXVVEvPTY/Kv+X8/7mUDvUlUh0Xv2H1bu+s6VRb8UlS+aypVf5Mrf3X5izeGXVzwlAh6e
+upAAC6YSYObR7rayB4r3CroHpzaT7oovLbj34PdWbxGbnrN0b+BNlxxZoKnnXtwtNL0wtYqaLpjy1YYVa3uHxKazpvGhOM+b9g+2/9W3zd/9qwi4f1ojAWZO
+I4DntrUbu36187IIODSNG+/lgMN9Z+++5vrwNyIAq7nTDnLA0ieezFvy6s43RwAS73k15/DJNPLqbTcrT923/s7HxIg7U805rKsmDfqZsnfmHNi6V9QQvIlz
+OFVNGv7D0/LmvPV7vy044J6buAOGDpxtLZv13odi0ws38XC/6yZq2nmwbujje1wnRYDm47rPc4Crdf+PhtueeV3s3x4f7999PmL3/g9/e61Zanl1VNjMruEq
+dvt4vH/rsW+6vnf+A4HevBpOr/1u/xTX7J8Ojpv9m2peZA01lDFm16xn36BfprEzMFzxyIbLoFY6dn5RwyfewzXE5LF5Gx6qXfnnmy0At3PesrP5X0rf/fFg
+0W7hzUVq6TK3/PaK/42TX7k0joE+fRu7wBmcr/k5C04nBoH35/7wvgcTb4DKnNQwXSI1d258af1w29UnrDcWt93TuZ/vmU7cPi57d/g/P1j5hgh4n9oi284B
+704uffa9oeUvCrqHp/O5tePhoeG3twwNJt+wy9P/AC7zD+dCa79Y9NpRUWdDLdd5ydLp3d/xg5kbXhnXOa32R2xWLWmaWXs7W0G/zPOVP/n30z/BR0GtcLTt
+qLVCpZa79+ONvqrBV1+xAJzhntpyYhi4ZZ9W/OCfHBxnxz3jGNvN7eyoXc8uczu/f33dT4vzb3oJ1MmOnaUz+DBe43a+/o/DXc++dfr3ImD7DD5hFs8gwNnr
+d94deXTZfhFwydKwlQN2xobOfm1XdBCCk5MhGfJbKXgGheR373ppW8Gs9T8Yx3iP/0mm+yvZ/X4f2+xX6A/A3Fs3tKD+oTlDoHrlZFuaI/7X2Q6/wnb4feyE
+X6E/AHPmtjMnv975/eFx2of929gv/JUUVH6F/gBM85+rXF/6wqH/ApXJyZaA7LL/GLtIEHbBr9AfgBnc+PKmSYeOHBmn+SP/i+wSB1/0K1Yzs19vvyUUSehy
+LKKFbwmH2mNabECLhuyf9b4OLRqJBv8UUdhiBOuS67u6ojG5nqvL7hWW62XNwuxdulyYSEvrhMBbvFCIjkWtguMXNQp+WlAndG3eck9b6AHd19atRXVz6Wo9
+NpDoDoEc6Vpzh8Xc/LKR0NsNowcAPM2G0RNo1bVOPWYui8SjekfCAIz52rr18CpPW7cRNemfJXqc4MF8lMzffHZgRtmaPS9DsEzCxTVoHlxS+hl8fs5FCE6T
+cHETYjGAiveattNAjoYASNqA29DsCiW6+9rrO9xG7y2rtUS/Eetx/re9PsrpvLmtrR4sxzsD5Eo3QBy2sC0kP6C3IAaLaT+hVjcCIKoVCwFQUksaAXzxXi0c
+DvTqnaG+Xl9Yi3Xpji0UdGRssFvRotziNNkF4EJE9WAdQPA5GYOHJSxB0/TSzFKPNAIEX5AxeFzCaum6iV5OcWghQPCwjMGTEpbIn5go7DXVE60gVbv+l7Bu
+AHVfM0DwGQuLbhT2muqJOpDUPNmL+QDqXtL5tIzBAxJ6IlqvjsUgWePUvKYvQpJOX9QIRRKQF+gIxTrCOhaBhEWAZkzvSGiRrjCgviZqhAe6jAiWArbIyCGl
+gJ5VoXA4EIrEQ506liVnACCWAY7zJneQ4073RO7Uono9cfARCT2YL7vK0IsygDqLHOiXMThHQhUlL7oQ1dnU1ZtlDN4qoa8/1JnotnsS6NZDXd0J6/HohwEh
+qKTUxrIjSV6gOSK7immI84hhXZJhNV43JS+lU3V2Y5KjJ2JEdMjzdRhhIzYyLJiamGUgU1L23I90AVA4rrTCEYBtkuoA2jZKMrZtkch1yAOSbebyx0j+OMkl
+KyLZVqkRoO27JH+C5LLlf7ady7eQfBfJXehFqpV2cPnjJH+a5O4yHq1sN5c/QfJnSJ5XwL3E9kgLAdp2kfw5kituLyqIbC+XP03yAyTPt6KZ7ePyZ0j+AskL
+8r1YAMAOSs0Abc+R/DDJC91eLARgh7j8AMmPShJikReLANgR3t0XSHyc4MXopSnBhrj8MMlPkryk3IslVNNx+VGSv0ryUsmLpQDsFO/WcZK/RnKP7EUPADvD
+5SdJ/g7Jy1xeLKNFhtP/N5JfJbnq9qIKwD6SlgO0/Q/Jy2QJ1fI8L5YDsBKZ9OTLMrb5Sc4ULzIANp3Lp5H8cyT35nvRC8Dmcfkckt9B8ooCL1YAsGUy2V1C
+8pUkn1ToxUkA7D6O/0uSf4vklUVepGV2nUx81pJ8oyyhp90wwoggIQJ6QpHE51ACCSVAXyiSaJiPMkgoW09zG9EFErqsp/m3ohskdAP6+ni7PJAwDzDQZzVU
+QEJl5HFuI9Xwar79PP9WLAAJCwDXrAobGr0vBAkL7ef5t9rT25PQv5awJ5CnU0toWAISlgB64qEHdPQk12lA9AD64jSrxicsH3U0buc4tHJcgHNxpG5Lao5w
+iAPAmKToIzoOvnhESLQcYcmIkOg5wtE0yTKn6bwfTZcb0trDuv165D/XCL+E0ZaI8RQA6XKLmCcyXeTuCPn4I+WVJtktnC6gfYrALmMdSOwSzWTn5ADtEwJ2
+HmtBYmdQQck5FUC7+mdDuBAkdhAVlJ2KH+0Cn+3BZpDYdlQwWdujXcOzTdzuw6ig26nb0a7P2QB/24sK5jklOdoVONM4q7tQQcWputGurtkybAWJLUYF853C
+Gu0Cms3jmmehggVO7Yx2jcyqOWcVFSx06mK061/mprbqNQWLnJIX7dJWHW4GSb2oYLFTzKJdtKrnqN0pBUucahXtqlQ9UguSuk/BUqcOxci+o/1zt/31VnV3
+I0jqVgU9TgmKdqWpDpLOdYpH7+g2mlDROjubMNAZWh3q1JtwTcTgsdKEHiOqR5po8Y90EiwcbkIz3tce74iF2gH1JvT06Hq0CdeErI1lE3ri/RoJOozeqBYj
+xCotFKbGkYEm9PXHQgkSdhjRgSZswXFbBzvsnDDNmyhMrSfqib9Fi2m9GA+67HWQb/+C+TIGvRL6VmvhPkoGzpZ9zO5FTq8yJzqterwvLCc+VT62zmwJaZ2d
+Vl/i1v5lhM+scnF/ZW0S1Nnlyb0Lanaax3b7VzqCoo1c+PG+JUaPX23SX0q8rzcTCraabClY8U89ULTeeJZOGln9sN3+lY7haCs5cmzV456+cGIUyeVJPg7J
+hlaA4BwZg5+X0Ly/z0iE9EiCFgqbZEzv1UKRTh0wliFx23S2zEeSir9F81CEpLMyFpajlVbdF+csJzDj4LK0Q4kxVbqpS4arWISldaqoJycOqXKMSKLdMHpQ
+TR4/UGk8AZ1cUwytEp+GT0Q9OXFwfCLMDqFKc2awWKKl9pMvqnXpcdquYv4EhHNOzOFwMmmmy2oiJgf9qRKrvRD5Jb4b7nF2n6OdUHqDXCtozpaVvYnQ/QGr
+YyK1hcmACcT4wRWqyTOzG0fwOMUOM5YtM6tvccgUl/JkK60d2jilmi3/n86LOrMdEd7WCeIbGcg10kf2iHZqFztNy1SxjMHJEpqh5BklqsnT0Rv3fIzuXKnZ
+y0H6AYkascRECWystqwnR78WnSiRZpfXRY05sfl0l5lRKrPlM1JZOGGU3T5tHEdsz5z3GNO5Mk8VZaIz47RIjpzCTEQl1xijqsyJsdTrZNKFtcJCKR7BKN1G
+/4SruWAoJ5IT5aTRoGxXx8hAyrKoMZUbxGNnq3YrBwnLAQNG+1f1jgSWu2RAEqRdMgVzuVB1FvI/DtVcV3de5fOOyr1po1w8vktHYpSi7KdbdCBViFel2AoK
+/pITBqrJj3dWRgiE4l8xYpGJZ2XSZE50Jwr20aAMj/K+bASsz4EtiMF8fpZnXxZIHhc1NIKkzlQweU8A7WsB6pQ6kNQSxTm96TQiesrTG8dSpp23P1QmR1rR
+0odMOBRJWz2k1pQ1D+qaE3DpTIwC5WSBhlBJUZ+mQWU40M2GbA1yMR9k+z4G2tcv1CAN8lIaZPvCBdoXK9QF9G62gpJzowLtGxTqdAqACsWXCCXCunCMRxvU
+lIHAmTi01YloGz31XLWdHCd6n9lWW2hn79Eh3Vkch6WLrVSKMh335lExSeTTRbe4sjoMCtNpycIFVrsk81S9G4vJ8Askb0tR4JRbYz49jAdk4zfe0CaVld/y
+02nJzG+tuodKL5pLLj6X7Os/aF/zUVWaE27Fk9DD4ZRzYERHph22rmjUk7rkliSXaE2lKBcSzup/A/3jdggTxIt9ASUGybXIvvGE9s0mtaHOXovsu0xo31my
+1yJP2DB6KANpiTFLUcFYS5mNuIOvJ82pVqKMByC1qkyHYExr56hXYNKcPLtZE9N7tVjP2K+QE1DK9hA32Zz8/Sk5R1SVI5FU5+CNKbZ3dcJ2OJ7QYnH7+3SG
+hWsas1lcGNLDq4IuROGqHDb67tDa9XDQhZJ5efCWyvKVh45B0CXhYu/IBatWk+i1dethwFUALbI7RZqxlGd+j0UPr6onwxjm2S2t8eVmXyzMGQKF1ijT0nhl
+mftCNqLcFcmbfVjnWaLHe9L1TzaimXfPiNbzq2wtOJa0MhaSWWJo6w5Yt+PGa8QxiP8LAAD//2fqrvA=
 `
