@@ -45,11 +45,11 @@ var builtins = func() map[string]*node {
 	add := func(name string, id int, which schema.Type_Which, index int) {
 		all[name] = &node{Decl: &syntax.Decl{Kind: builtin, Name: syntax.Name{Text: name}}, id: uint64(id), which: which, index: index}
 	}
-	for i, name := range strings.Fields("Void Bool Int8 Int16 Int32 Int64 UInt8 UInt16 UInt32 UInt64 Float32 Float64 Text Data List") {
-		add(name, 1014+i, schema.Type_Which(i), 0)
+	for i, t := range types.Basic[:schema.Type_Which_enum] {
+		add(t.Name, 1014+i, schema.Type_Which(i), 0)
 	}
-	for i, name := range strings.Fields("AnyPointer AnyStruct AnyList Capability") {
-		add(name, 1030+i, schema.Type_Which_anyPointer, i)
+	for i, t := range types.Pointers {
+		add(t.Name, 1030+i, schema.Type_Which_anyPointer, i)
 	}
 	all["List"].Generics = []syntax.Name{{Text: "Element"}}
 	return all
@@ -81,12 +81,13 @@ func (r ref) which() schema.Type_Which {
 	return schema.Type_Which_structType
 }
 
-// bits returns the size of a number, a boolean or an enum, and otherwise 0.
-func (r ref) bits() int { return int(types.Sizes[r.which()]) }
+// basic returns the kind and the size of a type.
+func (r ref) basic() *types.Type { return &types.Basic[r.which()] }
 
-func (r ref) isPointer() bool {
-	return r.which() >= schema.Type_Which_text && r.which() != schema.Type_Which_enum
-}
+// bits returns the size of a number, a boolean or an enum, and otherwise 0.
+func (r ref) bits() int { return int(r.basic().Bits) }
+
+func (r ref) isPointer() bool { return r.basic().IsPointer() }
 
 func (r ref) element() ref { return r.brand.args[0] }
 

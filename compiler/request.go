@@ -329,13 +329,11 @@ func (w *writer) brand(create func() (schema.Brand, error), b *brand) {
 func (w *writer) value(out schema.Value, typ ref, v value) {
 	s := capnp.Struct(out)
 	s.SetUint16(0, uint16(typ.which())) // Types and values have the same discriminants.
-	if size := uint32(typ.bits()); size > 0 {
-		types.Fail(types.SetBits(s, max(16, size)/size, size, v.bits))
-	} else if typ.isPointer() {
-		types.Fail(s.SetPtr(0, w.pointer(v)))
-	}
+	at := types.PlaceInValue(*typ.basic())
+	types.Fail(at.Set(s, types.Value{Bits: v.bits, Ptr: w.pointer(v)}))
 }
 
+// pointer writes v, unless it is no pointer.
 func (w *writer) pointer(v value) capnp.Ptr {
 	w.checkSize()
 	switch v.typ.which() {
@@ -375,23 +373,17 @@ func (w *writer) fields(out capnp.Struct, s *parts) {
 	}
 }
 
-func (w *writer) list(element ref, items []value) (out capnp.List) {
-	switch size := uint32(element.bits()); {
-	case element.kind() == syntax.StructDecl:
-		out = w.structs(sizeOf(element), len(items))
+func (w *writer) list(element ref, items []value) capnp.List {
+	if element.kind() == syntax.StructDecl {
+		out := w.structs(sizeOf(element), len(items))
 		for i, v := range items {
 			w.fields(out.Struct(i), v.parts)
 		}
-	case element.isPointer():
-		out = capnp.List(types.Must(capnp.NewPointerList(w.seg, int32(len(items)))))
-		for i, v := range items {
-			types.Fail(capnp.PointerList(out).Set(i, w.pointer(v)))
-		}
-	default:
-		out = types.Must(types.NewList(w.seg, size, int32(len(items))))
-		for i, v := range items {
-			types.Fail(types.SetElement(out, i, size, v.bits))
-		}
+		return out
+	}
+	out := types.Must(element.basic().NewList(w.seg, int32(len(items))))
+	for i, v := range items {
+		types.Fail(element.basic().SetElement(out, i, types.Value{Bits: v.bits, Ptr: w.pointer(v)}))
 	}
 	return out
 }

@@ -6,9 +6,9 @@ import (
 	"math"
 
 	"capnproto.org/go/capnp/v3"
-	"capnproto.org/go/capnp/v3/std/capnp/schema"
 
 	"github.com/vatwork/vatwork/compiler/syntax"
+	"github.com/vatwork/vatwork/internal/types"
 )
 
 // A value is a constant, a default or the value of an annotation. The zero value stands for none: a null pointer, or zero.
@@ -51,7 +51,7 @@ func (c *compilation) constant(n *node) value {
 func (c *compilation) preset(m *member) value {
 	switch {
 	case m.Value == nil || m.state == done:
-	case m.Value.Kind != syntax.NameExpr || m.Value.Text != "null" || m.Kind == syntax.FieldDecl && m.typ.which() == schema.Type_Which_enum:
+	case m.Value.Kind != syntax.NameExpr || m.Value.Text != "null" || m.Kind == syntax.FieldDecl && m.typ.basic().Kind == types.Enum:
 		m.preset = c.evaluate(m.scope, m.Value, m.typ)
 	case m.Kind != syntax.ParamDecl || m.typ.node != nil && !m.typ.isPointer():
 		c.errorf(m.scope, m.Value.Span, "only parameters of a pointer type can have the default null: remove it")
@@ -84,29 +84,17 @@ func (c *compilation) evaluate(scope *node, x *syntax.Expr, typ ref) value {
 	return c.mismatch(scope, x, typ)
 }
 
+// examples end the errors about values of the wrong type.
+var examples = map[types.Kind]string{
+	types.Void: ", which is void", types.Bool: ": true or false", types.Int: ", as in 1", types.Uint: ", as in 1", types.Float: ", as in 1",
+	types.Text: `, as in "text"`, types.Data: `, as in 0x"a1 40"`, types.List: ", as in [a, b]", types.Struct: ", as in (field = value)",
+	types.Enum:      ": the name of an enumerant, without quotes",
+	types.Interface: ", but interfaces have none: remove it",
+	types.Any:       ": a constant that is a struct or a list",
+}
+
 func (c *compilation) mismatch(scope *node, x *syntax.Expr, typ ref) value {
-	example := ", as in 1"
-	switch typ.which() {
-	case schema.Type_Which_void:
-		example = ", which is void"
-	case schema.Type_Which_bool:
-		example = ": true or false"
-	case schema.Type_Which_text:
-		example = `, as in "text"`
-	case schema.Type_Which_data:
-		example = `, as in 0x"a1 40"`
-	case schema.Type_Which_list:
-		example = ", as in [a, b]"
-	case schema.Type_Which_enum:
-		example = ": the name of an enumerant, without quotes"
-	case schema.Type_Which_structType:
-		example = ", as in (field = value)"
-	case schema.Type_Which_interface:
-		example = ", but interfaces have none: remove it"
-	case schema.Type_Which_anyPointer:
-		example = ": a constant that is a struct or a list"
-	}
-	c.errorf(scope, x.Span, "expected a value of the type %s%s", typ.name(), example)
+	c.errorf(scope, x.Span, "expected a value of the type %s%s", typ.name(), examples[typ.basic().Kind])
 	return value{}
 }
 
@@ -201,46 +189,36 @@ func (c *compilation) noMember(scope *node, at syntax.Span, typ ref, what, name 
 
 // convert returns v as a value of a type, if it is one.
 func (c *compilation) convert(scope *node, x *syntax.Expr, v value, typ ref) (_ value, ok bool) {
-	from, to := v.typ.which(), typ.which()
+	from, to := v.typ.basic(), typ.basic()
 	converted := value{typ: typ, bits: v.bits}
-	switch isNegative := isSigned(from) && int64(v.bits) < 0; {
+	switch isNegative := from.Kind == types.Int && int64(v.bits) < 0; {
 	case isInteger(from) && isInteger(to):
-		lowest, highest := int64(0), uint64(math.MaxUint64)>>(64-typ.bits())
-		if isSigned(to) {
-			lowest, highest = -1<<(typ.bits()-1), highest>>1
+		lowest, highest := int64(0), uint64(math.MaxUint64)>>(64-to.Bits)
+		if to.Kind == types.Int {
+			lowest, highest = -1<<(to.Bits-1), highest>>1
 		}
 		if isNegative && int64(v.bits) < lowest || !isNegative && v.bits > highest {
 			c.errorf(scope, x.Span, "%s has the values from %d to %d: choose one of them, or another type", typ.name(), lowest, highest)
 		}
-	case isFloat(to) && isNegative:
+	case to.Kind == types.Float && isNegative:
 		converted.bits = floatBits(int64(v.bits), to)
-	case isFloat(to) && isInteger(from):
+	case to.Kind == types.Float && isInteger(from):
 		converted.bits = floatBits(v.bits, to)
-	case isFloat(to) && from == schema.Type_Which_float32:
-		converted.bits = floatBits(math.Float32frombits(uint32(v.bits)), to)
-	case isFloat(to) && from == schema.Type_Which_float64:
-		converted.bits = floatBits(math.Float64frombits(v.bits), to)
-	case to == schema.Type_Which_anyPointer:
-		return v, from == schema.Type_Which_structType && (typ.is("AnyPointer") || typ.is("AnyStruct")) ||
-			from == schema.Type_Which_list && (typ.is("AnyPointer") || typ.is("AnyList"))
+	case to.Kind == types.Float && from.Kind == types.Float:
+		converted.bits = floatBits(from.Float(v.bits), to)
+	case to.Kind == types.Any:
+		return v, from.Kind == types.Struct && (typ.is("AnyPointer") || typ.is("AnyStruct")) ||
+			from.Kind == types.List && (typ.is("AnyPointer") || typ.is("AnyList"))
 	default:
 		return v, v.typ.equal(typ)
 	}
 	return converted, true
 }
 
-func isSigned(t schema.Type_Which) bool {
-	return schema.Type_Which_int8 <= t && t <= schema.Type_Which_int64
-}
-func isInteger(t schema.Type_Which) bool {
-	return schema.Type_Which_int8 <= t && t <= schema.Type_Which_uint64
-}
-func isFloat(t schema.Type_Which) bool {
-	return t == schema.Type_Which_float32 || t == schema.Type_Which_float64
-}
+func isInteger(t *types.Type) bool { return t.Kind == types.Int || t.Kind == types.Uint }
 
-func floatBits[T int64 | uint64 | float32 | float64](number T, to schema.Type_Which) uint64 {
-	if to == schema.Type_Which_float32 {
+func floatBits[T int64 | uint64 | float64](number T, to *types.Type) uint64 {
+	if to.Bits == 32 {
 		return uint64(math.Float32bits(float32(number)))
 	}
 	return math.Float64bits(float64(number))

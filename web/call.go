@@ -25,7 +25,7 @@ func (s *session) reader(m *method, to ref.Writer, by *export, passed *[]ref.Ref
 		if known := objectOf(v); known != nil {
 			return to.RawRef(known.ref), nil
 		}
-		object, err := s.importObject(v, m.set.interfaceOf(t.Of), by)
+		object, err := s.importObject(v, m.set.interfaceOf(t.Branded), by)
 		if err != nil {
 			return capnp.Ptr{}, err
 		}

@@ -1,13 +1,11 @@
 package web
 
 import (
+	"cmp"
 	"fmt"
-	"maps"
-	"math"
 	"slices"
 	"strings"
 
-	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/std/capnp/schema"
 
 	"github.com/vatwork/vatwork/internal/types"
@@ -15,29 +13,13 @@ import (
 
 // use returns the declaration n with the type arguments of a Go type. Only the name of the type tells them, as in
 // Store[string,example.com/shop.Order].
-func (s *schemaSet) use(n schema.Node, goName string) (types.Branded, error) {
-	args := typeArgs(goName)
-	of := types.Branded{ID: n.Id()}
-	if len(args) > 0 {
-		of.Brand = types.Brand{}
-	}
-	for _, scope := range slices.Backward(s.nodes.Scopes(n)) { // The arguments of enclosing types come first.
-		params, err := scope.Parameters()
-		if err != nil {
-			return of, err
-		}
-		for range min(params.Len(), len(args)) {
-			_, seg := capnp.NewSingleSegmentMessage(nil)
-			t, err := schema.NewType(seg)
-			if err != nil {
-				return of, err
-			}
-			seg.Message().ResetReadLimit(math.MaxUint64)
-			brand, err := s.writeType(t, args[0])
-			if err != nil {
-				return of, fmt.Errorf("%s: %w", goName, err)
-			}
-			of.Brand[scope.Id()], args = append(of.Brand[scope.Id()], brand.Type(t)), args[1:]
+func (s *schemaSet) use(n schema.Node, goName string) (of types.Branded, err error) {
+	defer types.Recover(&err)
+	params, args := s.nodes.Parameters(n), typeArgs(goName)
+	of = types.Branded{ID: n.Id(), Brand: params[:min(len(params), len(args))]}
+	for i := range of.Brand {
+		if of.Brand[i].Type, err = s.typeOf(args[i]); err != nil {
+			return of, fmt.Errorf("%s: %w", goName, err)
 		}
 	}
 	return of, nil
@@ -66,67 +48,36 @@ func typeArgs(goName string) (all []string) {
 
 const refs = "github.com/vatwork/vatwork/vat/ref."
 
-// builtIn has the types of the schema for Go types that need no schema. Only lists have the last ones, as elements.
-var builtIn = map[string]func(schema.Type){
-	"string": schema.Type.SetText, "[]uint8": schema.Type.SetData, refs + "Any": schema.Type.SetAnyPointer,
-	refs + "Ref": func(t schema.Type) {
-		t.SetAnyPointer()
-		t.AnyPointer().SetUnconstrained()
-		t.AnyPointer().Unconstrained().SetCapability()
-	},
-	"bool": schema.Type.SetBool, "float32": schema.Type.SetFloat32, "float64": schema.Type.SetFloat64,
-	"int8": schema.Type.SetInt8, "int16": schema.Type.SetInt16, "int32": schema.Type.SetInt32, "int64": schema.Type.SetInt64,
-	"uint16": schema.Type.SetUint16, "uint32": schema.Type.SetUint32, "uint64": schema.Type.SetUint64,
-}
+// builtIn has the names in the schema language for Go types that need no schema. Numbers and booleans differ only in case.
+var builtIn = map[string]string{"string": "Text", "[]uint8": "Data", refs + "Any": "AnyPointer", refs + "Ref": "Capability"}
 
-// writeType writes the type of the schema for a Go type, and returns the brand that binds its parameters.
-func (s *schemaSet) writeType(t schema.Type, goName string) (types.Brand, error) {
-	if set := builtIn[goName]; set != nil {
-		set(t)
-		return nil, nil
+// typeOf returns the type of the schema for a Go type.
+func (s *schemaSet) typeOf(goName string) (t types.Type, err error) {
+	for _, t := range slices.Concat(types.Basic[:], types.Pointers[:]) {
+		if strings.EqualFold(t.Name, cmp.Or(builtIn[goName], goName)) {
+			return t, nil
+		}
 	}
 	if element, isList := strings.CutPrefix(goName, "[]"); isList {
-		t.SetList()
-		of, err := t.List().NewElementType()
-		if err != nil {
-			return nil, err
-		}
-		return s.writeType(of, element)
+		of, err := s.typeOf(element)
+		t = types.Basic[schema.Type_Which_list]
+		t.Elem = &of
+		return t, err
 	}
 	n, err := s.find(goName, s.nodes.All())
-	if err != nil {
-		return nil, err
-	}
-	if !n.IsValid() {
+	switch {
+	case err != nil:
+		return t, err
+	case !n.IsValid():
 		path, _, _ := strings.Cut(goName, "[")
-		return nil, fmt.Errorf("the schema has no type %s: give a function that also calls RegisterSchema of its package", path)
-	}
-	of, err := s.use(n, goName)
-	if err != nil {
-		return nil, err
-	}
-	var brand schema.Brand
-	switch n.Which() {
-	case schema.Node_Which_enum:
-		t.SetEnum()
-		t.Enum().SetTypeId(n.Id())
-		return nil, nil
-	case schema.Node_Which_structNode:
-		t.SetStructType()
-		t.StructType().SetTypeId(n.Id())
-		brand, err = t.StructType().NewBrand()
+		return t, fmt.Errorf("the schema has no type %s: give a function that also calls RegisterSchema of its package", path)
+	case n.Which() == schema.Node_Which_enum:
+		t = types.Basic[schema.Type_Which_enum]
+	case n.Which() == schema.Node_Which_structNode:
+		t.Kind = types.Struct
 	default:
-		t.SetInterface()
-		t.Interface().SetTypeId(n.Id())
-		brand, err = t.Interface().NewBrand()
+		t.Kind = types.Interface
 	}
-	if err != nil {
-		return nil, err
-	}
-	scopes, err := brand.NewScopes(int32(len(of.Brand)))
-	for i, id := range slices.Sorted(maps.Keys(of.Brand)) {
-		scopes.At(i).SetScopeId(id)
-		scopes.At(i).SetInherit()
-	}
-	return of.Brand, err
+	t.Branded, err = s.use(n, goName)
+	return t, err
 }

@@ -203,15 +203,13 @@ func (m *method) promise(of *dynamic.Type, path []string, at []uint16) error {
 		if len(at) > 0 || !isValue(of) {
 			inner = append(slices.Clip(path), f.Key)
 		}
-		t, err := f.In(of)
-		switch {
-		case err != nil:
-			return err
-		case f.IsGroup(), f.Member != dynamic.NoMember, len(m.promised) == maxPromised: // Calls on the others wait for the results.
-		case t.IsCap:
-			m.promised = append(m.promised, place{inner, to, m.set.interfaceOf(t.Of)})
-		case t.Kind == schema.Type_Which_structType && len(to) <= maxNesting:
-			if t, err = m.set.Struct(t.Of); err == nil {
+		switch t := f.In(of); {
+		case f.IsMember(), len(m.promised) == maxPromised: // Calls on the others wait for the results.
+		case t.IsCapability():
+			m.promised = append(m.promised, place{inner, to, m.set.interfaceOf(t.Branded)})
+		case t.Kind == types.Struct && len(to) <= maxNesting:
+			t, err := m.set.Struct(t.Branded)
+			if err == nil {
 				err = m.promise(t, inner, to)
 			}
 			if err != nil {

@@ -4,10 +4,9 @@ import (
 	"strings"
 	"testing"
 
-	"capnproto.org/go/capnp/v3/std/capnp/schema"
-
 	"github.com/vatwork/vatwork/internal/all"
 	"github.com/vatwork/vatwork/internal/all/parts"
+	"github.com/vatwork/vatwork/internal/types"
 	"github.com/vatwork/vatwork/vat/ref"
 	"github.com/vatwork/vatwork/web/internal/libraryapi"
 )
@@ -36,16 +35,16 @@ func TestInterfaceFor(t *testing.T) {
 func TestTypeArguments(t *testing.T) {
 	for _, tt := range []struct {
 		of   ref.Object
-		want schema.Type_Which // of the values
+		want types.Kind // of the values
 	}{
-		{all.Store[string, string]{}, schema.Type_Which_text},
-		{all.Store[string, []byte]{}, schema.Type_Which_data},
-		{all.Store[string, []int64]{}, schema.Type_Which_list},
-		{all.Store[string, []parts.Color]{}, schema.Type_Which_list},
-		{all.Store[string, parts.Lamp]{}, schema.Type_Which_interface},
-		{all.Store[all.Pair[string, []byte], all.Pair[string, all.Pair[parts.Lamp, []string]]]{}, schema.Type_Which_structType},
-		{all.Store[string, ref.Any]{}, schema.Type_Which_anyPointer},
-		{all.Store[string, ref.Ref]{}, schema.Type_Which_anyPointer},
+		{all.Store[string, string]{}, types.Text},
+		{all.Store[string, []byte]{}, types.Data},
+		{all.Store[string, []int64]{}, types.List},
+		{all.Store[string, []parts.Color]{}, types.List},
+		{all.Store[string, parts.Lamp]{}, types.Interface},
+		{all.Store[all.Pair[string, []byte], all.Pair[string, all.Pair[parts.Lamp, []string]]]{}, types.Struct},
+		{all.Store[string, ref.Any]{}, types.Any},
+		{all.Store[string, ref.Ref]{}, types.Capability},
 	} {
 		methods, err := interfaceFor(tt.of, all.RegisterSchema)
 		if err != nil {
@@ -57,8 +56,8 @@ func TestTypeArguments(t *testing.T) {
 			t.Errorf("%T: get: %v", tt.of, err)
 			continue
 		}
-		if got, err := get.results.Node.Fields[0].In(get.results); err != nil || got.Kind != tt.want {
-			t.Errorf("%T: get returns %+v, %v, want a %v", tt.of, got, err, tt.want)
+		if got := get.results.Node.Fields[0].In(get.results); got.Kind != tt.want {
+			t.Errorf("%T: get returns %+v, want the kind %v", tt.of, got, tt.want)
 		}
 	}
 	const want = "the schema has no type github.com/vatwork/vatwork/web/internal/libraryapi.Everything"

@@ -60,7 +60,7 @@ func newEncoder(s *schemaSet, from ref.Reader) *encoder {
 func (e *encoder) WriteCap(t *dynamic.Type, p capnp.Ptr) {
 	id := p.Interface().Capability()
 	if e.known[id] == nil {
-		e.know(id, &export{object: &object{ref: e.from.RawRef(p), methods: e.set.interfaceOf(t.Of)}})
+		e.know(id, &export{object: &object{ref: e.from.RawRef(p), methods: e.set.interfaceOf(t.Branded)}})
 	}
 	e.AppendRef(e.known[id])
 }

@@ -13,11 +13,9 @@ import (
 	"testing"
 
 	"capnproto.org/go/capnp/v3"
-	"capnproto.org/go/capnp/v3/std/capnp/schema"
 
 	"github.com/vatwork/vatwork/cmd/vatgen/internal/model"
 	"github.com/vatwork/vatwork/cmd/vatgen/internal/source"
-	"github.com/vatwork/vatwork/internal/samples"
 )
 
 var others = flag.String("schemas", "", "a folder with schemas of others, for TestOtherSchemas")
@@ -96,7 +94,7 @@ func TestOtherSchemas(t *testing.T) {
 		name := fmt.Sprintf("p%x", f.ID)
 		line := ""
 		for _, n := range f.Nodes {
-			if n.Which() == schema.Node_Which_structNode && !n.StructNode().IsGroup() && !n.IsAnonymous() {
+			if isStruct(n) {
 				args := ""
 				if len(n.Params) > 0 {
 					args = "[" + strings.TrimSuffix(strings.Repeat("ref.Any, ", len(n.Params)), ", ") + "]"
@@ -111,21 +109,21 @@ func TestOtherSchemas(t *testing.T) {
 	writeFiles(t, dir, map[string]string{"echo/main.go": fmt.Sprintf(echo, imports, structs)})
 	runGo(t, dir, "vet", "./...")
 	runGo(t, dir, "build", "-o", "echo.exe", "./echo")
-	m := samples.NewMaker(1, l.Schema())
+	m := newSampler(l.Request)
 	for f, file := range l.Sources {
 		for _, n := range f.Nodes {
-			if n.Which() == schema.Node_Which_structNode && !n.StructNode().IsGroup() && !n.IsAnonymous() {
+			if isStruct(n) {
 				t.Run(f.Name+":"+n.Title, func(t *testing.T) { compare(t, dir, file, n, m) })
 			}
 		}
 	}
 }
 
-func compare(t *testing.T, dir, file string, n *model.Node, m *samples.Maker) {
+func compare(t *testing.T, dir, file string, n *model.Node, m *sampler) {
 	var before bytes.Buffer
 	out := capnp.NewEncoder(&before)
 	for range 20 {
-		msg := m.Message(n.Id())
+		msg := m.message(n)
 		if msg == nil {
 			t.Skip("its default has the same struct in it, and so on")
 		}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 
 	jsonapi "capnproto.org/go/capnp/v3/std/capnp/compat/json"
-	"capnproto.org/go/capnp/v3/std/capnp/schema"
 
 	"github.com/vatwork/vatwork/internal/types"
 )
@@ -24,30 +23,52 @@ type discriminator struct {
 	valueKey string // the key of the value of that member, or ""
 }
 
-// adapt sets Key and the fieldOptions.
-func (shell) adapt(f *Field, n *Node, _ schema.Node) {
-	f.Key = jsonName(f.declared, f.Name)
+// adapt follows the annotations, and puts the members of the union last.
+func (shell) adapt(n *Node, all []Field) []Field {
+	if !n.union.isSet { // A group may have got it from its field.
+		n.union = discriminatorOf(types.Must(n.codec.schemas.Find(n.id)), "")
+	}
+	var others, members []Field
+	for _, f := range all {
+		if f.annotate(n); f.IsMember() {
+			members = append(members, f)
+		} else {
+			others = append(others, f)
+		}
+	}
+	return append(others, members...)
+}
+
+// annotate sets Key and the fieldOptions of a field of n.
+func (f *Field) annotate(n *Node) {
+	f.Key = jsonName(f.Declared, f.Name)
 	f.variant = f.Key
-	for _, note := range types.Each(f.declared.Annotations()) {
+	tag := "" // A union's name is the default tag only in the parent, because inside the union it says nothing.
+	for _, note := range types.Each(f.Declared.Annotations()) {
 		switch note.Id() {
 		case jsonapi.Flatten:
-			f.isFlat, f.prefix = true, types.Must(types.Argument(note, 0))
+			f.isFlat, f.prefix, tag = true, types.Must(types.Argument(note, 0)), f.Name
 		case jsonapi.Base64:
 			f.format = "base64"
 		case jsonapi.Hex:
 			f.format = "hex"
 		}
 	}
-	if f.isMember() && n.union.valueKey != "" && !f.isFlat {
+	if f.IsMember() && n.union.valueKey != "" && !f.isFlat {
 		f.Key = n.union.valueKey
 	}
-	tag := "" // A union's name is the default tag only in the parent, because inside the union it says nothing.
-	if f.isFlat {
-		tag = f.Name
+	if f.Type.Kind == types.Group {
+		f.typ.Node.union = discriminatorOf(f.Declared, tag)
 	}
-	if f.isGroup {
-		f.Node.union = discriminatorOf(f.declared, tag)
+}
+
+// flatIn is like In, for a field that is flattened. In a damaged schema, it may be no struct.
+func (f *Field) flatIn(parent *Type) (*Type, error) {
+	t := f.In(parent)
+	if t.Kind != types.Struct && t.Kind != types.Group {
+		return nil, types.ErrDamaged
 	}
+	return t, nil
 }
 
 // jsonName returns the text of $Json.name, or name if there is none.

@@ -29,16 +29,40 @@ var ErrLong = CapnWeb.checkLength(MaxPage + 1)
 
 type capnWeb struct{}
 
-func (capnWeb) adapt(f *Field, n *Node, declared schema.Node) {
-	f.Key = types.Property(f.Name)
-	if f.Kind == schema.Type_Which_structType && !f.isGroup && !f.declared.Slot().HadExplicitDefault() {
-		f.isEndless = isEndless(n.codec.schemas, f, declared)
+// adapt leaves out Void, unless it is in a union. Go has no such fields either.
+func (capnWeb) adapt(n *Node, all []Field) []Field {
+	for i := range all {
+		f := &all[i]
+		f.Key, f.isEndless = types.Property(f.Name), isEndless(n, f.Field)
 	}
+	return slices.DeleteFunc(all, func(f Field) bool { return f.Type.Kind == types.Void && !f.IsMember() })
 }
 
-// arrange leaves out Void, unless it is in a union. Go has no such fields either.
-func (capnWeb) arrange(all []Field) []Field {
-	return slices.DeleteFunc(all, func(f Field) bool { return f.Kind == schema.Type_Which_void && !f.isMember() })
+// isEndless reports whether the default of f, a field of n, would have another such struct in it, without end. Then a null struct is
+// null in JavaScript, as it is nil in Go.
+func isEndless(n *Node, f types.Field) bool {
+	if f.Type.Kind != types.Struct || f.HasDefault() || f.IsMember() && f.Member != 0 { // The default of a union has its first member.
+		return false
+	}
+	schemas := n.codec.schemas
+	scopes := schemas.Scopes(types.Must(schemas.Find(n.id)))
+	around := slices.IndexFunc(scopes, func(s schema.Node) bool {
+		return s.Which() == schema.Node_Which_structNode && !s.StructNode().IsGroup()
+	})
+	seen := map[uint64]bool{}
+	var leadsBack func(types.Type) bool
+	leadsBack = func(t types.Type) bool {
+		if t.Kind != types.Struct && t.Kind != types.Group || seen[t.ID] {
+			return false
+		}
+		seen[t.ID] = true
+		l, _ := schemas.Layout(t.ID) // The error comes when such a struct is used.
+		return t.ID == scopes[around].Id() || slices.ContainsFunc(l.Fields, func(inner types.Field) bool {
+			isInDefault := !inner.IsMember() || inner.Member == 0 && f.Member == 0
+			return isInDefault && !inner.HasDefault() && leadsBack(inner.Type.In(t.Brand))
+		})
+	}
+	return around >= 0 && leadsBack(f.Type)
 }
 
 // appendName escapes nothing, because the names are those of the program's own schemas.
@@ -53,7 +77,7 @@ func (capnWeb) writeData(w *Writer, data []byte) {
 }
 
 func (capnWeb) writeAny(w *Writer, t *Type, p capnp.Ptr) error {
-	if t.IsCap || p.TextBytes() == nil {
+	if t.IsCapability() || p.TextBytes() == nil {
 		return errors.New("a value of any type can only be a text or an object")
 	}
 	w.Text = AppendText(w.Text, p.TextBytes())
@@ -61,7 +85,7 @@ func (capnWeb) writeAny(w *Writer, t *Type, p capnp.Ptr) error {
 }
 
 func (capnWeb) isDefault(_ *Type, v jsontree.Value) bool { return v.IsNothing() }
-func (capnWeb) takesText(t *Type) bool                   { return !t.IsCap }
+func (capnWeb) takesText(t *Type) bool                   { return !t.IsCapability() }
 
 func (capnWeb) number(v jsontree.Value) string {
 	switch {
@@ -111,9 +135,9 @@ func (capnWeb) readFields(r *Reader, t *Type, to capnp.Struct, object jsontree.V
 		if err := r.Field(f, t, to, v); err != nil {
 			return fmt.Errorf("%s: %w", f.Key, err)
 		}
-		if f.isMember() && isNull(&f.Type, v) {
+		if f.IsMember() && isNull(f.typ, v) {
 			null = append(null, f)
-		} else if f.isMember() {
+		} else if f.IsMember() {
 			chosen = append(chosen, f)
 		}
 	}

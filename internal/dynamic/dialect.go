@@ -8,10 +8,10 @@ import (
 	"unicode/utf8"
 
 	"capnproto.org/go/capnp/v3"
-	"capnproto.org/go/capnp/v3/std/capnp/schema"
 	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/vatwork/vatwork/internal/jsontree"
+	"github.com/vatwork/vatwork/internal/types"
 )
 
 // A Dialect says how JSON spells values. There are two: Shell and CapnWeb.
@@ -33,9 +33,8 @@ type Dialect struct {
 
 // rules are the differences between dialects that need code.
 type rules interface {
-	// adapt sets what the dialect needs to know about a field of n. arrange returns the fields that JSON has, in their order.
-	adapt(f *Field, n *Node, declared schema.Node)
-	arrange(all []Field) []Field
+	// adapt returns the fields of n that JSON has, in their order, with what the dialect needs to know about them.
+	adapt(n *Node, all []Field) []Field
 
 	appendName(b []byte, name string) []byte // a key or an enumerant
 	appendText(b, text []byte) []byte
@@ -57,28 +56,18 @@ func (d *Dialect) checkLength(n int) error {
 	return fmt.Errorf("the value has more than %d MiB of JSON", d.maxText>>20)
 }
 
-// appendBits appends a value that is neither a pointer nor an enum.
-func (d *Dialect) appendBits(b []byte, t *Type, v uint64) ([]byte, error) {
-	unused := 64 - t.size
-	switch t.Kind {
-	case schema.Type_Which_void:
-		return append(b, "null"...), nil
-	case schema.Type_Which_bool:
-		return strconv.AppendBool(b, v != 0), nil
-	case schema.Type_Which_int8, schema.Type_Which_int16, schema.Type_Which_int32:
-		return strconv.AppendInt(b, int64(v<<unused)>>unused, 10), nil
-	case schema.Type_Which_uint8, schema.Type_Which_uint16, schema.Type_Which_uint32:
-		return strconv.AppendUint(b, v, 10), nil
-	case schema.Type_Which_int64:
-		return append(strconv.AppendInt(append(b, d.long[0]...), int64(v), 10), d.long[1]...), nil
-	case schema.Type_Which_uint64:
-		return append(strconv.AppendUint(append(b, d.long[0]...), v, 10), d.long[1]...), nil
-	case schema.Type_Which_float32:
-		return d.appendFloat(b, float64(math.Float32frombits(uint32(v))), 32), nil
-	case schema.Type_Which_float64:
-		return d.appendFloat(b, math.Float64frombits(v), 64), nil
+// appendInteger appends a whole number of type t.
+func (d *Dialect) appendInteger(b []byte, t *Type, bits uint64) []byte {
+	var around [2]string
+	if t.Bits == 64 {
+		around = d.long
 	}
-	return nil, fmt.Errorf("the type %v is not known", t.Kind)
+	if b = append(b, around[0]...); t.Kind == types.Int {
+		b = strconv.AppendInt(b, t.Int(bits), 10)
+	} else {
+		b = strconv.AppendUint(b, bits, 10)
+	}
+	return append(b, around[1]...)
 }
 
 func (d *Dialect) appendFloat(b []byte, v float64, size int) []byte {

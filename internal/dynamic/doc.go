@@ -6,6 +6,6 @@
 //	write.go    writes a message as JSON
 //	dialect.go  lists what differs between commands and pages
 //	shell.go    is the dialect of commands, with annotations.go and jsonvalue.go
-//	capnweb.go  is the dialect of pages, with endless.go
+//	capnweb.go  is the dialect of pages
 //	schemas.go  finds methods for commands, and converts their parameters and results
 package dynamic

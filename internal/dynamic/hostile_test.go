@@ -174,18 +174,9 @@ func TestLongResults(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	element, err := schema.NewType(seg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	element.SetEnum()
-	element.Enum().SetTypeId(7)
 	w := newWriter(s)
-	of, err := w.typeOf(types.Brand(nil).Type(element))
-	if err != nil {
-		t.Fatal(err)
-	}
-	wantError(t, "list", w.list(&of, capnp.List(l)), "more than 64 MiB")
+	of := w.typeOf(types.Type{Kind: types.Enum, Bits: 16, Branded: types.Branded{ID: 7}})
+	wantError(t, "list", w.list(of, capnp.List(l)), "more than 64 MiB")
 }
 
 // TestManyCalls reads as much of the schemas as one call may, and then makes another call.

@@ -7,7 +7,6 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 	jsonapi "capnproto.org/go/capnp/v3/std/capnp/compat/json"
-	"capnproto.org/go/capnp/v3/std/capnp/schema"
 
 	"github.com/vatwork/vatwork/internal/jsontree"
 	"github.com/vatwork/vatwork/internal/types"
@@ -68,7 +67,7 @@ func checkKeys(object jsontree.Value, known []string) error {
 
 // isNull reports whether v is null where the schema has an object. Many programs write that for every member of a union that is not chosen.
 func isNull(t *Type, v jsontree.Value) bool {
-	return v.Is('n') && (t.isPointer() || t.isGroup) && !t.isJSON()
+	return v.Is('n') && (t.IsPointer() || t.Kind == types.Group) && !t.isJSON()
 }
 
 // choose sets the tag of the union in n. An object has values for the members in chosen, and null for the others.
@@ -80,73 +79,65 @@ func choose(to capnp.Struct, n *Node, chosen, null []*Field, prefix string) erro
 	case 0:
 		return nil
 	case 1:
-		return types.SetBits(to, n.tagOffset, 16, uint64(chosen[0].Member))
+		return n.tag.Set(to, chosen[0].Member)
 	}
 	return fmt.Errorf("%s and %s: give one of them", prefix+chosen[0].Key, prefix+chosen[1].Key)
 }
 
 // Field reads the value of a field of a struct.
-func (r *Reader) Field(f *Field, parent *Type, to capnp.Struct, v jsontree.Value) error {
-	t, err := f.In(parent)
-	switch {
-	case err != nil || r.dialect.isDefault(t, v):
-		return err
-	case f.isGroup:
+func (r *Reader) Field(f *Field, parent *Type, to capnp.Struct, v jsontree.Value) (err error) {
+	var x types.Value
+	switch t := f.In(parent); {
+	case r.dialect.isDefault(t, v):
+		return nil
+	case t.Kind == types.Group:
 		return r.Struct(t, to, v)
-	case !t.isPointer():
-		bits, err := r.bits(t, v)
-		if err != nil {
-			return err
-		}
-		return types.SetBits(to, f.Offset, t.size, bits^f.defaultBits)
-	}
-	var p capnp.Ptr
-	if f.format != "" {
-		p, err = newEncoded(to.Segment(), f.format, v)
-	} else {
-		p, err = r.pointer(t, to.Segment(), v)
+	case f.format != "" && t.IsPointer():
+		x.Ptr, err = newEncoded(to.Segment(), f.format, v)
+	default:
+		x, err = r.value(t, to.Segment(), v)
 	}
 	if err != nil {
 		return err
 	}
-	return setPointer(to, f.Offset, p)
+	return f.Set(to, x)
 }
 
-// pointer returns a new object for v.
-func (r *Reader) pointer(t *Type, seg *capnp.Segment, v jsontree.Value) (capnp.Ptr, error) {
-	switch t.Kind {
-	case schema.Type_Which_text:
-		return r.newText(seg, v)
-	case schema.Type_Which_data:
-		return r.dialect.readData(r, seg, v)
-	case schema.Type_Which_structType:
-		s, err := r.newStruct(t, seg)
-		if err != nil {
-			return capnp.Ptr{}, err
+// value converts v. New objects go into seg.
+func (r *Reader) value(t *Type, seg *capnp.Segment, v jsontree.Value) (x types.Value, err error) {
+	switch {
+	case !t.IsPointer():
+		x.Bits, err = r.bits(t, v)
+	case t.Kind == types.Data:
+		x.Ptr, err = r.dialect.readData(r, seg, v)
+	case t.Kind == types.List:
+		x.Ptr, err = r.list(t.element, seg, v)
+	case t.Kind == types.Struct:
+		var s capnp.Struct
+		if s, err = r.newStruct(t, seg); err == nil {
+			x.Ptr, err = s.ToPtr(), r.Struct(t, s, v)
 		}
-		return s.ToPtr(), r.Struct(t, s, v)
-	case schema.Type_Which_list:
-		return r.list(t.element, seg, v)
+	case t.Kind == types.Text, v.Is('"') && r.dialect.takesText(t):
+		x.Ptr, err = r.newText(seg, v)
+	default:
+		x.Ptr, err = r.Cap(t, v)
 	}
-	if v.Is('"') && r.dialect.takesText(t) {
-		return r.newText(seg, v)
-	}
-	return r.Cap(t, v)
+	return x, err
 }
 
-func (r *Reader) newStruct(t *Type, seg *capnp.Segment) (s capnp.Struct, err error) {
-	if err := t.Node.load(); err != nil {
-		return s, err
-	}
-	if err := r.spend(1, t.Node.Size); err != nil {
-		return s, err
+func (r *Reader) newStruct(t *Type, seg *capnp.Segment) (capnp.Struct, error) {
+	if err := r.spend(1, t.Node); err != nil {
+		return capnp.Struct{}, err
 	}
 	return capnp.NewStruct(seg, t.Node.Size)
 }
 
-// spend counts new objects of a size.
-func (r *Reader) spend(n int, size capnp.ObjectSize) error {
-	if r.bytes += n * (int(size.DataSize) + 8*int(size.PointerCount)); r.bytes > r.dialect.maxExpansion {
+// spend loads a struct, and counts n new ones.
+func (r *Reader) spend(n int, of *Node) error {
+	if err := of.load(); err != nil {
+		return err
+	}
+	if r.bytes += n * (int(of.Size.DataSize) + 8*int(of.Size.PointerCount)); r.bytes > r.dialect.maxExpansion {
 		return fmt.Errorf("the parameters need more than %d MiB", r.dialect.maxExpansion>>20)
 	}
 	return nil
@@ -165,17 +156,12 @@ func (r *Reader) list(t *Type, seg *capnp.Segment, v jsontree.Value) (capnp.Ptr,
 	for i := range v.Len() {
 		switch {
 		case r.dialect.isDefault(t, x):
-		case t.Kind == schema.Type_Which_structType:
+		case t.Kind == types.Struct:
 			err = r.Struct(t, l.Struct(i), x)
-		case t.isPointer():
-			var p capnp.Ptr
-			if p, err = r.pointer(t, seg, x); err == nil {
-				err = capnp.PointerList(l).Set(i, p)
-			}
 		default:
-			var bits uint64
-			if bits, err = r.bits(t, x); err == nil {
-				err = types.SetElement(l, i, t.size, bits)
+			var element types.Value
+			if element, err = r.value(t, seg, x); err == nil {
+				err = t.SetElement(l, i, element)
 			}
 		}
 		if err != nil {
@@ -187,26 +173,12 @@ func (r *Reader) list(t *Type, seg *capnp.Segment, v jsontree.Value) (capnp.Ptr,
 }
 
 // newList returns a list with n elements of type t.
-func (r *Reader) newList(t *Type, seg *capnp.Segment, n int) (l capnp.List, err error) {
-	switch {
-	case t.Kind == schema.Type_Which_structType:
-		if err := t.Node.load(); err != nil {
-			return l, err
-		}
-		if err := r.spend(n, t.Node.Size); err != nil {
-			return l, err
-		}
-		return capnp.NewCompositeList(seg, t.Node.Size, int32(n))
-	case t.isPointer():
-		l, err := capnp.NewPointerList(seg, int32(n))
-		return capnp.List(l), err
+func (r *Reader) newList(t *Type, seg *capnp.Segment, n int) (capnp.List, error) {
+	if t.Kind != types.Struct {
+		return t.NewList(seg, int32(n))
 	}
-	return types.NewList(seg, t.size, int32(n))
-}
-
-func setPointer(to capnp.Struct, offset uint32, p capnp.Ptr) error {
-	if offset >= uint32(to.Size().PointerCount) {
-		return types.ErrDamaged
+	if err := r.spend(n, t.Node); err != nil {
+		return capnp.List{}, err
 	}
-	return to.SetPtr(uint16(offset), p)
+	return capnp.NewCompositeList(seg, t.Node.Size, int32(n))
 }

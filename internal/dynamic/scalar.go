@@ -13,29 +13,29 @@ import (
 	"strings"
 
 	"capnproto.org/go/capnp/v3"
-	"capnproto.org/go/capnp/v3/std/capnp/schema"
 
 	"github.com/vatwork/vatwork/internal/jsontree"
+	"github.com/vatwork/vatwork/internal/types"
 )
 
 // bits returns the bits of a value that is no pointer.
 func (r *Reader) bits(t *Type, v jsontree.Value) (uint64, error) {
-	size := int(t.size)
+	size := int(t.Bits)
 	switch t.Kind {
-	case schema.Type_Which_void:
+	case types.Void:
 		if !v.Is('n') {
 			return 0, Want("null", v)
 		}
 		return 0, nil
-	case schema.Type_Which_bool:
-		if !v.Is('t') && !v.Is('f') {
-			return 0, Want("true or false", v)
-		}
+	case types.Bool:
 		if v.Is('t') {
 			return 1, nil
 		}
+		if !v.Is('f') {
+			return 0, Want("true or false", v)
+		}
 		return 0, nil
-	case schema.Type_Which_enum:
+	case types.Enum:
 		if err := t.Node.load(); err != nil {
 			return 0, err
 		}
@@ -47,9 +47,9 @@ func (r *Reader) bits(t *Type, v jsontree.Value) (uint64, error) {
 			return 0, Want("one of "+strings.Join(t.Node.names, ", "), v)
 		}
 		return n, nil
-	case schema.Type_Which_float32, schema.Type_Which_float64:
+	case types.Float:
 		return r.float(v, size)
-	case schema.Type_Which_uint8, schema.Type_Which_uint16, schema.Type_Which_uint32, schema.Type_Which_uint64:
+	case types.Uint:
 		n, err := strconv.ParseUint(r.digits(v), 10, size)
 		if err != nil {
 			return 0, Want(fmt.Sprintf("a whole number from 0 to %d", uint64(math.MaxUint64)>>(64-size)), v)

@@ -70,7 +70,7 @@ type capNames struct{ *Writer }
 
 func (w *capNames) WriteCap(t *Type, _ capnp.Ptr) {
 	name := "Capability"
-	if n, err := w.schemas.FindKind(t.Of.ID, schema.Node_Which_interface); t.Of.ID != 0 && err == nil {
+	if n, err := w.schemas.FindKind(t.ID, schema.Node_Which_interface); t.ID != 0 && err == nil {
 		name = types.Name(n)
 	}
 	w.Text = append(w.dialect.appendName(append(w.Text, `{"cap": `...), name), '}')
@@ -178,19 +178,19 @@ func (s *Schemas) Params(m Method, text string, find Finder) (to capnp.Struct, e
 
 // capability returns a capability for a value such as {"cap": "name"}. t can also be AnyPointer.
 func (find Finder) capability(seg *capnp.Segment, t *Type, v jsontree.Value) (capnp.Ptr, error) {
-	if !t.IsCap && !t.IsAny {
+	if !t.IsCapability() && !t.IsAny() {
 		return capnp.Ptr{}, errors.New("a struct or list of any type cannot be given as JSON")
 	}
 	if v.Is('{') && v.Len() == 2 && find != nil {
 		if name, isNamed := v.Member("cap"); isNamed && name.Is('"') {
-			c, err := find(name.Text(), t.Of)
+			c, err := find(name.Text(), t.Branded)
 			if err != nil {
 				return capnp.Ptr{}, err
 			}
 			return capnp.NewInterface(seg, seg.Message().CapTable().Add(c)).ToPtr(), nil
 		}
 	}
-	if t.IsAny {
+	if t.IsAny() {
 		return capnp.Ptr{}, Want(`a text, or a capability, as in {"cap": "name"}, because the schema allows any type`, v)
 	}
 	return capnp.Ptr{}, Want(`a capability, as in {"cap": "name"}`, v)
@@ -205,37 +205,35 @@ func (s *Schemas) Capability(m Method, path []string) (ops []capnp.PipelineOp, i
 			err = fmt.Errorf("the results of %s: %w", m.MethodName, err)
 		}
 	}()
-	in, err := s.begin().Struct(m.Results)
-	for err == nil {
-		var f *Field
-		if f, err = in.choose(path); err == nil {
-			in, err = f.In(in)
-		}
+	in := s.begin().typeOf(types.Type{Kind: types.Struct, Branded: m.Results})
+	for {
+		f, err := in.choose(path)
 		if err != nil {
-			break
+			return nil, nil, err
 		}
-		path = path[min(1, len(path)):]
-		if !in.isGroup {
+		in, path = f.In(in), path[min(1, len(path)):]
+		if in.Kind != types.Group {
 			ops = append(ops, capnp.PipelineOp{Field: uint16(f.Offset)})
 		}
 		switch {
-		case in.Kind == schema.Type_Which_structType:
-			err = in.Node.load()
-		case in.Kind == schema.Type_Which_interface && len(path) == 0:
-			return ops, []types.Branded{in.Of}, nil
-		case (in.IsCap || in.IsAny) && len(path) == 0:
-			return ops, nil, nil
-		default:
+		case in.Kind == types.Struct, in.Kind == types.Group:
+		case len(path) > 0, !in.IsCapability() && !in.IsAny():
 			return nil, nil, fmt.Errorf("%s is no capability", f.Name)
+		case in.Kind == types.Interface:
+			return ops, []types.Branded{in.Branded}, nil
+		default:
+			return ops, nil, nil
 		}
 	}
-	return nil, nil, err
 }
 
 // choose returns the first field of path, or the only capability if path is empty.
 func (t *Type) choose(path []string) (*Field, error) {
+	if err := t.Node.load(); err != nil {
+		return nil, err
+	}
+	var names []string
 	if len(path) > 0 {
-		var names []string
 		for i, f := range t.Node.Fields {
 			if f.Name == path[0] {
 				return &t.Node.Fields[i], nil
@@ -244,16 +242,13 @@ func (t *Type) choose(path []string) (*Field, error) {
 		}
 		return nil, fmt.Errorf("there is no field %q%s", path[0], Nearest(path[0], names))
 	}
-	found, err := t.capabilities()
-	switch {
-	case err != nil:
-		return nil, err
-	case len(found) == 0:
+	found := t.capabilities()
+	switch len(found) {
+	case 0:
 		return nil, errors.New("none of their fields is a capability")
-	case len(found) == 1:
+	case 1:
 		return found[0], nil
 	}
-	var names []string
 	for _, f := range found {
 		names = append(names, f.Name)
 	}
@@ -266,19 +261,16 @@ func (s *Schemas) Capabilities(in types.Branded) ([]*Field, error) {
 	if err != nil {
 		return nil, err
 	}
-	return t.capabilities()
+	return t.capabilities(), nil
 }
 
-func (t *Type) capabilities() (found []*Field, err error) {
+func (t *Type) capabilities() (found []*Field) {
 	for i := range t.Node.Fields {
-		f := &t.Node.Fields[i]
-		if of, err := f.In(t); err != nil {
-			return nil, err
-		} else if of.IsCap {
+		if f := &t.Node.Fields[i]; f.In(t).IsCapability() {
 			found = append(found, f)
 		}
 	}
-	return found, nil
+	return found
 }
 
 // Nearest returns a question that suggests the name most similar to typed, or "".

@@ -30,12 +30,6 @@ const maxResults = 64 << 20 // bytes of JSON
 
 type shell struct{}
 
-// arrange puts the members of the union last.
-func (shell) arrange(all []Field) []Field {
-	members := slices.DeleteFunc(slices.Clone(all), func(f Field) bool { return !f.isMember() })
-	return append(slices.DeleteFunc(all, func(f Field) bool { return f.isMember() }), members...)
-}
-
 func (s shell) appendName(b []byte, name string) []byte { return s.appendText(b, []byte(name)) }
 func (shell) appendText(b, text []byte) []byte {
 	return AppendVisible(b, string(AppendText(nil, text)))
@@ -58,7 +52,7 @@ func (s shell) writeData(w *Writer, data []byte) {
 
 func (s shell) writeAny(w *Writer, t *Type, p capnp.Ptr) error {
 	switch text := p.TextBytes(); {
-	case text != nil && !t.IsCap && isReadable(text): // Nearly all such lists of bytes are texts.
+	case text != nil && !t.IsCapability() && isReadable(text): // Nearly all such lists of bytes are texts.
 		w.Text = s.appendText(w.Text, text)
 	case p.Struct().IsValid():
 		w.Text = append(w.Text, `{"any": "struct"}`...)
@@ -74,7 +68,7 @@ func isReadable(text []byte) bool {
 }
 
 func (shell) isDefault(t *Type, v jsontree.Value) bool         { return isNull(t, v) }
-func (shell) takesText(t *Type) bool                           { return t.IsAny && !t.IsCap }
+func (shell) takesText(t *Type) bool                           { return t.IsAny() }
 func (shell) elements(v jsontree.Value) (jsontree.Value, bool) { return v, v.Is('[') }
 
 // number also takes a string, because 64-bit integers do not fit into the numbers of many programs.
@@ -95,7 +89,7 @@ func (shell) readData(r *Reader, seg *capnp.Segment, v jsontree.Value) (capnp.Pt
 		x, err := capnp.NewData(seg, text)
 		return x.ToPtr(), err
 	case v.Is('['):
-		return r.list(&Type{Kind: schema.Type_Which_uint8, size: 8}, seg, v)
+		return r.list(&Type{Type: types.Basic[schema.Type_Which_uint8]}, seg, v)
 	}
 	return capnp.Ptr{}, Want(`Data, as in "text" or [1, 255]`, v)
 }
@@ -146,7 +140,7 @@ func (x *object) read(t *Type, to capnp.Struct, prefix string) error {
 	var chosen, null []*Field
 	for i := range n.Fields {
 		f := &n.Fields[i]
-		if f.isMember() && (isTagged && f.variant != variant || !isTagged && f.isFlat) { // Only the tag distinguishes flattened members.
+		if f.IsMember() && (isTagged && f.variant != variant || !isTagged && f.isFlat) { // Only the tag distinguishes flattened members.
 			continue
 		}
 		v, found := jsontree.Value{}, false
@@ -160,8 +154,8 @@ func (x *object) read(t *Type, to capnp.Struct, prefix string) error {
 			}
 		}
 		switch {
-		case !f.isMember(), !isTagged && !found:
-		case !isTagged && isNull(&f.Type, v):
+		case !f.IsMember(), !isTagged && !found:
+		case !isTagged && isNull(f.typ, v):
 			null = append(null, f)
 		default:
 			chosen = append(chosen, f)
@@ -178,7 +172,7 @@ func (x *object) variant(n *Node, prefix string) (variant string, isTagged bool,
 	}
 	var names []string
 	for i := range n.Fields {
-		if n.Fields[i].isMember() {
+		if n.Fields[i].IsMember() {
 			names = append(names, n.Fields[i].variant)
 		}
 	}
@@ -202,13 +196,13 @@ func (x *object) flat(f *Field, parent *Type, to capnp.Struct, prefix string) er
 		return err
 	}
 	before, in := x.found, to
-	if !f.isGroup {
+	if t.Kind == types.Struct {
 		if in, err = x.reader.newStruct(t, to.Segment()); err != nil {
 			return err
 		}
 	}
-	if err := x.read(t, in, prefix); err != nil || x.found == before || f.isGroup {
+	if err := x.read(t, in, prefix); err != nil || x.found == before || t.Kind == types.Group {
 		return err
 	}
-	return setPointer(to, f.Offset, in.ToPtr())
+	return f.Set(to, types.Value{Ptr: in.ToPtr()})
 }

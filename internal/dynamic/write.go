@@ -8,7 +8,6 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 	jsonapi "capnproto.org/go/capnp/v3/std/capnp/compat/json"
-	"capnproto.org/go/capnp/v3/std/capnp/schema"
 
 	"github.com/vatwork/vatwork/internal/jsontree"
 	"github.com/vatwork/vatwork/internal/types"
@@ -53,7 +52,7 @@ func (w *Writer) Struct(t *Type, from capnp.Struct) error {
 }
 
 // isJSON reports whether t is the struct that can have any JSON.
-func (t *Type) isJSON() bool { return t.Of.ID == jsonapi.Value_TypeID }
+func (t *Type) isJSON() bool { return t.ID == jsonapi.Value_TypeID }
 
 // members writes the fields of a struct into the object that the text ends in. Their keys begin with prefix.
 func (w *Writer) members(t *Type, prefix string, from capnp.Struct) error {
@@ -67,15 +66,15 @@ func (w *Writer) members(t *Type, prefix string, from capnp.Struct) error {
 	if w.structs++; w.structs > maxStructs {
 		return fmt.Errorf("the value has more than %d structs", maxStructs)
 	}
-	chosen := from.Uint16(capnp.DataOffset(n.tagOffset * 2))
+	chosen := n.tag.Get(from)
 	for i := range n.Fields {
 		f := &n.Fields[i]
-		if f.isMember() && f.Member != chosen || w.omits(f, from) {
+		if f.IsMember() && f.Member != chosen || w.omits(f, from) {
 			continue
 		}
-		if f.isMember() && n.union.tag != "" {
+		if f.IsMember() && n.union.tag != "" {
 			w.key(prefix + n.union.tag)
-			if w.Text = w.dialect.appendName(w.Text, f.variant); f.Kind == schema.Type_Which_void {
+			if w.Text = w.dialect.appendName(w.Text, f.variant); f.Type.Kind == types.Void {
 				continue
 			}
 		}
@@ -99,7 +98,7 @@ func (w *Writer) members(t *Type, prefix string, from capnp.Struct) error {
 
 // omits reports whether f is left out.
 func (w *Writer) omits(f *Field, from capnp.Struct) bool {
-	return w.dialect.omitsNull && f.isPointer() && !f.isMember() && !from.HasPtr(uint16(f.Offset))
+	return w.dialect.omitsNull && f.Type.IsPointer() && !f.IsMember() && !from.HasPtr(uint16(f.Offset))
 }
 
 // key writes the key of a field into the object that the text ends in.
@@ -116,43 +115,29 @@ func (w *Writer) flat(f *Field, parent *Type, prefix string, from capnp.Struct) 
 	if err != nil {
 		return err
 	}
-	if !f.isGroup {
-		p, err := from.Ptr(uint16(f.Offset))
-		if err != nil {
-			return err
-		}
-		from = p.Struct()
+	v, err := f.Get(from)
+	if err != nil {
+		return err
 	}
-	return w.members(t, prefix, from)
+	return w.members(t, prefix, v.Ptr.Struct())
 }
 
 // Field writes the value of a field of a struct.
 func (w *Writer) Field(f *Field, parent *Type, from capnp.Struct) error {
-	t, err := f.In(parent)
+	v, err := f.Get(from)
+	if !v.Ptr.IsValid() {
+		v.Ptr = f.Default.Ptr
+	}
 	switch {
 	case err != nil:
-		return err
-	case f.isGroup:
-		return w.Struct(t, from)
-	case !t.isPointer():
-		return w.bits(t, types.ReadBits(from, f.Offset*t.size, t.size)^f.defaultBits)
-	}
-	p, err := from.Ptr(uint16(f.Offset))
-	if err != nil {
-		return err
-	}
-	if !p.IsValid() {
-		p = f.defaultPtr
-	}
-	switch {
-	case !p.IsValid() && f.isEndless:
+	case !v.Ptr.IsValid() && f.isEndless:
 		w.Text = append(w.Text, "null"...)
-	case f.format != "":
-		w.encoded(f.format, p.Data())
+	case f.format != "" && f.Type.IsPointer():
+		w.encoded(f.format, v.Ptr.Data())
 	default:
-		return w.pointer(t, p)
+		err = w.value(f.In(parent), v)
 	}
-	return nil
+	return err
 }
 
 // encoded writes Data as a string in hex or base64.
@@ -164,35 +149,35 @@ func (w *Writer) encoded(format string, data []byte) {
 	w.Text = AppendText(w.Text, text)
 }
 
-// bits writes a value that is no pointer.
-func (w *Writer) bits(t *Type, v uint64) (err error) {
-	if t.Kind != schema.Type_Which_enum {
-		w.Text, err = w.dialect.appendBits(w.Text, t, v)
-		return err
-	}
-	if err := t.Node.load(); err != nil {
-		return err
-	}
-	if v < uint64(len(t.Node.names)) {
-		w.Text = w.dialect.appendName(w.Text, t.Node.names[v])
-	} else { // of a newer version
-		w.Text = strconv.AppendUint(w.Text, v, 10)
+// value writes v. A null pointer is an empty value, unless its type is a capability or unknown.
+func (w *Writer) value(t *Type, v types.Value) error {
+	switch p := v.Ptr; t.Kind {
+	case types.Bool:
+		w.Text = strconv.AppendBool(w.Text, v.Bits != 0)
+	case types.Int, types.Uint:
+		w.Text = w.dialect.appendInteger(w.Text, t, v.Bits)
+	case types.Float:
+		w.Text = w.dialect.appendFloat(w.Text, t.Float(v.Bits), int(t.Bits))
+	case types.Enum:
+		return w.enumerant(t.Node, v.Bits)
+	case types.Text:
+		w.Text = w.dialect.appendText(w.Text, p.TextBytes())
+	case types.Data:
+		w.dialect.writeData(w, p.Data())
+	case types.Struct, types.Group:
+		return w.Struct(t, p.Struct())
+	case types.List:
+		return w.list(t.element, p.List())
+	default:
+		return w.other(t, p)
 	}
 	return nil
 }
 
-// pointer writes the value that p points to. Null is an empty object, unless it is a capability.
-func (w *Writer) pointer(t *Type, p capnp.Ptr) error {
+// other writes Void, a capability, or a value of any type.
+func (w *Writer) other(t *Type, p capnp.Ptr) error {
 	switch {
-	case t.Kind == schema.Type_Which_text:
-		w.Text = w.dialect.appendText(w.Text, p.TextBytes())
-	case t.Kind == schema.Type_Which_data:
-		w.dialect.writeData(w, p.Data())
-	case t.Kind == schema.Type_Which_structType:
-		return w.Struct(t, p.Struct())
-	case t.Kind == schema.Type_Which_list:
-		return w.list(t.element, p.List())
-	case !p.IsValid():
+	case t.Kind == types.Void || !p.IsValid():
 		w.Text = append(w.Text, "null"...)
 	case p.Interface().IsValid():
 		w.Caps.WriteCap(t, p)
@@ -202,22 +187,27 @@ func (w *Writer) pointer(t *Type, p capnp.Ptr) error {
 	return nil
 }
 
-func (w *Writer) list(t *Type, l capnp.List) (err error) {
+func (w *Writer) enumerant(of *Node, number uint64) error {
+	if err := of.load(); err != nil {
+		return err
+	}
+	if number < uint64(len(of.names)) {
+		w.Text = w.dialect.appendName(w.Text, of.names[number])
+	} else { // of a newer version
+		w.Text = strconv.AppendUint(w.Text, number, 10)
+	}
+	return nil
+}
+
+func (w *Writer) list(t *Type, l capnp.List) error {
 	w.Text = append(w.Text, w.dialect.list[0]...)
 	for i := range l.Len() {
 		if i > 0 {
 			w.Text = append(w.Text, w.dialect.comma...)
 		}
-		switch {
-		case t.Kind == schema.Type_Which_structType:
-			err = w.Struct(t, l.Struct(i))
-		case t.isPointer():
-			var p capnp.Ptr
-			if p, err = capnp.PointerList(l).At(i); err == nil {
-				err = w.pointer(t, p)
-			}
-		default:
-			err = w.bits(t, types.Element(l, i, t.size))
+		v, err := t.Element(l, i)
+		if err == nil {
+			err = w.value(t, v)
 		}
 		if err == nil {
 			err = w.dialect.checkLength(len(w.Text))

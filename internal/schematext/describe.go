@@ -1,6 +1,7 @@
 package schematext
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -72,7 +73,6 @@ type description struct {
 	defaults literals       // Its limits are for their sum: a damaged schema can use one value in many places.
 
 	parameterNames map[types.Parameter]string
-	ofMethod       []string // type parameters of the method that is being declared
 }
 
 // ofParameters stands for the id of type parameters in names.
@@ -130,11 +130,10 @@ func (d *description) declare(n schema.Node) {
 	case schema.Node_Which_interface:
 		d.declareInterface(n)
 	case schema.Node_Which_structNode:
-		parameters := d.declaredParameters(n)
-		fmt.Fprintf(d, "struct %s @%#x%s%s {\n", d.nameOf(n), n.Id(), parameters, d.annotations(n))
-		d.declareFields(n, "  ")
+		fmt.Fprintf(d, "struct %s%s {\n", d.head(n), d.annotations(n))
+		d.declareFields(types.Must(d.Layout(n.Id())), "  ")
 	case schema.Node_Which_enum:
-		fmt.Fprintf(d, "enum %s @%#x {\n", d.nameOf(n), n.Id())
+		fmt.Fprintf(d, "enum %s {\n", d.head(n))
 		for i, e := range types.Each(n.Enum().Enumerants()) {
 			fmt.Fprintf(d, "  %s @%d%s;\n", types.Must(e.Name()), i, d.annotations(e))
 		}
@@ -142,12 +141,17 @@ func (d *description) declare(n schema.Node) {
 	d.WriteString("}\n")
 }
 
+// head returns the name, the id and the type parameters of a declaration.
+func (d *description) head(n schema.Node) string {
+	parameters := d.parameters(n).Join(" (", types.Type.String, ")") // They get their names first.
+	return fmt.Sprintf("%s @%#x%s", d.nameOf(n), n.Id(), parameters)
+}
+
 func (d *description) declareInterface(n schema.Node) {
-	parameters := d.declaredParameters(n)
-	fmt.Fprintf(d, "interface %s @%#x%s", d.nameOf(n), n.Id(), parameters)
+	d.WriteString("interface " + d.head(n))
 	var supers []string
 	for _, above := range types.Each(n.Interface().Superclasses()) {
-		supers = append(supers, d.use(types.Brand(nil).Use(above.Id(), types.Must(above.Brand()))))
+		supers = append(supers, d.use(d.Use(above.Id(), types.Must(above.Brand()))))
 	}
 	if len(supers) > 0 {
 		fmt.Fprintf(d, " extends(%s)", strings.Join(supers, ", "))
@@ -160,35 +164,27 @@ func (d *description) declareInterface(n schema.Node) {
 
 // signature returns the type parameters, the parameters and the results of a method of an interface.
 func (d *description) signature(of schema.Node, m schema.Method) string {
-	d.ofMethod = d.methodParameters(of, m)
-	params := d.tuple(types.Brand(nil).Use(m.ParamStructType(), types.Must(m.ParamBrand())))
-	results := d.tuple(types.Brand(nil).Use(m.ResultStructType(), types.Must(m.ResultBrand())))
-	if len(d.ofMethod) > 0 {
-		params = "[" + strings.Join(d.ofMethod, ", ") + "] " + params
-	}
-	return params + " -> " + results
+	generics := d.methodParameters(of, m)
+	params := d.tuple(d.Use(m.ParamStructType(), types.Must(m.ParamBrand())))
+	results := d.tuple(d.Use(m.ResultStructType(), types.Must(m.ResultBrand())))
+	return generics + params + " -> " + results
 }
-
-// isTuple reports whether the compiler generated the struct for the parameters or results of a method. Other structs have a
-// scope.
-func isTuple(n schema.Node) bool { return n.ScopeId() == 0 }
 
 // tuple returns the parameters or results of a method: their fields, or the name of their struct.
 func (d *description) tuple(of types.Branded) string {
 	if of.ID == stream.StreamResult_TypeID {
 		return "stream"
 	}
-	n := types.Must(d.FindKind(of.ID, schema.Node_Which_structNode))
-	if !isTuple(n) {
+	l := types.Must(d.Layout(of.ID))
+	if !l.IsTuple {
 		return d.use(of)
 	}
-	all := types.Must(types.Fields(n))
-	list := make([]string, len(all))
-	for i, f := range all {
-		if f.Which() != schema.Field_Which_slot {
+	list := make([]string, len(l.Fields))
+	for i, f := range l.Fields {
+		if f.Type.Kind == types.Group {
 			types.Fail(fmt.Errorf("%s is a group, which parameters and results do not have", f.Name))
 		}
-		list[i] = f.Name + " :" + d.slot(f.Slot())
+		list[i] = f.Name + " :" + d.slot(f)
 	}
 	return "(" + strings.Join(list, ", ") + ")"
 }
@@ -196,67 +192,53 @@ func (d *description) tuple(of types.Branded) string {
 const maxIndent = 200
 
 // declareFields writes the fields of a struct or group.
-func (d *description) declareFields(n schema.Node, indent string) {
+func (d *description) declareFields(l types.Layout, indent string) {
 	if len(indent) > maxIndent || d.Len() > maxText { // In a damaged schema, a group can contain itself.
 		types.Fail(errors.New("the schema has too many groups in each other"))
 	}
-	isOpen := false
-	for _, f := range types.Must(types.Fields(n)) {
-		if f.IsInUnion() != isOpen && !types.IsUnion(n) {
-			isOpen = !isOpen
-			if isOpen {
-				fmt.Fprintf(d, "%sunion {\n", indent)
-				indent += "  "
-			} else {
-				indent = indent[2:]
-				fmt.Fprintf(d, "%s}\n", indent)
-			}
-		}
-		if f.Which() == schema.Field_Which_group {
-			d.declareGroup(f, indent)
+	for i, f := range l.Fields {
+		if l.IsUnion || !f.IsMember() {
+			d.declareField(f, indent)
 			continue
 		}
-		ordinal := uint16(0)
-		if f.Ordinal().Which() == schema.Field_ordinal_Which_explicit {
-			ordinal = f.Ordinal().Explicit()
+		if i == 0 || !l.Fields[i-1].IsMember() {
+			d.WriteString(indent + "union {\n")
 		}
-		fmt.Fprintf(d, "%s%s @%d :%s%s;\n", indent, f.Name, ordinal, d.slot(f.Slot()), d.annotations(f))
-	}
-	if isOpen {
-		fmt.Fprintf(d, "%s}\n", indent[2:])
+		d.declareField(f, indent+"  ")
+		if i+1 == len(l.Fields) || !l.Fields[i+1].IsMember() {
+			d.WriteString(indent + "}\n")
+		}
 	}
 }
 
-func (d *description) declareGroup(f types.Field, indent string) {
-	group := types.Must(d.FindKind(f.Group().TypeId(), schema.Node_Which_structNode))
-	kind := "group"
-	if types.IsUnion(group) {
+func (d *description) declareField(f types.Field, indent string) {
+	if f.Type.Kind != types.Group {
+		fmt.Fprintf(d, "%s%s @%d :%s%s;\n", indent, f.Name, f.Number, d.slot(f), d.annotations(f.Declared))
+		return
+	}
+	group, kind, ordinal := types.Must(d.Layout(f.Type.ID)), "group", ""
+	if group.IsUnion {
 		kind = "union"
 	}
-	ordinal := ""
-	if f.Ordinal().Which() == schema.Field_ordinal_Which_explicit { // Old unions have an ordinal, which moves their other fields.
-		ordinal = fmt.Sprintf(" @%d!", f.Ordinal().Explicit())
+	if f.Declared.Ordinal().Which() == schema.Field_ordinal_Which_explicit { // Old unions have an ordinal, which moves their other fields.
+		ordinal = fmt.Sprintf(" @%d!", f.Number)
 	}
-	fmt.Fprintf(d, "%s%s%s :%s%s {\n", indent, f.Name, ordinal, kind, d.annotations(f))
+	fmt.Fprintf(d, "%s%s%s :%s%s {\n", indent, f.Name, ordinal, kind, d.annotations(f.Declared))
 	d.declareFields(group, indent+"  ")
-	fmt.Fprintf(d, "%s}\n", indent)
+	d.WriteString(indent + "}\n")
 }
 
 // typeName returns a type in the schema language.
 func (d *description) typeName(t types.Type) string {
-	switch t.Which() {
-	case schema.Type_Which_list:
-		return "List(" + d.typeName(types.Must(t.Element())) + ")"
-	case schema.Type_Which_enum, schema.Type_Which_structType, schema.Type_Which_interface:
-		return d.use(types.Must(t.Named()))
-	case schema.Type_Which_anyPointer:
-		return d.anyPointer(t.AnyPointer())
+	switch t.Kind {
+	case types.List:
+		return "List(" + d.typeName(*t.Elem) + ")"
+	case types.Enum, types.Struct, types.Interface:
+		return d.use(t.Branded)
+	case types.Param:
+		return cmp.Or(d.parameterNames[t.Param], types.AnyPointer.Name)
 	}
-	name := t.Which().String() // such as uint8
-	if strings.HasPrefix(name, "uint") {
-		return "UInt" + name[4:]
-	}
-	return strings.ToUpper(name[:1]) + name[1:]
+	return t.Name
 }
 
 // annotations returns the annotations of json.capnp on a declaration, in the schema language. It leaves
@@ -264,12 +246,11 @@ func (d *description) typeName(t types.Type) string {
 func (d *description) annotations(of types.Annotated) string {
 	var b strings.Builder
 	all, _ := of.Annotations()
-	for i := range types.Length(all) {
-		a := all.At(i)
+	for _, a := range types.Each(all, nil) {
 		switch a.Id() {
 		case jsonapi.Name:
-			if p, err := types.Pointer(a.Value()); err == nil {
-				fmt.Fprintf(&b, " $Json.name(%s)", quoted(p.Text()))
+			if v, err := types.ValueOf(a.Value()); err == nil {
+				fmt.Fprintf(&b, " $Json.name(%s)", quoted(v.Ptr.Text()))
 			}
 		case jsonapi.Flatten:
 			fmt.Fprintf(&b, " $Json.flatten(%s)", argumentList(a, "prefix"))

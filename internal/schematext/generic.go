@@ -3,125 +3,71 @@ package schematext
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"capnproto.org/go/capnp/v3/std/capnp/schema"
 
 	"github.com/vatwork/vatwork/internal/types"
 )
 
-// anyType stands for unbound type parameters.
-const anyType = "AnyPointer"
-
 // maxParameters is how many type parameters a declaration can use. A damaged schema can have any number.
-const maxParameters = 100
+const maxParameters = 200
 
 // parameters names the type parameters of a declaration, and returns them. Parameters of enclosing types come
 // first: in a description, the declaration has them itself, because types are not nested.
-func (d *description) parameters(n schema.Node) (all []types.Parameter) {
+func (d *description) parameters(n schema.Node) types.Brand {
 	if n.Which() == schema.Node_Which_enum {
 		return nil
 	}
-	var names []string
-	for _, scope := range slices.Backward(d.Scopes(n)) {
-		for i, x := range types.Each(scope.Parameters()) {
-			if len(all) == maxParameters {
-				types.Fail(types.ErrDamaged)
-			}
-			p := types.Parameter{Scope: scope.Id(), Index: i}
-			if _, isKnown := d.parameterNames[p]; !isKnown {
-				d.parameterNames[p] = d.nameParameter(types.Must(x.Name()), names)
-			}
-			all, names = append(all, p), append(names, d.parameterNames[p])
+	all := d.Parameters(n)
+	for i, p := range all {
+		if _, isKnown := d.parameterNames[p.Parameter]; !isKnown {
+			d.parameterNames[p.Parameter] = d.nameParameter(p.Type.Name, all[:i])
 		}
+		all[i].Type.Name = d.parameterNames[p.Parameter]
 	}
 	return all
 }
 
 // nameParameter returns a name for a type parameter that differs from its siblings and from all types.
-func (d *description) nameParameter(name string, beside []string) string {
+func (d *description) nameParameter(name string, beside types.Brand) string {
+	if len(beside) >= maxParameters {
+		types.Fail(types.ErrDamaged)
+	}
 	free := name
-	for i := 2; slices.Contains(beside, free) || d.isTaken(free, ofParameters); i++ {
+	for i := 2; d.isTaken(free, ofParameters) || slices.ContainsFunc(beside, func(p types.Arg) bool { return p.Type.Name == free }); i++ {
 		free = fmt.Sprint(name, i)
 	}
 	d.names[free] = ofParameters
 	return free
 }
 
-// methodParameters returns the names of the type parameters of a method of an interface.
-func (d *description) methodParameters(of schema.Node, m schema.Method) (names []string) {
-	around := d.parameters(of)
-	for _, p := range around {
-		names = append(names, d.parameterNames[p])
-	}
+// methodParameters names the type parameters of a method of an interface, and returns them, as in "[Key, Value] ".
+func (d *description) methodParameters(of schema.Node, m schema.Method) string {
+	all := d.parameters(of)
+	around := len(all)
 	for i, x := range types.Each(m.ImplicitParameters()) {
-		if len(names) >= 2*maxParameters {
-			types.Fail(types.ErrDamaged)
-		}
-		names = append(names, d.nameParameter(types.Must(x.Name()), names))
+		name := d.nameParameter(types.Must(x.Name()), all)
+		all = append(all, types.Arg{Type: types.Type{Name: name}})
+		d.parameterNames[types.Parameter{Index: i}] = name
 		for _, id := range []uint64{m.ParamStructType(), m.ResultStructType()} {
-			if n, err := d.Find(id); err == nil && isTuple(n) { // The struct also has the type parameters of the method.
-				d.parameterNames[types.Parameter{Scope: id, Index: i}] = names[len(names)-1]
+			if n, err := d.Find(id); err == nil && n.ScopeId() == 0 { // A tuple declares them again.
+				d.parameterNames[types.Parameter{Scope: id, Index: i}] = name
 			}
 		}
 	}
-	return names[len(around):]
+	return all[around:].Join("[", types.Type.String, "] ")
 }
 
-// declaredParameters returns the type parameters of a declaration, as in "(Key, Value)".
-func (d *description) declaredParameters(n schema.Node) string {
-	var names []string
-	for _, p := range d.parameters(n) {
-		names = append(names, d.parameterNames[p])
-	}
-	if len(names) == 0 {
-		return ""
-	}
-	return " (" + strings.Join(names, ", ") + ")"
-}
-
-// arguments returns the types that n's type parameters stand for in one use, as in "(Text, Item)".
+// arguments returns the types that n's type parameters stand for in one use, as in "(Text, Item)", or "" if none is bound.
 func (d *description) arguments(n schema.Node, brand types.Brand) string {
-	var arguments []string
 	isBound := false
-	for _, p := range d.parameters(n) {
-		name := anyType
-		bound, isKnown := brand[p.Scope]
-		if isKnown && bound == nil { // The type is used inside of this scope.
-			name = d.parameterNames[p]
-		} else if p.Index < len(bound) && bound[p.Index].IsValid() {
-			name = d.typeName(bound[p.Index])
-		}
-		arguments = append(arguments, name)
-		isBound = isBound || name != anyType
-	}
+	text := d.parameters(n).Join("(", func(p types.Type) string {
+		name := d.typeName(brand.Arg(p.Param))
+		isBound = isBound || name != types.AnyPointer.Name
+		return name
+	}, ")")
 	if !isBound {
 		return ""
 	}
-	return "(" + strings.Join(arguments, ", ") + ")"
-}
-
-// anyPointer returns the name of a type parameter, or of a built-in type such as AnyPointer or Capability.
-func (d *description) anyPointer(t schema.Type_anyPointer) string {
-	switch t.Which() {
-	case schema.Type_anyPointer_Which_parameter:
-		p := types.Parameter{Scope: t.Parameter().ScopeId(), Index: int(t.Parameter().ParameterIndex())}
-		if name, isKnown := d.parameterNames[p]; isKnown {
-			return name
-		}
-	case schema.Type_anyPointer_Which_implicitMethodParameter:
-		if i := int(t.ImplicitMethodParameter().ParameterIndex()); i < len(d.ofMethod) {
-			return d.ofMethod[i]
-		}
-	case schema.Type_anyPointer_Which_unconstrained:
-		switch t.Unconstrained().Which() {
-		case schema.Type_anyPointer_unconstrained_Which_struct:
-			return "AnyStruct"
-		case schema.Type_anyPointer_unconstrained_Which_list:
-			return "AnyList"
-		case schema.Type_anyPointer_unconstrained_Which_capability:
-			return "Capability"
-		}
-	}
-	return anyType
+	return text
 }

@@ -30,7 +30,7 @@ func (s *Nodes) Methods(interfaces []Branded) (all []Method, err error) {
 		for ordinal, m := range Each(n.Interface().Methods()) {
 			all = append(all, Method{
 				capnp.Method{InterfaceID: n.Id(), MethodID: uint16(ordinal), InterfaceName: Name(n), MethodName: Must(m.Name())},
-				of.Brand.Use(m.ParamStructType(), Must(m.ParamBrand())), of.Brand.Use(m.ResultStructType(), Must(m.ResultBrand())),
+				s.Use(m.ParamStructType(), Must(m.ParamBrand())).In(of.Brand), s.Use(m.ResultStructType(), Must(m.ResultBrand())).In(of.Brand),
 			})
 		}
 	}
@@ -66,7 +66,7 @@ func (s *Nodes) withSuperclasses(interfaces []Branded) (all []Branded, above map
 			if j > maxInterfaces {
 				break
 			}
-			super := all[i].Brand.Use(x.Id(), Must(x.Brand()))
+			super := s.Use(x.Id(), Must(x.Brand())).In(all[i].Brand)
 			above[super.ID] = true
 			known := slices.IndexFunc(all, func(known Branded) bool { return known.ID == super.ID })
 			if known < 0 {

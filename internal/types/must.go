@@ -2,6 +2,7 @@ package types
 
 import (
 	"iter"
+	"math"
 
 	"capnproto.org/go/capnp/v3"
 )
@@ -44,3 +45,7 @@ func Each[T ~capnp.StructKind](l capnp.StructList[T], err error) iter.Seq2[int, 
 		}
 	}
 }
+
+// Length returns the length of a list in a schema. All lists except the nodes are indexed by 16-bit
+// numbers. A damaged list whose elements have no size can claim any length, even a negative one.
+func Length(list interface{ Len() int }) int { return max(0, min(list.Len(), math.MaxUint16+1)) }

@@ -42,22 +42,14 @@ var ErrDamaged = errors.New("the schema is damaged")
 // Add adds the nodes of a CodeGeneratorRequest, and returns the ids of the interfaces in the requested files. It does not
 // replace known nodes.
 func (s *Nodes) Add(request []byte) (interfaces []uint64, err error) {
-	msg, err := capnp.Unmarshal(request)
-	if err != nil {
-		return nil, err
-	}
+	defer Recover(&err)
+	msg := Must(capnp.Unmarshal(request))
 	msg.ResetReadLimit(maxRead)
 	if s.IsTrusted {
 		msg.ResetReadLimit(math.MaxUint64)
 	}
-	root, err := schema.ReadRootCodeGeneratorRequest(msg)
-	if err != nil {
-		return nil, err
-	}
-	nodes, err := root.Nodes()
-	if err != nil {
-		return nil, err
-	}
+	root := Must(schema.ReadRootCodeGeneratorRequest(msg))
+	nodes := Must(root.Nodes())
 	s.messages = append(s.messages, msg)
 	if s.byID == nil {
 		s.byID = map[uint64]schema.Node{}
@@ -69,13 +61,13 @@ func (s *Nodes) Add(request []byte) (interfaces []uint64, err error) {
 			s.byID[n.Id()] = n
 		}
 	}
-	files, err := root.RequestedFiles()
-	if err != nil {
-		return nil, err
+	requested := map[uint64]bool{}
+	for _, file := range Each(root.RequestedFiles()) {
+		requested[file.Id()] = true
 	}
 	for i := range length {
 		n := nodes.At(i)
-		if n.Which() == schema.Node_Which_interface && (Length(files) == 0 || isIn(files, s.fileOf(n))) {
+		if n.Which() == schema.Node_Which_interface && (len(requested) == 0 || requested[s.fileOf(n)]) {
 			interfaces = append(interfaces, n.Id())
 		}
 	}
@@ -100,15 +92,6 @@ func (s *Nodes) Scopes(n schema.Node) []schema.Node {
 func (s *Nodes) fileOf(n schema.Node) uint64 {
 	all := s.Scopes(n)
 	return all[len(all)-1].Id()
-}
-
-func isIn(files schema.CodeGeneratorRequest_RequestedFile_List, id uint64) bool {
-	for i := range Length(files) {
-		if files.At(i).Id() == id {
-			return true
-		}
-	}
-	return false
 }
 
 // All yields all known nodes.

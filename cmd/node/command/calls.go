@@ -182,7 +182,7 @@ func withCallbacks(schemas *dynamic.Schemas, m dynamic.Method, text string) (str
 	}
 	all, given := map[string]json.RawMessage{}, map[string]json.RawMessage{}
 	for _, f := range fields {
-		if f.Member == dynamic.NoMember {
+		if !f.IsMember() {
 			all[f.Key] = json.RawMessage(`{"cap": "` + ofCommand + `"}`)
 		}
 	}

@@ -6,21 +6,22 @@ import (
 	"strings"
 
 	"github.com/vatwork/vatwork/cmd/vatgen/internal/model"
+	"github.com/vatwork/vatwork/internal/types"
 )
 
 // methods compares an interface.
 func (c *comparison) methods(p pair) {
-	for _, s := range p.was.Supers(p.older) {
-		if !slices.ContainsFunc(p.is.Supers(p.newer), func(x model.Type) bool { return c.same(s, x) }) {
-			c.breaks(p, p.newer.Title, "does not extend %s any more: calls between old and new programs fail", typeName(s))
+	for _, s := range p.was.Supers(p.older.Own()) {
+		if !slices.ContainsFunc(p.is.Supers(p.newer.Own()), func(x types.Type) bool { return c.same(s, x) }) {
+			c.breaks(p, p.newer.Title, "does not extend %s any more: calls between old and new programs fail", s)
 		}
 	}
-	for _, s := range p.is.Supers(p.newer) {
-		if !slices.ContainsFunc(p.was.Supers(p.older), func(x model.Type) bool { return c.same(x, s) }) {
-			c.changes(p, p.newer.Title, "serve it", "extends %s, too", typeName(s))
+	for _, s := range p.is.Supers(p.newer.Own()) {
+		if !slices.ContainsFunc(p.was.Supers(p.older.Own()), func(x types.Type) bool { return c.same(x, s) }) {
+			c.changes(p, p.newer.Title, "serve it", "extends %s, too", s)
 		}
 	}
-	was, is := p.was.Methods(p.older), p.is.Methods(p.newer)
+	was, is := p.was.Methods(p.older.Own()), p.is.Methods(p.newer.Own())
 	for i, m := range was {
 		subject := p.newer.Title + "." + m.Schema
 		at := slices.IndexFunc(is, func(x model.Method) bool { return x.Schema == m.Schema })
@@ -53,7 +54,7 @@ func (c *comparison) method(p pair, was, is model.Method) {
 		c.changes(p, subject, "call it", `does not end in "-> stream", and did`)
 	case is.IsStream: // In messages, this is a method without results.
 		c.changes(p, subject, "call it", `ends in "-> stream", and did not`)
-		c.slots(p, valueList(subject, "result"), p.was.Slots(was.Results.Of), nil)
+		c.slots(p, valueList(subject, "result"), slotsOf(p.was, was.Results.Of), nil)
 	default:
 		c.values(p, subject, "result", was.Results, is.Results)
 	}
@@ -65,7 +66,7 @@ func (c *comparison) values(p pair, method, noun string, was, is model.Values) {
 	if was.IsNamed && is.IsNamed && c.same(was.Of, is.Of) {
 		return // The struct is compared separately.
 	}
-	before, older, newer := len(c.findings), p.was.Slots(was.Of), p.is.Slots(is.Of)
+	before, older, newer := len(c.findings), slotsOf(p.was, was.Of), slotsOf(p.is, is.Of)
 	l := valueList(method, noun)
 	c.slots(p, l, older, newer)
 	switch {
@@ -74,7 +75,7 @@ func (c *comparison) values(p pair, method, noun string, was, is model.Values) {
 		c.changes(p, method, "call or serve it", "has %s for its %ss, had %s", nameOf(is), noun, nameOf(was))
 	default:
 		for _, s := range newer {
-			if s.Type.Kind != model.Void && !slices.ContainsFunc(older, func(x model.Slot) bool { return x.Number == s.Number }) {
+			if s.Type.Kind != types.Void && !slices.ContainsFunc(older, func(x slot) bool { return x.Number == s.Number }) {
 				c.changes(p, l.name(s), "call or serve it", "is new")
 			}
 		}
@@ -82,12 +83,12 @@ func (c *comparison) values(p pair, method, noun string, was, is model.Values) {
 }
 
 func valueList(method, noun string) list {
-	return list{func(s model.Slot) string { return fmt.Sprintf("%s: %s %q", method, noun, s.Schema) }, true}
+	return list{func(s slot) string { return fmt.Sprintf("%s: %s %q", method, noun, s.Schema) }, true}
 }
 
 func nameOf(v model.Values) string {
 	if v.IsNamed {
-		return typeName(v.Of)
+		return v.Of.String()
 	}
 	return "a list"
 }

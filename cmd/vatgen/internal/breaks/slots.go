@@ -10,15 +10,48 @@ import (
 	"github.com/vatwork/vatwork/internal/types"
 )
 
+// A slot is a field as messages have it. Fields in groups are slots of the struct: their names begin with the groups, as in
+// delivery.address.
+type slot struct {
+	model.Field
+	unions []member // that contain the field, the outermost first
+}
+
+// A member says which member of a union a field belongs to.
+type member struct {
+	union  types.Tag
+	number uint16
+}
+
+// slotsOf returns the slots of a struct type.
+func slotsOf(r *model.Request, t types.Type) (all []slot) {
+	for _, f := range r.Declared(t) {
+		f.Name = model.Exported(f.Name)
+		var unions []member
+		if f.IsMember() {
+			unions = []member{{r.Node(t.ID).Tag, f.Member}}
+		}
+		if f.Type.Kind != types.Group {
+			all = append(all, slot{f, unions})
+			continue
+		}
+		for _, s := range slotsOf(r, f.Type) {
+			s.Name, s.Schema, s.unions = f.Name+"."+s.Name, f.Schema+"."+s.Schema, slices.Concat(unions, s.unions)
+			all = append(all, s)
+		}
+	}
+	return all
+}
+
 // A list describes the slots of a struct: its fields, or the parameters or results of a method.
 type list struct {
-	name      func(model.Slot) string
+	name      func(slot) string
 	isOrdered bool // the slots are numbered by their order
 }
 
 // slots compares the slots of a struct.
-func (c *comparison) slots(p pair, l list, older, newer []model.Slot) {
-	byNumber := map[uint16]model.Slot{}
+func (c *comparison) slots(p pair, l list, older, newer []slot) {
+	byNumber := map[uint16]slot{}
 	for _, s := range newer {
 		byNumber[s.Number] = s
 	}
@@ -42,96 +75,84 @@ func (c *comparison) slots(p pair, l list, older, newer []model.Slot) {
 
 // renumbered returns the new number of a slot whose name has moved to another number. Some schemas rename an old field, and give its old name to
 // a new field. That is no move if the new name of the old field contains the old name, or if the new field has another type or default.
-func (c *comparison) renumbered(was, is model.Slot, older, newer []model.Slot) (number uint16, hasMoved bool) {
+func (c *comparison) renumbered(was, is slot, older, newer []slot) (number uint16, hasMoved bool) {
 	if is.Schema == was.Schema || strings.Contains(strings.ToLower(is.Schema), strings.ToLower(was.Schema)) {
 		return 0, false
 	}
-	i := slices.IndexFunc(newer, func(s model.Slot) bool { return s.Schema == was.Schema })
+	i := slices.IndexFunc(newer, func(s slot) bool { return s.Schema == was.Schema })
 	if i < 0 {
 		return 0, false
 	}
-	isOld := slices.ContainsFunc(older, func(s model.Slot) bool { return s.Number == newer[i].Number })
+	isOld := slices.ContainsFunc(older, func(s slot) bool { return s.Number == newer[i].Number })
 	return newer[i].Number, isOld || c.same(was.Type, newer[i].Type) && sameDefault(was, newer[i])
 }
 
 // slot compares a slot that both versions have.
-func (c *comparison) slot(p pair, l list, was, is model.Slot) {
+func (c *comparison) slot(p pair, l list, was, is slot) {
 	isUpgrade := c.isUpgrade(p, was.Type, is.Type)
 	element := innermost(is.Type).Kind
 	switch {
 	case !c.same(was.Type, is.Type) && !isUpgrade:
-		c.breaks(p, l.name(is), "is %s, was %s: old messages are misread", typeName(is.Type), typeName(was.Type))
+		c.breaks(p, l.name(is), "is %s, was %s: old messages are misread", is.Type, was.Type)
 	case !isUpgrade && !sameDefault(was, is):
 		c.breaks(p, l.name(is), "has another default: old messages are misread")
 	case !isMember(was, is):
 		c.breaks(p, l.name(is), "has another place in a union: old messages are misread. Only a new union can have one field that was there before")
-	case was.Offset != is.Offset && was.Type.Kind != model.Void:
+	case was.Offset != is.Offset && was.Type.Kind != types.Void:
 		c.breaks(p, l.name(is), "has another place in messages: old ones are misread")
-	case element != innermost(was.Type).Kind && element != model.Parameter: // A type parameter stands for the type that it replaced.
-		c.changes(p, l.name(is), "use it", "is %s, was %s", typeName(is.Type), typeName(was.Type))
+	case element != innermost(was.Type).Kind && element != types.Param: // A type parameter stands for the type that it replaced.
+		c.changes(p, l.name(is), "use it", "is %s, was %s", is.Type, was.Type)
 	case l.isOrdered: // The names of parameters and results do not matter to Go.
 	case was.Name != is.Name:
 		c.changes(p, l.name(is), "use it", "was called %s", was.Schema)
-	case len(was.Unions) != len(is.Unions):
+	case len(was.unions) != len(is.unions):
 		c.changes(p, l.name(is), "use it", "is in a union")
 	}
 }
 
 // innermost returns the type of the elements of a list of lists, or t.
-func innermost(t model.Type) model.Type {
-	for t.Kind == model.List {
+func innermost(t types.Type) types.Type {
+	for t.Kind == types.List {
 		t = *t.Elem
 	}
 	return t
 }
 
 // isMember reports whether a slot is in the same unions as before. It may also be the first member of a new union.
-func isMember(was, is model.Slot) bool {
-	rest := was.Unions
-	for _, m := range is.Unions {
+func isMember(was, is slot) bool {
+	rest := was.unions
+	for _, m := range is.unions {
 		if len(rest) > 0 && rest[0] == m {
 			rest = rest[1:]
-		} else if m.Number != 0 {
+		} else if m.number != 0 {
 			return false
 		}
 	}
 	return len(rest) == 0
 }
 
-func sameDefault(was, is model.Slot) bool {
-	x, _ := types.Pointer(was.Default, nil)
-	y, _ := types.Pointer(is.Default, nil)
-	switch {
-	case !was.Type.IsPointer() || !is.Type.IsPointer():
-		return types.Bits(was.Default) == types.Bits(is.Default)
-	case isEmpty(was) && isEmpty(is):
+func sameDefault(was, is slot) bool {
+	if isEmpty(was) && isEmpty(is) {
 		return true
 	}
-	equal, err := capnp.Equal(x, y)
-	return err == nil && equal
+	equal, err := capnp.Equal(was.Default.Ptr, is.Default.Ptr)
+	return err == nil && equal && was.Default.Bits == is.Default.Bits
 }
 
 // isEmpty reports whether a slot has the default value of its type.
-func isEmpty(s model.Slot) bool {
-	p, _ := types.Pointer(s.Default, nil)
-	switch s.Type.Kind {
-	case model.Text:
-		return p.Text() == ""
-	case model.Data, model.List:
-		return p.List().Len() == 0
-	}
-	return !p.IsValid() && types.Bits(s.Default) == 0
+func isEmpty(s slot) bool {
+	return !s.HasDefault() || (s.Type.Kind == types.Data || s.Type.Kind == types.List) && s.Default.Ptr.List().Len() == 0
 }
 
 // pointers reports fields that have become pointers in Go, because their structs got a field that leads back.
 func (c *comparison) pointers(p pair) {
 	was := map[string]bool{}
-	for _, f := range p.was.Fields(p.older) {
+	for _, f := range p.was.Fields(p.older.Own()) {
 		was[f.Name] = !f.IsOptional
 	}
-	for _, f := range p.is.Fields(p.newer) {
+	for _, f := range p.is.Fields(p.newer.Own()) {
 		if f.IsOptional && was[f.Name] {
-			c.changes(p, p.newer.Title+"."+f.Schema, "use it", "is a pointer in Go, because %s can have another %s in it", typeName(f.Type), p.newer.Title)
+			c.changes(p, p.newer.Title+"."+f.Schema, "use it", "is a pointer in Go, because %s can have another %s in it", f.Type, p.newer.Title)
 		}
 	}
 }

@@ -31,7 +31,7 @@ type comparison struct {
 	older, newer *source.Version
 	pairs        []pair
 	ids          map[uint64]uint64              // the ids in the newer version, by the ids in the older one
-	replaced     map[types.Parameter]model.Type // the older types that type parameters have replaced
+	replaced     map[types.Parameter]types.Type // the older types that type parameters have replaced
 	lines        map[string]map[string]int
 	findings     []Finding
 }
@@ -46,7 +46,7 @@ type pair struct {
 // Find returns the changes that break messages or programs, in the order of files and lines.
 func Find(older, newer *source.Version) []Finding {
 	c := &comparison{
-		older: older, newer: newer, ids: map[uint64]uint64{}, replaced: map[types.Parameter]model.Type{}, lines: map[string]map[string]int{},
+		older: older, newer: newer, ids: map[uint64]uint64{}, replaced: map[types.Parameter]types.Type{}, lines: map[string]map[string]int{},
 	}
 	gone := c.pairAll()
 	for range 2 { // The first pass finds the types that type parameters have replaced.
@@ -102,7 +102,7 @@ func (c *comparison) pairAll() (gone []pair) {
 	for _, file := range slices.Sorted(maps.Keys(c.older.Schemas)) {
 		s := c.older.Schemas[file]
 		for _, n := range s.Nodes {
-			if n.IsAnonymous() || n.Which() == schema.Node_Which_structNode && n.StructNode().IsGroup() {
+			if n.IsTuple || n.IsGroup {
 				continue // These are compared as parts of other types.
 			}
 			byID, byTitle := keys(file, n)
@@ -152,7 +152,7 @@ func (c *comparison) compare(p pair) {
 	}
 	switch p.older.Which() {
 	case schema.Node_Which_structNode:
-		c.slots(p, list{name: func(s model.Slot) string { return name + "." + s.Schema }}, p.was.Slots(p.older.Own()), p.is.Slots(p.newer.Own()))
+		c.slots(p, list{name: func(s slot) string { return name + "." + s.Schema }}, slotsOf(p.was, p.older.Own()), slotsOf(p.is, p.newer.Own()))
 		c.pointers(p)
 	case schema.Node_Which_enum:
 		c.enumerants(p)
@@ -161,7 +161,7 @@ func (c *comparison) compare(p pair) {
 	case schema.Node_Which_const:
 		was, _ := p.was.Const(p.older)
 		if is, _ := p.is.Const(p.newer); !c.same(was, is) {
-			c.changes(p, name, "use it", "is %s, was %s", typeName(is), typeName(was))
+			c.changes(p, name, "use it", "is %s, was %s", is, was)
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/vatwork/vatwork/cmd/vatgen/internal/model"
+	"github.com/vatwork/vatwork/internal/types"
 )
 
 // writeEnum writes a type with its values.
@@ -32,25 +33,26 @@ func (w *file) writeEnum(n *model.Node) {
 }
 
 // enumerant returns the name of a value.
-func (w *file) enumerant(n *model.Node, number uint16) string {
-	if all := w.Enumerants(n); int(number) < len(all) {
+func (w *file) enumerant(t types.Type, number uint64) string {
+	n := w.Node(t.ID)
+	if all := w.Enumerants(n); number < uint64(len(all)) {
 		return w.in(n.File.Package, all[number].Name)
 	}
-	return fmt.Sprintf("%s(%d)", w.name(n), number)
+	return fmt.Sprintf("%s(%d)", w.typeName(t), number)
 }
 
 // writeConst writes a constant, or a variable where Go has no constants of its type.
 func (w *file) writeConst(n *model.Node) {
 	t, value := w.Const(n)
-	if t.Kind == model.Void {
+	if t.Kind == types.Void {
 		return
 	}
 	w.comment(n.Doc)
 	v := w.literal(t, value)
 	switch {
-	case t.IsPointer() && t.Kind != model.Text, t.Kind == model.Float && strings.Contains(v, "math."):
+	case t.IsPointer() && t.Kind != types.Text, t.Kind == types.Float && strings.Contains(v, "math."):
 		w.p("var %s = %s\n", n.Name, v)
-	case t.Kind == model.Int || t.Kind == model.Uint || t.Kind == model.Float:
+	case t.Kind == types.Int || t.Kind == types.Uint || t.Kind == types.Float:
 		w.p("const %s %s = %s\n", n.Name, w.typeName(t), v)
 	default:
 		w.p("const %s = %s\n", n.Name, v)

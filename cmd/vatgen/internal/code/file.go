@@ -91,7 +91,7 @@ func (w *file) declare(n *model.Node) {
 		w.writeConst(n)
 	case n.Which() == schema.Node_Which_interface:
 		w.writeInterface(n)
-	case n.Which() == schema.Node_Which_structNode && !n.IsAnonymous():
+	case n.Which() == schema.Node_Which_structNode && !n.IsTuple:
 		w.writeStruct(n)
 	}
 }

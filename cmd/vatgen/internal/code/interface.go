@@ -13,7 +13,7 @@ import (
 
 // writeInterface writes a reference type with its methods, and the interface that objects implement.
 func (w *file) writeInterface(n *model.Node) {
-	methods := w.Methods(n)
+	methods := w.Methods(n.Own())
 	inherited := w.inherited(n, methods)
 	declared, used := params(n)
 	w.comment(n.Doc)
@@ -59,8 +59,8 @@ func (w *file) writeServer(n *model.Node, methods []model.Method) {
 	declared, _ := params(n)
 	w.p("// %sServer has the methods of an object.%s", n.Name, borrows(methods))
 	w.p("type %sServer%s interface {", n.Name, declared)
-	for _, super := range w.Supers(n) {
-		w.p("%s%s", w.in(super.Node.File.Package, super.Node.Name+"Server"), w.args(super.Args))
+	for _, super := range w.Supers(n.Own()) {
+		w.p("%s", w.derived(super, "Server"))
 	}
 	for _, m := range methods {
 		w.comment(m.Doc)
@@ -73,7 +73,7 @@ func (w *file) writeServer(n *model.Node, methods []model.Method) {
 func borrows(methods []model.Method) string {
 	for _, m := range methods {
 		for _, p := range m.Params.Fields {
-			if p.Type.Kind == model.Data {
+			if p.Type.Kind == types.Data {
 				return " It must not keep the data that it gets, as with io.Writer."
 			}
 		}
@@ -88,7 +88,7 @@ func (w *file) writeIDs(nodes []*model.Node) {
 		if n.Which() != schema.Node_Which_interface {
 			continue
 		}
-		for _, m := range w.Methods(n) {
+		for _, m := range w.Methods(n.Own()) {
 			all = append(all, fmt.Sprintf("%s = %s{InterfaceID: %#x, MethodID: %d, InterfaceName: %q, MethodName: %q}",
 				n.Unexported(m.Schema), w.lib("capnp.Method"), n.Id(), m.Ordinal, n.File.Name+":"+n.Title, m.Schema))
 		}
@@ -100,47 +100,47 @@ func (w *file) writeIDs(nodes []*model.Node) {
 
 // An inheritance is a method that an interface inherits from another one.
 type inheritance struct {
-	from   model.Type
+	from   types.Type
 	method model.Method
 }
 
 // inherited returns the methods of all interfaces that n extends, except methods whose name is taken.
 func (w *file) inherited(n *model.Node, own []model.Method) (all []inheritance) {
-	seen, taken := map[*model.Node]bool{n: true}, map[string]string{"Ref": ""}
+	seen, taken := map[uint64]bool{n.Id(): true}, map[string]string{"Ref": ""}
 	for _, m := range own {
 		taken[m.Name] = w.newSignature(m).types()
 	}
-	var visit func(t model.Type)
-	visit = func(t model.Type) {
-		if seen[t.Node] {
+	var visit func(t types.Type)
+	visit = func(t types.Type) {
+		if seen[t.ID] {
 			return
 		}
-		seen[t.Node] = true
-		for _, m := range w.MethodsOf(t) {
+		seen[t.ID] = true
+		for _, m := range w.Methods(t) {
 			signature := w.newSignature(m).types()
 			other, isTaken := taken[m.Name]
 			if isTaken && other != signature {
-				types.Fail(clash(n, t.Node, m))
+				types.Fail(clash(n, t, m))
 			}
 			if !isTaken {
 				all = append(all, inheritance{t, m})
 				taken[m.Name] = signature
 			}
 		}
-		for _, super := range w.SupersOf(t) {
+		for _, super := range w.Supers(t) {
 			visit(super)
 		}
 	}
-	for _, super := range w.Supers(n) {
+	for _, super := range w.Supers(n.Own()) {
 		visit(super)
 	}
 	return all
 }
 
 // clash returns the error for two methods that have the same name in Go.
-func clash(n, from *model.Node, m model.Method) error {
+func clash(n *model.Node, from types.Type, m model.Method) error {
 	return fmt.Errorf("%s inherits another method %s from %s: give one of them another name in Go, as in %s @%d () $Go.name(\"other\")",
-		n.Title, m.Schema, from.Title, m.Schema, m.Ordinal)
+		n.Title, m.Schema, from.Name, m.Schema, m.Ordinal)
 }
 
 // writeInherited writes a method that calls the same method of the interface that declares it.

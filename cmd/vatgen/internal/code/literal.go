@@ -7,73 +7,50 @@ import (
 	"strings"
 
 	"capnproto.org/go/capnp/v3"
-	"capnproto.org/go/capnp/v3/std/capnp/schema"
 
 	"github.com/vatwork/vatwork/cmd/vatgen/internal/model"
 	"github.com/vatwork/vatwork/internal/types"
 )
 
 // literal returns a value of the schema as a Go expression.
-func (w *file) literal(t model.Type, v schema.Value) string {
-	if !t.IsPointer() {
-		return w.scalar(t, types.Bits(v))
+func (w *file) literal(t types.Type, v types.Value) string {
+	switch t.Kind {
+	case types.Bool, types.Int, types.Uint:
+		return t.Format(v.Bits)
+	case types.Float:
+		return w.float(t, v.Bits)
+	case types.Enum:
+		return w.enumerant(t, v.Bits)
+	case types.Text:
+		return strconv.Quote(v.Ptr.Text())
+	case types.Data:
+		return "[]byte(" + strconv.Quote(string(v.Ptr.Data())) + ")"
+	case types.Struct, types.Group:
+		return w.structure(t, v.Ptr.Struct())
+	case types.List:
+		return w.typeName(t) + "{" + w.elements(*t.Elem, v.Ptr.List()) + "}"
+	case types.Any:
+		return w.any(v.Ptr)
 	}
-	return w.pointer(t, types.Must(types.Pointer(v, nil)))
+	return w.typeName(t) + "{}" // Void, or a reference, which is always null
 }
 
-// scalar returns the expression for a value with these bits in a message.
-func (w *file) scalar(t model.Type, bits uint64) string {
-	switch t.Kind {
-	case model.Bool:
-		return strconv.FormatBool(bits != 0)
-	case model.Int:
-		unused := 64 - t.Bits
-		return strconv.FormatInt(int64(bits<<unused)>>unused, 10)
-	case model.Uint:
-		return strconv.FormatUint(bits, 10)
-	case model.Enum:
-		return w.enumerant(t.Node, uint16(bits))
-	case model.Void:
-		return "struct{}{}"
-	}
-	v := math.Float64frombits(bits)
-	if t.Bits == 32 {
-		v = float64(math.Float32frombits(uint32(bits)))
-	}
-	switch {
+func (w *file) float(t types.Type, bits uint64) string {
+	var call string // for a number that Go has no literal for
+	switch v := t.Float(bits); {
 	case math.IsNaN(v):
-		return w.special(t, "math.NaN()")
+		call = "math.NaN()"
 	case math.IsInf(v, 0):
-		return w.special(t, fmt.Sprintf("math.Inf(%d)", int(math.Copysign(1, v))))
+		call = fmt.Sprintf("math.Inf(%d)", int(math.Copysign(1, v)))
 	case v == 0 && math.Signbit(v): // In Go, -0.0 is 0.
-		return w.special(t, "math.Copysign(0, -1)")
+		call = "math.Copysign(0, -1)"
+	default:
+		return t.Format(bits)
 	}
-	return strconv.FormatFloat(v, 'g', -1, t.Bits)
-}
-
-// special returns the expression for a float that Go has no literal for.
-func (w *file) special(t model.Type, v string) string {
-	if w.lib(v); t.Bits == 32 {
-		return "float32(" + v + ")"
+	if t.Bits == 32 {
+		return "float32(" + w.lib(call) + ")"
 	}
-	return v
-}
-
-// pointer returns the expression for the value that p points to.
-func (w *file) pointer(t model.Type, p capnp.Ptr) string {
-	switch t.Kind {
-	case model.Text:
-		return strconv.Quote(p.Text())
-	case model.Data:
-		return "[]byte(" + strconv.Quote(string(p.Data())) + ")"
-	case model.Struct:
-		return w.structure(t, p.Struct())
-	case model.List:
-		return w.typeName(t) + "{" + strings.Join(w.elements(*t.Elem, p.List()), ", ") + "}"
-	case model.Any:
-		return w.any(p)
-	}
-	return w.typeName(t) + "{}" // a reference, which is always null
+	return w.lib(call)
 }
 
 func (w *file) any(p capnp.Ptr) string {
@@ -85,83 +62,59 @@ func (w *file) any(p capnp.Ptr) string {
 	return w.lib("ref.ParseAny(") + strconv.Quote(string(types.Must(msg.MarshalPacked()))) + ")"
 }
 
-func (w *file) elements(t model.Type, l capnp.List) []string {
+func (w *file) elements(t types.Type, l capnp.List) string {
 	all := make([]string, l.Len())
 	for i := range all {
-		switch {
-		case t.Kind == model.Struct:
-			all[i] = strings.TrimPrefix(w.structure(t, l.Struct(i)), w.typeName(t))
-		case !t.IsPointer():
-			all[i] = strings.TrimPrefix(w.scalar(t, types.Element(l, i, uint32(t.Bits))), "struct{}")
-		default:
-			all[i] = w.pointer(t, types.Must(capnp.PointerList(l).At(i)))
+		all[i] = w.literal(t, types.Must(t.Element(l, i)))
+		if t.Kind == types.Struct || t.Kind == types.Void {
+			all[i] = strings.TrimPrefix(all[i], w.typeName(t))
 		}
 	}
-	return all
+	return strings.Join(all, ", ")
 }
 
 // structure returns the expression for a struct or group, as ReadCapnp reads it.
-func (w *file) structure(t model.Type, s capnp.Struct) string {
+func (w *file) structure(t types.Type, s capnp.Struct) string {
 	var set []string
-	for _, f := range w.FieldsOf(t) {
-		if f.IsMember() && uint32(f.Member) != uint32(s.Uint16(capnp.DataOffset(t.Node.UnionOffset()))) {
+	for _, f := range w.Fields(t) {
+		if f.IsMember() && f.Member != w.Node(t.ID).Tag.Get(s) {
 			continue
 		}
-		if v := w.fieldOf(t, f, s); v != "" {
+		if v := w.fieldOf(t, f, types.Must(f.Get(s))); v != "" {
 			set = append(set, f.Name+": "+v)
 		}
 	}
 	return w.typeName(t) + "{" + strings.Join(set, ", ") + "}"
 }
 
-// fieldOf returns the expression for a field of s, a struct of type t, or "" if Go need not set it.
-func (w *file) fieldOf(t model.Type, f model.Field, s capnp.Struct) string {
-	if f.Type.Kind == model.Void {
-		return "true"
-	}
+// fieldOf returns the expression for the value of a field of a struct of type t, or "" if Go need not set it.
+func (w *file) fieldOf(t types.Type, f model.Field, value types.Value) string {
 	var v string
 	switch {
-	case f.Type.Kind == model.Group:
-		v = w.structure(f.Type, s)
-	case f.Type.IsPointer():
-		p := types.Must(s.Ptr(uint16(f.Offset)))
-		switch {
-		case p.IsValid():
-			v = w.pointer(f.Type, p)
-		case f.HasDefault:
-			if v = w.defaultOf(t.Node, f); v == "" {
-				return ""
-			}
-		case f.IsEndless:
-			v = w.typeName(f.Type) + "{}"
-		case f.IsMember() || f.Type.Kind == model.Struct && !f.IsOptional:
-			v = w.pointer(f.Type, p)
-		default:
-			return ""
-		}
-	default:
-		offset, size := f.Offset, uint32(f.Type.Bits)
-		if size > 1 {
-			offset *= 8
-		}
-		bits := types.ReadBits(s, offset, size)
-		if f.HasDefault {
-			bits ^= types.Bits(f.Default)
-		}
-		v = w.scalar(f.Type, bits)
+	case f.Type.Kind == types.Void:
+		return "true"
+	case !f.Type.IsPointer() || value.Ptr.IsValid():
+		v = w.literal(f.Type, value)
+	case f.HasDefault():
+		v = w.defaultOf(t.ID, f)
+	case f.IsEndless:
+		v = w.typeName(f.Type) + "{}"
+	case f.IsMember() || f.Type.Kind == types.Struct && !f.IsOptional:
+		v = w.literal(f.Type, value)
 	}
-	if isPointer(f) {
+	switch {
+	case v != "" && isPointer(f):
 		return w.pointerTo(f.Type, v)
-	}
-	if w.isZero(f.Type, v) {
+	case v == "" || w.isZero(f.Type, v):
 		return ""
 	}
 	return v
 }
 
-// defaultOf returns the default of a field of n. The default of a struct can contain the same field again: there, defaultOf returns "".
-func (w *file) defaultOf(n *model.Node, f model.Field) string {
-	key := n.Name + "." + f.Name
+// defaultOf returns the default of a field of the struct with an id. The default of a struct can contain the same field again: there,
+// defaultOf returns "".
+func (w *file) defaultOf(id uint64, f model.Field) string {
+	key := fmt.Sprint(id, f.Name)
 	if w.within[key] {
 		return ""
 	}
@@ -171,26 +124,24 @@ func (w *file) defaultOf(n *model.Node, f model.Field) string {
 }
 
 // isZero reports whether v is the zero value of t in Go.
-func (w *file) isZero(t model.Type, v string) bool {
+func (w *file) isZero(t types.Type, v string) bool {
 	switch t.Kind {
-	case model.Text:
-		return v == `""`
-	case model.Data, model.List:
+	case types.Data, types.List:
 		return false
-	case model.Struct, model.Group, model.Interface, model.Reference, model.Any:
+	case types.Struct, types.Group, types.Interface, types.Capability, types.Any:
 		return v == w.typeName(t)+"{}"
 	}
-	return v == w.scalar(t, 0)
+	return v == w.literal(t, types.Value{})
 }
 
 // pointerTo returns a pointer to a value.
-func (w *file) pointerTo(t model.Type, v string) string {
+func (w *file) pointerTo(t types.Type, v string) string {
 	switch t.Kind {
-	case model.Struct, model.Group, model.Interface:
+	case types.Struct, types.Group, types.Interface:
 		return "&" + v
-	case model.Text, model.Bool, model.Enum, model.Any, model.Reference:
+	case types.Text, types.Bool, types.Enum, types.Any, types.Capability:
 		return "new(" + v + ")"
-	case model.Float, model.List, model.Data:
+	case types.Float, types.List, types.Data:
 		if strings.HasPrefix(v, w.typeName(t)) {
 			return "new(" + v + ")"
 		}

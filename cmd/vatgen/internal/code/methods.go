@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/vatwork/vatwork/cmd/vatgen/internal/model"
+	"github.com/vatwork/vatwork/internal/types"
 )
 
 // A signature has the parameters and results of a method, as Go names them.
@@ -21,10 +22,6 @@ type variable struct {
 	model.Field
 	name, typ string
 	isWhole   bool // the variable is the struct with all parameters or results
-}
-
-func isReference(f model.Field) bool {
-	return f.Type.Kind == model.Interface || f.Type.Kind == model.Reference
 }
 
 // builtin are names that generated methods use, so no parameter may hide them.
@@ -72,17 +69,7 @@ func (s signature) client() string {
 }
 
 // types returns the types of the parameters and results, to compare methods that have the same name.
-func (s signature) types() string {
-	all := ""
-	for _, v := range s.params {
-		all += v.typ + ", "
-	}
-	all += "->"
-	for _, v := range s.results {
-		all += ", " + v.typ
-	}
-	return all
-}
+func (s signature) types() string { return typesOf(s.params) + " -> " + typesOf(s.results) }
 
 func (s signature) in() string {
 	if len(s.params) == 0 {
@@ -102,6 +89,8 @@ func returned(results []variable) string {
 func declarations(all []variable) string {
 	return join(all, func(v variable) string { return v.name + " " + v.typ })
 }
+
+func typesOf(all []variable) string { return join(all, func(v variable) string { return v.typ }) }
 
 func list(all []variable) string { return strings.Join(namesOf(all), ", ") }
 
@@ -133,7 +122,7 @@ func fieldsOf(all []variable) (fields []model.Field) {
 // split returns the results that callers get at once, and the results that they wait for.
 func (s signature) split() (references, others []variable) {
 	for _, v := range s.results {
-		if isReference(v.Field) {
+		if v.Type.IsCapability() {
 			references = append(references, v)
 		} else {
 			others = append(others, v)
@@ -142,18 +131,19 @@ func (s signature) split() (references, others []variable) {
 	return references, others
 }
 
-// lengths returns the expression for the total length of the texts and data in variables.
-func lengths(all []variable) string {
-	var parts []string
+// room returns the arguments that say how much room parameters or results need: the size of their struct, and the total length of their
+// texts and data.
+func (w *file) room(of model.Values, all []variable) string {
+	if of.IsNamed {
+		return all[0].name + ".CapnpSize(), 0"
+	}
+	var lengths []string
 	for _, v := range all {
-		if v.Type.Kind == model.Text || v.Type.Kind == model.Data {
-			parts = append(parts, "len("+v.name+")")
+		if v.Type.Kind == types.Text || v.Type.Kind == types.Data {
+			lengths = append(lengths, "len("+v.name+")")
 		}
 	}
-	if len(parts) == 0 {
-		return "0"
-	}
-	return strings.Join(parts, "+")
+	return w.size(w.Node(of.Of.ID).Size) + ", " + cmp.Or(strings.Join(lengths, "+"), "0")
 }
 
 // writeValues writes the statements that write variables to a ref.Writer.
@@ -169,28 +159,26 @@ func (w *file) writeValues(to string, all []variable) {
 
 // needsStatements reports whether no single expression reads v.
 func needsStatements(v variable) bool {
-	return v.Type.Kind == model.Struct || v.HasDefault && v.Type.IsPointer() && v.Type.Kind != model.Text
+	return v.Type.Kind == types.Struct || hasLiteralDefault(v.Field)
 }
 
 // readValues writes the statements that set variables from a ref.Reader.
 func (w *file) readValues(from string, all []variable) {
 	for _, v := range all {
+		var read string
 		switch {
 		case v.isWhole:
-			w.p("%s.ReadCapnp(%s)", v.name, from)
-		case v.Type.Kind == model.Struct:
-			w.readWithDefault(from, v, fmt.Sprintf("%s.ReadCapnp(%s.Struct(%d))", v.name, from, v.Offset))
+			read = fmt.Sprintf("%s.ReadCapnp(%s)", v.name, from)
+		case v.Type.Kind == types.Struct:
+			read = fmt.Sprintf("%s.ReadCapnp(%s.Struct(%d))", v.name, from, v.Offset)
 		default:
-			w.readWithDefault(from, v, v.name+" = "+w.get(from, v.Field))
+			read = v.name + " = " + w.get(from, v.Field)
 		}
+		if hasLiteralDefault(v.Field) {
+			read = fmt.Sprintf("if %s.Has(%d) {\n%s\n} else {\n%s = %s\n}", from, v.Offset, read, v.name, w.literal(v.Type, v.Default))
+		}
+		w.p("%s", read)
 	}
-}
-
-func (w *file) readWithDefault(from string, v variable, read string) {
-	if v.HasDefault && v.Type.IsPointer() && v.Type.Kind != model.Text {
-		read = fmt.Sprintf("if %s.Has(%d) {\n%s\n} else {\n%s = %s\n}", from, v.Offset, read, v.name, w.literal(v.Type, v.Default))
-	}
-	w.p("%s", read)
 }
 
 // writeCall writes the method of a reference.
@@ -229,11 +217,7 @@ func (w *file) beginCall(n *model.Node, m model.Method, s *signature, declaratio
 	_, used := params(n)
 	receiver, call := s.names.Claim("x"), s.names.Claim("c")
 	w.p("func (%s %s%s) %s {", receiver, n.Name, used, declaration)
-	size := w.size(m.Params.Of.Node.Size())
-	if m.Params.IsNamed {
-		size = s.params[0].name + ".CapnpSize()"
-	}
-	w.p("%s := %s(ctx, %s.Ref, &%s, %s, %s)", call, w.lib("ref.Begin"), receiver, n.Unexported(m.Schema), size, lengths(s.params))
+	w.p("%s := %s(ctx, %s.Ref, &%s, %s)", call, w.lib("ref.Begin"), receiver, n.Unexported(m.Schema), w.room(m.Params, s.params))
 	writer := call + ".Params()"
 	if len(s.params) > 1 {
 		writer = s.names.Claim("p")
@@ -247,7 +231,7 @@ func (w *file) beginCall(n *model.Node, m model.Method, s *signature, declaratio
 func (w *file) writeInPlace(n *model.Node, m model.Method) {
 	s := w.newSignature(m)
 	references, values := s.split()
-	isData := func(v variable) bool { return v.Type.Kind == model.Data }
+	isData := func(v variable) bool { return v.Type.Kind == types.Data }
 	if len(references) > 0 || !slices.ContainsFunc(values, isData) {
 		return
 	}
@@ -265,7 +249,7 @@ func (w *file) writeInPlace(n *model.Node, m model.Method) {
 // vat.StreamWriter.
 func (w *file) writeAll(n *model.Node, m model.Method) {
 	s := w.newSignature(m)
-	if !s.isStream || len(s.params) != 1 || s.params[0].Type.Kind == model.Data {
+	if !s.isStream || len(s.params) != 1 || s.params[0].Type.Kind == types.Data {
 		return
 	}
 	_, used := params(n)
@@ -297,7 +281,7 @@ func (w *file) writeEarly(n *model.Node, m model.Method) {
 func (w *file) writeReferences(call string, references []model.Field) {
 	for _, f := range references {
 		x := fmt.Sprintf("%s.Ref(%d)", call, f.Offset)
-		if f.Type.Kind == model.Interface {
+		if f.Type.Kind == types.Interface {
 			x = w.typeName(f.Type) + "{Ref: " + x + "}"
 		}
 		w.p("%s = %s", f.Name, x)
@@ -306,15 +290,13 @@ func (w *file) writeReferences(call string, references []model.Field) {
 
 // writeLater writes the end of a method that returns some results before its call has ended, and a function that waits for the others.
 func (w *file) writeLater(s *signature, call, now string, others []variable) {
-	var types []string
 	for _, v := range others {
 		w.p("var %s %s", v.name, v.typ)
-		types = append(types, v.typ)
 	}
 	done, reader := s.names.Claim("done"), s.names.Claim("r")
 	w.p("%s := %s(%s, func(%s %s) {", done, w.lib("ref.Later"), call, reader, w.lib("ref.Reader"))
 	w.readValues(reader, others)
-	w.p("})\nreturn %s, func() (%s, error) {", now, strings.Join(types, ", "))
+	w.p("})\nreturn %s, func() (%s, error) {", now, typesOf(others))
 	w.p("err := %s()\nreturn %s, err\n}", done, list(others))
 }
 
@@ -323,8 +305,8 @@ func (w *file) writeMethods(n *model.Node, methods []model.Method) {
 	declared, used := params(n)
 	w.p("// %sMethods adds the methods of s, for vat.Spawn and saved.KindOf.", n.Name)
 	w.p("func %sMethods%s(all []%s, s %sServer%s) []%s {", n.Name, declared, w.lib("ref.Method"), n.Name, used, w.lib("ref.Method"))
-	for _, super := range w.Supers(n) {
-		w.p("all = %s%s(all, s)", w.in(super.Node.File.Package, super.Node.Name+"Methods"), w.args(super.Args))
+	for _, super := range w.Supers(n.Own()) {
+		w.p("all = %s(all, s)", w.derived(super, "Methods"))
 	}
 	if len(methods) == 0 {
 		w.p("return all\n}\n")
@@ -372,12 +354,8 @@ func (w *file) writeHandler(n *model.Node, m model.Method) {
 		return
 	}
 	w.p("%s, err := %s\nif err != nil {\nreturn err\n}", list(s.results), run)
-	size := w.size(m.Results.Of.Node.Size())
-	if m.Results.IsNamed {
-		size = s.results[0].name + ".CapnpSize()"
-	}
 	writer := s.names.Claim("r")
-	w.p("%s := %s.Results(%s, %s)", writer, call, size, lengths(s.results))
+	w.p("%s := %s.Results(%s)", writer, call, w.room(m.Results, s.results))
 	w.writeValues(writer, s.results)
 	w.p("return %s.Err()\n}),", writer)
 }
@@ -387,12 +365,12 @@ func (w *file) writeHandler(n *model.Node, m model.Method) {
 func (w *file) referencesIn(results []variable) (all []model.Field) {
 	for _, v := range results {
 		if v.isWhole {
-			for _, f := range w.FieldsOf(v.Type) {
-				if isReference(f) && !f.IsMember() {
+			for _, f := range w.Fields(v.Type) {
+				if f.Type.IsCapability() && !f.IsMember() {
 					all = append(all, f)
 				}
 			}
-		} else if isReference(v.Field) {
+		} else if v.Type.IsCapability() {
 			all = append(all, v.Field)
 		}
 	}
@@ -407,7 +385,7 @@ func (w *file) declareValues(from string, values []variable) {
 		case needsStatements(v):
 			w.p("var %s %s", v.name, v.typ)
 			w.readValues(from, []variable{v})
-		case v.Type.Kind == model.Data:
+		case v.Type.Kind == types.Data:
 			w.p("%s := %s.BorrowData(%d)", v.name, from, v.Offset)
 		default:
 			w.p("%s := %s", v.name, w.get(from, v.Field))

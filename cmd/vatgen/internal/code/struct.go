@@ -8,21 +8,22 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/cmd/vatgen/internal/model"
+	"github.com/vatwork/vatwork/internal/types"
 )
 
 // isPointer reports whether f is a pointer in Go. Slices need none, because they can be nil. In a union they do: otherwise a member that is
 // set to an empty list, which is often nil, would not count as set.
 func isPointer(f model.Field) bool {
-	return f.Type.Kind != model.Void && (f.IsMember() || (f.IsOptional || f.HasDefault) && !isSlice(f.Type))
+	return f.Type.Kind != types.Void && (f.IsMember() || (f.IsOptional || f.HasDefault()) && !isSlice(f.Type))
 }
 
-func isSlice(t model.Type) bool { return t.Kind == model.List || t.Kind == model.Data }
+func isSlice(t types.Type) bool { return t.Kind == types.List || t.Kind == types.Data }
 
 // writeStruct writes a struct or group.
 func (w *file) writeStruct(n *model.Node) {
-	fields := w.Fields(n)
+	fields := w.Fields(n.Own())
 	members := slices.DeleteFunc(slices.Clone(fields), func(f model.Field) bool { return !f.IsMember() })
-	others := slices.DeleteFunc(slices.Clone(fields), model.Field.IsMember)
+	others := slices.DeleteFunc(slices.Clone(fields), func(f model.Field) bool { return f.IsMember() })
 	w.comment(n.Doc)
 	declared, used := params(n)
 	w.p("type %s%s struct {", n.Name, declared)
@@ -35,10 +36,10 @@ func (w *file) writeStruct(n *model.Node) {
 	}
 	w.p("}\n")
 	read, write, name := "ReadCapnp", "WriteCapnp", n.Name+used
-	if n.StructNode().IsGroup() { // A group is read only by the struct that it is a part of.
+	if n.IsGroup { // A group is read only by the struct that it is a part of.
 		read, write = "read", "write"
 	} else {
-		w.p("func (*%s) CapnpSize() %s { return %s }\n", name, w.lib("capnp.ObjectSize"), w.size(n.Size()))
+		w.p("func (*%s) CapnpSize() %s { return %s }\n", name, w.lib("capnp.ObjectSize"), w.size(n.Size))
 	}
 	w.p("func (x *%s) %s(r %s) {", name, read, w.lib("ref.Reader"))
 	for _, f := range others {
@@ -74,14 +75,14 @@ func (w *file) writeField(f model.Field) {
 	w.comment(f.Doc)
 	name, note := w.typeName(f.Type), ""
 	switch {
-	case f.Type.Kind == model.Void:
+	case f.Type.Kind == types.Void:
 		name = "bool"
 	case isPointer(f):
 		name = "*" + name
 	}
-	if f.HasDefault {
+	if f.HasDefault() {
 		note = " // nil means the default"
-		if v := w.literal(f.Type, f.Default); len(v) < 40 && f.Type.Kind != model.Struct && f.Type.Kind != model.List {
+		if v := w.literal(f.Type, f.Default); len(v) < 40 && f.Type.Kind != types.Struct && f.Type.Kind != types.List {
 			note = " // nil means " + v
 		}
 	}
@@ -121,16 +122,16 @@ func (w *file) writeMembers(fields []model.Field, hasOthers bool) (unknown strin
 func (w *file) readField(n *model.Node, f model.Field) {
 	x := "x." + f.Name
 	switch {
-	case f.Type.Kind == model.Group:
+	case f.Type.Kind == types.Group:
 		if f.IsMember() {
 			w.p("%s = new(%s)", x, w.typeName(f.Type))
 		}
 		w.p("%s.read(r)", x)
-	case f.HasDefault && f.Type.IsPointer() && f.Type.Kind != model.Text:
+	case hasLiteralDefault(f):
 		w.p("if r.Has(%d) {", f.Offset)
 		w.readValue(f, x)
 		w.p("} else {")
-		v := w.defaultOf(n, f)
+		v := w.defaultOf(n.Id(), f)
 		if isPointer(f) {
 			v = w.pointerTo(f.Type, v)
 		}
@@ -149,9 +150,9 @@ func (w *file) readField(n *model.Node, f model.Field) {
 
 func (w *file) readValue(f model.Field, x string) {
 	switch {
-	case f.Type.Kind == model.Void:
+	case f.Type.Kind == types.Void:
 		w.p("%s = true", x)
-	case f.Type.Kind == model.Struct:
+	case f.Type.Kind == types.Struct:
 		if isPointer(f) && !f.IsEndless {
 			w.p("%s = new(%s)", x, w.typeName(f.Type))
 		}
@@ -164,7 +165,7 @@ func (w *file) readValue(f model.Field, x string) {
 }
 
 func (w *file) readUnion(n *model.Node, members []model.Field, unknown string) {
-	w.p("switch member := r.Uint16(%d); member {", n.UnionOffset())
+	w.p("switch member := r.Uint16(%d); member {", 2*n.Tag)
 	for _, f := range members {
 		w.p("case %d:", f.Member)
 		w.readField(n, f)
@@ -178,19 +179,19 @@ func (w *file) writeFieldOf(f model.Field) {
 	value := w.value(f, x)
 	var conditions []string
 	switch {
-	case f.Type.Kind == model.Group:
+	case f.Type.Kind == types.Group:
 		w.p("%s.write(w)", x)
 		return
-	case f.Type.Kind == model.Void:
+	case f.Type.Kind == types.Void:
 		return
-	case f.IsMember() && isSlice(f.Type) && f.HasDefault: // Null would mean the default.
+	case f.IsMember() && isSlice(f.Type) && f.HasDefault(): // Null would mean the default.
 		value = fmt.Sprintf("append(%s{}, *%s...)", w.typeName(f.Type), x)
 	case f.IsMember() && isSlice(f.Type): // Null means an empty list, too. So a struct with nothing else stays null.
 		conditions = append(conditions, fmt.Sprintf("len(*%s) > 0", x))
 	case isPointer(f) && !f.IsMember():
 		conditions = append(conditions, x+" != nil")
 	}
-	if f.HasDefault && f.Type.IsPointer() && f.Type.Kind != model.Any { // Null means the default, and takes no space.
+	if f.HasDefault() && f.Type.IsPointer() && f.Type.Kind != types.Any { // Null means the default, and takes no space.
 		conditions = append(conditions, w.differs(f, x))
 	}
 	set := w.set("w", f, value)
@@ -206,7 +207,7 @@ func (w *file) differs(f model.Field, x string) string {
 		x = "*" + x
 	}
 	normal := w.literal(f.Type, f.Default)
-	if f.Type.Kind == model.Text {
+	if f.Type.Kind == types.Text {
 		return x + " != " + normal
 	}
 	return fmt.Sprintf("!%s(%s, %s)", w.lib("ref.Equal"), x, normal)
@@ -214,17 +215,17 @@ func (w *file) differs(f model.Field, x string) string {
 
 // value returns the value of a field that can be a pointer.
 func (w *file) value(f model.Field, x string) string {
-	if isPointer(f) && f.Type.Kind != model.Struct && f.Type.Kind != model.Interface {
+	if isPointer(f) && f.Type.Kind != types.Struct && f.Type.Kind != types.Interface {
 		return "*" + x
 	}
 	return x
 }
 
 func (w *file) writeUnion(n *model.Node, members []model.Field, unknown string) {
-	w.p("union := w.Union(%d, %q, x.%s)", n.UnionOffset(), n.Title, unknown)
+	w.p("union := w.Union(%d, %q, x.%s)", 2*n.Tag, n.Title, unknown)
 	for _, f := range members {
 		isSet := " != nil"
-		if f.Type.Kind == model.Void {
+		if f.Type.Kind == types.Void {
 			isSet = ""
 		}
 		w.p("if x.%s%s {\nunion.Set(%d, %q)", f.Name, isSet, f.Member, f.Name)

@@ -1,17 +1,15 @@
 package code
 
 import (
+	"cmp"
 	"errors"
-	"fmt"
 	"strings"
 
 	"github.com/vatwork/vatwork/cmd/vatgen/internal/model"
 	"github.com/vatwork/vatwork/internal/types"
 )
 
-// name returns the Go name of n, with its package unless the file is in the same package.
-func (w *file) name(n *model.Node) string { return w.in(n.File.Package, n.Name) }
-
+// in returns a name of a package, as the file has to write it.
 func (w *file) in(pkg *model.Package, name string) string {
 	if pkg == w.pkg {
 		return name
@@ -22,47 +20,33 @@ func (w *file) in(pkg *model.Package, name string) string {
 	return w.lib(w.nameOf(pkg.Path) + "." + name)
 }
 
-// basic has the Go types of simple values. Those of numbers end in the size.
-var basic = map[model.Kind]string{
-	model.Void: "struct{}", model.Bool: "bool", model.Int: "int", model.Uint: "uint", model.Float: "float", model.Text: "string", model.Data: "[]byte",
-}
+// goTypes has the Go types that differ from their names in the schema by more than case.
+var goTypes = map[types.Kind]string{types.Void: "struct{}", types.Text: "string", types.Data: "[]byte"}
 
 // typeName returns the Go type for a value of type t.
-func (w *file) typeName(t model.Type) string {
+func (w *file) typeName(t types.Type) string {
 	switch t.Kind {
-	case model.Int, model.Uint, model.Float:
-		return fmt.Sprint(basic[t.Kind], t.Bits)
-	case model.List:
+	case types.List:
 		return "[]" + w.typeName(*t.Elem)
-	case model.Reference:
+	case types.Capability:
 		return w.lib("ref.Ref")
-	case model.Any:
+	case types.Any:
 		return w.lib("ref.Any")
-	case model.Parameter:
-		return t.Param
-	case model.Enum, model.Struct, model.Group, model.Interface:
-		return w.name(t.Node) + w.args(t.Args)
+	case types.Param:
+		return t.Name
+	case types.Enum, types.Struct, types.Group, types.Interface:
+		return w.derived(t, "")
 	}
-	return basic[t.Kind]
+	return cmp.Or(goTypes[t.Kind], strings.ToLower(t.Name))
 }
 
-// args returns the type arguments of a generic type.
-func (w *file) args(args []model.Type) string {
-	if len(args) == 0 {
-		return ""
-	}
-	names := make([]string, len(args))
-	for i, a := range args {
-		names[i] = w.typeName(a)
-	}
-	return "[" + strings.Join(names, ", ") + "]"
+// derived returns the name of a declared type with a suffix, such as Server, and with its type arguments.
+func (w *file) derived(t types.Type, suffix string) string {
+	n := w.Node(t.ID)
+	return w.in(n.File.Package, n.Name+suffix) + t.Brand.Join("[", w.typeName, "]")
 }
 
 // params returns the type parameters of n as declared, such as "[Key, Value any]", and as used: "[Key, Value]".
 func params(n *model.Node) (declared, used string) {
-	list := n.ParamList()
-	if list == "" {
-		return "", ""
-	}
-	return "[" + list + " any]", "[" + list + "]"
+	return n.Params.Join("[", types.Type.String, " any]"), n.Params.Join("[", types.Type.String, "]")
 }

@@ -3,13 +3,10 @@ package model
 import (
 	"strings"
 
-	"capnproto.org/go/capnp/v3/std/capnp/schema"
+	"capnproto.org/go/capnp/v3/std/capnp/stream"
 
 	"github.com/vatwork/vatwork/internal/types"
 )
-
-// streamResult is the type of the results of "-> stream".
-const streamResult = 0x995f9a3377c0b16e
 
 // A Method is a method of an interface.
 type Method struct {
@@ -25,66 +22,46 @@ type Method struct {
 // Values are the parameters or the results of a method.
 type Values struct {
 	Fields  []Field
-	Of      Type // the struct that has the fields
-	IsNamed bool // the schema names that struct, which is then the only element of Fields, and can grow
+	Of      types.Type // the struct that has the fields
+	IsNamed bool       // the schema names that struct, which is then the only element of Fields, and can grow
 }
 
-// Methods returns the methods that the interface n declares itself.
-func (r *Request) Methods(n *Node) []Method {
-	taken := Names{"Ref": true}
-	var all []Method
-	for i, m := range list(types.Must(n.Interface().Methods())) {
-		x := Method{Name: taken.Claim(Exported(nameOf(m))), Schema: types.Must(m.Name()), Doc: n.docOf(i), Ordinal: uint16(i), IsStream: m.ResultStructType() == streamResult}
-		x.Params = r.values(n, m.ParamStructType(), types.Must(m.ParamBrand()))
-		if !x.IsStream {
-			x.Results = r.values(n, m.ResultStructType(), types.Must(m.ResultBrand()))
+// Methods returns the methods that an interface declares itself, with the type arguments of t.
+func (r *Request) Methods(t types.Type) (all []Method) {
+	n, taken := r.nodes[t.ID], Names{"Ref": true}
+	for i, m := range types.Each(n.Interface().Methods()) {
+		x := Method{Name: taken.Claim(Exported(nameOf(m))), Schema: types.Must(m.Name()), Doc: n.docOf(i), Ordinal: uint16(i)}
+		x.Params = r.values(t, r.schemas.Use(m.ParamStructType(), types.Must(m.ParamBrand())))
+		if x.IsStream = m.ResultStructType() == stream.StreamResult_TypeID; !x.IsStream {
+			x.Results = r.values(t, r.schemas.Use(m.ResultStructType(), types.Must(m.ResultBrand())))
 		}
 		all = append(all, x)
 	}
 	return all
 }
 
-// values returns the parameters or results in the struct with an id, for a method of interface n.
-func (r *Request) values(n *Node, id uint64, brand schema.Brand) Values {
-	s := r.nodes[id]
-	if s.IsAnonymous() {
-		v := Values{Fields: withValues(r.declared(s)), Of: s.Own()}
-		for i := range v.Fields {
-			v.Fields[i].Name = Local(v.Fields[i].Name)
+// values returns the parameters or results in a struct, for a method of an interface.
+func (r *Request) values(in types.Type, of types.Branded) Values {
+	s := r.nodes[of.ID]
+	if s.IsTuple {
+		t := s.Own().In(in.Brand)
+		fields := withValues(r.Declared(t))
+		for i := range fields {
+			fields[i].Name = Local(fields[i].Name)
 		}
-		return v
+		return Values{Fields: fields, Of: t}
 	}
-	t := r.named(n, Struct, types.Brand(nil).Use(id, brand))
+	t := r.inGo(r.nodes[in.ID], types.Type{Kind: types.Struct, Branded: of}).In(in.Brand)
 	name := strings.ToLower(s.ownName()[:1]) + s.ownName()[1:]
-	return Values{[]Field{{Name: Local(name), Schema: name, Type: t, Member: types.NoMember}}, t, true}
+	return Values{[]Field{{Name: Local(name), Schema: name, Place: types.Place{Type: t, Member: types.NoMember}}}, t, true}
 }
 
-// Supers returns the interfaces that n extends.
-func (r *Request) Supers(n *Node) (all []Type) {
-	for _, s := range list(types.Must(n.Interface().Superclasses())) {
-		all = append(all, r.named(n, Interface, types.Brand(nil).Use(s.Id(), types.Must(s.Brand()))))
-	}
-	return all
-}
-
-// MethodsOf and SupersOf are like Methods and Supers, but replace type parameters by the type
-// arguments of t.
-func (r *Request) MethodsOf(t Type) []Method {
-	all := r.Methods(t.Node)
-	for _, m := range all {
-		for _, fields := range [][]Field{m.Params.Fields, m.Results.Fields} {
-			for i := range fields {
-				fields[i].Type = fields[i].Type.with(t.Node.Params, t.Args)
-			}
-		}
-	}
-	return all
-}
-
-func (r *Request) SupersOf(t Type) []Type {
-	all := r.Supers(t.Node)
-	for i := range all {
-		all[i] = all[i].with(t.Node.Params, t.Args)
+// Supers returns the interfaces that an interface extends, with the type arguments of t.
+func (r *Request) Supers(t types.Type) (all []types.Type) {
+	n := r.nodes[t.ID]
+	for _, s := range types.Each(n.Interface().Superclasses()) {
+		super := types.Type{Kind: types.Interface, Branded: r.schemas.Use(s.Id(), types.Must(s.Brand()))}
+		all = append(all, r.inGo(n, super).In(t.Brand))
 	}
 	return all
 }

@@ -97,7 +97,7 @@ func (r *Request) nameAll() {
 			f.Package.names = Names{"RegisterSchema": true}
 		}
 		for _, n := range f.Nodes {
-			if n.IsAnonymous() {
+			if n.IsTuple {
 				continue
 			}
 			prefix := ""
@@ -111,7 +111,10 @@ func (r *Request) nameAll() {
 		for _, n := range f.Nodes {
 			taken := Names{}
 			for i := range n.Params {
-				p := &n.Params[i]
+				p := &n.Params[i].Type
+				if p.Kind != types.Param {
+					continue
+				}
 				p.Name = taken.Claim(strings.TrimRight(p.Name, "_"))
 				for f.Package.names[p.Name] { // It would hide the type of that name.
 					p.Name = taken.Claim(p.Name + "T")
@@ -127,7 +130,7 @@ func (n *Node) ownName() string {
 		return Exported(name)
 	}
 	title := n.Title[strings.LastIndex(n.Title, ".")+1:]
-	if n.Which() == schema.Node_Which_structNode && n.StructNode().IsGroup() || n.Which() == schema.Node_Which_const {
+	if n.IsGroup || n.Which() == schema.Node_Which_const {
 		return Exported(title)
 	}
 	return strings.ToUpper(title[:1]) + title[1:] // keeps the spelling of the author
@@ -150,7 +153,7 @@ func (n *Node) derived() (all []string) {
 // fooId and fooID.
 func (n *Node) valueNames() (all []string) {
 	taken := Names{}
-	for _, e := range list(types.Must(n.Enum().Enumerants())) {
+	for _, e := range types.Each(n.Enum().Enumerants()) {
 		all = append(all, taken.Claim(Exported(nameOf(e))))
 	}
 	return all
@@ -158,7 +161,7 @@ func (n *Node) valueNames() (all []string) {
 
 // nameOf returns the name of x in its annotation $Go.name, or else in the schema.
 func nameOf(x interface {
-	annotated
+	types.Annotated
 	Name() (string, error)
 }) string {
 	if name := Annotation(x, nameAnnotation); name != "" {

@@ -5,9 +5,7 @@ import (
 	"math"
 	"path"
 	"slices"
-	"strings"
 
-	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/std/capnp/schema"
 
 	"github.com/vatwork/vatwork/internal/types"
@@ -54,36 +52,24 @@ func (f *File) DropDocs() {
 // A Node is a type, group or constant of a schema.
 type Node struct {
 	schema.Node
+	types.Layout // of a struct or group
+
 	File   *File
 	Parent *Node  // the type around it, or nil
 	Name   string // in Go
 	Title  string // in the schema, such as Place or Outer.Inner
 	Doc    string
-	Params []Param // the type parameters, including those of the types around this one
+	Params types.Brand // the type parameters, including those of the types around this one. Each stands for itself.
 
 	docs []string // the comments of the members, in the order of the schema
 }
 
-// A Param is a type parameter.
-type Param struct {
-	Name string
-	types.Parameter
-}
-
-// ParamList returns the type parameters of n, such as "Key, Value", or "".
-func (n *Node) ParamList() string {
-	names := make([]string, len(n.Params))
-	for i, p := range n.Params {
-		names[i] = p.Name
-	}
-	return strings.Join(names, ", ")
-}
-
 // A Request has the nodes of some schemas, and of all their imports.
 type Request struct {
-	Files []*File // files with types or constants
-	nodes map[uint64]*Node
-	flows flows
+	Files   []*File // files with types or constants
+	nodes   map[uint64]*Node
+	schemas types.Nodes
+	flows   map[place][]place // see findFlows
 }
 
 // Node returns the node with an id, or nil.
@@ -93,19 +79,26 @@ func (r *Request) Node(id uint64) *Node { return r.nodes[id] }
 func Read(req schema.CodeGeneratorRequest, packageOf func(file schema.Node) (*Package, error)) (r *Request, err error) {
 	defer types.Recover(&err)
 	req.Message().ResetReadLimit(math.MaxUint64)
-	r = &Request{nodes: map[uint64]*Node{}}
-	for _, n := range list(types.Must(req.Nodes())) {
+	r = &Request{nodes: map[uint64]*Node{}, schemas: types.Nodes{IsTrusted: true}}
+	types.Must(r.schemas.Add(types.Must(req.Message().Marshal())))
+	for n := range r.schemas.All() {
 		r.nodes[n.Id()] = &Node{Node: n}
+		if n.Which() == schema.Node_Which_structNode {
+			r.nodes[n.Id()].Layout = types.Must(r.schemas.Layout(n.Id()))
+		}
 	}
-	for _, info := range list(types.Must(req.SourceInfo())) {
+	nodes, infos := types.Must(req.Nodes()), types.Must(req.SourceInfo()) // They can be too long for types.Each.
+	for i := range infos.Len() {
+		info := infos.At(i)
 		if n := r.nodes[info.Id()]; n != nil {
 			n.Doc = cmp.Or(types.Must(info.DocComment()), Annotation(n, docAnnotation))
-			for _, m := range list(types.Must(info.Members())) {
+			for _, m := range types.Each(info.Members()) {
 				n.docs = append(n.docs, types.Must(m.DocComment()))
 			}
 		}
 	}
-	for _, n := range list(types.Must(req.Nodes())) {
+	for i := range nodes.Len() {
+		n := nodes.At(i)
 		if n.Which() != schema.Node_Which_file {
 			continue
 		}
@@ -130,13 +123,15 @@ func (r *Request) addNested(f *File, n *Node) {
 		if x == nil || x.File != nil { // x may have been added before: methods can share a struct.
 			return
 		}
-		x.Parent, x.Title = parent, title
+		x.Parent, x.Title, x.Params = parent, title, r.schemas.Parameters(x.Node)
 		if parent != nil {
 			x.Title = parent.Title + "." + title
-			x.Params = slices.Clone(parent.Params)
 		}
-		for i, p := range list(types.Must(x.Parameters())) {
-			x.Params = append(x.Params, Param{types.Must(p.Name()), types.Parameter{Scope: id, Index: i}})
+		if x.IsTuple { // It has the type parameters of its method.
+			for i := range x.Params {
+				x.Params[i].Type = MethodParameter
+			}
+			x.Params = slices.Concat(parent.Params, x.Params)
 		}
 		f.Nodes = append(f.Nodes, x)
 		r.addNested(f, x)
@@ -145,30 +140,25 @@ func (r *Request) addNested(f *File, n *Node) {
 	if n.Which() == schema.Node_Which_file {
 		parent = nil
 	}
-	for _, x := range list(types.Must(n.NestedNodes())) {
+	for _, x := range types.Each(n.NestedNodes()) {
 		add(x.Id(), types.Must(x.Name()), parent)
 	}
 	switch n.Which() {
 	case schema.Node_Which_structNode:
-		for _, field := range list(types.Must(n.StructNode().Fields())) {
+		for _, field := range types.Each(n.StructNode().Fields()) {
 			if field.Which() == schema.Field_Which_group {
 				add(field.Group().TypeId(), types.Must(field.Name()), n)
 			}
 		}
 	case schema.Node_Which_interface:
-		for _, m := range list(types.Must(n.Interface().Methods())) {
+		for _, m := range types.Each(n.Interface().Methods()) {
 			for _, id := range []uint64{m.ParamStructType(), m.ResultStructType()} {
-				if x := r.nodes[id]; x != nil && x.ScopeId() == 0 { // a list of parameters in parentheses
+				if x := r.nodes[id]; x != nil && x.IsTuple {
 					add(id, types.Must(m.Name()), n)
 				}
 			}
 		}
 	}
-}
-
-// IsAnonymous reports whether n is the struct for parameters or results that a method lists in parentheses.
-func (n *Node) IsAnonymous() bool {
-	return n.ScopeId() == 0 && n.Which() == schema.Node_Which_structNode
 }
 
 // docOf returns the comment of a member, or "".
@@ -190,32 +180,14 @@ type Enumerant struct {
 func (r *Request) Enumerants(n *Node) []Enumerant {
 	var values []Enumerant
 	names := n.valueNames()
-	for i, e := range list(types.Must(n.Enum().Enumerants())) {
+	for i, e := range types.Each(n.Enum().Enumerants()) {
 		values = append(values, Enumerant{Name: n.Name + names[i], Schema: cmp.Or(Annotation(e, tagAnnotation), types.Must(e.Name())), Doc: n.docOf(i)})
 	}
 	return values
 }
 
-// Const returns the type and the value of a constant.
-func (r *Request) Const(n *Node) (Type, schema.Value) {
-	return r.typeOf(n, types.Brand(nil).Type(types.Must(n.Const().Type()))), types.Must(n.Const().Value())
-}
-
-// list returns the elements of a list.
-func list[T ~capnp.StructKind](l capnp.StructList[T]) []T {
-	s := make([]T, l.Len())
-	for i := range s {
-		s[i] = l.At(i)
-	}
-	return s
-}
-
-type annotated interface {
-	Annotations() (schema.Annotation_List, error)
-}
-
 // Annotation returns the text of an annotation, or "".
-func Annotation(x annotated, id uint64) string {
+func Annotation(x types.Annotated, id uint64) string {
 	text, _, _ := types.Note(x, id)
 	return text
 }

@@ -2,6 +2,7 @@ package model
 
 import (
 	"fmt"
+	"iter"
 	"slices"
 	"strings"
 
@@ -11,62 +12,50 @@ import (
 )
 
 // Uses returns the other packages whose types the schemas of p use, in the order of their paths.
-func (r *Request) Uses(p *Package) []*Package {
-	var all []*Package
+func (r *Request) Uses(p *Package) (all []*Package) {
 	for _, t := range r.typesOf(p.Files) {
-		if t.Node != nil && t.Node.File.Package != p && !slices.Contains(all, t.Node.File.Package) {
-			all = append(all, t.Node.File.Package)
+		if n := r.nodes[t.ID]; n != nil && n.File.Package != p && !slices.Contains(all, n.File.Package) {
+			all = append(all, n.File.Package)
 		}
 	}
 	slices.SortFunc(all, func(a, b *Package) int { return strings.Compare(a.Path, b.Path) })
 	return all
 }
 
-// typesOf returns the types that the declarations in files use, and the types in them.
-func (r *Request) typesOf(files []*File) (all []Type) {
-	for _, f := range files {
-		for _, n := range f.Nodes {
-			for _, t := range r.typesIn(n) {
-				all = append(all, t.parts()...)
+// typesOf yields the declarations in files with each type that they use, and each type in that.
+func (r *Request) typesOf(files []*File) iter.Seq2[*Node, types.Type] {
+	return func(yield func(*Node, types.Type) bool) {
+		for _, f := range files {
+			for _, n := range f.Nodes {
+				for _, t := range r.typesIn(n) {
+					if !yield(n, t) {
+						return
+					}
+				}
 			}
 		}
 	}
-	return all
 }
 
-// parts returns t, and the types of its elements and type arguments.
-func (t Type) parts() []Type {
-	all := []Type{t}
-	if t.Elem != nil {
-		all = append(all, t.Elem.parts()...)
-	}
-	for _, arg := range t.Args {
-		all = append(all, arg.parts()...)
-	}
-	return all
-}
-
-// typesIn returns the types that the declaration of n uses.
-func (r *Request) typesIn(n *Node) (all []Type) {
-	fields := func(of []Field) {
-		for _, f := range of {
-			all = append(all, f.Type)
+// typesIn returns the types that the declaration of n uses, and the types in them.
+func (r *Request) typesIn(n *Node) (all []types.Type) {
+	var fields []Field
+	switch {
+	case n.Which() == schema.Node_Which_interface:
+		for _, t := range r.Supers(n.Own()) {
+			all = append(all, parts(t)...)
 		}
-	}
-	switch n.Which() {
-	case schema.Node_Which_structNode:
-		if !n.IsAnonymous() {
-			fields(r.declared(n))
+		for _, m := range r.Methods(n.Own()) {
+			fields = slices.Concat(fields, m.Params.Fields, m.Results.Fields)
 		}
-	case schema.Node_Which_interface:
-		all = r.Supers(n)
-		for _, m := range r.Methods(n) {
-			fields(m.Params.Fields)
-			fields(m.Results.Fields)
-		}
-	case schema.Node_Which_const:
+	case n.Which() == schema.Node_Which_const:
 		t, _ := r.Const(n)
-		all = append(all, t)
+		return parts(t)
+	case !n.IsTuple:
+		fields = r.Declared(n.Own())
+	}
+	for _, f := range fields {
+		all = append(all, parts(f.Type)...)
 	}
 	return all
 }
@@ -80,19 +69,10 @@ func (r *Request) checkCycles() {
 		}
 	}
 	for _, f := range r.Files {
-		seen := map[*Package]bool{}
-		var visit func(p *Package)
-		visit = func(p *Package) {
-			for _, other := range uses[p] {
-				if other == f.Package {
-					types.Fail(fmt.Errorf("%s: the Go packages %s and %s would import each other: move their schemas into one folder", f.Name, f.Package.Path, p.Path))
-				}
-				if !seen[other] {
-					seen[other] = true
-					visit(other)
-				}
+		for _, p := range reachable(uses, f.Package) {
+			if slices.Contains(uses[p], f.Package) {
+				types.Fail(fmt.Errorf("%s: the Go packages %s and %s would import each other: move their schemas into one folder", f.Name, f.Package.Path, p.Path))
 			}
 		}
-		visit(f.Package)
 	}
 }

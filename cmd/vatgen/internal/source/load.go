@@ -36,9 +36,6 @@ type Load struct {
 // IsGiven reports whether f was passed to Read. Sources also has other schemas of its package, and imports without generated code.
 func (l *Load) IsGiven(f *model.File) bool { return slices.Contains(l.given, l.Sources[f]) }
 
-// Schema returns the output of the schema compiler.
-func (l *Load) Schema() schema.CodeGeneratorRequest { return l.schema }
-
 // Read reads schema files. It also reads the other schemas of their packages, and imported schemas that have no Go code yet.
 //
 // Files of other modules have the path that an import would have, such as /github.com/owner/module/file.capnp. Their code goes into

@@ -18,10 +18,10 @@ type OneOf<T> = { [K in keyof T]: Pick<T, K> & { [Other in Exclude<keyof T, K>]?
 
 // declare returns the declaration of a type.
 func (w *file) declare(d declaration) string {
-	name := w.names[d.Node] + suffixes[d.role] + params(d.Node)
+	name := w.names[d.Node] + suffixes[d.role] + d.Params.Join("<", types.Type.String, ">")
 	switch {
 	case d.role == function:
-		m := w.Methods(d.Node)[0]
+		m := w.Methods(d.Node.Own())[0]
 		return comment("", "Can take the place of "+w.names[d.Node]+".") +
 			fmt.Sprintf("export type %s = (%s) => %s\n", name, w.parameters(m, value), w.functionResult(m))
 	case d.Which() == schema.Node_Which_enum:
@@ -46,7 +46,7 @@ func (w *file) enumerants(n *model.Node) string {
 // structOf returns the type of a struct or group.
 func (w *file) structOf(d declaration, name string) string {
 	fields, members := "", ""
-	for _, f := range w.Fields(d.Node) {
+	for _, f := range w.Fields(d.Node.Own()) {
 		if f.IsMember() {
 			members += w.field(f, "", d.role)
 		} else {
@@ -79,11 +79,11 @@ func (w *file) field(f model.Field, mark string, as role) string {
 // too.
 func (w *file) interfaceOf(n *model.Node, name string) string {
 	supers := []string{w.lib("RpcTarget")}
-	for _, t := range w.Supers(n) {
-		supers = append(supers, w.need(t.Node, value)+w.args(t, value))
+	for _, t := range w.Supers(n.Own()) {
+		supers = append(supers, w.use(t, value))
 	}
 	s := "export interface " + name + " extends " + strings.Join(supers, ", ") + " {\n"
-	for _, m := range w.Methods(n) {
+	for _, m := range w.Methods(n.Own()) {
 		doc := m.Doc
 		if slices.Contains(ownMethods, m.Schema) {
 			doc += "\nPages can't call this method, because references have a method " + m.Schema + " themselves."
@@ -135,8 +135,8 @@ func (w *file) value(m model.Method, as role) string {
 
 // result returns the type of a result. Package capnweb turns an interface into a reference.
 func (w *file) result(f model.Field, as role) string {
-	if f.Type.Kind == model.Interface {
-		return w.need(f.Type.Node, value) + w.args(f.Type, value)
+	if f.Type.Kind == types.Interface {
+		return w.use(f.Type, value)
 	}
 	return w.typeOf(f.Type, as)
 }

@@ -84,7 +84,7 @@ func File(r *model.Request, f *model.File) []byte {
 func isType(n *model.Node) bool {
 	switch n.Which() {
 	case schema.Node_Which_structNode:
-		return !n.IsAnonymous()
+		return !n.IsTuple
 	case schema.Node_Which_enum, schema.Node_Which_interface:
 		return true
 	}

@@ -4,47 +4,47 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/vatwork/vatwork/cmd/vatgen/internal/model"
+	"github.com/vatwork/vatwork/internal/types"
 )
 
 // typeOf returns the type of a value.
-func (w *file) typeOf(t model.Type, as role) string {
+func (w *file) typeOf(t types.Type, as role) string {
 	switch t.Kind {
-	case model.Void:
+	case types.Void:
 		return "null"
-	case model.Bool:
+	case types.Bool:
 		return "boolean"
-	case model.Int, model.Uint, model.Float:
+	case types.Int, types.Uint, types.Float:
 		return number(t, as)
-	case model.Text:
+	case types.Text:
 		return "string"
-	case model.Data:
+	case types.Data:
 		if as == argument {
 			return "Uint8Array"
 		}
 		return "Uint8Array<ArrayBuffer>" // without the type argument, new Blob refuses it
-	case model.List:
+	case types.List:
 		elem := w.typeOf(*t.Elem, as)
 		if strings.Contains(elem, " ") && !strings.HasSuffix(elem, ">") {
 			elem = "(" + elem + ")"
 		}
 		return elem + "[]"
-	case model.Enum:
-		return w.need(t.Node, value)
-	case model.Struct, model.Group:
-		return w.need(t.Node, as) + w.args(t, as)
-	case model.Interface:
+	case types.Enum:
+		return w.use(t, value)
+	case types.Struct, types.Group:
+		return w.use(t, as)
+	case types.Interface:
 		return w.reference(t, as)
-	case model.Parameter:
-		return t.Param
+	case types.Param:
+		return t.Name
 	}
 	return "any"
 }
 
 // number returns the type of a number. 64 bits do not fit into a number of JavaScript, but an argument that fits may be one.
-func number(t model.Type, as role) string {
+func number(t types.Type, as role) string {
 	switch {
-	case t.Kind == model.Float || t.Bits < 64:
+	case t.Kind == types.Float || t.Bits < 64:
 		return "number"
 	case as == argument:
 		return "number | bigint"
@@ -53,40 +53,24 @@ func number(t model.Type, as role) string {
 }
 
 // reference returns the type of a reference. An argument can also be an object, or a function in its place.
-func (w *file) reference(t model.Type, as role) string {
-	name := w.need(t.Node, value) + w.args(t, value)
+func (w *file) reference(t types.Type, as role) string {
+	name := w.use(t, value)
 	if as != argument {
 		return w.lib("RpcStub") + "<" + name + ">"
 	}
-	if w.isFunction(t.Node) {
-		name += " | " + w.need(t.Node, function) + w.args(t, value)
+	if len(w.Methods(t)) == 1 && len(w.Supers(t)) == 0 {
+		name += " | " + w.use(t, function)
 	}
 	return name
 }
 
-// isFunction reports whether a function can be an object with the interface n.
-func (w *file) isFunction(n *model.Node) bool {
-	return len(w.Methods(n)) == 1 && len(w.Supers(n)) == 0
-}
-
-// args returns the type arguments of a generic type.
-func (w *file) args(t model.Type, as role) string {
-	if len(t.Args) == 0 {
-		return ""
+// use returns the name of a declared type in a role, with its type arguments. Those of interfaces are values in all roles.
+func (w *file) use(t types.Type, as role) string {
+	name := w.need(w.Node(t.ID), as)
+	if t.Kind == types.Interface {
+		as = value
 	}
-	names := make([]string, len(t.Args))
-	for i, arg := range t.Args {
-		names[i] = w.typeOf(arg, as)
-	}
-	return "<" + strings.Join(names, ", ") + ">"
-}
-
-// params returns the type parameters of n.
-func params(n *model.Node) string {
-	if len(n.Params) == 0 {
-		return ""
-	}
-	return "<" + n.ParamList() + ">"
+	return name + t.Brand.Join("<", func(arg types.Type) string { return w.typeOf(arg, as) }, ">")
 }
 
 // keywords cannot be the names of parameters.

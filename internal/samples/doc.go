@@ -1,2 +1,0 @@
-// Package samples makes random messages of a schema, for tests of the code that vatgen writes.
-package samples
