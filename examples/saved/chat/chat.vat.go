@@ -15,21 +15,17 @@ type Room struct{ ref.Ref }
 // Adds a line, and returns how many there are. The room keeps the latest 100.
 func (x Room) Say(ctx context.Context, text string) (number uint32, err error) {
 	c := ref.Begin(ctx, x.Ref, &room_say, capnp.ObjectSize{PointerCount: 1}, len(text))
-	p := c.Params()
-	p.SetText(0, text)
+	c.Params().SetText(0, text)
 	r := c.Wait()
 	defer c.End()
-	number = r.Uint32(0)
-	return number, r.Err()
+	return r.Uint32(0), r.Err()
 }
 
 func (x Room) Read(ctx context.Context) (title string, lines []string, err error) {
 	c := ref.Begin(ctx, x.Ref, &room_read, capnp.ObjectSize{}, 0)
 	r := c.Wait()
 	defer c.End()
-	title = r.Text(0)
-	lines = r.Texts(1)
-	return title, lines, r.Err()
+	return r.Text(0), r.Texts(1), r.Err()
 }
 
 // RoomServer has the methods of an object.
@@ -74,11 +70,6 @@ func RoomMethods(all []ref.Method, s RoomServer) []ref.Method {
 	)
 }
 
-var (
-	room_say  = capnp.Method{InterfaceID: 0xb650a99944b7e4e9, MethodID: 0, InterfaceName: "chat.capnp:Room", MethodName: "say"}
-	room_read = capnp.Method{InterfaceID: 0xb650a99944b7e4e9, MethodID: 1, InterfaceName: "chat.capnp:Room", MethodName: "read"}
-)
-
 type Recipe struct {
 	Title string
 	Said  uint32
@@ -98,6 +89,11 @@ func (x *Recipe) WriteCapnp(w ref.Writer) {
 	w.SetUint32(0, x.Said)
 	w.SetTexts(1, x.Lines)
 }
+
+var (
+	room_say  = capnp.Method{InterfaceID: 0xb650a99944b7e4e9, MethodID: 0, InterfaceName: "chat.capnp:Room", MethodName: "say"}
+	room_read = capnp.Method{InterfaceID: 0xb650a99944b7e4e9, MethodID: 1, InterfaceName: "chat.capnp:Room", MethodName: "read"}
+)
 
 // RegisterSchema registers the schema. Pass it to vatwork.WithSchema.
 func RegisterSchema(to *schemas.Registry) {
