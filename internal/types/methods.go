@@ -24,8 +24,8 @@ func (m Method) IsStreaming() bool { return m.Results.ID == stream.StreamResult_
 // Methods returns the methods of interfaces, and of their superclasses. After an error, it returns the methods found so far.
 func (s *Nodes) Methods(interfaces []Branded) (all []Method, err error) {
 	defer Recover(&err)
-	inherited, failed := s.WithSuperclasses(interfaces)
-	for _, of := range inherited {
+	supers, failed := s.inherited(interfaces)
+	for _, of := range supers {
 		n := Must(s.FindKind(of.ID, schema.Node_Which_interface))
 		for ordinal, m := range Each(n.Interface().Methods()) {
 			all = append(all, Method{
@@ -37,9 +37,9 @@ func (s *Nodes) Methods(interfaces []Branded) (all []Method, err error) {
 	return all, failed
 }
 
-// WithSuperclasses returns interfaces, followed by their superclasses. An interface that occurs with several brands gets
+// inherited returns interfaces, followed by their superclasses. An interface that occurs with several brands gets
 // none: only one of them can be right, and the schema does not say which.
-func (s *Nodes) WithSuperclasses(interfaces []Branded) ([]Branded, error) {
+func (s *Nodes) inherited(interfaces []Branded) ([]Branded, error) {
 	all, above, err := s.withSuperclasses(interfaces)
 	if err != nil {
 		return all, err
@@ -53,7 +53,7 @@ func (s *Nodes) WithSuperclasses(interfaces []Branded) ([]Branded, error) {
 	return all, err
 }
 
-// withSuperclasses also returns the ids of the superclasses.
+// withSuperclasses does the search for inherited. It also returns the ids of the superclasses.
 func (s *Nodes) withSuperclasses(interfaces []Branded) (all []Branded, above map[uint64]bool, err error) {
 	defer Recover(&err)
 	all, above = slices.Clone(interfaces), map[uint64]bool{}

@@ -7,6 +7,7 @@
 //	struct.go     writes structs, groups and unions
 //	fields.go     has the expressions that read and write a field
 //	interface.go  writes reference types, and the interfaces that objects implement
+//	signature.go  names the parameters and results of a method
 //	methods.go    writes the calls of a method, on both sides
 //	schema.go     adds the schema itself, for vatnode call
 package code

@@ -13,19 +13,18 @@ import (
 func (w *file) writeEnum(n *model.Node) {
 	w.comment(n.Doc)
 	w.p("type %s uint16\n\nconst (", n.Name)
-	var names []string
-	for i, e := range w.Enumerants(n) {
+	all := w.Enumerants(n)
+	for i, e := range all {
 		w.comment(e.Doc)
 		if i == 0 {
 			w.p("%s %s = iota", e.Name, n.Name)
 		} else {
 			w.p("%s", e.Name)
 		}
-		names = append(names, strconv.Quote(e.Schema))
 	}
 	w.p(")\n")
 	list := n.Unexported("names")
-	w.p("var %s = []string{%s}\n", list, strings.Join(names, ", "))
+	w.p("var %s = []string{%s}\n", list, join(all, func(e model.Enumerant) string { return strconv.Quote(e.Schema) }))
 	w.p("// String returns the name in the schema, or the number of a value that only a newer schema has.")
 	w.p("func (x %s) String() string { return %s(%s, x) }\n", n.Name, w.lib("ref.EnumName"), list)
 	w.p("func (x %s) MarshalText() ([]byte, error) { return []byte(x.String()), nil }\n", n.Name)

@@ -51,7 +51,7 @@ func (w *file) writeFunc(n *model.Node, m model.Method) {
 	w.p("type %s%s func%s\n", own, declared, s.server())
 	receiver := s.names.Claim("f")
 	w.p("func (%s %s%s) %s%s {\nreturn %s(%s)\n}\n", receiver, own, used, m.Name, s.server(),
-		receiver, strings.Join(append([]string{"ctx"}, namesOf(s.params)...), ", "))
+		receiver, s.args())
 }
 
 // writeServer writes the interface that objects implement.
@@ -148,8 +148,7 @@ func (w *file) writeInherited(n *model.Node, x inheritance) {
 	_, used := params(n)
 	s := w.newSignature(x.method)
 	receiver := s.names.Claim("x")
-	args := append([]string{"ctx"}, namesOf(s.params)...)
 	w.comment(x.method.Doc)
 	w.p("func (%s %s%s) %s%s {", receiver, n.Name, used, x.method.Name, s.client())
-	w.p("return %s(%s).%s(%s)\n}\n", w.typeName(x.from), receiver, x.method.Name, strings.Join(args, ", "))
+	w.p("return %s(%s).%s(%s)\n}\n", w.typeName(x.from), receiver, x.method.Name, s.args())
 }

@@ -10,127 +10,6 @@ import (
 	"github.com/vatwork/vatwork/internal/types"
 )
 
-// A signature has the parameters and results of a method, as Go names them.
-type signature struct {
-	params, results []variable
-	isStream        bool
-	names           model.Names // the names that are taken in the method
-}
-
-// A variable is a parameter or a result.
-type variable struct {
-	model.Field
-	name, typ string
-	isWhole   bool // the variable is the struct with all parameters or results
-}
-
-// builtin are names that generated methods use, so no parameter may hide them.
-var builtin = strings.Fields("bool byte error false float32 float64 int8 int16 int32 int64 len new nil string true uint8 uint16 uint32 uint64")
-
-func (w *file) newSignature(m model.Method) signature {
-	w.lib("context.Context")
-	s := signature{isStream: m.IsStream, names: model.Names{"ctx": true, "err": true, "wait": true}}
-	for name := range w.packages {
-		s.names[name] = true
-	}
-	for _, name := range builtin {
-		s.names[name] = true
-	}
-	variables := func(v model.Values, again string) (all []variable) {
-		for _, f := range v.Fields {
-			name := f.Name
-			if again != "" && s.names[name] {
-				name = strings.TrimRight(name, "_") + again
-			}
-			all = append(all, variable{f, s.names.Claim(name), w.typeName(f.Type), v.IsNamed})
-		}
-		return all
-	}
-	s.params = variables(m.Params, "")
-	s.results = variables(m.Results, "Result")
-	return s
-}
-
-// server returns the signature of the method of an object.
-func (s signature) server() string {
-	return s.in() + " " + returned(s.results)
-}
-
-// client returns the signature of the method of a reference, which returns references at once.
-func (s signature) client() string {
-	references, others := s.split()
-	switch {
-	case len(references) == 0:
-		return s.server()
-	case len(others) == 0:
-		return s.in() + " (" + declarations(references) + ")"
-	}
-	return s.in() + " (" + declarations(references) + ", wait func() " + returned(others) + ")"
-}
-
-// types returns the types of the parameters and results, to compare methods that have the same name.
-func (s signature) types() string { return typesOf(s.params) + " -> " + typesOf(s.results) }
-
-func (s signature) in() string {
-	if len(s.params) == 0 {
-		return "(ctx context.Context)"
-	}
-	return "(ctx context.Context, " + declarations(s.params) + ")"
-}
-
-// returned returns the result list of a function that also returns an error, such as "(n int, err error)".
-func returned(results []variable) string {
-	if len(results) == 0 {
-		return "error"
-	}
-	return "(" + declarations(results) + ", err error)"
-}
-
-func declarations(all []variable) string {
-	return join(all, func(v variable) string { return v.name + " " + v.typ })
-}
-
-func typesOf(all []variable) string { return join(all, func(v variable) string { return v.typ }) }
-
-func list(all []variable) string { return strings.Join(namesOf(all), ", ") }
-
-// join returns the texts for all, with commas between them.
-func join[T any](all []T, text func(T) string) string {
-	texts := make([]string, len(all))
-	for i, x := range all {
-		texts[i] = text(x)
-	}
-	return strings.Join(texts, ", ")
-}
-
-func namesOf(all []variable) (names []string) {
-	for _, v := range all {
-		names = append(names, v.name)
-	}
-	return names
-}
-
-// fieldsOf returns variables as fields with the same names.
-func fieldsOf(all []variable) (fields []model.Field) {
-	for _, v := range all {
-		v.Name = v.name
-		fields = append(fields, v.Field)
-	}
-	return fields
-}
-
-// split returns the results that callers get at once, and the results that they wait for.
-func (s signature) split() (references, others []variable) {
-	for _, v := range s.results {
-		if v.Type.IsCapability() {
-			references = append(references, v)
-		} else {
-			others = append(others, v)
-		}
-	}
-	return references, others
-}
-
 // room returns the arguments that say how much room parameters or results need: the size of their struct, and the total length of their
 // texts and data.
 func (w *file) room(of model.Values, all []variable) string {
@@ -202,7 +81,9 @@ func (w *file) writeCall(n *model.Node, m model.Method) {
 			w.p("return %s, %s.Err()", list(others), reader)
 		}
 	default:
-		w.writeReferences(call, fieldsOf(references))
+		for _, v := range references {
+			w.writeReference(call, v.name, v.Field)
+		}
 		if len(others) == 0 {
 			w.p("%s.Send()\nreturn %s", call, list(references))
 		} else {
@@ -269,23 +150,20 @@ func (w *file) writeEarly(n *model.Node, m model.Method) {
 	early := variable{name: s.names.Claim("early"), typ: s.results[0].typ}
 	w.p("// %sEarly is %s, but returns at once a struct that has the references alone. Calls on them need not wait.", m.Name, m.Name)
 	call := w.beginCall(n, m, &s, fmt.Sprintf("%sEarly%s (%s, wait func() %s)", m.Name, s.in(), declarations([]variable{early}), returned(s.results)))
-	for i, f := range references {
-		references[i].Name = early.name + "." + f.Name
+	for _, f := range references {
+		w.writeReference(call, early.name+"."+f.Name, f)
 	}
-	w.writeReferences(call, references)
 	w.writeLater(&s, call, early.name, s.results)
 	w.p("}\n")
 }
 
-// writeReferences writes the statements that get references from the results of a call. They run before the call is sent.
-func (w *file) writeReferences(call string, references []model.Field) {
-	for _, f := range references {
-		x := fmt.Sprintf("%s.Ref(%d)", call, f.Offset)
-		if f.Type.Kind == types.Interface {
-			x = w.typeName(f.Type) + "{Ref: " + x + "}"
-		}
-		w.p("%s = %s", f.Name, x)
+// writeReference writes the statement that gets a reference from the results of a call. It runs before the call is sent.
+func (w *file) writeReference(call, to string, f model.Field) {
+	x := fmt.Sprintf("%s.Ref(%d)", call, f.Offset)
+	if f.Type.Kind == types.Interface {
+		x = w.typeName(f.Type) + "{Ref: " + x + "}"
 	}
+	w.p("%s = %s", to, x)
 }
 
 // writeLater writes the end of a method that returns some results before its call has ended, and a function that waits for the others.
@@ -334,21 +212,15 @@ func (w *file) writeHandler(n *model.Node, m model.Method) {
 		w.p("%s := s", server)
 	}
 	if references := w.referencesIn(s.results); len(references) > 0 {
-		var pointers []string
-		for _, f := range references {
-			pointers = append(pointers, fmt.Sprint(f.Offset))
-		}
-		w.p("%s.ResultRefs(%s)", call, strings.Join(pointers, ", "))
+		w.p("%s.ResultRefs(%s)", call, join(references, func(f model.Field) string { return fmt.Sprint(f.Offset) }))
 	}
-	args := []string{"ctx"}
 	if len(s.params) > 0 {
 		reader := s.names.Claim("p")
 		w.p("%s := %s.Params()", reader, call)
 		w.declareValues(reader, s.params)
 		w.p("if err := %s.Err(); err != nil {\nreturn err\n}", reader)
-		args = append(args, namesOf(s.params)...)
 	}
-	run := fmt.Sprintf("%s.%s(%s)", server, m.Name, strings.Join(args, ", "))
+	run := fmt.Sprintf("%s.%s(%s)", server, m.Name, s.args())
 	if len(s.results) == 0 {
 		w.p("return %s\n}),", run)
 		return
