@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/vatwork/vatwork/cmd/vatgen/internal/source"
 )
 
 const (
@@ -81,5 +83,23 @@ func TestAgainst(t *testing.T) {
 				t.Errorf("the repository has changed:\n%s", after)
 			}
 		})
+	}
+}
+
+// TestAgainstAllImports finds the changes in each of the imports of a schema.
+func TestAgainstAllImports(t *testing.T) {
+	version := func(number string) string {
+		return newModule(t, map[string]string{
+			"a.capnp": "@0xb329c2347609f1e1;\nstruct A { b @0 :import \"b.capnp\".B; c @1 :import \"c.capnp\".C; }\n",
+			"b.capnp": "@0xb329c2347609f1e2;\nstruct B { n @0 :" + number + "; }\n",
+			"c.capnp": "@0xb329c2347609f1e3;\nstruct C { n @0 :" + number + "; }\n",
+		})
+	}
+	var out strings.Builder
+	err := compareAgainst(&out, version("Int8"), []string{filepath.Join(version("Int16"), "a.capnp")}, failOnMessages, source.Options{})
+	for _, want := range []string{"B.n is Int16, was Int8", "C.n is Int16, was Int8"} {
+		if !strings.Contains(out.String(), want) {
+			t.Errorf("error: %v; want %q in\n%s", err, want, &out)
+		}
 	}
 }

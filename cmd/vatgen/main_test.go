@@ -196,3 +196,14 @@ func TestSavedForms(t *testing.T) {
 		}
 	}
 }
+
+// TestImportInComment writes the code beside the schema, because its annotation $Go.import is only a comment.
+func TestImportInComment(t *testing.T) {
+	dir := newModule(t, map[string]string{"a/a.capnp": person + "# $Go.import(\"example.com/user/b\");\n"})
+	if err := run([]string{"-capnpgo=false", filepath.Join(dir, "a/a.capnp")}); err != nil {
+		t.Fatal(err)
+	}
+	if code := read(t, filepath.Join(dir, "a/a.vat.go")); !strings.Contains(code, "package a\n") {
+		t.Errorf("the code is\n%s", code)
+	}
+}

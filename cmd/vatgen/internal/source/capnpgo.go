@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"strings"
 
-	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/std/capnp/schema"
 
 	"github.com/vatwork/vatwork/cmd/vatgen/internal/model"
@@ -51,30 +50,22 @@ func (l *Load) WriteCapnpGo() error {
 // annotated returns the request for the files of a folder. Annotations tell capnpc-go where its code for each file is.
 func (l *Load) annotated(dir string, files []string) (request []byte, err error) {
 	defer types.Recover(&err)
-	msg, _ := capnp.NewSingleSegmentMessage(nil)
-	types.Fail(msg.SetRoot(capnp.Struct(l.schema).ToPtr()))
-	msg.ResetReadLimit(1 << 40)
-	req := types.Must(schema.ReadRootCodeGeneratorRequest(msg))
-	nodes, requested := types.Must(req.Nodes()), types.Must(req.NewRequestedFiles(int32(len(files))))
-	next := 0
-	for i := range nodes.Len() {
-		n := nodes.At(i)
-		if n.Which() != schema.Node_Which_file {
-			continue
-		}
-		file, m := l.fileOf(n)
-		if l.requested[file] && m.home(file) == dir {
-			requested.At(next).SetId(n.Id())
-			types.Fail(requested.At(next).SetFilename(filepath.Join(dir, CapnpGo, filepath.Base(file))))
-			next++
-		}
-		l.annotate(n, file, m)
+	req := types.Must(l.compile(files...))
+	for _, f := range types.Each(req.RequestedFiles()) {
+		types.Fail(f.SetFilename(filepath.Join(dir, CapnpGo, filepath.Base(l.paths[f.Id()]))))
 	}
-	return msg.Marshal()
+	nodes := types.Must(req.Nodes())
+	for i := range nodes.Len() {
+		if n := nodes.At(i); n.Which() == schema.Node_Which_file {
+			l.annotate(n)
+		}
+	}
+	return req.Message().Marshal()
 }
 
-// annotate adds annotations to n that tell where capnpc-go's code for a file is.
-func (l *Load) annotate(n schema.Node, file string, m module) {
+// annotate adds annotations to the node of a file that tell where capnpc-go's code for it is.
+func (l *Load) annotate(n schema.Node) {
+	file, m := l.fileOf(n)
 	dir := m.home(file)
 	importPath, name := "", CapnpGo
 	switch given := model.Annotation(n, model.ImportAnnotation); {

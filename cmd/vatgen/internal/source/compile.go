@@ -19,12 +19,11 @@ type tree struct {
 	folders  []string          // those of -I, and then that of main
 	flags    string            // -I, as the user gave it
 	paths    map[uint64]string // the files of the last compilation, by their ids
-	modules  map[string]module // the modules of other files, by their folders
 	required map[string]module // the modules that schemas were imported from, by their paths
 }
 
 func newTree(main module, folders []string) (*tree, error) {
-	t := &tree{main: main, today: main, modules: map[string]module{}, required: map[string]module{}}
+	t := &tree{main: main, today: main, required: map[string]module{}}
 	for _, dir := range folders {
 		abs, err := filepath.Abs(dir)
 		if err != nil {
@@ -91,24 +90,20 @@ func (t *tree) locate(path string) (string, error) {
 	return path, nil
 }
 
-// fileOf returns the path of the schema file that n stands for, and its module, if known.
+// fileOf returns the path of the schema file that n stands for, and its module, if it has one.
 func (t *tree) fileOf(n schema.Node) (file string, m module) {
-	if file := t.paths[n.Id()]; file != "" {
-		return file, t.moduleAround(file)
+	switch file = t.paths[n.Id()]; {
+	case file == "":
+		return "/" + types.Must(n.DisplayName()), module{}
+	case !t.isForeign(file) && rootAbove(file) == t.main.dir:
+		return file, t.main
 	}
-	return "/" + types.Must(n.DisplayName()), module{}
+	m, _ = moduleOf(filepath.Dir(file))
+	return file, m
 }
 
-// moduleAround returns the module that a file belongs to, or the zero value.
-func (t *tree) moduleAround(file string) module {
-	dir := filepath.Dir(file)
-	if !t.isForeign(file) && rootAbove(dir) == t.main.dir {
-		return t.main
-	}
-	m, ok := t.modules[dir]
-	if !ok {
-		m, _ = moduleOf(dir)
-		t.modules[dir] = m
-	}
-	return m
+// isForeign reports whether a file is in another module.
+func (t *tree) isForeign(file string) bool {
+	rel, err := filepath.Rel(t.main.dir, file)
+	return err != nil || strings.HasPrefix(rel, "..")
 }

@@ -11,11 +11,8 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"capnproto.org/go/capnp/v3/std/capnp/schema"
-
 	"github.com/vatwork/vatwork/cmd/vatgen/internal/model"
 	"github.com/vatwork/vatwork/compiler"
-	"github.com/vatwork/vatwork/internal/textfile"
 )
 
 // Options say where schemas are, and where their code goes.
@@ -29,7 +26,6 @@ type Load struct {
 	Request *model.Request
 	Sources map[*model.File]string // the files whose code is to be generated
 	given   []string               // the files that were passed to Read
-	schema  schema.CodeGeneratorRequest
 	*packages
 }
 
@@ -41,7 +37,7 @@ func (l *Load) IsGiven(f *model.File) bool { return slices.Contains(l.given, l.S
 // Files of other modules have the path that an import would have, such as /github.com/owner/module/file.capnp. Their code goes into
 // a folder of this module.
 func Read(files []string, o Options) (*Load, error) {
-	all, imports, err := sorted(files)
+	all, imports, err := separate(files)
 	if err != nil {
 		return nil, err
 	}
@@ -74,8 +70,8 @@ func Read(files []string, o Options) (*Load, error) {
 	return l, err
 }
 
-// sorted separates the files of this machine, whose absolute paths it returns, from the paths of imports.
-func sorted(files []string) (all, imports []string, err error) {
+// separate returns the absolute paths of the files of this machine, and the paths of imports.
+func separate(files []string) (all, imports []string, err error) {
 	for _, file := range files {
 		if isImport(file) {
 			imports = append(imports, file)
@@ -102,6 +98,7 @@ func isImport(file string) bool {
 	return strings.HasPrefix(file, "/") && err != nil
 }
 
+// read reads files. It begins again as long as they import schemas of the module that have no code yet.
 func read(t *tree, files []string, o Options) (*Load, error) {
 	p := &packages{tree: t, out: filepath.Clean(o.Out), requested: map[string]bool{}, written: map[module]map[uint64]written{}}
 	if p.out == "." {
@@ -128,7 +125,7 @@ func read(t *tree, files []string, o Options) (*Load, error) {
 		if err != nil {
 			return nil, err
 		}
-		l := &Load{Request: r, Sources: map[*model.File]string{}, schema: req, packages: p}
+		l := &Load{Request: r, Sources: map[*model.File]string{}, packages: p}
 		isComplete := true
 		for _, f := range r.Files {
 			file, _ := t.fileOf(r.Node(f.ID).Node)
@@ -150,22 +147,12 @@ func read(t *tree, files []string, o Options) (*Load, error) {
 
 // checkText returns an error if a schema is not in Unicode. The compiler accepts any bytes in comments and texts, but Go code cannot have them.
 func checkText(file string) error {
-	text := textOf(file)
-	number := 1
-	for line := range bytes.Lines(text) {
+	for i, line := range bytes.Split(textOf(file), []byte("\n")) {
 		if !utf8.Valid(line) {
-			return fmt.Errorf("%s:%d: the text is not in UTF-8: save the file again with this encoding", file, number)
+			return fmt.Errorf("%s:%d: the text is not in UTF-8: save the file again with this encoding", file, i+1)
 		}
-		number++
 	}
 	return nil
-}
-
-// textOf returns a schema in UTF-8, or nothing: then the compiler says why.
-func textOf(file string) []byte {
-	const limit = 64 << 20 // The compiler has a lower one.
-	text, _ := textfile.Read(file, limit)
-	return text
 }
 
 // withNeighbours adds the schemas whose code is in the same packages already: their names must not clash, and one function

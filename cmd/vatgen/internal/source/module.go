@@ -8,7 +8,6 @@ import (
 	"os/exec"
 	"path"
 	"path/filepath"
-	"strings"
 
 	"golang.org/x/mod/modfile"
 )
@@ -36,6 +35,21 @@ func moduleOf(dir string) (module, error) {
 	return module{mod.Module.Mod.Path, dir}, nil
 }
 
+// rootAbove returns the folder of the module that a file or folder belongs to. It may be a copy without a go.mod.
+func rootAbove(path string) string {
+	if !isFolder(path) {
+		path = filepath.Dir(path)
+	}
+	for dir := path; ; dir = filepath.Dir(dir) {
+		if isFile(filepath.Join(dir, "go.mod")) {
+			return dir
+		}
+		if dir == filepath.Dir(dir) {
+			return path
+		}
+	}
+}
+
 // readGoMod reads the file go.mod in a folder.
 func readGoMod(dir string) (*modfile.File, error) {
 	file := filepath.Join(dir, "go.mod")
@@ -61,7 +75,7 @@ func (m module) packagePath(dir string) string {
 
 // dependency returns a module that m depends on.
 func (m module) dependency(name string) (module, error) {
-	dir, err := goCommand(m.dir, "list", "-mod=readonly", "-m", "-f", "{{.Dir}}", name)
+	dir, err := run(m.dir, exec.Command("go", "list", "-mod=readonly", "-m", "-f", "{{.Dir}}", name))
 	if err == nil && dir == "" {
 		err = errors.New("it is not downloaded: run \"go mod download\"")
 	}
@@ -69,15 +83,4 @@ func (m module) dependency(name string) (module, error) {
 		return module{}, fmt.Errorf("the module %s: %w", name, err)
 	}
 	return module{name, dir}, nil
-}
-
-// goCommand returns what the go command prints when it runs in a folder.
-func goCommand(dir string, args ...string) (string, error) {
-	cmd := exec.Command("go", args...)
-	cmd.Dir = dir
-	out, err := cmd.Output()
-	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
-		return "", fmt.Errorf("go %s: %s", args[0], strings.TrimSpace(string(exit.Stderr)))
-	}
-	return strings.TrimSpace(string(out)), err
 }

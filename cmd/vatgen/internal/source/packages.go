@@ -5,11 +5,11 @@ import (
 	"fmt"
 	"go/parser"
 	"go/token"
-	"io/fs"
 	"os"
 	"path"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -65,30 +65,20 @@ func (p *packages) generated(m module) map[uint64]written {
 		return found
 	}
 	found := map[uint64]written{}
-	_ = filepath.WalkDir(m.dir, func(file string, d fs.DirEntry, err error) error {
-		switch {
-		case err != nil:
-			return nil // Go cannot read code there either.
-		case d.IsDir() && file != m.dir && (isApart(file) || m != p.main && d.Name() == "internal"):
-			return fs.SkipDir
-		case strings.HasSuffix(file, Extension):
-			text, _ := os.ReadFile(file)
-			if match := header.FindSubmatch(text); match != nil {
-				id, _ := strconv.ParseUint(string(match[1]), 16, 64)
-				found[id] = written{filepath.Dir(file), string(match[2])}
-			}
+	files, _ := filesIn(m.dir, Extension) // Go cannot read the others either.
+	for _, rel := range files {
+		if m != p.main && slices.Contains(strings.Split(filepath.ToSlash(rel), "/"), "internal") {
+			continue
 		}
-		return nil
-	})
+		file := filepath.Join(m.dir, rel)
+		text, _ := os.ReadFile(file)
+		if match := header.FindSubmatch(text); match != nil {
+			id, _ := strconv.ParseUint(string(match[1]), 16, 64)
+			found[id] = written{filepath.Dir(file), string(match[2])}
+		}
+	}
 	p.written[m] = found
 	return found
-}
-
-// isApart reports whether a folder does not belong to the module around it.
-func isApart(dir string) bool {
-	_, err := os.Stat(filepath.Join(dir, "go.mod"))
-	name := filepath.Base(dir)
-	return err == nil || name == "vendor" || name == "testdata" || strings.HasPrefix(name, ".") || strings.HasPrefix(name, "_")
 }
 
 // folder returns the folder for the code of a file. The code for a file of another module goes into a folder below the current one.
@@ -108,8 +98,8 @@ func (p *packages) output(file, extension string) string {
 	return filepath.Join(p.folder(file), strings.TrimSuffix(filepath.Base(file), ".capnp")+extension)
 }
 
-// importAnnotation matches $Go.import in a schema.
-var importAnnotation = regexp.MustCompile(`\$(?:\w+\s*\.\s*)?import\s*\(\s*"([^"]+)"\s*\)`)
+// importAnnotation matches $Go.import in a schema, outside of comments.
+var importAnnotation = regexp.MustCompile(`(?:^|[\r\n])[^#\r\n]*\$(?:\w+\s*\.\s*)?import\s*\(\s*"([^"]+)"\s*\)`)
 
 // home returns the folder of the package that a schema names by $Go.import, or else the folder of the schema.
 func (m module) home(file string) string {
@@ -119,12 +109,6 @@ func (m module) home(file string) string {
 		}
 	}
 	return filepath.Dir(file)
-}
-
-// isForeign reports whether a file is in another module.
-func (t *tree) isForeign(file string) bool {
-	rel, err := filepath.Rel(t.main.dir, file)
-	return err != nil || strings.HasPrefix(rel, "..")
 }
 
 // standardPackages have the types of Cap'n Proto's own schemas.
@@ -192,6 +176,5 @@ var (
 
 // isCovered reports whether a folder has the code of capnpc-go for a schema file, as a separate package.
 func isCovered(dir, schemaFile string) bool {
-	_, err := os.Stat(filepath.Join(dir, filepath.Base(schemaFile)+".go"))
-	return err == nil
+	return isFile(filepath.Join(dir, filepath.Base(schemaFile)+".go"))
 }

@@ -1,7 +1,6 @@
 package source
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"os"
@@ -60,22 +59,27 @@ func (p *past) close() {
 
 // checkOut writes the schemas of a commit, and the files that they embed, into the folder to/files.
 func checkOut(repository, commit, to string) error {
-	index, files := "GIT_INDEX_FILE="+filepath.Join(to, "index"), filepath.Join(to, "files") // The index of the user stays as it is.
-	if _, err := gitWith(repository, index, nil, "read-tree", commit); err != nil {
-		return err
+	files := filepath.Join(to, "files")
+	withIndex := func(input string, args ...string) (string, error) {
+		cmd := exec.Command("git", args...)
+		cmd.Env = append(os.Environ(), "GIT_INDEX_FILE="+filepath.Join(to, "index")) // The index of the user stays as it is.
+		cmd.Stdin = strings.NewReader(input)
+		return run(repository, cmd)
 	}
 	write := func(patterns ...string) error {
-		found, err := gitWith(repository, index, nil, append([]string{"ls-files", "-z", "--"}, patterns...)...)
-		if err != nil {
-			return err
+		found, err := withIndex("", append([]string{"ls-files", "-z", "--"}, patterns...)...)
+		if err == nil {
+			_, err = withIndex(found, "checkout-index", "-f", "-z", "--stdin", "--prefix="+filepath.ToSlash(files)+"/")
 		}
-		_, err = gitWith(repository, index, found, "checkout-index", "-f", "-z", "--stdin", "--prefix="+filepath.ToSlash(files)+"/")
+		return err
+	}
+	if _, err := withIndex("", "read-tree", commit); err != nil {
 		return err
 	}
 	if err := write("*.capnp", "*go.mod"); err != nil {
 		return err
 	}
-	schemas, err := schemasIn(files)
+	schemas, err := filesIn(files, ".capnp")
 	if err != nil {
 		return err
 	}
@@ -114,7 +118,7 @@ func (p *past) pair(file string, was, is map[string]string) error {
 		if !isFolder(dir) {
 			continue
 		}
-		all, err := schemasIn(dir)
+		all, err := filesIn(dir, ".capnp")
 		if err != nil {
 			return err
 		}
@@ -161,21 +165,6 @@ func (p *past) tree(now *tree) *tree {
 	return &older
 }
 
-// rootAbove returns the folder of the module that a file or folder belongs to. It may be a copy without a go.mod.
-func rootAbove(path string) string {
-	if !isFolder(path) {
-		path = filepath.Dir(path)
-	}
-	for dir := path; ; dir = filepath.Dir(dir) {
-		if isFile(filepath.Join(dir, "go.mod")) {
-			return dir
-		}
-		if dir == filepath.Dir(dir) {
-			return path
-		}
-	}
-}
-
 // topOf returns the folder of the Git repository around a folder, or that folder itself.
 func topOf(dir string) string {
 	if top, err := git(dir, "rev-parse", "--show-toplevel"); err == nil && top != "" {
@@ -184,20 +173,4 @@ func topOf(dir string) string {
 	return dir
 }
 
-func git(dir string, args ...string) (string, error) {
-	out, err := gitWith(dir, "", nil, args...)
-	return strings.TrimSpace(string(out)), err
-}
-
-func gitWith(dir, variable string, input []byte, args ...string) ([]byte, error) {
-	cmd := exec.Command("git", args...)
-	cmd.Dir, cmd.Stdin = dir, bytes.NewReader(input)
-	if variable != "" {
-		cmd.Env = append(os.Environ(), variable)
-	}
-	out, err := cmd.Output()
-	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
-		err = fmt.Errorf("git %s: %s", args[0], strings.TrimSpace(string(exit.Stderr)))
-	}
-	return out, err
-}
+func git(dir string, args ...string) (string, error) { return run(dir, exec.Command("git", args...)) }

@@ -2,9 +2,7 @@ package source
 
 import (
 	"fmt"
-	"io/fs"
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -18,10 +16,8 @@ import (
 // A Version has schema files as they are today, or as they were in an older version.
 type Version struct {
 	Schemas map[string]*Schema // by their paths today, relative to the current folder
-	name    string             // appears in errors; "" for today's version
 	*tree
-	paths map[string]string // the paths today of files that have moved, such as a copy that somebody has kept
-	today string            // the folder of the main module today
+	given map[string]string // the files to read, with their paths today: they may be copies that somebody has kept
 }
 
 // A Schema is a schema file of a version.
@@ -60,17 +56,13 @@ func Versions(files []string, older string, o Options) (before, now *Version, er
 	if err != nil {
 		return nil, nil, err
 	}
-	now = &Version{Schemas: map[string]*Schema{}, tree: t, paths: is, today: main.dir}
-	before = &Version{Schemas: map[string]*Schema{}, tree: p.tree(t), paths: was, today: main.dir, name: older}
-	for _, v := range []*Version{now, before} {
-		for _, file := range slices.Sorted(maps.Keys(v.paths)) {
-			if err := v.read(file); err != nil {
-				if v == before {
-					err = fmt.Errorf("the older version, %s: %w", older, err)
-				}
-				return nil, nil, err
-			}
-		}
+	now = &Version{Schemas: map[string]*Schema{}, tree: t, given: is}
+	before = &Version{Schemas: map[string]*Schema{}, tree: p.tree(t), given: was}
+	if err := now.read(slices.Sorted(maps.Keys(is))...); err != nil {
+		return nil, nil, err
+	}
+	if err := before.read(slices.Sorted(maps.Keys(was))...); err != nil {
+		return nil, nil, fmt.Errorf("the older version %s does not compile: %s", older, strings.ReplaceAll(err.Error(), p.dir+string(filepath.Separator), ""))
 	}
 	for file := range before.Schemas { // The file of a removed import may still exist.
 		if abs, err := filepath.Abs(file); err == nil && isFile(abs) {
@@ -82,32 +74,31 @@ func Versions(files []string, older string, o Options) (before, now *Version, er
 	return before, now, nil
 }
 
-// read reads a file, and its imports from the same module.
-func (v *Version) read(file string) error {
-	path := v.path(file)
-	if v.Schemas[path] != nil {
-		return nil
-	}
-	req, err := v.compile(file) // One at a time: copies of a schema have the same ids.
-	if err == nil {
-		v.Schemas[path] = &Schema{Text: textOf(file)}
-		v.Schemas[path].Request, err = model.Read(req, v.packages())
-	}
-	switch {
-	case err != nil && v.name != "":
-		return fmt.Errorf("%s does not compile: %s", v.name, strings.ReplaceAll(err.Error(), v.main.dir+string(filepath.Separator), ""))
-	case err != nil:
-		return err
-	}
-	for _, f := range v.Schemas[path].Request.Files {
-		found, _ := v.fileOf(v.Schemas[path].Request.Node(f.ID).Node)
-		switch {
-		case found == file:
-			v.Schemas[path].Nodes = f.Nodes
-		case !v.isForeign(found):
-			if err := v.read(found); err != nil {
-				return err
+// read reads files, and their imports from the same module.
+func (v *Version) read(files ...string) error {
+	for _, file := range files {
+		if v.Schemas[v.path(file)] != nil {
+			continue
+		}
+		req, err := v.compile(file) // One at a time: copies of a schema have the same ids.
+		if err != nil {
+			return err
+		}
+		s := &Schema{Text: textOf(file)}
+		if s.Request, err = model.Read(req, v.packages()); err != nil {
+			return err
+		}
+		v.Schemas[v.path(file)] = s
+		var imports []string
+		for _, f := range s.Request.Files {
+			if found, _ := v.fileOf(s.Request.Node(f.ID).Node); found == file {
+				s.Nodes = f.Nodes
+			} else if !v.isForeign(found) {
+				imports = append(imports, found)
 			}
+		}
+		if err := v.read(imports...); err != nil {
+			return err
 		}
 	}
 	return nil
@@ -115,14 +106,12 @@ func (v *Version) read(file string) error {
 
 // path returns the path that a file has today.
 func (v *Version) path(file string) string {
-	path := v.paths[file]
-	if path == "" {
-		path = file
-		if rel, err := filepath.Rel(v.main.dir, file); err == nil {
-			path = filepath.Join(v.today, rel)
-		}
+	if path := v.given[file]; path != "" {
+		file = path
+	} else if rel, err := filepath.Rel(v.main.dir, file); err == nil {
+		file = filepath.Join(v.today.dir, rel)
 	}
-	return shortened(path)
+	return shortened(file)
 }
 
 // packages returns a package for each folder of schemas, so that their types have the same names as in generated code.
@@ -138,42 +127,4 @@ func (v *Version) packages() func(schema.Node) (*model.Package, error) {
 		}
 		return known[folder], nil
 	}
-}
-
-// shortened returns a path relative to the current folder.
-func shortened(path string) string {
-	if dir, err := os.Getwd(); err == nil {
-		if rel, err := filepath.Rel(dir, path); err == nil {
-			return rel
-		}
-	}
-	return path
-}
-
-// schemasIn returns the schema files in a folder, as paths relative to it.
-func schemasIn(dir string) (all []string, err error) {
-	err = filepath.WalkDir(dir, func(file string, d fs.DirEntry, err error) error {
-		switch {
-		case err != nil:
-			return err
-		case d.IsDir() && file != dir && isApart(file):
-			return fs.SkipDir
-		case !d.IsDir() && strings.HasSuffix(file, ".capnp"):
-			rel, err := filepath.Rel(dir, file)
-			all = append(all, rel)
-			return err
-		}
-		return nil
-	})
-	return all, err
-}
-
-func isFolder(path string) bool {
-	info, err := os.Stat(path)
-	return err == nil && info.IsDir()
-}
-
-func isFile(path string) bool {
-	info, err := os.Stat(path)
-	return err == nil && !info.IsDir()
 }
