@@ -4,7 +4,7 @@
 //	loop.Do(event) // the event has been handled when Do returns, or another goroutine will handle it
 //
 // A [Loop] has the events of one vat. A [Reader] is a goroutine that reads a connection, adds what has arrived as an event, and then runs the
-// short [Job] that the event may leave, such as a method. Package engine has the loop, package peers the readers, and package ref the jobs.
+// short [Job] that the event may leave, such as a method. Package engine has the loop, package peers the readers, and package calls the jobs.
 //
 // # Adding an event
 //
