@@ -22,10 +22,7 @@ const (
 )
 
 // A failure is an error that the command line did not cause.
-type failure struct{ err error }
-
-func (f *failure) Error() string { return f.err.Error() }
-func (f *failure) Unwrap() error { return f.err }
+type failure struct{ error }
 
 func main() {
 	suite.ServePeer()
@@ -43,7 +40,7 @@ func run(args []string) int {
 		return exitOK
 	}
 	fmt.Fprintln(os.Stderr, "bench:", err)
-	if _, ok := errors.AsType[*failure](err); ok {
+	if _, ok := errors.AsType[failure](err); ok {
 		return exitFailed
 	}
 	return exitUsage

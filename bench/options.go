@@ -50,7 +50,7 @@ func (o *options) run(ctx context.Context, name string, out, progress io.Writer)
 			err = report.Text(out, more)
 		}
 		if err != nil {
-			return &failure{err}
+			return failure{err}
 		}
 		rows = append(rows, more...)
 	}
@@ -58,7 +58,7 @@ func (o *options) run(ctx context.Context, name string, out, progress io.Writer)
 		return fmt.Errorf("--only: no row of %s matches %q", name, o.only)
 	}
 	if err := o.write(ctx, rows, page); err != nil {
-		return &failure{err}
+		return failure{err}
 	}
 	return nil
 }

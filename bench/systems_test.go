@@ -67,7 +67,10 @@ func dialNew(b *testing.B, s *systems.System) systems.Caller {
 // dialBroker starts a server of s, which is a broker if host is not "". It returns a caller for the server, and its address.
 func dialBroker(b *testing.B, s *systems.System, host string) (c systems.Caller, addr string) {
 	served, err := s.Serve(systems.TCP, host)
-	closeAtEnd(b, served, err)
+	if err != nil {
+		b.Fatal(err)
+	}
+	b.Cleanup(func() { served.Close() })
 	c, err = s.Dial(b.Context(), systems.TCP, served.Addr)
 	return closeAtEnd(b, c, err), served.Addr
 }

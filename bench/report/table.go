@@ -61,7 +61,7 @@ func cells(rows []suite.Row) [][]string {
 			case i < 2:
 				line[i] = c.of(r)
 			case r.Error != "":
-				line[2] = "failed: " + firstLine(r.Error)
+				line[2], _, _ = strings.Cut("failed: "+r.Error, "\n")
 			case r.Bytes > 0:
 				line[2] = fmt.Sprintf("%.0f bytes", r.Bytes)
 			case r.Busiest > 0:
@@ -73,11 +73,6 @@ func cells(rows []suite.Row) [][]string {
 		table = append(table, line)
 	}
 	return table
-}
-
-func firstLine(s string) string {
-	line, _, _ := strings.Cut(s, "\n")
-	return line
 }
 
 // results are the rows of a bench.

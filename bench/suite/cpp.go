@@ -3,8 +3,6 @@ package suite
 import (
 	"context"
 	"errors"
-	"fmt"
-	"os/exec"
 	"slices"
 
 	"github.com/vatwork/vatwork/bench/cpp"
@@ -26,66 +24,44 @@ func (c cppCalls) row() Row {
 }
 
 // addCpp adds rows of the C++ library, between two processes over TCP. If the library is missing, it prints what to install.
-func (s *benchRun) addCpp(ctx context.Context, all ...cppCalls) error {
+func (s *benchRun) addCpp(ctx context.Context, all ...cppCalls) {
 	if !slices.ContainsFunc(all, func(c cppCalls) bool { return s.selects(c.row()) }) {
-		return nil // without compiling anything
+		return // without compiling anything
 	}
 	program, err := cpp.Build(ctx, "echo")
 	if errors.Is(err, cpp.ErrMissing) {
 		s.report("%v", err)
-		return nil
+		return
 	}
-	var server, client *process
-	if err == nil {
-		server, err = s.start(exec.Command(program, "serve"))
-	}
-	if err == nil {
-		client, err = s.start(exec.Command(program, "call", server.addr))
-	}
-	if err != nil {
-		return fmt.Errorf("%s: %w", cppSystem, err)
-	}
+	check(err)
+	server := s.start(program, "serve")
+	client := s.start(program, "call", server.addr)
 	for _, c := range all {
-		s.add(subject{row: c.row(), callers: c.callers, usage: server.usage, elsewhere: client.calls(c.callers, c.size, c.pieces)})
+		s.add(subject{row: c.row(), usage: server.usage, elsewhere: client.calls(c.callers, c.size, c.pieces)})
 	}
-	return nil
 }
 
 // addCppHandoffs adds handoffs of the C++ library, if it can do them.
-func (s *benchRun) addCppHandoffs(ctx context.Context) error {
-	rows := []Row{{Mode: mode(1)}, {Mode: mode(64)}}
-	for i := range rows {
-		rows[i].Case, rows[i].System, rows[i].Transport, rows[i].Processes = "handoff", cppSystem, string(systems.TCP), 3
+func (s *benchRun) addCppHandoffs(ctx context.Context) {
+	row := func(callers int) Row {
+		return Row{System: cppSystem, Transport: string(systems.TCP), Mode: mode(callers), Case: "handoff", Processes: 3}
 	}
-	if !slices.ContainsFunc(rows, s.selects) {
-		return nil
+	if !s.selects(row(1)) && !s.selects(row(64)) {
+		return
 	}
 	if !cpp.HasHandoffs(ctx) {
 		s.report("to measure handoffs of the C++ library of Cap'n Proto, build its version 2: see bench/README.md")
-		return nil
+		return
 	}
-	program, err := cpp.Build(ctx, "handoff")
-	if err != nil {
-		return fmt.Errorf("%s: %w", cppSystem, err)
-	}
-	var trio [3]*process
-	address := []string{"serve"}
-	for i := range trio {
-		if i == 2 {
-			address[0] = "call"
-		}
-		if trio[i], err = s.start(exec.Command(program, address...)); err != nil {
-			return fmt.Errorf("%s: %w", cppSystem, err)
-		}
-		address = []string{"serve", trio[i].addr}
-	}
-	stock := func(_ context.Context, n int) error {
-		_, err := trio[2].ask([]int{0, 0, 0, 0, n})
+	program := must(cpp.Build(ctx, "handoff"))
+	host := s.start(program, "serve")
+	broker := s.start(program, "serve", host.addr)
+	alice := s.start(program, "call", broker.addr)
+	stock := func(ctx context.Context, n int) error {
+		_, err := alice.calls(0, 0, 0)(ctx, 0, n) // An order without callers fills the stock.
 		return err
 	}
-	for i, callers := range []int{1, 64} {
-		handoffs := trio[2].calls(callers, len(small), 0)
-		s.add(subject{row: rows[i], callers: callers, usage: usageOf(trio[0], trio[1]), elsewhere: handoffs, before: stock, slice: 1000})
+	for _, callers := range []int{1, 64} {
+		s.add(subject{row: row(callers), usage: usageOf(host, broker), elsewhere: alice.calls(callers, len(small), 0), before: stock, slice: 1000})
 	}
-	return nil
 }

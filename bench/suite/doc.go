@@ -6,6 +6,6 @@
 //
 // # Errors
 //
-// If a subject fails, its row has the error, and Run measures the others. Run itself fails if it cannot start a peer process,
+// If a subject fails, its row has the error, and Run measures the others. Run itself fails if it cannot set up the bench,
 // or if its context ends.
 package suite

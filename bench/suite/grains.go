@@ -80,54 +80,33 @@ const (
 	firstGrain        // each on another one, which it starts
 )
 
-// call makes calls. args are the number of callers, the kind of the calls, and what process.calls adds.
-func (g *grains) call(args []int) (r reply, err error) {
-	x := subject{callers: args[0], op: func(context.Context) error {
-		if args[1] == firstGrain {
+// call makes the calls of an order, whose second number is their kind.
+func (g *grains) call(o order) (round, error) {
+	callers, kind, d, n := o[0], o[1], time.Duration(o[3]), o[4]
+	x := subject{callers: callers, usage: ownUsage, op: func(context.Context) error {
+		if kind == firstGrain {
 			return g.request(roomKey(g.called.Add(1)))
 		}
 		return g.request("held")
 	}}
-	before, err := ownUsage()
-	if err != nil {
-		return r, err
-	}
-	calls, err := x.callTogether(context.Background(), time.Duration(args[2]), args[3])
-	if err != nil {
-		return r, err
-	}
-	after, err := ownUsage()
-	return reply{Wall: calls.wall, Latencies: calls.latencies, Usage: Usage{after.Mallocs - before.Mallocs, after.CPU - before.CPU}}, err
+	return x.runSlice(context.Background(), d, n)
 }
 
 // addGrains adds calls on grains of protoactor-go, and measures the memory of idle ones.
-func (s *benchRun) addGrains(ctx context.Context) error {
-	p, err := s.peer(Role{System: grainSystem}, 2)
-	if err != nil {
-		return err
-	}
-	bytes, err := growth(p.memory, func() error {
+func (s *benchRun) addGrains(ctx context.Context) {
+	p := s.peer(role{System: grainSystem}, 2)
+	s.addMemory(grainSystem, idleByKey, "none", 1, s.cfg.Many, growth(p.memory, func() {
 		for left := s.cfg.Many; left > 0; {
-			r, err := p.calls(64, firstGrain)(ctx, time.Second, left)
-			if err != nil {
-				return err
-			}
-			left -= len(r.latencies)
+			left -= len(must(p.calls(64, firstGrain, 0)(ctx, time.Second, left)).Latencies)
 		}
-		return nil
-	})
-	if err != nil {
-		return err
+	}))
+	add := func(what string, kind, callers int) {
+		s.addCallers(subject{
+			row:   Row{System: grainSystem, Transport: "tcp", Case: what, Processes: 1},
+			usage: func() (usage, error) { return usage{}, nil }, elsewhere: p.calls(callers, kind, 0),
+		}, callers)
 	}
-	s.addMemory(grainSystem, idleByKey, "none", 1, s.cfg.Many, bytes)
-	for _, x := range []struct {
-		what          string
-		callers, kind int
-	}{{callByKey, 1, heldGrain}, {callByKey, 64, heldGrain}, {firstCall, 1, firstGrain}} {
-		s.add(subject{
-			row:     Row{System: grainSystem, Transport: "tcp", Mode: mode(x.callers), Case: x.what, Processes: 1},
-			callers: x.callers, usage: func() (Usage, error) { return Usage{}, nil }, elsewhere: p.calls(x.callers, x.kind),
-		})
-	}
-	return nil
+	add(callByKey, heldGrain, 1)
+	add(callByKey, heldGrain, 64)
+	add(firstCall, firstGrain, 1)
 }

@@ -28,9 +28,7 @@ const keyHosts = 3
 // setUpKeys creates Config.Many objects by key on three nodes, and measures their memory and how evenly the nodes share them. Then it starts new nodes,
 // where all of these objects sleep, for calls on them. The grains of protoactor-go get the same calls.
 func setUpKeys(ctx context.Context, s *benchRun) error {
-	if err := s.addGrains(ctx); err != nil {
-		return err
-	}
+	s.addGrains(ctx)
 	database, err := pg.NewServer()
 	if errors.Is(err, pg.ErrMissing) {
 		s.report("%v", err)
@@ -98,9 +96,7 @@ func (s *benchRun) serveRooms(ctx context.Context, database string) (client *vat
 		return nil, err
 	}
 	s.atEnd(func() error { return os.RemoveAll(folder) })
-	if client, err = s.savedNode(ctx, folder, "client"); err != nil {
-		return nil, err
-	}
+	client = s.savedNode(ctx, folder, "client")
 	for i := range keyHosts {
 		pool, err := sql.Open("postgres", database)
 		if err != nil {
@@ -108,10 +104,7 @@ func (s *benchRun) serveRooms(ctx context.Context, database string) (client *vat
 		}
 		s.atEnd(pool.Close)
 		pool.SetMaxIdleConns(17) // as many as it uses at a time
-		host, err := s.savedNode(ctx, folder, fmt.Sprint("host", i), client.Member().GossipAddr())
-		if err != nil {
-			return nil, err
-		}
+		host := s.savedNode(ctx, folder, fmt.Sprint("host", i), client.Member().GossipAddr())
 		quiet := slog.New(slog.DiscardHandler)
 		shared := postgres.New(pool, postgres.Options{Takeover: 10 * time.Second, Logger: quiet})
 		service, err := saved.Serve(ctx, host, saved.ServeOptions{Shared: shared, Logger: quiet}, roomKind(uint32(i)), tallyKind())
@@ -157,16 +150,13 @@ func callRooms(ctx context.Context, client *vatwork.Node, n int, prefix, title s
 // fillRooms creates rooms, measures them, and lets them sleep.
 func (s *benchRun) fillRooms(ctx context.Context, database string) (err error) {
 	nodes := &benchRun{cfg: s.cfg}
-	defer func() { err = errors.Join(err, nodes.close()) }()
+	defer func() { err = errors.Join(err, nodes.Close()) }()
 	client, err := nodes.serveRooms(ctx, database)
 	if err != nil {
 		return err
 	}
 	var busiest float64
-	err = s.addGrowth(idleByKey, s.cfg.Many, func() (err error) {
-		busiest, err = callRooms(ctx, client, s.cfg.Many, "", "plans")
-		return err
-	})
+	s.addGrowth(idleByKey, s.cfg.Many, func() { busiest, err = callRooms(ctx, client, s.cfg.Many, "", "plans") })
 	s.memory = append(s.memory, Row{
 		Bench: s.bench, System: systems.Vatwork.Name, Transport: "none", Mode: "idle", Processes: 1,
 		Case: fmt.Sprintf("the busiest of %d nodes with %d objects", keyHosts, s.cfg.Many), Busiest: busiest, Rounds: 1, Measured: s.cfg.Many,

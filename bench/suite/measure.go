@@ -5,9 +5,10 @@ import (
 	"fmt"
 	"runtime"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 )
 
 // A subject is one system that does one thing in one way.
@@ -16,7 +17,7 @@ type subject struct {
 	callers int // number of goroutines that call op
 	procs   int // GOMAXPROCS during the measurement; 0 does not change it
 	op      func(context.Context) error
-	usage   func() (Usage, error) // of all processes that take part
+	usage   func() (usage, error) // of all processes that take part
 	// elsewhere, if not nil, replaces callTogether. It runs the calls in a process that usage does not cover, and returns
 	// the usage in the round.
 	elsewhere func(ctx context.Context, d time.Duration, n int) (round, error)
@@ -89,7 +90,7 @@ func (s *subject) awaitIdle(ctx context.Context) error {
 
 // run runs slices of operations until their total time reaches d, and adds them up.
 func (s *subject) run(ctx context.Context, d time.Duration) (sum round, err error) {
-	for sum.ops == 0 || sum.wall < d {
+	for len(sum.Latencies) == 0 || sum.Wall < d {
 		n := maxOps
 		if s.before != nil {
 			n = s.slice
@@ -97,15 +98,11 @@ func (s *subject) run(ctx context.Context, d time.Duration) (sum round, err erro
 				return sum, err
 			}
 		}
-		r, err := s.runSlice(ctx, d-sum.wall, n)
+		r, err := s.runSlice(ctx, d-sum.Wall, n)
 		if err != nil {
 			return sum, err
 		}
-		sum.ops += r.ops
-		sum.wall += r.wall
-		sum.cpu += r.cpu
-		sum.allocs += r.allocs
-		sum.latencies = append(sum.latencies, r.latencies...)
+		sum = round{sum.Usage.plus(r.Usage), sum.Wall + r.Wall, append(sum.Latencies, r.Latencies...)}
 	}
 	return sum, nil
 }
@@ -125,9 +122,7 @@ func (s *subject) runSlice(ctx context.Context, d time.Duration, n int) (round, 
 		return round{}, fmt.Errorf("%s: %w", s.row.System, err)
 	}
 	after, err := s.usage()
-	r.ops = len(r.latencies)
-	r.cpu += after.CPU - before.CPU
-	r.allocs += after.Mallocs - before.Mallocs
+	r.Usage = r.Usage.plus(after.minus(before))
 	return r, err
 }
 
@@ -136,27 +131,27 @@ func (s *subject) runSlice(ctx context.Context, d time.Duration, n int) (round, 
 func (s *subject) callTogether(ctx context.Context, d time.Duration, n int) (round, error) {
 	var left atomic.Int64
 	left.Store(int64(n))
-	latencies, errs := make([][]time.Duration, s.callers), make([]error, s.callers)
+	latencies := make([][]time.Duration, s.callers)
 	start := time.Now()
 	end := start.Add(d)
-	var all sync.WaitGroup
+	var all errgroup.Group
 	for i := range s.callers {
-		all.Go(func() {
+		all.Go(func() error {
 			last := time.Now()
-			for left.Add(-1) >= 0 && errs[i] == nil {
-				errs[i] = s.op(ctx)
+			for left.Add(-1) >= 0 {
+				if err := s.op(ctx); err != nil {
+					return err
+				}
 				now := time.Now()
 				latencies[i] = append(latencies[i], now.Sub(last))
 				if last = now; now.After(end) {
-					return
+					break
 				}
 			}
+			return nil
 		})
 	}
-	all.Wait()
+	err := all.Wait()
 	wall := time.Since(start)
-	if i := slices.IndexFunc(errs, func(e error) bool { return e != nil }); i >= 0 {
-		return round{}, errs[i]
-	}
-	return round{wall: wall, latencies: slices.Concat(latencies...)}, nil
+	return round{Wall: wall, Latencies: slices.Concat(latencies...)}, err
 }

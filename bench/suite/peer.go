@@ -5,59 +5,57 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"os/exec"
-	"slices"
 	"time"
 
 	"github.com/vatwork/vatwork/bench/systems"
 	"github.com/vatwork/vatwork/internal/subprocess"
 )
 
-// A Role says what a peer serves.
-type Role struct {
-	System    string            `json:"system"`
-	Transport systems.Transport `json:"transport"`
-	Host      string            `json:"host,omitempty"` // the address of the host, for a broker or idle connections; otherwise ""
-	// Idle is how many idle connections to the host the peer opens. If it is not 0, the peer serves nothing.
-	Idle int `json:"idle,omitempty"`
+// A role says what a peer serves.
+type role struct {
+	System    string
+	Transport systems.Transport
+	Host      string // the address of the host, for a broker or idle connections; otherwise ""
+	Idle      int    // how many idle connections to the host the peer opens; if it is not 0, the peer serves nothing
 }
 
+func overTCP(system *systems.System) role { return role{System: system.Name, Transport: systems.TCP} }
+
 // serve starts a server for the role in this process.
-func (p Role) serve() (*systems.Server, error) {
-	s := systems.All[p.System]
+func (r role) serve() (*systems.Server, error) {
+	s := systems.All[r.System]
 	if s == nil {
-		return nil, fmt.Errorf("no system is called %q", p.System)
+		return nil, fmt.Errorf("no system is called %q", r.System)
 	}
-	if p.Idle == 0 {
-		return s.Serve(p.Transport, p.Host)
+	if r.Idle == 0 {
+		return s.Serve(r.Transport, r.Host)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), replyTime)
 	defer cancel()
-	return s.Idle(ctx, p.Transport, p.Host, p.Idle)
+	return s.Idle(ctx, r.Transport, r.Host, r.Idle)
 }
 
-// A reply is a line of JSON that a peer process prints. The first reply has its address. Each later one answers a line that
-// the process has read.
+// A reply is a line of JSON that a peer process prints. The first reply has its address. Each later one answers a request.
 type reply struct {
+	round         // the calls of an order, or only the usage since the start
 	Addr   string `json:"addr,omitempty"`
-	Usage  Usage  `json:"usage"`
-	Memory uint64 `json:"memory"`
+	Memory int64  `json:"memory"`
 	Error  string `json:"error,omitempty"`
-
-	// A process that makes calls also reports how long they took. Usage then covers only these calls.
-	Wall      time.Duration   `json:"wall,omitempty"`
-	Latencies []time.Duration `json:"latencies,omitempty"`
 }
 
-// Requests to a peer process. Processes that make calls also get those of process.calls.
+// Requests to a peer process. Processes that make calls also get orders.
 const (
 	askUsage  = `"usage"`
 	askMemory = `"memory"`
 )
 
-// peerCommand is the first argument of a peer process. The second one is its Role.
+// An order tells a process to make calls. It has five numbers, which the programs in C++ read, too: the callers, two that say
+// which calls to make, the duration in nanoseconds, and the largest number of calls.
+type order [5]int
+
+// peerCommand is the first argument of a peer process. The second one is its role.
 const peerCommand = "peer"
 
 // ServePeer returns at once unless this process is a peer. Then it serves until standard input ends, and exits. Programs that run benches call it
@@ -66,46 +64,42 @@ func ServePeer() {
 	if len(os.Args) != 3 || os.Args[1] != peerCommand {
 		return
 	}
-	if err := servePeer(os.Args[2], os.Stdin, os.Stdout); err != nil {
+	if err := try(func() { servePeer(os.Args[2]) }); err != nil {
+		_ = json.NewEncoder(os.Stdout).Encode(reply{Error: err.Error()}) // The other process may have ended.
 		fmt.Fprintln(os.Stderr, "bench:", err)
 		os.Exit(1)
 	}
 	os.Exit(0)
 }
 
-func servePeer(role string, in io.Reader, out io.Writer) error {
-	var p Role
-	err := json.Unmarshal([]byte(role), &p)
-	server, call := &systems.Server{}, func([]int) (reply, error) { return reply{}, errors.ErrUnsupported }
-	if p.System == grainSystem {
-		call = serveGrains().call
-	} else if err == nil {
-		server, err = p.serve()
+func servePeer(argument string) {
+	var r role
+	check(json.Unmarshal([]byte(argument), &r))
+	var caller *grains // the only peer in Go that gets orders
+	server := &systems.Server{Close: func() error { return nil }}
+	if r.System == grainSystem {
+		caller = serveGrains()
+	} else {
+		server = must(r.serve())
 	}
-	if err != nil {
-		return errors.Join(err, json.NewEncoder(out).Encode(reply{Error: err.Error()}))
+	answer := func(_ context.Context, request json.RawMessage) any {
+		var r reply
+		var err error
+		var o order
+		switch {
+		case string(request) == askMemory:
+			r.Memory = ownMemory()
+		case json.Unmarshal(request, &o) == nil:
+			r.round, err = caller.call(o)
+		default:
+			r.Usage, err = ownUsage()
+		}
+		if err != nil {
+			r.Error = err.Error()
+		}
+		return r
 	}
-	err = json.NewEncoder(out).Encode(reply{Addr: server.Addr})
-	if err == nil {
-		err = subprocess.Serve(in, out, func(_ context.Context, request json.RawMessage) any {
-			var r reply
-			var err error
-			var args []int
-			switch {
-			case string(request) == askMemory:
-				r.Memory, err = memoryInUse()
-			case json.Unmarshal(request, &args) == nil:
-				r, err = call(args)
-			default:
-				r.Usage, err = ownUsage()
-			}
-			if err != nil {
-				r.Error = err.Error()
-			}
-			return r
-		})
-	}
-	return errors.Join(err, server.Close())
+	check(errors.Join(json.NewEncoder(os.Stdout).Encode(reply{Addr: server.Addr}), subprocess.Serve(os.Stdin, os.Stdout, answer), server.Close()))
 }
 
 // A process is a peer. Without a Process it is in this one, where its usage is already counted.
@@ -125,46 +119,46 @@ func startProcess(cmd *exec.Cmd) (*process, error) {
 		return nil, err
 	}
 	var r reply
-	if err := r.from(p.Read(&r)); err != nil {
-		return nil, errors.Join(err, p.Close())
+	if err := p.Read(&r); err != nil || r.Error != "" {
+		return nil, errors.Join(err, r.err(), p.Close())
 	}
 	return &process{p, r.Addr}, nil
 }
 
-// from returns err, or else the error of the peer.
-func (r *reply) from(err error) error {
-	if err == nil && r.Error != "" {
+// err returns the error of the peer.
+func (r *reply) err() error {
+	if r.Error != "" {
 		return errors.New(r.Error)
 	}
-	return err
+	return nil
 }
 
-func (c *process) usage() (Usage, error) {
-	if c.Process == nil {
-		return Usage{}, nil
+func (p *process) ask(request any) (r reply, err error) {
+	if err := p.Ask(request, &r); err != nil {
+		return r, err
 	}
-	r, err := c.ask(askUsage)
+	return r, r.err()
+}
+
+func (p *process) usage() (usage, error) {
+	if p.Process == nil {
+		return usage{}, nil
+	}
+	r, err := p.ask(askUsage)
 	return r.Usage, err
 }
 
-func (c *process) memory() (uint64, error) {
-	r, err := c.ask(askMemory)
-	return r.Memory, err
-}
-
-func (c *process) ask(request any) (r reply, err error) {
-	err = c.Ask(request, &r)
-	return r, r.from(err)
-}
+// memory is for set-ups.
+func (p *process) memory() int64 { return must(p.ask(askMemory)).Memory }
 
 // calls returns a function for subject.elsewhere: the process makes the calls, for at most a second, so that an interrupt need not wait longer.
-// It gets args, the duration in nanoseconds, and the largest number of calls.
-func (c *process) calls(args ...int) func(ctx context.Context, d time.Duration, n int) (round, error) {
+// The arguments are the first numbers of its orders.
+func (p *process) calls(callers, what, pieces int) func(ctx context.Context, d time.Duration, n int) (round, error) {
 	return func(ctx context.Context, d time.Duration, n int) (round, error) {
 		if ctx.Err() != nil {
 			return round{}, context.Cause(ctx)
 		}
-		r, err := c.ask(append(slices.Clone(args), int(min(d, time.Second)), n))
-		return round{wall: r.Wall, cpu: r.Usage.CPU, allocs: r.Usage.Mallocs, latencies: r.Latencies}, err
+		r, err := p.ask(order{callers, what, pieces, int(min(d, time.Second)), n})
+		return r.round, err
 	}
 }

@@ -54,57 +54,48 @@ func (r Row) What() string {
 // group returns what rows have in common that are compared with each other, because only their systems differ.
 func (r Row) group() string { return r.Bench + ": " + r.What() }
 
-// A round is the result of one round for one subject.
+// A round is the result of some operations of one subject, such as those of one round.
 type round struct {
-	ops       int
-	wall, cpu time.Duration
-	allocs    uint64
-	latencies []time.Duration
+	Usage     usage           `json:"usage"`
+	Wall      time.Duration   `json:"wall,omitempty"`
+	Latencies []time.Duration `json:"latencies,omitempty"` // one for each operation
 }
 
 func micros(d time.Duration) float64 { return float64(d) / float64(time.Microsecond) }
 
-func (r round) perOp() float64 { return micros(r.wall) / float64(r.ops) }
-
-// percentile sorts the latencies and returns the one at p percent.
-func (r round) percentile(p int) float64 {
-	slices.Sort(r.latencies)
-	return micros(r.latencies[(len(r.latencies)-1)*p/100])
-}
-
 // summarize returns row with the medians of the rounds. There must be at least one round, and none may be empty.
 func summarize(row Row, rounds []round) Row {
+	var p50, p99, allocs, cpu []float64
 	for _, r := range rounds {
-		row.Each = append(row.Each, r.perOp())
-		row.Measured += r.ops
+		ops := len(r.Latencies)
+		slices.Sort(r.Latencies)
+		row.Measured += ops
+		row.Each = append(row.Each, micros(r.Wall)/float64(ops))
+		p50 = append(p50, micros(r.Latencies[(ops-1)*50/100]))
+		p99 = append(p99, micros(r.Latencies[(ops-1)*99/100]))
+		allocs = append(allocs, float64(r.Usage.Mallocs)/float64(ops))
+		cpu = append(cpu, micros(r.Usage.CPU)/float64(ops))
 	}
-	of := func(value func(round) float64) float64 {
-		return median(len(rounds), func(i int) float64 { return value(rounds[i]) })
-	}
-	row.Micros, row.Least, row.Most = of(round.perOp), slices.Min(row.Each), slices.Max(row.Each)
+	row.Micros, row.Least, row.Most = median(row.Each), slices.Min(row.Each), slices.Max(row.Each)
+	row.P50, row.P99, row.Allocs, row.CPU = median(p50), median(p99), median(allocs), median(cpu)
 	row.Rate = 1e6 / row.Micros
-	row.P50 = of(func(r round) float64 { return r.percentile(50) })
-	row.P99 = of(func(r round) float64 { return r.percentile(99) })
-	row.Allocs = of(func(r round) float64 { return float64(r.allocs) / float64(r.ops) })
-	row.CPU = of(func(r round) float64 { return micros(r.cpu) / float64(r.ops) })
 	row.Rounds = len(rounds)
 	return row
 }
 
-// median returns the median of n values.
-func median(n int, value func(i int) float64) float64 {
-	all := make([]float64, n)
-	for i := range all {
-		all[i] = value(i)
-	}
-	slices.Sort(all)
-	return (all[(n-1)/2] + all[n/2]) / 2
+func median(values []float64) float64 {
+	sorted := slices.Sorted(slices.Values(values))
+	return (sorted[(len(sorted)-1)/2] + sorted[len(sorted)/2]) / 2
 }
 
 // Over returns the time of an operation of r, divided by the time of other. It is the median of the ratios in each
 // round: if the machine becomes slower from round to round, both times change, but not their ratio.
 func (r Row) Over(other Row) float64 {
-	return median(len(r.Each), func(i int) float64 { return r.Each[i] / other.Each[i] })
+	ratios := make([]float64, len(r.Each))
+	for i := range ratios {
+		ratios[i] = r.Each[i] / other.Each[i]
+	}
+	return median(ratios)
 }
 
 // compare sets the ratios, and sorts the rows by group.

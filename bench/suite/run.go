@@ -2,17 +2,12 @@ package suite
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
-	"os/exec"
 	"regexp"
 	"slices"
 	"time"
-
-	"github.com/vatwork/vatwork/bench/systems"
-	"github.com/vatwork/vatwork/internal/subprocess"
 )
 
 // Config says how to measure.
@@ -34,7 +29,7 @@ type Config struct {
 type Bench struct {
 	Name, What string
 	seconds    float64 // default duration of the measurements
-	setUp      func(context.Context, *benchRun) error
+	setUp      func(context.Context, *benchRun)
 }
 
 // Benches has all benches, in the order of reports.
@@ -49,16 +44,16 @@ var Benches = []Bench{
 	{"local", "a call on an object of the same vat", 12, setUpLocal},
 	{"scale", "what it costs to have many", 30, setUpScale},
 	{"saved", "references that outlive their host are saved and restored", 30, setUpSaved},
-	{"keys", "calls on objects by key, which three nodes share in PostgreSQL", 60, setUpKeys},
+	{"keys", "calls on objects by key, which three nodes share in PostgreSQL", 60, func(ctx context.Context, s *benchRun) { check(setUpKeys(ctx, s)) }},
 	{"web", "a call of a page, over one WebSocket", 30, setUpWeb},
 }
 
 // Run runs the bench and returns its rows.
 func (b Bench) Run(ctx context.Context, cfg Config) (rows []Row, err error) {
 	s := &benchRun{cfg: cfg, bench: b.Name}
-	defer func() { err = errors.Join(err, s.close()) }()
+	defer func() { err = errors.Join(err, s.Close()) }()
 	s.report("setting up")
-	if err := b.setUp(ctx, s); err != nil {
+	if err := try(func() { b.setUp(ctx, s) }); err != nil {
 		return nil, fmt.Errorf("%s: %w", b.Name, err)
 	}
 	if cfg.For == 0 {
@@ -85,102 +80,17 @@ func (s *benchRun) report(text string, args ...any) {
 	fmt.Fprintf(s.cfg.Progress, s.bench+": "+text+"\n", args...)
 }
 
-// atEnd registers f to run in close, which runs the functions in reverse order.
+// atEnd registers f to run in Close.
 func (s *benchRun) atEnd(f func() error) { s.ends = append(s.ends, f) }
 
-func (s *benchRun) close() error {
+// Close runs the functions of atEnd in reverse order, and forgets them.
+func (s *benchRun) Close() error {
 	var errs []error
 	for _, f := range slices.Backward(s.ends) {
 		errs = append(errs, f())
 	}
+	s.ends = nil
 	return errors.Join(errs...)
-}
-
-// start starts a peer process that ends with the run.
-func (s *benchRun) start(cmd *exec.Cmd) (*process, error) {
-	p, err := startProcess(cmd)
-	if err == nil {
-		s.atEnd(p.Close)
-	}
-	return p, err
-}
-
-// peer starts a peer: in this process if processes is 1, otherwise in its own.
-func (s *benchRun) peer(role Role, processes int) (*process, error) {
-	if processes > 1 {
-		text, err := json.Marshal(role)
-		if err != nil {
-			return nil, err
-		}
-		return s.start(subprocess.Again(peerCommand, string(text)))
-	}
-	server, err := role.serve()
-	if err != nil {
-		return nil, err
-	}
-	s.atEnd(server.Close)
-	return &process{addr: server.Addr}, nil
-}
-
-// A connection is a caller with its peer. As a subject it makes small calls, and still needs callers.
-type connection struct {
-	subject
-	systems.Caller
-	peer *process
-}
-
-// connect starts a peer and connects to it, until the end of the run.
-func (s *benchRun) connect(ctx context.Context, role Role, processes int) (connection, error) {
-	p, err := s.peer(role, processes)
-	if err != nil {
-		return connection{}, err
-	}
-	return s.connectTo(ctx, role, p, processes)
-}
-
-// connectTo connects to a peer as to one with the given role.
-func (s *benchRun) connectTo(ctx context.Context, role Role, p *process, processes int) (connection, error) {
-	c, err := systems.All[role.System].Dial(ctx, role.Transport, p.addr)
-	if err != nil {
-		return connection{}, err
-	}
-	s.atEnd(c.Close)
-	return connection{subject{
-		row:   Row{System: role.System, Transport: string(role.Transport), Processes: processes},
-		usage: usageOf(p), op: func(ctx context.Context) error { return c.Echo(ctx, small) },
-	}, c, p}, nil
-}
-
-// usageOf returns a function that adds up the usage of this process and of peers.
-func usageOf(peers ...*process) func() (Usage, error) {
-	return func() (Usage, error) {
-		sum, err := ownUsage()
-		for _, p := range peers {
-			u, e := p.usage()
-			sum, err = sum.plus(u), errors.Join(err, e)
-		}
-		return sum, err
-	}
-}
-
-// add adds a subject, if Config.Only selects it.
-func (s *benchRun) add(x subject) {
-	x.row.Bench = s.bench
-	if s.selects(x.row) {
-		s.subjects = append(s.subjects, &x)
-	}
-}
-
-// addCallers adds a subject for each number of callers.
-func (s *benchRun) addCallers(x subject, callers ...int) {
-	for _, n := range callers {
-		x.callers, x.row.Mode = n, mode(n)
-		s.add(x)
-	}
-}
-
-func (s *benchRun) selects(r Row) bool {
-	return s.cfg.Only == nil || s.cfg.Only.MatchString(r.What()+" "+r.System)
 }
 
 // measure runs the rounds. It measures the subjects of a comparison one right after the other, because the speed of the

@@ -4,9 +4,9 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"math"
-	"os/exec"
 	"regexp"
 	"strings"
 	"testing"
@@ -76,11 +76,24 @@ func checkRow(t *testing.T, r Row, all []Row) {
 // TestPeerFails expects the error of a process that can't serve.
 func TestPeerFails(t *testing.T) {
 	s := &benchRun{}
-	if _, err := s.connect(t.Context(), Role{System: "none"}, 2); err == nil || !strings.Contains(err.Error(), "no system is called") {
+	if err := try(func() { s.connect(t.Context(), role{System: "none"}, 2) }); err == nil || !strings.Contains(err.Error(), "no system is called") {
 		t.Errorf("a system that doesn't exist: %v", err)
 	}
-	if _, err := s.start(exec.Command("/nowhere/at/all")); err == nil || !strings.Contains(err.Error(), "/nowhere/at/all") {
+	if err := try(func() { s.start("/nowhere/at/all") }); err == nil || !strings.Contains(err.Error(), "/nowhere/at/all") {
 		t.Errorf("a program that doesn't exist: %v", err)
+	}
+}
+
+// TestSetUpFails expects the error of a set-up, and that the run closes what the set-up has started.
+func TestSetUpFails(t *testing.T) {
+	isClosed := false
+	b := Bench{Name: "broken", setUp: func(_ context.Context, s *benchRun) {
+		s.atEnd(func() error { isClosed = true; return nil })
+		check(errors.New("no luck"))
+		t.Error("the set-up goes on after an error")
+	}}
+	if _, err := b.Run(t.Context(), Config{Progress: t.Output()}); err == nil || err.Error() != "broken: no luck" || !isClosed {
+		t.Errorf("error %v, closed: %v", err, isClosed)
 	}
 }
 
@@ -120,9 +133,9 @@ func TestOnly(t *testing.T) {
 func TestSummarize(t *testing.T) {
 	us := time.Microsecond
 	r := summarize(Row{}, []round{
-		{ops: 2, wall: 40 * us, cpu: 10 * us, allocs: 8, latencies: []time.Duration{30 * us, 10 * us}},
-		{ops: 1, wall: 10 * us, cpu: 1 * us, allocs: 2, latencies: []time.Duration{10 * us}},
-		{ops: 1, wall: 60 * us, cpu: 2 * us, allocs: 9, latencies: []time.Duration{60 * us}},
+		{Wall: 40 * us, Usage: usage{8, 10 * us}, Latencies: []time.Duration{30 * us, 10 * us}},
+		{Wall: 10 * us, Usage: usage{2, 1 * us}, Latencies: []time.Duration{10 * us}},
+		{Wall: 60 * us, Usage: usage{9, 2 * us}, Latencies: []time.Duration{60 * us}},
 	})
 	want := Row{Micros: 20, Least: 10, Most: 60, Each: []float64{20, 10, 60}, P50: 10, P99: 10, Rate: 50_000, Allocs: 4, CPU: 2, Rounds: 3, Measured: 4}
 	if fmt.Sprint(r) != fmt.Sprint(want) {
@@ -142,8 +155,8 @@ func TestOver(t *testing.T) {
 func TestAwaitIdle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		left := 5
-		var u Usage
-		s := subject{callers: 1, op: func(context.Context) error { return nil }, usage: func() (Usage, error) {
+		var u usage
+		s := subject{callers: 1, op: func(context.Context) error { return nil }, usage: func() (usage, error) {
 			if left > 0 {
 				left--
 				u.Mallocs += idleAllocs

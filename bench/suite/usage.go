@@ -4,21 +4,55 @@ import (
 	"runtime"
 	"syscall"
 	"time"
+
+	"github.com/vatwork/vatwork/bench/systems"
 )
 
-// Usage is the resource usage of a process since its start.
-type Usage struct {
+// usage is what processes have used: since their start, or for some operations.
+type usage struct {
 	Mallocs uint64        `json:"mallocs"`
 	CPU     time.Duration `json:"cpu"` // including the kernel
 }
 
-func (u Usage) plus(v Usage) Usage { return Usage{u.Mallocs + v.Mallocs, u.CPU + v.CPU} }
+func (u usage) plus(v usage) usage  { return usage{u.Mallocs + v.Mallocs, u.CPU + v.CPU} }
+func (u usage) minus(v usage) usage { return usage{u.Mallocs - v.Mallocs, u.CPU - v.CPU} }
 
 // ownUsage returns the usage of this process.
-func ownUsage() (Usage, error) {
+func ownUsage() (usage, error) {
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
 	var r syscall.Rusage
 	err := syscall.Getrusage(syscall.RUSAGE_SELF, &r)
-	return Usage{m.Mallocs, time.Duration(r.Utime.Nano() + r.Stime.Nano())}, err
+	return usage{m.Mallocs, time.Duration(r.Utime.Nano() + r.Stime.Nano())}, err
+}
+
+// ownMemory returns the size of the heap and of the stacks of this process, after garbage collection.
+func ownMemory() int64 {
+	for range 3 {
+		runtime.GC()
+	}
+	var m runtime.MemStats
+	runtime.ReadMemStats(&m)
+	return int64(m.HeapAlloc + m.StackInuse)
+}
+
+// growth returns how much f adds to the memory of a process.
+func growth(memory func() int64, f func()) int64 {
+	before := memory()
+	f()
+	return memory() - before
+}
+
+// addMemory adds a row for n idle things that use the given number of bytes in total. With few things, more memory may be freed meanwhile than
+// they use.
+func (s *benchRun) addMemory(system, what, transport string, processes, n int, bytes int64) {
+	s.memory = append(s.memory, Row{
+		Bench: s.bench, System: system, Transport: transport, Mode: "idle", Case: what, Processes: processes,
+		Bytes: float64(max(bytes, 1)) / float64(n), Rounds: 1, Measured: n,
+	})
+}
+
+// addGrowth adds a row for the memory of n things of Vatwork, which f creates in this process.
+func (s *benchRun) addGrowth(what string, n int, f func()) {
+	s.addMemory(systems.Vatwork.Name, what, "none", 1, n, growth(ownMemory, f))
 }

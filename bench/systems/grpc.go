@@ -53,7 +53,7 @@ func serveGRPC(t Transport, _ string) (*Server, error) {
 	s.RegisterService(&echoService, new(any))
 	done := make(chan error, 1)
 	go func() { done <- s.Serve(l) }()
-	return &Server{l.Addr().String(), closers{func() error { s.Stop(); return <-done }}}, nil
+	return &Server{l.Addr().String(), func() error { s.Stop(); return <-done }}, nil
 }
 
 func dialGRPC(ctx context.Context, t Transport, addr string) (Caller, error) {

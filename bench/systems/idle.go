@@ -14,13 +14,13 @@ import (
 
 // Idle opens n connections to a server. They hold its object until the result is closed.
 func (s *System) Idle(ctx context.Context, t Transport, addr string, n int) (*Server, error) {
-	_, all, err := Hold(n, func() (io.Closer, error) {
+	all, err := Hold(n, func() (io.Closer, error) {
 		if s == Vatwork {
 			return openSession(ctx, t, addr)
 		}
 		return s.Dial(ctx, t, addr)
 	})
-	return all, err
+	return &Server{Close: all.Close}, err
 }
 
 // openSession asks a vat for its object. It writes and reads the messages itself, because a thousand vats would take most of a gigabyte, and half a
@@ -47,7 +47,7 @@ func openSession(ctx context.Context, t Transport, addr string) (io.Closer, erro
 	if err != nil {
 		return nil, errors.Join(err, network.Close())
 	}
-	session := closers{conn.Close, network.Close}
+	session := Held[io.Closer]{conn, network}
 	if err = conn.WriteFrames([][]byte{frame}); err == nil {
 		_, err = conn.ReadFrame() // the Return
 	}

@@ -87,7 +87,7 @@ func serveConns(t Transport, serve func(net.Conn) io.Closer, after func()) (*Ser
 		after()
 		return nil, err
 	}
-	var conns []io.Closer
+	var conns Held[io.Closer]
 	var accepting sync.WaitGroup
 	accepting.Go(func() {
 		for {
@@ -98,13 +98,11 @@ func serveConns(t Transport, serve func(net.Conn) io.Closer, after func()) (*Ser
 			conns = append(conns, serve(c))
 		}
 	})
-	return &Server{l.Addr().String(), closers{func() error {
+	return &Server{l.Addr().String(), func() error {
 		err := l.Close()
 		accepting.Wait()
-		for _, c := range conns {
-			_ = c.Close() // the peer may have closed it already
-		}
+		_ = conns.Close() // Peers may have closed them already.
 		after()
 		return err
-	}}}, nil
+	}}, nil
 }

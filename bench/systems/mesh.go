@@ -12,7 +12,7 @@ import (
 // A Mesh is a ring of vats in this process. Each vat is a broker, which passes on capabilities that the next vat hosts.
 // Each vat also asks the brokers of the vats after it. The methods of a Mesh may be called from any goroutine.
 type Mesh struct {
-	vats    []*vat.Vat
+	vats    Held[*vat.Vat]
 	brokers []object // as all vats see their first brokers, then all their second, and so on
 	next    atomic.Uint64
 }
@@ -49,9 +49,7 @@ func (m *Mesh) start(ctx context.Context, vats int) error {
 		}
 		m.vats, addrs[i] = append(m.vats, v), addr
 	}
-	at := func(i, other int) wire.Peer {
-		return vat.FromClient[wire.Peer](m.vats[i], bootstrap(ctx, m.vats[i], addrs[other%vats]))
-	}
+	at := func(i, other int) wire.Peer { return bootstrap[wire.Peer](ctx, m.vats[i], addrs[other%vats]) }
 	for i, p := range peers {
 		if err := p.use(ctx, m.vats[i], at(i, i+1)); err != nil {
 			return err
@@ -81,10 +79,4 @@ func (m *Mesh) Handoff(ctx context.Context, data []byte) error {
 }
 
 // Close closes all vats.
-func (m *Mesh) Close() error {
-	var errs []error
-	for _, v := range m.vats {
-		errs = append(errs, v.Close())
-	}
-	return errors.Join(errs...)
-}
+func (m *Mesh) Close() error { return m.vats.Close() }

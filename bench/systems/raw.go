@@ -58,7 +58,7 @@ type rawCaller struct {
 	addr      string
 
 	mu   sync.Mutex // guards idle
-	idle []*rawConn
+	idle Held[*rawConn]
 }
 
 type rawConn struct {
@@ -120,10 +120,4 @@ func (r *rawCaller) Stream(ctx context.Context, data []byte, n int) error {
 	})
 }
 
-func (r *rawCaller) Close() error {
-	var errs []error
-	for _, c := range r.idle {
-		errs = append(errs, c.Close())
-	}
-	return errors.Join(errs...)
-}
+func (r *rawCaller) Close() error { return r.idle.Close() }

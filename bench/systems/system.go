@@ -50,19 +50,20 @@ type Object interface {
 	Stock(ctx context.Context, n int) error
 }
 
-// Hold gets n callers or connections, many at a time. The server closes them.
-func Hold[C io.Closer](n int, get func() (C, error)) (held []C, s *Server, err error) {
-	if held, err = repeat(n, get); err != nil {
-		return nil, nil, err
+// Held has callers, connections or vats that are closed together.
+type Held[C io.Closer] []C
+
+// Close closes all.
+func (h Held[C]) Close() error {
+	var errs []error
+	for _, c := range h {
+		errs = append(errs, c.Close())
 	}
-	return held, &Server{closers: closers{func() error {
-		var errs []error
-		for _, c := range held {
-			errs = append(errs, c.Close())
-		}
-		return errors.Join(errs...)
-	}}}, nil
+	return errors.Join(errs...)
 }
+
+// Hold gets n callers or connections, many at a time.
+func Hold[C io.Closer](n int, get func() (C, error)) (Held[C], error) { return repeat(n, get) }
 
 // repeat calls get n times, many at a time.
 func repeat[T any](n int, get func() (T, error)) ([]T, error) {
@@ -126,19 +127,8 @@ var (
 
 // A Server runs until it is closed.
 type Server struct {
-	Addr string
-	closers
+	Addr  string
+	Close func() error
 }
 
 func none() error { return nil }
-
-// closers are functions that Close calls in order.
-type closers []func() error
-
-func (c closers) Close() error {
-	var errs []error
-	for _, f := range c {
-		errs = append(errs, f())
-	}
-	return errors.Join(errs...)
-}

@@ -106,12 +106,12 @@ func TestMesh(t *testing.T) {
 func TestHold(t *testing.T) {
 	for _, s := range []*System{Vatwork, GoCapnp} {
 		c, _ := start(t, s, TCP, "")
-		held, all, err := Hold(1000, func() (Object, error) { return c.(Object).Get(t.Context(), wire.SourceNew) })
+		held, err := Hold(1000, func() (Object, error) { return c.(Object).Get(t.Context(), wire.SourceNew) })
 		if err != nil || len(held) != 1000 {
 			t.Fatalf("%s: %d objects, error %v", s.Name, len(held), err)
 		}
 		wantNoError(t, held[999].Echo(t.Context(), []byte("held")))
-		wantNoError(t, all.Close())
+		wantNoError(t, held.Close())
 	}
 }
 

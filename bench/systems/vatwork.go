@@ -57,7 +57,7 @@ func (s vatwork) serve(t Transport, host string) (*Server, error) {
 	cfg := vat.Config{OfferBy: func(v *vat.Vat) (ref.Object, error) {
 		p := newHost()
 		if host != "" {
-			return wire.NewPeer(p), p.use(ctx, v, vat.FromClient[wire.Peer](v, bootstrap(ctx, v, host)))
+			return wire.NewPeer(p), p.use(ctx, v, bootstrap[wire.Peer](ctx, v, host))
 		}
 		if !s.hasActors {
 			return wire.NewPeer(p), nil
@@ -69,7 +69,7 @@ func (s vatwork) serve(t Transport, host string) (*Server, error) {
 		cfg = vat.Config{Serve: func(v *vat.Vat) (capnp.Client, error) {
 			carol := client{end: none}
 			if host != "" {
-				carol.Client = bootstrap(ctx, v, host)
+				carol.Client = bootstrap[capnp.Client](ctx, v, host)
 			}
 			return newPeerServer(carol), carol.Resolve(ctx)
 		}}
@@ -78,7 +78,7 @@ func (s vatwork) serve(t Transport, host string) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Server{addr, closers{v.Close}}, nil
+	return &Server{addr, v.Close}, nil
 }
 
 func (s vatwork) dial(ctx context.Context, t Transport, addr string) (Caller, error) {
@@ -86,11 +86,10 @@ func (s vatwork) dial(ctx context.Context, t Transport, addr string) (Caller, er
 	if err != nil {
 		return nil, err
 	}
-	c := bootstrap(ctx, v, addr)
 	if s.isCapnpGo {
-		return greet(ctx, client{c, v.Close})
+		return greet(ctx, client{bootstrap[capnp.Client](ctx, v, addr), v.Close})
 	}
-	o := object{vat.FromClient[wire.Peer](v, c), v.Close}
+	o := object{bootstrap[wire.Peer](ctx, v, addr), v.Close}
 	if s.isInPlace {
 		return greet(ctx, inPlace{o})
 	}
@@ -98,7 +97,7 @@ func (s vatwork) dial(ctx context.Context, t Transport, addr string) (Caller, er
 }
 
 // bootstrap returns the bootstrap capability of the vat at addr to v.
-func bootstrap(ctx context.Context, v *vat.Vat, addr string) capnp.Client {
+func bootstrap[C ref.Kind](ctx context.Context, v *vat.Vat, addr string) C {
 	id, at, _ := strings.Cut(addr, "|")
-	return v.Bootstrap(ctx, transport.VatID(id), at)
+	return vat.Bootstrap[C](ctx, v, transport.VatID(id), at)
 }

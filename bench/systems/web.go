@@ -42,12 +42,8 @@ func serveWeb(Transport, string) (*Server, error) {
 		return nil, errors.Join(err, node.Close(), remove())
 	}
 	s := &http.Server{Handler: objects}
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		_ = s.Serve(l) // until Close
-	}()
-	return &Server{l.Addr().String(), closers{s.Close, func() error { <-done; return nil }, node.Close, remove}}, nil
+	go s.Serve(l) // until Close
+	return &Server{l.Addr().String(), func() error { return errors.Join(s.Close(), node.Close(), remove()) }}, nil
 }
 
 // dialWeb connects to a server of Cap'n Web, whose main object is an Echo.
