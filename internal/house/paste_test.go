@@ -223,7 +223,7 @@ func published(t *testing.T, root string) []string {
 	})
 	return append(os.Environ(),
 		"GOPROXY=file://"+proxy+","+goEnv("GOPROXY"), "GONOSUMDB="+module, "GOWORK=",
-		"GOCACHE="+goEnv("GOCACHE"), "GOMODCACHE="+cache, "GOFLAGS=-modcacherw",
+		"GOCACHE="+goEnv("GOCACHE"), "GOMODCACHE="+cache, "GOFLAGS="+goEnv("GOFLAGS")+" -modcacherw",
 		"GIT_CONFIG_COUNT=1", "GIT_CONFIG_KEY_0=url."+root+".insteadOf", "GIT_CONFIG_VALUE_0=https://"+module)
 }
 
