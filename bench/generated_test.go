@@ -8,7 +8,6 @@ import (
 
 	api "github.com/vatwork/vatwork/examples/api/greeting"
 	"github.com/vatwork/vatwork/examples/hello/greeting"
-	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/ref"
 )
@@ -16,35 +15,6 @@ import (
 type readableGreeter struct{}
 
 func (readableGreeter) Greet(_ context.Context, name string) (string, error) { return name, nil }
-
-type plainGreeter struct{}
-
-func (plainGreeter) Greet(_ context.Context, call greeting.Greeter_greet) error {
-	name, err := call.Args().Name()
-	if err != nil {
-		return err
-	}
-	results, err := call.AllocResults()
-	if err != nil {
-		return err
-	}
-	return results.SetGreeting(name)
-}
-
-// startPlain starts a vat, and closes it at the end of the test.
-func startPlain(t testing.TB, name string, cfg vat.Config) *vat.Vat {
-	network, err := transport.ListenPlain("127.0.0.1:0", name, transport.Config{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	cfg.Network = network
-	v, err := vat.New(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { v.Close() })
-	return v
-}
 
 // BenchmarkGenerated compares the code of vatgen (new) with that of capnpc-go (old). It makes calls between two vats over TCP, on plain
 // objects and on actors of vat.Spawn. Only the ratios are meaningful, not the times.
@@ -75,10 +45,10 @@ func BenchmarkGenerated(b *testing.B) {
 		}
 	}
 	calls := map[string]func() error{
-		"old": callOld(vat.Config{Bootstrap: capnp.Client(greeting.Greeter_ServerToClient(plainGreeter{}))}),
+		"old": callOld(vat.Config{Bootstrap: newGreeter()}),
 		"new": callNew(vat.Config{Offer: api.NewGreeter(readableGreeter{})}),
 		"old-actor": callOld(vat.Config{Serve: func(v *vat.Vat) (capnp.Client, error) {
-			return vat.Spawn[capnp.Client](v, greeting.Greeter_Methods, func() greeting.Greeter_Server { return plainGreeter{} })
+			return vat.Spawn[capnp.Client](v, greeting.Greeter_Methods, func() greeting.Greeter_Server { return greeter{} })
 		}}),
 		"new-actor": callNew(vat.Config{OfferBy: func(v *vat.Vat) (ref.Object, error) {
 			return vat.Spawn[api.Greeter](v, api.GreeterMethods, func() api.GreeterServer { return readableGreeter{} })

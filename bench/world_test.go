@@ -34,14 +34,15 @@ func (greeter) Greet(_ context.Context, call greeting.Greeter_greet) error {
 
 func newGreeter() capnp.Client { return capnp.Client(greeting.Greeter_ServerToClient(greeter{})) }
 
-// newVat makes a vat in plain mode, and closes it at the end of the test.
-func newVat(t testing.TB, name string, bootstrap capnp.Client) (*vat.Vat, []string) {
+// startPlain starts a vat in plain mode, and closes it at the end of the test.
+func startPlain(t testing.TB, name string, cfg vat.Config) *vat.Vat {
 	t.Helper()
 	network, err := transport.ListenPlain("127.0.0.1:0", name, transport.Config{Name: name})
 	if err != nil {
 		t.Fatal(err)
 	}
-	v, err := vat.New(vat.Config{Network: network, Bootstrap: bootstrap})
+	cfg.Network = network
+	v, err := vat.New(cfg)
 	if err != nil {
 		t.Fatal(errors.Join(err, network.Close()))
 	}
@@ -50,14 +51,14 @@ func newVat(t testing.TB, name string, bootstrap capnp.Client) (*vat.Vat, []stri
 			t.Error(err)
 		}
 	})
-	return v, network.Addrs()
+	return v
 }
 
 // vatworkGreeter returns a greeter of another vat.
 func vatworkGreeter(t testing.TB) greeting.Greeter {
-	server, addrs := newVat(t, "server", newGreeter())
-	client, _ := newVat(t, "client", capnp.Client{})
-	c := greeting.Greeter(client.Bootstrap(t.Context(), server.ID(), addrs...))
+	server := startPlain(t, "server", vat.Config{Bootstrap: newGreeter()})
+	client := startPlain(t, "client", vat.Config{})
+	c := greeting.Greeter(client.Bootstrap(t.Context(), server.ID(), server.Addrs()...))
 	t.Cleanup(c.Release)
 	return c
 }
@@ -116,18 +117,18 @@ type trio struct {
 
 func newTrio(t testing.TB) trio {
 	ctx := t.Context()
-	carol, carolAddrs := newVat(t, "carol", capnp.Client(threeparty.NewCarol(nil)))
+	carol := startPlain(t, "carol", vat.Config{Bootstrap: capnp.Client(threeparty.NewCarol(nil))})
 	b, bobAPI := threeparty.NewBob(nil)
-	bob, bobAddrs := newVat(t, "bob", capnp.Client(bobAPI))
-	alice, _ := newVat(t, "alice", capnp.Client{})
-	if err := b.Start(ctx, bob, carol.ID(), carolAddrs...); err != nil {
+	bob := startPlain(t, "bob", vat.Config{Bootstrap: capnp.Client(bobAPI)})
+	alice := startPlain(t, "alice", vat.Config{})
+	if err := b.Start(ctx, bob, carol.ID(), carol.Addrs()...); err != nil {
 		t.Fatal(err)
 	}
 	b.Resolve() // Bob returns Carol's capability itself, not a promise
 	tr := trio{
 		alice: alice,
-		bob:   partyapi.BobAPI(alice.Bootstrap(ctx, bob.ID(), bobAddrs...)),
-		carol: partyapi.CarolAPI(alice.Bootstrap(ctx, carol.ID(), carolAddrs...)),
+		bob:   partyapi.BobAPI(alice.Bootstrap(ctx, bob.ID(), bob.Addrs()...)),
+		carol: partyapi.CarolAPI(alice.Bootstrap(ctx, carol.ID(), carol.Addrs()...)),
 	}
 	t.Cleanup(func() {
 		b.Release()

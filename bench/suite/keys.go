@@ -5,14 +5,12 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
-	"log/slog"
-	"os"
+	"slices"
 	"strconv"
 	"sync/atomic"
 	"time"
 
 	_ "github.com/lib/pq"
-	"golang.org/x/sync/errgroup"
 
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/bench/systems"
@@ -27,35 +25,25 @@ const keyHosts = 3
 
 // setUpKeys creates Config.Many objects by key on three nodes, and measures their memory and how evenly the nodes share them. Then it starts new nodes,
 // where all of these objects sleep, for calls on them. The grains of protoactor-go get the same calls.
-func setUpKeys(ctx context.Context, s *benchRun) error {
+func setUpKeys(ctx context.Context, s *benchRun) {
 	s.addGrains(ctx)
 	database, err := pg.NewServer()
 	if errors.Is(err, pg.ErrMissing) {
 		s.report("%v", err)
-		return nil
+		return
 	}
-	if err != nil {
-		return err
-	}
+	check(err)
 	s.atEnd(func() error { database.Remove(); return nil })
-	if err := database.Create(); err != nil {
-		return err
-	}
-	s.report("creating %d objects", s.cfg.Many)
-	if err := s.fillRooms(ctx, database.Address()); err != nil {
-		return err
-	}
-	client, err := s.serveRooms(ctx, database.Address())
-	if err != nil {
-		return err
-	}
+	check(database.Create())
+	s.fillRooms(ctx, database.Address())
+	client := s.serveRooms(ctx, database.Address())
 	published, held := vatwork.Find[chat.Room](client, "room"), room(client, "held")
 	s.addOwn("a call on a published object", "tcp", func(ctx context.Context) error { return callRoom(ctx, published) }, 1, 64)
 	s.addOwn(callByKey, "tcp", func(ctx context.Context) error { return callRoom(ctx, held) }, 1, 64)
 	s.addOwn("the same, with At for each call", "tcp", func(ctx context.Context) error { return callRoom(ctx, room(client, "held")) }, 1, 64)
 	var next atomic.Int64 // Objects beyond Config.Many are new ones, which take as long.
 	s.addOwn(firstCall, "tcp", func(ctx context.Context) error { return callRoom(ctx, room(client, roomKey(next.Add(1)))) }, 1)
-	return s.addWrites(ctx, client, database.Address())
+	s.addWrites(ctx, client, database.Address())
 }
 
 // Cases that Vatwork and protoactor-go have in common.
@@ -90,76 +78,45 @@ func room(client *vatwork.Node, key string) chat.Room {
 }
 
 // serveRooms starts nodes that share the rooms in a database, and returns another node for their client. They stop with the run.
-func (s *benchRun) serveRooms(ctx context.Context, database string) (client *vatwork.Node, err error) {
-	folder, err := os.MkdirTemp("", "vw")
-	if err != nil {
-		return nil, err
-	}
-	s.atEnd(func() error { return os.RemoveAll(folder) })
-	client = s.savedNode(ctx, folder, "client")
+func (s *benchRun) serveRooms(ctx context.Context, database string) (client *vatwork.Node) {
+	client = s.node(ctx, "client")
 	for i := range keyHosts {
-		pool, err := sql.Open("postgres", database)
-		if err != nil {
-			return nil, err
-		}
-		s.atEnd(pool.Close)
+		pool := keep(s, must(sql.Open("postgres", database)))
 		pool.SetMaxIdleConns(17) // as many as it uses at a time
-		host := s.savedNode(ctx, folder, fmt.Sprint("host", i), client.Member().GossipAddr())
-		quiet := slog.New(slog.DiscardHandler)
+		host := s.node(ctx, fmt.Sprint("host", i), client.Member().GossipAddr())
 		shared := postgres.New(pool, postgres.Options{Takeover: 10 * time.Second, Logger: quiet})
-		service, err := saved.Serve(ctx, host, saved.ServeOptions{Shared: shared, Logger: quiet}, roomKind(uint32(i)), tallyKind())
-		if err != nil {
-			return nil, err
-		}
-		s.atEnd(func() error { return errors.Join(host.Close(), service.Close()) })
+		keep(s, must(saved.Serve(ctx, host, saved.ServeOptions{Shared: shared, Logger: quiet}, roomKind(uint32(i)), tallyKind())))
+		s.atEnd(host.Close) // before its service
 		if i == 0 {
-			err = vatwork.Publish(ctx, host, "room", chat.NewRoom(keyedRoom{}))
-		}
-		if err != nil {
-			return nil, err
+			check(vatwork.Publish(ctx, host, "room", chat.NewRoom(keyedRoom{})))
 		}
 	}
-	for busiest := 0.0; busiest == 0 || busiest > 1.5; { // until each node has its share
-		if busiest, err = callRooms(ctx, client, 300, "probe", ""); err != nil {
-			return nil, err
-		}
+	for callRooms(ctx, client, 300, "probe", "") > 1.5 { // until each node has its share
 	}
-	return client, nil
+	return client
 }
 
 // callRooms calls n rooms, 64 at a time. It returns the number of rooms at the busiest node, divided by the average.
-func callRooms(ctx context.Context, client *vatwork.Node, n int, prefix, title string) (busiest float64, err error) {
-	var counts [keyHosts]atomic.Int64
-	var all errgroup.Group
-	all.SetLimit(64)
-	for i := range n {
-		all.Go(func() error {
-			node, err := room(client, prefix+roomKey(int64(i+1))).Say(ctx, title)
-			counts[node].Add(1)
-			return err
-		})
+func callRooms(ctx context.Context, client *vatwork.Node, n int, prefix, title string) (busiest float64) {
+	nodes := must(systems.Repeat(n, 64, func(i int) (uint32, error) { return room(client, prefix+roomKey(int64(i+1))).Say(ctx, title) }))
+	counts := make([]float64, keyHosts)
+	for _, node := range nodes {
+		counts[node]++
 	}
-	err = all.Wait()
-	most := int64(0)
-	for i := range counts {
-		most = max(most, counts[i].Load())
-	}
-	return float64(most) * keyHosts / float64(n), err
+	return slices.Max(counts) * keyHosts / float64(n)
 }
 
 // fillRooms creates rooms, measures them, and lets them sleep.
-func (s *benchRun) fillRooms(ctx context.Context, database string) (err error) {
-	nodes := &benchRun{cfg: s.cfg}
-	defer func() { err = errors.Join(err, nodes.Close()) }()
-	client, err := nodes.serveRooms(ctx, database)
-	if err != nil {
-		return err
-	}
+func (s *benchRun) fillRooms(ctx context.Context, database string) {
+	n := s.cfg.Many
+	s.report("creating %d objects", n)
+	nodes := keep(s, &benchRun{})
+	client := nodes.serveRooms(ctx, database)
 	var busiest float64
-	s.addGrowth(idleByKey, s.cfg.Many, func() { busiest, err = callRooms(ctx, client, s.cfg.Many, "", "plans") })
+	s.addGrowth(idleByKey, n, func() { busiest = callRooms(ctx, client, n, "", "plans") })
 	s.memory = append(s.memory, Row{
 		Bench: s.bench, System: systems.Vatwork.Name, Transport: "none", Mode: "idle", Processes: 1,
-		Case: fmt.Sprintf("the busiest of %d nodes with %d objects", keyHosts, s.cfg.Many), Busiest: busiest, Rounds: 1, Measured: s.cfg.Many,
+		Case: fmt.Sprintf("the busiest of %d nodes with %d objects", keyHosts, n), Busiest: busiest, Rounds: 1, Measured: n,
 	})
-	return err
+	check(nodes.Close())
 }

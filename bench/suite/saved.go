@@ -9,9 +9,8 @@ import (
 	"os"
 	"path/filepath"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/bench/systems"
 	"github.com/vatwork/vatwork/examples/saved/chat"
 	"github.com/vatwork/vatwork/saved"
 )
@@ -21,10 +20,9 @@ const heldShare = 100
 
 // setUpSaved saves Config.Many references, measures the memory that they take, and adds saves, restores and starts.
 func setUpSaved(ctx context.Context, s *benchRun) {
-	folder := must(os.MkdirTemp("", "vw"))
-	s.atEnd(func() error { return os.RemoveAll(folder) })
-	host := s.savedNode(ctx, folder, "host")
-	client := s.savedNode(ctx, folder, "client", host.Member().GossipAddr())
+	folder := s.folder()
+	host := s.node(ctx, "host")
+	client := s.node(ctx, "client", host.Member().GossipAddr())
 	n := s.cfg.Many
 	s.report("saving %d references", n)
 	full, other := filepath.Join(folder, "full.db"), filepath.Join(folder, "other.db")
@@ -61,11 +59,18 @@ func setUpSaved(ctx context.Context, s *benchRun) {
 	}, 1)
 }
 
-// savedNode starts a node that stops with the run.
-func (s *benchRun) savedNode(ctx context.Context, folder, name string, join ...string) *vatwork.Node {
-	return keep(s, must(vatwork.Start(ctx, vatwork.Config{
-		Name: name, Data: filepath.Join(folder, name), Join: join, Open: true, Logger: slog.New(slog.DiscardHandler),
-	})))
+var quiet = slog.New(slog.DiscardHandler)
+
+// node starts a node that stops with the run.
+func (s *benchRun) node(ctx context.Context, name string, join ...string) *vatwork.Node {
+	return keep(s, must(vatwork.Start(ctx, vatwork.Config{Name: name, Data: filepath.Join(s.folder(), name), Join: join, Open: true, Logger: quiet})))
+}
+
+// folder returns a new folder, which is removed at the end of the run.
+func (s *benchRun) folder() string {
+	folder := must(os.MkdirTemp("", "vw"))
+	s.atEnd(func() error { return os.RemoveAll(folder) })
+	return folder
 }
 
 var plans = chat.Recipe{Title: "plans"}
@@ -83,15 +88,7 @@ func openStore(ctx context.Context, at *vatwork.Node, path string, rooms saved.A
 func fillStore(ctx context.Context, at *vatwork.Node, path string, n int) []string {
 	rooms := roomKind(0)
 	store := must(openStore(ctx, at, path, rooms))
-	uris := make([]string, n)
-	var all errgroup.Group
-	all.SetLimit(1000)
-	for i := range uris {
-		all.Go(func() (err error) {
-			uris[i], err = rooms.Save(ctx, plans)
-			return err
-		})
-	}
-	check(errors.Join(all.Wait(), store.Close()))
+	uris, err := systems.Repeat(n, 1000, func(int) (string, error) { return rooms.Save(ctx, plans) })
+	check(errors.Join(err, store.Close()))
 	return uris
 }

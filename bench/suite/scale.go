@@ -82,7 +82,7 @@ func (s *benchRun) measureIdle(ctx context.Context, kind systems.LocalObject, n 
 	check(local.Close())
 	s.addMemory(kind.System.Name, "an object", "none", 1, n, objects)
 
-	alone := keep(s, &benchRun{cfg: s.cfg})
+	alone := keep(s, &benchRun{})
 	c := alone.connect(ctx, overTCP(kind.System), 2)
 	var imports int64
 	exports := growth(c.peer.memory, func() {

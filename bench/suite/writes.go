@@ -33,21 +33,12 @@ func (x *tally) Say(ctx context.Context, how string) (uint32, error) {
 func (*tally) Read(context.Context) (string, []string, error) { return "", nil, nil }
 
 // addWrites adds calls that write, and beside them a program that updates a row for each object with a prepared statement.
-func (s *benchRun) addWrites(ctx context.Context, client *vatwork.Node, database string) error {
-	pool, err := sql.Open("postgres", database)
-	if err != nil {
-		return err
-	}
-	s.atEnd(pool.Close)
+func (s *benchRun) addWrites(ctx context.Context, client *vatwork.Node, database string) {
+	pool := keep(s, must(sql.Open("postgres", database)))
 	pool.SetMaxOpenConns(16)
 	pool.SetMaxIdleConns(16)
-	if _, err := pool.ExecContext(ctx, `CREATE TABLE tallies (id int PRIMARY KEY, said bigint); INSERT INTO tallies SELECT generate_series(0, 999), 0`); err != nil {
-		return err
-	}
-	update, err := pool.PrepareContext(ctx, `UPDATE tallies SET said = said + 1 WHERE id = $1`)
-	if err != nil {
-		return err
-	}
+	must(pool.ExecContext(ctx, `CREATE TABLE tallies (id int PRIMARY KEY, said bigint); INSERT INTO tallies SELECT generate_series(0, 999), 0`))
+	update := must(pool.PrepareContext(ctx, `UPDATE tallies SET said = said + 1 WHERE id = $1`))
 	for _, load := range []struct {
 		what             string
 		objects, callers int
@@ -66,5 +57,4 @@ func (s *benchRun) addWrites(ctx context.Context, client *vatwork.Node, database
 		}
 		add("plain SQL", func(ctx context.Context, object int) error { _, err := update.ExecContext(ctx, object); return err })
 	}
-	return nil
 }

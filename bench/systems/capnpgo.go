@@ -173,7 +173,7 @@ func (p *peerServer) Shutdown() {
 }
 
 func (p *peerServer) addStock(ctx context.Context, call *server.Call) error {
-	more, err := repeat(int(call.Args().Uint32(0))-len(p.stock), func() (capnp.Client, error) { return p.host.get(ctx, wire.SourceNew) })
+	more, err := Repeat(int(call.Args().Uint32(0))-len(p.stock), atOnce, func(int) (capnp.Client, error) { return p.host.get(ctx, wire.SourceNew) })
 	p.stock = append(p.stock, more...)
 	return err
 }

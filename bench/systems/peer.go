@@ -62,7 +62,7 @@ func (p *peer) use(ctx context.Context, v *vat.Vat, host wire.Peer) error {
 }
 
 func (p *peer) Stock(ctx context.Context, count uint32) error {
-	more, err := repeat(int(count)-len(p.stock), func() (wire.Echo, error) {
+	more, err := Repeat(int(count)-len(p.stock), atOnce, func(int) (wire.Echo, error) {
 		x, wait := p.host.Get(ctx, wire.SourceNew)
 		_, err := wait()
 		return x, err

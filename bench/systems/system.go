@@ -63,16 +63,21 @@ func (h Held[C]) Close() error {
 }
 
 // Hold gets n callers or connections, many at a time.
-func Hold[C io.Closer](n int, get func() (C, error)) (Held[C], error) { return repeat(n, get) }
+func Hold[C io.Closer](n int, get func() (C, error)) (Held[C], error) {
+	return Repeat(n, atOnce, func(int) (C, error) { return get() })
+}
 
-// repeat calls get n times, many at a time.
-func repeat[T any](n int, get func() (T, error)) ([]T, error) {
+// atOnce is how many objects or connections are fetched at a time.
+const atOnce = 256
+
+// Repeat calls get for the numbers below n, at most limit at a time, and returns the results.
+func Repeat[T any](n, limit int, get func(i int) (T, error)) ([]T, error) {
 	results := make([]T, max(n, 0))
 	var all errgroup.Group
-	all.SetLimit(256)
+	all.SetLimit(limit)
 	for i := range results {
 		all.Go(func() (err error) {
-			results[i], err = get()
+			results[i], err = get(i)
 			return err
 		})
 	}
