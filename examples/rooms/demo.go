@@ -113,26 +113,25 @@ func say(ctx context.Context, to roomapi.Room, name string) error {
 // report waits for the reminder, and counts the people's lines.
 func report(ctx context.Context, plans roomapi.Room, after uint32) error {
 	said := map[string]bool{}
-	for hasReminder, isAll := false, false; !hasReminder || !isAll; {
+	for hasReminder := false; ; {
 		next, err := plans.Read(ctx, after)
 		if err != nil {
 			return err
 		}
-		if isAll = len(next) == 0; isAll {
+		if len(next) == 0 {
+			if hasReminder {
+				break
+			}
 			time.Sleep(50 * time.Millisecond)
 		}
 		after += uint32(len(next))
 		for _, line := range next {
-			said[line] = strings.HasPrefix(line, "person")
+			if strings.HasPrefix(line, "person") {
+				said[line] = true
+			}
 			hasReminder = hasReminder || line == "reminder: tea"
 		}
 	}
-	count := 0
-	for _, isOfPerson := range said {
-		if isOfPerson {
-			count++
-		}
-	}
-	fmt.Printf("%d of %d lines are there, and the reminder came\n", count, people*lines)
+	fmt.Printf("%d of %d lines are there, and the reminder came\n", len(said), people*lines)
 	return nil
 }

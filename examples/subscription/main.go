@@ -81,13 +81,11 @@ func subscribe(ctx context.Context, server *vat.Vat, name string) (next func() u
 	client := start(name, vat.Config{})
 	remote := vat.Bootstrap[ticker.Ticker](ctx, client, server.ID(), server.Addrs()...)
 	prices, stop := iter.Pull2(vat.Receive(ctx, remote.Subscribe, ticker.SubscriberFunc))
-	return func() uint32 {
-			price, err, _ := prices()
-			return must(price, err)
-		}, func() {
-			stop()
-			client.Close()
-		}
+	next = func() uint32 {
+		price, err, _ := prices()
+		return must(price, err)
+	}
+	return next, func() { stop(); client.Close() }
 }
 
 func main() {
