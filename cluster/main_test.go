@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"crypto/ed25519"
+	"flag"
 	"log/slog"
 	"net/netip"
 	"testing"
@@ -10,7 +11,6 @@ import (
 	"go.uber.org/goleak"
 
 	_ "github.com/vatwork/vatwork/internal/lightactors"
-	"github.com/vatwork/vatwork/internal/longtests"
 	"github.com/vatwork/vatwork/transport"
 )
 
@@ -22,7 +22,10 @@ func TestMain(m *testing.M) {
 	if asChild() {
 		return
 	}
-	longtests.AtOnce(6) // they wait for the gossip
+	// These tests mostly wait for the gossip. The command line is parsed later, and can say otherwise.
+	if err := flag.Set("test.parallel", "6"); err != nil {
+		panic(err)
+	}
 	// Close does not wait for a probe.
 	goleak.VerifyTestMain(m, goleak.IgnoreTopFunction("github.com/hashicorp/memberlist.(*Memberlist).probeNode"))
 }

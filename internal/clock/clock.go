@@ -68,9 +68,7 @@ const lookEvery = 5 * time.Second
 func (c *Clock) Until(t time.Time) time.Duration { return min(t.Sub(c.Now()), lookEvery) }
 
 // Set sets the clock like that of a machine: nobody is told.
-func (c *Clock) Set(t time.Time) { c.moveTo(t) }
-
-func (c *Clock) moveTo(t time.Time) {
+func (c *Clock) Set(t time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.ahead = time.Until(t.Round(0))
@@ -122,7 +120,7 @@ func (c *Clock) Advance(ctx context.Context, d time.Duration) error {
 			next = end
 		}
 		if next.After(c.Now()) {
-			c.moveTo(next)
+			c.Set(next)
 		}
 		if isOver {
 			return nil

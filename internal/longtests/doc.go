@@ -4,5 +4,5 @@
 //	LONG_TESTS=1 go test ./...    long: floods, random runs by the dozen, every fault in every phase
 //
 // ./check long runs the long tests. A test that is always long begins with Only, and a test that repeats something gets
-// the number from Pick. A package whose tests mostly wait runs many in parallel: see AtOnce.
+// the number from Pick.
 package longtests
