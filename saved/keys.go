@@ -110,7 +110,7 @@ func (s *Service) start(ctx context.Context, o ServeOptions, kinds []AnyKind) (e
 		}
 		c.Database, c.IsCutOff = &home.SoleOwner{Database: s.file}, nil
 	}
-	err = lease.Acquire(ctx, node.Context(), func(ctx context.Context) (err error) { s.service, err = keyed.Start(ctx, node.Vat(), c); return err })
+	s.service, err = lease.Acquire(ctx, node.Context(), func(ctx context.Context) (*keyed.Service, error) { return keyed.Start(ctx, node.Vat(), c) })
 	if err != nil {
 		return err
 	}

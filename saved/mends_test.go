@@ -27,14 +27,14 @@ func TestRulesMatter(t *testing.T) {
 		{"calls wait for the disk", "../vat/internal/calls/call.go", "gate.Pass(c.ctx)", "gate.Pass(context.Background())"},
 		{"a write is dropped after a failed one", "internal/keyed/record.go", ", After: []*commit.Write{r.latest}", ""},
 		{"a refused write fails its method", "internal/keyed/method.go", "if err != nil {\n			return nil, err\n		}\n		for i, e", "if err != nil {\n			return nil, nil\n		}\n		for i, e"},
-		{"an unsure write can set a time to wake", "internal/keyed/record.go", "func(error) { r.expect(next, c.reminders) }", "func(err error) {\nif err == nil { r.expect(next, c.reminders) } }"},
+		{"an unsure write can set a time to wake", "internal/keyed/record.go", "func(error) { r.setAlarms(planned, u.reminders) }", "func(err error) {\nif err == nil { r.setAlarms(planned, u.reminders) } }"},
 		{"reminders are read again after an unsure write", "internal/keyed/record.go", "		r.schedule = nil\n", ""},
 		{"events are dropped after a failed write", "internal/feed/feed.go", "	w.After = append(w.After, f.latest)\n", ""},
 		{"a feed is read again after an unsure write", "internal/feed/feed.go", "		f.isKnown = false\n", "		f.latest, f.planned = nil, f.onDisk\n"},
 		{"followers get only what is on disk", "internal/feed/feed.go", "	f.lane.Add(w)\n", "	f.lane.Add(w)\n	f.ended(next, added, nil)\n	added = nil\n"},
 		{"an object closes if a write cannot read", "internal/keyed/record.go", "lease.Unsure(unreadEntry(err))", "lease.Unsure(unreadEntry(err)).(*lease.UnsureError).Unwrap()"},
 		{"only members are members", "postgres/tables.go", "isMember && memberID.MatchString(id)", "isMember"},
-		{"a failed Wake runs again", "internal/keyed/due.go", "if isRunning || isUnfinished && at.After(d.at) {", "if false && isRunning && isUnfinished {"},
+		{"a failed Wake runs again", "internal/keyed/reminder.go", "if isRunning || isUnfinished && at.After(rem.at) {", "if false && isRunning && isUnfinished {"},
 		{"a reminder comes after a sleep", "../internal/clock/clock.go", "min(t.Sub(c.Now()), lookEvery)", "t.Sub(c.Now())"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

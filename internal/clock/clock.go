@@ -67,6 +67,16 @@ const lookEvery = 5 * time.Second
 // machine sleeps, and nobody tells them that the clock was set.
 func (c *Clock) Until(t time.Time) time.Duration { return min(t.Sub(c.Now()), lookEvery) }
 
+// Sleep waits for d of real time, and returns true. It returns false if ctx ends first.
+func Sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(d):
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
 // Set sets the clock like that of a machine: nobody is told.
 func (c *Clock) Set(t time.Time) {
 	c.mu.Lock()

@@ -122,8 +122,8 @@ func TestWakeBehindUnknown(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		due := due{id: id, at: time.Unix(1, 0)}.key()
-		if err := held[slot].Set(t.Context(), own, database.Entry{Key: due, Value: []byte{0}}, database.Entry{Key: wakeTimes + id, Value: []byte(due[1:9])}); err != nil {
+		key := reminder{id: id, at: time.Unix(1, 0)}.key()
+		if err := held[slot].Set(t.Context(), own, database.Entry{Key: key, Value: []byte{0}}, database.Entry{Key: wakeTimes + id, Value: []byte(key[1:9])}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -141,12 +141,12 @@ func TestStaleWake(t *testing.T) {
 	s.say(t, "plans", "a")
 	id := storeapi.KeyID("room", "plans")
 	x, _ := s.slots.At(storeapi.SlotOf(id))
-	d := due{id: id, at: time.Now()}
+	d := reminder{id: id, at: time.Now()}
 	stale := d.key()
 	if err := x.Set(t.Context(), database.Entry{Key: stale, Value: []byte{0}}); err != nil {
 		t.Fatal(err)
 	}
-	x.expect(d)
+	x.alarms[d.queue()].set(d.at)
 	for {
 		if value, err := x.Get(t.Context(), stale); err != nil {
 			t.Fatal(err)
@@ -169,23 +169,23 @@ func TestWakeUnserved(t *testing.T) {
 		t.Fatalf("Get() = %q, %v, want an entry", before, err)
 	}
 	first, retry, next := time.Unix(4e9, 0), time.Unix(5e9, 0), time.Unix(6e9, 0) // in the future, so that nothing wakes the object
-	if err := x.Set(t.Context(), due{id: id}.replace(due{id: id, at: first, next: next})...); err != nil {
+	if err := x.Set(t.Context(), reminder{id: id}.replace(reminder{id: id, at: first, next: next})...); err != nil {
 		t.Fatal(err)
 	}
-	later := func(d due) due { return due{id: id, at: retry, attempts: d.attempts + 1, next: d.next} }
+	later := func(d reminder) reminder { return reminder{id: id, at: retry, attempts: d.attempts + 1, next: d.next} }
 	for range 2 { // The second time, the object has another time already.
-		if err := (&record{slot: x, id: id, updating: lock.New()}).afterWake(t.Context(), due{id: id, at: first, next: next}, later); err != nil {
+		if err := (&record{slot: x, id: id, updating: lock.New()}).finishCall(t.Context(), reminder{id: id, at: first, next: next}, later); err != nil {
 			t.Fatal(err)
 		}
 	}
-	var all []due
-	for e, err := range x.Range(t.Context(), dueObjects, "") {
+	var all []reminder
+	for e, err := range x.Range(t.Context(), wakeQueue, "") {
 		if err != nil {
 			t.Fatal(err)
 		}
-		all = append(all, dueOf(e))
+		all = append(all, parseReminder(e))
 	}
-	if want := (due{id: id, at: retry, attempts: 1, next: next}); len(all) != 1 || all[0] != want {
+	if want := (reminder{id: id, at: retry, attempts: 1, next: next}); len(all) != 1 || all[0] != want {
 		t.Errorf("due are %v, want %v", all, want)
 	}
 	if after, err := x.Get(t.Context(), storage.Objects+id); err != nil || string(after) != string(before) {
@@ -210,7 +210,7 @@ func TestEventsOnlyForMembers(t *testing.T) {
 // still makes the entry of the object.
 func TestReminderOfRemoved(t *testing.T) {
 	s, woken := serve(t, open(t), time.Minute)
-	d := due{id: storeapi.KeyID("room", "plans"), name: "old", at: time.Unix(1e9, 0)}
+	d := reminder{id: storeapi.KeyID("room", "plans"), name: "old", at: time.Unix(1e9, 0)}
 	x, _ := s.slots.At(storeapi.SlotOf(d.id))
 	c, err := x.open(s.Kinds["room"], "plans")
 	if err != nil {
@@ -224,7 +224,7 @@ func TestReminderOfRemoved(t *testing.T) {
 	if err := x.Set(t.Context(), database.Entry{Key: d.key(), Value: d.value()}, database.Entry{Key: reminderLists + d.id, Value: list}); err != nil {
 		t.Fatal(err)
 	}
-	for x.expect(d); list != nil && err == nil; time.Sleep(time.Millisecond) {
+	for x.alarms[d.queue()].set(d.at); list != nil && err == nil; time.Sleep(time.Millisecond) {
 		list, err = x.Get(t.Context(), reminderLists+d.id)
 	}
 	s.say(t, "plans", "a")

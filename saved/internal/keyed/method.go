@@ -123,11 +123,11 @@ func Write(ctx context.Context, changes ...Change) error {
 	if err != nil {
 		return err
 	}
-	c, err := o.collect(changes)
+	u, err := o.collect(changes)
 	if err != nil {
 		return err
 	}
-	return a.Write(ctx, func() error { return o.write(ctx, c) })
+	return a.Write(ctx, func() error { return wait(o.start(ctx, u)) })
 }
 
 func StartWrite(ctx context.Context, changes ...Change) error {
@@ -136,56 +136,52 @@ func StartWrite(ctx context.Context, changes ...Change) error {
 		return err
 	}
 	return a.StartWrite(ctx, func(ended func(error)) (*commit.Write, error) {
-		c, err := o.collect(changes)
+		u, err := o.collect(changes)
 		if err != nil {
 			return nil, err
 		}
-		for i, e := range c.entries {
-			c.entries[i].Value = bytes.Clone(e.Value) // The method may use the memory again.
+		for i, e := range u.entries {
+			u.entries[i].Value = bytes.Clone(e.Value) // The method may use the memory again.
 		}
-		c.ended = ended
-		return o.start(ctx, c)
+		u.ended = ended
+		return o.start(ctx, u)
 	})
 }
 
-func (o *object) collect(changes []Change) (*Changes, error) {
-	c := &Changes{object: o}
+func (o *object) collect(changes []Change) (*update, error) {
+	u := &update{object: o}
 	for _, change := range changes {
-		if err := change(c); err != nil {
+		if err := change(u); err != nil {
 			return nil, err
 		}
 	}
-	return c, nil
+	return u, nil
 }
 
 // A Change is a part of a Write.
-type Change func(*Changes) error
+type Change func(*update) error
 
-// Changes are those of one Write.
-type Changes struct {
+// An update has the changes of one write.
+type update struct {
 	object    *object
-	own       database.Entry // with the recipe; zero if that does not change
+	recipe    []byte // nil if it does not change
 	entries   []database.Entry
 	events    []storeapi.Event
-	ended     func(error) // may be nil
 	reminders []reschedule
+	ended     func(error) // may be nil
 }
 
 // Recipe replaces the recipe by the result of encode.
 func Recipe(encode func(*activation.Kind) ([]byte, error)) Change {
-	return func(c *Changes) error {
-		recipe, err := encode(c.object.kind)
-		if err != nil {
-			return err
-		}
-		c.own, err = c.object.entry(recipe)
+	return func(u *update) (err error) {
+		u.recipe, err = encode(u.object.kind)
 		return err
 	}
 }
 
 func Entries(entries ...database.Entry) Change {
-	return func(c *Changes) error {
-		if n := len(c.entries) + len(entries); n > MaxEntries {
+	return func(u *update) error {
+		if n := len(u.entries) + len(entries); n > MaxEntries {
 			return fmt.Errorf("saved: %d entries in one write: at most %d are allowed", n, MaxEntries)
 		}
 		for _, e := range entries {
@@ -193,7 +189,7 @@ func Entries(entries ...database.Entry) Change {
 				return fmt.Errorf("saved: the entry %.80q has %d bytes: want a key of at most %d bytes, and a value of at most %d",
 					e.Key, len(e.Value), MaxEntryKeyBytes, MaxEntryBytes)
 			}
-			c.entries = append(c.entries, database.Entry{Key: ownEntries + c.object.id + e.Key, Value: e.Value})
+			u.entries = append(u.entries, database.Entry{Key: ownEntries + u.object.id + e.Key, Value: e.Value})
 		}
 		return nil
 	}
@@ -201,17 +197,17 @@ func Entries(entries ...database.Entry) Change {
 
 // Emit adds the event that encode returns.
 func Emit(encode func() ([]byte, error)) Change {
-	return func(c *Changes) error {
+	return func(u *update) error {
 		data, err := encode()
 		switch {
 		case err != nil:
 			return err
 		case len(data) > MaxEventBytes:
 			return fmt.Errorf("saved: an event of %d bytes: at most %d are allowed", len(data), MaxEventBytes)
-		case len(c.events) == MaxEvents:
+		case len(u.events) == MaxEvents:
 			return fmt.Errorf("saved: too many events in one write: at most %d are allowed", MaxEvents)
 		}
-		c.events = append(c.events, storeapi.Event{Time: c.object.slot.service.clock.Now().UnixNano(), Key: c.object.key, Data: data})
+		u.events = append(u.events, storeapi.Event{Time: u.object.slot.service.clock.Now().UnixNano(), Key: u.object.key, Data: data})
 		return nil
 	}
 }
@@ -219,7 +215,7 @@ func Emit(encode func() ([]byte, error)) Change {
 // Reminder sets a reminder with a name.
 func Reminder(name string, at time.Time) Change {
 	if name == "" || len(name) > MaxReminderNameBytes {
-		return func(*Changes) error {
+		return func(*update) error {
 			return fmt.Errorf("saved: the reminder %.80q: want a name of 1 to %d bytes", name, MaxReminderNameBytes)
 		}
 	}
@@ -229,11 +225,11 @@ func Reminder(name string, at time.Time) Change {
 func Wake(at time.Time) Change { return remind("", at) }
 
 func remind(name string, at time.Time) Change {
-	return func(c *Changes) error {
+	return func(u *update) error {
 		if !at.IsZero() && (at.Before(storage.FirstTime) || at.After(storage.LastTime)) {
 			return fmt.Errorf("saved: a time to wake of %v: want a time from 1971 to 2261", at)
 		}
-		c.reminders = append(c.reminders, reschedule{name, func(now due) due { return now.set(at.Round(0), c.object.running[name]) }})
+		u.reminders = append(u.reminders, reschedule{name, func(old reminder) reminder { return old.set(at.Round(0), u.object.calls[name]) }})
 		return nil
 	}
 }

@@ -1,9 +1,8 @@
 package keyed
 
 import (
+	"cmp"
 	"context"
-	"fmt"
-	"regexp"
 	"time"
 
 	"github.com/vatwork/vatwork/internal/storeapi"
@@ -14,7 +13,6 @@ import (
 	"github.com/vatwork/vatwork/saved/internal/lease"
 	"github.com/vatwork/vatwork/saved/internal/lock"
 	"github.com/vatwork/vatwork/saved/internal/storage"
-	"github.com/vatwork/vatwork/vat"
 )
 
 // Prefixes of entries in a slot, besides storage.Objects and those of package feed. The id of the object follows.
@@ -23,32 +21,39 @@ const (
 	wakeTimes     = "t" // when Wake is called
 	reminderLists = "n" // the reminders with a name
 
-	// The same in the order of time, which comes before the id: see due.
-	dueObjects   = "w"
-	dueReminders = "m"
+	// The same in the order of time, which comes before the id: see reminder.
+	wakeQueue  = "w"
+	namedQueue = "m"
 )
 
-// A record is what an object has on disk: an entry with its recipe, any number of entries of its own, and its reminders. The lock updating is held by all
-// who call its methods, except for ReadRecipe, beginWake, BeginReminder and afterWake. It is also Object.Updating.
+// A record is what an object has on disk: an entry with its recipe, any number of entries of its own, and its reminders.
 //
-// Its fields assume that all writes succeed. If one fails, so do all later ones, until settle has made the record forget what it assumed.
+// Its fields assume that all writes succeed. If one fails, so do all later ones, until awaitWrites has made the record forget what it assumed.
 type record struct {
 	slot    *slot
 	kind    *activation.Kind
 	id, key string
 
-	updating   lock.Lock
-	isKept     bool                    // it has an entry with a recipe, or isRemoving
-	isRemoving bool                    // The object was removed, and its own entries are still being removed.
-	schedule   schedule                // nil if it has to be read
-	running    map[string]reminderCall // by name
-
-	latest *commit.Write // nil if settle has seen the end of all writes
-	ahead  int           // at least the bytes of the writes that have not ended
+	// updating guards the fields below, and is also Object.Updating. ReadRecipe and the steps of a wakeCall lock it. The other methods need it locked.
+	updating lock.Lock
+	state    recordState
+	schedule schedule            // nil if it has to be read
+	calls    map[string]wakeCall // by the name of the reminder
+	latest   *commit.Write       // nil if awaitWrites has seen the end of all writes
+	ahead    int                 // at least the bytes of the writes that have not ended
 }
 
-// settle waits for all writes. The caller is no method: those of a server must not write again after a failure.
-func (r *record) settle() {
+// A recordState says what the entry for the recipe has.
+type recordState int
+
+const (
+	absent   recordState = iota // There is no such entry, or ReadRecipe has not looked yet.
+	present                     // It has a recipe.
+	removing                    // It marks the object as removed, until the object's own entries are gone.
+)
+
+// awaitWrites waits for all writes. The caller is no method: those of a server must not write again after a failure.
+func (r *record) awaitWrites() {
 	if r.latest.Wait() != nil {
 		r.schedule = nil
 	}
@@ -59,101 +64,87 @@ func (r *record) settle() {
 func (r *record) ReadRecipe(ctx context.Context) ([]byte, error) {
 	r.updating.Lock()
 	defer r.updating.Unlock()
-	r.settle()
-	value, err := r.slot.Get(ctx, storage.Objects+r.id)
-	if err != nil {
+	r.awaitWrites()
+	found, err := storage.GetObject(ctx, r.slot, r.id)
+	switch {
+	case err != nil:
 		return nil, exception.Unread("the objects by key", err)
+	case found == nil:
+		r.state = absent
+	case found.Kind == "":
+		r.state = removing
+	case found.Kind != r.kind.Name || found.Key != r.key:
+		return nil, exception.Failed("the objects %s/%.100q and %s/%.100q have the same digest", found.Kind, found.Key, r.kind.Name, r.key)
+	default:
+		r.state = present
+		return found.Recipe, nil
 	}
-	found := new(storage.Object)
-	if value != nil {
-		if found, err = storage.ReadObject(r.id, value); err != nil {
-			return nil, err
-		}
-		if found.Kind != "" && (found.Kind != r.kind.Name || found.Key != r.key) {
-			return nil, exception.Failed("the objects %s/%.100q and %s/%.100q have the same digest", found.Kind, found.Key, r.kind.Name, r.key)
-		}
-	}
-	r.isKept, r.isRemoving = value != nil, value != nil && found.Kind == ""
 	if err := r.finishRemoving(ctx); err != nil {
 		return nil, err
 	}
-	if !r.isKept {
-		return r.kind.Blank()
-	}
-	return found.Recipe, nil
-}
-
-// entry returns the entry of the object with a recipe.
-func (r *record) entry(recipe []byte) (database.Entry, error) {
-	return storage.ObjectEntry(r.id, storeapi.Object{Kind: r.kind.Name, Recipe: recipe, Key: r.key})
+	return r.kind.Blank()
 }
 
 // WriteRecipe implements activation.Backend.
 func (r *record) WriteRecipe(ctx context.Context, recipe []byte) error {
-	own, err := r.entry(recipe)
-	if err != nil {
-		return err
-	}
-	return r.write(ctx, &Changes{own: own})
+	return wait(r.start(ctx, &update{recipe: recipe}))
 }
 
-// write makes all changes durable, or none.
-func (r *record) write(ctx context.Context, c *Changes) error {
-	w, err := r.start(ctx, c)
-	if err != nil {
-		return err
+// wait waits until a write is on disk, unless it could not be started.
+func wait(w *commit.Write, err error) error { return cmp.Or(err, w.Wait()) }
+
+// start starts a write of a method. The first one also creates the object.
+func (r *record) start(ctx context.Context, u *update) (w *commit.Write, err error) {
+	ctx = context.WithoutCancel(ctx) // A caller who gives up stops no write.
+	if err := r.finishRemoving(ctx); err != nil {
+		return nil, unreadForWrite(err)
 	}
-	return w.Wait()
+	if r.state == absent && u.recipe == nil {
+		if u.recipe, err = r.kind.Blank(); err != nil {
+			return nil, err
+		}
+	}
+	if u.recipe != nil {
+		e, err := storage.ObjectEntry(r.id, storeapi.Object{Kind: r.kind.Name, Recipe: u.recipe, Key: r.key})
+		if err != nil {
+			return nil, err
+		}
+		u.entries = append(u.entries, e)
+	}
+	if w, err = r.submit(ctx, u); err == nil {
+		r.state = present
+	}
+	return w, err
 }
 
 const maxAhead = 4 << 20 // bytes of an object's writes that wait for the database; beyond: StartWrite waits, too
 
-// start hands the changes to the queue of the node. The first write also creates the entry with the recipe.
-func (r *record) start(ctx context.Context, c *Changes) (*commit.Write, error) {
-	ctx = context.WithoutCancel(ctx) // A caller who gives up stops no write.
+// submit hands the entries, reminders and events of u to the queue of the node. They reach the disk together, or not at all.
+func (r *record) submit(ctx context.Context, u *update) (*commit.Write, error) {
 	if r.ahead > maxAhead || !r.latest.IsPending() {
 		_ = r.latest.Wait() // After an error, the next write fails, too.
 		r.ahead = 0
 	}
-	w, own := &commit.Write{Entries: c.entries, After: []*commit.Write{r.latest}}, c.own
-	if c.ended != nil {
-		w.Ended = append(w.Ended, c.ended)
+	w := &commit.Write{Entries: u.entries, After: []*commit.Write{r.latest}}
+	if u.ended != nil {
+		w.Ended = append(w.Ended, u.ended)
 	}
-	var next schedule
-	if len(c.reminders) > 0 {
-		var entries []database.Entry
-		var err error
-		if next, entries, err = r.plan(ctx, c.reminders); err != nil {
-			return nil, err
-		}
-		w.Entries = append(w.Entries, entries...)
-		w.Ended = append(w.Ended, func(error) { r.expect(next, c.reminders) }) // also after an error: the changes may be on disk all the same
-	}
-	if own.Key == "" && (!r.isKept || r.isRemoving) {
-		recipe, err := r.kind.Blank()
+	next := r.schedule
+	if len(u.reminders) > 0 {
+		planned, entries, err := r.plan(ctx, u.reminders)
 		if err != nil {
 			return nil, err
 		}
-		if own, err = r.entry(recipe); err != nil {
-			return nil, err
-		}
+		next, w.Entries = planned, append(w.Entries, entries...)
+		w.Ended = append(w.Ended, func(error) { r.setAlarms(planned, u.reminders) }) // also after an error: the changes may be on disk all the same
 	}
-	if own.Key != "" {
-		w.Entries = append(w.Entries, own)
-	}
-	if err := r.finishRemoving(ctx); err != nil {
-		return nil, unreadForWrite(err)
-	}
-	if len(c.events) == 0 {
+	if len(u.events) == 0 {
 		r.slot.writes.Add(w)
-	} else if err := r.slot.feeds[r.kind.Name].Append(ctx, w, c.events); err != nil {
+	} else if err := r.slot.feeds[r.kind.Name].Append(ctx, w, u.events); err != nil {
 		return nil, unreadForWrite(err)
 	}
-	r.latest, r.isKept = w, true
+	r.latest, r.schedule = w, next
 	r.ahead += w.Size()
-	if next != nil {
-		r.schedule = next
-	}
 	return w, nil
 }
 
@@ -165,11 +156,11 @@ func unreadForWrite(err error) error {
 	return lease.Unsure(unreadEntry(err))
 }
 
-// expect tells the slot of reminders that were changed.
-func (r *record) expect(now schedule, changes []reschedule) {
+// setAlarms tells the slot of reminders that were changed.
+func (r *record) setAlarms(now schedule, changes []reschedule) {
 	for _, c := range changes {
-		if d, isSet := now[c.name]; isSet {
-			r.slot.expect(d)
+		if rem, isSet := now[c.name]; isSet {
+			r.slot.alarms[rem.queue()].set(rem.at)
 		}
 	}
 }
@@ -177,7 +168,7 @@ func (r *record) expect(now schedule, changes []reschedule) {
 // remove removes the object. The number of its entries is not bounded. So the first write only marks the object as removed: its entry names no kind
 // any more. The others follow, after a crash when the object is opened next.
 func (r *record) remove(ctx context.Context) error {
-	own, err := storage.ObjectEntry(r.id, storeapi.Object{})
+	mark, err := storage.ObjectEntry(r.id, storeapi.Object{})
 	if err != nil {
 		return err
 	}
@@ -185,24 +176,23 @@ func (r *record) remove(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	c := &Changes{own: own}
+	u := &update{entries: []database.Entry{mark}}
 	for name := range all {
-		c.reminders = append(c.reminders, reschedule{name, func(d due) due { return d.movedTo(time.Time{}) }})
+		u.reminders = append(u.reminders, reschedule{name, func(old reminder) reminder { return old.movedTo(time.Time{}) }})
 	}
-	if err := r.write(ctx, c); err != nil {
+	if err := wait(r.submit(ctx, u)); err != nil {
 		return err
 	}
-	for name, call := range r.running { // A reminder that is set from now on is another one, even for the same time.
-		call.isDropped = true
-		r.running[name] = call
+	for name, call := range r.calls { // A reminder that is set from now on is another one, even for the same time.
+		r.calls[name] = wakeCall{call.at, dropped}
 	}
-	r.isRemoving = true
+	r.state = removing
 	return r.finishRemoving(ctx)
 }
 
 // finishRemoving removes the entries of an object that is marked as removed, and the mark after them.
 func (r *record) finishRemoving(ctx context.Context) error {
-	for r.isRemoving {
+	for r.state == removing {
 		var some []database.Entry
 		for e, err := range r.slot.Range(ctx, ownEntries+r.id, "") {
 			if err != nil && !storage.IsDamaged(err) {
@@ -219,30 +209,9 @@ func (r *record) finishRemoving(ctx context.Context) error {
 		if err := r.slot.Set(ctx, some...); err != nil {
 			return err
 		}
-		r.isKept, r.isRemoving = !isLast, !isLast
+		if isLast {
+			r.state = absent
+		}
 	}
 	return nil
 }
-
-// An object is the actor of an object by key. What it has on disk is its record.
-type object struct {
-	activation.Object
-	record
-	relay *vat.Relay // Others call the object through it; nil before the first one does. Guarded by the mutex of the slot.
-}
-
-var simpleKey = regexp.MustCompile(`^[A-Za-z0-9@_-]{1,40}$`)
-
-// newObject starts the actor of an object. Its name contains the key if the key is short and simple.
-func newObject(x *slot, id string, k *activation.Kind, key string) (*object, error) {
-	o := &object{record: record{slot: x, kind: k, id: id, key: key, updating: lock.New()}}
-	o.Object = activation.Object{Backend: o, Kind: k, Lease: x.Lease, Log: x.service.Log, Methods: activation.WithWake(k.Methods, nil), Updating: o.updating}
-	name := storeapi.ActorName(k.Name, id)
-	if simpleKey.MatchString(key) {
-		name = k.Name + "." + key
-	}
-	return o, o.Start(x.service.vat, fmt.Sprintf("%s.%d", name, x.service.hosted.Add(1)))
-}
-
-// Shutdown implements activation.Backend.
-func (o *object) Shutdown() context.Context { return o.slot.ending.Load() }

@@ -50,16 +50,16 @@ type Config struct {
 // A Service serves objects by key at one node.
 type Service struct {
 	Config
-	vat     *vat.Vat
-	member  database.Membership
-	slots   *slots.Manager[*slot]
-	writes  commit.Queue
-	clock   *clock.Clock    // nil except in tests
-	running context.Context // ends when the node has left all slots
-	stop    context.CancelCauseFunc
-	tasks   sync.WaitGroup
-	dueSoon chan struct{} // has a value if keepWaking should look soon
-	hosted  atomic.Int64  // objects so far, for the names of their actors
+	vat      *vat.Vat
+	member   database.Membership
+	slots    *slots.Manager[*slot]
+	writes   commit.Queue
+	clock    *clock.Clock    // nil except in tests
+	running  context.Context // ends when the node has left all slots
+	stop     context.CancelCauseFunc
+	tasks    sync.WaitGroup
+	alarmSet chan struct{} // has a value if keepWaking should look soon
+	actors   atomic.Int64  // of objects so far, for their names
 
 	failedWakes atomic.Uint64 // reminders
 }
@@ -70,13 +70,13 @@ func Start(ctx context.Context, v *vat.Vat, c Config) (*Service, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Service{Config: c, vat: v, member: member, clock: clock.Of(v), dueSoon: make(chan struct{}, 1)}
+	s := &Service{Config: c, vat: v, member: member, clock: clock.Of(v), alarmSet: make(chan struct{}, 1)}
 	s.writes.Group, _ = member.(database.GroupWriter)
 	s.running, s.stop = context.WithCancelCause(context.Background())
 	s.slots = slots.New(slots.Config[*slot]{
 		Node: string(v.ID()), Member: member, Log: c.Log, Failed: c.Failed, IsCutOff: c.IsCutOff,
 		Begin: func(number int, held database.Held) *slot {
-			lock.Signal(s.dueSoon)
+			lock.Signal(s.alarmSet)
 			return newSlot(s, number, held)
 		},
 		Tell: func(ctx context.Context, node string) {
@@ -97,7 +97,7 @@ func Start(ctx context.Context, v *vat.Vat, c Config) (*Service, error) {
 // Leave leaves all slots to other nodes, and ends the membership. It waits a few seconds for running methods.
 func (s *Service) Leave() error {
 	if hasOthers := s.slots.Resign(s.running); !hasOthers && s.vat.Context().Err() == nil {
-		finish(s.slots.Slots())
+		drain(s.slots.Slots())
 	}
 	s.Withdraw()
 	s.slots.LeaveAll()
@@ -110,16 +110,9 @@ func (s *Service) Leave() error {
 }
 
 // every calls f again and again, until the node has left all slots.
-func (s *Service) every(interval time.Duration, f func(context.Context)) {
-	tick := time.NewTicker(interval)
-	defer tick.Stop()
-	for {
-		select {
-		case <-s.running.Done():
-			return
-		case <-tick.C:
-			f(s.running)
-		}
+func (s *Service) every(pause time.Duration, f func(context.Context)) {
+	for clock.Sleep(s.running, pause) {
+		f(s.running)
 	}
 }
 
@@ -148,7 +141,7 @@ func (s *Service) Metrics() []prometheus.Collector {
 		gauge("slots", "Slots of objects by key that the node has. All nodes together have 256.", func() int { return len(s.slots.Slots()) }),
 		gauge("loaded", "Objects by key in the memory of the node.", func() (n int) {
 			for _, x := range s.slots.Slots() {
-				n += len(x.hosted())
+				n += len(x.loaded())
 			}
 			return n
 		}),
@@ -188,14 +181,20 @@ func (s *Service) Enter(ctx context.Context, kind string, number uint16) (storea
 	if err != nil {
 		return storeapi.Slot{}, err
 	}
-	slot, err := s.enter(k, int(number), vat.Caller(ctx).ID == s.vat.ID())
-	if err == nil { // The caller may be gone already. Then the session would last until the next garbage collection.
-		context.AfterFunc(ctx, func() {
-			vat.ToClient(s.vat, slot).Release() // waits for the turn that ends ctx, and returns the slot to the caller
-			slot.Release()
-		})
+	x, has := s.slots.At(int(number))
+	if !has {
+		return storeapi.Slot{}, s.lacks(int(number))
 	}
-	return slot, err
+	session, err := x.enter(k, vat.Caller(ctx).ID == s.vat.ID())
+	if err != nil {
+		return storeapi.Slot{}, err
+	}
+	slot := storeapi.NewSlot(session)
+	context.AfterFunc(ctx, func() { // The caller may be gone already. Then the session would last until the next garbage collection.
+		vat.ToClient(s.vat, slot).Release() // waits for the turn that ends ctx, and returns the slot to the caller
+		slot.Release()
+	})
+	return slot, nil
 }
 
 // admit returns a kind, if the node serves it to the caller of the method with ctx.
@@ -208,15 +207,6 @@ func (s *Service) admit(ctx context.Context, kind string) (*activation.Kind, err
 		return k, nil
 	}
 	return nil, exception.Disconnected("node %s serves no objects of the kind %q", s.Name, kind)
-}
-
-func (s *Service) enter(k *activation.Kind, number int, isLocal bool) (storeapi.Slot, error) {
-	if x, has := s.slots.At(number); has {
-		if session := x.enter(k, isLocal); session != nil {
-			return storeapi.NewSlot(session), nil
-		}
-	}
-	return storeapi.Slot{}, s.lacks(number)
 }
 
 // lacks tells callers that a slot is not here.
@@ -240,10 +230,24 @@ func (s *Service) Changed(context.Context) error {
 
 // A session is one caller's access to the objects of a kind in a slot. It implements storeapi.SlotServer.
 type session struct {
-	slot   *slot
-	kind   *activation.Kind
-	ending context.Context // see sessions
-	end    func()          // once
+	slot    *slot
+	kind    *activation.Kind
+	isLocal bool   // The caller is in the slot's own vat.
+	end     func() // once
+}
+
+// enter begins a session, unless the slot is being left.
+func (x *slot) enter(k *activation.Kind, isLocal bool) (*session, error) {
+	open := &x.remoteSessions
+	if isLocal {
+		open = &x.localSessions
+	}
+	open.Begin() // first, so that a slot that advances now waits for the session
+	if now, _ := x.watchPhase(); !now.admits(isLocal) {
+		open.End()
+		return nil, x.service.lacks(x.number)
+	}
+	return &session{slot: x, kind: k, isLocal: isLocal, end: sync.OnceFunc(open.End)}, nil
 }
 
 func (s *session) Open(_ context.Context, key string) (ref.Ref, error) {
@@ -278,12 +282,17 @@ func (s *session) Keys(ctx context.Context, after string) (keys []string, hasMor
 
 func (s *session) Leaving(ctx context.Context) error {
 	ctx = vat.GoUntilShutdown(ctx)
-	select {
-	case <-s.ending.Done():
-		return nil
-	case <-ctx.Done():
-		s.end()
-		return context.Cause(ctx)
+	for {
+		now, advanced := s.slot.watchPhase()
+		if !now.admits(s.isLocal) {
+			return nil
+		}
+		select {
+		case <-advanced:
+		case <-ctx.Done():
+			s.end()
+			return context.Cause(ctx)
+		}
 	}
 }
 
@@ -294,33 +303,3 @@ func (s *session) Left(context.Context) error {
 
 // Shutdown is called when the caller has released the slot.
 func (s *session) Shutdown() { s.end() }
-
-// sessions are those of the callers from other vats, or of those from the slot's own vat. The mutex of the slot guards them,
-// except that a session can end without it.
-type sessions struct {
-	open   atomic.Int64
-	ending context.Context // ends when the callers have to leave
-	end    func()          // ends ending, and lets no new callers in
-}
-
-// resume lets callers in, at first or again. Those who were told to leave come back.
-func (s *sessions) resume() {
-	if s.ending == nil || s.ending.Err() != nil {
-		s.ending, s.end = context.WithCancel(context.Background())
-	}
-}
-
-// enter begins a session, and returns nil if the slot is being left.
-func (x *slot) enter(k *activation.Kind, isLocal bool) *session {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	in := &x.remote
-	if isLocal {
-		in = &x.local
-	}
-	if in.ending.Err() != nil {
-		return nil
-	}
-	in.open.Add(1)
-	return &session{slot: x, kind: k, ending: in.ending, end: sync.OnceFunc(func() { in.open.Add(-1) })}
-}

@@ -2,11 +2,13 @@ package keyed
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"capnproto.org/go/capnp/v3"
 
@@ -14,9 +16,11 @@ import (
 	"github.com/vatwork/vatwork/saved/database"
 	"github.com/vatwork/vatwork/saved/internal/activation"
 	"github.com/vatwork/vatwork/saved/internal/commit"
+	"github.com/vatwork/vatwork/saved/internal/exception"
 	"github.com/vatwork/vatwork/saved/internal/feed"
 	"github.com/vatwork/vatwork/saved/internal/lease"
 	"github.com/vatwork/vatwork/saved/internal/lock"
+	"github.com/vatwork/vatwork/saved/internal/storage"
 	"github.com/vatwork/vatwork/vat"
 )
 
@@ -25,109 +29,51 @@ type slot struct {
 	*lease.Lease
 	service *Service
 	number  int
-	ending  atomic.Pointer[ending]
 	writes  commit.Lane
 	feeds   map[string]*feed.Feed // by kind
+	alarms  map[string]*alarm     // by queue
+
+	remoteSessions lock.Counter // of callers from other vats
+	localSessions  lock.Counter
+	shutdown       atomic.Pointer[shutdown] // replaced by serve
 
 	unhosted lock.Lock // record.updating of all objects that have a reminder, and cannot be hosted
 
-	mu      sync.Mutex // guards the fields below
-	remote  sessions   // of callers from other vats
-	local   sessions
-	objects map[string]*object
-	alarms  [2]alarm
+	mu       sync.Mutex // guards the fields below; locked before that of an alarm
+	phase    phase
+	advanced chan struct{}      // see watchPhase
+	objects  map[string]*object // by id
 }
 
 func newSlot(s *Service, number int, held database.Held) *slot {
-	x := &slot{Lease: lease.New(held, s.member.Confirm), service: s, number: number, objects: map[string]*object{}, unhosted: lock.New()}
-	x.alarms = [2]alarm{{queue: dueObjects}, {queue: dueReminders}}
+	x := &slot{
+		Lease: lease.New(held, s.member.Confirm), service: s, number: number, feeds: map[string]*feed.Feed{},
+		unhosted: lock.New(), advanced: make(chan struct{}), objects: map[string]*object{},
+	}
 	x.writes = commit.Lane{Queue: &s.writes, Held: held, Set: x.Set}
-	x.feeds = map[string]*feed.Feed{}
+	x.alarms = map[string]*alarm{wakeQueue: {slot: x, queue: wakeQueue}, namedQueue: {slot: x, queue: namedQueue}}
 	for kind := range s.Kinds {
 		x.feeds[kind] = feed.New(kind, x.Lease, &x.writes)
 		context.AfterFunc(x.Lost, x.feeds[kind].Notify) // Its followers go to the next node.
 	}
-	x.resume()
+	x.serve()
 	return x
 }
 
-// An ending ends methods with vat.GoUntilShutdown when the slot moves: see activation.Backend.
-type ending struct {
-	context.Context
-	stop context.CancelCauseFunc
+// An object is the actor of an object by key. What it has on disk is its record.
+type object struct {
+	activation.Object
+	record
+	relay *vat.Relay // Others call the object through it; nil before the first one does. Guarded by the mutex of the slot.
 }
 
-// leavePatience is how long a slot waits for its callers to leave. Lost callers are usually noticed
-// sooner.
-const leavePatience = 5 * time.Second
+// Shutdown implements activation.Backend.
+func (o *object) Shutdown() context.Context { return o.slot.shutdown.Load() }
 
-// empty makes the callers leave, who first send the calls that are still on their way. It returns false if methods still run after patience.
-func (x *slot) empty(patience time.Duration) bool {
-	x.endSessions()
-	until := time.Now().Add(leavePatience)
-	if x.service.slots.IsAlone() { // Only callers at this node can still reach the object.
-		until = time.Now().Add(leavePatience / 10)
-	}
-	x.awaitEnd(&x.remote, until)
-	x.awaitEnd(&x.local, until)
-	x.ending.Load().stop(lease.ErrElsewhere)
-	return settle(patience, x)
-}
-
-func (x *slot) endSessions() {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	x.remote.end()
-	x.local.end()
-}
-
-// awaitEnd waits for the end of sessions whose callers were told to leave.
-func (x *slot) awaitEnd(s *sessions, until time.Time) {
-	if !await(until, func() bool { return s.open.Load() == 0 }) {
-		x.service.Log.Warn("some callers of objects by key have not noticed that these move", "slot", x.number)
-	}
-}
-
-// loseEarly ends the methods if the database is lost or the vat has closed: nobody would get their results.
-func (x *slot) loseEarly() {
-	select {
-	case <-x.service.vat.Done():
-	case <-x.Taken():
-	case <-x.Lost.Done():
-	}
-	x.Lose()
-}
-
-// Abandon implements slots.Slot.
-func (x *slot) Abandon() {
-	x.Lose()
-	x.endSessions()
-	x.end(time.Now().Add(lease.Patience))
-}
-
-// end shuts down the objects, waits for their methods, and gives up the slot.
-func (x *slot) end(until time.Time) {
-	x.Finish()
-	x.ending.Load().stop(lease.ErrElsewhere)
-	x.mu.Lock()
-	objects := x.objects
-	x.objects = nil
-	x.mu.Unlock()
-	for _, o := range objects {
-		if o.relay != nil {
-			o.relay.End(lease.ErrElsewhere)
-		}
-		o.Close()
-	}
-	closeLease := func() error { return x.GiveUp(until, x.service.Log) }
-	select {
-	case <-x.service.vat.Done(): // The node ends like a crash. Methods that ignore their contexts may take long.
-		x.Lose()
-		closeLease = x.Close
-	default:
-	}
-	if err := closeLease(); err != nil {
-		x.service.Log.Warn("another node has to wait for a slot of the objects by key", "slot", x.number, "err", err)
+// endRelay fails further calls on the object, and releases the relay's reference to it.
+func (o *object) endRelay() {
+	if o.relay != nil {
+		o.relay.End(lease.ErrElsewhere)
 	}
 }
 
@@ -152,26 +98,62 @@ func (x *slot) open(k *activation.Kind, key string) (capnp.Client, error) {
 	return c, nil
 }
 
-// hostLocked returns the object of a key. It reads nothing: the object reads its recipe at the
-// first call. The caller must hold mu.
+// hostLocked returns the object of a key, and starts its actor if there is none. It reads nothing: the object reads its recipe at the first call.
+// The caller must hold mu.
 func (x *slot) hostLocked(k *activation.Kind, key string) (*object, error) {
-	if x.objects == nil {
+	if x.phase == ended {
 		return nil, lease.ErrElsewhere
 	}
 	id := storeapi.KeyID(k.Name, key)
 	if o := x.objects[id]; o != nil {
 		return o, nil
 	}
-	o, err := newObject(x, id, k, key)
-	if err != nil {
+	o := &object{record: record{slot: x, kind: k, id: id, key: key, updating: lock.New()}}
+	o.Object = activation.Object{Backend: o, Kind: k, Lease: x.Lease, Log: x.service.Log, Methods: activation.WithWake(k.Methods, nil), Updating: o.updating}
+	name := storeapi.ActorName(k.Name, id)
+	if simpleKey.MatchString(key) {
+		name = k.Name + "." + key
+	}
+	if err := o.Start(x.service.vat, fmt.Sprintf("%s.%d", name, x.service.actors.Add(1))); err != nil {
 		return nil, err
 	}
 	x.objects[id] = o
 	return o, nil
 }
 
-// hosted returns the objects in memory.
-func (x *slot) hosted() []*object {
+// simpleKey matches keys that fit the name of an actor.
+var simpleKey = regexp.MustCompile(`^[A-Za-z0-9@_-]{1,40}$`)
+
+var errRemoved = errors.New("the object was removed")
+
+// hostByID returns an object that has entries, or lease.ErrElsewhere if it may be hosted later.
+func (x *slot) hostByID(ctx context.Context, id string) (*object, error) {
+	x.mu.Lock()
+	o := x.objects[id]
+	x.mu.Unlock()
+	if o != nil {
+		return o, nil
+	}
+	found, err := storage.GetObject(ctx, x, id)
+	switch {
+	case storage.IsDamaged(err):
+		return nil, err
+	case err != nil:
+		return nil, lease.ErrElsewhere
+	case found == nil:
+		return nil, errRemoved
+	}
+	k := x.service.Kinds[found.Kind]
+	if k == nil {
+		return nil, exception.Disconnected("the program serves no objects of the kind %q, such as %q", found.Kind, found.Key)
+	}
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return x.hostLocked(k, found.Key)
+}
+
+// loaded returns the objects in memory.
+func (x *slot) loaded() []*object {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	return slices.Collect(maps.Values(x.objects))
@@ -179,7 +161,7 @@ func (x *slot) hosted() []*object {
 
 // sweep shuts down the servers of idle objects, and forgets those that nobody refers to.
 func (x *slot) sweep() {
-	for _, o := range x.hosted() {
+	for _, o := range x.loaded() {
 		go func() { // The Shutdown of its server may take long.
 			if o.Rest() {
 				x.forget(o)
@@ -192,95 +174,21 @@ func (x *slot) sweep() {
 func (x *slot) forget(o *object) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if o.relay != nil && !o.relay.IsUnused() {
-		return
-	}
-	if x.objects[o.id] == o && !x.isWakingLocked(o.id) && o.Forget(false) {
+	isNeeded := o.relay != nil && !o.relay.IsUnused() || x.alarms[wakeQueue].isWaking(o.id) || x.alarms[namedQueue].isWaking(o.id)
+	if !isNeeded && x.objects[o.id] == o && o.Forget(false) {
 		delete(x.objects, o.id)
-		if o.relay != nil {
-			o.relay.End(lease.ErrElsewhere) // It still refers to the object.
-		}
+		o.endRelay()
 	}
 }
 
-// The rest of this file hands slots to other nodes. Before a slot can move, its methods have to return. A method may wait for a call to an object of the same slot,
-// for example if two objects call each other. Callers who have left the slot hold this call until the slot has moved. If the methods do not return soon,
-// the callers come back for a moment, and leave the slot later.
-
-const (
-	// quietPatience is how long a slot waits for a moment without methods, before its callers leave.
-	quietPatience = 100 * time.Millisecond
-
-	// firstEmptying is how long the methods may take when the callers leave for the first time. It doubles.
-	firstEmptying = 200 * time.Millisecond
-
-	// returnPatience is how long callers come back, unless the methods return sooner.
-	returnPatience = time.Second
-)
-
-// Leave implements slots.Slot.
-func (x *slot) Leave() {
-	go x.loseEarly()
-	until := time.Now().Add(lease.Patience)
-	settle(quietPatience, x)
-	for patience := firstEmptying; !x.empty(patience) && x.Lost.Err() == nil && time.Until(until) > lease.Patience/2; patience *= 2 {
-		x.resume()
-		settle(returnPatience, x)
-	}
-	x.end(until)
-}
-
-// resume lets callers use a slot, at first or again.
-func (x *slot) resume() {
+// closeObjects ends all actors, after the calls that they have got.
+func (x *slot) closeObjects() {
 	x.mu.Lock()
-	defer x.mu.Unlock()
-	x.remote.resume()
-	x.local.resume()
-	running, stop := context.WithCancelCause(context.Background())
-	x.ending.Store(&ending{vat.WithShutdown(context.Background(), running), stop})
-}
-
-// finish lets running methods end that call other objects of this node. It is needed when no other node takes these objects over. Callers from other
-// vats leave first, so that no more methods begin.
-func finish(slots []*slot) {
-	until := time.Now().Add(lease.Patience / 2)
-	for _, x := range slots {
-		x.mu.Lock()
-		x.remote.end()
-		x.mu.Unlock()
+	objects := x.objects
+	x.objects = nil
+	x.mu.Unlock()
+	for _, o := range objects {
+		o.endRelay()
+		o.Close()
 	}
-	for _, x := range slots {
-		x.awaitEnd(&x.remote, until)
-		x.ending.Load().stop(lease.ErrElsewhere)
-	}
-	settle(time.Until(until), slots...)
-}
-
-// settle waits until all calls on the slots have returned. It returns false if that takes longer than patience.
-func settle(patience time.Duration, slots ...*slot) bool {
-	var waiting atomic.Int64 // objects with calls that have not begun
-	for _, x := range slots {
-		for _, o := range x.hosted() {
-			if a := o.Actor(); a != nil {
-				waiting.Add(1)
-				if !a.Do(func() { waiting.Add(-1) }) {
-					waiting.Add(-1)
-				}
-			}
-		}
-	}
-	return await(time.Now().Add(patience), func() bool {
-		return waiting.Load() == 0 && !slices.ContainsFunc(slots, func(x *slot) bool { return x.IsBusy() })
-	})
-}
-
-// await waits until isOver returns true. It returns false if that takes too long.
-func await(until time.Time, isOver func() bool) bool {
-	for pause := time.Millisecond; !isOver(); pause = min(2*pause, 50*time.Millisecond) {
-		if !time.Now().Before(until) {
-			return false
-		}
-		time.Sleep(pause)
-	}
-	return true
 }

@@ -7,12 +7,12 @@ import (
 	"iter"
 	"log/slog"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"capnproto.org/go/capnp/v3/exc"
 
 	"github.com/vatwork/vatwork/saved/database"
+	"github.com/vatwork/vatwork/saved/internal/lock"
 	"github.com/vatwork/vatwork/saved/internal/storage"
 )
 
@@ -31,11 +31,11 @@ type Lease struct {
 	// renewed waits until the lease is renewed if that is late, and returns nil if no other node has had it meanwhile; nil if it can't be renewed.
 	renewed func(context.Context) error
 
-	running atomic.Int64 // see Begin
+	lock.Counter // of the methods of the objects, and of other work that has to end before the lease does
 
-	mu      sync.Mutex // guards isOver, and calls of servers.Add
+	mu      sync.Mutex // guards isOver, and calls of servers.Begin
 	isOver  bool
-	servers sync.WaitGroup // that are open, or being opened
+	servers lock.Counter // that are open, or being opened
 }
 
 // New returns a lease of the entries in db, which lasts until its methods Lose and Finish are called. renewed is database.Membership.Confirm for
@@ -77,13 +77,6 @@ func (l *Lease) Confirm(ctx context.Context) error {
 	return l.Check()
 }
 
-// Begin counts something that runs for the objects, such as a method, until End is called.
-func (l *Lease) Begin() { l.running.Add(1) }
-func (l *Lease) End()   { l.running.Add(-1) }
-
-// IsBusy reports whether a method of an object runs, or something else that Begin has counted.
-func (l *Lease) IsBusy() bool { return l.running.Load() > 0 }
-
 // BeginServer counts a server of an object until EndServer is called. It returns an error if the lease is over.
 func (l *Lease) BeginServer() error {
 	l.mu.Lock()
@@ -91,11 +84,11 @@ func (l *Lease) BeginServer() error {
 	if l.isOver {
 		return ErrElsewhere
 	}
-	l.servers.Add(1)
+	l.servers.Begin()
 	return nil
 }
 
-func (l *Lease) EndServer() { l.servers.Done() }
+func (l *Lease) EndServer() { l.servers.End() }
 
 // Finish keeps objects from opening more servers.
 func (l *Lease) Finish() {
@@ -110,14 +103,7 @@ const Patience = 10 * time.Second
 // GiveUp leaves the entries to the next node, after Finish. Until the given time, it waits for the end of all servers, so that the next node opens its
 // own ones only after that.
 func (l *Lease) GiveUp(until time.Time, log *slog.Logger) error {
-	closed := make(chan struct{})
-	go func() {
-		l.servers.Wait()
-		close(closed)
-	}()
-	select {
-	case <-closed:
-	case <-time.After(time.Until(until)):
+	if !l.servers.AwaitIdle(until) {
 		log.Warn("methods of saved objects still run", "waited", Patience)
 	}
 	l.Lose() // Methods that still run may wait for a renewal of the slots, and a node that stops makes none.
@@ -140,14 +126,14 @@ func Bind(ctx context.Context, others ...context.Context) (_ context.Context, en
 }
 
 // Acquire calls f, which waits for a database, with a context that also ends with running: that of the node.
-func Acquire(ctx, running context.Context, f func(context.Context) error) error {
+func Acquire[T any](ctx, running context.Context, f func(context.Context) (T, error)) (T, error) {
 	ctx, end := Bind(ctx, running)
 	defer end(nil)
-	err := f(ctx)
+	result, err := f(ctx)
 	if err != nil && ctx.Err() != nil {
-		return fmt.Errorf("%w: %w", ctx.Err(), err) // The cause of the context may say something else.
+		err = fmt.Errorf("%w: %w", ctx.Err(), err) // The cause of the context may say something else.
 	}
-	return err
+	return result, err
 }
 
 // Set changes all entries or none. When it returns nil, the changes are on disk. Otherwise they may be there all the same: every error is an

@@ -89,8 +89,8 @@ func Open(ctx context.Context, node *vatwork.Node, o Options, kinds []*Kind) (_ 
 		return nil, fmt.Errorf("saved: Options.Idle is %v: want a positive time", o.Idle)
 	}
 	storage.LogTo(s.Logger, o.Shared)
-	var db database.Database
-	if err := lease.Acquire(ctx, node.Context(), func(ctx context.Context) (err error) { db, err = o.open(ctx, node); return err }); err != nil {
+	db, err := lease.Acquire(ctx, node.Context(), s.openDatabase)
+	if err != nil {
 		return nil, err
 	}
 	s.lease.Store(lease.New(db, nil))
@@ -133,17 +133,17 @@ func Open(ctx context.Context, node *vatwork.Node, o Options, kinds []*Kind) (_ 
 	return s, nil
 }
 
-// open returns the database, which the caller must close.
-func (o *Options) open(ctx context.Context, node *vatwork.Node) (database.Database, error) {
+// openDatabase returns the database, which the caller must close.
+func (s *Store) openDatabase(ctx context.Context) (database.Database, error) {
 	switch {
-	case o.Shared != nil && o.Database != nil:
+	case s.Shared != nil && s.Database != nil:
 		return nil, errors.New("saved: Options has Database and Shared: give one of them")
-	case o.Shared != nil:
-		return o.Shared.Hold(ctx, string(node.Vat().ID()))
-	case o.Database != nil:
-		return o.Database, nil
+	case s.Shared != nil:
+		return s.Shared.Hold(ctx, string(s.Node.Vat().ID()))
+	case s.Database != nil:
+		return s.Database, nil
 	}
-	return storage.OpenFile(filepath.Join(node.Data(), "saved.db"))
+	return storage.OpenFile(filepath.Join(s.Node.Data(), "saved.db"))
 }
 
 func (s *Store) public() ed25519.PublicKey { return s.key.Public().(ed25519.PublicKey) }

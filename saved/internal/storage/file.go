@@ -315,6 +315,15 @@ func ReadObject(id string, value []byte) (*Object, error) {
 	return o, nil
 }
 
+// GetObject returns the entry of an object, or nil if there is none.
+func GetObject(ctx context.Context, db database.Database, id string) (*Object, error) {
+	value, err := db.Get(ctx, Objects+id)
+	if err != nil || value == nil {
+		return nil, err
+	}
+	return ReadObject(id, value)
+}
+
 // ReadObjects yields the objects of a kind whose entries begin with prefix, and follow the one with the id after. "" means all kinds. It logs damaged
 // entries, and skips them.
 func ReadObjects(ctx context.Context, db database.Database, log *slog.Logger, prefix, after, kind string) iter.Seq2[*Object, error] {

@@ -14,10 +14,10 @@ import (
 	"github.com/vatwork/vatwork/vat/ref"
 )
 
-// A due is a reminder of an object: the one for Wake, or one with a name. Each has an entry in a queue of the slot, in the order of time. The value is
+// A reminder makes an object wake: it is the one for Wake, or has a name. Each has an entry in a queue of the slot, in the order of time. The value is
 // the number of failed attempts, and then next if there is one. Earlier versions read only the number. They find the object, and lose next if Wake
 // succeeds there without setting it again. They would remove entries with a name, so these have a queue of their own.
-type due struct {
+type reminder struct {
 	id       string
 	name     string    // "" for Wake
 	at       time.Time // zero if the reminder is not set
@@ -30,85 +30,87 @@ const idBytes = 16 // see storeapi.KeyID
 func timeBytes(at time.Time) []byte { return binary.BigEndian.AppendUint64(nil, uint64(at.UnixNano())) }
 func readTime(b []byte) time.Time   { return time.Unix(0, int64(binary.BigEndian.Uint64(b))) }
 
-// queue returns the prefix of the queue that d is in.
-func (d due) queue() string {
-	if d.name == "" {
-		return dueObjects
+// queue returns the prefix of the queue that rem is in.
+func (rem reminder) queue() string {
+	if rem.name == "" {
+		return wakeQueue
 	}
-	return dueReminders
+	return namedQueue
 }
 
-func (d due) key() string { return d.queue() + string(timeBytes(d.at)) + d.id + d.name }
+func (rem reminder) key() string { return rem.queue() + string(timeBytes(rem.at)) + rem.id + rem.name }
 
-func (d due) value() []byte {
-	if d.next.IsZero() {
-		return []byte{d.attempts}
+func (rem reminder) value() []byte {
+	if rem.next.IsZero() {
+		return []byte{rem.attempts}
 	}
-	return append([]byte{d.attempts}, timeBytes(d.next)...)
+	return append([]byte{rem.attempts}, timeBytes(rem.next)...)
 }
 
-// dueOf reads an entry of a queue.
-func dueOf(e database.Entry) due {
+// parseReminder reads an entry of a queue.
+func parseReminder(e database.Entry) reminder {
 	rest := e.Key[1:]
-	d := due{at: readTime([]byte(rest)), id: rest[8 : 8+idBytes], name: rest[8+idBytes:]}
+	rem := reminder{at: readTime([]byte(rest)), id: rest[8 : 8+idBytes], name: rest[8+idBytes:]}
 	if len(e.Value) > 0 {
-		d.attempts = e.Value[0]
+		rem.attempts = e.Value[0]
 	}
 	if len(e.Value) > 8 {
-		d.next = readTime(e.Value[1:])
+		rem.next = readTime(e.Value[1:])
 	}
-	return d
+	return rem
 }
 
 // movedTo returns the same reminder at another time, without its past.
-func (d due) movedTo(at time.Time) due { return due{id: d.id, name: d.name, at: at} }
-
-// set returns what is due after the object has set a time, or has removed it with the zero time.
-func (d due) set(at time.Time, call reminderCall) due {
-	isRunning := !d.at.IsZero() && d.at.Equal(call.at) && (call.hasBegun || !at.IsZero())
-	isUnfinished := d.attempts > 0 || !d.next.IsZero() // The method has begun, and has not succeeded yet.
-	if isRunning || isUnfinished && at.After(d.at) {
-		d.next = at
-		return d
-	}
-	return d.movedTo(at)
+func (rem reminder) movedTo(at time.Time) reminder {
+	return reminder{id: rem.id, name: rem.name, at: at}
 }
 
-// retry returns what is due after a failure of the method.
-func (d due) retry(now time.Time, pause time.Duration) due {
-	again := d.movedTo(now.Add(pause))
-	again.attempts, again.next = min(d.attempts, 254)+1, d.next
-	if !d.next.After(again.at) { // One call is enough for both.
+// set returns the reminder after the object has set a time, or has removed it with the zero time.
+func (rem reminder) set(at time.Time, call wakeCall) reminder {
+	isRunning := !rem.at.IsZero() && rem.at.Equal(call.at) && (call.state == begun || !at.IsZero())
+	isUnfinished := rem.attempts > 0 || !rem.next.IsZero() // The method has begun, and has not succeeded yet.
+	if isRunning || isUnfinished && at.After(rem.at) {
+		rem.next = at
+		return rem
+	}
+	return rem.movedTo(at)
+}
+
+// retry returns the reminder after a failure of the method.
+func (rem reminder) retry(now time.Time, pause time.Duration) reminder {
+	again := rem.movedTo(now.Add(pause))
+	again.attempts, again.next = min(rem.attempts, 254)+1, rem.next
+	if !rem.next.After(again.at) { // One call is enough for both.
 		again.next = time.Time{}
-		if d.next.After(now) {
-			again.at = d.next
+		if rem.next.After(now) {
+			again.at = rem.next
 		}
 	}
 	return again
 }
 
-// replace returns the entries that put next in place of d, except for the list of reminders with a name.
-func (d due) replace(next due) (all []database.Entry) {
-	if !d.at.IsZero() {
-		all = append(all, database.Entry{Key: d.key()})
+// replace returns the entries that put next in place of rem, except for the list of reminders with a name.
+func (rem reminder) replace(next reminder) (all []database.Entry) {
+	if !rem.at.IsZero() {
+		all = append(all, database.Entry{Key: rem.key()})
 	}
 	var at []byte
 	if !next.at.IsZero() {
 		all, at = append(all, database.Entry{Key: next.key(), Value: next.value()}), timeBytes(next.at)
 	}
-	if d.name == "" && len(all) > 0 {
-		all = append(all, database.Entry{Key: wakeTimes + d.id, Value: at})
+	if rem.name == "" && len(all) > 0 {
+		all = append(all, database.Entry{Key: wakeTimes + rem.id, Value: at})
 	}
 	return all
 }
 
 // A schedule has the reminders of an object that are set, by name.
-type schedule map[string]due
+type schedule map[string]reminder
 
 // A reschedule changes one reminder.
 type reschedule struct {
 	name string
-	to   func(now due) (next due)
+	to   func(old reminder) reminder
 }
 
 // readSchedule returns the reminders of the object.
@@ -122,12 +124,12 @@ func (r *record) readSchedule(ctx context.Context) (schedule, error) {
 		return nil, err
 	}
 	if at != nil {
-		key := dueObjects + string(at) + r.id
+		key := wakeQueue + string(at) + r.id
 		value, err := r.slot.Get(ctx, key)
 		if err != nil && !storage.IsDamaged(err) {
 			return nil, err
 		}
-		all[""] = dueOf(database.Entry{Key: key, Value: value})
+		all[""] = parseReminder(database.Entry{Key: key, Value: value})
 	}
 	var named storeapi.Reminders
 	list, err := r.slot.Get(ctx, reminderLists+r.id)
@@ -138,8 +140,8 @@ func (r *record) readSchedule(ctx context.Context) (schedule, error) {
 		return nil, err
 	}
 	for _, e := range named.All {
-		d := dueOf(database.Entry{Key: string(e.Key), Value: e.Value})
-		all[d.name] = d
+		rem := parseReminder(database.Entry{Key: string(e.Key), Value: e.Value})
+		all[rem.name] = rem
 	}
 	r.schedule = all
 	return all, nil
@@ -155,9 +157,9 @@ func (r *record) plan(ctx context.Context, changes []reschedule) (next schedule,
 	for _, c := range changes {
 		old := now[c.name] // If a write has several changes of a reminder, the last one counts.
 		old.id, old.name = r.id, c.name
-		d, replaced := c.to(old), old.movedTo(next[c.name].at)
-		entries = append(entries, replaced.replace(d)...)
-		if next[c.name] = d; d.at.IsZero() {
+		rem, replaced := c.to(old), old.movedTo(next[c.name].at)
+		entries = append(entries, replaced.replace(rem)...)
+		if next[c.name] = rem; rem.at.IsZero() {
 			delete(next, c.name)
 		}
 	}
@@ -171,9 +173,9 @@ func (r *record) plan(ctx context.Context, changes []reschedule) (next schedule,
 // list returns the value of the entry that has the reminders with a name, or nil if there are none.
 func (s schedule) list() ([]byte, error) {
 	var named storeapi.Reminders
-	for name, d := range s {
+	for name, rem := range s {
 		if name != "" {
-			named.All = append(named.All, storeapi.Reminder{Key: []byte(d.key()), Value: d.value()})
+			named.All = append(named.All, storeapi.Reminder{Key: []byte(rem.key()), Value: rem.value()})
 		}
 	}
 	if len(named.All) == 0 {
@@ -183,14 +185,4 @@ func (s schedule) list() ([]byte, error) {
 		return nil, fmt.Errorf("saved: %d reminders of one object: at most %d are allowed", len(named.All), MaxReminders)
 	}
 	return ref.Marshal(&named)
-}
-
-// isDue reports whether the reminder of d is set for d.at. Otherwise the object has set another time since, or a write that came too late has left the
-// entry of d behind. isDue removes that entry: it would wake the object again and again.
-func (r *record) isDue(ctx context.Context, d due) (bool, error) {
-	now, err := r.readSchedule(ctx)
-	if err != nil || now[d.name].at.Equal(d.at) {
-		return err == nil, err
-	}
-	return false, r.slot.Set(ctx, database.Entry{Key: d.key()})
 }

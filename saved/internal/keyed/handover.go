@@ -1,0 +1,173 @@
+package keyed
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/vatwork/vatwork/saved/internal/lease"
+	"github.com/vatwork/vatwork/saved/internal/lock"
+	"github.com/vatwork/vatwork/vat"
+)
+
+// Before a slot can move to another node, its callers have to leave, and its methods have to return. A method may wait for a call to an object of the
+// same slot, for example if two objects call each other. Callers who have left the slot hold this call until the slot has moved. So if the methods do
+// not return soon, the callers come back for a moment, and leave the slot later.
+
+// A phase says how far a slot has come on its way to another node. Only Leave goes back, from emptying to serving.
+type phase int
+
+const (
+	serving   phase = iota // All callers may enter, and reminders come.
+	localOnly              // Callers from other vats have to leave: see drain.
+	emptying               // All callers have to leave.
+	ended                  // The slot has no objects any more.
+)
+
+// admits reports whether a caller may use the slot. isLocal is true for one in the slot's own vat.
+func (p phase) admits(isLocal bool) bool { return p == serving || p == localOnly && isLocal }
+
+// A shutdown ends methods with vat.GoUntilShutdown when their slot moves: see activation.Backend.
+type shutdown struct {
+	context.Context
+	begin context.CancelCauseFunc
+}
+
+// serve lets callers use the slot, at first or again.
+func (x *slot) serve() {
+	running, stop := context.WithCancelCause(context.Background())
+	x.shutdown.Store(&shutdown{vat.WithShutdown(context.Background(), running), stop})
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.phase = serving
+}
+
+// advance begins a phase, unless the slot has come further already.
+func (x *slot) advance(to phase) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.phase = max(x.phase, to)
+	close(x.advanced)
+	x.advanced = make(chan struct{})
+}
+
+// watchPhase returns the phase, and a channel that is closed when the slot advances.
+func (x *slot) watchPhase() (phase, <-chan struct{}) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return x.phase, x.advanced
+}
+
+// How long a slot that moves waits for something.
+const (
+	quietPatience   = 100 * time.Millisecond // for a moment without methods, before its callers leave
+	callersPatience = 5 * time.Second        // for its callers to leave; lost ones are usually noticed sooner
+	methodsPatience = 200 * time.Millisecond // for its methods, when the callers have left for the first time; it doubles
+	returnPatience  = time.Second            // for its methods, while the callers are back
+)
+
+// Leave implements slots.Slot.
+func (x *slot) Leave() {
+	go x.loseEarly()
+	until := time.Now().Add(lease.Patience)
+	awaitMethods(quietPatience, x)
+	for patience := methodsPatience; ; patience *= 2 {
+		x.dismissCallers()
+		if awaitMethods(patience, x) || x.Lost.Err() != nil || time.Until(until) <= lease.Patience/2 {
+			break
+		}
+		x.serve()
+		awaitMethods(returnPatience, x)
+	}
+	x.end(until)
+}
+
+// Abandon implements slots.Slot.
+func (x *slot) Abandon() {
+	x.Lose()
+	x.end(time.Now().Add(lease.Patience))
+}
+
+// loseEarly ends the methods if the database is lost or the vat has closed: nobody would get their results.
+func (x *slot) loseEarly() {
+	select {
+	case <-x.service.vat.Done():
+	case <-x.Taken():
+	case <-x.Lost.Done():
+	}
+	x.Lose()
+}
+
+// dismissCallers makes all callers leave, who first send the calls that are still on their way.
+func (x *slot) dismissCallers() {
+	x.advance(emptying)
+	patience := callersPatience
+	if x.service.slots.IsAlone() { // Only callers at this node can still reach the objects.
+		patience /= 10
+	}
+	x.awaitCallers(time.Now().Add(patience), &x.remoteSessions, &x.localSessions)
+}
+
+// drain lets running methods end that call other objects of this node. It is needed when no other node takes these objects over. Callers from other
+// vats leave first, so that no more methods begin.
+func drain(all []*slot) {
+	until := time.Now().Add(lease.Patience / 2)
+	for _, x := range all {
+		x.advance(localOnly)
+	}
+	for _, x := range all {
+		x.awaitCallers(until, &x.remoteSessions)
+	}
+	awaitMethods(time.Until(until), all...)
+}
+
+// awaitCallers waits for the end of sessions whose callers have to leave. Then it ends the methods that last until a shutdown.
+func (x *slot) awaitCallers(until time.Time, sessions ...*lock.Counter) {
+	for _, open := range sessions {
+		if !open.AwaitIdle(until) {
+			x.service.Log.Warn("some callers of objects by key have not noticed that these move", "slot", x.number)
+		}
+	}
+	x.shutdown.Load().begin(lease.ErrElsewhere)
+}
+
+// awaitMethods waits until all calls on the slots have returned. It returns false if that takes longer than patience.
+func awaitMethods(patience time.Duration, all ...*slot) bool {
+	until := time.Now().Add(patience)
+	var queued lock.Counter // objects with calls that have not begun
+	for _, x := range all {
+		for _, o := range x.loaded() {
+			queued.Begin()
+			if actor := o.Actor(); actor == nil || !actor.Do(queued.End) {
+				queued.End()
+			}
+		}
+	}
+	for busy := &queued; busy.AwaitIdle(until); { // A method in one slot can call another slot that was idle before.
+		i := slices.IndexFunc(all, (*slot).IsBusy)
+		if i < 0 {
+			return true
+		}
+		busy = &all[i].Counter
+	}
+	return false
+}
+
+// end shuts down the objects, waits for their methods, and gives up the slot.
+func (x *slot) end(until time.Time) {
+	x.Finish()
+	x.advance(ended)
+	x.shutdown.Load().begin(lease.ErrElsewhere)
+	x.closeObjects()
+	var err error
+	select {
+	case <-x.service.vat.Done(): // The node ends like a crash. Methods that ignore their contexts may take long.
+		x.Lose()
+		err = x.Close()
+	default:
+		err = x.GiveUp(until, x.service.Log)
+	}
+	if err != nil {
+		x.service.Log.Warn("another node has to wait for a slot of the objects by key", "slot", x.number, "err", err)
+	}
+}
