@@ -232,3 +232,32 @@ func TestReminderOfRemoved(t *testing.T) {
 		t.Errorf("the entry of the object is %q, %v, and %d reminders came, want an entry and no reminder", own, err, len(woken))
 	}
 }
+
+// TestReminderNotInherited creates an object whose predecessor was removed by a version without named reminders. The reminder that this has left behind
+// does not come.
+func TestReminderNotInherited(t *testing.T) {
+	s, woken := serve(t, open(t), time.Minute)
+	old := reminder{id: storeapi.KeyID("room", "plans"), name: "old", at: time.Unix(1e9, 0)}
+	x, _ := s.slots.At(storeapi.SlotOf(old.id))
+	list, err := schedule{old.name: old}.list()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := x.Set(t.Context(), database.Entry{Key: reminderLists + old.id, Value: list}); err != nil {
+		t.Fatal(err)
+	}
+	s.say(t, "plans", "a")
+	if list, err := x.Get(t.Context(), reminderLists+old.id); list != nil || err != nil {
+		t.Errorf("the new object has the reminders %q, %v", list, err)
+	}
+	queued := database.Entry{Key: old.key(), Value: old.value()} // only now, so that it is not due before the new object is there
+	if err := x.Set(t.Context(), queued); err != nil {
+		t.Fatal(err)
+	}
+	for x.alarms[namedQueue].set(old.at); queued.Value != nil && err == nil; time.Sleep(time.Millisecond) {
+		queued.Value, err = x.Get(t.Context(), queued.Key)
+	}
+	if err != nil || len(woken) > 0 {
+		t.Errorf("%d reminders came, and the error is %v, want neither", len(woken), err)
+	}
+}

@@ -99,9 +99,13 @@ func (r *record) start(ctx context.Context, u *update) (w *commit.Write, err err
 	if err := r.finishRemoving(ctx); err != nil {
 		return nil, unreadForWrite(err)
 	}
-	if r.state == absent && u.recipe == nil {
-		if u.recipe, err = r.kind.Blank(); err != nil {
-			return nil, err
+	if r.state == absent {
+		// Versions without named reminders leave these behind when they remove an object. The next object of the key must not inherit them.
+		r.schedule, u.entries = schedule{}, append(u.entries, database.Entry{Key: reminderLists + r.id})
+		if u.recipe == nil {
+			if u.recipe, err = r.kind.Blank(); err != nil {
+				return nil, err
+			}
 		}
 	}
 	if u.recipe != nil {
