@@ -10,6 +10,8 @@ import (
 
 	"capnproto.org/go/capnp/v3/exc"
 
+	"github.com/vatwork/vatwork/internal/clock"
+	"github.com/vatwork/vatwork/internal/follow"
 	"github.com/vatwork/vatwork/internal/storeapi"
 	"github.com/vatwork/vatwork/saved/internal/exception"
 	"github.com/vatwork/vatwork/vat"
@@ -157,8 +159,8 @@ func (f *follower) take(r reply) ([]storeapi.Part, error) {
 			return nil, fmt.Errorf("saved: a node has sent events of the slot %d, which it was not asked for", p.Slot)
 		}
 	}
-	if final, isFinal := errors.AsType[*refusal](r.err); isFinal {
-		return nil, final.error
+	if final, isFinal := errors.AsType[*follow.Final](r.err); isFinal {
+		return nil, final.Err
 	}
 	if r.owners.slots != nil {
 		f.owners = r.owners
@@ -181,27 +183,20 @@ func (f *follower) take(r reply) ([]storeapi.Part, error) {
 func (f *follower) question(ctx context.Context, node string, from []storeapi.Position, known answer) {
 	r := reply{node: node}
 	r.parts, r.err = f.events(ctx, node, from)
-	if _, isFinal := errors.AsType[*refusal](r.err); r.err != nil && !isFinal {
+	if _, isFinal := errors.AsType[*follow.Final](r.err); r.err != nil && !isFinal {
 		if known.slots != nil {
-			pause(ctx)
+			clock.Sleep(ctx, lastPause/2)
 		}
 		patient, cancel := context.WithTimeout(ctx, patience)
 		defer cancel()
 		var err error
 		if r.owners, err = f.ask(patient, known, 0); err != nil {
 			r.err = err
-			pause(ctx)
+			clock.Sleep(ctx, lastPause/2)
 		}
 	}
 	select {
 	case f.replies <- r:
-	case <-ctx.Done():
-	}
-}
-
-func pause(ctx context.Context) {
-	select {
-	case <-time.After(lastPause / 2):
 	case <-ctx.Done():
 	}
 }
@@ -222,7 +217,7 @@ func (f *follower) events(ctx context.Context, node string, from []storeapi.Posi
 		return parts, nil
 	}
 	if !exc.IsType(err, exc.Unimplemented) && isRefusal(ctx, err) { // A node of an earlier version has no feeds, and will be updated.
-		err = &refusal{err}
+		err = &follow.Final{Err: err}
 	}
 	return nil, err
 }

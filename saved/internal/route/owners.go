@@ -8,6 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/vatwork/vatwork/internal/attempts"
+	"github.com/vatwork/vatwork/internal/clock"
 	"github.com/vatwork/vatwork/internal/storeapi"
 	"github.com/vatwork/vatwork/saved/internal/exception"
 	"github.com/vatwork/vatwork/saved/internal/lock"
@@ -16,11 +18,11 @@ import (
 
 // owners says which node has each slot, as one of the nodes has told the callers.
 type owners struct {
-	asking lock.Lock // held while a node is asked; guards the fields below
-	known  answer
+	asking lock.Lock // held while owner asks a node, so that the other callers use the same answer
 
-	using sync.Mutex // guards the fields below
-	users int
+	mu    sync.Mutex // guards the fields below
+	known answer
+	users int                // of watch
 	stop  context.CancelFunc // ends watch
 }
 
@@ -32,15 +34,38 @@ type answer struct {
 	by      string // the node that answered
 }
 
-// doubt makes owner ask again, unless it already knows another node for the slot. If ctx ends first, it finishes in the background.
-func (o *owners) doubt(ctx context.Context, slot int, node string) {
-	select {
-	case o.asking <- struct{}{}:
-	case <-ctx.Done():
-		go o.doubt(context.Background(), slot, node)
-		return
+// last returns the last answer.
+func (o *owners) last() answer {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.known
+}
+
+// learn keeps an answer, and returns true, unless it knows a later one.
+func (o *owners) learn(now answer) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if now.version < o.known.version {
+		return false
 	}
-	defer o.asking.Unlock()
+	o.known = now
+	return true
+}
+
+// fill keeps an answer of any version, unless watch has learned one meanwhile. It returns the one that counts.
+func (o *owners) fill(now answer) answer {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.known.slots == nil {
+		o.known = now
+	}
+	return o.known
+}
+
+// doubt makes owner ask again, unless it already knows another node for the slot.
+func (o *owners) doubt(slot int, node string) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
 	if o.known.slots != nil && o.known.slots[slot] == node {
 		o.known.slots = nil
 	}
@@ -48,43 +73,25 @@ func (o *owners) doubt(ctx context.Context, slot int, node string) {
 
 // owner returns the node that has a slot.
 func (k *Kind) owner(ctx context.Context, slot int) (string, error) {
-	o := &k.owners
 	select {
-	case o.asking <- struct{}{}:
+	case k.owners.asking <- struct{}{}:
+		defer k.owners.asking.Unlock()
 	case <-ctx.Done():
 		return "", ctx.Err()
 	}
-	defer o.asking.Unlock()
-	if o.known.slots == nil {
-		now, err := k.ask(ctx, o.known, 0)
+	known := k.owners.last()
+	if known.slots == nil {
+		now, err := k.ask(ctx, known, 0)
 		if err != nil {
 			return "", err
 		}
-		o.known = now
+		known = k.owners.fill(now)
 	}
-	node := o.known.slots[slot]
-	if node == "" {
-		o.known.slots = nil
+	if known.slots[slot] == "" {
+		k.owners.doubt(slot, "")
 		return "", exception.Disconnected("no node has the slot %d of the objects by key yet", slot)
 	}
-	return node, nil
-}
-
-// learn tells the slots who has them, unless k knows a later answer already.
-func (k *Kind) learn(now answer) {
-	o := &k.owners
-	o.asking.Lock()
-	isLate := now.version < o.known.version
-	if !isLate {
-		o.known = now
-	}
-	o.asking.Unlock()
-	if isLate {
-		return
-	}
-	for i, s := range k.slots {
-		s.check(now.slots[i])
-	}
+	return known.slots[slot], nil
 }
 
 // maxAsked limits the nodes that ask contacts at once, besides the one that the group leads to.
@@ -101,22 +108,9 @@ func (k *Kind) ask(ctx context.Context, last answer, seen uint64) (now answer, e
 	for _, node := range nodes[:min(maxAsked, len(nodes))] {
 		all = append(all, storeapi.HostName(node))
 	}
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	type reply struct {
-		answer
-		err error
-	}
-	replies := make(chan reply, len(all))
-	for _, name := range all {
-		go func() {
-			now, err := k.askOne(ctx, name, seen)
-			replies <- reply{now, err}
-		}()
-	}
-	for range all {
-		r := <-replies
-		if now, err = r.answer, r.err; err == nil {
+	try := func(ctx context.Context, i int) (answer, error) { return k.askOne(ctx, all[i], seen) }
+	for r := range attempts.Each(ctx, len(all), 0, try, func(answer) {}) {
+		if now, err = r.Value, r.Err; err == nil {
 			break
 		}
 	}
@@ -148,16 +142,16 @@ func (k *Kind) askOne(ctx context.Context, name string, seen uint64) (now answer
 // use keeps watch running until the caller calls end. Several slots can use it at once.
 func (k *Kind) use() (end func()) {
 	o := &k.owners
-	o.using.Lock()
-	defer o.using.Unlock()
+	o.mu.Lock()
+	defer o.mu.Unlock()
 	if o.users++; o.users == 1 {
 		var ctx context.Context
 		ctx, o.stop = context.WithCancel(k.running)
 		go k.watch(ctx)
 	}
 	return func() {
-		o.using.Lock()
-		defer o.using.Unlock()
+		o.mu.Lock()
+		defer o.mu.Unlock()
 		if o.users--; o.users == 0 {
 			o.stop()
 		}
@@ -177,27 +171,24 @@ const (
 // moves, watch only waits for answers.
 func (k *Kind) watch(ctx context.Context) {
 	for seen, timeout := uint64(0), askPatience; ctx.Err() == nil; {
-		o := &k.owners
-		o.asking.Lock()
-		last := o.known
-		o.asking.Unlock()
 		patient, cancel := context.WithTimeout(ctx, timeout)
-		now, err := k.ask(patient, last, seen)
+		now, err := k.ask(patient, k.owners.last(), seen)
 		cancel()
 		pause := lastPause
 		switch {
 		case err == nil:
 			pause, timeout = watchPause, watchPatience
-			k.learn(now)
+			if k.owners.learn(now) {
+				for i, s := range k.slots {
+					s.check(now.slots[i])
+				}
+			}
 		case seen > 0:
 			timeout = askPatience
 		default:
 			timeout = min(2*timeout, watchPatience)
 		}
 		seen = now.version // After an error, the next question needs no news.
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-		}
+		clock.Sleep(ctx, pause)
 	}
 }

@@ -28,7 +28,7 @@ func TestLookupDeadline(t *testing.T) {
 			patient, giveUp := context.WithCancel(t.Context())
 			defer giveUp()
 			other := func() {
-				k.owners.doubt(patient, slot, "node")
+				k.owners.doubt(slot, "node")
 				_, _ = k.Lookup(patient, "patient")
 			}
 			if isOwnerKnown {

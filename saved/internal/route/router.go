@@ -11,6 +11,7 @@ import (
 	"capnproto.org/go/capnp/v3/exc"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/vatwork/vatwork/internal/follow"
 	"github.com/vatwork/vatwork/internal/storeapi"
 	"github.com/vatwork/vatwork/saved/internal/exception"
 	"github.com/vatwork/vatwork/saved/internal/lock"
@@ -90,22 +91,17 @@ func (r *Router) To(kind string) *Kind {
 	return k
 }
 
-// A Session is the right to use a slot at the node that has it. Before the node gives the slot up, it waits some seconds for the end of all sessions.
-type Session struct {
-	storeapi.Slot
-	node string
-}
-
 // patience is how long enter tries at most. A node that has just started does not know all names, and a host may be restarting.
 const patience = 5 * time.Second
 
-// enter begins a session with the node that has a slot. The caller must release it. enter calls tried with that node before it asks it.
-func (k *Kind) enter(ctx context.Context, slot int, patience time.Duration, tried func(node string)) (Session, error) {
+// enter begins a session with the node that has a slot. The caller must release it: before the node gives the slot up, it waits some seconds for the end
+// of all sessions. enter calls tried with that node before it asks it. If retries are useless, the error is a *follow.Final.
+func (k *Kind) enter(ctx context.Context, slot int, patience time.Duration, tried func(node string)) (storeapi.Slot, error) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	node, err := k.owner(ctx, slot)
 	if err != nil {
-		return Session{}, err
+		return storeapi.Slot{}, err
 	}
 	tried(node)
 	host, err := k.find(ctx, storeapi.HostName(node))
@@ -113,20 +109,15 @@ func (k *Kind) enter(ctx context.Context, slot int, patience time.Duration, trie
 		defer host.Release()
 		s := host.Enter(ctx, k.name, uint16(slot))
 		if err = s.Resolve(ctx); err == nil {
-			return Session{s, node}, nil
+			return s, nil
 		}
 		if isRefusal(ctx, err) {
-			err = &refusal{err}
+			err = &follow.Final{Err: err}
 		}
 	}
-	k.owners.doubt(ctx, slot, node)
-	return Session{}, err
+	k.owners.doubt(slot, node)
+	return storeapi.Slot{}, err
 }
-
-// A refusal is an error of a node that makes retries useless.
-type refusal struct{ error }
-
-func (e *refusal) Unwrap() error { return e.error }
 
 // isRefusal reports whether err, which a node has returned for a call with ctx, makes retries useless.
 func isRefusal(ctx context.Context, err error) bool {

@@ -10,7 +10,9 @@ import (
 	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/exc"
 
+	"github.com/vatwork/vatwork/internal/clock"
 	"github.com/vatwork/vatwork/internal/follow"
+	"github.com/vatwork/vatwork/internal/storeapi"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 )
@@ -22,10 +24,10 @@ type slot struct {
 
 	mu         sync.Mutex // guards the fields below; locked while relays are connected to the slot, or made to wait
 	references map[string]*reference
-	session    Session // null while there is none
-	tried      string  // the node with which slot has last tried to begin a session
-	move       func()  // ends the session, or the attempt to begin one; nil before the first one
-	why        error   // why there is none
+	session    storeapi.Slot // null while there is none
+	tried      string        // the node of the session, or of the last attempt to begin one
+	move       func()        // ends the session, or the attempt to begin one; nil before the first one
+	why        error         // why there is none
 	isRunning  bool
 }
 
@@ -89,12 +91,12 @@ const firstPatience = 300 * time.Millisecond
 // run follows the slot until there are no more references, or the vat closes.
 func (s *slot) run() {
 	defer s.use()()
-	for s.visit() {
+	for s.followOwner() {
 	}
 }
 
-// visit finds the node that has the slot, and stays there until the slot moves. It returns false if run has to end.
-func (s *slot) visit() bool {
+// followOwner finds the node that has the slot, and stays there until the slot moves. It returns false if run has to end.
+func (s *slot) followOwner() bool {
 	lost, pause, timeout := time.Now(), firstPause, firstPatience
 	for s.ctx.Err() == nil {
 		attempt, move := context.WithCancel(s.ctx) // ends when another node has the slot
@@ -112,16 +114,13 @@ func (s *slot) visit() bool {
 		if time.Since(lost) > complainAfter {
 			s.complain(err)
 		}
-		if final, isFinal := errors.AsType[*refusal](err); isFinal {
+		if final, isFinal := errors.AsType[*follow.Final](err); isFinal {
 			move()
-			s.end(final.error)
+			s.end(final.Err)
 			return false
 		}
 		s.explain(err)
-		select {
-		case <-time.After(pause/2 + rand.N(pause)):
-		case <-attempt.Done():
-		}
+		clock.Sleep(attempt, pause/2+rand.N(pause))
 		pause, timeout = min(2*pause, lastPause), min(2*timeout, patience)
 		if attempt.Err() != nil { // Another node has the slot.
 			pause, timeout = firstPause, firstPatience
@@ -133,7 +132,7 @@ func (s *slot) visit() bool {
 }
 
 // begin begins a session with the node that has the slot. If another node takes the slot meanwhile, check calls move.
-func (s *slot) begin(ctx context.Context, move func(), patience time.Duration) (Session, error) {
+func (s *slot) begin(ctx context.Context, move func(), patience time.Duration) (storeapi.Slot, error) {
 	s.mu.Lock()
 	s.tried, s.move = "", move
 	s.mu.Unlock()
@@ -145,7 +144,7 @@ func (s *slot) begin(ctx context.Context, move func(), patience time.Duration) (
 }
 
 // stay sends all calls to a node until the slot moves to another one, or ctx ends. It returns false if there are no more references.
-func (s *slot) stay(ctx context.Context, with Session) bool {
+func (s *slot) stay(ctx context.Context, with storeapi.Slot) bool {
 	s.mu.Lock()
 	s.session, s.why = with, nil
 	for key, x := range s.references {
@@ -184,7 +183,7 @@ func (s *slot) check(owner string) {
 		return
 	}
 	if s.session.IsValid() {
-		s.vat.Suspect(transport.VatID(s.session.node), "other nodes have taken its objects by key")
+		s.vat.Suspect(transport.VatID(s.tried), "other nodes have taken its objects by key")
 	}
 	s.move()
 }
@@ -215,10 +214,10 @@ func (s *slot) end(err error) {
 const leavePatience = 5 * time.Second
 
 // leave makes calls wait for the next node. It ends the session when all earlier calls have arrived.
-func (s *slot) leave(last Session) {
+func (s *slot) leave(last storeapi.Slot) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.session, s.why = Session{}, errMoving
+	s.session, s.why = storeapi.Slot{}, errMoving
 	ctx, cancel := context.WithTimeout(s.ctx, leavePatience)
 	var arriving sync.WaitGroup
 	for _, x := range s.references {
@@ -254,6 +253,6 @@ func (s *slot) sweep() bool {
 	if len(s.references) > 0 {
 		return true
 	}
-	s.session, s.isRunning = Session{}, false
+	s.session, s.isRunning = storeapi.Slot{}, false
 	return false
 }
