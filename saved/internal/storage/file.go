@@ -21,11 +21,9 @@ import (
 	bolterrors "go.etcd.io/bbolt/errors"
 
 	"github.com/vatwork/vatwork/internal/private"
-	"github.com/vatwork/vatwork/internal/storeapi"
 	"github.com/vatwork/vatwork/internal/strict"
 	"github.com/vatwork/vatwork/internal/system"
 	"github.com/vatwork/vatwork/saved/database"
-	"github.com/vatwork/vatwork/vat/ref"
 )
 
 // OpenFile opens a Database in a file, and makes the file if there is none. Errors say what to do.
@@ -284,76 +282,3 @@ func LogTo(log *slog.Logger, database any) {
 		db.LogTo(log)
 	}
 }
-
-// Objects is the prefix of the entries of objects. The id of the object follows.
-const Objects = "o"
-
-// MaxRecipeBytes limits recipes.
-const MaxRecipeBytes = 1 << 20
-
-// An Object is the entry of an object, with its id.
-type Object struct {
-	ID string
-	storeapi.Object
-}
-
-// ObjectEntry returns the entry of an object.
-func ObjectEntry(id string, o storeapi.Object) (database.Entry, error) {
-	if len(o.Recipe) > MaxRecipeBytes {
-		return database.Entry{}, fmt.Errorf("saved: a recipe of %d bytes: at most %d are allowed", len(o.Recipe), MaxRecipeBytes)
-	}
-	value, err := ref.Marshal(&o)
-	return database.Entry{Key: Objects + id, Value: value}, err
-}
-
-// ReadObject reads the value of an entry. All errors are a *DamagedError.
-func ReadObject(id string, value []byte) (*Object, error) {
-	o := &Object{ID: id}
-	if err := ref.Unmarshal(value, &o.Object); err != nil {
-		return nil, &database.DamagedError{Err: err}
-	}
-	return o, nil
-}
-
-// GetObject returns the entry of an object, or nil if there is none.
-func GetObject(ctx context.Context, db database.Database, id string) (*Object, error) {
-	value, err := db.Get(ctx, Objects+id)
-	if err != nil || value == nil {
-		return nil, err
-	}
-	return ReadObject(id, value)
-}
-
-// ReadObjects yields the objects of a kind whose entries begin with prefix, and follow the one with the id after. "" means all kinds. It logs damaged
-// entries, and skips them.
-func ReadObjects(ctx context.Context, db database.Database, log *slog.Logger, prefix, after, kind string) iter.Seq2[*Object, error] {
-	return func(yield func(*Object, error) bool) {
-		for e, err := range db.Range(ctx, prefix, prefix+after) {
-			if err != nil && !IsDamaged(err) {
-				yield(nil, err)
-				return
-			}
-			id := e.Key[len(prefix):]
-			var o *Object
-			if err == nil {
-				o, err = ReadObject(id, e.Value)
-			}
-			if err != nil {
-				LogDamaged(log, id, err)
-			} else if (kind == "" || kind == o.Kind) && !yield(o, nil) {
-				return
-			}
-		}
-	}
-}
-
-// LogDamaged logs that the entry of an object was skipped.
-func LogDamaged(log *slog.Logger, id string, err error) {
-	log.Warn("the entry of a saved object is damaged and was skipped", "object", storeapi.ObjectName(id), "err", err)
-}
-
-// Entries have nanoseconds since 1970, as positive numbers of 63 bits: times between these.
-var (
-	FirstTime = time.Date(1971, 1, 1, 0, 0, 0, 0, time.UTC)
-	LastTime  = time.Date(2262, 1, 1, 0, 0, 0, 0, time.UTC)
-)
