@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/ed25519"
-	"encoding/base64"
 	"errors"
 	"fmt"
 	"strings"
@@ -13,6 +12,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/internal/clock"
 	"github.com/vatwork/vatwork/internal/storeapi"
 	"github.com/vatwork/vatwork/saved/internal/exception"
 	"github.com/vatwork/vatwork/saved/savedapi"
@@ -110,13 +110,7 @@ func retry(ctx context.Context, f func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	for pause := time.Millisecond; ; pause *= 2 {
-		err := f(ctx)
-		if err == nil {
-			return nil
-		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if err := f(ctx); err == nil || !clock.Sleep(ctx, pause) {
 			return err
 		}
 	}
@@ -155,64 +149,3 @@ type (
 )
 
 var persistentMethod = persistent.PersistentMethods[string, storeapi.Terms](nil, nil)[0].Method
-
-// Scheme is the prefix of all URIs of saved references.
-const Scheme = "vatwork:"
-
-// format returns the URI of a reference in the store with the given key. nodes are as in ClientConfig.Nodes of package vatwork.
-func format(key ed25519.PublicKey, s secret, nodes ...string) string {
-	uri := Scheme + encode(key) + "/" + encode(s[:])
-	for _, n := range nodes {
-		id, address, _ := strings.Cut(n, "@")
-		mark := ""
-		if rest, isLocal := strings.CutPrefix(id, localMark); isLocal {
-			id, mark = rest, localMark
-		}
-		if key, ok := transport.VatID(id).PublicKey(); ok {
-			uri += "/" + mark + encode(key) + "@" + address
-		}
-	}
-	return uri
-}
-
-func encode(b []byte) string { return base64.RawURLEncoding.EncodeToString(b) }
-
-// strictly refuses texts that encode does not return.
-var strictly = base64.RawURLEncoding.Strict()
-
-// parse reads a URI, except for its nodes, which are only a hint.
-func parse(uri string) (key ed25519.PublicKey, s secret, err error) {
-	rest, isURI := strings.CutPrefix(strings.TrimSpace(uri), Scheme)
-	first, rest, _ := strings.Cut(rest, "/")
-	second, _, _ := strings.Cut(rest, "/")
-	key, keyErr := strictly.DecodeString(first)
-	text, secretErr := strictly.DecodeString(second)
-	if !isURI || keyErr != nil || secretErr != nil || len(key) != ed25519.PublicKeySize || len(text) != len(s) {
-		// The error leaves out the text, which may have a secret: errors get into logs.
-		return nil, s, fmt.Errorf("saved: a text of %d bytes is no saved reference, or was not copied as it is: want %sKEY/SECRET with 43 and 22 characters", len(uri), Scheme)
-	}
-	return key, secret(text), nil
-}
-
-// localMark precedes a node that only programs on its machine can reach. Dial tries it, but Nodes leaves it out, as earlier releases do: programs
-// that find no node there use the data folder.
-const localMark = "local."
-
-// Nodes is saved.Nodes.
-func Nodes(uri string) []string { return nodesAfter("", uri) }
-
-// nodesAfter returns the nodes of a URI that have the given mark.
-func nodesAfter(mark, uri string) (all []string) {
-	parts := strings.Split(strings.TrimSpace(uri), "/")
-	for _, part := range parts[min(2, len(parts)):] {
-		part, isMarked := strings.CutPrefix(part, mark)
-		text, address, _ := strings.Cut(part, "@")
-		if key, err := strictly.DecodeString(text); isMarked && err == nil && len(key) == ed25519.PublicKeySize && address != "" {
-			all = append(all, string(transport.KeyVatID(key))+"@"+address)
-		}
-	}
-	return all
-}
-
-// published returns the name under which a store is published.
-func published(key ed25519.PublicKey) string { return "saved/" + encode(key) }

@@ -97,7 +97,7 @@ func (s *Store) SaveMany(ctx context.Context, object []byte, n int, set func(*Re
 
 // OnDisk returns a store that can only read, and has objects of one kind.
 func OnDisk(db database.Database, kind string) *Store {
-	s := &Store{heldDatabase: heldDatabase{running: context.Background()}, kinds: map[string]*Kind{kind: {Kind: activation.Kind{Name: kind}}}}
+	s := &Store{running: context.Background(), kinds: map[string]*Kind{kind: {Kind: activation.Kind{Name: kind}}}}
 	s.Lease(db)
 	return s
 }

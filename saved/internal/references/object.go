@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"fmt"
 	"iter"
-	"math"
 	"time"
 
 	"capnproto.org/go/capnp/v3"
@@ -68,16 +67,6 @@ func (s *Store) SaveKey(ctx context.Context, kind, key string, t storeapi.Terms)
 // of this name.
 const linkKind = "by key"
 
-// linkTo returns the kind of an object that is reached by its key.
-func (s *Store) linkTo(target []byte) (*Kind, error) {
-	to, err := storage.ReadObject("", target)
-	if err != nil {
-		return nil, err
-	}
-	find := func() capnp.Client { return route.Of(s.Node.Vat(), s.Node.Directory).To(to.Kind).At(to.Key) }
-	return &Kind{Kind: activation.Kind{Name: to.Kind + "/" + to.Key}, atKey: find}, nil
-}
-
 // readObject returns the kind and the recipe of an object.
 func (s *Store) readObject(ctx context.Context, id string) (*Kind, []byte, error) {
 	value, err := s.get(ctx, storage.Objects+id)
@@ -89,8 +78,12 @@ func (s *Store) readObject(ctx context.Context, id string) (*Kind, []byte, error
 		return nil, nil, err
 	}
 	if o.Kind == linkKind {
-		k, err := s.linkTo(o.Recipe)
-		return k, nil, err
+		to, err := storage.ReadObject(id, o.Recipe)
+		if err != nil {
+			return nil, nil, err
+		}
+		find := func() capnp.Client { return route.Of(s.Node.Vat(), s.Node.Directory).To(to.Kind).At(to.Key) }
+		return &Kind{Kind: activation.Kind{Name: to.Kind + "/" + to.Key}, atKey: find}, nil, nil
 	}
 	k := s.kinds[o.Kind]
 	if k == nil {
@@ -126,32 +119,6 @@ func (k *Kind) All(ctx context.Context) iter.Seq2[*storage.Object, error] {
 	}
 }
 
-// unreachable returns the objects whose references have all expired, and are still in the database: see settled.
-func (h *heldDatabase) unreachable(ctx context.Context, now time.Time) (map[string]bool, error) {
-	expired, err := h.expired(ctx, now, math.MaxInt)
-	if err != nil {
-		return nil, err
-	}
-	count := map[string]int{} // of the expired references of each object
-	for _, d := range expired {
-		r, err := h.read(ctx, d)
-		if err == nil {
-			count[string(r.Object)]++
-		} else if err != errNone && !storage.IsDamaged(err) {
-			return nil, err
-		}
-	}
-	all := map[string]bool{}
-	for object, n := range count {
-		references, err := h.digestsAt(ctx, byObject+object)
-		if err != nil {
-			return nil, err
-		}
-		all[object] = len(references) <= n
-	}
-	return all, nil
-}
-
 // Migrate rewrites the recipes of all objects of a kind, and returns how many it has written. convert returns nil to leave a recipe unchanged.
 func (k *Kind) Migrate(ctx context.Context, convert func(recipe []byte) ([]byte, error)) (written int, err error) {
 	if k.Store == nil {
@@ -176,12 +143,8 @@ func (k *Kind) Migrate(ctx context.Context, convert func(recipe []byte) ([]byte,
 func (s *Store) migrate(ctx context.Context, id string, convert func(recipe []byte) ([]byte, error)) (bool, error) {
 	s.revoking.Lock() // Nobody else writes, not even Update.
 	defer s.revoking.Unlock()
-	value, err := s.database().Get(ctx, storage.Objects+id)
-	if err != nil || value == nil { // The object was revoked since.
-		return false, err
-	}
-	o, err := storage.ReadObject(id, value)
-	if err != nil {
+	o, err := storage.GetObject(ctx, s.database(), id)
+	if err != nil || o == nil { // The object was revoked since.
 		return false, err
 	}
 	recipe, err := convert(o.Recipe)

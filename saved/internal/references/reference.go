@@ -75,8 +75,8 @@ func expiryKey(nanoseconds int64) string {
 }
 
 // read returns the entry of a reference.
-func (h *heldDatabase) read(ctx context.Context, d digest) (*reference, error) {
-	value, err := h.get(ctx, references+string(d))
+func (s *Store) read(ctx context.Context, d digest) (*reference, error) {
+	value, err := s.get(ctx, references+string(d))
 	if err != nil {
 		return nil, err
 	}
@@ -94,22 +94,22 @@ func decode(d digest, value []byte) (*reference, error) {
 }
 
 // get returns the value of an entry, or errNone. Other errors have the type disconnected, so that live references try again.
-func (h *heldDatabase) get(ctx context.Context, key string) ([]byte, error) {
-	value, err := h.database().Get(ctx, key)
+func (s *Store) get(ctx context.Context, key string) ([]byte, error) {
+	value, err := s.database().Get(ctx, key)
 	switch {
 	case err == nil && value == nil:
 		return nil, errNone
 	case err == nil:
 		return value, nil
-	case h.running.Err() != nil:
+	case s.running.Err() != nil:
 		return nil, errClosed
 	}
 	return nil, exception.Unread("the store of saved references", err)
 }
 
 // readAll returns a reference and the keys of all its entries. If it is damaged, the result comes from its index entries.
-func (h *heldDatabase) readAll(ctx context.Context, d digest) (*reference, []string, error) {
-	r, err := h.read(ctx, d)
+func (s *Store) readAll(ctx context.Context, d digest) (*reference, []string, error) {
+	r, err := s.read(ctx, d)
 	if err == nil {
 		return r, append(r.indexes(), references+string(d)), nil
 	} else if !storage.IsDamaged(err) {
@@ -117,7 +117,7 @@ func (h *heldDatabase) readAll(ctx context.Context, d digest) (*reference, []str
 	}
 	r, keys := &reference{digest: d}, []string{references + string(d)}
 	for _, index := range []string{byObject, byOrigin, byRoot, byExpiry} {
-		for e, err := range h.database().Range(ctx, index, "") {
+		for e, err := range s.database().Range(ctx, index, "") {
 			if err != nil && !storage.IsDamaged(err) {
 				return nil, nil, err
 			}
@@ -134,8 +134,8 @@ func (h *heldDatabase) readAll(ctx context.Context, d digest) (*reference, []str
 }
 
 // digestsAt returns the digests behind an index.
-func (h *heldDatabase) digestsAt(ctx context.Context, index string) (all []digest, err error) {
-	for e, err := range h.database().Range(ctx, index, "") {
+func (s *Store) digestsAt(ctx context.Context, index string) (all []digest, err error) {
+	for e, err := range s.database().Range(ctx, index, "") {
 		if err != nil && !storage.IsDamaged(err) { // Only the key matters.
 			return nil, err
 		}

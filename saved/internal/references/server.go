@@ -7,14 +7,12 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"iter"
-	"net"
 	"slices"
 	"strings"
 	"time"
 
 	"capnproto.org/go/capnp/v3"
 
-	"github.com/vatwork/vatwork/cluster"
 	"github.com/vatwork/vatwork/internal/storeapi"
 	"github.com/vatwork/vatwork/saved/internal/exception"
 	"github.com/vatwork/vatwork/saved/internal/storage"
@@ -208,43 +206,4 @@ func (s *Store) find(ctx context.Context, id string) (digest, error) {
 		return "", exception.Failed("%d references begin with %s: give more digits", len(found), id)
 	}
 	return digest(prefix) + found[0], nil
-}
-
-// nodes returns the nodes that new URIs name.
-func (s *Store) nodes() []string {
-	if s.Options.Nodes != nil {
-		return s.Options.Nodes
-	}
-	v := s.Node.Vat()
-	all, isLocal := namesOf(string(v.ID()), v.Addrs(), false), false
-	if len(all) == 0 { // Only programs on this machine can use the URI.
-		all, isLocal = namesOf(string(v.ID()), v.Addrs(), true), true
-	}
-	if s.Shared == nil {
-		return all
-	}
-	for _, m := range s.Node.Member().Members() { // One of them may be the next host.
-		if m.State == cluster.Alive && m.ID != v.ID() && len(all) < maxNodes {
-			all = append(all, namesOf(string(m.ID), m.Addresses, isLocal)...)
-		}
-	}
-	return all
-}
-
-// maxNodes is how many nodes a URI names by default.
-const maxNodes = 3
-
-// namesOf returns a vat with its first TCP address, or nothing. Unless isLocal is set, other machines must be able to reach the address.
-func namesOf(id string, addrs []string, isLocal bool) []string {
-	for _, a := range addrs {
-		address, isTCP := strings.CutPrefix(a, "tcp!")
-		host, _, err := net.SplitHostPort(address)
-		if ip := net.ParseIP(host); isTCP && err == nil && (isLocal || ip == nil || !ip.IsLoopback()) {
-			if isLocal {
-				id = localMark + id
-			}
-			return []string{id + "@" + address}
-		}
-	}
-	return nil
 }

@@ -16,6 +16,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/internal/clock"
 	"github.com/vatwork/vatwork/internal/guests"
 	"github.com/vatwork/vatwork/internal/storeapi"
 	"github.com/vatwork/vatwork/saved/database"
@@ -47,39 +48,33 @@ type Kind struct {
 // A Store keeps saved references, and hosts their objects. All methods may be called from any goroutine.
 type Store struct {
 	Options
-	heldDatabase
 	Node      *vatwork.Node
+	Refused   atomic.Uint64 // attempts to restore a reference; see saved.Store
 	key       ed25519.PrivateKey
 	kinds     map[string]*Kind
-	hasRemove bool            // one of the kinds has a function Remove
-	stop      func()          // ends running
-	shutdown  context.Context // see activation.Backend
-	closing   func() error    // close, once
-	tasks     sync.WaitGroup
+	hasRemove bool          // one of the kinds has a function Remove
 	removed   chan struct{} // has a value if remover should look soon
-	Refused   atomic.Uint64 // attempts to restore a reference; see saved.Store
+
+	running  context.Context         // ends when Close begins
+	stop     context.CancelCauseFunc // ends running
+	shutdown context.Context         // see activation.Backend
+	closing  func() error            // close, once
+	tasks    sync.WaitGroup
 
 	counting [64]sync.Mutex // see shareByHolder; locked before revoking
-	inUse    inUse          // what is in memory; locked after revoking
-}
-
-// heldDatabase reads the entries of a store, in the database that this node holds, or has lost to another node and not got back yet.
-type heldDatabase struct {
-	lease   atomic.Pointer[lease.Lease] // see database; changes with revoking locked
-	running context.Context             // ends when Close begins
 
 	// revoking is locked by Revoke. Other writers lock it for reading, so that no entry they depend on disappears.
 	revoking sync.RWMutex
+	lease    atomic.Pointer[lease.Lease] // see database; changes with revoking locked
+	inUse    inUse                       // what is in memory; locked after revoking
 }
 
 // Open is saved.Open.
 func Open(ctx context.Context, node *vatwork.Node, o Options, kinds []*Kind) (_ *Store, err error) {
-	running, stop := context.WithCancelCause(context.Background())
 	o.Logger, o.Idle = cmp.Or(o.Logger, node.Logger()), cmp.Or(o.Idle, time.Minute)
-	s := &Store{
-		Options: o, Node: node, kinds: map[string]*Kind{}, removed: make(chan struct{}, 1),
-		heldDatabase: heldDatabase{running: running}, stop: func() { stop(errClosed) }, shutdown: vat.WithShutdown(context.Background(), running),
-	}
+	s := &Store{Options: o, Node: node, kinds: map[string]*Kind{}, removed: make(chan struct{}, 1)}
+	s.running, s.stop = context.WithCancelCause(context.Background())
+	s.shutdown = vat.WithShutdown(context.Background(), s.running)
 	s.inUse = inUse{
 		store: s, references: map[digest]*usedReference{}, accesses: map[digest]weak.Pointer[access]{}, expiries: map[digest]*time.Timer{},
 		objects: map[string]*object{},
@@ -106,7 +101,7 @@ func Open(ctx context.Context, node *vatwork.Node, o Options, kinds []*Kind) (_ 
 		if k.Store != nil {
 			return nil, fmt.Errorf("saved: the kind %q has another store already", k.Name)
 		}
-		s.hasRemove = s.hasRemove || k.Remove != nil
+		s.hasRemove = s.hasRemove || k.cleansUp()
 	}
 	if err := s.loadKey(ctx); err != nil {
 		return nil, fmt.Errorf("saved: %w", err)
@@ -121,14 +116,14 @@ func Open(ctx context.Context, node *vatwork.Node, o Options, kinds []*Kind) (_ 
 		return nil, err
 	}
 	node.Expose("saved", capnp.ClientKind(vat.ToClient(node.Vat(), storeapi.NewAdmin(adminServer{s}))))
-	context.AfterFunc(running, guests.Invite(node.Vat(), published(s.public()), forGuests{s}))
-	s.tasks.Go(func() { s.sweep(running) })
+	context.AfterFunc(s.running, guests.Invite(node.Vat(), published(s.public()), forGuests{s}))
+	s.tasks.Go(func() { s.sweep(s.running) })
 	if s.hasRemove {
-		s.tasks.Go(func() { s.remover(running) })
+		s.tasks.Go(func() { s.remover(s.running) })
 	}
 	s.callOnHost()
 	if s.Shared != nil {
-		s.tasks.Go(func() { s.keepHolding(running) })
+		s.tasks.Go(func() { s.keepHolding(s.running) })
 	}
 	return s, nil
 }
@@ -151,7 +146,7 @@ func (s *Store) public() ed25519.PublicKey { return s.key.Public().(ed25519.Publ
 func (s *Store) Close() error { return s.closing() }
 
 func (s *Store) close() error {
-	s.stop()
+	s.stop(errClosed)
 	s.tasks.Wait()
 	defer s.inUse.stopExpiries()
 	return s.leave(s.database(), errClosed)
@@ -159,19 +154,11 @@ func (s *Store) close() error {
 
 // sweep shuts down idle objects, and removes expired references, until ctx ends.
 func (s *Store) sweep(ctx context.Context) {
-	tick := time.NewTicker(s.Idle)
-	defer tick.Stop()
-	var clock settledClock
-	began := time.Now()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
+	var readings settledClock
+	for began := time.Now(); clock.Sleep(ctx, s.Idle); {
 		now := time.Now()
 		s.inUse.endExpired(now)
-		past := clock.read(time.Since(began), now)
+		past := readings.read(now.Sub(began), now)
 		if s.database().Check() != nil {
 			continue // Another node does that.
 		}
@@ -231,7 +218,7 @@ func (s *Store) loadKey(ctx context.Context) error {
 }
 
 // database returns the database that this node has now, or had last. Writers hold revoking, so that it does not change meanwhile.
-func (h *heldDatabase) database() *lease.Lease { return h.lease.Load() }
+func (s *Store) database() *lease.Lease { return s.lease.Load() }
 
 // publish publishes the store. While a shared store changes its host, two nodes may have the name. Clients then move to the node that has
 // the entries.
@@ -298,10 +285,7 @@ func (s *Store) retryAndLog(ctx context.Context, failure string, f func() error)
 			last = text
 			s.Logger.Error(failure, "err", err)
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-		}
+		clock.Sleep(ctx, pause)
 	}
 }
 

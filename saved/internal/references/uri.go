@@ -1,0 +1,112 @@
+package references
+
+import (
+	"crypto/ed25519"
+	"encoding/base64"
+	"fmt"
+	"net"
+	"strings"
+
+	"github.com/vatwork/vatwork/cluster"
+	"github.com/vatwork/vatwork/transport"
+)
+
+// Scheme is the prefix of all URIs of saved references.
+const Scheme = "vatwork:"
+
+// format returns the URI of a reference in the store with the given key. nodes are as in ClientConfig.Nodes of package vatwork.
+func format(key ed25519.PublicKey, s secret, nodes ...string) string {
+	uri := Scheme + encode(key) + "/" + encode(s[:])
+	for _, n := range nodes {
+		id, address, _ := strings.Cut(n, "@")
+		mark := ""
+		if rest, isLocal := strings.CutPrefix(id, localMark); isLocal {
+			id, mark = rest, localMark
+		}
+		if key, ok := transport.VatID(id).PublicKey(); ok {
+			uri += "/" + mark + encode(key) + "@" + address
+		}
+	}
+	return uri
+}
+
+func encode(b []byte) string { return base64.RawURLEncoding.EncodeToString(b) }
+
+// strictly refuses texts that encode does not return.
+var strictly = base64.RawURLEncoding.Strict()
+
+// parse reads a URI, except for its nodes, which are only a hint.
+func parse(uri string) (key ed25519.PublicKey, s secret, err error) {
+	rest, isURI := strings.CutPrefix(strings.TrimSpace(uri), Scheme)
+	first, rest, _ := strings.Cut(rest, "/")
+	second, _, _ := strings.Cut(rest, "/")
+	key, keyErr := strictly.DecodeString(first)
+	text, secretErr := strictly.DecodeString(second)
+	if !isURI || keyErr != nil || secretErr != nil || len(key) != ed25519.PublicKeySize || len(text) != len(s) {
+		// The error leaves out the text, which may have a secret: errors get into logs.
+		return nil, s, fmt.Errorf("saved: a text of %d bytes is no saved reference, or was not copied as it is: want %sKEY/SECRET with 43 and 22 characters", len(uri), Scheme)
+	}
+	return key, secret(text), nil
+}
+
+// localMark precedes a node that only programs on its machine can reach. Dial tries it, but Nodes leaves it out, as earlier releases do: programs
+// that find no node there use the data folder.
+const localMark = "local."
+
+// Nodes is saved.Nodes.
+func Nodes(uri string) []string { return nodesAfter("", uri) }
+
+// nodesAfter returns the nodes of a URI that have the given mark.
+func nodesAfter(mark, uri string) (all []string) {
+	parts := strings.Split(strings.TrimSpace(uri), "/")
+	for _, part := range parts[min(2, len(parts)):] {
+		part, isMarked := strings.CutPrefix(part, mark)
+		text, address, _ := strings.Cut(part, "@")
+		if key, err := strictly.DecodeString(text); isMarked && err == nil && len(key) == ed25519.PublicKeySize && address != "" {
+			all = append(all, string(transport.KeyVatID(key))+"@"+address)
+		}
+	}
+	return all
+}
+
+// published returns the name under which a store is published.
+func published(key ed25519.PublicKey) string { return "saved/" + encode(key) }
+
+// nodes returns the nodes that new URIs name.
+func (s *Store) nodes() []string {
+	if s.Options.Nodes != nil {
+		return s.Options.Nodes
+	}
+	v := s.Node.Vat()
+	all, isLocal := namesOf(string(v.ID()), v.Addrs(), false), false
+	if len(all) == 0 { // Only programs on this machine can use the URI.
+		all, isLocal = namesOf(string(v.ID()), v.Addrs(), true), true
+	}
+	if s.Shared == nil {
+		return all
+	}
+	for _, m := range s.Node.Member().Members() { // One of them may be the next host.
+		if m.State == cluster.Alive && m.ID != v.ID() && len(all) < maxNodes {
+			all = append(all, namesOf(string(m.ID), m.Addresses, isLocal)...)
+		}
+	}
+	return all
+}
+
+// maxNodes is how many nodes a URI names by default.
+const maxNodes = 3
+
+// namesOf returns a vat with its first TCP address, or nothing. Unless isLocal is set, other machines must be able to reach the address.
+func namesOf(id string, addrs []string, isLocal bool) []string {
+	for _, a := range addrs {
+		address, isTCP := strings.CutPrefix(a, "tcp!")
+		host, _, err := net.SplitHostPort(address)
+		if ip := net.ParseIP(host); isTCP && err == nil && (isLocal || ip == nil || !ip.IsLoopback()) {
+			if isLocal {
+				id = localMark + id
+			}
+			return []string{id + "@" + address}
+		}
+	}
+	return nil
+}
