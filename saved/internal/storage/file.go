@@ -246,7 +246,11 @@ func (f *boltFile) Range(_ context.Context, prefix, after string) iter.Seq2[data
 				}
 				return err
 			})
-			if isOver || (err != nil || e.Key > after) && !yield(e, err) || err != nil && !IsDamaged(err) {
+			if err != nil && !IsDamaged(err) {
+				yield(e, err)
+				return
+			}
+			if isOver || e.Key > after && !yield(e, err) {
 				return
 			}
 		}

@@ -143,3 +143,31 @@ func TestDamage(t *testing.T) {
 		}
 	}
 }
+
+// TestRangeAfterDamaged continues a Range behind a damaged entry, as at the end of a page. The entry does not come again.
+func TestRangeAfterDamaged(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "saved.db")
+	db := open(t, path)
+	if err := db.Set(t.Context(), database.Entry{Key: "a", Value: []byte("first value")}, database.Entry{Key: "b", Value: []byte("second value")}); err != nil {
+		t.Fatal(err)
+	}
+	db.Close()
+	whole, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(path, []byte(strings.ReplaceAll(string(whole), "first value", "wrong value")), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	db = open(t, path)
+	defer db.Close()
+	for after, want := range map[string][]string{"": {"a is damaged: true", "b is damaged: false"}, "a": {"b is damaged: false"}} {
+		var got []string
+		for e, err := range db.Range(t.Context(), "", after) {
+			got = append(got, fmt.Sprint(e.Key, " is damaged: ", IsDamaged(err)))
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("Range() after %q yields %q, want %q", after, got, want)
+		}
+	}
+}
