@@ -188,6 +188,8 @@ func For(vats ...transport.VatID) Term {
 
 // Expires ends the reference at the given time, even while it is in use. The store
 // removes the reference, and its object with the last one, ten minutes later or more: the clock may be wrong for a moment.
+//
+// With a time that has passed, saving succeeds, but the reference is [Gone] from the start, and the store logs a warning.
 func Expires(at time.Time) Term { return func(t *terms) { t.Expires = nanoseconds(at) } }
 
 // Only allows the methods of an interface, or those among them that have the given names, as vat.Only does:

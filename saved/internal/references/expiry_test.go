@@ -1,7 +1,10 @@
 package references_test
 
 import (
+	"bytes"
 	"context"
+	"log/slog"
+	"strings"
 	"testing"
 	"time"
 
@@ -39,5 +42,21 @@ func TestExpiresInUse(t *testing.T) {
 		time.Sleep(10 * time.Millisecond)
 		_, err = read(ctx, room)
 	}
+	wantGone(t, err, "expired")
+}
+
+// TestSavedExpired saves a reference whose end has passed already. It is gone from the start, and the log says so.
+func TestSavedExpired(t *testing.T) {
+	var log bytes.Buffer
+	h := serve(t, configure(t, "host"), Options{Logger: slog.New(slog.NewTextHandler(&log, nil))})
+	h.save(t, "plans", Label("in time"), Expires(time.Now().Add(time.Hour)))
+	uri, err := h.store.SaveKey(t.Context(), "room", "plans", Label("late"), Expires(time.Now().Add(-time.Hour)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if text := log.String(); strings.Count(text, "has expired before it was saved") != 1 || !strings.Contains(text, "label=late") {
+		t.Errorf("the log is %q, want one warning, about the late reference", text)
+	}
+	_, err = Restore[chat.Room](t.Context(), h.node, uri)
 	wantGone(t, err, "expired")
 }
