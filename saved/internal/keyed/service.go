@@ -21,12 +21,9 @@ import (
 	"github.com/vatwork/vatwork/saved/internal/exception"
 	"github.com/vatwork/vatwork/saved/internal/lease"
 	"github.com/vatwork/vatwork/saved/internal/lock"
-	"github.com/vatwork/vatwork/saved/internal/route"
 	"github.com/vatwork/vatwork/saved/internal/slots"
-	"github.com/vatwork/vatwork/saved/internal/storage"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
-	"github.com/vatwork/vatwork/vat/ref"
 )
 
 // Config has the settings of a Service, and what it has to know of other nodes.
@@ -116,13 +113,6 @@ func (s *Service) every(pause time.Duration, f func(context.Context)) {
 	}
 }
 
-// sweep shuts down idle objects.
-func (s *Service) sweep(context.Context) {
-	for _, x := range s.slots.Slots() {
-		x.sweep()
-	}
-}
-
 // Metrics returns what a service reports on the page /metrics of its node.
 func (s *Service) Metrics() []prometheus.Collector {
 	kinds := prometheus.Labels{"kinds": strings.Join(slices.Sorted(maps.Keys(s.Kinds)), ",")}
@@ -175,28 +165,6 @@ func (s *Service) Owners(ctx context.Context, seen uint64) (nodes []string, slot
 	return nodes, slots, now.Version, nil
 }
 
-// Enter implements storeapi.HostServer.
-func (s *Service) Enter(ctx context.Context, kind string, number uint16) (storeapi.Slot, error) {
-	k, err := s.admit(ctx, kind)
-	if err != nil {
-		return storeapi.Slot{}, err
-	}
-	x, has := s.slots.At(int(number))
-	if !has {
-		return storeapi.Slot{}, s.lacks(int(number))
-	}
-	session, err := x.enter(k, vat.Caller(ctx).ID == s.vat.ID())
-	if err != nil {
-		return storeapi.Slot{}, err
-	}
-	slot := storeapi.NewSlot(session)
-	context.AfterFunc(ctx, func() { // The caller may be gone already. Then the session would last until the next garbage collection.
-		vat.ToClient(s.vat, slot).Release() // waits for the turn that ends ctx, and returns the slot to the caller
-		slot.Release()
-	})
-	return slot, nil
-}
-
 // admit returns a kind, if the node serves it to the caller of the method with ctx.
 func (s *Service) admit(ctx context.Context, kind string) (*activation.Kind, error) {
 	caller := vat.Caller(ctx).ID
@@ -227,79 +195,3 @@ func (s *Service) Changed(context.Context) error {
 	s.slots.RebalanceSoon()
 	return nil
 }
-
-// A session is one caller's access to the objects of a kind in a slot. It implements storeapi.SlotServer.
-type session struct {
-	slot    *slot
-	kind    *activation.Kind
-	isLocal bool   // The caller is in the slot's own vat.
-	end     func() // once
-}
-
-// enter begins a session, unless the slot is being left.
-func (x *slot) enter(k *activation.Kind, isLocal bool) (*session, error) {
-	open := &x.remoteSessions
-	if isLocal {
-		open = &x.localSessions
-	}
-	open.Begin() // first, so that a slot that advances now waits for the session
-	if now, _ := x.watchPhase(); !now.admits(isLocal) {
-		open.End()
-		return nil, x.service.lacks(x.number)
-	}
-	return &session{slot: x, kind: k, isLocal: isLocal, end: sync.OnceFunc(open.End)}, nil
-}
-
-func (s *session) Open(_ context.Context, key string) (ref.Ref, error) {
-	if err := route.CheckKey(key); err != nil {
-		return ref.Ref{}, err
-	}
-	c, err := s.slot.open(s.kind, key)
-	if err != nil {
-		return ref.Ref{}, err
-	}
-	return vat.FromClient[ref.Ref](s.slot.service.vat, c), nil
-}
-
-// maxKeys is how many keys a caller gets at once.
-const maxKeys = 256
-
-func (s *session) Keys(ctx context.Context, after string) (keys []string, hasMore bool, err error) {
-	if after != "" {
-		after = storeapi.KeyID(s.kind.Name, after)
-	}
-	for o, err := range storage.ReadObjects(ctx, s.slot, s.slot.service.Log, storage.Objects, after, s.kind.Name) {
-		if err != nil {
-			return nil, false, exception.Unread("the objects by key", err)
-		}
-		if len(keys) == maxKeys {
-			return keys, true, nil
-		}
-		keys = append(keys, o.Key)
-	}
-	return keys, false, nil
-}
-
-func (s *session) Leaving(ctx context.Context) error {
-	ctx = vat.GoUntilShutdown(ctx)
-	for {
-		now, advanced := s.slot.watchPhase()
-		if !now.admits(s.isLocal) {
-			return nil
-		}
-		select {
-		case <-advanced:
-		case <-ctx.Done():
-			s.end()
-			return context.Cause(ctx)
-		}
-	}
-}
-
-func (s *session) Left(context.Context) error {
-	s.end()
-	return nil
-}
-
-// Shutdown is called when the caller has released the slot.
-func (s *session) Shutdown() { s.end() }

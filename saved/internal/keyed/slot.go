@@ -160,13 +160,15 @@ func (x *slot) loaded() []*object {
 }
 
 // sweep shuts down the servers of idle objects, and forgets those that nobody refers to.
-func (x *slot) sweep() {
-	for _, o := range x.loaded() {
-		go func() { // The Shutdown of its server may take long.
-			if o.Rest() {
-				x.forget(o)
-			}
-		}()
+func (s *Service) sweep(context.Context) {
+	for _, x := range s.slots.Slots() {
+		for _, o := range x.loaded() {
+			go func() { // The Shutdown of its server may take long.
+				if o.Rest() {
+					x.forget(o)
+				}
+			}()
+		}
 	}
 }
 

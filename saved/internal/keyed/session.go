@@ -1,0 +1,103 @@
+package keyed
+
+import (
+	"context"
+	"sync"
+
+	"github.com/vatwork/vatwork/internal/storeapi"
+	"github.com/vatwork/vatwork/saved/internal/activation"
+	"github.com/vatwork/vatwork/saved/internal/exception"
+	"github.com/vatwork/vatwork/saved/internal/route"
+	"github.com/vatwork/vatwork/saved/internal/storage"
+	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/ref"
+)
+
+// A session is one caller's access to the objects of a kind in a slot. It implements storeapi.SlotServer.
+type session struct {
+	slot    *slot
+	kind    *activation.Kind
+	isLocal bool   // The caller is in the slot's own vat.
+	end     func() // once
+}
+
+// Enter implements storeapi.HostServer. It begins a session, unless the slot is being left.
+func (s *Service) Enter(ctx context.Context, kind string, number uint16) (storeapi.Slot, error) {
+	k, err := s.admit(ctx, kind)
+	if err != nil {
+		return storeapi.Slot{}, err
+	}
+	x, has := s.slots.At(int(number))
+	if !has {
+		return storeapi.Slot{}, s.lacks(int(number))
+	}
+	open, isLocal := &x.remoteSessions, vat.Caller(ctx).ID == s.vat.ID()
+	if isLocal {
+		open = &x.localSessions
+	}
+	open.Begin() // before the look at the phase, so that a slot that advances now waits for the session
+	if now, _ := x.watchPhase(); !now.admits(isLocal) {
+		open.End()
+		return storeapi.Slot{}, s.lacks(x.number)
+	}
+	slot := storeapi.NewSlot(&session{slot: x, kind: k, isLocal: isLocal, end: sync.OnceFunc(open.End)})
+	context.AfterFunc(ctx, func() { // The caller may be gone already. Then the session would last until the next garbage collection.
+		vat.ToClient(s.vat, slot).Release() // waits for the turn that ends ctx, and returns the slot to the caller
+		slot.Release()
+	})
+	return slot, nil
+}
+
+func (s *session) Open(_ context.Context, key string) (ref.Ref, error) {
+	if err := route.CheckKey(key); err != nil {
+		return ref.Ref{}, err
+	}
+	c, err := s.slot.open(s.kind, key)
+	if err != nil {
+		return ref.Ref{}, err
+	}
+	return vat.FromClient[ref.Ref](s.slot.service.vat, c), nil
+}
+
+// maxKeys is how many keys a caller gets at once.
+const maxKeys = 256
+
+func (s *session) Keys(ctx context.Context, after string) (keys []string, hasMore bool, err error) {
+	if after != "" {
+		after = storeapi.KeyID(s.kind.Name, after)
+	}
+	for o, err := range storage.ReadObjects(ctx, s.slot, s.slot.service.Log, storage.Objects, after, s.kind.Name) {
+		if err != nil {
+			return nil, false, exception.Unread("the objects by key", err)
+		}
+		if len(keys) == maxKeys {
+			return keys, true, nil
+		}
+		keys = append(keys, o.Key)
+	}
+	return keys, false, nil
+}
+
+func (s *session) Leaving(ctx context.Context) error {
+	ctx = vat.GoUntilShutdown(ctx)
+	for {
+		now, advanced := s.slot.watchPhase()
+		if !now.admits(s.isLocal) {
+			return nil
+		}
+		select {
+		case <-advanced:
+		case <-ctx.Done():
+			s.end()
+			return context.Cause(ctx)
+		}
+	}
+}
+
+func (s *session) Left(context.Context) error {
+	s.end()
+	return nil
+}
+
+// Shutdown is called when the caller has released the slot.
+func (s *session) Shutdown() { s.end() }
