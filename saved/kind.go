@@ -245,17 +245,16 @@ func (k *Kind[R]) objectOf(o *storage.Object) (Object[R], error) {
 // If several nodes share the store, only the node that hosts the objects can read them: see Options.OnHost.
 func (k *Kind[R]) All(ctx context.Context) iter.Seq2[Object[R], error] {
 	return func(yield func(Object[R], error) bool) {
-		for found, err := range k.kind.All(ctx) {
-			if err != nil {
-				yield(Object[R]{}, err)
-				return
-			}
+		err := k.kind.Each(ctx, func(found *storage.Object) bool {
 			o, err := k.objectOf(found)
 			if err != nil {
 				storage.LogDamaged(k.kind.Store.Logger, found.ID, err)
-			} else if !yield(o, nil) {
-				return
+				return true
 			}
+			return yield(o, nil)
+		})
+		if err != nil {
+			yield(Object[R]{}, err)
 		}
 	}
 }

@@ -70,16 +70,14 @@ func parseHome(value []byte) home {
 }
 func (h home) format() []byte { return append([]byte{byte(h.state)}, strings.Join(h.ids, " ")...) }
 
-func (f *File) firstSlot() fileSlot { return fileSlot{f, "\x00"} }
-
 func (f *File) setHome(ctx context.Context, kind string, h home) error {
-	return f.firstSlot().Set(ctx, database.Entry{Key: homes + kind, Value: h.format()})
+	return slotIn(f, 0).Set(ctx, database.Entry{Key: homes + kind, Value: h.format()})
 }
 
 // hasObjects reports whether the file has objects of a kind.
 func (f *File) hasObjects(ctx context.Context, kind string) (bool, error) {
 	for i := range storeapi.Slots {
-		for _, err := range storage.ReadObjects(ctx, fileSlot{f, string([]byte{byte(i)})}, slog.New(slog.DiscardHandler), storage.Objects, "", kind) {
+		for _, err := range storage.ReadObjects(ctx, slotIn(f, i), slog.New(slog.DiscardHandler), storage.Objects, "", kind) {
 			return err == nil, err
 		}
 	}
@@ -88,7 +86,7 @@ func (f *File) hasObjects(ctx context.Context, kind string) (bool, error) {
 
 // check returns an error unless this node is the home of a kind, or can become it.
 func (f *File) check(ctx context.Context, kind string) error {
-	value, err := f.firstSlot().Get(ctx, homes+kind)
+	value, err := slotIn(f, 0).Get(ctx, homes+kind)
 	if err != nil {
 		return err
 	}

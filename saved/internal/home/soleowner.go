@@ -11,36 +11,28 @@ import (
 // A SoleOwner is a database.SlotDatabase for one node, which has all slots.
 type SoleOwner struct {
 	database.Database
-	node string
-	has  bool // the slots
+	owners database.Ownership
 }
 
 func (s *SoleOwner) Join(_ context.Context, node string) (database.Membership, error) {
-	s.node = node
+	s.owners.Nodes = []string{node}
 	return s, nil
 }
 
-func (s *SoleOwner) Interval() time.Duration { return time.Hour }
-
-func (s *SoleOwner) Renew(context.Context, database.Presence) (o database.Ownership, err error) {
-	o.Nodes = []string{s.node}
-	if s.has {
-		o.Version = 1
-		for i := range o.Owners {
-			o.Owners[i] = s.node
-		}
-	}
-	return o, nil
-}
-
+func (s *SoleOwner) Interval() time.Duration       { return time.Hour }
 func (s *SoleOwner) Confirm(context.Context) error { return nil }
 
+func (s *SoleOwner) Renew(context.Context, database.Presence) (database.Ownership, error) {
+	return s.owners, nil
+}
+
 func (s *SoleOwner) Take(_ context.Context, slots []int) (map[int]database.Held, error) {
-	s.has = true
 	all := map[int]database.Held{}
 	for _, i := range slots {
-		all[i] = fileSlot{s.Database, string([]byte{byte(i)})}
+		all[i] = slotIn(s.Database, i)
+		s.owners.Owners[i] = s.owners.Nodes[0]
 	}
+	s.owners.Version++
 	return all, nil
 }
 
@@ -49,6 +41,8 @@ type fileSlot struct {
 	db     database.Database
 	prefix string
 }
+
+func slotIn(db database.Database, slot int) fileSlot { return fileSlot{db, string([]byte{byte(slot)})} }
 
 func (s fileSlot) Err() error            { return nil }
 func (s fileSlot) Lost() <-chan struct{} { return nil }

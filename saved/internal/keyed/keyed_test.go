@@ -112,7 +112,11 @@ func TestForgetKey(t *testing.T) {
 // TestWakeBehindUnknown wakes an object behind others that were due earlier, and whose kind the program does not have.
 func TestWakeBehindUnknown(t *testing.T) {
 	db, slot := open(t), storeapi.SlotOf(storeapi.KeyID("room", "plans"))
-	held, err := (&home.SoleOwner{Database: db}).Take(t.Context(), []int{slot})
+	member, err := (&home.SoleOwner{Database: db}).Join(t.Context(), "earlier")
+	if err != nil {
+		t.Fatal(err)
+	}
+	held, err := member.Take(t.Context(), []int{slot})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"iter"
 	"log/slog"
-	"sync"
+	"sync/atomic"
 	"time"
 
 	"capnproto.org/go/capnp/v3/exc"
@@ -33,9 +33,8 @@ type Lease struct {
 
 	lock.Counter // of the methods of the objects, and of other work that has to end before the lease does
 
-	mu      sync.Mutex // guards isOver, and calls of servers.Begin
-	isOver  bool
 	servers lock.Counter // that are open, or being opened
+	isOver  atomic.Bool  // see Finish
 }
 
 // New returns a lease of the entries in db, which lasts until its methods Lose and Finish are called. renewed is database.Membership.Confirm for
@@ -79,23 +78,18 @@ func (l *Lease) Confirm(ctx context.Context) error {
 
 // BeginServer counts a server of an object until EndServer is called. It returns an error if the lease is over.
 func (l *Lease) BeginServer() error {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.isOver {
+	l.servers.Begin() // first, so that GiveUp waits for a server that Finish has not kept out
+	if l.isOver.Load() {
+		l.servers.End()
 		return ErrElsewhere
 	}
-	l.servers.Begin()
 	return nil
 }
 
 func (l *Lease) EndServer() { l.servers.End() }
 
 // Finish keeps objects from opening more servers.
-func (l *Lease) Finish() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.isOver = true
-}
+func (l *Lease) Finish() { l.isOver.Store(true) }
 
 // Patience is how long a node waits for the methods of its objects when it closes, or when another node takes over.
 const Patience = 10 * time.Second

@@ -4,5 +4,5 @@
 // was the last one. While references are in use, the type inUse has them and the actors of their objects in memory.
 //
 // Package saved is the interface for programs. Other vats call the store by server.go, and caller.go is their side: see [Restore] and [Live].
-// guest.go has both sides for programs that have only a URI, and uri.go has its format. narrowed.go has what references with fewer methods need.
+// guest.go has both sides for programs that have only a URI, and narrowed.go has what references with fewer methods need.
 package references

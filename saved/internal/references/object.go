@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/binary"
 	"fmt"
-	"iter"
 	"time"
 
 	"capnproto.org/go/capnp/v3"
@@ -93,30 +92,25 @@ func (s *Store) readObject(ctx context.Context, id string) (*Kind, []byte, error
 	return k, o.Recipe, nil
 }
 
-// All yields the objects of a kind that have a reference.
-func (k *Kind) All(ctx context.Context) iter.Seq2[*storage.Object, error] {
-	return func(yield func(*storage.Object, error) bool) {
-		s := k.Store
-		if s == nil {
-			yield(nil, k.errNoStore())
-			return
-		}
-		unreachable, err := s.unreachable(ctx, time.Now())
+// Each calls f for the objects of a kind that have a reference, until it returns false.
+func (k *Kind) Each(ctx context.Context, f func(*storage.Object) bool) error {
+	s := k.Store
+	if s == nil {
+		return k.errNoStore()
+	}
+	unreachable, err := s.unreachable(ctx, time.Now())
+	if err != nil {
+		return fmt.Errorf("saved: reading which references have expired: %w", err)
+	}
+	for o, err := range storage.ReadObjects(ctx, s.database(), s.Logger, storage.Objects, "", k.Name) {
 		if err != nil {
-			yield(nil, fmt.Errorf("saved: reading which references have expired: %w", err))
-			return
+			return fmt.Errorf("saved: reading the objects of the kind %q: %w", k.Name, err)
 		}
-		for o, err := range storage.ReadObjects(ctx, s.database(), s.Logger, storage.Objects, "", k.Name) {
-			if err != nil {
-				err = fmt.Errorf("saved: reading the objects of the kind %q: %w", k.Name, err)
-			} else if unreachable[o.ID] {
-				continue
-			}
-			if !yield(o, err) {
-				return
-			}
+		if !unreachable[o.ID] && !f(o) {
+			break
 		}
 	}
+	return nil
 }
 
 // Migrate rewrites the recipes of all objects of a kind, and returns how many it has written. convert returns nil to leave a recipe unchanged.
