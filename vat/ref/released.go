@@ -10,6 +10,7 @@ import (
 	"github.com/vatwork/vatwork/internal/host"
 	"github.com/vatwork/vatwork/vat/internal/calls"
 	"github.com/vatwork/vatwork/vat/internal/engine"
+	"github.com/vatwork/vatwork/vat/internal/gocapnp"
 	"github.com/vatwork/vatwork/vat/internal/turns"
 )
 
@@ -18,6 +19,28 @@ type Window = calls.Window
 
 // Deprecated: Use the context of the method.
 func IsForgotten(ctx context.Context) bool { return calls.IsForgotten(ctx) }
+
+// Deprecated: Use vat.SetPipeline.
+func SetPipeline(ctx context.Context, results capnp.Struct) error {
+	return gocapnp.SetPipeline(ctx, results)
+}
+
+// Deprecated: Use IncomingOf.
+func MethodOf(ctx context.Context, results capnp.Struct) *Incoming {
+	if m := calls.IncomingOf(ctx); m != nil && m.HasResults(results) {
+		return (*Incoming)(m)
+	}
+	return nil
+}
+
+// Deprecated: vat.Spawn takes the methods of capnpc-go's code as they are.
+func WithCalls(methods []Method) []Method { return methods }
+
+// Deprecated: Use vat.Spawn.
+type Actor interface {
+	Host() *host.Host
+	Aside(interfaceID uint64) func(context.Context, capnp.Recv)
+}
 
 // Deprecated: Use Params.
 func (m *Incoming) Args() capnp.Struct { return m.inner().Args() }
