@@ -58,16 +58,15 @@ func (d *Dialect) checkLength(n int) error {
 
 // appendInteger appends a whole number of type t.
 func (d *Dialect) appendInteger(b []byte, t *Type, bits uint64) []byte {
-	var around [2]string
-	if t.Bits == 64 {
-		around = d.long
+	switch {
+	case t.Bits < 64 && t.Kind == types.Int:
+		return strconv.AppendInt(b, t.Int(bits), 10)
+	case t.Bits < 64:
+		return strconv.AppendUint(b, bits, 10)
+	case t.Kind == types.Int:
+		return append(strconv.AppendInt(append(b, d.long[0]...), int64(bits), 10), d.long[1]...)
 	}
-	if b = append(b, around[0]...); t.Kind == types.Int {
-		b = strconv.AppendInt(b, t.Int(bits), 10)
-	} else {
-		b = strconv.AppendUint(b, bits, 10)
-	}
-	return append(b, around[1]...)
+	return append(strconv.AppendUint(append(b, d.long[0]...), bits, 10), d.long[1]...)
 }
 
 func (d *Dialect) appendFloat(b []byte, v float64, size int) []byte {

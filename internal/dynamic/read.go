@@ -158,6 +158,11 @@ func (r *Reader) list(t *Type, seg *capnp.Segment, v jsontree.Value) (capnp.Ptr,
 		case r.dialect.isDefault(t, x):
 		case t.Kind == types.Struct:
 			err = r.Struct(t, l.Struct(i), x)
+		case !t.IsPointer():
+			var bits uint64
+			if bits, err = r.bits(t, x); err == nil {
+				err = t.SetElementBits(l, i, bits)
+			}
 		default:
 			var element types.Value
 			if element, err = r.value(t, seg, x); err == nil {

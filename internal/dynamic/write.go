@@ -124,18 +124,24 @@ func (w *Writer) flat(f *Field, parent *Type, prefix string, from capnp.Struct) 
 
 // Field writes the value of a field of a struct.
 func (w *Writer) Field(f *Field, parent *Type, from capnp.Struct) error {
-	v, err := f.Get(from)
-	if !v.Ptr.IsValid() {
-		v.Ptr = f.Default.Ptr
+	switch {
+	case f.Type.Kind == types.Group:
+		return w.Struct(f.In(parent), from)
+	case !f.Type.IsPointer():
+		return w.bits(f.typ, f.GetBits(from))
+	}
+	p, err := from.Ptr(uint16(f.Offset))
+	if !p.IsValid() {
+		p = f.Default.Ptr
 	}
 	switch {
 	case err != nil:
-	case !v.Ptr.IsValid() && f.isEndless:
+	case !p.IsValid() && f.isEndless:
 		w.Text = append(w.Text, "null"...)
-	case f.format != "" && f.Type.IsPointer():
-		w.encoded(f.format, v.Ptr.Data())
+	case f.format != "":
+		w.encoded(f.format, p.Data())
 	default:
-		err = w.value(f.In(parent), v)
+		err = w.pointer(f.In(parent), p)
 	}
 	return err
 }
@@ -149,35 +155,35 @@ func (w *Writer) encoded(format string, data []byte) {
 	w.Text = AppendText(w.Text, text)
 }
 
-// value writes v. A null pointer is an empty value, unless its type is a capability or unknown.
-func (w *Writer) value(t *Type, v types.Value) error {
-	switch p := v.Ptr; t.Kind {
+// bits writes a value that is no pointer.
+func (w *Writer) bits(t *Type, v uint64) error {
+	switch t.Kind {
+	case types.Void:
+		w.Text = append(w.Text, "null"...)
 	case types.Bool:
-		w.Text = strconv.AppendBool(w.Text, v.Bits != 0)
-	case types.Int, types.Uint:
-		w.Text = w.dialect.appendInteger(w.Text, t, v.Bits)
+		w.Text = strconv.AppendBool(w.Text, v != 0)
 	case types.Float:
-		w.Text = w.dialect.appendFloat(w.Text, t.Float(v.Bits), int(t.Bits))
+		w.Text = w.dialect.appendFloat(w.Text, t.Float(v), int(t.Bits))
 	case types.Enum:
-		return w.enumerant(t.Node, v.Bits)
-	case types.Text:
-		w.Text = w.dialect.appendText(w.Text, p.TextBytes())
-	case types.Data:
-		w.dialect.writeData(w, p.Data())
-	case types.Struct, types.Group:
-		return w.Struct(t, p.Struct())
-	case types.List:
-		return w.list(t.element, p.List())
+		return w.enumerant(t.Node, v)
 	default:
-		return w.other(t, p)
+		w.Text = w.dialect.appendInteger(w.Text, t, v)
 	}
 	return nil
 }
 
-// other writes Void, a capability, or a value of any type.
-func (w *Writer) other(t *Type, p capnp.Ptr) error {
+// pointer writes the value that p points to. Null is an empty value, unless its type is a capability or unknown.
+func (w *Writer) pointer(t *Type, p capnp.Ptr) error {
 	switch {
-	case t.Kind == types.Void || !p.IsValid():
+	case t.Kind == types.Text:
+		w.Text = w.dialect.appendText(w.Text, p.TextBytes())
+	case t.Kind == types.Data:
+		w.dialect.writeData(w, p.Data())
+	case t.Kind == types.Struct:
+		return w.Struct(t, p.Struct())
+	case t.Kind == types.List:
+		return w.list(t.element, p.List())
+	case !p.IsValid():
 		w.Text = append(w.Text, "null"...)
 	case p.Interface().IsValid():
 		w.Caps.WriteCap(t, p)
@@ -205,9 +211,17 @@ func (w *Writer) list(t *Type, l capnp.List) error {
 		if i > 0 {
 			w.Text = append(w.Text, w.dialect.comma...)
 		}
-		v, err := t.Element(l, i)
-		if err == nil {
-			err = w.value(t, v)
+		var err error
+		switch {
+		case !t.IsPointer():
+			err = w.bits(t, t.ElementBits(l, i))
+		case t.Kind == types.Struct:
+			err = w.Struct(t, l.Struct(i))
+		default:
+			var p capnp.Ptr
+			if p, err = capnp.PointerList(l).At(i); err == nil {
+				err = w.pointer(t, p)
+			}
 		}
 		if err == nil {
 			err = w.dialect.checkLength(len(w.Text))

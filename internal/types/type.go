@@ -28,7 +28,7 @@ const (
 	Param      // a type parameter that is not bound, and so stands for any pointer
 )
 
-// A Type is the type of a value.
+// A Type is the type of a value. It is large, so the methods that run for each value take a pointer.
 type Type struct {
 	Kind    Kind
 	Bits    uint32    // the size of a number, a boolean or an enum
@@ -74,13 +74,13 @@ var (
 )
 
 // IsPointer reports whether a message has pointers to values of the type.
-func (t Type) IsPointer() bool { return t.Kind >= Text }
+func (t *Type) IsPointer() bool { return t.Kind >= Text }
 
 // IsCapability reports whether the type is an interface, or Capability.
-func (t Type) IsCapability() bool { return t.Kind == Interface || t.Kind == Capability }
+func (t *Type) IsCapability() bool { return t.Kind == Interface || t.Kind == Capability }
 
 // IsAny reports whether the type allows any pointer.
-func (t Type) IsAny() bool { return t.Kind == Param || t.Name == AnyPointer.Name }
+func (t *Type) IsAny() bool { return t.Kind == Param || t.Name == AnyPointer.Name }
 
 // String returns the type in the schema language, if all its parts have names.
 func (t Type) String() string {

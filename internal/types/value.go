@@ -34,10 +34,10 @@ func PlaceInValue(t Type) Place {
 }
 
 // Int returns the value of a signed integer.
-func (t Type) Int(bits uint64) int64 { return int64(bits<<(64-t.Bits)) >> (64 - t.Bits) }
+func (t *Type) Int(bits uint64) int64 { return int64(bits<<(64-t.Bits)) >> (64 - t.Bits) }
 
 // Float returns the value of a floating-point number.
-func (t Type) Float(bits uint64) float64 {
+func (t *Type) Float(bits uint64) float64 {
 	if t.Bits == 32 {
 		return float64(math.Float32frombits(uint32(bits)))
 	}
@@ -45,7 +45,7 @@ func (t Type) Float(bits uint64) float64 {
 }
 
 // Format returns Void, a boolean or a number in the schema language. For an enumerant, it returns the number.
-func (t Type) Format(bits uint64) string {
+func (t *Type) Format(bits uint64) string {
 	switch t.Kind {
 	case Void:
 		return "void"
@@ -67,9 +67,14 @@ func (p *Place) Get(from capnp.Struct) (v Value, err error) {
 	case p.Type.IsPointer():
 		v.Ptr, err = from.Ptr(uint16(p.Offset))
 	default:
-		v.Bits = readBits(from, p.Offset, p.Type.Bits) ^ p.Default.Bits
+		v.Bits = p.GetBits(from)
 	}
 	return v, err
+}
+
+// GetBits is a faster Get for a value that is no pointer and no group.
+func (p *Place) GetBits(from capnp.Struct) uint64 {
+	return readBits(from, p.Offset, p.Type.Bits) ^ p.Default.Bits
 }
 
 // Set sets the field in a struct, unless it is a group. It returns an error if the struct is too short.
@@ -93,34 +98,45 @@ func (t Tag) Set(to capnp.Struct, member uint16) error {
 }
 
 // Element returns an element of a list of t.
-func (t Type) Element(l capnp.List, i int) (v Value, err error) {
+func (t *Type) Element(l capnp.List, i int) (v Value, err error) {
 	switch {
 	case t.Kind == Struct:
 		v.Ptr = l.Struct(i).ToPtr()
 	case t.IsPointer():
 		v.Ptr, err = capnp.PointerList(l).At(i)
-	case t.Kind == Bool && capnp.BitList(l).At(i):
-		v.Bits = 1
 	default:
-		v.Bits = readBits(l.Struct(i), 0, t.Bits)
+		v.Bits = t.ElementBits(l, i)
 	}
 	return v, err
 }
 
+// ElementBits is a faster Element for a type that is no pointer.
+func (t *Type) ElementBits(l capnp.List, i int) uint64 {
+	if t.Kind == Bool && capnp.BitList(l).At(i) {
+		return 1
+	}
+	return readBits(l.Struct(i), 0, t.Bits)
+}
+
 // SetElement sets an element of a list from NewList.
-func (t Type) SetElement(l capnp.List, i int, v Value) error {
-	switch {
-	case t.IsPointer():
+func (t *Type) SetElement(l capnp.List, i int, v Value) error {
+	if t.IsPointer() {
 		return capnp.PointerList(l).Set(i, v.Ptr)
-	case t.Kind == Bool:
-		capnp.BitList(l).Set(i, v.Bits != 0)
+	}
+	return t.SetElementBits(l, i, v.Bits)
+}
+
+// SetElementBits is a faster SetElement for a type that is no pointer.
+func (t *Type) SetElementBits(l capnp.List, i int, bits uint64) error {
+	if t.Kind == Bool {
+		capnp.BitList(l).Set(i, bits != 0)
 		return nil
 	}
-	return setBits(l.Struct(i), 0, t.Bits, v.Bits)
+	return setBits(l.Struct(i), 0, t.Bits, bits)
 }
 
 // NewList returns a list of t, which must be no struct.
-func (t Type) NewList(seg *capnp.Segment, length int32) (capnp.List, error) {
+func (t *Type) NewList(seg *capnp.Segment, length int32) (capnp.List, error) {
 	if t.IsPointer() {
 		return asList(capnp.NewPointerList(seg, length))
 	}
