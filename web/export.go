@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/vatwork/vatwork/internal/private"
 	"github.com/vatwork/vatwork/vat/ref"
 )
 
@@ -183,11 +184,11 @@ func (s *session) nextWaiting(x *result) func() {
 	return f
 }
 
-// guard calls f. If f panics, only the connection ends.
+// guard calls f. If f panics, only the connection ends. The log gets the stack, and the page does not.
 func (s *session) guard(f func()) {
 	defer func() {
 		if reason := recover(); reason != nil {
-			s.end(fmt.Errorf("panic: %v\n%s", reason, debug.Stack()))
+			s.end(fmt.Errorf("panic: %w", private.Error(fmt.Errorf("%v\n%s", reason, debug.Stack()))))
 		}
 	}()
 	f()

@@ -10,6 +10,7 @@ import (
 	"capnproto.org/go/capnp/v3/exc"
 
 	"github.com/vatwork/vatwork/internal/dynamic"
+	"github.com/vatwork/vatwork/internal/private"
 	"github.com/vatwork/vatwork/internal/runners"
 )
 
@@ -311,7 +312,7 @@ func (s *session) endIfIdleLocked() {
 func (s *session) close(err error) {
 	s.mu.Lock()
 	if err != nil {
-		lost := exc.New(exc.Disconnected, "", err.Error()) // because all calls of the page get this error
+		lost := exc.New(exc.Disconnected, "", private.Public(err)) // because all calls of the page get this error
 		s.outbox.send(func(b []byte) []byte { return append(appendError(append(b, `["abort",`...), lost), ']') })
 	}
 	s.outbox.close()

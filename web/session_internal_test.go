@@ -17,6 +17,10 @@ func TestGuard(t *testing.T) {
 	if err := context.Cause(s.ctx); err == nil || !strings.Contains(err.Error(), "panic: a bug") {
 		t.Errorf("the session ended with %v, want the panic", err)
 	}
+	s.close(context.Cause(s.ctx))
+	if told, _ := s.outbox.next(nil, nil); !strings.Contains(string(told), "abort") || strings.Contains(string(told), "goroutine") {
+		t.Errorf("the page is told %s, want an abort without the stack", told)
+	}
 }
 
 // TestLateResult ends a connection before a call returns an object, while an expression still waits for the result. Then nobody holds the object.
