@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"net/netip"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -290,8 +291,8 @@ func (c *Config) validate() error {
 		}
 		if err != nil || host == "" {
 			bad("{Join} %s: want the host and port of a member's gossip, such as 127.0.0.1:7946", seed)
-		} else if ip := net.ParseIP(host); ip != nil {
-			found = append(found, c.checkLoopback("{Join}", seed, ip))
+		} else if ip, err := netip.ParseAddr(host); err == nil {
+			found = append(found, c.checkLoopback("{Join}", seed, ip.AsSlice()))
 		}
 	}
 	return setting.Join(append(found, c.validatePages())...)

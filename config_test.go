@@ -25,9 +25,11 @@ func TestListenBeyondLoopback(t *testing.T) {
 
 // TestJoinBeyondLoopback only reads the settings. The keys of this user are of no use at other machines.
 func TestJoinBeyondLoopback(t *testing.T) {
-	err := Config{Name: "n", Data: "d", Join: []string{"192.0.2.1:7946"}}.Validate()
-	if want := "Config.Join 192.0.2.1:7946 is not loopback"; err == nil || !strings.Contains(err.Error(), want) {
-		t.Errorf("Validate() = %v, want %q", err, want)
+	for _, seed := range []string{"192.0.2.1:7946", "[fe80::1%eth0]:7946"} {
+		err := Config{Name: "n", Data: "d", Join: []string{seed}}.Validate()
+		if want := "Config.Join " + seed + " is not loopback"; err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("Validate() = %v, want %q", err, want)
+		}
 	}
 }
 

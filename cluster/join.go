@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"net/netip"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -84,13 +86,17 @@ func (n *Node) resolve(ctx context.Context, seed string) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
+	number, err := strconv.ParseUint(port, 10, 16) // Members have no zeros before their ports.
+	if err != nil {
+		return nil, err
+	}
 	ips, err := n.cfg.lookupHost(ctx, "ip", host)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", seed, err)
 	}
 	addresses := make([]string, len(ips))
 	for i, ip := range ips {
-		addresses[i] = net.JoinHostPort(ip.Unmap().String(), port)
+		addresses[i] = netip.AddrPortFrom(ip.Unmap(), uint16(number)).String()
 	}
 	return addresses, nil
 }
