@@ -77,42 +77,43 @@ func (c connection) mayChange(ctx context.Context, statement string, args ...any
 	return nil
 }
 
-// withConnection calls f with a connection of the pool, and closes the connection if f fails. Otherwise the pool would keep the connection, which
+// once calls f with a connection of the pool, and closes the connection if f fails. Otherwise the pool would keep the connection, which
 // may never work again: after a failover its server can be a read-only replica, and other users of the pool can leave settings or a failed
 // transaction behind.
-//
-// If f fails because of the connection, it runs again with another one: the pool may have more of them from before the failover.
+func once[T any](ctx context.Context, d *Database, f func(context.Context, connection) (T, error)) (value T, isConnected bool, err error) {
+	conn, err := d.pool.Conn(ctx)
+	if err != nil {
+		return value, false, err
+	}
+	defer conn.Close()
+	value, err = f(ctx, connection{conn, d})
+	if err != nil && err != errLost && !errors.Is(err, sql.ErrNoRows) && !isConflict(err) {
+		_ = conn.Raw(func(any) error { return driver.ErrBadConn }) // That makes the pool close it.
+	}
+	return value, true, err
+}
+
+// withConnection is like once. If f fails because of the connection, it runs again with another one: the pool may have more of them from before the
+// failover.
 //
 // Retries are nested, and [await] ends all but the first kind after Options.Takeover or earlier. From the outside in:
 //   - [Database.begin] repeats everything below for Options.Takeover, after errors that can pass. Its last attempt may take as long again.
 //   - withConnection repeats f, at most once for each connection that was idle when it began. Conflicts between transactions don't count.
 //   - [held.inEpoch] repeats a single statement over the same connection, if this holder has taken a new epoch meanwhile.
-func withConnection[T any](ctx context.Context, d *Database, f func(context.Context, connection) (T, error)) (value T, err error) {
+func withConnection[T any](ctx context.Context, d *Database, f func(context.Context, connection) (T, error)) (T, error) {
 	for old := d.pool.Stats().Idle; ; {
-		c, err := d.pool.Conn(ctx)
-		if err != nil {
+		value, isConnected, err := once(ctx, d, f)
+		switch {
+		case !isConnected, err == nil, err == errLost, errors.Is(err, sql.ErrNoRows):
 			return value, err
-		}
-		value, err = f(ctx, connection{c, d})
-		isConflict := stateOf(err) == "40001" && ctx.Err() == nil // Servers that make all transactions serializable ask for another attempt.
-		if isConflict {
-			c.Close()
-			continue
-		}
-		if err == nil || err == errLost || errors.Is(err, sql.ErrNoRows) {
-			c.Close()
-			return value, err
-		}
-		discard(c)
-		c.Close()
-		if old--; old < 0 || ctx.Err() != nil || !isOfConnection(err) {
+		case ctx.Err() == nil && isConflict(err):
+		case ctx.Err() == nil && isOfConnection(err) && old > 0:
+			old--
+		default:
 			return value, explain(err)
 		}
 	}
 }
-
-// discard makes the pool close a connection.
-func discard(c *sql.Conn) { _ = c.Raw(func(any) error { return driver.ErrBadConn }) }
 
 var errNoAnswer = errors.New("the server does not answer")
 

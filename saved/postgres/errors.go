@@ -50,6 +50,9 @@ func isOfConnection(err error) bool {
 	return isBroken(err) || err == errReplica || strings.HasPrefix(stateOf(err), "25") // a read-only or a failed transaction
 }
 
+// isConflict reports whether the server asks for another attempt, as it does if it makes all transactions serializable.
+func isConflict(err error) bool { return stateOf(err) == "40001" }
+
 // A permanent error does not go away by waiting.
 type permanent struct{ error }
 

@@ -140,15 +140,7 @@ func (m *members) SetTogether(ctx context.Context, writes []database.SlotWrite) 
 		return
 	}
 	done, err := await(ctx, m.lease.takeover, nil, func(ctx context.Context) (map[string]int64, error) {
-		conn, err := m.pool.Conn(ctx)
-		if err != nil {
-			return nil, err
-		}
-		defer conn.Close()
-		done, err := connection{conn, m.Database}.write(ctx, parts...)
-		if err != nil {
-			discard(conn)
-		}
+		done, _, err := once(ctx, m.Database, func(ctx context.Context, c connection) (map[string]int64, error) { return c.write(ctx, parts...) })
 		return done, err
 	})
 	if err != nil {
