@@ -71,12 +71,20 @@ func (f *Feed) loadLocked(ctx context.Context) error {
 }
 
 // readBounds reads the bounds. If their entry is damaged, the keys of the events tell them.
-func (f *Feed) readBounds(ctx context.Context) (storeapi.Bounds, error) {
-	var stored, counted storeapi.Bounds
+func (f *Feed) readBounds(ctx context.Context) (stored storeapi.Bounds, err error) {
 	value, err := f.lease.Get(ctx, bounds+f.name)
-	if !storage.IsDamaged(err) && (err != nil || value == nil || ref.Unmarshal(value, &stored) == nil) {
+	switch {
+	case storage.IsDamaged(err):
+		return f.countEvents(ctx)
+	case err != nil || value == nil:
 		return stored, err
+	case ref.Unmarshal(value, &stored) != nil:
+		return f.countEvents(ctx)
 	}
+	return stored, nil
+}
+
+func (f *Feed) countEvents(ctx context.Context) (counted storeapi.Bounds, _ error) {
 	for entry, err := range f.lease.Range(ctx, f.prefix(), "") {
 		if err != nil && !storage.IsDamaged(err) {
 			return counted, err
@@ -88,6 +96,9 @@ func (f *Feed) readBounds(ctx context.Context) (storeapi.Bounds, error) {
 			}
 			counted.Last = number
 		}
+	}
+	if counted.Last == 0 { // Beginning anew would make followers skip events.
+		return counted, &database.DamagedError{Err: errors.New("the feed has lost the number of its last event")}
 	}
 	return counted, nil
 }
