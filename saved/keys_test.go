@@ -400,3 +400,17 @@ func TestKeysAtOnce(t *testing.T) {
 		t.Errorf("Keys() = %q, want %q", keys, want)
 	}
 }
+
+// TestDamagedObject calls an object whose entry is damaged. The error is final: callers would repeat a disconnected call for ever.
+func TestDamagedObject(t *testing.T) {
+	node, db := start(t, configure(t, "one")), open(t, t.TempDir()+"/objects.db")
+	id := storeapi.KeyID("room", "a")
+	if err := db.Set(t.Context(), Entry{Key: id[:1] + storage.Objects + id, Value: []byte("damaged")}); err != nil {
+		t.Fatal(err)
+	}
+	serveLoud(t, node, ServeOptions{Shared: &home.SoleOwner{Database: db}})
+	_, err := At[chat.Room](node, "room", "a").Say(t.Context(), "hello")
+	if wantError(t, err, "damaged"); exc.IsType(err, exc.Disconnected) {
+		t.Errorf("Say() = %v, want an error that is not disconnected", err)
+	}
+}

@@ -67,6 +67,8 @@ func (r *record) ReadRecipe(ctx context.Context) ([]byte, error) {
 	r.awaitWrites()
 	found, err := storage.GetObject(ctx, r.slot, r.id)
 	switch {
+	case storage.IsDamaged(err): // Another attempt would not help.
+		return nil, err
 	case err != nil:
 		return nil, exception.Unread("the objects by key", err)
 	case found == nil:

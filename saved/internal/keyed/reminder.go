@@ -67,7 +67,7 @@ func (rem reminder) movedTo(at time.Time) reminder {
 
 // set returns the reminder after the object has set a time, or has removed it with the zero time.
 func (rem reminder) set(at time.Time, call wakeCall) reminder {
-	isRunning := !rem.at.IsZero() && rem.at.Equal(call.at) && (call.state == begun || !at.IsZero())
+	isRunning := !rem.at.IsZero() && rem.at.Equal(call.at) && (call.state == begun || call.state == waiting && !at.IsZero())
 	isUnfinished := rem.attempts > 0 || !rem.next.IsZero() // The method has begun, and has not succeeded yet.
 	if isRunning || isUnfinished && at.After(rem.at) {
 		rem.next = at
