@@ -82,3 +82,23 @@ func testEarly(t *testing.T, newPair starter) {
 		t.Errorf("lend() = %q, %v", got, r.Err())
 	}
 }
+
+// TestEarlyAfterTail returns a reference early after a tail call. That is too late to matter, and no error.
+func TestEarlyAfterTail(t *testing.T) {
+	forBoth(t, func(t *testing.T, newPair starter) {
+		other, early := newShop(&shop{greet: polite}), make(chan error, 1)
+		defer other.Release()
+		p := newPair(t, &shop{greet: func(ctx context.Context, name string) (string, error) {
+			text, err := callGreet(ref.Tail(ctx), other, name)
+			ref.IncomingOf(ctx).ResultRefs(0)
+			early <- ref.Early(ctx, other)
+			return text, err
+		}}, vat.Config{})
+		if got, err := callGreet(t.Context(), p.shop, "you"); got != "Hello, you" || err != nil {
+			t.Errorf("greet() = %q, %v", got, err)
+		}
+		if err := <-early; err != nil {
+			t.Errorf("Early() = %v", err)
+		}
+	})
+}

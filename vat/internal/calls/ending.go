@@ -114,6 +114,9 @@ func Early(ctx context.Context, refs []*Ref) error {
 			return err
 		}
 	}
+	if m.HasTailCalled() {
+		return nil
+	}
 	if !m.BeginEarly() {
 		return errEarlyTwice
 	}
@@ -123,7 +126,10 @@ func Early(ctx context.Context, refs []*Ref) error {
 	return nil
 }
 
-// BeginEarly reports whether the method of m may return references early: only once, and not after a tail call.
+// HasTailCalled reports whether another call gives the results of m. Then there is nothing to return early.
+func (m *Incoming) HasTailCalled() bool { return m.ending == tailCalled }
+
+// BeginEarly reports whether the method of m may return references early: only once.
 func (m *Incoming) BeginEarly() bool {
 	if m.ending != plain {
 		return false

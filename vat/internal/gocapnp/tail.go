@@ -34,7 +34,7 @@ var errPipelineTwice = errors.New("SetPipeline was called twice for one call")
 func SetPipeline(ctx context.Context, results capnp.Struct) error {
 	m := calls.IncomingOf(ctx)
 	switch {
-	case m == nil || !m.HasResults(results):
+	case m == nil || !m.HasResults(results) || m.HasTailCalled():
 		return nil
 	case !m.BeginEarly():
 		return errPipelineTwice
