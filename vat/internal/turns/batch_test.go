@@ -158,3 +158,18 @@ func TestPark(t *testing.T) {
 		r.want(t, []int{0, 1, 2, 3})
 	})
 }
+
+// TestParkedDoNotFill parks more events than the limit allows. They come from the garbage collector, and must not make the loop refuse calls.
+func TestParkedDoNotFill(t *testing.T) {
+	inBubble(t, func(t *testing.T, r *recorder) {
+		r.Limit = 2
+		r.Park(r.event(1))
+		r.Park(r.event(2))
+		r.Add(r.event(3))
+		if r.IsFull() {
+			t.Error("the loop is full")
+		}
+		r.RunAdded()
+		r.want(t, []int{1, 2, 3})
+	})
+}

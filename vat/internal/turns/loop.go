@@ -68,6 +68,7 @@ type Loop struct {
 
 	mu      sync.Mutex
 	queue   []Event
+	parked  int  // of the events in queue; they don't count for Limit, because the garbage collector adds them
 	running bool // a goroutine handles events
 
 	spare []Event // memory for queue. It belongs to the goroutine that handles events
@@ -119,6 +120,7 @@ func (l *Loop) Park(e Event) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.queue = append(l.queue, e)
+	l.parked++
 }
 
 // continueLater leaves the waiting events to another goroutine.
@@ -140,7 +142,7 @@ func (l *Loop) Add(e Event) (isIdle bool) {
 
 func (l *Loop) appendLocked(e Event) {
 	l.queue = append(l.queue, e)
-	if l.Limit > 0 && len(l.queue) >= l.Limit {
+	if l.Limit > 0 && len(l.queue)-l.parked >= l.Limit {
 		l.full.Store(true)
 	}
 }
@@ -198,6 +200,7 @@ func (l *Loop) next() []Event {
 		l.running = false
 		return nil
 	}
+	l.parked = 0
 	batch := l.queue
 	l.queue = l.spare
 	if l.full.Load() {
