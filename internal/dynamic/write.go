@@ -63,7 +63,7 @@ func (w *Writer) members(t *Type, prefix string, from capnp.Struct) error {
 	if w.depth++; w.depth > maxDepth { // In a damaged schema, a group can contain itself.
 		return fmt.Errorf("more than %d structs are in each other", maxDepth)
 	}
-	if w.structs++; w.structs > maxStructs {
+	if w.structs += 1 + len(t.Brand)/8; w.structs > maxStructs { // Many type arguments make each field slow.
 		return fmt.Errorf("the value has more than %d structs", maxStructs)
 	}
 	chosen := n.tag.Get(from)

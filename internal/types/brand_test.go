@@ -70,3 +70,21 @@ func TestHugeType(t *testing.T) {
 		t.Errorf("Type() fails with %v, want %v", err, ErrDamaged)
 	}
 }
+
+// TestPeersParameters gives a struct more type parameters than a peer's schema may have. Binding them for each value would take hours.
+func TestPeersParameters(t *testing.T) {
+	_, seg := capnp.NewSingleSegmentMessage(nil)
+	n := Must(schema.NewRootNode(seg))
+	n.SetStructNode()
+	Must(n.NewParameters(4000))
+	for isTrusted, want := range map[bool]error{false: ErrDamaged, true: nil} {
+		read := func() (err error) {
+			defer Recover(&err)
+			(&Nodes{IsTrusted: isTrusted}).Parameters(n)
+			return nil
+		}
+		if err := read(); !errors.Is(err, want) {
+			t.Errorf("Parameters() fails with %v if the schema is trusted (%v), want %v", err, isTrusted, want)
+		}
+	}
+}

@@ -21,7 +21,7 @@ type Nodes struct {
 	// Fetch returns a CodeGeneratorRequest, as a message, that contains the node with an id. It may be nil.
 	Fetch func(id uint64) ([]byte, error)
 
-	// IsTrusted lifts the limit for reading schemas, which are those of the program itself.
+	// IsTrusted lifts the limits for reading schemas, which are those of the program itself.
 	IsTrusted bool
 
 	byID     map[uint64]schema.Node
@@ -47,6 +47,7 @@ func (s *Nodes) Add(request []byte) (interfaces []uint64, err error) {
 	msg.ResetReadLimit(maxRead)
 	if s.IsTrusted {
 		msg.ResetReadLimit(math.MaxUint64)
+		msg.DepthLimit = math.MaxUint32 // Constants can contain each other.
 	}
 	root := Must(schema.ReadRootCodeGeneratorRequest(msg))
 	nodes := Must(root.Nodes())

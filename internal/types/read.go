@@ -7,8 +7,11 @@ import (
 	"capnproto.org/go/capnp/v3/std/capnp/schema"
 )
 
-// maxNames is how many names a type can have, and how many type parameters a declaration. In a damaged schema, a type can contain itself.
-const maxNames = 10_000
+// These are how many names a type can have, and how many type parameters a declaration. In a damaged schema, a type can contain itself.
+const (
+	maxNames        = 200 // The work of Type.In grows with their square, for each value.
+	maxTrustedNames = 10_000
+)
 
 // Type reads a type. It fails like Fail.
 func (s *Nodes) Type(t schema.Type) Type { return (&typeReader{Nodes: s}).typ(t) }
@@ -35,7 +38,7 @@ type typeReader struct {
 }
 
 func (r *typeReader) count() {
-	if r.names++; r.names > maxNames {
+	if r.names++; r.names > maxTrustedNames || r.names > maxNames && !r.IsTrusted {
 		Fail(ErrDamaged)
 	}
 }
