@@ -75,14 +75,17 @@ func withNews(feeds []*feed.Feed, from []storeapi.Position) (ready []int) {
 	return ready[:min(len(ready), maxParts)]
 }
 
-// trimFeeds removes old events.
+// trimFeeds removes old events. It logs only the first failure, because all feeds fail while the database is down.
 func (s *Service) trimFeeds(ctx context.Context) {
+	hasFailed := false
 	for _, x := range s.slots.Slots() {
 		for kind, f := range x.feeds {
 			if ctx.Err() != nil || x.Check() != nil {
 				break
 			}
-			if err := f.Trim(ctx, s.clock.Now().Add(-s.EventAge), s.EventCount); err != nil && ctx.Err() == nil && x.Check() == nil {
+			err := f.Trim(ctx, s.clock.Now().Add(-s.EventAge), s.EventCount)
+			if err != nil && !hasFailed && ctx.Err() == nil && x.Check() == nil {
+				hasFailed = true
 				s.Log.Warn("old events are removed later", "kind", kind, "slot", x.number, "err", err)
 			}
 		}
