@@ -358,3 +358,12 @@ func TestListenAgain(t *testing.T) {
 	close(stop)
 	starting.Wait()
 }
+
+// TestSeedWithZeros resolves a seed whose port begins with a zero. It gets the address that the member has for itself.
+func TestSeedWithZeros(t *testing.T) {
+	n := listener(Config{lookupHost: net.DefaultResolver.LookupNetIP})
+	defer n.stop()
+	if got, err := n.resolve(t.Context(), "127.0.0.1:07946"); err != nil || len(got) != 1 || got[0] != "127.0.0.1:7946" {
+		t.Errorf("resolve() = %q, %v, want 127.0.0.1:7946", got, err)
+	}
+}

@@ -250,3 +250,14 @@ func TestDamagedBoundsOfEmptyFeed(t *testing.T) {
 	wantWords(t, Follow(ctx, node, "room", cursor), "a:three")
 	wantWords(t, Follow(ctx, node, "room", ""), "a:three")
 }
+
+// TestDamagedBoundsWithoutEvents damages the bounds of a feed that has no entry left to count. It must not number its events from one again.
+func TestDamagedBoundsWithoutEvents(t *testing.T) {
+	node, db := start(t, configure(t, "one")), open(t, t.TempDir()+"/objects.db")
+	if err := db.Set(t.Context(), Entry{Key: storeapi.KeyID("room", "a")[:1] + "broom", Value: []byte("damaged")}); err != nil {
+		t.Fatal(err)
+	}
+	serveLoud(t, node, ServeOptions{Shared: &home.SoleOwner{Database: db}})
+	_, err := At[chat.Room](node, "room", "a").Say(t.Context(), "one")
+	wantError(t, err, "lost the number of its last event")
+}

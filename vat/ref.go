@@ -91,6 +91,6 @@ func HostOf[C ref.Kind](v *Vat, x C) transport.VatID {
 //   - 5 seconds after new references were made. These collections take at most a hundredth of one processor's time.
 //   - at once when more than 16,384 references are held, and twice as many as after the last collection.
 //
-// Switch them off if the program has to decide about collections itself. It should then call Release on its references, including those in
-// parameters. Otherwise they wait for Go's next collection, and calls fail if they reach Limits.Exports meanwhile.
+// Switch them off if your program controls garbage collection itself. Then release every reference, including those in
+// parameters. A forgotten one lives until Go's next collection, and calls fail if too many of them reach Limits.Exports.
 func SetForcedGC(enabled bool) { calls.SetForcedGC(enabled) }

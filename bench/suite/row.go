@@ -54,7 +54,7 @@ func (r Row) What() string {
 // group returns what rows have in common that are compared with each other, because only their systems differ.
 func (r Row) group() string { return r.Bench + ": " + r.What() }
 
-// A round is the result of some operations of one subject, such as those of one round.
+// A round has the measurements of one subject over a series of operations.
 type round struct {
 	Usage     usage           `json:"usage"`
 	Wall      time.Duration   `json:"wall,omitempty"`

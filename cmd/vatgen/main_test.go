@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -205,5 +206,17 @@ func TestImportInComment(t *testing.T) {
 	}
 	if code := read(t, filepath.Join(dir, "a/a.vat.go")); !strings.Contains(code, "package a\n") {
 		t.Errorf("the code is\n%s", code)
+	}
+}
+
+// TestDeepConstant generates a constant that is nested deeper than go-capnp reads by default.
+func TestDeepConstant(t *testing.T) {
+	schema := "@0xb329c2347609f1e4;\nstruct Link { next @0 :Link; }\nconst a0 :Link = ();\n"
+	for i := range 70 {
+		schema += fmt.Sprintf("const a%d :Link = (next = .a%d);\n", i+1, i)
+	}
+	dir := newModule(t, map[string]string{"deep/deep.capnp": schema})
+	if err := run([]string{"-capnpgo=false", filepath.Join(dir, "deep/deep.capnp")}); err != nil {
+		t.Error(err)
 	}
 }

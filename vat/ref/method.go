@@ -55,7 +55,7 @@ func (m *Incoming) inner() *calls.Incoming { return (*calls.Incoming)(m) }
 // Params returns the parameters. They are valid until the method returns.
 func (m *Incoming) Params() Reader { return newReader(m.inner().Params()) }
 
-// Results returns the writer for the results. size is the size of the result struct, and bytes an estimate of its text and data.
+// Results returns the writer for the results. size is that of the result struct. bytes estimates how much text and data it will hold.
 func (m *Incoming) Results(size capnp.ObjectSize, bytes int) Writer {
 	return newWriter(m.inner().Results(size, bytes))
 }

@@ -68,7 +68,7 @@ func Through[C Kind](e *engine.Engine, c capnp.Client) C {
 // NewActor returns the first reference to an object of vat.Spawn.
 func NewActor[C Kind](e *engine.Engine, h *host.Host) C { return To[C](e, Ref{calls.NewActor(e, h)}) }
 
-// Offered returns the destination of x, a result of vat.Config.OfferFor, in a turn of e, or nil if x is null. The caller must release it.
+// Offered converts a result of vat.Config.OfferFor to a destination, which the caller must release. It returns nil if x is null. Call it in a turn of e.
 func Offered(e *engine.Engine, x Object) graph.Destination {
 	if x == nil {
 		return nil

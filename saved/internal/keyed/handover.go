@@ -10,9 +10,8 @@ import (
 	"github.com/vatwork/vatwork/vat"
 )
 
-// Before a slot can move to another node, its callers have to leave, and its methods have to return. A method may wait for a call to an object of the
-// same slot, for example if two objects call each other. Callers who have left the slot hold this call until the slot has moved. So if the methods do
-// not return soon, the callers come back for a moment, and leave the slot later.
+// A slot can move to another node once its callers have left and its methods have returned. But a method may call another object in the same slot,
+// and that call waits for the move, which waits for the method. So if the methods don't return soon, Leave lets the callers back in, and tries again.
 
 // A phase says how far a slot has come on its way to another node. Only Leave goes back, from emptying to serving.
 type phase int

@@ -21,7 +21,7 @@ func TestIncomingMemory(t *testing.T) {
 	}
 }
 
-// TestCanceledWithoutMethod cancels a call that never reached a method, because it was refused or forwarded.
+// TestCanceledWithoutMethod cancels a call that never reached a method, because it was refused or forwarded. That must not panic.
 func TestCanceledWithoutMethod(t *testing.T) {
 	newIncoming().Call.Owner.(engine.Canceler).Canceled()
 }

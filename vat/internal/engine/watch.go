@@ -41,7 +41,7 @@ type watch struct {
 	calls  []Waiter        // guarded by watches.mu
 	isOver atomic.Bool     // the context is not watched any more
 
-	// These are also guarded by watches.mu. They control when the calls ask what they wait for:
+	// These fields decide when to ask the hosts why the calls take so long. They are guarded by watches.mu.
 	isOld    bool // a tick has seen w
 	hasAsked bool
 

@@ -80,7 +80,7 @@ type Config struct {
 	// for another vat. It may be nil.
 	Refused func(peer, introducer rpc.VatID, err error)
 
-	// Streams remembers failed streams, whose later calls are refused. Required if calls have streams.
+	// Streams remembers which streams have failed, so that their later calls are refused. It may be nil if no call is streaming.
 	Streams Streams
 }
 

@@ -112,7 +112,7 @@ func TestFrameWithoutRoom(t *testing.T) {
 	wantLarge(t, frame, 1, size)
 }
 
-// TestFrameAsLongAsContent sends so many capabilities that the frame without its content is as long as a complete one would be.
+// TestFrameAsLongAsContent sends so many capabilities that a frame has the expected length before its content is added. The content must still arrive.
 func TestFrameAsLongAsContent(t *testing.T) {
 	caps := make([]rpc.Descriptor, 600)
 	bare := must(codecOf('a').Append(nil, &rpc.Message{Kind: rpc.Call, Payload: rpc.Payload{Caps: caps}}))
