@@ -64,6 +64,18 @@ func main() {
 	}
 	runGo(t, dir, "vet", "./...")
 
+	// Now it comes second by name, so capnpc-go has written RegisterSchema into the code of the other schema.
+	if strings.Contains(read(t, filepath.Join(dir, "my-greeting/capnpgo/reply.capnp.go")), "RegisterSchema") {
+		t.Error("RegisterSchema is not in the code of the first schema")
+	}
+	if err := os.Rename(filepath.Join(dir, "my-greeting/reply.capnp"), filepath.Join(dir, "my-greeting/response.capnp")); err != nil {
+		t.Fatal(err)
+	}
+	if err := run([]string{filepath.Join(dir, "my-greeting/response.capnp")}); err != nil {
+		t.Fatal(err)
+	}
+	runGo(t, dir, "vet", "./...")
+
 	before := read(t, filepath.Join(dir, "my-greeting/greeting.vat.go"))
 	if err := run([]string{file}); err != nil {
 		t.Fatal(err)

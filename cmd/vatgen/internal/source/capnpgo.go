@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"capnproto.org/go/capnp/v3/std/capnp/schema"
@@ -27,6 +28,7 @@ func (l *Load) WriteCapnpGo() error {
 		}
 	}
 	for dir, files := range folders { // capnpc-go mixes up packages of the same name in one request.
+		slices.Sort(files) // The first one gets RegisterSchema.
 		req, err := l.annotated(dir, files)
 		if err != nil {
 			return err
@@ -40,7 +42,11 @@ func (l *Load) WriteCapnpGo() error {
 	}
 	for f, file := range l.Sources {
 		written := filepath.Join(l.main.home(file), CapnpGo, filepath.Base(file)+".go")
-		if err := removeRenamed(written, ".capnp.go", fmt.Sprintf("\nconst schema_%x = ", f.ID)); err != nil {
+		marks := []string{fmt.Sprintf("\nconst schema_%x = ", f.ID)} // Only one file of a package has that.
+		for _, n := range f.Nodes {
+			marks = append(marks, fmt.Sprintf("_TypeID = %#x\n", n.Id()))
+		}
+		if err := removeRenamed(written, ".capnp.go", marks...); err != nil {
 			return err
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/vatwork/vatwork/cmd/vatgen/internal/model"
 )
@@ -25,8 +26,8 @@ func (l *Load) Has(f *model.File, extension string) bool {
 }
 
 // removeRenamed removes the code that was generated for a schema when its file had another name, because it has the same declarations.
-// current is the code for the present name, and mark is a text that only code for this schema has.
-func removeRenamed(current, extension, mark string) error {
+// current is the code for the present name, and marks are texts that only code for this schema has.
+func removeRenamed(current, extension string, marks ...string) error {
 	now, err := os.Stat(current)
 	if err != nil {
 		return nil // No code was written.
@@ -37,7 +38,8 @@ func removeRenamed(current, extension, mark string) error {
 		if err != nil || os.SameFile(info, now) {
 			continue
 		}
-		if text, err := os.ReadFile(file); err != nil || !bytes.Contains(text, []byte(mark)) {
+		text, err := os.ReadFile(file)
+		if err != nil || !slices.ContainsFunc(marks, func(mark string) bool { return bytes.Contains(text, []byte(mark)) }) {
 			continue
 		}
 		if err := os.Remove(file); err != nil {
