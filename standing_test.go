@@ -12,19 +12,14 @@ import (
 // TestRefusedNode joins two clusters that both have a bob. The members keep the bob of their own cluster, so the other bob is
 // not ready, and says why.
 func TestRefusedNode(t *testing.T) {
-	free, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	meeting := free.Addr().String()
-	free.Close()
 	alice, _ := start(t, configure(t, "alice"))
 	bob, _ := start(t, configure(t, "bob", joining(alice)))
-	other, _ := start(t, configure(t, "bob", func(c *Config) { c.Join, c.Health = []string{meeting}, "127.0.0.1:0" }))
+	stranger, _ := start(t, configure(t, "stranger", beOpen)) // It has no gossip key, so joining it fails.
+	other, _ := start(t, configure(t, "bob", joining(stranger), func(c *Config) { c.Health = "127.0.0.1:0" }))
 	if status, text := get(t, other, "/readyz"); status != 200 {
 		t.Errorf("GET /readyz of a node that is alone = %d %q, want 200", status, text)
 	}
-	start(t, configure(t, "carol", joining(alice), func(c *Config) { c.Gossip = meeting }))
+	start(t, configure(t, "carol", joining(alice), func(c *Config) { c.Join = append(c.Join, other.Member().GossipAddr()) }))
 	if err := other.Member().WaitFor(t.Context(), alice.Vat().ID()); err != nil {
 		t.Fatal(err)
 	}

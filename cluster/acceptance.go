@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/memberlist"
@@ -19,7 +20,7 @@ const (
 
 // acceptance says whether the other members list this node by its name, or another vat.
 type acceptance struct {
-	wasAccepted bool
+	wasAccepted bool          // a member has listed this node, or had its name free
 	other       *announcement // the announcement of the other vat, or nil
 	otherLives  bool          // the members list the other vat as alive
 	times       int           // how many members in a row have listed the other vat
@@ -43,22 +44,24 @@ func (a *acceptance) isRefused() bool {
 // the name stands for this node. The caller must hold mu.
 func (n *Node) noteAcceptance(peers []*memberlist.Node, now time.Time) (own *announcement) {
 	s := &n.acceptance
-	for _, p := range peers {
-		if p.Name != n.name {
-			continue
+	i := slices.IndexFunc(peers, func(p *memberlist.Node) bool { return p.Name == n.name })
+	if i < 0 {
+		// The member made its list before the exchange in which it learns of this node.
+		s.wasAccepted = s.wasAccepted || s.other == nil
+		return nil
+	}
+	listed, err := decodePeer(peers[i])
+	isAlive := peers[i].State == memberlist.StateAlive
+	switch {
+	case err != nil:
+	case listed.id != n.id:
+		if s.other == nil {
+			s.since = now
 		}
-		a, err := decodePeer(p)
-		switch {
-		case err != nil:
-		case a.id != n.id:
-			if s.other == nil {
-				s.since = now
-			}
-			s.other, s.otherLives, s.times = a, p.State == memberlist.StateAlive, s.times+1
-		case p.State == memberlist.StateAlive:
-			s.wasAccepted, s.other, s.times = true, nil, 0
-			return a
-		}
+		s.other, s.otherLives, s.times = listed, isAlive, s.times+1
+	case isAlive:
+		s.wasAccepted, s.other, s.times = true, nil, 0
+		return listed
 	}
 	return nil
 }

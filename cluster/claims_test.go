@@ -218,3 +218,23 @@ func TestGoodbyeFreesName(t *testing.T) {
 		}
 	})
 }
+
+// TestRivalMeetsNewMember lets another bob contact bob right after he has joined, before he has seen himself in a member's list.
+// The word of the other bob alone must not make him count as refused.
+func TestRivalMeetsNewMember(t *testing.T) {
+	inFakeTime(t, func(t *testing.T, connect func(*Config)) {
+		alice := startAs(t, connect, "alice", "alice", "127.0.0.1:0")
+		rival := startAs(t, connect, "rival", "bob", "127.0.0.1:0")
+		bob := startAs(t, connect, "bob", "bob", "127.0.0.1:0", alice.GossipAddr())
+		if err := bob.exchange(rival.GossipAddr()); err != nil {
+			t.Fatal(err)
+		}
+		if err := bob.Accepted(); err != nil {
+			t.Errorf("Accepted() of the bob whom alice knows = %v, want nil", err)
+		}
+		rival.waits(alice.id)
+		if err := rival.Accepted(); err == nil {
+			t.Error("Accepted() of the other bob = nil, want a refusal")
+		}
+	})
+}
