@@ -14,21 +14,21 @@ import (
 	"github.com/vatwork/vatwork/saved"
 )
 
-// serveFile serves reporters from the file of a node.
 var began = time.Now()
 
-func serveFile(t *testing.T, node *vatwork.Node) (chat.Room, *saved.Service, error) {
+// serveFile serves reporters, and further kinds, from the file of a node.
+func serveFile(t *testing.T, node *vatwork.Node, kinds ...saved.AnyKind) (chat.Room, *saved.Service, error) {
 	t.Helper()
 	reporters := saved.KindOf("reporter", chat.RoomMethods, func(context.Context, chat.Recipe) (chat.RoomServer, error) {
 		return &reporter{now: saved.Now, began: began}, nil
 	})
-	s, err := saved.Serve(t.Context(), node, saved.ServeOptions{}, reporters)
+	s, err := saved.Serve(t.Context(), node, saved.ServeOptions{}, append(kinds, reporters)...)
 	return saved.At[chat.Room](node, "reporter", "daily"), s, err
 }
 
-func wantRefused(t *testing.T, node *vatwork.Node, want string) {
+func wantRefused(t *testing.T, node *vatwork.Node, want string, kinds ...saved.AnyKind) {
 	t.Helper()
-	if _, _, err := serveFile(t, node); err == nil || !strings.Contains(err.Error(), want) {
+	if _, _, err := serveFile(t, node, kinds...); err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("Serve() = %v, want %q", err, want)
 	}
 }
@@ -90,4 +90,27 @@ func TestMoveHome(t *testing.T) {
 	}
 	nodes.Advance(25 * time.Hour)
 	wantDays(t, daily, "day 1")
+}
+
+// TestTwoHomes lets a node serve its kinds again after another one has taken them over. It has objects of only one of them,
+// and the error is about that one.
+func TestTwoHomes(t *testing.T) {
+	nodes := nodetest.New(t)
+	archives := saved.KindOf("archive", chat.RoomMethods, func(context.Context, chat.Recipe) (chat.RoomServer, error) { return &reporter{}, nil })
+	for _, name := range []string{"one", "two"} {
+		node := nodes.Start(name)
+		daily, _, err := serveFile(t, node, archives)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := daily.Say(t.Context(), ""); err != nil {
+			t.Fatal(err)
+		}
+		if name == "one" {
+			if err := node.Close(); err != nil {
+				t.Error(err)
+			}
+		}
+	}
+	wantRefused(t, nodes.Start("one"), `two nodes have objects of the kind "reporter"`, archives)
 }

@@ -1,6 +1,7 @@
 package home
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -41,6 +42,10 @@ func Open(ctx context.Context, node *vatwork.Node, log *slog.Logger, kinds []str
 	f := &File{Database: db, node: node, log: log, kinds: kinds}
 	for _, kind := range kinds {
 		if err := f.check(ctx, kind); err != nil {
+			// The advice in err may assume that the file has no objects, so an error about a kind with objects goes first.
+			for _, used := range f.usedKinds(ctx) {
+				err = cmp.Or(f.errIfTwo(ctx, used), err)
+			}
 			return nil, errors.Join(err, db.Close())
 		}
 	}
@@ -82,6 +87,16 @@ func (f *File) hasObjects(ctx context.Context, kind string) (bool, error) {
 		}
 	}
 	return false, nil
+}
+
+// usedKinds returns the kinds of which the file may have objects. It may read the whole file.
+func (f *File) usedKinds(ctx context.Context) (used []string) {
+	for _, kind := range f.kinds {
+		if has, err := f.hasObjects(ctx, kind); has || err != nil {
+			used = append(used, kind)
+		}
+	}
+	return used
 }
 
 // check returns an error unless this node is the home of a kind, or can become it.
@@ -236,14 +251,8 @@ const remedyTwoHomes = "Both files stay as they are. To use the objects of this 
 
 // logOther says that another node has published the name of a kind before.
 func (f *File) logOther(ctx context.Context, kind string, other transport.VatID) {
-	var kept []string
-	for _, k := range f.kinds {
-		if has, err := f.hasObjects(ctx, k); has || err != nil {
-			kept = append(kept, k)
-		}
-	}
 	f.log.Error("another node serves objects by key from its own file, too, so this one stops doing so", "kind", kind, "node", f.node.Member().NameOf(other),
-		"id", other, "kinds with objects in the file of this node", kept, "remedy", remedyTwoHomes)
+		"id", other, "kinds with objects in the file of this node", f.usedKinds(ctx), "remedy", remedyTwoHomes)
 }
 
 // errIfTwo returns an error if the home of a kind is here, and another node has published its name.
