@@ -29,7 +29,7 @@ func slotsOf(r *model.Request, t types.Type) (all []slot) {
 		f.Name = model.Exported(f.Name)
 		var unions []member
 		if f.IsMember() {
-			unions = []member{{r.Node(t.ID).Tag, f.Member}}
+			unions = []member{{f.Of.Tag, f.Member}}
 		}
 		if f.Type.Kind != types.Group {
 			all = append(all, slot{f, unions})
@@ -159,25 +159,16 @@ func (c *comparison) pointers(p pair) {
 
 // enumerants compares the values of an enum.
 func (c *comparison) enumerants(p pair) {
-	was, is := enumerantNames(p.older), enumerantNames(p.newer)
-	goNames := p.is.Enumerants(p.newer)
-	for i, e := range p.was.Enumerants(p.older) {
-		subject := p.newer.Title + "." + was[i]
-		switch at := slices.Index(is, was[i]); {
+	is := p.newer.Enumerants
+	for i, was := range p.older.Enumerants {
+		subject := p.newer.Title + "." + was.Schema
+		switch at := slices.IndexFunc(is, func(e model.Enumerant) bool { return e.Schema == was.Schema }); {
 		case at >= 0 && at != i:
 			c.breaks(p, subject, "is @%d, was @%d: old messages are misread", at, i)
 		case i >= len(is):
 			c.breaks(p, subject, "is gone: the next one gets its number, and old messages are misread")
-		case goNames[i].Name[len(p.newer.Name):] != e.Name[len(p.older.Name):]:
-			c.changes(p, p.newer.Title+"."+is[i], "use it", "was called %s", was[i])
+		case is[i].Name != was.Name:
+			c.changes(p, p.newer.Title+"."+is[i].Schema, "use it", "was called %s", was.Schema)
 		}
 	}
-}
-
-// enumerantNames returns the names in the schema, without annotations.
-func enumerantNames(n *model.Node) (all []string) {
-	for _, e := range types.Each(n.Enum().Enumerants()) { // The model has read them before, without an error.
-		all = append(all, types.Must(e.Name()))
-	}
-	return all
 }

@@ -13,18 +13,17 @@ import (
 func (w *file) writeEnum(n *model.Node) {
 	w.comment(n.Doc)
 	w.p("type %s uint16\n\nconst (", n.Name)
-	all := w.Enumerants(n)
-	for i, e := range all {
-		w.comment(e.Doc)
+	for i, e := range n.Enumerants {
+		w.comment(n.DocOf(i))
 		if i == 0 {
-			w.p("%s %s = iota", e.Name, n.Name)
+			w.p("%s %s = iota", n.Name+e.Name, n.Name)
 		} else {
-			w.p("%s", e.Name)
+			w.p("%s", n.Name+e.Name)
 		}
 	}
 	w.p(")\n")
 	list := n.Unexported("names")
-	w.p("var %s = []string{%s}\n", list, join(all, func(e model.Enumerant) string { return strconv.Quote(e.Schema) }))
+	w.p("var %s = []string{%s}\n", list, join(n.Enumerants, func(e model.Enumerant) string { return strconv.Quote(e.Text) }))
 	w.p("// String returns the name in the schema, or the number of a value that only a newer schema has.")
 	w.p("func (x %s) String() string { return %s(%s, x) }\n", n.Name, w.lib("ref.EnumName"), list)
 	w.p("func (x %s) MarshalText() ([]byte, error) { return []byte(x.String()), nil }\n", n.Name)
@@ -34,8 +33,8 @@ func (w *file) writeEnum(n *model.Node) {
 // enumerant returns the name of a value.
 func (w *file) enumerant(t types.Type, number uint64) string {
 	n := w.Node(t.ID)
-	if all := w.Enumerants(n); number < uint64(len(all)) {
-		return w.in(n.File.Package, all[number].Name)
+	if number < uint64(len(n.Enumerants)) {
+		return w.in(n.File.Package, n.Name+n.Enumerants[number].Name)
 	}
 	return fmt.Sprintf("%s(%d)", w.typeName(t), number)
 }

@@ -145,10 +145,9 @@ func clash(n *model.Node, from types.Type, m model.Method) error {
 
 // writeInherited writes a method that calls the same method of the interface that declares it.
 func (w *file) writeInherited(n *model.Node, x inheritance) {
-	_, used := params(n)
 	s := w.newSignature(x.method)
 	receiver := s.names.Claim("x")
 	w.comment(x.method.Doc)
-	w.p("func (%s %s%s) %s%s {", receiver, n.Name, used, x.method.Name, s.client())
+	w.p("func (%s %s) %s%s {", receiver, w.typeName(n.Own()), x.method.Name, s.client())
 	w.p("return %s(%s).%s(%s)\n}\n", w.typeName(x.from), receiver, x.method.Name, s.args())
 }

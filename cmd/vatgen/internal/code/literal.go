@@ -77,18 +77,18 @@ func (w *file) elements(t types.Type, l capnp.List) string {
 func (w *file) structure(t types.Type, s capnp.Struct) string {
 	var set []string
 	for _, f := range w.Fields(t) {
-		if f.IsMember() && f.Member != w.Node(t.ID).Tag.Get(s) {
+		if f.IsMember() && f.Member != f.Of.Tag.Get(s) {
 			continue
 		}
-		if v := w.fieldOf(t, f, types.Must(f.Get(s))); v != "" {
+		if v := w.fieldOf(f, types.Must(f.Get(s))); v != "" {
 			set = append(set, f.Name+": "+v)
 		}
 	}
 	return w.typeName(t) + "{" + strings.Join(set, ", ") + "}"
 }
 
-// fieldOf returns the expression for the value of a field of a struct of type t, or "" if Go need not set it.
-func (w *file) fieldOf(t types.Type, f model.Field, value types.Value) string {
+// fieldOf returns the expression for the value of a field, or "" if Go need not set it.
+func (w *file) fieldOf(f model.Field, value types.Value) string {
 	var v string
 	switch {
 	case f.Type.Kind == types.Void:
@@ -96,7 +96,7 @@ func (w *file) fieldOf(t types.Type, f model.Field, value types.Value) string {
 	case !f.Type.IsPointer() || value.Ptr.IsValid():
 		v = w.literal(f.Type, value)
 	case f.HasDefault():
-		v = w.defaultOf(t.ID, f)
+		v = w.defaultOf(f)
 	case f.IsEndless:
 		v = w.typeName(f.Type) + "{}"
 	case f.IsMember() || f.Type.Kind == types.Struct && !f.IsOptional:
@@ -111,10 +111,9 @@ func (w *file) fieldOf(t types.Type, f model.Field, value types.Value) string {
 	return v
 }
 
-// defaultOf returns the default of a field of the struct with an id. The default of a struct can contain the same field again: there,
-// defaultOf returns "".
-func (w *file) defaultOf(id uint64, f model.Field) string {
-	key := fmt.Sprint(id, f.Name)
+// defaultOf returns the default of a field. The default of a struct can contain the same field again: there, defaultOf returns "".
+func (w *file) defaultOf(f model.Field) string {
+	key := fmt.Sprint(f.Of.Id(), f.Name)
 	if w.within[key] {
 		return ""
 	}

@@ -44,19 +44,11 @@ func needsStatements(v variable) bool {
 // readValues writes the statements that set variables from a ref.Reader.
 func (w *file) readValues(from string, all []variable) {
 	for _, v := range all {
-		var read string
-		switch {
-		case v.isWhole:
-			read = fmt.Sprintf("%s.ReadCapnp(%s)", v.name, from)
-		case v.Type.Kind == types.Struct:
-			read = fmt.Sprintf("%s.ReadCapnp(%s.Struct(%d))", v.name, from, v.Offset)
-		default:
-			read = v.name + " = " + w.get(from, v.Field)
+		if v.isWhole {
+			w.p("%s.ReadCapnp(%s)", v.name, from)
+		} else {
+			w.readField(from, v.name, v.Field)
 		}
-		if hasLiteralDefault(v.Field) {
-			read = fmt.Sprintf("if %s.Has(%d) {\n%s\n} else {\n%s = %s\n}", from, v.Offset, read, v.name, w.literal(v.Type, v.Default))
-		}
-		w.p("%s", read)
 	}
 }
 
@@ -67,7 +59,7 @@ func (w *file) writeCall(n *model.Node, m model.Method) {
 	call := w.beginCall(n, m, &s, m.Name+s.client())
 	references, others := s.split()
 	switch {
-	case s.isStream:
+	case m.IsStream:
 		w.p("return %s.Stream()", call)
 	case len(s.results) == 0:
 		w.p("return %s(%s)", w.lib("ref.Run"), call)
@@ -81,9 +73,7 @@ func (w *file) writeCall(n *model.Node, m model.Method) {
 			w.p("return %s, %s.Err()", list(others), reader)
 		}
 	default:
-		for _, v := range references {
-			w.writeReference(call, v.name, v.Field)
-		}
+		w.readValues(call, references) // A call has its references before it is sent.
 		if len(others) == 0 {
 			w.p("%s.Send()\nreturn %s", call, list(references))
 		} else {
@@ -95,9 +85,8 @@ func (w *file) writeCall(n *model.Node, m model.Method) {
 
 // beginCall writes the beginning of a method that makes a call, and returns the variable that has the call.
 func (w *file) beginCall(n *model.Node, m model.Method, s *signature, declaration string) (call string) {
-	_, used := params(n)
 	receiver, call := s.names.Claim("x"), s.names.Claim("c")
-	w.p("func (%s %s%s) %s {", receiver, n.Name, used, declaration)
+	w.p("func (%s %s) %s {", receiver, w.typeName(n.Own()), declaration)
 	w.p("%s := %s(ctx, %s.Ref, &%s, %s)", call, w.lib("ref.Begin"), receiver, n.Unexported(m.Schema), w.room(m.Params, s.params))
 	writer := call + ".Params()"
 	if len(s.params) > 1 {
@@ -130,13 +119,12 @@ func (w *file) writeInPlace(n *model.Node, m model.Method) {
 // vat.StreamWriter.
 func (w *file) writeAll(n *model.Node, m model.Method) {
 	s := w.newSignature(m)
-	if !s.isStream || len(s.params) != 1 || s.params[0].Type.Kind == types.Data {
+	if !m.IsStream || len(s.params) != 1 || s.params[0].Type.Kind == types.Data {
 		return
 	}
-	_, used := params(n)
 	receiver, values := s.names.Claim("x"), s.names.Claim("values")
 	w.p("// %sAll calls %s for each value, no faster than the object takes them, and returns when all have arrived. The first error ends it.", m.Name, m.Name)
-	w.p("func (%s %s%s) %sAll(ctx context.Context, %s %s[%s]) error {", receiver, n.Name, used, m.Name, values, w.lib("iter.Seq"), s.params[0].typ)
+	w.p("func (%s %s) %sAll(ctx context.Context, %s %s[%s]) error {", receiver, w.typeName(n.Own()), m.Name, values, w.lib("iter.Seq"), s.params[0].typ)
 	w.p("return %s(ctx, %s.Ref, %s, %s.%s)\n}\n", w.lib("ref.SendAll"), receiver, values, receiver, m.Name)
 }
 
@@ -151,19 +139,10 @@ func (w *file) writeEarly(n *model.Node, m model.Method) {
 	w.p("// %sEarly is %s, but returns at once a struct that has the references alone. Calls on them need not wait.", m.Name, m.Name)
 	call := w.beginCall(n, m, &s, fmt.Sprintf("%sEarly%s (%s, wait func() %s)", m.Name, s.in(), declarations([]variable{early}), returned(s.results)))
 	for _, f := range references {
-		w.writeReference(call, early.name+"."+f.Name, f)
+		w.readField(call, early.name+"."+f.Name, f)
 	}
 	w.writeLater(&s, call, early.name, s.results)
 	w.p("}\n")
-}
-
-// writeReference writes the statement that gets a reference from the results of a call. It runs before the call is sent.
-func (w *file) writeReference(call, to string, f model.Field) {
-	x := fmt.Sprintf("%s.Ref(%d)", call, f.Offset)
-	if f.Type.Kind == types.Interface {
-		x = w.typeName(f.Type) + "{Ref: " + x + "}"
-	}
-	w.p("%s = %s", to, x)
 }
 
 // writeLater writes the end of a method that returns some results before its call has ended, and a function that waits for the others.

@@ -9,7 +9,6 @@ import (
 // A signature has the parameters and results of a method, as Go names them.
 type signature struct {
 	params, results []variable
-	isStream        bool
 	names           model.Names // the names that are taken in the method
 }
 
@@ -25,7 +24,7 @@ var builtin = strings.Fields("bool byte error false float32 float64 int8 int16 i
 
 func (w *file) newSignature(m model.Method) signature {
 	w.lib("context.Context")
-	s := signature{isStream: m.IsStream, names: model.Names{"ctx": true, "err": true, "wait": true}}
+	s := signature{names: model.Names{"ctx": true, "err": true, "wait": true}}
 	for name := range w.packages {
 		s.names[name] = true
 	}

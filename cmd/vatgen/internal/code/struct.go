@@ -12,9 +12,9 @@ import (
 )
 
 // isPointer reports whether f is a pointer in Go. Slices need none, because they can be nil. In a union they do: otherwise a member that is
-// set to an empty list, which is often nil, would not count as set.
+// set to an empty list, which is often nil, would not count as set. Parameters and results are never pointers.
 func isPointer(f model.Field) bool {
-	return f.Type.Kind != types.Void && (f.IsMember() || (f.IsOptional || f.HasDefault()) && !isSlice(f.Type))
+	return !f.Of.IsTuple && f.Type.Kind != types.Void && (f.IsMember() || (f.IsOptional || f.HasDefault()) && !isSlice(f.Type))
 }
 
 func isSlice(t types.Type) bool { return t.Kind == types.List || t.Kind == types.Data }
@@ -43,7 +43,7 @@ func (w *file) writeStruct(n *model.Node) {
 	}
 	w.p("func (x *%s) %s(r %s) {", name, read, w.lib("ref.Reader"))
 	for _, f := range others {
-		w.readField(n, f)
+		w.readField("r", "x."+f.Name, f)
 	}
 	if len(members) > 0 {
 		w.readUnion(n, members, unknown)
@@ -118,20 +118,19 @@ func (w *file) writeMembers(fields []model.Field, hasOthers bool) (unknown strin
 	return unknown
 }
 
-// readField writes the statements that read a field from r.
-func (w *file) readField(n *model.Node, f model.Field) {
-	x := "x." + f.Name
+// readField writes the statements that set x to a field, a parameter or a result in r, a ref.Reader.
+func (w *file) readField(r, x string, f model.Field) {
 	switch {
 	case f.Type.Kind == types.Group:
 		if f.IsMember() {
 			w.p("%s = new(%s)", x, w.typeName(f.Type))
 		}
-		w.p("%s.read(r)", x)
+		w.p("%s.read(%s)", x, r)
 	case hasLiteralDefault(f):
-		w.p("if r.Has(%d) {", f.Offset)
-		w.readValue(f, x)
+		w.p("if %s.Has(%d) {", r, f.Offset)
+		w.readValue(r, x, f)
 		w.p("} else {")
-		v := w.defaultOf(n.Id(), f)
+		v := w.defaultOf(f)
 		if isPointer(f) {
 			v = w.pointerTo(f.Type, v)
 		}
@@ -140,15 +139,15 @@ func (w *file) readField(n *model.Node, f model.Field) {
 		if f.IsEndless {
 			w.p("%s = new(%s)", x, w.typeName(f.Type))
 		}
-		w.p("if r.Has(%d) {", f.Offset)
-		w.readValue(f, x)
+		w.p("if %s.Has(%d) {", r, f.Offset)
+		w.readValue(r, x, f)
 		w.p("}")
 	default:
-		w.readValue(f, x)
+		w.readValue(r, x, f)
 	}
 }
 
-func (w *file) readValue(f model.Field, x string) {
+func (w *file) readValue(r, x string, f model.Field) {
 	switch {
 	case f.Type.Kind == types.Void:
 		w.p("%s = true", x)
@@ -156,11 +155,11 @@ func (w *file) readValue(f model.Field, x string) {
 		if isPointer(f) && !f.IsEndless {
 			w.p("%s = new(%s)", x, w.typeName(f.Type))
 		}
-		w.p("%s.ReadCapnp(r.Struct(%d))", x, f.Offset)
+		w.p("%s.ReadCapnp(%s.Struct(%d))", x, r, f.Offset)
 	case isPointer(f):
-		w.p("%s = new(%s)", x, w.get("r", f))
+		w.p("%s = new(%s)", x, w.get(r, f))
 	default:
-		w.p("%s = %s", x, w.get("r", f))
+		w.p("%s = %s", x, w.get(r, f))
 	}
 }
 
@@ -168,7 +167,7 @@ func (w *file) readUnion(n *model.Node, members []model.Field, unknown string) {
 	w.p("switch member := r.Uint16(%d); member {", 2*n.Tag)
 	for _, f := range members {
 		w.p("case %d:", f.Member)
-		w.readField(n, f)
+		w.readField("r", "x."+f.Name, f)
 	}
 	w.p("default:\nx.%s = member\n}", unknown)
 }

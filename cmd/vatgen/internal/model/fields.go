@@ -12,6 +12,7 @@ type Field struct {
 	Name   string // in Go
 	Schema string // in the schema
 	Doc    string
+	Of     *Node // the struct, group or tuple that declares it
 
 	// IsOptional is true if the field is a pointer in Go because its struct can contain the struct around it.
 	IsOptional bool
@@ -26,7 +27,7 @@ func (r *Request) Declared(t types.Type) (all []Field) {
 	n := r.nodes[t.ID]
 	for _, f := range n.Fields {
 		f.Type = r.inGo(n, f.Type).In(t.Brand)
-		all = append(all, Field{Place: f.Place, Name: nameOf(f.Declared), Schema: f.Name, Doc: n.docOf(f.Index)})
+		all = append(all, Field{Place: f.Place, Name: nameOf(f.Declared), Schema: f.Name, Doc: n.DocOf(f.Index), Of: n})
 	}
 	return all
 }

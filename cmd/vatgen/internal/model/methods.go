@@ -30,7 +30,7 @@ type Values struct {
 func (r *Request) Methods(t types.Type) (all []Method) {
 	n, taken := r.nodes[t.ID], Names{"Ref": true}
 	for i, m := range types.Each(n.Interface().Methods()) {
-		x := Method{Name: taken.Claim(Exported(nameOf(m))), Schema: types.Must(m.Name()), Doc: n.docOf(i), Ordinal: uint16(i)}
+		x := Method{Name: taken.Claim(Exported(nameOf(m))), Schema: types.Must(m.Name()), Doc: n.DocOf(i), Ordinal: uint16(i)}
 		x.Params = r.values(t, r.schemas.Use(m.ParamStructType(), types.Must(m.ParamBrand())))
 		if x.IsStream = m.ResultStructType() == stream.StreamResult_TypeID; !x.IsStream {
 			x.Results = r.values(t, r.schemas.Use(m.ResultStructType(), types.Must(m.ResultBrand())))

@@ -138,23 +138,11 @@ func (n *Node) ownName() string {
 
 // derived returns the names of other declarations for n, where * stands for its own name.
 func (n *Node) derived() (all []string) {
-	switch n.Which() {
-	case schema.Node_Which_interface:
+	if n.Which() == schema.Node_Which_interface {
 		return []string{"New*", "*Server", "*Methods", "*Func"}
-	case schema.Node_Which_enum:
-		for _, value := range n.valueNames() {
-			all = append(all, "*"+value)
-		}
 	}
-	return all
-}
-
-// valueNames returns the names of an enum's values, without the name of the enum. They are unique, although Go has the same name for
-// fooId and fooID.
-func (n *Node) valueNames() (all []string) {
-	taken := Names{}
-	for _, e := range types.Each(n.Enum().Enumerants()) {
-		all = append(all, taken.Claim(Exported(nameOf(e))))
+	for _, e := range n.Enumerants {
+		all = append(all, "*"+e.Name)
 	}
 	return all
 }

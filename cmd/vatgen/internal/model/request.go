@@ -52,7 +52,8 @@ func (f *File) DropDocs() {
 // A Node is a type, group or constant of a schema.
 type Node struct {
 	schema.Node
-	types.Layout // of a struct or group
+	types.Layout             // of a struct or group
+	Enumerants   []Enumerant // of an enum, in the order of their numbers
 
 	File   *File
 	Parent *Node  // the type around it, or nil
@@ -62,6 +63,13 @@ type Node struct {
 	Params types.Brand // the type parameters, including those of the types around this one. Each stands for itself.
 
 	docs []string // the comments of the members, in the order of the schema
+}
+
+// An Enumerant is a value of an enum.
+type Enumerant struct {
+	Name   string // in Go, where it follows the name of the enum
+	Schema string // in the schema
+	Text   string // in its annotation $Go.tag, or else in the schema
 }
 
 // A Request has the nodes of some schemas, and of all their imports.
@@ -115,7 +123,7 @@ func Read(req schema.CodeGeneratorRequest, packageOf func(file schema.Node) (*Pa
 	return r, nil
 }
 
-// addNested adds the nodes that are declared in n to f.
+// addNested adds the nodes that are declared in n to f, and the values of an enum to n.
 func (r *Request) addNested(f *File, n *Node) {
 	n.File = f
 	add := func(id uint64, title string, parent *Node) {
@@ -150,6 +158,12 @@ func (r *Request) addNested(f *File, n *Node) {
 				add(field.Group().TypeId(), types.Must(field.Name()), n)
 			}
 		}
+	case schema.Node_Which_enum:
+		taken := Names{} // Go has the same name for fooId and fooID.
+		for _, e := range types.Each(n.Enum().Enumerants()) {
+			name := types.Must(e.Name())
+			n.Enumerants = append(n.Enumerants, Enumerant{taken.Claim(Exported(nameOf(e))), name, cmp.Or(Annotation(e, tagAnnotation), name)})
+		}
 	case schema.Node_Which_interface:
 		for _, m := range types.Each(n.Interface().Methods()) {
 			for _, id := range []uint64{m.ParamStructType(), m.ResultStructType()} {
@@ -161,29 +175,12 @@ func (r *Request) addNested(f *File, n *Node) {
 	}
 }
 
-// docOf returns the comment of a member, or "".
-func (n *Node) docOf(member int) string {
+// DocOf returns the comment of a member, or "".
+func (n *Node) DocOf(member int) string {
 	if member < len(n.docs) {
 		return n.docs[member]
 	}
 	return ""
-}
-
-// An Enumerant is a value of an enum.
-type Enumerant struct {
-	Name   string // in Go
-	Schema string // in the schema, or in its annotation $Go.tag
-	Doc    string
-}
-
-// Enumerants returns the values of an enum in the order of their numbers.
-func (r *Request) Enumerants(n *Node) []Enumerant {
-	var values []Enumerant
-	names := n.valueNames()
-	for i, e := range types.Each(n.Enum().Enumerants()) {
-		values = append(values, Enumerant{Name: n.Name + names[i], Schema: cmp.Or(Annotation(e, tagAnnotation), types.Must(e.Name())), Doc: n.docOf(i)})
-	}
-	return values
 }
 
 // Annotation returns the text of an annotation, or "".

@@ -25,17 +25,17 @@ func (w *file) declare(d declaration) string {
 		return comment("", "Can take the place of "+w.names[d.Node]+".") +
 			fmt.Sprintf("export type %s = (%s) => %s\n", name, w.parameters(m, value), w.functionResult(m))
 	case d.Which() == schema.Node_Which_enum:
-		return comment("", d.Doc) + "export type " + name + " = " + w.enumerants(d.Node) + "\n"
+		return comment("", d.Doc) + "export type " + name + " = " + enumerants(d.Node) + "\n"
 	case d.Which() == schema.Node_Which_interface:
 		return comment("", d.Doc) + w.interfaceOf(d.Node, name)
 	}
 	return comment("", d.Doc) + w.structOf(d, name)
 }
 
-func (w *file) enumerants(n *model.Node) string {
+func enumerants(n *model.Node) string {
 	var names []string
-	for _, e := range w.Enumerants(n) {
-		names = append(names, fmt.Sprintf("%q", e.Schema))
+	for _, e := range n.Enumerants {
+		names = append(names, fmt.Sprintf("%q", e.Text))
 	}
 	if len(names) == 0 {
 		return "never"
