@@ -119,10 +119,7 @@ func (s *schemaSet) goName(n schema.Node) string {
 		if scope.Which() == schema.Node_Which_file {
 			break
 		}
-		own := types.Name(scope)
-		if text, found, _ := types.Note(scope, nameAnnotation); found {
-			own = text
-		}
+		own, _ := types.Note(scope, nameAnnotation, types.Name(scope))
 		name = own + name
 	}
 	return name

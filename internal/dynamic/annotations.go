@@ -41,7 +41,7 @@ func (shell) adapt(n *Node, all []Field) []Field {
 
 // annotate sets Key and the fieldOptions of a field of n.
 func (f *Field) annotate(n *Node) {
-	f.Key = jsonName(f.Declared, f.Name)
+	f.Key = types.Must(types.Note(f.Declared, jsonapi.Name, f.Name))
 	f.variant = f.Key
 	tag := "" // A union's name is the default tag only in the parent, because inside the union it says nothing.
 	for _, note := range types.Each(f.Declared.Annotations()) {
@@ -69,16 +69,6 @@ func (f *Field) flatIn(parent *Type) (*Type, error) {
 		return nil, types.ErrDamaged
 	}
 	return t, nil
-}
-
-// jsonName returns the text of $Json.name, or name if there is none.
-func jsonName(x types.Annotated, name string) string {
-	text, found, err := types.Note(x, jsonapi.Name)
-	types.Fail(err)
-	if found {
-		return text
-	}
-	return name
 }
 
 // discriminatorOf returns the discriminator of a union, if it has one. tag is the default.

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 
 	"capnproto.org/go/capnp/v3"
+	jsonapi "capnproto.org/go/capnp/v3/std/capnp/compat/json"
 	"capnproto.org/go/capnp/v3/std/capnp/schema"
 
 	"github.com/vatwork/vatwork/internal/types"
@@ -121,7 +122,7 @@ func (n *Node) readEnum() {
 	for _, e := range types.Each(declared.Enum().Enumerants()) {
 		name := types.Must(e.Name())
 		if n.codec.dialect.hasNotes {
-			name = jsonName(e, name)
+			name = types.Must(types.Note(e, jsonapi.Name, name))
 		}
 		n.names = append(n.names, name)
 	}

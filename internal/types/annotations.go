@@ -7,16 +7,16 @@ type Annotated interface {
 	Annotations() (schema.Annotation_List, error)
 }
 
-// Note returns the text of an annotation on x, if x has the annotation.
-func Note(x Annotated, id uint64) (text string, found bool, err error) {
+// Note returns the text of an annotation on x, or otherwise if x has none with this id.
+func Note(x Annotated, id uint64, otherwise string) (string, error) {
 	all, err := x.Annotations()
 	for _, a := range Each(all, nil) {
 		if a.Id() == id {
 			v, err := ValueOf(a.Value())
-			return v.Ptr.Text(), true, err
+			return v.Ptr.Text(), err
 		}
 	}
-	return "", false, err
+	return otherwise, err
 }
 
 // Argument returns a text in the struct that is the value of an annotation.

@@ -185,6 +185,6 @@ func (n *Node) DocOf(member int) string {
 
 // Annotation returns the text of an annotation, or "".
 func Annotation(x types.Annotated, id uint64) string {
-	text, _, _ := types.Note(x, id)
+	text, _ := types.Note(x, id, "")
 	return text
 }
