@@ -157,7 +157,7 @@ func listedOf(from storeapi.Listed) Listed {
 // ReadListed reads an entry of savedapi.Admin.list.
 func ReadListed(from savedapi.Listed) (Listed, error) {
 	var l storeapi.Listed
-	err := ref.ReadStruct(nil, capnp.Struct(from), &l)
+	err := vat.ReadStruct(nil, from, &l)
 	return listedOf(l), err
 }
 

@@ -5,7 +5,6 @@ import (
 
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat/internal/engine"
-	"github.com/vatwork/vatwork/vat/ref"
 )
 
 // WithMetadata returns a context whose calls carry key and value, in addition to the metadata of
@@ -80,7 +79,7 @@ func Caller(ctx context.Context) CallerInfo {
 func GoUntilShutdown(ctx context.Context) context.Context {
 	until, cancel := engine.UntilShutdown(ctx)
 	context.AfterFunc(ctx, cancel) // at the latest when the method returns
-	ref.Go(ctx)
+	Go(ctx)
 	return until
 }
 

@@ -131,7 +131,7 @@ func Intercept[C ref.Kind](v *Vat, x C, interceptors ...ClientInterceptor) C {
 	if around == nil {
 		return x
 	}
-	return ref.Through[C](v.local.Engine, v.local.Intercept(ref.IntoClient(v.local.Engine, x), around))
+	return calls.InterceptedAs[C](v.local.Engine, v.local.Intercept(calls.IntoClient(v.local.Engine, x), around))
 }
 
 // Intercepted adds interceptors to an object. They run after the interceptors of the vat.

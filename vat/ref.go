@@ -12,7 +12,7 @@ import (
 
 // Go lets the next call on an object begin. ctx is the context of the running method. Call Go before a method waits for other
 // objects: otherwise all other calls on its object wait until it returns.
-func Go(ctx context.Context) { ref.Go(ctx) }
+func Go(ctx context.Context) { calls.Go(ctx) }
 
 // Tail returns a context for the call that ends a method. ctx is the context of the method:
 //
@@ -22,7 +22,7 @@ func Go(ctx context.Context) { ref.Go(ctx) }
 //
 // The results of the call go to the method's caller directly, even from another vat, and the object is free for its next call at once. The
 // method must return what it gets, which are zero values as a rule. Both methods need the same results in the schema.
-func Tail(ctx context.Context) context.Context { return ref.Tail(ctx) }
+func Tail(ctx context.Context) context.Context { return calls.Tail(ctx) }
 
 // ReturnEarly returns the references in the results of a method before the method has the other results. Calls on them need not wait then:
 //
@@ -40,14 +40,16 @@ func Tail(ctx context.Context) context.Context { return ref.Tail(ctx) }
 //
 // If the results are a struct with a name, callers get its references early from the generated method that ends in Early, such as
 // BuyEarly.
-func ReturnEarly(ctx context.Context, refs ...ref.Object) error { return ref.Early(ctx, refs...) }
+func ReturnEarly(ctx context.Context, refs ...ref.Object) error {
+	return calls.Early(ctx, calls.RefsIn(refs))
+}
 
 // Self returns a reference to the object whose method got ctx, for example to pass it on:
 //
 //	err := news.Subscribe(ctx, vat.Self[ticker.Subscriber](ctx))
 //
 // An object that keeps the reference never ends, because there is always a reference to it.
-func Self[C ref.Kind](ctx context.Context) C { return ref.Self[C](ctx) }
+func Self[C ref.Kind](ctx context.Context) C { return calls.As[C](nil, calls.Self(ctx)) }
 
 // Start runs f, which makes a call, and returns as soon as the call is on its way. So one goroutine can have several calls under way, and
 // they arrive in order:
@@ -62,7 +64,7 @@ func Self[C ref.Kind](ctx context.Context) C { return ref.Self[C](ctx) }
 // f must make the call with the context that it gets. If it makes several, only the first one is sure to arrive before later calls of this
 // goroutine. If it makes none, Start waits until f returns. f runs on a goroutine of its own.
 func Start(ctx context.Context, f func(context.Context) error) (wait func() error) {
-	return ref.Start(ctx, f)
+	return calls.Start(ctx, f)
 }
 
 // Bootstrap returns the bootstrap capability of peer, as [Vat.Bootstrap] does:

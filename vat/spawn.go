@@ -15,6 +15,7 @@ import (
 	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/internal/host"
 	"github.com/vatwork/vatwork/transport"
+	"github.com/vatwork/vatwork/vat/internal/calls"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/gocapnp"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
@@ -86,7 +87,7 @@ func Spawn[C ref.Kind, S any](v *Vat, methods func([]server.Method, S) []server.
 	if err != nil {
 		return x, err
 	}
-	return ref.NewActor[C](v.local.Engine, h), nil
+	return calls.As[C](v.local.Engine, calls.NewActor(v.local.Engine, h)), nil
 }
 
 // spawn starts the actor of an object, as a child of the vat's actor, which supervises it.

@@ -20,6 +20,7 @@ import (
 	"github.com/vatwork/vatwork/internal/host"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/transport/vatnet"
+	"github.com/vatwork/vatwork/vat/internal/calls"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/gocapnp"
 	"github.com/vatwork/vatwork/vat/internal/graph"
@@ -124,7 +125,9 @@ func (v *Vat) makeOffer(cfg *Config) (err error) {
 	offered, client := cfg.Offer, cfg.Bootstrap
 	switch {
 	case cfg.OfferFor != nil:
-		v.offer = func(peer transport.VatID) graph.Destination { return ref.Offered(v.local.Engine, cfg.OfferFor(peer)) }
+		v.offer = func(peer transport.VatID) graph.Destination {
+			return calls.RefIn(cfg.OfferFor(peer)).Offered(v.local.Engine)
+		}
 		return nil
 	case cfg.BootstrapFor != nil:
 		v.offer = func(peer transport.VatID) graph.Destination { return v.local.Offer(cfg.BootstrapFor(peer)) }
@@ -139,7 +142,7 @@ func (v *Vat) makeOffer(cfg *Config) (err error) {
 		}
 	}
 	if offered != nil {
-		client = ref.ToClient(v.local.Engine, ref.Of(offered))
+		client = ToClient(v, ref.Of(offered))
 	}
 	if client.IsValid() {
 		v.offered = v.local.Find(client)

@@ -10,7 +10,7 @@ import (
 // A stream has the streaming calls of the page on one object. If one fails, later calls on the object fail, too, because they may rely on what it
 // has sent. That ends when the page has got the error: its next calls begin a new stream.
 type stream struct {
-	ref.Stream
+	*ref.Stream
 	of      *object
 	failure error // guarded by session.mu
 }
@@ -26,14 +26,13 @@ func (s *session) streamContext(x *object, m *method) (context.Context, error) {
 	if of.failure != nil {
 		return nil, of.failure
 	}
-	return ref.InStream(s.ctx, &m.Method, &of.Stream, m.isStreaming), nil
+	return of.Context(s.ctx, &m.Method, m.isStreaming), nil
 }
 
 // streamLocked returns the stream that a call of m belongs to or follows, or nil.
 func (x *object) streamLocked(m *method) *stream {
 	if x.stream == nil && m.isStreaming {
-		x.stream = &stream{of: x}
-		x.stream.Renew()
+		x.stream = &stream{Stream: ref.NewStream(), of: x}
 	}
 	return x.stream
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/vatwork/vatwork/internal/directoryapi"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/internal/calls"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/gocapnp"
 	"github.com/vatwork/vatwork/vat/names/namesapi"
@@ -32,7 +33,7 @@ type Directory = namesapi.Directory
 func Publish[C ref.Kind](ctx context.Context, directory Directory, name string, x C, opts ...PublishOption) error {
 	d, e := callable(directory)
 	defer d.Release()
-	object := ref.FromClient[ref.Ref](e, ref.IntoClient(e, x))
+	object := calls.ClientAs[ref.Ref](e, calls.IntoClient(e, x))
 	defer object.Release()
 	p := d.Publish(ctx, name, object, directoryapi.Role(roleBy(opts)))
 	defer p.Release()
@@ -58,7 +59,7 @@ func Lookup[C ref.Kind](ctx context.Context, directory Directory, name string) (
 	if _, err := wait(); err != nil {
 		return found, err
 	}
-	return ref.To[C](e, object), nil
+	return calls.As[C](e, calls.RefIn(object)), nil
 }
 
 // callable returns directory for calls, with its engine. The caller must release it.
@@ -70,7 +71,7 @@ func callable(directory Directory) (directoryapi.Directory, *engine.Engine) {
 		resolver.Fulfill(c)
 		c, e = promise, gocapnp.EngineOf(promise)
 	}
-	return ref.FromClient[directoryapi.Directory](e, c), e
+	return calls.ClientAs[directoryapi.Directory](e, c), e
 }
 
 // outside returns a vat for directories that belong to none, such as those from a connection of go-capnp.

@@ -10,6 +10,7 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
+	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/ref"
 )
 
@@ -24,7 +25,7 @@ type Connection struct {
 func Ready[C ref.Kind](ctx context.Context, x C) error {
 	live := connectionOf(x)
 	if live == nil {
-		c := ref.ToClient(nil, x)
+		c := vat.ToClient(nil, x)
 		defer c.Release()
 		if err := c.Resolve(ctx); err != nil || c.IsValid() {
 			return err
@@ -117,7 +118,7 @@ func (x *connection) attach(c capnp.Client) {
 
 // connectionOf returns the connection of a live reference, or nil.
 func connectionOf[C ref.Kind](x C) *connection {
-	c := ref.ToClient(nil, x)
+	c := vat.ToClient(nil, x)
 	defer c.Release() // at once: while c is held, the live reference cannot end
 	s := c.Snapshot()
 	defer s.Release()

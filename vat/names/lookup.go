@@ -12,6 +12,7 @@ import (
 	"github.com/vatwork/vatwork/internal/attempts"
 	"github.com/vatwork/vatwork/internal/directoryapi"
 	"github.com/vatwork/vatwork/transport"
+	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/ref"
 )
 
@@ -148,7 +149,7 @@ func lookupIn(ctx context.Context, d directoryapi.Directory, q query) (offer, er
 // intoClient converts x, and releases it.
 func intoClient(x ref.Ref) capnp.Client {
 	defer x.Release()
-	return ref.ToClient(nil, x)
+	return vat.ToClient(nil, x)
 }
 
 // groupPatience is how long lookup waits for a member of a group before it also asks the next one. A crashed node counts as

@@ -12,6 +12,7 @@ import (
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/transport/vatnet"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/internal/calls"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/names/namesapi"
 	"github.com/vatwork/vatwork/vat/ref"
@@ -158,7 +159,7 @@ func forResults[C interface {
 }](ctx context.Context, c capnp.Client) (x C) {
 	if c.IsValid() {
 		e, _ := engine.Serving(ctx)
-		x = ref.FromClient[C](e, c)
+		x = calls.ClientAs[C](e, c)
 		context.AfterFunc(ctx, x.Release)
 	}
 	return x

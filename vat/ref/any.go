@@ -97,6 +97,7 @@ func (r Reader) refsInStruct(all []*calls.Ref, s capnp.Struct) []*calls.Ref {
 	return all
 }
 
+// SetAny sets pointer i to a copy of v.
 func (w Writer) SetAny(i uint16, v Any) { w.setPtr(i, w.any(v)) }
 
 // any returns a pointer to a copy of the value of v.

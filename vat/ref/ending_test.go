@@ -89,9 +89,9 @@ func TestEarlyAfterTail(t *testing.T) {
 		other, early := newShop(&shop{greet: polite}), make(chan error, 1)
 		defer other.Release()
 		p := newPair(t, &shop{greet: func(ctx context.Context, name string) (string, error) {
-			text, err := callGreet(ref.Tail(ctx), other, name)
+			text, err := callGreet(vat.Tail(ctx), other, name)
 			ref.IncomingOf(ctx).ResultRefs(0)
-			early <- ref.Early(ctx, other)
+			early <- vat.ReturnEarly(ctx, other)
 			return text, err
 		}}, vat.Config{})
 		if got, err := callGreet(t.Context(), p.shop, "you"); got != "Hello, you" || err != nil {

@@ -60,7 +60,7 @@ func TestForgottenDuringRestart(t *testing.T) {
 				}
 				return &shop{greet: func(ctx context.Context, name string) (string, error) {
 					if name == "panic" {
-						ref.Go(ctx) // Otherwise later calls wait in the queue.
+						vat.Go(ctx) // Otherwise later calls wait in the queue.
 						panic(name)
 					}
 					ran <- ctx.Err()

@@ -23,7 +23,7 @@ func TestLargeDataStays(t *testing.T) {
 	const callers, calls = 8, 30
 	served := ref.New([]ref.Method{ref.Handle(echo, func(ctx context.Context, c *ref.Incoming) error {
 		data := c.Params().BorrowData(0)
-		ref.Go(ctx) // The next calls arrive while this one has its parameters.
+		vat.Go(ctx) // The next calls arrive while this one has its parameters.
 		first := data[0]
 		w := c.Results(one, len(data))
 		w.SetData(0, data)

@@ -51,9 +51,9 @@ func newSlice[T any](r Reader, l capnp.List) []T {
 // isBits reports whether l is a list of Bool. It is false for an empty list.
 func isBits(l capnp.List) bool { return l.Len() > 0 && !l.Struct(0).IsValid() }
 
-// has reports whether the elements of l have at least this much data and this many pointers. Structs have more if their schema has
+// holds reports whether the elements of l have at least this much data and this many pointers. Structs have more if their schema has
 // grown.
-func has(l capnp.List, data capnp.Size, pointers uint16) bool {
+func holds(l capnp.List, data capnp.Size, pointers uint16) bool {
 	if l.Len() == 0 {
 		return true
 	}
@@ -61,7 +61,7 @@ func has(l capnp.List, data capnp.Size, pointers uint16) bool {
 	return size.DataSize >= data && size.PointerCount >= pointers
 }
 
-func bools(r Reader, p capnp.Ptr) []bool {
+func (r Reader) bools(p capnp.Ptr) []bool {
 	l := r.list(p)
 	if l.Len() > 0 && !isBits(l) {
 		r.mismatch("a list of Bool")
@@ -74,7 +74,7 @@ func bools(r Reader, p capnp.Ptr) []bool {
 	return s
 }
 
-func texts(r Reader, p capnp.Ptr) []string {
+func (r Reader) texts(p capnp.Ptr) []string {
 	l := r.list(p)
 	s := newSlice[string](r, l)
 	for i := range s {
@@ -92,7 +92,7 @@ func (r Reader) element(l capnp.List, i int) capnp.Ptr {
 
 func numbers[T Number](r Reader, p capnp.Ptr) []T {
 	l, size := r.list(p), sizeOf[T]()
-	if !has(l, capnp.Size(size), 0) {
+	if !holds(l, capnp.Size(size), 0) {
 		r.mismatch("a list of larger numbers")
 		return nil
 	}

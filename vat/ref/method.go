@@ -14,7 +14,7 @@ import (
 
 // New returns a reference to a new object, which runs its calls one at a time. If x, which has the methods, has a method Shutdown(), that
 // is called when nothing refers to the object any more.
-func New(methods []Method, x any) Ref { return Ref{calls.New(methods, x)} }
+func New(methods []Method, x any) Ref { return newRef(calls.New(methods, x)) }
 
 // A Method is a method of an object. Generated code makes methods for New, vat.Spawn and saved.KindOf.
 type Method = server.Method
@@ -51,6 +51,9 @@ func IsOwn(methods []Method) bool {
 type Incoming calls.Incoming
 
 func (m *Incoming) inner() *calls.Incoming { return (*calls.Incoming)(m) }
+
+// IncomingOf returns the call whose method got ctx, or nil if no vat has called the method.
+func IncomingOf(ctx context.Context) *Incoming { return (*Incoming)(calls.IncomingOf(ctx)) }
 
 // Params returns the parameters. They are valid until the method returns.
 func (m *Incoming) Params() Reader { return newReader(m.inner().Params()) }

@@ -40,8 +40,8 @@ func (r Reader) Float32(at uint32) float32  { return math.Float32frombits(r.Uint
 func (r Reader) Float64(at uint32) float64  { return math.Float64frombits(r.Uint64(at)) }
 func (r Reader) Text(i uint16) string       { return r.text(r.ptr(i)) }
 func (r Reader) Data(i uint16) []byte       { return r.data(r.ptr(i)) }
-func (r Reader) Texts(i uint16) []string    { return texts(r, r.ptr(i)) }
-func (r Reader) Bools(i uint16) []bool      { return bools(r, r.ptr(i)) }
+func (r Reader) Texts(i uint16) []string    { return r.texts(r.ptr(i)) }
+func (r Reader) Bools(i uint16) []bool      { return r.bools(r.ptr(i)) }
 func (r Reader) Struct(i uint16) Reader     { return r.structOf(r.ptr(i)) }
 func (r Reader) Ref(i uint16) Ref           { return r.ref(r.ptr(i)) }
 func (r Reader) Any(i uint16) Any           { return r.any(r.ptr(i)) }
@@ -54,9 +54,9 @@ func (r Reader) Raw() capnp.Struct { return r.s }
 func (r Reader) RawRef(p capnp.Ptr) Ref { return r.ref(p) }
 
 // TextOr is Text for a field whose default is not "".
-func (r Reader) TextOr(i uint16, normal string) string {
+func (r Reader) TextOr(i uint16, fallback string) string {
 	if !r.Has(i) {
-		return normal
+		return fallback
 	}
 	return r.Text(i)
 }
@@ -118,5 +118,5 @@ func (r Reader) ref(p capnp.Ptr) Ref {
 	if p.IsValid() && !p.Interface().IsValid() {
 		r.mismatch("a reference")
 	}
-	return Ref{r.t.At(p)}
+	return newRef(r.t.At(p))
 }

@@ -74,7 +74,7 @@ func methodsOf(all []ref.Method, s *shop) []ref.Method {
 			return w.Err()
 		}),
 		ref.Handle(ask, func(ctx context.Context, c *ref.Incoming) error {
-			ref.Go(ctx)
+			vat.Go(ctx)
 			text, err := callGreet(ctx, c.Params().Ref(0), c.Params().Text(1))
 			if err != nil {
 				return err
@@ -84,7 +84,7 @@ func methodsOf(all []ref.Method, s *shop) []ref.Method {
 			return w.Err()
 		}),
 		ref.Handle(pass, func(ctx context.Context, c *ref.Incoming) error {
-			text, err := callGreet(ref.Tail(ctx), s.other, c.Params().Text(0))
+			text, err := callGreet(vat.Tail(ctx), s.other, c.Params().Text(0))
 			if err != nil {
 				return err
 			}
@@ -93,7 +93,7 @@ func methodsOf(all []ref.Method, s *shop) []ref.Method {
 		}),
 		ref.Handle(lend, func(ctx context.Context, c *ref.Incoming) error {
 			c.ResultRefs(0)
-			if err := ref.Early(ctx, s.other); err != nil {
+			if err := vat.ReturnEarly(ctx, s.other); err != nil {
 				return err
 			}
 			text := <-s.heard

@@ -65,7 +65,7 @@ func (r Reader) getElements(l capnp.List, v reflect.Value) {
 	if e.kind == voidElement { // A peer can claim any number of empty elements.
 		return
 	}
-	if e.kind == structElement && isBits(l) || e.kind == numberElement && !has(l, e.size.DataSize, 0) {
+	if e.kind == structElement && isBits(l) || e.kind == numberElement && !holds(l, e.size.DataSize, 0) {
 		r.mismatch("a list of something else")
 		return
 	}

@@ -31,7 +31,7 @@ func TestReleaseAfterReturn(t *testing.T) {
 		kept := newShop(s)
 		owner := ref.New([]ref.Method{
 			ref.Handle(open, func(ctx context.Context, c *ref.Incoming) error {
-				thenGreet(t.Context(), ref.Self[anyShop](ctx).Ref, "next")
+				thenGreet(t.Context(), vat.Self[anyShop](ctx).Ref, "next")
 				c.Results(one, 0).SetRef(0, kept)
 				return nil
 			}),

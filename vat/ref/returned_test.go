@@ -55,7 +55,7 @@ func TestContextEndsBeforeNextMethod(t *testing.T) {
 		x := ref.New([]ref.Method{
 			ref.Handle(open, func(ctx context.Context, _ *ref.Incoming) error {
 				first = ctx
-				thenGreet(t.Context(), ref.Self[anyShop](ctx).Ref, "next")
+				thenGreet(t.Context(), vat.Self[anyShop](ctx).Ref, "next")
 				return nil
 			}),
 			ref.Handle(greet, func(context.Context, *ref.Incoming) error {

@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	"github.com/vatwork/vatwork/vat"
-	"github.com/vatwork/vatwork/vat/ref"
 )
 
 // TestSelf lets an object call itself.
@@ -16,13 +15,13 @@ func testSelf(t *testing.T, newPair starter) {
 		if name != "both" {
 			return polite(ctx, name)
 		}
-		ref.Go(ctx)
-		return callGreet(ctx, ref.Self[anyShop](ctx).Ref, "self")
+		vat.Go(ctx)
+		return callGreet(ctx, vat.Self[anyShop](ctx).Ref, "self")
 	}}, vat.Config{})
 	if got, err := callGreet(t.Context(), p.shop, "both"); got != "Hello, self" || err != nil {
 		t.Errorf("greet() = %q, %v", got, err)
 	}
-	if self := ref.Self[anyShop](t.Context()); self.Resolve(t.Context()) == nil {
+	if self := vat.Self[anyShop](t.Context()); self.Resolve(t.Context()) == nil {
 		t.Error("Self() outside of a method is a good reference")
 	}
 }

@@ -8,7 +8,6 @@ import (
 	"capnproto.org/go/capnp/v3/server"
 
 	"github.com/vatwork/vatwork/vat"
-	"github.com/vatwork/vatwork/vat/ref"
 )
 
 // TestServerOfGoCapnp calls generated methods through a server of go-capnp, without a vat and within a method of a vat. Each gets its own
@@ -17,10 +16,10 @@ func TestServerOfGoCapnp(t *testing.T) {
 	second := make(chan struct{})
 	c := capnp.NewClient(server.New(methodsOf(nil, &shop{greet: func(ctx context.Context, name string) (string, error) {
 		if name == "first" {
-			ref.Go(ctx)
+			vat.Go(ctx)
 			<-second
 		}
-		return polite(ref.Tail(ctx), name)
+		return polite(vat.Tail(ctx), name)
 	}}), nil, nil))
 	defer c.Release()
 	send := func(ctx context.Context, name string) (*capnp.Answer, capnp.ReleaseFunc) {

@@ -49,7 +49,7 @@ func testThen(cfg vat.Config) func(*testing.T, starter) {
 			case "nobody":
 				return "", errors.New("nobody is here")
 			case "blocked":
-				ref.Go(ctx)
+				vat.Go(ctx)
 				began <- struct{}{}
 				<-ctx.Done()
 				return "", ctx.Err()

@@ -54,14 +54,14 @@ func (r Reader) get(p capnp.Ptr, v any) {
 		*v = r.data(p)
 	case *Any:
 		*v = r.any(p)
-	case referrer:
-		v.set(r.ref(p).r)
+	case refPointer:
+		v.set(r.ref(p).inner())
 	case Struct:
 		v.ReadCapnp(r.structOf(p))
 	case *[]bool:
-		*v = bools(r, p)
+		*v = r.bools(p)
 	case *[]string:
-		*v = texts(r, p)
+		*v = r.texts(p)
 	default:
 		r.getOther(p, reflect.ValueOf(v).Elem())
 	}
@@ -79,8 +79,8 @@ func (w Writer) put(v any) capnp.Ptr {
 		return newNumbers(w, *v, 1)
 	case *Any:
 		return w.any(*v)
-	case referrer:
-		return w.t.Add(w.s.Segment(), v.shared())
+	case refPointer:
+		return w.t.Add(w.s.Segment(), v.inner())
 	case Struct:
 		s := w.newStruct(v.CapnpSize())
 		v.WriteCapnp(s)

@@ -27,7 +27,7 @@ func (w Writer) Err() error { return w.t.Err }
 func (w Writer) Raw() capnp.Struct { return w.s }
 
 // RawRef returns a pointer for x.
-func (w Writer) RawRef(x Ref) capnp.Ptr { return w.t.Add(w.s.Segment(), x.r) }
+func (w Writer) RawRef(x Ref) capnp.Ptr { return w.t.Add(w.s.Segment(), x.inner()) }
 
 func (w Writer) SetBool(bit uint32, v bool) {
 	if w.s.IsValid() {
@@ -89,7 +89,7 @@ func (w Writer) SetData(i uint16, v []byte) {
 
 func (w Writer) SetRef(i uint16, x Ref) {
 	if w.s.IsValid() && x.IsValid() {
-		w.setPtr(i, w.t.Add(w.s.Segment(), x.r))
+		w.setPtr(i, w.t.Add(w.s.Segment(), x.inner()))
 	}
 }
 
@@ -169,10 +169,10 @@ func (w Writer) setPtr(i uint16, p capnp.Ptr) {
 
 // A Union writes which member of a union is set.
 type Union struct {
-	w     Writer
-	at    uint32 // offset of the member's number
-	name  string
-	isSet string // the name of the member
+	w      Writer
+	at     uint32 // offset of the member's number
+	name   string
+	member string // the name of the member that is set, or ""
 }
 
 // Union returns the union whose member number is at offset at. unknown is the number of a member that only a newer schema has, or 0.
@@ -185,9 +185,9 @@ func (w Writer) Union(at uint32, name string, unknown uint16) Union {
 
 // Set sets member n. It is an error if another member is set already.
 func (u *Union) Set(n uint16, member string) {
-	if u.isSet != "" {
-		u.w.t.Fail(fmt.Errorf("%s has both %s and %s, but only one member of a union can be set", u.name, u.isSet, member))
+	if u.member != "" {
+		u.w.t.Fail(fmt.Errorf("%s has both %s and %s, but only one member of a union can be set", u.name, u.member, member))
 	}
-	u.isSet = member
+	u.member = member
 	u.w.SetUint16(u.at, n)
 }

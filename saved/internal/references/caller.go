@@ -17,8 +17,8 @@ import (
 	"github.com/vatwork/vatwork/saved/internal/exception"
 	"github.com/vatwork/vatwork/saved/savedapi"
 	"github.com/vatwork/vatwork/transport"
+	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/names"
-	"github.com/vatwork/vatwork/vat/ref"
 	"github.com/vatwork/vatwork/vat/ref/std/persistent"
 )
 
@@ -123,7 +123,7 @@ func Save(ctx context.Context, c capnp.Client, t storeapi.Terms) (uri string, er
 	}
 	params := &saveParams{SealFor: sealed(t)}
 	answer, release := c.SendCall(ctx, capnp.Send{
-		Method: persistentMethod, ArgsSize: params.CapnpSize(), PlaceArgs: func(to capnp.Struct) error { return ref.WriteStruct(nil, params, to) },
+		Method: persistentMethod, ArgsSize: params.CapnpSize(), PlaceArgs: func(to capnp.Struct) error { return vat.WriteStruct(nil, params, to) },
 	})
 	defer release()
 	results, err := answer.Struct()
@@ -137,7 +137,7 @@ func Save(ctx context.Context, c capnp.Client, t storeapi.Terms) (uri string, er
 		return "", err
 	}
 	var r saveResults
-	err = ref.ReadStruct(nil, results, &r)
+	err = vat.ReadStruct(nil, results, &r)
 	return r.SturdyRef, err
 }
 

@@ -17,7 +17,7 @@ import (
 	"github.com/vatwork/vatwork/saved/internal/references"
 	"github.com/vatwork/vatwork/saved/internal/storage"
 	"github.com/vatwork/vatwork/saved/savedapi"
-	"github.com/vatwork/vatwork/vat/ref"
+	"github.com/vatwork/vatwork/vat"
 )
 
 func TestNewerVersion(t *testing.T) {
@@ -118,7 +118,7 @@ func (h *host) checkListed(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := ref.WriteStruct(nil, &l, capnp.Struct(to)); err != nil {
+		if err := vat.WriteStruct(nil, &l, to); err != nil {
 			t.Fatal(err)
 		}
 		if got, err := ReadListed(to); err != nil || !reflect.DeepEqual(got, all[0]) {

@@ -6,7 +6,7 @@
 //
 // # Files
 //
-//	references   ref.go; table.go has those of a message; collect.go frees those that the program has forgotten
+//	references   ref.go; box.go converts the types of programs; table.go has those of a message; collect.go frees those that the program has forgotten
 //	calls        call.go for the goroutine of the caller, sent.go for the loop of the vat; stream.go, start.go
 //	objects      object.go with the interface runner, server.go and actor.go that implement it; queue.go orders the calls
 //	methods      incoming.go for the call that a method serves, ending.go for tail calls and early returns

@@ -24,6 +24,13 @@ const (
 	tailCalled                  // Another call answers the caller: see Tail.
 )
 
+// Go implements vat.Go.
+func Go(ctx context.Context) {
+	if m := IncomingOf(ctx); m != nil {
+		m.Go()
+	}
+}
+
 // Tail implements vat.Tail.
 func Tail(ctx context.Context) context.Context {
 	in := IncomingOf(ctx)

@@ -178,7 +178,7 @@ func (c *Call) streamFailure() error {
 
 // callContext returns what the host gets of the context of c.
 func (c *Call) callContext() (*rpc.CallContext, error) {
-	if c.mode == calledBack { // A page may have made the call: see ref.InStream.
+	if c.mode == calledBack { // A page may have made the call: see ref.Stream.
 		if s, isStreaming := engine.StreamOf(c.ctx, c.local.Method); s != nil {
 			return s.CallContextOf(c.ctx, c.local.Method, isStreaming)
 		}

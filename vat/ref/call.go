@@ -1,9 +1,7 @@
 package ref
 
 import (
-	"cmp"
 	"context"
-	"iter"
 	"sync"
 
 	"capnproto.org/go/capnp/v3"
@@ -19,7 +17,7 @@ func (c *Call) inner() *calls.Call { return (*calls.Call)(c) }
 
 // Begin begins a call of m. size is the size of the parameter struct, and bytes an estimate of its text and data.
 func Begin(ctx context.Context, x Ref, m *capnp.Method, size capnp.ObjectSize, bytes int) *Call {
-	return (*Call)(calls.Begin(ctx, x.r, m, size, bytes))
+	return (*Call)(calls.Begin(ctx, x.inner(), m, size, bytes))
 }
 
 // Params returns the writer for the parameters.
@@ -27,7 +25,7 @@ func (c *Call) Params() Writer { return newWriter(c.inner().Params()) }
 
 // Ref returns the reference in a field of the results, before they arrive. path leads to the field, through the structs around it. Ref
 // must be called before the call is sent.
-func (c *Call) Ref(path ...uint16) Ref { return Ref{c.inner().Ref(path...)} }
+func (c *Call) Ref(path ...uint16) Ref { return newRef(c.inner().Ref(path...)) }
 
 // Wait waits for the results, and sends c first unless Start did. The results are valid until End.
 func (c *Call) Wait() Reader { return newReader(c.inner().Wait()) }
@@ -53,6 +51,13 @@ func (c *Call) Cancel() { c.inner().Cancel() }
 // End releases the results.
 func (c *Call) End() { c.inner().End() }
 
+// Run sends c, and waits for its end. Generated code calls it for methods without results.
+func Run(c *Call) error {
+	results := c.Wait()
+	defer c.End()
+	return results.Err()
+}
+
 // Later sends c, and returns a function that waits for its results. read is called once, however often the function is called.
 func Later(c *Call, read func(Reader)) (wait func() error) {
 	c.Start()
@@ -62,14 +67,4 @@ func Later(c *Call, read func(Reader)) (wait func() error) {
 		read(r)
 		return r.Err()
 	})
-}
-
-// SendAll sends values with send, a streaming method of x, and waits until all of them have arrived. If one fails, it sends no more.
-func SendAll[T any](ctx context.Context, x Ref, values iter.Seq[T], send func(context.Context, T) error) error {
-	for v := range values {
-		if err := send(ctx, v); err != nil {
-			return cmp.Or(x.WaitStreaming(ctx), err)
-		}
-	}
-	return x.WaitStreaming(ctx)
 }

@@ -1,6 +1,7 @@
 package ref
 
-// This file keeps what earlier versions exported for the vat itself. Nothing uses it.
+// Earlier versions exported the names in this file for package vat. They stay because programs may use them, and can go with the next
+// incompatible release. Nothing else in this package needs them. Where a function takes an engine, programs pass nil.
 
 import (
 	"context"
@@ -11,8 +12,44 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/calls"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/gocapnp"
+	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/turns"
 )
+
+// Deprecated: Use vat.ToClient.
+func ToClient[C Kind](e *engine.Engine, x C) capnp.Client { return calls.ToClient(e, x) }
+
+// Deprecated: Use vat.ToClient, and release x.
+func IntoClient[C Kind](e *engine.Engine, x C) capnp.Client { return calls.IntoClient(e, x) }
+
+// Deprecated: Use vat.FromClient.
+func FromClient[C Kind](e *engine.Engine, c capnp.Client) C { return calls.ClientAs[C](e, c) }
+
+// Deprecated: Use a literal such as Greeter{Ref: x}, or vat.ToClient.
+func To[C Kind](e *engine.Engine, x Ref) C { return calls.As[C](e, x.inner()) }
+
+// Deprecated: Use vat.Intercept.
+func Through[C Kind](e *engine.Engine, c capnp.Client) C { return calls.InterceptedAs[C](e, c) }
+
+// Deprecated: Use vat.Config.OfferFor.
+func Offered(e *engine.Engine, x Object) graph.Destination { return calls.RefIn(x).Offered(e) }
+
+// Deprecated: Use vat.Self.
+func Self[C Kind](ctx context.Context) C { return calls.As[C](nil, calls.Self(ctx)) }
+
+// Deprecated: Use vat.Go.
+func Go(ctx context.Context) { calls.Go(ctx) }
+
+// Deprecated: Use vat.Start.
+func Start(ctx context.Context, f func(context.Context) error) (wait func() error) {
+	return calls.Start(ctx, f)
+}
+
+// Deprecated: Use vat.Tail.
+func Tail(ctx context.Context) context.Context { return calls.Tail(ctx) }
+
+// Deprecated: Use vat.ReturnEarly.
+func Early(ctx context.Context, refs ...Object) error { return calls.Early(ctx, calls.RefsIn(refs)) }
 
 // Deprecated: Streaming calls have their window by themselves.
 type Window = calls.Window
