@@ -55,7 +55,7 @@ func (v *Vat) guard(object graph.Destination, t terms, from *session.Session) (g
 	if v.ctx.Err() != nil {
 		return nil, "", rpc.ErrClosed
 	}
-	g := &guard{terms: t, vat: v, id: rand.Text(), by: v.ID(), membrane: v.core.NewMembrane()}
+	g := &guard{terms: t, vat: v, id: rand.Text(), by: v.ID(), only: newMethodSet(t.methods), membrane: v.core.NewMembrane()}
 	size := 2048 + 512*len(t.methods)
 	var share *budget.Share
 	if from != nil {
@@ -63,9 +63,6 @@ func (v *Vat) guard(object graph.Destination, t terms, from *session.Session) (g
 	}
 	if !share.Take(size) {
 		return nil, "", v.core.Overloaded("PeerBytes", v.core.Limits().PeerBytes, "narrowed references of one peer, beside the memory of the others")
-	}
-	if len(t.methods) > 0 {
-		g.only = newMethodSet(t.methods)
 	}
 	if !t.until.IsZero() {
 		g.expiry = time.AfterFunc(time.Until(t.until), func() { v.local.Loop.Do(turns.Func(func() { g.revoke(errExpired) })) })
@@ -142,6 +139,9 @@ func (v *Vat) dropClients(c *session.Call) {
 type methodSet map[rpc.Method]bool
 
 func newMethodSet(all []capnp.Method) methodSet {
+	if len(all) == 0 {
+		return nil
+	}
 	set := make(methodSet, len(all))
 	for _, m := range all {
 		set[rpc.Method{Interface: m.InterfaceID, Ordinal: m.MethodID}] = true
@@ -278,7 +278,7 @@ func (v *Vat) holders() (ofRelays map[*Relay][]transport.VatID, ofGuards map[*gu
 	v.eachHeld(func(h session.Held) bool {
 		holder := transport.VatID(h.Holder)
 		if h.Object != nil {
-			if x, ok := h.Object.Host.(*relayed); ok {
+			if x, ok := h.Object.Host.(*relayHost); ok {
 				addHolder(ofRelays, (*Relay)(x), holder)
 			}
 		}

@@ -25,10 +25,9 @@ func TestRelayBound(t *testing.T) {
 		second, unbound := vat.NewRelay[testapi.Probe](alice.Vat)
 		unbound.Connect(capnp.Client(target.AddRef()))
 		defer func() { unbound.Hold().Release() }()
-		p, relay := vat.NewRelay[testapi.Probe](alice.Vat)
-		defer p.Release()
 		bound, end := context.WithCancelCause(w.Context())
-		relay.Bind(bound)
+		p, relay := vat.NewRelayWith[testapi.Probe](alice.Vat, vat.RelayConfig{Context: bound})
+		defer p.Release()
 		relay.Connect(capnp.Client(second))
 		defer func() { relay.Hold().Release() }()
 		if err := keep(w.Context(), alice.reach("bob"), p); err != nil {
@@ -87,10 +86,9 @@ func TestRelayBoundBusy(t *testing.T) {
 		if err != nil {
 			w.Fatal(err)
 		}
-		p, relay := vat.NewRelay[testapi.Probe](alice.Vat)
-		defer p.Release()
 		bound, end := context.WithCancelCause(w.Context())
-		relay.Bind(bound)
+		p, relay := vat.NewRelayWith[testapi.Probe](alice.Vat, vat.RelayConfig{Context: bound})
+		defer p.Release()
 		relay.Connect(capnp.Client(target))
 		defer func() { relay.Hold().Release() }()
 		first, release := p.Note(w.Context(), ofNote(1))

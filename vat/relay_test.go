@@ -230,8 +230,7 @@ func TestNoReason(t *testing.T) {
 func TestRelayHoldWhenLost(t *testing.T) {
 	inWorld(t, func(w *world) {
 		alice := w.at("alice")
-		p, relay := vat.NewRelay[testapi.Probe](alice.Vat)
-		relay.HoldWhenLost()
+		p, relay := vat.NewRelayWith[testapi.Probe](alice.Vat, vat.RelayConfig{HoldWhenLost: true})
 		relay.Connect(capnp.Client(alice.reach("bob").AddRef()))
 		w.startNotes(p, 1, 1)()
 		alice.EndSession(w.at("bob").ID(), "lost")

@@ -54,7 +54,7 @@ type Vat struct {
 	observing  sync.Mutex          // guards observers
 	observers  []*Observer         // Observe replaces the slice, and never changes it
 	panicked   sync.Map            // methods that have panicked, with their names, by interface and method id
-	reported   sync.Map            // names of relays: see Relay.Report
+	relayNames map[*Relay]string   // of the relays that Waiting counts; belongs to the loop
 	relays     map[*Relay]struct{} // in use; belongs to the loop
 	guards     map[string]*guard   // of the narrowed references that the vat checks, by their ids; belongs to the loop
 
@@ -78,7 +78,7 @@ func New(cfg Config) (*Vat, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	v := &Vat{network: cfg.Network, log: cmp.Or(cfg.Logger, slog.Default()), relays: map[*Relay]struct{}{}, guards: map[string]*guard{}}
+	v := &Vat{network: cfg.Network, log: cmp.Or(cfg.Logger, slog.Default()), relays: map[*Relay]struct{}{}, relayNames: map[*Relay]string{}, guards: map[string]*guard{}}
 	v.offer = func(transport.VatID) graph.Destination { return nil }
 	v.ctx, v.cancel = context.WithCancel(context.Background())
 	if err := v.startActors(); err != nil {

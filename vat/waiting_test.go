@@ -24,10 +24,9 @@ func TestWaiting(t *testing.T) {
 				t.Errorf("Waiting() = %v, want %v", got, want)
 			}
 		}
-		first, relay := vat.NewRelay[testapi.Probe](alice.Vat)
-		relay.Report("store")
+		first, relay := vat.NewRelayWith[testapi.Probe](alice.Vat, vat.RelayConfig{Name: "store"})
 		second, other := vat.NewRelay[testapi.Probe](alice.Vat)
-		other.Report("store")
+		other.Report("store") // the deprecated way
 		unnamed, _ := vat.NewRelay[testapi.Probe](alice.Vat)
 		defer unnamed.Release()
 		want(vat.Waiting{Name: "store"})

@@ -19,14 +19,14 @@ const balancedOver = 12
 // up to 12 members, and different vats use different ones. The calls have no order. An object that a call returns stays at
 // the member that returned it.
 func FindBalanced[C ref.Kind](v *vat.Vat, directory func() Directory, name string) C {
-	c, relay := vat.NewRelay[capnp.Client](v)
-	b := &balancer{relay: relay, connection: newConnection(name)}
+	b := &balancer{connection: newConnection(name)}
+	c, relay := vat.NewRelayWith[capnp.Client](v, vat.RelayConfig{Distribute: b.next})
+	b.relay = relay
 	for i := range b.finders {
 		f, c := newFinder(v, directory, name, published)
 		f.turn, f.balancer = uint16(i), b
 		b.finders[i], b.clients[i] = f, c
 	}
-	relay.Distribute(b.next)
 	b.connection.attach(c)
 	for _, f := range b.finders {
 		go f.run()

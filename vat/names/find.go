@@ -57,9 +57,7 @@ func newFinder(v *vat.Vat, directory func() Directory, name string,
 	if v == nil || directory == nil {
 		panic("names: the vat or the directory to find " + name + " in is nil")
 	}
-	c, relay := vat.NewRelay[capnp.Client](v)
-	relay.HoldWhenLost()
-	relay.Report(name)
+	c, relay := vat.NewRelayWith[capnp.Client](v, vat.RelayConfig{Name: name, HoldWhenLost: true})
 	return &finder{vat: v, directory: directory, name: name, get: get, relay: relay, connection: newConnection(name)}, c
 }
 

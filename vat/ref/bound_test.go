@@ -18,8 +18,7 @@ var errNoMore = errors.New("no more")
 // calls.
 func newBound(t *testing.T, v *vat.Vat, x ref.Ref) (ref.Ref, func()) {
 	bound, end := context.WithCancelCause(t.Context())
-	by, relay := vat.NewRelay[anyShop](v)
-	relay.Bind(bound)
+	by, relay := vat.NewRelayWith[anyShop](v, vat.RelayConfig{Context: bound})
 	relay.Connect(vat.ToClient(v, anyShop{x}))
 	t.Cleanup(func() { relay.Hold().Release() })
 	return by.Ref, func() { end(errNoMore) }

@@ -91,11 +91,15 @@ func (x *slot) open(k *activation.Kind, key string) (capnp.Client, error) {
 		}
 		o.relay.Hold().Release() // Nobody uses the old relay any more, but it still refers to the object.
 	}
-	c, relay := vat.NewRelay[capnp.Client](x.service.vat)
-	relay.Answer(storeapi.WakeMethod.InterfaceID, func() capnp.Client { return capnp.ErrorClient(capnp.Unimplemented("only the host wakes an object")) })
+	c, relay := vat.NewRelayWith[capnp.Client](x.service.vat, vat.RelayConfig{Answer: refuseWake})
 	relay.Connect(o.Client.AddRef())
 	o.relay = relay
 	return c, nil
+}
+
+// refuseWake keeps callers from the method that runs an object's reminders.
+var refuseWake = map[uint64]func() capnp.Client{
+	storeapi.WakeMethod.InterfaceID: func() capnp.Client { return capnp.ErrorClient(capnp.Unimplemented("only the host wakes an object")) },
 }
 
 // hostLocked returns the object of a key, and starts its actor if there is none. It reads nothing: the object reads its recipe at the first call.

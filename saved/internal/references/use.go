@@ -82,15 +82,16 @@ func (u *inUse) client(r *reference, k *Kind) (capnp.Client, error) {
 		}
 		u.objects[id] = o
 	}
-	c, relay := vat.NewRelay[capnp.Client](s.Node.Vat())
-	relay.Answer(persistentMethod.InterfaceID, func() capnp.Client { return vat.ToClient(s.Node.Vat(), s.newSaver(r.digest)) })
-	relay.Answer(originMethod.InterfaceID, func() capnp.Client { return vat.ToClient(s.Node.Vat(), s.newOrigin(r.digest)) })
-	a := u.accessLocked(r)
+	v, a := s.Node.Vat(), u.accessLocked(r)
+	c, relay := vat.NewRelayWith[capnp.Client](v, vat.RelayConfig{
+		Context: a,
+		Only:    methodsOf(r.Terms),
+		Answer: map[uint64]func() capnp.Client{
+			persistentMethod.InterfaceID: func() capnp.Client { return vat.ToClient(v, s.newSaver(r.digest)) },
+			originMethod.InterfaceID:     func() capnp.Client { return vat.ToClient(v, s.newOrigin(r.digest)) },
+		},
+	})
 	a.relays = append(slices.DeleteFunc(a.relays, func(x weak.Pointer[vat.Relay]) bool { return x.Value() == nil }), weak.Make(relay))
-	relay.Bind(a)
-	if len(r.Terms.Methods) > 0 {
-		relay.Only(methodsOf(r.Terms)...)
-	}
 	relay.Connect(o.Client.AddRef())
 	o.uses++
 	o.isSpare = false

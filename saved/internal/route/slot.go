@@ -60,8 +60,7 @@ func (s *slot) at(key string) capnp.Client {
 		x.relay.Hold().Release() // Nobody uses the old relay any more, but it still refers to the object.
 	}
 	x = &reference{isUsed: true}
-	x.kept, x.relay = vat.NewRelay[capnp.Client](s.vat)
-	x.relay.HoldWhenLost()
+	x.kept, x.relay = vat.NewRelayWith[capnp.Client](s.vat, vat.RelayConfig{HoldWhenLost: true})
 	x.relay.Explain(s.why)
 	s.references[key] = x
 	if s.session.IsValid() {

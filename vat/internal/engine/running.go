@@ -129,7 +129,7 @@ func (r *Running) watchLocked() context.Context {
 	return r.watched
 }
 
-// A Bound is the Owner of a call that is bound to a context, until an object takes the call: see vat.Relay.Bind.
+// A Bound is the Owner of a call that is bound to a context, until an object takes the call: see vat.RelayConfig.Context.
 type Bound struct{ context.Context }
 
 // Bind binds c to ctx, which may be nil.

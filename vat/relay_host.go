@@ -1,0 +1,169 @@
+package vat
+
+import (
+	"context"
+
+	"capnproto.org/go/capnp/v3"
+
+	"github.com/vatwork/vatwork/transport/vatnet"
+	"github.com/vatwork/vatwork/vat/internal/calls"
+	"github.com/vatwork/vatwork/vat/internal/engine"
+	"github.com/vatwork/vatwork/vat/internal/graph"
+	"github.com/vatwork/vatwork/vat/internal/session"
+	"github.com/vatwork/vatwork/vat/internal/turns"
+)
+
+// relayHost is a Relay as the engine sees it. It keeps these methods out of the API.
+type relayHost Relay
+
+var (
+	_ engine.Host   = (*relayHost)(nil)
+	_ engine.Known  = (*relayHost)(nil)
+	_ engine.Holder = (*relayHost)(nil)
+)
+
+// Deliver implements engine.Host.
+func (h *relayHost) Deliver(c *session.Call) turns.Task {
+	x := (*Relay)(h)
+	switch answer := x.cfg.Answer[c.Method.Interface]; {
+	case c.Method.Interface == vatnet.Watched_TypeID && x.err == nil:
+		return x.answerWatch(c)
+	case answer != nil:
+		return x.answerBy(c, answer)
+	case x.err != nil:
+		c.Fail(engine.ExceptionOf(x.err))
+	case x.cfg.Distribute != nil:
+		x.forward(c, x.vat.local.Target(x.cfg.Distribute()), x.membrane)
+	default:
+		x.forward(c, x.destination().Hold(), x.membrane)
+	}
+	return nil
+}
+
+// answerWatch answers a call of Vat.Watch when the relay ends.
+func (x *Relay) answerWatch(c *session.Call) turns.Task {
+	if x.ended == nil {
+		x.ended = make(chan struct{})
+	}
+	return calls.Answer(x.vat.local.Engine, c, func(m *calls.Incoming) error {
+		return m.Park(x.ended, func() error { return x.err })
+	})
+}
+
+// answerBy forwards c to the result of a function in RelayConfig.Answer, which may block.
+func (x *Relay) answerBy(c *session.Call, answer func() capnp.Client) turns.Task {
+	local := x.vat.local
+	c.Object.Hold()
+	bound := engine.BoundOf(c)
+	c.Owner = nil // Owner may be the memory for a method, and no method runs here that could be canceled.
+	engine.Bind(c, bound)
+	return turns.Func(func() {
+		local.Runners.Go(func() {
+			to := answer()
+			local.Loop.Do(&turns.Attempt{Try: func() {
+				c.Object.Release()
+				x.forward(c, local.Take(to), nil)
+			}, GiveUp: c.Results.Fail})
+		})
+	})
+}
+
+// destination returns the connected object, or else a promise that the next Connect resolves. The caller must not release it.
+func (x *Relay) destination() graph.Destination {
+	if x.cfg.HoldWhenLost && x.next == nil && x.to != nil && session.IsLost(x.to) {
+		x.to.Release()
+		x.to = nil
+	}
+	if x.to == nil {
+		x.promises++
+		x.next, x.to = x.vat.local.BeginPromise(func() {
+			x.promises--
+			x.checkUnused()
+		})
+	}
+	return x.to
+}
+
+// forward forwards c to d, between turns, through m unless that is nil. It takes ownership of d.
+func (x *Relay) forward(c *session.Call, d graph.Destination, m *session.Membrane) {
+	defer d.Release()
+	if m != nil {
+		engine.Bind(c, x.cfg.Context)
+		m.Forward(c, d)
+		return
+	}
+	if c.Relays == session.MaxRelays {
+		c.Fail(session.ErrCircle)
+		return
+	}
+	next := &session.Call{Method: c.Method, Content: c.Content, Size: c.Size, Caps: c.Caps, Caller: c.Caller, Relays: c.Relays + 1}
+	next.Owner, c.Owner = c.Owner, nil // a Bound, or the memory for a method
+	engine.Bind(next, x.cfg.Context)
+	c.Content, c.Caps = nil, nil
+	c.EndIn(next, d)
+}
+
+// newMembrane returns a membrane that enforces RelayConfig.Context and RelayConfig.Only.
+func (x *Relay) newMembrane() *session.Membrane {
+	ctx, only := x.cfg.Context, newMethodSet(x.cfg.Only)
+	m := x.vat.core.NewMembrane()
+	m.Owner, m.IsShallow, m.Unused = x, only == nil, func() {}
+	m.Check = func(c *session.Call, isCallback bool) error {
+		if ctx != nil && ctx.Err() != nil { // The membrane is revoked a moment later.
+			return engine.ExceptionOf(context.Cause(ctx))
+		}
+		if only == nil {
+			return nil
+		}
+		x.vat.dropClients(c)
+		if isCallback {
+			return nil
+		}
+		return only.check(c.Method)
+	}
+	if ctx != nil {
+		stop := context.AfterFunc(ctx, func() {
+			x.vat.local.Loop.Do(turns.Func(func() { m.Revoke(engine.ExceptionOf(context.Cause(ctx))) }))
+		})
+		m.Unused = func() { stop() }
+	}
+	return m
+}
+
+// About implements engine.Known.
+func (h *relayHost) About() (own any, first capnp.Method) { return h, first }
+
+// Waits implements engine.Holder.
+func (h *relayHost) Waits() error {
+	if why := h.why.Load(); why != nil {
+		return *why
+	}
+	return nil
+}
+
+// Unused implements engine.Host.
+func (h *relayHost) Unused(o *session.Object) turns.Task {
+	x := (*Relay)(h)
+	if o.IsUsed() || x.isReleased {
+		return nil
+	}
+	x.isReleased = true
+	if promise := x.to; x.next != nil && promise != nil { // Only waiting calls still need it.
+		x.to = nil
+		promise.Release()
+	}
+	if x.membrane != nil {
+		x.membrane.Release()
+	}
+	x.checkUnused()
+	return nil
+}
+
+// checkUnused closes the channel of Unused if nothing refers to the relay and no call waits. It runs in a turn.
+func (x *Relay) checkUnused() {
+	if x.isReleased && x.promises == 0 {
+		delete(x.vat.relays, x)
+		delete(x.vat.relayNames, x)
+		x.endUse()
+	}
+}
