@@ -60,37 +60,3 @@ func Caller(ctx context.Context) CallerInfo {
 	id, name := engine.CallerOf(ctx)
 	return CallerInfo{transport.VatID(id), name}
 }
-
-// GoUntilShutdown lets the next call on an object begin, as [Go] does, and returns a context that ends with ctx or when Vat.Shutdown
-// begins. ctx is the context of a method.
-//
-// Use it in methods that run as long as their clients want, such as subscriptions. Otherwise Shutdown would wait for them in vain:
-//
-//	func (f feed) Subscribe(ctx context.Context, subscriber feeds.Subscriber) error {
-//		ctx = vat.GoUntilShutdown(ctx)
-//		return f.notify(ctx, subscriber)
-//	}
-//
-// The context also ends when another method of an object made by [Spawn] panics, because a new instance gets the later calls.
-//
-// After that, calls with the context fail as disconnected, and context.Cause returns an error of that type. The method
-// should return this error, so that its caller knows to subscribe again. A live reference (see package names) leads the
-// caller to the next host.
-func GoUntilShutdown(ctx context.Context) context.Context {
-	until, cancel := engine.UntilShutdown(ctx)
-	context.AfterFunc(ctx, cancel) // at the latest when the method returns
-	Go(ctx)
-	return until
-}
-
-// UntilShutdown returns the same context as [GoUntilShutdown], but does not let the next call on the object begin. The caller must call
-// the CancelFunc.
-func UntilShutdown(ctx context.Context) (context.Context, context.CancelFunc) {
-	return engine.UntilShutdown(ctx)
-}
-
-// WithShutdown returns a context for methods: contexts that [GoUntilShutdown] derives from it also end when stopping does, with its cause.
-// Use it in code that hosts the objects of others and can close before the vat.
-func WithShutdown(ctx, stopping context.Context) context.Context {
-	return engine.WithShutdown(ctx, stopping)
-}

@@ -1,16 +1,14 @@
 package vat
 
 import (
+	"cmp"
 	"errors"
-	"fmt"
 	"log/slog"
+	"reflect"
 	"slices"
-	"strings"
-	"time"
 
 	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/schemas"
-	rpc "capnproto.org/go/capnp/v3/std/capnp/rpc"
 
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat/ref"
@@ -33,27 +31,18 @@ type Config struct {
 	// or come with a handoff.
 	Directory Directory
 
-	// Offer is the bootstrap capability: the object that every connecting vat gets. Set at most one of Offer, OfferBy, OfferFor,
-	// Bootstrap, Serve and BootstrapFor. Without any, peers only get the objects that this vat passes to them.
+	// Offer is the bootstrap capability: the object that every connecting vat gets. Without one, peers only get the objects that this
+	// vat passes to them.
 	Offer ref.Object
 
-	// OfferBy returns the object to offer. Use it if making the object needs the vat, as Spawn does. New calls it once, before the
-	// first peer is served, and returns its error.
+	// OfferBy replaces Offer if making the object needs the vat, as Spawn does. New calls it once, before the first peer is served,
+	// and returns its error.
 	OfferBy func(*Vat) (ref.Object, error)
 
-	// OfferFor returns the object to offer to a peer, or a null reference. With an object for each peer, methods know who calls.
-	// peer has proven its id, unless peer.IsTwoParty. A peer that asks again gets the same object as long as it holds it.
-	// OfferFor must not block or call the vat.
+	// OfferFor replaces Offer if each peer gets an object of its own, so that methods know who calls. It may return null. peer has
+	// proven its id, unless peer.IsTwoParty. A peer that asks again gets the same object as long as it holds it. OfferFor must not
+	// block or call the vat.
 	OfferFor func(peer transport.VatID) ref.Object
-
-	// Bootstrap is like Offer, for the code of capnpc-go. The vat takes ownership of it.
-	Bootstrap capnp.Client
-
-	// Serve is like OfferBy, for the code of capnpc-go.
-	Serve func(*Vat) (capnp.Client, error)
-
-	// BootstrapFor is like OfferFor, for the code of capnpc-go. The vat takes ownership of the client.
-	BootstrapFor func(peer transport.VatID) capnp.Client
 
 	// EarlyReturn lists the methods that may return promises before they run.
 	EarlyReturn []EarlyReturn
@@ -96,91 +85,27 @@ type Config struct {
 	// Tap is called for each RPC message that is sent or received, in order for each peer and
 	// direction. It must not block or call the vat. nil means none.
 	Tap func(TapEvent)
-}
 
-// A TapEvent is one message sent or received.
-type TapEvent struct {
-	Out  bool // sent by this vat
-	Peer transport.Hello
-	At   time.Time
-	// Message is valid only during the call, and must not be changed.
-	Message rpc.Message
-}
-
-// A HandoffEvent is the end of a handoff, as its recipient sees it.
-type HandoffEvent struct {
-	Introducer transport.VatID // the vat that passed the capability on
-	Host       transport.VatID // the vat that has the object
-	Nonce      [16]byte        // identifies the handoff in its messages, see package trace
-	Began, At  time.Time
-	Err        error // why calls do not go to the host; nil if they do
-
-	// IsBroken is true if calls on the capability fail. Otherwise, if Err is set, they go through
-	// the introducer.
-	IsBroken bool
-
-	// Metadata is the metadata of the latest call on the capability, and empty before the first call.
-	Metadata map[string]string
+	// Programs with the code of capnpc-go set one of these in place of Offer, OfferBy or OfferFor. The vat takes ownership of the client.
+	Bootstrap    capnp.Client
+	Serve        func(*Vat) (capnp.Client, error)
+	BootstrapFor func(peer transport.VatID) capnp.Client
 }
 
 func (c Config) validate() error {
 	if c.Network == nil {
 		return errors.New("vat: Config.Network is nil: give it one, for example transport.ListenTLS")
 	}
-	var offers []string
-	for name, isSet := range map[string]bool{
-		"Offer": c.Offer != nil, "OfferBy": c.OfferBy != nil, "Bootstrap": c.Bootstrap.IsValid(), "Serve": c.Serve != nil,
-		"BootstrapFor": c.BootstrapFor != nil, "OfferFor": c.OfferFor != nil,
-	} {
-		if isSet {
-			offers = append(offers, name)
-		}
-	}
-	if slices.Sort(offers); len(offers) > 1 {
-		return fmt.Errorf("vat: Config has both %s: give it one", strings.Join(offers, " and "))
-	}
-	if slices.ContainsFunc(c.ServerInterceptors, func(f ServerInterceptor) bool { return f == nil }) ||
-		slices.ContainsFunc(c.ClientInterceptors, func(f ClientInterceptor) bool { return f == nil }) ||
-		slices.ContainsFunc(c.CallHooks, func(f CallHook) bool { return f == nil }) {
+	if hasNil(c.ServerInterceptors) || hasNil(c.ClientInterceptors) || hasNil(c.CallHooks) {
 		return errors.New("vat: Config has an interceptor that is nil")
 	}
-	if slices.ContainsFunc(c.Schemas, isNilSchema) {
+	if hasNil(c.Schemas) {
 		return errors.New("vat: Config.Schemas: " + nilSchema)
 	}
-	if err := c.Limits.Validate(); err != nil {
-		return err
-	}
-	for i, e := range c.EarlyReturn {
-		if len(e.Caps) == 0 {
-			return fmt.Errorf("vat: Config.EarlyReturn[%d] (%#x.%d) names no capability of the results", i, e.Interface, e.Method)
-		}
-		for _, path := range e.Caps {
-			if len(path) == 0 || len(path) > 64 {
-				return fmt.Errorf("vat: Config.EarlyReturn[%d] (%#x.%d) has a path of %d fields", i, e.Interface, e.Method, len(path))
-			}
-		}
-	}
-	return nil
+	return cmp.Or(c.validateOffer(), c.Limits.Validate())
 }
 
-// EarlyReturn names a method that may return before it runs. If a call of the method would have to
-// wait for a promise, the caller gets promises for the capabilities in the results at once. This
-// lets calls that are pipelined on them be handed off, too.
-//
-// Use it for methods that return capabilities and nothing else. If such a method fails, its caller
-// sees broken promises instead of an error. Canceling the call has no effect after the early
-// return.
-type EarlyReturn struct {
-	Interface uint64 // the generated constant, such as Greeter_TypeID
-	Method    uint16 // the number after @ in the schema
-	// Caps has the path of each capability in the results: the indexes of pointer fields, from the
-	// root. If the only field is a capability, Caps is {{0}}.
-	Caps [][]uint16
-}
-
-// Handoffs counts the handoffs to a vat by how they ended.
-type Handoffs struct {
-	Accepted uint64 // their calls go to the host
-	Vine     uint64 // the host could not be reached, or refused: their calls still go through the introducer
-	Broken   uint64 // neither way worked: their calls fail
+// hasNil reports whether one of the functions is nil.
+func hasNil[Func any](functions []Func) bool {
+	return slices.ContainsFunc(functions, func(f Func) bool { return reflect.ValueOf(f).IsNil() })
 }

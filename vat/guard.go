@@ -26,13 +26,13 @@ type guard struct {
 	terms
 	vat      *Vat
 	id       string
-	by       transport.VatID // has asked for it
+	by       transport.VatID // the vat that called Narrow
 	only     methodSet       // nil for all
 	membrane *session.Membrane
 	expiry   *time.Timer // nil without an end
 
 	called uint64    // calls so far
-	paid   time.Time // when the calls so far are paid for, at the rate of perSecond
+	fullAt time.Time // when the bucket of takeToken is full again
 }
 
 const maxNarrowed = 32 // times that a reference is narrowed, one after the other; beyond: vat.Narrow fails
@@ -42,9 +42,9 @@ var (
 	errExpired = engine.ExceptionOf(fmt.Errorf("%w: it has expired", Revoked))
 )
 
-// guard returns a narrowed reference to object, and the id of its guard, in a turn. from is the session that asks, or nil. The caller must
+// narrow returns a narrowed reference to object, and the id of its guard, in a turn. from is the session that asks, or nil. The caller must
 // release the reference.
-func (v *Vat) guard(object graph.Destination, t terms, from *session.Session) (graph.Destination, string, error) {
+func (v *Vat) narrow(object graph.Destination, t terms, from *session.Session) (graph.Destination, string, error) {
 	depth := 0
 	if broken, ok := session.Behind(object, func(*session.Membrane) { depth++ }).(*graph.Broken); ok {
 		return nil, "", engine.ErrorOf(broken.Err)
@@ -56,7 +56,7 @@ func (v *Vat) guard(object graph.Destination, t terms, from *session.Session) (g
 		return nil, "", rpc.ErrClosed
 	}
 	g := &guard{terms: t, vat: v, id: rand.Text(), by: v.ID(), only: newMethodSet(t.methods), membrane: v.core.NewMembrane()}
-	size := 2048 + 512*len(t.methods)
+	size := 2048 + 512*len(t.methods) // an estimate of its memory
 	var share *budget.Share
 	if from != nil {
 		g.by, share = transport.VatID(from.Peer()), from.Share()
@@ -109,18 +109,25 @@ func (g *guard) check(c *session.Call, isCallback bool) error {
 	if g.calls != 0 && g.called == g.calls {
 		return engine.ExceptionOf(fmt.Errorf("%w: its calls are used up: it allows %d", Forbidden, g.calls))
 	}
-	if g.perSecond != 0 {
-		now, paid := time.Now(), g.paid
-		if paid.Before(now) {
-			paid = now
-		}
-		if paid = paid.Add(time.Second / time.Duration(g.perSecond)); paid.Sub(now) > time.Second {
-			return &rpc.Exception{Type: rpc.Overloaded, Reason: fmt.Sprintf("the reference allows %d calls a second", g.perSecond)}
-		}
-		g.paid = paid
+	if g.perSecond != 0 && !g.takeToken(time.Now()) {
+		return &rpc.Exception{Type: rpc.Overloaded, Reason: fmt.Sprintf("the reference allows %d calls a second", g.perSecond)}
 	}
 	g.called++
 	return nil
+}
+
+// takeToken takes a token from a bucket that holds perSecond of them, and refills in a second. It reports false if the bucket is empty.
+func (g *guard) takeToken(now time.Time) bool {
+	fullAt := g.fullAt
+	if fullAt.Before(now) {
+		fullAt = now
+	}
+	fullAt = fullAt.Add(time.Second / time.Duration(g.perSecond))
+	if fullAt.Sub(now) > time.Second {
+		return false
+	}
+	g.fullAt = fullAt
+	return true
 }
 
 // dropClients removes the clients that a local caller with capnpc-go's code has put into the parameters of c, in a turn. A local method would
@@ -174,23 +181,27 @@ func isAlwaysAllowed(m rpc.Method) bool {
 
 // answerNarrowing implements session.Config.Narrow.
 func (v *Vat) answerNarrowing(c *session.Call, object graph.Destination) {
-	var params capnp.Ptr
-	var err error
-	if content, ok := c.Content.(*wire.Content); ok {
-		params, err = content.Message().Root()
-	}
-	switch {
-	case err != nil:
-	case c.Method.Ordinal == 0 && len(c.Caps) == 1 && graph.End(c.Caps[0]) == object:
-		err = v.answerNarrow(c, object, vatnet.Narrowing_narrow_Params(params.Struct()))
-	case c.Method.Ordinal == 1:
-		err = v.answerRevoke(c, vatnet.Narrowing_revoke_Params(params.Struct()))
-	default:
-		err = capnp.Unimplemented("unimplemented")
-	}
-	if err != nil {
+	if err := v.dispatchNarrowing(c, object); err != nil {
 		c.Results.Fail(engine.ExceptionOf(err))
 	}
+}
+
+// dispatchNarrowing runs the method of vatnet.Narrowing that c calls on object.
+func (v *Vat) dispatchNarrowing(c *session.Call, object graph.Destination) (err error) {
+	const narrow, revoke = 0, 1 // ordinals in vatnet.capnp
+	var params capnp.Ptr
+	if content, ok := c.Content.(*wire.Content); ok {
+		if params, err = content.Message().Root(); err != nil {
+			return err
+		}
+	}
+	switch {
+	case c.Method.Ordinal == narrow && len(c.Caps) == 1 && graph.End(c.Caps[0]) == object:
+		return v.answerNarrow(c, object, vatnet.Narrowing_narrow_Params(params.Struct()))
+	case c.Method.Ordinal == revoke:
+		return v.answerRevoke(c, vatnet.Narrowing_revoke_Params(params.Struct()))
+	}
+	return capnp.Unimplemented("unimplemented")
 }
 
 func (v *Vat) answerNarrow(c *session.Call, object graph.Destination, p vatnet.Narrowing_narrow_Params) error {
@@ -202,7 +213,7 @@ func (v *Vat) answerNarrow(c *session.Call, object graph.Destination, p vatnet.N
 	if err != nil {
 		return err
 	}
-	narrowed, id, err := v.guard(object, t, c.From)
+	narrowed, id, err := v.narrow(object, t, c.From)
 	if err != nil {
 		return err
 	}
@@ -233,7 +244,7 @@ func (v *Vat) answerRevoke(c *session.Call, p vatnet.Narrowing_revoke_Params) er
 // A Narrowed describes a result of [Narrow] whose calls a vat checks.
 type Narrowed struct {
 	ID      string            // a secret, for Vat.RevokeNarrowed
-	By      transport.VatID   // has asked for it
+	By      transport.VatID   // the vat that called Narrow
 	Holders []transport.VatID // peers that hold it, or a reference that they got from it
 	Methods []string          // as By has named them; none means all
 	Expires time.Time         // zero means never
@@ -264,40 +275,4 @@ func (v *Vat) RevokeNarrowed(id string) (found bool) {
 		}
 	})
 	return found
-}
-
-// RelayHolders returns the peers whose references lead through each relay of v.
-func (v *Vat) RelayHolders() map[*Relay][]transport.VatID {
-	holders, _ := v.holders()
-	return holders
-}
-
-// holders returns the peers whose references lead through each relay and guard.
-func (v *Vat) holders() (ofRelays map[*Relay][]transport.VatID, ofGuards map[*guard][]transport.VatID) {
-	ofRelays, ofGuards = map[*Relay][]transport.VatID{}, map[*guard][]transport.VatID{}
-	v.eachHeld(func(h session.Held) bool {
-		holder := transport.VatID(h.Holder)
-		if h.Object != nil {
-			if x, ok := h.Object.Host.(*relayHost); ok {
-				addHolder(ofRelays, (*Relay)(x), holder)
-			}
-		}
-		for _, m := range h.Membranes {
-			switch owner := m.Owner.(type) {
-			case *Relay:
-				addHolder(ofRelays, owner, holder)
-			case *guard:
-				addHolder(ofGuards, owner, holder)
-			}
-		}
-		return true
-	})
-	return ofRelays, ofGuards
-}
-
-// addHolder adds holder to those of key, once. The references of one holder come one after the other.
-func addHolder[K comparable](holders map[K][]transport.VatID, key K, holder transport.VatID) {
-	if all := holders[key]; len(all) == 0 || all[len(all)-1] != holder {
-		holders[key] = append(all, holder)
-	}
 }

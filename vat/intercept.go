@@ -124,7 +124,7 @@ func OnDone(answer *capnp.Answer, f func(err error)) {
 // If x is a client of capnpc-go's code, Intercept takes ownership of it, and the caller must release the new one. Client.Resolve
 // and names.Ready do not wait on the new client: call them on x first.
 func Intercept[C ref.Kind](v *Vat, x C, interceptors ...ClientInterceptor) C {
-	if slices.ContainsFunc(interceptors, func(f ClientInterceptor) bool { return f == nil }) {
+	if hasNil(interceptors) {
 		panic("vat: Intercept: an interceptor is nil")
 	}
 	around := aroundSend(interceptors)
@@ -136,7 +136,7 @@ func Intercept[C ref.Kind](v *Vat, x C, interceptors ...ClientInterceptor) C {
 
 // Intercepted adds interceptors to an object. They run after the interceptors of the vat.
 func Intercepted(interceptors ...ServerInterceptor) SpawnOption {
-	if slices.ContainsFunc(interceptors, func(f ServerInterceptor) bool { return f == nil }) {
+	if hasNil(interceptors) {
 		panic("vat: Intercepted: an interceptor is nil")
 	}
 	around := aroundMethod(interceptors)
@@ -160,12 +160,15 @@ func intercept(o *actors.HostConfig, around engine.AroundMethod) {
 	}
 }
 
+// isWatch reports whether m is the call that Vat.Watch makes, which interceptors and hooks do not see.
+func isWatch(m capnp.Method) bool { return m.InterfaceID == vatnet.Watched_TypeID }
+
 // aroundMethod joins the interceptors of methods into one function for the engine, or returns nil if there are none.
 func aroundMethod(all []ServerInterceptor) (around engine.AroundMethod) {
 	for _, f := range slices.Backward(all) {
 		inner := around
 		around = func(ctx context.Context, m capnp.Method, c engine.Served, next func(context.Context) error) error {
-			if m.InterfaceID == vatnet.Watched_TypeID { // a call of Vat.Watch
+			if isWatch(m) {
 				return next(ctx)
 			}
 			if inner != nil {
@@ -184,7 +187,7 @@ func onCall(all []CallHook) engine.OnCall {
 		return nil
 	}
 	return func(ctx context.Context, m capnp.Method, kind engine.CallKind) (context.Context, func(error)) {
-		if m.InterfaceID == vatnet.Watched_TypeID { // a call of Vat.Watch
+		if isWatch(m) {
 			return ctx, nil
 		}
 		call := ClientCall{m, kind.IsTail, kind.Stream}
@@ -217,7 +220,7 @@ func aroundSend(all []ClientInterceptor) (around gocapnp.AroundSend) {
 	for _, f := range slices.Backward(all) {
 		inner := around
 		around = func(ctx context.Context, m capnp.Method, kind engine.CallKind, next Sender) (*capnp.Answer, capnp.ReleaseFunc) {
-			if m.InterfaceID == vatnet.Watched_TypeID { // a call of Vat.Watch
+			if isWatch(m) {
 				return next(ctx)
 			}
 			if inner != nil {

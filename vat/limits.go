@@ -2,8 +2,11 @@ package vat
 
 import (
 	"fmt"
+	"maps"
 	"reflect"
 	"time"
+
+	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/vat/internal/session"
 )
@@ -62,4 +65,27 @@ func (l Limits) Validate() error {
 		}
 	}
 	return nil
+}
+
+// Exceeded returns how often each limit refused something or ended a session. The keys are the
+// names of the fields in Limits or transport.Limits. "refused Accepts" is how often a vat asked for
+// a provision meant for another vat.
+func (v *Vat) Exceeded() (counts map[string]uint64) {
+	v.local.Loop.Run(func() { counts = maps.Clone(v.core.Exceeded()) })
+	if n := v.local.Refused(); n > 0 {
+		counts["Questions"] += n
+	}
+	return counts
+}
+
+// Refused returns how many calls were refused for a limit before they could run, by method. The methods
+// have ids but no names. Beyond the first 1,024 methods, refusals count for the zero method.
+func (v *Vat) Refused() map[capnp.Method]uint64 {
+	counts := map[capnp.Method]uint64{}
+	v.local.Loop.Run(func() {
+		for m, n := range v.core.Refused() {
+			counts[capnp.Method{InterfaceID: m.Interface, MethodID: m.Ordinal}] = n
+		}
+	})
+	return counts
 }

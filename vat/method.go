@@ -3,98 +3,82 @@ package vat
 import (
 	"context"
 
-	"capnproto.org/go/capnp/v3"
-
-	"github.com/vatwork/vatwork/vat/internal/gocapnp"
+	"github.com/vatwork/vatwork/vat/internal/calls"
+	"github.com/vatwork/vatwork/vat/internal/engine"
+	"github.com/vatwork/vatwork/vat/ref"
 )
 
-// TailCall ends a method with a call on another capability, whose results become the results of the
-// method. method is the generated method of the client, as a method expression. params sets the
-// parameters:
+// Go lets the next call on an object begin. ctx is the context of the running method. Call Go before a method waits for other
+// objects: otherwise all other calls on its object wait until it returns.
+func Go(ctx context.Context) { calls.Go(ctx) }
+
+// Tail returns a context for the call that ends a method. ctx is the context of the method:
 //
-//	func (b bank) Open(ctx context.Context, call Bank_open) error {
-//		return vat.TailCall(ctx, call, b.branch, Branch.Open, func(p Branch_open_Params) error { ... })
+//	func (d desk) Greet(ctx context.Context, name string) (string, error) {
+//		return d.colleague.Greet(vat.Tail(ctx), name)
 //	}
 //
-// Both methods must return the same Go type, R. They do if they are the same method of one
-// interface, or if their results are the same named struct in the schema:
+// The results of the call go to the method's caller directly, even from another vat, and the object is free for its next call at once. The
+// method must return what it gets, which are zero values as a rule. Both methods need the same results in the schema.
+func Tail(ctx context.Context) context.Context { return calls.Tail(ctx) }
+
+// ReturnEarly returns the references in the results of a method before the method has the other results. Calls on them need not wait then:
 //
-//	struct Opened { account @0 :Account; }
-//	interface Bank { open @0 (owner :Text) -> Opened; }
-//	interface Branch { open @0 (owner :Text) -> Opened; }
-//
-// With "-> (account :Account)" in both, each method has a type of its own, and the compiler reports
-// that the type arguments do not match. Then change the schema, or return the capability as a
-// promise, without waiting for the call:
-//
-//	answer, release := b.branch.Open(ctx, func(p Branch_open_Params) error { ... })
-//	defer release()
-//	results, err := call.AllocResults()
-//	if err != nil {
-//		return err
+//	func (p printer) Print(ctx context.Context, text string) (printing.Job, uint32, error) {
+//		job := printing.NewJob(&job{})
+//		if err := vat.ReturnEarly(ctx, job); err != nil {
+//			return job, 0, err
+//		}
+//		pages, err := p.print(text) // takes a while
+//		return job, pages, err
 //	}
-//	return results.SetAccount(answer.Account().AddRef())
 //
-// ctx and call are the arguments of the method, which must not have allocated its results. The method
-// has to return the error of TailCall: the error of params, or nil as soon as the call is sent, so
-// that the object can begin its next call at once. The caller of the method gets the results or the
-// error of the call unchanged. If the caller gives up, the call is canceled.
+// refs has the references of the results, in the order of the schema. Leave out references that are not known yet, or pass null: calls on them
+// wait for the end of the method. The method has to return the same references at its end. If it fails, later calls on them fail, too.
 //
-// If the call goes to another vat, its results go from there to the caller directly, unless one of
-// the two vats does not support that. The caller can pipeline calls on them as usual.
-//
-// TailCall waits in two cases. If the capability is a promise that go-capnp has made without a vat,
-// such as the result of a local call, it waits until that is resolved. If go-capnp has called the
-// method without a vat, it waits for the results, and copies them. Meanwhile the object runs its next call.
-func TailCall[C ~capnp.ClientKind, P any, R ~capnp.StructKind, F interface{ Struct() (R, error) }](
-	ctx context.Context,
-	call interface{ AllocResults() (R, error) },
-	to C,
-	method func(C, context.Context, func(P) error) (F, capnp.ReleaseFunc),
-	params func(P) error,
-) error {
-	results, err := call.AllocResults()
-	if err != nil {
-		return err
-	}
-	ctx, next, isTail, err := gocapnp.Tail(ctx, capnp.Struct(results), capnp.Client(to))
-	if err != nil {
-		return err
-	}
-	if isTail {
-		defer next.Release()
-		to = C(next)
-	}
-	answer, release := method(to, ctx, params)
-	defer release()
-	if c, is := call.(interface{ Go() }); is { // so of the generated code
-		c.Go()
-	}
-	got, err := answer.Struct()
-	if err != nil {
-		return err
-	}
-	return capnp.Struct(results).CopyFrom(capnp.Struct(got))
+// If the results are a struct with a name, callers get its references early from the generated method that ends in Early, such as
+// BuyEarly.
+func ReturnEarly(ctx context.Context, refs ...ref.Object) error {
+	return calls.Early(ctx, calls.RefsIn(refs))
 }
 
-// SetPipeline delivers calls that are pipelined on the results of a method while the method still
-// runs. They go to the capabilities that results has so far, which may be promises:
+// Self returns a reference to the object whose method got ctx, for example to pass it on:
 //
-//	results, err := call.AllocResults()
-//	...
-//	bar, release := b.to.Bar(ctx, nil)
-//	defer release()
-//	err = results.SetCap(bar.Cap())
-//	...
-//	err = vat.SetPipeline(ctx, results)
-//	... // wait for bar, look at it, and set the other results
+//	err := news.Subscribe(ctx, vat.Self[ticker.Subscriber](ctx))
 //
-// ctx is the context of the method. After SetPipeline, the method can set other fields, but must
-// not change these capabilities. Calls on a capability that is not set yet wait until the method
-// returns. If the method fails, later calls fail, too.
+// An object that keeps the reference never ends, because there is always a reference to it.
+func Self[C ref.Kind](ctx context.Context) C { return calls.As[C](nil, calls.Self(ctx)) }
+
+// GoUntilShutdown lets the next call on an object begin, as [Go] does, and returns a context that ends with ctx or when Vat.Shutdown
+// begins. ctx is the context of a method.
 //
-// A second SetPipeline for the same call is an error. If a method was called by go-capnp alone, and
-// not through a vat, SetPipeline does nothing.
-func SetPipeline[R ~capnp.StructKind](ctx context.Context, results R) error {
-	return gocapnp.SetPipeline(ctx, capnp.Struct(results))
+// Use it in methods that run as long as their clients want, such as subscriptions. Otherwise Shutdown would wait for them in vain:
+//
+//	func (f feed) Subscribe(ctx context.Context, subscriber feeds.Subscriber) error {
+//		ctx = vat.GoUntilShutdown(ctx)
+//		return f.notify(ctx, subscriber)
+//	}
+//
+// The context also ends when another method of an object made by [Spawn] panics, because a new instance gets the later calls.
+//
+// After that, calls with the context fail as disconnected, and context.Cause returns an error of that type. The method
+// should return this error, so that its caller knows to subscribe again. A live reference (see package names) leads the
+// caller to the next host.
+func GoUntilShutdown(ctx context.Context) context.Context {
+	until, cancel := engine.UntilShutdown(ctx)
+	context.AfterFunc(ctx, cancel) // at the latest when the method returns
+	Go(ctx)
+	return until
+}
+
+// UntilShutdown returns the same context as [GoUntilShutdown], but does not let the next call on the object begin. The caller must call
+// the CancelFunc.
+func UntilShutdown(ctx context.Context) (context.Context, context.CancelFunc) {
+	return engine.UntilShutdown(ctx)
+}
+
+// WithShutdown returns a context for methods: contexts that [GoUntilShutdown] derives from it also end when stopping does, with its cause.
+// Use it in code that hosts the objects of others and can close before the vat.
+func WithShutdown(ctx, stopping context.Context) context.Context {
+	return engine.WithShutdown(ctx, stopping)
 }

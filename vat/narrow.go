@@ -4,9 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"sync"
-	"time"
 
 	"capnproto.org/go/capnp/v3"
 
@@ -24,47 +22,6 @@ const (
 	Forbidden ErrorCode = "the reference does not allow this call"
 	Revoked   ErrorCode = "the reference was revoked"
 )
-
-// A Term is a condition of a narrowed reference.
-type Term func(*terms)
-
-type terms struct {
-	methods   []capnp.Method // none: all
-	until     time.Time      // zero: no end
-	calls     uint64         // 0: any number
-	perSecond uint32         // 0: any number
-	err       error          // of a Term
-}
-
-// Only allows the methods of an interface, including inherited ones, or those among them that have the given names. generated is the
-// interface's function for [Spawn]. Several terms add up:
-//
-//	vat.Only(robot.ViewMethods), vat.Only(robot.CameraMethods, "snapshot")
-//
-// Other calls fail as [Forbidden]. Without Only, all methods are allowed.
-func Only[S any](generated func([]ref.Method, S) []ref.Method, names ...string) Term {
-	return func(t *terms) { t.methods = append(t.methods, methods.Pick(generated, names)...) }
-}
-
-// Expires revokes the reference at the given time. The zero time means never.
-func Expires(at time.Time) Term { return func(t *terms) { t.until = at } }
-
-// MaxCalls allows n calls, of all holders together. Later ones fail as [Forbidden].
-func MaxCalls(n int) Term {
-	return func(t *terms) { t.calls = uint64(t.positive("MaxCalls", n)) }
-}
-
-// MaxCallsPerSecond allows n calls a second, of all holders together, which may come at once. Others fail as overloaded.
-func MaxCallsPerSecond(n int) Term {
-	return func(t *terms) { t.perSecond = uint32(t.positive("MaxCallsPerSecond", min(n, math.MaxInt32))) }
-}
-
-func (t *terms) positive(term string, n int) int {
-	if n <= 0 {
-		t.err = fmt.Errorf("%s(%d): want at least 1", term, n)
-	}
-	return n
-}
 
 // Narrow returns another reference to the object of x, which allows less, and a Grant that takes it back:
 //
@@ -90,14 +47,8 @@ func Narrow[C ref.Kind](ctx context.Context, v *Vat, x C, all ...Term) (narrowed
 	}
 	object := FromClient[ref.Ref](v, ToClient(v, x))
 	defer object.Release()
-	if err = errors.Join(t.err, methods.Check(t.methods)); err == nil {
-		err = object.Resolve(ctx)
-	}
 	g := &Grant{vat: v}
-	var c capnp.Client
-	if err == nil {
-		c, err = g.begin(ctx, object, t)
-	}
+	c, err := g.begin(ctx, object, t)
 	if err != nil {
 		return narrowed, nil, fmt.Errorf("vat: Narrow: %w", err)
 	}
@@ -117,8 +68,14 @@ type Grant struct {
 	narrowed ref.Ref    // null after Revoke
 }
 
-// begin has the host of object narrow it, or else the vat of g. The caller must release the client.
+// begin narrows object at its host, or in the vat of g if the host can't. The caller must release the client.
 func (g *Grant) begin(ctx context.Context, object ref.Ref, t terms) (narrowed capnp.Client, err error) {
+	if err := errors.Join(t.err, methods.Check(t.methods)); err != nil {
+		return narrowed, err
+	}
+	if err := object.Resolve(ctx); err != nil {
+		return narrowed, err
+	}
 	v, c := g.vat, ToClient(g.vat, object)
 	defer c.Release()
 	dest, isRemote := v.local.Find(c), false
@@ -136,7 +93,7 @@ func (g *Grant) begin(ctx context.Context, object ref.Ref, t terms) (narrowed ca
 	g.host = v.ID()
 	v.local.Loop.Run(func() {
 		var gate graph.Destination
-		if gate, g.id, err = v.guard(dest, t, nil); err == nil {
+		if gate, g.id, err = v.narrow(dest, t, nil); err == nil {
 			narrowed = v.local.Client(gate)
 		}
 	})
@@ -199,39 +156,4 @@ func (g *Grant) revokeBy(ctx context.Context, c capnp.Client) error {
 	defer release()
 	_, err := answer.Struct()
 	return gocapnp.WithoutMethod(err)
-}
-
-// write encodes t. The end becomes a timeout, because the clock of the host may differ.
-func (t terms) write(to vatnet.Narrowing_Terms) error {
-	if !t.until.IsZero() {
-		to.SetTimeout(uint64(max(time.Until(t.until), 1)))
-	}
-	to.SetCalls(t.calls)
-	to.SetCallsPerSecond(t.perSecond)
-	list, err := to.NewMethods(int32(len(t.methods)))
-	for i := 0; i < len(t.methods) && err == nil; i++ {
-		list.At(i).SetInterfaceId(t.methods[i].InterfaceID)
-		list.At(i).SetOrdinal(t.methods[i].MethodID)
-		err = list.At(i).SetName(t.methods[i].MethodName)
-	}
-	return err
-}
-
-// readTerms decodes the terms of a peer.
-func readTerms(p vatnet.Narrowing_narrow_Params) (t terms, err error) {
-	from, err := p.Terms()
-	if err != nil {
-		return t, err
-	}
-	if t.calls, t.perSecond = from.Calls(), from.CallsPerSecond(); from.Timeout() != 0 {
-		t.until = time.Now().Add(time.Duration(min(from.Timeout(), math.MaxInt64)))
-	}
-	list, err := from.Methods()
-	for i := 0; i < min(list.Len(), methods.Max+1) && err == nil; i++ {
-		var name []byte
-		name, err = list.At(i).NameBytes()
-		name = name[:min(len(name), methods.MaxNameBytes+1)]
-		t.methods = append(t.methods, capnp.Method{InterfaceID: list.At(i).InterfaceId(), MethodID: list.At(i).Ordinal(), MethodName: string(name)})
-	}
-	return t, errors.Join(err, methods.Check(t.methods))
 }

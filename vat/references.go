@@ -65,3 +65,39 @@ func referenceOf(h session.Held) Reference {
 	}
 	return r
 }
+
+// RelayHolders returns the peers whose references lead through each relay of v.
+func (v *Vat) RelayHolders() map[*Relay][]transport.VatID {
+	holders, _ := v.holders()
+	return holders
+}
+
+// holders returns the peers whose references lead through each relay and guard.
+func (v *Vat) holders() (ofRelays map[*Relay][]transport.VatID, ofGuards map[*guard][]transport.VatID) {
+	ofRelays, ofGuards = map[*Relay][]transport.VatID{}, map[*guard][]transport.VatID{}
+	v.eachHeld(func(h session.Held) bool {
+		holder := transport.VatID(h.Holder)
+		if h.Object != nil {
+			if x, ok := h.Object.Host.(*relayHost); ok {
+				addHolder(ofRelays, (*Relay)(x), holder)
+			}
+		}
+		for _, m := range h.Membranes {
+			switch owner := m.Owner.(type) {
+			case *Relay:
+				addHolder(ofRelays, owner, holder)
+			case *guard:
+				addHolder(ofGuards, owner, holder)
+			}
+		}
+		return true
+	})
+	return ofRelays, ofGuards
+}
+
+// addHolder adds holder to those of key, once. The references of one holder come one after the other.
+func addHolder[K comparable](holders map[K][]transport.VatID, key K, holder transport.VatID) {
+	if all := holders[key]; len(all) == 0 || all[len(all)-1] != holder {
+		holders[key] = append(all, holder)
+	}
+}

@@ -41,7 +41,7 @@ func Retry(ctx context.Context, f func() error) error {
 			pauses.Reset()
 		}
 		if left == 1 {
-			return fmt.Errorf("%d attempts have failed, the last one so: %w", retries, err)
+			return fmt.Errorf("%d attempts have failed, the last one with: %w", retries, err)
 		}
 		select {
 		case <-time.After(pauses.NextBackOff()):

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -63,26 +62,25 @@ func Spawn[C ref.Kind, S any](v *Vat, methods func([]server.Method, S) []server.
 		return x, errors.New("vat: Spawn: methods is nil: give it the generated function, such as GreeterMethods")
 	case produce == nil:
 		return x, errors.New("vat: Spawn: produce is nil: give it a function that makes the server")
-	case slices.ContainsFunc(opts, func(o SpawnOption) bool { return o == nil }):
+	case hasNil(opts):
 		return x, errors.New("vat: Spawn: an option is nil")
 	}
-	var withoutCall bool
-	cfg := actors.HostConfig{Produce: func() ([]server.Method, func()) {
+	var cfg actors.HostConfig
+	cfg.Produce = func() ([]server.Method, func()) {
 		s := produce()
 		var shutdown func()
 		if d, ok := any(s).(server.Shutdowner); ok {
 			shutdown = d.Shutdown
 		}
 		all := methods(nil, s)
-		if !withoutCall && !ref.IsOwn(all) {
+		if !cfg.WithoutCall && !ref.IsOwn(all) {
 			all = gocapnp.Methods(all, nil)
 		}
 		return all, shutdown
-	}}
+	}
 	for _, opt := range opts {
 		opt(&cfg)
 	}
-	withoutCall = cfg.WithoutCall
 	h, err := v.spawn(cfg)
 	if err != nil {
 		return x, err
@@ -132,14 +130,14 @@ type owner struct {
 
 // Panicked implements host.Owner.
 func (o *owner) Panicked(m capnp.Method, reason any) {
-	o.vat.panicked.Store(capnp.Method{InterfaceID: m.InterfaceID, MethodID: m.MethodID}, m)
-	o.vat.reportPanic(PanicEvent{Object: o.host.Name(), Method: m, Reason: reason, At: time.Now()})
+	o.vat.observers.panicked.Store(capnp.Method{InterfaceID: m.InterfaceID, MethodID: m.MethodID}, m)
+	o.vat.observers.reportPanic(PanicEvent{Object: o.host.Name(), Method: m, Reason: reason, At: time.Now()})
 }
 
 // Stopped implements host.Owner.
 func (o *owner) Stopped(err error) {
 	if err != nil && o.vat.ctx.Err() == nil { // not worth reporting if the vat ends, too
-		o.vat.reportPanic(PanicEvent{Object: o.host.Name(), Reason: err, HasEnded: true, At: time.Now()})
+		o.vat.observers.reportPanic(PanicEvent{Object: o.host.Name(), Reason: err, HasEnded: true, At: time.Now()})
 		o.vat.log.Error("object stopped", "object", o.host.Name(), "err", err)
 	}
 }

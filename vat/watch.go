@@ -8,7 +8,15 @@ import (
 	"github.com/vatwork/vatwork/transport/vatnet"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/gocapnp"
+	"github.com/vatwork/vatwork/vat/ref"
 )
+
+// Watch reports when x is lost for good, as [Vat.Watch] does.
+func Watch[C ref.Kind](ctx context.Context, v *Vat, x C) <-chan error {
+	c := ToClient(v, x)
+	defer c.Release()
+	return v.Watch(ctx, capnp.ClientKind(c))
+}
 
 // Watch reports when c is lost for good: its object has stopped, the session is lost, or the node
 // is dead. The channel gets one error that says why, and is then closed. It is also closed when ctx
@@ -25,7 +33,7 @@ func (v *Vat) Watch(ctx context.Context, c capnp.ClientKind) <-chan error {
 		return lost
 	}
 	watched := capnp.Client(c).AddRef()
-	v.goroutines.Go(func() {
+	v.watches.Go(func() {
 		defer close(lost)
 		defer watched.Release()
 		ctx, cancel := context.WithCancel(ctx)

@@ -2,7 +2,6 @@ package vat
 
 import (
 	"fmt"
-	"slices"
 	"sync"
 
 	"capnproto.org/go/capnp/v3"
@@ -18,14 +17,13 @@ import (
 type catalog struct {
 	mu       sync.RWMutex
 	registry schemas.Registry
-	isHidden bool // see Config.HideSchemas; set before the vat serves
 }
 
 // describer returns the function that answers calls of vatnet.Described, or nil if the schemas are
 // hidden.
 func (v *Vat) describer(cfg *Config) func(capnp.Method, capnp.Struct, []uint64, func(capnp.ObjectSize) (capnp.Struct, error)) error {
 	v.AddSchemas(cfg.Schemas...)
-	if v.schemas.isHidden = cfg.HideSchemas; v.schemas.isHidden {
+	if cfg.HideSchemas {
 		return nil
 	}
 	return v.schemas.describe
@@ -33,7 +31,7 @@ func (v *Vat) describer(cfg *Config) func(capnp.Method, capnp.Struct, []uint64, 
 
 // AddSchemas registers more schemas, as Config.Schemas does. It does not replace earlier ones.
 func (v *Vat) AddSchemas(register ...func(*schemas.Registry)) {
-	if slices.ContainsFunc(register, isNilSchema) {
+	if hasNil(register) {
 		panic("vat: AddSchemas: " + nilSchema)
 	}
 	v.schemas.mu.Lock()
@@ -43,9 +41,7 @@ func (v *Vat) AddSchemas(register ...func(*schemas.Registry)) {
 	}
 }
 
-const nilSchema = "a function is nil: give it RegisterSchema of the package that capnpc-go has generated"
-
-func isNilSchema(register func(*schemas.Registry)) bool { return register == nil }
+const nilSchema = "a function is nil: give it RegisterSchema of a generated package"
 
 // find returns a CodeGeneratorRequest that has the schema node with this id.
 func (c *catalog) find(id uint64) ([]byte, error) {
@@ -77,7 +73,7 @@ func (c *catalog) describe(
 		return err
 	}
 	switch m.MethodID {
-	case 0:
+	case 0: // interfaces
 		ids, err := vatnet.Described_interfaces_Results(results).NewIds(int32(len(interfaces)))
 		if err != nil {
 			return err
@@ -86,7 +82,7 @@ func (c *catalog) describe(
 			ids.Set(i, id)
 		}
 		return nil
-	case 1:
+	case 1: // schema
 		id := vatnet.Described_schema_Params(params).Id()
 		request, err := c.find(id)
 		if schemas.IsNotFound(err) {

@@ -1,0 +1,140 @@
+package vat
+
+import (
+	"context"
+
+	"capnproto.org/go/capnp/v3"
+
+	"github.com/vatwork/vatwork/vat/internal/calls"
+	"github.com/vatwork/vatwork/vat/internal/engine"
+	"github.com/vatwork/vatwork/vat/internal/gocapnp"
+	"github.com/vatwork/vatwork/vat/ref"
+)
+
+// This file has what only programs with the code of capnpc-go need. docs/capnpc-go.md says how to mix it with that of vatgen.
+
+// ToClient returns a client for the same object as x, for the code of capnpc-go:
+//
+//	old := oldgreeting.Greeter(vat.ToClient(v, greeter))
+//
+// The caller must release it. x can be of either kind. If v is nil, the client belongs to the vat that x came from.
+func ToClient[C ref.Kind](v *Vat, x C) capnp.Client { return calls.ToClient(v.engine(), x) }
+
+// FromClient returns a reference to the same object as c, a client of capnpc-go's code:
+//
+//	greeter := vat.FromClient[greeting.Greeter](v, capnp.Client(old))
+//
+// It takes ownership of c.
+func FromClient[C ref.Kind](v *Vat, c capnp.Client) C { return calls.ClientAs[C](v.local.Engine, c) }
+
+// ReadStruct sets x to a copy of from. from is a struct of capnpc-go's code, and x points to a zero struct of vatgen's code for the
+// same schema. v may be nil if the struct has no references.
+func ReadStruct[S ~capnp.StructKind](v *Vat, from S, x ref.Struct) error {
+	//lint:ignore SA1019 It is deprecated for programs, in favor of this function.
+	return ref.ReadStruct(v.engine(), capnp.Struct(from), x)
+}
+
+// WriteStruct copies x to a struct of capnpc-go's code. It is the reverse of ReadStruct.
+func WriteStruct[S ~capnp.StructKind](v *Vat, x ref.Struct, to S) error {
+	//lint:ignore SA1019 It is deprecated for programs, in favor of this function.
+	return ref.WriteStruct(v.engine(), x, capnp.Struct(to))
+}
+
+// engine returns the engine of v, or nil if v is nil.
+func (v *Vat) engine() *engine.Engine {
+	if v == nil {
+		return nil
+	}
+	return v.local.Engine
+}
+
+// TailCall ends a method with a call on another capability, whose results become the results of the
+// method. method is the generated method of the client, as a method expression. params sets the
+// parameters:
+//
+//	func (b bank) Open(ctx context.Context, call Bank_open) error {
+//		return vat.TailCall(ctx, call, b.branch, Branch.Open, func(p Branch_open_Params) error { ... })
+//	}
+//
+// Both methods must return the same Go type, R. They do if they are the same method of one
+// interface, or if their results are the same named struct in the schema:
+//
+//	struct Opened { account @0 :Account; }
+//	interface Bank { open @0 (owner :Text) -> Opened; }
+//	interface Branch { open @0 (owner :Text) -> Opened; }
+//
+// With "-> (account :Account)" in both, each method has a type of its own, and the compiler reports
+// that the type arguments do not match. Then change the schema, or return the capability as a
+// promise, without waiting for the call:
+//
+//	answer, release := b.branch.Open(ctx, func(p Branch_open_Params) error { ... })
+//	defer release()
+//	results, err := call.AllocResults()
+//	if err != nil {
+//		return err
+//	}
+//	return results.SetAccount(answer.Account().AddRef())
+//
+// ctx and call are the arguments of the method, which must not have allocated its results. The method
+// has to return the error of TailCall: the error of params, or nil as soon as the call is sent, so
+// that the object can begin its next call at once. The caller of the method gets the results or the
+// error of the call unchanged. If the caller gives up, the call is canceled.
+//
+// If the call goes to another vat, its results go from there to the caller directly, unless one of
+// the two vats does not support that. The caller can pipeline calls on them as usual.
+//
+// TailCall waits in two cases. If the capability is a promise that go-capnp has made without a vat,
+// such as the result of a local call, it waits until that is resolved. If go-capnp has called the
+// method without a vat, it waits for the results, and copies them. Meanwhile the object runs its next call.
+func TailCall[C ~capnp.ClientKind, P any, R ~capnp.StructKind, F interface{ Struct() (R, error) }](
+	ctx context.Context,
+	call interface{ AllocResults() (R, error) },
+	to C,
+	method func(C, context.Context, func(P) error) (F, capnp.ReleaseFunc),
+	params func(P) error,
+) error {
+	results, err := call.AllocResults()
+	if err != nil {
+		return err
+	}
+	ctx, next, isTail, err := gocapnp.Tail(ctx, capnp.Struct(results), capnp.Client(to))
+	if err != nil {
+		return err
+	}
+	if isTail {
+		defer next.Release()
+		to = C(next)
+	}
+	answer, release := method(to, ctx, params)
+	defer release()
+	if c, ok := call.(interface{ Go() }); ok { // The calls of generated code have this method.
+		c.Go()
+	}
+	got, err := answer.Struct()
+	if err != nil {
+		return err
+	}
+	return capnp.Struct(results).CopyFrom(capnp.Struct(got))
+}
+
+// SetPipeline delivers calls that are pipelined on the results of a method while the method still
+// runs. They go to the capabilities that results has so far, which may be promises:
+//
+//	results, err := call.AllocResults()
+//	...
+//	bar, release := b.to.Bar(ctx, nil)
+//	defer release()
+//	err = results.SetCap(bar.Cap())
+//	...
+//	err = vat.SetPipeline(ctx, results)
+//	... // wait for bar, look at it, and set the other results
+//
+// ctx is the context of the method. After SetPipeline, the method can set other fields, but must
+// not change these capabilities. Calls on a capability that is not set yet wait until the method
+// returns. If the method fails, later calls fail, too.
+//
+// A second SetPipeline for the same call is an error. If a method was called by go-capnp alone, and
+// not through a vat, SetPipeline does nothing.
+func SetPipeline[R ~capnp.StructKind](ctx context.Context, results R) error {
+	return gocapnp.SetPipeline(ctx, capnp.Struct(results))
+}

@@ -1,0 +1,94 @@
+package vat
+
+import (
+	"cmp"
+	"iter"
+	"slices"
+	"time"
+
+	"github.com/vatwork/vatwork/transport"
+	"github.com/vatwork/vatwork/vat/internal/peers"
+	"github.com/vatwork/vatwork/vat/internal/session"
+)
+
+// A Session describes the session of a vat with a peer.
+type Session struct {
+	Peer   transport.VatID
+	Name   string // of its actor, as in Vat.Tree
+	IsOpen bool   // there is a connection, or was until recently
+	Queued int    // bytes that wait to be sent
+
+	Sent, Received uint64 // calls, so far
+	Usage          []Usage
+}
+
+// A Usage is how much of a limit is in use.
+type Usage struct {
+	Limit     string // a field of Limits, or of actors.Admission
+	Used, Max int
+}
+
+// Sessions returns the sessions of the vat, in the order of their peers. Unlike Tree, it is quick even if they have many
+// entries.
+func (v *Vat) Sessions() (all []Session) {
+	v.local.Loop.Run(func() {
+		for _, s := range v.core.Sessions() {
+			x := Session{Peer: transport.VatID(s.Peer()), IsOpen: s.IsOpen()}
+			x.Name, _, x.Queued = peers.Actors(s)
+			x.Sent, x.Received = s.Calls()
+			for _, u := range s.Usage() {
+				x.Usage = append(x.Usage, Usage(u))
+			}
+			x.Usage = append(x.Usage, Usage{"QueueBytes", x.Queued, v.core.Limits().QueueBytes})
+			all = append(all, x)
+		}
+	})
+	return all
+}
+
+// Entries returns the actors of the session with peer, as Tree does, but at most max of them. The ones with the most waiting
+// calls come first.
+func (v *Vat) Entries(peer transport.VatID, max int) (all []Node) {
+	v.local.Loop.Run(func() {
+		for _, s := range v.core.Sessions() {
+			if transport.VatID(s.Peer()) == peer {
+				all = entries(s, max)
+			}
+		}
+	})
+	slices.SortStableFunc(all, func(a, b Node) int { return cmp.Compare(b.Waiting, a.Waiting) })
+	all = all[:min(len(all), max)]
+	v.nameMethods(all)
+	return all
+}
+
+// entries returns the entries of s as Nodes, which nameMethods completes. It is called in a turn.
+func entries(s *session.Session, max int) (all []Node) {
+	for _, e := range s.Entries(max) {
+		all = append(all, Node{Kind: e.Kind, Name: e.Name(), State: e.State, Waiting: e.Waiting, method: e.Method})
+	}
+	return all
+}
+
+// An Object describes an object that Spawn has made.
+type Object struct {
+	Name  string // as in Vat.Tree
+	State string // serving, restarting or stopped
+	Calls Usage  // calls that run or wait
+
+	// Blocked is how long the running method has kept the next call waiting, in whole seconds. If that is long, the method waits for
+	// something without having called Go, and holds up all other calls on the object.
+	Blocked time.Duration
+}
+
+// Objects yields the objects that Spawn has made, in no order. Unlike Tree, it makes no list of them.
+func (v *Vat) Objects() iter.Seq[Object] {
+	return func(yield func(Object) bool) {
+		for _, h := range v.supervisor.Hosts() {
+			state, calls := h.State()
+			if !yield(Object{h.Name(), state, Usage{"Admission.Calls", calls, h.Admission().Calls}, h.Blocked()}) {
+				return
+			}
+		}
+	}
+}

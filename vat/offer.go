@@ -1,0 +1,92 @@
+package vat
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"capnproto.org/go/capnp/v3"
+
+	"github.com/vatwork/vatwork/transport"
+	"github.com/vatwork/vatwork/vat/internal/calls"
+	"github.com/vatwork/vatwork/vat/internal/graph"
+	"github.com/vatwork/vatwork/vat/ref"
+)
+
+// An offer is the bootstrap capability of a vat, whichever field of Config it came from. The zero offer has none.
+type offer struct {
+	perPeer func(transport.VatID) graph.Destination // nil if all peers get the same object
+	shared  graph.Destination                       // that object; held
+	client  capnp.Client                            // of shared. Objects of capnpc-go's code may use it until the vat closes
+}
+
+// to returns the bootstrap capability for peer, or nil, in a turn. The caller must release it.
+func (o *offer) to(peer transport.VatID) graph.Destination {
+	switch {
+	case o.perPeer != nil:
+		return o.perPeer(peer)
+	case o.shared != nil:
+		return o.shared.Hold()
+	}
+	return nil
+}
+
+// newOffer returns what cfg offers.
+func (v *Vat) newOffer(cfg *Config) (offer, error) {
+	switch {
+	case cfg.OfferBy != nil:
+		object, err := cfg.OfferBy(v)
+		if err != nil {
+			return offer{}, fmt.Errorf("vat: Config.OfferBy: %w", err)
+		}
+		return v.share(ToClient(v, ref.Of(object))), nil
+	case cfg.OfferFor != nil:
+		return offer{perPeer: func(peer transport.VatID) graph.Destination {
+			return calls.RefIn(cfg.OfferFor(peer)).Offered(v.local.Engine)
+		}}, nil
+	case cfg.Offer != nil:
+		return v.share(ToClient(v, ref.Of(cfg.Offer))), nil
+	}
+	return v.newClientOffer(cfg)
+}
+
+// newClientOffer is like newOffer, for the fields that take clients of capnpc-go's code.
+func (v *Vat) newClientOffer(cfg *Config) (offer, error) {
+	switch {
+	case cfg.Serve != nil:
+		client, err := cfg.Serve(v)
+		if err != nil {
+			return offer{}, fmt.Errorf("vat: Config.Serve: %w", err)
+		}
+		return v.share(client), nil
+	case cfg.BootstrapFor != nil:
+		return offer{perPeer: func(peer transport.VatID) graph.Destination { return v.local.Offer(cfg.BootstrapFor(peer)) }}, nil
+	}
+	return v.share(cfg.Bootstrap), nil
+}
+
+// share returns an offer of client, which may be null, to all peers. It takes ownership of client.
+func (v *Vat) share(client capnp.Client) offer {
+	if !client.IsValid() {
+		return offer{}
+	}
+	return offer{shared: v.local.Find(client), client: client}
+}
+
+// validateOffer returns an error if c offers more than one object.
+func (c Config) validateOffer() error {
+	var fields []string
+	for name, isSet := range map[string]bool{
+		"Offer": c.Offer != nil, "OfferBy": c.OfferBy != nil, "OfferFor": c.OfferFor != nil,
+		"Bootstrap": c.Bootstrap.IsValid(), "Serve": c.Serve != nil, "BootstrapFor": c.BootstrapFor != nil,
+	} {
+		if isSet {
+			fields = append(fields, name)
+		}
+	}
+	if len(fields) > 1 {
+		slices.Sort(fields)
+		return fmt.Errorf("vat: Config has both %s: give it one", strings.Join(fields, " and "))
+	}
+	return nil
+}
