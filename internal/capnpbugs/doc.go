@@ -1,13 +1,16 @@
-// Package capnpbugs works around bugs of go-capnp v3.1.0-alpha.2 with which programs of capnpc-go's code would hang or crash. Package gocapnp
-// calls it. Each file is about one bug, and begins with what goes wrong, and when the file can be deleted:
+// Package capnpbugs works around bugs and gaps of go-capnp v3.1.0-alpha.2 that would make programs with capnpc-go's code hang, crash or
+// misbehave. Only package gocapnp uses it. Each of these files says what goes wrong and when the file can be deleted, and bugs_test.go has a
+// test for each that fails once go-capnp is fixed:
 //
-//	locked_promise.go   two calls on the same field of results that have not arrived hang
-//	kept_field.go       such a field is lost when the program releases the answer
-//	results_in_use.go   releasing results can crash a call on a capability in them
+//	locked_promise.go   taking a field twice before the results arrive hangs the program
+//	kept_field.go       a field breaks if the program releases the answer before the results arrive
+//	results_in_use.go   releasing results can crash a concurrent call on a field
 //	released_client.go  a promise that leads to a released client never resolves
 //	same_client.go      Client.IsSame is false for an object that comes back
 //	server_queue.go     a server hides its methods and its queue
+//	stream_call.go      a hook isn't told that a call is streaming
 //
-// The public functions of go-capnp do not suffice for that, so the package uses private fields, with the functions of private.go. It does so only
-// with that version: for others, see other_version.go. [Promise] combines the first three workarounds.
+// A field is a capability in the results of a call, as in answer.Field(). [Promise] combines the three workarounds for fields.
+//
+// All but the last need private fields of go-capnp, which private.go lists. With any other version of go-capnp they are off: see version.go.
 package capnpbugs

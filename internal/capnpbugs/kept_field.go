@@ -1,49 +1,34 @@
 package capnpbugs
 
-// If a program releases an answer before its results arrive, nobody can tell whether it keeps a client for a field of them: the promise holds
-// the clients of all fields. So the call would be canceled, and the client broken.
+// A promise holds the clients of all its fields until the results arrive. So if the program releases the answer earlier, nobody can tell
+// whether it has kept a field. The call would be canceled, and the field broken.
 //
 // This is go-capnp's issue 199. Delete this file when a Promise tells which of its clients are in use.
 
-import (
-	"reflect"
+import "capnproto.org/go/capnp/v3"
 
-	"capnproto.org/go/capnp/v3"
-)
-
-// RedirectFields makes the fields that were taken from p lead to other clients, although p has no results yet. client returns them. A client
-// that the program does not keep is released. If p is locked, RedirectFields returns false, and calls retry as soon as p is unlocked.
-func (p *Promise) RedirectFields(client func([]capnp.PipelineOp) capnp.Client, retry func()) (ok bool) {
+// RedirectFields resolves the fields of p, which has no results yet, to the clients that clientAt returns. Only the fields that the program
+// has kept hold those clients afterwards. If p is locked, RedirectFields returns false, and calls retry as soon as p is unlocked.
+func (p *Promise) RedirectFields(clientAt func([]capnp.PipelineOp) capnp.Client, retry func()) (ok bool) {
 	if !isOn {
 		return true
 	}
-	mu := promiseLock.of(p.promise)
-	if !mu.TryLock() {
+	lock := promiseLock.addr(p.promise)
+	if !lock.TryLock() {
 		p.call.Go(func() {
 			p.unlockAbandoned()
 			retry()
 		})
 		return false
 	}
-	fields := takenFields(p.promise)
-	all := reflect.ValueOf(fields.Interface())
-	fields.SetZero()
-	mu.Unlock()
-	for name, taken := range all.Seq2() {
-		path := make([]capnp.PipelineOp, name.Len()/2)
-		for i := range path {
-			path[i].Field = uint16(name.String()[2*i]) | uint16(name.String()[2*i+1])<<8
-		}
-		p.redirect(taken, client(path))
+	p.adoptFields()
+	lock.Unlock()
+	for _, f := range p.removeFields() {
+		to := clientAt(f.path)
+		p.holdResults(f.client)
+		f.resolver.Fulfill(to)
+		to.Release()
+		f.client.Release()
 	}
 	return true
-}
-
-// redirect resolves one of the takenFields, which go-capnp no longer knows. It takes ownership of to.
-func (p *Promise) redirect(taken reflect.Value, to capnp.Client) {
-	old := clientOf(taken)
-	p.holdDuringCalls(old) // holdFields won't find it.
-	private(taken.Interface(), "promise").Interface().(capnp.Resolver[capnp.Client]).Fulfill(to)
-	to.Release()
-	old.Release()
 }

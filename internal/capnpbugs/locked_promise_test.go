@@ -2,6 +2,7 @@ package capnpbugs
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -11,16 +12,16 @@ import (
 )
 
 // caller is a Call like that of a vat.
-type caller struct{ Promise }
+type caller struct{ *Promise }
 
 func newCaller() *caller {
 	c := &caller{}
-	c.Init(capnp.Method{}, c)
+	c.Promise = NewPromise(capnp.Method{}, c)
 	return c
 }
 
-func (c *caller) PipelineSend(_ context.Context, transform []capnp.PipelineOp, s capnp.Send) (*capnp.Answer, capnp.ReleaseFunc) {
-	c.AllowRetake(transform)
+func (c *caller) PipelineSend(_ context.Context, _ []capnp.PipelineOp, s capnp.Send) (*capnp.Answer, capnp.ReleaseFunc) {
+	c.AllowRetake()
 	return capnp.ErrorAnswer(s.Method, capnp.Unimplemented("a test")), func() {}
 }
 
@@ -35,29 +36,19 @@ func (c *caller) End()        {}
 // heldFields returns through how many fields calls may be on their way, before Resolve and Release.
 func (c *caller) heldFields() int32 { return c.users.Load() - 2 }
 
-// TestBugLockedPromise shows the bug. It does not use a promise again that go-capnp has left locked.
-func TestBugLockedPromise(t *testing.T) {
-	needsFields(t)
-	c := newCaller()
-	c.promise.Answer().Field(1, nil).Client()
-	c.promise.Answer().Field(1, nil).Client()
-	if !c.isLocked() {
-		t.Error("go-capnp has mended the bug: delete locked_promise.go")
-	}
-}
-
+// TestAllowRetake takes a field for each call on it.
 func TestAllowRetake(t *testing.T) {
 	needsFields(t)
 	c := newCaller()
-	for range 256 {
+	for range 1000 {
 		if c.isLocked() {
 			t.Fatal("the promise stays locked")
 		}
 		_, release := c.promise.Answer().Field(1, nil).Client().SendCall(t.Context(), capnp.Send{})
 		release()
 	}
-	c.promise.Reject(capnp.Unimplemented("a test"))
-	c.promise.ReleaseClients()
+	c.Resolve(capnp.Ptr{}, errTest)
+	c.Release()
 }
 
 // TestUnlockAbandoned takes a field twice, and then once more.
@@ -77,8 +68,8 @@ func TestUnlockAbandoned(t *testing.T) {
 	if c.isLocked() {
 		t.Error("the next take has left the promise locked")
 	}
-	c.promise.Reject(capnp.Unimplemented("a test"))
-	c.promise.ReleaseClients()
+	c.Resolve(capnp.Ptr{}, errTest)
+	c.Release()
 }
 
 // TestUnlockAbandonedTogether lets several goroutines find the same abandoned lock. Only one of them may unlock it.
@@ -105,7 +96,7 @@ func TestUnlockAbandonedTogether(t *testing.T) {
 func TestUnlockAbandonedBusy(t *testing.T) {
 	needsFields(t)
 	c := newCaller()
-	mu := promiseLock.of(c.promise)
+	mu := promiseLock.addr(c.promise)
 	ctx, cancel := context.WithCancel(t.Context())
 	var users sync.WaitGroup
 	for range 3 {
@@ -124,21 +115,21 @@ func TestUnlockAbandonedBusy(t *testing.T) {
 	users.Wait()
 }
 
-// lateCaller makes a call on field 1 of its promise while the promise resolves.
-type lateCaller struct{ caller }
-
-func (c *lateCaller) Fulfill(capnp.Ptr) {}
-func (c *lateCaller) Reject(error)      { c.AllowRetake([]capnp.PipelineOp{{Field: 1}}) }
-
-// TestAllowRetakeWhileResolving checks that AllowRetake does not change the fields of a resolving promise, which go-capnp reads without a lock.
-func TestAllowRetakeWhileResolving(t *testing.T) {
+// TestAdoptedFields checks that fields resolve, and are released with the results, whether AllowRetake has adopted them or not.
+func TestAdoptedFields(t *testing.T) {
 	needsFields(t)
-	c := &lateCaller{}
-	c.promise = capnp.NewPromise(capnp.Method{}, c, c)
-	c.promise.Answer().Field(1, nil).Client()
-	c.promise.Reject(capnp.Unimplemented("a test"))
-	if keys := takenFields(c.promise).MapKeys(); len(keys) != 1 || keys[0].String() != "\x01\x00" {
-		t.Error("AllowRetake has changed the fields of a promise that resolves")
+	c, object := newCaller(), newClient(nil)
+	adopted := c.Answer().Field(0, nil).Client()
+	c.AllowRetake()
+	fields := []capnp.Client{adopted, c.Answer().Field(0, nil).Client()}
+	c.Resolve(resultsWith(t, object), nil)
+	for i, field := range fields {
+		if !field.IsSame(object) {
+			t.Errorf("field %d has resolved to %v, want %v", i, field, object)
+		}
 	}
-	c.promise.ReleaseClients()
+	c.Release()
+	if slices.ContainsFunc(fields, capnp.Client.IsValid) {
+		t.Errorf("the fields are %v after Release, want released clients", fields)
+	}
 }

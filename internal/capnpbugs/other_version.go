@@ -27,12 +27,6 @@ func (p *Promise) resolveOther(results capnp.Ptr, err error) {
 	<-p.other.resolving
 }
 
-func (o *otherVersion) resolves() {
-	if o.resolving != nil {
-		close(o.resolving)
-	}
-}
-
 // copy copies results, because go-capnp may read them after their release, when their memory has other content: see results_in_use.go.
 func (o *otherVersion) copy(results capnp.Ptr) (capnp.Ptr, error) {
 	o.copied, _ = capnp.NewSingleSegmentMessage(nil)

@@ -1,13 +1,14 @@
 package capnpbugs
 
 import (
+	"reflect"
 	"sync"
 	"sync/atomic"
 
 	"capnproto.org/go/capnp/v3"
 )
 
-// A Call is a call whose results a Promise stands for.
+// A Call is the call whose results a Promise stands for.
 type Call interface {
 	capnp.PipelineCaller
 	Go(f func()) // runs f on another goroutine
@@ -15,23 +16,37 @@ type Call interface {
 	End()        // releases the results, which nobody needs any more
 }
 
-// A Promise is a capnp.Promise with the workarounds. It works with any version of go-capnp.
+// A Promise is a capnp.Promise that resolves and releases its fields itself, because go-capnp does that wrong. It works with any version of
+// go-capnp.
 type Promise struct {
 	promise *capnp.Promise
+	method  capnp.Method
 	call    Call
 
-	// users counts those who need the results: the caller until Release, Resolve until the caller has them, and calls that go-capnp still sends
-	// to a capability in them. The last one ends the call.
+	// users counts who needs the results: the caller until Release, Resolve until it has finished, and each field while calls on it may read
+	// them. The last user ends the call.
 	users atomic.Int32
+
+	mu     sync.Mutex // guards fields
+	fields []field    // adopted from go-capnp
 
 	unlocking sync.Mutex // held by unlockAbandoned
 	other     otherVersion
 }
 
-// Init must be called first. Resolve and Release must follow once each, in any order.
-func (p *Promise) Init(m capnp.Method, call Call) {
-	p.promise, p.call = capnp.NewPromise(m, call, (*resolver)(p)), call
+// A field is a client that the program has taken from results before they arrived.
+type field struct {
+	path     []capnp.PipelineOp
+	client   capnp.Client // The program only borrows it.
+	resolver capnp.Resolver[capnp.Client]
+}
+
+// NewPromise returns a promise for the results of call. Call Resolve and Release once each, in any order.
+func NewPromise(m capnp.Method, call Call) *Promise {
+	p := &Promise{method: m, call: call}
+	p.promise = capnp.NewPromise(m, call, resolver{p})
 	p.users.Store(2)
+	return p
 }
 
 // Answer returns the answer for the caller.
@@ -59,17 +74,72 @@ func (p *Promise) removeUser() {
 }
 
 func (p *Promise) end() {
+	for _, f := range p.removeFields() {
+		f.client.Release()
+	}
 	p.promise.ReleaseClients()
 	p.other.release()
 	p.call.End()
 }
 
-// A resolver is told by go-capnp that a promise takes no more calls. The fields that were taken from it are resolved next.
-type resolver Promise
+// adoptFields moves the fields that go-capnp knows to p, and returns all of p's. The caller must hold go-capnp's lock, or be the resolver.
+func (p *Promise) adoptFields() []field {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	known := reflect.ValueOf(promiseFields.get(p.promise))
+	if known.Len() == 0 { // After the resolver, go-capnp reads the empty map without a lock, so don't even clear it.
+		return p.fields
+	}
+	for key, entry := range known.Seq2() {
+		p.fields = append(p.fields, field{
+			path:     parsePath(key.String()),
+			client:   fieldClient.get(entry.Interface()),
+			resolver: fieldResolver.get(entry.Interface()),
+		})
+	}
+	known.Clear()
+	return p.fields
+}
 
-func (r *resolver) Reject(error) { r.other.resolves() }
+// parsePath decodes go-capnp's key of a field: two little-endian bytes for each step.
+func parsePath(key string) []capnp.PipelineOp {
+	path := make([]capnp.PipelineOp, len(key)/2)
+	for i := range path {
+		path[i].Field = uint16(key[2*i]) | uint16(key[2*i+1])<<8
+	}
+	return path
+}
 
-func (r *resolver) Fulfill(capnp.Ptr) {
-	r.other.resolves()
-	(*Promise)(r).holdFields()
+// removeFields returns the adopted fields. The caller must release their clients.
+func (p *Promise) removeFields() []field {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	fields := p.fields
+	p.fields = nil
+	return fields
+}
+
+// A resolver is called by go-capnp when the promise takes no more calls and gives out no more fields, just before the caller sees the results.
+type resolver struct{ *Promise }
+
+func (r resolver) Fulfill(results capnp.Ptr) { r.resolveFields(results, nil) }
+func (r resolver) Reject(err error)          { r.resolveFields(capnp.Ptr{}, err) }
+
+func (p *Promise) resolveFields(results capnp.Ptr, err error) {
+	if !isOn { // go-capnp still has the fields.
+		close(p.other.resolving)
+		return
+	}
+	for _, f := range p.adoptFields() {
+		answer := capnp.ImmediateAnswer(p.method, results)
+		if err != nil {
+			answer = capnp.ErrorAnswer(p.method, err)
+		}
+		future := answer.Future()
+		for _, step := range f.path {
+			future = future.Field(step.Field, nil)
+		}
+		p.holdResults(f.client)
+		f.resolver.Fulfill(future.Client())
+	}
 }

@@ -1,7 +1,7 @@
 package capnpbugs
 
-// A promised client that was released never resolves, although another promise was resolved to it, such as a field of results. Then
-// Client.Resolve of the other one waits forever.
+// A promised client that was released never resolves, even if another promise, such as a field, was resolved to it. Then Client.Resolve of
+// the other promise waits forever.
 //
 // This is go-capnp's issue 653. Delete this file when a release has pull request 655, and use capnp.NewPromisedClient.
 
@@ -11,52 +11,43 @@ import (
 	"capnproto.org/go/capnp/v3"
 )
 
-// A Resolver resolves a promised client, even if the client was released.
-type Resolver struct {
-	resolver capnp.Resolver[capnp.Client]
-	hook     reflect.Value // refers to the hook, but does not keep it in use
-	own      capnp.Client  // for other versions, which resolve a client only while somebody holds it
-}
-
-// NewPromisedClient is like capnp.NewPromisedClient.
-func NewPromisedClient(h capnp.ClientHook) (capnp.Client, Resolver) {
+// NewPromisedClient is like capnp.NewPromisedClient, but fulfill also works after c was released. Call it once at most.
+func NewPromisedClient(h capnp.ClientHook) (c capnp.Client, fulfill func(to capnp.Client)) {
 	c, resolver := capnp.NewPromisedClient(h)
 	if !isOn {
-		return c, Resolver{resolver: resolver, own: c.AddRef()}
+		own := c.AddRef() // The price is that h isn't shut down before it resolves.
+		return c, func(to capnp.Client) {
+			resolver.Fulfill(to)
+			own.Release()
+		}
 	}
-	return c, resolverOf(c, resolver)
+	snapshot := weakSnapshot(c)
+	return c, func(to capnp.Client) {
+		resolver.Fulfill(to)
+		hook := snapshot()
+		defer hook.Release()
+		if hook.IsValid() && !hook.IsResolved() {
+			fulfillHook(hook, to)
+		}
+	}
 }
 
-func resolverOf(c capnp.Client, r capnp.Resolver[capnp.Client]) Resolver {
-	s := c.Snapshot()
-	defer s.Release()
-	return Resolver{resolver: r, hook: private(&s, "hook").MethodByName("Weak").Call(nil)[0]}
+// weakSnapshot returns a function that returns the present hook of c, or an invalid snapshot once that hook was shut down.
+func weakSnapshot(c capnp.Client) func() capnp.ClientSnapshot {
+	hook := c.Snapshot()
+	defer hook.Release()
+	weak := reflect.ValueOf(snapshotHook.get(&hook)).MethodByName("Weak").Call(nil)[0]
+	return func() (s capnp.ClientSnapshot) {
+		snapshotHook.set(&s, weak.MethodByName("AddRef").Call(nil)[0].Interface())
+		return s
+	}
 }
 
-// Fulfill resolves the client to another one. It is called once.
-func (r *Resolver) Fulfill(to capnp.Client) {
-	r.resolver.Fulfill(to)
-	if r.hook.IsValid() {
-		r.fulfillHook(to)
-	}
-	r.own.Release()
-}
-
-// fulfillHook resolves the hook, if it is still in use and not resolved. For that it makes another client for the hook, and its resolver.
-func (r *Resolver) fulfillHook(to capnp.Client) {
-	ref := r.hook.MethodByName("AddRef").Call(nil)
-	if isUsed := ref[1].Bool(); !isUsed {
-		return
-	}
-	var s capnp.ClientSnapshot
-	private(&s, "hook").Set(ref[0])
-	defer s.Release()
-	if s.IsResolved() {
-		return
-	}
-	c := s.Client()
+// fulfillHook resolves a hook that has lost its client. A resolver resolves whichever hook its client leads to, so a new pair does the job.
+func fulfillHook(hook capnp.ClientSnapshot, to capnp.Client) {
+	c, resolver := capnp.NewPromisedClient(new(capnp.ClientSnapshot))
 	defer c.Release()
-	resolver, weak := reflect.New(reflect.TypeOf(r.resolver).Elem()), c.WeakRef()
-	private(resolver.Interface(), "cursor").Set(private(&weak, "r"))
-	resolver.Interface().(capnp.Resolver[capnp.Client]).Fulfill(to)
+	unused := RedirectClient(c, hook)
+	unused.Release()
+	resolver.Fulfill(to)
 }

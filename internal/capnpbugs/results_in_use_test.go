@@ -6,7 +6,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 )
 
-func TestHoldDuringCalls(t *testing.T) {
+func TestHoldResults(t *testing.T) {
 	needsFields(t)
 	c := newCaller()
 	field := c.promise.Answer().Field(1, nil).Client()

@@ -1,33 +1,23 @@
 package capnpbugs
 
-// Client.IsSame is false for the program's own client and one that leads to the same object through a vat.
+// Client.IsSame compares hooks, so it is false for the program's own client and one that leads to the same object through a vat. A program
+// that looks for an object that has come back, to end a subscription for example, would not find it.
 //
-// Delete this file when IsSame compares brands.
+// Delete this file when IsSame compares brands, and released_client.go is gone.
 
-import (
-	"reflect"
-	"sync"
+import "capnproto.org/go/capnp/v3"
 
-	"capnproto.org/go/capnp/v3"
-)
-
-// RedirectClient makes c, and all clients that AddRef has made from it, lead to another hook. It returns the hook to which they have led. The
-// caller must release it. With another version of go-capnp, it does nothing, and the hook is not valid.
-func RedirectClient(c capnp.Client, to capnp.ClientSnapshot) (before capnp.ClientSnapshot) {
+// RedirectClient makes c, and all clients that AddRef has made from it, lead to another hook. It returns the previous hook, which the caller
+// must release. With another version of go-capnp it does nothing, and returns an invalid snapshot.
+func RedirectClient(c capnp.Client, to capnp.ClientSnapshot) (previous capnp.ClientSnapshot) {
 	if !isOn {
-		return before
+		return previous
 	}
-	return redirectClient(c, to)
-}
-
-func redirectClient(c capnp.Client, to capnp.ClientSnapshot) (before capnp.ClientSnapshot) {
-	cursor := []string{"client", "state", "val", "cursor", "cell", "value", "hook"}
-	mu := private(&c, append(cursor, "mu")...).Addr().Interface().(*sync.Mutex)
-	hook := private(&c, append(cursor, "val")...)
 	to = to.AddRef()
-	mu.Lock()
-	defer mu.Unlock()
-	private(&before, "hook").Set(reflect.ValueOf(hook.Interface()))
-	hook.Set(private(&to, "hook"))
-	return before
+	lock := clientLock.addr(&c)
+	lock.Lock()
+	defer lock.Unlock()
+	snapshotHook.set(&previous, clientHook.get(&c))
+	clientHook.set(&c, snapshotHook.get(&to))
+	return previous
 }

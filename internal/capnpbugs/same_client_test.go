@@ -1,26 +1,13 @@
 package capnpbugs
 
-import (
-	"testing"
+import "testing"
 
-	"capnproto.org/go/capnp/v3"
-)
-
-// A branded is a hook for an object that has other hooks, too.
-type branded struct{ capnp.ClientHook }
-
-func (branded) Brand() capnp.Brand { return capnp.Brand{Value: "the object"} }
-func (branded) Shutdown()          {}
-
-// TestRedirectClient shows the bug for two clients with the same brand, and then lets one lead to the hook of the other.
+// TestRedirectClient lets one client lead to the hook of another.
 func TestRedirectClient(t *testing.T) {
 	needsFields(t)
-	own, throughVat := capnp.NewClient(branded{}), capnp.NewClient(branded{})
+	own, throughVat := newClient(nil), newClient(nil)
 	defer own.Release()
 	defer throughVat.Release()
-	if own.IsSame(throughVat) {
-		t.Error("go-capnp has mended the bug: delete same_client.go")
-	}
 	s := throughVat.Snapshot()
 	defer s.Release()
 	before := RedirectClient(own, s)

@@ -29,8 +29,8 @@ func TestEnqueue(t *testing.T) {
 	hook := c.Snapshot()
 	defer hook.Release()
 	s := ServerOf(hook)
-	if len(s.Methods) != 1 || s.Methods[0].MethodName != "own" {
-		t.Errorf("the server has the methods %v, want own", s.Methods)
+	if len(s.Methods()) != 1 || s.Methods()[0].MethodName != "own" {
+		t.Errorf("the server has the methods %v, want own", s.Methods())
 	}
 	s.Enqueue(&server.Method{Impl: func(context.Context, *server.Call) error {
 		order = append(order, "other")

@@ -2,7 +2,6 @@ package gocapnp
 
 import (
 	"context"
-	"fmt"
 	"sync"
 	"sync/atomic"
 
@@ -10,126 +9,123 @@ import (
 
 	"github.com/vatwork/vatwork/internal/capnpbugs"
 	"github.com/vatwork/vatwork/vat/internal/calls"
-	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/graph"
-	"github.com/vatwork/vatwork/vat/internal/rpc"
+	"github.com/vatwork/vatwork/vat/internal/turns"
 )
 
-// A call is a call of local code, together with the answer that the code gets.
+// A call is a call of local code, together with the answer that the code gets. It implements capnpbugs.Call.
 type call struct {
 	*calls.Call
-	v       *Adapter
+	adapter *Adapter
 	to      target
 	toRef   *calls.Ref
-	promise capnpbugs.Promise
+	promise *capnpbugs.Promise
 	clients []capnp.Client // for the capabilities in the results
 
-	isReleased atomic.Bool // by the caller
-
-	streamed int                      // the size of a streaming call, which counts in the window of its client; otherwise -1
-	streams  atomic.Pointer[sync.Map] // by the paths of the capabilities in the results; nil if there are none
+	isReleased  atomic.Bool // by the caller
+	leaveWindow func()      // nil unless the call is streaming
+	streams     sync.Map    // the *engine.Stream of each field that has got streaming calls, by its rpc.Path
 }
 
 // callKey is the key of the call in the metadata of its answer.
 type callKey struct{}
 
-// sendNow makes a call of local code, without interceptors.
-func (v *Adapter) sendNow(ctx context.Context, s capnp.Send, to target) (*capnp.Answer, capnp.ReleaseFunc) {
-	if ctx == nil {
-		return capnp.ErrorAnswer(s.Method, calls.ErrNilContext), func() {}
-	}
-	m := methodOf(s.Method)
-	stream, isStreaming := to.streamOf(ctx, m)
-	if stream != nil {
-		ctx = engine.WithStream(ctx, m, stream, isStreaming)
-	}
-	c := v.begin(ctx, s.Method, s.ArgsSize, to, false)
+// sendNow makes a call that has passed the interceptors.
+func (a *Adapter) sendNow(ctx context.Context, s capnp.Send, to target, isStreaming bool) (*capnp.Answer, capnp.ReleaseFunc) {
+	c := a.newCall(ctx, s.Method, s.ArgsSize, to, false)
 	var err error
 	if s.PlaceArgs != nil {
 		params, _ := c.Params()
 		err = s.PlaceArgs(params)
 	}
 	if err == nil && isStreaming {
-		if err = to.root().to.Window().Await(ctx, v.Core.Limits()); err == nil {
-			c.streamed = c.Size()
-			to.root().to.Window().Begin(c.streamed, v.Core.Limits())
-		}
+		err = c.enterWindow(ctx)
 	}
 	return c.start(s.Method, err), c.release
 }
 
-// begin begins a call. If isPosted is true, go-capnp may hold locks.
-func (v *Adapter) begin(ctx context.Context, m capnp.Method, size capnp.ObjectSize, to target, isPosted bool) *call {
-	c := &call{v: v, to: to, streamed: -1}
-	if to.client != nil {
-		c.toRef = to.client.to
-	} else {
-		c.toRef = to.call.RefAt(to.path)
-	}
-	c.Call = calls.BeginRaw(ctx, c.toRef, &m, size, &calls.Raw{Target: to.destination, Caps: v.Targets, Take: c.take, IsPosted: isPosted})
+// newCall returns a call with empty parameters. If mayHoldLocks is true, sending it only adds an event to the loop.
+func (a *Adapter) newCall(ctx context.Context, m capnp.Method, size capnp.ObjectSize, to target, mayHoldLocks bool) *call {
+	c := &call{adapter: a, to: to, toRef: to.ref()}
+	c.Call = calls.BeginRaw(ctx, c.toRef, &m, size, &calls.Raw{Target: to.destination, Caps: a.Targets, Take: c.takeCaps, IsPosted: mayHoldLocks})
 	return c
 }
 
-// take makes clients for the capabilities in the results, in a turn.
-func (c *call) take(caps []graph.Destination) {
-	for _, d := range caps {
-		c.clients = append(c.clients, c.v.Client(d.Hold()))
-	}
-}
-
-// start sends the call, unless err is not nil, and returns its answer.
+// start sends the call, or fails it if err is not nil, and returns its answer.
 func (c *call) start(m capnp.Method, err error) *capnp.Answer {
 	if err != nil {
 		c.Refuse(err)
 	}
-	c.promise.Init(m, c)
+	c.promise = capnpbugs.NewPromise(m, c)
 	answer := c.promise.Answer()
 	answer.Metadata().Put(callKey{}, c)
 	c.Then(c.deliver)
-	if c.to.call != nil { // Otherwise the reference would keep the other call going.
+	if _, isField := c.to.(field); isField { // Otherwise the reference would keep the earlier call going.
 		c.toRef.Release()
 	}
 	return answer
 }
 
-func methodOf(m capnp.Method) rpc.Method {
-	return rpc.Method{Interface: m.InterfaceID, Ordinal: m.MethodID}
+// takeCaps makes clients for the capabilities in the results, in a turn.
+func (c *call) takeCaps(caps []graph.Destination) {
+	for _, d := range caps {
+		c.clients = append(c.clients, c.adapter.Client(d.Hold()))
+	}
 }
 
-func (c *call) PipelineSend(ctx context.Context, transform []capnp.PipelineOp, s capnp.Send) (*capnp.Answer, capnp.ReleaseFunc) {
-	c.promise.AllowRetake(transform)
-	return c.v.send(ctx, s, target{call: c, path: pathOf(transform)})
-}
-
-func (c *call) PipelineRecv(ctx context.Context, transform []capnp.PipelineOp, r capnp.Recv) capnp.PipelineCaller {
-	return c.v.receive(ctx, r, target{call: c, path: pathOf(transform)})
-}
-
-// copyArgs copies the parameters of a call that go-capnp has queued. If the caller has released one of their capabilities by
-// mistake, go-capnp panics.
-func copyArgs(to, from capnp.Struct) (err error) {
-	defer func() {
-		if p := recover(); p != nil {
-			err = fmt.Errorf("a capability in the parameters was released before the call was sent: %v", p)
+// deliver gives local code the results, after the turn.
+func (c *call) deliver() {
+	if c.leaveWindow != nil {
+		c.leaveWindow()
+	}
+	results, err := c.RawResults()
+	if msg := results.Message(); msg != nil {
+		msg.CapTable().Reset(c.clients...) // releases what a method of this vat has put there
+	} else {
+		for _, client := range c.clients {
+			client.Release()
 		}
-	}()
-	return to.CopyFrom(from)
+	}
+	c.passStreamsOn(results.ToPtr())
+	c.promise.Resolve(results.ToPtr(), err)
 }
 
-// receive makes a call that go-capnp forwards. It only adds an event, because go-capnp holds locks. The results are copied.
-func (v *Adapter) receive(ctx context.Context, r capnp.Recv, to target) capnp.PipelineCaller {
-	c := v.begin(ctx, r.Method, r.Args.Size(), to, true)
-	params, _ := c.Params()
-	err := copyArgs(params, r.Args)
-	r.ReleaseArgs()
-	answer := c.start(r.Method, err)
-	v.Runners.Go(func() {
-		results, err := answer.Future().Ptr()
-		if err != nil {
-			err = engine.ErrorOf(err) // without the name of the method, which go-capnp puts there again
+// release is the caller's ReleaseFunc.
+func (c *call) release() {
+	if c.isReleased.Swap(true) {
+		return
+	}
+	select {
+	case <-c.promise.Answer().Done():
+	default:
+		c.cancelUnlessUsed()
+	}
+	c.promise.Release()
+}
+
+// cancelUnlessUsed cancels a call that was released before its results arrived, unless local code has called or kept one of its fields.
+func (c *call) cancelUnlessUsed() {
+	clientAt := func(path []capnp.PipelineOp) capnp.Client { return c.adapter.Client(c.At(pathOf(path))) }
+	c.adapter.Loop.Do(turns.Func(func() {
+		// In most programs the context ends next, which must not cancel a call that is still used.
+		if c.Keep() && c.promise.RedirectFields(clientAt, c.cancelUnlessUsed) {
+			c.adapter.Loop.Post(turns.Func(c.Abandon)) // Calls on released clients may still wait for their turns.
 		}
-		returnTo(r.Returner, results, err)
-		c.release()
-	})
-	return answer
+	}))
+}
+
+func (c *call) PipelineSend(ctx context.Context, path []capnp.PipelineOp, s capnp.Send) (*capnp.Answer, capnp.ReleaseFunc) {
+	c.promise.AllowRetake()
+	return c.adapter.send(ctx, s, field{c, pathOf(path)}, nil)
+}
+
+func (c *call) PipelineRecv(ctx context.Context, path []capnp.PipelineOp, r capnp.Recv) capnp.PipelineCaller {
+	return c.adapter.forward(ctx, r, field{c, pathOf(path)})
+}
+
+func (c *call) Go(f func()) { c.adapter.Runners.Go(f) }
+
+func (c *call) WarnLate() {
+	c.adapter.Logger.Warn("results came late: a capability of them was taken twice before they were there. " +
+		"Keep the client that the first take has returned")
 }

@@ -12,81 +12,88 @@ import (
 )
 
 // Find returns the destination of c in the core. The caller must release it, in a turn. Find waits for a turn.
-func (v *Adapter) Find(c capnp.Client) (d graph.Destination) {
-	v.Loop.Run(func() { d = v.Target(c) })
+func (a *Adapter) Find(c capnp.Client) (d graph.Destination) {
+	a.Loop.Run(func() { d = a.Target(c) })
 	return d
 }
 
 // Offer returns the destination of c in the core, in a turn, or nil if c is null. It takes ownership of c. The caller must release the
 // destination.
-func (v *Adapter) Offer(c capnp.Client) graph.Destination {
+func (a *Adapter) Offer(c capnp.Client) graph.Destination {
 	if !c.IsValid() {
 		return nil
 	}
-	return v.Take(c)
+	return a.Take(c)
 }
 
 // Take is like Target, but takes ownership of c.
-func (v *Adapter) Take(c capnp.Client) graph.Destination {
-	v.After(turns.Func(c.Release))
-	return v.Target(c)
+func (a *Adapter) Take(c capnp.Client) graph.Destination {
+	a.After(turns.Func(c.Release))
+	return a.Target(c)
 }
 
 // Targets implements engine.Clients.
-func (v *Adapter) Targets(msg *capnp.Message) []graph.Destination {
+func (a *Adapter) Targets(msg *capnp.Message) []graph.Destination {
 	table := msg.CapTable()
 	if table.Len() == 0 {
 		return nil
 	}
 	all := make([]graph.Destination, table.Len())
 	for i := range all {
-		all[i] = v.Target(table.At(i))
+		all[i] = a.Target(table.At(i))
 	}
 	return all
 }
 
 // Target returns the destination of c in the core, in a turn. The caller must release it. c must not be released before Target returns.
-func (v *Adapter) Target(c capnp.Client) graph.Destination {
+func (a *Adapter) Target(c capnp.Client) graph.Destination {
 	s := c.Snapshot()
 	defer s.Release()
 	if !s.IsValid() {
 		return session.Null
 	}
-	hook := hookOf(s)
-	switch {
-	case hook == nil:
-	case hook.v == v:
-		return hook.to.DestinationFor(v.Engine)
-	case hook.server.IsValid():
-		return v.objectOf(hook.server, c, false)
-	}
-	if b, isOfCall := s.Brand().Value.(capnp.PipelineClient); isOfCall {
-		if c := v.callOf(b.Answer()); c != nil {
-			return c.At(pathOf(b.Transform()))
+	if h := hookOf(s); h != nil {
+		switch {
+		case h.adapter == a:
+			return h.destination()
+		case h.server.IsValid(): // The program's own server, which has come back through another vat.
+			return a.objectOf(h.server, c)
 		}
 	}
-	if v.isForeign(s) {
-		return v.follow(c.AddRef(), s.AddRef())
+	if f, ok := a.fieldOf(s); ok {
+		return f.destination()
 	}
-	return v.objectOf(s, c, hook != nil)
+	if a.isForeign(s) {
+		return a.follow(c.AddRef(), s.AddRef())
+	}
+	return a.objectOf(s, c)
 }
 
-// isForeign reports whether s is a promise that go-capnp keeps without v.
-func (v *Adapter) isForeign(s capnp.ClientSnapshot) bool {
+// fieldOf returns the field that s stands for, if its call was made through this vat.
+func (a *Adapter) fieldOf(s capnp.ClientSnapshot) (field, bool) {
+	pipelined, ok := s.Brand().Value.(capnp.PipelineClient)
+	if !ok {
+		return field{}, false
+	}
+	c := lookUp[*call](pipelined.Answer().Metadata(), callKey{})
+	return field{c, pathOf(pipelined.Transform())}, c != nil && c.adapter == a
+}
+
+// isForeign reports whether s is a promise that go-capnp keeps without this vat.
+func (a *Adapter) isForeign(s capnp.ClientSnapshot) bool {
 	if !s.IsPromise() || s.IsResolved() || hookOf(s) != nil {
 		return false
 	}
-	b, isOfCall := s.Brand().Value.(capnp.PipelineClient)
-	return !isOfCall || v.callOf(b.Answer()) == nil
+	_, isField := a.fieldOf(s)
+	return !isField
 }
 
-// follow returns a promise of v for a promise that go-capnp keeps without a vat. It takes ownership of the client and of its present
-// hook.
-func (v *Adapter) follow(c capnp.Client, s capnp.ClientSnapshot) graph.Destination {
-	ctx, cancel := context.WithCancel(v.Closed())
-	p, d := v.BeginPromise(cancel)
-	v.Runners.Go(func() {
-		err := s.Resolve1(ctx) // to another promise perhaps, which v may know
+// follow returns a promise of the vat for a foreign promise. It takes ownership of the client and of its present hook.
+func (a *Adapter) follow(c capnp.Client, s capnp.ClientSnapshot) graph.Destination {
+	ctx, cancel := context.WithCancel(a.Closed())
+	p, d := a.BeginPromise(cancel)
+	a.Runners.Go(func() {
+		err := s.Resolve1(ctx) // to another promise perhaps, which the vat may know
 		s.Release()
 		if err != nil {
 			p.Reject(err)
@@ -102,20 +109,8 @@ func (v *Adapter) follow(c capnp.Client, s capnp.ClientSnapshot) graph.Destinati
 func EngineOf(c capnp.Client) *engine.Engine {
 	s := c.Snapshot()
 	defer s.Release()
-	if hook := hookOf(s); hook != nil {
-		return hook.v.Engine
-	}
-	return nil
-}
-
-// callOf returns the call whose answer is a, or nil if it was not made through v.
-func (v *Adapter) callOf(a *capnp.Answer) *call {
-	md := a.Metadata()
-	md.Lock()
-	defer md.Unlock()
-	x, _ := md.Get(callKey{})
-	if c, ok := x.(*call); ok && c.v == v {
-		return c
+	if h := hookOf(s); h != nil {
+		return h.adapter.Engine
 	}
 	return nil
 }

@@ -23,7 +23,7 @@ func TestLateCallOnResult(t *testing.T) {
 		t.Fatalf("Kept() = %v", err)
 	}
 	release()
-	late, release := v.callOf(answer).PipelineSend(t.Context(), []capnp.PipelineOp{{}}, capnp.Send{Method: kept})
+	late, release := lookUp[*call](answer.Metadata(), callKey{}).PipelineSend(t.Context(), []capnp.PipelineOp{{}}, capnp.Send{Method: kept})
 	defer release()
 	if _, err := late.Struct(); err == nil {
 		t.Error("a call on released results returns no error")

@@ -13,7 +13,7 @@ import (
 
 // A Promise is a capability that local code will resolve, once. Calls on its client wait until then.
 type Promise struct {
-	v          *Adapter
+	adapter    *Adapter
 	isResolved atomic.Bool
 	ended      func() // see BeginPromise
 
@@ -21,28 +21,28 @@ type Promise struct {
 }
 
 // NewPromise returns a client and the promise that it stands for. The caller must release the client.
-func (v *Adapter) NewPromise() (capnp.Client, *Promise) {
-	p := &Promise{v: v, ended: func() {}}
-	c, h := v.newPromised()
-	v.Loop.Do(turns.Func(func() { h.begin(p.begin()) }))
+func (a *Adapter) NewPromise() (capnp.Client, *Promise) {
+	p := &Promise{adapter: a, ended: func() {}}
+	c, h := a.newPromiseHook()
+	a.Loop.Do(turns.Func(func() { h.follow(p.begin()) }))
 	return c, p
 }
 
 // BeginPromise is like NewPromise, in a turn. The caller must release the destination. ended is called in a turn, when the promise is
 // resolved, or nothing needs it any more.
-func (v *Adapter) BeginPromise(ended func()) (*Promise, graph.Destination) {
-	p := &Promise{v: v, ended: ended}
+func (a *Adapter) BeginPromise(ended func()) (*Promise, graph.Destination) {
+	p := &Promise{adapter: a, ended: ended}
 	return p, p.begin()
 }
 
 // begin makes the reference for p, in a turn. The caller must release it.
 func (p *Promise) begin() graph.Destination {
-	if p.v.isClosed {
+	if p.adapter.isClosed {
 		p.ended()
 		return &graph.Broken{Err: rpc.ErrClosed}
 	}
-	p.ref = p.v.Core.NewPromise(p)
-	p.v.promises[p] = true
+	p.ref = p.adapter.Core.NewPromise(p)
+	p.adapter.promises[p] = true
 	return p.ref.Hold()
 }
 
@@ -57,7 +57,7 @@ func (p *Promise) Unused() {
 func (p *Promise) end() {
 	ref := p.ref
 	p.ref = nil
-	delete(p.v.promises, p)
+	delete(p.adapter.promises, p)
 	ref.Disown()
 	p.ended()
 }
@@ -72,22 +72,20 @@ func (p *Promise) Waiting() int {
 
 // Fulfill resolves p to c. It takes ownership of c.
 func (p *Promise) Fulfill(c capnp.Client) {
-	p.checkFirst()
-	p.v.Loop.Do(&turns.Attempt{Try: func() {
-		p.Resolve(p.v.Take(c))
-	}, GiveUp: p.fail})
+	p.markResolved()
+	p.adapter.Loop.Do(&turns.Attempt{Try: func() { p.Resolve(p.adapter.Take(c)) }, GiveUp: p.fail})
 }
 
 // Reject breaks p: calls on it fail with err.
 func (p *Promise) Reject(err error) {
-	p.checkFirst()
-	p.v.Loop.Do(turns.Func(func() { p.fail(err) }))
+	p.markResolved()
+	p.adapter.Loop.Do(turns.Func(func() { p.fail(err) }))
 }
 
 // fail breaks p, in a turn.
 func (p *Promise) fail(err error) { p.Resolve(&graph.Broken{Err: engine.ExceptionOf(err)}) }
 
-func (p *Promise) checkFirst() {
+func (p *Promise) markResolved() {
 	if p.isResolved.Swap(true) {
 		panic("vat: a promise was resolved twice")
 	}
@@ -106,12 +104,12 @@ func (p *Promise) Resolve(d graph.Destination) {
 }
 
 // endPromises breaks all promises, because the vat is closing.
-func (v *Adapter) endPromises() {
-	v.isClosed = true
-	for p := range v.promises {
+func (a *Adapter) endPromises() {
+	a.isClosed = true
+	for p := range a.promises {
 		p.Resolve(&graph.Broken{Err: rpc.ErrClosed})
 	}
 }
 
 // Promises returns how many promises local code still has to resolve, in a turn.
-func (v *Adapter) Promises() int { return len(v.promises) }
+func (a *Adapter) Promises() int { return len(a.promises) }

@@ -20,11 +20,11 @@ func Tail(ctx context.Context, results capnp.Struct, to capnp.Client) (tail cont
 		return ctx, c, false, nil
 	}
 	e, _ := m.Serving()
-	v := e.Clients.(*Adapter)
-	if err := v.awaitForeign(ctx, to); err != nil {
+	a := e.Clients.(*Adapter)
+	if err := a.awaitForeign(ctx, to); err != nil {
 		return ctx, c, true, err
 	}
-	v.Loop.Run(func() { c = v.Client(v.Target(to)) })
+	a.Loop.Run(func() { c = a.Client(a.Target(to)) })
 	return calls.Tail(ctx), c, true, nil
 }
 
@@ -57,10 +57,10 @@ func SetPipeline(ctx context.Context, results capnp.Struct) error {
 
 // awaitForeign waits while c is a promise that go-capnp keeps without a vat. A tail call must not wait in the vat for such a promise:
 // as soon as go-capnp has resolved the promise, later calls go there at once, and would overtake the tail call.
-func (v *Adapter) awaitForeign(ctx context.Context, c capnp.Client) error {
+func (a *Adapter) awaitForeign(ctx context.Context, c capnp.Client) error {
 	for {
 		s := c.Snapshot()
-		if !v.isForeign(s) {
+		if !a.isForeign(s) {
 			s.Release()
 			return nil
 		}

@@ -1,0 +1,98 @@
+package gocapnp
+
+import (
+	"context"
+	"errors"
+
+	"capnproto.org/go/capnp/v3"
+
+	"github.com/vatwork/vatwork/vat/internal/calls"
+	"github.com/vatwork/vatwork/vat/internal/engine"
+)
+
+// A Sender sends a call, and returns its answer.
+type Sender = func(context.Context) (*capnp.Answer, capnp.ReleaseFunc)
+
+// An AroundSend is an interceptor for the calls of local code. next sends the call. The answer to a tail call has no results.
+type AroundSend func(ctx context.Context, m capnp.Method, kind engine.CallKind, next Sender) (*capnp.Answer, capnp.ReleaseFunc)
+
+// send makes a call of local code. It passes the interceptor of its client, which may be nil, then Config.OnCall, and then Config.AroundSend.
+func (a *Adapter) send(ctx context.Context, s capnp.Send, to target, ofClient AroundSend) (*capnp.Answer, capnp.ReleaseFunc) {
+	if ctx == nil {
+		return capnp.ErrorAnswer(s.Method, calls.ErrNilContext), func() {}
+	}
+	kind := engine.CallKind{IsTail: calls.IsTail(ctx)}
+	stream, isStreaming := streamOf(ctx, s.Method, to)
+	if isStreaming {
+		kind.Stream = stream
+	}
+	next := func(derived context.Context) (*capnp.Answer, capnp.ReleaseFunc) {
+		if derived == nil {
+			return capnp.ErrorAnswer(s.Method, calls.ErrNilContext), func() {}
+		}
+		derived = calls.KeepTail(derived, ctx)
+		if stream != nil {
+			derived = engine.WithStream(derived, methodOf(s.Method), stream, isStreaming)
+		}
+		return a.sendNow(derived, s, to, isStreaming)
+	}
+	for _, around := range []AroundSend{a.aroundSend, asInterceptor(a.OnCall), ofClient} {
+		next = around.wrap(s.Method, kind, next)
+	}
+	return next(ctx)
+}
+
+var errNoAnswer = errors.New("an interceptor has returned no answer")
+
+// wrap returns a Sender that calls around, which may be nil, with next.
+func (around AroundSend) wrap(m capnp.Method, kind engine.CallKind, next Sender) Sender {
+	if around == nil {
+		return next
+	}
+	return func(ctx context.Context) (*capnp.Answer, capnp.ReleaseFunc) {
+		answer, release := around(ctx, m, kind, next)
+		if answer == nil {
+			answer = capnp.ErrorAnswer(m, errNoAnswer)
+		}
+		if release == nil {
+			release = func() {}
+		}
+		return answer, release
+	}
+}
+
+// asInterceptor returns an interceptor that calls onCall, or nil if that is nil.
+func asInterceptor(onCall engine.OnCall) AroundSend {
+	if onCall == nil {
+		return nil
+	}
+	return func(ctx context.Context, m capnp.Method, kind engine.CallKind, next Sender) (*capnp.Answer, capnp.ReleaseFunc) {
+		ctx, ended := onCall(ctx, m, kind)
+		answer, release := next(ctx)
+		if ended != nil {
+			OnDone(answer, ended)
+		}
+		return answer, release
+	}
+}
+
+// Intercept returns a client for the destination of c whose calls go through around. If the client is passed on, the receiver gets the
+// destination without the interceptor. Intercept takes ownership of c, and waits for a turn. The caller must release the new client.
+func (a *Adapter) Intercept(c capnp.Client, around AroundSend) capnp.Client {
+	defer c.Release()
+	return capnp.NewClient(&hook{adapter: a, to: calls.NewRef(a.Engine, a.Find(c)), around: around})
+}
+
+// OnDone calls f once with the error of answer, or nil, when answer is resolved.
+func OnDone(answer *capnp.Answer, f func(error)) {
+	end := func() {
+		_, err := answer.Future().Ptr()
+		f(err)
+	}
+	select {
+	case <-answer.Done():
+		end()
+	default:
+		go end()
+	}
+}
