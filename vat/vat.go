@@ -97,14 +97,12 @@ func New(cfg Config) (*Vat, error) {
 		TwoParty: cfg.TwoParty, Logger: v.log, MethodName: v.methodName,
 	})
 	v.onMethod = aroundMethod(cfg.ServerInterceptors)
+	scheduler, _ := cfg.Network.(turns.Scheduler)
 	v.local = gocapnp.New(gocapnp.Config{Config: engine.Config{
-		Core: v.core, Connections: v.peers, Logger: v.log,
+		Core: v.core, Connections: v.peers, Logger: v.log, Scheduler: scheduler,
 		Describe: v.describer(&cfg), Described: vatnet.Described_TypeID, Checked: vatnet.Serving_TypeID,
 		NameOf: v.schemas.nameOf, AroundMethod: v.onMethod, OnCall: onCall(cfg.CallHooks),
 	}, AroundSend: aroundSend(cfg.ClientInterceptors)})
-	if s, ok := cfg.Network.(turns.Scheduler); ok {
-		v.local.Loop.Schedule = s.Schedule
-	}
 	v.peers.SetLoop(v.local.Loop)
 	v.Observe(Observer{Tap: cfg.Tap})
 	if v.offer, err = v.newOffer(&cfg); err != nil {

@@ -69,13 +69,13 @@ func TestReleaseAfterStart(t *testing.T) {
 			return "", nil
 		}}
 		passed := newShop(s)
-		client.Loop.Woke()
+		client.Loop.Callers.Woke()
 		c := ref.Begin(t.Context(), p.shop, ask, two, 0)
 		defer c.End()
 		c.Params().SetRef(0, passed)
 		c.Start()
 		passed.Release()
-		client.Loop.Resumed()
+		client.Loop.Callers.Resumed()
 		wantAlive(t, s)
 		close(mayEnd)
 		if err := c.Wait().Err(); err != nil {

@@ -53,7 +53,7 @@ type flight struct {
 
 // An outcome is set before the program learns of the end.
 type outcome struct {
-	isWoken   bool // the loop counts the caller: see turns.Loop.Woke
+	isWoken   bool // the loop counts the caller: see turns.Callers
 	err       error
 	host      *session.Session // of a call that failed after it was sent
 	results   Table
@@ -244,7 +244,7 @@ func (c *Call) dispatch() error {
 	case c.isPosted():
 		c.e.Loop.Post(c)
 	case host != nil:
-		c.e.Loop.Join(c)
+		c.e.Loop.Callers.Do(c)
 	default:
 		c.e.Loop.Do(c)
 	}
@@ -260,7 +260,7 @@ func (c *Call) Wait() (root capnp.Struct, _ *Table) {
 	if c.mode.returnsResults() {
 		if c.done != nil {
 			if c.await(); c.isWoken {
-				c.e.Loop.Resumed()
+				c.e.Loop.Callers.Resumed()
 			}
 			c.done = nil
 		}

@@ -103,20 +103,19 @@ func (q *queue) rest() bool {
 type run binding
 
 // Run implements turns.Job.
-func (job *run) Run(r *turns.Reader) (isReading bool) {
-	isReading = true
+func (job *run) Run(r *turns.Reader) {
 	q, start := &job.queue, time.Now()
 	var began time.Duration // since start, which is cheaper to get than a time
 	for n := 0; ; n++ {
 		if r != nil && n == maxShort {
 			job.e.Loop.Start(job, false)
-			return isReading
+			return
 		}
 		x := q.next()
 		if x == nil {
-			return isReading
+			return
 		}
-		step := r.Begin()
+		r.Begin()
 		q.reader.Store(r)
 		q.latest.Store(x)
 		q.begun.Add(1)
@@ -128,11 +127,11 @@ func (job *run) Run(r *turns.Reader) (isReading bool) {
 			q.took.Store(mean + (int64(min(ended-began, longestMethod))-mean)/8)
 			began = ended
 		}
-		if !job.finish(x, answer, r, step) {
-			r, isReading = nil, false
+		if !job.finish(x, answer, r) {
+			r = nil
 		}
 		if !isNext {
-			return isReading
+			return
 		}
 		if r == nil {
 			began = time.Since(start) // finish has written the results. If that counted, the methods would never seem short again.
@@ -141,16 +140,21 @@ func (job *run) Run(r *turns.Reader) (isReading bool) {
 }
 
 // finish hands the answer of x to its vat, and ends the step of r. Only results for peers of the reader's vat wait for those of later calls.
-func (job *run) finish(x *entry, answer turns.Event, r *turns.Reader, step uint64) (isReading bool) {
+func (job *run) finish(x *entry, answer turns.Event, r *turns.Reader) (isReading bool) {
 	if answer == nil {
-		return r.End(step)
+		return r.End()
 	}
 	if e := x.binding.e; e != job.e || x.work.(*Incoming).call.From == nil {
 		e.Loop.Do(answer)
-		return r.End(step)
+		return r.End()
 	}
-	isReading = job.e.Loop.Finish(r, step, answer)
-	// The context ends before the next method begins. Before Finish, that would cancel the calls whose references are in the results.
+	if r == nil {
+		job.e.Loop.Do(answer)
+	} else {
+		r.Defer(answer)
+	}
+	isReading = r.End()
+	// The context ends before the next method begins. Before the answer is queued, that would cancel the calls whose references are in the results.
 	x.work.(*Incoming).End()
 	return isReading
 }

@@ -184,7 +184,7 @@ func (x *ended) Do() {
 	case started, blocking:
 		done, reader := c.done, c.reader // The caller may end c as soon as done has its value.
 		if c.isWoken = c.mode == blocking && c.to.host.Load() != nil; c.isWoken {
-			c.e.Loop.Woke()
+			c.e.Loop.Callers.Woke()
 		}
 		done <- struct{}{}
 		if reader != nil {

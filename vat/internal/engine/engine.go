@@ -84,6 +84,8 @@ type Config struct {
 	Connections Connections // nil if the core gets no sessions
 	Logger      *slog.Logger
 
+	Scheduler turns.Scheduler // nil except in simulations
+
 	// Describe answers the calls of the interface Described on objects whose interfaces are known. It gets the ids of the
 	// interfaces, and may block. If it is nil, the objects answer the calls.
 	Describe  func(m capnp.Method, params capnp.Struct, interfaces []uint64, allocResults func(capnp.ObjectSize) (capnp.Struct, error)) error
@@ -143,8 +145,7 @@ func New(cfg Config) *Engine {
 	e.watches.all = map[<-chan struct{}]*watch{}
 	e.closed, e.close = context.WithCancelCause(context.Background())
 	e.stopping, e.stop = context.WithCancelCause(e.closed)
-	e.Loop = turns.New(e.turn, e.collect)
-	e.Loop.Limit = cfg.Core.Limits().Questions
+	e.Loop = turns.New(turns.Config{Turn: e.turn, Collect: e.collect, Limit: cfg.Core.Limits().Questions, Scheduler: cfg.Scheduler})
 	return e
 }
 
@@ -185,7 +186,7 @@ func (e *Engine) CheckLoop() *rpc.Exception {
 	}
 	e.refused.Add(1)
 	return &rpc.Exception{Type: rpc.Overloaded, Reason: fmt.Sprintf(
-		"calls that wait for their turn: Limits.Questions allows %d", e.Loop.Limit)}
+		"calls that wait for their turn: Limits.Questions allows %d", e.Core.Limits().Questions)}
 }
 
 // Refused returns how many local calls were refused because of Limits.Questions before their turn.

@@ -35,18 +35,18 @@ func (h *stuckHook) String() string     { return "stuckHook" }
 // TestWaitingCallsBounded makes more and more calls while none is taken. Calls beyond a limit fail at once.
 func TestWaitingCallsBounded(t *testing.T) {
 	for _, tt := range []struct {
-		limit string
-		stuck func(v *testVat, goOn chan struct{}) capnp.Client
+		limit     string
+		questions int // 0 for the default
+		stuck     func(v *testVat, goOn chan struct{}) capnp.Client
 	}{
-		{"Questions", func(v *testVat, goOn chan struct{}) capnp.Client {
+		{"Questions", 100, func(v *testVat, goOn chan struct{}) capnp.Client {
 			_, c := newProbe()
 			remote := v.through(capnp.Client(c))
 			c.Release()
-			v.Loop.Limit = 100
 			v.Loop.Post(turns.Func(func() { <-goOn }))
 			return remote
 		}},
-		{"Pipelined", func(v *testVat, goOn chan struct{}) capnp.Client {
+		{"Pipelined", 0, func(v *testVat, goOn chan struct{}) capnp.Client {
 			hook := capnp.NewClient(&stuckHook{goOn})
 			defer hook.Release()
 			return v.through(hook)
@@ -54,7 +54,9 @@ func TestWaitingCallsBounded(t *testing.T) {
 	} {
 		t.Run(tt.limit, func(t *testing.T) {
 			_, offer := newProbe()
-			v, goOn := newWorld(t).vat("alice", capnp.Client(offer)), make(chan struct{})
+			w := newWorld(t)
+			w.limits.Questions = tt.questions
+			v, goOn := w.vat("alice", capnp.Client(offer)), make(chan struct{})
 			c := testapi.Probe(tt.stuck(v, goOn))
 			defer c.Release()
 			var calls []testapi.Nothing_Future

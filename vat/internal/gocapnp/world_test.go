@@ -25,6 +25,8 @@ var traced = os.Getenv("T") != ""
 type world struct {
 	t    testing.TB
 	vats sync.Map // of *testVat, by their ids
+
+	limits session.Limits // of new vats
 }
 
 type testVat struct {
@@ -47,6 +49,7 @@ func (w *world) vat(id rpc.VatID, bootstrap capnp.Client) *testVat {
 	x := &testVat{world: w, id: id, codec: &wire.Codec{Self: id, Capabilities: 4096}}
 	core := engine.NewCore(session.Config{
 		ID:        id,
+		Limits:    w.limits,
 		Bootstrap: func(rpc.VatID) graph.Destination { return x.bootstrap.Hold() },
 	})
 	x.Adapter = New(Config{Config: engine.Config{

@@ -24,15 +24,15 @@ type conn struct {
 	actor  *transport.Actor
 	pid    *actor.PID
 	out    *sender
-	load   atomic.Int32  // see load
-	isFull atomic.Bool   // the queue has reached Limits.QueueBytes: see AwaitRoom
-	reader *turns.Reader // handles the messages of a read, and runs short methods
+	load   atomic.Int32 // see load
+	isFull atomic.Bool  // the queue has reached Limits.QueueBytes: see AwaitRoom
 
 	// These belong to the loop:
 	joined  []byte  // small frames that go into the queue together; nil after peer.send
 	urgency urgency // the highest of theirs
 
 	// These belong to the goroutine that reads:
+	reader  *turns.Reader // handles the messages of a read, and runs short methods
 	arrival *arrival      // the messages since the last Pause, or nil
 	free    chan *arrival // handled arrivals, for reuse
 }
@@ -179,7 +179,8 @@ func (c *conn) Pause() (isReading bool) {
 }
 
 // readOn takes over reading from a goroutine that is blocked in Pause.
-func (c *conn) readOn() {
+func (c *conn) readOn(next *turns.Reader) {
+	c.reader = next
 	c.out.endRead()
 	c.actor.ReadOn()
 }

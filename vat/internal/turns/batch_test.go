@@ -17,17 +17,20 @@ type recorder struct {
 	batches [][]int
 }
 
-func inBubble(t *testing.T, test func(*testing.T, *recorder)) {
+// inBubble runs test in fake time, with a loop that has the settings of cfg.
+func inBubble(t *testing.T, cfg Config, test func(*testing.T, *recorder)) {
 	synctest.Test(t, func(t *testing.T) {
 		r := new(recorder)
-		r.Loop = New(func(e Event) { e.Handle() }, func(tasks Tasks) Tasks {
+		cfg.Turn = Event.Handle
+		cfg.Collect = func(tasks Tasks) Tasks {
 			r.mu.Lock()
 			defer r.mu.Unlock()
 			if len(r.open) > 0 {
 				r.batches, r.open = append(r.batches, r.open), nil
 			}
 			return tasks
-		})
+		}
+		r.Loop = New(cfg)
 		defer r.Close()
 		test(t, r)
 	})
@@ -48,7 +51,7 @@ func (r *recorder) want(t *testing.T, want ...[]int) {
 }
 
 func TestDefer(t *testing.T) {
-	inBubble(t, func(t *testing.T, r *recorder) {
+	inBubble(t, Config{}, func(t *testing.T, r *recorder) {
 		r.Defer(r.event(1))
 		r.want(t)
 		r.Do(r.event(2))
@@ -56,7 +59,7 @@ func TestDefer(t *testing.T) {
 
 		for range 2 { // the second time, the timer has stopped
 			r.Defer(r.event(3))
-			time.Sleep(checkEvery)
+			time.Sleep(tickEvery)
 			r.want(t, []int{3})
 		}
 
@@ -69,9 +72,8 @@ func TestDefer(t *testing.T) {
 
 // TestDeferWithLowLimit shows that events which only wait for others don't fill the loop: calls would be refused, though the vat is idle.
 func TestDeferWithLowLimit(t *testing.T) {
-	inBubble(t, func(t *testing.T, r *recorder) {
-		r.Limit = 4
-		for n := range 2 * r.Limit {
+	inBubble(t, Config{Limit: 4}, func(t *testing.T, r *recorder) {
+		for n := range 8 {
 			r.Defer(r.event(n))
 			if synctest.Wait(); r.IsFull() {
 				t.Fatalf("the loop is full after %d events", n+1)
@@ -80,20 +82,20 @@ func TestDeferWithLowLimit(t *testing.T) {
 	})
 }
 
-// TestJoin wakes three callers. The calls of the first two wait for the third one, which makes none.
-func TestJoin(t *testing.T) {
-	inBubble(t, func(t *testing.T, r *recorder) {
+// TestCallers wakes three callers. The calls of the first two wait for the third one, which makes none.
+func TestCallers(t *testing.T) {
+	inBubble(t, Config{}, func(t *testing.T, r *recorder) {
 		for range 3 {
-			r.Woke()
+			r.Callers.Woke()
 		}
 		for n := range 2 {
-			r.Resumed()
-			r.Join(r.event(n))
+			r.Callers.Resumed()
+			r.Callers.Do(r.event(n))
 		}
 		r.want(t)
-		r.Resumed()
+		r.Callers.Resumed()
 		r.want(t, []int{0, 1})
-		r.Join(r.event(2))
+		r.Callers.Do(r.event(2))
 		r.want(t, []int{2})
 	})
 }
@@ -105,17 +107,18 @@ type method struct {
 	mayEnd chan struct{} // nil if it ends at once
 }
 
-func (m method) Run(r *Reader) bool {
-	step := r.Begin()
+func (m method) Run(r *Reader) {
+	r.Begin()
 	if m.mayEnd != nil {
 		<-m.mayEnd
 	}
-	return m.on.Finish(r, step, m.on.event(m.n))
+	r.Defer(m.on.event(m.n))
+	r.End()
 }
 
 // read runs the methods on a reader.
 func (r *recorder) read(methods ...method) {
-	r.NewReader(func() {}).Do(Func(func() {
+	r.NewReader(func(*Reader) {}).Do(Func(func() {
 		for _, m := range methods {
 			r.Start(m, true)
 		}
@@ -123,7 +126,7 @@ func (r *recorder) read(methods ...method) {
 }
 
 func TestResultsOfOneRead(t *testing.T) {
-	inBubble(t, func(t *testing.T, r *recorder) {
+	inBubble(t, Config{}, func(t *testing.T, r *recorder) {
 		r.read(method{r, 1, nil}, method{r, 2, nil}, method{r, 3, nil})
 		r.want(t, []int{1, 2, 3})
 	})
@@ -131,12 +134,12 @@ func TestResultsOfOneRead(t *testing.T) {
 
 // TestResultsAroundSlowMethod shows that a method that blocks its reader holds back no other results for long, and that its own go at once.
 func TestResultsAroundSlowMethod(t *testing.T) {
-	inBubble(t, func(t *testing.T, r *recorder) {
+	inBubble(t, Config{}, func(t *testing.T, r *recorder) {
 		mayEnd := make(chan struct{})
 		go r.read(method{r, 1, nil}, method{r, 2, mayEnd}, method{r, 3, nil})
-		time.Sleep(2 * checkEvery)
+		time.Sleep(2 * tickEvery)
 		r.want(t, []int{1}, []int{3})
-		time.Sleep(10 * checkEvery)
+		time.Sleep(10 * tickEvery)
 		close(mayEnd)
 		r.want(t, []int{2})
 	})
@@ -144,12 +147,11 @@ func TestResultsAroundSlowMethod(t *testing.T) {
 
 // TestPark shows that parked events wait for the next one, and that calls aren't refused because of them meanwhile.
 func TestPark(t *testing.T) {
-	inBubble(t, func(t *testing.T, r *recorder) {
-		r.Limit = 2
+	inBubble(t, Config{Limit: 2}, func(t *testing.T, r *recorder) {
 		for n := range 3 {
 			r.Park(r.event(n))
 		}
-		time.Sleep(10 * checkEvery)
+		time.Sleep(10 * tickEvery)
 		r.want(t)
 		if r.IsFull() {
 			t.Error("the loop is full")
@@ -161,8 +163,7 @@ func TestPark(t *testing.T) {
 
 // TestParkedDoNotFill parks more events than the limit allows. They come from the garbage collector, and must not make the loop refuse calls.
 func TestParkedDoNotFill(t *testing.T) {
-	inBubble(t, func(t *testing.T, r *recorder) {
-		r.Limit = 2
+	inBubble(t, Config{Limit: 2}, func(t *testing.T, r *recorder) {
 		r.Park(r.event(1))
 		r.Park(r.event(2))
 		r.Add(r.event(3))

@@ -1,34 +1,20 @@
-// Package turns runs the events of a vat one at a time, on the goroutines that bring them.
+// Package turns runs the events of a vat one at a time, in the order in which they were added.
 //
-//	loop := turns.New(vat.turn, vat.collect)
-//	loop.Do(event) // the event has been handled when Do returns, or another goroutine will handle it
+//	loop := turns.New(turns.Config{Turn: vat.turn, Collect: vat.collect})
+//	loop.Do(event)
 //
-// A [Loop] has the events of one vat. A [Reader] is a goroutine that reads a connection, adds what has arrived as an event, and then runs the
-// short [Job] that the event may leave, such as a method. Package engine has the loop, package peers the readers, and package calls the jobs.
+// Waking a goroutine costs more than most turns, so a [Loop] has no goroutine that waits for events. The goroutine that adds an event to an
+// idle loop handles it, and those that others add meanwhile. Turns must not block. They leave blocking work to tasks, such as writing to
+// sockets. The same goroutine does the tasks afterwards, while others may handle new events.
 //
-// # Adding an event
+// Add events with [Loop.Do]. Where no turn or task may run, such as under a lock, use [Loop.Post].
 //
-//	method       the event is handled
-//	Loop.Do      at once, by the caller if the loop is idle. Run also waits for that, and Add with RunAdded does it in two steps
-//	Loop.Post    at once, by another goroutine
-//	Loop.Join    with the next calls of the callers that were just woken
-//	Loop.Finish  with the results of the other jobs of a reader
-//	Loop.Defer   with the next event, or after a millisecond
-//	Loop.Park    with the next event
+// # Batches
 //
-// # Order
+// Events that are handled together share the work between turns, and their messages share a write, which wakes the peer once. So an event
+// can be deferred: it takes its place in the queue, but starts no turn until an urgent event follows or a millisecond has passed.
+// [Loop.Defer] does just that. Two types know when a batch is complete, and end the wait early:
 //
-// All these methods add to the same queue before they return, so an event that is added afterwards cannot overtake an earlier one.
-//
-// # Errors
-//
-// The vat recovers from panics in its turns. If the event is a Failer, its method Fail is called in
-// another turn.
-//
-// # Goroutines
-//
-// A goroutine that adds an event to an idle loop handles it, and also the events that others add
-// meanwhile, up to a bound. Then a goroutine of the loop takes over. Turns must not block. They
-// leave blocking work to tasks, such as running methods and writing to sockets. The goroutine that has
-// handled the events does the tasks afterwards, while other goroutines may handle new events.
+//   - A [Reader] runs the methods that one read from a connection has called, and batches their results.
+//   - [Callers] batches the next calls of goroutines that got their results together.
 package turns

@@ -3,98 +3,87 @@ package turns
 import (
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/vatwork/vatwork/internal/runners"
 )
 
-// An Event is handled in one turn. It must not block, and must not call into the loop.
-type Event interface{ Handle() }
+const (
+	// maxRounds is how many batches a goroutine handles before another one takes over. Otherwise,
+	// a caller that adds one event to a busy vat could handle the events of others forever.
+	maxRounds = 8
+	// maxDeferred is how many deferred events make a full batch. With more, the peer would have nothing to do meanwhile.
+	maxDeferred = 32
+	// tickEvery is how often an active loop looks for deferred events and blocked readers.
+	tickEvery = time.Millisecond
+)
 
-// A Failer is an event that something waits for, such as a caller. If its turn panics, Fail is called
-// in another turn, to end the wait.
-type Failer interface {
-	Event
-	Fail(err error)
+// Config has the settings of a Loop.
+type Config struct {
+	// Turn handles an event. If that panics, Turn recovers, and calls Fail if the event is a Failer.
+	Turn func(Event)
+	// Collect appends the tasks that turns have left since its last call. It runs between turns, so it must not block.
+	Collect func(Tasks) Tasks
+
+	Limit     int       // how many waiting events make IsFull report true; 0 for no limit
+	Scheduler Scheduler // nil except in simulations
 }
 
-// A Task is work that a turn leaves for later. It may block, and may call into the loop.
-type Task interface{ Do() }
-
-// Tasks is a list of tasks, which are done in their order.
-type Tasks []Task
-
-// A Func is a function that serves as an event or as a task. Frequent events have types of their
-// own, which need less memory.
-type Func func()
-
-func (f Func) Handle() { f() }
-func (f Func) Do()     { f() }
-
-// An Attempt is a Failer made of two functions.
-type Attempt struct {
-	Try    func()
-	GiveUp func(err error)
+// A Scheduler lets a simulation decide which vat runs next. Its loops leave all turns to it, and don't batch events.
+type Scheduler interface {
+	// Schedule must call run sooner or later, on another goroutine.
+	Schedule(run func())
 }
-
-func (a *Attempt) Handle()        { a.Try() }
-func (a *Attempt) Fail(err error) { a.GiveUp(err) }
-
-// maxRounds is how often a goroutine looks for new events before another one takes over. Otherwise,
-// a caller that adds one event to a busy vat could handle the events of others forever.
-const maxRounds = 8
-
-// A Scheduler is a simulated network that decides which vat runs next: see Loop.Schedule.
-type Scheduler interface{ Schedule(run func()) }
 
 // A Loop runs the turns of one vat.
+//
+// At most one goroutine has claimed the loop. That goroutine must call run, or pass the claim on with runElsewhere.
 type Loop struct {
-	// Schedule, if not nil, is called when there are events to handle, and must call run sooner or
-	// later. So a simulation can decide which vat runs next. It is set before the first event.
-	Schedule func(run func())
+	Callers Callers
 
-	// Limit is how many events may wait before IsFull reports true. It is set before the first event.
-	Limit int
-	full  atomic.Bool
+	cfg       Config
+	batchSize int // how many deferred events start a run
+	readers   readers
+	alarm     *Alarm // calls tick
+	runners   runners.Pool
+	runFunc   func()      // l.run, allocated once
+	full      atomic.Bool // written under mu; every call reads it
 
-	// turn handles an event, and recovers if that panics.
-	turn func(Event)
-	// collect appends the tasks that turns have left since its last call. It runs between turns, so
-	// it must not block.
-	collect func(tasks Tasks) Tasks
-	runners runners.Pool
-	resume  func() // l.run, made once
-	jobs    jobs
-	woken   atomic.Int32 // see Woke
+	mu        sync.Mutex // guards what follows
+	queue     []Event
+	parked    int // how many events in queue came from Park
+	isClaimed bool
 
-	mu      sync.Mutex
-	queue   []Event
-	parked  int  // of the events in queue; they don't count for Limit, because the garbage collector adds them
-	running bool // a goroutine handles events
-
-	spare []Event // memory for queue. It belongs to the goroutine that handles events
+	spare []Event // memory for the next queue. It belongs to the goroutine that has claimed the loop
 }
 
 // New returns an idle loop.
-func New(turn func(Event), collect func(Tasks) Tasks) *Loop {
-	l := &Loop{turn: turn, collect: collect}
-	l.resume, l.jobs.loop = l.run, l
+func New(cfg Config) *Loop {
+	l := &Loop{cfg: cfg, batchSize: maxDeferred}
+	if cfg.Limit > 0 {
+		l.batchSize = min(maxDeferred, (cfg.Limit+1)/2) // Deferred events must not fill an idle loop.
+	}
+	l.Callers.loop = l
+	l.alarm = NewAlarm(tickEvery, l.tick)
+	l.runFunc = l.run
 	return l
 }
 
-// Do adds e to the queue. If no other goroutine handles events, Do handles all events until the queue
-// is empty, up to a bound.
+// Close ends the idle goroutines of the loop. Later events are still handled.
+func (l *Loop) Close() { l.runners.End() }
+
+// IsFull reports whether too many events wait. Local callers check it before each call, because
+// nothing else bounds the number of their events.
+func (l *Loop) IsFull() bool { return l.full.Load() }
+
+// Do adds e. If the loop is idle, Do handles e and does its tasks. Otherwise it returns at once.
 func (l *Loop) Do(e Event) {
-	if l.Schedule != nil {
-		l.Post(e)
-	} else if l.Add(e) {
-		l.run()
+	if l.Add(e) {
+		l.RunAdded()
 	}
 }
 
-// RunAdded handles events as Do does.
-func (l *Loop) RunAdded() { l.run() }
-
-// Run runs f in a turn, and waits for it.
+// Run is like Do, but waits until f has run.
 func (l *Loop) Run(f func()) {
 	done := make(chan struct{})
 	l.Do(Func(func() {
@@ -104,18 +93,22 @@ func (l *Loop) Run(f func()) {
 	<-done
 }
 
-// IsFull reports whether too many events wait. Local callers check it before each call, because
-// nothing else bounds the number of their events.
-func (l *Loop) IsFull() bool { return l.full.Load() }
-
-// Post adds e to the queue. A goroutine of the loop handles it, so the caller may hold locks.
+// Post adds e, and leaves it to another goroutine. So the caller may hold locks.
 func (l *Loop) Post(e Event) {
 	if l.Add(e) {
-		l.continueLater()
+		l.runElsewhere()
 	}
 }
 
-// Park adds e to the queue, where it waits for the next event. It wakes no goroutine, and starts no timer.
+// Defer is like Post, for an event that can wait for the next one, or for the next tick.
+func (l *Loop) Defer(e Event) {
+	if l.addDeferred(e) {
+		l.runElsewhere()
+	}
+}
+
+// Park adds e, but touches no goroutine or timer, so e waits for the next event. It is how the garbage collector reaches a loop in a synctest
+// bubble. Parked events don't count for Config.Limit.
 func (l *Loop) Park(e Event) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -123,91 +116,128 @@ func (l *Loop) Park(e Event) {
 	l.parked++
 }
 
-// continueLater leaves the waiting events to another goroutine.
-func (l *Loop) continueLater() {
-	if l.Schedule != nil {
-		l.Schedule(l.resume)
-		return
+// Add is the first half of Do, for callers that have to release something before turns run. If it returns true, the caller has claimed the
+// loop, and must call RunAdded.
+func (l *Loop) Add(e Event) (mustRun bool) { return l.add(e, 1) }
+
+// RunAdded is the second half of Do.
+func (l *Loop) RunAdded() {
+	if l.cfg.Scheduler != nil {
+		l.runElsewhere()
+	} else {
+		l.run()
 	}
-	l.runners.Go(l.resume)
 }
 
-// Add adds e to the queue. If it returns true, nobody handles events, and the caller must call RunAdded.
-func (l *Loop) Add(e Event) (isIdle bool) {
+// addDeferred is like Add, but claims the loop only for a full batch.
+func (l *Loop) addDeferred(e Event) (mustRun bool) {
+	if l.cfg.Scheduler != nil {
+		return l.Add(e)
+	}
+	mustRun = l.add(e, l.batchSize)
+	l.alarm.Set()
+	return mustRun
+}
+
+// add queues e, and tries to claim the loop if at least batchSize events wait.
+func (l *Loop) add(e Event, batchSize int) (mustRun bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.appendLocked(e)
-	return l.claimLocked()
-}
-
-func (l *Loop) appendLocked(e Event) {
 	l.queue = append(l.queue, e)
-	if l.Limit > 0 && len(l.queue)-l.parked >= l.Limit {
+	if l.cfg.Limit > 0 && len(l.queue)-l.parked >= l.cfg.Limit {
 		l.full.Store(true)
 	}
+	return len(l.queue) >= batchSize && l.claimLocked()
 }
 
-// claim reports whether the caller has to handle the events that wait, because nobody else does.
-func (l *Loop) claim() bool {
+// claim claims the loop if it is idle and events wait.
+func (l *Loop) claim() (mustRun bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.claimLocked()
+	return len(l.queue) > 0 && l.claimLocked()
 }
 
-func (l *Loop) claimLocked() bool {
-	if l.running || len(l.queue) == 0 {
-		return false
+func (l *Loop) claimLocked() (mustRun bool) {
+	wasIdle := !l.isClaimed
+	l.isClaimed = true
+	return wasIdle
+}
+
+// flush ends the wait of deferred events. Like Do, it handles them if the loop is idle.
+func (l *Loop) flush() {
+	if l.claim() {
+		l.RunAdded()
 	}
-	l.running = true
-	return true
 }
 
-// run handles events until there are none, and does the tasks that they leave.
+// flushElsewhere is like flush, but leaves the events to another goroutine.
+func (l *Loop) flushElsewhere() {
+	if l.claim() {
+		l.runElsewhere()
+	}
+}
+
+// tick bounds how long a blocked reader and a deferred event can wait.
+func (l *Loop) tick() {
+	if l.readers.replaceBlocked() {
+		l.alarm.Set()
+	}
+	l.flushElsewhere()
+}
+
+// runElsewhere passes the caller's claim to another goroutine.
+func (l *Loop) runElsewhere() {
+	if l.cfg.Scheduler != nil {
+		l.cfg.Scheduler.Schedule(l.runFunc)
+	} else {
+		l.runners.Go(l.runFunc)
+	}
+}
+
+// taskLists has memory for run. A list can't belong to the loop, because the next run may begin while its tasks are done.
+var taskLists = sync.Pool{New: func() any { return new(Tasks) }}
+
+// run handles events, and then does the tasks that they have left.
 func (l *Loop) run() {
-	memory := spareTasks.Get().(*Tasks)
-	tasks := (*memory)[:0]
-	defer func() {
-		for _, t := range tasks {
-			t.Do()
-		}
-		clear(tasks)
-		*memory = tasks
-		spareTasks.Put(memory)
-	}()
+	tasks := taskLists.Get().(*Tasks)
+	*tasks = l.handle((*tasks)[:0])
+	for _, t := range *tasks {
+		t.Do()
+	}
+	clear(*tasks)
+	taskLists.Put(tasks)
+}
+
+// handle handles events and appends their tasks. When it returns, the claim has ended or was passed on.
+func (l *Loop) handle(tasks Tasks) Tasks {
 	for range maxRounds {
-		batch := l.next()
+		batch := l.nextBatch()
 		if batch == nil {
-			return
+			return tasks
 		}
 		for _, e := range batch {
-			l.turn(e)
+			l.cfg.Turn(e)
 		}
-		tasks = l.collect(tasks)
+		tasks = l.cfg.Collect(tasks)
 		clear(batch)
 		l.spare = batch[:0]
 	}
-	l.continueLater()
+	l.runElsewhere()
+	return tasks
 }
 
-// spareTasks has memory for tasks. Other goroutines may run the loop while tasks are done.
-var spareTasks = sync.Pool{New: func() any { return new(Tasks) }}
-
-// next returns the events that wait, or ends the run and returns nil.
-func (l *Loop) next() []Event {
+// nextBatch takes all waiting events. If there are none, it ends the claim and returns nil.
+func (l *Loop) nextBatch() []Event {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.queue) == 0 {
-		l.running = false
+		l.isClaimed = false
 		return nil
 	}
-	l.parked = 0
 	batch := l.queue
-	l.queue = l.spare
-	if l.full.Load() {
+	l.queue, l.parked = l.spare, 0
+	if l.full.Load() { // A store costs more than a load.
 		l.full.Store(false)
 	}
 	return batch
 }
-
-// Close ends the idle goroutines of the loop. Later events are still handled.
-func (l *Loop) Close() { l.runners.End() }

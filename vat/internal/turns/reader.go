@@ -1,186 +1,114 @@
 package turns
 
-import (
-	"slices"
-	"sync"
-	"sync/atomic"
-	"time"
-)
-
-// A Job runs methods of an object, after the turn that has delivered their calls.
-type Job interface {
-	// Run runs the job. It calls r.Begin before each part that may block, and r.End after it. If r.End returns false, another
-	// goroutine reads the connection. Run must not use r after that, and returns false.
-	Run(r *Reader) bool
-}
+import "sync/atomic"
 
 // A Reader is a goroutine that reads a connection and adds events. It also runs the short jobs that they leave, because waking
 // another goroutine costs more than most jobs: without that, calls between two processes take 1.3 times as long with one caller, and
-// 1.9 times with 64. If a job takes long, another goroutine continues to read.
+// 1.9 times with 64.
+//
+// A job can still block. So a reader does all that may block in steps, between Begin and End. If a step lasts for two ticks, the reader is
+// replaced: a new Reader takes over the waiting jobs and the connection, and the old one only finishes its job.
 type Reader struct {
-	loop   *Loop
-	readOn func()
-
-	step        atomic.Uint64 // odd between Begin and End
-	seen        uint64        // step at the last check; guarded by jobs.mu
-	hasDeferred atomic.Bool   // see Finish
+	loop        *Loop
+	readOn      func(*Reader)
+	state       atomic.Int32 // a readerState
+	hasDeferred bool         // the reader must flush the loop after its jobs. Only its own goroutine uses this
 }
 
-// jobs are the short jobs of a loop, and the timer that looks after its readers and its deferred events.
-type jobs struct {
-	loop      *Loop
-	isWatched atomic.Bool // check will be called, by timer
+type readerState = int32
 
-	mu      sync.Mutex // guards what follows
-	waiting []Job
-	readers []*Reader // readers that will do waiting jobs before they read on
-	timer   *time.Timer
-	hasRead bool // a reader has entered since the last check
-}
+const (
+	betweenSteps readerState = iota
+	inStep
+	overdue  // a tick has come during the step
+	replaced // final
+)
 
-// checkEvery is how often check looks for blocked readers, and for deferred events.
-const checkEvery = time.Millisecond
+// NewReader returns the first Reader of a connection. A Reader that replaces another one calls readOn, which must continue to read.
+func (l *Loop) NewReader(readOn func(next *Reader)) *Reader { return &Reader{loop: l, readOn: readOn} }
 
-// NewReader returns a Reader. If Do returns false, another goroutine calls readOn, which continues to read.
-func (l *Loop) NewReader(readOn func()) *Reader { return &Reader{loop: l, readOn: readOn} }
-
-// Do is like Loop.Do, and runs short jobs afterwards. If it returns false, another goroutine reads the connection, and this one must
-// end.
+// Do is like Loop.Do, and then runs short jobs. If it returns false, r was replaced, and the caller must stop reading.
 func (r *Reader) Do(e Event) (isReading bool) {
-	if r.loop.Schedule != nil {
-		r.loop.Do(e)
+	l := r.loop
+	if l.cfg.Scheduler != nil {
+		l.Post(e)
 		return true
 	}
-	isIdle := r.loop.Add(e) // First, because another goroutine may soon read on, and add the next event.
-	step := r.Begin()
-	r.loop.jobs.enter(r)
-	if isIdle {
-		r.loop.run() // the tasks may block
+	mustRun := l.Add(e) // before the step, or the event of a replacement could overtake e
+	l.readers.enter(r)
+	l.alarm.Set()
+	r.Begin()
+	if mustRun {
+		l.run()
 	}
-	return r.End(step) && r.doJobs()
+	r.End()
+	return r.runJobs()
 }
 
-// enter adds r to the readers that do short jobs, and starts the timer of check.
-func (j *jobs) enter(r *Reader) {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	j.readers, j.hasRead = append(j.readers, r), true
-	j.watchLocked()
-}
-
-// watch starts the timer of check, unless it runs.
-func (j *jobs) watch() {
-	if !j.isWatched.Load() {
-		j.mu.Lock()
-		defer j.mu.Unlock()
-		j.watchLocked()
-	}
-}
-
-func (j *jobs) watchLocked() {
-	if j.isWatched.Load() {
-		return
-	}
-	j.isWatched.Store(true)
-	if j.timer == nil {
-		j.timer = time.AfterFunc(checkEvery, j.check)
-	} else {
-		j.timer.Reset(checkEvery)
-	}
-}
-
-// doJobs runs the waiting jobs. It returns false if another goroutine reads the connection.
-func (r *Reader) doJobs() (isReading bool) {
-	for {
-		job := r.loop.jobs.next(r)
+// runJobs runs jobs until there are none left, or r is replaced.
+func (r *Reader) runJobs() (isReading bool) {
+	for r.state.Load() != replaced {
+		job := r.loop.readers.nextJob(r)
 		if job == nil {
 			return true
 		}
-		if !job.Run(r) {
-			return false
-		}
+		job.Run(r)
+	}
+	return false
+}
+
+// Begin begins a step. r may be nil.
+func (r *Reader) Begin() {
+	if r != nil {
+		r.state.CompareAndSwap(betweenSteps, inStep)
 	}
 }
 
-// next returns a job for r. If there is none, it removes r from the readers, and returns nil.
-func (j *jobs) next(r *Reader) Job {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	if len(j.waiting) == 0 {
-		if r.hasDeferred.Swap(false) {
-			return (*settling)(j.loop)
-		}
-		i := slices.Index(j.readers, r)
-		j.readers = slices.Delete(j.readers, i, i+1)
-		return nil
-	}
-	job := j.waiting[0]
-	j.waiting = slices.Delete(j.waiting, 0, 1)
-	return job
-}
-
-// Start runs a job on another goroutine: on a reader if the job is short and there is one.
-func (l *Loop) Start(job Job, isShort bool) {
-	if isShort && l.jobs.add(job) {
-		return
-	}
-	l.runners.Go(func() { job.Run(nil) })
-}
-
-// add leaves a job to the readers. It returns false if there are none.
-func (j *jobs) add(job Job) bool {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	if len(j.readers) == 0 {
+// End ends a step, and reports whether r still reads the connection. r may be nil.
+func (r *Reader) End() (isReading bool) {
+	if r == nil {
 		return false
 	}
-	j.waiting = append(j.waiting, job)
-	return true
-}
-
-// Begin is called before a part of a job that may block.
-func (r *Reader) Begin() (step uint64) {
-	if r == nil {
-		return 0
+	if r.endStep(betweenSteps) {
+		return true
 	}
-	return r.step.Add(1)
+	r.loop.flushElsewhere() // The replacement may have flushed before r deferred its event.
+	return false
 }
 
-// End ends the part of a job that Begin began. step is the result of Begin. End returns false if another goroutine reads the connection now.
-func (r *Reader) End(step uint64) bool { return r == nil || r.step.CompareAndSwap(step, step+1) }
+// endStep moves r to the given state if it is in a step. End and the replacement of r race for that, and only one succeeds.
+func (r *Reader) endStep(to readerState) bool {
+	return r.state.CompareAndSwap(inStep, to) || r.state.CompareAndSwap(overdue, to)
+}
 
-// Leave starts another goroutine that reads the connection, if r is between Begin and End.
-func (r *Reader) Leave() {
-	if step := r.step.Load(); step%2 == 1 {
-		r.leave(step)
+// Defer adds an event that waits until r has run its other jobs. It must be called in a step.
+func (r *Reader) Defer(e Event) {
+	r.hasDeferred = true
+	if r.loop.addDeferred(e) {
+		r.loop.run()
 	}
 }
 
-func (r *Reader) leave(step uint64) {
-	if r.step.CompareAndSwap(step, step+1) {
-		r.loop.runners.Go(func() {
-			if r.doJobs() {
-				r.readOn()
-			}
-		})
-	}
-}
+// Leave replaces r at once if it is in a step. Use it when the step is known to take long.
+func (r *Reader) Leave() { r.loop.readers.replace(r) }
 
-// check replaces the readers that have been in one step since the last check. It runs again while there are readers, because any of them
-// may block, and while they keep coming, because starting the timer again would wake one more thread.
-func (j *jobs) check() {
-	defer j.loop.settleLater() // last: until isWatched is false, Defer relies on this call
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	for _, r := range j.readers {
-		if step := r.step.Load(); step%2 == 1 && step == r.seen {
-			r.leave(step)
-		} else {
-			r.seen = step
+// startReplacement returns a new Reader for the connection of r, and starts its goroutine.
+func (r *Reader) startReplacement() *Reader {
+	next := &Reader{loop: r.loop, readOn: r.readOn, hasDeferred: true} // r may have deferred events
+	r.loop.runners.Go(func() {
+		if next.runJobs() {
+			next.readOn(next)
 		}
-	}
-	if j.isWatched.Store(false); len(j.readers) > 0 || j.hasRead {
-		j.watchLocked()
-	}
-	j.hasRead = false
+	})
+	return next
+}
+
+// flushJob is the last job of a reader that has deferred events.
+type flushJob struct{}
+
+func (flushJob) Run(r *Reader) {
+	r.hasDeferred = false
+	r.Begin()
+	r.loop.flush()
+	r.End()
 }

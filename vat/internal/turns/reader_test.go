@@ -14,20 +14,16 @@ type job struct {
 	leaves bool
 }
 
-func (j *job) Run(r *Reader) bool {
-	step := r.Begin()
+func (j *job) Run(r *Reader) {
+	r.Begin()
 	if j.leaves {
 		r.Leave()
 	}
 	<-j.mayEnd
-	isReading := r.End(step)
-	j.ended <- isReading
-	return isReading
+	j.ended <- r.End()
 }
 
-type event func()
-
-func (e event) Handle() { e() }
+func noTasks(tasks Tasks) Tasks { return tasks }
 
 // TestReader runs jobs on a reader: one blocks, one leaves the reader, and one returns at once.
 func TestReader(t *testing.T) {
@@ -43,16 +39,16 @@ func TestReader(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				l := New(func(e Event) { e.Handle() }, func(tasks Tasks) Tasks { return tasks })
+				l := New(Config{Turn: Event.Handle, Collect: noTasks})
 				defer l.Close()
 				var others atomic.Int32 // readers that have read on
-				r := l.NewReader(func() { others.Add(1) })
+				r := l.NewReader(func(*Reader) { others.Add(1) })
 				j := &job{mayEnd: make(chan struct{}, 1), ended: make(chan bool, 1), leaves: tt.leaves}
 				if tt.isShort {
 					j.mayEnd <- struct{}{}
 				}
 				isReader := make(chan bool, 1)
-				go func() { isReader <- r.Do(event(func() { l.Start(j, true) })) }()
+				go func() { isReader <- r.Do(Func(func() { l.Start(j, true) })) }()
 				if !tt.isShort {
 					synctest.Wait()
 					if tt.leaves && others.Load() != 1 {
@@ -60,7 +56,7 @@ func TestReader(t *testing.T) {
 					}
 					for others.Load() == 0 {
 						synctest.Wait()
-						time.Sleep(checkEvery)
+						time.Sleep(tickEvery)
 					}
 					j.mayEnd <- struct{}{}
 				}
@@ -78,19 +74,19 @@ func TestReader(t *testing.T) {
 // lateJob begins to block long after a reader has taken it, as on a busy machine.
 type lateJob struct{ job }
 
-func (j *lateJob) Run(r *Reader) bool {
-	time.Sleep(100 * checkEvery)
-	return j.job.Run(r)
+func (j *lateJob) Run(r *Reader) {
+	time.Sleep(100 * tickEvery)
+	j.job.Run(r)
 }
 
-// TestReaderLate runs a job that blocks its reader only after check has run many times.
+// TestReaderLate runs a job that blocks its reader only after many ticks.
 func TestReaderLate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := New(func(e Event) { e.Handle() }, func(tasks Tasks) Tasks { return tasks })
+		l := New(Config{Turn: Event.Handle, Collect: noTasks})
 		defer l.Close()
 		j := &lateJob{job{mayEnd: make(chan struct{}), ended: make(chan bool, 1)}}
-		r := l.NewReader(func() { close(j.mayEnd) }) // otherwise the test deadlocks
-		if r.Do(event(func() { l.Start(j, true) })) {
+		r := l.NewReader(func(*Reader) { close(j.mayEnd) }) // otherwise the test deadlocks
+		if r.Do(Func(func() { l.Start(j, true) })) {
 			t.Error("Do() = true, want false: another goroutine reads on")
 		}
 	})
@@ -101,23 +97,52 @@ func TestReaderLate(t *testing.T) {
 func TestReaderTask(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var tasks Tasks // of the latest turn
-		l := New(func(e Event) { e.Handle() }, func(all Tasks) Tasks {
+		l := New(Config{Turn: Event.Handle, Collect: func(all Tasks) Tasks {
 			all, tasks = append(all, tasks...), nil
 			return all
-		})
+		}})
 		defer l.Close()
 		j := &job{mayEnd: make(chan struct{}, 1), ended: make(chan bool, 1)}
 		j.mayEnd <- struct{}{}
 		hasRead := make(chan struct{})
-		r := l.NewReader(func() { close(hasRead) })
+		r := l.NewReader(func(*Reader) { close(hasRead) })
 		isReading := make(chan bool, 1)
 		go func() {
-			isReading <- r.Do(event(func() { tasks = Tasks{Func(func() { <-hasRead; <-j.ended })} }))
+			isReading <- r.Do(Func(func() { tasks = Tasks{Func(func() { <-hasRead; <-j.ended })} }))
 		}()
 		synctest.Wait()
 		l.Start(j, true)
 		if <-isReading { // otherwise the test deadlocks
 			t.Error("Do() = true, want false: another goroutine reads on")
+		}
+	})
+}
+
+// TestReplacementBlocks shows that a replacement is watched like the first reader, both in the jobs that it takes over and after a read.
+func TestReplacementBlocks(t *testing.T) {
+	inBubble(t, Config{}, func(t *testing.T, r *recorder) {
+		mayEnd := make(chan struct{})
+		reads := make(chan Event, 3)
+		reads <- Func(func() {
+			r.Start(method{r, 0, mayEnd}, true)
+			r.Start(method{r, 0, mayEnd}, true)
+		})
+		reads <- Func(func() { r.Start(method{r, 0, mayEnd}, true) })
+		reads <- r.event(1)
+		close(reads)
+		read := func(reader *Reader) {
+			for e := range reads {
+				if !reader.Do(e) {
+					return
+				}
+			}
+		}
+		go read(r.NewReader(read))
+		time.Sleep(10 * tickEvery)
+		r.want(t, []int{1})
+		for range 3 {
+			mayEnd <- struct{}{}
+			r.want(t, []int{0})
 		}
 	})
 }

@@ -1,0 +1,89 @@
+package turns
+
+import (
+	"slices"
+	"sync"
+)
+
+// A Job runs methods of an object, after the turn that has delivered their calls.
+type Job interface {
+	// Run runs the job on r, or on a goroutine of its own if r is nil. All that may block belongs between r.Begin and r.End.
+	Run(r *Reader)
+}
+
+// Start runs job, and doesn't wait for it. A short job goes to an active reader if there is one.
+func (l *Loop) Start(job Job, isShort bool) {
+	if !isShort || !l.readers.offer(job) {
+		l.runners.Go(func() { job.Run(nil) })
+	}
+}
+
+// readers shares the short jobs of a loop among its active readers: those that will look for a job before they read again.
+type readers struct {
+	mu      sync.Mutex
+	active  []*Reader
+	jobs    []Job // empty if no reader is active
+	hasRead bool  // a reader has entered since the last tick
+}
+
+// enter makes r active.
+func (rs *readers) enter(r *Reader) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	rs.active = append(rs.active, r)
+	rs.hasRead = true
+}
+
+// offer queues job, unless no reader is active.
+func (rs *readers) offer(job Job) (isTaken bool) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	if len(rs.active) == 0 {
+		return false
+	}
+	rs.jobs = append(rs.jobs, job)
+	return true
+}
+
+// nextJob returns a job for r. If it returns nil, r is no longer active.
+func (rs *readers) nextJob(r *Reader) Job {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	if len(rs.jobs) > 0 {
+		job := rs.jobs[0]
+		rs.jobs = slices.Delete(rs.jobs, 0, 1)
+		return job
+	}
+	if r.hasDeferred {
+		return flushJob{}
+	}
+	i := slices.Index(rs.active, r)
+	rs.active = slices.Delete(rs.active, i, i+1)
+	return nil
+}
+
+// replace replaces r if it is in a step.
+func (rs *readers) replace(r *Reader) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	if r.endStep(replaced) {
+		rs.active[slices.Index(rs.active, r)] = r.startReplacement()
+	}
+}
+
+// replaceBlocked replaces the readers that are in the same step as at the last tick. It asks for another tick while readers are active,
+// because they may block, and while they keep coming, because their next Alarm.Set would wake a thread.
+func (rs *readers) replaceBlocked() (needsTick bool) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	for i, r := range rs.active {
+		if r.state.CompareAndSwap(overdue, replaced) {
+			rs.active[i] = r.startReplacement()
+		} else {
+			r.state.CompareAndSwap(inStep, overdue)
+		}
+	}
+	needsTick = len(rs.active) > 0 || rs.hasRead
+	rs.hasRead = false
+	return needsTick
+}
