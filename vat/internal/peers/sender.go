@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork/vat/internal/rpc"
+	"github.com/vatwork/vatwork/vat/internal/turns"
 )
 
 // A sender decides when the queue of a connection is written. Each write to a stream wakes the peer, which costs more than most messages.
@@ -18,12 +19,11 @@ import (
 //
 // conn.queue calls queued for each message, and the task of the connection calls send after the turns.
 type sender struct {
-	flush  func()      // writes the queue
-	isBusy func() bool // several calls are open
+	flush  func()       // writes the queue
+	isBusy func() bool  // several calls are open
+	later  *turns.Alarm // calls flush for the messages that could wait
 
 	unsent    atomic.Int32 // the highest urgency of the messages queued since the last write
-	later     *time.Timer  // writes the messages that could wait
-	isDue     atomic.Bool  // later is running. Setting it for each message would wake a thread each time
 	isReading atomic.Bool  // endRead will write the queue, so others need not
 	isShared  atomic.Bool  // a goroutine lets others queue more, and will write it all
 }
@@ -34,13 +34,7 @@ const (
 )
 
 func newSender(flush func(), isBusy func() bool) *sender {
-	s := &sender{flush: flush, isBusy: isBusy}
-	s.isDue.Store(true)
-	s.later = time.AfterFunc(maxWait, func() {
-		s.isDue.Store(false)
-		flush()
-	})
-	return s
+	return &sender{flush: flush, isBusy: isBusy, later: turns.NewAlarm(maxWait, flush)}
 }
 
 // An urgency says when a message is written.
@@ -80,9 +74,7 @@ func (s *sender) send() {
 	}
 	switch s.unsent.Swap(nothing) {
 	case canWait:
-		if !s.isDue.Swap(true) {
-			s.later.Reset(maxWait)
-		}
+		s.later.Set()
 	case leads:
 		go s.share() // It begins when the caller waits, or some microseconds later on another processor.
 	case urgent:

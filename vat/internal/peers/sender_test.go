@@ -53,8 +53,6 @@ func TestSender(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var writes atomic.Int32
 				s := newSender(func() { writes.Add(1) }, func() bool { return tt.isBusy })
-				time.Sleep(2 * maxWait) // for the write that newSender begins with
-				writes.Store(0)
 				if tt.isReader {
 					s.beginRead()
 				}
