@@ -24,17 +24,17 @@ func (ps *Peers) serve() {
 		}
 		id := rpc.VatID(c.Peer().ID)
 		listed := ps.addressesOf(id)
-		ps.attempt(id, c, func() { ps.accepted(c, listed) })
+		ps.doWithConn(id, c, func() { ps.accepted(c, listed) })
 	}
 }
 
-// attempt runs f in a turn, to make c the connection of a session. If f panics, c and the session end. c may be nil.
-func (ps *Peers) attempt(id rpc.VatID, c transport.Conn, f func()) {
+// doWithConn runs f in a turn, and f takes ownership of c, which may be nil. If f panics, c and the session with id end.
+func (ps *Peers) doWithConn(id rpc.VatID, c transport.Conn, f func()) {
 	ps.loop.Do(&turns.Attempt{Try: f, GiveUp: func(err error) {
 		if c != nil {
 			c.Close()
 		}
-		if p := ps.at(id); p != nil {
+		if p := ps.find(id); p != nil {
 			p.session.Abort(err)
 		}
 	}})
@@ -49,18 +49,18 @@ func (ps *Peers) accepted(c transport.Conn, listed []string) {
 	}
 	hello := c.Peer()
 	id := rpc.VatID(hello.ID)
-	p := ps.at(id)
+	p := ps.find(id)
 	if p != nil {
 		switch p.judge(hello, ps.self) {
-		case refusesOldRun:
+		case refuseOldRun:
 			ps.refuse(c, &rpc.Exception{Reason: "there is a session with a later run of " + p.name() +
 				": its clock was set back, or two processes have its key"})
 			p.suspect("another run of " + p.name() + " has connected")
 			return
-		case begins:
+		case startNewSession:
 			ps.cfg.Core.Turn(func() { p.session.Abort(rpc.Disconnect("%s has started a new session", p.name())) })
 			p = nil
-		case stays:
+		case keepOwnConn:
 			ps.refuse(c, nil)
 			if p.state == connAnswered {
 				p.suspect(p.name() + " has connected anew")
@@ -78,18 +78,19 @@ func (ps *Peers) accepted(c transport.Conn, listed []string) {
 	p.open(c, connAccepted, listed)
 }
 
-// A verdict says what happens to the session with a peer that has connected anew.
+// A verdict says what to do when a peer connects although it has a session.
 type verdict uint8
 
 const (
-	refusesOldRun verdict = iota // The new connection is from an earlier run of the peer.
-	begins                       // The peer has lost the session, so a new one begins.
-	// Both have dialed, and the connection of the lower id stays. But if the peer has answered on that one, it may also have lost the
-	// session. Then it dials again until the probe ends the session.
-	stays
-	// Both have dialed, and the session moves to the new connection. The peer has read no message on the other one, so open sends them
-	// again.
-	moves
+	// The new connection is from an earlier run of the peer.
+	refuseOldRun verdict = iota
+	// The peer has lost the session.
+	startNewSession
+	// Both have dialed, and this vat has the lower id, so its connection wins. But if the peer has answered on that connection, it may also
+	// have lost the session. Then it dials again until the probe ends the session.
+	keepOwnConn
+	// Both have dialed, and the peer has the lower id. It has read nothing on this vat's connection, so open sends those messages again.
+	usePeersConn
 )
 
 // judge decides what a new connection of p means. self is the id of this vat.
@@ -97,13 +98,13 @@ func (p *peer) judge(hello transport.Hello, self rpc.VatID) verdict {
 	isOtherRun := p.conn != nil && p.hello.Epoch != hello.Epoch
 	switch {
 	case isOtherRun && p.hello.Epoch > hello.Epoch:
-		return refusesOldRun
+		return refuseOldRun
 	case isOtherRun, p.state == connAccepted, p.state == connAnswered && self > rpc.VatID(hello.ID):
-		return begins
+		return startNewSession
 	case self < rpc.VatID(hello.ID):
-		return stays
+		return keepOwnConn
 	}
-	return moves
+	return usePeersConn
 }
 
 // checkAccept returns why there must be no new session with a peer that has connected, or nil.

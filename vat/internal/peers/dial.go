@@ -23,20 +23,20 @@ type unreached struct {
 
 const maxUnreached = 1024 // peers that handoffs avoid (Limits.Unreached); beyond: handoffs try the others each time
 
-// dialing returns a context that ends with the vat, or when Limits.Dial is over.
-func (ps *Peers) dialing(ctx context.Context) (context.Context, context.CancelFunc) {
-	ctx, cancel := context.WithTimeoutCause(ctx, ps.limits.Dial, tooLate(ps.limits.Dial))
+// dialContext returns a context that ends with the vat, or when Limits.Dial is over.
+func (ps *Peers) dialContext(ctx context.Context) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithTimeoutCause(ctx, ps.limits.Dial, dialTimeout(ps.limits.Dial))
 	stop := context.AfterFunc(ps.ctx, cancel)
 	return ctx, func() { stop(); cancel() }
 }
 
-// tooLate is the error of an attempt that took longer than Limits.Dial.
-type tooLate time.Duration
+// dialTimeout is the error of a dial that took longer than Limits.Dial.
+type dialTimeout time.Duration
 
-func (t tooLate) Error() string {
+func (t dialTimeout) Error() string {
 	return fmt.Sprintf("not done within %v: Limits.Dial", time.Duration(t))
 }
-func (t tooLate) Unwrap() error { return context.DeadlineExceeded }
+func (t dialTimeout) Unwrap() error { return context.DeadlineExceeded }
 
 // checkDial returns why the peer of s must not be dialed, or nil.
 func (ps *Peers) checkDial(s *session.Session) error {
@@ -67,7 +67,7 @@ func (p *peer) dial() {
 		before = c.actor.Done()
 	}
 	ps.goroutines.Go(func() {
-		ctx, cancel := ps.dialing(ps.ctx)
+		ctx, cancel := ps.dialContext(ps.ctx)
 		defer cancel()
 		if before != nil {
 			select {
@@ -77,7 +77,7 @@ func (p *peer) dial() {
 		}
 		c, err := ps.reach(ctx, p.id, known)
 		listed := ps.addressesOf(p.id)
-		ps.attempt(p.id, c, func() { p.dialed(c, err, listed) })
+		ps.doWithConn(p.id, c, func() { p.dialed(c, err, listed) })
 	})
 }
 
@@ -116,11 +116,11 @@ func (ps *Peers) addressesOf(id rpc.VatID) []string {
 	return ps.cfg.Directory.Addresses(transport.VatID(id))
 }
 
-// locate records the addresses of the peer, for vats that are introduced to it: those in the directory, or else those that it has said.
+// locate records the addresses of the peer for later handoffs: those in the directory, or else those in its Hello.
 func (p *peer) locate(c transport.Conn, listed []string) {
-	said := c.Peer().Addrs()
-	near := slices.DeleteFunc(slices.Clone(said), func(a string) bool { return !isNear(a) })
-	p.session.Locate(listed, slices.DeleteFunc(said, isNear), near, isNear(c.RemoteAddr()))
+	announced := c.Peer().Addrs()
+	near := slices.DeleteFunc(slices.Clone(announced), func(a string) bool { return !isNear(a) })
+	p.session.Locate(listed, slices.DeleteFunc(announced, isNear), near, isNear(c.RemoteAddr()))
 }
 
 // isNear reports whether only vats on one machine can reach an address: it is a Unix socket, or a loopback address of TCP.
@@ -142,7 +142,7 @@ func (p *peer) dialed(c transport.Conn, err error, listed []string) {
 		}
 	case err != nil:
 		lost := rpc.LostConnection("cannot reach "+p.name(), err)
-		if errors.As(err, new(tooLate)) {
+		if errors.As(err, new(dialTimeout)) {
 			p.all.cfg.Core.Exceed("Dial")
 			p.all.remember(p.id, lost)
 		}

@@ -12,9 +12,10 @@
 //
 //	dial.go, accept.go, twoparty.go  make its connection
 //	redial.go                        replaces a connection on which the peer has read nothing
-//	idle.go                          ends its session when nobody uses it, or the peer seems dead
-//	conn.go, loan.go                 read messages, and bring them to the loop
-//	sender.go                        decides when messages are written
+//	idle.go, probe.go                end its session when nobody uses it, or the peer seems dead
+//	conn.go                          has the state of one connection
+//	read.go, loan.go                 read messages, and bring them to the loop
+//	write.go, sender.go              encode messages, and decide when to write them
 //	close.go                         ends all sessions, at once or after their calls
 //	session_actor.go                 has the actors of the session
 //

@@ -8,34 +8,6 @@ import (
 // A caller that waits alone for its results reads the connection itself, because waking it would take longer: see quick.Loan. The engine
 // asks ReaderFor for the connection, and calls Await. That passes the frames to conn.Frame, and then calls Queue and Handle.
 
-// A load says how much is open on a connection.
-type load = int32
-
-const (
-	quiet load = iota // no call, and the peer has nothing to call
-	lone              // one call of this vat, and the peer has nothing to call
-	usual
-	busy // several calls, so others are likely to have more to write
-)
-
-// count records how much is open, in a turn or between turns.
-func (c *conn) count() {
-	n := c.peer.session.Counts()
-	sent, received := c.peer.session.OpenCalls()
-	now := quiet
-	switch {
-	case sent+received > 1:
-		now = busy
-	case n.Answers+n.Exports+n.Embargoes > 0:
-		now = usual
-	case sent == 1:
-		now = lone
-	}
-	if c.load.Load() != now {
-		c.load.Store(now)
-	}
-}
-
 // ReaderFor implements engine.Connections.
 func (ps *Peers) ReaderFor(s *session.Session) engine.Reader {
 	if c := connOf(s); c != nil && c.IsQuiet() && c.actor.CanRead() {

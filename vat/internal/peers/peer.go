@@ -21,7 +21,7 @@ type peer struct {
 	actor   *sessionActor
 	id      rpc.VatID
 	role    peerRole
-	ended   chan struct{} // closed with the session
+	ended   chan struct{} // closed when the session has ended
 	spare   []rpc.Message // memory for Session.Take
 
 	state   connState
@@ -38,20 +38,19 @@ type peer struct {
 
 // A connState says which side has dialed the connection of a session, and whether the peer agrees to use that connection.
 //
-//	connDialing   This vat dials. It succeeds: connDialed. The peer connects first: connAccepted
-//	connDialed    The peer has sent nothing, and may close the connection, because it has dialed, too. It does: connDialing. It
-//	              connects: connAccepted. It sends a message: connAnswered
-//	connAnswered  The peer uses the connection that this vat has dialed.
-//	connAccepted  The peer has dialed.
-//
-// From each state, an idle Abort leads back to connDialing if this vat has sent messages meanwhile.
+//	from                     when                                                  to
+//	connDialing              the dial succeeds                                     connDialed
+//	connDialed               the peer sends a message                              connAnswered
+//	connDialing, connDialed  the peer's connection wins: see judge                 connAccepted
+//	connDialed               the peer closes it, because it has dialed, too        connDialing
+//	any                      the peer's idle Abort crosses messages of this vat    connDialing
 type connState uint8
 
 const (
-	connDialing connState = iota
-	connDialed
-	connAnswered
-	connAccepted
+	connDialing  connState = iota // There is no connection.
+	connDialed                    // This vat has dialed. The peer has sent nothing, and may still prefer its own connection.
+	connAnswered                  // This vat has dialed, and the peer uses that connection.
+	connAccepted                  // The peer has dialed.
 )
 
 // peerOf returns the peer of s, or nil if s has just begun.
@@ -87,7 +86,7 @@ func (p *peer) open(c transport.Conn, state connState, listed []string) {
 	delete(p.all.unreached, p.id)
 	hello := c.Peer()
 	if p.conn != nil {
-		p.leave()
+		p.closeConn()
 	}
 	features := featuresOf(hello.Features)
 	if p.hello.ID != "" && featuresOf(p.hello.Features) != features {
@@ -110,7 +109,7 @@ func (p *peer) open(c transport.Conn, state connState, listed []string) {
 	conn.actor.Flush()
 	p.locate(c, listed)
 	p.session.Open(features)
-	p.noteUse()
+	p.updateIdle()
 }
 
 // do runs f in a turn, and does not wait for it. If it panics, the session ends.
@@ -128,66 +127,10 @@ func featuresOf(f transport.Features) session.Features {
 // name returns the name of the peer for errors.
 func (p *peer) name() string { return p.all.nameOf(p.id, p.hello.Name) }
 
-// send encodes the messages of the session, between turns. The task that it returns writes them.
-func (p *peer) send() turns.Task {
-	out := p.session.Take(p.spare)
-	p.spare = out
-	for i := range out {
-		if err := p.encode(out[i:]); err != nil {
-			p.all.cfg.Logger.Error("message cannot be sent", "peer", p.id, "err", err)
-			p.session.End(err)
-			break
-		}
-	}
-	p.noteUse()
-	if p.conn == nil {
-		return nil
-	}
-	p.conn.queueJoined()
-	p.conn.count()
-	return p.conn
-}
-
-// isTrusted reports whether the peer gets the whole text of errors: members of the cluster do, and callers without an identity, such as vatnode.
-func (p *peer) isTrusted() bool {
-	members, isCluster := p.all.cfg.Directory.(namer)
-	id := transport.VatID(p.id)
-	return !isCluster || id.IsTwoParty() || members.NameOf(id) != ""
-}
-
-// encode queues the first message of out for the connection, and keeps it if the peer may never read it there.
-func (p *peer) encode(out []rpc.Message) error {
-	m := &out[0]
-	if m.Exception != nil {
-		if public := m.Exception.ForStranger(); public != m.Exception && !p.isTrusted() {
-			m.Exception = public
-		}
-	}
-	c := p.conn
-	if c == nil {
-		frame, err := p.codec().Append(nil, m)
-		p.keepUnread(frame)
-		return err
-	}
-	if m.Payload.Size <= maxJoined && c.actor.CanJoin() {
-		frame, err := c.join(out)
-		if err == nil {
-			p.keepUnread(frame)
-		}
-		return err
-	}
-	frame, owner, err := c.codec.Frame(m, c.actor.Buffer)
-	if err == nil {
-		p.keepUnread(frame)
-		c.queue(frame, owner, urgencyOf(m))
-	}
-	return err
-}
-
 // receive handles a message, in a turn.
 func (p *peer) receive(m *rpc.Message) {
 	if m.Kind == rpc.Abort && m.Exception.Type == rpc.Disconnected && m.Exception.Reason == vatnet.AbortIdle {
-		p.endedIdle()
+		p.receiveIdleAbort()
 		return
 	}
 	if m.Kind == rpc.Abort && p.received == 0 && transport.IsRefusal(m.Exception.Reason, transport.VatID(p.all.self)) {
@@ -252,14 +195,14 @@ func (p *peer) end() {
 	}
 	p.stopIdle()
 	if p.conn != nil {
-		p.leave()
+		p.closeConn()
 	} else {
 		p.uncountTwoParty()
 	}
 }
 
-// leave closes the connection when the queued frames are written, and the peer has closed it, too.
-func (p *peer) leave() {
+// closeConn closes the connection when the queued frames are written, and the peer has closed it, too.
+func (p *peer) closeConn() {
 	c, ps, isReplaced := p.conn, p.all, p.session.Err() == nil
 	p.conn = nil
 	p.shared.Store(nil)

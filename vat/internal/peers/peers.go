@@ -38,7 +38,7 @@ type Config struct {
 	TwoParty  transport.Config // of connections to peers of level 1
 	Logger    *slog.Logger
 
-	MethodName func(rpc.Method) string // for texts
+	MethodName func(rpc.Method) string // names a method in errors
 }
 
 // Peers are the vats at the other ends of all sessions. They implement engine.Connections.
@@ -54,13 +54,13 @@ type Peers struct {
 	tapping    atomic.Pointer[tapping]
 
 	// These belong to the loop:
-	live      map[rpc.VatID]*peer // whose session has not ended
-	leaving   map[rpc.VatID]*conn // connections that are being closed
-	unreached map[rpc.VatID]unreached
-	twoParty  int               // connections that ServeTwoParty has accepted, until they are closed
-	joining   map[net.Conn]bool // accepted two-party connections without a session
-	ticked    time.Time         // zero while nothing in the core waits
-	drained   func()            // called when no call is in flight; nil until Shutdown
+	live        map[rpc.VatID]*peer // peers whose session has not ended
+	leaving     map[rpc.VatID]*conn // connections that are being closed
+	unreached   map[rpc.VatID]unreached
+	twoParty    int               // connections that ServeTwoParty has accepted, until they are closed
+	handshaking map[net.Conn]bool // accepted two-party connections without a session
+	ticked      time.Time         // when the core last got a tick; zero while nothing in the core waits
+	drained     func()            // called when no call is in flight; nil until Drain
 }
 
 // New returns Peers without sessions. The caller must call SetLoop and Start.
@@ -68,7 +68,7 @@ func New(cfg Config) *Peers {
 	ps := &Peers{
 		cfg: cfg, limits: cfg.Core.Limits(), self: rpc.VatID(cfg.Network.LocalID()), refusals: make(chan struct{}, maxRefusals),
 		live: map[rpc.VatID]*peer{}, leaving: map[rpc.VatID]*conn{}, unreached: map[rpc.VatID]unreached{},
-		joining: map[net.Conn]bool{},
+		handshaking: map[net.Conn]bool{},
 	}
 	ps.ctx, ps.cancel = context.WithCancelCause(context.Background())
 	return ps
@@ -80,8 +80,8 @@ func (ps *Peers) SetLoop(loop *turns.Loop) { ps.loop = loop }
 // Start accepts connections. The caller must call CloseAll in the end.
 func (ps *Peers) Start() { ps.goroutines.Go(ps.serve) }
 
-// at returns the peer with the given id if its session has not ended, or nil.
-func (ps *Peers) at(id rpc.VatID) *peer {
+// find returns the peer with the given id if its session has not ended, or nil.
+func (ps *Peers) find(id rpc.VatID) *peer {
 	if p := ps.live[id]; p != nil && p.session.Err() == nil {
 		return p
 	}
@@ -100,7 +100,7 @@ func (ps *Peers) Bootstrap(id rpc.VatID, addresses []string) graph.Destination {
 // EndSession ends the session with a peer, if there is one, and tells the peer why.
 func (ps *Peers) EndSession(id rpc.VatID, reason string) {
 	ps.loop.Run(func() {
-		if p := ps.at(id); p != nil {
+		if p := ps.find(id); p != nil {
 			p.session.Abort(rpc.Disconnect("%s", reason))
 		}
 	})

@@ -40,7 +40,7 @@ func (p *peer) keepUnread(frame []byte) {
 func (p *peer) redial(pause time.Duration) {
 	p.state = connDialing
 	p.redials++
-	p.leave()
+	p.closeConn()
 	if pause == 0 {
 		p.dial()
 		return
@@ -48,9 +48,9 @@ func (p *peer) redial(pause time.Duration) {
 	time.AfterFunc(pause, func() { p.do(p.dial) })
 }
 
-// endedIdle handles the Abort of a peer that has ended an idle session. The peer has read nothing that was
+// receiveIdleAbort handles the Abort of a peer that has ended an idle session. The peer has read nothing that was
 // sent since the session was idle, so those messages are sent again.
-func (p *peer) endedIdle() {
+func (p *peer) receiveIdleAbort() {
 	if !p.session.IsIdle() && p.unread.isComplete && p.redials < maxRedials {
 		p.redial(0)
 		return

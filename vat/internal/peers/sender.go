@@ -17,7 +17,7 @@ import (
 //  3. All answers to the messages of one read go together, after the last one: isReading.
 //  4. If several calls are open, other goroutines get the time to queue theirs first: isShared.
 //
-// conn.queue calls queued for each message, and the task of the connection calls send after the turns.
+// conn.queueBytes calls queued, and the task of the connection calls send after the turns.
 type sender struct {
 	flush  func()       // writes the queue
 	isBusy func() bool  // several calls are open

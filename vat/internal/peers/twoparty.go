@@ -18,17 +18,13 @@ import (
 // A peer of level 1 has no identity, no Hello and no handoff. Its session has a made-up id and no
 // features. So the core forwards calls between such a peer and third vats.
 
-// peerRole says how long the connection to a peer of level 1 lasts, and who has made it.
-//
-//	rolePeer    all others
-//	roleClient  ServeTwoParty has accepted it. It counts in Peers.twoParty. When it is closed: rolePeer
-//	roleServer  passed to AttachTwoParty. It ends when neither side uses it
+// A peerRole says who has made the connection to a peer of level 1.
 type peerRole uint8
 
 const (
-	rolePeer peerRole = iota
-	roleClient
-	roleServer
+	rolePeer   peerRole = iota // a peer with an identity, or a client whose connection is closed
+	roleClient                 // accepted by ServeTwoParty, and counted in Peers.twoParty
+	roleServer                 // passed to AttachTwoParty; the session ends when neither side uses it
 )
 
 // ServeTwoParty accepts connections of level 1 peers on l. It returns nil when l or the vat is closed.
@@ -82,7 +78,7 @@ func (ps *Peers) admit(c net.Conn, err error) {
 	}
 	err = handshake(ps.ctx, c, t)
 	ps.loop.Run(func() {
-		delete(ps.joining, c)
+		delete(ps.handshaking, c)
 		if err == nil {
 			err = ps.checkAccept()
 		}
@@ -108,7 +104,7 @@ func (ps *Peers) countTwoParty(c net.Conn) error {
 		}
 	}
 	ps.twoParty++
-	ps.joining[c] = true
+	ps.handshaking[c] = true
 	return nil
 }
 
@@ -129,8 +125,8 @@ func (ps *Peers) endSilentTwoParty(err error) bool {
 			return true
 		}
 	}
-	for c := range ps.joining {
-		delete(ps.joining, c)
+	for c := range ps.handshaking {
+		delete(ps.handshaking, c)
 		if t, ok := c.(*tls.Conn); ok {
 			c = t.NetConn() // closing t would wait for its handshake
 		}
@@ -188,7 +184,7 @@ func (ps *Peers) DialTwoParty(ctx context.Context, network, address string, cfg 
 	default:
 		return nil, fmt.Errorf("vat: two-party connections are made over tcp and unix, not over %q", network)
 	}
-	dialing, cancel := ps.dialing(ctx)
+	dialing, cancel := ps.dialContext(ctx)
 	defer cancel()
 	c, err := new(net.Dialer).DialContext(dialing, network, address)
 	if err != nil {

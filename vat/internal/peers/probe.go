@@ -1,0 +1,56 @@
+package peers
+
+import (
+	"time"
+
+	"github.com/vatwork/vatwork/vat/internal/rpc"
+	"github.com/vatwork/vatwork/vat/internal/turns"
+)
+
+// Suspect ends the session with a peer for the given reason, unless the peer shows within
+// Limits.Probe that it lives. It does not wait for that.
+func (ps *Peers) Suspect(id rpc.VatID, reason string) {
+	ps.loop.Do(turns.Func(func() {
+		if p := ps.find(id); p != nil {
+			p.suspect(reason)
+		}
+	}))
+}
+
+// A probe waits for a sign of life of a peer that somebody suspects: any message counts.
+type probe struct {
+	reason   string
+	messages uint64 // how many messages had arrived when the probe began
+	bytes    uint64 // how many bytes had arrived by then
+	next     string // the reason for another probe, or ""
+}
+
+func (p *peer) suspect(reason string) {
+	switch {
+	case p.conn == nil:
+		return
+	case p.probe != nil:
+		p.probe.next = reason // The peer may have answered before this report.
+		return
+	}
+	p.probe = &probe{reason: reason, messages: p.received, bytes: p.conn.actor.Received()}
+	p.session.Bootstrap().Release() // every vat answers it
+	time.AfterFunc(p.all.limits.Probe, func() { p.do(p.endProbe) })
+}
+
+// endProbe ends the session if nothing has come from the peer since the probe began. If part of a message has come, the
+// answer may follow it, and endProbe probes the peer again.
+func (p *peer) endProbe() {
+	ended := p.probe
+	p.probe = nil
+	switch isSilent := p.received == ended.messages && p.conn != nil; {
+	case isSilent && p.conn.actor.Received() != ended.bytes:
+		p.suspect(ended.reason)
+	case isSilent:
+		p.all.cfg.Core.Exceed("Probe")
+		p.session.Abort(rpc.Disconnect("%s, and %s has given no sign of life within %v: Limits.Probe",
+			ended.reason, p.name(), p.all.limits.Probe))
+	case ended.next != "":
+		p.suspect(ended.next)
+	}
+}

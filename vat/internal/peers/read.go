@@ -1,0 +1,102 @@
+package peers
+
+import (
+	"capnproto.org/go/capnp/v3"
+
+	"github.com/vatwork/vatwork/vat/internal/rpc"
+	"github.com/vatwork/vatwork/vat/internal/turns"
+)
+
+// The transport.Actor passes each frame to Frame, which decodes it into the current arrival. After each read, it calls Pause, which adds
+// the arrival to the loop.
+
+// maxArrivals is how many arrivals may wait for turns. Beyond that, the connection isn't read.
+const maxArrivals = 4
+
+// Frame implements transport.Upcall.
+func (c *conn) Frame(frame *capnp.Message) {
+	if c.arrival == nil {
+		c.arrival = <-c.free
+	}
+	a := c.arrival
+	a.held += c.actor.TakePassed()
+	if a.err != nil {
+		return
+	}
+	c.peer.all.tapIn(&c.hello, frame)
+	a.messages = append(a.messages, rpc.Message{})
+	last := len(a.messages) - 1
+	if a.err = c.codec.Decode(frame, &a.messages[last]); a.err != nil {
+		a.messages = a.messages[:last]
+	}
+}
+
+// Pause implements transport.BatchUpcall.
+func (c *conn) Pause() (isReading bool) {
+	a := c.arrival
+	if a == nil {
+		return true
+	}
+	c.arrival = nil
+	c.out.beginRead()
+	if !c.reader.Do(a) {
+		return false
+	}
+	c.out.endRead()
+	return true
+}
+
+// readOn continues to read when next has replaced a reader that is blocked in Pause.
+func (c *conn) readOn(next *turns.Reader) {
+	c.reader = next
+	c.out.endRead()
+	c.actor.ReadOn()
+}
+
+// Closed implements transport.Upcall.
+func (c *conn) Closed(err error) {
+	if c.arrival != nil {
+		c.peer.all.loop.Do(c.arrival)
+	}
+	c.peer.do(func() {
+		if c.peer.conn == c {
+			c.peer.lost(err)
+		}
+	})
+}
+
+// An arrival is the event for the messages of one read.
+type arrival struct {
+	conn     *conn
+	messages []rpc.Message
+	held     int   // bytes that count in the share of the peer
+	err      error // an *rpc.Fault after the messages
+}
+
+// Handle implements turns.Event.
+func (a *arrival) Handle() {
+	defer a.recycle()
+	p := a.conn.peer
+	p.session.Share().Add(-a.held) // the session counts the parameters from here on
+	a.held = 0
+	for i := 0; i < len(a.messages) && p.conn == a.conn; i++ { // A message may end the use of its connection.
+		p.receive(&a.messages[i])
+	}
+	if p.conn == a.conn {
+		if a.err != nil {
+			p.abort(a.err.(*rpc.Fault))
+		}
+		p.updateIdle()
+		a.conn.updateLoad()
+	}
+	p.all.afterTurn()
+}
+
+// Fail implements turns.Failer.
+func (a *arrival) Fail(err error) { a.conn.peer.session.Abort(err) }
+
+func (a *arrival) recycle() {
+	clear(a.messages)
+	a.messages, a.err = a.messages[:0], nil
+	a.conn.free <- a
+}
