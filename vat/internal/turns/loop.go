@@ -39,15 +39,15 @@ type Scheduler interface {
 //
 // At most one goroutine has claimed the loop. That goroutine must call run, or pass the claim on with runElsewhere.
 type Loop struct {
-	Callers Callers
-
 	cfg       Config
-	batchSize int // how many deferred events start a run
-	readers   readers
-	alarm     *Alarm // calls tick
-	runners   runners.Pool
+	batchSize int         // how many deferred events start a run
+	alarm     *Alarm      // calls tick
 	runFunc   func()      // l.run, allocated once
 	full      atomic.Bool // written under mu; every call reads it
+
+	runners runners.Pool
+	readers readers
+	Callers Callers
 
 	mu        sync.Mutex // guards what follows
 	queue     []Event
