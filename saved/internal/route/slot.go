@@ -75,7 +75,21 @@ func (s *slot) at(key string) capnp.Client {
 
 // connect sends the calls of a reference to the object. The first calls are pipelined on the request for the object. The caller holds mu.
 func (s *slot) connect(key string, x *reference) {
-	x.relay.Connect(vat.ToClient(s.vat, s.session.Open(s.ctx, key)))
+	session, object := s.session, s.session.Open(s.ctx, key)
+	x.relay.Connect(vat.ToClient(s.vat, object))
+	go func() { // If a limit refuses the request, calls fail with that error. That must not last for the rest of the session.
+		err := object.Resolve(s.ctx)
+		object.Release()
+		if !exc.IsType(err, exc.Overloaded) || !clock.Sleep(s.ctx, lastPause/2+rand.N(lastPause)) {
+			return
+		}
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if s.session == session && s.references[key] == x {
+			x.relay.Hold().Release()
+			s.connect(key, x)
+		}
+	}()
 }
 
 // Pauses between two attempts to begin a session. They double, and vary by half.
