@@ -2,6 +2,7 @@ package keyed
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"path/filepath"
 	"strings"
@@ -263,5 +264,25 @@ func TestReminderNotInherited(t *testing.T) {
 	}
 	if err != nil || len(woken) > 0 {
 		t.Errorf("%d reminders came, and the error is %v, want neither", len(woken), err)
+	}
+}
+
+// TestReminderOfHalfRemoved finds a reminder of an object that a version without named reminders has marked as removed, before it crashed. The
+// reminder goes, and does not count as one that has failed.
+func TestReminderOfHalfRemoved(t *testing.T) {
+	s, _ := serve(t, open(t), time.Minute)
+	old := reminder{id: storeapi.KeyID("room", "plans"), name: "old", at: time.Unix(1e9, 0)}
+	x, _ := s.slots.At(storeapi.SlotOf(old.id))
+	list, listErr := schedule{old.name: old}.list()
+	mark, err := storage.ObjectEntry(old.id, storeapi.Object{})
+	queued := database.Entry{Key: old.key(), Value: old.value()}
+	if err := errors.Join(listErr, err, x.Set(t.Context(), mark, queued, database.Entry{Key: reminderLists + old.id, Value: list})); err != nil {
+		t.Fatal(err)
+	}
+	for x.alarms[namedQueue].set(old.at); queued.Value != nil && err == nil; time.Sleep(time.Millisecond) {
+		queued.Value, err = x.Get(t.Context(), queued.Key)
+	}
+	if failed := s.failedWakes.Load(); err != nil || failed > 0 {
+		t.Errorf("the reminder has failed %d times, and the error is %v, want neither", failed, err)
 	}
 }

@@ -144,7 +144,7 @@ func (x *slot) hostByID(ctx context.Context, id string) (*object, error) {
 		return nil, err
 	case err != nil:
 		return nil, lease.ErrElsewhere
-	case found == nil:
+	case found == nil || found.Kind == "": // see record.remove
 		return nil, errRemoved
 	}
 	k := x.service.Kinds[found.Kind]
