@@ -37,6 +37,11 @@ func (x *keyedRoom) Say(ctx context.Context, text string) (uint32, error) {
 	command, rest, _ := strings.Cut(text, " ")
 	switch command {
 	case "remove":
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		if rest == "canceled" {
+			cancel()
+		}
 		return 0, Remove(ctx)
 	case "hold":
 		x.Said++

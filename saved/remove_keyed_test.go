@@ -70,3 +70,23 @@ func TestRemoveMany(t *testing.T) {
 		})
 	}
 }
+
+// A heedingDatabase reads nothing once the context has ended, like a database server.
+type heedingDatabase struct{ Database }
+
+func (d heedingDatabase) Get(ctx context.Context, key string) ([]byte, error) {
+	if ctx.Err() != nil {
+		return nil, ctx.Err()
+	}
+	return d.Database.Get(ctx, key)
+}
+
+// TestRemoveAfterCancel removes a room in a method whose context has ended. That stops no write, so it doesn't stop Remove either.
+func TestRemoveAfterCancel(t *testing.T) {
+	db := heedingDatabase{open(t, t.TempDir()+"/objects.db")}
+	node, _, _ := serveKeyed(t, configure(t, "one"), ServeOptions{Shared: &home.SoleOwner{Database: db}})
+	room := At[chat.Room](node, "room", "plans")
+	if _, err := room.Say(t.Context(), "remove canceled"); err != nil {
+		t.Errorf("Remove() = %v", err)
+	}
+}

@@ -174,6 +174,7 @@ func (r *record) setAlarms(now schedule, changes []reschedule) {
 // remove removes the object. The number of its entries is not bounded. So the first write only marks the object as removed: its entry names no kind
 // any more. The others follow, after a crash when the object is opened next.
 func (r *record) remove(ctx context.Context) error {
+	ctx = context.WithoutCancel(ctx) // as in start
 	mark, err := storage.ObjectEntry(r.id, storeapi.Object{})
 	if err != nil {
 		return err
