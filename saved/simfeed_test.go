@@ -12,6 +12,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/internal/storeapi"
+	"github.com/vatwork/vatwork/saved"
 )
 
 // A simFollower follows the lines of all tallies, or of one. It starts again and again from its cursor.
@@ -105,6 +106,46 @@ func TestFollowDuringUpdate(t *testing.T) {
 		s.ending.Go(s.remove().stop)
 		s.join()
 		finish()
+		s.end()
+	})
+}
+
+// A farHost needs longer than other nodes to say who has the slots.
+type farHost struct{ storeapi.HostServer }
+
+func (h farHost) Owners(ctx context.Context, seen uint64) ([]string, []uint16, uint64, error) {
+	time.Sleep(time.Millisecond)
+	return h.HostServer.Owners(ctx, seen)
+}
+
+// TestFollowBesideCutOff has a follower whose nearest node has lost the database, and its slots with it. The follower gets the events of the other node.
+func TestFollowBesideCutOff(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSim(t, 1)
+		s.join()
+		s.wrapHost = func(h storeapi.HostServer) storeapi.HostServer { return farHost{h} }
+		s.join()
+		s.awaitEven()
+		if err := s.callTally("a", "first", false); err != nil {
+			t.Error(err)
+		}
+		s.nodes[0].link.hang(time.Minute)
+		time.Sleep(10 * time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+		defer cancel()
+		near := storeapi.HostName(string(s.nodes[0].vat.ID()))
+		guide := saved.NewGuide(s.client, func(ctx context.Context, name string) (storeapi.Host, error) {
+			if name == storeapi.GroupName("tally") { // A real directory leads a client to the same member each time.
+				name = near
+			}
+			return s.find(ctx, s.client, name)
+		})
+		for _, err := range guide.Follow(ctx, "tally", "", "") {
+			if err != nil {
+				t.Errorf("Follow() = %v, want the first event", err)
+			}
+			break
+		}
 		s.end()
 	})
 }

@@ -139,6 +139,10 @@ func (s *Service) Metrics() []prometheus.Collector {
 	}
 }
 
+// headStart is how long a node that can't use the database waits before it says who has the slots. Callers take the first answer of several nodes,
+// and this one may be outdated. It is still better than none: a new caller learns from it which other nodes to ask.
+const headStart = 200 * time.Millisecond
+
 // Owners implements storeapi.HostServer.
 func (s *Service) Owners(ctx context.Context, seen uint64) (nodes []string, slots []uint16, version uint64, err error) {
 	if seen > 0 {
@@ -152,6 +156,9 @@ func (s *Service) Owners(ctx context.Context, seen uint64) (nodes []string, slot
 	}
 	if err != nil {
 		return nil, nil, 0, err
+	}
+	if seen == 0 && s.slots.Err() != nil {
+		clock.Sleep(vat.GoUntilShutdown(ctx), headStart)
 	}
 	nodes = slices.Concat(now.Nodes, now.Owners[:]) // A node that stops has slots until others take them.
 	slices.Sort(nodes)
