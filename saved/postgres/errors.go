@@ -1,7 +1,6 @@
 package postgres
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"net/url"
@@ -13,7 +12,10 @@ import (
 	"github.com/vatwork/vatwork/internal/private"
 )
 
-var errReplica = errors.New("the server is a replica")
+var (
+	errLost    error = exc.New(exc.Disconnected, "", "the object may be at another node now")
+	errReplica       = errors.New("the server is a replica")
+)
 
 // onReplica returns errReplica for a replica. Data read there may be old.
 func onReplica(is bool) error {
@@ -23,8 +25,47 @@ func onReplica(is bool) error {
 	return nil
 }
 
-// stateOf returns the SQLSTATE of an error, or "" if the error does not come from a server.
-func stateOf(err error) string {
+// A sqlState is an error code of PostgreSQL. The names are those in appendix A of its manual.
+type sqlState string
+
+const (
+	uniqueViolation            sqlState = "23505"
+	readOnlyTransaction        sqlState = "25006"
+	invalidStatementName       sqlState = "26000"
+	invalidSchemaName          sqlState = "3F000"
+	serializationFailure       sqlState = "40001"
+	insufficientPrivilege      sqlState = "42501"
+	duplicateObject            sqlState = "42710"
+	duplicateFunction          sqlState = "42723"
+	undefinedFunction          sqlState = "42883"
+	duplicatePreparedStatement sqlState = "42P05"
+	tooManyConnections         sqlState = "53300"
+)
+
+// Classes of codes, which begin with these characters.
+const (
+	connectionException     = "08"  // A pooler has lost the server.
+	invalidTransactionState = "25"  // The transaction is read-only, or has failed.
+	serverShutdown          = "57P" // The server stops, or is still starting.
+)
+
+func (s sqlState) isIn(class string) bool { return strings.HasPrefix(string(s), class) }
+
+// isPermanent reports whether waiting does not help against the code.
+func (s sqlState) isPermanent() bool {
+	switch {
+	case s.isIn("42P"), s == duplicateObject: // Another node may be creating the tables.
+		return false
+	case s.isIn("42"), s.isIn("28"): // missing rights or wrong statements; a refused user
+		return true
+	case s.isIn("3D"), s.isIn("3F"): // an unknown database; an unknown schema
+		return true
+	}
+	return s.isIn("0A") || s.isIn("22") || s.isIn("54") // an unsupported feature; wrong data; an exceeded limit
+}
+
+// stateOf returns the code of an error, or "" if the error does not come from a server.
+func stateOf(err error) sqlState {
 	answer, _ := errors.AsType[interface {
 		error
 		SQLState() string
@@ -32,26 +73,25 @@ func stateOf(err error) string {
 	if answer == nil {
 		return ""
 	}
-	return answer.SQLState()
+	return sqlState(answer.SQLState())
 }
 
 // isBroken reports whether a statement has failed because its connection has ended. The server may still run it.
 func isBroken(err error) bool {
-	if isPermanent(err) {
+	if isPermanent(err) || errors.Is(err, errReplica) {
 		return false
 	}
 	state := stateOf(err)
-	// A pooler returns class 08 when it has lost the server, and a server returns 57P when it stops.
-	return state == "" && err != errReplica || strings.HasPrefix(state, "08") || strings.HasPrefix(state, "57P")
+	return state == "" || state.isIn(connectionException) || state.isIn(serverShutdown)
 }
 
 // isOfConnection reports whether a statement that has failed may succeed with another connection.
 func isOfConnection(err error) bool {
-	return isBroken(err) || err == errReplica || strings.HasPrefix(stateOf(err), "25") // a read-only or a failed transaction
+	return isBroken(err) || errors.Is(err, errReplica) || stateOf(err).isIn(invalidTransactionState)
 }
 
 // isConflict reports whether the server asks for another attempt, as it does if it makes all transactions serializable.
-func isConflict(err error) bool { return stateOf(err) == "40001" }
+func isConflict(err error) bool { return stateOf(err) == serializationFailure }
 
 // A permanent error does not go away by waiting.
 type permanent struct{ error }
@@ -65,35 +105,31 @@ func isPermanent(err error) bool {
 	}
 	_, isMarked := errors.AsType[permanent](err)
 	_, isOfAddress := errors.AsType[*url.Error](err)
-	state := stateOf(err) // 42710 says that the type of a table exists: another node has just created it.
-	return isMarked || isOfAddress || addressErrors.MatchString(err.Error()) || permanentStates.MatchString(state) && state != "42710"
+	return isMarked || isOfAddress || addressErrors.MatchString(err.Error()) || stateOf(err).isPermanent()
 }
 
-// permanentStates matches these classes of PostgreSQL's error codes: unsupported features, wrong data, refused users, unknown databases and schemas,
-// exceeded limits, and of class 42 what has nothing to do with tables that another node is creating.
-var permanentStates = regexp.MustCompile(`^(0A|22|28|3D|3F|54|42[^P])`)
-
-// addressErrors matches what pgx and lib/pq say about an address that they cannot read. They have no common type for it.
+// addressErrors matches what pgx and lib/pq say about an address that they cannot read. Only the text tells, because this package imports no driver. If a
+// driver changes the text, the error is merely reported later, after Options.Takeover.
 var addressErrors = regexp.MustCompile("^(cannot parse `|pq: wrong value for )|in connection (info )?string$")
 
-// answered returns the error of a query on the entries. If the server could not be used, the error is disconnected: the caller may try again, and a write
-// may have happened.
-func answered(ctx context.Context, err error) error {
-	if err == nil || err == errLost || ctx.Err() != nil {
+// forCaller returns the error of a query on the entries, as callers of objects get it. If the server could not be used, the error is disconnected: the
+// caller may try again, and a write may have happened.
+func forCaller(err error) error {
+	switch {
+	case err == nil, errors.Is(err, errLost):
 		return err
+	case isOfConnection(err), stateOf(err) == tooManyConnections:
+		return &exc.Exception{Type: exc.Disconnected, Cause: fmt.Errorf("the database of saved objects is unavailable: %w", private.Error(err))}
 	}
-	if !isOfConnection(err) && stateOf(err) != "53300" { // too many connections
-		return private.Error(err)
-	}
-	return &exc.Exception{Type: exc.Disconnected, Cause: fmt.Errorf("the database of saved objects is unavailable: %w", private.Error(err))}
+	return private.Error(err)
 }
 
 // explain adds to err what to do about it.
 func explain(err error) error {
 	switch state := stateOf(err); {
-	case err == errReplica, state == "25006":
+	case errors.Is(err, errReplica), state == readOnlyTransaction:
 		return fmt.Errorf("%w: the database has to be writable: if its address can lead to a replica, add target_session_attrs=read-write", err)
-	case state == "26000", state == "42P05":
+	case state == invalidStatementName, state == duplicatePreparedStatement:
 		return fmt.Errorf("%w: a pooler has moved a prepared statement: see Poolers in the documentation of saved/postgres", err)
 	}
 	return err

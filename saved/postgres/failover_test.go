@@ -180,8 +180,8 @@ func TestUnreplicated(t *testing.T) {
 	write := func() (acknowledged, waited bool) {
 		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 		defer cancel()
-		_, err := withConnection(ctx, host.Database, func(ctx context.Context, c connection) (any, error) {
-			return c.write(ctx, host.partOf(host.epoch.number, []saved.Entry{{Key: "x", Value: []byte("x")}}))
+		_, err := retrying(ctx, host.db, func(ctx context.Context, c connection) (any, error) {
+			return host.db.write(ctx, c, newPart(fence{host.store, host.epoch.number}, []saved.Entry{{Key: "x", Value: []byte("x")}}))
 		})
 		return err == nil, ctx.Err() != nil
 	}

@@ -129,7 +129,7 @@ func TestKeysMove(t *testing.T) {
 	pool, _ := connect(t)
 	store := fmt.Sprint(t.Name(), rand.Uint32()) // a new one for each run of -count
 	db := New(pool, Options{Store: store})
-	db.ofKeys = 5 * time.Second // A busy machine must not make a node look dead. Statements keep their ten seconds.
+	db.slotTakeover = 5 * time.Second // A busy machine must not make a node look dead. Statements keep their ten seconds.
 	client := startNode(t, "client")
 	var stop atomic.Bool
 	var callers sync.WaitGroup

@@ -110,7 +110,7 @@ func TestLateClaims(t *testing.T) {
 	if err := h.beat(t.Context(), time.Minute); err != nil {
 		t.Errorf("the holder has lost its claim: %v", err)
 	}
-	if now, err := d.read(t.Context()); err != nil || !strings.HasPrefix(now.holder, "a/") {
+	if now, err := d.readClaim(t.Context()); err != nil || !strings.HasPrefix(now.holder, "a/") {
 		t.Errorf("the store belongs to %q, %v, want the last holder", now.holder, err)
 	}
 }

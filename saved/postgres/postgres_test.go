@@ -34,7 +34,7 @@ func hold(t *testing.T, d *Database, node string) *storeHeld {
 // seize takes a database from the node that has it.
 func seize(t *testing.T, d *Database, node string) *storeHeld {
 	t.Helper()
-	old, err := d.read(t.Context())
+	old, err := d.readClaim(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -151,7 +151,7 @@ func TestFencing(t *testing.T) {
 	if err := first.Close(); err != nil {
 		t.Error(err)
 	}
-	if now, err := patient.read(t.Context()); err != nil || !strings.HasPrefix(now.holder, "b/") {
+	if now, err := patient.readClaim(t.Context()); err != nil || !strings.HasPrefix(now.holder, "b/") {
 		t.Errorf("after the first holder has closed the database belongs to %q, %v, want b", now.holder, err)
 	}
 	second.Close()
@@ -201,7 +201,7 @@ func TestRestartedNode(t *testing.T) {
 	if h, err := d.Hold(waiting, "b"); err == nil {
 		t.Errorf("Hold() = %v while another node has the database", h)
 	}
-	open.Delete(first.run) // as in a new process
+	openClaims.Delete(first.id) // as in a new process
 	second := hold(t, d, "a")
 	if err := first.Set(t.Context(), saved.Entry{Key: "x"}); err != errLost {
 		t.Errorf("Set() of the earlier process = %v, want %v", err, errLost)
@@ -293,7 +293,7 @@ func TestStalledConnection(t *testing.T) {
 	}
 	first.Close()
 	patient := New(pool, Options{Store: t.Name(), Takeover: time.Hour})
-	now, err := patient.read(t.Context())
+	now, err := patient.readClaim(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}

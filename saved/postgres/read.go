@@ -12,8 +12,8 @@ import (
 
 // Get implements saved.Database.
 func (h *held) Get(ctx context.Context, key string) ([]byte, error) {
-	return ask(ctx, h, func(ctx context.Context, c connection) (value []byte, err error) {
-		if _, err := h.currentEpoch(ctx, c); err != nil {
+	return runHeld(ctx, h, h.db.timeout, func(ctx context.Context, c connection) (value []byte, err error) {
+		if _, err := h.epoch.current(ctx, c); err != nil {
 			return nil, err
 		}
 		isReplica := false
@@ -68,8 +68,8 @@ func behind(prefix string) []byte {
 }
 
 func (h *held) page(ctx context.Context, prefix, after string) (page, error) {
-	return ask(ctx, h, func(ctx context.Context, c connection) (p page, err error) {
-		if _, err := h.currentEpoch(ctx, c); err != nil {
+	return runHeld(ctx, h, h.db.timeout, func(ctx context.Context, c connection) (p page, err error) {
+		if _, err := h.epoch.current(ctx, c); err != nil {
 			return p, err
 		}
 		var found sql.NullInt64 // including entries beyond pageBytes

@@ -72,7 +72,7 @@ func TestLogTo(t *testing.T) {
 	for _, tt := range []struct{ given, want *slog.Logger }{{nil, ofNode}, {own, own}} {
 		db := New(openPool(t, ""), Options{Logger: tt.given})
 		db.LogTo(ofNode)
-		if got := db.log.Load(); got != tt.want {
+		if got := db.log(); got != tt.want {
 			t.Errorf("with Options.Logger %p, the logger is %p, want %p", tt.given, got, tt.want)
 		}
 	}

@@ -34,35 +34,35 @@ const (
 	callFunction = `SELECT * FROM vatwork_write_1($1)`
 )
 
-// findFunction creates the function if it is missing and the user may. Without it, writes only take longer.
-func (c connection) findFunction(ctx context.Context) error {
+// findFunction reports whether the user can call the function. It creates the function if that is missing and the user may.
+func findFunction(ctx context.Context, c connection) (bool, error) {
 	var mayCall sql.NullBool // null if there is none
 	mayCreate := false
 	err := c.queryRow(ctx, `SELECT has_function_privilege(to_regprocedure('vatwork_write_1(text)'), 'EXECUTE'),
 		coalesce(has_schema_privilege(current_schema(), 'CREATE'), false)`).Scan(&mayCall, &mayCreate)
-	if err == nil && !mayCall.Valid && mayCreate {
-		_, err = c.conn.ExecContext(ctx, createFunction)
-		state := stateOf(err)
-		mayCall.Bool = err == nil || state == "42723" || state == "23505" // Another node has just created it.
-		if state != "" && !isOfConnection(err) {
-			err = nil
-		}
+	if err != nil || mayCall.Valid || !mayCreate {
+		return mayCall.Bool, err
 	}
-	c.hasFunction.Store(mayCall.Bool)
-	return err
+	err = c.exec(ctx, createFunction)
+	switch state := stateOf(err); {
+	case err == nil, state == duplicateFunction, state == uniqueViolation: // Another node may just have created it.
+		return true, nil
+	case state == "", isOfConnection(err):
+		return false, err
+	}
+	return false, nil // The server refuses it. Writes only take longer then.
 }
 
 // A part is what writeParts changes in one store or slot.
 type part struct {
-	Store  string   `json:"store"`
-	Epoch  int64    `json:"term"`
+	fence
 	Keys   [][]byte `json:"keys"`
 	Values [][]byte `json:"values"` // nil removes an entry
 }
 
-// partOf returns a part with the last value of each entry: a statement can change each row only once.
-func (h *held) partOf(epoch int64, entries []saved.Entry) part {
-	p, places := part{Store: h.store, Epoch: epoch}, map[string]int{}
+// newPart returns a part with the last value of each entry: a statement can change each row only once.
+func newPart(f fence, entries []saved.Entry) part {
+	p, places := part{fence: f}, map[string]int{}
 	for _, e := range entries {
 		if i, isThere := places[e.Key]; isThere {
 			p.Values[i] = e.Value
@@ -74,45 +74,44 @@ func (h *held) partOf(epoch int64, entries []saved.Entry) part {
 	return p
 }
 
-// write runs writeParts once, and returns the epochs of the stores that it has changed.
-func (c connection) write(ctx context.Context, parts ...part) (map[string]int64, error) {
+// write runs writeParts once, and returns the fences of the parts that it has written.
+func (d *Database) write(ctx context.Context, c connection, parts ...part) (map[fence]bool, error) {
 	statement := writeParts
-	if c.hasFunction.Load() {
+	if d.hasFunction.Load() {
 		statement = callFunction
 	}
-	done := map[string]int64{}
+	written := map[fence]bool{}
 	err := c.query(ctx, func(rows *sql.Rows) error {
-		var store string
-		var epoch int64
-		err := rows.Scan(&store, &epoch, new(sql.NullString))
-		done[store] = epoch
+		var f fence
+		err := rows.Scan(&f.Store, &f.Epoch, new(sql.NullString))
+		written[f] = true
 		return err
-	}, statement, parts)
+	}, statement, asJSON(parts))
 	switch state := stateOf(err); {
-	case statement == callFunction && (state == "42883" || state == "42501"): // Somebody has removed the function, or the right to call it.
-		c.hasFunction.Store(false)
-		return c.write(ctx, parts...)
+	case statement == callFunction && (state == undefinedFunction || state == insufficientPrivilege):
+		d.hasFunction.Store(false) // Somebody has removed the function, or the right to call it.
+		return d.write(ctx, c, parts...)
 	case err != nil:
 		return nil, err
 	}
-	return done, ctx.Err() // A server stops waiting for its replicas when it is canceled, and reports success.
+	return written, ctx.Err() // A server stops waiting for its replicas when it is canceled, and reports success.
 }
 
 // Set implements saved.Database. It continues after ctx ends. If the server does not answer, the write may still happen, and must not undo
 // later writes. So Set gives up the claim, and the next claim has a new epoch.
 func (h *held) Set(ctx context.Context, entries ...saved.Entry) error {
-	_, err := ask(context.WithoutCancel(ctx), h, func(ctx context.Context, c connection) (any, error) {
-		return nil, h.inEpoch(ctx, c, func(epoch int64) error {
-			done, err := c.write(ctx, h.partOf(epoch, entries))
-			if err == nil && len(done) == 0 {
+	_, err := runHeld(context.WithoutCancel(ctx), h, h.db.timeout, withoutResult(func(ctx context.Context, c connection) error {
+		return h.epoch.fenced(ctx, c, func(epoch int64) error {
+			written, err := h.db.write(ctx, c, newPart(fence{h.store, epoch}, entries))
+			switch {
+			case err == nil && len(written) == 0:
 				return errLost
-			}
-			if err != nil && isBroken(err) {
-				h.outdate(epoch)
+			case err != nil && isBroken(err):
+				h.epoch.outdate(epoch)
 			}
 			return err
 		})
-	})
+	}))
 	if errors.Is(err, errNoAnswer) {
 		h.lose()
 	}
@@ -126,32 +125,31 @@ var _ database.GroupWriter = (*members)(nil)
 func (m *members) SetTogether(ctx context.Context, writes []database.SlotWrite) {
 	m.queries <- struct{}{}
 	defer func() { <-m.queries }()
-	epochs := map[*slotHeld]int64{}
+	fences := map[*slotHeld]fence{}
 	var parts []part
 	for _, w := range writes {
-		if h, is := w.Slot.(*slotHeld); is && h.lost.Err() == nil {
-			if epoch, isUsable := h.usableEpoch(); isUsable {
-				epochs[h] = epoch
-				parts = append(parts, h.partOf(epoch, w.Entries))
+		if h, ok := w.Slot.(*slotHeld); ok && h.lost.Err() == nil {
+			if epoch, isUsable := h.epoch.peek(); isUsable {
+				fences[h] = fence{h.store, epoch}
+				parts = append(parts, newPart(fences[h], w.Entries))
 			}
 		}
 	}
 	if len(parts) < 2 {
 		return
 	}
-	done, err := await(ctx, m.lease.takeover, nil, func(ctx context.Context) (map[string]int64, error) {
-		done, _, err := once(ctx, m.Database, func(ctx context.Context, c connection) (map[string]int64, error) { return c.write(ctx, parts...) })
-		return done, err
+	written, err := await(ctx, m.lease.takeover, nil, func(ctx context.Context) (map[fence]bool, error) {
+		written, _, err := once(ctx, m.db, func(ctx context.Context, c connection) (map[fence]bool, error) { return m.db.write(ctx, c, parts...) })
+		return written, err
 	})
 	if err != nil {
-		for h, epoch := range epochs {
-			h.outdate(epoch) // The server may still run the statement.
+		for h, f := range fences {
+			h.epoch.outdate(f.Epoch) // The server may still run the statement.
 		}
 		return
 	}
 	for i, w := range writes {
 		h, _ := w.Slot.(*slotHeld)
-		epoch, isGiven := epochs[h]
-		writes[i].IsDone = isGiven && done[h.store] == epoch // A slot that was lost and taken again can be there twice.
+		writes[i].IsDone = written[fences[h]] // A slot that was lost and taken again can be there twice, with different epochs.
 	}
 }

@@ -52,7 +52,7 @@ func TestSetTogether(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer taking.Rollback()
-	if _, err := taking.Exec(takeSlots, `[["`+m.slotStore(1)+`", 1]]`, "b"); err != nil {
+	if _, err := taking.Exec(takeSlots, asJSON([]fence{{m.db.slotStore(1), 1}}), "b"); err != nil {
 		t.Fatal(err)
 	}
 	var writing sync.WaitGroup

@@ -1,0 +1,85 @@
+package postgres
+
+import (
+	"context"
+	"database/sql"
+	"database/sql/driver"
+	"errors"
+	"time"
+)
+
+// An operation runs statements over one connection. It must be safe to repeat. It may also outlive its caller, who has stopped waiting: so it returns its
+// results, and does not write to the caller's variables.
+type operation[T any] = func(context.Context, connection) (T, error)
+
+func withoutResult(f func(context.Context, connection) error) operation[struct{}] {
+	return func(ctx context.Context, c connection) (struct{}, error) { return struct{}{}, f(ctx, c) }
+}
+
+// runOn runs an operation on the database, and waits for it until the timeout.
+func runOn[T any](ctx context.Context, d *Database, timeout time.Duration, op operation[T]) (T, error) {
+	return await(ctx, timeout, nil, func(ctx context.Context) (T, error) { return retrying(ctx, d, op) })
+}
+
+var errNoAnswer = errors.New("the server does not answer")
+
+// await returns what f returns, or an error once ctx ends, lost is closed, or the server has not answered in time. Drivers may wait for
+// minutes when a connection is lost, whatever their contexts say.
+func await[T any](ctx context.Context, timeout time.Duration, lost <-chan struct{}, f func(context.Context) (T, error)) (T, error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, timeout, errNoAnswer)
+	defer cancel()
+	var value, none T
+	var err error
+	answered := make(chan struct{})
+	go func() {
+		defer close(answered)
+		value, err = f(ctx)
+	}()
+	select {
+	case <-answered:
+		return value, err
+	case <-ctx.Done():
+		return none, context.Cause(ctx)
+	case <-lost:
+		return none, errLost
+	}
+}
+
+// retrying runs an operation until it no longer conflicts with other transactions. If it fails because of its connection, it runs again with another
+// one, at most once for each connection that was idle at first: the pool may have several from before a failover.
+func retrying[T any](ctx context.Context, d *Database, op operation[T]) (T, error) {
+	for stale := d.pool.Stats().Idle; ; {
+		value, isConnected, err := once(ctx, d, op)
+		switch {
+		case !isConnected, isAnswer(err):
+			return value, err
+		case ctx.Err() == nil && isConflict(err):
+			continue
+		case ctx.Err() == nil && isOfConnection(err) && stale > 0:
+			stale--
+		default:
+			return value, explain(err)
+		}
+	}
+}
+
+// once runs an operation with a connection of the pool, and closes the connection if it fails. Otherwise the pool would keep the connection, which
+// may never work again: after a failover its server can be a read-only replica, and other users of the pool can leave settings or a failed
+// transaction behind.
+func once[T any](ctx context.Context, d *Database, op operation[T]) (value T, isConnected bool, err error) {
+	conn, err := d.pool.Conn(ctx)
+	if err != nil {
+		return value, false, err
+	}
+	defer conn.Close()
+	value, err = op(ctx, connection{conn, d.isInline})
+	if !isAnswer(err) && !isConflict(err) {
+		_ = conn.Raw(func(any) error { return driver.ErrBadConn }) // That makes the pool close it.
+	}
+	return value, true, err
+}
+
+// isAnswer reports whether an operation has succeeded, or has only found that a row is not as it expected.
+func isAnswer(err error) bool {
+	return err == nil || errors.Is(err, errLost) || errors.Is(err, sql.ErrNoRows)
+}

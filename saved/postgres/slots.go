@@ -1,0 +1,114 @@
+package postgres
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+
+	"github.com/vatwork/vatwork/saved"
+)
+
+// createSlots creates the rows of the slots, unless they exist. It fails if a slot has the name of another store.
+func (d *Database) createSlots(ctx context.Context, c connection) error {
+	other := ""
+	err := c.queryRow(ctx, `SELECT store FROM vatwork_stores JOIN generate_series(0, $2 - 1) i ON store = $1::text || i WHERE beat > 0 LIMIT 1`,
+		d.slotPrefix(), saved.Slots).Scan(&other)
+	if err == nil {
+		return permanent{fmt.Errorf("the store %q cannot have objects by key, because the database has a store %q: set Options.Store to another name", d.store, other)}
+	}
+	if !errors.Is(err, sql.ErrNoRows) {
+		return err
+	}
+	return c.exec(ctx, `INSERT INTO vatwork_stores SELECT $1::text || i, 0, 0, '' FROM generate_series(0, $2 - 1) i ON CONFLICT DO NOTHING`,
+		d.slotPrefix(), saved.Slots)
+}
+
+// takeSlots makes a member the holder of the slots whose epochs are still the same. It leaves out slots to which the last holder still writes: one slow write
+// must not keep the node from taking the others, and from renewing its membership.
+const takeSlots = `
+WITH wanted AS (SELECT * FROM json_to_recordset($1::text::json) fence (store text, term bigint)),
+old AS MATERIALIZED (SELECT s.store FROM vatwork_stores s JOIN wanted w ON s.store = w.store AND s.term = w.term FOR UPDATE OF s SKIP LOCKED)
+UPDATE vatwork_stores s SET term = term + 1, holder = $2 FROM old WHERE s.store = old.store RETURNING s.store, s.term`
+
+// Take implements saved.Membership.
+func (m *members) Take(ctx context.Context, slots []int) (map[int]saved.Held, error) {
+	taken, err := runAlone(ctx, m, m.db.timeout, func(ctx context.Context, c connection) (taken []fence, err error) {
+		wanted := make([]fence, len(slots))
+		for i, slot := range slots {
+			wanted[i] = fence{m.db.slotStore(slot), m.epochs[slot]}
+		}
+		err = c.query(ctx, func(rows *sql.Rows) error {
+			var f fence
+			if err := rows.Scan(&f.Store, &f.Epoch); err != nil {
+				return err
+			}
+			taken = append(taken, f)
+			return nil
+		}, takeSlots, asJSON(wanted), m.id)
+		return taken, err
+	})
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	all := map[int]saved.Held{}
+	for _, f := range taken {
+		slot, _ := m.db.slotOf(f.Store)
+		h := &slotHeld{m.db.newHeld(f, m.lease, m.queries), m, slot}
+		m.held[slot], all[slot] = h, h
+	}
+	return all, err
+}
+
+// slotHeld gives access to the entries of a slot while it belongs to this node.
+type slotHeld struct {
+	*held
+	members *members
+	slot    int
+}
+
+// Close implements saved.Held. The next Renew frees the slot, together with others.
+func (h *slotHeld) Close() error {
+	h.lose()
+	h.members.mu.Lock()
+	defer h.members.mu.Unlock()
+	if h.members.held[h.slot] == h {
+		delete(h.members.held, h.slot)
+	}
+	return nil
+}
+
+// freeSlots frees slots of a member. A late statement must not free slots that the member has taken again since, so the epochs have to be the same.
+const freeSlots = `
+UPDATE vatwork_stores s SET holder = '' FROM json_to_recordset($1::text::json) fence (store text, term bigint)
+WHERE s.store = fence.store AND s.term = fence.term AND s.holder = $2`
+
+// reconcile makes the rows of the slots agree with what this node has. The node loses slots whose rows name another holder. It frees those that it has
+// closed, or never knew of because the answer to Take was lost: both in the database and in rows.
+func (m *members) reconcile(ctx context.Context, c connection, rows []slotRow) error {
+	var unused []fence
+	m.mu.Lock()
+	for i, row := range rows {
+		m.epochs[row.number] = row.epoch
+		switch h := m.held[row.number]; {
+		case h != nil && row.holder != m.id:
+			h.lose()
+		case h == nil && row.holder == m.id:
+			unused = append(unused, fence{m.db.slotStore(row.number), row.epoch})
+			rows[i].holder = ""
+		}
+	}
+	m.mu.Unlock()
+	if len(unused) == 0 {
+		return nil
+	}
+	return c.exec(ctx, freeSlots, asJSON(unused), m.id)
+}
+
+func (m *members) loseAll() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, h := range m.held {
+		h.lose()
+	}
+	clear(m.held)
+}
