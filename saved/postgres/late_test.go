@@ -297,3 +297,21 @@ func TestTakeDuringWrite(t *testing.T) {
 		t.Errorf("Take() after the write = %v, %v, want slot 0", taken, err)
 	}
 }
+
+// TestTakeNotCommitted lets the commit of Take fail, after the server has sent its rows. The node must not use these slots: the next one that takes them
+// gets the same epochs.
+func TestTakeNotCommitted(t *testing.T) {
+	pool, _ := connect(t)
+	m, err := New(pool, Options{Store: t.Name(), Takeover: time.Hour}).Join(t.Context(), "a")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer m.Close()
+	run(t, pool, `CREATE FUNCTION refuse() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE disk_full; END $$`,
+		`CREATE CONSTRAINT TRIGGER refuse AFTER UPDATE ON vatwork_stores INITIALLY DEFERRED
+			FOR EACH ROW WHEN (NEW.store = 'TestTakeNotCommitted#0') EXECUTE FUNCTION refuse()`)
+	defer run(t, pool, `DROP FUNCTION refuse CASCADE`)
+	if taken, err := m.Take(t.Context(), []int{0, 1}); err == nil || len(taken) > 0 {
+		t.Errorf("Take() returns %d slots, %v, want none and an error", len(taken), err)
+	}
+}

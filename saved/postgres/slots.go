@@ -48,6 +48,10 @@ func (m *members) Take(ctx context.Context, slots []int) (map[int]saved.Held, er
 		}, takeSlots, asJSON(wanted), m.id)
 		return taken, err
 	})
+	if err != nil {
+		// The server sends rows before it commits, so they prove nothing. If it has committed all the same, reconcile frees the slots.
+		return nil, err
+	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	all := map[int]saved.Held{}
@@ -56,7 +60,7 @@ func (m *members) Take(ctx context.Context, slots []int) (map[int]saved.Held, er
 		h := &slotHeld{m.db.newHeld(f, m.lease, m.queries), m, slot}
 		m.held[slot], all[slot] = h, h
 	}
-	return all, err
+	return all, nil
 }
 
 // slotHeld gives access to the entries of a slot while it belongs to this node.
