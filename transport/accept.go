@@ -10,7 +10,6 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/private"
 	"github.com/vatwork/vatwork/internal/slots"
 	"github.com/vatwork/vatwork/internal/system"
 	"github.com/vatwork/vatwork/transport/internal/quick"
@@ -220,7 +219,7 @@ func (c *pendingConn) refuse(cause error) {
 	}
 	defer context.AfterFunc(c.ctx, func() { c.sock.Close() })()
 	if c.secured != nil {
-		abort, err := abortFrame(fmt.Sprintf("vat %s: %v", n.local.ID, private.Public(cause)))
+		abort, err := abortFrame(n.local.ID, cause)
 		if err != nil || sendHello(c.secured, n.local) != nil {
 			return
 		}

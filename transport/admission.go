@@ -2,11 +2,14 @@ package transport
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 
 	"capnproto.org/go/capnp/v3"
 	rpc "capnproto.org/go/capnp/v3/std/capnp/rpc"
+
+	"github.com/vatwork/vatwork/internal/private"
 )
 
 // A RefusedError says that Config.Admit refuses a peer.
@@ -27,6 +30,12 @@ func notAdmitted(id VatID) string { return fmt.Sprintf("vat %s is not admitted",
 // IsRefusal reports whether an Abort with the given reason says that the peer's Config.Admit refuses the vat self. If the Abort is the
 // peer's first message, the peer has read nothing but our Hello.
 func IsRefusal(reason string, self VatID) bool { return strings.Contains(reason, notAdmitted(self)) }
+
+// ReasonOfRefusal returns what Config.Admit has said, from the text of an error about a refusal.
+func ReasonOfRefusal(text string) (reason string, isRefusal bool) {
+	_, reason, isRefusal = strings.Cut(text, " is not admitted: ")
+	return reason, isRefusal
+}
 
 // admitted asks Admit about peer. Its error is a *RefusedError.
 func (c Config) admitted(ctx context.Context, peer VatID) error {
@@ -50,7 +59,8 @@ func (c Config) mayDial(ctx context.Context, self, peer VatID, addrs []string) e
 	return c.admitted(ctx, peer)
 }
 
-func abortFrame(reason string) ([]byte, error) {
+// abortFrame returns the Abort with which the vat self refuses a peer.
+func abortFrame(self VatID, cause error) ([]byte, error) {
 	msg, seg := capnp.NewSingleSegmentMessage(nil)
 	defer msg.Release()
 	root, err := rpc.NewRootMessage(seg)
@@ -62,8 +72,32 @@ func abortFrame(reason string) ([]byte, error) {
 		return nil, err
 	}
 	abort.SetType(rpc.Exception_Type_failed)
-	if err := abort.SetReason(reason); err != nil {
+	if err := abort.SetReason(fmt.Sprintf("vat %s: %v", self, private.Public(cause))); err != nil {
+		return nil, err
+	}
+	if err := setDetail(abort, cause); err != nil {
 		return nil, err
 	}
 	return msg.Marshal()
+}
+
+// setDetail gives an Abort the first detail of its cause, such as a vat.ErrorCode, unless that is private.
+func setDetail(abort rpc.Exception, cause error) error {
+	detailed, ok := errors.AsType[interface {
+		error
+		Detail() (id uint64, data []byte)
+	}](cause)
+	if !ok {
+		return nil
+	}
+	id, data := detailed.Detail()
+	if id == private.ID {
+		return nil
+	}
+	details, err := abort.NewDetails(1)
+	if err != nil {
+		return err
+	}
+	details.At(0).SetDetailId(id)
+	return details.At(0).SetData(data)
 }

@@ -26,9 +26,9 @@ type Config struct {
 
 	// Admit decides about each peer, whichever side dials: before we dial it, and when it has
 	// dialed us and proven its identity (in plain mode: claimed it). An error refuses the
-	// connection; its text is sent to the peer. Admit may wait, within ctx. Meanwhile the
-	// connection needs a slot of Limits.MaxHandshakes. Admit is called concurrently. nil admits
-	// every peer.
+	// connection; its text and its first vat.ErrorCode are sent to the peer. Admit may wait, within
+	// ctx. Meanwhile the connection needs a slot of Limits.MaxHandshakes. Admit is called
+	// concurrently. nil admits every peer.
 	Admit func(ctx context.Context, peer VatID) error
 
 	// Ticket returns what this vat shows to a peer that it dials, or nil. The Admit of the peer finds it with GuestOf. A ticket is sent over
