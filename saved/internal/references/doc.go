@@ -1,8 +1,10 @@
-// Package references keeps references to objects beyond the life of their host.
+// Package references keeps references to objects beyond the life of their host. Package saved exports it to programs, and describes each function.
 //
-// A [Store] has an entry on disk for each reference and each object. Store.add saves a reference, and Store.revoke removes it, with its object if that
-// was the last one. While references are in use, the type inUse has them and the actors of their objects in memory.
+// A reference is a URI with the public key of a [Store] and a secret. The store keeps the digest of the secret, the terms of the reference, and the
+// recipe of its object in a database: see entries.go. While references are in use, the type inUse has them and the actors of their objects in memory.
 //
-// Package saved is the interface for programs. Other vats call the store by server.go, and caller.go is their side: see [Restore] and [Live].
-// guest.go has both sides for programs that have only a URI, and narrowed.go has what references with fewer methods need.
+// Three kinds of vats call a store. Each has a file with both sides of the calls:
+//   - restore.go: a member or client of the cluster turns a URI into an object.
+//   - guest.go: a program that has nothing but the URI gets into the node.
+//   - holder.go: the holder of a reference saves more references to the object, and revokes them.
 package references

@@ -2,16 +2,12 @@ package references
 
 import (
 	"context"
+	"errors"
 	"math"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/storeapi"
 	"github.com/vatwork/vatwork/saved/internal/storage"
 )
-
-func hasExpired(t storeapi.Terms, now time.Time) bool {
-	return t.Expires != 0 && t.Expires <= now.UnixNano()
-}
 
 // settled is how long an expired reference stays in the database at least. Otherwise, a clock that is wrong for some minutes,
 // for example after a boot, would destroy objects for good.
@@ -82,7 +78,7 @@ func (s *Store) unreachable(ctx context.Context, now time.Time) (map[string]bool
 		r, err := s.read(ctx, d)
 		if err == nil {
 			count[string(r.Object)]++
-		} else if err != errNone && !storage.IsDamaged(err) {
+		} else if !errors.Is(err, errNone) && !storage.IsDamaged(err) {
 			return nil, err
 		}
 	}

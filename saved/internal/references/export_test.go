@@ -22,7 +22,7 @@ type (
 )
 
 const (
-	Prefix         = references
+	Prefix         = byDigest
 	FormatEntry    = formatEntry
 	KeyEntry       = keyEntry
 	RemovedObjects = removedObjects
@@ -72,11 +72,11 @@ func (s *Store) Recipe(ctx context.Context, uri string) (*capnp.Message, error) 
 	if err != nil {
 		return nil, err
 	}
-	_, recipe, err := s.readObject(ctx, string(r.Object))
+	t, err := s.readTarget(ctx, string(r.Object))
 	if err != nil {
 		return nil, err
 	}
-	return capnp.Unmarshal(recipe)
+	return capnp.Unmarshal(t.recipe)
 }
 
 // SaveMany saves references to an object in one write. set changes each of them.

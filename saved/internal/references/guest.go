@@ -1,7 +1,6 @@
 package references
 
 import (
-	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -37,31 +36,35 @@ func (s forGuests) Published() capnp.Client {
 
 func (s forGuests) Invite(ctx context.Context, peer transport.VatID, proof string) (none guests.Invitation, err error) {
 	if len(proof) != sha256.Size {
-		return none, errNone
+		return none, refusedUnknown
 	}
 	s.revoking.RLock() // as in restore
 	defer s.revoking.RUnlock()
-	lease := s.database()
-	if err := lease.Check(); err != nil {
+	l := s.database()
+	if err := l.Check(); err != nil {
 		return none, private.Error(err)
 	}
 	r, err := s.read(ctx, digest(proof))
-	if err == errNone {
-		return none, err
-	} else if err != nil {
+	if errors.Is(err, errNone) {
+		return none, refusedUnknown
+	}
+	if err != nil {
 		return none, private.Error(err)
 	}
 	if err := refuses(r.Terms, peer, time.Now()); err != nil {
 		s.Refused.Add(1) // The node logs the refusal.
+		if errors.Is(err, errExpired) {
+			return none, refusedExpired
+		}
 		return none, err
 	}
 	return guests.Invitation{
-		Group: string(cmp.Or(digest(r.Root), r.digest)),
-		Until: []context.Context{s.inUse.access(r), s.running, lease.Lost},
+		Group: string(r.root()),
+		Until: []context.Context{s.inUse.access(r), s.running, l.Lost},
 	}, nil
 }
 
-// Dial is saved.Dial. The caller must release the reference.
+// Dial connects to the nodes that a URI names, as a guest, and returns a live reference. The caller must release it, and close the client.
 func Dial(ctx context.Context, uri string, cfg vatwork.ClientConfig) (capnp.Client, *vatwork.Client, error) {
 	key, s, err := parse(uri)
 	if err != nil {
@@ -76,7 +79,7 @@ func Dial(ctx context.Context, uri string, cfg vatwork.ClientConfig) (capnp.Clie
 	cfg.Ticket = guests.Ticket(published(key), string(s.digest()))
 	client, err := vatwork.Dial(ctx, cfg)
 	if err != nil {
-		return capnp.Client{}, nil, cmp.Or(goneIn(err), refusalIn(err), err)
+		return capnp.Client{}, nil, explainDial(err)
 	}
 	object := Live(guestClient{client}, uri)
 	if err := names.Ready(ctx, object); err != nil {
@@ -96,33 +99,38 @@ func (c guestClient) Directory() names.Directory {
 	defer cancel()
 	answer, release := d.Identify(ctx, nil)
 	defer release()
-	if _, err := answer.Struct(); goneIn(err) != nil {
+	_, err := answer.Struct()
+	if gone := goneIn(err); gone != nil {
 		d.Release()
-		return names.Directory(capnp.ErrorClient(&follow.Final{Err: goneIn(err)}))
+		return names.Directory(capnp.ErrorClient(&follow.Final{Err: gone}))
 	}
 	return d
 }
 
-// goneIn returns an error with the code Gone if err says that a node has refused a ticket for that reason. A refusal has only a text.
+// goneIn returns an error with the code Gone if a node has refused the ticket because its reference is gone, and otherwise nil.
 func goneIn(err error) error {
-	for _, gone := range []error{errNone, errExpired} {
-		if err != nil && strings.Contains(err.Error(), gone.Error()) {
-			return gone
-		}
+	switch {
+	case errors.Is(err, refusedUnknown):
+		return errNone
+	case errors.Is(err, refusedExpired):
+		return errExpired
 	}
 	return nil
 }
 
-// refusalIn returns the reason in err if the only node has refused a ticket, or else nil.
-func refusalIn(err error) error {
-	_, reason, isRefused := strings.Cut(err.Error(), " is not admitted: ")
+// explainDial returns the error of vatwork.Dial for somebody who has only a URI: with the reason of a refusal, and what to do about it.
+func explainDial(err error) error {
+	if gone := goneIn(err); gone != nil {
+		return gone
+	}
+	reason, isRefused := transport.ReasonOfRefusal(err.Error())
 	switch {
-	case !isRefused || strings.Contains(reason, "\n"):
-		return nil
-	case strings.Contains(reason, cluster.ErrNotAdmitted.Error()):
-		return exception.Failed("saved: the node is too old to let a program in by a URI alone: it needs the id of the program in the file of --allow")
-	case strings.Contains(reason, notFor):
+	case !isRefused || strings.Contains(reason, "\n"): // With several nodes, the error has a line for each.
+		return err
+	case errors.Is(err, refusedVat):
 		return exception.Failed("saved: %s: connect with the key of one of its recipients", reason)
+	case strings.Contains(reason, cluster.ErrNotAdmitted.Error()): // Nodes that ignore tickets send no code. This can go with the last of them.
+		return exception.Failed("saved: the node is too old to let a program in by a URI alone: it needs the id of the program in the file of --allow")
 	}
 	return exception.Disconnected("saved: the node refuses: %s", reason)
 }

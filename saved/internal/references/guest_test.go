@@ -102,7 +102,7 @@ func TestGuestRefused(t *testing.T) {
 	_, err := vatwork.Dial(t.Context(), vatwork.ClientConfig{Nodes: references.LocalNodes(uri)})
 	wantError(t, err, "is not admitted")
 	wantGone(t, dialError(t, parts[0]+"/"+strings.Repeat("A", 22)+"/"+parts[2]), "no such saved reference")
-	wantGone(t, dialError(t, h.save(t, "old", Expires(time.Now().Add(-time.Second)))), "expired")
+	wantGone(t, dialError(t, h.save(t, "old", Expires(time.Now().Add(-time.Second)))), "the saved reference has expired")
 	wantError(t, dialError(t, parts[0]+"/"+parts[1]), "names no node")
 	wantError(t, dialError(t, "plans"), "is no saved reference")
 	for _, ticket := range []string{" ", "saved/", "saved/" + parts[0][len(Scheme):] + " short"} {
@@ -122,6 +122,7 @@ func TestGuestRefused(t *testing.T) {
 	}
 	hers := h.save(t, "hers", For(key.ID()), Only(plain.RoomMethods, "read"))
 	wantError(t, dialError(t, hers), "is not for the vat")
+	wantError(t, dialError(t, hers), "connect with the key of one of its recipients")
 	if err := dialError(t, hers, func(cfg *vatwork.ClientConfig) { cfg.Key = keyFile }); err != nil {
 		t.Errorf("Dial() with the key of the recipient = %v", err)
 	}

@@ -2,6 +2,7 @@ package references
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"runtime/debug"
 	"slices"
@@ -37,7 +38,8 @@ func (s *Store) revoke(ctx context.Context, why error, digests ...digest) error 
 	err := s.database().Set(ctx, r.entries...)
 	if err != nil {
 		// A remote database may have done it anyway, so users of the references must restore them again.
-		why, err = exception.Disconnected("the saved reference may have been revoked"), fmt.Errorf("saved: not revoked: %w", err)
+		why = exception.Disconnected("the saved reference may have been revoked")
+		err = fmt.Errorf("saved: not revoked: %w", err)
 	}
 	for d := range r.references {
 		s.inUse.end(d, why)
@@ -58,9 +60,10 @@ func (s *Store) addReferences(ctx context.Context, r *removal, digests []digest)
 			continue // It has expired together with its origin.
 		}
 		x, keys, err := s.readAll(ctx, digests[i])
-		if err == errNone {
+		if errors.Is(err, errNone) {
 			continue
-		} else if err != nil {
+		}
+		if err != nil {
 			return err
 		}
 		r.references[x.digest] = x
@@ -95,7 +98,8 @@ func (s *Store) addObjects(ctx context.Context, r *removal) error {
 		if err := s.keepForOnRemove(ctx, r, object); err != nil {
 			return err
 		}
-		r.entries, r.objects = append(r.entries, database.Entry{Key: storage.Objects + object}), append(r.objects, object)
+		r.entries = append(r.entries, database.Entry{Key: storage.Objects + object})
+		r.objects = append(r.objects, object)
 	}
 	return nil
 }
@@ -124,8 +128,8 @@ func (k *Kind) cleansUp() bool { return k != nil && k.Remove != nil }
 // busyPause is the first pause before another look at removed objects whose methods still run. It doubles.
 const busyPause = 10 * time.Millisecond
 
-// remover calls the functions of OnRemove, until ctx ends.
-func (s *Store) remover(ctx context.Context) {
+// keepCleaningUp calls the functions of OnRemove, until ctx ends.
+func (s *Store) keepCleaningUp(ctx context.Context) {
 	for pause := s.Idle; ; {
 		if l := s.database(); l.Check() == nil {
 			areBusy, err := s.cleanUp(ctx, l)
@@ -174,6 +178,7 @@ func (s *Store) cleanUp(ctx context.Context, l *lease.Lease) (areBusy bool, err 
 	return areBusy, nil
 }
 
+// callRemove calls k.Remove, and returns a panic as an error.
 func (k *Kind) callRemove(ctx context.Context, o *storage.Object) (err error) {
 	defer func() {
 		if x := recover(); x != nil {

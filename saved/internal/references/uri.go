@@ -2,6 +2,8 @@ package references
 
 import (
 	"crypto/ed25519"
+	"crypto/rand"
+	"crypto/sha256"
 	"encoding/base64"
 	"fmt"
 	"net"
@@ -13,6 +15,29 @@ import (
 
 // Scheme is the prefix of all URIs of saved references.
 const Scheme = "vatwork:"
+
+// A secret is the part of a URI that proves the right to use a reference.
+type secret [16]byte
+
+// A digest is the hash of a secret. Stores keep only the digest.
+type digest string
+
+func newSecret() (s secret) {
+	_, _ = rand.Read(s[:]) // It never fails.
+	return s
+}
+
+func (s secret) digest() digest {
+	sum := sha256.Sum256(s[:])
+	return digest(sum[:])
+}
+
+func (d digest) String() string { return fmt.Sprintf("%.4x", string(d)) }
+
+// ownDigest stands for the host's own reference to an object, which has no secret and no entry. It is shorter than real digests.
+func ownDigest(object string) digest { return digest(object) }
+
+func (d digest) isOwn() bool { return len(d) != sha256.Size }
 
 // format returns the URI of a reference in the store with the given key. nodes are as in ClientConfig.Nodes of package vatwork.
 func format(key ed25519.PublicKey, s secret, nodes ...string) string {
@@ -53,7 +78,7 @@ func parse(uri string) (key ed25519.PublicKey, s secret, err error) {
 // that find no node there use the data folder.
 const localMark = "local."
 
-// Nodes is saved.Nodes.
+// Nodes returns the nodes of a URI that other machines can reach, as ClientConfig.Nodes of package vatwork takes them.
 func Nodes(uri string) []string { return nodesAfter("", uri) }
 
 // nodesAfter returns the nodes of a URI that have the given mark.

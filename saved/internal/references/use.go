@@ -21,10 +21,13 @@ type inUse struct {
 
 	mu         sync.Mutex // guards the fields below; locked after Store.revoking
 	references map[digest]*usedReference
-	accesses   map[digest]weak.Pointer[access]
-	expiries   map[digest]*time.Timer // end the accesses that have an end
+	accesses   map[digest]weakAccess
 	objects    map[string]*object
 	hosted     int // objects so far, for the names of their actors
+}
+
+func newInUse(s *Store) *inUse {
+	return &inUse{store: s, references: map[digest]*usedReference{}, accesses: map[digest]weakAccess{}, objects: map[string]*object{}}
 }
 
 // A usedReference is a saved reference in use. It forwards calls to the object until it is revoked.
@@ -33,8 +36,8 @@ type usedReference struct {
 	object *object
 }
 
-// An access is the context of all calls on one saved reference. Revoke ends it. Only relays, calls, guests and the references that
-// narrowed calls have returned hold it: the store has a weak pointer. So Revoke also reaches calls whose callers have released the reference, without counting calls.
+// An access is the context of all calls on one saved reference. Revoke ends it. It lives as long as a relay, a call, a guest or the result of a narrowed
+// call holds it. So Revoke also reaches calls whose callers have released the reference, and the store need not count calls.
 type access struct {
 	context.Context
 	end    context.CancelCauseFunc
@@ -42,22 +45,31 @@ type access struct {
 	relays []weak.Pointer[vat.Relay] // that are bound to it; guarded by inUse.mu
 }
 
+// A weakAccess is how the store knows an access without keeping it alive.
+type weakAccess struct {
+	weak.Pointer[access]
+	expiry *time.Timer // ends the access; nil if the reference does not expire
+}
+
+func (w weakAccess) stopExpiry() {
+	if w.expiry != nil {
+		w.expiry.Stop()
+	}
+}
+
 // Client returns a reference of the program that hosts the object. It ends with the last saved reference.
 func (s *Store) Client(ctx context.Context, object string) (capnp.Client, error) {
 	s.revoking.RLock()
 	defer s.revoking.RUnlock()
-	k, _, err := s.readObject(ctx, object)
+	t, err := s.readTarget(ctx, object)
 	if err != nil {
 		return capnp.Client{}, err
 	}
-	return s.inUse.client(&reference{storeapi.Reference{Object: []byte(object)}, ownDigest(object)}, k)
+	return s.inUse.client(&reference{storeapi.Reference{Object: []byte(object)}, ownDigest(object)}, t)
 }
 
-// ownDigest returns a digest that stands for the host's own reference to an object. It is shorter than other digests.
-func ownDigest(object string) digest { return digest(object) }
-
-// client returns a client for a reference to an object of the kind k. The caller holds Store.revoking for reading.
-func (u *inUse) client(r *reference, k *Kind) (capnp.Client, error) {
+// client returns a client for a reference that leads to t. The caller holds Store.revoking for reading.
+func (u *inUse) client(r *reference, t target) (capnp.Client, error) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	s := u.store
@@ -77,12 +89,22 @@ func (u *inUse) client(r *reference, k *Kind) (capnp.Client, error) {
 	o := u.objects[id]
 	if o == nil {
 		var err error
-		if o, err = u.hostLocked(id, k); err != nil {
+		if o, err = u.hostLocked(id, t); err != nil {
 			return capnp.Client{}, err
 		}
 		u.objects[id] = o
 	}
-	v, a := s.Node.Vat(), u.accessLocked(r)
+	c, relay := u.newRelayLocked(r)
+	relay.Connect(o.Client.AddRef())
+	o.uses++
+	o.isSpare = false
+	u.references[r.digest] = &usedReference{relay, o}
+	return c, nil
+}
+
+// newRelayLocked returns a relay that keeps to the terms of a reference and ends with it, and a client for the relay.
+func (u *inUse) newRelayLocked(r *reference) (capnp.Client, *vat.Relay) {
+	s, v, a := u.store, u.store.Node.Vat(), u.accessLocked(r)
 	c, relay := vat.NewRelayWith[capnp.Client](v, vat.RelayConfig{
 		Context: a,
 		Only:    methodsOf(r.Terms),
@@ -92,11 +114,7 @@ func (u *inUse) client(r *reference, k *Kind) (capnp.Client, error) {
 		},
 	})
 	a.relays = append(slices.DeleteFunc(a.relays, func(x weak.Pointer[vat.Relay]) bool { return x.Value() == nil }), weak.Make(relay))
-	relay.Connect(o.Client.AddRef())
-	o.uses++
-	o.isSpare = false
-	u.references[r.digest] = &usedReference{relay, o}
-	return c, nil
+	return c, relay
 }
 
 // access returns the access of a reference. The caller holds Store.revoking for reading.
@@ -107,24 +125,22 @@ func (u *inUse) access(r *reference) *access {
 }
 
 func (u *inUse) accessLocked(r *reference) *access {
-	a := u.accesses[r.digest].Value()
+	known := u.accesses[r.digest]
+	a := known.Value()
 	if a == nil {
 		a = &access{terms: r.Terms}
 		a.Context, a.end = context.WithCancelCause(context.Background())
-		u.accesses[r.digest] = weak.Make(a)
+		known.Pointer = weak.Make(a)
 	}
-	if d := r.digest; r.Terms.Expires != 0 && u.expiries[d] == nil {
-		u.expiries[d] = time.AfterFunc(time.Until(storeapi.Time(r.Terms.Expires)), func() { u.end(d, errExpired) })
+	if d := r.digest; r.Terms.Expires != 0 && known.expiry == nil {
+		known.expiry = time.AfterFunc(time.Until(storeapi.Time(r.Terms.Expires)), func() { u.end(d, errExpired) })
 	}
+	u.accesses[r.digest] = known
 	return a
 }
 
-// forgetAccessLocked removes the access of a reference, and its timer.
 func (u *inUse) forgetAccessLocked(d digest) {
-	if timer := u.expiries[d]; timer != nil {
-		timer.Stop()
-	}
-	delete(u.expiries, d)
+	u.accesses[d].stopExpiry()
 	delete(u.accesses, d)
 }
 
@@ -134,8 +150,8 @@ const maxHolders = 64 // holders of one saved reference that a list shows; beyon
 func (u *inUse) holders() map[digest][]string {
 	digests := map[*vat.Relay]digest{}
 	u.mu.Lock()
-	for d, weak := range u.accesses {
-		if a := weak.Value(); a != nil {
+	for d, known := range u.accesses {
+		if a := known.Value(); a != nil {
 			for _, relay := range a.relays {
 				digests[relay.Value()] = d
 			}
@@ -193,18 +209,18 @@ func (u *inUse) endExpired(now time.Time) {
 func (u *inUse) stopExpiries() {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	for _, timer := range u.expiries {
-		timer.Stop()
+	for _, known := range u.accesses {
+		known.stopExpiry()
 	}
 }
 
-// endWhere ends the use of references with certain terms.
-func (u *inUse) endWhere(err error, isMeant func(storeapi.Terms) bool) {
+// endWhere ends the use of the references whose terms match.
+func (u *inUse) endWhere(err error, matches func(storeapi.Terms) bool) {
 	u.mu.Lock()
 	accesses := maps.Clone(u.accesses)
 	u.mu.Unlock()
-	for d, weak := range accesses {
-		if a := weak.Value(); a != nil && isMeant(a.terms) {
+	for d, known := range accesses {
+		if a := known.Value(); a != nil && matches(a.terms) {
 			u.end(d, err)
 		}
 	}
@@ -233,56 +249,9 @@ func (u *inUse) dropUnused() {
 			u.dropLocked(d)
 		}
 	}
-	for d, a := range u.accesses {
-		if a.Value() == nil {
+	for d, known := range u.accesses {
+		if known.Value() == nil {
 			u.forgetAccessLocked(d)
 		}
 	}
-}
-
-// shutDownIdle shuts down the objects that had no calls since it was last called.
-func (u *inUse) shutDownIdle() {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	for _, o := range u.objects {
-		go func() { // Its Shutdown may take long.
-			if o.Rest() {
-				u.forget(o)
-			}
-		}()
-	}
-}
-
-// forget ends the actor of a resting object if no reference has led to it since the last call of forget. The wait gives a call time to begin if its
-// reference was released immediately.
-func (u *inUse) forget(o *object) {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	if o.uses > 0 || u.objects[o.id] != o { // The id may already belong to a newer actor.
-		return
-	}
-	if !o.isSpare {
-		o.isSpare = true
-	} else if o.Forget(false) {
-		delete(u.objects, o.id)
-	}
-}
-
-// retire ends the actor of an object without references. It returns false if a method still runs.
-func (u *inUse) retire(id string) bool {
-	u.mu.Lock()
-	o := u.objects[id]
-	u.mu.Unlock()
-	if o == nil {
-		return true
-	}
-	if !o.Forget(true) {
-		return false
-	}
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	if u.objects[id] == o {
-		delete(u.objects, id)
-	}
-	return true
 }

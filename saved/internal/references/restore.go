@@ -4,25 +4,22 @@ import (
 	"cmp"
 	"context"
 	"crypto/ed25519"
-	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/internal/clock"
-	"github.com/vatwork/vatwork/internal/storeapi"
 	"github.com/vatwork/vatwork/saved/internal/exception"
 	"github.com/vatwork/vatwork/saved/savedapi"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/names"
-	"github.com/vatwork/vatwork/vat/ref/std/persistent"
+	"github.com/vatwork/vatwork/vat/ref"
 )
 
-// Restore is saved.RestoreBy.
+// Restore finds the store of a URI in a directory of names, and returns the object. The caller must release it.
 func Restore(ctx context.Context, directory func() names.Directory, host HostFunc, uri string) (capnp.Client, error) {
 	key, s, err := parse(uri)
 	if err != nil {
@@ -46,14 +43,15 @@ func Restore(ctx context.Context, directory func() names.Directory, host HostFun
 // asked for the name. A node that has just started does not know all names, and a host may be restarting.
 const patience = 5 * time.Second
 
-// A HostFunc is saved.HostFunc.
+// A HostFunc returns the vat to which the calls on an object go.
 type HostFunc = func(context.Context, capnp.Client) (transport.VatID, error)
 
-// HostOf asks the vat of a program where the calls on an object go.
+// HostOf returns the HostFunc that asks the vat of a program.
 func HostOf(at vatwork.Finder) HostFunc {
 	return func(ctx context.Context, c capnp.Client) (transport.VatID, error) { return vatwork.HostOf(ctx, at, c) }
 }
 
+// Live returns a reference that restores a URI again whenever its store has another host. The caller must release it.
 func Live(at vatwork.Finder, uri string) capnp.Client {
 	key, s, err := parse(uri)
 	if err != nil {
@@ -91,15 +89,16 @@ func verify(ctx context.Context, host HostFunc, key ed25519.PublicKey, store sav
 	if err != nil {
 		return err
 	}
-	var failed error // by host
+	var hostErr error // ends the retries
 	err = retry(ctx, func(ctx context.Context) error {
-		var at transport.VatID
-		if at, failed = host(ctx, capnp.Client(store)); failed != nil || ed25519.Verify(key, proof(string(at)), signature) {
-			return nil
+		at, err := host(ctx, capnp.Client(store))
+		if err == nil && !ed25519.Verify(key, proof(string(at)), signature) { // The handoff may not have happened yet.
+			return exception.Disconnected("saved: the store is reached by way of the vat %s, for which its key does not vouch", at)
 		}
-		return exception.Disconnected("saved: the store is reached by way of the vat %s, for which its key does not vouch", at)
+		hostErr = err
+		return nil
 	})
-	return cmp.Or(failed, err)
+	return cmp.Or(hostErr, err)
 }
 
 // proof returns the text that a store signs for the vat that hosts it.
@@ -116,36 +115,44 @@ func retry(ctx context.Context, f func(context.Context) error) error {
 	}
 }
 
-// Save returns another URI for an object, for the holder of a reference to it.
-func Save(ctx context.Context, c capnp.Client, t storeapi.Terms) (uri string, err error) {
-	if err := checkTerms(t); err != nil {
-		return "", err
-	}
-	params := &saveParams{SealFor: sealed(t)}
-	answer, release := c.SendCall(ctx, capnp.Send{
-		Method: persistentMethod, ArgsSize: params.CapnpSize(), PlaceArgs: func(to capnp.Struct) error { return vat.WriteStruct(nil, params, to) },
-	})
-	defer release()
-	results, err := answer.Struct()
-	if capnp.IsUnimplemented(err) {
-		return "", fmt.Errorf("saved: only objects of a store can be saved, see Kind.Save: %w", err)
-	}
-	if err != nil && strings.Contains(err.Error(), `vat id "`+sealMark) {
-		return "", errors.New("saved: the host of the object is too old to know saved.Only: nothing was saved")
-	}
-	if err != nil {
-		return "", err
-	}
-	var r saveResults
-	err = vat.ReadStruct(nil, results, &r)
-	return r.SturdyRef, err
+// A storeServer is the interface of a Store for other vats: storeapi.StoreServer.
+type storeServer struct{ *Store }
+
+func (s storeServer) Prove(context.Context) (signature []byte, err error) {
+	return ed25519.Sign(s.key, proof(string(s.Node.Vat().ID()))), nil
 }
 
-// The interface Persistent of Cap'n Proto, whose references are URIs here.
-type (
-	persistentObject = persistent.Persistent[string, storeapi.Terms]
-	saveParams       = persistent.PersistentSaveParams[string, storeapi.Terms]
-	saveResults      = persistent.PersistentSaveResults[string, storeapi.Terms]
-)
+func (s storeServer) Restore(ctx context.Context, text []byte) (ref.Ref, error) {
+	if len(text) != len(secret{}) {
+		return ref.Ref{}, errNone
+	}
+	vat.Go(ctx)
+	c, err := s.restore(ctx, secret(text).digest(), vat.Caller(ctx).ID)
+	if err != nil {
+		return ref.Ref{}, err
+	}
+	object := vat.FromClient[ref.Ref](s.Node.Vat(), c)
+	context.AfterFunc(ctx, object.Release) // Otherwise the object stays in memory until the next garbage collection.
+	return object, nil
+}
 
-var persistentMethod = persistent.PersistentMethods[string, storeapi.Terms](nil, nil)[0].Method
+// restore returns the object of a reference for a vat. The caller must release it.
+func (s *Store) restore(ctx context.Context, d digest, caller transport.VatID) (capnp.Client, error) {
+	// The lock makes sure that Revoke either finds the reference in use, or has already removed its entry.
+	s.revoking.RLock()
+	defer s.revoking.RUnlock()
+	r, err := s.read(ctx, d)
+	if err != nil {
+		return capnp.Client{}, err
+	}
+	if err := refuses(r.Terms, caller, time.Now()); err != nil {
+		s.Refused.Add(1)
+		s.Logger.Warn("saved reference refused", "reference", d.String(), "label", r.Terms.Label, "peer", string(caller), "err", err)
+		return capnp.Client{}, err
+	}
+	t, err := s.readTarget(ctx, string(r.Object))
+	if err != nil {
+		return capnp.Client{}, err
+	}
+	return s.inUse.client(r, t)
+}

@@ -1,0 +1,34 @@
+package references
+
+import (
+	"capnproto.org/go/capnp/v3/exc"
+
+	"github.com/vatwork/vatwork/saved/internal/exception"
+	"github.com/vatwork/vatwork/vat"
+)
+
+var errClosed = exception.Disconnected("the store of saved references has closed")
+
+// Gone is the code of errors that say that a reference was revoked, or has expired.
+const Gone vat.ErrorCode = "the saved reference is gone"
+
+// The codes with which a store refuses a vat. A guest gets these in place of Gone, because a refusal also fails its calls on other references.
+const (
+	refusedUnknown vat.ErrorCode = "there is no such saved reference: it was revoked, or has expired"
+	refusedExpired vat.ErrorCode = "the saved reference has expired"
+	refusedVat     vat.ErrorCode = "the saved reference is not for the vat"
+)
+
+var (
+	errNone    = gone(string(refusedUnknown))
+	errExpired = gone(string(refusedExpired))
+	errRevoked = gone("revoked")
+)
+
+// A goneError has the code Gone, and a text of its own.
+type goneError string
+
+func (e goneError) Error() string { return string(e) }
+func (e goneError) Unwrap() error { return Gone }
+
+func gone(text string) error { return &exc.Exception{Type: exc.Failed, Cause: goneError(text)} }

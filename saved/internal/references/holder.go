@@ -1,0 +1,133 @@
+package references
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"capnproto.org/go/capnp/v3"
+
+	"github.com/vatwork/vatwork/internal/storeapi"
+	"github.com/vatwork/vatwork/saved/internal/exception"
+	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/ref/std/persistent"
+)
+
+// The object of each reference has two more interfaces, which the store answers: Persistent of Cap'n Proto, and storeapi.Origin. The holder's
+// client may belong to any vat, or to go-capnp alone, so Save and RevokeSaved make their calls without generated code.
+
+// The interface Persistent, whose references are URIs here.
+type (
+	persistentObject = persistent.Persistent[string, storeapi.Terms]
+	saveParams       = persistent.PersistentSaveParams[string, storeapi.Terms]
+	saveResults      = persistent.PersistentSaveResults[string, storeapi.Terms]
+)
+
+var (
+	persistentMethod = persistent.PersistentMethods[string, storeapi.Terms](nil, nil)[0].Method
+	originMethod     = storeapi.OriginMethods(nil, nil)[0].Method
+)
+
+// Save returns another URI for an object, for the holder of a reference to it.
+func Save(ctx context.Context, c capnp.Client, t storeapi.Terms) (uri string, err error) {
+	if err := checkTerms(t); err != nil {
+		return "", err
+	}
+	params := &saveParams{SealFor: sealed(t)}
+	answer, release := c.SendCall(ctx, capnp.Send{
+		Method: persistentMethod, ArgsSize: params.CapnpSize(), PlaceArgs: func(to capnp.Struct) error { return vat.WriteStruct(nil, params, to) },
+	})
+	defer release()
+	results, err := answer.Struct()
+	switch {
+	case capnp.IsUnimplemented(err):
+		return "", fmt.Errorf("saved: only objects of a store can be saved, see Kind.Save: %w", err)
+	case err != nil && hasRefusedSeal(err):
+		return "", errors.New("saved: the host of the object is too old to know saved.Only: nothing was saved")
+	case err != nil:
+		return "", err
+	}
+	var r saveResults
+	err = vat.ReadStruct(nil, results, &r)
+	return r.SturdyRef, err
+}
+
+// newSaver returns the object that answers Save for the holders of a reference.
+func (s *Store) newSaver(held digest) persistentObject {
+	return persistent.PersistentFunc(func(ctx context.Context, p saveParams) (r saveResults, err error) {
+		vat.Go(ctx)
+		r.SturdyRef, err = s.saveForHolder(ctx, held, unsealed(p.SealFor))
+		return r, err
+	})
+}
+
+// saveForHolder saves another reference for a holder of the reference held. The new reference ends with held at the latest.
+func (s *Store) saveForHolder(ctx context.Context, held digest, t storeapi.Terms) (uri string, err error) {
+	if held.isOwn() {
+		return "", exception.Failed("the host passed this object on without a saved reference: it has to save one by Object.Share")
+	}
+	from, err := s.read(ctx, held)
+	if err != nil {
+		return "", err
+	}
+	root := from.root()
+	counting := &s.counting[root[0]%byte(len(s.counting))] // Holders with the same root take turns, or they could exceed MaxSaved together.
+	counting.Lock()
+	defer counting.Unlock()
+	all, err := s.digestsAt(ctx, byRoot+string(root))
+	if err != nil {
+		return "", err
+	}
+	if len(all) >= MaxSaved {
+		return "", exception.Failed("holders have saved %d references by one: at most that many are allowed, until some are revoked or expire", len(all))
+	}
+	s.revoking.RLock()
+	defer s.revoking.RUnlock()
+	r, err := s.derive(ctx, held, t)
+	if err != nil {
+		return "", err
+	}
+	r.Origin, r.Root = []byte(held), []byte(root)
+	if end := from.Terms.Expires; end != 0 && (t.Expires == 0 || end < t.Expires) {
+		r.Terms.Expires = end
+	}
+	return s.add(ctx, r)
+}
+
+// RevokeSaved revokes a URI that Save has made from c, directly or by way of other holders.
+func RevokeSaved(ctx context.Context, c capnp.Client, uri string) error {
+	_, s, err := parse(uri)
+	if err != nil {
+		return err
+	}
+	answer, release := c.SendCall(ctx, capnp.Send{
+		Method: originMethod, ArgsSize: capnp.ObjectSize{PointerCount: 1},
+		PlaceArgs: func(to capnp.Struct) error { return to.SetData(0, []byte(s.digest())) },
+	})
+	defer release()
+	if _, err = answer.Struct(); capnp.IsUnimplemented(err) {
+		return exception.Failed("saved: not revoked: the object is not that of a saved reference, or its host is too old for that")
+	}
+	return err
+}
+
+// newOrigin returns the object that answers RevokeSaved for the holders of a reference.
+func (s *Store) newOrigin(held digest) storeapi.Origin {
+	return storeapi.OriginFunc(func(ctx context.Context, text []byte) error {
+		vat.Go(ctx)
+		given := digest(text)
+		for d := given; d != ""; { // at most MaxSaved times
+			r, err := s.read(ctx, d)
+			if errors.Is(err, errNone) {
+				return nil
+			}
+			if err != nil {
+				return err
+			}
+			if d = digest(r.Origin); d == held {
+				return s.revoke(context.WithoutCancel(ctx), errRevoked, given)
+			}
+		}
+		return exception.Failed("the URI was not saved by this reference: only its host can revoke it")
+	})
+}

@@ -1,0 +1,90 @@
+package references
+
+import (
+	"context"
+	"time"
+
+	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/internal/clock"
+	"github.com/vatwork/vatwork/internal/storeapi"
+	"github.com/vatwork/vatwork/saved/internal/lease"
+	"github.com/vatwork/vatwork/vat"
+)
+
+// publish publishes the store. While a shared store changes its host, two nodes may have the name. Clients then move to the node that has
+// the entries.
+func (s *Store) publish(ctx context.Context) error {
+	var shared []vatwork.PublishOption
+	if s.Shared != nil {
+		shared = append(shared, vatwork.InGroup())
+	}
+	return vatwork.Publish(ctx, s.Node, s.name(), storeapi.NewStore(storeServer{s}), shared...)
+}
+
+// keepHolding takes the shared database again whenever it was lost, until ctx ends.
+func (s *Store) keepHolding(ctx context.Context) {
+	for ctx.Err() == nil {
+		l := s.database()
+		select {
+		case <-ctx.Done():
+			return
+		case <-l.Taken():
+		}
+		s.Logger.Warn("saved references are left to other nodes, because this one did not reach their database in time")
+		l.Lose()
+		if err := s.Node.Withdraw(ctx, s.name()); err != nil && ctx.Err() == nil {
+			s.Logger.Error("cannot withdraw the name of the saved references", "err", err)
+		}
+		_ = s.leave(l, lease.ErrElsewhere) // The database is lost already, so an error says nothing new.
+		s.retryAndLog(ctx, "cannot take the saved references again", func() error {
+			held, err := s.Shared.Hold(ctx, string(s.Node.Vat().ID()))
+			if err != nil {
+				return err
+			}
+			s.revoking.Lock()
+			s.lease.Store(lease.New(held, nil))
+			s.revoking.Unlock()
+			return nil
+		})
+		s.retryAndLog(ctx, "cannot publish the saved references again", func() error { return s.publish(ctx) })
+		s.callOnHost()
+	}
+}
+
+// callOnHost calls Options.OnHost for the time in which this node has the entries.
+func (s *Store) callOnHost() {
+	if s.OnHost == nil {
+		return
+	}
+	l := s.database()
+	s.tasks.Go(func() {
+		ctx, end := lease.Bind(s.running, l.Lost)
+		defer end(vat.ErrReturned)
+		s.OnHost(ctx)
+	})
+}
+
+// retryAndLog calls f until it succeeds, or ctx ends.
+func (s *Store) retryAndLog(ctx context.Context, failure string, f func() error) {
+	last := ""
+	for pause := 100 * time.Millisecond; ctx.Err() == nil; pause = min(2*pause, 2*time.Second) {
+		err := f()
+		if err == nil || ctx.Err() != nil {
+			return
+		}
+		if text := err.Error(); text != last {
+			last = text
+			s.Logger.Error(failure, "err", err)
+		}
+		clock.Sleep(ctx, pause)
+	}
+}
+
+// leave shuts down all objects, and gives up the entries. Calls on the references fail with why.
+func (s *Store) leave(l *lease.Lease, why error) error {
+	l.Finish()
+	s.inUse.endAll(why)
+	// The references that narrowed calls have returned must end here: the next host can't revoke them.
+	defer s.inUse.endWhere(why, func(t storeapi.Terms) bool { return len(t.Methods) > 0 })
+	return l.GiveUp(time.Now().Add(lease.Patience), s.Logger)
+}

@@ -1,0 +1,83 @@
+package references
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/vatwork/vatwork/internal/storeapi"
+	"github.com/vatwork/vatwork/saved/internal/activation"
+	"github.com/vatwork/vatwork/saved/internal/storage"
+)
+
+// A Kind is a kind of objects that a store hosts.
+type Kind struct {
+	activation.Kind
+	Store  *Store                                                   // nil before Open
+	Remove func(ctx context.Context, removed *storage.Object) error // called after the last reference was revoked; may be nil
+}
+
+// errNoStore is the error of methods that need a store.
+func (k *Kind) errNoStore() error {
+	return fmt.Errorf("saved: the kind %q has no store: give it to saved.Open", k.Name)
+}
+
+// Each calls f for the objects of a kind that have a reference, until it returns false.
+func (k *Kind) Each(ctx context.Context, f func(*storage.Object) bool) error {
+	s := k.Store
+	if s == nil {
+		return k.errNoStore()
+	}
+	unreachable, err := s.unreachable(ctx, time.Now())
+	if err != nil {
+		return fmt.Errorf("saved: reading which references have expired: %w", err)
+	}
+	for o, err := range storage.ReadObjects(ctx, s.database(), s.Logger, storage.Objects, "", k.Name) {
+		if err != nil {
+			return fmt.Errorf("saved: reading the objects of the kind %q: %w", k.Name, err)
+		}
+		if !unreachable[o.ID] && !f(o) {
+			break
+		}
+	}
+	return nil
+}
+
+// Migrate rewrites the recipes of all objects of a kind, and returns how many it has written. convert returns nil to leave a recipe unchanged.
+func (k *Kind) Migrate(ctx context.Context, convert func(recipe []byte) ([]byte, error)) (written int, err error) {
+	if k.Store == nil {
+		return 0, k.errNoStore()
+	}
+	for o, err := range storage.ReadObjects(ctx, k.Store.database(), k.Store.Logger, storage.Objects, "", k.Name) {
+		if err != nil {
+			return written, err
+		}
+		hasWritten, err := k.Store.migrate(ctx, o.ID, convert)
+		if err != nil {
+			return written, fmt.Errorf("saved: the recipe of the object %s: %w", storeapi.ObjectName(o.ID), err)
+		}
+		if hasWritten {
+			written++
+		}
+	}
+	return written, nil
+}
+
+// migrate rewrites the recipe of one object.
+func (s *Store) migrate(ctx context.Context, id string, convert func(recipe []byte) ([]byte, error)) (bool, error) {
+	s.revoking.Lock() // Nobody else writes, not even Update.
+	defer s.revoking.Unlock()
+	o, err := storage.GetObject(ctx, s.database(), id)
+	if err != nil || o == nil { // The object was revoked since.
+		return false, err
+	}
+	recipe, err := convert(o.Recipe)
+	if err != nil || recipe == nil {
+		return false, err
+	}
+	e, err := storage.ObjectEntry(id, storeapi.Object{Kind: o.Kind, Recipe: recipe})
+	if err != nil {
+		return false, err
+	}
+	return true, s.database().Set(ctx, e)
+}

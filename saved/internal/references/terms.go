@@ -1,0 +1,123 @@
+package references
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"capnproto.org/go/capnp/v3"
+
+	"github.com/vatwork/vatwork/internal/methods"
+	"github.com/vatwork/vatwork/internal/storeapi"
+	"github.com/vatwork/vatwork/saved/internal/exception"
+	"github.com/vatwork/vatwork/saved/internal/storage"
+	"github.com/vatwork/vatwork/transport"
+)
+
+// Limits of what a reference can have: see package saved.
+const (
+	MaxRecipients = 64
+	MaxLabelBytes = 256
+	MaxSaved      = 1000
+)
+
+// checkTerms returns an error if no reference can have the terms.
+func checkTerms(t storeapi.Terms) error {
+	if len(t.Recipients) > MaxRecipients {
+		return fmt.Errorf("saved: a reference for %d vats: at most %d are allowed", len(t.Recipients), MaxRecipients)
+	}
+	if len(t.Label) > MaxLabelBytes {
+		return fmt.Errorf("saved: a label of %d bytes: at most %d are allowed", len(t.Label), MaxLabelBytes)
+	}
+	if t.Expires < 0 {
+		return fmt.Errorf("saved: a reference that expires before %d or after %d", storage.FirstTime.Year(), storage.LastTime.Year()-1)
+	}
+	if err := methods.Check(methodsOf(t)); err != nil {
+		return fmt.Errorf("saved: %w", err)
+	}
+	for _, id := range t.Recipients {
+		if _, err := transport.ParseVatID(id); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func hasExpired(t storeapi.Terms, now time.Time) bool {
+	return t.Expires != 0 && t.Expires <= now.UnixNano()
+}
+
+// refuses returns why a vat cannot restore a reference now, or nil.
+func refuses(t storeapi.Terms, caller transport.VatID, now time.Time) error {
+	switch {
+	case hasExpired(t, now):
+		return errExpired
+	case len(t.Recipients) > 0 && !slices.Contains(t.Recipients, string(caller)):
+		return fmt.Errorf("%w %s", refusedVat, caller)
+	}
+	return nil
+}
+
+// methodsOf returns the methods that t allows.
+func methodsOf(t storeapi.Terms) (all []capnp.Method) {
+	for _, m := range t.Methods {
+		all = append(all, capnp.Method{InterfaceID: m.InterfaceID, MethodID: m.Ordinal, MethodName: m.Name})
+	}
+	return all
+}
+
+// within returns those of the allowed methods that are wanted. An empty list means all methods.
+func within(allowed, wanted []storeapi.Method) ([]storeapi.Method, error) {
+	if len(allowed) == 0 {
+		return wanted, nil
+	}
+	both := slices.DeleteFunc(slices.Clone(allowed), func(m storeapi.Method) bool {
+		return len(wanted) > 0 && !slices.ContainsFunc(wanted, func(w storeapi.Method) bool {
+			return w.InterfaceID == m.InterfaceID && w.Ordinal == m.Ordinal
+		})
+	})
+	if len(both) == 0 {
+		return nil, exception.Failed("the saved reference allows none of the methods that are given to Only")
+	}
+	return both, nil
+}
+
+// sealMark is in front of the recipients of narrowed terms, wherever a store that doesn't know Terms.Methods may read them. No vat has such
+// an id, so that store refuses the reference. Otherwise it would allow all methods.
+const sealMark = "narrowed "
+
+// sealed returns t in the form for entries and calls.
+func sealed(t storeapi.Terms) storeapi.Terms {
+	if len(t.Methods) == 0 {
+		return t
+	}
+	ids := t.Recipients
+	if len(ids) == 0 {
+		ids = []string{""}
+	}
+	t.Recipients = nil
+	for _, id := range ids {
+		t.Recipients = append(t.Recipients, sealMark+id)
+	}
+	return t
+}
+
+// unsealed is the reverse of sealed.
+func unsealed(t storeapi.Terms) storeapi.Terms {
+	if len(t.Methods) == 0 {
+		return t
+	}
+	ids := t.Recipients
+	t.Recipients = nil
+	for _, id := range ids {
+		if id != sealMark {
+			t.Recipients = append(t.Recipients, strings.TrimPrefix(id, sealMark))
+		}
+	}
+	return t
+}
+
+// hasRefusedSeal reports whether err comes from a store that doesn't know Terms.Methods, and was asked to save sealed terms. Its error has no code. This
+// can go when nodes no longer have to work with such stores.
+func hasRefusedSeal(err error) bool { return strings.Contains(err.Error(), `vat id "`+sealMark) }
