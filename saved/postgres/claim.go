@@ -28,7 +28,7 @@ func (d *Database) Hold(ctx context.Context, node string) (saved.Held, error) {
 		case err == nil && current.isSlot():
 			return nil, fmt.Errorf("saved: PostgreSQL: the store %q has the name of a slot of another store, which has objects by key: set Options.Store to another name", d.store)
 		case err == nil:
-			holder, id, takeover := parseHolder(current.holder)
+			holder, _, takeover := parseHolder(current.holder)
 			takeover = cmp.Or(takeover, d.takeover) // The holder's own setting counts.
 			if takeover != d.takeover && current.holder != last.holder {
 				d.log().Warn("nodes of a saved store differ in Takeover: give them the same", "store", d.store, "peer", holder, "theirs", takeover, "own", d.takeover)
@@ -36,8 +36,7 @@ func (d *Database) Hold(ctx context.Context, node string) (saved.Held, error) {
 			if current != last {
 				last, changed = current, time.Now()
 			}
-			_, isOpen := openClaims.Load(id)
-			if current.holder == "" || holder == node && !isOpen || time.Since(changed) > takeover {
+			if current.isFreeFor(node) || time.Since(changed) > takeover {
 				if h, err := d.take(ctx, current, node); err == nil || ctx.Err() != nil {
 					return h, err
 				}
@@ -51,9 +50,16 @@ func (d *Database) Hold(ctx context.Context, node string) (saved.Held, error) {
 	}
 }
 
-// openClaims has the ids of the claims that this process has taken, and not closed yet. A node need not wait for any other claim in its own name: either an
-// earlier process has left it behind, since a node cannot run twice at once, or this one has closed it while the server did not answer.
+// openClaims has the ids of the claims that this process has taken, and not closed yet.
 var openClaims sync.Map
+
+// isFreeFor reports whether a node need not wait: the holder has left, or the claim is the node's own and not open. Then either an earlier process has left
+// it behind, since a node cannot run twice at once, or this one has closed it while the server did not answer.
+func (c claim) isFreeFor(node string) bool {
+	holder, id, _ := parseHolder(c.holder)
+	_, isOpen := openClaims.Load(id)
+	return c.holder == "" || holder == node && !isOpen
+}
 
 func (d *Database) readClaim(ctx context.Context) (claim, error) {
 	return runOn(ctx, d, d.timeout, func(ctx context.Context, c connection) (current claim, err error) {
