@@ -19,9 +19,9 @@ func TestRulesMatter(t *testing.T) {
 	}
 	for _, tt := range []struct{ name, file, line, broken string }{
 		{"an object closes after an unsure write", "internal/activation/activation.go", "; isUnsure {", "; isUnsure && false {"},
-		{"a new epoch after an unsure write", "postgres/write.go", "				h.outdate(epoch)\n", ""},
-		{"a new epoch waits for running writes", "postgres/epoch.go", "IN ($2, $3) FOR UPDATE)", "IN ($2, $3))"},
-		{"a new epoch after an unsure group", "postgres/write.go", "h.outdate(epoch) //", "_, _ = h, epoch //"},
+		{"a new epoch after an unsure write", "postgres/write.go", "				h.epoch.outdate(epoch)\n", ""},
+		{"a new epoch waits for running writes", "postgres/lease.go", "IN ($2, $3) FOR UPDATE)", "IN ($2, $3))"},
+		{"a new epoch after an unsure group", "postgres/write.go", "h.epoch.outdate(f.Epoch) //", "_, _ = h, f //"},
 		{"a write holds up a new epoch", "postgres/write.go", " FOR KEY SHARE)", ")"},
 		{"results wait for the disk", "internal/activation/gate.go", "	return a.await(w)\n", "	return nil\n"},
 		{"calls wait for the disk", "../vat/internal/calls/call.go", "gate.Pass(c.ctx)", "gate.Pass(context.Background())"},

@@ -180,7 +180,7 @@ func (s *simServer) answer(statement string, args []driver.NamedValue) simAnswer
 		return simAnswer{}
 	case is("generate_series"):
 		for i := range number(1) {
-			s.add(fmt.Sprint(text(0), "#", i), "")
+			s.add(fmt.Sprint(text(0), i), "")
 		}
 		return simAnswer{}
 	case is("VALUES ($1, 0, 0, '')"):
@@ -199,9 +199,9 @@ func (s *simServer) answer(statement string, args []driver.NamedValue) simAnswer
 		return simAnswer{}
 	case is("WITH own AS"):
 		return s.renew(text(0), text(1), text(2), text(3))
-	case is("WITH unused AS"):
-		for _, x := range s.atTerm(text(1)) {
-			if x.holder == text(0) {
+	case is("SET holder = '' FROM json_to_recordset"):
+		for _, x := range s.atTerm(text(0)) {
+			if x.holder == text(1) {
 				x.holder = ""
 			}
 		}
@@ -272,10 +272,9 @@ func (s *simServer) take(wanted, holder string) (a simAnswer) {
 // atTerm returns those of the given rows that still have the given terms.
 func (s *simServer) atTerm(wanted string) map[string]*simStore {
 	all := map[string]*simStore{}
-	for _, w := range decode[[][2]any](wanted) {
-		name := w[0].(string)
-		if x := s.stores[name]; x.term == int64(w[1].(float64)) {
-			all[name] = x
+	for _, w := range decode[[]simPart](wanted) {
+		if x := s.stores[w.Store]; x.term == w.Term {
+			all[w.Store] = x
 		}
 	}
 	return all
