@@ -14,6 +14,7 @@ import (
 	"github.com/vatwork/vatwork/examples/saved/chat"
 	"github.com/vatwork/vatwork/internal/storeapi"
 	"github.com/vatwork/vatwork/saved/internal/home"
+	"github.com/vatwork/vatwork/vat/ref"
 )
 
 // A loudRoom emits each word that is said.
@@ -211,23 +212,54 @@ func TestWatchKeys(t *testing.T) {
 	}
 }
 
-// TestDamagedBounds damages the entry that has the number of the last event. The feed goes on with the right number.
-func TestDamagedBounds(t *testing.T) {
+// TestDamagedEvent damages an event, so that it can't be read, or has the number of another. Followers miss that one, and get the others once.
+func TestDamagedEvent(t *testing.T) {
+	for name, value := range map[string][]byte{
+		"no event": []byte("damaged"), "earlier number": marshaled(t, &storeapi.Event{Number: 1}), "later number": marshaled(t, &storeapi.Event{Number: 9}),
+	} {
+		t.Run(name, func(t *testing.T) {
+			node, cursor := serveDamaged(t, "froom/\x00\x00\x00\x00\x00\x00\x00\x02", value)
+			wantWords(t, Follow(t.Context(), node, "room", cursor), "missed", "a:three")
+		})
+	}
+}
+
+func marshaled(t *testing.T, x ref.Struct) []byte {
+	value, err := ref.Marshal(x)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return value
+}
+
+// serveDamaged lets the room a say one, two and three, replaces an entry in its slot, and serves it again. It returns the cursor after the first word.
+func serveDamaged(t *testing.T, key string, value []byte) (_ *vatwork.Node, cursor string) {
+	t.Helper()
 	ctx, node, path := t.Context(), start(t, configure(t, "one")), t.TempDir()+"/objects.db"
 	db := open(t, path)
 	before := serveLoud(t, node, ServeOptions{Shared: &home.SoleOwner{Database: db}})
-	shout(t, node, "a", "one two")
-	cursor := wantWords(t, Follow(ctx, node, "room", ""), "a:one")
-	damaged := Entry{Key: storeapi.KeyID("room", "a")[:1] + "broom", Value: []byte("damaged")}
-	if value, err := db.Get(ctx, damaged.Key); value == nil {
-		t.Fatalf("the feed has no bounds: %v", err)
+	shout(t, node, "a", "one two three")
+	cursor = wantWords(t, Follow(ctx, node, "room", ""), "a:one")
+	damaged := Entry{Key: storeapi.KeyID("room", "a")[:1] + key, Value: value}
+	if old, err := db.Get(ctx, damaged.Key); old == nil {
+		t.Fatalf("the slot has no entry %q: %v", key, err)
 	}
 	if err := errors.Join(db.Set(ctx, damaged), before.Close()); err != nil {
 		t.Fatal(err)
 	}
 	serveLoud(t, node, ServeOptions{Shared: &home.SoleOwner{Database: open(t, path)}})
-	shout(t, node, "a", "three")
-	wantWords(t, Follow(ctx, node, "room", cursor), "a:two", "a:three")
+	return node, cursor
+}
+
+// TestDamagedBounds damages the entry that has the number of the last event. The feed goes on with the right number.
+func TestDamagedBounds(t *testing.T) {
+	for name, value := range map[string][]byte{"no bounds": []byte("damaged"), "impossible": marshaled(t, &storeapi.Bounds{Removed: 9, Last: 3})} {
+		t.Run(name, func(t *testing.T) {
+			node, cursor := serveDamaged(t, "broom", value)
+			shout(t, node, "a", "four")
+			wantWords(t, Follow(t.Context(), node, "room", cursor), "a:two", "a:three", "a:four")
+		})
+	}
 }
 
 // TestDamagedBoundsOfEmptyFeed damages the bounds after all events have gone by age. A follower that has seen them gets all new ones.
@@ -251,7 +283,8 @@ func TestDamagedBoundsOfEmptyFeed(t *testing.T) {
 	wantWords(t, Follow(ctx, node, "room", ""), "a:three")
 }
 
-// TestDamagedBoundsWithoutEvents damages the bounds of a feed that has no entry left to count. It must not number its events from one again.
+// TestDamagedBoundsWithoutEvents damages the bounds of a feed that has no entry left to count. It must not number its events from one again,
+// and followers learn why they can't go on.
 func TestDamagedBoundsWithoutEvents(t *testing.T) {
 	node, db := start(t, configure(t, "one")), open(t, t.TempDir()+"/objects.db")
 	if err := db.Set(t.Context(), Entry{Key: storeapi.KeyID("room", "a")[:1] + "broom", Value: []byte("damaged")}); err != nil {
@@ -260,4 +293,9 @@ func TestDamagedBoundsWithoutEvents(t *testing.T) {
 	serveLoud(t, node, ServeOptions{Shared: &home.SoleOwner{Database: db}})
 	_, err := At[chat.Room](node, "room", "a").Say(t.Context(), "one")
 	wantError(t, err, "lost the number of its last event")
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	for _, err := range Follow(ctx, node, "room", "") {
+		wantError(t, err, "lost the number of its last event")
+	}
 }

@@ -78,7 +78,7 @@ func (f *Feed) readBounds(ctx context.Context) (stored storeapi.Bounds, err erro
 		return f.countEvents(ctx)
 	case err != nil || value == nil:
 		return stored, err
-	case ref.Unmarshal(value, &stored) != nil:
+	case ref.Unmarshal(value, &stored) != nil, stored.Removed < 0, stored.Removed > stored.Last:
 		return f.countEvents(ctx)
 	}
 	return stored, nil

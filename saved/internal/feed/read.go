@@ -30,6 +30,8 @@ func (f *Feed) Read(ctx context.Context, key string, from storeapi.Position) (st
 	part := storeapi.Part{Slot: from.Slot, After: from.After, Last: from.After}
 	onDisk, recent, err := f.look(ctx)
 	switch {
+	case storage.IsDamaged(err): // Another attempt would not help.
+		return part, exception.Failed("saved: the feed of %q cannot be read in slot %d: restore the database from a backup: %v", f.name, from.Slot, err)
 	case err != nil:
 		return part, exception.Unread("the feed", err)
 	case from.After < 0:
@@ -79,7 +81,7 @@ func (f *Feed) between(ctx context.Context, after, last int64, recent []storeapi
 				return
 			}
 			var e storeapi.Event
-			if err != nil || ref.Unmarshal(entry.Value, &e) != nil {
+			if err != nil || ref.Unmarshal(entry.Value, &e) != nil || entry.Key != f.key(e.Number) {
 				continue
 			}
 			if e.Number > last || !yield(e, nil) {
