@@ -96,6 +96,13 @@ type SlotWrite struct {
 	IsDone  bool
 }
 
+// A WriteLimiter is a Membership whose database can't take writes of every size. Implementing it is optional.
+type WriteLimiter interface {
+	// MaxWriteBytes returns how many bytes of keys and values one call of Set can have. Larger writes of objects are refused before they begin. Any
+	// goroutine may call it.
+	MaxWriteBytes() int
+}
+
 // A Presence is what a node tells the others with each renewal.
 type Presence struct {
 	WantsNone bool     // The node is about to leave, and does not count among those that share the slots.

@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -31,6 +32,9 @@ type counter struct{ chat.Recipe }
 func openCounter(_ context.Context, r chat.Recipe) (chat.RoomServer, error) { return &counter{r}, nil }
 
 func (x *counter) Say(ctx context.Context, text string) (uint32, error) {
+	if keys, ok := strings.CutPrefix(text, "megabytes "); ok {
+		return 0, saved.Set(ctx, megabytes(strings.Fields(keys)...)...)
+	}
 	if text == "wake" {
 		if err := saved.WakeAt(ctx, time.Now().Add(50*time.Millisecond)); err != nil {
 			return 0, err

@@ -32,6 +32,7 @@ type Database struct {
 	store    string
 
 	timeout      time.Duration // how long a statement waits for the server
+	timePerMiB   time.Duration // how much longer a write waits for each whole MiB
 	takeover     time.Duration // of the whole store
 	slotTakeover time.Duration // of the slots of objects by key
 
@@ -49,6 +50,7 @@ func New(pool *sql.DB, o Options) *Database {
 		isInline:     needsInline(pool),
 		store:        cmp.Or(o.Store, "saved"),
 		timeout:      cmp.Or(o.Takeover, 10*time.Second),
+		timePerMiB:   time.Second,
 		takeover:     cmp.Or(o.Takeover, 10*time.Second),
 		slotTakeover: cmp.Or(o.Takeover, 1400*time.Millisecond),
 		ownLog:       o.Logger,

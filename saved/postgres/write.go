@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"time"
 
 	"github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/saved/database"
@@ -100,7 +101,12 @@ func (d *Database) write(ctx context.Context, c connection, parts ...part) (map[
 // Set implements saved.Database. It continues after ctx ends. If the server does not answer, the write may still happen, and must not undo
 // later writes. So Set gives up the claim, and the next claim has a new epoch.
 func (h *held) Set(ctx context.Context, entries ...saved.Entry) error {
-	_, err := runHeld(context.WithoutCancel(ctx), h, h.db.timeout, withoutResult(func(ctx context.Context, c connection) error {
+	size := 0
+	for _, e := range entries {
+		size += len(e.Value)
+	}
+	timeout := h.db.timeout + time.Duration(size>>20)*h.db.timePerMiB
+	_, err := runHeld(context.WithoutCancel(ctx), h, timeout, withoutResult(func(ctx context.Context, c connection) error {
 		return h.epoch.fenced(ctx, c, func(epoch int64) error {
 			written, err := h.db.write(ctx, c, newPart(fence{h.store, epoch}, entries))
 			switch {
@@ -118,7 +124,24 @@ func (h *held) Set(ctx context.Context, entries ...saved.Entry) error {
 	return err
 }
 
-var _ database.GroupWriter = (*members)(nil)
+// The server takes up to 1 GiB in an argument, but only 512 MiB in a literal. base64 needs four bytes for three.
+const (
+	maxWriteBytes  = 768 << 20 // bytes of one write of an object by key in PostgreSQL; beyond: the write fails
+	maxInlineBytes = 384 << 20 // bytes of such a write with the driver lib/pq; beyond: the write fails
+)
+
+var (
+	_ database.WriteLimiter = (*members)(nil)
+	_ database.GroupWriter  = (*members)(nil)
+)
+
+// MaxWriteBytes implements database.WriteLimiter.
+func (m *members) MaxWriteBytes() int {
+	if m.db.isInline {
+		return maxInlineBytes
+	}
+	return maxWriteBytes
+}
 
 // SetTogether implements database.GroupWriter. It makes a single attempt, and leaves everything unusual to Set. It gives up sooner than
 // Set, because many slots wait for it.

@@ -3,11 +3,13 @@
 package postgres
 
 import (
+	"fmt"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
+	"github.com/vatwork/vatwork/examples/saved/chat"
 	"github.com/vatwork/vatwork/internal/pg"
 	"github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/saved/database"
@@ -191,4 +193,42 @@ func TestPlanOfSmallTable(t *testing.T) {
 		t.Errorf("the server reads %d rows to remove one", n)
 	}
 	wantEntry(t, held[0], "")
+}
+
+// megabytes returns an entry of one MiB for each key.
+func megabytes(keys ...string) (all []saved.Entry) {
+	value := make([]byte, 1<<20)
+	for _, key := range keys {
+		all = append(all, saved.Entry{Key: key, Value: value})
+	}
+	return all
+}
+
+// TestLargeWriteGetsTime writes a megabyte to a server that takes longer than any other statement may. The node keeps the slot.
+func TestLargeWriteGetsTime(t *testing.T) {
+	pool, _ := connect(t)
+	d := New(pool, Options{Store: t.Name(), Takeover: time.Hour})
+	_, held := takeThree(t, d)
+	d.timeout, d.timePerMiB = time.Nanosecond, time.Hour
+	if err := held[0].Set(t.Context(), megabytes("x")...); err != nil || held[0].Err() != nil {
+		t.Errorf("Set() = %v, and then Err() = %v", err, held[0].Err())
+	}
+}
+
+// TestWriteTooLarge lets an object write more than the server can take. The write is refused, and the object goes on. Values that later ones in the same
+// write replace don't count.
+func TestWriteTooLarge(t *testing.T) {
+	pool, _ := connect(t)
+	x := serveCounters(t, "one", New(pool, Options{Store: t.Name(), Takeover: time.Hour}))
+	room := saved.At[chat.Room](x.node, "counter", "key")
+	different := "megabytes"
+	for i := range maxInlineBytes>>20 + 1 {
+		different += fmt.Sprint(" ", i)
+	}
+	if _, err := room.Say(t.Context(), different); err == nil || !strings.Contains(err.Error(), "the database takes at most 402653184") {
+		t.Errorf("Say() = %v, want an error with the limit", err)
+	}
+	if _, err := room.Say(t.Context(), "megabytes"+strings.Repeat(" x", saved.MaxEntries)); err != nil {
+		t.Errorf("Say() with a single key = %v", err)
+	}
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"slices"
 	"time"
 
 	"capnproto.org/go/capnp/v3/exc"
@@ -148,11 +149,17 @@ func StartWrite(ctx context.Context, changes ...Change) error {
 	})
 }
 
+// collect returns the update that makes the changes, or an error if they exceed a limit.
 func (o *object) collect(changes []Change) (*update, error) {
 	u := &update{object: o}
 	for _, change := range changes {
 		if err := change(u); err != nil {
 			return nil, err
+		}
+	}
+	if db, ok := o.slot.service.member.(database.WriteLimiter); ok {
+		if size, most := u.size(), db.MaxWriteBytes(); size > most {
+			return nil, fmt.Errorf("saved: a write of %d bytes: the database takes at most %d, so split it into several", size, most)
 		}
 	}
 	return u, nil
@@ -169,6 +176,21 @@ type update struct {
 	events    []storeapi.Event
 	reminders []reschedule
 	ended     func(error) // may be nil
+}
+
+// size returns the bytes of the recipe, the entries and the events. Of entries with the same key, only the last one is written.
+func (u *update) size() int {
+	size, counted := len(u.recipe), map[string]bool{}
+	for _, e := range slices.Backward(u.entries) {
+		if !counted[e.Key] {
+			counted[e.Key] = true
+			size += len(e.Key) + len(e.Value)
+		}
+	}
+	for _, e := range u.events {
+		size += len(e.Data)
+	}
+	return size
 }
 
 // Recipe replaces the recipe by the result of encode.
