@@ -386,3 +386,20 @@ func TestUnknownBrand(t *testing.T) {
 		t.Errorf("Results() = %s, %v", got, err)
 	}
 }
+
+// TestManyTypeArguments writes a struct that is the last one within the limit. With many type arguments, it counts as several.
+func TestManyTypeArguments(t *testing.T) {
+	s := &Schemas{}
+	if _, err := s.Add(request(t, schema.Node.SetStructNode)); err != nil {
+		t.Fatal(err)
+	}
+	for arguments, says := range map[int]string{2: "", 100: "structs"} {
+		w := newWriter(s)
+		w.structs = maxStructs - 1
+		of, err := w.Codec.Struct(types.Branded{Brand: make(types.Brand, arguments)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		wantError(t, "Struct", w.Struct(of, capnp.Struct{}), says)
+	}
+}
