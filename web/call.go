@@ -1,9 +1,12 @@
 package web
 
 import (
+	"errors"
+
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/internal/dynamic"
+	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/ref"
 )
 
@@ -92,6 +95,9 @@ func (x *running) end() {
 	s.unreserve(x.bytes)
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if s.isStopping && errors.Is(err, vat.ErrClosed) { // That error says not to try again, but the page can, at the next node.
+		err = errStopping
+	}
 	if err != nil {
 		x.on.failStreamLocked(x.method, x.to.result, err)
 	}

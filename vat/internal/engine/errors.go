@@ -108,11 +108,14 @@ func DetailsOf(err error) []rpc.Detail {
 }
 
 // CallerError returns the error of a call whose caller's context has ended. It wraps the error of the context and its cause, and has the
-// type of the cause.
+// type of the cause. A cause that is disconnected, such as a shutdown, is not the choice of the caller, so the text does not blame it.
 func CallerError(ctx context.Context) error {
 	cause := cmp.Or(context.Cause(ctx), ctx.Err())
 	if err := ctx.Err(); err != nil && !errors.Is(cause, err) {
 		cause = fmt.Errorf("%w (%w)", cause, err)
+	}
+	if typeOf(cause) == rpc.Disconnected {
+		return &exc.Exception{Type: exc.Disconnected, Cause: cause}
 	}
 	return &exc.Exception{Type: exc.Type(typeOf(cause)), Cause: fmt.Errorf("call canceled by its caller: %w", cause)}
 }

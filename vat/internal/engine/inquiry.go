@@ -143,9 +143,10 @@ type Holder interface {
 	Waits() error
 }
 
-// Explain adds to err why calls on d wait now. err is the error of w, a call on d that was given up. Explain is called in a turn.
+// Explain adds to err why calls on d wait now. err is the error of w, a call on d that was given up. If it is disconnected, as in a
+// shutdown, the wait is not to blame. Explain is called in a turn.
 func (e *Engine) Explain(w Waiter, d graph.Destination, err error) error {
-	if why := cmp.Or(e.EndInquiry(w), e.waits(d)); why != nil {
+	if why := cmp.Or(e.EndInquiry(w), e.waits(d)); why != nil && exc.TypeOf(err) != exc.Disconnected {
 		return &exc.Exception{Type: exc.TypeOf(err), Cause: fmt.Errorf("%w (calls wait now: %v)", errors.Unwrap(err), why)}
 	}
 	return err
