@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/vatwork/vatwork"
@@ -9,7 +10,7 @@ import (
 	"github.com/vatwork/vatwork/vat"
 )
 
-// An office has the live list of all jobs, for pages and other programs.
+// An office has the live list of all jobs and their feed, for pages and other programs.
 type office struct{ node vatwork.Finder }
 
 // Watch shows all jobs, and then each one that has changed. A job that was removed has the state none.
@@ -24,6 +25,21 @@ func (o office) Watch(ctx context.Context, viewer jobapi.Viewer) error {
 			return err
 		}
 		if err := viewer.Show(ctx, key, status); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Follow passes on the events of all jobs after a cursor.
+func (o office) Follow(ctx context.Context, cursor string, to jobapi.Follower) error {
+	ctx = vat.GoUntilShutdown(ctx)
+	for event, err := range saved.Follow(ctx, o.node, "job", cursor) {
+		var job jobapi.Status
+		if err := cmp.Or(err, event.Read(&job)); err != nil {
+			return err
+		}
+		if err := to.Event(ctx, event.Key, job, event.Cursor); err != nil {
 			return err
 		}
 	}

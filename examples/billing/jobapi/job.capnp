@@ -24,6 +24,13 @@ enum State {
 interface Office {
   watch @0 (viewer :Viewer);
   # Shows all jobs, and then each one that has changed, until the caller gives up.
+
+  follow @1 (cursor :Text, to :Follower);
+  # Passes on the events of all jobs after a cursor, until the caller gives up.
+}
+
+interface Follower {
+  event @0 (key :Text, job :Status, cursor :Text);
 }
 
 interface Viewer {

@@ -109,26 +109,26 @@ func (x Office) Watch(ctx context.Context, viewer Viewer) error {
 	return ref.Run(c)
 }
 
+// Passes on the events of all jobs after a cursor, until the caller gives up.
+func (x Office) Follow(ctx context.Context, cursor string, to Follower) error {
+	c := ref.Begin(ctx, x.Ref, &office_follow, capnp.ObjectSize{PointerCount: 2}, len(cursor))
+	p := c.Params()
+	p.SetText(0, cursor)
+	p.SetRef(1, to.Ref)
+	return ref.Run(c)
+}
+
 // OfficeServer has the methods of an object.
 type OfficeServer interface {
 	// Shows all jobs, and then each one that has changed, until the caller gives up.
 	Watch(ctx context.Context, viewer Viewer) error
+	// Passes on the events of all jobs after a cursor, until the caller gives up.
+	Follow(ctx context.Context, cursor string, to Follower) error
 }
 
 // NewOffice returns a reference to a new object, which runs its calls one at a time.
 func NewOffice(s OfficeServer) Office {
 	return Office{Ref: ref.New(OfficeMethods(nil, s), s)}
-}
-
-// OfficeFunc returns a new Office that calls f for Watch.
-func OfficeFunc(f func(ctx context.Context, viewer Viewer) error) Office {
-	return NewOffice(office_func(f))
-}
-
-type office_func func(ctx context.Context, viewer Viewer) error
-
-func (f office_func) Watch(ctx context.Context, viewer Viewer) error {
-	return f(ctx, viewer)
 }
 
 // OfficeMethods adds the methods of s, for vat.Spawn and saved.KindOf.
@@ -141,6 +141,64 @@ func OfficeMethods(all []ref.Method, s OfficeServer) []ref.Method {
 				return err
 			}
 			return s.Watch(ctx, viewer)
+		}),
+		ref.Handle(&office_follow, func(ctx context.Context, c *ref.Incoming) error {
+			p := c.Params()
+			cursor := p.Text(0)
+			to := Follower{Ref: p.Ref(1)}
+			if err := p.Err(); err != nil {
+				return err
+			}
+			return s.Follow(ctx, cursor, to)
+		}),
+	)
+}
+
+type Follower struct{ ref.Ref }
+
+func (x Follower) Event(ctx context.Context, key string, job Status, cursor string) error {
+	c := ref.Begin(ctx, x.Ref, &follower_event, capnp.ObjectSize{PointerCount: 3}, len(key)+len(cursor))
+	p := c.Params()
+	p.SetText(0, key)
+	p.SetNested(1, job.CapnpSize(), job.WriteCapnp)
+	p.SetText(2, cursor)
+	return ref.Run(c)
+}
+
+// FollowerServer has the methods of an object.
+type FollowerServer interface {
+	Event(ctx context.Context, key string, job Status, cursor string) error
+}
+
+// NewFollower returns a reference to a new object, which runs its calls one at a time.
+func NewFollower(s FollowerServer) Follower {
+	return Follower{Ref: ref.New(FollowerMethods(nil, s), s)}
+}
+
+// FollowerFunc returns a new Follower that calls f for Event.
+func FollowerFunc(f func(ctx context.Context, key string, job Status, cursor string) error) Follower {
+	return NewFollower(follower_func(f))
+}
+
+type follower_func func(ctx context.Context, key string, job Status, cursor string) error
+
+func (f follower_func) Event(ctx context.Context, key string, job Status, cursor string) error {
+	return f(ctx, key, job, cursor)
+}
+
+// FollowerMethods adds the methods of s, for vat.Spawn and saved.KindOf.
+func FollowerMethods(all []ref.Method, s FollowerServer) []ref.Method {
+	return append(all,
+		ref.Handle(&follower_event, func(ctx context.Context, c *ref.Incoming) error {
+			p := c.Params()
+			key := p.Text(0)
+			var job Status
+			job.ReadCapnp(p.Struct(1))
+			cursor := p.Text(2)
+			if err := p.Err(); err != nil {
+				return err
+			}
+			return s.Event(ctx, key, job, cursor)
 		}),
 	)
 }
@@ -272,12 +330,14 @@ func (x *Balance) WriteCapnp(w ref.Writer) {
 }
 
 var (
-	job_start    = capnp.Method{InterfaceID: 0xb67b9c461955913e, MethodID: 0, InterfaceName: "job.capnp:Job", MethodName: "start"}
-	job_read     = capnp.Method{InterfaceID: 0xb67b9c461955913e, MethodID: 1, InterfaceName: "job.capnp:Job", MethodName: "read"}
-	office_watch = capnp.Method{InterfaceID: 0xae1954145769df76, MethodID: 0, InterfaceName: "job.capnp:Office", MethodName: "watch"}
-	viewer_show  = capnp.Method{InterfaceID: 0xea05dcceffd02ea9, MethodID: 0, InterfaceName: "job.capnp:Viewer", MethodName: "show"}
-	books_read   = capnp.Method{InterfaceID: 0xa12c6c50c3b62cef, MethodID: 0, InterfaceName: "job.capnp:Books", MethodName: "read"}
-	books_add    = capnp.Method{InterfaceID: 0xa12c6c50c3b62cef, MethodID: 1, InterfaceName: "job.capnp:Books", MethodName: "add"}
+	job_start      = capnp.Method{InterfaceID: 0xb67b9c461955913e, MethodID: 0, InterfaceName: "job.capnp:Job", MethodName: "start"}
+	job_read       = capnp.Method{InterfaceID: 0xb67b9c461955913e, MethodID: 1, InterfaceName: "job.capnp:Job", MethodName: "read"}
+	office_watch   = capnp.Method{InterfaceID: 0xae1954145769df76, MethodID: 0, InterfaceName: "job.capnp:Office", MethodName: "watch"}
+	office_follow  = capnp.Method{InterfaceID: 0xae1954145769df76, MethodID: 1, InterfaceName: "job.capnp:Office", MethodName: "follow"}
+	follower_event = capnp.Method{InterfaceID: 0xaea8f636bbd8bea6, MethodID: 0, InterfaceName: "job.capnp:Follower", MethodName: "event"}
+	viewer_show    = capnp.Method{InterfaceID: 0xea05dcceffd02ea9, MethodID: 0, InterfaceName: "job.capnp:Viewer", MethodName: "show"}
+	books_read     = capnp.Method{InterfaceID: 0xa12c6c50c3b62cef, MethodID: 0, InterfaceName: "job.capnp:Books", MethodName: "read"}
+	books_add      = capnp.Method{InterfaceID: 0xa12c6c50c3b62cef, MethodID: 1, InterfaceName: "job.capnp:Books", MethodName: "add"}
 )
 
 // RegisterSchema registers the schema. Pass it to vatwork.WithSchema.
@@ -286,18 +346,21 @@ func RegisterSchema(to *schemas.Registry) {
 }
 
 const capnp_schema = `
-eNqUVV1sFFUUPmd+29KyvU592ESyAYvRBgrdaEwW4taNilYJO7XKAzE6u3sXFrYzy862FQmWlBC0GsW+aXhQoibGoGICkZiaoBJCiAZNiAkxQnjBAAZEjMGk
-jLl3Oj/bncr2aW57zn7nu985536rbwv9Ul/HJQUEPSsrztabV88eee+Nk4ASCNoJcVAriWMgOo+881z8iQM7jwJpE4MkQI1IVe2wqAJoh8R92gw7OZmrAx/+
-/mrrddAXowAgsehe6RygNiOOATo5ZXJpbG3yIpDF6IcvguTE17493X7fmqt1gZ9Bcqb+uvdQbuqh792AjCxygiPukNKAzu7TX31za9XBc6C3oRDw4wiPypPa
-ND8dk1j1N4fenxrZfWICSJtQd5Xt8oTWJ7PElfIGQGf0fGlj11D8s4Y7vytPagZPfEFep+1lJ+e1fw7t3/nKmpNAiM/wrHwDUHtdZgzX374ee3EpXnHjkhv+
-FyTnk94zzo+/ypcbqsjKpPYDr3JKXqf9yatYp/deGHpY/2i2isCiu5TLgNrfMrvbrbe+bDs8fv6PUJVdyg2QnGsrjn6XLa/4oKHKT8qEtl1hicPKPm2anRx6
-82Lh67u6LgHp9FBOKaw/tHhl9aYLLTNuwL1kq8rKTyvskp/+8vEXL226NjEb52NxXOWNVz4HdA7eOrDxzB5tTwj4uMqAR799+uDNDft/m9M/t8KOlintmMpO
-R1SGQl82hitlaourcqVyuWRuXrXVyhmVEvv05o2KiRX9HsTQzPYtCyaErEyFRuCBZKjNy1OhbixNhURbkgwoknhGHbBy6WdrRm3ETrAPTW8oFkt5mn6+RMdo
-NZGxrG32eMYoG2aeOh4twMqduScqqQErl0XUW0Q5tEvoLQ3pS4JAlquI/rqgtx4k3gMC6VATds2o1voxVqVGoR+ziAEJt4BPRJ6PCE/r5UDdWaNqiMO23iJK
-ABIC0w1A7xZRXy0gQexC9s+VGQD9fhH1BwVM5KlZs7EVBGwFHLdp3jILNi4CARdBQEeIKLMwboPUHlHLNTsa0o82ickE4zyGsQGxLrYQPEaiLNZsXfL160gB
-6C0i6l0Cpm0+SdgZDCkgdjaqVAfmM5DmZ+COKIA7Tv/fu2Sod4wQxViwJ4AYgzk9dYJ18ws1S4pySu3MHciSHgZP7s4AoEA6BgBipmXS8eqIaZbMzU6xZJbs
-LbQAAH5JxYPx6s1fzt1MVwOJr5T3VKP3JhPCVkpWE2NGLb+lfl8wQGim525uLwfqzibYsMzb9lH+WCAJHh2mQ33bo/AWzGMwzWamfkWiE5pon/vEhfX0TAk9
-9yGkh+sZs7dYYw1yegDNXMPN7WU43VkjxtUMDfKyqEFOBYOsbqM7sB0EbIfmtiyi3kJpDtJEg9iR8Sa05j4CgRl4xoyeEZO+Hs8MPO9Fz2RJfBk3g1kTUI3C
-HCtQvQJ3XiKe5z+AKpMldL2IaBOihX41SO0Y0yS8KZlgU8ZzrpNiZ+DCjb2LwGuehlEo+C7X7pN4nD2K/SLqz4QG7Ck2YI+JqGcFJILQxR+x9SzzSRH1IQET
-dJSatcZBS+do0apSbyATRrFGq95fjTcJUVrYPaIcMSLazPxx3ZHyxzpQpSdKlWSgCnqipAJRYlutnG8d9UaSzo9UbatRCQwI/BcAAP//Evf8Zw==
+eNqUVm1sFFUXPmdmdmd2adnOO31/9E3Ivq3FQAOFrqKygNs0Fmy1YadWiRKCs927sGW7U3a2LR/RQpHUVKPYxEQQIhIhEoOCiWhC5IcfwYTEoNFoiArhD5aP
+QBAwJcExd4b52O4s3f7amz13znnOOc9z7ln4E9vMNVW+JwAjJ31+vefmlZ8/2/PaKUAOGOkY1ym1ciPA6o+/9WzN8r1bj4MYZJ1LgNJdLift43gAaTc3Io3T
+k95ypf2DP18OXAd5JjIAhnWj7yygNM4NAuoJ/2htaGnkAogz0TZfAE6vWfrmlxUPLrlSYPgROH3srweOJMYWfWMafEgtxwyPxBcD1Led/uLkxIIDZ0EOIuPg
+MzzM949Kh330dNBHo7/etX+sf9u3wyAGmYJU1viHpVl+erHGvxJQHziXXlXdVfNxUc5H/KNSh3GxzT8i7aYn/dW/j+zaumXJKRBFG+G4/wagtM9PEXb8cz20
+thYvm3bONN8BTt8yJ1r7+Q9r7977kKEWwt8BlH73U7h9qdgrR99pu+18+BDhGQROP3Ty1xOP3P6wGN/b/B5pDU8dPc+vkLbTk/7SYyd8od2JbSBKNAxL/bQJ
+DAJKO/lPAPWL322qePeF/bfMC0acDiFI4xxuPKN//5vvUlGc7cKo1CbQOK3CCqmXnnT19M7zXY/KB93pTAiXAKWNAk1n4o1Pg8eGzl111WFCuAGcfm3e8a/j
+mXnvF0XpCAxLV40o48KItDhAo5CbF5In/lN9EcQqy0trgDKIpC4vXH1euGsazDbsDNDwiwO0DR/9cujoi6uvDd+z0zJIy4KUSJsDtAoHJvauOrND2uFyvCxI
+HQ989dSBmyt3/TGJYWaEW8ExaVGQnpqC1AvZpPT2ZYjGLkikM5l0dt2CHjWh9KXpT2O30pfFPvn/iC5VLa5zOCwuirpI2hRxEXF+1NX1ue2u1syNuio4O+Lg
+FWtb+HY1EXsmr+T7tTD9IbGVqVS6m+jL1UxGHSQ5AIg9lyaDJBduUdUN2lCLklGy3US38AL2TZ1UuC/aribiiLLA+lxjAC29i00RYMTZPKKtdLSULdY0ACNW
+8mEtr+TyzRjKESXZjHFEB4QZwAbiKwXEuNZoOKqPKzmF7dVkgeUAOAQQ50YA5HoW5YUMiojVSP+c3wIgz2FRfpjBcDfJ5jUMAIMBwCGNdKvZpIYzgMEZ4MBh
+PMJMD1sn0fr5TF7zdmlby/RJC2bg6MUijwW26fijIDJsXpM5u36VUQBZYFGuZjCmGazCKoe9gFhVXKUCZzYCrjQCk64AJp3u37uIq3cUEMGQIyBADMGknuqO
+Du1A5YIiBqQK+rCJsxqoe/G/LQDIiJXtAKGsmiVDuf5sNp1dp6fS2bS2niQBwA7pt9xY8UqHM1Vq1cDnemXQek5ckrIeErReDLEmakpqUMl3r2/GWMqQe6Go
+0AlTDjHMu42Gx/p4mDKqJDcGjImCojOlaLEKueHlb9o4OmOUWIU68r5QvmezVvWxuJmii4JRLwr+z6FgrLs/p6k5rAAGKwDZvIqiM7VLlqAwoI00VC7STjNF
+mMo+Ne3MV4ElOco7zuCdtT2gtSWIIuWdjw+TAZLNF1HKdmHn4Z8qHsk1Gr7MMaWBXGGXvLUOQG5mUX7aVfI2+ucTLMpxBkWGqTYE2UGb8ySLcheD/Aay2WoC
+36MmiofUpE7ZCQRLYSq3dvZ3VtEd+bP3uVPGBDJfaXMkmK2xFi60NitRbDBaE9LWe4jdclCOFMy7jdRPfVwJTRZCnZcQoo4Q3A0o66HwiDddmJ0kXDQKPO1l
+1NpYhVzD11o60VoyxaYGa/haeyVaC6RYU2cM33t7DK8kJ20zvBVgalIZ9+w3nKdlcaXnYS2jaK6vOokWojVxz/EWZ44PJcxlEKucpbK4dx7+yoehJJP2ouaS
+fcRL9lEv2Ucc2ZsTyUPsCZJSc8QiZFhJ5Umx9BkPSNPLw2up87CWwz+j7kiMfcOpSoNXVSJOVdBjFoZ61IS9/RTuQqWGIDoA/g0AAP//rK4L+w==
 `
