@@ -13,7 +13,6 @@ import (
 func newCallCommand() *cobra.Command {
 	var x caller
 	var steps []step
-	var metadata []string
 	cmd := x.command(&cobra.Command{
 		Use:   "call NAME METHOD [PARAMETERS] [.FIELD METHOD [PARAMETERS]]... [+ METHOD [PARAMETERS]]...",
 		Short: "Call any method of a published object",
@@ -49,17 +48,10 @@ The program of the object tells its schemas: see WithSchema of package vatwork. 
 			example, _, _ := strings.Cut(strings.TrimSpace(cmd.Example), "\n")
 			return fmt.Errorf("%s is missing, as in: %s", []string{"NAME", "METHOD"}[len(args)], example)
 		}
-		for _, m := range metadata {
-			key, value, hasValue := strings.Cut(m, "=")
-			if key == "" || !hasValue {
-				return fmt.Errorf("--metadata %q: want KEY=VALUE, as in --metadata tenant=7", m)
-			}
-			x.metadata = append(x.metadata, key, value)
-		}
 		steps, err = parseSteps(args[1:])
 		return err
 	}
-	cmd.Flags().StringArrayVar(&metadata, "metadata", nil, "KEY=VALUE that the methods find by vat.Metadata; may be given several times")
+	cmd.Flags().StringArrayVar(&x.metadata, "metadata", nil, "KEY=VALUE that the methods find by vat.Metadata; may be given several times")
 	cmd.Flags().BoolVar(&x.isWatching, "watch", false, "print the calls of parameters that are capabilities")
 	cmd.ValidArgsFunction = x.completeCall
 	return cmd

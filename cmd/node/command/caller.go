@@ -30,7 +30,7 @@ type caller struct {
 	catalog
 	key        string         // path of the key file, for a saved reference without a node; "" for a new key
 	isWatching bool           // print the calls of callbacks
-	metadata   []string       // of calls: keys and values in turn
+	metadata   []string       // of calls, as KEY=VALUE
 	callbacks  sync.WaitGroup // callbacks that the object can still call
 }
 
@@ -66,18 +66,22 @@ func (x *caller) with(ctx context.Context, name string, use func(context.Context
 		}
 		return use(ctx, target{c, interfaces})
 	}
+	metadata, err := parseMetadata(x.metadata)
+	if err != nil {
+		return err
+	}
 	network, address, _ := strings.Cut(name, ":")
 	switch {
 	case network == "unix" || network == "tcp":
 		if _, _, err := net.SplitHostPort(address); network == "tcp" && err != nil {
 			return fmt.Errorf("%s: want a host and a port, as in tcp:127.0.0.1:4711", name)
 		}
-		if len(x.metadata) > 0 {
+		if len(metadata) > 0 {
 			return fmt.Errorf("--metadata: the server at %s gets none; nodes do", name)
 		}
 		return failed(x.withServer(ctx, network, address, useClient))
 	case x.data == "" && strings.HasPrefix(strings.TrimSpace(name), saved.Scheme):
-		return failed(x.withLink(ctx, name, useClient))
+		return failed(x.withLink(ctx, name, metadata, useClient))
 	case x.key != "":
 		return errors.New("--key is for the URI of a saved reference, without --data: otherwise the node makes the calls, with its own key")
 	case x.data == "" && addressIn(name) != "":
@@ -85,8 +89,8 @@ func (x *caller) with(ctx context.Context, name string, use func(context.Context
 			name, addressIn(name))
 	}
 	return x.connect(ctx, func(ctx context.Context) error {
-		if len(x.metadata) > 0 {
-			if err := x.node.SetMetadata(ctx, x.metadata); err != nil {
+		if len(metadata) > 0 {
+			if err := x.node.SetMetadata(ctx, metadata); err != nil {
 				return plain(err)
 			}
 		}
@@ -96,6 +100,18 @@ func (x *caller) with(ctx context.Context, name string, use func(context.Context
 		}
 		return useClient(c)
 	})
+}
+
+// parseMetadata returns the keys and values of --metadata in turn.
+func parseMetadata(flags []string) (pairs []string, err error) {
+	for _, m := range flags {
+		key, value, hasValue := strings.Cut(m, "=")
+		if key == "" || !hasValue {
+			return nil, fmt.Errorf("--metadata %q: want KEY=VALUE, as in --metadata tenant=7", m)
+		}
+		pairs = append(pairs, key, value)
+	}
+	return pairs, nil
 }
 
 // addressIn returns the address of a server that name probably stands for, such as tcp:HOST:PORT for HOST:PORT, or
@@ -126,12 +142,12 @@ func (x *caller) withServer(ctx context.Context, network, address string, use fu
 }
 
 // withLink gives use the object of a saved reference, without a node on this machine.
-func (x *caller) withLink(ctx context.Context, uri string, use func(capnp.Client) error) error {
+func (x *caller) withLink(ctx context.Context, uri string, metadata []string, use func(capnp.Client) error) error {
 	dialing, cancel := x.bounded(ctx)
 	defer cancel()
 	c, client, err := saved.Dial[capnp.Client](dialing, uri, func(cfg *vatwork.ClientConfig) {
 		cfg.Name, cfg.Key, cfg.Logger, cfg.Metadata = "vatnode", x.key, slog.New(slog.DiscardHandler), map[string]string{}
-		for pair := range slices.Chunk(x.metadata, 2) {
+		for pair := range slices.Chunk(metadata, 2) {
 			cfg.Metadata[pair[0]] = pair[1]
 		}
 	})

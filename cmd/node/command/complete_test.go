@@ -4,12 +4,19 @@ package command
 
 import (
 	"bytes"
+	"context"
+	"fmt"
 	"log/slog"
 	"strings"
 	"testing"
 
+	"capnproto.org/go/capnp/v3"
+
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/internal/capnpbugs/workarounds"
+	"github.com/vatwork/vatwork/nodetest"
+	"github.com/vatwork/vatwork/transport/vatnet"
+	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/names/namesapi"
 )
 
@@ -57,6 +64,28 @@ func TestCompletion(t *testing.T) {
 				t.Errorf("completion of %q: exit code %d, want %q in:\n%s%s", tt.line, code, tt.want, &stdout, &stderr)
 			}
 		})
+	}
+}
+
+// A gateway describes itself, and looks at the metadata of that call.
+type gateway struct{ vatnet.Described_Server }
+
+func (gateway) Interfaces(ctx context.Context, _ vatnet.Described_interfaces) error {
+	return fmt.Errorf("the tenant %q is unknown", vat.Metadata(ctx)["tenant"])
+}
+
+// TestCompletionMetadata asks an object for its methods with the metadata of the command line.
+func TestCompletionMetadata(t *testing.T) {
+	node := nodetest.New(t).Start("host", func(c *vatwork.Config) { c.HideSchemas = true })
+	if err := node.Publish(t.Context(), "gateway", capnp.Client(vatnet.Described_ServerToClient(gateway{}))); err != nil {
+		t.Fatal(err)
+	}
+	for metadata, want := range map[string]string{"tenant=7": `the tenant "7" is unknown`, "tenant": "want KEY=VALUE"} {
+		var out bytes.Buffer
+		code := execute(t.Context(), []string{"__complete", "call", "gateway", "--data", node.Data(), "--metadata", metadata, ""}, &out, &out)
+		if code != exitOK || !strings.Contains(out.String(), want) {
+			t.Errorf("--metadata %s: exit code %d, want %q in:\n%s", metadata, code, want, &out)
+		}
 	}
 }
 
