@@ -19,7 +19,8 @@ func newCallCommand() *cobra.Command {
 		Long: `Calls a method of the object that is published under the name, and prints the results. Parameters and results are JSON, as the
 tool "capnp convert" has it. NAME can also be KIND/KEY for an object by key, the URI of a saved reference, or the address of any server of
 Cap'n Proto: unix:PATH or tcp:HOST:PORT. A URI needs no node: without --data, the command connects to the nodes that the URI names.
-If no node serves KIND yet, the command waits for one until --timeout, unless --wait is 0.
+If no node serves KIND, the command waits for one until --timeout, but only if KIND's node has failed, or the node of --data is younger than
+--timeout. With --wait 0 it never waits for KIND, and with any other --wait always.
 
 After .FIELD comes a method of a capability in the results, in one round trip. A dot alone means the only capability that there is.
 After + comes another method of the same object. Only the last results are printed.

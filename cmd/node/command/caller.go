@@ -158,11 +158,11 @@ func (x *caller) withLink(ctx context.Context, uri string, metadata []string, us
 }
 
 // lookup returns the object of a published name, a key or a saved reference. The caller must release it.
-func (x *caller) lookup(ctx context.Context, name string) (capnp.Client, error) {
+func (x *caller) lookup(whole context.Context, name string) (capnp.Client, error) {
 	if !x.node.IsValid() {
 		return capnp.Client{}, fmt.Errorf("%s: only an object that has a name itself can be given capabilities by their names", name)
 	}
-	ctx, cancel := x.bounded(ctx)
+	ctx, cancel := x.bounded(whole)
 	defer cancel()
 	if strings.HasPrefix(name, saved.Scheme) { // The node restores the reference, so it must be one of the vats that may use it.
 		c, err := saved.RestoreBy(ctx, x.Directory, x.hostOf, name)
@@ -175,6 +175,8 @@ func (x *caller) lookup(ctx context.Context, name string) (capnp.Client, error) 
 		if kind, _, isKey := strings.Cut(name, "/"); isKey && x.wait > 0 {
 			x.awaitKind(ctx, kind)
 		}
+		ctx, cancel := x.bounded(whole) // The wait may have used up the time.
+		defer cancel()
 		return x.lookupKey(ctx, name, err)
 	}
 	c, err := names.Lookup[capnp.Client](ctx, x.directory, name)

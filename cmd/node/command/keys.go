@@ -3,7 +3,9 @@ package command
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
+	"time"
 
 	"capnproto.org/go/capnp/v3"
 
@@ -23,7 +25,7 @@ func (q *query) lookupKey(ctx context.Context, name string, unpublished error) (
 		return c, unpublished
 	}
 	if !saved.IsServed(ctx, q, kind) {
-		return c, fmt.Errorf("no node serves objects of the kind %q by key, and %w", kind, unpublished)
+		return c, fmt.Errorf("%v, and %w", q.noKind(ctx, kind), unpublished)
 	}
 	err = vat.Retry(ctx, func() (err error) { // The object may be moving to another node.
 		c, err = saved.Lookup[capnp.Client](ctx, q, kind, key)
@@ -32,8 +34,37 @@ func (q *query) lookupKey(ctx context.Context, name string, unpublished error) (
 	return c, plain(err)
 }
 
-// awaitKind waits until a node serves a kind, or ctx ends. A program serves its kinds only some time after its node has started.
+// noKind returns the error for a kind that no node serves. It lists the kinds that are served.
+func (q *query) noKind(ctx context.Context, kind string) error {
+	records, _ := names.List(ctx, q.directory) // The error is just less helpful without them.
+	var kinds []string
+	for _, r := range records {
+		if other, isKind := strings.CutPrefix(r.Name, storeapi.GroupName("")); isKind && r.State == names.Live {
+			kinds = append(kinds, other)
+		}
+	}
+	text := fmt.Sprintf("no node serves objects of the kind %q by key", kind)
+	if len(kinds) > 0 {
+		text += " (the kinds are: " + strings.Join(slices.Compact(kinds), ", ") + ")" // A group has several records.
+	}
+	return &notFound{text}
+}
+
+// mayGetServed reports whether it makes sense to wait for a kind. A kind that the cluster doesn't know is probably mistyped, unless the node
+// has just started: a program serves its kinds only some time after that.
+func (q *query) mayGetServed(ctx context.Context, kind string) bool {
+	if r, err := names.Describe(ctx, q.directory, storeapi.GroupName(kind)); err == nil && r.State != names.Absent {
+		return true
+	}
+	status, err := q.node.Status(ctx)
+	return err == nil && time.Since(time.Unix(0, status.Started)) < q.timeout
+}
+
+// awaitKind waits until a node serves a kind, or ctx ends. Without --wait, it returns at once if the kind is probably mistyped.
 func (q *query) awaitKind(ctx context.Context, kind string) {
+	if !q.hasWait && !q.mayGetServed(ctx, kind) {
+		return
+	}
 	defer q.sayIfSlow("waiting up to %v for a node that serves objects of the kind %q", q.timeout, kind)()
 	for r, err := range names.Watch(ctx, q.directory, storeapi.GroupName(kind)) {
 		if err != nil || r.State == names.Live {

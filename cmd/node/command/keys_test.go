@@ -5,9 +5,11 @@ import (
 	"context"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/rooms/roomapi"
+	"github.com/vatwork/vatwork/internal/control"
 	"github.com/vatwork/vatwork/internal/vaultapi"
 	"github.com/vatwork/vatwork/nodetest"
 	"github.com/vatwork/vatwork/saved"
@@ -31,7 +33,7 @@ func TestLookupByKey(t *testing.T) {
 		code       int
 	}{
 		{"room/plans", "room/plans  live   host", exitOK},
-		{"rom/plans", `no node serves objects of the kind "rom" by key, and nothing is published under the name "rom/plans"`, exitNotFound},
+		{"rom/plans", `no node serves objects of the kind "rom" by key (the kinds are: room), and nothing is published under the name "rom/plans"`, exitNotFound},
 		{"room", `nothing is published under the name "room"`, exitNotFound},
 	} {
 		var out bytes.Buffer
@@ -77,5 +79,29 @@ func TestCallAwaitsKind(t *testing.T) {
 	defer service.Close()
 	if code := <-ended; code != exitOK {
 		t.Errorf("exit code %d, want %d", code, exitOK)
+	}
+}
+
+// An oldNode has started an hour ago.
+type oldNode struct{ control.ControlServer }
+
+func (oldNode) Status(context.Context) (control.Status, error) {
+	return control.Status{Started: time.Now().Add(-time.Hour).UnixNano()}, nil
+}
+
+// TestMistypedKind asks a node that has run for a long time for an unknown kind. The command waits only if the user has given --wait.
+func TestMistypedKind(t *testing.T) {
+	data := nodetest.New(t).Start("host").Data()
+	for hasWait, timeout := range map[bool]time.Duration{false: time.Minute, true: 2 * time.Second} {
+		var log bytes.Buffer
+		q := &query{data: data, hasWait: hasWait, wait: time.Minute, timeout: time.Minute, log: &log}
+		err := q.connect(t.Context(), func(ctx context.Context) error {
+			q.node, q.timeout = control.NewControl(oldNode{}), timeout
+			_, err := (&caller{catalog: catalog{query: q}}).lookup(ctx, "rom/plans")
+			return err
+		})
+		if hasWaited := strings.Contains(log.String(), `"rom"`); exitCodeOf(err) != exitNotFound || hasWaited != hasWait {
+			t.Errorf("with --wait (%v): got %v, want a missing kind, and a wait only with --wait:\n%s", hasWait, err, &log)
+		}
 	}
 }

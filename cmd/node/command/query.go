@@ -21,6 +21,7 @@ import (
 type query struct {
 	data, via     string
 	json          bool
+	hasWait       bool // the user has given --wait
 	wait, timeout time.Duration
 	out, log      io.Writer
 
@@ -74,6 +75,7 @@ func queryOf(cmd *cobra.Command) *query {
 	q.via, _ = cmd.Flags().GetString("via")
 	q.json, _ = cmd.Flags().GetBool("json")
 	q.wait, _ = cmd.Flags().GetDuration("wait")
+	q.hasWait = cmd.Flags().Changed("wait")
 	q.timeout, _ = cmd.Flags().GetDuration("timeout")
 	q.data = cmp.Or(q.data, os.Getenv(settings.Variable("data")))
 	return q

@@ -43,7 +43,7 @@ func newSavedKeysCommand() *cobra.Command {
 		late := time.AfterFunc(q.timeout, func() { cancel(fmt.Errorf("no more keys within %v: --timeout", q.timeout)) })
 		defer late.Stop()
 		if !saved.IsServed(ctx, q, args[0]) {
-			return &notFound{fmt.Sprintf("no node serves objects of the kind %q by key", args[0])}
+			return q.noKind(ctx, args[0])
 		}
 		for key, err := range saved.Keys(ctx, q, args[0]) {
 			if err != nil {
