@@ -152,7 +152,7 @@ func (w *file) readValue(r, x string, f model.Field) {
 	case f.Type.Kind == types.Void:
 		w.p("%s = true", x)
 	case f.Type.Kind == types.Struct:
-		if isPointer(f) && !f.IsEndless {
+		if isPointer(f) && (!f.IsEndless || f.HasDefault()) { // Otherwise readField has made the struct.
 			w.p("%s = new(%s)", x, w.typeName(f.Type))
 		}
 		w.p("%s.ReadCapnp(%s.Struct(%d))", x, r, f.Offset)
