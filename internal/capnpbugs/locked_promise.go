@@ -44,20 +44,27 @@ func (p *Promise) isLocked() bool {
 
 // resolveUnlocking resolves p, even if the program takes a field twice before or meanwhile.
 func (p *Promise) resolveUnlocking(results capnp.Ptr, err error) {
-	late := time.AfterFunc(suspectAfter, func() {
-		for p.unlockAbandoned() {
-			p.call.WarnLate()
-		}
-	})
+	late := time.AfterFunc(suspectAfter, p.watchLock)
 	p.promise.Resolve(results, err)
 	late.Stop()
 	p.removeUser()
 }
 
+// watchLock unlocks p whenever its lock is abandoned, until go-capnp's Resolve has got past it.
+func (p *Promise) watchLock() {
+	for !p.isResolving.Load() {
+		if p.unlockAbandoned() {
+			p.call.WarnLate()
+		} else {
+			time.Sleep(lockWait)
+		}
+	}
+}
+
 // unlockAbandoned waits until p is not locked, and reports whether it had to unlock p itself.
 //
-// Only an abandoned lock makes it wait for long: go-capnp never blocks while it holds the lock, and a sync.Mutex doesn't starve a waiter,
-// however busy it is.
+// Until the results arrive, only an abandoned lock stays locked for long: go-capnp doesn't block while it holds the lock, and a sync.Mutex
+// doesn't starve a waiter. From then on the lock can't be abandoned, but go-capnp holds it while it calls the program's FlowLimiter.
 func (p *Promise) unlockAbandoned() (wasAbandoned bool) {
 	p.unlocking.Lock() // Otherwise two callers could time out together, and both unlock.
 	defer p.unlocking.Unlock()
@@ -73,6 +80,9 @@ func (p *Promise) unlockAbandoned() (wasAbandoned bool) {
 			return false
 		case <-time.After(lockWait):
 		}
+	}
+	if p.isResolving.Load() {
+		return false
 	}
 	p.adoptFields() // Otherwise the next take would abandon the lock again.
 	lock.Unlock()

@@ -2,6 +2,7 @@ package capnpbugs
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -113,6 +114,53 @@ func TestUnlockAbandonedBusy(t *testing.T) {
 	}
 	cancel()
 	users.Wait()
+}
+
+// TestWatchLock takes a field twice after the watch has begun, and before Resolve gets to the lock.
+func TestWatchLock(t *testing.T) {
+	needsFields(t)
+	c := newCaller()
+	go c.watchLock()
+	time.Sleep(suspectAfter)
+	c.promise.Answer().Field(1, nil).Client()
+	c.promise.Answer().Field(1, nil).Client()
+	c.promise.Resolve(capnp.Ptr{}, errTest)
+	if _, err := c.Answer().Struct(); !errors.Is(err, errTest) {
+		t.Errorf("Struct() = %v, want %v", err, errTest)
+	}
+}
+
+// answerHook answers all calls with the same answer.
+type answerHook struct {
+	sendFunc
+	answer *capnp.Answer
+}
+
+func (h answerHook) Send(context.Context, capnp.Send) (*capnp.Answer, capnp.ReleaseFunc) {
+	return h.answer, func() {}
+}
+
+// A limiter is a FlowLimiter that runs when results arrive.
+type limiter func()
+
+func (l limiter) StartMessage(context.Context, uint64) (gotResponse func(), err error) { return l, nil }
+func (limiter) Release()                                                               {}
+
+// TestSlowFlowLimiter blocks in a FlowLimiter, which go-capnp calls with the lock. If the lock were taken from it, the process would end.
+func TestSlowFlowLimiter(t *testing.T) {
+	needsFields(t)
+	c, hasRun := newCaller(), false
+	client := capnp.NewClient(answerHook{answer: c.Answer()})
+	defer client.Release()
+	client.SetFlowLimiter(limiter(func() {
+		if hasRun = true; c.unlockAbandoned() {
+			t.Error("unlockAbandoned() = true while go-capnp uses the lock")
+		}
+	}))
+	client.SendCall(t.Context(), capnp.Send{})
+	if c.Resolve(capnp.Ptr{}, errTest); !hasRun {
+		t.Error("go-capnp has not called the FlowLimiter")
+	}
 }
 
 // TestAdoptedFields checks that fields resolve, and are released with the results, whether AllowRetake has adopted them or not.

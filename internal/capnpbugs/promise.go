@@ -27,11 +27,14 @@ type Promise struct {
 	// them. The last user ends the call.
 	users atomic.Int32
 
-	mu     sync.Mutex // guards fields
-	fields []field    // adopted from go-capnp
+	isResolving atomic.Bool // go-capnp has called the resolver
 
+	// Locks are taken in this order: unlocking, go-capnp's lock of promise, mu.
 	unlocking sync.Mutex // held by unlockAbandoned
-	other     otherVersion
+	mu        sync.Mutex // guards fields
+	fields    []field    // adopted from go-capnp
+
+	other otherVersion
 }
 
 // A field is a client that the program has taken from results before they arrived.
@@ -82,7 +85,8 @@ func (p *Promise) end() {
 	p.call.End()
 }
 
-// adoptFields moves the fields that go-capnp knows to p, and returns all of p's. The caller must hold go-capnp's lock, or be the resolver.
+// adoptFields moves the fields that go-capnp knows to p, and returns all of p's. It clears go-capnp's map, so the caller must hold
+// go-capnp's lock. The resolver needn't: go-capnp adds no fields by then, and only afterwards resolves those that are left in the map.
 func (p *Promise) adoptFields() []field {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -126,6 +130,7 @@ func (r resolver) Fulfill(results capnp.Ptr) { r.resolveFields(results, nil) }
 func (r resolver) Reject(err error)          { r.resolveFields(capnp.Ptr{}, err) }
 
 func (p *Promise) resolveFields(results capnp.Ptr, err error) {
+	p.isResolving.Store(true)
 	if !isOn { // go-capnp still has the fields.
 		close(p.other.resolving)
 		return

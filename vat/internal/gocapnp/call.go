@@ -120,6 +120,7 @@ func (c *call) PipelineSend(ctx context.Context, path []capnp.PipelineOp, s capn
 }
 
 func (c *call) PipelineRecv(ctx context.Context, path []capnp.PipelineOp, r capnp.Recv) capnp.PipelineCaller {
+	c.promise.AllowRetake()
 	return c.adapter.forward(ctx, r, field{c, pathOf(path)})
 }
 
