@@ -20,7 +20,7 @@ type Alarm struct {
 // NewAlarm returns an alarm that isn't set.
 func NewAlarm(delay time.Duration, ring func()) *Alarm { return &Alarm{delay: delay, ring: ring} }
 
-// Set makes sure that a call of ring begins within the delay, on another goroutine.
+// Set makes sure that a call of ring begins within the delay, on another goroutine. Calls of ring may overlap.
 func (a *Alarm) Set() {
 	if a.isSet.Load() || a.isSet.Swap(true) {
 		return

@@ -7,7 +7,12 @@
 // idle loop handles it, and those that others add meanwhile. Turns must not block. They leave blocking work to tasks, such as writing to
 // sockets. The same goroutine does the tasks afterwards, while others may handle new events.
 //
-// Add events with [Loop.Do]. Where no turn or task may run, such as under a lock, use [Loop.Post].
+// Add events with [Loop.Do], unless you need one of these:
+//
+//	Run            waits until the event was handled
+//	Post           runs no turn or task on this goroutine, which may hold a lock
+//	Add, RunAdded  are the halves of Do, to release something in between
+//	Park           wakes nobody, for the garbage collector
 //
 // # Batches
 //

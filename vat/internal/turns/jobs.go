@@ -57,9 +57,22 @@ func (rs *readers) nextJob(r *Reader) Job {
 	if r.hasDeferred {
 		return flushJob{}
 	}
+	rs.removeLocked(r)
+	return nil
+}
+
+// exit makes r inactive, and takes all waiting jobs.
+func (rs *readers) exit(r *Reader) (jobs []Job) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	rs.removeLocked(r)
+	jobs, rs.jobs = rs.jobs, nil
+	return jobs
+}
+
+func (rs *readers) removeLocked(r *Reader) {
 	i := slices.Index(rs.active, r)
 	rs.active = slices.Delete(rs.active, i, i+1)
-	return nil
 }
 
 // replace replaces r if it is in a step.

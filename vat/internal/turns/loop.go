@@ -39,6 +39,7 @@ type Scheduler interface {
 //
 // At most one goroutine has claimed the loop. That goroutine must call run, or pass the claim on with runElsewhere.
 type Loop struct {
+	// Every call reads these, so they are apart from the fields that calls write.
 	cfg       Config
 	batchSize int         // how many deferred events start a run
 	alarm     *Alarm      // calls tick
@@ -61,7 +62,7 @@ type Loop struct {
 func New(cfg Config) *Loop {
 	l := &Loop{cfg: cfg, batchSize: maxDeferred}
 	if cfg.Limit > 0 {
-		l.batchSize = min(maxDeferred, (cfg.Limit+1)/2) // Deferred events must not fill an idle loop.
+		l.batchSize = min(maxDeferred, cfg.Limit-cfg.Limit/2) // Deferred events must not fill an idle loop.
 	}
 	l.Callers.loop = l
 	l.alarm = NewAlarm(tickEvery, l.tick)

@@ -45,9 +45,16 @@ func (r *Reader) Do(e Event) (isReading bool) {
 	return r.runJobs()
 }
 
-// runJobs runs jobs until there are none left, or r is replaced.
+// maxJobs is how many jobs a reader runs between two reads. Local callers add jobs, too, and could keep it from its connection forever.
+const maxJobs = 256
+
+// runJobs runs jobs until there are none left, r has done its share, or r is replaced.
 func (r *Reader) runJobs() (isReading bool) {
-	for r.state.Load() != replaced {
+	for n := 0; r.state.Load() != replaced; n++ {
+		if n == maxJobs {
+			r.passJobsOn()
+			return true
+		}
 		job := r.loop.readers.nextJob(r)
 		if job == nil {
 			return true
@@ -55,6 +62,15 @@ func (r *Reader) runJobs() (isReading bool) {
 		job.Run(r)
 	}
 	return false
+}
+
+// passJobsOn leaves the waiting jobs, and the events that r has deferred, to other goroutines.
+func (r *Reader) passJobsOn() {
+	for _, job := range r.loop.readers.exit(r) {
+		r.loop.Start(job, false)
+	}
+	r.hasDeferred = false
+	r.loop.flushElsewhere()
 }
 
 // Begin begins a step. r may be nil.
@@ -81,7 +97,7 @@ func (r *Reader) endStep(to readerState) bool {
 	return r.state.CompareAndSwap(inStep, to) || r.state.CompareAndSwap(overdue, to)
 }
 
-// Defer adds an event that waits until r has run its other jobs. It must be called in a step.
+// Defer adds an event that waits until r has run its other jobs. It must be called in a step, and r must not be nil.
 func (r *Reader) Defer(e Event) {
 	r.hasDeferred = true
 	if r.loop.addDeferred(e) {

@@ -146,3 +146,29 @@ func TestReplacementBlocks(t *testing.T) {
 		}
 	})
 }
+
+// endless is a short job that starts itself again, like the calls of busy local callers.
+type endless struct {
+	loop  *Loop
+	stop  atomic.Bool
+	ended chan struct{}
+}
+
+func (j *endless) Run(*Reader) {
+	if j.stop.Load() {
+		close(j.ended)
+	} else {
+		j.loop.Start(j, true)
+	}
+}
+
+// TestReaderNeverIdle gives a reader one short job after the other. It has to get back to its connection, and no job may be lost.
+func TestReaderNeverIdle(t *testing.T) {
+	l := New(Config{Turn: Event.Handle, Collect: noTasks})
+	defer l.Close()
+	j := &endless{loop: l, ended: make(chan struct{})}
+	if l.NewReader(func(*Reader) { j.stop.Store(true) }).Do(Func(func() { l.Start(j, true) })) {
+		j.stop.Store(true)
+	}
+	<-j.ended // otherwise the test hangs
+}
