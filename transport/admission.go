@@ -75,14 +75,14 @@ func abortFrame(self VatID, cause error) ([]byte, error) {
 	if err := abort.SetReason(fmt.Sprintf("vat %s: %v", self, private.Public(cause))); err != nil {
 		return nil, err
 	}
-	if err := setDetail(abort, cause); err != nil {
+	if err := setCode(abort, cause); err != nil {
 		return nil, err
 	}
 	return msg.Marshal()
 }
 
-// setDetail gives an Abort the first detail of its cause, such as a vat.ErrorCode, unless that is private.
-func setDetail(abort rpc.Exception, cause error) error {
+// setCode gives an Abort the first detail of its cause, if that is a vat.ErrorCode.
+func setCode(abort rpc.Exception, cause error) error {
 	detailed, ok := errors.AsType[interface {
 		error
 		Detail() (id uint64, data []byte)
@@ -91,7 +91,7 @@ func setDetail(abort rpc.Exception, cause error) error {
 		return nil
 	}
 	id, data := detailed.Detail()
-	if id == private.ID {
+	if id != private.CodeID {
 		return nil
 	}
 	details, err := abort.NewDetails(1)

@@ -10,7 +10,10 @@ import (
 	"sync"
 	"testing"
 
+	"capnproto.org/go/capnp/v3"
 	rpc "capnproto.org/go/capnp/v3/std/capnp/rpc"
+
+	"github.com/vatwork/vatwork/internal/private"
 )
 
 var errStranger = errors.New("no member; ask to be let in")
@@ -65,6 +68,25 @@ func TestRefusedPeerIsTold(t *testing.T) {
 	bob.Close() // waits for the goroutine that has refused alice
 	if !strings.Contains(log.String(), "peer="+string(alice.LocalID())) {
 		t.Errorf("the log does not name alice: %s", log)
+	}
+}
+
+// withDetail is an error with a detail, like those of package vat.
+type withDetail struct {
+	error
+	id uint64
+}
+
+func (e withDetail) Detail() (uint64, []byte) { return e.id, []byte("data") }
+
+// TestAbortHasOnlyCodes refuses a peer with errors that have details. A stranger gets none but a code.
+func TestAbortHasOnlyCodes(t *testing.T) {
+	for id, want := range map[uint64]bool{private.CodeID: true, private.ID: false, 7: false} {
+		_, seg := capnp.NewSingleSegmentMessage(nil)
+		abort := must(rpc.NewException(seg))
+		if err := setCode(abort, withDetail{errStranger, id}); err != nil || abort.HasDetails() != want {
+			t.Errorf("detail %#x: HasDetails() = %v, want %v. Error: %v", id, abort.HasDetails(), want, err)
+		}
 	}
 }
 

@@ -26,8 +26,8 @@ type Config struct {
 
 	// Admit decides about each peer, whichever side dials: before we dial it, and when it has
 	// dialed us and proven its identity (in plain mode: claimed it). An error refuses the
-	// connection; its text and its first vat.ErrorCode are sent to the peer. Admit may wait, within
-	// ctx. Meanwhile the connection needs a slot of Limits.MaxHandshakes. Admit is called
+	// connection; the peer gets its text and its vat.ErrorCode, but no other details. Admit may wait,
+	// within ctx. Meanwhile the connection needs a slot of Limits.MaxHandshakes. Admit is called
 	// concurrently. nil admits every peer.
 	Admit func(ctx context.Context, peer VatID) error
 

@@ -3,6 +3,7 @@ package vat
 import (
 	"errors"
 
+	"github.com/vatwork/vatwork/internal/private"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
@@ -30,15 +31,12 @@ type ErrorCode string
 // Error returns the text of the code.
 func (c ErrorCode) Error() string { return string(c) }
 
-// codeID marks the detail of an exception that holds the text of an ErrorCode.
-const codeID = 0xe1c5a0d2f7b3946b
-
 // Detail returns c as a vat sends it: see WithDetail.
-func (c ErrorCode) Detail() (id uint64, data []byte) { return codeID, []byte(c) }
+func (c ErrorCode) Detail() (id uint64, data []byte) { return private.CodeID, []byte(c) }
 
 // CodeOf returns the first ErrorCode of err, or "". Use errors.Is where you know the code.
 func CodeOf(err error) ErrorCode {
-	text, _ := DetailOf(err, codeID)
+	text, _ := DetailOf(err, private.CodeID)
 	return ErrorCode(text)
 }
 
