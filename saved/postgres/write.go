@@ -124,10 +124,10 @@ func (h *held) Set(ctx context.Context, entries ...saved.Entry) error {
 	return err
 }
 
-// The server takes up to 1 GiB in an argument, but only 512 MiB in a literal. base64 needs four bytes for three.
+// The server takes up to 1 GiB in an argument, but only 512 MiB in a literal. base64 needs four bytes for three, and the JSON around it some more.
 const (
-	maxWriteBytes  = 768 << 20 // bytes of one write of an object by key in PostgreSQL; beyond: the write fails
-	maxInlineBytes = 384 << 20 // bytes of such a write with the driver lib/pq; beyond: the write fails
+	maxWriteBytes  = 750 << 20 // bytes of one write of an object by key in PostgreSQL; beyond: the write fails
+	maxInlineBytes = 375 << 20 // bytes of such a write with the driver lib/pq; beyond: the write fails
 )
 
 var (

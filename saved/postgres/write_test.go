@@ -225,7 +225,7 @@ func TestWriteTooLarge(t *testing.T) {
 	for i := range maxInlineBytes>>20 + 1 {
 		different += fmt.Sprint(" ", i)
 	}
-	if _, err := room.Say(t.Context(), different); err == nil || !strings.Contains(err.Error(), "the database takes at most 402653184") {
+	if _, err := room.Say(t.Context(), different); err == nil || !strings.Contains(err.Error(), "the database takes at most 393216000") {
 		t.Errorf("Say() = %v, want an error with the limit", err)
 	}
 	if _, err := room.Say(t.Context(), "megabytes"+strings.Repeat(" x", saved.MaxEntries)); err != nil {
