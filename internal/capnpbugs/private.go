@@ -73,10 +73,16 @@ func fieldByName(t reflect.Type, name string) (reflect.StructField, bool) {
 
 func (p private[T]) get(x any) T    { return p.in(x).Convert(reflect.TypeFor[T]()).Interface().(T) }
 func (p private[T]) set(x any, v T) { p.in(x).Set(reflect.ValueOf(v)) }
-func (p private[T]) addr(x any) *T  { return p.in(x).Addr().Interface().(*T) }
+
+// addr is faster than get and set, but T must be the type of the field itself.
+func (p private[T]) addr(x any) *T { return (*T)(unsafe.Pointer(p.field(x).UnsafeAddr())) }
 
 // in returns the field of x as if it were exported.
 func (p private[T]) in(x any) reflect.Value {
-	field := reflect.ValueOf(x).Elem().FieldByIndex(p.index)
+	field := p.field(x)
 	return reflect.NewAt(field.Type(), unsafe.Pointer(field.UnsafeAddr())).Elem()
+}
+
+func (p private[T]) field(x any) reflect.Value {
+	return reflect.ValueOf(x).Elem().FieldByIndex(p.index)
 }

@@ -1,7 +1,6 @@
 package capnpbugs
 
 import (
-	"reflect"
 	"sync"
 	"sync/atomic"
 
@@ -90,7 +89,7 @@ func (p *Promise) end() {
 func (p *Promise) adoptFields() []field {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	known := reflect.ValueOf(promiseFields.get(p.promise))
+	known := promiseFields.in(p.promise)
 	if known.Len() == 0 { // After the resolver, go-capnp reads the empty map without a lock, so don't even clear it.
 		return p.fields
 	}

@@ -30,10 +30,10 @@ func (s *Server) Methods() []server.Method { return serverMethods.get(s.Server) 
 // Enqueue adds a call of m to the queue of s, which need not have this method. m must not use its context.
 func (s *Server) Enqueue(m *server.Method, r capnp.Recv) {
 	call := new(server.Call)
-	callMethod.set(call, m)
-	callRecv.set(call, r)
-	callAnswer.set(call, capnp.NewAnswerQueue(m.Method))
-	callServer.set(call, s.Server) // for Call.Go
+	*callMethod.addr(call) = m
+	*callRecv.addr(call) = r
+	*callAnswer.addr(call) = capnp.NewAnswerQueue(m.Method)
+	*callServer.addr(call) = s.Server // for Call.Go
 	serverPending.addr(s.Server).Add(1)
-	serverQueue.get(s.Server).Send(call)
+	(*serverQueue.addr(s.Server)).Send(call)
 }

@@ -9,10 +9,40 @@ package capnpbugs
 import (
 	"runtime"
 	"strings"
+	"sync"
+
+	"capnproto.org/go/capnp/v3"
 )
 
-// IsStreamCall reports whether Client.SendStreamCall has called the hook that runs on this goroutine. It works with any version of go-capnp.
-func IsStreamCall() bool {
+// streaming has the result of isStreamCall for each method that was called. Reading the stack for each call would cost 6 % of its time.
+var streaming = struct {
+	sync.RWMutex
+	methods map[[2]uint64]bool
+}{methods: map[[2]uint64]bool{}}
+
+const maxMethods = 4096 // in streaming. A program that forwards the calls of others may see any number.
+
+// IsStreaming reports whether m is a streaming method. A hook calls it for each call, and the first call of m decides: generated code always
+// calls a method in the same way. It works with any version of go-capnp.
+func IsStreaming(m capnp.Method) bool {
+	key := [2]uint64{m.InterfaceID, uint64(m.MethodID)}
+	streaming.RLock()
+	is, isKnown := streaming.methods[key]
+	streaming.RUnlock()
+	if isKnown {
+		return is
+	}
+	is = isStreamCall()
+	streaming.Lock()
+	defer streaming.Unlock()
+	if len(streaming.methods) < maxMethods {
+		streaming.methods[key] = is
+	}
+	return is
+}
+
+// isStreamCall reports whether Client.SendStreamCall has called the hook that runs on this goroutine.
+func isStreamCall() bool {
 	var callers [16]uintptr
 	wasInCapnp := false
 	for _, pc := range callers[:runtime.Callers(2, callers[:])] {

@@ -10,7 +10,7 @@ import (
 // TestIsStreamCall calls one method in both ways: directly, through a field, and from the hook of a streaming call.
 func TestIsStreamCall(t *testing.T) {
 	var got []bool
-	c := newClient(func() { got = append(got, IsStreamCall()) })
+	c := newClient(func() { got = append(got, isStreamCall()) })
 	p := plainPromise()
 	begun := p.Answer().Field(0, nil).Client().Snapshot()
 	p.Fulfill(resultsWith(t, c))
@@ -27,7 +27,7 @@ func TestIsStreamCall(t *testing.T) {
 		to := tt.to.AddRef() // A failed streaming call breaks its client.
 		to.SendCall(t.Context(), capnp.Send{})
 		if err := to.SendStreamCall(t.Context(), capnp.Send{}); err != nil || !slices.Equal(got, tt.want) {
-			t.Errorf("%s: IsStreamCall() = %v for SendCall and SendStreamCall, want %v. Error: %v", tt.name, got, tt.want, err)
+			t.Errorf("%s: isStreamCall() = %v for SendCall and SendStreamCall, want %v. Error: %v", tt.name, got, tt.want, err)
 		}
 	}
 }

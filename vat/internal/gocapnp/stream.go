@@ -16,7 +16,7 @@ func streamOf(ctx context.Context, m capnp.Method, to target) (s *engine.Stream,
 	if s, isStreaming = engine.StreamOf(ctx, methodOf(m)); s != nil { // Package calls makes the call.
 		return s, isStreaming
 	}
-	if capnpbugs.IsStreamCall() {
+	if capnpbugs.IsStreaming(m) {
 		return to.stream(), true
 	}
 	return nil, false
