@@ -20,7 +20,7 @@ const (
 
 // acceptance says whether the other members list this node by its name, or another vat.
 type acceptance struct {
-	wasAccepted bool          // a member has listed this node, or had its name free
+	wasAccepted bool          // a member has listed this node, or nobody with its name
 	other       *announcement // the announcement of the other vat, or nil
 	otherLives  bool          // the members list the other vat as alive
 	times       int           // how many members in a row have listed the other vat

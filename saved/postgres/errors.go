@@ -51,7 +51,7 @@ const (
 
 func (s sqlState) isIn(class string) bool { return strings.HasPrefix(string(s), class) }
 
-// isPermanent reports whether waiting does not help against the code.
+// isPermanent reports whether retrying is pointless.
 func (s sqlState) isPermanent() bool {
 	switch {
 	case s.isIn("42P"), s == duplicateObject: // Another node may be creating the tables.

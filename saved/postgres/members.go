@@ -223,7 +223,7 @@ func (m *members) timeLeft(member memberRow, passed time.Duration) time.Duration
 	return cmp.Or(member.takeover, m.db.takeover) - current.silent
 }
 
-// ownership says who has the slots, which of the living members want some, and whom these reach.
+// ownership returns each slot's owner, the live members that want slots, and the nodes that they can't reach.
 func ownership(alive []memberRow, slots []slotRow) saved.Ownership {
 	o := saved.Ownership{Lost: map[string][]string{}}
 	nodes := map[string]string{} // by id

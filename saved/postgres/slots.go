@@ -86,8 +86,8 @@ const freeSlots = `
 UPDATE vatwork_stores s SET holder = '' FROM json_to_recordset($1::text::json) fence (store text, term bigint)
 WHERE s.store = fence.store AND s.term = fence.term AND s.holder = $2`
 
-// reconcile makes the rows of the slots agree with what this node has. The node loses slots whose rows name another holder. It frees those that it has
-// closed, or never knew of because the answer to Take was lost: both in the database and in rows.
+// reconcile makes the rows of the slots agree with what this node has. The node loses slots whose rows name another holder. It frees a slot, in the database
+// and in rows, if it has closed the slot or never got the answer to Take.
 func (m *members) reconcile(ctx context.Context, c connection, rows []slotRow) error {
 	var unused []fence
 	m.mu.Lock()

@@ -99,8 +99,8 @@ func (d *Database) checkName() error {
 	return nil
 }
 
-// The column holder of a member's row has words: its takeover time, and then wordLeaving if the member wants no slots, or wordAlone if it reaches no other
-// node, and wordLost before the short names of the nodes that it does not reach. Every node reads all rows several times a second, so they are short.
+// The column holder of a member's row has its takeover time, and then flags: wordLeaving (wants no slots), wordAlone (reaches nobody), and
+// wordLost, followed by the short names of the nodes that it can't reach. Every node reads all rows several times a second, so they are short.
 const (
 	wordLeaving = "leaving"
 	wordAlone   = "alone"

@@ -37,8 +37,8 @@ func (s *Stream) Context(ctx context.Context, m *capnp.Method, isStreaming bool)
 	return engine.WithStream(ctx, rpc.Method{Interface: m.InterfaceID, Ordinal: m.MethodID}, &s.inner, isStreaming)
 }
 
-// Stream returns the id of the stream that m belongs to, or that it follows before its caller knows whether a streaming call has
-// failed. Otherwise it returns 0.
+// Stream returns the id of m's stream. For an ordinary call, it returns the preceding stream if the caller doesn't know its outcome yet,
+// and otherwise 0.
 func (m *Incoming) Stream() uint32 {
 	if _, call := m.Serving(); call != nil && call.Caller != nil {
 		return call.Caller.Stream

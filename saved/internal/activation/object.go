@@ -52,7 +52,7 @@ type Object struct {
 	isForgotten bool        // the owner may host the object again, so this one must not open it
 }
 
-// Policy restarts an object after any number of panics, with pauses of up to a second. By default, an object stops after ten panics in a minute, so
+// Policy restarts an object after up to 1,000 panics in a minute, with pauses of up to a second. With the default of ten,
 // a caller who can make a method panic could stop the object for everybody.
 var Policy = actors.Policy{Restarts: 1000, MaxBackoff: time.Second}
 

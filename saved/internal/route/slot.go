@@ -77,7 +77,7 @@ func (s *slot) at(key string) capnp.Client {
 func (s *slot) connect(key string, x *reference) {
 	session, object := s.session, s.session.Open(s.ctx, key)
 	x.relay.Connect(vat.ToClient(s.vat, object))
-	go func() { // If a limit refuses the request, calls fail with that error. That must not last for the rest of the session.
+	go func() { // Ask again after an overload, or calls would fail for the rest of the session.
 		err := object.Resolve(s.ctx)
 		object.Release()
 		if !exc.IsType(err, exc.Overloaded) || !clock.Sleep(s.ctx, lastPause/2+rand.N(lastPause)) {

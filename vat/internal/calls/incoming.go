@@ -108,7 +108,7 @@ func (b *binding) take(c *session.Call) *Incoming {
 	return m
 }
 
-// bind ends m when the context ends that c is bound to, if any: see vat.RelayConfig.Context. That also ends the context of a running method, and
+// bind ends m together with the context of c's relay, if there is one: see vat.RelayConfig.Context. That also ends the context of a running method, and
 // keeps a waiting call from beginning.
 func (m *Incoming) bind(e *engine.Engine, c *session.Call) {
 	ctx := engine.BoundOf(c)

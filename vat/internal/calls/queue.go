@@ -154,7 +154,7 @@ func (job *run) finish(x *entry, answer turns.Event, r *turns.Reader) (isReading
 		r.Defer(answer)
 	}
 	isReading = r.End()
-	// The context ends before the next method begins. Before the answer is queued, that would cancel the calls whose references are in the results.
+	// End the context before the next method, but after queuing the answer: earlier, it would cancel calls whose references are in the results.
 	x.work.(*Incoming).End()
 	return isReading
 }
