@@ -116,14 +116,16 @@ func TestUnlockAbandonedBusy(t *testing.T) {
 	users.Wait()
 }
 
-// TestWatchLock takes a field twice after the watch has begun, and before Resolve gets to the lock.
+// TestWatchLock takes a field again after the watch has begun, and before Resolve gets to the lock.
 func TestWatchLock(t *testing.T) {
 	needsFields(t)
 	c := newCaller()
+	c.promise.Answer().Field(1, nil).Client()
 	go c.watchLock()
 	time.Sleep(suspectAfter)
+	c.mu.Lock() // for the race detector, which learns nothing from a lock that is never unlocked
 	c.promise.Answer().Field(1, nil).Client()
-	c.promise.Answer().Field(1, nil).Client()
+	c.mu.Unlock()
 	c.promise.Resolve(capnp.Ptr{}, errTest)
 	if _, err := c.Answer().Struct(); !errors.Is(err, errTest) {
 		t.Errorf("Struct() = %v, want %v", err, errTest)
