@@ -236,8 +236,8 @@ func TestFalseNews(t *testing.T) {
 	alive, dead := alice.hold(t, bob), alice.hold(t, carol)
 	tc.network.hush("bob")
 	alice.misses(t, "bob")
+	tc.network.freeze(t, "alice", "carol") // first, or carol could still answer the only probe
 	tc.network.hush("carol")
-	tc.network.freeze(t, "alice", "carol")
 	lost(t, dead, "no sign of life") // The report about bob came earlier, so he has answered by now.
 	close(bob.worker.let)
 	if o := ends(t, alive); o.err != nil || o.Host != "bob" {
