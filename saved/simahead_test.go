@@ -153,10 +153,24 @@ func (s *sim) callTallies(random *rand.Rand) {
 		calls.Go(func() {
 			defer func() { <-room }()
 			err := s.callTally(key, fmt.Sprint("line", n), isRead)
-			if err != nil && !mayFail(err) && !strings.Contains(err.Error(), "too long") && !strings.Contains(err.Error(), "on purpose") {
+			if err != nil && !mayFail(err) && !isOnPurpose(err) {
 				s.Errorf("a call on the tally %s: %v", key, err)
 			}
 		})
+	}
+}
+
+// isOnPurpose reports whether err is one of those that a tally causes at random.
+func isOnPurpose(err error) bool {
+	return strings.Contains(err.Error(), "too long") || strings.Contains(err.Error(), "on purpose")
+}
+
+// addLine adds a line to a tally, and tries again if the tally fails on purpose.
+func (s *sim) addLine(key, name string) error {
+	for {
+		if err := s.callTally(key, name, false); err == nil || !isOnPurpose(err) {
+			return err
+		}
 	}
 }
 

@@ -98,7 +98,7 @@ func TestFollowDuringUpdate(t *testing.T) {
 		s.wrapHost = func(h storeapi.HostServer) storeapi.HostServer { return oldHost{h} }
 		s.join()
 		s.wrapHost = nil
-		if err := s.callTally("a", "first", false); err != nil {
+		if err := s.addLine("a", "first"); err != nil {
 			t.Error(err)
 		}
 		finish := s.startFollowers()
@@ -126,7 +126,7 @@ func TestFollowBesideCutOff(t *testing.T) {
 		s.wrapHost = func(h storeapi.HostServer) storeapi.HostServer { return farHost{h} }
 		s.join()
 		s.awaitEven()
-		if err := s.callTally("a", "first", false); err != nil {
+		if err := s.addLine("a", "first"); err != nil {
 			t.Error(err)
 		}
 		s.nodes[0].link.hang(time.Minute)
