@@ -5,8 +5,8 @@ import (
 	"syscall"
 
 	"github.com/vatwork/vatwork/internal/control"
-	"github.com/vatwork/vatwork/internal/datadir"
-	"github.com/vatwork/vatwork/internal/system"
+	"github.com/vatwork/vatwork/internal/node/datadir"
+	"github.com/vatwork/vatwork/internal/osutil"
 	"github.com/vatwork/vatwork/transport"
 )
 

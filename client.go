@@ -19,9 +19,9 @@ import (
 
 	"github.com/vatwork/vatwork/cluster"
 	"github.com/vatwork/vatwork/internal/control"
-	"github.com/vatwork/vatwork/internal/membership"
-	"github.com/vatwork/vatwork/internal/report"
-	"github.com/vatwork/vatwork/internal/system"
+	"github.com/vatwork/vatwork/internal/node/membership"
+	"github.com/vatwork/vatwork/internal/node/telemetry"
+	"github.com/vatwork/vatwork/internal/osutil"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/names"

@@ -16,9 +16,9 @@ import (
 
 	"capnproto.org/go/capnp/v3/schemas"
 
-	"github.com/vatwork/vatwork/internal/datadir"
-	"github.com/vatwork/vatwork/internal/setting"
-	"github.com/vatwork/vatwork/internal/webserver"
+	"github.com/vatwork/vatwork/internal/node/datadir"
+	"github.com/vatwork/vatwork/internal/node/setting"
+	"github.com/vatwork/vatwork/internal/node/webserver"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/telemetry"

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/vatwork/vatwork/internal/datadir"
+	"github.com/vatwork/vatwork/internal/node/datadir"
 )
 
 // Kubernetes gives a volume to the fsGroup of its pod at each mount: folders get mode 02770, and files 0660. A node starts

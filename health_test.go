@@ -14,7 +14,7 @@ import (
 	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/examples/hello/greeting"
 	"github.com/vatwork/vatwork/internal/control"
-	"github.com/vatwork/vatwork/internal/health"
+	"github.com/vatwork/vatwork/internal/node/health"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/names"
 )

@@ -11,8 +11,8 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
-	"github.com/vatwork/vatwork/internal/guests"
-	"github.com/vatwork/vatwork/internal/private"
+	"github.com/vatwork/vatwork/internal/node/guests"
+	"github.com/vatwork/vatwork/internal/redact"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/ref"

@@ -12,7 +12,7 @@ import (
 
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/api/greeting"
-	"github.com/vatwork/vatwork/internal/private"
+	"github.com/vatwork/vatwork/internal/redact"
 	"github.com/vatwork/vatwork/nodetest"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/vatwork/vatwork/internal/control"
-	"github.com/vatwork/vatwork/internal/membership"
+	"github.com/vatwork/vatwork/internal/node/membership"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/names"

@@ -8,7 +8,7 @@ import (
 
 	"capnproto.org/go/capnp/v3/exc"
 
-	"github.com/vatwork/vatwork/internal/health"
+	"github.com/vatwork/vatwork/internal/node/health"
 	"github.com/vatwork/vatwork/vat"
 )
 

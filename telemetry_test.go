@@ -19,7 +19,7 @@ import (
 	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/examples/hello/greeting"
 	stream "github.com/vatwork/vatwork/examples/stream/files"
-	"github.com/vatwork/vatwork/internal/capnpbugs/workarounds"
+	"github.com/vatwork/vatwork/internal/testutil/workarounds"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/telemetry"
 )

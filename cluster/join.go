@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/system"
+	"github.com/vatwork/vatwork/internal/osutil"
 )
 
 // enter joins the cluster by the addresses of Join.

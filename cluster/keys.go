@@ -16,9 +16,9 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"github.com/vatwork/vatwork/internal/strict"
-	"github.com/vatwork/vatwork/internal/system"
-	"github.com/vatwork/vatwork/internal/textfile"
+	"github.com/vatwork/vatwork/internal/osutil/strict"
+	"github.com/vatwork/vatwork/internal/osutil"
+	"github.com/vatwork/vatwork/internal/osutil/textfile"
 )
 
 // Bounds of keys.

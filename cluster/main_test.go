@@ -10,7 +10,7 @@ import (
 
 	"go.uber.org/goleak"
 
-	_ "github.com/vatwork/vatwork/internal/lightactors"
+	_ "github.com/vatwork/vatwork/internal/testutil/lightactors"
 	"github.com/vatwork/vatwork/transport"
 )
 

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork/cluster"
-	"github.com/vatwork/vatwork/internal/longtests"
-	"github.com/vatwork/vatwork/internal/townapi"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
+	"github.com/vatwork/vatwork/internal/testutil/townapi"
 	"github.com/vatwork/vatwork/vat/ref"
 )
 

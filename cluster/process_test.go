@@ -20,7 +20,7 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork/cluster"
-	"github.com/vatwork/vatwork/internal/townapi"
+	"github.com/vatwork/vatwork/internal/testutil/townapi"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/ref"

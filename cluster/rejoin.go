@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/system"
+	"github.com/vatwork/vatwork/internal/osutil"
 )
 
 // askEvery is the shortest time between two exchanges that Admission asks for.

@@ -15,8 +15,8 @@ import (
 
 	"capnproto.org/go/capnp/v3/exc"
 
-	"github.com/vatwork/vatwork/internal/longtests"
-	"github.com/vatwork/vatwork/internal/townapi"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
+	"github.com/vatwork/vatwork/internal/testutil/townapi"
 	"github.com/vatwork/vatwork/vat/ref"
 )
 

@@ -14,8 +14,8 @@ import (
 	"syscall"
 
 	"github.com/vatwork/vatwork/compiler/syntax"
-	"github.com/vatwork/vatwork/internal/system"
-	"github.com/vatwork/vatwork/internal/types"
+	"github.com/vatwork/vatwork/internal/osutil"
+	"github.com/vatwork/vatwork/internal/schema/types"
 )
 
 //go:embed std/*.capnp std/capnp

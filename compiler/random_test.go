@@ -14,7 +14,7 @@ import (
 	"testing"
 
 	"github.com/vatwork/vatwork/compiler/syntax"
-	"github.com/vatwork/vatwork/internal/types"
+	"github.com/vatwork/vatwork/internal/schema/types"
 )
 
 var (

@@ -5,7 +5,7 @@ import (
 	"context"
 	"iter"
 
-	"github.com/vatwork/vatwork/internal/storeapi"
+	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/saved/internal/keyed"
 	"github.com/vatwork/vatwork/saved/internal/route"
 	"github.com/vatwork/vatwork/transport"

@@ -14,7 +14,7 @@ import (
 
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/cluster"
-	"github.com/vatwork/vatwork/internal/storeapi"
+	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/saved/internal/activation"
 	"github.com/vatwork/vatwork/saved/internal/home"
 	"github.com/vatwork/vatwork/saved/internal/keyed"

@@ -17,7 +17,7 @@ import (
 
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/saved/chat"
-	"github.com/vatwork/vatwork/internal/storeapi"
+	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/saved/internal/home"
 	"github.com/vatwork/vatwork/saved/internal/storage"
 	"github.com/vatwork/vatwork/vat"

@@ -10,7 +10,7 @@ import (
 	"capnproto.org/go/capnp/v3/exc"
 
 	"github.com/vatwork/vatwork/examples/saved/chat"
-	"github.com/vatwork/vatwork/internal/storeapi"
+	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/vat"
 )
 

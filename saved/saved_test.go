@@ -9,7 +9,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/vatwork/vatwork"
-	_ "github.com/vatwork/vatwork/internal/lightactors"
+	_ "github.com/vatwork/vatwork/internal/testutil/lightactors"
 )
 
 func TestMain(m *testing.M) {

@@ -19,8 +19,8 @@ import (
 
 	"github.com/vatwork/vatwork/examples/saved/chat"
 	"github.com/vatwork/vatwork/internal/clock"
-	_ "github.com/vatwork/vatwork/internal/lightactors"
-	"github.com/vatwork/vatwork/internal/storeapi"
+	_ "github.com/vatwork/vatwork/internal/testutil/lightactors"
+	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/saved/internal/keyed"
 	"github.com/vatwork/vatwork/saved/postgres"

@@ -11,7 +11,7 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
-	"github.com/vatwork/vatwork/internal/storeapi"
+	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/saved"
 )
 

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork/examples/saved/chat"
-	"github.com/vatwork/vatwork/internal/storeapi"
+	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/saved/internal/home"
 	"github.com/vatwork/vatwork/saved/internal/storage"
 )

@@ -12,8 +12,8 @@ import (
 	"github.com/BurntSushi/toml"
 	"github.com/spf13/pflag"
 
-	"github.com/vatwork/vatwork/internal/strict"
-	"github.com/vatwork/vatwork/internal/textfile"
+	"github.com/vatwork/vatwork/internal/osutil/strict"
+	"github.com/vatwork/vatwork/internal/osutil/textfile"
 )
 
 const prefix = "VATNODE_"

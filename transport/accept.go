@@ -10,8 +10,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/slots"
-	"github.com/vatwork/vatwork/internal/system"
+	"github.com/vatwork/vatwork/internal/limit/handshakes"
+	"github.com/vatwork/vatwork/internal/osutil"
 	"github.com/vatwork/vatwork/transport/internal/quick"
 )
 

@@ -9,7 +9,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 	rpc "capnproto.org/go/capnp/v3/std/capnp/rpc"
 
-	"github.com/vatwork/vatwork/internal/private"
+	"github.com/vatwork/vatwork/internal/redact"
 )
 
 // A RefusedError says that Config.Admit refuses a peer.

@@ -13,7 +13,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 	rpc "capnproto.org/go/capnp/v3/std/capnp/rpc"
 
-	"github.com/vatwork/vatwork/internal/private"
+	"github.com/vatwork/vatwork/internal/redact"
 )
 
 var errStranger = errors.New("no member; ask to be let in")

@@ -11,7 +11,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 	"github.com/asynkron/protoactor-go/actor"
 
-	"github.com/vatwork/vatwork/internal/longtests"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 )
 
 // TestReadFor lets callers read the connection, with many orders of events: some give up while they read, the peer sends

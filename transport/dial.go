@@ -12,8 +12,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/attempts"
-	"github.com/vatwork/vatwork/internal/system"
+	"github.com/vatwork/vatwork/internal/limit/attempts"
+	"github.com/vatwork/vatwork/internal/osutil"
 	"github.com/vatwork/vatwork/transport/internal/quick"
 )
 

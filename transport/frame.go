@@ -10,8 +10,8 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
-	"github.com/vatwork/vatwork/internal/budget"
-	"github.com/vatwork/vatwork/internal/spare"
+	"github.com/vatwork/vatwork/internal/limit/budget"
+	"github.com/vatwork/vatwork/internal/pool"
 	"github.com/vatwork/vatwork/transport/internal/quick"
 )
 

@@ -3,7 +3,7 @@ package transport
 import (
 	"context"
 
-	"github.com/vatwork/vatwork/internal/budget"
+	"github.com/vatwork/vatwork/internal/limit/budget"
 )
 
 // A Guest is a connection whose peer has shown a ticket: see Config.Ticket.

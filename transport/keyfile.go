@@ -13,9 +13,9 @@ import (
 	"path/filepath"
 	"syscall"
 
-	"github.com/vatwork/vatwork/internal/strict"
-	"github.com/vatwork/vatwork/internal/system"
-	"github.com/vatwork/vatwork/internal/textfile"
+	"github.com/vatwork/vatwork/internal/osutil/strict"
+	"github.com/vatwork/vatwork/internal/osutil"
+	"github.com/vatwork/vatwork/internal/osutil/textfile"
 )
 
 const (

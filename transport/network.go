@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/slots"
+	"github.com/vatwork/vatwork/internal/limit/handshakes"
 	"github.com/vatwork/vatwork/transport/internal/quick"
 )
 

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/vatwork/vatwork/internal/budget"
-	"github.com/vatwork/vatwork/internal/spare"
+	"github.com/vatwork/vatwork/internal/limit/budget"
+	"github.com/vatwork/vatwork/internal/pool"
 )
 
 // An outbox writes the frames of an Actor to the connection, in the order of add. Either flush writes, on the goroutine that calls it, or

@@ -6,7 +6,7 @@ import (
 	"flag"
 	"testing"
 
-	"github.com/vatwork/vatwork/internal/wirepage"
+	"github.com/vatwork/vatwork/internal/testutil/wirepage"
 )
 
 var updatePage = flag.Bool("update", false, "rewrite the examples of BYTES.md")

@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/capnpbugs/workarounds"
+	"github.com/vatwork/vatwork/internal/testutil/workarounds"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/internal/testapi"

@@ -3,7 +3,7 @@ package vat
 import (
 	"errors"
 
-	"github.com/vatwork/vatwork/internal/private"
+	"github.com/vatwork/vatwork/internal/redact"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/rpc"

@@ -10,7 +10,7 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
-	"github.com/vatwork/vatwork/internal/budget"
+	"github.com/vatwork/vatwork/internal/limit/budget"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/transport/vatnet"
 	"github.com/vatwork/vatwork/vat/internal/engine"

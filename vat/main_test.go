@@ -6,7 +6,7 @@ import (
 
 	"go.uber.org/goleak"
 
-	_ "github.com/vatwork/vatwork/internal/lightactors"
+	_ "github.com/vatwork/vatwork/internal/testutil/lightactors"
 )
 
 func TestMain(m *testing.M) {

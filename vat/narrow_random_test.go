@@ -10,8 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/longtests"
-	"github.com/vatwork/vatwork/internal/vaultapi"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
+	"github.com/vatwork/vatwork/internal/testutil/vaultapi"
 	"github.com/vatwork/vatwork/vat"
 )
 

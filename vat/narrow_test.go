@@ -14,7 +14,7 @@ import (
 	gorpc "capnproto.org/go/capnp/v3/rpc"
 	"capnproto.org/go/capnp/v3/server"
 
-	"github.com/vatwork/vatwork/internal/vaultapi"
+	"github.com/vatwork/vatwork/internal/testutil/vaultapi"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/transport/vatnet"
 	"github.com/vatwork/vatwork/vat"

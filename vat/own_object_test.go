@@ -3,7 +3,7 @@ package vat_test
 import (
 	"testing"
 
-	"github.com/vatwork/vatwork/internal/capnpbugs/workarounds"
+	"github.com/vatwork/vatwork/internal/testutil/workarounds"
 	"github.com/vatwork/vatwork/vat/internal/testapi"
 )
 

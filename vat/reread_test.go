@@ -4,7 +4,7 @@ import (
 	"context"
 	"testing"
 
-	"github.com/vatwork/vatwork/internal/capnpbugs/workarounds"
+	"github.com/vatwork/vatwork/internal/testutil/workarounds"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/internal/testapi"
 )

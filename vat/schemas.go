@@ -9,7 +9,7 @@ import (
 	"capnproto.org/go/capnp/v3/schemas"
 	"capnproto.org/go/capnp/v3/std/capnp/schema"
 
-	"github.com/vatwork/vatwork/internal/types"
+	"github.com/vatwork/vatwork/internal/schema/types"
 	"github.com/vatwork/vatwork/transport/vatnet"
 )
 

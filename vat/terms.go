@@ -8,7 +8,7 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
-	"github.com/vatwork/vatwork/internal/methods"
+	"github.com/vatwork/vatwork/internal/capability/methods"
 	"github.com/vatwork/vatwork/transport/vatnet"
 	"github.com/vatwork/vatwork/vat/ref"
 )

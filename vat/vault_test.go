@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/vaultapi"
+	"github.com/vatwork/vatwork/internal/testutil/vaultapi"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/internal/testapi"

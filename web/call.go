@@ -5,7 +5,7 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
-	"github.com/vatwork/vatwork/internal/dynamic"
+	"github.com/vatwork/vatwork/internal/schema/dynamic"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/ref"
 )

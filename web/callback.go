@@ -9,7 +9,7 @@ import (
 
 	"capnproto.org/go/capnp/v3/exc"
 
-	"github.com/vatwork/vatwork/internal/dynamic"
+	"github.com/vatwork/vatwork/internal/schema/dynamic"
 	"github.com/vatwork/vatwork/vat/ref"
 )
 

@@ -6,8 +6,8 @@ import (
 
 	"capnproto.org/go/capnp/v3/exc"
 
-	"github.com/vatwork/vatwork/internal/dynamic"
-	"github.com/vatwork/vatwork/internal/private"
+	"github.com/vatwork/vatwork/internal/schema/dynamic"
+	"github.com/vatwork/vatwork/internal/redact"
 	"github.com/vatwork/vatwork/vat"
 )
 

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/vatwork/vatwork/internal/private"
+	"github.com/vatwork/vatwork/internal/redact"
 )
 
 // TestPrivateErrors writes an error for a page, which must not read where the database is.

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/vatwork/vatwork/internal/private"
+	"github.com/vatwork/vatwork/internal/redact"
 	"github.com/vatwork/vatwork/vat/ref"
 )
 

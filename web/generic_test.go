@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/vatwork/vatwork/internal/all"
+	"github.com/vatwork/vatwork/internal/testutil/all"
 	"github.com/vatwork/vatwork/nodetest"
 	"github.com/vatwork/vatwork/web"
 )

@@ -12,7 +12,7 @@ import (
 
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/robot/robotapi"
-	"github.com/vatwork/vatwork/internal/vaultapi"
+	"github.com/vatwork/vatwork/internal/testutil/vaultapi"
 	"github.com/vatwork/vatwork/nodetest"
 	"github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/vat"

@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"sync/atomic"
 
-	"github.com/vatwork/vatwork/internal/jsontree"
+	"github.com/vatwork/vatwork/internal/schema/jsontree"
 )
 
 const maxMapped = 262144 // values in the function of a page's map(), for each element and with each map() inside; beyond: it fails

@@ -12,7 +12,7 @@ import (
 	"github.com/coder/websocket"
 
 	"github.com/vatwork/vatwork"
-	"github.com/vatwork/vatwork/internal/longtests"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/nodetest"
 	"github.com/vatwork/vatwork/web"
 	"github.com/vatwork/vatwork/web/internal/libraryapi"

@@ -5,8 +5,8 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
-	"github.com/vatwork/vatwork/internal/dynamic"
-	"github.com/vatwork/vatwork/internal/jsontree"
+	"github.com/vatwork/vatwork/internal/schema/dynamic"
+	"github.com/vatwork/vatwork/internal/schema/jsontree"
 	"github.com/vatwork/vatwork/vat/ref"
 )
 

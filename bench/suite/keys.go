@@ -15,7 +15,7 @@ import (
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/bench/systems"
 	"github.com/vatwork/vatwork/examples/saved/chat"
-	"github.com/vatwork/vatwork/internal/pg"
+	"github.com/vatwork/vatwork/internal/testutil/pg"
 	"github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/saved/postgres"
 )

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork/bench/systems"
-	"github.com/vatwork/vatwork/internal/subprocess"
+	"github.com/vatwork/vatwork/internal/testutil/subprocess"
 )
 
 // A role says what a peer serves.

@@ -17,7 +17,7 @@ import (
 
 	"github.com/vatwork/vatwork/compiler"
 	"github.com/vatwork/vatwork/compiler/syntax"
-	"github.com/vatwork/vatwork/internal/system"
+	"github.com/vatwork/vatwork/internal/osutil"
 )
 
 // commands are the words that can follow "vatgen".

@@ -16,8 +16,8 @@ import (
 
 	"github.com/vatwork/vatwork/cmd/vatgen/internal/model"
 	"github.com/vatwork/vatwork/cmd/vatgen/internal/source"
-	"github.com/vatwork/vatwork/internal/all"
-	"github.com/vatwork/vatwork/internal/types"
+	"github.com/vatwork/vatwork/internal/testutil/all"
+	"github.com/vatwork/vatwork/internal/schema/types"
 	"github.com/vatwork/vatwork/vat/ref"
 )
 
@@ -71,7 +71,7 @@ func TestDefaultsTakeNoSpace(t *testing.T) {
 // TestRoundTrip reads random messages of each struct, and writes them again. Their canonical forms are the same,
 // also for the command capnp if it is there.
 func TestRoundTrip(t *testing.T) {
-	file := types.Must(filepath.Abs("../../internal/all/all.capnp"))
+	file := types.Must(filepath.Abs("../../internal/testutil/all/all.capnp"))
 	l, err := source.Read([]string{file}, source.Options{})
 	if err != nil {
 		t.Fatal(err)

@@ -12,7 +12,7 @@ import (
 // TestTypeScript compares the types for each construct of the schema language with the committed ones. The test of web/client compiles
 // programs with these.
 func TestTypeScript(t *testing.T) {
-	l, err := source.Read([]string{"../../internal/all/all.capnp"}, source.Options{})
+	l, err := source.Read([]string{"../../internal/testutil/all/all.capnp"}, source.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -21,7 +21,7 @@ func TestTypeScript(t *testing.T) {
 		if l.IsGiven(f) {
 			compared++
 			if want := read(t, filepath.Join(filepath.Dir(file), "all.vat.d.ts")); string(typescript.File(l.Request, f)) != want {
-				t.Error("all.vat.d.ts is old: run go generate ./internal/all")
+				t.Error("all.vat.d.ts is old: run go generate ./internal/testutil/all")
 			}
 		}
 	}

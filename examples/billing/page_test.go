@@ -12,7 +12,7 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"github.com/vatwork/vatwork/examples/billing/jobapi"
-	"github.com/vatwork/vatwork/internal/browser"
+	"github.com/vatwork/vatwork/internal/testutil/browser"
 	"github.com/vatwork/vatwork/nodetest"
 	"github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/web"

@@ -9,8 +9,8 @@ import (
 	"regexp"
 	"testing"
 
-	_ "github.com/vatwork/vatwork/internal/lightactors"
-	"github.com/vatwork/vatwork/internal/pg"
+	_ "github.com/vatwork/vatwork/internal/testutil/lightactors"
+	"github.com/vatwork/vatwork/internal/testutil/pg"
 )
 
 // asProgram is the variable that makes the test binary run as the program.

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/vatwork/vatwork/cluster"
-	"github.com/vatwork/vatwork/internal/system"
+	"github.com/vatwork/vatwork/internal/osutil"
 )
 
 // TestServiceAndClient runs both programs. The client starts first, and waits for the service. The

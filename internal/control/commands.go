@@ -14,9 +14,9 @@ import (
 
 	"github.com/vatwork/vatwork/cluster"
 	"github.com/vatwork/vatwork/internal/control/greeting"
-	"github.com/vatwork/vatwork/internal/directoryapi"
-	"github.com/vatwork/vatwork/internal/health"
-	"github.com/vatwork/vatwork/internal/membership"
+	"github.com/vatwork/vatwork/internal/api/directoryapi"
+	"github.com/vatwork/vatwork/internal/node/health"
+	"github.com/vatwork/vatwork/internal/node/membership"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/names"

@@ -7,7 +7,7 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/schemas"
-	"github.com/vatwork/vatwork/internal/directoryapi"
+	"github.com/vatwork/vatwork/internal/api/directoryapi"
 	"github.com/vatwork/vatwork/vat/ref"
 )
 

@@ -14,7 +14,7 @@ import (
 
 	"capnproto.org/go/capnp/v3/exc"
 
-	"github.com/vatwork/vatwork/internal/system"
+	"github.com/vatwork/vatwork/internal/osutil"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 )

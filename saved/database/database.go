@@ -5,7 +5,7 @@ import (
 	"iter"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/storeapi"
+	"github.com/vatwork/vatwork/internal/api/storeapi"
 )
 
 // A Database keeps the entries of a store. Its methods may be called from any goroutine. Keys are up to 100 arbitrary bytes, and are

@@ -14,8 +14,8 @@ import (
 
 	"capnproto.org/go/capnp/v3/exc"
 
-	"github.com/vatwork/vatwork/internal/pg"
-	"github.com/vatwork/vatwork/internal/private"
+	"github.com/vatwork/vatwork/internal/testutil/pg"
+	"github.com/vatwork/vatwork/internal/redact"
 	"github.com/vatwork/vatwork/saved"
 )
 

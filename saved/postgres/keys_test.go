@@ -22,7 +22,7 @@ import (
 
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/saved/chat"
-	"github.com/vatwork/vatwork/internal/longtests"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/saved"
 )
 

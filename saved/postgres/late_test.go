@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/pg"
+	"github.com/vatwork/vatwork/internal/testutil/pg"
 	"github.com/vatwork/vatwork/saved"
 )
 

@@ -12,8 +12,8 @@ import (
 	_ "github.com/lib/pq"
 	"go.uber.org/goleak"
 
-	_ "github.com/vatwork/vatwork/internal/lightactors"
-	"github.com/vatwork/vatwork/internal/pg"
+	_ "github.com/vatwork/vatwork/internal/testutil/lightactors"
+	"github.com/vatwork/vatwork/internal/testutil/pg"
 )
 
 // running is the server of all tests; nil before the first one that needs it.

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork/examples/saved/chat"
-	"github.com/vatwork/vatwork/internal/pg"
+	"github.com/vatwork/vatwork/internal/testutil/pg"
 	"github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/saved/database"
 )

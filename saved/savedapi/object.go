@@ -1,6 +1,6 @@
 package savedapi
 
-import "github.com/vatwork/vatwork/internal/storeapi"
+import "github.com/vatwork/vatwork/internal/api/storeapi"
 
 // ObjectName returns the readable name of the object with the given id.
 func ObjectName(id string) string { return storeapi.ObjectName(id) }

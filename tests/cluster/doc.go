@@ -1,8 +1,8 @@
 // Package hosts tests a cluster of up to a hundred hosts on one Linux machine. Each host is a network
 // namespace with its own address, and runs a node in its own process:
 //
-//	LONG_TESTS=1 go test ./internal/hosts -v
-//	LONG_TESTS=1 go test ./internal/hosts -v -timeout 1h -hosts 100 -phase 1m -report HOSTS.md
+//	LONG_TESTS=1 go test ./tests/cluster -v
+//	LONG_TESTS=1 go test ./tests/cluster -v -timeout 1h -hosts 100 -phase 1m -report HOSTS.md
 //
 // HOSTS.md has the results of the largest run so far.
 //
@@ -17,8 +17,8 @@
 // network, the server and the connections to it fail at random. Porcupine, a checker of linearizability, then
 // decides whether the results can be right. The default is a few faults. For more of them:
 //
-//	LONG_TESTS=1 go test ./internal/hosts -v -run ServeKeys -timeout 1h -faults 1000 -fault-seed 7
-//	LONG_TESTS=1 go test ./internal/hosts -v -run ServeKeys -timeout 1h -faults 50 -fault-kinds kill -fault-nodes 1
+//	LONG_TESTS=1 go test ./tests/cluster -v -run ServeKeys -timeout 1h -faults 1000 -fault-seed 7
+//	LONG_TESTS=1 go test ./tests/cluster -v -run ServeKeys -timeout 1h -faults 50 -fault-kinds kill -fault-nodes 1
 //
 // The second one measures how soon the objects of a killed node answer. Without the right to make network
 // namespaces, no fault hits the network.

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/vatwork/vatwork/internal/longtests"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 )
 
 // newPair prepares two nodes.

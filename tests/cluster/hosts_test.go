@@ -19,7 +19,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/vatwork/vatwork/internal/longtests"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 )
 
 // TestHosts runs a cluster through its life: it starts, is idle, loses nodes, is partitioned, and is restarted.

@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/pg"
+	"github.com/vatwork/vatwork/internal/testutil/pg"
 )
 
 // A fault happens to a server, and is over when its function returns.

@@ -18,8 +18,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/longtests"
-	"github.com/vatwork/vatwork/internal/pg"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
+	"github.com/vatwork/vatwork/internal/testutil/pg"
 )
 
 var (

@@ -18,8 +18,8 @@ import (
 
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/rooms/roomapi"
-	"github.com/vatwork/vatwork/internal/longtests"
-	"github.com/vatwork/vatwork/internal/pg"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
+	"github.com/vatwork/vatwork/internal/testutil/pg"
 	"github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/saved/postgres"
 	"github.com/vatwork/vatwork/vat"

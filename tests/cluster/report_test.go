@@ -66,7 +66,7 @@ func (s spread) String() string {
 
 const heading = `# A cluster of %[1]d hosts
 
-Written by ` + "`LONG_TESTS=1 go test ./internal/hosts -timeout 1h -hosts %[1]d -phase %[2]v -report FILE`" + `.
+Written by ` + "`LONG_TESTS=1 go test ./tests/cluster -timeout 1h -hosts %[1]d -phase %[2]v -report FILE`" + `.
 
 Each host is a network namespace with a node in a process of its own. All share one machine: %[3]s, %[4]s/%[5]s, %[6]s.
 Other programs ran there, too: its load average was %[7]s at the start. Where many nodes have to work at once, as after a start or a

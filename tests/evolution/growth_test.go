@@ -10,8 +10,8 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
-	"github.com/vatwork/vatwork/internal/growth/newer"
-	"github.com/vatwork/vatwork/internal/growth/older"
+	"github.com/vatwork/vatwork/tests/evolution/newer"
+	"github.com/vatwork/vatwork/tests/evolution/older"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/ref"

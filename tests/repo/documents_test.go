@@ -66,7 +66,7 @@ func TestDocumentsQuoteTheSource(t *testing.T) {
 				}
 			}
 			if src = strings.TrimSpace(src); src != strings.TrimSpace(m[4]) && !*update {
-				t.Errorf("%s quotes an old version of %s %s: run go test ./internal/house -update", name, m[2], m[3])
+				t.Errorf("%s quotes an old version of %s %s: run go test ./tests/repo -update", name, m[2], m[3])
 			}
 			return m[1] + src + m[5]
 		})

@@ -26,7 +26,7 @@ var update = flag.Bool("update", false, "copy quoted code into the documents aga
 
 const (
 	limitsPage  = "docs/limits.md"
-	tablesBegin = "<!-- The tables come from the declarations: go test ./internal/house -run TestLimits -update -->\n"
+	tablesBegin = "<!-- The tables come from the declarations: go test ./tests/repo -run TestLimits -update -->\n"
 	tablesEnd   = "<!-- end of the tables -->\n"
 )
 
@@ -62,7 +62,7 @@ func TestLimits(t *testing.T) {
 		return
 	}
 	if !*update {
-		t.Fatalf("%s differs from the declarations: run go test ./internal/house -run TestLimits -update", limitsPage)
+		t.Fatalf("%s differs from the declarations: run go test ./tests/repo -run TestLimits -update", limitsPage)
 	}
 	if err := os.WriteFile(filepath.Join(root, limitsPage), []byte(want), 0o644); err != nil {
 		t.Fatal(err)

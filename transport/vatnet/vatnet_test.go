@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/vatwork/vatwork/compiler"
-	"github.com/vatwork/vatwork/internal/types"
+	"github.com/vatwork/vatwork/internal/schema/types"
 )
 
 // TestSchemaForAll checks that the schema in package transport is the one that this package is generated

@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/longtests"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 )
 
 // TestChaos publishes and withdraws names at all nodes at once. Meanwhile, pairs of nodes lose each other and meet again,

@@ -7,7 +7,7 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
-	"github.com/vatwork/vatwork/internal/directoryapi"
+	"github.com/vatwork/vatwork/internal/api/directoryapi"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/internal/calls"

@@ -11,8 +11,8 @@ import (
 	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/exc"
 
-	"github.com/vatwork/vatwork/internal/directoryapi"
-	"github.com/vatwork/vatwork/internal/follow"
+	"github.com/vatwork/vatwork/internal/api/directoryapi"
+	"github.com/vatwork/vatwork/internal/capability/follow"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/internal/gocapnp"

@@ -13,7 +13,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/vatwork/vatwork/examples/hello/greeting"
-	_ "github.com/vatwork/vatwork/internal/lightactors"
+	_ "github.com/vatwork/vatwork/internal/testutil/lightactors"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/names/namesapi"

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/directoryapi"
+	"github.com/vatwork/vatwork/internal/api/directoryapi"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/rpc"

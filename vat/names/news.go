@@ -3,7 +3,7 @@ package names
 import (
 	"maps"
 
-	"github.com/vatwork/vatwork/internal/directoryapi"
+	"github.com/vatwork/vatwork/internal/api/directoryapi"
 	"github.com/vatwork/vatwork/transport"
 )
 

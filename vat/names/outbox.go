@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/vatwork/vatwork/internal/directoryapi"
+	"github.com/vatwork/vatwork/internal/api/directoryapi"
 	"github.com/vatwork/vatwork/transport"
 )
 

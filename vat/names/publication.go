@@ -8,7 +8,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/vatwork/vatwork/internal/directoryapi"
+	"github.com/vatwork/vatwork/internal/api/directoryapi"
 	"github.com/vatwork/vatwork/transport"
 )
 

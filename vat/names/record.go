@@ -9,7 +9,7 @@ import (
 
 	"capnproto.org/go/capnp/v3/exc"
 
-	"github.com/vatwork/vatwork/internal/directoryapi"
+	"github.com/vatwork/vatwork/internal/api/directoryapi"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat/names/namesapi"
 )

@@ -11,7 +11,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/server"
 
-	"github.com/vatwork/vatwork/internal/directoryapi"
+	"github.com/vatwork/vatwork/internal/api/directoryapi"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/transport/vatnet"
 	"github.com/vatwork/vatwork/vat"

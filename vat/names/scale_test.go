@@ -9,7 +9,7 @@ import (
 
 	"capnproto.org/go/capnp/v3/exc"
 
-	"github.com/vatwork/vatwork/internal/longtests"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 )
 
 // Fifty nodes publish a name each, all at once, and each finds those of others.

@@ -3,7 +3,7 @@ package names
 import (
 	"context"
 
-	"github.com/vatwork/vatwork/internal/directoryapi"
+	"github.com/vatwork/vatwork/internal/api/directoryapi"
 )
 
 // A watch tells a watcher about changes of one name. It implements directoryapi.WatchServer.

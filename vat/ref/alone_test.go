@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/longtests"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/ref"
 )

@@ -3,8 +3,8 @@ package ref_test
 import (
 	"testing"
 
-	"github.com/vatwork/vatwork/internal/all"
-	"github.com/vatwork/vatwork/internal/all/parts"
+	"github.com/vatwork/vatwork/internal/testutil/all"
+	"github.com/vatwork/vatwork/internal/testutil/all/parts"
 	"github.com/vatwork/vatwork/vat/ref"
 )
 

@@ -11,8 +11,8 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
-	"github.com/vatwork/vatwork/internal/all"
-	"github.com/vatwork/vatwork/internal/all/parts"
+	"github.com/vatwork/vatwork/internal/testutil/all"
+	"github.com/vatwork/vatwork/internal/testutil/all/parts"
 	"github.com/vatwork/vatwork/vat/ref"
 )
 

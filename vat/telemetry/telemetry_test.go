@@ -31,7 +31,7 @@ import (
 	"github.com/vatwork/vatwork/examples/hello/greeting"
 	"github.com/vatwork/vatwork/examples/threeparty"
 	"github.com/vatwork/vatwork/examples/threeparty/partyapi"
-	_ "github.com/vatwork/vatwork/internal/lightactors"
+	_ "github.com/vatwork/vatwork/internal/testutil/lightactors"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/telemetry"

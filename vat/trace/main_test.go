@@ -8,7 +8,7 @@ import (
 
 	"go.uber.org/goleak"
 
-	_ "github.com/vatwork/vatwork/internal/lightactors"
+	_ "github.com/vatwork/vatwork/internal/testutil/lightactors"
 )
 
 var update = flag.Bool("update", false, "rewrite the golden files")

@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/vatwork/vatwork/internal/schematext"
+	"github.com/vatwork/vatwork/internal/schema/schematext"
 )
 
 func newCallCommand() *cobra.Command {

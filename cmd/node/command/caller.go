@@ -19,7 +19,7 @@ import (
 
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/internal/control"
-	"github.com/vatwork/vatwork/internal/types"
+	"github.com/vatwork/vatwork/internal/schema/types"
 	"github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/names"

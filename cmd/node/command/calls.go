@@ -13,8 +13,8 @@ import (
 	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/exc"
 
-	"github.com/vatwork/vatwork/internal/dynamic"
-	"github.com/vatwork/vatwork/internal/types"
+	"github.com/vatwork/vatwork/internal/schema/dynamic"
+	"github.com/vatwork/vatwork/internal/schema/types"
 )
 
 // A sentCall is a call whose results may not have arrived.

@@ -6,7 +6,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/vatwork/vatwork/internal/dynamic"
+	"github.com/vatwork/vatwork/internal/schema/dynamic"
 )
 
 // TestInputInterrupted interrupts a command that waits for the next line, as at a terminal.

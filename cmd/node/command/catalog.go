@@ -9,8 +9,8 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
-	"github.com/vatwork/vatwork/internal/dynamic"
-	"github.com/vatwork/vatwork/internal/types"
+	"github.com/vatwork/vatwork/internal/schema/dynamic"
+	"github.com/vatwork/vatwork/internal/schema/types"
 	"github.com/vatwork/vatwork/transport/vatnet"
 )
 

@@ -14,7 +14,7 @@ import (
 	"testing"
 
 	"github.com/vatwork/vatwork"
-	"github.com/vatwork/vatwork/internal/capnpbugs/workarounds"
+	"github.com/vatwork/vatwork/internal/testutil/workarounds"
 	"github.com/vatwork/vatwork/vat/names/namesapi"
 )
 

@@ -18,7 +18,7 @@ import (
 	"capnproto.org/go/capnp/v3/schemas"
 
 	"github.com/vatwork/vatwork/examples/hello/greeting"
-	"github.com/vatwork/vatwork/internal/capnpbugs/workarounds"
+	"github.com/vatwork/vatwork/internal/testutil/workarounds"
 )
 
 // TestCallExamples calls the objects of all examples that run until they are stopped.

@@ -9,7 +9,7 @@ import (
 	"io"
 	"strings"
 
-	"github.com/vatwork/vatwork/internal/textfile"
+	"github.com/vatwork/vatwork/internal/osutil/textfile"
 )
 
 // maxInput is the maximum length of a call's parameters in standard input. A vat sends no message over 64 MiB.

@@ -10,7 +10,7 @@ import (
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/rooms/roomapi"
 	"github.com/vatwork/vatwork/internal/control"
-	"github.com/vatwork/vatwork/internal/vaultapi"
+	"github.com/vatwork/vatwork/internal/testutil/vaultapi"
 	"github.com/vatwork/vatwork/nodetest"
 	"github.com/vatwork/vatwork/saved"
 )

@@ -12,8 +12,8 @@ import (
 	"capnproto.org/go/capnp/v3/exc"
 	"github.com/spf13/cobra"
 
-	"github.com/vatwork/vatwork/internal/directoryapi"
-	"github.com/vatwork/vatwork/internal/dynamic"
+	"github.com/vatwork/vatwork/internal/api/directoryapi"
+	"github.com/vatwork/vatwork/internal/schema/dynamic"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat/names"
 )

@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/vatwork/vatwork/internal/longtests"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 )
 
 // schemaOfArith finds the example Arith in the documentation of go-capnp.

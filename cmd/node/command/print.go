@@ -8,7 +8,7 @@ import (
 	"text/tabwriter"
 	"unicode"
 
-	"github.com/vatwork/vatwork/internal/dynamic"
+	"github.com/vatwork/vatwork/internal/schema/dynamic"
 )
 
 // print prints text, or value as JSON with --json.

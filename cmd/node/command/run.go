@@ -12,7 +12,7 @@ import (
 	"go.opentelemetry.io/otel"
 
 	"github.com/vatwork/vatwork"
-	"github.com/vatwork/vatwork/internal/system"
+	"github.com/vatwork/vatwork/internal/osutil"
 	"github.com/vatwork/vatwork/settings"
 )
 

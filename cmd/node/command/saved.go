@@ -13,7 +13,7 @@ import (
 	"capnproto.org/go/capnp/v3/exc"
 	"github.com/spf13/cobra"
 
-	"github.com/vatwork/vatwork/internal/storeapi"
+	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat/names"

@@ -22,7 +22,7 @@ import (
 
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/hello/greeting"
-	"github.com/vatwork/vatwork/internal/capnpbugs/workarounds"
+	"github.com/vatwork/vatwork/internal/testutil/workarounds"
 	"github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/vat/names/namesapi"
 )

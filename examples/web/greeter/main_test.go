@@ -7,8 +7,8 @@ import (
 
 	"github.com/chromedp/chromedp"
 
-	"github.com/vatwork/vatwork/internal/browser"
-	_ "github.com/vatwork/vatwork/internal/lightactors"
+	"github.com/vatwork/vatwork/internal/testutil/browser"
+	_ "github.com/vatwork/vatwork/internal/testutil/lightactors"
 	"github.com/vatwork/vatwork/nodetest"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
-	"github.com/vatwork/vatwork/internal/directoryapi"
+	"github.com/vatwork/vatwork/internal/api/directoryapi"
 )
 
 // A Final is an error after which there will be no host any more. It ends a live reference.

@@ -12,7 +12,7 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
-	"github.com/vatwork/vatwork/internal/page/format"
+	"github.com/vatwork/vatwork/internal/node/dashboard/format"
 	"github.com/vatwork/vatwork/vat"
 )
 

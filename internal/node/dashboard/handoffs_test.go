@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/page/handoffs"
+	"github.com/vatwork/vatwork/internal/node/dashboard/handoffs"
 	"github.com/vatwork/vatwork/vat/trace"
 )
 

@@ -4,7 +4,7 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/vatwork/vatwork/internal/page/handoffs"
+	"github.com/vatwork/vatwork/internal/node/dashboard/handoffs"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/trace"
 )

@@ -10,7 +10,7 @@ import (
 	"capnproto.org/go/capnp/v3/server"
 
 	"github.com/vatwork/vatwork/cluster"
-	"github.com/vatwork/vatwork/internal/page/insightapi"
+	"github.com/vatwork/vatwork/internal/node/dashboard/insightapi"
 	"github.com/vatwork/vatwork/transport"
 )
 

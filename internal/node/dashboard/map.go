@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/vatwork/vatwork/cluster"
-	"github.com/vatwork/vatwork/internal/page/format"
+	"github.com/vatwork/vatwork/internal/node/dashboard/format"
 )
 
 // A clusterMap is a picture of members in a circle, and of the sessions between them. The tables below it have the numbers.

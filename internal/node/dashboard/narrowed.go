@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/page/format"
+	"github.com/vatwork/vatwork/internal/node/dashboard/format"
 )
 
 // narrowedData has the references of vat.Narrow that the vat checks.

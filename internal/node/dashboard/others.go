@@ -11,9 +11,9 @@ import (
 	"capnproto.org/go/capnp/v3/exc"
 
 	"github.com/vatwork/vatwork/cluster"
-	"github.com/vatwork/vatwork/internal/page/format"
-	"github.com/vatwork/vatwork/internal/page/handoffs"
-	"github.com/vatwork/vatwork/internal/page/insightapi"
+	"github.com/vatwork/vatwork/internal/node/dashboard/format"
+	"github.com/vatwork/vatwork/internal/node/dashboard/handoffs"
+	"github.com/vatwork/vatwork/internal/node/dashboard/insightapi"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 )

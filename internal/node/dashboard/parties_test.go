@@ -7,7 +7,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/examples/threeparty"
-	"github.com/vatwork/vatwork/internal/page/handoffs"
+	"github.com/vatwork/vatwork/internal/node/dashboard/handoffs"
 	"github.com/vatwork/vatwork/vat/trace"
 )
 

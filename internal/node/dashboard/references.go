@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/vatwork/vatwork/internal/page/insightapi"
+	"github.com/vatwork/vatwork/internal/node/dashboard/insightapi"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 )

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork/cluster"
-	"github.com/vatwork/vatwork/internal/page/handoffs"
-	"github.com/vatwork/vatwork/internal/page/insightapi"
+	"github.com/vatwork/vatwork/internal/node/dashboard/handoffs"
+	"github.com/vatwork/vatwork/internal/node/dashboard/insightapi"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 )

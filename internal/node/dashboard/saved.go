@@ -10,8 +10,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/page/format"
-	"github.com/vatwork/vatwork/internal/storeapi"
+	"github.com/vatwork/vatwork/internal/node/dashboard/format"
+	"github.com/vatwork/vatwork/internal/api/storeapi"
 )
 
 // savedData has the node's saved references.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/vatwork/vatwork/internal/storeapi"
+	"github.com/vatwork/vatwork/internal/api/storeapi"
 )
 
 // A shelf is a store with one reference.

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/page/insightapi"
+	"github.com/vatwork/vatwork/internal/node/dashboard/insightapi"
 	"github.com/vatwork/vatwork/transport"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/vatwork/vatwork/examples/threeparty"
 	"github.com/vatwork/vatwork/examples/threeparty/partyapi"
-	"github.com/vatwork/vatwork/internal/capnpbugs/workarounds"
+	"github.com/vatwork/vatwork/internal/testutil/workarounds"
 	"github.com/vatwork/vatwork/vat"
 )
 

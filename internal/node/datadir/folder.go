@@ -10,9 +10,9 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/vatwork/vatwork/internal/setting"
-	"github.com/vatwork/vatwork/internal/strict"
-	"github.com/vatwork/vatwork/internal/system"
+	"github.com/vatwork/vatwork/internal/node/setting"
+	"github.com/vatwork/vatwork/internal/osutil/strict"
+	"github.com/vatwork/vatwork/internal/osutil"
 	"github.com/vatwork/vatwork/transport"
 )
 

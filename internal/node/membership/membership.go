@@ -11,8 +11,8 @@ import (
 	"sync/atomic"
 
 	"github.com/vatwork/vatwork/cluster"
-	"github.com/vatwork/vatwork/internal/datadir"
-	"github.com/vatwork/vatwork/internal/setting"
+	"github.com/vatwork/vatwork/internal/node/datadir"
+	"github.com/vatwork/vatwork/internal/node/setting"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/names"

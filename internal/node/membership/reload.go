@@ -4,8 +4,8 @@ import (
 	"slices"
 
 	"github.com/vatwork/vatwork/cluster"
-	"github.com/vatwork/vatwork/internal/datadir"
-	"github.com/vatwork/vatwork/internal/setting"
+	"github.com/vatwork/vatwork/internal/node/datadir"
+	"github.com/vatwork/vatwork/internal/node/setting"
 	"github.com/vatwork/vatwork/transport"
 )
 

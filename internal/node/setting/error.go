@@ -10,8 +10,8 @@ import (
 	"syscall"
 
 	"github.com/vatwork/vatwork/cluster"
-	"github.com/vatwork/vatwork/internal/strict"
-	"github.com/vatwork/vatwork/internal/system"
+	"github.com/vatwork/vatwork/internal/osutil/strict"
+	"github.com/vatwork/vatwork/internal/osutil"
 )
 
 // An Error says which settings are wrong, and what to do about each.

@@ -9,9 +9,9 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/internal/control"
-	"github.com/vatwork/vatwork/internal/directoryapi"
-	"github.com/vatwork/vatwork/internal/page/insightapi"
-	"github.com/vatwork/vatwork/internal/storeapi"
+	"github.com/vatwork/vatwork/internal/api/directoryapi"
+	"github.com/vatwork/vatwork/internal/node/dashboard/insightapi"
+	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/transport/vatnet"
 	"github.com/vatwork/vatwork/vat"
 )

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"github.com/vatwork/vatwork/internal/setting"
-	"github.com/vatwork/vatwork/internal/textfile"
+	"github.com/vatwork/vatwork/internal/node/setting"
+	"github.com/vatwork/vatwork/internal/osutil/textfile"
 )
 
 // maxBytes is the size of the largest file that is read.

@@ -4,8 +4,8 @@ import (
 	"context"
 	"net"
 
-	"github.com/vatwork/vatwork/internal/slots"
-	"github.com/vatwork/vatwork/internal/system"
+	"github.com/vatwork/vatwork/internal/limit/handshakes"
+	"github.com/vatwork/vatwork/internal/osutil"
 )
 
 // MaxConns is lower if the process may open few files.

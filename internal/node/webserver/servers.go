@@ -11,8 +11,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/setting"
-	"github.com/vatwork/vatwork/internal/system"
+	"github.com/vatwork/vatwork/internal/node/setting"
+	"github.com/vatwork/vatwork/internal/osutil"
 )
 
 // An Endpoint is a setting that says where to serve some pages.

@@ -4,7 +4,7 @@ import (
 	"io/fs"
 	"os"
 
-	"github.com/vatwork/vatwork/internal/system"
+	"github.com/vatwork/vatwork/internal/osutil"
 )
 
 // check looks only at the file or folder itself. Its access rights keep others from replacing it, unless they

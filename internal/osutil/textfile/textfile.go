@@ -10,7 +10,7 @@ import (
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
 
-	"github.com/vatwork/vatwork/internal/system"
+	"github.com/vatwork/vatwork/internal/osutil"
 )
 
 // ErrEncoding is the error for a file that is neither in UTF-8 nor in UTF-16 with a byte order mark.

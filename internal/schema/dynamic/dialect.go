@@ -10,8 +10,8 @@ import (
 	"capnproto.org/go/capnp/v3"
 	"github.com/go-json-experiment/json/jsontext"
 
-	"github.com/vatwork/vatwork/internal/jsontree"
-	"github.com/vatwork/vatwork/internal/types"
+	"github.com/vatwork/vatwork/internal/schema/jsontree"
+	"github.com/vatwork/vatwork/internal/schema/types"
 )
 
 // A Dialect says how JSON spells values. There are two: Shell and CapnWeb.

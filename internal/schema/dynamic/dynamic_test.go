@@ -13,7 +13,7 @@ import (
 
 	"github.com/vatwork/vatwork/examples/hello/greeting"
 	"github.com/vatwork/vatwork/examples/stream/files"
-	"github.com/vatwork/vatwork/internal/types"
+	"github.com/vatwork/vatwork/internal/schema/types"
 	"github.com/vatwork/vatwork/vat/names/namesapi"
 )
 
@@ -71,7 +71,7 @@ func TestRoundTrip(t *testing.T) {
 // TestLikeCPP compares the JSON with the output of the C++ tool.
 func TestLikeCPP(t *testing.T) {
 	request, root := example(t, greeting.RegisterSchema, greeting.Greeter_TypeID) // without AnyPointer, which capnp rejects
-	theirs := capnpConvert(t, string(request), "binary:json", "../../compiler/std/capnp/schema.capnp", "CodeGeneratorRequest")
+	theirs := capnpConvert(t, string(request), "binary:json", "../../../compiler/std/capnp/schema.capnp", "CodeGeneratorRequest")
 	ours, err := load(t, schema.RegisterSchema).Results(Method{Results: types.Branded{ID: schema.CodeGeneratorRequest_TypeID}}, root)
 	if err != nil {
 		t.Fatal(err)

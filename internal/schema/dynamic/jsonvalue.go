@@ -9,7 +9,7 @@ import (
 
 	jsonapi "capnproto.org/go/capnp/v3/std/capnp/compat/json"
 
-	"github.com/vatwork/vatwork/internal/jsontree"
+	"github.com/vatwork/vatwork/internal/schema/jsontree"
 )
 
 // json writes a Value of json.capnp, which can hold any JSON.

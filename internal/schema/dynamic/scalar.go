@@ -14,8 +14,8 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
-	"github.com/vatwork/vatwork/internal/jsontree"
-	"github.com/vatwork/vatwork/internal/types"
+	"github.com/vatwork/vatwork/internal/schema/jsontree"
+	"github.com/vatwork/vatwork/internal/schema/types"
 )
 
 // bits returns the bits of a value that is no pointer.

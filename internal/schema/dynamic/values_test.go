@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/vatwork/vatwork/internal/schematext"
-	"github.com/vatwork/vatwork/internal/types"
+	"github.com/vatwork/vatwork/internal/schema/schematext"
+	"github.com/vatwork/vatwork/internal/schema/types"
 )
 
 // valuesID is the type id of Values in testdata/values.capnp.

@@ -8,7 +8,7 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/schemas"
-	"github.com/vatwork/vatwork/internal/all/parts"
+	"github.com/vatwork/vatwork/internal/testutil/all/parts"
 	"github.com/vatwork/vatwork/vat/ref"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"capnproto.org/go/capnp/v3/schemas"
 
-	"github.com/vatwork/vatwork/internal/types"
+	"github.com/vatwork/vatwork/internal/schema/types"
 )
 
 func TestMinusZero(t *testing.T) {

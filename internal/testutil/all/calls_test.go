@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/vatwork/vatwork/internal/all/parts"
+	"github.com/vatwork/vatwork/internal/testutil/all/parts"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/ref"
 )

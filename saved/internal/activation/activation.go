@@ -7,7 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/vatwork/vatwork/internal/gate"
+	"github.com/vatwork/vatwork/internal/capability/gate"
 	"github.com/vatwork/vatwork/saved/internal/commit"
 	"github.com/vatwork/vatwork/saved/internal/exception"
 	"github.com/vatwork/vatwork/saved/internal/lease"

@@ -15,7 +15,7 @@ import (
 	"capnproto.org/go/capnp/v3/server"
 
 	"github.com/vatwork/vatwork/actors"
-	"github.com/vatwork/vatwork/internal/storeapi"
+	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/saved/internal/exception"
 	"github.com/vatwork/vatwork/saved/internal/lease"
 	"github.com/vatwork/vatwork/saved/internal/lock"

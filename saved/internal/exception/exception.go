@@ -5,7 +5,7 @@ import (
 
 	"capnproto.org/go/capnp/v3/exc"
 
-	"github.com/vatwork/vatwork/internal/private"
+	"github.com/vatwork/vatwork/internal/redact"
 )
 
 // Failed returns an error that makes retries useless.

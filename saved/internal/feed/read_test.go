@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/storeapi"
+	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/saved/database"
 	"github.com/vatwork/vatwork/saved/internal/commit"
 	"github.com/vatwork/vatwork/saved/internal/lease"

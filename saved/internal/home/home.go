@@ -15,8 +15,8 @@ import (
 
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/cluster"
-	"github.com/vatwork/vatwork/internal/storeapi"
-	"github.com/vatwork/vatwork/internal/system"
+	"github.com/vatwork/vatwork/internal/api/storeapi"
+	"github.com/vatwork/vatwork/internal/osutil"
 	"github.com/vatwork/vatwork/saved/database"
 	"github.com/vatwork/vatwork/saved/internal/storage"
 	"github.com/vatwork/vatwork/transport"

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/storeapi"
+	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/saved/internal/lock"
 	"github.com/vatwork/vatwork/saved/internal/storage"
 )

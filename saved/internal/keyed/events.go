@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/vatwork/vatwork/internal/storeapi"
+	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/saved/internal/exception"
 	"github.com/vatwork/vatwork/saved/internal/feed"
 	"github.com/vatwork/vatwork/vat"

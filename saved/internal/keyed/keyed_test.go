@@ -11,7 +11,7 @@ import (
 
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/saved/chat"
-	"github.com/vatwork/vatwork/internal/storeapi"
+	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/nodetest"
 	"github.com/vatwork/vatwork/saved/database"
 	"github.com/vatwork/vatwork/saved/internal/activation"

@@ -13,8 +13,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/vatwork/vatwork/internal/clock"
-	"github.com/vatwork/vatwork/internal/private"
-	"github.com/vatwork/vatwork/internal/storeapi"
+	"github.com/vatwork/vatwork/internal/redact"
+	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/saved/database"
 	"github.com/vatwork/vatwork/saved/internal/activation"
 	"github.com/vatwork/vatwork/saved/internal/commit"

@@ -7,7 +7,7 @@ import (
 	"iter"
 	"strings"
 
-	"github.com/vatwork/vatwork/internal/storeapi"
+	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/saved/internal/exception"
 	"github.com/vatwork/vatwork/saved/internal/storage"
 	"github.com/vatwork/vatwork/vat"

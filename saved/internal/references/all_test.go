@@ -14,7 +14,7 @@ import (
 	"capnproto.org/go/capnp/v3/exc"
 
 	chat "github.com/vatwork/vatwork/examples/saved/chat/capnpgo"
-	"github.com/vatwork/vatwork/internal/storeapi"
+	"github.com/vatwork/vatwork/internal/api/storeapi"
 	. "github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/saved/internal/lease"
 	"github.com/vatwork/vatwork/saved/internal/references"

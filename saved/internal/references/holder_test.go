@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	plain "github.com/vatwork/vatwork/examples/saved/chat"
-	"github.com/vatwork/vatwork/internal/vaultapi"
+	"github.com/vatwork/vatwork/internal/testutil/vaultapi"
 	. "github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"

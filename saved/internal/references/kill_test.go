@@ -16,7 +16,7 @@ import (
 
 	"github.com/vatwork/vatwork"
 	chat "github.com/vatwork/vatwork/examples/saved/chat/capnpgo"
-	"github.com/vatwork/vatwork/internal/longtests"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	. "github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/saved/internal/references"
 )

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/storeapi"
+	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/saved/internal/activation"
 	"github.com/vatwork/vatwork/saved/internal/storage"
 )

@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/vatwork/vatwork/internal/storeapi"
+	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/saved/internal/activation"
 	"github.com/vatwork/vatwork/saved/internal/exception"
 	"github.com/vatwork/vatwork/saved/internal/lock"

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/storeapi"
+	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/saved/database"
 	"github.com/vatwork/vatwork/saved/internal/route"
 	"github.com/vatwork/vatwork/saved/internal/storage"

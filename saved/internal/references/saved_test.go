@@ -21,7 +21,7 @@ import (
 
 	"github.com/vatwork/vatwork"
 	chat "github.com/vatwork/vatwork/examples/saved/chat/capnpgo"
-	_ "github.com/vatwork/vatwork/internal/lightactors"
+	_ "github.com/vatwork/vatwork/internal/testutil/lightactors"
 	. "github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/saved/internal/references"
 	"github.com/vatwork/vatwork/vat"

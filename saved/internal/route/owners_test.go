@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/storeapi"
+	"github.com/vatwork/vatwork/internal/api/storeapi"
 )
 
 // TestLookupDeadline makes a Lookup with a short deadline while another one waits for the list of owners. The other one has begun before, or begins

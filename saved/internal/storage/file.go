@@ -20,9 +20,9 @@ import (
 	"go.etcd.io/bbolt"
 	bolterrors "go.etcd.io/bbolt/errors"
 
-	"github.com/vatwork/vatwork/internal/private"
-	"github.com/vatwork/vatwork/internal/strict"
-	"github.com/vatwork/vatwork/internal/system"
+	"github.com/vatwork/vatwork/internal/redact"
+	"github.com/vatwork/vatwork/internal/osutil/strict"
+	"github.com/vatwork/vatwork/internal/osutil"
 	"github.com/vatwork/vatwork/saved/database"
 )
 

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/vatwork/vatwork/internal/longtests"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/saved/database"
 )
 

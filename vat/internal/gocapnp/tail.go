@@ -6,7 +6,7 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
-	"github.com/vatwork/vatwork/internal/gate"
+	"github.com/vatwork/vatwork/internal/capability/gate"
 	"github.com/vatwork/vatwork/vat/internal/calls"
 	"github.com/vatwork/vatwork/vat/internal/turns"
 	"github.com/vatwork/vatwork/vat/internal/wire"

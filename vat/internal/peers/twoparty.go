@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/system"
+	"github.com/vatwork/vatwork/internal/osutil"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/rpc"

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/budget"
+	"github.com/vatwork/vatwork/internal/limit/budget"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 )
 

@@ -3,7 +3,7 @@ package session
 import (
 	"fmt"
 
-	"github.com/vatwork/vatwork/internal/budget"
+	"github.com/vatwork/vatwork/internal/limit/budget"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 )

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/vatwork/vatwork/internal/mutant"
+	"github.com/vatwork/vatwork/internal/testutil/mutant"
 )
 
 var injectPanics = flag.Bool("panics", false, "have turns panic at random statements")

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/mutant"
+	"github.com/vatwork/vatwork/internal/testutil/mutant"
 )
 
 var breakRules = flag.Bool("rules", false, "break each rule of order, and expect random runs to fail")

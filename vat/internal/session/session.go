@@ -4,7 +4,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/budget"
+	"github.com/vatwork/vatwork/internal/limit/budget"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 )

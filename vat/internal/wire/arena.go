@@ -8,7 +8,7 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
-	"github.com/vatwork/vatwork/internal/spare"
+	"github.com/vatwork/vatwork/internal/pool"
 )
 
 // An arena is the memory of content that is made here: one segment, which grows. It is used again when neither the

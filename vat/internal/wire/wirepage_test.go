@@ -6,7 +6,7 @@ import (
 	"reflect"
 	"testing"
 
-	"github.com/vatwork/vatwork/internal/wirepage"
+	"github.com/vatwork/vatwork/internal/testutil/wirepage"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 )
 

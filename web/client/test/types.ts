@@ -1,7 +1,7 @@
 // This file is compiled, and never runs. Below each @ts-expect-error is a mistake that the compiler has to find.
 import { type RpcStub, RpcTarget, newWebSocketRpcSession } from "capnweb"
 import { connect, live } from "vatwork"
-import type { Lamp, Mall, Shape, ShapeInit, Shop, Size } from "../../../internal/all/all.vat.d.ts"
+import type { Lamp, Mall, Shape, ShapeInit, Shop, Size } from "../../../internal/testutil/all/all.vat.d.ts"
 
 const shop = newWebSocketRpcSession<Shop>("wss://example.com/objects/shop")
 

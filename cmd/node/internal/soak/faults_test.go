@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/longtests"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 )
 
 var (

@@ -8,8 +8,8 @@ import (
 
 	"go.uber.org/goleak"
 
-	_ "github.com/vatwork/vatwork/internal/lightactors"
-	"github.com/vatwork/vatwork/internal/longtests"
+	_ "github.com/vatwork/vatwork/internal/testutil/lightactors"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 )
 
 func TestMain(m *testing.M) {

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/vatwork/vatwork/cmd/vatgen/internal/model"
-	"github.com/vatwork/vatwork/internal/types"
+	"github.com/vatwork/vatwork/internal/schema/types"
 )
 
 // methods compares an interface.

@@ -7,7 +7,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/cmd/vatgen/internal/model"
-	"github.com/vatwork/vatwork/internal/types"
+	"github.com/vatwork/vatwork/internal/schema/types"
 )
 
 // A slot is a field as messages have it. Fields in groups are slots of the struct: their names begin with the groups, as in

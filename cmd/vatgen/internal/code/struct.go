@@ -8,7 +8,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/cmd/vatgen/internal/model"
-	"github.com/vatwork/vatwork/internal/types"
+	"github.com/vatwork/vatwork/internal/schema/types"
 )
 
 // isPointer reports whether f is a pointer in Go. Slices need none, because they can be nil. In a union they do: otherwise a member that is

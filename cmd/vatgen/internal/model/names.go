@@ -9,7 +9,7 @@ import (
 
 	"capnproto.org/go/capnp/v3/std/capnp/schema"
 
-	"github.com/vatwork/vatwork/internal/types"
+	"github.com/vatwork/vatwork/internal/schema/types"
 )
 
 // initialisms are written in capitals in Go: https://go.dev/wiki/CodeReviewComments#initialisms

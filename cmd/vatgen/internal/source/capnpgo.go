@@ -12,7 +12,7 @@ import (
 	"capnproto.org/go/capnp/v3/std/capnp/schema"
 
 	"github.com/vatwork/vatwork/cmd/vatgen/internal/model"
-	"github.com/vatwork/vatwork/internal/types"
+	"github.com/vatwork/vatwork/internal/schema/types"
 )
 
 // CapnpGo is the folder for the code of capnpc-go, beside the package for the schema.

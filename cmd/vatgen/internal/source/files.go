@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/vatwork/vatwork/internal/textfile"
+	"github.com/vatwork/vatwork/internal/osutil/textfile"
 )
 
 func isFolder(path string) bool {

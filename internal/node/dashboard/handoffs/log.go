@@ -10,7 +10,7 @@ import (
 
 	"capnproto.org/go/capnp/v3/std/capnp/rpc"
 
-	"github.com/vatwork/vatwork/internal/page/format"
+	"github.com/vatwork/vatwork/internal/node/dashboard/format"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/trace"
 )

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/page/format"
+	"github.com/vatwork/vatwork/internal/node/dashboard/format"
 	"github.com/vatwork/vatwork/vat/trace"
 )
 

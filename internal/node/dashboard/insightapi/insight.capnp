@@ -3,7 +3,7 @@
 
 using Go = import "/go.capnp";
 $Go.package("insightapi");
-$Go.import("github.com/vatwork/vatwork/internal/page/insightapi");
+$Go.import("github.com/vatwork/vatwork/internal/node/dashboard/insightapi");
 
 interface Insight {
   # The bootstrap capability that a member gets from a node has this interface, too, unless the node hides its activity. Calls of

@@ -14,7 +14,7 @@ import (
 	"capnproto.org/go/capnp/v3/flowcontrol"
 
 	"github.com/vatwork/vatwork/examples/threeparty/partyapi"
-	"github.com/vatwork/vatwork/internal/capnpbugs/workarounds"
+	"github.com/vatwork/vatwork/internal/testutil/workarounds"
 	"github.com/vatwork/vatwork/vat/internal/testapi"
 )
 

@@ -13,7 +13,7 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
-	"github.com/vatwork/vatwork/internal/longtests"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/scenario/play"
 )

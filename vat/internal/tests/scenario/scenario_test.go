@@ -12,8 +12,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/capnpbugs/workarounds"
-	"github.com/vatwork/vatwork/internal/longtests"
+	"github.com/vatwork/vatwork/internal/testutil/workarounds"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 )
 
 var (
