@@ -1,2 +1,0 @@
-// Package panics tells panics of go-capnp from those of the program.
-package panics
