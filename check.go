@@ -32,7 +32,7 @@ func (c Config) Check() error {
 
 // tryAddresses opens the same addresses as start, and in the same order.
 func (n *Node) tryAddresses(lists datadir.Lists, isRunning bool) (err error) {
-	isWrong := func(err error) bool { return err != nil && !(isRunning && system.SaysErrno(err, syscall.EADDRINUSE)) }
+	isWrong := func(err error) bool { return err != nil && !(isRunning && osutil.SaysErrno(err, syscall.EADDRINUSE)) }
 	if err := n.listenWeb(); isWrong(err) {
 		return err
 	}

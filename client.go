@@ -20,7 +20,7 @@ import (
 	"github.com/vatwork/vatwork/cluster"
 	"github.com/vatwork/vatwork/internal/control"
 	"github.com/vatwork/vatwork/internal/node/membership"
-	"github.com/vatwork/vatwork/internal/node/telemetry"
+	nodetelemetry "github.com/vatwork/vatwork/internal/node/telemetry"
 	"github.com/vatwork/vatwork/internal/osutil"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
@@ -77,7 +77,7 @@ type ClientConfig struct {
 type Client struct {
 	vat   *vat.Vat
 	key   *os.File // the locked key file, or nil
-	calls *report.Calls
+	calls *nodetelemetry.Calls
 	nodes []directoryNode
 
 	mu        sync.Mutex // guards the fields below
@@ -126,7 +126,7 @@ func Dial(ctx context.Context, cfg ClientConfig) (_ *Client, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if c.calls, err = report.NewCalls(cmp.Or(cfg.Name, "client"), cfg.Telemetry, false, cmp.Or(cfg.Logger, slog.Default())); err != nil {
+	if c.calls, err = nodetelemetry.NewCalls(cmp.Or(cfg.Name, "client"), cfg.Telemetry, false, cmp.Or(cfg.Logger, slog.Default())); err != nil {
 		return nil, errors.Join(err, network.Close())
 	}
 	ofVat := vat.Config{Network: network, Logger: cfg.Logger}
@@ -139,7 +139,7 @@ func Dial(ctx context.Context, cfg ClientConfig) (_ *Client, err error) {
 			return next(ctx)
 		})
 	}
-	ofVat.CallHooks, ofVat.ClientInterceptors = report.CallHooks(hooks), report.ClientInterceptors(interceptors)
+	ofVat.CallHooks, ofVat.ClientInterceptors = nodetelemetry.CallHooks(hooks), nodetelemetry.ClientInterceptors(interceptors)
 	c.calls.AddTo(&ofVat)
 	if c.vat, err = vat.New(ofVat); err != nil {
 		return nil, errors.Join(err, network.Close(), c.calls.Close())
@@ -196,12 +196,12 @@ func (c *ClientConfig) lockKey() *os.File {
 	if c.Key == "" {
 		return nil
 	}
-	f, err := system.OpenRegular(c.Key, os.O_RDONLY, 0)
+	f, err := osutil.OpenRegular(c.Key, os.O_RDONLY, 0)
 	if err != nil {
 		return nil
 	}
-	if err := system.TryLock(f); err != nil {
-		if errors.Is(err, system.ErrLocked) {
+	if err := osutil.TryLock(f); err != nil {
+		if errors.Is(err, osutil.ErrLocked) {
 			cmp.Or(c.Logger, slog.Default()).Warn("another program uses the same key: nodes end the session of one when the other connects", "key", c.Key,
 				"remedy", "set another ClientConfig.Key")
 		}
@@ -255,7 +255,7 @@ func parseNodes(texts []string) ([]directoryNode, error) {
 			return nil, fmt.Errorf(`vatwork: ClientConfig.Nodes has %q: want "ID@HOST:PORT", where ID is what vatnode id prints`, text)
 		}
 		if path, isPath := strings.CutPrefix(address, "unix:"); isPath {
-			address = "unix!" + system.SocketPath(path)
+			address = "unix!" + osutil.SocketPath(path)
 		} else if !strings.Contains(address, "!") {
 			address = "tcp!" + address
 		}

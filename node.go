@@ -17,16 +17,16 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/vatwork/vatwork/cluster"
+	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/internal/control"
 	"github.com/vatwork/vatwork/internal/control/greeting"
+	"github.com/vatwork/vatwork/internal/node/dashboard"
 	"github.com/vatwork/vatwork/internal/node/datadir"
 	"github.com/vatwork/vatwork/internal/node/guests"
 	"github.com/vatwork/vatwork/internal/node/health"
 	"github.com/vatwork/vatwork/internal/node/membership"
-	"github.com/vatwork/vatwork/internal/node/dashboard"
-	"github.com/vatwork/vatwork/internal/node/telemetry"
 	"github.com/vatwork/vatwork/internal/node/setting"
-	"github.com/vatwork/vatwork/internal/api/storeapi"
+	"github.com/vatwork/vatwork/internal/node/telemetry"
 	"github.com/vatwork/vatwork/internal/node/webserver"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/transport/vatnet"
@@ -47,11 +47,11 @@ type Node struct {
 	network  transport.Network
 	member   *membership.Membership
 	registry *names.Registry
-	calls    *report.Calls
+	calls    *telemetry.Calls
 	vat      *vat.Vat
 	control  net.Listener
 	web      *webserver.Servers
-	page     *page.Page
+	page     *dashboard.Page
 	checks   *health.Checks
 	metrics  *prometheus.Registry
 	door     *guests.Door
@@ -158,16 +158,16 @@ func (n *Node) listen(epoch uint64, lists datadir.Lists) (err error) {
 
 // startVat starts the vat on the network of the node.
 func (n *Node) startVat() (err error) {
-	if n.calls, err = report.NewCalls(n.cfg.Name, n.cfg.Telemetry, n.cfg.Metrics != "", n.log); err != nil {
+	if n.calls, err = telemetry.NewCalls(n.cfg.Name, n.cfg.Telemetry, n.cfg.Metrics != "", n.log); err != nil {
 		return err
 	}
 	cfg := vat.Config{
 		Network: n.network, Directory: n.Member(), BootstrapFor: n.bootstrapFor, Logger: n.log,
 		Limits: n.cfg.Limits, TwoParty: transport.Config{Limits: n.cfg.Connections},
 		Schemas: append(slices.Clone(n.cfg.Schemas), greeting.RegisterSchema), HideSchemas: n.cfg.HideSchemas,
-		ServerInterceptors: report.ServerInterceptors(n.cfg.ServerInterceptors),
-		ClientInterceptors: report.ClientInterceptors(n.cfg.ClientInterceptors),
-		CallHooks:          report.CallHooks(n.cfg.CallHooks),
+		ServerInterceptors: telemetry.ServerInterceptors(n.cfg.ServerInterceptors),
+		ClientInterceptors: telemetry.ClientInterceptors(n.cfg.ClientInterceptors),
+		CallHooks:          telemetry.CallHooks(n.cfg.CallHooks),
 	}
 	n.calls.AddTo(&cfg)
 	count := cfg.OnHandoff
@@ -205,8 +205,8 @@ func (n *Node) openPage() error {
 	if err != nil {
 		return err
 	}
-	n.page = page.New(page.Config{
-		Name: n.cfg.Name, ID: n.key.ID(), Started: n.started, Logger: n.log, IsOwn: report.IsHidden, Ping: n.member.Ping,
+	n.page = dashboard.New(dashboard.Config{
+		Name: n.cfg.Name, ID: n.key.ID(), Started: n.started, Logger: n.log, IsOwn: telemetry.IsHidden, Ping: n.member.Ping,
 		Saved:    func() storeapi.Admin { return vat.FromClient[storeapi.Admin](n.vat, n.exposedAs("saved")) },
 		IsServed: n.cfg.HTTP != "", Token: token, TakesCertificates: n.cfg.HTTPClientCA != "",
 		Schemas: append(slices.Clone(n.cfg.Schemas), namesapi.RegisterSchema, vatnet.RegisterSchema),
@@ -242,7 +242,7 @@ func (n *Node) serve() {
 			n.failed <- err
 		}
 	})
-	metrics := report.Sources{Vat: n.vat, Calls: n.calls, Names: n.registry, Cluster: n.Member(), Admission: n.member.Admission()}
+	metrics := telemetry.Sources{Vat: n.vat, Calls: n.calls, Names: n.registry, Cluster: n.Member(), Admission: n.member.Admission()}
 	n.web.Handle("{HTTP}", "/", n.page)
 	n.web.Handle("{Metrics}", "GET /metrics", metrics.Page(n.metrics))
 	n.checks.Handle(func(pattern string, page http.Handler) { n.web.Handle("{Health}", pattern, page) })

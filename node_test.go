@@ -23,8 +23,8 @@ import (
 
 	"github.com/vatwork/vatwork/examples/hello/greeting"
 	"github.com/vatwork/vatwork/internal/control"
-	_ "github.com/vatwork/vatwork/internal/testutil/lightactors"
 	"github.com/vatwork/vatwork/internal/node/membership"
+	_ "github.com/vatwork/vatwork/internal/testutil/lightactors"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/names"

@@ -99,7 +99,7 @@ func (n *Node) admit(next func(context.Context, transport.VatID) error) func(con
 			return n.door.Admit(ctx, peer, guest)
 		}
 		if err := next(ctx, peer); err != nil {
-			return fmt.Errorf("%w; %s: %w", err, nothingPublished, private.Error(unknown))
+			return fmt.Errorf("%w; %s: %w", err, nothingPublished, redact.Error(unknown))
 		}
 		return nil
 	}
@@ -133,7 +133,7 @@ func (n *Node) directoryFor(peer transport.VatID) capnp.Client {
 			if err != nil {
 				n.log.Warn("a program outside the cluster does not find its object", "peer", peer, "name", name, "err", err)
 			}
-			return c, private.Error(err)
+			return c, redact.Error(err)
 		case isConfined && store != nil:
 			return store.Published(), nil
 		case isConfined && strings.HasPrefix(name, "saved/"):

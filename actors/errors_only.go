@@ -1,4 +1,4 @@
-package actorsystem
+package actors
 
 import (
 	"context"

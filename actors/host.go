@@ -1,4 +1,4 @@
-package host
+package actors
 
 import (
 	"strings"
@@ -12,8 +12,8 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 )
 
-// Config has the settings of a Host.
-type Config struct {
+// HostConfig has the settings of a Host.
+type HostConfig struct {
 	Name string // appears in logs and errors
 
 	// Produce makes an instance, at the start and for each restart. It returns the methods, which must be

@@ -1,4 +1,4 @@
-package host
+package actors
 
 import (
 	"context"
@@ -13,8 +13,6 @@ import (
 	"capnproto.org/go/capnp/v3/exc"
 	"capnproto.org/go/capnp/v3/server"
 	"github.com/asynkron/protoactor-go/actor"
-
-	"github.com/vatwork/vatwork/internal/actorsystem"
 )
 
 // The methods of the objects of these tests.
@@ -48,17 +46,17 @@ type testHost struct {
 func newTestHost(t *testing.T, policy Policy, admission Admission) *testHost {
 	t.Helper()
 	h := &testHost{t: t, entered: make(chan int, 100), let: make(chan struct{}, 100), ended: make(chan error, 2), downs: make(chan int, 100)}
-	system, logger := actorsystem.New(slog.New(slog.DiscardHandler)), slog.New(slog.DiscardHandler)
+	system, logger := NewSystem(slog.New(slog.DiscardHandler)), slog.New(slog.DiscardHandler)
 	sup := NewSupervisor(system, logger, func(_ *actor.PID, reason any) {
 		t.Errorf("the supervisor does not know the host that failed: %v", reason)
 	})
-	h.parent = system.Root.Spawn(actor.PropsFromFunc(actorsystem.Parent, actorsystem.Inline(), actor.WithSupervisor(sup)))
+	h.parent = system.Root.Spawn(actor.PropsFromFunc(Parent, Inline(), actor.WithSupervisor(sup)))
 	t.Cleanup(func() {
 		_ = system.Root.StopFuture(h.parent).Wait()
 		system.Shutdown()
 		time.Sleep(2 * time.Millisecond) // protoactor may count dead letters for another interval of actorsystem.New, also in a bubble.
 	})
-	host, err := sup.Spawn(h.parent, Config{
+	host, err := sup.Spawn(h.parent, HostConfig{
 		Name:      "object/x",
 		Produce:   h.makeInstance,
 		Policy:    policy,

@@ -1,4 +1,4 @@
-package actorsystem
+package actors
 
 import (
 	"log/slog"
@@ -19,7 +19,7 @@ type testSystem struct {
 
 func newTestSystem(t *testing.T, sup actor.SupervisorStrategy) *testSystem {
 	t.Helper()
-	h := &testSystem{t: t, system: New(slog.New(slog.DiscardHandler))}
+	h := &testSystem{t: t, system: NewSystem(slog.New(slog.DiscardHandler))}
 	h.top = h.system.Root.Spawn(actor.PropsFromFunc(Parent, Inline(), actor.WithSupervisor(sup)))
 	t.Cleanup(h.close)
 	return h

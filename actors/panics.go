@@ -1,4 +1,4 @@
-package panics
+package actors
 
 import (
 	"errors"
@@ -10,10 +10,10 @@ import (
 // ofCapnp begins the names of all functions of go-capnp.
 const ofCapnp = "capnproto.org/go/capnp/v3"
 
-// OfCapnp returns the error of a method in which go-capnp has panicked with reason, or nil if the program itself has. Callers can cause
+// CapnpPanic returns the error of a method in which go-capnp has panicked with reason, or nil if the program itself has. Callers can cause
 // a panic of go-capnp, for example by leaving out a capability to which the method streams. The deferred function that has recovered
 // must call OfCapnp.
-func OfCapnp(reason any) error {
+func CapnpPanic(reason any) error {
 	function := panickedIn()
 	name, isOfCapnp := strings.CutPrefix(function, ofCapnp)
 	if !isOfCapnp {

@@ -1,4 +1,4 @@
-package panics
+package actors
 
 import (
 	"strings"
@@ -25,7 +25,7 @@ func TestOfCapnp(t *testing.T) {
 	} {
 		func() {
 			defer func() {
-				err := OfCapnp(recover())
+				err := CapnpPanic(recover())
 				if err == nil && tt.want != "" || err != nil && (tt.want == "" || !strings.Contains(err.Error(), tt.want)) {
 					t.Errorf("%s: OfCapnp() = %v, want %q", tt.name, err, tt.want)
 				}

@@ -1,4 +1,4 @@
-package host
+package actors
 
 import (
 	"testing"
@@ -67,7 +67,7 @@ func TestPolicyIsChecked(t *testing.T) {
 		if _, err := p.withDefaults(); err == nil {
 			t.Errorf("%+v passed", p)
 		}
-		if _, err := new(Supervisor).Spawn(nil, Config{Policy: p}); err == nil {
+		if _, err := new(Supervisor).Spawn(nil, HostConfig{Policy: p}); err == nil {
 			t.Errorf("NewHost took %+v", p)
 		}
 	}

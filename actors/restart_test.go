@@ -1,4 +1,4 @@
-package host
+package actors
 
 import (
 	"context"
@@ -194,7 +194,7 @@ func TestProducerThatNeverSucceeds(t *testing.T) {
 func TestProducerSpawns(t *testing.T) {
 	h := newTestHost(t, Policy{}, Admission{})
 	h.producing = func(n int) {
-		cfg := Config{Name: fmt.Sprintf("object/by-%d", n), Produce: func() ([]server.Method, func()) { return nil, nil }}
+		cfg := HostConfig{Name: fmt.Sprintf("object/by-%d", n), Produce: func() ([]server.Method, func()) { return nil, nil }}
 		if _, err := h.supervisor.Spawn(h.parent, cfg); err != nil {
 			t.Error(err)
 		}

@@ -1,4 +1,4 @@
-package host
+package actors
 
 import (
 	"context"
@@ -9,8 +9,6 @@ import (
 	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/exc"
 	"capnproto.org/go/capnp/v3/server"
-
-	"github.com/vatwork/vatwork/internal/panics"
 )
 
 // A Beginner is a context that is notified when the method of its call begins. If the call was canceled before, the
@@ -69,7 +67,7 @@ func (h *Host) guard(ctx context.Context, instance *Instance, m *method, c *serv
 			id := m.id.Value()
 			h.supervisor.logger.Error("method panicked", "object", h.Name(), "method", id.String(),
 				"panic", r, "stack", string(debug.Stack()))
-			if err = panics.OfCapnp(r); err != nil {
+			if err = CapnpPanic(r); err != nil {
 				return
 			}
 			err = exc.New(exc.Failed, "", fmt.Sprintf("%s panicked: %v", h.Name(), r))

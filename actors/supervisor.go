@@ -1,4 +1,4 @@
-package host
+package actors
 
 import (
 	"fmt"
@@ -10,8 +10,6 @@ import (
 
 	"capnproto.org/go/capnp/v3/exc"
 	"github.com/asynkron/protoactor-go/actor"
-
-	"github.com/vatwork/vatwork/internal/actorsystem"
 )
 
 // A Supervisor restarts hosts as their policies say, and stops any other child that fails.
@@ -29,19 +27,19 @@ type Supervisor struct {
 // supervisor.
 func NewSupervisor(system *actor.ActorSystem, logger *slog.Logger, failed func(child *actor.PID, reason any)) *Supervisor {
 	return &Supervisor{
-		others: actorsystem.StopOnFailure(failed), system: system, logger: logger,
-		props: actor.PropsFromFunc(receive, actorsystem.Inline()), hosts: map[*Host]struct{}{},
+		others: StopOnFailure(failed), system: system, logger: logger,
+		props: actor.PropsFromFunc(receive, Inline()), hosts: map[*Host]struct{}{},
 	}
 }
 
 // Spawn makes a host, whose actor is a child of parent: see SpawnBelow. s must be the supervisor of parent. The caller must
 // call Begin.
-func (s *Supervisor) Spawn(parent *actor.PID, cfg Config) (*Host, error) {
+func (s *Supervisor) Spawn(parent *actor.PID, cfg HostConfig) (*Host, error) {
 	settings, err := newSettings(cfg.Policy, cfg.Admission)
 	if err != nil {
 		return nil, err
 	}
-	pid, err := actorsystem.SpawnBelow(s.system, parent, cfg.Name, s.props)
+	pid, err := SpawnBelow(s.system, parent, cfg.Name, s.props)
 	if err != nil {
 		return nil, err
 	}

@@ -1,4 +1,4 @@
-package actorsystem
+package actors
 
 import (
 	"log/slog"
@@ -8,10 +8,10 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 )
 
-// New makes an actor system that logs errors to logger. It takes about 4 ms, so make one for
+// NewSystem makes an actor system that logs errors to logger. It takes about 4 ms, so make one for
 // each vat, and not for each object. Stop it with [actor.ActorSystem.Shutdown] once its actors have
 // stopped.
-func New(logger *slog.Logger) *actor.ActorSystem {
+func NewSystem(logger *slog.Logger) *actor.ActorSystem {
 	system := actor.NewActorSystem(
 		actor.WithLoggerFactory(func(*actor.ActorSystem) *slog.Logger {
 			return slog.New(errorsOnly{logger.Handler()})

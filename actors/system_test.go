@@ -1,4 +1,4 @@
-package actorsystem
+package actors
 
 import (
 	"log/slog"
@@ -7,7 +7,7 @@ import (
 
 // TestSystemProcesses looks for the processes of protoactor, whose places in the registry change.
 func TestSystemProcesses(t *testing.T) {
-	system := New(slog.New(slog.DiscardHandler))
+	system := NewSystem(slog.New(slog.DiscardHandler))
 	defer system.Shutdown()
 	for _, id := range []string{"deadletter", "eventstream"} {
 		if _, ok := system.ProcessRegistry.GetLocal(id); !ok {

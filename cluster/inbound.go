@@ -24,7 +24,7 @@ const (
 
 // inbound bounds the incoming streams and their memory.
 type inbound struct {
-	streams *slots.Queue
+	streams *handshakes.Queue
 	held    atomic.Int64
 	conns   chan net.Conn
 	ctx     context.Context // done after stop
@@ -34,7 +34,7 @@ type inbound struct {
 
 // newInbound admits the streams from a channel until stop is called.
 func newInbound(from <-chan net.Conn) *inbound {
-	in := &inbound{streams: slots.NewQueue(maxStreams), conns: make(chan net.Conn)}
+	in := &inbound{streams: handshakes.NewQueue(maxStreams), conns: make(chan net.Conn)}
 	in.ctx, in.cancel = context.WithCancel(context.Background())
 	in.tasks.Go(func() {
 		for {
@@ -53,7 +53,7 @@ func newInbound(from <-chan net.Conn) *inbound {
 // oldest one from the busiest address.
 func (in *inbound) admit(conn net.Conn) {
 	c := &inboundConn{Conn: conn, all: in}
-	c.slot = in.streams.Enter(in.ctx, slots.SourceOf(conn.RemoteAddr(), nil), func() { conn.Close() })
+	c.slot = in.streams.Enter(in.ctx, handshakes.SourceOf(conn.RemoteAddr(), nil), func() { conn.Close() })
 	if c.slot == nil {
 		conn.Close()
 		return
@@ -74,7 +74,7 @@ func (in *inbound) stop() {
 type inboundConn struct {
 	net.Conn
 	all  *inbound
-	slot *slots.Slot
+	slot *handshakes.Slot
 	held atomic.Int64
 }
 

@@ -115,7 +115,7 @@ func explainJoin(err error) error {
 	case has("decrypt"), has("encrypt"):
 		return fmt.Errorf("that member has other gossip keys, which is the default for another user or machine: "+
 			"give all nodes the same keys: %w", err)
-	case has("EOF"), system.SaysErrno(err, syscall.ECONNRESET):
+	case has("EOF"), osutil.SaysErrno(err, syscall.ECONNRESET):
 		return fmt.Errorf("something listens there, but it is not the gossip of a member of this cluster: give the gossip address of a member, "+
 			"not the address of its vat, and all nodes the same name of the cluster: %w", err)
 	}
@@ -130,7 +130,7 @@ func saysLost(err error) bool {
 		}
 	}
 	return slices.ContainsFunc([]syscall.Errno{syscall.ECONNREFUSED, syscall.ECONNRESET, syscall.EPIPE, syscall.EHOSTUNREACH, syscall.ETIMEDOUT},
-		func(errno syscall.Errno) bool { return system.SaysErrno(err, errno) })
+		func(errno syscall.Errno) bool { return osutil.SaysErrno(err, errno) })
 }
 
 // undoJoin ends a start that was canceled. It leaves the cluster: otherwise the members that this node has reached

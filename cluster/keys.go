@@ -16,8 +16,8 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"github.com/vatwork/vatwork/internal/osutil/strict"
 	"github.com/vatwork/vatwork/internal/osutil"
+	"github.com/vatwork/vatwork/internal/osutil/strict"
 	"github.com/vatwork/vatwork/internal/osutil/textfile"
 )
 
@@ -41,7 +41,7 @@ func loadKeys(path string, prepare func(*os.File)) (keys [][]byte, err error) {
 			err = &ConfigError{"Keys", fmt.Sprintf("key file %s: %v", path, err)}
 		}
 	}()
-	f, err := system.OpenRegular(path, os.O_RDONLY, 0)
+	f, err := osutil.OpenRegular(path, os.O_RDONLY, 0)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %s", err, howToMakeKeys(path))
 	}
@@ -190,11 +190,11 @@ func UserKeys() ([][]byte, error) {
 
 // createKeyFile writes a new key to path, unless there is a file.
 func createKeyFile(path string) error {
-	if err := system.MkdirPrivate(filepath.Dir(path)); err != nil {
+	if err := osutil.MkdirPrivate(filepath.Dir(path)); err != nil {
 		return err
 	}
 	key := make([]byte, 32)
 	rand.Read(key) // never fails
-	return system.CreateFile(path, fmt.Appendf(nil, "# Any process that can read this can join the clusters of this user.\n%s\n",
+	return osutil.CreateFile(path, fmt.Appendf(nil, "# Any process that can read this can join the clusters of this user.\n%s\n",
 		base64.StdEncoding.EncodeToString(key)))
 }

@@ -110,7 +110,7 @@ func hasAddress(ip netip.Addr) bool {
 	if err == nil {
 		conn.Close()
 	}
-	return !system.IsErrno(err, syscall.EADDRNOTAVAIL)
+	return !osutil.IsErrno(err, syscall.EADDRNOTAVAIL)
 }
 
 // contactOne makes a full exchange with the member at one of the addresses, a different one for each attempt.

@@ -132,7 +132,7 @@ func (n *Node) checkAnnouncement() error {
 // starts, and the signature covers the port.
 func listen(bind netip.AddrPort, logger *slog.Logger) (carrier, netip.AddrPort, error) {
 	// UDP and TCP need the same port, and a port that is free for TCP may be in use for UDP. Then Listen tries another one.
-	socket, err := system.Listen(func() (*memberlist.NetTransport, error) {
+	socket, err := osutil.Listen(func() (*memberlist.NetTransport, error) {
 		return memberlist.NewNetTransport(&memberlist.NetTransportConfig{
 			BindAddrs: []string{bind.Addr().String()},
 			BindPort:  int(bind.Port()),

@@ -44,7 +44,7 @@ func (n *Node) visit(a *announcement) presence {
 	switch {
 	case err == nil:
 		return v.found
-	case system.SaysErrno(err, syscall.ECONNREFUSED):
+	case osutil.SaysErrno(err, syscall.ECONNREFUSED):
 		return vacant
 	}
 	return silent

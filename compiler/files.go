@@ -207,7 +207,7 @@ func (c *compilation) find(wanted place, limit int64) (at place, abs string, con
 
 func (c *compilation) read(file string, limit int64) ([]byte, error) {
 	if c.ReadFile == nil {
-		return system.ReadSmall(file, limit)
+		return osutil.ReadSmall(file, limit)
 	}
 	content, err := c.ReadFile(file)
 	if int64(len(content)) > limit {

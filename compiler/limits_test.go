@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork/compiler/syntax"
-	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/internal/schema/types"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 )
 
 // repeat returns about size bytes of a pattern, in which %d counts from 0, and %+ is one more.

@@ -10,8 +10,8 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork"
-	"github.com/vatwork/vatwork/internal/capability/methods"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
+	"github.com/vatwork/vatwork/internal/capability/methods"
 	"github.com/vatwork/vatwork/saved/database"
 	"github.com/vatwork/vatwork/saved/internal/references"
 	"github.com/vatwork/vatwork/saved/internal/storage"

@@ -18,9 +18,9 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork/examples/saved/chat"
+	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/internal/clock"
 	_ "github.com/vatwork/vatwork/internal/testutil/lightactors"
-	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/saved/internal/keyed"
 	"github.com/vatwork/vatwork/saved/postgres"

@@ -28,11 +28,11 @@ type pendingConn struct {
 	network *socketNetwork
 	sock    socket
 	remote  string
-	source  slots.Source
+	source  handshakes.Source
 	ctx     context.Context // done after Limits.HandshakeTimeout, or when the slot is taken
 	cancel  context.CancelCauseFunc
-	queue   *slots.Queue
-	slot    *slots.Slot
+	queue   *handshakes.Queue
+	slot    *handshakes.Slot
 	answers bool   // the connection has a place in socketNetwork.answering
 	secured stream // nil before TLS is done
 }
@@ -62,7 +62,7 @@ func (n *socketNetwork) acceptLoop() {
 			return
 		}
 		closed := 0
-		if system.IsErrno(err, syscall.EMFILE, syscall.ENFILE) {
+		if osutil.IsErrno(err, syscall.EMFILE, syscall.ENFILE) {
 			closed = n.silent.Shed() + n.speaking.Shed()
 		}
 		n.refusals.log(slog.LevelWarn, "accepting connections failed, trying again", "err", err, "pause", pause, "closed", closed)
@@ -81,7 +81,7 @@ func (n *socketNetwork) admit(sock socket) {
 		network: n,
 		sock:    sock,
 		remote:  n.at.of(sock.RemoteAddr()),
-		source:  slots.SourceOf(sock.RemoteAddr(), n.cfg.KnownAddress),
+		source:  handshakes.SourceOf(sock.RemoteAddr(), n.cfg.KnownAddress),
 		queue:   n.silent,
 	}
 	c.ctx, c.cancel = context.WithCancelCause(n.ctx)

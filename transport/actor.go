@@ -136,7 +136,7 @@ func (a *Actor) Receive(ctx actor.Context) {
 func (a *Actor) Queued() (frames, bytes int) { return a.outbox.size() }
 
 // Buffer returns an empty slice for a frame, with a capacity of size or more.
-func (a *Actor) Buffer(size int) []byte { return spare.Bytes(size)[:0] }
+func (a *Actor) Buffer(size int) []byte { return pool.Bytes(size)[:0] }
 
 // Queue adds a frame for Flush to write, and returns how many bytes wait. The actor takes ownership of frame. If nothing more is
 // written, it drops the frame and returns 0.

@@ -12,7 +12,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 	"github.com/asynkron/protoactor-go/actor"
 
-	"github.com/vatwork/vatwork/internal/actorsystem"
+	"github.com/vatwork/vatwork/actors"
 )
 
 // session is an Upcall that records its calls.
@@ -86,7 +86,7 @@ func TestActorInSystem(t *testing.T) {
 	_, a, b := memPair(t)
 	s := newSession()
 	producer := NewActor(a, s, Limits{})
-	pid := system.Root.Spawn(actor.PropsFromProducer(producer, actorsystem.Inline()))
+	pid := system.Root.Spawn(actor.PropsFromProducer(producer, actors.Inline()))
 
 	system.Root.Send(pid, &Send{frame(1)})
 	system.Root.Send(pid, &Send{frame(2)})

@@ -72,7 +72,7 @@ func abortFrame(self VatID, cause error) ([]byte, error) {
 		return nil, err
 	}
 	abort.SetType(rpc.Exception_Type_failed)
-	if err := abort.SetReason(fmt.Sprintf("vat %s: %v", self, private.Public(cause))); err != nil {
+	if err := abort.SetReason(fmt.Sprintf("vat %s: %v", self, redact.Public(cause))); err != nil {
 		return nil, err
 	}
 	if err := setCode(abort, cause); err != nil {
@@ -91,7 +91,7 @@ func setCode(abort rpc.Exception, cause error) error {
 		return nil
 	}
 	id, data := detailed.Detail()
-	if id != private.CodeID {
+	if id != redact.CodeID {
 		return nil
 	}
 	details, err := abort.NewDetails(1)

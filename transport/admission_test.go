@@ -81,7 +81,7 @@ func (e withDetail) Detail() (uint64, []byte) { return e.id, []byte("data") }
 
 // TestAbortHasOnlyCodes refuses a peer with errors that have details. A stranger gets none but a code.
 func TestAbortHasOnlyCodes(t *testing.T) {
-	for id, want := range map[uint64]bool{private.CodeID: true, private.ID: false, 7: false} {
+	for id, want := range map[uint64]bool{redact.CodeID: true, redact.ID: false, 7: false} {
 		_, seg := capnp.NewSingleSegmentMessage(nil)
 		abort := must(rpc.NewException(seg))
 		if err := setCode(abort, withDetail{errStranger, id}); err != nil || abort.HasDetails() != want {

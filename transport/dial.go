@@ -153,7 +153,7 @@ func pause(ctx context.Context, d time.Duration) bool {
 // endedEarly reports whether err says that the peer ended the connection, or never took it off the
 // listener's queue.
 func endedEarly(err error) bool {
-	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || system.IsErrno(err, syscall.ECONNRESET, syscall.EPIPE, syscall.EAGAIN) {
+	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || osutil.IsErrno(err, syscall.ECONNRESET, syscall.EPIPE, syscall.EAGAIN) {
 		return true
 	}
 	// The alert by which a listener refuses a connection in the middle of the TLS handshake.

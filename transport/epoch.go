@@ -24,7 +24,7 @@ func NextEpoch(path string) (uint64, error) {
 		return 0, err
 	}
 	next := max(timeEpoch(), last+1)
-	if err := system.ReplaceFile(path, []byte(strconv.FormatUint(next, 10)+"\n")); err != nil {
+	if err := osutil.ReplaceFile(path, []byte(strconv.FormatUint(next, 10)+"\n")); err != nil {
 		return next, fmt.Errorf("transport: epoch file %s: %w", path, err)
 	}
 	return next, nil
@@ -32,7 +32,7 @@ func NextEpoch(path string) (uint64, error) {
 
 // LastEpoch returns the epoch in a file of NextEpoch, or 0 if there is no file.
 func LastEpoch(path string) (uint64, error) {
-	text, err := system.ReadSmall(path, 64)
+	text, err := osutil.ReadSmall(path, 64)
 	if errors.Is(err, fs.ErrNotExist) {
 		return 0, nil
 	}

@@ -193,7 +193,7 @@ func (f *frameReader) beginBody() {
 	if !f.take(size) {
 		size = min(f.total, bodyChunk)
 	}
-	f.body = spare.Bytes(size)
+	f.body = pool.Bytes(size)
 }
 
 // take counts the memory of a body in the share of the peer. Small bodies do not count: all peers can have one.
@@ -229,9 +229,9 @@ func (f *frameReader) readBody() error {
 		if f.isCut = !f.take(size); f.isCut {
 			continue
 		}
-		bigger := spare.Bytes(size)
+		bigger := pool.Bytes(size)
 		copy(bigger, f.body)
-		spare.Give(f.body)
+		pool.Give(f.body)
 		f.body = bigger
 		f.share.Add(-before)
 		f.taken -= before

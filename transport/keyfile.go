@@ -13,8 +13,8 @@ import (
 	"path/filepath"
 	"syscall"
 
-	"github.com/vatwork/vatwork/internal/osutil/strict"
 	"github.com/vatwork/vatwork/internal/osutil"
+	"github.com/vatwork/vatwork/internal/osutil/strict"
 	"github.com/vatwork/vatwork/internal/osutil/textfile"
 )
 
@@ -54,7 +54,7 @@ func LoadIdentityLoosely(path string) (*Identity, error) { return loadIdentity(p
 
 // ReadIdentity reads a key file for tools that only need its VatID. It never changes or creates a file, and accepts any owner and mode.
 func ReadIdentity(path string) (*Identity, error) {
-	file, err := system.ReadSmall(path, maxKeyFile)
+	file, err := osutil.ReadSmall(path, maxKeyFile)
 	if err != nil {
 		return nil, fmt.Errorf("transport: key file: %w", err)
 	}
@@ -96,12 +96,12 @@ func checkSecret(path string, info fs.FileInfo) error {
 // openKey opens a key file without following a link that another user could have made.
 func openKey(path string) (*os.File, error) {
 	// Without O_NONBLOCK, opening a named pipe would block.
-	f, err := os.OpenFile(path, os.O_RDONLY|system.NoWait|system.NoFollow, 0)
-	if !system.IsErrno(err, syscall.ELOOP, syscall.EMLINK) { // FreeBSD returns EMLINK for a link.
+	f, err := os.OpenFile(path, os.O_RDONLY|osutil.NoWait|osutil.NoFollow, 0)
+	if !osutil.IsErrno(err, syscall.ELOOP, syscall.EMLINK) { // FreeBSD returns EMLINK for a link.
 		return f, err
 	}
 	if strict.IsLinkOfRoot(path) {
-		return os.OpenFile(path, os.O_RDONLY|system.NoWait, 0)
+		return os.OpenFile(path, os.O_RDONLY|osutil.NoWait, 0)
 	}
 	remedy := "name the file that it points to, if you made the link; else remove it"
 	if to, err := os.Readlink(path); err == nil && !filepath.IsAbs(to) {
@@ -173,12 +173,12 @@ func parseKey(path string, file []byte) (*Identity, error) {
 
 // createKey creates a key at path. It does nothing if a file is there already.
 func createKey(path string) error {
-	if err := system.MkdirPrivate(filepath.Dir(path)); err != nil {
+	if err := osutil.MkdirPrivate(filepath.Dir(path)); err != nil {
 		return err
 	}
 	der, err := x509.MarshalPKCS8PrivateKey(newKey())
 	if err != nil {
 		return err
 	}
-	return system.CreateFile(path, pem.EncodeToMemory(&pem.Block{Type: pemType, Bytes: der}))
+	return osutil.CreateFile(path, pem.EncodeToMemory(&pem.Block{Type: pemType, Bytes: der}))
 }

@@ -129,7 +129,7 @@ func TestEpochPipe(t *testing.T) {
 	if err := syscall.Mkfifo(path, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if epoch, err := NextEpoch(path); epoch != 0 || !errors.Is(err, system.ErrIrregular) {
-		t.Errorf("NextEpoch() = %d, %v, want %v", epoch, err, system.ErrIrregular)
+	if epoch, err := NextEpoch(path); epoch != 0 || !errors.Is(err, osutil.ErrIrregular) {
+		t.Errorf("NextEpoch() = %d, %v, want %v", epoch, err, osutil.ErrIrregular)
 	}
 }

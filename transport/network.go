@@ -28,7 +28,7 @@ type socketNetwork struct {
 
 	// Pending connections: silent has those whose peer has not sent a complete message, speaking has
 	// all others.
-	silent, speaking *slots.Queue
+	silent, speaking *handshakes.Queue
 	answering        chan struct{} // an element for each answer to a first message that is computed: on half of the processors at most
 	refusals         refusalLog
 
@@ -48,8 +48,8 @@ func startSockets(addr string, id VatID, key *Identity, cfg Config) (Network, er
 		cfg:       cfg,
 		key:       key,
 		ready:     make(chan Conn),
-		silent:    slots.NewQueue(cfg.Limits.MaxHandshakes),
-		speaking:  slots.NewQueue(cfg.Limits.MaxHandshakes),
+		silent:    handshakes.NewQueue(cfg.Limits.MaxHandshakes),
+		speaking:  handshakes.NewQueue(cfg.Limits.MaxHandshakes),
 		answering: make(chan struct{}, (runtime.GOMAXPROCS(0)+1)/2),
 		refusals:  refusalLog{logger: cfg.Logger},
 	}

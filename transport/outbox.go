@@ -231,7 +231,7 @@ func (o *outbox) written(batch, rest [][]byte) {
 	o.uncount(batch)
 	for i, frame := range batch {
 		if !o.endOwned(frame) {
-			spare.Give(frame)
+			pool.Give(frame)
 		}
 		batch[i] = nil
 	}

@@ -41,7 +41,7 @@ func parsePlace(addr string) (place, error) {
 // listenPlace reads an address to listen on: host:port, or unix:path.
 func listenPlace(addr string) place {
 	if path, ok := strings.CutPrefix(addr, listenUnix); ok {
-		return place{unixNetwork, system.SocketPath(path)}
+		return place{unixNetwork, osutil.SocketPath(path)}
 	}
 	return place{tcpNetwork, addr}
 }
@@ -51,15 +51,15 @@ func (p place) listen() (net.Listener, error) {
 	cfg := net.ListenConfig{KeepAlive: -1}
 	listen := func() (net.Listener, error) { return cfg.Listen(context.Background(), p.network, p.address) }
 	if p.network != unixNetwork {
-		return system.Listen(listen)
+		return osutil.Listen(listen)
 	}
 	ln, err := listen()
 	switch {
 	case err == nil:
 		return ln, nil
-	case system.IsErrno(err, syscall.EINVAL):
+	case osutil.IsErrno(err, syscall.EINVAL):
 		return nil, fmt.Errorf("%w: the path of a Unix socket has about 100 bytes at most, %q has %d", err, p.address, len(p.address))
-	case !system.IsErrno(err, syscall.EADDRINUSE) || !p.abandoned():
+	case !osutil.IsErrno(err, syscall.EADDRINUSE) || !p.abandoned():
 		return nil, err
 	}
 	if err := os.Remove(p.address); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -78,7 +78,7 @@ func (p place) abandoned() bool {
 	if err == nil {
 		conn.Close()
 	}
-	return system.IsErrno(err, syscall.ECONNREFUSED)
+	return osutil.IsErrno(err, syscall.ECONNREFUSED)
 }
 
 // of returns the address of the peer of a connection that was accepted at p. Clients of a Unix

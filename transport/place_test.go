@@ -52,7 +52,7 @@ func TestListenAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		old := must(net.Listen("tcp", "127.0.0.1:0"))
 		at := old.Addr().String()
-		if _, err := listenTLSAt(t, at, Config{}); !system.IsErrno(err, syscall.EADDRINUSE) {
+		if _, err := listenTLSAt(t, at, Config{}); !osutil.IsErrno(err, syscall.EADDRINUSE) {
 			t.Errorf("at a port that stays in use: %v, want EADDRINUSE", err)
 		}
 		time.AfterFunc(50*time.Millisecond, func() { old.Close() })

@@ -55,9 +55,9 @@ func Recycle(msg *capnp.Message) (taken bool) {
 	}
 	msg.Release()
 	if len(in.body) > smallBody {
-		spare.Give(in.body)
+		pool.Give(in.body)
 	} else {
-		spare.Spoil(in.body)
+		pool.Spoil(in.body)
 	}
 	in.body, in.isCut = nil, false
 	inFrames.Put(in)

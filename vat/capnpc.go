@@ -5,7 +5,6 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
-	"github.com/vatwork/vatwork/vat/internal/calls"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/gocapnp"
 	"github.com/vatwork/vatwork/vat/ref"
@@ -18,14 +17,14 @@ import (
 //	old := oldgreeting.Greeter(vat.ToClient(v, greeter))
 //
 // The caller must release it. x can be of either kind. If v is nil, the client belongs to the vat that x came from.
-func ToClient[C ref.Kind](v *Vat, x C) capnp.Client { return calls.ToClient(v.engine(), x) }
+func ToClient[C ref.Kind](v *Vat, x C) capnp.Client { return engine.ToClient(v.engine(), x) }
 
 // FromClient returns a reference to the same object as c, a client of capnpc-go's code:
 //
 //	greeter := vat.FromClient[greeting.Greeter](v, capnp.Client(old))
 //
 // It takes ownership of c.
-func FromClient[C ref.Kind](v *Vat, c capnp.Client) C { return calls.ClientAs[C](v.local.Engine, c) }
+func FromClient[C ref.Kind](v *Vat, c capnp.Client) C { return engine.ClientAs[C](v.local.Engine, c) }
 
 // ReadStruct sets x to a copy of from. from is a struct of capnpc-go's code, and x points to a zero struct of vatgen's code for the
 // same schema. v may be nil if the struct has no references.

@@ -32,11 +32,11 @@ type ErrorCode string
 func (c ErrorCode) Error() string { return string(c) }
 
 // Detail returns c as a vat sends it: see WithDetail.
-func (c ErrorCode) Detail() (id uint64, data []byte) { return private.CodeID, []byte(c) }
+func (c ErrorCode) Detail() (id uint64, data []byte) { return redact.CodeID, []byte(c) }
 
 // CodeOf returns the first ErrorCode of err, or "". Use errors.Is where you know the code.
 func CodeOf(err error) ErrorCode {
-	text, _ := DetailOf(err, private.CodeID)
+	text, _ := DetailOf(err, redact.CodeID)
 	return ErrorCode(text)
 }
 

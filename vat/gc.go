@@ -1,7 +1,7 @@
 package vat
 
 import (
-	"github.com/vatwork/vatwork/vat/internal/calls"
+	"github.com/vatwork/vatwork/vat/internal/engine"
 )
 
 // SetForcedGC says whether the vats of this process may start garbage collections. By default they do, so that references that the
@@ -11,4 +11,4 @@ import (
 //
 // Switch them off if your program controls garbage collection itself. Then release every reference, including those in
 // parameters. A forgotten one lives until Go's next collection, and calls fail if too many of them reach Limits.Exports.
-func SetForcedGC(enabled bool) { calls.SetForcedGC(enabled) }
+func SetForcedGC(enabled bool) { engine.SetForcedGC(enabled) }

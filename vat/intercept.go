@@ -9,7 +9,6 @@ import (
 
 	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/transport/vatnet"
-	"github.com/vatwork/vatwork/vat/internal/calls"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/gocapnp"
 	"github.com/vatwork/vatwork/vat/ref"
@@ -131,7 +130,7 @@ func Intercept[C ref.Kind](v *Vat, x C, interceptors ...ClientInterceptor) C {
 	if around == nil {
 		return x
 	}
-	return calls.InterceptedAs[C](v.local.Engine, v.local.Intercept(calls.IntoClient(v.local.Engine, x), around))
+	return engine.InterceptedAs[C](v.local.Engine, v.local.Intercept(engine.IntoClient(v.local.Engine, x), around))
 }
 
 // Intercepted adds interceptors to an object. They run after the interceptors of the vat.
@@ -153,7 +152,7 @@ func intercept(o *actors.HostConfig, around engine.AroundMethod) {
 		methods, shutdown := produce()
 		for i, m := range methods {
 			methods[i].Impl = func(ctx context.Context, _ *server.Call) error {
-				return around(ctx, m.Method, calls.IncomingOf(ctx), func(ctx context.Context) error { return m.Impl(ctx, nil) })
+				return around(ctx, m.Method, engine.IncomingOf(ctx), func(ctx context.Context) error { return m.Impl(ctx, nil) })
 			}
 		}
 		return methods, shutdown

@@ -3,14 +3,13 @@ package vat
 import (
 	"context"
 
-	"github.com/vatwork/vatwork/vat/internal/calls"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/ref"
 )
 
 // Go lets the next call on an object begin. ctx is the context of the running method. Call Go before a method waits for other
 // objects: otherwise all other calls on its object wait until it returns.
-func Go(ctx context.Context) { calls.Go(ctx) }
+func Go(ctx context.Context) { engine.Go(ctx) }
 
 // Tail returns a context for the call that ends a method. ctx is the context of the method:
 //
@@ -20,7 +19,7 @@ func Go(ctx context.Context) { calls.Go(ctx) }
 //
 // The results of the call go to the method's caller directly, even from another vat, and the object is free for its next call at once. The
 // method must return what it gets, which are zero values as a rule. Both methods need the same results in the schema.
-func Tail(ctx context.Context) context.Context { return calls.Tail(ctx) }
+func Tail(ctx context.Context) context.Context { return engine.Tail(ctx) }
 
 // ReturnEarly returns the references in the results of a method before the method has the other results. Calls on them need not wait then:
 //
@@ -39,7 +38,7 @@ func Tail(ctx context.Context) context.Context { return calls.Tail(ctx) }
 // If the results are a struct with a name, callers get its references early from the generated method that ends in Early, such as
 // BuyEarly.
 func ReturnEarly(ctx context.Context, refs ...ref.Object) error {
-	return calls.Early(ctx, calls.RefsIn(refs))
+	return engine.Early(ctx, engine.RefsIn(refs))
 }
 
 // Self returns a reference to the object whose method got ctx, for example to pass it on:
@@ -47,7 +46,7 @@ func ReturnEarly(ctx context.Context, refs ...ref.Object) error {
 //	err := news.Subscribe(ctx, vat.Self[ticker.Subscriber](ctx))
 //
 // An object that keeps the reference never ends, because there is always a reference to it.
-func Self[C ref.Kind](ctx context.Context) C { return calls.As[C](nil, calls.Self(ctx)) }
+func Self[C ref.Kind](ctx context.Context) C { return engine.As[C](nil, engine.Self(ctx)) }
 
 // GoUntilShutdown lets the next call on an object begin, as [Go] does, and returns a context that ends with ctx or when Vat.Shutdown
 // begins. ctx is the context of a method.

@@ -8,7 +8,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/transport"
-	"github.com/vatwork/vatwork/vat/internal/calls"
+	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/ref"
 )
@@ -42,7 +42,7 @@ func (v *Vat) newOffer(cfg *Config) (offer, error) {
 		return v.share(ToClient(v, ref.Of(object))), nil
 	case cfg.OfferFor != nil:
 		return offer{perPeer: func(peer transport.VatID) graph.Destination {
-			return calls.RefIn(cfg.OfferFor(peer)).Offered(v.local.Engine)
+			return engine.RefIn(cfg.OfferFor(peer)).Offered(v.local.Engine)
 		}}, nil
 	case cfg.Offer != nil:
 		return v.share(ToClient(v, ref.Of(cfg.Offer))), nil

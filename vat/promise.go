@@ -3,7 +3,7 @@ package vat
 import (
 	"capnproto.org/go/capnp/v3"
 
-	"github.com/vatwork/vatwork/vat/internal/calls"
+	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/gocapnp"
 	"github.com/vatwork/vatwork/vat/ref"
 )
@@ -26,5 +26,5 @@ type resolver[C ref.Kind] struct {
 	promise *gocapnp.Promise
 }
 
-func (r resolver[C]) Fulfill(x C)      { r.promise.Fulfill(calls.IntoClient(r.vat.local.Engine, x)) }
+func (r resolver[C]) Fulfill(x C)      { r.promise.Fulfill(engine.IntoClient(r.vat.local.Engine, x)) }
 func (r resolver[C]) Reject(err error) { r.promise.Reject(err) }

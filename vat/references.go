@@ -3,7 +3,7 @@ package vat
 import (
 	"capnproto.org/go/capnp/v3"
 
-	"github.com/vatwork/vatwork/internal/host"
+	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/session"
@@ -60,7 +60,7 @@ func referenceOf(h session.Held) Reference {
 	}
 	own, m := engine.About(h.Object)
 	r.Method = m
-	if actor, ok := own.(*host.Host); ok {
+	if actor, ok := own.(*actors.Host); ok {
 		r.Object = actor.Name()
 	}
 	return r

@@ -6,7 +6,6 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/transport/vatnet"
-	"github.com/vatwork/vatwork/vat/internal/calls"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/session"
@@ -45,7 +44,7 @@ func (x *Relay) answerWatch(c *session.Call) turns.Task {
 	if x.ended == nil {
 		x.ended = make(chan struct{})
 	}
-	return calls.Answer(x.vat.local.Engine, c, func(m *calls.Incoming) error {
+	return engine.Answer(x.vat.local.Engine, c, func(m *engine.Incoming) error {
 		return m.Park(x.ended, func() error { return x.err })
 	})
 }

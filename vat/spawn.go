@@ -12,9 +12,7 @@ import (
 	"capnproto.org/go/capnp/v3/server"
 
 	"github.com/vatwork/vatwork/actors"
-	"github.com/vatwork/vatwork/internal/host"
 	"github.com/vatwork/vatwork/transport"
-	"github.com/vatwork/vatwork/vat/internal/calls"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/gocapnp"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
@@ -85,11 +83,11 @@ func Spawn[C ref.Kind, S any](v *Vat, methods func([]server.Method, S) []server.
 	if err != nil {
 		return x, err
 	}
-	return calls.As[C](v.local.Engine, calls.NewActor(v.local.Engine, h)), nil
+	return engine.As[C](v.local.Engine, engine.NewActor(v.local.Engine, h)), nil
 }
 
 // spawn starts the actor of an object, as a child of the vat's actor, which supervises it.
-func (v *Vat) spawn(cfg actors.HostConfig) (*host.Host, error) {
+func (v *Vat) spawn(cfg actors.HostConfig) (*actors.Host, error) {
 	if strings.ContainsAny(cfg.Name, "/ ") || len(cfg.Name) > transport.MaxNameBytes {
 		return nil, fmt.Errorf("vat: object name %q: want at most %d bytes, no space, no slash", cfg.Name, transport.MaxNameBytes)
 	}
@@ -125,7 +123,7 @@ func (v *Vat) endObjects(err error) {
 // An owner tells the vat what happens to one of its objects.
 type owner struct {
 	vat  *Vat
-	host *host.Host
+	host *actors.Host
 }
 
 // Panicked implements host.Owner.
@@ -155,11 +153,11 @@ func (o *owner) Escalated(err error) {
 
 // An Actor is an object made by Spawn, as its own methods see it. It is not a reference: it does not
 // keep the object alive.
-type Actor struct{ host *host.Host }
+type Actor struct{ host *actors.Host }
 
 // ActorOf returns the object whose method got ctx. It panics if Spawn has not made that object.
 func ActorOf(ctx context.Context) Actor {
-	h, ok := engine.OwnOf(ctx).(*host.Host)
+	h, ok := engine.OwnOf(ctx).(*actors.Host)
 	if !ok {
 		panic("vat: ActorOf: the context is not that of a method of an object that Spawn has made")
 	}

@@ -3,7 +3,7 @@ package vat
 import (
 	"context"
 
-	"github.com/vatwork/vatwork/vat/internal/calls"
+	"github.com/vatwork/vatwork/vat/internal/engine"
 )
 
 // Start runs f, which makes a call, and returns as soon as the call is on its way. So one goroutine can have several calls under way, and
@@ -19,5 +19,5 @@ import (
 // f must make the call with the context that it gets. If it makes several, only the first one is sure to arrive before later calls of this
 // goroutine. If it makes none, Start waits until f returns. f runs on a goroutine of its own.
 func Start(ctx context.Context, f func(context.Context) error) (wait func() error) {
-	return calls.Start(ctx, f)
+	return engine.Start(ctx, f)
 }

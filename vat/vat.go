@@ -10,8 +10,7 @@ import (
 
 	"github.com/asynkron/protoactor-go/actor"
 
-	"github.com/vatwork/vatwork/internal/actorsystem"
-	"github.com/vatwork/vatwork/internal/host"
+	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/transport/vatnet"
 	"github.com/vatwork/vatwork/vat/internal/engine"
@@ -42,7 +41,7 @@ type Vat struct {
 
 	system     *actor.ActorSystem
 	root       *actor.PID          // the actor of the vat, which supervises the sessions and the objects of Spawn
-	supervisor *host.Supervisor    // of these objects
+	supervisor *actors.Supervisor  // of these objects
 	unnamed    atomic.Uint64       // counts those without a name
 	onMethod   engine.AroundMethod // Config.ServerInterceptors; nil for none
 
@@ -115,11 +114,11 @@ func New(cfg Config) (*Vat, error) {
 
 // startActors starts the actor of the vat.
 func (v *Vat) startActors() (err error) {
-	v.system = actorsystem.New(v.log)
-	v.supervisor = host.NewSupervisor(v.system, v.log, func(child *actor.PID, reason any) {
+	v.system = actors.NewSystem(v.log)
+	v.supervisor = actors.NewSupervisor(v.system, v.log, func(child *actor.PID, reason any) {
 		v.log.Error("actor failed", "actor", child.Id, "panic", reason)
 	})
-	props := actor.PropsFromFunc(actorsystem.Parent, actorsystem.Inline(), actor.WithSupervisor(v.supervisor))
+	props := actor.PropsFromFunc(actors.Parent, actors.Inline(), actor.WithSupervisor(v.supervisor))
 	v.root, err = v.system.Root.SpawnNamed(props, "vat")
 	return err
 }

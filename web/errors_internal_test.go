@@ -11,7 +11,7 @@ import (
 
 // TestPrivateErrors writes an error for a page, which must not read where the database is.
 func TestPrivateErrors(t *testing.T) {
-	err := fmt.Errorf("the room cannot be read: %w", private.Error(errors.New("no route to db1.internal")))
+	err := fmt.Errorf("the room cannot be read: %w", redact.Error(errors.New("no route to db1.internal")))
 	if got := string(appendError(nil, err)); strings.Contains(got, "db1") || strings.Count(got, "the room cannot be read: (details withheld)") != 2 {
 		t.Errorf("a page reads %s", got)
 	}

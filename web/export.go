@@ -188,7 +188,7 @@ func (s *session) nextWaiting(x *result) func() {
 func (s *session) guard(f func()) {
 	defer func() {
 		if reason := recover(); reason != nil {
-			s.end(fmt.Errorf("panic: %w", private.Error(fmt.Errorf("%v\n%s", reason, debug.Stack()))))
+			s.end(fmt.Errorf("panic: %w", redact.Error(fmt.Errorf("%v\n%s", reason, debug.Stack()))))
 		}
 	}()
 	f()

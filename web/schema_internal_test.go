@@ -4,9 +4,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/vatwork/vatwork/internal/schema/types"
 	"github.com/vatwork/vatwork/internal/testutil/all"
 	"github.com/vatwork/vatwork/internal/testutil/all/parts"
-	"github.com/vatwork/vatwork/internal/schema/types"
 	"github.com/vatwork/vatwork/vat/ref"
 	"github.com/vatwork/vatwork/web/internal/libraryapi"
 )

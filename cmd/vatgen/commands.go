@@ -121,7 +121,7 @@ func format(args []string, in io.Reader, out io.Writer) error {
 }
 
 func formatFile(file string, list, write bool, out io.Writer) error {
-	f, err := system.OpenRegular(file, os.O_RDONLY, 0)
+	f, err := osutil.OpenRegular(file, os.O_RDONLY, 0)
 	if err != nil {
 		return err
 	}
@@ -151,13 +151,13 @@ func readAndFormat(name string, in io.Reader) (text, formatted []byte, err error
 // replace gives a file another content. It writes in place, which keeps the owner and the links, and respects the permissions. A copy has
 // the old content meanwhile: a full disk must not cut a schema short.
 func replace(file string, old, content []byte) error {
-	f, err := system.OpenRegular(file, os.O_WRONLY, 0)
+	f, err := osutil.OpenRegular(file, os.O_WRONLY, 0)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
 	backup := file + "." + rand.Text()[:8]
-	if err := system.ReplaceFile(backup, old); err != nil {
+	if err := osutil.ReplaceFile(backup, old); err != nil {
 		return err
 	}
 	_, err = f.Write(content)

@@ -91,7 +91,7 @@ func silentNeighbour(t *testing.T) net.Listener {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { entry.Close() })
-	if err := system.TryLock(entry); err != nil { // Without the lock, the entry counts as left over.
+	if err := osutil.TryLock(entry); err != nil { // Without the lock, the entry counts as left over.
 		t.Fatal(err)
 	}
 	if _, err := entry.WriteString(l.Addr().String()); err != nil {

@@ -13,8 +13,8 @@ import (
 	"capnproto.org/go/capnp/v3/server"
 
 	"github.com/vatwork/vatwork/cluster"
-	"github.com/vatwork/vatwork/internal/control/greeting"
 	"github.com/vatwork/vatwork/internal/api/directoryapi"
+	"github.com/vatwork/vatwork/internal/control/greeting"
 	"github.com/vatwork/vatwork/internal/node/health"
 	"github.com/vatwork/vatwork/internal/node/membership"
 	"github.com/vatwork/vatwork/transport"

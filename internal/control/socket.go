@@ -32,7 +32,7 @@ func Listen(folder string) (net.Listener, error) {
 	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("control socket: %w", err)
 	}
-	at := system.ShortSocketPath(path)
+	at := osutil.ShortSocketPath(path)
 	l, err := listen(at)
 	if err != nil {
 		return nil, explain(err, path)
@@ -78,10 +78,10 @@ func (l *farListener) Close() error { return errors.Join(l.remove(), l.Listener.
 // explain returns the error of opening or dialing the control socket, with what to do if its path
 // is too long.
 func explain(err error, path string) error {
-	if system.IsErrno(err, syscall.EINVAL) {
+	if osutil.IsErrno(err, syscall.EINVAL) {
 		return fmt.Errorf("control socket: the path %s is too long for a socket (about 100 bytes): choose a shorter one for the data folder", path)
 	}
-	if system.IsErrno(err, syscall.ENOTDIR) {
+	if osutil.IsErrno(err, syscall.ENOTDIR) {
 		return fmt.Errorf("%s is no folder: want the data folder of a node", filepath.Dir(path))
 	}
 	return fmt.Errorf("control socket: %w", err)
@@ -131,15 +131,15 @@ func Dial(ctx context.Context, folder string, wait time.Duration) (*Connection, 
 func Connect(ctx context.Context, folder string) (net.Conn, error) {
 	var d net.Dialer
 	path := filepath.Join(folder, socketName)
-	conn, err := d.DialContext(ctx, "unix", system.ShortSocketPath(path))
+	conn, err := d.DialContext(ctx, "unix", osutil.ShortSocketPath(path))
 	if err == nil {
 		return conn, nil
 	}
 	_, missing := os.Lstat(path)
 	switch {
-	case errors.Is(err, fs.ErrNotExist), system.IsErrno(err, syscall.ECONNREFUSED): // A node that starts may have made the socket since.
+	case errors.Is(err, fs.ErrNotExist), osutil.IsErrno(err, syscall.ECONNREFUSED): // A node that starts may have made the socket since.
 		return nil, &NotRunningError{folder, err}
-	case errors.Is(missing, fs.ErrNotExist) && !system.IsErrno(err, syscall.EINVAL): // Windows has no clear error for a missing socket.
+	case errors.Is(missing, fs.ErrNotExist) && !osutil.IsErrno(err, syscall.EINVAL): // Windows has no clear error for a missing socket.
 		return nil, &NotRunningError{folder, missing}
 	case errors.Is(err, fs.ErrPermission):
 		return nil, fmt.Errorf("control socket: %w: only the user who runs the node can use it", err)

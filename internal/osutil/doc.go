@@ -1,3 +1,3 @@
-// Package system hides differences between operating systems: error numbers, file locks, and access
+// Package osutil hides differences between operating systems: error numbers, file locks, and access
 // rights.
-package system
+package osutil

@@ -1,6 +1,6 @@
 //go:build unix
 
-package system
+package osutil
 
 import (
 	"errors"

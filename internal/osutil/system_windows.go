@@ -1,4 +1,4 @@
-package system
+package osutil
 
 import (
 	"errors"

@@ -1,4 +1,4 @@
-package spare
+package pool
 
 import (
 	"runtime"

@@ -1,4 +1,4 @@
-package runners
+package pool
 
 import (
 	"testing"

@@ -1,6 +1,6 @@
 //go:build race
 
-package spare
+package pool
 
 // racing is true if the program was built with the race detector.
 const racing = true

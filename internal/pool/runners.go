@@ -1,14 +1,14 @@
-package runners
+package pool
 
 import (
 	"sync"
 	"time"
 )
 
-// A Pool runs functions on goroutines, and keeps some of the goroutines for later functions. A new goroutine would have
+// A Runners runs functions on goroutines, and keeps some of the goroutines for later functions. A new goroutine would have
 // to grow its stack several times in a turn of a session, which takes longer than most turns. The zero value is ready
 // for use.
-type Pool struct {
+type Runners struct {
 	mu       sync.Mutex
 	idle     []chan func() // one for each idle goroutine, which waits for its next function
 	ended    bool
@@ -24,7 +24,7 @@ const (
 )
 
 // Go runs f. It does not wait.
-func (p *Pool) Go(f func()) {
+func (p *Runners) Go(f func()) {
 	p.mu.Lock()
 	last := len(p.idle) - 1
 	if last < 0 {
@@ -38,7 +38,7 @@ func (p *Pool) Go(f func()) {
 	next <- f // does not block: the channel has room for one function
 }
 
-func (p *Pool) run(f func()) {
+func (p *Runners) run(f func()) {
 	next := make(chan func(), 1)
 	for more := true; more; f, more = <-next {
 		f()
@@ -49,7 +49,7 @@ func (p *Pool) run(f func()) {
 }
 
 // rest marks the goroutine that reads next as idle. It returns false if the goroutine has to end.
-func (p *Pool) rest(next chan func()) bool {
+func (p *Runners) rest(next chan func()) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.ended || len(p.idle) >= burstRunners {
@@ -63,13 +63,13 @@ func (p *Pool) rest(next chan func()) bool {
 }
 
 // trim ends all idle goroutines but the spare ones.
-func (p *Pool) trim() {
+func (p *Runners) trim() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.keepLocked(spareRunners)
 }
 
-func (p *Pool) keepLocked(most int) {
+func (p *Runners) keepLocked(most int) {
 	if p.trimming != nil {
 		p.trimming.Stop()
 		p.trimming = nil
@@ -81,7 +81,7 @@ func (p *Pool) keepLocked(most int) {
 
 // End ends the idle goroutines, and the others after their functions. Go still works after that, but keeps no
 // goroutine.
-func (p *Pool) End() {
+func (p *Runners) End() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.ended = true

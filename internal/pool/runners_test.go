@@ -1,4 +1,4 @@
-package runners
+package pool
 
 import (
 	"sync"
@@ -11,7 +11,7 @@ import (
 // A pool keeps a few idle goroutines, more of them for a moment, and none after End. It runs all functions, also later ones.
 func TestPool(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var r Pool
+		var r Runners
 		idle := func(want int) {
 			t.Helper()
 			synctest.Wait()
@@ -54,7 +54,7 @@ func TestPool(t *testing.T) {
 
 // All functions run once, although End is called while many goroutines call Go.
 func TestPoolEndAtAnyTime(t *testing.T) {
-	var r Pool
+	var r Runners
 	var ran atomic.Int32
 	var all, given sync.WaitGroup
 	const givers, each = 8, 100

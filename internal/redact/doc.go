@@ -1,2 +1,2 @@
-// Package private marks the parts of error texts that only members of the cluster and logs get, such as the address of a database.
-package private
+// Package redact marks the parts of error texts that only members of the cluster and logs get, such as the address of a database.
+package redact

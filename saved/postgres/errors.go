@@ -119,9 +119,9 @@ func forCaller(err error) error {
 	case err == nil, errors.Is(err, errLost):
 		return err
 	case isOfConnection(err), stateOf(err) == tooManyConnections:
-		return &exc.Exception{Type: exc.Disconnected, Cause: fmt.Errorf("the database of saved objects is unavailable: %w", private.Error(err))}
+		return &exc.Exception{Type: exc.Disconnected, Cause: fmt.Errorf("the database of saved objects is unavailable: %w", redact.Error(err))}
 	}
-	return private.Error(err)
+	return redact.Error(err)
 }
 
 // explain adds to err what to do about it.

@@ -1,4 +1,4 @@
-// Package hosts tests a cluster of up to a hundred hosts on one Linux machine. Each host is a network
+// Package cluster tests a cluster of up to a hundred hosts on one Linux machine. Each host is a network
 // namespace with its own address, and runs a node in its own process:
 //
 //	LONG_TESTS=1 go test ./tests/cluster -v
@@ -30,4 +30,4 @@
 // The other tests need the command ip, and root or a kernel that lets users create namespaces. However they
 // end, they leave no process and no network behind: a node ends when its standard input closes, and the
 // kernel removes a namespace with its last process.
-package hosts
+package cluster

@@ -1,6 +1,6 @@
 //go:build linux
 
-package hosts
+package cluster
 
 import (
 	"bufio"

@@ -1,4 +1,4 @@
-package all
+package codegen
 
 import (
 	"math"
@@ -8,7 +8,10 @@ import (
 	"capnproto.org/go/capnp/v3/schemas"
 
 	"github.com/vatwork/vatwork/internal/schema/types"
+	. "github.com/vatwork/vatwork/internal/testutil/all"
 )
+
+const mallID = 0xc3bf1d115449de4c // the id of interface Mall
 
 func TestMinusZero(t *testing.T) {
 	if !math.Signbit(MinusZero) || !math.Signbit(float64(MinusZeros[0])) || math.Signbit(float64(MinusZeros[1])) {
@@ -21,7 +24,7 @@ func TestSchema(t *testing.T) {
 	registry := &schemas.Registry{}
 	RegisterSchema(registry)
 	nodes := types.Nodes{Fetch: registry.Find}
-	methods, err := nodes.Methods(types.Unbranded([]uint64{mall_close.InterfaceID}))
+	methods, err := nodes.Methods(types.Unbranded([]uint64{mallID}))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,4 +1,4 @@
-package all
+package codegen
 
 import (
 	"context"
@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	. "github.com/vatwork/vatwork/internal/testutil/all"
 	"github.com/vatwork/vatwork/internal/testutil/all/parts"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/ref"

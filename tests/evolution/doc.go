@@ -1,2 +1,2 @@
-// Package growth tests that programs with two versions of a schema can call each other. The code for each version is in a folder below.
-package growth
+// Package evolution tests that programs with two versions of a schema can call each other. The code for each version is in a folder below.
+package evolution

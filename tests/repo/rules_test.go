@@ -1,64 +1,57 @@
-package house
+package repo
 
 import (
 	"cmp"
 	"fmt"
 	"go/ast"
 	"go/token"
+	"path"
 	"slices"
 	"strings"
 )
 
-// mayImport lists which other parts of the repository each part may import. A part is the first
-// folder of a path, or the first two if the map has them. The root package is ".". Imports go one way:
+// mayImport lists which other parts of the repository each part may import. A part is the longest
+// prefix of a path that the map has. The root package is ".". Imports go one way:
 // TestImportsGoOneWay.
 var mayImport = map[string][]string{
 	"actors":         {"internal"},
 	"compiler":       {"internal"},
 	"transport":      {"actors", "internal"},
 	"vat":            {"transport", "actors", "internal"},
-	"vat/names":      {"internal/api/directoryapi", "internal/capability/follow", "vat", "transport", "internal"},
+	"vat/names":      {"internal/api", "internal/capability/follow", "vat", "transport", "internal"},
 	"cluster":        {"transport", "actors", "internal"},
-	"saved/savedapi": {"internal/api/storeapi"},
+	"saved/savedapi": {"internal/api"},
 	"web/client":     {},
 
-	"internal":              {},
-	"internal/testutil/all":          {"vat"},
-	"tests/evolution":       {"vat"},
-	"internal/testutil/townapi":      {"vat"},
-	"internal/testutil/vaultapi":     {"vat"},
-	"internal/api/storeapi":     {"vat"},
-	"internal/api/directoryapi": {"vat"},
-	"internal/capability/follow":       {"internal/api/directoryapi"},
-	"internal/node/guests":       {"transport", "internal"},
-	"internal/node/dashboard":         {"cluster", "internal/api/storeapi", "vat", "transport"},
-	"internal/node/setting":      {"cluster", "internal"},
-	"internal/node/webserver":    {"internal/node/setting", "internal"},
-	"internal/node/datadir":      {"internal/node/setting", "cluster", "transport", "internal"},
-	"internal/node/health":       {"vat/names", "vat", "transport"},
-	"internal/node/membership":   {"internal/node/datadir", "internal/node/setting", "cluster", "vat/names", "vat", "transport"},
-	"internal/control":      {"internal/api/directoryapi", "internal/node/health", "internal/node/membership", "cluster", "vat/names", "vat", "transport", "internal"},
-	"internal/node/telemetry":       {"internal/control", "internal/api/directoryapi", "internal/node/dashboard", "internal/api/storeapi", "cluster", "vat/names", "vat", "transport", "internal"},
+	"internal":                   {},
+	"internal/api":               {"vat"},
+	"internal/testutil":          {"vat", "internal"},
+	"internal/capability/follow": {"internal/api"},
+	"internal/node":              {"internal/api", "cluster", "vat/names", "vat", "transport", "actors", "internal"},
+	"internal/control":           {"internal/api", "internal/node", "cluster", "vat/names", "vat", "transport", "actors", "internal"},
+	"internal/node/telemetry":    {"internal/control", "internal/api", "internal/node", "cluster", "vat/names", "vat", "transport", "internal"},
 
-	".": {"internal/control", "internal/node/datadir", "internal/node/guests", "internal/node/health", "internal/node/membership", "internal/node/dashboard", "internal/node/telemetry",
-		"internal/node/setting", "internal/api/storeapi", "internal/node/webserver", "cluster", "vat/names", "vat", "transport", "internal"},
-	"saved":    {".", "saved/savedapi", "internal/capability/follow", "internal/node/guests", "internal/api/storeapi", "vat/names", "vat", "cluster", "transport", "actors", "internal"},
+	".":        {"internal/control", "internal/node", "internal/node/telemetry", "internal/api", "cluster", "vat/names", "vat", "transport", "internal"},
+	"saved":    {".", "saved/savedapi", "internal/capability/follow", "internal/node", "internal/api", "vat/names", "vat", "cluster", "transport", "actors", "internal"},
 	"nodetest": {".", "internal"},
 	"settings": {".", "vat", "internal"},
 	"web":      {".", "vat", "actors", "internal"},
+	"tests":    {"vat"},
 	"examples": {".", "saved", "settings", "web", "web/client", "vat", "cluster", "transport", "actors"},
-	"bench":    {".", "saved", "web", "vat", "cluster", "transport", "actors", "examples", "internal"},
-	"cmd":      {".", "compiler", "saved", "internal/api/directoryapi", "internal/api/storeapi", "settings", "vat/names", "vat", "cluster", "transport", "actors", "examples", "internal", "internal/control"},
+	"bench":    {".", "saved", "web", "vat", "cluster", "transport", "actors", "examples", "internal", "internal/testutil"},
+	"cmd": {".", "compiler", "saved", "internal/api", "settings", "vat/names", "vat", "cluster", "transport", "actors", "examples",
+		"internal", "internal/control", "internal/testutil"},
 }
 
 // partOf returns the part that a folder belongs to.
 func partOf(dir string) string {
-	first, rest, _ := strings.Cut(dir, "/")
-	second, _, _ := strings.Cut(rest, "/")
-	if _, known := mayImport[first+"/"+second]; known {
-		return first + "/" + second
+	for strings.Contains(dir, "/") {
+		if _, known := mayImport[dir]; known {
+			break
+		}
+		dir = path.Dir(dir)
 	}
-	return first
+	return dir
 }
 
 // checkImports checks the imports of a file against mayImport. A test may import any part except

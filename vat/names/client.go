@@ -10,7 +10,6 @@ import (
 	"github.com/vatwork/vatwork/internal/api/directoryapi"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
-	"github.com/vatwork/vatwork/vat/internal/calls"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/gocapnp"
 	"github.com/vatwork/vatwork/vat/names/namesapi"
@@ -33,7 +32,7 @@ type Directory = namesapi.Directory
 func Publish[C ref.Kind](ctx context.Context, directory Directory, name string, x C, opts ...PublishOption) error {
 	d, e := callable(directory)
 	defer d.Release()
-	object := calls.ClientAs[ref.Ref](e, calls.IntoClient(e, x))
+	object := engine.ClientAs[ref.Ref](e, engine.IntoClient(e, x))
 	defer object.Release()
 	p := d.Publish(ctx, name, object, directoryapi.Role(roleBy(opts)))
 	defer p.Release()
@@ -59,7 +58,7 @@ func Lookup[C ref.Kind](ctx context.Context, directory Directory, name string) (
 	if _, err := wait(); err != nil {
 		return found, err
 	}
-	return calls.As[C](e, calls.RefIn(object)), nil
+	return engine.As[C](e, engine.RefIn(object)), nil
 }
 
 // callable returns directory for calls, with its engine. The caller must release it.
@@ -71,7 +70,7 @@ func callable(directory Directory) (directoryapi.Directory, *engine.Engine) {
 		resolver.Fulfill(c)
 		c, e = promise, gocapnp.EngineOf(promise)
 	}
-	return calls.ClientAs[directoryapi.Directory](e, c), e
+	return engine.ClientAs[directoryapi.Directory](e, c), e
 }
 
 // outside returns a vat for directories that belong to none, such as those from a connection of go-capnp.

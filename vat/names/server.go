@@ -12,7 +12,6 @@ import (
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/transport/vatnet"
 	"github.com/vatwork/vatwork/vat"
-	"github.com/vatwork/vatwork/vat/internal/calls"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/names/namesapi"
 	"github.com/vatwork/vatwork/vat/ref"
@@ -159,7 +158,7 @@ func forResults[C interface {
 }](ctx context.Context, c capnp.Client) (x C) {
 	if c.IsValid() {
 		e, _ := engine.Serving(ctx)
-		x = calls.ClientAs[C](e, c)
+		x = engine.ClientAs[C](e, c)
 		context.AfterFunc(ctx, x.Release)
 	}
 	return x

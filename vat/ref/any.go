@@ -6,7 +6,7 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
-	"github.com/vatwork/vatwork/vat/internal/calls"
+	"github.com/vatwork/vatwork/vat/internal/engine"
 )
 
 // An Any is a value of any type: AnyPointer in a schema. The zero Any is null. An Any never changes, so copies may share its value.
@@ -14,7 +14,7 @@ type Any struct{ v *anyValue }
 
 type anyValue struct {
 	p    capnp.Ptr // in a message of its own
-	refs []*calls.Ref
+	refs []*engine.Ref
 }
 
 // NewAny returns a copy of v: a string, a reference, a struct that vatgen has generated, or a slice.
@@ -24,7 +24,7 @@ func NewAny[T any](v T) (Any, error) {
 	if err != nil {
 		return Any{}, err
 	}
-	w := newWriter(s, new(calls.OutTable))
+	w := newWriter(s, new(engine.OutTable))
 	w.setPtr(0, w.put(&v))
 	a := newReader(s, &w.t.Table).Any(0)
 	return a, w.Err()
@@ -40,7 +40,7 @@ func As[T any](a Any) (v T, err error) {
 	return v, r.Err()
 }
 
-func (a Any) reader() Reader { return newReader(capnp.Struct{}, &calls.Table{Refs: a.v.refs}) }
+func (a Any) reader() Reader { return newReader(capnp.Struct{}, &engine.Table{Refs: a.v.refs}) }
 
 // IsValid reports whether a has a value.
 func (a Any) IsValid() bool { return a.v != nil }
@@ -63,14 +63,14 @@ func (r Reader) any(p capnp.Ptr) Any {
 }
 
 // refsIn appends the references behind p to all, in the order in which go-capnp copies their pointers. Each copy gets the next index.
-func (r Reader) refsIn(all []*calls.Ref, p capnp.Ptr) []*calls.Ref {
+func (r Reader) refsIn(all []*engine.Ref, p capnp.Ptr) []*engine.Ref {
 	if len(r.t.Refs) == 0 {
 		return nil
 	}
 	if p.Interface().IsValid() {
 		x := r.t.At(p)
 		if x == nil { // Each copied pointer needs a reference, even if the message has none for p.
-			x = calls.Broken(calls.ErrNull)
+			x = engine.Broken(engine.ErrNull)
 		}
 		return append(all, x)
 	}
@@ -85,7 +85,7 @@ func (r Reader) refsIn(all []*calls.Ref, p capnp.Ptr) []*calls.Ref {
 	return r.refsInStruct(all, p.Struct())
 }
 
-func (r Reader) refsInStruct(all []*calls.Ref, s capnp.Struct) []*calls.Ref {
+func (r Reader) refsInStruct(all []*engine.Ref, s capnp.Struct) []*engine.Ref {
 	for i := range s.Size().PointerCount {
 		p, err := s.Ptr(i)
 		if err != nil {

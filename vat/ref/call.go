@@ -6,18 +6,18 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
-	"github.com/vatwork/vatwork/vat/internal/calls"
+	"github.com/vatwork/vatwork/vat/internal/engine"
 )
 
 // A Call is a call made by generated code. After Begin, the code writes the parameters, and then calls one of Wait, Start, Send, Then and
 // Stream.
-type Call calls.Call
+type Call engine.Call
 
-func (c *Call) inner() *calls.Call { return (*calls.Call)(c) }
+func (c *Call) inner() *engine.Call { return (*engine.Call)(c) }
 
 // Begin begins a call of m. size is the size of the parameter struct, and bytes an estimate of its text and data.
 func Begin(ctx context.Context, x Ref, m *capnp.Method, size capnp.ObjectSize, bytes int) *Call {
-	return (*Call)(calls.Begin(ctx, x.inner(), m, size, bytes))
+	return (*Call)(engine.Begin(ctx, x.inner(), m, size, bytes))
 }
 
 // Params returns the writer for the parameters.

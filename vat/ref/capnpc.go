@@ -5,7 +5,6 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
-	"github.com/vatwork/vatwork/vat/internal/calls"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 )
 
@@ -16,11 +15,11 @@ import (
 //
 // Deprecated: Use vat.ReadStruct.
 func ReadStruct(e *engine.Engine, from capnp.Struct, x Struct) error {
-	refs, err := calls.RefsOf(e, from)
+	refs, err := engine.RefsOf(e, from)
 	if err != nil {
 		return err
 	}
-	t := &calls.Table{Refs: refs}
+	t := &engine.Table{Refs: refs}
 	x.ReadCapnp(Reader{from, t})
 	t.ReleaseOthers()
 	return t.Err
@@ -44,10 +43,10 @@ func WriteStruct(e *engine.Engine, x Struct, to capnp.Struct) error {
 		}
 	}
 	others := to.Message().CapTable().Len()
-	t := &calls.OutTable{Table: calls.Table{Refs: make([]*calls.Ref, others)}}
+	t := &engine.OutTable{Table: engine.Table{Refs: make([]*engine.Ref, others)}}
 	x.WriteCapnp(Writer{to, t})
 	if t.Err != nil {
 		return t.Err
 	}
-	return calls.AddClients(to.Message(), e, t.Refs[others:])
+	return engine.AddClients(to.Message(), e, t.Refs[others:])
 }

@@ -8,8 +8,7 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
-	"github.com/vatwork/vatwork/internal/host"
-	"github.com/vatwork/vatwork/vat/internal/calls"
+	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/gocapnp"
 	"github.com/vatwork/vatwork/vat/internal/graph"
@@ -17,45 +16,45 @@ import (
 )
 
 // Deprecated: Use vat.ToClient.
-func ToClient[C Kind](e *engine.Engine, x C) capnp.Client { return calls.ToClient(e, x) }
+func ToClient[C Kind](e *engine.Engine, x C) capnp.Client { return engine.ToClient(e, x) }
 
 // Deprecated: Use vat.ToClient, and release x.
-func IntoClient[C Kind](e *engine.Engine, x C) capnp.Client { return calls.IntoClient(e, x) }
+func IntoClient[C Kind](e *engine.Engine, x C) capnp.Client { return engine.IntoClient(e, x) }
 
 // Deprecated: Use vat.FromClient.
-func FromClient[C Kind](e *engine.Engine, c capnp.Client) C { return calls.ClientAs[C](e, c) }
+func FromClient[C Kind](e *engine.Engine, c capnp.Client) C { return engine.ClientAs[C](e, c) }
 
 // Deprecated: Use a literal such as Greeter{Ref: x}, or vat.ToClient.
-func To[C Kind](e *engine.Engine, x Ref) C { return calls.As[C](e, x.inner()) }
+func To[C Kind](e *engine.Engine, x Ref) C { return engine.As[C](e, x.inner()) }
 
 // Deprecated: Use vat.Intercept.
-func Through[C Kind](e *engine.Engine, c capnp.Client) C { return calls.InterceptedAs[C](e, c) }
+func Through[C Kind](e *engine.Engine, c capnp.Client) C { return engine.InterceptedAs[C](e, c) }
 
 // Deprecated: Use vat.Config.OfferFor.
-func Offered(e *engine.Engine, x Object) graph.Destination { return calls.RefIn(x).Offered(e) }
+func Offered(e *engine.Engine, x Object) graph.Destination { return engine.RefIn(x).Offered(e) }
 
 // Deprecated: Use vat.Self.
-func Self[C Kind](ctx context.Context) C { return calls.As[C](nil, calls.Self(ctx)) }
+func Self[C Kind](ctx context.Context) C { return engine.As[C](nil, engine.Self(ctx)) }
 
 // Deprecated: Use vat.Go.
-func Go(ctx context.Context) { calls.Go(ctx) }
+func Go(ctx context.Context) { engine.Go(ctx) }
 
 // Deprecated: Use vat.Start.
 func Start(ctx context.Context, f func(context.Context) error) (wait func() error) {
-	return calls.Start(ctx, f)
+	return engine.Start(ctx, f)
 }
 
 // Deprecated: Use vat.Tail.
-func Tail(ctx context.Context) context.Context { return calls.Tail(ctx) }
+func Tail(ctx context.Context) context.Context { return engine.Tail(ctx) }
 
 // Deprecated: Use vat.ReturnEarly.
-func Early(ctx context.Context, refs ...Object) error { return calls.Early(ctx, calls.RefsIn(refs)) }
+func Early(ctx context.Context, refs ...Object) error { return engine.Early(ctx, engine.RefsIn(refs)) }
 
 // Deprecated: Streaming calls have their window by themselves.
-type Window = calls.Window
+type Window = engine.Window
 
 // Deprecated: Use the context of the method.
-func IsForgotten(ctx context.Context) bool { return calls.IsForgotten(ctx) }
+func IsForgotten(ctx context.Context) bool { return engine.IsForgotten(ctx) }
 
 // Deprecated: Use vat.SetPipeline.
 func SetPipeline(ctx context.Context, results capnp.Struct) error {
@@ -64,7 +63,7 @@ func SetPipeline(ctx context.Context, results capnp.Struct) error {
 
 // Deprecated: Use IncomingOf.
 func MethodOf(ctx context.Context, results capnp.Struct) *Incoming {
-	if m := calls.IncomingOf(ctx); m != nil && m.HasResults(results) {
+	if m := engine.IncomingOf(ctx); m != nil && m.HasResults(results) {
 		return (*Incoming)(m)
 	}
 	return nil
@@ -75,7 +74,7 @@ func WithCalls(methods []Method) []Method { return methods }
 
 // Deprecated: Use vat.Spawn.
 type Actor interface {
-	Host() *host.Host
+	Host() *actors.Host
 	Aside(interfaceID uint64) func(context.Context, capnp.Recv)
 }
 
@@ -86,7 +85,7 @@ func (m *Incoming) Args() capnp.Struct { return m.inner().Args() }
 func (m *Incoming) Life() context.Context { return m.inner().Life() }
 
 // Deprecated: Only the vat may call it.
-func (m *Incoming) Begins(on *host.Instance) { m.inner().Begins(on) }
+func (m *Incoming) Begins(on *actors.Instance) { m.inner().Begins(on) }
 
 // Deprecated: Only the vat may call it.
 func (m *Incoming) Canceled() { m.inner().Canceled() }

@@ -8,7 +8,7 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
-	"github.com/vatwork/vatwork/vat/internal/calls"
+	"github.com/vatwork/vatwork/vat/internal/engine"
 )
 
 // Marshal encodes x as a message, in the format of the capnp command and other languages.
@@ -26,7 +26,7 @@ func marshal(x Struct, encode func(*capnp.Message) ([]byte, error)) ([]byte, err
 	if err != nil {
 		return nil, err
 	}
-	t := new(calls.OutTable)
+	t := new(engine.OutTable)
 	x.WriteCapnp(Writer{s, t})
 	if len(t.Refs) > 0 {
 		t.Fail(errStored)
@@ -68,7 +68,7 @@ func readMessage(msg *capnp.Message, x Struct, size int) error {
 	if err != nil {
 		return err
 	}
-	r := newReader(capnp.Struct{}, new(calls.Table)).structOf(root)
+	r := newReader(capnp.Struct{}, new(engine.Table)).structOf(root)
 	x.ReadCapnp(r)
 	return r.Err()
 }

@@ -9,12 +9,12 @@ import (
 	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/server"
 
-	"github.com/vatwork/vatwork/vat/internal/calls"
+	"github.com/vatwork/vatwork/vat/internal/engine"
 )
 
 // New returns a reference to a new object, which runs its calls one at a time. If x, which has the methods, has a method Shutdown(), that
 // is called when nothing refers to the object any more.
-func New(methods []Method, x any) Ref { return newRef(calls.New(methods, x)) }
+func New(methods []Method, x any) Ref { return newRef(engine.NewObject(methods, x)) }
 
 // A Method is a method of an object. Generated code makes methods for New, vat.Spawn and saved.KindOf.
 type Method = server.Method
@@ -29,13 +29,13 @@ type handler func(context.Context, *Incoming) error
 
 // serve is the Impl of all such methods. A vat calls it with a nil *server.Call, and a server of go-capnp with one of its own.
 func (run handler) serve(ctx context.Context, c *server.Call) error {
-	if in := calls.IncomingOf(ctx); in != nil && in.IsServedBy(c) {
+	if in := engine.IncomingOf(ctx); in != nil && in.IsServedBy(c) {
 		return run(ctx, (*Incoming)(in))
 	}
 	if c == nil {
 		return errors.New("the method was called without a vat")
 	}
-	return calls.RunAlone(ctx, c, func(ctx context.Context, in *calls.Incoming) error { return run(ctx, (*Incoming)(in)) })
+	return engine.RunAlone(ctx, c, func(ctx context.Context, in *engine.Incoming) error { return run(ctx, (*Incoming)(in)) })
 }
 
 // IsOwn reports whether Handle made all methods. Others need a *server.Call, which makes their calls slower.
@@ -48,12 +48,12 @@ func IsOwn(methods []Method) bool {
 }
 
 // An Incoming is a call that an object runs.
-type Incoming calls.Incoming
+type Incoming engine.Incoming
 
-func (m *Incoming) inner() *calls.Incoming { return (*calls.Incoming)(m) }
+func (m *Incoming) inner() *engine.Incoming { return (*engine.Incoming)(m) }
 
 // IncomingOf returns the call whose method got ctx, or nil if no vat has called the method.
-func IncomingOf(ctx context.Context) *Incoming { return (*Incoming)(calls.IncomingOf(ctx)) }
+func IncomingOf(ctx context.Context) *Incoming { return (*Incoming)(engine.IncomingOf(ctx)) }
 
 // Params returns the parameters. They are valid until the method returns.
 func (m *Incoming) Params() Reader { return newReader(m.inner().Params()) }

@@ -7,7 +7,7 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
-	"github.com/vatwork/vatwork/vat/internal/calls"
+	"github.com/vatwork/vatwork/vat/internal/engine"
 )
 
 // A Reader copies values out of a struct in a message. Numbers are found by their offset in bytes, bits by their offset in bits, and
@@ -16,10 +16,10 @@ import (
 // Values that cannot be read are zero. All readers of a message share the first error.
 type Reader struct {
 	s capnp.Struct
-	t *calls.Table
+	t *engine.Table
 }
 
-func newReader(s capnp.Struct, t *calls.Table) Reader { return Reader{s, t} }
+func newReader(s capnp.Struct, t *engine.Table) Reader { return Reader{s, t} }
 
 // Err returns the first error in reading the message.
 func (r Reader) Err() error { return r.t.Err }

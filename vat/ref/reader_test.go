@@ -5,7 +5,7 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
-	"github.com/vatwork/vatwork/vat/internal/calls"
+	"github.com/vatwork/vatwork/vat/internal/engine"
 )
 
 // TestAllocations reads and writes a text and a number. Only the text that the program gets is allocated.
@@ -15,7 +15,7 @@ func TestAllocations(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	x := new(calls.OutTable)
+	x := new(engine.OutTable)
 	var text string
 	var number uint32
 	if n := testing.AllocsPerRun(100, func() {

@@ -6,7 +6,7 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
-	"github.com/vatwork/vatwork/vat/internal/calls"
+	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/wire"
 )
 
@@ -15,10 +15,10 @@ import (
 // After an error, the message is incomplete. All writers of a message share the first error.
 type Writer struct {
 	s capnp.Struct
-	t *calls.OutTable
+	t *engine.OutTable
 }
 
-func newWriter(s capnp.Struct, t *calls.OutTable) Writer { return Writer{s, t} }
+func newWriter(s capnp.Struct, t *engine.OutTable) Writer { return Writer{s, t} }
 
 // Err returns the first error in writing the message.
 func (w Writer) Err() error { return w.t.Err }

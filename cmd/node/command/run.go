@@ -118,7 +118,7 @@ type logPipe struct {
 
 func (p logPipe) Write(b []byte) (int, error) {
 	n, err := p.Writer.Write(b)
-	if system.IsErrno(err, syscall.EPIPE) {
+	if osutil.IsErrno(err, syscall.EPIPE) {
 		p.closed()
 	}
 	return n, err

@@ -1,2 +1,2 @@
-// Package slots limits the connections of peers that have not proven who they are.
-package slots
+// Package handshakes limits the connections of peers that have not proven who they are.
+package handshakes

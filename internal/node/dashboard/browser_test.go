@@ -1,4 +1,4 @@
-package page
+package dashboard
 
 import (
 	"context"
@@ -17,11 +17,11 @@ import (
 	"github.com/vatwork/vatwork/cluster"
 	"github.com/vatwork/vatwork/examples/threeparty"
 	"github.com/vatwork/vatwork/examples/threeparty/partyapi"
-	"github.com/vatwork/vatwork/internal/testutil/browser"
-	"github.com/vatwork/vatwork/internal/testutil/workarounds"
-	_ "github.com/vatwork/vatwork/internal/testutil/lightactors"
-	"github.com/vatwork/vatwork/internal/node/dashboard/insightapi"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
+	"github.com/vatwork/vatwork/internal/node/dashboard/insightapi"
+	"github.com/vatwork/vatwork/internal/testutil/browser"
+	_ "github.com/vatwork/vatwork/internal/testutil/lightactors"
+	"github.com/vatwork/vatwork/internal/testutil/workarounds"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/ref"

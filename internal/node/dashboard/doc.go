@@ -1,4 +1,4 @@
-// Package page serves a live web page about a node: its cluster, its vat, references and handoffs. For that, nodes also tell each
+// Package dashboard serves a live web page about a node: its cluster, its vat, references and handoffs. For that, nodes also tell each
 // other what they see.
 //
 //	p, err := page.New(page.Config{Name: "carol", ...})
@@ -32,4 +32,4 @@
 //
 // Names, errors and the answers of members are untrusted. Texts are truncated, html/template escapes them, and the content security policy
 // allows only the scripts and styles in this package. Other web sites cannot read the page, or press its buttons: see guard.
-package page
+package dashboard

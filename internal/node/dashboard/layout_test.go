@@ -1,4 +1,4 @@
-package page
+package dashboard
 
 import (
 	"context"
@@ -15,9 +15,9 @@ import (
 
 	"github.com/vatwork/vatwork/cluster"
 	"github.com/vatwork/vatwork/examples/hello/greeting"
-	"github.com/vatwork/vatwork/internal/testutil/browser"
-	"github.com/vatwork/vatwork/internal/node/dashboard/insightapi"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
+	"github.com/vatwork/vatwork/internal/node/dashboard/insightapi"
+	"github.com/vatwork/vatwork/internal/testutil/browser"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 )

@@ -1,4 +1,4 @@
-package page
+package dashboard
 
 import (
 	"context"
@@ -14,10 +14,10 @@ import (
 	"capnproto.org/go/capnp/v3/schemas"
 
 	"github.com/vatwork/vatwork/cluster"
+	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/internal/node/dashboard/format"
 	"github.com/vatwork/vatwork/internal/node/dashboard/handoffs"
 	"github.com/vatwork/vatwork/internal/node/dashboard/insightapi"
-	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/trace"

@@ -1,4 +1,4 @@
-package page
+package dashboard
 
 import (
 	"cmp"
@@ -10,8 +10,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/node/dashboard/format"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
+	"github.com/vatwork/vatwork/internal/node/dashboard/format"
 )
 
 // savedData has the node's saved references.

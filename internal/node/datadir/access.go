@@ -10,8 +10,8 @@ import (
 
 	"github.com/vatwork/vatwork/cluster"
 	"github.com/vatwork/vatwork/internal/node/setting"
-	"github.com/vatwork/vatwork/internal/osutil/strict"
 	"github.com/vatwork/vatwork/internal/osutil"
+	"github.com/vatwork/vatwork/internal/osutil/strict"
 	"github.com/vatwork/vatwork/internal/osutil/textfile"
 	"github.com/vatwork/vatwork/transport"
 )
@@ -65,7 +65,7 @@ func (a Access) readKeys(path string, load func(string) ([][]byte, error)) ([][]
 	if strictly == nil {
 		return keys, nil
 	}
-	raw, err := system.ReadSmall(path, maxBytes)
+	raw, err := osutil.ReadSmall(path, maxBytes)
 	if err == nil {
 		keys, err = cluster.ParseKeys(raw)
 	}

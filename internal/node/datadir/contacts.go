@@ -23,5 +23,5 @@ func (f *Folder) Contacts(seeds []string) []string {
 // SaveContacts saves the gossip addresses of some members for the next start. The first line of the file has the seeds.
 func (f *Folder) SaveContacts(seeds, addresses []string) error {
 	lines := append([]string{strings.Join(seeds, " ")}, addresses...)
-	return system.ReplaceFile(filepath.Join(f.path, contactsName), []byte(strings.Join(lines, "\n")))
+	return osutil.ReplaceFile(filepath.Join(f.path, contactsName), []byte(strings.Join(lines, "\n")))
 }

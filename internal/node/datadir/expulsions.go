@@ -13,7 +13,7 @@ import (
 
 // Expulsions returns the expulsions of an earlier run, or nil. They are kept in case the whole cluster stops.
 func (f *Folder) Expulsions() ([]byte, error) {
-	decisions, err := system.ReadSmall(filepath.Join(f.path, expulsionsName), maxBytes)
+	decisions, err := osutil.ReadSmall(filepath.Join(f.path, expulsionsName), maxBytes)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, setting.Errorf("{Data}: %w", err)
 	}
@@ -22,7 +22,7 @@ func (f *Folder) Expulsions() ([]byte, error) {
 
 // SaveExpulsions saves the result of cluster.Node.Decisions.
 func (f *Folder) SaveExpulsions(decisions []byte) error {
-	return system.ReplaceFile(filepath.Join(f.path, expulsionsName), decisions)
+	return osutil.ReplaceFile(filepath.Join(f.path, expulsionsName), decisions)
 }
 
 // ExplainExpulsions adds to err what to do about a malformed file of expulsions.

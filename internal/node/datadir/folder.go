@@ -11,8 +11,8 @@ import (
 	"syscall"
 
 	"github.com/vatwork/vatwork/internal/node/setting"
-	"github.com/vatwork/vatwork/internal/osutil/strict"
 	"github.com/vatwork/vatwork/internal/osutil"
+	"github.com/vatwork/vatwork/internal/osutil/strict"
 	"github.com/vatwork/vatwork/transport"
 )
 
@@ -34,7 +34,7 @@ type Folder struct {
 // Open creates the data folder at path if necessary, and locks it. Unless isLoose is set, it refuses a folder that
 // other users could change.
 func Open(path string, isLoose bool) (*Folder, error) {
-	if err := system.MkdirPrivate(path); err != nil {
+	if err := osutil.MkdirPrivate(path); err != nil {
 		return nil, setting.Errorf("{Data}: %w", err)
 	}
 	strict.ReclaimFolder(path, keyName)
@@ -45,10 +45,10 @@ func Open(path string, isLoose bool) (*Folder, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := system.TryLock(lock); err != nil {
+	if err := osutil.TryLock(lock); err != nil {
 		holder, _ := io.ReadAll(io.LimitReader(lock, 32)) // It is only part of the error.
 		lock.Close()
-		if errors.Is(err, system.ErrLocked) {
+		if errors.Is(err, osutil.ErrLocked) {
 			return nil, setting.Errorf("{Data} %s: another node runs on it (process %s): stop that, or give this one a folder of its own",
 				path, strings.TrimSpace(string(holder)))
 		}
@@ -63,9 +63,9 @@ func Open(path string, isLoose bool) (*Folder, error) {
 
 func openLock(folder string, flag int) (*os.File, error) {
 	path := filepath.Join(folder, lockName)
-	lock, err := system.OpenRegular(path, os.O_RDWR|system.NoFollow|flag, 0o600)
+	lock, err := osutil.OpenRegular(path, os.O_RDWR|osutil.NoFollow|flag, 0o600)
 	switch {
-	case system.IsErrno(err, syscall.ELOOP):
+	case osutil.IsErrno(err, syscall.ELOOP):
 		return nil, setting.Errorf("{Data}: %s is a link, and no node made it: find out who did, then remove it", path)
 	case err != nil:
 		return nil, setting.Errorf("{Data} %s: the node has to write there: %w", folder, err)
@@ -75,7 +75,7 @@ func openLock(folder string, flag int) (*os.File, error) {
 
 // reclaim calls strict.Reclaim for the file at path, if there is one.
 func reclaim(path string) {
-	if f, err := system.OpenRegular(path, os.O_RDONLY|system.NoFollow, 0); err == nil {
+	if f, err := osutil.OpenRegular(path, os.O_RDONLY|osutil.NoFollow, 0); err == nil {
 		strict.Reclaim(f)
 		f.Close()
 	}
@@ -137,7 +137,7 @@ func Check(path string, isLoose bool) (f *Folder, isRunning bool, err error) {
 	if err != nil {
 		return nil, false, err
 	}
-	isRunning = errors.Is(system.TryLock(lock), system.ErrLocked)
+	isRunning = errors.Is(osutil.TryLock(lock), osutil.ErrLocked)
 	return &Folder{path: path}, isRunning, lock.Close()
 }
 
@@ -155,7 +155,7 @@ func checkWritable(what, path string, isLoose bool) error {
 	if !info.IsDir() {
 		return setting.Errorf(what+" %s is no folder", path)
 	}
-	if err := system.CanWrite(path); err != nil {
+	if err := osutil.CanWrite(path); err != nil {
 		return setting.Errorf(what+" the node has to write in %s: %w", path, err)
 	}
 	if isLoose {

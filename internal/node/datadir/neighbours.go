@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork/cluster"
-	"github.com/vatwork/vatwork/internal/osutil/strict"
 	"github.com/vatwork/vatwork/internal/osutil"
+	"github.com/vatwork/vatwork/internal/osutil/strict"
 	"github.com/vatwork/vatwork/transport"
 )
 
@@ -66,17 +66,17 @@ func FindNeighbours(ctx context.Context, ofCluster string, id transport.VatID) (
 // lockFile locks the file at path, and creates it if necessary. It waits until no other process has
 // the lock.
 func lockFile(ctx context.Context, path string) (*os.File, error) {
-	f, err := system.OpenRegular(path, os.O_RDWR|os.O_CREATE, 0o600)
+	f, err := osutil.OpenRegular(path, os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
 		return nil, err
 	}
 	strict.Reclaim(f)
 	for {
-		err := system.TryLock(f)
+		err := osutil.TryLock(f)
 		if err == nil {
 			return f, nil
 		}
-		if errors.Is(err, system.ErrLocked) {
+		if errors.Is(err, osutil.ErrLocked) {
 			select {
 			case <-time.After(5 * time.Millisecond):
 				continue
@@ -112,7 +112,7 @@ func (n *Neighbours) read() error {
 // readNeighbour returns the address in the file of a node. If the file is a leftover, it removes
 // the file and returns "". It also returns "" if the node had no space on the disk for its address.
 func readNeighbour(path string) (string, error) {
-	f, err := system.OpenRegular(path, os.O_RDONLY, 0)
+	f, err := osutil.OpenRegular(path, os.O_RDONLY, 0)
 	if errors.Is(err, fs.ErrNotExist) {
 		return "", nil
 	}
@@ -120,7 +120,7 @@ func readNeighbour(path string) (string, error) {
 		return "", err
 	}
 	defer f.Close()
-	if system.TryLock(f) == nil {
+	if osutil.TryLock(f) == nil {
 		return "", errors.Join(f.Close(), os.Remove(path)) // Windows removes no open file.
 	}
 	address := make([]byte, 64) // longer than any
@@ -133,10 +133,10 @@ func readNeighbour(path string) (string, error) {
 
 // Enter lets other nodes find this one by its gossip address.
 func (n *Neighbours) Enter(address string) (err error) {
-	if n.entry, err = system.OpenRegular(n.own, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600); err != nil {
+	if n.entry, err = osutil.OpenRegular(n.own, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600); err != nil {
 		return err
 	}
-	if err := system.TryLock(n.entry); err != nil {
+	if err := osutil.TryLock(n.entry); err != nil {
 		return err
 	}
 	_, err = n.entry.WriteString(address)

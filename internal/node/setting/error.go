@@ -10,8 +10,8 @@ import (
 	"syscall"
 
 	"github.com/vatwork/vatwork/cluster"
-	"github.com/vatwork/vatwork/internal/osutil/strict"
 	"github.com/vatwork/vatwork/internal/osutil"
+	"github.com/vatwork/vatwork/internal/osutil/strict"
 )
 
 // An Error says which settings are wrong, and what to do about each.
@@ -92,7 +92,7 @@ func (a Advice) Unwrap() error { return a.Of }
 // ExplainAddress adds to err what to do about an address on which the node cannot listen. It compares texts,
 // because memberlist does not wrap its errors.
 func ExplainAddress(setting, address string, err error) error {
-	is := func(errno syscall.Errno) bool { return system.SaysErrno(err, errno) }
+	is := func(errno syscall.Errno) bool { return osutil.SaysErrno(err, errno) }
 	_, isOther := errors.AsType[*cluster.ConfigError](err)
 	switch {
 	case isOther: // such as a file of keys that this user may not read

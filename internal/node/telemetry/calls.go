@@ -1,4 +1,4 @@
-package report
+package telemetry
 
 import (
 	"context"
@@ -15,7 +15,6 @@ import (
 	"go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/trace/noop"
 
-	"github.com/vatwork/vatwork/internal/otlp"
 	"github.com/vatwork/vatwork/transport/vatnet"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/telemetry"
@@ -38,7 +37,7 @@ func NewCalls(name string, custom *telemetry.Telemetry, hasPage bool, logger *sl
 		return &Calls{ofProgram: custom, ofNodes: custom}, nil
 	}
 	// The variables may be for another program, so the vat starts even if they are wrong.
-	spans, metrics := otlp.New(context.Background(), logger)
+	spans, metrics := newExporters(context.Background(), logger)
 	if spans == nil && metrics == nil && !hasPage {
 		return nil, nil
 	}

@@ -1,4 +1,4 @@
-package otlp
+package telemetry
 
 import (
 	"cmp"
@@ -16,9 +16,9 @@ import (
 	"go.opentelemetry.io/otel/sdk/trace"
 )
 
-// New returns exporters for spans and for metrics. An exporter is nil if the environment does not ask for it, or if its settings are
+// newExporters returns exporters for spans and for metrics. An exporter is nil if the environment does not ask for it, or if its settings are
 // invalid, which is logged.
-func New(ctx context.Context, log *slog.Logger) (spans trace.SpanExporter, metrics metric.Exporter) {
+func newExporters(ctx context.Context, log *slog.Logger) (spans trace.SpanExporter, metrics metric.Exporter) {
 	if x, isOpen := open(ctx, log, "traces", otlptracehttp.New, otlptracehttp.WithEndpointURL); isOpen {
 		spans = loggedSpans{x, log}
 	}

@@ -1,4 +1,4 @@
-package otlp
+package telemetry
 
 import (
 	"bytes"
@@ -36,7 +36,7 @@ func TestSettings(t *testing.T) {
 				t.Setenv(tt.env[i], tt.env[i+1])
 			}
 			var log bytes.Buffer
-			spans, metrics := New(t.Context(), slog.New(slog.NewTextHandler(&log, nil)))
+			spans, metrics := newExporters(t.Context(), slog.New(slog.NewTextHandler(&log, nil)))
 			if (spans != nil) != tt.traces || (metrics != nil) != tt.metrics {
 				t.Errorf("New() = %v, %v, want traces: %t, metrics: %t", spans, metrics, tt.traces, tt.metrics)
 			}
@@ -53,7 +53,7 @@ func TestLost(t *testing.T) {
 	defer c.Close()
 	t.Setenv("OTEL_EXPORTER_OTLP_ENDPOINT", c.URL)
 	var log bytes.Buffer
-	spans, metrics := New(t.Context(), slog.New(slog.NewTextHandler(&log, nil)))
+	spans, metrics := newExporters(t.Context(), slog.New(slog.NewTextHandler(&log, nil)))
 	if err := spans.ExportSpans(t.Context(), tracetest.SpanStubs{{Name: "greet"}}.Snapshots()); err != nil {
 		t.Error(err)
 	}

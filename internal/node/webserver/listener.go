@@ -15,13 +15,13 @@ const MaxConns = 256 // connections to one web server of a node; beyond: a new o
 // connection replaces the oldest one from the busiest address.
 type listener struct {
 	net.Listener
-	conns *slots.Queue
+	conns *handshakes.Queue
 	ctx   context.Context // ends with the server
 }
 
 func newListener(ctx context.Context, l net.Listener) *listener {
-	most := int(max(1, min(MaxConns, system.MaxFiles()/8)))
-	return &listener{l, slots.NewQueue(most), ctx}
+	most := int(max(1, min(MaxConns, osutil.MaxFiles()/8)))
+	return &listener{l, handshakes.NewQueue(most), ctx}
 }
 
 // Accept implements net.Listener.
@@ -31,7 +31,7 @@ func (l *listener) Accept() (net.Conn, error) {
 		if err != nil {
 			return nil, err
 		}
-		if slot := l.conns.Enter(l.ctx, slots.SourceOf(c.RemoteAddr(), nil), func() { c.Close() }); slot != nil {
+		if slot := l.conns.Enter(l.ctx, handshakes.SourceOf(c.RemoteAddr(), nil), func() { c.Close() }); slot != nil {
 			return &conn{c, func() { l.conns.Leave(slot) }}, nil
 		}
 		c.Close() // The server is about to close its listener.

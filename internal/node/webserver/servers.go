@@ -53,7 +53,7 @@ func Listen(log *slog.Logger, endpoints ...Endpoint) (*Servers, error) {
 		}
 		one := byAddress[e.Address]
 		if one == nil {
-			l, err := system.Listen(func() (net.Listener, error) { return net.Listen("tcp", e.Address) })
+			l, err := osutil.Listen(func() (net.Listener, error) { return net.Listen("tcp", e.Address) })
 			if err != nil {
 				return nil, errors.Join(setting.ExplainAddress(e.Setting, e.Address, err), s.Close())
 			}

@@ -13,11 +13,11 @@ func check(path string, shared bool) error {
 	if shared {
 		return nil
 	}
-	group, err := system.OpenTo(path, system.Write)
+	group, err := osutil.OpenTo(path, osutil.Write)
 	if err != nil || group == "" {
 		return err
 	}
-	return &Error{path, "can be changed by " + group, system.CommandToClose(path)}
+	return &Error{path, "can be changed by " + group, osutil.CommandToClose(path)}
 }
 
 // CheckOwner does nothing here.
@@ -25,11 +25,11 @@ func CheckOwner(string, fs.FileInfo) error { return nil }
 
 // CheckSecret returns an *AccessError if many users can read or change a file.
 func CheckSecret(path string, _ fs.FileInfo) error {
-	group, err := system.OpenTo(path, system.Read|system.Write)
+	group, err := osutil.OpenTo(path, osutil.Read|osutil.Write)
 	if err != nil || group == "" {
 		return err
 	}
-	return &AccessError{"is open to " + group, system.CommandToClose(path)}
+	return &AccessError{"is open to " + group, osutil.CommandToClose(path)}
 }
 
 // Reclaim does nothing here: no mount changes access rights.

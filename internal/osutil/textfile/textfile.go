@@ -44,7 +44,7 @@ func NewReader(r io.Reader) io.Reader {
 
 // Read reads and decodes a regular file of at most limit bytes.
 func Read(path string, limit int64) ([]byte, error) {
-	text, err := system.ReadSmall(path, limit)
+	text, err := osutil.ReadSmall(path, limit)
 	if err != nil {
 		return nil, err
 	}

@@ -20,5 +20,5 @@ func Disconnected(format string, args ...any) error {
 
 // Unread returns the error of a call that needs an unreadable entry. Callers try again.
 func Unread(what string, err error) error {
-	return Disconnected("%s cannot be read: %w", what, private.Error(err))
+	return Disconnected("%s cannot be read: %w", what, redact.Error(err))
 }

@@ -216,7 +216,7 @@ func hasEnded(ctx context.Context, addresses []string) bool {
 		if err == nil {
 			conn.Close()
 		}
-		if !system.IsErrno(err, syscall.ECONNREFUSED, syscall.ENOENT) {
+		if !osutil.IsErrno(err, syscall.ECONNREFUSED, syscall.ENOENT) {
 			return false
 		}
 	}

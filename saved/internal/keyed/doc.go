@@ -1,7 +1,14 @@
 // Package keyed serves objects by key.
 //
-// A [Service] is the part of one node. Keys fall into slots, and package slots decides which node has which of them. The objects of a slot are in
-// memory while they are called. Callers reach them by a session with the slot, and leave before the slot moves to another node: see handover.go.
+// A [Service] is the part of one node. Keys fall into slots, and each slot has an owner: the node that may host its
+// objects and write their entries. The database says which node that is. Each node renews its membership there several
+// times a second (manager.go); if it stops, other nodes take its slots. share.go has the rule by which all nodes compute
+// the same assignment.
 //
-// Everything that an object keeps on disk is written by its record. Two alarms in each slot make the reminders of its objects come.
+// The objects of a slot are in memory while they are called. Callers reach them through a session with the slot, and
+// leave before the slot moves to another node (handover.go). Everything that an object stores is written by its record.
+// Two alarms in each slot deliver the reminders of its objects.
+//
+// Each kind has a feed of events in each slot (feed.go). The owner is its only writer, so it numbers the events without
+// gaps, in the writes that add them. Followers get only what is on disk, so a number never stands for two events.
 package keyed

@@ -1,4 +1,4 @@
-package feed
+package keyed
 
 import (
 	"context"
@@ -22,8 +22,8 @@ const (
 	events = "f" // then "/" and the number of the event
 )
 
-// A Feed has the events of one kind in one slot.
-type Feed struct {
+// A feed has the events of one kind in one slot.
+type feed struct {
 	name  string
 	lease *lease.Lease
 	lane  *commit.Lane
@@ -42,19 +42,19 @@ type Feed struct {
 	watchers    map[chan<- struct{}]bool
 }
 
-// New returns a feed in the slot that has the lease and the lane.
-func New(name string, l *lease.Lease, lane *commit.Lane) *Feed {
-	return &Feed{name: name, lease: l, lane: lane, writing: lock.New()}
+// newFeed returns a feed in the slot that has the lease and the lane.
+func newFeed(name string, l *lease.Lease, lane *commit.Lane) *feed {
+	return &feed{name: name, lease: l, lane: lane, writing: lock.New()}
 }
 
-func (f *Feed) prefix() string { return events + f.name + "/" }
+func (f *feed) prefix() string { return events + f.name + "/" }
 
-func (f *Feed) key(number int64) string {
+func (f *feed) key(number int64) string {
 	return string(binary.BigEndian.AppendUint64([]byte(f.prefix()), uint64(number)))
 }
 
 // loadLocked reads the bounds if they are unknown. The caller holds writing.
-func (f *Feed) loadLocked(ctx context.Context) error {
+func (f *feed) loadLocked(ctx context.Context) error {
 	if _, _, isKnown := f.peek(); isKnown {
 		return nil
 	}
@@ -71,7 +71,7 @@ func (f *Feed) loadLocked(ctx context.Context) error {
 }
 
 // readBounds reads the bounds. If their entry is damaged, the keys of the events tell them.
-func (f *Feed) readBounds(ctx context.Context) (stored storeapi.Bounds, err error) {
+func (f *feed) readBounds(ctx context.Context) (stored storeapi.Bounds, err error) {
 	value, err := f.lease.Get(ctx, bounds+f.name)
 	switch {
 	case storage.IsDamaged(err):
@@ -84,7 +84,7 @@ func (f *Feed) readBounds(ctx context.Context) (stored storeapi.Bounds, err erro
 	return stored, nil
 }
 
-func (f *Feed) countEvents(ctx context.Context) (counted storeapi.Bounds, _ error) {
+func (f *feed) countEvents(ctx context.Context) (counted storeapi.Bounds, _ error) {
 	for entry, err := range f.lease.Range(ctx, f.prefix(), "") {
 		if err != nil && !storage.IsDamaged(err) {
 			return counted, err
@@ -103,14 +103,14 @@ func (f *Feed) countEvents(ctx context.Context) (counted storeapi.Bounds, _ erro
 	return counted, nil
 }
 
-func (f *Feed) peek() (onDisk storeapi.Bounds, recent []storeapi.Event, isKnown bool) {
+func (f *feed) peek() (onDisk storeapi.Bounds, recent []storeapi.Event, isKnown bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.onDisk, f.recent, f.isKnown
 }
 
 // look returns what is on disk.
-func (f *Feed) look(ctx context.Context) (storeapi.Bounds, []storeapi.Event, error) {
+func (f *feed) look(ctx context.Context) (storeapi.Bounds, []storeapi.Event, error) {
 	for {
 		if onDisk, recent, isKnown := f.peek(); isKnown {
 			return onDisk, recent, nil
@@ -125,12 +125,12 @@ func (f *Feed) look(ctx context.Context) (storeapi.Bounds, []storeapi.Event, err
 }
 
 // Append numbers the events, adds them to w, and adds w to the lane.
-func (f *Feed) Append(ctx context.Context, w *commit.Write, added []storeapi.Event) error {
+func (f *feed) Append(ctx context.Context, w *commit.Write, added []storeapi.Event) error {
 	return f.write(ctx, w, added, 0)
 }
 
 // write is like Append. w also removes the events up to the number removed.
-func (f *Feed) write(ctx context.Context, w *commit.Write, added []storeapi.Event, removed int64) error {
+func (f *feed) write(ctx context.Context, w *commit.Write, added []storeapi.Event, removed int64) error {
 	f.writing.Lock()
 	defer f.writing.Unlock()
 	if err := f.loadLocked(ctx); err != nil {
@@ -163,7 +163,7 @@ const maxRecentBytes = 16 << 10
 func sizeOf(e storeapi.Event) int { return 64 + len(e.Key) + len(e.Data) }
 
 // ended shows followers the outcome of a write.
-func (f *Feed) ended(now storeapi.Bounds, added []storeapi.Event, err error) {
+func (f *feed) ended(now storeapi.Bounds, added []storeapi.Event, err error) {
 	defer f.Notify()
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -181,7 +181,7 @@ func (f *Feed) ended(now storeapi.Bounds, added []storeapi.Event, err error) {
 }
 
 // Watch signals changed after each write, until stop is called.
-func (f *Feed) Watch(changed chan<- struct{}) (stop func()) {
+func (f *feed) Watch(changed chan<- struct{}) (stop func()) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.watchers == nil {
@@ -196,7 +196,7 @@ func (f *Feed) Watch(changed chan<- struct{}) (stop func()) {
 }
 
 // Notify signals all who watch the feed.
-func (f *Feed) Notify() {
+func (f *feed) Notify() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for changed := range f.watchers {

@@ -1,4 +1,4 @@
-package slots
+package keyed
 
 import (
 	"strings"

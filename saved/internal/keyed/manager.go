@@ -1,4 +1,4 @@
-package slots
+package keyed
 
 import (
 	"context"
@@ -14,15 +14,15 @@ import (
 	"github.com/vatwork/vatwork/saved/internal/lock"
 )
 
-// A Slot is what a node has in a slot.
-type Slot interface {
+// A ownedSlot is what a node has in a slot.
+type ownedSlot interface {
 	Taken() <-chan struct{} // closed when another node can take the slot, or soon after
 	Leave()                 // ends the slot when its methods have returned
 	Abandon()               // ends the slot at once
 }
 
-// Config says how a [Manager] reaches others.
-type Config[S Slot] struct {
+// slotConfig says how a slotManager reaches others.
+type slotConfig[S ownedSlot] struct {
 	Node   string
 	Member database.Membership
 	Log    *slog.Logger
@@ -33,9 +33,9 @@ type Config[S Slot] struct {
 	IsCutOff func() bool                            // pings other members of the cluster, and returns true if none answers; may be nil
 }
 
-// A Manager takes and leaves slots for a node, so that all nodes have equally many.
-type Manager[S Slot] struct {
-	Config[S]
+// A slotManager takes and leaves slots for a node, so that all nodes have equally many.
+type slotManager[S ownedSlot] struct {
+	slotConfig[S]
 	tasks   sync.WaitGroup
 	left    sync.WaitGroup // calls of Slot.Leave
 	changed chan struct{}  // has a value if rebalance should run soon
@@ -54,16 +54,16 @@ type Manager[S Slot] struct {
 	failed     error // of the last Renew
 }
 
-// New returns a Manager that has no slots.
-func New[S Slot](c Config[S]) *Manager[S] {
-	return &Manager[S]{
-		Config: c, changed: make(chan struct{}, 1), rebalancing: lock.New(), lookout: lookout{failed: c.Failed},
+// newSlotManager returns a Manager that has no slots.
+func newSlotManager[S ownedSlot](c slotConfig[S]) *slotManager[S] {
+	return &slotManager[S]{
+		slotConfig: c, changed: make(chan struct{}, 1), rebalancing: lock.New(), lookout: lookout{failed: c.Failed},
 		moved: make(chan struct{}), slots: map[int]S{}, leaving: map[int]S{},
 	}
 }
 
 // Start takes a share of the slots, and keeps it until ctx ends. When it returns, the node has slots, unless there was an error: see Err.
-func (m *Manager[S]) Start(ctx context.Context) {
+func (m *slotManager[S]) Start(ctx context.Context) {
 	m.rebalance(ctx)
 	m.tasks.Go(func() { m.keepBalanced(ctx) })
 	if m.IsCutOff != nil {
@@ -72,13 +72,13 @@ func (m *Manager[S]) Start(ctx context.Context) {
 }
 
 // Wait returns when ctx of Start has ended, and all slots have that were left or lost.
-func (m *Manager[S]) Wait() {
+func (m *slotManager[S]) Wait() {
 	m.left.Wait()
 	m.tasks.Wait()
 }
 
 // keepBalanced renews the membership until ctx ends.
-func (m *Manager[S]) keepBalanced(ctx context.Context) {
+func (m *slotManager[S]) keepBalanced(ctx context.Context) {
 	tick := time.NewTicker(m.Member.Interval())
 	defer tick.Stop()
 	var again <-chan time.Time
@@ -98,7 +98,7 @@ func (m *Manager[S]) keepBalanced(ctx context.Context) {
 }
 
 // rebalance renews the membership, and then takes or leaves slots so that all nodes have equally many. It returns Ownership.Again.
-func (m *Manager[S]) rebalance(ctx context.Context) (again time.Duration) {
+func (m *slotManager[S]) rebalance(ctx context.Context) (again time.Duration) {
 	m.rebalancing.Lock()
 	defer m.rebalancing.Unlock()
 	m.mu.Lock()
@@ -137,7 +137,7 @@ func (m *Manager[S]) rebalance(ctx context.Context) (again time.Duration) {
 }
 
 // take takes slots that are free.
-func (m *Manager[S]) take(ctx context.Context, slots []int) error {
+func (m *slotManager[S]) take(ctx context.Context, slots []int) error {
 	taken, err := m.Member.Take(ctx, slots)
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -155,7 +155,7 @@ func (m *Manager[S]) take(ctx context.Context, slots []int) error {
 }
 
 // leaveLocked leaves a slot to another node. The caller holds mu.
-func (m *Manager[S]) leaveLocked(slot int) {
+func (m *slotManager[S]) leaveLocked(slot int) {
 	x := m.slots[slot]
 	delete(m.slots, slot)
 	m.leaving[slot] = x
@@ -170,7 +170,7 @@ func (m *Manager[S]) leaveLocked(slot int) {
 }
 
 // abandonLost ends the slots that this node has lost.
-func (m *Manager[S]) abandonLost() {
+func (m *slotManager[S]) abandonLost() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for i, x := range m.slots {
@@ -184,7 +184,7 @@ func (m *Manager[S]) abandonLost() {
 }
 
 // setOwners sets the owners, and tells callers who wait for a change. The caller must hold mu.
-func (m *Manager[S]) setOwners(now database.Ownership) {
+func (m *slotManager[S]) setOwners(now database.Ownership) {
 	if now.Version != m.owners.Version {
 		close(m.moved)
 		m.moved = make(chan struct{})
@@ -193,7 +193,7 @@ func (m *Manager[S]) setOwners(now database.Ownership) {
 }
 
 // logError logs an error of the database if it differs from the last one, and the end of an outage.
-func (m *Manager[S]) logError(err error) {
+func (m *slotManager[S]) logError(err error) {
 	m.mu.Lock()
 	last := m.failed
 	m.failed = err
@@ -207,7 +207,7 @@ func (m *Manager[S]) logError(err error) {
 }
 
 // TellOthers tells the other nodes that slots have become free.
-func (m *Manager[S]) TellOthers() {
+func (m *slotManager[S]) TellOthers() {
 	m.mu.Lock()
 	nodes := m.owners.Nodes
 	m.mu.Unlock()
@@ -223,7 +223,7 @@ func (m *Manager[S]) TellOthers() {
 }
 
 // watchAlone keeps isAlone up to date until ctx ends.
-func (m *Manager[S]) watchAlone(ctx context.Context) {
+func (m *slotManager[S]) watchAlone(ctx context.Context) {
 	for silent := 0; ctx.Err() == nil; clock.Sleep(ctx, time.Second) {
 		if silent++; !m.IsCutOff() {
 			silent = 0
@@ -236,20 +236,20 @@ func (m *Manager[S]) watchAlone(ctx context.Context) {
 const aloneAfter = 3
 
 // IsAlone reports whether only callers at this node can reach it.
-func (m *Manager[S]) IsAlone() bool { return m.isAlone.Load() }
+func (m *slotManager[S]) IsAlone() bool { return m.isAlone.Load() }
 
 // RebalanceSoon makes the node look for slots that have become free.
-func (m *Manager[S]) RebalanceSoon() { lock.Signal(m.changed) }
+func (m *slotManager[S]) RebalanceSoon() { lock.Signal(m.changed) }
 
 // Slots returns the slots that the node has, without those that it is leaving.
-func (m *Manager[S]) Slots() []S {
+func (m *slotManager[S]) Slots() []S {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return slices.Collect(maps.Values(m.slots))
 }
 
 // At returns a slot that the node has, or is leaving.
-func (m *Manager[S]) At(slot int) (x S, has bool) {
+func (m *slotManager[S]) At(slot int) (x S, has bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if x, has = m.slots[slot]; !has {
@@ -259,14 +259,14 @@ func (m *Manager[S]) At(slot int) (x S, has bool) {
 }
 
 // Err returns the error of the last attempt to use the database.
-func (m *Manager[S]) Err() error {
+func (m *slotManager[S]) Err() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.failed
 }
 
 // Owners returns who has the slots. It waits until the version is greater than seen, unless seen is 0. It fails with Err if the node has never known.
-func (m *Manager[S]) Owners(ctx context.Context, seen uint64) (database.Ownership, error) {
+func (m *slotManager[S]) Owners(ctx context.Context, seen uint64) (database.Ownership, error) {
 	for {
 		m.mu.Lock()
 		now, moved, err := m.owners, m.moved, m.failed
@@ -286,7 +286,7 @@ func (m *Manager[S]) Owners(ctx context.Context, seen uint64) (database.Ownershi
 }
 
 // Resign tells the others that the node wants no more slots, so that they take those that it leaves. It returns false if there are no others.
-func (m *Manager[S]) Resign(ctx context.Context) (hasOthers bool) {
+func (m *slotManager[S]) Resign(ctx context.Context) (hasOthers bool) {
 	m.mu.Lock()
 	m.isResigned = true
 	m.mu.Unlock()
@@ -297,7 +297,7 @@ func (m *Manager[S]) Resign(ctx context.Context) (hasOthers bool) {
 }
 
 // LeaveAll leaves all slots, after Resign, and waits for that.
-func (m *Manager[S]) LeaveAll() {
+func (m *slotManager[S]) LeaveAll() {
 	m.mu.Lock()
 	for i := range m.slots {
 		m.leaveLocked(i)

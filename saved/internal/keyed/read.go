@@ -1,4 +1,4 @@
-package feed
+package keyed
 
 import (
 	"cmp"
@@ -17,7 +17,7 @@ import (
 )
 
 // IsQuiet reports whether Read has nothing to say to a follower who has seen the events up to a number.
-func (f *Feed) IsQuiet(after int64) bool {
+func (f *feed) IsQuiet(after int64) bool {
 	onDisk, _, isKnown := f.peek()
 	return isKnown && onDisk.Last == after
 }
@@ -26,7 +26,7 @@ func (f *Feed) IsQuiet(after int64) bool {
 const partBytes = 256 << 10
 
 // Read returns the next events after a position: see storeapi.Part. Unless key is "", it leaves out those of other objects.
-func (f *Feed) Read(ctx context.Context, key string, from storeapi.Position) (storeapi.Part, error) {
+func (f *feed) Read(ctx context.Context, key string, from storeapi.Position) (storeapi.Part, error) {
 	part := storeapi.Part{Slot: from.Slot, After: from.After, Last: from.After}
 	onDisk, recent, err := f.look(ctx)
 	switch {
@@ -65,7 +65,7 @@ func (f *Feed) Read(ctx context.Context, key string, from storeapi.Position) (st
 }
 
 // between yields the events after a number, up to the last one. It leaves out those that are damaged, or that Trim has just removed.
-func (f *Feed) between(ctx context.Context, after, last int64, recent []storeapi.Event) iter.Seq2[storeapi.Event, error] {
+func (f *feed) between(ctx context.Context, after, last int64, recent []storeapi.Event) iter.Seq2[storeapi.Event, error] {
 	return func(yield func(storeapi.Event, error) bool) {
 		if missing := int(last - after); missing <= len(recent) {
 			for _, e := range recent[len(recent)-missing:] {
@@ -95,7 +95,7 @@ func (f *Feed) between(ctx context.Context, after, last int64, recent []storeapi
 const trimmedAtOnce = 1000
 
 // Trim removes the events from before a time, and those that more than keep others follow. Only one goroutine may call it.
-func (f *Feed) Trim(ctx context.Context, before time.Time, keep int64) error {
+func (f *feed) Trim(ctx context.Context, before time.Time, keep int64) error {
 	for last := int64(math.MaxInt64); ; {
 		onDisk, _, err := f.look(ctx)
 		if err != nil {
@@ -126,7 +126,7 @@ func (f *Feed) Trim(ctx context.Context, before time.Time, keep int64) error {
 }
 
 // lastBefore returns the number of the last event from before a time, as far as one write can remove them.
-func (f *Feed) lastBefore(ctx context.Context, before time.Time, onDisk storeapi.Bounds) (int64, error) {
+func (f *feed) lastBefore(ctx context.Context, before time.Time, onDisk storeapi.Bounds) (int64, error) {
 	for e, err := range f.between(ctx, onDisk.Removed, onDisk.Last, nil) {
 		if err != nil {
 			return 0, err

@@ -1,4 +1,4 @@
-package feed
+package keyed
 
 import (
 	"context"
@@ -21,7 +21,7 @@ func (emptyDatabase) Get(context.Context, string) ([]byte, error) { return nil, 
 // TestTrimBusyFeed adds an event during each commit. Trim returns all the same: the other feeds of the node wait for that.
 func TestTrimBusyFeed(t *testing.T) {
 	lane := &commit.Lane{Queue: new(commit.Queue)}
-	f := New("room", lease.New(emptyDatabase{}, nil), lane)
+	f := newFeed("room", lease.New(emptyDatabase{}, nil), lane)
 	var isOver atomic.Bool
 	defer isOver.Store(true)
 	removals := 0

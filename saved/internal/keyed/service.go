@@ -12,16 +12,15 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/internal/clock"
 	"github.com/vatwork/vatwork/internal/redact"
-	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/saved/database"
 	"github.com/vatwork/vatwork/saved/internal/activation"
 	"github.com/vatwork/vatwork/saved/internal/commit"
 	"github.com/vatwork/vatwork/saved/internal/exception"
 	"github.com/vatwork/vatwork/saved/internal/lease"
 	"github.com/vatwork/vatwork/saved/internal/lock"
-	"github.com/vatwork/vatwork/saved/internal/slots"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 )
@@ -49,7 +48,7 @@ type Service struct {
 	Config
 	vat      *vat.Vat
 	member   database.Membership
-	slots    *slots.Manager[*slot]
+	slots    *slotManager[*slot]
 	writes   commit.Queue
 	clock    *clock.Clock    // nil except in tests
 	running  context.Context // ends when the node has left all slots
@@ -70,7 +69,7 @@ func Start(ctx context.Context, v *vat.Vat, c Config) (*Service, error) {
 	s := &Service{Config: c, vat: v, member: member, clock: clock.Of(v), alarmSet: make(chan struct{}, 1)}
 	s.writes.Group, _ = member.(database.GroupWriter)
 	s.running, s.stop = context.WithCancelCause(context.Background())
-	s.slots = slots.New(slots.Config[*slot]{
+	s.slots = newSlotManager(slotConfig[*slot]{
 		Node: string(v.ID()), Member: member, Log: c.Log, Failed: c.Failed, IsCutOff: c.IsCutOff,
 		Begin: func(number int, held database.Held) *slot {
 			lock.Signal(s.alarmSet)
@@ -194,7 +193,7 @@ func (s *Service) lacks(slot int) error {
 
 // unavailable tells callers why a node has no objects.
 func (s *Service) unavailable(err error) error {
-	return exception.Disconnected("node %s cannot use the database of the objects by key: %w", s.Name, private.Error(err))
+	return exception.Disconnected("node %s cannot use the database of the objects by key: %w", s.Name, redact.Error(err))
 }
 
 // Changed implements storeapi.HostServer.

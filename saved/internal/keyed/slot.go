@@ -17,7 +17,6 @@ import (
 	"github.com/vatwork/vatwork/saved/internal/activation"
 	"github.com/vatwork/vatwork/saved/internal/commit"
 	"github.com/vatwork/vatwork/saved/internal/exception"
-	"github.com/vatwork/vatwork/saved/internal/feed"
 	"github.com/vatwork/vatwork/saved/internal/lease"
 	"github.com/vatwork/vatwork/saved/internal/lock"
 	"github.com/vatwork/vatwork/saved/internal/storage"
@@ -30,8 +29,8 @@ type slot struct {
 	service *Service
 	number  int
 	writes  commit.Lane
-	feeds   map[string]*feed.Feed // by kind
-	alarms  map[string]*alarm     // by queue
+	feeds   map[string]*feed  // by kind
+	alarms  map[string]*alarm // by queue
 
 	remoteSessions lock.Counter // of callers from other vats
 	localSessions  lock.Counter
@@ -47,13 +46,13 @@ type slot struct {
 
 func newSlot(s *Service, number int, held database.Held) *slot {
 	x := &slot{
-		Lease: lease.New(held, s.member.Confirm), service: s, number: number, feeds: map[string]*feed.Feed{},
+		Lease: lease.New(held, s.member.Confirm), service: s, number: number, feeds: map[string]*feed{},
 		unhosted: lock.New(), advanced: make(chan struct{}), objects: map[string]*object{},
 	}
 	x.writes = commit.Lane{Queue: &s.writes, Held: held, Set: x.Set}
 	x.alarms = map[string]*alarm{wakeQueue: {slot: x, queue: wakeQueue}, namedQueue: {slot: x, queue: namedQueue}}
 	for kind := range s.Kinds {
-		x.feeds[kind] = feed.New(kind, x.Lease, &x.writes)
+		x.feeds[kind] = newFeed(kind, x.Lease, &x.writes)
 		context.AfterFunc(x.Lost, x.feeds[kind].Notify) // Its followers go to the next node.
 	}
 	x.serve()

@@ -12,10 +12,10 @@ import (
 
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/cluster"
+	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/internal/capability/follow"
 	"github.com/vatwork/vatwork/internal/node/guests"
 	"github.com/vatwork/vatwork/internal/redact"
-	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/saved/internal/exception"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
@@ -42,14 +42,14 @@ func (s forGuests) Invite(ctx context.Context, peer transport.VatID, proof strin
 	defer s.revoking.RUnlock()
 	l := s.database()
 	if err := l.Check(); err != nil {
-		return none, private.Error(err)
+		return none, redact.Error(err)
 	}
 	r, err := s.read(ctx, digest(proof))
 	if errors.Is(err, errNone) {
 		return none, refusedUnknown
 	}
 	if err != nil {
-		return none, private.Error(err)
+		return none, redact.Error(err)
 	}
 	if err := refuses(r.Terms, peer, time.Now()); err != nil {
 		s.Refused.Add(1) // The node logs the refusal.

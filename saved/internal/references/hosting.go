@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork"
-	"github.com/vatwork/vatwork/internal/clock"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
+	"github.com/vatwork/vatwork/internal/clock"
 	"github.com/vatwork/vatwork/saved/internal/lease"
 	"github.com/vatwork/vatwork/vat"
 )

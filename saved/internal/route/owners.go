@@ -8,9 +8,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/limit/attempts"
-	"github.com/vatwork/vatwork/internal/clock"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
+	"github.com/vatwork/vatwork/internal/clock"
+	"github.com/vatwork/vatwork/internal/limit/attempts"
 	"github.com/vatwork/vatwork/saved/internal/exception"
 	"github.com/vatwork/vatwork/saved/internal/lock"
 	"github.com/vatwork/vatwork/vat"

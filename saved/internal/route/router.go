@@ -11,8 +11,8 @@ import (
 	"capnproto.org/go/capnp/v3/exc"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/vatwork/vatwork/internal/capability/follow"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
+	"github.com/vatwork/vatwork/internal/capability/follow"
 	"github.com/vatwork/vatwork/saved/internal/exception"
 	"github.com/vatwork/vatwork/saved/internal/lock"
 	"github.com/vatwork/vatwork/vat"

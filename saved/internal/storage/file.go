@@ -20,9 +20,9 @@ import (
 	"go.etcd.io/bbolt"
 	bolterrors "go.etcd.io/bbolt/errors"
 
-	"github.com/vatwork/vatwork/internal/redact"
-	"github.com/vatwork/vatwork/internal/osutil/strict"
 	"github.com/vatwork/vatwork/internal/osutil"
+	"github.com/vatwork/vatwork/internal/osutil/strict"
+	"github.com/vatwork/vatwork/internal/redact"
 	"github.com/vatwork/vatwork/saved/database"
 )
 
@@ -34,9 +34,9 @@ func OpenFile(path string) (database.Database, error) {
 		return f, nil
 	case errors.Is(err, bolterrors.ErrTimeout):
 		return nil, fmt.Errorf("saved: %s is in use: close the other store of this program, or stop the other program", path)
-	case errors.Is(err, fs.ErrPermission), system.IsErrno(err, syscall.EROFS):
+	case errors.Is(err, fs.ErrPermission), osutil.IsErrno(err, syscall.EROFS):
 		return nil, fmt.Errorf("saved: let the user of this process write to the file and its folder: %w", err)
-	case system.IsErrno(err, syscall.ENOSPC, syscall.EDQUOT):
+	case osutil.IsErrno(err, syscall.ENOSPC, syscall.EDQUOT):
 		return nil, fmt.Errorf("saved: free some space on the disk: %w", err)
 	case errors.Is(err, bolterrors.ErrVersionMismatch):
 		return nil, fmt.Errorf("saved: %s was written by another version: use a newer program: %w", path, err)
@@ -81,7 +81,7 @@ func openBolt(path string) (_ *boltFile, err error) {
 		f.db, err = bbolt.Open(path, 0o600, &bbolt.Options{
 			Timeout: time.Second, FreelistType: bbolt.FreelistMapType,
 			OpenFile: func(name string, flag int, mode os.FileMode) (_ *os.File, err error) {
-				if f.file, err = system.OpenRegular(name, flag, mode); err == nil {
+				if f.file, err = osutil.OpenRegular(name, flag, mode); err == nil {
 					strict.Reclaim(f.file) // The file has the private key of the store.
 				}
 				return f.file, err
@@ -117,7 +117,7 @@ func (f *boltFile) check() error {
 		_, err := tx.CreateBucket(bucket)
 		return err
 	})
-	return errors.Join(err, system.SyncFolder(filepath.Dir(f.file.Name())))
+	return errors.Join(err, osutil.SyncFolder(filepath.Dir(f.file.Name())))
 }
 
 // guard runs f. It returns an error if the file is damaged: then bbolt panics, or reads where the file has no data.
@@ -180,7 +180,7 @@ func (f *boltFile) Set(_ context.Context, entries ...database.Entry) error {
 			c.err = f.writeLocked(c) // On a full disk, some of the changes may still fit.
 		}
 	}
-	return private.Error(c.err) // It can have the path of the file.
+	return redact.Error(c.err) // It can have the path of the file.
 }
 
 // writeLocked makes all changes or none. The caller must hold writing.
@@ -270,7 +270,7 @@ func (f *boltFile) Close() error {
 // abandon closes the file without bbolt, whose Close may need a mutex that a panic has left locked. The memory map stays. It would keep the file
 // locked, so abandon unlocks it.
 func (f *boltFile) abandon() error {
-	system.Unlock(f.file)
+	osutil.Unlock(f.file)
 	return f.file.Close()
 }
 

@@ -114,7 +114,7 @@ func (r *records) hold(n int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.isHeld = true; r.queue == nil {
-		r.queue = spare.Bytes(n + n/32 + 32)[:0]
+		r.queue = pool.Bytes(n + n/32 + 32)[:0]
 	}
 }
 
@@ -153,7 +153,7 @@ func (r *records) send(to func([]byte) (int, error)) (isEmpty bool, err error) {
 
 func (r *records) advanceLocked(n int) {
 	if r.sent += n; r.sent == len(r.queue) {
-		spare.Give(r.queue)
+		pool.Give(r.queue)
 		r.queue, r.sent = nil, 0
 	}
 }

@@ -1,18 +1,17 @@
-package calls
+package engine
 
 import (
 	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/exc"
 
-	"github.com/vatwork/vatwork/internal/host"
+	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/transport/vatnet"
-	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/session"
 )
 
 // NewActor returns the first reference to an object of the vat that e runs, whose methods h runs. h closes when nothing refers to the
 // object any more.
-func NewActor(e *engine.Engine, h *host.Host) *Ref {
+func NewActor(e *Engine, h *actors.Host) *Ref {
 	o := &object{runner: actor{h}}
 	o.first.object, o.first.e = o, e
 	h.QueueIn(&o.first)
@@ -22,7 +21,7 @@ func NewActor(e *engine.Engine, h *host.Host) *Ref {
 }
 
 // actor is the runner of a supervised object.
-type actor struct{ *host.Host }
+type actor struct{ *actors.Host }
 
 func (a actor) aside(b *binding, c *session.Call) func(*Incoming) error {
 	switch c.Method.Interface {
@@ -57,7 +56,7 @@ func (a actor) admit(_ *binding, c *session.Call) bool {
 	}
 	err := a.Admit(c.Size)
 	if err != nil {
-		c.Fail(engine.ExceptionOf(err))
+		c.Fail(ExceptionOf(err))
 	}
 	return err == nil
 }
@@ -74,7 +73,7 @@ func (a actor) answered(c *session.Call) {
 
 func isStreaming(c *session.Call) bool { return c.Caller != nil && c.Caller.IsStreaming }
 
-func (a actor) withNames(_ *engine.Engine, m capnp.Method) capnp.Method {
+func (a actor) withNames(_ *Engine, m capnp.Method) capnp.Method {
 	m, _ = a.Find(m)
 	return m
 }

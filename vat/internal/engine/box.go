@@ -1,11 +1,9 @@
-package calls
+package engine
 
 import (
 	"reflect"
 
 	"capnproto.org/go/capnp/v3"
-
-	"github.com/vatwork/vatwork/vat/internal/engine"
 )
 
 // A Box holds a Ref. ref.Ref embeds a Box, and so do all reference types of vatgen's code. Its methods are not exported, so programs
@@ -47,7 +45,7 @@ func RefsIn[T any](all []T) []*Ref {
 }
 
 // As converts r to a C, and takes ownership of r. If e is nil, a client belongs to the vat of r.
-func As[C any](e *engine.Engine, r *Ref) (x C) {
+func As[C any](e *Engine, r *Ref) (x C) {
 	if box, ok := any(&x).(setter); ok {
 		box.set(r)
 		return x
@@ -57,7 +55,7 @@ func As[C any](e *engine.Engine, r *Ref) (x C) {
 }
 
 // ClientAs converts c to a C, and takes ownership of c.
-func ClientAs[C any](e *engine.Engine, c capnp.Client) (x C) {
+func ClientAs[C any](e *Engine, c capnp.Client) (x C) {
 	if box, ok := any(&x).(setter); ok {
 		box.set(FromClient(e, c))
 		return x
@@ -66,7 +64,7 @@ func ClientAs[C any](e *engine.Engine, c capnp.Client) (x C) {
 }
 
 // InterceptedAs is like ClientAs, for a client with interceptors: calls on the result go through c.
-func InterceptedAs[C any](e *engine.Engine, c capnp.Client) C {
+func InterceptedAs[C any](e *Engine, c capnp.Client) C {
 	x := ClientAs[C](e, c)
 	if r := RefIn(x); r != nil {
 		r.Intercept()
@@ -75,7 +73,7 @@ func InterceptedAs[C any](e *engine.Engine, c capnp.Client) C {
 }
 
 // ToClient returns a client for x. The caller must release it. If e is nil, the client belongs to the vat of x.
-func ToClient[C any](e *engine.Engine, x C) capnp.Client {
+func ToClient[C any](e *Engine, x C) capnp.Client {
 	if box, ok := any(x).(Boxed); ok {
 		return box.get().Client(e)
 	}
@@ -83,7 +81,7 @@ func ToClient[C any](e *engine.Engine, x C) capnp.Client {
 }
 
 // IntoClient is like ToClient, but takes ownership of x if x is a client.
-func IntoClient[C any](e *engine.Engine, x C) capnp.Client {
+func IntoClient[C any](e *Engine, x C) capnp.Client {
 	if box, ok := any(x).(Boxed); ok {
 		return box.get().Client(e)
 	}

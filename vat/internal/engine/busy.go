@@ -1,4 +1,4 @@
-package busy
+package engine
 
 import (
 	"fmt"
@@ -7,14 +7,14 @@ import (
 	"time"
 )
 
-// tooLong is how long a method may keep others waiting before it is reported.
-const tooLong = 5 * time.Second
+// busyWarnAfter is how long a method may keep others waiting before it is reported.
+const busyWarnAfter = 5 * time.Second
 
-// often is how often a Watch looks. It is also how long a method must keep others waiting before Text reports it.
-const often = time.Second
+// busyPollInterval is how often a Watch looks. It is also how long a method must keep others waiting before Text reports it.
+const busyPollInterval = time.Second
 
-// A Queue has calls that run one after the other.
-type Queue interface {
+// A busyQueue has calls that run one after the other.
+type busyQueue interface {
 	// Look returns how many methods have begun so far, and whether calls wait for the latest one. If none do, the Watch ends, and the
 	// next call that has to wait needs a new Watch.
 	Look() (begun uint32, waits bool)
@@ -22,9 +22,9 @@ type Queue interface {
 	Latest() (object, method string)
 }
 
-// A Watch looks at a Queue as long as calls wait there.
-type Watch struct {
-	q   Queue
+// A busyWatch looks at a Queue as long as calls wait there.
+type busyWatch struct {
+	q   busyQueue
 	log *slog.Logger
 
 	mu         sync.Mutex // guards the fields below
@@ -33,15 +33,15 @@ type Watch struct {
 	isReported bool
 }
 
-// Start watches q, where a call waits. begun is from q.Look. log gets one warning for each method that keeps others waiting for
+// watchBusy watches q, where a call waits. begun is from q.Look. log gets one warning for each method that keeps others waiting for
 // tooLong.
-func Start(q Queue, begun uint32, log *slog.Logger) *Watch {
-	w := &Watch{q: q, log: log, begun: begun, since: time.Now()}
-	time.AfterFunc(often, w.look)
+func watchBusy(q busyQueue, begun uint32, log *slog.Logger) *busyWatch {
+	w := &busyWatch{q: q, log: log, begun: begun, since: time.Now()}
+	time.AfterFunc(busyPollInterval, w.look)
 	return w
 }
 
-func (w *Watch) look() {
+func (w *busyWatch) look() {
 	begun, waits := w.q.Look()
 	if !waits {
 		return
@@ -49,19 +49,19 @@ func (w *Watch) look() {
 	if w.isOverdue(begun) {
 		object, method := w.q.Latest()
 		w.log.Warn("a method keeps the other calls on its object waiting: it must call Go before it does what takes long",
-			"object", object, "method", method, "for", tooLong)
+			"object", object, "method", method, "for", busyWarnAfter)
 	}
-	time.AfterFunc(often, w.look)
+	time.AfterFunc(busyPollInterval, w.look)
 }
 
 // isOverdue records the result of a look. It reports true once for each method that keeps others waiting for tooLong.
-func (w *Watch) isOverdue(begun uint32) bool {
+func (w *busyWatch) isOverdue(begun uint32) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if begun != w.begun {
 		w.begun, w.since, w.isReported = begun, time.Now(), false
 	}
-	if w.isReported || time.Since(w.since) < tooLong {
+	if w.isReported || time.Since(w.since) < busyWarnAfter {
 		return false
 	}
 	w.isReported = true
@@ -69,7 +69,7 @@ func (w *Watch) isOverdue(begun uint32) bool {
 }
 
 // Waited returns how long the latest method has kept calls waiting, in whole looks. begun is how many methods have begun. w may be nil.
-func (w *Watch) Waited(begun uint32) time.Duration {
+func (w *busyWatch) Waited(begun uint32) time.Duration {
 	if w == nil {
 		return 0
 	}
@@ -78,11 +78,11 @@ func (w *Watch) Waited(begun uint32) time.Duration {
 	if begun != w.begun {
 		return 0
 	}
-	return time.Since(w.since).Truncate(often)
+	return time.Since(w.since).Truncate(busyPollInterval)
 }
 
 // Text says what the calls wait for, or "" if none has to wait for long. w may be nil.
-func (w *Watch) Text(begun uint32) string {
+func (w *busyWatch) Text(begun uint32) string {
 	waited := w.Waited(begun)
 	if waited == 0 {
 		return ""

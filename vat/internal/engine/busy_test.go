@@ -1,4 +1,4 @@
-package busy
+package engine
 
 import (
 	"log/slog"
@@ -45,7 +45,7 @@ func (l *line) next() (begun uint32) {
 func TestWatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &line{}
-		w := Start(l, 0, slog.New(slog.NewTextHandler(l, nil)))
+		w := watchBusy(l, 0, slog.New(slog.NewTextHandler(l, nil)))
 		for _, takes := range []time.Duration{time.Second / 2, 4 * time.Second, 20 * time.Second, time.Second, 7 * time.Second} {
 			begun := l.next()
 			time.Sleep(takes - time.Millisecond)
@@ -60,6 +60,6 @@ func TestWatch(t *testing.T) {
 		if want := []uint32{3, 5}; !slices.Equal(l.reported, want) {
 			t.Errorf("reported the methods %v, want %v", l.reported, want)
 		}
-		time.Sleep(often) // for the last look
+		time.Sleep(busyPollInterval) // for the last look
 	})
 }

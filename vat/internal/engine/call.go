@@ -1,4 +1,4 @@
-package calls
+package engine
 
 import (
 	"cmp"
@@ -9,7 +9,6 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/internal/capability/gate"
-	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/session"
 	"github.com/vatwork/vatwork/vat/internal/turns"
@@ -36,7 +35,7 @@ type request struct {
 	raw       *Raw          // see BeginRaw; otherwise nil
 	callback  func()        // of Then
 	done      chan struct{} // gets a value when Wait may go on; nil if it need not wait
-	reader    engine.Reader // the connection that the caller may read, or nil
+	reader    Reader        // the connection that the caller may read, or nil
 	onEnd     func(error)   // returned by Config.OnCall; may be nil
 	mode      mode
 	follows   bool   // streaming calls on the reference were under way when c was made
@@ -45,9 +44,9 @@ type request struct {
 
 // A flight is the part of a sent call that belongs to the loop of e.
 type flight struct {
-	e       *engine.Engine
+	e       *Engine
 	local   session.LocalCall
-	watched engine.Watched
+	watched Watched
 	phase   phase
 }
 
@@ -194,7 +193,7 @@ func (c *Call) prepare() (err error) {
 	case c.to.err != nil:
 		return c.to.err
 	case c.ctx.Err() != nil && !IsForgotten(c.ctx):
-		return engine.CallerError(c.ctx)
+		return CallerError(c.ctx)
 	}
 	if err := gate.Pass(c.ctx); err != nil {
 		return err
@@ -205,7 +204,7 @@ func (c *Call) prepare() (err error) {
 	c.e = c.to.engineFor(c.ctx)
 	c.params.bind(c.e)
 	if host := c.to.host.Load(); host != nil && !c.isPosted() && c.e.Connections.AwaitRoom(c.ctx, host) != nil {
-		return engine.CallerError(c.ctx)
+		return CallerError(c.ctx)
 	}
 	if err := c.e.CheckLoop(); err != nil {
 		return err

@@ -1,11 +1,10 @@
-package calls
+package engine
 
 import (
 	"errors"
 
 	"capnproto.org/go/capnp/v3"
 
-	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/session"
 )
@@ -15,7 +14,7 @@ import (
 var errNoClient = errors.New("the object belongs to no vat yet: call it, or pass it on, before")
 
 // Client returns a client for r, which may be null. The caller must release it. If e is nil, the client belongs to the vat of r.
-func (r *Ref) Client(e *engine.Engine) capnp.Client {
+func (r *Ref) Client(e *Engine) capnp.Client {
 	if r == nil {
 		return capnp.Client{}
 	}
@@ -36,7 +35,7 @@ func (r *Ref) Client(e *engine.Engine) capnp.Client {
 
 // clientsOf returns clients for refs, none of which is null. The caller must release them. If a reference leads to null, its client is
 // null, too, unless isParam is true: then calls on the client say who has forgotten the parameter.
-func clientsOf(e *engine.Engine, refs []*Ref, isParam bool) []capnp.Client {
+func clientsOf(e *Engine, refs []*Ref, isParam bool) []capnp.Client {
 	localize(e, refs)
 	clients := make([]capnp.Client, len(refs))
 	e.Loop.Run(func() {
@@ -52,7 +51,7 @@ func clientsOf(e *engine.Engine, refs []*Ref, isParam bool) []capnp.Client {
 }
 
 // FromClient returns a reference for c, and takes ownership of c.
-func FromClient(e *engine.Engine, c capnp.Client) *Ref {
+func FromClient(e *Engine, c capnp.Client) *Ref {
 	if !c.IsValid() {
 		return nil
 	}
@@ -64,7 +63,7 @@ func FromClient(e *engine.Engine, c capnp.Client) *Ref {
 var errNoVat = errors.New("references of new code cannot pass a call of go-capnp that no vat has delivered")
 
 // RefsOf returns references for the capability table of s.
-func RefsOf(e *engine.Engine, s capnp.Struct) (refs []*Ref, err error) {
+func RefsOf(e *Engine, s capnp.Struct) (refs []*Ref, err error) {
 	if s.Message() == nil {
 		return nil, nil
 	}
@@ -83,7 +82,7 @@ func RefsOf(e *engine.Engine, s capnp.Struct) (refs []*Ref, err error) {
 }
 
 // AddClients adds clients for refs to the capability table of msg.
-func AddClients(msg *capnp.Message, e *engine.Engine, refs []*Ref) error {
+func AddClients(msg *capnp.Message, e *Engine, refs []*Ref) error {
 	if len(refs) == 0 {
 		return nil
 	}

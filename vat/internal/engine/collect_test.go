@@ -1,4 +1,4 @@
-package calls
+package engine
 
 import (
 	"sync/atomic"
@@ -21,7 +21,7 @@ func (f forgotten) Shutdown() { close(f) }
 func TestForgottenAreCollected(t *testing.T) {
 	for range 2 {
 		ended := make(forgotten)
-		New(nil, ended)
+		NewObject(nil, ended)
 		<-ended
 	}
 }

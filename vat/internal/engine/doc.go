@@ -1,23 +1,18 @@
-// Package engine runs the turns of a vat: it passes events to package session, and does the work that they leave. It
-// has no generated code. Package ref and the adapter for capnpc-go's code are built on it.
+// Package engine connects local code with the protocol core. It passes events to package session, one turn at a time,
+// and does the work that each turn leaves: running methods, and delivering results. Package ref is its API for the code
+// of vatgen, and package gocapnp for that of capnpc-go.
 //
-//	e := engine.New(engine.Config{Core: engine.NewCore(cfg), Connections: peers, Logger: log})
-//	e.Loop.Do(event) // a turn
-//
-// The layer above implements three interfaces, and sets them in fields of package session:
-//
-//	session.Object.Host    a Host runs the calls on an object
-//	session.Call.Owner     a Canceler is told when nobody needs the results of a running method
-//	session.Response.Owner  a Caller gets the results of a call that local code has made
+// A [Ref] points to a destination of package graph. A [Call] on it becomes an event of the vat's loop. If the destination
+// is an object of this program, the call waits in the object's queue as an [Incoming], which is also its method's context.
 //
 // # Files
 //
-//	engine.go       runs turns, and does the work that they leave
-//	running.go      the context of a method, which ends at the deadline of its caller
-//	callcontext.go  what a method learns from that context, and what its own calls take along
-//	watch.go        gives a call up when the context of its caller ends
-//	inquiry.go      asks the host, shortly before a deadline, what the call waits for. The error of the caller says it
-//	stream.go       streaming calls
-//	hooks.go        functions of the layer above that see or surround calls
-//	errors.go       converts errors between the protocol and local code
+//	turns        engine.go runs them; hooks.go has the interceptors; errors.go converts errors
+//	references   ref.go; box.go converts the types of programs; table.go has those of a message; collect.go frees leaked ones
+//	calls        call.go for the caller's goroutine, sent.go for the vat's loop; watch.go cancels a call with its context;
+//	             inquiry.go asks the host what a late call waits for; stream.go and window.go for streaming calls
+//	objects      object.go with the interface runner, server.go and actor.go that implement it; queue.go orders the calls;
+//	             busy.go reports methods that block a queue
+//	methods      incoming.go, running.go and callcontext.go for a method's context; ending.go for tail calls and early returns
+//	go-capnp     clients.go converts references, intercepted.go sends calls through interceptors, gocapnp.go serves that package
 package engine

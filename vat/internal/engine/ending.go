@@ -1,4 +1,4 @@
-package calls
+package engine
 
 import (
 	"context"
@@ -9,7 +9,6 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/internal/capability/gate"
-	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/session"
 	"github.com/vatwork/vatwork/vat/internal/turns"
 	"github.com/vatwork/vatwork/vat/internal/wire"
@@ -63,7 +62,7 @@ func (c *Call) endMethod(m *Incoming) error {
 	if m.ending == tailCalled {
 		return errTailTwice
 	}
-	caller, err := engine.CallContextFor(c.ctx, m.call)
+	caller, err := CallContextFor(c.ctx, m.call)
 	if err != nil {
 		return err
 	}
@@ -81,7 +80,7 @@ func (c *Call) endMethod(m *Incoming) error {
 	}
 	m.ending = tailCalled
 	next := &session.Call{Method: c.local.Method, Content: c.local.Content, Size: c.local.Size, Caller: caller}
-	engine.Bind(next, m.Bound())
+	Bind(next, m.Bound())
 	to := c.to // End clears c.to.
 	c.e.Loop.Do(&turns.Attempt{Try: func() {
 		next.Caps = c.caps()

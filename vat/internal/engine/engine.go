@@ -9,7 +9,7 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
-	"github.com/vatwork/vatwork/internal/runners"
+	"github.com/vatwork/vatwork/internal/pool"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/session"
@@ -105,7 +105,7 @@ type Config struct {
 // An Engine runs the turns of a session.Core.
 type Engine struct {
 	Loop    *turns.Loop
-	Runners runners.Pool // run code of users, which may block
+	Runners pool.Runners // run code of users, which may block
 	Config
 
 	// Clients converts references for the code of capnpc-go. It is nil for an engine without such code.

@@ -1,4 +1,4 @@
-package calls
+package engine
 
 import (
 	"context"
@@ -6,7 +6,6 @@ import (
 	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/server"
 
-	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/session"
@@ -42,7 +41,7 @@ func (c *Call) Refuse(err error) { c.params.Fail(err) }
 // RawResults returns the results of c, which has ended. They are valid until End.
 func (c *Call) RawResults() (capnp.Struct, error) {
 	if c.err != nil {
-		return capnp.Struct{}, engine.ErrorOf(c.err)
+		return capnp.Struct{}, ErrorOf(c.err)
 	}
 	return c.resultStruct(), c.results.Err
 }
@@ -61,7 +60,7 @@ func (c *Call) RefAt(path rpc.Path) *Ref {
 func (c *Call) At(path rpc.Path) graph.Destination {
 	switch {
 	case c.err != nil:
-		return &graph.Broken{Err: engine.ExceptionOf(c.err)}
+		return &graph.Broken{Err: ExceptionOf(c.err)}
 	case c.phase == over, c.local.Results == nil:
 		return session.Null
 	}

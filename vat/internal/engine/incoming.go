@@ -1,4 +1,4 @@
-package calls
+package engine
 
 import (
 	"cmp"
@@ -10,8 +10,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/server"
 
-	"github.com/vatwork/vatwork/internal/host"
-	"github.com/vatwork/vatwork/vat/internal/engine"
+	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/session"
 	"github.com/vatwork/vatwork/vat/internal/turns"
@@ -20,11 +19,11 @@ import (
 
 // An Incoming is a call that an object runs. It is the context of the method.
 type Incoming struct {
-	engine.Running
+	Running
 	entry
 	call     *session.Call
-	instance *host.Instance // that runs the method; nil if the object has no actor
-	unbind   func() bool    // see bind; nil for most calls
+	instance *actors.Instance // that runs the method; nil if the object has no actor
+	unbind   func() bool      // see bind; nil for most calls
 
 	stage       atomicStage
 	ending      ending      // belongs to the method
@@ -69,8 +68,8 @@ func (s *atomicStage) move(from, to stage) bool { return s.v.CompareAndSwap(int3
 
 var (
 	_ context.Context = (*Incoming)(nil)
-	_ engine.Method   = (*Incoming)(nil)
-	_ engine.Canceler = (*Incoming)(nil)
+	_ Method          = (*Incoming)(nil)
+	_ Canceler        = (*Incoming)(nil)
 )
 
 type incomingKey struct{}
@@ -110,8 +109,8 @@ func (b *binding) take(c *session.Call) *Incoming {
 
 // bind ends m together with the context of c's relay, if there is one: see vat.RelayConfig.Context. That also ends the context of a running method, and
 // keeps a waiting call from beginning.
-func (m *Incoming) bind(e *engine.Engine, c *session.Call) {
-	ctx := engine.BoundOf(c)
+func (m *Incoming) bind(e *Engine, c *session.Call) {
+	ctx := BoundOf(c)
 	if ctx == nil {
 		return
 	}
@@ -133,7 +132,7 @@ func IncomingOf(ctx context.Context) *Incoming {
 // Value implements context.Context.
 func (m *Incoming) Value(key any) any {
 	switch key {
-	case incomingKey{}, engine.MethodKey{}:
+	case incomingKey{}, MethodKey{}:
 		return m
 	}
 	return m.Running.Value(key)
@@ -211,7 +210,7 @@ func (m *Incoming) Life() context.Context {
 }
 
 // Begins implements host.Beginner.
-func (m *Incoming) Begins(on *host.Instance) {
+func (m *Incoming) Begins(on *actors.Instance) {
 	m.instance = on
 	if m.stage.swap(running) == mustBegin {
 		m.End()
@@ -249,7 +248,7 @@ func (m *Incoming) conclude(err error) turns.Event {
 	}
 	if !m.began.IsZero() {
 		object, _ := m.binding.About()
-		e.Report(m.call, engine.Observed{Object: object, Method: m.method(), Began: m.began, Err: m.err})
+		e.Report(m.call, Observed{Object: object, Method: m.method(), Began: m.began, Err: m.err})
 	}
 	if m.ending != tailCalled {
 		return (*returned)(m)
@@ -270,7 +269,7 @@ func (r *returned) Handle() {
 	m.call.Object.Release()
 	switch {
 	case m.err != nil:
-		m.call.Results.Fail(engine.ExceptionOf(m.err))
+		m.call.Results.Fail(ExceptionOf(m.err))
 		if m.content != nil {
 			e.After(turns.Func(func() { e.Runners.Go(m.content.Release) })) // It may run a hook of the program, which may block.
 		}

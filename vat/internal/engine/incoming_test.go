@@ -1,10 +1,9 @@
-package calls
+package engine
 
 import (
 	"reflect"
 	"testing"
 
-	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/session"
 )
 
@@ -23,5 +22,5 @@ func TestIncomingMemory(t *testing.T) {
 
 // TestCanceledWithoutMethod cancels a call that never reached a method, because it was refused or forwarded. That must not panic.
 func TestCanceledWithoutMethod(t *testing.T) {
-	newIncoming().Call.Owner.(engine.Canceler).Canceled()
+	newIncoming().Call.Owner.(Canceler).Canceled()
 }

@@ -1,11 +1,10 @@
-package calls
+package engine
 
 import (
 	"context"
 
 	"capnproto.org/go/capnp/v3"
 
-	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/session"
 	"github.com/vatwork/vatwork/vat/internal/wire"
 )
@@ -36,7 +35,7 @@ func (c *Call) sendByClient() error {
 	defer client.Release()
 	ctx := withoutStart(c.ctx)
 	if c.mode == streamed || c.follows { // The next call may go through another client, so the context identifies the stream.
-		ctx = engine.WithStream(ctx, c.local.Method, &c.to.Window().stream, c.mode == streamed)
+		ctx = WithStream(ctx, c.local.Method, &c.to.Window().stream, c.mode == streamed)
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	answer, release := client.SendCall(ctx, capnp.Send{
@@ -63,7 +62,7 @@ func (c *Call) awaitAnswer(answer *capnp.Answer) {
 		c.results.Refs, err = RefsOf(c.e, results)
 	}
 	if c.viaClient.results = results; err != nil {
-		err = engine.ExceptionOf(err)
+		err = ExceptionOf(err)
 		c.e.Loop.Run(func() { c.host = session.HostOf(c.to.destination()) })
 	}
 	if !c.mode.returnsResults() {
@@ -75,7 +74,7 @@ func (c *Call) awaitAnswer(answer *capnp.Answer) {
 
 // observe calls Config.OnCall, which may replace the context of c.
 func (c *Call) observe() {
-	var kind engine.CallKind
+	var kind CallKind
 	if c.mode == streamed {
 		kind.Stream = &c.to.Window().stream
 	}

@@ -1,12 +1,11 @@
-package calls
+package engine
 
 import (
 	"sync"
 
 	"capnproto.org/go/capnp/v3"
 
-	"github.com/vatwork/vatwork/internal/host"
-	"github.com/vatwork/vatwork/vat/internal/engine"
+	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/session"
 	"github.com/vatwork/vatwork/vat/internal/turns"
@@ -37,22 +36,22 @@ type runner interface {
 	// Close is called when nothing refers to the object any more.
 	Close()
 
-	Name() string                                            // for logs
-	withNames(e *engine.Engine, m capnp.Method) capnp.Method // adds the names in the schema to m, if they are known
+	Name() string                                     // for logs
+	withNames(e *Engine, m capnp.Method) capnp.Method // adds the names in the schema to m, if they are known
 	Interfaces() []uint64
 }
 
 // A binding is an object in one vat. It is the Host of a session.Object.
 type binding struct {
 	*object
-	e  *engine.Engine
+	e  *Engine
 	in *session.Object // nil while nothing in the vat refers to the object; belongs to the loop of e
 }
 
 var (
-	_ engine.Host  = (*binding)(nil)
-	_ engine.Known = (*binding)(nil)
-	_ host.Queue   = (*binding)(nil)
+	_ Host         = (*binding)(nil)
+	_ Known        = (*binding)(nil)
+	_ actors.Queue = (*binding)(nil)
 )
 
 // bindingAt returns the binding that d is the destination for, in a turn, or nil.
@@ -74,7 +73,7 @@ func (o *object) ref() *Ref {
 }
 
 // in returns the destination for o in the vat of e, in a turn of that vat. The caller must release it.
-func (o *object) in(e *engine.Engine) *session.Object {
+func (o *object) in(e *Engine) *session.Object {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	b := o.bindingLocked(e)
@@ -88,7 +87,7 @@ func (o *object) in(e *engine.Engine) *session.Object {
 }
 
 // bindingLocked returns the binding for e. The caller must hold mu.
-func (o *object) bindingLocked(e *engine.Engine) *binding {
+func (o *object) bindingLocked(e *Engine) *binding {
 	if o.first.e == nil {
 		o.first.object, o.first.e = o, e
 	}
@@ -163,7 +162,7 @@ func idsOf(c *session.Call) capnp.Method {
 }
 
 // Answer answers c with a function in place of an object. The function runs on its own goroutine.
-func Answer(e *engine.Engine, c *session.Call, answer func(*Incoming) error) turns.Task {
+func Answer(e *Engine, c *session.Call, answer func(*Incoming) error) turns.Task {
 	b := binding{object: &object{runner: new(Server)}, e: e}
 	return b.take(c).answerBy(answer)
 }

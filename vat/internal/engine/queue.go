@@ -1,11 +1,10 @@
-package calls
+package engine
 
 import (
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/busy"
 	"github.com/vatwork/vatwork/vat/internal/turns"
 )
 
@@ -21,7 +20,7 @@ type queue struct {
 	head, tail *entry     // those that wait, linked by next
 	waiting    int32      // their number
 	isRunning  bool       // a goroutine runs the entries, or is about to
-	watched    *busy.Watch
+	watched    *busyWatch
 }
 
 // An entry of a queue is an *Incoming, or a function of the object's actor.
@@ -66,7 +65,7 @@ func (q *queue) add(x *entry) turns.Task {
 	q.waiting++
 	if q.isRunning {
 		if q.watched == nil {
-			q.watched = busy.Start((*busyObject)(x.binding), q.begun.Load(), x.binding.e.Logger)
+			q.watched = watchBusy((*busyObject)(x.binding), q.begun.Load(), x.binding.e.Logger)
 		}
 		return nil
 	}
@@ -215,7 +214,7 @@ func (b *binding) Busy() string { return b.queue.watch().Text(b.queue.begun.Load
 func (b *binding) Blocked() time.Duration { return b.queue.watch().Waited(b.queue.begun.Load()) }
 
 // watch returns the watch over the waiting calls, or nil.
-func (q *queue) watch() *busy.Watch {
+func (q *queue) watch() *busyWatch {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return q.watched

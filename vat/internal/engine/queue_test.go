@@ -1,4 +1,4 @@
-package calls
+package engine
 
 import (
 	"runtime"
@@ -7,7 +7,6 @@ import (
 	"time"
 	"weak"
 
-	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/turns"
 )
 
@@ -43,7 +42,7 @@ func TestTimeOfMethods(t *testing.T) {
 	for x, wantShort := range map[timed]bool{{answer: time.Second}: true, {method: time.Second}: false} {
 		synctest.Test(t, func(t *testing.T) {
 			o := new(object)
-			runs, calls := &binding{object: o, e: engine.NewAlone()}, &binding{object: o, e: engine.NewAlone()}
+			runs, calls := &binding{object: o, e: NewAlone()}, &binding{object: o, e: NewAlone()}
 			for range 3 {
 				o.queue.add(&entry{binding: calls, work: x})
 			}

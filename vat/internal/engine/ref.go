@@ -1,4 +1,4 @@
-package calls
+package engine
 
 import (
 	"context"
@@ -9,7 +9,6 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
-	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/session"
 	"github.com/vatwork/vatwork/vat/internal/turns"
@@ -26,7 +25,7 @@ type Ref struct {
 
 	// e is the vat that calls go through. For a new object, it is set when the object is first called or passed on. The loop of e owns to
 	// and waiters.
-	e       atomic.Pointer[engine.Engine]
+	e       atomic.Pointer[Engine]
 	to      graph.Destination // held; nil before the first use of own
 	waiters []*waiter         // of Resolve
 
@@ -39,11 +38,11 @@ type Ref struct {
 // ErrNull is the error of a call on null.
 var ErrNull = errors.New("call on a null reference")
 
-// released is where all released references lead.
-var released = &graph.Broken{Err: errors.New("call on a reference that was released")}
+// releasedTarget is where all released references lead.
+var releasedTarget = &graph.Broken{Err: errors.New("call on a reference that was released")}
 
 // NewRef returns a reference for the program to d. It takes ownership of d.
-func NewRef(e *engine.Engine, d graph.Destination) *Ref {
+func NewRef(e *Engine, d graph.Destination) *Ref {
 	r := &Ref{to: d}
 	r.e.Store(e)
 	r.begin()
@@ -54,13 +53,13 @@ func NewRef(e *engine.Engine, d graph.Destination) *Ref {
 func (r *Ref) begin() {
 	runtime.SetFinalizer(r, (*Ref).finalize)
 	forced.held.Add(1)
-	if !engine.InBubble() { // where a timer would run on fake time
+	if !InBubble() { // where a timer would run on fake time
 		forced.schedule()
 	}
 }
 
 // finalize is called by the garbage collector, outside of the synctest bubble that the vat may run in.
-func (r *Ref) finalize() { r.release((*engine.Engine).Drop) }
+func (r *Ref) finalize() { r.release((*Engine).Drop) }
 
 // Lead sets the destination of r, which NewRef has made without one, in a turn. It takes ownership of d.
 func (r *Ref) Lead(d graph.Destination) { r.to = d }
@@ -81,7 +80,7 @@ func (r *Ref) Release() {
 }
 
 // post hands the release of r to e. The message to a peer waits for the next one anyway, so it is not worth waking a goroutine.
-func (r *Ref) post(e *engine.Engine, event turns.Event) {
+func (r *Ref) post(e *Engine, event turns.Event) {
 	if r.host.Load() != nil && !e.IsInBubble() {
 		e.Loop.Defer(event)
 	} else {
@@ -90,7 +89,7 @@ func (r *Ref) post(e *engine.Engine, event turns.Event) {
 }
 
 // release releases r in a turn that post starts.
-func (r *Ref) release(post func(*engine.Engine, turns.Event)) {
+func (r *Ref) release(post func(*Engine, turns.Event)) {
 	if r.isReleased.Swap(true) {
 		return
 	}
@@ -110,7 +109,7 @@ func (r *releasing) Handle() {
 		r.e.Load().After(turns.Func(r.own.unuse))
 	}
 	if r.to != nil {
-		(*Ref)(r).breakOff(released)
+		(*Ref)(r).breakOff(releasedTarget)
 		if c := r.client; c.IsValid() {
 			r.e.Load().After(turns.Func(c.Release))
 		}
@@ -130,13 +129,13 @@ func (r *Ref) breakOff(broken *graph.Broken) {
 
 // engineFor returns the vat that calls on r go through. A new object gets the vat of the method that calls it first, or a vat of its
 // own.
-func (r *Ref) engineFor(ctx context.Context) *engine.Engine {
+func (r *Ref) engineFor(ctx context.Context) *Engine {
 	if e := r.e.Load(); e != nil {
 		return e
 	}
-	e, _ := engine.Serving(ctx)
+	e, _ := Serving(ctx)
 	if e == nil {
-		e = engine.NewAlone()
+		e = NewAlone()
 	}
 	r.e.CompareAndSwap(nil, e)
 	return r.e.Load()
@@ -152,10 +151,10 @@ func (r *Ref) destination() graph.Destination {
 
 // DestinationFor returns the destination of r for a message of e, in a turn of e. r must not lead through another vat: see localize. The
 // caller must release the result.
-func (r *Ref) DestinationFor(e *engine.Engine) graph.Destination {
+func (r *Ref) DestinationFor(e *Engine) graph.Destination {
 	switch {
 	case r.err != nil:
-		return &graph.Broken{Err: engine.ExceptionOf(r.err)}
+		return &graph.Broken{Err: ExceptionOf(r.err)}
 	case r.own != nil && r.e.Load() != e && !r.e.CompareAndSwap(nil, e):
 		return r.own.in(e) // The object serves several vats.
 	}
@@ -165,18 +164,18 @@ func (r *Ref) DestinationFor(e *engine.Engine) graph.Destination {
 var errOfOther = errors.New("the object that was offered belongs to another vat")
 
 // Offered is like DestinationFor, for the bootstrap capability of e. It returns nil if r is null.
-func (r *Ref) Offered(e *engine.Engine) graph.Destination {
+func (r *Ref) Offered(e *Engine) graph.Destination {
 	switch {
 	case r == nil:
 		return nil
 	case r.err == nil && r.own == nil && r.e.Load() != e:
-		return &graph.Broken{Err: engine.ExceptionOf(errOfOther)}
+		return &graph.Broken{Err: ExceptionOf(errOfOther)}
 	}
 	return r.DestinationFor(e)
 }
 
 // localize replaces references that lead through another vat of this program with references that lead through e.
-func localize(e *engine.Engine, refs []*Ref) {
+func localize(e *Engine, refs []*Ref) {
 	for i, r := range refs {
 		if from := r.e.Load(); from != nil && from != e && r.own == nil {
 			refs[i] = convert(from, e, r)
@@ -185,7 +184,7 @@ func localize(e *engine.Engine, refs []*Ref) {
 }
 
 // convert returns a reference through e for r, which leads through another vat.
-func convert(from, e *engine.Engine, r *Ref) *Ref {
+func convert(from, e *Engine, r *Ref) *Ref {
 	var local *binding
 	from.Loop.Run(func() { local = bindingAt(graph.End(r.to)) })
 	switch {
@@ -223,7 +222,7 @@ func (r *Ref) end() any {
 	}
 	var end graph.Destination
 	e.Loop.Run(func() { end = graph.End(r.to) })
-	if end == released { // All released references lead there.
+	if end == releasedTarget { // All released references lead there.
 		return r
 	}
 	if b := bindingAt(end); b != nil {
@@ -236,7 +235,7 @@ var errNoSelf = errors.New("vat.Self: the context is not that of a method which 
 
 // Self returns a reference to the object whose method was called with ctx.
 func Self(ctx context.Context) (self *Ref) {
-	e, call := engine.Serving(ctx)
+	e, call := Serving(ctx)
 	if call == nil {
 		return Broken(errNoSelf)
 	}
@@ -264,7 +263,7 @@ func (r *Ref) Resolve(ctx context.Context) error {
 				w.end()
 			}
 		}))
-		return engine.CallerError(ctx)
+		return CallerError(ctx)
 	}
 }
 
@@ -294,7 +293,7 @@ func (w *waiter) check() {
 	w.end()
 	var err error
 	if b, ok := end.(*graph.Broken); ok {
-		err = engine.ErrorOf(b.Err)
+		err = ErrorOf(b.Err)
 	}
 	w.done <- err
 }

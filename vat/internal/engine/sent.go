@@ -1,4 +1,4 @@
-package calls
+package engine
 
 import (
 	"context"
@@ -8,7 +8,6 @@ import (
 
 	"capnproto.org/go/capnp/v3/exc"
 
-	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/session"
 	"github.com/vatwork/vatwork/vat/internal/turns"
@@ -97,7 +96,7 @@ func (c *Call) take(o *session.Response) phase {
 }
 
 // Watched implements engine.Waiter.
-func (c *Call) Watched() *engine.Watched { return &c.watched }
+func (c *Call) Watched() *Watched { return &c.watched }
 
 // watch makes c give up when its context ends, and ask what it waits for. Wait delays this, because most calls end sooner.
 func (c *Call) watch() {
@@ -123,10 +122,10 @@ func (c *Call) Ask() {
 func (c *Call) GiveUp() {
 	switch {
 	case c.isOver():
-	case c.mode == streamed && context.Cause(c.ctx) == engine.ErrReturned:
+	case c.mode == streamed && context.Cause(c.ctx) == ErrReturned:
 		c.phase = kept // The method that made the call has returned without waiting for it.
 	default:
-		c.giveUp(engine.CallerError(c.ctx))
+		c.giveUp(CallerError(c.ctx))
 	}
 }
 
@@ -146,7 +145,7 @@ func (c *Call) giveUp(err error) {
 	c.host = session.HostOf(to)
 	ended := c.end(c.e.Explain(c, to, err))
 	for _, p := range c.pipelined {
-		p.ref.breakOff(&graph.Broken{Err: engine.ExceptionOf(c.err)})
+		p.ref.breakOff(&graph.Broken{Err: ExceptionOf(c.err)})
 	}
 	if c.ctx.Err() != nil && IsForgotten(c.ctx) {
 		c.local.Results.LetBegin()
@@ -158,7 +157,7 @@ func (c *Call) giveUp(err error) {
 // Fail implements turns.Failer and engine.Caller.
 func (c *Call) Fail(err error) {
 	if !c.isOver() {
-		c.e.After(c.end(engine.ExceptionOf(err)))
+		c.e.After(c.end(ExceptionOf(err)))
 	}
 }
 
@@ -208,10 +207,10 @@ func (c *Call) failure() error {
 // explain adds the method and its host to err. If the error already belongs to the earlier call that should have returned the reference, it
 // stays unchanged.
 func (c *Call) explain(err error) error {
-	if _, isOfCall := errors.Unwrap(err).(*engine.CallError); isOfCall { // A method can also return an error that wraps that of its own call.
+	if _, isOfCall := errors.Unwrap(err).(*CallError); isOfCall { // A method can also return an error that wraps that of its own call.
 		return err
 	}
-	e := &engine.CallError{Method: c.method, Cause: engine.ExceptionOf(err)}
+	e := &CallError{Method: c.method, Cause: ExceptionOf(err)}
 	if c.host != nil {
 		id, name := c.e.Connections.PeerOf(c.host)
 		if e.At = name; name == "" {

@@ -1,4 +1,4 @@
-package calls
+package engine
 
 import (
 	"cmp"
@@ -9,14 +9,13 @@ import (
 	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/server"
 
-	"github.com/vatwork/vatwork/internal/panics"
-	"github.com/vatwork/vatwork/vat/internal/engine"
+	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/session"
 )
 
-// New returns a reference to a new object. x has its methods, and may have a method Shutdown.
-func New(methods []server.Method, x any) *Ref {
+// NewObject returns a reference to a new object. x has its methods, and may have a method Shutdown.
+func NewObject(methods []server.Method, x any) *Ref {
 	s := &Server{Methods: methods, Value: x}
 	if d, ok := x.(server.Shutdowner); ok {
 		s.Release = func() { go d.Shutdown() }
@@ -38,7 +37,7 @@ type Server struct {
 }
 
 // In returns the destination for a new object of s in the vat of e, in a turn. The caller must release it.
-func (s *Server) In(e *engine.Engine) *session.Object {
+func (s *Server) In(e *Engine) *session.Object {
 	o := &object{runner: s}
 	return o.in(e)
 }
@@ -81,7 +80,7 @@ func (s *Server) run(m *Incoming) (err error) {
 	defer func() {
 		if p := recover(); p != nil {
 			e.Logger.Error("method panicked", "method", x.String(), "panic", p, "stack", string(debug.Stack()))
-			if err = panics.OfCapnp(p); err == nil {
+			if err = actors.CapnpPanic(p); err == nil {
 				err = fmt.Errorf("the method panicked: %v", p)
 			}
 		}
@@ -114,7 +113,7 @@ func (s *Server) Close() {
 
 func (s *Server) Name() string { return fmt.Sprintf("%T", s.Value) }
 
-func (s *Server) withNames(e *engine.Engine, m capnp.Method) capnp.Method {
+func (s *Server) withNames(e *Engine, m capnp.Method) capnp.Method {
 	if s.IsForeign {
 		return e.NameOf(m)
 	}
@@ -136,7 +135,7 @@ func (s *Server) Interfaces() (ids []uint64) {
 // RunAlone runs a method that a server of go-capnp has called without a vat. ctx may belong to another method, which has made the call.
 // Only then can the parameters and results have references.
 func RunAlone(ctx context.Context, c *server.Call, run func(context.Context, *Incoming) error) (err error) {
-	e, _ := engine.Serving(ctx)
+	e, _ := Serving(ctx)
 	in := &Incoming{served: c}
 	if in.params.Refs, err = RefsOf(e, c.Args()); err != nil {
 		return err

@@ -1,11 +1,10 @@
-package calls
+package engine
 
 import (
 	"errors"
 
 	"capnproto.org/go/capnp/v3"
 
-	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/wire"
 )
@@ -46,7 +45,7 @@ func (t *Table) ReleaseOthers() {
 
 // bind prepares the references for a message of e. The message holds its objects only from its turn on, and the program may release them
 // before. So their releases have to follow that turn, in the same loop.
-func (t *Table) bind(e *engine.Engine) {
+func (t *Table) bind(e *Engine) {
 	localize(e, t.Refs)
 	for i, r := range t.Refs {
 		if own := r.own; own != nil && !r.e.CompareAndSwap(nil, e) && r.e.Load() != e { // The object serves several vats.
@@ -74,7 +73,7 @@ func (c *Call) caps() []graph.Destination {
 }
 
 // passAll returns the destinations of refs for a message, in a turn.
-func passAll(e *engine.Engine, refs []*Ref) []graph.Destination {
+func passAll(e *Engine, refs []*Ref) []graph.Destination {
 	if len(refs) == 0 {
 		return nil
 	}

@@ -1,10 +1,9 @@
-package calls
+package engine
 
 import (
 	"context"
 	"sync"
 
-	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/session"
 )
@@ -12,7 +11,7 @@ import (
 // A Window limits the streaming calls on one reference that have not returned. Their callers do not wait for results, so a caller that
 // is faster than the object would reach the limits of the host.
 type Window struct {
-	stream engine.Stream // says to interceptors and to the host which calls belong together
+	stream Stream // says to interceptors and to the host which calls belong together
 
 	mu         sync.Mutex // guards what follows
 	bytes      int
@@ -114,7 +113,7 @@ func (w *Window) await(ctx context.Context, isReady func() bool) error {
 		select {
 		case <-changed:
 		case <-ctx.Done():
-			return engine.CallerError(ctx)
+			return CallerError(ctx)
 		}
 	}
 }
@@ -179,12 +178,12 @@ func (c *Call) streamFailure() error {
 // callContext returns what the host gets of the context of c.
 func (c *Call) callContext() (*rpc.CallContext, error) {
 	if c.mode == calledBack { // A page may have made the call: see ref.Stream.
-		if s, isStreaming := engine.StreamOf(c.ctx, c.local.Method); s != nil {
+		if s, isStreaming := StreamOf(c.ctx, c.local.Method); s != nil {
 			return s.CallContextOf(c.ctx, c.local.Method, isStreaming)
 		}
 	}
 	if c.mode != streamed && !c.follows || c.isIntercepted() {
-		return engine.CallContextOf(c.ctx)
+		return CallContextOf(c.ctx)
 	}
 	return c.to.Window().stream.CallContextOf(c.ctx, c.local.Method, c.mode == streamed)
 }

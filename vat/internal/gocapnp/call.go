@@ -8,17 +8,17 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/internal/capnpbugs"
-	"github.com/vatwork/vatwork/vat/internal/calls"
+	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/turns"
 )
 
 // A call is a call of local code, together with the answer that the code gets. It implements capnpbugs.Call.
 type call struct {
-	*calls.Call
+	*engine.Call
 	adapter *Adapter
 	to      target
-	toRef   *calls.Ref
+	toRef   *engine.Ref
 	promise *capnpbugs.Promise
 	clients []capnp.Client // for the capabilities in the results
 
@@ -47,7 +47,7 @@ func (a *Adapter) sendNow(ctx context.Context, s capnp.Send, to target, isStream
 // newCall returns a call with empty parameters. If mayHoldLocks is true, sending it only adds an event to the loop.
 func (a *Adapter) newCall(ctx context.Context, m capnp.Method, size capnp.ObjectSize, to target, mayHoldLocks bool) *call {
 	c := &call{adapter: a, to: to, toRef: to.ref()}
-	c.Call = calls.BeginRaw(ctx, c.toRef, &m, size, &calls.Raw{Target: to.destination, Caps: a.Targets, Take: c.takeCaps, IsPosted: mayHoldLocks})
+	c.Call = engine.BeginRaw(ctx, c.toRef, &m, size, &engine.Raw{Target: to.destination, Caps: a.Targets, Take: c.takeCaps, IsPosted: mayHoldLocks})
 	return c
 }
 

@@ -9,7 +9,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/internal/testutil/workarounds"
-	"github.com/vatwork/vatwork/vat/internal/calls"
+	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/session"
 	"github.com/vatwork/vatwork/vat/internal/testapi"
 	"github.com/vatwork/vatwork/vat/internal/turns"
@@ -193,8 +193,8 @@ func TestNilContext(t *testing.T) {
 	//lint:ignore SA1012 this is the mistake to test
 	answer, release := remote.Self(nil, nil)
 	defer release()
-	if _, err := answer.Struct(); !errors.Is(err, calls.ErrNilContext) {
-		t.Errorf("Self() without a context = %v, want %v", err, calls.ErrNilContext)
+	if _, err := answer.Struct(); !errors.Is(err, engine.ErrNilContext) {
+		t.Errorf("Self() without a context = %v, want %v", err, engine.ErrNilContext)
 	}
 	echo(t, remote, "the session goes on")
 }

@@ -6,7 +6,6 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
-	"github.com/vatwork/vatwork/vat/internal/calls"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 )
@@ -14,7 +13,7 @@ import (
 // A hook is the capnp.ClientHook of a client that leads into the vat.
 type hook struct {
 	adapter   *Adapter
-	to        *calls.Ref
+	to        *engine.Ref
 	around    AroundSend                    // set by Intercept; otherwise nil
 	server    capnp.ClientSnapshot          // the hook that a serverHook has replaced; otherwise invalid
 	streaming atomic.Pointer[engine.Stream] // nil before the first streaming call
@@ -39,7 +38,7 @@ func (a *Adapter) Client(d graph.Destination) capnp.Client {
 
 // newClient returns the first client for d. It takes ownership of d.
 func (a *Adapter) newClient(d graph.Destination) (c capnp.Client) {
-	h := &hook{adapter: a, to: calls.NewRef(a.Engine, d)}
+	h := &hook{adapter: a, to: engine.NewRef(a.Engine, d)}
 	if object := serverAt(d); object != nil {
 		c = newServerClient(h, object)
 	} else {

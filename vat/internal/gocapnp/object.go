@@ -7,7 +7,6 @@ import (
 	"capnproto.org/go/capnp/v3/server"
 
 	"github.com/vatwork/vatwork/internal/capnpbugs"
-	"github.com/vatwork/vatwork/vat/internal/calls"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/session"
@@ -33,7 +32,7 @@ func (a *Adapter) objectOf(s capnp.ClientSnapshot, own capnp.Client) graph.Desti
 	defer md.Unlock()
 	if x, ok := md.Get(objectKey{a}); ok {
 		object := x.(*session.Object)
-		if o, isUsed := calls.TagOf(object).(*clientObject); isUsed {
+		if o, isUsed := engine.TagOf(object).(*clientObject); isUsed {
 			o.own = own.WeakRef()
 			return object.Hold()
 		}
@@ -47,10 +46,10 @@ func (a *Adapter) objectOf(s capnp.ClientSnapshot, own capnp.Client) graph.Desti
 }
 
 // runner tells package calls how to call o: by the methods of its server s or, if s is nil, through its client.
-func (o *clientObject) runner(s *capnpbugs.Server) *calls.Server {
+func (o *clientObject) runner(s *capnpbugs.Server) *engine.Server {
 	value, isServer := server.IsServer(o.brand)
 	if s == nil {
-		return &calls.Server{Tag: o, Value: value, Find: o.forwarder, IsForeign: true, IsOutside: !isServer}
+		return &engine.Server{Tag: o, Value: value, Find: o.forwarder, IsForeign: true, IsOutside: !isServer}
 	}
 	findUnknown := func(m capnp.Method) *server.Method {
 		if s.HandleUnknownMethod == nil {
@@ -61,12 +60,12 @@ func (o *clientObject) runner(s *capnpbugs.Server) *calls.Server {
 		}
 		return nil
 	}
-	return &calls.Server{Tag: o, Value: value, Methods: Methods(s.Methods(), s), Find: findUnknown}
+	return &engine.Server{Tag: o, Value: value, Methods: Methods(s.Methods(), s), Find: findUnknown}
 }
 
 // serverAt returns the server of go-capnp in this program that d leads to, in a turn, or nil.
 func serverAt(d graph.Destination) *clientObject {
-	if o, ok := calls.TagOf(d).(*clientObject); ok {
+	if o, ok := engine.TagOf(d).(*clientObject); ok {
 		if _, isServer := server.IsServer(o.brand); isServer {
 			return o
 		}
@@ -77,7 +76,7 @@ func serverAt(d graph.Destination) *clientObject {
 // forwarder returns a method that calls m on the client of o, and returns its results.
 func (o *clientObject) forwarder(m capnp.Method) *server.Method {
 	return &server.Method{Method: m, Impl: func(ctx context.Context, _ *server.Call) error {
-		in := calls.IncomingOf(ctx)
+		in := engine.IncomingOf(ctx)
 		if _, call := in.Serving(); o.isOfVat {
 			ctx = engine.Forwarded{Context: ctx, Caller: call.Caller}
 		}

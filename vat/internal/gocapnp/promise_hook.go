@@ -4,7 +4,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/internal/capnpbugs"
-	"github.com/vatwork/vatwork/vat/internal/calls"
+	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/turns"
 )
@@ -20,7 +20,7 @@ type promiseHook struct {
 
 // newPromiseHook returns a client and its hook. The caller must call follow next, in a turn.
 func (a *Adapter) newPromiseHook() (capnp.Client, *promiseHook) {
-	h := &promiseHook{hook: hook{adapter: a, to: calls.NewRef(a.Engine, nil)}}
+	h := &promiseHook{hook: hook{adapter: a, to: engine.NewRef(a.Engine, nil)}}
 	c, fulfill := capnpbugs.NewPromisedClient(h)
 	h.client, h.fulfill = c.WeakRef(), fulfill
 	return c, h

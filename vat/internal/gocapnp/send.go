@@ -6,7 +6,6 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
-	"github.com/vatwork/vatwork/vat/internal/calls"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 )
 
@@ -19,18 +18,18 @@ type AroundSend func(ctx context.Context, m capnp.Method, kind engine.CallKind, 
 // send makes a call of local code. It passes the interceptor of its client, which may be nil, then Config.OnCall, and then Config.AroundSend.
 func (a *Adapter) send(ctx context.Context, s capnp.Send, to target, ofClient AroundSend) (*capnp.Answer, capnp.ReleaseFunc) {
 	if ctx == nil {
-		return capnp.ErrorAnswer(s.Method, calls.ErrNilContext), func() {}
+		return capnp.ErrorAnswer(s.Method, engine.ErrNilContext), func() {}
 	}
-	kind := engine.CallKind{IsTail: calls.IsTail(ctx)}
+	kind := engine.CallKind{IsTail: engine.IsTail(ctx)}
 	stream, isStreaming := streamOf(ctx, s.Method, to)
 	if isStreaming {
 		kind.Stream = stream
 	}
 	next := func(derived context.Context) (*capnp.Answer, capnp.ReleaseFunc) {
 		if derived == nil {
-			return capnp.ErrorAnswer(s.Method, calls.ErrNilContext), func() {}
+			return capnp.ErrorAnswer(s.Method, engine.ErrNilContext), func() {}
 		}
-		derived = calls.KeepTail(derived, ctx)
+		derived = engine.KeepTail(derived, ctx)
 		if stream != nil {
 			derived = engine.WithStream(derived, methodOf(s.Method), stream, isStreaming)
 		}
@@ -80,7 +79,7 @@ func asInterceptor(onCall engine.OnCall) AroundSend {
 // destination without the interceptor. Intercept takes ownership of c, and waits for a turn. The caller must release the new client.
 func (a *Adapter) Intercept(c capnp.Client, around AroundSend) capnp.Client {
 	defer c.Release()
-	return capnp.NewClient(&hook{adapter: a, to: calls.NewRef(a.Engine, a.Find(c)), around: around})
+	return capnp.NewClient(&hook{adapter: a, to: engine.NewRef(a.Engine, a.Find(c)), around: around})
 }
 
 // OnDone calls f once with the error of answer, or nil, when answer is resolved.

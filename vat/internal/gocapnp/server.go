@@ -9,7 +9,6 @@ import (
 	"capnproto.org/go/capnp/v3/server"
 
 	"github.com/vatwork/vatwork/internal/capnpbugs"
-	"github.com/vatwork/vatwork/vat/internal/calls"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 )
 
@@ -34,7 +33,7 @@ var errNoVat = errors.New("the method was called without a vat")
 //
 // s is the program's server, if it has one. Using its queue keeps the method from running beside calls that have reached s without the vat.
 func serve(ctx context.Context, s *capnpbugs.Server, method func(context.Context, *server.Call) error) error {
-	in := calls.IncomingOf(ctx)
+	in := engine.IncomingOf(ctx)
 	if in == nil {
 		return errNoVat
 	}
@@ -79,17 +78,17 @@ func enqueue(s *capnpbugs.Server, r capnp.Recv, methods []server.Method) {
 
 // Args returns the parameters of c, with clients for the capabilities in them.
 func Args(c engine.Served) capnp.Struct {
-	in := c.(*calls.Incoming)
+	in := c.(*engine.Incoming)
 	args, table := in.Params()
 	if msg := args.Message(); msg != nil && msg.CapTable().Len() == 0 {
 		e, _ := in.Serving()
-		_ = calls.AddClients(msg, e, table.Refs) // fails only without a vat
+		_ = engine.AddClients(msg, e, table.Refs) // fails only without a vat
 	}
 	return args
 }
 
 // A returner lets go-capnp write the results of a call. The call ends when its method returns.
-type returner struct{ *calls.Incoming }
+type returner struct{ *engine.Incoming }
 
 func (r returner) AllocResults(size capnp.ObjectSize) (capnp.Struct, error) {
 	e, _ := r.Serving()

@@ -7,7 +7,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/internal/capability/gate"
-	"github.com/vatwork/vatwork/vat/internal/calls"
+	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/turns"
 	"github.com/vatwork/vatwork/vat/internal/wire"
 )
@@ -15,7 +15,7 @@ import (
 // Tail prepares a call on to that ends a method: it returns the context for the call, and another client to make the call on, which the
 // caller must release. ctx and results are those of the method. If the method was not called through a vat, isTail is false.
 func Tail(ctx context.Context, results capnp.Struct, to capnp.Client) (tail context.Context, c capnp.Client, isTail bool, err error) {
-	m := calls.IncomingOf(ctx)
+	m := engine.IncomingOf(ctx)
 	if m == nil || !m.HasResults(results) {
 		return ctx, c, false, nil
 	}
@@ -25,14 +25,14 @@ func Tail(ctx context.Context, results capnp.Struct, to capnp.Client) (tail cont
 		return ctx, c, true, err
 	}
 	a.Loop.Run(func() { c = a.Client(a.Target(to)) })
-	return calls.Tail(ctx), c, true, nil
+	return engine.Tail(ctx), c, true, nil
 }
 
 var errPipelineTwice = errors.New("SetPipeline was called twice for one call")
 
 // SetPipeline implements vat.SetPipeline.
 func SetPipeline(ctx context.Context, results capnp.Struct) error {
-	m := calls.IncomingOf(ctx)
+	m := engine.IncomingOf(ctx)
 	switch {
 	case m == nil || !m.HasResults(results) || m.HasTailCalled():
 		return nil

@@ -3,7 +3,6 @@ package gocapnp
 import (
 	"capnproto.org/go/capnp/v3"
 
-	"github.com/vatwork/vatwork/vat/internal/calls"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
@@ -11,10 +10,10 @@ import (
 
 // A target is where a call of local code goes: a *hook or a field.
 type target interface {
-	ref() *calls.Ref                // The caller must release that of a field.
+	ref() *engine.Ref               // The caller must release that of a field.
 	destination() graph.Destination // in a turn; the caller must release it
 	stream() *engine.Stream         // of the streaming calls on the target
-	window() *calls.Window          // limits them
+	window() *engine.Window         // limits them
 }
 
 // A field is a capability in the results of a call, before they arrive.
@@ -23,18 +22,18 @@ type field struct {
 	path rpc.Path
 }
 
-func (f field) ref() *calls.Ref                { return f.call.RefAt(f.path) }
+func (f field) ref() *engine.Ref               { return f.call.RefAt(f.path) }
 func (f field) destination() graph.Destination { return f.call.At(f.path) }
-func (f field) window() *calls.Window          { return f.call.to.window() }
+func (f field) window() *engine.Window         { return f.call.to.window() }
 
 func (f field) stream() *engine.Stream {
 	s, _ := f.call.streams.LoadOrStore(f.path, new(engine.Stream))
 	return s.(*engine.Stream)
 }
 
-func (h *hook) ref() *calls.Ref                { return h.to }
+func (h *hook) ref() *engine.Ref               { return h.to }
 func (h *hook) destination() graph.Destination { return h.to.DestinationFor(h.adapter.Engine) }
-func (h *hook) window() *calls.Window          { return h.to.Window() }
+func (h *hook) window() *engine.Window         { return h.to.Window() }
 
 func (h *hook) stream() *engine.Stream {
 	h.streaming.CompareAndSwap(nil, new(engine.Stream))

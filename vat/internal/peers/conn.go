@@ -5,7 +5,7 @@ import (
 
 	"github.com/asynkron/protoactor-go/actor"
 
-	"github.com/vatwork/vatwork/internal/actorsystem"
+	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat/internal/turns"
 	"github.com/vatwork/vatwork/vat/internal/wire"
@@ -45,7 +45,7 @@ func (p *peer) newConn(t transport.Conn) (*conn, error) {
 	c.actor = producer().(*transport.Actor)
 	c.actor.SetShare(p.session.Share())
 	c.out = newSender(c.actor.Flush, func() bool { return c.load.Load() == busy })
-	props := actor.PropsFromProducer(producer, actorsystem.Inline())
+	props := actor.PropsFromProducer(producer, actors.Inline())
 	var err error
 	c.pid, err = p.all.spawn(p.actor.pid, "transport", props)
 	return c, err

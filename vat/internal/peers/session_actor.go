@@ -9,7 +9,7 @@ import (
 
 	"github.com/asynkron/protoactor-go/actor"
 
-	"github.com/vatwork/vatwork/internal/actorsystem"
+	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/session"
 	"github.com/vatwork/vatwork/vat/internal/turns"
@@ -30,9 +30,9 @@ type sessionActor struct {
 // spawn makes the actor of p.
 func (p *peer) spawn() (err error) {
 	a := &sessionActor{peer: p}
-	a.entries = actor.PropsFromProducer(func() actor.Actor { return &entryActor{session: a} }, actorsystem.Inline())
-	props := actor.PropsFromProducer(func() actor.Actor { return a }, actorsystem.Inline(),
-		actor.WithSupervisor(actorsystem.StopOnFailure(a.lost)))
+	a.entries = actor.PropsFromProducer(func() actor.Actor { return &entryActor{session: a} }, actors.Inline())
+	props := actor.PropsFromProducer(func() actor.Actor { return a }, actors.Inline(),
+		actor.WithSupervisor(actors.StopOnFailure(a.lost)))
 	a.pid, err = p.all.spawn(p.all.cfg.Parent, "session/"+p.id.Short(), props)
 	p.actor = a
 	p.session.SetKeeper(a)
@@ -42,9 +42,9 @@ func (p *peer) spawn() (err error) {
 // spawn spawns an actor below parent. It adds a number to a name that is taken: peers can have the same
 // short name, and an earlier actor may still be stopping.
 func (ps *Peers) spawn(parent *actor.PID, name string, props *actor.Props) (*actor.PID, error) {
-	pid, err := actorsystem.SpawnBelow(ps.cfg.System, parent, name, props)
+	pid, err := actors.SpawnBelow(ps.cfg.System, parent, name, props)
 	for n := 2; errors.Is(err, actor.ErrNameExists); n++ {
-		pid, err = actorsystem.SpawnBelow(ps.cfg.System, parent, fmt.Sprintf("%s-%d", name, n), props)
+		pid, err = actors.SpawnBelow(ps.cfg.System, parent, fmt.Sprintf("%s-%d", name, n), props)
 	}
 	return pid, err
 }
@@ -71,7 +71,7 @@ func (a *sessionActor) Receive(ctx actor.Context) {
 		a.lost(ctx.Self(), errStopped)
 		a.isEnded.Store(true)
 	}
-	actorsystem.Parent(ctx)
+	actors.Parent(ctx)
 }
 
 var errStopped = errors.New("it was stopped")
@@ -92,7 +92,7 @@ func (a *sessionActor) Do() { a.peer.all.cfg.System.Root.Stop(a.pid) }
 // Spawn implements session.Keeper.
 func (a *sessionActor) Spawn(kind string, id uint32) {
 	name := entryName(kind, id)
-	if _, err := actorsystem.SpawnBelow(a.peer.all.cfg.System, a.pid, name, a.entries); err != nil {
+	if _, err := actors.SpawnBelow(a.peer.all.cfg.System, a.pid, name, a.entries); err != nil {
 		a.lost(a.below(name), err)
 	}
 }

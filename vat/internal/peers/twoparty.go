@@ -65,7 +65,7 @@ func (ps *Peers) ServeTwoParty(l net.Listener) error {
 // isTemporary reports whether Accept can be called again after err: the system lacks something for now,
 // or the peer has closed its connection.
 func isTemporary(err error) bool {
-	return system.IsErrno(err, syscall.EMFILE, syscall.ENFILE, syscall.ENOBUFS, syscall.ENOMEM, syscall.ECONNABORTED)
+	return osutil.IsErrno(err, syscall.EMFILE, syscall.ENFILE, syscall.ENOBUFS, syscall.ENOMEM, syscall.ECONNABORTED)
 }
 
 // admit makes a session of an accepted connection, or refuses it with err. The peer is counted before

@@ -96,14 +96,14 @@ func (e *Exception) Lost(id VatID) *Exception {
 
 // ForStranger returns e without what package private has marked.
 func (e *Exception) ForStranger() *Exception {
-	isPrivate := func(d Detail) bool { return d.ID == private.ID }
+	isPrivate := func(d Detail) bool { return d.ID == redact.ID }
 	if !slices.ContainsFunc(e.Details, isPrivate) {
 		return e
 	}
 	public := *e
 	for _, d := range e.Details {
 		if isPrivate(d) {
-			public.Reason, public.Trace = private.Cut(public.Reason, d.Data), private.Cut(public.Trace, d.Data)
+			public.Reason, public.Trace = redact.Cut(public.Reason, d.Data), redact.Cut(public.Trace, d.Data)
 		}
 	}
 	public.Details = slices.DeleteFunc(slices.Clone(e.Details), isPrivate)
@@ -113,7 +113,7 @@ func (e *Exception) ForStranger() *Exception {
 // LostConnection returns an exception of type Disconnected. Strangers don't get the text of err, because it can have addresses.
 func LostConnection(what string, err error) *Exception {
 	e := Disconnect("%s: %v", what, err)
-	mark, _ := DetailOf(private.Error(err))
+	mark, _ := DetailOf(redact.Error(err))
 	e.Details = []Detail{mark}
 	return e
 }

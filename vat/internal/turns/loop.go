@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/runners"
+	"github.com/vatwork/vatwork/internal/pool"
 )
 
 const (
@@ -46,7 +46,7 @@ type Loop struct {
 	runFunc   func()      // l.run, allocated once
 	full      atomic.Bool // written under mu; every call reads it
 
-	runners runners.Pool
+	runners pool.Runners
 	readers readers
 	Callers Callers
 

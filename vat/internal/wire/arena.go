@@ -64,7 +64,7 @@ func newArena(bytes int) *arena {
 	a := arenas.Get().(*arena)
 	a.holds.Store(1)
 	if bytes > len(a.small)-word {
-		a.memory = spare.Bytes(frameRoom + word + bytes)
+		a.memory = pool.Bytes(frameRoom + word + bytes)
 		a.ReplaceData(a.segment(word))
 	} else {
 		a.ReplaceData(a.small[:word])
@@ -125,10 +125,10 @@ func SetData(s capnp.Struct, i uint16, v []byte) error {
 func (a *arena) grow(data []byte, need int) []byte {
 	before := a.memory
 	// Twice the size, so that many small steps copy each byte only a few times.
-	a.memory = spare.Bytes(frameRoom + max(need, 2*len(data)))
+	a.memory = pool.Bytes(frameRoom + max(need, 2*len(data)))
 	bigger := a.segment(len(data))
 	copy(bigger, data)
-	spare.Give(before)
+	pool.Give(before)
 	return bigger
 }
 
@@ -146,7 +146,7 @@ func (a *arena) unhold() {
 		return
 	}
 	if a.memory != nil {
-		spare.Give(a.memory)
+		pool.Give(a.memory)
 		a.memory = nil
 	}
 	arenas.Put(a)

@@ -79,11 +79,11 @@ func TestContentOutlivesFrame(t *testing.T) {
 func TestFrameHidesFormerUse(t *testing.T) {
 	const size = 100_000
 	for range 10 {
-		used := spare.Bytes(frameRoom + size + 100)
+		used := pool.Bytes(frameRoom + size + 100)
 		for i := range used {
 			used[i] = 0xee
 		}
-		spare.Give(used)
+		pool.Give(used)
 		m, content := newLarge(1, size-3)
 		frame, owner, err := codecOf('a').Frame(m, newBuffer)
 		check(err)

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/runners"
+	"github.com/vatwork/vatwork/internal/pool"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat/internal/turns"
 )
@@ -19,7 +19,7 @@ type dispatcher struct {
 	taken map[time.Duration]bool // moments since start
 	near  time.Duration          // how far in the future moments are, at most
 
-	runners runners.Pool
+	runners pool.Runners
 }
 
 func newDispatcher(seed uint64) *dispatcher {
