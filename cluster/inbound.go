@@ -52,7 +52,7 @@ func newInbound(from <-chan net.Conn) *inbound {
 // admit passes conn on to memberlist. If there are maxStreams, it closes one that memberlist has not answered: the
 // oldest one from the busiest address.
 func (in *inbound) admit(conn net.Conn) {
-	c := &inboundConn{Conn: conn, all: in}
+	c := &inboundConn{Conn: &versionConn{Conn: conn}, all: in}
 	c.slot = in.streams.Enter(in.ctx, handshakes.SourceOf(conn.RemoteAddr(), nil), func() { conn.Close() })
 	if c.slot == nil {
 		conn.Close()

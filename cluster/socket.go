@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"log/slog"
 	"net"
 	"time"
 
@@ -18,14 +19,29 @@ type carrier struct {
 type socket struct {
 	carrier
 	inbound *inbound
+	packets <-chan *memberlist.Packet
 	closing context.Context // ends the streams that memberlist opens
 }
+
+// newSocket starts to receive from c, until Shutdown.
+func newSocket(closing context.Context, c carrier, isEncrypted bool, log *slog.Logger) *socket {
+	s := &socket{carrier: c, inbound: newInbound(c.StreamCh()), packets: c.PacketCh(), closing: closing}
+	if isEncrypted {
+		filtered := make(chan *memberlist.Packet)
+		s.packets = filtered
+		s.inbound.tasks.Go(func() { filterPackets(s.inbound.ctx, c.PacketCh(), filtered, log) })
+	}
+	return s
+}
+
+// PacketCh implements memberlist.Transport.
+func (s *socket) PacketCh() <-chan *memberlist.Packet { return s.packets }
 
 // StreamCh implements memberlist.Transport.
 func (s *socket) StreamCh() <-chan net.Conn { return s.inbound.conns }
 
 // Shutdown implements memberlist.Transport. It stops inbound last, because the listeners wait until their streams
-// are received.
+// and packets are received.
 func (s *socket) Shutdown() error {
 	defer s.inbound.stop()
 	return s.carrier.Shutdown()
@@ -39,7 +55,7 @@ func (s *socket) DialAddressTimeout(to memberlist.Address, timeout time.Duration
 	if err != nil {
 		return nil, err
 	}
-	return &boundConn{conn, context.AfterFunc(s.closing, func() { conn.Close() })}, nil
+	return &boundConn{&versionConn{Conn: conn}, context.AfterFunc(s.closing, func() { conn.Close() })}, nil
 }
 
 // connects reports whether a member accepts streams. The member ignores this one, which has only a label.

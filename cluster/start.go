@@ -82,7 +82,7 @@ func prepare(cfg Config) (*Node, error) {
 	self.signature = cfg.sign(self.statement())
 	n := newNode(&cfg, self, now)
 	n.warnings = warnings
-	n.socket = &socket{carrier: sockets, inbound: newInbound(sockets.StreamCh()), closing: n.closing}
+	n.socket = newSocket(n.closing, sockets, len(cfg.Keys) > 0, cfg.Logger)
 	if len(cfg.Keys) > 0 {
 		n.keyring, err = memberlist.NewKeyring(cfg.Keys[1:], cfg.Keys[0]) // The second argument is the key that encrypts.
 	}
