@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"go.opentelemetry.io/otel/exporters/otlp/otlpmetric/otlpmetrichttp"
-	"go.opentelemetry.io/otel/exporters/otlp/otlptrace/otlptracehttp"
 	"go.opentelemetry.io/otel/sdk/metric"
 	"go.opentelemetry.io/otel/sdk/metric/metricdata"
 	"go.opentelemetry.io/otel/sdk/trace"
@@ -19,33 +18,29 @@ import (
 // newExporters returns exporters for spans and for metrics. An exporter is nil if the environment does not ask for it, or if its settings are
 // invalid, which is logged.
 func newExporters(ctx context.Context, log *slog.Logger) (spans trace.SpanExporter, metrics metric.Exporter) {
-	if x, isOpen := open(ctx, log, "traces", otlptracehttp.New, otlptracehttp.WithEndpointURL); isOpen {
-		spans = loggedSpans{x, log}
+	if isWanted("TRACES", log) {
+		if settings, err := readSpanSettings(log); err != nil {
+			log.Warn("traces are not exported", "err", err)
+		} else {
+			spans = loggedSpans{newSpanExporter(settings), log}
+		}
 	}
-	if x, isOpen := open(ctx, log, "metrics", otlpmetrichttp.New, otlpmetrichttp.WithEndpointURL); isOpen {
-		metrics = loggedMetrics{x, log}
+	if isWanted("METRICS", log) {
+		var options []otlpmetrichttp.Option
+		if setting("METRICS", "ENDPOINT") == "" {
+			options = append(options, otlpmetrichttp.WithEndpointURL(standardEndpoint+"/v1/metrics"))
+		}
+		if x, err := otlpmetrichttp.New(ctx, options...); err != nil {
+			log.Warn("metrics are not exported", "err", err)
+		} else {
+			metrics = loggedMetrics{x, log}
+		}
 	}
 	return spans, metrics
 }
 
 // standardEndpoint is that of OpenTelemetry's specification. Its exporters take https instead.
 const standardEndpoint = "http://localhost:4318"
-
-// open returns the exporter for a signal, if it is wanted and valid.
-func open[X, Option any](ctx context.Context, log *slog.Logger, signal string, create func(context.Context, ...Option) (X, error), at func(string) Option) (x X, isOpen bool) {
-	if !isWanted(strings.ToUpper(signal), log) {
-		return x, false
-	}
-	var options []Option
-	if setting(strings.ToUpper(signal), "ENDPOINT") == "" {
-		options = append(options, at(standardEndpoint+"/v1/"+signal))
-	}
-	x, err := create(ctx, options...)
-	if err != nil {
-		log.Warn(signal+" are not exported", "err", err)
-	}
-	return x, err == nil
-}
 
 // isWanted reports whether to export a signal.
 func isWanted(signal string, log *slog.Logger) bool {
@@ -75,7 +70,9 @@ func setting(signal, option string) string {
 }
 
 // variable returns a variable of the environment in lower case.
-func variable(name string) string { return strings.ToLower(strings.TrimSpace(os.Getenv(name))) }
+func variable(name string) string { return strings.ToLower(rawVariable(name)) }
+
+func rawVariable(name string) string { return strings.TrimSpace(os.Getenv(name)) }
 
 // loggedSpans logs lost spans. The SDK would print them.
 type loggedSpans struct {
