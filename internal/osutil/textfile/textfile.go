@@ -1,14 +1,12 @@
 package textfile
 
 import (
+	"bufio"
 	"bytes"
 	"errors"
 	"fmt"
 	"io"
 	"slices"
-
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
 
 	"github.com/vatwork/vatwork/internal/osutil"
 )
@@ -38,9 +36,7 @@ func HasMark(file []byte) bool {
 }
 
 // NewReader is like Decode, for a text that is still being read. It leaves line endings as they are.
-func NewReader(r io.Reader) io.Reader {
-	return transform.NewReader(r, unicode.BOMOverride(transform.Nop))
-}
+func NewReader(r io.Reader) io.Reader { return &reader{in: bufio.NewReader(r)} }
 
 // Read reads and decodes a regular file of at most limit bytes.
 func Read(path string, limit int64) ([]byte, error) {
