@@ -116,6 +116,12 @@ func New(cfg Config) *Page {
 	if !cfg.IsServed {
 		return p
 	}
+	if !hasViews {
+		p.handler = http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			http.Error(w, "This program was built with the tag nodashboard.", http.StatusNotFound)
+		})
+		return p
+	}
 	mux := http.NewServeMux()
 	p.handler = p.guard(mux)
 	p.templates["enter"] = parse("enter")

@@ -1,0 +1,5 @@
+//go:build nodashboard
+
+package dashboard
+
+const hasViews = false
