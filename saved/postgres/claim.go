@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/vatwork/vatwork/saved"
@@ -15,7 +16,9 @@ import (
 // Hold implements saved.SharedDatabase. It fails if the database is unusable for the first Options.Takeover, in which the server may
 // still be starting. Later, it retries until ctx ends. Errors that waiting does not mend, such as a wrong password, end it at once.
 func (d *Database) Hold(ctx context.Context, node string) (saved.Held, error) {
-	err := d.setUp(ctx, func(ctx context.Context, c connection) error { return d.prepare(ctx, c, "SELECT, INSERT, UPDATE") })
+	err := d.setUp(ctx, func() error {
+		return d.do(ctx, func(ctx context.Context, c connection) error { return d.prepare(ctx, c, "SELECT, INSERT, UPDATE") })
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -37,8 +40,12 @@ func (d *Database) Hold(ctx context.Context, node string) (saved.Held, error) {
 				last, changed = current, time.Now()
 			}
 			if current.isFreeFor(node) || time.Since(changed) > takeover {
-				if h, err := d.take(ctx, current, node); err == nil || ctx.Err() != nil {
+				h, err := d.take(ctx, current, node)
+				if err == nil || ctx.Err() != nil {
 					return h, err
+				}
+				if errors.Is(err, errNoAnswer) {
+					d.log().Warn("PostgreSQL does not confirm a takeover: is its synchronous standby connected?", "store", d.store)
 				}
 			}
 		}
@@ -73,12 +80,14 @@ func (d *Database) readClaim(ctx context.Context) (claim, error) {
 // take makes the node the holder. It fails if the claim has changed since it was read. It waits for writes of the last holder.
 func (d *Database) take(ctx context.Context, old claim, node string) (saved.Held, error) {
 	sent, id := time.Now(), rand.Text()
-	epoch, err := runOn(ctx, d, d.timeout, func(ctx context.Context, c connection) (epoch int64, err error) {
-		err = c.queryRow(ctx, `
+	taken, err := runOn(ctx, d, d.timeout, func(ctx context.Context, c connection) (fence, error) {
+		f := fence{Store: d.store, Holder: formatHolder(node, id, d.takeover)}
+		err := c.queryRow(ctx, `
 			WITH old AS MATERIALIZED (SELECT store FROM vatwork_stores WHERE store = $1 AND term = $2 AND beat = $3 FOR UPDATE)
-			UPDATE vatwork_stores s SET term = term + 1, beat = beat + 1, holder = $4 FROM old WHERE s.store = old.store RETURNING term`,
-			d.store, old.epoch, old.beat, formatHolder(node, id, d.takeover)).Scan(&epoch)
-		return epoch, err
+			UPDATE vatwork_stores s SET term = term + 1, beat = beat + 1, holder = $4 FROM old
+			WHERE s.store = old.store AND `+durably+` RETURNING term, `+rowIncarnation,
+			d.store, old.epoch, old.beat, f.Holder).Scan(&f.Epoch, &f.Incarnation)
+		return f, err
 	})
 	if err != nil {
 		return nil, err
@@ -86,7 +95,8 @@ func (d *Database) take(ctx context.Context, old claim, node string) (saved.Held
 	l := &lease{takeover: d.takeover}
 	l.extend(sent)
 	renewing, stop := context.WithCancel(context.Background())
-	h := &storeHeld{held: d.newHeld(fence{d.store, epoch}, l, d.newSemaphore()), id: id, stop: stop}
+	h := &storeHeld{held: d.newHeld(taken, l, d.newSemaphore()), id: id, stop: stop}
+	h.beats.Store(old.beat + 1)
 	openClaims.Store(id, true)
 	h.renewing.Go(func() { h.keepRenewing(renewing) })
 	return h, nil
@@ -98,6 +108,7 @@ type storeHeld struct {
 	id       string // of the claim
 	stop     func() // ends keepRenewing
 	renewing sync.WaitGroup
+	beats    atomic.Int64 // The column beat is at least this high, unless the database went back.
 }
 
 // keepRenewing renews the claim until it is lost or ctx ends.
@@ -112,13 +123,14 @@ func (h *storeHeld) keepRenewing(ctx context.Context) {
 			return
 		}
 		sent := time.Now()
-		timeout := max(time.Until(h.lease.end()), interval) // A process that was paused still gets time for an attempt.
+		// A silent connection leaves time for another attempt, and a process that was paused still gets time for one.
+		timeout := max(time.Until(h.lease.end())/2, interval)
 		switch err := h.beat(ctx, timeout); {
 		case err == nil:
 			h.lease.extend(sent)
 		case ctx.Err() != nil:
 			return
-		case errors.Is(err, errLost), errors.Is(err, errNoAnswer), h.Err() != nil:
+		case errors.Is(err, errLost), h.Err() != nil:
 			h.lose()
 			return
 		}
@@ -127,14 +139,17 @@ func (h *storeHeld) keepRenewing(ctx context.Context) {
 
 // beat renews the claim once.
 func (h *storeHeld) beat(ctx context.Context, timeout time.Duration) error {
-	return h.changeClaim(ctx, timeout, `UPDATE vatwork_stores SET beat = beat + 1 WHERE store = $1 AND term = $2`)
-}
-
-// changeClaim runs a statement on the row of this holder. It returns errLost if another node has taken over.
-func (h *storeHeld) changeClaim(ctx context.Context, timeout time.Duration, statement string) error {
+	beats := h.beats.Load()
 	_, err := runOn(ctx, h.db, timeout, withoutResult(func(ctx context.Context, c connection) error {
-		return h.epoch.fenced(ctx, c, func(epoch int64) error { return changeOwn(ctx, c, statement, h.store, epoch) })
+		return h.epoch.fenced(ctx, c, func(f fence) error {
+			return changeOwn(ctx, c, `UPDATE vatwork_stores s SET beat = beat + 1
+				WHERE store = $1 AND term = $2 AND holder = $3 AND `+rowIncarnation+` = $4 AND beat >= $5 AND `+durably,
+				f.Store, f.Epoch, f.Holder, f.Incarnation, beats)
+		})
 	}))
+	if err == nil {
+		h.beats.Add(1)
+	}
 	return err
 }
 
@@ -144,9 +159,8 @@ func (h *storeHeld) Close() error {
 	h.renewing.Wait()
 	h.lose()
 	defer openClaims.Delete(h.id)
-	err := h.changeClaim(context.Background(), h.db.timeout, `UPDATE vatwork_stores SET holder = '' WHERE store = $1 AND term = $2`)
-	if errors.Is(err, errLost) { // The next node has taken over already.
-		return nil
-	}
-	return err
+	f, _ := h.epoch.peek()
+	return h.db.do(context.Background(), func(ctx context.Context, c connection) error {
+		return c.exec(ctx, `UPDATE vatwork_stores SET holder = '' WHERE store = $1 AND holder = $2`, f.Store, f.Holder)
+	})
 }

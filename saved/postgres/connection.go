@@ -14,8 +14,11 @@ import (
 
 // A connection is a connection of the pool. Its methods run statements like those of sql.Conn.
 type connection struct {
-	conn     *sql.Conn
-	isInline bool // see needsInline
+	conn *sql.Conn
+
+	// isInline is set for lib/pq, which sends a statement and its arguments in two steps. PgBouncer may give each step
+	// to a different server connection, which then has no statement, or the statement of another client.
+	isInline bool
 }
 
 func (c connection) queryRow(ctx context.Context, statement string, args ...any) *sql.Row {
@@ -56,14 +59,12 @@ func (c connection) exec(ctx context.Context, statement string, args ...any) err
 }
 
 // asJSON returns rows as an argument for json_to_recordset. Drivers have no common way to send arrays.
-func asJSON[T fence | part](rows []T) string {
+func asJSON[T fence | part | bid](rows []T) string {
 	text, _ := json.Marshal(rows) // It never fails for these types.
 	return string(text)
 }
 
-// needsInline reports whether the driver of a pool sends a statement and its arguments in two steps, as lib/pq does. PgBouncer may give each
-// step to a different server connection, which then has no statement, or the statement of another client.
-func needsInline(pool *sql.DB) bool {
+func isLibPQ(pool *sql.DB) bool {
 	return reflect.Indirect(reflect.ValueOf(pool.Driver())).Type().PkgPath() == "github.com/lib/pq"
 }
 

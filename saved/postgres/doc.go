@@ -1,6 +1,6 @@
 // Package postgres keeps saved references and objects by key in PostgreSQL, so that several nodes can serve them:
 //
-//	pool, err := sql.Open("pgx", "postgres://chat@db1.example.com,db2.example.com/chat?target_session_attrs=read-write")
+//	pool, err := sql.Open("pgx", "postgres://chat@db1.example.com,db2.example.com/chat?target_session_attrs=read-write&connect_timeout=2")
 //	if err != nil { … }
 //	store, err := saved.Open(ctx, node, saved.Options{Shared: postgres.New(pool, postgres.Options{})}, rooms)
 //
@@ -33,8 +33,12 @@
 //
 // # Failover of the database
 //
-// target_session_attrs=read-write makes the driver look for the server that accepts writes. Use it whenever the address can lead to a replica, even
-// if only for a moment. After a failover the store closes its old connections and continues with the new primary. Writes fail until there is one.
+// target_session_attrs=read-write makes the driver look for the server that accepts writes. Use it whenever the address
+// can lead to a replica, even if only for a moment. Without connect_timeout, the driver waits for minutes for a host
+// that is switched off before it tries the next one. Calls fail or wait until there is a primary.
+//
+// After a restart, a failover or a restore, the database may lack acknowledged writes. Nodes notice that before their
+// next write, and load their objects again. Restore under running nodes only with pg_restore --single-transaction.
 //
 // Give the store a pool of its own if the program changes settings of its sessions, such as search_path.
 //
@@ -47,7 +51,12 @@
 //
 // # Durability
 //
-// Acknowledged changes are on the disk of the server. If replicas may take the place of the server, synchronous_standby_names must name them.
+// Acknowledged changes are on the disks of the server and of its synchronous standbys, whatever synchronous_commit says.
+// If replicas may take the place of the server, synchronous_standby_names must name them. A server with fsync = off is
+// refused, unless Options.AllowFsyncOff is set.
+//
+// pg_cancel_backend ends the wait for a standby, and the server then reports success. So a write that took more than
+// 100 ms is confirmed by another commit. A tool that cancels statements sooner than that can defeat this.
 //
 // # Rights
 //
@@ -59,8 +68,11 @@
 //
 //	GRANT SELECT, INSERT, UPDATE, DELETE ON vatwork_stores, vatwork_entries TO chat;
 //
-// A node that may create tables also creates the function vatwork_write_1, because the server keeps the plans of functions. Without the function,
+// A node that may create tables also creates the function vatwork_write_2, because the server keeps the plans of functions. Without the function,
 // writes work all the same, but the server plans each one, unless the driver prepares statements, as pgx does.
+//
+// Nodes find the tables by search_path, so no untrusted role may create tables in its schemas. They only call a function
+// that is in the tables' schema, and belongs to their own user or to the tables' owner.
 //
 // The tables have the recipes, and the private key of the store. Anyone who can read them cannot restore references, but can run a node that
 // collects the secrets of others. With lib/pq, the log of the server also has the recipes of writes that failed.

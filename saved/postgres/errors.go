@@ -29,14 +29,12 @@ func onReplica(is bool) error {
 type sqlState string
 
 const (
-	uniqueViolation            sqlState = "23505"
 	readOnlyTransaction        sqlState = "25006"
 	invalidStatementName       sqlState = "26000"
 	invalidSchemaName          sqlState = "3F000"
 	serializationFailure       sqlState = "40001"
 	insufficientPrivilege      sqlState = "42501"
 	duplicateObject            sqlState = "42710"
-	duplicateFunction          sqlState = "42723"
 	undefinedFunction          sqlState = "42883"
 	duplicatePreparedStatement sqlState = "42P05"
 	tooManyConnections         sqlState = "53300"
@@ -105,8 +103,12 @@ func isPermanent(err error) bool {
 	}
 	_, isMarked := errors.AsType[permanent](err)
 	_, isOfAddress := errors.AsType[*url.Error](err)
-	return isMarked || isOfAddress || addressErrors.MatchString(err.Error()) || stateOf(err).isPermanent()
+	return isMarked || isOfAddress || addressErrors.MatchString(err.Error()) || stateOf(err).isPermanent() ||
+		stateOf(err) != "" && loginErrors.MatchString(err.Error())
 }
+
+// loginErrors matches how poolers refuse a login. Only the text tells: PgBouncer has one code for all of its errors.
+var loginErrors = regexp.MustCompile(`(?i)authentication failed|wrong password|no such (user|database)|login rejected`)
 
 // addressErrors matches what pgx and lib/pq say about an address that they cannot read. Only the text tells, because this package imports no driver. If a
 // driver changes the text, the error is merely reported later, after Options.Takeover.

@@ -181,7 +181,7 @@ func TestUnreplicated(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 		defer cancel()
 		_, err := retrying(ctx, host.db, func(ctx context.Context, c connection) (any, error) {
-			return host.db.write(ctx, c, newPart(fence{host.store, host.epoch.number}, []saved.Entry{{Key: "x", Value: []byte("x")}}))
+			return host.db.write(ctx, c, newPart(host.epoch.fence, []saved.Entry{{Key: "x", Value: []byte("x")}}))
 		})
 		return err == nil, ctx.Err() != nil
 	}

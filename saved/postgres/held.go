@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"time"
-
-	"github.com/vatwork/vatwork/saved/internal/lock"
 )
 
 // held gives access to the entries of a store or slot while they belong to this node. With the Close of storeHeld or slotHeld, it implements saved.Held.
@@ -22,7 +20,7 @@ type held struct {
 
 func (d *Database) newHeld(taken fence, l *lease, queries semaphore) *held {
 	h := &held{db: d, store: taken.Store, lease: l, queries: queries}
-	h.epoch = epoch{store: taken.Store, mu: lock.New(), number: taken.Epoch}
+	h.epoch.fence = taken
 	h.lost, h.lose = context.WithCancel(context.Background())
 	return h
 }
@@ -67,7 +65,7 @@ func runHeld[T any](ctx context.Context, h *held, timeout time.Duration, op oper
 		return none, errLost
 	}
 	defer func() { <-h.queries }()
-	value, err := await(ctx, timeout, h.lost.Done(), func(ctx context.Context) (T, error) { return retrying(ctx, h.db, op) })
+	value, err := await(ctx, h.db, timeout, h.lost.Done(), func(ctx context.Context) (T, error) { return retrying(ctx, h.db, op) })
 	if errors.Is(err, errLost) {
 		h.lose()
 	}

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork/saved"
-	"github.com/vatwork/vatwork/saved/internal/lock"
 )
 
 // members is a node's view of all nodes that share the slots. It implements saved.Membership.
@@ -22,11 +21,14 @@ type members struct {
 	lease   *lease
 	queries semaphore // of all slots
 
-	working lock.Lock           // held while an operation of runAlone runs; guards the fields below
-	id      string              // of this membership: the node, "/" and a random text
-	seen    map[string]sighting // of other members, by id
-	looked  time.Time           // when Renew last read the rows
-	epochs  [saved.Slots]int64  // of the slots, as Renew has read them
+	// Only Renew, Take and Close use these fields, and never their operations, which may outlive them.
+	id          string              // of this membership: the node, "/" and a random text
+	incarnation string              // of the database, when the node entered
+	beats       int64               // The column beat of its row is at least this high, unless the database went back.
+	seen        map[string]sighting // of other members, by id
+	looked      time.Time           // when Renew last read the rows
+	epochs      [saved.Slots]int64  // of the slots, as Renew has read them
+	highest     [saved.Slots]int64  // the highest epochs that Renew has ever read
 
 	mu      sync.Mutex // guards the fields below
 	held    map[int]*slotHeld
@@ -44,16 +46,19 @@ type sighting struct {
 func (d *Database) Join(ctx context.Context, node string) (saved.Membership, error) {
 	m := &members{
 		db: d, node: node, lease: &lease{takeover: d.slotTakeover, canLapse: true}, queries: d.newSemaphore(),
-		working: lock.New(), seen: map[string]sighting{}, held: map[int]*slotHeld{}, renewed: make(chan struct{}),
+		seen: map[string]sighting{}, held: map[int]*slotHeld{}, renewed: make(chan struct{}),
 	}
-	err := d.setUp(ctx, func(ctx context.Context, c connection) error {
-		if err := d.prepare(ctx, c, allRights); err != nil {
+	err := d.setUp(ctx, func() error {
+		err := d.do(ctx, func(ctx context.Context, c connection) error {
+			if err := d.prepare(ctx, c, allRights); err != nil {
+				return err
+			}
+			return d.createSlots(ctx, c)
+		})
+		if err != nil {
 			return err
 		}
-		if err := d.createSlots(ctx, c); err != nil {
-			return err
-		}
-		return m.enter(ctx, c)
+		return m.enter(ctx)
 	})
 	if err != nil {
 		return nil, err
@@ -63,13 +68,19 @@ func (d *Database) Join(ctx context.Context, node string) (saved.Membership, err
 
 // enter makes a row for this node, under a new id. The node wants no slots before it renews the row: if the statement runs so late that the node has
 // given up, the others must not leave slots to it.
-func (m *members) enter(ctx context.Context, c connection) error {
-	id, sent := m.node+"/"+rand.Text(), time.Now()
-	presence := formatPresence(m.lease.takeover, saved.Presence{WantsNone: true})
-	if err := c.exec(ctx, `INSERT INTO vatwork_stores VALUES ($1, 0, 0, $2)`, m.db.memberStore(id), presence); err != nil {
+func (m *members) enter(ctx context.Context) error {
+	type entered struct{ id, incarnation string }
+	sent, presence := time.Now(), formatPresence(m.lease.takeover, saved.Presence{WantsNone: true})
+	e, err := runOn(ctx, m.db, m.db.timeout, func(ctx context.Context, c connection) (entered, error) {
+		e := entered{id: m.node + "/" + rand.Text()}
+		err := c.queryRow(ctx, `INSERT INTO vatwork_stores AS s SELECT $1::text, 0, 0, $2::text WHERE `+durably+` RETURNING `+rowIncarnation,
+			m.db.memberStore(e.id), presence).Scan(&e.incarnation)
+		return e, err
+	})
+	if err != nil {
 		return err
 	}
-	m.id = id
+	m.id, m.incarnation, m.beats = e.id, e.incarnation, 0
 	m.extend(sent)
 	return nil
 }
@@ -101,44 +112,42 @@ func (m *members) Confirm(ctx context.Context) error {
 	}
 }
 
-// runAlone is like runOn, and runs one operation of the member at a time: the driver may still be busy with an earlier one that was given up.
-func runAlone[T any](ctx context.Context, m *members, timeout time.Duration, op operation[T]) (T, error) {
-	return await(ctx, timeout, nil, func(ctx context.Context) (T, error) {
-		m.working.Lock()
-		defer m.working.Unlock()
-		return retrying(ctx, m.db, op)
-	})
-}
-
 // Interval implements saved.Membership.
 func (m *members) Interval() time.Duration { return m.lease.takeover / 5 }
 
 // Renew implements saved.Membership.
 func (m *members) Renew(ctx context.Context, p saved.Presence) (saved.Ownership, error) {
-	o, err := runAlone(ctx, m, m.lease.takeover, func(ctx context.Context, c connection) (saved.Ownership, error) { return m.renew(ctx, c, p) })
+	ctx, cancel := context.WithTimeoutCause(ctx, m.lease.takeover, errNoAnswer)
+	defer cancel()
+	o, err := m.renew(ctx, p)
 	if err != nil && time.Since(m.lease.end()) > m.lease.takeover {
 		m.loseAll() // By now other nodes have the slots, unless the database answers nobody. Running methods would wait for the database.
 	}
 	return o, err
 }
 
-func (m *members) renew(ctx context.Context, c connection, p saved.Presence) (saved.Ownership, error) {
+func (m *members) renew(ctx context.Context, p saved.Presence) (saved.Ownership, error) {
 	sent := time.Now()
-	rows, err := m.beat(ctx, c, p)
+	rows, err := m.beat(ctx, p)
 	if err != nil {
 		return saved.Ownership{}, err
 	}
-	if !rows.hasOwn {
-		m.db.log().Warn("the other nodes took this one for dead, because it did not reach the database in time: objects by key go to them", "takeover", m.lease.takeover)
+	if !rows.isRenewed {
+		if slices.ContainsFunc(rows.members, func(row memberRow) bool { return row.id == m.id }) {
+			m.db.log().Warn("PostgreSQL has restarted, failed over or been restored: objects by key are loaded again")
+		} else {
+			m.db.log().Warn("the other nodes took this one for dead, because it did not reach the database in time, or the database was restored: objects by key go to them", "takeover", m.lease.takeover)
+		}
 		m.loseAll()
-		return saved.Ownership{}, m.enter(ctx, c)
+		return saved.Ownership{Again: time.Millisecond}, m.enter(ctx)
 	}
+	m.beats++
 	m.extend(sent)
-	alive, again, err := m.removeDead(ctx, c, rows.members)
+	alive, again, err := m.removeDead(ctx, rows.members)
 	if err != nil {
 		return saved.Ownership{}, err
 	}
-	if err := m.reconcile(ctx, c, rows.slots); err != nil {
+	if err := m.reconcile(ctx, rows.slots); err != nil {
 		return saved.Ownership{}, err
 	}
 	o := ownership(alive, rows.slots)
@@ -148,48 +157,57 @@ func (m *members) renew(ctx context.Context, c connection, p saved.Presence) (sa
 
 // A snapshot has the rows of all slots and members.
 type snapshot struct {
-	slots   []slotRow
-	members []memberRow
-	hasOwn  bool // false if other nodes have removed the row of this one
+	slots     []slotRow
+	members   []memberRow
+	isRenewed bool // false if other nodes have removed this one's row, or the database may have lost writes
 }
 
+var renewMember = `
+WITH own AS (
+	UPDATE vatwork_stores s SET beat = beat + 1, holder = $2
+	WHERE store = $1 AND beat >= $5 AND ` + rowIncarnation + ` = $6 AND ` + durably + ` RETURNING 1
+)
+SELECT store, term, beat, holder, EXISTS (SELECT 1 FROM own) FROM vatwork_stores WHERE starts_with(store, $3) OR starts_with(store, $4)`
+
 // beat renews the row of this node, and reads all rows with the same statement.
-func (m *members) beat(ctx context.Context, c connection, p saved.Presence) (all snapshot, err error) {
+func (m *members) beat(ctx context.Context, p saved.Presence) (snapshot, error) {
 	own, presence := m.db.memberStore(m.id), formatPresence(m.lease.takeover, p)
-	err = c.query(ctx, func(rows *sql.Rows) error {
-		var store, holder string
-		var epoch, beat int64
-		if err := rows.Scan(&store, &epoch, &beat, &holder, &all.hasOwn); err != nil {
-			return err
-		}
-		if store == own {
-			holder = presence // The statement sees the row as it was before.
-		}
-		if number, isSlot := m.db.slotOf(store); isSlot {
-			all.slots = append(all.slots, slotRow{number, epoch, holder})
-		} else if id, isMember := m.db.memberOf(store); isMember {
-			row := memberRow{id: id, beat: beat}
-			row.takeover, row.presence = parsePresence(holder)
-			all.members = append(all.members, row)
-		}
-		return nil
-	}, `
-		WITH own AS (UPDATE vatwork_stores SET beat = beat + 1, holder = $2 WHERE store = $1 RETURNING 1)
-		SELECT store, term, beat, holder, EXISTS (SELECT 1 FROM own) FROM vatwork_stores WHERE starts_with(store, $3) OR starts_with(store, $4)`,
-		own, presence, m.db.slotPrefix(), m.db.memberPrefix())
-	return all, err
+	args := []any{own, presence, m.db.slotPrefix(), m.db.memberPrefix(), m.beats, m.incarnation}
+	return runOn(ctx, m.db, m.lease.takeover, func(ctx context.Context, c connection) (all snapshot, err error) {
+		err = c.query(ctx, func(rows *sql.Rows) error {
+			var store, holder string
+			var epoch, beat int64
+			if err := rows.Scan(&store, &epoch, &beat, &holder, &all.isRenewed); err != nil {
+				return err
+			}
+			if store == own {
+				holder = presence // The statement sees the row as it was before.
+			}
+			if number, isSlot := m.db.slotOf(store); isSlot {
+				all.slots = append(all.slots, slotRow{number, epoch, holder})
+			} else if id, isMember := m.db.memberOf(store); isMember {
+				row := memberRow{id: id, beat: beat}
+				row.takeover, row.presence = parsePresence(holder)
+				all.members = append(all.members, row)
+			}
+			return nil
+		}, renewMember, args...)
+		return all, err
+	})
 }
 
 // removeDead removes the rows of dead members, which frees their slots, and returns the others. If one of those counts as dead before the next
 // renewal, again is the time until then.
-func (m *members) removeDead(ctx context.Context, c connection, all []memberRow) (alive []memberRow, again time.Duration, err error) {
+func (m *members) removeDead(ctx context.Context, all []memberRow) (alive []memberRow, again time.Duration, err error) {
 	now := time.Now()
 	passed := min(now.Sub(m.looked), 2*m.Interval())
 	m.looked = now
 	for _, member := range all {
 		switch left := m.timeLeft(member, passed); {
 		case left <= 0:
-			isRemoved, err := c.change(ctx, `DELETE FROM vatwork_stores WHERE store = $1 AND beat = $2`, m.db.memberStore(member.id), member.beat)
+			isRemoved, err := runOn(ctx, m.db, m.lease.takeover, func(ctx context.Context, c connection) (bool, error) {
+				return c.change(ctx, `DELETE FROM vatwork_stores WHERE store = $1 AND beat = $2 AND `+durably, m.db.memberStore(member.id), member.beat)
+			})
 			if err != nil {
 				return nil, 0, err
 			}
@@ -253,9 +271,10 @@ func ownership(alive []memberRow, slots []slotRow) saved.Ownership {
 
 // Close implements saved.Membership.
 func (m *members) Close() error {
-	_, err := runAlone(context.Background(), m, m.db.timeout, withoutResult(func(ctx context.Context, c connection) error {
-		return c.exec(ctx, `DELETE FROM vatwork_stores WHERE store = $1`, m.db.memberStore(m.id))
-	}))
+	own := m.db.memberStore(m.id)
+	err := m.db.do(context.Background(), func(ctx context.Context, c connection) error {
+		return c.exec(ctx, `DELETE FROM vatwork_stores WHERE store = $1`, own)
+	})
 	if err != nil {
 		return fmt.Errorf("saved: PostgreSQL: the other nodes have to wait for the slots of this one: %w", err)
 	}

@@ -3,13 +3,12 @@ package postgres
 import (
 	"context"
 	"database/sql"
-	"database/sql/driver"
 	"errors"
 	"time"
 )
 
 // An operation runs statements over one connection. It must be safe to repeat. It may also outlive its caller, who has stopped waiting: so it returns its
-// results, and does not write to the caller's variables.
+// results, does not write to the caller's variables, and holds no lock during a statement.
 type operation[T any] = func(context.Context, connection) (T, error)
 
 func withoutResult(f func(context.Context, connection) error) operation[struct{}] {
@@ -18,14 +17,20 @@ func withoutResult(f func(context.Context, connection) error) operation[struct{}
 
 // runOn runs an operation on the database, and waits for it until the timeout.
 func runOn[T any](ctx context.Context, d *Database, timeout time.Duration, op operation[T]) (T, error) {
-	return await(ctx, timeout, nil, func(ctx context.Context) (T, error) { return retrying(ctx, d, op) })
+	return await(ctx, d, timeout, nil, func(ctx context.Context) (T, error) { return retrying(ctx, d, op) })
+}
+
+// do is like runOn, for an operation without a result and with the usual timeout.
+func (d *Database) do(ctx context.Context, f func(context.Context, connection) error) error {
+	_, err := runOn(ctx, d, d.timeout, withoutResult(f))
+	return err
 }
 
 var errNoAnswer = errors.New("the server does not answer")
 
 // await returns what f returns, or an error once ctx ends, lost is closed, or the server has not answered in time. Drivers may wait for
 // minutes when a connection is lost, whatever their contexts say.
-func await[T any](ctx context.Context, timeout time.Duration, lost <-chan struct{}, f func(context.Context) (T, error)) (T, error) {
+func await[T any](ctx context.Context, d *Database, timeout time.Duration, lost <-chan struct{}, f func(context.Context) (T, error)) (T, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, timeout, errNoAnswer)
 	defer cancel()
 	var value, none T
@@ -37,12 +42,18 @@ func await[T any](ctx context.Context, timeout time.Duration, lost <-chan struct
 	}()
 	select {
 	case <-answered:
-		return value, err
+		if ctx.Err() == nil {
+			return value, err
+		}
+		// A server stops waiting for its standbys when it is canceled, and reports success.
 	case <-ctx.Done():
-		return none, context.Cause(ctx)
 	case <-lost:
 		return none, errLost
 	}
+	if errors.Is(context.Cause(ctx), errNoAnswer) {
+		d.pool.probeIdle(d.slotTakeover)
+	}
+	return none, context.Cause(ctx)
 }
 
 // retrying runs an operation until it no longer conflicts with other transactions. If it fails because of its connection, it runs again with another
@@ -67,14 +78,17 @@ func retrying[T any](ctx context.Context, d *Database, op operation[T]) (T, erro
 // may never work again: after a failover its server can be a read-only replica, and other users of the pool can leave settings or a failed
 // transaction behind.
 func once[T any](ctx context.Context, d *Database, op operation[T]) (value T, isConnected bool, err error) {
-	conn, err := d.pool.Conn(ctx)
+	conn, err := d.pool.acquire(ctx)
 	if err != nil {
 		return value, false, err
 	}
-	defer conn.Close()
-	value, err = op(ctx, connection{conn, d.isInline})
-	if !isAnswer(err) && !isConflict(err) {
-		_ = conn.Raw(func(any) error { return driver.ErrBadConn }) // That makes the pool close it.
+	isInterrupted := d.pool.interruptible(ctx, conn, func(ctx context.Context) {
+		value, err = op(ctx, connection{conn, d.pool.isLibPQ})
+	})
+	if isInterrupted || !isAnswer(err) && !isConflict(err) {
+		discard(conn)
+	} else {
+		d.pool.release(conn)
 	}
 	return value, true, err
 }

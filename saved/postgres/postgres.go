@@ -21,40 +21,45 @@ type Options struct {
 	// objects by key. The setting of the host counts. So give all nodes the same value: the log says if they differ.
 	Takeover time.Duration
 
+	// AllowFsyncOff accepts a server with fsync = off, which can lose acknowledged writes when its machine crashes.
+	// Set it for throwaway servers in tests, and for services such as Neon that make writes durable in another way.
+	AllowFsyncOff bool
+
 	// Logger gets problems that no call returns. nil means the logger of the node.
 	Logger *slog.Logger
 }
 
 // A Database keeps the entries of a store. It implements saved.SharedDatabase and saved.SlotDatabase.
 type Database struct {
-	pool     *sql.DB
-	isInline bool // see needsInline
-	store    string
+	pool          *connector
+	store         string
+	allowFsyncOff bool
 
 	timeout      time.Duration // how long a statement waits for the server
 	timePerMiB   time.Duration // how much longer a write waits for each whole MiB
 	takeover     time.Duration // of the whole store
 	slotTakeover time.Duration // of the slots of objects by key
 
-	ownLog      *slog.Logger                // Options.Logger
-	nodeLog     atomic.Pointer[slog.Logger] // see LogTo
-	hasFunction atomic.Bool                 // see createFunction
+	ownLog       *slog.Logger                // Options.Logger
+	nodeLog      atomic.Pointer[slog.Logger] // see LogTo
+	callFunction atomic.Pointer[string]      // see findFunction
 }
 
 // New returns a Database that uses the given pool. It does not connect yet. The pool belongs to the caller, who can close it after the
 // store. A store uses up to 17 connections at a time, or as many as the pool may open. Call pool.SetMaxIdleConns(17): by default a pool closes all
 // idle connections but two, and opening one takes longer than a statement.
 func New(pool *sql.DB, o Options) *Database {
-	return &Database{
-		pool:         pool,
-		isInline:     needsInline(pool),
-		store:        cmp.Or(o.Store, "saved"),
-		timeout:      cmp.Or(o.Takeover, 10*time.Second),
-		timePerMiB:   time.Second,
-		takeover:     cmp.Or(o.Takeover, 10*time.Second),
-		slotTakeover: cmp.Or(o.Takeover, 1400*time.Millisecond),
-		ownLog:       o.Logger,
+	d := &Database{
+		allowFsyncOff: o.AllowFsyncOff,
+		store:         cmp.Or(o.Store, "saved"),
+		timeout:       cmp.Or(o.Takeover, 10*time.Second),
+		timePerMiB:    time.Second,
+		takeover:      cmp.Or(o.Takeover, 10*time.Second),
+		slotTakeover:  cmp.Or(o.Takeover, 1400*time.Millisecond),
+		ownLog:        o.Logger,
 	}
+	d.pool = &connector{DB: pool, isLibPQ: isLibPQ(pool), log: d.log, spare: make(chan *sql.Conn)}
+	return d
 }
 
 // LogTo sets the logger, unless Options.Logger is set. saved.Open and saved.Serve call it.
@@ -64,7 +69,7 @@ func (d *Database) log() *slog.Logger { return cmp.Or(d.ownLog, d.nodeLog.Load()
 
 // setUp checks the options, and calls prepare until it succeeds. The server may still be starting, so setUp keeps trying for Options.Takeover. Its last
 // attempt may take as long again.
-func (d *Database) setUp(ctx context.Context, prepare func(context.Context, connection) error) error {
+func (d *Database) setUp(ctx context.Context, prepare func() error) error {
 	if d.takeover < time.Millisecond {
 		return fmt.Errorf("saved: postgres.Options.Takeover is %v: want a millisecond or more", d.takeover)
 	}
@@ -73,7 +78,7 @@ func (d *Database) setUp(ctx context.Context, prepare func(context.Context, conn
 	}
 	began := time.Now()
 	for tries := 1; ; tries++ {
-		_, err := runOn(ctx, d, d.timeout, withoutResult(prepare))
+		err := prepare()
 		if err == nil {
 			return nil
 		}
@@ -96,17 +101,18 @@ func (d *Database) prepare(ctx context.Context, c connection, rights string) err
 	if err := c.queryRow(ctx, `SELECT current_setting('fsync')`).Scan(&fsync); err != nil {
 		return err
 	}
-	if fsync != "on" {
-		return permanent{errors.New("the server would lose what it has acknowledged: set fsync = on in its configuration")}
+	if fsync != "on" && !d.allowFsyncOff {
+		return permanent{errors.New("the server would lose what it has acknowledged: set fsync = on in its configuration, " +
+			"or postgres.Options.AllowFsyncOff if it is for tests or has durable storage of its own")}
 	}
 	if err := createTables(ctx, c, rights); err != nil {
 		return err
 	}
-	hasFunction, err := findFunction(ctx, c)
+	call, err := findFunction(ctx, c)
 	if err != nil {
 		return err
 	}
-	d.hasFunction.Store(hasFunction)
+	d.callFunction.Store(call)
 	return c.exec(ctx, `INSERT INTO vatwork_stores VALUES ($1, 0, 0, '') ON CONFLICT DO NOTHING`, d.store)
 }
 

@@ -13,14 +13,30 @@ import (
 // Get implements saved.Database.
 func (h *held) Get(ctx context.Context, key string) ([]byte, error) {
 	return runHeld(ctx, h, h.db.timeout, func(ctx context.Context, c connection) (value []byte, err error) {
-		if _, err := h.epoch.current(ctx, c); err != nil {
-			return nil, err
-		}
-		isReplica := false
-		err = c.queryRow(ctx, `SELECT pg_is_in_recovery(), (SELECT value FROM vatwork_entries WHERE store = $1 AND key = $2)`, h.store, []byte(key)).
-			Scan(&isReplica, &value)
-		return value, cmp.Or(err, onReplica(isReplica))
+		err = h.epoch.fenced(ctx, c, func(f fence) error {
+			var s server
+			err := c.queryRow(ctx, `SELECT `+serverColumns+`, (SELECT value FROM vatwork_entries WHERE store = $1 AND key = $2)`,
+				h.store, []byte(key)).Scan(&s.isReplica, &s.incarnation, &value)
+			return cmp.Or(err, s.check(f))
+		})
+		return value, err
 	})
+}
+
+// A server says where a read has run.
+type server struct {
+	isReplica   bool
+	incarnation string
+}
+
+var serverColumns = `pg_is_in_recovery(), ` + currentIncarnation
+
+// check returns an error if the server may lack writes of the holder.
+func (s server) check(f fence) error {
+	if !s.isReplica && s.incarnation != f.Incarnation {
+		return errLost
+	}
+	return onReplica(s.isReplica)
 }
 
 // Bounds of a page. It ends behind the entry that reaches pageBytes.
@@ -69,29 +85,34 @@ func behind(prefix string) []byte {
 
 func (h *held) page(ctx context.Context, prefix, after string) (page, error) {
 	return runHeld(ctx, h, h.db.timeout, func(ctx context.Context, c connection) (p page, err error) {
-		if _, err := h.epoch.current(ctx, c); err != nil {
-			return p, err
-		}
-		var found sql.NullInt64 // including entries beyond pageBytes
-		err = c.query(ctx, func(rows *sql.Rows) error {
-			var key, value []byte
-			isReplica := false
-			if err := cmp.Or(rows.Scan(&isReplica, &key, &value, &found), onReplica(isReplica)); err != nil {
-				return err
-			}
-			if key != nil {
-				p.entries = append(p.entries, saved.Entry{Key: string(key), Value: value})
-			}
-			return nil
-		}, `
-			SELECT pg_is_in_recovery(), key, value, found FROM (VALUES (1)) one LEFT JOIN (
-				SELECT key, value, count(*) OVER () AS found, sum(octet_length(value)) OVER (ORDER BY key) - octet_length(value) AS before FROM (
-					SELECT key, value FROM vatwork_entries
-					WHERE store = $1 AND key >= $2 AND key > $3 AND key < $4 ORDER BY key LIMIT $5
-				) entries
-			) page ON before < $6 ORDER BY key`,
-			h.store, []byte(prefix), []byte(after), behind(prefix), pageSize, pageBytes)
-		p.hasMore = found.Int64 == pageSize || int(found.Int64) > len(p.entries)
+		err = h.epoch.fenced(ctx, c, func(f fence) (err error) {
+			p, err = readPage(ctx, c, f, prefix, after)
+			return err
+		})
 		return p, err
 	})
+}
+
+func readPage(ctx context.Context, c connection, f fence, prefix, after string) (p page, err error) {
+	var found sql.NullInt64 // including entries beyond pageBytes
+	err = c.query(ctx, func(rows *sql.Rows) error {
+		var key, value []byte
+		var s server
+		if err := cmp.Or(rows.Scan(&s.isReplica, &s.incarnation, &key, &value, &found), s.check(f)); err != nil {
+			return err
+		}
+		if key != nil {
+			p.entries = append(p.entries, saved.Entry{Key: string(key), Value: value})
+		}
+		return nil
+	}, `
+		SELECT one.*, key, value, found FROM (SELECT `+serverColumns+` OFFSET 0) one LEFT JOIN (
+			SELECT key, value, count(*) OVER () AS found, sum(octet_length(value)) OVER (ORDER BY key) - octet_length(value) AS before FROM (
+				SELECT key, value FROM vatwork_entries
+				WHERE store = $1 AND key >= $2 AND key > $3 AND key < $4 ORDER BY key LIMIT $5
+			) entries
+		) page ON before < $6 ORDER BY key`,
+		f.Store, []byte(prefix), []byte(after), behind(prefix), pageSize, pageBytes)
+	p.hasMore = found.Int64 == pageSize || int(found.Int64) > len(p.entries)
+	return p, err
 }

@@ -26,26 +26,36 @@ func (d *Database) createSlots(ctx context.Context, c connection) error {
 
 // takeSlots makes a member the holder of the slots whose epochs are still the same. It leaves out slots to which the last holder still writes: one slow write
 // must not keep the node from taking the others, and from renewing its membership.
-const takeSlots = `
-WITH wanted AS (SELECT * FROM json_to_recordset($1::text::json) fence (store text, term bigint)),
-old AS MATERIALIZED (SELECT s.store FROM vatwork_stores s JOIN wanted w ON s.store = w.store AND s.term = w.term FOR UPDATE OF s SKIP LOCKED)
-UPDATE vatwork_stores s SET term = term + 1, holder = $2 FROM old WHERE s.store = old.store RETURNING s.store, s.term`
+var takeSlots = `
+WITH wanted AS (SELECT * FROM json_to_recordset($1::text::json) bid (store text, term bigint, highest bigint)),
+old AS MATERIALIZED (SELECT s.store, highest FROM vatwork_stores s JOIN wanted w ON s.store = w.store AND s.term = w.term FOR UPDATE OF s SKIP LOCKED)
+UPDATE vatwork_stores s SET term = greatest(term, highest) + 1, holder = $2 FROM old WHERE s.store = old.store AND ` + durably + `
+RETURNING s.store, s.term, s.holder, ` + rowIncarnation
+
+// A bid asks for a slot that still has the given epoch. The new epoch is above Highest, so that Ownership.Version keeps
+// growing when the database has gone back.
+type bid struct {
+	Store   string `json:"store"`
+	Epoch   int64  `json:"term"`
+	Highest int64  `json:"highest"`
+}
 
 // Take implements saved.Membership.
 func (m *members) Take(ctx context.Context, slots []int) (map[int]saved.Held, error) {
-	taken, err := runAlone(ctx, m, m.db.timeout, func(ctx context.Context, c connection) (taken []fence, err error) {
-		wanted := make([]fence, len(slots))
-		for i, slot := range slots {
-			wanted[i] = fence{m.db.slotStore(slot), m.epochs[slot]}
-		}
+	bids, id := make([]bid, len(slots)), m.id
+	for i, slot := range slots {
+		bids[i] = bid{m.db.slotStore(slot), m.epochs[slot], m.highest[slot]}
+	}
+	// No renewal can happen meanwhile, so a silent connection must not hold it up for longer than the lease.
+	taken, err := runOn(ctx, m.db, m.lease.takeover, func(ctx context.Context, c connection) (taken []fence, err error) {
 		err = c.query(ctx, func(rows *sql.Rows) error {
 			var f fence
-			if err := rows.Scan(&f.Store, &f.Epoch); err != nil {
+			if err := rows.Scan(&f.Store, &f.Epoch, &f.Holder, &f.Incarnation); err != nil {
 				return err
 			}
 			taken = append(taken, f)
 			return nil
-		}, takeSlots, asJSON(wanted), m.id)
+		}, takeSlots, asJSON(bids), id)
 		return taken, err
 	})
 	if err != nil {
@@ -83,21 +93,21 @@ func (h *slotHeld) Close() error {
 
 // freeSlots frees slots of a member. A late statement must not free slots that the member has taken again since, so the epochs have to be the same.
 const freeSlots = `
-UPDATE vatwork_stores s SET holder = '' FROM json_to_recordset($1::text::json) fence (store text, term bigint)
-WHERE s.store = fence.store AND s.term = fence.term AND s.holder = $2`
+UPDATE vatwork_stores s SET holder = '' FROM json_to_recordset($1::text::json) fence (store text, term bigint, holder text)
+WHERE s.store = fence.store AND s.term = fence.term AND s.holder = fence.holder`
 
 // reconcile makes the rows of the slots agree with what this node has. The node loses slots whose rows name another holder. It frees a slot, in the database
 // and in rows, if it has closed the slot or never got the answer to Take.
-func (m *members) reconcile(ctx context.Context, c connection, rows []slotRow) error {
+func (m *members) reconcile(ctx context.Context, rows []slotRow) error {
 	var unused []fence
 	m.mu.Lock()
 	for i, row := range rows {
-		m.epochs[row.number] = row.epoch
+		m.epochs[row.number], m.highest[row.number] = row.epoch, max(row.epoch, m.highest[row.number])
 		switch h := m.held[row.number]; {
 		case h != nil && row.holder != m.id:
 			h.lose()
 		case h == nil && row.holder == m.id:
-			unused = append(unused, fence{m.db.slotStore(row.number), row.epoch})
+			unused = append(unused, fence{Store: m.db.slotStore(row.number), Epoch: row.epoch, Holder: m.id})
 			rows[i].holder = ""
 		}
 	}
@@ -105,7 +115,7 @@ func (m *members) reconcile(ctx context.Context, c connection, rows []slotRow) e
 	if len(unused) == 0 {
 		return nil
 	}
-	return c.exec(ctx, freeSlots, asJSON(unused), m.id)
+	return m.db.do(ctx, func(ctx context.Context, c connection) error { return c.exec(ctx, freeSlots, asJSON(unused)) })
 }
 
 func (m *members) loseAll() {

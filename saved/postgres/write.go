@@ -4,20 +4,24 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/saved/database"
 )
 
-// writeParts changes the entries of those stores and slots that still have the given epochs, and returns them. It is a single statement, so that a
+// writeParts changes the entries of those stores and slots that still match the given fences, and returns them. It is a single statement, so that a
 // stalled process holds no lock. Statements of other holders wait for the lock on the row, and then see that the row has changed.
 //
 // ANY makes the server look up each entry that it removes. With a plain =, a plan that was made for a tiny table reads the whole index.
-const writeParts = `
+var writeParts = `
 WITH held AS MATERIALIZED (
-	SELECT given.* FROM json_to_recordset($1::text::json) given (store text, term bigint, keys text[], "values" text[]),
-	LATERAL (SELECT FROM vatwork_stores s WHERE s.store = given.store AND s.term = given.term FOR KEY SHARE) s
+	SELECT given.* FROM json_to_recordset($1::text::json) given (store text, term bigint, holder text, incarnation text, keys text[], "values" text[]),
+	LATERAL (
+		SELECT FROM vatwork_stores s
+		WHERE s.store = given.store AND s.term = given.term AND s.holder = given.holder AND ` + rowIncarnation + ` = given.incarnation FOR KEY SHARE
+	) s
 ),
 changes AS MATERIALIZED (SELECT store, decode(key, 'base64') AS key, decode(value, 'base64') AS value FROM held, unnest(keys, "values") e (key, value)),
 removed AS (DELETE FROM vatwork_entries o USING changes c WHERE o.store = ANY (ARRAY[c.store]) AND o.key = c.key AND c.value IS NULL),
@@ -25,34 +29,7 @@ written AS (
 	INSERT INTO vatwork_entries SELECT store, key, value FROM changes WHERE value IS NOT NULL
 	ON CONFLICT (store, key) DO UPDATE SET value = excluded.value
 )
-SELECT store, term, CASE current_setting('synchronous_commit') WHEN 'off' THEN set_config('synchronous_commit', 'on', true) END FROM held`
-
-// The server needs longer to plan writeParts than to run it. It keeps the plans of a function, with any driver, and behind any pooler. Without
-// sequential scans, a plan stays good while the tables grow. Nodes of several versions share the function: if it changes, it needs another name.
-const (
-	createFunction = `CREATE FUNCTION vatwork_write_1(text) RETURNS TABLE (changed text, epoch bigint, setting text) LANGUAGE plpgsql
-		SET enable_seqscan = off AS $$ BEGIN RETURN QUERY ` + writeParts + `; END $$`
-	callFunction = `SELECT * FROM vatwork_write_1($1)`
-)
-
-// findFunction reports whether the user can call the function. It creates the function if that is missing and the user may.
-func findFunction(ctx context.Context, c connection) (bool, error) {
-	var mayCall sql.NullBool // null if there is none
-	mayCreate := false
-	err := c.queryRow(ctx, `SELECT has_function_privilege(to_regprocedure('vatwork_write_1(text)'), 'EXECUTE'),
-		coalesce(has_schema_privilege(current_schema(), 'CREATE'), false)`).Scan(&mayCall, &mayCreate)
-	if err != nil || mayCall.Valid || !mayCreate {
-		return mayCall.Bool, err
-	}
-	err = c.exec(ctx, createFunction)
-	switch state := stateOf(err); {
-	case err == nil, state == duplicateFunction, state == uniqueViolation: // Another node may just have created it.
-		return true, nil
-	case state == "", isOfConnection(err):
-		return false, err
-	}
-	return false, nil // The server refuses it. Writes only take longer then.
-}
+SELECT store, term, txid_current(), current_setting('synchronous_standby_names') <> '' FROM held WHERE ` + durably
 
 // A part is what writeParts changes in one store or slot.
 type part struct {
@@ -75,27 +52,65 @@ func newPart(f fence, entries []saved.Entry) part {
 	return p
 }
 
-// write runs writeParts once, and returns the fences of the parts that it has written.
-func (d *Database) write(ctx context.Context, c connection, parts ...part) (map[fence]bool, error) {
-	statement := writeParts
-	if d.hasFunction.Load() {
-		statement = callFunction
+// A commit is the result of writeParts.
+type commit struct {
+	written     map[fence]bool
+	transaction int64
+	hasStandbys bool
+}
+
+// write runs writeParts once.
+func (d *Database) write(ctx context.Context, c connection, parts ...part) (commit, error) {
+	statement, call := writeParts, d.callFunction.Load()
+	if call != nil {
+		statement = *call
 	}
-	written := map[fence]bool{}
+	result, found, began := commit{written: map[fence]bool{}}, map[fence]bool{}, time.Now()
 	err := c.query(ctx, func(rows *sql.Rows) error {
 		var f fence
-		err := rows.Scan(&f.Store, &f.Epoch, new(sql.NullString))
-		written[f] = true
+		err := rows.Scan(&f.Store, &f.Epoch, &result.transaction, &result.hasStandbys)
+		found[f] = true
 		return err
 	}, statement, asJSON(parts))
 	switch state := stateOf(err); {
-	case statement == callFunction && (state == undefinedFunction || state == insufficientPrivilege):
-		d.hasFunction.Store(false) // Somebody has removed the function, or the right to call it.
+	case call != nil && (state == undefinedFunction || state == insufficientPrivilege || state == invalidSchemaName):
+		d.callFunction.Store(nil) // Somebody has removed the function, or the right to call it.
 		return d.write(ctx, c, parts...)
 	case err != nil:
-		return nil, err
+		return commit{}, err
 	}
-	return written, ctx.Err() // A server stops waiting for its replicas when it is canceled, and reports success.
+	for _, p := range parts {
+		if found[fence{Store: p.Store, Epoch: p.Epoch}] {
+			result.written[p.fence] = true
+		}
+	}
+	if result.hasStandbys && time.Since(began) > slowCommit {
+		if err := awaitStandbys(ctx, c, parts[0].Store); err != nil {
+			return commit{}, err
+		}
+	}
+	return result, ctx.Err() // A server stops waiting for its standbys when it is canceled, and reports success.
+}
+
+// A commit that took longer than this may have waited for a standby until somebody canceled it.
+const (
+	slowCommit       = 100 * time.Millisecond
+	slowConfirmation = 500 * time.Millisecond // Each commit of a distant standby can take longer than slowCommit.
+)
+
+// awaitStandbys returns when the synchronous standbys have all earlier commits. After pg_cancel_backend, the server
+// reports success for a commit that they lack, with only a notice, which database/sql does not pass on. So this commits
+// a row lock, which follows those commits in the log, until such a commit is quick.
+func awaitStandbys(ctx context.Context, c connection, store string) error {
+	for {
+		began := time.Now()
+		if err := c.exec(ctx, `SELECT FROM vatwork_stores WHERE store = $1 AND `+durably+` FOR KEY SHARE`, store); err != nil {
+			return fmt.Errorf("waiting for the synchronous standby: %v", err) // No %w: the outcome is unknown, see isBroken.
+		}
+		if time.Since(began) <= slowConfirmation {
+			return nil
+		}
+	}
 }
 
 // Set implements saved.Database. It continues after ctx ends. If the server does not answer, the write may still happen, and must not undo
@@ -107,13 +122,16 @@ func (h *held) Set(ctx context.Context, entries ...saved.Entry) error {
 	}
 	timeout := h.db.timeout + time.Duration(size>>20)*h.db.timePerMiB
 	_, err := runHeld(context.WithoutCancel(ctx), h, timeout, withoutResult(func(ctx context.Context, c connection) error {
-		return h.epoch.fenced(ctx, c, func(epoch int64) error {
-			written, err := h.db.write(ctx, c, newPart(fence{h.store, epoch}, entries))
+		return h.epoch.fenced(ctx, c, func(f fence) error {
+			before, p := h.epoch.lastWrite.Load(), newPart(f, entries)
+			result, err := h.db.write(ctx, c, p)
 			switch {
-			case err == nil && len(written) == 0:
+			case err == nil && !result.written[f]:
 				return errLost
-			case err != nil && isBroken(err):
-				h.epoch.outdate(epoch)
+			case err == nil:
+				h.epoch.noteWrite(before, p, result.transaction)
+			case isBroken(err):
+				h.epoch.outdate(f.Epoch)
 			}
 			return err
 		})
@@ -137,7 +155,7 @@ var (
 
 // MaxWriteBytes implements database.WriteLimiter.
 func (m *members) MaxWriteBytes() int {
-	if m.db.isInline {
+	if m.db.pool.isLibPQ {
 		return maxInlineBytes
 	}
 	return maxWriteBytes
@@ -148,31 +166,33 @@ func (m *members) MaxWriteBytes() int {
 func (m *members) SetTogether(ctx context.Context, writes []database.SlotWrite) {
 	m.queries <- struct{}{}
 	defer func() { <-m.queries }()
-	fences := map[*slotHeld]fence{}
+	type attempt struct {
+		*database.SlotWrite
+		epoch  *epoch
+		before *receipt
+	}
+	var attempts []attempt
 	var parts []part
-	for _, w := range writes {
+	for i, w := range writes {
 		if h, ok := w.Slot.(*slotHeld); ok && h.lost.Err() == nil {
-			if epoch, isUsable := h.epoch.peek(); isUsable {
-				fences[h] = fence{h.store, epoch}
-				parts = append(parts, newPart(fences[h], w.Entries))
+			if f, next := h.epoch.peek(); next == 0 {
+				attempts = append(attempts, attempt{&writes[i], &h.epoch, h.epoch.lastWrite.Load()})
+				parts = append(parts, newPart(f, w.Entries))
 			}
 		}
 	}
 	if len(parts) < 2 {
 		return
 	}
-	written, err := await(ctx, m.lease.takeover, nil, func(ctx context.Context) (map[fence]bool, error) {
-		written, _, err := once(ctx, m.db, func(ctx context.Context, c connection) (map[fence]bool, error) { return m.db.write(ctx, c, parts...) })
-		return written, err
+	result, err := await(ctx, m.db, m.lease.takeover, nil, func(ctx context.Context) (commit, error) {
+		result, _, err := once(ctx, m.db, func(ctx context.Context, c connection) (commit, error) { return m.db.write(ctx, c, parts...) })
+		return result, err
 	})
-	if err != nil {
-		for h, f := range fences {
-			h.epoch.outdate(f.Epoch) // The server may still run the statement.
+	for i, a := range attempts {
+		if err != nil {
+			a.epoch.outdate(parts[i].Epoch) // The server may still run the statement.
+		} else if a.IsDone = result.written[parts[i].fence]; a.IsDone {
+			a.epoch.noteWrite(a.before, parts[i], result.transaction)
 		}
-		return
-	}
-	for i, w := range writes {
-		h, _ := w.Slot.(*slotHeld)
-		writes[i].IsDone = written[fences[h]] // A slot that was lost and taken again can be there twice, with different epochs.
 	}
 }

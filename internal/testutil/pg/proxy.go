@@ -132,7 +132,7 @@ func (r *Request) Text() string { return string(r.text) }
 // IsWrite reports whether the request changes entries of package saved.
 func (r *Request) IsWrite() bool {
 	has := func(part string) bool { return strings.Contains(r.Text(), part) }
-	return has("FROM vatwork_write_1") || has("INSERT INTO vatwork_entries") && !has("CREATE FUNCTION")
+	return has("SELECT * FROM") && has("vatwork_write_") || has("INSERT INTO vatwork_entries") && !has("CREATE FUNCTION")
 }
 
 // Break breaks the connection of the client. The server gets the request only if Run is called, which may be much later.

@@ -1,0 +1,174 @@
+package postgres
+
+import (
+	"context"
+	"database/sql"
+	"database/sql/driver"
+	"errors"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// A connector takes connections from the program's pool, and keeps that pool usable while a server is unreachable.
+type connector struct {
+	*sql.DB
+	isLibPQ bool
+	log     func() *slog.Logger
+
+	dials     atomic.Int32   // running calls of dial
+	spare     chan *sql.Conn // unbuffered; passes connections to callers of acquire whose own attempt is slow
+	isProbing atomic.Bool    // see probeIdle
+	warnSlow  sync.Once
+}
+
+const (
+	// dialTimeout outlasts the two minutes that Linux waits for a silent host, so that a driver without
+	// connect_timeout still gets to the next host.
+	dialTimeout = 3 * time.Minute
+	maxDials    = 64 // background attempts to connect to PostgreSQL; beyond: an attempt ends with its statement
+
+	slowDial    = 100 * time.Millisecond // after this time, acquire takes any connection that becomes free
+	cancelGrace = 100 * time.Millisecond // how long a statement can still finish after its caller has left
+)
+
+// acquire returns a connection, which the caller passes to release or discard.
+//
+// Connecting continues after ctx ends, and a later caller gets the connection. If the first host of the address is
+// down, every attempt begins with the driver's connect_timeout, which can be longer than any statement may take.
+func (p *connector) acquire(ctx context.Context) (*sql.Conn, error) {
+	if p.Stats().Idle > 0 || p.dials.Load() >= maxDials {
+		return p.Conn(ctx)
+	}
+	own, failed, left := make(chan *sql.Conn), make(chan error, 1), make(chan struct{})
+	defer close(left)
+	p.dials.Add(1)
+	go func() {
+		defer p.dials.Add(-1)
+		conn, err := p.dial()
+		if err != nil {
+			failed <- err
+			return
+		}
+		select {
+		case own <- conn:
+		case <-left:
+			p.release(conn)
+		}
+	}()
+	var spare chan *sql.Conn
+	for slow := time.After(slowDial); ; {
+		select {
+		case <-slow:
+			spare = p.spare
+		case conn := <-own:
+			return conn, nil
+		case conn := <-spare:
+			return conn, nil
+		case err := <-failed:
+			return nil, err
+		case <-ctx.Done():
+			return nil, context.Cause(ctx)
+		}
+	}
+}
+
+func (p *connector) dial() (*sql.Conn, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), dialTimeout)
+	defer cancel()
+	defer time.AfterFunc(10*time.Second, func() {
+		p.warnSlow.Do(func() {
+			p.log().Warn("no connection to PostgreSQL after 10s: if its address has several hosts, add connect_timeout=2")
+		})
+	}).Stop()
+	return p.Conn(ctx)
+}
+
+// release gives a working connection to a waiting caller of acquire, or back to the pool.
+func (p *connector) release(conn *sql.Conn) {
+	select {
+	case p.spare <- conn:
+	default:
+		_ = conn.Close()
+	}
+}
+
+// discard closes a connection instead of returning it to the pool.
+func discard(conn *sql.Conn) {
+	_ = conn.Raw(func(any) error { return driver.ErrBadConn })
+	_ = conn.Close()
+}
+
+// interruptible calls f, which uses conn, and interrupts it soon after ctx ends. An interrupted connection must be
+// discarded. Since it can be expensive to replace, f gets cancelGrace to finish, unless the server has timed out.
+func (p *connector) interruptible(ctx context.Context, conn *sql.Conn, f func(context.Context)) (isInterrupted bool) {
+	// When a context ends, lib/pq only asks the server to cancel, and keeps waiting for its answer. A silent connection
+	// would take up a place in the pool until TCP gives up, after 15 minutes. Closing ends the wait. lib/pq allows that
+	// while a statement runs, but Raw would wait for the statement.
+	var socket driver.Conn
+	if p.isLibPQ {
+		_ = conn.Raw(func(c any) error { socket, _ = c.(driver.Conn); return nil })
+	}
+	running, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancel()
+	finished, decided := make(chan struct{}), make(chan bool, 1)
+	stop := context.AfterFunc(ctx, func() {
+		if !errors.Is(context.Cause(ctx), errNoAnswer) {
+			select {
+			case <-finished:
+				decided <- false
+				return
+			case <-time.After(cancelGrace):
+			}
+		}
+		cancel()
+		select { // The driver has to see the canceled context first, or it won't cancel the statement at the server.
+		case <-finished:
+		case <-time.After(cancelGrace):
+			if socket != nil {
+				_ = socket.Close()
+			}
+		}
+		decided <- true
+	})
+	f(running)
+	close(finished)
+	return !stop() && <-decided
+}
+
+// probeIdle pings all idle connections in the background, and closes those that don't answer in time. When a server
+// vanishes, all of its connections go silent, and each would otherwise cost one statement its whole timeout.
+func (p *connector) probeIdle(timeout time.Duration) {
+	if p.isProbing.Swap(true) {
+		return
+	}
+	ctx, cancel := context.WithTimeoutCause(context.Background(), timeout, errNoAnswer)
+	var acquiring, probing sync.WaitGroup
+	idle := p.Stats().Idle
+	acquiring.Add(idle)
+	for range idle {
+		probing.Go(func() {
+			conn, err := p.Conn(ctx)
+			if acquiring.Done(); err != nil {
+				return
+			}
+			if p.interruptible(ctx, conn, func(ctx context.Context) { err = conn.PingContext(ctx) }) || err != nil {
+				discard(conn)
+				return
+			}
+			acquiring.Wait() // Otherwise another probe could get this connection again, and miss a silent one.
+			p.release(conn)
+		})
+	}
+	context.AfterFunc(ctx, func() { p.isProbing.Store(false) })
+	go func() {
+		probing.Wait()
+		cancel()
+	}()
+	for range 20 { // The caller's next statement should not get to a silent connection first.
+		if p.Stats().Idle > 0 && ctx.Err() == nil {
+			time.Sleep(time.Millisecond)
+		}
+	}
+}
