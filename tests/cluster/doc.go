@@ -25,6 +25,11 @@
 //
 // TestHostsKeepWrites is a short one with the faults that lose writes soonest.
 //
+// TestHostsFailOver makes the same calls and checks while it cuts off the primary and promotes its synchronous standby,
+// with lib/pq and with pgx. It fetches pgx for its own build, so go.mod does not list it:
+//
+//	LONG_TESTS=1 go test ./tests/cluster -v -run FailOver -failovers 10
+//
 // TestHostsUpdate builds a node of the last release, and replaces it by one of today while its objects are called.
 //
 // The other tests need the command ip, and root or a kernel that lets users create namespaces. However they

@@ -3,6 +3,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	cryptorand "crypto/rand"
 	"database/sql"
@@ -33,7 +34,7 @@ const ownFile = "objects.db"
 func (p *party) serveKeys(ctx context.Context, database string) error {
 	options := saved.ServeOptions{Idle: 300 * time.Millisecond}
 	if database != ownFile {
-		pool, err := sql.Open("postgres", database)
+		pool, err := sql.Open(cmp.Or(p.Driver, "postgres"), database)
 		if err != nil {
 			return err
 		}

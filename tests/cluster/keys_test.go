@@ -57,12 +57,8 @@ func TestHostsKeepWrites(t *testing.T) { newCampaign(t, 10*time.Second).run(40, 
 
 // run causes faults, and checks the calls that are made meanwhile. Each server has its own faults, and some happen to all at the same time.
 func (c *campaign) run(count int, ofServers, ofAll []fault) {
-	for i, n := range c.callers {
-		_, err := n.ask(order{Keys: &keyWork{Ledgers: ledgers, Witnesses: witnesses, Odd: i}})
-		c.must(err)
-	}
+	c.startCalls()
 	c.left.Store(int64(count))
-	c.began = time.Now()
 	var neighbor, all sync.WaitGroup
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()
@@ -81,6 +77,14 @@ func (c *campaign) run(count int, ofServers, ofAll []fault) {
 	}
 }
 
+func (c *campaign) startCalls() {
+	for i, n := range c.callers {
+		_, err := n.ask(order{Keys: &keyWork{Ledgers: ledgers, Witnesses: witnesses, Odd: i}})
+		c.must(err)
+	}
+	c.began = time.Now()
+}
+
 // newCampaign starts the database server, and nodes that serve and call objects by key. Without the right to make network namespaces, they share that
 // of the machine, and no fault hits the network.
 func newCampaign(t *testing.T, takeover time.Duration) *campaign {
@@ -94,17 +98,9 @@ func newCampaign(t *testing.T, takeover time.Duration) *campaign {
 	if missing != nil {
 		t.Log("no fault hits the network: ", missing)
 	}
-	c := &campaign{town: newTown(t, w, keyServers+keyCallers), database: database, counts: map[string]int{}}
-	for i, n := range c.nodes {
-		n.Takeover = takeover
-		if i%(len(c.nodes)/keyCallers) == 0 { // The other nodes join the cluster through these.
-			c.callers = append(c.callers, n)
-			continue
-		}
-		c.servers = append(c.servers, &keyServer{process: n, host: i, proxy: pg.NewProxy(t, database), busy: filepath.Join(database.Data(), n.Name)})
-	}
-	c.each(c.nodes, func(_ int, n *process) error { return n.start() })
+	c := startCampaign(t, w, database, func(n *process) { n.Takeover = takeover })
 	for _, s := range c.servers {
+		s.proxy, s.busy = pg.NewProxy(t, database), filepath.Join(database.Data(), s.Name)
 		_, err := s.ask(s.serve())
 		c.must(err)
 	}
@@ -112,6 +108,21 @@ func newCampaign(t *testing.T, takeover time.Duration) *campaign {
 	defer pool.Close()
 	_, err := pool.Exec(busyDisk)
 	c.must(err)
+	return c
+}
+
+// startCampaign starts the nodes, which serve nothing yet.
+func startCampaign(t *testing.T, w *network, database *pg.Server, configure func(*process)) *campaign {
+	c := &campaign{town: newTown(t, w, keyServers+keyCallers), database: database, counts: map[string]int{}}
+	for i, n := range c.nodes {
+		configure(n)
+		if i%(len(c.nodes)/keyCallers) == 0 { // The other nodes join the cluster through these.
+			c.callers = append(c.callers, n)
+		} else {
+			c.servers = append(c.servers, &keyServer{process: n, host: i})
+		}
+	}
+	c.each(c.nodes, func(_ int, n *process) error { return n.start() })
 	return c
 }
 

@@ -42,6 +42,7 @@ type setup struct {
 	GossipKey string
 	Join      []string
 	Takeover  time.Duration // see postgres.Options
+	Driver    string        // for database/sql; "" means lib/pq
 }
 
 // An order is a line of JSON for a node. It has one field.
@@ -54,6 +55,7 @@ type order struct {
 	Say      string   // add a line with this id to the first ledger, and report which process has it
 	Keys     *keyWork // start callers of objects by key
 	Read     string   // report the lines of the ledger with this key
+	Probe    bool     // write to objects in most slots, and wait until each has acknowledged that
 	Look     bool     // let the witnesses look at all of their objects again, and finish their record
 	Remind   string   // set a reminder for in an hour, at the ledger with this key
 	Reminded string   // wait until it has come
@@ -203,6 +205,8 @@ func (p *party) obey(o order) (r report, err error) {
 	case o.Read != "":
 		r.Lines, err = p.readKey(ctx, o.Read)
 		return r, err
+	case o.Probe:
+		p.probe()
 	case o.Look:
 		return r, p.lookAgain()
 	case o.Remind != "":

@@ -3,6 +3,7 @@
 package cluster
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -16,6 +17,7 @@ import (
 // A process controls the node of a host.
 type process struct {
 	setup
+	program string // a build of these tests; "" for the one that runs
 	host    namespace
 	id      transport.VatID
 	cmd     *exec.Cmd
@@ -34,7 +36,7 @@ func (p *process) start() error {
 		return err
 	}
 	defer log.Close()
-	p.cmd = exec.Command(self)
+	p.cmd = exec.Command(cmp.Or(p.program, self))
 	// Each host has one core. With more, a hundred processes would spend more time on waking each other's threads.
 	p.cmd.Env = append(os.Environ(), asNode+"=1", "GOMAXPROCS=1")
 	p.cmd.Stderr = log

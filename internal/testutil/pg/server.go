@@ -17,6 +17,7 @@ import (
 // A Server is a PostgreSQL server.
 type Server struct {
 	Folder string // of its socket, data and log
+	Listen string // an IP address on which it also listens; only for a network namespace, since it asks for no password
 
 	programs string
 	as       *syscall.Credential // nil for the user of the test
@@ -99,7 +100,7 @@ func (s *Server) Create() error {
 // Start returns when the server answers.
 func (s *Server) Start() error {
 	log := filepath.Join(s.Folder, "log")
-	err := s.Run("pg_ctl", "start", "-w", "-D", s.Data(), "-l", log, "-o", "-k "+s.Folder+" -c listen_addresses= -c checkpoint_timeout=30s")
+	err := s.Run("pg_ctl", "start", "-w", "-D", s.Data(), "-l", log, "-o", "-k "+s.Folder+" -c listen_addresses="+s.Listen+" -c checkpoint_timeout=30s")
 	if err != nil {
 		text, _ := os.ReadFile(log)
 		return fmt.Errorf("%w\n%s", err, text)
