@@ -114,7 +114,7 @@ func (a *Actor) SetShare(share *budget.Share) {
 	}
 }
 
-// Receive implements actor.Actor, for the mailbox actorsystem.Inline.
+// Receive implements actor.Actor, for the mailbox actors.Inline.
 func (a *Actor) Receive(ctx actor.Context) {
 	switch msg := ctx.Message().(type) {
 	case *actor.Started:

@@ -47,7 +47,7 @@ func TestUnixSocketIsRemoved(t *testing.T) {
 	}
 }
 
-// A port may be in use for some milliseconds after its listener was closed: see system.Listen.
+// A port may be in use for some milliseconds after its listener was closed: see osutil.Listen.
 func TestListenAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		old := must(net.Listen("tcp", "127.0.0.1:0"))

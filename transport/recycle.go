@@ -13,7 +13,7 @@ import (
 type inFrame struct {
 	capnp.ReadOnlySingleSegment // the arena; its Release keeps the bytes
 	msg                         capnp.Message
-	body                        []byte // from package spare, or in small
+	body                        []byte // from package pool, or in small
 	isCut                       bool   // see IsCut
 	small                       [smallBody]byte
 }

@@ -1,7 +1,7 @@
 // Package dashboard serves a live web page about a node: its cluster, its vat, references and handoffs. For that, nodes also tell each
 // other what they see.
 //
-//	p, err := page.New(page.Config{Name: "carol", ...})
+//	p := dashboard.New(dashboard.Config{Name: "carol", ...})
 //	...
 //	p.Start(v, member)
 //	http.Serve(listener, p)

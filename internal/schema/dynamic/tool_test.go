@@ -34,7 +34,7 @@ func capnpConvert(t *testing.T, stdin, formats, file, name string) []byte {
 	if _, err := exec.LookPath("capnp"); err != nil && isRecorded {
 		return []byte(types.Must(strconv.Unquote(types.Must(strconv.QuotedPrefix(recorded)))))
 	}
-	cmd := exec.Command("capnp", "convert", "--no-standard-import", "-I../../compiler/std", formats, file, name)
+	cmd := exec.Command("capnp", "convert", "--no-standard-import", "-I../../../compiler/std", formats, file, name)
 	cmd.Stdin = strings.NewReader(stdin)
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr

@@ -65,7 +65,7 @@ const (
 	returnPatience  = time.Second            // for its methods, while the callers are back
 )
 
-// Leave implements slots.Slot.
+// Leave implements ownedSlot.
 func (x *slot) Leave() {
 	go x.loseEarly()
 	until := time.Now().Add(lease.Patience)
@@ -81,7 +81,7 @@ func (x *slot) Leave() {
 	x.end(until)
 }
 
-// Abandon implements slots.Slot.
+// Abandon implements ownedSlot.
 func (x *slot) Abandon() {
 	x.Lose()
 	x.end(time.Now().Add(lease.Patience))

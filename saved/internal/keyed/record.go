@@ -15,7 +15,7 @@ import (
 	"github.com/vatwork/vatwork/saved/internal/storage"
 )
 
-// Prefixes of entries in a slot, besides storage.Objects and those of package feed. The id of the object follows.
+// Prefixes of entries in a slot, besides storage.Objects and those of feed.go. The id of the object follows.
 const (
 	ownEntries    = "e" // then its key
 	wakeTimes     = "t" // when Wake is called

@@ -38,8 +38,8 @@ type Config struct {
 
 	Find     func(ctx context.Context, node string) (storeapi.Host, error) // returns the Host of another node
 	IsMember func(transport.VatID) bool                                    // of the cluster
-	Failed   func() []string                                               // see slots.Config
-	IsCutOff func() bool                                                   // see slots.Config; may be nil
+	Failed   func() []string                                               // see slotConfig
+	IsCutOff func() bool                                                   // see slotConfig; may be nil
 	Withdraw func()                                                        // keeps new callers from asking this node
 }
 

@@ -45,7 +45,7 @@ func (a *Adapter) objectOf(s capnp.ClientSnapshot, own capnp.Client) graph.Desti
 	return object
 }
 
-// runner tells package calls how to call o: by the methods of its server s or, if s is nil, through its client.
+// runner tells package engine how to call o: by the methods of its server s or, if s is nil, through its client.
 func (o *clientObject) runner(s *capnpbugs.Server) *engine.Server {
 	value, isServer := server.IsServer(o.brand)
 	if s == nil {

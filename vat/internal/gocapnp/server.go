@@ -12,7 +12,7 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/engine"
 )
 
-// Methods returns copies of methods of capnpc-go's code that package calls can run, although it has no server.Call. s is their server of
+// Methods returns copies of methods of capnpc-go's code that package engine can run, although it has no server.Call. s is their server of
 // go-capnp, or nil.
 func Methods(methods []server.Method, s *capnpbugs.Server) []server.Method {
 	adapted := slices.Clone(methods)
@@ -29,7 +29,7 @@ var errNoVat = errors.New("the method was called without a vat")
 // server does not report Call.Go: it just begins its next call. So serve queues two calls of its own:
 //
 //  1. lend hands its server.Call to the method, and keeps the server busy until the method returns.
-//  2. noticeGo begins when lend has ended, or earlier if the method calls Go. Then it lets package calls begin the next call, too.
+//  2. noticeGo begins when lend has ended, or earlier if the method calls Go. Then it lets package engine begin the next call, too.
 //
 // s is the program's server, if it has one. Using its queue keeps the method from running beside calls that have reached s without the vat.
 func serve(ctx context.Context, s *capnpbugs.Server, method func(context.Context, *server.Call) error) error {

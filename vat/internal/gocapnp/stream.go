@@ -13,7 +13,7 @@ import (
 // streamOf returns the Stream that a call belongs to or, if isStreaming is false, follows. It may be nil. Call streamOf before any
 // interceptor runs.
 func streamOf(ctx context.Context, m capnp.Method, to target) (s *engine.Stream, isStreaming bool) {
-	if s, isStreaming = engine.StreamOf(ctx, methodOf(m)); s != nil { // Package calls makes the call.
+	if s, isStreaming = engine.StreamOf(ctx, methodOf(m)); s != nil { // Package engine makes the call.
 		return s, isStreaming
 	}
 	if capnpbugs.IsStreaming(m) {

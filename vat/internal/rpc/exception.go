@@ -94,7 +94,7 @@ func (e *Exception) Lost(id VatID) *Exception {
 	return &lost
 }
 
-// ForStranger returns e without what package private has marked.
+// ForStranger returns e without what package redact has marked.
 func (e *Exception) ForStranger() *Exception {
 	isPrivate := func(d Detail) bool { return d.ID == redact.ID }
 	if !slices.ContainsFunc(e.Details, isPrivate) {

@@ -11,7 +11,7 @@ import (
 type question struct {
 	s       *Session
 	id      uint32
-	ordinal uint16 // with interfaceID, the method of a call. These are two fields because a question must not grow: see calls.Call
+	ordinal uint16 // with interfaceID, the method of a call. These are two fields because a question must not grow: see engine.Call
 	state   questionState
 
 	isWatch        bool // a call of Config.Watched

@@ -20,7 +20,7 @@ type arena struct {
 	capnp.ReadOnlySingleSegment // the segment; its Release keeps the bytes
 	msg                         capnp.Message
 	self                        capnp.Arena  // the growing that this is part of
-	memory                      []byte       // from package spare: frameRoom bytes, and then the segment. nil while the segment is in small
+	memory                      []byte       // from package pool: frameRoom bytes, and then the segment. nil while the segment is in small
 	holds                       atomic.Int32 // the content counts as one, and a frame that shares memory as another
 	small                       [1 << 10]byte
 }

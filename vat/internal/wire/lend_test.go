@@ -87,7 +87,7 @@ func TestFrameHidesFormerUse(t *testing.T) {
 		m, content := newLarge(1, size-3)
 		frame, owner, err := codecOf('a').Frame(m, newBuffer)
 		check(err)
-		for _, old := range []byte{0xee, 0xdb} { // With the race detector, package spare overwrites it with 0xdb.
+		for _, old := range []byte{0xee, 0xdb} { // With the race detector, package pool overwrites it with 0xdb.
 			if i := bytes.IndexByte(frame, old); i >= 0 {
 				t.Fatalf("byte %d of %d is from an earlier message", i, len(frame))
 			}

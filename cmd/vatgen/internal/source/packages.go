@@ -84,7 +84,7 @@ func (p *packages) generated(m module) map[uint64]written {
 // folder returns the folder for the code of a file. The code for a file of another module goes into a folder below the current one.
 func (p *packages) folder(file string) string {
 	switch {
-	case p.isForeign(file):
+	case p.isForeign(file), filepath.IsAbs(p.out):
 		dir, _ := filepath.Abs(p.out)
 		return dir
 	case p.out != "":

@@ -10,7 +10,7 @@ interface Insight {
   # vats that are no members fail.
   #
   # A node measures nothing until it is asked, and stops some time after. So the first answer may lack rates and round trips.
-  # All lists and texts are bounded: see package page.
+  # All lists and texts are bounded: see package dashboard.
 
   sessions @0 () -> (sessions :List(Session), failed :List(Text));
   # Returns the sessions with other members, the busiest first, and the ids of members that do not answer the node.
