@@ -20,7 +20,7 @@ func TestServiceAndClient(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { os.RemoveAll(folder) })
-	if out, err := exec.Command("go", "build", "-o", folder, ".", "./client").CombinedOutput(); err != nil {
+	if out, err := exec.Command("go", "build", "-ldflags=-s", "-o", folder, ".", "./client").CombinedOutput(); err != nil {
 		t.Fatalf("go build: %v\n%s", err, out)
 	}
 	t.Setenv("XDG_CONFIG_HOME", folder)

@@ -12,7 +12,7 @@ import (
 func TestSettings(t *testing.T) {
 	folder := t.TempDir()
 	program, file := filepath.Join(folder, "greeter"), filepath.Join(folder, "greeter.toml")
-	if out, err := exec.Command("go", "build", "-o", program, ".").CombinedOutput(); err != nil {
+	if out, err := exec.Command("go", "build", "-ldflags=-s", "-o", program, ".").CombinedOutput(); err != nil {
 		t.Fatalf("go build: %v\n%s", err, out)
 	}
 	if err := os.WriteFile(file, []byte("greeting = \"Good morning!\"\nlisten = \"127.0.0.1\"\n"), 0o600); err != nil {

@@ -27,7 +27,7 @@ func TestCallExamples(t *testing.T) {
 	t.Parallel()
 	v := newVillage(t)
 	const examples = "github.com/vatwork/vatwork/examples/"
-	if out, err := exec.Command("go", "build", "-o", v.folder, examples+"service", examples+"saved").CombinedOutput(); err != nil {
+	if out, err := exec.Command("go", "build", "-ldflags=-s", "-o", v.folder, examples+"service", examples+"saved").CombinedOutput(); err != nil {
 		t.Fatalf("go build: %v\n%s", err, out)
 	}
 	start := func(name string, args ...string) (printed *bufio.Reader, stop func()) {
