@@ -222,12 +222,8 @@ func (n *Node) insight(peer transport.VatID) []server.Method {
 	return n.page.Insight(peer)
 }
 
-// bootstrapFor returns the bootstrap capability for a peer: the directory of names, or the
-// control interface for commands. Only the control socket has peers without an identity.
-func (n *Node) bootstrapFor(peer transport.VatID) capnp.Client {
-	if !peer.IsTwoParty() {
-		return n.directoryFor(peer)
-	}
+// commandsFor returns the bootstrap capability for a peer on the control socket.
+func (n *Node) commandsFor(transport.VatID) capnp.Client {
 	commands := &control.Commands{
 		Name: n.cfg.Name, Started: n.started, Vat: n.vat, Names: n.registry, Member: n.member, Checks: n.checks,
 		ReadAgain: func() error { return setting.Named(n.reload(), n.cfg.settingName) }, Expose: n.exposedAs,
@@ -237,8 +233,9 @@ func (n *Node) bootstrapFor(peer transport.VatID) capnp.Client {
 
 // serve answers commands, and requests for pages.
 func (n *Node) serve() {
+	options := vat.TwoPartyOptions{BootstrapFor: n.commandsFor, Trusted: true}
 	n.tasks.Go(func() {
-		if err := n.vat.ServeTwoParty(n.control); err != nil {
+		if err := n.vat.ServeTwoPartyWith(n.control, options); err != nil {
 			n.failed <- err
 		}
 	})

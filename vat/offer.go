@@ -10,6 +10,7 @@ import (
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/graph"
+	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/ref"
 )
 
@@ -29,6 +30,14 @@ func (o *offer) to(peer transport.VatID) graph.Destination {
 		return o.shared.Hold()
 	}
 	return nil
+}
+
+// offerTo returns the bootstrap capability for peer, or nil, in a turn. The caller must release it.
+func (v *Vat) offerTo(peer rpc.VatID) graph.Destination {
+	if offer := v.peers.OfferOf(peer); offer != nil {
+		return offer(transport.VatID(peer))
+	}
+	return v.offer.to(transport.VatID(peer))
 }
 
 // newOffer returns what cfg offers.

@@ -7,7 +7,9 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
+	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat/internal/graph"
+	"github.com/vatwork/vatwork/vat/internal/peers"
 )
 
 // ServeTwoParty serves peers of level 1, such as programs with the C++ library or go-capnp's own
@@ -17,7 +19,29 @@ import (
 //
 // l decides who may connect: use the permissions of a Unix socket, or client certificates with
 // tls.NewListener. Limits.TwoParty bounds how many peers are connected.
-func (v *Vat) ServeTwoParty(l net.Listener) error { return v.peers.ServeTwoParty(l) }
+//
+// The vat of a node offers such peers nothing: use vatwork.ServeTwoParty.
+func (v *Vat) ServeTwoParty(l net.Listener) error { return v.ServeTwoPartyWith(l, TwoPartyOptions{}) }
+
+// TwoPartyOptions apply to the peers of one listener: see [Vat.ServeTwoPartyWith].
+type TwoPartyOptions struct {
+	// BootstrapFor returns the object that a peer gets instead of the vat's bootstrap capability. The vat takes ownership
+	// of the client. BootstrapFor must not block or call the vat. nil means the vat's bootstrap capability.
+	BootstrapFor func(peer transport.VatID) capnp.Client
+
+	// Trusted gives the peers the full text of errors, and a few places beyond Limits.TwoParty and Limits.Sessions.
+	// Otherwise a vat in a cluster removes internal details from errors, as it does for all who are not members.
+	Trusted bool
+}
+
+// ServeTwoPartyWith is like ServeTwoParty, for a vat whose listeners serve different objects.
+func (v *Vat) ServeTwoPartyWith(l net.Listener, o TwoPartyOptions) error {
+	terms := peers.Listener{IsTrusted: o.Trusted}
+	if o.BootstrapFor != nil {
+		terms.Offer = func(peer transport.VatID) graph.Destination { return v.local.Offer(o.BootstrapFor(peer)) }
+	}
+	return v.peers.ServeTwoParty(l, terms)
+}
 
 // DialTwoParty connects to a peer of level 1, and returns its bootstrap capability. network and
 // address are as for net.Dial: "tcp" or "unix". ctx bounds the dialing only. The caller must

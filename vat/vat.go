@@ -15,7 +15,6 @@ import (
 	"github.com/vatwork/vatwork/transport/vatnet"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/gocapnp"
-	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/peers"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/session"
@@ -89,7 +88,7 @@ func New(cfg Config) (*Vat, error) {
 		Refused:      v.logRefusal,
 		NameOf:       func(id rpc.VatID) string { return v.peers.NameOf(id) },
 		OnHandoff:    v.onHandoff(cfg.OnHandoff),
-		Bootstrap:    func(peer rpc.VatID) graph.Destination { return v.offer.to(transport.VatID(peer)) },
+		Bootstrap:    v.offerTo,
 	})
 	v.peers = peers.New(peers.Config{
 		Network: cfg.Network, Directory: cfg.Directory, Core: v.core, System: v.system, Parent: v.root,

@@ -69,7 +69,7 @@ func (ps *Peers) accepted(c transport.Conn, listed []string) {
 		}
 	}
 	if p == nil {
-		if err := ps.checkAccept(); err != nil {
+		if err := ps.checkAccept(0); err != nil {
 			ps.refuse(c, err)
 			return
 		}
@@ -107,14 +107,15 @@ func (p *peer) judge(hello transport.Hello, self rpc.VatID) verdict {
 	return usePeersConn
 }
 
-// checkAccept returns why there must be no new session with a peer that has connected, or nil.
-func (ps *Peers) checkAccept() error {
+// checkAccept returns why there must be no new session with a peer that has connected, or nil. The peer may
+// exceed Limits.Sessions by reserve.
+func (ps *Peers) checkAccept(reserve int) error {
 	switch {
 	case ps.ctx.Err() != nil:
 		return ps.closing()
 	case ps.drained != nil:
 		return errShutdown
-	case len(ps.live) >= ps.limits.Sessions:
+	case len(ps.live)-reserve >= ps.limits.Sessions:
 		return ps.cfg.Core.Overloaded("Sessions", ps.limits.Sessions, "sessions")
 	}
 	return nil

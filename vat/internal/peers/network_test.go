@@ -126,7 +126,7 @@ func TestServeTwoParty(t *testing.T) {
 		t.Fatal(err)
 	}
 	served := make(chan error)
-	go func() { served <- v.peers.ServeTwoParty(l) }()
+	go func() { served <- v.peers.ServeTwoParty(l, peers.Listener{}) }()
 	connect := func() (testapi.Probe, *goRPC.Conn) {
 		c, err := net.Dial("tcp", l.Addr().String())
 		if err != nil {

@@ -24,6 +24,8 @@ type peer struct {
 	ended   chan struct{} // closed when the session has ended
 	spare   []rpc.Message // memory for Session.Take
 
+	listener Listener // that has accepted a level 1 peer; zero for all others
+
 	state   connState
 	conn    *conn                // nil in the state connDialing, and once the session has ended
 	shared  atomic.Pointer[conn] // conn, for callers outside of the loop

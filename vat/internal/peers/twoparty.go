@@ -27,10 +27,37 @@ const (
 	roleServer                 // passed to AttachTwoParty; the session ends when neither side uses it
 )
 
+// A Listener says what the level 1 peers of one listener get.
+type Listener struct {
+	// Offer returns the bootstrap capability, or nil, in a turn. The session takes ownership of it. A nil Offer means the
+	// vat's bootstrap capability.
+	Offer     func(transport.VatID) graph.Destination
+	IsTrusted bool // see peer.isTrusted
+}
+
+// The operator's commands have to get in when other peers have taken all places.
+const trustedReserve = 16 // peers of a node's control socket in addition to `TwoParty` and `Sessions`; beyond: as for those
+
+// reserve returns how many places the peers of l have beyond the limits.
+func (l Listener) reserve() int {
+	if l.IsTrusted {
+		return trustedReserve
+	}
+	return 0
+}
+
+// OfferOf returns the Offer of the listener that has accepted a peer, or nil. It is called in turns.
+func (ps *Peers) OfferOf(id rpc.VatID) func(transport.VatID) graph.Destination {
+	if p := ps.live[id]; p != nil {
+		return p.listener.Offer
+	}
+	return nil
+}
+
 // ServeTwoParty accepts connections of level 1 peers on l. It returns nil when l or the vat is closed.
 // It closes l. At most Limits.TwoParty peers are connected at a time. Beyond that, a new peer replaces one
 // that has not sent anything yet. If there is none, the new peer is refused with an Abort.
-func (ps *Peers) ServeTwoParty(l net.Listener) error {
+func (ps *Peers) ServeTwoParty(l net.Listener, terms Listener) error {
 	defer context.AfterFunc(ps.ctx, func() { l.Close() })()
 	defer l.Close()
 	const minPause, maxPause = 5 * time.Millisecond, time.Second
@@ -44,8 +71,8 @@ func (ps *Peers) ServeTwoParty(l net.Listener) error {
 					c.Close()
 					return
 				}
-				err := ps.countTwoParty(c) // Not in admit: a later connection could be counted first.
-				ps.goroutines.Go(func() { ps.admit(c, err) })
+				err := ps.countTwoParty(c, terms.reserve()) // Not in admit: a later connection could be counted first.
+				ps.goroutines.Go(func() { ps.admit(c, terms, err) })
 			})
 		case errors.Is(err, net.ErrClosed) || ps.ctx.Err() != nil:
 			return nil
@@ -70,7 +97,7 @@ func isTemporary(err error) bool {
 
 // admit makes a session of an accepted connection, or refuses it with err. The peer is counted before
 // the handshake.
-func (ps *Peers) admit(c net.Conn, err error) {
+func (ps *Peers) admit(c net.Conn, terms Listener, err error) {
 	t := transport.TwoParty(c, ps.cfg.TwoParty)
 	if err != nil {
 		ps.refuse(t, err)
@@ -80,13 +107,14 @@ func (ps *Peers) admit(c net.Conn, err error) {
 	ps.loop.Run(func() {
 		delete(ps.handshaking, c)
 		if err == nil {
-			err = ps.checkAccept()
+			err = ps.checkAccept(terms.reserve())
 		}
 		if err != nil {
 			ps.twoParty--
 			return
 		}
-		ps.attach(t).role = roleClient
+		p := ps.attach(t)
+		p.role, p.listener = roleClient, terms
 	})
 	if err != nil {
 		ps.refuse(t, err)
@@ -96,10 +124,10 @@ func (ps *Peers) admit(c net.Conn, err error) {
 // countTwoParty counts an accepted connection, or returns an exception if there are too many. It must
 // be called in a turn. A connection that is replaced stays until its peer has read the Abort, so there
 // can be twice as many for a moment.
-func (ps *Peers) countTwoParty(c net.Conn) error {
-	if limit := ps.limits.TwoParty; ps.twoParty >= limit {
+func (ps *Peers) countTwoParty(c net.Conn, reserve int) error {
+	if limit := ps.limits.TwoParty; ps.twoParty-reserve >= limit {
 		err := ps.cfg.Core.Overloaded("TwoParty", limit, "two-party sessions")
-		if ps.twoParty >= 2*limit || !ps.endSilentTwoParty(err) {
+		if ps.twoParty-reserve >= 2*limit || !ps.endSilentTwoParty(err) {
 			return err
 		}
 	}
@@ -161,7 +189,7 @@ func (ps *Peers) AttachTwoParty(ctx context.Context, c net.Conn) (d graph.Destin
 	t := transport.TwoParty(c, ps.cfg.TwoParty)
 	if err = handshake(ctx, c, t); err == nil {
 		ps.loop.Run(func() {
-			if err = ps.checkAccept(); err == nil {
+			if err = ps.checkAccept(0); err == nil {
 				p := ps.attach(t)
 				d = p.session.Bootstrap()
 				p.role = roleServer

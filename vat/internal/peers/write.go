@@ -29,11 +29,11 @@ func (p *peer) send() turns.Task {
 	return p.conn
 }
 
-// isTrusted reports whether the peer gets the whole text of errors: members of the cluster do, and callers without an identity, such as vatnode.
+// isTrusted reports whether the peer gets the whole text of errors: members of the cluster do, and the peers of a
+// trusted listener, such as vatnode.
 func (p *peer) isTrusted() bool {
 	members, isCluster := p.all.cfg.Directory.(namer)
-	id := transport.VatID(p.id)
-	return !isCluster || id.IsTwoParty() || members.NameOf(id) != ""
+	return !isCluster || p.listener.IsTrusted || members.NameOf(transport.VatID(p.id)) != ""
 }
 
 // encode queues the first message of out for the connection, and keeps it if the peer may never read it there.

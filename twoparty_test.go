@@ -1,0 +1,146 @@
+package vatwork
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"strings"
+	"testing"
+
+	"capnproto.org/go/capnp/v3"
+
+	"github.com/vatwork/vatwork/examples/api/greeting"
+	"github.com/vatwork/vatwork/internal/control"
+	"github.com/vatwork/vatwork/internal/redact"
+	"github.com/vatwork/vatwork/transport"
+	"github.com/vatwork/vatwork/vat"
+)
+
+// greetFunc is a Greeter.
+type greetFunc func(name string) (string, error)
+
+func (f greetFunc) Greet(_ context.Context, name string) (string, error) { return f(name) }
+
+func greeterSaying(text string) greeting.Greeter {
+	return greeting.NewGreeter(greetFunc(func(string) (string, error) { return text, nil }))
+}
+
+// outsideVat returns a vat that belongs to no cluster.
+func outsideVat(t *testing.T, offer capnp.Client) *vat.Vat {
+	t.Helper()
+	network, err := transport.NewMemory().Vat("script", transport.Config{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	v, err := vat.New(vat.Config{Network: network, Bootstrap: offer})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { v.Close() })
+	return v
+}
+
+// twoPartyClient runs serve on a new listener, and returns what a client gets there.
+func twoPartyClient(t *testing.T, serve func(net.Listener) error) (*vat.Vat, capnp.Client) {
+	t.Helper()
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	served := make(chan error)
+	go func() { served <- serve(l) }()
+	t.Cleanup(func() {
+		l.Close()
+		if err := <-served; err != nil {
+			t.Error(err)
+		}
+	})
+	v := outsideVat(t, capnp.Client{})
+	c, err := v.DialTwoParty(t.Context(), "tcp", l.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(c.Release)
+	return v, c
+}
+
+func expelBy(ctx context.Context, v *vat.Vat, c capnp.Client) error {
+	commands := vat.FromClient[control.Control](v, c.AddRef())
+	defer commands.Release()
+	_, err := commands.Expel(ctx, "ed25519:"+strings.Repeat("ab", 32), "a test")
+	return err
+}
+
+func TestOnlyControlSocketGetsCommands(t *testing.T) {
+	n, _ := start(t, configure(t, "alice", beOpen))
+	check := func(t *testing.T, v *vat.Vat, c capnp.Client) {
+		if err := expelBy(t.Context(), v, c); err == nil || !strings.Contains(err.Error(), errNoTwoPartyOffer.Error()) {
+			t.Errorf("got %v, want %v", err, errNoTwoPartyOffer)
+		}
+	}
+	t.Run("a client of the program's listener", func(t *testing.T) {
+		v, c := twoPartyClient(t, n.Vat().ServeTwoParty)
+		check(t, v, c)
+	})
+	t.Run("a server that the program has dialed", func(t *testing.T) {
+		near, far := net.Pipe()
+		v := outsideVat(t, vat.ToClient(nil, greeterSaying("hello")))
+		c, err := v.AttachTwoParty(far)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.Release()
+		server, err := n.Vat().AttachTwoParty(near)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer server.Release()
+		defer near.Close()
+		check(t, v, c)
+	})
+}
+
+// A two-party client reaches a name at another node, and nothing else. Like any stranger, it gets no private details.
+func TestServeTwoParty(t *testing.T) {
+	host, _ := start(t, configure(t, "host", beOpen))
+	front, _ := start(t, configure(t, "front", beOpen, joining(host)))
+	err := Publish(t.Context(), host, "greeter", greeting.NewGreeter(greetFunc(func(name string) (string, error) {
+		if name == "" {
+			return "", fmt.Errorf("no database: %w", redact.Error(errors.New("db.internal:5432")))
+		}
+		return "hello, " + name, nil
+	})))
+	if err != nil {
+		t.Fatal(err)
+	}
+	v, c := twoPartyClient(t, func(l net.Listener) error {
+		return ServeTwoParty(front, l, Find[greeting.Greeter](front, "greeter"))
+	})
+	greeter := vat.FromClient[greeting.Greeter](v, c.AddRef())
+	if got, err := greeter.Greet(t.Context(), "Ada"); got != "hello, Ada" || err != nil {
+		t.Errorf("got %q, %v", got, err)
+	}
+	if _, err := greeter.Greet(t.Context(), ""); err == nil || !strings.HasSuffix(err.Error(), "(details withheld)") {
+		t.Errorf("got %v, want an error without the database's address", err)
+	}
+	if err := expelBy(t.Context(), v, c); !capnp.IsUnimplemented(err) {
+		t.Errorf("a command: %v, want unimplemented", err)
+	}
+}
+
+func TestCommandsWhenAllPlacesAreTaken(t *testing.T) {
+	n, _ := start(t, configure(t, "alice", beOpen, func(c *Config) { c.Limits = vat.Limits{TwoParty: 1, Sessions: 1} }))
+	v, c := twoPartyClient(t, func(l net.Listener) error { return ServeTwoParty(n, l, greeterSaying("hello")) })
+	if _, err := vat.FromClient[greeting.Greeter](v, c.AddRef()).Greet(t.Context(), ""); err != nil {
+		t.Fatal(err)
+	}
+	commands, err := v.DialTwoParty(t.Context(), "unix", n.control.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer commands.Release()
+	if err := expelBy(t.Context(), v, commands); err != nil {
+		t.Error(err)
+	}
+}
