@@ -84,6 +84,9 @@ func findAny(ctx context.Context, all map[string]findFunc, program transport.Vat
 // admit adds guests with the URI of a saved reference, and the programs of PublishFor, to those that next admits.
 func (n *Node) admit(next func(context.Context, transport.VatID) error) func(context.Context, transport.VatID) error {
 	return func(ctx context.Context, peer transport.VatID) error {
+		if err := n.member.RefuseIfCopy(); err != nil {
+			return err
+		}
 		guest, published := transport.GuestOf(ctx), n.publishedFor()
 		if !n.isStranger(peer) || guest == nil && len(published) == 0 {
 			return next(ctx, peer)

@@ -96,6 +96,12 @@ type Config struct {
 	// OnJoin is called when a live vat is readmitted. The rules for OnFailed apply.
 	OnExpelled func(id transport.VatID, reason string)
 
+	// OnDuplicate is called when the cluster has to choose between this node and another process with the same key, or an
+	// earlier run with a greater Seq. If isChosen is true, seq is greater than that of the other process. Otherwise this
+	// node should not talk to other vats, which can't tell the two apart, until OnDuplicate is called again. It must not
+	// wait for the gossip, and may run at the same time as the other callbacks. May be nil.
+	OnDuplicate func(isChosen bool, seq uint64)
+
 	// Decisions is what Node.Decisions returned in an earlier run, or nil.
 	Decisions []byte
 

@@ -43,6 +43,8 @@ func (n *Node) settle(other *announcement) {
 	}
 	if first || !lives {
 		n.announceAgain(other.seq + 1)
+	} else if n.cfg.OnDuplicate != nil {
+		n.cfg.OnDuplicate(false, n.self.seq)
 	}
 	if !lives {
 		n.copy = nil
@@ -89,6 +91,9 @@ func (n *Node) announceAgain(seq uint64) {
 	n.dir.join(&self, now)
 	n.notifyLocked()
 	n.mu.Unlock()
+	if n.cfg.OnDuplicate != nil {
+		n.cfg.OnDuplicate(true, seq)
+	}
 	n.gossipAgain()
 }
 

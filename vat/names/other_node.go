@@ -197,9 +197,13 @@ func (t *table) supersede(r Record) {
 	}
 }
 
-// forget removes a record whose holder no longer has the name.
+// forget removes a record whose holder no longer has the name. The next look-up that finds nothing asks the holder for
+// all its names, because the denial may have come from another process with its key.
 func (t *table) forget(r Record) {
 	if x := t.others[r.Holder]; x != nil && x.records[r.Name].Record == r {
 		delete(x.records, r.Name)
+		if x.state == nodeKnown {
+			x.state = nodeJoined
+		}
 	}
 }

@@ -169,6 +169,17 @@ func (r *Registry) Departed(id transport.VatID, how string) {
 	})
 }
 
+// Renew raises the epoch, and tells all members the names again. Call it from cluster.Config.OnDuplicate: members
+// ignore this node's news once another process with its key has told them of a greater epoch.
+func (r *Registry) Renew(epoch uint64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.table.epoch = max(r.table.epoch, epoch)
+	for _, id := range r.table.directories() {
+		r.fillLocked(id, (*outbox).addAll)
+	}
+}
+
 // display returns the member name of a node, or a short form of its id.
 func (r *Registry) display(id transport.VatID) string { return cmp.Or(r.memberName(id), id.Short()) }
 

@@ -1,6 +1,10 @@
 package membership
 
-import "github.com/vatwork/vatwork/transport"
+import (
+	"errors"
+
+	"github.com/vatwork/vatwork/transport"
+)
 
 // The gossip waits for the callbacks of the cluster, so they must not wait for the vat.
 
@@ -41,6 +45,30 @@ func (m *Membership) onExpelled(id transport.VatID, reason string) {
 		v.EndSession(id, reason)
 	}
 	m.SaveExpulsions()
+}
+
+// onDuplicate makes the process that the cluster believes the only one that members talk to, and makes its names
+// replace those that the other process has told them.
+func (m *Membership) onDuplicate(isChosen bool, seq uint64) {
+	m.isCopy.Store(!isChosen)
+	if isChosen {
+		m.names.Renew(seq)
+	} else if v := m.vat.Load(); v != nil {
+		for _, member := range m.Cluster().Members() {
+			v.EndSession(member.ID, errCopy.Error())
+		}
+	}
+}
+
+var errCopy = errors.New("another process has this node's key, and started first: give this node a new key")
+
+// RefuseIfCopy returns an error while the cluster believes another process with this node's key. The node must then
+// neither dial nor accept other vats, because its sessions would replace those of the other process.
+func (m *Membership) RefuseIfCopy() error {
+	if m.isCopy.Load() {
+		return errCopy
+	}
+	return nil
 }
 
 // SaveExpulsions saves the expulsions that the node knows. An error is only logged, because the other

@@ -38,6 +38,7 @@ type Membership struct {
 	joined    chan struct{} // closed when cluster is set
 	names     *names.Registry
 	vat       atomic.Pointer[vat.Vat] // nil for events before Serve
+	isCopy    atomic.Bool             // the cluster believes another process with this key
 
 	neighbours *datadir.Neighbours // nil unless IsLocal
 	saving     sync.Mutex          // orders writes of expulsions
@@ -126,7 +127,7 @@ func (m *Membership) configure(addresses []string, keys func(datadir.Lists) ([][
 	cfg.Addresses, cfg.Admission = reachedFirst(addresses, m.cfg.Listen, cfg.Bind), m.admission
 	cfg.Contacts, cfg.SaveContacts, cfg.KeepTrying = m.cfg.Folder.Contacts(cfg.Join), m.saveContacts, true
 	cfg.OnJoin, cfg.OnLeave, cfg.OnExpelled = m.onJoin, m.onLeave, m.onExpelled
-	cfg.OnFailed, cfg.OnRestarted = m.onFailed, m.onRestarted
+	cfg.OnFailed, cfg.OnRestarted, cfg.OnDuplicate = m.onFailed, m.onRestarted, m.onDuplicate
 	cfg.Decisions, err = m.cfg.Folder.Expulsions()
 	return cfg, err
 }
