@@ -23,7 +23,7 @@ const (
 var errEncryptionVersion = errors.New("the encryption is not of version 1")
 
 // filterPackets forwards the packets that are safe to decrypt, until ctx is done.
-func filterPackets(ctx context.Context, from <-chan *memberlist.Packet, to chan<- *memberlist.Packet, log *slog.Logger) {
+func filterPackets(ctx context.Context, from <-chan *memberlist.Packet, to chan<- *memberlist.Packet, logger *slog.Logger) {
 	for {
 		var p *memberlist.Packet
 		select {
@@ -34,7 +34,7 @@ func filterPackets(ctx context.Context, from <-chan *memberlist.Packet, to chan<
 		// memberlist rejects and logs a packet with a malformed label itself.
 		body, _, err := memberlist.RemoveLabelHeaderFromPacket(p.Buf)
 		if err == nil && len(body) > 0 && body[0] != encryptionVersion {
-			log.Warn("cluster: gossip packet dropped: does its sender have no gossip key?",
+			logger.Warn("cluster: gossip packet dropped: does its sender have no gossip key?",
 				"from", p.From.String(), "err", errEncryptionVersion)
 			continue
 		}

@@ -24,12 +24,12 @@ type socket struct {
 }
 
 // newSocket starts to receive from c, until Shutdown.
-func newSocket(closing context.Context, c carrier, isEncrypted bool, log *slog.Logger) *socket {
+func newSocket(closing context.Context, c carrier, isEncrypted bool, logger *slog.Logger) *socket {
 	s := &socket{carrier: c, inbound: newInbound(c.StreamCh()), packets: c.PacketCh(), closing: closing}
 	if isEncrypted {
 		filtered := make(chan *memberlist.Packet)
 		s.packets = filtered
-		s.inbound.tasks.Go(func() { filterPackets(s.inbound.ctx, c.PacketCh(), filtered, log) })
+		s.inbound.tasks.Go(func() { filterPackets(s.inbound.ctx, c.PacketCh(), filtered, logger) })
 	}
 	return s
 }
