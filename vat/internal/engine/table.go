@@ -27,7 +27,7 @@ type OutTable struct {
 // At returns the reference that p stands for.
 func (t *Table) At(p capnp.Ptr) *Ref {
 	i := p.Interface()
-	if !i.IsValid() || int(i.Capability()) >= len(t.Refs) {
+	if !i.IsValid() || int64(i.Capability()) >= int64(len(t.Refs)) {
 		return nil
 	}
 	t.taken |= 1 << i.Capability()

@@ -48,7 +48,7 @@ func (t *table[T]) keep(kind string, keeper Keeper) { t.kind, t.keeper = kind, k
 func (t *table[T]) len() int { return t.n }
 
 func (t *table[T]) get(id uint32) *T {
-	if int(id) < len(t.low) {
+	if int64(id) < int64(len(t.low)) {
 		return t.low[id]
 	}
 	return t.high[id]
@@ -81,14 +81,14 @@ func (t *table[T]) addFrom(base uint32, entry *T, id *uint32) {
 func (t *table[T]) put(id uint32, entry *T) {
 	t.n++
 	switch {
-	case int(id) < len(t.low):
+	case int64(id) < int64(len(t.low)):
 		t.low[id] = entry
 		if t.hasActor[id] {
 			t.idle--
 			return
 		}
 		t.hasActor[id] = true
-	case int(id) == len(t.low):
+	case int64(id) == int64(len(t.low)):
 		t.low, t.hasActor = append(t.low, entry), append(t.hasActor, true)
 	default:
 		if t.high == nil {
@@ -107,7 +107,7 @@ func (t *table[T]) remove(id uint32) {
 		panic("session: an id is freed twice")
 	}
 	t.n--
-	if int(id) >= len(t.low) {
+	if int64(id) >= int64(len(t.low)) {
 		delete(t.high, id)
 		t.stop(id)
 		return
