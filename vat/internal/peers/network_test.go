@@ -12,6 +12,7 @@ import (
 	goRPC "capnproto.org/go/capnp/v3/rpc"
 
 	"github.com/vatwork/vatwork/transport"
+	"github.com/vatwork/vatwork/vat/internal/peers"
 	"github.com/vatwork/vatwork/vat/internal/session"
 	"github.com/vatwork/vatwork/vat/internal/testapi"
 )

@@ -102,6 +102,7 @@ func (a *answer) at(path rpc.Path) *entry {
 	export.cycleState = a.response.cycleState
 	if _, broken := export.to.(*graph.Broken); !broken {
 		a.entries = append(a.entries, export)
+		a.s.pipelined++
 	}
 	return export
 }
@@ -238,6 +239,7 @@ func (a *answer) finish() {
 	for _, at := range a.provided {
 		session.vat.provisions.Withdraw(at, session.lostIntroducer())
 	}
+	session.pipelined -= len(a.entries)
 	for _, entry := range a.entries {
 		entry.Release()
 	}

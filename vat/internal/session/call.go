@@ -2,6 +2,7 @@ package session
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
@@ -236,6 +237,10 @@ func (s *Session) receiveCall(msg *rpc.Message) {
 	call.Caller, call.From = cmp.Or(msg.Caller, s.caller), s
 	// There is no answer msg.ID yet: a call must neither wait for itself nor hold its own results.
 	to := s.target(msg.Target)
+	refusal := s.countCall(incoming, &payload, msg.Target)
+	if refusal != nil { // The entries for pipelined capabilities would outlast the call, and count against no limit of calls.
+		payload.Caps = slices.DeleteFunc(payload.Caps, func(d rpc.Descriptor) bool { return d.Kind == rpc.ReceiverAnswer })
+	}
 	call.Caps = s.receiveCaps(payload.Caps)
 	*a = answer{s: s, id: msg.ID, method: msg.Method, response: response, mayForward: msg.AllowThirdPartyTailCall, releasesParams: payload.IsUnread()}
 	s.answers.put(msg.ID, a)
@@ -245,12 +250,8 @@ func (s *Session) receiveCall(msg *rpc.Message) {
 		s.receiveResultsTo(a, msg)
 	}
 	s.breakCycle(to, msg.Method)
-	if payload.IsUnread() {
-		call.Fail(s.unread(&payload))
-		return
-	}
-	if err := s.countCall(incoming, msg.Target); err != nil {
-		call.Fail(err)
+	if refusal != nil {
+		call.Fail(refusal)
 		return
 	}
 	to.findCycle(msg.Method)

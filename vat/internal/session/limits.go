@@ -104,6 +104,7 @@ type load struct {
 	watches     int // how many of them call the interface Config.Watched
 	callBytes   int // of their parameters
 	resultBytes int // bytes of results that the peer has not finished: see answer.sendResults
+	pipelined   int // entries for capabilities in the results of answers: see answer.at
 	tableBytes  int // bytes of the tables that count in share: see countEntries
 
 	// Of handoffs:
@@ -140,7 +141,7 @@ const entryBytes, entryStep = 512, 128
 
 // countEntries counts what the peer holds in the share of the peer. It returns a fault if that is more than the peer may have.
 func (s *Session) countEntries() error {
-	now := (s.answers.len() + s.exports.len() + s.imports.len()) / entryStep * entryStep * entryBytes
+	now := (s.answers.len() + s.exports.len() + s.imports.len() + s.pipelined) / entryStep * entryStep * entryBytes
 	more := now - s.tableBytes
 	if more > 0 && !s.share.Fits(more) {
 		return s.faultLimit("PeerBytes", s.vat.cfg.Limits.PeerBytes)
@@ -190,9 +191,11 @@ type charge struct {
 }
 
 // countCall counts a call of the peer until Response.uncount. It returns an exception if there are too many.
-func (s *Session) countCall(incoming *Incoming, target rpc.Target) error {
-	limits, size := &s.vat.cfg.Limits, incoming.Call.cost()
+func (s *Session) countCall(incoming *Incoming, payload *rpc.Payload, target rpc.Target) error {
+	limits, size := &s.vat.cfg.Limits, cost(payload.Size+incoming.Call.Caller.Size(), len(payload.Caps))
 	switch {
+	case payload.IsUnread():
+		return s.unread(payload)
 	case s.vat.refusal != nil && !s.isCallBack(target):
 		return s.vat.refusal
 	case s.calls >= limits.Calls:

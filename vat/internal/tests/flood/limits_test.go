@@ -107,6 +107,15 @@ var trials = map[string]trial{
 		a.repeat(1000, func(i uint32) []byte { return call(i, object, 99, nil) })
 		a.mallory.wantAbort("PeerBytes")
 	}},
+	"PeerBytes of pipelined capabilities": {limits: vat.Limits{PeerBytes: 1 << 20}, flood: func(a *arena) {
+		a.repeat(100, func(i uint32) []byte { return call(i, object, methodWait, nil) })
+		for i := range uint32(100) { // These calls return, but the entries stay with the answers that they name.
+			caps := manyCaps(20, func(j int) func(rpc.CapDescriptor) { return receiverAnswer(i, uint16(j)) })
+			a.mallory.send(call(1000+i, object, methodNote, nil, caps...))
+			synctest.Wait()
+		}
+		a.mallory.wantAbort("PeerBytes")
+	}},
 	"PeerBytes of results that are not read": {limits: vat.Limits{PeerBytes: 1 << 20}, flood: func(a *arena) {
 		a.stuck.hold()
 		big := make([]byte, 100<<10)
@@ -299,6 +308,20 @@ var trials = map[string]trial{
 		if err := <-served; err != nil {
 			a.t.Errorf("ServeTwoParty: %v", err)
 		}
+	}},
+	"Idle with a frame that never ends": {limits: vat.Limits{Idle: time.Minute}, flood: func(a *arena) {
+		l := newPipes()
+		go func() { check(a.carol.ServeTwoParty(l)) }()
+		conn := l.dial()
+		defer conn.Close()
+		frame := call(0, object, methodNote, make([]byte, 1000))
+		for i := range 100 {
+			if _, err := conn.Write(frame[i : i+1]); err != nil {
+				return
+			}
+			time.Sleep(time.Second)
+		}
+		a.t.Error("the connection is still open")
 	}},
 	"Idle": {limits: vat.Limits{Idle: time.Minute, TwoParty: 1}, flood: func(a *arena) {
 		l := newPipes()
