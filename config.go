@@ -78,7 +78,7 @@ type Config struct {
 	Grace time.Duration
 
 	// Limits bounds what other vats and the program can make the node hold, and Connections has the limits of its connections. Zero fields have
-	// the defaults in docs/limits.md. Operators can set Limits.PeerBytes, by --peer-memory.
+	// the defaults in docs/limits.md. Operators can set Limits.PeerBytes and Limits.Sessions, by --peer-memory and --max-sessions.
 	Limits      vat.Limits
 	Connections transport.Limits
 

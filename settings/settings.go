@@ -51,6 +51,8 @@ func Define(flags *pflag.FlagSet, defaults vatwork.Config) *Settings {
 	flags.BoolVar(&s.strictModes, "strict-modes", !c.LooseModes, "refuse files and folders that other users could change, and keys that they could read")
 	flags.DurationVar(&c.Grace, "grace", max(cmp.Or(c.Grace, 10*time.Second), 0), "how long calls in flight may take when the node is told to stop")
 	flags.Var((*size)(&c.Limits.PeerBytes), "peer-memory", "how much memory other vats can take at the same time, such as 512MiB or 4GiB; one that asks for more than its share is refused")
+	flags.IntVar(&c.Limits.Sessions, "max-sessions", cmp.Or(c.Limits.Sessions, vat.DefaultLimits().Sessions),
+		"how many members and clients can be connected at the same time")
 	flags.StringVar(&c.Metrics, "metrics", c.Metrics, "serve metrics for Prometheus at http://host:port/metrics")
 	flags.StringVar(&c.Health, "health", c.Health, "serve health checks at http://host:port/livez, /readyz and /readyz/NAME; may be the address of --metrics")
 	flags.BoolVar(&c.HideSchemas, "hide-schemas", c.HideSchemas, "do not tell callers which interfaces an object has, and their schemas")
@@ -97,6 +99,10 @@ func (s *Settings) load(environment []string) (vatwork.Config, error) {
 	if s.node.Grace < 0 {
 		wrong = append(wrong, fmt.Errorf("--grace %v: want zero or more", s.node.Grace))
 	}
+	if s.node.Limits.Sessions < 1 {
+		wrong = append(wrong, fmt.Errorf("--max-sessions %d: want 1 or more", s.node.Limits.Sessions))
+		cfg.Limits.Sessions = 0 // so that Validate does not report it again
+	}
 	if s.logFormat != "text" && s.logFormat != "json" {
 		wrong = append(wrong, fmt.Errorf("--log-format %q: want text or json", s.logFormat))
 	}
@@ -132,8 +138,8 @@ func flagFor(field string) string {
 	switch field {
 	case "LooseModes":
 		return "--strict-modes=false"
-	case "Limits":
-		return "--peer-memory"
+	case "Limits", "Schemas": // Only the program can have set them wrong.
+		return "Config." + field
 	}
 	return "--" + strings.ToLower(capital.ReplaceAllString(field, "$1$3-$2$4"))
 }

@@ -242,3 +242,20 @@ func TestParseEnds(t *testing.T) {
 		}
 	}
 }
+
+func TestLimits(t *testing.T) {
+	args := []string{"--name", "a", "--data", "d"}
+	if c, err := load(t, args, nil, "max-sessions = 50000"); err != nil || c.Limits.Sessions != 50000 {
+		t.Errorf("got %d sessions, %v, want 50000", c.Limits.Sessions, err)
+	}
+	_, err := load(t, append(args, "--max-sessions", "-1"), nil, "")
+	if want := "--max-sessions -1: want 1 or more"; err == nil || err.Error() != want {
+		t.Errorf("got %v, want %s", err, want)
+	}
+	defaults := vatwork.Config{Name: "a", Data: "d"}
+	defaults.Limits.Calls = -1
+	_, err = Define(pflag.NewFlagSet("run", pflag.ContinueOnError), defaults).load(nil)
+	if err == nil || !strings.Contains(err.Error(), "Limits.Calls") || strings.Contains(err.Error(), "--") {
+		t.Errorf("got %v, want an error that names the field and no flag", err)
+	}
+}
