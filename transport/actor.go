@@ -16,6 +16,8 @@ import (
 
 // An Upcall receives the messages that an Actor reads. The reading goroutine calls both methods,
 // one at a time. They must not wait for a frame to be written.
+//
+// Not for programs: it is exported for the other packages of Vatwork.
 type Upcall interface {
 	// Frame gets each message, in the order of arrival. Messages may still arrive after Abort,
 	// Close, or the stop of the actor.
@@ -33,17 +35,23 @@ type Upcall interface {
 
 // Send asks the actor to write a frame, which is one encoded message in stream framing. The actor
 // takes ownership of Frame. [Actor.Queue] and [Actor.Flush] do the same without a message.
+//
+// Not for programs: it is exported for the other packages of Vatwork.
 type Send struct {
 	Frame []byte
 }
 
 // Abort asks the actor to write all queued frames, and then Frame, unless it is nil. The actor then
 // closes the connection when the peer has, or after Limits.CloseGrace. It drops later frames.
+//
+// Not for programs: it is exported for the other packages of Vatwork.
 type Abort struct {
 	Frame []byte
 }
 
 // Close asks the actor to close the connection at once, and to drop the queued frames.
+//
+// Not for programs: it is exported for the other packages of Vatwork.
 type Close struct{}
 
 // Actor moves frames between a session and a connection. Its messages are *Send, *Abort and *Close.
@@ -52,6 +60,8 @@ type Close struct{}
 // While the actor is open, one goroutine reads (read.go), and another one writes (outbox.go). Neither
 // waits for the other, so we keep reading from a peer that does not read. On Stopping the connection
 // is closed, and both goroutines end. The frame of an Abort is still written, for CloseGrace at most.
+//
+// Not for programs: it is exported for the other packages of Vatwork.
 type Actor struct {
 	conn   Conn
 	up     Upcall
@@ -90,6 +100,8 @@ const (
 // conn when it starts. The producer returns the same *Actor each time, so a session can call it
 // before it spawns the actor, to use its methods. The actor uses only MaxQueuedBytes and CloseGrace
 // of limits.
+//
+// Not for programs: it is exported for the other packages of Vatwork.
 func NewActor(conn Conn, up Upcall, limits Limits) actor.Producer {
 	limits = limits.withDefaults()
 	a := &Actor{conn: conn, up: up, grace: limits.CloseGrace, stream: streamOf(conn), done: make(chan struct{}), directions: 2}
@@ -147,6 +159,8 @@ func (a *Actor) CanJoin() bool { return a.outbox.direct != nil }
 
 // An Owner owns the memory of frames. Written is called once for each frame, when nobody reads the frame any more. It must not
 // block or call the Actor. If the connection ends first, Written may never be called.
+//
+// Not for programs: it is exported for the other packages of Vatwork.
 type Owner interface{ Written() }
 
 // QueueOwned is Queue for a frame that belongs to owner, unless owner is nil.

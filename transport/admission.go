@@ -29,9 +29,13 @@ func notAdmitted(id VatID) string { return fmt.Sprintf("vat %s is not admitted",
 
 // IsRefusal reports whether an Abort with the given reason says that the peer's Config.Admit refuses the vat self. If the Abort is the
 // peer's first message, the peer has read nothing but our Hello.
+//
+// Not for programs: it is exported for the other packages of Vatwork.
 func IsRefusal(reason string, self VatID) bool { return strings.Contains(reason, notAdmitted(self)) }
 
 // ReasonOfRefusal returns what Config.Admit has said, from the text of an error about a refusal.
+//
+// Not for programs: it is exported for the other packages of Vatwork.
 func ReasonOfRefusal(text string) (reason string, isRefusal bool) {
 	_, reason, isRefusal = strings.Cut(text, " is not admitted: ")
 	return reason, isRefusal

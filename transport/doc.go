@@ -5,8 +5,11 @@
 //	...
 //	network, err := transport.ListenTLS("127.0.0.1:0", key, transport.Config{Name: "alice"})
 //
-// [NewMemory] makes networks for tests, and [ListenPlain] makes one without TLS, for a single machine.
-// Package vat uses the rest. docs/wire.md and vatnet.capnp describe what vats exchange besides rpc.capnp.
+// [NewMemory] connects the vats of one process without sockets, and [ListenPlain] makes a network without TLS, for a
+// single machine. docs/wire.md and vatnet.capnp describe what vats exchange besides rpc.capnp.
+//
+// Declarations that are marked "Not for programs", such as [Actor] and its messages, are exported only because other
+// packages of Vatwork need them.
 //
 // # Identity
 //
@@ -31,12 +34,15 @@
 // replaced. If the connection ends before that, [Network].Dial tries again, and finally fails with
 // [*NoHelloError].
 //
-// Only the test tools are unbounded, on purpose: a [Link] or a [Valve] can hold back any number of
-// frames, and any number can wait to be read in a [Memory].
+// After the handshake, a frame may take any time to arrive, because links can be slow. Its bytes count in the peer's
+// share of vat.Limits.PeerBytes, and it does not keep an unused session beyond vat.Limits.Idle.
+//
+// A [Memory] is unbounded, because its peers belong to the same program: any number of frames can wait to be read. The
+// test tools [Link] and [Valve] can also hold back any number.
 //
 // # Where things are
 //
 // Start with conn.go: a [Network] makes each [Conn]. Over sockets, network.go, dial.go and accept.go do that, tls.go proves the ids,
 // hello.go exchanges the hellos, and frame.go reads and writes messages. An [Actor] runs a connection for a session: read.go reads, and
-// outbox.go writes. memory.go and valve.go are for tests.
+// outbox.go writes. memory.go has the network without sockets, and valve.go is for tests.
 package transport

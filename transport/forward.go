@@ -7,6 +7,8 @@ import (
 
 // MaxForwards is how often a contact can be forwarded. The vat that holds it then accepts the
 // capability, and makes an introduction of its own.
+//
+// Not for programs: it is exported for the other packages of Vatwork.
 const MaxForwards = 8
 
 // forwardLabel begins the text that a forward signs, so that no signature for another purpose can
@@ -19,6 +21,8 @@ const forwardLabel = "vatwork/1 forwarded contact"
 // Only the holder may accept: see Holder. Each holder signs the forward to the next one, together
 // with the rest of the introduction. So a vat that has only seen a chain of forwards can neither
 // shorten it nor add to it.
+//
+// Not for programs: it is exported for the other packages of Vatwork.
 type Introduced struct {
 	Host       VatID
 	Introducer VatID
@@ -28,6 +32,8 @@ type Introduced struct {
 }
 
 // A Hop is one forward: the Forward of vatnet.capnp.
+//
+// Not for programs: it is exported for the other packages of Vatwork.
 type Hop struct {
 	To        VatID
 	Signature []byte // 64 bytes by the former holder; none for plain ids

@@ -49,6 +49,8 @@ func GuestOf(ctx context.Context) *Guest {
 }
 
 // DialsOnly reports whether the peer that Config.Admit has to decide about says that it listens nowhere. ctx is the context of Admit.
+//
+// Not for programs: it is exported for the other packages of Vatwork.
 func DialsOnly(ctx context.Context) bool {
 	conn, ok := ctx.Value(connKey{}).(*streamConn)
 	return ok && conn.peer.dialsOnly

@@ -8,6 +8,8 @@ import (
 )
 
 // A BatchUpcall is an Upcall that handles the frames of one read together.
+//
+// Not for programs: it is exported for the other packages of Vatwork.
 type BatchUpcall interface {
 	Upcall
 
@@ -109,6 +111,8 @@ func (a *Actor) TakePassed() (bytes int) {
 }
 
 // A Lender is a BatchUpcall that lets callers read its connection: see Actor.ReadFor.
+//
+// Not for programs: it is exported for the other packages of Vatwork.
 type Lender interface {
 	BatchUpcall
 

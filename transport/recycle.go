@@ -23,6 +23,8 @@ const smallBody = 336
 
 // IsCut reports whether ReadFrame has kept only the beginning of a message, because the peer may not take more memory at the moment: see
 // Actor.SetShare.
+//
+// Not for programs: it is exported for the other packages of Vatwork.
 func IsCut(msg *capnp.Message) bool {
 	in, ok := msg.Arena.(*inFrame)
 	return ok && in.isCut
@@ -48,6 +50,8 @@ func (in *inFrame) message(body []byte, limits Limits) (*capnp.Message, error) {
 // the table of the message, which may run code of the program. Calling it is optional.
 //
 // If the message does not come from ReadFrame, Recycle does nothing, and returns false.
+//
+// Not for programs: it is exported for the other packages of Vatwork.
 func Recycle(msg *capnp.Message) (taken bool) {
 	in, ok := msg.Arena.(*inFrame)
 	if !ok {

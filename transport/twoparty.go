@@ -26,6 +26,8 @@ var twoPartySerial atomic.Uint64
 // TwoParty takes ownership of rw. If rw needs a TLS handshake, do it before, because TwoParty sets
 // no time limit. If rw has no CloseWrite, CloseWrite of the Conn does nothing. TwoParty uses only
 // Limits and Wrap of cfg.
+//
+// Not for programs: it is exported for the other packages of Vatwork.
 func TwoParty(rw net.Conn, cfg Config) Conn {
 	limits := cfg.Limits.withDefaults()
 	keepAlive(rw, limits.KeepAlive)
