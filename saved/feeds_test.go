@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -123,6 +124,9 @@ func TestFeedRefusals(t *testing.T) {
 	shout(t, node, "a", "one")
 	cursor := wantWords(t, Follow(ctx, node, "room", ""), "a:one")
 	if err := first.Close(); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.Remove(node.Data() + "/objects.db"); err != nil {
 		t.Fatal(err)
 	}
 	serveLoud(t, node, ServeOptions{Shared: &home.SoleOwner{Database: open(t, t.TempDir()+"/other.db")}})

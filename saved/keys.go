@@ -31,6 +31,7 @@ import (
 type ServeOptions struct {
 	// Shared keeps the entries for all nodes that serve the kinds: see package postgres. nil means the file objects.db in the data folder of the node.
 	// The first node that serves a kind from its file stays the only one. Other nodes refuse, even while it does not answer.
+	// Serve refuses Shared while objects.db still has objects of the kinds.
 	Shared SlotDatabase
 
 	// Idle is the time without calls after which an object is shut down. This may take up to twice as long. 0 means a minute.
@@ -103,12 +104,14 @@ func (s *Service) start(ctx context.Context, o ServeOptions, kinds []AnyKind) (e
 	if s.kinds, err = byName(kinds); err != nil {
 		return err
 	}
-	c := s.config(o)
-	if o.Shared == nil {
-		if s.file, err = home.Open(ctx, node, o.Logger, slices.Sorted(maps.Keys(s.kinds))); err != nil {
-			return err
-		}
+	c, kindNames := s.config(o), slices.Sorted(maps.Keys(s.kinds))
+	if o.Shared != nil {
+		err = home.RefuseIfUsed(ctx, node, kindNames)
+	} else if s.file, err = home.Open(ctx, node, o.Logger, kindNames); err == nil {
 		c.Database, c.IsCutOff = &home.SoleOwner{Database: s.file}, nil
+	}
+	if err != nil {
+		return err
 	}
 	s.service, err = lease.Acquire(ctx, node.Context(), func(ctx context.Context) (*keyed.Service, error) { return keyed.Start(ctx, node.Vat(), c) })
 	if err != nil {

@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"iter"
 	"log/slog"
+	"slices"
 	"time"
 
 	"capnproto.org/go/capnp/v3"
@@ -49,6 +50,7 @@ type Options struct {
 	Database Database
 
 	// Shared keeps the entries for several nodes, in place of Database: see package postgres. Open then waits until this node has them.
+	// Open refuses Shared while saved.db still has references.
 	Shared SharedDatabase
 
 	// Nodes are the nodes that URIs name, for programs outside the cluster: see [Nodes] and ClientConfig.Nodes of package vatwork. nil means this
@@ -106,6 +108,9 @@ func (s *Store) Share(ctx context.Context, id string, all ...Term) (uri string, 
 
 // Revoke ends a reference at once, and all references that its holders have saved. Calls on them fail as "revoked", including running
 // calls. id is the URI, or Listed.ID, or at least the first 8 digits of the ID. Revoke also succeeds if there is no such reference.
+//
+// After Revoke has returned nil, no method begins for those references. For an object by key, Revoke therefore waits
+// until the object's node has canceled the calls that it has, and fails if that node does not answer.
 func (s *Store) Revoke(ctx context.Context, id string) error {
 	_, err := s.store.Revoke(ctx, id)
 	return err
@@ -177,9 +182,13 @@ type Term func(*terms)
 
 type terms storeapi.Terms
 
-// For lets only the given vats restore the reference. Their sessions prove who they are.
+// For lets only the given vats restore the reference. Their sessions prove who they are. Saving fails if no vat is
+// given: leave For out to admit everybody who has the URI.
 func For(vats ...transport.VatID) Term {
 	return func(t *terms) {
+		if len(vats) == 0 {
+			t.Recipients = append(t.Recipients, references.Nobody)
+		}
 		for _, id := range vats {
 			t.Recipients = append(t.Recipients, string(id))
 		}
@@ -198,6 +207,9 @@ func Expires(at time.Time) Term { return func(t *terms) { t.Expires = nanosecond
 //
 // Other calls fail as vat.Forbidden. References in the results of allowed methods are narrowed in the same way, and end with the saved
 // reference, as do callbacks: see vat.Narrow. References that [Save] and [Store.Share] make from it never allow more.
+//
+// Saving fails for an empty list of names. Go can't tell a nil list from no names at all, so that allows all methods of
+// the interface: start a computed list with []string{}.
 func Only[S any](generated func([]ref.Method, S) []ref.Method, names ...string) Term {
 	return func(t *terms) {
 		for _, m := range methods.Pick(generated, names) {
@@ -224,6 +236,10 @@ func termsOf(all []Term) storeapi.Terms {
 	var t terms
 	for _, x := range all {
 		x(&t)
+	}
+	// Several terms add up, so an empty list is harmless beside another one.
+	if slices.ContainsFunc(t.Recipients, func(id string) bool { return id != references.Nobody }) {
+		t.Recipients = slices.DeleteFunc(t.Recipients, func(id string) bool { return id == references.Nobody })
 	}
 	return storeapi.Terms(t)
 }

@@ -3,6 +3,7 @@ package saved
 import (
 	"context"
 	"errors"
+	"os"
 	"path/filepath"
 	"strings"
 	"sync/atomic"
@@ -105,7 +106,10 @@ func TestWakeUnread(t *testing.T) {
 	}
 	one.Close()
 	service.Close()
-	db := &unreadable{Database: open(t, cfg.Data+"/objects.db"), id: storeapi.KeyID("room", "plans")}
+	if err := os.Rename(cfg.Data+"/objects.db", cfg.Data+"/shared.db"); err != nil {
+		t.Fatal(err)
+	}
+	db := &unreadable{Database: open(t, cfg.Data+"/shared.db"), id: storeapi.KeyID("room", "plans")}
 	one, _, woken := serveKeyed(t, cfg, ServeOptions{Shared: &home.SoleOwner{Database: db}})
 	<-woken
 	if n, err := At[chat.Room](one, "room", "plans").Say(t.Context(), "again"); n != 2 || err != nil {

@@ -2,6 +2,7 @@ package vat
 
 import (
 	"cmp"
+	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
@@ -30,6 +31,8 @@ type guard struct {
 	only     methodSet       // nil for all
 	membrane *session.Membrane
 	expiry   *time.Timer // nil without an end
+
+	isRevoked bool
 
 	called uint64    // calls so far
 	fullAt time.Time // when the bucket of takeToken is full again
@@ -70,6 +73,7 @@ func (v *Vat) narrow(object graph.Destination, t terms, from *session.Session) (
 	g.membrane.Owner, g.membrane.Check = g, g.check
 	g.membrane.Unused = func() {
 		g.revoke(errRevoked)
+		delete(v.guards, g.id) // not earlier: a repeated Revoke waits for calls at other vats, too
 		share.Add(-size)
 	}
 	v.guards[g.id] = g
@@ -78,7 +82,7 @@ func (v *Vat) narrow(object graph.Destination, t terms, from *session.Session) (
 }
 
 func (g *guard) revoke(why error) {
-	delete(g.vat.guards, g.id)
+	g.isRevoked = true
 	if g.expiry != nil {
 		g.expiry.Stop()
 	}
@@ -234,11 +238,52 @@ func (v *Vat) answerRevoke(c *session.Call, p vatnet.Narrowing_revoke_Params) er
 	if err != nil {
 		return err
 	}
-	if g := v.guards[id]; g != nil {
-		g.revoke(errRevoked)
-	}
-	c.Results.Return(nil, 0, nil)
+	v.revokeGuard(id, func(err error) {
+		if err != nil {
+			c.Results.Fail(engine.ExceptionOf(unconfirmed(err)))
+		} else {
+			c.Results.Return(nil, 0, nil)
+		}
+	})
 	return nil
+}
+
+// revokeGuard revokes a narrowed reference, in a turn, and reports whether it was in force. It calls settled as
+// session.Membrane.WhenSettled does.
+func (v *Vat) revokeGuard(id string, settled func(error)) (found bool) {
+	g := v.guards[id]
+	if g == nil {
+		settled(nil)
+		return false
+	}
+	found = !g.isRevoked
+	g.revoke(errRevoked)
+	g.membrane.WhenSettled(settled)
+	return found
+}
+
+// awaitSettled runs revoke in a turn, and waits until it has called settled.
+func (v *Vat) awaitSettled(ctx context.Context, revoke func(settled func(error))) error {
+	done := make(chan error, 1)
+	v.local.Loop.Run(func() { revoke(func(err error) { done <- err }) })
+	if len(done) > 0 { // even if ctx has ended
+		return unconfirmed(<-done)
+	}
+	select {
+	case err := <-done:
+		return unconfirmed(err)
+	case <-ctx.Done():
+		return unconfirmed(context.Cause(ctx))
+	case <-v.Done():
+		return unconfirmed(ErrClosed)
+	}
+}
+
+func unconfirmed(err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("new calls are refused, but the object's host has not confirmed that earlier ones are canceled: %w", engine.ErrorOf(err))
 }
 
 // A Narrowed describes a result of [Narrow] whose calls a vat checks.
@@ -255,6 +300,9 @@ func (v *Vat) Narrowed() (all []Narrowed) {
 	_, holders := v.holders()
 	v.local.Loop.Run(func() {
 		for _, g := range v.guards {
+			if g.isRevoked {
+				continue
+			}
 			n := Narrowed{ID: g.id, By: g.by, Holders: holders[g], Expires: g.until}
 			for _, m := range g.methods {
 				n.Methods = append(n.Methods, m.MethodName)
@@ -268,11 +316,8 @@ func (v *Vat) Narrowed() (all []Narrowed) {
 
 // RevokeNarrowed is like Grant.Revoke, for the vat that checks the reference. It reports whether there was one with this id.
 func (v *Vat) RevokeNarrowed(id string) (found bool) {
-	v.local.Loop.Run(func() {
-		if g := v.guards[id]; g != nil {
-			g.revoke(errRevoked)
-			found = true
-		}
-	})
+	if err := v.awaitSettled(context.Background(), func(settled func(error)) { found = v.revokeGuard(id, settled) }); err != nil {
+		v.log.Warn("a narrowed reference was revoked", "err", err)
+	}
 	return found
 }

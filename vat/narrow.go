@@ -123,8 +123,9 @@ func (g *Grant) ask(ctx context.Context, c capnp.Client, t terms) (capnp.Client,
 }
 
 // Revoke ends the narrowed reference for all its holders, with everything that they got from it. When Revoke returns nil, running calls
-// have failed as [Revoked], the contexts of their methods have ended, and no other call begins. If the session with the host is lost, Revoke
-// connects again. After an error, the reference may still work: call Revoke again.
+// have failed as [Revoked], the contexts of their methods have ended, and no other call begins, in whichever vat the object is.
+// If the session with the host is lost, Revoke connects again. After an error, the reference may still work: call
+// Revoke again.
 func (g *Grant) Revoke(ctx context.Context) error {
 	g.mu.Lock()
 	narrowed := g.narrowed
@@ -132,7 +133,9 @@ func (g *Grant) Revoke(ctx context.Context) error {
 	switch v := g.vat; {
 	case !narrowed.IsValid():
 	case g.host == v.ID():
-		v.RevokeNarrowed(g.id)
+		if err := v.awaitSettled(ctx, func(settled func(error)) { v.revokeGuard(g.id, settled) }); err != nil {
+			return fmt.Errorf("vat: Revoke: %w", err)
+		}
 	default:
 		if err := g.revokeBy(ctx, ToClient(v, narrowed)); err != nil {
 			if again := g.revokeBy(ctx, v.Bootstrap(ctx, g.host, g.addrs...)); again != nil {

@@ -2,6 +2,7 @@ package vat
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"sync/atomic"
@@ -61,6 +62,9 @@ type RelayConfig struct {
 	// Context bounds the calls that the relay forwards. When it ends, they fail with its cause, and the contexts of their methods end,
 	// too, in whichever vat. For that, results come back through the relay. The relay itself ends only with End, or with its vat.
 	Context context.Context
+
+	// Check returns an error to refuse a call, or nil. It must not block. It needs Context, and applies to the same calls.
+	Check func() error
 
 	// Only lists the methods that the relay forwards. References in their parameters and results are narrowed as by [Narrow], and end
 	// with Context. Only does not apply to the interfaces in Answer. Empty means all methods, and no narrowing.
@@ -169,6 +173,18 @@ func (x *Relay) End(err error) {
 		if to != nil {
 			to.Release()
 		}
+	})
+}
+
+// AwaitCanceled waits until no call that the relay has forwarded can begin in any vat. Call it after RelayConfig.Context
+// has ended. It fails if a vat that has such calls does not answer.
+func (x *Relay) AwaitCanceled(ctx context.Context) error {
+	if x.cfg.Context == nil || x.cfg.Context.Err() == nil {
+		return errors.New("vat: AwaitCanceled: RelayConfig.Context has not ended")
+	}
+	return x.vat.awaitSettled(ctx, func(settled func(error)) {
+		x.membrane.Revoke(engine.ExceptionOf(context.Cause(x.cfg.Context)))
+		x.membrane.WhenSettled(settled)
 	})
 }
 

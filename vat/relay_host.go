@@ -111,6 +111,11 @@ func (x *Relay) newMembrane() *session.Membrane {
 		if ctx != nil && ctx.Err() != nil { // The membrane is revoked a moment later.
 			return engine.ExceptionOf(context.Cause(ctx))
 		}
+		if x.cfg.Check != nil {
+			if err := x.cfg.Check(); err != nil {
+				return engine.ExceptionOf(err)
+			}
+		}
 		if only == nil {
 			return nil
 		}

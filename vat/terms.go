@@ -30,6 +30,9 @@ type terms struct {
 //	vat.Only(robot.ViewMethods), vat.Only(robot.CameraMethods, "snapshot")
 //
 // Other calls fail as [Forbidden]. Without Only, all methods are allowed.
+//
+// Narrow fails for an empty list of names. Go can't tell a nil list from no names at all, so that allows all methods of
+// the interface: start a computed list with []string{}.
 func Only[S any](generated func([]ref.Method, S) []ref.Method, names ...string) Term {
 	return func(t *terms) { t.methods = append(t.methods, methods.Pick(generated, names)...) }
 }

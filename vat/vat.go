@@ -83,6 +83,7 @@ func New(cfg Config) (*Vat, error) {
 		EarlyReturns: early,
 		ForwardCalls: cfg.ForwardCalls,
 		Watched:      vatnet.Watched_TypeID,
+		Checked:      vatnet.Serving_TypeID,
 		Narrowing:    vatnet.Narrowing_TypeID,
 		Narrow:       v.answerNarrowing,
 		Refused:      v.logRefusal,

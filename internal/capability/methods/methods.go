@@ -16,7 +16,7 @@ const (
 	MaxNameBytes = 256 // bytes of the name of such a method, with its interface; beyond: narrowing fails
 )
 
-// Pick returns the methods with the given names, or all if there are no names. generated is a function such as GreeterMethods. The
+// Pick returns the methods with the given names, or all if names is nil. generated is a function such as GreeterMethods. The
 // MethodName of each result includes its interface, as in "Greeter.greet".
 //
 // Pick reports no errors, because its callers are options. It returns methods without an InterfaceID instead, which Check refuses.
@@ -26,7 +26,7 @@ func Pick[S any](generated func([]server.Method, S) []server.Method, names []str
 		all = generated(nil, *new(S))
 	}
 	for _, m := range all {
-		if len(names) == 0 || slices.ContainsFunc(names, func(name string) bool { return isCalled(m, name) }) {
+		if names == nil || slices.ContainsFunc(names, func(name string) bool { return isCalled(m, name) }) {
 			short := m.InterfaceName[strings.LastIndexByte(m.InterfaceName, ':')+1:]
 			picked = append(picked, capnp.Method{InterfaceID: m.InterfaceID, MethodID: m.MethodID, MethodName: short + "." + m.MethodName})
 		}
@@ -57,7 +57,7 @@ func Check(all []capnp.Method) error {
 		case len(m.MethodName) > MaxNameBytes:
 			return fmt.Errorf("a method name of %d bytes: at most %d are allowed", len(m.MethodName), MaxNameBytes)
 		case m.InterfaceID == 0 && m.MethodName == "":
-			return errors.New("no method is given to Only: give it a generated function, such as GreeterMethods, of an interface with methods")
+			return errors.New("no method is given to Only: give it a generated function, such as GreeterMethods, of an interface with methods, and no empty list of names")
 		case m.InterfaceID == 0:
 			return fmt.Errorf("the interface that is given to Only has no method %q", m.MethodName)
 		}

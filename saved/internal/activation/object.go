@@ -116,7 +116,10 @@ func (o *Object) run(caller context.Context, method func(context.Context, *Serve
 		}
 		o.end(hasPanicked)
 	}()
-	err = method(ctx, a.server)
+	// Opening the server takes time, in which the reference may have been revoked.
+	if err = caller.Err(); err == nil || ref.IsForgotten(caller) { //lint:ignore SA1019 there is no other way to ask
+		err = method(ctx, a.server)
+	}
 	hasPanicked = false
 	err = cmp.Or(ctx.awaitDisk(), err)
 	if lost := o.Lease.Confirm(caller); lost != nil {

@@ -35,7 +35,7 @@ type File struct {
 
 // Open opens the file of a node. It returns an error unless the node is the home of all given kinds, or can become it.
 func Open(ctx context.Context, node *vatwork.Node, log *slog.Logger, kinds []string) (*File, error) {
-	db, err := storage.OpenFile(filepath.Join(node.Data(), "objects.db"))
+	db, err := storage.OpenFile(pathOf(node))
 	if err != nil {
 		return nil, err
 	}
@@ -50,6 +50,18 @@ func Open(ctx context.Context, node *vatwork.Node, log *slog.Logger, kinds []str
 		}
 	}
 	return f, nil
+}
+
+func pathOf(node *vatwork.Node) string { return filepath.Join(node.Data(), "objects.db") }
+
+// RefuseIfUsed returns an error if a node with a shared database still has objects of the given kinds in its file.
+func RefuseIfUsed(ctx context.Context, node *vatwork.Node, kinds []string) error {
+	return storage.RefuseIfUsed(pathOf(node), "ServeOptions.Shared", func(db database.Database) (string, error) {
+		if used := (&File{Database: db, kinds: kinds}).usedKinds(ctx); len(used) > 0 {
+			return fmt.Sprintf("objects of the kinds %q", used), nil
+		}
+		return "", nil
+	})
 }
 
 // homes is the prefix of entries in the first slot. The kind follows.

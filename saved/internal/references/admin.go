@@ -62,10 +62,13 @@ func (s *Store) List(ctx context.Context, after string) iter.Seq2[storeapi.Liste
 // Revoke ends the reference with the given URI or id, and all references that its holders have saved.
 func (s *Store) Revoke(ctx context.Context, id string) (found bool, err error) {
 	d, err := s.find(ctx, id)
-	if err != nil || d == "" {
+	switch {
+	case err != nil:
 		return false, err
+	case d == "":
+		return false, s.revokeAndWait(ctx)
 	}
-	return true, s.revoke(ctx, errRevoked, d)
+	return true, s.revokeAndWait(ctx, d)
 }
 
 // find returns the digest of the reference with the given URI or id, or "" if there is none.

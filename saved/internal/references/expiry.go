@@ -46,7 +46,7 @@ func (s *Store) revokeExpired(ctx context.Context, now time.Time) error {
 		if err != nil || len(expired) == 0 {
 			return err
 		}
-		if err := s.revoke(ctx, errExpired, expired...); err != nil || len(expired) < most {
+		if _, err := s.revoke(ctx, errExpired, expired...); err != nil || len(expired) < most {
 			return err
 		}
 	}

@@ -119,13 +119,13 @@ func (s *Store) newOrigin(held digest) storeapi.Origin {
 		for d := given; d != ""; { // at most MaxSaved times
 			r, err := s.read(ctx, d)
 			if errors.Is(err, errNone) {
-				return nil
+				return s.revokeAndWait(ctx)
 			}
 			if err != nil {
 				return err
 			}
 			if d = digest(r.Origin); d == held {
-				return s.revoke(context.WithoutCancel(ctx), errRevoked, given)
+				return s.revokeAndWait(context.WithoutCancel(ctx), given)
 			}
 		}
 		return exception.Failed("the URI was not saved by this reference: only its host can revoke it")

@@ -84,7 +84,12 @@ func (s *Store) retryAndLog(ctx context.Context, failure string, f func() error)
 func (s *Store) leave(l *lease.Lease, why error) error {
 	l.Finish()
 	s.inUse.endAll(why)
-	// The references that narrowed calls have returned must end here: the next host can't revoke them.
-	defer s.inUse.endWhere(why, func(t storeapi.Terms) bool { return len(t.Methods) > 0 })
-	return l.GiveUp(time.Now().Add(lease.Patience), s.Logger)
+	until := time.Now().Add(lease.Patience)
+	// The next host can't revoke calls that wait at an object by key, or references that narrowed calls have returned.
+	s.inUse.endWhere(why, func(a *access) bool { return a.isLink })
+	defer s.inUse.endWhere(why, func(a *access) bool { return len(a.terms.Methods) > 0 })
+	ctx, cancel := context.WithDeadline(s.Node.Context(), until)
+	defer cancel()
+	_ = s.inUse.awaitCanceled(ctx) // A host that doesn't answer cancels the calls when it loses its session.
+	return l.GiveUp(until, s.Logger)
 }

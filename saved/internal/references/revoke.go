@@ -24,18 +24,32 @@ type removal struct {
 	objects    []string // that have no other references
 }
 
-// revoke ends references, and all references that their holders have saved. An object is removed with its last reference.
-func (s *Store) revoke(ctx context.Context, why error, digests ...digest) error {
+// revokeAndWait revokes references, and waits until none of their calls can begin at any node. If they are already gone,
+// it waits for earlier revocations: the caller may be repeating one.
+func (s *Store) revokeAndWait(ctx context.Context, digests ...digest) error {
+	ended, err := s.revoke(ctx, errRevoked, digests...)
+	if err != nil {
+		return err
+	}
+	if err := s.inUse.awaitCanceled(ctx, ended...); err != nil {
+		return fmt.Errorf("saved: Revoke: %w", err)
+	}
+	return nil
+}
+
+// revoke ends references, and all references that their holders have saved, and returns their digests. An object is
+// removed with its last reference.
+func (s *Store) revoke(ctx context.Context, why error, digests ...digest) (ended []digest, err error) {
 	s.revoking.Lock()
 	defer s.revoking.Unlock()
 	r := &removal{references: map[digest]*reference{}}
 	if err := s.addReferences(ctx, r, digests); err != nil {
-		return err
+		return nil, err
 	}
-	if err := s.addObjects(ctx, r); err != nil {
-		return err
+	if err := s.addObjects(ctx, r); err != nil || len(r.entries) == 0 {
+		return nil, err
 	}
-	err := s.database().Set(ctx, r.entries...)
+	err = s.database().Set(ctx, r.entries...)
 	if err != nil {
 		// A remote database may have done it anyway, so users of the references must restore them again.
 		why = exception.Disconnected("the saved reference may have been revoked")
@@ -43,6 +57,7 @@ func (s *Store) revoke(ctx context.Context, why error, digests ...digest) error 
 	}
 	for d := range r.references {
 		s.inUse.end(d, why)
+		ended = append(ended, d)
 	}
 	for _, object := range r.objects {
 		s.inUse.end(ownDigest(object), why)
@@ -50,7 +65,7 @@ func (s *Store) revoke(ctx context.Context, why error, digests ...digest) error 
 	if len(r.objects) > 0 {
 		lock.Signal(s.removed)
 	}
-	return err
+	return ended, err
 }
 
 // addReferences adds references to r, and all references that their holders have saved.

@@ -97,15 +97,25 @@ func Open(ctx context.Context, node *vatwork.Node, o Options, kinds []*Kind) (*S
 
 // openDatabase returns the database, which the caller must close.
 func (s *Store) openDatabase(ctx context.Context) (database.Database, error) {
+	path := filepath.Join(s.Node.Data(), "saved.db")
 	switch {
 	case s.Shared != nil && s.Database != nil:
 		return nil, errors.New("saved: Options has Database and Shared: give one of them")
 	case s.Shared != nil:
+		err := storage.RefuseIfUsed(path, "Options.Shared", func(db database.Database) (string, error) {
+			for _, err := range db.Range(ctx, byDigest, "") {
+				return "saved references", err
+			}
+			return "", nil
+		})
+		if err != nil {
+			return nil, err
+		}
 		return s.Shared.Hold(ctx, string(s.Node.Vat().ID()))
 	case s.Database != nil:
 		return s.Database, nil
 	}
-	return storage.OpenFile(filepath.Join(s.Node.Data(), "saved.db"))
+	return storage.OpenFile(path)
 }
 
 // serve makes s the store of the kinds, and publishes it. After an error, the kinds can be given to Open again.

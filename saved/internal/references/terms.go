@@ -1,6 +1,7 @@
 package references
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -22,10 +23,16 @@ const (
 	MaxSaved      = 1000
 )
 
+// Nobody stands for an empty list of recipients, which would otherwise mean everybody. checkTerms refuses it.
+const Nobody = "(empty list)"
+
 // checkTerms returns an error if no reference can have the terms.
 func checkTerms(t storeapi.Terms) error {
 	if len(t.Recipients) > MaxRecipients {
 		return fmt.Errorf("saved: a reference for %d vats: at most %d are allowed", len(t.Recipients), MaxRecipients)
+	}
+	if slices.Contains(t.Recipients, Nobody) {
+		return errors.New("saved: no vat is given to For: give it at least one, or leave it out to admit everybody who has the URI")
 	}
 	if len(t.Label) > MaxLabelBytes {
 		return fmt.Errorf("saved: a label of %d bytes: at most %d are allowed", len(t.Label), MaxLabelBytes)

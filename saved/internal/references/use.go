@@ -22,12 +22,16 @@ type inUse struct {
 	mu         sync.Mutex // guards the fields below; locked after Store.revoking
 	references map[digest]*usedReference
 	accesses   map[digest]weakAccess
+	ended      map[digest]weakRelays // of accesses that have ended; their calls may still be at other nodes
 	objects    map[string]*object
 	hosted     int // objects so far, for the names of their actors
 }
 
 func newInUse(s *Store) *inUse {
-	return &inUse{store: s, references: map[digest]*usedReference{}, accesses: map[digest]weakAccess{}, objects: map[string]*object{}}
+	return &inUse{
+		store: s, references: map[digest]*usedReference{}, accesses: map[digest]weakAccess{}, ended: map[digest]weakRelays{},
+		objects: map[string]*object{},
+	}
 }
 
 // A usedReference is a saved reference in use. It forwards calls to the object until it is revoked.
@@ -42,7 +46,16 @@ type access struct {
 	context.Context
 	end    context.CancelCauseFunc
 	terms  storeapi.Terms
-	relays []weak.Pointer[vat.Relay] // that are bound to it; guarded by inUse.mu
+	relays weakRelays // that are bound to it; guarded by inUse.mu
+	isLink bool       // It leads to an object by key; guarded by inUse.mu.
+}
+
+// weakRelays lists relays without keeping them alive. A relay lives as long as one of its calls does.
+type weakRelays []weak.Pointer[vat.Relay]
+
+// pruned removes the relays that were garbage collected.
+func (w weakRelays) pruned() weakRelays {
+	return slices.DeleteFunc(w, func(x weak.Pointer[vat.Relay]) bool { return x.Value() == nil })
 }
 
 // A weakAccess is how the store knows an access without keeping it alive.
@@ -94,7 +107,7 @@ func (u *inUse) client(r *reference, t target) (capnp.Client, error) {
 		}
 		u.objects[id] = o
 	}
-	c, relay := u.newRelayLocked(r)
+	c, relay := u.newRelayLocked(r, t)
 	relay.Connect(o.Client.AddRef())
 	o.uses++
 	o.isSpare = false
@@ -103,17 +116,25 @@ func (u *inUse) client(r *reference, t target) (capnp.Client, error) {
 }
 
 // newRelayLocked returns a relay that keeps to the terms of a reference and ends with it, and a client for the relay.
-func (u *inUse) newRelayLocked(r *reference) (capnp.Client, *vat.Relay) {
+func (u *inUse) newRelayLocked(r *reference, t target) (capnp.Client, *vat.Relay) {
 	s, v, a := u.store, u.store.Node.Vat(), u.accessLocked(r)
+	a.isLink = t.byKey != nil
+	l, terms := s.database(), r.Terms
 	c, relay := vat.NewRelayWith[capnp.Client](v, vat.RelayConfig{
 		Context: a,
-		Only:    methodsOf(r.Terms),
+		Check: func() error { // After a pause of the process, calls can come before the timers that end the relay.
+			if terms.Expires != 0 && hasExpired(terms, time.Now()) {
+				return errExpired
+			}
+			return l.Check() // The next node may have revoked the reference.
+		},
+		Only: methodsOf(r.Terms),
 		Answer: map[uint64]func() capnp.Client{
 			persistentMethod.InterfaceID: func() capnp.Client { return vat.ToClient(v, s.newSaver(r.digest)) },
 			originMethod.InterfaceID:     func() capnp.Client { return vat.ToClient(v, s.newOrigin(r.digest)) },
 		},
 	})
-	a.relays = append(slices.DeleteFunc(a.relays, func(x weak.Pointer[vat.Relay]) bool { return x.Value() == nil }), weak.Make(relay))
+	a.relays = append(a.relays.pruned(), weak.Make(relay))
 	return c, relay
 }
 
@@ -190,19 +211,42 @@ func (u *inUse) end(d digest, err error) {
 	}
 	a := u.accesses[d].Value()
 	u.forgetAccessLocked(d)
+	if a != nil {
+		a.end(err)
+		u.ended[d] = append(u.ended[d], a.relays...)
+	}
 	u.mu.Unlock()
 	if used != nil {
 		used.relay.End(err)
 	}
-	if a != nil {
-		a.end(err)
+}
+
+// awaitCanceled waits until no call on the given references, which have ended, can begin at any node. Without
+// digests, it waits for all references that have ended.
+func (u *inUse) awaitCanceled(ctx context.Context, digests ...digest) error {
+	var relays weakRelays
+	u.mu.Lock()
+	if len(digests) == 0 {
+		digests = slices.Collect(maps.Keys(u.ended))
 	}
+	for _, d := range digests {
+		relays = append(relays, u.ended[d]...)
+	}
+	u.mu.Unlock()
+	for _, x := range relays {
+		if relay := x.Value(); relay != nil {
+			if err := relay.AwaitCanceled(ctx); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 // endExpired ends the use of references that end before now. Their entries stay. Their timers are late if the clock was set, or the machine
 // has slept.
 func (u *inUse) endExpired(now time.Time) {
-	u.endWhere(errExpired, func(t storeapi.Terms) bool { return hasExpired(t, now) })
+	u.endWhere(errExpired, func(a *access) bool { return hasExpired(a.terms, now) })
 }
 
 // stopExpiries stops the timers of a closed store, which would keep it in memory.
@@ -214,15 +258,18 @@ func (u *inUse) stopExpiries() {
 	}
 }
 
-// endWhere ends the use of the references whose terms match.
-func (u *inUse) endWhere(err error, matches func(storeapi.Terms) bool) {
+// endWhere ends the use of the references that match.
+func (u *inUse) endWhere(err error, matches func(*access) bool) {
+	var found []digest
 	u.mu.Lock()
-	accesses := maps.Clone(u.accesses)
-	u.mu.Unlock()
-	for d, known := range accesses {
-		if a := known.Value(); a != nil && matches(a.terms) {
-			u.end(d, err)
+	for d, known := range u.accesses {
+		if a := known.Value(); a != nil && matches(a) {
+			found = append(found, d)
 		}
+	}
+	u.mu.Unlock()
+	for _, d := range found {
+		u.end(d, err)
 	}
 }
 
@@ -252,6 +299,11 @@ func (u *inUse) dropUnused() {
 	for d, known := range u.accesses {
 		if known.Value() == nil {
 			u.forgetAccessLocked(d)
+		}
+	}
+	for d, relays := range u.ended {
+		if u.ended[d] = relays.pruned(); len(u.ended[d]) == 0 {
+			delete(u.ended, d)
 		}
 	}
 }

@@ -5,10 +5,14 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"syscall"
 	"testing"
+
+	"go.etcd.io/bbolt"
 
 	"github.com/vatwork/vatwork/saved/database"
 )
@@ -85,3 +89,43 @@ func TestReadOnlyFolder(t *testing.T) {
 	wantFileError(t, path, "let the user of this process write")
 	wantFileError(t, filepath.Join(folder, "new.db"), "let the user of this process write")
 }
+
+// TestFailedMap runs out of address space while the file grows. The file works again when there is room.
+func TestFailedMap(t *testing.T) {
+	const own = "VATWORK_TEST_MAP"
+	if os.Getenv(own) == "" { // The limit applies to the whole process.
+		cmd := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$")
+		cmd.Env = append(os.Environ(), own+"=1")
+		if out, err := cmd.CombinedOutput(); err != nil {
+			t.Errorf("%v\n%s", err, out)
+		}
+		return
+	}
+	f := open(t, filepath.Join(t.TempDir(), "saved.db")).(*boltFile)
+	defer f.Close()
+	want, _ := fill(f, 10, 3)
+	var usual syscall.Rlimit
+	if err := syscall.Getrlimit(syscall.RLIMIT_AS, &usual); err != nil {
+		t.Fatal(err)
+	}
+	commit := f.commit
+	f.commit = func(tx *bbolt.Tx) error {
+		defer debug.SetGCPercent(debug.SetGCPercent(-1))
+		defer syscall.Setrlimit(syscall.RLIMIT_AS, &usual)
+		return errors.Join(syscall.Setrlimit(syscall.RLIMIT_AS, &syscall.Rlimit{Max: usual.Max}), commit(tx))
+	}
+	reserve = make([]byte, 32<<20)
+	reserve = nil
+	runtime.GC()
+	wantError(t, f.Set(t.Context(), database.Entry{Key: "large", Value: make([]byte, 100_000)}), "cannot allocate memory")
+	f.commit = commit
+	if got, err := readAll(t, f); err != nil || !slices.Equal(got, want) {
+		t.Errorf("afterwards, the file has %q, %v, want %q", got, err, want)
+	}
+	if _, err := fill(f, 100_000, 1); err != nil {
+		t.Errorf("Set afterwards: %v", err)
+	}
+}
+
+// reserve makes Go's heap map its memory before the address space is limited.
+var reserve []byte

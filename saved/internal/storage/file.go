@@ -14,6 +14,7 @@ import (
 	"path/filepath"
 	"runtime/debug"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -48,11 +49,16 @@ func OpenFile(path string) (database.Database, error) {
 
 // A boltFile is a Database in a file. Each value is behind a checksum, because bbolt has none for its pages.
 type boltFile struct {
-	db   *bbolt.DB
-	file *os.File // the file of db
+	path    string
+	db      atomic.Pointer[bbolt.DB] // replaced by reopenLocked
+	isStale atomic.Bool              // db must be reopened before it is used again
 
-	writing sync.Mutex // held by Set and Close while they use db
-	broken  error      // after bbolt has panicked while it wrote; guarded by writing
+	commit func(*bbolt.Tx) error // tests inject faults here
+	sync   func(*os.File) error
+
+	writing sync.Mutex // held by Set and Close while they use db; guards the fields below
+	file    *os.File   // the file of db
+	broken  error      // after bbolt has panicked while it wrote
 
 	mu      sync.Mutex // guards waiting
 	waiting []*change
@@ -70,30 +76,35 @@ var (
 	errDamaged = errors.New("the file is damaged")
 )
 
-func openBolt(path string) (_ *boltFile, err error) {
-	f := &boltFile{}
-	defer func() {
-		if err != nil && f.file != nil {
-			_ = f.abandon()
-		}
-	}()
-	err = guard(func() (err error) {
-		f.db, err = bbolt.Open(path, 0o600, &bbolt.Options{
+func openBolt(path string) (*boltFile, error) {
+	f := &boltFile{path: path, commit: (*bbolt.Tx).Commit, sync: (*os.File).Sync}
+	err := f.open(os.O_CREATE)
+	if err == nil {
+		err = guard(f.check)
+	}
+	if err != nil && f.file != nil {
+		_ = f.abandon()
+	}
+	return f, err
+}
+
+// open sets db and file. create is os.O_CREATE or 0.
+func (f *boltFile) open(create int) error {
+	return guard(func() error {
+		db, err := bbolt.Open(f.path, 0o600, &bbolt.Options{
 			Timeout: time.Second, FreelistType: bbolt.FreelistMapType,
 			OpenFile: func(name string, flag int, mode os.FileMode) (_ *os.File, err error) {
-				if f.file, err = osutil.OpenRegular(name, flag, mode); err == nil {
+				if f.file, err = osutil.OpenRegular(name, flag&^os.O_CREATE|create, mode); err == nil {
 					strict.Reclaim(f.file) // The file has the private key of the store.
 				}
 				return f.file, err
 			},
 		})
+		if err == nil {
+			f.db.Store(db)
+		}
 		return err
 	})
-	if err != nil {
-		return nil, err
-	}
-	err = guard(f.check)
-	return f, err
 }
 
 // check finds a file that was cut off, and makes the bucket in a new one.
@@ -103,7 +114,7 @@ func (f *boltFile) check() error {
 		return err
 	}
 	isNew := false
-	err = f.db.View(func(tx *bbolt.Tx) error {
+	err = f.db.Load().View(func(tx *bbolt.Tx) error {
 		if info.Size() < tx.Size() {
 			return fmt.Errorf("%w: it has %d bytes of %d", errDamaged, info.Size(), tx.Size())
 		}
@@ -113,7 +124,7 @@ func (f *boltFile) check() error {
 	if err != nil || !isNew {
 		return err
 	}
-	err = f.db.Update(func(tx *bbolt.Tx) error {
+	err = f.db.Load().Update(func(tx *bbolt.Tx) error {
 		_, err := tx.CreateBucket(bucket)
 		return err
 	})
@@ -133,11 +144,14 @@ func guard(f func() error) (err error) {
 
 func (f *boltFile) Get(_ context.Context, key string) (value []byte, err error) {
 	err = guard(func() error {
-		return f.db.View(func(tx *bbolt.Tx) error {
-			v, err := unseal([]byte(key), tx.Bucket(bucket).Get([]byte(key)))
-			value = bytes.Clone(v)
+		tx, err := f.beginRead()
+		if err != nil {
 			return err
-		})
+		}
+		defer tx.Rollback()
+		v, err := unseal([]byte(key), tx.Bucket(bucket).Get([]byte(key)))
+		value = bytes.Clone(v)
+		return err
 	})
 	return value, err
 }
@@ -188,15 +202,25 @@ func (f *boltFile) writeLocked(all ...*change) error {
 	if f.broken != nil || len(all) == 0 {
 		return f.broken
 	}
+	if err := f.reopenLocked(); err != nil {
+		return err
+	}
 	err := guard(func() error {
-		return f.db.Update(func(tx *bbolt.Tx) error {
-			for _, c := range all {
-				if err := put(tx.Bucket(bucket), c.entries); err != nil {
-					return err
-				}
+		tx, err := f.db.Load().Begin(true)
+		if err != nil {
+			return err
+		}
+		defer tx.Rollback()
+		for _, c := range all {
+			if err := put(tx.Bucket(bucket), c.entries); err != nil {
+				return err
 			}
-			return nil
-		})
+		}
+		id := tx.ID()
+		if err = f.commit(tx); err != nil {
+			f.isStale.Store(!f.isBefore(id))
+		}
+		return err
 	})
 	if errors.Is(err, errDamaged) {
 		f.broken = err
@@ -221,7 +245,7 @@ func put(b *bbolt.Bucket, entries []database.Entry) error {
 
 func (f *boltFile) Range(_ context.Context, prefix, after string) iter.Seq2[database.Entry, error] {
 	return func(yield func(database.Entry, error) bool) {
-		tx, err := f.db.Begin(false)
+		tx, err := f.beginRead()
 		if err != nil {
 			yield(database.Entry{}, err)
 			return
@@ -264,7 +288,8 @@ func (f *boltFile) Close() error {
 	if f.broken != nil {
 		return f.abandon()
 	}
-	return f.db.Close()
+	f.isStale.Store(false)
+	return f.db.Load().Close()
 }
 
 // abandon closes the file without bbolt, whose Close may need a mutex that a panic has left locked. The memory map stays. It would keep the file
@@ -285,4 +310,26 @@ func LogTo(log *slog.Logger, database any) {
 	if db, is := database.(interface{ LogTo(*slog.Logger) }); is {
 		db.LogTo(log)
 	}
+}
+
+// RefuseIfUsed returns an error if the file at path holds data that a node would silently stop serving, because option
+// gives it a shared database. describe names that data, or returns "" if there is none.
+func RefuseIfUsed(path, option string, describe func(database.Database) (string, error)) error {
+	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	db, err := OpenFile(path)
+	if err != nil {
+		return err
+	}
+	defer db.Close()
+	found, err := describe(db)
+	if err != nil {
+		return fmt.Errorf("saved: %s is set, and %s cannot be read: move the file away to continue without it: %w", option, path, err)
+	}
+	if found == "" {
+		return nil
+	}
+	return fmt.Errorf("saved: %s has %s, which this node would no longer serve because %s is set. To keep using the file, unset that option. "+
+		"If the database has its data by now, or you don't need it, move the file out of the data folder", path, found, option)
 }

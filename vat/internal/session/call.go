@@ -121,6 +121,10 @@ func (c *Call) WaitAt(ref *graph.Reference) bool {
 		return false
 	}
 	v := c.Results.vat
+	if c.Method == v.cancelCheck() {
+		c.Fail(errUnknownMethod)
+		return false
+	}
 	if err := v.CheckWaiting(ref.Waiting()); err != nil {
 		c.Fail(err)
 		return false
@@ -191,10 +195,11 @@ func (s *Session) sendCall(call *Call, to *remote) {
 	if question.isAwaited() {
 		s.awaited++
 	}
+	isTracked := s.depart(question, call, to) // Then its cancellation has to take the same route as the call.
 	msg := rpc.Message{
 		Kind: rpc.Call, ID: question.id, Target: to.target, Method: call.Method, MayLead: call.MayLead,
 		Payload:                 rpc.Payload{Content: call.Content, Size: call.Size},
-		AllowThirdPartyTailCall: s.has(TailToThird) && !call.isProbe(),
+		AllowThirdPartyTailCall: s.has(TailToThird) && !call.isProbe() && !isTracked,
 	}
 	if s.has(CallContext) {
 		msg.Caller = call.Caller

@@ -67,6 +67,9 @@ type Config struct {
 	// HasCalls does not count them. 0 means none.
 	Watched uint64
 
+	// Checked is the interface of health checks, which a host answers even if the object is busy.
+	Checked uint64
+
 	// Narrow answers the calls of the interface Narrowing, in place of the object or gate that they have reached. It ends call.Results, and
 	// borrows the rest. It runs in turns. Nil: objects answer the calls.
 	Narrow    func(call *Call, object graph.Destination)

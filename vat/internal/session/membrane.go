@@ -29,6 +29,7 @@ type Membrane struct {
 	err   error // of Revoke; nil before
 	gates map[gateKey]*gate
 	calls *crossing // the latest of those that have not returned
+	departures
 }
 
 // NewMembrane returns a membrane without gates. The caller must release it. NewMembrane needs no turn.

@@ -97,6 +97,9 @@ func (q *question) setState(next questionState) {
 		finished++
 	}
 	q.state, s.awaited, s.finished = next, awaited, finished // all at once, in case the turn fails
+	if len(s.departures) > 0 {
+		q.settle()
+	}
 }
 
 func (q *question) hold() { q.holds++ }

@@ -1,0 +1,142 @@
+package session
+
+import (
+	"slices"
+	"time"
+
+	"github.com/vatwork/vatwork/vat/internal/rpc"
+)
+
+// A departure is a call that crossed membranes and was then sent to a peer. Revoking a membrane cancels the call, but
+// its method can begin until the Finish reaches the host, which may be several hops away. The peer's Return only
+// confirms the first hop. So a health check follows the Finish down the same route, and the membranes count the call
+// until the check is answered.
+type departure struct {
+	to        *remote     // held
+	membranes []*Membrane // held
+}
+
+// departures is the part of a Membrane that tracks its calls at peers.
+type departures struct {
+	departed int           // calls that may still begin at another vat
+	waiters  []func(error) // see WhenSettled
+	deadline int           // of the waiters; a key in Core.deadlines
+	doubt    error         // why a cancellation was not confirmed; nil once a waiter has been told
+}
+
+// confirmTimeout is how long a revocation waits for the vats that host its calls.
+const confirmTimeout = 10 * time.Second
+
+var errUnconfirmed = rpc.Disconnect("no answer within %v", confirmTimeout)
+
+// depart tracks q if its call has crossed a membrane, and reports whether it does.
+func (s *Session) depart(q *question, call *Call, to *remote) bool {
+	c := call.Results.crossing()
+	if c == nil || q.isWatch || q.isProbe || call.Method.Interface == s.vat.cfg.Checked {
+		return false
+	}
+	var crossed, outward []*Membrane
+	for ; c != nil && c.outer != nil; c = c.outer.crossing() {
+		if crossed = append(crossed, c.membrane); c.isCallback {
+			outward = append(outward, c.membrane)
+		}
+	}
+	// A holder must not be able to delay its own revocation, so calls on its callbacks don't count.
+	crossed = slices.DeleteFunc(crossed, func(m *Membrane) bool { return slices.Contains(outward, m) })
+	if len(crossed) == 0 {
+		return false
+	}
+	for _, m := range crossed {
+		m.holds++
+		m.departed++
+	}
+	if s.departures == nil {
+		s.departures = map[*question]departure{}
+	}
+	to.Hold()
+	s.departures[q] = departure{to, crossed}
+	return true
+}
+
+// settle ends the departure of q, if it has one. q has just returned, been finished, or been lost.
+func (q *question) settle() {
+	s := q.s
+	d, isTracked := s.departures[q]
+	if !isTracked {
+		return
+	}
+	delete(s.departures, q)
+	defer d.to.Release()
+	// A check that was pipelined on an open call would keep that call alive. That call's own check follows later.
+	if _, isPipelined := s.departures[d.to.q]; q.state != questionFinished || isPipelined {
+		d.end(s.lossIfEnded())
+		return
+	}
+	if err := s.roomForQuestions(1); err != nil {
+		d.end(err)
+		return
+	}
+	check := &Call{Method: s.vat.cancelCheck(), Results: s.vat.NewResponse(nil)}
+	if q.mustBegin { // It can't be canceled. An unknown method waits behind it in the object's queue.
+		check.Method = rpc.Method{Interface: q.interfaceID, Ordinal: unknownOrdinal}
+	}
+	response := check.Results
+	response.whenReturned(func() {
+		d.end(s.lossIfEnded())
+		response.Release()
+	})
+	d.to.Put(check)
+}
+
+// unknownOrdinal is a method that no interface has, and that is no probe.
+const unknownOrdinal = 0xfff0
+
+// cancelCheck returns the method of the health check that follows a Finish. Unlike other calls, it doesn't wait for a
+// promise: the canceled call has waited there, too.
+func (v *Core) cancelCheck() rpc.Method {
+	return rpc.Method{Interface: v.cfg.Checked, Ordinal: unknownOrdinal}
+}
+
+func (s *Session) lossIfEnded() error {
+	if s.hasEnded() {
+		return s.err
+	}
+	return nil
+}
+
+// end stops counting the call. doubt is nil if its method can no longer begin.
+func (d departure) end(doubt error) {
+	for _, m := range d.membranes {
+		if doubt != nil && m.err != nil {
+			m.doubt = doubt
+		}
+		if m.departed--; m.departed == 0 && len(m.waiters) > 0 {
+			m.tellWaiters()
+		}
+		m.Release()
+	}
+}
+
+// WhenSettled calls f in a turn, once no call that crossed m can begin in any vat, or with the reason why that is
+// unknown. Call Revoke first.
+func (m *Membrane) WhenSettled(f func(error)) {
+	m.waiters = append(m.waiters, f)
+	switch {
+	case m.departed == 0:
+		m.tellWaiters()
+	case len(m.waiters) == 1:
+		m.deadline = m.vat.await("unconfirmed revocations", confirmTimeout, func() {
+			m.doubt = errUnconfirmed
+			m.tellWaiters()
+		})
+	}
+}
+
+func (m *Membrane) tellWaiters() {
+	waiters, doubt := m.waiters, m.doubt
+	m.waiters, m.doubt = nil, nil
+	delete(m.vat.deadlines, m.deadline)
+	for _, f := range waiters {
+		f(doubt)
+	}
+}
