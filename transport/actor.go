@@ -135,7 +135,7 @@ func (a *Actor) Receive(ctx actor.Context) {
 		a.Queue(msg.Frame)
 		a.outbox.wakeWriter()
 	case *Abort:
-		a.abort(msg.Frame)
+		a.Abort(msg.Frame)
 	case *Close:
 		a.close(net.ErrClosed)
 	case *actor.Stopping, *actor.Restarting:
@@ -197,7 +197,8 @@ func (a *Actor) start() {
 	a.goroutines.Go(func() { a.directionEnded(a.outbox.run()) })
 }
 
-func (a *Actor) abort(frame []byte) {
+// Abort does the same as the message [Abort]. Any goroutine may call it.
+func (a *Actor) Abort(frame []byte) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.state >= actorAborting {

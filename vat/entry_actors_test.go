@@ -2,7 +2,9 @@ package vat_test
 
 import (
 	"context"
+	"errors"
 	"log/slog"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -162,52 +164,138 @@ func TestTreeHasProcesses(t *testing.T) {
 	}
 }
 
-// TestActorOfEntryStopped stops one actor of a session. That session ends, and the other one
-// continues.
-func TestActorOfEntryStopped(t *testing.T) {
-	stops := map[string]func(*actor.RootContext, *actor.PID){
-		"stopped":  (*actor.RootContext).Stop,
-		"poisoned": (*actor.RootContext).Poison,
+// pidOf returns the PID of the last actor of a kind in the session between Alice and Bob.
+func pidOf(v *vat.Vat, kind string) *actor.PID {
+	var n vat.Node
+	for _, c := range v.Tree().Children {
+		if c.Kind == "session" && !strings.HasSuffix(c.Name, "carol") {
+			c.Children = slices.DeleteFunc(c.Children, func(e vat.Node) bool { // all calls but the one of Wait
+				return (e.Kind == "question" || e.Kind == "answer") && !strings.HasSuffix(e.Method, "@6") && !strings.HasSuffix(e.Method, ".wait")
+			})
+			n = vat.Node{Children: []vat.Node{c}}
+		}
 	}
-	for _, tt := range []struct {
-		kind, how string
-		at        func(*trio) *vat.Vat
-	}{
-		{"question", "stopped", (*trio).atAlice},
-		{"question", "poisoned", (*trio).atAlice},
-		{"answer", "poisoned", (*trio).atBobs},
-		{"import", "poisoned", (*trio).atAlice},
-		{"export", "poisoned", (*trio).atBobs},
-		{"embargo", "poisoned", (*trio).atAlice},
-		{"session", "stopped", (*trio).atAlice},
-	} {
-		t.Run(tt.kind+" "+tt.how, func(t *testing.T) {
-			x := newTrio(t)
-			v := tt.at(x)
-			var n vat.Node
-			for _, c := range v.Tree().Children {
-				if c.Kind == "session" && !strings.HasSuffix(c.Name, "carol") {
-					n = vat.Node{Children: []vat.Node{c}}
-				}
-			}
-			id := pids(n, "vat", map[string]string{})[tt.kind]
-			stops[tt.how](v.ActorSystem().Root, actor.NewPID(v.ActorSystem().Address(), id))
+	return v.PID(pids(n, "vat", map[string]string{})[kind])
+}
 
-			_, err := x.wait.Struct()
-			if exc.TypeOf(err) != exc.Disconnected || !strings.Contains(err.Error(), "actor "+id+" has failed") {
-				t.Errorf("a call of the session fails with %v, want disconnected by %s", err, id)
-			}
-			x.toBob.Free()
-			close(x.atCarol.goOn)
-			if _, err := x.elsewhere.Struct(); err != nil {
-				t.Errorf("a call of another session fails with %v", err)
-			}
-			again := testapi.Probe(x.alice.Bootstrap(t.Context(), x.bob.ID()))
-			defer again.Release()
-			x.note(again) // in a new session
-		})
+func inspect(v *vat.Vat, pid *actor.PID) (vat.Node, error) {
+	response, err := v.ActorSystem().Root.RequestFuture(pid, &vat.Inspect{}, patience).Result()
+	n, _ := response.(vat.Node)
+	return n, err
+}
+
+// TestEntryActors inspects, watches and stops each kind of actor of a session. The session with Carol is not affected,
+// and the one with Bob ends only if it is stopped itself, or its transport.
+func TestEntryActors(t *testing.T) {
+	for _, tt := range []struct {
+		kind, state string
+		isAtBob     bool
+	}{
+		{"question", "asked", false}, {"answer", "running", true}, {"import", "references", false},
+		{"export", "settled", true}, {"embargo", "standing", false}, {"transport", "queued", false}, {"session", "open", false},
+	} {
+		for _, how := range []string{"stopped", "poisoned"} {
+			t.Run(tt.kind+" "+how, func(t *testing.T) {
+				x := newTrio(t)
+				v := x.alice
+				if tt.isAtBob {
+					v = x.bob
+				}
+				pid, root := pidOf(v, tt.kind), v.ActorSystem().Root
+				if n, err := inspect(v, pid); err != nil || n.Kind != tt.kind || !strings.Contains(n.State, tt.state) {
+					t.Errorf("%s reports %+v, %v; want the state %q", pid.Id, n, err, tt.state)
+				}
+				stop := root.StopFuture
+				if how == "poisoned" {
+					stop = root.PoisonFuture
+				}
+				if err := stop(pid).Wait(); err != nil {
+					t.Fatalf("the watcher of %s got %v", pid.Id, err)
+				}
+				if _, err := inspect(v, pid); err != actor.ErrDeadLetter {
+					t.Errorf("after its stop, %s answers with %v, want a dead letter", pid.Id, err)
+				}
+				x.toBob.Free()
+				x.checkWait(tt.kind, pid)
+				close(x.atCarol.goOn)
+				if _, err := x.elsewhere.Struct(); err != nil {
+					t.Errorf("a call of another session fails with %v", err)
+				}
+				again := testapi.Probe(x.alice.Bootstrap(t.Context(), x.bob.ID()))
+				defer again.Release()
+				x.note(again)
+			})
+		}
 	}
 }
 
-func (x *trio) atAlice() *vat.Vat { return x.alice }
-func (x *trio) atBobs() *vat.Vat  { return x.bob }
+// checkWait checks how Alice's call at Bob ends after an actor was stopped.
+func (x *trio) checkWait(kind string, pid *actor.PID) {
+	x.t.Helper()
+	switch kind {
+	case "session", "transport":
+		if _, err := x.wait.Struct(); exc.TypeOf(err) != exc.Disconnected || !strings.Contains(err.Error(), pid.Id+" was stopped") {
+			x.t.Errorf("the call fails with %v, want disconnected by %s", err, pid.Id)
+		}
+	case "question", "answer":
+		if _, err := x.wait.Struct(); !errors.Is(err, vat.Interrupted) {
+			x.t.Errorf("the call fails with %v, want it interrupted", err)
+		}
+	default:
+		close(x.atBob.goOn)
+		if _, err := x.wait.Struct(); err != nil {
+			x.t.Errorf("the call fails with %v, although only an %s was stopped", err, kind)
+		}
+	}
+}
+
+// TestPIDNamesOneEntry shows that watchers learn of a call's ordinary end, and that a late Stop misses the next call
+// with the same question id.
+func TestPIDNamesOneEntry(t *testing.T) {
+	x := newTrio(t)
+	question := func() *actor.PID {
+		for _, n := range x.alice.Entries("plain:carol", 10) {
+			if n.Kind == "question" {
+				return x.alice.PID("session/carol/" + n.Name)
+			}
+		}
+		t.Fatalf("no question:\n%s", x.alice.Tree())
+		return nil
+	}
+	first, root := question(), x.alice.ActorSystem().Root
+	watching, ended := make(chan struct{}), make(chan string, 2)
+	watcher := root.Spawn(actor.PropsFromFunc(func(ctx actor.Context) {
+		switch msg := ctx.Message().(type) {
+		case *actor.PID:
+			ctx.Watch(msg)
+			watching <- struct{}{}
+		case *actor.Terminated:
+			ended <- msg.Who.Id
+		}
+	}))
+	defer root.Stop(watcher)
+	root.Send(watcher, first)
+	<-watching
+	if n, err := inspect(x.alice, first); err != nil || n.State != "asked" || n.Method == "" || len(ended) > 0 {
+		t.Errorf("the open question reports %+v, %v, and has ended %d times", n, err, len(ended))
+	}
+	x.atCarol.goOn <- struct{}{}
+	if who := <-ended; who != first.Id {
+		t.Errorf("the watcher was told of %s, want %s", who, first.Id)
+	}
+
+	next := x.callWait(x.carol, x.atCarol)
+	id, _, _ := strings.Cut(first.Id, ".")
+	if second := question(); second.Id == first.Id || !strings.HasPrefix(second.Id, id+".") {
+		t.Errorf("the questions are %s and %s, want different names for one id", first.Id, second.Id)
+	}
+	for _, late := range []*actor.PID{first, x.alice.PID(first.Id)} { // The first one remembers its process.
+		if err := root.StopFuture(late).Wait(); err != nil {
+			t.Errorf("a late watcher got %v", err)
+		}
+	}
+	x.atCarol.goOn <- struct{}{}
+	if _, err := next.Struct(); err != nil {
+		t.Errorf("the next call fails with %v", err)
+	}
+}

@@ -57,12 +57,12 @@ func ExampleVat_Tree() {
 	// vat  open
 	// ├── session/alice  open
 	// │   ├── transport  0 bytes queued
-	// │   ├── answer/0  running greeting.capnp:Greeter.greet
-	// │   └── export/0  settled, 1 references
+	// │   ├── answer/0.1  running greeting.capnp:Greeter.greet
+	// │   └── export/0.2  settled, 1 references
 	// └── object/1  serving, mailbox 1
 	// vat  open
 	// └── session/bob  open
 	//     ├── transport  0 bytes queued
-	//     ├── question/0  asked greeting.capnp:Greeter.greet
-	//     └── import/0  settled, 1 references
+	//     ├── question/0.1  asked greeting.capnp:Greeter.greet
+	//     └── import/0.2  settled, 1 references
 }

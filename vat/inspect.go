@@ -8,7 +8,6 @@ import (
 
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat/internal/peers"
-	"github.com/vatwork/vatwork/vat/internal/session"
 )
 
 // A Session describes the session of a vat with a peer.
@@ -52,21 +51,13 @@ func (v *Vat) Entries(peer transport.VatID, max int) (all []Node) {
 	v.local.Loop.Run(func() {
 		for _, s := range v.core.Sessions() {
 			if transport.VatID(s.Peer()) == peer {
-				all = entries(s, max)
+				all = v.entries(s, max)
 			}
 		}
 	})
 	slices.SortStableFunc(all, func(a, b Node) int { return cmp.Compare(b.Waiting, a.Waiting) })
 	all = all[:min(len(all), max)]
 	v.nameMethods(all)
-	return all
-}
-
-// entries returns the entries of s as Nodes, which nameMethods completes. It is called in a turn.
-func entries(s *session.Session, max int) (all []Node) {
-	for _, e := range s.Entries(max) {
-		all = append(all, Node{Kind: e.Kind, Name: e.Name(), State: e.State, Waiting: e.Waiting, method: e.Method})
-	}
 	return all
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/vatwork/vatwork/vat/internal/peers"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
+	"github.com/vatwork/vatwork/vat/internal/session"
 )
 
 // A Node is an actor of a vat, with the actors below it.
@@ -64,22 +65,13 @@ func (v *Vat) Tree() Node {
 	root := Node{Kind: "vat", Name: "vat", State: "open"}
 	v.local.Loop.Run(func() {
 		for _, s := range v.core.Sessions() {
-			name, connection, queued := peers.Actors(s)
-			n := Node{Kind: "session", Name: name, State: "dialing"}
-			if s.IsOpen() {
-				n.State = "open"
-			}
-			if connection != "" {
-				n.Children = append(n.Children, Node{
-					Kind: "transport", Name: connection, State: fmt.Sprintf("%d bytes queued", queued),
-				})
-			}
-			n.Children = append(n.Children, entries(s, math.MaxInt)...)
+			n := sessionNode(s)
+			n.Children = append(n.Children, v.entries(s, math.MaxInt)...)
 			root.Children = append(root.Children, n)
 		}
 	})
-	for _, session := range root.Children {
-		v.nameMethods(session.Children)
+	for _, n := range root.Children {
+		v.nameMethods(n.Children)
 	}
 	objects := len(root.Children)
 	for o := range v.Objects() {
@@ -87,6 +79,19 @@ func (v *Vat) Tree() Node {
 	}
 	slices.SortFunc(root.Children[objects:], func(a, b Node) int { return strings.Compare(a.Name, b.Name) })
 	return root
+}
+
+// sessionNode describes s, with its transport as the only child. It is called in a turn.
+func sessionNode(s *session.Session) Node {
+	name, connection, queued := peers.Actors(s)
+	n := Node{Kind: "session", Name: name, State: "dialing"}
+	if s.IsOpen() {
+		n.State = "open"
+	}
+	if connection != "" {
+		n.Children = []Node{{Kind: "transport", Name: connection, State: fmt.Sprintf("%d bytes queued", queued)}}
+	}
+	return n
 }
 
 // nameMethods sets the field Method of entries. It reads schemas, which takes too long for a turn.

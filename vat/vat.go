@@ -93,7 +93,7 @@ func New(cfg Config) (*Vat, error) {
 	})
 	v.peers = peers.New(peers.Config{
 		Network: cfg.Network, Directory: cfg.Directory, Core: v.core, System: v.system, Parent: v.root,
-		TwoParty: cfg.TwoParty, Logger: v.log, MethodName: v.methodName,
+		TwoParty: cfg.TwoParty, Logger: v.log, MethodName: v.methodName, OnMessage: v.inspectSession,
 	})
 	v.onMethod = aroundMethod(cfg.ServerInterceptors)
 	scheduler, _ := cfg.Network.(turns.Scheduler)
@@ -135,5 +135,5 @@ func (v *Vat) Addrs() []string { return v.network.Addrs() }
 // ActorSystem returns the protoactor system that the vat lives in. Its Root can spawn plain actors.
 // They are not part of the vat: protoactor supervises them, and Close does not stop them. See
 // actors.Ask to serve a capability with a plain actor, and actors.PipeTo to call capabilities from
-// one.
+// one. See [Inspect] for the actors of sessions and their entries.
 func (v *Vat) ActorSystem() *actor.ActorSystem { return v.system }

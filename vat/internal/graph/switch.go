@@ -57,6 +57,8 @@ type Embargo struct {
 
 	// GiveUp cancels the marker, so that e is never lifted. It is nil if that is not possible.
 	GiveUp func()
+
+	isBroken bool
 }
 
 // embargo holds new messages on r. It takes ownership of next.
@@ -76,9 +78,12 @@ func (e *Embargo) giveUp() {
 	e.Ref.Release()
 }
 
-// Lift ends e, because the marker has reached the end of the old route. It is called once. If err is
+// Lift ends e, because the marker has reached the end of the old route. It does nothing after Break. If err is
 // not nil, the marker was lost, and earlier messages may be lost, too. Then the reference is broken.
 func (e *Embargo) Lift(err error) {
+	if e.isBroken {
+		return
+	}
 	e.Ref.activeEmbargo = nil
 	next := e.next
 	if p, ok := next.(Passage); ok {
@@ -92,4 +97,10 @@ func (e *Embargo) Lift(err error) {
 	}
 	e.Ref.Become(next)
 	e.Ref.Release()
+}
+
+// Break ends e before its marker has arrived. The held messages fail with err, and so do later ones.
+func (e *Embargo) Break(err error) {
+	e.Lift(err)
+	e.isBroken = true
 }

@@ -22,6 +22,8 @@ type conn struct {
 	load   atomic.Int32 // a load: see updateLoad
 	isFull atomic.Bool  // the queue has reached Limits.QueueBytes: see AwaitRoom
 
+	isClosed atomic.Bool // see close
+
 	// These belong to the loop:
 	small struct { // frames that go into the queue together; empty after peer.send
 		frames  []byte
@@ -41,11 +43,10 @@ func (p *peer) newConn(t transport.Conn) (*conn, error) {
 		c.free <- &arrival{conn: c}
 	}
 	c.reader = p.all.loop.NewReader(c.readOn)
-	producer := transport.NewActor(t, c, t.Limits())
-	c.actor = producer().(*transport.Actor)
+	c.actor = transport.NewActor(t, c, t.Limits())().(*transport.Actor)
 	c.actor.SetShare(p.session.Share())
 	c.out = newSender(c.actor.Flush, func() bool { return c.load.Load() == busy })
-	props := actor.PropsFromProducer(producer, actors.Inline())
+	props := actor.PropsFromProducer(func() actor.Actor { return (*transportActor)(c) }, actors.Inline())
 	var err error
 	c.pid, err = p.all.spawn(p.actor.pid, "transport", props)
 	return c, err
@@ -61,7 +62,10 @@ func (p *peer) codec() *wire.Codec {
 }
 
 // close closes the connection after the queue is written.
-func (c *conn) close() { c.peer.all.cfg.System.Root.Send(c.pid, &transport.Abort{}) }
+func (c *conn) close() {
+	c.isClosed.Store(true)
+	c.actor.Abort(nil) // not by a message: the actor may have been stopped
+}
 
 // A load says how much is open on a connection. It decides whether a caller may read it, and whether a write waits for other goroutines.
 type load = int32

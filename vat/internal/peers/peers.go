@@ -39,6 +39,9 @@ type Config struct {
 	Logger    *slog.Logger
 
 	MethodName func(rpc.Method) string // names a method in errors
+
+	// OnMessage gets the messages for the actors of s and of its connection. It must not wait for a turn. It may be nil.
+	OnMessage func(ctx actor.Context, s *session.Session)
 }
 
 // Peers are the vats at the other ends of all sessions. They implement engine.Connections.
@@ -65,6 +68,9 @@ type Peers struct {
 
 // New returns Peers without sessions. The caller must call SetLoop and Start.
 func New(cfg Config) *Peers {
+	if cfg.OnMessage == nil {
+		cfg.OnMessage = func(actor.Context, *session.Session) {}
+	}
 	ps := &Peers{
 		cfg: cfg, limits: cfg.Core.Limits(), self: rpc.VatID(cfg.Network.LocalID()), refusals: make(chan struct{}, maxRefusals),
 		live: map[rpc.VatID]*peer{}, leaving: map[rpc.VatID]*conn{}, unreached: map[rpc.VatID]unreached{},

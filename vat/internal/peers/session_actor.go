@@ -3,7 +3,6 @@ package peers
 import (
 	"errors"
 	"fmt"
-	"strconv"
 	"strings"
 	"sync/atomic"
 
@@ -15,27 +14,21 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/turns"
 )
 
-// A sessionActor is the actor of a session, below the vat's actor. Its children are the connections
-// of the session, and an actor for each question, answer, import, export and embargo.
-//
-// An entry lends its state to the turns of the vat, so calls go through no mailbox. If one of the
-// actors fails or is stopped, only its own session ends.
+// A sessionActor is the actor of a session, below the vat's actor. Its children are the connections of the session.
+// If one of these actors fails or is stopped, only its own session ends.
 type sessionActor struct {
 	peer    *peer
 	pid     *actor.PID
-	entries *actor.Props
 	isEnded atomic.Bool // the session has ended, so its actors may stop
 }
 
 // spawn makes the actor of p.
 func (p *peer) spawn() (err error) {
 	a := &sessionActor{peer: p}
-	a.entries = actor.PropsFromProducer(func() actor.Actor { return &entryActor{session: a} }, actors.Inline())
 	props := actor.PropsFromProducer(func() actor.Actor { return a }, actors.Inline(),
-		actor.WithSupervisor(actors.StopOnFailure(a.lost)))
+		actor.WithSupervisor(actors.StopOnFailure(a.failed)))
 	a.pid, err = p.all.spawn(p.all.cfg.Parent, "session/"+p.id.Short(), props)
 	p.actor = a
-	p.session.SetKeeper(a)
 	return err
 }
 
@@ -68,65 +61,47 @@ func Actors(s *session.Session) (name, connection string, queued int) {
 // Receive implements actor.Actor.
 func (a *sessionActor) Receive(ctx actor.Context) {
 	if _, ok := ctx.Message().(*actor.Stopping); ok {
-		a.lost(ctx.Self(), errStopped)
-		a.isEnded.Store(true)
+		a.abort(stopped(ctx.Self()))
 	}
+	a.peer.all.cfg.OnMessage(ctx, a.peer.session)
 	actors.Parent(ctx)
 }
 
-var errStopped = errors.New("it was stopped")
+func stopped(who *actor.PID) *rpc.Exception { return rpc.Disconnect("actor %s was stopped", who.Id) }
 
-// lost ends the session, because one of its actors has failed. It may be called on any goroutine.
-func (a *sessionActor) lost(who *actor.PID, reason any) {
-	ps := a.peer.all
-	if a.isEnded.Load() || reason == errStopped && ps.ctx.Err() != nil { // The vat closes, and stops all actors.
-		return
+// failed ends the session, because its transport actor has panicked.
+func (a *sessionActor) failed(who *actor.PID, reason any) {
+	a.peer.all.cfg.Logger.Error("actor failed, and its session with it", "actor", who.Id, "err", reason)
+	a.abort(rpc.Disconnect("actor %s has failed: %v", who.Id, reason))
+}
+
+// abort ends the session with an Abort. It may be called on any goroutine.
+func (a *sessionActor) abort(err *rpc.Exception) {
+	if ps := a.peer.all; !a.isEnded.Load() && ps.ctx.Err() == nil { // A closing vat aborts all sessions itself.
+		ps.loop.Post(turns.Func(func() { a.peer.session.Abort(err) }))
 	}
-	ps.cfg.Logger.Error("actor failed, and its session with it", "actor", who.Id, "err", reason)
-	ps.loop.Post(turns.Func(func() { a.peer.session.Abort(rpc.Disconnect("actor %s has failed: %v", who.Id, reason)) }))
 }
 
 // Do implements turns.Task: the session has ended, and its actors stop.
 func (a *sessionActor) Do() { a.peer.all.cfg.System.Root.Stop(a.pid) }
 
-// Spawn implements session.Keeper.
-func (a *sessionActor) Spawn(kind string, id uint32) {
-	name := entryName(kind, id)
-	if _, err := actors.SpawnBelow(a.peer.all.cfg.System, a.pid, name, a.entries); err != nil {
-		a.lost(a.below(name), err)
-	}
-}
-
-// Stop implements session.Keeper.
-func (a *sessionActor) Stop(kind string, id uint32) {
-	a.peer.all.cfg.System.Root.Send(a.below(entryName(kind, id)), removed{})
-}
-
-func entryName(kind string, id uint32) string { return kind + "/" + strconv.FormatUint(uint64(id), 10) }
-
-// below returns the PID of a child.
-func (a *sessionActor) below(name string) *actor.PID {
-	return actor.NewPID(a.pid.Address, a.pid.Id+"/"+name)
-}
-
-// An entryActor is the actor of an entry in a table of a session.
-type entryActor struct {
-	session   *sessionActor
-	isRemoved bool
-}
-
-// removed tells an entryActor that its session does not need it any more.
-type removed struct{}
+// A transportActor is the actor of a connection.
+type transportActor conn
 
 // Receive implements actor.Actor.
-func (e *entryActor) Receive(ctx actor.Context) {
-	switch ctx.Message().(type) {
-	case removed:
-		e.isRemoved = true
-		ctx.Stop(ctx.Self())
-	case *actor.Stopped:
-		if !e.isRemoved {
-			e.session.lost(ctx.Self(), errStopped)
-		}
+func (t *transportActor) Receive(ctx actor.Context) {
+	c, ps := (*conn)(t), t.peer.all
+	if _, ok := ctx.Message().(*actor.Stopping); !ok {
+		ps.cfg.OnMessage(ctx, c.peer.session)
+		c.actor.Receive(ctx)
+		return
+	}
+	// The connection stays open until the session has ended and closes it, so that the peer gets the Abort.
+	if self := ctx.Self(); !c.isClosed.Load() {
+		ps.loop.Post(turns.Func(func() {
+			if c.peer.conn == c && ps.ctx.Err() == nil {
+				c.peer.session.Abort(stopped(self))
+			}
+		}))
 	}
 }

@@ -324,6 +324,7 @@ func (l *localCall) returned() {
 			w.fail("call %d has the results of call %d, want those of %d", l.info.id, c.call, by.id)
 		}
 		l.takeResults()
+	case w.stops > 0 && isInterruption(f):
 	case w.cuts > 0 || by.fails || by.mayBeCanceled():
 	case by.target.isNothing():
 		if f != errNull && f != errNotACap && f.Reason != "on purpose" && w.seen["rings of promises"] == 0 {
@@ -385,7 +386,7 @@ func (l *localCall) abandon() {
 // dropped checks a call that has ended before it reached an object. That is right if its caller has
 // canceled it, or if all calls on its target fail.
 func (w *world) dropped(i *callInfo) {
-	if w.cuts > 0 || w.opt.hostile || i.target.isNothing() {
+	if w.cuts > 0 || w.stops > 0 || w.opt.hostile || i.target.isNothing() {
 		return
 	}
 	w.seen["canceled before delivery"]++

@@ -47,14 +47,14 @@ func (s *Session) receiveCap(desc rpc.Descriptor) graph.Destination {
 	case rpc.SenderPromise:
 		return s.importPromise(desc.ID)
 	case rpc.ReceiverHosted:
-		if contact := s.exports.get(desc.ID).contact; contact != nil { // the peer has not picked it up
+		if contact := s.exports.get(desc.ID).forPeer().contact; contact != nil { // the peer has not picked it up
 			contact.vine.Hold()
 			return s.vat.graph.NewContact(contact)
 		}
 		return s.hosted(desc.ID).Next().Hold()
 	case rpc.ReceiverAnswer:
 		if answer := s.answers.get(desc.ID); answer != nil {
-			return answer.at(desc.Path).to.Hold()
+			return answer.at(desc.Path).forPeer().to.Hold()
 		}
 		return Null // it was returned without capabilities, and with noFinishNeeded
 	case rpc.ThirdPartyHosted:
@@ -73,7 +73,7 @@ func (s *Session) switchRoute(ref *graph.Reference, desc rpc.Descriptor) {
 	case desc.Kind == rpc.ReceiverHosted:
 		ref.SwitchHere(s.hosted(desc.ID))
 	case desc.Kind == rpc.ReceiverAnswer && answer != nil:
-		ref.SwitchHere(answer.at(desc.Path))
+		ref.SwitchHere(answer.at(desc.Path).forPeer())
 	case desc.Kind == rpc.ThirdPartyHosted && s.has(Handoff):
 		ref.SwitchToContact(s.newContact(desc), desc.Contact.OfCall) // results are kept for a limited time
 	default:
@@ -115,6 +115,8 @@ func (s *Session) describe(dest graph.Destination, binds bool) (rpc.Descriptor, 
 // describeRemote describes a capability that a peer has: the peer of s or another one.
 func (s *Session) describeRemote(r *remote, binds bool) (rpc.Descriptor, graph.Destination) {
 	switch {
+	case r.stopped != nil:
+		return s.describeBroken(&graph.Broken{Err: r.stopped})
 	case r.canRetrieve() && !s.mayAccept(r) && !r.s.hasEnded() && (binds || r.s != s):
 		ref := r.reference()
 		defer ref.Release()

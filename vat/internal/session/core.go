@@ -29,7 +29,8 @@ type Core struct {
 	provisions   *provision.Table
 	awaits       map[rpc.Introduction]*awaitedAnswer
 	deadlines    map[int]deadline
-	lastDeadline int // key in deadlines
+	lastDeadline int    // key in deadlines
+	lastActor    uint64 // serial number
 
 	ended provision.Ended // provisions and awaits
 

@@ -34,10 +34,6 @@ func (m *Membrane) cross(call *Call, dest graph.Destination, isCallback bool) {
 	if call.isOver() {
 		return
 	}
-	if outer.state != responseOpen { // A method has ended in a tail call after its own call had failed.
-		call.releaseParams()
-		return
-	}
 	outer.call = nil
 	err := m.err
 	if err == nil && call.Relays >= MaxRelays {
@@ -164,10 +160,13 @@ func (r *Response) awaitedCrossing() *crossing {
 	return r.source.crossing()
 }
 
-// CutBy returns the error with which a membrane has ended c, or nil.
+// CutBy returns the error with which a membrane or Response.Cancel has ended c, or nil. c is in Work.Canceled.
 func (c *Call) CutBy() error {
-	if crossing := c.Results.crossing(); crossing != nil {
+	if crossing := c.Results.crossing(); crossing != nil && crossing.cause != nil {
 		return crossing.cause
+	}
+	if failure := c.Results.failure; failure != nil && failure != errCanceled {
+		return failure
 	}
 	return nil
 }

@@ -18,10 +18,10 @@ type disembargo struct {
 
 // Fail implements graph.Message. If a SenderLoopback cannot go back to its sender, the session
 // ends: the peer must neither wait forever nor continue as if the Disembargo had arrived. If
-// breakCycle has broken the route, the Disembargo still arrives: all calls before it have failed.
+// breakCycle or Actor.Stop has broken the route, the Disembargo still arrives: all calls before it have failed.
 func (m *disembargo) Fail(err error) {
 	switch {
-	case m.context == rpc.SenderLoopback && !errors.Is(err, graph.ErrCycle):
+	case m.context == rpc.SenderLoopback && !errors.Is(err, graph.ErrCycle) && !isInterruption(err):
 		m.from.Abort(err)
 	case m.context == rpc.SenderLoopback:
 		m.from.passDisembargo(m, rpc.Target{})

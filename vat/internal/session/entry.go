@@ -28,6 +28,8 @@ type entry struct {
 	deadline  int  // key in Core.deadlines, for a kept result that the peer has not accepted
 	isExpired bool // the deadline is over, and the result may be withdrawn
 
+	revoked *rpc.Exception // of an export that was stopped; otherwise nil
+
 	cycleState
 }
 
@@ -106,7 +108,7 @@ func (e *entry) close() {
 }
 
 // isClosed reports whether the peer has no use for a Resolve of the export e.
-func (e *entry) isClosed() bool { return e.sent == 0 || e.s.hasEnded() }
+func (e *entry) isClosed() bool { return e.sent == 0 || e.revoked != nil || e.s.hasEnded() }
 
 // releaseExport handles a Release: "Message type sent to indicate that the sender is done with the given
 // capability and the receiver can free resources allocated to it."

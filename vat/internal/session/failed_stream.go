@@ -21,10 +21,10 @@ func (r *Response) failStream(err error) {
 	}
 }
 
-// isOver reports whether c must not continue: its caller has canceled it, or an earlier call of the same stream has failed. It
+// isOver reports whether c must not continue: it was canceled, or an earlier call of the same stream has failed. It
 // then drops c.
 func (c *Call) isOver() bool {
-	if response := c.Results; response.state != responseClosed {
+	if response := c.Results; response.state == responseOpen {
 		if c.Caller == nil || c.Caller.Stream == 0 {
 			return false
 		}

@@ -11,7 +11,7 @@ import (
 // receiveProvide handles a Provide: "Message type sent to indicate that the sender wishes to make a
 // particular capability implemented by the receiver available to a third party for direct access".
 func (s *Session) receiveProvide(msg *rpc.Message) {
-	entry := s.target(msg.Target)
+	entry := s.target(msg.Target).forPeer()
 	answer := s.newAnswer(msg.ID, answersProvide)
 	answer.returned = !s.has(OwnDialect)
 	answer.provide(msg.Await.By(s.peer), msg.Await.Recipient, entry)

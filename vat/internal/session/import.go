@@ -17,6 +17,9 @@ type remote struct {
 	promise  *graph.Reference // leads here until the peer says what the capability is; not held
 
 	introducer rpc.VatID // has introduced this vat to an import; "" if no vat has
+
+	isVine  bool           // an import that came with a contact
+	stopped *rpc.Exception // of an import that was stopped; otherwise nil
 }
 
 func (r *remote) Put(msg graph.Message) {
@@ -26,6 +29,8 @@ func (r *remote) Put(msg graph.Message) {
 		msg.Fail(r.s.err)
 	case !isCall:
 		r.s.passDisembargo(msg.(*disembargo), r.target)
+	case r.stopped != nil:
+		call.Fail(r.stopped)
 	case r.q != nil && r.q.state == questionClosed:
 		call.Fail(errNull) // it was returned with noFinishNeeded, so there are no capabilities
 	default:
@@ -80,10 +85,16 @@ func (r *remote) Release() {
 	switch wasLast := r.holds.Drop(); {
 	case r.q != nil:
 		r.q.release()
-	case wasLast && !r.s.hasEnded():
-		r.s.imports.remove(r.target.ID)
-		r.s.send(rpc.Message{Kind: rpc.Release, ID: r.target.ID, Count: r.received})
+	case wasLast && !r.s.hasEnded() && r.received > 0: // otherwise stop has released it
+		r.sendRelease()
 	}
+}
+
+// sendRelease removes the import r, and returns its references to the peer.
+func (r *remote) sendRelease() {
+	r.s.imports.remove(r.target.ID)
+	r.s.send(rpc.Message{Kind: rpc.Release, ID: r.target.ID, Count: r.received})
+	r.received = 0
 }
 
 // descriptor returns the descriptor that names r to its own peer.

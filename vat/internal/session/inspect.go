@@ -149,40 +149,6 @@ func (s *Session) Usage() []Usage {
 	}
 }
 
-// An Entry describes something that a session keeps until it hears from its peer.
-type Entry struct {
-	Kind    string // question, answer, import, export or embargo
-	ID      uint32
-	State   string
-	Waiting int        // calls that wait there
-	Method  rpc.Method // of a call
-}
-
-// Name returns the name of the actor of e.
-func (e Entry) Name() string { return fmt.Sprintf("%s/%d", e.Kind, e.ID) }
-
-// Entries returns the entries of the tables, by kind and id. Beyond the first max entries of a kind, it lists only
-// those where calls wait.
-func (s *Session) Entries(max int) []Entry {
-	all, n := make([]Entry, 0, 16), 0
-	add := func(kind string, id uint32, state func() string, waiting int, method rpc.Method) {
-		if len(all) == 0 || all[len(all)-1].Kind != kind {
-			n = 0
-		}
-		if n++; n <= max || waiting > 0 {
-			all = append(all, Entry{kind, id, state(), waiting, method})
-		}
-	}
-	s.questions.each(func(id uint32, q *question) { add("question", id, q.String, 0, q.method()) })
-	s.answers.each(func(id uint32, a *answer) { add("answer", id, a.String, a.waiting(), a.method) })
-	s.imports.each(func(id uint32, imported *remote) { add("import", id, imported.String, 0, rpc.Method{}) })
-	s.exports.each(func(id uint32, export *entry) { add("export", id, export.String, 0, rpc.Method{}) })
-	s.embargoes.each(func(id uint32, embargo *graph.Embargo) {
-		add("embargo", id, func() string { return "standing" }, embargo.Ref.Waiting(), rpc.Method{})
-	})
-	return all
-}
-
 func (q *question) String() string {
 	switch {
 	case q.bypassFor != nil:

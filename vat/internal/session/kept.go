@@ -149,7 +149,7 @@ func (e *entry) expire() {
 // to the export itself if that is the vine of a kept result. Users of such a vine move with it when
 // it expires.
 func (s *Session) hosted(id uint32) graph.Passage {
-	entry := s.exports.get(id)
+	entry := s.exports.get(id).forPeer()
 	if entry.provide != nil && entry.provide.bypassFor != nil && !entry.isExpired {
 		return keptVine{entry}
 	}

@@ -126,7 +126,7 @@ func (q *question) close() {
 
 // carry makes q the question of response. Calls that are pipelined on response follow.
 func (q *question) carry(response *Response) {
-	if response.state == responseClosed {
+	if response.state != responseOpen {
 		return
 	}
 	response.enter()

@@ -4,6 +4,7 @@ import (
 	"flag"
 	"fmt"
 	"maps"
+	"math"
 	"os"
 	"runtime/debug"
 	"slices"
@@ -35,6 +36,9 @@ var worlds = []struct {
 	{"deadlines end too early", options{late: true}},
 	{"methods last until they are canceled", options{lasting: true}},
 	{"methods last, and connections are lost", options{lasting: true, faults: 10}},
+	{"entries are stopped", options{stops: true}},
+	{"entries are stopped, and methods last", options{stops: true, lasting: true}},
+	{"entries are stopped, and connections are lost", options{stops: true, faults: 10}},
 	{"a turn panics", options{panics: true}},
 	{"a turn panics, and a vat closes", options{panics: true, faults: 12, close: true}},
 	{"a turn panics, and methods last", options{panics: true, lasting: true}},
@@ -143,6 +147,14 @@ func (w *world) live() {
 		for range w.IntN(4) {
 			w.step()
 			w.steps++
+			if w.opt.stops && w.coin(6) {
+				w.stopEntry()
+			}
+		}
+	}
+	for i := 0; w.opt.stops && i < 300 && w.step(); i++ { // while the backlog is delivered, when embargoes stand
+		if w.coin(8) {
+			w.stopEntry()
 		}
 	}
 	w.settle()
@@ -203,6 +215,42 @@ func (w *world) live() {
 	if w.opt.trace {
 		w.printTables()
 	}
+}
+
+// stopEntry stops a random entry. Each combination of kind and state is as likely as the others.
+func (w *world) stopEntry() {
+	v := w.vats[w.IntN(len(w.vats))]
+	v.turn(func() {
+		byState := map[string][]*Actor{}
+		for _, s := range v.v.Sessions() {
+			for _, e := range s.Entries(math.MaxInt) {
+				if state, _, _ := strings.Cut(e.Kind+" "+e.State, ","); !e.Actor.HasEnded() && w.mayStop(state) {
+					byState[state] = append(byState[state], e.Actor)
+				}
+			}
+		}
+		if len(byState) == 0 {
+			return
+		}
+		state := slices.Sorted(maps.Keys(byState))[w.IntN(len(byState))]
+		a := byState[state][w.IntN(len(byState[state]))]
+		if w.opt.trace {
+			fmt.Println(v.name, "stops", a.Name(), "with", a.s.peer, state)
+		}
+		w.seen["stopped: "+state]++
+		w.stops++
+		a.Stop()
+	})
+}
+
+// mayStop decides once for each run whether entries in a state are stopped. Most runs spare the common states:
+// otherwise few references would live long enough for handoffs and embargoes.
+func (w *world) mayStop(state string) bool {
+	if _, isDecided := w.stoppable[state]; !isDecided {
+		isCommon := strings.HasSuffix(state, "settled") || state == "question asked"
+		w.stoppable[state] = isCommon && w.coin(5) || !isCommon && !w.coin(3)
+	}
+	return w.stoppable[state]
 }
 
 // cancelAll ends the interest in all calls. Methods that last must notice it.

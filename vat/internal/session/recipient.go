@@ -23,6 +23,7 @@ type contact struct {
 // newContact returns the contact in a thirdPartyHosted descriptor, which was checked.
 func (s *Session) newContact(desc rpc.Descriptor) *contact {
 	c := &contact{s, *desc.Contact, s.importCap(desc.ID)}
+	c.vine.isVine = true
 	if len(c.Forwards) == 0 {
 		c.Introducer = s.peer
 	}
@@ -208,6 +209,9 @@ func (q *question) loseAccept(err *rpc.Exception) {
 
 // lost returns the exception for a capability that cannot be picked up because of err.
 func (a *openAccept) lost(err error) *rpc.Exception {
+	if isInterruption(err) {
+		return exception(err)
+	}
 	return rpc.Disconnect("cannot pick up the capability from %s: %v", a.from.vat.cfg.NameOf(a.Host), err).Lost(a.Host)
 }
 

@@ -35,6 +35,8 @@ type Session struct {
 	exported map[graph.Destination]*entry // exports that may be sent again
 	offered  graph.Destination            // the latest bootstrap capability; not held
 
+	hasRevoked bool // an export was stopped: see entry.forPeer
+
 	callsSent, callsReceived uint64 // so far
 
 	heardAt time.Duration // when the peer has sent its latest message, by Core.now: see question.overdue
@@ -188,7 +190,6 @@ func (s *Session) End(err error) {
 // end empties the tables. It releases what the peer held, and breaks what this vat held of the peer. After a panic, end
 // is called again for the entries that are left. So the waiters of each entry are recorded before the entry is removed.
 func (s *Session) end() {
-	s.SetKeeper(nil)
 	if s.vat.sessions[s.peer] == s {
 		delete(s.vat.sessions, s.peer)
 		s.vat.work.Closed = append(s.vat.work.Closed, s)

@@ -5,45 +5,19 @@ import (
 	"slices"
 )
 
-// A Keeper has an actor for each entry in the tables of a session. It is called in turns.
-type Keeper interface {
-	// Spawn makes the actor of an entry. Later entries with the same id have the same actor, until
-	// Stop.
-	Spawn(kind string, id uint32)
-	// Stop ends the actor of an entry that was removed. It is not called when the session ends.
-	Stop(kind string, id uint32)
-}
-
-// SetKeeper lets keeper make the actors of s. It is called before Open.
-func (s *Session) SetKeeper(keeper Keeper) {
-	s.questions.keep("question", keeper)
-	s.answers.keep("answer", keeper)
-	s.imports.keep("import", keeper)
-	s.exports.keep("export", keeper)
-	s.embargoes.keep("embargo", keeper)
-}
-
-// maxIdle is how many actors a table keeps for ids whose entries were removed.
-const maxIdle = 1024
-
 // A table has the entries of a session by their ids. Ids that are assigned lowest first, as add and
 // most peers do, index a slice. A map has the others.
 type table[T any] struct {
-	kind   string
-	keeper Keeper // may be nil
-	low    []*T
-	high   map[uint32]*T
-	n      int
-	next   uint32 // for addFrom
+	low  []*T
+	high map[uint32]*T
+	n    int
+	next uint32 // for addFrom
 
-	hasActor []bool // by the ids of low
-	idle     int    // actors without an entry
+	actors actorTable // of the entries that have been listed
 
 	adds bool
-	free [2][]uint32 // free ids of low, if add is used: those with an idle actor, and the others
+	free []uint32 // free ids of low, if add is used
 }
-
-func (t *table[T]) keep(kind string, keeper Keeper) { t.kind, t.keeper = kind, keeper }
 
 func (t *table[T]) len() int { return t.n }
 
@@ -58,11 +32,8 @@ func (t *table[T]) get(id uint32) *T {
 func (t *table[T]) add(entry *T, id *uint32) {
 	t.adds = true
 	*id = uint32(len(t.low))
-	for i, free := range t.free {
-		if n := len(free); n > 0 {
-			*id, t.free[i] = free[n-1], free[:n-1]
-			break
-		}
+	if n := len(t.free); n > 0 {
+		*id, t.free = t.free[n-1], t.free[:n-1]
 	}
 	t.put(*id, entry)
 }
@@ -83,51 +54,32 @@ func (t *table[T]) put(id uint32, entry *T) {
 	switch {
 	case int64(id) < int64(len(t.low)):
 		t.low[id] = entry
-		if t.hasActor[id] {
-			t.idle--
-			return
-		}
-		t.hasActor[id] = true
 	case int64(id) == int64(len(t.low)):
-		t.low, t.hasActor = append(t.low, entry), append(t.hasActor, true)
+		t.low = append(t.low, entry)
 	default:
 		if t.high == nil {
 			t.high = map[uint32]*T{}
 		}
 		t.high[id] = entry
 	}
-	if t.keeper != nil {
-		t.keeper.Spawn(t.kind, id)
-	}
 }
 
-// remove frees an id that add or put has used.
+// remove frees an id that add or put has used, and ends the actor of its entry.
 func (t *table[T]) remove(id uint32) {
 	if t.get(id) == nil {
 		panic("session: an id is freed twice")
 	}
+	if t.actors != nil {
+		t.actors.remove(id)
+	}
 	t.n--
 	if int64(id) >= int64(len(t.low)) {
 		delete(t.high, id)
-		t.stop(id)
 		return
 	}
 	t.low[id] = nil
-	free := &t.free[0]
-	if t.idle < maxIdle {
-		t.idle++
-	} else {
-		free, t.hasActor[id] = &t.free[1], false
-		t.stop(id)
-	}
 	if t.adds {
-		*free = append(*free, id)
-	}
-}
-
-func (t *table[T]) stop(id uint32) {
-	if t.keeper != nil {
-		t.keeper.Stop(t.kind, id)
+		t.free = append(t.free, id)
 	}
 }
 

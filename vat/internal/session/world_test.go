@@ -25,12 +25,13 @@ type world struct {
 	sessions []*Session // including those that have ended
 
 	nonces, tags, calls, contents int
-	steps, cuts                   int
+	steps, cuts, stops            int
 	arrived                       map[int]bool
 	last                          map[int]int // the last call on each reference
 	alive                         map[int]int // copies of each call that still exist
 	running                       map[*Call]*callInfo
-	handoffEnds                   []int // how often the end of each handoff was reported
+	handoffEnds                   []int           // how often the end of each handoff was reported
+	stoppable                     map[string]bool // see mayStop
 	failure                       string
 	seen                          map[string]int // how often something happened
 }
@@ -54,7 +55,9 @@ type options struct {
 	// lasting: some methods run until nobody needs their results.
 	lasting bool
 	// late: deadlines pass although nothing is lost, because messages take too long.
-	late  bool
+	late bool
+	// stops: random entries are stopped.
+	stops bool
 	trace bool
 }
 
@@ -144,7 +147,7 @@ func (v *testVat) work() {
 		}
 		for _, c := range work.Canceled {
 			v.w.seen["canceled while it ran"]++
-			if i := v.w.running[c]; v.w.cuts == 0 && !v.w.opt.hostile && !i.mayBeCanceled() {
+			if i := v.w.running[c]; v.w.cuts == 0 && v.w.stops == 0 && !v.w.opt.hostile && !i.mayBeCanceled() {
 				v.w.fail("call %d was canceled by nobody while it ran", i.id)
 			}
 			v.tasks = append(v.tasks, func() { c.Object.Host.(*testVat).endLasting(c) })
@@ -581,7 +584,7 @@ func (w *world) onHandoff(*rpc.Contact, *rpc.CallContext) func(HandoffResult, er
 
 func newWorld(seed uint64, opt options) *world {
 	w := &world{
-		Rand: rand.New(rand.NewPCG(seed, 7)), opt: opt, seen: map[string]int{},
+		Rand: rand.New(rand.NewPCG(seed, 7)), opt: opt, seen: map[string]int{}, stoppable: map[string]bool{},
 		arrived: map[int]bool{}, last: map[int]int{}, alive: map[int]int{}, running: map[*Call]*callInfo{},
 	}
 	n := opt.vats

@@ -73,6 +73,8 @@ func (st *stage) act(m *member, words []string) error {
 		return m.cancel(args[0])
 	case "release":
 		return m.release(args)
+	case "stop":
+		return m.stop(args[0], args[1], strings.Join(args[2:], " "))
 	case "close":
 		st.wire.openLinks(m.name)
 		return m.v.Close()
@@ -89,6 +91,24 @@ func (st *stage) act(m *member, words []string) error {
 		return err
 	}
 	return fmt.Errorf("do %s %s: unknown verb", m.name, verb)
+}
+
+// stop stops the last actor of a kind in the session with peer whose line in the tree contains state.
+func (m *member) stop(kind, peer, state string) error {
+	for _, session := range m.v.Tree().Children {
+		if session.Name != "session/"+peer {
+			continue
+		}
+		if kind == "session" {
+			return m.v.ActorSystem().Root.StopFuture(m.v.PID(session.Name)).Wait()
+		}
+		for _, n := range slices.Backward(session.Children) {
+			if n.Kind == kind && strings.Contains(n.String(), state) {
+				return m.v.ActorSystem().Root.StopFuture(m.v.PID(session.Name + "/" + n.Name)).Wait()
+			}
+		}
+	}
+	return fmt.Errorf("%s has no %s %s with %s:\n%s", m.name, state, kind, peer, m.v.Tree())
 }
 
 // resolve fulfills a promise with the client under a name, or with null.

@@ -1,7 +1,7 @@
 // Package sim tests whole vats with random runs. Vats pass references to each other, pipeline calls
 // on them, resolve and release them, and cancel calls. Methods panic, connections break, and vats
 // crash and start again. In half of the runs some objects are fronts: they answer every call with a
-// tail call to another object.
+// tail call to another object. TestStops also stops random questions, answers, imports, exports and embargoes.
 //
 // A run is a world, and follows a plan. Both come from a seed. The files drive, object and faults
 // do what applications do, and report it to the oracle, which knows nothing of vats. It checks in

@@ -20,6 +20,7 @@ type oracle struct {
 
 	mu      sync.Mutex
 	faults  int // cuts and crashes so far
+	stops   int // entries that were stopped so far
 	objects uint32
 	refs    map[uint32]*history
 }
@@ -99,6 +100,9 @@ func (o *oracle) delivered(object, ref, seq uint32) {
 // explained reports whether an injected fault can have caused err.
 func (o *oracle) explained(err error) bool {
 	if o.faults > 0 && (exc.TypeOf(err) == exc.Disconnected || errors.Is(err, vat.ErrClosed)) {
+		return true
+	}
+	if o.stops > 0 && errors.Is(err, vat.Interrupted) {
 		return true
 	}
 	return o.breaks && strings.Contains(err.Error(), "broken on purpose")

@@ -25,6 +25,7 @@ type plan struct {
 	fronts  bool // some objects are fronts
 	forward bool // vats forward calls on their promises
 	old     bool // vats ask peers to run canceled calls, too
+	stops   bool // random entries are stopped; only in TestStops
 }
 
 func newPlan(seed uint64) plan {

@@ -29,6 +29,13 @@ var (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 func TestSim(t *testing.T) {
+	for _, seed := range chosenSeeds(t) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) { runSeed(t, newPlan(seed)) })
+	}
+}
+
+// chosenSeeds returns the seeds that the flags ask for.
+func chosenSeeds(t *testing.T) []uint64 {
 	workarounds.Need(t)
 	from, n := *first, uint64(*seeds)
 	switch {
@@ -44,16 +51,14 @@ func TestSim(t *testing.T) {
 		}
 	}
 	t.Logf("seeds %v", run)
-	for _, seed := range run {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) { runSeed(t, seed) })
-	}
+	return run
 }
 
 // runSeed runs one seed. If the run does not end, runSeed prints all stacks: synctest does not
 // notice goroutines that wait for a mutex forever.
-func runSeed(t *testing.T, seed uint64) {
-	p := newPlan(seed)
-	t.Logf("again: go test ./vat/internal/tests/sim -sim.seed %d -v; %+v", seed, p)
+func runSeed(t *testing.T, p plan) {
+	seed := p.seed
+	t.Logf("again: go test ./vat/internal/tests/sim -run %s -sim.seed %d -v; %+v", t.Name(), seed, p)
 	if !p.free {
 		// With one processor, the order within a moment depends almost only on the seed.
 		defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))

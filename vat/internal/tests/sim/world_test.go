@@ -42,6 +42,7 @@ type world struct {
 	failures   atomic.Int64
 	alive      atomic.Int64 // objects made and not shut down
 	lasting    atomic.Int64 // methods that run until their callers give up
+	isClosing  atomic.Bool  // the checks are done, and the vats close
 }
 
 // member is a vat, with the references that its local code holds. After a crash it has a new life,
@@ -94,6 +95,9 @@ func run(t *testing.T, p plan) {
 		weather := make(chan struct{})
 		var clouds sync.WaitGroup
 		clouds.Go(func() { w.weather(weather) })
+		if p.stops {
+			clouds.Go(func() { w.stopEntries(weather) })
+		}
 		for i, m := range w.members {
 			for d := range p.drivers {
 				start := time.Duration(i*p.drivers+d) * time.Microsecond
@@ -158,6 +162,9 @@ func (m *member) start() {
 func (m *member) tap(e vat.TapEvent) {
 	if *traced {
 		fmt.Println(line(m.name, e))
+	}
+	if m.w.plan.stops {
+		m.checkNoAbort(e)
 	}
 	if m.w.plan.free && rand.IntN(3) == 0 {
 		runtime.Gosched()
@@ -321,6 +328,7 @@ func (w *world) end() {
 	if n := w.alive.Load(); n > int64(len(w.members)) {
 		w.fail("%d objects were made and not shut down\n%s", n-int64(len(w.members)), w.trees())
 	}
+	w.isClosing.Store(true)
 	for _, m := range w.members {
 		m.root.Release()
 		m.vat.Close()

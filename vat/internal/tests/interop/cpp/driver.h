@@ -232,6 +232,30 @@ struct Driver {
     wantError(answer.ignoreResult(), kj::Exception::Type::DISCONNECTED, "");
   }
 
+  // The test stops the answer of this call.
+  void stoppedAnswer() {
+    Own to;
+    auto request = peer.hangRequest();
+    request.setProbe(to.cap);
+    auto answer = request.send();
+    to.object.awaitNotes(1).wait(io.waitScope);
+    std::cout << "hanging" << std::endl;
+    wantError(answer.ignoreResult(), kj::Exception::Type::FAILED, "interrupted");
+    to.object.awaitNotes(2).wait(io.waitScope);  // the method has noticed
+    order();
+  }
+
+  // The test stops the export of r.
+  void stoppedExport() {
+    auto r = recorder();
+    ProbeImpl::noteOn(r, 1).wait(io.waitScope);
+    std::cout << "holding" << std::endl;
+    while (ProbeImpl::noteOn(r, 2).then([]() { return true; }, [](kj::Exception&&) { return false; }).wait(io.waitScope)) {}
+    wantError(ProbeImpl::noteOn(r, 3), kj::Exception::Type::FAILED, "revoked");
+    r = nullptr;
+    order();
+  }
+
   void run(kj::StringPtr name) {
     const struct {
       kj::StringPtr name;
@@ -244,7 +268,7 @@ struct Driver {
       {"cancellation", &Driver::cancel}, {"streaming", &Driver::streaming}, {"call back", &Driver::callBack},
       {"own capability comes back", &Driver::kept}, {"tail call", &Driver::tailCall},
       {"the same twice", &Driver::twice}, {"disconnect", &Driver::disconnect},
-      {"forget", &Driver::forget},
+      {"forget", &Driver::forget}, {"stopped answer", &Driver::stoppedAnswer}, {"stopped export", &Driver::stoppedExport},
     };
     for (auto& c: cases) {
       if (name == c.name) return (this->*c.run)();
