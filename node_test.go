@@ -425,6 +425,7 @@ func TestMetrics(t *testing.T) {
 		`vatwork_cluster_members{state="alive"} 1`,
 		`vatwork_table_entries{table="questions"} 0`,
 		`vatwork_handoffs_total{outcome="accepted"} 0`,
+		`vatwork_proxied_calls_total{reason="limit",role="proxy"} 0`,
 		`vatwork_vats_refused_total 0`,
 		`go_goroutines `,
 		`shop_tickets_sold_total 1`,

@@ -60,10 +60,37 @@ func (v *Vat) Handoffs() (h Handoffs) {
 	return h
 }
 
-// logRefusal logs, in a turn, that a peer asked for a capability meant for another vat. A peer can
-// repeat that as often as it likes, so the log gets the first 16 and then fewer and fewer.
+// IntroducersOf returns the vats that have introduced peer to an object of v which peer has yet to pick up. A
+// transport.Config.Admit can use it to let such peers connect.
+func (v *Vat) IntroducersOf(peer transport.VatID) (all []transport.VatID) {
+	v.local.Loop.Run(func() {
+		for _, id := range v.core.IntroducersOf(rpc.VatID(peer)) {
+			all = append(all, transport.VatID(id))
+		}
+	})
+	return all
+}
+
+// A logCount counts an event that a peer can repeat as often as it likes.
+type logCount uint
+
+// add counts the event, and reports whether to log it: the first 16 times, and then at each power of two.
+func (n *logCount) add() bool {
+	*n++
+	return *n <= 16 || bits.OnesCount(uint(*n)) == 1
+}
+
+// logRefusal logs, in a turn, that a peer asked for a capability meant for another vat.
 func (v *Vat) logRefusal(peer, introducer rpc.VatID, err error) {
-	if v.refusals++; v.refusals <= 16 || bits.OnesCount(v.refusals) == 1 {
-		v.log.Warn("handoff refused", "peer", peer, "introducer", introducer, "err", err, "count", v.refusals)
+	if v.refusals.add() {
+		v.log.Warn("handoff refused", "peer", peer, "introducer", introducer, "err", err, "count", uint(v.refusals))
+	}
+}
+
+// logLimited logs, in a turn, that handoffs to a peer have reached their limit.
+func (v *Vat) logLimited(recipient, host rpc.VatID) {
+	if v.limited.add() {
+		v.log.Warn("too many references wait to be picked up, so calls on new ones are proxied", "peer", v.peers.NameOf(recipient),
+			"host", v.peers.NameOf(host), "limit", "Limits.Provisions", "count", uint(v.limited))
 	}
 }

@@ -34,7 +34,7 @@ type Limits struct {
 
 	// In the vat, at a time.
 	Sessions   int // sessions; beyond: overloaded, and Abort for a peer that connects. 16,384
-	Provisions int // capabilities and results that one introducer keeps here for others; beyond: overloaded. 16,384
+	Provisions int // capabilities and results that one introducer keeps here for others; beyond: calls are proxied. 16,384
 	Parked     int // Accepts and ThirdPartyAnswers of one vat that came before their provision; beyond: overloaded. 1,024
 	TwoParty   int // peers connected through ServeTwoParty, over all listeners; beyond: a new one replaces a silent one, or gets an Abort. 1,024
 

@@ -86,6 +86,7 @@ func (x *Relay) destination() graph.Destination {
 // forward forwards c to d, between turns, through m unless that is nil. It takes ownership of d.
 func (x *Relay) forward(c *session.Call, d graph.Destination, m *session.Membrane) {
 	defer d.Release()
+	x.vat.core.CountProxied(c, d, session.ProxiedRelay)
 	if m != nil {
 		engine.Bind(c, x.cfg.Context)
 		m.Forward(c, d)

@@ -9,7 +9,8 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 )
 
-// Shutdown waits until the calls in flight are answered, in both directions, and then closes the vat.
+// Shutdown waits until the calls in flight are answered, in both directions, and until peers have picked up the references
+// that the vat has handed off within the last Limits.Dial. Then it closes the vat.
 // If ctx ends first, it closes the vat at once. The error wraps the cause of ctx, and names the peers
 // of the calls.
 //

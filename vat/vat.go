@@ -48,7 +48,8 @@ type Vat struct {
 	relays     map[*Relay]struct{} // in use
 	relayNames map[*Relay]string   // of the relays that Waiting counts
 	guards     map[string]*guard   // of the narrowed references that the vat checks, by their ids
-	refusals   uint                // see logRefusal
+	refusals   logCount            // see logRefusal
+	limited    logCount            // see logLimited
 
 	ctx      context.Context // done when the vat closes
 	cancel   context.CancelFunc
@@ -87,6 +88,7 @@ func New(cfg Config) (*Vat, error) {
 		Narrowing:    vatnet.Narrowing_TypeID,
 		Narrow:       v.answerNarrowing,
 		Refused:      v.logRefusal,
+		Limited:      v.logLimited,
 		NameOf:       func(id rpc.VatID) string { return v.peers.NameOf(id) },
 		OnHandoff:    v.onHandoff(cfg.OnHandoff),
 		Bootstrap:    v.offerTo,

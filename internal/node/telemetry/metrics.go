@@ -72,6 +72,7 @@ func (s Sources) Collect(to chan<- prometheus.Metric) {
 	h := s.Vat.Handoffs()
 	count("handoffs_total", "outcome", "Capabilities handed to this node, by outcome, see vat.Handoffs.",
 		map[string]uint64{"accepted": h.Accepted, "vine": h.Vine, "broken": h.Broken})
+	sendProxied(to, s.Vat.Proxied())
 	if s.Admission != nil {
 		count("vats_refused_total", "", "Connections refused because the vat is neither a member nor allowed.", map[string]uint64{"": s.Admission.Refused()})
 	}
@@ -91,6 +92,14 @@ func (s Sources) Collect(to chan<- prometheus.Metric) {
 	gauge("waiting_calls", "name", "Calls on live references of this node that wait for a name to have a host.", waitingByName(s.Vat.Waiting()))
 	count("call_refusals_total", "rpc_method", "Calls refused because of a limit before they could run.", s.Calls.byName(s.Vat.Refused()))
 	s.Calls.collect(to)
+}
+
+func sendProxied(to chan<- prometheus.Metric, all []vat.Proxied) {
+	d := prometheus.NewDesc("vatwork_proxied_calls_total", "Calls that went through a third vat instead of directly to their host, see vat.Proxied.",
+		[]string{"role", "reason"}, nil)
+	for _, p := range all {
+		to <- prometheus.MustNewConstMetric(d, prometheus.CounterValue, float64(p.Calls), p.Role, p.Reason)
+	}
 }
 
 // maxWaitingNames limits the series of the metric for waiting calls, because a program can look for any number of

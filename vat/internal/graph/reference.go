@@ -74,6 +74,9 @@ type Graph struct {
 	// Changed has the references whose route has changed in this turn, or is changing. The owner of
 	// the graph empties it at the end of each turn.
 	Changed []*Reference
+
+	// Contacts has the references that NewContact has returned. They are not held. The owner of the graph empties it.
+	Contacts []*Reference
 }
 
 // NewReference returns a reference that holds its messages. Its owner o must disown it. If o is nil, the
@@ -91,7 +94,9 @@ func (g *Graph) NewAt(w Wire) *Reference {
 // NewContact returns a reference to a capability that was not picked up. It takes ownership of c.
 // The caller must release the reference.
 func (g *Graph) NewContact(c Contact) *Reference {
-	return &Reference{graph: g, holds: 1, state: AtContact, contact: c}
+	r := &Reference{graph: g, holds: 1, state: AtContact, contact: c}
+	g.Contacts = append(g.Contacts, r)
+	return r
 }
 
 func (r *Reference) State() State { return r.state }
@@ -141,8 +146,9 @@ func (r *Reference) Release() {
 	if r.via != nil {
 		r.via.Release()
 	}
-	if r.contact != nil {
-		r.contact.Release()
+	if c := r.contact; c != nil {
+		r.contact = nil
+		c.Release()
 	}
 }
 

@@ -31,8 +31,8 @@ func (ps *Peers) CloseAll() error {
 }
 
 // Drain refuses new connections, and new calls of peers. It waits until no call of a peer runs, and all
-// peers have returned the calls of this vat. Meanwhile, it accepts calls that an open call of this vat may
-// wait for. If ctx ends first, the error wraps its cause and names the peers of calls in flight.
+// peers have returned the calls of this vat, and have picked up what it has handed off. Meanwhile, it accepts calls that an
+// open call of this vat may wait for. If ctx ends first, the error wraps its cause and names the peers of calls in flight.
 func (ps *Peers) Drain(ctx context.Context) error {
 	drained, end := context.WithCancel(context.Background())
 	defer end()
@@ -71,7 +71,9 @@ func (ps *Peers) inFlight() string {
 			}
 		}
 	}
+	handoffs := 0
 	ps.loop.Run(func() {
+		handoffs = ps.cfg.Core.Introductions()
 		for _, s := range ps.cfg.Core.Sessions() {
 			sent, received := s.InFlight()
 			add(sent, " to "+ps.NameOf(s.Peer()))
@@ -91,6 +93,9 @@ func (ps *Peers) inFlight() string {
 	}
 	if more := len(all) - maxDescribed; more > 0 {
 		texts = append(texts, fmt.Sprintf("and %d others", more))
+	}
+	if handoffs > 0 {
+		texts = append(texts, fmt.Sprintf("handoffs that were not picked up: %d", handoffs))
 	}
 	return strings.Join(texts, ", ")
 }

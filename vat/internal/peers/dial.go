@@ -51,7 +51,9 @@ func (ps *Peers) checkDial(s *session.Session) error {
 		return ps.cfg.Core.Overloaded("Sessions", ps.limits.Sessions, "sessions")
 	case isUnreached && time.Now().Before(u.until):
 		ps.cfg.Core.Exceed("Unreached")
-		return rpc.Disconnect("%v; not tried again within %v: Limits.Unreached", u.err, ps.limits.Unreached)
+		err := rpc.Disconnect("%v; not tried again within %v: Limits.Unreached", u.err, ps.limits.Unreached)
+		err.Cause = errors.Unwrap(u.err)
+		return err
 	}
 	return nil
 }

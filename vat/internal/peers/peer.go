@@ -152,7 +152,7 @@ func (p *peer) receive(m *rpc.Message) {
 // refused handles the Abort of a peer that refuses this vat. Handoffs avoid the peer for a while, because a refusal may take seconds.
 func (p *peer) refused(why *rpc.Exception) {
 	lost := rpc.Disconnect("%s refuses this vat: %s", p.name(), why.Reason)
-	lost.Details = why.Details
+	lost.Details, lost.Cause = why.Details, session.ErrRefused
 	p.all.remember(p.id, lost)
 	p.session.Refused(lost)
 }

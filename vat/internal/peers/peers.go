@@ -63,7 +63,8 @@ type Peers struct {
 	twoParty    int               // connections that ServeTwoParty has accepted, until they are closed
 	handshaking map[net.Conn]bool // accepted two-party connections without a session
 	ticked      time.Time         // when the core last got a tick; zero while nothing in the core waits
-	drained     func()            // called when no call is in flight; nil until Drain
+	isAging     bool              // the timer for ageContacts is set
+	drained     func()            // called when no call or handoff is in flight; nil until Drain
 }
 
 // New returns Peers without sessions. The caller must call SetLoop and Start.
@@ -148,6 +149,7 @@ func (ps *Peers) Send(s *session.Session) turns.Task {
 func (ps *Peers) Close(s *session.Session) turns.Task {
 	p := peerOf(s)
 	p.end()
+	ps.afterTurn()
 	return p.actor
 }
 
@@ -191,16 +193,29 @@ func (ps *Peers) nameOf(id rpc.VatID, name string) string {
 // tickEvery is how often the core looks for things that have waited too long.
 const tickEvery = time.Second
 
-// afterTurn starts the ticks of the core if something in it waits, and ends Drain if no call is in
-// flight.
+// pickUpAfter is the interval at which contacts age. One that nobody calls is picked up after one or two intervals.
+const pickUpAfter = 40 * time.Millisecond
+
+// afterTurn starts the timers of the core if something in it waits, and ends Drain if nothing is in flight.
 func (ps *Peers) afterTurn() {
-	if ps.drained != nil && !ps.cfg.Core.HasCalls() {
+	if ps.drained != nil && !ps.cfg.Core.HasIntroductions() && !ps.cfg.Core.HasCalls() {
 		ps.drained()
+	}
+	if !ps.isAging && ps.cfg.Core.HasHandoffs() && ps.ctx.Err() == nil {
+		ps.isAging = true
+		time.AfterFunc(pickUpAfter, func() { ps.loop.Do(turns.Func(ps.ageContacts)) })
 	}
 	if ps.ticked.IsZero() && ps.cfg.Core.Waits() {
 		ps.ticked = time.Now()
 		ps.tickLater()
 	}
+}
+
+func (ps *Peers) ageContacts() {
+	ps.isAging = false
+	defer ps.afterTurn() // even if the turn panics
+	ps.cfg.Core.AgeContacts()
+	ps.cfg.Core.AdvanceHandoffs()
 }
 
 func (ps *Peers) tickLater() {
@@ -218,4 +233,5 @@ func (ps *Peers) tick() {
 		ps.tickLater()
 	}()
 	ps.cfg.Core.Tick(elapsed)
+	ps.afterTurn()
 }

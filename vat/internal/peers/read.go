@@ -86,6 +86,7 @@ func (a *arrival) Handle() {
 		if a.err != nil {
 			p.abort(a.err.(*rpc.Fault))
 		}
+		p.all.cfg.Core.AdvanceHandoffs()
 		p.updateIdle()
 		a.conn.updateLoad()
 	}

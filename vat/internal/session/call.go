@@ -190,6 +190,9 @@ func (s *Session) sendCall(call *Call, to *remote) {
 	question := s.ask(call.memory)
 	call.memory = nil
 	s.callsSent++
+	if to.failed != nil {
+		to.failed.count(call, s)
+	}
 	question.isWatch, question.isProbe = s.vat.isWatch(call), call.isProbe()
 	question.interfaceID, question.ordinal = call.Method.Interface, call.Method.Ordinal
 	if question.isAwaited() {
@@ -255,6 +258,10 @@ func (s *Session) receiveCall(msg *rpc.Message) {
 		s.receiveResultsTo(a, msg)
 	}
 	s.breakCycle(to, msg.Method)
+	if to.proxied != 0 {
+		to.introduction.markStale()
+		s.vat.CountProxied(call, to, to.proxied)
+	}
 	if refusal != nil {
 		call.Fail(refusal)
 		return

@@ -127,8 +127,10 @@ func (s *Session) describeRemote(r *remote, binds bool) (rpc.Descriptor, graph.D
 		return s.describeBroken(&graph.Broken{Err: r.s.err})
 	case s.mayAccept(r), s.canMeet(r.s):
 		return s.introduce(r)
+	case s.canIntroduce(r.s):
+		return s.describeBeyondLimit(r)
 	}
-	return s.describeHosted(r) // calls on it go through this vat
+	return s.describeProxied(r, ProxiedUnsupported)
 }
 
 func (s *Session) describeHosted(dest graph.Destination) (rpc.Descriptor, graph.Destination) {

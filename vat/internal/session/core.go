@@ -2,6 +2,7 @@ package session
 
 import (
 	"cmp"
+	"container/list"
 	"maps"
 	"slices"
 	"time"
@@ -33,6 +34,11 @@ type Core struct {
 	lastActor    uint64 // serial number
 
 	ended provision.Ended // provisions and awaits
+
+	pickups       pickups
+	detours       map[rpc.VatID]*list.List // of *detour, by the host whose next session they wait for
+	introductions introductions
+	proxied       [proxyReasons]Proxied
 
 	budget      *budget.Budget   // Limits.PeerBytes
 	newIncoming func() *Incoming // see SetMemory
@@ -84,6 +90,9 @@ type Config struct {
 	// for another vat. It may be nil.
 	Refused func(peer, introducer rpc.VatID, err error)
 
+	// Limited is called in turns when the handoffs of recipient to host have reached Limits.Provisions. It may be nil.
+	Limited func(recipient, host rpc.VatID)
+
 	// Streams remembers which streams have failed, so that their later calls are refused. It may be nil if no call is streaming.
 	Streams Streams
 }
@@ -106,6 +115,7 @@ func New(cfg Config) *Core {
 	v := &Core{
 		cfg: cfg, budget: budget.New(cfg.Limits.PeerBytes), sessions: map[rpc.VatID]*Session{}, exceeded: map[string]uint64{},
 		refusedCalls: map[rpc.Method]uint64{}, awaits: map[rpc.Introduction]*awaitedAnswer{}, deadlines: map[int]deadline{},
+		detours: map[rpc.VatID]*list.List{},
 	}
 	v.provisions = &provision.Table{
 		Ended: &v.ended, Embargoes: cfg.Limits.Pipelined,
@@ -180,12 +190,13 @@ func (v *Core) await(limit string, after time.Duration, expire func()) int {
 
 // Waits reports whether something in the vat waits for another vat and has a deadline. While Waits
 // returns true, the owner calls Tick about once a second.
-func (v *Core) Waits() bool { return len(v.deadlines) > 0 }
+func (v *Core) Waits() bool { return len(v.deadlines)+v.introductions.pending.Len() > 0 }
 
 // Tick ends the waits whose deadline has passed. elapsed is the time since the last Tick, or since
 // Waits began to be true: the clock of the vat stands still while nothing waits.
 func (v *Core) Tick(elapsed time.Duration) {
 	v.now += elapsed
+	v.ageIntroductions()
 	for _, key := range slices.Sorted(maps.Keys(v.deadlines)) {
 		if d, waits := v.deadlines[key]; waits && d.at <= v.now {
 			if d.runs++; d.runs <= 2 {

@@ -21,7 +21,7 @@
 // Everything runs in turns. A turn handles one event and everything that follows from it in this
 // vat. The owner of the vat makes sure that turns do not overlap, and runs each with [Core.Turn].
 // Then it does the work that [Core.TakeWork] lists: it makes and closes connections, sends messages,
-// runs methods, delivers results. It calls [Core.Tick] while [Core.Waits] reports true.
+// runs methods, delivers results. It calls [Core.Tick] while [Core.Waits] reports true. See also [Core.HasHandoffs].
 //
 // # Tables
 //
@@ -52,6 +52,9 @@
 //	Alice  recipient.go   contact.Accept sends an Accept to Carol when the capability is called. The calls follow at once
 //	Carol  host.go        package provision waits for both messages, and gives Alice the capability
 //	Alice  recipient.go   question.decide releases the vine or, if Carol has refused, sends the calls through it
+//
+// pickup.go accepts contacts that nobody calls, and detour.go retries after a failure. introductions.go has Bob's limits, and
+// what he waits for when he shuts down. proxied.go counts the calls that go through him.
 //
 // # Optional features
 //

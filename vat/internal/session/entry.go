@@ -25,8 +25,12 @@ type entry struct {
 	provide *question // the Provide, or the call with kept results; held until isExpired
 	contact *contact  // the contact that was forwarded
 
-	deadline  int  // key in Core.deadlines, for a kept result that the peer has not accepted
-	isExpired bool // the deadline is over, and the result may be withdrawn
+	introduction *introduction // of a vine that the peer holds
+
+	deadline   int         // key in Core.deadlines, for a kept result that the peer has not accepted
+	isExpired  bool        // the provision may be withdrawn: the deadline is over, or the host needed the room
+	isDeferred bool        // a promise that waits for room at its host: see describeBeyondLimit
+	proxied    ProxyReason // why the peer's calls go through this vat to another one
 
 	revoked *rpc.Exception // of an export that was stopped; otherwise nil
 
@@ -102,6 +106,7 @@ func (e *entry) forgetKey() {
 
 // close ends an export: the peer has released it, or is lost.
 func (e *entry) close() {
+	e.endIntroduction()
 	e.s.exports.remove(e.id)
 	e.forgetKey()
 	e.Release()

@@ -27,6 +27,9 @@ func (a *answer) provide(at rpc.Introduction, recipient rpc.VatID, export *entry
 	} else if limit := session.vat.cfg.Limits.Provisions; session.provisionsHere >= limit && recipient != session.peer { // see retrieve
 		err = session.vat.Overloaded("Provisions", limit, "capabilities that one vat provides to others")
 		provisions.Withdraw(at, err) // the recipient continues through its vine
+		if limited := session.vat.cfg.Limited; limited != nil {
+			limited(recipient, session.vat.cfg.ID)
+		}
 	}
 	if err != nil {
 		if !a.returned {
@@ -61,6 +64,11 @@ func (s *Session) lostIntroducer() *rpc.Exception {
 		return errWithdrawn
 	}
 	return rpc.Disconnect("the introducer %s is lost: %s", s.name(), s.err.Reason).Lost(s.peer)
+}
+
+// IntroducersOf returns the vats whose provisions here wait for recipient.
+func (v *Core) IntroducersOf(recipient rpc.VatID) []rpc.VatID {
+	return v.provisions.IntroducersOf(recipient)
 }
 
 // receiveAccept handles an Accept: "Message type sent to pick up a capability hosted by the

@@ -20,6 +20,7 @@ type remote struct {
 
 	isVine  bool           // an import that came with a contact
 	stopped *rpc.Exception // of an import that was stopped; otherwise nil
+	failed  *failedPickup  // of a vine that is called in place of its host; otherwise nil
 }
 
 func (r *remote) Put(msg graph.Message) {

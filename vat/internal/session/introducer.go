@@ -16,15 +16,18 @@ func (s *Session) introduce(r *remote) (rpc.Descriptor, graph.Destination) {
 	host := r.s
 	c := &rpc.Contact{Host: host.peer, Addresses: host.addressesFor(s), MayForward: host.has(ForwardedContacts)}
 	var q *question
+	var p *pairing
 	if kept := s.keptResult(r); kept != nil { // the host got the nonce with the call
 		q, c.Nonce, c.OfCall = r.q, kept.Nonce, true
 	} else {
-		c.Nonce = s.vat.cfg.NewNonce()
+		host.evictIfFull()
+		c.Nonce, p = s.vat.cfg.NewNonce(), s.pairWith(host)
 		q = host.provide(r, &rpc.Await{Recipient: s.peer, Nonce: c.Nonce})
 	}
 	q.hold()
 	entry := s.newExport(r.Hold())
 	entry.provide = q
+	entry.track(p)
 	if c.OfCall {
 		entry.deadline = s.vat.await("Kept", s.vat.cfg.Limits.Kept, entry.expire)
 	}
@@ -55,10 +58,13 @@ func (s *Session) mayProvide(n int) bool {
 	return s.provisionsThere+n <= limits.Provisions && s.questions.len() < limits.Questions
 }
 
-// canMeet reports whether the peer can pick up a capability from host.
-func (s *Session) canMeet(host *Session) bool {
-	return s.has(Handoff) && host.has(Handoff) && host.isKnownTo(s) && host.mayProvide(1)
+// canIntroduce reports whether the peer and host can take part in a handoff.
+func (s *Session) canIntroduce(host *Session) bool {
+	return s.has(Handoff) && host.has(Handoff) && host.isKnownTo(s)
 }
+
+// canMeet reports whether the peer can pick up a capability from host now.
+func (s *Session) canMeet(host *Session) bool { return s.canIntroduce(host) && s.hasRoomAt(host) }
 
 const maxForwards = 8 // how often a contact can be forwarded
 
@@ -81,5 +87,6 @@ func (s *Session) forwardContact(c *contact) (rpc.Descriptor, graph.Destination)
 	next.Forwards = append(slices.Clip(c.Forwards), rpc.Forward{To: s.peer})
 	entry := s.newExport(c.vine.Hold())
 	entry.contact = c
+	entry.track(nil)
 	return rpc.Descriptor{Kind: rpc.ThirdPartyHosted, ID: entry.id, Contact: &next}, entry.Hold()
 }

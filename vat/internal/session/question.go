@@ -111,6 +111,7 @@ func (q *question) release() {
 	}
 	// If there is no Return yet, receiveReturn will not read its capabilities.
 	q.s.send(rpc.Message{Kind: rpc.Finish, ID: q.id, LetBegin: q.mustBegin, ReleaseResultCaps: q.state == questionOpen || q.hasUnread})
+	q.endProvisions() // The peer reads the Finish before the next Provide.
 	if q.state == questionReturned {
 		q.close()
 	} else {
@@ -120,8 +121,12 @@ func (q *question) release() {
 
 func (q *question) close() {
 	q.setState(questionClosed)
-	q.s.provisionsThere -= int(q.provides)
+	q.endProvisions()
 	q.s.questions.remove(q.id)
+}
+
+func (q *question) endProvisions() {
+	q.s.provisionsThere, q.provides = q.s.provisionsThere-int(q.provides), 0
 }
 
 // carry makes q the question of response. Calls that are pipelined on response follow.

@@ -39,6 +39,11 @@ var worlds = []struct {
 	{"entries are stopped", options{stops: true}},
 	{"entries are stopped, and methods last", options{stops: true, lasting: true}},
 	{"entries are stopped, and connections are lost", options{stops: true, faults: 10}},
+	{"contacts are picked up", options{pickups: true}},
+	{"contacts are picked up, and connections are lost", options{pickups: true, faults: 10}},
+	{"contacts are picked up, and limits are low", options{pickups: true, tight: true}},
+	{"contacts are picked up, and entries are stopped", options{pickups: true, stops: true}},
+	{"contacts are picked up, and a turn panics", options{pickups: true, panics: true}},
 	{"a turn panics", options{panics: true}},
 	{"a turn panics, and a vat closes", options{panics: true, faults: 12, close: true}},
 	{"a turn panics, and methods last", options{panics: true, lasting: true}},
@@ -147,6 +152,9 @@ func (w *world) live() {
 		for range w.IntN(4) {
 			w.step()
 			w.steps++
+			if w.opt.pickups && w.coin(3) {
+				w.vats[w.IntN(len(w.vats))].pickUp()
+			}
 			if w.opt.stops && w.coin(6) {
 				w.stopEntry()
 			}

@@ -10,7 +10,7 @@ import (
 )
 
 // The recipient's part of a handoff: a peer has described a capability of a third vat. When it is called, this vat sends an Accept to the
-// host, and the calls follow the Accept at once.
+// host, and the calls follow the Accept at once. pickup.go sends the Accept if nobody calls it.
 
 // A contact says where to pick a capability up. It implements graph.Contact and owns its vine. It can be picked up any
 // number of times. Each time needs one more hold on the vine.
@@ -32,10 +32,17 @@ func (s *Session) newContact(desc rpc.Descriptor) *contact {
 
 func (c *contact) Release() { c.vine.Release() }
 
+func (c *contact) route() route { return route{c.from, c.Host} }
+
 // Accept implements graph.Contact.
 func (c *contact) Accept(ref *graph.Reference, embargo bool) {
-	v := c.from.vat
-	a := &openAccept{contact: c, ref: ref}
+	c.accept(&openAccept{contact: c, ref: ref}, embargo)
+}
+
+// accept starts a.
+func (c *contact) accept(a *openAccept, embargo bool) {
+	v, ref := c.from.vat, a.ref
+	c.countAccepts(1)
 	if v.cfg.OnHandoff != nil {
 		caller, _ := ref.Origin().(*rpc.CallContext)
 		a.ended = v.cfg.OnHandoff(&c.Contact, caller)
@@ -54,6 +61,16 @@ func (c *contact) Accept(ref *graph.Reference, embargo bool) {
 	host := v.Session(c.Host)
 	host.AddAddresses(c.Addresses)
 	host.whenOpen(ref, func(err error) { a.start(host, err) })
+}
+
+// countAccepts adds n to the open Accepts on the route of c. Those for kept results don't count: they last as long as a call.
+func (c *contact) countAccepts(n int) {
+	if c.OfCall {
+		return
+	}
+	if c.from.accepting[c.Host] += n; c.from.accepting[c.Host] <= 0 {
+		delete(c.from.accepting, c.Host)
+	}
 }
 
 // disembargoed returns the target of ref's Disembargo. In rpc.capnp that is the vine. For a Vatwork
@@ -82,6 +99,7 @@ type openAccept struct {
 	// retrieved is the question with a result that this vat accepts for itself: see retrieve. It is nil for a handoff,
 	// where another vat has sent the contact.
 	retrieved *question
+	retried   *detour // the detour that tries again; nil for a first Accept
 }
 
 // start sends the Accept. If err is not nil, the host cannot be reached.
@@ -134,6 +152,9 @@ func (q *question) decide(msg *rpc.Message) {
 	response.setResults(msg.Payload.Content, 0, nil)
 	graph.ReleaseAll(q.s.switchParts(response, msg.Payload.Caps))
 	q.s.setIntroducer(exportsIn(msg.Payload.Caps...), accept.Introducer)
+	if accept.retried != nil {
+		accept.retried.switchTo(accept.ref)
+	}
 	accept.ref.Release()
 	accept.vine.Release()
 }
@@ -169,18 +190,37 @@ func (a *openAccept) Refuse(err error) {
 		a.retrieved.cannotRetrieve = true
 	}
 	a.count(HandoffRelayed, err)
-	var next graph.Destination = a.vine
-	if a.from.hasEnded() {
-		a.vine.Release()
-		next = &graph.Broken{Err: rpc.Disconnect("%s; and the way through %s is lost: %s",
-			a.lost(err).Reason, a.from.name(), a.from.err.Reason).Lost(a.Host)}
-	}
+	next := a.fallback(err)
 	for _, question := range a.sent {
 		next.Put(question.pipelined)
 		question.pipelined = nil
 		question.release()
 	}
 	a.become(next)
+}
+
+// fallback returns where calls go after a has failed with err. It takes over the hold of a on the vine.
+func (a *openAccept) fallback(err error) graph.Destination {
+	switch {
+	case a.from.hasEnded():
+		a.vine.Release()
+		return &graph.Broken{Err: rpc.Disconnect("%s; and the way through %s is lost: %s",
+			a.lost(err).Reason, a.from.name(), a.from.err.Reason).Lost(a.Host)}
+	case a.retrieved != nil:
+		return a.vine
+	}
+	a.vine.failed = &failedPickup{host: a.Host, cause: err}
+	if a.retried != nil {
+		a.retried.refused(err)
+		return a.vine
+	}
+	if p := &a.from.vat.pickups; a.from.has(OwnDialect) {
+		p.failed = append(p.failed, a.vine)
+	}
+	if mayPass(err) && !a.OfCall && a.Host != a.from.vat.cfg.ID {
+		return newDetour(a.contact, err)
+	}
+	return a.vine
 }
 
 // become ends a: calls on its reference go to dest from now on. It takes ownership of dest.
@@ -283,9 +323,13 @@ func callerOf(msg graph.Message) any {
 	return nil
 }
 
-// count counts and reports how a has ended. A result that this vat retrieves for itself is not a handoff.
+// count counts and reports how a has ended. A result that this vat retrieves for itself is not a handoff,
+// and a retry that fails changes nothing.
 func (a *openAccept) count(result HandoffResult, err error) {
 	if a.retrieved == nil {
+		a.countAccepts(-1)
+	}
+	if a.retrieved == nil && (a.retried == nil || result == HandoffAccepted) {
 		a.from.vat.handoffs[result]++
 	}
 	if a.ended != nil {

@@ -43,9 +43,12 @@ type Session struct {
 	askedAt time.Duration // when it was asked for a sign of life
 
 	departures map[*question]departure // open questions whose calls have crossed a membrane
+	isHeard    bool                    // the peer has sent a message
+	accepting  map[rpc.VatID]int       // open Accepts for contacts from the peer, by host
 
 	outbox
 	load
+	introduced
 	addressBook
 	forgottenCalls
 	unreachable map[rpc.VatID]unreachable // vats that the peer could not reach to answer them
@@ -97,6 +100,7 @@ func (v *Core) Session(peer rpc.VatID) *Session {
 	session := &Session{
 		vat: v, peer: peer, exported: map[graph.Destination]*entry{}, load: load{share: v.budget.Share()},
 		forgottenCalls: forgottenCalls{forgotten: map[*Response]uint64{}}, unreachable: map[rpc.VatID]unreachable{},
+		accepting: map[rpc.VatID]int{},
 	}
 	v.sessions[peer], v.work.Connect = session, append(v.work.Connect, session) // all at once, in case the turn fails
 	return session
@@ -204,6 +208,7 @@ func (s *Session) end() {
 	s.answers.each(func(_ uint32, a *answer) { a.lose() })
 	s.loseForgotten()
 	s.loseAwaited()
+	s.loseIntroductions()
 	s.vat.provisions.WithdrawAll(s.peer, s.lostIntroducer())
 	s.questions.each(func(_ uint32, q *question) { q.lose(s.err) })
 	s.imports.each(func(id uint32, imported *remote) {

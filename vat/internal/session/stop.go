@@ -111,6 +111,7 @@ func (v *Core) eachVine(q *question, f func(*entry)) {
 // withdraw ends the provision that the vine e keeps valid. A recipient that has not accepted it calls the vine instead.
 func (e *entry) withdraw() {
 	if e.provide != nil && e.provide.bypassFor == nil && !e.isExpired {
+		e.endIntroduction()
 		e.isExpired = true
 		e.provide.release()
 	}
@@ -166,6 +167,7 @@ func (s *Session) revoke(export *entry, err *rpc.Exception) {
 // which e was sent. If there can be neither, the object is released without waiting for the peer.
 func (e *entry) revoke(err *rpc.Exception) {
 	_, isPromise := e.key.(*graph.Reference)
+	isPromise = isPromise || e.isDeferred
 	e.revoked = err
 	e.forgetKey()
 	e.withdraw()

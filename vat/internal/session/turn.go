@@ -62,6 +62,10 @@ func (s *Session) Receive(msg *rpc.Message) *Failure {
 		s.takePart()
 		s.heardAt = s.vat.now
 		if s.IsOpen() {
+			if !s.isHeard && msg.Kind != rpc.Abort {
+				s.isHeard = true
+				s.retryDetours()
+			}
 			err := s.receive(msg)
 			if counted := s.countEntries(); err == nil {
 				err = counted

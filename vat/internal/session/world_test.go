@@ -54,6 +54,8 @@ type options struct {
 	panics bool
 	// lasting: some methods run until nobody needs their results.
 	lasting bool
+	// pickups: vats pick up contacts that nobody calls, and retry failed pickups.
+	pickups bool
 	// late: deadlines pass although nothing is lost, because messages take too long.
 	late bool
 	// stops: random entries are stopped.
@@ -388,9 +390,12 @@ func (l *link) receive(w *world, m rpc.Message) {
 		}
 		return
 	}
-	if m.Kind == rpc.Accept && m.Completion.Introducer != l.from.vat.cfg.ID && w.coin(6) { // so that hosts of every kind refuse Accepts
+	if m.Kind == rpc.Accept && m.Completion.Introducer != l.from.vat.cfg.ID && (w.coin(6) || w.opt.pickups && w.coin(3)) { // so that hosts of every kind refuse Accepts
 		c := *m.Completion
 		c.Forged, m.Completion = true, &c
+	}
+	if s := l.to.questions.get(m.ID); w.opt.pickups && m.Kind == rpc.Return && s != nil && s.openAccept != nil && m.Exception != nil {
+		m.Exception = &rpc.Exception{Type: rpc.Overloaded, Reason: m.Exception.Reason} // so that the recipient retries
 	}
 	if m.Kind == rpc.Finish {
 		w.askToBegin(l.to, &m)
@@ -438,6 +443,9 @@ func (w *world) step() bool {
 // settle runs until nothing is due.
 func (w *world) settle() {
 	for n := 0; w.failure == "" && (w.step() || w.passTime()); n++ {
+		if w.opt.pickups && w.coin(8) {
+			w.vats[w.IntN(len(w.vats))].pickUp()
+		}
 		if w.steps++; n > 1000000 {
 			w.fail("no end")
 		}
@@ -456,6 +464,9 @@ func (w *world) tick() {
 // passTime ends the waits for messages that do not come. Only a loss causes such a wait.
 func (w *world) passTime() (any bool) {
 	for _, v := range w.vats {
+		if w.finishHandoffs(v) {
+			return true
+		}
 		accepts := v.waitFor("Handoff") + v.waitFor("")
 		if accepts > 0 || len(v.v.awaits) > 0 {
 			any = true
@@ -470,6 +481,40 @@ func (w *world) passTime() (any bool) {
 		}
 	}
 	return any
+}
+
+// finishHandoffs advances the handoffs that wait for v, and reports whether that has changed anything.
+func (w *world) finishHandoffs(v *testVat) bool {
+	all := &v.v.introductions
+	if len(all.backlogs) > 0 {
+		w.seen["backlogs"]++
+		if v.turn(v.v.AdvanceHandoffs); !w.step() && len(all.backlogs) > 0 {
+			v.turn(func() { v.v.Tick(2 * v.v.cfg.Limits.Dial) }) // The recipient doesn't pick up what it has.
+		}
+		return true
+	}
+	if !w.opt.pickups || !v.v.HasHandoffs() {
+		return false
+	}
+	v.pickUp()
+	return w.step() || len(v.v.pickups.aged) > 0
+}
+
+// pickUp does what the timer for contacts does. Sometimes it retries failed pickups, as if the host had connected.
+func (v *testVat) pickUp() {
+	v.turn(func() {
+		for _, s := range v.v.Sessions() {
+			if v.v.detours[s.peer] != nil && v.w.coin(2) {
+				s.retryDetours()
+			}
+		}
+		v.v.AgeContacts()
+		for _, q := range v.v.pickups.due {
+			v.w.seen["background pickups"] += len(q.contacts)
+			v.w.seen["retried pickups"] += len(q.retries)
+		}
+		v.v.AdvanceHandoffs()
+	})
 }
 
 // waitFor returns the number of deadlines for the given limit.
@@ -503,6 +548,8 @@ func (w *world) leftovers() string {
 		all["provisions"] += v.v.provisions.Len()
 		all["awaited answers"] += len(v.v.awaits)
 		all["deadlines"] += len(v.v.deadlines)
+		all["detours"] += len(v.v.detours)
+		all["introductions"] += v.v.Introductions()
 		all["objects"] += int(v.obj.holds)
 		if !v.closed {
 			all["objects"]-- // the application's variable
@@ -518,6 +565,8 @@ func (w *world) leftovers() string {
 		all["imports"] += s.imports.len()
 		all["embargoes"] += s.embargoes.len()
 		all["pending"] += len(s.pending)
+		all["counts of handoffs"] += len(s.pairs) + s.pendingThere + s.stale.Len() + len(s.accepting)
+		all["invitations"] += len(s.vat.IntroducersOf(s.peer))
 		all["forgotten calls"] += len(s.forgotten)
 		calls += s.calls
 		if !w.opt.hostile {

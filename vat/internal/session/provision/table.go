@@ -40,7 +40,37 @@ type Table struct {
 	// Refused is called for an Accept that is refused because the capability is for another vat.
 	Refused func(a *Accept, err error)
 
-	all map[rpc.Introduction]*provision
+	all     map[rpc.Introduction]*provision
+	invited map[rpc.VatID][]invitation // by recipient
+}
+
+// An invitation counts the provisions of one introducer for one recipient.
+type invitation struct {
+	introducer rpc.VatID
+	provisions int
+}
+
+// IntroducersOf returns the vats that provide a capability to recipient.
+func (t *Table) IntroducersOf(recipient rpc.VatID) (all []rpc.VatID) {
+	for _, x := range t.invited[recipient] {
+		all = append(all, x.introducer)
+	}
+	return all
+}
+
+// countInvitation adds n to the provisions of introducer for recipient.
+func (t *Table) countInvitation(introducer, recipient rpc.VatID, n int) {
+	all := t.invited[recipient]
+	i := slices.IndexFunc(all, func(x invitation) bool { return x.introducer == introducer })
+	if i < 0 {
+		i, all = len(all), append(all, invitation{introducer: introducer})
+	}
+	if all[i].provisions += n; all[i].provisions <= 0 {
+		all = slices.Delete(all, i, i+1)
+	}
+	if t.invited[recipient] = all; len(all) == 0 {
+		delete(t.invited, recipient)
+	}
 }
 
 // A provision is where a Provide, or a capability in kept results, meets its Accepts.
@@ -65,7 +95,7 @@ func (t *Table) provision(at rpc.Introduction) *provision {
 	p := t.all[at]
 	if p == nil {
 		if t.all == nil {
-			t.all = map[rpc.Introduction]*provision{}
+			t.all, t.invited = map[rpc.Introduction]*provision{}, map[rpc.VatID][]invitation{}
 		}
 		p = &provision{}
 		t.all[at] = p
@@ -78,6 +108,7 @@ func (t *Table) provision(at rpc.Introduction) *provision {
 func (t *Table) Provide(at rpc.Introduction, recipient rpc.VatID, capability graph.Passage, claimed func()) {
 	p := t.provision(at)
 	p.capability, p.claimed, p.recipient = capability, claimed, recipient
+	t.countInvitation(at.Introducer, recipient, 1)
 	t.settle(p)
 }
 
@@ -174,6 +205,7 @@ func (t *Table) Withdraw(at rpc.Introduction, reason *rpc.Exception) {
 	}
 	delete(t.all, at)
 	if p.capability != nil {
+		t.countInvitation(at.Introducer, p.recipient, -1)
 		p.capability.Release()
 	}
 	for _, a := range p.waiting {

@@ -1,0 +1,132 @@
+package session
+
+import (
+	"container/list"
+	"errors"
+
+	"github.com/vatwork/vatwork/vat/internal/graph"
+	"github.com/vatwork/vatwork/vat/internal/rpc"
+)
+
+// A detour is a capability whose pickup has failed for a reason that may pass, so its calls go through the vine. It
+// tries again when a new session with the host begins. For a host without an address, that is the only way to a
+// direct route.
+//
+// The second Accept has no calls pipelined on it, so it delays nothing if it fails. If it succeeds, the detour holds
+// new calls until a probe has followed the earlier ones through the vine. The detour is a graph.Passage: whoever has
+// resolved it to the vine keeps that route, as with any capability that was described.
+type detour struct {
+	contact *contact
+	to      graph.Destination // held; the vine, until the second Accept succeeds
+	holds   graph.Holds
+	waiting *list.Element // in Core.detours, or nil
+}
+
+// ErrRefused is the cause of an exception which says that a peer doesn't admit this vat.
+var ErrRefused = errors.New("the peer refuses this vat")
+
+// mayPass reports whether an Accept that has failed with err may succeed later.
+func mayPass(err error) bool {
+	kind := exception(err).Type
+	return kind == rpc.Disconnected || kind == rpc.Overloaded
+}
+
+// newDetour returns a detour for c, whose Accept has failed with err. It takes ownership of a hold on the vine.
+func newDetour(c *contact, err error) *detour {
+	d := &detour{contact: c, to: c.vine, holds: 1}
+	if exception(err).Type == rpc.Overloaded {
+		c.from.vat.queueRetry(d)
+	} else {
+		d.awaitSession()
+	}
+	return d
+}
+
+func (d *detour) Put(msg graph.Message)   { d.to.Put(msg) }
+func (d *detour) Next() graph.Destination { return d.to }
+func (d *detour) Hold() graph.Destination { d.holds++; return d }
+
+func (d *detour) Release() {
+	if d.holds.Drop() {
+		d.stopWaiting()
+		d.to.Release()
+	}
+}
+
+// isNeeded reports whether somebody holds d, and its vine is intact.
+func (d *detour) isNeeded() bool {
+	return d.holds > 0 && !d.contact.from.hasEnded() && d.contact.vine.stopped == nil
+}
+
+func (d *detour) awaitSession() {
+	v, host := d.contact.from.vat, d.contact.Host
+	if v.detours[host] == nil {
+		v.detours[host] = list.New()
+	}
+	d.waiting = v.detours[host].PushBack(d)
+}
+
+func (d *detour) stopWaiting() {
+	v, host := d.contact.from.vat, d.contact.Host
+	if all := v.detours[host]; d.waiting != nil && all != nil {
+		if all.Remove(d.waiting); all.Len() == 0 {
+			delete(v.detours, host)
+		}
+	}
+	d.waiting = nil
+}
+
+// retryDetours runs when the first message of the peer arrives, which shows that the peer has admitted this vat.
+func (s *Session) retryDetours() {
+	all := s.vat.detours[s.peer]
+	if all == nil {
+		return
+	}
+	delete(s.vat.detours, s.peer)
+	for e := all.Front(); e != nil; e = e.Next() {
+		d := e.Value.(*detour)
+		d.waiting = nil
+		s.vat.queueRetry(d)
+	}
+}
+
+func (d *detour) retry() {
+	if !d.isNeeded() {
+		return
+	}
+	ref := d.contact.from.vat.graph.NewReference(nil)
+	defer ref.Release()
+	d.contact.vine.Hold()
+	d.contact.accept(&openAccept{contact: d.contact, ref: ref, retried: d}, false)
+}
+
+// refused handles the failure of the second Accept.
+func (d *detour) refused(err error) {
+	if d.isNeeded() && mayPass(err) {
+		d.awaitSession()
+	}
+}
+
+// switchTo moves d to direct, the result of the second Accept. If that is still a promise, d keeps the vine: a probe
+// would wait until the promise resolves.
+func (d *detour) switchTo(direct graph.Destination) {
+	if _, isSettled := graph.End(direct).(*remote); !isSettled || !d.isNeeded() {
+		return
+	}
+	v, vine := d.contact.from.vat, d.contact.vine
+	held, probe := v.graph.NewReference(nil), v.NewResponse(nil)
+	held.Changing()
+	direct.Hold()
+	d.to = held.Hold() // The probe takes over the hold on the vine.
+	probe.whenReturned(func() {
+		next, unused := direct, graph.Destination(vine)
+		if lostRoute(probe.failure) != nil { // Earlier calls may still be on their way, so new ones follow them.
+			next, unused = unused, next
+		}
+		held.Become(next)
+		held.Release()
+		unused.Release()
+		probe.Release()
+	})
+	vine.Put(&Call{Method: rpc.NoOp, Results: probe})
+}

@@ -1,0 +1,227 @@
+package session
+
+import (
+	"container/list"
+	"slices"
+	"time"
+
+	"github.com/vatwork/vatwork/vat/internal/graph"
+	"github.com/vatwork/vatwork/vat/internal/rpc"
+)
+
+// The introducer's accounting. An introduction is pending until the recipient releases its vine. It becomes stale if
+// the recipient calls the vine instead, or if Limits.Dial passes. A vat that shuts down waits for pending ones.
+//
+// A host keeps Limits.Provisions provisions for this vat, and each recipient gets a part of them. Beyond that part,
+// the recipient gets a promise that proxies calls, and that resolves to a contact when earlier ones are picked up. If
+// none is pending, the capability stays proxied. When the host is full, stale provisions make room for new ones. So a
+// recipient that doesn't pick up its capabilities only loses its own handoffs.
+
+const partOfRecipient = 4 // one recipient has one in so many of `Provisions` at a host; beyond: calls are proxied until it picks up earlier references
+
+// introductions holds the state of a vat as an introducer.
+type introductions struct {
+	pending  list.List  // of *introduction, oldest first
+	backlogs []*pairing // that have a backlog
+}
+
+// introduced is the part of that state that belongs to one session.
+type introduced struct {
+	pairs        map[*Session]*pairing // with the peer as the recipient, by host
+	pendingThere int                   // pending introductions with the peer as the host
+	stale        list.List             // of *introduction, with the peer as the host, oldest first
+}
+
+// A pairing counts the introductions of one recipient to one host.
+type pairing struct {
+	recipient, host *Session
+	open, pending   int
+	backlog         []*entry // promises that wait for room; not held
+	isListed        bool     // in introductions.backlogs
+	isReported      bool     // Config.Limited was called
+}
+
+// An introduction tracks a vine until the recipient releases it.
+type introduction struct {
+	vine    *entry
+	pair    *pairing // nil for a forwarded contact and for kept results, which have no Provide of their own
+	since   time.Duration
+	in      *list.List // pending or stale; may be nil
+	element *list.Element
+}
+
+// HasIntroductions reports whether peers are about to pick up capabilities that they would lose with this vat.
+func (v *Core) HasIntroductions() bool { return v.Introductions() > 0 }
+
+// Introductions returns the number of such capabilities.
+func (v *Core) Introductions() int {
+	n := v.introductions.pending.Len()
+	for _, p := range v.introductions.backlogs {
+		n += len(p.backlog)
+	}
+	return n
+}
+
+// pairWith returns the pairing of the peer of s and host. The caller must add something to it, or call removeIfEmpty.
+func (s *Session) pairWith(host *Session) *pairing {
+	p := s.pairs[host]
+	if p == nil {
+		if s.pairs == nil {
+			s.pairs = map[*Session]*pairing{}
+		}
+		p = &pairing{recipient: s, host: host}
+		s.pairs[host] = p
+	}
+	return p
+}
+
+func (p *pairing) removeIfEmpty() {
+	if p.open == 0 && !p.isListed {
+		delete(p.recipient.pairs, p.host)
+	}
+}
+
+// isFull reports whether the recipient has used up its part. p may be nil.
+func (p *pairing) isFull() bool {
+	return p != nil && p.open >= max(p.host.vat.cfg.Limits.Provisions/partOfRecipient, 1)
+}
+
+// hasRoomAt reports whether host takes another provision for the peer of s.
+func (s *Session) hasRoomAt(host *Session) bool {
+	more := 1
+	if host.stale.Len() > 0 { // see evictIfFull
+		more = 0
+	}
+	return !s.pairs[host].isFull() && host.mayProvide(more)
+}
+
+// evictIfFull withdraws the oldest stale provision at the peer if it has no room for another one. The vine keeps working.
+func (s *Session) evictIfFull() {
+	if s.provisionsThere < s.vat.cfg.Limits.Provisions || s.stale.Len() == 0 {
+		return
+	}
+	s.stale.Front().Value.(*introduction).vine.withdraw()
+}
+
+// track starts the introduction of a new vine. p may be nil.
+func (e *entry) track(p *pairing) {
+	v := e.s.vat
+	x := &introduction{vine: e, pair: p, since: v.now}
+	e.introduction, e.proxied = x, ProxiedVine
+	x.moveTo(&v.introductions.pending)
+	if p != nil {
+		p.open++
+		p.pending++
+		p.host.pendingThere++
+	}
+}
+
+func (x *introduction) moveTo(to *list.List) {
+	if x.in != nil {
+		x.in.Remove(x.element)
+	}
+	if x.in, x.element = to, nil; to != nil {
+		x.element = to.PushBack(x)
+	}
+}
+
+// endPending moves x out of the pending list, and reports whether it was there.
+func (x *introduction) endPending() bool {
+	if x.in != &x.vine.s.vat.introductions.pending {
+		return false
+	}
+	x.moveTo(nil)
+	if p := x.pair; p != nil {
+		p.pending--
+		p.host.pendingThere--
+	}
+	return true
+}
+
+// markStale records that no pickup is expected any more. x may be nil.
+func (x *introduction) markStale() {
+	if x != nil && x.endPending() && x.pair != nil {
+		x.moveTo(&x.pair.host.stale)
+	}
+}
+
+// endIntroduction stops tracking e, if it is a vine.
+func (e *entry) endIntroduction() {
+	x := e.introduction
+	if x == nil {
+		return
+	}
+	e.introduction = nil
+	x.endPending()
+	x.moveTo(nil)
+	if x.pair != nil {
+		x.pair.open--
+		x.pair.removeIfEmpty()
+	}
+}
+
+// ageIntroductions marks the introductions as stale whose recipients have had the time to connect.
+func (v *Core) ageIntroductions() {
+	pending := &v.introductions.pending
+	for pending.Len() > 0 {
+		x := pending.Front().Value.(*introduction)
+		if v.now-x.since <= v.cfg.Limits.Dial {
+			return
+		}
+		x.markStale()
+	}
+}
+
+// loseIntroductions marks the introductions to the peer as stale, because its session has ended.
+func (s *Session) loseIntroductions() {
+	for e := s.vat.introductions.pending.Front(); e != nil && s.pendingThere > 0; {
+		x := e.Value.(*introduction)
+		if e = e.Next(); x.pair != nil && x.pair.host == s {
+			x.markStale()
+		}
+	}
+}
+
+// expectsRoom reports whether pending introductions will make room for another one.
+func (p *pairing) expectsRoom() bool {
+	isOpen := !p.recipient.hasEnded() && !p.host.hasEnded()
+	return isOpen && (p.pending > 0 || !p.isFull() && p.host.pendingThere > 0)
+}
+
+// describeBeyondLimit describes r, for which its host has no room now. It returns what describe does.
+func (s *Session) describeBeyondLimit(r *remote) (rpc.Descriptor, graph.Destination) {
+	v, p := s.vat, s.pairWith(r.s)
+	defer p.removeIfEmpty()
+	v.Exceed("Provisions")
+	if !p.isReported && v.cfg.Limited != nil {
+		v.cfg.Limited(s.peer, r.s.peer)
+	}
+	p.isReported = true
+	if r.q != nil || !p.expectsRoom() || len(p.backlog) >= v.cfg.Limits.Exports {
+		return s.describeProxied(r, ProxiedLimit)
+	}
+	if !p.isListed {
+		p.isListed, v.introductions.backlogs = true, append(v.introductions.backlogs, p)
+	}
+	promise := s.newExport(r.Hold())
+	promise.isDeferred, promise.proxied, p.backlog = true, ProxiedLimit, append(p.backlog, promise)
+	return rpc.Descriptor{Kind: rpc.SenderPromise, ID: promise.id}, promise.Hold()
+}
+
+// advanceBacklogs resolves the promises of describeBeyondLimit: to contacts if there is room, and to proxies if there
+// will be none.
+func (v *Core) advanceBacklogs() {
+	all := &v.introductions
+	for _, p := range all.backlogs {
+		// The recipient accepts a resolved promise at once, so the pace is set here.
+		for len(p.backlog) > 0 && (!p.expectsRoom() || p.recipient.hasRoomAt(p.host) && p.pending < v.maxAccepting()) {
+			p.recipient.takePart()
+			promise := p.backlog[0]
+			promise.isDeferred, p.backlog[0], p.backlog = false, nil, p.backlog[1:]
+			promise.Moved(nil)
+		}
+		p.isListed = len(p.backlog) > 0
+		p.removeIfEmpty()
+	}
+	all.backlogs = slices.DeleteFunc(all.backlogs, func(p *pairing) bool { return !p.isListed })
+}
