@@ -111,8 +111,8 @@ func (n nodeAddress) String() string { return fmt.Sprintf("node %s at %s", n.id.
 // Dial connects a program to a cluster without making it a member. It returns when a node has answered, or when all
 // have failed. ctx applies only to Dial. The caller must close the client.
 //
-// [Find] works with a client as with a node. Calls go directly to the node of the object, if it admits the
-// client. Otherwise they go through the node that was asked for the name. With ClientConfig.Data, all calls go through the node.
+// [Find] works with a client as with a node. Calls go directly to the node of the object, unless that has set
+// Config.RefuseIntroduced. Otherwise they go through the node that was asked for the name. With ClientConfig.Data, all calls go through the node.
 func Dial(ctx context.Context, cfg ClientConfig) (_ *Client, err error) {
 	c := &Client{}
 	if c.nodes, err = cfg.nodes(); err != nil {

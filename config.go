@@ -69,12 +69,16 @@ type Config struct {
 	// Open lets any vat connect. The node then also gossips without a key.
 	Open bool
 
+	// RefuseIntroduced keeps out programs that are neither members nor allowed, even if a member has given them a reference to an
+	// object of this node. Their calls then go through that member. By default they may connect for that reference, and get nothing else.
+	RefuseIntroduced bool
+
 	// LooseModes accepts files and folders that other users could change, and keys that they could
 	// read. Otherwise the node refuses them, as sshd does. On Windows, the node refuses files that are open to
 	// all users, and does not check the folders above them.
 	LooseModes bool
 
-	// Grace is how long Close waits for calls in flight. 0 means 10 s, and a negative value does not wait.
+	// Grace is how long Close waits for calls and handoffs in flight. 0 means 10 s, and a negative value does not wait.
 	Grace time.Duration
 
 	// Limits bounds what other vats and the program can make the node hold, and Connections has the limits of its connections. Zero fields have

@@ -81,8 +81,10 @@ func findAny(ctx context.Context, all map[string]findFunc, program transport.Vat
 	return errors.Join(errs...)
 }
 
-// admit adds guests with the URI of a saved reference, and the programs of PublishFor, to those that next admits.
+// admit adds guests with the URI of a saved reference, the programs of PublishFor, and those that a member has introduced, to those
+// that next admits.
 func (n *Node) admit(next func(context.Context, transport.VatID) error) func(context.Context, transport.VatID) error {
+	next = n.admitIntroduced(next)
 	return func(ctx context.Context, peer transport.VatID) error {
 		if err := n.member.RefuseIfCopy(); err != nil {
 			return err
@@ -105,6 +107,20 @@ func (n *Node) admit(next func(context.Context, transport.VatID) error) func(con
 			return fmt.Errorf("%w; %s: %w", err, nothingPublished, redact.Error(unknown))
 		}
 		return nil
+	}
+}
+
+// admitIntroduced adds the programs that a member has introduced to those that next admits.
+func (n *Node) admitIntroduced(next func(context.Context, transport.VatID) error) func(context.Context, transport.VatID) error {
+	isMember := func(id transport.VatID) bool { return n.member.NameOf(id) != "" }
+	return func(ctx context.Context, peer transport.VatID) error {
+		if n.cfg.RefuseIntroduced || !n.isStranger(peer) || !n.door.AwaitIntroduction(ctx, peer, isMember) {
+			return next(ctx, peer)
+		}
+		if err := n.member.RefuseExpelled(ctx, peer); err != nil {
+			return err
+		}
+		return n.door.AdmitIntroduced(ctx, peer)
 	}
 }
 
@@ -137,6 +153,8 @@ func (n *Node) directoryFor(peer transport.VatID) capnp.Client {
 				n.log.Warn("a program outside the cluster does not find its object", "peer", peer, "name", name, "err", err)
 			}
 			return c, redact.Error(err)
+		case isConfined && n.door.IsIntroduced(peer):
+			return capnp.Client{}, errors.New("a program that was only introduced to this node finds no names there")
 		case isConfined && store != nil:
 			return store.Published(), nil
 		case isConfined && strings.HasPrefix(name, "saved/"):

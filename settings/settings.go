@@ -55,6 +55,7 @@ func Define(flags *pflag.FlagSet, defaults vatwork.Config) *Settings {
 		"how many members and clients can be connected at the same time")
 	flags.StringVar(&c.Metrics, "metrics", c.Metrics, "serve metrics for Prometheus at http://host:port/metrics")
 	flags.StringVar(&c.Health, "health", c.Health, "serve health checks at http://host:port/livez, /readyz and /readyz/NAME; may be the address of --metrics")
+	flags.BoolVar(&c.RefuseIntroduced, "refuse-introduced", c.RefuseIntroduced, "keep out programs that a member has given a reference to an object of this node; their calls go through that member")
 	flags.BoolVar(&c.HideSchemas, "hide-schemas", c.HideSchemas, "do not tell callers which interfaces an object has, and their schemas")
 	flags.BoolVar(&c.HideActivity, "hide-activity", c.HideActivity, "do not tell the live pages of other members about sessions, handoffs and references")
 	flags.StringVar(&c.HTTP, "http", c.HTTP, "serve a live page about the node at http://host:port; beyond loopback with --http-token or --http-client-ca; may be the address of --metrics")

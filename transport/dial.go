@@ -176,7 +176,7 @@ func (n *socketNetwork) openDialed(ctx context.Context, sock socket, addr string
 	ctx, cancel := within(ctx, limit)
 	defer cancel()
 	keepAlive(sock, n.cfg.Limits.KeepAlive)
-	conn, err := greetWithin(ctx, sock, func() (*streamConn, error) { return n.greetDialed(sock, addr, want) })
+	conn, err := greetWithin(ctx, sock, func() (*streamConn, error) { return n.greetDialed(ctx, sock, addr, want) })
 	if err != nil {
 		sock.Close()
 		err = explain(ctx, err)
@@ -190,12 +190,13 @@ func (n *socketNetwork) openDialed(ctx context.Context, sock socket, addr string
 	return n.cfg.Wrap(conn), nil
 }
 
-func (n *socketNetwork) greetDialed(sock socket, addr string, want VatID) (*streamConn, error) {
+func (n *socketNetwork) greetDialed(ctx context.Context, sock socket, addr string, want VatID) (*streamConn, error) {
 	s, proven, err := n.secure(quick.New(sock), want, nil)
 	if err != nil {
 		return nil, err
 	}
 	hello := n.local
+	hello.introduced = ctx.Value(introducedKey{}) != nil
 	if n.cfg.Ticket != nil && proven != "" {
 		hello.ticket = string(n.cfg.Ticket(proven))
 	}

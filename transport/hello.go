@@ -60,9 +60,10 @@ type Hello struct {
 	Features Features
 	Epoch    uint64 // grows with each start of the vat
 
-	listens   listening
-	dialsOnly bool
-	ticket    string // see Config.Ticket
+	listens    listening
+	dialsOnly  bool
+	ticket     string // see Config.Ticket
+	introduced bool   // see WithIntroduction
 }
 
 // Addrs returns the addresses at which the vat says that it listens: its Network.Addrs. Only dialing
@@ -81,6 +82,7 @@ func (h Hello) frame() ([]byte, error) {
 	wire.SetFeatures(uint64(h.Features))
 	wire.SetEpoch(h.Epoch)
 	wire.SetDialsOnly(h.dialsOnly)
+	wire.SetIntroduced(h.introduced)
 	vat, err := wire.NewVat()
 	if err != nil {
 		return nil, err
@@ -116,7 +118,7 @@ func decodeHello(msg *capnp.Message) (h Hello, err error) {
 		return h, err
 	}
 	h.Features, h.Epoch, h.dialsOnly = Features(wire.Features()), wire.Epoch(), wire.DialsOnly()
-	h.listens = readListening(wire.Addresses())
+	h.listens, h.introduced = readListening(wire.Addresses()), wire.Introduced()
 	ticket, _ := wire.Ticket() // A ticket that can't be read is none.
 	h.ticket = string(ticket)
 	return h, checkName(h.Name)

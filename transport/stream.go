@@ -26,7 +26,7 @@ type streamConn struct {
 
 	closing  sync.Once
 	closeErr error
-	guest    *Guest // nil unless the peer has shown a ticket
+	guest    *Guest // nil unless the peer has shown a ticket, or AsGuest was called
 }
 
 // streamOf returns the stream that c reads from, or nil. Valves only change writing.

@@ -44,6 +44,10 @@ struct Hello {
   ticket @7 :Data;
   # Why a listener that does not know the sender should admit it. Only a dialer sends one, after TLS has proven the listener.
   # Nodes take the tickets of saved references. Empty: none.
+
+  introduced @8 :Bool;
+  # The sender dials to pick up a capability. A listener that admits such vats waits a moment for the Provide, which may
+  # arrive later than this Hello. Only the Provide counts: this field proves nothing.
 }
 
 enum Feature {

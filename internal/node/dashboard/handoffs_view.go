@@ -15,14 +15,40 @@ type handoffsData struct {
 	Troubled []*handoffs.Handoff // handoffs that were slow or failed
 	Between  []string            // the three vats whose handoffs are shown; none for all
 	Counts   vat.Handoffs
+	Proxied  []proxiedRow
 	Unasked  int // members
+}
+
+// A proxiedRow shows the calls that were proxied for one reason.
+type proxiedRow struct {
+	vat.Proxied
+	Why, Route string
+}
+
+// whyProxied explains the reasons of vat.Proxied.
+var whyProxied = map[string]string{
+	"not_picked_up": "The caller could not connect to the host",
+	"limit":         "The caller has too many references to pick up",
+	"unsupported":   "The caller or the host has no handoffs",
+	"relay":         "A live reference of this node was passed on",
+	"unreachable":   "This node cannot reach the host",
+	"refused":       "The host refuses this node",
+}
+
+func (p *Page) proxiedRows() (rows []proxiedRow) {
+	for _, x := range p.vat.Proxied() {
+		if x.Calls > 0 {
+			rows = append(rows, proxiedRow{x, whyProxied[x.Reason], p.called(x.Caller) + " → " + p.called(x.Via) + " → " + p.called(x.Host)})
+		}
+	}
+	return rows
 }
 
 // maxHandoffs is how many handoffs each list shows.
 const maxHandoffs = 50
 
 func (p *Page) handoffsView(r *http.Request) any {
-	d := handoffsData{Counts: p.vat.Handoffs(), Unasked: p.unasked()}
+	d := handoffsData{Counts: p.vat.Handoffs(), Proxied: p.proxiedRows(), Unasked: p.unasked()}
 	between := handoffs.Vats{Introducer: r.FormValue("introducer"), Recipient: r.FormValue("recipient"), Host: r.FormValue("host")}
 	if between.Recipient != "" {
 		d.Between = []string{between.Recipient, between.Introducer, between.Host}

@@ -44,10 +44,12 @@ const farewell = time.Second
 type Door struct {
 	sessions int // vat.Limits.Sessions
 
-	mu      sync.Mutex       // guards the fields below
-	stores  map[string]Store // by their names; nil before the first one
-	inside  int
-	ofGroup map[string]*group // that have guests inside
+	mu         sync.Mutex              // guards the fields below
+	stores     map[string]Store        // by their names; nil before the first one
+	host       Host                    // nil before Give
+	introduced map[transport.VatID]int // connections of AdmitIntroduced; nil before the first one
+	inside     int
+	ofGroup    map[string]*group // that have guests inside
 }
 
 type group struct {
@@ -61,8 +63,11 @@ func NewDoor(sessions int) *Door { return &Door{sessions: sessions, ofGroup: map
 var doors sync.Map // of a vat: *Door
 
 // Give makes d the door of a vat, until the returned function is called.
-func (d *Door) Give(vat any) (end func()) {
+func (d *Door) Give(vat Host) (end func()) {
 	doors.Store(vat, d)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.host = vat
 	return func() { doors.Delete(vat) }
 }
 
@@ -92,7 +97,7 @@ func Invite(vat any, name string, s Store) (end func()) {
 func (d *Door) WasOpen() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.stores != nil
+	return d.stores != nil || d.introduced != nil
 }
 
 // Store returns the store with that name, or nil.
@@ -116,7 +121,7 @@ func (d *Door) Admit(ctx context.Context, peer transport.VatID, guest *transport
 	if err != nil {
 		return err
 	}
-	if guest.Group, err = d.enter(invitation.Group); err != nil {
+	if guest.Group, err = d.enter(invitation.Group, partOfGroup, "with this saved reference"); err != nil {
 		return err
 	}
 	var stops []func() bool
@@ -138,19 +143,19 @@ func (d *Door) Admit(ctx context.Context, peer transport.VatID, guest *transport
 	return nil
 }
 
-// enter takes a place in the group with that name, and returns the memory of the group.
-func (d *Door) enter(name string) (*budget.Group, error) {
+// enter takes a place in the group with that name, which has one in part of the sessions. It returns the memory of the group.
+func (d *Door) enter(name string, part int, who string) (*budget.Group, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	g := d.ofGroup[name]
 	if g == nil {
 		g = &group{}
 	}
-	if most := max(d.sessions/partOfGroup, 1); g.inside >= most {
-		return nil, fmt.Errorf("%d programs are connected with this saved reference, a part of Limits.Sessions: try again later", most)
+	if most := max(d.sessions/part, 1); g.inside >= most {
+		return nil, fmt.Errorf("%d programs are connected %s, a part of Limits.Sessions: try again later", most, who)
 	}
 	if most := d.sessions / partOfAll; d.inside >= most {
-		return nil, fmt.Errorf("%d programs are connected with saved references, a part of Limits.Sessions: try again later", most)
+		return nil, fmt.Errorf("%d programs are connected as guests, a part of Limits.Sessions: try again later", most)
 	}
 	d.inside++
 	g.inside++

@@ -63,7 +63,7 @@ func (p *peer) dial() {
 	if !p.isConnecting() {
 		return
 	}
-	ps, known := p.all, p.session.Addresses()
+	ps, known, isIntroduced := p.all, p.session.Addresses(), p.session.IsIntroduced()
 	var before <-chan struct{} // closed when an earlier connection has ended
 	if c := ps.leaving[p.id]; c != nil {
 		before = c.actor.Done()
@@ -76,6 +76,9 @@ func (p *peer) dial() {
 			case <-before: // the peer has to read the end of the old session first
 			case <-ctx.Done():
 			}
+		}
+		if isIntroduced && len(ps.addressesOf(p.id)) == 0 { // A member connects to other members in its own right.
+			ctx = transport.WithIntroduction(ctx)
 		}
 		c, err := ps.reach(ctx, p.id, known)
 		listed := ps.addressesOf(p.id)

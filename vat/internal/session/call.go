@@ -190,9 +190,6 @@ func (s *Session) sendCall(call *Call, to *remote) {
 	question := s.ask(call.memory)
 	call.memory = nil
 	s.callsSent++
-	if to.failed != nil {
-		to.failed.count(call, s)
-	}
 	question.isWatch, question.isProbe = s.vat.isWatch(call), call.isProbe()
 	question.interfaceID, question.ordinal = call.Method.Interface, call.Method.Ordinal
 	if question.isAwaited() {

@@ -35,6 +35,9 @@ func (r *remote) Put(msg graph.Message) {
 	case r.q != nil && r.q.state == questionClosed:
 		call.Fail(errNull) // it was returned with noFinishNeeded, so there are no capabilities
 	default:
+		if r.failed != nil {
+			r.failed.count(call, r.s)
+		}
 		r.s.sendCall(call, r)
 	}
 }

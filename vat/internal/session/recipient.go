@@ -59,6 +59,7 @@ func (c *contact) accept(a *openAccept, embargo bool) {
 		return
 	}
 	host := v.Session(c.Host)
+	host.isIntroduced = true
 	host.AddAddresses(c.Addresses)
 	host.whenOpen(ref, func(err error) { a.start(host, err) })
 }

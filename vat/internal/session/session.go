@@ -43,8 +43,10 @@ type Session struct {
 	askedAt time.Duration // when it was asked for a sign of life
 
 	departures map[*question]departure // open questions whose calls have crossed a membrane
-	isHeard    bool                    // the peer has sent a message
-	accepting  map[rpc.VatID]int       // open Accepts for contacts from the peer, by host
+
+	isHeard      bool              // the peer has sent a message
+	isIntroduced bool              // this vat has been introduced to the peer
+	accepting    map[rpc.VatID]int // open Accepts for contacts from the peer, by host
 
 	outbox
 	load
@@ -168,6 +170,9 @@ func (s *Session) Err() error {
 }
 
 func (s *Session) has(features Features) bool { return s.features&features == features }
+
+// IsIntroduced reports whether this vat has tried to pick up a capability from the peer in this session.
+func (s *Session) IsIntroduced() bool { return s.isIntroduced }
 
 // IsOpen reports whether messages can be exchanged with the peer.
 func (s *Session) IsOpen() bool { return s.state == sessionOpen }

@@ -1,0 +1,83 @@
+package guests
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/vatwork/vatwork/transport"
+)
+
+// A Host is the vat of a node.
+type Host interface {
+	// IntroducersOf returns the vats that have introduced peer to an object which it has yet to pick up.
+	IntroducersOf(peer transport.VatID) []transport.VatID
+}
+
+const (
+	partOfIntroduced = 4 // guests that members have introduced have one in so many of `Sessions`; beyond: calls of new ones are proxied
+
+	// introductionWait is how long a connection waits for the message of its introducer, which may arrive later.
+	introductionWait = 2 * time.Second
+)
+
+// introducedGroup is the group of all introduced guests.
+const introducedGroup = "all introduced"
+
+// AwaitIntroduction reports whether a member has introduced peer. It waits a moment if peer claims so. ctx is the context of
+// transport.Config.Admit.
+func (d *Door) AwaitIntroduction(ctx context.Context, peer transport.VatID, isMember func(transport.VatID) bool) bool {
+	d.mu.Lock()
+	host := d.host
+	d.mu.Unlock()
+	// Peers of earlier versions claim nothing. If such a peer listens, it may be a new member, which must not become a guest.
+	claims := transport.ClaimsIntroduction(ctx)
+	if host == nil || !claims && !transport.DialsOnly(ctx) {
+		return false
+	}
+	deadline := time.Now().Add(introductionWait)
+	for pause := time.Millisecond; !slices.ContainsFunc(host.IntroducersOf(peer), isMember); pause += pause / 2 {
+		left := time.Until(deadline)
+		if !claims || left <= 0 {
+			return false
+		}
+		select {
+		case <-time.After(min(pause, left)):
+		case <-ctx.Done():
+			return false
+		}
+	}
+	return true
+}
+
+// AdmitIntroduced gives a place to a peer for which AwaitIntroduction has returned true, or says that there is none.
+func (d *Door) AdmitIntroduced(ctx context.Context, peer transport.VatID) (err error) {
+	guest := transport.AsGuest(ctx)
+	if guest.Group, err = d.enter(introducedGroup, partOfIntroduced, "by introduction"); err != nil {
+		return err
+	}
+	d.countIntroduced(peer, 1)
+	context.AfterFunc(guest.Connected, func() {
+		d.countIntroduced(peer, -1)
+		d.leave(introducedGroup)
+	})
+	return nil
+}
+
+func (d *Door) countIntroduced(peer transport.VatID, n int) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.introduced == nil {
+		d.introduced = map[transport.VatID]int{}
+	}
+	if d.introduced[peer] += n; d.introduced[peer] == 0 {
+		delete(d.introduced, peer)
+	}
+}
+
+// IsIntroduced reports whether peer is connected only because a member has introduced it.
+func (d *Door) IsIntroduced(peer transport.VatID) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.introduced[peer] > 0
+}

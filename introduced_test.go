@@ -1,0 +1,263 @@
+package vatwork
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"capnproto.org/go/capnp/v3"
+	"capnproto.org/go/capnp/v3/std/capnp/rpc"
+
+	api "github.com/vatwork/vatwork/examples/api/greeting"
+	"github.com/vatwork/vatwork/examples/api/ticker"
+	"github.com/vatwork/vatwork/transport"
+	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/names"
+	"github.com/vatwork/vatwork/vat/ref"
+)
+
+// mustGet returns x, or ends the test binary if err is set.
+func mustGet[T any](x T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return x
+}
+
+// until polls until isDone returns true. The timeout of the test binary bounds the wait.
+func until(isDone func() bool) {
+	for !isDone() {
+		time.Sleep(time.Millisecond)
+	}
+}
+
+// startLobby starts a game node with a greeter, and a lobby that hands the greeter to any program as "seat".
+func startLobby(t *testing.T, change ...func(*Config)) (lobby, game *Node) {
+	lobby, _ = start(t, configure(t, "lobby", withPage))
+	game, _ = start(t, configure(t, "game", append(change, joining(lobby))...))
+	if err := Publish(t.Context(), game, "greeter", api.NewGreeter(named("game"))); err != nil {
+		t.Fatal(err)
+	}
+	if err := Ready(t.Context(), Find[api.Greeter](lobby, "greeter")); err != nil {
+		t.Fatal(err)
+	}
+	seat := mustGet(Lookup[api.Greeter](t.Context(), lobby, "greeter"))
+	PublishFor(lobby, "seat", func(context.Context, transport.VatID) (api.Greeter, error) { return seat, seat.Resolve(t.Context()) })
+	return lobby, game
+}
+
+// A player is a program outside the cluster that can also write frames of its own to the game node.
+type player struct {
+	*vat.Vat
+	key  *transport.Identity
+	seat api.Greeter
+
+	mu      sync.Mutex
+	conn    transport.Conn // to the game node
+	accept  []byte         // the frame with which it has picked up the seat
+	answers chan string    // the game node's exceptions and Aborts, or "results", for question forgedID
+}
+
+const forgedID = 99
+
+// newPlayer starts a player that listens at address, which may be empty, and offers its seat to others.
+func newPlayer(t *testing.T, lobby *Node, address string) *player {
+	p := &player{key: mustGet(transport.NewIdentity()), answers: make(chan string, 10)}
+	network := mustGet(transport.ListenTLS(address, p.key, transport.Config{Wrap: func(c transport.Conn) transport.Conn {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.conn = c
+		return c
+	}}))
+	p.Vat = mustGet(vat.New(vat.Config{Network: network, Tap: p.tap, OfferFor: func(transport.VatID) ref.Object { return p.seat }}))
+	t.Cleanup(func() { p.Close() })
+	directory := names.Directory(p.Bootstrap(t.Context(), lobby.Vat().ID(), lobby.Vat().Addrs()...))
+	defer directory.Release()
+	p.seat = mustGet(names.Lookup[api.Greeter](t.Context(), directory, "seat"))
+	if got, err := p.seat.Greet(t.Context(), ""); got != "game" || err != nil {
+		t.Fatalf("Greet() = %q, %v", got, err)
+	}
+	if err := p.seat.Resolve(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	return p
+}
+
+func (p *player) tap(e vat.TapEvent) {
+	switch m := e.Message; m.Which() {
+	case rpc.Message_Which_accept:
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.accept = mustGet(m.Message().Marshal())
+	case rpc.Message_Which_abort:
+		if !e.Out {
+			p.answers <- mustGet(mustGet(m.Abort()).Reason())
+		}
+	case rpc.Message_Which_return:
+		switch r := mustGet(m.Return()); {
+		case r.AnswerId() != forgedID:
+		case r.Which() == rpc.Return_Which_exception:
+			p.answers <- mustGet(mustGet(r.Exception()).Reason())
+		default:
+			p.answers <- "results"
+		}
+	}
+}
+
+// send writes a message to the game node, and returns the answer.
+func (p *player) send(t *testing.T, m *capnp.Message) string {
+	p.mu.Lock()
+	conn := p.conn
+	p.mu.Unlock()
+	if err := conn.WriteFrames([][]byte{mustGet(m.Marshal())}); err != nil {
+		t.Fatal(err)
+	}
+	return <-p.answers
+}
+
+// replayed returns the Accept of p with a new question id.
+func (p *player) replayed() *capnp.Message {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	m := mustGet(capnp.Unmarshal(p.accept))
+	mustGet(mustGet(rpc.ReadRootMessage(m)).Accept()).SetQuestionId(forgedID)
+	return m
+}
+
+// TestIntroducedGuest hands a seat to programs that the game node doesn't know. They call it directly, and get nothing else.
+func TestIntroducedGuest(t *testing.T) {
+	lobby, game := startLobby(t)
+	wantRefusal := func(what, got, want string) {
+		t.Helper()
+		if !strings.Contains(got, want) {
+			t.Errorf("%s: the game node says %q, want %q", what, got, want)
+		}
+	}
+	p, other, third := newPlayer(t, lobby, ""), newPlayer(t, lobby, ""), newPlayer(t, lobby, "")
+	if host := vat.HostOf(p.Vat, p.seat); host != game.Vat().ID() {
+		t.Fatalf("the player's calls go to %s, want the game node", host)
+	}
+	directory := names.Directory(p.Bootstrap(t.Context(), game.Vat().ID()))
+	defer directory.Release()
+	for _, name := range []string{"greeter", "seat", "saved/game"} {
+		_, err := names.Lookup[api.Greeter](t.Context(), directory, name)
+		wantRefusal("the name "+name, fmt.Sprint(err), "finds no names")
+	}
+	for _, err := range names.Watch(t.Context(), directory, "greeter") {
+		if !capnp.IsUnimplemented(err) {
+			t.Errorf("watching a name = %v, want that it is unimplemented", err)
+		}
+		break
+	}
+
+	until(func() bool { return game.Vat().Tables().Provisions == 0 })
+	wantRefusal("its own introduction again", p.send(t, p.replayed()), "withdrawn")
+	wantRefusal("the introduction of another player", other.send(t, p.replayed()), "withdrawn")
+	m, seg := capnp.NewSingleSegmentMessage(nil)
+	call := mustGet(mustGet(rpc.NewRootMessage(seg)).NewCall())
+	call.SetQuestionId(forgedID)
+	mustGet(call.NewTarget()).SetImportedCap(1)
+	wantRefusal("another object", third.send(t, m), "export 1, which does not exist")
+
+	p.Close()
+	again := mustGet(vat.New(vat.Config{Network: mustGet(transport.ListenTLS("", p.key, transport.Config{}))}))
+	defer again.Close()
+	err := vat.Bootstrap[api.Greeter](t.Context(), again, game.Vat().ID(), game.Vat().Addrs()...).Resolve(t.Context())
+	if err == nil || !strings.Contains(err.Error(), "not admitted") {
+		t.Errorf("connecting again without an introduction = %v", err)
+	}
+}
+
+// TestIntroducedAreProxied keeps the player out: by the setting, or because all places for guests are taken. The lobby shows why.
+func TestIntroducedAreProxied(t *testing.T) {
+	for name, tt := range map[string]struct {
+		change func(*Config)
+		before int // players
+		why    string
+	}{
+		"RefuseIntroduced": {func(c *Config) { c.RefuseIntroduced = true }, 0, "neither a member"},
+		"no place":         {func(c *Config) { c.Limits.Sessions = 8 }, 2, "2 programs are connected by introduction"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			lobby, _ := startLobby(t, tt.change)
+			for range tt.before {
+				newPlayer(t, lobby, "")
+			}
+			p := newPlayer(t, lobby, "")
+			mustGet(p.seat.Greet(t.Context(), ""))
+			if host := vat.HostOf(p.Vat, p.seat); host != lobby.Vat().ID() {
+				t.Errorf("the player's calls go to %s, want the lobby", host)
+			}
+			for _, x := range p.Proxied() {
+				if (x.Calls > 0) != (x.Reason == "refused") || x.Calls > 0 && !strings.Contains(x.Err.Error(), tt.why) {
+					t.Errorf("the player has counted %+v", x)
+				}
+			}
+			follow(t, lobby, "/handoffs", "Proxied calls", "could not connect to the host", "→ lobby → game")
+		})
+	}
+}
+
+// TestOnlyMembersIntroduce lets a guest pass on a reference. Its recipient must stay outside.
+func TestOnlyMembersIntroduce(t *testing.T) {
+	lobby, game := startLobby(t)
+	p := newPlayer(t, lobby, "127.0.0.1:0")
+	if host := vat.HostOf(p.Vat, p.seat); host != game.Vat().ID() {
+		t.Fatalf("the player's calls go to %s, want the game node", host)
+	}
+	v := mustGet(vat.New(vat.Config{Network: mustGet(transport.ListenTLS("", mustGet(transport.NewIdentity()), transport.Config{}))}))
+	defer v.Close()
+	seat := vat.Bootstrap[api.Greeter](t.Context(), v, p.ID(), p.Addrs()...)
+	if err := seat.Resolve(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	mustGet(seat.Greet(t.Context(), ""))
+	if host := vat.HostOf(v, seat); host != p.ID() {
+		t.Errorf("the friend's calls go to %s, want the player", host)
+	}
+}
+
+// TestCallbackGoesDirect passes the callback of a program without an address to the game node, which calls it through the
+// lobby. Once the program has connected to the game node, the callback no longer needs the lobby.
+func TestCallbackGoesDirect(t *testing.T) {
+	lobby, game := startLobby(t)
+	got := make(chan ticker.Subscriber, 1)
+	if err := Publish(t.Context(), game, "ticker", ticker.TickerFunc(func(_ context.Context, s ticker.Subscriber) error { got <- s; return nil })); err != nil {
+		t.Fatal(err)
+	}
+	front := ticker.TickerFunc(Find[ticker.Ticker](lobby, "ticker").Subscribe)
+	PublishFor(lobby, "ticker", func(context.Context, transport.VatID) (ticker.Ticker, error) { return front, nil })
+	c := mustGet(Dial(t.Context(), ClientConfig{Nodes: []string{addressOf(lobby)}}))
+	defer c.Close()
+	var prices []uint32
+	if err := Find[ticker.Ticker](c, "ticker").Subscribe(t.Context(), ticker.SubscriberFunc(func(_ context.Context, price uint32) error {
+		prices = append(prices, price)
+		return nil
+	})); err != nil {
+		t.Fatal(err)
+	}
+	callback := <-got
+	update := func(price uint32) {
+		t.Helper()
+		if err := callback.Update(t.Context(), price); err != nil {
+			t.Fatalf("Update(%d) = %v", price, err)
+		}
+	}
+	update(1)
+	if host := vat.HostOf(game.Vat(), callback); host != lobby.Vat().ID() {
+		t.Fatalf("the first call went to %s, want the lobby", host)
+	}
+	seat := Find[api.Greeter](c, "seat")
+	mustGet(seat.Greet(t.Context(), ""))
+	until(func() bool { return vat.HostOf(game.Vat(), callback) == c.Vat().ID() })
+	if err := lobby.Close(); err != nil {
+		t.Fatal(err)
+	}
+	update(2)
+	if len(prices) != 2 {
+		t.Errorf("the program has got %v", prices)
+	}
+}
