@@ -62,6 +62,20 @@ func FindBalanced[C ref.Kind](at Finder, name string) C {
 	return names.FindBalanced[C](at.Vat(), at.Directory, name)
 }
 
+// Members returns the active members of the group with this name, each with a reference to its object. So a program can pick a
+// node, for example to ask it to spawn an actor:
+//
+//	members, err := vatwork.Members[game.Arena](ctx, node, "arena")
+//	...
+//	match := members[rand.IntN(len(members))].Object.NewMatch(ctx)
+//
+// See [names.Members] for the details.
+func Members[C ref.Kind](ctx context.Context, at Finder, name string) ([]names.Member[C], error) {
+	d := at.Directory()
+	defer d.Release()
+	return names.Members[C](ctx, d, name)
+}
+
 // HostOf returns the vat that calls on x go to now: the host of the object, or a vat that forwards the calls.
 func HostOf[C ref.Kind](ctx context.Context, at Finder, x C) (transport.VatID, error) {
 	c := vat.ToClient(at.Vat(), x)

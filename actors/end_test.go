@@ -115,7 +115,9 @@ func TestEndWithCallsRunning(t *testing.T) {
 	third := h.call(t.Context(), mark)
 	why := exc.New(exc.Disconnected, "", "enough")
 	h.End(why)
-	<-h.Broken()
+	if state, _ := h.State(); state != "stopping" {
+		t.Errorf("the state is %s while calls run", state)
+	}
 	if n := len(h.downs); n != 0 {
 		t.Error("shut down while calls run")
 	}

@@ -2,110 +2,181 @@ package actors
 
 import (
 	"context"
-	"slices"
-	"strings"
 	"sync/atomic"
-	"unique"
+	"time"
 
-	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/exc"
-	"capnproto.org/go/capnp/v3/server"
 )
 
-// An Instance is what one call of Config.Produce returned: the methods of the object, and the function that shuts it down.
+// An Instance is the state of an actor from one call of its constructor until it restarts or stops.
 type Instance struct {
-	methods []method
+	host   *Host
+	ending atomic.Pointer[ending] // nil until the instance is retired
 
-	// Host.mu guards these.
-	shutdown  func() // nil once it has begun
-	running   int    // number of calls that run on the instance
-	isRetired bool   // no more calls begin, and shutdown is called when running is 0
-
-	hasFailed atomic.Bool          // a method has panicked
-	life      atomic.Pointer[life] // nil before the first call of Life
+	// host.mu guards these.
+	methods  methods
+	shutdown func()  // nil once it has begun
+	running  counter // the constructor, methods and callbacks
+	scope    *Scope  // nil until somebody needs one
 }
 
-// A method belongs to an instance. All instances share the ids and names, which would otherwise take most of the memory
-// of an idle object.
-type method struct {
-	id  unique.Handle[capnp.Method]
-	run func(context.Context, *server.Call) error
+// An ending belongs to a retired instance, on which no more methods begin.
+type ending struct {
+	cause error
+	done  chan struct{} // closed when the instance has ended
+
+	// host.mu guards these.
+	isDone    bool
+	isOverdue bool // methods outlast the instance, and the last one to return calls Shutdown
 }
 
-// A life is a context that ends when a method has panicked.
-type life struct {
-	context.Context
-	end context.CancelCauseFunc
+// A counter counts running work. Its user guards it with a mutex.
+type counter struct {
+	n    int32
+	zero chan struct{} // closed when n is 0; nil unless somebody waits
 }
 
-var errReplaced = exc.New(exc.Disconnected, "", "a method of the object has panicked, and the object starts again")
-
-// Life returns a context that ends when a method of the instance panics. A new instance then gets the next calls.
-func (instance *Instance) Life() context.Context {
-	if instance.life.Load() == nil {
-		ctx, end := context.WithCancelCause(context.Background())
-		instance.life.CompareAndSwap(nil, &life{ctx, end})
-	}
-	current := instance.life.Load()
-	if instance.hasFailed.Load() {
-		current.end(errReplaced)
-	}
-	return current
-}
-
-// fail ends the context of Life.
-func (instance *Instance) fail() {
-	instance.hasFailed.Store(true)
-	if x := instance.life.Load(); x != nil {
-		x.end(errReplaced)
+func (c *counter) done() {
+	if c.n--; c.n == 0 && c.zero != nil {
+		close(c.zero)
+		c.zero = nil
 	}
 }
 
-func newInstance(methods []server.Method, shutdown func()) *Instance {
-	instance := &Instance{methods: make([]method, len(methods)), shutdown: shutdown}
-	for i, m := range methods {
-		instance.methods[i] = method{unique.Make(m.Method), m.Impl}
+// idle returns a channel that is closed when the count is 0, or nil if it is 0 already.
+func (c *counter) idle() <-chan struct{} {
+	if c.n > 0 && c.zero == nil {
+		c.zero = make(chan struct{})
 	}
-	return instance
+	return c.zero
 }
 
-// find returns a method, or nil if the instance does not have it.
-func (instance *Instance) find(id capnp.Method) *method {
-	for i := range instance.methods {
-		if x := instance.methods[i].id.Value(); x.InterfaceID == id.InterfaceID && x.MethodID == id.MethodID {
-			return &instance.methods[i]
-		}
+// await waits until done is closed, and reports false if that takes longer than limit. A nil channel counts as closed.
+func await(done <-chan struct{}, limit time.Duration) bool {
+	if done == nil {
+		return true
+	}
+	timer := time.NewTimer(limit)
+	defer timer.Stop()
+	select {
+	case <-done:
+		return true
+	case <-timer.C:
+		return false
+	}
+}
+
+// Life returns a context that ends with the instance.
+func (x *Instance) Life() context.Context { return x.Scope() }
+
+// Err returns why the instance ends, or nil while it is in service.
+func (x *Instance) Err() error {
+	if e := x.ending.Load(); e != nil {
+		return e.cause
 	}
 	return nil
 }
 
-// current returns the current instance. While there is none, it returns one without methods.
-func (h *Host) current() *Instance {
+// retireLocked reports whether this call has retired the instance. The caller must then call end.
+func (x *Instance) retireLocked(cause error) bool {
+	if x.ending.Load() != nil {
+		return false
+	}
+	x.ending.Store(&ending{cause: cause, done: make(chan struct{})})
+	return true
+}
+
+// isIdleLocked reports whether end would neither wait nor run code of the program.
+func (x *Instance) isIdleLocked() bool {
+	return x.running.n == 0 && x.shutdown == nil && x.scope == nil
+}
+
+// end ends a retired instance, in this order:
+//
+//  1. Its contexts are canceled, and its timers and monitors stop.
+//  2. Its running methods return.
+//  3. Its children stop, newest first.
+//  4. Its Shutdown returns.
+//
+// Only then does the next instance start, or is the stop reported, because a successor may need the instance's port,
+// file or name. Policy.StopTimeout bounds steps 2 and 4. If sparesMethods is true, running methods are not canceled.
+func (x *Instance) end(sparesMethods bool) {
+	h, e := x.host, x.ending.Load()
+	limit := h.settings.policy.StopTimeout
+	h.mu.Lock()
+	idle := x.running.idle()
+	hasShutdown := x.shutdown != nil
+	var scope *Scope
+	if !x.isIdleLocked() {
+		scope = x.scopeLocked()
+	}
+	h.mu.Unlock()
+
+	if scope != nil {
+		scope.cancel(e.cause)
+		switch {
+		case idle == nil:
+		case !sparesMethods:
+			x.endMethods(scope, idle)
+		case hasShutdown:
+			await(idle, min(limit, spareLimit))
+		}
+		scope.stopChildren(e.cause)
+	}
+
+	h.mu.Lock()
+	shutdown := x.takeShutdownLocked()
+	e.isOverdue = x.running.n > 0
+	h.mu.Unlock()
+	if shutdown != nil {
+		scope.shutDown(shutdown, limit)
+	}
+
+	h.mu.Lock()
+	e.isDone = true
+	isLast := h.state == stopping
+	h.mu.Unlock()
+	close(e.done)
+	if isLast {
+		h.finish()
+	}
+}
+
+const spareLimit = time.Second // how long a restart of an object of vat.Spawn with a Shutdown waits for methods that have called Go; beyond: Shutdown runs when they have returned
+
+// endMethods cancels the running methods, and waits until idle is closed. Their callers get an error if that takes too long.
+func (x *Instance) endMethods(scope *Scope, idle <-chan struct{}) {
+	queue, isOfVat := x.host.Queue().(vatQueue)
+	if isOfVat {
+		queue.Interrupt(x, x.Err())
+	}
+	if !scope.await(idle, x.host.settings.policy.StopTimeout, "a method of its last instance") && isOfVat {
+		queue.Abandon(x, &exc.Exception{Type: exc.Disconnected, Cause: x.Err()})
+	}
+}
+
+// takeShutdownLocked returns the instance's shutdown function once, when nothing runs on the instance any more. It also
+// drops the methods' functions, so that holders of a stopped actor don't keep its state in memory.
+func (x *Instance) takeShutdownLocked() (shutdown func()) {
+	if x.running.n > 0 {
+		return nil
+	}
+	for i := range x.methods {
+		x.methods[i].run = nil
+	}
+	shutdown, x.shutdown = x.shutdown, nil
+	return shutdown
+}
+
+// release ends a use of the instance that Host.acquire or Host.nextInstance began.
+func (x *Instance) release() {
+	h := x.host
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.instance == nil {
-		return &Instance{}
-	}
-	return h.instance
-}
-
-// Find returns the method with the ids of m, including its names in the schema. ok is false if the object does not have
-// the method, or has no instance at the moment.
-func (h *Host) Find(m capnp.Method) (found capnp.Method, ok bool) {
-	x := h.current().find(m)
-	if x == nil {
-		return m, false
-	}
-	return x.id.Value(), true
-}
-
-// Interfaces returns the ids of the interfaces whose methods the object has, or none while there is no instance. It leaves out methods that
-// belong to no schema file, which are not for callers.
-func (h *Host) Interfaces() (ids []uint64) {
-	for _, m := range h.current().methods {
-		if id := m.id.Value(); strings.Contains(id.InterfaceName, ".capnp:") && !slices.Contains(ids, id.InterfaceID) {
-			ids = append(ids, id.InterfaceID)
+	x.running.done()
+	if e := x.ending.Load(); e != nil && e.isOverdue {
+		if shutdown := x.takeShutdownLocked(); shutdown != nil {
+			go RunShutdown(h.supervisor.logger, h.Name(), shutdown)
 		}
 	}
-	return ids
 }

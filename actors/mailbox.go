@@ -1,111 +1,109 @@
 package actors
 
 import (
-	"sync"
-	"sync/atomic"
+	"context"
+	"fmt"
+	"time"
 
-	"github.com/asynkron/protoactor-go/actor"
+	"capnproto.org/go/capnp/v3"
+	"capnproto.org/go/capnp/v3/exc"
 )
 
-// Inline makes an actor run on the goroutines of its senders, one message at a time. When a send returns, the actor has
-// handled the message, unless it has panicked, stopped, or is suspended. The sender does not notice that: the actor
-// should set a field of the message to confirm it.
+// Admission bounds an actor's mailbox, which holds the calls that wait or run: see vat.Admitting. Further calls fail as
+// exc.Overloaded at once. Streaming calls and one-way messages never fail that way, because their senders wait instead.
+type Admission struct {
+	Calls int    // 0 means 1,024
+	Bytes uint64 // the size of the parameters of these calls; 0 means 64 MiB
+}
+
+// The defaults of Admission.
+const (
+	defaultCalls = 1024     // calls that run or wait, except for streaming ones, for each object of vat.Spawn (see vat.Admitting); beyond: overloaded
+	defaultBytes = 64 << 20 // bytes of their parameters (see vat.Admitting); beyond: overloaded
+)
+
+// A Queue orders the calls in a mailbox. The mailbox belongs to the [Host], not to an instance, so queued calls survive a
+// restart. Package vat uses one kind of queue for actors and for plain objects.
 //
-// Use Inline for actors that only change their state, or add to a queue. An actor that sends to itself deadlocks.
-func Inline() actor.PropsOption {
-	return actor.WithMailbox(func() actor.Mailbox { return &inlineMailbox{} })
+// For each call, the queue calls Host.Admit or Host.Stream when the call arrives, Host.Call to run the method, and
+// Host.Answered or Host.Streamed before the caller gets the results. If it has a method Shutdown(), that is called when
+// the actor stops, and must not call the Host.
+type Queue interface {
+	Do(f func())            // see Host.InTurn
+	Blocked() time.Duration // see Host.Blocked
+	Busy() string           // see Host.Busy
 }
 
-// inlineMailbox has a lock for the turn of the actor, and a queue for system messages.
-//
-// System messages are queued because the goroutine that holds the turn may post some itself: when an actor panics,
-// for example, its parent stops it. The goroutine handles them before it gives up the turn, and looks at the queue
-// again afterwards, because another one may have added a message in between.
-type inlineMailbox struct {
-	turn      sync.Mutex
-	suspended bool        // guarded by turn
-	system    atomic.Bool // sys is not empty; atomic because each message reads it
-
-	sysMu sync.Mutex // guards sys
-	sys   *[]any     // nil while empty: a slice would take 16 bytes more of each idle object
-
-	invoker actor.MessageInvoker
+// A vatQueue is the Queue of an actor in a vat, which knows the calls that run.
+type vatQueue interface {
+	Queue
+	// DoNext runs f before the queued calls.
+	DoNext(f func())
+	// DoAs is like Do, but f gets a context like that of a method.
+	DoAs(m *capnp.Method, f func(context.Context))
+	// Interrupt cancels the contexts of the methods that run on an instance, or on any instance if on is nil.
+	Interrupt(on *Instance, cause error)
+	// Abandon fails the calls of these methods, and lets the next call begin.
+	Abandon(on *Instance, err error)
 }
 
-var _ actor.Mailbox = (*inlineMailbox)(nil)
+// QueueIn makes q order all calls. Call it before Begin or Start.
+func (h *Host) QueueIn(q Queue) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.queue = q
+}
 
-func (m *inlineMailbox) PostUserMessage(msg any) {
-	m.turn.Lock()
-	m.drainSystem()
-	if !m.suspended {
-		m.invoke(msg)
+// Admission returns the bounds of the mailbox.
+func (h *Host) Admission() Admission { return h.settings.admission }
+
+// Admit counts a call for Admission, with the size of its parameters. It returns an error if there are too many.
+func (h *Host) Admit(bytes int) error {
+	size := int64(bytes)
+	h.open.Add(1)
+	calls, all := int(h.calls.Add(1)), h.bytes.Add(size)
+	limit := h.settings.admission
+	if calls > limit.Calls || uint64(all) > limit.Bytes {
+		h.Answered(bytes)
+		return exc.New(exc.Overloaded, "", fmt.Sprintf("%s: %d calls with %d bytes wait: Admission allows %d with %d",
+			h.Name(), calls-1, all-size, limit.Calls, limit.Bytes))
 	}
-	m.drainSystem()
-	m.turn.Unlock()
-	m.runSystem()
+	return nil
 }
 
-func (m *inlineMailbox) PostSystemMessage(msg any) {
-	m.sysMu.Lock()
-	if m.sys == nil {
-		m.sys = new([]any)
-	}
-	*m.sys = append(*m.sys, msg)
-	m.system.Store(true)
-	m.sysMu.Unlock()
-	m.runSystem()
+// Answered releases the slot that Admit took.
+func (h *Host) Answered(bytes int) {
+	h.bytes.Add(-int64(bytes))
+	h.calls.Add(-1)
+	h.Streamed()
 }
 
-// runSystem handles system messages, unless another goroutine holds the turn and will do it.
-func (m *inlineMailbox) runSystem() {
-	for m.system.Load() && m.turn.TryLock() {
-		m.drainSystem()
-		m.turn.Unlock()
-	}
-}
+// Stream is like Admit, for work that Admission doesn't limit, such as a streaming call. It never fails.
+func (h *Host) Stream() { h.open.Add(1) }
 
-func (m *inlineMailbox) drainSystem() {
-	for m.system.Load() {
-		m.sysMu.Lock()
-		msg := (*m.sys)[0] // Only the goroutine that holds the turn removes messages.
-		if *m.sys = (*m.sys)[1:]; len(*m.sys) == 0 {
-			m.sys = nil
-			m.system.Store(false)
-		}
-		m.sysMu.Unlock()
-		m.invokeSystem(msg)
+// Streamed releases the slot that Stream took.
+func (h *Host) Streamed() {
+	if h.open.Add(-1) == 0 && h.closing.Load() {
+		go h.End(nil) // The caller may hold a lock.
 	}
 }
 
-func (m *inlineMailbox) invoke(msg any) {
-	defer m.escalate(msg)
-	m.invoker.InvokeUserMessage(msg)
-}
-
-func (m *inlineMailbox) invokeSystem(msg any) {
-	defer m.escalate(msg)
-	switch msg.(type) {
-	case *actor.SuspendMailbox:
-		m.suspended = true
-	case *actor.ResumeMailbox:
-		m.suspended = false
-	default:
-		m.invoker.InvokeSystemMessage(msg)
+// Close stops the actor once all accepted calls have been answered. It does not wait.
+func (h *Host) Close() {
+	h.closing.Store(true)
+	if h.open.Load() == 0 {
+		h.End(nil)
 	}
 }
 
-// escalate recovers from a panic, and reports it to the supervisor. It has to be deferred directly.
-func (m *inlineMailbox) escalate(msg any) {
-	if r := recover(); r != nil {
-		m.invoker.EscalateFailure(r, msg)
+// Blocked returns how long the next call has been waiting for its turn. If the time is long, a method is probably blocked
+// without having called Go.
+func (h *Host) Blocked() time.Duration {
+	if h.open.Load() < 2 {
+		return 0
 	}
+	return h.Queue().Blocked()
 }
 
-func (m *inlineMailbox) RegisterHandlers(invoker actor.MessageInvoker, _ actor.Dispatcher) {
-	m.invoker = invoker
-}
-
-func (m *inlineMailbox) Start() {}
-
-// UserMessageCount returns 0, because no message waits in the mailbox: the senders wait.
-func (m *inlineMailbox) UserMessageCount() int { return 0 }
+// Busy says what has kept calls waiting for a long time, or returns "" if nothing has.
+func (h *Host) Busy() string { return h.Queue().Busy() }

@@ -3,17 +3,42 @@ package actors
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"runtime"
+	"runtime/debug"
 	"strings"
 )
 
 // ofCapnp begins the names of all functions of go-capnp.
 const ofCapnp = "capnproto.org/go/capnp/v3"
 
-// CapnpPanic returns the error of a method in which go-capnp has panicked with reason, or nil if the program itself has. Callers can cause
-// a panic of go-capnp, for example by leaving out a capability to which the method streams. The deferred function that has recovered
-// must call OfCapnp.
-func CapnpPanic(reason any) error {
+// Recovered logs a failure of the program's code, with its stack. A deferred function calls it, with the result of
+// recover, when that code has not returned. The reason is that result, or says that the code has called runtime.Goexit.
+//
+// If go-capnp has panicked, callErr describes that. Such a panic fails the call but not the actor, because callers can
+// cause it by what they send: for example, by leaving out a capability to which the method streams.
+func Recovered(log *slog.Logger, recovered any, what string, attrs ...any) (reason any, callErr error) {
+	if reason = recovered; reason == nil {
+		reason = "runtime.Goexit was called"
+	}
+	log.Error(what+" panicked", append(attrs, "panic", reason, "stack", string(debug.Stack()))...)
+	return reason, capnpPanic(reason)
+}
+
+// RunShutdown calls the Shutdown method of an object. A panic in it goes to the log.
+func RunShutdown(log *slog.Logger, object string, shutdown func()) {
+	hasReturned := false
+	defer func() {
+		if !hasReturned {
+			_, _ = Recovered(log, recover(), "Shutdown", "object", object)
+		}
+	}()
+	shutdown()
+	hasReturned = true
+}
+
+// capnpPanic returns the error of a method in which go-capnp has panicked with reason, or nil if the program itself has.
+func capnpPanic(reason any) error {
 	function := panickedIn()
 	name, isOfCapnp := strings.CutPrefix(function, ofCapnp)
 	if !isOfCapnp {

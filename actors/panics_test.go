@@ -25,9 +25,9 @@ func TestOfCapnp(t *testing.T) {
 	} {
 		func() {
 			defer func() {
-				err := CapnpPanic(recover())
+				err := capnpPanic(recover())
 				if err == nil && tt.want != "" || err != nil && (tt.want == "" || !strings.Contains(err.Error(), tt.want)) {
-					t.Errorf("%s: OfCapnp() = %v, want %q", tt.name, err, tt.want)
+					t.Errorf("%s: capnpPanic() = %v, want %q", tt.name, err, tt.want)
 				}
 			}()
 			tt.run()

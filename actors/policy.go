@@ -6,48 +6,77 @@ import (
 	"time"
 )
 
-// A Directive says what happens to an object when one of its methods panics.
+// A Directive says what happens to an actor when it fails: when a method, a timer or the constructor panics, or a child
+// escalates its own failure.
 type Directive int
 
 const (
-	// Restart makes a new instance of the object. After too many restarts, the object stops.
+	// Restart makes a new instance. An actor that exceeds its restart budget escalates to its parent. If the parent is
+	// the vat, the actor stops instead.
 	Restart Directive = iota
-	// Stop ends the object at once.
+	// Stop stops the actor. It is never restarted: it also stops where its siblings restart together.
 	Stop
-	// Escalate ends the object and its vat.
+	// Escalate stops the actor, and makes its parent fail. If the parent is the vat, the vat closes.
 	Escalate
 )
 
-// A Policy says how an object is supervised. The zero Policy means DefaultPolicy.
-type Policy struct {
-	On Directive
+// A Strategy says which children of an actor restart when one of them fails. They stop newest first, and start again
+// oldest first. Their references and mailboxes stay valid.
+type Strategy int
 
-	// Restarts is how often an object may restart within the time Within. When it panics once more, it stops. 0 means
-	// 10, and a negative number means never.
+const (
+	// OneForOne restarts only the failed child.
+	OneForOne Strategy = iota
+	// OneForAll restarts all children.
+	OneForAll
+	// RestForOne restarts the failed child, and those that were spawned after it.
+	RestForOne
+)
+
+// A Policy says how an actor and its children are supervised: see vat.Supervised. A zero number or duration means the
+// value of the actor's parent, and for a top-level actor that of [DefaultPolicy].
+type Policy struct {
+	On Directive // what happens when this actor fails
+
+	// Restarts is how often an actor may restart within the time Within. Each actor has its own count, which includes
+	// only its own failures. A negative number means never.
 	Restarts int
-	// Within is the time for which a restart counts. 0 means a minute.
-	Within time.Duration
+	Within   time.Duration
 
 	// Backoff is the pause before the second restart within that time. The first restart has none, and each further
-	// pause is twice as long, up to MaxBackoff. Calls wait meanwhile. 0 means 10 ms for Backoff, and 5 s for MaxBackoff.
+	// pause is twice as long, up to MaxBackoff. Calls wait meanwhile.
 	Backoff, MaxBackoff time.Duration
+
+	Children Strategy // which children restart when one of them fails
+
+	// StopTimeout bounds each of two waits when an instance ends: for its running methods, and for its Shutdown.
+	StopTimeout time.Duration
 }
 
-// DefaultPolicy restarts ten times a minute.
+// defaultStopTimeout is the default of Policy.StopTimeout.
+const defaultStopTimeout = 5 * time.Second // each wait for an actor's methods and for its Shutdown (see actors.Policy); beyond: the stop or restart goes on without them
+
+// DefaultPolicy allows ten restarts a minute, with pauses from 10 ms to 5 s, and has a StopTimeout of 5 s.
 func DefaultPolicy() Policy {
-	return Policy{Restarts: 10, Within: time.Minute, Backoff: 10 * time.Millisecond, MaxBackoff: 5 * time.Second}
+	return Policy{
+		Restarts: 10, Within: time.Minute, Backoff: 10 * time.Millisecond, MaxBackoff: 5 * time.Second,
+		StopTimeout: defaultStopTimeout,
+	}
 }
 
-func (p Policy) withDefaults() (Policy, error) {
-	if min(p.Within, p.Backoff, p.MaxBackoff) < 0 {
+// withDefaults checks p, and fills its zero numbers and durations from d.
+func (p Policy) withDefaults(d Policy) (Policy, error) {
+	switch {
+	case min(p.Within, p.Backoff, p.MaxBackoff, p.StopTimeout) < 0:
 		return p, fmt.Errorf("actors: Policy has a negative time: %+v", p)
-	}
-	if p.On < Restart || p.On > Escalate {
+	case p.On < Restart || p.On > Escalate:
 		return p, fmt.Errorf("actors: Policy.On is %d: want Restart, Stop or Escalate", p.On)
+	case p.Children < OneForOne || p.Children > RestForOne:
+		return p, fmt.Errorf("actors: Policy.Children is %d: want OneForOne, OneForAll or RestForOne", p.Children)
 	}
-	d := DefaultPolicy()
 	p.Restarts, p.Within = cmp.Or(p.Restarts, d.Restarts), cmp.Or(p.Within, d.Within)
 	p.Backoff, p.MaxBackoff = cmp.Or(p.Backoff, d.Backoff), cmp.Or(p.MaxBackoff, d.MaxBackoff)
+	p.StopTimeout = cmp.Or(p.StopTimeout, d.StopTimeout)
 	return p, nil
 }
 
@@ -57,17 +86,18 @@ type settings struct {
 	admission Admission
 }
 
-var defaultSettings = settings{DefaultPolicy(), Admission{Calls: defaultCalls, Bytes: defaultBytes}}
+var defaultSettings = settings{policy: DefaultPolicy(), admission: Admission{Calls: defaultCalls, Bytes: defaultBytes}}
 
-func newSettings(p Policy, a Admission) (*settings, error) {
-	if p == (Policy{}) && a == (Admission{}) {
-		return &defaultSettings, nil
-	}
-	p, err := p.withDefaults()
+func newSettings(cfg *HostConfig, parent *settings) (*settings, error) {
+	p, err := cfg.Policy.withDefaults(parent.policy)
+	a := cfg.Admission
 	if a.Calls < 0 {
 		err = fmt.Errorf("actors: Admission.Calls is %d: want zero for the default, or more", a.Calls)
 	}
 	a.Calls, a.Bytes = cmp.Or(a.Calls, defaultCalls), cmp.Or(a.Bytes, defaultBytes)
+	if (settings{p, a}) == defaultSettings {
+		return &defaultSettings, err
+	}
 	return &settings{p, a}, err
 }
 

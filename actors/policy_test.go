@@ -38,7 +38,7 @@ func TestBudget(t *testing.T) {
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
-			policy, err := test.policy.withDefaults()
+			policy, err := test.policy.withDefaults(DefaultPolicy())
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -64,20 +64,20 @@ func TestPolicyIsChecked(t *testing.T) {
 	for _, p := range []Policy{
 		{On: -1}, {On: Escalate + 1}, {Within: -1}, {Backoff: -1}, {MaxBackoff: -1},
 	} {
-		if _, err := p.withDefaults(); err == nil {
+		if _, err := p.withDefaults(DefaultPolicy()); err == nil {
 			t.Errorf("%+v passed", p)
 		}
 		if _, err := new(Supervisor).Spawn(nil, HostConfig{Policy: p}); err == nil {
 			t.Errorf("NewHost took %+v", p)
 		}
 	}
-	if p, err := (Policy{}).withDefaults(); err != nil || p != DefaultPolicy() {
+	if p, err := (Policy{}).withDefaults(DefaultPolicy()); err != nil || p != DefaultPolicy() {
 		t.Errorf("the zero Policy is %+v, %v", p, err)
 	}
 }
 
 func TestNegativeAdmission(t *testing.T) {
-	if _, err := newSettings(Policy{}, Admission{Calls: -1}); err == nil {
+	if _, err := newSettings(&HostConfig{Admission: Admission{Calls: -1}}, &defaultSettings); err == nil {
 		t.Error("newSettings() takes an Admission that allows no calls")
 	}
 }

@@ -29,14 +29,14 @@ func (h *Host) Recv(ctx context.Context, r capnp.Recv) {
 		}
 		return h.call(ctx, r.Method, c)
 	}
-	if q, ok := h.needQueue().(*served); !ok || !q.add(ctx, r, run) {
+	if q, ok := h.Queue().(*served); !ok || !q.add(ctx, r, run) {
 		h.Answered(size)
 		r.Reject(h.Err())
 	}
 }
 
-// needQueue returns the queue of QueueIn, or else one for Recv.
-func (h *Host) needQueue() Queue {
+// Queue returns the queue of QueueIn, or else one for Recv.
+func (h *Host) Queue() Queue {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.queue == nil {
@@ -54,7 +54,7 @@ type served struct {
 // newServed returns a queue for h. The caller must hold h.mu.
 func newServed(h *Host) *served {
 	q := &served{server.New(nil, nil, nil), h}
-	if h.err != nil {
+	if h.errLocked() != nil {
 		q.Shutdown()
 	}
 	return q
@@ -64,7 +64,7 @@ func newServed(h *Host) *served {
 func (q *served) add(ctx context.Context, r capnp.Recv, f func(context.Context, *server.Call) error) bool {
 	q.h.mu.Lock()
 	defer q.h.mu.Unlock()
-	if q.h.err != nil {
+	if q.h.errLocked() != nil {
 		return false
 	}
 	q.HandleUnknownMethod = func(m capnp.Method) *server.Method { return &server.Method{Method: m, Impl: f} }

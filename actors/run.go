@@ -2,8 +2,8 @@ package actors
 
 import (
 	"context"
+	"errors"
 	"fmt"
-	"runtime/debug"
 	"unique"
 
 	"capnproto.org/go/capnp/v3"
@@ -19,78 +19,123 @@ type Beginner interface{ Begins(on *Instance) }
 func (h *Host) Call(ctx context.Context, m capnp.Method) error { return h.call(ctx, m, nil) }
 
 func (h *Host) call(ctx context.Context, id capnp.Method, c *server.Call) error {
-	instance, err := h.acquire(ctx)
+	x, err := h.acquire(ctx)
 	if err != nil {
 		return err
 	}
-	defer h.release(instance)
+	defer x.release()
 	if b, ok := ctx.(Beginner); ok {
-		b.Begins(instance)
+		b.Begins(x)
 	}
-	if m := instance.find(id); m != nil {
-		return h.guard(ctx, instance, m, c)
+	m := x.methods.find(id)
+	if m == nil {
+		return capnp.Unimplemented(fmt.Sprintf("%s has no method %s", h.Name(), id.String()))
 	}
-	return capnp.Unimplemented(fmt.Sprintf("%s has no method %s", h.Name(), id.String()))
+	err = h.guard(ctx, x, m, c)
+	if err != nil && x.Err() != nil && errors.Is(err, context.Canceled) {
+		return x.Err() // The caller should learn why the method was canceled.
+	}
+	return err
 }
 
-// inTurn stands for functions of InTurn in logs.
-var inTurn = unique.Make(capnp.Method{InterfaceName: "vat.Actor", MethodName: "Do"})
-
 // InTurn runs f like a call: after the calls that were accepted before, and not at the same time as a method, unless
-// the method has called Go. It does not wait for f. It returns false if the object has ended. A panic in f counts as
-// a panic in a method.
+// the method has called Go. It does not wait for f. It returns false if the actor has stopped. A panic in f counts as
+// a panic in a method. Unlike the callbacks of a Scope, f survives a restart.
 func (h *Host) InTurn(f func()) bool {
 	if h.Err() != nil {
 		return false
 	}
-	h.open.Add(1)
-	h.calls.Add(1)
-	h.needQueue().Do(func() {
-		defer h.Answered(0)
-		instance, err := h.acquire(context.Background())
-		if err != nil {
-			return // An object that has ended runs nothing more.
-		}
-		defer h.release(instance)
-		m := method{inTurn, func(context.Context, *server.Call) error { f(); return nil }}
-		_ = h.guard(context.Background(), instance, &m, nil)
-	})
+	h.queueCallback(&doMethod, nil, func(context.Context) { f() })
 	return true
 }
 
-// guard runs a method. If the method panics, the caller gets an exception with the text of the panic, the log gets the
-// stack, and the object restarts. It does not restart for a panic of go-capnp, because callers could cause that by what
-// they send.
-func (h *Host) guard(ctx context.Context, instance *Instance, m *method, c *server.Call) (err error) {
-	defer func() {
-		if r := recover(); r != nil {
-			id := m.id.Value()
-			h.supervisor.logger.Error("method panicked", "object", h.Name(), "method", id.String(),
-				"panic", r, "stack", string(debug.Stack()))
-			if err = CapnpPanic(r); err != nil {
-				return
-			}
-			err = exc.New(exc.Failed, "", fmt.Sprintf("%s panicked: %v", h.Name(), r))
-			if h.owner != nil {
-				h.owner.Panicked(id, r)
-			}
-			h.failed(instance, r)
-		}
-	}()
-	return m.run(ctx, c)
+// post is like Host.InTurn, but f runs only while the scope lasts.
+func (s *Scope) post(m *capnp.Method, f func(context.Context)) bool {
+	if s.endCause() != nil {
+		return false
+	}
+	s.Host().queueCallback(m, s, f)
+	return true
 }
 
-// acquire waits for an instance, and keeps it from shutting down until release.
+// queueCallback adds f to the mailbox. If s is not nil, f is dropped when s ends.
+func (h *Host) queueCallback(id *capnp.Method, s *Scope, f func(context.Context)) {
+	run := func(ctx context.Context) {
+		defer h.Streamed()
+		if s != nil && s.endCause() != nil {
+			return
+		}
+		x, err := h.acquire(context.Background())
+		if err != nil {
+			return
+		}
+		defer x.release()
+		if s != nil {
+			if !s.beginCallback() {
+				return
+			}
+			defer s.endCallback()
+		}
+		if b, ok := ctx.(Beginner); ok {
+			b.Begins(x)
+		}
+		m := method{unique.Make(*id), func(ctx context.Context, _ *server.Call) error { f(ctx); return nil }}
+		_ = h.guard(ctx, x, &m, nil) // A callback has no caller.
+	}
+	h.Stream()
+	switch q := h.Queue().(type) {
+	case vatQueue:
+		q.DoAs(id, run)
+	default:
+		q.Do(func() { run(context.Background()) })
+	}
+}
+
+func (s *Scope) beginCallback() bool {
+	s.Host().mu.Lock()
+	defer s.Host().mu.Unlock()
+	if s.cause != nil {
+		return false
+	}
+	s.callbacks.n++
+	return true
+}
+
+func (s *Scope) endCallback() {
+	s.Host().mu.Lock()
+	defer s.Host().mu.Unlock()
+	s.callbacks.done()
+}
+
+// guard runs a method. If the method panics or exits its goroutine, the caller gets an exception, the log gets the
+// stack, and the actor fails.
+func (h *Host) guard(ctx context.Context, x *Instance, m *method, c *server.Call) (err error) {
+	hasReturned := false
+	defer func() {
+		if hasReturned {
+			return
+		}
+		id := m.id.Value()
+		var reason any
+		if reason, err = Recovered(h.supervisor.logger, recover(), "method", "object", h.Name(), "method", id.String()); err != nil {
+			return
+		}
+		err = exc.New(exc.Failed, "", fmt.Sprintf("%s panicked: %v", h.Name(), reason))
+		h.tellPanic(id, reason)
+		h.fail(x, reason)
+	}()
+	err = m.run(ctx, c)
+	hasReturned = true
+	return err
+}
+
+// acquire waits until the actor serves, and returns its instance. The caller must release it. A call gets its instance
+// only when its turn comes, so queued calls survive a restart.
 func (h *Host) acquire(ctx context.Context) (*Instance, error) {
 	for {
-		h.mu.Lock()
-		err, instance, ready := h.err, h.instance, h.ready
-		if instance != nil {
-			instance.running++
-		}
-		h.mu.Unlock()
-		if err != nil || instance != nil {
-			return instance, err
+		x, ready, err := h.tryAcquire()
+		if ready == nil {
+			return x, err
 		}
 		select {
 		case <-ready:
@@ -100,32 +145,20 @@ func (h *Host) acquire(ctx context.Context) (*Instance, error) {
 	}
 }
 
-func (h *Host) release(instance *Instance) {
+// tryAcquire returns the instance, or a channel that is closed at the next change, or why the actor stops.
+func (h *Host) tryAcquire() (*Instance, <-chan struct{}, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	instance.running--
-	h.shutDownIfIdleLocked(instance)
-}
-
-// retireLocked shuts an instance down as soon as no call runs on it. The caller must hold mu.
-func (h *Host) retireLocked(instance *Instance) {
-	instance.isRetired = true
-	h.shutDownIfIdleLocked(instance)
-}
-
-func (h *Host) shutDownIfIdleLocked(instance *Instance) {
-	if instance.isRetired && instance.running == 0 && instance.shutdown != nil {
-		go h.shutDown(instance.shutdown)
-		instance.shutdown = nil
+	switch h.state {
+	case serving:
+		h.instance.running.n++
+		return h.instance, nil, nil
+	case stopping, stopped:
+		return nil, nil, h.extras.err
 	}
-}
-
-// shutDown calls the shutdown function of an instance.
-func (h *Host) shutDown(shutdown func()) {
-	defer func() {
-		if r := recover(); r != nil {
-			h.supervisor.logger.Error("Shutdown panicked", "object", h.Name(), "panic", r, "stack", string(debug.Stack()))
-		}
-	}()
-	shutdown()
+	x := h.extrasLocked()
+	if x.ready == nil {
+		x.ready = make(chan struct{})
+	}
+	return nil, x.ready, nil
 }

@@ -3,7 +3,6 @@ package actors
 import (
 	"fmt"
 	"log/slog"
-	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -12,42 +11,29 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 )
 
-// A Supervisor restarts hosts as their policies say, and stops any other child that fails.
+// A Supervisor is the protoactor strategy of a vat and of all its actors. It restarts hosts as their policies say, and
+// stops any other child that fails.
 type Supervisor struct {
-	others actor.SupervisorStrategy // for children that are no hosts
+	others actor.SupervisorStrategy // for children that are not hosts
 	system *actor.ActorSystem
 	logger *slog.Logger
 	props  *actor.Props // shared by the actors of all hosts
 
-	mu    sync.Mutex // guards what follows
-	hosts map[*Host]struct{}
+	mu        sync.Mutex // guards what follows, and all families; locked before Host.mu
+	top       family
+	count     int
+	spawning  *Host  // gets the actor that is being spawned from props
+	closed    error  // see Close
+	whenEmpty func() // see Close
 }
 
 // NewSupervisor returns a supervisor without hosts. For other children that fail, it calls failed in the turn of the
 // supervisor.
 func NewSupervisor(system *actor.ActorSystem, logger *slog.Logger, failed func(child *actor.PID, reason any)) *Supervisor {
-	return &Supervisor{
-		others: StopOnFailure(failed), system: system, logger: logger,
-		props: actor.PropsFromFunc(receive, Inline()), hosts: map[*Host]struct{}{},
-	}
-}
-
-// Spawn makes a host, whose actor is a child of parent: see SpawnBelow. s must be the supervisor of parent. The caller must
-// call Begin.
-func (s *Supervisor) Spawn(parent *actor.PID, cfg HostConfig) (*Host, error) {
-	settings, err := newSettings(cfg.Policy, cfg.Admission)
-	if err != nil {
-		return nil, err
-	}
-	pid, err := SpawnBelow(s.system, parent, cfg.Name, s.props)
-	if err != nil {
-		return nil, err
-	}
-	h := &Host{supervisor: s, pid: pid, produce: cfg.Produce, settings: settings, owner: cfg.Owner, ready: make(chan struct{})}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.hosts[h] = struct{}{}
-	return h, nil
+	s := &Supervisor{others: StopOnFailure(failed), system: system, logger: logger}
+	s.props = actor.PropsFromFunc(receive, actor.WithSupervisor(s),
+		actor.WithMailbox(func() actor.Mailbox { return &s.spawning.process }))
+	return s
 }
 
 // End does nothing.
@@ -55,62 +41,195 @@ func (s *Supervisor) Spawn(parent *actor.PID, cfg HostConfig) (*Host, error) {
 // Deprecated: A Supervisor keeps no goroutines.
 func (s *Supervisor) End() {}
 
-// remove forgets a host that has ended.
-func (s *Supervisor) remove(h *Host) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	delete(s.hosts, h)
-}
-
-// Hosts returns the hosts that have not ended, in any order.
-func (s *Supervisor) Hosts() []*Host {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return slices.Collect(maps.Keys(s.hosts))
-}
-
 // HandleFailure implements actor.SupervisorStrategy.
 func (s *Supervisor) HandleFailure(system *actor.ActorSystem, parent actor.Supervisor, child *actor.PID,
 	statistics *actor.RestartStatistics, reason, message any) {
-	m, isHost := message.(*instanceNeeded)
+	x, isHost := message.(*Instance)
 	if !isHost {
 		s.others.HandleFailure(system, parent, child, statistics, reason, message)
 		return
 	}
-	wait, err := m.h.spendRestart(reason, time.Now())
-	if err != nil {
-		m.h.End(err)
-		parent.StopChildren(child)
-		return
-	}
-	// On another goroutine, because Produce may spawn other objects, which takes a turn of the supervisor.
-	time.AfterFunc(wait, func() {
-		parent.RestartChildren(child)
-		m.h.needInstance(nil)
-	})
+	go x.host.supervise(x, reason) // It waits, and the parent's turn must stay free: constructors spawn children.
 }
 
-// spendRestart counts a restart after a failure, and returns the pause before it. If the policy allows no restart, the error says why the
-// object has to end.
-func (h *Host) spendRestart(reason any, now time.Time) (wait time.Duration, err error) {
+// supervise applies the policy to the failure of instance x.
+func (h *Host) supervise(x *Instance, reason any) {
+	if h.settings.policy.On != Restart {
+		h.giveUp(fmt.Sprint(reason))
+		return
+	}
+	defer h.lockFamily()()
+	if !h.awaitsRestart(x) {
+		return
+	}
+	var down []*Host // suspended, oldest first
+	for failed := h; failed != nil; failed, reason, down = startAll(down) {
+		backoff, ok := failed.spendRestart(reason)
+		if !ok {
+			continue
+		}
+		group := failed.group()
+		for _, member := range slices.Backward(group) {
+			member.suspendFor(failed)
+		}
+		down = append(group, slices.DeleteFunc(down, func(h *Host) bool { return slices.Contains(group, h) })...)
+		if backoff > 0 {
+			await(failed.Broken(), backoff)
+		}
+	}
+}
+
+// restartOnRequest replaces instance x for Host.Restart.
+func (h *Host) restartOnRequest(x *Instance) {
+	defer h.lockFamily()()
+	if !h.awaitsRestart(x) {
+		return
+	}
+	h.suspend(h.Name()+" was told to restart", false)
+	if reason := h.start(); reason != nil {
+		h.report(h.latest(), reason)
+	}
+}
+
+// awaitsRestart reports whether x is still the actor's instance, and nobody else has begun to end it.
+func (h *Host) awaitsRestart(x *Instance) bool { return h.latest() == x && x.Err() == nil }
+
+func (h *Host) latest() *Instance {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.instance
+}
+
+// strategy returns the strategy by which the actor's parent restarts its children.
+func (h *Host) strategy() Strategy {
+	if h.parent == nil {
+		return OneForOne
+	}
+	return h.Parent().settings.policy.Children
+}
+
+// lockFamily waits until no restart that may involve h's siblings is in progress, and holds off later ones.
+func (h *Host) lockFamily() (unlock func()) {
+	if h.strategy() == OneForOne {
+		return func() {}
+	}
+	f := &h.parent.children
+	h.supervisor.mu.Lock()
+	if f.restarting == nil {
+		f.restarting = make(chan struct{}, 1)
+	}
+	lock := f.restarting
+	h.supervisor.mu.Unlock()
+	lock <- struct{}{}
+	return func() { <-lock }
+}
+
+// group returns the actors that restart when h fails, oldest first.
+func (h *Host) group() []*Host {
+	if h.strategy() == OneForOne {
+		return []*Host{h}
+	}
+	all := h.supervisor.list(&h.parent.children)
+	at := slices.Index(all, h)
+	switch {
+	case at < 0: // It has stopped meanwhile.
+		return nil
+	case h.strategy() == RestForOne:
+		all = all[at:]
+	}
+	// An actor that has no instance yet is about to start anyway.
+	return slices.DeleteFunc(all, func(h *Host) bool { return h.latest() == nil })
+}
+
+// suspendFor ends the actor's instance because failed, which may be the actor itself, has failed.
+func (h *Host) suspendFor(failed *Host) {
+	switch {
+	case h == failed:
+		h.suspend("a method of the object has panicked", !h.cancelsOnFailure)
+	case h.settings.policy.On == Stop:
+		h.stop(h.stopError(fmt.Errorf("its sibling %s has failed", failed.Name())), false)
+		<-h.Broken()
+	default:
+		h.suspend("its sibling "+failed.Name()+" has failed", false)
+	}
+}
+
+// startAll starts suspended actors in order, until a constructor fails. It then returns that actor, the reason, and the
+// actors after it.
+func startAll(down []*Host) (failed *Host, reason any, rest []*Host) {
+	for i, h := range down {
+		if reason := h.start(); reason != nil {
+			return h, reason, down[i+1:]
+		}
+	}
+	return nil, nil, nil
+}
+
+// start makes the next instance of a suspended actor. If the constructor fails, start returns the reason, and its caller
+// has to handle that failure.
+func (h *Host) start() (reason any) {
+	if h.parent != nil && h.parent.isEnding() {
+		return nil // The parent is about to stop all its children.
+	}
+	x := h.nextInstance()
+	if x == nil {
+		return nil
+	}
+	h.withActor(func(ctx actor.Context) { ctx.(actor.Supervisor).RestartChildren(h.pid) })
+	result := make(chan any, 1)
+	go func() { // The constructor may exit its goroutine, or never return.
+		defer close(result)
+		x.construct(func(reason any) {
+			if h.pause(x, reason) {
+				result <- reason
+			}
+		})
+	}()
+	select {
+	case reason = <-result:
+	case <-h.Broken():
+	}
+	if err := x.startError(); err != nil && reason != nil {
+		h.supervisor.logger.Error("constructor failed", "object", h.Name(), "err", err)
+	}
+	return reason
+}
+
+// spendRestart counts a restart, and returns the pause before it. If the policy allows none, the actor gives up.
+func (h *Host) spendRestart(reason any) (backoff time.Duration, ok bool) {
 	policy := &h.settings.policy
 	h.mu.Lock()
-	if h.restarts == nil {
-		h.restarts = &budget{policy: policy}
-	}
-	wait, ok := h.restarts.spend(now)
-	spent := len(h.restarts.times)
+	budget := &h.extrasLocked().budget
+	backoff, ok = budget.spend(time.Now())
+	spent := len(budget.times)
 	h.mu.Unlock()
-	if ok {
-		return wait, nil
+	switch {
+	case ok:
+	case policy.On == Restart:
+		h.giveUp(fmt.Sprintf("%d restarts within %v, and again: %v", spent, policy.Within, reason))
+	default:
+		h.giveUp(fmt.Sprint(reason))
 	}
-	text := fmt.Sprintf("%s has stopped: %v", h.Name(), reason)
-	if policy.On == Restart {
-		text = fmt.Sprintf("%s has stopped: %d restarts within %v, and again: %v", h.Name(), spent, policy.Within, reason)
-	}
-	err = exc.New(exc.Failed, "", text)
-	if policy.On == Escalate && h.owner != nil {
+	return backoff, ok
+}
+
+// giveUp stops an actor that has failed and must not restart, and escalates the failure if its policy says so.
+func (h *Host) giveUp(why string) {
+	err := exc.New(exc.Failed, "", h.Name()+" has stopped: "+why)
+	on := h.settings.policy.On
+	switch {
+	case h.Err() != nil: // It was stopped meanwhile.
+	case h.parent != nil && on != Stop:
+		// The parent stops serving first, so whoever learns of this stop gets its next instance.
+		parent, x := h.Parent(), h.parent.instance
+		isFirst := h.parent.endCause() == nil && parent.pause(x, err)
+		h.End(err)
+		if isFirst {
+			<-h.Broken()
+			parent.report(x, err)
+		}
+	case h.parent == nil && on == Escalate && h.owner != nil:
 		h.owner.Escalated(err)
 	}
-	return 0, err
+	h.End(err)
 }

@@ -64,7 +64,7 @@ func (v *Vat) Entries(peer transport.VatID, max int) (all []Node) {
 // An Object describes an object that Spawn has made.
 type Object struct {
 	Name  string // as in Vat.Tree
-	State string // serving, restarting or stopped
+	State string // starting, serving, restarting, stopping or stopped
 	Calls Usage  // calls that run or wait
 
 	// Blocked is how long the running method has kept the next call waiting, in whole seconds. If that is long, the method waits for

@@ -41,11 +41,11 @@ func ReturnEarly(ctx context.Context, refs ...ref.Object) error {
 	return engine.Early(ctx, engine.RefsIn(refs))
 }
 
-// Self returns a reference to the object whose method got ctx, for example to pass it on:
+// Self returns a reference to the object whose method, timer or constructor got ctx, for example to pass it on:
 //
 //	err := news.Subscribe(ctx, vat.Self[ticker.Subscriber](ctx))
 //
-// An object that keeps the reference never ends, because there is always a reference to it.
+// An object that keeps the reference ends only when it is stopped, because there is always a reference to it.
 func Self[C ref.Kind](ctx context.Context) C { return engine.As[C](nil, engine.Self(ctx)) }
 
 // GoUntilShutdown lets the next call on an object begin, as [Go] does, and returns a context that ends with ctx or when Vat.Shutdown
@@ -58,7 +58,7 @@ func Self[C ref.Kind](ctx context.Context) C { return engine.As[C](nil, engine.S
 //		return f.notify(ctx, subscriber)
 //	}
 //
-// The context also ends when another method of an object made by [Spawn] panics, because a new instance gets the later calls.
+// Like every context of an actor's method, it also ends when the actor restarts or stops.
 //
 // After that, calls with the context fail as disconnected, and context.Cause returns an error of that type. The method
 // should return this error, so that its caller knows to subscribe again. A live reference (see package names) leads the

@@ -28,6 +28,9 @@ type Observer struct {
 	// Panicked gets each panic in a method of an object made by Spawn, and the end of an object that panicked too
 	// often.
 	Panicked func(PanicEvent)
+
+	// DeadLetter gets each one-way message of this vat that has failed, or could not be delivered: see [OneWay].
+	DeadLetter func(DeadLetter)
 }
 
 // A TapEvent is one message sent or received.
@@ -66,7 +69,7 @@ func (v *Vat) Observe(o Observer) (replace func(Observer)) {
 		v.observers.mu.Lock()
 		defer v.observers.mu.Unlock()
 		all := slices.DeleteFunc(slices.Clone(v.observers.all), func(x *Observer) bool { return x == current })
-		if o.Tap != nil || o.Called != nil || o.Panicked != nil {
+		if o.Tap != nil || o.Called != nil || o.Panicked != nil || o.DeadLetter != nil {
 			current = &o
 			all = append(all, current)
 		}
@@ -144,11 +147,14 @@ func (o *Observer) messages() (kinds peers.Kinds) {
 	return kinds
 }
 
-func (s *observers) reportPanic(e PanicEvent) {
+func (s *observers) list() []*Observer {
 	s.mu.Lock()
-	all := s.all
-	s.mu.Unlock()
-	for _, o := range all {
+	defer s.mu.Unlock()
+	return s.all
+}
+
+func (s *observers) reportPanic(e PanicEvent) {
+	for _, o := range s.list() {
 		if o.Panicked != nil {
 			o.Panicked(e)
 		}

@@ -1,6 +1,7 @@
 package vat
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,10 +10,10 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 )
 
-// Shutdown waits until the calls in flight are answered, in both directions, and until peers have picked up the references
-// that the vat has handed off within the last Limits.Dial. Then it closes the vat.
-// If ctx ends first, it closes the vat at once. The error wraps the cause of ctx, and names the peers
-// of the calls.
+// Shutdown stops the vat gracefully. It waits until the calls in flight are answered, in both directions, until peers have
+// picked up the references that the vat has handed off within the last Limits.Dial, and until actors have worked off their
+// mailboxes. Then it stops the actors, waits for the Shutdown methods of its objects, and closes the vat. If ctx ends first,
+// it closes the vat at once. The error wraps the cause of ctx, and says what was left.
 //
 // Meanwhile, new calls and connections of peers are refused. Exceptions are calls on objects that
 // this vat passed in the parameters of a call that is still open. Local code can still make calls,
@@ -21,11 +22,43 @@ import (
 func (v *Vat) Shutdown(ctx context.Context) error {
 	v.local.Stop()
 	err := errors.Join(v.peers.Drain(ctx), v.holds.wait(ctx))
-	return errors.Join(err, v.Close())
+	if err == nil {
+		err = v.stopActors(ctx)
+	}
+	if err == nil {
+		err = v.peers.Drain(ctx) // for the last messages of the actors
+	}
+	closeErr := v.Close()
+	if err == nil && ctx.Err() == nil {
+		if err = v.local.AwaitShutdowns(ctx); err != nil {
+			err = fmt.Errorf("the Shutdown method of an object still runs: %w", err)
+		}
+	}
+	return errors.Join(err, closeErr)
 }
 
+// stopActors lets the actors work off their mailboxes, stops them, and waits for that.
+func (v *Vat) stopActors(ctx context.Context) error {
+	v.supervisor.Drain(ctx)
+	stopped := make(chan struct{})
+	v.supervisor.Close(errClosing, func() { close(stopped) })
+	select {
+	case <-stopped:
+		return nil
+	case <-ctx.Done():
+	}
+	left := v.supervisor.Hosts()
+	if len(left) == 0 {
+		return nil
+	}
+	last := left[len(left)-1]
+	return fmt.Errorf("%d actors have not stopped, such as %s: %w", len(left), cmp.Or(last.Holdup(), last.Name()), context.Cause(ctx))
+}
+
+var errClosing = rpc.Closing("the vat is closing")
+
 // Close ends the vat at once: its sessions, its network and its goroutines. Calls in flight fail as
-// disconnected: Shutdown waits for them. Close does not wait for methods of objects. It may be
+// disconnected: Shutdown waits for them. Close does not wait for methods of objects, nor for their Shutdown. It may be
 // called again.
 func (v *Vat) Close() error {
 	v.closing.Do(func() {
@@ -48,7 +81,7 @@ func (v *Vat) end() {
 		v.local.Loop.Run(v.offer.shared.Release)
 	}
 	v.local.Close()
-	v.endObjects(rpc.Closing("the vat is closing"))
+	v.supervisor.Close(errClosing, func() { v.system.Root.Stop(v.root) })
 	v.offer.client.Release()
 	v.system.Shutdown()
 }

@@ -10,6 +10,7 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/server"
+	"github.com/asynkron/protoactor-go/actor"
 
 	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/transport"
@@ -22,117 +23,220 @@ import (
 // A SpawnOption is a setting of an object that [Spawn] makes.
 type SpawnOption func(*actors.HostConfig)
 
-// Named names the object. The tree, logs and errors call it object/<name>. No other object of the
-// vat may have that name.
+// Named names the actor. The tree, logs and errors call it object/<name>, and a child <parent>/<name>. No sibling may
+// have that name.
 func Named(name string) SpawnOption { return func(o *actors.HostConfig) { o.Name = name } }
 
-// Supervised sets what happens when a method panics: how often the object may restart, and how
-// fast.
+// Supervised sets what happens when the actor or one of its children fails: which of them restart, how often, and how fast.
 func Supervised(p actors.Policy) SpawnOption { return func(o *actors.HostConfig) { o.Policy = p } }
 
 // Admitting limits the calls that wait for the object.
 func Admitting(a actors.Admission) SpawnOption { return func(o *actors.HostConfig) { o.Admission = a } }
 
-// Spawn makes an object that is an actor of v, and returns the first reference to it. When the last
-// reference is released, in all vats, the object finishes its calls and ends.
+// A Parent supervises actors: a *Vat, or an [Actor].
+type Parent interface {
+	// spawnIn returns the vat, and the scope of the parent's instance, or nil for the vat itself.
+	spawnIn() (*Vat, *actors.Scope)
+}
+
+func (v *Vat) spawnIn() (*Vat, *actors.Scope) { return v, nil }
+
+// SpawnActor starts a supervised actor, and returns the first reference to it. methods is generated, and construct makes
+// an instance, now and after each restart:
 //
-// methods is generated, and produce makes an instance of the server:
+//	clock, err := vat.SpawnActor[game.Clock](v, game.ClockMethods,
+//		func(ctx context.Context, self vat.Actor) (game.ClockServer, error) {
+//			c := new(clock)
+//			_, err := self.Every(time.Second, c.tick)
+//			return c, err
+//		})
+//
+// The constructor is where an actor starts its timers and spawns its children, with self as their parent. They end with
+// the instance, and so does ctx. Calls wait until the constructor returns, so it must not wait for a call on its own
+// actor, or on a parent whose constructor is still running. If the first call of construct fails or panics, SpawnActor
+// returns the error. Later, that is a failure like a panic in a method.
+//
+// Calls run one at a time, in the order in which they were made. [Go] lets the next one begin. If a caller's context ends,
+// its call is dropped if it still waits, and otherwise the ctx of its method ends. If more calls wait than
+// actors.Admission allows, new ones fail as overloaded.
+//
+// If a method panics, its caller gets an exception with the text of the panic, the log gets the stack, and the actor
+// restarts as its actors.Policy says. References stay valid, and queued calls run on the new instance.
+//
+// An actor stops when it is told to ([Actor.Stop], [Stop]), when its policy gives up, when its parent's instance ends, or
+// when its last reference in all vats is released and its calls have finished. Children that a constructor has spawned
+// need no reference to stay alive.
+//
+// When an instance ends, the contexts of its running methods are canceled. Once they have returned, its children stop,
+// newest first, and then its method Shutdown() runs, if it has one. Only then does the next instance start, or does
+// [Watch] report the stop.
+func SpawnActor[C ref.Kind, S any](parent Parent, methods func([]server.Method, S) []server.Method,
+	construct func(ctx context.Context, self Actor) (S, error), opts ...SpawnOption) (x C, err error) {
+	if construct == nil {
+		return x, errors.New("vat: SpawnActor: construct is nil: give it a function that makes the server")
+	}
+	p := &producer[S]{methods: methods, construct: construct}
+	r, err := p.spawn(parent, opts)
+	if err != nil {
+		return x, err
+	}
+	return engine.As[C](p.vat.local.Engine, r), nil
+}
+
+// Spawn is like [SpawnActor], for a top-level actor whose constructor needs no handle and returns no error:
 //
 //	g, err := vat.Spawn[greeting.Greeter](v, greeting.GreeterMethods, func() greeting.GreeterServer { return &greeter{} })
 //
-// Calls run one at a time, in the order in which they were made. [Go] lets the next one begin. A
-// method must call Go before it waits for another call on its own object, or it waits for ever. The
-// log of the vat says so after some seconds.
-//
-// If a method panics, its caller gets an exception with the text of the panic, and the log gets the
-// stack. Then produce makes a new instance, on which waiting calls run. References stay valid. An
-// object that panics more often than actors.Policy allows stops: all its calls fail, and Vat.Watch
-// reports it. If the server has a method Shutdown, it is called once for each instance, after the
-// last method has returned.
-//
-// If a caller's context ends, its call is dropped if it still waits. Otherwise the ctx of its
-// method ends. If more calls wait than actors.Admission allows, new ones fail as overloaded.
+// It differs in two ways. A panic in produce counts as one in a method, even the first time. And a panic does not cancel
+// other methods that have called [Go]: they finish on the old instance, whose Shutdown waits for them.
 func Spawn[C ref.Kind, S any](v *Vat, methods func([]server.Method, S) []server.Method, produce func() S, opts ...SpawnOption) (x C, err error) {
 	switch {
 	case v == nil:
 		return x, errors.New("vat: Spawn: the vat is nil")
-	case methods == nil:
-		return x, errors.New("vat: Spawn: methods is nil: give it the generated function, such as GreeterMethods")
 	case produce == nil:
 		return x, errors.New("vat: Spawn: produce is nil: give it a function that makes the server")
-	case hasNil(opts):
-		return x, errors.New("vat: Spawn: an option is nil")
 	}
-	var cfg actors.HostConfig
-	cfg.Produce = func() ([]server.Method, func()) {
-		s := produce()
-		var shutdown func()
-		if d, ok := any(s).(server.Shutdowner); ok {
-			shutdown = d.Shutdown
-		}
-		all := methods(nil, s)
-		if !cfg.WithoutCall && !ref.IsOwn(all) {
-			all = gocapnp.Methods(all, nil)
-		}
-		return all, shutdown
-	}
-	for _, opt := range opts {
-		opt(&cfg)
-	}
-	h, err := v.spawn(cfg)
+	r, err := (&producer[S]{methods: methods, produce: produce}).spawn(v, opts)
 	if err != nil {
 		return x, err
 	}
-	return engine.As[C](v.local.Engine, engine.NewActor(v.local.Engine, h)), nil
+	return engine.As[C](v.local.Engine, r), nil
 }
 
-// spawn starts the actor of an object, as a child of the vat's actor, which supervises it.
-func (v *Vat) spawn(cfg actors.HostConfig) (*actors.Host, error) {
+// A producer makes the instances of one actor, with either construct or produce.
+type producer[S any] struct {
+	owner
+	methods     func([]server.Method, S) []server.Method
+	construct   func(context.Context, Actor) (S, error)
+	produce     func() S
+	withoutCall bool // see actors.HostConfig
+}
+
+// spawn starts the actor, and returns the first reference to it.
+func (p *producer[S]) spawn(parent Parent, opts []SpawnOption) (*engine.Ref, error) {
+	if p.methods == nil {
+		return nil, errors.New("vat: Spawn: methods is nil: give it the generated function, such as GreeterMethods")
+	}
+	cfg, err := configure(p.instance, opts)
+	if err != nil {
+		return nil, err
+	}
+	p.withoutCall, cfg.CancelsOnFailure = cfg.WithoutCall, p.construct != nil
+	if err := p.register(parent, cfg); err != nil {
+		return nil, err
+	}
+	r := engine.NewActor(p.vat.local.Engine, p.host)
+	if p.construct == nil {
+		p.host.Begin()
+		return r, nil
+	}
+	return r, p.start(parent, r)
+}
+
+// instance implements actors.HostConfig.Produce.
+func (p *producer[S]) instance() (all []server.Method, shutdown func()) {
+	var s S
+	if p.construct == nil {
+		s = p.produce()
+	} else {
+		var err error
+		scope := p.host.Scope()
+		if s, err = p.construct(scope, Actor{scope}); err == nil && any(s) == nil {
+			err = errors.New("the constructor returned nil, and no error")
+		}
+		if err != nil {
+			scope.FailStart(err)
+			return nil, nil
+		}
+	}
+	if d, ok := any(s).(server.Shutdowner); ok {
+		shutdown = d.Shutdown
+	}
+	if all = p.methods(nil, s); !p.withoutCall && !ref.IsOwn(all) {
+		all = gocapnp.Methods(all, nil)
+	}
+	return all, shutdown
+}
+
+// configure applies the options to the settings of an actor.
+func configure(produce func() ([]server.Method, func()), opts []SpawnOption) (*actors.HostConfig, error) {
+	cfg := &actors.HostConfig{Produce: produce}
+	if hasNil(opts) {
+		return nil, errors.New("vat: Spawn: an option is nil")
+	}
+	for _, opt := range opts {
+		opt(cfg)
+	}
 	if strings.ContainsAny(cfg.Name, "/ ") || len(cfg.Name) > transport.MaxNameBytes {
 		return nil, fmt.Errorf("vat: object name %q: want at most %d bytes, no space, no slash", cfg.Name, transport.MaxNameBytes)
 	}
-	if cfg.Name == "" {
-		cfg.Name = strconv.FormatUint(v.unnamed.Add(1), 10)
-	}
-	intercept(&cfg, v.onMethod)
-	o := &owner{vat: v}
-	cfg.Name, cfg.Owner = "object/"+cfg.Name, o
-	var err error
-	if o.host, err = v.supervisor.Spawn(v.root, cfg); err != nil {
-		if v.ctx.Err() != nil {
-			err = rpc.ErrClosed
-		}
-		return nil, fmt.Errorf("vat: %s cannot be spawned: %w", cfg.Name, err)
-	}
-	if v.ctx.Err() != nil { // endObjects may not have seen the host.
-		o.host.End(rpc.ErrClosed)
-		return nil, rpc.ErrClosed
-	}
-	o.host.Begin()
-	return o.host, nil
+	return cfg, nil
 }
 
-// endObjects ends all objects with err, and their actors.
-func (v *Vat) endObjects(err error) {
-	for _, h := range v.supervisor.Hosts() {
-		h.End(err)
-	}
-	_ = v.system.Root.StopFuture(v.root).Wait()
-}
-
-// An owner tells the vat what happens to one of its objects.
+// An owner connects an actor with its vat.
 type owner struct {
 	vat  *Vat
 	host *actors.Host
 }
 
-// Panicked implements host.Owner.
+// register adds the actor to the supervision tree.
+func (o *owner) register(parent Parent, cfg *actors.HostConfig) (err error) {
+	var scope *actors.Scope
+	if parent != nil {
+		o.vat, scope = parent.spawnIn()
+	}
+	v := o.vat
+	if v == nil {
+		return errors.New("vat: Spawn: the parent is nil: give it a vat, or the handle of an actor")
+	}
+	intercept(cfg, v.onMethod)
+	cfg.Owner = o
+	for isUnnamed := cfg.Name == ""; ; {
+		name := cfg.Name
+		if isUnnamed {
+			name = strconv.FormatUint(v.unnamed.Add(1), 10)
+		}
+		own := *cfg
+		if scope == nil {
+			own.Name = "object/" + name
+			o.host, err = v.supervisor.Spawn(v.root, own)
+			name = own.Name
+		} else {
+			own.Name = name
+			o.host, err = scope.Spawn(own)
+			name = scope.Host().Name() + "/" + name
+		}
+		switch {
+		case err == nil:
+			return nil
+		case isUnnamed && errors.Is(err, actor.ErrNameExists): // The program has named another actor with a number.
+		case errors.Is(err, rpc.ErrClosed):
+			return fmt.Errorf("vat: %s cannot be spawned: %w", name, rpc.ErrClosed)
+		default:
+			return fmt.Errorf("vat: %s cannot be spawned: %w", name, err)
+		}
+	}
+}
+
+// start runs the constructor for the first time. If that fails, it releases r.
+func (o *owner) start(parent Parent, r *engine.Ref) error {
+	if _, scope := parent.spawnIn(); scope != nil && scope.IsStarting() {
+		engine.Pin(o.host)
+	}
+	if err := o.host.Start(); err != nil {
+		r.Release()
+		return fmt.Errorf("vat: %s cannot be spawned: %w", o.host.Name(), err)
+	}
+	return nil
+}
+
+// Panicked implements actors.Owner.
 func (o *owner) Panicked(m capnp.Method, reason any) {
 	o.vat.observers.panicked.Store(capnp.Method{InterfaceID: m.InterfaceID, MethodID: m.MethodID}, m)
 	o.vat.observers.reportPanic(PanicEvent{Object: o.host.Name(), Method: m, Reason: reason, At: time.Now()})
 }
 
-// Stopped implements host.Owner.
+// Stopped implements actors.Owner.
 func (o *owner) Stopped(err error) {
 	if err != nil && o.vat.ctx.Err() == nil { // not worth reporting if the vat ends, too
 		o.vat.observers.reportPanic(PanicEvent{Object: o.host.Name(), Reason: err, HasEnded: true, At: time.Now()})
@@ -140,7 +244,7 @@ func (o *owner) Stopped(err error) {
 	}
 }
 
-// Escalated implements host.Owner: the failure of the object ends the vat.
+// Escalated implements actors.Owner: the failure of the object ends the vat.
 func (o *owner) Escalated(err error) {
 	o.vat.log.Error("object failed, and the vat with it", "err", err)
 	o.vat.mu.Lock()
@@ -150,24 +254,3 @@ func (o *owner) Escalated(err error) {
 	o.vat.mu.Unlock()
 	go o.vat.Close()
 }
-
-// An Actor is an object made by Spawn, as its own methods see it. It is not a reference: it does not
-// keep the object alive.
-type Actor struct{ host *actors.Host }
-
-// ActorOf returns the object whose method got ctx. It panics if Spawn has not made that object.
-func ActorOf(ctx context.Context) Actor {
-	h, ok := engine.OwnOf(ctx).(*actors.Host)
-	if !ok {
-		panic("vat: ActorOf: the context is not that of a method of an object that Spawn has made")
-	}
-	return Actor{h}
-}
-
-// Do runs f as if it were a method of the object: after the calls that wait already, and while no
-// method runs except those that have called Go. So a goroutine that a method has started can change the
-// state of the object without a lock.
-//
-// Do does not wait for f. It reports false if the object has ended. If the object ends before f begins,
-// f does not run. A panic in f counts as one in a method.
-func (a Actor) Do(f func()) bool { return a.host.InTurn(f) }

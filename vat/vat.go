@@ -37,6 +37,7 @@ type Vat struct {
 	schemas   catalog
 	observers observers
 	holds     holds
+	dead      deadLetters
 
 	system     *actor.ActorSystem
 	root       *actor.PID          // the actor of the vat, which supervises the sessions and the objects of Spawn
@@ -102,7 +103,7 @@ func New(cfg Config) (*Vat, error) {
 	v.local = gocapnp.New(gocapnp.Config{Config: engine.Config{
 		Core: v.core, Connections: v.peers, Logger: v.log, Scheduler: scheduler,
 		Describe: v.describer(&cfg), Described: vatnet.Described_TypeID, Checked: vatnet.Serving_TypeID,
-		NameOf: v.schemas.nameOf, AroundMethod: v.onMethod, OnCall: onCall(cfg.CallHooks),
+		NameOf: v.schemas.nameOf, AroundMethod: v.onMethod, OnCall: onCall(cfg.CallHooks), DeadLetter: v.deadLetter,
 	}, AroundSend: aroundSend(cfg.ClientInterceptors)})
 	v.peers.SetLoop(v.local.Loop)
 	v.Observe(Observer{Tap: cfg.Tap})

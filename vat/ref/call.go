@@ -51,8 +51,11 @@ func (c *Call) Cancel() { c.inner().Cancel() }
 // End releases the results.
 func (c *Call) End() { c.inner().End() }
 
-// Run sends c, and waits for its end. Generated code calls it for methods without results.
+// Run sends c, and waits for its end unless it is a one-way message. Generated code calls it for methods without results.
 func Run(c *Call) error {
+	if c.inner().IsOneWay() {
+		return c.inner().Post()
+	}
 	results := c.Wait()
 	defer c.End()
 	return results.Err()

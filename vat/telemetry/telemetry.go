@@ -20,7 +20,6 @@ import (
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/internal/engine"
-	"github.com/vatwork/vatwork/vat/internal/session"
 )
 
 // Config has the settings of a Telemetry. Zero fields mean the global providers of package otel.
@@ -182,7 +181,7 @@ func (t *Telemetry) Server(ctx context.Context, call vat.ServerCall, next func(c
 
 // serving identifies the streaming calls of one peer on an object.
 type serving struct {
-	object *session.Object
+	object any // see engine.ObjectOf
 	by     transport.VatID
 }
 

@@ -69,6 +69,7 @@ func (s Sources) Collect(to chan<- prometheus.Metric) {
 	}
 	gauge("sessions", "state", "Sessions of the vat.", sessions)
 	count("limit_refusals_total", "limit", "Requests refused and sessions ended because of a limit, see docs/limits.md.", s.Vat.Exceeded())
+	count("dead_letters_total", "", "One-way messages of this node that failed or were not delivered.", map[string]uint64{"": s.Vat.DeadLetters()})
 	h := s.Vat.Handoffs()
 	count("handoffs_total", "outcome", "Capabilities handed to this node, by outcome, see vat.Handoffs.",
 		map[string]uint64{"accepted": h.Accepted, "vine": h.Vine, "broken": h.Broken})

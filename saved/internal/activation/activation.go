@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/internal/capability/gate"
 	"github.com/vatwork/vatwork/saved/internal/commit"
 	"github.com/vatwork/vatwork/saved/internal/exception"
@@ -20,7 +21,8 @@ import (
 // running methods fail as disconnected, and the next call opens a new server from what is on disk.
 type Activation struct {
 	Object *Object
-	server *Server // nil while it is being opened
+	server *Server       // nil while it is being opened
+	scope  *actors.Scope // has its timers and children
 
 	isOver    bool           // guarded by Object.Updating, like remover
 	isRemoved atomic.Bool    // see Remove
@@ -155,6 +157,8 @@ func (c *methodContext) Value(key any) any {
 		return c
 	case gate.Key{}:
 		return c.activation
+	case actors.ScopeKey{}:
+		return c.activation.scope
 	}
 	if value := c.shutdown.Value(key); value != nil {
 		return value

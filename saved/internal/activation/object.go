@@ -4,9 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"log/slog"
 	"regexp"
-	"runtime/debug"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -37,12 +35,11 @@ type Object struct {
 	Backend  Backend
 	Kind     *Kind
 	Lease    *lease.Lease
-	Log      *slog.Logger
 	Methods  []server.Method // They are only descriptions. Calls go to those of the server.
 	Updating lock.Lock       // orders writes of the object's entries; locked after mu
 
-	Client capnp.Client              // set by Start
-	actor  atomic.Pointer[vat.Actor] // nil before the first call
+	Client capnp.Client                // set by Start
+	host   atomic.Pointer[actors.Host] // nil before the first call
 
 	mu          lock.Lock   // guards the fields below; held while a server is opened or shut down
 	active      *Activation // nil while the object rests
@@ -59,8 +56,8 @@ var Policy = actors.Policy{Restarts: 1000, MaxBackoff: time.Second}
 // Start starts the actor of o.
 func (o *Object) Start(v *vat.Vat, name string) (err error) {
 	o.mu = lock.New()
-	withoutCall := func(c *actors.HostConfig) { c.WithoutCall = ref.IsOwn(o.Methods) }
-	o.Client, err = vat.Spawn[capnp.Client](v, addMethods, o.newInstance, vat.Named(name), vat.Supervised(Policy), withoutCall)
+	virtual := func(c *actors.HostConfig) { c.WithoutCall, c.IsPermanent = ref.IsOwn(o.Methods), true }
+	o.Client, err = vat.Spawn[capnp.Client](v, addMethods, o.newInstance, vat.Named(name), vat.Supervised(Policy), virtual)
 	return err
 }
 
@@ -152,19 +149,17 @@ func (o *Object) begin(ctx *methodContext) (*Activation, error) {
 
 // openLocked opens a server for the method with ctx.
 func (o *Object) openLocked(ctx *methodContext) (err error) {
-	a := &Activation{Object: o}
+	a := &Activation{Object: o, scope: actors.ScopeOf(ctx.Context)}
 	a.broken, a.fail = context.WithCancelCause(context.Background())
 	ctx.activation = a
-	if o.actor.Load() == nil {
-		actor := vat.ActorOf(ctx)
-		o.actor.Store(&actor)
-	}
+	o.host.Store(a.scope.Host())
 	if err := o.Lease.BeginServer(); err != nil {
 		return err
 	}
 	defer func() {
 		if o.active == nil {
 			a.end()
+			a.scope.End(errDeactivated, nil, shutdownLimit)
 			o.Lease.EndServer()
 		}
 	}()
@@ -197,16 +192,20 @@ func (o *Object) closeLocked() {
 	}
 	a.end()
 	o.active = nil
-	defer o.Lease.EndServer()
-	defer func() {
-		if r := recover(); r != nil {
-			o.Log.Error("Shutdown panicked", "kind", o.Kind.Name, "panic", r, "stack", string(debug.Stack()))
-		}
-	}()
-	if a.server.Shutdown != nil {
-		a.server.Shutdown()
+	if a.server.Shutdown == nil {
+		a.scope.End(errDeactivated, nil, shutdownLimit)
+		o.Lease.EndServer()
+		return
 	}
+	a.scope.End(errDeactivated, func() {
+		defer o.Lease.EndServer()
+		a.server.Shutdown()
+	}, shutdownLimit)
 }
+
+var errDeactivated = exception.Disconnected("the object was deactivated")
+
+const shutdownLimit = 30 * time.Second // how long the next call waits for the Shutdown of a saved object, or of one by key; beyond: it opens the object again
 
 // Rest shuts the server down if no method has run since the last call of Rest. It reports whether the server is down.
 func (o *Object) Rest() bool {
@@ -240,20 +239,21 @@ func (o *Object) Forget(mayClose bool) bool {
 
 // Close ends the actor. Its server shuts down once all waiting calls have run, even if somebody holds a reference from vat.Self.
 func (o *Object) Close() {
-	if a := o.actor.Load(); a != nil {
-		a.Do(func() {
-			o.mu.Lock()
-			defer o.mu.Unlock()
-			if o.isForgotten = true; o.running == 0 {
-				o.closeLocked()
-			}
-		})
-	}
+	o.InTurn(func() {
+		o.mu.Lock()
+		defer o.mu.Unlock()
+		if o.isForgotten = true; o.running == 0 {
+			o.closeLocked()
+		}
+	})
 	o.Client.Release()
 }
 
-// Actor returns the actor, or nil if the object was never called.
-func (o *Object) Actor() *vat.Actor { return o.actor.Load() }
+// InTurn runs f after the calls that wait for the object. It reports false if the object was never called, or has ended.
+func (o *Object) InTurn(f func()) bool {
+	h := o.host.Load()
+	return h != nil && h.InTurn(f)
+}
 
 // A Kind is what all objects of a kind have in common.
 type Kind struct {

@@ -137,7 +137,7 @@ func awaitMethods(patience time.Duration, all ...*slot) bool {
 	for _, x := range all {
 		for _, o := range x.loaded() {
 			queued.Begin()
-			if actor := o.Actor(); actor == nil || !actor.Do(queued.End) {
+			if !o.InTurn(queued.End) {
 				queued.End()
 			}
 		}

@@ -112,7 +112,7 @@ func (x *slot) hostLocked(k *activation.Kind, key string) (*object, error) {
 		return o, nil
 	}
 	o := &object{record: record{slot: x, kind: k, id: id, key: key, updating: lock.New()}}
-	o.Object = activation.Object{Backend: o, Kind: k, Lease: x.Lease, Log: x.service.Log, Methods: activation.WithWake(k.Methods, nil), Updating: o.updating}
+	o.Object = activation.Object{Backend: o, Kind: k, Lease: x.Lease, Methods: activation.WithWake(k.Methods, nil), Updating: o.updating}
 	name := storeapi.ActorName(k.Name, id)
 	if simpleKey.MatchString(key) {
 		name = k.Name + "." + key

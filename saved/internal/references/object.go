@@ -67,7 +67,7 @@ type object struct {
 func (u *inUse) hostLocked(id string, t target) (*object, error) {
 	s := u.store
 	o := &object{store: s, id: id}
-	o.Object = activation.Object{Backend: o, Lease: s.database(), Log: s.Logger, Updating: lock.New()}
+	o.Object = activation.Object{Backend: o, Lease: s.database(), Updating: lock.New()}
 	if t.byKey != nil {
 		o.Forward(route.Of(s.Node.Vat(), s.Node.Directory).To(t.byKey.Kind).At(t.byKey.Key))
 		return o, nil

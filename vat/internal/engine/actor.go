@@ -11,13 +11,53 @@ import (
 
 // NewActor returns the first reference to an object of the vat that e runs, whose methods h runs. h closes when nothing refers to the
 // object any more.
-func NewActor(e *Engine, h *actors.Host) *Ref {
-	o := &object{runner: actor{h}}
+func NewActor(e *Engine, h *actors.Host) *Ref { return newHosted(e, h, actor{h}) }
+
+func newHosted(e *Engine, h *actors.Host, r runner) *Ref {
+	o := &object{runner: r}
 	o.first.object, o.first.e = o, e
 	h.QueueIn(&o.first)
-	r := o.ref()
-	r.e.Store(e)
-	return r
+	ref := o.ref()
+	ref.e.Store(e)
+	return ref
+}
+
+// bindingOf returns the binding of an actor that NewActor or NewPool has made.
+func bindingOf(h *actors.Host) *binding { return h.Queue().(*binding) }
+
+// Pin keeps the actor of h alive without a reference, until it is stopped.
+func Pin(h *actors.Host) { bindingOf(h).users.Add(1) }
+
+// HostOf returns the actor of this process that r leads to, or nil.
+func (r *Ref) HostOf() *actors.Host {
+	if r == nil || r.err != nil {
+		return nil
+	}
+	if o, isLocal := r.end().(*object); isLocal {
+		if a, isActor := o.runner.(hosted); isActor {
+			return a.host()
+		}
+	}
+	return nil
+}
+
+// Interrupt cancels the contexts of the methods that run on an instance, or on any instance if on is nil.
+func (b *binding) Interrupt(on *actors.Instance, cause error) {
+	for _, m := range b.queue.running() {
+		if x := m.instance.Load(); x != nil && (x == on || on == nil) {
+			m.interrupt(cause)
+		}
+	}
+}
+
+// Abandon fails the calls whose methods still run on an instance, and lets the next call begin.
+func (b *binding) Abandon(on *actors.Instance, err error) {
+	for _, m := range b.queue.running() {
+		if m.instance.Load() == on {
+			m.failEarly(err)
+			m.GoOn()
+		}
+	}
 }
 
 // actor is the runner of a supervised object.
@@ -49,12 +89,25 @@ func (a actor) answerCheck(m *Incoming) error {
 	return err
 }
 
-func (a actor) admit(_ *binding, c *session.Call) bool {
+// A hosted is a runner with an actor: an actor, or a *Pool.
+type hosted interface {
+	host() *actors.Host
+	reserve(c *session.Call) error
+}
+
+func (a actor) host() *actors.Host { return a.Host }
+
+// reserve takes a place in the mailbox for c.
+func (a actor) reserve(c *session.Call) error {
 	if isStreaming(c) {
 		a.Stream()
-		return true
+		return nil
 	}
-	err := a.Admit(c.Size)
+	return a.Admit(c.Size)
+}
+
+func (a actor) admit(_ *binding, c *session.Call) bool {
+	err := a.reserve(c)
 	if err != nil {
 		c.Fail(ExceptionOf(err))
 	}
@@ -70,6 +123,8 @@ func (a actor) answered(c *session.Call) {
 		a.Answered(c.Size)
 	}
 }
+
+func (a actor) close(*Engine) { a.Close() }
 
 func isStreaming(c *session.Call) bool { return c.Caller != nil && c.Caller.IsStreaming }
 

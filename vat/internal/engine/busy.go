@@ -18,8 +18,9 @@ type busyQueue interface {
 	// Look returns how many methods have begun so far, and whether calls wait for the latest one. If none do, the Watch ends, and the
 	// next call that has to wait needs a new Watch.
 	Look() (begun uint32, waits bool)
-	// Latest returns the names of the object and of the method that has begun last.
-	Latest() (object, method string)
+	// Latest returns the names of the object and of the method that has the turn. If that method has not begun, holdup says
+	// what it waits for.
+	Latest() (object, method, holdup string)
 }
 
 // A busyWatch looks at a Queue as long as calls wait there.
@@ -47,9 +48,12 @@ func (w *busyWatch) look() {
 		return
 	}
 	if w.isOverdue(begun) {
-		object, method := w.q.Latest()
-		w.log.Warn("a method keeps the other calls on its object waiting: it must call Go before it does what takes long",
-			"object", object, "method", method, "for", busyWarnAfter)
+		if object, method, holdup := w.q.Latest(); holdup != "" {
+			w.log.Warn("calls on an object wait", "object", object, "reason", holdup, "for", busyWarnAfter)
+		} else {
+			w.log.Warn("a method keeps the other calls on its object waiting: it must call Go before it does what takes long",
+				"object", object, "method", method, "for", busyWarnAfter)
+		}
 	}
 	time.AfterFunc(busyPollInterval, w.look)
 }
@@ -87,6 +91,48 @@ func (w *busyWatch) Text(begun uint32) string {
 	if waited == 0 {
 		return ""
 	}
-	object, method := w.q.Latest()
+	object, method, _ := w.q.Latest()
 	return fmt.Sprintf("%s has run %s for %v without a call of Go", object, method, waited)
+}
+
+// busyObject implements busyQueue for an object.
+type busyObject binding
+
+func (b *busyObject) Look() (begun uint32, waits bool) {
+	q := &b.queue
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.head == nil {
+		q.watched = nil
+	}
+	return q.begun.Load(), q.head != nil
+}
+
+func (b *busyObject) Latest() (object, method, holdup string) {
+	method = "a method"
+	if x := b.queue.latest.Load(); x != nil {
+		if m, isCall := x.work.(*Incoming); isCall {
+			called := m.method()
+			method = called.String()
+		}
+	}
+	return b.Name(), method, b.Holdup()
+}
+
+// Busy implements actors.Queue: it says what keeps calls waiting, or returns "" if nothing has for long.
+func (b *binding) Busy() string {
+	if holdup := b.Holdup(); holdup != "" {
+		return holdup
+	}
+	return b.queue.watch().Text(b.queue.begun.Load())
+}
+
+// Blocked implements actors.Queue.
+func (b *binding) Blocked() time.Duration { return b.queue.watch().Waited(b.queue.begun.Load()) }
+
+// watch returns the watch over the waiting calls, or nil.
+func (q *queue) watch() *busyWatch {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.watched
 }

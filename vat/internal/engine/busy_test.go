@@ -23,7 +23,7 @@ func (l *line) Look() (begun uint32, waits bool) {
 	return l.begun, !l.isOver
 }
 
-func (l *line) Latest() (object, method string) { return "shelf", "find" }
+func (l *line) Latest() (object, method, holdup string) { return "shelf", "find", "" }
 
 // Write takes a warning.
 func (l *line) Write(b []byte) (int, error) {

@@ -33,13 +33,15 @@ type request struct {
 	params    OutTable
 	pipelined []pipelined
 	raw       *Raw          // see BeginRaw; otherwise nil
-	callback  func()        // of Then
+	callback  func()        // of Then, or of Post
 	done      chan struct{} // gets a value when Wait may go on; nil if it need not wait
 	reader    Reader        // the connection that the caller may read, or nil
 	onEnd     func(error)   // returned by Config.OnCall; may be nil
+	number    uint32        // of a streaming call on its reference; of another call, how many streaming calls came before
 	mode      mode
-	follows   bool   // streaming calls on the reference were under way when c was made
-	number    uint32 // of a streaming call on its reference; of another call, how many streaming calls came before
+	isDirect  bool // see direct.go
+	isOneWay  bool // see OneWay
+	follows   bool // streaming calls on the reference were under way when c was made
 }
 
 // A flight is the part of a sent call that belongs to the loop of e.
@@ -71,6 +73,7 @@ const (
 	blocking        // Wait has sent it, so the caller goes on as soon as the results are there.
 	calledBack      // Then calls a function, which gets the results.
 	streamed        // The Window of the reference counts the call.
+	posted          // It is a one-way message, and its failure is a dead letter.
 )
 
 func (m mode) isAwaited() bool { return m == started || m == blocking }
@@ -104,6 +107,7 @@ var spareCalls = sync.Pool{New: func() any { return new(Call) }}
 func Begin(ctx context.Context, to *Ref, m *capnp.Method, size capnp.ObjectSize, bytes int) *Call {
 	c := spareCalls.Get().(*Call)
 	c.to, c.ctx, c.method = to, ctx, m
+	c.isOneWay = ctx != nil && ctx.Value(oneWayKey{}) != nil
 	content, root, err := wire.NewContentFor(size, bytes)
 	if err != nil {
 		c.params.Fail(err)
@@ -163,7 +167,7 @@ func (c *Call) send(m mode) error {
 		err = c.dispatch()
 	}
 	if err == nil {
-		if tellSent(ctx); m != streamed {
+		if tellSent(ctx); m != streamed && m != posted {
 			freeObject(ctx)
 		}
 		return nil
@@ -190,6 +194,8 @@ func (c *Call) prepare() (err error) {
 		return c.params.Err
 	case c.to == nil:
 		return ErrNull
+	case c.isOneWay && c.mode != posted:
+		return errOneWayResults
 	case c.to.err != nil:
 		return c.to.err
 	case c.ctx.Err() != nil && !IsForgotten(c.ctx):
@@ -232,6 +238,10 @@ func (c *Call) dispatch() error {
 	if t, ok := c.ctx.(tailContext); ok && c.endsMethod(t) {
 		return c.endMethod(t.method)
 	}
+	if c.sendDirect() {
+		return nil
+	}
+	c.to.beginDetour()
 	host := c.to.host.Load()
 	if c.mode.isAwaited() {
 		c.reader = c.e.ReaderFor(host)
@@ -276,6 +286,9 @@ func (c *Call) await() {
 	case c.viaClient != nil: // The client watches the context.
 	case c.reader != nil: // Handle watches the context.
 		c.reader.Await(c.done)
+	case c.direct() != nil:
+		c.awaitDirect()
+		return
 	case c.ctx.Done() != nil:
 		c.awaitContext()
 		return
@@ -341,12 +354,19 @@ func (c *Call) End() {
 	c.reuse()
 }
 
-// reuse keeps the memory of c, which has ended, if nothing can still refer to it. That is so if only Wait has used it, and a peer has
-// returned its results.
+// reuse keeps the memory of c, which has ended, if nothing can still refer to it. That is so if only Wait has used it, and a peer or
+// a direct call has returned its results.
 func (c *Call) reuse() {
-	if c.err != nil || c.phase == holding || len(c.pipelined) > 0 || c.onEnd != nil || !c.local.IsFree() {
+	if c.err != nil || c.phase == holding || len(c.pipelined) > 0 || c.onEnd != nil || !c.isFree() {
 		return
 	}
 	*c = Call{} // without its channel: a synctest bubble must not use that of another one
 	spareCalls.Put(c)
+}
+
+func (c *Call) isFree() bool {
+	if d := c.direct(); d != nil {
+		return c.local.IsSole && d.state.Load() == answered
+	}
+	return c.local.IsFree()
 }

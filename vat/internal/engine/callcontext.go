@@ -30,10 +30,10 @@ func Serving(ctx context.Context) (*Engine, *session.Call) {
 	return nil, nil
 }
 
-// ObjectOf returns the object whose method got ctx, or nil if no vat has called the method.
-func ObjectOf(ctx context.Context) *session.Object {
-	if _, c := Serving(ctx); c != nil {
-		return c.Object
+// ObjectOf returns a comparable value for the object whose method got ctx, or nil if no vat has called the method.
+func ObjectOf(ctx context.Context) any {
+	if m := IncomingOf(ctx); m != nil && m.binding != nil {
+		return m.binding
 	}
 	return nil
 }

@@ -46,7 +46,10 @@ type tailContext struct {
 
 // endsMethod reports whether c, whose context is t, ends the method of t. Only a call through the vat of the method can
 // do that. Otherwise the method waits for the results, and returns them.
-func (c *Call) endsMethod(t tailContext) bool { return t.method.binding.e == c.e && c.mode != streamed }
+func (c *Call) endsMethod(t tailContext) bool {
+	d := t.method.direct()
+	return t.method.binding.e == c.e && c.mode != streamed && (d == nil || d.callback == nil)
+}
 
 // freeObject lets the next call on the object of a method begin if a call that was sent with the context ctx is the last one of the method.
 func freeObject(ctx context.Context) {
@@ -82,12 +85,17 @@ func (c *Call) endMethod(m *Incoming) error {
 	next := &session.Call{Method: c.local.Method, Content: c.local.Content, Size: c.local.Size, Caller: caller}
 	Bind(next, m.Bound())
 	to := c.to // End clears c.to.
+	if d := m.direct(); d != nil {
+		d.upgrade()
+	}
+	to.beginDetour()
 	c.e.Loop.Do(&turns.Attempt{Try: func() {
 		next.Caps = c.caps()
 		d := to.destination().Hold()
 		m.call.EndIn(next, d)
 		d.Release()
-		m.call.Object.Release()
+		to.endDetour()
+		m.releaseObject()
 	}, GiveUp: m.call.Results.Fail})
 	if c.mode == calledBack {
 		c.callback()
@@ -96,6 +104,9 @@ func (c *Call) endMethod(m *Incoming) error {
 }
 
 var errEarlyTwice = errors.New("the references of a call were returned early already")
+
+// IsDirect reports whether m has bypassed the loop, so that its session.Call has no Response.
+func (m *Incoming) IsDirect() bool { return m.direct() != nil }
 
 // Early implements vat.ReturnEarly.
 func Early(ctx context.Context, refs []*Ref) error {
@@ -125,6 +136,10 @@ func Early(ctx context.Context, refs []*Ref) error {
 	}
 	if !m.BeginEarly() {
 		return errEarlyTwice
+	}
+	if m.direct() != nil { // Its caller has asked for no reference in advance.
+		content.Release()
+		return nil
 	}
 	e := m.binding.e
 	early.bind(e)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"sync/atomic"
+	"time"
 
 	"capnproto.org/go/capnp/v3"
 
@@ -100,6 +101,9 @@ type Config struct {
 
 	AroundMethod AroundMethod // for the methods of all objects; nil for none
 	OnCall       OnCall       // for all calls of local code; nil for none
+
+	// DeadLetter gets the one-way messages of local code that have failed. It must not block. nil logs them.
+	DeadLetter func(m capnp.Method, err error)
 }
 
 // An Engine runs the turns of a session.Core.
@@ -122,6 +126,10 @@ type Engine struct {
 	ticking  atomic.Pointer[chan struct{}] // see Tick
 	watches  watches
 	inBubble bool // see Drop
+	started  time.Time
+
+	shutdowns   shutdowns
+	peerCredits peerCredits
 
 	// These belong to the loop:
 	work      session.Work        // reused for the next TakeWork
@@ -141,13 +149,16 @@ func NewCore(cfg session.Config) *session.Core {
 
 // New returns an engine. The caller must Close it.
 func New(cfg Config) *Engine {
-	e := &Engine{Config: cfg, inBubble: InBubble(), inquiries: map[Waiter]*inquiry{}}
+	e := &Engine{Config: cfg, inBubble: InBubble(), started: time.Now(), inquiries: map[Waiter]*inquiry{}}
 	e.watches.all = map[<-chan struct{}]*watch{}
 	e.closed, e.close = context.WithCancelCause(context.Background())
 	e.stopping, e.stop = context.WithCancelCause(e.closed)
 	e.Loop = turns.New(turns.Config{Turn: e.turn, Collect: e.collect, Limit: cfg.Core.Limits().Questions, Scheduler: cfg.Scheduler})
 	return e
 }
+
+// uptime returns the time since New, which is smaller than a time.Time. It is never 0.
+func (e *Engine) uptime() time.Duration { return max(time.Since(e.started), 1) }
 
 // Stop ends the context of Stopping.
 func (e *Engine) Stop() { e.stop(errStopping) }

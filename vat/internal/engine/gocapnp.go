@@ -26,7 +26,7 @@ type Raw struct {
 // BeginRaw is like Begin, for a call that interceptors surround already. Then sends it, and RawResults returns its results.
 func BeginRaw(ctx context.Context, to *Ref, m *capnp.Method, size capnp.ObjectSize, raw *Raw) *Call {
 	c := Begin(ctx, to, m, size, 0)
-	c.raw = raw
+	c.raw, c.isOneWay = raw, false
 	return c
 }
 

@@ -85,14 +85,6 @@ func About(o *session.Object) (own any, first capnp.Method) {
 	return nil, capnp.Method{}
 }
 
-// OwnOf returns the first result of Known.About for the object whose method got ctx, or nil.
-func OwnOf(ctx context.Context) (own any) {
-	if o := ObjectOf(ctx); o != nil {
-		own, _ = About(o)
-	}
-	return own
-}
-
 // AnswerCheck answers c between turns, in place of its object, if it is a health check. Otherwise it returns false. busy returns the
 // method that has kept calls waiting for long, or "".
 func (e *Engine) AnswerCheck(c *session.Call, busy func() string) bool {

@@ -22,11 +22,13 @@ type Incoming struct {
 	Running
 	entry
 	call     *session.Call
-	instance *actors.Instance // that runs the method; nil if the object has no actor
-	unbind   func() bool      // see bind; nil for most calls
+	instance atomic.Pointer[actors.Instance] // that runs the method; nil if the object has no actor
+	worker   *binding                        // of a pool, which runs the method in place of entry.binding; otherwise nil
+	unbind   func() bool                     // see bind; nil for most calls
 
 	stage       atomicStage
 	ending      ending      // belongs to the method
+	isWeak      bool        // The call does not keep its object alive: it is a watch.
 	isForgotten atomic.Bool // see IsForgotten
 	wentOn      atomic.Bool // Go was called, or the method has returned
 
@@ -41,7 +43,7 @@ type Incoming struct {
 	fewRefs    [4]uint16                                // the memory of resultRefs while it is short
 	err        error                                    // of the method, once it has returned
 
-	began time.Time // when the object was given the call; zero unless somebody observes the vat
+	began time.Duration // when the object was given the call, by Engine.uptime; 0 unless somebody observes the vat
 }
 
 // A stage says how far an Incoming has come on the way to its method. The queue of the object moves it forward, while Canceled may
@@ -98,11 +100,11 @@ func (b *binding) take(c *session.Call) *Incoming {
 	c.Object.Hold()
 	m.args, _ = c.Content.(*wire.Content)
 	for _, d := range c.Caps {
-		m.params.Refs = append(m.params.Refs, NewRef(b.e, d))
+		m.params.Refs = append(m.params.Refs, newSettledRef(b.e, d))
 	}
 	c.Content, c.Caps = nil, nil
 	if b.e.IsObserved() {
-		m.began = time.Now()
+		m.began = b.e.uptime()
 	}
 	return m
 }
@@ -117,7 +119,7 @@ func (m *Incoming) bind(e *Engine, c *session.Call) {
 	m.Running.Bind(ctx)
 	drop := turns.Func(func() {
 		if m.stage.move(waiting, dropped) {
-			e.After(turns.Func(func() { m.end(context.Cause(ctx)) }))
+			e.After(turns.Func(func() { m.drop(context.Cause(ctx)) }))
 		}
 	})
 	m.unbind = context.AfterFunc(ctx, func() { e.Loop.Do(drop) })
@@ -131,9 +133,14 @@ func IncomingOf(ctx context.Context) *Incoming {
 
 // Value implements context.Context.
 func (m *Incoming) Value(key any) any {
-	switch key {
-	case incomingKey{}, MethodKey{}:
+	switch key.(type) {
+	case incomingKey, MethodKey:
 		return m
+	case actors.ScopeKey:
+		if x := m.instance.Load(); x != nil {
+			return x.Scope()
+		}
+		return nil
 	}
 	return m.Running.Value(key)
 }
@@ -176,42 +183,107 @@ func (m *Incoming) AllocResults(size capnp.ObjectSize) (capnp.Struct, error) {
 
 // run implements work. If the method has called Go, another goroutine runs the next calls.
 func (m *Incoming) run() (answer turns.Event, isNext bool) {
-	m.stage.move(waiting, starting)
-	if m.stage.load() == dropped {
-		m.binding.answered(m.call)
-	} else {
-		err := m.runMethod()
-		m.binding.answered(m.call)
-		answer = m.conclude(err)
+	if !m.stage.move(waiting, starting) && m.stage.load() == dropped {
+		return nil, true
 	}
-	return answer, !m.wentOn.Swap(true)
+	if p, isPool := m.binding.runner.(*Pool); isPool && m.worker == nil && p.forward(m) {
+		return nil, true
+	}
+	hasReturned := false
+	defer func() {
+		if !hasReturned {
+			m.exited()
+		}
+	}()
+	err := m.runMethod()
+	hasReturned = true
+	return m.leave(err)
+}
+
+// leave ends the turn of a method that has returned err.
+func (m *Incoming) leave(err error) (answer turns.Event, isNext bool) {
+	m.answered()
+	answer = m.conclude(err)
+	if isNext = !m.wentOn.Swap(true); !isNext {
+		m.at().queue.forget(&m.entry)
+	}
+	return answer, isNext
+}
+
+var errGoexit = errors.New("the method called runtime.Goexit")
+
+// exited does the rest of the goroutine's work when a method has called runtime.Goexit, as t.Fatal does.
+func (m *Incoming) exited() {
+	m.GoOn()
+	m.at().queue.latest.CompareAndSwap(&m.entry, nil)
+	if answer, _ := m.leave(errGoexit); answer != nil {
+		m.binding.e.Loop.Do(answer)
+	}
+}
+
+// at returns the binding whose queue runs the method.
+func (m *Incoming) at() *binding { return cmp.Or(m.worker, m.binding) }
+
+// answered frees the call's place in the mailbox.
+func (m *Incoming) answered() {
+	if d := m.direct(); d == nil || d.callback == nil {
+		m.binding.answered(m.call)
+	}
+}
+
+// drop fails a call that has entered the stage dropped, and takes it out of the mailbox.
+func (m *Incoming) drop(err error) {
+	m.binding.queue.withdraw(&m.entry)
+	m.answered()
+	m.end(err)
+}
+
+// failEarly gives the caller err while the method still runs. The method's own results are discarded.
+func (m *Incoming) failEarly(err error) {
+	if d := m.direct(); d == nil || !d.answer(nil, err) && d.state.Load() == upgraded {
+		m.binding.e.Loop.Do(turns.Func(func() { m.call.Results.Fail(ExceptionOf(err)) }))
+	}
 }
 
 // runMethod runs the method, unless the caller has given up, or an earlier call of the same stream has failed.
 func (m *Incoming) runMethod() error {
+	if d := m.direct(); d != nil && d.callback != nil {
+		d.callback(m)
+		return nil
+	}
 	if err := m.Err(); err != nil && !m.isForgotten.Load() {
 		return err
 	}
 	if err := m.binding.e.Core.Streams().Failure(m.call.Caller); err != nil {
 		return err
 	}
-	return m.binding.run(m)
+	return m.at().run(m)
 }
 
 // method returns the method that m calls, with its names in the schema if the object knows them.
-func (m *Incoming) method() capnp.Method { return m.binding.withNames(m.binding.e, idsOf(m.call)) }
+func (m *Incoming) method() capnp.Method {
+	if d := m.direct(); d != nil {
+		return *d.named
+	}
+	return m.binding.withNames(m.binding.e, idsOf(m.call))
+}
 
 // Life implements engine.Method.
 func (m *Incoming) Life() context.Context {
-	if m.instance == nil {
-		return nil
+	if x := m.instance.Load(); x != nil {
+		return x.Life()
 	}
-	return m.instance.Life()
+	return nil
 }
 
-// Begins implements host.Beginner.
+// Begins implements actors.Beginner.
 func (m *Incoming) Begins(on *actors.Instance) {
-	m.instance = on
+	if on != nil {
+		m.instance.Store(on)
+		if cause := on.Err(); cause != nil { // binding.Interrupt may have missed m.
+			m.interrupt(cause)
+		}
+	}
 	if m.stage.swap(running) == mustBegin {
 		m.End()
 	}
@@ -246,9 +318,12 @@ func (m *Incoming) conclude(err error) turns.Event {
 	if m.ending != tailCalled { // Otherwise the tail call answers the caller.
 		m.err = err
 	}
-	if !m.began.IsZero() {
+	if m.began != 0 {
 		object, _ := m.binding.About()
-		e.Report(m.call, Observed{Object: object, Method: m.method(), Began: m.began, Err: m.err})
+		e.Report(m.call, Observed{Object: object, Method: m.method(), Began: e.started.Add(m.began), Err: m.err})
+	}
+	if d := m.direct(); d != nil && d.conclude() {
+		return nil
 	}
 	if m.ending != tailCalled {
 		return (*returned)(m)
@@ -266,7 +341,7 @@ type returned Incoming
 func (r *returned) Handle() {
 	m, e := (*Incoming)(r), r.binding.e
 	m.End()
-	m.call.Object.Release()
+	m.releaseObject()
 	switch {
 	case m.err != nil:
 		m.call.Results.Fail(ExceptionOf(m.err))
@@ -277,6 +352,17 @@ func (r *returned) Handle() {
 		m.call.Results.Return(nil, 0, nil)
 	default:
 		m.call.Results.Return(m.content, m.content.Size(), m.resultCaps())
+	}
+}
+
+// releaseObject ends the call's hold on its object, in a turn.
+func (m *Incoming) releaseObject() {
+	switch {
+	case m.isWeak:
+	case m.call.Object != nil:
+		m.call.Object.Release()
+	default:
+		m.binding.e.After(m.binding.unuseLater(m.binding.e))
 	}
 }
 
@@ -296,16 +382,21 @@ func (m *Incoming) Canceled() {
 	if m.call == nil { // The call was refused or forwarded, and m is unused memory: see newIncoming.
 		return
 	}
-	if m.call.MustBegin() {
+	if m.cancel(m.call.MustBegin(), lossOf(m.call)) {
+		m.binding.e.After(turns.Func(func() { m.drop(context.Canceled) }))
+	}
+}
+
+// cancel ends the context of a call whose results nobody needs. If it returns true, the caller must call drop.
+func (m *Incoming) cancel(mustRun bool, cause error) (isDropped bool) {
+	if mustRun {
 		m.isForgotten.Store(true)
 		if m.stage.move(waiting, mustBegin) || m.stage.move(starting, mustBegin) {
-			return // Begins ends the context.
+			return false // Begins ends the context.
 		}
 	}
-	m.Cancel()
-	if m.stage.move(waiting, dropped) {
-		m.binding.e.After(turns.Func(func() { m.end(context.Canceled) }))
-	}
+	m.interrupt(cause)
+	return m.stage.move(waiting, dropped)
 }
 
 // Go implements engine.Served: it lets the next call on the object begin.
@@ -322,8 +413,8 @@ func (m *Incoming) IsServedBy(c *server.Call) bool { return m.served == c }
 
 // GoOn lets the next call on the object begin.
 func (m *Incoming) GoOn() {
-	if !m.wentOn.Swap(true) {
-		m.binding.goOn()
+	if !m.wentOn.Load() {
+		m.at().detach(m)
 	}
 }
 

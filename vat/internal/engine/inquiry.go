@@ -146,7 +146,12 @@ type Holder interface {
 // Explain adds to err why calls on d wait now. err is the error of w, a call on d that was given up. If it is disconnected, as in a
 // shutdown, the wait is not to blame. Explain is called in a turn.
 func (e *Engine) Explain(w Waiter, d graph.Destination, err error) error {
-	if why := cmp.Or(e.EndInquiry(w), e.waits(d)); why != nil && exc.TypeOf(err) != exc.Disconnected {
+	return explainWait(err, cmp.Or(e.EndInquiry(w), e.waits(d)))
+}
+
+// explainWait adds why, which may be nil, to the error of a call that was given up.
+func explainWait(err, why error) error {
+	if why != nil && exc.TypeOf(err) != exc.Disconnected {
 		return &exc.Exception{Type: exc.TypeOf(err), Cause: fmt.Errorf("%w (calls wait now: %v)", errors.Unwrap(err), why)}
 	}
 	return err

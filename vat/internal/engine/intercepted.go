@@ -37,6 +37,9 @@ func (c *Call) sendByClient() error {
 	if c.mode == streamed || c.follows { // The next call may go through another client, so the context identifies the stream.
 		ctx = WithStream(ctx, c.local.Method, &c.to.Window().stream, c.mode == streamed)
 	}
+	if c.mode == posted {
+		ctx = WithStream(ctx, c.local.Method, oneWayStream, true)
+	}
 	ctx, cancel := context.WithCancel(ctx)
 	answer, release := client.SendCall(ctx, capnp.Send{
 		Method: *c.method, ArgsSize: c.root.Size(),

@@ -1,11 +1,14 @@
 package engine
 
 import (
+	"errors"
 	"sync"
+	"sync/atomic"
 
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/actors"
+	"github.com/vatwork/vatwork/transport/vatnet"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/session"
 	"github.com/vatwork/vatwork/vat/internal/turns"
@@ -16,13 +19,15 @@ type object struct {
 	runner
 	queue queue
 
+	users  atomic.Int32           // references of the program, bindings in use, and direct calls
+	credit atomic.Pointer[credit] // of local senders of one-way messages; nil before the first one
+
 	mu    sync.Mutex // guards what follows, and the lists of bindings
-	users int32      // references of the program, and bindings in use
 	first binding    // most objects are in one vat
 	more  []*binding
 }
 
-// A runner runs the methods of an object: a *Server, or an actor.
+// A runner runs the methods of an object: a *Server, an actor or a *Pool.
 type runner interface {
 	// aside returns a function that answers c in place of a method, without waiting for other calls, or nil. aside is called between
 	// turns, so it must not block, but the function may.
@@ -33,8 +38,11 @@ type runner interface {
 	run(m *Incoming) error
 	// answered is called before the caller of an admitted call gets the answer, because it may then make the next call at once.
 	answered(c *session.Call)
-	// Close is called when nothing refers to the object any more.
-	Close()
+	// close is called when nothing refers to the object any more. e is the first vat that the object was in, or nil.
+	close(e *Engine)
+
+	// Holdup says why calls wait although no method has begun, or returns "".
+	Holdup() string
 
 	Name() string                                     // for logs
 	withNames(e *Engine, m capnp.Method) capnp.Method // adds the names in the schema to m, if they are known
@@ -64,9 +72,7 @@ func bindingAt(d graph.Destination) (b *binding) {
 
 // ref returns another reference to o.
 func (o *object) ref() *Ref {
-	o.mu.Lock()
-	o.users++
-	o.mu.Unlock()
+	o.users.Add(1)
 	r := &Ref{own: o}
 	r.begin()
 	return r
@@ -81,7 +87,7 @@ func (o *object) in(e *Engine) *session.Object {
 		b.in.Hold()
 		return b.in
 	}
-	o.users++
+	o.users.Add(1)
 	b.in = e.Core.NewObject(b)
 	return b.in
 }
@@ -104,27 +110,60 @@ func (o *object) bindingLocked(e *Engine) *binding {
 	return b
 }
 
+// tryUse adds a user, unless the object is closed.
+func (o *object) tryUse() bool {
+	for n := o.users.Load(); n > 0; n = o.users.Load() {
+		if o.users.CompareAndSwap(n, n+1) {
+			return true
+		}
+	}
+	return false
+}
+
 // unuse removes a user. After the last one, it closes the object.
 func (o *object) unuse() {
-	o.mu.Lock()
-	o.users--
-	isLast := o.users == 0
-	o.mu.Unlock()
-	if isLast {
-		o.Close()
+	if o.users.Add(-1) == 0 {
+		o.mu.Lock()
+		e := o.first.e
+		o.mu.Unlock()
+		o.close(e)
 	}
+}
+
+// unuseLater returns a task that calls unuse, in a turn of e. Engine.AwaitShutdowns waits for it.
+func (o *object) unuseLater(e *Engine) turns.Task {
+	e.shutdowns.begin()
+	return turns.Func(func() {
+		defer e.shutdowns.end()
+		o.unuse()
+	})
+}
+
+// self returns a reference to the object through the vat of b.
+func (b *binding) self() *Ref {
+	if !b.tryUse() {
+		return Broken(errors.New("the object has been released"))
+	}
+	defer b.unuse()
+	r := b.ref()
+	r.e.Store(b.e)
+	return r
 }
 
 // Deliver implements engine.Host.
 func (b *binding) Deliver(c *session.Call) turns.Task {
 	if answer := b.aside(b, c); answer != nil {
-		return b.take(c).answerBy(answer)
+		m := b.take(c)
+		if m.isWeak = c.Method.Interface == vatnet.Watched_TypeID; m.isWeak {
+			c.Object.Release()
+		}
+		return m.answerBy(answer)
 	}
 	if !b.admit(b, c) {
 		graph.ReleaseAll(c.Caps)
 		return nil
 	}
-	return b.queue.add(&b.take(c).entry)
+	return b.enqueue(&b.take(c).entry)
 }
 
 // Unused implements engine.Host.
@@ -133,14 +172,14 @@ func (b *binding) Unused(x *session.Object) turns.Task {
 		return nil
 	}
 	b.in = nil
-	return turns.Func(b.unuse)
+	return b.unuseLater(b.e)
 }
 
 // About implements engine.Known.
 func (b *binding) About() (own any, first capnp.Method) {
 	switch r := b.runner.(type) {
-	case actor:
-		own = r.Host
+	case hosted:
+		own = r.host()
 	case *Server:
 		if len(r.Methods) > 0 {
 			first = r.Methods[0].Method
@@ -169,6 +208,7 @@ func Answer(e *Engine, c *session.Call, answer func(*Incoming) error) turns.Task
 
 func (m *Incoming) answerBy(answer func(*Incoming) error) turns.Task {
 	m.stage.swap(running)
+	m.wentOn.Store(true) // It never has the turn.
 	return turns.Func(func() { m.binding.e.Runners.Go(func() { m.end(answer(m)) }) })
 }
 

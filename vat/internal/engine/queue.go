@@ -17,7 +17,8 @@ type queue struct {
 	begun  atomic.Uint32                // how many have begun
 
 	mu         sync.Mutex // guards what follows
-	head, tail *entry     // those that wait, linked by next
+	head, tail *entry     // those that wait
+	detached   *entry     // the first of those whose methods have called Go, and still run
 	waiting    int32      // their number
 	isRunning  bool       // a goroutine runs the entries, or is about to
 	watched    *busyWatch
@@ -25,9 +26,9 @@ type queue struct {
 
 // An entry of a queue is an *Incoming, or a function of the object's actor.
 type entry struct {
-	binding *binding
-	work    work
-	next    *entry
+	binding    *binding
+	work       work
+	prev, next *entry
 }
 
 type work interface {
@@ -52,25 +53,64 @@ const (
 	maxShort = 256
 )
 
-// add adds x. If no goroutine runs the entries of q, it returns the task to run them.
-func (q *queue) add(x *entry) turns.Task {
+// enqueue adds x to the queue of b. If no goroutine runs that queue, it returns the task to run it.
+func (b *binding) enqueue(x *entry) turns.Task {
+	q := &b.queue
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.head == nil {
+	q.insertLocked(x, q.tail, nil)
+	if b.claimLocked() {
+		return (*startRun)(b)
+	}
+	return nil
+}
+
+func (q *queue) insertLocked(x, prev, next *entry) {
+	if x.prev, x.next = prev, next; prev == nil {
 		q.head = x
 	} else {
-		q.tail.next = x
+		prev.next = x
 	}
-	q.tail = x
+	if next == nil {
+		q.tail = x
+	} else {
+		next.prev = x
+	}
 	q.waiting++
-	if q.isRunning {
-		if q.watched == nil {
-			q.watched = watchBusy((*busyObject)(x.binding), q.begun.Load(), x.binding.e.Logger)
-		}
-		return nil
+}
+
+func (q *queue) removeLocked(x *entry) {
+	if x.prev == nil {
+		q.head = x.next
+	} else {
+		x.prev.next = x.next
 	}
-	q.isRunning = true
-	return (*startRun)(x.binding)
+	if x.next == nil {
+		q.tail = x.prev
+	} else {
+		x.next.prev = x.prev
+	}
+	x.prev, x.next = nil, nil
+	q.waiting--
+}
+
+// claimLocked is called for a new entry. It reports whether the caller has to start a run.
+func (b *binding) claimLocked() (mustRun bool) {
+	q := &b.queue
+	if q.isRunning && q.watched == nil {
+		q.watched = watchBusy((*busyObject)(b), q.begun.Load(), b.e.Logger)
+	}
+	mustRun, q.isRunning = !q.isRunning, true
+	return mustRun
+}
+
+// withdraw removes x, unless its turn has come.
+func (q *queue) withdraw(x *entry) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if x.prev != nil || q.head == x {
+		q.removeLocked(x)
+	}
 }
 
 // startRun is the task that runs the queue of an object.
@@ -80,14 +120,54 @@ func (s *startRun) Do() {
 	s.e.Loop.Start((*run)(s), s.queue.took.Load() < int64(shortMethod))
 }
 
-// goOn runs the next entries when a method has called Go. That method is likely to take long.
-func (b *binding) goOn() {
-	if r := b.queue.reader.Load(); r != nil {
+// detach lets the next entries run beside the method of m, which has called Go. That method is likely to take long.
+func (b *binding) detach(m *Incoming) {
+	q := &b.queue
+	q.mu.Lock()
+	if m.wentOn.Swap(true) {
+		q.mu.Unlock()
+		return
+	}
+	if m.next, q.detached = q.detached, &m.entry; m.next != nil {
+		m.next.prev = &m.entry
+	}
+	q.mu.Unlock()
+	if r := q.reader.Load(); r != nil {
 		r.Leave()
 	}
-	if !b.queue.rest() {
+	if !q.rest() {
 		b.e.Loop.Start((*run)(b), false)
 	}
+}
+
+// forget removes x from the detached entries, when its method has returned.
+func (q *queue) forget(x *entry) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if x.prev == nil {
+		q.detached = x.next
+	} else {
+		x.prev.next = x.next
+	}
+	if x.next != nil {
+		x.next.prev = x.prev
+	}
+	x.prev, x.next = nil, nil
+}
+
+// running returns the calls whose turn has come, and whose methods have not returned.
+func (q *queue) running() (all []*Incoming) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for x := q.detached; x != nil; x = x.next {
+		all = append(all, x.work.(*Incoming))
+	}
+	if x := q.latest.Load(); x != nil {
+		if m, isCall := x.work.(*Incoming); isCall && !m.wentOn.Load() {
+			all = append(all, m)
+		}
+	}
+	return all
 }
 
 // rest ends the run if no entry waits, and reports whether it has.
@@ -167,10 +247,7 @@ func (q *queue) next() *entry {
 		q.isRunning = false
 		return nil
 	}
-	if q.head, x.next = x.next, nil; q.head == nil {
-		q.tail = nil // Otherwise the queue would keep the memory of the call for as long as the object lives.
-	}
-	q.waiting--
+	q.removeLocked(x)
 	return x
 }
 
@@ -181,48 +258,21 @@ func (q *queue) length() int {
 	return int(q.waiting)
 }
 
-// busyObject implements busy.Queue for an object.
-type busyObject binding
+// Do implements actors.Queue.
+func (b *binding) Do(f func()) {
+	if t := b.enqueue(&entry{binding: b, work: function(f)}); t != nil {
+		t.Do()
+	}
+}
 
-// Look implements busy.Queue.
-func (b *busyObject) Look() (begun uint32, waits bool) {
+// DoNext runs f before the queued calls.
+func (b *binding) DoNext(f func()) {
 	q := &b.queue
 	q.mu.Lock()
-	defer q.mu.Unlock()
-	if q.head == nil {
-		q.watched = nil
-	}
-	return q.begun.Load(), q.head != nil
-}
-
-// Latest implements busy.Queue.
-func (b *busyObject) Latest() (object, method string) {
-	method = "a method"
-	if x := b.queue.latest.Load(); x != nil {
-		if m, isCall := x.work.(*Incoming); isCall {
-			called := m.method()
-			method = called.String()
-		}
-	}
-	return b.Name(), method
-}
-
-// Busy implements host.Queue: it says which method keeps calls waiting, or "" if none does for long.
-func (b *binding) Busy() string { return b.queue.watch().Text(b.queue.begun.Load()) }
-
-// Blocked implements host.Queue.
-func (b *binding) Blocked() time.Duration { return b.queue.watch().Waited(b.queue.begun.Load()) }
-
-// watch returns the watch over the waiting calls, or nil.
-func (q *queue) watch() *busyWatch {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	return q.watched
-}
-
-// Do implements host.Queue.
-func (b *binding) Do(f func()) {
-	if t := b.queue.add(&entry{binding: b, work: function(f)}); t != nil {
-		t.Do()
+	q.insertLocked(&entry{binding: b, work: function(f)}, nil, q.head)
+	mustRun := b.claimLocked()
+	q.mu.Unlock()
+	if mustRun {
+		(*startRun)(b).Do()
 	}
 }

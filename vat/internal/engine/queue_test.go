@@ -12,7 +12,7 @@ import (
 
 // TestEmptyQueueKeepsNoCall shows that an empty queue does not keep its last call in memory.
 func TestEmptyQueueKeepsNoCall(t *testing.T) {
-	q := &queue{}
+	q := &binding{object: new(object)}
 	last := addAndTake(q)
 	runtime.GC()
 	if last.Value() != nil {
@@ -22,10 +22,10 @@ func TestEmptyQueueKeepsNoCall(t *testing.T) {
 }
 
 //go:noinline
-func addAndTake(q *queue) weak.Pointer[Incoming] {
+func addAndTake(b *binding) weak.Pointer[Incoming] {
 	m := new(Incoming)
-	q.add(&m.entry)
-	q.next()
+	b.enqueue(&m.entry)
+	b.queue.next()
 	return weak.Make(m)
 }
 
@@ -44,7 +44,7 @@ func TestTimeOfMethods(t *testing.T) {
 			o := new(object)
 			runs, calls := &binding{object: o, e: NewAlone()}, &binding{object: o, e: NewAlone()}
 			for range 3 {
-				o.queue.add(&entry{binding: calls, work: x})
+				calls.enqueue(&entry{binding: calls, work: x})
 			}
 			(*run)(runs).Run(nil)
 			if took := time.Duration(o.queue.took.Load()); (took < shortMethod) != wantShort {

@@ -9,6 +9,7 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
+	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/session"
 	"github.com/vatwork/vatwork/vat/internal/turns"
@@ -31,6 +32,9 @@ type Ref struct {
 
 	// Any goroutine may use these:
 	isReleased atomic.Bool
+	detours    atomic.Int32                    // calls that go through the loop, and may not be in the object's queue yet: see direct.go
+	local      atomic.Pointer[binding]         // the object of this vat that r has settled on, or nil
+	outbox     atomic.Pointer[outbox]          // of one-way messages
 	host       atomic.Pointer[session.Session] // where the next call probably goes. It waits while the queue of this session is full
 	window     atomic.Pointer[Window]          // of streaming calls
 }
@@ -106,9 +110,11 @@ type releasing Ref
 
 func (r *releasing) Handle() {
 	if r.own != nil {
-		r.e.Load().After(turns.Func(r.own.unuse))
+		r.e.Load().After(r.own.unuseLater(r.e.Load()))
 	}
-	if r.to != nil {
+	if r.to == nil { // It has made only direct calls, or none.
+		r.to = releasedTarget
+	} else {
 		(*Ref)(r).breakOff(releasedTarget)
 		if c := r.client; c.IsValid() {
 			r.e.Load().After(turns.Func(c.Release))
@@ -233,14 +239,19 @@ func (r *Ref) end() any {
 
 var errNoSelf = errors.New("vat.Self: the context is not that of a method which a vat has called")
 
-// Self returns a reference to the object whose method was called with ctx.
+// Self returns a reference to the object whose method, callback or constructor got ctx.
 func Self(ctx context.Context) (self *Ref) {
-	e, call := Serving(ctx)
-	if call == nil {
-		return Broken(errNoSelf)
+	if m := IncomingOf(ctx); m != nil && m.direct() != nil {
+		return m.binding.self()
 	}
-	e.Loop.Run(func() { self = NewRef(e, call.Object.Hold()) })
-	return self
+	if e, call := Serving(ctx); call != nil {
+		e.Loop.Run(func() { self = newSettledRef(e, call.Object.Hold()) })
+		return self
+	}
+	if s := actors.ScopeOf(ctx); s != nil {
+		return bindingOf(s.Host()).self()
+	}
+	return Broken(errNoSelf)
 }
 
 // Resolve waits until r leads to a known object. If it never will, Resolve returns the reason. r may be null.

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/vatwork/vatwork/internal/capability/gate"
 	"github.com/vatwork/vatwork/vat/internal/session"
 )
 
@@ -47,9 +48,8 @@ func (r *Running) End() {
 	}
 }
 
-// Cancel ends the context between turns, because nobody needs the results any more.
-func (r *Running) Cancel() {
-	cause := lossOf(r.call)
+// interrupt ends the context while the method runs. cause may be nil.
+func (r *Running) interrupt(cause error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if cause != nil {
@@ -98,7 +98,15 @@ func (r *Running) Err() error {
 }
 
 // Value implements context.Context. The type that embeds r handles its own keys.
-func (r *Running) Value(key any) any { return r.watch().Value(key) } // for the keys of package context itself
+func (r *Running) Value(key any) any {
+	switch key.(type) {
+	case gate.Key, sentKey, metadataKey, oneWayKey: // Every call that the method makes asks for these.
+		if r.bound == nil {
+			return nil
+		}
+	}
+	return r.watch().Value(key) // for the keys of package context itself
+}
 
 func (r *Running) watch() context.Context {
 	r.mu.Lock()

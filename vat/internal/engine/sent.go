@@ -20,6 +20,7 @@ import (
 func (c *Call) Handle() {
 	c.local.Caps = c.caps()
 	results, to := c.local.Results, c.to.destination()
+	defer c.to.endDetour()
 	to.Put(&c.local.Call)
 	if host := session.HostOf(to); host != c.to.host.Load() {
 		c.to.host.Store(host)
@@ -72,7 +73,7 @@ func (c *Call) take(o *session.Response) phase {
 		take = o.Take // Later calls may still look for capabilities in the results.
 	} else {
 		for _, d := range o.Caps() {
-			x := NewRef(c.e, d.Hold())
+			x := newSettledRef(c.e, d.Hold())
 			x.host.Store(session.NextHostOf(d))
 			c.results.Refs = append(c.results.Refs, x)
 		}
@@ -189,7 +190,7 @@ func (x *ended) Do() {
 		if reader != nil {
 			reader.Wake(done)
 		}
-	case calledBack:
+	case calledBack, posted:
 		c.callback()
 	case streamed:
 		c.to.Window().End(c.local.Size, c.e.Core.Limits())

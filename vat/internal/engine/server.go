@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"runtime/debug"
+	"log/slog"
 
 	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/server"
@@ -16,11 +16,7 @@ import (
 
 // NewObject returns a reference to a new object. x has its methods, and may have a method Shutdown.
 func NewObject(methods []server.Method, x any) *Ref {
-	s := &Server{Methods: methods, Value: x}
-	if d, ok := x.(server.Shutdowner); ok {
-		s.Release = func() { go d.Shutdown() }
-	}
-	o := &object{runner: s}
+	o := &object{runner: &Server{Methods: methods, Value: x, hasShutdown: true}}
 	return o.ref()
 }
 
@@ -34,6 +30,8 @@ type Server struct {
 	Tag       any                               // see TagOf
 	IsForeign bool                              // Its interfaces are not known, and it may block when it gets a call.
 	IsOutside bool                              // Interceptors do not see its calls.
+
+	hasShutdown bool // close calls the Shutdown method of Value, if there is one
 }
 
 // In returns the destination for a new object of s in the vat of e, in a turn. The caller must release it.
@@ -77,18 +75,22 @@ func (s *Server) run(m *Incoming) (err error) {
 		return capnp.Unimplemented("unimplemented")
 	}
 	e := m.binding.e
+	hasReturned := false
 	defer func() {
-		if p := recover(); p != nil {
-			e.Logger.Error("method panicked", "method", x.String(), "panic", p, "stack", string(debug.Stack()))
-			if err = actors.CapnpPanic(p); err == nil {
-				err = fmt.Errorf("the method panicked: %v", p)
+		if !hasReturned {
+			var reason any
+			if reason, err = actors.Recovered(e.Logger, recover(), "method", "method", x.String()); err == nil {
+				err = fmt.Errorf("the method panicked: %v", reason)
 			}
 		}
 	}()
 	if e.AroundMethod != nil && !s.IsOutside {
-		return e.AroundMethod(m, s.withNames(e, x.Method), m, func(ctx context.Context) error { return x.Impl(ctx, nil) })
+		err = e.AroundMethod(m, s.withNames(e, x.Method), m, func(ctx context.Context) error { return x.Impl(ctx, nil) })
+	} else {
+		err = x.Impl(m, nil)
 	}
-	return x.Impl(m, nil)
+	hasReturned = true
+	return err
 }
 
 func (s *Server) find(m capnp.Method) *server.Method {
@@ -105,11 +107,21 @@ func (s *Server) find(m capnp.Method) *server.Method {
 
 func (s *Server) answered(*session.Call) {}
 
-func (s *Server) Close() {
+func (s *Server) close(e *Engine) {
 	if s.Release != nil {
 		s.Release()
 	}
+	d, ok := s.Value.(server.Shutdowner)
+	switch {
+	case !ok || !s.hasShutdown:
+	case e == nil:
+		go actors.RunShutdown(slog.Default(), s.Name(), d.Shutdown)
+	default:
+		e.GoShutdown(s.Name(), d.Shutdown)
+	}
 }
+
+func (s *Server) Holdup() string { return "" }
 
 func (s *Server) Name() string { return fmt.Sprintf("%T", s.Value) }
 

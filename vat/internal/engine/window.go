@@ -135,6 +135,9 @@ func (w *Window) report(err error, failed *Call) error {
 // Stream sends a streaming call without waiting for its end. It blocks while too many calls are under way. The error may come from an
 // earlier call on the reference.
 func (c *Call) Stream() error {
+	if c.isOneWay {
+		return c.Post()
+	}
 	if c.to == nil || c.to.err != nil || c.ctx == nil {
 		return c.send(streamed)
 	}
@@ -149,7 +152,7 @@ func (c *Call) Stream() error {
 // failed, followStream returns the error, once.
 func (c *Call) followStream() error {
 	w := c.to.window.Load()
-	if w == nil || c.mode == streamed || c.raw != nil {
+	if w == nil || c.mode == streamed || c.mode == posted || c.raw != nil {
 		return nil
 	}
 	w.mu.Lock()
@@ -181,6 +184,9 @@ func (c *Call) callContext() (*rpc.CallContext, error) {
 		if s, isStreaming := StreamOf(c.ctx, c.local.Method); s != nil {
 			return s.CallContextOf(c.ctx, c.local.Method, isStreaming)
 		}
+	}
+	if c.mode == posted {
+		return oneWayStream.CallContextOf(c.ctx, c.local.Method, true)
 	}
 	if c.mode != streamed && !c.follows || c.isIntercepted() {
 		return CallContextOf(c.ctx)

@@ -39,7 +39,7 @@ func (a *Adapter) objectOf(s capnp.ClientSnapshot, own capnp.Client) graph.Desti
 	}
 	o := &clientObject{client: s.Client(), own: own.WeakRef(), brand: s.Brand(), isOfVat: isOfVat}
 	runner := o.runner(capnpbugs.ServerOf(s))
-	runner.Release = func() { a.Runners.Go(o.client.Release) } // It may block.
+	runner.Release = func() { a.GoShutdown(runner.Name(), o.client.Release) } // It may block.
 	object := runner.In(a.Engine)
 	md.Put(objectKey{a}, object)
 	return object

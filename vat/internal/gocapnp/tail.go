@@ -38,6 +38,8 @@ func SetPipeline(ctx context.Context, results capnp.Struct) error {
 		return nil
 	case !m.BeginEarly():
 		return errPipelineTwice
+	case m.IsDirect(): // Its caller has asked for no reference in advance.
+		return nil
 	}
 	if err := gate.Pass(ctx); err != nil {
 		return err

@@ -1,0 +1,278 @@
+package actors
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"capnproto.org/go/capnp/v3"
+	"capnproto.org/go/capnp/v3/exc"
+	"github.com/asynkron/protoactor-go/actor"
+)
+
+// state is the state of a Host. This file makes all transitions.
+//
+//	state       calls  next state
+//	starting    wait   serving when the constructor returns; restarting if it fails
+//	serving     run    restarting after a failure, or for a restart that a sibling's failure or the owner has caused
+//	restarting  wait   starting when the old instance has ended, and the supervisor's backoff is over
+//	stopping    fail   stopped when the instance has ended. Each of the states above can lead here
+//	stopped     fail   none. The name is free, and watchers are told
+//
+// However an instance comes to its end, Instance.end takes the same steps.
+type state uint8
+
+const (
+	starting state = iota
+	serving
+	restarting
+	stopping
+	stopped
+)
+
+func (s state) String() string {
+	return [...]string{"starting", "serving", "restarting", "stopping", "stopped"}[s]
+}
+
+// constructor stands for HostConfig.Produce in logs and events.
+var constructor = capnp.Method{InterfaceName: "vat.Actor", MethodName: "constructor"}
+
+// Begin makes the first instance. If the constructor fails, the supervisor handles that like any later failure. Call
+// either Begin or Start, once.
+func (h *Host) Begin() {
+	if x := h.nextInstance(); x != nil {
+		x.construct(func(reason any) { h.fail(x, reason) })
+	}
+}
+
+// Start is like Begin, but if the constructor fails, the actor stops, and Start returns the error.
+func (h *Host) Start() (err error) {
+	x := h.nextInstance()
+	if x == nil {
+		return h.Err()
+	}
+	x.construct(func(reason any) {
+		if err = x.startError(); err == nil {
+			err = fmt.Errorf("the constructor panicked: %v", reason)
+		}
+		h.stop(h.stopError(err), false)
+	})
+	if err != nil {
+		<-h.Broken()
+	}
+	return err
+}
+
+// nextInstance enters the state starting, and returns an instance for the constructor. It returns nil if the actor stops.
+func (h *Host) nextInstance() *Instance {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.state >= stopping {
+		return nil
+	}
+	if h.instance != nil {
+		h.extrasLocked().history.Restarts++
+	}
+	h.state, h.instance = starting, &Instance{host: h, running: counter{n: 1}}
+	return h.instance
+}
+
+// construct runs the constructor. If that returns an error, panics or exits its goroutine, failed gets the reason.
+func (x *Instance) construct(failed func(reason any)) {
+	h, hasReturned := x.host, false
+	defer func() {
+		var reason any
+		if !hasReturned {
+			reason, _ = Recovered(h.supervisor.logger, recover(), "constructor", "object", h.Name())
+			h.tellPanic(constructor, reason)
+		} else if err := x.startError(); err != nil {
+			reason = err
+		}
+		x.release()
+		if reason != nil {
+			failed(reason)
+		}
+	}()
+	methods, shutdown := h.produce()
+	hasReturned = true
+
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	x.setMethods(methods, shutdown)
+	if h.instance == x && h.state == starting && (x.scope == nil || x.scope.startErr == nil) {
+		h.state = serving
+		h.wakeLocked()
+	}
+}
+
+// wakeLocked wakes the calls that wait for an instance.
+func (h *Host) wakeLocked() {
+	if x := h.extras; x != nil && x.ready != nil {
+		close(x.ready)
+		x.ready = nil
+	}
+}
+
+// pause enters the state restarting because x has failed. It reports false if x is out of service already, so only an
+// instance's first failure counts.
+func (h *Host) pause(x *Instance, reason any) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.instance != x || h.state >= restarting {
+		return false
+	}
+	h.state = restarting
+	history := &h.extrasLocked().history
+	history.LastFailure, history.FailedAt = fmt.Sprint(reason), time.Now()
+	return true
+}
+
+// fail takes x out of service, and lets the supervisor decide what happens next.
+func (h *Host) fail(x *Instance, reason any) {
+	if h.pause(x, reason) {
+		h.report(x, reason)
+	}
+}
+
+// report passes a failure to the strategy of the actor's parent, which is Supervisor.HandleFailure.
+func (h *Host) report(x *Instance, reason any) {
+	h.withActor(func(ctx actor.Context) { ctx.(actor.Supervisor).EscalateFailure(reason, x) })
+}
+
+func (h *Host) tellPanic(m capnp.Method, reason any) {
+	if h.owner != nil {
+		h.owner.Panicked(m, reason)
+	}
+}
+
+// suspend ends the current instance for a restart, and waits for that. If sparesMethods is true, running methods go on.
+func (h *Host) suspend(why string, sparesMethods bool) {
+	h.mu.Lock()
+	x := h.instance
+	if h.state < restarting && x != nil {
+		h.state = restarting
+	}
+	mustEnd := x != nil && x.retireLocked(exc.New(exc.Disconnected, "", why+", and the object starts again"))
+	h.mu.Unlock()
+	if mustEnd {
+		x.end(sparesMethods)
+	} else if x != nil {
+		<-x.ending.Load().done
+	}
+}
+
+// End stops the actor because of err, a failure. A nil err means that the last reference was released. Queued calls fail
+// with the error, and running methods are canceled. End does not wait: see Broken.
+func (h *Host) End(err error) {
+	if err == nil {
+		h.stop(&exc.Exception{Type: exc.Disconnected, Cause: (*releasedError)(h)}, false)
+	} else {
+		h.stop(err, true)
+	}
+}
+
+type releasedError Host
+
+func (e *releasedError) Error() string { return (*Host)(e).Name() + " has been released" }
+
+// Stop is like End, for a stop on request. reason may be nil. A permanent actor restarts instead.
+func (h *Host) Stop(reason error) {
+	if h.isPermanent {
+		h.Restart()
+	} else {
+		h.stop(h.stopError(reason), false)
+	}
+}
+
+// stopError returns the error for the holders of an actor that was stopped on request.
+func (h *Host) stopError(reason error) error {
+	if reason == nil {
+		return exc.New(exc.Failed, "", h.Name()+" has stopped")
+	}
+	return &exc.Exception{Type: exc.Failed, Cause: fmt.Errorf("%s has stopped: %w", h.Name(), reason)}
+}
+
+// Restart replaces the current instance, without backoff and outside of the restart budget. Calls from now on run on
+// the next instance. The channel is closed when the actor serves again, or has stopped.
+func (h *Host) Restart() <-chan struct{} {
+	done := make(chan struct{})
+	h.mu.Lock()
+	x := h.instance
+	if h.state < restarting && x != nil {
+		h.state = restarting
+		go h.restartOnRequest(x)
+	}
+	h.mu.Unlock()
+	go func() {
+		defer close(done)
+		x, err := h.acquire(context.Background())
+		if err != nil {
+			<-h.Broken()
+			return
+		}
+		x.release()
+	}()
+	return done
+}
+
+// stop enters the state stopping, and ends the instance.
+func (h *Host) stop(err error, isFailure bool) {
+	h.mu.Lock()
+	if h.state >= stopping {
+		h.mu.Unlock()
+		return
+	}
+	extras := h.extrasLocked()
+	h.state, extras.err, extras.hasFailed = stopping, err, isFailure
+	h.wakeLocked()
+	if q, ok := h.queue.(interface{ Shutdown() }); ok {
+		q.Shutdown()
+	}
+	x := h.instance
+	mustEnd := x != nil && x.retireLocked(err)
+	hasEnded := x == nil || x.ending.Load().isDone
+	isQuick := mustEnd && x.isIdleLocked()
+	queue, _ := h.queue.(vatQueue)
+	h.mu.Unlock()
+	if queue != nil && h.open.Load() > 0 {
+		queue.Interrupt(nil, err) // including methods that have outlasted their instance
+	}
+	switch {
+	case hasEnded:
+		h.finish()
+	case isQuick:
+		x.end(false)
+	case mustEnd:
+		go x.end(false)
+	}
+}
+
+// finish enters the state stopped, after the last instance has ended.
+func (h *Host) finish() {
+	h.terminate()
+	h.supervisor.remove(h)
+	h.mu.Lock()
+	h.state = stopped
+	x := h.extras
+	if x.stopped != nil {
+		close(x.stopped)
+	}
+	h.mu.Unlock()
+	switch {
+	case h.owner == nil:
+	case x.hasFailed:
+		h.owner.Stopped(x.err)
+	default:
+		h.owner.Stopped(nil)
+	}
+}
+
+// withParent returns the error for the holders of a child whose parent's instance ends with cause.
+func (h *Host) withParent(cause error) error {
+	kind := exc.Disconnected // The parent restarts, or its vat closes.
+	if e, ok := errors.AsType[*exc.Exception](cause); ok {
+		kind = e.Type
+	}
+	return &exc.Exception{Type: kind, Cause: fmt.Errorf("%s has stopped with its parent: %w", h.Name(), cause)}
+}

@@ -1,0 +1,80 @@
+package actors
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"unique"
+
+	"capnproto.org/go/capnp/v3"
+	"capnproto.org/go/capnp/v3/server"
+)
+
+// methods are those of an instance.
+type methods []method
+
+// A method belongs to an instance. All instances share the ids and names, which would otherwise take most of the memory
+// of an idle object.
+type method struct {
+	id  unique.Handle[capnp.Method]
+	run func(context.Context, *server.Call) error
+}
+
+func (x *Instance) setMethods(all []server.Method, shutdown func()) {
+	x.methods, x.shutdown = make(methods, len(all)), shutdown
+	for i, m := range all {
+		x.methods[i] = method{unique.Make(m.Method), m.Impl}
+	}
+}
+
+// find returns a method, or nil if the instance does not have it.
+func (all methods) find(id capnp.Method) *method {
+	for i := range all {
+		if x := all[i].id.Value(); x.InterfaceID == id.InterfaceID && x.MethodID == id.MethodID {
+			return &all[i]
+		}
+	}
+	return nil
+}
+
+// methods returns the methods of the latest instance, or none while it is being constructed.
+func (h *Host) methods() methods {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.instance == nil {
+		return nil
+	}
+	return h.instance.methods
+}
+
+// Find returns the method with the ids of m, including its names in the schema. ok is false if the object does not have
+// the method, or has no instance at the moment.
+func (h *Host) Find(m capnp.Method) (found capnp.Method, ok bool) {
+	x := h.methods().find(m)
+	if x == nil {
+		return m, false
+	}
+	return x.id.Value(), true
+}
+
+// Interfaces returns the ids of the interfaces whose methods the object has, or none while there is no instance. It leaves out methods that
+// belong to no schema file, which are not for callers.
+func (h *Host) Interfaces() (ids []uint64) {
+	all := h.methods()
+	for i := range all {
+		if id := all[i].id.Value(); strings.Contains(id.InterfaceName, ".capnp:") && !slices.Contains(ids, id.InterfaceID) {
+			ids = append(ids, id.InterfaceID)
+		}
+	}
+	return ids
+}
+
+// Describe returns the methods of the latest instance, without their functions.
+func (h *Host) Describe() []server.Method {
+	all := h.methods()
+	described := make([]server.Method, len(all))
+	for i := range all {
+		described[i].Method = all[i].id.Value()
+	}
+	return described
+}

@@ -1,0 +1,226 @@
+package actors
+
+import (
+	"context"
+	"fmt"
+	"time"
+)
+
+// A Scope holds what ends with an instance: its context, timers, monitors and children. It is that context itself, and
+// vat.Actor is a handle for it.
+//
+// An object by key has a scope for each activation, and ends it with [Scope.End].
+type Scope struct {
+	instance *Instance
+	children family // guarded by Supervisor.mu
+
+	// host.mu guards these.
+	cause     error           // nil until the scope is canceled
+	ctx       context.Context // nil until somebody waits for the end
+	cancelCtx context.CancelCauseFunc
+	alarms    map[*alarm]struct{}
+	callbacks counter // that run
+	step      string  // what the end of the scope waits for; see Host.Holdup
+	startErr  error   // see FailStart
+}
+
+// ScopeKey is the context key of a *Scope, in the context of an actor's constructor, method or callback.
+type ScopeKey struct{}
+
+// ScopeOf returns the scope that ctx belongs to, or nil.
+func ScopeOf(ctx context.Context) *Scope {
+	s, _ := ctx.Value(ScopeKey{}).(*Scope)
+	return s
+}
+
+// Scope returns the current scope of the instance.
+func (x *Instance) Scope() *Scope {
+	x.host.mu.Lock()
+	defer x.host.mu.Unlock()
+	return x.scopeLocked()
+}
+
+func (x *Instance) scopeLocked() *Scope {
+	if x.scope == nil {
+		x.scope = &Scope{instance: x, cause: x.Err()}
+	}
+	return x.scope
+}
+
+// Scope returns the scope of the instance that HostConfig.Produce is making.
+func (h *Host) Scope() *Scope {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.instance.scopeLocked()
+}
+
+// Host returns the actor.
+func (s *Scope) Host() *Host { return s.instance.host }
+
+// FailStart makes the running call of HostConfig.Produce fail with err.
+func (s *Scope) FailStart(err error) {
+	s.Host().mu.Lock()
+	defer s.Host().mu.Unlock()
+	s.startErr = err
+}
+
+// startError returns the argument of FailStart, or nil.
+func (x *Instance) startError() error {
+	x.host.mu.Lock()
+	defer x.host.mu.Unlock()
+	if x.scope == nil {
+		return nil
+	}
+	return x.scope.startErr
+}
+
+// Deadline implements context.Context.
+func (s *Scope) Deadline() (deadline time.Time, ok bool) { return deadline, false }
+
+// Done implements context.Context.
+func (s *Scope) Done() <-chan struct{} { return s.context().Done() }
+
+// Err implements context.Context.
+func (s *Scope) Err() error {
+	if s.endCause() != nil {
+		return context.Canceled
+	}
+	return nil
+}
+
+// Value implements context.Context.
+func (s *Scope) Value(key any) any {
+	if key == (ScopeKey{}) {
+		return s
+	}
+	return s.context().Value(key) // for the keys of package context itself
+}
+
+func (s *Scope) context() context.Context {
+	s.Host().mu.Lock()
+	defer s.Host().mu.Unlock()
+	if s.ctx == nil {
+		s.ctx, s.cancelCtx = context.WithCancelCause(context.Background())
+		if s.cause != nil {
+			s.cancelCtx(s.cause)
+		}
+	}
+	return s.ctx
+}
+
+// endCause returns why the scope has ended, or nil.
+func (s *Scope) endCause() error {
+	s.Host().mu.Lock()
+	defer s.Host().mu.Unlock()
+	return s.cause
+}
+
+// isEnding reports whether the scope has ended, or its instance is out of service.
+func (s *Scope) isEnding() bool {
+	h := s.Host()
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return s.cause != nil || h.instance != s.instance || h.state >= restarting
+}
+
+// endedError returns the error for an attempt to add something to a scope that has ended.
+func (s *Scope) endedError(cause error) error {
+	return fmt.Errorf("this instance of %s has ended: %w", s.Host().Name(), cause)
+}
+
+// Stop stops the actor after the method that has the turn, and before all queued calls. It does nothing if the scope has
+// ended.
+func (s *Scope) Stop(reason error) {
+	h := s.Host()
+	if s.endCause() != nil {
+		return
+	}
+	stop := func() { h.Stop(reason) }
+	if q, ok := h.Queue().(vatQueue); ok {
+		q.DoNext(stop)
+	} else {
+		stop()
+	}
+}
+
+// End ends the scope while its instance goes on with a new one. It takes the steps of an instance's end: it cancels the
+// context and the timers, waits for running callbacks, stops the children, and calls shutdown, which may be nil. limit
+// bounds each wait.
+func (s *Scope) End(cause error, shutdown func(), limit time.Duration) {
+	h := s.Host()
+	s.cancel(cause)
+	h.mu.Lock()
+	idle := s.callbacks.idle()
+	h.mu.Unlock()
+	s.await(idle, limit, "a timer of its last instance")
+	s.stopChildren(cause)
+	if shutdown != nil {
+		s.shutDown(shutdown, limit)
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if x := s.instance; x.scope == s && x.Err() == nil {
+		x.scope = nil
+	}
+}
+
+// cancel ends the context, and stops the timers and monitors.
+func (s *Scope) cancel(cause error) {
+	s.Host().mu.Lock()
+	if s.cause == nil {
+		s.cause = cause
+	}
+	cancel, alarms := s.cancelCtx, s.alarms
+	s.alarms = nil
+	s.Host().mu.Unlock()
+	if cancel != nil {
+		cancel(cause)
+	}
+	for a := range alarms {
+		a.cancel()
+	}
+}
+
+// stopChildren stops the children, newest first, and waits for each. The scope was canceled, so it gets no new ones.
+func (s *Scope) stopChildren(cause error) {
+	for {
+		child := s.Host().supervisor.newest(&s.children)
+		if child == nil {
+			return
+		}
+		s.setStep("its child " + child.Name() + " to stop")
+		child.stop(child.withParent(cause), false)
+		<-child.Broken()
+		s.setStep("")
+	}
+}
+
+// shutDown calls a Shutdown method, and waits for it up to limit.
+func (s *Scope) shutDown(shutdown func(), limit time.Duration) {
+	h, done := s.Host(), make(chan struct{})
+	go func() {
+		defer close(done)
+		RunShutdown(h.supervisor.logger, h.Name(), shutdown)
+	}()
+	s.await(done, limit, "the Shutdown of its last instance")
+}
+
+// await waits up to limit for a step of the scope's end, and logs it if the step takes longer.
+func (s *Scope) await(done <-chan struct{}, limit time.Duration, step string) bool {
+	if done == nil {
+		return true
+	}
+	s.setStep(step)
+	defer s.setStep("")
+	if await(done, limit) {
+		return true
+	}
+	s.Host().supervisor.logger.Error("actor stopped waiting for "+step, "object", s.Host().Name(), "waited", limit)
+	return false
+}
+
+func (s *Scope) setStep(step string) {
+	s.Host().mu.Lock()
+	defer s.Host().mu.Unlock()
+	s.step = step
+}

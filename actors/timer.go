@@ -1,0 +1,138 @@
+package actors
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"capnproto.org/go/capnp/v3"
+)
+
+// These stand for callbacks in logs and events.
+var (
+	doMethod      = capnp.Method{InterfaceName: "vat.Actor", MethodName: "Do"}
+	afterMethod   = capnp.Method{InterfaceName: "vat.Actor", MethodName: "After"}
+	everyMethod   = capnp.Method{InterfaceName: "vat.Actor", MethodName: "Every"}
+	monitorMethod = capnp.Method{InterfaceName: "vat.Actor", MethodName: "Monitor"}
+)
+
+// An alarm is a timer or a monitor: it waits for an event, and then queues a callback in the actor's mailbox.
+type alarm struct {
+	scope *Scope
+
+	mu         sync.Mutex
+	isCanceled bool
+	stopWait   func() // ends the wait for the event; may be nil
+}
+
+// newAlarm returns an alarm that ends with s.
+func (s *Scope) newAlarm() (*alarm, error) {
+	s.Host().mu.Lock()
+	defer s.Host().mu.Unlock()
+	if s.cause != nil {
+		return nil, s.endedError(s.cause)
+	}
+	if s.alarms == nil {
+		s.alarms = map[*alarm]struct{}{}
+	}
+	a := &alarm{scope: s}
+	s.alarms[a] = struct{}{}
+	return a, nil
+}
+
+// cancel ends the alarm. Its callback does not begin afterwards, even if it is queued.
+func (a *alarm) cancel() {
+	a.mu.Lock()
+	stop := a.stopWait
+	a.isCanceled, a.stopWait = true, nil
+	a.mu.Unlock()
+	if stop != nil {
+		stop()
+	}
+	a.scope.Host().mu.Lock()
+	defer a.scope.Host().mu.Unlock()
+	delete(a.scope.alarms, a)
+}
+
+// wait calls begin, which starts to wait for the event, unless the alarm is canceled.
+func (a *alarm) wait(begin func() (stop func())) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if !a.isCanceled {
+		a.stopWait = begin()
+	}
+}
+
+func (a *alarm) waitFor(d time.Duration, ring func()) {
+	a.wait(func() func() {
+		t := time.AfterFunc(d, ring)
+		return func() { t.Stop() }
+	})
+}
+
+// ring queues f.
+func (a *alarm) ring(m *capnp.Method, f func(context.Context)) {
+	a.scope.post(m, func(ctx context.Context) {
+		a.mu.Lock()
+		isCanceled := a.isCanceled
+		a.mu.Unlock()
+		if !isCanceled {
+			f(ctx)
+		}
+	})
+}
+
+// ringOnce queues f, and ends the alarm when f begins.
+func (a *alarm) ringOnce(m *capnp.Method, f func(context.Context)) {
+	a.ring(m, func(ctx context.Context) {
+		a.cancel()
+		f(ctx)
+	})
+}
+
+// After implements vat.Actor.After.
+func (s *Scope) After(d time.Duration, f func(context.Context)) (cancel func(), err error) {
+	a, err := s.newAlarm()
+	if err != nil {
+		return nil, err
+	}
+	a.waitFor(d, func() { a.ringOnce(&afterMethod, f) })
+	return a.cancel, nil
+}
+
+// Every implements vat.Actor.Every. The period must be positive.
+func (s *Scope) Every(period time.Duration, f func(context.Context)) (cancel func(), err error) {
+	a, err := s.newAlarm()
+	if err != nil {
+		return nil, err
+	}
+	start := time.Now()
+	var waitForTick func()
+	tick := func(ctx context.Context) {
+		defer waitForTick() // only now, so ticks can't pile up
+		f(ctx)
+	}
+	waitForTick = func() {
+		a.waitFor(period-time.Since(start)%period, func() { a.ring(&everyMethod, tick) })
+	}
+	waitForTick()
+	return a.cancel, nil
+}
+
+// Monitor implements vat.Monitor. watch starts to watch an object, and returns a function that ends that. It must call
+// lost at most once, on another goroutine.
+func (s *Scope) Monitor(watch func(lost func(error)) (stop func()), f func(context.Context, error)) (cancel func(), err error) {
+	a, err := s.newAlarm()
+	if err != nil {
+		return nil, err
+	}
+	a.wait(func() func() {
+		return watch(func(reason error) {
+			a.ringOnce(&monitorMethod, func(ctx context.Context) { f(ctx, reason) })
+		})
+	})
+	return a.cancel, nil
+}
+
+// Do implements vat.Actor.Do.
+func (s *Scope) Do(f func()) bool { return s.post(&doMethod, func(context.Context) { f() }) }

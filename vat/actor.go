@@ -1,0 +1,140 @@
+package vat
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/vatwork/vatwork/actors"
+	"github.com/vatwork/vatwork/vat/internal/engine"
+	"github.com/vatwork/vatwork/vat/ref"
+)
+
+// An Actor is the handle of an actor's instance for itself. It is the [Parent] of the actor's children, and starts its
+// timers and monitors. All of these end with the instance, and the handle has no effect afterwards. For an object by key,
+// an instance lasts from its activation to its deactivation.
+//
+// An Actor is not a reference, and does not keep the actor alive: see [Self]. Its methods are safe for concurrent use.
+type Actor struct{ scope *actors.Scope }
+
+// ActorOf returns the actor whose constructor, method or timer got ctx. It panics if ctx belongs to no actor.
+func ActorOf(ctx context.Context) Actor {
+	s := actors.ScopeOf(ctx)
+	if s == nil {
+		panic("vat: ActorOf: the context is not that of a method of an object that Spawn has made")
+	}
+	return Actor{s}
+}
+
+func (a Actor) spawnIn() (*Vat, *actors.Scope) {
+	if a.scope == nil {
+		return nil, nil
+	}
+	return a.Vat(), a.scope
+}
+
+// Vat returns the vat of the actor.
+func (a Actor) Vat() *Vat { return a.scope.Host().Owner().(*owner).vat }
+
+// Name returns the actor's path in Vat.Tree, such as object/match/board.
+func (a Actor) Name() string { return a.scope.Host().Name() }
+
+// Context returns a context that ends with the instance, for goroutines that belong to it. context.Cause says why.
+func (a Actor) Context() context.Context { return a.scope }
+
+// Stop stops the actor once the current method has returned, so its caller still gets the results. Queued calls fail,
+// and [Watch] reports reason, which may be nil. Use an [ErrorCode] if holders should recognize it. A method that has called
+// [Go] no longer counts as the current one: its context is canceled.
+//
+// A worker of a pool restarts instead, and an object by key is deactivated.
+func (a Actor) Stop(reason error) { a.scope.Stop(reason) }
+
+// Do runs f as if it were a method of the actor: after the calls that wait already, and while no method runs except those
+// that have called Go. So a goroutine that a method has started can change the actor's state without a lock.
+//
+// Do does not wait for f. It reports false if the instance has ended. If the instance ends before f begins, f does not
+// run. A panic in f counts as one in a method.
+func (a Actor) Do(f func()) bool { return a.scope.Do(f) }
+
+var errNoCallback = errors.New("vat: the function of a timer or monitor is nil")
+
+// After runs f after d, like a method of the actor. Once cancel has returned, f does not begin, even if it is already
+// queued. After fails if the instance has ended. Timers don't keep an actor alive.
+func (a Actor) After(d time.Duration, f func(ctx context.Context)) (cancel func(), err error) {
+	if f == nil {
+		return nil, errNoCallback
+	}
+	return a.scope.After(d, f)
+}
+
+// Every is like [Actor.After], but runs f once each period. Ticks don't pile up: those that are due while the previous one
+// waits or runs are skipped.
+func (a Actor) Every(period time.Duration, f func(ctx context.Context)) (cancel func(), err error) {
+	switch {
+	case f == nil:
+		return nil, errNoCallback
+	case period <= 0:
+		return nil, fmt.Errorf("vat: Every: the period is %v, and must be positive", period)
+	}
+	return a.scope.Every(period, f)
+}
+
+// Stop stops the actor that x refers to, with its children, and waits until it has shut down and its name is free. Its
+// running methods are canceled, its queued calls fail, and [Watch] reports reason, which may be nil. If ctx ends first,
+// the actor still stops.
+//
+// Only the program that hosts an actor can stop it: holding a reference is no right to do so. For other programs, give the
+// actor a method that calls [Actor.Stop]. Stopping an actor that has stopped is not an error.
+func Stop[C ref.Kind](ctx context.Context, v *Vat, x C, reason error) error {
+	h, err := v.actorAt(ctx, "Stop", refOf(v, x))
+	if err != nil {
+		return err
+	}
+	h.Stop(reason)
+	if h.Err() == nil { // It is permanent.
+		return nil
+	}
+	return awaitActor(ctx, h.Broken())
+}
+
+// Restart replaces the instance of the actor that x refers to, and waits until the new one serves. Queued calls run on the
+// new instance. Its siblings are not affected, and the restart does not count against the actor's policy. As with [Stop],
+// the actor must be in this program.
+func Restart[C ref.Kind](ctx context.Context, v *Vat, x C) error {
+	h, err := v.actorAt(ctx, "Restart", refOf(v, x))
+	if err != nil {
+		return err
+	}
+	if err := awaitActor(ctx, h.Restart()); err != nil {
+		return err
+	}
+	return h.Err()
+}
+
+func awaitActor(ctx context.Context, done <-chan struct{}) error {
+	select {
+	case <-done:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+// refOf returns a new reference to the object of x. The caller must release it.
+func refOf[C ref.Kind](v *Vat, x C) *engine.Ref {
+	return engine.FromClient(v.local.Engine, engine.ToClient(v.local.Engine, x))
+}
+
+// actorAt returns the local actor that r leads to, and releases r.
+func (v *Vat) actorAt(ctx context.Context, function string, r *engine.Ref) (*actors.Host, error) {
+	defer r.Release()
+	if err := r.Resolve(ctx); err != nil {
+		return nil, fmt.Errorf("vat: %s: %w", function, err)
+	}
+	h := r.HostOf()
+	if h == nil {
+		return nil, fmt.Errorf("vat: %s: the reference does not lead straight to an actor of this program", function)
+	}
+	return h, nil
+}

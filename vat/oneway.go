@@ -1,0 +1,72 @@
+package vat
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"capnproto.org/go/capnp/v3"
+
+	"github.com/vatwork/vatwork/vat/internal/engine"
+)
+
+// OneWay returns a context for one-way messages. A method without results that is called with it returns as soon as the
+// message is on its way:
+//
+//	err := player.Notify(vat.OneWay(ctx), "your turn")
+//
+// A one-way message keeps its order among all calls on the reference, and is delivered at most once. It carries the metadata
+// of ctx, but not its deadline, and is not canceled with it.
+//
+// The sender waits while the receiver's mailbox, or the window of a remote reference, is full. An error means that the
+// message was not sent: ctx ended during that wait, or the reference is null or broken. A method that has not called [Go]
+// gets an overloaded error if the receiver takes no message for 10 seconds, so actors that send to each other can't deadlock.
+//
+// If the method fails later, or the message can't be delivered, that is a [DeadLetter] in the sender's vat. It does not
+// affect later messages.
+//
+// Methods with results fail with such a context. The code of capnpc-go ignores it.
+func OneWay(ctx context.Context) context.Context { return engine.OneWay(ctx) }
+
+// A DeadLetter is a one-way message that has failed, or could not be delivered. It goes to Observer.DeadLetter and to the
+// log, and Vat.DeadLetters counts it. If Err is of type disconnected, the method may have run.
+type DeadLetter struct {
+	Method capnp.Method
+	Err    error
+	At     time.Time
+}
+
+// deadLetters counts the dead letters of a vat.
+type deadLetters struct {
+	mu       sync.Mutex
+	count    uint64
+	logged   uint64 // count at the last line of the log
+	loggedAt time.Time
+}
+
+// DeadLetters returns how many one-way messages of this vat have failed so far.
+func (v *Vat) DeadLetters() uint64 {
+	v.dead.mu.Lock()
+	defer v.dead.mu.Unlock()
+	return v.dead.count
+}
+
+// deadLetter reports a dead letter. The log gets at most one line a second, because a lost peer fails many at once.
+func (v *Vat) deadLetter(m capnp.Method, err error) {
+	d, now := &v.dead, time.Now()
+	d.mu.Lock()
+	d.count++
+	isLogged, unlogged := now.Sub(d.loggedAt) >= time.Second, d.count-d.logged-1
+	if isLogged {
+		d.logged, d.loggedAt = d.count, now
+	}
+	d.mu.Unlock()
+	if isLogged {
+		v.log.Warn("dead letter: a one-way message failed", "err", err, "earlier ones not logged", unlogged)
+	}
+	for _, o := range v.observers.list() {
+		if o.DeadLetter != nil {
+			o.DeadLetter(DeadLetter{m, err, now})
+		}
+	}
+}

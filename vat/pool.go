@@ -1,0 +1,77 @@
+package vat
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+
+	"capnproto.org/go/capnp/v3/server"
+
+	"github.com/vatwork/vatwork/actors"
+	"github.com/vatwork/vatwork/vat/internal/engine"
+	"github.com/vatwork/vatwork/vat/ref"
+)
+
+const maxWorkers = 1 << 16 // workers of one pool; beyond: SpawnPool fails
+
+// SpawnPool is like [SpawnActor], but starts size workers behind one reference. Calls wait in one mailbox, and begin in
+// their order, each on the next idle worker. So up to size calls run at the same time, and a call must not depend on
+// state that an earlier one has left.
+//
+// The pool is an actor, and the workers are its children. The options apply to the pool: its Policy says how often a
+// worker may restart, and whether the others restart with it. Beyond that, the whole pool fails.
+func SpawnPool[C ref.Kind, S any](parent Parent, size int, methods func([]server.Method, S) []server.Method,
+	construct func(ctx context.Context, self Actor) (S, error), opts ...SpawnOption) (x C, err error) {
+	switch {
+	case size < 1 || size > maxWorkers:
+		return x, fmt.Errorf("vat: SpawnPool: the size is %d: want 1 to %d workers", size, maxWorkers)
+	case construct == nil:
+		return x, errors.New("vat: SpawnPool: construct is nil: give it a function that makes a worker")
+	}
+	p := &pool[S]{size: size, worker: producer[S]{methods: methods, construct: construct}, opts: opts}
+	cfg, err := configure(p.instance, opts)
+	if err != nil {
+		return x, err
+	}
+	if err := p.register(parent, cfg); err != nil {
+		return x, err
+	}
+	var r *engine.Ref
+	r, p.workers = engine.NewPool(p.vat.local.Engine, p.host, size)
+	if err := p.start(parent, r); err != nil {
+		return x, err
+	}
+	return engine.As[C](p.vat.local.Engine, r), nil
+}
+
+// A pool makes the instances of a pool's actor.
+type pool[S any] struct {
+	owner
+	size    int
+	worker  producer[S] // is copied for each worker
+	opts    []SpawnOption
+	workers *engine.Pool
+}
+
+// instance implements actors.HostConfig.Produce: it spawns the workers. The pool's methods only describe theirs.
+func (p *pool[S]) instance() ([]server.Method, func()) {
+	scope := p.host.Scope()
+	hosts := make([]*actors.Host, p.size)
+	for i := range hosts {
+		asWorker := func(cfg *actors.HostConfig) { // The interceptors of the pool stay.
+			cfg.Name, cfg.Policy, cfg.IsPermanent = strconv.Itoa(i+1), actors.Policy{}, true
+		}
+		w := p.worker
+		r, err := w.spawn(Actor{scope}, append(slices.Clip(p.opts), asWorker))
+		if err != nil {
+			scope.FailStart(err)
+			return nil, nil
+		}
+		r.Release()
+		hosts[i] = w.host
+	}
+	p.workers.SetWorkers(hosts)
+	return hosts[0].Describe(), nil
+}

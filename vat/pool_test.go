@@ -1,0 +1,108 @@
+package vat_test
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/vatwork/vatwork/actors"
+	"github.com/vatwork/vatwork/examples/api/greeting"
+	"github.com/vatwork/vatwork/vat"
+)
+
+func (tr *troupe) pool(size int, p actors.Policy) (greeting.Greeter, error) {
+	return vat.SpawnPool[greeting.Greeter](tr.vat, size, puppetMethods,
+		func(_ context.Context, self vat.Actor) (*puppet, error) { return tr.construct(self) }, vat.Named("p"), vat.Supervised(p))
+}
+
+// TestPoolSharesCalls has one worker that hangs. The other two take all further calls, two at a time.
+func TestPoolSharesCalls(t *testing.T) {
+	for _, caller := range []string{"alice", "bob"} {
+		onStage(t, func(tr *troupe) {
+			own, _ := tr.pool(3, actors.Policy{})
+			tr.wantLog("+p/1 +p/2 +p/3")
+			x := tr.from(caller, own)
+			stuck, start := tr.begin(x, "hang"), time.Now()
+			var waits []func() (string, error)
+			for range 6 {
+				waits = append(waits, tr.begin(x, "second"))
+			}
+			byWorker := map[string]int{}
+			for _, wait := range waits {
+				worker, _ := wait()
+				byWorker[worker]++
+			}
+			if len(byWorker) != 2 || time.Since(start) != 3*time.Second {
+				t.Errorf("six calls took %v at %v, want 3s at two workers", time.Since(start), byWorker)
+			}
+			_, _ = stuck()
+			x.Release()
+			own.Release()
+			time.Sleep(time.Second)
+			tr.wantLog("-p/3 -p/2 -p/1")
+		})
+	}
+}
+
+// TestPoolRestarts restarts the workers together, and then the whole pool. Calls that wait for a worker survive both.
+func TestPoolRestarts(t *testing.T) {
+	onStage(t, func(tr *troupe) {
+		x, _ := tr.pool(2, actors.Policy{Children: actors.OneForAll})
+		tr.takeLog()
+		running, failing, queued := tr.begin(x, "wait"), tr.begin(x, "second panic"), tr.begin(x, "")
+		_, err := failing()
+		tr.wantText("the call that panics", err, "on purpose")
+		_, err = running()
+		tr.wantText("the call on the other worker", err, "its sibling")
+		if _, err := queued(); err != nil {
+			t.Errorf("the queued call = %v", err)
+		}
+		tr.takeLog()
+
+		_, _, queued = tr.begin(x, "wait"), tr.begin(x, "wait"), tr.begin(x, "")
+		_ = vat.Restart(tr.Context(), tr.vat, x)
+		if _, err := queued(); err != nil {
+			t.Errorf("the call that was queued during the pool's restart = %v", err)
+		}
+		tr.wantLog("canceled -p/2 canceled -p/1 +p/1 +p/2")
+
+		_, _ = x.Greet(tr.Context(), "stop")
+		if log := tr.takeLog(); log != "-p/1 +p/1" && log != "-p/2 +p/2" {
+			t.Errorf("after a worker's Stop, the actors did %q", log)
+		}
+
+		_, _, queued = tr.begin(x, "wait"), tr.begin(x, "wait"), tr.begin(x, "")
+		_ = vat.Stop(tr.Context(), tr.vat, x, gameOver)
+		if _, err := queued(); !errors.Is(err, gameOver) {
+			t.Errorf("the call that was queued when the pool stopped = %v", err)
+		}
+	})
+}
+
+// TestPoolMistakes has bad sizes, a worker that can't start, and a caller that gives up.
+func TestPoolMistakes(t *testing.T) {
+	onStage(t, func(tr *troupe) {
+		for _, size := range []int{0, -1, 1 << 20} {
+			_, err := tr.pool(size, actors.Policy{})
+			tr.wantText("SpawnPool()", err, "want 1 to 65536 workers")
+		}
+		tr.refusals["p/2"] = 1
+		if _, err := tr.pool(3, actors.Policy{}); !errors.Is(err, errRefused) {
+			t.Errorf("SpawnPool() = %v, want %v", err, errRefused)
+		}
+		tr.wantLog("+p/1 !p/2 -p/1")
+
+		x, _ := tr.pool(1, actors.Policy{})
+		stuck := tr.begin(x, "hang")
+		ctx, cancel := context.WithTimeout(tr.Context(), time.Second)
+		defer cancel()
+		if _, err := x.Greet(ctx, "panic"); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("a call that finds no worker = %v", err)
+		}
+		_, _ = stuck()
+		synctest.Wait()
+		tr.wantAnswer(x, "p/1#2") // The first instance was that of the pool that failed.
+	})
+}

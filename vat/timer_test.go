@@ -1,0 +1,132 @@
+package vat_test
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/vatwork/vatwork/examples/api/greeting"
+	"github.com/vatwork/vatwork/vat"
+)
+
+func (tr *troupe) noter(event string) func(context.Context) {
+	return func(context.Context) { tr.note(event) }
+}
+
+// TestTimersRunInTurn lets timers come due while a method runs. They wait for it, and ticks don't pile up.
+func TestTimersRunInTurn(t *testing.T) {
+	onStage(t, func(tr *troupe) {
+		x := tr.mustSpawn(role{name: "x"})
+		self := tr.puppet("x").self
+		_, _ = self.After(2*time.Second, tr.noter("after"))
+		cancelQueued, _ := self.After(3*time.Second, tr.noter("too late"))
+		cancelTicks, _ := self.Every(7*time.Second, tr.noter("tick"))
+		wait := tr.begin(x, "hang")
+		time.Sleep(59 * time.Second)
+		tr.wantLog("")
+		cancelQueued()
+		_, _ = wait()
+		tr.wantLog("after tick")
+		time.Sleep(10 * time.Second) // to 70 s: the ticks stay on their grid
+		tr.wantLog("tick tick")
+		cancelTicks()
+		time.Sleep(time.Minute)
+		tr.wantLog("")
+	})
+}
+
+// TestTimersEndWithInstance restarts an actor with a timer that is queued, one that is not due, and an old handle.
+func TestTimersEndWithInstance(t *testing.T) {
+	onStage(t, func(tr *troupe) {
+		x := tr.mustSpawn(role{name: "x"})
+		self := tr.puppet("x").self
+		_, _ = self.After(time.Second/2, tr.noter("queued"))
+		_, _ = self.Every(time.Minute, tr.noter("tick"))
+		_, _ = x.Greet(tr.Context(), "second panic")
+		time.Sleep(time.Hour)
+		if self.Do(func() { tr.note("do") }) || self.Context().Err() == nil {
+			t.Error("the handle of the old instance still works")
+		}
+		self.Stop(nil)
+		_, err := self.After(0, tr.noter("after"))
+		tr.wantText("After()", err, "this instance of object/x has ended")
+		tr.wantLog("-x +x")
+		tr.wantAnswer(x, "x#2")
+	})
+}
+
+// TestTimerIsLikeMethod uses Go and Self in a timer. Timers don't keep their actor alive.
+func TestTimerIsLikeMethod(t *testing.T) {
+	onStage(t, func(tr *troupe) {
+		x := tr.mustSpawn(role{name: "x"})
+		self := tr.puppet("x").self
+		_, _ = self.Every(time.Second, func(ctx context.Context) {
+			vat.Go(ctx)
+			me := vat.Self[greeting.Greeter](ctx)
+			defer me.Release()
+			answer, _ := me.Greet(ctx, "")
+			tr.note(vat.ActorOf(ctx).Name() + "=" + answer)
+		})
+		time.Sleep(time.Second)
+		tr.wantLog("object/x=x#1")
+		for _, period := range []time.Duration{0, -time.Second} {
+			_, err := self.Every(period, tr.noter(""))
+			tr.wantText("Every()", err, "must be positive")
+		}
+		x.Release()
+		tr.wantLog("-x")
+	})
+}
+
+// TestMonitor watches local and remote actors, which restart, stop, are released, or are lost with their vat.
+func TestMonitor(t *testing.T) {
+	for _, host := range []string{"alice", "bob"} {
+		onStage(t, func(tr *troupe) {
+			tr.mustSpawn(role{name: "watcher"})
+			others := tr.troupe(host)
+			monitor := func(name string) (own, held greeting.Greeter, cancel func()) {
+				own = others.mustSpawn(role{name: name})
+				held = others.from("alice", own)
+				cancel, _ = vat.Monitor(tr.puppet("watcher").self, held, func(_ context.Context, reason error) {
+					if errors.Is(reason, gameOver) {
+						name += ":over"
+					}
+					tr.note(name)
+				})
+				synctest.Wait()
+				return own, held, cancel
+			}
+			own, held, _ := monitor("a")
+			_, _ = own.Greet(tr.Context(), "panic")
+			tr.wantLog("")
+			_, _ = own.Greet(tr.Context(), "stop")
+			tr.wantLog("a:over")
+			_, _ = vat.Monitor(tr.puppet("watcher").self, held, func(context.Context, error) { tr.note("again") })
+			tr.wantLog("again")
+
+			own, held, _ = monitor("b")
+			own.Release()
+			held.Release()
+			time.Sleep(time.Second)
+			others.wantLog("-b")
+			tr.wantLog("b")
+
+			own, _, cancel := monitor("c")
+			cancel()
+			_, _ = own.Greet(tr.Context(), "stop")
+			own, _, _ = monitor("d")
+			_, _ = tr.tell("watcher", "panic")
+			synctest.Wait()
+			_, _ = own.Greet(tr.Context(), "stop")
+			tr.wantLog("-watcher +watcher")
+
+			if host == "bob" {
+				monitor("e")
+				tr.at("bob").close()
+				tr.wantLog("e")
+			}
+		})
+	}
+}

@@ -1,0 +1,67 @@
+package vat_test
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"capnproto.org/go/capnp/v3/exc"
+
+	"github.com/vatwork/vatwork/examples/api/greeting"
+	"github.com/vatwork/vatwork/examples/api/ticker"
+	"github.com/vatwork/vatwork/vat"
+)
+
+type broadcaster struct{ prices vat.Topic[uint32] }
+
+func (e *broadcaster) Subscribe(ctx context.Context, s ticker.Subscriber) error {
+	defer s.Release()
+	return e.prices.Subscribe(ctx, s.Update)
+}
+
+// TestTopic has a local and a remote subscriber, one that is stuck, one that fails, and one that leaves. The first two get
+// all values, including those that are published just before the actor stops.
+func TestTopic(t *testing.T) {
+	onStage(t, func(tr *troupe) {
+		e := &broadcaster{vat.Topic[uint32]{Backlog: 10}}
+		own, _ := vat.Spawn[ticker.Ticker](tr.vat, ticker.TickerMethods, func() ticker.TickerServer { return e })
+		subscribe := func(ctx context.Context, x ticker.Ticker, s ticker.Subscriber) func() error {
+			defer synctest.Wait()
+			return vat.Start(ctx, func(ctx context.Context) error { return x.Subscribe(ctx, s) })
+		}
+		bob := tr.troupe("bob")
+		ctx, leave := context.WithCancel(tr.Context())
+		local := subscribe(tr.Context(), own, ticker.Subscriber(tr.mustSpawn(role{name: "x"})))
+		remote := subscribe(tr.Context(), ticker.Ticker(tr.from("bob", greeting.Greeter(own))), ticker.Subscriber(bob.mustSpawn(role{name: "x"})))
+		stuck := subscribe(tr.Context(), own, ticker.SubscriberFunc(func(ctx context.Context, _ uint32) error {
+			<-ctx.Done()
+			return nil
+		}))
+		failing := subscribe(tr.Context(), own, ticker.SubscriberFunc(func(context.Context, uint32) error { return gameOver }))
+		leaving := subscribe(ctx, own, ticker.SubscriberFunc(func(context.Context, uint32) error { return nil }))
+
+		start := time.Now()
+		for _, price := range countTo(20) {
+			e.prices.Publish(price)
+			synctest.Wait()
+		}
+		leave()
+		if a, b, c := stuck(), failing(), leaving(); !errors.Is(a, vat.ErrSlowSubscriber) || !errors.Is(b, gameOver) || !errors.Is(c, context.Canceled) {
+			t.Errorf("the subscriptions ended with %v, %v and %v", a, b, c)
+		}
+		if synctest.Wait(); e.prices.Subscribers() != 2 || time.Since(start) > 0 {
+			t.Errorf("%d subscribers are left after %v, want 2 at once", e.prices.Subscribers(), time.Since(start))
+		}
+
+		for _, price := range countTo(25)[20:] {
+			e.prices.Publish(price)
+		}
+		_ = vat.Stop(tr.Context(), tr.vat, own, nil)
+		tr.wantError("the local subscription", local(), exc.Failed, "has stopped")
+		tr.wantError("the remote subscription", remote(), exc.Failed, "has stopped")
+		tr.puppet("x").wantPrices(countTo(25)...)
+		bob.puppet("x").wantPrices(countTo(25)...)
+	})
+}
