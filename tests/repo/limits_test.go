@@ -96,6 +96,8 @@ func settableTable(t *testing.T, all []source, dir, setting string, defaults ref
 	return table
 }
 
+var nanoseconds = strings.NewReplacer("time.Millisecond", "1e6", "time.Second", "1e9", "time.Minute", "60e9", "time.Hour", "3600e9")
+
 // constantsTable returns the table for all constants that are limits.
 func constantsTable(t *testing.T, all []source) string {
 	table := "\n## Fixed limits\n\nThese are constants.\n\n| limit | value | of what | beyond |\n| --- | --- | --- | --- |\n"
@@ -111,12 +113,17 @@ func constantsTable(t *testing.T, all []source) string {
 				if m == nil {
 					continue
 				}
-				value, err := types.Eval(s.set, nil, token.NoPos, types.ExprString(declaredValue(all, c.Values[0])))
+				expr := types.ExprString(declaredValue(all, c.Values[0]))
+				value, err := types.Eval(s.set, nil, token.NoPos, nanoseconds.Replace(expr))
 				if err != nil {
 					t.Fatalf("%s: %s: %v", s.path, c.Names[0].Name, err)
 				}
 				n, _ := constant.Uint64Val(constant.ToInt(value.Value))
-				table += fmt.Sprintf("| [`%s.%s`](../%s) | %s | %s | %s |\n", s.file.Name.Name, c.Names[0].Name, s.path, written(reflect.ValueOf(n)), m[1], m[2])
+				text := written(reflect.ValueOf(n))
+				if strings.Contains(expr, "time.") {
+					text = written(reflect.ValueOf(time.Duration(n)))
+				}
+				table += fmt.Sprintf("| [`%s.%s`](../%s) | %s | %s | %s |\n", s.file.Name.Name, c.Names[0].Name, s.path, text, m[1], m[2])
 			}
 		}
 	}
