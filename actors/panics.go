@@ -17,20 +17,20 @@ const ofCapnp = "capnproto.org/go/capnp/v3"
 //
 // If go-capnp has panicked, callErr describes that. Such a panic fails the call but not the actor, because callers can
 // cause it by what they send: for example, by leaving out a capability to which the method streams.
-func Recovered(log *slog.Logger, recovered any, what string, attrs ...any) (reason any, callErr error) {
+func Recovered(logger *slog.Logger, recovered any, what string, attrs ...any) (reason any, callErr error) {
 	if reason = recovered; reason == nil {
 		reason = "runtime.Goexit was called"
 	}
-	log.Error(what+" panicked", append(attrs, "panic", reason, "stack", string(debug.Stack()))...)
+	logger.Error(what+" panicked", append(attrs, "panic", reason, "stack", string(debug.Stack()))...)
 	return reason, capnpPanic(reason)
 }
 
 // RunShutdown calls the Shutdown method of an object. A panic in it goes to the log.
-func RunShutdown(log *slog.Logger, object string, shutdown func()) {
+func RunShutdown(logger *slog.Logger, object string, shutdown func()) {
 	hasReturned := false
 	defer func() {
 		if !hasReturned {
-			_, _ = Recovered(log, recover(), "Shutdown", "object", object)
+			_, _ = Recovered(logger, recover(), "Shutdown", "object", object)
 		}
 	}()
 	shutdown()
