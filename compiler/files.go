@@ -78,7 +78,7 @@ func (c *compilation) open(given string) (*file, error) {
 
 // importFile returns the file of an import, or nil.
 func (c *compilation) importFile(from *node, at syntax.Span, name string) *file {
-	where, err := from.file.beside(name)
+	where, err := c.beside(from.file, name)
 	var f *file
 	if err == nil {
 		f, err = c.load(where)
@@ -91,7 +91,7 @@ func (c *compilation) importFile(from *node, at syntax.Span, name string) *file 
 
 // embedFile returns the content of a file that a value embeds.
 func (c *compilation) embedFile(from *node, x *syntax.Expr) (content string, ok bool) {
-	where, err := from.file.beside(x.Text)
+	where, err := c.beside(from.file, x.Text)
 	if content, ok = c.embedded[where]; !ok && err == nil {
 		var data []byte
 		if _, _, data, err = c.find(where, maxRequest); err == nil {
@@ -113,7 +113,7 @@ func explain(err error) error {
 }
 
 // beside returns the place that a path in f stands for.
-func (f *file) beside(name string) (place, error) {
+func (c *compilation) beside(f *file, name string) (place, error) {
 	if strings.Contains(name, `\`) {
 		return place{}, errors.New("separate folders by forward slashes")
 	}
@@ -121,11 +121,18 @@ func (f *file) beside(name string) (place, error) {
 		return place{name: path.Clean(name)[1:]}, nil
 	}
 	at := place{f.folder, path.Join(path.Dir(f.name), name)}
-	if strings.HasPrefix(at.name+"/", "../") {
-		return place{}, fmt.Errorf("it is outside of the folder %s, in which the paths of schemas begin: "+
-			"add a folder above both files to those for imports, or copy the file", strings.TrimPrefix(f.folder, standard))
+	if !strings.HasPrefix(at.name+"/", "../") {
+		return at, nil
 	}
-	return at, nil
+	for _, folder := range c.Imports {
+		folder, _ = filepath.Abs(folder)
+		rel, err := filepath.Rel(folder, filepath.Join(f.folder, filepath.FromSlash(at.name)))
+		if err == nil && filepath.IsLocal(rel) {
+			return place{folder, filepath.ToSlash(rel)}, nil
+		}
+	}
+	return place{}, fmt.Errorf("it is outside of the folder %s, in which the paths of schemas begin: "+
+		"add a folder above both files to those for imports, or copy the file", strings.TrimPrefix(f.folder, standard))
 }
 
 // load returns the schema at a place. It parses each file once, by whatever paths it is reached.

@@ -90,7 +90,7 @@ func (w *writer) file(out schema.CodeGeneratorRequest_RequestedFile, f *file) {
 	imports := map[string]bool{}
 	addImports(imports, f.Root)
 	each(out.NewImports, slices.Sorted(maps.Keys(imports)), func(out schema.CodeGeneratorRequest_RequestedFile_Import, name string) {
-		out.SetId(types.Must(w.load(types.Must(f.beside(name)))).root.id)
+		out.SetId(types.Must(w.load(types.Must(w.beside(f, name)))).root.id)
 		types.Fail(out.SetName(name))
 	})
 	info, uses := types.Must(capnp.NewStruct(w.seg, capnp.ObjectSize{PointerCount: 1})), w.structs(identifierSize, len(f.uses))

@@ -3,7 +3,7 @@ package wire
 
 import _ "embed"
 
-//go:generate go run ../../cmd/vatgen -capnpgo=false wire.capnp
+//go:generate go run ../../cmd/vatgen wire.capnp
 
 // Schema is wire.capnp, for code in other languages.
 //

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -18,20 +17,8 @@ const (
 
 // TestAgainst runs the command in a repository, as a CI job does.
 func TestAgainst(t *testing.T) {
-	command := filepath.Join(t.TempDir(), "vatgen.exe")
-	runGo(t, ".", "build", "-o", command, ".")
 	dir := newModule(t, map[string]string{"my greeting/greeting.capnp": olderGreeter, "people/person.capnp": olderPerson})
-	t.Setenv("GIT_CONFIG_GLOBAL", os.DevNull)
-	git := func(args ...string) string {
-		t.Helper()
-		cmd := exec.Command("git", append([]string{"-c", "user.name=a", "-c", "user.email=a@example.com"}, args...)...)
-		cmd.Dir = dir
-		out, err := cmd.CombinedOutput()
-		if err != nil {
-			t.Fatalf("git %s: %v\n%s", args, err, out)
-		}
-		return string(out)
-	}
+	git := func(args ...string) string { return runGit(t, dir, args...) }
 	git("init", "-b", "main")
 	git("add", ".")
 	git("commit", "-m", "older")
@@ -69,14 +56,8 @@ func TestAgainst(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			writeFiles(t, dir, map[string]string{"people/person.capnp": strings.Replace(olderPerson, "UInt8", c.age, 1)})
 			before := git("status", "--short")
-			cmd := exec.Command(command, strings.Split(c.args, ",")...)
-			cmd.Dir = dir
-			out, err := cmd.CombinedOutput()
-			code := 0
-			if exit, ok := errors.AsType[*exec.ExitError](err); ok {
-				code = exit.ExitCode()
-			}
-			if code != c.code || !strings.Contains(string(out), c.want) || c.want == "" && len(out) > 0 {
+			out, code := vatgen(dir, strings.Split(c.args, ",")...)
+			if code != c.code || !strings.Contains(out, c.want) || c.want == "" && len(out) > 0 {
 				t.Errorf("exit code %d, want %d, and %q in\n%s", code, c.code, c.want, out)
 			}
 			if after := git("status", "--short"); after != before {
@@ -102,4 +83,15 @@ func TestAgainstAllImports(t *testing.T) {
 			t.Errorf("error: %v; want %q in\n%s", err, want, &out)
 		}
 	}
+}
+
+func runGit(t *testing.T, dir string, args ...string) string {
+	t.Helper()
+	cmd := exec.Command("git", append([]string{"-c", "user.name=a", "-c", "user.email=a@example.com", "-c", "protocol.file.allow=always"}, args...)...)
+	cmd.Dir, cmd.Env = dir, append(os.Environ(), "GIT_CONFIG_GLOBAL="+os.DevNull)
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		t.Fatalf("git %s: %v\n%s", args, err, out)
+	}
+	return string(out)
 }

@@ -22,7 +22,7 @@ func command(args, input string) string {
 func TestPlugins(t *testing.T) {
 	dir := newModule(t, map[string]string{"out/empty": "", "schemas/a.capnp": command("id", "") +
 		`using Go = import "/go.capnp"; $Go.package("a"); $Go.import("example.com/user/a"); struct Thing {}`})
-	runGo(t, dir, "build", "-o", "bin/", "capnproto.org/go/capnp/v3/capnpc-go")
+	runGo(t, dir, "build", "-ldflags=-s", "-o", "bin/", "capnproto.org/go/capnp/v3/capnpc-go")
 	t.Chdir(dir)
 	t.Setenv("PATH", filepath.Join(dir, "bin"))
 	for args, file := range map[string]string{

@@ -62,8 +62,8 @@ func convert(from, to ref.Struct) {
 }
 `,
 	})
-	if err := run([]string{"-capnpgo=false", filepath.Join(dir, "api/cycles.capnp")}); err != nil {
+	if err := run([]string{filepath.Join(dir, "api/cycles.capnp")}); err != nil {
 		t.Fatal(err)
 	}
-	runGo(t, dir, "run", ".")
+	runGo(t, dir, "run", "-ldflags=-s", ".")
 }

@@ -34,10 +34,10 @@ func TestImportFolders(t *testing.T) {
 				t.Fatal(err)
 			}
 			t.Chdir(filepath.Join(around, c.dir))
-			if err := run(append([]string{"-capnpgo=false"}, strings.Fields(c.args)...)); err != nil {
+			if err := run(strings.Fields(c.args)); err != nil {
 				t.Fatal(err)
 			}
-			runGo(t, around, "vet", "./...")
+			build(t, around)
 			if got := generated(t, around); got != c.written {
 				t.Errorf("wrote %s, want %s", got, c.written)
 			}
@@ -59,27 +59,28 @@ func TestFoldersOfOthers(t *testing.T) {
 		{"-I " + others + " a/a.capnp", ""},
 		{"-o greeting /github.com/vatwork/vatwork/examples/hello/greeting/greeting.capnp", ""},
 	} {
-		err := run(append([]string{"-capnpgo=false"}, strings.Fields(c.args)...))
+		err := run(strings.Fields(c.args))
 		if c.want == "" && err != nil || c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want)) {
 			t.Errorf("vatgen %s: %v, want %q", c.args, err, c.want)
 		}
 	}
 	writeFiles(t, dir, map[string]string{"segments/segment.vat.go": strings.Replace(read(t, "segments/segment.vat.go"), "\npackage segments\n", "\npackage parts\n", 1)})
-	if err := run([]string{"-capnpgo=false", "-I", others, "a/a.capnp"}); err != nil { // The package may have any name.
+	if err := run([]string{"-I", others, "a/a.capnp"}); err != nil { // The package may have any name.
 		t.Error(err)
 	}
-	runGo(t, dir, "vet", "./...")
+	build(t, dir)
 	if got, want := generated(t, dir), "a/a.vat.go greeting/greeting.vat.go segments/segment.vat.go"; got != want {
 		t.Errorf("wrote %s, want %s", got, want)
 	}
 }
 
 // generated returns the paths of the generated files in a folder.
-func generated(t *testing.T, dir string) string {
+func generated(t *testing.T, dir string) string { return strings.Join(generatedFiles(t, dir), " ") }
+
+func generatedFiles(t *testing.T, dir string) (all []string) {
 	t.Helper()
-	var all []string
 	err := filepath.WalkDir(dir, func(file string, _ os.DirEntry, err error) error {
-		if rel, _ := filepath.Rel(dir, file); strings.HasSuffix(file, ".vat.go") {
+		if rel, _ := filepath.Rel(dir, file); strings.HasSuffix(file, ".vat.go") || strings.HasSuffix(file, ".capnp.go") {
 			all = append(all, filepath.ToSlash(rel))
 		}
 		return err
@@ -87,7 +88,7 @@ func generated(t *testing.T, dir string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return strings.Join(all, " ")
+	return all
 }
 
 // TestOtherLanguages reads a schema with the annotations of other languages.
@@ -104,7 +105,7 @@ struct Part { name @0 :Text; }
 	if err := run([]string{filepath.Join(dir, "a/a.capnp")}); err != nil {
 		t.Fatal(err)
 	}
-	runGo(t, dir, "vet", "./...")
+	build(t, dir)
 }
 
 // TestCodeOfOthersIsInternal uses a schema of another module whose only code is in an internal package there.
@@ -112,13 +113,13 @@ func TestCodeOfOthersIsInternal(t *testing.T) {
 	const names = "/github.com/vatwork/vatwork/vat/names/namesapi/names.capnp"
 	dir := newModule(t, map[string]string{"a/a.capnp": "@0xb329c2347609f1d6;\nstruct A { entry @0 :import \"" + names + "\".Entry; }\n"})
 	t.Chdir(dir)
-	if err := run([]string{"-capnpgo=false", "a/a.capnp"}); err == nil || !strings.Contains(err.Error(), "vatgen -o FOLDER "+names) {
+	if err := run([]string{"a/a.capnp"}); err == nil || !strings.Contains(err.Error(), "vatgen -o FOLDER "+names) {
 		t.Errorf("vatgen a/a.capnp: %v, want how to write the missing code", err)
 	}
-	for _, args := range []string{"-capnpgo=false -o names " + names, "-capnpgo=false a/a.capnp"} {
+	for _, args := range []string{"-o names " + names, "a/a.capnp"} {
 		if err := run(strings.Fields(args)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	runGo(t, dir, "vet", "./a")
+	build(t, dir)
 }

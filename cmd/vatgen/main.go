@@ -8,13 +8,15 @@
 //
 //	//go:generate go tool vatgen greeting.capnp
 //
+// vatgen type-checks its output together with the other files of each package. If Go could not build it, vatgen says why, and writes nothing.
+//
 // # Schemas
 //
 // A schema needs no annotations for Go: its code joins the package of its folder. It can import
 //   - files of the same module, by a relative path, or by a path from the folder of go.mod, as in import "/people/person.capnp". vatgen
-//     also writes their Go code if there is none
+//     also writes their Go code if there is none, or if that lacks a type
 //   - files below a folder that you name by -I, by a path from there. They come first, as for the command capnp
-//   - files of modules that go.mod requires, as in import "/github.com/owner/module/folder/file.capnp"
+//   - files of modules that go.mod requires or go.work uses, as in import "/github.com/owner/module/folder/file.capnp"
 //   - files of Cap'n Proto itself, as in import "/capnp/persistent.capnp", and the annotations of other languages
 //
 // If a schema of another module has no Go code, this command writes it into the folder people:
@@ -33,7 +35,8 @@
 //	Status, in the struct Job          JobStatus
 //	type, as a parameter               type_
 //
-// To choose another name, use the annotation $Go.name.
+// To choose another name, use the annotation $Go.name. File names that Go would ignore change, too: the code for robot_arm.capnp is
+// robot_arm_.vat.go, and that for _shared.capnp is schema_shared.vat.go.
 //
 // # Code
 //
@@ -69,8 +72,8 @@
 // An enum keeps values that only a newer schema has. A union also reports such a member, but a struct with it cannot be written again.
 //
 // Package [github.com/vatwork/vatwork/vat/ref] encodes structs as bytes, and has the types for AnyPointer and Capability. The functions
-// ReadStruct and WriteStruct of package vat convert between these structs and the structs of capnpc-go, whose code is in the folder capnpgo
-// beside the new code.
+// ReadStruct and WriteStruct of package vat convert between these structs and the structs of capnpc-go, whose code the flag -capnpgo writes
+// into the folder capnpgo beside the schema. Once the module has or imports that package, vatgen updates it without the flag.
 //
 // # JavaScript
 //
@@ -99,8 +102,9 @@
 //
 //	go tool vatgen -against main
 //
-// The exit code is 0 if messages are safe, 1 if not, and 2 if the comparison failed. With -fail programs, changes that only break Go code count,
-// too. For the changes that are safe for messages, see https://capnproto.org/language.html#evolving-your-protocol.
+// The exit code is 0 if messages are safe, 1 if not, and 2 if the comparison failed or found no older schemas. With -fail programs, changes that
+// only break Go code count, too. For the changes that are safe for messages, see
+// https://capnproto.org/language.html#evolving-your-protocol.
 package main
 
 import (
@@ -111,7 +115,6 @@ import (
 	"strings"
 
 	"github.com/vatwork/vatwork/cmd/vatgen/internal/code"
-	"github.com/vatwork/vatwork/cmd/vatgen/internal/model"
 	"github.com/vatwork/vatwork/cmd/vatgen/internal/source"
 	"github.com/vatwork/vatwork/cmd/vatgen/internal/typescript"
 	"github.com/vatwork/vatwork/compiler/syntax"
@@ -140,12 +143,13 @@ func run(args []string) error {
 	}
 	var o source.Options
 	flags := flag.NewFlagSet("vatgen", flag.ExitOnError)
-	flags.StringVar(&o.Out, "o", "", "`folder` for the code, seen from that of the schema, which has it otherwise")
+	flags.StringVar(&o.Out, "o", "", "`folder` for the code: absolute, or relative to the schema's folder, which is the default")
 	flags.Func("I", "another `folder` with schemas that are imported by a path with a slash in front", func(dir string) error {
 		o.Imports = append(o.Imports, dir)
 		return nil
 	})
-	withCapnpGo := flags.Bool(source.CapnpGo, true, "also write the code of capnpc-go, into the folder "+source.CapnpGo)
+	withCapnpGo := flags.Bool(source.CapnpGo, false, "also write the code of capnpc-go, into the folder "+source.CapnpGo+
+		". By default, it is written if the module has or imports that package")
 	withTypes := flags.Bool("ts", false, "also write the types for JavaScript, as in greeting"+typescript.Extension+". Later runs update them")
 	older := flags.String("against", "", "write no code, but compare the schemas with an older `version`: a Git revision, a folder or a file. "+
 		"Without schemas, compare all below this folder")
@@ -158,14 +162,39 @@ func run(args []string) error {
 		return err
 	}
 	isComparison := false
-	flags.Visit(func(f *flag.Flag) { isComparison = isComparison || f.Name == "against" })
+	flags.Visit(func(f *flag.Flag) {
+		isComparison = isComparison || f.Name == "against"
+		if f.Name == source.CapnpGo {
+			o.CapnpGo = withCapnpGo
+		}
+	})
 	if isComparison {
 		return compareAgainst(os.Stdout, *older, flags.Args(), *fail, o)
 	}
 	if flags.NArg() == 0 {
 		return errors.New("which schema? As in \"vatgen greeting/greeting.capnp\"")
 	}
-	l, err := source.Read(flags.Args(), o)
+	// The schemas of one module may import those of a later one, whose code has to be written first.
+	for groups := source.ByModule(flags.Args()); len(groups) > 0; {
+		var failed [][]string
+		var errs []error
+		for _, files := range groups {
+			if err := generate(files, o, *withTypes); err != nil {
+				failed, errs = append(failed, files), append(errs, err)
+			}
+		}
+		if len(failed) == len(groups) {
+			return errors.Join(errs...)
+		}
+		groups = failed
+	}
+	return nil
+}
+
+// generate writes the Go files for the schemas of one module, or none after an error. It also writes the types for JavaScript if
+// withTypes is set, and updates those that exist already.
+func generate(files []string, o source.Options, withTypes bool) error {
+	l, err := source.Read(files, o)
 	if err != nil {
 		return err
 	}
@@ -173,37 +202,23 @@ func run(args []string) error {
 		fmt.Fprintln(os.Stderr, "vatgen: there is no code to write, because these schemas declare only annotations")
 		return nil
 	}
-	if err := write(l, *withTypes); err != nil {
-		return err
-	}
-	if *withCapnpGo {
-		if err := l.WriteCapnpGo(); err != nil { // Most programs do not need it.
-			fmt.Fprintln(os.Stderr, "vatgen: warning:", err)
+	for _, f := range l.Request.Files {
+		if l.Sources[f] == "" {
+			continue
 		}
-	}
-	return nil
-}
-
-// write writes the Go files for all schemas, or none after an error. It also writes the types for JavaScript if withTypes is set, and updates
-// those that exist already.
-func write(l *source.Load, withTypes bool) error {
-	files := map[*model.File][]byte{}
-	for f := range l.Sources {
 		text, err := code.File(l.Request, f)
+		if err == nil {
+			err = l.Add(f, source.Extension, text)
+		}
+		if err == nil && (withTypes && l.IsGiven(f) || l.Has(f, typescript.Extension)) {
+			err = l.Add(f, typescript.Extension, typescript.File(l.Request, f))
+		}
 		if err != nil {
 			return err
 		}
-		files[f] = text
 	}
-	for f, text := range files {
-		if err := l.Write(f, source.Extension, text); err != nil {
-			return err
-		}
-		if withTypes && l.IsGiven(f) || l.Has(f, typescript.Extension) {
-			if err := l.Write(f, typescript.Extension, typescript.File(l.Request, f)); err != nil {
-				return err
-			}
-		}
+	if err := l.AddCapnpGo(); err != nil {
+		return err
 	}
-	return nil
+	return l.Write()
 }

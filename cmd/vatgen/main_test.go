@@ -46,14 +46,14 @@ func main() {
 	if err := run([]string{file}); err != nil {
 		t.Fatal(err)
 	}
-	runGo(t, dir, "vet", "./...")
+	build(t, dir)
 
 	// A second schema joins the package.
 	writeFiles(t, dir, map[string]string{"my-greeting/answer.capnp": "@0xb329c2347609f1e5;\nstruct Answer { greeter @0 :import \"greeting.capnp\".Greeter; }\n"})
 	if err := run([]string{filepath.Join(dir, "my-greeting/answer.capnp")}); err != nil {
 		t.Fatal(err)
 	}
-	runGo(t, dir, "vet", "./...")
+	build(t, dir)
 
 	// A schema gets another name.
 	if err := os.Rename(filepath.Join(dir, "my-greeting/answer.capnp"), filepath.Join(dir, "my-greeting/reply.capnp")); err != nil {
@@ -62,7 +62,7 @@ func main() {
 	if err := run([]string{filepath.Join(dir, "my-greeting/reply.capnp")}); err != nil {
 		t.Fatal(err)
 	}
-	runGo(t, dir, "vet", "./...")
+	build(t, dir)
 
 	// Now it comes second by name, so capnpc-go has written RegisterSchema into the code of the other schema.
 	if strings.Contains(read(t, filepath.Join(dir, "my-greeting/capnpgo/reply.capnp.go")), "RegisterSchema") {
@@ -74,7 +74,7 @@ func main() {
 	if err := run([]string{filepath.Join(dir, "my-greeting/response.capnp")}); err != nil {
 		t.Fatal(err)
 	}
-	runGo(t, dir, "vet", "./...")
+	build(t, dir)
 
 	before := read(t, filepath.Join(dir, "my-greeting/greeting.vat.go"))
 	if err := run([]string{file}); err != nil {
@@ -89,11 +89,11 @@ func main() {
 func TestSchemasOfOthers(t *testing.T) {
 	dir := newModule(t, map[string]string{"a/a.capnp": "@0xb329c2347609f1e1;\nstruct A { id @0 :import \"/capnp/rpc-twoparty.capnp\".VatId; }\n"})
 	t.Chdir(dir)
-	args := []string{"-capnpgo=false", "a/a.capnp"}
+	args := []string{"a/a.capnp"}
 	if err := run(args); err == nil || !strings.Contains(err.Error(), "vatgen -o FOLDER /capnp/rpc-twoparty.capnp") {
 		t.Errorf("without code: %v", err)
 	}
-	if err := run([]string{"-capnpgo=false", "-o", "twoparty", "/capnp/rpc-twoparty.capnp"}); err != nil {
+	if err := run([]string{"-o", "twoparty", "/capnp/rpc-twoparty.capnp"}); err != nil {
 		t.Fatal(err)
 	}
 	if err := run(args); err != nil {
@@ -102,10 +102,10 @@ func TestSchemasOfOthers(t *testing.T) {
 	if !strings.Contains(read(t, "a/a.vat.go"), `"example.com/user/twoparty"`) {
 		t.Error("the package of the other schema is not imported")
 	}
-	if err := run([]string{"-capnpgo=false", "-o", "twoparty", "/capnp/rpc.capnp"}); err != nil { // A second standard file joins the package.
+	if err := run([]string{"-o", "twoparty", "/capnp/rpc.capnp"}); err != nil { // A second standard file joins the package.
 		t.Fatal(err)
 	}
-	runGo(t, dir, "vet", "./...")
+	build(t, dir)
 }
 
 // TestImportsOfImports imports a schema that imports a schema of another module.
@@ -114,10 +114,10 @@ func TestImportsOfImports(t *testing.T) {
 		"a/a.capnp": "@0xb329c2347609f1e1;\nstruct A { b @0 :import \"/b/b.capnp\".B; }\n",
 		"b/b.capnp": "@0xb329c2347609f1e2;\nstruct B { g @0 :import \"/github.com/vatwork/vatwork/examples/hello/greeting/greeting.capnp\".Greeter; }\n",
 	})
-	if err := run([]string{"-capnpgo=false", filepath.Join(dir, "a/a.capnp")}); err != nil {
+	if err := run([]string{filepath.Join(dir, "a/a.capnp")}); err != nil {
 		t.Fatal(err)
 	}
-	runGo(t, dir, "vet", "./...")
+	build(t, dir)
 }
 
 func read(t *testing.T, file string) string {
@@ -200,7 +200,7 @@ func TestSavedForms(t *testing.T) {
 	for _, saved := range []string{text, "\ufeff" + strings.ReplaceAll(text, "\n", "\r\n"), strings.ReplaceAll(text, "\n", "\r"),
 		"\xff\xfe" + strings.Join(strings.Split(text, ""), "\x00") + "\x00"} {
 		writeFiles(t, dir, map[string]string{"a/a.capnp": saved, "b/a.vat.go": ""})
-		if err := run([]string{"-capnpgo=false", filepath.Join(dir, "a/a.capnp")}); err != nil {
+		if err := run([]string{filepath.Join(dir, "a/a.capnp")}); err != nil {
 			t.Fatalf("%q: %v", saved, err)
 		}
 		code := read(t, filepath.Join(dir, "b/a.vat.go"))
@@ -213,7 +213,7 @@ func TestSavedForms(t *testing.T) {
 // TestImportInComment writes the code beside the schema, because its annotation $Go.import is only a comment.
 func TestImportInComment(t *testing.T) {
 	dir := newModule(t, map[string]string{"a/a.capnp": person + "# $Go.import(\"example.com/user/b\");\n"})
-	if err := run([]string{"-capnpgo=false", filepath.Join(dir, "a/a.capnp")}); err != nil {
+	if err := run([]string{filepath.Join(dir, "a/a.capnp")}); err != nil {
 		t.Fatal(err)
 	}
 	if code := read(t, filepath.Join(dir, "a/a.vat.go")); !strings.Contains(code, "package a\n") {
@@ -228,7 +228,7 @@ func TestDeepConstant(t *testing.T) {
 		schema += fmt.Sprintf("const a%d :Link = (next = .a%d);\n", i+1, i)
 	}
 	dir := newModule(t, map[string]string{"deep/deep.capnp": schema})
-	if err := run([]string{"-capnpgo=false", filepath.Join(dir, "deep/deep.capnp")}); err != nil {
+	if err := run([]string{filepath.Join(dir, "deep/deep.capnp")}); err != nil {
 		t.Error(err)
 	}
 }

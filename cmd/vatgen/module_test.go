@@ -6,7 +6,32 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/vatwork/vatwork/internal/testutil/subprocess"
 )
+
+// asCommand is the environment variable that makes the test binary act as vatgen.
+const asCommand = "VATGEN_TEST_AS_COMMAND"
+
+func TestMain(m *testing.M) {
+	if os.Getenv(asCommand) != "" {
+		main()
+		return
+	}
+	m.Run()
+}
+
+// vatgen runs the command in a folder, and returns its output and exit code. Arguments such as A=B in front are environment variables.
+func vatgen(dir string, args ...string) (out string, code int) {
+	env := append(os.Environ(), asCommand+"=1", "GIT_CONFIG_GLOBAL="+os.DevNull, "GOWORK=", "PWD="+dir)
+	for strings.Contains(args[0], "=") && args[0][0] != '-' {
+		env, args = append(env, args[0]), args[1:]
+	}
+	cmd := subprocess.Again(args...)
+	cmd.Dir, cmd.Env = dir, env
+	text, _ := cmd.CombinedOutput()
+	return string(text), cmd.ProcessState.ExitCode()
+}
 
 // newModule returns the folder of a Go module that depends on this one, with some files.
 func newModule(t *testing.T, files map[string]string) string {

@@ -82,7 +82,7 @@ func TestOtherSchemas(t *testing.T) {
 	}); err != nil {
 		t.Fatal(err)
 	}
-	if err := run(append([]string{"-capnpgo=false"}, files...)); err != nil {
+	if err := run(files); err != nil {
 		t.Fatal(err)
 	}
 	l, err := source.Read(files, source.Options{})

@@ -1,4 +1,4 @@
 // Package ticker has the code that vatgen generates for the subscription example.
 package ticker
 
-//go:generate go run ../../../cmd/vatgen -capnpgo=false ticker.capnp
+//go:generate go run ../../../cmd/vatgen ticker.capnp

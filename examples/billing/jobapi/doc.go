@@ -1,4 +1,4 @@
 // Package jobapi has the generated code of job.capnp, for the billing example.
 package jobapi
 
-//go:generate go run ../../../cmd/vatgen -capnpgo=false job.capnp
+//go:generate go run ../../../cmd/vatgen job.capnp

@@ -1,4 +1,4 @@
 // Package gameapi has the generated code of game.capnp, for the game example.
 package gameapi
 
-//go:generate go run ../../../cmd/vatgen -capnpgo=false game.capnp
+//go:generate go run ../../../cmd/vatgen game.capnp

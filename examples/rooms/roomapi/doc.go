@@ -1,4 +1,4 @@
 // Package roomapi has the generated code of room.capnp, for the rooms example.
 package roomapi
 
-//go:generate go run ../../../cmd/vatgen -capnpgo=false room.capnp
+//go:generate go run ../../../cmd/vatgen room.capnp

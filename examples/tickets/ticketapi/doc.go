@@ -1,4 +1,4 @@
 // Package ticketapi has the generated code of ticket.capnp, for the tickets example.
 package ticketapi
 
-//go:generate go run ../../../cmd/vatgen -capnpgo=false ticket.capnp
+//go:generate go run ../../../cmd/vatgen ticket.capnp

@@ -1,4 +1,4 @@
 // Package newer has the code for the newer version of the schema.
 package newer
 
-//go:generate go run ../../../cmd/vatgen -capnpgo=false shop.capnp
+//go:generate go run ../../../cmd/vatgen shop.capnp

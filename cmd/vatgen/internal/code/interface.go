@@ -15,6 +15,13 @@ import (
 func (w *file) writeInterface(n *model.Node) {
 	methods := w.Methods(n.Own())
 	inherited := w.inherited(n, methods)
+	taken := model.Names{} // The methods of the schema come before the extra forms.
+	for _, m := range methods {
+		taken[m.Name] = true
+	}
+	for _, x := range inherited {
+		taken[x.method.Name] = true
+	}
 	declared, used := params(n)
 	w.comment(n.Doc)
 	w.p("type %s%s struct{ %s }\n", n.Name, declared, w.lib("ref.Ref"))
@@ -24,7 +31,7 @@ func (w *file) writeInterface(n *model.Node) {
 			suffix string
 			write  func(*model.Node, model.Method)
 		}{{"InPlace", w.writeInPlace}, {"Early", w.writeEarly}, {"All", w.writeAll}} {
-			if !slices.ContainsFunc(methods, func(x model.Method) bool { return x.Name == m.Name+form.suffix }) {
+			if !taken[m.Name+form.suffix] {
 				form.write(n, m)
 			}
 		}
@@ -46,6 +53,9 @@ func (w *file) writeInterface(n *model.Node) {
 func (w *file) writeFunc(n *model.Node, m model.Method) {
 	declared, used := params(n)
 	s, own := w.newSignature(m), n.Unexported("func")
+	if m.Schema == "func" { // The variable with its ID has that name.
+		own += "_"
+	}
 	w.p("// %sFunc returns a new %s that calls f for %s.%s", n.Name, n.Name, m.Name, borrows([]model.Method{m}))
 	w.p("func %sFunc%s(f func%s) %s%s { return New%s%s(%s%s(f)) }\n", n.Name, declared, s.server(), n.Name, used, n.Name, used, own, used)
 	w.p("type %s%s func%s\n", own, declared, s.server())
@@ -106,19 +116,23 @@ type inheritance struct {
 
 // inherited returns the methods of all interfaces that n extends, except methods whose name is taken.
 func (w *file) inherited(n *model.Node, own []model.Method) (all []inheritance) {
-	seen, taken := map[uint64]bool{n.Id(): true}, map[string]string{"Ref": ""}
+	seen, taken := map[uint64][]types.Brand{}, map[string]string{"Ref": ""}
 	for _, m := range own {
 		taken[m.Name] = w.newSignature(m).types()
 	}
 	var visit func(t types.Type)
 	visit = func(t types.Type) {
-		if seen[t.ID] {
+		if slices.ContainsFunc(seen[t.ID], t.Brand.Equal) {
 			return
 		}
-		seen[t.ID] = true
+		seen[t.ID] = append(seen[t.ID], t.Brand)
 		for _, m := range w.Methods(t) {
 			signature := w.newSignature(m).types()
 			other, isTaken := taken[m.Name]
+			if isTaken && other != signature && len(seen[t.ID]) > 1 {
+				types.Fail(fmt.Errorf("%s extends %s twice, with different type arguments, and Go cannot have both forms of the method %s: "+
+					"use the same arguments", n.Title, t.Name, m.Schema))
+			}
 			if isTaken && other != signature {
 				types.Fail(clash(n, t, m))
 			}

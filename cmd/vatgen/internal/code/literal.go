@@ -31,6 +31,8 @@ func (w *file) literal(t types.Type, v types.Value) string {
 		return w.typeName(t) + "{" + w.elements(*t.Elem, v.Ptr.List()) + "}"
 	case types.Any:
 		return w.any(v.Ptr)
+	case types.Param: // A schema cannot give it a value.
+		return "*new(" + t.Name + ")"
 	}
 	return w.typeName(t) + "{}" // Void, or a reference, which is always null
 }

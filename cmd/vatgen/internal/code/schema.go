@@ -14,7 +14,10 @@ import (
 
 // registerSchema writes the function that adds the schemas of the package, and of the packages that it imports, to a registry.
 func (w *file) registerSchema() {
-	const name = "capnp_schema"
+	name := "capnp_schema"
+	if w.pkg.HasType("Capnp") { // Its method schema would have a variable of that name.
+		name += "_"
+	}
 	w.p("// RegisterSchema registers the schema. Pass it to vatwork.WithSchema.")
 	w.p("func RegisterSchema(to *%s) {", w.lib("schemas.Registry"))
 	w.p("%s(to, %s)", w.lib("ref.RegisterSchema"), name)

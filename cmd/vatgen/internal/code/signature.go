@@ -64,7 +64,9 @@ func (s signature) client() string {
 }
 
 // types returns the types of the parameters and results, to compare methods that have the same name.
-func (s signature) types() string { return typesOf(s.params) + " -> " + typesOf(s.results) }
+func (s signature) types() string {
+	return strings.ReplaceAll(typesOf(s.params)+" -> "+typesOf(s.results), "[]byte", "[]uint8")
+}
 
 func (s signature) in() string {
 	if len(s.params) == 0 {
@@ -104,7 +106,7 @@ func join[T any](all []T, text func(T) string) string {
 // split returns the results that callers get at once, and the results that they wait for.
 func (s signature) split() (references, others []variable) {
 	for _, v := range s.results {
-		if v.Type.IsCapability() {
+		if v.Type.IsCapability() && !v.IsGeneric {
 			references = append(references, v)
 		} else {
 			others = append(others, v)

@@ -92,11 +92,11 @@ func (w *file) writeField(f model.Field) {
 // writeMembers writes the declarations of the members of a union. It returns the name of the field for unknown members.
 func (w *file) writeMembers(fields []model.Field, hasOthers bool) (unknown string) {
 	unknown = "Unknown"
+	for slices.ContainsFunc(fields, func(f model.Field) bool { return f.Name == unknown }) {
+		unknown += "_"
+	}
 	first := ""
 	for _, f := range fields {
-		if f.Name == unknown {
-			unknown += "_"
-		}
 		if f.Member == 0 {
 			first = f.Name
 		}

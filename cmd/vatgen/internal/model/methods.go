@@ -1,7 +1,7 @@
 package model
 
 import (
-	"strings"
+	"unicode"
 
 	"capnproto.org/go/capnp/v3/std/capnp/stream"
 
@@ -30,7 +30,7 @@ type Values struct {
 func (r *Request) Methods(t types.Type) (all []Method) {
 	n, taken := r.nodes[t.ID], Names{"Ref": true}
 	for i, m := range types.Each(n.Interface().Methods()) {
-		x := Method{Name: taken.Claim(Exported(nameOf(m))), Schema: types.Must(m.Name()), Doc: n.DocOf(i), Ordinal: uint16(i)}
+		x := Method{Name: taken.Claim(standalone(Exported(nameOf(m)))), Schema: types.Must(m.Name()), Doc: n.DocOf(i), Ordinal: uint16(i)}
 		x.Params = r.values(t, r.schemas.Use(m.ParamStructType(), types.Must(m.ParamBrand())))
 		if x.IsStream = m.ResultStructType() == stream.StreamResult_TypeID; !x.IsStream {
 			x.Results = r.values(t, r.schemas.Use(m.ResultStructType(), types.Must(m.ResultBrand())))
@@ -52,7 +52,7 @@ func (r *Request) values(in types.Type, of types.Branded) Values {
 		return Values{Fields: fields, Of: t}
 	}
 	t := r.inGo(r.nodes[in.ID], types.Type{Kind: types.Struct, Branded: of}).In(in.Brand)
-	name := strings.ToLower(s.ownName()[:1]) + s.ownName()[1:]
+	name := withFirst(unicode.ToLower, s.ownName())
 	return Values{[]Field{{Name: Local(name), Schema: name, Place: types.Place{Type: t, Member: types.NoMember}}}, t, true}
 }
 

@@ -1,6 +1,8 @@
 package model
 
 import (
+	"cmp"
+	"fmt"
 	"go/token"
 	"slices"
 	"strings"
@@ -36,9 +38,23 @@ func words(name string) (all []string) {
 func Exported(name string) string {
 	s := ""
 	for _, w := range words(name) {
-		s += capitals(strings.ToUpper(w[:1]) + w[1:])
+		s += capitals(withFirst(unicode.ToUpper, w))
 	}
 	return s
+}
+
+// standalone returns a result of Exported as a name of its own. $Go.name can begin with a digit, "_", or a letter that has no capital.
+func standalone(name string) string {
+	if token.IsExported(name) {
+		return name
+	}
+	return "X" + name
+}
+
+// withFirst changes the case of the first letter of s.
+func withFirst(change func(rune) rune, s string) string {
+	first, size := utf8.DecodeRuneInString(s)
+	return string(change(first)) + s[size:]
 }
 
 // Local returns the Go name of a parameter or result.
@@ -46,13 +62,16 @@ func Local(name string) string {
 	s := ""
 	for i, w := range words(name) {
 		if i == 0 {
-			s = strings.ToLower(w[:1]) + w[1:]
+			s = withFirst(unicode.ToLower, w)
 		} else {
 			s += capitals(w)
 		}
 	}
-	if token.IsKeyword(s) {
+	switch {
+	case token.IsKeyword(s):
 		s += "_"
+	case !token.IsIdentifier(s) || token.IsExported(s) || strings.HasPrefix(s, "_"):
+		s = "x" + s
 	}
 	return s
 }
@@ -104,7 +123,7 @@ func (r *Request) nameAll() {
 			if n.Parent != nil {
 				prefix = n.Parent.Name
 			}
-			n.Name = f.Package.names.Claim(prefix+n.ownName(), n.derived()...)
+			n.claim(standalone(prefix + n.ownName()))
 		}
 	}
 	for _, f := range r.Files {
@@ -115,6 +134,9 @@ func (r *Request) nameAll() {
 				if p.Kind != types.Param {
 					continue
 				}
+				if !token.IsExported(p.Name) { // It could be a keyword, or the name of a variable or a package.
+					p.Name = standalone(Exported(p.Name))
+				}
 				p.Name = taken.Claim(strings.TrimRight(p.Name, "_"))
 				for f.Package.names[p.Name] { // It would hide the type of that name.
 					p.Name = taken.Claim(p.Name + "T")
@@ -124,9 +146,32 @@ func (r *Request) nameAll() {
 	}
 }
 
+// claim gives n a free name. If its code exists already, n gets the name that it has there: that may have clashed with a name in a
+// schema that is not part of this request.
+func (n *Node) claim(name string) {
+	const maxClashes = 16
+	p := n.File.Package
+	existing := p.Existing[n.File.ID]
+	if existing != nil && n.Which() != schema.Node_Which_const && n.Which() != schema.Node_Which_annotation {
+		found := name
+		for i := 0; i < maxClashes && (!existing[found] || p.names[found]); i++ {
+			found += "_"
+		}
+		if existing[found] {
+			name = found
+		} else {
+			n.File.IsStale = true
+		}
+	}
+	n.Name = p.names.Claim(name, n.derived()...)
+}
+
+// HasType reports whether the schemas of p declare a type or constant with this name in Go.
+func (p *Package) HasType(name string) bool { return p.names[name] }
+
 // ownName returns the name of n without the names of the types around it.
 func (n *Node) ownName() string {
-	if name := Annotation(n, nameAnnotation); name != "" {
+	if name := goName(n); name != "" {
 		return Exported(name)
 	}
 	title := n.Title[strings.LastIndex(n.Title, ".")+1:]
@@ -152,13 +197,19 @@ func nameOf(x interface {
 	types.Annotated
 	Name() (string, error)
 }) string {
-	if name := Annotation(x, nameAnnotation); name != "" {
-		return name
+	return cmp.Or(goName(x), types.Must(x.Name()))
+}
+
+// goName returns the annotation $Go.name of x, or "".
+func goName(x types.Annotated) string {
+	name := Annotation(x, nameAnnotation)
+	if !token.IsIdentifier("X" + name) {
+		types.Fail(fmt.Errorf("$Go.name(%q): want only letters, digits and underscores", name))
 	}
-	return types.Must(x.Name())
+	return name
 }
 
 // Unexported returns a name for a part of n that only generated code uses. Names in schemas have no "_", so no parameter hides it.
 func (n *Node) Unexported(of string) string {
-	return strings.ToLower(n.Name[:1]) + n.Name[1:] + "_" + of
+	return withFirst(unicode.ToLower, n.Name) + "_" + of
 }

@@ -29,7 +29,12 @@ type Package struct {
 
 	// IsDocumented is true if a file that vatgen did not write has the package comment.
 	IsDocumented bool
-	names        Names
+	Declared     Names // at the top level of the files that vatgen did not write
+
+	// Existing has the types that the generated code declares, by the IDs of the schema files whose code is not written again.
+	Existing map[uint64]Names
+
+	names Names
 }
 
 // A File is a schema file.
@@ -39,6 +44,7 @@ type File struct {
 	Doc     string
 	Package *Package
 	Nodes   []*Node // types, constants and annotations; nested ones follow the type around them
+	IsStale bool    // its code in Package.Existing lacks a type
 }
 
 // DropDocs removes all comments, because the schemas of others have their own license.
@@ -78,6 +84,8 @@ type Request struct {
 	nodes   map[uint64]*Node
 	schemas types.Nodes
 	flows   map[place][]place // see findFlows
+
+	inside, inNull *containment
 }
 
 // Node returns the node with an id, or nil.
@@ -119,6 +127,7 @@ func Read(req schema.CodeGeneratorRequest, packageOf func(file schema.Node) (*Pa
 	}
 	r.nameAll()
 	r.flows = r.findFlows()
+	r.inside, r.inNull = newContainment(r, isInside), newContainment(r, isInNull)
 	r.checkCycles()
 	return r, nil
 }

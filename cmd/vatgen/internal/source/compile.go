@@ -14,16 +14,16 @@ import (
 
 // A tree says where the schemas of a module find their imports.
 type tree struct {
-	main     module
-	today    module            // main, also in the tree of an older version
-	folders  []string          // those of -I, and then that of main
-	flags    string            // -I, as the user gave it
-	paths    map[uint64]string // the files of the last compilation, by their ids
-	required map[string]module // the modules that schemas were imported from, by their paths
+	main    module
+	today   module            // main, also in the tree of an older version
+	folders []string          // those of -I, and then that of main
+	flags   string            // -I, as the user gave it
+	paths   map[uint64]string // the files of the last compilation, by their ids
+	modules *modules
 }
 
 func newTree(main module, folders []string) (*tree, error) {
-	t := &tree{main: main, today: main, required: map[string]module{}}
+	t := &tree{main: main, today: main, modules: newModules()}
 	for _, dir := range folders {
 		abs, err := filepath.Abs(dir)
 		if err != nil {
@@ -52,30 +52,20 @@ var errNotFound = errors.New(`there is no such file. If it exists, name the fold
 
 // inRequiredModule returns the file for an import such as "/github.com/owner/module/folder/file.capnp".
 func (t *tree) inRequiredModule(path string) (string, error) {
-	if t.today.path == "" {
-		return "", errNotFound
-	}
-	mod, err := readGoMod(t.today.dir)
-	if err != nil {
-		return "", err
-	}
 	name := ""
-	for _, r := range mod.Require { // A module can be in the folder of another one.
-		if strings.HasPrefix(path, "/"+r.Mod.Path+"/") && len(r.Mod.Path) > len(name) {
-			name = r.Mod.Path
+	for visible := range t.modules.visibleFrom(t.today) { // A module can be in the folder of another one.
+		if strings.HasPrefix(path, "/"+visible+"/") && len(visible) > len(name) {
+			name = visible
 		}
 	}
 	if name == "" {
 		return "", errNotFound
 	}
-	m, ok := t.required[name]
-	if !ok {
-		if m, err = t.today.dependency(name); err != nil {
-			return "", err
-		}
-		t.required[name] = m
+	m, err := t.modules.dependency(t.today, name)
+	if name == t.main.path {
+		m = t.main
 	}
-	return filepath.Join(m.dir, filepath.FromSlash(path[len(name)+1:])), nil
+	return filepath.Join(m.dir, filepath.FromSlash(path[len(name)+1:])), err
 }
 
 // locate returns the file for the path of an import. That of a standard file is the same path.
@@ -98,12 +88,8 @@ func (t *tree) fileOf(n schema.Node) (file string, m module) {
 	case !t.isForeign(file) && rootAbove(file) == t.main.dir:
 		return file, t.main
 	}
-	m, _ = moduleOf(filepath.Dir(file))
-	return file, m
+	return file, t.modules.around(file)
 }
 
-// isForeign reports whether a file is in another module.
-func (t *tree) isForeign(file string) bool {
-	rel, err := filepath.Rel(t.main.dir, file)
-	return err != nil || strings.HasPrefix(rel, "..")
-}
+// isForeign reports whether a file is outside of the main module's folder.
+func (t *tree) isForeign(file string) bool { return !isBelow(t.main.dir, file) }

@@ -22,6 +22,23 @@ func isFile(path string) bool {
 	return err == nil && !info.IsDir()
 }
 
+// isBelow reports whether path is the folder dir, or inside it.
+func isBelow(dir, path string) bool {
+	rel, err := filepath.Rel(dir, path)
+	return err == nil && (rel == "." || filepath.IsLocal(rel))
+}
+
+// filesAt returns the files with an extension in a folder. Unlike filepath.Glob, it takes any folder name.
+func filesAt(dir, extension string) (all []string) {
+	entries, _ := os.ReadDir(dir)
+	for _, e := range entries {
+		if !e.IsDir() && strings.HasSuffix(e.Name(), extension) {
+			all = append(all, filepath.Join(dir, e.Name()))
+		}
+	}
+	return all
+}
+
 // shortened returns a path relative to the current folder.
 func shortened(path string) string {
 	if dir, err := os.Getwd(); err == nil {
@@ -39,16 +56,17 @@ func textOf(file string) []byte {
 	return text
 }
 
-// filesIn returns the files with an extension in a folder of a module and below it, as paths relative to it. It returns those that it has
-// found even if it cannot read some folders.
-func filesIn(dir, extension string) (all []string, err error) {
-	_ = filepath.WalkDir(dir, func(file string, d fs.DirEntry, failure error) error {
+// filesIn returns the files with an extension in a folder and below it, as paths relative to it. It leaves out hidden files, which editors
+// make, and the folders that skip accepts. It returns those that it has found even if it cannot read some folders.
+func filesIn(dir, extension string, skip func(dir string) bool) (all []string, err error) {
+	root := dir + string(filepath.Separator) // It may be a link.
+	_ = filepath.WalkDir(root, func(file string, d fs.DirEntry, failure error) error {
 		switch {
 		case failure != nil:
 			err = failure
-		case d.IsDir() && file != dir && isApart(file):
+		case d.IsDir() && file != root && skip(file):
 			return fs.SkipDir
-		case !d.IsDir() && strings.HasSuffix(file, extension):
+		case !d.IsDir() && strings.HasSuffix(file, extension) && d.Name()[0] != '.':
 			rel, _ := filepath.Rel(dir, file)
 			all = append(all, rel)
 		}
@@ -58,9 +76,12 @@ func filesIn(dir, extension string) (all []string, err error) {
 }
 
 // isApart reports whether a folder does not belong to the module around it.
-func isApart(dir string) bool {
+func isApart(dir string) bool { return isFile(filepath.Join(dir, "go.mod")) || isIgnored(dir) }
+
+// isIgnored reports whether a folder holds the files of others or of tests, or is one that "./..." leaves out and that has no generated code.
+func isIgnored(dir string) bool {
 	name := filepath.Base(dir)
-	return isFile(filepath.Join(dir, "go.mod")) || name == "vendor" || name == "testdata" || strings.HasPrefix(name, ".") || strings.HasPrefix(name, "_")
+	return name == "vendor" || name == "node_modules" || name == "testdata" || name[0] == '.' || name[0] == '_' && len(filesAt(dir, Extension)) == 0
 }
 
 // run runs cmd in a folder, and returns what it prints.

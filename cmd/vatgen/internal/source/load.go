@@ -17,8 +17,11 @@ import (
 
 // Options say where schemas are, and where their code goes.
 type Options struct {
-	Out     string   // the folder for the code, relative to the folder of the schema
+	Out     string   // the folder for the code: absolute, or relative to the folder of the schema
 	Imports []string // more folders with schemas that are imported by a path with a slash in front
+
+	// CapnpGo says whether to write the code of capnpc-go, too. If it is nil, only packages that the module has or imports are written.
+	CapnpGo *bool
 }
 
 // A Load has the schema files of one module that Read has read.
@@ -26,7 +29,9 @@ type Load struct {
 	Request *model.Request
 	Sources map[*model.File]string // the files whose code is to be generated
 	given   []string               // the files that were passed to Read
+	capnpGo map[string]bool        // the files that get the code of capnpc-go, too
 	*packages
+	output
 }
 
 // IsGiven reports whether f was passed to Read. Sources also has other schemas of its package, and imports without generated code.
@@ -98,25 +103,18 @@ func isImport(file string) bool {
 	return strings.HasPrefix(file, "/") && err != nil
 }
 
-// read reads files. It begins again as long as they import schemas of the module that have no code yet.
+// read reads files. It begins again as long as they import schemas of the module whose code is missing or out of date.
 func read(t *tree, files []string, o Options) (*Load, error) {
-	p := &packages{tree: t, out: filepath.Clean(o.Out), requested: map[string]bool{}, written: map[module]map[uint64]written{}}
+	p := &packages{tree: t, out: filepath.Clean(o.Out), requested: map[string]bool{}, written: map[module]map[uint64][]written{}}
 	if p.out == "." {
 		p.out = ""
 	}
+	wantsCapnpGo := p.wantsCapnpGo(o.CapnpGo)
 	for {
 		files = p.withNeighbours(files)
-		for _, file := range files {
-			if dir := p.folder(file); isCovered(dir, file) {
-				return nil, fmt.Errorf("%s has the code of capnpc-go, and programs may import that: choose another folder for the new code, as in \"vatgen -o %s %s\"",
-					dir, "api", filepath.Base(file))
-			}
-			if err := checkText(file); err != nil {
-				return nil, err
-			}
-			p.requested[file] = true
+		if err := p.request(files); err != nil {
+			return nil, err
 		}
-		p.known, p.missing = map[string]*model.Package{}, nil
 		req, err := t.compile(files...)
 		if err != nil {
 			return nil, err
@@ -125,24 +123,55 @@ func read(t *tree, files []string, o Options) (*Load, error) {
 		if err != nil {
 			return nil, err
 		}
-		l := &Load{Request: r, Sources: map[*model.File]string{}, packages: p}
-		isComplete := true
+		l := &Load{Request: r, Sources: map[*model.File]string{}, packages: p, output: output{files: map[string]outputFile{}}}
 		for _, f := range r.Files {
-			file, _ := t.fileOf(r.Node(f.ID).Node)
-			if slices.Contains(p.missing, file) {
-				files, isComplete = append(files, file), false
-			}
-			if p.requested[file] {
+			if file := l.pathOf(f); p.requested[file] {
 				l.Sources[f] = file
 				if p.isForeign(file) {
 					f.DropDocs()
 				}
 			}
 		}
-		if isComplete {
+		l.chooseCapnpGo(wantsCapnpGo)
+		more := l.lacking()
+		if len(more) == 0 {
 			return l, nil
 		}
+		files = append(files, more...)
 	}
+}
+
+// request prepares for compiling files.
+func (p *packages) request(files []string) error {
+	for _, file := range files {
+		if dir := p.folder(file); isCovered(dir, file) {
+			return fmt.Errorf("%s has the code of capnpc-go, and programs may import that: choose another folder for the new code, as in \"vatgen -o %s %s\"",
+				dir, "api", filepath.Base(file))
+		}
+		if err := checkText(file); err != nil {
+			return err
+		}
+		p.requested[file] = true
+	}
+	p.known, p.dirs, p.writable, p.missing = map[string]*model.Package{}, map[string]string{}, map[string]bool{}, nil
+	return nil
+}
+
+func (l *Load) pathOf(f *model.File) string {
+	file, _ := l.fileOf(l.Request.Node(f.ID).Node)
+	return file
+}
+
+// lacking returns the imported schemas whose code has to be written, too.
+func (l *Load) lacking() (all []string) {
+	for _, f := range l.Request.Files {
+		file := l.pathOf(f)
+		sharesPackage := slices.ContainsFunc(f.Package.Files, func(other *model.File) bool { return l.Sources[other] != "" })
+		if slices.Contains(l.missing, file) || l.writable[file] && (f.IsStale || sharesPackage || l.capnpGo[file]) {
+			all = append(all, file)
+		}
+	}
+	return all
 }
 
 // checkText returns an error if a schema is not in Unicode. The compiler accepts any bytes in comments and texts, but Go code cannot have them.
@@ -159,7 +188,7 @@ func checkText(file string) error {
 // registers all schemas of a package.
 func (p *packages) withNeighbours(files []string) []string {
 	for _, file := range slices.Clone(files) {
-		neighbours, _ := filepath.Glob(filepath.Join(filepath.Dir(file), "*.capnp"))
+		neighbours := filesAt(filepath.Dir(file), ".capnp")
 		if isImport(file) {
 			neighbours, _ = fs.Glob(compiler.StandardFiles(), path.Join(path.Dir(file), "*.capnp")[1:])
 			for i, x := range neighbours {
@@ -167,7 +196,8 @@ func (p *packages) withNeighbours(files []string) []string {
 			}
 		}
 		for _, x := range neighbours {
-			if isFile(p.output(x, Extension)) && p.folder(x) == p.folder(file) {
+			hasCode := isFile(p.outputPath(x, Extension)) || isFile(filepath.Join(p.folder(x), codeName(x, Extension)))
+			if hasCode && p.folder(x) == p.folder(file) {
 				files = append(files, x)
 			}
 		}

@@ -1,29 +1,29 @@
 package source
 
 import (
-	"errors"
+	"cmp"
 	"fmt"
 	"os"
-	"os/exec"
-	"path"
 	"path/filepath"
-	"regexp"
 	"slices"
-	"strings"
 )
 
 // A past has the files of an older version.
 type past struct {
-	name   string
-	main   module // today
-	dir    string // the folder of the main module then
-	given  string // the file or folder that has the files, or "" for a Git revision
-	folder string // a temporary folder, or ""
+	name     string
+	main     module    // today
+	dir      string    // the folder of the main module then
+	given    string    // the file or folder that has the files, or "" for a Git revision
+	checkout *checkout // nil without Git
 }
 
-// findPast returns the version that name stands for: a file, a folder or a Git revision.
-func findPast(main module, name string) (*past, error) {
-	commit, err := git(main.dir, "rev-parse", "--verify", "--quiet", "--end-of-options", name+"^{commit}")
+// findPast returns the version that name stands for: a file, a folder or a Git revision. The schemas are in the folder root.
+func findPast(main module, root, name string) (*past, error) {
+	top := topOf(root)
+	if here, err := os.Getwd(); err == nil && isBelow(topOf(here), root) && isRepository(topOf(here)) { // root may be in a submodule.
+		top = topOf(here)
+	}
+	commit, err := git(top, "rev-parse", "--verify", "--quiet", "--end-of-options", name+"^{commit}")
 	_, missing := os.Stat(name)
 	switch {
 	case err != nil && missing != nil:
@@ -35,68 +35,18 @@ func findPast(main module, name string) (*past, error) {
 		given, err := filepath.Abs(name)
 		return &past{name: name, main: main, given: given, dir: rootAbove(given)}, err
 	}
-	inRepository, err := git(main.dir, "rev-parse", "--show-prefix")
+	c, err := checkOut(top, commit, main.dir)
 	if err != nil {
-		return nil, err
-	}
-	p := &past{name: name, main: main}
-	if p.folder, err = os.MkdirTemp("", "vatgen"); err != nil {
-		return nil, err
-	}
-	p.dir = filepath.Join(p.folder, "files", filepath.FromSlash(inRepository))
-	if err := errors.Join(os.MkdirAll(p.dir, 0o777), checkOut(topOf(main.dir), commit, p.folder)); err != nil {
-		p.close()
 		return nil, fmt.Errorf("the schemas of %s: %w", name, err)
 	}
-	return p, nil
+	return &past{name: name, main: main, dir: c.then(main.dir), checkout: c}, nil
 }
 
 func (p *past) close() {
-	if p.folder != "" {
-		_ = os.RemoveAll(p.folder)
+	if p.checkout != nil {
+		p.checkout.close()
 	}
 }
-
-// checkOut writes the schemas of a commit, and the files that they embed, into the folder to/files.
-func checkOut(repository, commit, to string) error {
-	files := filepath.Join(to, "files")
-	withIndex := func(input string, args ...string) (string, error) {
-		cmd := exec.Command("git", args...)
-		cmd.Env = append(os.Environ(), "GIT_INDEX_FILE="+filepath.Join(to, "index")) // The index of the user stays as it is.
-		cmd.Stdin = strings.NewReader(input)
-		return run(repository, cmd)
-	}
-	write := func(patterns ...string) error {
-		found, err := withIndex("", append([]string{"ls-files", "-z", "--"}, patterns...)...)
-		if err == nil {
-			_, err = withIndex(found, "checkout-index", "-f", "-z", "--stdin", "--prefix="+filepath.ToSlash(files)+"/")
-		}
-		return err
-	}
-	if _, err := withIndex("", "read-tree", commit); err != nil {
-		return err
-	}
-	if err := write("*.capnp", "*go.mod"); err != nil {
-		return err
-	}
-	schemas, err := filesIn(files, ".capnp")
-	if err != nil {
-		return err
-	}
-	var patterns []string
-	for _, file := range schemas {
-		for _, match := range embedded.FindAllSubmatch(textOf(filepath.Join(files, file)), -1) {
-			patterns = append(patterns, "*"+path.Base(string(match[1])))
-		}
-	}
-	if len(patterns) == 0 { // Without patterns, Git lists all files.
-		return nil
-	}
-	return write(patterns...)
-}
-
-// embedded matches the files that a schema embeds in constants.
-var embedded = regexp.MustCompile(`\bembed\s+"([^"]+)"`)
 
 // pair finds both versions of a file, or of the files in a folder. It adds them to was and is, with their paths today.
 func (p *past) pair(file string, was, is map[string]string) error {
@@ -104,7 +54,13 @@ func (p *past) pair(file string, was, is map[string]string) error {
 	if err != nil {
 		return err
 	}
-	older := p.counterpart(abs)
+	older, strays := p.counterpart(abs), []string{p.given}
+	if p.checkout != nil {
+		if err := p.checkout.checkComplete(abs); err != nil {
+			return fmt.Errorf("cannot compare with %s: %w", p.name, err)
+		}
+		strays = p.checkout.strays
+	}
 	switch {
 	case isFile(abs) && !isFile(older):
 		return fmt.Errorf("%s has no %s. If it is new, or had another name, compare its folder", p.name, file)
@@ -114,32 +70,41 @@ func (p *past) pair(file string, was, is map[string]string) error {
 	case !isFolder(abs) && !isFolder(older):
 		return fmt.Errorf("%s: no such file or folder", file)
 	}
-	for dir, paths := range map[string]map[string]string{older: was, abs: is} {
-		if !isFolder(dir) {
-			continue
-		}
-		all, err := filesIn(dir, ".capnp")
+	isStray := func(file string) bool {
+		return slices.ContainsFunc(strays, func(stray string) bool { return isBelow(stray, file) && !isBelow(stray, abs) })
+	}
+	if isFolder(abs) {
+		all, err := filesIn(abs, ".capnp", func(dir string) bool { return isIgnored(dir) || isStray(dir) })
 		if err != nil {
 			return err
 		}
 		for _, rel := range all {
-			paths[filepath.Join(dir, rel)] = filepath.Join(abs, rel)
+			if file := filepath.Join(abs, rel); !isStray(file) {
+				is[file] = file
+			}
 		}
 	}
-	if len(is) == 0 && len(was) == 0 || len(was) == 0 && p.given != "" {
-		return fmt.Errorf("%s and %s have no schemas to compare", p.name, file)
+	if !isFolder(older) {
+		return nil
 	}
-	return nil
+	all, err := filesIn(older, ".capnp", func(dir string) bool { // Only today's folder shows whether it has generated code.
+		rel, _ := filepath.Rel(older, dir)
+		return isIgnored(filepath.Join(abs, rel))
+	})
+	for _, rel := range all {
+		was[filepath.Join(older, rel)] = filepath.Join(abs, rel)
+	}
+	return err
 }
 
 // counterpart returns the older version of a file or folder. p.given can be a copy of the module, or of the file or folder itself.
 func (p *past) counterpart(abs string) string {
 	rel, err := filepath.Rel(p.main.dir, abs)
 	switch {
+	case p.checkout != nil:
+		return p.checkout.then(abs)
 	case err != nil:
 		return ""
-	case p.given == "":
-		return filepath.Join(p.dir, rel)
 	case !isFolder(p.given):
 		return p.given
 	}
@@ -158,19 +123,11 @@ func (p *past) tree(now *tree) *tree {
 	older.main = module{now.main.path, p.dir}
 	older.folders = slices.Clone(now.folders)
 	for i, dir := range older.folders {
-		if rel, err := filepath.Rel(p.main.dir, dir); err == nil && filepath.IsLocal(rel) {
+		if p.checkout != nil {
+			older.folders[i] = cmp.Or(p.checkout.then(dir), dir)
+		} else if rel, err := filepath.Rel(p.main.dir, dir); err == nil && filepath.IsLocal(rel) {
 			older.folders[i] = filepath.Join(p.dir, rel)
 		}
 	}
 	return &older
 }
-
-// topOf returns the folder of the Git repository around a folder, or that folder itself.
-func topOf(dir string) string {
-	if top, err := git(dir, "rev-parse", "--show-toplevel"); err == nil && top != "" {
-		return filepath.FromSlash(top)
-	}
-	return dir
-}
-
-func git(dir string, args ...string) (string, error) { return run(dir, exec.Command("git", args...)) }

@@ -34,14 +34,14 @@ func Versions(files []string, older string, o Options) (before, now *Version, er
 	if err != nil {
 		return nil, nil, err
 	}
-	if !isFolder(root) {
+	for !isFolder(root) { // It may have been removed.
 		root = filepath.Dir(root)
 	}
 	main, err := moduleOf(root)
 	if err != nil { // Programs in other languages have schemas without a Go module.
 		main = module{dir: topOf(root)}
 	}
-	p, err := findPast(main, older)
+	p, err := findPast(main, root, older)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -51,6 +51,9 @@ func Versions(files []string, older string, o Options) (before, now *Version, er
 		if err := p.pair(file, was, is); err != nil {
 			return nil, nil, err
 		}
+	}
+	if len(was) == 0 {
+		return nil, nil, fmt.Errorf("nothing was compared: %s has no schemas in %s", older, strings.Join(files, ", "))
 	}
 	t, err := newTree(main, o.Imports)
 	if err != nil {
@@ -80,7 +83,7 @@ func (v *Version) read(files ...string) error {
 		if v.Schemas[v.path(file)] != nil {
 			continue
 		}
-		req, err := v.compile(file) // One at a time: copies of a schema have the same ids.
+		req, err := v.compileInModule(file) // One at a time: copies of a schema have the same ids.
 		if err != nil {
 			return err
 		}
@@ -102,6 +105,20 @@ func (v *Version) read(files ...string) error {
 		}
 	}
 	return nil
+}
+
+// compileInModule compiles a file that may belong to another module than main: its imports begin at the folder of its own go.mod.
+func (v *Version) compileInModule(file string) (schema.CodeGeneratorRequest, error) {
+	t := *v.tree
+	if m, err := moduleOf(filepath.Dir(file)); err == nil && m.dir != v.main.dir {
+		t.main, t.folders = m, slices.Insert(slices.Clone(t.folders), len(t.folders)-1, m.dir)
+		if today, err := moduleOf(filepath.Dir(v.path(file))); err == nil {
+			t.today = today
+		}
+	}
+	req, err := t.compile(file)
+	v.paths = t.paths
+	return req, err
 }
 
 // path returns the path that a file has today.

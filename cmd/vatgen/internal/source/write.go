@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -11,38 +12,56 @@ import (
 	"github.com/vatwork/vatwork/cmd/vatgen/internal/model"
 )
 
-// Write writes a generated file.
-func (l *Load) Write(f *model.File, extension string, text []byte) error {
-	file := l.output(l.Sources[f], extension)
-	if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o777), os.WriteFile(file, text, 0o666)); err != nil {
-		return err
-	}
-	return removeRenamed(file, extension, fmt.Sprintf(" @0x%x. DO NOT EDIT.\n", f.ID))
+// An output has the changes that Write is going to make.
+type output struct {
+	files    map[string]outputFile // by path
+	obsolete []string
+}
+
+type outputFile struct {
+	schema string
+	text   []byte
+}
+
+// Add adds a generated file to those that Write writes.
+func (l *Load) Add(f *model.File, extension string, text []byte) error {
+	file := l.Sources[f]
+	return l.add(l.outputPath(file, extension), extension, outputFile{file, text}, fmt.Sprintf(" @0x%x. DO NOT EDIT.", f.ID))
 }
 
 // Has reports whether a generated file with this extension exists.
 func (l *Load) Has(f *model.File, extension string) bool {
-	return isFile(l.output(l.Sources[f], extension))
+	return isFile(l.outputPath(l.Sources[f], extension))
 }
 
-// removeRenamed removes the code that was generated for a schema when its file had another name, because it has the same declarations.
-// current is the code for the present name, and marks are texts that only code for this schema has.
-func removeRenamed(current, extension string, marks ...string) error {
-	now, err := os.Stat(current)
-	if err != nil {
-		return nil // No code was written.
+// add adds a file. Code that was generated when the schema had another name becomes obsolete, because it has the same declarations. marks
+// are texts that only code for this schema has.
+func (o *output) add(path, extension string, f outputFile, marks ...string) error {
+	if other, ok := o.files[path]; ok {
+		return fmt.Errorf("the code for both %s and %s would be %s: rename one of them", shortened(other.schema), shortened(f.schema), shortened(path))
 	}
-	all, _ := filepath.Glob(filepath.Join(filepath.Dir(current), "*"+extension))
-	for _, file := range all {
-		info, err := os.Stat(file)
-		if err != nil || os.SameFile(info, now) {
-			continue
+	o.files[path] = f
+	for _, file := range filesAt(filepath.Dir(path), extension) {
+		text, _ := os.ReadFile(file)
+		if file != path && slices.ContainsFunc(marks, func(mark string) bool { return bytes.Contains(text, []byte(mark)) }) {
+			o.obsolete = append(o.obsolete, file)
 		}
-		text, err := os.ReadFile(file)
-		if err != nil || !slices.ContainsFunc(marks, func(mark string) bool { return bytes.Contains(text, []byte(mark)) }) {
-			continue
+	}
+	return nil
+}
+
+// Write writes all files that were added, or none if Go could not build them.
+func (l *Load) Write() error {
+	if err := l.verify(); err != nil {
+		return err
+	}
+	for _, file := range l.obsolete { // These come first: on some systems, a.go and A.go are the same file.
+		if err := os.Remove(file); err != nil && !errors.Is(err, os.ErrNotExist) {
+			return err
 		}
-		if err := os.Remove(file); err != nil {
+	}
+	for _, file := range slices.Sorted(maps.Keys(l.files)) {
+		if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o777), os.WriteFile(file, l.files[file].text, 0o666)); err != nil {
 			return err
 		}
 	}

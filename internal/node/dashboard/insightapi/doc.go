@@ -2,4 +2,4 @@
 // pages.
 package insightapi
 
-//go:generate go run ../../../../cmd/vatgen -capnpgo=false insight.capnp
+//go:generate go run ../../../../cmd/vatgen insight.capnp

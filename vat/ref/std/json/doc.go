@@ -1,4 +1,4 @@
 // Package json has the types of /capnp/compat/json.capnp, for schemas that import it.
 package json
 
-//go:generate go run ../../../../cmd/vatgen -capnpgo=false /capnp/compat/json.capnp
+//go:generate go run ../../../../cmd/vatgen /capnp/compat/json.capnp
