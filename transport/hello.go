@@ -44,10 +44,12 @@ const (
 	FeatureOwnDialect Features = 1 << vatnet.Feature_ownDialect
 	// FeatureCallContext is CallContext: deadlines and metadata of calls.
 	FeatureCallContext Features = 1 << vatnet.Feature_callContext
+	// FeatureDeadlockProbes is the interface Deadlocks, which finds deadlocks across vats.
+	FeatureDeadlockProbes Features = 1 << vatnet.Feature_deadlockProbes
 
 	// AllFeatures is everything this version knows.
 	AllFeatures = FeatureHandoff | FeatureKeptResults | FeatureForwardedContacts | FeatureCallForwarding |
-		FeatureResultsToYourself | FeatureOwnDialect | FeatureCallContext
+		FeatureResultsToYourself | FeatureOwnDialect | FeatureCallContext | FeatureDeadlockProbes
 )
 
 // Has reports whether every feature of x is in f.

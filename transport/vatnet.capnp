@@ -67,6 +67,8 @@ enum Feature {
   # this, the words of rpc.capnp apply: a Provide gets no Return, and the Disembargo is addressed to the vine.
   callContext @6;
   # Call.params has a third pointer, to a CallContext. A vat that passes a call on passes that on with it.
+  deadlockProbes @7;
+  # The vat answers the interface Deadlocks.
 }
 
 const abortIdle :Text = "idle";
@@ -222,6 +224,16 @@ interface Narrowing {
     name @2 :Text;
     # For people, such as "View.status". Nothing is decided by it.
   }
+}
+
+interface Deadlocks {
+  # A vat with the feature deadlockProbes answers this itself, if the call's target is a promisedAnswer. It need not wait for that answer.
+
+  follow @0 (probe :UInt64, rank :UInt64, depth :UInt16) -> (isCycle :Bool, victim :UInt32, steps :List(Text));
+  # Follows what the answer's call waits for: the calls of its method or, if it is queued, of the method that has its object's turn.
+  # probe is a random number for one search, and depth counts the methods so far. An object with queued calls has a random rank. The
+  # search ends at the queue of an object with a higher one, and has found a cycle at the one with this rank. That object's vat chooses
+  # victim, which the others pass back if their calls still wait. steps names the methods from here on, for people.
 }
 
 interface NoOp {

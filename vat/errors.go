@@ -28,6 +28,18 @@ var ErrReturned = engine.ErrReturned
 // Codes with the same text are equal. An error can have several codes.
 type ErrorCode string
 
+// Deadlock is the code of a call that fails because methods wait for each other in a cycle, in one vat or across several.
+// The call has not begun. Its text names the cycle:
+//
+//	deadlock: a.transfer (node one) -> b.transfer (node two) -> a
+//
+// A method counts as waiting for the calls that it makes with its context, or with a context that ends with that one.
+// To avoid the deadlock, one of the methods has to call [Go] before it waits.
+const Deadlock ErrorCode = engine.Deadlock
+
+// Deadlocks returns how many calls on the vat's objects have failed with [Deadlock].
+func (v *Vat) Deadlocks() uint64 { return v.local.Deadlocks() }
+
 // Error returns the text of the code.
 func (c ErrorCode) Error() string { return string(c) }
 

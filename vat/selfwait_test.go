@@ -30,13 +30,15 @@ func (p *patient) Note(ctx context.Context, _ testapi.Probe_note) error {
 	defer func() { go release() }() // release may block, even after ctx has ended
 	select {
 	case <-answer.Done():
-		return nil
+		_, err := answer.Struct()
+		return err
 	case <-ctx.Done():
 		return ctx.Err()
 	}
 }
 
-// TestObjectWaitsForItself makes objects wait for each other in a ring. The vat logs that once.
+// TestObjectWaitsForItself makes objects wait for each other in a ring. They use the code of capnpc-go. One call fails, and
+// the vat logs that once.
 func TestObjectWaitsForItself(t *testing.T) {
 	server := func(v *vat.Vat, p *patient) testapi.Probe {
 		c, promise := vat.NewPromise[testapi.Probe](v) // Otherwise go-capnp would deliver the calls without the vat.
@@ -82,9 +84,9 @@ func TestObjectWaitsForItself(t *testing.T) {
 				defer release()
 				ctx, cancel := context.WithTimeout(w.Context(), time.Minute)
 				defer cancel()
-				w.wantError("Note()", note(ctx, kept.Probe(), 1), exc.Failed, context.DeadlineExceeded.Error())
+				w.wantError("Note()", note(ctx, kept.Probe(), 1), exc.Failed, "deadlock: ")
 				synctest.Wait()
-				if n := bytes.Count(log.Bytes(), []byte("keeps the other calls on its object waiting")); n != 1 {
+				if n := bytes.Count(log.Bytes(), []byte("deadlock: one call of the cycle fails")); n != 1 {
 					w.Errorf("the log says so %d times, want once:\n%s", n, &log)
 				}
 				for _, c := range clients {

@@ -88,6 +88,8 @@ func New(cfg Config) (*Vat, error) {
 		Checked:      vatnet.Serving_TypeID,
 		Narrowing:    vatnet.Narrowing_TypeID,
 		Narrow:       v.answerNarrowing,
+		Followed:     vatnet.Deadlocks_TypeID,
+		Follow:       func(probe *session.Call, r *session.Response) { v.local.Follow(probe, r) },
 		Refused:      v.logRefusal,
 		Limited:      v.logLimited,
 		NameOf:       func(id rpc.VatID) string { return v.peers.NameOf(id) },
@@ -104,6 +106,7 @@ func New(cfg Config) (*Vat, error) {
 		Core: v.core, Connections: v.peers, Logger: v.log, Scheduler: scheduler,
 		Describe: v.describer(&cfg), Described: vatnet.Described_TypeID, Checked: vatnet.Serving_TypeID,
 		NameOf: v.schemas.nameOf, AroundMethod: v.onMethod, OnCall: onCall(cfg.CallHooks), DeadLetter: v.deadLetter,
+		VatName: cmp.Or(cfg.Network.LocalName(), cfg.Network.LocalID().Short()), IsTrusted: peers.IsTrusted,
 	}, AroundSend: aroundSend(cfg.ClientInterceptors)})
 	v.peers.SetLoop(v.local.Loop)
 	v.Observe(Observer{Tap: cfg.Tap})

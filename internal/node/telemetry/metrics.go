@@ -62,14 +62,17 @@ func (s Sources) Collect(to chan<- prometheus.Metric) {
 		"embargoes": t.Embargoes, "provisions": t.Provisions, "promises": t.Promises,
 	})
 	sessions := map[string]int{}
-	for _, part := range s.Vat.Tree().Children {
-		if part.Kind == "session" {
-			sessions[part.State]++
+	for _, session := range s.Vat.Sessions() {
+		if session.IsOpen {
+			sessions["open"]++
+		} else {
+			sessions["dialing"]++
 		}
 	}
 	gauge("sessions", "state", "Sessions of the vat.", sessions)
 	count("limit_refusals_total", "limit", "Requests refused and sessions ended because of a limit, see docs/limits.md.", s.Vat.Exceeded())
 	count("dead_letters_total", "", "One-way messages of this node that failed or were not delivered.", map[string]uint64{"": s.Vat.DeadLetters()})
+	count("deadlocks_total", "", "Calls that were failed to break a deadlock.", map[string]uint64{"": s.Vat.Deadlocks()})
 	h := s.Vat.Handoffs()
 	count("handoffs_total", "outcome", "Capabilities handed to this node, by outcome, see vat.Handoffs.",
 		map[string]uint64{"accepted": h.Accepted, "vine": h.Vine, "broken": h.Broken})

@@ -3,6 +3,7 @@ package engine
 import (
 	"fmt"
 	"log/slog"
+	"math/rand/v2"
 	"sync"
 	"time"
 )
@@ -10,8 +11,8 @@ import (
 // busyWarnAfter is how long a method may keep others waiting before it is reported.
 const busyWarnAfter = 5 * time.Second
 
-// busyPollInterval is how often a Watch looks. It is also how long a method must keep others waiting before Text reports it.
-const busyPollInterval = time.Second
+// busyPollInterval is how often a busyWatch looks. A deadlock is found at the first or second look.
+const busyPollInterval = 500 * time.Millisecond
 
 // A busyQueue has calls that run one after the other.
 type busyQueue interface {
@@ -21,12 +22,15 @@ type busyQueue interface {
 	// Latest returns the names of the object and of the method that has the turn. If that method has not begun, holdup says
 	// what it waits for.
 	Latest() (object, method, holdup string)
+	// BreakDeadlocks is called when one method has kept calls waiting since the previous look. It may block.
+	BreakDeadlocks(rank uint64)
 }
 
 // A busyWatch looks at a Queue as long as calls wait there.
 type busyWatch struct {
-	q   busyQueue
-	log *slog.Logger
+	q    busyQueue
+	log  *slog.Logger
+	rank uint64 // random: see deadlock.go
 
 	mu         sync.Mutex // guards the fields below
 	begun      uint32     // how many methods had begun at the last look
@@ -37,7 +41,7 @@ type busyWatch struct {
 // watchBusy watches q, where a call waits. begun is from q.Look. log gets one warning for each method that keeps others waiting for
 // tooLong.
 func watchBusy(q busyQueue, begun uint32, log *slog.Logger) *busyWatch {
-	w := &busyWatch{q: q, log: log, begun: begun, since: time.Now()}
+	w := &busyWatch{q: q, log: log, rank: rand.Uint64(), begun: begun, since: time.Now()}
 	time.AfterFunc(busyPollInterval, w.look)
 	return w
 }
@@ -47,7 +51,8 @@ func (w *busyWatch) look() {
 	if !waits {
 		return
 	}
-	if w.isOverdue(begun) {
+	isStuck, isOverdue := w.record(begun)
+	if isOverdue {
 		if object, method, holdup := w.q.Latest(); holdup != "" {
 			w.log.Warn("calls on an object wait", "object", object, "reason", holdup, "for", busyWarnAfter)
 		} else {
@@ -56,23 +61,26 @@ func (w *busyWatch) look() {
 		}
 	}
 	time.AfterFunc(busyPollInterval, w.look)
+	if isStuck {
+		w.q.BreakDeadlocks(w.rank)
+	}
 }
 
-// isOverdue records the result of a look. It reports true once for each method that keeps others waiting for tooLong.
-func (w *busyWatch) isOverdue(begun uint32) bool {
+// record records the result of a look. isStuck is true if no method has begun since the previous one. isOverdue is true
+// once for each method that keeps others waiting for busyWarnAfter.
+func (w *busyWatch) record(begun uint32) (isStuck, isOverdue bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if begun != w.begun {
 		w.begun, w.since, w.isReported = begun, time.Now(), false
+		return false, false
 	}
-	if w.isReported || time.Since(w.since) < busyWarnAfter {
-		return false
-	}
-	w.isReported = true
-	return true
+	isOverdue = !w.isReported && time.Since(w.since) >= busyWarnAfter
+	w.isReported = w.isReported || isOverdue
+	return true, isOverdue
 }
 
-// Waited returns how long the latest method has kept calls waiting, in whole looks. begun is how many methods have begun. w may be nil.
+// Waited returns how long the latest method has kept calls waiting, in whole seconds. begun is how many methods have begun. w may be nil.
 func (w *busyWatch) Waited(begun uint32) time.Duration {
 	if w == nil {
 		return 0
@@ -82,7 +90,7 @@ func (w *busyWatch) Waited(begun uint32) time.Duration {
 	if begun != w.begun {
 		return 0
 	}
-	return time.Since(w.since).Truncate(busyPollInterval)
+	return time.Since(w.since).Truncate(time.Second)
 }
 
 // Text says what the calls wait for, or "" if none has to wait for long. w may be nil.

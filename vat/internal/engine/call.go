@@ -22,6 +22,8 @@ type Call struct {
 	request
 	flight
 	outcome
+
+	nextAwaited *Call // see beginWait; guarded by the mutex of the method that waits
 }
 
 // A request is what the program asks for. It does not change from Send to End.
@@ -50,11 +52,13 @@ type flight struct {
 	local   session.LocalCall
 	watched Watched
 	phase   phase
+	isWoken bool // the loop counts the caller: see turns.Callers
+
+	isFollowed bool // A deadlock probe may refer to the call. It is guarded like nextAwaited.
 }
 
 // An outcome is set before the program learns of the end.
 type outcome struct {
-	isWoken   bool // the loop counts the caller: see turns.Callers
 	err       error
 	host      *session.Session // of a call that failed after it was sent
 	results   Table
@@ -241,6 +245,9 @@ func (c *Call) dispatch() error {
 	if c.sendDirect() {
 		return nil
 	}
+	if c.countsAsWait() {
+		c.beginWait()
+	}
 	c.to.beginDetour()
 	host := c.to.host.Load()
 	if c.mode.isAwaited() {
@@ -268,7 +275,7 @@ func (c *Call) Wait() (root capnp.Struct, _ *Table) {
 	}
 	if c.mode.returnsResults() {
 		if c.done != nil {
-			if c.await(); c.isWoken {
+			if c.awaitAsMethod(); c.isWoken {
 				c.e.Loop.Callers.Resumed()
 			}
 			c.done = nil
@@ -278,6 +285,17 @@ func (c *Call) Wait() (root capnp.Struct, _ *Table) {
 	}
 	c.results.Fail(c.err)
 	return root, &c.results
+}
+
+// awaitAsMethod is await, and records the wait if a method has made c.
+func (c *Call) awaitAsMethod() {
+	if c.viaClient != nil { // The client makes a call of its own.
+		c.await()
+		return
+	}
+	m := c.beginWait()
+	c.await()
+	c.endWait(m)
 }
 
 // await waits for the results, or until the context ends.
@@ -357,7 +375,7 @@ func (c *Call) End() {
 // reuse keeps the memory of c, which has ended, if nothing can still refer to it. That is so if only Wait has used it, and a peer or
 // a direct call has returned its results.
 func (c *Call) reuse() {
-	if c.err != nil || c.phase == holding || len(c.pipelined) > 0 || c.onEnd != nil || !c.isFree() {
+	if c.err != nil || c.phase == holding || len(c.pipelined) > 0 || c.onEnd != nil || c.isFollowed || !c.isFree() {
 		return
 	}
 	*c = Call{} // without its channel: a synctest bubble must not use that of another one

@@ -14,5 +14,6 @@
 //	objects      object.go with the interface runner, server.go and actor.go that implement it; queue.go orders the calls;
 //	             busy.go reports methods that block a queue
 //	methods      incoming.go, running.go and callcontext.go for a method's context; ending.go for tail calls and early returns
+//	deadlocks    waits.go has the wait-for graph; deadlock.go searches it, and follow.go in other vats
 //	go-capnp     clients.go converts references, intercepted.go sends calls through interceptors, gocapnp.go serves that package
 package engine

@@ -114,20 +114,21 @@ func Early(ctx context.Context, refs []*Ref) error {
 	if m == nil || m.served != nil { // Code of capnpc-go has SetPipeline.
 		return nil
 	}
-	if len(refs) > len(m.resultRefs) || len(refs) == 0 {
+	pointers := m.resultRefs.all()
+	if len(refs) > len(pointers) || len(refs) == 0 {
 		method := m.method()
-		return fmt.Errorf("vat.ReturnEarly got %d references, but the results of %v have %d", len(refs), &method, len(m.resultRefs))
+		return fmt.Errorf("vat.ReturnEarly got %d references, but the results of %v have %d", len(refs), &method, len(pointers))
 	}
 	if err := gate.Pass(ctx); err != nil {
 		return err
 	}
-	content, results, err := wire.NewContentFor(capnp.ObjectSize{PointerCount: slices.Max(m.resultRefs) + 1}, 0)
+	content, results, err := wire.NewContentFor(capnp.ObjectSize{PointerCount: slices.Max(pointers) + 1}, 0)
 	if err != nil {
 		return err
 	}
 	var early Table
 	for i, r := range refs {
-		if err := results.SetPtr(m.resultRefs[i], early.Add(results.Segment(), r)); err != nil {
+		if err := results.SetPtr(pointers[i], early.Add(results.Segment(), r)); err != nil {
 			return err
 		}
 	}
@@ -160,4 +161,24 @@ func (m *Incoming) BeginEarly() bool {
 }
 
 // ResultRefs says which pointers in the results are references, for Early.
-func (m *Incoming) ResultRefs(pointers ...uint16) { m.resultRefs = append(m.fewRefs[:0], pointers...) }
+func (m *Incoming) ResultRefs(pointers ...uint16) { m.resultRefs.set(pointers) }
+
+// A pointerList is a list of pointer indexes that is smaller than a slice, and allocates only if it is long.
+type pointerList struct {
+	many *[]uint16
+	few  [3]uint16
+	n    uint16 // of few
+}
+
+func (l *pointerList) set(pointers []uint16) {
+	if l.n = uint16(copy(l.few[:], pointers)); len(pointers) > len(l.few) {
+		l.many = new(slices.Clone(pointers))
+	}
+}
+
+func (l *pointerList) all() []uint16 {
+	if l.many != nil {
+		return *l.many
+	}
+	return l.few[:l.n]
+}

@@ -99,6 +99,10 @@ type Config struct {
 	// NameOf returns m with the names of its schema, or m itself if the vat does not have the schema.
 	NameOf func(m capnp.Method) capnp.Method
 
+	VatName string // for the errors of deadlocks
+	// IsTrusted reports whether the peer of a session may learn the names of objects, in a turn. Follow needs it.
+	IsTrusted func(*session.Session) bool
+
 	AroundMethod AroundMethod // for the methods of all objects; nil for none
 	OnCall       OnCall       // for all calls of local code; nil for none
 
@@ -124,6 +128,7 @@ type Engine struct {
 	refused  atomic.Uint64 // local calls that were refused because the loop was full
 	observer atomic.Pointer[func(Observed)]
 	ticking  atomic.Pointer[chan struct{}] // see Tick
+	detector detector
 	watches  watches
 	inBubble bool // see Drop
 	started  time.Time

@@ -39,8 +39,7 @@ type Incoming struct {
 	content    *wire.Content // of the results
 	results    OutTable
 	caps       func(*capnp.Message) []graph.Destination // see SetCaps; nil for most methods
-	resultRefs []uint16                                 // see ResultRefs
-	fewRefs    [4]uint16                                // the memory of resultRefs while it is short
+	resultRefs pointerList                              // see ResultRefs
 	err        error                                    // of the method, once it has returned
 
 	began time.Duration // when the object was given the call, by Engine.uptime; 0 unless somebody observes the vat

@@ -40,6 +40,9 @@ func (c *Call) sendByClient() error {
 	if c.mode == posted {
 		ctx = WithStream(ctx, c.local.Method, oneWayStream, true)
 	}
+	if c.mode != blocking {
+		ctx = notAwaited(ctx)
+	}
 	ctx, cancel := context.WithCancel(ctx)
 	answer, release := client.SendCall(ctx, capnp.Send{
 		Method: *c.method, ArgsSize: c.root.Size(),

@@ -18,10 +18,12 @@ type Running struct {
 	call  *session.Call
 	bound context.Context // see Bound; nil for most calls
 
-	mu      sync.Mutex // guards what follows
-	isEnded bool
-	watched context.Context // ends with the method; nil until somebody waits for the end
-	end     context.CancelCauseFunc
+	mu           sync.Mutex // guards what follows
+	isEnded      bool
+	awaitedCount uint16
+	awaited      *Call           // the newest of the calls that the method waits for: see waits.go
+	watched      context.Context // ends with the method; nil until somebody waits for the end
+	end          context.CancelCauseFunc
 }
 
 // Begin sets the call. It is called once, before the method gets the context.

@@ -191,6 +191,9 @@ func (x *ended) Do() {
 			reader.Wake(done)
 		}
 	case calledBack, posted:
+		if c.raw != nil {
+			c.endWait(IncomingOf(c.ctx))
+		}
 		c.callback()
 	case streamed:
 		c.to.Window().End(c.local.Size, c.e.Core.Limits())

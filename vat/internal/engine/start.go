@@ -3,6 +3,7 @@ package engine
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 )
 
 // sentKey is the context key of the function that Start wants called when a call is on its way.
@@ -12,9 +13,11 @@ type sentKey struct{}
 func Start(ctx context.Context, f func(context.Context) error) (wait func() error) {
 	sent, done := make(chan struct{}), make(chan struct{})
 	var err error
+	var isWaiting atomic.Bool
 	go func() {
 		defer close(done)
-		err = f(context.WithValue(ctx, sentKey{}, sync.OnceFunc(func() { close(sent) })))
+		started := context.WithValue(ctx, awaitedKey{}, func() bool { return isWaiting.Load() && isAwaited(ctx) })
+		err = f(context.WithValue(started, sentKey{}, sync.OnceFunc(func() { close(sent) })))
 	}()
 	select {
 	case <-sent:
@@ -22,6 +25,7 @@ func Start(ctx context.Context, f func(context.Context) error) (wait func() erro
 	case <-done:
 	}
 	return func() error {
+		isWaiting.Store(true)
 		<-done
 		return err
 	}

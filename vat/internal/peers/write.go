@@ -29,6 +29,9 @@ func (p *peer) send() turns.Task {
 	return p.conn
 }
 
+// IsTrusted reports whether the peer of s may learn internal names, in a turn.
+func IsTrusted(s *session.Session) bool { return peerOf(s).isTrusted() }
+
 // isTrusted reports whether the peer gets the whole text of errors: members of the cluster do, and the peers of a
 // trusted listener, such as vatnode.
 func (p *peer) isTrusted() bool {

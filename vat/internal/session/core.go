@@ -82,6 +82,11 @@ type Config struct {
 	Narrow    func(call *Call, object graph.Destination)
 	Narrowing uint64
 
+	// Follow answers a call of the interface Followed on an answer, whose response is r or nil. It borrows both, and ends
+	// probe.Results sooner or later. It runs in turns. Nil: such calls are like all others.
+	Follow   func(probe *Call, r *Response)
+	Followed uint64
+
 	// OnHandoff is called when this vat begins to pick up a capability of a third vat. caller is of the latest call on the capability,
 	// or nil. ended is called with the result, and with the reason if calls don't go to the host. Both run in turns. It may be nil.
 	OnHandoff func(c *rpc.Contact, caller *rpc.CallContext) (ended func(HandoffResult, error))

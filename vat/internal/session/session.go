@@ -89,6 +89,8 @@ const (
 	OwnDialect
 	// CallContext lets a Call have an rpc.CallContext.
 	CallContext
+	// DeadlockProbes lets a vat ask its peer what an answer waits for: see Place.Follow.
+	DeadlockProbes
 
 	AllFeatures = 1<<iota - 1
 )

@@ -1,0 +1,463 @@
+package vat_test
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"capnproto.org/go/capnp/v3"
+	"capnproto.org/go/capnp/v3/std/capnp/rpc"
+
+	"github.com/vatwork/vatwork/examples/api/greeting"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
+	"github.com/vatwork/vatwork/transport"
+	"github.com/vatwork/vatwork/transport/vatnet"
+	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/internal/testapi"
+	"github.com/vatwork/vatwork/vat/ref"
+)
+
+// A script is the method of a Greeter.
+type script func(ctx context.Context, name string) (string, error)
+
+func (s script) Greet(ctx context.Context, name string) (string, error) { return s(ctx, name) }
+
+// A hall has vats whose objects can be reached from any of them.
+type hall struct {
+	*world
+	mu   sync.Mutex
+	refs []greeting.Greeter
+}
+
+func inHall(t *testing.T, f func(h *hall), names ...string) {
+	t.Helper()
+	inWorld(t, func(w *world) {
+		h := &hall{world: w}
+		defer func() {
+			for _, r := range h.refs {
+				r.Release()
+			}
+		}()
+		f(h)
+	}, names...)
+}
+
+func (h *hall) keep(g greeting.Greeter) greeting.Greeter {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.refs = append(h.refs, g)
+	return g
+}
+
+// spawn returns a new actor in a vat.
+func (h *hall) spawn(at, name string, s script) greeting.Greeter {
+	g, err := vat.Spawn[greeting.Greeter](h.at(at).Vat, greeting.GreeterMethods, func() greeting.GreeterServer { return s }, vat.Named(name))
+	if err != nil {
+		h.Fatal(err)
+	}
+	return h.keep(g)
+}
+
+// give returns the reference that the vat to gets for g, an object of the vat from.
+func (h *hall) give(g greeting.Greeter, from, to string) greeting.Greeter {
+	if from == to {
+		return g
+	}
+	host := h.at(from)
+	host.object.keep(testapi.Probe(vat.ToClient(host.Vat, g)))
+	kept, release := h.at(to).reach(from).Kept(h.Context(), nil)
+	defer release()
+	results, err := kept.Struct()
+	if err != nil {
+		h.Fatal(err)
+	}
+	return h.keep(vat.FromClient[greeting.Greeter](h.at(to).Vat, capnp.Client(results.Probe().AddRef())))
+}
+
+func greetErr(ctx context.Context, g greeting.Greeter, name string) error {
+	_, err := g.Greet(ctx, name)
+	return err
+}
+
+// TestDeadlockOfTwoCallers lets two independent calls take the turns of two actors, which then call each other. Exactly
+// one of the inner calls fails, in time, and names the cycle.
+func TestDeadlockOfTwoCallers(t *testing.T) {
+	for _, second := range []string{"one", "two"} {
+		t.Run("b in "+second, func(t *testing.T) {
+			inHall(t, func(h *hall) {
+				var a, b, toA, toB greeting.Greeter
+				transfer := func(other *greeting.Greeter) script {
+					return func(ctx context.Context, name string) (string, error) {
+						if name == "deposit" {
+							return "", nil
+						}
+						time.Sleep(time.Millisecond)
+						return other.Greet(ctx, "deposit")
+					}
+				}
+				a, b = h.spawn("one", "a", transfer(&toB)), h.spawn(second, "b", transfer(&toA))
+				toA, toB = h.give(a, "one", second), h.give(b, second, "one")
+				began, errs := time.Now(), make(chan error, 2)
+				go func() { errs <- greetErr(h.Context(), a, "transfer") }()
+				go func() { errs <- greetErr(h.Context(), b, "transfer") }()
+				first, last := receive(h.world, "answer", errs), receive(h.world, "answer", errs)
+				err := errors.Join(first, last)
+				if first != nil && last != nil || !errors.Is(err, vat.Deadlock) || time.Since(began) > 2*time.Second {
+					h.Fatalf("after %v, the calls end with %v and %v; want one deadlock", time.Since(began), first, last)
+				}
+				ab := fmt.Sprintf("deadlock: a.greet (node one) -> b.greet (node %s) -> a", second)
+				ba := fmt.Sprintf("deadlock: b.greet (node %s) -> a.greet (node one) -> b", second)
+				if !strings.HasSuffix(err.Error(), ab) && !strings.HasSuffix(err.Error(), ba) {
+					h.Errorf("the error is %q, want %q or %q", err, ab, ba)
+				}
+			}, "one", "two")
+		})
+	}
+}
+
+// TestDeadlockWithItself has a method that calls its own object in several ways. It is a deadlock only if the method
+// waits for the call while it has the turn.
+func TestDeadlockWithItself(t *testing.T) {
+	type call = func(context.Context) error
+	const slow = 10 * time.Second
+	for _, tt := range []struct {
+		name       string
+		isDeadlock bool
+		method     func(ctx context.Context, self call) error
+	}{
+		{"call", true, func(ctx context.Context, self call) error { return self(ctx) }},
+		{"call after slow work", true, func(ctx context.Context, self call) error { time.Sleep(slow); return self(ctx) }},
+		{"call with a timeout", true, func(ctx context.Context, self call) error {
+			ctx, cancel := context.WithTimeout(vat.WithMetadata(ctx, "key", "value"), slow)
+			defer cancel()
+			return self(ctx)
+		}},
+		{"100 calls on goroutines", true, func(ctx context.Context, self call) error {
+			began, errs := time.Now(), make([]error, 100)
+			var wg sync.WaitGroup
+			for i := range errs {
+				wg.Go(func() { errs[i] = self(ctx) })
+			}
+			if wg.Wait(); time.Since(began) > 2*time.Second {
+				return errors.New("too late")
+			}
+			return errs[0]
+		}},
+		{"Start", true, func(ctx context.Context, self call) error { return vat.Start(ctx, self)() }},
+		{"Go", false, func(ctx context.Context, self call) error { vat.Go(ctx); return self(ctx) }},
+		{"Start, slow work and Go", false, func(ctx context.Context, self call) error {
+			wait := vat.Start(ctx, self)
+			time.Sleep(slow)
+			vat.Go(ctx)
+			return wait()
+		}},
+		{"background work", false, func(ctx context.Context, self call) error {
+			detached, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Hour)
+			defer cancel()
+			done := make(chan error)
+			go func() { done <- self(detached) }()
+			time.Sleep(slow)
+			vat.Go(ctx)
+			return <-done
+		}},
+	} {
+		for _, kind := range []string{"plain", "actor", "narrowed", "relay", "intercepted"} {
+			t.Run(tt.name+", "+kind, func(t *testing.T) {
+				inHall(t, func(h *hall) {
+					var self greeting.Greeter
+					self = h.objectOfKind(kind, func(ctx context.Context, name string) (string, error) {
+						if name == "inner" {
+							return "", nil
+						}
+						return "", tt.method(ctx, func(ctx context.Context) error { return greetErr(ctx, self, "inner") })
+					})
+					ctx, cancel := context.WithTimeout(h.Context(), time.Hour)
+					defer cancel()
+					err := greetErr(ctx, self, "outer")
+					if errors.Is(err, vat.Deadlock) != tt.isDeadlock || !tt.isDeadlock && err != nil {
+						h.Errorf("the call ends with %v; want a deadlock: %v", err, tt.isDeadlock)
+					}
+					if err := greetErr(ctx, self, "inner"); err != nil {
+						h.Errorf("the next call fails with %v", err)
+					}
+				})
+			})
+		}
+	}
+}
+
+// objectOfKind starts a vat, and returns a reference to a new object there.
+func (h *hall) objectOfKind(kind string, s script) greeting.Greeter {
+	v := h.start("one", func(cfg *vat.Config, _ *transport.Config) {
+		if kind == "intercepted" {
+			cfg.ClientInterceptors = []vat.ClientInterceptor{
+				func(ctx context.Context, _ vat.ClientCall, next vat.Sender) (*capnp.Answer, capnp.ReleaseFunc) {
+					return next(ctx)
+				},
+			}
+		}
+	}).Vat
+	if kind == "plain" {
+		return h.keep(vat.FromClient[greeting.Greeter](v, vat.ToClient(v, h.keep(greeting.NewGreeter(s)))))
+	}
+	g := h.spawn("one", "self", s)
+	switch kind {
+	case "narrowed":
+		narrowed, _, err := vat.Narrow(h.Context(), v, g)
+		if err != nil {
+			h.Fatal(err)
+		}
+		return h.keep(narrowed)
+	case "relay":
+		front, relay := vat.NewRelay[greeting.Greeter](v)
+		relay.Connect(vat.ToClient(v, g))
+		return h.keep(front)
+	}
+	return g
+}
+
+// TestDeadlockThroughOthers has a cycle that leads through a second vat, whose method doesn't hold a turn: it has
+// ended in a tail call, has called Go, or has yet to return the reference on which the waiting call is pipelined.
+func TestDeadlockThroughOthers(t *testing.T) {
+	for _, how := range []string{"tail call", "Go", "pipelining"} {
+		t.Run(how, func(t *testing.T) {
+			inHall(t, func(h *hall) {
+				var toA, toB greeting.Greeter
+				a := h.spawn("one", "a", func(ctx context.Context, name string) (string, error) {
+					if how != "pipelining" {
+						return toB.Greet(ctx, name)
+					}
+					first := ref.Begin(ctx, toB.Ref, &capnp.Method{InterfaceID: greeting.GreeterMethods(nil, nil)[0].InterfaceID}, capnp.ObjectSize{}, 0)
+					later := greeting.Greeter{Ref: first.Ref(1)}
+					first.Send()
+					defer later.Release()
+					return later.Greet(ctx, name)
+				})
+				b := h.spawn("two", "b", func(ctx context.Context, name string) (string, error) {
+					if how == "tail call" {
+						return toA.Greet(vat.Tail(ctx), name)
+					}
+					vat.Go(ctx)
+					return toA.Greet(ctx, name)
+				})
+				toA, toB = h.give(a, "one", "two"), h.give(b, "two", "one")
+				ctx, cancel := context.WithTimeout(h.Context(), 2*time.Second)
+				defer cancel()
+				if err := greetErr(ctx, a, ""); !errors.Is(err, vat.Deadlock) {
+					h.Errorf("the call ends with %v, want a deadlock", err)
+				}
+			}, "one", "two")
+		})
+	}
+}
+
+// members is a directory that knows only some vats as members of its cluster.
+type members struct {
+	*transport.Memory
+	names []string
+}
+
+func (m members) NameOf(id transport.VatID) string {
+	if name := strings.TrimPrefix(string(id), "plain:"); slices.Contains(m.names, name) {
+		return name
+	}
+	return ""
+}
+
+// TestDeadlockWithOutsider has a cycle through a vat that is no member. It is broken, and the outsider sees no name of an
+// actor in any message. If the outsider lacks the feature, it gets no probe, and the calls end with their deadline.
+func TestDeadlockWithOutsider(t *testing.T) {
+	for run := range 9 { // The ranks are random, so either side may break the cycle.
+		isOld := run == 0
+		inHall(t, func(h *hall) {
+			h.start("node", func(cfg *vat.Config, _ *transport.Config) { cfg.Directory = members{h.memory, []string{"node"}} })
+			var probes atomic.Int32
+			h.start("guest", func(cfg *vat.Config, network *transport.Config) {
+				if isOld {
+					network.Features = transport.AllFeatures &^ transport.FeatureDeadlockProbes
+				}
+				cfg.Tap = func(e vat.TapEvent) {
+					if frame, _ := e.Message.Message().Marshal(); bytes.Contains(frame, []byte("secret")) {
+						h.Errorf("the outsider gets %q", frame)
+					}
+					if e.Message.Which() == rpc.Message_Which_call {
+						if call, _ := e.Message.Call(); call.InterfaceId() == vatnet.Deadlocks_TypeID {
+							probes.Add(1)
+						}
+					}
+				}
+			})
+			var toSecret, toGuest greeting.Greeter
+			callOther := func(other *greeting.Greeter) script {
+				return func(ctx context.Context, name string) (string, error) {
+					if time.Sleep(time.Millisecond); name == "inner" {
+						return "", nil
+					}
+					return other.Greet(ctx, "inner")
+				}
+			}
+			secret, guest := h.spawn("node", "secret", callOther(&toGuest)), h.spawn("guest", "app", callOther(&toSecret))
+			toSecret, toGuest = h.give(secret, "node", "guest"), h.give(guest, "guest", "node")
+			ctx, cancel := context.WithTimeout(h.Context(), time.Minute)
+			defer cancel()
+			timeout := time.AfterFunc(10*time.Second, cancel)
+			defer timeout.Stop()
+			other := vat.Start(ctx, func(ctx context.Context) error { return greetErr(ctx, guest, "outer") })
+			err := errors.Join(greetErr(ctx, toSecret, "outer"), other())
+			if errors.Is(err, vat.Deadlock) == isOld || (probes.Load() == 0) != isOld {
+				h.Errorf("old: %v; the calls end with %v after %d probes", isOld, err, probes.Load())
+			}
+		})
+	}
+}
+
+// A waiter is a method in a random wait graph. Each runs on an object of its own.
+type waiter struct {
+	at      string
+	object  greeting.Greeter
+	callsGo bool
+	start   time.Duration // before it makes its calls
+	waits   []*wait
+}
+
+// A wait is a call of a waiter on the object of another one.
+type wait struct {
+	to  int
+	ref greeting.Greeter
+	err error
+	at  time.Duration // when it has ended
+}
+
+// TestRandomWaitGraphs lets independent calls take the turns of objects in three vats. Their methods then call each
+// other's objects, and keep their turns for a while afterwards. Within two seconds no cycle may be left. Each call that
+// fails must be on a cycle, and a cycle that shares no method with another one loses exactly one call.
+func TestRandomWaitGraphs(t *testing.T) {
+	cyclic, broken := 0, 0
+	for seed := range longtests.Pick[uint64](40, 1000) {
+		inHall(t, func(h *hall) {
+			all := h.runWaitGraph(rand.New(rand.NewPCG(seed, 0)))
+			n, err := checkWaitGraph(all)
+			if err != nil {
+				h.Errorf("seed %d: %v", seed, err)
+			}
+			cyclic, broken = cyclic+min(n, 1), broken+n
+		}, "one", "two", "three")
+	}
+	t.Logf("%d graphs had cycles, and %d calls have failed", cyclic, broken)
+	if cyclic < 10 {
+		t.Errorf("only %d graphs had cycles", cyclic)
+	}
+}
+
+const lastStart = 3 * time.Second
+
+func (h *hall) runWaitGraph(r *rand.Rand) []*waiter {
+	all, began := make([]*waiter, 1+r.IntN(9)), time.Time{}
+	for i := range all {
+		x := &waiter{at: []string{"one", "two", "three"}[r.IntN(3)], callsGo: r.IntN(5) == 0}
+		x.start = time.Duration(1 + r.Int64N(int64(lastStart)))
+		method := script(func(ctx context.Context, name string) (string, error) {
+			if name == "inner" {
+				return "", nil
+			}
+			if x.callsGo {
+				vat.Go(ctx)
+			}
+			time.Sleep(x.start)
+			var wg sync.WaitGroup
+			for _, w := range x.waits {
+				wg.Go(func() { w.err, w.at = greetErr(ctx, w.ref, "inner"), time.Since(began) })
+			}
+			wg.Wait()
+			time.Sleep(lastStart)
+			return "", nil
+		})
+		if v := h.at(x.at).Vat; r.IntN(3) == 0 {
+			x.object = h.keep(vat.FromClient[greeting.Greeter](v, vat.ToClient(v, h.keep(greeting.NewGreeter(method)))))
+		} else {
+			x.object = h.spawn(x.at, fmt.Sprint("w", i), method)
+		}
+		all[i] = x
+	}
+	for _, x := range all {
+		for range []int{0, 1, 1, 1, 2, 3}[r.IntN(6)] {
+			w := &wait{to: r.IntN(len(all))}
+			w.ref = h.give(all[w.to].object, all[w.to].at, x.at)
+			x.waits = append(x.waits, w)
+		}
+	}
+	synctest.Wait()
+	began = time.Now()
+	ctx, cancel := context.WithTimeout(h.Context(), time.Hour)
+	defer cancel()
+	var wg sync.WaitGroup
+	for _, x := range all {
+		wg.Go(func() {
+			if err := greetErr(ctx, x.object, "outer"); err != nil {
+				h.Errorf("an outer call fails with %v", err)
+			}
+		})
+	}
+	wg.Wait()
+	return all
+}
+
+// checkWaitGraph compares what has happened with the graph, and returns the number of calls that have failed.
+func checkWaitGraph(all []*waiter) (failed int, _ error) {
+	// reaches reports whether from waits for to, by way of calls for which counts is true.
+	reaches := func(from, to int, counts func(*wait) bool) bool {
+		seen := map[int]bool{}
+		for next := []int{from}; len(next) > 0; next = next[1:] {
+			for _, w := range all[next[0]].waits {
+				if !all[w.to].callsGo && counts(w) && !seen[w.to] {
+					seen[w.to], next = true, append(next, w.to)
+				}
+			}
+		}
+		return seen[to]
+	}
+	always := func(*wait) bool { return true }
+	for i, x := range all {
+		if reaches(i, i, func(w *wait) bool { return w.at > lastStart+2*time.Second }) {
+			return 0, fmt.Errorf("a cycle through %d was not broken in time", i)
+		}
+		for _, w := range x.waits {
+			if w.err == nil {
+				continue
+			}
+			if failed++; !errors.Is(w.err, vat.Deadlock) || all[w.to].callsGo || !reaches(w.to, i, always) {
+				return 0, fmt.Errorf("the call of %d on %d is on no cycle, and fails with %v", i, w.to, w.err)
+			}
+		}
+		methods, calls, lost := 0, 0, 0 // of the strongly connected component
+		isInside := func(j int) bool { return reaches(i, j, always) && reaches(j, i, always) }
+		for j, y := range all {
+			if isInside(j) {
+				methods++
+				for _, w := range y.waits {
+					calls, lost = calls+btoi(isInside(w.to)), lost+btoi(w.err != nil)
+				}
+			}
+		}
+		if methods > 0 && calls == methods && lost != 1 {
+			return 0, fmt.Errorf("the only cycle through %d has lost %d calls", i, lost)
+		}
+	}
+	return failed, nil
+}
+
+func btoi(b bool) int {
+	if b {
+		return 1
+	}
+	return 0
+}
