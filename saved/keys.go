@@ -15,6 +15,8 @@ import (
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/cluster"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
+	"github.com/vatwork/vatwork/saved/archive"
+	"github.com/vatwork/vatwork/saved/database"
 	"github.com/vatwork/vatwork/saved/internal/activation"
 	"github.com/vatwork/vatwork/saved/internal/home"
 	"github.com/vatwork/vatwork/saved/internal/keyed"
@@ -105,13 +107,17 @@ func (s *Service) start(ctx context.Context, o ServeOptions, kinds []AnyKind) (e
 		return err
 	}
 	c, kindNames := s.config(o), slices.Sorted(maps.Keys(s.kinds))
+	store, _ := o.Shared.(database.Archive)
 	if o.Shared != nil {
 		err = home.RefuseIfUsed(ctx, node, kindNames)
 	} else if s.file, err = home.Open(ctx, node, o.Logger, kindNames); err == nil {
-		c.Database, c.IsCutOff = &home.SoleOwner{Database: s.file}, nil
+		c.Database, c.IsCutOff, store = &home.SoleOwner{Database: s.file}, nil, archive.Files{Objects: s.file}
 	}
 	if err != nil {
 		return err
+	}
+	if store != nil {
+		c.CheckData = func(ctx context.Context) error { return archive.CheckComplete(ctx, store, kindNames) }
 	}
 	s.service, err = lease.Acquire(ctx, node.Context(), func(ctx context.Context) (*keyed.Service, error) { return keyed.Start(ctx, node.Vat(), c) })
 	if err != nil {
@@ -127,6 +133,7 @@ func (s *Service) start(ctx context.Context, o ServeOptions, kinds []AnyKind) (e
 			return errors.Join(err, s.Close())
 		}
 	}
+	archive.Expose(node, archive.ObjectsName, store)
 	node.BeforeStop(func(context.Context) { _ = s.Close() }) // Close returns the same error to the program.
 	return nil
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"strings"
 
 	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/server"
@@ -80,6 +81,8 @@ func newKind[S, R any](name string, methods func([]server.Method, S) []server.Me
 		return opened, nil
 	}
 	kind := activation.Kind{Name: name, Methods: methods(nil, none), Open: start, Recipes: form, Blank: blank}
+	kind.CheckRecipe = func(message []byte) error { _, err := form.read(message); return err }
+	_, kind.RecipeType, _ = strings.Cut(fmt.Sprintf("%T", *new(R)), ".")
 	return &Kind[R]{references.Kind{Kind: kind}, form}
 }
 

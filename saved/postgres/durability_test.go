@@ -260,3 +260,24 @@ func TestFunctionOfOthers(t *testing.T) {
 		h.Close()
 	}
 }
+
+// TestSnapshot changes two slots after a snapshot has read the first one. It sees neither change, and blocks neither.
+func TestSnapshot(t *testing.T) {
+	pool, _ := connect(t)
+	d := New(pool, Options{Store: t.Name(), Takeover: time.Hour})
+	_, slots := takeThree(t, d)
+	write(t, slots[0], "old")
+	write(t, slots[2], "old")
+	got := ""
+	for r, err := range d.Snapshot(t.Context(), 0, 2) {
+		if err != nil {
+			t.Fatal(err)
+		}
+		got += fmt.Sprint(r.Part, " ", string(r.Value), " ")
+		write(t, slots[1], "new")
+		write(t, slots[2], "new")
+	}
+	if want := "0 old 2 old "; got != want {
+		t.Errorf("the snapshot has %q, want %q", got, want)
+	}
+}

@@ -36,6 +36,7 @@ const (
 	insufficientPrivilege      sqlState = "42501"
 	duplicateObject            sqlState = "42710"
 	undefinedFunction          sqlState = "42883"
+	undefinedTable             sqlState = "42P01"
 	duplicatePreparedStatement sqlState = "42P05"
 	tooManyConnections         sqlState = "53300"
 )

@@ -49,13 +49,7 @@ func (d *Database) Join(ctx context.Context, node string) (saved.Membership, err
 		seen: map[string]sighting{}, held: map[int]*slotHeld{}, renewed: make(chan struct{}),
 	}
 	err := d.setUp(ctx, func() error {
-		err := d.do(ctx, func(ctx context.Context, c connection) error {
-			if err := d.prepare(ctx, c, allRights); err != nil {
-				return err
-			}
-			return d.createSlots(ctx, c)
-		})
-		if err != nil {
+		if err := d.prepareSlots(ctx); err != nil {
 			return err
 		}
 		return m.enter(ctx)

@@ -9,6 +9,16 @@ import (
 	"github.com/vatwork/vatwork/saved"
 )
 
+// prepareSlots creates all that a store with objects by key needs.
+func (d *Database) prepareSlots(ctx context.Context) error {
+	return d.do(ctx, func(ctx context.Context, c connection) error {
+		if err := d.prepare(ctx, c, allRights); err != nil {
+			return err
+		}
+		return d.createSlots(ctx, c)
+	})
+}
+
 // createSlots creates the rows of the slots, unless they exist. It fails if a slot has the name of another store.
 func (d *Database) createSlots(ctx context.Context, c connection) error {
 	other := ""

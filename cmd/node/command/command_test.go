@@ -96,7 +96,7 @@ func TestWrongCommandLines(t *testing.T) {
 		{"no duration", []string{"demo", "--hold", "soon"}, `invalid duration "soon"`},
 		{"no unit", []string{"demo", "--hold", "5"}, "as in 5s"},
 		{"unknown subcommand", []string{"saved", "lst"}, "did you mean list? (vatnode saved --help"},
-		{"no subcommand", []string{"saved"}, "a command is missing: vatnode saved keys or list or revoke"},
+		{"no subcommand", []string{"saved"}, "a command is missing: vatnode saved export or import or keys or list or "},
 		{"help for an unknown command", []string{"help", "rn"}, `unknown command "rn"; did you mean id or run?`},
 		{"help for an unknown subcommand", []string{"help", "saved", "lst"}, "did you mean list?"},
 		{"help for too much", []string{"help", "run", "fast"}, `unexpected argument "fast": want: vatnode help run`},

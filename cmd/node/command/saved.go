@@ -22,11 +22,12 @@ import (
 func newSavedCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "saved",
-		Short: "List and revoke saved references",
-		Long:  "Lists and revokes the saved references of a program that has a store of them, and lists objects by key: see package saved.",
+		Short: "Manage saved references and objects by key",
+		Long:  "Lists and revokes saved references, shows and repairs objects by key, and exports and imports both: see package saved.",
 	}
 	group(cmd)
-	cmd.AddCommand(newSavedListCommand(), newSavedRevokeCommand(), newSavedKeysCommand())
+	cmd.AddCommand(newSavedListCommand(), newSavedRevokeCommand(), newSavedKeysCommand(), newSavedShowCommand(), newSavedReplaceCommand(),
+		newSavedExportCommand(), newSavedImportCommand(), newSavedRemoveKindCommand())
 	return cmd
 }
 

@@ -18,6 +18,39 @@ interface Host {
   events @3 (kind :Text, key :Text, from :List(Position)) -> (parts :List(Part));
   # Returns the next events of a kind in some of the given slots: those of one object, or of all if key is empty. If there are none, it waits up to
   # a second. Fails as disconnected if the node lacks one of the slots.
+
+  inspect @4 (kind :Text, key :Text, after :Data) -> (object :Inspected);
+  # Returns what an object has on disk, with its entries after the given key.
+
+  replace @5 (kind :Text, key :Text, revision :Text, recipe :Data) -> (revision :Text);
+  # Shuts an object down, and replaces its recipe if that still has the given revision.
+}
+
+struct Inspected {
+  exists @0 :Bool;
+  recipe @1 :Data;
+  revision @2 :Text;
+  typeName @3 :Text;
+  # Of the recipe's Go type.
+  blank @4 :Data;
+  # A zero recipe.
+  reminders @5 :List(InspectedReminder);
+  entries @6 :List(InspectedEntry);
+  hasMore @7 :Bool;
+}
+
+struct InspectedReminder {
+  name @0 :Data;
+  at @1 :Int64;
+  next @2 :Int64;
+  # Replaces at once the reminder has succeeded; or 0.
+  failures @3 :UInt8;
+}
+
+struct InspectedEntry {
+  key @0 :Data;
+  value @1 :Data;
+  isDamaged @2 :Bool;
 }
 
 struct Position {

@@ -6,7 +6,6 @@ import (
 	"context"
 
 	"capnproto.org/go/capnp/v3"
-	"capnproto.org/go/capnp/v3/schemas"
 	"github.com/vatwork/vatwork/vat/ref"
 )
 
@@ -57,7 +56,33 @@ func (x Host) Events(ctx context.Context, kind string, key string, from []Positi
 	return ref.Structs[Part](r, 0), r.Err()
 }
 
-// HostServer has the methods of an object.
+// Returns what an object has on disk, with its entries after the given key.
+func (x Host) Inspect(ctx context.Context, kind string, key string, after []byte) (object Inspected, err error) {
+	c := ref.Begin(ctx, x.Ref, &host_inspect, capnp.ObjectSize{PointerCount: 3}, len(kind)+len(key)+len(after))
+	p := c.Params()
+	p.SetText(0, kind)
+	p.SetText(1, key)
+	p.SetData(2, after)
+	r := c.Wait()
+	defer c.End()
+	object.ReadCapnp(r.Struct(0))
+	return object, r.Err()
+}
+
+// Shuts an object down, and replaces its recipe if that still has the given revision.
+func (x Host) Replace(ctx context.Context, kind string, key string, revision string, recipe []byte) (revisionResult string, err error) {
+	c := ref.Begin(ctx, x.Ref, &host_replace, capnp.ObjectSize{PointerCount: 4}, len(kind)+len(key)+len(revision)+len(recipe))
+	p := c.Params()
+	p.SetText(0, kind)
+	p.SetText(1, key)
+	p.SetText(2, revision)
+	p.SetData(3, recipe)
+	r := c.Wait()
+	defer c.End()
+	return r.Text(0), r.Err()
+}
+
+// HostServer has the methods of an object. It must not keep the data that it gets, as with io.Writer.
 type HostServer interface {
 	// Returns who has the slots. slots has a value for each: the place of its node in nodes, counted from 1, or 0 if nobody has it. version grows when
 	// a node takes slots. If seen is not 0, it waits for a greater version.
@@ -69,6 +94,10 @@ type HostServer interface {
 	// Returns the next events of a kind in some of the given slots: those of one object, or of all if key is empty. If there are none, it waits up to
 	// a second. Fails as disconnected if the node lacks one of the slots.
 	Events(ctx context.Context, kind string, key string, from []Position) (parts []Part, err error)
+	// Returns what an object has on disk, with its entries after the given key.
+	Inspect(ctx context.Context, kind string, key string, after []byte) (object Inspected, err error)
+	// Shuts an object down, and replaces its recipe if that still has the given revision.
+	Replace(ctx context.Context, kind string, key string, revision string, recipe []byte) (revisionResult string, err error)
 }
 
 // NewHost returns a reference to a new object, which runs its calls one at a time.
@@ -130,7 +159,125 @@ func HostMethods(all []ref.Method, s HostServer) []ref.Method {
 			ref.SetStructs(r, 0, parts)
 			return r.Err()
 		}),
+		ref.Handle(&host_inspect, func(ctx context.Context, c *ref.Incoming) error {
+			p := c.Params()
+			kind := p.Text(0)
+			key := p.Text(1)
+			after := p.BorrowData(2)
+			if err := p.Err(); err != nil {
+				return err
+			}
+			object, err := s.Inspect(ctx, kind, key, after)
+			if err != nil {
+				return err
+			}
+			r := c.Results(capnp.ObjectSize{PointerCount: 1}, 0)
+			r.SetNested(0, object.CapnpSize(), object.WriteCapnp)
+			return r.Err()
+		}),
+		ref.Handle(&host_replace, func(ctx context.Context, c *ref.Incoming) error {
+			p := c.Params()
+			kind := p.Text(0)
+			key := p.Text(1)
+			revision := p.Text(2)
+			recipe := p.BorrowData(3)
+			if err := p.Err(); err != nil {
+				return err
+			}
+			revisionResult, err := s.Replace(ctx, kind, key, revision, recipe)
+			if err != nil {
+				return err
+			}
+			r := c.Results(capnp.ObjectSize{PointerCount: 1}, len(revisionResult))
+			r.SetText(0, revisionResult)
+			return r.Err()
+		}),
 	)
+}
+
+type Inspected struct {
+	Exists   bool
+	Recipe   []byte
+	Revision string
+	// Of the recipe's Go type.
+	TypeName string
+	// A zero recipe.
+	Blank     []byte
+	Reminders []InspectedReminder
+	Entries   []InspectedEntry
+	HasMore   bool
+}
+
+func (*Inspected) CapnpSize() capnp.ObjectSize { return capnp.ObjectSize{DataSize: 8, PointerCount: 6} }
+
+func (x *Inspected) ReadCapnp(r ref.Reader) {
+	x.Exists = r.Bool(0)
+	x.Recipe = r.Data(0)
+	x.Revision = r.Text(1)
+	x.TypeName = r.Text(2)
+	x.Blank = r.Data(3)
+	x.Reminders = ref.Structs[InspectedReminder](r, 4)
+	x.Entries = ref.Structs[InspectedEntry](r, 5)
+	x.HasMore = r.Bool(1)
+}
+
+func (x *Inspected) WriteCapnp(w ref.Writer) {
+	w.SetBool(0, x.Exists)
+	w.SetData(0, x.Recipe)
+	w.SetText(1, x.Revision)
+	w.SetText(2, x.TypeName)
+	w.SetData(3, x.Blank)
+	ref.SetStructs(w, 4, x.Reminders)
+	ref.SetStructs(w, 5, x.Entries)
+	w.SetBool(1, x.HasMore)
+}
+
+type InspectedReminder struct {
+	Name []byte
+	At   int64
+	// Replaces at once the reminder has succeeded; or 0.
+	Next     int64
+	Failures uint8
+}
+
+func (*InspectedReminder) CapnpSize() capnp.ObjectSize {
+	return capnp.ObjectSize{DataSize: 24, PointerCount: 1}
+}
+
+func (x *InspectedReminder) ReadCapnp(r ref.Reader) {
+	x.Name = r.Data(0)
+	x.At = r.Int64(0)
+	x.Next = r.Int64(8)
+	x.Failures = r.Uint8(16)
+}
+
+func (x *InspectedReminder) WriteCapnp(w ref.Writer) {
+	w.SetData(0, x.Name)
+	w.SetInt64(0, x.At)
+	w.SetInt64(8, x.Next)
+	w.SetUint8(16, x.Failures)
+}
+
+type InspectedEntry struct {
+	Key       []byte
+	Value     []byte
+	IsDamaged bool
+}
+
+func (*InspectedEntry) CapnpSize() capnp.ObjectSize {
+	return capnp.ObjectSize{DataSize: 8, PointerCount: 2}
+}
+
+func (x *InspectedEntry) ReadCapnp(r ref.Reader) {
+	x.Key = r.Data(0)
+	x.Value = r.Data(1)
+	x.IsDamaged = r.Bool(0)
+}
+
+func (x *InspectedEntry) WriteCapnp(w ref.Writer) {
+	w.SetData(0, x.Key)
+	w.SetData(1, x.Value)
+	w.SetBool(0, x.IsDamaged)
 }
 
 type Position struct {
@@ -347,51 +494,10 @@ var (
 	host_enter   = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 1, InterfaceName: "keys.capnp:Host", MethodName: "enter"}
 	host_changed = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 2, InterfaceName: "keys.capnp:Host", MethodName: "changed"}
 	host_events  = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 3, InterfaceName: "keys.capnp:Host", MethodName: "events"}
+	host_inspect = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 4, InterfaceName: "keys.capnp:Host", MethodName: "inspect"}
+	host_replace = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 5, InterfaceName: "keys.capnp:Host", MethodName: "replace"}
 	slot_open    = capnp.Method{InterfaceID: 0xf37f9ce9df456069, MethodID: 0, InterfaceName: "keys.capnp:Slot", MethodName: "open"}
 	slot_leaving = capnp.Method{InterfaceID: 0xf37f9ce9df456069, MethodID: 1, InterfaceName: "keys.capnp:Slot", MethodName: "leaving"}
 	slot_left    = capnp.Method{InterfaceID: 0xf37f9ce9df456069, MethodID: 2, InterfaceName: "keys.capnp:Slot", MethodName: "left"}
 	slot_keys    = capnp.Method{InterfaceID: 0xf37f9ce9df456069, MethodID: 3, InterfaceName: "keys.capnp:Slot", MethodName: "keys"}
 )
-
-// RegisterSchema registers the schema. Pass it to vatwork.WithSchema.
-func RegisterSchema(to *schemas.Registry) {
-	ref.RegisterSchema(to, capnp_schema)
-}
-
-const capnp_schema = `
-eNqUWH1wFeXVf87uDTchCXs3G0jiwHsFASUaMAFeX+/LOzdBIqAg2YAf8MIMS+6TsHLv3svuJsgMNISCIFVHQCxQcRCnMtZOqQ62M461VaZV26EzrbWdtjoC
-o7U41vpRtFjpds6z++zu/crHX9ncPXue3/n6nfOcG1dVtkdaawclIqinK8Y59+RuP/bq05+fJ1BBBGVW5RrlhegeIjprF9NtDY0HDxK5WgyECCg/r9ypTKyM
-EjJXroyC8hw+Ok88/vW5Ly78+n6ixgAIiUQJUa5UfkbwfZKAU3Gysb1l2yfHvPcVAgq8VfUVAeXTylMEnI/Nt286frT1DS4AKKCO/5CA8kbVFgJOwy19f3rp
-yt6LRI757/ePxxM6xycJ/OvrL+fJW17+J3sbcV9+RSLOE2+uWzz1L2f/SvwXc/ePF4BEnKEdV25YcnfDfk+hiN+srkaFu8cjop/d2nFi/cyn9oQPfKYaES+v
-RpOeevPu+UdeSuwmajUIgYfY2TNqTihPVuPTsWoE3yktlO+KaUMoG/Kmq3Rq7U5lYg0+yTUfEHDq79hw8fLB/zpYoNj1WdWEfUptLXuqReGlTb+8tv1M7B+l
-UGyfcEC5zGQv1SIKfX3nuxcfH/y8KKRTpJ1KZgL6Rp8QBaVKwpCuOyxc8+8VDZfD9t8pXSD4Hu1fdkXfb1x+42z4/SEJA7aUvT/53oXOk5PXHwk8rxySMCQn
-h9Ylnr3+7MuhkBySWEg+e2zujAW3r38475MLJOK8umbF8S+i7+/Le/EhiTiPzrtqzc2vL9gdBvEWA/kAA3H4Y6XtFy+2/TkvrbQYSysJfSJeOn7yRFPra0Su
-hsLAPBf7nrI6xuyOobK9s7618u2DL5wukGVxmSWfUL7LZJ+Mod7sb3esVZ758XsEokRQWuR7lSa5gYhOp/x1y39ft+9+IteKgRAB5U75hDJFRgVN8mKlA5+c
-T+pq5k+befwikes5+Ln75TrApJcRUeMdd7y7+Mtz33YFmCuPyFehKycu+UZik/THVwmMI4KytG6D8pC8RXlfvokIzgcPHpm8K6k/T+QaMRAkoByqO6DMr0MM
-rXV7lCF8ctpOvtI659rXvk/wXNf1D9VhGL9a/6sjles/2uu+cMGdrRMQ3PY6BPf6l/N/0Nh81/thgSplPAr8hAk8e2zymaFvrnsvLLBcYeaBggKnz3zy8f/P
-OHWYqDUAAVK3Vmn9AaVTwacOBStBj57Zt8lJfI7CQkiYhbJp4lHlznrGKfVY3OMee7321IQHnULNzL6OSc8rVRMRTcXEOBBw3rnU4gh/qHqRyDVFMD6ddFRp
-nYRPLZNQ8+IP9vz+3MpXzhc5t6PhgHKeCb4zaY/S0oDO/c2OU08/PPX0KyEPKFsbkINaGtAB0iOOPfPv7z5N1LogfSsakYT0BkyzJ+/us2t/+r87wy7saGRB
-uMQ0PPviLYs/uvXY7zwNLEW2N7IgtDaiwA270rf+7YfzvlNgG3PE7qajSn8jPm1uZC42bGoaWlqco+X0OZadNSk+bKJbrdk9Ws7IEaJeDRDqHTc3Bzwpz78t
-IEJ5fnNAdHJrW0BkcksixFSzmkMlOqM7VIMzbpOWZC3b6cpauq1nDUKI1KWZdrxzgBp2cmG230hZ0sp01na6aUY3UtQkYAXPhDgcOBGN3MjGxRN4XheAGhMr
-Qj0PeHOTNyeIINMoBO0MeNuSV7cRQV4eBYF3qlBr6lhIBHl+FES/KQHvPvIs1DklmsxuMahptUOcIs52GOzZqBl9NNUOSYoGW+3QBeCbFDVyDC7hZpWziknN
-drVP79LMqJax1IgYISQChMi1zYSolSKo9QJIFqUGVBEBqkhwklCoI66ZWsby/VkxqpO7qSX1p21LrfGP7mwjRG0XQV0rgAxQj/mLbiTqKhHUnAAg1INAiJxZ
-SIi6UQTVFiBuZFPUggkEukSAGiLgY9xKZ23/x6j74+AANS09O7JB3UlqIbTRWsQChK7UxIylVvr2zEJXThdBvVEAbk4L/nadCOo8AaRNupFikGsISAiZQY2W
-gsbPkMbiavejbmr1R9HT5YKMB8tBCRIAuTyEbhofk3O8rPWhF6nlAsmuMaUR/8zHwwWqiiWYwCgLw60tvzBC2dnsZeeyUHYunUaIukgEtUsAWfDSczlKLhFB
-TRXEOLqJbvXj3WtmMzxDYwFpEsAfS3jfwzW2YvO+8ostlAJtXgpMFyCe08ygXGIBaY8ApqhQImXReKQNBtJp6RLxndrSFqqRcFnEtV6bmnhvgYoQLOD6o3rW
-GA2tY9dwaZ3j0BDHWhHUjSEcFHGsF0FNh4Kro2TK4yOxHkTko4THR7uGBSylNcvm/3gkHjjdb44FTq9A6zRzZGJPJlgjLDAsUcqw5sAwzqn6tMAuWQTPsOaA
-aJNGf2ZDyBhbz1D+T15ipzRbg1oiQG1BjBg8QkaRLW4vJwW5srBUroT4dNCkmewATZX0dx4Sph+s0eQKzhPBCMDvSMAvQ/LmZj4C8PsP8PuOvHqhNwL4Fx3g
-Fxu5o5mPAPxKA/zuglWBI4CUzVGjHQbTVBvQjb52kNK0124HCfEVd39EOjLJodRsVMwaVgbyOGFa0BbCIc0jgDwF0dFxUfANI2Mxn4kSwanJ7IZ7aY8NdRGR
-ANSVPZoT2mjP9lxYsgvlCYy+C+V9VrILFUiMsgt5X/XaPEClwLpvo2NC2mv73i+jcqxexf9LpVFbEFCPAcsmElcxFlPYN34ilWgm7cG89X9IGv8jgrpIcOum
-YFIc3KhZy7MmBSACQFmERZ4pz13efUM0LaSNEsU1XYColk4HzO9fcQqYH7g2KUXNMRwNZgFxThuhybJa9xg7PqCl+2lJ/mbqoylqluPNrKn36QaKi0ZOjQCE
-th+QSK5grx0uRSQEXc6sQJeRS7Av3dkhwniYL0qAL0RkGa9NFdGkSQeym6jLjlwHcCVRPJ8fOG6kA43ZrjI3xS1SjrNSeh+1bN9lXJFYTlOo8YweA+cPMqx+
-v8AtbYCm5liaMEBT7Aj8n0dmMkBoJ9TaFuxd5Ja2YK8iz0oEexO8iwdrkRmJ0N5jaltoqTAlEV+J5sRXUTNjJZdTe2M25XTTXmpSo4cATa5gFB/vSGV0I7lM
-t2yaUitBcM5dv/Wa2OAzLxM1JkDH1eC8sGjCTPjRjeeJOlmAjgVYs0SG21zbtJyO9VJDSCt0g9On2xv7N8zuiWQzcwY0e0vW3OT/5b5gX4FOiMO9QaKYgfy9
-WOgrpAC0hXiTSEVoPQZ8HSa34kV/Bk4AfAEGfNElN+EEUBuN58zsAG3HCYXF2k1Pfg7wg4D6WCLlsMxmqvx7AH8vFArwRjZahXyWDyd5NyFqjQhqowCOpfcZ
-mt1vEgjIgeuqKlLmJWue50ud7fljpAqzaI9J7aJzxbKKiG93xYhn+5U16plkmPNdZWANm1SsNNykCk3qa7yhfFvQvbZi97JFUHfgDQTcSX07Mvd97m1DFgV3
-Uh9CyW0iqIcFcEzao+d0ahDRLup39L6cblKLj8XxtLaBpnl/Hsywcg3dSnwy8HpTXs6iHSOYyuofUmhq6Cq9IXRrhohr6/KF3q15VXApUbGjLxNBvUfwlpG9
-Wg+J0qUpvsQZzJop3dDS/MYlGVqG+uNGHlqEImZTw8JlPCVRo4ci4nofcZ7PeXSGEp7P9waId6MVO0RQHwwF5wEU3CWC+ogAckSshwgh8kNo214R1EcFiNuY
-ERALiJgAxIifel7iD/aYVLODC07SbQX8tWRms8VFAtyuOBIwHdZ8Rs1gF0Sr5OIjUWrxMS0IYd7iI8ky0ieOvLtFHk4EIPbYw4JkjSNMyXypDnx7Lrc2c0rm
-+3Lge3G5KcEoWUrrlt0OefNCHhQ8Boxh+ZMhmY2K+MVi+Cm4MDRCoZL4yJwdEueXjvCot8ab6hYFJNKBKblABHUJowavEYs0VOV++3arvGgoLgfYXwCNjNgb
-ULy2FPbTVYGfRD1VlBdVRTo8jh+mueSJc34vF5tetgwoNFUsq4cMm51soHEJb6QtTHdo48JLKLxxkUVvv7QZI5h2iaZw2jSDyQpiwbjm8kdeEQ5uzKbxIlHQ
-EfKzHuGLNPWfAAAA//+kWDp5
-`

@@ -262,6 +262,9 @@ type Kind struct {
 	Open    func(ctx context.Context, recipe []byte) (*Server, error) // makes the server of an object; its last method is that of WithWake
 	Recipes any                                                       // converts recipes for the program: see saved.Kind
 	Blank   func() ([]byte, error)                                    // returns a zero recipe
+
+	RecipeType  string             // the name of the Go type, for commands
+	CheckRecipe func([]byte) error // reports whether a recipe can be decoded
 }
 
 // A Server implements the methods of an object.

@@ -2,6 +2,8 @@ package keyed
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"log/slog"
 	"maps"
 	"slices"
@@ -41,6 +43,8 @@ type Config struct {
 	Failed   func() []string                                               // see slotConfig
 	IsCutOff func() bool                                                   // see slotConfig; may be nil
 	Withdraw func()                                                        // keeps new callers from asking this node
+
+	CheckData func(context.Context) error // refuses the database before the node takes slots; may be nil
 }
 
 // A Service serves objects by key at one node.
@@ -65,6 +69,11 @@ func Start(ctx context.Context, v *vat.Vat, c Config) (*Service, error) {
 	member, err := c.Database.Join(ctx, string(v.ID()))
 	if err != nil {
 		return nil, err
+	}
+	if c.CheckData != nil {
+		if err := c.CheckData(ctx); err != nil {
+			return nil, errors.Join(fmt.Errorf("saved: %w", err), member.Close())
+		}
 	}
 	s := &Service{Config: c, vat: v, member: member, clock: clock.Of(v), alarmSet: make(chan struct{}, 1)}
 	s.writes.Group, _ = member.(database.GroupWriter)

@@ -49,6 +49,9 @@ func (s *Store) loadKey(ctx context.Context) error {
 		}
 		return s.database().Set(ctx, database.Entry{Key: formatEntry, Value: []byte(formatNow)}, database.Entry{Key: keyEntry, Value: s.key.Seed()})
 	}
+	if strings.HasPrefix(string(version), "import ") { // see package archive
+		return errors.New(`an import of the saved references has not finished: run the same "vatnode saved import" again`)
+	}
 	if string(version) != formatNow {
 		return fmt.Errorf("the store has entries of version %.20q, and this program knows %s: use a newer program", version, formatNow)
 	}

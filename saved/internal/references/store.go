@@ -18,6 +18,7 @@ import (
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/internal/clock"
 	"github.com/vatwork/vatwork/internal/node/guests"
+	"github.com/vatwork/vatwork/saved/archive"
 	"github.com/vatwork/vatwork/saved/database"
 	"github.com/vatwork/vatwork/saved/internal/activation"
 	"github.com/vatwork/vatwork/saved/internal/lease"
@@ -83,6 +84,11 @@ func Open(ctx context.Context, node *vatwork.Node, o Options, kinds []*Kind) (*S
 	}
 
 	node.Expose("saved", capnp.ClientKind(vat.ToClient(node.Vat(), storeapi.NewAdmin(adminServer{s}))))
+	store, _ := o.Shared.(database.Archive)
+	if o.Shared == nil {
+		store = archive.Files{References: db}
+	}
+	archive.Expose(node, archive.ReferencesName, store)
 	context.AfterFunc(s.running, guests.Invite(node.Vat(), s.name(), forGuests{s}))
 	s.tasks.Go(func() { s.sweep(s.running) })
 	if s.hasRemove {

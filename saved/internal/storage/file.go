@@ -331,5 +331,6 @@ func RefuseIfUsed(path, option string, describe func(database.Database) (string,
 		return nil
 	}
 	return fmt.Errorf("saved: %s has %s, which this node would no longer serve because %s is set. To keep using the file, unset that option. "+
-		"If the database has its data by now, or you don't need it, move the file out of the data folder", path, found, option)
+		`To migrate, run "vatnode saved export FILE --data %s" and "vatnode saved import FILE --postgres ADDRESS --store NAME". `+
+		"After that, or if you don't need the data, move the file out of the data folder", path, found, option, filepath.Dir(path))
 }

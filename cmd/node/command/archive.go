@@ -1,0 +1,283 @@
+package command
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"capnproto.org/go/capnp/v3/exc"
+	_ "github.com/lib/pq" // for --postgres
+	"github.com/spf13/cobra"
+
+	"github.com/vatwork/vatwork/internal/api/storeapi"
+	"github.com/vatwork/vatwork/internal/control"
+	"github.com/vatwork/vatwork/internal/osutil"
+	"github.com/vatwork/vatwork/saved/archive"
+	"github.com/vatwork/vatwork/saved/database"
+	"github.com/vatwork/vatwork/saved/postgres"
+	"github.com/vatwork/vatwork/vat/names"
+	"github.com/vatwork/vatwork/vat/ref"
+)
+
+// A storeCommand works on a whole store: that of a running node, of a data folder, or in PostgreSQL.
+type storeCommand struct {
+	*query
+	archive.Options
+	address, name string // of --postgres and --store
+	isReadOnly    bool
+	in            io.Reader
+}
+
+const aboutStores = `
+
+--data names a node's data folder. If the node runs, the command uses its store, wherever that is, and otherwise the folder's
+files. --postgres and --store name a store in PostgreSQL, without a node. Give its password in PGPASSWORD.`
+
+func (x *storeCommand) command(cmd *cobra.Command, run func(context.Context, database.Archive, string) error) *cobra.Command {
+	cmd.Long += aboutStores
+	cmd.Args, cmd.PreRunE = positional, checkTimes
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		x.query, x.in = queryOf(cmd), cmd.InOrStdin()
+		x.Progress = x.progress()
+		use := func(ctx context.Context, store database.Archive) error { return plain(run(ctx, store, args[0])) }
+		switch {
+		case x.address != "" && cmd.Flags().Changed("data"), x.address == "" && x.data == "":
+			return errors.New("give either --data, a node's data folder, or --postgres, the address of a database")
+		case x.address == "" && cmd.Flags().Changed("store"):
+			return errors.New("--store is for --postgres: a node knows its store")
+		case x.address != "":
+			return failed(x.withPostgres(cmd.Context(), use))
+		}
+		return x.withFolder(cmd.Context(), use)
+	}
+	cmd.Flags().String("data", "", "data folder of a node, which may be running")
+	cmd.Flags().Duration("timeout", 10*time.Second, "how long to wait for a running node to accept the command")
+	cmd.Flags().StringVar(&x.address, "postgres", "", "address of a database, as in postgres://chat@db.example.com/chat")
+	cmd.Flags().StringVar(&x.name, "store", "saved", "the program's postgres.Options.Store")
+	return cmd
+}
+
+func (x *storeCommand) withPostgres(ctx context.Context, use func(context.Context, database.Archive) error) error {
+	pool, err := sql.Open("postgres", x.address)
+	if err != nil {
+		return errors.New("--postgres: want an address such as postgres://chat@db.example.com/chat") // err may have the password.
+	}
+	defer pool.Close()
+	// The nodes decide whether they accept a server without fsync.
+	db := postgres.New(pool, postgres.Options{Store: x.name, AllowFsyncOff: true, Logger: slog.New(slog.NewTextHandler(x.log, nil))})
+	if !x.isReadOnly {
+		if isInUse, err := db.IsInUse(ctx); err != nil {
+			return err
+		} else if isInUse {
+			return fmt.Errorf("nodes use the store %q: stop them, or give --data of one of them instead of --postgres", x.name)
+		}
+	}
+	return use(ctx, db)
+}
+
+func (x *storeCommand) withFolder(ctx context.Context, use func(context.Context, database.Archive) error) error {
+	err := x.connect(ctx, func(ctx context.Context) (err error) {
+		var store archive.Remote
+		for name, to := range map[string]*ref.Ref{archive.ObjectsName: &store.Objects, archive.ReferencesName: &store.References} {
+			exposed := x.node.Exposed(ctx, name)
+			defer exposed.Release()
+			if err := exposed.Resolve(ctx); err == nil {
+				*to = exposed
+			} else if exc.TypeOf(err) != exc.Failed { // which means that the reference is null
+				return plain(err)
+			}
+		}
+		if !store.Objects.IsValid() && !store.References.IsValid() {
+			return errors.New("this node has no store, or runs a version without this command: use another node, or stop this one")
+		}
+		x.IsServed = func(kind string) bool { // If the node can't tell, it is safer to refuse.
+			r, err := names.Describe(ctx, x.directory, storeapi.GroupName(kind))
+			return err != nil || r.State == names.Live
+		}
+		return use(ctx, store)
+	})
+	if _, isStopped := errors.AsType[*control.NotRunningError](err); !isStopped {
+		return err
+	}
+	folder, err := archive.OpenFolder(x.data)
+	if err != nil {
+		return failed(err)
+	}
+	return failed(errors.Join(use(ctx, folder), folder.Close()))
+}
+
+// progress prints a line every few seconds.
+func (x *storeCommand) progress() archive.Progress {
+	last := time.Now()
+	return func(entries int64) {
+		if time.Since(last) > 2*time.Second {
+			last = time.Now()
+			fmt.Fprintf(x.log, "vatnode: %d entries so far\n", entries)
+		}
+	}
+}
+
+func (x *storeCommand) summarize(verb string, s archive.Summary) {
+	var parts []string
+	for _, kind := range slices.Sorted(maps.Keys(s.Objects)) {
+		parts = append(parts, fmt.Sprintf("%d objects of the kind %q", s.Objects[kind], kind))
+	}
+	parts = append(parts, fmt.Sprintf("%d saved references", s.References))
+	fmt.Fprintf(x.log, "vatnode: %s %s (%d entries)\n", verb, strings.Join(parts, ", "), s.Entries)
+}
+
+func newSavedExportCommand() *cobra.Command {
+	x := &storeCommand{isReadOnly: true}
+	return x.command(&cobra.Command{
+		Use:   "export FILE",
+		Short: "Write a snapshot of a store to a file",
+		Long: `Writes all objects by key, with their entries, reminders and events, and all saved references to FILE, or to standard output
+for -. The objects are as they were at one moment, and nodes keep running. FILE is replaced only by a complete export.
+It has the store's secrets, so protect it like the store.`,
+		Example: "  vatnode saved export rooms.export --data data/one",
+	}, func(ctx context.Context, store database.Archive, path string) error {
+		var s archive.Summary
+		export := func(to io.Writer) (err error) {
+			if s, err = archive.Export(ctx, store, to, x.Progress); err == nil && s.Entries == 0 && x.IsServed == nil {
+				err = errors.New("the store is empty or does not exist: check --data, or --postgres and --store")
+			}
+			return err
+		}
+		if err := writeOutput(path, x.out, export); err != nil {
+			return err
+		}
+		x.summarize("exported", s)
+		if x.IsServed != nil {
+			x.warnOfOtherStores(ctx, s)
+		}
+		if s.Damaged > 0 {
+			return fmt.Errorf("%d entries are damaged in the store: the export has all others, and its import needs --skip-damaged", s.Damaged)
+		}
+		return nil
+	})
+}
+
+// warnOfOtherStores names what other nodes serve and the export lacks: it may be in a store of their own.
+func (x *storeCommand) warnOfOtherStores(ctx context.Context, s archive.Summary) {
+	records, _ := names.List(ctx, x.directory) // The export is complete without this hint.
+	status, _ := x.node.Status(ctx)
+	for _, r := range records {
+		what := "saved references"
+		kind, isKind := strings.CutPrefix(r.Name, storeapi.GroupName(""))
+		if isKind {
+			what = fmt.Sprintf("objects of the kind %q", kind)
+		}
+		isLacking := isKind && s.Objects[kind] == 0 || strings.HasPrefix(r.Name, "saved/") && s.References == 0
+		if isLacking && r.State == names.Live && r.HolderName != status.Name {
+			fmt.Fprintf(x.log, "vatnode: node %s serves %s, and the export has none: if its store is another one, export that, too\n",
+				visible(r.HolderName), what)
+		}
+	}
+}
+
+// writeOutput replaces a file once write has succeeded and the bytes are on disk.
+func writeOutput(path string, stdout io.Writer, write func(io.Writer) error) error {
+	if path == "-" {
+		return write(stdout)
+	}
+	if info, err := os.Lstat(path); err == nil && !info.Mode().IsRegular() {
+		return fmt.Errorf("%s is not a regular file: give the name of one, or - for standard output", path)
+	}
+	f, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".*.tmp")
+	if err != nil {
+		return err
+	}
+	defer os.Remove(f.Name())
+	if err = osutil.MakePrivate(f.Name()); err == nil {
+		err = write(f)
+	}
+	if err := cmp.Or(err, f.Sync(), f.Close()); err != nil {
+		return err
+	}
+	return cmp.Or(os.Rename(f.Name(), path), osutil.SyncFolder(filepath.Dir(path)))
+}
+
+func newSavedImportCommand() *cobra.Command {
+	x := &storeCommand{}
+	cmd := x.command(&cobra.Command{
+		Use:   "import FILE",
+		Short: "Add an export to a store",
+		Long: `Adds the export in FILE, or in standard input for -, to a store that has no objects of its kinds. The whole file is checked
+first. After an interruption, run the same command again: until then, nodes refuse to serve the kinds.
+
+While nodes use the store, only kinds that nobody serves can be imported, and no saved references.`,
+		Example: `  vatnode saved import rooms.export --postgres postgres://chat@db.example.com/chat --store rooms
+  vatnode saved import rooms.export --only room --rename room=chat --data data/one`,
+	}, func(ctx context.Context, store database.Archive, path string) error {
+		file, remove, err := openSeekable(path, x.in)
+		if err != nil {
+			return err
+		}
+		defer remove()
+		s, err := archive.Import(ctx, store, file, x.Options)
+		if err != nil {
+			return fmt.Errorf("%s: %w", path, plain(err))
+		}
+		if x.summarize("imported", s); s.Damaged > 0 {
+			fmt.Fprintf(x.log, "vatnode: skipped %d damaged entries\n", s.Damaged)
+		}
+		return nil
+	})
+	cmd.Flags().StringSliceVar(&x.Only, "only", nil, "import only the objects by key of these `kinds`, and no saved references")
+	cmd.Flags().StringToStringVar(&x.Rename, "rename", nil, "`OLD=NEW` imports a kind under another name; saved references follow, and cursors of its feed don't")
+	cmd.Flags().BoolVar(&x.SkipDamaged, "skip-damaged", false, "leave out entries that were damaged when the export was made")
+	return cmd
+}
+
+// openSeekable opens a file that can be read several times. It copies a pipe to a temporary file.
+func openSeekable(path string, stdin io.Reader) (_ *os.File, release func(), _ error) {
+	if path != "-" {
+		f, err := os.Open(path)
+		if err != nil {
+			return nil, nil, err
+		}
+		if info, err := f.Stat(); err != nil || info.Mode()&os.ModeNamedPipe == 0 {
+			return f, func() { f.Close() }, nil
+		}
+		defer f.Close()
+		stdin = f
+	}
+	f, err := os.CreateTemp("", "import-*.tmp")
+	if err != nil {
+		return nil, nil, err
+	}
+	release = func() { f.Close(); os.Remove(f.Name()) }
+	_ = os.Remove(f.Name()) // so that a crash leaves nothing behind, except on Windows
+	if _, err := io.Copy(f, stdin); err != nil {
+		release()
+		return nil, nil, err
+	}
+	return f, release, nil
+}
+
+func newSavedRemoveKindCommand() *cobra.Command {
+	x := &storeCommand{}
+	return x.command(&cobra.Command{
+		Use:   "remove-kind KIND",
+		Short: "Remove all objects of a kind that nobody serves",
+		Long: `Removes all objects by key of a kind, with their entries, reminders and events. This cannot be undone, so export first.
+No node may serve the kind. Saved references to its objects stay until they are revoked.`,
+		Example: "  vatnode saved remove-kind room --data data/one",
+	}, func(ctx context.Context, store database.Archive, kind string) error {
+		s, err := archive.RemoveKind(ctx, store, kind, x.Options)
+		if err == nil {
+			x.summarize("removed", s)
+		}
+		return err
+	})
+}

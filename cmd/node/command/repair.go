@@ -1,0 +1,264 @@
+package command
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"capnproto.org/go/capnp/v3"
+	"capnproto.org/go/capnp/v3/std/capnp/schema"
+	"github.com/spf13/cobra"
+
+	"github.com/vatwork/vatwork/internal/api/storeapi"
+	"github.com/vatwork/vatwork/internal/osutil/textfile"
+	"github.com/vatwork/vatwork/internal/schema/types"
+	"github.com/vatwork/vatwork/saved"
+	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/names"
+)
+
+// An inspector is a command that reads or replaces what one object by key has on disk.
+type inspector struct {
+	catalog
+	typeName  string // of --type
+	kind, key string
+}
+
+func (x *inspector) command(cmd *cobra.Command, run func(context.Context, []string) error) *cobra.Command {
+	newQuickQuery(cmd, func(ctx context.Context, q *query, args []string) error {
+		x.query = q
+		if x.kind, x.key, _ = strings.Cut(args[0], "/"); x.key == "" {
+			return fmt.Errorf("%q: want a kind and a key, as in room/plans", args[0])
+		}
+		if !saved.IsServed(ctx, q, x.kind) {
+			return q.noKind(ctx, x.kind)
+		}
+		if err := x.readFile(); err != nil {
+			return err
+		}
+		return run(ctx, args)
+	})
+	cmd.Flags().StringVar(&x.file, "schema", "", "file with the recipe's schema, if the program does not publish it")
+	cmd.Flags().StringArrayVarP(&x.imports, "import-path", "I", nil, "folder for the absolute imports of --schema")
+	cmd.Flags().StringVar(&x.typeName, "type", "", "name of the recipe's struct in the schema, if its Go type has another name")
+	return cmd
+}
+
+// atOwner calls f with the node that has the object, and again if the object moves.
+func (x *inspector) atOwner(ctx context.Context, f func(host storeapi.Host, object capnp.Client) error) error {
+	err := vat.Retry(ctx, func() error {
+		object, err := saved.Lookup[capnp.Client](ctx, x, x.kind, x.key)
+		if err != nil {
+			return err
+		}
+		defer object.Release()
+		owner, err := x.hostOf(ctx, object)
+		if err != nil {
+			return err
+		}
+		c, err := names.Lookup[capnp.Client](ctx, x.directory, storeapi.HostName(string(owner)))
+		if err != nil {
+			return err
+		}
+		host := vat.FromClient[storeapi.Host](x.vat, c)
+		defer host.Release()
+		return f(host, object)
+	})
+	return explain(err, "the object's node runs a version without this command: update it")
+}
+
+// recipeType finds the recipe's struct by the name of its Go type, in --schema and in the files of the object's
+// interfaces.
+func (x *inspector) recipeType(ctx context.Context, object capnp.Client, of storeapi.Inspected) (schema.Node, error) {
+	interfaces, _ := x.identify(ctx, object) // --schema may be enough.
+	schemas, unlock := x.lock(ctx)
+	defer unlock()
+	if x.file == "" {
+		_, _ = schemas.Methods(interfaces) // That fetches their files.
+	}
+	fold := func(name string) string { return strings.ToLower(strings.NewReplacer(".", "", "_", "").Replace(name)) }
+	var found []schema.Node
+	for n := range schemas.All() {
+		if n.Which() == schema.Node_Which_structNode && (types.ScopedName(n) == x.typeName || x.typeName == "" && fold(types.ScopedName(n)) == fold(of.TypeName)) {
+			found = append(found, n)
+		}
+	}
+	if x.typeName == "" { // A struct of another file can have the same name.
+		blank, err := rootOf(of.Blank)
+		found = slices.DeleteFunc(found, func(n schema.Node) bool {
+			return err != nil || blank.Size() != capnp.ObjectSize{DataSize: capnp.Size(n.StructNode().DataWordCount()) * 8, PointerCount: n.StructNode().PointerCount()}
+		})
+	}
+	if len(found) != 1 {
+		return schema.Node{}, fmt.Errorf("%d structs in the schemas match the program's recipe %s: give --schema, and --type if its name differs there",
+			len(found), of.TypeName)
+	}
+	return found[0], nil
+}
+
+func rootOf(message []byte) (capnp.Struct, error) {
+	msg, err := capnp.Unmarshal(message)
+	if err != nil {
+		return capnp.Struct{}, err
+	}
+	root, err := msg.Root()
+	return root.Struct(), err
+}
+
+// A shownObject is the output of "vatnode saved show".
+type shownObject struct {
+	Exists      bool            `json:"exists"`
+	Revision    string          `json:"revision"`
+	Type        string          `json:"type,omitempty"`
+	State       json.RawMessage `json:"state,omitempty"`
+	StateBase64 []byte          `json:"stateBase64,omitempty"` // if it can't be decoded
+	Reminders   []shownReminder `json:"reminders"`
+	Entries     []shownEntry    `json:"entries"`
+	More        string          `json:"more,omitempty"` // the value of --after for the next entries
+}
+
+type shownReminder struct {
+	Name     textOrBytes `json:"name"` // empty for Wake
+	At       time.Time   `json:"at"`
+	Failures uint8       `json:"failures,omitempty"`
+	Next     time.Time   `json:"next,omitzero"`
+}
+
+type shownEntry struct {
+	Key     textOrBytes `json:"key"`
+	Value   textOrBytes `json:"value"`
+	Damaged bool        `json:"damaged,omitempty"`
+}
+
+// textOrBytes is a JSON string if it is text, and otherwise an object with its bytes.
+type textOrBytes []byte
+
+func (b textOrBytes) MarshalJSON() ([]byte, error) {
+	if utf8.Valid(b) && !slices.Contains(b, 0) {
+		return json.Marshal(string(b))
+	}
+	return json.Marshal(map[string][]byte{"base64": b})
+}
+
+func newSavedShowCommand() *cobra.Command {
+	var x inspector
+	var after []byte
+	cmd := x.command(&cobra.Command{
+		Use:   "show KIND/KEY",
+		Short: "Print what an object by key has on disk",
+		Long: `Prints an object's state (its recipe), reminders and entries as JSON, without calling the object. Keys and values that
+are not text appear as {"base64": "..."}. If there are further entries, "more" has the value for --after.`,
+		Example: "  vatnode saved show room/plans --data data/one",
+	}, func(ctx context.Context, _ []string) error {
+		return x.atOwner(ctx, func(host storeapi.Host, object capnp.Client) error {
+			found, err := host.Inspect(ctx, x.kind, x.key, after)
+			if err != nil {
+				return err
+			}
+			shown := showStored(found)
+			if shown.Type, shown.State, err = x.decodeState(ctx, object, found); err != nil {
+				shown.StateBase64 = found.Recipe
+				fmt.Fprintln(x.log, "vatnode: the state is not decoded:", visible(err.Error()))
+			}
+			return x.printJSON(shown, "  ")
+		})
+	})
+	cmd.Flags().BytesHexVar(&after, "after", nil, "show the entries after this key, in hex")
+	return cmd
+}
+
+func showStored(found storeapi.Inspected) shownObject {
+	shown := shownObject{Exists: found.Exists, Revision: found.Revision, Reminders: []shownReminder{}, Entries: []shownEntry{}}
+	for _, r := range found.Reminders {
+		shown.Reminders = append(shown.Reminders, shownReminder{r.Name, storeapi.Time(r.At), r.Failures, storeapi.Time(r.Next)})
+	}
+	for _, e := range found.Entries {
+		shown.Entries = append(shown.Entries, shownEntry{e.Key, e.Value, e.IsDamaged})
+	}
+	if found.HasMore && len(found.Entries) > 0 {
+		shown.More = fmt.Sprintf("%x", found.Entries[len(found.Entries)-1].Key)
+	}
+	return shown
+}
+
+func (x *inspector) decodeState(ctx context.Context, object capnp.Client, found storeapi.Inspected) (name string, _ json.RawMessage, _ error) {
+	n, err := x.recipeType(ctx, object, found)
+	if err != nil {
+		return "", nil, err
+	}
+	name, _ = n.DisplayName()
+	root, err := rootOf(found.Recipe)
+	if err != nil {
+		return name, nil, fmt.Errorf("it is damaged: %w", err)
+	}
+	schemas, unlock := x.lock(ctx)
+	defer unlock()
+	state, err := schemas.Results(types.Method{Results: types.Branded{ID: n.Id()}}, root)
+	return name, state, err
+}
+
+func newSavedReplaceCommand() *cobra.Command {
+	var x inspector
+	var revision string
+	var cmd *cobra.Command
+	cmd = x.command(&cobra.Command{
+		Use:   "replace KIND/KEY STATE",
+		Short: "Replace the state of an object by key",
+		Long: `Replaces an object's state (its recipe) while the cluster runs, and prints the new revision. STATE is JSON like "state"
+in the output of "vatnode saved show", or - to read that from standard input. Fields that are left out get their defaults.
+
+The command fails if the state no longer has the given revision. The object is shut down after the calls that wait for it,
+and the next call opens it with the new state. Its entries and reminders stay.`,
+		Example: `  vatnode saved replace room/plans '{"said": 7}' --revision 5f2c91e07a3b44d1 --data data/one`,
+	}, func(ctx context.Context, args []string) error {
+		state := args[1]
+		if state == "-" {
+			text, err := io.ReadAll(io.LimitReader(textfile.NewReader(cmd.InOrStdin()), maxInput))
+			if state = string(text); err != nil {
+				return err
+			}
+		}
+		return x.atOwner(ctx, func(host storeapi.Host, object capnp.Client) error {
+			recipe, err := x.encodeState(ctx, host, object, state)
+			if err != nil {
+				return err
+			}
+			next, err := host.Replace(ctx, x.kind, x.key, revision, recipe)
+			if err == nil {
+				err = x.printLine(next, next)
+			}
+			return err
+		})
+	})
+	cmd.Flags().StringVar(&revision, "revision", "", `the revision that "vatnode saved show" has printed`)
+	_ = cmd.MarkFlagRequired("revision")
+	return cmd
+}
+
+func (x *inspector) encodeState(ctx context.Context, host storeapi.Host, object capnp.Client, state string) ([]byte, error) {
+	if !strings.HasPrefix(strings.TrimSpace(state), "{") { // jq prints null for a missing field, which would reset the object.
+		return nil, errors.New(`want the state as a JSON object, as in {"said": 7}`)
+	}
+	found, err := host.Inspect(ctx, x.kind, x.key, nil)
+	if err != nil {
+		return nil, err
+	}
+	n, err := x.recipeType(ctx, object, found)
+	if err != nil {
+		return nil, err
+	}
+	schemas, unlock := x.lock(ctx)
+	defer unlock()
+	root, err := schemas.Params(types.Method{Params: types.Branded{ID: n.Id()}}, state, nil)
+	if err != nil {
+		return nil, err
+	}
+	defer root.Message().Release()
+	return root.Message().Marshal()
+}

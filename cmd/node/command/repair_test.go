@@ -1,0 +1,173 @@
+package command
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"capnproto.org/go/capnp/v3/exc"
+
+	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/examples/rooms/roomapi"
+	"github.com/vatwork/vatwork/nodetest"
+	"github.com/vatwork/vatwork/saved"
+	"github.com/vatwork/vatwork/vat"
+)
+
+// A storedRoom uses every type of data that an object can store.
+type storedRoom struct {
+	roomapi.Recipe
+	waiting chan<- struct{}
+}
+
+func (x *storedRoom) Say(ctx context.Context, text string) (uint32, string, error) {
+	if text == "wait" { // It writes what it has in memory once its context has ended.
+		vat.Go(ctx)
+		x.waiting <- struct{}{}
+		<-ctx.Done()
+		return 0, "", saved.SetRecipe(context.WithoutCancel(ctx), x.Recipe)
+	}
+	x.Said++
+	line := saved.Entry{Key: fmt.Sprintf("%04d", x.Said), Value: []byte(text)}
+	return x.Said, "", saved.Write(ctx, saved.Recipe(x.Recipe), saved.Entries(line), saved.EmitBytes([]byte(text)))
+}
+
+func (x *storedRoom) Read(ctx context.Context, _ uint32) (lines []string, _ error) {
+	for e, err := range saved.Range(ctx, "", "") {
+		if err != nil {
+			return nil, err
+		}
+		lines = append(lines, string(e.Value))
+	}
+	return lines, nil
+}
+
+func (x *storedRoom) Remind(ctx context.Context, name string, seconds float64) error {
+	at := saved.Now(ctx).Add(time.Duration(seconds) * time.Second)
+	return saved.Write(ctx, saved.Reminder(name, at), saved.Wake(at.Add(time.Second)))
+}
+
+func (x *storedRoom) Wake(ctx context.Context) error { return x.OnReminder(ctx, "woken") }
+
+func (x *storedRoom) OnReminder(ctx context.Context, name string) error {
+	_, _, err := x.Say(ctx, name)
+	return err
+}
+
+func storedRooms(kind string, waiting chan<- struct{}) saved.AnyKind {
+	return saved.KindOf(kind, roomapi.RoomMethods, func(_ context.Context, r roomapi.Recipe) (roomapi.RoomServer, error) {
+		return &storedRoom{r, waiting}, nil
+	})
+}
+
+// runSaved runs "vatnode saved", expects an exit code and a part of its messages, and returns its output.
+func runSaved(t *testing.T, code int, says string, args ...string) string {
+	t.Helper()
+	var out, log bytes.Buffer
+	if got := execute(t.Context(), append([]string{"saved"}, args...), &out, &log); got != code || !strings.Contains(log.String(), says) {
+		t.Fatalf("vatnode saved %q: exit code %d, want %d, saying %q:\n%s", args, got, code, says, &log)
+	}
+	return out.String()
+}
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func say(t *testing.T, room roomapi.Room, text string) uint32 {
+	t.Helper()
+	number, _, err := room.Say(t.Context(), text)
+	check(t, err)
+	return number
+}
+
+// TestShowAndReplace repairs an object from another node, while one of its methods is still running.
+func TestShowAndReplace(t *testing.T) {
+	nodes, waiting := nodetest.New(t), make(chan struct{})
+	host := nodes.Start("host", func(c *vatwork.Config) { c.Schemas = append(c.Schemas, roomapi.RegisterSchema) })
+	service, err := saved.Serve(t.Context(), host, saved.ServeOptions{}, storedRooms("room", waiting))
+	check(t, err)
+	defer service.Close()
+	client := nodes.Start("client")
+	room := saved.At[roomapi.Room](client, "room", "a/b")
+	show := func(args ...string) (revision, compact string) {
+		var shown struct{ Revision string }
+		var b bytes.Buffer
+		text := []byte(runSaved(t, exitOK, "", append([]string{"show", "room/a/b", "--data", client.Data()}, args...)...))
+		check(t, errors.Join(json.Unmarshal(text, &shown), json.Compact(&b, text)))
+		return shown.Revision, b.String()
+	}
+	replace := func(code int, says, state, revision string) {
+		t.Helper()
+		runSaved(t, code, says, "replace", "room/a/b", state, "--revision", revision, "--data", client.Data())
+	}
+	say(t, room, "hello")
+	stale, _ := show()
+	say(t, room, "\xff")
+	check(t, room.Remind(t.Context(), "later", 3600))
+	revision, shown := show()
+	for _, want := range []string{`"exists":true`, `"state":{"said":2}`, `{"name":"","at":"`, `{"name":"later","at":"`,
+		`"entries":[{"key":"0001","value":"hello"},{"key":"0002","value":{"base64":"/w=="}}]`} {
+		if !strings.Contains(shown, want) {
+			t.Errorf("the output lacks %s:\n%s", want, shown)
+		}
+	}
+	if _, shown := show("--after", fmt.Sprintf("%x", "0001")); strings.Contains(shown, "0001") || !strings.Contains(shown, "0002") {
+		t.Errorf("with --after, the output is %s", shown)
+	}
+	replace(exitFailed, "the state has changed", `{"said": 7}`, stale)
+	replace(exitFailed, "sad", `{"sad": 7}`, revision)
+	replace(exitFailed, "JSON object", `null`, revision)
+
+	late := make(chan error)
+	go func() { _, _, err := room.Say(t.Context(), "wait"); late <- err }()
+	<-waiting
+	replace(exitOK, "", `{"said": 7}`, revision)
+	if err := <-late; !exc.IsType(err, exc.Disconnected) {
+		t.Errorf("a running method returns %v, want disconnected", err)
+	}
+	if got := say(t, room, "next"); got != 8 {
+		t.Errorf("the next line has the number %d, want 8", got)
+	}
+	if _, shown := show(); !strings.Contains(shown, "later") || !strings.Contains(shown, "hello") {
+		t.Errorf("reminders or entries are gone: %s", shown)
+	}
+	if out := runSaved(t, exitOK, "", "show", "room/new", "--data", host.Data()); !strings.Contains(out, `"exists": false`) {
+		t.Errorf("an object that was never used: %s", out)
+	}
+	runSaved(t, exitNotFound, "the kinds are: room", "show", "rom/a", "--data", host.Data())
+}
+
+// TestShowWithoutSchema shows an object whose program publishes no schema.
+func TestShowWithoutSchema(t *testing.T) {
+	host := nodetest.New(t).Start("host")
+	service, err := saved.Serve(t.Context(), host, saved.ServeOptions{}, storedRooms("room", nil))
+	check(t, err)
+	defer service.Close()
+	say(t, saved.At[roomapi.Room](host, "room", "a"), "hello")
+	file := filepath.Join(t.TempDir(), "other.capnp")
+	check(t, os.WriteFile(file, []byte("@0xc1a2b3d4e5f60718; struct Recipe { text @0 :Text; } struct Count { lines @0 :UInt32; }"), 0o600))
+	for _, tt := range []struct {
+		says, prints string
+		args         []string
+	}{
+		{"give --schema", `"stateBase64"`, nil},
+		{"", `"said": 1`, []string{"--schema", "../../../examples/rooms/roomapi/room.capnp"}},
+		{"0 structs", `"stateBase64"`, []string{"--schema", file}},
+		{"", `"lines": 1`, []string{"--schema", file, "--type", "Count"}},
+	} {
+		if out := runSaved(t, exitOK, tt.says, append([]string{"show", "room/a", "--data", host.Data()}, tt.args...)...); !strings.Contains(out, tt.prints) {
+			t.Errorf("with %q, the output lacks %s:\n%s", tt.args, tt.prints, out)
+		}
+	}
+}

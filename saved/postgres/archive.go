@@ -1,0 +1,170 @@
+package postgres
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"errors"
+	"iter"
+	"time"
+
+	"github.com/vatwork/vatwork/saved"
+	"github.com/vatwork/vatwork/saved/database"
+)
+
+var _ database.Archive = (*Database)(nil)
+
+// storeOf returns the name of a part in the tables.
+func (d *Database) storeOf(part int) string {
+	if part == database.References {
+		return d.store
+	}
+	return d.slotStore(part)
+}
+
+// Snapshot implements database.Archive. It reads in one transaction, which blocks no writer.
+func (d *Database) Snapshot(ctx context.Context, first, last int) iter.Seq2[database.Row, error] {
+	return func(yield func(database.Row, error) bool) {
+		if err := d.snapshot(ctx, first, last, func(r database.Row) bool { return yield(r, nil) }); err != nil {
+			yield(database.Row{}, err)
+		}
+	}
+}
+
+func (d *Database) snapshot(ctx context.Context, first, last int, yield func(database.Row) bool) error {
+	if last > 0 && d.pool.Stats().MaxOpenConnections == 1 { // The node could not renew its membership meanwhile.
+		return errors.New("a snapshot needs a connection of its own, and the pool may open only one")
+	}
+	var s server
+	var conn *sql.Conn
+	step := func(f func(context.Context, connection) error) error {
+		used := conn
+		_, err := await(ctx, d, d.timeout, nil, func(ctx context.Context) (_ struct{}, err error) {
+			d.pool.interruptible(ctx, used, func(ctx context.Context) { err = f(ctx, connection{used, d.pool.isLibPQ}) })
+			return struct{}{}, err
+		})
+		return err
+	}
+	hasTables := false
+	err := d.setUp(ctx, func() (err error) { // This also gets stale connections out of the pool.
+		hasTables, err = d.hasTables(ctx)
+		return err
+	})
+	if err != nil || !hasTables {
+		return err
+	}
+	if conn, err = d.pool.acquire(ctx); err != nil {
+		return err
+	}
+	defer func() { go discard(conn) }() // That ends the transaction. It waits for a statement that was given up.
+	err = step(func(ctx context.Context, c connection) error {
+		return cmp.Or(c.exec(ctx, `BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY`),
+			c.queryRow(ctx, `SELECT `+serverColumns).Scan(&s.isReplica, &s.incarnation))
+	})
+	for part, after := first, ""; part <= last && err == nil; {
+		var p page
+		f, from := fence{Store: d.storeOf(part), Incarnation: s.incarnation}, after
+		err = step(func(ctx context.Context, c connection) (err error) {
+			p, err = readPage(ctx, c, f, "", from)
+			return err
+		})
+		if err != nil {
+			break
+		}
+		for _, e := range p.entries {
+			if after = e.Key; !yield(database.Row{Part: part, Entry: e}) {
+				return nil
+			}
+		}
+		if !p.hasMore {
+			part, after = part+1, ""
+		}
+	}
+	return explain(err)
+}
+
+func (d *Database) hasTables(ctx context.Context) (bool, error) {
+	return runOn(ctx, d, d.timeout, func(ctx context.Context, c connection) (has bool, err error) {
+		err = c.queryRow(ctx, `SELECT to_regclass('vatwork_entries') IS NOT NULL`).Scan(&has)
+		return has, err
+	})
+}
+
+// Put implements database.Archive. It creates the store if there is none.
+func (d *Database) Put(ctx context.Context, rows []database.Row) error {
+	entries := map[string][]saved.Entry{}
+	var stores []fence
+	for _, r := range rows {
+		store := d.storeOf(r.Part)
+		if entries[store] == nil {
+			stores = append(stores, fence{Store: store})
+		}
+		entries[store] = append(entries[store], r.Entry)
+	}
+	for {
+		count, err := runOn(ctx, d, d.timeout, func(ctx context.Context, c connection) (int, error) {
+			var parts []part
+			err := c.query(ctx, func(rows *sql.Rows) error {
+				var f fence
+				err := rows.Scan(&f.Store, &f.Epoch, &f.Holder, &f.Incarnation)
+				parts = append(parts, newPart(f, entries[f.Store]))
+				return err
+			}, `SELECT store, term, holder, `+rowIncarnation+` FROM vatwork_stores s JOIN json_to_recordset($1::text::json) f (store text) USING (store)`,
+				asJSON(stores))
+			if err != nil || len(parts) < len(stores) {
+				return -1, err
+			}
+			result, err := d.write(ctx, c, parts...)
+			return len(result.written), err
+		})
+		if stateOf(err) == undefinedTable || err == nil && count < 0 {
+			err = d.setUp(ctx, func() error { return d.prepareSlots(ctx) })
+		} else if err == nil && count == len(stores) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		// Otherwise a slot has moved to another node meanwhile.
+	}
+}
+
+// IsInUse reports whether a node renews its membership or its claim. After a crash, it takes the node's
+// Options.Takeover to find that out.
+func (d *Database) IsInUse(ctx context.Context) (bool, error) {
+	type usage struct {
+		beats    int64
+		takeover time.Duration
+	}
+	look := func(ctx context.Context, c connection) (u usage, err error) {
+		err = c.query(ctx, func(rows *sql.Rows) error {
+			var store, holder string
+			var beat int64
+			err := rows.Scan(&store, &beat, &holder)
+			if _, isMember := d.memberOf(store); isMember {
+				takeover, _ := parsePresence(holder)
+				u = usage{u.beats + beat, max(u.takeover, cmp.Or(takeover, d.takeover))}
+			} else if store == d.store {
+				_, _, takeover := parseHolder(holder)
+				u = usage{u.beats + beat, max(u.takeover, cmp.Or(takeover, d.takeover))}
+			}
+			return err
+		}, `SELECT store, beat, holder FROM vatwork_stores WHERE holder <> '' AND starts_with(store, $1)`, d.store)
+		if stateOf(err) == undefinedTable {
+			err = nil
+		}
+		return u, err
+	}
+	var first usage
+	err := d.setUp(ctx, func() (err error) {
+		first, err = runOn(ctx, d, d.timeout, look)
+		return err
+	})
+	for began := time.Now(); err == nil && time.Since(began) < first.takeover; time.Sleep(100 * time.Millisecond) {
+		var now usage
+		if now, err = runOn(ctx, d, d.timeout, look); err == nil && now != first {
+			return true, nil
+		}
+	}
+	return false, err
+}
