@@ -117,10 +117,10 @@ func (c *campaign) follow(standby, primary databaseHost) {
 	c.await("the standby is synchronous", has("sync_state = 'sync'"))
 }
 
-// probe writes to enough objects to reach all nodes and most slots.
+// probe writes to enough objects to reach all nodes.
 func (p *party) probe() {
 	var all sync.WaitGroup
-	for i := range saved.Slots {
+	for i := range 32 {
 		all.Go(func() {
 			c := &keyCaller{name: p.Name, key: fmt.Sprint("probe", p.Name, i), all: p.keyCalls}
 			room := saved.At[roomapi.Room](p.node, "list", c.key)

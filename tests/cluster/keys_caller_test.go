@@ -59,7 +59,7 @@ type keyCaller struct {
 	all *keyCalls // The callers of a node share it.
 }
 
-// callKeys starts a caller for each ledger, those of the meters, and the witnesses.
+// callKeys starts a caller for each ledger, those of the meters and the doors, and the witnesses.
 func (p *party) callKeys(w keyWork) (err error) {
 	p.stop, p.keyCalls = make(chan struct{}), &keyCalls{Numbers: map[string]uint32{}, Failures: map[string]int{}}
 	for i := range w.Ledgers {
@@ -68,6 +68,12 @@ func (p *party) callKeys(w keyWork) (err error) {
 		p.callers.Go(c.run)
 	}
 	p.meters = p.readMeters()
+	links, err := saved.Open(context.Background(), p.node, saved.Options{})
+	if err != nil {
+		return err
+	}
+	stop := p.stop
+	p.callers.Go(func() { p.keepRevoking(links, stop) })
 	p.recorder, err = newRecorder(p.Folder)
 	for i := range w.Witnesses {
 		p.callers.Go(p.newWitness(i).run)

@@ -46,6 +46,9 @@ func (p *party) serveKeys(ctx context.Context, database string) error {
 		saved.KindOf("meter", roomapi.RoomMethods, func(_ context.Context, r roomapi.Recipe) (roomapi.RoomServer, error) {
 			return &meter{Recipe: r}, nil
 		}),
+		saved.KindOf("door", roomapi.RoomMethods, func(context.Context, roomapi.Recipe) (roomapi.RoomServer, error) {
+			return &door{party: p}, nil
+		}),
 		saved.KindOf("register", roomapi.RoomMethods, openRegister),
 		saved.KindOf("list", roomapi.RoomMethods, func(_ context.Context, r roomapi.Recipe) (roomapi.RoomServer, error) {
 			return &list{Recipe: r}, nil

@@ -39,7 +39,7 @@ const (
 
 // TestHostsServeKeys calls objects by key while random faults hit their nodes, the network and the database server. No line and no reminder that was
 // acknowledged may be lost, no call may run twice, no server may write after the next one has begun, each history has to be linearizable, followers have
-// to get each event once and in order, and each object has to answer in the end.
+// to get each event once and in order, no method may begin after its link was revoked, and each object has to answer in the end.
 func TestHostsServeKeys(t *testing.T) {
 	c := newCampaign(t, 0)
 	ofServers, ofAll := slices.Concat(processFaults, databaseFaults, writeFaults), commonFaults
@@ -237,6 +237,7 @@ func (c *campaign) checkCalls() {
 		c.describe(r.Calls.Slow)
 	}
 	c.checkHistories()
+	c.checkRevocations()
 	began, count := time.Now(), 0
 	for i := range ledgers {
 		r, err := c.callers[0].ask(order{Read: ledgerKey(i)})

@@ -55,7 +55,7 @@ type order struct {
 	Say      string   // add a line with this id to the first ledger, and report which process has it
 	Keys     *keyWork // start callers of objects by key
 	Read     string   // report the lines of the ledger with this key
-	Probe    bool     // write to objects in most slots, and wait until each has acknowledged that
+	Probe    bool     // write to objects at all nodes, and wait until each has acknowledged that
 	Look     bool     // let the witnesses look at all of their objects again, and finish their record
 	Remind   string   // set a reminder for in an hour, at the ledger with this key
 	Reminded string   // wait until it has come
