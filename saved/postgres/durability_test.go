@@ -180,6 +180,28 @@ func TestRowsGoBack(t *testing.T) {
 	}
 }
 
+// TestOthersReconnect lets one node notice a new incarnation before another one, which keeps its row for a while.
+func TestOthersReconnect(t *testing.T) {
+	pool := inSchema(t, "reconnect", "")
+	d, slow := New(pool, Options{Takeover: time.Hour}), New(pool, Options{Takeover: time.Hour})
+	d.reconnectGrace, slow.slotTakeover = time.Hour, time.Nanosecond
+	m, _ := takeThree(t, d)
+	other, err := slow.Join(t.Context(), "b")
+	if err != nil {
+		t.Fatal(err)
+	}
+	run(t, pool, `VACUUM FULL vatwork_stores`) // The table gets a new file.
+	for _, want := range []bool{true, false} {
+		renew(t, m)
+		renew(t, m)
+		renew(t, m)
+		if _, isListed := m.seen[other.(*members).id]; isListed != want {
+			t.Errorf("with a grace of %v, the silent node is a member: %v", d.reconnectGrace, isListed)
+		}
+		d.reconnectGrace = 0
+	}
+}
+
 // setServer changes a setting of the shared server until the test ends, or the returned function is called.
 func setServer(t *testing.T, pool *sql.DB, name, value string) (reset func()) {
 	run(t, pool, fmt.Sprintf(`ALTER SYSTEM SET %s = '%s'`, name, value), `SELECT pg_reload_conf()`)

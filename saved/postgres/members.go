@@ -27,6 +27,7 @@ type members struct {
 	beats       int64               // The column beat of its row is at least this high, unless the database went back.
 	seen        map[string]sighting // of other members, by id
 	looked      time.Time           // when Renew last read the rows
+	reentered   time.Time           // when the node noticed a new incarnation: see Database.reconnectGrace
 	epochs      [saved.Slots]int64  // of the slots, as Renew has read them
 	highest     [saved.Slots]int64  // the highest epochs that Renew has ever read
 
@@ -129,6 +130,7 @@ func (m *members) renew(ctx context.Context, p saved.Presence) (saved.Ownership,
 	if !rows.isRenewed {
 		if slices.ContainsFunc(rows.members, func(row memberRow) bool { return row.id == m.id }) {
 			m.db.log().Warn("PostgreSQL has restarted, failed over or been restored: objects by key are loaded again")
+			m.reentered = time.Now()
 		} else {
 			m.db.log().Warn("the other nodes took this one for dead, because it did not reach the database in time, or the database was restored: objects by key go to them", "takeover", m.lease.takeover)
 		}
@@ -195,7 +197,9 @@ func (m *members) beat(ctx context.Context, p saved.Presence) (snapshot, error) 
 func (m *members) removeDead(ctx context.Context, all []memberRow) (alive []memberRow, again time.Duration, err error) {
 	now := time.Now()
 	passed := min(now.Sub(m.looked), 2*m.Interval())
-	m.looked = now
+	if m.looked = now; now.Sub(m.reentered) < m.db.reconnectGrace {
+		passed = 0
+	}
 	for _, member := range all {
 		switch left := m.timeLeft(member, passed); {
 		case left <= 0:

@@ -40,6 +40,10 @@ type Database struct {
 	takeover     time.Duration // of the whole store
 	slotTakeover time.Duration // of the slots of objects by key
 
+	// reconnectGrace is how long after a failover silent nodes are not taken for dead. Each needs some seconds to reach
+	// the new server, and their slots would otherwise move twice.
+	reconnectGrace time.Duration
+
 	ownLog       *slog.Logger                // Options.Logger
 	nodeLog      atomic.Pointer[slog.Logger] // see LogTo
 	callFunction atomic.Pointer[string]      // see findFunction
@@ -50,13 +54,14 @@ type Database struct {
 // idle connections but two, and opening one takes longer than a statement.
 func New(pool *sql.DB, o Options) *Database {
 	d := &Database{
-		allowFsyncOff: o.AllowFsyncOff,
-		store:         cmp.Or(o.Store, "saved"),
-		timeout:       cmp.Or(o.Takeover, 10*time.Second),
-		timePerMiB:    time.Second,
-		takeover:      cmp.Or(o.Takeover, 10*time.Second),
-		slotTakeover:  cmp.Or(o.Takeover, 1400*time.Millisecond),
-		ownLog:        o.Logger,
+		allowFsyncOff:  o.AllowFsyncOff,
+		store:          cmp.Or(o.Store, "saved"),
+		timeout:        cmp.Or(o.Takeover, 10*time.Second),
+		reconnectGrace: 5 * time.Second,
+		timePerMiB:     time.Second,
+		takeover:       cmp.Or(o.Takeover, 10*time.Second),
+		slotTakeover:   cmp.Or(o.Takeover, 1400*time.Millisecond),
+		ownLog:         o.Logger,
 	}
 	d.pool = &connector{DB: pool, isLibPQ: isLibPQ(pool), log: d.log, spare: make(chan *sql.Conn)}
 	return d

@@ -58,15 +58,16 @@ func testFailovers(t *testing.T, driver string) {
 	for range *failovers {
 		c.follow(standby, primary)
 		time.Sleep(2*time.Second + time.Duration(random.Int64N(int64(time.Second))))
-		cut := time.Now()
+		cpu, cut := c.cpu(), time.Now()
 		c.must(w.plug(primary.host, false))
 		time.Sleep(time.Duration(random.Int64N(int64(50 * time.Millisecond << random.IntN(8))))) // until somebody notices
 		c.must(standby.Run("pg_ctl", "promote", "-w", "-D", standby.Data()))
 		promoted := time.Now()
 		c.past = append(c.past, pastFault{cut.Sub(c.began), promoted.Sub(c.began), "failover", "all"})
 		recoveries = append(recoveries, c.tell(c.callers, order{Probe: true}))
-		t.Logf("%s was promoted %v after the cut, and all objects took writes %v later", standby.Listen,
-			promoted.Sub(cut).Round(time.Millisecond), time.Since(promoted).Round(time.Millisecond))
+		t.Logf("%s was promoted %v after the cut, and all objects took writes %v later; the nodes used %v of CPU",
+			standby.Listen, promoted.Sub(cut).Round(time.Millisecond), time.Since(promoted).Round(time.Millisecond),
+			(c.cpu() - cpu).Round(time.Millisecond))
 		c.must(primary.Crash())
 		c.must(w.plug(primary.host, true))
 		primary, standby = standby, primary
