@@ -14,6 +14,10 @@ import (
 type Admission struct {
 	Calls int    // 0 means 1,024
 	Bytes uint64 // the size of the parameters of these calls; 0 means 64 MiB
+
+	// IdempotencyKeys admits calls with vat.WithIdempotencyKey, which are otherwise refused. The object then has to
+	// deduplicate them, as those of saved.Serve do.
+	IdempotencyKeys bool
 }
 
 // The defaults of Admission.

@@ -13,6 +13,7 @@ import (
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/saved/internal/activation"
 	"github.com/vatwork/vatwork/saved/internal/exception"
+	"github.com/vatwork/vatwork/saved/internal/keyed"
 	"github.com/vatwork/vatwork/saved/internal/references"
 	"github.com/vatwork/vatwork/saved/internal/storage"
 	"github.com/vatwork/vatwork/vat"
@@ -123,6 +124,9 @@ func Update[R any](ctx context.Context, set func(R) error) error {
 	}
 	recipe, err := recipeOf(a.Object.Kind, set)
 	if err != nil {
+		return err
+	}
+	if isHeld, err := keyed.HoldRecipe(ctx, recipe); isHeld {
 		return err
 	}
 	return a.Write(ctx, func() error { return a.Object.Backend.WriteRecipe(ctx, recipe) })

@@ -16,6 +16,7 @@ import (
 
 	"github.com/vatwork/vatwork/examples/saved/chat"
 	"github.com/vatwork/vatwork/saved"
+	"github.com/vatwork/vatwork/vat"
 )
 
 // A simRoom numbers the calls that it runs. Each has an entry under its name, and one under its number.
@@ -33,11 +34,12 @@ func (x *simRoom) Say(ctx context.Context, name string) (uint32, error) {
 	if next, isRing := strings.CutPrefix(name, "ring "); isRing {
 		return x.ring(ctx, next)
 	}
-	if _, isSecond := x.sim.ran.LoadOrStore(saved.Key(ctx)+"/"+name, true); isSecond {
+	hasKey := strings.HasPrefix(name, "once") // The call has an idempotency key, and the room doesn't deduplicate it.
+	if _, isSecond := x.sim.ran.LoadOrStore(saved.Key(ctx)+"/"+name, true); isSecond && !hasKey {
 		x.sim.Errorf("%s of %s runs twice", name, saved.Key(ctx))
 	}
 	name, _, _ = strings.Cut(name, " ")
-	if known, err := saved.Get(ctx, name); known != nil || err != nil {
+	if known, err := saved.Get(ctx, name); known != nil && !hasKey || err != nil {
 		number, _ := strconv.Atoi(string(known))
 		return uint32(number), err
 	}
@@ -152,8 +154,16 @@ func (s *sim) callUntilAnswered(room chat.Room) {
 func (c *simCaller) say() {
 	c.calls++
 	name := fmt.Sprint("call", c.calls)
+	hasKey := c.calls%2 == 0
+	if hasKey {
+		name = fmt.Sprint("once", c.calls)
+	}
 	for attempt := 1; ; attempt++ {
-		n, err := c.room().Say(context.Background(), fmt.Sprint(name, " attempt ", attempt))
+		ctx, text := context.Background(), fmt.Sprint(name, " attempt ", attempt)
+		if hasKey {
+			ctx, text = vat.WithIdempotencyKey(ctx, name), name
+		}
+		n, err := c.room().Say(ctx, text)
 		switch {
 		case c.client.Context().Err() != nil:
 			return // A call had no answer.

@@ -46,10 +46,12 @@ const (
 	FeatureCallContext Features = 1 << vatnet.Feature_callContext
 	// FeatureDeadlockProbes is the interface Deadlocks, which finds deadlocks across vats.
 	FeatureDeadlockProbes Features = 1 << vatnet.Feature_deadlockProbes
+	// FeatureIdempotencyKeys means that the idempotency key of a call is never ignored.
+	FeatureIdempotencyKeys Features = 1 << vatnet.Feature_idempotencyKeys
 
 	// AllFeatures is everything this version knows.
 	AllFeatures = FeatureHandoff | FeatureKeptResults | FeatureForwardedContacts | FeatureCallForwarding |
-		FeatureResultsToYourself | FeatureOwnDialect | FeatureCallContext | FeatureDeadlockProbes
+		FeatureResultsToYourself | FeatureOwnDialect | FeatureCallContext | FeatureDeadlockProbes | FeatureIdempotencyKeys
 )
 
 // Has reports whether every feature of x is in f.

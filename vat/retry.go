@@ -23,7 +23,7 @@ const (
 //	err := vat.Retry(ctx, func() (err error) { text, err = greeter.Greet(ctx, "world"); return err })
 //
 // The call may have run before it failed. So use Retry only for calls that may run twice, such as calls that read, or that set the same value
-// again. f needs a live reference, or has to get a new one each time: other references stay broken.
+// again. For other calls, see [RetryWithKey]. f needs a live reference, or has to get a new one each time: other references stay broken.
 //
 // Retry pauses between the attempts, longer each time. It returns any other error at once. It gives up after 10 attempts in a row that
 // failed within 5 seconds, when ctx ends, or when the vat of the caller has closed.

@@ -17,7 +17,7 @@ import (
 )
 
 func serve(ctx context.Context, node *vatwork.Node, b bank) (*saved.Service, error) {
-	return saved.Serve(ctx, node, saved.ServeOptions{},
+	return saved.Serve(ctx, node, saved.ServeOptions{IdempotencyAge: 365 * 24 * time.Hour}, // longer than any order takes
 		saved.KindOf("show", ticketapi.ShowMethods, func(_ context.Context, r ticketapi.ShowRecipe) (ticketapi.ShowServer, error) {
 			return &show{r}, nil
 		}),

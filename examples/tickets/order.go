@@ -66,10 +66,10 @@ func (o *order) Wake(ctx context.Context) error {
 	return saved.StartWrite(ctx, saved.Recipe(o.OrderRecipe))
 }
 
-// run begins again from the top after an error or a crash. That does no harm, because the show and the bank know the
-// order by its key.
+// run starts over after an error or a crash. The order's key is the idempotency key, so no step takes effect twice.
 func (o *order) run(ctx context.Context) (ticketapi.Step, error) {
 	show, key := saved.At[ticketapi.Show](o.node, "show", o.Show), saved.Key(ctx)
+	ctx = vat.WithIdempotencyKey(ctx, key)
 	if err := show.Reserve(ctx, key, o.Seat); errors.Is(err, taken) {
 		return ticketapi.StepRefused, nil
 	} else if err != nil {

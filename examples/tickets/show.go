@@ -12,15 +12,14 @@ import (
 
 const taken vat.ErrorCode = "the seat is taken"
 
-// A show keeps the seats that are reserved or sold. Its methods can run twice for an order.
+// A show keeps the seats that are reserved or sold.
 type show struct{ ticketapi.ShowRecipe }
 
 func (s *show) Reserve(ctx context.Context, order string, number uint32) error {
-	if i := slices.IndexFunc(s.Seats, func(x ticketapi.Seat) bool { return x.Number == number }); i < 0 {
-		s.Seats = append(s.Seats, ticketapi.Seat{Number: number, Order: order})
-	} else if s.Seats[i].Order != order {
+	if slices.ContainsFunc(s.Seats, func(x ticketapi.Seat) bool { return x.Number == number }) {
 		return fmt.Errorf("seat %d: %w", number, taken)
 	}
+	s.Seats = append(s.Seats, ticketapi.Seat{Number: number, Order: order})
 	return saved.StartWrite(ctx, saved.Recipe(s.ShowRecipe))
 }
 

@@ -69,6 +69,9 @@ enum Feature {
   # Call.params has a third pointer, to a CallContext. A vat that passes a call on passes that on with it.
   deadlockProbes @7;
   # The vat answers the interface Deadlocks.
+  idempotencyKeys @8;
+  # The vat deduplicates, forwards or refuses a call with the metadata "vatwork-idempotency-key", but never ignores the key.
+  # Such a call is not sent to a vat without this feature.
 }
 
 const abortIdle :Text = "idle";

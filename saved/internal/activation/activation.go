@@ -29,6 +29,7 @@ type Activation struct {
 	remover   *methodContext // of the method that has called Remove; nil before
 
 	latest atomic.Pointer[commit.Write] // of StartWrite; nil before the first one
+	hold   atomic.Pointer[hold]         // changes with Object.Updating locked
 
 	broken context.Context         // ends when the activation is broken
 	fail   context.CancelCauseFunc // ends broken
@@ -44,7 +45,7 @@ func Of(ctx context.Context) *Activation {
 
 // Write calls f, which writes entries of the object for the method with ctx, unless the activation is over.
 func (a *Activation) Write(ctx context.Context, f func() error) error {
-	a.Object.Updating.Lock()
+	a.lockFor(ctx)
 	defer a.Object.Updating.Unlock()
 	if err := a.mayWrite(ctx); err != nil {
 		return err
@@ -153,10 +154,8 @@ func (c *methodContext) Err() error            { return c.now().Err() }
 
 func (c *methodContext) Value(key any) any {
 	switch key {
-	case methodKey{}:
+	case methodKey{}, gate.Key{}:
 		return c
-	case gate.Key{}:
-		return c.activation
 	case actors.ScopeKey{}:
 		return c.activation.scope
 	}

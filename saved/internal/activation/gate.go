@@ -10,13 +10,13 @@ import (
 )
 
 // The memory of a server may be ahead of its disk, by the writes of StartWrite. Nobody sees that, because nothing leaves the server before these writes
-// have ended: results wait in awaitDisk, and calls in Sync, which makes the activation a gate.Gate.
+// have ended: results wait in awaitDisk, and calls in Sync, which makes their context a gate.Gate.
 
 // StartWrite is like Write, but f only starts the write. It has to depend on the previous one, and to call ended.
 //
 // The server has changed its memory already. So if f fails, the activation is broken, too, and the method fails with that error.
 func (a *Activation) StartWrite(ctx context.Context, f func(ended func(error)) (*commit.Write, error)) error {
-	a.Object.Updating.Lock()
+	a.lockFor(ctx)
 	defer a.Object.Updating.Unlock()
 	var w *commit.Write
 	err := a.mayWrite(ctx)
@@ -24,13 +24,19 @@ func (a *Activation) StartWrite(ctx context.Context, f func(ended func(error)) (
 		w, err = f(a.breakIfUnsure)
 	}
 	if err != nil {
-		methodOf(ctx).refusal.CompareAndSwap(nil, &err)
-		_ = a.Sync() // Otherwise end would not wait for the earlier writes.
-		a.fail(exception.Disconnected("the object was closed, because a write was refused: %v", err))
-		w = commit.Failed(err)
+		a.refuseLocked(methodOf(ctx), err)
+		return err
 	}
 	a.latest.Store(w)
-	return err
+	return nil
+}
+
+// refuseLocked breaks the activation, and makes a method fail with err. The caller holds Object.Updating.
+func (a *Activation) refuseLocked(method *methodContext, err error) {
+	method.refusal.CompareAndSwap(nil, &err)
+	_ = a.Sync() // Otherwise end would not wait for the earlier writes.
+	a.fail(exception.Disconnected("the object was closed, because a write was refused: %v", err))
+	a.latest.Store(commit.Failed(err))
 }
 
 // Sync waits until all writes that have started are on disk.
@@ -50,15 +56,23 @@ func (c *methodContext) awaitDisk() error {
 	if refusal := c.refusal.Load(); refusal != nil {
 		return *refusal
 	}
+	if a.hold.Load() != nil {
+		c.goOn()
+		a.awaitHold()
+	}
 	if err := context.Cause(a.broken); err != nil {
 		return err
 	}
 	w := a.latest.Load()
 	if w.IsPending() {
-		// After a streaming call has failed, the later ones must not run. So they have to wait for its outcome.
-		if call := ref.IncomingOf(c.Context); call != nil && call.Stream() == 0 {
-			call.Go()
-		}
+		c.goOn()
 	}
 	return a.await(w)
+}
+
+// goOn lets the next call begin, except in a stream: after a streaming call has failed, the later ones must not run.
+func (c *methodContext) goOn() {
+	if call := ref.IncomingOf(c.Context); call != nil && call.Stream() == 0 {
+		call.Go()
+	}
 }

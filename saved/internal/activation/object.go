@@ -56,7 +56,10 @@ var Policy = actors.Policy{Restarts: 1000, MaxBackoff: time.Second}
 // Start starts the actor of o.
 func (o *Object) Start(v *vat.Vat, name string) (err error) {
 	o.mu = lock.New()
-	virtual := func(c *actors.HostConfig) { c.WithoutCall, c.IsPermanent = ref.IsOwn(o.Methods), true }
+	virtual := func(c *actors.HostConfig) {
+		c.WithoutCall, c.IsPermanent = ref.IsOwn(o.Methods), true
+		_, c.Admission.IdempotencyKeys = o.Backend.(Deduplicator)
+	}
 	o.Client, err = vat.Spawn[capnp.Client](v, addMethods, o.newInstance, vat.Named(name), vat.Supervised(Policy), virtual)
 	return err
 }
@@ -115,7 +118,7 @@ func (o *Object) run(caller context.Context, method func(context.Context, *Serve
 	}()
 	// Opening the server takes time, in which the reference may have been revoked.
 	if err = caller.Err(); err == nil || ref.IsForgotten(caller) { //lint:ignore SA1019 there is no other way to ask
-		err = method(ctx, a.server)
+		err = a.invoke(ctx, method)
 	}
 	hasPanicked = false
 	err = cmp.Or(ctx.awaitDisk(), err)

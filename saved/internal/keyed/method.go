@@ -60,16 +60,21 @@ func Now(ctx context.Context) time.Time {
 
 // synced returns the object whose method runs with ctx, once the writes that it has started are on disk.
 func synced(ctx context.Context) (*object, error) {
-	_, o, err := methodOf(ctx)
+	a, o, err := methodOf(ctx)
 	if err != nil {
 		return nil, err
+	}
+	if _, _, isHolding := onceOf(ctx).pending(); isHolding {
+		return o, a.Sync() // The caller takes the held writes into account.
 	}
 	return o, gate.Pass(ctx)
 }
 
 func Sync(ctx context.Context) error {
-	_, err := synced(ctx)
-	return err
+	if _, _, err := methodOf(ctx); err != nil {
+		return err
+	}
+	return gate.Pass(ctx)
 }
 
 func Get(ctx context.Context, key string) ([]byte, error) {
@@ -77,7 +82,14 @@ func Get(ctx context.Context, key string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	value, err := o.slot.Get(ctx, ownEntries+o.id+key)
+	key = ownEntries + o.id + key
+	held, removes, _ := onceOf(ctx).pending()
+	if i := slices.IndexFunc(held, func(e database.Entry) bool { return e.Key == key }); i >= 0 {
+		return bytes.Clone(held[i].Value), nil
+	} else if removes {
+		return nil, nil
+	}
+	value, err := o.slot.Get(ctx, key)
 	return value, unreadEntry(err)
 }
 
@@ -92,6 +104,9 @@ func unreadEntry(err error) error {
 func Range(ctx context.Context, prefix, after string) iter.Seq2[database.Entry, error] {
 	return func(yield func(database.Entry, error) bool) {
 		o, err := synced(ctx)
+		if held, removes, _ := onceOf(ctx).pending(); err == nil && (len(held) > 0 || removes) {
+			err = activation.Of(ctx).Refuse(ctx, activation.Unsupported("Range would miss the entries that the method has changed, which are held until it returns"))
+		}
 		if err != nil {
 			yield(database.Entry{}, err)
 			return
@@ -116,13 +131,19 @@ func Remove(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return a.Remove(ctx, func() error { return o.remove(ctx) })
+	if c := onceOf(ctx); c != nil {
+		return c.holdRemove(ctx)
+	}
+	return a.Remove(ctx, func() error { return o.remove(ctx, &update{}) })
 }
 
 func Write(ctx context.Context, changes ...Change) error {
 	a, o, err := methodOf(ctx)
 	if err != nil {
 		return err
+	}
+	if c := onceOf(ctx); c != nil {
+		return c.hold(ctx, changes)
 	}
 	u, err := o.collect(changes)
 	if err != nil {
@@ -136,14 +157,18 @@ func StartWrite(ctx context.Context, changes ...Change) error {
 	if err != nil {
 		return err
 	}
+	if c := onceOf(ctx); c != nil {
+		if err := c.hold(ctx, changes); err != nil {
+			return a.Refuse(ctx, err)
+		}
+		return nil
+	}
 	return a.StartWrite(ctx, func(ended func(error)) (*commit.Write, error) {
 		u, err := o.collect(changes)
 		if err != nil {
 			return nil, err
 		}
-		for i, e := range u.entries {
-			u.entries[i].Value = bytes.Clone(e.Value) // The method may use the memory again.
-		}
+		u.ownValues(0)
 		u.ended = ended
 		return o.start(ctx, u)
 	})
@@ -151,7 +176,11 @@ func StartWrite(ctx context.Context, changes ...Change) error {
 
 // collect returns the update that makes the changes, or an error if they exceed a limit.
 func (o *object) collect(changes []Change) (*update, error) {
-	u := &update{object: o}
+	return o.extend(&update{object: o}, changes)
+}
+
+// extend is like collect, but adds the changes to u.
+func (o *object) extend(u *update, changes []Change) (*update, error) {
 	for _, change := range changes {
 		if err := change(u); err != nil {
 			return nil, err
@@ -178,6 +207,13 @@ type update struct {
 	ended     func(error) // may be nil
 }
 
+// ownValues copies the values of the entries from an index on, because the method may use their memory again.
+func (u *update) ownValues(from int) {
+	for i := from; i < len(u.entries); i++ {
+		u.entries[i].Value = bytes.Clone(u.entries[i].Value)
+	}
+}
+
 // size returns the bytes of the recipe, the entries and the events. Of entries with the same key, only the last one is written.
 func (u *update) size() int {
 	size, counted := len(u.recipe), map[string]bool{}
@@ -191,6 +227,15 @@ func (u *update) size() int {
 		size += len(e.Data)
 	}
 	return size
+}
+
+// HoldRecipe adds a recipe to the held writes of a call with an idempotency key. isHeld is false for other calls.
+func HoldRecipe(ctx context.Context, recipe []byte) (isHeld bool, err error) {
+	c := onceOf(ctx)
+	if c == nil {
+		return false, nil
+	}
+	return true, c.hold(ctx, []Change{Recipe(func(*activation.Kind) ([]byte, error) { return recipe, nil })})
 }
 
 // Recipe replaces the recipe by the result of encode.

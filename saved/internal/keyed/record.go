@@ -172,8 +172,8 @@ func (r *record) setAlarms(now schedule, changes []reschedule) {
 }
 
 // remove removes the object. The number of its entries is not bounded. So the first write only marks the object as removed: its entry names no kind
-// any more. The others follow, after a crash when the object is opened next.
-func (r *record) remove(ctx context.Context) error {
+// any more. The others follow, after a crash when the object is opened next. u has what else the first write changes.
+func (r *record) remove(ctx context.Context, u *update) error {
 	ctx = context.WithoutCancel(ctx) // as in start
 	mark, err := storage.ObjectEntry(r.id, storeapi.Object{})
 	if err != nil {
@@ -183,7 +183,7 @@ func (r *record) remove(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	u := &update{entries: []database.Entry{mark}}
+	u.entries = append(u.entries, mark)
 	for name := range all {
 		u.reminders = append(u.reminders, reschedule{name, func(old reminder) reminder { return old.movedTo(time.Time{}) }})
 	}

@@ -38,6 +38,9 @@ type Config struct {
 	EventAge   time.Duration // see saved.ServeOptions
 	EventCount int64
 
+	IdempotencyAge   time.Duration
+	IdempotencyCount int64
+
 	Find     func(ctx context.Context, node string) (storeapi.Host, error) // returns the Host of another node
 	IsMember func(transport.VatID) bool                                    // of the cluster
 	Failed   func() []string                                               // see slotConfig
@@ -96,6 +99,7 @@ func Start(ctx context.Context, v *vat.Vat, c Config) (*Service, error) {
 	s.tasks.Go(func() { s.keepWaking(s.running) })
 	s.tasks.Go(func() { s.every(s.Idle, s.sweep) })
 	s.tasks.Go(func() { s.every(min(s.Idle, time.Minute), s.trimFeeds) })
+	s.tasks.Go(func() { s.every(min(s.Idle, time.Minute), s.trimReceipts) })
 	return s, nil
 }
 

@@ -32,6 +32,8 @@ type slot struct {
 	feeds   map[string]*feed  // by kind
 	alarms  map[string]*alarm // by queue
 
+	receipts receipts
+
 	remoteSessions lock.Counter // of callers from other vats
 	localSessions  lock.Counter
 	shutdown       atomic.Pointer[shutdown] // replaced by serve
@@ -50,6 +52,7 @@ func newSlot(s *Service, number int, held database.Held) *slot {
 		unhosted: lock.New(), advanced: make(chan struct{}), objects: map[string]*object{},
 	}
 	x.writes = commit.Lane{Queue: &s.writes, Held: held, Set: x.Set}
+	x.receipts = receipts{slot: x, unwritten: map[string]*receipt{}}
 	x.alarms = map[string]*alarm{wakeQueue: {slot: x, queue: wakeQueue}, namedQueue: {slot: x, queue: namedQueue}}
 	for kind := range s.Kinds {
 		x.feeds[kind] = newFeed(kind, x.Lease, &x.writes)

@@ -9,9 +9,11 @@ import (
 
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/saved/chat"
+	"github.com/vatwork/vatwork/examples/saved/chat/capnpgo"
 	. "github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/saved/internal/home"
 	"github.com/vatwork/vatwork/transport"
+	"github.com/vatwork/vatwork/vat"
 )
 
 // A hookedRoom calls a function for each line.
@@ -190,4 +192,27 @@ func TestFileBesideShared(t *testing.T) {
 	}
 	_, err = Open(t.Context(), node, Options{Shared: newSharedFile(t)})
 	wantError(t, err, "saved.db has saved references")
+}
+
+// TestIdempotentLink repeats a call through a link at another node, on an object with capnpc-go's code.
+func TestIdempotentLink(t *testing.T) {
+	h := serve(t, configure(t, "store"), Options{})
+	service, err := Serve(t.Context(), start(t, configure(t, "objects")), ServeOptions{}, NewKind("room", capnpgo.Room_Methods, capnpgo.NewRootRecipe, h.openRoom))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer service.Close()
+	_, uri := linkTo(t, h)
+	room := restore(t, h.node, uri)
+	ctx := vat.WithIdempotencyKey(t.Context(), "key")
+	for range 2 {
+		if err := say(ctx, room, "a"); err != nil {
+			t.Error(err)
+		}
+		if title, err := read(ctx, room); title != "a" || err != nil {
+			t.Errorf("read() = %q, %v", title, err)
+		}
+	}
+	wantTitle(t, room, "a")
+	wantError(t, say(ctx, restore(t, h.node, h.save(t, "b")), "c"), "only objects by key")
 }

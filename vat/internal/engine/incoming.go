@@ -11,6 +11,7 @@ import (
 	"capnproto.org/go/capnp/v3/server"
 
 	"github.com/vatwork/vatwork/actors"
+	"github.com/vatwork/vatwork/internal/capability/idempotency"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/session"
 	"github.com/vatwork/vatwork/vat/internal/turns"
@@ -140,6 +141,8 @@ func (m *Incoming) Value(key any) any {
 			return x.Scope()
 		}
 		return nil
+	case idempotency.CallKey:
+		return m.keyed()
 	}
 	return m.Running.Value(key)
 }
@@ -251,6 +254,9 @@ func (m *Incoming) runMethod() error {
 		return nil
 	}
 	if err := m.Err(); err != nil && !m.isForgotten.Load() {
+		return err
+	}
+	if err := m.checkKey(); err != nil {
 		return err
 	}
 	if err := m.binding.e.Core.Streams().Failure(m.call.Caller); err != nil {

@@ -170,16 +170,23 @@ func (c *Call) EndIn(next *Call, to graph.Destination) {
 	to.Put(next)
 }
 
+// checkSend returns why call can't be sent to the peer, or nil.
+func (s *Session) checkSend(call *Call) error {
+	if !s.has(CallContext|IdempotencyKeys) && call.Caller.IdempotencyKey() != "" {
+		return rpc.KeyUnsupported(s.vat.cfg.NameOf(s.peer) + " would ignore it: update that node, which runs an earlier release or another implementation")
+	}
+	if err := s.roomFor("parameters", call.Size, len(call.Caps)); err != nil {
+		return err
+	}
+	return s.roomForQuestions(1)
+}
+
 // sendCall sends a Call to a capability of the peer.
 func (s *Session) sendCall(call *Call, to *remote) {
 	if call.isOver() {
 		return
 	}
-	if err := s.roomFor("parameters", call.Size, len(call.Caps)); err != nil {
-		call.Fail(err)
-		return
-	}
-	if err := s.roomForQuestions(1); err != nil {
+	if err := s.checkSend(call); err != nil {
 		call.Fail(err)
 		return
 	}

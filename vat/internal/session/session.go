@@ -91,6 +91,8 @@ const (
 	CallContext
 	// DeadlockProbes lets a vat ask its peer what an answer waits for: see Place.Follow.
 	DeadlockProbes
+	// IdempotencyKeys means that the peer never ignores the idempotency key of a call.
+	IdempotencyKeys
 
 	AllFeatures = 1<<iota - 1
 )

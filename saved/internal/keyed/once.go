@@ -1,0 +1,212 @@
+package keyed
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"capnproto.org/go/capnp/v3/exc"
+
+	"github.com/vatwork/vatwork/internal/capability/idempotency"
+	"github.com/vatwork/vatwork/saved/database"
+	"github.com/vatwork/vatwork/saved/internal/activation"
+	"github.com/vatwork/vatwork/saved/internal/commit"
+	"github.com/vatwork/vatwork/saved/internal/exception"
+	"github.com/vatwork/vatwork/vat"
+)
+
+// A onceCall is a running call with an idempotency key. Its method's writes are collected, and committed together with
+// its receipt when it returns.
+type onceCall struct {
+	idempotency.Call
+	object     *object
+	activation *activation.Activation
+	receipt    receipt
+
+	// Guarded by record.updating:
+	held    *update // nil before the first write
+	removes bool    // The method has called Remove.
+	isOver  bool
+}
+
+type onceKey struct{}
+
+// onceOf returns the call with an idempotency key whose method runs with ctx, or nil.
+func onceOf(ctx context.Context) *onceCall {
+	c, _ := ctx.Value(onceKey{}).(*onceCall)
+	if c == nil {
+		return nil
+	}
+	c.object.updating.Lock()
+	defer c.object.updating.Unlock()
+	if c.isOver { // Goroutines that outlast the method write as usual.
+		return nil
+	}
+	return c
+}
+
+// RunOnce implements activation.Deduplicator.
+func (o *object) RunOnce(ctx context.Context, call idempotency.Call, method func(context.Context) error) error {
+	c := &onceCall{Call: call, object: o, activation: activation.Of(ctx)}
+	var err error
+	if c.receipt, err = newReceipt(o.id, call); err != nil {
+		return err
+	}
+	earlier, err := o.slot.receipts.claim(ctx, c.receipt.key)
+	switch {
+	case err != nil:
+		return err
+	case earlier != nil && earlier.arguments != c.receipt.arguments:
+		return vat.KeyReused
+	case earlier != nil: // If it is not on disk yet, the results wait for that like any others.
+		return call.Replay(earlier.outcome)
+	}
+	hasReturned, isCommitting := false, false
+	defer func() {
+		if !hasReturned {
+			_ = c.discard(ctx, errors.New("the method panicked"))
+		}
+		if c.activation.Release(ctx); !isCommitting {
+			o.slot.receipts.forget(c.receipt.key)
+		}
+	}()
+	failure := method(context.WithValue(ctx, onceKey{}, c))
+	hasReturned = true
+	if failure != nil && (ctx.Err() != nil || isTransient(failure)) { // The next attempt has to run the method.
+		return c.discard(ctx, failure)
+	}
+	isCommitting, err = c.commit(ctx, failure)
+	return cmp.Or(err, failure)
+}
+
+func isTransient(err error) bool {
+	e, isException := errors.AsType[*exc.Exception](err)
+	return isException && (e.Type == exc.Disconnected || e.Type == exc.Overloaded)
+}
+
+// finish stops collecting writes, and returns them.
+func (c *onceCall) finish() *update {
+	c.object.updating.Lock()
+	defer c.object.updating.Unlock()
+	c.isOver = true
+	return c.held
+}
+
+// discard drops the held writes, together with the server that has their changes in memory. It returns err.
+func (c *onceCall) discard(ctx context.Context, err error) error {
+	if c.finish() != nil {
+		_ = c.activation.Refuse(ctx, err)
+	}
+	return err
+}
+
+// commit starts one write with the held changes and the receipt. If isCommitting is true, its end forgets the receipt.
+func (c *onceCall) commit(ctx context.Context, failure error) (isCommitting bool, err error) {
+	o, a, r, held := c.object, c.activation, &c.receipt, c.finish()
+	switch r.outcome, err = c.Outcome(failure); {
+	case err != nil:
+		return false, c.discard(ctx, err)
+	case r.outcome == nil && held == nil:
+		return false, nil
+	case r.outcome == nil:
+		return false, c.discard(ctx, activation.Unsupported("the method has both written and made a tail call"))
+	case len(r.outcome) > MaxOutcomeBytes:
+		return false, c.discard(ctx, activation.Unsupported(fmt.Sprintf("its results have %d bytes, and at most %d are stored", len(r.outcome), MaxOutcomeBytes)))
+	}
+	s, age := o.slot.service, o.slot.service.IdempotencyAge
+	if strings.HasPrefix(c.Key(), idempotency.RetryPrefix) {
+		age = 2 * idempotency.RetryFor // The rest allows for clocks that differ.
+	}
+	r.expires = s.clock.Now().Add(age)
+	u := cmp.Or(held, &update{object: o})
+	u.entries = append(u.entries, r.entries()...)
+	if c.removes {
+		defer o.slot.receipts.added(r)
+		err := a.Remove(ctx, func() error {
+			a.Committing()
+			return o.remove(ctx, u)
+		})
+		if err != nil {
+			return false, c.discard(ctx, err)
+		}
+		return false, nil
+	}
+	err = a.StartWrite(ctx, func(ended func(error)) (*commit.Write, error) {
+		u.ended = func(err error) {
+			ended(err)
+			o.slot.receipts.added(r) // also after an error: it may be on disk all the same
+			o.slot.receipts.forget(r.key)
+		}
+		a.Committing()
+		o.slot.receipts.publish(r)
+		if held == nil { // A receipt alone doesn't create the object.
+			return o.submit(ctx, u)
+		}
+		return o.start(ctx, u)
+	})
+	return err == nil, err
+}
+
+var errReturned = errors.New("saved: nothing is written: the method has returned meanwhile")
+
+// hold adds changes to those that are committed when the method returns. The limits of one write apply to all of them.
+func (c *onceCall) hold(ctx context.Context, changes []Change) error {
+	return c.change(ctx, func(held update) (*update, error) {
+		next, err := c.object.extend(&held, changes)
+		if err == nil {
+			next.ownValues(len(c.heldOrNone().entries))
+		}
+		return next, err
+	})
+}
+
+// holdRemove is like hold, for Remove. Of the earlier changes, only the events remain.
+func (c *onceCall) holdRemove(ctx context.Context) error {
+	return c.change(ctx, func(held update) (*update, error) {
+		c.removes = true
+		return &update{object: c.object, events: held.events}, nil
+	})
+}
+
+func (c *onceCall) heldOrNone() update {
+	if c.held == nil {
+		return update{object: c.object}
+	}
+	return *c.held
+}
+
+// change replaces the held writes by the result of f, unless that fails.
+func (c *onceCall) change(ctx context.Context, f func(held update) (*update, error)) error {
+	return c.activation.Write(ctx, func() error {
+		switch {
+		case c.isOver:
+			return errReturned
+		case c.removes:
+			return activation.Unsupported("the method can't write after Remove")
+		}
+		next, err := f(c.heldOrNone())
+		if err == nil {
+			c.held = next
+			c.activation.Hold(ctx)
+		}
+		return err
+	})
+}
+
+// pending returns the held changes of entries, latest first. isHolding is false before the method's first write, and
+// if c is nil.
+func (c *onceCall) pending() (entries []database.Entry, removes, isHolding bool) {
+	if c == nil {
+		return nil, false, false
+	}
+	c.object.updating.Lock()
+	defer c.object.updating.Unlock()
+	entries = slices.Clone(c.heldOrNone().entries)
+	slices.Reverse(entries)
+	return entries, c.removes, c.held != nil
+}
+
+var errInProgress = exception.Disconnected("an earlier call with the same idempotency key is still running")

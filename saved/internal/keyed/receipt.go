@@ -1,0 +1,211 @@
+package keyed
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"capnproto.org/go/capnp/v3/exc"
+
+	"github.com/vatwork/vatwork/internal/capability/idempotency"
+	"github.com/vatwork/vatwork/saved/database"
+	"github.com/vatwork/vatwork/saved/internal/exception"
+	"github.com/vatwork/vatwork/saved/internal/storage"
+)
+
+// Prefixes of entries in a slot.
+const (
+	receiptEntries = "i" // then the object's id, and a digest of the method and the idempotency key
+	receiptQueue   = "x" // then the time of expiry, and the rest of the receipt's key
+)
+
+// Bounds of calls with an idempotency key.
+const (
+	MaxIdempotencyKeyBytes = 256
+	MaxOutcomeBytes        = 1 << 20
+)
+
+type digest [16]byte
+
+func digestOf(data []byte) digest {
+	sum := sha256.Sum256(data)
+	return digest(sum[:])
+}
+
+// A receipt records the outcome of a call with an idempotency key. Its entry has the last three fields, in this order.
+type receipt struct {
+	key       string // of the entry
+	expires   time.Time
+	arguments digest
+	outcome   []byte
+}
+
+// newReceipt returns the receipt for a call on the object with an id, without expiry and outcome.
+func newReceipt(id string, call idempotency.Call) (receipt, error) {
+	key := call.Key()
+	if key == idempotency.EmptyKey {
+		key = ""
+	}
+	if key == "" || len(key) > MaxIdempotencyKeyBytes {
+		return receipt{}, exception.Failed("an idempotency key of %d bytes: want 1 to %d", len(key), MaxIdempotencyKeyBytes)
+	}
+	arguments, err := call.Arguments()
+	interfaceID, ordinal := call.Method()
+	name := digestOf(fmt.Appendf(nil, "%x.%d/%s", interfaceID, ordinal, key))
+	return receipt{key: receiptEntries + id + string(name[:]), arguments: digestOf(arguments)}, err
+}
+
+func (r *receipt) queueKey() string { return receiptQueue + string(timeBytes(r.expires)) + r.key[1:] }
+
+func (r *receipt) entries() []database.Entry {
+	value := append(append(timeBytes(r.expires), r.arguments[:]...), r.outcome...)
+	return []database.Entry{{Key: r.key, Value: value}, {Key: r.queueKey(), Value: []byte{1}}}
+}
+
+func parseReceipt(key string, value []byte) (*receipt, error) {
+	const outcomeAt = 8 + len(digest{})
+	if len(value) < outcomeAt {
+		return nil, &database.DamagedError{Err: errors.New("the receipt of an idempotency key is too short")}
+	}
+	return &receipt{key, readTime(value), digest(value[8:]), value[outcomeAt:]}, nil
+}
+
+// receipts keeps the receipts of a slot. None is dropped before it expires: when the slot is full, new keys are refused.
+type receipts struct {
+	slot *slot
+
+	mu        sync.Mutex          // guards the fields below
+	unwritten map[string]*receipt // by key; nil while the method runs
+	count     int64               // on disk, or a few more; incomplete until the first trim
+	isCounted bool
+	next      time.Time // no receipt expires before this; zero if unknown
+}
+
+// claim returns the receipt with a key. If there is none, the caller runs the method, and must call forget later.
+func (t *receipts) claim(ctx context.Context, key string) (earlier *receipt, err error) {
+	t.mu.Lock()
+	earlier, isKnown := t.unwritten[key]
+	if !isKnown {
+		t.unwritten[key] = nil
+	}
+	count := t.count + int64(len(t.unwritten))
+	t.mu.Unlock()
+	if isKnown && earlier == nil {
+		return nil, errInProgress
+	} else if isKnown {
+		return earlier, nil
+	}
+	value, err := t.slot.Get(ctx, key)
+	switch most := t.slot.service.IdempotencyCount; {
+	case err != nil:
+		err = unreadEntry(err)
+	case value != nil:
+		earlier, err = parseReceipt(key, value)
+	case count > most:
+		err = exc.New(exc.Overloaded, "", fmt.Sprintf("the object's slot has %d idempotency keys: ServeOptions.IdempotencyCount allows no more until some expire", most))
+	default:
+		return nil, nil
+	}
+	t.forget(key)
+	return earlier, err
+}
+
+// publish makes claim return r, whose write is about to start.
+func (t *receipts) publish(r *receipt) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.unwritten[r.key] = r
+}
+
+// forget makes claim read the disk again.
+func (t *receipts) forget(key string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	delete(t.unwritten, key)
+}
+
+// added counts a receipt whose write has ended.
+func (t *receipts) added(r *receipt) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.count++
+	t.next = earlier(t.next, r.expires)
+}
+
+// trim removes the receipts that have expired. The first time, it also counts the others. Only one goroutine may call it.
+func (t *receipts) trim(ctx context.Context, now time.Time) (err error) {
+	t.mu.Lock()
+	isDue, before := !t.next.After(now), t.count
+	if isDue {
+		t.next = storage.LastTime // added may set an earlier time meanwhile.
+	}
+	t.mu.Unlock()
+	if !isDue {
+		return nil
+	}
+	removed, left, next, err := t.removeExpired(ctx, now, !t.isCounted)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	switch t.next = earlier(t.next, next); {
+	case err != nil:
+		t.next, t.count = time.Time{}, max(t.count-removed, 0)
+	case !t.isCounted || left == 0: // The whole queue was read, which corrects the count.
+		t.count, t.isCounted = t.count-before+left, true
+	default:
+		t.count = max(t.count-removed, 0)
+	}
+	return err
+}
+
+// removeExpired returns how many receipts it has removed, and when the next one expires. left counts the others, but
+// stops at 1 unless countsAll is set.
+func (t *receipts) removeExpired(ctx context.Context, now time.Time, countsAll bool) (removed, left int64, next time.Time, _ error) {
+	var expired []database.Entry
+	flush := func() error {
+		if len(expired) == 0 {
+			return nil
+		}
+		err := t.slot.Set(context.WithoutCancel(ctx), expired...)
+		if err == nil {
+			removed, expired = removed+int64(len(expired)/2), nil
+		}
+		return err
+	}
+	next = storage.LastTime
+	for e, err := range t.slot.Range(ctx, receiptQueue, "") {
+		if err != nil && !storage.IsDamaged(err) {
+			return removed, left, next, err
+		}
+		if at := readTime([]byte(e.Key[1:])); at.After(now) {
+			if left, next = left+1, earlier(next, at); !countsAll {
+				break
+			}
+			continue
+		}
+		expired = append(expired, database.Entry{Key: e.Key}, database.Entry{Key: receiptEntries + e.Key[1+8:]})
+		if len(expired) >= MaxEntries {
+			if err := flush(); err != nil {
+				return removed, left, next, err
+			}
+		}
+	}
+	err := flush()
+	return removed, left, next, err
+}
+
+// trimReceipts removes expired receipts. Like trimFeeds, it logs only the first failure.
+func (s *Service) trimReceipts(ctx context.Context) {
+	hasFailed := false
+	for _, x := range s.slots.Slots() {
+		if ctx.Err() != nil || x.Check() != nil {
+			continue
+		}
+		if err := x.receipts.trim(ctx, s.clock.Now()); err != nil && !hasFailed && ctx.Err() == nil && x.Check() == nil {
+			hasFailed = true
+			s.Log.Warn("expired idempotency keys are removed later", "slot", x.number, "err", err)
+		}
+	}
+}

@@ -1,0 +1,25 @@
+package rpc
+
+// Both constants repeat what packages above this one declare: idempotency.MetadataKey and vat.KeyUnsupported.
+const (
+	idempotencyKey = "vatwork-idempotency-key"
+	keyUnsupported = "the call can't have an idempotency key"
+)
+
+// IdempotencyKey returns the key of the call, or "". c may be nil.
+func (c *CallContext) IdempotencyKey() string {
+	if c != nil {
+		for i := 0; i+1 < len(c.Metadata); i += 2 {
+			if c.Metadata[i] == idempotencyKey {
+				return c.Metadata[i+1]
+			}
+		}
+	}
+	return ""
+}
+
+// KeyUnsupported returns the error of a call whose idempotency key can't be honored.
+func KeyUnsupported(why string) *Exception {
+	const codeID = 0xe1c5a0d2f7b3946b // of error codes: see docs/wire.md
+	return &Exception{Reason: keyUnsupported + ": " + why, Details: []Detail{{ID: codeID, Data: keyUnsupported}}}
+}
