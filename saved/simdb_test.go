@@ -24,6 +24,9 @@ type simServer struct {
 	undone  error                        // set if an entry lastLine has gone back
 }
 
+// simIncarnation identifies the only run of a simServer.
+const simIncarnation = "1 1"
+
 // A simWrite is a running statement that changes the entries of a store.
 type simWrite struct {
 	store string
@@ -81,7 +84,10 @@ func (s *simServer) run(statement string, args []driver.NamedValue, work time.Du
 		return s.answer(statement, args)
 	}
 	parts := decode[[]simPart](args[0].Value.(string))
-	parts = slices.DeleteFunc(parts, func(p simPart) bool { return s.stores[p.Store] == nil || s.stores[p.Store].term != p.Term })
+	parts = slices.DeleteFunc(parts, func(p simPart) bool {
+		x := s.stores[p.Store]
+		return x == nil || x.term != p.Term || x.holder != p.Holder
+	})
 	if work > 0 && len(parts) > 0 {
 		ended := make(chan struct{})
 		defer close(ended)
@@ -97,7 +103,7 @@ func (s *simServer) run(statement string, args []driver.NamedValue, work time.Du
 	var written simAnswer
 	for _, p := range parts {
 		s.set(p)
-		written.rows = append(written.rows, []driver.Value{p.Store, p.Term, nil})
+		written.rows = append(written.rows, []driver.Value{p.Store, p.Term, int64(1), false})
 	}
 	return written
 }
@@ -105,6 +111,7 @@ func (s *simServer) run(statement string, args []driver.NamedValue, work time.Du
 // A simPart is what a statement writes to one store, if that has the term.
 type simPart struct {
 	Store        string
+	Holder       string
 	Term         int64
 	Keys, Values [][]byte
 }
@@ -174,8 +181,8 @@ func (s *simServer) answer(statement string, args []driver.NamedValue) simAnswer
 		return row("on")
 	case is("to_regclass"):
 		return row("user", "schema", true, true)
-	case is("to_regprocedure"): // The user may not create the function, so each write shows its locks.
-		return row(nil, false)
+	case is("FROM pg_proc"): // The user may not create the function, so each write shows its locks.
+		return row("function", false, nil)
 	case is("WHERE beat > 0"): // stores that are named like a slot
 		return simAnswer{}
 	case is("generate_series"):
@@ -185,8 +192,11 @@ func (s *simServer) answer(statement string, args []driver.NamedValue) simAnswer
 		return simAnswer{}
 	case is("VALUES ($1, 0, 0, '')"):
 		return changed(s.add(text(0), ""))
-	case is("VALUES ($1, 0, 0, $2)"):
-		return changed(s.add(text(0), text(1)))
+	case is("SELECT $1::text, 0, 0, $2::text"):
+		s.add(text(0), text(1))
+		return row(simIncarnation)
+	case is("e.xmin::text"): // The server never restarts, so a holder that has failed its fence has lost its row.
+		return simAnswer{}
 	case is("DELETE FROM vatwork_stores WHERE store = $1 AND beat = $2"):
 		x := s.stores[text(0)]
 		if x == nil || x.beat != number(1) {
@@ -201,7 +211,7 @@ func (s *simServer) answer(statement string, args []driver.NamedValue) simAnswer
 		return s.renew(text(0), text(1), text(2), text(3))
 	case is("SET holder = '' FROM json_to_recordset"):
 		for _, x := range s.atTerm(text(0)) {
-			if x.holder == text(1) {
+			if x.holder == decode[[]simPart](text(0))[0].Holder {
 				x.holder = ""
 			}
 		}
@@ -210,16 +220,16 @@ func (s *simServer) answer(statement string, args []driver.NamedValue) simAnswer
 		return s.take(text(0), text(1))
 	case is("SET term = $3"):
 		x := s.stores[text(0)]
-		if x == nil || x.term != number(1) && x.term != number(2) {
+		if x == nil || x.term != number(1) && x.term != number(2) || x.holder != text(3) {
 			return changed(false)
 		}
 		x.term = number(2)
 		return changed(true)
 	case is("(SELECT value FROM vatwork_entries"):
 		if value, has := s.entries[text(0)][text(1)]; has {
-			return row(false, slices.Clone(value))
+			return row(false, simIncarnation, slices.Clone(value))
 		}
-		return row(false, nil)
+		return row(false, simIncarnation, nil)
 	case is("count(*) OVER ()"):
 		return s.page(text(0), text(1), text(2), text(3), number(4))
 	}
@@ -264,7 +274,7 @@ func (s *simServer) take(wanted, holder string) (a simAnswer) {
 	for name, x := range free {
 		x.term++
 		x.holder = holder
-		a.rows = append(a.rows, []driver.Value{name, x.term})
+		a.rows = append(a.rows, []driver.Value{name, x.term, holder, simIncarnation})
 	}
 	return a
 }
@@ -305,10 +315,10 @@ func (s *simServer) page(store, prefix, after, behind string, most int64) (a sim
 	keys = slices.DeleteFunc(keys, func(k string) bool { return k < prefix || k <= after || k >= behind })
 	keys = keys[:min(len(keys), int(most))]
 	for _, k := range keys {
-		a.rows = append(a.rows, []driver.Value{false, []byte(k), slices.Clone(all[k]), int64(len(keys))})
+		a.rows = append(a.rows, []driver.Value{false, simIncarnation, []byte(k), slices.Clone(all[k]), int64(len(keys))})
 	}
 	if len(keys) == 0 {
-		return row(false, nil, nil, nil)
+		return row(false, simIncarnation, nil, nil, nil)
 	}
 	return a
 }
