@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/vatwork/vatwork/examples/hello/greeting"
 )
@@ -121,4 +122,24 @@ func TestFindAfterLeave(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.Release()
+}
+
+// Calls on a name that nobody can publish fail at once, with a short error.
+func TestFindInvalidName(t *testing.T) {
+	n, _ := start(t, configure(t, "alice", beOpen))
+	for name, want := range map[string]string{
+		"": "empty", strings.Repeat("n", 1<<20): "at most 128", "greeter\n": "not printable", "caf\xe9": "not printable",
+	} {
+		for _, find := range []func(Finder, string) greeting.Greeter{Find[greeting.Greeter], FindBalanced[greeting.Greeter]} {
+			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+			g := find(n, name)
+			for _, err := range []error{greet(ctx, g, "x"), Ready(ctx, g)} {
+				if ctx.Err() != nil || err == nil || !strings.Contains(err.Error(), want) || len(err.Error()) > 200 {
+					t.Fatalf("%.20q: got %.300v, want a short error with %q before the deadline", name, err, want)
+				}
+			}
+			g.Release()
+			cancel()
+		}
+	}
 }

@@ -19,6 +19,9 @@ const balancedOver = 12
 // up to 12 members, and different vats use different ones. The calls have no order. An object that a call returns stays at
 // the member that returned it.
 func FindBalanced[C ref.Kind](v *vat.Vat, directory func() Directory, name string) C {
+	if CheckName(name) != nil {
+		return Find[C](v, directory, name) // whose calls fail
+	}
 	b := &balancer{connection: newConnection(name)}
 	c, relay := vat.NewRelayWith[capnp.Client](v, vat.RelayConfig{Distribute: b.next})
 	b.relay = relay

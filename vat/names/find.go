@@ -27,6 +27,8 @@ import (
 // that were sent to it: no call is lost, and none runs twice. If a host is lost without that, calls that it may have got fail
 // as disconnected.
 //
+// If name is not valid, so that nobody can publish it, all calls fail at once.
+//
 // A host gets the calls on a live reference in order. Calls at the next host may run before earlier ones at the last host.
 // [Ready] waits for a host, and [Connections] reports changes.
 func Find[C ref.Kind](v *vat.Vat, directory func() Directory, name string) C {
@@ -57,8 +59,12 @@ func newFinder(v *vat.Vat, directory func() Directory, name string,
 	if v == nil || directory == nil {
 		panic("names: the vat or the directory to find " + name + " in is nil")
 	}
-	c, relay := vat.NewRelayWith[capnp.Client](v, vat.RelayConfig{Name: name, HoldWhenLost: true})
-	return &finder{vat: v, directory: directory, name: name, get: get, relay: relay, connection: newConnection(name)}, c
+	label := name // for errors
+	if CheckName(name) != nil {
+		label = "an invalid name"
+	}
+	c, relay := vat.NewRelayWith[capnp.Client](v, vat.RelayConfig{Name: label, HoldWhenLost: true})
+	return &finder{vat: v, directory: directory, name: name, get: get, relay: relay, connection: newConnection(label)}, c
 }
 
 var (
@@ -122,6 +128,9 @@ const settled = time.Second
 
 // follow sends the calls to one host after the other. It returns nil when ctx ends, or the error after which there will be no host any more.
 func (f *finder) follow(ctx context.Context) error {
+	if err := CheckName(f.name); err != nil {
+		return err
+	}
 	f.waiting = time.Now()
 	for pause := firstPause; ctx.Err() == nil; {
 		host, err := f.lookup(ctx)

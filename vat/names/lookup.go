@@ -80,7 +80,7 @@ func (r *Registry) offerLocked(q query) (o offer, err error) {
 }
 
 func (r *Registry) lookup(ctx context.Context, q query) (offer, error) {
-	if err := checkName(q.name); err != nil {
+	if err := CheckName(q.name); err != nil {
 		return offer{}, err
 	}
 	// If a holder no longer has the name, get removes its record. The next attempt then finds another one.

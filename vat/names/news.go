@@ -51,13 +51,21 @@ func (t *table) merge(from transport.VatID, n news, now uint64) (changed []strin
 	if x == nil || n.epoch < x.epoch || n.epoch == x.epoch && n.complete && n.version < x.completeAt {
 		return nil, nil, nil
 	}
-	next, completeAt := t.combine(x, n)
-	if len(next) > 2*MaxNames {
-		return nil, nil, overloaded("%s has sent %d names, with those it has withdrawn: send complete news", t.display(from), len(next))
+	fresh, dropped := x.compare(n)
+	if size := x.sizeWith(fresh) - len(dropped); size > 2*MaxNames {
+		return nil, nil, overloaded("%s has sent %d names, with those it has withdrawn: send complete news", t.display(from), size)
 	}
-	for name, r := range next {
-		if x.records[name] != r {
-			changed = append(changed, name)
+	switch {
+	case x.state == nodeJoined && n.complete:
+		x.state = nodeKnown
+	case x.state == nodeKnown && !n.complete && n.epoch != x.epoch:
+		x.state = nodeJoined
+	}
+	changed = append(t.store(x, n, fresh, dropped), dropped...)
+	for _, told := range n.records {
+		r, ok := x.records[told.Name]
+		if !ok {
+			continue
 		}
 		t.witness(r.Stamp, now)
 		if r.State == Live {
@@ -67,46 +75,86 @@ func (t *table) merge(from transport.VatID, n news, now uint64) (changed []strin
 			conflicts = append(conflicts, c)
 		}
 	}
-	for name := range x.records {
-		if _, ok := next[name]; !ok {
-			changed = append(changed, name)
-		}
-	}
-	switch {
-	case x.state == nodeJoined && n.complete:
-		x.state = nodeKnown
-	case x.state == nodeKnown && !n.complete && n.epoch != x.epoch:
-		x.state = nodeJoined
-	}
-	x.epoch, x.completeAt, x.records = n.epoch, completeAt, next
 	return changed, conflicts, nil
 }
 
-// combine applies n to the records of x. It returns the result, and the version of the latest complete news.
-func (t *table) combine(x *otherNode, n news) (next map[string]knownRecord, completeAt uint64) {
-	next = map[string]knownRecord{}
-	if n.epoch == x.epoch {
-		completeAt = x.completeAt
-		next = maps.Clone(x.records)
-		if n.complete {
-			maps.DeleteFunc(next, func(_ string, r knownRecord) bool { return r.Version <= n.version })
+// compare returns the records of n that replace those of x, and the names of x that n outdates without a replacement.
+// It looks at all records of x only if n is complete or of a new run, so that news of one name take constant time.
+func (x *otherNode) compare(n news) (fresh map[string]Record, dropped []string) {
+	isSameRun := n.epoch == x.epoch
+	survives := func(r knownRecord) bool { return isSameRun && (!n.complete || r.Version > n.version) }
+	fresh = map[string]Record{}
+	for _, r := range n.records {
+		known := x.records[r.Name]
+		isOld := survives(known) && r.Version <= known.Version || isSameRun && !n.complete && r.Version <= x.completeAt
+		if !isOld && r.Version > fresh[r.Name].Version {
+			fresh[r.Name] = r
 		}
 	}
-	for _, r := range n.records {
-		if r.Version <= next[r.Name].Version || !n.complete && r.Version <= completeAt {
-			continue
+	if n.complete || !isSameRun {
+		for name, known := range x.records {
+			if _, ok := fresh[name]; !ok && !survives(known) {
+				dropped = append(dropped, name)
+			}
 		}
-		known := x.records[r.Name]
+	}
+	return fresh, dropped
+}
+
+// sizeWith returns how many records x has if some are added or replaced.
+func (x *otherNode) sizeWith(fresh map[string]Record) int {
+	size := len(x.records)
+	for name := range fresh {
+		if _, ok := x.records[name]; !ok {
+			size++
+		}
+	}
+	return size
+}
+
+// store applies the results of compare to x. It returns the names in fresh whose records have changed.
+func (t *table) store(x *otherNode, n news, fresh map[string]Record, dropped []string) (changed []string) {
+	for name, r := range fresh {
+		known := x.records[name]
 		if n.epoch != x.epoch || known.State == Absent {
 			t.learned++
 			known.order = t.learned
+		} else if known.Record == r {
+			continue
 		}
-		next[r.Name] = knownRecord{r, known.order}
+		x.records[name] = knownRecord{r, known.order}
+		changed = append(changed, name)
+	}
+	for _, name := range dropped {
+		delete(x.records, name)
+	}
+	if len(dropped) > len(x.records) {
+		x.records = maps.Collect(maps.All(x.records)) // A map keeps the memory of deleted entries, and so does its clone.
 	}
 	if n.complete {
-		completeAt = n.version
+		x.completeAt = n.version
+	} else if n.epoch != x.epoch {
+		x.completeAt = 0
 	}
-	return next, completeAt
+	x.epoch = n.epoch
+	return changed
+}
+
+// minWithdrawn is how many withdrawn names a member keeps in any case before it gets complete news.
+const minWithdrawn = 64
+
+// newsFor is like news, for the node x. x keeps a record of each withdrawn name until it gets complete news. So the
+// news are complete when those records outnumber the held names, which takes constant time per name on average.
+func (t *table) newsFor(x *otherNode, names map[string]bool, all bool) news {
+	for name := range names {
+		if t.own[name] == nil {
+			x.withdrawn++
+		}
+	}
+	if all = all || x.withdrawn > max(minWithdrawn, len(t.own)); all {
+		x.withdrawn = 0
+	}
+	return t.news(names, all)
 }
 
 // conflictWith compares a record of x with the name that this node holds. The older one wins. But x can only win if it

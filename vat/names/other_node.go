@@ -31,7 +31,8 @@ type otherNode struct {
 	// and does not hold it.
 	contestable map[string]bool
 
-	forged bool // it has claimed an impossible date for one of our names; this is logged once
+	withdrawn int  // withdrawn names that it was told since our last complete news
+	forged    bool // it has claimed an impossible date for one of our names; this is logged once
 }
 
 // nodeState says whether a node is alive, and whether all its names are known.

@@ -131,7 +131,7 @@ func (r *Registry) take(id transport.VatID, o *outbox) (message, bool) {
 	if m.ask && x.state == nodeRejoined {
 		x.state = nodeJoined
 	}
-	m.news = r.table.news(changed, all)
+	m.news = r.table.newsFor(x, changed, all)
 	return m, true
 }
 

@@ -74,7 +74,7 @@ func checkPublish(name string, c capnp.Client, publisher transport.VatID, role R
 	case role > Standby:
 		return failed("cannot publish %q: this node does not know the role %d", name, role)
 	}
-	return checkName(name)
+	return CheckName(name)
 }
 
 // holdLocked turns a claim into a publication, unless a member has refused it. The caller must hold mu.

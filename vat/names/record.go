@@ -64,8 +64,8 @@ func (r Record) before(other Record) bool {
 	return r.Holder < other.Holder
 }
 
-// checkName accepts names that fit into a line of a table.
-func checkName(name string) error {
+// CheckName accepts names that fit into a line of a table.
+func CheckName(name string) error {
 	switch {
 	case name == "":
 		return failed("the name is empty")
@@ -96,7 +96,7 @@ func recordOf(e directoryapi.Entry) Record {
 // recordFrom returns and checks an entry in the news of a member, which holds the name itself.
 func recordFrom(holder transport.VatID, e directoryapi.Entry) (r Record, err error) {
 	r = recordOf(e)
-	if err := checkName(r.Name); err != nil {
+	if err := CheckName(r.Name); err != nil {
 		return Record{}, err
 	}
 	if r.State > Gone || r.Role > Standby || len(r.Why) > maxWhyBytes {

@@ -2,6 +2,7 @@ package names
 
 import (
 	"fmt"
+	"runtime"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -161,5 +162,55 @@ func TestGoneForHold(t *testing.T) {
 			t.Errorf("%d other nodes are known at c, want 1", n)
 		}
 		tc.close()
+	})
+}
+
+// News of one name cost the same, however many names the member has.
+func TestMergeCostIsConstant(t *testing.T) {
+	x := tables("a", "b")
+	next := 0
+	publish := func(n int) (bytes uint64) {
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		for range n {
+			next++
+			name := fmt.Sprint("name", next)
+			held(t, x[0], name, 1)
+			if _, _, err := x[1].merge(x[0].self, x[0].news(map[string]bool{name: true}, false), 1); err != nil {
+				t.Fatal(err)
+			}
+		}
+		runtime.ReadMemStats(&after)
+		return after.TotalAlloc - before.TotalAlloc
+	}
+	first := publish(200)
+	publish(1800)
+	if last := publish(200); last > 2*first {
+		t.Errorf("the first 200 names allocated %d bytes, and the last ones %d", first, last)
+	}
+}
+
+// Members do not keep a record of every name that was withdrawn.
+func TestWithdrawnNamesAreForgotten(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		tc := newTestCluster(t, "a", "b")
+		defer tc.close()
+		a, b := tc.nodes["a"], tc.nodes["b"]
+		tc.publish(tc.own("a"), "stays", a.object(t))
+		for i := range 3 * minWithdrawn {
+			name := fmt.Sprint("name", i)
+			if err := a.registry.Publish(t.Context(), name, a.object(t)); err != nil {
+				t.Fatal(err)
+			}
+			if _, err := a.registry.Withdraw(t.Context(), name, id("a")); err != nil {
+				t.Fatal(err)
+			}
+		}
+		tc.wantGreeting(tc.own("b"), "stays", "a")
+		b.registry.mu.Lock()
+		defer b.registry.mu.Unlock()
+		if n := len(b.registry.table.others[id("a")].records); n > 1+minWithdrawn {
+			t.Errorf("b has %d records of a, which holds one name", n)
+		}
 	})
 }

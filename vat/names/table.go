@@ -28,6 +28,7 @@ type table struct {
 	stamp   uint64
 	learned uint64 // counts the records that were new to this node
 	own     map[string]*ownName
+	countOf map[transport.VatID]int // names in own, by publisher
 	others  map[transport.VatID]*otherNode
 }
 
@@ -42,7 +43,10 @@ type ownName struct {
 }
 
 func newTable(self transport.VatID, epoch uint64) *table {
-	return &table{self: self, display: transport.VatID.Short, epoch: epoch, own: map[string]*ownName{}, others: map[transport.VatID]*otherNode{}}
+	return &table{
+		self: self, display: transport.VatID.Short, epoch: epoch,
+		own: map[string]*ownName{}, countOf: map[transport.VatID]int{}, others: map[transport.VatID]*otherNode{},
+	}
 }
 
 // begin makes a claim. If publisher already has the name, begin only changes its role, and returns the held name.
@@ -70,26 +74,18 @@ func (t *table) begin(name string, publisher transport.VatID, role Role, now uin
 	if len(t.own) >= MaxNames {
 		return nil, overloaded("this node holds %d names: MaxNames allows no more", MaxNames)
 	}
-	if publisher != t.self && t.countOf(publisher) >= MaxNamesEach {
+	if publisher != t.self && t.countOf[publisher] >= MaxNamesEach {
 		return nil, overloaded("%s has published %d names: MaxNamesEach allows no more", t.display(publisher), MaxNamesEach)
 	}
 	t.stamp = max(now, t.stamp+1)
 	wanted.Stamp = t.stamp
 	o := &ownName{Record: wanted}
 	t.own[name] = o
+	t.countOf[publisher]++
 	for _, x := range t.others {
 		x.contestable[name] = true
 	}
 	return o, nil
-}
-
-func (t *table) countOf(publisher transport.VatID) (n int) {
-	for _, o := range t.own {
-		if o.Publisher == publisher {
-			n++
-		}
-	}
-	return n
 }
 
 func (t *table) taken(r Record) error {
@@ -137,7 +133,7 @@ func (t *table) approved(by transport.VatID, name string) {
 // establish turns a claim into a held name, unless another claim wins.
 func (t *table) establish(o *ownName) error {
 	if o.beaten != "" {
-		delete(t.own, o.Name)
+		t.end(o)
 		return failed("%s", o.beaten)
 	}
 	o.held = true
@@ -159,6 +155,9 @@ func (t *table) end(o *ownName) {
 	}
 	t.version++
 	delete(t.own, o.Name)
+	if t.countOf[o.Publisher]--; t.countOf[o.Publisher] == 0 {
+		delete(t.countOf, o.Publisher)
+	}
 	for _, x := range t.others {
 		delete(x.contestable, o.Name)
 	}

@@ -229,7 +229,7 @@ func FuzzNews(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if checkName(r.Name) != nil || r.State > Gone || r.Holder != id("b") {
+		if CheckName(r.Name) != nil || r.State > Gone || r.Holder != id("b") {
 			t.Errorf("recordFrom() = %+v, want an error", r)
 		}
 		if _, err := transport.ParseVatID(string(r.Publisher)); r.Publisher != "" && err != nil {

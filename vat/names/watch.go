@@ -29,7 +29,7 @@ func (s *directoryServer) Watch(ctx context.Context, name string, watcher direct
 
 // startWatch takes ownership of watcher, unless it fails.
 func (r *Registry) startWatch(q query, watcher directoryapi.Watcher) (*watch, error) {
-	if err := checkName(q.name); err != nil {
+	if err := CheckName(q.name); err != nil {
 		return nil, err
 	}
 	if !watcher.IsValid() {

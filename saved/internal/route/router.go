@@ -149,9 +149,17 @@ func CheckKey(key string) error {
 	return nil
 }
 
+// check returns an error if no object of k can have the key, also because no node can serve a kind with that name.
+func (k *Kind) check(key string) error {
+	if err := names.CheckName(storeapi.GroupName(k.name)); err != nil {
+		return exception.Failed("no node can serve the kind %.100q: %v", k.name, err)
+	}
+	return CheckKey(key)
+}
+
 // At returns a live reference to the object with a key.
 func (k *Kind) At(key string) capnp.Client {
-	if err := CheckKey(key); err != nil {
+	if err := k.check(key); err != nil {
 		return capnp.ErrorClient(err)
 	}
 	return k.slots[storeapi.SlotOf(storeapi.KeyID(k.name, key))].at(key)
@@ -159,7 +167,7 @@ func (k *Kind) At(key string) capnp.Client {
 
 // Lookup returns a reference to the object with a key, at the node where it is now.
 func (k *Kind) Lookup(ctx context.Context, key string) (c capnp.Client, err error) {
-	if err := CheckKey(key); err != nil {
+	if err := k.check(key); err != nil {
 		return c, err
 	}
 	slot, err := k.enter(ctx, storeapi.SlotOf(storeapi.KeyID(k.name, key)), patience, func(string) {})
