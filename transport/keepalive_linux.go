@@ -11,13 +11,12 @@ import (
 // time, to two minutes, so a connection that was cut for 20 seconds could stay silent for as long after that.
 const maxResend = 2 * time.Second
 
-// limitSilence sets maxResend, which Linux before 6.15 does not know. If giveUp is positive, it also breaks the connection when sent bytes
-// stay unacknowledged for that time. Linux sends no probes meanwhile, and would send the bytes again for a quarter of an hour.
+// limitSilence sets maxResend, which Linux before 6.15 does not know. It also breaks the connection when sent bytes
+// stay unacknowledged for giveUp. Linux sends no probes meanwhile, and would send the bytes again for a quarter of an hour.
+// The options belong together: with maxResend alone, Linux gives up after half a minute.
 func limitSilence(sock syscall.Conn, giveUp time.Duration) {
 	setTCP(sock, unix.TCP_RTO_MAX_MS, maxResend)
-	if giveUp > 0 {
-		setTCP(sock, unix.TCP_USER_TIMEOUT, giveUp)
-	}
+	setTCP(sock, unix.TCP_USER_TIMEOUT, giveUp)
 }
 
 // setTCP sets an option of TCP that is a time, if the system knows the option.

@@ -2,6 +2,7 @@ package transport
 
 import (
 	"errors"
+	"math"
 	"net"
 	"syscall"
 	"testing"
@@ -35,15 +36,17 @@ func probingOf(t *testing.T, c net.Conn) (p probing) {
 // TestResend looks at the longest pause before bytes are sent again.
 func TestResend(t *testing.T) {
 	dialed, accepted := connect(t, listenTLS(t, Config{}), listenTLS(t, Config{}))
-	for name, c := range map[string]Conn{"dialed": dialed, "accepted": accepted} {
+	// Without probes there is no timeout of ours, and short pauses would use up the system's attempts in half a minute.
+	unprobed, _ := connect(t, listenTLS(t, Config{Limits: Limits{KeepAlive: -1}}), listenTLS(t, Config{}))
+	for name, c := range map[string]Conn{"dialed": dialed, "accepted": accepted, "unprobed": unprobed} {
 		sock := c.(*streamConn).stream.(interface{ NetConn() net.Conn }).NetConn().(syscall.Conn)
 		err := must(sock.SyscallConn()).Control(func(fd uintptr) {
 			pause, err := unix.GetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_RTO_MAX_MS)
 			if errors.Is(err, unix.ENOPROTOOPT) {
 				t.Skip("skipped: Linux before 6.15 has no such option")
 			}
-			if got := time.Duration(pause) * time.Millisecond; got != maxResend || err != nil {
-				t.Errorf("%s: %v, %v, want %v", name, got, err, maxResend)
+			if got := time.Duration(pause) * time.Millisecond; (got == maxResend) == (c == unprobed) || err != nil {
+				t.Errorf("%s: %v, %v, want %v only with probes", name, got, err, maxResend)
 			}
 		})
 		if err != nil {
@@ -60,6 +63,8 @@ func TestKeepAlive(t *testing.T) {
 	}{
 		{"default", 0, probing{1, 15, 15, 3, 60}},
 		{"configured", 40 * time.Second, probing{1, 40, 40, 3, 160}},
+		{"a day", 24 * time.Hour, probing{1, 32400, 32400, 3, 129600}},
+		{"forever", math.MaxInt64, probing{1, 32400, 32400, 3, 129600}},
 		{"off", -1, probing{on: 0}},
 	}
 	check := func(t *testing.T, what string, c net.Conn, want probing) {

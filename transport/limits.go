@@ -26,7 +26,7 @@ type Limits struct {
 
 	// KeepAlive is the time before the system probes the other end, and between three probes. So the loss of the other machine is
 	// noticed after four times KeepAlive. On Linux, a peer that takes no bytes for that long also loses its connection. A
-	// negative value sends no probes.
+	// negative value sends no probes, and leaves the system's own timeouts. More than nine hours count as nine.
 	KeepAlive time.Duration // of silence before each probe, four of which can fail; beyond: the connection breaks. 15s
 }
 
