@@ -3,6 +3,7 @@ package vatwork
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -126,7 +127,8 @@ func Dial(ctx context.Context, cfg ClientConfig) (_ *Client, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if c.calls, err = nodetelemetry.NewCalls(cmp.Or(cfg.Name, "client"), cfg.Telemetry, false, cmp.Or(cfg.Logger, slog.Default())); err != nil {
+	instance := rand.Text() // Clients can share a name, and even a key.
+	if c.calls, err = nodetelemetry.NewCalls(cmp.Or(cfg.Name, "client"), instance, cfg.Telemetry, false, cmp.Or(cfg.Logger, slog.Default())); err != nil {
 		return nil, errors.Join(err, network.Close())
 	}
 	ofVat := vat.Config{Network: network, Logger: cfg.Logger}

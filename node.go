@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -158,7 +159,8 @@ func (n *Node) listen(epoch uint64, lists datadir.Lists) (err error) {
 
 // startVat starts the vat on the network of the node.
 func (n *Node) startVat() (err error) {
-	if n.calls, err = telemetry.NewCalls(n.cfg.Name, n.cfg.Telemetry, n.cfg.Metrics != "", n.log); err != nil {
+	instance := strings.TrimPrefix(n.cfg.Cluster+"/"+n.cfg.Name, "/")
+	if n.calls, err = telemetry.NewCalls(n.cfg.Name, instance, n.cfg.Telemetry, n.cfg.Metrics != "", n.log); err != nil {
 		return err
 	}
 	cfg := vat.Config{

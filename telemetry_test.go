@@ -272,3 +272,37 @@ func TestOwnTelemetry(t *testing.T) {
 		t.Errorf("the node has exported %q", text)
 	}
 }
+
+// Replicas have the same OTEL_SERVICE_NAME. A collector keeps their series apart by service.instance.id.
+func TestServiceInstance(t *testing.T) {
+	got := collectorFor(t)
+	t.Setenv("OTEL_SERVICE_NAME", "chat")
+	for _, x := range []struct{ cluster, name string }{{"", "chat-0"}, {"", "chat-1"}, {"staging", "chat-1"}} {
+		n, _ := start(t, configure(t, x.name, beOpen, func(c *Config) { c.Cluster = x.cluster }))
+		if err := Publish(t.Context(), n, "greeter", greeterSaying("hello")); err != nil {
+			t.Fatal(err)
+		}
+		for range 2 {
+			c, err := Dial(t.Context(), ClientConfig{Data: n.Data()})
+			if err != nil {
+				t.Fatal(err)
+			}
+			g := Find[greeting.Greeter](c, "greeter")
+			err = greet(t.Context(), g, "x")
+			g.Release()
+			if err := errors.Join(err, c.Close()); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := n.Close(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	instances := map[string]bool{}
+	for _, rest := range strings.Split(got("/v1/metrics"), "service.instance.id")[1:] {
+		instances[rest[4:4+int(rest[3])]] = true // after the tags and lengths of a text value in Protocol Buffers
+	}
+	if len(instances) != 9 || !instances["chat-0"] || !instances["staging/chat-1"] {
+		t.Errorf("got the instances %v, want those of three nodes and six clients", instances)
+	}
+}

@@ -30,9 +30,10 @@ type Calls struct {
 	shutdowns []func(context.Context) error // of what the vat's calls go through, in this order
 }
 
-// NewCalls reports the calls of the vat called name. custom is vatwork.Config.Telemetry: if it is not nil, it
+// NewCalls reports the calls of the vat called name. instance tells it apart from other vats of the same service, whose
+// metrics would otherwise overwrite each other at a collector. custom is vatwork.Config.Telemetry: if it is not nil, it
 // replaces the collector and the page. hasPage is true if there is a page /metrics.
-func NewCalls(name string, custom *telemetry.Telemetry, hasPage bool, logger *slog.Logger) (*Calls, error) {
+func NewCalls(name, instance string, custom *telemetry.Telemetry, hasPage bool, logger *slog.Logger) (*Calls, error) {
 	if custom != nil {
 		return &Calls{ofProgram: custom, ofNodes: custom}, nil
 	}
@@ -41,7 +42,8 @@ func NewCalls(name string, custom *telemetry.Telemetry, hasPage bool, logger *sl
 	if spans == nil && metrics == nil && !hasPage {
 		return nil, nil
 	}
-	about, err := resource.New(context.Background(), resource.WithAttributes(attribute.String("service.name", name)),
+	about, err := resource.New(context.Background(),
+		resource.WithAttributes(attribute.String("service.name", name), attribute.String("service.instance.id", instance)),
 		resource.WithTelemetrySDK(), resource.WithFromEnv())
 	if err != nil { // about still has the other attributes.
 		logger.Warn("telemetry lacks attributes of OTEL_RESOURCE_ATTRIBUTES", "err", err)

@@ -13,7 +13,7 @@ import (
 
 // TestMetricsOfVersions counts two methods with the same name but different ids as one.
 func TestMetricsOfVersions(t *testing.T) {
-	r, err := NewCalls("n", nil, true, slog.New(slog.DiscardHandler))
+	r, err := NewCalls("n", "n", nil, true, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
