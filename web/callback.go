@@ -107,10 +107,7 @@ func (x *callback) run(ctx context.Context, m *method, in *ref.Incoming) error {
 	in.Go()                                             // The next call is sent after this one.
 	v, err := x.s.receive(ctx, answer)
 	if err != nil {
-		if strings.HasPrefix(err.Error(), "'"+strings.Trim(property, `"`)+"' is not a function") { // as capnweb says it
-			return exc.New(exc.Unimplemented, "", "the object of the page has no method "+m.MethodName)
-		}
-		return err
+		return explainMissing(err, strings.Trim(property, `"`), m)
 	}
 	var passed []ref.Ref
 	defer func() { x.s.discard(v, false, len(passed)) }()
@@ -128,6 +125,18 @@ func (x *callback) run(ctx context.Context, m *method, in *ref.Incoming) error {
 		return fmt.Errorf("the result of %s in the page: %w", m.MethodName, err)
 	}
 	return to.Err()
+}
+
+// explainMissing returns an unimplemented error if err is how capnweb says that property can't be called, and otherwise err.
+func explainMissing(err error, property string, m *method) error {
+	text := "the object of the page has no method " + m.MethodName
+	switch {
+	case strings.HasPrefix(err.Error(), "'"+property+"' is not a function"):
+		return exc.New(exc.Unimplemented, "", text)
+	case strings.HasPrefix(err.Error(), "Attempted to access property '"+property+"', which is an instance property"):
+		return exc.New(exc.Unimplemented, "", text+": an RpcTarget offers the methods of its class, not its fields")
+	}
+	return err
 }
 
 // awaitPieces waits until the page has answered the earlier calls of a stream, unless m is streaming, too. So a method such as done does not run
@@ -165,7 +174,7 @@ func (x *callback) property(ctx context.Context, m *method) (string, error) {
 		defer x.s.drop(answer)
 		v, err := x.s.receive(ctx, answer)
 		if err != nil {
-			return "", err
+			return "", explainMissing(err, m.MethodName, m)
 		}
 		x.kind = function
 		if v.IsExpression("export") && v.Len() == 2 {

@@ -108,6 +108,10 @@ func (o *operation) bind(in *scope) error {
 		var path []string
 		var err error
 		switch {
+		case isUse(v) && v.Len() == 4, v.IsExpression("remap"): // a call within the value
+			x = newResult()
+			x.isKnown = true // o waits for the whole result, because dropping x cancels a call that still runs.
+			err = o.s.evaluate(v, in, x)
 		case isUse(v), v.IsExpression("readable"):
 			x, path, err = o.s.subject(v, in)
 		case v.IsExpression("promise"):

@@ -1,9 +1,22 @@
-import { RpcPromise, RpcStub } from "capnweb"
+import { RpcPromise, RpcSession, RpcStub } from "capnweb"
 
 /** Returns an error with a code, as the server does. */
 export function failure(code, message) {
   return Object.assign(new Error(message), { code })
 }
+
+const disposed = () => failure("disconnected", "the reference was disposed")
+
+/**
+ * Returns a promise that fails with error, like all calls on it. A rejected promise would do, except that each call on it that nobody awaits would be an
+ * unhandled rejection, which ends Node.js. The calls of a lost session are not.
+ */
+function broken(error) {
+  return new RpcSession({ send() {}, receive: () => Promise.reject(error) }).getRemoteMain().broken()
+}
+
+/** Returns what Source.#next resolves to if there is no object. */
+const none = error => ({ object: broken(error), error })
 
 /** A Source has the object that a live reference leads to. It changes with each connection, and calls wait while there is none. */
 export class Source {
@@ -47,18 +60,18 @@ export class Source {
     }
     const { timeout = 30_000, limit = 1000 } = this.#options
     if (this.#isOver) {
-      return Promise.reject(failure("disconnected", "the reference was disposed"))
+      return Promise.resolve(none(disposed()))
     }
     if (this.#waiting.size >= limit) {
-      return Promise.reject(failure("overloaded", `${limit} calls wait for a connection already`))
+      return Promise.resolve(none(failure("overloaded", `${limit} calls wait for a connection already`)))
     }
-    return new Promise((resolve, reject) => {
+    return new Promise(resolve => {
       const end = settle => value => {
         clearTimeout(timer)
         this.#waiting.delete(waiter)
         settle(value)
       }
-      const waiter = { resolve: end(resolve), reject: end(reject) }
+      const waiter = { resolve: end(resolve), reject: end(error => resolve(none(error))) }
       const timer = setTimeout(waiter.reject, timeout, failure("disconnected", `no connection for ${timeout / 1000} seconds: the call was not sent`))
       this.#waiting.add(waiter)
       this.#options.onWait?.()
@@ -74,6 +87,7 @@ export class Source {
   /** Returns a source whose object is the result of path, for each object of this source. */
   derive(path) {
     const source = new Source(this.#options)
+    source.#isOver = this.#isOver
     this.#derived.set(source, path)
     source.object = this.#object && follow(path, this.#object)
     return source
@@ -84,12 +98,13 @@ export class Source {
     source.end()
   }
 
-  /** Gives the object back, and lets all further calls fail. */
+  /** Gives the object back, and lets waiting and further calls fail. */
   end() {
     const object = this.#object
     this.#isOver = true
     this.#derived.forEach((_, source) => source.end())
     this.object = undefined
+    this.#waiting.forEach(waiter => waiter.reject(disposed()))
     object?.[Symbol.dispose]()
   }
 }
@@ -101,7 +116,10 @@ let isMapping = false // a function of early runs
  * connection.
  */
 function early(promise, next) {
-  const map = f => new RpcPromise(next.then(() => {
+  const map = f => new RpcPromise(next.then(({ error }) => {
+    if (error) {
+      return { result: broken(error) }
+    }
     isMapping = true
     try {
       return { result: promise.map(f) }
@@ -123,7 +141,7 @@ function follow(path, object) {
   try {
     return new RpcPromise(path(object))
   } catch (error) {
-    return new RpcPromise(Promise.reject(error))
+    return broken(error)
   }
 }
 

@@ -115,6 +115,11 @@ const tests = {
 			[Symbol.dispose]() { disposed++ }
 		}
 		await rejects(library.subscribe(new Book()), "the object of the page has no method tell", "unimplemented")
+		class Field extends RpcTarget { tell = () => {}; look = () => [] }
+		await rejects(library.subscribe(new Field()), "no method tell: an RpcTarget offers", "unimplemented")
+		await rejects(library.inspect(new Field()), "no method look: an RpcTarget offers", "unimplemented")
+		await rejects(library.inspect(() => {}), "no method look", "unimplemented")
+		await rejects(library.subscribe(new (class extends RpcTarget { get tell() { return 7 } })()), "no method tell", "unimplemented")
 		await rejects(library.subscribe(() => { throw new RangeError("no more") }), "no more")
 		const pans = Object.assign(new Error("all pans are in use"), { code: "overloaded", errorCode: "full" })
 		await assert.rejects(async () => { await library.subscribe(() => { throw new Error("no dinner", { cause: pans }) }) },

@@ -290,3 +290,16 @@ withStore("the server has time for an upload, also when somebody looks at anothe
   t.after(() => { delete globalThis.document })
   t.mock.timers.enable({ apis: ["setTimeout", "setInterval"] })
 })
+
+withStore("calls that wait for a connection end when their reference is disposed", async ({ reference }) => {
+  const [file, other] = [live(reference, store => store.open("a")), live(reference, store => store.open("b"))]
+  const own = other.read()
+  other[Symbol.dispose]()
+  const calls = [own, reference.read("a"), reference.open("a").read(), reference.open("a").map(x => x.read()), file.read()]
+  reference.read("nobody waits for this one")
+  reference[Symbol.dispose]()
+  calls.push(live(reference, store => store.open("late")).read())
+  for (const call of calls) {
+    await assert.rejects(async () => await call, { code: "disconnected", message: "the reference was disposed" })
+  }
+})
