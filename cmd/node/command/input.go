@@ -5,11 +5,13 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"strings"
 
 	"github.com/vatwork/vatwork/internal/osutil/textfile"
+	"github.com/vatwork/vatwork/internal/schema/jsontree"
 )
 
 // maxInput is the maximum length of a call's parameters in standard input. A vat sends no message over 64 MiB.
@@ -53,9 +55,17 @@ func eachValue(ctx context.Context, in io.Reader, use func(value string) error) 
 			return fmt.Errorf("line %d: %w", all.line, textfile.ErrEncoding)
 		}
 		if err := use(value); err != nil {
-			return fmt.Errorf("line %d: %w", all.line, err)
+			return fmt.Errorf("line %d: %w", all.line+linesBefore(value, err), err)
 		}
 	}
+}
+
+// linesBefore returns how many lines of a value come before the place of an error, or 0 if the error has no place.
+func linesBefore(value string, err error) int {
+	if e, ok := errors.AsType[*jsontree.Error](err); ok {
+		return strings.Count(value[:min(e.Offset, len(value))], "\n")
+	}
+	return 0
 }
 
 // next reads the next value, or "" at the end. A value ends with the line on which all brackets are closed. A line break inside a text is invalid JSON,

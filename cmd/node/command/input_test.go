@@ -2,6 +2,8 @@ package command
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -40,5 +42,28 @@ func TestInput(t *testing.T) {
 				t.Errorf("got %q, want %q", got, tt.want)
 			}
 		})
+	}
+}
+
+// An error in indented JSON names the line of the mistake, and not the line on which the value begins.
+func TestLineOfMistake(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "shop.capnp")
+	schema := "@0xb3c1d7e95a640301; interface Shop { buy @0 (item :Text, counts :List(UInt8)) -> (); }"
+	if err := os.WriteFile(file, []byte(schema), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	address := serveProxy(t, true)
+	for name, tt := range map[string]struct{ text, want string }{
+		"comma too many":   {"\n{\n\n  \"item\": \"a\",\n}\n", "line 4: "},
+		"comma missing":    {"{\r\n  \"item\": \"a\"\r\n\r\n  \"counts\": []\r\n}", "line 4: "},
+		"text without end": {"{\n\n  \"item\": \"a\n}\n", "line 3: "},
+		"unknown field":    {"{\n  \"item\": \"a\",\n  \"cuonts\": []\n}\n", "line 3: "},
+		"wrong element":    {"{\n  \"counts\": [\n    1,\n    256\n  ]\n}\n", "line 4: buy: counts: [1]"},
+	} {
+		cmd, _, stderr := vatnode(t, t.TempDir(), "call", address, "Shop.buy", "-", "--schema", file)
+		cmd.Stdin = strings.NewReader(tt.text)
+		if err := cmd.Run(); err == nil || !strings.Contains(stderr.String(), tt.want) {
+			t.Errorf("%s: got %v, %s, want %q", name, err, stderr, tt.want)
+		}
 	}
 }

@@ -25,7 +25,7 @@ type Reader struct {
 // Want returns the error for a value of the wrong type.
 func Want(what string, v jsontree.Value) error {
 	start, end := v.Source()
-	return fmt.Errorf("want %s, not %.100s", what, v.In.Text[start:end])
+	return v.Blame(fmt.Errorf("want %s, not %.100s", what, v.In.Text[start:end]))
 }
 
 // Struct reads a struct or group from an object.
@@ -56,9 +56,9 @@ func checkKeys(object jsontree.Value, known []string) error {
 				}
 			}
 			if len(all) == 0 {
-				return fmt.Errorf("there is no field %q: there are none", name)
+				return key.Blame(fmt.Errorf("there is no field %q: there are none", name))
 			}
-			return fmt.Errorf("there is no field %q%s: there is %s", name, Nearest(name, all), strings.Join(all, ", "))
+			return key.Blame(fmt.Errorf("there is no field %q%s: there is %s", name, Nearest(name, all), strings.Join(all, ", ")))
 		}
 		key = key.Next().Next()
 	}
@@ -98,7 +98,7 @@ func (r *Reader) Field(f *Field, parent *Type, to capnp.Struct, v jsontree.Value
 		x, err = r.value(t, to.Segment(), v)
 	}
 	if err != nil {
-		return err
+		return v.Blame(err)
 	}
 	return f.Set(to, x)
 }
@@ -170,7 +170,7 @@ func (r *Reader) list(t *Type, seg *capnp.Segment, v jsontree.Value) (capnp.Ptr,
 			}
 		}
 		if err != nil {
-			return capnp.Ptr{}, fmt.Errorf("[%d]: %w", i, err)
+			return capnp.Ptr{}, fmt.Errorf("[%d]: %w", i, x.Blame(err))
 		}
 		x = x.Next()
 	}

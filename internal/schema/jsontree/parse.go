@@ -19,6 +19,24 @@ func (e ErrDepth) Error() string {
 	return fmt.Sprintf("more than %d arrays and objects in each other", int(e))
 }
 
+// An Error says where in the text an error is. Its message is that of Err.
+type Error struct {
+	Offset int // in bytes
+	Err    error
+}
+
+func (e *Error) Error() string { return e.Err.Error() }
+func (e *Error) Unwrap() error { return e.Err }
+
+// Blame returns err with the place of v, unless err is nil or has a place already: that of a value within v.
+func (v Value) Blame(err error) error {
+	if _, hasPlace := errors.AsType[*Error](err); err == nil || hasPlace {
+		return err
+	}
+	start, _ := v.Source()
+	return &Error{start, err}
+}
+
 // Parse returns the value that text has in JSON. The value refers to text, which must not change any more.
 func Parse(text []byte, depth int) (Value, error) {
 	d := &Document{Text: text}
@@ -42,7 +60,7 @@ func (d *Document) Parse(depth int) error {
 		switch kind {
 		case '{', '[', '}', ']':
 			if len(open) == depth && (kind == '{' || kind == '[') {
-				return ErrDepth(depth)
+				return &Error{int(in.InputOffset()), ErrDepth(depth)}
 			}
 			_, err = in.ReadToken()
 		default:
@@ -59,8 +77,9 @@ func (d *Document) Parse(depth int) error {
 			break
 		}
 	}
+	end := int(in.InputOffset())
 	if _, err := in.ReadToken(); !errors.Is(err, io.EOF) {
-		return errors.New("there is more than one value of JSON")
+		return &Error{end, errors.New("there is more than one value of JSON")}
 	}
 	return nil
 }
@@ -93,9 +112,9 @@ func (d *Document) add(kind byte, text []byte, end int32, open []int32) []int32 
 
 // explain returns the error for what follows in a text. It begins with the path of the value.
 func (d *Document) explain(err error, in *jsontext.Decoder, open []int32) error {
-	path := in.StackPointer()
+	path, offset := in.StackPointer(), in.InputOffset()
 	if e, ok := errors.AsType[*jsontext.SyntacticError](err); ok {
-		path, err = e.JSONPointer, e.Err
+		path, offset, err = e.JSONPointer, e.ByteOffset, e.Err
 	}
 	if errors.Is(err, io.EOF) {
 		err = io.ErrUnexpectedEOF
@@ -112,5 +131,5 @@ func (d *Document) explain(err error, in *jsontext.Decoder, open []int32) error 
 		}
 		err = fmt.Errorf("%.100s: %w", name, err)
 	}
-	return err
+	return &Error{int(offset), err}
 }
