@@ -316,6 +316,9 @@ func Dial[C ref.Kind](ctx context.Context, uri string, set ...func(*vatwork.Clie
 // Options.Nodes says so, or if the host listened only for programs on its machine when the reference was saved. Dial also finds such a host.
 func Nodes(uri string) []string { return references.Nodes(uri) }
 
+// CheckURI returns an error if uri is malformed. It asks no node, and the error does not quote the secret.
+func CheckURI(uri string) error { return references.CheckURI(uri) }
+
 // Gone is the error code of Restore, and of calls, when a saved reference was revoked or has
 // expired:
 //

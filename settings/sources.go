@@ -147,6 +147,9 @@ func set(flags *pflag.FlagSet, name string, value any) error {
 		for i, x := range v {
 			texts[i] = fmt.Sprint(x)
 		}
+		if values := flags.Lookup(name).Value; values.Type() == "stringArray" { // Its values may have commas.
+			return values.(pflag.SliceValue).Replace(texts)
+		}
 		return flags.Set(name, strings.Join(texts, ","))
 	case map[string]any:
 		return fmt.Errorf("%q is a table, want a value", name)

@@ -1,14 +1,9 @@
 package transport
 
 import (
-	"context"
-	"errors"
 	"fmt"
-	"io/fs"
 	"net"
-	"os"
 	"strings"
-	"syscall"
 
 	"github.com/vatwork/vatwork/internal/osutil"
 )
@@ -46,40 +41,7 @@ func listenPlace(addr string) place {
 	return place{tcpNetwork, addr}
 }
 
-func (p place) listen() (net.Listener, error) {
-	// Keep-alive takes four system calls, so it is only set when a handshake is done.
-	cfg := net.ListenConfig{KeepAlive: -1}
-	listen := func() (net.Listener, error) { return cfg.Listen(context.Background(), p.network, p.address) }
-	if p.network != unixNetwork {
-		return osutil.Listen(listen)
-	}
-	ln, err := listen()
-	switch {
-	case err == nil:
-		return ln, nil
-	case osutil.IsErrno(err, syscall.EINVAL):
-		return nil, fmt.Errorf("%w: the path of a Unix socket has about 100 bytes at most, %q has %d", err, p.address, len(p.address))
-	case !osutil.IsErrno(err, syscall.EADDRINUSE) || !p.abandoned():
-		return nil, err
-	}
-	if err := os.Remove(p.address); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, err
-	}
-	return listen()
-}
-
-// abandoned reports whether the path has a socket on which no process listens. A killed process
-// leaves one behind.
-func (p place) abandoned() bool {
-	if info, err := os.Lstat(p.address); err != nil || info.Mode().Type() != fs.ModeSocket {
-		return false
-	}
-	conn, err := net.Dial(p.network, p.address)
-	if err == nil {
-		conn.Close()
-	}
-	return osutil.IsErrno(err, syscall.ECONNREFUSED)
-}
+func (p place) listen() (net.Listener, error) { return osutil.ListenStream(p.network, p.address) }
 
 // of returns the address of the peer of a connection that was accepted at p. Clients of a Unix
 // socket have no address, so it returns the address of the listener.

@@ -5,10 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"log/slog"
-	"net"
-	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -70,11 +67,11 @@ func (x *caller) with(ctx context.Context, name string, use func(context.Context
 	if err != nil {
 		return err
 	}
-	network, address, _ := strings.Cut(name, ":")
 	switch {
-	case network == "unix" || network == "tcp":
-		if _, _, err := net.SplitHostPort(address); network == "tcp" && err != nil {
-			return fmt.Errorf("%s: want a host and a port, as in tcp:127.0.0.1:4711", name)
+	case isAddress(name):
+		network, address, err := parseAddress(name)
+		if err != nil {
+			return err
 		}
 		if len(metadata) > 0 {
 			return fmt.Errorf("--metadata: the server at %s gets none; nodes do", name)
@@ -112,18 +109,6 @@ func parseMetadata(flags []string) (pairs []string, err error) {
 		pairs = append(pairs, key, value)
 	}
 	return pairs, nil
-}
-
-// addressIn returns the address of a server that name probably stands for, such as tcp:HOST:PORT for HOST:PORT, or
-// "".
-func addressIn(name string) string {
-	if _, port, err := net.SplitHostPort(name); err == nil && port != "" && strings.Trim(port, "0123456789") == "" {
-		return "tcp:" + name
-	}
-	if file, err := os.Stat(name); err == nil && file.Mode().Type() == fs.ModeSocket {
-		return "unix:" + name
-	}
-	return ""
 }
 
 // withServer gives use the bootstrap capability of a Cap'n Proto server.

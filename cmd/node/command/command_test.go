@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"go.uber.org/goleak"
+
+	"github.com/vatwork/vatwork/saved"
 )
 
 // asCommand makes the test binary run as vatnode, also in the processes that it starts.
@@ -103,6 +105,20 @@ func TestWrongCommandLines(t *testing.T) {
 		{"unknown shell", []string{"completion", "tcsh"}, `unknown command "tcsh"`},
 		{"no time", []string{"tree", "--data", "x", "--timeout", "0"}, "--timeout 0s: want more than zero"},
 		{"no port", []string{"call", "tcp:localhost", "greet"}, "tcp:127.0.0.1:4711"},
+		{"URL with a path", []string{"call", "tcp://127.0.0.1:4711/shop", "greet"}, "want only a host and a port"},
+		{"URL with a user", []string{"call", "tcp://ann@127.0.0.1:4711", "greet"}, "want only a host and a port"},
+		{"IPv6 without brackets", []string{"call", "tcp:::1:4711", "greet"}, "tcp:[::1]:4711"},
+		{"port too large", []string{"call", "tcp:127.0.0.1:70000", "greet"}, "no number up to 65535"},
+		{"no socket", []string{"call", "unix://", "greet"}, "want the path of a socket"},
+		{"URL of another scheme", []string{"call", "http://127.0.0.1:4711/", "greet"}, "give tcp:127.0.0.1:4711"},
+		{"address from a log", []string{"call", "tcp!127.0.0.1:4711", "greet"}, "give tcp:127.0.0.1:4711"},
+		{"capitals", []string{"call", "TCP:127.0.0.1:4711", "greet"}, "give tcp:127.0.0.1:4711"},
+		{"two-party without an object", []string{"run", "--name", "x", "--data", "x", "--two-party", ":4711"}, "want ADDRESS=OBJECT"},
+		{"two-party without a port", []string{"run", "--name", "x", "--data", "x", "--two-party", "localhost=a"}, "a host and a port"},
+		{"two-party with an invalid name", []string{"run", "--name", "x", "--data", "x", "--two-party", ":0=a\n"}, "not printable"},
+		{"two-party with half a link", []string{"run", "--name", "x", "--data", "x", "--two-party", ":0=" + saved.Scheme + "abc"}, "--two-party :0"},
+		{"certificate without two-party", []string{"run", "--name", "x", "--data", "x", "--two-party-cert", "x"}, "--two-party is missing"},
+		{"two-party without a key", []string{"run", "--name", "x", "--data", "x", "--two-party", "127.0.0.1:0=a", "--two-party-cert", "x"}, "--two-party-key"},
 		{"no bool", []string{"names", "--json=perhaps"}, "want true or false"},
 		{"soak backwards", []string{"soak", "--for", "-1s"}, "more than zero"},
 		{"token without a page", []string{"run", "--name", "x", "--data", "x", "--http-token", "x"}, "--http is missing"},

@@ -102,6 +102,7 @@ func TestCallPlainServer(t *testing.T) {
 	address := l.Addr().String()
 	v.want(exitOK, `{"greeting": "Hello, you! This is plain."}`, "none", "call", "tcp:"+address, "greet", `{"name": "you"}`, "--schema", file)
 	v.want(exitOK, "greet @0 (name :Text) -> (greeting :Text);", "none", "describe", "tcp:"+address, "--schema", file)
+	v.want(exitOK, `Hello, you!`, "none", "call", "tcp://"+address+"/", "greet", `{"name": "you"}`, "--schema", file)
 	v.want(exitFailed, "give --schema", "none", "call", "tcp:"+address, "greet")
 	t.Setenv("VATNODE_DATA", "")
 	if code := execute(t.Context(), []string{"call", address, "greet"}, t.Output(), t.Output()); code != exitUsage {

@@ -18,6 +18,7 @@ import (
 
 func newRunCommand() *cobra.Command {
 	var node *settings.Settings
+	var clients twoParty
 	cmd := &cobra.Command{
 		Use:   "run",
 		Short: "Run a node until it is told to stop",
@@ -35,14 +36,15 @@ Traces and metrics are exported by OTLP over HTTP if the standard variables ask 
 OTEL_EXPORTER_OTLP_ENDPOINT=http://localhost:4318.`,
 		Example: "  vatnode run --name carol --data carol",
 		Args:    positional,
-		RunE:    func(cmd *cobra.Command, _ []string) error { return runNode(cmd, node) },
+		RunE:    func(cmd *cobra.Command, _ []string) error { return runNode(cmd, node, &clients) },
 	}
 	node = settings.Define(cmd.Flags(), vatwork.Config{})
+	clients.define(cmd.Flags())
 	return cmd
 }
 
 // runNode runs a node until a signal ends it, or only checks its settings.
-func runNode(cmd *cobra.Command, node *settings.Settings) error {
+func runNode(cmd *cobra.Command, node *settings.Settings, clients *twoParty) error {
 	// The signals come first, because reading the settings can take long, for example if a host does not resolve.
 	ends, reload := []os.Signal{os.Interrupt, syscall.SIGTERM}, make(chan os.Signal, 1)
 	defer close(reload)
@@ -58,6 +60,10 @@ func runNode(cmd *cobra.Command, node *settings.Settings) error {
 	node.Log = logPipe{os.Stderr, stop}
 	cfg, err := node.Load()
 	if err != nil {
+		return err
+	}
+	defer clients.close()
+	if err := clients.listen(cfg); err != nil {
 		return err
 	}
 	if node.Check {
@@ -79,20 +85,23 @@ func runNode(cmd *cobra.Command, node *settings.Settings) error {
 	if err != nil {
 		return failed(err)
 	}
+	clients.serve(n)
 	defer context.AfterFunc(ctx, func() {
 		// A terminal that closes sends several SIGHUPs. A second signal of any other kind ends the
 		// process.
 		signal.Ignore(syscall.SIGHUP)
 		signal.Reset(os.Interrupt, syscall.SIGTERM)
 	})()
-	go func() {
-		for range reload {
-			if err := n.Reload(); err != nil {
-				log.Error("reload failed, keeping the old settings", "err", err)
-			}
-		}
-	}()
+	go reloadOn(reload, n)
 	return failed(n.Run(ctx))
+}
+
+func reloadOn(signals <-chan os.Signal, n *vatwork.Node) {
+	for range signals {
+		if err := n.Reload(); err != nil {
+			n.Logger().Error("reload failed, keeping the old settings", "err", err)
+		}
+	}
 }
 
 // hasTerminal reports whether this process must end with its terminal. It returns false under

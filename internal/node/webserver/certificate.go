@@ -2,12 +2,11 @@ package webserver
 
 import (
 	"crypto/tls"
-	"crypto/x509"
 	"log/slog"
 	"strings"
-	"sync/atomic"
 
 	"github.com/vatwork/vatwork/internal/node/setting"
+	"github.com/vatwork/vatwork/internal/osutil/certfile"
 	"github.com/vatwork/vatwork/internal/osutil/textfile"
 )
 
@@ -57,56 +56,16 @@ func (a Access) LoadTLS() (*tls.Config, error) {
 	if err != nil {
 		return nil, err
 	}
-	pair := &keyPair{cert: a.Cert, key: a.Key, log: a.Logger}
-	if err := pair.read(); err != nil {
+	cfg, err := certfile.Server(a.Cert, a.Key, a.Logger)
+	if err != nil {
 		return nil, setting.Errorf("{HTTPCert} and {HTTPKey}: %w", err)
 	}
-	cfg := &tls.Config{GetCertificate: pair.get}
 	if a.ClientCA == "" {
 		return cfg, nil
 	}
-	text, err := textfile.Read(a.ClientCA, maxBytes)
-	if err != nil {
+	if cfg.ClientCAs, err = certfile.Pool(a.ClientCA); err != nil {
 		return nil, setting.Errorf("{HTTPClientCA}: %w", err)
 	}
-	cfg.ClientCAs = x509.NewCertPool()
 	cfg.ClientAuth = tls.VerifyClientCertIfGiven // Without one, the page asks for the token. Health checks need neither.
-	if !cfg.ClientCAs.AppendCertsFromPEM(text) {
-		return nil, setting.Errorf("{HTTPClientCA}: %s has no certificate in PEM", a.ClientCA)
-	}
 	return cfg, nil
-}
-
-// A keyPair is a certificate and its key, in files that may be renewed.
-type keyPair struct {
-	cert, key string
-	log       *slog.Logger
-	last      atomic.Pointer[tls.Certificate] // the last one that could be read
-	isBroken  atomic.Bool                     // the files could not be read since
-}
-
-func (p *keyPair) read() error {
-	cert, err := textfile.Read(p.cert, maxBytes)
-	if err != nil {
-		return err
-	}
-	key, err := textfile.Read(p.key, maxBytes)
-	if err != nil {
-		return err
-	}
-	pair, err := tls.X509KeyPair(cert, key)
-	if err == nil {
-		p.last.Store(&pair)
-	}
-	return err
-}
-
-// get reads the files again for each connection. If the certificate is already renewed and its key is not, get returns the
-// old pair.
-func (p *keyPair) get(*tls.ClientHelloInfo) (*tls.Certificate, error) {
-	err := p.read()
-	if wasBroken := p.isBroken.Swap(err != nil); err != nil && !wasBroken {
-		p.log.Warn("cannot read the renewed certificate of the page, keeping the former one", "cert", p.cert, "err", err)
-	}
-	return p.last.Load(), nil
 }

@@ -135,3 +135,9 @@ func namesOf(id string, addrs []string, isLocal bool) []string {
 	}
 	return nil
 }
+
+// CheckURI implements saved.CheckURI.
+func CheckURI(uri string) error {
+	_, _, err := parse(uri)
+	return err
+}
