@@ -28,7 +28,7 @@ const memberLookups = 16
 //
 // The references are not live: each breaks when its node stops. Clients of capnpc-go's code must be released.
 func Members[C ref.Kind](ctx context.Context, directory Directory, name string) ([]Member[C], error) {
-	if err := checkName(name); err != nil {
+	if err := CheckName(name); err != nil {
 		return nil, err
 	}
 	d, e := callable(directory)
