@@ -48,10 +48,12 @@ const (
 	FeatureDeadlockProbes Features = 1 << vatnet.Feature_deadlockProbes
 	// FeatureIdempotencyKeys means that the idempotency key of a call is never ignored.
 	FeatureIdempotencyKeys Features = 1 << vatnet.Feature_idempotencyKeys
+	// FeatureWatches is a separate limit for the calls of vat.Watch.
+	FeatureWatches Features = 1 << vatnet.Feature_watches
 
 	// AllFeatures is everything this version knows.
 	AllFeatures = FeatureHandoff | FeatureKeptResults | FeatureForwardedContacts | FeatureCallForwarding |
-		FeatureResultsToYourself | FeatureOwnDialect | FeatureCallContext | FeatureDeadlockProbes | FeatureIdempotencyKeys
+		FeatureResultsToYourself | FeatureOwnDialect | FeatureCallContext | FeatureDeadlockProbes | FeatureIdempotencyKeys | FeatureWatches
 )
 
 // Has reports whether every feature of x is in f.

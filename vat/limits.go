@@ -22,7 +22,8 @@ type Limits struct {
 	Questions    int // open calls of this vat; beyond: overloaded, and with twice as many third-party answers Abort. 65,536
 	Answers      int // calls of the peer that are not both returned and finished; beyond: Abort. 65,536
 	Calls        int // calls of the peer that run or wait; beyond: overloaded. 16,384
-	CallBytes    int // their bytes, and 256 for each call and 1,024 for each capability; beyond: overloaded. 64 MiB
+	Watches      int // watches in each direction, which count for none of the above; beyond: Watch retries, and meanwhile only notices the loss of the session. 131,072
+	CallBytes    int // bytes of the calls, and 256 for each call and 1,024 for each capability; beyond: overloaded. 64 MiB
 	ResultBytes  int // bytes of results that the peer has not finished, counted in the same way; beyond: overloaded. 256 MiB
 	Pipelined    int // calls that wait for one answer, promise or Relay; beyond: overloaded. 4,096
 	Exports      int // capabilities that the peer holds; beyond: overloaded, and a promise that resolves to one more breaks. 131,072

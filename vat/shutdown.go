@@ -71,12 +71,10 @@ func (v *Vat) Close() error {
 
 // end ends all parts of v except its sessions and its network.
 func (v *Vat) end() {
-	v.mu.Lock()
 	v.cancel()
-	v.mu.Unlock()
+	v.local.EndLossWatches()
 	v.endRelays()
 	v.endGuards()
-	v.watches.Wait()
 	if v.offer.shared != nil {
 		v.local.Loop.Run(v.offer.shared.Release)
 	}

@@ -57,9 +57,8 @@ type Vat struct {
 	closing  sync.Once
 	closeErr error
 
-	mu      sync.Mutex     // guards failure, and keeps a watch from beginning while ctx ends
-	failure error          // escalated by an object
-	watches sync.WaitGroup // the goroutines of Watch
+	mu      sync.Mutex // guards failure
+	failure error      // escalated by an object
 }
 
 // New starts a vat. The vat serves peers until Close.

@@ -72,6 +72,8 @@ enum Feature {
   idempotencyKeys @8;
   # The vat deduplicates, forwards or refuses a call with the metadata "vatwork-idempotency-key", but never ignores the key.
   # Such a call is not sent to a vat without this feature.
+  watches @9;
+  # Calls of Watched have a limit of their own, and count for no limit of other calls, questions or answers.
 }
 
 const abortIdle :Text = "idle";
@@ -174,6 +176,8 @@ interface Watched {
   # Returns when the capability has broken for good, and then always with an exception that says why:
   # its object has stopped. Until then the call waits, and costs nothing but its entry in the tables. That a
   # session on the way was lost makes the call fail as any other, so the caller learns of that too.
+  # An object that never stops may answer unimplemented. A vat that has forwarded the call then keeps it open until its
+  # session with the host ends.
 }
 
 interface Serving {

@@ -11,6 +11,7 @@
 //	references   ref.go; box.go converts the types of programs; table.go has those of a message; collect.go frees leaked ones
 //	calls        call.go for the caller's goroutine, sent.go for the vat's loop; watch.go cancels a call with its context;
 //	             inquiry.go asks the host what a late call waits for; stream.go and window.go for streaming calls
+//	             loss.go waits for the loss of an object
 //	objects      object.go with the interface runner, server.go and actor.go that implement it; queue.go orders the calls;
 //	             busy.go reports methods that block a queue
 //	methods      incoming.go, running.go and callcontext.go for a method's context; ending.go for tail calls and early returns

@@ -140,6 +140,7 @@ type Engine struct {
 	work      session.Work        // reused for the next TakeWork
 	tasks     turns.Tasks         // added by turns, in addition to the work of the core
 	inquiries map[Waiter]*inquiry // see Inquire
+	losses    lossWatches
 }
 
 // NewCore is session.New with what that package cannot have itself: random nonces, and a lock for the failed streams.

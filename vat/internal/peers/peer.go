@@ -21,7 +21,6 @@ type peer struct {
 	actor   *sessionActor
 	id      rpc.VatID
 	role    peerRole
-	ended   chan struct{} // closed when the session has ended
 	spare   []rpc.Message // memory for Session.Take
 
 	listener Listener // that has accepted a level 1 peer; zero for all others
@@ -73,7 +72,7 @@ func connOf(s *session.Session) *conn {
 func (p *peer) isConnecting() bool { return p.conn == nil && p.session.Err() == nil }
 
 func (ps *Peers) newPeer(s *session.Session) *peer {
-	p := &peer{all: ps, session: s, id: s.Peer(), ended: make(chan struct{}), unread: unread{isComplete: true}}
+	p := &peer{all: ps, session: s, id: s.Peer(), unread: unread{isComplete: true}}
 	s.Owner.Store(p)
 	ps.live[p.id] = p
 	if err := p.spawn(); err != nil {
@@ -192,7 +191,6 @@ func (p *peer) end() {
 		ps.cfg.Logger.Debug("session ended", "peer", p.id, "err", err)
 	}
 	p.actor.isEnded.Store(true)
-	close(p.ended)
 	if ps.live[p.id] == p {
 		delete(ps.live, p.id)
 	}

@@ -113,17 +113,6 @@ func (ps *Peers) EndSession(id rpc.VatID, reason string) {
 	})
 }
 
-// EndOf returns a channel that is closed when the session for calls on d ends, and a function that returns the reason
-// after that. It returns nil if calls on d stay in this vat.
-func (ps *Peers) EndOf(d graph.Destination) (ended <-chan struct{}, why func() error) {
-	ps.loop.Run(func() {
-		if s := session.HostOf(d); s != nil && peerOf(s) != nil {
-			ended, why = peerOf(s).ended, s.Err
-		}
-	})
-	return ended, why
-}
-
 // Connect implements engine.Connections.
 func (ps *Peers) Connect(s *session.Session) turns.Task {
 	if peerOf(s) != nil {

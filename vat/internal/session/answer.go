@@ -15,6 +15,7 @@ type answer struct {
 	response *Response  // held. Nil for a Provide
 
 	returned       bool // the Return was sent
+	isWatch        bool // it counts in Session.watchAnswers
 	mayForward     bool // the Return may be awaitFromThirdParty
 	releasesParams bool // the Return releases the capabilities of the parameters, which were not read
 
@@ -74,7 +75,7 @@ func (s *Session) checkAnswerID(id uint32) error {
 		return fault("question %d is still open", id)
 	case rpc.IsThirdPartyAnswer(id):
 		return fault("question %d has an id that is for third-party answers", id)
-	case s.answers.len() >= s.vat.cfg.Limits.Answers:
+	case s.answers.len()-s.watchAnswers >= s.vat.cfg.Limits.Answers:
 		return s.faultLimit("Answers", s.vat.cfg.Limits.Answers)
 	}
 	return nil
@@ -224,6 +225,9 @@ func (a *answer) lose() {
 func (a *answer) finish() {
 	session := a.s
 	session.answers.remove(a.id)
+	if a.isWatch {
+		session.watchAnswers--
+	}
 	if a.response != nil {
 		defer a.response.Release() // even if the turn fails: nothing else refers to them
 	}

@@ -67,7 +67,7 @@ func (s *Session) receiveThirdPartyAnswer(msg *rpc.Message) error {
 	switch {
 	case !rpc.IsThirdPartyAnswer(msg.ID) || s.questions.get(msg.ID) != nil:
 		return fault("third-party answer with the id %d, which is not free", msg.ID)
-	case s.questions.len() >= limit:
+	case s.otherQuestions() >= limit:
 		return s.faultLimit("Questions", limit)
 	}
 	q := &question{s: s, id: msg.ID}

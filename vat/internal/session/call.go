@@ -45,6 +45,7 @@ type Object struct {
 	graph.Attachment
 	vat   *Core
 	holds graph.Holds
+	watch *sharedWatch // the latest one; may be nil
 
 	// Host runs the calls. It belongs to the layer above.
 	Host any
@@ -75,6 +76,8 @@ func (o *Object) Put(msg graph.Message) {
 		call.Fail(errUnknownMethod)
 	case o.vat.isNarrowing(call):
 		o.vat.answerNarrowing(call, o)
+	case o.vat.isWatch(call) && (o.watch == nil || o.watch.response != call.Results):
+		o.joinWatch(call)
 	case !call.isOver():
 		// All at once: if the turn fails, a call that has an object counts as listed.
 		o.vat.work.Calls, call.Object, call.Results.call = append(o.vat.work.Calls, call), o, call
@@ -178,6 +181,9 @@ func (s *Session) checkSend(call *Call) error {
 	if err := s.roomFor("parameters", call.Size, len(call.Caps)); err != nil {
 		return err
 	}
+	if s.vat.isWatch(call) {
+		return s.roomForWatch()
+	}
 	return s.roomForQuestions(1)
 }
 
@@ -201,12 +207,14 @@ func (s *Session) sendCall(call *Call, to *remote) {
 	question.interfaceID, question.ordinal = call.Method.Interface, call.Method.Ordinal
 	if question.isAwaited() {
 		s.awaited++
+	} else if question.isWatch {
+		s.watchQuestions++
 	}
 	isTracked := s.depart(question, call, to) // Then its cancellation has to take the same route as the call.
 	msg := rpc.Message{
 		Kind: rpc.Call, ID: question.id, Target: to.target, Method: call.Method, MayLead: call.MayLead,
 		Payload:                 rpc.Payload{Content: call.Content, Size: call.Size},
-		AllowThirdPartyTailCall: s.has(TailToThird) && !call.isProbe() && !isTracked,
+		AllowThirdPartyTailCall: s.has(TailToThird) && !question.isProbe && !question.isWatch && !isTracked,
 	}
 	if s.has(CallContext) {
 		msg.Caller = call.Caller
@@ -256,6 +264,9 @@ func (s *Session) receiveCall(msg *rpc.Message) {
 	call.Caps = s.receiveCaps(payload.Caps)
 	*a = answer{s: s, id: msg.ID, method: msg.Method, response: response, mayForward: msg.AllowThirdPartyTailCall, releasesParams: payload.IsUnread()}
 	s.answers.put(msg.ID, a)
+	if a.isWatch = incoming.charge.isWatch; a.isWatch {
+		s.watchAnswers++
+	}
 	if msg.ResultsTo == rpc.Caller {
 		response.answer = a
 	} else {

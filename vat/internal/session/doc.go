@@ -65,6 +65,7 @@
 //	awaited.go, take.go  how the caller gets such results
 //	membrane.go          narrowed references: gates check calls, and can be revoked
 //	crossing.go          a call through such a gate
+//	watch.go             calls that wait for the loss of an object
 //	cycle.go             cycles of promises
 //	failed_stream.go     calls that follow a failed streaming call
 //	forgotten.go         old C++ callers

@@ -15,7 +15,7 @@ func (s *Session) chooseResultsTo(call *Call, q *question, msg *rpc.Message) {
 	response, answer := call.Results, call.Results.answer
 	switch {
 	case answer == nil, answer.s.hasEnded(): // No peer waits for the results.
-	case call.isProbe(): // It must come back on its own route.
+	case call.isProbe(), q.isWatch: // It must come back on its own route.
 	case len(response.waiters) > 0, response.pipeline != nil: // The results are needed in this vat.
 	case response.stream != 0: // So is the error of a streaming call: see failStream.
 	case answer.kind == answersEarly:

@@ -62,6 +62,12 @@ func IsLost(dest graph.Destination) bool {
 	return ok && exception(broken.Err).Type == rpc.Disconnected
 }
 
+// HasEnded reports whether dest is broken, or at a peer whose session has ended.
+func HasEnded(dest graph.Destination) bool {
+	_, isBroken := graph.End(dest).(*graph.Broken)
+	return isBroken || IsLost(dest)
+}
+
 // SetCaller sets the context for later calls of the peer that come without one. It reports false, and does nothing, if
 // the peer can send contexts: a call without one may then come from a third vat.
 func (s *Session) SetCaller(c *rpc.CallContext) bool {
@@ -138,9 +144,10 @@ type Usage struct {
 func (s *Session) Usage() []Usage {
 	limits := &s.vat.cfg.Limits
 	return []Usage{
-		{"Questions", s.questions.len(), limits.Questions},
-		{"Answers", s.answers.len(), limits.Answers},
-		{"Calls", s.calls, limits.Calls},
+		{"Questions", s.otherQuestions(), limits.Questions},
+		{"Answers", s.answers.len() - s.watchAnswers, limits.Answers},
+		{"Calls", s.calls - s.watches, limits.Calls},
+		{"Watches", max(s.watchQuestions, s.watchAnswers), limits.Watches},
 		{"CallBytes", s.callBytes, limits.CallBytes},
 		{"ResultBytes", s.resultBytes, limits.ResultBytes},
 		{"Exports", s.exports.len(), limits.Exports},

@@ -55,7 +55,7 @@ func (s *Session) provide(r *remote, to *rpc.Await) *question {
 // of this vat.
 func (s *Session) mayProvide(n int) bool {
 	limits := &s.vat.cfg.Limits
-	return s.provisionsThere+n <= limits.Provisions && s.questions.len() < limits.Questions
+	return s.provisionsThere+n <= limits.Provisions && s.otherQuestions() < limits.Questions
 }
 
 // canIntroduce reports whether the peer and host can take part in a handoff.

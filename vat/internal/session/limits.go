@@ -13,9 +13,9 @@ import (
 // documents them. Beyond a limit a caller gets an exception of type Overloaded that names it. Where
 // there is no caller, the session ends with an Abort that names it.
 type Limits struct {
-	Questions, Answers, Calls, CallBytes, ResultBytes, Pipelined, Exports, Imports int
-	Capabilities, EmbargoBytes, QueueBytes, MessageBytes                           int
-	Sessions, Provisions, Parked, TwoParty, PeerBytes                              int
+	Questions, Answers, Calls, Watches, CallBytes, ResultBytes, Pipelined, Exports, Imports int
+	Capabilities, EmbargoBytes, QueueBytes, MessageBytes                                    int
+	Sessions, Provisions, Parked, TwoParty, PeerBytes                                       int
 
 	Dial, Unreached, Handoff, Kept, Results, Probe, Awaited, Idle time.Duration
 }
@@ -28,6 +28,7 @@ func (l Limits) withDefaults() Limits {
 	l.Questions = cmp.Or(l.Questions, 1<<16)
 	l.Answers = cmp.Or(l.Answers, 1<<16)
 	l.Calls = cmp.Or(l.Calls, 1<<14)
+	l.Watches = cmp.Or(l.Watches, 1<<17)
 	l.CallBytes = cmp.Or(l.CallBytes, 64<<20)
 	l.ResultBytes = cmp.Or(l.ResultBytes, 256<<20)
 	l.Pipelined = cmp.Or(l.Pipelined, 1<<12)
@@ -164,7 +165,7 @@ func (s *Session) unread(payload *rpc.Payload) *rpc.Exception {
 
 // roomForQuestions returns an exception if n more questions would be beyond the limit.
 func (s *Session) roomForQuestions(n int) error {
-	if limit := s.vat.cfg.Limits.Questions; s.questions.len()+n > limit {
+	if limit := s.vat.cfg.Limits.Questions; s.otherQuestions()+n > limit {
 		return s.vat.Overloaded("Questions", limit, "open calls to one peer")
 	}
 	return nil
@@ -193,21 +194,24 @@ type charge struct {
 // countCall counts a call of the peer until Response.uncount. It returns an exception if there are too many.
 func (s *Session) countCall(incoming *Incoming, payload *rpc.Payload, target rpc.Target) error {
 	limits, size := &s.vat.cfg.Limits, cost(payload.Size+incoming.Call.Caller.Size(), len(payload.Caps))
+	c := charge{s, size, s.vat.isWatch(&incoming.Call)}
 	switch {
 	case payload.IsUnread():
 		return s.unread(payload)
-	case s.vat.refusal != nil && !s.isCallBack(target):
+	case c.isWatch && s.watchAnswers >= limits.Watches:
+		return s.vat.Overloaded("Watches", limits.Watches, "watches of one peer")
+	case !c.isWatch && s.vat.refusal != nil && !s.isCallBack(target): // To the watcher, a refusal would be a loss.
 		return s.vat.refusal
-	case s.calls >= limits.Calls:
+	case !c.isWatch && s.calls-s.watches >= limits.Calls:
 		return s.vat.Overloaded("Calls", limits.Calls, "calls of one peer")
-	case s.callBytes+size > limits.CallBytes:
+	case s.callBytes+c.callBytes() > limits.CallBytes:
 		return s.vat.Overloaded("CallBytes", limits.CallBytes, "parameters of the calls of one peer")
 	case !s.share.Take(size):
 		return s.overShare("parameters of the calls")
 	}
 	s.calls++
-	s.callBytes += size
-	incoming.charge = charge{s, size, s.vat.isWatch(&incoming.Call)}
+	s.callBytes += c.callBytes()
+	incoming.charge = c
 	incoming.response.charge = &incoming.charge
 	if incoming.charge.isWatch {
 		s.watches++
@@ -215,9 +219,12 @@ func (s *Session) countCall(incoming *Incoming, payload *rpc.Payload, target rpc
 	return nil
 }
 
-// isWatch reports whether call is a call of the interface Config.Watched.
-func (v *Core) isWatch(call *Call) bool {
-	return v.cfg.Watched != 0 && call.Method.Interface == v.cfg.Watched
+// callBytes returns what c counts for in Limits.CallBytes. Watches have a limit of their own, so only their parameters count.
+func (c *charge) callBytes() int {
+	if c.isWatch {
+		return c.bytes - cost(0, 0)
+	}
+	return c.bytes
 }
 
 // uncount ends what countCall began.
@@ -229,7 +236,7 @@ func (r *Response) uncount() {
 	r.charge = nil
 	session := charge.session
 	session.calls--
-	session.callBytes -= charge.bytes
+	session.callBytes -= charge.callBytes()
 	session.share.Add(-charge.bytes)
 	if charge.isWatch {
 		session.watches--

@@ -123,6 +123,9 @@ func (q *question) close() {
 	q.setState(questionClosed)
 	q.endProvisions()
 	q.s.questions.remove(q.id)
+	if q.isWatch {
+		q.s.watchQuestions--
+	}
 }
 
 func (q *question) endProvisions() {

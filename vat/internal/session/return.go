@@ -23,12 +23,14 @@ func (s *Session) receiveReturn(msg *rpc.Message) error {
 	if msg.Payload.IsUnread() {
 		q.hasUnread, msg.Returns, msg.Exception = true, rpc.Failure, s.unread(&msg.Payload)
 	}
-	closes := q.closesWith(msg)
+	keepsWatching := q.keepsWatching(msg)
+	closes := !keepsWatching && q.closesWith(msg)
 	if !closes {
 		q.setState(questionReturned)
 	}
 	q.hold()
 	switch {
+	case keepsWatching:
 	case q.openAccept != nil:
 		q.decide(msg)
 	case q.pipelined != nil:

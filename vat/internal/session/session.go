@@ -12,8 +12,8 @@ import (
 // A Session is the state shared with one peer: the tables of rpc.capnp, and what features keep beside them. Each of the embedded types is in
 // the file of its feature.
 type Session struct {
-	// Owner belongs to the layer above, which also reads it outside of turns.
-	Owner atomic.Value
+	// Owner and Link belong to the layers above, which also use them outside of turns.
+	Owner, Link atomic.Value
 
 	vat      *Core
 	peer     rpc.VatID
@@ -50,6 +50,7 @@ type Session struct {
 
 	outbox
 	load
+	watchCounts
 	introduced
 	addressBook
 	forgottenCalls
@@ -93,6 +94,8 @@ const (
 	DeadlockProbes
 	// IdempotencyKeys means that the peer never ignores the idempotency key of a call.
 	IdempotencyKeys
+	// Watches means that the peer counts calls of Config.Watched apart from others.
+	Watches
 
 	AllFeatures = 1<<iota - 1
 )

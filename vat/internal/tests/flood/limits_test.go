@@ -56,6 +56,11 @@ var trials = map[string]trial{
 		synctest.Wait()
 		a.mallory.served() // there is room again
 	}},
+	"Watches": {limits: vat.Limits{Watches: 4}, flood: func(a *arena) {
+		a.repeat(6, watch)
+		a.mallory.want("return exception overloaded", 2)
+		a.mallory.wantOverloaded("Watches")
+	}},
 	"CallBytes": {limits: vat.Limits{CallBytes: 1 << 16}, flood: func(a *arena) {
 		big := make([]byte, 1<<15-1<<10)
 		a.repeat(4, func(i uint32) []byte { return call(i, object, methodWait, big) })

@@ -192,6 +192,15 @@ func call(id uint32, on to, method uint16, data []byte, caps ...func(rpc.CapDesc
 	return message(func(m rpc.Message) { writeCall(must(m.NewCall()), id, on, method, data, caps) })
 }
 
+// watch returns a call of Watched.untilBroken on the object.
+func watch(id uint32) []byte {
+	return message(func(m rpc.Message) {
+		c := must(m.NewCall())
+		writeCall(c, id, object, 0, nil, nil)
+		c.SetInterfaceId(vatnet.Watched_TypeID)
+	})
+}
+
 func writeCall(c rpc.Call, id uint32, on to, method uint16, data []byte, caps []func(rpc.CapDescriptor)) {
 	c.SetQuestionId(id)
 	on(must(c.NewTarget()))

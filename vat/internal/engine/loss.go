@@ -1,0 +1,217 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"math/bits"
+	"time"
+
+	"github.com/vatwork/vatwork/transport/vatnet"
+	"github.com/vatwork/vatwork/vat/internal/graph"
+	"github.com/vatwork/vatwork/vat/internal/rpc"
+	"github.com/vatwork/vatwork/vat/internal/session"
+	"github.com/vatwork/vatwork/vat/internal/turns"
+)
+
+// A lossWatch implements vat.Watch. It needs no goroutine, and belongs to the loop.
+//
+// It waits until its reference has resolved, and then calls Watched.untilBroken. Not every failure of that call is a
+// loss: a limit may refuse it, or its route may break after the reference has moved to another one. Then it calls again.
+type lossWatch struct {
+	e       *Engine
+	ctx     context.Context
+	report  func(error)
+	watched Watched
+
+	to     graph.Destination // held; nil once a weak watch is sent
+	detour session.Detour    // of a weak watch that is sent
+	isWeak bool
+
+	promise  *graph.Reference  // that the watch waits for, or nil
+	response *session.Response // of the open call, or nil
+	earlier  string            // the reason of the latest failure that may have been only the route's
+
+	pause, left int // retry intervals: the latest pause, and what is left of it
+}
+
+// lossWatches holds the watches of an engine. It belongs to the loop.
+type lossWatches struct {
+	all      map[*lossWatch]struct{}
+	paused   []*lossWatch // the timer for retryWatches is set unless this is empty
+	refusals uint
+	isClosed bool
+}
+
+const (
+	watchRetry    = time.Second
+	maxWatchPause = 32 // seconds between the attempts of a watch that the host refuses; beyond: the pause stops doubling
+)
+
+// WatchLoss starts a watch on to, in a turn, and takes ownership of to. report is called once, after a turn: with the
+// reason of the loss, or with nil if ctx has ended or the vat has closed. It must not block. A weak watch doesn't keep
+// its object alive.
+func (e *Engine) WatchLoss(ctx context.Context, to graph.Destination, isWeak bool, report func(error)) {
+	w := &lossWatch{e: e, ctx: ctx, report: report, to: to, isWeak: isWeak}
+	if e.losses.all == nil {
+		e.losses.all = map[*lossWatch]struct{}{}
+	}
+	e.losses.all[w] = struct{}{}
+	if e.losses.isClosed {
+		w.end(nil)
+		return
+	}
+	e.After(e.Watch(ctx, ctx.Done(), w))
+	w.try()
+}
+
+// RouteIn returns the destination of r, in a turn of e, or nil if r has none in that vat. The caller must release it.
+func (r *Ref) RouteIn(e *Engine) graph.Destination {
+	if r.err != nil || r.e.Load() != e || r.to == nil {
+		return nil
+	}
+	return r.to.Hold()
+}
+
+// EndLossWatches ends all watches, and those that start later.
+func (e *Engine) EndLossWatches() {
+	e.Loop.Run(func() {
+		e.losses.isClosed = true
+		for w := range e.losses.all {
+			w.end(nil)
+		}
+	})
+}
+
+// try sends the call, or waits until the reference has resolved.
+func (w *lossWatch) try() {
+	graph.PickUp(w.to)
+	if promise, ok := graph.End(w.to).(*graph.Reference); ok {
+		w.promise = promise
+		promise.Watch(w)
+		return
+	}
+	if w.endIfBroken() {
+		return
+	}
+	w.response = w.e.Core.NewResponse(w)
+	w.to.Put(&session.Call{Method: rpc.Method{Interface: vatnet.Watched_TypeID}, Results: w.response})
+	if to := w.to; w.isWeak && w.response.Failure() == nil {
+		w.to, w.detour = nil, session.DetourOf(to)
+		to.Release()
+	}
+}
+
+// Moved implements graph.Watcher.
+func (w *lossWatch) Moved(*graph.Reference) {
+	if w.promise != nil { // Otherwise w has ended while the promise was notifying others.
+		w.promise = nil
+		w.try()
+	}
+}
+
+// endIfBroken ends w if this vat knows that the reference is broken.
+func (w *lossWatch) endIfBroken() bool {
+	broken, isBroken := graph.End(w.to).(*graph.Broken)
+	if isBroken {
+		w.end(broken.Err)
+	}
+	return isBroken
+}
+
+// Returned implements Caller.
+func (w *lossWatch) Returned() turns.Task {
+	failure := w.response.Failure()
+	w.response.Forget()
+	if w.response = nil; w.to == nil {
+		w.to = w.detour.Hold()
+	}
+	switch {
+	case failure == nil:
+		w.end(nil)
+	case failure.Type == rpc.NotImplemented: // An object of this vat doesn't know watches, and is never lost.
+	case w.to == nil:
+		w.end(failure)
+	case session.IsRefusedWatch(failure) && !session.HasEnded(w.to):
+		w.retryLater(failure)
+	case session.IsLostRoute(failure) && failure.Reason != w.earlier: // A real loss fails in the same way again.
+		w.earlier = failure.Reason
+		w.try()
+	default:
+		w.end(failure)
+	}
+	return nil
+}
+
+func (w *lossWatch) retryLater(refusal error) {
+	all := &w.e.losses
+	if w.pause == 0 {
+		if all.refusals++; bits.OnesCount(all.refusals) == 1 {
+			w.e.Logger.Warn("a watch was refused, and waits for room", "err", refusal, "count", all.refusals)
+		}
+	}
+	w.pause = min(max(2*w.pause, 1), maxWatchPause)
+	w.left = w.pause
+	if len(all.paused) == 0 {
+		w.e.retryWatchesLater()
+	}
+	all.paused = append(all.paused, w)
+}
+
+func (e *Engine) retryWatchesLater() {
+	time.AfterFunc(watchRetry, func() { e.Loop.Do(turns.Func(e.retryWatches)) })
+}
+
+func (e *Engine) retryWatches() {
+	var waiting []*lossWatch
+	for _, w := range e.losses.paused {
+		switch w.left--; {
+		case w.to == nil: // It has ended.
+		case session.HasEnded(w.to) || w.left <= 0 && session.HasRoomForWatch(w.to):
+			w.try()
+		default:
+			waiting = append(waiting, w)
+		}
+	}
+	if e.losses.paused = waiting; len(waiting) > 0 {
+		e.retryWatchesLater()
+	}
+}
+
+// end reports err, which may be nil, unless w has ended before.
+func (w *lossWatch) end(err error) {
+	e := w.e
+	if _, isActive := e.losses.all[w]; !isActive {
+		return
+	}
+	delete(e.losses.all, w)
+	if w.ctx.Err() != nil || errors.Is(err, rpc.ErrClosed) && e.stopping.Err() != nil {
+		err = nil
+	} else if err != nil {
+		err = ErrorOf(err)
+	}
+	e.After(turns.Func(func() { w.report(err) }))
+	e.After(e.Unwatch(w))
+	promise, response, to := w.promise, w.response, w.to
+	w.promise, w.response, w.to = nil, nil, nil
+	if promise != nil {
+		promise.Unwatch(w)
+	}
+	if response != nil {
+		response.Forget()
+	}
+	if to != nil {
+		to.Release()
+	}
+}
+
+// Fail implements Caller.
+func (w *lossWatch) Fail(err error) { w.end(err) }
+
+// Watched implements Waiter.
+func (w *lossWatch) Watched() *Watched { return &w.watched }
+
+// GiveUp implements Waiter.
+func (w *lossWatch) GiveUp() { w.end(nil) }
+
+// Ask implements Waiter. Nothing delays a watch.
+func (w *lossWatch) Ask() {}
