@@ -10,7 +10,7 @@
 //	turns        engine.go runs them; hooks.go has the interceptors; errors.go converts errors
 //	references   ref.go; box.go converts the types of programs; table.go has those of a message; collect.go frees leaked ones
 //	calls        call.go for the caller's goroutine, sent.go for the vat's loop; watch.go cancels a call with its context;
-//	             inquiry.go asks the host what a late call waits for; stream.go and window.go for streaming calls
+//	             inquiry.go asks the host what a late call waits for; stream.go, window.go and pace.go for streaming calls
 //	             loss.go waits for the loss of an object
 //	objects      object.go with the interface runner, server.go and actor.go that implement it; queue.go orders the calls;
 //	             busy.go reports methods that block a queue

@@ -3,17 +3,20 @@ package engine
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/session"
 )
 
 // A Window limits the streaming calls on one reference that have not returned. Their callers do not wait for results, so a caller that
-// is faster than the object would reach the limits of the host.
+// is faster than the object would reach the limits of the host, and delay all other calls to it.
 type Window struct {
-	stream Stream // says to interceptors and to the host which calls belong together
+	stream Stream               // says to interceptors and to the host which calls belong together
+	link   atomic.Pointer[link] // to the host of the reference; nil until that is known
 
 	mu         sync.Mutex // guards what follows
+	pace       pace
 	bytes      int
 	calls      int
 	begun      uint32        // how many calls have begun so far; may overflow
@@ -29,23 +32,43 @@ func (r *Ref) Window() *Window {
 		w.stream.Renew()
 		r.window.CompareAndSwap(nil, w)
 	}
-	return r.window.Load()
+	w := r.window.Load()
+	if host := r.host.Load(); host != nil && w.link.Load() != linkTo(host) {
+		w.link.Store(linkTo(host))
+	}
+	return w
 }
 
 // windowsOfPeer is the number of full windows that together reach the limits for the calls of one
 // peer.
 const windowsOfPeer = 16
 
-// sizeIn returns how many bytes a call counts for: at least CallBytes / Calls. So a full window, which has a sixteenth of CallBytes,
-// never has more than a sixteenth of Calls.
-func sizeIn(l session.Limits, size int) int { return max(size, l.CallBytes/max(l.Calls, 1)) }
+// beyondShare counts the bytes that all windows of the process have in flight beyond their sixteenth of Limits.CallBytes. A
+// fast link with a long round trip needs them. They add up to half of that limit at most, so a host that stalls still takes them.
+var beyondShare atomic.Int64
+
+// add changes what is in flight. The caller must hold mu.
+func (w *Window) add(size, calls int, l session.Limits) {
+	share := l.CallBytes / windowsOfPeer
+	if more := max(w.bytes+size, share) - max(w.bytes, share); more != 0 {
+		beyondShare.Add(int64(more))
+	}
+	w.bytes += size
+	w.calls += calls
+}
+
+// isCapped reports whether the limits of the host allow no more calls, with spare ones left over. The caller must hold mu.
+func (w *Window) isCapped(l session.Limits, spare int) bool {
+	return w.calls+spare >= max(l.Calls/windowsOfPeer, 1) ||
+		w.bytes >= l.CallBytes/windowsOfPeer && beyondShare.Load() >= int64(l.CallBytes/2)
+}
 
 // Await waits until there is room for a call. It returns an error if ctx ends first, or if a call has failed.
 func (w *Window) Await(ctx context.Context, l session.Limits) error {
 	var failed *Call
 	err := w.await(ctx, func() bool {
 		failed = w.failed
-		return failed != nil || w.bytes < l.CallBytes/windowsOfPeer
+		return failed != nil || w.calls == 0 || !w.isCapped(l, 0) && w.pace.hasRoom(w.bytes, w.calls, 0)
 	})
 	return w.report(err, failed)
 }
@@ -54,20 +77,27 @@ func (w *Window) Await(ctx context.Context, l session.Limits) error {
 func (w *Window) Begin(size int, l session.Limits) (number uint32) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.bytes += sizeIn(l, size)
-	w.calls++
+	if link := w.link.Load(); link != nil && link != w.pace.link {
+		w.pace.moveTo(link)
+	}
+	w.add(size, 1, l)
+	w.pace.begin(size, w.bytes, w.calls, w.isCapped(l, 0))
 	w.begun++
 	w.isReported = false
 	return w.begun
 }
 
-// End counts the end of a call. Waiting callers go on when half of the window is free, or if a call has failed.
+// End counts the end of a call. Waiting callers go on when an eighth of the window is free, or if a call has failed.
 func (w *Window) End(size int, l session.Limits) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.bytes -= sizeIn(l, size)
-	w.calls--
-	if w.changed != nil && (w.bytes <= l.CallBytes/windowsOfPeer/2 || w.calls == 0 || w.failed != nil) {
+	w.add(-size, -1, l)
+	w.pace.end()
+	if w.changed == nil {
+		return
+	}
+	hasRoom := !w.isCapped(l, l.Calls/windowsOfPeer/8) && w.pace.hasRoom(w.bytes, w.calls, max(w.pace.limit/8-w.pace.last, 0))
+	if hasRoom || w.calls == 0 || w.failed != nil {
 		close(w.changed)
 		w.changed = nil
 	}
