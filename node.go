@@ -20,6 +20,7 @@ import (
 	"github.com/vatwork/vatwork/cluster"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/internal/control"
+	"github.com/vatwork/vatwork/internal/control/benchmark"
 	"github.com/vatwork/vatwork/internal/control/greeting"
 	"github.com/vatwork/vatwork/internal/node/dashboard"
 	"github.com/vatwork/vatwork/internal/node/datadir"
@@ -126,7 +127,7 @@ func (n *Node) start(ctx context.Context, lists datadir.Lists) (err error) {
 	}
 	n.registry = names.New(names.Config{
 		ID: n.key.ID(), Name: n.cfg.Name, Epoch: epoch, Member: n.member.NameOf, CatchUp: n.member.CatchUp, HasLeft: n.member.HasLeft,
-		Methods: n.insight, Logger: n.log,
+		Methods: n.peerMethods, Logger: n.log,
 	})
 	if err := n.member.Join(ctx, n.registry, n.network.Addrs()); err != nil {
 		return err
@@ -216,12 +217,13 @@ func (n *Node) openPage() error {
 	return nil
 }
 
-// insight returns the methods that the pages of other members call.
-func (n *Node) insight(peer transport.VatID) []server.Method {
+// peerMethods returns the methods that the benchmarks and the pages of other members call.
+func (n *Node) peerMethods(peer transport.VatID) []server.Method {
+	all := benchmark.MemberMethods(nil, benchmark.Helper{Vat: n.Vat, IsMember: func() bool { return n.member.NameOf(peer) != "" }})
 	if n.cfg.HideActivity {
-		return nil
+		return all
 	}
-	return n.page.Insight(peer)
+	return append(all, n.page.Insight(peer)...)
 }
 
 // commandsFor returns the bootstrap capability for a peer on the control socket.

@@ -3,6 +3,7 @@ package control
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"os"
 	"slices"
 	"strconv"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/vatwork/vatwork/cluster"
 	"github.com/vatwork/vatwork/internal/api/directoryapi"
+	"github.com/vatwork/vatwork/internal/control/benchmark"
 	"github.com/vatwork/vatwork/internal/control/greeting"
 	"github.com/vatwork/vatwork/internal/node/health"
 	"github.com/vatwork/vatwork/internal/node/membership"
@@ -86,6 +88,20 @@ func (c *Commands) Ping(ctx context.Context, name string) (found bool, id string
 	vat.Go(ctx)
 	took, err := c.Member.Ping(ctx, m)
 	return true, string(m.ID), uint64(took), err
+}
+
+// HandoffBenchmark implements ControlServer.
+func (c *Commands) HandoffBenchmark(ctx context.Context, introducer, host string) (benchmark.Run, error) {
+	vat.Go(ctx)
+	var ids []transport.VatID
+	for _, name := range []string{introducer, host} {
+		m, found := c.find(name)
+		if !found || m.State != cluster.Alive {
+			return benchmark.Run{}, fmt.Errorf("no living member is named %q: vatnode members lists them all", name)
+		}
+		ids = append(ids, m.ID)
+	}
+	return benchmark.Prepare(ctx, c.Vat, ids[0], ids[1])
 }
 
 // Tree implements ControlServer.

@@ -4,6 +4,7 @@
 
 using Go = import "/go.capnp";
 using Names = import "/vat/names/namesapi/names.capnp";
+using Benchmark = import "benchmark/benchmark.capnp";
 $Go.package("control");
 $Go.import("github.com/vatwork/vatwork/internal/control");
 
@@ -56,6 +57,9 @@ interface Control {
 
   waiting @14 () -> (names :List(Waiting));
   # The names for which calls on live references of this node wait, at most 1,024.
+
+  handoffBenchmark @15 (introducer :Text, host :Text) -> (run :Benchmark.Run);
+  # Prepares a benchmark with this node as the recipient. The others are members, by name.
 }
 
 struct Waiting {

@@ -8,6 +8,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/schemas"
 	"github.com/vatwork/vatwork/internal/api/directoryapi"
+	"github.com/vatwork/vatwork/internal/control/benchmark"
 	"github.com/vatwork/vatwork/vat/ref"
 )
 
@@ -156,6 +157,17 @@ func (x Control) Waiting(ctx context.Context) (names []Waiting, err error) {
 	return ref.Structs[Waiting](r, 0), r.Err()
 }
 
+// Prepares a benchmark with this node as the recipient. The others are members, by name.
+func (x Control) HandoffBenchmark(ctx context.Context, introducer string, host string) (run benchmark.Run) {
+	c := ref.Begin(ctx, x.Ref, &control_handoffBenchmark, capnp.ObjectSize{PointerCount: 2}, len(introducer)+len(host))
+	p := c.Params()
+	p.SetText(0, introducer)
+	p.SetText(1, host)
+	run = benchmark.Run{Ref: c.Ref(0)}
+	c.Send()
+	return run
+}
+
 // ControlServer has the methods of an object.
 type ControlServer interface {
 	Status(ctx context.Context) (status Status, err error)
@@ -192,6 +204,8 @@ type ControlServer interface {
 	SetMetadata(ctx context.Context, pairs []string) error
 	// The names for which calls on live references of this node wait, at most 1,024.
 	Waiting(ctx context.Context) (names []Waiting, err error)
+	// Prepares a benchmark with this node as the recipient. The others are members, by name.
+	HandoffBenchmark(ctx context.Context, introducer string, host string) (run benchmark.Run, err error)
 }
 
 // NewControl returns a reference to a new object, which runs its calls one at a time.
@@ -377,6 +391,22 @@ func ControlMethods(all []ref.Method, s ControlServer) []ref.Method {
 			ref.SetStructs(r, 0, names)
 			return r.Err()
 		}),
+		ref.Handle(&control_handoffBenchmark, func(ctx context.Context, c *ref.Incoming) error {
+			c.ResultRefs(0)
+			p := c.Params()
+			introducer := p.Text(0)
+			host := p.Text(1)
+			if err := p.Err(); err != nil {
+				return err
+			}
+			run, err := s.HandoffBenchmark(ctx, introducer, host)
+			if err != nil {
+				return err
+			}
+			r := c.Results(capnp.ObjectSize{PointerCount: 1}, 0)
+			r.SetRef(0, run.Ref)
+			return r.Err()
+		}),
 	)
 }
 
@@ -460,54 +490,57 @@ func (x *Member) WriteCapnp(w ref.Writer) {
 }
 
 var (
-	control_status      = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 0, InterfaceName: "control.capnp:Control", MethodName: "status"}
-	control_members     = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 1, InterfaceName: "control.capnp:Control", MethodName: "members"}
-	control_ping        = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 2, InterfaceName: "control.capnp:Control", MethodName: "ping"}
-	control_tree        = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 3, InterfaceName: "control.capnp:Control", MethodName: "tree"}
-	control_directory   = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 4, InterfaceName: "control.capnp:Control", MethodName: "directory"}
-	control_host        = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 5, InterfaceName: "control.capnp:Control", MethodName: "host"}
-	control_withdraw    = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 6, InterfaceName: "control.capnp:Control", MethodName: "withdraw"}
-	control_expel       = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 7, InterfaceName: "control.capnp:Control", MethodName: "expel"}
-	control_readmit     = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 8, InterfaceName: "control.capnp:Control", MethodName: "readmit"}
-	control_reload      = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 9, InterfaceName: "control.capnp:Control", MethodName: "reload"}
-	control_health      = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 10, InterfaceName: "control.capnp:Control", MethodName: "health"}
-	control_exposed     = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 11, InterfaceName: "control.capnp:Control", MethodName: "exposed"}
-	control_hostOf      = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 12, InterfaceName: "control.capnp:Control", MethodName: "hostOf"}
-	control_setMetadata = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 13, InterfaceName: "control.capnp:Control", MethodName: "setMetadata"}
-	control_waiting     = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 14, InterfaceName: "control.capnp:Control", MethodName: "waiting"}
+	control_status           = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 0, InterfaceName: "control.capnp:Control", MethodName: "status"}
+	control_members          = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 1, InterfaceName: "control.capnp:Control", MethodName: "members"}
+	control_ping             = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 2, InterfaceName: "control.capnp:Control", MethodName: "ping"}
+	control_tree             = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 3, InterfaceName: "control.capnp:Control", MethodName: "tree"}
+	control_directory        = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 4, InterfaceName: "control.capnp:Control", MethodName: "directory"}
+	control_host             = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 5, InterfaceName: "control.capnp:Control", MethodName: "host"}
+	control_withdraw         = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 6, InterfaceName: "control.capnp:Control", MethodName: "withdraw"}
+	control_expel            = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 7, InterfaceName: "control.capnp:Control", MethodName: "expel"}
+	control_readmit          = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 8, InterfaceName: "control.capnp:Control", MethodName: "readmit"}
+	control_reload           = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 9, InterfaceName: "control.capnp:Control", MethodName: "reload"}
+	control_health           = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 10, InterfaceName: "control.capnp:Control", MethodName: "health"}
+	control_exposed          = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 11, InterfaceName: "control.capnp:Control", MethodName: "exposed"}
+	control_hostOf           = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 12, InterfaceName: "control.capnp:Control", MethodName: "hostOf"}
+	control_setMetadata      = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 13, InterfaceName: "control.capnp:Control", MethodName: "setMetadata"}
+	control_waiting          = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 14, InterfaceName: "control.capnp:Control", MethodName: "waiting"}
+	control_handoffBenchmark = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 15, InterfaceName: "control.capnp:Control", MethodName: "handoffBenchmark"}
 )
 
 // RegisterSchema registers the schema. Pass it to vatwork.WithSchema.
 func RegisterSchema(to *schemas.Registry) {
 	ref.RegisterSchema(to, capnp_schema)
 	directoryapi.RegisterSchema(to)
+	benchmark.RegisterSchema(to)
 }
 
 const capnp_schema = `
-eNqkWH9sFMcVfm/3znu2z3e3XoMSGvUa44RAGsBQBHET3eEQJUSgek0iqFSqru8W+8j5ztldYzsqvTiBFLdQRNJQaJrWTkuIXaEU1B9YgjS0QURJiOKkoSqS
-21A1aWkVVaqK1FClW83szdzY+Hze8Jd9N2+++d4333szc8t3VSUDzXXRMEj63mCV6+j7cnfV/msUMASSNlRlaR8H79MWV60GyT249Zv11Sej+0GNyKVAQO1y
-6ITWW6UArHyk6pysvRdSANzVyo7M6IYj50GdjwABMvpBqBEh4D7V1PfcG4/u/6c3EkQytLh6CQJqk6EEoHvrzuHP9We1/cLUO8h4wH3ppr8+Pfnu0avi1MHq
-FWTqLdUJwP81XFq4750DjwvDZ6vryfAAGXYv1l8+efjv6/8L+nyUWMTumgUk4nT1S4Dufc5YevQzD08Iaw/V1JO1z3372c8eWqD9Rlz7vDd1sIaAH1det37r
-fuu8GKDWtpCAsyTg18mPd73xYMuwPh/5+OHaVjJeV9sH6E7uua1w8/dv/imIEV8OU/4Hagm7yfHb37RP/uqEwG5reAFhd+j5/Hht6sK4uPhImCrzUJiwcx87
-/e/NJ/SrRXBvQ8KU3WEa8LWx9J9Pnrj0RBFBIgFmHc1vMkzofeXJLx6xrtQOigijdY0kYGsdQej98MLyUGrwOyKHj+roxo7QgAN9C1848tU9/xERmiOU5Ac0
-IBa8v29i9OrTQn6rItQ084zckXkvKx8JI3dGqCceGl6kPDW27i/iqjsjlFZzhIC+9eY/hl790ZZhcdUzEUqrlwZMLD/w4e+3rHxHRAhGacA4DXihJ9L46Hvv
-7hID1kcp709oQOb1RZtO/WHPk2LAvijlsDZKAs4t+vH2mjNXnhADJrwldtOA0WeeTx9VL16ZUhSxB0jAeRpwUbW69lrKsChNrJ0I0L/q4Dfebpm3Sxi5O0al
-eTy8rDcy1n9BBD0Qo7xXxQho5+VF9vdWzn8b9Ahiqabp5mvr1RPaUIz8tztGzNe9Rt7/x7V/+xkJloRgsqJ2pn5Mu1OlrNTNCOhefXH1WwOdr7w2HZpGf6KN
-acfrSfSx+jiJzuQc08oZWWlZKp9zrHyW/U0sTRk9uR49hig0oBtbS9TVea0laqraUlpZrWsp3OPBFDYbGSeT60xscgyn105sNLs7TEsPoeS+f/vAwlhh9GXQ
-YxKuvQndX6yL3Iq/XH4J9BskXLsGMQygYmuhyAiAfNGMHeh2Zpyu3o6lqUC+e9kOw+nLWw/zvywjmohC57lFhKUQp0nxrOXpWXtJt9yT8D62Iep3yUGhqyJr
-otoEtoCknUUFS40TWZ/UxrEVJO0YKiix3lhqgtoILgFJewYVlHnjQ9bntCE6uhMVDPDehl4Pg2HtEWwHScuggkHeuJD1J20rnaujglW8NSFrQdq9+ABI2t2o
-oMLbDrL2ojXjCpC0W1DBEG8pyFqHdiPNqA4VrObtAll30JCooV5RsIb3BWT1r14mY5MK1vKKR1bZ6kQrSOpZBcO8lpHVrDpO5h1TsI5XKbJqVEc6QFIPKxjh
-ZYis6tR9BHNQSdjUc0ksdFPX2UmM9mRynUmMOpZpJtFNZywz5eQtwIEkRrvytpNEty/jdKUtow8Akhg3+3vMbBILlmmkuzNOEhOWmc0b6SQmukwj63QlsWD2
-9+Rtk36Vt50vbUuia5vORtMx0qAYjpHEQp9XBklsQ+R2xKLb8nH6mdsyWM6WxU9eXk1tRtQyum0OJ5eJshQS5RO83YzbvVnH1gNyACCAQKoaQA/JqDdIWNQW
-Y6UWAIgxwAps2k07SmDnTKe4dU1tcWO2ZHlYURO/8O0J85p0W4vpNkncQRgBbJMRY6VmB0i+rMSLyTlnYsSoZO8MubvsHnjgGAYJw+UpcKRu9Ll8u2n3KkSU
-MF//3hUAelJGfYOEiA3kXFfXLwDQ18mot0moSthAbnjqxg4AfYOM+hYJ49vyvbk0IkiIgHImzSnnjFzeNlN5UHJpG6tBwuoKiRBOWdmHkKTUmZDlkHmMH4no
-JC6RsEVLSlsU3W7nc5U2iANNyauqwvKsdw14xG24PpeU4BIe3qcg0u7VEF2bUVncDqDfJqP+hZJhmomJPi+jvkaa0oNRdTf8Lr/q2ePWEVJWKkxzDudeU4nB
-lEtAeeqkXfMiE0y+ZAaTkzzul1F/UDC5vqRk8mjO6Da5yvkdptVnZRxAk7GPWvmsiVH36ME/Ldv7w8T7JMVo+Q3h3Px4kk5inpwV2XcdsWOR+aOc46fIUIYB
-x2Jdfa5e4xPZRossVpRYlPFNORqs+89ZDHorYEer6PZGAL1JRn25hCqzzh0tpRJQdhgOUydhmcYc2gNfi3YwfwzZcXtdMnEoz1VzZVC8MbE9Fik0liiIgpQj
-wJF8Hu5s3kyHu28VOJjfk9y7L1a6rfEof7e14jROanZ037cv74rLuF9PyXMkf/kVp810G/W9gxzLpwjF6/1MRvarAofy6WQ2byYni8WUMnqwPiADYn1lEr6d
-7L1uZnKDeN/Id2w3U05lGhzNpyO8aTM5wmdb4UjT/FDpEGJvO8Mx2AE9ky+bJIz3GJnSo4HQEZ8KgQqwNsCn4sSP9jks5J2jPm4YxYdspfcYD/NpdDZvtpZN
-hCXFJrzG+I9Ss7/GOPp055f7IWhzwpvRhljpfrhipkdQY+nSOKU/xFNGNmtjCCQMASp9XQPXmLX448BmI04ZVKS6KU5f2ITpDZzpYfI0+66M+rBwH3mO0D8k
-o/4TQlXyqI6Q++2wjPopCVVZbkAZQB0ndf1zGfVXJMRAAwYA1NPkWXxSRv1VCdWg1IBBAPUM+fKUjPprkvi+m9oTjXTaMm3bBJxeEonOvG1nelhkwXYMyzHT
-GAQJg4CFHiufMm2u13SNNjlRknpFiTbG6VOISNTAJdpJ1OiXUd8lSDRIdPu6jPoeQaLdZIsfk1HfK0g0RHTb44nJJBohkD+QUX9x2rYL0sRtx3Dmok3UNrPb
-rjnaiplvNKMko/8HAAD//zZ11eQ=
+eNqkWH1sFMf5ft/ds9dnn+9uvTZK+EW/qx0rBKd8mSKoW+kOB5RAseo1QZCqVF3fLfbBfTi7a2xQieOEpJBCEUmg0JTWpCXErqIUq7RYggTaNB8kRCFpqUCl
+DVVJSitUJSpSS5VeNbM3c2Pj47zhL/tu3nnmed955pl3bu4n5THfvOpXAiDpz5SV5xx9Z+bLVZ8MA1aApF0qtzS9/D5tsHwhSLm9a79d4z8W2gVqUC4EAmoP
++Ue1M+UKwPw3yxWfttavAOQWKhuTwysOnQF1GgL4yGja34Dgyz3V2Hfgrc27/uGOlCEZOuJvQkDN9EcBc3dtGfpcf0rbJUw9SsZ9uZfu+Ojpi+8fvi5O9Vc2
+k6kvkqn/rb105873dj8qDLdV1pBhrCTIF2quHNv/t2X/AX0aSiyiumo6iVha+RJg7j5nJDH8fxvOCmurVTVk7de/8+z/75uu/Upce5U71V9FwI8op61f5548
+Iwbsr2ohAW0k4JXYv7e+9UDLkD4N+Xh9oJWM76nqA8xd3Hb3QP33638KYsSlAOV/e4Cwuzh2z9v2sV+OCuwuB6YTdvuey45Vxc+NiYvPrKaVuRgg7HKPnPjn
+6lH9eh7c3ZBqyq6+mgR8cyTx52Ojlx7LI0gk4Go1zc+sJvS+/sSXDlnXqgZFhHnBBhJwmSL0fnhubkV88Lsih94g3diZQRKwu+/O5w99Y9u/RISxICWZpgHh
+svv7zg5ff1rI70SQiqbOyByqe1m5KoycClJNrBqaoTw1suQv4qplIUprjIK+8/bft7/6ozVD4qrLQpTWpzTg7NzdH/5+zfz3RISdbsDiEAl4vifYsPl3728V
+A86GKO/HaUDy9IyVx89ve0IMqAtTDm/SgNdn/Hh95alrj4kBD4bpEtVhEjC857nEYfXCtXGHIrycBKyiARdUq3uHpQyJpQl3kAL0L9j78LstdVuFkd+EaWke
+DczpDY70nxNBb1cp7xPuqg+/dvKjha8Nint+ULVIQJ1K9vwrDw7O2regeZymr6qbScBBlSB0XZlhf2/+tHdBDyIWXIFCacM1o9oVlfx3WSXyTS+Sd/1x8V9/
+RoIlIZhw1uprR7T9NWSBPTWrETB3/YWF72zqOvnGRGgavbZuRFNr6fGtjZDoZMYxrYyRkubEsxnHyqbY3+jsuNGT6dHDiIKF3d5aoK7WtRaoqWpLYWW1umXg
+XhdmYLWRdJKZruhKx3B67Wibme40Lb0CpdwH92y6Mzww/DLoYQkX34G5o0uCd+Ev5l4C/TYJFy9CDACo2DqQZwRAvpiHnZjrSjrdvZ2z475ses5Gw+nLWhv4
+X5YRTUSh83J5hNkQoUnxrOWJWbtJt9wbdT+2I+oxuUzwZWQ2rH2MLSBpl1HBgvUic1rtPLaCpJ1BBSXmrgUb1U5hE0jaUVRQ5taJzCm1YTp6ABX0cXdE1wVh
+SNuNHSBp21HBMm59yBxO20LnPoQKlnNzQ2ZimonLQdLWooIKNy5kBqXp2AySthQVrOCmhMx8tC/SjGahgn5uOMj8Raun1ahDBSu5tSCzEM1PRtVPFaziroHM
+HdSPW0FSLysY4H6A7Nyr58m8MwpW85OO7ESrpzpBUscUDPKjjOzkqi8SzIMKhvhZRXYm1T1PgqTuVqI2VWQMB9JUk3YMQz3JTFcMQ45lmjHMJZKWGXeyFuCm
+GIa6s7YTw1xf0ulOWEYfAMQwYvb3mKkYDlimkUgnnRhGLTOVNRIxjHabRsrpjuGA2d+TtU36VdZ2vrouhjnbdNpMx0iAYjhGDAf63EMSw1y3kUlk161rRTMT
+704b1gayTDsilzDmFZqN0M9cymXFpJz/5Gbb2G6ELCNtczi5SJSlkCiP4B1mxO5NObbuk30APgTiBAB6hYx6rYT5imO4YBuAGAYswabDtEMEdsp08hva2B4x
+bpYsD8vXxCt8R9S8Id3WfLqNEtcVBgHbZcRwwSAByZeleLFyTpkYkS/ZO0NOF90DFxwDIGGgOAWOlEaPy3eYdq9CihLg6y9tBtBjMuorJESsJd2Eumw6gL5E
+Rr1dQlXCWtJXqm2dAPoKGfU1EkbWZXszCUSQEAHlZIJTzhiZrG3Gs6BkEjb6QUJ/iUQIp5TsoZDEAFghiyHzGC8lopN4iYQtaipsUWi9nc2U2iAONC6v8hLL
+M0fb5BK34dZUUoCLunifgUiHe4bo2ozKzA4A/W4Z9S8UBDOPiOjzMuqLpHHOjGpuxW+zC549Yh0ix0qFCcrh3CtLMRjXOBSnTkycHzJB5E2TiJzkcb+M+gOC
+yPWmgshDGSNt8ipnN5pWn5V0AE3GPmRlUyaGcof3/mnOjh9GPyAphopvCOfmRZN0EtPkTZE9nyN2WTJ9FFP8uDIUYcCxmKtPVWt8IttokUVzgUUR3RSjwdx/
+ysWgvQK7WkW1NwDojTLqcyVUmXRmtRSOgLLRcFh1opZpTMEe+FrUwbwxZNftLZWJQ7mqmiqDfB/F9lik0FCgIBakGAGO5PFyZ/Mmu9w9V4GDeb3J3S6yVLfG
+o7x1a/lpnNTN0T13X27jy7jfypHnSN7yy0+brBv1vIMcy2MR8k3/ZEL2WgUO5VHJbN5kShYPU9zowRqfDIg1pUl4VrL75plMDWK/ke1cb8ad0jQ4mkdFuNMm
+U4RHW+FIE/RQ6hJiLz7DMdgFPZkuGyWM9BjJwqOB0BGfCr4SsDbAZ+LEr/YpLOTeox46jPzzttR7jId5FDqbdzPLJoUlh014jfEfsm7+GuPoE5VfqrzsKc9e
+8rwJEq7+rxVueX71z2sSOt0kwUr0xkEutOP0p4gbhOorsfrEtknxSn+y9kk8PVZvBtXc6Nbh5Vdmnf5DvhmfMr0b2qliv82tjrob0o5Yqv1unuyN2VDoycfZ
+byRupFI2VoCEFYBKX/emG0qc/+1ltRGhDEpSXRmhP2AQprdxpvvJy/cZGfUhYc8PEPr7ZNR/QqhKLtWD5PkwJKN+XEJVlmtRBlDHiG3+XEb9pIToq0UfgHqi
+FUA/JqP+qoRqmVSLZQDqKfLlcRn1NyTx+Tz+yjESCcu0bRNwouNEu7K2nexhkQO2Y1iOmcAykLAMcKDHysZNm9drYo1WOiGSeskStUXoS5OUqJaXaAupRr+M
++lahRIOkbt+SUd8mlOhxssWPyKjvEEq0ndRtm1tMVqKDBPIHMuovTNh2oTQR2zGcqdQmZJupdTd0DvnM28wQyeh/AQAA//826mPu
 `

@@ -57,7 +57,8 @@ func newRoot() *cobra.Command {
 	root.AddCommand(newRunCommand(), newReloadCommand(), newIDCommand(), newTreeCommand(),
 		newMembersCommand(), newPingCommand(), newHealthCommand(), newExpelCommand(), newReadmitCommand(),
 		newNamesCommand(), newPublishCommand(), newWithdrawCommand(), newLookupCommand(), newDescribeCommand(), newCallCommand(), newWatchCommand(),
-		newSavedCommand(), newDemoCommand(), newPlayCommand(), newSoakCommand(), newSoakVatCommand())
+		newSavedCommand(), newDemoCommand(), newPlayCommand(), newSoakCommand(), newSoakVatCommand(),
+		newBenchCommand(), newBenchNodeCommand())
 	completeFlags(root)
 	mendCompletion(root)
 	mendHelp(root)

@@ -1,0 +1,78 @@
+package benchmark
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/vatwork/vatwork/transport"
+	"github.com/vatwork/vatwork/vat"
+)
+
+// A Helper plays the introducer or the host for another member. It implements MemberServer.
+type Helper struct {
+	Vat      func() *vat.Vat
+	IsMember func() bool // reports whether the caller is a member
+}
+
+// stock is the number of objects that a broker hands off in turn.
+const stock = 256
+
+var errNoMember = errors.New("only members may run benchmarks")
+
+func (h Helper) NewTarget(ctx context.Context) (Target, error) {
+	if !h.IsMember() {
+		return Target{}, errNoMember
+	}
+	return lend(ctx, TargetFunc(func(_ context.Context, data []byte) ([]byte, error) { return data, nil })), nil
+}
+
+func (h Helper) NewBroker(ctx context.Context, host string) (Broker, error) {
+	if !h.IsMember() {
+		return Broker{}, errNoMember
+	}
+	vat.Go(ctx)
+	b := &broker{vat: h.Vat()}
+	at := vat.Bootstrap[Member](ctx, b.vat, transport.VatID(host))
+	defer at.Release()
+	for range stock {
+		b.targets = append(b.targets, at.NewTarget(ctx))
+	}
+	for _, x := range b.targets {
+		if err := x.Resolve(ctx); err != nil {
+			b.Shutdown()
+			return Broker{}, fmt.Errorf("the host: %w", err)
+		}
+	}
+	return lend(ctx, NewBroker(b)), nil
+}
+
+// lend releases x when the method with ctx has returned it, so that its holder alone keeps it alive.
+func lend[C interface{ Release() }](ctx context.Context, x C) C {
+	context.AfterFunc(ctx, x.Release)
+	return x
+}
+
+type broker struct {
+	vat     *vat.Vat
+	targets []Target
+	next    uint32
+}
+
+func (b *broker) Get(context.Context) (Target, uint32, error) {
+	b.next = (b.next + 1) % stock
+	return b.targets[b.next], b.next, nil
+}
+
+func (b *broker) Proxy(ctx context.Context) (Target, error) {
+	// With a context, results come back through the relay, as they do through a vine.
+	x, relay := vat.NewRelayWith[Target](b.vat, vat.RelayConfig{Context: context.Background()})
+	relay.Connect(vat.ToClient(b.vat, b.targets[0]))
+	return lend(ctx, x), nil
+}
+
+func (b *broker) Shutdown() {
+	for _, x := range b.targets {
+		x.Release()
+	}
+}
