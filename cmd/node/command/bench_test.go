@@ -1,0 +1,86 @@
+package command
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/nodetest"
+)
+
+// TestBenchLocally lets the benchmark start its own nodes.
+func TestBenchLocally(t *testing.T) {
+	t.Parallel()
+	folder, err := os.MkdirTemp("", "vb") // short enough for sockets
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer os.RemoveAll(folder)
+	cmd, stdout, stderr := vatnode(t, folder, "bench", "handoff", "--for", "10ms", "--callers", "4", "--json")
+	if err := cmd.Run(); err != nil {
+		t.Fatalf("%v: %s", err, stderr)
+	}
+	var got handoffBench
+	if err := json.Unmarshal(stdout.Bytes(), &got); err != nil {
+		t.Fatalf("%v: %s", err, stdout)
+	}
+	if got.Rate <= 0 || got.P99 < got.P50 || len(got.Rows) != 6 || !strings.Contains(stderr.String(), "measuring 6 of 6") {
+		t.Errorf("the command prints %s%s", stderr, stdout)
+	}
+	wantEmpty(t, folder)
+}
+
+// TestBenchOnCluster checks that each row takes the route that it names, and that a run leaves nothing behind.
+func TestBenchOnCluster(t *testing.T) {
+	t.Parallel()
+	nodes := nodetest.New(t)
+	carol, bob, alice := nodes.Start("carol"), nodes.Start("bob"), nodes.Start("alice")
+	bench := func(ctx context.Context, args ...string) (code int, text string) {
+		var out, log bytes.Buffer
+		code = execute(ctx, append([]string{"bench", "handoff", "--data", alice.Data(), "--introducer", "bob"}, args...), &out, &log)
+		return code, out.String() + log.String()
+	}
+	awaitClean := func() {
+		for _, n := range []*vatwork.Node{alice, bob, carol} {
+			for n.Vat().Tables().Imports > 4 || n.Vat().Tables().Provisions > 0 { // Members hold each other's directories.
+				time.Sleep(time.Millisecond)
+			}
+		}
+	}
+	for host, want := range map[string]string{"dave": `no living member is named "dave"`, "bob": "three different nodes"} {
+		if code, text := bench(t.Context(), "--host", host); code != exitFailed || !strings.Contains(text, want) {
+			t.Errorf("--host %s: exit code %d: %s", host, code, text)
+		}
+	}
+
+	code, text := bench(t.Context(), "--host", "carol", "--for", "10ms", "--callers", "1")
+	if first, _, _ := strings.Cut(text, "\n"); code != exitOK || !strings.Contains(first, "handoffs per second, 1 at a time: p50") {
+		t.Fatalf("exit code %d: %s", code, text)
+	}
+	if h := alice.Vat().Handoffs(); h.Accepted < 3 || h.Vine+h.Broken > 0 {
+		t.Errorf("Handoffs() = %+v", h)
+	}
+	for _, p := range bob.Vat().Proxied() {
+		if (p.Calls > 0) != (p.Reason == "relay") {
+			t.Errorf("Bob has counted %+v", p)
+		}
+	}
+	awaitClean()
+
+	ctx, interrupt := context.WithCancel(t.Context())
+	go func(before uint64) {
+		for alice.Vat().Handoffs().Accepted < before+100 && ctx.Err() == nil {
+			time.Sleep(time.Millisecond)
+		}
+		interrupt()
+	}(alice.Vat().Handoffs().Accepted)
+	if code, text := bench(ctx, "--host", "carol", "--for", "1m"); code == exitOK || strings.Contains(text, "2 of 6") {
+		t.Errorf("interrupted: exit code %d: %s", code, text)
+	}
+	awaitClean()
+}
