@@ -15,10 +15,11 @@ import (
 
 	"github.com/vatwork/vatwork/compiler/syntax"
 	"github.com/vatwork/vatwork/internal/schema/types"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 )
 
 var (
-	runs       = flag.Int("runs", 200, "the number of seeds for TestRandomLayouts, and a tenth of those for TestMutations")
+	runs       = flag.Int("runs", 200, "the number of seeds for TestRandomLayouts. TestMutations has twice as many, and ten times in long tests")
 	withMutant = flag.Bool("mutants", false, "let TestMutations compare with capnp")
 )
 
@@ -100,7 +101,8 @@ func TestMutations(t *testing.T) {
 	types.Fail(os.CopyFS(dir, os.DirFS("testdata")))
 	whole := string(types.Must(os.ReadFile("testdata/everything.capnp")))
 	words := regexp.MustCompile(`\w+|"[^"\n]*"|\S`).FindAllStringIndex(whole, -1)
-	for seed := range 10 * *runs {
+	count := longtests.Pick(2, 10) * *runs
+	for seed := range count {
 		r := rand.New(rand.NewPCG(uint64(seed), 0))
 		at, other := words[r.IntN(len(words))], words[r.IntN(len(words))]
 		for seed%4 > 0 && whole[at[0]]>>5 != whole[other[0]]>>5 {
@@ -116,7 +118,7 @@ func TestMutations(t *testing.T) {
 			t.Logf("seed %d: %s«%s»%s", seed, whole[max(0, at[0]-30):at[0]], replacement, whole[at[1]:min(len(whole), at[1]+30)])
 		}
 	}
-	if compiled < *runs/2 {
+	if compiled < count/20 {
 		t.Errorf("only %d schemas compile, so the mutations test little but the parser", compiled)
 	}
 }
