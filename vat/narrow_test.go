@@ -350,6 +350,7 @@ func TestNarrowRefused(t *testing.T) {
 			`has no method "lok"`: vat.Only(vaultapi.WindowMethods, "look", "lok"),
 			"no method is given":  vat.Only(func(all []ref.Method, _ any) []ref.Method { return all }),
 			"MaxCalls(0)":         vat.MaxCalls(0),
+			"no empty list":       vat.Only(vaultapi.WindowMethods, []string{}...),
 			"at most 256":         vat.Only(func([]ref.Method, any) []ref.Method { return slices.Repeat(vaultapi.VisitorMethods(nil, nil), 257) }),
 		} {
 			_, _, err := vat.Narrow(b.Context(), bob, b.whole, term)
