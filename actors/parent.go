@@ -27,8 +27,14 @@ func SpawnBelow(system *actor.ActorSystem, parent *actor.PID, name string, props
 // Parent is the receive function of an actor that only spawns children, for [SpawnBelow]. Other receive functions
 // can call it.
 func Parent(ctx actor.Context) {
-	if spawn, ok := ctx.Message().(*spawnChild); ok {
-		spawn.pid, spawn.err = ctx.SpawnNamed(spawn.props, spawn.name)
+	switch msg := ctx.Message().(type) {
+	case *spawnChild:
+		msg.pid, msg.err = ctx.SpawnNamed(msg.props, msg.name)
+	case *actor.Terminated:
+		// protoactor has shortened its slice of children without clearing the last element. That PID would keep its
+		// actor in memory after it has stopped, with the actor's session and buffers.
+		children := ctx.Children()
+		clear(children[len(children):min(len(children)+1, cap(children))])
 	}
 }
 
