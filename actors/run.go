@@ -107,6 +107,11 @@ func (s *Scope) endCallback() {
 	s.callbacks.done()
 }
 
+// A repeater is the context of a call that may stand for several one-way messages. Repeat calls run for each.
+type repeater interface {
+	Repeat(run func(context.Context, *server.Call) error) error
+}
+
 // guard runs a method. If the method panics or exits its goroutine, the caller gets an exception, the log gets the
 // stack, and the actor fails.
 func (h *Host) guard(ctx context.Context, x *Instance, m *method, c *server.Call) (err error) {
@@ -124,7 +129,11 @@ func (h *Host) guard(ctx context.Context, x *Instance, m *method, c *server.Call
 		h.tellPanic(id, reason)
 		h.fail(x, reason)
 	}()
-	err = m.run(ctx, c)
+	if r, ok := ctx.(repeater); ok {
+		err = r.Repeat(m.run)
+	} else {
+		err = m.run(ctx, c)
+	}
 	hasReturned = true
 	return err
 }

@@ -50,10 +50,13 @@ const (
 	FeatureIdempotencyKeys Features = 1 << vatnet.Feature_idempotencyKeys
 	// FeatureWatches is a separate limit for the calls of vat.Watch.
 	FeatureWatches Features = 1 << vatnet.Feature_watches
+	// FeatureBatches is the interface Batch, which carries several one-way messages in one call.
+	FeatureBatches Features = 1 << vatnet.Feature_batches
 
 	// AllFeatures is everything this version knows.
 	AllFeatures = FeatureHandoff | FeatureKeptResults | FeatureForwardedContacts | FeatureCallForwarding |
-		FeatureResultsToYourself | FeatureOwnDialect | FeatureCallContext | FeatureDeadlockProbes | FeatureIdempotencyKeys | FeatureWatches
+		FeatureResultsToYourself | FeatureOwnDialect | FeatureCallContext | FeatureDeadlockProbes | FeatureIdempotencyKeys |
+		FeatureWatches | FeatureBatches
 )
 
 // Has reports whether every feature of x is in f.

@@ -87,7 +87,7 @@ func (a Actor) Every(period time.Duration, f func(ctx context.Context)) (cancel 
 // Only the program that hosts an actor can stop it: holding a reference is no right to do so. For other programs, give the
 // actor a method that calls [Actor.Stop]. Stopping an actor that has stopped is not an error.
 func Stop[C ref.Kind](ctx context.Context, v *Vat, x C, reason error) error {
-	h, err := v.actorAt(ctx, "Stop", refOf(v, x))
+	h, err := actorAt(ctx, v, "Stop", x)
 	if err != nil {
 		return err
 	}
@@ -102,7 +102,7 @@ func Stop[C ref.Kind](ctx context.Context, v *Vat, x C, reason error) error {
 // new instance. Its siblings are not affected, and the restart does not count against the actor's policy. As with [Stop],
 // the actor must be in this program.
 func Restart[C ref.Kind](ctx context.Context, v *Vat, x C) error {
-	h, err := v.actorAt(ctx, "Restart", refOf(v, x))
+	h, err := actorAt(ctx, v, "Restart", x)
 	if err != nil {
 		return err
 	}
@@ -121,13 +121,12 @@ func awaitActor(ctx context.Context, done <-chan struct{}) error {
 	}
 }
 
-// refOf returns a new reference to the object of x. The caller must release it.
-func refOf[C ref.Kind](v *Vat, x C) *engine.Ref {
-	return engine.FromClient(v.local.Engine, engine.ToClient(v.local.Engine, x))
-}
-
-// actorAt returns the local actor that r leads to, and releases r.
-func (v *Vat) actorAt(ctx context.Context, function string, r *engine.Ref) (*actors.Host, error) {
+// actorAt returns the local actor that x leads to.
+func actorAt[C ref.Kind](ctx context.Context, v *Vat, function string, x C) (*actors.Host, error) {
+	if h := engine.RefIn(x).HostOf(); h != nil {
+		return h, nil
+	}
+	r := engine.FromClient(v.local.Engine, ToClient(v, x))
 	defer r.Release()
 	if err := r.Resolve(ctx); err != nil {
 		return nil, fmt.Errorf("vat: %s: %w", function, err)

@@ -197,7 +197,7 @@ type flooder struct {
 }
 
 func (f flooder) Update(ctx context.Context, price uint32) (err error) {
-	for price == 1 && err == nil {
+	for n := 0; price == 1 && err == nil && n < 2000; n++ {
 		err = f.to.Update(vat.OneWay(ctx), 0)
 	}
 	if price == 1 {
@@ -224,7 +224,7 @@ func TestOneWayCannotDeadlock(t *testing.T) {
 				_ = x.Update(vat.OneWay(w.Context()), 1)
 			}
 			close(hold)
-			w.wantError("a send into a full mailbox", <-errs, exc.Overloaded, "")
+			w.wantError("the first send into a full mailbox", <-errs, exc.Overloaded, "")
 			time.Sleep(time.Minute)
 		}, "alice")
 	}

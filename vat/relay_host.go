@@ -8,6 +8,7 @@ import (
 	"github.com/vatwork/vatwork/transport/vatnet"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/graph"
+	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/session"
 	"github.com/vatwork/vatwork/vat/internal/turns"
 )
@@ -27,6 +28,8 @@ func (h *relayHost) Deliver(c *session.Call) turns.Task {
 	switch answer := x.cfg.Answer[c.Method.Interface]; {
 	case c.Method.Interface == vatnet.Watched_TypeID && x.err == nil:
 		return x.answerWatch(c)
+	case c.Method.Interface == vatnet.Batch_TypeID: // The next object might not take batches.
+		c.Fail(&rpc.Exception{Type: rpc.NotImplemented, Reason: "a relay takes no batches"})
 	case answer != nil:
 		return x.answerBy(c, answer)
 	case x.err != nil:
@@ -133,6 +136,14 @@ func (x *Relay) newMembrane() *session.Membrane {
 		m.Unused = func() { stop() }
 	}
 	return m
+}
+
+// Forwards implements engine.Forwarder.
+func (h *relayHost) Forwards() graph.Destination {
+	if h.membrane != nil || h.cfg.Distribute != nil || h.to == nil || session.IsLost(h.to) {
+		return nil
+	}
+	return h.to
 }
 
 // About implements engine.Known.

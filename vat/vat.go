@@ -86,6 +86,7 @@ func New(cfg Config) (*Vat, error) {
 		Watched:      vatnet.Watched_TypeID,
 		Checked:      vatnet.Serving_TypeID,
 		Narrowing:    vatnet.Narrowing_TypeID,
+		Batched:      vatnet.Batch_TypeID,
 		Narrow:       v.answerNarrowing,
 		Followed:     vatnet.Deadlocks_TypeID,
 		Follow:       func(probe *session.Call, r *session.Response) { v.local.Follow(probe, r) },

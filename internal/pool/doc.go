@@ -5,5 +5,5 @@
 // than 4 MiB. Memory that stays unused for two garbage collections is freed, so a program that is idle for four minutes
 // has none left.
 //
-// [Runners] keeps goroutines for functions that may block, such as the methods of objects.
+// [Runners] and [GoWarm] keep goroutines for functions that may block, such as the methods of objects.
 package pool

@@ -74,6 +74,8 @@ enum Feature {
   # Such a call is not sent to a vat without this feature.
   watches @9;
   # Calls of Watched have a limit of their own, and count for no limit of other calls, questions or answers.
+  batches @10;
+  # The vat answers the interface Batch.
 }
 
 const abortIdle :Text = "idle";
@@ -241,6 +243,29 @@ interface Deadlocks {
   # probe is a random number for one search, and depth counts the methods so far. An object with queued calls has a random rank. The
   # search ends at the queue of an object with a higher one, and has found a cycle at the one with this rank. That object's vat chooses
   # victim, which the others pass back if their calls still wait. steps names the methods from here on, for people.
+}
+
+interface Batch {
+  # A vat with the feature batches answers this itself, if the call's target is one of its own objects. If the target is a promise,
+  # is narrowed, or forwards calls, it answers unimplemented. So an empty batch asks whether an import takes batches.
+
+  deliver @0 (messages :Data) -> (failures :List(Failure));
+  # Calls methods of the object in order, drops their results, and returns when all have returned. A failure doesn't affect the later
+  # ones. There are at most 256 messages. Each has a header with three little-endian numbers: the interface id in 8 bytes, the method
+  # id in 4, and a length in 4. The parameters follow, as one segment of that length, from 8 to 1,024 bytes, without capabilities.
+
+  struct Failure {
+    interfaceId @0 :UInt64;
+    methodId @1 :UInt16;
+    type @2 :UInt16;           # as in Exception of rpc.capnp
+    reason @3 :Text;           # at most 1,024 bytes
+    details @4 :List(Detail);
+  }
+
+  struct Detail {
+    id @0 :UInt64;
+    data @1 :Data;             # at most 1,024 bytes
+  }
 }
 
 interface NoOp {

@@ -350,6 +350,7 @@ const (
 	Feature_deadlockProbes    Feature = 7
 	Feature_idempotencyKeys   Feature = 8
 	Feature_watches           Feature = 9
+	Feature_batches           Feature = 10
 )
 
 // String returns the enum's constant name.
@@ -375,6 +376,8 @@ func (c Feature) String() string {
 		return "idempotencyKeys"
 	case Feature_watches:
 		return "watches"
+	case Feature_batches:
+		return "batches"
 
 	default:
 		return ""
@@ -405,6 +408,8 @@ func FeatureFromString(c string) Feature {
 		return Feature_idempotencyKeys
 	case "watches":
 		return Feature_watches
+	case "batches":
+		return Feature_batches
 
 	default:
 		return 0
@@ -3541,6 +3546,547 @@ func (f Deadlocks_follow_Results_Future) Struct() (Deadlocks_follow_Results, err
 	return Deadlocks_follow_Results(p.Struct()), err
 }
 
+type Batch capnp.Client
+
+// Batch_TypeID is the unique identifier for the type Batch.
+const Batch_TypeID = 0x87d252a800eae36f
+
+func (c Batch) Deliver(ctx context.Context, params func(Batch_deliver_Params) error) (Batch_deliver_Results_Future, capnp.ReleaseFunc) {
+
+	s := capnp.Send{
+		Method: capnp.Method{
+			InterfaceID:   0x87d252a800eae36f,
+			MethodID:      0,
+			InterfaceName: "vatnet.capnp:Batch",
+			MethodName:    "deliver",
+		},
+	}
+	if params != nil {
+		s.ArgsSize = capnp.ObjectSize{DataSize: 0, PointerCount: 1}
+		s.PlaceArgs = func(s capnp.Struct) error { return params(Batch_deliver_Params(s)) }
+	}
+
+	ans, release := capnp.Client(c).SendCall(ctx, s)
+	return Batch_deliver_Results_Future{Future: ans.Future()}, release
+
+}
+
+func (c Batch) WaitStreaming() error {
+	return capnp.Client(c).WaitStreaming()
+}
+
+// String returns a string that identifies this capability for debugging
+// purposes.  Its format should not be depended on: in particular, it
+// should not be used to compare clients.  Use IsSame to compare clients
+// for equality.
+func (c Batch) String() string {
+	return "Batch(" + capnp.Client(c).String() + ")"
+}
+
+// AddRef creates a new Client that refers to the same capability as c.
+// If c is nil or has resolved to null, then AddRef returns nil.
+func (c Batch) AddRef() Batch {
+	return Batch(capnp.Client(c).AddRef())
+}
+
+// Release releases a capability reference.  If this is the last
+// reference to the capability, then the underlying resources associated
+// with the capability will be released.
+//
+// Release will panic if c has already been released, but not if c is
+// nil or resolved to null.
+func (c Batch) Release() {
+	capnp.Client(c).Release()
+}
+
+// Resolve blocks until the capability is fully resolved or the Context
+// expires.
+func (c Batch) Resolve(ctx context.Context) error {
+	return capnp.Client(c).Resolve(ctx)
+}
+
+func (c Batch) EncodeAsPtr(seg *capnp.Segment) capnp.Ptr {
+	return capnp.Client(c).EncodeAsPtr(seg)
+}
+
+func (Batch) DecodeFromPtr(p capnp.Ptr) Batch {
+	return Batch(capnp.Client{}.DecodeFromPtr(p))
+}
+
+// IsValid reports whether c is a valid reference to a capability.
+// A reference is invalid if it is nil, has resolved to null, or has
+// been released.
+func (c Batch) IsValid() bool {
+	return capnp.Client(c).IsValid()
+}
+
+// IsSame reports whether c and other refer to a capability created by the
+// same call to NewClient.  This can return false negatives if c or other
+// are not fully resolved: use Resolve if this is an issue.  If either
+// c or other are released, then IsSame panics.
+func (c Batch) IsSame(other Batch) bool {
+	return capnp.Client(c).IsSame(capnp.Client(other))
+}
+
+// Update the flowcontrol.FlowLimiter used to manage flow control for
+// this client. This affects all future calls, but not calls already
+// waiting to send. Passing nil sets the value to flowcontrol.NopLimiter,
+// which is also the default.
+func (c Batch) SetFlowLimiter(lim fc.FlowLimiter) {
+	capnp.Client(c).SetFlowLimiter(lim)
+}
+
+// Get the current flowcontrol.FlowLimiter used to manage flow control
+// for this client.
+func (c Batch) GetFlowLimiter() fc.FlowLimiter {
+	return capnp.Client(c).GetFlowLimiter()
+}
+
+// A Batch_Server is a Batch with a local implementation.
+type Batch_Server interface {
+	Deliver(context.Context, Batch_deliver) error
+}
+
+// Batch_NewServer creates a new Server from an implementation of Batch_Server.
+func Batch_NewServer(s Batch_Server) *server.Server {
+	c, _ := s.(server.Shutdowner)
+	return server.New(Batch_Methods(nil, s), s, c)
+}
+
+// Batch_ServerToClient creates a new Client from an implementation of Batch_Server.
+// The caller is responsible for calling Release on the returned Client.
+func Batch_ServerToClient(s Batch_Server) Batch {
+	return Batch(capnp.NewClient(Batch_NewServer(s)))
+}
+
+// Batch_Methods appends Methods to a slice that invoke the methods on s.
+// This can be used to create a more complicated Server.
+func Batch_Methods(methods []server.Method, s Batch_Server) []server.Method {
+	if cap(methods) == 0 {
+		methods = make([]server.Method, 0, 1)
+	}
+
+	methods = append(methods, server.Method{
+		Method: capnp.Method{
+			InterfaceID:   0x87d252a800eae36f,
+			MethodID:      0,
+			InterfaceName: "vatnet.capnp:Batch",
+			MethodName:    "deliver",
+		},
+		Impl: func(ctx context.Context, call *server.Call) error {
+			return s.Deliver(ctx, Batch_deliver{call})
+		},
+	})
+
+	return methods
+}
+
+// Batch_deliver holds the state for a server call to Batch.deliver.
+// See server.Call for documentation.
+type Batch_deliver struct {
+	*server.Call
+}
+
+// Args returns the call's arguments.
+func (c Batch_deliver) Args() Batch_deliver_Params {
+	return Batch_deliver_Params(c.Call.Args())
+}
+
+// AllocResults allocates the results struct.
+func (c Batch_deliver) AllocResults() (Batch_deliver_Results, error) {
+	r, err := c.Call.AllocResults(capnp.ObjectSize{DataSize: 0, PointerCount: 1})
+	return Batch_deliver_Results(r), err
+}
+
+// Batch_List is a list of Batch.
+type Batch_List = capnp.CapList[Batch]
+
+// NewBatch_List creates a new list of Batch.
+func NewBatch_List(s *capnp.Segment, sz int32) (Batch_List, error) {
+	l, err := capnp.NewPointerList(s, sz)
+	return capnp.CapList[Batch](l), err
+}
+
+type Batch_Failure capnp.Struct
+
+// Batch_Failure_TypeID is the unique identifier for the type Batch_Failure.
+const Batch_Failure_TypeID = 0xdf3d0c3ec43c557c
+
+func NewBatch_Failure(s *capnp.Segment) (Batch_Failure, error) {
+	st, err := capnp.NewStruct(s, capnp.ObjectSize{DataSize: 16, PointerCount: 2})
+	return Batch_Failure(st), err
+}
+
+func NewRootBatch_Failure(s *capnp.Segment) (Batch_Failure, error) {
+	st, err := capnp.NewRootStruct(s, capnp.ObjectSize{DataSize: 16, PointerCount: 2})
+	return Batch_Failure(st), err
+}
+
+func ReadRootBatch_Failure(msg *capnp.Message) (Batch_Failure, error) {
+	root, err := msg.Root()
+	return Batch_Failure(root.Struct()), err
+}
+
+func (s Batch_Failure) String() string {
+	str, _ := text.Marshal(0xdf3d0c3ec43c557c, capnp.Struct(s))
+	return str
+}
+
+func (s Batch_Failure) EncodeAsPtr(seg *capnp.Segment) capnp.Ptr {
+	return capnp.Struct(s).EncodeAsPtr(seg)
+}
+
+func (Batch_Failure) DecodeFromPtr(p capnp.Ptr) Batch_Failure {
+	return Batch_Failure(capnp.Struct{}.DecodeFromPtr(p))
+}
+
+func (s Batch_Failure) ToPtr() capnp.Ptr {
+	return capnp.Struct(s).ToPtr()
+}
+func (s Batch_Failure) IsValid() bool {
+	return capnp.Struct(s).IsValid()
+}
+
+func (s Batch_Failure) Message() *capnp.Message {
+	return capnp.Struct(s).Message()
+}
+
+func (s Batch_Failure) Segment() *capnp.Segment {
+	return capnp.Struct(s).Segment()
+}
+func (s Batch_Failure) InterfaceId() uint64 {
+	return capnp.Struct(s).Uint64(0)
+}
+
+func (s Batch_Failure) SetInterfaceId(v uint64) {
+	capnp.Struct(s).SetUint64(0, v)
+}
+
+func (s Batch_Failure) MethodId() uint16 {
+	return capnp.Struct(s).Uint16(8)
+}
+
+func (s Batch_Failure) SetMethodId(v uint16) {
+	capnp.Struct(s).SetUint16(8, v)
+}
+
+func (s Batch_Failure) Type() uint16 {
+	return capnp.Struct(s).Uint16(10)
+}
+
+func (s Batch_Failure) SetType(v uint16) {
+	capnp.Struct(s).SetUint16(10, v)
+}
+
+func (s Batch_Failure) Reason() (string, error) {
+	p, err := capnp.Struct(s).Ptr(0)
+	return p.Text(), err
+}
+
+func (s Batch_Failure) HasReason() bool {
+	return capnp.Struct(s).HasPtr(0)
+}
+
+func (s Batch_Failure) ReasonBytes() ([]byte, error) {
+	p, err := capnp.Struct(s).Ptr(0)
+	return p.TextBytes(), err
+}
+
+func (s Batch_Failure) SetReason(v string) error {
+	return capnp.Struct(s).SetText(0, v)
+}
+
+func (s Batch_Failure) Details() (Batch_Detail_List, error) {
+	p, err := capnp.Struct(s).Ptr(1)
+	return Batch_Detail_List(p.List()), err
+}
+
+func (s Batch_Failure) HasDetails() bool {
+	return capnp.Struct(s).HasPtr(1)
+}
+
+func (s Batch_Failure) SetDetails(v Batch_Detail_List) error {
+	return capnp.Struct(s).SetPtr(1, v.ToPtr())
+}
+
+// NewDetails sets the details field to a newly
+// allocated Batch_Detail_List, preferring placement in s's segment.
+func (s Batch_Failure) NewDetails(n int32) (Batch_Detail_List, error) {
+	l, err := NewBatch_Detail_List(capnp.Struct(s).Segment(), n)
+	if err != nil {
+		return Batch_Detail_List{}, err
+	}
+	err = capnp.Struct(s).SetPtr(1, l.ToPtr())
+	return l, err
+}
+
+// Batch_Failure_List is a list of Batch_Failure.
+type Batch_Failure_List = capnp.StructList[Batch_Failure]
+
+// NewBatch_Failure creates a new list of Batch_Failure.
+func NewBatch_Failure_List(s *capnp.Segment, sz int32) (Batch_Failure_List, error) {
+	l, err := capnp.NewCompositeList(s, capnp.ObjectSize{DataSize: 16, PointerCount: 2}, sz)
+	return capnp.StructList[Batch_Failure](l), err
+}
+
+// Batch_Failure_Future is a wrapper for a Batch_Failure promised by a client call.
+type Batch_Failure_Future struct{ *capnp.Future }
+
+func (f Batch_Failure_Future) Struct() (Batch_Failure, error) {
+	p, err := f.Future.Ptr()
+	return Batch_Failure(p.Struct()), err
+}
+
+type Batch_Detail capnp.Struct
+
+// Batch_Detail_TypeID is the unique identifier for the type Batch_Detail.
+const Batch_Detail_TypeID = 0xa8f257f69848df49
+
+func NewBatch_Detail(s *capnp.Segment) (Batch_Detail, error) {
+	st, err := capnp.NewStruct(s, capnp.ObjectSize{DataSize: 8, PointerCount: 1})
+	return Batch_Detail(st), err
+}
+
+func NewRootBatch_Detail(s *capnp.Segment) (Batch_Detail, error) {
+	st, err := capnp.NewRootStruct(s, capnp.ObjectSize{DataSize: 8, PointerCount: 1})
+	return Batch_Detail(st), err
+}
+
+func ReadRootBatch_Detail(msg *capnp.Message) (Batch_Detail, error) {
+	root, err := msg.Root()
+	return Batch_Detail(root.Struct()), err
+}
+
+func (s Batch_Detail) String() string {
+	str, _ := text.Marshal(0xa8f257f69848df49, capnp.Struct(s))
+	return str
+}
+
+func (s Batch_Detail) EncodeAsPtr(seg *capnp.Segment) capnp.Ptr {
+	return capnp.Struct(s).EncodeAsPtr(seg)
+}
+
+func (Batch_Detail) DecodeFromPtr(p capnp.Ptr) Batch_Detail {
+	return Batch_Detail(capnp.Struct{}.DecodeFromPtr(p))
+}
+
+func (s Batch_Detail) ToPtr() capnp.Ptr {
+	return capnp.Struct(s).ToPtr()
+}
+func (s Batch_Detail) IsValid() bool {
+	return capnp.Struct(s).IsValid()
+}
+
+func (s Batch_Detail) Message() *capnp.Message {
+	return capnp.Struct(s).Message()
+}
+
+func (s Batch_Detail) Segment() *capnp.Segment {
+	return capnp.Struct(s).Segment()
+}
+func (s Batch_Detail) Id() uint64 {
+	return capnp.Struct(s).Uint64(0)
+}
+
+func (s Batch_Detail) SetId(v uint64) {
+	capnp.Struct(s).SetUint64(0, v)
+}
+
+func (s Batch_Detail) Data() ([]byte, error) {
+	p, err := capnp.Struct(s).Ptr(0)
+	return []byte(p.Data()), err
+}
+
+func (s Batch_Detail) HasData() bool {
+	return capnp.Struct(s).HasPtr(0)
+}
+
+func (s Batch_Detail) SetData(v []byte) error {
+	return capnp.Struct(s).SetData(0, v)
+}
+
+// Batch_Detail_List is a list of Batch_Detail.
+type Batch_Detail_List = capnp.StructList[Batch_Detail]
+
+// NewBatch_Detail creates a new list of Batch_Detail.
+func NewBatch_Detail_List(s *capnp.Segment, sz int32) (Batch_Detail_List, error) {
+	l, err := capnp.NewCompositeList(s, capnp.ObjectSize{DataSize: 8, PointerCount: 1}, sz)
+	return capnp.StructList[Batch_Detail](l), err
+}
+
+// Batch_Detail_Future is a wrapper for a Batch_Detail promised by a client call.
+type Batch_Detail_Future struct{ *capnp.Future }
+
+func (f Batch_Detail_Future) Struct() (Batch_Detail, error) {
+	p, err := f.Future.Ptr()
+	return Batch_Detail(p.Struct()), err
+}
+
+type Batch_deliver_Params capnp.Struct
+
+// Batch_deliver_Params_TypeID is the unique identifier for the type Batch_deliver_Params.
+const Batch_deliver_Params_TypeID = 0xe572bda63ea56b3e
+
+func NewBatch_deliver_Params(s *capnp.Segment) (Batch_deliver_Params, error) {
+	st, err := capnp.NewStruct(s, capnp.ObjectSize{DataSize: 0, PointerCount: 1})
+	return Batch_deliver_Params(st), err
+}
+
+func NewRootBatch_deliver_Params(s *capnp.Segment) (Batch_deliver_Params, error) {
+	st, err := capnp.NewRootStruct(s, capnp.ObjectSize{DataSize: 0, PointerCount: 1})
+	return Batch_deliver_Params(st), err
+}
+
+func ReadRootBatch_deliver_Params(msg *capnp.Message) (Batch_deliver_Params, error) {
+	root, err := msg.Root()
+	return Batch_deliver_Params(root.Struct()), err
+}
+
+func (s Batch_deliver_Params) String() string {
+	str, _ := text.Marshal(0xe572bda63ea56b3e, capnp.Struct(s))
+	return str
+}
+
+func (s Batch_deliver_Params) EncodeAsPtr(seg *capnp.Segment) capnp.Ptr {
+	return capnp.Struct(s).EncodeAsPtr(seg)
+}
+
+func (Batch_deliver_Params) DecodeFromPtr(p capnp.Ptr) Batch_deliver_Params {
+	return Batch_deliver_Params(capnp.Struct{}.DecodeFromPtr(p))
+}
+
+func (s Batch_deliver_Params) ToPtr() capnp.Ptr {
+	return capnp.Struct(s).ToPtr()
+}
+func (s Batch_deliver_Params) IsValid() bool {
+	return capnp.Struct(s).IsValid()
+}
+
+func (s Batch_deliver_Params) Message() *capnp.Message {
+	return capnp.Struct(s).Message()
+}
+
+func (s Batch_deliver_Params) Segment() *capnp.Segment {
+	return capnp.Struct(s).Segment()
+}
+func (s Batch_deliver_Params) Messages() ([]byte, error) {
+	p, err := capnp.Struct(s).Ptr(0)
+	return []byte(p.Data()), err
+}
+
+func (s Batch_deliver_Params) HasMessages() bool {
+	return capnp.Struct(s).HasPtr(0)
+}
+
+func (s Batch_deliver_Params) SetMessages(v []byte) error {
+	return capnp.Struct(s).SetData(0, v)
+}
+
+// Batch_deliver_Params_List is a list of Batch_deliver_Params.
+type Batch_deliver_Params_List = capnp.StructList[Batch_deliver_Params]
+
+// NewBatch_deliver_Params creates a new list of Batch_deliver_Params.
+func NewBatch_deliver_Params_List(s *capnp.Segment, sz int32) (Batch_deliver_Params_List, error) {
+	l, err := capnp.NewCompositeList(s, capnp.ObjectSize{DataSize: 0, PointerCount: 1}, sz)
+	return capnp.StructList[Batch_deliver_Params](l), err
+}
+
+// Batch_deliver_Params_Future is a wrapper for a Batch_deliver_Params promised by a client call.
+type Batch_deliver_Params_Future struct{ *capnp.Future }
+
+func (f Batch_deliver_Params_Future) Struct() (Batch_deliver_Params, error) {
+	p, err := f.Future.Ptr()
+	return Batch_deliver_Params(p.Struct()), err
+}
+
+type Batch_deliver_Results capnp.Struct
+
+// Batch_deliver_Results_TypeID is the unique identifier for the type Batch_deliver_Results.
+const Batch_deliver_Results_TypeID = 0xd3ff6f8901d95f05
+
+func NewBatch_deliver_Results(s *capnp.Segment) (Batch_deliver_Results, error) {
+	st, err := capnp.NewStruct(s, capnp.ObjectSize{DataSize: 0, PointerCount: 1})
+	return Batch_deliver_Results(st), err
+}
+
+func NewRootBatch_deliver_Results(s *capnp.Segment) (Batch_deliver_Results, error) {
+	st, err := capnp.NewRootStruct(s, capnp.ObjectSize{DataSize: 0, PointerCount: 1})
+	return Batch_deliver_Results(st), err
+}
+
+func ReadRootBatch_deliver_Results(msg *capnp.Message) (Batch_deliver_Results, error) {
+	root, err := msg.Root()
+	return Batch_deliver_Results(root.Struct()), err
+}
+
+func (s Batch_deliver_Results) String() string {
+	str, _ := text.Marshal(0xd3ff6f8901d95f05, capnp.Struct(s))
+	return str
+}
+
+func (s Batch_deliver_Results) EncodeAsPtr(seg *capnp.Segment) capnp.Ptr {
+	return capnp.Struct(s).EncodeAsPtr(seg)
+}
+
+func (Batch_deliver_Results) DecodeFromPtr(p capnp.Ptr) Batch_deliver_Results {
+	return Batch_deliver_Results(capnp.Struct{}.DecodeFromPtr(p))
+}
+
+func (s Batch_deliver_Results) ToPtr() capnp.Ptr {
+	return capnp.Struct(s).ToPtr()
+}
+func (s Batch_deliver_Results) IsValid() bool {
+	return capnp.Struct(s).IsValid()
+}
+
+func (s Batch_deliver_Results) Message() *capnp.Message {
+	return capnp.Struct(s).Message()
+}
+
+func (s Batch_deliver_Results) Segment() *capnp.Segment {
+	return capnp.Struct(s).Segment()
+}
+func (s Batch_deliver_Results) Failures() (Batch_Failure_List, error) {
+	p, err := capnp.Struct(s).Ptr(0)
+	return Batch_Failure_List(p.List()), err
+}
+
+func (s Batch_deliver_Results) HasFailures() bool {
+	return capnp.Struct(s).HasPtr(0)
+}
+
+func (s Batch_deliver_Results) SetFailures(v Batch_Failure_List) error {
+	return capnp.Struct(s).SetPtr(0, v.ToPtr())
+}
+
+// NewFailures sets the failures field to a newly
+// allocated Batch_Failure_List, preferring placement in s's segment.
+func (s Batch_deliver_Results) NewFailures(n int32) (Batch_Failure_List, error) {
+	l, err := NewBatch_Failure_List(capnp.Struct(s).Segment(), n)
+	if err != nil {
+		return Batch_Failure_List{}, err
+	}
+	err = capnp.Struct(s).SetPtr(0, l.ToPtr())
+	return l, err
+}
+
+// Batch_deliver_Results_List is a list of Batch_deliver_Results.
+type Batch_deliver_Results_List = capnp.StructList[Batch_deliver_Results]
+
+// NewBatch_deliver_Results creates a new list of Batch_deliver_Results.
+func NewBatch_deliver_Results_List(s *capnp.Segment, sz int32) (Batch_deliver_Results_List, error) {
+	l, err := capnp.NewCompositeList(s, capnp.ObjectSize{DataSize: 0, PointerCount: 1}, sz)
+	return capnp.StructList[Batch_deliver_Results](l), err
+}
+
+// Batch_deliver_Results_Future is a wrapper for a Batch_deliver_Results promised by a client call.
+type Batch_deliver_Results_Future struct{ *capnp.Future }
+
+func (f Batch_deliver_Results_Future) Struct() (Batch_deliver_Results, error) {
+	p, err := f.Future.Ptr()
+	return Batch_deliver_Results(p.Struct()), err
+}
+
 type NoOp capnp.Client
 
 // NoOp_TypeID is the unique identifier for the type NoOp.
@@ -3832,176 +4378,199 @@ func (f NoOp_nothing_Results_Future) Struct() (NoOp_nothing_Results, error) {
 	return NoOp_nothing_Results(p.Struct()), err
 }
 
-const schema_d1b6a2c5f0e34a97 = "x\xda\xac\x98{p\x1du\xf5\xc0\xcf\xd9\xbd\xb9{\x13" +
-	"n\x1e\xdfl~\xd3\xf9U$<\xe2@#\xd44\xd0" +
-	"\x19\xcc\x087\xa4\xe9#mS\xb2IZ(\x02\xc3\xe6" +
-	"\xee7\xcd\x92\xbd\xbb7\xbb{\x9b\x06)i\x1dK\xe9" +
-	"\x14F\xcb\xc8S\xc1\xa9#\"\x1d\x0b\xd6\xa1U\xab\xed" +
-	"@\xc7R`*/A\x01\xf9\x03\xd4\x11\x11p\x1aD" +
-	"l\x15]\xe7\xec\xe3\xde\xcd\xbd7\x94?\xfco\xefw" +
-	"O\xce9\xdfs>\xe7\xb1\xe9x4\xd9\x9dXT?" +
-	"\xaf\x1e\x04\xe5\xde\x9a\xa4\xf7\xd6c\x03\xd9{\xf2+\xb6" +
-	"\x00\x9b\x87\x00\x09\x09\xe0\xe2\x89d'B\xc2\xdb?\xea" +
-	"\xed=\xf5\xce\x8e\x1d\xb17\xeb\x93+\xe9\x8d\xbe\xee\xd4" +
-	"\xe5u\xff\xfa\xf2N`\xf5\xa2w\xcf\xca?\x9c8\xfa" +
-	"\xdd\x03/\x02\xa0\xbc4yP\xeeO\x9e\x0f \xab\xc9" +
-	"\xed\xf2\xbe\xa4\x04\xe0\xcd|A<\xf3\xb9\xe5\x97\xdc\x03" +
-	"\xca<D\x80\x1a$E\xf7\x91\x09\x94w'\x1f\x03\xf4" +
-	"f\xcemR~=s\xf7\xbd\xc0\xfe\xaf(\xd0'\xcd" +
-	"'\x01E\xca\x00z\xa9o6]?\xe0\xde\xfa@ " +
-	"\x10\xf8(\xf5\x90'{s\xb7\xbd\xbaz{\xefw*" +
-	"<Y/\x1d\x94UI\x02\x90\xaf\x93\x96\xcb\xdb\xe8\xc9" +
-	"\xdb>\xd1t\xec\xc7\xd7\x8e\x930\x96\x84k\x04\x92\xca" +
-	"I{\xe4\x82/?!M\x02zk\x9f\xbe<\xb3\xfa" +
-	"\xc0\xa9\x1f\x04\x97\xf7e.~Qj'\x9f^\xf3\x05" +
-	"\xde8\x99\xdby\xe0\xdd\x87\xf6\x87\x02\xbe\xd3\x8bS\xfe" +
-	"\xad.K\x91\xd3\x99;\xb6\xdc~\xef\xf3\x1d\xbf\xa8p" +
-	"\xed\xba\xd4\x1e\x99\xa7\xc8\x94\x9aZ.\xef\xa0'/u" +
-	"\xf8\xc9\x1f\xedx~\xd7!`\xf5\xc2,\xe1\x89\xd4\x1e" +
-	"y\xca\x17.\xa4\xfe\x01\xe8=\xf6S\xe7\xe1\x9b\xde\xb8" +
-	"\xf1phV$\xb3\xe7\xd4\xfaf\x17\xd4R0W\xad" +
-	"\xe9\xdb\xfd\xd4\xa3\xb7\x1c\xa6p\x8ba\xb0\x8e\xd6\xfa\x8e" +
-	"\xff\xca\x17xxqb\xe2\xb7Gf\x9e\xac\xf0\x8b\xd7" +
-	"\xed\x91sudJ\xaf[.\xdfEO\xde`v\xc1" +
-	"\xde\xc3l\xf9\xb1\x0a\xe1\xcdu\x07\xe5m\xbe\xf0\xd6\xba" +
-	"\xed\xf2+\xbe\xf0\x81\x8fw]\xffn\xd3]\xc7bi" +
-	":T\xe7\x03\xf3\xa5?>qk\xdb\x9au\xcf\x92S" +
-	"B\x09\x1f?j\xf2#u\x1f\xc8\xfb}U\xfb\xea\xc8" +
-	"\xc1\xcc2\xf3\xd4[{\xd6?W\x96&\xd2'\xf7\x9f" +
-	"qD^{\x06=)g\xbc\x0d\xe8\xbd\xfc\xc2\xeee" +
-	"9\xdc\xfb\x02(\xf5\x18\x13^\x8a\x92\x00 _\x91\xbe" +
-	"_\xeeK\x93\xf4\xd24\xe5L}\xf0\xfc\xb1\xef\x89\x1f" +
-	"\xbd\x00\xac9rpw\xba\x8e\x1c\x9c\xcfn\xf8\xcae" +
-	"/\xed|\xa9\xe2\x9e;\xd2w\xca\xbb|\x15w\xa4\x97" +
-	"\xcb\xfb\xe9\xc9\xfb\xfc\xfd\xdb6\x9fw\xa8\xfd7eF" +
-	"k\x08w\xf9\x81\xf4A\xf9\xa1t\xa0\xfa\x18\x02zo" +
-	"\xbf4\xf0\\z\xeb\xbc\xdf\xc5\x8c\xde\xd7\xd0LF;" +
-	"\xdc\xb6[\xae\xe8\xc8\xbc\x19Ghk\xc3 \xa5\xea\x8e" +
-	"\x06Bh\xe7\xf1\xa7\xd6\xc9\x9fY\xf6{`\xf5\x89Y" +
-	"^\x1dj8(\x1fm\x90\x00\x86\x9eh\x10q\xe8x" +
-	"\x83\x80\x00^\xc3\x99\xaf\x1f\x9f\xd8{\xf5\x9f\xc8/\xb1" +
-	"<rO6\xdc/?\xd3\xe0\xd3\xd0\xe0\x91_\x9d\xdb" +
-	"\xee>Q\xffZ\xd7{q\xc2\xdfi\xf2A\x99i\xa2" +
-	"h}\xff\xb6\xb3\xd2\x8f\x8f\xf4\xff\xb5Z\xb9\xf4\xb3#" +
-	"\xf2Z\xe6\xe7\x81\x91\xec\xae\x7f\xbenv\\\xf2\xe6L" +
-	"<\xf5\xcc\xbf\xe4\xd3\xab\xba_\xd6\x8e\xf0\x0f|\x1e\xcb" +
-	"S\xff\x10\xfb\x8b\xbc\xcfW\xb3\x97Q:\xcf\xfb\xf9Y" +
-	"\x8b\x9f\xbf\xfa\x97\x7f\x0b{\x85\xaf\xe7\xaef\xdf\xa7\x07" +
-	"\x9a)\"\xdf\xda\xfe\xe0#?\xd9\xf8\xc3\x8f\xe8\x8a\xb1" +
-	"B\x09\xb4\x1dj~V~\xa6\x99\x9e\x8e6\x93\xb6\x15" +
-	"\x896\xb6\xe5\xeb\x8f\x9f\xac\x06\xd2>y\x8f\xfc3\x99" +
-	"\x9e\xf6\xcbo\xc3E\xdeF\xd55\xb9\xbb0+\xaay" +
-	"3\xdf\xb5F\xb5mkR77,\xb4\xf9Fk\x9c" +
-	"\xb7\x0d\xf2V\xa7`\xb8NQ.\xe1\xcb\xf5r'k" +
-	"\xeb#\\[\xa8\x9b.\xb7G\xd5,w\xda\x06T[" +
-	"\xcd9\x00EY\x8ctf\x02\xa5J\x0a\xb1\x14\x17V" +
-	"\xdbY\xaa\x0fV\xd3\xd5:\xcc\xed\x9c\x93\xe9\xe7\xee\x98" +
-	"\xa5))\xb1\x06\xa0\xd8\x8d0*\x7f\xb6\xa8\x0b\x04\xf6" +
-	"9\x09Ky\xc4\xa8\x93\xb3\xff\xa7w\xf5R\xc6\xf4o" +
-	"\xd1\x8d\x99\xe0\x12\xdd8\x80Xv\xd1^\xaej\x86\x95" +
-	"\x1dw\x16\x8eZ\x86aM\x16/\xaa\xa4\xc5\x04@\x02" +
-	"\x01\xd8\xd2\x1e\x00\xa5[De\xb5\x80\x0c\xb1\x852\xc3" +
-	"\xfa\xba\x00\x94^\x11\x95\x01\x01QhA\x01\x80\xf5w" +
-	"\x02(+DT4\x01\xa7ug\xc9T\xd6\xe0\x88 " +
-	" \x02f6\xeaYW\xcfa\x0a\x04L\x01\xb6:." +
-	"\xcf;\xd8\x008 \"\xa6A\xa0\xc72\xdf\x86\xb8\xbd" +
-	"\x91R\x90\x1d\xe3\xd9\xf1\xb6A\xee\x14\x0c\xd1u\x94D" +
-	"\xd1\xb1\xfav\x00%%\xa2\xd2\"`\xe3H\xc1\x99\xf2" +
-	"\x15\xa5c\x8a\x92\xbe\xa2\xabT7;\xc6\xb5\x85\x05\xd3" +
-	"\xd5\x8d\x1e\xdb\x1a\xe7f\x94\xa4H0\x0aF&\x88\xc6" +
-	"\x00\xa2\x92\xf0#\x1f\xb5S\x8c\xc6\x18c\x14\xdd\x1a)" +
-	"\x13\x04lvP\x83L/\xb3\xec\xc6I\xd5\xd6HK" +
-	"\xaa\xe8\xed\x82\xf9\x00J\x9b\x88JG,\x8c\x17\x0d\x02" +
-	"(\x17\x8a\xa8\\*\xa0\xe8Z\xd8T\xeah\x80\xd8\x04" +
-	"\xe89\xfa\x06Su\x0b6 \xc7z\x10\xb0\xbe\"N" +
-	"%X\x83\x84\xb7\x0d\xa8\x8dt\xb9\xb8\xed\xaej\xb6)" +
-	"]\x17\x88\xa8\\\"`\xc6\x1a\xb9\x91g]lN\x88" +
-	"\x80\xd8\x0c\xd8\xea\x12\x85\xd8T\xe24\xf4\xa7\x9c\x9f\xa8" +
-	"\x00\x9c\xec\x18\xcf\xa9%~bi\xea)\xa5i\xda\xe6" +
-	"\x13\x05\xee\xb8\x15W\xc1(\xe5\x8d\x94\xf3R\xfc\xa3\xc6" +
-	"\x82\xd1\x92\xc0X\xa7\x1f\xffV\x1f\x8b\xaa\xe1\xe7j\xa3" +
-	"[\xb09)\xb9\xc0\x07s\xa2\x87\xbcg\xfa\x08\x00\x0a" +
-	"\x8c\xdf\x09\x80\"\xe37\x01`\x82\xa9\xf4\xab\x86\xa9\xd7" +
-	"\x00`\x92]G\"\x12[O\xefRl\xedW\x01\xb0" +
-	"\x96)=\x00\xd3c\xaa\xa9Y\xa3\xa3\xde8\xcf\xbb\xc4" +
-	"\"H\xd4\x0eF-\x9b2\xcdQ[b\x99\xae\x9au" +
-	"\xd1\xf1\xb2\xaaa,\xb3\xecI\xc8\xa8\xb6\xa6\x9b\x1b<" +
-	"\x9b\xfb!\x19Fk\xbdU\xb0\x1dn\xe0\xa8gM\x9a" +
-	"\xbd\xbajp\x10\xb3\xae\xff\x17\xf4\xf7 \xf1M\xae\xa7" +
-	"\x855\x09\x99\x01\xdb\x1a\xe1\x8e\xa7k<\x97\xb7\\\x9e" +
-	"4\xb3S\xab\xf8\x94\x03\x93>\xd0e\xf4V`P\xad" +
-	"\x94W\x96\xaa\xb6\xc8A\x7f{X\xb6\xc3\x022!\xac" +
-	"e\x85h]-\xa2r\xb5\x80^\xa0\x90k\x00P\"" +
-	"\xa4q\xccr\xdc\xa8\xe2D]\xab(\xbe9:LD" +
-	"g\xcc\xab\xcej\x0d\xa6=\xe6\xaa\x90*\xeb0\xc3\x02" +
-	"\xb6\xe6):X\x0b\x02\xd6\x026\xda\xaa9\x1e\xfdh" +
-	"\xd5x\xde\x1dC\x09\x04\x94*\x18\xbbJu\x1b\xa9\x1d" +
-	"\x94\x18\x8b\xd6K\x8c\x16\x18\xc6F@`\xb5\x92\x17u" +
-	"\x0c\x90\xc6\xb9Y\x8d\xb5^\xeed\x82\x02\x08\x8a\x9d\xd4" +
-	"E{3F\xf3\x9d-\xba\x06\x04\xb6\x80\x9au4\xe0" +
-	"0Z\x1f\xd9g\xa9\x9d0\xc9\x8b\x06\x08\x88\xdc\xe9\xc6" +
-	"LPN\xb3M&\xe6\xecf\x83\x01a\xb1\x99#\x94" +
-	"1\xd1\xdf\xea\xcf\x13\xf22\x16\xf8\x918\x0e\x89\x10\x87" +
-	"\x9eR\x8c\xa3\xce\xae\xb4\xc7h(z*\xf1>-\x0a" +
-	"\xf9\xb4E\xac\xabF\x14\xf4FS\xcd\xf1\x0a$\x02\xaf" +
-	"\x86\xad%V.op\x97\x03\xf9\xd3T\xf4\x87\x8aP" +
-	"\xb9AD\xc5\x88\x81\xa0S\xce5\x11\x95|\x0c\xcf\x1c" +
-	"\xf5MCDe\x93\x80L\x14[h\xd5e\x05\xa2\xdb" +
-	"\x15Q\xf9F\xe0\xa5mi\x05\x8a\xa7]\xd9V[M" +
-	"\xcb\xcc\x96\x1a\xaa\xcd\xb3z^\xe7&\xa0[\xa5\x05\x87" +
-	"E\xee\x10\xfe\xe1\xc4j*}L\x00\xce\x9a]\x01\x17" +
-	"\xebTW\xec\x8b\x06@\xda\xf3\x82.\xdcS\xea\xc2\xf5" +
-	"\xf8\x1f\xaf\xb2\x0dOs\xads\xf1\xe2E_\x8c\x1ck" +
-	"\xcd\x1b\xaan\xceQYk\xac+\xf3\x0bM\xcb\x1d\xd3" +
-	"\xcd\x0ds.\x1d\xd6\x95\x98/\x91\x1e-\xc0\x18-\xa5" +
-	"\x8c\xf5\xf8\xddt:\xd4S\x8d\xf1akI&hn" +
-	"\xa4\xe8\xecb\xb6^$(\x8e\x8b\xa8\xbc\x1a\xcb\xd6+" +
-	"\x94\x98\x97ETN\xc4\xb2\xf5>]\xf1\xcf\"*\x1f" +
-	"\x0a\x88a\xb2f(\xd7'DT>\x16\x90%\xc4\x16" +
-	"L\x00\xb0StxR\xc4\xa1\x04\x0a\xc8j\x12-X" +
-	"\x03 #\x0e\x02\x0c\xa2\x88Ci:N\xd6\xb4`\x12" +
-	"@\xae\xc5\x95\x00C):o\xa3s\x09[\xfc5\xf0" +
-	"\x1c\xec\x02\x18:\x93\xce/@!\xecS\x95YU5" +
-	"\xcd\xe6\x8e\xc3\x01\xcb\xf7\x9028r\xea\x14\xb5s\x15" +
-	"D[\x8b\xd6\x99\xd3\xe0\xf5?\x00*c\x8d.Q\x0d" +
-	"\xa3h\xf0\x13r\x1fT?~\xaa\xe54\x92\x8d\xcf\xe7" +
-	"s\xc3\xf9\xdc&\xa0\xa4k\xc5h\xd4\x96me\x01\x0d" +
-	"\xea\x88\x95\xb1\xdd>\xcd\xa0\xf9\x1a\x92\x09\x0c\xdb\x1bu" +
-	"\xcd\xe0e\xb2+\xb8!\x1a\x16Q\xd3V\xb4\xf6>\x15" +
-	"\xe9{\"*'c\xd4\xfc\x9d\x0e?\x14q\x10c\xd4" +
-	"\xfc\xbb3\x06C\x88\x8d\x8cH\xde~,\xe2P\x8ad" +
-	"\x13\xe8\x83#\xd7`{\x1c\x91\x1a! \xa7\x96\xc8\x89" +
-	"!\x92l\x0a\xd09\xc7??\x9b\xce/\xf4\xd1\x11\x03" +
-	"t\x16\xf8\xe8\xb4\xd1y\x07\x9d\xa7X\x0b\xa6\x00\xe4\x8b" +
-	"\xf0\x1a\x80\xa1\x0b\xe9\xfcR\x14\xd0\xcb\xdb\x96ke-" +
-	"\x83\x12\x18M\x99QNk\x1a\xf7\x93\x1a\xcd!\x9e\xb7" +
-	"\xb2c\xd1/i\xa3Z\x05\x86\xd9\x8drn(=M" +
-	"W\x0d\xe7J\xd3\x00\x9c*.\xd5\xae\x9e\x1d\xe7\xa5e" +
-	"*\x06\xa56\x178\xe5_6U\x96\xc5\xf6j\xcb\xe2" +
-	"\xfcR\x97:\xed\xe4\x0f\xda\xfc\xaapS2\\(\xdb" +
-	"\x84#\x03\xdd1\x03\x97Q\xb6/\x15Q\xe9\x15\xb01" +
-	"\xaf\xbac\xd1\xfd\xa5\xaaE\xf9I\x9f\x0a~/\x8c\x95" +
-	"C\xf9,\x1cn\xa4\xdd\xb6l\xf4Po\xbe6\x18(" +
-	"\x91K\x05:\xcb\x8b\xa8\xdcLTb@\xe5Tg8" +
-	"d\xb6\xd0\xe4I\x04\xcdl\xf3M\x00\xca\xcd\"*\xb7" +
-	"\x098\x9d\xf3'\xadS\xaa\xec\xe2\xd7]P\xd9\xd3\xae" +
-	"\x9e\xe3V\xc1-RB\xeb\x9f\x13\xfd\xf2\x97Ag\x80" +
-	"\xdb\x90\x19\xe2Y\xcb\xd4\xa2O\xa6\xd3m\xdeQ\"c" +
-	"\x85=\xbf\xb4xS\x9a\"\x0b\xb3\xe3\xb2$\\>\xf9" +
-	"&\x17`\x8e\xa0\x8c\x95\x82\xc2W\x86\xe3xK\xacT" +
-	"7\xd3\xf7\xc5&\x11\x95\xafQPn\x08\x82\xb2\x95\xb6" +
-	"\x8b-\"*\xb7\x0b\x15w\xf6r\xdcU5\xd5Uc" +
-	"-0\x04=\xe3\xb86W\x8b_\x8a\x9e\xee\x0c\xf9\x07" +
-	" \xe9\xe6\x86\x0a\xaa\xa3\x11uE\xe3\xa4\xaa\xbbe\xee" +
-	"\x0f~\xeau\x82.:\x16\xf9\x1fN\xa8\xad\x83\xa1\xff" +
-	"\xdf\x16N\xd3\xd0g\xb39\x1d\xee\xfb%\x00\x8a\xffI" +
-	"\x09w\x85\xb9\xab\xfc\xbf\x01\x00\x00\xff\xff\xfb\xaf\x8d9"
+const schema_d1b6a2c5f0e34a97 = "x\xda\xacX{\x90\x14\xe5\x11\xef\x9e\xd9ev\xe1^" +
+	"\x1f\xb3h$\xea\xf98K\xb9\x00\x81C\xaa\xf4JX" +
+	"<\x9e\xc7\xcb\x9b;@!j\x9c\xdb\xfd\x8e\x1bov" +
+	"g\x99\x99\xe58#\x1e\xa6T\xa0\xd0\x8aX>(\x12" +
+	"M\x99\x0a\x0a\x94\xc4\x98R\x12I\xa0\x02%\xa2\x96\x8a" +
+	"\xa0&b\xb4\x94\x18b|\xa5\xc0\xa8\x81D3\xa9\x9e" +
+	"\xd7\xce\xed\xedA\xfe\xc8_\xec~\xd7\xdb_\x7f\xdd\xbf" +
+	"\xdf\xaf\xbb\x99\xb0]\x9a\x16\x9bX}\xb0\x06\x04\xe5\x89" +
+	"\xf80\xe7\xe8\x93m\x99\x87\x0as\xd6\x00;\x1b\x01b" +
+	"\x12\xc0\xa4\x05R\x13B\xec\x9f\xc6\x07\x1fom?\xbc" +
+	"\x96U\x8b\xceCs?8\xbe\xffg;\x0f\x01\xa0<" +
+	"Y\xda,O\x91.\x05\x90\x15i\xb6\xdc'I\x00\xce" +
+	"3]\xce\x8eS\x1f\xad_\x1fq\xa2Js\x11b\x8e" +
+	"\xb6\xe4\xd4\xd4\xe1\xff\xfe\xde\x06(w\xb3@\xda%/" +
+	"v\xddh\xd2Z\xf9Y\xd7\xcd\x89\xef\x8a\xe7\xbe:\xfb" +
+	"\xf2\x87@9\x1b\x11 \x8e\xe4\xe8Q\x8a\x06\xe5m\xd2" +
+	"\x93\x80\xce\x89\x8b\xea\x94\xd7O<\xb8\x09\xd8\xa8\xd0@" +
+	"I\x8c&\x83\xa5\x894\xa0\x93\xb8\xbf\xee\xc66\xfb\xae" +
+	"\x87=\x037\x92\xbeD\x0bE\xb2#\xb7\xee\xad\xf9k" +
+	"g\xfctP$jb\x97\xac%$\x00\x99'f\xcb" +
+	"\xf7\xd0'g\xed\x8a\xba\x03\xbf\xba\xbe\x87\x8c\xb1d\x1c" +
+	"\x17\xc8\xaa\x98\xd8.\xafv\xed\xfb\x12\xbd\x80N\xeb{" +
+	"s6}u\xed\xe7[A\x91\x11\x83\xac\xb9\xa1\xc9G" +
+	"\x12\x87\xe5c\xae\xe9Q\xd7t\xf1\x0bS\xd3\xf3w\x9e" +
+	"\xda\xea\xe5\xc9u7iJ\xb2\x91\xc2\x9f\x99$\x83w" +
+	"N\xe66\xec\xfcd\xcb3\xbe\x81\x97\x80\xa4\x97\x80$" +
+	"\xbd/}\xcf\x9a\xbb7\x1d\x9c\xf0\xbbA\xafx1\xb9" +
+	"]>\x94\xa4\xab^I\xce\x96\xbf\xa4ONb\xcf\xde" +
+	"_\xae?\xb8q7\xb0ja\x80\xf1\xbb\xc9\xed\xf21" +
+	"2\x99t4Y\x8b\x80\xce\x93\xbf\xb1\x1e\xbf\xe5\x9d\x9b" +
+	"\xf7\xf8\xf7\x8a\xf4\xa7\x87\x87\xbb\xf7n\x19N\x89\x9f\xb7" +
+	"\xb0\xf5\xd1\xe7\x7fq\xdb\x1e*\x8d\xe8'\xf6\xea\x11n" +
+	"\xe4\xad#\xc8\xe0\xf1\xc9\xb1\x15\x7f\xdcwb\xef\xa0\xc0" +
+	"\x8e\x8e\xd8.\x7f4\x82\x02;6b\xb6\xcc\xaa(\xb0" +
+	"\xf6\xcc\x98\x1d{\xd8\xec\x03\x83\x8cO\x8d\xd8%#\x99" +
+	"\xc8\xdf\x8cX++\xae\xf1\xce\xaf7\xde\xf8I\xdd\x03" +
+	"\x07\"%\xbd\xb2\xca\x05\xd7U\x7f\xf9\xfd]\x0d\x0b\x97" +
+	"\xbcDA\x09%\xa8y\xb9\xbf\xa4\xeasy\xa2\xebj" +
+	"\\\x15\x05\x98\x9e\x95?ut\xfb\xd2W\xcbJJ\xfe" +
+	"\xe4\x17\xab\xf6\xc9\x87\\\xdbW\xaa>\x04t\xdex\xed" +
+	"\xd1Y9\xdc\xf1\x1a(\xd5\x181\x9e\x89\x92\x00 \xef" +
+	"\xae\xde,\xef\xaf&\xeb\xbd\xd5T4\xf5\x91K\xbb\x7f" +
+	".~\xf5\x1a\xb0\x91A\x80\xe7\xd5\x0c\xa7\x00G\xb3\x9b" +
+	"~0\xe5\xf0\x86\xc3\x83\xde\x19\xaf\xb9O\xae\xae!\x17" +
+	"\xc9\x9a\xd9\xf2D\xfa\xe4\xc4\xbf\x7f\x04\xd7\x1b\xce\xeb\xc0" +
+	"\xe4\xb0\xf6\xe7\xd4\xb8\xd8\xbe\xb0\x86j\xff\x9d\xcdw\xae" +
+	"\xbexw\xe3\x1f\xca\xa2\x8a\x0f#?\x8bkv\xc97" +
+	"\x90\x9fIKk\x0ePI?<\xdc\xf6j\xd5\xedg" +
+	"\xff)\x12\x95R7\x92\xa2\xbau\xf1U\xcfM\xad\x9a" +
+	"\xf2\x1e\x01V\x08\x01\xebb\xfb\xca\xba\xb7\xe5\x99un" +
+	"q\xeb\xea\xc9\xcb\x04\xbb\xe1\xb6\xab'\xa4\xdf\x8f\x02R" +
+	"c\xed\x14T\x91QP\x1b^~~\x89\xfc\xedY\x7f" +
+	"\x06V\x1d\x1b\xf0\xc4-l\x97\xbc\x83I\x00\x1d[\x99" +
+	"\x88\x1dO3\x01\x01\x9c\xa9=[\xa6>\xb6\xdb<\x16" +
+	"}\xe46\x8a\x10\xe5\xa7\\\x7f5\xe7\xbe\xfd\xf2\x8a\x1d" +
+	"\xd7\xfd\x95\x1e)\x96\xd7\xe9M\xb6Y~\x97|N:" +
+	"\xc2\x1c\x0a\xaf\xe9\xce\x07\x8fW\x1fi\xfe4J\xa8o" +
+	"d\x17\x96\xf1\x14\xd5\xe6\xb1u\xe7W=\xdd\xb9\xe0\xef" +
+	"\x95\x88\xac\xa6\xf6\xc9Z\xca%\xbek\xbb\xf1_o\xe7" +
+	"'\\\xfe\xfe\x89\x08\xd0\x0e\xa5\xdc\x8c\xbd0o\xda\x1b" +
+	"\xd9}\xfcs\x17\xfd\xe5@{6\xf5\xb1\xbc\xdfu\xb3" +
+	"7E\xe0\xb9\xf8\xb7\xe7O>x\xdds\xff\xf0U\xcc" +
+	"\xf5\xb3m\x94\x1b\xd3S\xa3\xe8\x89?^\xfb\xc8\xb6_" +
+	"\xaf|\xe2+zb\x84\x97\x9e\xb7C\xa3^\x92\xdf\x1d" +
+	"\xe5\x8a\xc7(\xf26'\xd6\xc0\xd6\xfc\xe8\xe9\x93\x95`" +
+	"\xbb\xff\xac\xed\xf2+g\xb9\x00>\xebC\x18\xe7\xacT" +
+	"\xed<\xb7\xc7gD\xb5\x90/4/TM\xd3\xe8\xd5" +
+	"\xf2\xcb\xc7\x9b|\xa5\xd1\xc3\x1b\xday\xbdU\xd4m+" +
+	"\xb4C\xd7\xaeE\xb5\xc5L\xb7\x92@,!\x83%[" +
+	"J\xba\xc6\xe2\xcd\xfd\xb3TM/\x9a<=\x83\xdb\xaa" +
+	"\xa6+11\x1e)&\x06\xd0e\xac\x05\x04\x16\x97\xfa" +
+	"\xb3\\\xd7Vrs\x1a\xb6!\x86\xd7\xc5\xdc\xebfp" +
+	"+cj\x9d<;^\xcb\xdb\xdc\xecR3\xdcjh" +
+	"SM5g\x01\x94\x85\xb6P5\xd3\xde\x1b\xdc\xf0\xc2" +
+	"2\xb0dS\x89\xfc,\xde\\\xbf\x88\x9b9+\xbd\x80" +
+	"\xdb\xddFVI\xb8\xc1\x05Z\x8b\x81\xb6\xb1\x89\xcd " +
+	"\xb0K$,\xc1\x06\x83\xee\xc7\xce\xa1\xbfUK\xe9\xbc" +
+	"\x9b\xb4i\x98\xf6r6\xf0\x01\xa2\xff\x005\xab\x1b\x99" +
+	"\x1ek|\x97\xa1\xebFo\x98W\xa5J\x8c\x01\xc4\x10" +
+	"\x80\xcdl\x01P\xa6\x89\xa8\xcc\x17\x90!\xa6\x08\x08\xac" +
+	"\xb5\x19@\x99!\xa2\xd2& \x0a)\x14\x00\xd8\x82&" +
+	"\x00e\x8e\x88JV\xc0~\xcd\x9a\xde\x97\xd19\"\x08" +
+	"\x88\x80\xe9\x95Z\xc6\xd6r\x98\x00\x01\x13\x80\xf5\x96\xcd" +
+	"\x0b\x16\xd6\x00\xb6\x89\x88U \xd0\xc7\xb2\xd8:\xb8\xb9" +
+	"\x92*\x9e\xe9\xe6\x99\x9e\x86vn\x15u\xd1\xb6\x94X" +
+	"\x18Xu#\x80\x92\x10QI\x09X\xdbY\xb4\xfa\\" +
+	"GU\x11G\xc3\\G\xd7\xaav\xa6\x9bg\xc7\x17\xf3" +
+	"\xb6\xa6\xb7\x98F\x0f\xcf\x07E\x0a\x0c\x83d\xa4\xbdl" +
+	"\xb4!\xfa\xb0\x08z\x05\x06\xfd\x9c\xb1f\x17\x16i/" +
+	"a\x03\x93\xeaUz\x96a\xd6\xf6\xaaf\x96\xbc$\xc2" +
+	"h\xc7\x8c\x06P\x1aDT&D\xd28\xae\x1d@\x19" +
+	"+\xa2r\x85\x80\xa2m`]I\xae\x01\xb1\x0e\xd0\xb1" +
+	"\xb4\xe5y\xd5.\x9a\x80\x1c\xabA\xc0\xea\xc8\xf3\x84\x00" +
+	"\xf3\x99\xee\xf1.\x98Q\x1f\xfa\xce\xf0J\xca\xdae\"" +
+	"*\x97\x0b(jYL\x82\x80I\xc0\xda\xacj\xab\x83" +
+	"n(g\x9f\x07\xa9\x866\xb5\x96\xd2\x17\xbd\xa9\xb9\xd2" +
+	"\xeb\x9aJW\xa5\x8d\xce\x9by\xc6\xc6\x911\x11\x10G" +
+	"\x02\xd6\xdb\x84s\xac+1\xc1\x7fq9B\x03\x8aY" +
+	"\x99n\x9eSK\x08\x8d\x00\xa1\xa5\x04\x84~\x93\xaf(" +
+	"r\xcb\x1e\xf4\x14\x0c@UK\xa8*U8PJ\x0c" +
+	"\xe61\xc6\x9a\xdc\x0a\xd7\xbb\xc0\xabX`\xae\xd6\xdaE" +
+	"\x93\x93\x93\xb1.\xf4W\xb7P\xf4\xac\xd8\x09\x80\x02[" +
+	"q\x1f\x00\x8al\xc5-\x00\x18c9\xfa\x16g\xb9e" +
+	"\x008\x8cid\"1N\x7fK0\xf5\x87\x00\x98d" +
+	"7\xd0\xcf\x87\xb3\xc5-\x00\xfd\xddj>ktu9" +
+	"=\xbc`\x13\xe8A\"\x99\xeb2L\x82\x14\xc7\xect" +
+	"#o\xab\x19\x1b-'\xa3\xea\xfa,\xc3\xec\x85\xb4j" +
+	"f\xb5\xfcr\xc7\xe4nf\x16\xa1\xb1\xd4(\x9a\x16\xd7" +
+	"\xb1\xcb1z\xf334U\xe7 fl\xf7\x17\xf4{" +
+	"\x90\xf8*\xdb\xc9\xfa\xe4\x87t\x9bitr\xcb\xd1\xb2" +
+	"<W0l.\xe53}\xf3x\x9f\x05\xbd.s," +
+	"\xe8\xf4\xff\x1d@\x97A\xa8\xa8\xa4\x1dsK2\x11\xc2" +
+	"bA\xa3\xaf\x13\x8b\x04d\x82/\x1e\x0aAu\xbe\x88" +
+	"\xcau\x02:\x9eC\x9e\x05\x80\x12`j\xbb\x0d\xcb\x0e" +
+	"(N\xc8-g\xfb\x10\x92\x16\x805\x12US%E" +
+	"k\x8c\x84*$\xca$m\x91\x80\xf5\x05\xcaR\xc8\x17" +
+	"S\xcd\xf7\x04_\xea\xb3\xbc`w\xa3\x04\x02J\x83 " +
+	"w\xadj\xd7\x92\xfe\x94 \x17\x0c\xf6\x18\x8c\x83\x8cu" +
+	"\x82\xc0\x92\x92\x13H\x14H=<_\x09z3\xb8\x95" +
+	"\xf6\xf8\xe01=\x1e\xd9X0\x18p\xd8\xc4e \xb0" +
+	"1\xd4\x1d\x82\x06\x8e\xc14\xce\xce#\xfdb\x92\x13t" +
+	",\x10\xb95\x0d\xd3\x1e\xbb*5\xb9J\xf2\xd9\xee!" +
+	"-\xd2\xe4\x842L,\xa8w\x1b\x18E\x19I|g" +
+	"\x14\x0e1\x1f\x0e-\xa5\x1c\x07\xadDi\x8c\xa0!\x8c" +
+	"T\xe2\xad\xa1^\xf5\x1b\x84yU\x0f\x92^\x9bWs" +
+	"|\x10$\xbc\xa8\x16\x19\xd3\x8d\\A\xe76\x07\x8a\xa7" +
+	".\x8cG]\x06\xa0\xdc$\xa2\xa2G\x80\xa0Q\xcd\xb3" +
+	"\"*\x85\x08<s$\xd4\xba\x88\xca*\x01\x99(\xa6" +
+	"hq`EB\xb7-\xa2r\xaf\x17\xa5id\x8b\x94" +
+	"Os\xb0\x8e\xd7\xe7\x8d|\xa6\xa4\xe0&\xcfh\x05\x8d" +
+	"\xe7\x01\xed\x0a\x9a\xef\x93\xdd\"\xf8\xfb-\xb2\xae\xb4\xc6" +
+	"\x01\x0eh\x96\x1e.\x96\xa8\xb6\xd8\x1at\x9c*\xc7\xf1" +
+	"D\xb9\xa5$\xca\xd5\xf8\x1fg\xb0*\xf7\xf3l\xd3\xe4" +
+	"\xc9\x13\xaf\x0c\x02\xab/\xe8\xaa\x96\x1f\x82Y\x0b\x8dk" +
+	"\x0a\xe3\xf3\x86\xdd\xad\xe5\x97\x0f9\xe5\x18\xd7`\xa1\x84" +
+	"\xf4`\x9d\xc0`\x82\x0f\xa7*\xdfO\xa5\xa1\xc4kh" +
+	"\xfe\xd8U\xb1\xf1S\xde\xabDT.\x13\xd0\xe9\xf2\xa6" +
+	"\xb9\x81\xc9\x0a\x87\xbf\x8a\xc9ZdLO{*J\x91" +
+	"^\x10\xfa=D\xa8{YD\xe5\xad\x08\x1c\xde\xa4\xca" +
+	"\xbf!\xa2r<\x02\x87\xcf(\x87\x7f\x13Q\xf9B@" +
+	"\xf4\xd1p\x82\xc0t\\D\xe5k\x01YLLa\x0c" +
+	"\x80\x9d\xa2\xc3\x93\"v\xc4P@\x16\x8f\xa50\x0e " +
+	"#\xb6\x03\xb4\xa3\x88\x1dUt<,\x9e\xc2a\xb4?" +
+	"\xe1\\\x80\x8e\x04\x9d7\xd0\xb9\x84)w\x8e\xbe\x10\x9b" +
+	"\x01:\xce\xa5\xf3\xcbP\xf0\x85p0l\xd4l\xd6\xe4" +
+	"\x96\xc5\x01\xcb'\xab2\xf4\xe5\xd4>\xea\x1b*\x88f" +
+	"6\x18\xd0\xce\x80\xdf\xff\x03b\xd3F\xd7tU\xd7\xc3" +
+	"\x0bO\x03.O^\xd0\xaa8\xe9\xb8\xe3\xbb\xe8u\xdf" +
+	"TX\xbb\xd5$-\xb7\x8a\xa8\xac\x8bH\xcb\x9d\x04\x94" +
+	";<\x822!\xee\xd5\xee\x1e\xaa\xf2:\x11\x95\xfbK" +
+	"\xb5\xdbH\xe3\xcb\xdd\"*\x9b\xa8v\xe8\xd5\xee\x01\xa2" +
+	"\xcf\xbd\"*O\x0c%BN\xce\x15\xb9V\xb7Q\x05" +
+	"Bd\xf7\x15x\xf0%mr\xd52BB\xf5g\xdd" +
+	"\x95\xc3*\xe5(\\L\xca\x80z\x9a\xfd\"HN\x94" +
+	"\x10\x17\xf9\x03P\x83\x80\x92\x96\x0d\xfd'\xcb\x06k\x0f" +
+	"\xfej\xa7\x916\xed\xd6\xacN)\xf4C\x03\x86\x8d\xb5" +
+	"ZV\xe7\xa7\xe5\xa2Kz\xacH\xc5o\x09\x94\x0d\xcb" +
+	"R\x97{T\xac<~\xcd\xe1\xba\xa8\x1bT\xb9\x86\xd0" +
+	"\xc5g\xe4\xe2S\x11\x95\x93\x11\xd6}I\x87_\x88\xd8" +
+	"\x8e\x11\xd6}\xd3\x14!\x93_:\x19\x91\x1e\xff\xb5\x88" +
+	"\x1d\x09,\x15O\x8ecc\x94bq\xc1c^\x92\x98" +
+	"\x17\xa1\xd8\xb0:\x8fz\x17\xba\xe7\x17\xd0\xf9X\x97z" +
+	"\xa2G\xbd1.\xf5\x1a\xe8|\x02\x9d'X\x0a\x13\x00" +
+	"\xf28\\\x06\xd01\x96\xce\xaf@\x01\x9d\x82i\xd8F" +
+	"\xc6\xd0#@p\xba8\x0d\xee^:\x82A\x81\x17\x8c" +
+	"Lw\xf0MZ\xa9V \xd3\xc0N64\xa9\x9d\xac" +
+	"\xa6\xea\xd65y\x1d\xb0/\\\xb3l-\xd3\xc3K\xc3" +
+	"o\x84\xd4\xd9\xa1\x88W\xbeZW\x18\xee\x1b+\x0d\xf7" +
+	"\xa3Km\xe4\x8c\xa3\x99\xc7\xdfy\xfeH\xab\xdbP\xb6" +
+	"\xa7\x04\x17L\x8b\\0\x85\xaa}\x85\x88\xca\x0c\x01k" +
+	"\x0b\xaa\xdd\x1d\xbc_\xaa(j\xa7[\x1e}\xdc\x0e9" +
+	"\xac,\xaa\xa5]\xa4l6 \xf6_\xefu\xfc \xa4" +
+	"\"\x9d\x15DTn%T\xa2\x87\xca\xbe&\x7f\x0aX" +
+	"C\xa3A\xcc\x13\x94\xd5\xb7\x94\xe4\xa8\xdfS\x89\x08\xeb" +
+	"\xc3}\xdfc}\xbf\xad\xe5\xb8Q\xb4C\x94\xd0\x9cn" +
+	"\x85\"\xe3~k\xe3&\xa4;x\xc6\xc8g\x83%\xfa" +
+	"L\x9bRP\xc8\x08[G\x97\x16\xa5\xc8\xeeW\x96\x97" +
+	"\xe9\xfe\x96\xc0W\xd9\x00C$\xa5\xbb\x94\x14>\xd7\x9f" +
+	"\x97\xd6D\xa8\xba\x9a\x04u\x95\x88\xca\x1d\x94\x94\x9b\xbc" +
+	"\xa4\xdcN\x1a\xbdFD\xe5na\xd0\x9bIJU\xda" +
+	"A#-\xc4\x07z\xda\xb2M\xae\x86\xffw\xe0hV" +
+	"\x87{\x00\x92\x96_>\x08\xd5A\x8b\xbf\xba\xb6W\xd5" +
+	"\xec\xb2\xf0\xdb\xff\xe7y\x8f\x1e\xda\x1d\xc4\xefw\x89\xdb" +
+	"\xdb\xfd\xf8\x7f\"\x9c\xa1!\x0e\xc4f\xbf\xbf\x98\x95\x00" +
+	"\x10\xfeW\x9e/\xfbC\xb3\xfc\xbf\x01\x00\x00\xff\xff{" +
+	"Ib\x80"
 
 func RegisterSchema(reg *schemas.Registry) {
 	reg.Register(&schemas.Schema{
 		String: schema_d1b6a2c5f0e34a97,
 		Nodes: []uint64{
 			0x804870976350afe1,
+			0x87d252a800eae36f,
 			0x8989e9f9adff66b5,
 			0x8b5bfb0a3ef95669,
 			0x973447ce1c032ff1,
@@ -4009,6 +4578,7 @@ func RegisterSchema(reg *schemas.Registry) {
 			0x9d8674505e109408,
 			0x9f44874cd8886dad,
 			0x9f6b5cb2c7107187,
+			0xa8f257f69848df49,
 			0xa8f9b64c3f3ec855,
 			0xb5a5ebb68b6df8dc,
 			0xbc30cf988c808d3f,
@@ -4023,10 +4593,13 @@ func RegisterSchema(reg *schemas.Registry) {
 			0xd0ad016d46a1d0d4,
 			0xd0f603a468279e61,
 			0xd28bd23d7b60111a,
+			0xd3ff6f8901d95f05,
 			0xd62abd237d859a2b,
 			0xdb17810cce50d2e7,
+			0xdf3d0c3ec43c557c,
 			0xe03f30417e247430,
 			0xe2461b1356c6cc8b,
+			0xe572bda63ea56b3e,
 			0xe658ad71ccda1c0e,
 			0xec3ad90df0968532,
 			0xee4d62b40c1e88a6,

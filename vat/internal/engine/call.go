@@ -109,9 +109,16 @@ var spareCalls = sync.Pool{New: func() any { return new(Call) }}
 
 // Begin begins a call of m. size is the size of the parameter struct, and bytes an estimate of its text and data.
 func Begin(ctx context.Context, to *Ref, m *capnp.Method, size capnp.ObjectSize, bytes int) *Call {
-	c := spareCalls.Get().(*Call)
-	c.to, c.ctx, c.method = to, ctx, m
-	c.isOneWay = ctx != nil && ctx.Value(oneWayKey{}) != nil
+	var c *Call
+	hasParams, isOneWay := false, ctx != nil && ctx.Value(oneWayKey{}) != nil
+	if isOneWay {
+		c, hasParams = beginOneWay(size)
+	} else {
+		c = spareCalls.Get().(*Call)
+	}
+	if c.to, c.ctx, c.method, c.isOneWay = to, ctx, m, isOneWay; hasParams {
+		return c
+	}
 	content, root, err := wire.NewContentFor(size, bytes)
 	if err != nil {
 		c.params.Fail(err)

@@ -7,8 +7,10 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
+	"github.com/vatwork/vatwork/internal/pool"
 	"github.com/vatwork/vatwork/transport/vatnet"
 	"github.com/vatwork/vatwork/vat/internal/graph"
+	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/session"
 	"github.com/vatwork/vatwork/vat/internal/turns"
 	"github.com/vatwork/vatwork/vat/internal/wire"
@@ -25,14 +27,18 @@ import (
 // plainPath turns the fast paths off if the linker sets it, so that the tests can run without them.
 var plainPath string
 
+// HasFastPath reports whether the fast paths are on.
+func HasFastPath() bool { return plainPath == "" }
+
 // A direct is a call that has bypassed the loop, or a callback of an actor. Its session.Call has no Object, and its
 // Results are unused unless it is upgraded.
 type direct struct {
 	Incoming
 	memory   session.Call
-	named    *capnp.Method
-	caller   *Call                 // nil for a callback
+	named    *capnp.Method         // nil for a batched message
+	caller   *Call                 // nil for a callback or a batched message
 	callback func(context.Context) // runs in place of a method; otherwise nil
+	message  *messageCall          // that d is part of, or nil
 	state    atomic.Int32
 }
 
@@ -63,13 +69,12 @@ func (c *Call) direct() *direct {
 
 func (b *binding) newDirect(m *capnp.Method) *direct {
 	d := &direct{named: m}
-	d.init(b)
+	d.init(b, rpc.Method{Interface: m.InterfaceID, Ordinal: m.MethodID})
 	return d
 }
 
-func (d *direct) init(b *binding) {
-	d.memory.Owner = d
-	d.memory.Method.Interface, d.memory.Method.Ordinal = d.named.InterfaceID, d.named.MethodID
+func (d *direct) init(b *binding, m rpc.Method) {
+	d.memory.Owner, d.memory.Method = d, m
 	d.Running.Begin(b.e, &d.memory)
 	d.entry, d.call = entry{binding: b, work: &d.Incoming}, &d.memory
 }
@@ -81,13 +86,21 @@ func (b *binding) DoAs(m *capnp.Method, f func(context.Context)) {
 	b.enqueueDirect(&d.entry)
 }
 
-// enqueueDirect adds x to the queue, and starts a goroutine for it if the object is idle. Go runs a new goroutine next on
-// the same thread, so a caller that now waits hands its thread over.
+// enqueueDirect adds x to the queue, and wakes a goroutine for it if the object is idle. Go runs that goroutine next on
+// the same thread, so a caller that now waits, or a method that returns, hands its thread over.
 func (b *binding) enqueueDirect(x *entry) {
-	if b.enqueue(x) != nil {
-		go (*run)(b).Run(nil)
+	switch {
+	case b.enqueue(x) == nil:
+	case b.e.inBubble:
+		go (*directRun)(b).Do()
+	default:
+		pool.GoWarm((*directRun)(b))
 	}
 }
+
+type directRun binding
+
+func (b *directRun) Do() { (*run)(b).Run(nil) }
 
 // newSettledRef is like NewRef, in a turn. Calls on the reference go direct if d is an object of this vat.
 func newSettledRef(e *Engine, d graph.Destination) *Ref {
@@ -195,6 +208,10 @@ func (c *Call) sendDirect() bool {
 
 // conclude hands the outcome of a method to the caller. It reports false if that needs the loop.
 func (d *direct) conclude() (isDone bool) {
+	if d.message != nil {
+		d.message.conclude()
+		return true
+	}
 	hasRefs := d.err == nil && (len(d.results.Refs) > 0 || d.caps != nil)
 	if d.ending == tailCalled {
 		return false

@@ -48,7 +48,7 @@ type tailContext struct {
 // do that. Otherwise the method waits for the results, and returns them.
 func (c *Call) endsMethod(t tailContext) bool {
 	d := t.method.direct()
-	return t.method.binding.e == c.e && c.mode != streamed && (d == nil || d.callback == nil)
+	return t.method.binding.e == c.e && c.mode != streamed && (d == nil || d.caller != nil)
 }
 
 // freeObject lets the next call on the object of a method begin if a call that was sent with the context ctx is the last one of the method.

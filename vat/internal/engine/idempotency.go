@@ -42,7 +42,7 @@ func (c *keyedCall) Method() (uint64, uint16) { return c.call.Method.Interface, 
 
 func (c *keyedCall) Arguments() ([]byte, error) {
 	switch {
-	case isStreaming(c.call):
+	case isStreaming(c.call) && c.call.Caller.Stream != 0: // Otherwise it is a one-way message.
 		return nil, unsupported("all calls of a stream would have the same key")
 	case len(c.params.Refs) > 0:
 		return nil, unsupported("references in its arguments can't be compared")

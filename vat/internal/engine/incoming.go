@@ -156,6 +156,9 @@ func (m *Incoming) Args() capnp.Struct {
 		return m.served.Args()
 	}
 	if m.args == nil {
+		if d := m.direct(); d != nil && d.message != nil {
+			return d.message.view.Root()
+		}
 		return capnp.Struct{}
 	}
 	root, err := m.args.Message().Root()
@@ -228,7 +231,7 @@ func (m *Incoming) at() *binding { return cmp.Or(m.worker, m.binding) }
 
 // answered frees the call's place in the mailbox.
 func (m *Incoming) answered() {
-	if d := m.direct(); d == nil || d.callback == nil {
+	if d := m.direct(); d == nil || d.caller != nil {
 		m.binding.answered(m.call)
 	}
 }
@@ -267,7 +270,7 @@ func (m *Incoming) runMethod() error {
 
 // method returns the method that m calls, with its names in the schema if the object knows them.
 func (m *Incoming) method() capnp.Method {
-	if d := m.direct(); d != nil {
+	if d := m.direct(); d != nil && d.named != nil {
 		return *d.named
 	}
 	return m.binding.withNames(m.binding.e, idsOf(m.call))

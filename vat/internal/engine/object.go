@@ -152,6 +152,9 @@ func (b *binding) self() *Ref {
 
 // Deliver implements engine.Host.
 func (b *binding) Deliver(c *session.Call) turns.Task {
+	if c.Method.Interface == vatnet.Batch_TypeID {
+		return b.deliverBatch(c)
+	}
 	if answer := b.aside(b, c); answer != nil {
 		m := b.take(c)
 		if m.isWeak = c.Method.Interface == vatnet.Watched_TypeID; m.isWeak {

@@ -16,6 +16,9 @@ type queue struct {
 	latest atomic.Pointer[entry]        // the last one that began; nil after its end
 	begun  atomic.Uint32                // how many have begun
 
+	batchBytes atomic.Int32               // of the latest local batch, as an estimate for the next one
+	open       atomic.Pointer[localBatch] // the last entry, if senders may still add messages to it; written under mu
+
 	mu         sync.Mutex // guards what follows
 	head, tail *entry     // those that wait
 	detached   *entry     // the first of those whose methods have called Go, and still run
@@ -59,6 +62,13 @@ func (b *binding) enqueue(x *entry) turns.Task {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.insertLocked(x, q.tail, nil)
+	var open *localBatch
+	if all, isBatch := x.work.(*batch); isBatch {
+		open, _ = all.source.(*localBatch)
+	}
+	if q.open.Load() != open { // A load is cheaper than a store.
+		q.open.Store(open)
+	}
 	if b.claimLocked() {
 		return (*startRun)(b)
 	}
@@ -104,13 +114,15 @@ func (b *binding) claimLocked() (mustRun bool) {
 	return mustRun
 }
 
-// withdraw removes x, unless its turn has come.
-func (q *queue) withdraw(x *entry) {
+// withdraw removes x, and reports false if x has left the queue already.
+func (q *queue) withdraw(x *entry) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if x.prev != nil || q.head == x {
+	isQueued := x.prev != nil || q.head == x
+	if isQueued {
 		q.removeLocked(x)
 	}
+	return isQueued
 }
 
 // startRun is the task that runs the queue of an object.
@@ -240,15 +252,31 @@ func (job *run) finish(x *entry, answer turns.Event, r *turns.Reader) (isReading
 
 // next returns the next entry. If there is none, it returns nil, and ends the run.
 func (q *queue) next() *entry {
+	for {
+		x, spent := q.pop()
+		if spent == nil {
+			return x
+		}
+		spent.left()
+	}
+}
+
+// pop is like next. If the first entry is a batch whose messages have all begun, it removes and returns that instead.
+func (q *queue) pop() (x *entry, spent *batch) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	x := q.head
-	if x == nil {
+	if x = q.head; x == nil {
 		q.isRunning = false
-		return nil
+		return nil, nil
+	}
+	all, isBatch := x.work.(*batch)
+	if isBatch {
+		if message := all.takeLocked(q); message != nil {
+			return message, nil
+		}
 	}
 	q.removeLocked(x)
-	return x
+	return x, all
 }
 
 // length returns the number of waiting entries.
@@ -269,6 +297,11 @@ func (b *binding) Do(f func()) {
 func (b *binding) DoNext(f func()) {
 	q := &b.queue
 	q.mu.Lock()
+	if q.head != nil {
+		if all, isBatch := q.head.work.(*batch); isBatch {
+			all.yields.Store(true)
+		}
+	}
 	q.insertLocked(&entry{binding: b, work: function(f)}, nil, q.head)
 	mustRun := b.claimLocked()
 	q.mu.Unlock()

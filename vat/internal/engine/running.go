@@ -101,13 +101,19 @@ func (r *Running) Err() error {
 
 // Value implements context.Context. The type that embeds r handles its own keys.
 func (r *Running) Value(key any) any {
-	switch key.(type) {
-	case gate.Key, sentKey, metadataKey, oneWayKey: // Every call that the method makes asks for these.
-		if r.bound == nil {
-			return nil
-		}
+	if r.bound == nil && isCallOption(key) {
+		return nil
 	}
 	return r.watch().Value(key) // for the keys of package context itself
+}
+
+// isCallOption reports whether key is one that each call looks up in its context, and that a method's own context never has.
+func isCallOption(key any) bool {
+	switch key.(type) {
+	case gate.Key, sentKey, metadataKey, oneWayKey, awaitedKey:
+		return true
+	}
+	return false
 }
 
 func (r *Running) watch() context.Context {

@@ -1,11 +1,13 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"time"
 
+	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/exc"
 
 	"github.com/vatwork/vatwork/vat/internal/graph"
@@ -22,6 +24,9 @@ func (c *Call) Handle() {
 	results, to := c.local.Results, c.to.destination()
 	defer c.to.endDetour()
 	to.Put(&c.local.Call)
+	if c.mode == posted {
+		c.to.outbox.Load().askForBatches(c.e, to)
+	}
 	if host := session.HostOf(to); host != c.to.host.Load() {
 		c.to.host.Store(host)
 	}
@@ -214,12 +219,20 @@ func (c *Call) explain(err error) error {
 	if _, isOfCall := errors.Unwrap(err).(*CallError); isOfCall { // A method can also return an error that wraps that of its own call.
 		return err
 	}
-	e := &CallError{Method: c.method, Cause: ExceptionOf(err)}
-	if c.host != nil {
-		id, name := c.e.Connections.PeerOf(c.host)
-		if e.At = name; name == "" {
-			e.At = id.Short()
-		}
+	return callError(c.method, c.e.nameOf(c.host), err)
+}
+
+// nameOf returns the name of a session's peer for errors, or "" if s is nil. It must not be called in a turn.
+func (e *Engine) nameOf(s *session.Session) string {
+	if s == nil {
+		return ""
 	}
+	id, name := e.Connections.PeerOf(s)
+	return cmp.Or(name, id.Short())
+}
+
+// callError returns the error of a call of m at a host, which is "" for this vat.
+func callError(m *capnp.Method, host string, err error) error {
+	e := &CallError{Method: m, At: host, Cause: ExceptionOf(err)}
 	return &exc.Exception{Type: exc.Type(e.Cause.Type), Cause: e}
 }

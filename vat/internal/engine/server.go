@@ -87,7 +87,7 @@ func (s *Server) run(m *Incoming) (err error) {
 	if e.AroundMethod != nil && !s.IsOutside {
 		err = e.AroundMethod(m, s.withNames(e, x.Method), m, func(ctx context.Context) error { return x.Impl(ctx, nil) })
 	} else {
-		err = x.Impl(m, nil)
+		err = m.Repeat(x.Impl)
 	}
 	hasReturned = true
 	return err

@@ -257,7 +257,10 @@ func (s *Session) receiveCall(msg *rpc.Message) {
 	call.Caller, call.From = cmp.Or(msg.Caller, s.caller), s
 	// There is no answer msg.ID yet: a call must neither wait for itself nor hold its own results.
 	to := s.callTarget(msg)
-	refusal := s.countCall(incoming, &payload, msg.Target)
+	refusal := s.checkBatch(msg.Method, to)
+	if refusal == nil {
+		refusal = s.countCall(incoming, &payload, msg.Target)
+	}
 	if refusal != nil { // The entries for pipelined capabilities would outlast the call, and count against no limit of calls.
 		payload.Caps = slices.DeleteFunc(payload.Caps, func(d rpc.Descriptor) bool { return d.Kind == rpc.ReceiverAnswer })
 	}

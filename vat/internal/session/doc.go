@@ -68,6 +68,7 @@
 //	watch.go             calls that wait for the loss of an object
 //	cycle.go             cycles of promises
 //	failed_stream.go     calls that follow a failed streaming call
+//	batch.go             where batches of one-way messages may go
 //	forgotten.go         old C++ callers
 //	follow.go            where a call is, for finding deadlocks
 //	actor.go, stop.go    entries as actors: listing one, and stopping it alone

@@ -96,6 +96,8 @@ const (
 	IdempotencyKeys
 	// Watches means that the peer counts calls of Config.Watched apart from others.
 	Watches
+	// Batches lets one call carry several one-way messages: see BatchTarget.
+	Batches
 
 	AllFeatures = 1<<iota - 1
 )

@@ -10,6 +10,12 @@ type Failer interface {
 	Fail(err error)
 }
 
+// A Follower is an event that must see the effects of Config.Collect for all earlier events.
+type Follower interface {
+	Event
+	Follows()
+}
+
 // A Task is work that a turn leaves for later. It may block, and may call into the loop.
 type Task interface{ Do() }
 

@@ -171,6 +171,9 @@ func (l *Loop) flush() {
 	}
 }
 
+// Flush ends the wait of deferred events, and leaves them to another goroutine.
+func (l *Loop) Flush() { l.flushElsewhere() }
+
 // flushElsewhere is like flush, but leaves the events to another goroutine.
 func (l *Loop) flushElsewhere() {
 	if l.claim() {
@@ -217,6 +220,9 @@ func (l *Loop) handle(tasks Tasks) Tasks {
 			return tasks
 		}
 		for _, e := range batch {
+			if _, ok := e.(Follower); ok {
+				tasks = l.cfg.Collect(tasks)
+			}
 			l.cfg.Turn(e)
 		}
 		tasks = l.cfg.Collect(tasks)

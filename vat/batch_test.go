@@ -1,0 +1,178 @@
+package vat_test
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"capnproto.org/go/capnp/v3"
+	"capnproto.org/go/capnp/v3/exc"
+	"capnproto.org/go/capnp/v3/std/capnp/rpc"
+
+	"github.com/vatwork/vatwork/examples/api/files"
+	"github.com/vatwork/vatwork/examples/api/greeting"
+	"github.com/vatwork/vatwork/examples/api/ticker"
+	"github.com/vatwork/vatwork/transport"
+	"github.com/vatwork/vatwork/transport/vatnet"
+	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/internal/engine"
+)
+
+// warmUp sends enough one-way messages for a reference to find out whether its object takes batches.
+func warmUp(tr *troupe, x greeting.Greeter) {
+	send(tr, x, slowPrice, slowPrice, slowPrice)
+	time.Sleep(4 * time.Second)
+}
+
+func countCalls(v *vat.Vat) *atomic.Int32 {
+	calls := new(atomic.Int32)
+	v.Observe(vat.Observer{Messages: []rpc.Message_Which{rpc.Message_Which_call}, Tap: func(vat.TapEvent) { calls.Add(1) }})
+	return calls
+}
+
+// TestBatchesOnTheWire sends 5,000 messages in few calls, unless the peer lacks the feature. Failures keep their details.
+func TestBatchesOnTheWire(t *testing.T) {
+	for _, features := range []transport.Features{transport.AllFeatures, transport.AllFeatures &^ transport.FeatureBatches} {
+		inWorld(t, func(w *world) {
+			w.start("alice", func(_ *vat.Config, cfg *transport.Config) { cfg.Features = features })
+			tr, bob := w.troupe("alice"), w.at("bob").Vat
+			x := tr.from("bob", tr.mustSpawn(role{name: "x"}))
+			warmUp(tr, x)
+			calls, dead := countCalls(bob), observeDeadLetters(bob)
+			send(tr, x, append(countTo(5000), failPrice)...)
+			if d := <-dead; !errors.Is(d.Err, gameOver) || !strings.Contains(d.Err.Error(), "Subscriber.update at alice") {
+				t.Errorf("the dead letter has %v", d.Err)
+			}
+			tr.puppet("x").wantPrices(countTo(5000)...)
+			if isBatched := calls.Load() < 2500; isBatched != (features == transport.AllFeatures && engine.HasFastPath()) {
+				t.Errorf("with the features %b, the messages took %d calls", features, calls.Load())
+			}
+		}, "bob")
+	}
+}
+
+// TestMessagesWithinBatch has messages in one batch that fail, panic, exit, call Go and stop the actor.
+func TestMessagesWithinBatch(t *testing.T) {
+	byEachRoute(t, func(t *testing.T, tr *troupe, sender *vat.Vat, x greeting.Greeter) {
+		warmUp(tr, x)
+		first := tr.puppet("x")
+		send(tr, x, slowPrice, slowPrice, slowPrice, 1, failPrice, 2, goPrice, 3, panicPrice, 4, exitPrice, 5, 6, stopPrice, 7, 8)
+		time.Sleep(time.Minute)
+		first.wantPrices(1, 2, 3)
+		tr.puppet("x").wantPrices(5, 6)
+		if n := sender.DeadLetters(); n != 6 { // fail, the canceled Go, panic, exit, 7 and 8
+			t.Errorf("%d dead letters, want 6", n)
+		}
+	})
+}
+
+// TestBatchesFollowRelay moves a relay from a host that takes batches to a local object, while messages are on their way.
+func TestBatchesFollowRelay(t *testing.T) {
+	onStage(t, func(tr *troupe) {
+		bob := tr.troupe("bob")
+		x, relay := vat.NewRelay[greeting.Greeter](bob.vat)
+		defer relay.End(gameOver)
+		relay.Connect(vat.ToClient(bob.vat, tr.from("bob", tr.mustSpawn(role{name: "x"}))))
+		warmUp(tr, x)
+		send(tr, x, countTo(1000)...)
+		relay.Hold().Release()
+		send(tr, x, countTo(1000)...)
+		synctest.Wait()
+		relay.Connect(vat.ToClient(bob.vat, bob.mustSpawn(role{name: "x"})))
+		time.Sleep(time.Second)
+		tr.puppet("x").wantPrices(countTo(1000)...)
+		bob.puppet("x").wantPrices(countTo(1000)...)
+	})
+}
+
+// TestBatchesOfLostSender drops the messages of a sender that is gone, and cancels the one that runs.
+func TestBatchesOfLostSender(t *testing.T) {
+	onStage(t, func(tr *troupe) {
+		own := tr.mustSpawn(role{name: "x"})
+		x := tr.from("bob", own)
+		warmUp(tr, x)
+		send(tr, x, slowPrice, slowPrice, slowPrice, goPrice, slowPrice, 1, 2)
+		time.Sleep(3500 * time.Millisecond)
+		tr.at("bob").close()
+		tr.wantLog("canceled")
+		tr.wantAnswer(own, "x#1")
+		tr.puppet("x").wantPrices()
+		if n := tr.at("bob").DeadLetters(); n < 4 {
+			t.Errorf("the sender has %d dead letters, want at least 4", n)
+		}
+	})
+}
+
+// A hoarder keeps the contexts and the data of its messages.
+type hoarder struct {
+	contexts []context.Context
+	sizes    []int
+}
+
+func (k *hoarder) Write(ctx context.Context, data []byte) error {
+	if time.Sleep(time.Millisecond); strings.Count(string(data), "x") == len(data) {
+		k.contexts, k.sizes = append(k.contexts, ctx), append(k.sizes, len(data))
+	}
+	return nil
+}
+
+// TestContextsOfBatch keeps the contexts of messages of many sizes. They end with their methods, and still know their actor.
+func TestContextsOfBatch(t *testing.T) {
+	inWorld(t, func(w *world) {
+		k := new(hoarder)
+		x, _ := vat.Spawn[files.Sink](w.at("alice").Vat, files.SinkMethods, func() files.SinkServer { return k }, vat.Named("k"))
+		for size := range 1100 {
+			_ = x.Write(vat.OneWay(w.Context()), []byte(strings.Repeat("x", size)))
+		}
+		time.Sleep(time.Minute)
+		for i, ctx := range k.contexts {
+			vat.Go(ctx) // too late to have an effect
+			if <-ctx.Done(); ctx.Err() == nil || vat.ActorOf(ctx).Name() != "object/k" || k.sizes[i] != i {
+				t.Fatalf("message %d has %d bytes, and its context has %v", i, k.sizes[i], ctx.Err())
+			}
+		}
+		if len(k.contexts) != 1100 {
+			t.Errorf("%d of 1100 messages arrived intact", len(k.contexts))
+		}
+	}, "alice")
+}
+
+// TestBatchesOfHostilePeer sends batches that are malformed, and one that would get around a narrowed reference's limit.
+func TestBatchesOfHostilePeer(t *testing.T) {
+	onStage(t, func(tr *troupe) {
+		own, bob := tr.mustSpawn(role{name: "x"}), tr.at("bob").Vat
+		deliver := func(x greeting.Greeter, messages string) error {
+			c := vat.ToClient(bob, x)
+			defer c.Release()
+			answer, release := vatnet.Batch(c).Deliver(tr.Context(), func(p vatnet.Batch_deliver_Params) error { return p.SetMessages([]byte(messages)) })
+			defer release()
+			_, err := answer.Struct()
+			return err
+		}
+		id := ticker.SubscriberMethods(nil, nil)[0].InterfaceID
+		header := func(length uint32) string {
+			return string(binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(nil, id), uint64(length)<<32))
+		}
+		seven := header(16) + "\x00\x00\x00\x00\x01\x00\x00\x00" + "\x07\x00\x00\x00\x00\x00\x00\x00"
+		x := tr.from("bob", own)
+		for _, bad := range []string{"short", header(0), header(12) + strings.Repeat("x", 12), header(1<<32 - 8), seven + header(16), strings.Repeat(seven, 257)} {
+			tr.wantError("a malformed batch", deliver(x, bad), exc.Failed, "malformed")
+		}
+		if err := deliver(x, seven+header(8)+strings.Repeat("\xfc", 8)+seven); err != nil { // with a pointer out of bounds
+			t.Errorf("a batch with one bad message = %v", err)
+		}
+		tr.puppet("x").wantPrices(7, 7)
+
+		narrowed, grant, _ := vat.Narrow(tr.Context(), tr.vat, own, vat.MaxCalls(1))
+		defer grant.Revoke(tr.Context())
+		if err := deliver(tr.from("bob", narrowed), seven+seven); !capnp.IsUnimplemented(err) {
+			t.Errorf("a batch on a narrowed reference = %v", err)
+		}
+		tr.puppet("x").wantPrices(7, 7)
+	})
+}

@@ -1,0 +1,28 @@
+package session
+
+import (
+	"github.com/vatwork/vatwork/vat/internal/graph"
+	"github.com/vatwork/vatwork/vat/internal/rpc"
+)
+
+// BatchTarget returns the import that dest leads to for good, if its peer has the feature Batches. Otherwise it returns nil.
+func BatchTarget(dest graph.Destination) graph.Destination {
+	if r, ok := graph.End(dest).(*remote); ok && r.q == nil && !r.s.hasEnded() && r.s.has(Batches) {
+		return r
+	}
+	return nil
+}
+
+var errBatchTarget = &rpc.Exception{Type: rpc.NotImplemented, Reason: "a batch has to go straight to an object"}
+
+// checkBatch refuses a call of Config.Batched unless it goes straight to an object of this vat. Otherwise its messages would
+// pass a membrane unchecked, or reach a vat that takes them for those of the forwarder.
+func (s *Session) checkBatch(m rpc.Method, to graph.Destination) error {
+	if s.vat.cfg.Batched == 0 || m.Interface != s.vat.cfg.Batched {
+		return nil
+	}
+	if _, isObject := graph.End(to).(*Object); !isObject || !s.has(Batches) {
+		return errBatchTarget
+	}
+	return nil
+}
