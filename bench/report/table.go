@@ -26,6 +26,7 @@ var columns = []struct {
 	{"× C++", func(r suite.Row) string { return ratio(r, "c++") }},
 	{"× go-capnp", func(r suite.Row) string { return ratio(r, "go-capnp") }},
 	{"× gRPC", func(r suite.Row) string { return ratio(r, "grpc") }},
+	{"× protoactor", func(r suite.Row) string { return ratio(r, "protoactor-go") }},
 	{"× vatwork", func(r suite.Row) string { return ratio(r, "vatwork") }},
 }
 
@@ -62,7 +63,7 @@ func cells(rows []suite.Row) [][]string {
 				line[i] = c.of(r)
 			case r.Error != "":
 				line[2], _, _ = strings.Cut("failed: "+r.Error, "\n")
-			case r.Bytes > 0:
+			case r.Bytes > 0 && !strings.HasPrefix(c.head, "×"):
 				line[2] = fmt.Sprintf("%.0f bytes", r.Bytes)
 			case r.Busiest > 0:
 				line[2] = fmt.Sprintf("%.2f × the average", r.Busiest)

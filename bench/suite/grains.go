@@ -12,10 +12,12 @@ import (
 	"github.com/asynkron/protoactor-go/cluster/identitylookup/disthash"
 	"github.com/asynkron/protoactor-go/remote"
 	"google.golang.org/protobuf/types/known/wrapperspb"
+
+	"github.com/vatwork/vatwork/bench/systems"
 )
 
 // grainSystem is the name of protoactor-go in rows.
-const grainSystem = "protoactor-go"
+const grainSystem = systems.Protoactor
 
 // grains are nodes of protoactor-go. All are in one process, and connect over loopback.
 type grains struct {

@@ -17,7 +17,9 @@ type subject struct {
 	callers int // number of goroutines that call op
 	procs   int // GOMAXPROCS during the measurement; 0 does not change it
 	op      func(context.Context) error
-	usage   func() (usage, error) // of all processes that take part
+	opOf    func(ctx context.Context, caller int) error // replaces op if each caller needs something of its own
+	per     int                                         // how many operations of the row one call of op makes; 0 means 1
+	usage   func() (usage, error)                       // of all processes that take part
 	// elsewhere, if not nil, replaces callTogether. It runs the calls in a process that usage does not cover, and returns
 	// the usage in the round.
 	elsewhere func(ctx context.Context, d time.Duration, n int) (round, error)
@@ -137,9 +139,13 @@ func (s *subject) callTogether(ctx context.Context, d time.Duration, n int) (rou
 	var all errgroup.Group
 	for i := range s.callers {
 		all.Go(func() error {
+			op := s.op
+			if s.opOf != nil {
+				op = func(ctx context.Context) error { return s.opOf(ctx, i) }
+			}
 			last := time.Now()
 			for left.Add(-1) >= 0 {
-				if err := s.op(ctx); err != nil {
+				if err := op(ctx); err != nil {
 					return err
 				}
 				now := time.Now()

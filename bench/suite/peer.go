@@ -19,6 +19,7 @@ type role struct {
 	Transport systems.Transport
 	Host      string // the address of the host, for a broker or idle connections; otherwise ""
 	Idle      int    // how many idle connections to the host the peer opens; if it is not 0, the peer serves nothing
+	HasActors bool   // System is one of systems.Runtimes
 }
 
 func overTCP(system *systems.System) role { return role{System: system.Name, Transport: systems.TCP} }
@@ -75,11 +76,16 @@ func ServePeer() {
 func servePeer(argument string) {
 	var r role
 	check(json.Unmarshal([]byte(argument), &r))
-	var caller *grains // the only peer in Go that gets orders
+	var caller interface{ call(order) (round, error) } // nil if the peer gets no orders
 	server := &systems.Server{Close: func() error { return nil }}
-	if r.System == grainSystem {
+	switch {
+	case r.HasActors:
+		runtime := must(systems.Runtimes[r.System]())
+		caller = &actorPeer{Runtime: runtime, host: r.Host, counters: map[[2]int][]systems.Counter{}}
+		server = &systems.Server{Addr: runtime.Addr(), Close: runtime.Close}
+	case r.System == grainSystem:
 		caller = serveGrains()
-	} else {
+	default:
 		server = must(r.serve())
 	}
 	answer := func(_ context.Context, request json.RawMessage) any {

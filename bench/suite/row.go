@@ -83,6 +83,18 @@ func summarize(row Row, rounds []round) Row {
 	return row
 }
 
+// per returns r for one of the n operations that each measured one consists of. Its latencies are then averages.
+func (r Row) per(n int) Row {
+	for _, x := range []*float64{&r.Micros, &r.Least, &r.Most, &r.P50, &r.P99, &r.Allocs, &r.CPU} {
+		*x /= float64(n)
+	}
+	for i := range r.Each {
+		r.Each[i] /= float64(n)
+	}
+	r.Rate, r.Measured = r.Rate*float64(n), r.Measured*n
+	return r
+}
+
 func median(values []float64) float64 {
 	sorted := slices.Sorted(slices.Values(values))
 	return (sorted[(len(sorted)-1)/2] + sorted[len(sorted)/2]) / 2
@@ -104,6 +116,9 @@ func compare(rows []Row) {
 		r := &rows[i]
 		r.Ratios = map[string]float64{}
 		for _, peer := range rows {
+			if peer.group() == r.group() && peer.System != r.System && peer.Bytes > 0 {
+				r.Ratios[peer.System] = r.Bytes / peer.Bytes
+			}
 			if peer.group() == r.group() && peer.System != r.System && peer.Micros > 0 && r.Micros > 0 {
 				r.Ratios[peer.System] = r.Over(peer)
 			}

@@ -41,6 +41,7 @@ var Benches = []Bench{
 	{"shortened", "a call through the introducer, one after the handoff, and a direct one", 40, setUpShortened},
 	{"narrowed", "a call on a narrowed reference and on a plain one, after two handoffs", 15, setUpNarrowed},
 	{"forward", "a call that the broker forwards to the host", 25, setUpForward},
+	{"actors", "one-way messages, calls, a ring and spawning, beside protoactor-go", 30, setUpActors},
 	{"local", "a call on an object of the same vat", 12, setUpLocal},
 	{"scale", "what it costs to have many", 30, setUpScale},
 	{"saved", "references that outlive their host are saved and restored", 30, setUpSaved},
@@ -120,7 +121,7 @@ func (s *benchRun) rows() []Row {
 			rows = append(rows, x.row)
 			continue
 		}
-		rows = append(rows, summarize(x.row, x.rounds))
+		rows = append(rows, summarize(x.row, x.rounds).per(max(x.per, 1)))
 	}
 	compare(rows)
 	return rows

@@ -45,3 +45,17 @@ interface Bar {
   creek @0 (text :Text) -> (text :Text);
   # Returns text and the text of the call that returned this Bar.
 }
+
+interface Counter {
+  # An actor. Each of its messages has one number.
+
+  add @0 (n :UInt32) -> ();
+  total @1 (plus :UInt32) -> (total :UInt32);
+
+  pass @2 (hops :UInt32) -> ();
+  # Sends the message on to the next actor of a ring, until no hops are left.
+}
+
+interface Counters {
+  spawn @0 () -> (counter :Counter);
+}

@@ -358,16 +358,139 @@ func BarMethods(all []ref.Method, s BarServer) []ref.Method {
 	)
 }
 
+// An actor. Each of its messages has one number.
+type Counter struct{ ref.Ref }
+
+func (x Counter) Add(ctx context.Context, n uint32) error {
+	c := ref.Begin(ctx, x.Ref, &counter_add, capnp.ObjectSize{DataSize: 8}, 0)
+	c.Params().SetUint32(0, n)
+	return ref.Run(c)
+}
+
+func (x Counter) Total(ctx context.Context, plus uint32) (total uint32, err error) {
+	c := ref.Begin(ctx, x.Ref, &counter_total, capnp.ObjectSize{DataSize: 8}, 0)
+	c.Params().SetUint32(0, plus)
+	r := c.Wait()
+	defer c.End()
+	return r.Uint32(0), r.Err()
+}
+
+// Sends the message on to the next actor of a ring, until no hops are left.
+func (x Counter) Pass(ctx context.Context, hops uint32) error {
+	c := ref.Begin(ctx, x.Ref, &counter_pass, capnp.ObjectSize{DataSize: 8}, 0)
+	c.Params().SetUint32(0, hops)
+	return ref.Run(c)
+}
+
+// CounterServer has the methods of an object.
+type CounterServer interface {
+	Add(ctx context.Context, n uint32) error
+	Total(ctx context.Context, plus uint32) (total uint32, err error)
+	// Sends the message on to the next actor of a ring, until no hops are left.
+	Pass(ctx context.Context, hops uint32) error
+}
+
+// NewCounter returns a reference to a new object, which runs its calls one at a time.
+func NewCounter(s CounterServer) Counter {
+	return Counter{Ref: ref.New(CounterMethods(nil, s), s)}
+}
+
+// CounterMethods adds the methods of s, for vat.Spawn and saved.KindOf.
+func CounterMethods(all []ref.Method, s CounterServer) []ref.Method {
+	return append(all,
+		ref.Handle(&counter_add, func(ctx context.Context, c *ref.Incoming) error {
+			p := c.Params()
+			n := p.Uint32(0)
+			if err := p.Err(); err != nil {
+				return err
+			}
+			return s.Add(ctx, n)
+		}),
+		ref.Handle(&counter_total, func(ctx context.Context, c *ref.Incoming) error {
+			p := c.Params()
+			plus := p.Uint32(0)
+			if err := p.Err(); err != nil {
+				return err
+			}
+			total, err := s.Total(ctx, plus)
+			if err != nil {
+				return err
+			}
+			r := c.Results(capnp.ObjectSize{DataSize: 8}, 0)
+			r.SetUint32(0, total)
+			return r.Err()
+		}),
+		ref.Handle(&counter_pass, func(ctx context.Context, c *ref.Incoming) error {
+			p := c.Params()
+			hops := p.Uint32(0)
+			if err := p.Err(); err != nil {
+				return err
+			}
+			return s.Pass(ctx, hops)
+		}),
+	)
+}
+
+type Counters struct{ ref.Ref }
+
+func (x Counters) Spawn(ctx context.Context) (counter Counter) {
+	c := ref.Begin(ctx, x.Ref, &counters_spawn, capnp.ObjectSize{}, 0)
+	counter = Counter{Ref: c.Ref(0)}
+	c.Send()
+	return counter
+}
+
+// CountersServer has the methods of an object.
+type CountersServer interface {
+	Spawn(ctx context.Context) (counter Counter, err error)
+}
+
+// NewCounters returns a reference to a new object, which runs its calls one at a time.
+func NewCounters(s CountersServer) Counters {
+	return Counters{Ref: ref.New(CountersMethods(nil, s), s)}
+}
+
+// CountersFunc returns a new Counters that calls f for Spawn.
+func CountersFunc(f func(ctx context.Context) (counter Counter, err error)) Counters {
+	return NewCounters(counters_func(f))
+}
+
+type counters_func func(ctx context.Context) (counter Counter, err error)
+
+func (f counters_func) Spawn(ctx context.Context) (counter Counter, err error) {
+	return f(ctx)
+}
+
+// CountersMethods adds the methods of s, for vat.Spawn and saved.KindOf.
+func CountersMethods(all []ref.Method, s CountersServer) []ref.Method {
+	return append(all,
+		ref.Handle(&counters_spawn, func(ctx context.Context, c *ref.Incoming) error {
+			c.ResultRefs(0)
+			counter, err := s.Spawn(ctx)
+			if err != nil {
+				return err
+			}
+			r := c.Results(capnp.ObjectSize{PointerCount: 1}, 0)
+			r.SetRef(0, counter.Ref)
+			return r.Err()
+		}),
+	)
+}
+
 var (
-	echo_echo    = capnp.Method{InterfaceID: 0xf0d83ef32268d393, MethodID: 0, InterfaceName: "wire.capnp:Echo", MethodName: "echo"}
-	echo_push    = capnp.Method{InterfaceID: 0xf0d83ef32268d393, MethodID: 1, InterfaceName: "wire.capnp:Echo", MethodName: "push"}
-	echo_compute = capnp.Method{InterfaceID: 0xf0d83ef32268d393, MethodID: 2, InterfaceName: "wire.capnp:Echo", MethodName: "compute"}
-	peer_get     = capnp.Method{InterfaceID: 0xe8080ac9ead8b003, MethodID: 0, InterfaceName: "wire.capnp:Peer", MethodName: "get"}
-	peer_stock   = capnp.Method{InterfaceID: 0xe8080ac9ead8b003, MethodID: 1, InterfaceName: "wire.capnp:Peer", MethodName: "stock"}
-	peer_bla     = capnp.Method{InterfaceID: 0xe8080ac9ead8b003, MethodID: 2, InterfaceName: "wire.capnp:Peer", MethodName: "bla"}
-	peer_fulfill = capnp.Method{InterfaceID: 0xe8080ac9ead8b003, MethodID: 3, InterfaceName: "wire.capnp:Peer", MethodName: "fulfill"}
-	bla_bar      = capnp.Method{InterfaceID: 0xae62e9a78d1982d9, MethodID: 0, InterfaceName: "wire.capnp:Bla", MethodName: "bar"}
-	bar_creek    = capnp.Method{InterfaceID: 0xfd49d6f5a581435c, MethodID: 0, InterfaceName: "wire.capnp:Bar", MethodName: "creek"}
+	echo_echo      = capnp.Method{InterfaceID: 0xf0d83ef32268d393, MethodID: 0, InterfaceName: "wire.capnp:Echo", MethodName: "echo"}
+	echo_push      = capnp.Method{InterfaceID: 0xf0d83ef32268d393, MethodID: 1, InterfaceName: "wire.capnp:Echo", MethodName: "push"}
+	echo_compute   = capnp.Method{InterfaceID: 0xf0d83ef32268d393, MethodID: 2, InterfaceName: "wire.capnp:Echo", MethodName: "compute"}
+	peer_get       = capnp.Method{InterfaceID: 0xe8080ac9ead8b003, MethodID: 0, InterfaceName: "wire.capnp:Peer", MethodName: "get"}
+	peer_stock     = capnp.Method{InterfaceID: 0xe8080ac9ead8b003, MethodID: 1, InterfaceName: "wire.capnp:Peer", MethodName: "stock"}
+	peer_bla       = capnp.Method{InterfaceID: 0xe8080ac9ead8b003, MethodID: 2, InterfaceName: "wire.capnp:Peer", MethodName: "bla"}
+	peer_fulfill   = capnp.Method{InterfaceID: 0xe8080ac9ead8b003, MethodID: 3, InterfaceName: "wire.capnp:Peer", MethodName: "fulfill"}
+	bla_bar        = capnp.Method{InterfaceID: 0xae62e9a78d1982d9, MethodID: 0, InterfaceName: "wire.capnp:Bla", MethodName: "bar"}
+	bar_creek      = capnp.Method{InterfaceID: 0xfd49d6f5a581435c, MethodID: 0, InterfaceName: "wire.capnp:Bar", MethodName: "creek"}
+	counter_add    = capnp.Method{InterfaceID: 0xfd048595bc628a33, MethodID: 0, InterfaceName: "wire.capnp:Counter", MethodName: "add"}
+	counter_total  = capnp.Method{InterfaceID: 0xfd048595bc628a33, MethodID: 1, InterfaceName: "wire.capnp:Counter", MethodName: "total"}
+	counter_pass   = capnp.Method{InterfaceID: 0xfd048595bc628a33, MethodID: 2, InterfaceName: "wire.capnp:Counter", MethodName: "pass"}
+	counters_spawn = capnp.Method{InterfaceID: 0xaed590ffc99ff390, MethodID: 0, InterfaceName: "wire.capnp:Counters", MethodName: "spawn"}
 )
 
 // RegisterSchema registers the schema. Pass it to vatwork.WithSchema.
@@ -376,19 +499,24 @@ func RegisterSchema(to *schemas.Registry) {
 }
 
 const capnp_schema = `
-eNqkVm2IVFUYft/7MWc2d7t7uLuk0LLsoJJLu+mqRFO248ZiFtZe+xGJEXevR3dyvrp3hs01kzZIsIyshPJXFota9CEUpWBoEGl/opTQwEhBSlMyP35o5Y1z
-ds/cMzszbuG/y33f8zzv+7wf58xdoKeMeU1/ENCclWYsvO/c8+vyVxZvBzRBs2cZK+yT+uOgh28cGUpcuv/YBaDT9MgJ0N5qjNoNBgGwTeMbewP/Cpffmdp0
-/uNTR4E2I4CJ3HrQOAVol4xewPChe9m755pv/0q1XzXOAtofCrvZ9dehN78beU21zzP5+dPC/uujF680713/PTjNiACCPWteA7TbTG6/9cDYtZ3Huy6Pn+fm
-+czUEIxQ/+TY2cO3xH+rSqMhNmo7JvdcZhK0z5u3AYRff/nIz692JC6rPAtjPwHaZwSPRn533c0N1yfs44HujvFAO2LDgOGpCye8Q63bNqkAJ2M80W0xDtDS
-cHBPsC/5ShSofTx2EYzw012XPruuLXpZPdhEOPNBcbD123U77Nn7x1SF+gknvirsS8Mv1qS905vV8xsIV2ge4faL7+3PBjOeO6IoVCJCofV2c9fcXe98AHSa
-VqHQfvK67RIO9CTZCBgeH52xZeeZwY+qpDxBRuwx4biDLLEP869w+toj7x/d9uIWoFY53ob4DwKWx3N5L3vw6O6RX1T7ojjP909hX/nAC2NXflz6TxWZGx+x
-58S5+6z4EnsZ/wrvPrH14b9n7xtVwbbGuTj9cQ7Ws+Lc529dG3lJtR+O86psEPbhtM/uGk77yLo9t5ArgNOCqExAR6fSR22dimQzkoosrQklbJqw+r2hvDXA
-mN/7WL7ke4z0ZVzS5/qCjzOBnitUkSfFuQFEp1E3ldlCOUTU6QSN9hOM5gZzew4Mz9/+1Nv0Hm7rIqiVZwblcNCOPtBoK7GYN5RPoVUoBUMp3Ojls4VSkaVw
-ALEcmZkrJHkYIKOTwfGf3Rxg5oDru9kAwDF0A8BAANrUCeDEdXRaNLRWuUUXm0DDJohwtckQxM0GZQn0apblLChlihjcBMtyFlilTLEeDZfhJpOREDdIZkJl
-6aXyPA3gNOroTNcwzKY9Px8wD6x8blWAcdAwXotRwvWOBz4FaYUCanlVD+5QVW7RvrwXm0Uvyv2IchHSZxKgUcZ7Ua4+lDuOPtEDGl3Ge1FuN5RrjC7m5xYS
-1MubC+WKonN4n7YRsoYVU9geFPPe2hSSwYybwo2rS5nV6UwmhY6hjihARW486qpc+M/uNawoi63WIBnVujcQw4pWNOaAaE2qQgWYXqsCZQ+pLWeQhHN4c83U
-0ZmrIWILX9m0i/+7Q0dngYZiRpEqCSJSQCvDVhdrdkUFG6nZ7cJFqDmuQOVQ9UQKtHv5Uu4GNBLDqt16io9IXVcaT5tsbw9K9YMdzLhTFStXyg4yv36sEqJ+
-ibhHVCKFJhHR8OZDGq368WrUZpuiABMNXGsR/J+8JEzdBVDhVXMBTPaouQAmri6+AlpQA6ALEyL7rh4A1OisTgDUaVsSAA3a2gNAcmx4fGatoXxQ7PXyhTQL
-2otuOhPRY66QFMDIqu8/fk1yPkOsHPmQQPlioJSvDpOQQdevvLSgN1dI9mXcMqQmIfsybveg60u16m35Inu2iI2gYeMkyeX5ibmpVls6SBnr9pHrI41eCTX6
-qAJJV9pI0cf1I33k2wflI4fSHqFPu+cztraWQhMvkMoEXL9bHJjyKqwvkgpR+yqMXKa61/8Di2zqfwMAAP//5RXQjw==
+eNqkV39sW1cVPuc9O88/Epy7l2gLWhRi2olExDQJAcVjs5upKika5GXiDyak8ey8NqaObd6zlTVjRAuMQVhRthGJBaqtgWoDNFilBmhF0Yo0bUOa0GiBFSkT
+q0CwkYqSNEgNpA/da1+/a/u9BtS/Evmce75zv3Pud87bM+tL+vpbHgiDpH3F32R/bO1LR/Kbe5cA/SCp1/z3q0/7p0G2nzo/Gd24+80rQMKy4wSoGk1z6qpf
+AVAv+l9RtSYFwB7/YPKxyz+5dAFIKwL4kVoXmy4BqqNNCUD7wJ3G8lrr7b8S7a83vQuoPsLs/r5/v/qt38wsiHa/Qs+fZva/fmp9s/X0Q2+A1ooI4KP2vcoW
+oPpPZn/PSye2nrvYd7V8npoHhxUJwWfLL7757muhwN8arrGqzKm7FerZrSionlNuBbBf/uUn3/pmd/SqiBMM/BFQPatQHEn5u67PB69X7OVEHw7QRDeVaUD7
+0pXV9Kvti4+JAVYC9KKZAA3QFjx30joTf9xJVH0hsA4++9TzGyvXpbu+IR58myEvsoPtvz5yXL3j7AmRoY4gBX6d2Uftnx/KpP8yL57XgpQhf5Da1793dsrq
++OJ5gaHRIGPoIbW1b8/zz/4ISFiqYeiJ4JPqUJAG6g/OAtoX5zqOPvdO6scNVJ4MzqhHmGMpuF89Rv+zbzt8/ocXFr98FEikmu9q8LcsLM3n6mnj4xd+MPMn
+0U5C9L4vM/tn73nkxObvR7cbwIZCM+o2A7sW3K92hyjYR1ef+MR/7jgzJwYzQpScjhANNnD/2s++vTXzVdF+LESrojH74HzqF4uP+hrBSHhJ/TqFUB8NvaJu
+M7CPnIoeT+3q/BpoapXpfeF1QPUaC3Zm8sXo2srDzwJRufmu8Bb47D/337d094NPbggHB0thCQHVnjA9mXrvM+cef/8f5kWHF8Ih6qAzh6PHl5s//d1T2yL0
+O2Fa5GPU/o/3/TSxPBhdqgIPvh1mJV7YeOY1e+F3jZULNi+rb4TZawzvVzfpf/bnelZi3/n+5r+AtPEw2zQJn33vW3dmnjpw60LZwmgcHG6+heZ3meU3nTGN
+D01nTDRiab2QK4B2O6KgJP29wnvs6xVarycutNfuqFD+7qhQns4R4S4dByL70pP5yJhhmIn78iUzbSgjWV0Z0c3Ze/KlXNEw7cpfCwBYdjQvkHOFhlTjLNYY
+otYs+wVFQy5dROsFiexT0FErzJ18aXpw6YGnyTC19SkoVZUKuSSR7hGQSLsSMdKT+SRGCiVrMomz6fxUoVQ0kjiGWM3MnyvEaRrAs+PJ0R9jNMCuMd3UpywA
+zSf7AHwIQFp6AbSAjFqbhJEJvahjC0jYAk5cqT6Eok9ZVQrkRpRxwypli2jdBMq4YUVK2aIXDKXhJi/DQ9zgMhWWuZeI83kArVlG7TYJ7alM2sxbRhoi+dyE
+hQGQMOCGyMMlyonvAFrDgFhe0YM6NJSbtTTtxVbWi3wqIR8/5AtRkIhBe5EPHOSThXxmACRyL+1FPlOQDw+yl54bUlCuzgvkg4H00D7tVJRDRjGJXVYxnz6c
+RCWV1ZM4e7CUPZjJZpOo+cQHLTwqejeadcNd6I+xQ0aRF1usQdypdcJiDxgjjigAYqSuCjXBZLcKVD04txSBA/bQ5tolo7ZHQsQ2qqGkj/72ARm1D0vI3igS
+4YKIBDCSNQ4WXbuiBk1x7XbmwtgsM1D7qAYcBrrSVKu8YXiMiHvrCT7s6rLQeFK9vcsqeSebyuo7FStXmkoZpneuPIR3iaiHUyIBJurA0OZD4gyGcjXc0XYo
+QKWB3YTg/7kXD+MpADVergJQ7+EqAJVxRiWgDSUAMhRlt+8bAECJ7O4FQJl0xgHQR9oHAJScMV1+s5HJvFVMpPOFjGF1FfVM1oHHXCHOAqPROP/o6KR4PiY5
+fH1DvqcRQqXDrygp3awdWpDIFeIjWb0aUuIhR7J6LKWbnC0vlS8aDxaxGSRsrqOcn6+8m0a2uQOn0bOPdBOJs1O49FFNJFloI4Ef3XT44Rsn8tWSkAHGT1fa
+NIzDbgzppssFdDPGDuw4Cr1JEkO4j0LHZae5/j+gNMz1arkruxY4SxRflZHvxESL8iWKb8PIt14yPMCXKL7nIl1ogW603b1siVL0iYkkdhXzRT1Ldyndsmqp
+Rp6HbLjQXckwpk9McHkSmbjFYQJzriJQE6DLQwNEpxpZcosynjA8tJh7scty3fcqXCFbatxbFJcorMvq5abWiY8HrznFvBrAZJc4FXn3vhstoJsmi1ebzBes
+GxaDBfFU5BqvBkVucvFwVWTnQ8IRAf6lhPzDqCoCVkGfznl0pmKY3mlaMXa0prnq2K26VBRjx1i8xUSCRxyCZ9NldyTOh1adQrqgcyX5bwAAAP//bluGqA==
 `
