@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -175,4 +176,49 @@ func TestBatchesOfHostilePeer(t *testing.T) {
 		}
 		tr.puppet("x").wantPrices(7, 7)
 	})
+}
+
+// A smallSink checks that it gets the numbers in order, and fails at one of them.
+type smallSink struct {
+	next, failsAt uint32
+	deadline      time.Time
+}
+
+func (s *smallSink) Write(ctx context.Context, data []byte) error {
+	n := binary.LittleEndian.Uint32(data)
+	time.Sleep(time.Microsecond) // so that calls stay in flight
+	if s.deadline, _ = ctx.Deadline(); n != s.next || n == s.failsAt {
+		return fmt.Errorf("got %d after %d: %w", n, s.next, gameOver)
+	}
+	s.next++
+	return nil
+}
+
+// TestBatchesOfStream streams small values in few calls. After a failure, no later value arrives, and the sender gets the error.
+func TestBatchesOfStream(t *testing.T) {
+	for _, failsAt := range []uint32{1 << 30, 15_000} {
+		onStage(t, func(tr *troupe) {
+			s := &smallSink{failsAt: failsAt}
+			own := files.NewSink(s)
+			defer own.Release()
+			x, calls := files.Sink(tr.from("bob", greeting.Greeter(own))), countCalls(tr.at("bob").Vat)
+			ctx, cancel := context.WithTimeout(tr.Context(), time.Hour)
+			defer cancel()
+			var err error
+			for n := uint32(0); n < 20_000 && err == nil; n++ {
+				err = x.Write(ctx, binary.LittleEndian.AppendUint32(nil, n))
+			}
+			err = x.WaitStreaming(ctx)
+			if s.next != min(failsAt, 20_000) || errors.Is(err, gameOver) != (s.next == failsAt) || s.deadline.IsZero() {
+				t.Errorf("%d values arrived with the deadline %v, and WaitStreaming() = %v", s.next, s.deadline, err)
+			}
+			if err != nil && !strings.Contains(err.Error(), "Sink.write at alice: got 15000") {
+				t.Errorf("WaitStreaming() = %v, want the error of the value that failed", err)
+			}
+			if isBatched := calls.Load() < 7500; isBatched != engine.HasFastPath() {
+				t.Errorf("the stream took %d calls", calls.Load())
+			}
+			time.Sleep(time.Second)
+		})
+	}
 }

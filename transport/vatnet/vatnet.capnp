@@ -253,6 +253,7 @@ interface Batch {
   # Calls methods of the object in order, drops their results, and returns when all have returned. A failure doesn't affect the later
   # ones. There are at most 256 messages. Each has a header with three little-endian numbers: the interface id in 8 bytes, the method
   # id in 4, and a length in 4. The parameters follow, as one segment of that length, from 8 to 1,024 bytes, without capabilities.
+  # If this call belongs to a stream (see CallContext), so do its messages, and it fails with the first of them that fails.
 
   struct Failure {
     interfaceId @0 :UInt64;

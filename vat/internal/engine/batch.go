@@ -80,6 +80,7 @@ type batch struct {
 	entry
 	source batchSource
 	from   *session.Session // nil for local senders
+	caller *rpc.CallContext // of all its messages
 
 	// Local senders add to these while the batch is queue.open. Its first turn ends that.
 	messages messages
@@ -134,7 +135,7 @@ func (b *batch) takeLocked(q *queue) *entry {
 	}
 	x := &messageCall{ctx: ctx, batch: b}
 	x.init(b.binding, m)
-	x.message, x.memory.Caller, x.memory.From = x, oneWayStream.caller.Load(), b.from
+	x.message, x.memory.Caller, x.memory.From = x, b.caller, b.from
 	if x.Running.e.IsObserved() {
 		x.began = b.binding.e.uptime()
 	}
@@ -185,7 +186,7 @@ func (b *batch) begin(to *binding, source batchSource) bool {
 	if a, isActor := to.runner.(hosted); isActor {
 		a.host().Stream()
 	}
-	b.entry, b.source, b.isQueued = entry{binding: to, work: b}, source, true
+	b.entry, b.source, b.caller, b.isQueued = entry{binding: to, work: b}, source, oneWayStream.caller.Load(), true
 	return true
 }
 
@@ -268,7 +269,7 @@ func (c *MessageContext) context() *Incoming {
 	return &d.Incoming
 }
 
-func (c *MessageContext) Deadline() (deadline time.Time, ok bool) { return deadline, false }
+func (c *MessageContext) Deadline() (deadline time.Time, ok bool) { return c.call.Deadline() }
 func (c *MessageContext) Done() <-chan struct{}                   { return c.context().Done() }
 
 func (c *MessageContext) Err() error {

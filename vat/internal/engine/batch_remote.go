@@ -75,16 +75,25 @@ func (x *ownCall) Returned() turns.Task {
 
 func (x *ownCall) Fail(err error) { x.e.After(x.ended(capnp.Struct{}, err)) }
 
-// askForBatches is called in the turn of a one-way message. If earlier ones are still in flight, it asks once whether the
-// reference's object takes batches, with an empty one.
+// considerBatches is called in the turn of a one-way message or a streaming call. While earlier ones are in flight, it looks
+// for a route that takes batches.
+func (c *Call) considerBatches(to graph.Destination) {
+	switch o := c.to.outbox.Load(); {
+	case c.mode == posted && o != nil:
+		if o.findPeer(to); o.credit.inFlight() > 1 {
+			o.askForBatches(c.e, to)
+		}
+	case c.mode == streamed && c.local.Size <= maxBatchedBytes && c.to.Window().inFlight() > 2 && session.BatchTarget(to) != nil:
+		o = lazily(&c.to.outbox)
+		o.findPeer(to)
+		o.isImport.Store(true)
+		o.askForBatches(c.e, to)
+	}
+}
+
+// askForBatches asks a route once whether its object takes batches, with an empty one.
 func (o *outbox) askForBatches(e *Engine, to graph.Destination) {
-	if o == nil {
-		return
-	}
-	if o.findPeer(to); plainPath != "" || o.credit.inFlight() < 2 {
-		return
-	}
-	if l := e.Core.Limits(); min(l.CallBytes/windowsOfPeer, l.MessageBytes) < 2*fullBatchBytes {
+	if l := e.Core.Limits(); plainPath != "" || min(l.CallBytes/windowsOfPeer, l.MessageBytes) < 2*fullBatchBytes {
 		return
 	}
 	route := batchRoute(to)
@@ -135,8 +144,7 @@ func (b *remoteBatch) Handle() {
 
 	to := b.to.destination()
 	if route := batchRoute(to); route != nil && route == o.route && o.isRouteFast {
-		content, params, err := wire.NewContentFor(capnp.ObjectSize{PointerCount: 1}, len(b.messages))
-		if err == nil && wire.SetData(params, 0, b.messages) == nil {
+		if content, err := batchParams(b.messages); err == nil {
 			host := session.HostOf(route)
 			b.e.put(route, deliverBatch, content, func(results capnp.Struct, err error) turns.Task { return b.returned(host, results, err) })
 			return
@@ -277,6 +285,9 @@ func (b *binding) deliverBatch(c *session.Call) turns.Task {
 	graph.ReleaseAll(c.Caps)
 	c.Content, c.Caps, c.Owner = nil, nil, p
 	p.messages, p.count, p.from = all, count, c.From
+	if from := c.Caller; from != nil && from.Stream != 0 {
+		p.caller = &rpc.CallContext{Deadline: from.Deadline, Stream: from.Stream, IsStreaming: true}
+	}
 	if count == 0 {
 		return turns.Func(p.left)
 	}
@@ -318,6 +329,10 @@ func (p *peerBatch) answer() {
 	e, results := p.binding.e, p.call.Results
 	if len(p.failures) == 0 {
 		results.Return(nil, 0, nil)
+		return
+	}
+	if p.caller.Stream != 0 {
+		results.Fail(p.failures[0].Exception) // The later calls of the stream have not run.
 		return
 	}
 	content, err := writeFailures(p.failures, p.from.Err() == nil && e.IsTrusted(p.from))

@@ -255,7 +255,9 @@ func (c *Call) dispatch() error {
 	if c.countsAsWait() {
 		c.beginWait()
 	}
-	c.to.beginDetour()
+	if c.to.beginDetour(); c.openStream() {
+		return nil
+	}
 	host := c.to.host.Load()
 	if c.mode.isAwaited() {
 		c.reader = c.e.ReaderFor(host)

@@ -16,7 +16,7 @@
 //	             busy.go reports methods that block a queue
 //	methods      incoming.go, running.go and callcontext.go for a method's context; ending.go for tail calls and early returns
 //	deadlocks    waits.go has the wait-for graph; deadlock.go searches it, and follow.go in other vats
-//	fast path    direct.go for local calls; batch.go, outbox.go and batch_remote.go for one-way messages. oneway.go has the plain
+//	fast path    direct.go for local calls; batch.go, outbox.go and batch_*.go for one-way messages and streams. oneway.go has the plain
 //	             path of these, and credit.go their backpressure
 //	go-capnp     clients.go converts references, intercepted.go sends calls through interceptors, gocapnp.go serves that package
 package engine

@@ -12,6 +12,7 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/session"
+	"github.com/vatwork/vatwork/vat/internal/turns"
 	"github.com/vatwork/vatwork/vat/internal/wire"
 )
 
@@ -47,11 +48,20 @@ func (c *Call) recycle() {
 	spareMessages.Put(c)
 }
 
-// postBatched adds c to a batch, or reports false if c has to be sent by itself.
-func (c *Call) postBatched() (isPosted bool, err error) {
+// smallSegment returns the parameters of c if they fit into a batch, and nothing has to see c as a call of its own.
+func (c *Call) smallSegment() []byte {
 	segment := c.local.Content.(*wire.Content).Segment()
 	if plainPath != "" || len(segment) > maxBatchedBytes || len(c.params.Refs) > 0 || c.e.OnCall != nil || c.isIntercepted() ||
 		c.e.closed.Err() != nil {
+		return nil
+	}
+	return segment
+}
+
+// postBatched adds c to a batch, or reports false if c has to be sent by itself.
+func (c *Call) postBatched() (isPosted bool, err error) {
+	segment := c.smallSegment()
+	if segment == nil {
 		return false, nil
 	}
 	if w, ok := c.ctx.(*oneWayContext); !ok || !w.isBare {
@@ -168,11 +178,13 @@ func (q *queue) closeBatchLocked(b *batch) {
 	q.batchBytes.Store(int32(len(b.messages)))
 }
 
-// An outbox has the state of a reference's one-way messages that go through the loop.
+// An outbox has the state of a reference's one-way messages that go through the loop, and its open batches.
 type outbox struct {
 	credit     credit
 	peer       atomic.Pointer[session.Session] // where the messages probably leave this vat; may be nil
 	isBatching atomic.Bool                     // the reference leads to route, which takes batches
+
+	isImport atomic.Bool // The reference is route itself, and not a relay that may lead elsewhere later.
 
 	// These belong to the loop:
 	route       graph.Destination // the latest import that was asked whether it takes batches; not held
@@ -180,7 +192,8 @@ type outbox struct {
 
 	mu        sync.Mutex // guards what follows
 	open      *remoteBatch
-	lastBytes int // of the previous batch
+	stream    *streamBatch // open, like open
+	lastBytes int          // of the previous batch
 }
 
 // needOutbox returns the outbox of r, whose calls go through e.
@@ -210,7 +223,7 @@ func (o *outbox) seal() {
 	if o != nil {
 		o.mu.Lock()
 		defer o.mu.Unlock()
-		o.open = nil
+		o.open, o.stream = nil, nil
 	}
 }
 
@@ -244,12 +257,18 @@ func (c *Call) postRemote(o *outbox, segment []byte) error {
 	defer o.mu.Unlock()
 	b.messages = make(messages, 0, o.lastBytes)
 	b.add(c.method, segment)
-	// Under the lock, so that the batch is in the loop's queue before another sender can add to it. While earlier batches are
-	// in flight, it waits for the next event, or for a millisecond at most: each write wakes the peer.
-	if o.open = b; o.credit.inFlight() > 2*batchCredit {
-		c.e.Loop.Defer(b)
-	} else {
-		c.e.Loop.Post(b)
-	}
+	o.open = b
+	c.e.postBatch(b, o.credit.inFlight()/batchCredit)
 	return nil
+}
+
+// postBatch adds an open batch to the loop. The caller holds the mutex of the outbox, so that the batch has its place before
+// another sender can add to it. While several calls are in flight, the batch waits for the next event, or for a millisecond
+// at most, because each write wakes the peer.
+func (e *Engine) postBatch(b turns.Event, inFlight int) {
+	if inFlight > 2 {
+		e.Loop.Defer(b)
+	} else {
+		e.Loop.Post(b)
+	}
 }

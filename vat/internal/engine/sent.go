@@ -24,9 +24,7 @@ func (c *Call) Handle() {
 	results, to := c.local.Results, c.to.destination()
 	defer c.to.endDetour()
 	to.Put(&c.local.Call)
-	if c.mode == posted {
-		c.to.outbox.Load().askForBatches(c.e, to)
-	}
+	c.considerBatches(to)
 	if host := session.HostOf(to); host != c.to.host.Load() {
 		c.to.host.Store(host)
 	}

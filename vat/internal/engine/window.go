@@ -172,7 +172,11 @@ func (c *Call) Stream() error {
 		return c.send(streamed)
 	}
 	w := c.to.Window()
-	if err := w.Await(c.ctx, c.to.engineFor(c.ctx).Core.Limits()); err != nil {
+	if c.e = c.to.engineFor(c.ctx); c.joinStream(w) {
+		c.joined()
+		return nil
+	}
+	if err := w.Await(c.ctx, c.e.Core.Limits()); err != nil {
 		return c.explain(err)
 	}
 	return w.report(c.send(streamed), nil)
@@ -228,6 +232,9 @@ func (c *Call) callContext() (*rpc.CallContext, error) {
 func (r *Ref) WaitStreaming(ctx context.Context) error {
 	if r == nil {
 		return ErrNull
+	}
+	if r.outbox.Load() != nil {
+		r.e.Load().Loop.Flush() // for an open batch
 	}
 	return r.Window().finish(ctx)
 }
