@@ -231,6 +231,7 @@ func (n *Node) commandsFor(transport.VatID) capnp.Client {
 	commands := &control.Commands{
 		Name: n.cfg.Name, Started: n.started, Vat: n.vat, Names: n.registry, Member: n.member, Checks: n.checks,
 		ReadAgain: func() error { return setting.Named(n.reload(), n.cfg.settingName) }, Expose: n.exposedAs,
+		IsInternal: telemetry.IsHidden,
 	}
 	return commands.Client()
 }

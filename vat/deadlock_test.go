@@ -260,6 +260,46 @@ func TestDeadlockThroughOthers(t *testing.T) {
 	}
 }
 
+// TestNoPhantomDeadlock has two waits that would form a cycle, but the first ends before the second arrives. A probe on
+// slow links sees both, one after the other.
+func TestNoPhantomDeadlock(t *testing.T) {
+	for range 8 { // The probe gets through only if its object has the higher rank.
+		inHall(t, func(h *hall) {
+			var toA, toB greeting.Greeter
+			impatient, giveUp := context.WithCancel(h.Context())
+			a := h.spawn("one", "a", func(ctx context.Context, name string) (string, error) {
+				if name == "outer" {
+					ctx, cancel := context.WithCancel(ctx)
+					context.AfterFunc(impatient, cancel)
+					_ = greetErr(ctx, toB, "inner")
+					time.Sleep(5 * time.Second)
+				}
+				return "", nil
+			})
+			b := h.spawn("two", "b", func(ctx context.Context, name string) (string, error) {
+				if name == "outer" {
+					return toA.Greet(ctx, "inner")
+				}
+				return "", nil
+			})
+			toA, toB = h.give(a, "one", "two"), h.give(b, "two", "one")
+			h.link("two", "one").Hold()
+			results := []<-chan error{
+				greetLater(h.Context(), b, "outer"), greetLater(h.Context(), a, "outer"), greetLater(h.Context(), a, "inner"),
+			}
+			time.Sleep(700 * time.Millisecond)
+			giveUp()
+			synctest.Wait()
+			h.link("two", "one").Free()
+			for _, result := range results {
+				if err := receive(h.world, "answer", result); err != nil {
+					h.Errorf("a call fails with %v", err)
+				}
+			}
+		}, "one", "two")
+	}
+}
+
 // members is a directory that knows only some vats as members of its cluster.
 type members struct {
 	*transport.Memory

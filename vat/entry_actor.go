@@ -15,7 +15,7 @@ import (
 // Inspect asks the actor of a session, a transport, a question, an answer, an import, an export or an embargo for its
 // state. The response is a [Node]. These actors also support protoactor's Watch and Stop:
 //
-//	pid := v.PID("session/bob/question/3.17") // a path in Vat.Tree
+//	pid := v.PID("session/bob/question/3.17") // a Node.ID in Vat.Tree
 //	node, err := v.ActorSystem().Root.RequestFuture(pid, &vat.Inspect{}, time.Second).Result()
 //	v.ActorSystem().Root.Stop(pid)
 //
@@ -35,7 +35,7 @@ type Inspect struct{}
 // route was stopped: see [Inspect].
 const Interrupted ErrorCode = session.Interrupted
 
-// PID returns the PID of the actor at a path of [Vat.Tree], such as "session/bob/transport". The leading "vat/" is
+// PID returns the PID of the actor with a Node.ID of [Vat.Tree], such as "session/bob/transport". The leading "vat/" is
 // optional. If there is no such actor, messages go to protoactor's dead letters.
 func (v *Vat) PID(path string) *actor.PID {
 	if path != v.root.Id {
@@ -48,10 +48,10 @@ func (v *Vat) PID(path string) *actor.PID {
 func (v *Vat) entries(s *session.Session, max int) (all []Node) {
 	parent, _, _ := peers.Actors(s)
 	for _, e := range s.Entries(max) {
-		n := entryNode(e)
+		n := entryNode(e, parent)
 		if e.Actor.Process == nil && !e.Actor.HasEnded() {
-			p := &entryProcess{v: v, entry: e.Actor}
-			p.pid, _ = v.system.ProcessRegistry.Add(p, v.root.Id+"/"+parent+"/"+n.Name)
+			p := &entryProcess{v: v, entry: e.Actor, session: parent}
+			p.pid, _ = v.system.ProcessRegistry.Add(p, v.root.Id+"/"+n.ID)
 			e.Actor.Process = p
 		}
 		all = append(all, n)
@@ -59,8 +59,9 @@ func (v *Vat) entries(s *session.Session, max int) (all []Node) {
 	return all
 }
 
-func entryNode(e session.Entry) Node {
-	return Node{Kind: e.Kind, Name: e.Actor.Name(), State: e.State, Waiting: e.Waiting, method: e.Method}
+func entryNode(e session.Entry, parent string) Node {
+	name := e.Actor.Name()
+	return Node{Kind: e.Kind, Name: name, ID: parent + "/" + name, State: e.State, Waiting: e.Waiting, method: e.Method}
 }
 
 // inspectSession answers Inspect for the actors of s and of its transport.
@@ -72,9 +73,9 @@ func (v *Vat) inspectSession(ctx actor.Context, s *session.Session) {
 	v.local.Loop.Post(turns.Func(func() {
 		n := sessionNode(s)
 		var response any = &actor.DeadLetterResponse{Target: self}
-		if id := v.PID(n.Name).Id; id == self.Id {
+		if v.PID(n.ID).Id == self.Id {
 			response = n
-		} else if len(n.Children) > 0 && id+"/"+n.Children[0].Name == self.Id {
+		} else if len(n.Children) > 0 && v.PID(n.Children[0].ID).Id == self.Id {
 			response = n.Children[0]
 		}
 		go v.system.Root.Send(sender, response)
@@ -91,9 +92,10 @@ func isInspect(msg any) bool {
 
 // An entryProcess is the protoactor process of an entry. Its mailbox is the vat's loop: each message becomes an event.
 type entryProcess struct {
-	v     *Vat
-	pid   *actor.PID
-	entry *session.Actor
+	v       *Vat
+	pid     *actor.PID
+	entry   *session.Actor
+	session string // its id
 
 	watchers []*actor.PID // belongs to the loop
 
@@ -121,7 +123,7 @@ func (p *entryProcess) SendUserMessage(_ *actor.PID, envelope any) {
 		case isTouch:
 			p.send(func() { system.Root.Send(sender, &actor.Touched{Who: p.pid}) })
 		default:
-			nodes := []Node{entryNode(p.entry.Entry())}
+			nodes := []Node{entryNode(p.entry.Entry(), p.session)}
 			p.send(func() {
 				p.v.nameMethods(nodes)
 				system.Root.Send(sender, nodes[0])

@@ -50,7 +50,9 @@ func ExampleVat_Tree() {
 	}
 	go greeter.Greet(context.Background(), "")
 	<-h.asked
-	fmt.Print(bob.Tree())
+	tree := bob.Tree()
+	tree.Children[1].Running[0].Age = 0 // to keep the output the same
+	fmt.Print(tree)
 	fmt.Print(alice.Tree())
 	close(h.mayAnswer)
 	// Output:
@@ -60,6 +62,7 @@ func ExampleVat_Tree() {
 	// │   ├── answer/0.1  running greeting.capnp:Greeter.greet
 	// │   └── export/0.2  settled, 1 references
 	// └── object/1  serving, mailbox 1
+	//       call/1 has run greeting.capnp:Greeter.greet for 0s
 	// vat  open
 	// └── session/bob  open
 	//     ├── transport  0 bytes queued

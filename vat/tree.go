@@ -1,9 +1,8 @@
 package vat
 
 import (
+	"cmp"
 	"fmt"
-	"math"
-	"slices"
 	"strings"
 	"time"
 
@@ -18,13 +17,21 @@ import (
 type Node struct {
 	Kind     string `json:"kind"`
 	Name     string `json:"name"`
+	ID       string `json:"id,omitempty"`   // the names from the vat down to this actor, joined by slashes; see Vat.PID
+	Peer     string `json:"peer,omitempty"` // of a session: the name of the other vat
 	State    string `json:"state"`
 	Mailbox  int    `json:"mailbox"`          // of an object: calls that run or wait
 	Waiting  int    `json:"waiting"`          // of a session's entry: calls that wait for it
 	Method   string `json:"method,omitempty"` // of a question or an answer: the method that was called
 	Children []Node `json:"children,omitempty"`
+	More     int    `json:"more,omitempty"` // children that Vat.Subtree has left out
 
-	Blocked time.Duration `json:"blocked,omitempty"` // of an object: see Object.Blocked
+	// Of an object:
+	Blocked     time.Duration `json:"blocked,omitempty"` // see Object.Blocked
+	Restarts    int           `json:"restarts,omitempty"`
+	LastFailure string        `json:"lastFailure,omitempty"`
+	FailedAt    time.Time     `json:"failedAt,omitzero"`
+	Running     []RunningCall `json:"running,omitempty"` // the first few
 
 	method rpc.Method // see nameMethods
 }
@@ -59,37 +66,15 @@ func (v *Vat) Tables() (t Tables) {
 	return t
 }
 
-// Tree returns the actors of the vat: its sessions, their entries, and the objects that Spawn has
-// made. The id of an actor in ActorSystem is its path in the tree: the names, joined by slashes.
-func (v *Vat) Tree() Node {
-	root := Node{Kind: "vat", Name: "vat", State: "open"}
-	v.local.Loop.Run(func() {
-		for _, s := range v.core.Sessions() {
-			n := sessionNode(s)
-			n.Children = append(n.Children, v.entries(s, math.MaxInt)...)
-			root.Children = append(root.Children, n)
-		}
-	})
-	for _, n := range root.Children {
-		v.nameMethods(n.Children)
-	}
-	objects := len(root.Children)
-	for o := range v.Objects() {
-		root.Children = append(root.Children, Node{Kind: "object", Name: o.Name, State: o.State, Mailbox: o.Calls.Used, Blocked: o.Blocked})
-	}
-	slices.SortFunc(root.Children[objects:], func(a, b Node) int { return strings.Compare(a.Name, b.Name) })
-	return root
-}
-
 // sessionNode describes s, with its transport as the only child. It is called in a turn.
 func sessionNode(s *session.Session) Node {
 	name, connection, queued := peers.Actors(s)
-	n := Node{Kind: "session", Name: name, State: "dialing"}
+	n := Node{Kind: "session", Name: name, ID: name, Peer: peers.Label(s), State: "dialing"}
 	if s.IsOpen() {
 		n.State = "open"
 	}
 	if connection != "" {
-		n.Children = []Node{{Kind: "transport", Name: connection, State: fmt.Sprintf("%d bytes queued", queued)}}
+		n.Children = []Node{{Kind: "transport", Name: connection, ID: name + "/" + connection, State: fmt.Sprintf("%d bytes queued", queued)}}
 	}
 	return n
 }
@@ -113,7 +98,7 @@ func (v *Vat) methodName(m rpc.Method) string {
 	return named.String()
 }
 
-// String draws the tree, with one actor per line.
+// String draws the tree, with a line for each actor, and its last failure and running calls below it.
 func (n Node) String() string {
 	var b strings.Builder
 	n.draw(&b, "", "")
@@ -121,25 +106,61 @@ func (n Node) String() string {
 }
 
 func (n Node) draw(b *strings.Builder, first, rest string) {
-	fmt.Fprintf(b, "%s%s  %s", first, n.Name, n.State)
-	if n.Method != "" {
-		fmt.Fprintf(b, " %s", n.Method)
+	fmt.Fprintf(b, "%s%s\n", first, n.line())
+	inner := rest + "│ "
+	if len(n.Children)+n.More == 0 {
+		inner = rest + "  "
 	}
-	if n.Mailbox > 0 {
-		fmt.Fprintf(b, ", mailbox %d", n.Mailbox)
+	for _, line := range n.details() {
+		fmt.Fprintf(b, "%s%s\n", inner, strings.ReplaceAll(line, "\n", " "))
 	}
-	if n.Waiting > 0 {
-		fmt.Fprintf(b, ", %d waiting", n.Waiting)
-	}
-	if n.Blocked >= time.Second {
-		fmt.Fprintf(b, ", blocked for %v", n.Blocked.Round(time.Second))
-	}
-	b.WriteByte('\n')
 	for i, c := range n.Children {
-		if i == len(n.Children)-1 {
+		if i == len(n.Children)-1 && n.More == 0 {
 			c.draw(b, rest+"└── ", rest+"    ")
 		} else {
 			c.draw(b, rest+"├── ", rest+"│   ")
 		}
 	}
+	if n.More > 0 {
+		fmt.Fprintf(b, "%s└── and %d more\n", rest, n.More)
+	}
+}
+
+// line describes the actor. It begins with what commands take as its id.
+func (n Node) line() string {
+	text := n.Name
+	if n.Kind == "object" {
+		text = cmp.Or(n.ID, n.Name)
+	}
+	if n.Peer != "" && n.Name != "session/"+n.Peer {
+		text += " (" + n.Peer + ")"
+	}
+	text += "  " + n.State
+	if n.Method != "" {
+		text += " " + n.Method
+	}
+	if n.Mailbox > 0 {
+		text += fmt.Sprintf(", mailbox %d", n.Mailbox)
+	}
+	if n.Waiting > 0 {
+		text += fmt.Sprintf(", %d waiting", n.Waiting)
+	}
+	if n.Blocked >= time.Second {
+		text += fmt.Sprintf(", blocked for %v", n.Blocked.Round(time.Second))
+	}
+	if n.Restarts > 0 {
+		text += fmt.Sprintf(", restarts %d", n.Restarts)
+	}
+	return text
+}
+
+// details returns the lines below that of the actor.
+func (n Node) details() (lines []string) {
+	if n.LastFailure != "" {
+		lines = append(lines, fmt.Sprintf("last failure at %s: %.300s", n.FailedAt.Format(time.DateTime), n.LastFailure))
+	}
+	for _, c := range n.Running {
+		lines = append(lines, c.String())
+	}
+	return lines
 }

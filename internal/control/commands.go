@@ -34,6 +34,9 @@ type Commands struct {
 	Member  *membership.Membership
 	Checks  *health.Checks
 
+	// IsInternal reports whether nodes call a method for themselves.
+	IsInternal func(capnp.Method) bool
+
 	// ReadAgain reads the gossip keys and the list of allowed vats again. Its error names settings as
 	// operators do.
 	ReadAgain func() error

@@ -60,6 +60,21 @@ interface Control {
 
   handoffBenchmark @15 (introducer :Text, host :Text) -> (run :Benchmark.Run);
   # Prepares a benchmark with this node as the recipient. The others are members, by name.
+
+  subtree @16 (id :Text, width :UInt32) -> (found :Bool, json :Text);
+  # Part of the actor tree, as vat.Node in JSON: see vat.Vat.Subtree.
+
+  calls @17 (limit :UInt32, withInternal :Bool) -> (json :Text, more :UInt32);
+  # The calls that run in the node, as a list of vat.RunningCall in JSON.
+
+  cancel @18 (id :Text) -> (found :Bool);
+  # Cancels a call, by an id from subtree or calls.
+
+  restart @19 (id :Text) -> (found :Bool);
+  # Restarts an actor, and waits until it serves.
+
+  stop @20 (id :Text) -> (found :Bool);
+  # Stops an actor, and waits for that.
 }
 
 struct Waiting {

@@ -168,6 +168,55 @@ func (x Control) HandoffBenchmark(ctx context.Context, introducer string, host s
 	return run
 }
 
+// Part of the actor tree, as vat.Node in JSON: see vat.Vat.Subtree.
+func (x Control) Subtree(ctx context.Context, id string, width uint32) (found bool, json string, err error) {
+	c := ref.Begin(ctx, x.Ref, &control_subtree, capnp.ObjectSize{DataSize: 8, PointerCount: 1}, len(id))
+	p := c.Params()
+	p.SetText(0, id)
+	p.SetUint32(0, width)
+	r := c.Wait()
+	defer c.End()
+	return r.Bool(0), r.Text(0), r.Err()
+}
+
+// The calls that run in the node, as a list of vat.RunningCall in JSON.
+func (x Control) Calls(ctx context.Context, limit uint32, withInternal bool) (json string, more uint32, err error) {
+	c := ref.Begin(ctx, x.Ref, &control_calls, capnp.ObjectSize{DataSize: 8}, 0)
+	p := c.Params()
+	p.SetUint32(0, limit)
+	p.SetBool(32, withInternal)
+	r := c.Wait()
+	defer c.End()
+	return r.Text(0), r.Uint32(0), r.Err()
+}
+
+// Cancels a call, by an id from subtree or calls.
+func (x Control) Cancel(ctx context.Context, id string) (found bool, err error) {
+	c := ref.Begin(ctx, x.Ref, &control_cancel, capnp.ObjectSize{PointerCount: 1}, len(id))
+	c.Params().SetText(0, id)
+	r := c.Wait()
+	defer c.End()
+	return r.Bool(0), r.Err()
+}
+
+// Restarts an actor, and waits until it serves.
+func (x Control) Restart(ctx context.Context, id string) (found bool, err error) {
+	c := ref.Begin(ctx, x.Ref, &control_restart, capnp.ObjectSize{PointerCount: 1}, len(id))
+	c.Params().SetText(0, id)
+	r := c.Wait()
+	defer c.End()
+	return r.Bool(0), r.Err()
+}
+
+// Stops an actor, and waits for that.
+func (x Control) Stop(ctx context.Context, id string) (found bool, err error) {
+	c := ref.Begin(ctx, x.Ref, &control_stop, capnp.ObjectSize{PointerCount: 1}, len(id))
+	c.Params().SetText(0, id)
+	r := c.Wait()
+	defer c.End()
+	return r.Bool(0), r.Err()
+}
+
 // ControlServer has the methods of an object.
 type ControlServer interface {
 	Status(ctx context.Context) (status Status, err error)
@@ -206,6 +255,16 @@ type ControlServer interface {
 	Waiting(ctx context.Context) (names []Waiting, err error)
 	// Prepares a benchmark with this node as the recipient. The others are members, by name.
 	HandoffBenchmark(ctx context.Context, introducer string, host string) (run benchmark.Run, err error)
+	// Part of the actor tree, as vat.Node in JSON: see vat.Vat.Subtree.
+	Subtree(ctx context.Context, id string, width uint32) (found bool, json string, err error)
+	// The calls that run in the node, as a list of vat.RunningCall in JSON.
+	Calls(ctx context.Context, limit uint32, withInternal bool) (json string, more uint32, err error)
+	// Cancels a call, by an id from subtree or calls.
+	Cancel(ctx context.Context, id string) (found bool, err error)
+	// Restarts an actor, and waits until it serves.
+	Restart(ctx context.Context, id string) (found bool, err error)
+	// Stops an actor, and waits for that.
+	Stop(ctx context.Context, id string) (found bool, err error)
 }
 
 // NewControl returns a reference to a new object, which runs its calls one at a time.
@@ -407,6 +466,80 @@ func ControlMethods(all []ref.Method, s ControlServer) []ref.Method {
 			r.SetRef(0, run.Ref)
 			return r.Err()
 		}),
+		ref.Handle(&control_subtree, func(ctx context.Context, c *ref.Incoming) error {
+			p := c.Params()
+			id := p.Text(0)
+			width := p.Uint32(0)
+			if err := p.Err(); err != nil {
+				return err
+			}
+			found, json, err := s.Subtree(ctx, id, width)
+			if err != nil {
+				return err
+			}
+			r := c.Results(capnp.ObjectSize{DataSize: 8, PointerCount: 1}, len(json))
+			r.SetBool(0, found)
+			r.SetText(0, json)
+			return r.Err()
+		}),
+		ref.Handle(&control_calls, func(ctx context.Context, c *ref.Incoming) error {
+			p := c.Params()
+			limit := p.Uint32(0)
+			withInternal := p.Bool(32)
+			if err := p.Err(); err != nil {
+				return err
+			}
+			json, more, err := s.Calls(ctx, limit, withInternal)
+			if err != nil {
+				return err
+			}
+			r := c.Results(capnp.ObjectSize{DataSize: 8, PointerCount: 1}, len(json))
+			r.SetText(0, json)
+			r.SetUint32(0, more)
+			return r.Err()
+		}),
+		ref.Handle(&control_cancel, func(ctx context.Context, c *ref.Incoming) error {
+			p := c.Params()
+			id := p.Text(0)
+			if err := p.Err(); err != nil {
+				return err
+			}
+			found, err := s.Cancel(ctx, id)
+			if err != nil {
+				return err
+			}
+			r := c.Results(capnp.ObjectSize{DataSize: 8}, 0)
+			r.SetBool(0, found)
+			return r.Err()
+		}),
+		ref.Handle(&control_restart, func(ctx context.Context, c *ref.Incoming) error {
+			p := c.Params()
+			id := p.Text(0)
+			if err := p.Err(); err != nil {
+				return err
+			}
+			found, err := s.Restart(ctx, id)
+			if err != nil {
+				return err
+			}
+			r := c.Results(capnp.ObjectSize{DataSize: 8}, 0)
+			r.SetBool(0, found)
+			return r.Err()
+		}),
+		ref.Handle(&control_stop, func(ctx context.Context, c *ref.Incoming) error {
+			p := c.Params()
+			id := p.Text(0)
+			if err := p.Err(); err != nil {
+				return err
+			}
+			found, err := s.Stop(ctx, id)
+			if err != nil {
+				return err
+			}
+			r := c.Results(capnp.ObjectSize{DataSize: 8}, 0)
+			r.SetBool(0, found)
+			return r.Err()
+		}),
 	)
 }
 
@@ -506,6 +639,11 @@ var (
 	control_setMetadata      = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 13, InterfaceName: "control.capnp:Control", MethodName: "setMetadata"}
 	control_waiting          = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 14, InterfaceName: "control.capnp:Control", MethodName: "waiting"}
 	control_handoffBenchmark = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 15, InterfaceName: "control.capnp:Control", MethodName: "handoffBenchmark"}
+	control_subtree          = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 16, InterfaceName: "control.capnp:Control", MethodName: "subtree"}
+	control_calls            = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 17, InterfaceName: "control.capnp:Control", MethodName: "calls"}
+	control_cancel           = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 18, InterfaceName: "control.capnp:Control", MethodName: "cancel"}
+	control_restart          = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 19, InterfaceName: "control.capnp:Control", MethodName: "restart"}
+	control_stop             = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 20, InterfaceName: "control.capnp:Control", MethodName: "stop"}
 )
 
 // RegisterSchema registers the schema. Pass it to vatwork.WithSchema.
@@ -516,31 +654,37 @@ func RegisterSchema(to *schemas.Registry) {
 }
 
 const capnp_schema = `
-eNqkWH1sFMf5ft/ds9dnn+9uvTZK+EW/qx0rBKd8mSKoW+kOB5RAseo1QZCqVF3fLfbBfTi7a2xQieOEpJBCEUmg0JTWpCXErqIUq7RYggTaNB8kRCFpqUCl
-DVVJSitUJSpSS5VeNbM3c2Pj47zhL/tu3nnmed955pl3bu4n5THfvOpXAiDpz5SV5xx9Z+bLVZ8MA1aApF0qtzS9/D5tsHwhSLm9a79d4z8W2gVqUC4EAmoP
-+Ue1M+UKwPw3yxWfttavAOQWKhuTwysOnQF1GgL4yGja34Dgyz3V2Hfgrc27/uGOlCEZOuJvQkDN9EcBc3dtGfpcf0rbJUw9SsZ9uZfu+Ojpi+8fvi5O9Vc2
-k6kvkqn/rb105873dj8qDLdV1pBhrCTIF2quHNv/t2X/AX0aSiyiumo6iVha+RJg7j5nJDH8fxvOCmurVTVk7de/8+z/75uu/Upce5U71V9FwI8op61f5548
-Iwbsr2ohAW0k4JXYv7e+9UDLkD4N+Xh9oJWM76nqA8xd3Hb3QP33638KYsSlAOV/e4Cwuzh2z9v2sV+OCuwuB6YTdvuey45Vxc+NiYvPrKaVuRgg7HKPnPjn
-6lH9eh7c3ZBqyq6+mgR8cyTx52Ojlx7LI0gk4Go1zc+sJvS+/sSXDlnXqgZFhHnBBhJwmSL0fnhubkV88Lsih94g3diZQRKwu+/O5w99Y9u/RISxICWZpgHh
-svv7zg5ff1rI70SQiqbOyByqe1m5KoycClJNrBqaoTw1suQv4qplIUprjIK+8/bft7/6ozVD4qrLQpTWpzTg7NzdH/5+zfz3RISdbsDiEAl4vifYsPl3728V
-A86GKO/HaUDy9IyVx89ve0IMqAtTDm/SgNdn/Hh95alrj4kBD4bpEtVhEjC857nEYfXCtXGHIrycBKyiARdUq3uHpQyJpQl3kAL0L9j78LstdVuFkd+EaWke
-DczpDY70nxNBb1cp7xPuqg+/dvKjha8Nint+ULVIQJ1K9vwrDw7O2regeZymr6qbScBBlSB0XZlhf2/+tHdBDyIWXIFCacM1o9oVlfx3WSXyTS+Sd/1x8V9/
-RoIlIZhw1uprR7T9NWSBPTWrETB3/YWF72zqOvnGRGgavbZuRFNr6fGtjZDoZMYxrYyRkubEsxnHyqbY3+jsuNGT6dHDiIKF3d5aoK7WtRaoqWpLYWW1umXg
-XhdmYLWRdJKZruhKx3B67Wibme40Lb0CpdwH92y6Mzww/DLoYQkX34G5o0uCd+Ev5l4C/TYJFy9CDACo2DqQZwRAvpiHnZjrSjrdvZ2z475ses5Gw+nLWhv4
-X5YRTUSh83J5hNkQoUnxrOWJWbtJt9wbdT+2I+oxuUzwZWQ2rH2MLSBpl1HBgvUic1rtPLaCpJ1BBSXmrgUb1U5hE0jaUVRQ5taJzCm1YTp6ABX0cXdE1wVh
-SNuNHSBp21HBMm59yBxO20LnPoQKlnNzQ2ZimonLQdLWooIKNy5kBqXp2AySthQVrOCmhMx8tC/SjGahgn5uOMj8Raun1ahDBSu5tSCzEM1PRtVPFaziroHM
-HdSPW0FSLysY4H6A7Nyr58m8MwpW85OO7ESrpzpBUscUDPKjjOzkqi8SzIMKhvhZRXYm1T1PgqTuVqI2VWQMB9JUk3YMQz3JTFcMQ45lmjHMJZKWGXeyFuCm
-GIa6s7YTw1xf0ulOWEYfAMQwYvb3mKkYDlimkUgnnRhGLTOVNRIxjHabRsrpjuGA2d+TtU36VdZ2vrouhjnbdNpMx0iAYjhGDAf63EMSw1y3kUlk161rRTMT
-704b1gayTDsilzDmFZqN0M9cymXFpJz/5Gbb2G6ELCNtczi5SJSlkCiP4B1mxO5NObbuk30APgTiBAB6hYx6rYT5imO4YBuAGAYswabDtEMEdsp08hva2B4x
-bpYsD8vXxCt8R9S8Id3WfLqNEtcVBgHbZcRwwSAByZeleLFyTpkYkS/ZO0NOF90DFxwDIGGgOAWOlEaPy3eYdq9CihLg6y9tBtBjMuorJESsJd2Eumw6gL5E
-Rr1dQlXCWtJXqm2dAPoKGfU1EkbWZXszCUSQEAHlZIJTzhiZrG3Gs6BkEjb6QUJ/iUQIp5TsoZDEAFghiyHzGC8lopN4iYQtaipsUWi9nc2U2iAONC6v8hLL
-M0fb5BK34dZUUoCLunifgUiHe4bo2ozKzA4A/W4Z9S8UBDOPiOjzMuqLpHHOjGpuxW+zC549Yh0ix0qFCcrh3CtLMRjXOBSnTkycHzJB5E2TiJzkcb+M+gOC
-yPWmgshDGSNt8ipnN5pWn5V0AE3GPmRlUyaGcof3/mnOjh9GPyAphopvCOfmRZN0EtPkTZE9nyN2WTJ9FFP8uDIUYcCxmKtPVWt8IttokUVzgUUR3RSjwdx/
-ysWgvQK7WkW1NwDojTLqcyVUmXRmtRSOgLLRcFh1opZpTMEe+FrUwbwxZNftLZWJQ7mqmiqDfB/F9lik0FCgIBakGAGO5PFyZ/Mmu9w9V4GDeb3J3S6yVLfG
-o7x1a/lpnNTN0T13X27jy7jfypHnSN7yy0+brBv1vIMcy2MR8k3/ZEL2WgUO5VHJbN5kShYPU9zowRqfDIg1pUl4VrL75plMDWK/ke1cb8ad0jQ4mkdFuNMm
-U4RHW+FIE/RQ6hJiLz7DMdgFPZkuGyWM9BjJwqOB0BGfCr4SsDbAZ+LEr/YpLOTeox46jPzzttR7jId5FDqbdzPLJoUlh014jfEfsm7+GuPoE5VfqrzsKc9e
-8rwJEq7+rxVueX71z2sSOt0kwUr0xkEutOP0p4gbhOorsfrEtknxSn+y9kk8PVZvBtXc6Nbh5Vdmnf5DvhmfMr0b2qliv82tjrob0o5Yqv1unuyN2VDoycfZ
-byRupFI2VoCEFYBKX/emG0qc/+1ltRGhDEpSXRmhP2AQprdxpvvJy/cZGfUhYc8PEPr7ZNR/QqhKLtWD5PkwJKN+XEJVlmtRBlDHiG3+XEb9pIToq0UfgHqi
-FUA/JqP+qoRqmVSLZQDqKfLlcRn1NyTx+Tz+yjESCcu0bRNwouNEu7K2nexhkQO2Y1iOmcAykLAMcKDHysZNm9drYo1WOiGSeskStUXoS5OUqJaXaAupRr+M
-+lahRIOkbt+SUd8mlOhxssWPyKjvEEq0ndRtm1tMVqKDBPIHMuovTNh2oTQR2zGcqdQmZJupdTd0DvnM28wQyeh/AQAA//826mPu
+eNqsWX1wVNX5Pu+5u97FfOze3E2I0d9v5aOisXwklkHSMrtErWJJmxtwkI62vdm9kMX96r03hDDFGCUWrMiglUKtNlhRQz8sTLUwgxTqN4ojWu3glCodlWKH
+duw0jtLR7Zxz7zl7Nuxmc9W/MHvf87zP+5z3vO97jnNOBmK+lprZIYS1/f5z8ra2KfO1qn+PIAggrG4PmOqkwNXq/MA8hPNbb/xh3aS9wc1IqZUKhgjUD6r2
+qEMBGaHLBgNX+9XjVTJC+Xny6uTI4p1HkNIACPnI19NVUwH58ndP77v/xbWb/+V88QP51FLdDAjUd6uiCPIXrRu+cE1K3SwsnUu++/KPXXDynuOvPXJGXLqx
+upUsnVkdRfBp+MS0Ta9uuVX4fKS6jnweJJ/zb9ad2rv9/UX/RVoDYGaxqaaJWDxT/RiC/NX2rsTI+TcdFXxvqakjvp/70X3/v61J/aPo+3Vn6cYaAr5bPmw+
+lb/jiGhwXm0bMThCDP4Q+3j9i0vbhrUG4N931LaT7/W1fQjyxzdcPDDlp1N+iUQLPUj5b68l7I7vu/Qla+/v9wjsjGATYbftwey+qvgb+0TnI0GqzI1Bwi5/
+y5P/WbZHO+OCOxsSpOx2UIPv7Ur8be+eE7e5CJgYpEM0vneDhN4Nt391pzlaNSgi7A5NJQZGiCD0vvfGnEB88C6Rw2iIbuwINdjSN+3hnd/Z8JGIMF+hJE9T
+g5D/mr6jI2fuEeJboNCkqdczO+sPyKeFLwsVmhPXDc+Q79515Tui1yGF0pqvENCXX/rHxqd/fv2w6PUFhdJaRw2Oztny3p+vv+xVEaGmjhocogYP52qnrn39
+tfWigVZHefvriEHy8Iwl+49tuF00uLeOclhEDZ6b8YtV5x4avU00OOa42EQNRu59MPGI8uZo0aFQryUGr1ODNxWz505THhalUbuIAGvmbr35lbb69cKXq1Qq
+za3Vs3trd615QwTdrlLeC1Tq9eZnD56c9+yguOdTwiYxuFcle/6N5YMzt81tLcrpdHgtMZgSJghHunPapVuVzUU5+0GYRpYME4gpd7W+P21t88Yii+/XUxan
+qEXr078+eOzD+94RN2i0nmZesp4YPNVhPfGQ+psDRRC9DVTf09Tiom82/qrm1khR6u1zDNINhOfJ3d/9eNKBEw+IPj5poDR3U4Ovf/Th4NxZVwyJCAsnU4NR
+aiAvVx9qWNr+TxFhaDINY/5kYrD8re2HX7txd5HaL0ymp3cdNehulDI3bJz8qYhQ00jjPEQNVp6aYf3ksoZXkFYLUCixdF/UZxr3qP5G8l/QSGpB+nJp818X
+/v23xBgLxgRWXdC0S328kZ7QxmWAIH/m0Xkv9688+PxYaGrdf/4udWYTsb6kKUKskxnbMDN6Cs+OZzO2mU2xf6Oz4nouk9NCAEI/OK+9QF2pby9QU5S2gmel
+pm3gCgdmYJmetJOZldEltm73WtEOI91tmFoAcP7tS/unhQZGDiAthGHhBZB//Mrai+CJOSeQ1ohh4eUA1Qgp0D7gMkKI/NAC3ZBfmbR7ertnxX3Z9OzVut2X
+NW/i/7KIaCAyXZd3EWahCA2KRy2NjdoJuu2KqPNnJ4C2VPILTQ5YT1O34DaE1SEsQ6GPAWtbaj9uR1hNYxkwa1WFnqTquBlh9Tosg8T7ELC2oy6iXxdgGXy8
+1YDTUtCw2oK7EFYvwTL4eR8B1i7U/6NrFSzDObxTAOsIqh9fi7D6Ccgg8y4ArNqrH0Arwuq7IEOAV3hglVw9BiSiIyDDJF69gRVr9RAQNR4HGc7ldRpYPVZH
+6Nf7QYYqXoOB1Vp1C0UeAhmqeX0FVkfVfro2DTLU8NoJrEaqOnQjrC4HGWp5eQRWDdUOirwQZAjyCgis0qlz4Q6E1RaQIcSrG7Aipn6Jrj0PZFB43QJWn9Qa
+qhWADHW8JAErPcpoG8LKKRlUXmyAFRXleDvCylEZwryMACsXyjPNCCv75KhFD0sMBtL0uFgxCOaSmZUxCNqmYcQgn0iaRtzOmgj6YxDsyVp2DPJ9SbsnYep9
+CKEYRIw1OSMVgwHT0BPppB2DqGmksnoiBtEeQ0/ZPTEYMNbkspZBf8pa9rdWxCBvGXaHYesJJOu2HoOBPuf8xiDfo2cS2RUr2sHIxHvSunkTcTNg9XY7nCJx
+PZWyYhCN65m469myddOOQdCys7kYdALwkwjuQctG6N/8RPrLnUj3L0eZ6Z160NTTFoeTyliZMrHyCN5lRKzelG1pPsmHkA8QKWgIaQEJtDAGd3cgVKh+CCCE
+oAKbLsMKEtgJ03E3f3pnRB8vWG7mauIVvitqnBVuuxvudMxzEGoRdEoAoUKdR0B+rMSLyTlhYiTVyd7pUrrsHjjgUI0wVJenwJHS4NF9l2H1ykSUau7/qlaE
+tJgE2mIMAGHS2JVFTQhpV0qgdWJQMITJXUPp6EZIWyyBdj2GyIpsbyYBgDAAAimZ4JQzeiZrGfEskjMJCyYhDJMqBEI4pSQPQpKDyYQsh8xtvEhEF3GJhC1q
+LmxRcJWVzVTaIA5UFNc5Fdyz6tfvELfQ58uSAlzUwfsMRLqcM0R9MyqXdCGkXSyB9pVCwrSQJPqyBNrluKiKg5Jf/Kfs3Pt2mzvJsVLQmMzh3M+txKBo/ilP
+nRR8fsiEJG8ukeQkjmsk0JYKSa41F5I8mNHTBlc5u9ow+8ykjcBg7INmNmVAMP/I1rdm3/lA9G0SYrD8hnBuXnKSLmI5OS6y53PEGivLj3IZXyRDGQYci1X1
+ieYaX8g2WmTRWmBRJm/K0WDVf8Ji0LmCtVYx26cipE2XQJuDQWGpM7OtcATk1brN1Imahj6B8sB90QrmjSFrt59LJg7lZNVEGbgzF9tjkcLUAgVRkHIEOJLH
+5s7WlWrunlXgYF47uTNxVprWuJW3ac1dxkmNj+55+nKGZMb98xx5juQtPndZqWnU8w5yLI8iuBeEUonsVQUO5TGT2bpSmSwepriegzqfhADqKpPwnMnO/ahU
+NojzRrZ7lRG3K9PgaB4zwllWKiM8lhWONCYfKjUhdjvUbZ016FJ5OR1DJKcnC5cGQke8KvgqwFoIfSZOvLVPwJHTRz1MGO5VuNJ9jJt5THS2brySTYQlh024
+jfH3uPFvYxx9bOZXkpdd+9mtnw9BQuv/dqHL89bf0ixMukmCleiNI6kwjtNni7MS1VfB+9ixSfZKv9T4JJ4eszcDSn7P+pFrT808/Bd3GJ8wPc/jlPt+wius
+oGpTYaDi81RrQWnhMhnpSybsHgggDIFx3iGYK4+JydbxxBQ4tpbg2FzgWNydJnQl5N68lmj6/lRqMG0VB9MLXZKrCtkZSSXTSZurR0bjRRnbQEHitVJn5V49
+jajOKj6iCmSbxxe0SMJgOmsalXadu/I2wjqveKUaXlPhsIjvGWXduzjeWp277AsZfjiWx+HHfb8sNfx404ADeR7inXVf0BDvgnk9V5adzZV6jvOmAUfxcqen
+i0q9M3mOniMVXfzL/f+fZVGnW3YCVHobaS31ADi18GBSNBs7b+TsxMp9Pf1nyeY+jC/TI5RBRapLIvR1mTBt5Ey3k735sQTasNCQ7yf0t0mgPUSoYofqji6E
+tGEJtP0YFEkKg4SQso/MtL+TQDuIAXxh8CGkPNmOkLZXAu1pDIofh8GPkHKI/LhfAu35ohwovg/oiYRpWJaBYOw4GF2ZtaxkjlkO0AQ1EuBHGPwIBnJmNm5Y
+1lkVztVoiR0koVeUqCNCnwGJRGEu0TqixhoJtPWCRINEtx9IoG0QJBoiW3yLBNqdgkQbiW4bHDGZRDsI5M8k0B4ds+1ip7Zs3Z6INkHLSK04K6vdyDuMIIno
+fwEAAP//BqyOlw==
 `

@@ -132,7 +132,7 @@ func TestWrongCommandLines(t *testing.T) {
 		{"missing argument", []string{"publish"}, "NAME is missing, as in: vatnode publish greeting --data carol"},
 		{"unknown flag", []string{"demo", "--fast"}, "unknown flag: --fast (vatnode demo --help"},
 		{"flag with a typo", []string{"run", "--jion", "x"}, "did you mean --join?"},
-		{"unknown command", []string{"dance"}, `unknown command "dance" (vatnode --help`},
+		{"unknown command", []string{"juggle"}, `unknown command "juggle" (vatnode --help`},
 		{"command with a typo", []string{"pubish", "x"}, "did you mean publish?"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

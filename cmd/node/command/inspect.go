@@ -2,7 +2,6 @@ package command
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -14,7 +13,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/vatwork/vatwork/transport"
-	"github.com/vatwork/vatwork/vat"
 )
 
 // status is what `vatnode id` prints.
@@ -141,26 +139,4 @@ func newPingCommand() *cobra.Command {
 
 func noMember(name string) error {
 	return &notFound{fmt.Sprintf("no member is named %q: vatnode members lists them all", name)}
-}
-
-func newTreeCommand() *cobra.Command {
-	return withJSON(newQuickQuery(&cobra.Command{
-		Use:   "tree",
-		Short: "Draw the actor tree of the node's vat",
-		Long: `Draws the actor tree of the node's vat. The mailbox of an object counts the calls that run or wait.
-
-If calls hang, run it twice, some seconds apart. An object is "blocked" if its next call has waited since the first time: a method
-of it waits for something. Other calls can run meanwhile if it calls vat.Go before.`,
-		Example: "  vatnode tree --data carol",
-	}, func(ctx context.Context, q *query, _ []string) error {
-		text, err := q.node.Tree(ctx)
-		if err != nil {
-			return plain(err)
-		}
-		var tree vat.Node
-		if err := json.Unmarshal([]byte(text), &tree); err != nil {
-			return err
-		}
-		return q.print(tree, tree.String())
-	}))
 }

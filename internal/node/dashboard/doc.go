@@ -11,7 +11,7 @@
 //
 // # Reading the code
 //
-// Start with New in page.go: it lists the views. Each has a function for its data, in cluster.go, vat.go, references.go or
+// Start with New in page.go: it lists the views. Each has a function for its data, in cluster.go, vat.go, actors.go, references.go or
 // handoffs_view.go, and a template. In live.go, serve sends them to browsers. Views read the latest sample, which sampler.go takes each
 // second. It includes what others.go has asked other members. Their questions reach insight.go. Package handoffs rebuilds handoffs from messages.
 //

@@ -63,18 +63,22 @@ func (p *Page) stream(w http.ResponseWriter, r *http.Request, v view) {
 		if s == nil {
 			return
 		}
-		changed := s.next()
+		changed, began := s.next(), time.Now()
 		var b strings.Builder
 		if err := p.templates[v.name].ExecuteTemplate(&b, "live", v.data(r)); err != nil {
 			p.cfg.Logger.Error("web page failed", "err", err)
 			return
 		}
+		took := time.Since(began)
 		if b.String() != last {
 			last = b.String()
 			if send(eventOf(last)) != nil {
 				return
 			}
 			quiet.Reset(maxQuiet)
+		}
+		if !p.rest(r.Context(), restFactor*took) {
+			return
 		}
 		select {
 		case <-changed:
@@ -88,6 +92,21 @@ func (p *Page) stream(w http.ResponseWriter, r *http.Request, v view) {
 			return
 		}
 	}
+}
+
+// restFactor is how much longer a window pauses than it took to render. With a million actors, rendering every second would
+// keep a core busy.
+const restFactor = 9
+
+// rest pauses, but not so long that the viewer is forgotten. It reports false if the browser has left or the page has closed.
+func (p *Page) rest(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(min(d, linger/2)):
+		return true
+	case <-ctx.Done():
+	case <-p.ctx.Done():
+	}
+	return false
 }
 
 // withTimeout limits how long the page waits for others.

@@ -93,7 +93,7 @@ var static embed.FS
 
 // parse returns the template of a page.
 func parse(name string) *template.Template {
-	functions := template.FuncMap{"method": methodName, "called": calledMethod, "arrow": arrow}
+	functions := template.FuncMap{"method": methodName, "called": calledMethod, "arrow": arrow, "short": withoutFiles, "isActor": isActor}
 	return template.Must(template.New("").Funcs(format.Functions).Funcs(functions).ParseFS(templates, "templates/page.html", "templates/"+name+".html"))
 }
 
@@ -128,10 +128,12 @@ func New(cfg Config) *Page {
 	mux.HandleFunc("POST /enter", p.enter)
 	mux.HandleFunc("POST /revoke", p.revoke)
 	mux.HandleFunc("POST /revoke-narrowed", p.revokeNarrowed)
+	mux.HandleFunc("POST /actors/{action}", p.act)
 	mux.Handle("GET /static/", http.FileServerFS(static))
 	for _, v := range []view{
 		{path: "/{$}", name: "cluster", data: p.clusterView},
 		{path: "/vat", name: "vat", data: p.vatView},
+		{path: "/actors", name: "actors", data: p.actorsView},
 		{path: "/references", name: "references", data: p.referencesView},
 		{path: "/handoffs", name: "handoffs", data: p.handoffsView},
 	} {

@@ -113,6 +113,7 @@ func (b *busyObject) Look() (begun uint32, waits bool) {
 	if q.head == nil {
 		q.watched = nil
 	}
+	b.e.detector.setBlocked((*binding)(b), q.head != nil)
 	return q.begun.Load(), q.head != nil
 }
 

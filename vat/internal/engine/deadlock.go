@@ -62,6 +62,7 @@ type detector struct {
 	mu      sync.Mutex             // guards what follows
 	victims map[uint64][]*Incoming // of this vat's running probes: the calls in the queue of their object that they have reached
 	visited map[visit]struct{}     // nil while no probe is recent
+	blocked map[*binding]struct{}  // plain objects whose method keeps calls waiting: see ActiveOnPlain
 }
 
 type visit struct {

@@ -15,6 +15,7 @@
 //	objects      object.go with the interface runner, server.go and actor.go that implement it; queue.go orders the calls;
 //	             busy.go reports methods that block a queue
 //	methods      incoming.go, running.go and callcontext.go for a method's context; ending.go for tail calls and early returns
+//	operators    active.go lists and cancels running calls
 //	deadlocks    waits.go has the wait-for graph; deadlock.go searches it, and follow.go in other vats
 //	fast path    direct.go for local calls; batch.go, outbox.go and batch_*.go for one-way messages and streams. oneway.go has the plain
 //	             path of these, and credit.go their backpressure

@@ -128,6 +128,7 @@ type Engine struct {
 	refused  atomic.Uint64 // local calls that were refused because the loop was full
 	observer atomic.Pointer[func(Observed)]
 	ticking  atomic.Pointer[chan struct{}] // see Tick
+	lastCall atomic.Uint32                 // see Active.ID
 	detector detector
 	watches  watches
 	inBubble bool // see Drop
@@ -156,6 +157,7 @@ func NewCore(cfg session.Config) *session.Core {
 // New returns an engine. The caller must Close it.
 func New(cfg Config) *Engine {
 	e := &Engine{Config: cfg, inBubble: InBubble(), started: time.Now(), inquiries: map[Waiter]*inquiry{}}
+	e.detector.blocked = map[*binding]struct{}{}
 	e.watches.all = map[<-chan struct{}]*watch{}
 	e.closed, e.close = context.WithCancelCause(context.Background())
 	e.stopping, e.stop = context.WithCancelCause(e.closed)

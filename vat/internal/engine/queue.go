@@ -208,6 +208,9 @@ func (job *run) Run(r *turns.Reader) {
 		}
 		r.Begin()
 		q.reader.Store(r)
+		if m, isCall := x.work.(*Incoming); isCall {
+			m.turnAt.Store(stampOf(start.UnixNano() + int64(began)))
+		}
 		q.latest.Store(x)
 		q.begun.Add(1)
 		answer, isNext := x.work.run()

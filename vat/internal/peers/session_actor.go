@@ -9,6 +9,7 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 
 	"github.com/vatwork/vatwork/actors"
+	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/session"
 	"github.com/vatwork/vatwork/vat/internal/turns"
@@ -56,6 +57,23 @@ func Actors(s *session.Session) (name, connection string, queued int) {
 		_, queued = p.conn.actor.Queued()
 	}
 	return name, connection, queued
+}
+
+// Label returns the name of the peer of s for operators, or "". It must be called in a turn. Only the directory can vouch
+// for a name, so in a cluster the name that an outsider gives itself is marked.
+func Label(s *session.Session) string {
+	p := peerOf(s)
+	if p == nil {
+		return ""
+	}
+	members, isCluster := p.all.cfg.Directory.(namer)
+	if !isCluster {
+		return p.hello.Name
+	}
+	if name := members.NameOf(transport.VatID(p.id)); name != "" || p.hello.Name == "" {
+		return name
+	}
+	return fmt.Sprintf("%q, no member", p.hello.Name)
 }
 
 // Receive implements actor.Actor.

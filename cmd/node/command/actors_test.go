@@ -1,0 +1,75 @@
+//go:build unix
+
+package command
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"testing"
+
+	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/examples/api/greeting"
+	"github.com/vatwork/vatwork/vat"
+)
+
+// A stuckGreeter's calls last until they are canceled.
+type stuckGreeter chan struct{}
+
+func (began stuckGreeter) Greet(ctx context.Context, _ string) (string, error) {
+	began <- struct{}{}
+	<-ctx.Done()
+	return "", ctx.Err()
+}
+
+// TestActorCommands finds a stuck call of another node and cancels it, and restarts and stops actors.
+func TestActorCommands(t *testing.T) {
+	v := newVillage(t)
+	start := func(name string, join ...string) *vatwork.Node {
+		node, err := vatwork.Start(t.Context(), vatwork.Config{Name: name, Data: v.data(name), Join: join, Logger: slog.New(slog.DiscardHandler)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { node.Close() })
+		return node
+	}
+	shop, began := start("shop"), make(stuckGreeter)
+	desk, err := vat.Spawn[greeting.Greeter](shop.Vat(), greeting.GreeterMethods, func() greeting.GreeterServer { return began }, vat.Named("desk"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer desk.Release()
+	if err := vatwork.Publish(t.Context(), shop, "desk", desk); err != nil {
+		t.Fatal(err)
+	}
+	remote, result := vatwork.Find[greeting.Greeter](start("alice", shop.Member().GossipAddr()), "desk"), make(chan error, 1)
+	defer remote.Release()
+	go func() {
+		_, err := remote.Greet(t.Context(), "")
+		result <- err
+	}()
+	<-began
+
+	var calls []vat.RunningCall
+	if v.ask(&calls, "shop", "calls"); len(calls) != 1 || calls[0].Actor != "object/desk" || calls[0].Caller != "alice" {
+		t.Fatalf("vatnode calls lists %+v, want the call of alice alone", calls)
+	}
+	id := calls[0].ID
+	v.want(exitOK, id+"  object/desk  greeting.capnp:Greeter.greet  alice", "shop", "calls")
+	v.want(exitOK, "Control.calls", "shop", "calls", "--all")
+	v.want(exitOK, "(alice)  open", "shop", "tree")
+	v.want(exitOK, "transport", "shop", "tree", "session/alice")
+	v.want(exitOK, id+" has run greeting.capnp:Greeter.greet", "shop", "tree", "object/desk")
+	v.want(exitFailed, "is not a call", "shop", "cancel", "object/desk")
+	v.want(exitOK, "", "shop", "cancel", id)
+	if err := <-result; !errors.Is(err, vat.Interrupted) {
+		t.Errorf("the canceled call ends with %v", err)
+	}
+	v.want(exitNotFound, "no actor or call has the id", "shop", "cancel", id)
+	v.want(exitOK, "", "shop", "restart", "object/desk")
+	v.want(exitOK, "serving, restarts 1", "shop", "tree", "object/desk")
+	v.want(exitOK, "", "shop", "stop", "session/alice")
+	v.want(exitOK, "", "shop", "stop", "object/desk")
+	v.want(exitNotFound, "no actor or call has the id", "shop", "tree", "object/desk")
+	v.want(exitUsage, "ID is missing", "shop", "stop")
+}

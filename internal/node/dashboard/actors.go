@@ -1,0 +1,95 @@
+package dashboard
+
+import (
+	"errors"
+	"net/http"
+	"net/url"
+	"regexp"
+	"strings"
+
+	"capnproto.org/go/capnp/v3"
+
+	"github.com/vatwork/vatwork/vat"
+)
+
+// actorsData is the data of the page with the running calls and the supervision tree.
+type actorsData struct {
+	At        string // the id of the subtree, or the beginning of ids; "" for the whole vat
+	CanAct    bool   // see Page.canAct
+	Calls     []vat.RunningCall
+	MoreCalls int
+	Tree      treeRow
+	IsUnknown bool // no actor matches At
+}
+
+// A treeRow is an actor, with what the template of its line needs of the page.
+type treeRow struct {
+	vat.Node
+	Page *actorsData
+}
+
+// Rows returns the children of the actor.
+func (r treeRow) Rows() (rows []treeRow) {
+	for _, n := range r.Children {
+		rows = append(rows, treeRow{n, r.Page})
+	}
+	return rows
+}
+
+// schemaFile matches the file at the beginning of a method's name.
+var schemaFile = regexp.MustCompile(`[^\s:]+\.capnp:`)
+
+// withoutFiles shortens the names of methods in a text.
+func withoutFiles(text string) string { return schemaFile.ReplaceAllString(text, "") }
+
+// isActor reports whether a vat.RunningCall.Actor is an id, and not the Go type of a plain object.
+func isActor(name string) bool { return strings.HasPrefix(name, "object/") }
+
+const (
+	maxCallRows = 25
+	treeWidth   = 25
+)
+
+func (p *Page) actorsView(r *http.Request) any {
+	d := &actorsData{At: strings.TrimSpace(r.FormValue("at")), CanAct: p.canAct()}
+	d.Calls, d.MoreCalls = p.vat.RunningCalls(func(m capnp.Method) bool { return !p.cfg.IsOwn(m) }, maxCallRows)
+	tree, err := p.vat.Subtree(d.At, treeWidth)
+	d.Tree, d.IsUnknown = treeRow{tree, d}, err != nil
+	return d
+}
+
+// canAct reports whether visitors may cancel calls, and stop and restart actors. That is for the node's owner, and a page
+// without a token or certificates is open to all users of the machine.
+func (p *Page) canAct() bool { return p.cfg.Token != "" || p.cfg.TakesCertificates }
+
+// act cancels a call, or restarts or stops an actor.
+func (p *Page) act(w http.ResponseWriter, r *http.Request) {
+	if !p.canAct() {
+		http.Error(w, "this page is open to everybody: give it a token with --http-token, or use the commands of vatnode", http.StatusForbidden)
+		return
+	}
+	ctx, cancel := p.withTimeout()
+	defer cancel()
+	action, id := r.PathValue("action"), r.PostFormValue("id")
+	var err error
+	switch action {
+	case "cancel":
+		err = p.vat.Cancel(id)
+	case "restart":
+		err = p.vat.RestartActor(ctx, id)
+	case "stop":
+		err = p.vat.StopActor(ctx, id)
+	default:
+		http.NotFound(w, r)
+		return
+	}
+	switch {
+	case errors.Is(err, vat.ErrUnknownID):
+		http.Error(w, err.Error()+"; it may have ended already", http.StatusNotFound)
+	case err != nil && ctx.Err() == nil: // Otherwise it goes on, and the tree shows what it waits for.
+		http.Error(w, err.Error(), http.StatusConflict)
+	default:
+		p.cfg.Logger.Info("action on the web page", "action", action, "id", id)
+		http.Redirect(w, r, "/actors?"+url.Values{"at": {r.PostFormValue("at")}}.Encode(), http.StatusSeeOther)
+	}
+}

@@ -1,0 +1,169 @@
+package engine
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"capnproto.org/go/capnp/v3"
+
+	"github.com/vatwork/vatwork/actors"
+	"github.com/vatwork/vatwork/vat/internal/rpc"
+	"github.com/vatwork/vatwork/vat/internal/session"
+)
+
+// An Active is a call whose turn has come, and whose method has not returned. Operators list and cancel them.
+type Active struct {
+	m  *Incoming
+	at *binding // whose queue has run it
+}
+
+// A stamp is a coarse time that fits into an Incoming: it counts steps of 8 ms, and wraps after a year.
+type stamp = uint32
+
+const stampShift = 23
+
+func stampOf(unixNano int64) stamp { return stamp(unixNano >> stampShift) }
+
+// ActiveOn returns the calls that run on an actor.
+func (e *Engine) ActiveOn(h *actors.Host) []Active {
+	if _, calls := h.State(); calls == 0 {
+		return nil
+	}
+	b, _ := h.Queue().(*binding)
+	return e.appendActive(nil, b)
+}
+
+// ActiveOnPlain returns the calls that run on objects without an actor. No list has all such objects, so it covers those
+// that peers are calling, and those that keep calls waiting.
+func (e *Engine) ActiveOnPlain() (all []Active) {
+	e.detector.mu.Lock()
+	bindings := maps.Clone(e.detector.blocked)
+	e.detector.mu.Unlock()
+	e.Loop.Run(func() {
+		for _, s := range e.Core.Sessions() {
+			for _, c := range s.Running() {
+				if b := bindingAt(c.Object); b != nil {
+					bindings[b] = struct{}{}
+				}
+			}
+		}
+	})
+	seen := map[*object]bool{}
+	for b := range bindings {
+		if _, isPlain := b.runner.(*Server); isPlain && !seen[b.object] {
+			seen[b.object], all = true, e.appendActive(all, b)
+		}
+	}
+	return all
+}
+
+func (e *Engine) appendActive(all []Active, b *binding) []Active {
+	if b == nil {
+		return all
+	}
+	for _, m := range slices.Backward(b.queue.running()) {
+		if m.binding.e == e {
+			all = append(all, Active{m, b})
+		}
+	}
+	return all
+}
+
+// setBlocked records whether a method of b keeps calls waiting.
+func (d *detector) setBlocked(b *binding, isBlocked bool) {
+	if _, isPlain := b.runner.(*Server); !isPlain {
+		return
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if isBlocked {
+		d.blocked[b] = struct{}{}
+	} else {
+		delete(d.blocked, b)
+	}
+}
+
+// ID returns the name of the call, which is unique in its vat.
+func (a Active) ID() string { return a.m.id() }
+
+func (m *Incoming) id() string {
+	if m.serial.Load() == 0 {
+		m.serial.CompareAndSwap(0, m.binding.e.lastCall.Add(1))
+	}
+	return fmt.Sprint("call/", m.serial.Load())
+}
+
+// HasID is like a comparison with ID, but gives no call an id.
+func (a Active) HasID(id string) bool { return a.m.serial.Load() != 0 && a.ID() == id }
+
+// Object returns the name of the actor, or the Go type of a plain object.
+func (a Active) Object() string { return a.at.Name() }
+
+func (a Active) Method() capnp.Method { return a.m.method() }
+
+// From returns the session that the call has come by, or nil.
+func (a Active) From() *session.Session { return a.m.call.From }
+
+// Age returns how long ago the call's turn came.
+func (a Active) Age(now time.Time) time.Duration {
+	steps := stampOf(now.UnixNano()) - a.m.turnAt.Load()
+	if steps > ^stamp(0)-1<<20 { // The turn came after now, or the clock was set back.
+		return 0
+	}
+	return time.Duration(steps) << stampShift
+}
+
+// Queued returns how many calls wait because this one has the turn.
+func (a Active) Queued() int {
+	if a.at.queue.holder() != a.m {
+		return 0
+	}
+	return a.at.queue.length()
+}
+
+// WaitsFor describes up to max things that the call waits for. nameOf is called in a turn.
+func (a Active) WaitsFor(max int, nameOf func(rpc.VatID) string) (all []string) {
+	if a.m.stage.load() != running {
+		if holdup := a.at.Holdup(); holdup != "" {
+			return []string{holdup}
+		}
+	}
+	calls := a.m.awaitedCalls()
+	for _, c := range slices.Backward(calls) {
+		if len(all) == max {
+			return append(all, fmt.Sprintf("%d more", len(calls)-max))
+		}
+		var at place
+		where := ""
+		c.e.Loop.Run(func() {
+			if at = c.place(); at.Peer != nil && c.e == a.m.binding.e {
+				where = " at " + nameOf(at.Peer.Peer())
+			}
+		})
+		if at.at != nil {
+			where = at.at.whereabouts()
+		}
+		all = append(all, c.method.String()+where)
+	}
+	return all
+}
+
+// whereabouts says where a call is that an object of this process has got.
+func (m *Incoming) whereabouts() string {
+	at := " at " + m.binding.Name()
+	if !m.isQueued() {
+		return fmt.Sprintf("%s (%s)", at, m.id())
+	}
+	if holder := m.binding.queue.holder(); holder != nil {
+		return fmt.Sprintf("%s (queued behind %s)", at, holder.id())
+	}
+	return at + " (queued)"
+}
+
+// Cancel gives the caller err at once, and cancels the context of the method.
+func (a Active) Cancel(err *rpc.Exception) {
+	a.m.failEarly(err)
+	a.m.interrupt(ErrorOf(err))
+}

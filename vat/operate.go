@@ -1,0 +1,138 @@
+package vat
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/vatwork/vatwork/actors"
+	"github.com/vatwork/vatwork/vat/internal/session"
+)
+
+// ErrUnknownID is the error for an id that names no actor or call, perhaps because that has just ended.
+var ErrUnknownID = errors.New("no running actor or call has this id")
+
+func unknownID(id string) error { return fmt.Errorf("%.200q: %w", id, ErrUnknownID) }
+
+// Cancel cancels a call, by its id in [Vat.RunningCalls] or that of its question or answer in [Vat.Tree]. The caller gets
+// an error with the code [Interrupted] at once, and the method's context is canceled. A method that ignores its context
+// keeps its object's turn: [Vat.RestartActor] gets past it.
+func (v *Vat) Cancel(id string) error {
+	if strings.HasPrefix(id, "call/") {
+		for _, a := range v.activeCalls() {
+			if a.HasID(id) {
+				a.Cancel(session.Interrupt("the call was canceled in the callee's vat"))
+				return nil
+			}
+		}
+		return unknownID(id)
+	}
+	n, ok := v.protocolActor(id)
+	switch {
+	case !ok && v.hostAt(id) == nil:
+		return unknownID(id)
+	case n.Kind != "question" && n.Kind != "answer":
+		return fmt.Errorf("%s is not a call: it can be stopped, but not canceled", id)
+	case slices.Contains([]string{"returned", "finished", "results elsewhere"}, n.State):
+		return fmt.Errorf("%s has nothing left to cancel: its state is %q", id, n.State)
+	}
+	return v.system.Root.StopFuture(v.PID(n.ID)).Wait()
+}
+
+var errByOperator = errors.New("an operator asked for that")
+
+// StopActor stops an actor by its id in [Vat.Tree], and waits until it has stopped. For an object, that is like Actor.Stop.
+// For the other actors, see [Inspect].
+func (v *Vat) StopActor(ctx context.Context, id string) error {
+	if h := v.hostAt(id); h != nil {
+		if h.Stop(errByOperator); h.Err() == nil { // An object by key or a worker only ends its instance.
+			return nil
+		}
+		return await(ctx, h, h.Broken())
+	}
+	n, ok := v.protocolActor(id)
+	if !ok {
+		return v.notAnActor(id)
+	}
+	return v.system.Root.StopFuture(v.PID(n.ID)).Wait()
+}
+
+// RestartActor restarts an object by its id in [Vat.Tree], and waits until it serves again. Its references and its queued
+// calls survive.
+func (v *Vat) RestartActor(ctx context.Context, id string) error {
+	h := v.hostAt(id)
+	if h == nil {
+		if n, ok := v.protocolActor(id); ok {
+			return fmt.Errorf("%s can be stopped, but not restarted: only objects can", n.ID)
+		}
+		return v.notAnActor(id)
+	}
+	if err := await(ctx, h, h.Restart()); err != nil {
+		return err
+	}
+	return h.Err()
+}
+
+func (v *Vat) notAnActor(id string) error {
+	switch {
+	case id == v.root.Id:
+		return errors.New("the vat itself ends only with its program")
+	case strings.HasPrefix(id, "call/"):
+		return fmt.Errorf("%.200s is a call: it can only be canceled", id)
+	}
+	return unknownID(id)
+}
+
+func await(ctx context.Context, h *actors.Host, done <-chan struct{}) error {
+	select {
+	case <-done:
+		return nil
+	case <-ctx.Done():
+		state, _ := h.State()
+		return fmt.Errorf("%s is still %s: %w", h.Name(), state, context.Cause(ctx))
+	}
+}
+
+// hostAt returns the object with an id, or nil.
+func (v *Vat) hostAt(id string) *actors.Host {
+	return v.supervisor.Lookup(v.root, strings.TrimPrefix(id, v.root.Id+"/"))
+}
+
+// protocolActor describes the session, transport or entry with an id. An entry's name is enough, because it is unique,
+// and a session can be named after its peer.
+func (v *Vat) protocolActor(id string) (Node, bool) {
+	id = strings.TrimPrefix(id, v.root.Id+"/")
+	var paths []string
+	v.local.Loop.Run(func() {
+		for _, s := range v.core.Sessions() {
+			n := sessionNode(s)
+			if rest, ok := n.cutSession(id); ok {
+				paths = append(paths, n.ID+rest)
+			} else if strings.Contains(id, ".") {
+				paths = append(paths, n.ID+"/"+id)
+			}
+		}
+	})
+	for _, path := range paths {
+		pid := v.PID(path)
+		if _, exists := v.system.ProcessRegistry.GetLocal(pid.Id); exists {
+			response, _ := v.system.Root.RequestFuture(pid, &Inspect{}, time.Minute).Result() // It fails if the actor has ended.
+			n, ok := response.(Node)
+			return n, ok
+		}
+	}
+	return Node{}, false
+}
+
+// cutSession reports whether id is that of the session n or of one of its children, and returns the rest of id.
+func (n Node) cutSession(id string) (rest string, ok bool) {
+	for _, name := range []string{n.ID, "session/" + n.Peer} {
+		if rest, ok := strings.CutPrefix(id, name); ok && name != "session/" && name != "" && (rest == "" || rest[0] == '/') {
+			return rest, true
+		}
+	}
+	return "", false
+}

@@ -1,0 +1,88 @@
+package vat
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"capnproto.org/go/capnp/v3"
+
+	"github.com/vatwork/vatwork/vat/internal/engine"
+	"github.com/vatwork/vatwork/vat/internal/peers"
+)
+
+// A RunningCall is a call whose method has not returned.
+type RunningCall struct {
+	ID     string        `json:"id"`     // such as call/17; pass it to Vat.Cancel
+	Actor  string        `json:"actor"`  // its id in Vat.Tree, or the Go type of an object that is no actor
+	Method string        `json:"method"` // such as greeting.capnp:Greeter.greet
+	Caller string        `json:"caller"` // the vat that has delivered the call; "" for local code
+	Age    time.Duration `json:"age"`    // since its turn came
+
+	// Queued is the number of calls that wait because the method has not called Go.
+	Queued int `json:"queued"`
+
+	// WaitsFor describes the calls that the method waits for: see [Deadlock]. It is empty if the method is busy, or
+	// waits for something that the vat can't see, such as a channel.
+	WaitsFor []string `json:"waitsFor,omitempty"`
+}
+
+// String describes the call in one line, without its actor.
+func (c RunningCall) String() string {
+	text := fmt.Sprintf("%s has run %s for %v", c.ID, c.Method, c.Age.Round(time.Second))
+	if len(c.WaitsFor) > 0 {
+		text += " and waits for " + strings.Join(c.WaitsFor, ", ")
+	}
+	return text
+}
+
+const maxWaitsFor = 4 // calls that a RunningCall names as what it waits for; beyond: the rest is counted
+
+// RunningCalls returns up to max running calls, and how many more there are. Calls that have kept others waiting for a
+// second or more come first, and then the oldest ones. It covers all actors, and those plain
+// objects that a peer is calling or that keep calls waiting. isWanted selects methods, and may be nil.
+func (v *Vat) RunningCalls(isWanted func(capnp.Method) bool, max int) (calls []RunningCall, more int) {
+	all := v.activeCalls()
+	if isWanted != nil {
+		all = slices.DeleteFunc(all, func(a engine.Active) bool { return !isWanted(a.Method()) })
+	}
+	calls = v.describeOldest(all, max)
+	return calls, len(all) - len(calls)
+}
+
+func (v *Vat) activeCalls() []engine.Active {
+	all := v.local.ActiveOnPlain()
+	for _, h := range v.supervisor.Hosts() {
+		all = append(all, v.local.ActiveOn(h)...)
+	}
+	return all
+}
+
+// describeOldest describes up to n calls, in the order of RunningCalls.
+func (v *Vat) describeOldest(all []engine.Active, n int) (calls []RunningCall) {
+	type measured struct {
+		engine.Active
+		age    time.Duration
+		queued int
+	}
+	now, sorted := time.Now(), make([]measured, len(all))
+	for i, a := range all {
+		sorted[i] = measured{a, a.Age(now), a.Queued()}
+	}
+	blocked := func(m measured) time.Duration { return m.age.Truncate(time.Second) * time.Duration(min(m.queued, 1)) }
+	slices.SortStableFunc(sorted, func(a, b measured) int {
+		return cmp.Or(cmp.Compare(blocked(b), blocked(a)), cmp.Compare(b.age, a.age))
+	})
+	for _, a := range sorted[:max(0, min(n, len(sorted)))] {
+		method := a.Method()
+		c := RunningCall{ID: a.ID(), Actor: a.Object(), Method: method.String(), Age: a.age, Queued: a.queued}
+		if from := a.From(); from != nil {
+			v.local.Loop.Run(func() { c.Caller = cmp.Or(peers.Label(from), from.Peer().Short()) })
+		}
+		c.WaitsFor = a.WaitsFor(maxWaitsFor, v.peers.NameOf)
+		calls = append(calls, c)
+	}
+	return calls
+}

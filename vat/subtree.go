@@ -1,0 +1,131 @@
+package vat
+
+import (
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/vatwork/vatwork/actors"
+)
+
+// Tree returns all actors of the vat: its sessions with their entries, and the supervision trees of its objects. Use
+// [Vat.Subtree] if there may be very many.
+func (v *Vat) Tree() Node {
+	root, _ := v.Subtree("", 0)
+	return root
+}
+
+const (
+	nodesPerWidth  = 20 // lines of a Vat.Subtree, as a multiple of its width; beyond: deeper children are only counted
+	maxRunningRows = 5  // running calls of one actor in Vat.Tree; beyond: only its mailbox counts them
+)
+
+// Subtree returns the actor with an id, and those below it. The id "" is the vat. If no actor has the id, the result is
+// the vat with the top-level objects whose ids begin with it; the error is ErrUnknownID if there are none.
+//
+// Unless width is 0, Subtree lists only that many children of each actor, and counts the others in Node.More. It prefers
+// actors that are busy or have failed.
+func (v *Vat) Subtree(id string, width int) (Node, error) {
+	w := &treeWalk{v: v, width: width, left: min(width, math.MaxInt/nodesPerWidth) * nodesPerWidth}
+	if width <= 0 {
+		w.width, w.left = math.MaxInt, math.MaxInt
+	}
+	root := Node{Kind: "vat", Name: "vat", State: "open"}
+	if id = strings.TrimPrefix(id, v.root.Id+"/"); id == "" || id == v.root.Id {
+		w.addSessions(&root, "")
+		w.addObjects(&root, v.supervisor.TopLevel())
+		return root, nil
+	}
+	if h := v.hostAt(id); h != nil {
+		return w.object(h), nil
+	}
+	if n, ok := v.protocolActor(id); ok {
+		if n.Kind == "session" {
+			if w.addSessions(&root, n.ID); len(root.Children) > 0 {
+				n = root.Children[0]
+			}
+		}
+		return n, nil
+	}
+	w.addObjects(&root, slices.DeleteFunc(v.supervisor.TopLevel(), func(h *actors.Host) bool { return !strings.HasPrefix(h.Name(), id) }))
+	if len(root.Children) == 0 {
+		return Node{}, unknownID(id)
+	}
+	return root, nil
+}
+
+// A treeWalk builds a tree of bounded size.
+type treeWalk struct {
+	v     *Vat
+	width int // children of one actor
+	left  int // objects in all
+}
+
+// addSessions adds the session with the id only to root, or all sessions if only is "".
+func (w *treeWalk) addSessions(root *Node, only string) {
+	w.v.local.Loop.Run(func() {
+		for _, s := range w.v.core.Sessions() {
+			if len(root.Children) == w.width && only == "" {
+				root.More++
+				continue
+			}
+			if n := sessionNode(s); only == "" || n.ID == only {
+				entries, all := w.v.entries(s, w.width), s.Counts()
+				n.Children = append(n.Children, entries...)
+				n.More = all.Questions + all.Answers + all.Imports + all.Exports + all.Embargoes - len(entries)
+				root.Children = append(root.Children, n)
+			}
+		}
+	})
+	for _, n := range root.Children {
+		w.v.nameMethods(n.Children)
+	}
+}
+
+func (w *treeWalk) addObjects(parent *Node, all []*actors.Host) {
+	shown := notable(all, min(w.width, w.left))
+	w.left -= len(shown)
+	parent.More += len(all) - len(shown)
+	slices.SortFunc(shown, func(a, b *actors.Host) int { return strings.Compare(a.Name(), b.Name()) })
+	for _, h := range shown {
+		parent.Children = append(parent.Children, w.object(h))
+	}
+}
+
+// notable returns up to n of all: first those that keep calls waiting, then busy ones, failed ones, and the oldest.
+func notable(all []*actors.Host, n int) []*actors.Host {
+	if len(all) <= n {
+		return all
+	}
+	var byRank [4][]*actors.Host
+	for _, h := range all {
+		rank := 3
+		switch state, calls := h.State(); {
+		case state != "serving" || h.Blocked() > 0:
+			rank = 0
+		case calls > 0:
+			rank = 1
+		case h.History().LastFailure != "":
+			rank = 2
+		}
+		if len(byRank[rank]) < n {
+			byRank[rank] = append(byRank[rank], h)
+		}
+	}
+	return slices.Concat(byRank[:]...)[:n]
+}
+
+func (w *treeWalk) object(h *actors.Host) Node {
+	history := h.History()
+	n := Node{
+		Kind: "object", ID: h.Name(), Name: h.Name(), Blocked: h.Blocked(),
+		Restarts: history.Restarts, LastFailure: history.LastFailure, FailedAt: history.FailedAt,
+	}
+	if parent := h.Parent(); parent != nil {
+		n.Name = strings.TrimPrefix(n.ID, parent.Name()+"/")
+	}
+	n.State, n.Mailbox = h.State()
+	n.Running = w.v.describeOldest(w.v.local.ActiveOn(h), maxRunningRows)
+	w.addObjects(&n, h.Children())
+	return n
+}
