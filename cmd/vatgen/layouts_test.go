@@ -66,6 +66,12 @@ func TestLayouts(t *testing.T) {
 		{"odd comments", []any{files{"a/a.capnp": "# +build ignore\nstruct A {\n # \ufeffpasted\n # +build windows\n}\n" +
 			`struct B $Go.doc("a\x00b\xff\rc") {}`}, "a/a.capnp"}, "a/a.vat.go"},
 		{"odd $Go.name", []any{files{"a/a.capnp": `struct A { a @0 :Text $Go.name("a-b"); }`}, "a/a.capnp"}, `$Go.name("a-b")`},
+		{"generic base with an interface", []any{files{"a/a.capnp": "interface B(T) { get @0 () -> (v :T, n :Int8); } interface C(U) extends(B(U)) {}" +
+			"interface D extends(C(D), B(D)) {}"}, "a/a.capnp"}, "a/a.vat.go"},
+		{"inherited names of extra forms", []any{files{"a/a.capnp": "struct R { b @0 :B; } interface B { addAll @0 (); getInPlace @1 (); buyEarly @2 (); }" +
+			"interface C extends(B) { add @0 (n :Int8) -> stream; get @1 () -> (d :Data); buy @2 () -> R; }"}, "a/a.capnp"}, "a/a.vat.go"},
+		{"default of a generic struct", []any{files{"a/a.capnp": "struct B(T) { union { v @0 :T; n @1 :Void; } } struct C(U) { b @0 :B(U) = (); }"},
+			"a/a.capnp"}, "a/a.vat.go"},
 		{"generic base twice", []any{files{"a/a.capnp": "interface S(T) { get @0 () -> (v :T); } interface A extends(S(Text), S(Data)) {}"}, "a/a.capnp"},
 			"extends S twice"},
 
@@ -148,5 +154,16 @@ func TestLongChains(t *testing.T) {
 		if short, long := allocations(20), allocations(80); long > 6*short {
 			t.Errorf("%s: %.0f allocations for 20 structs, and %.0f for 80", name, short, long)
 		}
+	}
+}
+
+// TestDoublingStructs generates structs that each contain the previous one twice. Expanding them would never end.
+func TestDoublingStructs(t *testing.T) {
+	schema := "struct S0 {}\n"
+	for i := range 60 {
+		schema += fmt.Sprintf("struct S%d { a @0 :S%d; b @1 :S%d; }\n", i+1, i, i)
+	}
+	if err := run([]string{filepath.Join(newModule(t, withIDs("a", map[string]string{"a.capnp": schema})), "a/a.capnp")}); err != nil {
+		t.Error(err)
 	}
 }

@@ -25,13 +25,16 @@ type containment struct {
 	r      *Request
 	fields map[*Node][]Field // these fields
 	rank   map[*Node]int     // A node leads only to nodes of the same or a lower rank.
+
+	// The longest chain that begins at a node, and the number of structs in it when all are expanded. With cycles, these are estimates.
+	height, size map[*Node]float64
 }
 
 // newContainment returns the graph for the fields that by accepts. It ranks the nodes by Tarjan's algorithm, which finds
 // the strongly connected components in reverse topological order. The ranks spare most searches, which would take cubic time
 // for a long chain of structs.
 func newContainment(r *Request, by func(Field) bool) *containment {
-	c := &containment{r, map[*Node][]Field{}, map[*Node]int{}}
+	c := &containment{r, map[*Node][]Field{}, map[*Node]int{}, map[*Node]float64{}, map[*Node]float64{}}
 	var stack []*Node
 	depth := map[*Node]int{} // in stack
 	var visit func(*Node) int
@@ -47,6 +50,8 @@ func newContainment(r *Request, by func(Field) bool) *containment {
 			for _, t := range parts(f.Type) {
 				if isStruct(t) {
 					lowest = min(lowest, visit(r.nodes[t.ID]))
+					c.height[n] = max(c.height[n], c.height[r.nodes[t.ID]]+1)
+					c.size[n] += c.size[r.nodes[t.ID]] + 1
 				}
 			}
 		}
@@ -65,6 +70,15 @@ func newContainment(r *Request, by func(Field) bool) *containment {
 		}
 	}
 	return c
+}
+
+// NestingCost estimates the steps that go/types takes to look for structs that contain themselves. It expands each struct, and compares
+// each part with all structs around it.
+func (r *Request) NestingCost() (steps float64) {
+	for n, size := range r.inside.size {
+		steps += size * r.inside.height[n]
+	}
+	return steps
 }
 
 func isStruct(t types.Type) bool { return t.Kind == types.Struct || t.Kind == types.Group }

@@ -31,6 +31,9 @@ type verifier struct {
 // maxShown is the number of type errors that verify reports. Later ones often follow from the first.
 const maxShown = 6
 
+// maxNestingCost is the cost beyond which verify doesn't check types: that of a chain of 300 structs, or a tenth of a second.
+const maxNestingCost = 1e7
+
 // verify returns an error if Go could not build the output.
 func (l *Load) verify() error {
 	v := &verifier{l, token.NewFileSet(), map[string][]*ast.File{}, map[string]*types.Package{}, map[string][]string{}}
@@ -40,6 +43,7 @@ func (l *Load) verify() error {
 			folders[filepath.Dir(file)] = true
 		}
 	}
+	isTooNested := l.Request.NestingCost() > maxNestingCost
 	for _, dir := range slices.Sorted(maps.Keys(folders)) {
 		m, err := moduleOf(dir)
 		if err != nil {
@@ -52,6 +56,9 @@ func (l *Load) verify() error {
 		}
 		if err := cmp.Or(v.checkFiles(dir), v.checkImports(dir, m)); err != nil {
 			return fmt.Errorf("the code in %s would not build: %w", shortened(dir), err)
+		}
+		if isTooNested {
+			continue
 		}
 		if v.check(m.packagePath(dir), dir); len(v.found[dir]) > 0 {
 			shown := v.found[dir][:min(len(v.found[dir]), maxShown)]
