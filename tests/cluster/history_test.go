@@ -72,13 +72,16 @@ var models = map[string]model{
 		}
 		return got == unknown || got == state, state
 	},
-	// An account adds an amount, which can be negative, and returns its balance.
-	"account": func(state, do, got string) (bool, string) {
-		balance, _ := strconv.Atoi(state)
-		amount, _ := strconv.Atoi(do)
-		state = strconv.Itoa(balance + amount)
-		return got == unknown || got == state, state
-	},
+	"account": addsAmounts,
+	"wallet":  addsAmounts,
+}
+
+// addsAmounts is the model of an object that adds an amount, which can be negative, and returns its balance.
+func addsAmounts(state, do, got string) (bool, string) {
+	balance, _ := strconv.Atoi(state)
+	amount, _ := strconv.Atoi(do)
+	state = strconv.Itoa(balance + amount)
+	return got == unknown || got == state, state
 }
 
 // patienceWithHistory is how long the search for an order may take. That of a right history takes milliseconds.

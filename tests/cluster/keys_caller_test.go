@@ -28,6 +28,8 @@ type keyCalls struct {
 	Wrong     []string
 	Events    int // that the follower has got
 	Emitting  int // acknowledged calls with events
+	Halves    int // of transfers between wallets
+	Repeated  int // further calls for them
 }
 
 // A move is an object's way from one process to the next, as a caller saw it.

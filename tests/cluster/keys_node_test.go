@@ -49,6 +49,7 @@ func (p *party) serveKeys(ctx context.Context, database string) error {
 		saved.KindOf("door", roomapi.RoomMethods, func(context.Context, roomapi.Recipe) (roomapi.RoomServer, error) {
 			return &door{party: p}, nil
 		}),
+		saved.KindOf("wallet", roomapi.RoomMethods, func(context.Context, roomapi.Recipe) (roomapi.RoomServer, error) { return wallet{}, nil }),
 		saved.KindOf("register", roomapi.RoomMethods, openRegister),
 		saved.KindOf("list", roomapi.RoomMethods, func(_ context.Context, r roomapi.Recipe) (roomapi.RoomServer, error) {
 			return &list{Recipe: r}, nil

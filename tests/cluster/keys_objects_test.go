@@ -142,3 +142,25 @@ func (x *account) Read(ctx context.Context, _ uint32) ([]string, error) {
 	}
 	return lines, err
 }
+
+// A wallet adds every amount that it gets. Only idempotency keys keep a repeated call from counting twice.
+type wallet struct{ roomapi.RoomServer }
+
+func (wallet) Say(ctx context.Context, text string) (_ uint32, balance string, err error) {
+	amount, _ := strconv.Atoi(text)
+	old, _, err := readBalance(ctx, "balance")
+	if err != nil {
+		return 0, "", err
+	}
+	balance = fmt.Sprint(int(old) + amount)
+	write := saved.Write
+	if amount%2 == 0 {
+		write = saved.StartWrite
+	}
+	return 0, balance, write(ctx, saved.Entries(saved.Entry{Key: "balance", Value: []byte(balance)}))
+}
+
+func (wallet) Read(ctx context.Context, _ uint32) ([]string, error) {
+	balance, _, err := readBalance(ctx, "balance")
+	return []string{fmt.Sprint(balance)}, err
+}

@@ -34,7 +34,7 @@ const (
 	keyServers = 4
 	keyCallers = 2 // nodes that only call, one in each half of the network
 	ledgers    = 6
-	witnesses  = 24 // at each node that calls
+	witnesses  = 28 // at each node that calls
 )
 
 // TestHostsServeKeys calls objects by key while random faults hit their nodes, the network and the database server. No line and no reminder that was
@@ -227,6 +227,7 @@ func (c *campaign) checkCalls() {
 			c.Errorf("%s: %s", n.Name, w)
 		}
 		c.Logf("%s has followed %d events, among them those of its %d acknowledged calls", n.Name, r.Calls.Events, r.Calls.Emitting)
+		c.Logf("%s has made %d transfers with idempotency keys, and repeated their calls %d times", n.Name, r.Calls.Halves/2, r.Calls.Repeated)
 		maps.Copy(numbers, r.Calls.Numbers)
 		for text, count := range r.Calls.Failures {
 			failures[text] += count

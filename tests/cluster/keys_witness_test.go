@@ -19,12 +19,13 @@ import (
 
 	"github.com/vatwork/vatwork/examples/rooms/roomapi"
 	"github.com/vatwork/vatwork/saved"
+	"github.com/vatwork/vatwork/vat"
 )
 
 // newObjects is after how long witnesses go on to new objects, so that each history stays short. Most outages are shorter.
 const newObjects = 8 * time.Second
 
-// A witness calls lists, registers or accounts, and records its calls. At each node that calls, there is one with the same number, which calls the same
+// A witness calls lists, registers, accounts or wallets, and records its calls. At each node that calls, there is one with the same number, which calls the same
 // objects.
 type witness struct {
 	keyCaller
@@ -68,7 +69,7 @@ func (r *recorder) close() error {
 }
 
 func (w *witness) run() {
-	kinds := []func(key string){w.callList, w.callRegister, w.callAccount}
+	kinds := []func(key string){w.callList, w.callRegister, w.callAccount, w.callWallet}
 	for {
 		select {
 		case <-w.stop:
@@ -103,7 +104,7 @@ func (w *witness) ask(object, do string, f func(context.Context, roomapi.Room) (
 		return ""
 	}
 	c.Ended = monotonic()
-	// A list or an account remembers what it has done, and returns the same again. All others return the result of the last attempt. Earlier attempts to
+	// A list, an account or a wallet returns the same again for a repeated call. All others return the result of the last attempt. Earlier attempts to
 	// change a register are calls of their own: they can't change it after this one has ended.
 	if kind == "register" && do != "" && last > c.Began {
 		w.recorder.add(call{object, do, unknown, c.Began, c.Ended})
@@ -195,6 +196,24 @@ func (w *witness) callAccount(key string) {
 	w.all.mu.Lock()
 	defer w.all.mu.Unlock()
 	w.all.Reminders = append(w.all.Reminders, time.Since(left))
+}
+
+// callWallet transfers an amount between two wallets. It repeats each half until it is answered, and sometimes after that.
+func (w *witness) callWallet(key string) {
+	amount, transfer := 1+rand.IntN(1000), w.newText()
+	for i, object := range []string{"wallet/" + key, "wallet/" + key + "b"} {
+		half, attempts := strconv.Itoa(amount*(2*i-1)), 0
+		w.ask(object, half, func(ctx context.Context, room roomapi.Room) (balance string, err error) {
+			for isDone := false; !isDone; isDone = err != nil || rand.IntN(5) > 0 {
+				attempts++
+				_, balance, err = room.Say(vat.WithIdempotencyKey(ctx, transfer), half)
+			}
+			return balance, err
+		})
+		w.all.mu.Lock()
+		w.all.Halves, w.all.Repeated = w.all.Halves+1, w.all.Repeated+attempts-1
+		w.all.mu.Unlock()
+	}
 }
 
 // lookAgain records the states of all objects that the witnesses of a node have called.

@@ -28,13 +28,13 @@ import (
 // keysRelease is the first release with objects by key. It has no StartWrite, feeds or reminders with names.
 const keysRelease = "7a80b8e"
 
-// buildOldRooms returns the path of examples/rooms, as that release has it.
-func buildOldRooms(t *testing.T) string {
+// buildOldRooms returns the path of examples/rooms, as a release has it.
+func buildOldRooms(t *testing.T, release string) string {
 	folder := t.TempDir()
-	if out, err := exec.Command("git", "-C", "../..", "archive", "-o", folder+"/release.tar", keysRelease).CombinedOutput(); err != nil {
+	if out, err := exec.Command("git", "-C", "../..", "archive", "-o", folder+"/release.tar", release).CombinedOutput(); err != nil {
 		t.Skipf("the release is not in this clone: %v: %s", err, out)
 	}
-	build := exec.Command("sh", "-c", "tar -xf release.tar && GOWORK=off go build -o rooms ./examples/rooms")
+	build := exec.Command("sh", "-c", "tar -xf release.tar && GOWORK=off go build -trimpath -o rooms ./examples/rooms")
 	build.Dir = folder
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
@@ -75,7 +75,7 @@ type update struct {
 // rooms at the same time. No line and no event may be lost.
 func TestHostsUpdate(t *testing.T) {
 	longtests.Only(t)
-	oldRooms := buildOldRooms(t)
+	oldRooms := buildOldRooms(t, keysRelease)
 	t.Run("file", func(t *testing.T) { testUpdate(t, oldRooms, "") })
 	t.Run("PostgreSQL", func(t *testing.T) {
 		database := pg.New(t)
@@ -87,7 +87,8 @@ func TestHostsUpdate(t *testing.T) {
 	})
 }
 
-func testUpdate(t *testing.T, oldRooms, database string) {
+// newUpdate starts the client's node.
+func newUpdate(t *testing.T, oldRooms, database string) *update {
 	u := &update{T: t, database: database, oldRooms: oldRooms, lines: map[string][]string{}, emitted: map[string][]string{}, hosts: map[string]int{}}
 	var err error
 	u.folder, err = os.MkdirTemp("", "vw") // a short path, for sockets
@@ -96,8 +97,12 @@ func testUpdate(t *testing.T, oldRooms, database string) {
 	t.Setenv("XDG_CONFIG_HOME", filepath.Join(u.folder, "config"))
 	u.client, err = vatwork.Start(t.Context(), vatwork.Config{Name: "people", Data: u.folder + "/people"})
 	u.must(err)
-	defer u.client.Close()
+	t.Cleanup(func() { u.client.Close() })
+	return u
+}
 
+func testUpdate(t *testing.T, oldRooms, database string) {
+	u := newUpdate(t, oldRooms, database)
 	var people sync.WaitGroup
 	talking, stopTalking := context.WithCancel(t.Context())
 	defer people.Wait()
