@@ -41,7 +41,7 @@ func testFailovers(t *testing.T, driver string) {
 	if driver == "pgx" {
 		program = buildWithPgx(t)
 	}
-	c := startCampaign(t, w, primary.Server, func(n *process) { n.Driver, n.program = driver, program })
+	c := startCampaign(t, w, primary.Server, func(n *process) { n.Driver, n.program, n.Idle = driver, program, time.Minute })
 	c.must(w.host(primary.host).do(primary.Create))
 	access := "local all all trust\nhost all,replication all samenet trust\n"
 	c.must(os.WriteFile(filepath.Join(primary.Data(), "pg_hba.conf"), []byte(access), 0o600))

@@ -32,7 +32,7 @@ const ownFile = "objects.db"
 
 // serveKeys serves objects by key from the database with the given address, or from ownFile.
 func (p *party) serveKeys(ctx context.Context, database string) error {
-	options := saved.ServeOptions{Idle: 300 * time.Millisecond}
+	options := saved.ServeOptions{Idle: cmp.Or(p.Idle, 300*time.Millisecond)}
 	if database != ownFile {
 		pool, err := sql.Open(cmp.Or(p.Driver, "postgres"), database)
 		if err != nil {

@@ -42,6 +42,7 @@ type setup struct {
 	GossipKey string
 	Join      []string
 	Takeover  time.Duration // see postgres.Options
+	Idle      time.Duration // see saved.ServeOptions; 0 means that objects soon sleep
 	Driver    string        // for database/sql; "" means lib/pq
 }
 
