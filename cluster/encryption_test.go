@@ -55,6 +55,7 @@ func withStranger(t *testing.T, isOpen bool, f func(t *testing.T, s stranger)) {
 		config := func(name string) Config {
 			cfg := configOf(name)
 			connect(&cfg)
+			cfg.Timing.StreamTimeout = fast.ProbeInterval // Gossip goes on while the node waits, which slows fuzzing down.
 			if cfg.Open = isOpen; isOpen {
 				cfg.Keys = nil
 			}

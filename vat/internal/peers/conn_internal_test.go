@@ -3,7 +3,9 @@ package peers
 import (
 	"testing"
 
+	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
+	"github.com/vatwork/vatwork/vat/internal/session"
 	"github.com/vatwork/vatwork/vat/internal/wire"
 )
 
@@ -20,5 +22,26 @@ func TestSmallBuffer(t *testing.T) {
 	frame, err := c.appendSmall(out)
 	if err != nil || cap(c.small.frames) > frameOverhead {
 		t.Errorf("a frame of %d bytes keeps %d: %v", len(frame), cap(c.small.frames), err)
+	}
+}
+
+// A session does not keep the memory of a burst of messages.
+func TestBurstIsForgotten(t *testing.T) {
+	network, err := transport.NewMemory().Vat("a", transport.Config{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer network.Close()
+	core := session.New(session.Config{ID: "plain:a"})
+	p := &peer{all: New(Config{Network: network, Core: core}), session: core.Session("plain:b")}
+	p.session.Open(session.AllFeatures)
+	for _, burst := range []int{10, 10 * maxSpare} {
+		for range burst {
+			p.session.Bootstrap()
+		}
+		p.send()
+		if isKept := cap(p.spare) >= burst; isKept != (burst < maxSpare) {
+			t.Errorf("after %d messages, there is room for %d", burst, cap(p.spare))
+		}
 	}
 }

@@ -9,10 +9,16 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/turns"
 )
 
+// maxSpare is how many messages the slice may have room for that a session reuses. One burst must not cost it memory
+// for good.
+const maxSpare = 1024
+
 // send encodes the messages of the session, between turns. The task that it returns writes them.
 func (p *peer) send() turns.Task {
 	out := p.session.Take(p.spare)
-	p.spare = out
+	if p.spare = out; cap(out) > maxSpare {
+		p.spare = nil
+	}
 	for i := range out {
 		if err := p.encode(out[i:]); err != nil {
 			p.all.cfg.Logger.Error("message cannot be sent", "peer", p.id, "err", err)
