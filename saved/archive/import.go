@@ -21,7 +21,8 @@ type Options struct {
 	Only []string
 
 	// Rename maps kinds in the export to their new names. Saved references follow. The objects move to other slots, so
-	// their events get new numbers, and followers have to begin without a cursor.
+	// their events get new numbers, and followers have to begin without a cursor. The idempotency keys of objects that
+	// have stored nothing else don't follow.
 	Rename map[string]string
 
 	// SkipDamaged accepts an export with damaged entries, and leaves those out.

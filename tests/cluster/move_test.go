@@ -85,7 +85,9 @@ func moveOldData(t *testing.T, oldRooms string) {
 	move(false)
 
 	u.database = ""
-	defer u.startNew("node")()
+	stop = u.startNew("node")
 	talk("in a file again")
+	stop()
+	defer u.startOld("node")() // Only its rooms can be read.
 	u.checkLines()
 }

@@ -5,6 +5,7 @@ package command
 import (
 	"context"
 	"database/sql"
+	"encoding/binary"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -14,13 +15,15 @@ import (
 	"testing"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/vatwork/vatwork/examples/rooms/roomapi"
+	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/internal/testutil/pg"
 	"github.com/vatwork/vatwork/saved"
+	"github.com/vatwork/vatwork/saved/archive"
+	"github.com/vatwork/vatwork/saved/database"
 	"github.com/vatwork/vatwork/saved/postgres"
+	"github.com/vatwork/vatwork/vat/ref"
 )
 
 func startPostgres(t *testing.T) string {
@@ -66,21 +69,7 @@ func TestMoveManyObjects(t *testing.T) {
 	address := startPostgres(t)
 	for _, count := range []int{10_000, 100_000} {
 		from, to, files := shortFolder(t), shortFolder(t), t.TempDir()
-		h := startHouse(t, from, "room")
-		var callers errgroup.Group
-		callers.SetLimit(500)
-		for i := range count {
-			callers.Go(func() error {
-				room, err := saved.Lookup[roomapi.Room](t.Context(), h.node, "room", fmt.Sprint(i))
-				if err == nil {
-					defer room.Release()
-					_, _, err = room.Say(t.Context(), strings.Repeat("x", 200))
-				}
-				return err
-			})
-		}
-		check(t, callers.Wait())
-		h.stop()
+		fillFolder(t, from, count)
 		direct, says := []string{"--postgres", address, "--store", fmt.Sprint(count)}, fmt.Sprint(count, " objects")
 		file := func(i int) string { return filepath.Join(files, fmt.Sprint(i)) }
 		began := time.Now()
@@ -101,6 +90,42 @@ func TestMoveManyObjects(t *testing.T) {
 		if len(exports) != 1 || growth > 24 {
 			t.Errorf("%d different exports, or too much memory", len(exports))
 		}
+		h := startHouse(t, to, "room")
+		if got := say(t, saved.At[roomapi.Room](h.node, "room", fmt.Sprint(count-1)), "next"); got != 2 {
+			t.Errorf("the last room's next line has the number %d, want 2", got)
+		}
+		h.stop()
+	}
+}
+
+// fillFolder stores rooms with one line and one event each. Calling them would take much longer than moving them.
+func fillFolder(t *testing.T, path string, count int) {
+	folder, err := archive.OpenFolder(path)
+	check(t, err)
+	defer folder.Close()
+	marshal := func(x ref.Struct) []byte {
+		b, err := ref.Marshal(x)
+		check(t, err)
+		return b
+	}
+	var slots [database.Slots][]database.Row
+	line, recipe := []byte(strings.Repeat("x", 200)), marshal(&roomapi.Recipe{Said: 1})
+	for i := range count {
+		key := fmt.Sprint(i)
+		id := storeapi.KeyID("room", key)
+		slot := storeapi.SlotOf(id)
+		number := int64(len(slots[slot])/4 + 1)
+		for key, value := range map[string][]byte{
+			"o" + id:          marshal(&storeapi.Object{Kind: "room", Key: key, Recipe: recipe}),
+			"e" + id + "0001": line,
+			"broom":           marshal(&storeapi.Bounds{Last: number}),
+			string(binary.BigEndian.AppendUint64([]byte("froom/"), uint64(number))): marshal(&storeapi.Event{Number: number, Key: key, Data: line}),
+		} {
+			slots[slot] = append(slots[slot], database.Row{Part: slot, Entry: database.Entry{Key: key, Value: value}})
+		}
+	}
+	for _, rows := range slots {
+		check(t, folder.Put(t.Context(), rows))
 	}
 }
 
@@ -110,7 +135,7 @@ func heapGrowth(f func()) (most float64) {
 	var watcher sync.WaitGroup
 	watcher.Go(func() {
 		var m runtime.MemStats
-		for lowest := ^uint64(0); ctx.Err() == nil; time.Sleep(300 * time.Millisecond) {
+		for lowest := ^uint64(0); ctx.Err() == nil; time.Sleep(time.Second) {
 			runtime.GC()
 			runtime.ReadMemStats(&m)
 			lowest = min(lowest, m.HeapAlloc)
