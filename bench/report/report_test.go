@@ -29,6 +29,17 @@ func TestText(t *testing.T) {
 	}
 }
 
+func TestHandoffLeadsWithAnswer(t *testing.T) {
+	var b strings.Builder
+	err := Text(&b, []suite.Row{
+		{Bench: "handoff", Case: "handoff", System: "vatwork", Transport: "tcp", Mode: "x64", Micros: 50, Rate: 20000},
+		{Bench: "handoff", Case: "handoff", System: "vatwork", Transport: "tls", Mode: "x64", Micros: 100, Rate: 10000, P50: 600, P99: 900},
+	})
+	if want := "10000 handoffs per second over TLS, 64 at a time: p50 600 µs, p99 900 µs\n"; err != nil || !strings.HasPrefix(b.String(), want) {
+		t.Errorf("Text() = %v, and doesn't begin with %q:\n%s", err, want, &b)
+	}
+}
+
 // TestTextColumns has a last cell below a row without ratios.
 func TestTextColumns(t *testing.T) {
 	var b strings.Builder

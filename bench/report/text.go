@@ -9,10 +9,11 @@ import (
 	"github.com/vatwork/vatwork/bench/suite"
 )
 
-// Text writes one table for each bench, for a terminal.
+// Text writes one table for each bench, for a terminal. That of handoffs comes after its answer.
 func Text(w io.Writer, rows []suite.Row) error {
 	for _, b := range byBench(rows) {
 		var table strings.Builder
+		table.WriteString(handoffAnswer(b.rows))
 		fmt.Fprintf(&table, "%s: %s\n", b.Name, b.What)
 		t := tabwriter.NewWriter(&table, 0, 0, 2, ' ', 0)
 		for _, line := range cells(b.rows) {
@@ -26,6 +27,30 @@ func Text(w io.Writer, rows []suite.Row) error {
 		}
 	}
 	return nil
+}
+
+// handoffAnswer returns what Vatwork's handoffs cost over TLS, which nodes use, or "" if rows don't say.
+func handoffAnswer(rows []suite.Row) string {
+	measured := map[string]suite.Row{}
+	for _, r := range rows {
+		if r.Bench == "handoff" && r.Transport == "tls" && r.Error == "" {
+			measured[r.Case+", "+r.Mode] = r
+		}
+	}
+	var text strings.Builder
+	if r, ok := measured["handoff, x64"]; ok {
+		fmt.Fprintf(&text, "%.0f handoffs per second over TLS, 64 at a time: p50 %.0f µs, p99 %.0f µs\n", r.Rate, r.P50, r.P99)
+	}
+	if r, ok := measured["handoff, serial"]; ok {
+		fmt.Fprintf(&text, "Alone, a handoff and its first call take %.0f µs.\n", r.P50)
+	}
+	if direct, proxied := measured["call, serial"].P50, measured["proxied call, serial"].P50; direct > 0 && proxied > 0 {
+		fmt.Fprintf(&text, "Later calls take %.0f µs directly, and %.0f µs if proxied.\n", direct, proxied)
+	}
+	if text.Len() > 0 {
+		text.WriteString("To measure your own cluster, run: vatnode bench handoff --help\n\n")
+	}
+	return text.String()
 }
 
 // Markdown replaces the text between these marks.

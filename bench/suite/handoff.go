@@ -15,10 +15,14 @@ type trio struct {
 	brokerAddr string
 }
 
-// trio starts a trio of a system.
+// trio starts a trio of a system over TCP.
 func (s *benchRun) trio(ctx context.Context, system *systems.System) trio {
-	host := s.connect(ctx, overTCP(system), 3)
-	broker := s.connect(ctx, role{System: system.Name, Transport: systems.TCP, Host: host.peer.addr}, 3)
+	return s.trioOver(ctx, system, systems.TCP)
+}
+
+func (s *benchRun) trioOver(ctx context.Context, system *systems.System, transport systems.Transport) trio {
+	host := s.connect(ctx, role{System: system.Name, Transport: transport}, 3)
+	broker := s.connect(ctx, role{System: system.Name, Transport: transport, Host: host.peer.addr}, 3)
 	t := trio{host.subject, broker.Caller.(systems.Object), broker.peer.addr}
 	t.usage = usageOf(host.peer, broker.peer)
 	s.given(ctx, t, wire.SourceHost) // Otherwise, Alice's session with the host would be idle after each handoff.
@@ -37,18 +41,25 @@ var trioSystems = []*systems.System{systems.Vatwork, systems.VatworkProxied, sys
 
 // setUpHandoff adds handoffs, and a plain call of each system for comparison.
 func setUpHandoff(ctx context.Context, s *benchRun) {
+	s.addHandoffs(s.trioOver(ctx, systems.Vatwork, systems.TLS))
+	proxied := s.trioOver(ctx, systems.VatworkProxied, systems.TLS)
+	s.addCallers(proxied.doing("proxied call", smallCall(s.given(ctx, proxied, wire.SourceHost))), 1)
 	for _, system := range append([]*systems.System{systems.VatworkCapnpGo}, trioSystems...) {
 		t := s.trio(ctx, system)
-		s.addCallers(t.doing("call", t.op), 1, 64)
-		handoff := t.doing("handoff", func(ctx context.Context) error { return systems.Handoff(ctx, t.broker, small) })
-		handoff.before, handoff.slice = t.broker.Stock, 1000
-		s.addCallers(handoff, 1, 64)
+		s.addHandoffs(t)
 		if system == systems.Vatwork {
 			s.addCold(ctx, t)
 		}
 	}
 	s.addCppHandoffs(ctx)
 	s.addFloor(ctx, 3, "call", "handoff")
+}
+
+func (s *benchRun) addHandoffs(t trio) {
+	s.addCallers(t.doing("call", t.op), 1, 64)
+	handoff := t.doing("handoff", func(ctx context.Context) error { return systems.Handoff(ctx, t.broker, small) })
+	handoff.before, handoff.slice = t.broker.Stock, 1000
+	s.addCallers(handoff, 1, 64)
 }
 
 // addCold adds handoffs in which the recipient has to dial the host, because each has a new recipient.
