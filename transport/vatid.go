@@ -45,7 +45,8 @@ func ParseVatID(s string) (VatID, error) {
 
 // KeyVatID returns the id of the vat that holds the private half of key.
 func KeyVatID(key ed25519.PublicKey) VatID {
-	return VatID(keyPrefix + hex.EncodeToString(key))
+	var text [len(keyPrefix) + 2*ed25519.PublicKeySize]byte // Each handoff decodes three ids.
+	return VatID(hex.AppendEncode(append(text[:0], keyPrefix...), key))
 }
 
 // PublicKey returns the key that id stands for, and false for a plain or malformed id. The caller owns it.

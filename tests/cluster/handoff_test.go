@@ -28,7 +28,7 @@ func require(t *testing.T, err error) {
 	}
 }
 
-// roleVariable has the arguments of a test that another test runs as a process.
+// roleVariable has the arguments of a process that a test has started.
 const roleVariable = "VATWORK_TEST_ROLE"
 
 // startIn starts cmd in a namespace, and kills it at the end of the test.
@@ -41,18 +41,20 @@ func startIn(t *testing.T, host namespace, cmd *exec.Cmd) *exec.Cmd {
 	return cmd
 }
 
-// roleCommand returns a command that runs the test with that name, which gets args from roleArguments.
-func roleCommand(t *testing.T, name string, args ...string) *exec.Cmd {
+// roleCommand returns a command that runs the same test again, which gets args from roleArguments.
+func roleCommand(t *testing.T, args ...string) *exec.Cmd {
 	self, err := os.Executable()
 	require(t, err)
+	name, _, _ := strings.Cut(t.Name(), "/")
 	cmd := exec.Command(self, "-test.run", "^"+name+"$")
 	cmd.Env, cmd.Stdout = append(os.Environ(), roleVariable+"="+strings.Join(args, "\n")), t.Output()
 	return cmd
 }
 
-func roleArguments(t *testing.T) []string {
+// roleArguments returns the arguments of roleCommand, or nil in the process of the test itself.
+func roleArguments() []string {
 	if os.Getenv(roleVariable) == "" {
-		t.Skip("another test runs this one as a process")
+		return nil
 	}
 	return strings.Split(os.Getenv(roleVariable), "\n")
 }
@@ -85,9 +87,8 @@ func (b restockingBroker) Get(ctx context.Context) (benchmark.Target, uint32, er
 	return x, 0, x.Resolve(ctx)
 }
 
-// TestRoleBroker serves a restockingBroker until SIGTERM.
-func TestRoleBroker(t *testing.T) {
-	args := roleArguments(t)
+// serveBroker serves a restockingBroker until SIGTERM.
+func serveBroker(t *testing.T, args []string) {
 	ctx, stop := signal.NotifyContext(t.Context(), syscall.SIGTERM)
 	defer stop()
 	n := startMember(t, args[0], "bob", args[1:]...)
@@ -98,13 +99,17 @@ func TestRoleBroker(t *testing.T) {
 // TestHostsBrokerRestart restarts a broker that has handed out 100,000 references, none of which was called.
 func TestHostsBrokerRestart(t *testing.T) {
 	longtests.Only(t)
+	if args := roleArguments(); args != nil {
+		serveBroker(t, args)
+		return
+	}
 	folder := newClusterFolder(t)
 	carol := startMember(t, folder, "carol")
 	alice := startMember(t, folder, "alice", carol.Member().GossipAddr())
 	require(t, vatwork.Publish(t.Context(), carol, "host", benchmark.NewMember(benchmark.Helper{IsMember: func() bool { return true }})))
 	broker := vatwork.Find[benchmark.Broker](alice, "broker")
 	startBob := func() *exec.Cmd {
-		bob := startIn(t, namespace{}, roleCommand(t, "TestRoleBroker", folder, carol.Member().GossipAddr(), alice.Member().GossipAddr()))
+		bob := startIn(t, namespace{}, roleCommand(t, folder, carol.Member().GossipAddr(), alice.Member().GossipAddr()))
 		for _, err := fetchOne(t, broker); err != nil; _, err = fetchOne(t, broker) {
 			time.Sleep(100 * time.Millisecond)
 		}

@@ -23,6 +23,10 @@ import (
 // how long small calls take meanwhile. The tests of package engine check both against a model of the link.
 func TestHostsStream(t *testing.T) {
 	longtests.Only(t)
+	if args := roleArguments(); args != nil {
+		map[string]func(*testing.T, string){"receiver": receiveStreams, "sender": sendStreams}[args[0]](t, args[1])
+		return
+	}
 	if os.Geteuid() != 0 {
 		runAsRoot(t)
 		return
@@ -36,8 +40,8 @@ func TestHostsStream(t *testing.T) {
 			for _, host := range hosts { // By default, a socket has at most 4 MiB in flight.
 				require(t, host.do(func() error { return os.WriteFile("/proc/sys/net/ipv4/tcp_wmem", []byte("4096 16384 16777216"), 0) }))
 			}
-			startIn(t, hosts[1], roleCommand(t, "TestRoleStreamReceiver", key))
-			require(t, startIn(t, hosts[0], roleCommand(t, "TestRoleStreamSender", string(identity.ID()))).Wait())
+			startIn(t, hosts[1], roleCommand(t, "receiver", key))
+			require(t, startIn(t, hosts[0], roleCommand(t, "sender", string(identity.ID()))).Wait())
 		})
 	}
 }
@@ -60,8 +64,8 @@ func startVat(t *testing.T, listen string, key *transport.Identity, cfg vat.Conf
 	return v
 }
 
-func TestRoleStreamReceiver(t *testing.T) {
-	key, err := transport.LoadIdentity(roleArguments(t)[0])
+func receiveStreams(t *testing.T, keyFile string) {
+	key, err := transport.LoadIdentity(keyFile)
 	require(t, err)
 	startVat(t, address(1)+":4000", key, vat.Config{Offer: files.NewFile(discard{})})
 	l, err := net.Listen("tcp", address(1)+":4001")
@@ -73,8 +77,8 @@ func TestRoleStreamReceiver(t *testing.T) {
 	}
 }
 
-func TestRoleStreamSender(t *testing.T) {
-	receiver, piece := transport.VatID(roleArguments(t)[0]), make([]byte, 64<<10)
+func sendStreams(t *testing.T, id string) {
+	receiver, piece := transport.VatID(id), make([]byte, 64<<10)
 	c, err := net.Dial("tcp", address(1)+":4001")
 	for ; err != nil; c, err = net.Dial("tcp", address(1)+":4001") {
 		time.Sleep(100 * time.Millisecond)

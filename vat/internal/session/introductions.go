@@ -23,6 +23,7 @@ const partOfRecipient = 4 // one recipient has one in so many of `Provisions` at
 type introductions struct {
 	pending  list.List  // of *introduction, oldest first
 	backlogs []*pairing // that have a backlog
+	spare    *pairing   // unused memory; may be nil
 }
 
 // introduced is the part of that state that belongs to one session.
@@ -69,16 +70,20 @@ func (s *Session) pairWith(host *Session) *pairing {
 		if s.pairs == nil {
 			s.pairs = map[*Session]*pairing{}
 		}
-		p = &pairing{recipient: s, host: host}
+		if p, s.vat.introductions.spare = s.vat.introductions.spare, nil; p == nil {
+			p = new(pairing)
+		}
+		*p = pairing{recipient: s, host: host}
 		s.pairs[host] = p
 	}
 	return p
 }
 
-func (p *pairing) removeIfEmpty() {
-	if p.open == 0 && !p.isListed {
+func (p *pairing) removeIfEmpty() (isRemoved bool) {
+	if isRemoved = p.open == 0 && !p.isListed; isRemoved {
 		delete(p.recipient.pairs, p.host)
 	}
+	return isRemoved
 }
 
 // isFull reports whether the recipient has used up its part. p may be nil.
@@ -154,9 +159,11 @@ func (e *entry) endIntroduction() {
 	e.introduction = nil
 	x.endPending()
 	x.moveTo(nil)
-	if x.pair != nil {
-		x.pair.open--
-		x.pair.removeIfEmpty()
+	if p := x.pair; p != nil {
+		p.open--
+		if p.removeIfEmpty() {
+			*p, e.s.vat.introductions.spare = pairing{}, p
+		}
 	}
 }
 

@@ -113,8 +113,10 @@ func (x *coder) vatID(o object, i int, id *rpc.VatID, role string) {
 		}
 		return
 	}
-	key, _ := transport.VatID(*id).PublicKey()
-	if !x.writes {
+	var key []byte
+	if x.writes {
+		key, _ = transport.VatID(*id).PublicKey()
+	} else {
 		key = x.bytes(to, 0, byteList)
 	}
 	switch {

@@ -42,6 +42,7 @@ type Table struct {
 
 	all     map[rpc.Introduction]*provision
 	invited map[rpc.VatID][]invitation // by recipient
+	spare   []invitation               // empty; the memory for the next recipient
 }
 
 // An invitation counts the provisions of one introducer for one recipient.
@@ -61,6 +62,9 @@ func (t *Table) IntroducersOf(recipient rpc.VatID) (all []rpc.VatID) {
 // countInvitation adds n to the provisions of introducer for recipient.
 func (t *Table) countInvitation(introducer, recipient rpc.VatID, n int) {
 	all := t.invited[recipient]
+	if all == nil {
+		all, t.spare = t.spare, nil
+	}
 	i := slices.IndexFunc(all, func(x invitation) bool { return x.introducer == introducer })
 	if i < 0 {
 		i, all = len(all), append(all, invitation{introducer: introducer})
@@ -70,6 +74,7 @@ func (t *Table) countInvitation(introducer, recipient rpc.VatID, n int) {
 	}
 	if t.invited[recipient] = all; len(all) == 0 {
 		delete(t.invited, recipient)
+		t.spare = all
 	}
 }
 
@@ -128,6 +133,16 @@ func (t *Table) Lift(at rpc.Introduction, embargo string) (ok bool) {
 
 // Accept answers a when its provision has come and its embargo is lifted.
 func (t *Table) Accept(a Accept) {
+	if p := t.all[a.Introduction()]; p != nil && p.capability != nil && a.Embargo == "" && p.isFor(&a) {
+		p.claimed()
+		a.Deliver(p.capability.Next().Hold())
+		return
+	}
+	t.park(a)
+}
+
+// park makes a wait, or refuses it.
+func (t *Table) park(a Accept) {
 	at := a.Introduction()
 	if reason := t.Ended.Reason(at); reason != nil && t.all[at] == nil {
 		a.Refuse(reason)
