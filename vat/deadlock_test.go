@@ -83,6 +83,22 @@ func (h *hall) give(g greeting.Greeter, from, to string) greeting.Greeter {
 	return h.keep(vat.FromClient[greeting.Greeter](h.at(to).Vat, capnp.Client(results.Probe().AddRef())))
 }
 
+func (h *hall) eachLink(f func(*transport.Link)) {
+	for _, from := range h.members {
+		for _, to := range h.members {
+			if from != to {
+				f(h.memory.Link(from.ID(), to.ID()))
+			}
+		}
+	}
+}
+
+// undelay ends the delays of all links, and lets the messages on them arrive.
+func (h *hall) undelay() {
+	h.eachLink(func(l *transport.Link) { l.Delay(0, nil) })
+	time.Sleep(time.Second)
+}
+
 func greetErr(ctx context.Context, g greeting.Greeter, name string) error {
 	_, err := g.Greet(ctx, name)
 	return err
@@ -106,6 +122,10 @@ func TestDeadlockOfTwoCallers(t *testing.T) {
 				}
 				a, b = h.spawn("one", "a", transfer(&toB)), h.spawn(second, "b", transfer(&toA))
 				toA, toB = h.give(a, "one", second), h.give(b, second, "one")
+				if second != "one" { // so that the probes of both actors are under way at the same time
+					h.link("one", second).Delay(50*time.Millisecond, nil)
+					h.link(second, "one").Delay(50*time.Millisecond, nil)
+				}
 				began, errs := time.Now(), make(chan error, 2)
 				go func() { errs <- greetErr(h.Context(), a, "transfer") }()
 				go func() { errs <- greetErr(h.Context(), b, "transfer") }()
@@ -119,6 +139,7 @@ func TestDeadlockOfTwoCallers(t *testing.T) {
 				if !strings.HasSuffix(err.Error(), ab) && !strings.HasSuffix(err.Error(), ba) {
 					h.Errorf("the error is %q, want %q or %q", err, ab, ba)
 				}
+				h.undelay()
 			}, "one", "two")
 		})
 	}
@@ -436,6 +457,8 @@ func (h *hall) runWaitGraph(r *rand.Rand) []*waiter {
 		}
 	}
 	synctest.Wait()
+	h.eachLink(func(l *transport.Link) { l.Delay(time.Duration(r.IntN(10))*time.Millisecond, nil) })
+	defer h.undelay()
 	began = time.Now()
 	ctx, cancel := context.WithTimeout(h.Context(), time.Hour)
 	defer cancel()
