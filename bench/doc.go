@@ -3,7 +3,7 @@
 //	go run ./bench handoff
 //
 // measures handoffs. `go run ./bench --help` lists the benches. Each vat is a process of its own, and all systems
-// take turns within one run. README.md in this folder has the results of a full run. Package suite measures, package
+// take turns within one run. README.md in this directory explains the method. Package suite measures, package
 // systems has the services to measure, and package report writes the results.
 //
 // # Benchmarks of package testing

@@ -11,7 +11,7 @@ import (
 )
 
 // tablesOfTests are the documents that have a table of cases, with the tests for each case.
-var tablesOfTests = []string{"vat/internal/tests/CONFORMANCE.md", "docs/security.md", "docs/grpc.md"}
+var tablesOfTests = []string{"vat/internal/tests/CONFORMANCE.md", "tests/README.md", "docs/comparison.md"}
 
 var (
 	namedTest = regexp.MustCompile("`((?:Test|Fuzz|Example)[A-Za-z0-9]+)(…?)`")
