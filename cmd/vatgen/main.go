@@ -123,8 +123,8 @@ import (
 const usage = `usage: vatgen [flags] greeting/greeting.capnp...  write Go code
        vatgen -against main                       find changes that break old programs
        vatgen id                                  print an id for a new schema
-       vatgen fmt [-l] [-w] [FILE or FOLDER]...   format schemas
-       vatgen compile -o PLUGIN FILE...           run the plugin of another language
+       vatgen fmt [-l] [-w] [FILE or DIR]...      format schemas
+       vatgen compile -o PLUGIN FILE...           run another language's plugin
 `
 
 func main() {
@@ -143,17 +143,17 @@ func run(args []string) error {
 	}
 	var o source.Options
 	flags := flag.NewFlagSet("vatgen", flag.ExitOnError)
-	flags.StringVar(&o.Out, "o", "", "`folder` for the code: absolute, or relative to the schema's folder, which is the default")
-	flags.Func("I", "another `folder` with schemas that are imported by a path with a slash in front", func(dir string) error {
+	flags.StringVar(&o.Out, "o", "", "output `directory`, absolute or relative to the schema (default: the schema's directory)")
+	flags.Func("I", "additional `directory` to search for absolute imports", func(dir string) error {
 		o.Imports = append(o.Imports, dir)
 		return nil
 	})
-	withCapnpGo := flags.Bool(source.CapnpGo, false, "also write the code of capnpc-go, into the folder "+source.CapnpGo+
+	withCapnpGo := flags.Bool(source.CapnpGo, false, "also write capnpc-go code to the directory "+source.CapnpGo+
 		". By default, it is written if the module has or imports that package")
-	withTypes := flags.Bool("ts", false, "also write the types for JavaScript, as in greeting"+typescript.Extension+". Later runs update them")
-	older := flags.String("against", "", "write no code, but compare the schemas with an older `version`: a Git revision, a folder or a file. "+
-		"Without schemas, compare all below this folder")
-	fail := flags.String("fail", failOnMessages, "exit with 1 if -against finds changes that break `messages`. With \"programs\", also if they break only these")
+	withTypes := flags.Bool("ts", false, "also write TypeScript types, such as greeting"+typescript.Extension+". Later runs update them")
+	older := flags.String("against", "", "compare the schemas with an older `version` (a Git revision, directory or file) instead of writing code. "+
+		"By default, all schemas under the current directory are compared")
+	fail := flags.String("fail", failOnMessages, "exit with 1 if -against finds changes that break `messages`. With \"programs\", also if they only break Go code")
 	flags.Usage = func() {
 		fmt.Fprint(flags.Output(), usage)
 		flags.PrintDefaults()

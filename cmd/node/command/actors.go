@@ -25,12 +25,12 @@ func newTreeCommand() *cobra.Command {
 	var width uint32
 	cmd := withJSON(newQuickQuery(&cobra.Command{
 		Use:   "tree [ID]",
-		Short: "Draw the actor tree of the node's vat",
-		Long: `Draws the actor tree of the node's vat: its sessions with their entries, and the supervision trees of its objects, with
-their restarts, last failures and running calls. The mailbox of an object counts the calls that run or wait.
+		Short: "Print the node's actor tree",
+		Long: `Prints the node's actor tree: its sessions and their entries, and its supervision trees with restarts, last failures
+and running calls. An object's mailbox size includes both running and queued calls.
 
-With ID it draws only that actor and its children, or the objects whose ids begin with ID. If an actor has more children
-than --width, it shows those that are busy or have failed first.`,
+With ID, it prints only that actor and its children, or the objects whose IDs start with ID. If an actor has more
+children than --width, busy and failed ones are shown first.`,
 		Example: "  vatnode tree --data carol\n  vatnode tree object/match --data carol",
 	}, func(ctx context.Context, q *query, args []string) error {
 		id := strings.Join(args, "")
@@ -57,10 +57,10 @@ func newCallsCommand() *cobra.Command {
 	var withInternal bool
 	cmd := withJSON(newQuickQuery(&cobra.Command{
 		Use:   "calls",
-		Short: "List the calls that run in the node",
-		Long: `Lists the calls that run in the node: first those that keep others waiting, then the oldest. QUEUED counts the calls that
-wait for each one to return or to call vat.Go. To find the call that is stuck, follow WAITS FOR until it is empty, or leads to
-another node. Of the objects that are no actors, it lists only those that a peer is calling or that keep calls waiting.`,
+		Short: "List running calls",
+		Long: `Lists the node's running calls, starting with those that block others and then the oldest. QUEUED is the number of
+calls waiting for each one to return or to call vat.Go. To find a stuck call, follow WAITS FOR until it is empty or
+leads to another node. Calls on plain objects are listed only if they come from a peer or block other calls.`,
 		Example: "  vatnode calls --data carol",
 	}, func(ctx context.Context, q *query, _ []string) error {
 		text, more, err := q.node.Calls(ctx, limit, withInternal)
@@ -82,7 +82,7 @@ another node. Of the objects that are no actors, it lists only those that a peer
 		})
 	}))
 	cmd.Flags().Uint32Var(&limit, "limit", 100, "how many calls to list")
-	cmd.Flags().BoolVar(&withInternal, "all", false, "list the calls that nodes make for themselves, too")
+	cmd.Flags().BoolVar(&withInternal, "all", false, "include the nodes' internal calls")
 	return cmd
 }
 
@@ -98,8 +98,8 @@ func newCancelCommand() *cobra.Command {
 	return newQuickQuery(&cobra.Command{
 		Use:   "cancel ID",
 		Short: "Cancel a running call",
-		Long: `Cancels a call. ID is from vatnode calls, or a question or an answer in vatnode tree. The caller gets an error at once, and
-the context of the method is canceled. If the method ignores its context and keeps its actor busy, use vatnode restart.`,
+		Long: `Cancels a call. ID comes from "vatnode calls", or is a question or answer in "vatnode tree". The caller gets an error
+immediately, and the method's context is canceled. If the method ignores its context, use "vatnode restart".`,
 		Example: "  vatnode cancel call/17 --data carol",
 	}, func(ctx context.Context, q *query, args []string) error {
 		found, err := q.node.Cancel(ctx, args[0])
@@ -111,8 +111,8 @@ func newRestartCommand() *cobra.Command {
 	return newQuickQuery(&cobra.Command{
 		Use:   "restart ID",
 		Short: "Restart an actor",
-		Long: `Replaces the instance of an object in vatnode tree, and waits until it serves again. Its running calls are canceled, and its
-children start anew. References to it and its queued calls survive, but what it has kept only in memory is lost.`,
+		Long: `Restarts an actor from "vatnode tree" and waits until it is serving again. Its running calls are canceled and its
+children restart. References and queued calls survive, but in-memory state is lost.`,
 		Example: "  vatnode restart object/match/board --data carol",
 	}, func(ctx context.Context, q *query, args []string) error {
 		found, err := q.node.Restart(ctx, args[0])
@@ -124,9 +124,9 @@ func newStopCommand() *cobra.Command {
 	return newQuickQuery(&cobra.Command{
 		Use:   "stop ID",
 		Short: "Stop an actor",
-		Long: `Stops an actor in vatnode tree. The node goes on.
-  object              ends with its children, and its calls fail. An object by key is opened again by its next call
-  session, transport  closes the connection. The peer may connect again: see vatnode expel
+		Long: `Stops an actor from "vatnode tree". The node keeps running. The effect depends on the kind of actor:
+  object              stops it and its children, and fails its calls; a durable object reactivates on its next call
+  session, transport  closes the connection; the peer can reconnect unless you expel it
   question, answer    cancels the call
   export              cuts that peer off from the object
   import, embargo     breaks the reference`,

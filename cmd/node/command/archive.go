@@ -40,8 +40,8 @@ type storeCommand struct {
 
 const aboutStores = `
 
---data names a node's data folder. If the node runs, the command uses its store, wherever that is, and otherwise the folder's
-files. --postgres and --store name a store in PostgreSQL, without a node. Give its password in PGPASSWORD.`
+--data is a node's data directory. The command uses the node's store if it is running, and the directory's files
+otherwise. --postgres and --store access a PostgreSQL store directly. Pass the password in PGPASSWORD.`
 
 func (x *storeCommand) command(cmd *cobra.Command, run func(context.Context, database.Archive, string) error) *cobra.Command {
 	cmd.Long += aboutStores
@@ -60,7 +60,7 @@ func (x *storeCommand) command(cmd *cobra.Command, run func(context.Context, dat
 		}
 		return x.withFolder(cmd.Context(), use)
 	}
-	cmd.Flags().String("data", "", "data folder of a node, which may be running")
+	cmd.Flags().String("data", "", "data directory of a running or stopped node")
 	cmd.Flags().Duration("timeout", 10*time.Second, "how long to wait for a running node to accept the command")
 	cmd.Flags().StringVar(&x.address, "postgres", "", "address of a database, as in postgres://chat@db.example.com/chat")
 	cmd.Flags().StringVar(&x.name, "store", "saved", "the program's postgres.Options.Store")
@@ -141,9 +141,9 @@ func newSavedExportCommand() *cobra.Command {
 	return x.command(&cobra.Command{
 		Use:   "export FILE",
 		Short: "Write a snapshot of a store to a file",
-		Long: `Writes all objects by key, with their entries, reminders and events, and all saved references to FILE, or to standard output
-for -. The objects are as they were at one moment, and nodes keep running. FILE is replaced only by a complete export.
-It has the store's secrets, so protect it like the store.`,
+		Long: `Writes a consistent snapshot of all durable objects, with their entries, reminders and events, and all saved references
+to FILE, or to standard output if FILE is -. Nodes keep running. FILE is replaced only if the export succeeds. The
+export contains the store's secrets, so protect it accordingly.`,
 		Example: "  vatnode saved export rooms.export --data data/one",
 	}, func(ctx context.Context, store database.Archive, path string) error {
 		var s archive.Summary
@@ -211,11 +211,11 @@ func newSavedImportCommand() *cobra.Command {
 	x := &storeCommand{}
 	cmd := x.command(&cobra.Command{
 		Use:   "import FILE",
-		Short: "Add an export to a store",
-		Long: `Adds the export in FILE, or in standard input for -, to a store that has no objects of its kinds. The whole file is checked
-first. After an interruption, run the same command again: until then, nodes refuse to serve the kinds.
+		Short: "Load an export into a store",
+		Long: `Imports FILE, or standard input if FILE is -, into a store that has no objects of the same kinds. The whole file is
+validated first. If the import is interrupted, run it again; nodes refuse to serve those kinds until it completes.
 
-While nodes use the store, only kinds that nobody serves can be imported, and no saved references.`,
+While nodes are using the store, you can import only kinds that no node serves, and no saved references.`,
 		Example: `  vatnode saved import rooms.export --postgres postgres://chat@db.example.com/chat --store rooms
   vatnode saved import rooms.export --only room --rename room=chat --data data/one`,
 	}, func(ctx context.Context, store database.Archive, path string) error {
@@ -233,9 +233,9 @@ While nodes use the store, only kinds that nobody serves can be imported, and no
 		}
 		return nil
 	})
-	cmd.Flags().StringSliceVar(&x.Only, "only", nil, "import only the objects by key of these `kinds`, and no saved references")
-	cmd.Flags().StringToStringVar(&x.Rename, "rename", nil, "`OLD=NEW` imports a kind under another name; saved references follow, and cursors of its feed don't")
-	cmd.Flags().BoolVar(&x.SkipDamaged, "skip-damaged", false, "leave out entries that were damaged when the export was made")
+	cmd.Flags().StringSliceVar(&x.Only, "only", nil, "import only the durable objects of these `kinds`, and no saved references")
+	cmd.Flags().StringToStringVar(&x.Rename, "rename", nil, "`OLD=NEW` imports a kind under another name; saved references stay valid, but feed cursors don't")
+	cmd.Flags().BoolVar(&x.SkipDamaged, "skip-damaged", false, "skip entries that were corrupt at the time of the export")
 	return cmd
 }
 
@@ -269,9 +269,9 @@ func newSavedRemoveKindCommand() *cobra.Command {
 	x := &storeCommand{}
 	return x.command(&cobra.Command{
 		Use:   "remove-kind KIND",
-		Short: "Remove all objects of a kind that nobody serves",
-		Long: `Removes all objects by key of a kind, with their entries, reminders and events. This cannot be undone, so export first.
-No node may serve the kind. Saved references to its objects stay until they are revoked.`,
+		Short: "Delete all durable objects of an unused kind",
+		Long: `Deletes all durable objects of a kind, with their entries, reminders and events. This can't be undone, so export first.
+No node may be serving the kind. Saved references to its objects remain until they are revoked.`,
 		Example: "  vatnode saved remove-kind room --data data/one",
 	}, func(ctx context.Context, store database.Archive, kind string) error {
 		s, err := archive.RemoveKind(ctx, store, kind, x.Options)

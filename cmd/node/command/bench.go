@@ -43,7 +43,7 @@ type benchRow struct {
 var benchOperations = []string{"handoff", "direct call", "proxied call"}
 
 func newBenchCommand() *cobra.Command {
-	cmd := &cobra.Command{Use: "bench", Short: "Measure a cluster"}
+	cmd := &cobra.Command{Use: "bench", Short: "Benchmark a cluster"}
 	group(cmd)
 	cmd.AddCommand(newBenchHandoffCommand())
 	return cmd
@@ -54,12 +54,12 @@ func newBenchHandoffCommand() *cobra.Command {
 	cmd := withJSON(newQuery(&cobra.Command{
 		Use:   "handoff",
 		Short: "Measure handoffs between three nodes",
-		Long: `Measures handoffs between three members of a cluster. The node of --data asks --introducer for references to objects of
---host, calls each once, and releases it. Then it measures calls on such a reference, directly and through the introducer.
-Each call sends 16 bytes each way, over TLS.
+		Long: `Measures handoffs between three cluster members. The local node (--data) asks --introducer for references to objects
+on --host, calls each one once, and releases it. It then measures direct and proxied calls. Every call sends 16 bytes
+each way over TLS.
 
-The benchmark keeps all three nodes busy while it runs, and leaves nothing behind, even if it is interrupted. Without
---introducer and --host, it starts three processes on this machine.`,
+The benchmark puts all three nodes under load, and cleans up even if it is interrupted. Without --introducer and
+--host, it starts three processes on this machine.`,
 		Example: "  vatnode bench handoff --data alice --introducer bob --host carol\n  vatnode bench handoff",
 	}, func(ctx context.Context, q *query, _ []string) error { return b.run(ctx, q) }))
 	ofCluster := cmd.RunE
@@ -77,8 +77,8 @@ The benchmark keeps all three nodes busy while it runs, and leaves nothing behin
 		return failed(b.runLocally(cmd.Context(), queryOf(cmd)))
 	}
 	cmd.Flags().StringVar(&b.Introducer, "introducer", "", "the `member` that hands the references off")
-	cmd.Flags().StringVar(&b.Host, "host", "", "the `member` that has the objects")
-	cmd.Flags().Uint16Var(&b.callers, "callers", 64, "how many operations are under way at a time")
+	cmd.Flags().StringVar(&b.Host, "host", "", "the `member` that hosts the objects")
+	cmd.Flags().Uint16Var(&b.callers, "callers", 64, "number of concurrent operations")
 	cmd.Flags().DurationVar(&b.each, "for", 2*time.Second, "how long to measure each row")
 	for _, flag := range []string{"introducer", "host"} {
 		_ = cmd.RegisterFlagCompletionFunc(flag, completeBy(suggestMembers)) // fails only for an unknown flag

@@ -15,27 +15,27 @@ func newCallCommand() *cobra.Command {
 	var steps []step
 	cmd := x.command(&cobra.Command{
 		Use:   "call NAME METHOD [PARAMETERS] [.FIELD METHOD [PARAMETERS]]... [+ METHOD [PARAMETERS]]...",
-		Short: "Call any method of a published object",
-		Long: `Calls a method of the object that is published under the name, and prints the results. Parameters and results are JSON, as the
-tool "capnp convert" has it. NAME can also be KIND/KEY for an object by key, the URI of a saved reference, or the address of any server of
-Cap'n Proto: unix:PATH or tcp:HOST:PORT. A URI needs no node: without --data, the command connects to the nodes that the URI names.
-If no node serves KIND, the command waits for one until --timeout, but only if KIND's node has failed, or the node of --data is younger than
---timeout. With --wait 0 it never waits for KIND, and with any other --wait always.
+		Short: "Call a method on an object",
+		Long: `Calls a method and prints its results. Parameters and results are JSON, in the format of "capnp convert". NAME is one of:
+  a published name
+  KIND/KEY, for a durable object
+  the URI of a saved reference; without --data, the command connects to the nodes in the URI
+  unix:PATH or tcp:HOST:PORT, for any two-party Cap'n Proto server
 
-After .FIELD comes a method of a capability in the results, in one round trip. A dot alone means the only capability that there is.
-After + comes another method of the same object. Only the last results are printed.
+The server supplies the schema if it uses vatwork.WithSchema. Otherwise, pass --schema. Qualify METHOD with its
+interface, as in Door.open, if the name is ambiguous or the object's type is just Capability.
 
-METHOD can begin with its interface, as in Door.open. That is needed if several interfaces have the method, or if the schema says
-only that a result is a Capability.
+".FIELD METHOD" pipelines a call on a reference in the results. You can omit FIELD if there is only one reference.
+"+ METHOD" calls another method on the same object. Only the last results are printed.
 
-With - as parameters, each line of the standard input has those of a call, or several lines if the JSON is indented. Methods that end
-in "-> stream" are called without waiting for answers, as fast as the object takes them.
+If PARAMETERS is -, the command makes one call for each JSON value on standard input. Streaming methods are called as
+fast as flow control allows.
 
-For parameters that are capabilities give {"cap": "NAME"}. With --watch, those that are missing become an object of this command, which
-prints the calls that it gets, and Data in them as text where it is that. The command then ends when nobody can call that any more, or
-when it is interrupted.
+Pass a reference as {"cap": "NAME"}. With --watch, omitted reference parameters become callbacks that print their
+calls, with Data shown as text when possible. The command then runs until the callbacks are released or you interrupt it.
 
-The program of the object tells its schemas: see WithSchema of package vatwork. Otherwise give --schema.`,
+If no node serves KIND, the command fails immediately, unless the kind's node has failed or the local node started less
+than --timeout ago. Then it waits up to --timeout. --wait 0 never waits for KIND, and any other --wait always does.`,
 		Example: `  vatnode call greeting greet '{"name": "world"}' --data carol
   vatnode call store open '{"name": "plan.txt"}' .file write - + close <lines.json
   vatnode call exchange subscribe --watch
@@ -52,8 +52,8 @@ The program of the object tells its schemas: see WithSchema of package vatwork. 
 		steps, err = parseSteps(args[1:])
 		return err
 	}
-	cmd.Flags().StringArrayVar(&x.metadata, "metadata", nil, "KEY=VALUE that the methods find by vat.Metadata; may be given several times")
-	cmd.Flags().BoolVar(&x.isWatching, "watch", false, "print the calls of parameters that are capabilities")
+	cmd.Flags().StringArrayVar(&x.metadata, "metadata", nil, "KEY=VALUE metadata to send with each call (repeatable)")
+	cmd.Flags().BoolVar(&x.isWatching, "watch", false, "pass callbacks for omitted references, and print their calls")
 	cmd.ValidArgsFunction = x.completeCall
 	return cmd
 }
@@ -62,10 +62,9 @@ func newDescribeCommand() *cobra.Command {
 	var x caller
 	return x.command(&cobra.Command{
 		Use:   "describe NAME",
-		Short: "Print the interface of a published object",
-		Long: `Prints the methods of the object that is published under the name, and the types that they use, as a file in the language of
-schemas. The program of the object tells them: see WithSchema of package vatwork. NAME can also be the URI of a saved reference, or the
-address of any server of Cap'n Proto: unix:PATH or tcp:HOST:PORT.`,
+		Short: "Print an object's interface",
+		Long: `Prints an object's methods and their types as a Cap'n Proto schema. The server must use vatwork.WithSchema. NAME is a
+published name, the URI of a saved reference, or a two-party server's address: unix:PATH or tcp:HOST:PORT.`,
 		Example: "  vatnode describe store --data carol",
 	}, func(ctx context.Context, on target) error {
 		schemas, unlock := x.lock(ctx)

@@ -44,9 +44,9 @@ func (x *caller) command(cmd *cobra.Command, use func(context.Context, target) e
 		x.query = queryOf(cmd)
 		return x.with(cmd.Context(), args[0], use)
 	}
-	cmd.Flags().StringVar(&x.key, "key", "", "key file of this command, for a saved reference that is only for certain vats")
-	cmd.Flags().StringVar(&x.file, "schema", "", "file with the schema of the object: NAME.capnp, or what \"vatgen compile -o-\" has made of it")
-	cmd.Flags().StringArrayVarP(&x.imports, "import-path", "I", nil, "folder of files that the one of --schema imports by a path with a slash in front")
+	cmd.Flags().StringVar(&x.key, "key", "", "client key file, for a saved reference that is restricted to certain vats")
+	cmd.Flags().StringVar(&x.file, "schema", "", "the object's schema: a .capnp file, or the output of \"vatgen compile -o-\"")
+	cmd.Flags().StringArrayVarP(&x.imports, "import-path", "I", nil, "directory to search for absolute imports in --schema")
 	return cmd
 }
 

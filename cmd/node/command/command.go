@@ -45,7 +45,7 @@ func execute(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 func newRoot() *cobra.Command {
 	root := &cobra.Command{
 		Use:           "vatnode",
-		Short:         "Run vats that hand capabilities to each other",
+		Short:         "Run, inspect and manage Vatwork nodes",
 		SilenceErrors: true, // execute prints them.
 		SilenceUsage:  true,
 		Args:          unknownCommand,

@@ -14,10 +14,10 @@ func newDemoCommand() *cobra.Command {
 	var tracePath string
 	cmd := &cobra.Command{
 		Use:   "demo",
-		Short: "Play the three-party handoff among three processes",
-		Long: `Starts three processes of itself, alice, bob and carol, each with a key and a data folder of its own,
-TLS on loopback, joined by gossip. Bob answers Alice with a promise, finds that what he promised lives at
-Carol, and hands Alice over to her. Prints each message between them, and a verdict.`,
+		Short: "Demonstrate a three-party handoff between three processes",
+		Long: `Starts three processes, alice, bob and carol, which form a cluster over TLS on loopback. Bob returns a promise to Alice,
+finds that the object lives on Carol's node, and hands the reference off. The command prints every message and then
+checks the outcome.`,
 		Args: positional,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if opts.Hold < 0 || opts.Hold > demo.MaxHold {
@@ -34,8 +34,8 @@ Carol, and hands Alice over to her. Prints each message between them, and a verd
 			return failed(demo.Run(cmd.Context(), opts, os.Stdout, os.Stderr))
 		},
 	}
-	cmd.Flags().DurationVar(&opts.Hold, "hold", 0, "delay the link from Bob to Carol by this long, from the handoff on")
-	cmd.Flags().BoolVar(&opts.Mermaid, "mermaid", false, "print the exchange as a Mermaid sequence diagram, and nothing else on standard output")
+	cmd.Flags().DurationVar(&opts.Hold, "hold", 0, "delay messages from Bob to Carol by this long once the handoff starts")
+	cmd.Flags().BoolVar(&opts.Mermaid, "mermaid", false, "print only a Mermaid sequence diagram of the exchange")
 	cmd.Flags().StringVar(&tracePath, "trace", "", "write the exchange to this file, as JSON lines")
 	return cmd
 }

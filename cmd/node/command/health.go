@@ -16,17 +16,17 @@ import (
 func newHealthCommand() *cobra.Command {
 	cmd := newQuickQuery(&cobra.Command{
 		Use:   "health [NAME]",
-		Short: "Say by the exit code whether the node, or the object under a name, answers",
-		Long: `Exits with 0 and prints nothing if the node serves, and the object under NAME answers, which may be at any node. Otherwise
-it says why not, and exits with
-  1  the node is stopping, the other members do not accept it, or the object refuses calls
+		Short: "Check whether the node or a named object is healthy",
+		Long: `Exits silently with 0 if the node is serving and the object published as NAME, on any node, responds. Otherwise it
+prints the reason and exits with:
+  1  the node is stopping, the other members don't accept it, or the object refuses calls
   3  nothing is published under the name
-  4  no node runs on the data folder
-  5  the node, or the host of the object, does not answer within --timeout
-It does not wait for a node to start, nor for a name to be published.
+  4  no node is running in the data directory
+  5  the node or the object's host doesn't respond within --timeout
+It doesn't wait for a node to start or for a name to be published.
 
-If another vat has the name of the node, as after two clusters have merged, it says so and exits with 0: the node serves those
-members that know it.`,
+If another vat has the node's name, which can happen when two clusters merge, it prints a warning and exits with 0,
+because the node still serves the members that know it.`,
 		Example: "  vatnode health greeting --data carol",
 	}, func(ctx context.Context, q *query, args []string) error {
 		name := ""

@@ -28,11 +28,11 @@ type status struct {
 func newIDCommand() *cobra.Command {
 	cmd := withJSON(newQuickQuery(&cobra.Command{
 		Use:   "id [FILE]",
-		Short: "Print the vat id of the node, or of a key file",
-		Long: `Prints the vat id of the node: "ed25519:" and its public key. The file of --allow takes such ids. With --json it also
-prints the node's name, its addresses, the address of its gossip, the time of its start and its process id.
+		Short: "Print the vat ID of a node or key file",
+		Long: `Prints the node's vat ID, which is "ed25519:" followed by its public key. Use such IDs in the --allow file. --json adds
+the node's name, addresses, gossip address, start time and process ID.
 
-With FILE it asks no node, but prints the id of the program or node that has this key. FILE can also be a data folder.`,
+If FILE is given, it prints the ID of that key file or data directory without contacting a node.`,
 		Example: "  vatnode id --data carol\n  vatnode id client.pem >>allowed",
 	}, func(ctx context.Context, q *query, _ []string) error {
 		s, err := q.node.Status(ctx)
@@ -88,14 +88,14 @@ type member struct {
 func newMembersCommand() *cobra.Command {
 	return withJSON(newQuickQuery(&cobra.Command{
 		Use:   "members",
-		Short: "List the members of the cluster, as the node sees it",
-		Long: `Lists the members of the cluster, as the node sees it. Their states are
-  alive     it answers, or is only suspected to have failed
-  failed    it does not answer any more
-  left      it was told to stop
-  expelled  all members refuse it: see vatnode expel
-  refused   it has the name of another member, as after two clusters have merged: start one of them with another name.
-            If it is the node itself, vatnode health says why the others do not accept it`,
+		Short: "List the cluster's members",
+		Long: `Lists the cluster's members as this node sees them. The states are:
+  alive     responding, or only suspected of having failed
+  failed    no longer responding
+  left      stopped gracefully
+  expelled  refused by all members; see "vatnode expel"
+  refused   has the same name as another member, so one of them must be renamed.
+            If this is the local node, "vatnode health" gives the reason`,
 		Example: "  vatnode members --data carol",
 	}, func(ctx context.Context, q *query, _ []string) error {
 		found, err := q.node.Members(ctx)
@@ -122,8 +122,8 @@ type pong struct {
 func newPingCommand() *cobra.Command {
 	return withJSON(newQuickQuery(&cobra.Command{
 		Use:     "ping MEMBER",
-		Short:   "Call a member and print how long that took",
-		Long:    "Calls a member from the node. The time to connect does not count.",
+		Short:   "Measure the round trip to a member",
+		Long:    `Calls a member from this node and prints the round-trip time, excluding the time to connect.`,
 		Example: "  vatnode ping bob --data carol",
 	}, func(ctx context.Context, q *query, args []string) error {
 		found, id, took, err := q.node.Ping(ctx, args[0])

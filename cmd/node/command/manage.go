@@ -11,26 +11,25 @@ func newExpelCommand() *cobra.Command {
 	cmd := newQuickQuery(&cobra.Command{
 		Use:   "expel MEMBER",
 		Short: "Expel a vat from the cluster",
-		Long: `Has all members end their sessions with a vat and refuse it, until it is readmitted. Members that join later refuse it,
-too. MEMBER is a member name, or the vat id of any vat. "vatnode members" lists who is expelled.
+		Long: `Makes all current and future members disconnect a vat and refuse it until it is readmitted. MEMBER is a member name or
+any vat's ID. "vatnode members" lists expelled vats.
 
-Every member can expel and readmit any other one. So can everybody who may use the control socket of a node: its user,
-and root. An expelled member still has the gossip key, and could join under a new id. To keep its owner out, change the key
-on all other nodes: see --gossip-key.`,
+Any member can expel or readmit any other, and so can anyone with access to a node's control socket. An expelled member
+still has the gossip key and could rejoin with a new ID, so also rotate --gossip-key on the other nodes.`,
 		Example: "  vatnode expel bob --reason 'stolen laptop' --data carol",
 	}, func(ctx context.Context, q *query, args []string) error {
 		found, err := q.node.Expel(ctx, args[0], reason)
 		return orMissing(found, err, noMember(args[0]))
 	})
-	cmd.Flags().StringVar(&reason, "reason", "no reason given", "what the vat and the members are told, at most 128 bytes")
+	cmd.Flags().StringVar(&reason, "reason", "no reason given", "reason to report to the vat and the members, at most 128 bytes")
 	return cmd
 }
 
 func newReadmitCommand() *cobra.Command {
 	return newQuickQuery(&cobra.Command{
 		Use:     "readmit MEMBER",
-		Short:   "Undo expel",
-		Long:    "Has all members accept an expelled vat again. MEMBER is a member name or a vat id, as \"vatnode members\" lists them.",
+		Short:   "Readmit an expelled vat",
+		Long:    `Makes all members accept an expelled vat again. MEMBER is a member name or vat ID from "vatnode members".`,
 		Example: "  vatnode readmit bob --data carol",
 	}, func(ctx context.Context, q *query, args []string) error {
 		found, err := q.node.Readmit(ctx, args[0])
@@ -41,9 +40,9 @@ func newReadmitCommand() *cobra.Command {
 func newReloadCommand() *cobra.Command {
 	return newQuickQuery(&cobra.Command{
 		Use:   "reload",
-		Short: "Have the node read the files of --gossip-key and --allow again",
-		Long: `Has the node read the files of --gossip-key and --allow again, as SIGHUP does for a node without a terminal. Vats that
-are not allowed any more lose their sessions. If a file is wrong, all settings stay as they are.`,
+		Short: "Reload the --gossip-key and --allow files",
+		Long: `Reloads the --gossip-key and --allow files, as SIGHUP does for a node without a terminal. Vats that are no longer
+allowed are disconnected. If either file is invalid, nothing changes.`,
 		Example: "  vatnode reload --data carol",
 	}, func(ctx context.Context, q *query, _ []string) error {
 		return plain(q.node.Reload(ctx))

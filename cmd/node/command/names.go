@@ -71,11 +71,11 @@ func (q *query) addWaiting(ctx context.Context, all []name) ([]name, error) {
 func newNamesCommand() *cobra.Command {
 	return withJSON(newQuickQuery(&cobra.Command{
 		Use:   "names",
-		Short: "List the names that are published in the cluster",
-		Long: `Lists the names that are published in the cluster. A group has a line for each node: active ones share the clients, and
-a standby gets them while no active one is alive.
+		Short: "List published names",
+		Long: `Lists the names published in the cluster. A group has one line per node: active nodes share the clients, and standbys
+take over if no active node is alive.
 
-WAITING is how many calls of the node itself wait for a name, because nobody has published it, or its host is gone.`,
+WAITING is the number of this node's calls that are waiting because the name is unpublished or its host is gone.`,
 		Example: "  vatnode names --data carol",
 	}, func(ctx context.Context, q *query, _ []string) error {
 		records, err := names.List(ctx, q.directory)
@@ -97,9 +97,9 @@ func newPublishCommand() *cobra.Command {
 	var overwrite, group, standby bool
 	cmd := newQuickQuery(&cobra.Command{
 		Use:   "publish NAME",
-		Short: "Publish a greeter that the node hosts",
-		Long: `Makes a greeter on the node, an object for trying things out, and publishes it under the name. The name ends when
-the node stops, or when it is withdrawn. With --group or --standby other nodes can publish under the same name.`,
+		Short: "Publish a test greeter",
+		Long: `Creates a greeter on the node for testing, and publishes it under the name until the node stops or the name is
+withdrawn. With --group or --standby, other nodes can publish under the same name.`,
 		Example: "  vatnode publish greeting --data carol",
 	}, func(ctx context.Context, q *query, args []string) error {
 		role := directoryapi.RoleSole
@@ -113,7 +113,7 @@ the node stops, or when it is withdrawn. With --group or --standby other nodes c
 	})
 	cmd.Flags().BoolVar(&overwrite, "overwrite", false, "replace what this node has published under the name")
 	cmd.Flags().BoolVar(&group, "group", false, "share the name and its clients with other nodes")
-	cmd.Flags().BoolVar(&standby, "standby", false, "like --group, but get clients only while no member without --standby is alive")
+	cmd.Flags().BoolVar(&standby, "standby", false, "like --group, but serve only while no active member is alive")
 	return cmd
 }
 
@@ -153,8 +153,8 @@ func (q *query) describe(ctx context.Context, of string) (name, error) {
 func newLookupCommand() *cobra.Command {
 	return withVia(withJSON(newQuickQuery(&cobra.Command{
 		Use:     "lookup NAME",
-		Short:   "Look a name up, and print where it is published",
-		Long:    "Looks a name up, and prints where it is published. For an object by key, give KIND/KEY: NODE is the one that has the object now.",
+		Short:   "Show which node hosts a name or durable object",
+		Long:    `Prints where a name is published. For a durable object, pass KIND/KEY; NODE is then its current owner.`,
 		Example: "  vatnode lookup greeting --data carol\n  vatnode lookup room/plans --data carol",
 	}, func(ctx context.Context, q *query, args []string) error {
 		n, err := q.describe(ctx, args[0])
@@ -178,8 +178,8 @@ func newWatchCommand() *cobra.Command {
 	cmd := withJSON(newQuery(&cobra.Command{
 		Use:   "watch NAME",
 		Short: "Print the state of a name whenever it changes",
-		Long: `Prints a line with the state of a name, and another one whenever it changes. It ends when it is interrupted, or when
-the name is in the state that --until names. With --json each line is an object.`,
+		Long: `Prints a name's state, and prints it again on every change, until you interrupt it or the state matches --until. With
+--json, each line is a JSON object.`,
 		Example: "  vatnode watch greeting --until live --data carol",
 	}, func(ctx context.Context, q *query, args []string) error {
 		if until != "" && !slices.Contains(stateNames, until) {
@@ -202,7 +202,7 @@ the name is in the state that --until names. With --json each line is an object.
 		}
 		return nil
 	}))
-	cmd.Flags().StringVar(&until, "until", "", "end when the name is absent, live or gone")
+	cmd.Flags().StringVar(&until, "until", "", "exit when the name reaches this state: absent, live or gone")
 	return cmd
 }
 

@@ -41,9 +41,9 @@ func newQuery(cmd *cobra.Command, ask asker) *cobra.Command {
 		q := queryOf(cmd)
 		return q.connect(cmd.Context(), func(ctx context.Context) error { return ask(ctx, q, args) })
 	}
-	cmd.Flags().String("data", "", "data folder of the node to ask")
-	cmd.Flags().Duration("wait", 5*time.Second, "how long to wait for a node to start on the folder")
-	cmd.Flags().Duration("timeout", 10*time.Second, "how long to wait for an answer")
+	cmd.Flags().String("data", "", "the node's data directory")
+	cmd.Flags().Duration("wait", 5*time.Second, "how long to wait for the node to start")
+	cmd.Flags().Duration("timeout", 10*time.Second, "how long to wait for a response")
 	return cmd
 }
 
@@ -64,7 +64,7 @@ func withJSON(cmd *cobra.Command) *cobra.Command {
 
 // withVia adds the flag --via to cmd.
 func withVia(cmd *cobra.Command) *cobra.Command {
-	cmd.Flags().String("via", "", "look the name up at this member, and not at the node itself")
+	cmd.Flags().String("via", "", "look the name up through this member")
 	return cmd
 }
 
@@ -95,7 +95,7 @@ func checkTimes(cmd *cobra.Command, _ []string) error {
 // connect calls ask with a connection to the node. Errors of ask are failures.
 func (q *query) connect(ctx context.Context, ask func(context.Context) error) error {
 	if q.data == "" {
-		return fmt.Errorf("--data is missing: the data folder of the node to ask (or %s)", settings.Variable("data"))
+		return fmt.Errorf("--data is missing: the the node's data directory (or %s)", settings.Variable("data"))
 	}
 	c, err := q.dial(ctx)
 	if err != nil {

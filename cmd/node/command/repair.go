@@ -151,9 +151,9 @@ func newSavedShowCommand() *cobra.Command {
 	var after []byte
 	cmd := x.command(&cobra.Command{
 		Use:   "show KIND/KEY",
-		Short: "Print what an object by key has on disk",
-		Long: `Prints an object's state (its recipe), reminders and entries as JSON, without calling the object. Keys and values that
-are not text appear as {"base64": "..."}. If there are further entries, "more" has the value for --after.`,
+		Short: "Print a durable object's stored data",
+		Long: `Prints an object's state (its recipe), reminders and entries as JSON, without calling the object. Binary keys and values
+appear as {"base64": "..."}. If there are more entries, pass the value of "more" to --after.`,
 		Example: "  vatnode saved show room/plans --data data/one",
 	}, func(ctx context.Context, _ []string) error {
 		return x.atOwner(ctx, func(host storeapi.Host, object capnp.Client) error {
@@ -209,12 +209,12 @@ func newSavedReplaceCommand() *cobra.Command {
 	var cmd *cobra.Command
 	cmd = x.command(&cobra.Command{
 		Use:   "replace KIND/KEY STATE",
-		Short: "Replace the state of an object by key",
-		Long: `Replaces an object's state (its recipe) while the cluster runs, and prints the new revision. STATE is JSON like "state"
-in the output of "vatnode saved show", or - to read that from standard input. Fields that are left out get their defaults.
+		Short: "Replace a durable object's state",
+		Long: `Replaces an object's state (its recipe) in a running cluster, and prints the new revision. STATE is JSON in the format
+of "state" in "vatnode saved show", or - for standard input. Omitted fields get their defaults.
 
-The command fails if the state no longer has the given revision. The object is shut down after the calls that wait for it,
-and the next call opens it with the new state. Its entries and reminders stay.`,
+The command fails if the state has changed since the given revision. The object finishes its queued calls and is
+deactivated, and the next call loads the new state. Its entries and reminders are unchanged.`,
 		Example: `  vatnode saved replace room/plans '{"said": 7}' --revision 5f2c91e07a3b44d1 --data data/one`,
 	}, func(ctx context.Context, args []string) error {
 		state := args[1]

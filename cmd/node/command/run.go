@@ -21,18 +21,17 @@ func newRunCommand() *cobra.Command {
 	var clients twoParty
 	cmd := &cobra.Command{
 		Use:   "run",
-		Short: "Run a node until it is told to stop",
-		Long: `Runs a node: a vat with a key of its own that is a member of a cluster and offers a directory of names.
+		Short: "Run a node",
+		Long: `Runs a node that joins a cluster and takes part in its service registry.
 
-Each setting is a flag, an environment variable (VATNODE_NAME, VATNODE_GOSSIP_KEY, ...), or a line of the file that
---config names. A flag overrides the environment, and that overrides the file.
+Each setting can be a flag, an environment variable (VATNODE_NAME, VATNODE_GOSSIP_KEY, ...), or a line in the --config
+file, in that order of precedence.
 
-SIGINT or SIGTERM stops the node: it leaves the cluster, accepts no new sessions, lets calls in flight finish within
---grace, and exits with 0. A second signal ends it at once. Closing its terminal stops it, too. To leave it running,
-start it with nohup or as a service: then SIGHUP has it read the files of --gossip-key and --allow again.
-On Windows, ctrl-C or closing the window stops it, and "vatnode reload" has it read the files.
+On SIGINT or SIGTERM, or when its terminal closes, the node leaves the cluster, drains calls for up to --grace, and
+exits with 0. A second signal stops it immediately. Under nohup or as a service, SIGHUP reloads the --gossip-key and
+--allow files. On Windows, stop it with Ctrl-C and reload with "vatnode reload".
 
-Traces and metrics are exported by OTLP over HTTP if the standard variables ask for it, as with
+To export traces and metrics by OTLP over HTTP, set the standard variables, such as
 OTEL_EXPORTER_OTLP_ENDPOINT=http://localhost:4318.`,
 		Example: "  vatnode run --name carol --data carol",
 		Args:    positional,

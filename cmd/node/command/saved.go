@@ -22,8 +22,8 @@ import (
 func newSavedCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "saved",
-		Short: "Manage saved references and objects by key",
-		Long:  "Lists and revokes saved references, shows and repairs objects by key, and exports and imports both: see package saved.",
+		Short: "Manage saved references and durable objects",
+		Long:  `Lists and revokes saved references, inspects and repairs durable objects (objects by key), and exports and imports both.`,
 	}
 	group(cmd)
 	cmd.AddCommand(newSavedListCommand(), newSavedRevokeCommand(), newSavedKeysCommand(), newSavedShowCommand(), newSavedReplaceCommand(),
@@ -34,9 +34,9 @@ func newSavedCommand() *cobra.Command {
 func newSavedKeysCommand() *cobra.Command {
 	return withJSON(newQuery(&cobra.Command{
 		Use:   "keys KIND",
-		Short: "List the keys of the objects of a kind",
-		Long: `Lists the keys of all objects of a kind that have something on disk, whichever nodes serve them: see Serve of package saved.
-"vatnode call KIND/KEY" calls one of them. Keys are printed as they are found, in no order. With --json each line is a string.`,
+		Short: "List the keys of a kind of durable object",
+		Long: `Lists the keys of all stored objects of a kind, across all nodes, in no particular order. With --json, each line is a
+JSON string. To call one of the objects, use "vatnode call KIND/KEY".`,
 		Example: "  vatnode saved keys room --data data/one",
 	}, func(ctx context.Context, q *query, args []string) error {
 		ctx, cancel := context.WithCancelCause(ctx)
@@ -108,10 +108,9 @@ func (r savedReference) cells() []string {
 func newSavedListCommand() *cobra.Command {
 	return withJSON(newQuickQuery(&cobra.Command{
 		Use:   "list",
-		Short: "List the saved references of a node",
-		Long: `Lists the saved references of a node whose program has a store of them. If you ask another node, the error says which one that is.
-Lines with one OBJECT lead to one object. ONLY has the methods that a reference allows, and HELD BY the vats that hold it at the moment.
-The URIs are not listed: the store does not know them.`,
+		Short: "List a node's saved references",
+		Long: `Lists the saved references in a node's store. If another node hosts the store, the error names it. ONLY lists the
+methods that a reference allows, and HELD BY its current holders. URIs aren't shown, because the store doesn't keep them.`,
 		Example: "  vatnode saved list --data data/chat",
 	}, func(ctx context.Context, q *query, _ []string) error {
 		store, err := q.savedStore(ctx)
@@ -137,8 +136,8 @@ func newSavedRevokeCommand() *cobra.Command {
 	return newQuickQuery(&cobra.Command{
 		Use:   "revoke REFERENCE",
 		Short: "Revoke a saved reference",
-		Long: `Ends a saved reference at once, also for those who use it, and the references that its holders have saved by it. Others to
-the same object go on. REFERENCE is a URI, or an ID of "vatnode saved list".`,
+		Long: `Immediately revokes a saved reference and all references derived from it, including those in use. Other references to
+the same object are unaffected. REFERENCE is a URI, or an ID from "vatnode saved list".`,
 		Example: "  vatnode saved revoke 5f2c91e0 --data data/chat",
 	}, func(ctx context.Context, q *query, args []string) error {
 		store, err := q.savedStore(ctx)

@@ -21,12 +21,12 @@ func newSoakCommand() *cobra.Command {
 	var file string
 	cmd := &cobra.Command{
 		Use:   "soak",
-		Short: "Test handoffs between three processes while processes and connections fail",
-		Long: `Three processes hand capabilities to each other and call them. Every few seconds one of them is killed or stopped, or a
-connection is cut or stalls. Then it prints how many calls returned, how many failed and why, and the memory and goroutines at
-the start and the end. It fails if a call arrived twice or out of order, or did not return.
+		Short: "Stress-test handoffs under process and network failures",
+		Long: `Runs three processes that hand references to each other and call them. Every few seconds, a process is killed or paused,
+or a connection is cut or stalled. The report counts calls by outcome, and compares memory and goroutines at the start
+and end. The test fails if a call arrives twice, arrives out of order, or never returns.
 
-Windows cannot stop a process for a while. There, connections stall more often instead.`,
+Windows can't pause processes, so connections stall more often there instead.`,
 		Args: positional,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if o.For <= 0 || o.Every <= 0 || o.Workers <= 0 {
@@ -35,8 +35,8 @@ Windows cannot stop a process for a while. There, connections stall more often i
 			return failed(runSoak(cmd.Context(), o, file, cmd.OutOrStdout(), cmd.ErrOrStderr()))
 		},
 	}
-	cmd.Flags().DurationVar(&o.For, "for", time.Minute, "how long")
-	cmd.Flags().DurationVar(&o.Every, "every", 5*time.Second, "time between two faults")
+	cmd.Flags().DurationVar(&o.For, "for", time.Minute, "duration of the test")
+	cmd.Flags().DurationVar(&o.Every, "every", 5*time.Second, "time between faults")
 	cmd.Flags().IntVar(&o.Workers, "workers", 8, "number of callers in each process")
 	cmd.Flags().StringVar(&file, "report", "", "write the report to this `file`, as Markdown")
 	return cmd

@@ -39,11 +39,10 @@ type objectListener struct {
 
 func (t *twoParty) define(flags *pflag.FlagSet) {
 	flags.StringArrayVar(&t.offers, "two-party", nil, "ADDRESS=OBJECT: serve a name, KIND/KEY or the URI of a saved reference "+
-		"to clients of plain Cap'n Proto RPC, such as pycapnp, at host:port or unix:path; may be given several times")
-	flags.StringVar(&t.cert, "two-party-cert", "", "file of a certificate in PEM, for TLS at the TCP addresses of --two-party")
-	flags.StringVar(&t.key, "two-party-key", "", "file of the key of --two-party-cert, in PEM")
-	flags.StringVar(&t.clientCA, "two-party-client-ca", "", "file of CA certificates in PEM; clients at the TCP addresses "+
-		"of --two-party then need a certificate signed by one of them")
+		"to clients of plain Cap'n Proto RPC, such as pycapnp, at host:port or unix:path (repeatable)")
+	flags.StringVar(&t.cert, "two-party-cert", "", "PEM certificate file that enables TLS on --two-party TCP listeners")
+	flags.StringVar(&t.key, "two-party-key", "", "PEM key file for --two-party-cert")
+	flags.StringVar(&t.clientCA, "two-party-client-ca", "", "PEM file of CAs; --two-party TCP clients need a certificate from one of them")
 }
 
 // listen checks the flags and opens the listeners, before the node joins its cluster. Clients wait until serve.
