@@ -1,5 +1,5 @@
-// Package vatwork runs nodes: programs that publish objects under a name, and find each other's
-// objects. Objects are called by Cap'n Proto RPC.
+// Package vatwork is an actor runtime for Go clusters, built on Cap'n Proto RPC with three-party handoff. This package
+// starts nodes, which publish objects under names and find each other's objects:
 //
 //	node, err := vatwork.Start(ctx, vatwork.Config{Name: "store", Data: "data/store"})
 //	if err != nil {
@@ -8,54 +8,43 @@
 //	if err := vatwork.Publish(ctx, node, "store", docs.NewStore(s)); err != nil {
 //		return errors.Join(err, node.Close())
 //	}
-//	return node.Run(ctx) // serves until ctx ends
+//	return node.Run(ctx) // serves until ctx is done
 //
-// Any other node finds the object by its name:
+// Any other node can find the object by name:
 //
 //	store := vatwork.Find[docs.Store](node, "store")
-//	text, err := store.Get(ctx, "plan.txt") // waits for the store, if it is not there yet
+//	text, err := store.Get(ctx, "plan.txt") // waits until the store is published
 //
-// Command vatgen makes packages such as docs from schemas.
+// The vatgen command generates packages such as docs from schemas. See docs/tutorial.md for a complete program.
 //
-// A node has its own key, is a member of a cluster, and holds a part of the cluster's directory of
-// names. On one machine the nodes of one user find each other. Between machines, Config says how: see
-// Config.GossipKey and Config.Join.
+// A node has its own key, belongs to a cluster, and takes part in the cluster's service registry. Nodes that one user
+// starts on one machine find each other automatically. To span machines, set Config.GossipKey and Config.Join. Programs
+// outside the cluster connect with [Dial].
 //
-// The command vatnode talks to any node on the same machine, through the socket in the node's data
-// folder: `vatnode tree --data data/store` draws the actors of the program above. `vatnode run` runs
-// a node that has only the directory of names.
-//
-// Package vat has everything else that objects and references can do, and Node.Vat returns the vat of
-// a node. Programs that need other parts than a node has can combine packages transport, cluster, vat
-// and vat/names themselves.
-//
-// Programs outside the cluster can find names, too: see Dial. On the machine of a node, a script or a
-// cron job needs only the node's data folder. Package saved keeps references that outlive the host of
-// their object, and package nodetest starts nodes for tests.
+// [Node.Vat] returns the node's vat, which package vat uses to spawn actors. Package saved provides durable objects and
+// persistent references, and package nodetest starts nodes for tests. The vatnode command inspects a running node
+// through the socket in its data directory, as in "vatnode tree --data data/store".
 //
 // # Telemetry
 //
-// A node or client exports traces and metrics of its calls by OTLP over HTTP, if the standard variables of
-// OpenTelemetry ask for it: OTEL_EXPORTER_OTLP_ENDPOINT, OTEL_SERVICE_NAME, OTEL_TRACES_SAMPLER and so on.
-// Config.Metrics serves the same metrics to Prometheus. Programs that have their own SDK set
-// Config.Telemetry.
+// Nodes and clients export traces and metrics by OTLP over HTTP when OpenTelemetry's standard variables are set, such
+// as OTEL_EXPORTER_OTLP_ENDPOINT. Config.Metrics serves the same metrics to Prometheus. Programs with their own
+// OpenTelemetry SDK set Config.Telemetry.
 //
-// # Stopping
+// # Graceful shutdown
 //
-// Node.Run shuts the node down gracefully when its context ends. A program that passes a context from
-// signal.NotifyContext stops like `vatnode run`: the node leaves the cluster, and calls in flight
-// finish within Config.Grace. If the signal comes before Run, Start, Publish or saved.Open returns an
-// error that wraps context.Canceled. This is not a failure, and the program should exit with 0:
+// When its context is done, [Node.Run] leaves the cluster and gives calls in flight Config.Grace to finish. Pass it a
+// context from signal.NotifyContext. If the signal arrives before Run, then Start, Publish or saved.Open returns an
+// error that wraps context.Canceled. Treat that as a normal exit:
 //
 //	if err := serve(ctx); err != nil && !errors.Is(err, context.Canceled) {
 //		log.Fatal(err)
 //	}
 //
-// Methods that run as long as their clients want, such as subscriptions, should call
-// vat.GoUntilShutdown, which ends them. Make the program's own long calls with the context of Run.
-// Otherwise the node waits for them, too.
+// Long-lived methods such as subscriptions should call vat.GoUntilShutdown, and the program's own long calls should use
+// Run's context. Otherwise shutdown waits for them.
 //
 // # Errors
 //
-// A ConfigError says which setting is wrong, and what to do. Calls return the errors of package vat.
+// A [ConfigError] names the invalid setting and how to fix it. For the errors that calls return, see package vat.
 package vatwork

@@ -6,11 +6,11 @@ import "github.com/vatwork/vatwork/internal/pool"
 type (
 	// Runners run functions on goroutines, and keep some of the goroutines for later functions.
 	Runners = pool.Runners
-	// A Teller is a context that notifies an Ender when it ends. Nothing uses it.
+	// A Teller is a context that notifies an Ender when it ends.
 	Teller interface {
 		OnEnd(x Ender)
 		OffEnd(x Ender)
 	}
-	// An Ender is notified that a context has ended. Nothing uses it.
+	// An Ender is notified that a context has ended.
 	Ender interface{ Ended() }
 )

@@ -1,29 +1,31 @@
-// Package actors is the actor runtime of a vat: mailboxes, the lifecycle of instances, timers and supervision.
+// Package actors is a vat's actor runtime. It implements mailboxes, instance lifecycles, timers and supervision.
 //
-// Programs start actors with vat.SpawnActor or vat.Spawn, and configure them with two types of this package: a [Policy]
-// says how an actor and its children restart, and an [Admission] bounds its mailbox. [Ask] and [PipeTo] connect objects
-// with plain actors of protoactor-go. The other names are exported for package vat, and programs don't need them.
+// Programs start actors with vat.SpawnActor or vat.Spawn, and configure them with two types from this package: [Policy]
+// controls restarts, and [Admission] bounds the mailbox. [Ask] and [PipeTo] connect objects to plain protoactor-go
+// actors. Everything else is exported only for package vat.
 //
 // # The supervision tree
 //
-// Each vat is one protoactor system. An actor's id there is its path in this tree:
+// Each vat is one protoactor system, in which an actor's ID is its path in this tree:
 //
 //	vat                          supervises everything below it
-//	├── object/match             an actor of the program: a Host, with a mailbox of its own
-//	│   ├── board                its children, in the order in which they were spawned
+//	├── object/match             a program's actor: a Host with its own mailbox
+//	│   ├── board                its children, in spawn order
 //	│   └── bots                 a pool
 //	│       ├── 1                its workers
 //	│       └── 2
-//	└── session/carol            never restarts, because the peer still holds its ids
+//	└── session/carol            never restarts, because the peer still holds its IDs
 //	    ├── transport            frames the messages (package transport)
 //	    └── question/3, answer/5, import/0, export/2, embargo/0
 //
-// The actors below a session share one mailbox, the vat's event loop, which decides the order of calls.
+// The actors below a session share the vat's event loop as their mailbox, because that loop determines the order of
+// calls.
 //
-// # The path of a panic
+// # Panics
 //
-//	run.go         Host.guard recovers, logs the stack and fails the call. Queued calls wait.
-//	supervisor.go  The parent's strategy restarts the actor, and perhaps its siblings, or stops it, or escalates.
-//	instance.go    The old instance ends: contexts and timers, running methods, children, Shutdown.
-//	lifecycle.go   The constructor makes the next instance, and the queued calls run on it.
+// When a method panics, the call fails and the stack trace is logged. The parent's strategy then restarts the actor
+// (and possibly its siblings), stops it, or escalates. On a restart, the old instance shuts down, the constructor
+// creates a new one, and the queued calls run on it.
 package actors
+
+// To follow a panic through the code, read run.go, supervisor.go, instance.go and lifecycle.go, in that order.

@@ -26,11 +26,10 @@ var ErrClosed = errors.New("cluster: node closed")
 //
 // Call Leave before Close: otherwise the other members report a failure. After Leave the node still
 // receives gossip. After Close it answers from what it knew last.
-//
-// Locks are taken in this order: settling, updating, the lock of memberlist, order, mu. memberlist
-// holds its lock while it calls this package, so no method calls memberlist with order or mu held.
-// A task can start with any lock held.
 type Node struct {
+	// Locks are taken in this order: settling, updating, memberlist's lock, order, mu. memberlist holds its lock while
+	// it calls this package, so no method calls memberlist with order or mu held. A task can start with any lock held.
+
 	// These do not change after Start.
 	name     string
 	id       transport.VatID

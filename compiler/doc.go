@@ -1,18 +1,20 @@
-// Package compiler compiles schemas of Cap'n Proto to a CodeGeneratorRequest, with the same result as the command capnp of version 2:
+// Package compiler compiles Cap'n Proto schemas to a CodeGeneratorRequest, with the same output as version 2 of the
+// capnp command:
 //
 //	result, err := compiler.Config{Imports: []string{"schemas"}}.Compile("schemas/shop.capnp")
 //
-// Package [github.com/vatwork/vatwork/compiler/syntax] parses and formats single files.
+// Package [github.com/vatwork/vatwork/compiler/syntax] parses and formats individual files.
 //
 // # Standard files
 //
-// Schemas can import these files without having them:
+// These imports are built in:
 //
 //	/capnp/NAME.capnp         c++, java, persistent, rpc, rpc-twoparty, schema and stream
 //	/capnp/compat/NAME.capnp  byte-stream, http-over-capnp, json and json-rpc
 //	/go.capnp, /rust.capnp    annotations for these languages
-//
-// # Files of this package
+package compiler
+
+// The files of this package:
 //
 //	compile.go       the API, the limits, and which declarations a request has
 //	files.go         finds and reads files
@@ -23,4 +25,3 @@
 //	structs.go       fields, groups and unions. Package internal/layout gives them their places.
 //	values.go        constants and defaults
 //	request.go       writes the result
-package compiler

@@ -6,6 +6,6 @@
 //		...
 //	}
 //
-// The nodes form their own cluster. In contrast, nodes of [vatwork.Start] by default join all other nodes of this user on this
-// machine, including those of other tests and of running programs.
+// The nodes form an isolated cluster. By contrast, [vatwork.Start] joins all of the user's nodes on this machine by
+// default, including those of other tests and running programs.
 package nodetest

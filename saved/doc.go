@@ -1,8 +1,17 @@
-// Package saved keeps references to objects beyond the life of their host. A saved reference is a URI. It fits into a database, a mail
-// or a configuration file, and any node can restore it at any time.
+// Package saved provides objects that survive restarts. It has two ways to address them: by key, and by URI.
 //
-// For each object, a store keeps a recipe: a struct of a Cap'n Proto schema, from which the host creates the object when it is called.
-// All objects of a kind have the same type of recipe:
+// # Durable objects
+//
+// A durable object, which this API calls an object by key, is a virtual actor. [Serve] hosts a kind of object, [At]
+// returns a reference to one, and the first call activates it. [Follow] consumes the events that such objects emit. See
+// docs/keys.md.
+//
+// # Saved references
+//
+// A saved reference is a persistent capability: a URI that you can put in a database, an email or a configuration file.
+//
+// A store keeps each object's persisted state as a recipe, which is a struct from a Cap'n Proto schema. The host builds
+// the object from its recipe when it is called. All objects of a kind have the same recipe type:
 //
 //	rooms := saved.KindOf("room", chat.RoomMethods, openRoom)
 //	store, err := saved.Open(ctx, node, saved.Options{}, rooms)
@@ -12,31 +21,28 @@
 //
 //	func openRoom(ctx context.Context, r chat.Recipe) (chat.RoomServer, error) { … }
 //
-// Other nodes, and clients of vatwork.Dial, get the object from the URI:
+// Other nodes, and clients from vatwork.Dial, turn the URI into a reference:
 //
-//	room := saved.Live[chat.Room](node, uri) // goes on when the host starts again
+//	room := saved.Live[chat.Room](node, uri) // reconnects when the host restarts
 //	room, err := saved.Restore[chat.Room](ctx, node, uri)
 //
 // Any other program needs only the URI:
 //
 //	room, client, err := saved.Dial[chat.Room](ctx, uri)
 //
-// [Serve] and [At] are for objects that have a key instead of a URI: the first call on a key creates the object. [Follow] reads
-// the events of such objects. See docs/keys.md.
+// # Object lifetime
 //
-// # Objects
+// All references to an object share one instance, which is an actor: calls run one at a time, and a panic replaces the
+// instance. An instance is deactivated after Options.Idle without calls, even if references to it remain, and the next
+// call reactivates it. An object must therefore persist its state, usually with [SetRecipe]. [Kind.Migrate] rewrites
+// all recipes of a kind, for example after a schema change.
 //
-// All references to one object lead to the same instance. It is an actor, like those of vat.Spawn: calls run one at a time, and when a
-// method panics, the next call gets a new instance. An instance that gets no calls for Options.Idle is shut down, even while others
-// hold references, and the next call creates a new one. So an object must keep its state in its recipe, with [SetRecipe], or
-// elsewhere. [Kind.Migrate] rewrites all recipes of a kind, for example for a new schema.
+// An instance stays active while any of its methods is running, but not for goroutines that outlive their methods. So
+// implement a subscription as one long call with vat.GoUntilShutdown, which also stops it when the reference is revoked
+// or the store closes.
 //
-// An instance stays as long as one of its methods runs. So make a subscription last as long as its call: see vat.GoUntilShutdown. It
-// then also ends when the reference is revoked, or the store closes. Goroutines that outlast their methods may be left with an instance
-// that gets no more calls.
-//
-// An object that works without clients, such as a job, does its work in a method that its host calls. That method can call SetRecipe
-// at any time:
+// For background work, such as a job, have the host call a long-running method. That method can call SetRecipe at any
+// time:
 //
 //	uri, err := jobs.Save(ctx, recipe)
 //	...
@@ -44,30 +50,33 @@
 //	...
 //	go job.Run(ctx) // calls vat.Go, so that clients can call the job meanwhile
 //
-// After a restart, [Kind.All] yields the objects of a kind, so that the program can continue what they were doing. [Kind.OnRemove] tells it when
-// the last reference to an object is gone, so that it can remove what belongs to the object.
+// After a restart, use [Kind.All] to find the objects and resume their work. [Kind.OnRemove] lets you clean up when an
+// object's last reference is gone.
 //
 // # Access
 //
-// Whoever has the URI can restore the reference, unless it was saved [For] certain vats. Refusals are logged, and [Store.Refused]
-// counts them. The store keeps only a digest of the secret in the URI. A caller sends the secret only to a node that the key of the
-// store vouches for. The URI also lets a program into the node, for that object alone: see [Dial]. [Only] allows fewer methods.
+// Anyone with the URI can restore the reference, unless [For] restricts it to certain vats. [Only] restricts its
+// methods. Refusals are logged, and [Store.Refused] counts them. The store keeps only a digest of the URI's secret, and
+// callers send the secret only to a node that proves it has the store's key. The URI also admits a program to the node,
+// for that object only (see [Dial]).
 //
-// [Store.Revoke] ends a reference at once for everyone who uses it: calls fail as "revoked", including running calls. The context of a
-// running method ends, with that error as its cause. If the method ignores its context, it continues, and its results are dropped.
-// Calls on other references to the object are not affected. Neither are objects that methods have returned, unless the reference was
-// saved with [Only]. Programs that the reference has let in lose their connections. The same happens when a reference expires.
+// [Store.Revoke] takes effect immediately for all holders. Running and later calls fail, and the contexts of running
+// methods are canceled with that error as the cause. A method that ignores its context keeps running, but its results
+// are discarded. Programs that connected with the URI are disconnected. Other references to the object are unaffected,
+// and so are references that its methods have returned, unless the reference was saved with [Only]. Expiry has the same
+// effect as revocation.
 //
-// The holder of a reference can get more URIs with [Save]: these end with that reference, or by [Revoke]. URIs from Kind.Save and Store.Share are
-// independent.
+// A holder can derive more URIs with [Save]. They are revoked along with the original, or individually by [Revoke].
+// URIs from Kind.Save and Store.Share are independent of each other.
 //
-// # Several nodes
+// # Failover
 //
-// A store is a file of one node, unless Options.Database or Options.Shared says otherwise. With package postgres several nodes serve the same
-// references. One of them hosts the objects, and another takes over when the host is gone. Options.OnHost tells a node when it begins to host them.
+// By default, a store is a file on one node. With Options.Shared and package postgres, several nodes serve the same
+// references: one hosts the objects, and another takes over if it fails. Options.OnHost is called when a node becomes
+// the host.
 //
 // # Errors
 //
-// Acknowledged changes are on disk. If an object cannot be opened, the call fails, and the next call tries again. An error with the code
-// [Gone] is final: the reference was revoked, or has expired.
+// Acknowledged changes are on disk. If an object can't be activated, the call fails and the next call tries again. An
+// error with the code [Gone] is permanent: the reference was revoked or has expired.
 package saved

@@ -1,26 +1,26 @@
-// Package settings gives a program the settings of `vatnode run` for its own node: flags, variables of the environment, and a
-// file in TOML. The simplest program needs one call:
+// Package settings configures a program's node the same way as "vatnode run": from flags, environment variables and a
+// TOML file. Most programs need only one call:
 //
 //	func main() {
 //		node, err := vatwork.Start(ctx, settings.Parse(vatwork.Config{Name: "chat", Data: "data/chat"}))
 //		...
 //	}
 //
-// An operator can then run `chat --listen :4711 --gossip-key /etc/chat/gossip.key`, set VATNODE_LISTEN and VATNODE_GOSSIP_KEY,
-// or pass a file with --config that has the lines
+// An operator can then run "chat --listen :4711 --gossip-key /etc/chat/gossip.key", set VATNODE_LISTEN and
+// VATNODE_GOSSIP_KEY, or pass a --config file like this:
 //
 //	listen = ":4711"
 //	gossip-key = "/etc/chat/gossip.key"
 //
-// Flags override the environment, the environment overrides the file, and the file overrides the defaults of the program.
-// `chat --help` lists all settings, and `chat --check` says what is wrong with them.
+// Flags override the environment, which overrides the file, which overrides the program's defaults. "chat --help" lists
+// the settings, and "chat --check" validates them.
 //
-// Flags that the program defines with package flag before it calls [Parse] are settings, too. A program that reads its command
-// line with pflag or cobra calls [Define] instead, and then [Settings.Load].
+// Flags that the program defines with package flag before calling [Parse] become settings too. Programs that use pflag
+// or cobra call [Define] and then [Settings.Load] instead.
 //
 // # Kubernetes
 //
-// If a Service is called vatnode, or vatnode-http, Kubernetes sets variables such as VATNODE_PORT and VATNODE_HTTP_SERVICE_HOST
-// in all pods. These are not settings. If a program has a flag that such a variable would set, such as --port, Load ignores the
-// variable, and logs that.
+// For a Service named vatnode or vatnode-http, Kubernetes sets variables such as VATNODE_PORT and
+// VATNODE_HTTP_SERVICE_HOST in every pod. Load ignores these, and logs a message if one of them matches a flag such as
+// --port.
 package settings

@@ -19,19 +19,19 @@ import (
 // handshakes.
 type Limits struct {
 	// To and from one peer, at a time.
-	Questions    int // open calls of this vat; beyond: overloaded, and with twice as many third-party answers Abort. 65,536
-	Answers      int // calls of the peer that are not both returned and finished; beyond: Abort. 65,536
-	Calls        int // calls of the peer that run or wait; beyond: overloaded. 16,384
-	Watches      int // watches in each direction, which count for none of the above; beyond: Watch retries, and meanwhile only notices the loss of the session. 131,072
-	CallBytes    int // bytes of the calls, and 256 for each call and 1,024 for each capability; beyond: overloaded. 64 MiB
+	Questions    int // outstanding calls to the peer; beyond: overloaded, or Abort at twice as many third-party answers. 65,536
+	Answers      int // the peer's calls that haven't both returned and finished; beyond: Abort. 65,536
+	Calls        int // the peer's running or queued calls; beyond: overloaded. 16,384
+	Watches      int // watches in each direction, counted separately from calls; beyond: Watch retries, and meanwhile only notices the loss of the session. 131,072
+	CallBytes    int // bytes of those calls, plus 256 per call and 1,024 per capability; beyond: overloaded. 64 MiB
 	ResultBytes  int // bytes of results that the peer has not finished, counted in the same way; beyond: overloaded. 256 MiB
 	Pipelined    int // calls that wait for one answer, promise or Relay; beyond: overloaded. 4,096
 	Exports      int // capabilities that the peer holds; beyond: overloaded, and a promise that resolves to one more breaks. 131,072
-	Imports      int // capabilities of the peer that this vat holds; beyond: Abort. 131,072
-	Capabilities int // capabilities in one message of the peer; beyond: the call or the result fails. 4,096
+	Imports      int // the peer's capabilities that this vat holds; beyond: Abort. 131,072
+	Capabilities int // capabilities in one incoming message; beyond: the call or the result fails. 4,096
 	EmbargoBytes int // bytes of calls that wait for one promise, counted as in CallBytes; beyond: overloaded. 64 MiB
-	QueueBytes   int // bytes that the network has not taken yet; beyond: local callers wait. 8 MiB
-	MessageBytes int // bytes of a message that this vat sends; beyond: the call or the result fails. 64 MiB
+	QueueBytes   int // bytes waiting to be written; beyond: local callers wait. 8 MiB
+	MessageBytes int // bytes in one outgoing message; beyond: the call or the result fails. 64 MiB
 
 	// In the vat, at a time.
 	Sessions   int // sessions; beyond: overloaded, and Abort for a peer that connects. 16,384
@@ -39,18 +39,18 @@ type Limits struct {
 	Parked     int // Accepts and ThirdPartyAnswers of one vat that came before their provision; beyond: overloaded. 1,024
 	TwoParty   int // peers connected through ServeTwoParty, over all listeners; beyond: a new one replaces a silent one, or gets an Abort. 1,024
 
-	// PeerBytes bounds the memory for all peers together. A peer gets more only as long as it has no more than is left for the others.
-	PeerBytes int // bytes of what all peers send, call with, hold and do not read; beyond: overloaded, and Abort for a peer that does not read or finish. 1024 MiB
+	// PeerBytes bounds the memory for all peers together. A peer may use half of what the others leave free.
+	PeerBytes int // total memory held for peers; beyond: overloaded, and Abort for a peer that does not read or finish. 1024 MiB
 
 	// Times.
-	Dial      time.Duration // to reach a peer; beyond: disconnected. 10s
+	Dial      time.Duration // time to reach a peer; beyond: disconnected. 10s
 	Unreached time.Duration // how long handoffs avoid a peer after a dial timeout or a refusal; beyond: they try again. 1m0s
-	Handoff   time.Duration // an Accept waits for its provision or, besides Dial, for its Return; beyond: calls go through the introducer, or fail as disconnected. 30s
-	Kept      time.Duration // results are kept for a vat that does not accept them; beyond: the introducer accepts them. 1m0s
-	Results   time.Duration // an Accept waits for the results of a call, while the host is alive; beyond: as for Handoff. 24h0m0s
-	Probe     time.Duration // a peer that is reported dead has to answer; beyond: its session ends. 2s
-	Awaited   time.Duration // a forwarded call waits for the third party's answer to begin; beyond: disconnected. 30s
-	Idle      time.Duration // a session stays when neither side holds anything, except canceled calls that the peer does not return; beyond: it ends, and a new one begins on demand. 5m0s
+	Handoff   time.Duration // time an Accept waits for its provision, or (plus Dial) for its Return; beyond: calls go through the introducer, or fail as disconnected. 30s
+	Kept      time.Duration // time results are kept for a vat that hasn't accepted them; beyond: the introducer accepts them. 1m0s
+	Results   time.Duration // time an Accept waits for a call's results while the host is alive; beyond: as for Handoff. 24h0m0s
+	Probe     time.Duration // time for a peer reported dead to answer a liveness probe; beyond: its session closes. 2s
+	Awaited   time.Duration // time a forwarded call waits for the third party to announce its answer; beyond: disconnected. 30s
+	Idle      time.Duration // time a session stays open with nothing but unreturned canceled calls; beyond: it closes, and reopens on demand. 5m0s
 }
 
 // DefaultLimits returns the defaults of all limits.

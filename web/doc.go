@@ -1,4 +1,4 @@
-// Package web lets web pages call the objects of a node, with the npm package capnweb and no generated code:
+// Package web lets browsers call a node's objects, using the npm package capnweb and no generated code:
 //
 //	objects := web.NewHandler(node, web.Options{})
 //	if err := web.Publish(objects, "greeter", greeting.NewGreeter(greeter{}), greeting.RegisterSchema); err != nil {
@@ -14,7 +14,7 @@
 //
 // # Values
 //
-// A method takes its arguments in the order of the schema. One result is a value, and several are an object with their names.
+// Methods take their arguments in schema order. A single result is a value, and multiple results are an object.
 //
 //	Text, Bool                  string, boolean
 //	Int8 to Int32, UInt8 to UInt32, floats
@@ -27,19 +27,19 @@
 //	List                        an array
 //	interface, Capability       a stub; the page passes a stub, an RpcTarget or a function
 //
-// What is null, undefined or missing has the default of the schema. A function implements an interface that has one method.
+// Null, undefined and missing values get the schema's default. A function can implement a single-method interface.
 //
-// An error is an Error with the text that a Go caller gets. Its property code is disconnected, overloaded, unimplemented or failed. reason is
-// the text that the method returned, for users, and errorCode is its [vat.ErrorCode], if any.
+// Errors have the same message as in Go. The code property is disconnected, overloaded, unimplemented or failed. reason
+// is the text that the method returned, suitable for users, and errorCode is its [vat.ErrorCode], if any.
 //
 // # References
 //
-// A page can call the results of calls before they are there, which takes one round trip:
+// Calls can be pipelined, so this takes one round trip:
 //
 //	const text = await store.open("plan.txt").read()
 //
-// Go calls the objects of a page like any others, in order, until the connection ends. Then these calls fail as disconnected, and the
-// references of the page are released.
+// Go code can call a page's objects like any others, in order. When the connection closes, those calls fail as
+// disconnected, and the page's references are released.
 package web
 
 // To read the code, start with ServeHTTP in handler.go. It makes a session for each connection, and socket.go or batch.go passes the page's

@@ -1,29 +1,29 @@
-// Command vatnode runs vats from the command line. "vatnode --help" lists its commands, and "vatnode COMMAND --help" explains one.
+// Command vatnode runs, inspects and manages Vatwork nodes. "vatnode --help" lists its commands. Install it from
+// cmd/vatnode, which is the same program.
 //
-// "vatnode run" runs a node until a signal stops it. The node is a vat with its own key. It is a member of a cluster, and has a
-// directory of names (package names). vatnode.toml is an example of a settings file. Programs start such a node with package vatwork.
+// "vatnode run" runs a node until it gets a signal. vatnode.toml is an example settings file.
 //
-// Most other commands query the node of a data folder (--data, VATNODE_DATA), whether "vatnode run" or another program started it.
-// They use a socket that only the node's user can open, and wait a few seconds for a node that is starting. They print tables, and
-// most print JSON with --json. "vatnode call" calls any method of any object. It needs no node for a server at an address.
+// Most other commands query the node in a data directory (--data or VATNODE_DATA), whichever program started it. They
+// use a socket that only the node's user can open, and wait a few seconds for a node that is starting. Most of them
+// support --json.
 //
-// "vatnode demo" plays the three-party handoff between three processes and prints each message. "vatnode soak" passes capabilities
-// around between processes while connections and processes fail.
+// "vatnode demo" shows a three-party handoff message by message, "vatnode bench handoff" measures handoffs, and
+// "vatnode soak" tests them under failures.
 //
 // # Access
 //
-// Members of the cluster and the vats in the file of --allow may connect. Refusals are logged with the vat id. A vat that is removed
-// from the file, or expelled by a member, loses its sessions. A data folder belongs to one node at a time. Other users must not be
-// able to write to it, or to the settings files.
+// Cluster members and the vats in the --allow file may connect. Refusals are logged with the vat's ID. A vat is
+// disconnected when it is expelled or removed from the file. Only one node can use a data directory at a time, and
+// other users must not have write access to it or to the settings files.
 //
 // # Exit codes
 //
-// Each error is printed once, on standard error.
+// Errors are printed to standard error.
 //
-//	0  success; for the demo: all points of the verdict hold
-//	1  failure, for the reason that is printed
-//	2  wrong command line or settings; nothing was started
-//	3  no such name, or no such member
-//	4  no node runs on the data folder
-//	5  the host of a name, the node that holds it, or a member does not answer
+//	0  success
+//	1  failure
+//	2  invalid command line or settings; nothing was started
+//	3  no such name or member
+//	4  no node is running in the data directory
+//	5  a member, or the host or holder of a name, doesn't respond
 package main

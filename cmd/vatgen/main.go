@@ -4,106 +4,109 @@
 //	go get -tool github.com/vatwork/vatwork/cmd/vatgen
 //	go tool vatgen greeting/greeting.capnp
 //
-// It has a schema compiler of its own, so it needs only Go. For "go generate", add this line to a Go file beside the schema:
+// It includes a schema compiler, so it needs only Go. For "go generate", add this line to a Go file next to the schema:
 //
 //	//go:generate go tool vatgen greeting.capnp
 //
-// vatgen type-checks its output together with the other files of each package. If Go could not build it, vatgen says why, and writes nothing.
+// vatgen type-checks its output together with the package's other files. If the result wouldn't compile, it reports why
+// and writes nothing.
 //
 // # Schemas
 //
-// A schema needs no annotations for Go: its code joins the package of its folder. It can import
-//   - files of the same module, by a relative path, or by a path from the folder of go.mod, as in import "/people/person.capnp". vatgen
-//     also writes their Go code if there is none, or if that lacks a type
-//   - files below a folder that you name by -I, by a path from there. They come first, as for the command capnp
-//   - files of modules that go.mod requires or go.work uses, as in import "/github.com/owner/module/folder/file.capnp"
-//   - files of Cap'n Proto itself, as in import "/capnp/persistent.capnp", and the annotations of other languages
+// Schemas need no Go annotations: the code joins the package in the schema's directory. A schema can import:
+//   - files in the same module, by a relative path or a path from the module root, as in import "/people/person.capnp".
+//     vatgen also generates their Go code if it is missing or incomplete.
+//   - files under a -I directory, which takes precedence, as it does for capnp.
+//   - files in modules that go.mod requires or go.work uses, as in import "/github.com/owner/module/dir/file.capnp".
+//   - standard files, as in import "/capnp/persistent.capnp", and other languages' annotations.
 //
-// If a schema of another module has no Go code, this command writes it into the folder people:
+// If another module's schema has no Go code, this command generates it in the directory people:
 //
-//	go tool vatgen -o people /github.com/owner/module/folder/file.capnp
+//	go tool vatgen -o people /github.com/owner/module/dir/file.capnp
 //
-// All schemas of a folder share a package. Two folders cannot import each other, because Go packages cannot.
+// All schemas in a directory share a package, so two directories can't import each other.
 //
 // # Names
 //
-// Names follow the conventions of Go:
+// Names follow Go conventions:
 //
 //	in the schema                      in Go
-//	jobId, of a field or method        JobID
+//	jobId, a field or method           JobID
 //	queued, in the enum State          StateQueued
 //	Status, in the struct Job          JobStatus
 //	type, as a parameter               type_
 //
-// To choose another name, use the annotation $Go.name. File names that Go would ignore change, too: the code for robot_arm.capnp is
-// robot_arm_.vat.go, and that for _shared.capnp is schema_shared.vat.go.
+// Use the $Go.name annotation to choose another name. File names that Go would ignore are adjusted: robot_arm.capnp
+// becomes robot_arm_.vat.go, and _shared.capnp becomes schema_shared.vat.go.
 //
 // # Code
 //
-// An interface Greeter becomes the reference type Greeter, and the Go interface GreeterServer, which objects implement. NewGreeter makes an
-// object. If the interface has a single method, like most callbacks, GreeterFunc makes an object from a function. A method has the parameters
-// and results of the schema. It returns references at once, and calls on them need not wait. If there are other results, too, it returns a
-// function that waits for them:
+// An interface Greeter becomes the reference type Greeter, and the Go interface GreeterServer for objects to implement.
+// NewGreeter creates an object. For a single-method interface, GreeterFunc creates one from a function.
+//
+// Methods return references immediately, so calls on them can be pipelined. If a method has other results too, it also
+// returns a function that waits for them:
 //
 //	job, wait := scheduler.Submit(ctx, spec)
 //	uri, err := wait()
 //
-// If the results are a named struct, a second method returns the references in it at once:
+// If the results are a named struct, a second method returns its references immediately:
 //
 //	early, wait := shop.BuyEarly(ctx, order) // Buy waits for the receipt
 //	wasOn, err := early.Lamp.Switch(ctx, true)
 //	receipt, err := wait()
 //
-// A streaming method such as add also has a form that sends an iter.Seq: AddAll. For Data, use vat.StreamWriter.
+// A streaming method such as add also gets a variant, AddAll, that sends an iter.Seq. For Data, use vat.StreamWriter.
 //
-// A reference to an interface that extends others has their methods, too, and converts to them: Sink(upload).
+// A reference has the methods of the interfaces that it extends, and converts to them, as in Sink(upload).
 //
-// A new parameter changes the signature. If the parameters or results are a named struct, as in buy @0 Order -> Receipt, they can grow without
-// changes to programs.
+// Adding a parameter changes the Go signature. Named structs, as in buy @0 Order -> Receipt, can grow without breaking
+// callers.
 //
-// A struct becomes a Go struct, which is a copy of the values in the message. Fields that are not set have the default of the schema: a field
-// whose default is not zero is a pointer, and nil means the default. Members of unions are pointers, too, even lists, and only one of them may be
-// set: Shape{Polygon: &corners}. Structs in structs are values. In a message, a struct with only defaults is null. A field that leads back to its
-// own struct is a pointer.
+// A struct becomes a Go struct that holds a copy of the message's values. Unset fields have the schema's default. A
+// field with a nonzero default is a pointer, where nil means the default. Union members are always pointers, and only
+// one may be set, as in Shape{Polygon: &corners}. Nested structs are values, unless they are recursive. A struct that
+// has only default values is encoded as null.
 //
-// Generic types stay generic. But if a type contains itself with growing arguments, as Tree(T) contains Tree(Pair(T)), these arguments
-// become ref.Any.
+// Generic types stay generic. If a type contains itself with growing arguments, as when Tree(T) contains Tree(Pair(T)),
+// those arguments become ref.Any.
 //
-// An enum keeps values that only a newer schema has. A union also reports such a member, but a struct with it cannot be written again.
+// Enums preserve values from newer schemas. Unions report unknown members, but a struct that has one can't be encoded
+// again.
 //
-// Package [github.com/vatwork/vatwork/vat/ref] encodes structs as bytes, and has the types for AnyPointer and Capability. The functions
-// ReadStruct and WriteStruct of package vat convert between these structs and the structs of capnpc-go, whose code the flag -capnpgo writes
-// into the folder capnpgo beside the schema. Once the module has or imports that package, vatgen updates it without the flag.
+// Package [github.com/vatwork/vatwork/vat/ref] encodes structs as bytes, and defines the types for AnyPointer and
+// Capability. With -capnpgo, vatgen also writes capnpc-go code to the directory capnpgo next to the schema, and keeps
+// it up to date once the module has or imports that package. vat.ReadStruct and vat.WriteStruct convert between the two
+// kinds of struct.
 //
 // # JavaScript
 //
-// Programs in JavaScript call objects without generated code. With -ts, vatgen also writes greeting.vat.d.ts, which has the types of the
-// schema for the npm package capnweb. An editor completes and checks calls with it:
+// JavaScript clients need no generated code. With -ts, vatgen also writes greeting.vat.d.ts, which provides TypeScript
+// types for the npm package capnweb:
 //
 //	import type { Greeter } from "./greeting/greeting.vat.d.ts"
 //
 // # Other commands
 //
-// A new schema begins with an id, which the first of these commands prints. The second one formats all schemas below the current folder, and has
-// the flags -l and -w of gofmt:
+// "vatgen id" prints an ID for a new schema. "vatgen fmt" formats schemas, and has gofmt's -l and -w flags:
 //
 //	go tool vatgen id
 //	go tool vatgen fmt -w .
 //
-// "vatgen compile" stands in for "capnp compile", with its flags -o, -I and --src-prefix. It runs the plugins of other languages, which write
-// code for the schemas. With -o-, it prints the CodeGeneratorRequest that they read:
+// "vatgen compile" replaces "capnp compile", with the flags -o, -I and --src-prefix. It runs other languages' plugins,
+// or prints the CodeGeneratorRequest with -o-:
 //
 //	go tool vatgen compile -o rust:src greeting/greeting.capnp
 //
-// # Changes
+// # Breaking changes
 //
-// This command compares all schemas below the current folder with a Git revision, another folder or a file. It prints the changes that make old
-// and new programs misread each other's messages, or that keep Go code from compiling:
+// This command compares all schemas under the current directory with a Git revision, a directory or a file. It prints
+// the changes that break wire compatibility or Go code:
 //
 //	go tool vatgen -against main
 //
-// The exit code is 0 if messages are safe, 1 if not, and 2 if the comparison failed or found no older schemas. With -fail programs, changes that
-// only break Go code count, too. For the changes that are safe for messages, see
+// The exit code is 0 if the schemas are wire compatible, 1 if they aren't, and 2 if the comparison failed or found no
+// older schemas. With -fail programs, changes that only break Go code fail too. For the rules, see
 // https://capnproto.org/language.html#evolving-your-protocol.
 package main
 

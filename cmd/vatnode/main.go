@@ -1,5 +1,6 @@
-// Command vatnode is the same program as cmd/node, which describes it. "go install" and "go tool"
-// name a program after its folder, and node would be the name of Node.js.
+// Command vatnode runs, inspects and manages Vatwork nodes. It is the same program as cmd/node, which has the
+// documentation. This copy exists because "go install" names a program after its directory, and "node" would clash with
+// Node.js.
 package main
 
 import (

@@ -1,3 +1,3 @@
-// Package database says what a database for package saved has to do: a [Database] or [SharedDatabase] keeps saved references, and a [SlotDatabase] keeps
-// objects by key. Package saved/postgres implements the last two.
+// Package database defines the storage interfaces for package saved. A [Database] or [SharedDatabase] stores saved
+// references, and a [SlotDatabase] stores durable objects. Package saved/postgres implements the last two.
 package database

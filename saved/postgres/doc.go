@@ -1,20 +1,20 @@
-// Package postgres keeps saved references and objects by key in PostgreSQL, so that several nodes can serve them:
+// Package postgres stores saved references and durable objects in PostgreSQL, so that several nodes can serve them:
 //
 //	pool, err := sql.Open("pgx", "postgres://chat@db1.example.com,db2.example.com/chat?target_session_attrs=read-write&connect_timeout=2")
 //	if err != nil { … }
 //	store, err := saved.Open(ctx, node, saved.Options{Shared: postgres.New(pool, postgres.Options{})}, rooms)
 //
-// It works with any database/sql driver for PostgreSQL 12 or later, and depends on none: the program imports its own driver, such as
+// It supports PostgreSQL 12 or later with any database/sql driver. Import one yourself, such as
 // github.com/jackc/pgx/v5/stdlib or github.com/lib/pq.
 //
-// # Several nodes
+// # Node failover
 //
-// Start the same program on each machine. One of them hosts all objects of the store. The others wait in saved.Open. When the host stops, the
-// next one takes over at once. If it crashes or stalls, the next one takes over after Options.Takeover.
+// Run the same program on each machine. Durable objects are sharded across all nodes (see saved.Serve). Saved
+// references have one host, while the other nodes wait in saved.Open as standbys. A standby takes over immediately when
+// the host stops, or after Options.Takeover if the host crashes or hangs.
 //
-// Objects by key are different: all nodes share them. See saved.Serve.
-//
-// If a node is told to stop while it waits, Open returns an error that wraps context.Canceled. This is not a failure:
+// If a standby is stopped while it waits, Open returns an error that wraps context.Canceled. Treat that as a normal
+// exit:
 //
 //	if err := run(ctx); err != nil && !errors.Is(err, context.Canceled) {
 //		log.Fatal(err)
@@ -22,58 +22,60 @@
 //
 // # Fencing
 //
-// A host that does not answer may still be running, and continue later. It can do no harm:
-//   - Each write checks, in the same statement, that no other node has taken over. So late writes change nothing. Writes of objects by key
-//     share statements, which check that for each slot.
-//   - The host keeps renewing its claim. If it cannot, it stops before another node may begin: calls fail as disconnected, even if their methods
-//     have returned, and the contexts of running methods end.
+// An unresponsive host may still be running. Two mechanisms keep it from corrupting data:
+//   - Every write checks in the same statement that no other node has taken over, so late writes have no effect.
+//   - The host holds a lease. If it can't renew the lease, it stops before another node can start: calls fail as
+//     disconnected, even if their methods have returned, and the contexts of running methods are canceled.
 //
-// Other effects of methods, such as writes to files, are not fenced: methods must respect their contexts. The clocks of the machines need not
-// agree, but must run at the same speed, within a tenth.
+// Other side effects, such as file writes, aren't fenced, so methods must respect their contexts. Clocks don't need to
+// be synchronized, but their rates must be within 10% of each other.
 //
-// # Failover of the database
+// # Database failover
 //
-// target_session_attrs=read-write makes the driver look for the server that accepts writes. Use it whenever the address
-// can lead to a replica, even if only for a moment. Without connect_timeout, the driver waits for minutes for a host
-// that is switched off before it tries the next one. Calls fail or wait until there is a primary.
+// Set target_session_attrs=read-write whenever the address can lead to a replica, even briefly, so that the driver
+// finds the primary. Set connect_timeout too, or the driver waits for minutes on a dead host before it tries the next
+// one. Calls fail or wait until there is a primary.
 //
-// After a restart, a failover or a restore, the database may lack acknowledged writes. Nodes notice that before their
-// next write, and load their objects again. Restore under running nodes only with pg_restore --single-transaction.
+// After a restart, failover or restore, the database may be missing acknowledged writes. Nodes detect this before their
+// next write and reload their objects. To restore while nodes are running, use pg_restore --single-transaction.
 //
-// Give the store a pool of its own if the program changes settings of its sessions, such as search_path.
+// Give the store its own pool if the program changes session settings such as search_path.
 //
-// # Poolers
+// # Connection poolers
 //
-// Behind PgBouncer in transaction mode, lib/pq works without any setting. Other drivers must send a statement together with its arguments, or it
-// may run with the arguments of another client:
-//   - pgx: add default_query_exec_mode=exec to the address.
-//   - lib/pq wrapped in another driver, for example for tracing: add binary_parameters=yes.
+// Behind PgBouncer in transaction mode, lib/pq needs no configuration. Other drivers must send each statement together
+// with its arguments, or it may run with another client's arguments:
+//   - For pgx, add default_query_exec_mode=exec to the address.
+//   - For lib/pq wrapped in another driver, such as a tracing driver, add binary_parameters=yes.
 //
 // # Durability
 //
-// Acknowledged changes are on the disks of the server and of its synchronous standbys, whatever synchronous_commit says.
-// If replicas may take the place of the server, synchronous_standby_names must name them. A server with fsync = off is
-// refused, unless Options.AllowFsyncOff is set.
+// Acknowledged changes are on disk on the primary and its synchronous standbys, regardless of synchronous_commit. Any
+// replica that can be promoted must be listed in synchronous_standby_names. A server with fsync = off is refused unless
+// Options.AllowFsyncOff is set.
 //
-// pg_cancel_backend ends the wait for a standby, and the server then reports success. So a write that took more than
-// 100 ms is confirmed by another commit. A tool that cancels statements sooner than that can defeat this.
+// pg_cancel_backend interrupts the wait for a standby, and the server then reports success. Writes that take more than
+// 100 ms are therefore confirmed with a second commit. A tool that cancels statements sooner than that can defeat this
+// check.
 //
-// # Rights
+// # Privileges
 //
-// The first node creates two tables, vatwork_stores and vatwork_entries. If its user may not do that, an administrator of the database can run
+// The first node creates two tables, vatwork_stores and vatwork_entries. If its role doesn't own the database, grant it
+// the privilege to do so:
 //
 //	GRANT USAGE, CREATE ON SCHEMA public TO chat;
 //
-// If another user has created the tables:
+// If another role has created the tables, grant access to them:
 //
 //	GRANT SELECT, INSERT, UPDATE, DELETE ON vatwork_stores, vatwork_entries TO chat;
 //
-// A node that may create tables also creates the function vatwork_write_2, because the server keeps the plans of functions. Without the function,
-// writes work all the same, but the server plans each one, unless the driver prepares statements, as pgx does.
+// A node that can create tables also creates the function vatwork_write_2, whose query plans the server caches. Writes
+// work without it, but are planned each time unless the driver prepares statements, as pgx does.
 //
-// Nodes find the tables by search_path, so no untrusted role may create tables in its schemas. They only call a function
-// that is in the tables' schema, and belongs to their own user or to the tables' owner.
+// Nodes find the tables through search_path, so untrusted roles must not be able to create tables in those schemas.
+// Nodes call the function only if it is in the tables' schema and is owned by their own role or the tables' owner.
 //
-// The tables have the recipes, and the private key of the store. Anyone who can read them cannot restore references, but can run a node that
-// collects the secrets of others. With lib/pq, the log of the server also has the recipes of writes that failed.
+// The tables contain the objects' state and the store's private key. Read access doesn't reveal any URIs, but it does
+// allow running a node that collects them from callers. With lib/pq, the server's log also contains the data of failed
+// writes.
 package postgres

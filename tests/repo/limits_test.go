@@ -72,7 +72,7 @@ func TestLimits(t *testing.T) {
 // settableTable returns the table for the struct Limits in dir. The last sentence of each comment has the default, for go doc.
 func settableTable(t *testing.T, all []source, dir, setting string, defaults reflect.Value) string {
 	path := dir + "/limits.go"
-	table := fmt.Sprintf("\n## `%s`\n\nDeclared in [%s](../%s).\n\n| limit | default | of what | beyond |\n| --- | --- | --- | --- |\n", setting, path, path)
+	table := fmt.Sprintf("\n## `%s`\n\nDeclared in [%s](../%s).\n\n| Limit | Default | Applies to | When exceeded |\n| --- | --- | --- | --- |\n", setting, path, path)
 	i := slices.IndexFunc(all, func(s source) bool { return s.path == path })
 	fields := 0
 	ast.Inspect(all[i].file, func(n ast.Node) bool {
@@ -100,7 +100,7 @@ var nanoseconds = strings.NewReplacer("time.Millisecond", "1e6", "time.Second", 
 
 // constantsTable returns the table for all constants that are limits.
 func constantsTable(t *testing.T, all []source) string {
-	table := "\n## Fixed limits\n\nThese are constants.\n\n| limit | value | of what | beyond |\n| --- | --- | --- | --- |\n"
+	table := "\n## Fixed limits\n\nThese limits can't be configured.\n\n| Limit | Value | Applies to | When exceeded |\n| --- | --- | --- | --- |\n"
 	for _, s := range all {
 		for _, d := range s.file.Decls {
 			group, ok := d.(*ast.GenDecl)

@@ -1,14 +1,15 @@
-// Package ref has the references and values of the code that vatgen generates.
+// Package ref defines the reference and value types that vatgen's generated code uses.
 //
 // # For programs
 //
-// A [Ref] is a reference without a type, and each generated reference embeds one. An [Any] is a value of any type. [Marshal] and
-// [Unmarshal] convert structs to bytes and back. Everything else that programs do with references is in package vat.
+// [Ref] is an untyped reference, which every generated reference type embeds. [Any] is a value of any type. [Marshal]
+// and [Unmarshal] convert between structs and bytes. All other operations on references are in package vat.
 //
 // # For generated code
 //
-// Generated code makes a [Call] with [Begin], and an object with [New], whose methods come from [Handle] and get an [Incoming]. A
-// [Writer] puts values into parameters and results, and a [Reader] takes them out.
+// Generated code starts a [Call] with [Begin], and creates an object with [New]. The object's methods come from
+// [Handle] and receive an [Incoming]. [Writer] encodes parameters and results, and [Reader] decodes them.
 //
-// Code that learns its schemas at run time uses the same types, with [Reader.Raw], [Writer.Raw], [Call.Then] and [Stream].
+// Code that loads schemas at run time uses the same types, along with [Reader.Raw], [Writer.Raw], [Call.Then] and
+// [Stream].
 package ref

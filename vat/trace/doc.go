@@ -1,26 +1,23 @@
-// Package trace joins the messages that several vats have tapped (vat.Config.Tap) into one
-// exchange, and writes it as JSON lines, as text, or as a Mermaid sequence diagram.
+// Package trace merges the messages captured from several vats (with vat.Config.Tap) into one exchange, and writes it
+// as JSON lines, text or a Mermaid sequence diagram.
 //
-// A [Decoder] reads one message of rpc.capnp into a [Line]. An [Event] is a Line that one vat has
-// sent or received. [Pair] joins the events of all vats into messages, and [Linearize] puts these
-// into one order.
+// A [Decoder] reads one rpc.capnp message into a [Line]. An [Event] is a Line that one vat sent or received. [Pair]
+// matches the events from all vats into messages, and [Linearize] sorts the messages.
 //
 // # Order
 //
-// A session keeps the order of messages: the k-th message that a vat sends to a peer is the k-th
-// that the peer receives from it. Pair relies on that. The order of [Linearize] is causal: a message
-// comes after earlier ones on the same link, and after all that its sender had received when it sent
-// the message. Other messages are concurrent. Linearize orders them by their rows, so the same
-// exchange always reads the same.
+// Pair relies on sessions preserving order: the k-th message sent to a peer is the k-th that it receives. [Linearize]
+// produces a causal order, in which a message follows the earlier messages on its link and everything that its sender
+// had received. Concurrent messages are sorted by row, so the output is deterministic.
 //
 // # Ownership
 //
-// A Line shares no memory with the message that it was read from. The functions do not change their
-// arguments, and keep nothing of them.
+// A Line shares no memory with the message that it was read from. The functions neither modify nor retain their
+// arguments.
 //
 // # Errors
 //
-// For a message that cannot be read, there is a Line with its kind and id, and an error. A
-// [*MismatchError] says that events contradict each other: a message was received and not sent, an
-// earlier one of its link is missing, or an effect comes before its cause.
+// An unreadable message yields an error, along with a Line that has its kind and ID. A [*MismatchError] reports
+// contradictory events: a message was received but not sent, an earlier message on its link is missing, or an effect
+// precedes its cause.
 package trace

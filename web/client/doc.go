@@ -1,7 +1,9 @@
-// Package client has the JavaScript modules with which a page calls objects, for programs that serve them without npm or a bundler.
+// Package client embeds the JavaScript modules that browsers use to call objects, so that programs can serve them
+// without npm or a bundler.
 //
-// It is also the npm package vatwork, whose types are in index.d.ts. The folder capnweb has the npm package capnweb 0.12.0 by Cloudflare,
-// unchanged, with its license. A page finds both by this map, if the program serves Handler at /modules/:
+// This directory is also the npm package vatwork, with types in index.d.ts. The capnweb subdirectory is an unmodified
+// copy of Cloudflare's npm package capnweb 0.12.0, with its license. If the program serves Handler at /modules/, a page
+// finds both with this import map:
 //
 //	<script type="importmap">
 //	  {"imports": {"capnweb": "/modules/capnweb/index.js", "vatwork": "/modules/index.js"}}

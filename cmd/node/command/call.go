@@ -62,7 +62,7 @@ func newDescribeCommand() *cobra.Command {
 	var x caller
 	return x.command(&cobra.Command{
 		Use:   "describe NAME",
-		Short: "Print an object's interface",
+		Short: "Print the interface of an object",
 		Long: `Prints an object's methods and their types as a Cap'n Proto schema. The server must use vatwork.WithSchema. NAME is a
 published name, the URI of a saved reference, or a two-party server's address: unix:PATH or tcp:HOST:PORT.`,
 		Example: "  vatnode describe store --data carol",

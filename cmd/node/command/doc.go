@@ -1,5 +1,2 @@
-// Package command is the command line of vatnode. It has a file for each group of commands.
-//
-// Two programs run it: cmd/node, and cmd/vatnode, which exists because "go install" names a program
-// after its folder.
+// Package command implements the vatnode command line, for both cmd/node and cmd/vatnode.
 package command
