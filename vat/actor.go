@@ -16,6 +16,7 @@ import (
 // an instance lasts from its activation to its deactivation.
 //
 // An Actor is not a reference, and does not keep the actor alive: see [Self]. Its methods are safe for concurrent use.
+// The zero Actor acts like the handle of an instance that has ended.
 type Actor struct{ scope *actors.Scope }
 
 // ActorOf returns the actor whose constructor, method or timer got ctx. It panics if ctx belongs to no actor.
@@ -27,42 +28,63 @@ func ActorOf(ctx context.Context) Actor {
 	return Actor{s}
 }
 
-func (a Actor) spawnIn() (*Vat, *actors.Scope) {
-	if a.scope == nil {
-		return nil, nil
-	}
-	return a.Vat(), a.scope
-}
+var errZeroActor = errors.New("vat: the Actor is zero: use the one that the constructor got, or ActorOf")
+
+func (a Actor) spawnIn() (*Vat, *actors.Scope) { return a.Vat(), a.scope }
 
 // Vat returns the vat of the actor.
-func (a Actor) Vat() *Vat { return a.scope.Host().Owner().(*owner).vat }
+func (a Actor) Vat() *Vat {
+	if a.scope == nil {
+		return nil
+	}
+	return a.scope.Host().Owner().(*owner).vat
+}
 
 // Name returns the actor's path in Vat.Tree, such as object/match/board.
-func (a Actor) Name() string { return a.scope.Host().Name() }
+func (a Actor) Name() string {
+	if a.scope == nil {
+		return ""
+	}
+	return a.scope.Host().Name()
+}
 
 // Context returns a context that ends with the instance, for goroutines that belong to it. context.Cause says why.
-func (a Actor) Context() context.Context { return a.scope }
+func (a Actor) Context() context.Context {
+	if a.scope == nil {
+		ctx, cancel := context.WithCancelCause(context.Background())
+		cancel(errZeroActor)
+		return ctx
+	}
+	return a.scope
+}
 
 // Stop stops the actor once the current method has returned, so its caller still gets the results. Queued calls fail,
 // and [Watch] reports reason, which may be nil. Use an [ErrorCode] if holders should recognize it. A method that has called
 // [Go] no longer counts as the current one: its context is canceled.
 //
 // A worker of a pool restarts instead, and an object by key is deactivated.
-func (a Actor) Stop(reason error) { a.scope.Stop(reason) }
+func (a Actor) Stop(reason error) {
+	if a.scope != nil {
+		a.scope.Stop(reason)
+	}
+}
 
 // Do runs f as if it were a method of the actor: after the calls that wait already, and while no method runs except those
 // that have called Go. So a goroutine that a method has started can change the actor's state without a lock.
 //
 // Do does not wait for f. It reports false if the instance has ended. If the instance ends before f begins, f does not
 // run. A panic in f counts as one in a method.
-func (a Actor) Do(f func()) bool { return a.scope.Do(f) }
+func (a Actor) Do(f func()) bool { return a.scope != nil && a.scope.Do(f) }
 
 var errNoCallback = errors.New("vat: the function of a timer or monitor is nil")
 
 // After runs f after d, like a method of the actor. Once cancel has returned, f does not begin, even if it is already
 // queued. After fails if the instance has ended. Timers don't keep an actor alive.
 func (a Actor) After(d time.Duration, f func(ctx context.Context)) (cancel func(), err error) {
-	if f == nil {
+	switch {
+	case a.scope == nil:
+		return nil, errZeroActor
+	case f == nil:
 		return nil, errNoCallback
 	}
 	return a.scope.After(d, f)
@@ -72,6 +94,8 @@ func (a Actor) After(d time.Duration, f func(ctx context.Context)) (cancel func(
 // waits or runs are skipped.
 func (a Actor) Every(period time.Duration, f func(ctx context.Context)) (cancel func(), err error) {
 	switch {
+	case a.scope == nil:
+		return nil, errZeroActor
 	case f == nil:
 		return nil, errNoCallback
 	case period <= 0:
@@ -82,7 +106,7 @@ func (a Actor) Every(period time.Duration, f func(ctx context.Context)) (cancel 
 
 // Stop stops the actor that x refers to, with its children, and waits until it has shut down and its name is free. Its
 // running methods are canceled, its queued calls fail, and [Watch] reports reason, which may be nil. If ctx ends first,
-// the actor still stops.
+// the actor still stops. That is so if a method of the actor or of a descendant calls Stop, because it is canceled, too.
 //
 // Only the program that hosts an actor can stop it: holding a reference is no right to do so. For other programs, give the
 // actor a method that calls [Actor.Stop]. Stopping an actor that has stopped is not an error.

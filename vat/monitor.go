@@ -12,7 +12,10 @@ import (
 // Unlike [Watch], Monitor does not keep the object alive. The monitor ends with the instance of self, or when cancel is
 // called: f does not begin after that.
 func Monitor[C ref.Kind](self Actor, x C, f func(ctx context.Context, reason error)) (cancel func(), err error) {
-	if f == nil {
+	switch {
+	case self.scope == nil:
+		return nil, errZeroActor
+	case f == nil:
 		return nil, errNoCallback
 	}
 	v := self.Vat()
