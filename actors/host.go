@@ -168,13 +168,28 @@ func (h *Host) errLocked() error {
 // State returns the state of the actor, and the number of calls that wait or run. The states are starting, serving,
 // restarting, stopping and stopped.
 func (h *Host) State() (state string, calls int) {
+	calls = h.openCalls()
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	s := h.state
 	if s == starting && h.extras != nil && h.extras.history.Restarts > 0 {
 		s = restarting
 	}
-	return s.String(), int(h.open.Load())
+	return s.String(), calls
+}
+
+func (h *Host) stateNow() state {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.state
+}
+
+// IsServing reports whether a call would find an instance.
+func (h *Host) IsServing() bool { return h.stateNow() == serving }
+
+// IsEnding reports whether the actor stops, or is about to stop with its parent's instance.
+func (h *Host) IsEnding() bool {
+	return h.stateNow() >= stopping || h.parent != nil && h.parent.isEnding()
 }
 
 // Holdup says why calls wait although no method has begun, or returns "" if the lifecycle is not the reason.

@@ -49,6 +49,10 @@ type vatQueue interface {
 	Interrupt(on *Instance, cause error)
 	// Abandon fails the calls of these methods, and lets the next call begin.
 	Abandon(on *Instance, err error)
+	// Begun returns how many calls have begun so far.
+	Begun() uint32
+	// Batched returns how many one-way messages share their slot with an earlier one.
+	Batched() int
 }
 
 // QueueIn makes q order all calls. Call it before Begin or Start.
@@ -82,6 +86,23 @@ func (h *Host) Answered(bytes int) {
 	h.Streamed()
 }
 
+// Exempt keeps an admitted call from counting toward Admission.Calls, until undo is called.
+func (h *Host) Exempt() (undo func()) {
+	h.calls.Add(-1)
+	return func() { h.calls.Add(1) }
+}
+
+// openCalls returns the number of calls, messages and callbacks that wait or run.
+func (h *Host) openCalls() int {
+	n := int(h.open.Load())
+	if n > 0 {
+		if q, ok := h.Queue().(vatQueue); ok {
+			n += q.Batched()
+		}
+	}
+	return n
+}
+
 // Stream is like Admit, for work that Admission doesn't limit, such as a streaming call. It never fails.
 func (h *Host) Stream() { h.open.Add(1) }
 
@@ -103,7 +124,7 @@ func (h *Host) Close() {
 // Blocked returns how long the next call has been waiting for its turn. If the time is long, a method is probably blocked
 // without having called Go.
 func (h *Host) Blocked() time.Duration {
-	if h.open.Load() < 2 {
+	if h.openCalls() < 2 {
 		return 0
 	}
 	return h.Queue().Blocked()

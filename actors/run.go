@@ -58,6 +58,15 @@ func (s *Scope) post(m *capnp.Method, f func(context.Context)) bool {
 	return true
 }
 
+// invoke runs a callback of the program, in the actor's turn.
+func (s *Scope) invoke(ctx context.Context, f func(context.Context)) {
+	if around := s.around.Load(); around != nil {
+		(*around)(ctx, f)
+	} else {
+		f(ctx)
+	}
+}
+
 // queueCallback adds f to the mailbox. If s is not nil, f is dropped when s ends.
 func (h *Host) queueCallback(id *capnp.Method, s *Scope, f func(context.Context)) {
 	run := func(ctx context.Context) {
@@ -70,11 +79,8 @@ func (h *Host) queueCallback(id *capnp.Method, s *Scope, f func(context.Context)
 			return
 		}
 		defer x.release()
-		if s != nil {
-			if !s.beginCallback() {
-				return
-			}
-			defer s.endCallback()
+		if s != nil && (s.instance != x || s.endCause() != nil) {
+			return
 		}
 		if b, ok := ctx.(Beginner); ok {
 			b.Begins(x)
@@ -89,22 +95,6 @@ func (h *Host) queueCallback(id *capnp.Method, s *Scope, f func(context.Context)
 	default:
 		q.Do(func() { run(context.Background()) })
 	}
-}
-
-func (s *Scope) beginCallback() bool {
-	s.Host().mu.Lock()
-	defer s.Host().mu.Unlock()
-	if s.cause != nil {
-		return false
-	}
-	s.callbacks.n++
-	return true
-}
-
-func (s *Scope) endCallback() {
-	s.Host().mu.Lock()
-	defer s.Host().mu.Unlock()
-	s.callbacks.done()
 }
 
 // A repeater is the context of a call that may stand for several one-way messages. Repeat calls run for each.

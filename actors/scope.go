@@ -3,6 +3,7 @@ package actors
 import (
 	"context"
 	"fmt"
+	"sync/atomic"
 	"time"
 )
 
@@ -14,14 +15,17 @@ type Scope struct {
 	instance *Instance
 	children family // guarded by Supervisor.mu
 
+	// See Activate.
+	around       atomic.Pointer[func(context.Context, func(context.Context))]
+	isActivating atomic.Bool
+
 	// host.mu guards these.
 	cause     error           // nil until the scope is canceled
 	ctx       context.Context // nil until somebody waits for the end
 	cancelCtx context.CancelCauseFunc
 	alarms    map[*alarm]struct{}
-	callbacks counter // that run
-	step      string  // what the end of the scope waits for; see Host.Holdup
-	startErr  error   // see FailStart
+	step      string // what the end of the scope waits for; see Host.Holdup
+	startErr  error  // see FailStart
 }
 
 // ScopeKey is the context key of a *Scope, in the context of an actor's constructor, method or callback.
@@ -90,7 +94,7 @@ func (s *Scope) Err() error {
 
 // Value implements context.Context.
 func (s *Scope) Value(key any) any {
-	if key == (ScopeKey{}) {
+	if key == (ScopeKey{}) || key == (ConstructorKey{}) && s.isConstructing() {
 		return s
 	}
 	return s.context().Value(key) // for the keys of package context itself
@@ -144,15 +148,10 @@ func (s *Scope) Stop(reason error) {
 }
 
 // End ends the scope while its instance goes on with a new one. It takes the steps of an instance's end: it cancels the
-// context and the timers, waits for running callbacks, stops the children, and calls shutdown, which may be nil. limit
-// bounds each wait.
+// context and the timers, stops the children, and calls shutdown, which may be nil. limit bounds the wait for shutdown.
 func (s *Scope) End(cause error, shutdown func(), limit time.Duration) {
 	h := s.Host()
 	s.cancel(cause)
-	h.mu.Lock()
-	idle := s.callbacks.idle()
-	h.mu.Unlock()
-	s.await(idle, limit, "a timer of its last instance")
 	s.stopChildren(cause)
 	if shutdown != nil {
 		s.shutDown(shutdown, limit)

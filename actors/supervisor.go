@@ -72,7 +72,9 @@ func (h *Host) supervise(x *Instance, reason any) {
 		for _, member := range slices.Backward(group) {
 			member.suspendFor(failed)
 		}
-		down = append(group, slices.DeleteFunc(down, func(h *Host) bool { return slices.Contains(group, h) })...)
+		if group != nil { // It includes the rest of down, which is newer than failed.
+			down = group
+		}
 		if backoff > 0 {
 			await(failed.Broken(), backoff)
 		}

@@ -86,7 +86,7 @@ func (a *alarm) ring(m *capnp.Method, f func(context.Context)) {
 func (a *alarm) ringOnce(m *capnp.Method, f func(context.Context)) {
 	a.ring(m, func(ctx context.Context) {
 		a.cancel()
-		f(ctx)
+		a.scope.invoke(ctx, f)
 	})
 }
 
@@ -110,7 +110,7 @@ func (s *Scope) Every(period time.Duration, f func(context.Context)) (cancel fun
 	var waitForTick func()
 	tick := func(ctx context.Context) {
 		defer waitForTick() // only now, so ticks can't pile up
-		f(ctx)
+		s.invoke(ctx, f)
 	}
 	waitForTick = func() {
 		a.waitFor(period-time.Since(start)%period, func() { a.ring(&everyMethod, tick) })
@@ -135,4 +135,6 @@ func (s *Scope) Monitor(watch func(lost func(error)) (stop func()), f func(conte
 }
 
 // Do implements vat.Actor.Do.
-func (s *Scope) Do(f func()) bool { return s.post(&doMethod, func(context.Context) { f() }) }
+func (s *Scope) Do(f func()) bool {
+	return s.post(&doMethod, func(ctx context.Context) { s.invoke(ctx, func(context.Context) { f() }) })
+}

@@ -1,7 +1,6 @@
 package actors
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -70,14 +69,6 @@ func (s *Scope) Spawn(cfg HostConfig) (*Host, error) {
 		}
 		return err
 	})
-}
-
-// IsStarting reports whether the constructor of the scope's instance runs.
-func (s *Scope) IsStarting() bool {
-	h := s.Host()
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return h.instance == s.instance && h.state == starting
 }
 
 func (s *Supervisor) newHost(cfg *HostConfig, inherited *settings) (*Host, error) {
@@ -211,33 +202,6 @@ func (s *Supervisor) lookup(id string) *Host {
 		p.SendSystemMessage(nil, &m)
 	}
 	return m.host
-}
-
-// drainRounds is how often Drain goes through the mailboxes. Actors may send each other messages forever.
-const drainRounds = 8
-
-// Drain waits until the calls that are queued now have run, and the messages that these send, for some hops. It stops
-// waiting for a blocked actor after the default StopTimeout.
-func (s *Supervisor) Drain(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, defaultStopTimeout)
-	defer cancel()
-	for range drainRounds {
-		var turns []chan struct{}
-		for _, h := range s.Hosts() {
-			if h.open.Load() > 0 {
-				turn := make(chan struct{})
-				h.Queue().Do(func() { close(turn) })
-				turns = append(turns, turn)
-			}
-		}
-		for _, turn := range turns {
-			select {
-			case <-turn:
-			case <-ctx.Done():
-				return
-			}
-		}
-	}
 }
 
 // Close stops all actors with err, and refuses new ones. Top-level actors are independent, so they stop at the same time.

@@ -2,11 +2,14 @@ package saved_test
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/vatwork/vatwork/examples/api/greeting"
+	"github.com/vatwork/vatwork/examples/api/ticker"
 	"github.com/vatwork/vatwork/examples/rooms/roomapi"
 	"github.com/vatwork/vatwork/nodetest"
 	"github.com/vatwork/vatwork/saved"
@@ -21,6 +24,15 @@ type supervisor struct {
 }
 
 func (s supervisor) Greet(ctx context.Context, command string) (string, error) {
+	for o := range s.self.Vat().Objects() {
+		if o.Name == s.self.Name()+"/child" && o.State == "serving" {
+			return s.follow(ctx, command)
+		}
+	}
+	return "", errors.New("the child is gone")
+}
+
+func (s supervisor) follow(ctx context.Context, command string) (string, error) {
 	if command == "stop" {
 		vat.ActorOf(ctx).Stop(nil)
 	}
@@ -46,7 +58,8 @@ func TestLifecycleOfObjectByKey(t *testing.T) {
 		child, err := vat.SpawnActor[greeting.Greeter](self, greeting.GreeterMethods, func(_ context.Context, self vat.Actor) (greeting.GreeterServer, error) {
 			return supervisor{self, events, "child"}, nil
 		}, vat.Named("child"))
-		t.Cleanup(child.Release)
+		child.Release()     // It stays, like the children of a constructor.
+		self.Vat().Tables() // waits for a turn, and so for the release
 		return supervisor{self, events, "boss"}, err
 	})
 	if _, err := saved.Serve(t.Context(), node, saved.ServeOptions{Idle: time.Second}, kind); err != nil {
@@ -60,5 +73,57 @@ func TestLifecycleOfObjectByKey(t *testing.T) {
 		if first, second := <-events, <-events; first != "child" || second != "boss" {
 			t.Errorf("after call %d came %q and %q, want the child's Shutdown, and then the parent's", i, first, second)
 		}
+	}
+}
+
+// An adder adds up prices, and saves the sum in a timer.
+type adder struct {
+	sum   uint32
+	saved chan<- error
+}
+
+func (a *adder) Update(ctx context.Context, price uint32) error {
+	if price > 0 {
+		a.sum += price
+		return nil
+	}
+	_, err := vat.ActorOf(ctx).After(0, func(ctx context.Context) {
+		a.saved <- saved.Set(ctx, saved.Entry{Key: "sum", Value: []byte(fmt.Sprint(saved.Key(ctx), a.sum))})
+	})
+	return err
+}
+
+// TestTimersOfObjectByKey sends one-way messages from another node, the last of which starts a timer that writes. A periodic
+// timer does not keep the object active.
+func TestTimersOfObjectByKey(t *testing.T) {
+	nodes, written, opened, ended := nodetest.New(t), make(chan error, 1), make(chan string, 2), make(chan struct{}, 2)
+	host, caller := nodes.Start("host"), nodes.Start("caller")
+	kind := saved.KindOf("sum", ticker.SubscriberMethods, func(ctx context.Context, _ roomapi.Recipe) (ticker.SubscriberServer, error) {
+		sum, _ := saved.Get(ctx, "sum")
+		opened <- string(sum)
+		self := vat.ActorOf(ctx)
+		context.AfterFunc(self.Context(), func() { ended <- struct{}{} })
+		_, err := self.Every(300*time.Millisecond, func(context.Context) {})
+		return &adder{saved: written}, err
+	})
+	if _, err := saved.Serve(t.Context(), host, saved.ServeOptions{Idle: time.Second}, kind); err != nil {
+		t.Fatal(err)
+	}
+	x := saved.At[ticker.Subscriber](caller, "sum", "a")
+	for price := 3000; price >= 0; price-- {
+		if err := x.Update(vat.OneWay(t.Context()), uint32(price)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := <-written; err != nil {
+		t.Fatalf("Set() in a timer = %v", err)
+	}
+	<-opened
+	<-ended
+	if err := x.Update(t.Context(), 1); err != nil {
+		t.Fatal(err)
+	}
+	if got := <-opened; got != "a4501500" {
+		t.Errorf("the timer has saved %q, want a4501500", got)
 	}
 }

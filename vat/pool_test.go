@@ -81,6 +81,31 @@ func TestPoolRestarts(t *testing.T) {
 	})
 }
 
+// TestPoolSkipsWorkersOutOfService has idle workers that restart after a timer's panic, and that wait to be stopped by the
+// pool's restart. Calls go to neither.
+func TestPoolSkipsWorkersOutOfService(t *testing.T) {
+	onStage(t, func(tr *troupe) {
+		x, _ := tr.pool(2, actors.Policy{})
+		tr.takeLog()
+		tr.endings["p/1"] = "hang"
+		tr.puppet("p/1").self.Do(func() { panic("while idle") })
+		tr.wantLog("-p/1")
+		tr.wantAnswer(x, "p/2#1")
+		tr.wantAnswer(x, "p/2#1")
+		time.Sleep(time.Minute)
+		tr.wantLog("+p/1")
+
+		tr.endings["p/2"] = "hang"
+		go vat.Restart(tr.Context(), tr.vat, x)
+		tr.wantLog("-p/2")
+		for _, wait := range []func() (string, error){tr.begin(x, "hang"), tr.begin(x, "hang")} {
+			if got, err := wait(); got != "p/1#3" && got != "p/2#2" {
+				t.Errorf("a call during the pool's restart = %q, %v", got, err)
+			}
+		}
+	})
+}
+
 // TestPoolMistakes has bad sizes, a worker that can't start, and a caller that gives up.
 func TestPoolMistakes(t *testing.T) {
 	onStage(t, func(tr *troupe) {

@@ -52,9 +52,10 @@ func (v *Vat) spawnIn() (*Vat, *actors.Scope) { return v, nil }
 //		})
 //
 // The constructor is where an actor starts its timers and spawns its children, with self as their parent. They end with
-// the instance, and so does ctx. Calls wait until the constructor returns, so it must not wait for a call on its own
-// actor, or on a parent whose constructor is still running. If the first call of construct fails or panics, SpawnActor
-// returns the error. Later, that is a failure like a panic in a method.
+// the instance, and so does ctx. Calls wait until the constructor returns, so its own calls with ctx fail as a
+// [Deadlock] if they go to an actor that waits for it: itself, a parent that is spawning it, or a sibling that restarts
+// after it. If the first call of construct fails or panics, SpawnActor returns the error. Later, that is a failure like a
+// panic in a method.
 //
 // Calls run one at a time, in the order in which they were made. [Go] lets the next one begin. If a caller's context ends,
 // its call is dropped if it still waits, and otherwise the ctx of its method ends. If more calls wait than

@@ -6,6 +6,10 @@ import (
 	"fmt"
 	"sync"
 	"time"
+
+	"capnproto.org/go/capnp/v3/exc"
+
+	"github.com/vatwork/vatwork/vat/internal/engine"
 )
 
 // A Topic broadcasts values to subscribers, which may be local or remote. Each subscriber has its own backlog, so a slow
@@ -18,7 +22,7 @@ import (
 //		return m.moves.Subscribe(ctx, s.Moved)
 //	}
 //
-// Running calls count toward the actor's Admission, which allows 1,024 by default.
+// Subscriptions don't count toward the actor's Admission.Calls. A topic can have 65,536 of them.
 type Topic[T any] struct {
 	// Backlog is how many values a subscriber may fall behind before its subscription ends with ErrSlowSubscriber. 0 means
 	// 1,024. Set it before the first use.
@@ -33,6 +37,7 @@ const ErrSlowSubscriber ErrorCode = "the subscriber is too slow"
 
 const (
 	defaultBacklog = 1024        // values that a subscriber of a Topic may fall behind (see Topic.Backlog); beyond: its subscription ends
+	maxSubscribers = 1 << 16     // subscribers of a Topic; beyond: overloaded
 	topicFlush     = time.Second // how long a subscriber gets for its backlog when the publisher stops; beyond: its subscription ends
 )
 
@@ -78,8 +83,11 @@ func (t *Topic[T]) Subscribe(ctx context.Context, deliver func(context.Context, 
 	delivery, drop := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer drop(ErrReturned)
 	s := &subscriber[T]{wake: make(chan struct{}, 1), drop: drop}
-	t.add(s)
+	if !t.add(s) {
+		return exc.New(exc.Overloaded, "", fmt.Sprintf("the topic has %d subscribers, and allows no more", maxSubscribers))
+	}
 	defer t.remove(s)
+	defer engine.LeaveMailbox(ctx)() // Otherwise subscribers would lock out all other callers.
 
 	Go(ctx) // only now, so that the subscriber gets all that later calls publish
 	ctx, cancel := UntilShutdown(ctx)
@@ -113,13 +121,17 @@ func (t *Topic[T]) Subscribe(ctx context.Context, deliver func(context.Context, 
 	}
 }
 
-func (t *Topic[T]) add(s *subscriber[T]) {
+func (t *Topic[T]) add(s *subscriber[T]) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.subscribers == nil {
 		t.subscribers = map[*subscriber[T]]struct{}{}
 	}
+	if len(t.subscribers) == maxSubscribers {
+		return false
+	}
 	t.subscribers[s] = struct{}{}
+	return true
 }
 
 func (t *Topic[T]) remove(s *subscriber[T]) {

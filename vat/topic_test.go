@@ -9,6 +9,7 @@ import (
 
 	"capnproto.org/go/capnp/v3/exc"
 
+	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/examples/api/greeting"
 	"github.com/vatwork/vatwork/examples/api/ticker"
 	"github.com/vatwork/vatwork/vat"
@@ -63,5 +64,27 @@ func TestTopic(t *testing.T) {
 		tr.wantError("the remote subscription", remote(), exc.Failed, "has stopped")
 		tr.puppet("x").wantPrices(countTo(25)...)
 		bob.puppet("x").wantPrices(countTo(25)...)
+	})
+}
+
+// TestTopicOutgrowsMailbox has more subscribers than the actor admits calls. They leave its mailbox as it was.
+func TestTopicOutgrowsMailbox(t *testing.T) {
+	onStage(t, func(tr *troupe) {
+		e := new(broadcaster)
+		x, _ := vat.Spawn[ticker.Ticker](tr.vat, ticker.TickerMethods, func() ticker.TickerServer { return e },
+			vat.Admitting(actors.Admission{Calls: 2}))
+		subscriber := ticker.Subscriber(tr.mustSpawn(role{name: "x"}))
+		for range 2 {
+			ctx, leave := context.WithCancel(tr.Context())
+			for range 20 {
+				go x.Subscribe(ctx, subscriber)
+				synctest.Wait()
+			}
+			if n := e.prices.Subscribers(); n != 20 {
+				t.Errorf("%d of 20 have subscribed", n)
+			}
+			leave()
+			synctest.Wait()
+		}
 	})
 }

@@ -91,21 +91,26 @@ func (x *instance) Shutdown() {
 func addMethods(methods []server.Method, x *instance) []server.Method {
 	for i, m := range x.Methods {
 		m.Impl = func(ctx context.Context, call *server.Call) error {
-			return x.run(ctx, func(ctx context.Context, s *Server) error { return s.Methods[i].Impl(ctx, call) })
+			return x.run(ctx, nil, func(ctx context.Context, s *Server) error { return s.Methods[i].Impl(ctx, call) })
 		}
 		methods = append(methods, m)
 	}
 	return methods
 }
 
-// run runs a method of the server.
-func (o *Object) run(caller context.Context, method func(context.Context, *Server) error) error {
+// runCallback runs a timer, a monitor or a function of Actor.Do like a method, unless the activation is over.
+func (a *Activation) runCallback(ctx context.Context, f func(context.Context)) {
+	_ = a.Object.run(ctx, a, func(ctx context.Context, _ *Server) error { f(ctx); return nil }) // It has no caller.
+}
+
+// run runs a method of the server. If only is not nil, the method is a callback of that activation.
+func (o *Object) run(caller context.Context, only *Activation, method func(context.Context, *Server) error) error {
 	if err := o.Lease.Confirm(caller); err != nil {
 		return err
 	}
 	ctx := &methodContext{Context: caller, shutdown: o.Backend.Shutdown(), lease: o.Lease}
 	defer ctx.finish(vat.ErrReturned)
-	a, err := o.begin(ctx)
+	a, err := o.begin(ctx, only)
 	if err != nil {
 		return err
 	}
@@ -129,15 +134,19 @@ func (o *Object) run(caller context.Context, method func(context.Context, *Serve
 }
 
 // begin returns the activation for a method. The caller must call end.
-func (o *Object) begin(ctx *methodContext) (*Activation, error) {
+func (o *Object) begin(ctx *methodContext, only *Activation) (*Activation, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.isForgotten {
 		return nil, exception.Disconnected("the object was released")
 	}
-	o.isUsed = true
 	if o.active != nil && (o.active.broken.Err() != nil || o.active.isRemoved.Load()) {
 		o.closeLocked() // Its methods may still run.
+	}
+	if only == nil {
+		o.isUsed = true // Timers don't keep an object active.
+	} else if o.active != only {
+		return nil, errDeactivated
 	}
 	if o.active == nil {
 		if err := o.openLocked(ctx); err != nil {
@@ -156,6 +165,7 @@ func (o *Object) openLocked(ctx *methodContext) (err error) {
 	a.broken, a.fail = context.WithCancelCause(context.Background())
 	ctx.activation = a
 	o.host.Store(a.scope.Host())
+	defer a.scope.Activate(a.runCallback)()
 	if err := o.Lease.BeginServer(); err != nil {
 		return err
 	}

@@ -120,7 +120,7 @@ func (a Active) Queued() int {
 	if a.at.queue.holder() != a.m {
 		return 0
 	}
-	return a.at.queue.length()
+	return a.at.queue.waitingCalls()
 }
 
 // WaitsFor describes up to max things that the call waits for. nameOf is called in a turn.

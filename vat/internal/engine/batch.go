@@ -126,6 +126,7 @@ func (b *batch) takeLocked(q *queue) *entry {
 		q.closeBatchLocked(b)
 		if b.contexts = b.few[:]; b.count > len(b.few) {
 			b.contexts = make([]MessageContext, b.count)
+			b.binding.claimLocked() // watches the queue, because the later messages wait
 		}
 	}
 	b.yields.Store(false)

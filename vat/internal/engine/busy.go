@@ -110,11 +110,11 @@ func (b *busyObject) Look() (begun uint32, waits bool) {
 	q := &b.queue
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.head == nil {
+	if waits = q.hasWaitingLocked(); !waits {
 		q.watched = nil
 	}
-	b.e.detector.setBlocked((*binding)(b), q.head != nil)
-	return q.begun.Load(), q.head != nil
+	b.e.detector.setBlocked((*binding)(b), waits)
+	return q.begun.Load(), waits
 }
 
 func (b *busyObject) Latest() (object, method, holdup string) {

@@ -219,6 +219,11 @@ func (c *Call) prepare() (err error) {
 		return err
 	}
 	c.e = c.to.engineFor(c.ctx)
+	if c.mode == blocking {
+		if err := c.checkConstructor(); err != nil {
+			return err
+		}
+	}
 	c.params.bind(c.e)
 	if host := c.to.host.Load(); host != nil && !c.isPosted() && c.e.Connections.AwaitRoom(c.ctx, host) != nil {
 		return CallerError(c.ctx)

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/session"
 )
@@ -111,10 +112,12 @@ func (o *object) begun() uint32 {
 func awaitCredit(ctx context.Context, freed <-chan struct{}, to *object) error {
 	var stalled <-chan time.Time
 	begun := to.begun()
-	if m := IncomingOf(ctx); m != nil && m.binding != nil && !m.wentOn.Load() {
-		if m.at().object == to {
-			return &rpc.Exception{Type: rpc.Overloaded, Reason: "the mailbox of " + to.Name() + " is full, and it can't wait for itself"}
-		}
+	m := IncomingOf(ctx)
+	hasTurn := m != nil && m.binding != nil && !m.wentOn.Load()
+	if hasTurn && m.at().object == to {
+		return &rpc.Exception{Type: rpc.Overloaded, Reason: "the mailbox of " + to.Name() + " is full, and it can't wait for itself"}
+	}
+	if hasTurn || actors.ConstructionOf(ctx) != nil {
 		timer := time.NewTimer(stallLimit)
 		defer timer.Stop()
 		stalled = timer.C

@@ -60,7 +60,12 @@ func (p *Pool) forward(m *Incoming) bool {
 		if p.Err() != nil {
 			return false
 		}
-		if worker.runner.(actor).Err() == nil {
+		// An idle worker may be out of service by now. The call would be delayed there, or stop with it.
+		switch h := worker.runner.(actor); {
+		case h.IsEnding():
+		case !h.IsServing():
+			p.offerWhenIdle(worker)
+		default:
 			m.worker = worker
 			m.binding.queue.latest.CompareAndSwap(&m.entry, nil)
 			worker.enqueueDirect(&m.entry)

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/internal/capability/gate"
 	"github.com/vatwork/vatwork/vat/internal/session"
 )
@@ -110,7 +111,7 @@ func (r *Running) Value(key any) any {
 // isCallOption reports whether key is one that each call looks up in its context, and that a method's own context never has.
 func isCallOption(key any) bool {
 	switch key.(type) {
-	case gate.Key, sentKey, metadataKey, oneWayKey, awaitedKey:
+	case gate.Key, sentKey, metadataKey, oneWayKey, awaitedKey, actors.ConstructorKey:
 		return true
 	}
 	return false

@@ -15,6 +15,9 @@ const maxAwaited = 1024 // calls of one method that are followed to find deadloc
 // beginWait records that the method whose context made c waits for c. It returns the method for endWait, or nil.
 func (c *Call) beginWait() *Incoming {
 	m := IncomingOf(c.ctx)
+	if m == nil && c.raw == nil {
+		m = c.spawner()
+	}
 	if m == nil {
 		return nil
 	}
@@ -60,7 +63,7 @@ func (m *Incoming) awaitedCalls() (all []*Call) {
 	}
 	m.mu.Unlock()
 	for _, c := range candidates {
-		if endsWith(c.ctx, m) && isAwaited(c.ctx) {
+		if (endsWith(c.ctx, m) || IncomingOf(c.ctx) == nil) && isAwaited(c.ctx) { // The latter is a call of Call.spawner.
 			all = append(all, c)
 		}
 	}

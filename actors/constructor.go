@@ -1,0 +1,79 @@
+package actors
+
+import (
+	"context"
+	"runtime"
+	"strings"
+)
+
+// ConstructorKey is the context key of a *Scope whose constructor is running.
+type ConstructorKey struct{}
+
+// A Construction describes a goroutine that runs a constructor, and what has to wait for it.
+type Construction struct {
+	hosts    []*Host // the actor, and then the ancestors whose constructors are spawning it
+	inMethod bool    // a method is spawning the last of them
+}
+
+// ConstructionOf returns nil unless ctx belongs to a constructor, and the caller is that constructor itself. Goroutines that
+// it has started share its context, but may wait for the actor. Only the stack tells them apart.
+func ConstructionOf(ctx context.Context) *Construction {
+	s, _ := ctx.Value(ConstructorKey{}).(*Scope)
+	if s == nil {
+		return nil
+	}
+	var c Construction
+	var callers [256]uintptr
+	frames := runtime.CallersFrames(callers[:runtime.Callers(2, callers[:])])
+	for f, more := frames.Next(); more; f, more = frames.Next() {
+		switch {
+		case strings.HasSuffix(f.Function, "/actors.(*Host).guard"):
+			c.inMethod = true
+		case strings.HasSuffix(f.Function, "/actors.(*Instance).construct") && s != nil && s.isConstructing():
+			c.hosts, s = append(c.hosts, s.Host()), s.Host().parent
+		}
+	}
+	if len(c.hosts) == 0 {
+		return nil
+	}
+	return &c
+}
+
+// Blocks reports whether h can't serve before the constructor has returned.
+func (c *Construction) Blocks(h *Host) bool {
+	for _, own := range c.hosts {
+		if own == h {
+			return true
+		}
+	}
+	// Siblings that restart together start one at a time.
+	last := c.hosts[len(c.hosts)-1]
+	return h.parent == last.parent && last.strategy() != OneForOne && last.History().Restarts > 0 && h.stateNow() == restarting
+}
+
+// Spawner returns the actor whose method presumably waits for the constructor, or nil.
+func (c *Construction) Spawner() *Host {
+	if !c.inMethod {
+		return nil
+	}
+	return c.hosts[len(c.hosts)-1].Parent()
+}
+
+// isConstructing reports whether HostConfig.Produce is making the scope's instance.
+func (s *Scope) isConstructing() bool {
+	h := s.Host()
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.instance == s.instance && h.state == starting
+}
+
+// IsStarting reports whether the scope's constructor runs, or it is being activated.
+func (s *Scope) IsStarting() bool { return s.isConstructing() || s.isActivating.Load() }
+
+// Activate makes s the scope of an activation of an object by key. It counts as starting until activated is called.
+// around runs the scope's callbacks. It must drop them once the activation is over.
+func (s *Scope) Activate(around func(ctx context.Context, callback func(context.Context))) (activated func()) {
+	s.around.Store(&around)
+	s.isActivating.Store(true)
+	return func() { s.isActivating.Store(false) }
+}

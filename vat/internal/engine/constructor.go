@@ -1,0 +1,35 @@
+package engine
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/vatwork/vatwork/actors"
+)
+
+// This file finds the deadlocks of actors' constructors.
+
+// checkConstructor fails a call that a constructor would wait for forever, because its target starts only afterwards.
+func (c *Call) checkConstructor() error {
+	construction := actors.ConstructionOf(c.ctx)
+	if construction == nil {
+		return nil
+	}
+	h := c.to.HostOf()
+	if h == nil || !construction.Blocks(h) {
+		return nil
+	}
+	c.e.detector.found.Add(1)
+	return fmt.Errorf("%w: %w", deadlockCode{}, errors.New(h.Name()+
+		" can't serve before the constructor that calls it has returned: use vat.OneWay, or call it in a timer"))
+}
+
+// spawner returns the method that waits for c because it spawns the actor whose constructor has made c, or nil.
+func (c *Call) spawner() *Incoming {
+	if construction := actors.ConstructionOf(c.ctx); construction != nil {
+		if h := construction.Spawner(); h != nil {
+			return bindingOf(h).queue.holder()
+		}
+	}
+	return nil
+}
