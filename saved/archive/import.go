@@ -219,6 +219,14 @@ func RemoveKind(ctx context.Context, store database.Archive, kind string, o Opti
 		return s, err
 	}
 	defer file.Close()
+	isFound := false
+	err = walk(ctx, file, func(it item) error {
+		isFound = isFound || it.kind == kind || isMark(it.Row) && it.Key[1:] == kind
+		return nil
+	})
+	if err != nil || !isFound {
+		return s, cmp.Or(err, fmt.Errorf("the store has no objects or events of the kind %q", kind))
+	}
 	err = b.inOrder(ctx,
 		func() error { return b.add(ctx, markOf(kind, []byte(removing))) },
 		remove(false),

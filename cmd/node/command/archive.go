@@ -132,7 +132,9 @@ func (x *storeCommand) summarize(verb string, s archive.Summary) {
 	for _, kind := range slices.Sorted(maps.Keys(s.Objects)) {
 		parts = append(parts, fmt.Sprintf("%d objects of the kind %q", s.Objects[kind], kind))
 	}
-	parts = append(parts, fmt.Sprintf("%d saved references", s.References))
+	if s.References > 0 || len(parts) == 0 {
+		parts = append(parts, fmt.Sprintf("%d saved references", s.References))
+	}
 	fmt.Fprintf(x.log, "vatnode: %s %s (%d entries)\n", verb, strings.Join(parts, ", "), s.Entries)
 }
 

@@ -172,6 +172,7 @@ func TestRenameKind(t *testing.T) {
 	for _, kind := range []string{"chat", "hall", "lobby"} {
 		runSaved(t, exitOK, "", "remove-kind", kind, "--data", folder)
 	}
+	runSaved(t, exitFailed, `no objects or events of the kind "room"`, "remove-kind", "room", "--data", folder)
 	runSaved(t, exitOK, "(2 entries)", "export", file, "--data", folder) // the key and version of the saved references
 }
 
