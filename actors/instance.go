@@ -142,7 +142,7 @@ func (x *Instance) end(sparesMethods bool) {
 	}
 }
 
-const spareLimit = time.Second // how long a restart of an object of vat.Spawn with a Shutdown waits for methods that have called Go; beyond: Shutdown runs when they have returned
+const spareLimit = time.Second // how long a vat.Spawn restart delays Shutdown for methods that have called Go; beyond: Shutdown runs when they have returned
 
 // endMethods cancels the running methods, and waits until idle is closed. Their callers get an error if that takes too long.
 func (x *Instance) endMethods(scope *Scope, idle <-chan struct{}) {

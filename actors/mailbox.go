@@ -22,7 +22,7 @@ type Admission struct {
 
 // The defaults of Admission.
 const (
-	defaultCalls = 1024     // calls that run or wait, except for streaming ones, for each object of vat.Spawn (see vat.Admitting); beyond: overloaded
+	defaultCalls = 1024     // running or queued non-streaming calls per actor (see vat.Admitting); beyond: overloaded
 	defaultBytes = 64 << 20 // bytes of their parameters (see vat.Admitting); beyond: overloaded
 )
 

@@ -15,7 +15,7 @@ import (
 // Bounds of events.
 const (
 	MaxEventBytes = keyed.MaxEventBytes // bytes of an event; beyond: the write fails
-	MaxEvents     = keyed.MaxEvents     // events of one write; beyond: the write fails
+	MaxEvents     = keyed.MaxEvents     // events per write; beyond: the write fails
 )
 
 // Emit adds an event to the feed of an object, as a part of a [Write] or [StartWrite]. So the event is there if and only if the other changes are:

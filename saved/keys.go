@@ -234,7 +234,7 @@ func (s *Service) WakeDue(ctx context.Context) (first time.Time, shares map[stri
 }
 
 // MaxKeyBytes limits keys.
-const MaxKeyBytes = route.MaxKeyBytes // bytes of the key of an object; beyond: the call fails
+const MaxKeyBytes = route.MaxKeyBytes // bytes in an object's key; beyond: the call fails
 
 func kindAt(at vatwork.Finder, kind string) *route.Kind {
 	return route.Of(at.Vat(), at.Directory).To(kind)
@@ -285,15 +285,15 @@ func IsServed(ctx context.Context, at vatwork.Finder, kind string) bool {
 
 // Bounds of the entries of an object.
 const (
-	MaxEntryKeyBytes = keyed.MaxEntryKeyBytes // bytes of the key of an entry; beyond: Set fails
-	MaxEntryBytes    = keyed.MaxEntryBytes    // bytes of the value of an entry; beyond: Set fails
-	MaxEntries       = keyed.MaxEntries       // entries of one call of Set; beyond: Set fails
+	MaxEntryKeyBytes = keyed.MaxEntryKeyBytes // bytes in an entry's key; beyond: Set fails
+	MaxEntryBytes    = keyed.MaxEntryBytes    // bytes in an entry's value; beyond: Set fails
+	MaxEntries       = keyed.MaxEntries       // entries per call to Set; beyond: Set fails
 )
 
 // Bounds of calls with vat.WithIdempotencyKey.
 const (
 	MaxIdempotencyKeyBytes = keyed.MaxIdempotencyKeyBytes // bytes of an idempotency key; beyond: the call fails
-	MaxOutcomeBytes        = keyed.MaxOutcomeBytes        // bytes of the results of a call with such a key; beyond: it fails, and writes nothing
+	MaxOutcomeBytes        = keyed.MaxOutcomeBytes        // bytes of results stored with an idempotency key; beyond: the call fails and writes nothing
 )
 
 // Key returns the key of an object. ctx must come from one of its methods, or from the function that opens it. Key returns "" for an object that is
@@ -380,8 +380,8 @@ func WakeAt(ctx context.Context, at time.Time) error { return Write(ctx, Wake(at
 
 // Bounds of the reminders of an object.
 const (
-	MaxReminders         = keyed.MaxReminders         // reminders with a name that an object has at a time; beyond: the write fails
-	MaxReminderNameBytes = keyed.MaxReminderNameBytes // bytes of the name of a reminder; beyond: the write fails
+	MaxReminders         = keyed.MaxReminders         // named reminders per object; beyond: the write fails
+	MaxReminderNameBytes = keyed.MaxReminderNameBytes // bytes in a reminder's name; beyond: the write fails
 )
 
 // Reminder sets the time of a reminder with a name, as a part of a [Write] or [StartWrite]. The zero time removes it.

@@ -174,7 +174,7 @@ const (
 
 	// MaxSaved counts all references that holders save, directly or indirectly, from one reference of Kind.Save or
 	// Store.Share. So no holder can fill the disk.
-	MaxSaved = references.MaxSaved // references that holders save by one; beyond: saving fails until some are revoked or expire
+	MaxSaved = references.MaxSaved // references derived from one saved reference; beyond: saving fails until some are revoked or expire
 )
 
 // A Term binds a saved reference to a condition, or gives it a label.

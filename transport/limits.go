@@ -11,23 +11,23 @@ type Limits struct {
 	MaxMessageBytes int    // bytes of a frame with its header; beyond: a *FrameError, before anything is allocated. 64 MiB
 	MaxSegments     int    // segments of a frame; beyond: a *FrameError. 512
 	TraverseBytes   uint64 // bytes that are read from a message; beyond: reading fails. 64 MiB
-	MaxDepth        uint   // pointers within pointers of a message (capnp.Message.DepthLimit); beyond: reading fails. 64
+	MaxDepth        uint   // pointer nesting depth (capnp.Message.DepthLimit); beyond: reading fails. 64
 
 	HandshakeTimeout time.Duration // from connecting to the end of the hello, and for each address of a Dial; beyond: the connection is closed. 10s
 
 	// MaxHandshakes counts the connections before that message and those after it separately. Silent peers do not keep others out.
-	MaxHandshakes int // connections that wait for the first message of their peer, or from there for Accept; beyond: a new one replaces the oldest one from the busiest address. 1,024
+	MaxHandshakes int // connections that are in the handshake or waiting for Accept; beyond: a new one replaces the oldest one from the busiest address. 1,024
 
 	// MaxQueuedBytes is the only limit of the queue, because sessions never stop reading and answering. The queue takes up to a
 	// quarter more memory.
 	MaxQueuedBytes int // bytes queued for a peer that does not read; beyond: the connection ends with a *SlowPeerError. 256 MiB
 
-	CloseGrace time.Duration // for the peer to end its side after an Abort or a failed write; beyond: the connection is closed. 1s
+	CloseGrace time.Duration // time for the peer to close its side after an Abort or a failed write; beyond: the connection is closed. 1s
 
 	// KeepAlive is the time before the system probes the other end, and between three probes. So the loss of the other machine is
 	// noticed after four times KeepAlive. On Linux, a peer that takes no bytes for that long also loses its connection. A
 	// negative value sends no probes, and leaves the system's own timeouts. More than nine hours count as nine.
-	KeepAlive time.Duration // of silence before each probe, four of which can fail; beyond: the connection breaks. 15s
+	KeepAlive time.Duration // idle time before each keepalive probe, of which four may fail; beyond: the connection breaks. 15s
 }
 
 // DefaultLimits returns the usual limits of Cap'n Proto, and generous timeouts.

@@ -38,7 +38,7 @@ type guard struct {
 	fullAt time.Time // when the bucket of takeToken is full again
 }
 
-const maxNarrowed = 32 // times that a reference is narrowed, one after the other; beyond: vat.Narrow fails
+const maxNarrowed = 32 // times that a reference can be narrowed in a chain; beyond: vat.Narrow fails
 
 var (
 	errRevoked = engine.ExceptionOf(Revoked)

@@ -38,7 +38,7 @@ func (c RunningCall) String() string {
 	return text
 }
 
-const maxWaitsFor = 4 // calls that a RunningCall names as what it waits for; beyond: the rest is counted
+const maxWaitsFor = 4 // awaited calls listed in a RunningCall; beyond: the rest are only counted
 
 // RunningCalls returns up to max running calls, and how many more there are. Calls that have kept others waiting for a
 // second or more come first, and then the oldest ones. It covers all actors, and those plain

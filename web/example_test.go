@@ -25,7 +25,7 @@ func (g greeter) Greet(_ context.Context, name string) (string, error) {
 	return g.user + " greets " + name, nil
 }
 
-// greeterOf returns the object for a page: that of its user.
+// greeterOf returns the logged-in user's object.
 func greeterOf(r *http.Request) (greeting.Greeter, error) {
 	cookie, err := r.Cookie("session")
 	if err != nil || names[cookie.Value] == "" {

@@ -8,11 +8,11 @@ import "cmp"
 // "overloaded" means that a call fails with an error whose code is that word. "The connection ends" means that all its calls fail with an
 // error that names the limit.
 type Limits struct {
-	Connections  int // connections at the same time; beyond: refused with status 503. 10,000
-	Calls        int // calls of the page that run or wait; beyond: overloaded. 4,096
+	Connections  int // concurrent connections; beyond: refused with status 503. 10,000
+	Calls        int // a page's running or queued calls; beyond: overloaded. 4,096
 	References   int // objects and results that the page has not disposed of; beyond: results that it has not awaited are let go, and then the connection ends. 65,536
 	Bytes        int // bytes of calls that run or wait, and of results that the page has not disposed of; beyond: overloaded. 64 MiB
-	MessageBytes int // bytes of a message of the page; beyond: the connection ends. 16 MiB
+	MessageBytes int // bytes in one message from a page; beyond: the connection ends. 16 MiB
 	UnreadBytes  int // bytes that the page has not read yet; beyond: the connection ends. 64 MiB
 }
 

@@ -19,7 +19,7 @@ import (
 	"github.com/vatwork/vatwork/web"
 )
 
-// publishLinks gives each page the robot of the link in its address: /objects/robot?link=URI.
+// publishLinks serves the robot whose link is in the request's URL: /objects/robot?link=URI.
 func publishLinks(objects *web.Handler, node *vatwork.Node) error {
 	return web.PublishFor(objects, "robot", func(r *http.Request) (robotapi.Robot, error) {
 		return saved.Restore[robotapi.Robot](r.Context(), node, r.URL.Query().Get("link"))

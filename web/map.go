@@ -8,7 +8,7 @@ import (
 	"github.com/vatwork/vatwork/internal/schema/jsontree"
 )
 
-const maxMapped = 262144 // values in the function of a page's map(), for each element and with each map() inside; beyond: it fails
+const maxMapped = 262144 // values evaluated by one map(), including nested ones; beyond: it fails
 
 // A mapper is a function that the page applies to a result: the method map of a promise. It is a list of expressions, of which the last one is
 // what the function returns.

@@ -188,7 +188,7 @@ func (m *method) read() (err error) {
 }
 
 const (
-	maxPromised = 16 // objects in the results of one method that take calls before they are there; beyond: calls on them wait for the results
+	maxPromised = 16 // references per result that support pipelining; beyond: calls on them wait for the results
 	maxNesting  = 2  // structs in each other that have such objects
 )
 

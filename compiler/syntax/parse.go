@@ -15,7 +15,7 @@ import (
 // MaxSize is the size of the largest schema.
 const MaxSize = 8 << 20 // bytes of a schema file; beyond: an error
 
-const maxNesting = 64 // levels of declarations in each other, and of brackets and dots in an expression of a schema; beyond: an error
+const maxNesting = 64 // nesting depth of declarations and expressions; beyond: an error
 
 // Parse parses a schema. name is for errors, which are of the type [Errors]. The File has all that could be parsed, even after an error.
 func Parse(name string, text []byte) (*File, error) {

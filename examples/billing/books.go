@@ -11,7 +11,7 @@ import (
 	"github.com/vatwork/vatwork/saved"
 )
 
-// bill adds each finished job to the books, until it fails. Run it again then: it goes on where the books end.
+// bill adds each finished job to the books. After an error, run it again to resume from the stored cursor.
 func bill(ctx context.Context, node vatwork.Finder) error {
 	books := saved.At[jobapi.Books](node, "books", "all")
 	balance, err := books.Read(ctx)

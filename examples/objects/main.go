@@ -31,8 +31,8 @@ func (g *greeter) Greet(ctx context.Context, name string) (string, error) {
 	return fmt.Sprintf("Hello, %s! You are number %d.", name, g.count), nil
 }
 
-// greetBoth calls its own object twice. vat.Go lets these calls run: without it, greetBoth waits
-// for itself for ever. After vat.Go it must not use the fields of g without a lock.
+// greetBoth calls its own object twice. Without vat.Go, that would deadlock.
+// After vat.Go, it needs a lock to use g's fields.
 func (g *greeter) greetBoth(ctx context.Context, first, second string) (string, error) {
 	vat.Go(ctx)
 	self := vat.Self[greeting.Greeter](ctx)

@@ -48,7 +48,7 @@ func (r *robot) AwaitMove(ctx context.Context) error {
 	}
 }
 
-// lend gives a company a reference that only looks at the robot, and returns the Grant that takes it back.
+// lend gives a company a read-only reference to the robot, and returns the Grant that revokes it.
 func lend(ctx context.Context, v *vat.Vat, r robotapi.Robot, to robotapi.Company) (*vat.Grant, error) {
 	view, grant, err := vat.Narrow(ctx, v, robotapi.View(r), vat.Only(robotapi.ViewMethods), vat.Expires(time.Now().Add(time.Hour)))
 	if err != nil {

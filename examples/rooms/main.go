@@ -55,7 +55,7 @@ func serve(ctx context.Context, name, folder, database string) error {
 			return errors.Join(err, node.Close())
 		}
 		defer pool.Close()
-		pool.SetMaxIdleConns(17) // By default, most statements under load would open a connection.
+		pool.SetMaxIdleConns(17) // Avoid reconnecting under load.
 		options.Shared = postgres.New(pool, postgres.Options{Store: "rooms"})
 	}
 	rooms := saved.KindOf("room", roomapi.RoomMethods, func(_ context.Context, r roomapi.Recipe) (roomapi.RoomServer, error) {

@@ -28,7 +28,7 @@ func (x *room) add(ctx context.Context, text string, reminders []roomapi.Reminde
 	return x.set(ctx, next, saved.Entries(saved.Entry{Key: lineKey(next.Said), Value: []byte(text)}))
 }
 
-// set writes the next recipe together with other changes. Nothing changes in memory before all is on disk.
+// set writes the new state atomically with other changes, and only then updates memory.
 func (x *room) set(ctx context.Context, next roomapi.Recipe, others ...saved.Change) error {
 	if err := saved.Write(ctx, append(others, saved.Recipe(next))...); err != nil {
 		return err
@@ -58,7 +58,7 @@ func (x *room) Remind(ctx context.Context, text string, seconds float64) error {
 	return x.set(ctx, roomapi.Recipe{Said: x.Said, Reminders: reminders}, saved.Wake(time.Unix(0, reminders[0].At)))
 }
 
-// Wake is called when a reminder is due, at whichever node has the room then.
+// Wake is called when a reminder is due, on whichever node hosts the room.
 func (x *room) Wake(ctx context.Context) error {
 	for len(x.Reminders) > 0 {
 		next := x.Reminders[0]

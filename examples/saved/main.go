@@ -26,7 +26,7 @@ func openRoom(_ context.Context, r chat.Recipe) (chat.RoomServer, error) { retur
 
 // Say returns when the line is on disk.
 func (x *room) Say(ctx context.Context, text string) (number uint32, err error) {
-	if len(text) > 1000 { // Otherwise the recipe could grow beyond saved.MaxRecipeBytes, and nobody could say more.
+	if len(text) > 1000 { // Keep the state below saved.MaxRecipeBytes.
 		return 0, fmt.Errorf("a line of %d bytes: at most 1000 are allowed", len(text))
 	}
 	lines := append(slices.Clone(x.Lines), text)

@@ -26,7 +26,7 @@ func (f file) Read(ctx context.Context, to files.Sink) error {
 	defer source.Close()
 	vat.Go(ctx) // lets other clients read at the same time
 	sink := vat.StreamWriter(ctx, to)
-	_, err = io.Copy(sink, source) // waits while too much of the file is on its way
+	_, err = io.Copy(sink, source) // blocks while the window is full
 	return errors.Join(err, sink.Close())
 }
 

@@ -23,8 +23,8 @@ func (greeter) Greet(_ context.Context, name string) (string, error) {
 	return "Hello, " + name + ", this is the vat.", nil
 }
 
-// listen offers the bootstrap capability of v to peers of level 1, on a Unix socket. done gets the
-// error that ends this, or nil when the listener or v is closed.
+// listen serves v's bootstrap capability to two-party peers on a Unix socket. done receives the
+// error that stops serving, or nil when the listener or v is closed.
 func listen(v *vat.Vat, socket string) (l net.Listener, done <-chan error, err error) {
 	l, err = net.Listen("unix", socket) // or "tcp", or tls.NewListener on top of that
 	if err != nil {
@@ -35,7 +35,7 @@ func listen(v *vat.Vat, socket string) (l net.Listener, done <-chan error, err e
 	return l, served, nil
 }
 
-// dial connects to a peer of level 1, and calls its bootstrap capability.
+// dial connects to a two-party peer and calls its bootstrap capability.
 func dial(ctx context.Context, v *vat.Vat, address string) (string, error) {
 	c, err := v.DialTwoParty(ctx, "tcp", address) // or "unix"; or DialTwoPartyTLS
 	if err != nil {

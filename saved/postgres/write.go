@@ -144,8 +144,8 @@ func (h *held) Set(ctx context.Context, entries ...saved.Entry) error {
 
 // The server takes up to 1 GiB in an argument, but only 512 MiB in a literal. base64 needs four bytes for three, and the JSON around it some more.
 const (
-	maxWriteBytes  = 750 << 20 // bytes of one write of an object by key in PostgreSQL; beyond: the write fails
-	maxInlineBytes = 375 << 20 // bytes of such a write with the driver lib/pq; beyond: the write fails
+	maxWriteBytes  = 750 << 20 // bytes in one write to PostgreSQL; beyond: the write fails
+	maxInlineBytes = 375 << 20 // bytes in one write with lib/pq; beyond: the write fails
 )
 
 var (

@@ -33,8 +33,8 @@ func Ticket(store, proof string) []byte { return []byte(store + " " + proof) }
 
 // Guests get only a part of vat.Limits.Sessions, so that they can't keep members out, nor the holders of one URI those of others.
 const (
-	partOfAll   = 2  // guests of a node have one in so many of its `Sessions`; beyond: new guests are refused
-	partOfGroup = 16 // guests with one saved reference, and those saved by it, have one in so many of `Sessions`; beyond: new ones are refused
+	partOfAll   = 2  // divisor of `Sessions` for all guests together; beyond: new guests are refused
+	partOfGroup = 16 // divisor of `Sessions` for the guests of one link and its derived links; beyond: new ones are refused
 )
 
 // farewell is how long a guest stays after the end of its invitation, so that its calls fail with the reason.

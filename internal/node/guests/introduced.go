@@ -15,7 +15,7 @@ type Host interface {
 }
 
 const (
-	partOfIntroduced = 4 // guests that members have introduced have one in so many of `Sessions`; beyond: calls of new ones are proxied
+	partOfIntroduced = 4 // divisor of `Sessions` for guests that members have introduced; beyond: new guests' calls are proxied
 
 	// introductionWait is how long a connection waits for the message of its introducer, which may arrive later.
 	introductionWait = 2 * time.Second

@@ -218,7 +218,7 @@ func (o *Object) closeLocked() {
 
 var errDeactivated = exception.Disconnected("the object was deactivated")
 
-const shutdownLimit = 30 * time.Second // how long the next call waits for the Shutdown of a saved object, or of one by key; beyond: it opens the object again
+const shutdownLimit = 30 * time.Second // how long a call waits for a persisted object's Shutdown; beyond: the object is reactivated anyway
 
 // Rest shuts the server down if no method has run since the last call of Rest. It reports whether the server is down.
 func (o *Object) Rest() bool {

@@ -20,7 +20,7 @@ var (
 	followResults = capnp.ObjectSize{DataSize: 8, PointerCount: 1}
 )
 
-const maxStepBytes = 256 // bytes of the name of a method in the error of a deadlock, if it is from another vat; beyond: the rest is cut off
+const maxStepBytes = 256 // bytes in a remote method's name in a deadlock error; beyond: it is truncated
 
 // A hop is a probe that was sent to a peer. It implements Caller.
 type hop struct {

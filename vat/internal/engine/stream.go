@@ -104,7 +104,7 @@ type failedStreams struct {
 
 const (
 	maxFailedStreams = 4096    // failed streams that a vat remembers, to refuse later calls; beyond: the oldest one is forgotten
-	maxFailure       = 1 << 10 // bytes of the reason for that; beyond: the rest is cut off
+	maxFailure       = 1 << 10 // bytes in a failed stream's remembered error; beyond: it is truncated
 )
 
 func (f *failedStreams) Fail(c *rpc.CallContext, err error) {

@@ -10,7 +10,7 @@ import (
 // This file has the edges of the wait-for graph: a method waits for the calls that it makes with its context, and a
 // queued call waits for the method that has its object's turn.
 
-const maxAwaited = 1024 // calls of one method that are followed to find deadlocks; beyond: the later ones are not
+const maxAwaited = 1024 // calls per method that deadlock detection follows; beyond: later ones are ignored
 
 // beginWait records that the method whose context made c waits for c. It returns the method for endWait, or nil.
 func (c *Call) beginWait() *Incoming {

@@ -41,7 +41,7 @@ func (ps *Peers) doWithConn(id rpc.VatID, c transport.Conn, f func()) {
 }
 
 // accepted handles a connection that a peer has made, in a turn. listed are the addresses of the peer
-// in the directory. If there is a session already, docs/wire.md has the rules: One session for two vats.
+// in the directory. If there is a session already, docs/wire.md has the rules: One session per pair of vats.
 func (ps *Peers) accepted(c transport.Conn, listed []string) {
 	if ps.ctx.Err() != nil {
 		c.Close()
@@ -121,7 +121,7 @@ func (ps *Peers) checkAccept(reserve int) error {
 	return nil
 }
 
-const maxRefusals = 16 // peers that read at the same time why they are refused; beyond: the connection is closed at once
+const maxRefusals = 16 // refused peers that are concurrently being told why; beyond: the connection is closed at once
 
 // refuse ends a connection that gets no session. It sends err to the peer in an Abort, unless err is
 // nil. If we closed the connection while bytes of the peer are unread, TCP would drop the Abort. So

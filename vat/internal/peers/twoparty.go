@@ -36,7 +36,7 @@ type Listener struct {
 }
 
 // The operator's commands have to get in when other peers have taken all places.
-const trustedReserve = 16 // peers of a node's control socket in addition to `TwoParty` and `Sessions`; beyond: as for those
+const trustedReserve = 16 // extra control socket connections beyond `TwoParty` and `Sessions`; beyond: as for those limits
 
 // reserve returns how many places the peers of l have beyond the limits.
 func (l Listener) reserve() int {

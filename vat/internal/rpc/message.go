@@ -141,8 +141,8 @@ type CallContext struct {
 }
 
 const (
-	MaxMetadataPairs = 64      // metadata of a call, in pairs; beyond: the call fails
-	MaxMetadataBytes = 8 << 10 // bytes of the metadata of a call; beyond: the call fails
+	MaxMetadataPairs = 64      // metadata pairs per call; beyond: the call fails
+	MaxMetadataBytes = 8 << 10 // bytes of metadata per call; beyond: the call fails
 )
 
 // Size returns the bytes of metadata in c, which may be nil.
