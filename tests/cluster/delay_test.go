@@ -27,7 +27,7 @@ func newDelayedHosts(t *testing.T, n int, w wire) (hosts []namespace) {
 		t.Skip("the command ip is missing (Debian: iproute2)")
 	}
 	mtu := 1500
-	if w.rate == 0 {
+	if w.rate == 0 || w.rate > 10e6 { // Small packets would cost this process too much.
 		mtu = 60000
 	}
 	var devices []*os.File

@@ -32,7 +32,7 @@ func TestHostsStream(t *testing.T) {
 		return
 	}
 	const roundTrip = 40 * time.Millisecond
-	for _, rate := range []float64{1.25e6, 0} {
+	for _, rate := range []float64{1.25e6, 25e6, 0} {
 		t.Run(fmt.Sprint(rate*8/1e6, " Mbit"), func(t *testing.T) {
 			hosts, key := newDelayedHosts(t, 2, wire{roundTrip, rate}), newClusterFolder(t)+"/key.pem"
 			identity, err := transport.LoadIdentity(key)

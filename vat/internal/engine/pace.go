@@ -130,9 +130,10 @@ func (p *pace) adapt(now time.Time) {
 		p.lateSince = now
 	}
 	switch {
-	case took-l.shortest <= queue/8 && s.calls <= minCalls: // Scaling would never reach the next whole call.
+	case s.calls <= minCalls && max(took, previous)-l.shortest <= queue/8:
+		// Scaling would never reach the next whole call. One sample isn't enough: any pause of the sender empties so short a queue.
 		p.limit = max(p.limit, s.bytes+p.last)
-	case took-l.shortest <= queue/8:
+	case s.calls > minCalls && took-l.shortest <= queue/8:
 		p.limit = max(p.limit, 2*s.bytes)
 	case took <= aim:
 		p.limit = max(p.limit, scaled(took))
