@@ -190,6 +190,15 @@ func TestDeadlockWithItself(t *testing.T) {
 			vat.Go(ctx)
 			return <-done
 		}},
+		{"background work with a context type of the program", false, func(ctx context.Context, self call) error {
+			detached, cancel := context.WithTimeout(uncanceled{ctx}, time.Hour)
+			defer cancel()
+			done := make(chan error)
+			go func() { done <- self(detached) }()
+			time.Sleep(slow)
+			vat.Go(ctx)
+			return <-done
+		}},
 	} {
 		for _, kind := range []string{"plain", "actor", "narrowed", "relay", "intercepted"} {
 			t.Run(tt.name+", "+kind, func(t *testing.T) {
@@ -215,6 +224,13 @@ func TestDeadlockWithItself(t *testing.T) {
 		}
 	}
 }
+
+// uncanceled is what programs wrote before context.WithoutCancel existed.
+type uncanceled struct{ context.Context }
+
+func (uncanceled) Deadline() (deadline time.Time, ok bool) { return deadline, false }
+func (uncanceled) Done() <-chan struct{}                   { return nil }
+func (uncanceled) Err() error                              { return nil }
 
 // objectOfKind starts a vat, and returns a reference to a new object there.
 func (h *hall) objectOfKind(kind string, s script) greeting.Greeter {

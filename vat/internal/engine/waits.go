@@ -74,10 +74,8 @@ func (m *Incoming) awaitedCalls() (all []*Call) {
 // with context.WithoutCancel, it is background work that the method leaves behind. Package context has no API for this,
 // but contexts that inherit cancellation embed their parent, and WithoutCancel doesn't.
 func endsWith(ctx context.Context, m *Incoming) bool {
-	if ctx.Done() == nil {
-		return false
-	}
-	for v := reflect.ValueOf(ctx); ; {
+	for ctx != nil && ctx.Done() != nil { // A type of the program may embed its parent and still drop the cancellation.
+		v := reflect.ValueOf(ctx)
 		if v.Kind() == reflect.Pointer && v.Pointer() == reflect.ValueOf(m).Pointer() {
 			return true
 		}
@@ -92,8 +90,9 @@ func endsWith(ctx context.Context, m *Incoming) bool {
 		if err != nil {
 			return false
 		}
-		v = parent.Elem()
+		ctx, _ = reflect.TypeAssert[context.Context](parent)
 	}
+	return false
 }
 
 // An awaitedKey is the context key of a func() bool that reports whether anybody waits for the calls with that context.
