@@ -125,8 +125,8 @@ func (x *introduction) moveTo(to *list.List) {
 	if x.in != nil {
 		x.in.Remove(x.element)
 	}
-	if x.in, x.element = to, nil; to != nil {
-		x.element = to.PushBack(x)
+	if x.in, x.element = nil, nil; to != nil {
+		x.in, x.element = to, to.PushBack(x) // all at once, in case the turn fails
 	}
 }
 
@@ -156,9 +156,9 @@ func (e *entry) endIntroduction() {
 	if x == nil {
 		return
 	}
-	e.introduction = nil
 	x.endPending()
 	x.moveTo(nil)
+	e.introduction = nil // only now: if the turn fails, the end of the session tries again
 	if p := x.pair; p != nil {
 		p.open--
 		if p.removeIfEmpty() {
