@@ -98,7 +98,7 @@ type Config struct {
 	//	/readyz/NAME   the same, and the object that the node has published under NAME takes calls, even if it is busy
 	Health string
 
-	// HTTP is the address ("host:port") of a web server with a live page about the node: its cluster, its vat and handoffs.
+	// HTTP is the address ("host:port") of the node's dashboard, which shows its cluster, its vat and handoffs.
 	// It may be the address of Metrics. Empty means none. Without HTTPToken and HTTPClientCA, the address must be loopback, and
 	// all users of this machine can open the page, and revoke saved references there.
 	HTTP string
