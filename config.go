@@ -133,7 +133,7 @@ type Config struct {
 	// HideSchemas hides the schemas and interfaces of objects from callers.
 	HideSchemas bool
 
-	// HideActivity hides the node from the live pages of other members. Otherwise they can show its sessions, its
+	// HideActivity hides the node from the dashboards of other members. Otherwise they can show its sessions, its
 	// part in handoffs, and who holds references to its objects.
 	HideActivity bool
 
