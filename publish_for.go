@@ -101,7 +101,7 @@ func (n *Node) admit(next func(context.Context, transport.VatID) error) func(con
 			return nil
 		}
 		if guest != nil {
-			return n.door.Admit(ctx, peer, guest)
+			return n.door.Admit(ctx, n, peer, guest)
 		}
 		if err := next(ctx, peer); err != nil {
 			return fmt.Errorf("%w; %s: %w", err, nothingPublished, redact.Error(unknown))
@@ -132,7 +132,7 @@ func (n *Node) isStranger(peer transport.VatID) bool {
 	return !n.cfg.Open && n.member.NameOf(peer) == "" && !n.member.Admission().IsAllowed(peer)
 }
 
-// isConfined reports whether a vat finds only the names of PublishFor, and the stores of saved references that this node has. Nothing is remembered
+// isConfined reports whether a vat finds only the names of PublishFor, and the stores of saved references. Nothing is remembered
 // about such vats: a program could connect again and again, with a new key each time.
 func (n *Node) isConfined(peer transport.VatID) bool {
 	return (len(n.publishedFor()) > 0 || n.door.WasOpen()) && n.isStranger(peer)
@@ -158,7 +158,7 @@ func (n *Node) directoryFor(peer transport.VatID) capnp.Client {
 		case isConfined && store != nil:
 			return store.Published(), nil
 		case isConfined && strings.HasPrefix(name, "saved/"):
-			return capnp.Client{}, guests.ErrNoStore
+			return guests.Lookup(ctx, n, name)
 		case isConfined:
 			all := slices.Sorted(maps.Keys(published))
 			return capnp.Client{}, fmt.Errorf("no such name for programs outside the cluster: %q; there are: %s", name, strings.Join(all, ", "))

@@ -33,7 +33,8 @@ type HostConfig struct {
 	Policy    Policy
 	Admission Admission
 
-	Owner Owner // may be nil
+	Owner   Owner       // may be nil
+	OnSpawn func(*Host) // called by vat.Spawn before the first instance is made; may be nil
 }
 
 // An Owner is notified about an actor. Its methods must not block.

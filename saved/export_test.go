@@ -22,7 +22,7 @@ func StartAt(ctx context.Context, v *vat.Vat, failed func() []string, isAlone fu
 	}
 	return keyed.Start(ctx, v, keyed.Config{
 		Name: string(v.ID()), Database: o.Shared, Kinds: all, Idle: o.Idle, Log: o.Logger, Failed: failed, IsCutOff: isAlone,
-		EventAge: o.EventAge, EventCount: o.EventCount, IdempotencyAge: o.IdempotencyAge, IdempotencyCount: o.IdempotencyCount,
+		EventAge: o.EventAge, EventCount: o.EventCount, IdempotencyAge: o.IdempotencyAge, IdempotencyCount: o.IdempotencyCount, MaxActive: o.MaxActive,
 		Find: func(ctx context.Context, id string) (storeapi.Host, error) {
 			return vat.Bootstrap[storeapi.Host](ctx, v, transport.VatID(id)), nil
 		},
@@ -48,4 +48,20 @@ func (g Guide) At(kind, key string) ref.Ref {
 // Follow is like the function [FollowKey], or like [Follow] if key is "".
 func (g Guide) Follow(ctx context.Context, kind, key, cursor string) iter.Seq2[Event, error] {
 	return events(g.router.To(kind).Follow(ctx, key, cursor))
+}
+
+// Erase is like the function [Erase], without links.
+func (g Guide) Erase(ctx context.Context, kind, key string) error {
+	return g.router.To(kind).Erase(ctx, key)
+}
+
+// Keys is like the function [Keys].
+func (g Guide) Keys(ctx context.Context, kind string) iter.Seq2[string, error] {
+	return g.router.To(kind).Keys(ctx)
+}
+
+// Lookup is like the function [Lookup].
+func (g Guide) Lookup(ctx context.Context, kind, key string) (ref.Ref, error) {
+	c, err := g.router.To(kind).Lookup(ctx, key)
+	return vat.FromClient[ref.Ref](g.vat, c), err
 }

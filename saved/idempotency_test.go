@@ -41,7 +41,10 @@ func (x *scriptedRoom) Say(ctx context.Context, text string) (uint32, error) {
 	return said, nil
 }
 
-func (x *scriptedRoom) Read(context.Context) (string, []string, error) {
+func (x *scriptedRoom) Read(ctx context.Context) (string, []string, error) {
+	if x.onRead != nil {
+		return "", nil, x.onRead(ctx)
+	}
 	return fmt.Sprint(x.Said), []string{x.Title, "b"}, nil
 }
 
@@ -52,7 +55,10 @@ type stage struct {
 	db      *lossyDatabase
 	guide   Guide
 	scripts map[string]func(context.Context) error
+	onRead  func(context.Context) error // may be nil
 	runs    atomic.Int32
+
+	opened, open, mostOpen atomic.Int32 // servers
 }
 
 // A lossyDatabase makes writes, and can lose their answers.
@@ -82,7 +88,13 @@ func onStage(t *testing.T, o ServeOptions, features transport.Features, f func(*
 		leave := func() error { return nil }
 		host := s.newVat("host", features, func(v *vat.Vat) (ref.Object, error) {
 			service, err := StartAt(t.Context(), v, nil, nil, o, KindOf("room", chat.RoomMethods,
-				func(_ context.Context, r chat.Recipe) (chat.RoomServer, error) { return &scriptedRoom{r, s}, nil }))
+				func(_ context.Context, r chat.Recipe) (chat.RoomServer, error) {
+					s.opened.Add(1)
+					if n := s.open.Add(1); n > s.mostOpen.Load() {
+						s.mostOpen.Store(n)
+					}
+					return &scriptedRoom{r, s}, nil
+				}))
 			leave = service.Leave
 			return storeapi.NewHost(service), err
 		})

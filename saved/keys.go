@@ -40,6 +40,11 @@ type ServeOptions struct {
 	// Idle is the time without calls after which an object is shut down. This may take up to twice as long. 0 means a minute.
 	Idle time.Duration
 
+	// MaxActive is how many objects the node keeps in memory. Near that number, it shuts down the least recently used ones;
+	// their references stay valid. If all are busy, calls on other objects wait, or fail as overloaded after five seconds. An
+	// object that was called only once and has nothing on disk goes sooner, after MaxActive/20 newer ones. 0 means 100,000.
+	MaxActive int
+
 	// Logger gets errors that no caller sees. nil means the logger of the node.
 	Logger *slog.Logger
 
@@ -63,7 +68,10 @@ type ServeOptions struct {
 func (o *ServeOptions) complete() error {
 	o.Idle, o.EventAge, o.EventCount = cmp.Or(o.Idle, time.Minute), cmp.Or(o.EventAge, 7*24*time.Hour), cmp.Or(o.EventCount, 1_000_000)
 	o.IdempotencyAge, o.IdempotencyCount = cmp.Or(o.IdempotencyAge, 24*time.Hour), cmp.Or(o.IdempotencyCount, 1_000_000)
+	o.MaxActive = cmp.Or(o.MaxActive, 100_000)
 	switch {
+	case o.MaxActive < 0:
+		return fmt.Errorf("saved: ServeOptions.MaxActive is %d: want a positive number", o.MaxActive)
 	case o.IdempotencyAge < 0 || o.IdempotencyAge > 100*365*24*time.Hour:
 		return fmt.Errorf("saved: ServeOptions.IdempotencyAge is %v: want a positive time of up to 100 years", o.IdempotencyAge)
 	case o.IdempotencyCount < 0:
@@ -91,8 +99,11 @@ type Service struct {
 	closing func() error // close, once
 }
 
-// Serve makes a node serve the objects of the given kinds by key, together with all other nodes that use the same database. Give all of them the
-// same kinds. [At] returns references to the objects.
+// Serve makes a node serve the objects of the given kinds by key, together with all other nodes that use the same database. [At] returns references
+// to the objects.
+//
+// Give all nodes the same kinds. A node that lacks some hosts no objects while nodes with more kinds run, as during an
+// update. Serve fails if another node has a kind that this one lacks, and lacks one that this one has.
 //
 // A node has one service at a time, which the caller must close. When the node stops, the service first leaves its objects to other nodes.
 func Serve(ctx context.Context, node *vatwork.Node, o ServeOptions, kinds ...AnyKind) (*Service, error) {
@@ -167,7 +178,7 @@ func (s *Service) config(o ServeOptions) keyed.Config {
 	member := s.node.Member()
 	return keyed.Config{
 		Name: s.node.Name(), Database: o.Shared, Kinds: s.kinds, Idle: o.Idle, Log: o.Logger, EventAge: o.EventAge, EventCount: o.EventCount,
-		IdempotencyAge: o.IdempotencyAge, IdempotencyCount: o.IdempotencyCount,
+		IdempotencyAge: o.IdempotencyAge, IdempotencyCount: o.IdempotencyCount, MaxActive: o.MaxActive,
 		Find: func(ctx context.Context, id string) (storeapi.Host, error) {
 			return vatwork.Lookup[storeapi.Host](ctx, s.node, storeapi.HostName(id))
 		},
@@ -269,7 +280,7 @@ func withoutKey(ctx context.Context) context.Context {
 	return vat.WithMetadata(ctx, idempotency.MetadataKey, "")
 }
 
-// Keys yields the keys of all objects of a kind that have a recipe, entries or a time to wake, in no particular order. Objects that are made
+// Keys yields the keys of all objects of a kind that have a recipe, entries or reminders, or have emitted an event, in no particular order. Objects that are made
 // meanwhile may be left out. Any error is the last value.
 func Keys(ctx context.Context, at vatwork.Finder, kind string) iter.Seq2[string, error] {
 	return kindAt(at, kind).Keys(ctx)

@@ -138,6 +138,7 @@ type sim struct {
 	far         []string   // vats on the other side of a split
 	isScattered bool       // the vats in far do not reach each other either
 	starting    string     // the vat that start is making
+	maxActive   int        // of each node; 0 for the default
 	names       int        // of nodes so far
 	hosts       map[transport.VatID]storeapi.HostServer
 
@@ -229,7 +230,7 @@ func (s *sim) start(name string) {
 			return &simTally{r, s}, nil
 		})
 		failed, isAlone := func() []string { return s.lostBy(v.ID()) }, func() bool { return s.isAlone(v.ID()) }
-		n.service, err = saved.StartAt(context.Background(), v, failed, isAlone, saved.ServeOptions{Shared: db, Logger: quiet}, rooms, tallies)
+		n.service, err = saved.StartAt(context.Background(), v, failed, isAlone, saved.ServeOptions{Shared: db, Logger: quiet, MaxActive: s.maxActive}, rooms, tallies)
 		if err != nil {
 			return nil, err
 		}
@@ -295,6 +296,9 @@ func (s *sim) sleep(d time.Duration) { s.clock.Set(s.clock.Now().Add(d)) }
 func (s *sim) upTo(d time.Duration) time.Duration { return time.Duration(s.rand.Int64N(int64(d))) }
 
 func (s *sim) run() {
+	if s.rand.IntN(2) == 0 {
+		s.maxActive = 16 // Objects are evicted all the time.
+	}
 	for range 1 + s.rand.IntN(3) {
 		s.join()
 	}

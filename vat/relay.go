@@ -52,6 +52,9 @@ type RelayConfig struct {
 	// they were never sent. The owner must still watch the object, and then call Hold and Connect.
 	HoldWhenLost bool
 
+	// OnWait is called when a call begins to wait for Connect, once for each time without an object. It must not block.
+	OnWait func()
+
 	// Distribute chooses the object for each call, in place of Connect. It must not block. The relay borrows the client.
 	Distribute func() capnp.Client
 

@@ -82,6 +82,9 @@ func (x *Relay) destination() graph.Destination {
 			x.promises--
 			x.checkUnused()
 		})
+		if x.cfg.OnWait != nil {
+			x.cfg.OnWait()
+		}
 	}
 	return x.to
 }

@@ -127,6 +127,9 @@ func (p *producer[S]) spawn(parent Parent, opts []SpawnOption) (*engine.Ref, err
 		return nil, err
 	}
 	r := engine.NewActor(p.vat.local.Engine, p.host)
+	if cfg.OnSpawn != nil {
+		cfg.OnSpawn(p.host)
+	}
 	if p.construct == nil {
 		p.host.Begin()
 		return r, nil

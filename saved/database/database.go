@@ -108,6 +108,7 @@ type Presence struct {
 	WantsNone bool     // The node is about to leave, and does not count among those that share the slots.
 	Lost      []string // nodes that this one does not reach
 	IsAlone   bool     // The node reaches no other member of the cluster, so hardly anybody can call its objects.
+	Kinds     []string // that the node serves, in order
 }
 
 // Ownership says which nodes share the slots, and which one has each of them.
@@ -116,6 +117,7 @@ type Ownership struct {
 	Owners [Slots]string       // "" for a slot that nobody has
 	Lost   map[string][]string // what the nodes have said in Presence.Lost
 	Alone  []string            // nodes that have set Presence.IsAlone
+	Kinds  map[string][]string // what the nodes have said in Presence.Kinds; optional
 
 	// Version grows when a node takes slots, and is the same for all nodes: for example, how often slots were taken so far.
 	Version uint64

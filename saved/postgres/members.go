@@ -241,7 +241,7 @@ func (m *members) timeLeft(member memberRow, passed time.Duration) time.Duration
 
 // ownership returns each slot's owner, the live members that want slots, and the nodes that they can't reach.
 func ownership(alive []memberRow, slots []slotRow) saved.Ownership {
-	o := saved.Ownership{Lost: map[string][]string{}}
+	o := saved.Ownership{Lost: map[string][]string{}, Kinds: map[string][]string{}}
 	nodes := map[string]string{} // by id
 	for _, member := range alive {
 		nodes[member.id] = nodeOf(member.id)
@@ -253,6 +253,9 @@ func ownership(alive []memberRow, slots []slotRow) saved.Ownership {
 	o.Nodes = slices.Compact(o.Nodes)
 	for _, member := range alive { // Those that want no slots say nothing else.
 		node, lost := nodes[member.id], member.presence.Lost
+		if kinds := member.presence.Kinds; kinds != nil {
+			o.Kinds[node] = kinds
+		}
 		if member.presence.IsAlone {
 			o.Alone = append(o.Alone, node)
 		}

@@ -120,6 +120,9 @@ func formatPresence(takeover time.Duration, p saved.Presence) string {
 	if p.IsAlone {
 		words = append(words, wordAlone)
 	}
+	if len(p.Kinds) > 0 { // Earlier releases skip this word. Its last character keeps a kind from reading as wordLost.
+		words = append(words, "kinds("+strings.Join(p.Kinds, ",")+")")
+	}
 	if len(p.Lost) > 0 {
 		names := make([]string, len(p.Lost))
 		for i, node := range p.Lost {
@@ -136,6 +139,9 @@ func parsePresence(holder string) (takeover time.Duration, p saved.Presence) {
 	takeover, _ = time.ParseDuration(text)
 	words, names, hasNames := strings.Cut(rest, wordLost+" ")
 	p = saved.Presence{WantsNone: words == wordLeaving, IsAlone: strings.HasPrefix(words, wordAlone)}
+	if _, kinds, has := strings.Cut(words, "kinds("); has {
+		p.Kinds = strings.Split(strings.TrimRight(kinds, ") "), ",")
+	}
 	if hasNames {
 		p.Lost = strings.Split(names, ",")
 	}

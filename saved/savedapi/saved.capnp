@@ -74,6 +74,9 @@ struct Object {
   key @2 :Text;
   # Of an object by key. Its entry is "o" and the first 16 bytes of the SHA-256 digest of kind, "/" and key. While
   # its other entries are being removed, this one is empty.
+
+  isImplicit @3 :Bool;
+  # An object by key has never set its recipe. The entry only names the object for its other entries and reminders.
 }
 
 interface Admin {

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -27,7 +28,7 @@ func newSavedCommand() *cobra.Command {
 	}
 	group(cmd)
 	cmd.AddCommand(newSavedListCommand(), newSavedRevokeCommand(), newSavedKeysCommand(), newSavedShowCommand(), newSavedReplaceCommand(),
-		newSavedExportCommand(), newSavedImportCommand(), newSavedRemoveKindCommand())
+		newSavedExportCommand(), newSavedImportCommand(), newSavedRemoveKindCommand(), newSavedEraseCommand())
 	return cmd
 }
 
@@ -35,8 +36,9 @@ func newSavedKeysCommand() *cobra.Command {
 	return withJSON(newQuery(&cobra.Command{
 		Use:   "keys KIND",
 		Short: "List the keys of a kind of durable object",
-		Long: `Lists the keys of all stored objects of a kind, across all nodes, in no particular order. With --json, each line is a
-JSON string. To call one of the objects, use "vatnode call KIND/KEY".`,
+		Long: `Lists the keys of all stored objects of a kind, across all nodes, in no particular order. A key that is not plain text
+is quoted as in Go. With --json, each line is a JSON string, or {"base64": "..."} for a binary key. To call one of the
+objects, use "vatnode call KIND/KEY".`,
 		Example: "  vatnode saved keys room --data data/one",
 	}, func(ctx context.Context, q *query, args []string) error {
 		ctx, cancel := context.WithCancelCause(ctx)
@@ -50,13 +52,40 @@ JSON string. To call one of the objects, use "vatnode call KIND/KEY".`,
 			if err != nil {
 				return plain(err)
 			}
-			if err := q.printLine(key, key); err != nil {
+			if err := q.printLine(textOrBytes(key), quoteIfUnclear(key)); err != nil {
 				return err
 			}
 			late.Reset(q.timeout)
 		}
 		return nil
 	}))
+}
+
+// quoteIfUnclear returns a key as it is, unless it could be mistaken for another one on a terminal.
+func quoteIfUnclear(key string) string {
+	if quoted := strconv.Quote(key); quoted[1:len(quoted)-1] != key || strings.TrimSpace(key) != key {
+		return quoted
+	}
+	return key
+}
+
+func newSavedEraseCommand() *cobra.Command {
+	return newQuickQuery(&cobra.Command{
+		Use:   "erase KIND/KEY",
+		Short: "Remove an object by key with its events and links",
+		Long: `Removes an object's state, entries, reminders and events, and revokes all links to it. This can't be undone. Exports,
+backups and the free pages of the database keep what they have. After an error, run it again.`,
+		Example: "  vatnode saved erase customer/1234 --data data/one",
+	}, func(ctx context.Context, q *query, args []string) error {
+		kind, key, _ := strings.Cut(args[0], "/")
+		if key == "" {
+			return fmt.Errorf("%q: want a kind and a key, as in room/plans", args[0])
+		}
+		if !saved.IsServed(ctx, q, kind) {
+			return q.noKind(ctx, kind)
+		}
+		return plain(saved.Erase(ctx, q, kind, key))
+	})
 }
 
 // A savedReference is a line of `vatnode saved list`.

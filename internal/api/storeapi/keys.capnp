@@ -24,6 +24,9 @@ interface Host {
 
   replace @5 (kind :Text, key :Text, revision :Text, recipe :Data) -> (revision :Text);
   # Shuts an object down, and replaces its recipe if that still has the given revision.
+
+  erase @6 (kind :Text, key :Text) -> ();
+  # Shuts an object down, and removes it with its events and the stored outcomes of its calls.
 }
 
 struct Inspected {
@@ -76,6 +79,7 @@ struct Event {
   time @1 :Int64;
   # In nanoseconds since 1970.
   key @2 :Text;
+  # Empty if the event was erased. Followers don't get it then.
   data @3 :Data;
 }
 

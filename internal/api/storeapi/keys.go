@@ -23,7 +23,16 @@ func GroupName(kind string) string { return "objects/" + kind }
 // HostName returns the name under which a node publishes its Host.
 func HostName(node string) string { return "objects@" + node }
 
-// IsHost reports whether a Host is published under name.
+// StorePrefix and its key are the name under which a store of saved references is published.
+const StorePrefix = "saved/"
+
+// LinksName returns the name of the Links of the store that is published under a name.
+func LinksName(store string) string { return "saved@" + strings.TrimPrefix(store, StorePrefix) }
+
+// AnyLinksName is the name of the group with the Links of all stores.
+const AnyLinksName = "saved@any"
+
+// IsHost reports whether a Host or Links is published under name.
 func IsHost(name string) bool {
-	return strings.HasPrefix(name, GroupName("")) || strings.HasPrefix(name, HostName(""))
+	return strings.HasPrefix(name, GroupName("")) || strings.HasPrefix(name, HostName("")) || strings.HasPrefix(name, LinksName(""))
 }

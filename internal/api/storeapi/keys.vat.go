@@ -82,6 +82,15 @@ func (x Host) Replace(ctx context.Context, kind string, key string, revision str
 	return r.Text(0), r.Err()
 }
 
+// Shuts an object down, and removes it with its events and the stored outcomes of its calls.
+func (x Host) Erase(ctx context.Context, kind string, key string) error {
+	c := ref.Begin(ctx, x.Ref, &host_erase, capnp.ObjectSize{PointerCount: 2}, len(kind)+len(key))
+	p := c.Params()
+	p.SetText(0, kind)
+	p.SetText(1, key)
+	return ref.Run(c)
+}
+
 // HostServer has the methods of an object. It must not keep the data that it gets, as with io.Writer.
 type HostServer interface {
 	// Returns who has the slots. slots has a value for each: the place of its node in nodes, counted from 1, or 0 if nobody has it. version grows when
@@ -98,6 +107,8 @@ type HostServer interface {
 	Inspect(ctx context.Context, kind string, key string, after []byte) (object Inspected, err error)
 	// Shuts an object down, and replaces its recipe if that still has the given revision.
 	Replace(ctx context.Context, kind string, key string, revision string, recipe []byte) (revisionResult string, err error)
+	// Shuts an object down, and removes it with its events and the stored outcomes of its calls.
+	Erase(ctx context.Context, kind string, key string) error
 }
 
 // NewHost returns a reference to a new object, which runs its calls one at a time.
@@ -191,6 +202,15 @@ func HostMethods(all []ref.Method, s HostServer) []ref.Method {
 			r := c.Results(capnp.ObjectSize{PointerCount: 1}, len(revisionResult))
 			r.SetText(0, revisionResult)
 			return r.Err()
+		}),
+		ref.Handle(&host_erase, func(ctx context.Context, c *ref.Incoming) error {
+			p := c.Params()
+			kind := p.Text(0)
+			key := p.Text(1)
+			if err := p.Err(); err != nil {
+				return err
+			}
+			return s.Erase(ctx, kind, key)
 		}),
 	)
 }
@@ -328,6 +348,7 @@ type Event struct {
 	Number int64
 	// In nanoseconds since 1970.
 	Time int64
+	// Empty if the event was erased. Followers don't get it then.
 	Key  string
 	Data []byte
 }
@@ -496,6 +517,7 @@ var (
 	host_events  = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 3, InterfaceName: "keys.capnp:Host", MethodName: "events"}
 	host_inspect = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 4, InterfaceName: "keys.capnp:Host", MethodName: "inspect"}
 	host_replace = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 5, InterfaceName: "keys.capnp:Host", MethodName: "replace"}
+	host_erase   = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 6, InterfaceName: "keys.capnp:Host", MethodName: "erase"}
 	slot_open    = capnp.Method{InterfaceID: 0xf37f9ce9df456069, MethodID: 0, InterfaceName: "keys.capnp:Slot", MethodName: "open"}
 	slot_leaving = capnp.Method{InterfaceID: 0xf37f9ce9df456069, MethodID: 1, InterfaceName: "keys.capnp:Slot", MethodName: "leaving"}
 	slot_left    = capnp.Method{InterfaceID: 0xf37f9ce9df456069, MethodID: 2, InterfaceName: "keys.capnp:Slot", MethodName: "left"}

@@ -34,6 +34,9 @@ func Time(nanoseconds int64) time.Time {
 // reminder, as Data.
 var WakeMethod = capnp.Method{InterfaceID: 0xb0c4d5e9a1f27386, InterfaceName: "saved.Waker", MethodName: "Wake"}
 
+// ReminderMethod is WakeMethod for reminders with a name, so that logs and errors name the program's method.
+var ReminderMethod = capnp.Method{InterfaceID: WakeMethod.InterfaceID, MethodID: 1, InterfaceName: "saved.ReminderHandler", MethodName: "OnReminder"}
+
 // MethodNames returns the names of the methods that t allows. None means all.
 func (t *Terms) MethodNames() (names []string) {
 	for _, m := range t.Methods {

@@ -57,6 +57,158 @@ func OriginMethods(all []ref.Method, s OriginServer) []ref.Method {
 	)
 }
 
+// What a store offers the other members of its cluster. It is published as "saved@KEY", and in the group "saved@any".
+type Links struct{ ref.Ref }
+
+// Fails unless the vat guest may come in with the digest proof. Guests of one group share their limits.
+func (x Links) Invite(ctx context.Context, guest string, proof []byte) (group []byte, err error) {
+	c := ref.Begin(ctx, x.Ref, &links_invite, capnp.ObjectSize{PointerCount: 2}, len(guest)+len(proof))
+	p := c.Params()
+	p.SetText(0, guest)
+	p.SetData(1, proof)
+	r := c.Wait()
+	defer c.End()
+	return r.Data(0), r.Err()
+}
+
+// InviteInPlace is Invite without a copy of the data, which is there until use returns.
+func (x Links) InviteInPlace(ctx context.Context, guest string, proof []byte, use func(group []byte) error) error {
+	c := ref.Begin(ctx, x.Ref, &links_invite, capnp.ObjectSize{PointerCount: 2}, len(guest)+len(proof))
+	p := c.Params()
+	p.SetText(0, guest)
+	p.SetData(1, proof)
+	r := c.Wait()
+	defer c.End()
+	group := r.BorrowData(0)
+	if err := r.Err(); err != nil {
+		return err
+	}
+	return use(group)
+}
+
+// Returns when that guest has to leave.
+func (x Links) UntilEnded(ctx context.Context, guest string, proof []byte) error {
+	c := ref.Begin(ctx, x.Ref, &links_untilEnded, capnp.ObjectSize{PointerCount: 2}, len(guest)+len(proof))
+	p := c.Params()
+	p.SetText(0, guest)
+	p.SetData(1, proof)
+	return ref.Run(c)
+}
+
+// Saves a reference to an object by key.
+func (x Links) Save(ctx context.Context, kind string, key string, terms Terms) (uri string, err error) {
+	c := ref.Begin(ctx, x.Ref, &links_save, capnp.ObjectSize{PointerCount: 3}, len(kind)+len(key))
+	p := c.Params()
+	p.SetText(0, kind)
+	p.SetText(1, key)
+	p.SetNested(2, terms.CapnpSize(), terms.WriteCapnp)
+	r := c.Wait()
+	defer c.End()
+	return r.Text(0), r.Err()
+}
+
+// Revokes such a reference.
+func (x Links) Revoke(ctx context.Context, digest []byte) error {
+	c := ref.Begin(ctx, x.Ref, &links_revoke, capnp.ObjectSize{PointerCount: 1}, len(digest))
+	c.Params().SetData(0, digest)
+	return ref.Run(c)
+}
+
+func (x Links) RevokeAll(ctx context.Context, kind string, key string) error {
+	c := ref.Begin(ctx, x.Ref, &links_revokeAll, capnp.ObjectSize{PointerCount: 2}, len(kind)+len(key))
+	p := c.Params()
+	p.SetText(0, kind)
+	p.SetText(1, key)
+	return ref.Run(c)
+}
+
+// LinksServer has the methods of an object. It must not keep the data that it gets, as with io.Writer.
+type LinksServer interface {
+	// Fails unless the vat guest may come in with the digest proof. Guests of one group share their limits.
+	Invite(ctx context.Context, guest string, proof []byte) (group []byte, err error)
+	// Returns when that guest has to leave.
+	UntilEnded(ctx context.Context, guest string, proof []byte) error
+	// Saves a reference to an object by key.
+	Save(ctx context.Context, kind string, key string, terms Terms) (uri string, err error)
+	// Revokes such a reference.
+	Revoke(ctx context.Context, digest []byte) error
+	RevokeAll(ctx context.Context, kind string, key string) error
+}
+
+// NewLinks returns a reference to a new object, which runs its calls one at a time.
+func NewLinks(s LinksServer) Links {
+	return Links{Ref: ref.New(LinksMethods(nil, s), s)}
+}
+
+// LinksMethods adds the methods of s, for vat.Spawn and saved.KindOf.
+func LinksMethods(all []ref.Method, s LinksServer) []ref.Method {
+	return append(all,
+		ref.Handle(&links_invite, func(ctx context.Context, c *ref.Incoming) error {
+			p := c.Params()
+			guest := p.Text(0)
+			proof := p.BorrowData(1)
+			if err := p.Err(); err != nil {
+				return err
+			}
+			group, err := s.Invite(ctx, guest, proof)
+			if err != nil {
+				return err
+			}
+			r := c.Results(capnp.ObjectSize{PointerCount: 1}, len(group))
+			r.SetData(0, group)
+			return r.Err()
+		}),
+		ref.Handle(&links_untilEnded, func(ctx context.Context, c *ref.Incoming) error {
+			p := c.Params()
+			guest := p.Text(0)
+			proof := p.BorrowData(1)
+			if err := p.Err(); err != nil {
+				return err
+			}
+			return s.UntilEnded(ctx, guest, proof)
+		}),
+		ref.Handle(&links_save, func(ctx context.Context, c *ref.Incoming) error {
+			p := c.Params()
+			kind := p.Text(0)
+			key := p.Text(1)
+			var terms Terms
+			terms.ReadCapnp(p.Struct(2))
+			if err := p.Err(); err != nil {
+				return err
+			}
+			uri, err := s.Save(ctx, kind, key, terms)
+			if err != nil {
+				return err
+			}
+			r := c.Results(capnp.ObjectSize{PointerCount: 1}, len(uri))
+			r.SetText(0, uri)
+			return r.Err()
+		}),
+		ref.Handle(&links_revoke, func(ctx context.Context, c *ref.Incoming) error {
+			p := c.Params()
+			digest := p.BorrowData(0)
+			if err := p.Err(); err != nil {
+				return err
+			}
+			return s.Revoke(ctx, digest)
+		}),
+		ref.Handle(&links_revokeAll, func(ctx context.Context, c *ref.Incoming) error {
+			p := c.Params()
+			kind := p.Text(0)
+			key := p.Text(1)
+			if err := p.Err(); err != nil {
+				return err
+			}
+			return s.RevokeAll(ctx, kind, key)
+		}),
+	)
+}
+
 var (
-	origin_revoke = capnp.Method{InterfaceID: 0x868a28362dfc1145, MethodID: 0, InterfaceName: "origin.capnp:Origin", MethodName: "revoke"}
+	origin_revoke    = capnp.Method{InterfaceID: 0x868a28362dfc1145, MethodID: 0, InterfaceName: "origin.capnp:Origin", MethodName: "revoke"}
+	links_invite     = capnp.Method{InterfaceID: 0xf4304ec32bf20867, MethodID: 0, InterfaceName: "origin.capnp:Links", MethodName: "invite"}
+	links_untilEnded = capnp.Method{InterfaceID: 0xf4304ec32bf20867, MethodID: 1, InterfaceName: "origin.capnp:Links", MethodName: "untilEnded"}
+	links_save       = capnp.Method{InterfaceID: 0xf4304ec32bf20867, MethodID: 2, InterfaceName: "origin.capnp:Links", MethodName: "save"}
+	links_revoke     = capnp.Method{InterfaceID: 0xf4304ec32bf20867, MethodID: 3, InterfaceName: "origin.capnp:Links", MethodName: "revoke"}
+	links_revokeAll  = capnp.Method{InterfaceID: 0xf4304ec32bf20867, MethodID: 4, InterfaceName: "origin.capnp:Links", MethodName: "revokeAll"}
 )

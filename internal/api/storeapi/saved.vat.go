@@ -186,20 +186,24 @@ type Object struct {
 	// Of an object by key. Its entry is "o" and the first 16 bytes of the SHA-256 digest of kind, "/" and key. While
 	// its other entries are being removed, this one is empty.
 	Key string
+	// An object by key has never set its recipe. The entry only names the object for its other entries and reminders.
+	IsImplicit bool
 }
 
-func (*Object) CapnpSize() capnp.ObjectSize { return capnp.ObjectSize{PointerCount: 3} }
+func (*Object) CapnpSize() capnp.ObjectSize { return capnp.ObjectSize{DataSize: 8, PointerCount: 3} }
 
 func (x *Object) ReadCapnp(r ref.Reader) {
 	x.Kind = r.Text(0)
 	x.Recipe = r.Data(1)
 	x.Key = r.Text(2)
+	x.IsImplicit = r.Bool(0)
 }
 
 func (x *Object) WriteCapnp(w ref.Writer) {
 	w.SetText(0, x.Kind)
 	w.SetData(1, x.Recipe)
 	w.SetText(2, x.Key)
+	w.SetBool(0, x.IsImplicit)
 }
 
 // What `vatnode saved` uses, by the control socket of the node.

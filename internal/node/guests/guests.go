@@ -49,6 +49,7 @@ type Door struct {
 	host       Host                    // nil before Give
 	introduced map[transport.VatID]int // connections of AdmitIntroduced; nil before the first one
 	inside     int
+	wasEntered bool
 	ofGroup    map[string]*group // that have guests inside
 }
 
@@ -97,7 +98,7 @@ func Invite(vat any, name string, s Store) (end func()) {
 func (d *Door) WasOpen() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.stores != nil || d.introduced != nil
+	return d.stores != nil || d.introduced != nil || d.wasEntered
 }
 
 // Store returns the store with that name, or nil.
@@ -107,17 +108,18 @@ func (d *Door) Store(name string) Store {
 	return d.stores[name]
 }
 
-// ErrNoStore is the error for a guest whose store is closed, or at another node.
+// ErrNoStore is the error for a guest whose store is closed, or at a node that this one can't ask.
 var ErrNoStore = errors.New("this node does not have the store of the saved reference at the moment")
 
 // Admit returns nil if guest may come in. It then closes the connection when the invitation has ended.
-func (d *Door) Admit(ctx context.Context, peer transport.VatID, guest *transport.Guest) error {
+func (d *Door) Admit(ctx context.Context, in Cluster, peer transport.VatID, guest *transport.Guest) (err error) {
 	name, proof, _ := strings.Cut(string(guest.Ticket), " ")
-	store := d.Store(name)
-	if store == nil {
-		return ErrNoStore
+	var invitation Invitation
+	if store := d.Store(name); store != nil {
+		invitation, err = store.Invite(ctx, peer, proof)
+	} else {
+		invitation, err = inviteRemote(ctx, guest.Connected, in, name, peer, proof)
 	}
-	invitation, err := store.Invite(ctx, peer, proof)
 	if err != nil {
 		return err
 	}
@@ -158,6 +160,7 @@ func (d *Door) enter(name string, part int, who string) (*budget.Group, error) {
 		return nil, fmt.Errorf("%d programs are connected as guests, a part of Limits.Sessions: try again later", most)
 	}
 	d.inside++
+	d.wasEntered = true
 	g.inside++
 	d.ofGroup[name] = g
 	return &g.memory, nil

@@ -38,13 +38,15 @@ type Object struct {
 	Methods  []server.Method // They are only descriptions. Calls go to those of the server.
 	Updating lock.Lock       // orders writes of the object's entries; locked after mu
 
-	Client capnp.Client                // set by Start
-	host   atomic.Pointer[actors.Host] // nil before the first call
+	Client capnp.Client // set by Start
+	host   *actors.Host // set by Start
+	calls  atomic.Uint64
 
 	mu          lock.Lock   // guards the fields below; held while a server is opened or shut down
 	active      *Activation // nil while the object rests
 	instance    *instance   // the latest
 	running     int         // methods
+	usedAt      uint64      // see LastUse
 	isUsed      bool        // since the last call of Rest
 	isForgotten bool        // the owner may host the object again, so this one must not open it
 }
@@ -55,9 +57,10 @@ var Policy = actors.Policy{Restarts: 1000, MaxBackoff: time.Second}
 
 // Start starts the actor of o.
 func (o *Object) Start(v *vat.Vat, name string) (err error) {
-	o.mu = lock.New()
+	o.mu, o.usedAt = lock.New(), uses.Add(1)
 	virtual := func(c *actors.HostConfig) {
 		c.WithoutCall, c.IsPermanent = ref.IsOwn(o.Methods), true
+		c.OnSpawn = func(h *actors.Host) { o.host = h }
 		_, c.Admission.IdempotencyKeys = o.Backend.(Deduplicator)
 	}
 	o.Client, err = vat.Spawn[capnp.Client](v, addMethods, o.newInstance, vat.Named(name), vat.Supervised(Policy), virtual)
@@ -144,7 +147,8 @@ func (o *Object) begin(ctx *methodContext, only *Activation) (*Activation, error
 		o.closeLocked() // Its methods may still run.
 	}
 	if only == nil {
-		o.isUsed = true // Timers don't keep an object active.
+		o.isUsed, o.usedAt = true, uses.Add(1) // Timers don't keep an object active.
+		o.calls.Add(1)
 	} else if o.active != only {
 		return nil, errDeactivated
 	}
@@ -164,7 +168,6 @@ func (o *Object) openLocked(ctx *methodContext) (err error) {
 	a := &Activation{Object: o, scope: actors.ScopeOf(ctx.Context)}
 	a.broken, a.fail = context.WithCancelCause(context.Background())
 	ctx.activation = a
-	o.host.Store(a.scope.Host())
 	defer a.scope.Activate(a.runCallback)()
 	if err := o.Lease.BeginServer(); err != nil {
 		return err
@@ -262,17 +265,14 @@ func (o *Object) Close() {
 	o.Client.Release()
 }
 
-// InTurn runs f after the calls that wait for the object. It reports false if the object was never called, or has ended.
-func (o *Object) InTurn(f func()) bool {
-	h := o.host.Load()
-	return h != nil && h.InTurn(f)
-}
+// InTurn runs f after the calls that wait for the object. It reports false if the object has no actor, or has ended.
+func (o *Object) InTurn(f func()) bool { return o.host != nil && o.host.InTurn(f) }
 
 // A Kind is what all objects of a kind have in common.
 type Kind struct {
 	Name    string
 	Methods []server.Method
-	Open    func(ctx context.Context, recipe []byte) (*Server, error) // makes the server of an object; its last method is that of WithWake
+	Open    func(ctx context.Context, recipe []byte) (*Server, error) // makes the server of an object; its last methods are those of WithWake
 	Recipes any                                                       // converts recipes for the program: see saved.Kind
 	Blank   func() ([]byte, error)                                    // returns a zero recipe
 
@@ -292,7 +292,7 @@ type reminderBackend interface {
 	BeginReminder(ctx context.Context, name string) (bool, error)
 }
 
-// WithWake adds the method by which the host of an object by key wakes it.
+// WithWake adds the methods by which the host of an object by key wakes it.
 func WithWake(methods []server.Method, handle func(ctx context.Context, reminder string) error) []server.Method {
 	wake := func(ctx context.Context, reminder string) error {
 		if isSet, err := Of(ctx).Object.Backend.(reminderBackend).BeginReminder(ctx, reminder); !isSet {
@@ -312,7 +312,7 @@ func WithWake(methods []server.Method, handle func(ctx context.Context, reminder
 			return wake(ctx, string(call.Params().BorrowData(0)))
 		})
 	}
-	return append(slices.Clip(methods), m)
+	return slices.Concat(methods, []server.Method{m, {Method: storeapi.ReminderMethod, Impl: m.Impl}})
 }
 
 // kindName matches names that fit the name of an actor.

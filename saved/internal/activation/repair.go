@@ -12,7 +12,7 @@ import (
 func (o *Object) WhileClosed(ctx context.Context, f func() error) error {
 	done := make(chan error, 1)
 	run := func() { done <- o.closeAndCall(ctx, f) }
-	if !o.InTurn(run) { // Then no calls are queued.
+	if !o.InTurn(run) { // The actor has ended.
 		run()
 	}
 	select {

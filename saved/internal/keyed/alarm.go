@@ -11,10 +11,14 @@ import (
 	"github.com/vatwork/vatwork/saved/internal/storage"
 )
 
-// How many reminders of a queue run at a time: in all, and of one object, which may be stuck.
+// Reminders start a few at a time, so that a backlog doesn't overload the database. One that is still running after
+// slowAfter gives up its place, so that it doesn't hold up the others.
 const (
-	maxWaking      = 16
-	maxWakingOfOne = 4
+	maxWaking      = 16     // reminders that start together in one slot, with and without names each; beyond: the next ones wait up to 250 ms
+	maxWakingOfOne = 4      // reminders of one object among these; beyond: its next ones wait up to 250 ms
+	maxSlowWaking  = 10_000 // reminders of a node that have been running for over 250 ms; beyond: further slow ones delay the others of their slot
+
+	slowAfter = 250 * time.Millisecond
 )
 
 // An alarm makes the reminders come that are in one of the two queues of a slot.
@@ -25,6 +29,7 @@ type alarm struct {
 	mu      sync.Mutex // guards the fields below
 	next    time.Time  // when to read the queue again; zero: now
 	running []reminder
+	slow    map[reminder]bool // those of them that have given up their places
 }
 
 // keepWaking wakes objects at their times, until ctx ends.
@@ -67,7 +72,7 @@ func (a *alarm) set(at time.Time) {
 func (a *alarm) ring(ctx context.Context) time.Time {
 	now := a.slot.service.clock.Now()
 	a.mu.Lock()
-	isDue, room := !a.next.After(now), maxWaking-len(a.running)
+	isDue, room := !a.next.After(now), maxWaking-len(a.running)+len(a.slow)
 	if isDue {
 		a.next = storage.LastTime // Others may set an earlier time while the queue is read.
 	}
@@ -112,7 +117,10 @@ func (a *alarm) admit(rem reminder) bool {
 		if other.id != rem.id {
 			continue
 		}
-		if ofSame++; other.name == rem.name || ofSame == maxWakingOfOne {
+		if !a.slow[other] {
+			ofSame++
+		}
+		if other.name == rem.name || ofSame == maxWakingOfOne {
 			return false
 		}
 	}
@@ -131,7 +139,9 @@ func (a *alarm) isWaking(id string) bool {
 func (a *alarm) run(ctx context.Context, rem reminder) {
 	s := a.slot.service
 	a.slot.Begin() // If the slot is left meanwhile, it waits until the next time is on disk, too.
+	late := time.AfterFunc(slowAfter, func() { a.markSlow(rem) })
 	name, isOver := a.slot.wake(ctx, rem)
+	late.Stop()
 	a.slot.End()
 	var again time.Time
 	if !isOver {
@@ -139,10 +149,30 @@ func (a *alarm) run(ctx context.Context, rem reminder) {
 	}
 	a.mu.Lock()
 	a.running = slices.DeleteFunc(a.running, func(other reminder) bool { return other == rem })
+	if a.slow[rem] {
+		delete(a.slow, rem)
+		s.slowWakes.Add(-1)
+	}
 	a.next = again
 	a.mu.Unlock()
 	lock.Signal(s.alarmSet)
 	s.clock.Woke(name)
+}
+
+// markSlow gives the place of a running reminder to the next one.
+func (a *alarm) markSlow(rem reminder) {
+	s := a.slot.service
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if !slices.Contains(a.running, rem) || a.slow[rem] || s.slowWakes.Load() >= maxSlowWaking {
+		return
+	}
+	if a.slow == nil {
+		a.slow = map[reminder]bool{}
+	}
+	s.slowWakes.Add(1)
+	a.slow[rem], a.next = true, time.Time{}
+	lock.Signal(s.alarmSet)
 }
 
 // WakeDue implements clock.Service.

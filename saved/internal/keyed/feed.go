@@ -28,7 +28,8 @@ type feed struct {
 	lease *lease.Lease
 	lane  *commit.Lane
 
-	oldest int64 // the time of the first event, or an earlier one; belongs to Trim
+	trimming lock.Lock // held by Trim and erase; guards oldest
+	oldest   int64     // the time of the first event, or an earlier one
 
 	writing lock.Lock       // guards planned and latest; locked before mu
 	planned storeapi.Bounds // if all writes succeed
@@ -44,7 +45,7 @@ type feed struct {
 
 // newFeed returns a feed in the slot that has the lease and the lane.
 func newFeed(name string, l *lease.Lease, lane *commit.Lane) *feed {
-	return &feed{name: name, lease: l, lane: lane, writing: lock.New()}
+	return &feed{name: name, lease: l, lane: lane, trimming: lock.New(), writing: lock.New()}
 }
 
 func (f *feed) prefix() string { return events + f.name + "/" }

@@ -40,9 +40,9 @@ func (s *Service) objectFor(ctx context.Context, kind, key string) (*object, err
 	if !has {
 		return nil, s.lacks(number)
 	}
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	return x.hostLocked(k, key)
+	var found *object
+	err = x.withObject(ctx, k, key, func(o *object) { found = o })
+	return found, err
 }
 
 // Inspect implements storeapi.HostServer. It opens no server, so it also works if that fails or hangs.

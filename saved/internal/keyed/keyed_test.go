@@ -55,7 +55,7 @@ func serve(t *testing.T, db database.Database, idle time.Duration) (s *Service, 
 	node := nodetest.New(t).Start("one")
 	s, err := Start(t.Context(), node.Vat(), Config{
 		Database: &home.SoleOwner{Database: db}, Kinds: map[string]*activation.Kind{"room": rooms}, Idle: idle, Log: node.Logger(),
-		EventAge: time.Hour, EventCount: 1000,
+		EventAge: time.Hour, EventCount: 1000, MaxActive: 1000,
 		IsMember: func(transport.VatID) bool { return true }, Failed: func() []string { return nil }, Withdraw: func() {},
 	})
 	if err != nil {
@@ -82,7 +82,7 @@ func open(t *testing.T) database.Database {
 func (s *Service) say(t *testing.T, key, text string) {
 	t.Helper()
 	x, _ := s.slots.At(storeapi.SlotOf(storeapi.KeyID("room", key)))
-	c, err := x.open(s.Kinds["room"], key)
+	c, err := x.open(context.Background(), s.Kinds["room"], key)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -97,7 +97,7 @@ func (s *Service) say(t *testing.T, key, text string) {
 func TestForgetKey(t *testing.T) {
 	service, _ := serve(t, open(t), time.Millisecond)
 	for number, slot := range service.slots.Slots() {
-		c, err := slot.open(service.Kinds["room"], fmt.Sprint("room", number))
+		c, err := slot.open(context.Background(), service.Kinds["room"], fmt.Sprint("room", number))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -217,7 +217,7 @@ func TestReminderOfRemoved(t *testing.T) {
 	s, woken := serve(t, open(t), time.Minute)
 	d := reminder{id: storeapi.KeyID("room", "plans"), name: "old", at: time.Unix(1e9, 0)}
 	x, _ := s.slots.At(storeapi.SlotOf(d.id))
-	c, err := x.open(s.Kinds["room"], "plans")
+	c, err := x.open(context.Background(), s.Kinds["room"], "plans")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -27,6 +27,9 @@ type slotConfig[S ownedSlot] struct {
 	Member database.Membership
 	Log    *slog.Logger
 
+	Kinds   []string // that the node serves, in order
+	Missing []string // kinds for which the node stands by; guarded by slotManager.rebalancing
+
 	Begin    func(slot int, held database.Held) S   // begins a slot that the node has taken
 	Tell     func(ctx context.Context, node string) // tells another node that slots have become free
 	Failed   func() []string                        // returns all nodes that the cluster takes for failed
@@ -105,7 +108,9 @@ func (m *slotManager[S]) rebalance(ctx context.Context) (again time.Duration) {
 	isResigned, hasLeft := m.isResigned, m.hasLeft
 	m.hasLeft = false
 	m.mu.Unlock()
-	owners, err := m.Member.Renew(ctx, database.Presence{WantsNone: isResigned, Lost: m.lookout.lost, IsAlone: m.isAlone.Load()})
+	owners, err := m.Member.Renew(ctx, database.Presence{
+		WantsNone: isResigned || m.Missing != nil, Lost: m.lookout.lost, IsAlone: m.isAlone.Load(), Kinds: m.Kinds,
+	})
 	if ctx.Err() != nil {
 		return 0
 	}
@@ -118,6 +123,7 @@ func (m *slotManager[S]) rebalance(ctx context.Context) (again time.Duration) {
 		m.tasks.Go(m.TellOthers)
 	}
 	m.lookout.look(owners.Nodes)
+	m.noteKinds(&owners)
 	owners.Nodes = connected(&owners)
 	m.mu.Lock()
 	m.setOwners(owners)

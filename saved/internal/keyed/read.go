@@ -51,7 +51,7 @@ func (f *feed) Read(ctx context.Context, key string, from storeapi.Position) (st
 		} else if e.Number != part.Last+1 {
 			break // The next part begins with the gap.
 		}
-		if part.Last = e.Number; key == "" || key == e.Key {
+		if part.Last = e.Number; e.Key != "" && (key == "" || key == e.Key) { // An erased event has no key.
 			part.Events, size = append(part.Events, e), size+sizeOf(e)
 		}
 		if count++; count == lease.PageSize || size >= partBytes {
@@ -94,8 +94,12 @@ func (f *feed) between(ctx context.Context, after, last int64, recent []storeapi
 // trimmedAtOnce is how many events one write removes.
 const trimmedAtOnce = 1000
 
-// Trim removes the events from before a time, and those that more than keep others follow. Only one goroutine may call it.
+// Trim removes the events from before a time, and those that more than keep others follow.
 func (f *feed) Trim(ctx context.Context, before time.Time, keep int64) error {
+	if !f.trimming.TryLock() {
+		return nil // erase would write removed events again.
+	}
+	defer f.trimming.Unlock()
 	for last := int64(math.MaxInt64); ; {
 		onDisk, _, err := f.look(ctx)
 		if err != nil {

@@ -163,21 +163,11 @@ func (t *receipts) trim(ctx context.Context, now time.Time) (err error) {
 // removeExpired returns how many receipts it has removed, and when the next one expires. left counts the others, but
 // stops at 1 unless countsAll is set.
 func (t *receipts) removeExpired(ctx context.Context, now time.Time, countsAll bool) (removed, left int64, next time.Time, _ error) {
-	var expired []database.Entry
-	flush := func() error {
-		if len(expired) == 0 {
-			return nil
-		}
-		err := t.slot.Set(context.WithoutCancel(ctx), expired...)
-		if err == nil {
-			removed, expired = removed+int64(len(expired)/2), nil
-		}
-		return err
-	}
+	expired := batch{slot: t.slot}
 	next = storage.LastTime
 	for e, err := range t.slot.Range(ctx, receiptQueue, "") {
 		if err != nil && !storage.IsDamaged(err) {
-			return removed, left, next, err
+			return expired.written / 2, left, next, err
 		}
 		if at := readTime([]byte(e.Key[1:])); at.After(now) {
 			if left, next = left+1, earlier(next, at); !countsAll {
@@ -185,15 +175,12 @@ func (t *receipts) removeExpired(ctx context.Context, now time.Time, countsAll b
 			}
 			continue
 		}
-		expired = append(expired, database.Entry{Key: e.Key}, database.Entry{Key: receiptEntries + e.Key[1+8:]})
-		if len(expired) >= MaxEntries {
-			if err := flush(); err != nil {
-				return removed, left, next, err
-			}
+		if err := expired.add(ctx, database.Entry{Key: e.Key}, database.Entry{Key: receiptEntries + e.Key[1+8:]}); err != nil {
+			return expired.written / 2, left, next, err
 		}
 	}
-	err := flush()
-	return removed, left, next, err
+	err := expired.flush(ctx)
+	return expired.written / 2, left, next, err
 }
 
 // trimReceipts removes expired receipts. Like trimFeeds, it logs only the first failure.

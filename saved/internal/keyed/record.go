@@ -35,12 +35,13 @@ type record struct {
 	id, key string
 
 	// updating guards the fields below, and is also Object.Updating. ReadRecipe and the steps of a wakeCall lock it. The other methods need it locked.
-	updating lock.Lock
-	state    recordState
-	schedule schedule            // nil if it has to be read
-	calls    map[string]wakeCall // by the name of the reminder
-	latest   *commit.Write       // nil if awaitWrites has seen the end of all writes
-	ahead    int                 // at least the bytes of the writes that have not ended
+	updating   lock.Lock
+	state      recordState
+	isImplicit bool                // see storeapi.Object
+	schedule   schedule            // nil if it has to be read
+	calls      map[string]wakeCall // by the name of the reminder
+	latest     *commit.Write       // nil if awaitWrites has seen the end of all writes
+	ahead      int                 // at least the bytes of the writes that have not ended
 }
 
 // A recordState says what the entry for the recipe has.
@@ -78,7 +79,7 @@ func (r *record) ReadRecipe(ctx context.Context) ([]byte, error) {
 	case found.Kind != r.kind.Name || found.Key != r.key:
 		return nil, exception.Failed("the objects %s/%.100q and %s/%.100q have the same digest", found.Kind, found.Key, r.kind.Name, r.key)
 	default:
-		r.state = present
+		r.state, r.isImplicit = present, found.IsImplicit
 		return found.Recipe, nil
 	}
 	if err := r.finishRemoving(ctx); err != nil {
@@ -101,26 +102,53 @@ func (r *record) start(ctx context.Context, u *update) (w *commit.Write, err err
 	if err := r.finishRemoving(ctx); err != nil {
 		return nil, unreadForWrite(err)
 	}
+	hasNoRecipe := u.recipe == nil && (r.isImplicit || r.state == absent)
+	isImplicit := hasNoRecipe && len(u.events) == 0 // WatchKeys lists an object with events until it is removed.
 	if r.state == absent {
 		// Versions without named reminders leave these behind when they remove an object. The next object of the key must not inherit them.
 		r.schedule, u.entries = schedule{}, append(u.entries, database.Entry{Key: reminderLists + r.id})
-		if u.recipe == nil {
-			if u.recipe, err = r.kind.Blank(); err != nil {
-				return nil, err
-			}
+	}
+	if hasNoRecipe && (r.state == absent || !isImplicit) {
+		if u.recipe, err = r.kind.Blank(); err != nil {
+			return nil, err
 		}
 	}
 	if u.recipe != nil {
-		e, err := storage.ObjectEntry(r.id, storeapi.Object{Kind: r.kind.Name, Recipe: u.recipe, Key: r.key})
+		e, err := storage.ObjectEntry(r.id, storeapi.Object{Kind: r.kind.Name, Recipe: u.recipe, Key: r.key, IsImplicit: isImplicit})
 		if err != nil {
 			return nil, err
 		}
 		u.entries = append(u.entries, e)
 	}
 	if w, err = r.submit(ctx, u); err == nil {
-		r.state = present
+		r.state, r.isImplicit = present, isImplicit
 	}
 	return w, err
+}
+
+// hasOwnData reports whether the object with an id has entries or reminders.
+func (x *slot) hasOwnData(ctx context.Context, id string) (bool, error) {
+	for _, prefix := range []string{ownEntries, wakeTimes, reminderLists} {
+		for _, err := range x.Database.Range(ctx, prefix+id, "") {
+			if storage.IsDamaged(err) {
+				err = nil
+			}
+			return err == nil, err
+		}
+	}
+	return false, nil
+}
+
+// removeIfEmpty removes the entry of an object that has nothing left after its last reminder. No write may be pending.
+// If it fails, the entry stays, and Keys leaves it out.
+func (r *record) removeIfEmpty(ctx context.Context) {
+	if r.state != present || !r.isImplicit || len(r.schedule) > 0 {
+		return
+	}
+	if has, err := r.slot.hasOwnData(ctx, r.id); !has && err == nil {
+		r.state = absent // whatever the outcome: the next write makes the entry again
+		_ = r.slot.Set(ctx, database.Entry{Key: storage.Objects + r.id})
+	}
 }
 
 const maxAhead = 4 << 20 // bytes of an object's writes that wait for the database; beyond: StartWrite waits, too

@@ -38,6 +38,8 @@ type Config struct {
 	EventAge   time.Duration // see saved.ServeOptions
 	EventCount int64
 
+	MaxActive int
+
 	IdempotencyAge   time.Duration
 	IdempotencyCount int64
 
@@ -64,7 +66,11 @@ type Service struct {
 	alarmSet chan struct{} // has a value if keepWaking should look soon
 	actors   atomic.Int64  // of objects so far, for their names
 
+	residents residents
+	slowWakes atomic.Int64 // reminders that have been running for slowAfter
+
 	failedWakes atomic.Uint64 // reminders
+	evictions   atomic.Uint64
 }
 
 // Start joins the nodes that share the slots, and takes some. The caller must call Leave.
@@ -78,11 +84,19 @@ func Start(ctx context.Context, v *vat.Vat, c Config) (*Service, error) {
 			return nil, errors.Join(fmt.Errorf("saved: %w", err), member.Close())
 		}
 	}
+	kinds := slices.Sorted(maps.Keys(c.Kinds))
+	missing, err := checkKinds(ctx, member, kinds)
+	if err != nil {
+		return nil, errors.Join(err, member.Close())
+	} else if missing != nil {
+		logStandby(c.Log, missing)
+	}
 	s := &Service{Config: c, vat: v, member: member, clock: clock.Of(v), alarmSet: make(chan struct{}, 1)}
+	s.residents = residents{limit: c.MaxActive, crowded: make(chan struct{}, 1), all: map[*object]struct{}{}}
 	s.writes.Group, _ = member.(database.GroupWriter)
 	s.running, s.stop = context.WithCancelCause(context.Background())
 	s.slots = newSlotManager(slotConfig[*slot]{
-		Node: string(v.ID()), Member: member, Log: c.Log, Failed: c.Failed, IsCutOff: c.IsCutOff,
+		Node: string(v.ID()), Member: member, Log: c.Log, Failed: c.Failed, IsCutOff: c.IsCutOff, Kinds: kinds, Missing: missing,
 		Begin: func(number int, held database.Held) *slot {
 			lock.Signal(s.alarmSet)
 			return newSlot(s, number, held)
@@ -97,6 +111,7 @@ func Start(ctx context.Context, v *vat.Vat, c Config) (*Service, error) {
 	s.slots.Start(s.running)
 	context.AfterFunc(s.running, s.clock.Serve(s))
 	s.tasks.Go(func() { s.keepWaking(s.running) })
+	s.tasks.Go(func() { s.keepEvicting(s.running) })
 	s.tasks.Go(func() { s.every(s.Idle, s.sweep) })
 	s.tasks.Go(func() { s.every(min(s.Idle, time.Minute), s.trimFeeds) })
 	s.tasks.Go(func() { s.every(min(s.Idle, time.Minute), s.trimReceipts) })
@@ -133,7 +148,9 @@ func (s *Service) Metrics() []prometheus.Collector {
 		return prometheus.NewGaugeFunc(o, func() float64 { return float64(value()) })
 	}
 	failed := prometheus.CounterOpts{Name: "vatwork_objects_failed_wakes_total", Help: "Reminders of objects by key that have failed, and were tried again.", ConstLabels: kinds}
+	evicted := prometheus.CounterOpts{Name: "vatwork_objects_evictions_total", Help: "Objects by key that were shut down to make room for others.", ConstLabels: kinds}
 	return []prometheus.Collector{
+		prometheus.NewCounterFunc(evicted, func() float64 { return float64(s.evictions.Load()) }),
 		gauge("database_up", "1 if the node could use the database of its objects by key at the last attempt, otherwise 0.", func() int {
 			if s.slots.Err() != nil {
 				return 0

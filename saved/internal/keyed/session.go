@@ -48,11 +48,11 @@ func (s *Service) Enter(ctx context.Context, kind string, number uint16) (storea
 	return slot, nil
 }
 
-func (s *session) Open(_ context.Context, key string) (ref.Ref, error) {
+func (s *session) Open(ctx context.Context, key string) (ref.Ref, error) {
 	if err := route.CheckKey(key); err != nil {
 		return ref.Ref{}, err
 	}
-	c, err := s.slot.open(s.kind, key)
+	c, err := s.slot.open(ctx, s.kind, key)
 	if err != nil {
 		return ref.Ref{}, err
 	}
@@ -67,8 +67,15 @@ func (s *session) Keys(ctx context.Context, after string) (keys []string, hasMor
 		after = storeapi.KeyID(s.kind.Name, after)
 	}
 	for o, err := range storage.ReadObjects(ctx, s.slot, s.slot.service.Log, storage.Objects, after, s.kind.Name) {
+		isListed := true
+		if err == nil && o.IsImplicit {
+			isListed, err = s.slot.hasOwnData(ctx, o.ID)
+		}
 		if err != nil {
 			return nil, false, exception.Unread("the objects by key", err)
+		}
+		if !isListed {
+			continue
 		}
 		if len(keys) == maxKeys {
 			return keys, true, nil

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 
 	"capnproto.org/go/capnp/v3"
+	"capnproto.org/go/capnp/v3/exc"
 
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/saved/database"
@@ -42,14 +43,16 @@ type slot struct {
 
 	mu       sync.Mutex // guards the fields below; locked before that of an alarm
 	phase    phase
-	advanced chan struct{}      // see watchPhase
-	objects  map[string]*object // by id
+	advanced chan struct{}         // see watchPhase
+	objects  map[string]*object    // by id
+	parked   map[string]*vat.Relay // of evicted objects, by id
+	pruneAt  int                   // the size of parked at which unused relays are dropped
 }
 
 func newSlot(s *Service, number int, held database.Held) *slot {
 	x := &slot{
 		Lease: lease.New(held, s.member.Confirm), service: s, number: number, feeds: map[string]*feed{},
-		unhosted: lock.New(), advanced: make(chan struct{}), objects: map[string]*object{},
+		unhosted: lock.New(), advanced: make(chan struct{}), objects: map[string]*object{}, parked: map[string]*vat.Relay{},
 	}
 	x.writes = commit.Lane{Queue: &s.writes, Held: held, Set: x.Set}
 	x.receipts = receipts{slot: x, unwritten: map[string]*receipt{}}
@@ -67,6 +70,8 @@ type object struct {
 	activation.Object
 	record
 	relay *vat.Relay // Others call the object through it; nil before the first one does. Guarded by the mutex of the slot.
+
+	eviction *eviction // nil unless one is under way; guarded by the mutex of the slot
 }
 
 // Shutdown implements activation.Backend.
@@ -80,23 +85,20 @@ func (o *object) endRelay() {
 }
 
 // open returns a reference to the object of a key.
-func (x *slot) open(k *activation.Kind, key string) (capnp.Client, error) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	o, err := x.hostLocked(k, key)
-	if err != nil {
-		return capnp.Client{}, err
-	}
-	if o.relay != nil {
-		if c := o.relay.Client(); c.IsValid() {
-			return c, nil
+func (x *slot) open(ctx context.Context, k *activation.Kind, key string) (c capnp.Client, err error) {
+	err = x.withObject(ctx, k, key, func(o *object) {
+		if o.relay != nil {
+			if c = o.relay.Client(); c.IsValid() {
+				return
+			}
+			o.relay.Hold().Release() // Nobody uses the old relay any more, but it still refers to the object.
 		}
-		o.relay.Hold().Release() // Nobody uses the old relay any more, but it still refers to the object.
-	}
-	c, relay := vat.NewRelayWith[capnp.Client](x.service.vat, vat.RelayConfig{Answer: refuseWake})
-	relay.Connect(o.Client.AddRef())
-	o.relay = relay
-	return c, nil
+		var relay *vat.Relay
+		c, relay = vat.NewRelayWith[capnp.Client](x.service.vat, vat.RelayConfig{Answer: refuseWake, OnWait: func() { x.unpark(k, key, relay) }})
+		relay.Connect(o.Client.AddRef())
+		o.relay = relay
+	})
+	return c, err
 }
 
 // refuseWake keeps callers from the method that runs an object's reminders.
@@ -112,6 +114,7 @@ func (x *slot) hostLocked(k *activation.Kind, key string) (*object, error) {
 	}
 	id := storeapi.KeyID(k.Name, key)
 	if o := x.objects[id]; o != nil {
+		o.resumeLocked()
 		return o, nil
 	}
 	o := &object{record: record{slot: x, kind: k, id: id, key: key, updating: lock.New()}}
@@ -120,11 +123,33 @@ func (x *slot) hostLocked(k *activation.Kind, key string) (*object, error) {
 	if simpleKey.MatchString(key) {
 		name = k.Name + "." + key
 	}
+	if full := x.service.residents.room(); full != nil { // Looking first saves an actor.
+		return nil, x.service.errFull(full)
+	}
 	if err := o.Start(x.service.vat, fmt.Sprintf("%s.%d", name, x.service.actors.Add(1))); err != nil {
 		return nil, err
 	}
+	if full := x.service.residents.add(o); full != nil {
+		o.Client.Release()
+		return nil, x.service.errFull(full)
+	}
+	if o.relay = x.parked[id]; o.relay != nil {
+		delete(x.parked, id)
+		o.relay.Connect(o.Client.AddRef())
+	}
 	x.objects[id] = o
 	return o, nil
+}
+
+// dropLocked removes an object whose actor has ended. The caller holds mu.
+func (x *slot) dropLocked(o *object) {
+	delete(x.objects, o.id)
+	x.service.residents.remove(o)
+}
+
+// isWaking reports whether a reminder of the object with an id runs.
+func (x *slot) isWaking(id string) bool {
+	return x.alarms[wakeQueue].isWaking(id) || x.alarms[namedQueue].isWaking(id)
 }
 
 // simpleKey matches keys that fit the name of an actor.
@@ -153,9 +178,12 @@ func (x *slot) hostByID(ctx context.Context, id string) (*object, error) {
 	if k == nil {
 		return nil, exception.Disconnected("the program serves no objects of the kind %q, such as %q", found.Kind, found.Key)
 	}
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	return x.hostLocked(k, found.Key)
+	if err := x.withObject(ctx, k, found.Key, func(hosted *object) { o = hosted }); exc.IsType(err, exc.Overloaded) {
+		return nil, lease.ErrElsewhere
+	} else if err != nil {
+		return nil, err
+	}
+	return o, nil
 }
 
 // loaded returns the objects in memory.
@@ -167,7 +195,11 @@ func (x *slot) loaded() []*object {
 
 // sweep shuts down the servers of idle objects, and forgets those that nobody refers to.
 func (s *Service) sweep(context.Context) {
+	s.residents.prune()
 	for _, x := range s.slots.Slots() {
+		x.mu.Lock()
+		x.pruneLocked()
+		x.mu.Unlock()
 		for _, o := range x.loaded() {
 			go func() { // The Shutdown of its server may take long.
 				if o.Rest() {
@@ -182,9 +214,9 @@ func (s *Service) sweep(context.Context) {
 func (x *slot) forget(o *object) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	isNeeded := o.relay != nil && !o.relay.IsUnused() || x.alarms[wakeQueue].isWaking(o.id) || x.alarms[namedQueue].isWaking(o.id)
+	isNeeded := o.relay != nil && !o.relay.IsUnused() || x.isWaking(o.id)
 	if !isNeeded && x.objects[o.id] == o && o.Forget(false) {
-		delete(x.objects, o.id)
+		x.dropLocked(o)
 		o.endRelay()
 	}
 }
@@ -192,10 +224,14 @@ func (x *slot) forget(o *object) {
 // closeObjects ends all actors, after the calls that they have got.
 func (x *slot) closeObjects() {
 	x.mu.Lock()
-	objects := x.objects
-	x.objects = nil
+	objects, parked := x.objects, x.parked
+	x.objects, x.parked = nil, nil
 	x.mu.Unlock()
+	for _, relay := range parked {
+		relay.End(lease.ErrElsewhere)
+	}
 	for _, o := range objects {
+		x.service.residents.remove(o)
 		o.endRelay()
 		o.Close()
 	}

@@ -30,14 +30,15 @@ func (x *slot) wake(ctx context.Context, rem reminder) (name string, isOver bool
 	r, longest, name := &record{slot: x, id: rem.id, updating: x.unhosted}, maxPauseUnhosted, storeapi.ObjectName(rem.id)
 	if err == nil {
 		r, longest, name = &o.record, maxPause, o.kind.Name+"/"+o.key
+		method := storeapi.WakeMethod
 		if rem.name != "" {
-			name += " for " + rem.name
+			name, method = name+" for "+rem.name, storeapi.ReminderMethod
 		}
 		if isSet, err := r.prepareCall(ctx, rem); !isSet {
 			return name, err == nil
 		}
 		answer, release := o.Client.SendCall(ctx, capnp.Send{
-			Method: storeapi.WakeMethod, ArgsSize: capnp.ObjectSize{PointerCount: 1},
+			Method: method, ArgsSize: capnp.ObjectSize{PointerCount: 1},
 			PlaceArgs: func(s capnp.Struct) error { return s.SetData(0, []byte(rem.name)) },
 		})
 		_, err = answer.Struct()
@@ -118,7 +119,11 @@ func (r *record) finishCall(ctx context.Context, rem reminder, next func(old rem
 	if isSet, err := r.isCurrent(ctx, rem); !isSet {
 		return err
 	}
-	return wait(r.submit(ctx, &update{reminders: []reschedule{{rem.name, next}}}))
+	if err := wait(r.submit(ctx, &update{reminders: []reschedule{{rem.name, next}}})); err != nil {
+		return err
+	}
+	r.removeIfEmpty(ctx)
+	return nil
 }
 
 // isCurrent reports whether a reminder from a queue is still set for that time. Otherwise the object has set another time since, or a write that came

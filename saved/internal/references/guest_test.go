@@ -110,7 +110,9 @@ func TestGuestRefused(t *testing.T) {
 		wantError(t, err, "is not admitted")
 	}
 
-	without := start(t, configure(t, "without"))
+	elsewhere := configure(t, "without")
+	elsewhere.Cluster = "another"
+	without := start(t, elsewhere)
 	wantError(t, dialError(t, uri, func(cfg *vatwork.ClientConfig) {
 		cfg.Nodes = []string{string(without.Vat().ID()) + "@" + without.Vat().Addrs()[0]}
 	}), "does not have the store")

@@ -18,7 +18,23 @@ func (s *Store) publish(ctx context.Context) error {
 	if s.Shared != nil {
 		shared = append(shared, vatwork.InGroup())
 	}
-	return vatwork.Publish(ctx, s.Node, s.name(), storeapi.NewStore(storeServer{s}), shared...)
+	links := storeapi.NewLinks(linksServer{s})
+	defer links.Release()
+	err := vatwork.Publish(ctx, s.Node, s.name(), storeapi.NewStore(storeServer{s}), shared...)
+	if err == nil {
+		err = vatwork.Publish(ctx, s.Node, storeapi.LinksName(s.name()), links, shared...)
+	}
+	if err == nil {
+		err = vatwork.Publish(ctx, s.Node, storeapi.AnyLinksName, links, vatwork.InGroup())
+	}
+	return err
+}
+
+// withdrawLinks makes other members look for the store's next node.
+func (s *Store) withdrawLinks() {
+	for _, name := range []string{storeapi.AnyLinksName, storeapi.LinksName(s.name())} {
+		_ = s.Node.Withdraw(context.Background(), name) // The names of a node end with it.
+	}
 }
 
 // keepHolding takes the shared database again whenever it was lost, until ctx ends.
@@ -83,6 +99,7 @@ func (s *Store) retryAndLog(ctx context.Context, failure string, f func() error)
 // leave shuts down all objects, and gives up the entries. Calls on the references fail with why.
 func (s *Store) leave(l *lease.Lease, why error) error {
 	l.Finish()
+	s.withdrawLinks()
 	s.inUse.endAll(why)
 	until := time.Now().Add(lease.Patience)
 	// The next host can't revoke calls that wait at an object by key, or references that narrowed calls have returned.

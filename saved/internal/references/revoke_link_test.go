@@ -3,6 +3,7 @@ package references_test
 import (
 	"context"
 	"errors"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -10,6 +11,7 @@ import (
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/saved/chat"
 	"github.com/vatwork/vatwork/examples/saved/chat/capnpgo"
+	"github.com/vatwork/vatwork/internal/api/storeapi"
 	. "github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/saved/internal/home"
 	"github.com/vatwork/vatwork/transport"
@@ -215,4 +217,43 @@ func TestIdempotentLink(t *testing.T) {
 	}
 	wantTitle(t, room, "a")
 	wantError(t, say(ctx, restore(t, h.node, h.save(t, "b")), "c"), "only objects by key")
+}
+
+// TestLinksFromAnyMember makes, uses and ends links through a member that has no store, and that the URIs alone name.
+func TestLinksFromAnyMember(t *testing.T) {
+	door := start(t, configure(t, "door"))
+	_, h := serveHooked(t, Options{Nodes: []string{string(door.Vat().ID()) + "@" + strings.TrimPrefix(door.Vat().Addrs()[0], "tcp!")}},
+		nil, func(context.Context, string) {})
+	for name, end := range map[string]func(uri string) error{
+		"RevokeLink": func(uri string) error { return RevokeLink(t.Context(), door, uri) },
+		"Erase":      func(string) error { return Erase(t.Context(), door, "room", "plans") },
+	} {
+		uri, err := SaveLink(t.Context(), door, "room", "plans", Only(chat.RoomMethods, "say"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		room, client, err := Dial[chat.Room](t.Context(), uri)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer client.Close()
+		if _, err := room.Say(t.Context(), ""); err != nil {
+			t.Error(err)
+		}
+		if _, _, err := room.Read(t.Context()); !errors.Is(err, vat.Forbidden) {
+			t.Errorf("Read() = %v, want it forbidden", err)
+		}
+		_, err = vatwork.Lookup[storeapi.Links](t.Context(), client, storeapi.AnyLinksName)
+		wantError(t, err, "no such name for programs outside")
+		if err := end(uri); err != nil {
+			t.Fatal(name, err)
+		}
+		if _, err := room.Say(t.Context(), ""); !errors.Is(err, Gone) {
+			t.Errorf("Say() after %s = %v", name, err)
+		}
+		if _, _, err := Dial[chat.Room](t.Context(), uri); !errors.Is(err, Gone) {
+			t.Errorf("Dial() after %s = %v", name, err)
+		}
+	}
+	wantError(t, RevokeLink(t.Context(), door, h.save(t, "plans")), "no link to an object by key")
 }

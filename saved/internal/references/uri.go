@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/vatwork/vatwork/cluster"
+	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/transport"
 )
 
@@ -95,7 +96,7 @@ func nodesAfter(mark, uri string) (all []string) {
 }
 
 // published returns the name under which a store is published.
-func published(key ed25519.PublicKey) string { return "saved/" + encode(key) }
+func published(key ed25519.PublicKey) string { return storeapi.StorePrefix + encode(key) }
 
 // nodes returns the nodes that new URIs name.
 func (s *Store) nodes() []string {

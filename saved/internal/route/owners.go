@@ -2,6 +2,7 @@ package route
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -71,6 +72,8 @@ func (o *owners) doubt(slot int, node string) {
 	}
 }
 
+var errNoOwner = errors.New("no node has this part of the objects by key yet")
+
 // owner returns the node that has a slot.
 func (k *Kind) owner(ctx context.Context, slot int) (string, error) {
 	select {
@@ -89,7 +92,7 @@ func (k *Kind) owner(ctx context.Context, slot int) (string, error) {
 	}
 	if known.slots[slot] == "" {
 		k.owners.doubt(slot, "")
-		return "", exception.Disconnected("no node has the slot %d of the objects by key yet", slot)
+		return "", exception.Disconnected("%w: slot %d", errNoOwner, slot)
 	}
 	return known.slots[slot], nil
 }

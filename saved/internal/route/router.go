@@ -2,6 +2,7 @@ package route
 
 import (
 	"context"
+	"errors"
 	"iter"
 	"sync"
 	"sync/atomic"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/internal/capability/follow"
+	"github.com/vatwork/vatwork/internal/clock"
 	"github.com/vatwork/vatwork/saved/internal/exception"
 	"github.com/vatwork/vatwork/saved/internal/lock"
 	"github.com/vatwork/vatwork/vat"
@@ -170,17 +172,58 @@ func (k *Kind) Lookup(ctx context.Context, key string) (c capnp.Client, err erro
 	if err := k.check(key); err != nil {
 		return c, err
 	}
-	slot, err := k.enter(ctx, storeapi.SlotOf(storeapi.KeyID(k.name, key)), patience, func(string) {})
-	if err != nil {
-		return c, err
+	err = k.atOwner(ctx, key, func(slot storeapi.Slot, _ string) error {
+		object := slot.Open(ctx, key)
+		if err := object.Resolve(ctx); err != nil {
+			return err
+		}
+		c = vat.ToClient(k.vat, object)
+		return nil
+	})
+	return c, err
+}
+
+// Erase removes an object with its events.
+func (k *Kind) Erase(ctx context.Context, key string) error {
+	return vat.Retry(ctx, func() error {
+		var owner string
+		if err := k.atOwner(ctx, key, func(_ storeapi.Slot, node string) error { owner = node; return nil }); err != nil {
+			return err
+		}
+		host, err := k.find(ctx, storeapi.HostName(owner))
+		if err != nil {
+			return exception.Disconnected("%w", err)
+		}
+		defer host.Release()
+		if err = host.Erase(ctx, k.name, key); exc.IsType(err, exc.Unimplemented) {
+			return exception.Failed("the object is at a node of an earlier release, which can't erase it: update that node")
+		}
+		return err
+	})
+}
+
+// movePatience is how long atOwner tries again. A handover takes up to ten seconds.
+const movePatience = 15 * time.Second
+
+// atOwner calls f in a session with the node that has a key's slot. It tries again while the slot moves, but fails at
+// once if no node serves the kind.
+func (k *Kind) atOwner(ctx context.Context, key string, f func(slot storeapi.Slot, node string) error) error {
+	until := time.Now().Add(movePatience)
+	for pause := firstPause; ; pause = min(2*pause, lastPause) {
+		node := ""
+		slot, err := k.enter(ctx, storeapi.SlotOf(storeapi.KeyID(k.name, key)), patience, func(tried string) { node = tried })
+		_, isFinal := errors.AsType[*follow.Final](err)
+		isMoving := !isFinal && (node != "" || errors.Is(err, errNoOwner))
+		if err == nil {
+			err = f(slot, node)
+			_ = slot.Left(ctx) // Release may take effect later.
+			slot.Release()
+			isMoving = exc.IsType(err, exc.Disconnected)
+		}
+		if err == nil || !isMoving || errors.Is(err, vat.ErrClosed) || time.Now().After(until) || !clock.Sleep(ctx, pause) {
+			return err
+		}
 	}
-	defer slot.Release()
-	object := slot.Open(ctx, key)
-	if err := object.Resolve(ctx); err != nil {
-		return c, err
-	}
-	_ = slot.Left(ctx) // The object may move while the reference is in use.
-	return vat.ToClient(k.vat, object), nil
 }
 
 // keyReaders is how many slots Keys reads at once.

@@ -29,6 +29,7 @@ type slot struct {
 	move       func()        // ends the session, or the attempt to begin one; nil before the first one
 	why        error         // why there is none
 	isRunning  bool
+	added      int // references since the last sweep
 }
 
 // A reference is a live reference to an object.
@@ -40,6 +41,10 @@ type reference struct {
 
 // idle is how long a slot keeps a reference that At has returned. This way, programs that call At for each call reuse the reference.
 const idle = 30 * time.Second
+
+// sweepEvery bounds these references for a program that calls many keys: a slot keeps only those that were used while
+// about this many new ones came.
+const sweepEvery = 32
 
 // at returns a reference to the object with a key.
 func (s *slot) at(key string) capnp.Client {
@@ -58,6 +63,9 @@ func (s *slot) at(key string) capnp.Client {
 			return c
 		}
 		x.relay.Hold().Release() // Nobody uses the old relay any more, but it still refers to the object.
+	}
+	if s.added++; s.added > max(sweepEvery, len(s.references)/8) {
+		s.sweepLocked()
 	}
 	x = &reference{isUsed: true}
 	x.kept, x.relay = vat.NewRelayWith[capnp.Client](s.vat, vat.RelayConfig{HoldWhenLost: true})
@@ -252,6 +260,15 @@ var errMoving = exc.New(exc.Disconnected, "", "the object moves to another node"
 func (s *slot) sweep() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if s.sweepLocked(); len(s.references) > 0 {
+		return true
+	}
+	s.session, s.isRunning = storeapi.Slot{}, false
+	return false
+}
+
+func (s *slot) sweepLocked() {
+	s.added = 0
 	for key, x := range s.references {
 		if !x.isUsed {
 			x.kept.Release()
@@ -263,9 +280,4 @@ func (s *slot) sweep() bool {
 			x.relay.Hold().Release()
 		}
 	}
-	if len(s.references) > 0 {
-		return true
-	}
-	s.session, s.isRunning = storeapi.Slot{}, false
-	return false
 }

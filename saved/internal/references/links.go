@@ -1,0 +1,154 @@
+package references
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/internal/api/storeapi"
+	"github.com/vatwork/vatwork/saved/internal/exception"
+	"github.com/vatwork/vatwork/saved/internal/lease"
+	"github.com/vatwork/vatwork/transport"
+	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/names"
+)
+
+// A linksServer is the interface of a Store for the other members of its cluster: storeapi.LinksServer.
+type linksServer struct{ store *Store }
+
+// admit lets the next call begin, and refuses callers outside the cluster, as keyed.Service does.
+func (l linksServer) admit(ctx context.Context) error {
+	vat.Go(ctx)
+	node, caller := l.store.Node, vat.Caller(ctx).ID
+	if caller != node.Vat().ID() && !caller.IsTwoParty() && node.Member().NameOf(caller) == "" {
+		return exception.Failed("only members of the cluster manage links")
+	}
+	return nil
+}
+
+func (l linksServer) Invite(ctx context.Context, guest string, proof []byte) (group []byte, err error) {
+	if err := l.admit(ctx); err != nil {
+		return nil, err
+	}
+	invitation, err := forGuests{l.store}.Invite(ctx, transport.VatID(guest), string(proof))
+	return []byte(invitation.Group), err
+}
+
+func (l linksServer) UntilEnded(ctx context.Context, guest string, proof []byte) error {
+	if err := l.admit(ctx); err != nil {
+		return err
+	}
+	invitation, err := forGuests{l.store}.Invite(ctx, transport.VatID(guest), string(proof))
+	if err != nil {
+		return err
+	}
+	ctx, end := lease.Bind(vat.GoUntilShutdown(ctx), invitation.Until...)
+	defer end(nil)
+	<-ctx.Done()
+	return nil
+}
+
+func (l linksServer) Save(ctx context.Context, kind, key string, t storeapi.Terms) (uri string, err error) {
+	if err := l.admit(ctx); err != nil {
+		return "", err
+	}
+	return l.store.SaveKey(ctx, kind, key, t)
+}
+
+func (l linksServer) Revoke(ctx context.Context, text []byte) error {
+	if err := l.admit(ctx); err != nil {
+		return err
+	}
+	r, err := l.store.read(ctx, digest(text))
+	if errors.Is(err, errNone) {
+		return l.store.revokeAndWait(ctx)
+	} else if err != nil {
+		return err
+	}
+	if t, err := l.store.readTarget(ctx, string(r.Object)); err == nil && t.byKey == nil {
+		return exception.Failed("the URI is no link to an object by key: only its store's node can revoke it")
+	} else if err != nil && !errors.Is(err, errNone) {
+		return err
+	}
+	return l.store.revokeAndWait(ctx, r.digest)
+}
+
+func (l linksServer) RevokeAll(ctx context.Context, kind, key string) error {
+	if err := l.admit(ctx); err != nil {
+		return err
+	}
+	for { // Holders may save further links meanwhile, and Share makes independent ones.
+		all, err := l.store.digestsAt(ctx, byObject+storeapi.KeyID(kind, key))
+		if err != nil {
+			return exception.Unread("the store of saved references", err)
+		}
+		if err := l.store.revokeAndWait(ctx, all...); err != nil || len(all) == 0 {
+			return err
+		}
+	}
+}
+
+// atStore calls f with the store that is published under a name, and again while the store moves to another node.
+func atStore(ctx context.Context, at vatwork.Finder, name string, f func(storeapi.Links) error) error {
+	return vat.Retry(ctx, func() error {
+		var links storeapi.Links
+		err := retry(ctx, func(ctx context.Context) (err error) {
+			links, err = vatwork.Lookup[storeapi.Links](ctx, at, name)
+			return err
+		})
+		if err != nil {
+			return exception.Failed("saved: no node of this release has the store of saved references, see saved.Open: %v", err)
+		}
+		defer links.Release()
+		return f(links)
+	})
+}
+
+// SaveLink saves a reference to an object by key, in any store of the cluster.
+func SaveLink(ctx context.Context, at vatwork.Finder, kind, key string, t storeapi.Terms) (uri string, err error) {
+	err = atStore(ctx, at, storeapi.AnyLinksName, func(links storeapi.Links) (err error) {
+		uri, err = links.Save(ctx, kind, key, t) // Nobody has the URI of an attempt whose answer was lost.
+		return err
+	})
+	return uri, err
+}
+
+// RevokeLink revokes a reference to an object by key, wherever its store is.
+func RevokeLink(ctx context.Context, at vatwork.Finder, uri string) error {
+	key, s, err := parse(uri)
+	if err != nil {
+		return err
+	}
+	return atStore(ctx, at, storeapi.LinksName(published(key)), func(links storeapi.Links) error { return links.Revoke(ctx, []byte(s.digest())) })
+}
+
+// RevokeLinks revokes all references to an object by key, in all stores that the cluster knows.
+func RevokeLinks(ctx context.Context, at vatwork.Finder, kind, key string) error {
+	d := at.Directory()
+	defer d.Release()
+	records, err := names.List(ctx, d)
+	if err != nil {
+		return err
+	}
+	isDone := map[string]bool{}
+	for _, r := range records {
+		if !isStore(r.Name) || r.State == names.Absent || isDone[r.Name] {
+			continue
+		}
+		isDone[r.Name] = true
+		err := atStore(ctx, at, storeapi.LinksName(r.Name), func(links storeapi.Links) error { return links.RevokeAll(ctx, kind, key) })
+		if err != nil {
+			return fmt.Errorf("the links in the store of node %s: %w", r.HolderName, err)
+		}
+	}
+	return nil
+}
+
+// isStore reports whether name is a result of published.
+func isStore(name string) bool {
+	text, has := strings.CutPrefix(name, storeapi.StorePrefix)
+	key, err := strictly.DecodeString(text)
+	return has && err == nil && len(key) == 32
+}
