@@ -179,6 +179,8 @@ func (s *simServer) answer(statement string, args []driver.NamedValue) simAnswer
 	switch {
 	case is("current_setting('fsync')"):
 		return row("on")
+	case is("SELECT to_regclass('vatwork_entries') IS NOT NULL"): // Package archive then looks for no unfinished import.
+		return row(false)
 	case is("to_regclass"):
 		return row("user", "schema", true, true)
 	case is("FROM pg_proc"): // The user may not create the function, so each write shows its locks.
