@@ -5,6 +5,7 @@ import (
 	"runtime"
 	"testing"
 	"testing/synctest"
+	"time"
 	"weak"
 
 	"github.com/vatwork/vatwork/transport"
@@ -49,6 +50,7 @@ func TestDepartedClientsLeaveNothing(t *testing.T) {
 			client.Close()
 		}
 		synctest.Wait()
+		time.Sleep(time.Minute) // Timers refer to connections, and the runtime keeps even a stopped one until it is due.
 		runtime.GC()
 		runtime.GC() // for sync.Pool
 		kept := 0
@@ -57,7 +59,7 @@ func TestDepartedClientsLeaveNothing(t *testing.T) {
 				kept++
 			}
 		}
-		if kept > 2 { // Reused slices may still have the last ones.
+		if kept > 0 {
 			t.Errorf("%d of %d connections are still in memory", kept, clients)
 		}
 	})
