@@ -72,9 +72,9 @@ func quoteIfUnclear(key string) string {
 func newSavedEraseCommand() *cobra.Command {
 	return newQuickQuery(&cobra.Command{
 		Use:   "erase KIND/KEY",
-		Short: "Remove an object by key with its events and links",
-		Long: `Removes an object's state, entries, reminders and events, and revokes all links to it. This can't be undone. Exports,
-backups and the free pages of the database keep what they have. After an error, run it again.`,
+		Short: "Erase a durable object with its events and links",
+		Long: `Removes an object's state, entries, reminders and events, and revokes all links to it. This can't be undone. The data can
+remain in exports, backups and the database's free pages. After an error, run the command again.`,
 		Example: "  vatnode saved erase customer/1234 --data data/one",
 	}, func(ctx context.Context, q *query, args []string) error {
 		kind, key, _ := strings.Cut(args[0], "/")
