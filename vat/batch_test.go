@@ -131,6 +131,7 @@ func TestContextsOfBatch(t *testing.T) {
 			_ = x.Write(vat.OneWay(w.Context()), []byte(strings.Repeat("x", size)))
 		}
 		time.Sleep(time.Minute)
+		synctest.Wait()
 		for i, ctx := range k.contexts {
 			vat.Go(ctx) // too late to have an effect
 			if <-ctx.Done(); ctx.Err() == nil || vat.ActorOf(ctx).Name() != "object/k" || k.sizes[i] != i {

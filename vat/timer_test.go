@@ -130,3 +130,22 @@ func TestMonitor(t *testing.T) {
 		})
 	}
 }
+
+// TestMonitorFollowsMessages lets a remote actor send many messages, and stop. Its monitor runs after the last one.
+func TestMonitorFollowsMessages(t *testing.T) {
+	onStage(t, func(tr *troupe) {
+		bob := tr.troupe("bob")
+		toWatcher, sender := tr.from("bob", tr.mustSpawn(role{name: "watcher"})), bob.mustSpawn(role{name: "x"})
+		watcher, x := tr.puppet("watcher"), bob.puppet("x").self
+		got := make(chan int, 1)
+		_, _ = vat.Monitor(watcher.self, bob.from("alice", sender), func(context.Context, error) { got <- len(watcher.prices) })
+		warmUp(tr, toWatcher)
+		x.Do(func() {
+			send(tr, toWatcher, countTo(3000)...)
+			x.Stop(nil)
+		})
+		if n := <-got; n != 3000 {
+			t.Errorf("the monitor ran after %d of 3000 messages", n)
+		}
+	})
+}
