@@ -18,7 +18,7 @@ const maxWorkers = 1 << 16 // workers of one pool; beyond: SpawnPool fails
 
 // SpawnPool is like [SpawnActor], but starts size workers behind one reference. Calls wait in one mailbox, and begin in
 // their order, each on the next idle worker. So up to size calls run at the same time, and a call must not depend on
-// state that an earlier one has left.
+// state that an earlier one has left. Calls that have not begun survive a restart of the pool, but may change their order.
 //
 // The pool is an actor, and the workers are its children. The options apply to the pool: its Policy says how often a
 // worker may restart, and whether the others restart with it. Beyond that, the whole pool fails.

@@ -106,6 +106,21 @@ func TestPoolSkipsWorkersOutOfService(t *testing.T) {
 	})
 }
 
+// TestPoolTakesCallBack restarts a pool while a call waits behind a timer of its worker.
+func TestPoolTakesCallBack(t *testing.T) {
+	onStage(t, func(tr *troupe) {
+		x, _ := tr.pool(1, actors.Policy{})
+		tr.takeLog()
+		_, _ = tr.puppet("p/1").self.After(0, func(ctx context.Context) { <-ctx.Done() })
+		synctest.Wait()
+		queued := tr.begin(x, "")
+		_ = vat.Restart(tr.Context(), tr.vat, x)
+		if got, err := queued(); got != "p/1#2" {
+			t.Errorf("the queued call = %q, %v", got, err)
+		}
+	})
+}
+
 // TestPoolMistakes has bad sizes, a worker that can't start, and a caller that gives up.
 func TestPoolMistakes(t *testing.T) {
 	onStage(t, func(tr *troupe) {

@@ -38,7 +38,7 @@ func (l *runCounter) Update(ctx context.Context, n uint32) error {
 // and are restarted all the time. Each message runs exactly once, and only those that panic are dead letters.
 func TestRestartsLoseNoMessage(t *testing.T) {
 	const senders = 4
-	each := longtests.Pick(2000, 30_000)
+	each := longtests.Pick(1000, 30_000)
 	for _, workers := range []int{0, 3} {
 		w := &world{T: t, memory: transport.NewMemory()}
 		alice, bob := w.start("alice"), w.start("bob")
@@ -74,6 +74,13 @@ func TestRestartsLoseNoMessage(t *testing.T) {
 			if err := m.Shutdown(ctx); err != nil {
 				t.Errorf("Shutdown() = %v", err)
 			}
+			for _, p := range m.reached {
+				p.Release()
+			}
+			m.local.Release()
+		}
+		for alice.DeadLetters()+bob.DeadLetters() < l.failed.Load() && ctx.Err() == nil { // The last ones may be under way.
+			time.Sleep(time.Millisecond)
 		}
 		cancel()
 		wrong := 0

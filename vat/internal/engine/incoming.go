@@ -204,7 +204,9 @@ func (m *Incoming) run() (answer turns.Event, isNext bool) {
 		}
 	}()
 	err := m.runMethod()
-	hasReturned = true
+	if hasReturned = true; err != nil && m.worker != nil && m.binding.runner.(*Pool).takeBack(m) {
+		return nil, true
+	}
 	return m.leave(err)
 }
 

@@ -66,13 +66,20 @@ func (p *Pool) forward(m *Incoming) bool {
 		case !h.IsServing():
 			p.offerWhenIdle(worker)
 		default:
+			m.at().queue.latest.CompareAndSwap(&m.entry, nil)
 			m.worker = worker
-			m.binding.queue.latest.CompareAndSwap(&m.entry, nil)
 			worker.enqueueDirect(&m.entry)
 			p.offerWhenIdle(worker)
 			return true
 		}
 	}
+}
+
+// takeBack forwards m again if its worker has stopped before the method began, because the pool restarts. It blocks only
+// the queue of that worker. Later calls may overtake m.
+func (p *Pool) takeBack(m *Incoming) bool {
+	hasStopped := m.worker.runner.(actor).Err() != nil
+	return hasStopped && m.instance.Load() == nil && m.Err() == nil && p.forward(m)
 }
 
 // run fails a call that forward has found no worker for.
