@@ -221,13 +221,12 @@ func (d *direct) conclude() (isDone bool) {
 		return false
 	}
 	isOverdue := d.err != nil && errors.Is(d.Err(), context.DeadlineExceeded) // The caller gets the error of its own context.
-	d.End()
+	if d.End(); d.callback == nil {
+		d.binding.unuse() // first, because the caller may release the object next, and wait for its Shutdown
+	}
 	isTaken := !isOverdue && d.answer(d.content, d.err) && d.err == nil && !isStreaming(d.call)
 	if d.content != nil && !isTaken {
 		d.content.Release()
-	}
-	if d.callback == nil {
-		d.binding.unuse()
 	}
 	return true
 }
