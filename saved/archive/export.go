@@ -48,7 +48,10 @@ func Export(ctx context.Context, from database.Archive, to io.Writer, progress P
 			if ctx.Err() != nil {
 				err = context.Cause(ctx)
 			}
-			if s.count(r, err != nil, progress); !yield(r, err) {
+			if err == nil || storage.IsDamaged(err) {
+				s.count(r, err != nil, progress)
+			}
+			if !yield(r, err) {
 				return
 			}
 		}

@@ -18,6 +18,9 @@ import (
 const tooOld = "the node runs an earlier release, which doesn't have this command"
 
 func noActor(id string) error {
+	if !strings.Contains(id, "/") {
+		return &notFound{fmt.Sprintf("%.200q is not an id: give one from vatnode tree or vatnode calls, as in object/NAME or call/17", id)}
+	}
 	return &notFound{fmt.Sprintf("no actor or call has the id %.200q, perhaps because it has ended: vatnode tree and vatnode calls list them", id)}
 }
 

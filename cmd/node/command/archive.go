@@ -196,8 +196,8 @@ func writeOutput(path string, stdout io.Writer, write func(io.Writer) error) err
 		return fmt.Errorf("%s is not a regular file: give the name of one, or - for standard output", path)
 	}
 	f, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".*.tmp")
-	if err != nil {
-		return err
+	if err != nil { // Its text has a temporary name that means nothing to the user.
+		return fmt.Errorf("cannot create a file in %s: %w", filepath.Dir(path), cmp.Or(errors.Unwrap(err), err))
 	}
 	defer os.Remove(f.Name())
 	if err = osutil.MakePrivate(f.Name()); err == nil {

@@ -147,6 +147,21 @@ func TestBackUpAndRestore(t *testing.T) {
 	startHouse(t, to, "room", "hall").inspect("room", link, cursor)
 }
 
+func TestFailedExport(t *testing.T) {
+	folder := filepath.Join(t.TempDir(), "missing")
+	file := filepath.Join(folder, "backup")
+	runSaved(t, exitFailed, "cannot create a file in "+folder+":", "export", file, "--data", shortFolder(t))
+
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	s, err := archive.Export(ctx, listedStore{rows: make([]database.Row, 1)}, new(bytes.Buffer), func(entries int64) {
+		t.Errorf("the progress is %d entries, but none was read", entries)
+	})
+	if !errors.Is(err, context.Canceled) || s.Damaged != 0 {
+		t.Errorf("Export() = %+v, %v, want no damage and a cancellation", s, err)
+	}
+}
+
 // TestRenameKind renames a kind within its store, and removes the old one while a node runs.
 func TestRenameKind(t *testing.T) {
 	folder, file := shortFolder(t), filepath.Join(t.TempDir(), "export")

@@ -2,6 +2,7 @@ package command
 
 import (
 	"context"
+	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -17,11 +18,15 @@ import (
 
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/internal/osutil/textfile"
+	"github.com/vatwork/vatwork/internal/schema/jsontree"
 	"github.com/vatwork/vatwork/internal/schema/types"
 	"github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/names"
 )
+
+// maxStateDepth is how deep a state's JSON can be nested, as for a call's parameters.
+const maxStateDepth = 10_000
 
 // An inspector is a command that reads or replaces what one object by key has on disk.
 type inspector struct {
@@ -224,6 +229,9 @@ deactivated, and the next call loads the new state. Its entries and reminders ar
 				return err
 			}
 		}
+		if err := checkReplacement(state, revision); err != nil {
+			return err
+		}
 		return x.atOwner(ctx, func(host storeapi.Host, object capnp.Client) error {
 			recipe, err := x.encodeState(ctx, host, object, state)
 			if err != nil {
@@ -241,10 +249,24 @@ deactivated, and the next call loads the new state. Its entries and reminders ar
 	return cmd
 }
 
-func (x *inspector) encodeState(ctx context.Context, host storeapi.Host, object capnp.Client, state string) ([]byte, error) {
-	if !strings.HasPrefix(strings.TrimSpace(state), "{") { // jq prints null for a missing field, which would reset the object.
-		return nil, errors.New(`want the state as a JSON object, as in {"said": 7}`)
+// checkReplacement refuses arguments of "vatnode saved replace" that are wrong for any object.
+func checkReplacement(state, revision string) error {
+	if b, err := hex.DecodeString(revision); err != nil || len(b) != 8 {
+		return fmt.Errorf(`--revision %.40q: want the 16 hex digits that "vatnode saved show" prints`, revision)
 	}
+	if strings.ContainsRune(state, 0) {
+		return fmt.Errorf("the state is not valid JSON: %w", textfile.ErrEncoding)
+	}
+	if !strings.HasPrefix(strings.TrimSpace(state), "{") { // jq prints null for a missing field, which would reset the object.
+		return errors.New(`want the state as a JSON object, as in {"said": 7}; to read it from a file, use - < FILE`)
+	}
+	if _, err := jsontree.Parse([]byte(state), maxStateDepth); err != nil {
+		return fmt.Errorf("the state is not valid JSON: %w", err)
+	}
+	return nil
+}
+
+func (x *inspector) encodeState(ctx context.Context, host storeapi.Host, object capnp.Client, state string) ([]byte, error) {
 	found, err := host.Inspect(ctx, x.kind, x.key, nil)
 	if err != nil {
 		return nil, err

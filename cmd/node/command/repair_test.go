@@ -128,6 +128,11 @@ func TestShowAndReplace(t *testing.T) {
 	replace(exitFailed, "the state has changed", `{"said": 7}`, stale)
 	replace(exitFailed, "sad", `{"sad": 7}`, revision)
 	replace(exitFailed, "JSON object", `null`, revision)
+	replace(exitFailed, "- < FILE", `state.json`, revision)
+	replace(exitFailed, "the state is not valid JSON", `{"said": 7`, revision)
+	replace(exitFailed, "UTF-16 without a byte order mark", "{\x00}\x00", revision)
+	replace(exitFailed, "UTF-16 without a byte order mark", "\x00{\x00}", revision)
+	replace(exitFailed, "want the 16 hex digits", `{"said": 7}`, revision[:8])
 
 	late := make(chan error)
 	go func() { _, _, err := room.Say(t.Context(), "wait"); late <- err }()
