@@ -125,7 +125,8 @@ func (o *Object) run(caller context.Context, only *Activation, method func(conte
 		o.end(hasPanicked)
 	}()
 	// Opening the server takes time, in which the reference may have been revoked.
-	if err = caller.Err(); err == nil || ref.IsForgotten(caller) { //lint:ignore SA1019 there is no other way to ask
+	//lint:ignore SA1019 there is no other way to ask
+	if err = caller.Err(); err == nil || ref.IsForgotten(caller) {
 		err = a.invoke(ctx, method)
 	}
 	hasPanicked = false
