@@ -11,6 +11,7 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
+	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/internal/node/guests"
 	"github.com/vatwork/vatwork/internal/redact"
 	"github.com/vatwork/vatwork/transport"
@@ -157,7 +158,7 @@ func (n *Node) directoryFor(peer transport.VatID) capnp.Client {
 			return capnp.Client{}, errors.New("a program that was only introduced to this node finds no names there")
 		case isConfined && store != nil:
 			return store.Published(), nil
-		case isConfined && strings.HasPrefix(name, "saved/"):
+		case isConfined && storeapi.IsStore(name):
 			return guests.Lookup(ctx, n, name)
 		case isConfined:
 			all := slices.Sorted(maps.Keys(published))

@@ -56,8 +56,10 @@ func ExamplePublishFor() {
 func TestPublishFor(t *testing.T) {
 	nodes := nodetest.New(t)
 	hosts := []*vatwork.Node{nodes.Start("one"), nodes.Start("two")}
-	if err := vatwork.Publish(t.Context(), hosts[0], "secret", greeting.NewGreeter(deviceGreeter("member"))); err != nil {
-		t.Fatal(err)
+	for _, name := range []string{"secret", "saved/searches"} {
+		if err := vatwork.Publish(t.Context(), hosts[0], name, greeting.NewGreeter(deviceGreeter("member"))); err != nil {
+			t.Fatal(err)
+		}
 	}
 	files, devices := map[string]string{}, map[transport.VatID]string{}
 	for _, name := range []string{"lamp", "door"} {
@@ -92,6 +94,9 @@ func TestPublishFor(t *testing.T) {
 		greetAs(t, own[name], name+" at one")
 		if _, err := vatwork.Lookup[greeting.Greeter](t.Context(), device, "secret"); err == nil || !strings.Contains(err.Error(), "there are: device") {
 			t.Errorf("Lookup() by %s = %v, want that there is only one name", name, err)
+		}
+		if _, err := vatwork.Lookup[greeting.Greeter](t.Context(), device, "saved/searches"); err == nil {
+			t.Errorf("%s finds a name that only begins like that of a store", name)
 		}
 		directory := device.Directory()
 		defer directory.Release()

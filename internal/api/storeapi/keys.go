@@ -1,7 +1,9 @@
 package storeapi
 
 import (
+	"crypto/ed25519"
 	"crypto/sha256"
+	"encoding/base64"
 	"strings"
 )
 
@@ -25,6 +27,13 @@ func HostName(node string) string { return "objects@" + node }
 
 // StorePrefix and its key are the name under which a store of saved references is published.
 const StorePrefix = "saved/"
+
+// IsStore reports whether name is that of a store. Programs may publish other names with the same prefix.
+func IsStore(name string) bool {
+	text, has := strings.CutPrefix(name, StorePrefix)
+	key, err := base64.RawURLEncoding.Strict().DecodeString(text)
+	return has && err == nil && len(key) == ed25519.PublicKeySize
+}
 
 // LinksName returns the name of the Links of the store that is published under a name.
 func LinksName(store string) string { return "saved@" + strings.TrimPrefix(store, StorePrefix) }

@@ -2,7 +2,6 @@ package guests
 
 import (
 	"context"
-	"strings"
 
 	"capnproto.org/go/capnp/v3"
 
@@ -32,7 +31,7 @@ func Lookup(ctx context.Context, in Cluster, name string) (capnp.Client, error) 
 
 // inviteRemote is like Store.Invite, for a store at another node. The invitation lasts until connected ends at most.
 func inviteRemote(ctx, connected context.Context, in Cluster, name string, peer transport.VatID, proof string) (Invitation, error) {
-	if !strings.HasPrefix(name, storeapi.StorePrefix) {
+	if !storeapi.IsStore(name) {
 		return Invitation{}, ErrNoStore
 	}
 	c, err := Lookup(ctx, in, storeapi.LinksName(name))

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
@@ -134,7 +133,7 @@ func RevokeLinks(ctx context.Context, at vatwork.Finder, kind, key string) error
 	}
 	isDone := map[string]bool{}
 	for _, r := range records {
-		if !isStore(r.Name) || r.State == names.Absent || isDone[r.Name] {
+		if !storeapi.IsStore(r.Name) || r.State == names.Absent || isDone[r.Name] {
 			continue
 		}
 		isDone[r.Name] = true
@@ -144,11 +143,4 @@ func RevokeLinks(ctx context.Context, at vatwork.Finder, kind, key string) error
 		}
 	}
 	return nil
-}
-
-// isStore reports whether name is a result of published.
-func isStore(name string) bool {
-	text, has := strings.CutPrefix(name, storeapi.StorePrefix)
-	key, err := strictly.DecodeString(text)
-	return has && err == nil && len(key) == 32
 }
