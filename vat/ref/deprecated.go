@@ -91,6 +91,9 @@ func (m *Incoming) Begins(on *actors.Instance) { m.inner().Begins(on) }
 func (m *Incoming) Canceled() { m.inner().Canceled() }
 
 // Deprecated: Only the vat may call it.
+func (m *Incoming) Cancel() { m.inner().Canceled() }
+
+// Deprecated: Only the vat may call it.
 func (c *Call) Ask() { c.inner().Ask() }
 
 // Deprecated: Only the vat may call it.
