@@ -155,7 +155,7 @@ func TestMonitorFollowsMessages(t *testing.T) {
 func TestDoOutlivesRestartOfSpawn(t *testing.T) {
 	inWorld(t, func(w *world) {
 		var self vat.Actor
-		x, _ := vat.Spawn[files.Sink](w.at("alice").Vat, files.SinkMethods, func() files.SinkServer {
+		x, _ := vat.Spawn[files.Sink](w.start("alice").Vat, files.SinkMethods, func() files.SinkServer {
 			return sinkFunc(func(ctx context.Context) error {
 				self = vat.ActorOf(ctx)
 				return nil
