@@ -87,6 +87,7 @@ func publishLobby(ctx context.Context, node *vatwork.Node) error {
 
 // play makes the moves that the player types.
 func play(ctx context.Context, name string, match gameapi.Match) error {
+	defer match.Release() // The match lasts while somebody holds it. A seat, which is its child, doesn't count.
 	me := gameapi.PlayerFunc(func(_ context.Context, host string) error { return say("seated at", host) })
 	seat := match.Join(ctx, name, me)
 	if err := seat.Resolve(ctx); err != nil {

@@ -67,11 +67,17 @@ func (p *process) await(text string) string {
 	return ""
 }
 
+// ask types a line, and returns the answer.
+func (p *process) ask(line string) string {
+	p.t.Helper()
+	fmt.Fprintln(p.in, line)
+	return p.await("")
+}
+
 // typeIn types a line, and checks the answer.
 func (p *process) typeIn(line, want string) {
 	p.t.Helper()
-	fmt.Fprintln(p.in, line)
-	if got := p.await(""); !strings.Contains(got, want) {
+	if got := p.ask(line); !strings.Contains(got, want) {
 		p.t.Fatalf("%v typed %s and got %q, want %q", p.Args[1:], line, got, want)
 	}
 }
@@ -110,7 +116,13 @@ func TestGame(t *testing.T) {
 
 	bob.kill()
 	eve.await("has stopped: bob has left")
-	ann.typeIn("1", "bob has left")
+	// The match cancels its own calls first, and stops its seats a moment later.
+	for tries := 1; !strings.Contains(ann.ask("hint"), "bob has left"); tries++ {
+		if tries == 1000 {
+			t.Fatal("ann's seat outlives its match")
+		}
+		time.Sleep(10 * time.Millisecond)
+	}
 
 	for total := 4; total < goal; total += 3 {
 		cat.typeIn("3", fmt.Sprint("total ", total))
