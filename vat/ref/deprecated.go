@@ -110,6 +110,3 @@ func (c *Call) Returned() turns.Task { return c.inner().Returned() }
 
 // Deprecated: Only the vat may call it.
 func (c *Call) Watched() *engine.Watched { return c.inner().Watched() }
-
-// Deprecated: Only the vat may call it.
-func (m *Incoming) Cancel() { m.inner().Canceled() }
