@@ -136,8 +136,5 @@ func (s *Scope) Monitor(watch func(lost func(error)) (stop func()), f func(conte
 
 // Do implements vat.Actor.Do.
 func (s *Scope) Do(f func()) bool {
-	if h := s.Host(); !h.cancelsOnFailure && !h.isPermanent {
-		return h.InTurn(f) // The goroutines of vat.Spawn outlive a restart, so their handle does, too.
-	}
 	return s.post(&doMethod, func(ctx context.Context) { s.invoke(ctx, func(context.Context) { f() }) })
 }

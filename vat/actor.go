@@ -73,8 +73,7 @@ func (a Actor) Stop(reason error) {
 // that have called Go. So a goroutine that a method has started can change the actor's state without a lock.
 //
 // Do does not wait for f. It reports false if the instance has ended. If the instance ends before f begins, f does not
-// run. A panic in f counts as one in a method. For an actor of [Spawn], Do goes on working after a restart, until the actor
-// stops.
+// run. A panic in f counts as one in a method.
 func (a Actor) Do(f func()) bool { return a.scope != nil && a.scope.Do(f) }
 
 var errNoCallback = errors.New("vat: the function of a timer or monitor is nil")

@@ -7,7 +7,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/vatwork/vatwork/examples/api/files"
 	"github.com/vatwork/vatwork/examples/api/greeting"
 	"github.com/vatwork/vatwork/vat"
 )
@@ -147,32 +146,6 @@ func TestMonitorFollowsMessages(t *testing.T) {
 		})
 		if n := <-got; n != 3000 {
 			t.Errorf("the monitor ran after %d of 3000 messages", n)
-		}
-	})
-}
-
-// TestDoOutlivesRestartOfSpawn keeps the handle of an actor of Spawn across a panic, as programs of earlier releases do.
-func TestDoOutlivesRestartOfSpawn(t *testing.T) {
-	inWorld(t, func(w *world) {
-		var self vat.Actor
-		x, _ := vat.Spawn[files.Sink](w.start("alice").Vat, files.SinkMethods, func() files.SinkServer {
-			return sinkFunc(func(ctx context.Context) error {
-				self = vat.ActorOf(ctx)
-				return nil
-			})
-		})
-		_ = x.Write(w.Context(), nil)
-		synctest.Wait()
-		self.Do(func() { panic("restart") })
-		time.Sleep(time.Minute)
-		ran := false
-		isAccepted := self.Do(func() { ran = true })
-		if synctest.Wait(); !isAccepted || !ran {
-			t.Errorf("after a restart, Do() = %v, and the function ran: %v", isAccepted, ran)
-		}
-		x.Release()
-		if time.Sleep(time.Minute); self.Do(func() {}) {
-			t.Error("Do() = true after the actor has stopped")
 		}
 	})
 }
