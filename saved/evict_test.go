@@ -29,6 +29,7 @@ func TestEviction(t *testing.T) {
 			rooms = append(rooms, s.room(fmt.Sprint(i)))
 		}
 		hot := s.room("hot")
+		time.Sleep(time.Second) // The lookups of all these objects make room for each other, in any order.
 		for round := range uint32(2) {
 			for _, room := range rooms {
 				_, _, _ = hot.Read(s.Context())
