@@ -17,6 +17,7 @@ import (
 	"github.com/vatwork/vatwork/examples/api/greeting"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/internal/engine"
 )
 
 // onStage runs f with a troupe in the vat alice, beside the vat bob.
@@ -228,7 +229,10 @@ func TestStopTimeout(t *testing.T) {
 		ctx, cancel := context.WithTimeout(tr.Context(), time.Second/2)
 		defer cancel()
 		_, err = x.Greet(ctx, "")
-		tr.wantText("a call during Shutdown", err, "object/x waits for the Shutdown of its last instance")
+		tr.wantText("a call during Shutdown", err, "deadline exceeded")
+		if engine.HasFastPath() { // Only a direct call sees the state of its actor.
+			tr.wantText("a call during Shutdown", err, "object/x waits for the Shutdown of its last instance")
+		}
 		tr.wantAnswer(x, "x#3")
 	})
 }
