@@ -209,6 +209,7 @@ func (r *Reference) Withdraw(m Message) bool {
 // pickUp accepts a contact, because it is about to be called.
 func (r *Reference) pickUp() {
 	if c := r.contact; c != nil {
+		r.Changing() // before r forgets its contact
 		r.contact = nil
 		c.Accept(r, false)
 	}

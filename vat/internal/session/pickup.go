@@ -104,7 +104,6 @@ func (q *pickupQueue) advance() {
 		ref := q.contacts[0]
 		q.contacts = q.contacts[1:]
 		if ref.Contact() != nil {
-			ref.Changing()
 			graph.PickUp(ref)
 		}
 	}

@@ -109,6 +109,12 @@ var failingTurns = []struct {
 		r := b.s.receiveCap(ownObject)
 		return func() { r.Put(b.callAbout()) }
 	}},
+	{"contact is called", func(b *testbed) func() {
+		b.v.Session("host").Open(AllFeatures)
+		contact := &rpc.Contact{Host: "host", Completion: rpc.Completion{Nonce: rpc.Nonce{2}}}
+		b.held = b.s.receiveCap(rpc.Descriptor{Kind: rpc.ThirdPartyHosted, ID: 2, Contact: contact})
+		return func() { b.held.Put(b.callAbout()) }
+	}},
 	{"provision of an object of this vat does not come", func(b *testbed) func() {
 		b.v.Turn(func() { b.s.receiveCap(ownObject).Put(b.call()) })
 		b.expires = true
@@ -234,7 +240,8 @@ type testbed struct {
 	calls  []*Call   // of local code
 	about  *Response // of the call that the turn works on. check fails it, as a caller of Turn must
 
-	expires bool // all calls wait for a deadline
+	held    graph.Destination // that local code calls again after the turn; may be nil
+	expires bool              // all calls wait for a deadline
 }
 
 func newTestbed() *testbed {
@@ -296,6 +303,11 @@ func (b *testbed) receive(m rpc.Message) func() {
 func (b *testbed) check(sessions []*Session) string {
 	if o := b.about; o != nil {
 		b.v.Turn(func() { o.Fail(errCanceled) })
+	}
+	if b.held != nil {
+		if f := b.v.Turn(func() { b.held.Put(b.call()) }); f != nil {
+			return fmt.Sprintf("the reference cannot be called: %v\n%s", f, f.Stack)
+		}
 	}
 	if b.expires {
 		b.v.Turn(func() { b.v.Tick(48 * time.Hour) })
