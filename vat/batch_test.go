@@ -80,17 +80,14 @@ func TestBatchesFollowRelay(t *testing.T) {
 		defer relay.End(gameOver)
 		relay.Connect(vat.ToClient(bob.vat, tr.from("bob", tr.mustSpawn(role{name: "x"}))))
 		warmUp(tr, x)
-		all := countTo(1000) // The sender's credit must cover all of them, because the relay may hold all.
-		send(tr, x, all[:500]...)
+		send(tr, x, countTo(1000)...)
 		relay.Hold().Release()
-		send(tr, x, all[500:]...)
+		send(tr, x, countTo(1000)...)
 		synctest.Wait()
 		relay.Connect(vat.ToClient(bob.vat, bob.mustSpawn(role{name: "x"})))
 		time.Sleep(time.Second)
-		synctest.Wait()
-		passed := min(len(tr.puppet("x").prices), 500) // Hold also catches messages that the loop handles in the same batch.
-		tr.puppet("x").wantPrices(all[:passed]...)
-		bob.puppet("x").wantPrices(all[passed:]...)
+		tr.puppet("x").wantPrices(countTo(1000)...)
+		bob.puppet("x").wantPrices(countTo(1000)...)
 	})
 }
 

@@ -125,7 +125,7 @@ func (x *Relay) Client() (c capnp.Client) {
 func (x *Relay) Connect(c capnp.Client) {
 	to := x.vat.local.Find(c)
 	c.Release()
-	x.vat.local.Loop.Run(func() {
+	x.vat.local.Loop.RunAfter(func() {
 		last, next := x.to, x.next
 		x.to, x.next = nil, nil
 		if next != nil { // Calls that wait come first: no other call is delivered before the end of the turn.
@@ -145,7 +145,7 @@ func (x *Relay) Connect(c capnp.Client) {
 // Hold makes new calls wait for the next Connect. It returns the object that the relay was connected
 // to, or null. The caller must release it.
 func (x *Relay) Hold() (to capnp.Client) {
-	x.vat.local.Loop.Run(func() {
+	x.vat.local.Loop.RunAfter(func() {
 		if x.next == nil && x.to != nil {
 			to, x.to = x.vat.local.Client(x.to), nil
 		}
@@ -160,7 +160,7 @@ func (x *Relay) Explain(why error) { x.why.Store(&why) }
 // End fails all waiting and new calls with err. Only the first End counts. Calls that were forwarded continue: see RelayConfig.Context.
 func (x *Relay) End(err error) {
 	err = engine.ErrorOf(err)
-	x.vat.local.Loop.Run(func() {
+	x.vat.local.Loop.RunAfter(func() {
 		if x.err != nil {
 			return
 		}

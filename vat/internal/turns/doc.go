@@ -10,6 +10,7 @@
 // Add events with [Loop.Do], unless you need one of these:
 //
 //	Run            waits until the event was handled
+//	RunAfter       is Run for an event that must not overtake earlier calls on their way to local objects
 //	Post           runs no turn or task on this goroutine, which may hold a lock
 //	Add, RunAdded  are the halves of Do, to release something in between
 //	Park           wakes nobody, for the garbage collector

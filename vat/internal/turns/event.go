@@ -29,6 +29,11 @@ type Func func()
 func (f Func) Handle() { f() }
 func (f Func) Do()     { f() }
 
+type followerFunc func()
+
+func (f followerFunc) Handle() { f() }
+func (followerFunc) Follows()  {}
+
 // An Attempt is a Failer made of two functions.
 type Attempt struct {
 	Try    func()

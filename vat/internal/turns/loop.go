@@ -94,6 +94,16 @@ func (l *Loop) Run(f func()) {
 	<-done
 }
 
+// RunAfter is like Run, but f is a Follower.
+func (l *Loop) RunAfter(f func()) {
+	done := make(chan struct{})
+	l.Do(followerFunc(func() {
+		defer close(done)
+		f()
+	}))
+	<-done
+}
+
 // Post adds e, and leaves it to another goroutine. So the caller may hold locks.
 func (l *Loop) Post(e Event) {
 	if l.Add(e) {
