@@ -16,6 +16,7 @@ import (
 	"github.com/vatwork/vatwork/internal/redact"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/names"
 	"github.com/vatwork/vatwork/vat/ref"
 )
 
@@ -163,7 +164,41 @@ func (n *Node) directoryFor(peer transport.VatID) capnp.Client {
 		case isConfined:
 			all := slices.Sorted(maps.Keys(published))
 			return capnp.Client{}, fmt.Errorf("no such name for programs outside the cluster: %q; there are: %s", name, strings.Join(all, ", "))
+		case storeapi.IsHost(name) && n.member.NameOf(peer) == "": // The peer may have joined since it connected.
+			return capnp.Client{}, n.refuseInternal(ctx, name)
 		}
 		return capnp.Client{}, nil
 	})
+}
+
+// refuseInternal returns an error if name belongs to one of package saved's interfaces for members. These check their
+// callers, but a member that forwards a call counts as its caller. So no outsider may get the reference.
+func (n *Node) refuseInternal(ctx context.Context, name string) error {
+	errInternal := errors.New("only members of the cluster reach durable objects by key: ask one for a reference")
+	_, notHost := transport.ParseVatID(strings.TrimPrefix(name, storeapi.HostName("")))
+	store := storeapi.StorePrefix + strings.TrimPrefix(name, storeapi.LinksName(""))
+	if notHost == nil || storeapi.IsStore(store) || name == storeapi.AnyLinksName {
+		return errInternal
+	}
+	// A program may publish such a name, too. It is that of a kind if it leads to its holder's Host.
+	object, record, err := n.registry.Lookup(ctx, name)
+	if err != nil {
+		return err
+	}
+	defer object.Release()
+	hostName := storeapi.HostName(string(record.Holder))
+	if n.registry.Describe(ctx, hostName).State != names.Live {
+		return nil
+	}
+	host, _, err := n.registry.Lookup(ctx, hostName)
+	if err != nil {
+		return err
+	}
+	a, b := vat.FromClient[ref.Ref](n.vat, object.AddRef()), vat.FromClient[ref.Ref](n.vat, host)
+	defer a.Release()
+	defer b.Release()
+	if a.IsSame(b) {
+		return errInternal
+	}
+	return nil
 }

@@ -184,6 +184,8 @@ type terms storeapi.Terms
 
 // For lets only the given vats restore the reference. Their sessions prove who they are. Saving fails if no vat is
 // given: leave For out to admit everybody who has the URI.
+//
+// A vat that forwards a call counts as its caller. So if you name a node, its clients can use the URI, too.
 func For(vats ...transport.VatID) Term {
 	return func(t *terms) {
 		if len(vats) == 0 {

@@ -66,6 +66,12 @@ func (s *directoryServer) Tell(_ context.Context, says directoryapi.News, answer
 
 // Get implements directoryapi.PeerServer.
 func (s *directoryServer) Get(ctx context.Context, name string, live bool) (held bool, object, host ref.Ref, err error) {
+	if s.own.find != nil && !s.registry.isMember(s.peer) { // An outsider gets nothing here that Lookup refuses.
+		own, err := s.own.find(ctx, name)
+		if own.Release(); err != nil {
+			return false, object, host, err
+		}
+	}
 	s.registry.mu.Lock()
 	o, err := s.registry.offerLocked(query{name: name, isLive: live, client: s.peer})
 	s.registry.mu.Unlock()
