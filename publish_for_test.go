@@ -25,12 +25,12 @@ func (g deviceGreeter) Greet(context.Context, string) (string, error) {
 	return "Hello, " + string(g) + "!", nil
 }
 
-// Each device finds an object of its own, and nothing else.
+// Each device can find only its own object.
 func ExamplePublishFor() {
 	ctx := context.Background()
 	node, end := start(vatwork.Config{Name: "host"})
 	defer end()
-	key, err := transport.LoadIdentity(filepath.Join(node.Data(), "lamp.pem")) // The device makes this file.
+	key, err := transport.LoadIdentity(filepath.Join(node.Data(), "lamp.pem")) // The device creates this file.
 	if err != nil {
 		log.Fatal(err)
 	}

@@ -54,7 +54,7 @@ type Policy struct {
 }
 
 // defaultStopTimeout is the default of Policy.StopTimeout.
-const defaultStopTimeout = 5 * time.Second // each wait for an actor's methods and for its Shutdown (see actors.Policy); beyond: the stop or restart goes on without them
+const defaultStopTimeout = 5 * time.Second // each wait for an actor's methods and for its Shutdown (see actors.Policy); beyond: the stop or restart proceeds without them
 
 // DefaultPolicy allows ten restarts a minute, with pauses from 10 ms to 5 s, and has a StopTimeout of 5 s.
 func DefaultPolicy() Policy {

@@ -18,7 +18,7 @@ const (
 	// maxStreams is twice the number of full exchanges that memberlist makes at a time.
 	maxStreams = 256 // incoming gossip streams; beyond: a new one replaces the oldest unanswered one from the busiest address
 	// maxInbound is enough for several exchanges with maxVats.
-	maxInbound   = 16 << 20 // bytes that were read from all open gossip streams; beyond: large streams fail
+	maxInbound   = 16 << 20 // bytes read from all open gossip streams; beyond: large streams fail
 	smallInbound = 64 << 10 // bytes that may be read from a stream in any case; enough for a small cluster
 )
 

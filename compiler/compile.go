@@ -11,10 +11,10 @@ import (
 )
 
 const (
-	maxRequest  = 64 << 20  // bytes of compiled schemas, and of a file that one embeds; beyond: an error
+	maxRequest  = 64 << 20  // bytes of compiled schemas, and of each embedded file; beyond: an error
 	maxChain    = 1000      // length of a chain of aliases or constants; beyond: an error
-	maxTypeSize = 1000      // names in a type of a schema with its aliases written out, and generic parameters of a declaration; beyond: an error
-	maxSteps    = 2_000_000 // steps to compile schemas: 32 for a declaration, a group or a list of parameters, 12 for a field, 8 for an annotation, and about one for each name in a type and each word of a value, wherever it is used; beyond: an error
+	maxTypeSize = 1000      // names in a type after expanding aliases, and generic parameters per declaration; beyond: an error
+	maxSteps    = 2_000_000 // compilation steps: 32 per declaration, group or parameter list, 12 per field, 8 per annotation, and about one per use of a type name or a word of a value; beyond: an error
 )
 
 // These make all steps take about the same time.

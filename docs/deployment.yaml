@@ -1,4 +1,4 @@
-# Three nodes in a cluster of Kubernetes. deployment.md explains them.
+# A three-node cluster on Kubernetes. See deployment.md.
 apiVersion: v1
 kind: Service
 metadata:
@@ -53,7 +53,7 @@ spec:
             - --gossip-key=/etc/vatnode/gossip.key
             - --health=[$(POD_IP)]:8080
             - --grace=20s
-            - --strict-modes=false # some volumes are open to all users of the pod
+            - --strict-modes=false # some volumes are world-writable
           env:
             - name: POD_NAME
               valueFrom:
@@ -75,7 +75,7 @@ spec:
               protocol: UDP
             - name: health
               containerPort: 8080
-          startupProbe: # a node that starts may wait for others
+          startupProbe: # a starting node may wait for the others
             httpGet:
               path: /livez
               port: health

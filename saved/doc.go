@@ -41,7 +41,7 @@
 // implement a subscription as one long call with vat.GoUntilShutdown, which also stops it when the reference is revoked
 // or the store closes.
 //
-// For background work, such as a job, have the host call a long-running method. That method can call SetRecipe at any
+// For background work, such as a job, let the host call a long-running method. That method can call SetRecipe at any
 // time:
 //
 //	uri, err := jobs.Save(ctx, recipe)

@@ -170,7 +170,7 @@ func ReadListed(from savedapi.Listed) (Listed, error) {
 const (
 	MaxRecipients  = references.MaxRecipients // vats that may use one saved reference; beyond: saving fails
 	MaxLabelBytes  = references.MaxLabelBytes // bytes of a label; beyond: saving fails
-	MaxRecipeBytes = storage.MaxRecipeBytes   // bytes of a recipe; beyond: saving fails
+	MaxRecipeBytes = storage.MaxRecipeBytes   // bytes of persisted state (a recipe); beyond: saving fails
 
 	// MaxSaved counts all references that holders save, directly or indirectly, from one reference of Kind.Save or
 	// Store.Share. So no holder can fill the disk.

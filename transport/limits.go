@@ -8,9 +8,9 @@ import (
 // Limits bound the memory and the time that a peer can cost. Each comment says what the limit counts, what happens beyond
 // it, and the default, which zero means.
 type Limits struct {
-	MaxMessageBytes int    // bytes of a frame with its header; beyond: a *FrameError, before anything is allocated. 64 MiB
+	MaxMessageBytes int    // bytes in a frame, including its header; beyond: a *FrameError, before anything is allocated. 64 MiB
 	MaxSegments     int    // segments of a frame; beyond: a *FrameError. 512
-	TraverseBytes   uint64 // bytes that are read from a message; beyond: reading fails. 64 MiB
+	TraverseBytes   uint64 // bytes read from one message; beyond: reading fails. 64 MiB
 	MaxDepth        uint   // pointer nesting depth (capnp.Message.DepthLimit); beyond: reading fails. 64
 
 	HandshakeTimeout time.Duration // from connecting to the end of the hello, and for each address of a Dial; beyond: the connection is closed. 10s
@@ -20,7 +20,7 @@ type Limits struct {
 
 	// MaxQueuedBytes is the only limit of the queue, because sessions never stop reading and answering. The queue takes up to a
 	// quarter more memory.
-	MaxQueuedBytes int // bytes queued for a peer that does not read; beyond: the connection ends with a *SlowPeerError. 256 MiB
+	MaxQueuedBytes int // bytes queued for a peer that does not read; beyond: the connection closes with a *SlowPeerError. 256 MiB
 
 	CloseGrace time.Duration // time for the peer to close its side after an Abort or a failed write; beyond: the connection is closed. 1s
 

@@ -68,8 +68,8 @@
 //
 // A method can finish with a tail call to another object (see [Tail]). If that object is in another vat, the results go
 // directly to the caller, or through this vat if the caller is unreachable. Tail calls can be chained through many
-// vats. If the results don't arrive within Limits.Awaited, the call fails as disconnected, and the error names the vats
-// that forwarded it.
+// vats. If the last vat doesn't contact the caller within Limits.Awaited, the call fails as disconnected, and the error
+// names the vats that forwarded it. The method itself can run for longer.
 //
 // When a local promise resolves to a remote object, its queued calls are delivered there, and their results return
 // through this vat. With Config.ForwardCalls, they are forwarded like tail calls and survive the loss of this vat. The
@@ -125,6 +125,5 @@
 // So that dropped references don't keep remote objects alive, the vat triggers garbage collections after new references
 // are created. [SetForcedGC] describes when, and can turn this off.
 //
-// Vatwork doesn't change the collector's settings. With a small heap, Go collects every 4 MB, or every few thousand
-// calls. Raise GOGC to make that less frequent, and set GOMEMLIMIT to bound memory.
+// Vatwork doesn't change the collector's settings. See docs/operating.md for advice on GOGC and GOMEMLIMIT.
 package vat

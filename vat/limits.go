@@ -50,7 +50,7 @@ type Limits struct {
 	Results   time.Duration // time an Accept waits for a call's results while the host is alive; beyond: as for Handoff. 24h0m0s
 	Probe     time.Duration // time for a peer reported dead to answer a liveness probe; beyond: its session closes. 2s
 	Awaited   time.Duration // time a forwarded call waits for the third party to announce its answer; beyond: disconnected. 30s
-	Idle      time.Duration // time a session stays open with nothing but unreturned canceled calls; beyond: it closes, and reopens on demand. 5m0s
+	Idle      time.Duration // time a session stays open without references or calls, other than canceled ones; beyond: it closes, and reopens on demand. 5m0s
 }
 
 // DefaultLimits returns the defaults of all limits.

@@ -19,10 +19,10 @@
 //	Text, Bool                  string, boolean
 //	Int8 to Int32, UInt8 to UInt32, floats
 //	                            number
-//	Int64, UInt64               bigint; a whole number is accepted, too
+//	Int64, UInt64               bigint; arguments also accept integer numbers
 //	Data                        Uint8Array
-//	enum                        the name of the value
-//	struct, group               an object with the names of the fields
+//	enum                        the enumerant's name
+//	struct, group               an object keyed by field name
 //	union                       an object with the field that is set, as in {circle: 2}, or {point: null} for Void
 //	List                        an array
 //	interface, Capability       a stub; the page passes a stub, an RpcTarget or a function

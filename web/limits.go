@@ -5,15 +5,15 @@ import "cmp"
 // Limits bound what pages can make the program hold. Connections is for all pages of a Handler together, and the other limits are for each
 // connection. Each comment says what the limit counts, what happens beyond it, and the default, which zero means.
 //
-// "overloaded" means that a call fails with an error whose code is that word. "The connection ends" means that all its calls fail with an
+// "overloaded" means that a call fails with an error whose code is that word. "The connection closes" means that all its calls fail with an
 // error that names the limit.
 type Limits struct {
 	Connections  int // concurrent connections; beyond: refused with status 503. 10,000
-	Calls        int // a page's running or queued calls; beyond: overloaded. 4,096
-	References   int // objects and results that the page has not disposed of; beyond: results that it has not awaited are let go, and then the connection ends. 65,536
-	Bytes        int // bytes of calls that run or wait, and of results that the page has not disposed of; beyond: overloaded. 64 MiB
-	MessageBytes int // bytes in one message from a page; beyond: the connection ends. 16 MiB
-	UnreadBytes  int // bytes that the page has not read yet; beyond: the connection ends. 64 MiB
+	Calls        int // a browser's running or queued calls; beyond: overloaded. 4,096
+	References   int // undisposed objects and results; beyond: unawaited results are released, and then the connection closes. 65,536
+	Bytes        int // bytes of running or queued calls, and of undisposed results; beyond: overloaded. 64 MiB
+	MessageBytes int // bytes in one incoming message; beyond: the connection closes. 16 MiB
+	UnreadBytes  int // bytes that the browser hasn't read yet; beyond: the connection closes. 64 MiB
 }
 
 // DefaultLimits returns the defaults of all limits.

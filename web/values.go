@@ -15,7 +15,7 @@ type (
 	value    = jsontree.Value
 )
 
-const maxDepth = 256 // nesting depth of a page's message; beyond: its connection ends
+const maxDepth = 256 // nesting depth of a browser's message; beyond: its connection closes
 
 // undefined is JavaScript's undefined, which stands for anything that is missing.
 var undefined, _ = jsontree.Parse([]byte(`["undefined"]`), maxDepth)

@@ -8,7 +8,7 @@ import (
 )
 
 // MaxErrors is the number of errors after which a parser or a compiler gives up.
-const MaxErrors = 100 // errors that the schema compiler reports at once; beyond: it stops, and says so
+const MaxErrors = 100 // errors that the schema compiler reports at once; beyond: compilation stops
 
 // An Error is a mistake at a place in a schema.
 type Error struct {

@@ -24,14 +24,14 @@ func (j *job) Start(ctx context.Context, cents uint64, seconds float64) error {
 		saved.Reminder("finish", end), saved.Reminder("forget", end.Add(24*time.Hour)))
 }
 
-// OnReminder finishes the job, and removes it a day later. A reminder can come twice.
+// OnReminder finishes the job, and removes it a day later. A reminder can fire twice.
 func (j *job) OnReminder(ctx context.Context, name string) error {
 	switch {
 	case name == "finish" && j.State == jobapi.StateRunning:
 		j.State = jobapi.StateFinished
 		return saved.StartWrite(ctx, saved.Recipe(j.Status), saved.Emit(j.Status))
 	case name == "forget" && j.State == jobapi.StateRunning:
-		return errors.New("the job has not finished yet") // After a long outage, both are due, and come in any order.
+		return errors.New("the job has not finished yet") // After a long outage, both are due and can fire in any order.
 	case name == "forget":
 		if err := saved.Write(ctx, saved.Emit(jobapi.Status{})); err != nil {
 			return err

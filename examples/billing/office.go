@@ -13,7 +13,7 @@ import (
 // An office has the live list of all jobs and their feed, for pages and other programs.
 type office struct{ node vatwork.Finder }
 
-// Watch shows all jobs, and then each one that has changed. A job that was removed has the state none.
+// Watch shows all jobs, and then each job that changes. A removed job has the state none.
 func (o office) Watch(ctx context.Context, viewer jobapi.Viewer) error {
 	ctx = vat.GoUntilShutdown(ctx)
 	for key, err := range saved.WatchKeys(ctx, o.node, "job") {
@@ -31,7 +31,7 @@ func (o office) Watch(ctx context.Context, viewer jobapi.Viewer) error {
 	return nil
 }
 
-// Follow passes on the events of all jobs after a cursor.
+// Follow forwards all job events after a cursor.
 func (o office) Follow(ctx context.Context, cursor string, to jobapi.Follower) error {
 	ctx = vat.GoUntilShutdown(ctx)
 	for event, err := range saved.Follow(ctx, o.node, "job", cursor) {

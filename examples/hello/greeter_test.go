@@ -20,7 +20,7 @@ func TestGreet(t *testing.T) {
 	})
 }
 
-// TestGreetTimeout waits for an hour, and takes no time: when all goroutines wait, synctest moves
+// TestGreetTimeout hits a one-hour timeout instantly. When all goroutines are blocked, synctest moves
 // its clock forward.
 func TestGreetTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

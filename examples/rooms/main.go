@@ -39,7 +39,7 @@ func main() {
 	}
 }
 
-// serve serves rooms until ctx ends.
+// serve hosts rooms until ctx is done.
 func serve(ctx context.Context, name, folder, database string) error {
 	node, err := vatwork.Start(ctx, vatwork.Config{
 		Name: name, Data: folder + "/" + name,

@@ -11,7 +11,7 @@ import (
 	"github.com/vatwork/vatwork/saved"
 )
 
-// TestRemind lets a day pass, and takes no time.
+// TestRemind advances the clock by a day without waiting.
 func TestRemind(t *testing.T) {
 	nodes := nodetest.New(t)
 	node := nodes.Start("host")

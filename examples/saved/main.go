@@ -24,7 +24,7 @@ type room struct{ chat.Recipe }
 
 func openRoom(_ context.Context, r chat.Recipe) (chat.RoomServer, error) { return &room{r}, nil }
 
-// Say returns when the line is on disk.
+// Say returns after the line is on disk.
 func (x *room) Say(ctx context.Context, text string) (number uint32, err error) {
 	if len(text) > 1000 { // Keep the state below saved.MaxRecipeBytes.
 		return 0, fmt.Errorf("a line of %d bytes: at most 1000 are allowed", len(text))

@@ -25,7 +25,7 @@ type exchange struct {
 // Subscribe runs as long as the subscription: until the client cancels the call or is lost, or the
 // server shuts down.
 func (x *exchange) Subscribe(ctx context.Context, subscriber ticker.Subscriber) error {
-	ctx = vat.GoUntilShutdown(ctx) // lets others subscribe meanwhile
+	ctx = vat.GoUntilShutdown(ctx) // lets other clients subscribe concurrently
 	prices, err := x.add()
 	if err != nil {
 		return err

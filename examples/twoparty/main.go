@@ -42,7 +42,7 @@ func dial(ctx context.Context, v *vat.Vat, address string) (string, error) {
 		return "", err
 	}
 	remote := vat.FromClient[greeting.Greeter](v, c)
-	defer remote.Release() // the connection ends with the last reference
+	defer remote.Release() // releasing the last reference closes the connection
 	return remote.Greet(ctx, "vat")
 }
 

@@ -27,7 +27,7 @@ const (
 	// dialTimeout outlasts the two minutes that Linux waits for a silent host, so that a driver without
 	// connect_timeout still gets to the next host.
 	dialTimeout = 3 * time.Minute
-	maxDials    = 64 // background attempts to connect to PostgreSQL; beyond: an attempt ends with its statement
+	maxDials    = 64 // background attempts to connect to PostgreSQL; beyond: further attempts are canceled with their statement
 
 	slowDial    = 100 * time.Millisecond // after this time, acquire takes any connection that becomes free
 	cancelGrace = 100 * time.Millisecond // how long a statement can still finish after its caller has left

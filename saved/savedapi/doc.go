@@ -1,4 +1,4 @@
-// Package savedapi has the code that capnpc-go generates from saved.capnp, for programs that use it. Package saved does not.
+// Package savedapi contains the capnpc-go code for saved.capnp. Most programs should use package saved instead.
 package savedapi
 
 //go:generate sh -c "go run ../../cmd/vatgen compile -o- saved.capnp | go tool capnpc-go"

@@ -100,7 +100,7 @@ var nanoseconds = strings.NewReplacer("time.Millisecond", "1e6", "time.Second", 
 
 // constantsTable returns the table for all constants that are limits.
 func constantsTable(t *testing.T, all []source) string {
-	table := "\n## Fixed limits\n\nThese limits can't be configured.\n\n| Limit | Value | Applies to | When exceeded |\n| --- | --- | --- | --- |\n"
+	table := "\n## Fixed limits\n\nThese limits are constants. Only the defaults among them can be overridden.\n\n| Limit | Value | Applies to | When exceeded |\n| --- | --- | --- | --- |\n"
 	for _, s := range all {
 		for _, d := range s.file.Decls {
 			group, ok := d.(*ast.GenDecl)

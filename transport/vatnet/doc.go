@@ -1,6 +1,6 @@
-// Package vatnet has the generated code of the schema of the vat network, vatnet.capnp. Package transport
-// and docs/wire.md say how it is used.
+// Package vatnet contains the generated code for vatnet.capnp, the schema of Vatwork's network layer. See package
+// transport and docs/wire.md.
 //
-// The file vatnet.capnp in this directory is generated, too: it is a copy of the vatnet.capnp in package
-// transport, which does not depend on Go, with annotations for Go.
+// The vatnet.capnp in this directory is also generated. It is a copy of the one in package transport, with Go
+// annotations added.
 package vatnet

@@ -19,8 +19,8 @@ const (
 	MaxNames     = 4096             // names that one node holds; beyond: overloaded
 	MaxNamesEach = 1024             // names that another vat can publish at one node; beyond: overloaded
 	MaxNameBytes = 128              // bytes of a name
-	MaxWaiting   = 1024             // calls of one other vat that wait for other members; beyond: overloaded
-	MaxWatches   = 1024             // watches of one vat, including calls of Publication.ended; beyond: overloaded
+	MaxWaiting   = 1024             // registry calls per peer that are waiting for other members; beyond: overloaded
+	MaxWatches   = 1024             // name watches per vat, including calls to Publication.ended; beyond: overloaded
 	MaxPage      = 256              // entries that a call of list returns; more, so as not to split a group
 	Hold         = 10 * time.Minute // how long a name stays when its host or holder is gone
 	Patience     = 5 * time.Second  // how long to wait for the answer of another member

@@ -13,7 +13,7 @@ import (
 const maxPause = 10 * time.Second
 
 // A peer can begin any number of streams.
-const maxStreams = 4096 // streams that have one span in traces; beyond: each call has its own
+const maxStreams = 4096 // streams that are traced as one span each; beyond: each call gets its own span
 
 // streams has the open streams of a Telemetry.
 type streams struct {

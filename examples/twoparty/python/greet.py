@@ -1,4 +1,4 @@
-# Usage: python greet.py HOST PORT, in a folder with greeting.capnp and go-capnp's std/go.capnp.
+# Usage: python greet.py HOST PORT, in a directory with greeting.capnp and go-capnp's std/go.capnp.
 import asyncio
 import sys
 

@@ -13,7 +13,7 @@ import (
 // Limits of a list of methods.
 const (
 	Max          = 256 // methods that a narrowed reference allows; beyond: narrowing fails
-	MaxNameBytes = 256 // bytes of the name of such a method, with its interface; beyond: narrowing fails
+	MaxNameBytes = 256 // bytes in such a method's qualified name; beyond: narrowing fails
 )
 
 // Pick returns the methods with the given names, or all if names is nil. generated is a function such as GreeterMethods. The

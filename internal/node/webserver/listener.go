@@ -9,7 +9,7 @@ import (
 )
 
 // MaxConns is lower if the process may open few files.
-const MaxConns = 256 // connections to one web server of a node; beyond: a new one replaces the oldest one from the busiest address
+const MaxConns = 256 // connections to each of a node's HTTP servers; beyond: a new one replaces the oldest one from the busiest address
 
 // A listener limits the connections of a web server, so that enough file descriptors are left for the vat. Beyond the limit, a new
 // connection replaces the oldest one from the busiest address.

@@ -20,8 +20,8 @@ var CapnWeb = Dialect{
 }
 
 const (
-	MaxPage      = 31 << 20 // bytes of the JSON of a result, or of the parameters of a callback, because capnweb takes 32 MiB; beyond: the call fails
-	maxExpansion = 64 << 20 // bytes of structs and lists in the parameters of a call from a page; beyond: the call fails
+	MaxPage      = 31 << 20 // bytes of JSON in a result or a callback's parameters (capnweb's limit is 32 MiB); beyond: the call fails
+	maxExpansion = 64 << 20 // bytes of decoded structs and lists in a browser's call; beyond: the call fails
 )
 
 // ErrLong is the error for a value with more text than MaxPage.

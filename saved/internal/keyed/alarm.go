@@ -14,9 +14,9 @@ import (
 // Reminders start a few at a time, so that a backlog doesn't overload the database. One that is still running after
 // slowAfter gives up its place, so that it doesn't hold up the others.
 const (
-	maxWaking      = 16     // reminders that start together in one slot, with and without names each; beyond: the next ones wait up to 250 ms
-	maxWakingOfOne = 4      // reminders of one object among these; beyond: its next ones wait up to 250 ms
-	maxSlowWaking  = 10_000 // reminders of a node that have been running for over 250 ms; beyond: further slow ones delay the others of their slot
+	maxWaking      = 16     // reminders that start together in one shard, counting named and unnamed ones separately; beyond: the next ones wait up to 250 ms
+	maxWakingOfOne = 4      // such reminders per object; beyond: its next ones wait up to 250 ms
+	maxSlowWaking  = 10_000 // reminders per node that have been running for over 250 ms; beyond: further slow ones delay the others in their shard
 
 	slowAfter = 250 * time.Millisecond
 )

@@ -151,7 +151,7 @@ func (r *record) removeIfEmpty(ctx context.Context) {
 	}
 }
 
-const maxAhead = 4 << 20 // bytes of an object's writes that wait for the database; beyond: StartWrite waits, too
+const maxAhead = 4 << 20 // bytes of an object's uncommitted writes; beyond: StartWrite blocks
 
 // submit hands the entries, reminders and events of u to the queue of the node. They reach the disk together, or not at all.
 func (r *record) submit(ctx context.Context, u *update) (*commit.Write, error) {

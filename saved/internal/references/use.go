@@ -165,7 +165,7 @@ func (u *inUse) forgetAccessLocked(d digest) {
 	delete(u.accesses, d)
 }
 
-const maxHolders = 64 // holders of one saved reference that a list shows; beyond: the rest is left out
+const maxHolders = 64 // holders listed per saved reference; beyond: the rest are omitted
 
 // holders returns the ids of the vats that hold each reference.
 func (u *inUse) holders() map[digest][]string {

@@ -55,11 +55,11 @@ func (b *binding) capacity() amount {
 }
 
 const (
-	plainMessages = 1024     // one-way messages of local senders that wait for a plain object; beyond: the sender waits
+	plainMessages = 1024     // local one-way messages queued for a plain object; beyond: the sender waits
 	plainBytes    = 64 << 20 // bytes of their parameters; beyond: the sender waits
 
 	// Actors that send to each other would otherwise deadlock when their mailboxes are full.
-	stallLimit = 10 * time.Second // how long a method waits to send a one-way message while its receiver takes none; beyond: overloaded
+	stallLimit = 10 * time.Second // how long a method blocks on a one-way message while the receiver makes no progress; beyond: overloaded
 )
 
 // An amount is a number of messages, and the bytes of their parameters.

@@ -28,7 +28,7 @@ const Deadlock = "deadlock"
 
 const (
 	maxCycle    = 1024    // methods in a deadlock cycle; beyond: it isn't detected
-	maxBranches = 1 << 12 // calls that a vat's deadlock probes follow at a time; beyond: the rest waits for a later probe
+	maxBranches = 1 << 12 // calls that a vat's deadlock probes follow at a time; beyond: the rest wait for a later probe
 	maxVisits   = 1 << 16 // methods that a vat remembers as visited by such a probe; beyond: it forgets them all
 	maxSteps    = 16      // methods named in a deadlock error; beyond: the rest are omitted
 

@@ -44,7 +44,7 @@ type lossWatches struct {
 
 const (
 	watchRetry    = time.Second
-	maxWatchPause = 32 // seconds between the attempts of a watch that the host refuses; beyond: the pause stops doubling
+	maxWatchPause = 32 // seconds between retries of a refused watch; beyond: the backoff stops growing
 )
 
 // WatchLoss starts a watch on to, in a turn, and takes ownership of to. report is called once, after a turn: with the

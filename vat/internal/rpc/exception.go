@@ -48,8 +48,8 @@ type Detail struct {
 }
 
 const (
-	MaxDetails     = 16       // details of an exception; beyond: the rest is left out
-	MaxDetailBytes = 16 << 10 // bytes of all details of an exception; beyond: the rest is left out
+	MaxDetails     = 16       // details per exception; beyond: the rest are omitted
+	MaxDetailBytes = 16 << 10 // bytes in all of an exception's details; beyond: the rest are omitted
 )
 
 // DetailOf returns the detail with which err is sent to a peer. It ignores the errors that err wraps.

@@ -17,7 +17,7 @@ import (
 // none is pending, the capability stays proxied. When the host is full, stale provisions make room for new ones. So a
 // recipient that doesn't pick up its capabilities only loses its own handoffs.
 
-const partOfRecipient = 4 // divisor of `Provisions` for one recipient at one host; beyond: calls are proxied until it picks up earlier references
+const partOfRecipient = 4 // divisor of `Provisions` for one recipient at one host; beyond: calls are proxied until it accepts earlier references
 
 // introductions holds the state of a vat as an introducer.
 type introductions struct {

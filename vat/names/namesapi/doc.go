@@ -1,3 +1,3 @@
-// Package namesapi is the code that capnpc-go generates for names.capnp, the interface of the directory of names. Package names has
-// functions for what most programs need of it.
+// Package namesapi contains the capnpc-go code for names.capnp, the service registry's interface. Most programs should
+// use package names instead.
 package namesapi

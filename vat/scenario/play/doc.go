@@ -1,3 +1,3 @@
-// Package play has the interface of the objects in scenario files. It is used only by the tests in
-// vat/internal/tests/scenario, and stays here because released versions had it at this path.
+// Package play defines the interface of the objects in Vatwork's scenario tests. It is public only for backward
+// compatibility.
 package play

@@ -1,4 +1,4 @@
-// Package persistent has the types of /capnp/persistent.capnp, for schemas that import it.
+// Package persistent contains the Go types for /capnp/persistent.capnp, for schemas that import it.
 package persistent
 
 //go:generate go run ../../../../cmd/vatgen /capnp/persistent.capnp
