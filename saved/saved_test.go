@@ -10,6 +10,7 @@ import (
 
 	"github.com/vatwork/vatwork"
 	_ "github.com/vatwork/vatwork/internal/testutil/lightactors"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 )
 
 func TestMain(m *testing.M) {
@@ -21,7 +22,7 @@ func TestMain(m *testing.M) {
 	os.Setenv("XDG_CONFIG_HOME", folder)
 	// The gossip ends without waiting for its last probe.
 	ignoreProbes := goleak.IgnoreTopFunction("github.com/hashicorp/memberlist.(*Memberlist).probeNode")
-	goleak.VerifyTestMain(m, ignoreProbes, goleak.Cleanup(func(code int) {
+	goleak.VerifyTestMain(m, ignoreProbes, goleak.IgnoreAnyFunction(longtests.Collector), goleak.Cleanup(func(code int) {
 		os.RemoveAll(folder)
 		os.Exit(code)
 	}))

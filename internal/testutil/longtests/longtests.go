@@ -27,3 +27,7 @@ func Only(t testing.TB) {
 		t.Skip("long test: it runs with " + Switch + "=1")
 	}
 }
+
+// Collector is the function that forces garbage collections, for goleak to ignore. A collection can't be interrupted,
+// and with the heap of a long test it outlasts goleak's retries.
+const Collector = "github.com/vatwork/vatwork/vat/internal/engine.(*collector).collect"
