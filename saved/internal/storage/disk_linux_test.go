@@ -92,6 +92,9 @@ func TestReadOnlyFolder(t *testing.T) {
 
 // TestFailedMap runs out of address space while the file grows. The file works again when there is room.
 func TestFailedMap(t *testing.T) {
+	if info, ok := debug.ReadBuildInfo(); ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"}) {
+		t.Skip("the race detector crashes when it cannot map memory for itself")
+	}
 	const own = "VATWORK_TEST_MAP"
 	if os.Getenv(own) == "" { // The limit applies to the whole process.
 		cmd := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$")
