@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"runtime"
 	"slices"
 	"sync"
 
@@ -23,6 +24,7 @@ type Connection struct {
 // Ready waits until a live reference has a host. If ctx ends first, or the reference has ended, the error says why there is
 // none. Any other reference is ready when it is resolved. Ready fails if it is null.
 func Ready[C ref.Kind](ctx context.Context, x C) error {
+	defer runtime.KeepAlive(x) // The garbage collector would release a reference that only this call uses.
 	live := connectionOf(x)
 	if live == nil {
 		c := vat.ToClient(nil, x)
@@ -47,7 +49,10 @@ func Ready[C ref.Kind](ctx context.Context, x C) error {
 // Connections yields the connection of a live reference, now and after each change, until ctx or the reference ends. If
 // the loop is slower than the changes, it only gets the latest. For any other reference it yields nothing.
 func Connections[C ref.Kind](ctx context.Context, x C) iter.Seq[Connection] {
-	return func(yield func(Connection) bool) { connectionOf(x).changes(ctx)(yield) }
+	return func(yield func(Connection) bool) {
+		defer runtime.KeepAlive(x) // as in Ready
+		connectionOf(x).changes(ctx)(yield)
+	}
 }
 
 // A connection has the current Connection of a live reference.
