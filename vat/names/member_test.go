@@ -13,6 +13,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/examples/hello/greeting"
+	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 )
 
@@ -169,4 +170,29 @@ func TestForgedDate(t *testing.T) {
 			}
 		})
 	}
+}
+
+// TestMemberWasConfined lets a new member call a node that hasn't heard of it yet, and takes it for a guest. Later, the
+// member must tell that node its names without being asked.
+func TestMemberWasConfined(t *testing.T) {
+	tc := newTestCluster(t, "new")
+	lobby := New(Config{ID: id("lobby"), Name: "lobby"})
+	n := tc.startVat("lobby", vat.Config{BootstrapFor: func(peer transport.VatID) capnp.Client {
+		if lobby.isMember(peer) {
+			return lobby.BootstrapFor(peer)
+		}
+		return lobby.BootstrapForOutsider(peer, true, func(context.Context, string) (capnp.Client, error) { return capnp.Client{}, nil })
+	}})
+	n.registry = lobby
+	lobby.Start(n.vat)
+
+	member := tc.nodes["new"]
+	member.registry.Joined(id("lobby"))
+	tc.publish(tc.own("new"), "early", member.object(t))
+	if known := lobby.Stats().Known; known != 0 {
+		t.Errorf("a guest has told the lobby %d names", known)
+	}
+	lobby.Joined(id("new"))
+	tc.publish(tc.own("new"), "late", member.object(t))
+	eventually(t, "the lobby knows both names", func() bool { return lobby.Stats().Known == 2 })
 }

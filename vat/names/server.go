@@ -55,7 +55,10 @@ func (r *Registry) bootstrap(peer transport.VatID, own ownNames) capnp.Client {
 	s := &directoryServer{registry: r, peer: peer, own: own}
 	methods := directoryapi.PeerMethods(nil, s)
 	if own.areAll {
-		methods = slices.DeleteFunc(methods, func(m server.Method) bool { return m.MethodName != "lookup" && m.MethodName != "identify" })
+		// claim and tell only work for members. A new member that this node hasn't heard of yet must be told to try again:
+		// after "unimplemented", it would stop calling this node.
+		kept := []string{"lookup", "identify", "claim", "tell"}
+		methods = slices.DeleteFunc(methods, func(m server.Method) bool { return !slices.Contains(kept, m.MethodName) })
 	}
 	// A client that is not a member watches the directory, and moves to another node when this one stops.
 	methods = vatnet.Watched_Methods(methods, r.hostServer)
