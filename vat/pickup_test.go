@@ -224,3 +224,35 @@ func TestShutdownWithoutPickup(t *testing.T) {
 		})
 	}
 }
+
+// A closingUpload reports its Shutdown.
+type closingUpload struct {
+	idleUpload
+	closed chan struct{}
+}
+
+func (u closingUpload) Shutdown() { close(u.closed) }
+
+// TestActorsStopBeforePickup stops a broker whose recipient is silent. That must not use up the time of the broker's actors.
+func TestActorsStopBeforePickup(t *testing.T) {
+	inWorld(t, func(w *world) {
+		bob, alice, closed := w.startBroker(), w.startLoose("alice"), make(chan struct{})
+		actor, err := vat.Spawn[files.Upload](bob.Vat, files.UploadMethods, func() files.UploadServer { return closingUpload{closed: closed} })
+		if err != nil {
+			w.Fatal(err)
+		}
+		defer actor.Release()
+		defer alice.fetch("bob", 1)[0].Release()
+		w.link("alice", "bob").Hold()
+		ctx, cancel := context.WithTimeout(w.Context(), time.Second)
+		defer cancel()
+		stopped := make(chan error)
+		go func() { stopped <- bob.Shutdown(ctx) }()
+		if <-closed; ctx.Err() != nil {
+			w.Error("the actor was stopped only after the grace period")
+		}
+		if err := <-stopped; err == nil {
+			w.Error("Shutdown() did not wait for the pickup")
+		}
+	})
+}

@@ -10,10 +10,10 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 )
 
-// Shutdown stops the vat gracefully. It waits until the calls in flight are answered, in both directions, until peers have
-// picked up the references that the vat has handed off within the last Limits.Dial, and until actors have worked off their
-// mailboxes. Then it stops the actors, waits for the Shutdown methods of its objects, and closes the vat. If ctx ends first,
-// it closes the vat at once. The error wraps the cause of ctx, and says what was left.
+// Shutdown stops the vat gracefully. It waits until the calls in flight are answered, in both directions, and until
+// actors have worked off their mailboxes. Then it stops the actors, waits until peers have picked up the references that
+// the vat has handed off within the last Limits.Dial, closes the vat, and waits for the Shutdown methods of its objects. If
+// ctx ends first, it closes the vat at once. The error wraps the cause of ctx, and says what was left.
 //
 // Meanwhile, new calls and connections of peers are refused. Exceptions are calls on objects that
 // this vat passed in the parameters of a call that is still open. Local code can still make calls,
@@ -21,12 +21,13 @@ import (
 // long as their clients want need GoUntilShutdown.
 func (v *Vat) Shutdown(ctx context.Context) error {
 	v.local.Stop()
-	err := errors.Join(v.peers.Drain(ctx), v.holds.wait(ctx))
+	err := errors.Join(v.peers.DrainCalls(ctx), v.holds.wait(ctx))
 	if err == nil {
 		err = v.stopActors(ctx)
 	}
 	if err == nil {
-		err = v.peers.Drain(ctx) // for the last messages of the actors
+		// For the last messages of the actors, and for pickups. These come last, because a silent peer can use up ctx.
+		err = v.peers.Drain(ctx)
 	}
 	closeErr := v.Close()
 	if err == nil && ctx.Err() == nil {

@@ -33,11 +33,16 @@ func (ps *Peers) CloseAll() error {
 // Drain refuses new connections, and new calls of peers. It waits until no call of a peer runs, and all
 // peers have returned the calls of this vat, and have picked up what it has handed off. Meanwhile, it accepts calls that an
 // open call of this vat may wait for. If ctx ends first, the error wraps its cause and names the peers of calls in flight.
-func (ps *Peers) Drain(ctx context.Context) error {
+func (ps *Peers) Drain(ctx context.Context) error { return ps.drain(ctx, true) }
+
+// DrainCalls is like Drain, but doesn't wait for pickups.
+func (ps *Peers) DrainCalls(ctx context.Context) error { return ps.drain(ctx, false) }
+
+func (ps *Peers) drain(ctx context.Context, awaitsPickups bool) error {
 	drained, end := context.WithCancel(context.Background())
 	defer end()
 	ps.loop.Run(func() {
-		ps.drained = end
+		ps.drained, ps.awaitsPickups = end, awaitsPickups
 		ps.cfg.Core.RefuseCalls(errShutdown)
 		ps.afterTurn()
 	})

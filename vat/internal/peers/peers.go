@@ -64,7 +64,9 @@ type Peers struct {
 	handshaking map[net.Conn]bool // accepted two-party connections without a session
 	ticked      time.Time         // when the core last got a tick; zero while nothing in the core waits
 	isAging     bool              // the timer for ageContacts is set
-	drained     func()            // called when no call or handoff is in flight; nil until Drain
+	drained     func()            // called when nothing is in flight; nil until Drain
+
+	awaitsPickups bool // pending introductions count as in flight
 }
 
 // New returns Peers without sessions. The caller must call SetLoop and Start.
@@ -187,7 +189,7 @@ const pickUpAfter = 40 * time.Millisecond
 
 // afterTurn starts the timers of the core if something in it waits, and ends Drain if nothing is in flight.
 func (ps *Peers) afterTurn() {
-	if ps.drained != nil && !ps.cfg.Core.HasIntroductions() && !ps.cfg.Core.HasCalls() {
+	if ps.drained != nil && !(ps.awaitsPickups && ps.cfg.Core.HasIntroductions()) && !ps.cfg.Core.HasCalls() {
 		ps.drained()
 	}
 	if !ps.isAging && ps.cfg.Core.HasHandoffs() && ps.ctx.Err() == nil {
