@@ -3,6 +3,7 @@ package vatwork
 import (
 	"context"
 	"fmt"
+	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
@@ -259,5 +260,31 @@ func TestCallbackGoesDirect(t *testing.T) {
 	update(2)
 	if len(prices) != 2 {
 		t.Errorf("the program has got %v", prices)
+	}
+}
+
+// TestRemovedIsNoGuest removes a client from one node's allowlist after the other. The second node must not get it back into
+// the first one, where it would keep its references.
+func TestRemovedIsNoGuest(t *testing.T) {
+	key, list := newKey(t), filepath.Join(t.TempDir(), "allow")
+	writeFile(t, list, string(key.ID())+"\n")
+	lobby, _ := start(t, configure(t, "lobby", allowing(list)))
+	game, _ := start(t, configure(t, "game", allowing(list), joining(lobby)))
+	if err := Publish(t.Context(), game, "greeter", api.NewGreeter(named("game"))); err != nil {
+		t.Fatal(err)
+	}
+	writeFile(t, list, string(newKey(t).ID())+"\n")
+	if err := game.Reload(); err != nil {
+		t.Fatal(err)
+	}
+	directory := names.Directory(newClient(t, key).Bootstrap(t.Context(), lobby.Vat().ID(), lobby.Vat().Addrs()...))
+	defer directory.Release()
+	greeter := mustGet(names.Lookup[api.Greeter](t.Context(), directory, "greeter"))
+	mustGet(greeter.Greet(t.Context(), ""))
+	if err := lobby.Reload(); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := greeter.Greet(t.Context(), ""); err == nil {
+		t.Error("the client can still call the greeter")
 	}
 }

@@ -116,7 +116,8 @@ func (n *Node) admit(next func(context.Context, transport.VatID) error) func(con
 func (n *Node) admitIntroduced(next func(context.Context, transport.VatID) error) func(context.Context, transport.VatID) error {
 	isMember := func(id transport.VatID) bool { return n.member.NameOf(id) != "" }
 	return func(ctx context.Context, peer transport.VatID) error {
-		if n.cfg.RefuseIntroduced || !n.isStranger(peer) || !n.door.AwaitIntroduction(ctx, peer, isMember) {
+		// Nodes reload their allowlists one after the other. Those that come later must not bring a removed client back in.
+		if n.cfg.RefuseIntroduced || !n.isStranger(peer) || n.member.WasRemoved(peer) || !n.door.AwaitIntroduction(ctx, peer, isMember) {
 			return next(ctx, peer)
 		}
 		if err := n.member.RefuseExpelled(ctx, peer); err != nil {

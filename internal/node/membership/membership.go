@@ -42,13 +42,15 @@ type Membership struct {
 
 	neighbours *datadir.Neighbours // nil unless IsLocal
 	saving     sync.Mutex          // orders writes of expulsions
-	reloading  sync.Mutex          // guards allowed, and orders reloads
-	allowed    []transport.VatID   // from Config.Lists, or from the last Reload
+
+	reloading sync.Mutex               // guards the fields below, and orders reloads
+	allowed   []transport.VatID        // from Config.Lists, or from the last Reload
+	removed   map[transport.VatID]bool // were in allowed before a Reload
 }
 
 // New returns a Membership that has not joined yet.
 func New(cfg Config) *Membership {
-	m := &Membership{cfg: cfg, joined: make(chan struct{})}
+	m := &Membership{cfg: cfg, joined: make(chan struct{}), removed: map[transport.VatID]bool{}}
 	if !cfg.Open {
 		m.allowed = cfg.Lists.Allowed
 		m.admission = cluster.NewAdmission(cfg.Lists.Allowed...)

@@ -39,11 +39,19 @@ func (m *Membership) allow(ids []transport.VatID) {
 	m.admission.Allow(ids...)
 	for _, id := range m.allowed {
 		if !slices.Contains(ids, id) && !m.isMember(id) {
+			m.removed[id] = true
 			m.cfg.Logger.Info("session ended, vat no longer allowed", "peer", string(id))
 			m.vat.Load().EndSession(id, "the vat is no longer in the list of allowed vats")
 		}
 	}
 	m.allowed = ids
+}
+
+// WasRemoved reports whether a Reload has taken the vat off the list of allowed vats. It may be on the list again.
+func (m *Membership) WasRemoved(id transport.VatID) bool {
+	m.reloading.Lock()
+	defer m.reloading.Unlock()
+	return m.removed[id]
 }
 
 func (m *Membership) isMember(id transport.VatID) bool {
