@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"capnproto.org/go/capnp/v3"
+	"capnproto.org/go/capnp/v3/schemas"
 	"capnproto.org/go/capnp/v3/server"
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -23,6 +24,7 @@ import (
 	"github.com/vatwork/vatwork/internal/control/benchmark"
 	"github.com/vatwork/vatwork/internal/control/greeting"
 	"github.com/vatwork/vatwork/internal/node/dashboard"
+	"github.com/vatwork/vatwork/internal/node/dashboard/insightapi"
 	"github.com/vatwork/vatwork/internal/node/datadir"
 	"github.com/vatwork/vatwork/internal/node/guests"
 	"github.com/vatwork/vatwork/internal/node/health"
@@ -158,6 +160,11 @@ func (n *Node) listen(epoch uint64, lists datadir.Lists) (err error) {
 	return nil
 }
 
+// ownSchemas describe the node's own objects, and name its internal calls in the tree and in errors.
+var ownSchemas = []func(*schemas.Registry){
+	greeting.RegisterSchema, control.RegisterSchema, storeapi.RegisterSchema, insightapi.RegisterSchema, vatnet.RegisterSchema,
+}
+
 // startVat starts the vat on the network of the node.
 func (n *Node) startVat() (err error) {
 	instance := strings.TrimPrefix(n.cfg.Cluster+"/"+n.cfg.Name, "/")
@@ -167,7 +174,7 @@ func (n *Node) startVat() (err error) {
 	cfg := vat.Config{
 		Network: n.network, Directory: n.Member(), BootstrapFor: n.bootstrapFor, Logger: n.log,
 		Limits: n.cfg.Limits, TwoParty: transport.Config{Limits: n.cfg.Connections},
-		Schemas: append(slices.Clone(n.cfg.Schemas), greeting.RegisterSchema), HideSchemas: n.cfg.HideSchemas,
+		Schemas: slices.Concat(n.cfg.Schemas, ownSchemas), HideSchemas: n.cfg.HideSchemas,
 		ServerInterceptors: telemetry.ServerInterceptors(n.cfg.ServerInterceptors),
 		ClientInterceptors: telemetry.ClientInterceptors(n.cfg.ClientInterceptors),
 		CallHooks:          telemetry.CallHooks(n.cfg.CallHooks),

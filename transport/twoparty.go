@@ -63,6 +63,7 @@ func twoPartyID(addr net.Addr) VatID {
 		return r
 	}, addr.String())
 	id := fmt.Sprintf("%s%d@%s", twoPartyPrefix, twoPartySerial.Add(1), visible)
+	id = strings.TrimRight(id, "@") // The client of a Unix socket has the address "" or "@".
 	return VatID(id[:min(len(id), len(plainPrefix)+MaxNameBytes)])
 }
 

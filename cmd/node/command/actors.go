@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"math"
 	"strconv"
 	"strings"
 	"time"
@@ -66,7 +67,7 @@ calls waiting for each one to return or to call vat.Go. To find a stuck call, fo
 leads to another node. Calls on plain objects are listed only if they come from a peer or block other calls.`,
 		Example: "  vatnode calls --data carol",
 	}, func(ctx context.Context, q *query, _ []string) error {
-		text, more, err := q.node.Calls(ctx, limit, withInternal)
+		text, more, err := q.node.Calls(ctx, cmp.Or(limit, math.MaxUint32), withInternal)
 		if err != nil {
 			return explain(err, tooOld)
 		}
@@ -84,7 +85,7 @@ leads to another node. Calls on plain objects are listed only if they come from 
 			}
 		})
 	}))
-	cmd.Flags().Uint32Var(&limit, "limit", 100, "how many calls to list")
+	cmd.Flags().Uint32Var(&limit, "limit", 100, "how many calls to list; 0 for all")
 	cmd.Flags().BoolVar(&withInternal, "all", false, "include the nodes' internal calls")
 	return cmd
 }

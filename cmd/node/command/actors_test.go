@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"strings"
 	"testing"
 
 	"github.com/vatwork/vatwork"
@@ -57,6 +58,12 @@ func TestActorCommands(t *testing.T) {
 	id := calls[0].ID
 	v.want(exitOK, id+"  object/desk  greeting.capnp:Greeter.greet  alice", "shop", "calls")
 	v.want(exitOK, "Control.calls", "shop", "calls", "--all")
+	v.want(exitOK, id, "shop", "calls", "--limit", "0")
+	v.want(exitOK, "running control.capnp:Control.subtree", "shop", "tree")
+	var tree vat.Node
+	if v.ask(&tree, "shop", "tree"); strings.Contains(tree.String(), "@") {
+		t.Errorf("the tree has a method without a name, or an empty address:\n%s", tree)
+	}
 	v.want(exitOK, "(alice)  open", "shop", "tree")
 	v.want(exitOK, "transport", "shop", "tree", "session/alice")
 	v.want(exitOK, id+" has run greeting.capnp:Greeter.greet", "shop", "tree", "object/desk")
