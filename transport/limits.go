@@ -13,7 +13,7 @@ type Limits struct {
 	TraverseBytes   uint64 // bytes read from one message; beyond: reading fails. 64 MiB
 	MaxDepth        uint   // pointer nesting depth (capnp.Message.DepthLimit); beyond: reading fails. 64
 
-	HandshakeTimeout time.Duration // from connecting to the end of the hello, and for each address of a Dial; beyond: the connection is closed. 10s
+	HandshakeTimeout time.Duration // time from connecting to the end of the hello, per dialed address; beyond: the connection is closed. 10s
 
 	// MaxHandshakes counts the connections before that message and those after it separately. Silent peers do not keep others out.
 	MaxHandshakes int // connections that are in the handshake or waiting for Accept; beyond: a new one replaces the oldest one from the busiest address. 1,024
@@ -27,7 +27,7 @@ type Limits struct {
 	// KeepAlive is the time before the system probes the other end, and between three probes. So the loss of the other machine is
 	// noticed after four times KeepAlive. On Linux, a peer that takes no bytes for that long also loses its connection. A
 	// negative value sends no probes, and leaves the system's own timeouts. More than nine hours count as nine.
-	KeepAlive time.Duration // idle time before each keepalive probe, of which four may fail; beyond: the connection breaks. 15s
+	KeepAlive time.Duration // idle time before each keepalive probe; beyond: the connection breaks after three unanswered probes. 15s
 }
 
 // DefaultLimits returns the usual limits of Cap'n Proto, and generous timeouts.

@@ -23,28 +23,28 @@ type Limits struct {
 	Answers      int // the peer's calls that haven't both returned and finished; beyond: Abort. 65,536
 	Calls        int // the peer's running or queued calls; beyond: overloaded. 16,384
 	Watches      int // watches in each direction, counted separately from calls; beyond: Watch retries, and meanwhile only notices the loss of the session. 131,072
-	CallBytes    int // bytes of those calls, plus 256 per call and 1,024 per capability; beyond: overloaded. 64 MiB
+	CallBytes    int // bytes of the peer's running or queued calls, plus 256 per call and 1,024 per capability; beyond: overloaded. 64 MiB
 	ResultBytes  int // bytes of results that the peer has not finished, counted in the same way; beyond: overloaded. 256 MiB
-	Pipelined    int // calls that wait for one answer, promise or Relay; beyond: overloaded. 4,096
-	Exports      int // capabilities that the peer holds; beyond: overloaded, and a promise that resolves to one more breaks. 131,072
+	Pipelined    int // calls queued on one answer, promise or Relay; beyond: overloaded. 4,096
+	Exports      int // capabilities that the peer holds; beyond: overloaded, or a broken promise. 131,072
 	Imports      int // the peer's capabilities that this vat holds; beyond: Abort. 131,072
 	Capabilities int // capabilities in one incoming message; beyond: the call or the result fails. 4,096
-	EmbargoBytes int // bytes of calls that wait for one promise, counted as in CallBytes; beyond: overloaded. 64 MiB
+	EmbargoBytes int // bytes of calls queued on one promise, counted as in CallBytes; beyond: overloaded. 64 MiB
 	QueueBytes   int // bytes waiting to be written; beyond: local callers wait. 8 MiB
 	MessageBytes int // bytes in one outgoing message; beyond: the call or the result fails. 64 MiB
 
 	// In the vat, at a time.
 	Sessions   int // sessions; beyond: overloaded, and Abort for a peer that connects. 16,384
 	Provisions int // capabilities and results that one introducer keeps here for others; beyond: calls are proxied. 16,384
-	Parked     int // Accepts and ThirdPartyAnswers of one vat that came before their provision; beyond: overloaded. 1,024
-	TwoParty   int // peers connected through ServeTwoParty, over all listeners; beyond: a new one replaces a silent one, or gets an Abort. 1,024
+	Parked     int // one peer's Accepts and ThirdPartyAnswers that arrived before their provision; beyond: overloaded. 1,024
+	TwoParty   int // peers connected through ServeTwoParty, over all listeners; beyond: a new peer replaces a silent one, or gets an Abort. 1,024
 
 	// PeerBytes bounds the memory for all peers together. A peer may use half of what the others leave free.
 	PeerBytes int // total memory held for peers; beyond: overloaded, and Abort for a peer that does not read or finish. 1024 MiB
 
 	// Times.
 	Dial      time.Duration // time to reach a peer; beyond: disconnected. 10s
-	Unreached time.Duration // how long handoffs avoid a peer after a dial timeout or a refusal; beyond: they try again. 1m0s
+	Unreached time.Duration // how long handoffs avoid a peer after a dial timeout or a refusal; beyond: handoffs dial it again. 1m0s
 	Handoff   time.Duration // time an Accept waits for its provision, or (plus Dial) for its Return; beyond: calls go through the introducer, or fail as disconnected. 30s
 	Kept      time.Duration // time results are kept for a vat that hasn't accepted them; beyond: the introducer accepts them. 1m0s
 	Results   time.Duration // time an Accept waits for a call's results while the host is alive; beyond: as for Handoff. 24h0m0s

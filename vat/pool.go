@@ -14,7 +14,7 @@ import (
 	"github.com/vatwork/vatwork/vat/ref"
 )
 
-const maxWorkers = 1 << 16 // workers of one pool; beyond: SpawnPool fails
+const maxWorkers = 1 << 16 // workers per pool; beyond: SpawnPool fails
 
 // SpawnPool is like [SpawnActor], but starts size workers behind one reference. Calls wait in one mailbox, and begin in
 // their order, each on the next idle worker. So up to size calls run at the same time, and a call must not depend on

@@ -17,7 +17,7 @@ func (v *Vat) Tree() Node {
 
 const (
 	nodesPerWidth  = 20 // lines of a Vat.Subtree, as a multiple of its width; beyond: deeper children are only counted
-	maxRunningRows = 5  // running calls of one actor in Vat.Tree; beyond: only its mailbox counts them
+	maxRunningRows = 5  // running calls listed per actor in Vat.Tree; beyond: the rest are only counted
 )
 
 // Subtree returns the actor with an id, and those below it. The id "" is the vat. If no actor has the id, the result is

@@ -37,8 +37,8 @@ const ErrSlowSubscriber ErrorCode = "the subscriber is too slow"
 
 const (
 	defaultBacklog = 1024        // values that a subscriber of a Topic may fall behind (see Topic.Backlog); beyond: its subscription ends
-	maxSubscribers = 1 << 16     // subscribers of a Topic; beyond: overloaded
-	topicFlush     = time.Second // how long a subscriber gets for its backlog when the publisher stops; beyond: its subscription ends
+	maxSubscribers = 1 << 16     // subscribers per Topic; beyond: overloaded
+	topicFlush     = time.Second // how long a subscriber has to drain its backlog when the publisher stops; beyond: its subscription ends
 )
 
 type subscriber[T any] struct {

@@ -25,7 +25,7 @@ import (
 const (
 	headerBytes = 16 // the interface id in 8 bytes, the method id in 4, and the bytes of the segment in 4
 
-	maxBatched      = 256      // one-way messages in a batch; beyond: a new batch begins, and a peer's batch is refused
+	maxBatched      = 256      // one-way messages in a batch; beyond: a new batch starts; an oversized incoming batch is refused
 	maxBatchedBytes = 1 << 10  // parameter bytes of a batched message; beyond: it is sent individually
 	fullBatchBytes  = 16 << 10 // a batch with this many bytes takes no more messages
 )

@@ -29,7 +29,7 @@ const Deadlock = "deadlock"
 const (
 	maxCycle    = 1024    // methods in a deadlock cycle; beyond: it isn't detected
 	maxBranches = 1 << 12 // calls that a vat's deadlock probes follow at a time; beyond: the rest wait for a later probe
-	maxVisits   = 1 << 16 // methods that a vat remembers as visited by such a probe; beyond: it forgets them all
+	maxVisits   = 1 << 16 // methods that a vat remembers as visited by such a probe; beyond: the set is cleared
 	maxSteps    = 16      // methods named in a deadlock error; beyond: the rest are omitted
 
 	probeTimeout = 3 * time.Second // how long a deadlock probe waits for another vat; beyond: a later probe tries again

@@ -121,7 +121,7 @@ func (ps *Peers) checkAccept(reserve int) error {
 	return nil
 }
 
-const maxRefusals = 16 // refused peers that are concurrently being told why; beyond: the connection is closed at once
+const maxRefusals = 16 // refusals being sent concurrently; beyond: the connection is closed without a reason
 
 // refuse ends a connection that gets no session. It sends err to the peer in an Abort, unless err is
 // nil. If we closed the connection while bytes of the peer are unread, TCP would drop the Abort. So

@@ -21,7 +21,7 @@ type unreached struct {
 	err   error
 }
 
-const maxUnreached = 1024 // peers that handoffs avoid (Limits.Unreached); beyond: handoffs try the others each time
+const maxUnreached = 1024 // peers that handoffs avoid (Limits.Unreached); beyond: further peers are dialed on every handoff
 
 // dialContext returns a context that ends with the vat, or when Limits.Dial is over.
 func (ps *Peers) dialContext(ctx context.Context) (context.Context, context.CancelFunc) {

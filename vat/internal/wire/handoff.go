@@ -15,7 +15,7 @@ import (
 const (
 	maxAddresses    = 16
 	maxAddressBytes = 256
-	maxKept         = 64 // kept results of one call; beyond: Abort
+	maxKept         = 64 // kept results per call; beyond: Abort
 	maxEmbargoBytes = 64
 )
 

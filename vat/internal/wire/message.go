@@ -345,7 +345,7 @@ func (x *coder) detail(o object, v *rpc.Detail) {
 	x.numbers(o, 0, &v.Data, byteList)
 }
 
-const maxText = 16 << 10 // bytes of an exception's reason, and of its trace; beyond: the rest is cut off
+const maxText = 16 << 10 // bytes in an exception's reason or trace; beyond: it is truncated
 
 // cut returns s, or its beginning if it is too long.
 func cut(s string) string {

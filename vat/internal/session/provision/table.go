@@ -9,7 +9,7 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 )
 
-const maxWaiting = 256 // Accepts that wait for one provision; beyond: overloaded
+const maxWaiting = 256 // Accepts waiting for one provision; beyond: overloaded
 
 // An Accepter gets the capability, or learns why it does not. One of its methods is called, once.
 type Accepter interface {
@@ -241,7 +241,7 @@ var (
 	errNotProvided = rpc.Disconnect("the capability was not provided in time: Limits.Handoff")
 )
 
-const maxEnded = 1024 // ended introductions that are remembered; beyond: the oldest one is forgotten
+const maxEnded = 1024 // finished introductions that are remembered; beyond: the oldest one is forgotten
 
 // Ended remembers the latest introductions that ended, and why. Without it, a late Accept would wait for its provision
 // until Limits.Handoff, and a late third-party answer for its Return until Limits.Awaited.
