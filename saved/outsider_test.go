@@ -1,6 +1,7 @@
 package saved
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -42,6 +43,15 @@ func TestOutsiderCannotErase(t *testing.T) {
 			if held, _ := wait(); held {
 				t.Errorf("%s has returned %s", node.Name(), name)
 			}
+		}
+		if _, err := At[chat.Room](client, "room", "plans").Say(ctx, "b"); !errors.Is(err, vat.Forbidden) {
+			t.Errorf("Say() = %v, want %v", err, vat.Forbidden)
+		}
+		for _, err := range Follow(ctx, client, "room", "") {
+			if !errors.Is(err, vat.Forbidden) {
+				t.Errorf("Follow() = %v, want %v", err, vat.Forbidden)
+			}
+			break
 		}
 		for _, name := range []string{storeapi.AnyLinksName, storeapi.LinksName(storeapi.StorePrefix + strings.Repeat("A", 43))} {
 			if _, err := vatwork.Lookup[storeapi.Links](ctx, client, name); !strings.Contains(fmt.Sprint(err), "only members") {

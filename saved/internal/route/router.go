@@ -60,6 +60,9 @@ func Of(v *vat.Vat, directory func() names.Directory) *Router {
 		d := directory()
 		defer d.Release()
 		c, err := names.Lookup[capnp.Client](ctx, d, name)
+		if errors.Is(err, vat.Forbidden) { // This vat isn't a member.
+			err = &follow.Final{Err: err}
+		}
 		return vat.FromClient[storeapi.Host](v, c), err
 	}))
 	if !isLate {
