@@ -33,7 +33,8 @@ import (
 // ServeOptions are the settings of [Serve]. The zero value of a field means the default in its comment.
 type ServeOptions struct {
 	// Shared keeps the entries for all nodes that serve the kinds: see package postgres. nil means the file objects.db in the data folder of the node.
-	// The first node that serves a kind from its file stays the only one. Other nodes refuse, even while it does not answer.
+	// Only one node can serve a kind from its file. Others refuse while that node is running or has crashed, but a node that
+	// first tries after it has stopped gracefully takes the kind over, with no data.
 	// Serve refuses Shared while objects.db still has objects of the kinds.
 	Shared SlotDatabase
 
