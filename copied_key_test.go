@@ -60,6 +60,15 @@ func TestCopiedKeyKeepsNames(t *testing.T) {
 	}
 	awaitGreeting(t, client, "greeter", "first")
 
+	for deadline := time.Now().Add(time.Minute); clone.checks.Ready() == nil; time.Sleep(time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatal("the copy stays ready, although it refuses all sessions")
+		}
+	}
+	if err := first.checks.Ready(); err != nil {
+		t.Errorf("the original is not ready: %v", err)
+	}
+
 	if err := clone.Close(); err != nil {
 		t.Fatal(err)
 	}

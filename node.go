@@ -194,7 +194,7 @@ func (n *Node) startVat() (err error) {
 	context.AfterFunc(n.ctx, n.door.Give(n.vat))
 	n.member.Serve(n.vat)
 	n.page.Start(n.vat, n.Member())
-	n.checks = &health.Checks{Vat: n.vat, Registry: n.registry, Accepted: n.Member().Accepted, IsStopping: n.isStopping.Load}
+	n.checks = &health.Checks{Vat: n.vat, Registry: n.registry, Accepted: n.member.Accepted, IsStopping: n.isStopping.Load}
 	return nil
 }
 

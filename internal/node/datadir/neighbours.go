@@ -132,14 +132,19 @@ func readNeighbour(path string) (string, error) {
 }
 
 // Enter lets other nodes find this one by its gossip address.
-func (n *Neighbours) Enter(address string) (err error) {
-	if n.entry, err = osutil.OpenRegular(n.own, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600); err != nil {
+func (n *Neighbours) Enter(address string) error {
+	f, err := osutil.OpenRegular(n.own, os.O_RDWR|os.O_CREATE, 0o600)
+	if err != nil {
 		return err
 	}
-	if err := osutil.TryLock(n.entry); err != nil {
+	if err := osutil.TryLock(f); err != nil { // The file belongs to a running node with the same key.
+		return errors.Join(err, f.Close())
+	}
+	n.entry = f
+	if err := f.Truncate(0); err != nil {
 		return err
 	}
-	_, err = n.entry.WriteString(address)
+	_, err = f.WriteString(address)
 	return err
 }
 

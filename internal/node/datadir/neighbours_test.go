@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+
+	"github.com/vatwork/vatwork/transport"
 )
 
 // TestNeighbourGone finds the file of a node that was killed.
@@ -25,6 +27,33 @@ func TestNeighbourGone(t *testing.T) {
 	defer x.Unlock()
 	if _, err := os.Stat(dead); err == nil || len(x.Addresses) > 0 {
 		t.Errorf("FindNeighbours() = %q, want none, and no file of a node that is gone", x.Addresses)
+	}
+}
+
+// TestNeighbourCopy still finds a node after a second one with the same key has come and gone.
+func TestNeighbourCopy(t *testing.T) {
+	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
+	find := func(id transport.VatID) *Neighbours {
+		x, err := FindNeighbours(t.Context(), "", id)
+		if err != nil {
+			t.Fatal(err)
+		}
+		x.Unlock()
+		return x
+	}
+	original, clone := find("ed25519:1"), find("ed25519:1")
+	if err := original.Enter("127.0.0.1:1"); err != nil {
+		t.Fatal(err)
+	}
+	defer original.Leave()
+	if err := clone.Enter("127.0.0.1:2"); err == nil {
+		t.Error("the copy has replaced the original")
+	}
+	if err := clone.Leave(); err != nil {
+		t.Error(err)
+	}
+	if got := find("ed25519:2").Addresses; !slices.Equal(got, []string{"127.0.0.1:1"}) {
+		t.Errorf("FindNeighbours() = %q, want the original", got)
 	}
 }
 

@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"cmp"
 	"errors"
 
 	"github.com/vatwork/vatwork/transport"
@@ -70,6 +71,9 @@ func (m *Membership) RefuseIfCopy() error {
 	}
 	return nil
 }
+
+// Accepted returns why the other members refuse this node, or nil.
+func (m *Membership) Accepted() error { return cmp.Or(m.RefuseIfCopy(), m.Cluster().Accepted()) }
 
 // SaveExpulsions saves the expulsions that the node knows. An error is only logged, because the other
 // members know them, too.
