@@ -2,9 +2,7 @@
 // namespace with its own address, and runs a node in its own process:
 //
 //	LONG_TESTS=1 go test ./tests/cluster -v
-//	LONG_TESTS=1 go test ./tests/cluster -v -timeout 1h -hosts 100 -phase 1m -report HOSTS.md
-//
-// HOSTS.md has the results of the largest run so far.
+//	LONG_TESTS=1 go test ./tests/cluster -v -timeout 1h -hosts 100 -phase 1m -report FILE
 //
 // Two bridges join the hosts, and a cable connects the bridges. To partition the cluster, the test
 // unplugs this cable. To take a host off the network, it unplugs the cable of the host.
