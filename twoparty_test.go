@@ -144,3 +144,15 @@ func TestCommandsWhenAllPlacesAreTaken(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// TestCommandsAreNotEvicted connects an outsider while all places are taken, and a command has yet to send its first message.
+func TestCommandsAreNotEvicted(t *testing.T) {
+	n, _ := start(t, configure(t, "alice", func(c *Config) { c.Limits = vat.Limits{TwoParty: 1} }))
+	command := mustGet(net.Dial("unix", n.control.Addr().String()))
+	defer command.Close()
+	until(func() bool { return strings.Contains(n.Vat().Tree().String(), "session/two-party") })
+	v, c := twoPartyClient(t, func(l net.Listener) error { return ServeTwoParty(n, l, greeterSaying("hello")) })
+	if _, err := vat.FromClient[greeting.Greeter](v, c.AddRef()).Greet(t.Context(), ""); err == nil {
+		t.Error("the outsider has taken the place of the command")
+	}
+}

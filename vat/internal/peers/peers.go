@@ -61,7 +61,7 @@ type Peers struct {
 	leaving     map[rpc.VatID]*conn // connections that are being closed
 	unreached   map[rpc.VatID]unreached
 	twoParty    int               // connections that ServeTwoParty has accepted, until they are closed
-	handshaking map[net.Conn]bool // accepted two-party connections without a session
+	handshaking map[net.Conn]bool // accepted two-party connections without a session, except trusted ones
 	ticked      time.Time         // when the core last got a tick; zero while nothing in the core waits
 	isAging     bool              // the timer for ageContacts is set
 	drained     func()            // called when nothing is in flight; nil until Drain

@@ -71,7 +71,7 @@ func (ps *Peers) ServeTwoParty(l net.Listener, terms Listener) error {
 					c.Close()
 					return
 				}
-				err := ps.countTwoParty(c, terms.reserve()) // Not in admit: a later connection could be counted first.
+				err := ps.countTwoParty(c, terms) // Not in admit: a later connection could be counted first.
 				ps.goroutines.Go(func() { ps.admit(c, terms, err) })
 			})
 		case errors.Is(err, net.ErrClosed) || ps.ctx.Err() != nil:
@@ -124,7 +124,8 @@ func (ps *Peers) admit(c net.Conn, terms Listener, err error) {
 // countTwoParty counts an accepted connection, or returns an exception if there are too many. It must
 // be called in a turn. A connection that is replaced stays until its peer has read the Abort, so there
 // can be twice as many for a moment.
-func (ps *Peers) countTwoParty(c net.Conn, reserve int) error {
+func (ps *Peers) countTwoParty(c net.Conn, terms Listener) error {
+	reserve := terms.reserve()
 	if limit := ps.limits.TwoParty; ps.twoParty-reserve >= limit {
 		err := ps.cfg.Core.Overloaded("TwoParty", limit, "two-party sessions")
 		if ps.twoParty-reserve >= 2*limit || !ps.endSilentTwoParty(err) {
@@ -132,7 +133,9 @@ func (ps *Peers) countTwoParty(c net.Conn, reserve int) error {
 		}
 	}
 	ps.twoParty++
-	ps.handshaking[c] = true
+	if !terms.IsTrusted {
+		ps.handshaking[c] = true
+	}
 	return nil
 }
 
@@ -145,10 +148,10 @@ func (p *peer) uncountTwoParty() {
 }
 
 // endSilentTwoParty ends a connection whose peer has not sent a message yet. It picks one at random,
-// so that silent peers do not keep others out. It reports false if there is none.
+// so that silent peers do not keep others out. It spares trusted peers, and reports false if there is none.
 func (ps *Peers) endSilentTwoParty(err error) bool {
 	for _, p := range ps.live {
-		if p.role == roleClient && p.received == 0 && p.session.Err() == nil {
+		if p.role == roleClient && !p.listener.IsTrusted && p.received == 0 && p.session.Err() == nil {
 			p.session.Abort(err)
 			return true
 		}
