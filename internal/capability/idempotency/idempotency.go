@@ -22,8 +22,8 @@ type Call interface {
 	Key() string
 	// Method returns the ids of the interface and of the method.
 	Method() (uint64, uint16)
-	// Arguments returns the arguments in a form that depends on neither the caller nor the route. It fails for a call that
-	// can't be deduplicated.
+	// Arguments returns the arguments in a form that depends on neither the route nor the version of the caller's
+	// schema. It fails for a call that can't be deduplicated.
 	Arguments() ([]byte, error)
 	// Outcome encodes the results of the method, or its error. It returns nil after a tail call, whose target gets the key.
 	Outcome(err error) ([]byte, error)

@@ -47,7 +47,7 @@ func (c *keyedCall) Arguments() ([]byte, error) {
 	case len(c.params.Refs) > 0:
 		return nil, unsupported("references in its arguments can't be compared")
 	}
-	return c.args.Flat()
+	return c.args.Fingerprint()
 }
 
 // The first byte of an outcome. Outcomes are on disk.

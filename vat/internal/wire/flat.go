@@ -1,6 +1,8 @@
 package wire
 
 import (
+	"bytes"
+	"encoding/binary"
 	"errors"
 
 	"capnproto.org/go/capnp/v3"
@@ -16,13 +18,57 @@ func (c *Content) Flat() ([]byte, error) {
 	copied.room = maxShared * c.Size()
 	root, ok := follow(c.Arena.Segment(0), 0)
 	if left := allowance(copied.room + 1<<20); !ok || !left.read(root, maxDepth) { // copy would leave parts out.
-		return nil, errors.New("the message is malformed, or nested too deeply")
+		return nil, errUnreadable
 	}
 	if copied.room += 1 << 20; root.size > 0 {
 		p := copied.copy(root, 0, maxDepth)
 		p.writeAt(copied.b, 0)
 	}
 	return copied.b, nil
+}
+
+// Fingerprint returns bytes that are equal for equal values. Unlike those of Flat, they don't change when the sender's
+// schema gains fields that are left at their defaults. c may be nil.
+func (c *Content) Fingerprint() ([]byte, error) {
+	if c == nil {
+		return appendValue(nil, object{}), nil
+	}
+	root, ok := follow(c.Arena.Segment(0), 0)
+	if left := allowance(maxShared*c.Size() + 1<<20); !ok || !left.read(root, maxDepth) {
+		return nil, errUnreadable
+	}
+	return appendValue(nil, root), nil
+}
+
+var errUnreadable = errors.New("the message is malformed, or nested too deeply")
+
+// appendValue appends a self-delimiting encoding of o, without trailing zeros and null fields. o must be readable.
+func appendValue(b []byte, o object) []byte {
+	switch {
+	case o.isStruct():
+		var data []byte
+		if o.size > 0 {
+			data = bytes.TrimRight(o.seg.Data()[o.at:o.fieldAt(0)], "\x00")
+		}
+		b = append(binary.AppendUvarint(append(b, 's'), uint64(len(data))), data...)
+		for i := range o.pointers() {
+			if to, _ := o.field(i); to.pointer != 0 {
+				b = appendValue(binary.AppendUvarint(b, uint64(i+1)), to)
+			}
+		}
+		return append(b, 0)
+	case o.kind() == capPointer:
+		return le.AppendUint64(append(b, 'c'), uint64(o.pointer))
+	case o.code() < pointerList:
+		return append(le.AppendUint32(append(b, 'd'), uint32(o.pointer>>32)), o.seg.Data()[o.at:o.at+o.size]...)
+	}
+	element, n, _ := o.structs()
+	b = binary.AppendUvarint(append(b, 'l'), uint64(n))
+	for range n {
+		b = appendValue(b, element)
+		element.at += element.size
+	}
+	return b
 }
 
 // FromFlat is the reverse of Flat. It returns nil for empty content. The caller must release the result.

@@ -73,3 +73,38 @@ func TestRereads(t *testing.T) {
 		})
 	}
 }
+
+// TestFingerprint builds values with structs of two sizes. Only different values have different fingerprints.
+func TestFingerprint(t *testing.T) {
+	inList := func(n int, write func(capnp.Struct)) func(capnp.Struct) {
+		return func(s capnp.Struct) {
+			l := must(capnp.NewCompositeList(s.Segment(), s.Size(), int32(n)))
+			write(l.Struct(n - 1))
+			check(s.SetPtr(0, l.ToPtr()))
+		}
+	}
+	nothing := func(capnp.Struct) {}
+	text := func(i uint16, v string) func(capnp.Struct) { return func(s capnp.Struct) { check(s.SetNewText(i, v)) } }
+	number := func(v uint64) func(capnp.Struct) { return func(s capnp.Struct) { s.SetUint64(0, v) } }
+	data := func(n int) func(capnp.Struct) { return func(s capnp.Struct) { check(s.SetData(0, make([]byte, n))) } }
+	seen := map[string]int{}
+	for i, write := range []func(capnp.Struct){
+		nothing, number(1), number(1 << 8), number(1 << 63), text(0, ""), text(0, "a"), text(1, "a"), text(0, "b"), data(2), data(3),
+		inList(1, nothing), inList(2, nothing), inList(2, number(1)), inList(2, text(1, "a")), inList(2, inList(2, text(1, "a"))),
+		func(s capnp.Struct) { check(s.SetPtr(0, must(capnp.NewStruct(s.Segment(), s.Size())).ToPtr())) },
+	} {
+		for j, size := range []capnp.ObjectSize{{DataSize: 8, PointerCount: 2}, {DataSize: 16, PointerCount: 3}} {
+			content, root, err := NewContent(size)
+			check(err)
+			write(root)
+			got := string(must(content.Fingerprint()))
+			if other, isSeen := seen[got]; isSeen != (j > 0) || isSeen && other != i {
+				t.Errorf("value %d with the size %v: seen before: %v, as value %d", i, size, isSeen, other)
+			}
+			seen[got] = i
+		}
+	}
+	if i, isSeen := seen[string(must((*Content)(nil).Fingerprint()))]; i != 0 || !isSeen {
+		t.Error("no content differs from a struct with only defaults")
+	}
+}
