@@ -229,6 +229,8 @@ func TestIdempotencyDiscards(t *testing.T) {
 			"oops":               func(context.Context) error { panic("oops") },
 			"the bank is busy":   func(context.Context) error { return exc.New(exc.Overloaded, "", "the bank is busy") },
 			"the bank is gone":   func(context.Context) error { return capnp.Disconnected("the bank is gone") },
+			"can't write after":  func(ctx context.Context) error { return errors.Join(Remove(ctx), WakeAt(ctx, Now(ctx))) },
+			"one write together": func(ctx context.Context) error { return Set(ctx, make([]Entry, MaxEntries)...) },
 			"at most 1000":       func(ctx context.Context) error { return StartWrite(ctx, Entries(make([]Entry, MaxEntries)...)) },
 			"write after Remove": func(ctx context.Context) error { return errors.Join(Remove(ctx), StartWrite(ctx, Wake(Now(ctx)))) },
 		} {
@@ -293,6 +295,31 @@ func TestIdempotentRemove(t *testing.T) {
 		s.wantSay("key", "close", 2)
 		s.wantSay("-", "hello", 1)
 		s.wantSay("key", "close", 2)
+		s.wantSay("-", "hello", 2)
+	})
+}
+
+// TestIdempotencyNewFields repeats a call from a program whose schema has gained parameters.
+func TestIdempotencyNewFields(t *testing.T) {
+	onStage(t, ServeOptions{}, 0, func(s *stage) {
+		ctx, method := vat.WithIdempotencyKey(s.Context(), "key"), chat.RoomMethods(nil, nil)[0].Method
+		say := func(number uint32, text string) error {
+			c := ref.Begin(ctx, s.room("a").Ref, &method, capnp.ObjectSize{DataSize: 8, PointerCount: 2}, 0)
+			defer c.End()
+			c.Params().SetText(0, "hello")
+			c.Params().SetUint32(4, number)
+			c.Params().SetText(1, text)
+			return c.Wait().Err()
+		}
+		s.wantSay("key", "hello", 1)
+		if err := say(0, ""); err != nil {
+			s.Errorf("with defaults in the new fields, the retry = %v", err)
+		}
+		for _, err := range []error{say(1, ""), say(0, "new")} {
+			if !errors.Is(err, vat.KeyReused) {
+				s.Errorf("with a value in a new field, the retry = %v, want %v", err, vat.KeyReused)
+			}
+		}
 		s.wantSay("-", "hello", 2)
 	})
 }

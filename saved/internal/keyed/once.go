@@ -122,7 +122,7 @@ func (c *onceCall) commit(ctx context.Context, failure error) (isCommitting bool
 	}
 	r.expires = s.clock.Now().Add(age)
 	u := cmp.Or(held, &update{object: o})
-	u.entries = append(u.entries, r.entries()...)
+	u.entries = append(u.entries, r.entries(o.kind.Name, o.key)...)
 	if c.removes {
 		defer o.slot.receipts.added(r)
 		err := a.Remove(ctx, func() error {
@@ -141,11 +141,15 @@ func (c *onceCall) commit(ctx context.Context, failure error) (isCommitting bool
 			o.slot.receipts.forget(r.key)
 		}
 		a.Committing()
-		o.slot.receipts.publish(r)
+		o.slot.receipts.publish(r.key, r)
 		if held == nil { // A receipt alone doesn't create the object.
 			return o.submit(ctx, u)
 		}
-		return o.start(ctx, u)
+		w, err := o.start(ctx, u)
+		if err != nil { // The next server must not replay it.
+			o.slot.receipts.publish(r.key, nil)
+		}
+		return w, err
 	})
 	return err == nil, err
 }
@@ -158,6 +162,8 @@ func (c *onceCall) hold(ctx context.Context, changes []Change) error {
 		next, err := c.object.extend(&held, changes)
 		if err == nil {
 			next.ownValues(len(c.heldOrNone().entries))
+		} else if _, alone := c.object.collect(changes); alone == nil {
+			err = activation.Unsupported(fmt.Sprintf("the method's changes have to fit into one write together: %v", err))
 		}
 		return next, err
 	})
@@ -178,9 +184,10 @@ func (c *onceCall) heldOrNone() update {
 	return *c.held
 }
 
-// change replaces the held writes by the result of f, unless that fails.
+// change replaces the held writes by the result of f, unless that fails. If it fails only because the call has a key,
+// the earlier writes are dropped, too: half of a method must not be committed.
 func (c *onceCall) change(ctx context.Context, f func(held update) (*update, error)) error {
-	return c.activation.Write(ctx, func() error {
+	err := c.activation.Write(ctx, func() error {
 		switch {
 		case c.isOver:
 			return errReturned
@@ -194,6 +201,10 @@ func (c *onceCall) change(ctx context.Context, f func(held update) (*update, err
 		}
 		return err
 	})
+	if errors.Is(err, vat.KeyUnsupported) {
+		_ = c.activation.Refuse(ctx, err)
+	}
+	return err
 }
 
 // pending returns the held changes of entries, latest first. isHolding is false before the method's first write, and

@@ -19,7 +19,7 @@ import (
 // Prefixes of entries in a slot.
 const (
 	receiptEntries = "i" // then the object's id, and a digest of the method and the idempotency key
-	receiptQueue   = "x" // then the time of expiry, and the rest of the receipt's key
+	receiptQueue   = "x" // then the time of expiry, and the rest of the receipt's key; the value is KIND/KEY
 )
 
 // Bounds of calls with an idempotency key.
@@ -60,9 +60,10 @@ func newReceipt(id string, call idempotency.Call) (receipt, error) {
 
 func (r *receipt) queueKey() string { return receiptQueue + string(timeBytes(r.expires)) + r.key[1:] }
 
-func (r *receipt) entries() []database.Entry {
+// entries returns the receipt's entries. They name its object for package archive, because they can outlast it.
+func (r *receipt) entries(kind, key string) []database.Entry {
 	value := append(append(timeBytes(r.expires), r.arguments[:]...), r.outcome...)
-	return []database.Entry{{Key: r.key, Value: value}, {Key: r.queueKey(), Value: []byte{1}}}
+	return []database.Entry{{Key: r.key, Value: value}, {Key: r.queueKey(), Value: []byte(kind + "/" + key)}}
 }
 
 func parseReceipt(key string, value []byte) (*receipt, error) {
@@ -113,11 +114,11 @@ func (t *receipts) claim(ctx context.Context, key string) (earlier *receipt, err
 	return earlier, err
 }
 
-// publish makes claim return r, whose write is about to start.
-func (t *receipts) publish(r *receipt) {
+// publish makes claim return r, whose write is about to start. nil undoes that.
+func (t *receipts) publish(key string, r *receipt) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.unwritten[r.key] = r
+	t.unwritten[key] = r
 }
 
 // forget makes claim read the disk again.
@@ -133,6 +134,13 @@ func (t *receipts) added(r *receipt) {
 	defer t.mu.Unlock()
 	t.count++
 	t.next = earlier(t.next, r.expires)
+}
+
+// erased subtracts receipts that were removed before they expired.
+func (t *receipts) erased(n int64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.count = max(t.count-n, 0)
 }
 
 // trim removes the receipts that have expired. The first time, it also counts the others. Only one goroutine may call it.
