@@ -135,3 +135,46 @@ func TestErase(t *testing.T) {
 		}
 	})
 }
+
+// TestEraseFreesKeys erases the object whose idempotency keys fill a slot.
+func TestEraseFreesKeys(t *testing.T) {
+	onStage(t, ServeOptions{IdempotencyCount: 1}, 0, func(s *stage) {
+		s.wantSay("one", "hello", 1)
+		if err := s.guide.Erase(s.Context(), "room", "a"); err != nil {
+			s.Fatal(err)
+		}
+		s.wantSay("two", "hello", 1)
+	})
+}
+
+// TestEraseBlocked erases an object whose method is stuck. The error names the method, and the erasure doesn't happen later.
+func TestEraseBlocked(t *testing.T) {
+	onStage(t, ServeOptions{}, 0, func(s *stage) {
+		goOn := make(chan error)
+		s.scripts["stuck"] = func(context.Context) error { return <-goOn }
+		go s.wantSay("-", "stuck", 1)
+		synctest.Wait()
+		ctx, cancel := context.WithTimeout(s.Context(), time.Minute)
+		defer cancel()
+		err := s.guide.Erase(ctx, "room", "a")
+		if s.wantError(err, "Room.say"); !exc.IsType(err, exc.Overloaded) {
+			s.Errorf("Erase() = %v, want overloaded", err)
+		}
+		close(goOn)
+		s.wantSay("-", "hello", 2)
+	})
+}
+
+// TestEraseItself calls Erase from a reminder of the same object, where it would wait for itself.
+func TestEraseItself(t *testing.T) {
+	onStage(t, ServeOptions{}, 0, func(s *stage) {
+		result := make(chan error, 1)
+		s.scripts["set"] = func(ctx context.Context) error { return Write(ctx, Reminder("expire", Now(ctx))) }
+		s.scripts["expire"] = func(ctx context.Context) error {
+			result <- Erase(ctx, nil, "room", "a") // It must fail before it revokes any links.
+			return nil
+		}
+		s.wantSay("-", "set", 1)
+		s.wantError(<-result, "can't erase itself")
+	})
+}

@@ -64,7 +64,7 @@ const Missed = route.Missed
 // Follow waits while objects move, or while nodes or the database fail. After an error with the code [Missed] the loop can go on, and the Event has only a
 // cursor. Any other error is the last value. Only members of the cluster may follow.
 func Follow(ctx context.Context, at vatwork.Finder, kind, cursor string) iter.Seq2[Event, error] {
-	return events(kindAt(at, kind).Follow(ctx, "", cursor))
+	return events(kindAt(at, kind).Follow(withoutKey(ctx), "", cursor))
 }
 
 // FollowKey is like [Follow], for the events of one object. Its cursors are only for this key. [Missed] may also be about other objects.
@@ -72,12 +72,12 @@ func FollowKey(ctx context.Context, at vatwork.Finder, kind, key, cursor string)
 	if err := route.CheckKey(key); err != nil {
 		return func(yield func(Event, error) bool) { yield(Event{}, err) }
 	}
-	return events(kindAt(at, kind).Follow(ctx, key, cursor))
+	return events(kindAt(at, kind).Follow(withoutKey(ctx), key, cursor))
 }
 
 // Latest returns a cursor that is after all events of a kind that were acknowledged so far: for [Follow] if key is "", and otherwise for [FollowKey].
 func Latest(ctx context.Context, at vatwork.Finder, kind, key string) (cursor string, err error) {
-	return kindAt(at, kind).Latest(ctx, key)
+	return kindAt(at, kind).Latest(withoutKey(ctx), key)
 }
 
 // WatchKeys is for a live list of all objects of a kind. It yields the keys that [Keys] does, and then the key of each object that emits an event, until
@@ -85,7 +85,7 @@ func Latest(ctx context.Context, at vatwork.Finder, kind, key string) (cursor st
 //
 // An object should emit an event before it calls [Remove]. Any error is the last value: begin again with an empty list then.
 func WatchKeys(ctx context.Context, at vatwork.Finder, kind string) iter.Seq2[string, error] {
-	return kindAt(at, kind).WatchKeys(ctx)
+	return kindAt(at, kind).WatchKeys(withoutKey(ctx))
 }
 
 func events(all iter.Seq2[route.Event, error]) iter.Seq2[Event, error] {

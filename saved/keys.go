@@ -276,7 +276,7 @@ func Lookup[C ref.Kind](ctx context.Context, at vatwork.Finder, kind, key string
 	return vat.FromClient[C](at.Vat(), c), err
 }
 
-// withoutKey removes the idempotency key from ctx, for calls that only find an object, as within vat.RetryWithKey.
+// withoutKey removes the idempotency key from ctx, for calls that only find objects or read feeds, as within vat.RetryWithKey.
 func withoutKey(ctx context.Context) context.Context {
 	return vat.WithMetadata(ctx, idempotency.MetadataKey, "")
 }
@@ -284,14 +284,14 @@ func withoutKey(ctx context.Context) context.Context {
 // Keys yields the keys of all objects of a kind that have a recipe, entries or reminders, or have emitted an event, in no particular order. Objects that are made
 // meanwhile may be left out. Any error is the last value.
 func Keys(ctx context.Context, at vatwork.Finder, kind string) iter.Seq2[string, error] {
-	return kindAt(at, kind).Keys(ctx)
+	return kindAt(at, kind).Keys(withoutKey(ctx))
 }
 
 // IsServed reports whether a node serves objects of a kind by key now.
 func IsServed(ctx context.Context, at vatwork.Finder, kind string) bool {
 	d := at.Directory()
 	defer d.Release()
-	r, err := names.Describe(ctx, d, storeapi.GroupName(kind))
+	r, err := names.Describe(withoutKey(ctx), d, storeapi.GroupName(kind))
 	return err == nil && r.State == names.Live
 }
 

@@ -2,9 +2,11 @@ package saved
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/saved/internal/keyed"
 	"github.com/vatwork/vatwork/saved/internal/references"
 	"github.com/vatwork/vatwork/saved/internal/route"
 )
@@ -24,6 +26,9 @@ func RevokeLink(ctx context.Context, at vatwork.Finder, uri string) error {
 // stored outcomes of its calls. Its running methods fail as disconnected, and followers skip its events without an
 // error. The next call on the key finds a new object. After an error, call Erase again.
 //
+// Erase waits for the object's turn, so it refuses a context from one of that object's methods. It fails as overloaded
+// if one method keeps it waiting for five seconds.
+//
 // Erase reaches the links in all stores that the cluster knows of. It fails if one of them is down, but a store that has
 // been down for ten minutes is forgotten, and keeps its links.
 //
@@ -32,6 +37,9 @@ func RevokeLink(ctx context.Context, at vatwork.Finder, uri string) error {
 func Erase(ctx context.Context, at vatwork.Finder, kind, key string) error {
 	if err := route.CheckKey(key); err != nil {
 		return err
+	}
+	if keyed.IsMethodOf(ctx, kind, key) {
+		return errors.New("saved: Erase: an object can't erase itself: use Remove, or call Erase in a new goroutine with a new context")
 	}
 	ctx = withoutKey(ctx)
 	if err := references.RevokeLinks(ctx, at, kind, key); err != nil { // first, so that no holder writes the object again

@@ -78,6 +78,16 @@ func (x *inspector) atOwner(ctx context.Context, f func(host storeapi.Host, obje
 	return explain(err, "the object's node runs a version without this command: update it")
 }
 
+// isAbsent reports whether the object is known to have no state, entries or reminders.
+func (x *inspector) isAbsent(ctx context.Context) bool {
+	var found storeapi.Inspected
+	err := x.atOwner(ctx, func(host storeapi.Host, _ capnp.Client) (err error) {
+		found, err = host.Inspect(ctx, x.kind, x.key, nil)
+		return err
+	})
+	return err == nil && !found.Exists
+}
+
 // recipeType finds the recipe's struct by the name of its Go type, in --schema and in the files of the object's
 // interfaces.
 func (x *inspector) recipeType(ctx context.Context, object capnp.Client, of storeapi.Inspected) (schema.Node, error) {
@@ -251,7 +261,7 @@ deactivated, and the next call loads the new state. Its entries and reminders ar
 
 // checkReplacement refuses arguments of "vatnode saved replace" that are wrong for any object.
 func checkReplacement(state, revision string) error {
-	if b, err := hex.DecodeString(revision); err != nil || len(b) != 8 {
+	if b, err := hex.DecodeString(revision); (err != nil || len(b) != 8) && revision != storeapi.DamagedRevision {
 		return fmt.Errorf(`--revision %.40q: want the 16 hex digits that "vatnode saved show" prints`, revision)
 	}
 	if strings.ContainsRune(state, 0) {

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"iter"
 	"os"
 	"path/filepath"
 	"strings"
@@ -16,8 +17,11 @@ import (
 
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/rooms/roomapi"
+	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/nodetest"
 	"github.com/vatwork/vatwork/saved"
+	"github.com/vatwork/vatwork/saved/archive"
+	"github.com/vatwork/vatwork/saved/database"
 	"github.com/vatwork/vatwork/vat"
 )
 
@@ -33,6 +37,9 @@ func (x *storedRoom) Say(ctx context.Context, text string) (uint32, string, erro
 		x.waiting <- struct{}{}
 		<-ctx.Done()
 		return 0, "", saved.SetRecipe(context.WithoutCancel(ctx), x.Recipe)
+	}
+	if text == "remove" {
+		return x.Said, "", saved.Remove(ctx)
 	}
 	x.Said++
 	line := saved.Entry{Key: fmt.Sprintf("%04d", x.Said), Value: []byte(text)}
@@ -175,4 +182,81 @@ func TestShowWithoutSchema(t *testing.T) {
 			t.Errorf("with %q, the output lacks %s:\n%s", tt.args, tt.prints, out)
 		}
 	}
+}
+
+// rowOf returns the row of a room's entry with a prefix and a suffix.
+func rowOf(key, prefix, suffix string, value []byte) database.Row {
+	id := storeapi.KeyID("room", key)
+	return database.Row{Part: storeapi.SlotOf(id), Entry: database.Entry{Key: prefix + id + suffix, Value: value}}
+}
+
+// TestRepairDamaged replaces a state that can't be read, and erases an object whose reminders can't.
+func TestRepairDamaged(t *testing.T) {
+	path, schema := shortFolder(t), "--schema=../../../examples/rooms/roomapi/room.capnp"
+	h := startHouse(t, path, "room")
+	say(t, saved.At[roomapi.Room](h.node, "room", "b"), "hello")
+	h.stop()
+	folder, err := archive.OpenFolder(path)
+	check(t, err)
+	damage := []database.Row{rowOf("a", "o", "", []byte("garbage")), rowOf("b", "n", "", []byte("garbage"))}
+	check(t, errors.Join(folder.Put(t.Context(), damage), folder.Close()))
+
+	h = startHouse(t, path, "room")
+	t.Run("state", func(t *testing.T) {
+		var shown struct{ Revision string }
+		check(t, json.Unmarshal([]byte(runSaved(t, exitOK, "damaged", "show", "room/a", schema, "--data", path)), &shown))
+		runSaved(t, exitOK, "", "replace", "room/a", `{"said": 7}`, "--revision", shown.Revision, schema, "--data", path)
+		if got := say(t, saved.At[roomapi.Room](h.node, "room", "a"), "next"); got != 8 {
+			t.Errorf("the next line has the number %d, want 8", got)
+		}
+	})
+	t.Run("show reminders", func(t *testing.T) { runSaved(t, exitFailed, "reminders", "show", "room/b", "--data", path) })
+	t.Run("erase reminders", func(t *testing.T) {
+		runSaved(t, exitOK, "", "erase", "room/b", "--data", path)
+		if got := say(t, saved.At[roomapi.Room](h.node, "room", "b"), "new"); got != 1 {
+			t.Errorf("the next line has the number %d, want 1", got)
+		}
+	})
+}
+
+// TestEraseMissing reports a key without an object, but still erases the events that a removed object has left.
+func TestEraseMissing(t *testing.T) {
+	path := shortFolder(t)
+	h := startHouse(t, path, "room")
+	say(t, saved.At[roomapi.Room](h.node, "room", "alice"), "secret")
+	say(t, saved.At[roomapi.Room](h.node, "room", "bob"), "secret")
+	say(t, saved.At[roomapi.Room](h.node, "room", "bob"), "remove")
+	runSaved(t, exitNotFound, `"room/alcie" has no stored state`, "erase", "room/alcie", "--data", path)
+	runSaved(t, exitOK, "", "erase", "room/alice", "--data", path)
+	runSaved(t, exitNotFound, "has no stored state", "erase", "room/bob", "--data", path)
+	if strings.Contains(exportOf(t, "--data", path), "secret") {
+		t.Error("an event is still in the store")
+	}
+}
+
+// TestFindWithKey uses the functions that only look at objects within vat.RetryWithKey.
+func TestFindWithKey(t *testing.T) {
+	h := startHouse(t, shortFolder(t), "room")
+	say(t, saved.At[roomapi.Room](h.node, "room", "a"), "hello")
+	ctx, cancel := context.WithTimeout(vat.WithIdempotencyKey(t.Context(), "key"), 5*time.Second)
+	defer cancel()
+	if !saved.IsServed(ctx, h.node, "room") {
+		t.Error("IsServed() = false")
+	}
+	_, err := saved.Latest(ctx, h.node, "room", "")
+	for name, err := range map[string]error{
+		"Latest": err, "Keys": firstError(saved.Keys(ctx, h.node, "room")), "WatchKeys": firstError(saved.WatchKeys(ctx, h.node, "room")),
+		"Follow": firstError(saved.Follow(ctx, h.node, "room", "")), "FollowKey": firstError(saved.FollowKey(ctx, h.node, "room", "a", "")),
+	} {
+		if err != nil {
+			t.Errorf("%s() = %v", name, err)
+		}
+	}
+}
+
+func firstError[T any](all iter.Seq2[T, error]) error {
+	for _, err := range all {
+		return err
+	}
+	return errors.New("it is empty")
 }

@@ -74,7 +74,9 @@ func newSavedEraseCommand() *cobra.Command {
 		Use:   "erase KIND/KEY",
 		Short: "Erase a durable object with its events and links",
 		Long: `Removes an object's state, entries, reminders and events, and revokes all links to it. This can't be undone. The data can
-remain in exports, backups and the database's free pages. After an error, run the command again.`,
+remain in exports, backups and the database's free pages. After an error, run the command again.
+
+If the object has no stored state, the command still erases its events and links, and then exits with status 3.`,
 		Example: "  vatnode saved erase customer/1234 --data data/one",
 	}, func(ctx context.Context, q *query, args []string) error {
 		kind, key, _ := strings.Cut(args[0], "/")
@@ -84,7 +86,11 @@ remain in exports, backups and the database's free pages. After an error, run th
 		if !saved.IsServed(ctx, q, kind) {
 			return q.noKind(ctx, kind)
 		}
-		return plain(saved.Erase(ctx, q, kind, key))
+		x := inspector{kind: kind, key: key}
+		x.query = q
+		wasAbsent := x.isAbsent(ctx)
+		return orMissing(!wasAbsent, saved.Erase(ctx, q, kind, key), &notFound{fmt.Sprintf(
+			"%q has no stored state: check the key. Any events and links under it are erased", args[0])})
 	})
 }
 

@@ -19,6 +19,9 @@ func KeyID(kind, key string) string {
 // SlotOf returns the slot of the object with an id.
 func SlotOf(id string) int { return int(id[0]) % Slots }
 
+// DamagedRevision is the Inspected.Revision of a recipe that can't be read.
+const DamagedRevision = "damaged"
+
 // GroupName returns the name under which all nodes publish their Host that serve a kind.
 func GroupName(kind string) string { return "objects/" + kind }
 

@@ -2,26 +2,45 @@ package activation
 
 import (
 	"context"
+	"sync/atomic"
+	"time"
+
+	"capnproto.org/go/capnp/v3/exc"
 
 	"github.com/vatwork/vatwork/saved/internal/exception"
 	"github.com/vatwork/vatwork/saved/internal/lease"
 )
 
+// maxBlocked is less than vatnode's default timeout, which doesn't reach the node.
+const maxBlocked = 5 * time.Second
+
 // WhileClosed shuts the server down after the calls that are queued, and calls f before the next server is opened.
 // Methods that still run, because they have called vat.Go, fail as disconnected and can't write any more.
+// If one method blocks the queue for maxBlocked, WhileClosed gives up and names it.
 func (o *Object) WhileClosed(ctx context.Context, f func() error) error {
+	var isDecided atomic.Bool // whether f runs
 	done := make(chan error, 1)
-	run := func() { done <- o.closeAndCall(ctx, f) }
+	run := func() {
+		if !isDecided.Swap(true) {
+			done <- o.closeAndCall(ctx, f)
+		}
+	}
 	if !o.InTurn(run) { // The actor has ended.
 		run()
 	}
-	select {
-	case err := <-done:
-		return err
-	case <-o.Lease.Lost.Done():
-		return lease.ErrElsewhere
-	case <-ctx.Done():
-		return context.Cause(ctx)
+	for {
+		select {
+		case err := <-done:
+			return err
+		case <-time.After(maxBlocked / 10):
+			if o.host.Blocked() >= maxBlocked && !isDecided.Swap(true) {
+				return exc.New(exc.Overloaded, "", "the object is blocked: "+o.host.Busy())
+			}
+		case <-o.Lease.Lost.Done():
+			return lease.ErrElsewhere
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
 	}
 }
 
@@ -39,7 +58,7 @@ func (o *Object) closeAndCall(ctx context.Context, f func() error) error {
 	}
 	defer o.Lease.EndServer()
 	if o.active != nil && o.running > 0 {
-		o.active.fail(exception.Disconnected("the object was closed, because an operator replaces its state"))
+		o.active.fail(exception.Disconnected("the object was closed, because it is being erased or its state replaced"))
 	}
 	o.closeLocked()
 	return f()

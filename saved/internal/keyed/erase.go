@@ -4,6 +4,8 @@ import (
 	"context"
 	"slices"
 
+	"capnproto.org/go/capnp/v3/exc"
+
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/saved/database"
 	"github.com/vatwork/vatwork/saved/internal/exception"
@@ -31,10 +33,16 @@ func (s *Service) Erase(ctx context.Context, kind, key string) error {
 	if err == nil {
 		err = f.erase(ctx, key, written.Last)
 	}
-	if err != nil && !storage.IsDamaged(err) {
+	if err != nil && !storage.IsDamaged(err) && !exc.IsType(err, exc.Overloaded) {
 		return exception.Unread("the object, which is not completely erased yet,", err)
 	}
 	return err
+}
+
+// IsMethodOf reports whether ctx comes from a method of the object with a kind and a key.
+func IsMethodOf(ctx context.Context, kind, key string) bool {
+	_, o, err := methodOf(ctx)
+	return err == nil && o.kind.Name == kind && o.key == key
 }
 
 // erase removes the object, even if its recipe is damaged, and the stored outcomes of its calls.
@@ -52,6 +60,7 @@ func (r *record) erase(ctx context.Context) error {
 		return err
 	}
 	out := batch{slot: r.slot}
+	defer func() { r.slot.receipts.erased(out.written / 2) }()
 	for e, err := range r.slot.Range(ctx, receiptEntries+r.id, "") {
 		if err != nil && !storage.IsDamaged(err) {
 			return err

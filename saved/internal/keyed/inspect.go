@@ -21,9 +21,6 @@ const (
 	maxInspectedBytes = 4 << 20 // more by up to one entry
 )
 
-// damagedRevision is the revision of a recipe that can't be read.
-const damagedRevision = "damaged"
-
 func revisionOf(recipe []byte) string {
 	sum := sha256.Sum256(recipe)
 	return hex.EncodeToString(sum[:8])
@@ -62,7 +59,7 @@ func (s *Service) Inspect(ctx context.Context, kind, key string, after []byte) (
 	}
 	switch found, err := storage.GetObject(ctx, r.slot, r.id); {
 	case storage.IsDamaged(err):
-		x.Exists, x.Revision = true, damagedRevision
+		x.Exists, x.Revision = true, storeapi.DamagedRevision
 	case err != nil:
 		return x, exception.Unread("the objects by key", err)
 	case found == nil || found.Kind == "":
@@ -71,7 +68,9 @@ func (s *Service) Inspect(ctx context.Context, kind, key string, after []byte) (
 	default:
 		x.Exists, x.Recipe, x.Revision = true, found.Recipe, revisionOf(found.Recipe)
 	}
-	if err := cmp.Or(r.inspectReminders(ctx, &x), r.inspectEntries(ctx, string(after), &x)); err != nil {
+	if err := cmp.Or(r.inspectReminders(ctx, &x), r.inspectEntries(ctx, string(after), &x)); storage.IsDamaged(err) {
+		return x, exception.Failed("the object's reminders can't be read: %v", err)
+	} else if err != nil {
 		return x, exception.Unread("the objects by key", err)
 	}
 	return x, r.slot.Confirm(ctx)
@@ -125,7 +124,7 @@ func (s *Service) Replace(ctx context.Context, kind, key, revision string, recip
 		now := revisionOf(old)
 		switch {
 		case storage.IsDamaged(err):
-			now = damagedRevision
+			now = storeapi.DamagedRevision
 		case err != nil:
 			return err
 		case bytes.Equal(old, recipe): // The command may be repeating a call whose answer was lost.
@@ -136,7 +135,7 @@ func (s *Service) Replace(ctx context.Context, kind, key, revision string, recip
 		}
 		o.updating.Lock()
 		defer o.updating.Unlock()
-		if now == damagedRevision {
+		if now == storeapi.DamagedRevision {
 			o.state = present // It keeps its reminders.
 		}
 		if err := o.WriteRecipe(ctx, recipe); err != nil {

@@ -133,11 +133,13 @@ func (r *record) readSchedule(ctx context.Context) (schedule, error) {
 	}
 	var named storeapi.Reminders
 	list, err := r.slot.Get(ctx, reminderLists+r.id)
-	if list != nil {
-		err = ref.Unmarshal(list, &named)
-	}
 	if err != nil {
 		return nil, err
+	}
+	if list != nil {
+		if err := ref.Unmarshal(list, &named); err != nil {
+			return nil, &database.DamagedError{Err: err}
+		}
 	}
 	for _, e := range named.All {
 		rem := parseReminder(database.Entry{Key: string(e.Key), Value: e.Value})
