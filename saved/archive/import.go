@@ -21,8 +21,7 @@ type Options struct {
 	Only []string
 
 	// Rename maps kinds in the export to their new names. Saved references follow. The objects move to other slots, so
-	// their events get new numbers, and followers have to begin without a cursor. The idempotency keys of objects that
-	// have stored nothing else don't follow.
+	// their events get new numbers, and followers have to begin without a cursor.
 	Rename map[string]string
 
 	// SkipDamaged accepts an export with damaged entries, and leaves those out.
@@ -77,9 +76,9 @@ func Import(ctx context.Context, to database.Archive, file io.ReaderAt, o Option
 		func() error { return x.checkReferences(ctx) },
 		setMarks(func() []byte { return x.mark }),
 		func() error { return x.copyReferences(ctx) },
-		func() error { return x.copySlots(ctx, false) },
-		// Running nodes drop entries of a queue if the object's other entries are missing.
-		func() error { return x.copySlots(ctx, true) },
+		func() error { return x.copySlots(ctx, ownerRows) },
+		func() error { return x.copySlots(ctx, otherRows) },
+		func() error { return x.copySlots(ctx, queueRows) },
 		func() error { return x.renamer.endFeeds(ctx, &x.batch) },
 		func() error { return x.relink(ctx) },
 		setMarks(func() []byte { return nil }))
@@ -90,6 +89,9 @@ func (x *importer) isWanted(kind string) bool { return x.Only == nil || slices.C
 
 // scan checks the export and the options, and finds the kinds.
 func (x *importer) scan(ctx context.Context) error {
+	if x.Only != nil && len(x.Only) == 0 {
+		return errors.New("the list of kinds to import is empty")
+	}
 	digest, found, stored := sha256.New(), map[string]bool{}, map[string]bool{}
 	var refusal error // Damage to the file explains more, so this waits for its end.
 	err := each(decode(io.TeeReader(fromStart(x.file), digest)), func(r database.Row, damage error) error {
@@ -104,10 +106,8 @@ func (x *importer) scan(ctx context.Context) error {
 			refusal = fmt.Errorf("the export was made while the kind %q was being imported or removed: use --only for the other kinds", r.Key[1:])
 		case r.Part == database.References && o != nil:
 			stored[o.Kind] = true
-		case r.Part < database.References && o != nil:
-			found[o.Kind] = true
 		case r.Part < database.References:
-			found[feedOf(r)] = true
+			found[cmp.Or(ownerIn(r).kind, feedOf(r))] = true
 		}
 		return context.Cause(ctx)
 	})
@@ -159,11 +159,7 @@ func (x *importer) checkSlots(ctx context.Context) error {
 	}
 	resumed := map[string]bool{}
 	return each(x.to.Snapshot(ctx, 0, database.Slots-1), func(r database.Row, _ error) error {
-		kind := feedOf(r)
-		if o := objectIn(r); o != nil {
-			kind = o.Kind
-		}
-		switch {
+		switch kind := cmp.Or(ownerIn(r).kind, feedOf(r)); {
 		case isMark(r) && x.kinds[r.Key[1:]] && string(r.Value) != string(x.mark):
 			return errIncomplete(r)
 		case isMark(r):
@@ -176,10 +172,31 @@ func (x *importer) checkSlots(ctx context.Context) error {
 	})
 }
 
-// copySlots copies either the entries that are in queues, or all others.
-func (x *importer) copySlots(ctx context.Context, queues bool) error {
+// A phase is one of the steps in which an import copies the slots.
+type phase int
+
+const (
+	ownerRows phase = iota // see item.namesOwner
+	otherRows
+	queueRows // Running nodes drop these if the object's other rows are missing.
+)
+
+// lastPhase returns the phase that copies an item. The expiry of an idempotency key is also copied with the ownerRows,
+// but a running node may remove it before the key has arrived.
+func (it item) lastPhase() phase {
+	switch {
+	case it.idOffset == idInQueue:
+		return queueRows
+	case it.namesOwner():
+		return ownerRows
+	}
+	return otherRows
+}
+
+func (x *importer) copySlots(ctx context.Context, p phase) error {
 	return walk(ctx, x.file, func(it item) error {
-		if (it.idOffset == idInQueue) != queues || !x.isWanted(it.kind) || isMark(it.Row) {
+		isLast := it.lastPhase() == p
+		if !isLast && (p != ownerRows || !it.namesOwner()) || !x.isWanted(it.kind) || isMark(it.Row) {
 			return nil
 		}
 		r, isKept := it.Row, it.damage == nil
@@ -189,25 +206,29 @@ func (x *importer) copySlots(ctx context.Context, queues bool) error {
 				return err
 			}
 		}
-		if x.summary.count(r, it.damage != nil, x.Progress); !isKept {
+		if isLast {
+			x.summary.count(r, it.damage != nil, x.Progress)
+		}
+		if !isKept {
 			return nil
 		}
 		return x.add(ctx, r)
 	})
 }
 
-// RemoveKind removes all objects by key of a kind, with their entries, reminders and events, or what an unfinished
-// import has left of them. If it is interrupted, run it again. It needs a temporary file as large as an export.
+// RemoveKind removes all objects by key of a kind, with their entries, reminders, events and idempotency keys, or what
+// an unfinished import has left of them. If it is interrupted, run it again. It needs a temporary file as large as an
+// export.
 func RemoveKind(ctx context.Context, store database.Archive, kind string, o Options) (s Summary, err error) {
 	if err := cmp.Or(activation.AddKind(map[string]bool{}, kind, true), o.checkUnserved(kind)); err != nil {
 		return s, err
 	}
 	b := &batch{to: store}
 	var file spool
-	remove := func(objects bool) func() error {
+	remove := func(owners bool) func() error {
 		return func() error {
 			return walk(ctx, file, func(it item) error {
-				if it.kind != kind || (objectIn(it.Row) != nil) != objects {
+				if it.kind != kind || it.namesOwner() != owners {
 					return nil
 				}
 				s.count(it.Row, false, o.Progress)

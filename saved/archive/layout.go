@@ -20,6 +20,7 @@ const (
 	idInQueue = 1 + 8
 
 	ownPrefix    = "e" // The value is the program's data.
+	expiryPrefix = "x" // the queue of idempotency keys; the value is their object's KIND/KEY
 	boundsPrefix = "b" // then the kind
 	eventsPrefix = "f" // then the kind, "/" and the number
 	homePrefix   = "h" // then the kind; describes a node, and is not exported
@@ -54,6 +55,23 @@ func objectIn(r database.Row) *storage.Object {
 	return nil
 }
 
+// An owner is an object by key.
+type owner struct{ id, kind, key string }
+
+// ownerIn returns the object that a row of a slot names, or a zero owner. An object's other rows have only its id.
+// Idempotency keys name it, too, because they exist even if it has stored nothing or was removed.
+func ownerIn(r database.Row) owner {
+	if o := objectIn(r); o != nil && o.Kind != "" {
+		return owner{o.ID, o.Kind, o.Key}
+	}
+	if r.Key[:1] == expiryPrefix {
+		if kind, key, ok := strings.Cut(string(r.Value), "/"); ok {
+			return owner{idAt(r.Key, idInQueue), kind, key}
+		}
+	}
+	return owner{}
+}
+
 // feedOf returns the kind whose feed a row belongs to, or "".
 func feedOf(r database.Row) string {
 	if r.Key[:1] != boundsPrefix && r.Key[:1] != eventsPrefix {
@@ -77,13 +95,16 @@ type item struct {
 	idOffset  int    // in Row.Key; 0 without an owner
 }
 
+// namesOwner reports whether the object's other rows can be found through this one. Such rows are written first and
+// removed last, so that RemoveKind finds everything after an interruption.
+func (it item) namesOwner() bool { return ownerIn(it.Row).kind != "" }
+
 // walk calls f for the rows of all slots in an export. It keeps the keys of one slot's objects in memory: a second
 // reader is ahead to find them.
 func walk(ctx context.Context, file io.ReaderAt, f func(item) error) error {
 	next, stop := iter.Pull2(decode(fromStart(file)))
 	defer stop()
 	ahead, aheadErr, hasMore := next()
-	type owner struct{ kind, key string }
 	owners, slot := map[string]owner{}, -1
 	return each(decode(fromStart(file)), func(r database.Row, damage error) error {
 		if r.Part == database.References || ctx.Err() != nil {
@@ -95,8 +116,8 @@ func walk(ctx context.Context, file io.ReaderAt, f func(item) error) error {
 				if aheadErr != nil && !storage.IsDamaged(aheadErr) {
 					return aheadErr
 				}
-				if o := objectIn(ahead); o != nil && o.Kind != "" {
-					owners[o.ID] = owner{o.Kind, o.Key}
+				if o := ownerIn(ahead); o.kind != "" {
+					owners[o.id] = o
 				}
 			}
 		}

@@ -25,9 +25,11 @@ func (n *renamer) rename(it item) (r database.Row, isKept bool, err error) {
 	}
 	oldID, id := idAt(it.Key, it.idOffset), storeapi.KeyID(kind, it.key)
 	r.Part, r.Key, r.Value = storeapi.SlotOf(id), it.Key[:it.idOffset]+id+it.Key[it.idOffset+idBytes:], it.Value
-	if o := objectIn(it.Row); o != nil {
+	if o := objectIn(it.Row); o != nil && o.Kind != "" { // An object that is being removed has no kind.
 		o.Kind = kind
 		r.Entry, err = storage.ObjectEntry(id, o.Object)
+	} else if it.Key[:1] == expiryPrefix {
+		r.Value = []byte(kind + "/" + it.key)
 	} else if it.Key[:1] != ownPrefix {
 		r.Value = replaceID(r.Value, oldID, id)
 	}

@@ -15,10 +15,13 @@ import (
 
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/rooms/roomapi"
+	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/nodetest"
 	"github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/saved/archive"
 	"github.com/vatwork/vatwork/saved/database"
+	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/ref"
 )
 
 // A house is a cluster of one node with objects by key and saved references.
@@ -174,6 +177,7 @@ func TestRenameKind(t *testing.T) {
 	runSaved(t, exitOK, `1 objects of the kind "lobby"`, "import", file, "--only", "hall", "--rename", "hall=lobby", "--data", folder) // It has no links.
 	h.stop()
 	runSaved(t, exitFailed, `no objects by key of the kind "rom"`, "import", file, "--only", "rom", "--data", folder)
+	runSaved(t, exitFailed, "list of kinds to import is empty", "import", file, "--only", "", "--data", folder)
 	runSaved(t, exitFailed, "two kinds", "import", file, "--rename", "room=hall", "--data", folder)
 	runSaved(t, exitOK, `12 objects of the kind "chat"`, rename...)
 
@@ -189,6 +193,64 @@ func TestRenameKind(t *testing.T) {
 	}
 	runSaved(t, exitFailed, `no objects or events of the kind "room"`, "remove-kind", "room", "--data", folder)
 	runSaved(t, exitOK, "(2 entries)", "export", file, "--data", folder) // the key and version of the saved references
+}
+
+// TestKeysOfRemovedObject moves a kind whose only data is the idempotency key of a call that has removed its object. A
+// retry must not remove the next object.
+func TestKeysOfRemovedObject(t *testing.T) {
+	from, to, file := shortFolder(t), shortFolder(t), filepath.Join(t.TempDir(), "export")
+	remove := func(h *house, kind string) {
+		_, _, err := saved.At[roomapi.Room](h.node, kind, "a/b").Say(vat.WithIdempotencyKey(t.Context(), "key"), "remove")
+		check(t, err)
+	}
+	h := startHouse(t, from, "room")
+	say(t, saved.At[roomapi.Room](h.node, "room", "a/b"), "hello")
+	remove(h, "room")
+	h.stop()
+	runSaved(t, exitOK, "", "export", file, "--data", from)
+	runSaved(t, exitOK, "", "import", file, "--only", "room", "--data", to)
+	runSaved(t, exitOK, "", "import", file, "--only", "room", "--rename", "room=chat", "--data", to)
+	h = startHouse(t, to, "room", "chat")
+	for _, kind := range []string{"room", "chat"} {
+		room := saved.At[roomapi.Room](h.node, kind, "a/b")
+		say(t, room, "first")
+		if remove(h, kind); say(t, room, "second") != 2 {
+			t.Errorf("the call on the %s has run again", kind)
+		}
+		say(t, room, "remove")
+	}
+	h.stop()
+	runSaved(t, exitOK, "", "remove-kind", "room", "--data", to)
+	runSaved(t, exitOK, "", "remove-kind", "chat", "--data", to)
+	runSaved(t, exitOK, "(2 entries)", "export", file, "--data", to) // the key and version of the saved references
+}
+
+// TestDiscardImport interrupts the import of an object that needs several writes, and removes its kind. Entries that
+// stayed behind would belong to the next object with the key.
+func TestDiscardImport(t *testing.T) {
+	var rows []database.Row
+	for i := range 2500 {
+		rows = append(rows, rowOf("a", "e", fmt.Sprintf("%04d", i), []byte{1}))
+	}
+	object, err := ref.Marshal(&storeapi.Object{Kind: "room", Key: "a"})
+	check(t, err)
+	var export bytes.Buffer
+	_, err = archive.Export(t.Context(), listedStore{rows: append(rows, rowOf("a", "o", "", object))}, &export, nil)
+	check(t, err)
+	folder, err := archive.OpenFolder(t.TempDir())
+	check(t, err)
+	defer folder.Close()
+	for writes, isDone := 1, false; !isDone; writes++ {
+		_, err := archive.Import(t.Context(), &failingStore{folder, writes}, bytes.NewReader(export.Bytes()), archive.Options{})
+		if isDone = !errors.Is(err, errInterrupted); isDone {
+			check(t, err)
+		}
+		_, err = archive.RemoveKind(t.Context(), folder, "room", archive.Options{})
+		check(t, err)
+		if left, err := archive.Export(t.Context(), folder, new(bytes.Buffer), nil); left.Entries > 0 || err != nil {
+			t.Fatalf("after %d writes, the removal leaves %d entries, %v", writes, left.Entries, err)
+		}
+	}
 }
 
 // A failingStore fails after some writes.
