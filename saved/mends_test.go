@@ -13,16 +13,14 @@ import (
 var breakRules = flag.Bool("rules", false, "break each rule that keeps what was acknowledged, and expect TestSim to fail")
 
 // TestRulesMatter breaks one rule at a time, without which acknowledged data or reminders are lost. TestSim has to notice.
+// That takes minutes, so without -rules it only checks that the code still has the lines to break.
 func TestRulesMatter(t *testing.T) {
-	if !*breakRules {
-		t.Skip("takes some minutes: see -rules")
-	}
 	for _, tt := range []struct{ name, file, line, broken string }{
 		{"an object closes after an unsure write", "internal/activation/activation.go", "; isUnsure {", "; isUnsure && false {"},
-		{"a new epoch after an unsure write", "postgres/write.go", "				h.epoch.outdate(epoch)\n", ""},
-		{"a new epoch waits for running writes", "postgres/lease.go", "IN ($2, $3) FOR UPDATE)", "IN ($2, $3))"},
-		{"a new epoch after an unsure group", "postgres/write.go", "h.epoch.outdate(f.Epoch) //", "_, _ = h, f //"},
-		{"a write holds up a new epoch", "postgres/write.go", " FOR KEY SHARE)", ")"},
+		{"a new epoch after an unsure write", "postgres/write.go", "				h.epoch.outdate(f.Epoch)\n", ""},
+		{"a new epoch waits for running writes", "postgres/fence.go", "holder = $4 FOR UPDATE)", "holder = $4)"},
+		{"a new epoch after an unsure group", "postgres/write.go", "a.epoch.outdate(parts[i].Epoch) //", "//"},
+		{"a write holds up a new epoch", "postgres/write.go", "incarnation FOR KEY SHARE", "incarnation"},
 		{"results wait for the disk", "internal/activation/gate.go", "	return a.await(w)\n", "	return nil\n"},
 		{"calls wait for the disk", "../vat/internal/engine/call.go", "gate.Pass(c.ctx)", "gate.Pass(context.Background())"},
 		{"a write is dropped after a failed one", "internal/keyed/record.go", ", After: []*commit.Write{r.latest}", ""},
@@ -39,6 +37,9 @@ func TestRulesMatter(t *testing.T) {
 		{"a reminder comes after a sleep", "../internal/clock/clock.go", "min(t.Sub(c.Now()), lookEvery)", "t.Sub(c.Now())"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
+			if mutant.Check(t, tt.file, tt.line); !*breakRules {
+				return
+			}
 			test := mutant.Break(t, tt.file, tt.line, tt.broken)
 			began := time.Now()
 			cmd := exec.Command(test, "-test.run", "^TestSim$", "-runs", "2000", "-stop")

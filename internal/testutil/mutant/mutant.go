@@ -13,11 +13,16 @@ import (
 // Break returns the test program of the package in the current folder, in which the only occurrence of line in a file is replaced.
 func Break(t *testing.T, file, line, replacement string) string {
 	t.Helper()
-	source := Read(t, file)
-	if n := strings.Count(source, line); n != 1 {
+	Check(t, file, line)
+	return Build(t, map[string]string{file: strings.Replace(Read(t, file), line, replacement, 1)})
+}
+
+// Check fails t unless a file has line exactly once.
+func Check(t *testing.T, file, line string) {
+	t.Helper()
+	if n := strings.Count(Read(t, file), line); n != 1 {
 		t.Fatalf("%s has %q %d times, want once", file, line, n)
 	}
-	return Build(t, map[string]string{file: strings.Replace(source, line, replacement, 1)})
 }
 
 // Read returns the text of a file.

@@ -37,11 +37,11 @@ var rules = []struct {
 
 // TestRulesMatter breaks one rule at a time. Random runs that do not notice prove nothing.
 func TestRulesMatter(t *testing.T) {
-	if !*breakRules {
-		t.Skip("takes a minute: see -rules")
-	}
 	for _, tt := range rules {
 		t.Run(tt.name, func(t *testing.T) {
+			if mutant.Check(t, tt.file, tt.line); !*breakRules { // The rest takes a minute.
+				return
+			}
 			t.Parallel()
 			test := mutant.Break(t, tt.file, tt.line, tt.broken)
 			began := time.Now()
