@@ -12,6 +12,7 @@ import (
 type Instance struct {
 	host   *Host
 	ending atomic.Pointer[ending] // nil until the instance is retired
+	isDown atomic.Bool            // see IsDown
 
 	// host.mu guards these.
 	methods  methods
@@ -77,12 +78,17 @@ func (x *Instance) Err() error {
 	return nil
 }
 
+// IsDown reports whether no more methods may begin on the instance. After a failure, that is so before the instance is
+// retired: its supervisor may have to wait for a child or a sibling first.
+func (x *Instance) IsDown() bool { return x.isDown.Load() }
+
 // retireLocked reports whether this call has retired the instance. The caller must then call end.
 func (x *Instance) retireLocked(cause error) bool {
 	if x.ending.Load() != nil {
 		return false
 	}
 	x.ending.Store(&ending{cause: cause, done: make(chan struct{})})
+	x.isDown.Store(true)
 	return true
 }
 

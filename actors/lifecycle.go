@@ -123,6 +123,7 @@ func (h *Host) pause(x *Instance, reason any) bool {
 		return false
 	}
 	h.state = restarting
+	x.isDown.Store(true)
 	history := &h.extrasLocked().history
 	history.LastFailure, history.FailedAt = fmt.Sprint(reason), time.Now()
 	return true
@@ -201,6 +202,7 @@ func (h *Host) Restart() <-chan struct{} {
 	x := h.instance
 	if h.state < restarting && x != nil {
 		h.state = restarting
+		x.isDown.Store(true)
 		go h.restartOnRequest(x)
 	}
 	h.mu.Unlock()

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -15,6 +16,7 @@ import (
 	"capnproto.org/go/capnp/v3/exc"
 	"capnproto.org/go/capnp/v3/std/capnp/rpc"
 
+	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/examples/api/files"
 	"github.com/vatwork/vatwork/examples/api/greeting"
 	"github.com/vatwork/vatwork/examples/api/ticker"
@@ -222,4 +224,74 @@ func TestBatchesOfStream(t *testing.T) {
 			time.Sleep(time.Second)
 		})
 	}
+}
+
+// TestBatchStopsAtFailure lets a child's failure escalate while its parent is in the middle of a batch. The rest of the
+// batch runs on the parent's next instance, although the old one ends only after the child's slow Shutdown.
+func TestBatchStopsAtFailure(t *testing.T) {
+	onStage(t, func(tr *troupe) {
+		x := tr.mustSpawn(role{name: "p", children: []role{{name: "c", policy: actors.Policy{On: actors.Escalate}}}})
+		first := tr.puppet("p")
+		tr.endings["p/c"] = "hang"
+		tr.begin(x, "second")
+		send(tr, x, slowPrice, 1, 2)
+		time.Sleep(1500 * time.Millisecond)
+		_, _ = tr.tell("p/c", "panic")
+		time.Sleep(time.Minute)
+		first.wantPrices()
+		tr.puppet("p").wantPrices(1, 2)
+	})
+}
+
+// TestBatchFreesMailboxByMessage lets one actor, and two, pass messages around that fill just over half of each mailbox.
+// Messages that have run take no room, even if the rest of their batch still waits.
+func TestBatchFreesMailboxByMessage(t *testing.T) {
+	for n := 1; n <= 2; n++ {
+		onStage(t, func(tr *troupe) {
+			ring, hold := make([]ticker.Subscriber, n), make(chan struct{})
+			for i := range ring {
+				pass := updater(func(ctx context.Context, hops uint32) error {
+					if <-hold; hops == 0 {
+						return nil
+					}
+					time.Sleep(time.Millisecond)
+					return ring[(i+1)%n].Update(vat.OneWay(ctx), hops-1)
+				})
+				ring[i], _ = vat.Spawn[ticker.Subscriber](tr.vat, ticker.SubscriberMethods,
+					func() ticker.SubscriberServer { return pass }, vat.Admitting(actors.Admission{Calls: 10}))
+				defer ring[i].Release()
+				_ = ring[i].Update(vat.OneWay(tr.Context()), 0)
+				synctest.Wait()
+				for range 7 {
+					_ = ring[i].Update(vat.OneWay(tr.Context()), 5)
+				}
+			}
+			close(hold)
+			time.Sleep(time.Minute)
+			if dead := tr.vat.DeadLetters(); dead > 0 {
+				t.Errorf("%d messages failed in a ring of %d", dead, n)
+			}
+		})
+	}
+}
+
+// An updater is the method of a Subscriber.
+type updater func(ctx context.Context, price uint32) error
+
+func (u updater) Update(ctx context.Context, price uint32) error { return u(ctx, price) }
+
+// TestBatchesKeepTheirTargets alternates between two actors of one peer.
+func TestBatchesKeepTheirTargets(t *testing.T) {
+	onStage(t, func(tr *troupe) {
+		x, y := tr.from("bob", tr.mustSpawn(role{name: "x"})), tr.from("bob", tr.mustSpawn(role{name: "y"}))
+		warmUp(tr, x)
+		warmUp(tr, y)
+		for _, price := range countTo(600) {
+			send(tr, x, price)
+			send(tr, y, 1)
+		}
+		time.Sleep(time.Second)
+		tr.puppet("x").wantPrices(countTo(600)...)
+		tr.puppet("y").wantPrices(slices.Repeat([]uint32{1}, 600)...)
+	})
 }

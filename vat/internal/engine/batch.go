@@ -94,6 +94,8 @@ type batch struct {
 	mu       sync.Mutex // guards what follows
 	running  int        // directs that run its messages
 	isQueued bool
+
+	reclaimed int32 // messages that reclaim has reported to the source; guarded by the mutex of the queue
 }
 
 // A batchSource learns what becomes of the messages of a batch.
@@ -153,7 +155,30 @@ func (b *batch) left() {
 	b.isQueued = false
 	running := b.running
 	b.mu.Unlock()
-	b.finish(b.count-running, running == 0)
+	b.finish(b.count-int(b.reclaimed)-running, running == 0)
+}
+
+// reclaim frees the mailbox slots of the local messages that have run while their batch is still queued, and reports
+// whether there were any. Otherwise slots are freed only at the end of a batch, which is cheaper.
+func (q *queue) reclaim() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.head == nil {
+		return false
+	}
+	b, isBatch := q.head.work.(*batch)
+	if !isBatch {
+		return false
+	}
+	b.mu.Lock()
+	n := int32(b.cursor.Load()>>32) - int32(b.running) - b.reclaimed
+	b.mu.Unlock()
+	if _, isLocal := b.source.(*localBatch); !isLocal || n <= 0 {
+		return false
+	}
+	b.reclaimed += n
+	b.source.finished(int(n), false)
+	return true
 }
 
 // ended is called when a call of takeLocked has ended.
@@ -217,7 +242,7 @@ func (m *Incoming) Repeat(run func(context.Context, *server.Call) error) error {
 		if err := run(x.ctx, nil); err != nil || m.content != nil || !x.ctx.state.CompareAndSwap(unused, detached) {
 			return err
 		}
-		if x.batch.yields.Load() || m.wentOn.Load() || instance != nil && instance.Err() != nil || m.Running.Err() != nil {
+		if x.batch.yields.Load() || m.wentOn.Load() || instance != nil && instance.IsDown() || m.Running.Err() != nil {
 			return nil
 		}
 		ctx, _, segment := x.batch.claim(&m.call.Method)

@@ -114,6 +114,9 @@ func awaitCredit(ctx context.Context, freed <-chan struct{}, to *object) error {
 	begun := to.begun()
 	m := IncomingOf(ctx)
 	hasTurn := m != nil && m.binding != nil && !m.wentOn.Load()
+	if hasTurn && to != nil && to.queue.reclaim() { // The receiver's batch may be waiting for this very method.
+		return nil
+	}
 	if hasTurn && m.at().object == to {
 		return &rpc.Exception{Type: rpc.Overloaded, Reason: "the mailbox of " + to.Name() + " is full, and it can't wait for itself"}
 	}
