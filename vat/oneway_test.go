@@ -252,3 +252,28 @@ func TestOneWayMistakes(t *testing.T) {
 		}
 	})
 }
+
+// TestDeadlockInOneWayMessage has a method that runs for a one-way message, and calls its own actor.
+func TestDeadlockInOneWayMessage(t *testing.T) {
+	for _, sender := range []string{"alice", "bob"} {
+		onStage(t, func(tr *troupe) {
+			own, _ := vat.Spawn[greeting.Greeter](tr.vat, ticker.SubscriberMethods, func() ticker.SubscriberServer {
+				return updater(func(ctx context.Context, price uint32) error {
+					if price == slowPrice {
+						return sleeper{}.Update(ctx, 1)
+					}
+					ctx, cancel := context.WithTimeout(ctx, time.Minute)
+					defer cancel()
+					return greetErr(ctx, vat.Self[greeting.Greeter](ctx), "")
+				})
+			})
+			defer own.Release()
+			x, dead := tr.from(sender, own), observeDeadLetters(tr.at(sender).Vat)
+			warmUp(tr, x)
+			send(tr, x, 0)
+			if d := <-dead; !errors.Is(d.Err, vat.Deadlock) {
+				t.Errorf("the message of %s fails with %v, want a deadlock", sender, d.Err)
+			}
+		})
+	}
+}

@@ -75,6 +75,9 @@ func (m *Incoming) awaitedCalls() (all []*Call) {
 // but contexts that inherit cancellation embed their parent, and WithoutCancel doesn't.
 func endsWith(ctx context.Context, m *Incoming) bool {
 	for ctx != nil && ctx.Done() != nil { // A type of the program may embed its parent and still drop the cancellation.
+		if message, isBatched := ctx.(*MessageContext); isBatched {
+			return message.context() == m
+		}
 		v := reflect.ValueOf(ctx)
 		if v.Kind() == reflect.Pointer && v.Pointer() == reflect.ValueOf(m).Pointer() {
 			return true
