@@ -6,54 +6,72 @@ import (
 	"time"
 )
 
-// drainRounds is how often Drain goes through the mailboxes. Actors may send each other messages forever.
-const drainRounds = 8
+const drainRounds = 8 // hops between objects that a graceful shutdown follows one-way messages for; beyond: later ones may become dead letters
 
-// Drain waits until the calls that are queued now have run, and the messages that these send, for some hops. It stops
-// waiting for an actor that has begun no call within the default StopTimeout. If ctx has a distant deadline, Drain leaves
+// A Drainer waits for the mailboxes of a vat that shuts down.
+type Drainer struct {
+	Supervisor *Supervisor
+	// Others is called before each pass over the actors' mailboxes. It returns those of other objects that have work.
+	Others func() []Queue
+
+	stuck map[Queue]bool
+}
+
+// Drain waits until the calls that are queued now have run, and the messages that these send, for some hops. It gives up
+// for good on an object that has begun no call within the default StopTimeout. If ctx has a distant deadline, Drain leaves
 // that much time for the actors to stop.
-func (s *Supervisor) Drain(ctx context.Context) {
+func (d *Drainer) Drain(ctx context.Context) {
 	if deadline, ok := ctx.Deadline(); ok {
 		var cancel func()
 		ctx, cancel = context.WithTimeout(ctx, max(time.Until(deadline)-defaultStopTimeout, defaultStopTimeout))
 		defer cancel()
 	}
-	blocked := map[*Host]bool{}
+	if d.stuck == nil {
+		d.stuck = map[Queue]bool{}
+	}
 	for range drainRounds {
-		var marks []*drainMark
-		for _, h := range s.Hosts() {
-			if h.open.Load() > 0 && !blocked[h] {
-				m := &drainMark{host: h, reached: make(chan struct{})}
-				m.hasAdvanced()
-				h.Queue().Do(func() { close(m.reached) })
-				marks = append(marks, m)
-			}
-		}
-		for len(marks) > 0 {
+		for marks := d.mark(); len(marks) > 0; {
 			if marks = awaitMarks(ctx, marks); ctx.Err() != nil {
 				return
 			}
 			marks = slices.DeleteFunc(marks, func(m *drainMark) bool {
-				blocked[m.host] = !m.hasAdvanced()
-				return blocked[m.host]
+				d.stuck[m.queue] = !m.hasAdvanced()
+				return d.stuck[m.queue]
 			})
 		}
 	}
 }
 
+// mark adds a mark to each mailbox that has work.
+func (d *Drainer) mark() (marks []*drainMark) {
+	queues := d.Others()
+	for _, h := range d.Supervisor.Hosts() {
+		isWorker := h.isPermanent && h.parent != nil // Its pool counts its calls.
+		if h.open.Load() > 0 || isWorker && h.Parent().open.Load() > 0 {
+			queues = append(queues, h.Queue())
+		}
+	}
+	for _, q := range queues {
+		if q, ok := q.(vatQueue); ok && !d.stuck[q] {
+			m := &drainMark{queue: q, reached: make(chan struct{}), begun: q.Begun()}
+			q.AfterMessages(func() { close(m.reached) })
+			marks = append(marks, m)
+		}
+	}
+	return marks
+}
+
 // A drainMark is an entry at the end of a mailbox.
 type drainMark struct {
-	host    *Host
+	queue   vatQueue
 	reached chan struct{}
 	begun   uint32
 }
 
-// hasAdvanced reports whether the actor has begun a call since the previous check.
+// hasAdvanced reports whether the object has begun a call since the previous check.
 func (m *drainMark) hasAdvanced() bool {
 	before := m.begun
-	if q, ok := m.host.Queue().(vatQueue); ok {
-		m.begun = q.Begun()
-	}
+	m.begun = m.queue.Begun()
 	return m.begun != before
 }
 

@@ -43,6 +43,8 @@ type vatQueue interface {
 	Queue
 	// DoNext runs f before the queued calls.
 	DoNext(f func())
+	// AfterMessages is like Do, but f also waits for the local one-way messages that have called Go.
+	AfterMessages(f func())
 	// DoAs is like Do, but f gets a context like that of a method.
 	DoAs(m *capnp.Method, f func(context.Context))
 	// Interrupt cancels the contexts of the methods that run on an instance, or on any instance if on is nil.

@@ -21,9 +21,10 @@ import (
 // The sender waits while the receiver's mailbox, or the window of a remote reference, is full. An error means that the
 // message was not sent: ctx ended during that wait, or the reference is null or broken. A method that has not called [Go]
 // gets an overloaded error if the receiver takes no message for 10 seconds, so actors that send to each other can't deadlock.
+// A remote receiver acknowledges up to 256 messages at a time, so it also counts as stuck if those take that long.
 //
 // If the method fails later, or the message can't be delivered, that is a [DeadLetter] in the sender's vat. It does not
-// affect later messages.
+// affect later messages. Vat.Shutdown waits for accepted messages, so a method that runs indefinitely needs [GoUntilShutdown].
 //
 // Methods with results fail with such a context. The code of capnpc-go ignores it.
 func OneWay(ctx context.Context) context.Context { return engine.OneWay(ctx) }

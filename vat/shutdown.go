@@ -7,13 +7,15 @@ import (
 	"fmt"
 	"sync"
 
+	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 )
 
-// Shutdown stops the vat gracefully. It waits until the calls in flight are answered, in both directions, and until
-// actors have worked off their mailboxes. Then it stops the actors, waits until peers have picked up the references that
-// the vat has handed off within the last Limits.Dial, closes the vat, and waits for the Shutdown methods of its objects. If
-// ctx ends first, it closes the vat at once. The error wraps the cause of ctx, and says what was left.
+// Shutdown stops the vat gracefully. It waits until the calls in flight are answered, in both directions, until actors have
+// worked off their mailboxes, and until plain objects have run their one-way messages. Then it stops the actors, waits until
+// peers have picked up the references that the vat has handed off within the last Limits.Dial, closes the vat, and waits for
+// the Shutdown methods of its objects. If ctx ends first, it closes the vat at once. The error wraps the cause of ctx, and
+// says what was left.
 //
 // Meanwhile, new calls and connections of peers are refused. Exceptions are calls on objects that
 // this vat passed in the parameters of a call that is still open. Local code can still make calls,
@@ -38,13 +40,15 @@ func (v *Vat) Shutdown(ctx context.Context) error {
 	return errors.Join(err, closeErr)
 }
 
-// stopActors lets the actors work off their mailboxes, stops them, and waits for that.
+// stopActors drains the mailboxes, stops the actors, and waits for that.
 func (v *Vat) stopActors(ctx context.Context) error {
-	v.supervisor.Drain(ctx)
+	mailboxes := actors.Drainer{Supervisor: v.supervisor, Others: v.local.BusyReceivers}
+	mailboxes.Drain(ctx)
 	stopped := make(chan struct{})
 	v.supervisor.Close(errClosing, func() { close(stopped) })
 	select {
 	case <-stopped:
+		mailboxes.Drain(ctx) // The actors' Shutdown methods may have sent messages to plain objects.
 		return nil
 	case <-ctx.Done():
 	}

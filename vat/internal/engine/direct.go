@@ -197,6 +197,9 @@ func (c *Call) sendDirect() bool {
 		b.unuse()
 		return false // The loop counts the refusal.
 	}
+	if c.mode == posted {
+		b.listReceiver()
+	}
 	d.caller, c.isDirect, c.local.Owner = c, true, d
 	d.args, c.local.Content = c.local.Content.(*wire.Content), nil
 	if b.e.IsObserved() {

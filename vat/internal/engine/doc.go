@@ -18,6 +18,6 @@
 //	operators    active.go lists and cancels running calls
 //	deadlocks    waits.go has the wait-for graph; deadlock.go searches it, and follow.go in other vats
 //	fast path    direct.go for local calls; batch.go, outbox.go and batch_*.go for one-way messages and streams. oneway.go has the plain
-//	             path of these, and credit.go their backpressure
+//	             path of these, credit.go their backpressure, and receivers.go the mailboxes that a shutdown drains
 //	go-capnp     clients.go converts references, intercepted.go sends calls through interceptors, gocapnp.go serves that package
 package engine

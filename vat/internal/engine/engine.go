@@ -135,6 +135,7 @@ type Engine struct {
 	started  time.Time
 
 	shutdowns   shutdowns
+	receivers   receivers
 	peerCredits peerCredits
 
 	// These belong to the loop:

@@ -19,8 +19,9 @@ type object struct {
 	runner
 	queue queue
 
-	users  atomic.Int32           // references of the program, bindings in use, and direct calls
-	credit atomic.Pointer[credit] // of local senders of one-way messages; nil before the first one
+	users      atomic.Int32           // references of the program, bindings in use, and direct calls
+	isReceiver atomic.Bool            // first is among the receivers of its vat
+	credit     atomic.Pointer[credit] // of local senders of one-way messages; nil before the first one
 
 	mu    sync.Mutex // guards what follows, and the lists of bindings
 	first binding    // most objects are in one vat
@@ -125,6 +126,7 @@ func (o *object) unuse() {
 	if o.users.Add(-1) == 0 {
 		o.mu.Lock()
 		e := o.first.e
+		o.unlistReceiverLocked()
 		o.mu.Unlock()
 		o.close(e)
 	}
@@ -165,6 +167,9 @@ func (b *binding) Deliver(c *session.Call) turns.Task {
 	if !b.admit(b, c) {
 		graph.ReleaseAll(c.Caps)
 		return nil
+	}
+	if isLocalOneWay(c) {
+		b.listReceiver()
 	}
 	return b.enqueue(&b.take(c).entry)
 }

@@ -156,6 +156,7 @@ func (c *Call) postLocal(b *binding, segment []byte) (isPosted bool, err error) 
 		mailbox.give(amount{1, len(segment)})
 		return false, nil
 	}
+	b.listReceiver()
 	l.messages, l.methods = l.fewBytes[:0], l.fewMethods[:0]
 	if expected := int(b.queue.batchBytes.Load()); expected > len(l.fewBytes) {
 		l.messages = make(messages, 0, expected)
