@@ -57,6 +57,14 @@ type vatQueue interface {
 	Batched() int
 }
 
+// begunIn returns how many calls have begun in q so far, or 0 if q doesn't count them.
+func begunIn(q Queue) uint32 {
+	if q, ok := q.(vatQueue); ok {
+		return q.Begun()
+	}
+	return 0
+}
+
 // QueueIn makes q order all calls. Call it before Begin or Start.
 func (h *Host) QueueIn(q Queue) {
 	h.mu.Lock()
@@ -115,11 +123,18 @@ func (h *Host) Streamed() {
 	}
 }
 
-// Close stops the actor once all accepted calls have been answered. It does not wait.
+// Close stops the actor once all accepted calls have been answered. It does not wait. No more timers or monitors begin, and
+// those that have called Go are canceled.
 func (h *Host) Close() {
 	h.closing.Store(true)
 	if h.open.Load() == 0 {
 		h.End(nil)
+	} else if q, ok := h.Queue().(vatQueue); ok {
+		q.Do(func() {
+			if h.calls.Load() == 0 {
+				q.Interrupt(nil, (*releasedError)(h))
+			}
+		})
 	}
 }
 

@@ -24,8 +24,9 @@ type Scope struct {
 	ctx       context.Context // nil until somebody waits for the end
 	cancelCtx context.CancelCauseFunc
 	alarms    map[*alarm]struct{}
-	step      string // what the end of the scope waits for; see Host.Holdup
-	startErr  error  // see FailStart
+	dos       *doLimit // nil before the first Do
+	step      string   // what the end of the scope waits for; see Host.Holdup
+	startErr  error    // see FailStart
 }
 
 // ScopeKey is the context key of a *Scope, in the context of an actor's constructor, method or callback.

@@ -76,7 +76,7 @@ func (a *alarm) ring(m *capnp.Method, f func(context.Context)) {
 		a.mu.Lock()
 		isCanceled := a.isCanceled
 		a.mu.Unlock()
-		if !isCanceled {
+		if !isCanceled && !a.scope.Host().closing.Load() { // Overlapping timers would keep a released actor alive.
 			f(ctx)
 		}
 	})
@@ -132,9 +132,4 @@ func (s *Scope) Monitor(watch func(lost func(error)) (stop func()), f func(conte
 		})
 	})
 	return a.cancel, nil
-}
-
-// Do implements vat.Actor.Do.
-func (s *Scope) Do(f func()) bool {
-	return s.post(&doMethod, func(ctx context.Context) { s.invoke(ctx, func(context.Context) { f() }) })
 }

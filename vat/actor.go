@@ -74,6 +74,9 @@ func (a Actor) Stop(reason error) {
 //
 // Do does not wait for f. It reports false if the instance has ended. If the instance ends before f begins, f does not
 // run. A panic in f counts as one in a method.
+//
+// While 65,536 functions are queued, Do waits for room. If the actor starts no call for 10 seconds meanwhile, Do logs an
+// error and reports false.
 func (a Actor) Do(f func()) bool { return a.scope != nil && a.scope.Do(f) }
 
 var errNoCallback = errors.New("vat: the function of a timer or monitor is nil")

@@ -149,3 +149,82 @@ func TestMonitorFollowsMessages(t *testing.T) {
 		}
 	})
 }
+
+// TestTimersDontKeepActorAlive releases an actor whose timers are never all idle.
+func TestTimersDontKeepActorAlive(t *testing.T) {
+	for name, start := range map[string]func(vat.Actor){
+		"slow ticks": func(self vat.Actor) {
+			for range 2 {
+				_, _ = self.Every(time.Second, func(context.Context) { time.Sleep(1500 * time.Millisecond) })
+			}
+		},
+		"background loop": func(self vat.Actor) {
+			_, _ = self.After(0, func(ctx context.Context) {
+				vat.Go(ctx)
+				<-ctx.Done()
+			})
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onStage(t, func(tr *troupe) {
+				x := tr.mustSpawn(role{name: "x"})
+				start(tr.puppet("x").self)
+				time.Sleep(5 * time.Second)
+				x.Release()
+				time.Sleep(5 * time.Second)
+				tr.wantLog("-x")
+				tr.at("alice").close() // ends the timers if the actor still lives
+			})
+		})
+	}
+}
+
+// TestTimerCallsItsActor has a timer that waits for a call to its own actor: first with the turn, and then while the actor stops.
+func TestTimerCallsItsActor(t *testing.T) {
+	onStage(t, func(tr *troupe) {
+		x := tr.mustSpawn(role{name: "x"})
+		self, errs := tr.puppet("x").self, make(chan error)
+		_, _ = self.After(0, func(ctx context.Context) { errs <- greetErr(ctx, x, "") })
+		if err := <-errs; !errors.Is(err, vat.Deadlock) {
+			t.Errorf("the call = %v, want a deadlock", err)
+		}
+		_, _ = self.After(0, func(ctx context.Context) {
+			self.Stop(gameOver)
+			vat.Go(ctx)
+			errs <- greetErr(context.Background(), x, "")
+		})
+		if err := <-errs; !errors.Is(err, gameOver) {
+			t.Errorf("the call after Stop = %v, want %v", err, gameOver)
+		}
+		tr.wantLog("-x")
+	})
+}
+
+// TestDoHasBackpressure fills the mailbox with functions. Do waits for an actor that makes progress, gives up on one that
+// is stuck, and loses nothing that it has accepted.
+func TestDoHasBackpressure(t *testing.T) {
+	const limit = 1 << 16
+	onStage(t, func(tr *troupe) {
+		x := tr.mustSpawn(role{name: "x"})
+		self, ran := tr.puppet("x").self, 0
+		wait, accepted := tr.begin(x, "hang"), 0
+		for range limit + 100 {
+			if self.Do(func() { ran++ }) {
+				accepted++
+			}
+		}
+		_, _ = wait()
+		if tr.wantAnswer(x, "x#1"); accepted != limit || ran != accepted {
+			t.Errorf("a stuck actor accepted %d functions and ran %d, want %d", accepted, ran, limit)
+		}
+
+		for range 15 {
+			tr.begin(x, "second")
+		}
+		for i := range limit + 1 {
+			if !self.Do(func() {}) {
+				t.Fatalf("an actor that makes progress refused function %d", i)
+			}
+		}
+	})
+}
