@@ -95,7 +95,7 @@ func checkTimes(cmd *cobra.Command, _ []string) error {
 // connect calls ask with a connection to the node. Errors of ask are failures.
 func (q *query) connect(ctx context.Context, ask func(context.Context) error) error {
 	if q.data == "" {
-		return fmt.Errorf("--data is missing: the the node's data directory (or %s)", settings.Variable("data"))
+		return fmt.Errorf("--data is missing: the node's data directory (or %s)", settings.Variable("data"))
 	}
 	c, err := q.dial(ctx)
 	if err != nil {

@@ -49,9 +49,9 @@ func (x *inspector) command(cmd *cobra.Command, run func(context.Context, []stri
 		}
 		return run(ctx, args)
 	})
-	cmd.Flags().StringVar(&x.file, "schema", "", "file with the recipe's schema, if the program does not publish it")
-	cmd.Flags().StringArrayVarP(&x.imports, "import-path", "I", nil, "folder for the absolute imports of --schema")
-	cmd.Flags().StringVar(&x.typeName, "type", "", "name of the recipe's struct in the schema, if its Go type has another name")
+	cmd.Flags().StringVar(&x.file, "schema", "", "schema file for the state, if the program doesn't publish it")
+	cmd.Flags().StringArrayVarP(&x.imports, "import-path", "I", nil, "directory to search for absolute imports in --schema")
+	cmd.Flags().StringVar(&x.typeName, "type", "", "the state's struct in the schema, if its Go type has a different name")
 	return cmd
 }
 
@@ -254,7 +254,7 @@ deactivated, and the next call loads the new state. Its entries and reminders ar
 			return err
 		})
 	})
-	cmd.Flags().StringVar(&revision, "revision", "", `the revision that "vatnode saved show" has printed`)
+	cmd.Flags().StringVar(&revision, "revision", "", `the revision printed by "vatnode saved show"`)
 	_ = cmd.MarkFlagRequired("revision")
 	return cmd
 }
