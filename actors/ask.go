@@ -8,20 +8,19 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 )
 
-// Ask sends a request to an actor, and waits for the response. A method of an object can use it to leave
-// the work to a plain actor.
+// Ask sends a request to an actor, and waits for the response. A method of an object can use it to delegate to a plain
+// actor.
 //
-// Ask calls sent when the request is in the mailbox of the actor, unless sent is nil. Pass call.Go as sent to
-// let the next call of the object begin while this one waits. The requests still arrive in the order of the
-// calls.
+// Ask calls sent when the request is in the actor's mailbox, unless sent is nil. Pass call.Go as sent to let the next
+// call of the object begin while this one waits. The requests still arrive in the order of the calls.
 //
-// If the response is an error, Ask returns it. If it is neither an error nor an R, Ask fails as exc.Failed.
-// If ctx ends first, Ask returns its cause. If the actor stops first, Ask fails as exc.Disconnected, and the
-// actor may have handled the request. So an actor that leaves the response to another one must not stop
-// before the response is sent.
+// If the response is an error, Ask returns it. If it is neither an error nor an R, Ask fails as exc.Failed. If ctx is
+// done first, Ask returns its cause. If the actor stops first, Ask fails as exc.Disconnected, and the actor may have
+// handled the request. So an actor that delegates the response to another one must not stop before the response is
+// sent.
 //
-// An actor that panics while it handles the request, and is restarted, does not respond. Ask then waits until
-// ctx ends.
+// An actor that panics while it handles the request, and is restarted, does not respond. Ask then waits until ctx is
+// done.
 func Ask[R any](ctx context.Context, system *actor.ActorSystem, to *actor.PID, msg any, sent func()) (none R, _ error) {
 	if err := context.Cause(ctx); err != nil {
 		return none, err

@@ -15,8 +15,8 @@ type Construction struct {
 	inMethod bool    // a method is spawning the last of them
 }
 
-// ConstructionOf returns nil unless ctx belongs to a constructor, and the caller is that constructor itself. Goroutines that
-// it has started share its context, but may wait for the actor. Only the stack tells them apart.
+// ConstructionOf returns nil unless ctx belongs to a constructor, and the caller is that constructor itself. Goroutines
+// that it has started share its context, but may wait for the actor. Only the stack tells them apart.
 func ConstructionOf(ctx context.Context) *Construction {
 	s, _ := ctx.Value(ConstructorKey{}).(*Scope)
 	if s == nil {
@@ -70,8 +70,8 @@ func (s *Scope) isConstructing() bool {
 // IsStarting reports whether the scope's constructor runs, or it is being activated.
 func (s *Scope) IsStarting() bool { return s.isConstructing() || s.isActivating.Load() }
 
-// Activate makes s the scope of an activation of an object by key. It counts as starting until activated is called.
-// around runs the scope's callbacks. It must drop them once the activation is over.
+// Activate makes s the scope of a durable object's activation. It counts as starting until activated is called. around
+// runs the scope's callbacks. It must drop them once the activation is over.
 func (s *Scope) Activate(around func(ctx context.Context, callback func(context.Context))) (activated func()) {
 	s.around.Store(&around)
 	s.isActivating.Store(true)

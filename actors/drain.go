@@ -8,7 +8,7 @@ import (
 
 const drainRounds = 8 // hops between objects that a graceful shutdown follows one-way messages for; beyond: later ones may become dead letters
 
-// A Drainer waits for the mailboxes of a vat that shuts down.
+// A Drainer drains a vat's mailboxes during shutdown.
 type Drainer struct {
 	Supervisor *Supervisor
 	// Others is called before each pass over the actors' mailboxes. It returns those of other objects that have work.
@@ -17,9 +17,9 @@ type Drainer struct {
 	stuck map[Queue]bool
 }
 
-// Drain waits until the calls that are queued now have run, and the messages that these send, for some hops. It gives up
-// for good on an object that has begun no call within the default StopTimeout. If ctx has a distant deadline, Drain leaves
-// that much time for the actors to stop.
+// Drain waits until the calls that are queued now have run, and the messages that these send, for a few hops. It gives
+// up permanently on an object that has begun no call within the default StopTimeout. If ctx has a distant deadline,
+// Drain leaves that much time for the actors to stop.
 func (d *Drainer) Drain(ctx context.Context) {
 	if deadline, ok := ctx.Deadline(); ok {
 		var cancel func()

@@ -12,22 +12,23 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 )
 
-// HostConfig has the settings of an actor, which each vat.SpawnOption can change.
+// HostConfig configures an actor. Each vat.SpawnOption modifies it.
 type HostConfig struct {
 	Name string // appears in logs and errors
 
 	// Produce makes an instance, at the start and for each restart. It returns the methods, which must be the same each
-	// time, and a function that is called when the instance ends, or nil. A panic in Produce is a failure of the actor.
+	// time, and a function that is called when the instance stops, or nil. A panic in Produce is a failure of the
+	// actor.
 	Produce func() (methods []server.Method, shutdown func())
 
-	// WithoutCall means that the methods accept a nil *server.Call, as those of vatgen's code do.
+	// WithoutCall means that the methods accept a nil *server.Call, as vatgen's methods do.
 	WithoutCall bool
 
-	// IsPermanent makes [Host.Stop] end only the current instance. Objects by key and the workers of a pool are permanent.
+	// IsPermanent makes [Host.Stop] stop only the current instance. Durable objects and pool workers are permanent.
 	IsPermanent bool
 
-	// CancelsOnFailure makes a failure cancel the instance's other running methods, as in vat.SpawnActor. Otherwise they
-	// go on beside the next instance, as in vat.Spawn.
+	// CancelsOnFailure makes a failure cancel the instance's other running methods, as in vat.SpawnActor. Otherwise
+	// they run alongside the next instance, as in vat.Spawn.
 	CancelsOnFailure bool
 
 	Policy    Policy
@@ -90,7 +91,7 @@ func (h *Host) extrasLocked() *extras {
 	return h.extras
 }
 
-// History describes the past of an actor.
+// History records an actor's restarts.
 type History struct {
 	Restarts    int    // for any reason
 	LastFailure string // "" if there was none
@@ -152,7 +153,7 @@ func (h *Host) Broken() <-chan struct{} {
 	return x.stopped
 }
 
-// Err returns why the actor stops or has stopped, and otherwise nil.
+// Err returns why the actor is stopping or has stopped, and otherwise nil.
 func (h *Host) Err() error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -166,7 +167,7 @@ func (h *Host) errLocked() error {
 	return h.extras.err
 }
 
-// State returns the state of the actor, and the number of calls that wait or run. The states are starting, serving,
+// State returns the state of the actor, and the number of queued or running calls. The states are starting, serving,
 // restarting, stopping and stopped.
 func (h *Host) State() (state string, calls int) {
 	calls = h.openCalls()
@@ -188,7 +189,7 @@ func (h *Host) stateNow() state {
 // IsServing reports whether a call would find an instance.
 func (h *Host) IsServing() bool { return h.stateNow() == serving }
 
-// IsEnding reports whether the actor stops, or is about to stop with its parent's instance.
+// IsEnding reports whether the actor is stopping, or about to stop with its parent's instance.
 func (h *Host) IsEnding() bool {
 	return h.stateNow() >= stopping || h.parent != nil && h.parent.isEnding()
 }

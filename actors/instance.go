@@ -67,10 +67,10 @@ func await(done <-chan struct{}, limit time.Duration) bool {
 	}
 }
 
-// Life returns a context that ends with the instance.
+// Life returns a context that is canceled when the instance stops.
 func (x *Instance) Life() context.Context { return x.Scope() }
 
-// Err returns why the instance ends, or nil while it is in service.
+// Err returns why the instance is stopping, or nil while it is in service.
 func (x *Instance) Err() error {
 	if e := x.ending.Load(); e != nil {
 		return e.cause
@@ -78,8 +78,8 @@ func (x *Instance) Err() error {
 	return nil
 }
 
-// IsDown reports whether no more methods may begin on the instance. After a failure, that is so before the instance is
-// retired: its supervisor may have to wait for a child or a sibling first.
+// IsDown reports whether no more methods may begin on the instance. After a failure, this is true before the instance
+// is retired: its supervisor may have to wait for a child or a sibling first.
 func (x *Instance) IsDown() bool { return x.isDown.Load() }
 
 // retireLocked reports whether this call has retired the instance. The caller must then call end.

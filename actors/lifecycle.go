@@ -163,8 +163,8 @@ func (h *Host) suspend(why string, sparesMethods bool) {
 	}
 }
 
-// End stops the actor because of err, a failure. A nil err means that the last reference was released. Queued calls fail
-// with the error, and running methods are canceled. End does not wait: see Broken.
+// End stops the actor because of err, a failure. A nil err means that the last reference was released. Queued calls
+// fail with the error, and running methods are canceled. End does not wait: see Broken.
 func (h *Host) End(err error) {
 	if err == nil {
 		h.stop(&exc.Exception{Type: exc.Disconnected, Cause: (*releasedError)(h)}, false)
@@ -194,8 +194,8 @@ func (h *Host) stopError(reason error) error {
 	return &exc.Exception{Type: exc.Failed, Cause: fmt.Errorf("%s has stopped: %w", h.Name(), reason)}
 }
 
-// Restart replaces the current instance, without backoff and outside of the restart budget. Calls from now on run on
-// the next instance. The channel is closed when the actor serves again, or has stopped.
+// Restart replaces the current instance, without backoff and outside of the restart budget. Later calls run on the next
+// instance. The channel is closed when the actor is ready again, or has stopped.
 func (h *Host) Restart() <-chan struct{} {
 	done := make(chan struct{})
 	h.mu.Lock()

@@ -9,8 +9,9 @@ import (
 	"capnproto.org/go/capnp/v3/exc"
 )
 
-// Admission bounds an actor's mailbox, which holds the calls that wait or run: see vat.Admitting. Further calls fail as
-// exc.Overloaded at once. Streaming calls and one-way messages never fail that way, because their senders wait instead.
+// Admission bounds an actor's mailbox, which holds its queued and running calls: see vat.Admitting. Further calls fail
+// as exc.Overloaded at once. Streaming calls and one-way messages never fail that way, because their senders wait
+// instead.
 type Admission struct {
 	Calls int    // 0 means 1,024
 	Bytes uint64 // the size of the parameters of these calls; 0 means 64 MiB
@@ -26,11 +27,11 @@ const (
 	defaultBytes = 64 << 20 // bytes of their parameters (see vat.Admitting); beyond: overloaded
 )
 
-// A Queue orders the calls in a mailbox. The mailbox belongs to the [Host], not to an instance, so queued calls survive a
-// restart. Package vat uses one kind of queue for actors and for plain objects.
+// A Queue orders the calls in a mailbox. The mailbox belongs to the [Host], not to an instance, so queued calls survive
+// a restart. Package vat uses one kind of queue for actors and for plain objects.
 //
 // For each call, the queue calls Host.Admit or Host.Stream when the call arrives, Host.Call to run the method, and
-// Host.Answered or Host.Streamed before the caller gets the results. If it has a method Shutdown(), that is called when
+// Host.Answered or Host.Streamed before the caller gets the results. If it has a Shutdown() method, that is called when
 // the actor stops, and must not call the Host.
 type Queue interface {
 	Do(f func())            // see Host.InTurn
@@ -123,8 +124,8 @@ func (h *Host) Streamed() {
 	}
 }
 
-// Close stops the actor once all accepted calls have been answered. It does not wait. No more timers or monitors begin, and
-// those that have called Go are canceled.
+// Close stops the actor once all accepted calls have been answered. It does not wait. No more timers or monitors begin,
+// and those that have called Go are canceled.
 func (h *Host) Close() {
 	h.closing.Store(true)
 	if h.open.Load() == 0 {
@@ -138,8 +139,8 @@ func (h *Host) Close() {
 	}
 }
 
-// Blocked returns how long the next call has been waiting for its turn. If the time is long, a method is probably blocked
-// without having called Go.
+// Blocked returns how long the next call has been waiting for its turn. If the time is long, a method is probably
+// blocked without having called Go.
 func (h *Host) Blocked() time.Duration {
 	if h.openCalls() < 2 {
 		return 0

@@ -57,8 +57,8 @@ func (h *Host) Find(m capnp.Method) (found capnp.Method, ok bool) {
 	return x.id.Value(), true
 }
 
-// Interfaces returns the ids of the interfaces whose methods the object has, or none while there is no instance. It leaves out methods that
-// belong to no schema file, which are not for callers.
+// Interfaces returns the ids of the interfaces whose methods the object has, or none while there is no instance. It
+// omits methods that belong to no schema file, which are not for callers.
 func (h *Host) Interfaces() (ids []uint64) {
 	all := h.methods()
 	for i := range all {

@@ -16,7 +16,7 @@ const ofCapnp = "capnproto.org/go/capnp/v3"
 // recover, when that code has not returned. The reason is that result, or says that the code has called runtime.Goexit.
 //
 // If go-capnp has panicked, callErr describes that. Such a panic fails the call but not the actor, because callers can
-// cause it by what they send: for example, by leaving out a capability to which the method streams.
+// cause it with their input: for example, by leaving out a capability to which the method streams.
 func Recovered(logger *slog.Logger, recovered any, what string, attrs ...any) (reason any, callErr error) {
 	if reason = recovered; reason == nil {
 		reason = "runtime.Goexit was called"
@@ -25,7 +25,7 @@ func Recovered(logger *slog.Logger, recovered any, what string, attrs ...any) (r
 	return reason, capnpPanic(reason)
 }
 
-// RunShutdown calls the Shutdown method of an object. A panic in it goes to the log.
+// RunShutdown calls the Shutdown method of an object. A panic in it is logged.
 func RunShutdown(logger *slog.Logger, object string, shutdown func()) {
 	hasReturned := false
 	defer func() {

@@ -38,8 +38,8 @@ func Parent(ctx actor.Context) {
 	}
 }
 
-// StopOnFailure returns a strategy that stops a child that has failed, and then calls failed in the turn of the
-// supervisor. It restarts no child: a session that has forgotten which ids its peer uses would do harm.
+// StopOnFailure returns a strategy that stops a child that has failed, and then calls failed in the supervisor's turn.
+// It never restarts a child, because a restarted session would lose the IDs that its peer uses.
 func StopOnFailure(failed func(child *actor.PID, reason any)) actor.SupervisorStrategy {
 	return stopOnFailure(failed)
 }

@@ -16,13 +16,13 @@ type Answer[R any] interface {
 //	answer, release := greeter.Greet(ctx, params)
 //	actors.PipeTo(ctx.ActorSystem(), ctx.Self(), answer, release, func(r Greeter_greet_Results, err error) any { ... })
 //
-// message turns the results or the error into the message. If it returns nil, nothing is sent. It runs once, on
-// another goroutine, so it must not use the state of the actor. The results are valid until it returns, so it has
-// to copy them, and to call AddRef for capabilities.
+// message turns the results or the error into the message. If it returns nil, nothing is sent. It runs once, on another
+// goroutine, so it must not use the actor's state. The results are valid until it returns, so it has to copy them, and
+// to call AddRef for capabilities.
 //
-// Messages arrive in the order in which the calls end. Messages to an actor that has stopped are lost, and
-// capabilities in them are never released. So cancel the context of the calls when the actor stops, which also ends
-// the goroutines of PipeTo.
+// Messages arrive in the order in which the calls finish. Messages to an actor that has stopped are lost, and
+// capabilities in them are never released. So cancel the context of the calls when the actor stops, which also stops
+// PipeTo's goroutines.
 func PipeTo[R any](system *actor.ActorSystem, to *actor.PID, answer Answer[R], release capnp.ReleaseFunc, message func(R, error) any) {
 	if message == nil {
 		panic("actors: PipeTo: message is nil")

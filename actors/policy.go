@@ -14,7 +14,7 @@ const (
 	// Restart makes a new instance. An actor that exceeds its restart budget escalates to its parent. If the parent is
 	// the vat, the actor stops instead.
 	Restart Directive = iota
-	// Stop stops the actor. It is never restarted: it also stops where its siblings restart together.
+	// Stop stops the actor. It is never restarted: it stops even when its siblings restart as a group.
 	Stop
 	// Escalate stops the actor, and makes its parent fail. If the parent is the vat, the vat closes.
 	Escalate
@@ -38,25 +38,25 @@ const (
 type Policy struct {
 	On Directive // what happens when this actor fails
 
-	// Restarts is how often an actor may restart within the time Within. Each actor has its own count, which includes
-	// only its own failures. A negative number means never.
+	// Restarts is how often an actor may restart per Within interval. Each actor has its own count, which includes only
+	// its own failures. A negative number means never.
 	Restarts int
 	Within   time.Duration
 
-	// Backoff is the pause before the second restart within that time. The first restart has none, and each further
-	// pause is twice as long, up to MaxBackoff. Calls wait meanwhile.
+	// Backoff is the delay before the second restart within that interval. The first restart has none, and each further
+	// delay doubles, up to MaxBackoff. Calls wait meanwhile.
 	Backoff, MaxBackoff time.Duration
 
 	Children Strategy // which children restart when one of them fails
 
-	// StopTimeout bounds each of two waits when an instance ends: for its running methods, and for its Shutdown.
+	// StopTimeout bounds each of two waits when an instance stops: for its running methods, and for its Shutdown.
 	StopTimeout time.Duration
 }
 
 // defaultStopTimeout is the default of Policy.StopTimeout.
 const defaultStopTimeout = 5 * time.Second // each wait for an actor's methods and for its Shutdown (see actors.Policy); beyond: the stop or restart proceeds without them
 
-// DefaultPolicy allows ten restarts a minute, with pauses from 10 ms to 5 s, and has a StopTimeout of 5 s.
+// DefaultPolicy allows ten restarts a minute, with backoff from 10 ms to 5 s, and has a StopTimeout of 5 s.
 func DefaultPolicy() Policy {
 	return Policy{
 		Restarts: 10, Within: time.Minute, Backoff: 10 * time.Millisecond, MaxBackoff: 5 * time.Second,

@@ -11,8 +11,8 @@ import (
 	"capnproto.org/go/capnp/v3/server"
 )
 
-// A Beginner is a context that is notified when the method of its call begins. If the call was canceled before, the
-// context ends then. on is the instance that has the method, or nil.
+// A Beginner is a context that is notified when the method of its call begins. If the call was already canceled, the
+// context becomes done then. on is the instance that has the method, or nil.
 type Beginner interface{ Begins(on *Instance) }
 
 // Call runs a method on the current instance, once there is one. The method gets a nil *server.Call.

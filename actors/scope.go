@@ -7,10 +7,10 @@ import (
 	"time"
 )
 
-// A Scope holds what ends with an instance: its context, timers, monitors and children. It is that context itself, and
+// A Scope holds an instance's resources: its context, timers, monitors and children. It is that context itself, and
 // vat.Actor is a handle for it.
 //
-// An object by key has a scope for each activation, and ends it with [Scope.End].
+// A durable object has a scope for each activation, and closes it with [Scope.End].
 type Scope struct {
 	instance *Instance
 	children family // guarded by Supervisor.mu
@@ -133,8 +133,7 @@ func (s *Scope) endedError(cause error) error {
 	return fmt.Errorf("this instance of %s has ended: %w", s.Host().Name(), cause)
 }
 
-// Stop stops the actor after the method that has the turn, and before all queued calls. It does nothing if the scope has
-// ended.
+// Stop stops the actor after the current method, and before all queued calls. It does nothing if the scope is closed.
 func (s *Scope) Stop(reason error) {
 	h := s.Host()
 	if s.endCause() != nil {
@@ -148,8 +147,9 @@ func (s *Scope) Stop(reason error) {
 	}
 }
 
-// End ends the scope while its instance goes on with a new one. It takes the steps of an instance's end: it cancels the
-// context and the timers, stops the children, and calls shutdown, which may be nil. limit bounds the wait for shutdown.
+// End closes the scope, and its instance continues with a new one. The steps are those of stopping an instance: it
+// cancels the context and the timers, stops the children, and calls shutdown, which may be nil. limit bounds the wait
+// for shutdown.
 func (s *Scope) End(cause error, shutdown func(), limit time.Duration) {
 	h := s.Host()
 	s.cancel(cause)

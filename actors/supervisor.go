@@ -27,8 +27,8 @@ type Supervisor struct {
 	whenEmpty func() // see Close
 }
 
-// NewSupervisor returns a supervisor without hosts. For other children that fail, it calls failed in the turn of the
-// supervisor.
+// NewSupervisor returns a supervisor without hosts. For other children that fail, it calls failed in the supervisor's
+// turn.
 func NewSupervisor(system *actor.ActorSystem, logger *slog.Logger, failed func(child *actor.PID, reason any)) *Supervisor {
 	s := &Supervisor{others: StopOnFailure(failed), system: system, logger: logger}
 	s.props = actor.PropsFromFunc(receive, actor.WithSupervisor(s),

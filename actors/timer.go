@@ -119,8 +119,8 @@ func (s *Scope) Every(period time.Duration, f func(context.Context)) (cancel fun
 	return a.cancel, nil
 }
 
-// Monitor implements vat.Monitor. watch starts to watch an object, and returns a function that ends that. It must call
-// lost at most once, on another goroutine.
+// Monitor implements vat.Monitor. watch starts watching an object, and returns a function that stops watching. It must
+// call lost at most once, on another goroutine.
 func (s *Scope) Monitor(watch func(lost func(error)) (stop func()), f func(context.Context, error)) (cancel func(), err error) {
 	a, err := s.newAlarm()
 	if err != nil {

@@ -41,7 +41,7 @@ type spawner struct {
 
 func (s spawner) Self() *actor.PID { return s.self }
 
-// Spawn makes a child that ends with the scope. The caller must call Begin or Start.
+// Spawn makes a child that stops with the scope. The caller must call Begin or Start.
 func (s *Scope) Spawn(cfg HostConfig) (*Host, error) {
 	parent, depth := s.Host(), 1
 	for p := parent; p != nil; p = p.Parent() {
@@ -204,8 +204,8 @@ func (s *Supervisor) lookup(id string) *Host {
 	return m.host
 }
 
-// Close stops all actors with err, and refuses new ones. Top-level actors are independent, so they stop at the same time.
-// Close does not wait: it calls done when the last actor has stopped. It may be called again.
+// Close stops all actors with err, and refuses new ones. Top-level actors are independent, so they stop at the same
+// time. Close does not wait: it calls done when the last actor has stopped. It may be called repeatedly.
 func (s *Supervisor) Close(err error, done func()) {
 	s.mu.Lock()
 	s.closed = err

@@ -11,12 +11,12 @@ import (
 	"github.com/vatwork/vatwork/vat/ref"
 )
 
-// An Actor is the handle of an actor's instance for itself. It is the [Parent] of the actor's children, and starts its
-// timers and monitors. All of these end with the instance, and the handle has no effect afterwards. For an object by key,
-// an instance lasts from its activation to its deactivation.
+// An Actor is an actor instance's handle to itself. It is the [Parent] of the actor's children, and starts its timers
+// and monitors. All of these stop with the instance, and the handle has no effect afterwards. A durable object's
+// instance lasts from its activation to its deactivation.
 //
 // An Actor is not a reference, and does not keep the actor alive: see [Self]. Its methods are safe for concurrent use.
-// The zero Actor acts like the handle of an instance that has ended.
+// The zero Actor acts like the handle of an instance that has stopped.
 type Actor struct{ scope *actors.Scope }
 
 // ActorOf returns the actor whose constructor, method or timer got ctx. It panics if ctx belongs to no actor.
@@ -32,7 +32,7 @@ var errZeroActor = errors.New("vat: the Actor is zero: use the one that the cons
 
 func (a Actor) spawnIn() (*Vat, *actors.Scope) { return a.Vat(), a.scope }
 
-// Vat returns the vat of the actor.
+// Vat returns the actor's vat.
 func (a Actor) Vat() *Vat {
 	if a.scope == nil {
 		return nil
@@ -48,7 +48,7 @@ func (a Actor) Name() string {
 	return a.scope.Host().Name()
 }
 
-// Context returns a context that ends with the instance, for goroutines that belong to it. context.Cause says why.
+// Context returns a context that is canceled when the instance stops, for its goroutines. context.Cause says why.
 func (a Actor) Context() context.Context {
 	if a.scope == nil {
 		ctx, cancel := context.WithCancelCause(context.Background())
@@ -59,24 +59,24 @@ func (a Actor) Context() context.Context {
 }
 
 // Stop stops the actor once the current method has returned, so its caller still gets the results. Queued calls fail,
-// and [Watch] reports reason, which may be nil. Use an [ErrorCode] if holders should recognize it. A method that has called
-// [Go] no longer counts as the current one: its context is canceled.
+// and [Watch] reports reason, which may be nil. Use an [ErrorCode] if holders should recognize it. A method that has
+// called [Go] no longer counts as the current one: its context is canceled.
 //
-// A worker of a pool restarts instead, and an object by key is deactivated.
+// A worker of a pool restarts instead, and a durable object is deactivated.
 func (a Actor) Stop(reason error) {
 	if a.scope != nil {
 		a.scope.Stop(reason)
 	}
 }
 
-// Do runs f as if it were a method of the actor: after the calls that wait already, and while no method runs except those
-// that have called Go. So a goroutine that a method has started can change the actor's state without a lock.
+// Do runs f as if it were a method of the actor: after already queued calls, and while no method runs except those that
+// have called Go. So a goroutine that a method has started can change the actor's state without a lock.
 //
-// Do does not wait for f. It reports false if the instance has ended. If the instance ends before f begins, f does not
-// run. A panic in f counts as one in a method.
+// Do does not wait for f. It reports false if the instance has stopped. If it stops before f starts, f does not run. A
+// panic in f counts as one in a method.
 //
-// While 65,536 functions are queued, Do waits for room. If the actor starts no call for 10 seconds meanwhile, Do logs an
-// error and reports false.
+// While 65,536 functions are queued, Do waits for room. If the actor starts no call for 10 seconds meanwhile, Do logs
+// an error and reports false.
 func (a Actor) Do(f func()) bool { return a.scope != nil && a.scope.Do(f) }
 
 var errNoCallback = errors.New("vat: the function of a timer or monitor is nil")
@@ -93,8 +93,8 @@ func (a Actor) After(d time.Duration, f func(ctx context.Context)) (cancel func(
 	return a.scope.After(d, f)
 }
 
-// Every is like [Actor.After], but runs f once each period. Ticks don't pile up: those that are due while the previous one
-// waits or runs are skipped.
+// Every is like [Actor.After], but runs f once each period. Ticks don't pile up: those that are due while the previous
+// one waits or runs are skipped.
 func (a Actor) Every(period time.Duration, f func(ctx context.Context)) (cancel func(), err error) {
 	switch {
 	case a.scope == nil:
@@ -108,10 +108,10 @@ func (a Actor) Every(period time.Duration, f func(ctx context.Context)) (cancel 
 }
 
 // Stop stops the actor that x refers to, with its children, and waits until it has shut down and its name is free. Its
-// running methods are canceled, its queued calls fail, and [Watch] reports reason, which may be nil. If ctx ends first,
-// the actor still stops. That is so if a method of the actor or of a descendant calls Stop, because it is canceled, too.
+// running methods are canceled, its queued calls fail, and [Watch] reports reason, which may be nil. The actor stops
+// even if ctx is done first, as happens when the caller is a method of the actor or of a descendant.
 //
-// Only the program that hosts an actor can stop it: holding a reference is no right to do so. For other programs, give the
+// Only the program that hosts an actor can stop it: holding a reference isn't enough. For other programs, give the
 // actor a method that calls [Actor.Stop]. Stopping an actor that has stopped is not an error.
 func Stop[C ref.Kind](ctx context.Context, v *Vat, x C, reason error) error {
 	h, err := actorAt(ctx, v, "Stop", x)
@@ -125,9 +125,9 @@ func Stop[C ref.Kind](ctx context.Context, v *Vat, x C, reason error) error {
 	return awaitActor(ctx, h.Broken())
 }
 
-// Restart replaces the instance of the actor that x refers to, and waits until the new one serves. Queued calls run on the
-// new instance. Its siblings are not affected, and the restart does not count against the actor's policy. As with [Stop],
-// the actor must be in this program.
+// Restart replaces the instance of the actor that x refers to, and waits until the new one is ready. Queued calls run
+// on the new instance. Its siblings are not affected, and the restart does not count against the actor's policy. As
+// with [Stop], the actor must be in this program.
 func Restart[C ref.Kind](ctx context.Context, v *Vat, x C) error {
 	h, err := actorAt(ctx, v, "Restart", x)
 	if err != nil {

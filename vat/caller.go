@@ -12,9 +12,9 @@ import (
 //
 //	ctx = vat.WithMetadata(ctx, "tenant", "7")
 //
-// A call keeps its metadata when a promise, a handoff or a tail call forwards it. Other calls that a
-// method makes do not inherit it. A call can have 64 keys and 8 KiB in all. With more, it fails. Peers
-// of level 1 neither get nor send metadata: see SetPeerMetadata.
+// A call keeps its metadata when a promise, a handoff or a tail call forwards it. Other calls that a method makes do
+// not inherit it. A call fails if it has more than 64 keys or 8 KiB in total. Two-party peers neither receive nor send
+// metadata: see SetPeerMetadata.
 func WithMetadata(ctx context.Context, key, value string) context.Context {
 	return engine.WithMetadata(ctx, key, value)
 }
@@ -24,9 +24,9 @@ func Metadata(ctx context.Context) map[string]string {
 	return mapOf(engine.Metadata(ctx))
 }
 
-// SetPeerMetadata adds metadata to all later calls by a peer of level 1, which cannot send metadata itself. ctx is the context of a method
-// that the peer called, for example to log in. A later SetPeerMetadata replaces the metadata, and the end of the connection removes it.
-// SetPeerMetadata fails for other peers, because they forward calls of third vats.
+// SetPeerMetadata adds metadata to all later calls by a two-party peer, which cannot send metadata itself. ctx is the
+// context of a method that the peer called, for example to log in. A later SetPeerMetadata replaces the metadata, and
+// disconnecting removes it. SetPeerMetadata fails for other peers, because they forward other vats' calls.
 func SetPeerMetadata(ctx context.Context, metadata map[string]string) error {
 	var pairs []string
 	for key, value := range metadata {
@@ -47,15 +47,15 @@ func mapOf(pairs []string) map[string]string {
 // A CallerInfo describes the vat whose session delivered a call.
 type CallerInfo struct {
 	ID   transport.VatID // "" if go-capnp called the method without a vat
-	Name string          // transport.Config.Name of that vat, which can choose any name
+	Name string          // the vat's transport.Config.Name, which is unverified
 }
 
 // Caller returns the vat whose session delivered a call, or this vat for its own calls. ctx is the
 // context of the method.
 //
-// Use it for logs and quotas, not for authorization: everybody who holds the capability may call. The
-// call can also come from a vat that forwarded it. In a handoff the first calls come from the
-// introducer, and later ones from the recipient.
+// Use it for logs and quotas, not for authorization: anyone who holds the capability may call. The call can also come
+// from a vat that forwarded it. In a handoff the first calls come from the introducer, and later ones from the
+// recipient.
 func Caller(ctx context.Context) CallerInfo {
 	id, name := engine.CallerOf(ctx)
 	return CallerInfo{transport.VatID(id), name}

@@ -12,28 +12,28 @@ import (
 
 // This file has what only programs with the code of capnpc-go need. docs/capnpc-go.md says how to mix it with that of vatgen.
 
-// ToClient returns a client for the same object as x, for the code of capnpc-go:
+// ToClient returns a client for the same object as x, for capnpc-go code:
 //
 //	old := oldgreeting.Greeter(vat.ToClient(v, greeter))
 //
 // The caller must release it. x can be of either kind. If v is nil, the client belongs to the vat that x came from.
 func ToClient[C ref.Kind](v *Vat, x C) capnp.Client { return engine.ToClient(v.engine(), x) }
 
-// FromClient returns a reference to the same object as c, a client of capnpc-go's code:
+// FromClient returns a reference to the same object as c, a capnpc-go client:
 //
 //	greeter := vat.FromClient[greeting.Greeter](v, capnp.Client(old))
 //
 // It takes ownership of c.
 func FromClient[C ref.Kind](v *Vat, c capnp.Client) C { return engine.ClientAs[C](v.local.Engine, c) }
 
-// ReadStruct sets x to a copy of from. from is a struct of capnpc-go's code, and x points to a zero struct of vatgen's code for the
-// same schema. v may be nil if the struct has no references.
+// ReadStruct sets x to a copy of from. from is a capnpc-go struct, and x points to a zero vatgen struct for the same
+// schema. v may be nil if the struct has no references.
 func ReadStruct[S ~capnp.StructKind](v *Vat, from S, x ref.Struct) error {
 	//lint:ignore SA1019 It is deprecated for programs, in favor of this function.
 	return ref.ReadStruct(v.engine(), capnp.Struct(from), x)
 }
 
-// WriteStruct copies x to a struct of capnpc-go's code. It is the reverse of ReadStruct.
+// WriteStruct copies x to a capnpc-go struct. It is the reverse of ReadStruct.
 func WriteStruct[S ~capnp.StructKind](v *Vat, x ref.Struct, to S) error {
 	//lint:ignore SA1019 It is deprecated for programs, in favor of this function.
 	return ref.WriteStruct(v.engine(), x, capnp.Struct(to))
@@ -47,9 +47,8 @@ func (v *Vat) engine() *engine.Engine {
 	return v.local.Engine
 }
 
-// TailCall ends a method with a call on another capability, whose results become the results of the
-// method. method is the generated method of the client, as a method expression. params sets the
-// parameters:
+// TailCall finishes a method with a call on another capability, whose results become the results of the method. method
+// is the generated method of the client, as a method expression. params sets the parameters:
 //
 //	func (b bank) Open(ctx context.Context, call Bank_open) error {
 //		return vat.TailCall(ctx, call, b.branch, Branch.Open, func(p Branch_open_Params) error { ... })
@@ -74,10 +73,10 @@ func (v *Vat) engine() *engine.Engine {
 //	}
 //	return results.SetAccount(answer.Account().AddRef())
 //
-// ctx and call are the arguments of the method, which must not have allocated its results. The method
-// has to return the error of TailCall: the error of params, or nil as soon as the call is sent, so
-// that the object can begin its next call at once. The caller of the method gets the results or the
-// error of the call unchanged. If the caller gives up, the call is canceled.
+// ctx and call are the arguments of the method, which must not have allocated its results. The method has to return the
+// error of TailCall: the error of params, or nil as soon as the call is sent, so that the object can begin its next
+// call at once. The caller of the method gets the results or the error of the call unchanged. If the caller cancels,
+// the call is canceled.
 //
 // If the call goes to another vat, its results go from there to the caller directly, unless one of
 // the two vats does not support that. The caller can pipeline calls on them as usual.

@@ -21,7 +21,7 @@ type Directory interface {
 	Addresses(transport.VatID) []string
 }
 
-// Config has the settings of a vat. New copies it. Only Network is required.
+// Config configures a vat. New copies it. Only Network is required.
 type Config struct {
 	// Network connects the vat to others, for example transport.ListenTLS. After New has succeeded,
 	// the vat owns it, and Close closes it.
@@ -31,62 +31,61 @@ type Config struct {
 	// or come with a handoff.
 	Directory Directory
 
-	// Offer is the bootstrap capability: the object that every connecting vat gets. Without one, peers only get the objects that this
-	// vat passes to them.
+	// Offer is the bootstrap capability: the object that every connecting vat gets. Without one, peers only get the
+	// objects that this vat passes to them.
 	Offer ref.Object
 
-	// OfferBy replaces Offer if making the object needs the vat, as Spawn does. New calls it once, before the first peer is served,
-	// and returns its error.
+	// OfferBy replaces Offer if making the object needs the vat, as Spawn does. New calls it once, before the first
+	// peer is served, and returns its error.
 	OfferBy func(*Vat) (ref.Object, error)
 
-	// OfferFor replaces Offer if each peer gets an object of its own, so that methods know who calls. It may return null. peer has
-	// proven its id, unless peer.IsTwoParty. A peer that asks again gets the same object as long as it holds it. OfferFor must not
-	// block or call the vat.
+	// OfferFor replaces Offer if each peer gets its own object, so that methods know their caller. It may return null.
+	// peer is authenticated, unless peer.IsTwoParty. A peer that asks again gets the same object as long as it holds
+	// it. OfferFor must not block or call the vat.
 	OfferFor func(peer transport.VatID) ref.Object
 
 	// EarlyReturn lists the methods that may return promises before they run.
 	EarlyReturn []EarlyReturn
 
-	// ForwardCalls applies to calls of peers on a promise of this vat that resolves to an object in
-	// another vat. If it is set, the results go from that vat to the caller directly. Otherwise
-	// they come back through this vat. See "Call forwarding" in the documentation of the package.
+	// ForwardCalls applies to peers' calls on a promise of this vat that resolves to an object in another vat. If it is
+	// set, the results go from that vat to the caller directly. Otherwise they come back through this vat. See "Call
+	// forwarding" in the package documentation.
 	ForwardCalls bool
 
-	// ServerInterceptors surround the methods of the objects of this vat, and ClientInterceptors the calls
-	// that it sends. The first one surrounds the others.
+	// ServerInterceptors wrap incoming calls, and ClientInterceptors wrap outgoing calls. The first one is outermost.
 	ServerInterceptors []ServerInterceptor
 	ClientInterceptors []ClientInterceptor
 
 	// CallHooks are called for each call that this vat sends, in this order, before ClientInterceptors.
 	CallHooks []CallHook
 
-	// Schemas registers the schemas that the vat shows to everybody who can call its objects. Tools such as `vatnode call` need
-	// them to call methods by name. Use the generated function RegisterSchema. See also Vat.AddSchemas.
+	// Schemas registers the schemas that the vat exposes to anyone who can call its objects. Tools such as
+	// `vatnode call` need them to call methods by name. Use the generated RegisterSchema. See also Vat.AddSchemas.
 	Schemas []func(*schemas.Registry)
 
 	// HideSchemas hides the schemas, and even which interfaces an object has.
 	HideSchemas bool
 
-	// Limits bounds what peers and local code can make the vat hold. Zero fields have the values of
-	// DefaultLimits.
+	// Limits caps the resources that peers and local code can use. Zero fields default to DefaultLimits.
 	Limits Limits
 
 	// TwoParty applies to connections of ServeTwoParty and DialTwoParty. Only its Limits and Wrap
 	// are used.
 	TwoParty transport.Config
 
-	// Logger gets the faults of peers and of the vat. nil means slog.Default.
+	// Logger logs peers' errors and the vat's own. nil means slog.Default.
 	Logger *slog.Logger
 
-	// OnHandoff is called each time this vat has tried to pick up a capability of a third vat. It must
-	// not block. nil means none.
+	// OnHandoff is called each time this vat has tried to accept a handoff from a third vat. It must not block. nil
+	// means none.
 	OnHandoff func(HandoffEvent)
 
 	// Tap is called for each RPC message that is sent or received, in order for each peer and
 	// direction. It must not block or call the vat. nil means none.
 	Tap func(TapEvent)
 
-	// Programs with the code of capnpc-go set one of these in place of Offer, OfferBy or OfferFor. The vat takes ownership of the client.
+	// Programs using capnpc-go code set one of these in place of Offer, OfferBy or OfferFor. The vat takes ownership of
+	// the client.
 	Bootstrap    capnp.Client
 	Serve        func(*Vat) (capnp.Client, error)
 	BootstrapFor func(peer transport.VatID) capnp.Client

@@ -21,8 +21,8 @@ import (
 type EarlyReturn struct {
 	Interface uint64 // the generated constant, such as Greeter_TypeID
 	Method    uint16 // the number after @ in the schema
-	// Caps has the path of each capability in the results: the indexes of pointer fields, from the
-	// root. If the only field is a capability, Caps is {{0}}.
+	// Caps lists the path of each capability in the results: the indexes of pointer fields, from the root. If the only
+	// field is a capability, Caps is {{0}}.
 	Caps [][]uint16
 }
 

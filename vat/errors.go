@@ -9,15 +9,16 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 )
 
-// ErrClosed is the error of a call made after its own vat has closed: errors.Is(err, vat.ErrClosed). Retrying does not help. Calls
-// that were in flight fail as disconnected, because they may have run, and errors.Is finds ErrClosed, too.
+// ErrClosed is the error of a call made after its own vat has closed: errors.Is(err, vat.ErrClosed). Retrying does not
+// help. Calls that were in flight fail as disconnected, because they may have run, and errors.Is finds ErrClosed, too.
 var ErrClosed error = rpc.ErrClosed
 
-// ErrReturned is the cause of a method's context after the method has returned. Streaming calls that the method made with this context continue.
+// ErrReturned is the context.Cause of a method's context after the method has returned. Streaming calls that the method
+// made with this context continue.
 var ErrReturned = engine.ErrReturned
 
-// An ErrorCode is an error that callers in other vats can recognize. Methods and interceptors return it, or wrap it with
-// %w, and callers find it with errors.Is:
+// An ErrorCode is an error that callers in other vats can recognize. Methods and interceptors return it, or wrap it
+// with %w, and callers find it with errors.Is:
 //
 //	const NotFound vat.ErrorCode = "not found"
 //
@@ -28,13 +29,13 @@ var ErrReturned = engine.ErrReturned
 // Codes with the same text are equal. An error can have several codes.
 type ErrorCode string
 
-// Deadlock is the code of a call that fails because methods wait for each other in a cycle, in one vat or across several.
-// The call has not begun. Its text names the cycle:
+// Deadlock is the code of a call that fails because methods wait for each other in a cycle, in one vat or across
+// several. The call never started. The error message names the cycle:
 //
 //	deadlock: a.transfer (node one) -> b.transfer (node two) -> a
 //
-// A method counts as waiting for the calls that it makes with its context, or with a context that ends with that one.
-// To avoid the deadlock, one of the methods has to call [Go] before it waits.
+// A method counts as waiting for the calls that it makes with its context, or with one that is canceled with it. To
+// avoid the deadlock, one of the methods has to call [Go] before it waits.
 const Deadlock ErrorCode = engine.Deadlock
 
 // Deadlocks returns how many calls on the vat's objects have failed with [Deadlock].
@@ -52,8 +53,8 @@ func CodeOf(err error) ErrorCode {
 	return ErrorCode(text)
 }
 
-// ReasonOf returns the text of err. For the error of a call, this is the text that the method returned, without the names of the method and
-// its host. Show it to users, and log err itself.
+// ReasonOf returns the text of err. For the error of a call, this is the text that the method returned, without the
+// names of the method and its host. Show it to users, and log err itself.
 func ReasonOf(err error) string {
 	if e, ok := errors.AsType[*engine.CallError](err); ok {
 		return e.Cause.Error()
@@ -61,11 +62,12 @@ func ReasonOf(err error) string {
 	return err.Error()
 }
 
-// WithDetail returns an error that wraps err and carries data for the program that gets it. The data can be anything, such as JSON or a
-// Cap'n Proto message. The id tells its kind: make one with `vatgen id`. The data is sent as an Exception.Detail of rpc.capnp, so
-// programs with the C++ library can send and read it, too.
+// WithDetail returns an error that wraps err and carries data for the caller. The data can be anything, such as JSON or
+// a Cap'n Proto message. The id identifies its type: create one with `vatgen id`. The data is sent as an
+// Exception.Detail of rpc.capnp, so programs using the C++ library can send and read it, too.
 //
-// Callers in other vats get the first 16 details of an error, with at most 16 KiB in all. Each ErrorCode counts as one.
+// Callers in other vats get the first 16 details of an error, with at most 16 KiB in total. Each ErrorCode counts as
+// one.
 func WithDetail(err error, id uint64, data []byte) error {
 	if err == nil {
 		return nil
@@ -82,7 +84,8 @@ type detailed struct {
 func (d detailed) Unwrap() error                    { return d.error }
 func (d detailed) Detail() (id uint64, data []byte) { return d.id, d.data }
 
-// DetailOf returns the data that WithDetail added to err, or to an error that it wraps. It reports false if there is none with that id.
+// DetailOf returns the data that WithDetail added to err, or to an error that it wraps. It reports false if there is
+// none with that id.
 func DetailOf(err error, id uint64) (data []byte, ok bool) {
 	for _, d := range engine.DetailsOf(err) {
 		if d.ID == id {
@@ -92,15 +95,14 @@ func DetailOf(err error, id uint64) (data []byte, ok bool) {
 	return nil, false
 }
 
-// LostVat returns the vat whose loss made a call fail as disconnected, because its session has ended or it cannot be reached. It need not be
-// the host of the object: other vats may have forwarded the call. LostVat reports false for other errors, and for losses reported by an
-// older vat.
+// LostVat returns the vat whose loss made a call fail as disconnected, because its session closed or it cannot be
+// reached. It need not be the host of the object: other vats may have forwarded the call. LostVat reports false for
+// other errors, and for losses reported by an older vat.
 func LostVat(err error) (id transport.VatID, ok bool) {
 	data, ok := DetailOf(err, rpc.LostID)
 	return transport.VatID(data), ok
 }
 
-// TraceOf returns the trace that came with an exception, or "". The vat in which the exception
-// arose sends one if the error of the method, or an error that it wraps, has a method Trace()
-// string.
+// TraceOf returns the trace that came with an exception, or "". The originating vat sends one if the method's error, or
+// an error that it wraps, has a method Trace() string.
 func TraceOf(err error) string { return engine.TraceOf(err) }

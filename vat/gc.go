@@ -4,11 +4,11 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/engine"
 )
 
-// SetForcedGC says whether the vats of this process may start garbage collections. By default they do, so that references that the
-// program has forgotten don't keep objects alive in other vats:
-//   - 5 seconds after new references were made. These collections take at most a hundredth of one processor's time.
+// SetForcedGC sets whether this process's vats may trigger garbage collections. By default they do, so that references
+// that the program has dropped don't keep objects alive in other vats:
+//   - 5 seconds after new references were made. These collections take at most 1% of one CPU.
 //   - at once when more than 16,384 references are held, and twice as many as after the last collection.
 //
-// Switch them off if your program controls garbage collection itself. Then release every reference, including those in
-// parameters. A forgotten one lives until Go's next collection, and calls fail if too many of them reach Limits.Exports.
+// Turn them off if your program controls garbage collection itself. Then release every reference, including those in
+// parameters. A dropped one lives until Go's next collection, and calls fail if too many of them reach Limits.Exports.
 func SetForcedGC(enabled bool) { engine.SetForcedGC(enabled) }

@@ -290,12 +290,12 @@ func unconfirmed(err error) error {
 type Narrowed struct {
 	ID      string            // a secret, for Vat.RevokeNarrowed
 	By      transport.VatID   // the vat that called Narrow
-	Holders []transport.VatID // peers that hold it, or a reference that they got from it
-	Methods []string          // as By has named them; none means all
+	Holders []transport.VatID // peers that hold it, or a reference obtained through it
+	Methods []string          // as named by By; empty means all
 	Expires time.Time         // zero means never
 }
 
-// Narrowed returns the narrowed references that v checks, in the order of their ids.
+// Narrowed returns the narrowed references that v checks, sorted by ID.
 func (v *Vat) Narrowed() (all []Narrowed) {
 	_, holders := v.holders()
 	v.local.Loop.Run(func() {
@@ -314,7 +314,8 @@ func (v *Vat) Narrowed() (all []Narrowed) {
 	return all
 }
 
-// RevokeNarrowed is like Grant.Revoke, for the vat that checks the reference. It reports whether there was one with this id.
+// RevokeNarrowed is like Grant.Revoke, for the vat that checks the reference. It reports whether there was one with
+// this id.
 func (v *Vat) RevokeNarrowed(id string) (found bool) {
 	if err := v.awaitSettled(context.Background(), func(settled func(error)) { found = v.revokeGuard(id, settled) }); err != nil {
 		v.log.Warn("a narrowed reference was revoked", "err", err)

@@ -10,10 +10,10 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/turns"
 )
 
-// A HandoffEvent is the end of a handoff, as its recipient sees it.
+// A HandoffEvent is the outcome of a handoff, as its recipient sees it.
 type HandoffEvent struct {
 	Introducer transport.VatID // the vat that passed the capability on
-	Host       transport.VatID // the vat that has the object
+	Host       transport.VatID // the vat that hosts the object
 	Nonce      [16]byte        // identifies the handoff in its messages, see package trace
 	Began, At  time.Time
 	Err        error // why calls do not go to the host; nil if they do
@@ -44,14 +44,14 @@ func (v *Vat) onHandoff(report func(HandoffEvent)) func(*rpc.Contact, *rpc.CallC
 	}
 }
 
-// Handoffs counts the handoffs to a vat by how they ended.
+// Handoffs counts a vat's incoming handoffs by outcome.
 type Handoffs struct {
 	Accepted uint64 // their calls go to the host
 	Vine     uint64 // the host could not be reached, or refused: their calls still go through the introducer
-	Broken   uint64 // neither way worked: their calls fail
+	Broken   uint64 // both routes failed: their calls fail
 }
 
-// Handoffs returns how the handoffs to v have ended so far.
+// Handoffs returns the outcomes of v's incoming handoffs.
 func (v *Vat) Handoffs() (h Handoffs) {
 	v.local.Loop.Run(func() {
 		n := v.core.Handoffs()
@@ -60,7 +60,7 @@ func (v *Vat) Handoffs() (h Handoffs) {
 	return h
 }
 
-// IntroducersOf returns the vats that have introduced peer to an object of v which peer has yet to pick up. A
+// IntroducersOf returns the vats that have introduced peer to an object of v which peer has yet to accept. A
 // transport.Config.Admit can use it to let such peers connect.
 func (v *Vat) IntroducersOf(peer transport.VatID) (all []transport.VatID) {
 	v.local.Loop.Run(func() {

@@ -10,36 +10,37 @@ import (
 
 // Error codes of calls with an idempotency key: see [WithIdempotencyKey].
 const (
-	// KeyReused means that an earlier call of the method had the same key and other arguments. The method did not run.
+	// KeyReused means that an earlier call of the method had the same key but different arguments. The method did not
+	// run.
 	KeyReused ErrorCode = "the idempotency key was used with other arguments"
-	// KeyUnsupported means that the object, a node on the way, or the method can't deduplicate the call. The attempt has
-	// stored nothing, but an earlier one may have.
+	// KeyUnsupported means that the object, an intermediate node, or the method can't deduplicate the call. The attempt
+	// has stored nothing, but an earlier one may have.
 	KeyUnsupported ErrorCode = "the call can't have an idempotency key"
 )
 
-// WithIdempotencyKey returns a context whose calls on objects by key take effect at most once, however often they are
+// WithIdempotencyKey returns a context whose calls on durable objects take effect at most once, however often they are
 // repeated:
 //
 //	err := saved.At[bank.Account](node, "account", "alice").Deposit(vat.WithIdempotencyKey(ctx, paymentID), 100)
 //
-// The object commits the method's writes together with its results or its error. A later call of the same method on
-// the same object with the same key gets that outcome, and the method doesn't run. With other arguments it fails as
+// The object commits the method's writes together with its results or its error. A later call of the same method on the
+// same object with the same key gets that outcome, and the method doesn't run. With different arguments it fails as
 // [KeyReused]. Keys have 1 to 256 bytes, and are kept for saved.ServeOptions.IdempotencyAge. All callers of an object
 // share them, so use keys that others can't guess if the results are confidential.
 //
-// Other objects, and nodes of releases without idempotency keys, never get such a call: it fails as [KeyUnsupported].
+// Other objects, and older nodes without idempotency keys, never get such a call: it fails as [KeyUnsupported].
 // docs/keys.md lists what a method can't do when its call has a key.
 func WithIdempotencyKey(ctx context.Context, key string) context.Context {
 	return WithMetadata(ctx, idempotency.MetadataKey, cmp.Or(key, idempotency.EmptyKey))
 }
 
-// RetryWithKey is like [Retry], for calls on objects by key that must not take effect twice. Each attempt gets a
+// RetryWithKey is like [Retry], for calls on durable objects that must not take effect twice. Each attempt gets a
 // context with the same new idempotency key:
 //
 //	err := vat.RetryWithKey(ctx, func(ctx context.Context) error { return account.Deposit(ctx, 100) })
 //
 // f may call each method of an object once, with the same arguments in every attempt: see [WithIdempotencyKey].
-// RetryWithKey gives up after five minutes at the latest. If it gives up, the call may have taken effect.
+// RetryWithKey gives up after at most five minutes. If it gives up, the call may have taken effect.
 func RetryWithKey(ctx context.Context, f func(ctx context.Context) error) error {
 	ctx, cancel := context.WithTimeout(WithIdempotencyKey(ctx, idempotency.RetryPrefix+rand.Text()), idempotency.RetryFor)
 	defer cancel()

@@ -10,12 +10,12 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/peers"
 )
 
-// A Session describes the session of a vat with a peer.
+// A Session describes a vat's session with a peer.
 type Session struct {
 	Peer   transport.VatID
 	Name   string // of its actor, as in Vat.Tree
 	IsOpen bool   // there is a connection, or was until recently
-	Queued int    // bytes that wait to be sent
+	Queued int    // bytes waiting to be sent
 
 	Sent, Received uint64 // calls, so far
 	Usage          []Usage
@@ -27,8 +27,7 @@ type Usage struct {
 	Used, Max int
 }
 
-// Sessions returns the sessions of the vat, in the order of their peers. Unlike Tree, it is quick even if they have many
-// entries.
+// Sessions returns the vat's sessions, sorted by peer. Unlike Tree, it is quick even if they have many entries.
 func (v *Vat) Sessions() (all []Session) {
 	v.local.Loop.Run(func() {
 		for _, s := range v.core.Sessions() {
@@ -45,8 +44,8 @@ func (v *Vat) Sessions() (all []Session) {
 	return all
 }
 
-// Entries returns the actors of the session with peer, as Tree does, but at most max of them. The ones with the most waiting
-// calls come first.
+// Entries returns the actors of the session with peer, as Tree does, but at most max of them. The ones with the most
+// waiting calls come first.
 func (v *Vat) Entries(peer transport.VatID, max int) (all []Node) {
 	v.local.Loop.Run(func() {
 		for _, s := range v.core.Sessions() {
@@ -61,18 +60,18 @@ func (v *Vat) Entries(peer transport.VatID, max int) (all []Node) {
 	return all
 }
 
-// An Object describes an object that Spawn has made.
+// An Object describes an object created by Spawn.
 type Object struct {
 	Name  string // as in Vat.Tree
 	State string // starting, serving, restarting, stopping or stopped
-	Calls Usage  // calls that run or wait
+	Calls Usage  // running or queued calls
 
-	// Blocked is how long the running method has kept the next call waiting, in whole seconds. If that is long, the method waits for
-	// something without having called Go, and holds up all other calls on the object.
+	// Blocked is how long the running method has kept the next call waiting, in whole seconds. If that is long, the
+	// method is waiting without having called Go, and blocks all other calls on the object.
 	Blocked time.Duration
 }
 
-// Objects yields the objects that Spawn has made, in no order. Unlike Tree, it makes no list of them.
+// Objects yields the objects created by Spawn, unordered. Unlike Tree, it doesn't build a list.
 func (v *Vat) Objects() iter.Seq[Object] {
 	return func(yield func(Object) bool) {
 		for _, h := range v.supervisor.Hosts() {

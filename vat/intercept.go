@@ -14,8 +14,8 @@ import (
 	"github.com/vatwork/vatwork/vat/ref"
 )
 
-// A ServerInterceptor surrounds the methods of objects: for authorization, logging or metrics. next runs
-// the method, and returns its error:
+// A ServerInterceptor wraps incoming calls, for authorization, logging or metrics. next runs the method, and returns
+// its error:
 //
 //	func logged(ctx context.Context, call vat.ServerCall, next func(context.Context) error) error {
 //		err := next(ctx)
@@ -23,25 +23,24 @@ import (
 //		return err
 //	}
 //
-// An interceptor that does not call next refuses the call: the caller gets its error. It runs on the
-// goroutine of the method, so the next call on the object waits for it, too. ctx is the context of the
-// method: Caller and Metadata work with it. Of several interceptors, the first one surrounds the
-// others.
+// An interceptor that does not call next refuses the call: the caller gets its error. It runs on the method's
+// goroutine, so the next call on the object waits for it, too. ctx is the context of the method: Caller and Metadata
+// work with it. The first interceptor is outermost.
 //
 // Config.ServerInterceptors applies to all objects of a vat, and the option [Intercepted] to one. They see
 // each call that a vat delivers, whichever vat it comes from. They do not see:
 //   - calls that the vat forwards, through a promise, a handoff or a Relay
-//   - calls of local code on a client made by ..._ServerToClient: go-capnp delivers them without the vat. Objects
+//   - local calls on a client made by ..._ServerToClient: go-capnp delivers them without the vat. Objects
 //     made by Spawn have no such calls.
 //   - methods that the object does not have, and calls of Vat.Watch
 //   - calls on clients that are not objects, such as clients of a connection made by go-capnp's own package rpc.
 //
-// A method that ends in a TailCall returns nil before the results are there.
+// A method that ends in a TailCall returns nil before the results arrive.
 type ServerInterceptor func(ctx context.Context, call ServerCall, next func(context.Context) error) error
 
 // A ServerCall describes a call to a ServerInterceptor.
 type ServerCall struct {
-	Method capnp.Method // with the names that it has in the schema
+	Method capnp.Method // includes the names from the schema
 
 	call engine.Served
 }
@@ -53,19 +52,21 @@ func (c ServerCall) Args() capnp.Struct { return gocapnp.Args(c.call) }
 // for other vats.
 func (c ServerCall) Go() { c.call.Go() }
 
-// A CallHook is called before each call is sent: for metadata, logging or metrics. It returns the context to send the call with, and a
-// function that is called when the call has ended, with its error or nil. The function must not block, and may be nil:
+// A CallHook is called before each call is sent: for metadata, logging or metrics. It returns the context to send the
+// call with, and a function that is called when the call finishes, with its error or nil. The function must not block,
+// and may be nil:
 //
 //	func logged(ctx context.Context, call vat.ClientCall) (context.Context, func(error)) {
 //		return ctx, func(err error) { slog.Info("call ended", "method", call.Method.MethodName, "err", err) }
 //	}
 //
-// The function gets nil for a tail call that was sent. Config.CallHooks applies to the same calls as Config.ClientInterceptors.
+// The function gets nil for a tail call that was sent. Config.CallHooks applies to the same calls as
+// Config.ClientInterceptors.
 type CallHook func(ctx context.Context, call ClientCall) (context.Context, func(error))
 
-// A ClientInterceptor surrounds the sending of calls: to refuse or repeat them. It slows down calls of vatgen's code, because it works
-// with answers of go-capnp: use a [CallHook] where that is enough. next sends the call, and returns at once with an answer that gets the
-// results later. [OnDone] tells how the call ended:
+// A ClientInterceptor wraps outgoing calls, and can reject or retry them. It slows down calls from vatgen code, because
+// it uses go-capnp answers: use a [CallHook] where that is enough. next sends the call, and returns at once with an
+// answer that gets the results later. [OnDone] reports the outcome:
 //
 //	func logged(ctx context.Context, call vat.ClientCall, next vat.Sender) (*capnp.Answer, capnp.ReleaseFunc) {
 //		answer, release := next(ctx)
@@ -73,10 +74,9 @@ type CallHook func(ctx context.Context, call ClientCall) (context.Context, func(
 //		return answer, release
 //	}
 //
-// An interceptor runs on the goroutine of the caller, and before the generated method returns. So calls are
-// sent in the order in which their interceptors call next. An interceptor that waits delays its caller, and
-// other calls can overtake the call. To refuse a call, it returns capnp.ErrorAnswer. Of several
-// interceptors, the first one surrounds the others.
+// An interceptor runs on the caller's goroutine, before the generated method returns. So calls are sent in the order in
+// which their interceptors call next. An interceptor that waits delays its caller, and other calls can overtake the
+// call. To refuse a call, it returns capnp.ErrorAnswer. The first interceptor is outermost.
 //
 // An interceptor can call next again, for a retry, when the first answer has an error. Then the function that sets
 // the parameters runs again: it must pass a new client from AddRef each time. The interceptor has to release
@@ -92,7 +92,7 @@ type Sender = func(context.Context) (*capnp.Answer, capnp.ReleaseFunc)
 
 // A ClientCall describes a call to a CallHook or ClientInterceptor.
 type ClientCall struct {
-	Method capnp.Method // with the names that it has in the schema
+	Method capnp.Method // includes the names from the schema
 
 	// IsTail is true for a TailCall. Its results go to the caller of the method. So next can be called only
 	// once. Its answer has no results, and an error only if the call was not sent.
@@ -102,13 +102,13 @@ type ClientCall struct {
 	Stream *Stream
 }
 
-// A Stream stands for the streaming calls on a capability: calls of methods that return stream in the schema.
+// A Stream identifies the streaming calls on a capability: calls of methods that return stream in the schema.
 type Stream = engine.Stream
 
-// OnDone calls f once when the call behind answer has ended, with the error of the call or nil. f may run on
-// any goroutine, even before OnDone returns. It must not block: results of other calls may wait for it.
+// OnDone calls f once when the call behind answer finishes, with the call's error or nil. f may run on any goroutine,
+// even before OnDone returns. It must not block: results of other calls may wait for it.
 //
-// OnDone starts a goroutine unless the call has already ended.
+// OnDone starts a goroutine unless the call has already finished.
 func OnDone(answer *capnp.Answer, f func(err error)) {
 	if f == nil {
 		panic("vat: OnDone: the function is nil")
@@ -120,7 +120,7 @@ func OnDone(answer *capnp.Answer, f func(err error)) {
 // through the interceptors of the vat. Calls on references in the results go only through the interceptors of
 // the vat. Whoever the new reference is passed to gets x, without the interceptors.
 //
-// If x is a client of capnpc-go's code, Intercept takes ownership of it, and the caller must release the new one. Client.Resolve
+// If x is a capnpc-go client, Intercept takes ownership of it, and the caller must release the new one. Client.Resolve
 // and names.Ready do not wait on the new client: call them on x first.
 func Intercept[C ref.Kind](v *Vat, x C, interceptors ...ClientInterceptor) C {
 	if hasNil(interceptors) {
@@ -133,7 +133,7 @@ func Intercept[C ref.Kind](v *Vat, x C, interceptors ...ClientInterceptor) C {
 	return engine.InterceptedAs[C](v.local.Engine, v.local.Intercept(engine.IntoClient(v.local.Engine, x), around))
 }
 
-// Intercepted adds interceptors to an object. They run after the interceptors of the vat.
+// Intercepted adds interceptors to an object. They run after the vat's interceptors.
 func Intercepted(interceptors ...ServerInterceptor) SpawnOption {
 	if hasNil(interceptors) {
 		panic("vat: Intercepted: an interceptor is nil")

@@ -11,12 +11,12 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/session"
 )
 
-// Limits bound what peers and local code can make a vat hold. Each comment says what the limit counts, what happens
-// beyond it, and the default, which zero means.
+// Limits caps the resources that peers and local code can use in a vat. Each comment says what the limit counts, what
+// happens beyond it, and the default. A zero field uses the default.
 //
-// "overloaded" means that a call fails with an exception of that type, which names the limit. "Abort" means that the session
-// ends, and the peer learns the limit. [Vat.Exceeded] counts both. transport.Limits has the limits for messages and
-// handshakes.
+// "overloaded" means that a call fails with an exception of that type, which names the limit. "Abort" means that the
+// session closes, and the peer is told why. [Vat.Exceeded] counts both. transport.Limits has the limits for messages
+// and handshakes.
 type Limits struct {
 	// To and from one peer, at a time.
 	Questions    int // outstanding calls to the peer; beyond: overloaded, or Abort at twice as many third-party answers. 65,536
@@ -68,9 +68,8 @@ func (l Limits) Validate() error {
 	return nil
 }
 
-// Exceeded returns how often each limit refused something or ended a session. The keys are the
-// names of the fields in Limits or transport.Limits. "refused Accepts" is how often a vat asked for
-// a provision meant for another vat.
+// Exceeded returns how often each limit refused something or closed a session. The keys are the names of the fields in
+// Limits or transport.Limits. "refused Accepts" is how often a vat asked for a provision meant for another vat.
 func (v *Vat) Exceeded() (counts map[string]uint64) {
 	v.local.Loop.Run(func() { counts = maps.Clone(v.core.Exceeded()) })
 	if n := v.local.Refused(); n > 0 {

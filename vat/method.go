@@ -7,21 +7,23 @@ import (
 	"github.com/vatwork/vatwork/vat/ref"
 )
 
-// Go lets the next call on an object begin. ctx is the context of the running method. Call Go before a method waits for other
-// objects: otherwise all other calls on its object wait until it returns.
+// Go lets the next call on an object begin. ctx is the context of the running method. Call Go before a method waits for
+// other objects: otherwise all other calls on its object wait until it returns.
 func Go(ctx context.Context) { engine.Go(ctx) }
 
-// Tail returns a context for the call that ends a method. ctx is the context of the method:
+// Tail returns a context for a method's tail call. ctx is the context of the method:
 //
 //	func (d desk) Greet(ctx context.Context, name string) (string, error) {
 //		return d.colleague.Greet(vat.Tail(ctx), name)
 //	}
 //
-// The results of the call go to the method's caller directly, even from another vat, and the object is free for its next call at once. The
-// method must return what it gets, which are zero values as a rule. Both methods need the same results in the schema.
+// The results of the call go to the method's caller directly, even from another vat, and the object is free for its
+// next call at once. The method must return the call's return values, normally zero. Both methods need the same results
+// in the schema.
 func Tail(ctx context.Context) context.Context { return engine.Tail(ctx) }
 
-// ReturnEarly returns the references in the results of a method before the method has the other results. Calls on them need not wait then:
+// ReturnEarly returns the references in the results of a method before the method has the other results. Calls on them
+// then start sooner:
 //
 //	func (p printer) Print(ctx context.Context, text string) (printing.Job, uint32, error) {
 //		job := printing.NewJob(&job{})
@@ -32,11 +34,12 @@ func Tail(ctx context.Context) context.Context { return engine.Tail(ctx) }
 //		return job, pages, err
 //	}
 //
-// refs has the references of the results, in the order of the schema. Leave out references that are not known yet, or pass null: calls on them
-// wait for the end of the method. The method has to return the same references at its end. If it fails, later calls on them fail, too.
+// refs lists the results' references in schema order. Leave out references that are not known yet, or pass null: calls
+// on them wait until the method returns. It must then return the same references. If it fails, later calls on them
+// fail, too.
 //
-// If the results are a struct with a name, callers get its references early from the generated method that ends in Early, such as
-// BuyEarly.
+// If the results are a named struct, callers get its references early from the generated method that ends in Early,
+// such as BuyEarly.
 func ReturnEarly(ctx context.Context, refs ...ref.Object) error {
 	return engine.Early(ctx, engine.RefsIn(refs))
 }
@@ -45,24 +48,25 @@ func ReturnEarly(ctx context.Context, refs ...ref.Object) error {
 //
 //	err := news.Subscribe(ctx, vat.Self[ticker.Subscriber](ctx))
 //
-// An object that keeps the reference ends only when it is stopped, because there is always a reference to it.
+// An object that keeps the reference is never released, so it lives until it is stopped.
 func Self[C ref.Kind](ctx context.Context) C { return engine.As[C](nil, engine.Self(ctx)) }
 
-// GoUntilShutdown lets the next call on an object begin, as [Go] does, and returns a context that ends with ctx or when Vat.Shutdown
-// begins. ctx is the context of a method.
+// GoUntilShutdown lets the next call on an object begin, as [Go] does, and returns a context that is canceled with ctx
+// or when Vat.Shutdown begins. ctx is the context of a method.
 //
-// Use it in methods that run as long as their clients want, such as subscriptions. Otherwise Shutdown would wait for them in vain:
+// Use it in methods that run as long as their clients want, such as subscriptions. Otherwise Shutdown would block on
+// them:
 //
 //	func (f feed) Subscribe(ctx context.Context, subscriber feeds.Subscriber) error {
 //		ctx = vat.GoUntilShutdown(ctx)
 //		return f.notify(ctx, subscriber)
 //	}
 //
-// Like every context of an actor's method, it also ends when the actor restarts or stops.
+// Like any actor method's context, it is also canceled when the actor restarts or stops.
 //
 // After that, calls with the context fail as disconnected, and context.Cause returns an error of that type. The method
-// should return this error, so that its caller knows to subscribe again. A live reference (see package names) leads the
-// caller to the next host.
+// should return this error, so that its caller knows to subscribe again. A reconnecting reference (see package names)
+// takes the caller to the next host.
 func GoUntilShutdown(ctx context.Context) context.Context {
 	until, cancel := engine.UntilShutdown(ctx)
 	context.AfterFunc(ctx, cancel) // at the latest when the method returns
@@ -70,14 +74,14 @@ func GoUntilShutdown(ctx context.Context) context.Context {
 	return until
 }
 
-// UntilShutdown returns the same context as [GoUntilShutdown], but does not let the next call on the object begin. The caller must call
-// the CancelFunc.
+// UntilShutdown returns the same context as [GoUntilShutdown], but does not let the next call on the object begin. The
+// caller must call the CancelFunc.
 func UntilShutdown(ctx context.Context) (context.Context, context.CancelFunc) {
 	return engine.UntilShutdown(ctx)
 }
 
-// WithShutdown returns a context for methods: contexts that [GoUntilShutdown] derives from it also end when stopping does, with its cause.
-// Use it in code that hosts the objects of others and can close before the vat.
+// WithShutdown returns a context for methods: contexts that [GoUntilShutdown] derives from it are also canceled with
+// stopping, with its cause. Use it in code that hosts other code's objects and can close before the vat.
 func WithShutdown(ctx, stopping context.Context) context.Context {
 	return engine.WithShutdown(ctx, stopping)
 }

@@ -6,10 +6,10 @@ import (
 	"github.com/vatwork/vatwork/vat/ref"
 )
 
-// Monitor runs f like a method of the actor self when x is lost for good: its actor has stopped, or its session or node is
-// lost. reason says which. A restart is no loss. If x is lost already, f runs at once.
+// Monitor runs f like a method of the actor self when x is permanently lost: its actor has stopped, or its session or
+// node is lost. reason says which. A restart doesn't count. If x is already lost, f runs at once.
 //
-// Unlike [Watch], Monitor does not keep the object alive. The monitor ends with the instance of self, or when cancel is
+// Unlike [Watch], Monitor does not keep the object alive. The monitor stops with self's instance, or when cancel is
 // called: f does not begin after that.
 func Monitor[C ref.Kind](self Actor, x C, f func(ctx context.Context, reason error)) (cancel func(), err error) {
 	switch {

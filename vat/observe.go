@@ -14,22 +14,21 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/peers"
 )
 
-// An Observer gets the events of a vat, for tools that show them. Each of its functions may be nil, and then costs
-// nothing. They are called on the goroutines of the vat, so they must not block or call it.
+// An Observer receives a vat's events, for monitoring tools. Each of its functions may be nil, and then costs nothing.
+// They are called on the vat's goroutines, so they must not block or call it.
 type Observer struct {
 	// Tap is like Config.Tap, but gets only messages of the kinds in Messages, or all if there are none. The
 	// vat parses each of them a second time for Tap.
 	Tap      func(TapEvent)
 	Messages []rpc.Message_Which
 
-	// Called gets each call on an object, when the call has ended.
+	// Called receives each call on an object when it finishes.
 	Called func(CallEvent)
 
-	// Panicked gets each panic in a method of an object made by Spawn, and the end of an object that panicked too
-	// often.
+	// Panicked reports each panic in a spawned object's method, and when an object stops after too many panics.
 	Panicked func(PanicEvent)
 
-	// DeadLetter gets each one-way message of this vat that has failed, or could not be delivered: see [OneWay].
+	// DeadLetter receives each of this vat's one-way messages that failed or could not be delivered: see [OneWay].
 	DeadLetter func(DeadLetter)
 }
 
@@ -44,15 +43,15 @@ type TapEvent struct {
 
 // A CallEvent is a finished call on an object.
 type CallEvent struct {
-	Object string          // its name in Vat.Tree; "" unless Spawn has made it
-	Method capnp.Method    // with the names that it has in the schema, if the object has the method
-	Caller transport.VatID // the peer that has delivered the call; "" for local code
-	Began  time.Time       // when the object got the call, which may then have waited
+	Object string          // its name in Vat.Tree; "" unless created by Spawn
+	Method capnp.Method    // includes the names from the schema, if the object has the method
+	Caller transport.VatID // the peer that delivered the call; "" for local code
+	Began  time.Time       // when the object received the call, before any queueing
 	Took   time.Duration
 	Err    error
 }
 
-// A PanicEvent is a panic in a method of an object, or the end of the object.
+// A PanicEvent reports that a method panicked, or that its object stopped.
 type PanicEvent struct {
 	Object   string
 	Method   capnp.Method // zero if HasEnded
@@ -61,8 +60,8 @@ type PanicEvent struct {
 	At       time.Time
 }
 
-// Observe adds an Observer. The returned function replaces it with another one, and each event goes to exactly one of the two. Replace it
-// with an empty Observer to stop observing.
+// Observe adds an Observer. The returned function replaces it with another one, and each event goes to exactly one of
+// the two. Replace it with an empty Observer to stop observing.
 func (v *Vat) Observe(o Observer) (replace func(Observer)) {
 	var current *Observer
 	replace = func(o Observer) {

@@ -11,26 +11,28 @@ import (
 )
 
 // OneWay returns a context for one-way messages. A method without results that is called with it returns as soon as the
-// message is on its way:
+// message is sent:
 //
 //	err := player.Notify(vat.OneWay(ctx), "your turn")
 //
-// A one-way message keeps its order among all calls on the reference, and is delivered at most once. It carries the metadata
-// of ctx, but not its deadline, and is not canceled with it.
+// A one-way message keeps its order among all calls on the reference, and is delivered at most once. It carries the
+// metadata of ctx, but not its deadline, and is not canceled with it.
 //
 // The sender waits while the receiver's mailbox, or the window of a remote reference, is full. An error means that the
-// message was not sent: ctx ended during that wait, or the reference is null or broken. A method that has not called [Go]
-// gets an overloaded error if the receiver takes no message for 10 seconds, so actors that send to each other can't deadlock.
-// A remote receiver acknowledges up to 256 messages at a time, so it also counts as stuck if those take that long.
+// message was not sent: ctx was done during that wait, or the reference is null or broken. A method that has not called
+// [Go] gets an overloaded error if the receiver takes no message for 10 seconds, so actors that send to each other
+// can't deadlock. A remote receiver acknowledges up to 256 messages at a time, so it also counts as stuck if those take
+// that long.
 //
 // If the method fails later, or the message can't be delivered, that is a [DeadLetter] in the sender's vat. It does not
-// affect later messages. Vat.Shutdown waits for accepted messages, so a method that runs indefinitely needs [GoUntilShutdown].
+// affect later messages. Vat.Shutdown waits for accepted messages, so a method that runs indefinitely needs
+// [GoUntilShutdown].
 //
-// Methods with results fail with such a context. The code of capnpc-go ignores it.
+// Methods with results fail with such a context. capnpc-go code ignores it.
 func OneWay(ctx context.Context) context.Context { return engine.OneWay(ctx) }
 
-// A DeadLetter is a one-way message that has failed, or could not be delivered. It goes to Observer.DeadLetter and to the
-// log, and Vat.DeadLetters counts it. If Err is of type disconnected, the method may have run.
+// A DeadLetter is a one-way message that has failed, or could not be delivered. It goes to Observer.DeadLetter and to
+// the log, and Vat.DeadLetters counts it. If Err is of type disconnected, the method may have run.
 type DeadLetter struct {
 	Method capnp.Method
 	Err    error

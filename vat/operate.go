@@ -12,14 +12,14 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/session"
 )
 
-// ErrUnknownID is the error for an id that names no actor or call, perhaps because that has just ended.
+// ErrUnknownID is the error for an id that names no actor or call, perhaps because it just finished.
 var ErrUnknownID = errors.New("no running actor or call has this id")
 
 func unknownID(id string) error { return fmt.Errorf("%.200q: %w", id, ErrUnknownID) }
 
-// Cancel cancels a call, by its id in [Vat.RunningCalls] or that of its question or answer in [Vat.Tree]. The caller gets
-// an error with the code [Interrupted] at once, and the method's context is canceled. A method that ignores its context
-// keeps its object's turn: [Vat.RestartActor] gets past it.
+// Cancel cancels a call, by its id in [Vat.RunningCalls] or that of its question or answer in [Vat.Tree]. The caller
+// gets an error with the code [Interrupted] at once, and the method's context is canceled. A method that ignores its
+// context still blocks its object: use [Vat.RestartActor].
 func (v *Vat) Cancel(id string) error {
 	if strings.HasPrefix(id, "call/") {
 		for _, a := range v.activeCalls() {
@@ -44,8 +44,8 @@ func (v *Vat) Cancel(id string) error {
 
 var errByOperator = errors.New("an operator asked for that")
 
-// StopActor stops an actor by its id in [Vat.Tree], and waits until it has stopped. For an object, that is like Actor.Stop.
-// For the other actors, see [Inspect].
+// StopActor stops an actor by its id in [Vat.Tree], and waits until it has stopped. For an object, that is like
+// Actor.Stop. For the other actors, see [Inspect].
 func (v *Vat) StopActor(ctx context.Context, id string) error {
 	if h := v.hostAt(id); h != nil {
 		if h.Stop(errByOperator); h.Err() == nil { // An object by key or a worker only ends its instance.
@@ -60,7 +60,7 @@ func (v *Vat) StopActor(ctx context.Context, id string) error {
 	return v.system.Root.StopFuture(v.PID(n.ID)).Wait()
 }
 
-// RestartActor restarts an object by its id in [Vat.Tree], and waits until it serves again. Its references and its queued
+// RestartActor restarts an object by its id in [Vat.Tree], and waits until it is ready. Its references and its queued
 // calls survive.
 func (v *Vat) RestartActor(ctx context.Context, id string) error {
 	h := v.hostAt(id)

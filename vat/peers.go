@@ -18,12 +18,12 @@ func Bootstrap[C ref.Kind](ctx context.Context, v *Vat, peer transport.VatID, ad
 	return FromClient[C](v, v.Bootstrap(ctx, peer, addrs...))
 }
 
-// Bootstrap returns the bootstrap capability of peer. It does not wait: the client is a promise,
-// and calls on it wait for the session. If no session can be made, or the peer offers no bootstrap
-// capability, they fail and say why. The caller must release the client.
+// Bootstrap returns the bootstrap capability of peer. It does not wait: the client is a promise, and calls on it wait
+// for the session. If no session can be opened, or the peer offers no bootstrap capability, they fail and say why. The
+// caller must release the client.
 //
-// addrs are tried besides the addresses in Config.Directory, as "tcp!127.0.0.1:4711" or
-// "unix!/run/vat.sock". ctx is checked only once, at the start.
+// addrs are tried along with the addresses in Config.Directory, as "tcp!127.0.0.1:4711" or "unix!/run/vat.sock". ctx is
+// checked only once, at the start.
 func (v *Vat) Bootstrap(ctx context.Context, peer transport.VatID, addrs ...string) (c capnp.Client) {
 	if err := ctx.Err(); err != nil {
 		return capnp.ErrorClient(err)
@@ -42,8 +42,8 @@ func HostOf[C ref.Kind](v *Vat, x C) transport.VatID {
 	return v.HostOf(capnp.ClientKind(c))
 }
 
-// HostOf returns the vat that calls on c go to now: the host of its object, or a vat that forwards them. For a promise, and
-// once the session with the host has ended, it returns v itself. Client.Resolve waits until the host is known.
+// HostOf returns the vat that calls on c go to now: the host of its object, or a vat that forwards them. For a promise,
+// and once the session with the host has closed, it returns v itself. Client.Resolve waits until the host is known.
 func (v *Vat) HostOf(c capnp.ClientKind) transport.VatID {
 	to, id := v.local.Find(capnp.Client(c)), v.ID()
 	v.local.Loop.Run(func() {
@@ -55,15 +55,15 @@ func (v *Vat) HostOf(c capnp.ClientKind) transport.VatID {
 	return id
 }
 
-// EndSession ends the session with peer, if there is one. Calls in flight fail as disconnected, and
-// say reason. If it is not certain that the session must end, call Suspect.
+// EndSession closes the session with peer, if there is one. Calls in flight fail as disconnected, with reason in the
+// error. If the peer may still be alive, call Suspect.
 func (v *Vat) EndSession(peer transport.VatID, reason string) {
 	v.peers.EndSession(rpc.VatID(peer), reason)
 }
 
-// Suspect checks whether peer is alive, and ends the session with it if it does not answer within
-// Limits.Probe. If a check is running already, that can take twice as long. Suspect does not wait.
-// Call it for reports that may be false, as from cluster.Config.OnFailed.
+// Suspect checks whether peer is alive, and closes its session if it does not answer within Limits.Probe. If a check is
+// already running, that can take twice as long. Suspect does not wait. Call it for reports that may be false, as from
+// cluster.Config.OnFailed.
 func (v *Vat) Suspect(peer transport.VatID, reason string) {
 	v.peers.Suspect(rpc.VatID(peer), reason)
 }

@@ -12,10 +12,11 @@ import (
 //
 //	greeter, resolver := vat.NewPromise[greeting.Greeter](v)
 //
-// Calls on the reference wait until Fulfill or Reject is called. Fulfill then delivers them in order, even to another vat.
+// Calls on the reference wait until Fulfill or Reject is called. Fulfill then delivers them in order, even to another
+// vat.
 //
-// Call Fulfill or Reject once: a second call panics. The argument of Fulfill may be null. With a client of capnpc-go's code, Fulfill takes
-// ownership of its argument, and the caller must release the client that NewPromise returns.
+// Call Fulfill or Reject once: a second call panics. The argument of Fulfill may be null. With a capnpc-go client,
+// Fulfill takes ownership of its argument, and the caller must release the client that NewPromise returns.
 func NewPromise[C ref.Kind](v *Vat) (C, capnp.Resolver[C]) {
 	c, p := v.local.NewPromise()
 	return FromClient[C](v, c), resolver[C]{v, p}

@@ -7,27 +7,28 @@ import (
 
 // Proxied counts the calls that went through a third vat for one reason, and describes the latest of them.
 type Proxied struct {
-	// Role is "proxy" for calls that this vat has forwarded, and "caller" for calls that it has sent through another vat.
+	// Role is "proxy" for calls that this vat has forwarded, and "caller" for calls that it has sent through another
+	// vat.
 	Role string
 
 	// Reason says why. For a proxy, it is one of:
 	//
-	//	not_picked_up  the caller could not pick the reference up, and knows why
-	//	limit          the caller has yet to pick up too many references: see Limits.Provisions
+	//	not_picked_up  the caller could not accept the handoff, and knows why
+	//	limit          the caller has yet to accept too many handoffs: see Limits.Provisions
 	//	unsupported    the caller or the host doesn't support handoffs
-	//	relay          the reference is a live reference or another Relay of this vat
+	//	relay          the reference is a reconnecting reference or another Relay of this vat
 	//
 	// For a caller, it is one of:
 	//
 	//	unreachable    the host has no address, or doesn't answer
-	//	refused        the host doesn't admit this vat, or has refused the pickup
+	//	refused        the host doesn't admit this vat, or refused the handoff
 	Reason string
 
 	Calls uint64
 
 	// These describe the latest call, and are zero before the first one.
 	Caller, Via, Host transport.VatID
-	Err               error // why the pickup failed; nil for a proxy
+	Err               error // why the handoff failed; nil for a proxy
 }
 
 var proxyReasons = []struct {

@@ -13,20 +13,20 @@ import (
 type Reference struct {
 	Holder, Host transport.VatID
 
-	// Introducer has handed the reference to the holder. It is "" if the holder got the reference from the host, or from a vat
-	// that forwards its calls.
+	// Introducer handed off the reference to the holder. It is "" if the holder got the reference from the host, or
+	// from a vat that forwards its calls.
 	Introducer transport.VatID
 
-	// Object is the name of the object in Vat.Tree. It is "" if Spawn has not made it, or it is in another vat.
+	// Object is the name of the object in Vat.Tree. It is "" if it wasn't created by Spawn, or is in another vat.
 	Object string
 
 	// Method is one of the object's methods, and so shows its interface. It is zero if the vat does not know any.
 	Method capnp.Method
 }
 
-// References returns the references of peers to objects of v, or through v to other vats, and the references of v to objects
-// of peers. isWanted selects references, and must not block or call the vat. nil selects all. At most max references are
-// returned, and hasMore tells whether there are more.
+// References returns peers' references to objects of v, or through v to other vats, and v's references to peers'
+// objects. isWanted selects references, and must not block or call the vat. nil selects all. At most max references are
+// returned, and hasMore reports whether there are more.
 func (v *Vat) References(isWanted func(Reference) bool, max int) (all []Reference, hasMore bool) {
 	if isWanted == nil {
 		isWanted = func(Reference) bool { return true }
@@ -66,7 +66,7 @@ func referenceOf(h session.Held) Reference {
 	return r
 }
 
-// RelayHolders returns the peers whose references lead through each relay of v.
+// RelayHolders returns the peers whose references go through each relay of v.
 func (v *Vat) RelayHolders() map[*Relay][]transport.VatID {
 	holders, _ := v.holders()
 	return holders

@@ -17,13 +17,13 @@ import (
 	"github.com/vatwork/vatwork/vat/ref"
 )
 
-// A Relay is an object that forwards its calls to another object, which may change. Calls wait while there is none. Results bypass the
-// relay, and calls on them can be pipelined.
+// A Relay is an object that forwards its calls to another object, which may change. Calls wait while there is none.
+// Results bypass the relay, and calls on them can be pipelined.
 //
-// As many calls can wait as on a promise: see Limits.Pipelined and Limits.EmbargoBytes. Vat.Watch reports the end of a relay, and
-// nothing else.
+// As many calls can wait as on a promise: see Limits.Pipelined and Limits.EmbargoBytes. Vat.Watch fires only when the
+// relay itself closes.
 //
-// A relay works with clients of capnpc-go's code. [ToClient] and [FromClient] convert other references.
+// A relay works with capnpc-go clients. [ToClient] and [FromClient] convert other references.
 type Relay struct {
 	vat      *Vat
 	cfg      RelayConfig
@@ -43,39 +43,43 @@ type Relay struct {
 	ended      chan struct{}     // closed by End; nil unless somebody has watched the relay before
 }
 
-// RelayConfig has the settings of a relay. All fields are optional.
+// RelayConfig configures a relay. All fields are optional.
 type RelayConfig struct {
 	// Name makes Vat.Waiting count the calls that wait for the relay. Several relays can share a name.
 	Name string
 
-	// HoldWhenLost makes calls wait as soon as the object is lost. Otherwise they fail until the owner of the relay calls Hold, although
-	// they were never sent. The owner must still watch the object, and then call Hold and Connect.
+	// HoldWhenLost makes calls wait as soon as the object is lost. Otherwise they fail until the owner of the relay
+	// calls Hold, although they were never sent. The owner must still watch the object, and then call Hold and Connect.
 	HoldWhenLost bool
 
-	// OnWait is called when a call begins to wait for Connect, once for each time without an object. It must not block.
+	// OnWait is called when a call begins to wait for Connect, once per period without an object. It must not block.
 	OnWait func()
 
-	// Distribute chooses the object for each call, in place of Connect. It must not block. The relay borrows the client.
+	// Distribute chooses the object for each call, in place of Connect. It must not block. The relay borrows the
+	// client.
 	Distribute func() capnp.Client
 
-	// Answer sends the calls of some interfaces, by their ids, to other objects. The function runs for each call, on a new goroutine,
-	// and the relay releases its result. Don't change the map later.
+	// Answer sends the calls of some interfaces, by their ids, to other objects. The function runs for each call, on a
+	// new goroutine, and the relay releases its result. Don't change the map later.
 	Answer map[uint64]func() capnp.Client
 
-	// Context bounds the calls that the relay forwards. When it ends, they fail with its cause, and the contexts of their methods end,
-	// too, in whichever vat. For that, results come back through the relay. The relay itself ends only with End, or with its vat.
+	// Context bounds the calls that the relay forwards. When it is done, they fail with its cause, and their methods
+	// are canceled in any vat. To allow this, results come back through the relay. The relay itself closes only with
+	// End, or with its vat.
 	Context context.Context
 
-	// Check returns an error to refuse a call, or nil. It must not block. It needs Context, and applies to the same calls.
+	// Check returns an error to refuse a call, or nil. It must not block. It needs Context, and applies to the same
+	// calls.
 	Check func() error
 
-	// Only lists the methods that the relay forwards. References in their parameters and results are narrowed as by [Narrow], and end
-	// with Context. Only does not apply to the interfaces in Answer. Empty means all methods, and no narrowing.
+	// Only lists the methods that the relay forwards. References in their parameters and results are narrowed as by
+	// [Narrow], and revoked with Context. Only does not apply to the interfaces in Answer. Empty means all methods, and
+	// no narrowing.
 	Only []capnp.Method
 }
 
-// NewRelay returns a reference to a new relay, and the relay. Calls wait until Connect. If the reference is a client of capnpc-go's
-// code, the caller must release it. The relay ends with its vat.
+// NewRelay returns a reference to a new relay, and the relay. Calls wait until Connect. If the reference is a capnpc-go
+// client, the caller must release it. The relay closes with its vat.
 func NewRelay[C ref.Kind](v *Vat) (C, *Relay) { return NewRelayWith[C](v, RelayConfig{}) }
 
 // NewRelayWith is like [NewRelay], with settings.
@@ -120,8 +124,8 @@ func (x *Relay) Client() (c capnp.Client) {
 	return c
 }
 
-// Connect forwards calls to c: first the waiting calls, in their order, then new ones. It takes ownership of c. Call Hold first if
-// the relay is connected. Connect and Hold must not be called at the same time.
+// Connect forwards calls to c: first the queued calls, in order, then new ones. It takes ownership of c. Call Hold
+// first if the relay is connected. Connect and Hold must not be called concurrently.
 func (x *Relay) Connect(c capnp.Client) {
 	to := x.vat.local.Find(c)
 	c.Release()
@@ -153,11 +157,12 @@ func (x *Relay) Hold() (to capnp.Client) {
 	return to
 }
 
-// Explain sets why calls wait. Local callers whose contexts end meanwhile find it in their errors. nil
-// means that calls do not wait.
+// Explain sets why calls wait. Local callers whose contexts are done meanwhile see it in their errors. nil means that
+// calls do not wait.
 func (x *Relay) Explain(why error) { x.why.Store(&why) }
 
-// End fails all waiting and new calls with err. Only the first End counts. Calls that were forwarded continue: see RelayConfig.Context.
+// End closes the relay, failing all queued and new calls with err. Only the first End counts. Calls that were forwarded
+// continue: see RelayConfig.Context.
 func (x *Relay) End(err error) {
 	err = engine.ErrorOf(err)
 	x.vat.local.Loop.RunAfter(func() {
@@ -179,8 +184,8 @@ func (x *Relay) End(err error) {
 	})
 }
 
-// AwaitCanceled waits until no call that the relay has forwarded can begin in any vat. Call it after RelayConfig.Context
-// has ended. It fails if a vat that has such calls does not answer.
+// AwaitCanceled waits until no call that the relay has forwarded can begin in any vat. Call it after
+// RelayConfig.Context is done. It fails if a vat that has such calls does not answer.
 func (x *Relay) AwaitCanceled(ctx context.Context) error {
 	if x.cfg.Context == nil || x.cfg.Context.Err() == nil {
 		return errors.New("vat: AwaitCanceled: RelayConfig.Context has not ended")
@@ -195,5 +200,5 @@ func (x *Relay) AwaitCanceled(ctx context.Context) error {
 // waits.
 func (x *Relay) Unused() <-chan struct{} { return x.inUse.Done() }
 
-// IsUnused reports whether the channel of Unused is closed.
+// IsUnused reports whether the Unused channel is closed.
 func (x *Relay) IsUnused() bool { return x.inUse.Err() != nil }

@@ -22,11 +22,12 @@ const (
 //	greeter := vatwork.Find[greeting.Greeter](node, "greeter")
 //	err := vat.Retry(ctx, func() (err error) { text, err = greeter.Greet(ctx, "world"); return err })
 //
-// The call may have run before it failed. So use Retry only for calls that may run twice, such as calls that read, or that set the same value
-// again. For other calls, see [RetryWithKey]. f needs a live reference, or has to get a new one each time: other references stay broken.
+// The call may have run before it failed. So use Retry only for idempotent calls, such as reads or writes of a fixed
+// value. For other calls, see [RetryWithKey]. f needs a reconnecting reference, or has to get a new one each time:
+// other references stay broken.
 //
-// Retry pauses between the attempts, longer each time. It returns any other error at once. It gives up after 10 attempts in a row that
-// failed within 5 seconds, when ctx ends, or when the vat of the caller has closed.
+// Retry backs off between attempts. It returns any other error at once. It gives up after 10 attempts in a row that
+// failed within 5 seconds, when ctx is done, or when the caller's vat has closed.
 func Retry(ctx context.Context, f func() error) error {
 	pauses := backoff.NewExponentialBackOff()
 	pauses.InitialInterval, pauses.MaxInterval, pauses.Multiplier = firstPause, lastPause, 2

@@ -16,12 +16,12 @@ import (
 // A RunningCall is a call whose method has not returned.
 type RunningCall struct {
 	ID     string        `json:"id"`     // such as call/17; pass it to Vat.Cancel
-	Actor  string        `json:"actor"`  // its id in Vat.Tree, or the Go type of an object that is no actor
+	Actor  string        `json:"actor"`  // its id in Vat.Tree, or the Go type of a plain object
 	Method string        `json:"method"` // such as greeting.capnp:Greeter.greet
-	Caller string        `json:"caller"` // the vat that has delivered the call; "" for local code
-	Age    time.Duration `json:"age"`    // since its turn came
+	Caller string        `json:"caller"` // the vat that delivered the call; "" for local code
+	Age    time.Duration `json:"age"`    // since it left the queue
 
-	// Queued is the number of calls that wait because the method has not called Go.
+	// Queued is the number of calls queued because the method has not called Go.
 	Queued int `json:"queued"`
 
 	// WaitsFor describes the calls that the method waits for: see [Deadlock]. It is empty if the method is busy, or

@@ -11,16 +11,15 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 )
 
-// Shutdown stops the vat gracefully. It waits until the calls in flight are answered, in both directions, until actors have
-// worked off their mailboxes, and until plain objects have run their one-way messages. Then it stops the actors, waits until
-// peers have picked up the references that the vat has handed off within the last Limits.Dial, closes the vat, and waits for
-// the Shutdown methods of its objects. If ctx ends first, it closes the vat at once. The error wraps the cause of ctx, and
-// says what was left.
+// Shutdown stops the vat gracefully. It waits until the calls in flight are answered, in both directions, until actors
+// have drained their mailboxes, and until plain objects have run their one-way messages. Then it stops the actors,
+// waits until peers have accepted the references that the vat handed off within the last Limits.Dial, closes the vat,
+// and waits for the Shutdown methods of its objects. If ctx is done first, it closes the vat at once. The error wraps
+// the cause of ctx, and says what was left.
 //
-// Meanwhile, new calls and connections of peers are refused. Exceptions are calls on objects that
-// this vat passed in the parameters of a call that is still open. Local code can still make calls,
-// because running methods may need to. Shutdown does not wait for Vat.Watch. Methods that run as
-// long as their clients want need GoUntilShutdown.
+// Meanwhile, new calls and connections from peers are refused, except for calls on objects that this vat passed in the
+// parameters of a call that is still in flight. Local code can still make calls, because running methods may need to.
+// Shutdown does not wait for Vat.Watch. Methods that run as long as their clients want need GoUntilShutdown.
 func (v *Vat) Shutdown(ctx context.Context) error {
 	v.local.Stop()
 	err := errors.Join(v.peers.DrainCalls(ctx), v.holds.wait(ctx))
@@ -62,9 +61,8 @@ func (v *Vat) stopActors(ctx context.Context) error {
 
 var errClosing = rpc.Closing("the vat is closing")
 
-// Close ends the vat at once: its sessions, its network and its goroutines. Calls in flight fail as
-// disconnected: Shutdown waits for them. Close does not wait for methods of objects, nor for their Shutdown. It may be
-// called again.
+// Close stops the vat immediately: its sessions, its network and its goroutines. Calls in flight fail as disconnected;
+// use Shutdown to drain them. Close does not wait for objects' methods, including Shutdown. It is idempotent.
 func (v *Vat) Close() error {
 	v.closing.Do(func() {
 		v.local.Stop()
@@ -89,8 +87,8 @@ func (v *Vat) end() {
 	v.system.Shutdown()
 }
 
-// Context returns a context that ends when Shutdown or Close begins, for goroutines that belong to v. errors.Is finds ErrClosed in
-// its cause. Methods that run as long as their clients want use GoUntilShutdown.
+// Context returns a context that is canceled when Shutdown or Close begins, for goroutines that belong to v. errors.Is
+// finds ErrClosed in its cause. Methods that run as long as their clients want use GoUntilShutdown.
 func (v *Vat) Context() context.Context { return v.local.Stopping() }
 
 // Done returns a channel that is closed when the vat closes, even if an object's failure closed it.
@@ -110,8 +108,8 @@ type holds struct {
 	ended chan struct{} // closed when n is 0; nil unless Shutdown waits
 }
 
-// Hold makes Shutdown wait until release is called, as it waits for the calls of peers. Use it for calls that reach the
-// program in another way, as those of web pages do.
+// Hold makes Shutdown wait until release is called, as it waits for peers' calls. Use it for calls that reach the
+// program by another route, such as from browsers.
 func (v *Vat) Hold() (release func()) {
 	h := &v.holds
 	h.mu.Lock()

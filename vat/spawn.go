@@ -20,17 +20,18 @@ import (
 	"github.com/vatwork/vatwork/vat/ref"
 )
 
-// A SpawnOption is a setting of an object that [Spawn] makes.
+// A SpawnOption configures an object created by [Spawn].
 type SpawnOption func(*actors.HostConfig)
 
 // Named names the actor. The tree, logs and errors call it object/<name>, and a child <parent>/<name>. No sibling may
 // have that name.
 func Named(name string) SpawnOption { return func(o *actors.HostConfig) { o.Name = name } }
 
-// Supervised sets what happens when the actor or one of its children fails: which of them restart, how often, and how fast.
+// Supervised sets what happens when the actor or one of its children fails: which of them restart, how often, and how
+// fast.
 func Supervised(p actors.Policy) SpawnOption { return func(o *actors.HostConfig) { o.Policy = p } }
 
-// Admitting limits the calls that wait for the object.
+// Admitting bounds the object's mailbox.
 func Admitting(a actors.Admission) SpawnOption { return func(o *actors.HostConfig) { o.Admission = a } }
 
 // A Parent supervises actors: a *Vat, or an [Actor].
@@ -41,8 +42,8 @@ type Parent interface {
 
 func (v *Vat) spawnIn() (*Vat, *actors.Scope) { return v, nil }
 
-// SpawnActor starts a supervised actor, and returns the first reference to it. methods is generated, and construct makes
-// an instance, now and after each restart:
+// SpawnActor starts a supervised actor, and returns the first reference to it. methods is generated, and construct
+// makes an instance, now and after each restart:
 //
 //	clock, err := vat.SpawnActor[game.Clock](v, game.ClockMethods,
 //		func(ctx context.Context, self vat.Actor) (game.ClockServer, error) {
@@ -51,25 +52,25 @@ func (v *Vat) spawnIn() (*Vat, *actors.Scope) { return v, nil }
 //			return c, err
 //		})
 //
-// The constructor is where an actor starts its timers and spawns its children, with self as their parent. They end with
-// the instance, and so does ctx. Calls wait until the constructor returns, so its own calls with ctx fail as a
-// [Deadlock] if they go to an actor that waits for it: itself, a parent that is spawning it, or a sibling that restarts
-// after it. If the first call of construct fails or panics, SpawnActor returns the error. Later, that is a failure like a
-// panic in a method.
+// The constructor is where an actor starts its timers and spawns its children, with self as their parent. When the
+// instance stops, so do they, and ctx is canceled. Calls wait until the constructor returns, so its own calls with ctx
+// fail as a [Deadlock] if they go to an actor that waits for it: itself, a parent that is spawning it, or a sibling
+// that restarts after it. If the first call of construct fails or panics, SpawnActor returns the error. Later, that is
+// a failure like a panic in a method.
 //
-// Calls run one at a time, in the order in which they were made. [Go] lets the next one begin. If a caller's context ends,
-// its call is dropped if it still waits, and otherwise the ctx of its method ends. If more calls wait than
+// Calls run one at a time, in the order in which they were made. [Go] lets the next one begin. If a caller's context is
+// done, its call is dropped if still queued, or else the method's ctx is canceled. If more calls queue than
 // actors.Admission allows, new ones fail as overloaded.
 //
-// If a method panics, its caller gets an exception with the text of the panic, the log gets the stack, and the actor
-// restarts as its actors.Policy says. References stay valid, and queued calls run on the new instance.
+// If a method panics, its caller gets an exception with the panic message, the stack is logged, and the actor restarts
+// as its actors.Policy says. References stay valid, and queued calls run on the new instance.
 //
-// An actor stops when it is told to ([Actor.Stop], [Stop]), when its policy gives up, when its parent's instance ends, or
-// when its last reference in all vats is released and its calls have finished. Children that a constructor has spawned
-// need no reference to stay alive.
+// An actor stops when it is told to ([Actor.Stop], [Stop]), when its policy gives up, when its parent's instance stops,
+// or when its last reference in all vats is released and its calls have finished. Children that a constructor has
+// spawned need no reference to stay alive.
 //
-// When an instance ends, the contexts of its running methods are canceled. Once they have returned, its children stop,
-// newest first, and then its method Shutdown() runs, if it has one. Only then does the next instance start, or does
+// When an instance stops, its running methods' contexts are canceled. Once they have returned, its children stop,
+// newest first, and then its Shutdown() method runs, if it has one. Only then does the next instance start, or does
 // [Watch] report the stop.
 func SpawnActor[C ref.Kind, S any](parent Parent, methods func([]server.Method, S) []server.Method,
 	construct func(ctx context.Context, self Actor) (S, error), opts ...SpawnOption) (x C, err error) {
@@ -88,8 +89,8 @@ func SpawnActor[C ref.Kind, S any](parent Parent, methods func([]server.Method, 
 //
 //	g, err := vat.Spawn[greeting.Greeter](v, greeting.GreeterMethods, func() greeting.GreeterServer { return &greeter{} })
 //
-// It differs in two ways. A panic in produce counts as one in a method, even the first time. And a panic does not cancel
-// other methods that have called [Go]: they finish on the old instance, whose Shutdown waits for them.
+// It differs in two ways. A panic in produce counts as one in a method, even the first time. And a panic does not
+// cancel other methods that have called [Go]: they finish on the old instance, whose Shutdown waits for them.
 func Spawn[C ref.Kind, S any](v *Vat, methods func([]server.Method, S) []server.Method, produce func() S, opts ...SpawnOption) (x C, err error) {
 	switch {
 	case v == nil:

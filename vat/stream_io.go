@@ -50,8 +50,8 @@ func (w *streamWriter) Close() error {
 	return w.to.WaitStreaming(w.ctx)
 }
 
-// A StreamTo serves the interface of a ByteStream. Make one from the method Write of the io.Writer that
-// gets the data:
+// A StreamTo implements the server side of a ByteStream. Create one from the Write method of the io.Writer that gets
+// the data:
 //
 //	err := file.Read(ctx, files.NewSink(vat.StreamTo(w.Write)))
 type StreamTo func(data []byte) (int, error)

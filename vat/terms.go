@@ -13,7 +13,7 @@ import (
 	"github.com/vatwork/vatwork/vat/ref"
 )
 
-// A Term is a condition of a narrowed reference.
+// A Term is a restriction on a narrowed reference.
 type Term func(*terms)
 
 type terms struct {
@@ -24,8 +24,8 @@ type terms struct {
 	err       error          // of a Term
 }
 
-// Only allows the methods of an interface, including inherited ones, or those among them that have the given names. generated is the
-// interface's function for [Spawn]. Several terms add up:
+// Only allows the methods of an interface, including inherited ones, or those among them that have the given names.
+// generated is the interface's function for [Spawn]. Terms are additive:
 //
 //	vat.Only(robot.ViewMethods), vat.Only(robot.CameraMethods, "snapshot")
 //
@@ -40,12 +40,12 @@ func Only[S any](generated func([]ref.Method, S) []ref.Method, names ...string) 
 // Expires revokes the reference at the given time. The zero time means never.
 func Expires(at time.Time) Term { return func(t *terms) { t.until = at } }
 
-// MaxCalls allows n calls, of all holders together. Later ones fail as [Forbidden].
+// MaxCalls allows n calls in total across all holders. Later ones fail as [Forbidden].
 func MaxCalls(n int) Term {
 	return func(t *terms) { t.calls = uint64(t.positive("MaxCalls", n)) }
 }
 
-// MaxCallsPerSecond allows n calls a second, of all holders together, which may come at once. Others fail as overloaded.
+// MaxCallsPerSecond allows n calls per second across all holders, in bursts of up to n. Others fail as overloaded.
 func MaxCallsPerSecond(n int) Term {
 	return func(t *terms) { t.perSecond = uint32(t.positive("MaxCallsPerSecond", min(n, math.MaxInt32))) }
 }

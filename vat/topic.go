@@ -12,8 +12,8 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/engine"
 )
 
-// A Topic broadcasts values to subscribers, which may be local or remote. Each subscriber has its own backlog, so a slow
-// one delays neither the publisher nor the others. The zero value is ready for use, and its methods are safe for
+// A Topic broadcasts values to subscribers, which may be local or remote. Each subscriber has its own backlog, so a
+// slow one delays neither the publisher nor the others. The zero value is ready for use, and its methods are safe for
 // concurrent use.
 //
 // A subscription is a running call. An actor keeps a topic in a field, and offers it with a method:
@@ -24,15 +24,15 @@ import (
 //
 // Subscriptions don't count toward the actor's Admission.Calls. A topic can have 65,536 of them.
 type Topic[T any] struct {
-	// Backlog is how many values a subscriber may fall behind before its subscription ends with ErrSlowSubscriber. 0 means
-	// 1,024. Set it before the first use.
+	// Backlog is how many values a subscriber may fall behind before its subscription fails with ErrSlowSubscriber. 0
+	// means 1,024. Set it before the first use.
 	Backlog int
 
 	mu          sync.Mutex
 	subscribers map[*subscriber[T]]struct{}
 }
 
-// ErrSlowSubscriber ends a subscription that has fallen too far behind. So a subscriber never misses a value unknowingly.
+// ErrSlowSubscriber terminates a subscription that has fallen too far behind. Values are never dropped silently.
 const ErrSlowSubscriber ErrorCode = "the subscriber is too slow"
 
 const (
@@ -73,12 +73,12 @@ func (t *Topic[T]) Subscribers() int {
 	return len(t.subscribers)
 }
 
-// Subscribe calls deliver with each value that is published from now on, one at a time and in order. If ctx belongs to a
-// method, Subscribe calls [GoUntilShutdown], so the object goes on with its other calls.
+// Subscribe calls deliver with each value that is published from now on, one at a time and in order. If ctx belongs to
+// a method, Subscribe calls [GoUntilShutdown], so the object keeps serving other calls.
 //
-// Subscribe returns why the subscription has ended: ctx has ended, the actor or its vat has stopped, deliver has failed, or
-// the subscriber was too slow. When ctx ends, it first delivers the backlog, for up to a second, so that the last values of
-// an actor that stops are not lost.
+// Subscribe returns why the subscription ended: ctx was done, the actor or its vat stopped, deliver failed, or the
+// subscriber was too slow. When ctx is done, it first delivers the backlog, for up to a second, so that the last values
+// of a stopping actor are not lost.
 func (t *Topic[T]) Subscribe(ctx context.Context, deliver func(context.Context, T) error) error {
 	delivery, drop := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer drop(ErrReturned)

@@ -18,13 +18,13 @@ type Node struct {
 	Kind     string `json:"kind"`
 	Name     string `json:"name"`
 	ID       string `json:"id,omitempty"`   // the names from the vat down to this actor, joined by slashes; see Vat.PID
-	Peer     string `json:"peer,omitempty"` // of a session: the name of the other vat
+	Peer     string `json:"peer,omitempty"` // for a session: the other vat's name
 	State    string `json:"state"`
-	Mailbox  int    `json:"mailbox"`          // of an object: calls that run or wait
-	Waiting  int    `json:"waiting"`          // of a session's entry: calls that wait for it
-	Method   string `json:"method,omitempty"` // of a question or an answer: the method that was called
+	Mailbox  int    `json:"mailbox"`          // for an object: running or queued calls
+	Waiting  int    `json:"waiting"`          // for a session's entry: calls queued on it
+	Method   string `json:"method,omitempty"` // for a question or an answer: the method that was called
 	Children []Node `json:"children,omitempty"`
-	More     int    `json:"more,omitempty"` // children that Vat.Subtree has left out
+	More     int    `json:"more,omitempty"` // children that Vat.Subtree omitted
 
 	// Of an object:
 	Blocked     time.Duration `json:"blocked,omitempty"` // see Object.Blocked

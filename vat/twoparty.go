@@ -12,25 +12,24 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/peers"
 )
 
-// ServeTwoParty serves peers of level 1, such as programs with the C++ library or go-capnp's own
-// rpc package. Each connection that l accepts gets the bootstrap capability of v. ServeTwoParty
-// takes ownership of l. It returns nil when l or v is closed, and otherwise the error that ended
-// it. Its sessions continue.
+// ServeTwoParty serves two-party peers, such as programs using the C++ library or go-capnp's own rpc package. Each
+// connection that l accepts gets the bootstrap capability of v. ServeTwoParty takes ownership of l. It returns nil when
+// l or v is closed, and otherwise the error that stopped it. Its sessions stay open.
 //
 // l decides who may connect: use the permissions of a Unix socket, or client certificates with
 // tls.NewListener. Limits.TwoParty bounds how many peers are connected.
 //
-// The vat of a node offers such peers nothing: use vatwork.ServeTwoParty.
+// A node's vat offers such peers nothing: use vatwork.ServeTwoParty.
 func (v *Vat) ServeTwoParty(l net.Listener) error { return v.ServeTwoPartyWith(l, TwoPartyOptions{}) }
 
 // TwoPartyOptions apply to the peers of one listener: see [Vat.ServeTwoPartyWith].
 type TwoPartyOptions struct {
-	// BootstrapFor returns the object that a peer gets instead of the vat's bootstrap capability. The vat takes ownership
-	// of the client. BootstrapFor must not block or call the vat. nil means the vat's bootstrap capability.
+	// BootstrapFor returns the object that a peer gets instead of the vat's bootstrap capability. The vat takes
+	// ownership of the client. BootstrapFor must not block or call the vat. nil means the vat's bootstrap capability.
 	BootstrapFor func(peer transport.VatID) capnp.Client
 
-	// Trusted gives the peers the full text of errors, and a few places beyond Limits.TwoParty and Limits.Sessions.
-	// Otherwise a vat in a cluster removes internal details from errors, as it does for all who are not members.
+	// Trusted gives the peers the full text of errors, and a few slots beyond Limits.TwoParty and Limits.Sessions.
+	// Otherwise a vat in a cluster removes internal details from errors, as it does for all non-members.
 	Trusted bool
 }
 
@@ -43,9 +42,8 @@ func (v *Vat) ServeTwoPartyWith(l net.Listener, o TwoPartyOptions) error {
 	return v.peers.ServeTwoParty(l, terms)
 }
 
-// DialTwoParty connects to a peer of level 1, and returns its bootstrap capability. network and
-// address are as for net.Dial: "tcp" or "unix". ctx bounds the dialing only. The caller must
-// release the client.
+// DialTwoParty connects to a two-party peer, and returns its bootstrap capability. network and address are as for
+// net.Dial: "tcp" or "unix". ctx bounds the dialing only. The caller must release the client.
 //
 // The connection is closed when all capabilities that came over it are released. "tcp" is neither
 // encrypted nor authenticated: see DialTwoPartyTLS.
@@ -53,14 +51,13 @@ func (v *Vat) DialTwoParty(ctx context.Context, network, address string) (capnp.
 	return v.DialTwoPartyTLS(ctx, network, address, nil)
 }
 
-// DialTwoPartyTLS is like DialTwoParty, over TLS. cfg has the certificates to trust and to show. If
-// its ServerName is empty, it is taken from address. ctx bounds the handshake, too.
+// DialTwoPartyTLS is like DialTwoParty, over TLS. cfg holds the certificates to trust and present. If its ServerName is
+// empty, it is taken from address. ctx bounds the handshake, too.
 func (v *Vat) DialTwoPartyTLS(ctx context.Context, network, address string, cfg *tls.Config) (capnp.Client, error) {
 	return v.client(v.peers.DialTwoParty(ctx, network, address, cfg))
 }
 
-// AttachTwoParty is like DialTwoParty, for a connection that exists already. It takes ownership of
-// conn, even if it fails.
+// AttachTwoParty is like DialTwoParty, for an existing connection. It takes ownership of conn, even if it fails.
 func (v *Vat) AttachTwoParty(conn net.Conn) (capnp.Client, error) {
 	return v.client(v.peers.AttachTwoParty(v.ctx, conn))
 }

@@ -21,8 +21,7 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/turns"
 )
 
-// A Vat serves objects and calls the objects of other vats. All methods may be called from any
-// goroutine.
+// A Vat serves objects and calls the objects of other vats. All methods are safe for concurrent use.
 //
 // Internal packages do the work: session has the protocol, peers connects it to the network, and
 // calls and gocapnp to local code.
@@ -129,10 +128,10 @@ func (v *Vat) startActors() (err error) {
 	return err
 }
 
-// ID returns the id of the vat.
+// ID returns the vat's ID.
 func (v *Vat) ID() transport.VatID { return v.network.LocalID() }
 
-// Logger returns the logger of the vat. Code that works for the vat can log there, too.
+// Logger returns the vat's logger, which code built on the vat can also use.
 func (v *Vat) Logger() *slog.Logger { return v.log }
 
 // Addrs returns the addresses at which the vat listens, in the form that Bootstrap takes.

@@ -6,15 +6,15 @@ import (
 	"slices"
 )
 
-// Waiting says how many calls wait for the relays with one name.
+// Waiting counts the calls queued on the relays with one name.
 type Waiting struct {
 	Name  string
 	Calls int
 	Why   error // as set by Relay.Explain; nil if no call has to wait
 }
 
-// Waiting returns how many calls wait for relays, ordered by their RelayConfig.Name. Names without waiting calls are included, as
-// long as something refers to their relays.
+// Waiting returns how many calls wait for relays, ordered by their RelayConfig.Name. Names without waiting calls are
+// included, as long as something refers to their relays.
 func (v *Vat) Waiting() []Waiting {
 	byName := map[string]Waiting{}
 	v.local.Loop.Run(func() {

@@ -9,8 +9,8 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/engine"
 )
 
-// A Call is a call made by generated code. After Begin, the code writes the parameters, and then calls one of Wait, Start, Send, Then and
-// Stream.
+// A Call is a call made by generated code. After Begin, the code writes the parameters, and then calls one of Wait,
+// Start, Send, Then and Stream.
 type Call engine.Call
 
 func (c *Call) inner() *engine.Call { return (*engine.Call)(c) }
@@ -23,8 +23,8 @@ func Begin(ctx context.Context, x Ref, m *capnp.Method, size capnp.ObjectSize, b
 // Params returns the writer for the parameters.
 func (c *Call) Params() Writer { return newWriter(c.inner().Params()) }
 
-// Ref returns the reference in a field of the results, before they arrive. path leads to the field, through the structs around it. Ref
-// must be called before the call is sent.
+// Ref returns the reference in a field of the results, before they arrive. path leads to the field, through the structs
+// around it. Ref must be called before the call is sent.
 func (c *Call) Ref(path ...uint16) Ref { return newRef(c.inner().Ref(path...)) }
 
 // Wait waits for the results, and sends c first unless Start did. The results are valid until End.
@@ -36,22 +36,24 @@ func (c *Call) Start() { c.inner().Start() }
 // Send sends the call when the program needs only the references from Ref, not the other results.
 func (c *Call) Send() { c.inner().Send() }
 
-// Then sends c, and calls f once it has ended. f gets the results from Wait, which does not block then. This needs no goroutine that waits.
+// Then sends c, and calls f once it finishes. f gets the results from Wait, which does not block then. No goroutine has
+// to wait.
 //
 // f runs on a goroutine that may be about to run other methods, so it must not wait for anything.
 func (c *Call) Then(f func()) { c.inner().Then(f) }
 
-// Stream sends a streaming call without waiting for its end. It blocks while too many calls are under way. The error may come from an
-// earlier call on the reference.
+// Stream sends a streaming call without waiting for it to finish. It blocks while too many calls are in flight. The
+// error may come from an earlier call on the reference.
 func (c *Call) Stream() error { return c.inner().Stream() }
 
-// Cancel gives c up, as if its context had ended. It may be called after Then has returned, and also after the end of c.
+// Cancel cancels c, as if its context were done. It may be called after Then has returned, even once c has finished.
 func (c *Call) Cancel() { c.inner().Cancel() }
 
 // End releases the results.
 func (c *Call) End() { c.inner().End() }
 
-// Run sends c, and waits for its end unless it is a one-way message. Generated code calls it for methods without results.
+// Run sends c, and waits for it to finish unless it is a one-way message. Generated code calls it for methods without
+// results.
 func Run(c *Call) error {
 	if c.inner().IsOneWay() {
 		return c.inner().Post()
@@ -61,7 +63,8 @@ func Run(c *Call) error {
 	return results.Err()
 }
 
-// Later sends c, and returns a function that waits for its results. read is called once, however often the function is called.
+// Later sends c, and returns a function that waits for its results. read is called once, however often the function is
+// called.
 func Later(c *Call, read func(Reader)) (wait func() error) {
 	c.Start()
 	return sync.OnceValue(func() error {

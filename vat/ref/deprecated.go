@@ -50,7 +50,7 @@ func Tail(ctx context.Context) context.Context { return engine.Tail(ctx) }
 // Deprecated: Use vat.ReturnEarly.
 func Early(ctx context.Context, refs ...Object) error { return engine.Early(ctx, engine.RefsIn(refs)) }
 
-// Deprecated: Streaming calls have their window by themselves.
+// Deprecated: Streaming calls manage their own window.
 type Window = engine.Window
 
 // Deprecated: Use the context of the method.

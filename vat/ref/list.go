@@ -12,10 +12,10 @@ type Number interface {
 	~int8 | ~int16 | ~int32 | ~int64 | ~uint8 | ~uint16 | ~uint32 | ~uint64 | ~float32 | ~float64
 }
 
-// Numbers returns the list that pointer i leads to.
+// Numbers returns the list that pointer i points to.
 func Numbers[T Number](r Reader, i uint16) []T { return numbers[T](r, r.ptr(i)) }
 
-// Structs returns the list that pointer i leads to.
+// Structs returns the list that pointer i points to.
 func Structs[T any, P interface {
 	*T
 	Struct

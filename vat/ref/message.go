@@ -46,7 +46,7 @@ func Unmarshal(data []byte, x Struct) error {
 	return readMessage(msg, x, len(data))
 }
 
-// UnmarshalPacked is like Unmarshal, for a message written by MarshalPacked. The message can have up to 64 MiB.
+// UnmarshalPacked is like Unmarshal, for a message written by MarshalPacked. The message can be up to 64 MiB.
 func UnmarshalPacked(data []byte, x Struct) error {
 	msg, err := capnp.NewPackedDecoder(bytes.NewReader(data)).Decode()
 	if err != nil {

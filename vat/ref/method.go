@@ -12,8 +12,8 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/engine"
 )
 
-// New returns a reference to a new object, which runs its calls one at a time. If x, which has the methods, has a method Shutdown(), that
-// is called when nothing refers to the object any more.
+// New returns a reference to a new object, which runs its calls one at a time. x implements the methods. Its Shutdown()
+// method, if any, is called when nothing refers to the object any more.
 func New(methods []Method, x any) Ref { return newRef(engine.NewObject(methods, x)) }
 
 // A Method is a method of an object. Generated code makes methods for New, vat.Spawn and saved.KindOf.
@@ -43,8 +43,9 @@ func (run handler) serve(ctx context.Context, c *server.Call) error {
 
 // IsOwn reports whether Handle made all methods. Others need a *server.Call, which makes their calls slower.
 //
-// The mark of such a method is its Impl. Method is a struct of go-capnp without a spare field, and the code of capnpc-go gives its
-// methods the same ids and names. A program that wraps Impl removes the mark, as it should: its function may use the *server.Call.
+// Such a method is marked by its Impl, because Method is a go-capnp struct with no spare field, and capnpc-go code
+// gives its methods the same ids and names. A program that wraps Impl removes the mark, as it should: its function may
+// use the *server.Call.
 func IsOwn(methods []Method) bool {
 	serve := reflect.ValueOf(handler(nil).serve).Pointer()
 	return !slices.ContainsFunc(methods, func(m Method) bool { return reflect.ValueOf(m.Impl).Pointer() != serve })
@@ -61,7 +62,8 @@ func IncomingOf(ctx context.Context) *Incoming { return (*Incoming)(engine.Incom
 // Params returns the parameters. They are valid until the method returns.
 func (m *Incoming) Params() Reader { return newReader(m.inner().Params()) }
 
-// Results returns the writer for the results. size is that of the result struct. bytes estimates how much text and data it will hold.
+// Results returns the writer for the results. size is that of the result struct. bytes estimates how much text and data
+// it will hold.
 func (m *Incoming) Results(size capnp.ObjectSize, bytes int) Writer {
 	return newWriter(m.inner().Results(size, bytes))
 }

@@ -11,7 +11,8 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 )
 
-// SendAll sends values with send, a streaming method of x, and waits until all of them have arrived. If one fails, it sends no more.
+// SendAll sends values with send, a streaming method of x, and waits until all of them have arrived. If one fails, it
+// sends no more.
 func SendAll[T any](ctx context.Context, x Ref, values iter.Seq[T], send func(context.Context, T) error) error {
 	for v := range values {
 		if err := send(ctx, v); err != nil {
@@ -21,11 +22,11 @@ func SendAll[T any](ctx context.Context, x Ref, values iter.Seq[T], send func(co
 	return x.WaitStreaming(ctx)
 }
 
-// A Stream groups streaming calls that are sent with [Call.Then], by code that has its own flow control. After one of them has
-// failed, the host refuses the later calls of the stream.
+// A Stream groups streaming calls that are sent with [Call.Then], by code that has its own flow control. After one of
+// them has failed, the host refuses the later calls of the stream.
 type Stream struct{ inner engine.Stream }
 
-// NewStream returns a stream without calls.
+// NewStream returns an empty stream.
 func NewStream() *Stream {
 	s := new(Stream)
 	s.inner.Renew()
@@ -37,8 +38,8 @@ func (s *Stream) Context(ctx context.Context, m *capnp.Method, isStreaming bool)
 	return engine.WithStream(ctx, rpc.Method{Interface: m.InterfaceID, Ordinal: m.MethodID}, &s.inner, isStreaming)
 }
 
-// Stream returns the id of m's stream. For an ordinary call, it returns the preceding stream if the caller doesn't know its outcome yet,
-// and otherwise 0.
+// Stream returns the id of m's stream. For an ordinary call, it returns the preceding stream if the caller doesn't know
+// its outcome yet, and otherwise 0.
 func (m *Incoming) Stream() uint32 {
 	if _, call := m.Serving(); call != nil && call.Caller != nil {
 		return call.Caller.Stream

@@ -11,14 +11,14 @@ type Struct interface {
 	// CapnpSize returns the size of the struct in a message.
 	CapnpSize() capnp.ObjectSize
 
-	// ReadCapnp sets all fields of the struct, which must be zero before.
+	// ReadCapnp sets all fields of the struct, which must be zero.
 	ReadCapnp(Reader)
 
 	WriteCapnp(Writer)
 }
 
-// Get returns the value that pointer i leads to, as a T. Generated code uses it for parameters of generic types, and for lists of
-// lists.
+// Get returns the value that pointer i points to, as a T. Generated code uses it for parameters of generic types, and
+// for lists of lists.
 func Get[T any](r Reader, i uint16) (v T) {
 	r.get(r.ptr(i), &v)
 	return v
@@ -33,8 +33,8 @@ func Set[T any](w Writer, i uint16, v T) {
 	w.setPtr(i, w.put(&v))
 }
 
-// Equal reports whether two values are the same in a message, where NaN is equal to itself. Generated code compares fields with their
-// defaults.
+// Equal reports whether two values are the same in a message, where NaN is equal to itself. Generated code compares
+// fields with their defaults.
 func Equal[T any](x, y T) bool {
 	a, err1 := NewAny(x)
 	b, err2 := NewAny(y)

@@ -66,14 +66,14 @@ func (w Writer) SetInt64(at uint32, v int64)     { w.SetUint64(at, uint64(v)) }
 func (w Writer) SetFloat32(at uint32, v float32) { w.SetUint32(at, math.Float32bits(v)) }
 func (w Writer) SetFloat64(at uint32, v float64) { w.SetUint64(at, math.Float64bits(v)) }
 
-// SetText writes a text, or null for "".
+// SetText writes a string, or null for "".
 func (w Writer) SetText(i uint16, v string) {
 	if v != "" {
 		w.SetNewText(i, v)
 	}
 }
 
-// SetNewText writes a text, even "", for a field with another default.
+// SetNewText writes a string, even "", for a field with a non-empty default.
 func (w Writer) SetNewText(i uint16, v string) {
 	if w.s.IsValid() {
 		w.t.Fail(w.s.SetNewText(i, v))
@@ -104,8 +104,8 @@ func (w Writer) SetStruct(i uint16, size capnp.ObjectSize, write func(Writer)) {
 	}
 }
 
-// SetNested is SetStruct for a Go struct that cannot be nil. It leaves out a struct with only default values, because null means the
-// same.
+// SetNested is SetStruct for a Go struct that cannot be nil. It leaves out a struct with only default values, because
+// null means the same.
 func (w Writer) SetNested(i uint16, size capnp.ObjectSize, write func(Writer)) {
 	s := w.newStruct(size)
 	if !s.s.IsValid() {
@@ -175,7 +175,8 @@ type Union struct {
 	member string // the name of the member that is set, or ""
 }
 
-// Union returns the union whose member number is at offset at. unknown is the number of a member that only a newer schema has, or 0.
+// Union returns the union whose member number is at offset at. unknown is the number of a member that only a newer
+// schema has, or 0.
 func (w Writer) Union(at uint32, name string, unknown uint16) Union {
 	if unknown != 0 {
 		w.t.Fail(fmt.Errorf("%s has member %d of a newer schema, which this program cannot write: generate its code from that schema", name, unknown))
@@ -183,7 +184,7 @@ func (w Writer) Union(at uint32, name string, unknown uint16) Union {
 	return Union{w: w, at: at, name: name}
 }
 
-// Set sets member n. It is an error if another member is set already.
+// Set sets member n. It is an error if another member is already set.
 func (u *Union) Set(n uint16, member string) {
 	if u.member != "" {
 		u.w.t.Fail(fmt.Errorf("%s has both %s and %s, but only one member of a union can be set", u.name, u.member, member))

@@ -94,7 +94,7 @@ func (t *Telemetry) endLocked(s *stream) {
 	s.span.End(trace.WithTimestamp(s.latest))
 }
 
-// Flush ends the spans of all streams. Call it before you shut down the trace provider. Nodes do that by themselves.
+// Flush ends the spans of all streams. Call it before you shut down the trace provider. Nodes do this automatically.
 func (t *Telemetry) Flush() {
 	t.streams.mu.Lock()
 	defer t.streams.mu.Unlock()

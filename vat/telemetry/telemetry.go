@@ -22,7 +22,7 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/engine"
 )
 
-// Config has the settings of a Telemetry. Zero fields mean the global providers of package otel.
+// Config configures a Telemetry. Zero fields default to package otel's global providers.
 type Config struct {
 	TracerProvider trace.TracerProvider
 	MeterProvider  metric.MeterProvider
@@ -229,8 +229,8 @@ func fail(span trace.Span, err error) {
 	}
 }
 
-// Handoff reports a handoff, for vat.Config.OnHandoff. Its span is below the span of the call that needs the capability. Without such a call,
-// there is no span.
+// Handoff reports a handoff, for vat.Config.OnHandoff. Its span is a child of the span of the call that needs the
+// capability. Without such a call, there is no span.
 func (t *Telemetry) Handoff(e vat.HandoffEvent) {
 	ctx := propagation.TraceContext{}.Extract(context.Background(), propagation.MapCarrier(e.Metadata))
 	if !trace.SpanContextFromContext(ctx).IsValid() {

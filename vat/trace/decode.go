@@ -15,7 +15,7 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/wire"
 )
 
-// Decoder reads messages of rpc.capnp into Lines. It may be used by many goroutines at once.
+// Decoder reads rpc.capnp messages into Lines. It is safe for concurrent use.
 type Decoder struct {
 	vatName func(transport.VatID) string
 
@@ -24,9 +24,8 @@ type Decoder struct {
 	known   map[uint64][]types.Method // by interface; bounded by maxInterfaces
 }
 
-// NewDecoder returns a decoder. vatName returns the names of vats, and nil means
-// [transport.VatID.Short]. registry has the names of interfaces and methods. It may be nil, and
-// must not change while the decoder is used.
+// NewDecoder returns a decoder. vatName returns the names of vats, and nil means [transport.VatID.Short]. registry
+// supplies the names of interfaces and methods. It may be nil, and must not change while the decoder is used.
 func NewDecoder(vatName func(transport.VatID) string, registry *schemas.Registry) *Decoder {
 	if vatName == nil {
 		vatName = transport.VatID.Short

@@ -8,7 +8,7 @@ import (
 // Event is a message that one vat has sent or received, at the time At. T and At of Line are not
 // set.
 type Event struct {
-	Out  bool      `json:"out"` // Line.From has sent the message; otherwise Line.To has received it
+	Out  bool      `json:"out"` // Line.From sent the message; otherwise Line.To received it
 	At   time.Time `json:"at"`
 	Line Line      `json:"line"`
 }

@@ -15,8 +15,8 @@ type Line struct {
 	ID     *uint32 `json:"id,omitempty"`
 	Target *Target `json:"target,omitempty"` // call, provide, disembargo, join
 
-	Interface string `json:"interface,omitempty"` // the name where its schema is registered, else 0x…
-	Method    string `json:"method,omitempty"`    // the name where its schema is registered, else the ordinal
+	Interface string `json:"interface,omitempty"` // the name if its schema is registered, else 0x…
+	Method    string `json:"method,omitempty"`    // the name if its schema is registered, else the ordinal
 	ResultsTo string `json:"resultsTo,omitempty"` // call: caller, yourself, thirdParty
 
 	Which string `json:"which,omitempty"` // the union member of a return or a resolve

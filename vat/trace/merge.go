@@ -7,9 +7,8 @@ import (
 	"time"
 )
 
-// Pair joins events into messages. Each log has the events of one vat, in their order. The result
-// keeps only the order of each link. A message that was not received has no At. The error is a
-// [*MismatchError].
+// Pair joins events into messages. Each log holds one vat's events, in order. The result keeps only the order of each
+// link. A message that was not received has no At. The error is a [*MismatchError].
 func Pair(logs ...[]Event) ([]Message, error) {
 	messages := Merge(logs...)
 	count, isLost := map[link]int{}, map[link]bool{}
@@ -28,11 +27,11 @@ func Pair(logs ...[]Event) ([]Message, error) {
 	return messages, nil
 }
 
-// Merge is like [Pair], but accepts logs that lack events, because a vat has recorded none or only some of its messages. A
+// Merge is like [Pair], but accepts incomplete logs, in which a vat recorded none or only some of its messages. A
 // message that only the receiver has recorded has no T, and one that only the sender has recorded has no At.
 //
-// Two events are the ends of one message if its kind, ids and embargo are equal. Other fields may differ, such as names of
-// methods, which not every vat knows.
+// Two events are the ends of one message if its kind, ids and embargo are equal. Other fields may differ, such as names
+// of methods, which not every vat knows.
 func Merge(logs ...[]Event) []Message {
 	ends := make([][]*end, len(logs))
 	sent, received := map[link][]*end{}, map[link][]*end{}

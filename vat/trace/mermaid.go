@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// WriteMermaid writes messages as a Mermaid sequence diagram, with the participants in their order.
+// WriteMermaid writes messages as a Mermaid sequence diagram, with the participants in the given order.
 func WriteMermaid(w io.Writer, participants []string, messages []Message) error {
 	var b strings.Builder
 	b.WriteString("sequenceDiagram\n")

@@ -7,8 +7,8 @@ import (
 	"unicode"
 )
 
-// WriteText writes a line for each message: its row, if that is above zero, the two vats, and the
-// contents in the words of rpc.capnp.
+// WriteText writes a line for each message: its row, if that is above zero, the two vats, and the contents in
+// rpc.capnp's terms.
 func WriteText(w io.Writer, messages []Message) error {
 	from, to := 0, 0
 	for _, m := range messages {
