@@ -10,8 +10,9 @@ import (
 	"github.com/vatwork/vatwork/transport"
 )
 
-// Check returns the error of Start that can be known before: it checks the settings, the files that they name and the data folder, and listens
-// at all addresses for a moment. It creates nothing, and contacts nobody. If a node already runs on the data folder, its addresses may be in use.
+// Check reports the errors from Start that can be detected in advance: it validates the settings, the files they name
+// and the data directory, and briefly listens on each address. It creates nothing and contacts no one. If a node is
+// already using the data directory, its addresses may be in use.
 func (c Config) Check() error {
 	cfg, lists, err := c.complete()
 	if err != nil {

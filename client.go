@@ -30,35 +30,35 @@ import (
 	"github.com/vatwork/vatwork/vat/telemetry"
 )
 
-// ClientConfig has the settings of a client. Dial copies it. Only Data or Nodes is required.
+// ClientConfig configures a client. Dial copies it. Only Data or Nodes is required.
 type ClientConfig struct {
-	// Data is the data folder of a node on this machine. The client uses the cluster through the socket of that node,
-	// and needs no key. Only the user who runs the node can do this. Objects see the node as their caller, and
-	// vat.WithMetadata has no effect: use Metadata instead.
+	// Data is the data directory of a local node. The client reaches the cluster through that node's socket and needs
+	// no key, but must run as the same user. Objects see the node as their caller, and vat.WithMetadata has no effect:
+	// use Metadata instead.
 	Data string
 
-	// Nodes has the nodes that the client asks for names, each as "ID@ADDRESS". ID is the vat id,
-	// as `vatnode id` prints it, and ADDRESS is where the node listens: "host:port", "unix:path",
-	// or a result of Vat.Addrs. One node that answers is enough.
+	// Nodes lists the nodes to use for name lookups, each as "ID@ADDRESS". ID is the vat ID, as printed by
+	// `vatnode id`, and ADDRESS is the node's listen address: "host:port", "unix:path", or a result of Vat.Addrs. Only
+	// one node needs to respond.
 	Nodes []string
 
-	// Key is the path of the client's key file. Dial creates the file. Each node that the client connects to must have
-	// the client's vat id in the file of Config.Allow, unless the node is open or uses PublishFor. Empty means a new key each time, which
-	// only open nodes accept.
+	// Key is the path of the client's key file, which Dial creates. Each node that the client connects to must list the
+	// client's vat ID in its Config.Allow file, unless the node is open or uses PublishFor. Empty means a new key each
+	// time, which only open nodes accept.
 	//
-	// Give each program a key of its own: nodes end the session of a program when another one with the same key connects.
+	// Give each program its own key: nodes close a program's session when another program connects with the same key.
 	Key string
 
-	// Ticket lets the client in with any key, to use a saved reference: saved.Dial sets it. Only the vats in Nodes get to see it.
+	// Ticket admits the client, with any key, to use a saved reference. saved.Dial sets it. It is sent only to Nodes.
 	Ticket []byte
 
 	// LooseModes also accepts a Key that other users can access, as on volumes that give all files the same mode.
 	LooseModes bool
 
-	// Name identifies the client in the logs of nodes. Empty means "client".
+	// Name identifies the client in node logs. Empty means "client".
 	Name string
 
-	// Logger logs the faults of the client and its peers. nil means slog.Default.
+	// Logger receives errors from the client and its peers. nil means slog.Default.
 	Logger *slog.Logger
 
 	// Telemetry is like Config.Telemetry.
@@ -67,14 +67,14 @@ type ClientConfig struct {
 	// Metadata is added to all calls, as by vat.WithMetadata.
 	Metadata map[string]string
 
-	// ClientInterceptors wrap the calls that the client sends, except those for names.
+	// ClientInterceptors wrap the client's outgoing calls, except registry calls.
 	ClientInterceptors []vat.ClientInterceptor
 
-	// CallHooks see the same calls, and cost less.
+	// CallHooks observe the same calls at lower cost.
 	CallHooks []vat.CallHook
 }
 
-// A Client is a vat outside the cluster that asks nodes for names. All methods may be called from any goroutine.
+// A Client is a vat outside the cluster that looks up names through nodes. It is safe for concurrent use.
 type Client struct {
 	vat   *vat.Vat
 	key   *os.File // the locked key file, or nil
@@ -109,11 +109,12 @@ func (n nodeAddress) connect(v *vat.Vat) (names.Directory, control.Control, erro
 
 func (n nodeAddress) String() string { return fmt.Sprintf("node %s at %s", n.id.Short(), n.address) }
 
-// Dial connects a program to a cluster without making it a member. It returns when a node has answered, or when all
-// have failed. ctx applies only to Dial. The caller must close the client.
+// Dial connects a program to a cluster without making it a member. It returns once a node has responded or all have
+// failed. ctx applies only to Dial. The caller must close the client.
 //
-// [Find] works with a client as with a node. Calls go directly to the node of the object, unless that has set
-// Config.RefuseIntroduced. Otherwise they go through the node that was asked for the name. With ClientConfig.Data, all calls go through the node.
+// [Find] works the same with a client as with a node. Calls go directly to the object's node or, if that node sets
+// Config.RefuseIntroduced, through the node that handled the lookup. With ClientConfig.Data, all calls go through the
+// local node.
 func Dial(ctx context.Context, cfg ClientConfig) (_ *Client, err error) {
 	c := &Client{}
 	if c.nodes, err = cfg.nodes(); err != nil {
@@ -294,8 +295,8 @@ func (c *Client) askLocked(i int) error {
 	return err
 }
 
-// Directory returns the directory of names of a node. If that node stops or is lost, Directory switches to the next one.
-// The caller must release the result, which is null after Close.
+// Directory returns a node's service registry. If that node stops or is lost, Directory fails over to the next one. The
+// caller must release the result, which is null after Close.
 func (c *Client) Directory() names.Directory {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -310,11 +311,11 @@ func (c *Client) Directory() names.Directory {
 	return c.directory.AddRef()
 }
 
-// Vat returns the vat of the client. A node admits the client if the file of Config.Allow has the vat's ID. The vat belongs
-// to the client.
+// Vat returns the client's vat, which the client owns. A node admits the client if its Config.Allow file lists the
+// vat's ID.
 func (c *Client) Vat() *vat.Vat { return c.vat }
 
-// Close ends the client. Calls in flight fail.
+// Close closes the client. Calls in flight fail.
 func (c *Client) Close() error {
 	c.mu.Lock()
 	c.isClosed = true

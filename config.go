@@ -24,106 +24,106 @@ import (
 	"github.com/vatwork/vatwork/vat/telemetry"
 )
 
-// Config has the settings of a node. Start copies it. Only Name and Data are required: the nodes of
-// one user on one machine find each other by themselves.
+// Config configures a node. Start copies it. Only Name and Data are required: nodes that one user runs on one machine
+// discover each other automatically.
 //
-// The zero value of a field means the default in its comment. `vatnode run` has a flag for each field that a text can set.
+// A zero field selects the documented default. `vatnode run` has a flag for each field that can be given as text.
 type Config struct {
-	// Name is the member name of the node, unique in the cluster. It has 1 to 64 visible ASCII characters, without
-	// "/".
+	// Name is the node's member name, unique in the cluster: 1 to 64 visible ASCII characters, excluding "/".
 	Name string
 
-	// Cluster is the name of the node's cluster: at most 64 lower-case letters, digits and dashes. All nodes of a cluster
-	// need the same. Set it if one user runs several clusters on one machine. Otherwise their nodes find each other. May be empty.
+	// Cluster is the optional cluster name: at most 64 lowercase letters, digits and dashes. It must be the same on all
+	// nodes. Set it if one user runs several clusters on one machine, or their nodes will join each other.
 	Cluster string
 
-	// Data is the folder of the node's key, lock and control socket. Start creates it. A node needs
-	// a folder of its own. Its path must be short enough for a socket: about 80 bytes.
+	// Data is the directory for the node's key, lock and control socket. Start creates it. Each node needs its own. The
+	// path must be short enough for a socket: about 80 bytes.
 	//
 	// All paths may be relative to the working directory at the time of Start. The program may change directory later.
 	Data string
 
-	// Listen is where vats connect: "host:port" or "unix:path". Port 0 picks a free one. Empty means
-	// "127.0.0.1:0". Anything but loopback needs GossipKey, or Open.
+	// Listen is the address that vats connect to: "host:port" or "unix:path". Port 0 picks a free port. Empty means
+	// "127.0.0.1:0". A non-loopback address requires GossipKey or Open.
 	Listen string
 
-	// Gossip is where the node gossips with other members, over UDP and TCP: "host:port", as the members reach it.
-	// Without a host, as in ":7946", the node uses the address of this machine or container, if there is only one.
-	// Empty means "127.0.0.1:0". Anything but loopback needs GossipKey, or Open.
+	// Gossip is the UDP and TCP address for gossip, as a "host:port" that other members can reach. If the host is
+	// omitted, as in ":7946", the node uses the address of this machine or container, provided there is only one. Empty
+	// means "127.0.0.1:0". A non-loopback address requires GossipKey or Open.
 	Gossip string
 
-	// Join has gossip addresses of members ("host:port"). The node retries addresses that do not answer or
-	// resolve. After a restart with the same Join, it also tries the members that it knew. Without Join, GossipKey and
-	// Open, the node joins the nodes of this user on this machine.
+	// Join lists members' gossip addresses ("host:port"). The node retries addresses that don't respond or resolve.
+	// After a restart with the same Join, it also tries previously known members. Without Join, GossipKey and Open, the
+	// node joins the user's other nodes on this machine.
 	Join []string
 
-	// GossipKey is the path of a file with keys for the gossip, in base64, one a line. The first key encrypts, and
-	// all of them decrypt. All nodes of the cluster need the same keys. Empty means the key that the nodes
-	// of this user share on this machine.
+	// GossipKey is the path of a file of base64 gossip keys, one per line. The first key encrypts, and all of them
+	// decrypt. All nodes in the cluster need the same keys. Empty means the key shared by the user's nodes on this
+	// machine.
 	GossipKey string
 
-	// Allow is the path of a file of vat ids, one a line, as `vatnode id` prints them. These vats may
-	// connect in addition to the members.
+	// Allow is the path of a file of vat IDs, one per line, as printed by `vatnode id`. These vats may connect in
+	// addition to the members.
 	Allow string
 
 	// Open lets any vat connect. The node then also gossips without a key.
 	Open bool
 
-	// RefuseIntroduced keeps out programs that are neither members nor allowed, even if a member has given them a reference to an
-	// object of this node. Their calls then go through that member. By default they may connect for that reference, and get nothing else.
+	// RefuseIntroduced rejects programs that are neither members nor allowed, even if a member has given them a
+	// reference to an object on this node. Their calls then go through that member. By default they may connect, but
+	// only to use that reference.
 	RefuseIntroduced bool
 
-	// LooseModes accepts files and folders that other users could change, and keys that they could
-	// read. Otherwise the node refuses them, as sshd does. On Windows, the node refuses files that are open to
-	// all users, and does not check the folders above them.
+	// LooseModes accepts files and directories that other users can modify, and keys that they can read. Otherwise the
+	// node rejects them, as sshd does. On Windows, the node rejects files that are open to all users, and doesn't check
+	// parent directories.
 	LooseModes bool
 
 	// Grace is how long Close waits for calls and handoffs in flight. 0 means 10 s, and a negative value does not wait.
 	Grace time.Duration
 
-	// Limits bounds what other vats and the program can make the node hold, and Connections has the limits of its connections. Zero fields have
-	// the defaults in docs/limits.md. Operators can set Limits.PeerBytes and Limits.Sessions, by --peer-memory and --max-sessions.
+	// Limits caps the resources held for other vats and the program, and Connections sets the connection limits. Zero
+	// fields use the defaults in docs/limits.md. Operators can set Limits.PeerBytes and Limits.Sessions with
+	// --peer-memory and --max-sessions.
 	Limits      vat.Limits
 	Connections transport.Limits
 
-	// Metrics is the address ("host:port") of a web server with metrics for Prometheus, at /metrics.
-	// Empty means none.
+	// Metrics is the address ("host:port") on which to serve Prometheus metrics, at /metrics. Empty means none.
 	Metrics string
 
-	// Health is the address ("host:port") of a web server for health checks, such as the probes of Kubernetes. It may
-	// be the address of Metrics. Empty means none. Pages answer 200, or 503 with a reason:
+	// Health is the address ("host:port") on which to serve health checks, such as Kubernetes probes. It may be the
+	// same as Metrics. Empty means none. The endpoints return 200, or 503 with a reason:
 	//
-	//	/livez         the process works; otherwise restart it
-	//	/readyz        the node serves, is not stopping, and the other members accept it
-	//	/readyz/NAME   the same, and the object that the node has published under NAME takes calls, even if it is busy
+	//	/livez         the process is healthy; otherwise restart it
+	//	/readyz        the node is serving, isn't stopping, and is accepted by the other members
+	//	/readyz/NAME   the same, and the node's object published as NAME accepts calls, even if it is busy
 	Health string
 
-	// HTTP is the address ("host:port") of the node's dashboard, which shows its cluster, its vat and handoffs.
-	// It may be the address of Metrics. Empty means none. Without HTTPToken and HTTPClientCA, the address must be loopback, and
-	// all users of this machine can open the page, and revoke saved references there.
+	// HTTP is the address ("host:port") of the node's dashboard, which shows its cluster, vat and handoffs. It may be
+	// the same as Metrics. Empty means none. Without HTTPToken or HTTPClientCA, the address must be loopback, and any
+	// local user can open the dashboard and revoke saved references.
 	HTTP string
 
-	// HTTPToken is the path of a file with a token of at least 16 characters, which visitors of the page need. The token is
-	// sent in clear text: beyond loopback, set HTTPCert, or put a proxy with TLS in front.
+	// HTTPToken is the path of a file containing the dashboard's access token, at least 16 characters long. The token
+	// is sent in cleartext, so beyond loopback, set HTTPCert or use a TLS proxy.
 	HTTPToken string
 
-	// HTTPCert and HTTPKey are the paths of a certificate and its key, in PEM, for https. The node reads them for each
-	// connection, so it uses a renewed certificate at once.
+	// HTTPCert and HTTPKey are the paths of a PEM certificate and key for HTTPS. The node reads them for each
+	// connection, so a renewed certificate takes effect immediately.
 	HTTPCert, HTTPKey string
 
-	// HTTPClientCA is the path of the CA certificates, in PEM, for client certificates. Visitors with such a
-	// certificate need no token.
+	// HTTPClientCA is the path of a PEM file of CA certificates. Clients with a certificate from these CAs need no
+	// token.
 	HTTPClientCA string
 
-	// SettingName returns what operators call a field of this Config, such as a flag. Errors and the log use that name.
-	// nil means "Config." and the field.
+	// SettingName maps a Config field to the name that operators use, such as a flag, for errors and logs. nil means
+	// "Config." plus the field name.
 	SettingName func(field string) string
 
 	// Logger is where the node logs. nil means slog.Default.
 	Logger *slog.Logger
 
-	// Telemetry reports the calls of the node, for programs that have their own OpenTelemetry SDK. If nil, the node
-	// exports them itself if the standard variables ask for it, such as OTEL_EXPORTER_OTLP_ENDPOINT.
+	// Telemetry reports the node's calls, for programs with their own OpenTelemetry SDK. If nil, the node exports them
+	// itself when standard variables such as OTEL_EXPORTER_OTLP_ENDPOINT are set.
 	Telemetry *telemetry.Telemetry
 
 	// Schemas registers the schemas of the node's objects, so that `vatnode call` can call them: see vat.Config. For
@@ -137,17 +137,17 @@ type Config struct {
 	// part in handoffs, and who holds references to its objects.
 	HideActivity bool
 
-	// ServerInterceptors wrap the methods of this node's objects, and ClientInterceptors wrap the
-	// calls that it sends: see package vat. They see the calls of `vatnode call`, but not the internal calls of nodes and
-	// commands, such as those for names.
+	// ServerInterceptors wrap the methods of this node's objects, and ClientInterceptors wrap its outgoing calls: see
+	// package vat. They see calls from `vatnode call`, but not the internal calls of nodes and commands, such as
+	// registry calls.
 	ServerInterceptors []vat.ServerInterceptor
 	ClientInterceptors []vat.ClientInterceptor
 
-	// CallHooks see the same calls as ClientInterceptors, and cost less.
+	// CallHooks observe the same calls as ClientInterceptors, at lower cost.
 	CallHooks []vat.CallHook
 }
 
-// A ConfigError says which settings are wrong, and what to do about each.
+// A ConfigError lists the invalid settings and how to fix each one.
 type ConfigError struct {
 	problems setting.Error
 	name     func(field string) string // Config.SettingName; may be nil
@@ -161,13 +161,13 @@ func (e *ConfigError) Error() string {
 	return "vatwork: " + e.Text(setting.FieldName)
 }
 
-// Text returns a line for each problem. name returns what the reader calls a field of Config, such as a flag.
+// Text returns one line per problem. name maps a Config field to its user-facing name, such as a flag.
 func (e *ConfigError) Text(name func(field string) string) string { return e.problems.Text(name) }
 
 // Unwrap returns the causes.
 func (e *ConfigError) Unwrap() []error { return e.problems.Unwrap() }
 
-// Validate checks the settings, and the files that they name. Its *ConfigError lists all wrong settings.
+// Validate checks the settings and the files they name. Its *ConfigError lists all invalid settings.
 func (c Config) Validate() error {
 	_, _, err := c.complete()
 	return c.explain(err)

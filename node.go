@@ -39,8 +39,7 @@ import (
 	"github.com/vatwork/vatwork/vat/names/namesapi"
 )
 
-// A Node is a vat that is a member of a cluster, and holds a part of the cluster's directory of names. All methods may be
-// called from any goroutine.
+// A Node is a vat that belongs to a cluster and holds part of its service registry. It is safe for concurrent use.
 type Node struct {
 	cfg     Config
 	log     *slog.Logger
@@ -76,7 +75,7 @@ type Node struct {
 
 // Start starts a node. ctx applies only to Start. The caller must close the node, with Run or Close.
 //
-// A *ConfigError says which setting is wrong, for example an address that is in use.
+// A *ConfigError identifies an invalid setting, such as an address already in use.
 func Start(ctx context.Context, cfg Config) (_ *Node, err error) {
 	cfg, lists, err := cfg.complete()
 	if err != nil {
@@ -258,28 +257,28 @@ func (n *Node) serve() {
 	n.web.Serve()
 }
 
-// Vat returns the vat of the node, for functions of package vat such as vat.Spawn. It belongs to the node.
+// Vat returns the node's vat, for use with functions such as vat.Spawn. The node owns it.
 func (n *Node) Vat() *vat.Vat { return n.vat }
 
-// Name returns the name of the node: Config.Name.
+// Name returns the node's name, Config.Name.
 func (n *Node) Name() string { return n.cfg.Name }
 
-// Data returns the data folder of the node.
+// Data returns the node's data directory.
 func (n *Node) Data() string { return n.cfg.Data }
 
-// Logger returns where the node logs: Config.Logger, or slog.Default.
+// Logger returns the node's logger: Config.Logger or slog.Default.
 func (n *Node) Logger() *slog.Logger { return n.log }
 
-// Member returns the node's view of the cluster. It belongs to the node.
+// Member returns the node's view of the cluster. The node owns it.
 func (n *Node) Member() *cluster.Node { return n.member.Cluster() }
 
-// Metrics returns the registry of the page that Config.Metrics serves, so that a program can add its own metrics:
+// Metrics returns the Prometheus registry served at Config.Metrics, so that a program can add its own metrics:
 //
 //	sold := promauto.With(node.Metrics()).NewCounter(prometheus.CounterOpts{Name: "shop_tickets_sold_total"})
 func (n *Node) Metrics() prometheus.Registerer { return n.metrics }
 
-// Reload reads the files of Config.GossipKey and Config.Allow again. Vats that are not allowed anymore lose their sessions.
-// After an error, the settings are unchanged.
+// Reload rereads the Config.GossipKey and Config.Allow files. Vats that are no longer allowed lose their sessions. On
+// error, the settings are unchanged.
 func (n *Node) Reload() error { return n.cfg.explain(n.reload()) }
 
 func (n *Node) reload() error { return n.member.Reload(n.cfg.readFiles) }

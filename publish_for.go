@@ -20,21 +20,22 @@ import (
 	"github.com/vatwork/vatwork/vat/ref"
 )
 
-// PublishFor lets programs outside the cluster connect to n. Each of them finds an object of its own under name, and no other names:
+// PublishFor lets programs outside the cluster connect to n. Each finds its own object under name, and no other names:
 //
 //	vatwork.PublishFor(node, "device", func(ctx context.Context, program transport.VatID) (fleet.Device, error) {
 //		key, err := findDevice(ctx, program)
 //		return saved.At[fleet.Device](node, "device", key), err
 //	})
 //
-// Such a program calls [Dial] with a key file, and then [Find]. It has proven its id, which [transport.Identity.ID] returns. It doesn't
-// need to be in the file of Config.Allow: programs in that file also find the names of the cluster, and so do all if Config.Open is set.
+// Such a program calls [Dial] with a key file, and then [Find]. Its ID (see [transport.Identity.ID]) is authenticated.
+// It needn't be in the Config.Allow file. Programs in that file can also find the cluster's names, as can all programs
+// if Config.Open is set.
 //
-// find runs when a program connects, and when it looks up the name. It must return an error for ids that it doesn't know: these may
-// belong to a new member of the cluster. The text of the error gets into the log, and not to the program.
+// find runs when a program connects and when it looks up the name. It must return an error for unknown IDs, which may
+// belong to a new cluster member. The error is logged, but not sent to the program.
 //
-// All nodes to which these programs connect need the same. To take the object from a program, let find return an error, and then end
-// the sessions of the program by `vatnode expel`.
+// Call PublishFor on every node that these programs connect to. To revoke a program's access, make find return an
+// error, and then close its sessions with `vatnode expel`.
 func PublishFor[C ref.Object](n *Node, name string, find func(ctx context.Context, program transport.VatID) (C, error)) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

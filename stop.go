@@ -12,7 +12,7 @@ import (
 	"github.com/vatwork/vatwork/vat"
 )
 
-// ErrClosed is the error of calls after their node has closed. Test for it with errors.Is, and do not retry the calls.
+// ErrClosed is returned by calls after their node has closed. Test for it with errors.Is, and don't retry.
 var ErrClosed = vat.ErrClosed
 
 // errEnded is the cause of Node.Context. Its type tells callers to try again, at the next host.
@@ -23,13 +23,12 @@ type stoppingError struct{}
 func (stoppingError) Error() string { return health.ErrStopping.Error() }
 func (stoppingError) Unwrap() error { return ErrClosed }
 
-// Context returns a context that ends when the node begins to stop: because of Close, because the context of Run has ended, or because
-// the node has failed. Use it for goroutines that belong to the node. Methods that run as long as their clients want use
-// vat.GoUntilShutdown.
+// Context returns a context that is canceled when the node begins to stop, because Close was called, Run's context is
+// done or the node failed. Use it for goroutines tied to the node. Long-lived methods should use vat.GoUntilShutdown.
 func (n *Node) Context() context.Context { return n.ctx }
 
-// Run serves until ctx ends, or until the node fails. Then it closes the node. It returns why the
-// node has failed, or nil if ctx has ended and all went well.
+// Run serves until ctx is done or the node fails, and then closes the node. It returns the cause of the failure, or nil
+// after a clean shutdown.
 func (n *Node) Run(ctx context.Context) error {
 	var failure error
 	select {
@@ -44,9 +43,9 @@ func (n *Node) Run(ctx context.Context) error {
 	return errors.Join(failure, n.Close())
 }
 
-// BeforeStop makes the node call f when it begins to stop, while it is still a member of the cluster and takes calls. So f can
-// move work to other nodes. The node waits for f, which should return when ctx ends: after Config.Grace. If the node is stopping
-// already, f is called at once.
+// BeforeStop registers f to run when the node begins to stop, while it is still a cluster member and accepts calls, so
+// f can move work to other nodes. The node waits for f, which should return when ctx expires after Config.Grace. If the
+// node is already stopping, f runs immediately.
 func (n *Node) BeforeStop(f func(ctx context.Context)) {
 	n.mu.Lock()
 	isLate := n.hasBegunStop
@@ -73,10 +72,10 @@ func (n *Node) callBeforeStop(grace time.Duration) {
 	calls.Wait()
 }
 
-// Close shuts the node down gracefully. It leaves the cluster, moves live references to other hosts (see Find), refuses new
-// calls, and lets calls in flight finish within Config.Grace. Longer calls are cut off, and members that do not answer take the node for
-// dead; both are logged, but are no errors.
-// Close returns when all parts of the node have ended. It may be called again.
+// Close shuts the node down gracefully. It leaves the cluster, moves reconnecting references to other hosts (see Find),
+// rejects new calls, and gives calls in flight Config.Grace to finish. Longer calls are aborted, and unresponsive
+// members will consider the node failed; both are logged, not returned as errors. Close returns once the node has fully
+// stopped, and is idempotent.
 func (n *Node) Close() error { return n.close() }
 
 func (n *Node) shutDown() error {

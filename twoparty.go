@@ -18,11 +18,11 @@ import (
 // x is their bootstrap capability. They get nothing else, except for the references that its methods return or pass to
 // their callbacks. x can be any reference: a local object, or the result of [Find], saved.At or saved.Live.
 //
-// The clients are unauthenticated, so l decides who may connect: use the permissions of a Unix socket, or client
-// certificates with tls.NewListener.
+// The clients are unauthenticated, so l controls who may connect: use Unix socket permissions, or client certificates
+// with tls.NewListener.
 //
-// ServeTwoParty takes ownership of l. It returns nil when l or the node is closed, and otherwise the error that ended
-// it. Clients that are connected keep their references. x still belongs to the caller.
+// ServeTwoParty takes ownership of l. It returns nil when l or the node is closed, and otherwise the error that stopped
+// it. Connected clients keep their references. The caller still owns x.
 func ServeTwoParty[C ref.Kind](n *Node, l net.Listener, x C) error {
 	c := vat.ToClient(n.vat, x)
 	defer c.Release()

@@ -66,8 +66,8 @@ func (n *Node) noteAcceptance(peers []*memberlist.Node, now time.Time) (own *ann
 	return nil
 }
 
-// Accepted returns nil if other members accept this node, or if it is alone. Otherwise the error wraps a *[Refusal], and
-// says which vat they know by its name. The node keeps trying.
+// Accepted returns nil if other members accept this node, or if it is alone. Otherwise the error wraps a *[Refusal] and
+// identifies the vat that holds its name. The node keeps trying.
 func (n *Node) Accepted() error {
 	n.mu.RLock()
 	defer n.mu.RUnlock()

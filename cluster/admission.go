@@ -13,27 +13,27 @@ import (
 	"github.com/vatwork/vatwork/transport"
 )
 
-// AdmissionPatience is how long Admit waits for an unknown vat by default. A member that has just joined
-// may connect before this node hears of it. Meanwhile the node asks other members.
+// AdmissionPatience is how long Admit waits for an unknown vat by default. A new member may connect before this node
+// learns of it. Meanwhile, the node queries other members.
 const AdmissionPatience = 5 * time.Second
 
-// ErrNotAdmitted is returned by Admit for a vat that is neither a member nor on the list.
+// ErrNotAdmitted is returned by Admit for a vat that is neither a member nor on the allowlist.
 var ErrNotAdmitted = errors.New("cluster: neither a member of this vat's cluster nor on its list of allowed keys: " +
 	"join the cluster, by its gossip key and the address of a member, or have the key allowed")
 
 // ErrExpelled is returned by Admit for an expelled vat: see [Node.Expel].
 var ErrExpelled = errors.New("cluster: the vat was expelled from this cluster")
 
-// Admission admits the members of the cluster, and the vats on a list, to sessions with this vat.
+// Admission restricts this vat's sessions to cluster members and vats on an allowlist.
 //
-// Set transport.Config.Admit to its Admit method, and cluster.Config.Admission to the Admission. Until Start
-// is called, only the list counts.
+// Set transport.Config.Admit to its Admit method, and cluster.Config.Admission to the Admission. Until Start is called,
+// only the allowlist applies.
 //
 // A member is admitted while it is alive, and for [NameHold] after that: a leaving member finishes its
 // calls, and a member that was falsely reported as failed can refute that. All methods are safe for
 // concurrent use.
 type Admission struct {
-	// Patience replaces AdmissionPatience unless it is 0. Set it before the first connection.
+	// Patience, if nonzero, overrides AdmissionPatience. Set it before the first connection.
 	Patience time.Duration
 
 	refused atomic.Uint64
@@ -47,14 +47,14 @@ type Admission struct {
 	addressesAt chan struct{}       // Node.changed when addresses was made
 }
 
-// NewAdmission returns an Admission with a list of vats.
+// NewAdmission returns an Admission with the given allowlist.
 func NewAdmission(allow ...transport.VatID) *Admission {
 	a := &Admission{changed: make(chan struct{})}
 	a.Allow(allow...)
 	return a
 }
 
-// Allow replaces the list. Vats that are no longer on it keep their sessions.
+// Allow replaces the allowlist. Removed vats keep their sessions.
 func (a *Admission) Allow(ids ...transport.VatID) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -73,7 +73,7 @@ func (a *Admission) follow(n *Node) {
 	a.notifyLocked()
 }
 
-// IsAllowed reports whether a vat is on the list.
+// IsAllowed reports whether a vat is on the allowlist.
 func (a *Admission) IsAllowed(id transport.VatID) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -85,11 +85,11 @@ func (a *Admission) notifyLocked() {
 	a.changed = make(chan struct{})
 }
 
-// Admit returns nil as soon as peer is a known member or on the list. It returns an error that wraps
-// ErrNotAdmitted if peer is still unknown after [AdmissionPatience], or when ctx ends. It doesn't wait for a peer that listens nowhere,
-// because members listen.
+// Admit returns nil as soon as peer is a known member or on the allowlist. It returns an error wrapping ErrNotAdmitted
+// if peer is still unknown after [AdmissionPatience] or when ctx is done. It doesn't wait for a peer with no listen
+// address, because members listen.
 //
-// An expelled vat is refused at once, even if it is on the list.
+// An expelled vat is refused immediately, even if it is on the allowlist.
 func (a *Admission) Admit(ctx context.Context, peer transport.VatID) (err error) {
 	defer func() {
 		if err != nil {
@@ -144,8 +144,8 @@ func (a *Admission) look(peer transport.VatID) (admitted bool, changed, gossip <
 // Refused returns the number of refusals.
 func (a *Admission) Refused() uint64 { return a.refused.Load() }
 
-// KnowsAddress reports whether a live member gossips from this address. Use it as transport.Config.KnownAddress:
-// in a flood of connections, those of members come first.
+// KnowsAddress reports whether a live member gossips from this address. Use it as transport.Config.KnownAddress to give
+// members priority during a connection flood.
 func (a *Admission) KnowsAddress(address netip.Addr) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -11,8 +11,8 @@ const (
 	maxConnected = 8
 )
 
-// IsAlone reports whether this node is cut off from all other members. It pings some of them, and waits for up to twice Timing.ProbeTimeout. Members
-// takes much longer to show this, because gossip notices lost members one by one.
+// IsAlone reports whether this node is cut off from all other members. It pings some of them and waits up to twice
+// Timing.ProbeTimeout. Members takes much longer to reflect this, because gossip detects failures one by one.
 func (n *Node) IsAlone() bool {
 	others := n.others()
 	if len(others) == 0 {

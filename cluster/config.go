@@ -17,99 +17,96 @@ import (
 	"github.com/vatwork/vatwork/transport"
 )
 
-// Config has the settings of a node. Start copies it.
+// Config configures a node. Start copies it.
 type Config struct {
-	// ID is the vat of this node. Either all vats of a cluster have keys, or all are plain.
+	// ID identifies this node's vat. Either all vats in a cluster have keys, or all are plain.
 	ID transport.VatID
 
 	// Name is the member name, unique in the cluster: 1 to 64 visible ASCII characters without "/".
 	Name string
 
-	// Cluster is the name of the cluster. The rules for Name apply, but it may be empty. Nodes ignore the gossip of other
-	// clusters, even of those with the same Keys.
+	// Cluster is the cluster name. The rules for Name apply, but it may be empty. Nodes ignore gossip from other
+	// clusters, even those with the same Keys.
 	Cluster string
 
-	// Addresses lists where the vat listens, each as "network!address", the best first. They have to fit
-	// into 512 bytes with the signature, which is enough for about eight, and there may be at most 16.
-	// Leave it empty for a vat that only dials.
+	// Addresses lists up to 16 listen addresses, each as "network!address", in order of preference. Together with the
+	// signature, they must fit in 512 bytes, which is enough for about eight. Leave it empty for a vat that only dials.
 	Addresses []string
 
-	// Bind is the IP address and port for gossip, over UDP and TCP. Other members must be able to reach it.
-	// Port 0 means any free port. Empty means "127.0.0.1:0". Other addresses than loopback need Keys or
-	// Open.
+	// Bind is the IP address and port for gossip, over UDP and TCP. Other members must be able to reach it. Port 0
+	// means any free port. Empty means "127.0.0.1:0". A non-loopback address requires Keys or Open.
 	Bind string
 
-	// Join lists gossip addresses of members, as "host:port". One that answers is enough. The node keeps
-	// trying the others. A host name is resolved each time, and may stand for several members, including
-	// this node. Leave it empty to start a cluster.
+	// Join lists members' gossip addresses, as "host:port". Only one needs to respond; the node keeps trying the
+	// others. A hostname is resolved on each attempt, and may resolve to several members, including this node. Leave it
+	// empty to start a cluster.
 	Join []string
 
-	// Contacts lists gossip addresses that SaveContacts got in an earlier run. While the node is alone, it also
-	// tries these: the addresses of Join may be gone, and the first node of a cluster has none.
+	// Contacts lists gossip addresses passed to SaveContacts in an earlier run. While the node is alone, it also tries
+	// these, because the Join addresses may be gone and a cluster's first node has none.
 	Contacts []string
 
-	// SaveContacts is called with the gossip addresses of some live members when they have changed, at most
-	// once each PushPullInterval. Start may call it before it returns. May be nil.
+	// SaveContacts is called with the gossip addresses of some live members when they change, at most once per
+	// PushPullInterval. Start may call it before returning. May be nil.
 	SaveContacts func(addresses []string)
 
-	// KeepTrying lets Start succeed even if no address of Join answers. The node is alone until one does.
+	// KeepTrying lets Start succeed even if no Join address responds. The node is alone until one does.
 	KeepTrying bool
 
-	// Keys encrypt the gossip. There may be up to 8, of 16, 24 or 32 bytes each. The first one encrypts, and
-	// all decrypt. Any process with one of them can join, and members trust each other. Without Keys, the
-	// node takes UserKeys, which only nodes of the same user on this machine have. See LoadKeys for keys in
-	// a file, and SetKeys for changing them.
+	// Keys encrypt the gossip. There may be up to 8, of 16, 24 or 32 bytes each. The first one encrypts, and all
+	// decrypt. Any process with one of them can join, and members trust each other. The default is UserKeys, shared
+	// only by the user's nodes on this machine. See LoadKeys to read keys from a file, and SetKeys to rotate them.
 	Keys [][]byte
 
 	// Open makes the node gossip without Keys, unencrypted. Then any process that reaches it can join: on
 	// loopback, every user of the machine.
 	Open bool
 
-	// Admission admits the members of this cluster to sessions. May be nil.
+	// Admission allows cluster members to open sessions. May be nil.
 	Admission *Admission
 
 	// Sign returns an Ed25519 signature with the vat's key. It must be safe for concurrent use. A plain ID
 	// needs none.
 	Sign func([]byte) []byte
 
-	// Seq must grow with each start of the vat, because other members ignore older announcements. 0 means the
-	// time in nanoseconds, which is too small after the clock was set back.
+	// Seq must increase each time the vat starts, because other members ignore older announcements. 0 means the time in
+	// nanoseconds, which is too low if the clock was set back.
 	Seq uint64
 
-	// OnJoin is called when a member appears, OnLeave when it leaves, and OnFailed when it no longer answers,
-	// or has restarted before anybody noticed. Each may be nil.
+	// OnJoin is called when a member appears, OnLeave when it leaves, and OnFailed when it stops responding or restarts
+	// unnoticed. Each may be nil.
 	//
 	// Any member can falsely report another one as failed or left. So OnFailed should call Vat.Suspect, which
 	// makes the peer prove that it is alive, and not Vat.EndSession.
 	//
-	// Callbacks run one at a time. If one blocks, the next ones wait. Once 256 are waiting, the gossip
-	// waits, too. They must not call Close, Expel or Readmit, which may wait for them.
+	// Callbacks run one at a time, so one that blocks delays the rest. Once 256 are queued, gossip blocks too. They
+	// must not call Close, Expel or Readmit, which may wait for them.
 	OnFailed func(id transport.VatID, reason string)
 	OnJoin   func(id transport.VatID)
 	OnLeave  func(id transport.VatID)
 
-	// OnRestarted, unless nil, is called instead of OnFailed for a member that has restarted before anybody
-	// noticed its failure. OnJoin follows.
+	// OnRestarted, if set, is called instead of OnFailed for a member that restarted before its failure was detected.
+	// OnJoin follows.
 	OnRestarted func(id transport.VatID, reason string)
 
 	// OnExpelled is called when a member has expelled a vat: see Node.Expel. It should call Vat.EndSession.
 	// OnJoin is called when a live vat is readmitted. The rules for OnFailed apply.
 	OnExpelled func(id transport.VatID, reason string)
 
-	// OnDuplicate is called when the cluster has to choose between this node and another process with the same key, or an
-	// earlier run with a greater Seq. If isChosen is true, seq is greater than that of the other process. Otherwise this
-	// node should not talk to other vats, which can't tell the two apart, until OnDuplicate is called again. It must not
-	// wait for the gossip, and may run at the same time as the other callbacks. May be nil.
+	// OnDuplicate is called when the cluster must choose between this node and another process with the same key, or an
+	// earlier run with a higher Seq. If isChosen is true, seq is higher than the other process's. Otherwise this node
+	// should not contact other vats, which can't tell the two apart, until OnDuplicate is called again. It must not
+	// block on gossip, and may run concurrently with the other callbacks. May be nil.
 	OnDuplicate func(isChosen bool, seq uint64)
 
 	// Decisions is what Node.Decisions returned in an earlier run, or nil.
 	Decisions []byte
 
-	// Logger also gets the log of memberlist. A repeated warning is logged when it begins and when it ends.
-	// nil means slog.Default.
+	// Logger also receives memberlist's log. A recurring warning is logged when it starts and when it stops. nil means
+	// slog.Default.
 	Logger *slog.Logger
 
-	// Timing sets the pace. The zero value means LocalTiming on loopback and LANTiming elsewhere.
+	// Timing tunes gossip. The zero value means LocalTiming on loopback and LANTiming elsewhere.
 	Timing Timing
 
 	// The following are set by tests only.
@@ -119,27 +116,27 @@ type Config struct {
 	lookupHost func(ctx context.Context, network, host string) ([]netip.Addr, error)
 }
 
-// Timing is the pace of the gossip. With shorter times, failures are found sooner, and busy members are
-// more often taken for failed.
+// Timing holds gossip intervals and timeouts. Shorter times detect failures sooner, but mark busy members as failed
+// more often.
 type Timing struct {
 	ProbeInterval    time.Duration // between probes of a member
-	ProbeTimeout     time.Duration // until a probe has failed; less than ProbeInterval
-	SuspicionMult    int           // a silent member fails after this many probe intervals, times log10 of the cluster's size
+	ProbeTimeout     time.Duration // until a probe fails; less than ProbeInterval
+	SuspicionMult    int           // probe intervals until a silent member fails, times log10(cluster size)
 	GossipInterval   time.Duration // between packets
 	PushPullInterval time.Duration // between full exchanges with a random member
-	StreamTimeout    time.Duration // for connecting to a member, and for an exchange over the connection
+	StreamTimeout    time.Duration // for dialing a member, and for an exchange over the connection
 	DeadTime         time.Duration // how long dead members still get gossip
 	MaxSlowdown      int           // a slow node multiplies its probe times by up to this factor; at least 1
 }
 
-// LocalTiming returns the pace for nodes on one machine. It finds a failure in about 3 to 20 seconds.
+// LocalTiming returns timing for nodes on one machine. It detects a failure in about 3 to 20 seconds.
 func LocalTiming() Timing {
 	t := timingOf(memberlist.DefaultLocalConfig())
 	t.PushPullInterval = 5 * time.Second
 	return t
 }
 
-// LANTiming returns the pace for nodes in one network. It finds a failure in about 4 to 30 seconds.
+// LANTiming returns timing for nodes on one network. It detects a failure in about 4 to 30 seconds.
 func LANTiming() Timing {
 	return timingOf(memberlist.DefaultLANConfig())
 }
@@ -157,7 +154,7 @@ func timingOf(c *memberlist.Config) Timing {
 	}
 }
 
-// ConfigError names a field of Config that Start refuses, and says what to do about it.
+// ConfigError names a Config field that Start rejects, and says how to fix it.
 type ConfigError struct {
 	Field  string
 	Advice string

@@ -6,10 +6,10 @@ import (
 	"github.com/vatwork/vatwork/transport"
 )
 
-// NameHold is how long a member name stays reserved for its vat after the vat has failed or left. The name is
-// free at once if the vat has surely ended: it said goodbye, nothing listens at its gossip address, or another
-// vat answers there. A live vat that was falsely reported as gone keeps its name as long as it answers. Names
-// of plain vats are not reserved, because these cannot prove who they are.
+// NameHold is how long a member name stays reserved after its vat fails or leaves. The name is freed immediately if the
+// vat has definitely stopped: it announced its departure, nothing listens at its gossip address, or another vat
+// responds there. A live vat falsely reported as gone keeps its name as long as it responds. Names of plain vats aren't
+// reserved, because those vats are unauthenticated.
 const NameHold = 30 * time.Second
 
 const (
@@ -21,11 +21,11 @@ const (
 type State int
 
 const (
-	Alive    State = iota // a member, perhaps suspected to have failed
-	Failed                // no longer answers
-	Left                  // announced its end
+	Alive    State = iota // a member, possibly suspected of failure
+	Failed                // no longer responds
+	Left                  // left gracefully
 	Expelled              // see Node.Expel
-	Refused               // has the name of another member: see Node.Accepted
+	Refused               // uses another member's name: see Node.Accepted
 )
 
 var stateNames = []string{"alive", "failed", "left", "expelled", "refused"}
@@ -33,7 +33,7 @@ var stateNames = []string{"alive", "failed", "left", "expelled", "refused"}
 // String returns the state in lower case.
 func (s State) String() string { return nameOf(stateNames, int(s), "state") }
 
-// Member is one vat of the cluster, as this node knows it.
+// Member is this node's view of one vat in the cluster.
 type Member struct {
 	ID        transport.VatID
 	Name      string

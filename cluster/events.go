@@ -42,8 +42,8 @@ func (n *Node) post(e event) {
 	}
 }
 
-// CatchUp waits for the callbacks of all changes that Members already shows. It returns early if ctx ends or the node closes. A callback must
-// not call it.
+// CatchUp waits until callbacks have run for all changes visible in Members. It returns early if ctx is done or the
+// node closes. A callback must not call it.
 func (n *Node) CatchUp(ctx context.Context) {
 	select {
 	case n.order <- struct{}{}: // The events of those changes are in the queue.

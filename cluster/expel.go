@@ -10,22 +10,21 @@ import (
 	"github.com/vatwork/vatwork/transport"
 )
 
-// Expulsion is the decision of a member that the cluster refuses a vat.
+// Expulsion is a member's decision to ban a vat from the cluster.
 type Expulsion struct {
 	ID     transport.VatID
 	Name   string          // its member name, or "" if unknown
 	By     transport.VatID // the member that decided
-	At     time.Time       // by the clock of that member
+	At     time.Time       // by that member's clock
 	Reason string
 }
 
-// Expel makes all members refuse a vat, including members that join later. They return no addresses for it,
-// [Admission] refuses it even if it is on the list, and each member calls Config.OnExpelled. The vat does
-// not have to be a member. The reason may have up to 128 bytes.
+// Expel makes all members refuse a vat, including members that join later. They return no addresses for it, [Admission]
+// refuses it even if it is on the allowlist, and each member calls Config.OnExpelled. The vat needn't be a member. The
+// reason is limited to 128 bytes.
 //
-// Members remember up to 256 expulsions in memory. Use [Node.Decisions] to keep them on disk. An expelled vat
-// still has the gossip keys, and can join with a new id. To keep its owner out, change the keys: see
-// [Node.SetKeys].
+// Members keep up to 256 expulsions in memory. Use [Node.Decisions] to persist them. An expelled vat still has the
+// gossip keys, and can join with a new ID. To keep its owner out, rotate the keys: see [Node.SetKeys].
 func (n *Node) Expel(id transport.VatID, reason string) error {
 	if err := n.decide(&decision{vat: id, reason: reason}); err != nil {
 		return fmt.Errorf("cluster: expel %s: %w", id.Short(), err)
@@ -33,7 +32,7 @@ func (n *Node) Expel(id transport.VatID, reason string) error {
 	return nil
 }
 
-// Readmit undoes Expel, in the whole cluster.
+// Readmit undoes Expel across the cluster.
 func (n *Node) Readmit(id transport.VatID) error {
 	if err := n.decide(&decision{vat: id, readmitted: true}); err != nil {
 		return fmt.Errorf("cluster: readmit %s: %w", id.Short(), err)
@@ -41,7 +40,7 @@ func (n *Node) Readmit(id transport.VatID) error {
 	return nil
 }
 
-// Expelled returns all expelled vats, the latest first.
+// Expelled returns all expelled vats, newest first.
 func (n *Node) Expelled() []Expulsion {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
@@ -105,8 +104,8 @@ func (n *Node) apply(d *decision, now time.Time) error {
 	return nil
 }
 
-// Decisions returns all expulsions and readmissions that the node knows, for Config.Decisions of the next
-// start. It returns nil if there are none.
+// Decisions returns all known expulsions and readmissions, to pass as Config.Decisions on the next start. It returns
+// nil if there are none.
 func (n *Node) Decisions() []byte { return n.encodeDecisions(nil) }
 
 // restore records the decisions of an earlier run. It must be called before the node joins.

@@ -27,7 +27,7 @@ const (
 	maxKeyFile = 4 << 10
 )
 
-// LoadKeys reads gossip keys from a file that only its owner may read. Each line has a key in base64, and the
+// LoadKeys reads gossip keys from a file that must be readable only by its owner. Each line holds a base64 key, and the
 // first one encrypts. Empty lines and lines that begin with # are skipped. Its errors are *ConfigError.
 func LoadKeys(path string) ([][]byte, error) { return loadKeys(path, func(*os.File) {}) }
 
@@ -68,7 +68,7 @@ func howToMakeKeys(path string) string {
 	return fmt.Sprintf("make one by: (umask 077; head -c 32 /dev/urandom | base64 > %s)", path)
 }
 
-// ParseKeys reads gossip keys from the contents of a file for [LoadKeys]. Its errors are *ConfigError.
+// ParseKeys is like [LoadKeys], but takes the file's contents. Its errors are *ConfigError.
 func ParseKeys(file []byte) ([][]byte, error) {
 	bad := func(format string, args ...any) ([][]byte, error) {
 		return nil, &ConfigError{"Keys", fmt.Sprintf(format, args...)}
@@ -120,8 +120,8 @@ func hasKey(keys [][]byte, key []byte) bool {
 	return slices.ContainsFunc(keys, func(other []byte) bool { return bytes.Equal(key, other) })
 }
 
-// SetKeys replaces the gossip keys of a running node. The first one encrypts, and all decrypt. To change the
-// key of a running cluster, set (old, new) on all nodes, then (new, old) on all, then (new) on all.
+// SetKeys replaces a running node's gossip keys. The first one encrypts, and all decrypt. To rotate a running cluster's
+// key, set (old, new) on all nodes, then (new, old) on all, then (new) on all.
 //
 // It fails for malformed keys, and on a node that was started with Config.Open.
 func (n *Node) SetKeys(keys ...[]byte) error {

@@ -20,9 +20,9 @@ const (
 	leaveStragglers = 200 * time.Millisecond
 )
 
-// Leave takes the node out of the cluster: other members stop returning this vat's addresses, and do not
-// report it as failed. Leave returns when a member knows that, or no other member is left. It waits for
-// up to five seconds, or until ctx ends. A node cannot join again: start a new one.
+// Leave removes the node from the cluster: other members stop returning this vat's addresses, and don't report it as
+// failed. Leave returns once another member knows, or none is left. It waits up to five seconds, or until ctx is done.
+// A node can't rejoin: start a new one.
 func (n *Node) Leave(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, leaveTimeout)
 	defer cancel()

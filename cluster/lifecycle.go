@@ -74,8 +74,8 @@ func (l *lifecycle) wait(pause time.Duration) bool {
 	return false
 }
 
-// Close stops the gossip. When it returns, the ports are closed and no callback runs or will run.
-// It may be called more than once, by several goroutines, but not from a callback.
+// Close stops gossiping. When it returns, the ports are closed and no callback is running or will run. It may be called
+// repeatedly and concurrently, but not from a callback.
 //
 // memberlist does not wait for a probe or an exchange in progress, so its goroutine may run for
 // MaxSlowdown more probe intervals, or for the StreamTimeout.

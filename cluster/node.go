@@ -24,8 +24,8 @@ var ErrClosed = errors.New("cluster: node closed")
 
 // Node is this process's member of a cluster. Its methods are safe for concurrent use.
 //
-// Call Leave before Close: otherwise the other members report a failure. After Leave the node still
-// receives gossip. After Close it answers from what it knew last.
+// Call Leave before Close, or the other members will report a failure. After Leave, the node still receives gossip.
+// After Close, it reports its last known state.
 type Node struct {
 	// Locks are taken in this order: settling, updating, memberlist's lock, order, mu. memberlist holds its lock while
 	// it calls this package, so no method calls memberlist with order or mu held. A task can start with any lock held.
@@ -72,8 +72,8 @@ type lock chan struct{}
 func (l lock) Lock()   { l <- struct{}{} }
 func (l lock) Unlock() { <-l }
 
-// Addresses returns where the vat listens, the best address first, or nil unless the vat is alive.
-// This method makes a Node a vat.Config.Directory.
+// Addresses returns the vat's listen addresses in order of preference, or nil if it isn't alive. This method makes a
+// Node a vat.Config.Directory.
 func (n *Node) Addresses(id transport.VatID) []string {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
@@ -83,7 +83,7 @@ func (n *Node) Addresses(id transport.VatID) []string {
 	return nil
 }
 
-// Lookup returns the live vat with a member name.
+// Lookup returns the live vat with the given name.
 func (n *Node) Lookup(name string) (transport.VatID, bool) {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
@@ -100,8 +100,8 @@ func (n *Node) NameOf(id transport.VatID) string {
 	return n.dir.nameOf(id)
 }
 
-// Members returns all vats of the cluster, including this one, ordered by name. Vats that failed or
-// left stay listed until their place is needed. Two vats can have the same name for a while: see [Refused].
+// Members returns all vats in the cluster, including this one, sorted by name. Vats that failed or left stay listed
+// until the space is needed. Two vats can temporarily share a name: see [Refused].
 func (n *Node) Members() []Member {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
@@ -121,11 +121,10 @@ func (n *Node) Refused() map[Cause]uint64 {
 	return maps.Clone(n.refused)
 }
 
-// GossipAddr returns this node's address for Config.Join of other nodes, such as "127.0.0.1:7946".
+// GossipAddr returns this node's address for other nodes' Config.Join, such as "127.0.0.1:7946".
 func (n *Node) GossipAddr() string { return n.at.String() }
 
-// WaitFor waits until all these vats are alive at the same time. If ctx ends first, the error names the
-// missing ones.
+// WaitFor waits until all the given vats are alive at once. If ctx is done first, the error names the missing ones.
 func (n *Node) WaitFor(ctx context.Context, ids ...transport.VatID) error {
 	for {
 		n.mu.RLock()

@@ -10,14 +10,14 @@ import (
 type Cause int
 
 const (
-	Malformed      Cause = iota // the metadata is no announcement, or exceeds a bound
-	WrongNamespace              // a plain id in a cluster of keys, or a key in a plain cluster
-	Forged                      // the signature is not by the vat
+	Malformed      Cause = iota // the metadata isn't an announcement, or exceeds a limit
+	WrongNamespace              // a plain ID in a cluster that uses keys, or vice versa
+	Forged                      // the signature isn't the vat's
 	Stale                       // the vat has a newer announcement, or another one with the same number
 	NameTaken                   // another vat has the member name
 	Full                        // the directory has no room for another vat
 	BeenExpelled                // see Node.Expel
-	Displaced                   // this node has the gossip address, so the vat has ended
+	Displaced                   // this node has the gossip address, so the vat is gone
 )
 
 var causeNames = []string{

@@ -16,12 +16,11 @@ import (
 	"github.com/vatwork/vatwork/internal/osutil"
 )
 
-// Start makes a node and joins the cluster. When it returns, the node knows every member that the contacted
-// members know. Others may not know this node yet. Callbacks may run before Start returns. ctx only bounds
-// Start. Each address of Join may take the StreamTimeout.
+// Start creates a node and joins the cluster. When it returns, the node knows every member that the contacted members
+// know. Others may not know this node yet. Callbacks may run before Start returns. ctx applies only to Start. Each Join
+// address may take up to StreamTimeout.
 //
-// Start returns a *ConfigError, a *Refusal if another vat has this Name or this vat was expelled, or an error
-// of the network.
+// Start returns a *ConfigError, a *Refusal if another vat has this Name or this vat was expelled, or a network error.
 func Start(ctx context.Context, cfg Config) (*Node, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, fmt.Errorf("cluster: start: %w", err)
@@ -56,7 +55,7 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 	return n, nil
 }
 
-// Check returns the error of Start that can be known without other members. It listens at the address of the gossip for a moment.
+// Check reports errors from Start that are detectable without other members. It briefly listens on the gossip address.
 func Check(cfg Config) error {
 	n, err := prepare(cfg)
 	if err != nil {

@@ -17,7 +17,7 @@ import (
 	"github.com/vatwork/vatwork/internal/clock"
 )
 
-// A Cluster has the nodes of one test. Its methods may be called from any goroutine.
+// A Cluster holds one test's nodes. It is safe for concurrent use.
 type Cluster struct {
 	t      testing.TB
 	folder string
@@ -30,7 +30,7 @@ type Cluster struct {
 	nodes []*vatwork.Node
 }
 
-// New returns a cluster without nodes. It ends with the test, and removes all files of its nodes.
+// New returns an empty cluster. Test cleanup stops it and removes its nodes' files.
 func New(t testing.TB) *Cluster {
 	t.Helper()
 	folder, err := os.MkdirTemp("", "vw") // The path of t.TempDir can be too long for a socket.
@@ -54,10 +54,10 @@ func New(t testing.TB) *Cluster {
 
 func (c *Cluster) key() string { return filepath.Join(c.folder, "gossip.key") }
 
-// Start starts a node that ends with the test. After Node.Close or Kill, a new node with the same name gets the same data folder, as
-// after a restart of a program. set changes settings of the node. The node logs to the output of the test.
+// Start starts a node that stops when the test ends. After Node.Close or Kill, a new node with the same name reuses the
+// data directory, like a restarted program. set modifies the node's Config. The node logs to the test's output.
 //
-// If the node cannot start, the test fails at once: call Start from the goroutine of the test.
+// If the node can't start, the test fails immediately, so call Start from the test's goroutine.
 func (c *Cluster) Start(name string, set ...func(*vatwork.Config)) *vatwork.Node {
 	c.t.Helper()
 	cfg := vatwork.Config{
@@ -84,8 +84,8 @@ func (c *Cluster) Start(name string, set ...func(*vatwork.Config)) *vatwork.Node
 	return n
 }
 
-// Kill ends a node like a crash: calls are cut off, and the other nodes are not told. To restart the node, call Start with the same
-// name.
+// Kill simulates a crash: calls are aborted, and the other nodes aren't notified. To restart the node, call Start with
+// the same name.
 func (c *Cluster) Kill(n *vatwork.Node) {
 	c.t.Helper()
 	if err := errors.Join(n.Member().Close(), n.Vat().Close()); err != nil {
@@ -95,8 +95,8 @@ func (c *Cluster) Kill(n *vatwork.Node) {
 	_ = n.Close() // frees the data folder, and fails because it cannot say goodbye
 }
 
-// Advance lets time pass for the objects by key of all nodes. At each time that saved.WakeAt has set, it stops and waits for the method Wake, so a
-// daily report runs seven times within a week. Objects get the time from saved.Now.
+// Advance moves the clock forward for durable objects on all nodes. At each time set by saved.WakeAt, it pauses and
+// waits for the Wake method, so a daily report runs seven times in a week. Objects read the clock with saved.Now.
 func (c *Cluster) Advance(d time.Duration) {
 	c.t.Helper()
 	if err := c.clock.Advance(c.t.Context(), d); err != nil {

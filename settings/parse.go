@@ -13,12 +13,12 @@ import (
 	"github.com/vatwork/vatwork"
 )
 
-// Parse returns the settings of a node from the command line of the program, the environment, and the file of --config. defaults has
-// the values of settings that nobody changes.
+// Parse returns a node's settings from the command line, the environment and the --config file. defaults supplies any
+// values left unset.
 //
-// Like flag.Parse, it prints what is wrong and exits. It also exits after --help and --check. Parse replaces flag.Parse for the
-// program's own flags: flag.Args has the arguments after the flags. A flag of the program must not have the name of a flag of the
-// node.
+// Like flag.Parse, it prints any error and exits. It also exits after --help and --check. Parse replaces flag.Parse for
+// the program's own flags: flag.Args returns the remaining arguments. The program's flag names must not collide with
+// the node's.
 func Parse(defaults vatwork.Config) vatwork.Config {
 	cfg, code := parse(os.Args, flag.CommandLine, defaults, os.Stdout, os.Stderr)
 	if code != goOn {

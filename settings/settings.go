@@ -17,12 +17,12 @@ import (
 	"github.com/vatwork/vatwork/vat"
 )
 
-// Settings are the settings of a node, and of its log.
+// Settings configures a node and its logging.
 type Settings struct {
 	// Check is set by --check: the program should report the result of vatwork.Config.Check, and exit.
 	Check bool
 
-	// Log is where the log goes. nil means os.Stderr.
+	// Log is the log output. nil means os.Stderr.
 	Log io.Writer
 
 	flags       *pflag.FlagSet
@@ -33,8 +33,8 @@ type Settings struct {
 	logLevel    string
 }
 
-// Define defines the flags of a node in flags. defaults has the values of settings that nobody changes. If defaults has a
-// Logger, there are no flags for the log.
+// Define adds a node's flags to flags. defaults supplies any values left unset. If it has a Logger, the logging flags
+// are omitted.
 func Define(flags *pflag.FlagSet, defaults vatwork.Config) *Settings {
 	s := &Settings{flags: flags, node: defaults, logFormat: "text", logLevel: "info"}
 	c := &s.node
@@ -77,8 +77,8 @@ func isSetting(flag *pflag.Flag) bool {
 	return flag.Name != "config" && flag.Name != "check" && flag.Name != "help"
 }
 
-// Load returns the settings, after the flags were parsed. Settings without a flag come from the environment or the file. Load
-// checks everything that can be checked without starting the node. The error says what is wrong, and what to do about it.
+// Load returns the settings; call it after parsing the flags. Settings not given as flags come from the environment or
+// the file. Load validates everything it can without starting the node. The error says what is wrong and how to fix it.
 func (s *Settings) Load() (vatwork.Config, error) { return s.load(os.Environ()) }
 
 func (s *Settings) load(environment []string) (vatwork.Config, error) {

@@ -88,7 +88,7 @@ func (s *Settings) checkNames(env environment) error {
 	return nil
 }
 
-// ExplainValue adds to the error of a flag what its values look like.
+// ExplainValue adds the expected value format to a flag's error.
 func ExplainValue(err error) error {
 	switch text := err.Error(); {
 	case strings.Contains(text, "missing unit in duration"):

@@ -6,7 +6,7 @@
 //	}
 //	http.Handle("/objects/", objects)
 //
-// In the page, or in Node.js:
+// In a browser or Node.js:
 //
 //	import { newWebSocketRpcSession } from "capnweb"
 //	const greeter = newWebSocketRpcSession("wss://example.com/objects/greeter")
@@ -25,7 +25,7 @@
 //	struct, group               an object keyed by field name
 //	union                       an object with the field that is set, as in {circle: 2}, or {point: null} for Void
 //	List                        an array
-//	interface, Capability       a stub; the page passes a stub, an RpcTarget or a function
+//	interface, Capability       a stub; the browser passes a stub, an RpcTarget or a function
 //
 // Null, undefined and missing values get the schema's default. A function can implement a single-method interface.
 //
@@ -38,8 +38,8 @@
 //
 //	const text = await store.open("plan.txt").read()
 //
-// Go code can call a page's objects like any others, in order. When the connection closes, those calls fail as
-// disconnected, and the page's references are released.
+// Go code can call a browser's objects like any others, in order. When the connection closes, those calls fail as
+// disconnected, and the browser's references are released.
 package web
 
 // To read the code, start with ServeHTTP in handler.go. It makes a session for each connection, and socket.go or batch.go passes the page's

@@ -20,30 +20,30 @@ import (
 	"github.com/vatwork/vatwork/vat/ref"
 )
 
-// Options are the settings of a Handler. The zero value is safe.
+// Options configures a Handler. The zero value is safe.
 type Options struct {
-	// Origins are the origins of pages that may connect, besides pages of the same host, as in "https://app.example.com". A "*" stands for any
-	// characters except "/". Programs other than browsers send no origin, and may connect.
+	// Origins lists the origins allowed to connect besides the same host, as in "https://app.example.com". A "*"
+	// matches any characters except "/". Non-browser clients send no origin, and may connect.
 	Origins []string
 
-	// Hosts are the names of the hosts at which the program serves pages without TLS, as in "shop.example". A "*" stands for any characters.
-	// Pages with https, and those opened as localhost, by an IP address or by a name without a dot, need no entry.
+	// Hosts lists the hostnames on which the program serves pages without TLS, as in "shop.example". A "*" matches any
+	// characters. Pages loaded over HTTPS, or from localhost, an IP address or a name without a dot, need no entry.
 	//
-	// Any web site can point a name of its own at this server. Without this list, its pages would be pages of the same host, in the browsers of
-	// all users who can reach the server.
+	// This prevents DNS rebinding, in which a site points its own hostname at this server so that its pages pass as
+	// same-host in any browser that can reach the server.
 	Hosts []string
 
-	// Admit returns an error for a request that may not connect. Its text goes to the log, and not to the page.
+	// Admit returns an error to reject a request. The error is logged, but not sent to the client.
 	Admit func(*http.Request) error
 
-	// Limits bound the number of connections, and what each of them can use.
+	// Limits caps the number of connections and each one's resource use.
 	Limits Limits
 
-	// Logger gets the reasons why requests were refused and connections ended. nil means the logger of the node.
+	// Logger logs why requests were rejected and connections closed. nil means the node's logger.
 	Logger *slog.Logger
 }
 
-// A Handler serves published objects to pages. The last part of the path of a request is the name of an object.
+// A Handler serves published objects to browsers. The last segment of the request path names the object.
 type Handler struct {
 	node    *vatwork.Node
 	options Options
@@ -53,24 +53,24 @@ type Handler struct {
 	objects map[string]func(*http.Request) (*export, error)
 }
 
-// NewHandler returns a handler without objects. When the node stops, calls in flight can finish within Config.Grace.
+// NewHandler returns an empty handler. When the node stops, calls in flight have Config.Grace to finish.
 func NewHandler(node *vatwork.Node, options Options) *Handler {
 	options.Limits = options.Limits.withDefaults()
 	options.Logger = cmp.Or(options.Logger, node.Logger())
 	return &Handler{node: node, options: options, objects: map[string]func(*http.Request) (*export, error){}}
 }
 
-// Publish offers x to all pages that may connect, under a name. register is the function RegisterSchema of the package of x, which vatgen has
-// generated.
+// Publish offers x under name to all clients that may connect. register is the RegisterSchema function that vatgen
+// generated in x's package.
 //
-// Pages can call the methods in the schema of x, and get no other object unless these methods return it.
+// Clients can call the methods in x's schema, and can reach only the objects that those methods return.
 func Publish(h *Handler, name string, x ref.Object, register func(*schemas.Registry)) error {
 	shared := h.local(x)
 	return h.publish(name, x, register, func(*http.Request) (ref.Ref, error) { return shared, nil })
 }
 
-// PublishFor is like Publish, with an object for each connection. find returns it, for example by a cookie of the request. If find fails, the
-// page can't connect, and the error goes to the log.
+// PublishFor is like Publish, but with one object per connection. find returns it, for example based on a request
+// cookie. If find fails, the connection is rejected and the error is logged.
 func PublishFor[C ref.Object](h *Handler, name string, find func(*http.Request) (C, error), register func(*schemas.Registry)) error {
 	var example C
 	return h.publish(name, example, register, func(r *http.Request) (ref.Ref, error) {

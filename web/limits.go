@@ -2,11 +2,12 @@ package web
 
 import "cmp"
 
-// Limits bound what pages can make the program hold. Connections is for all pages of a Handler together, and the other limits are for each
-// connection. Each comment says what the limit counts, what happens beyond it, and the default, which zero means.
+// Limits caps the resources that browsers can use. Connections applies to the whole Handler, and the other limits apply
+// per connection. Each comment gives what the limit counts, what happens when it is exceeded, and the default, which
+// zero selects.
 //
-// "overloaded" means that a call fails with an error whose code is that word. "The connection closes" means that all its calls fail with an
-// error that names the limit.
+// "overloaded" means that a call fails with that error code. "The connection closes" means that all its calls fail with
+// an error that names the limit.
 type Limits struct {
 	Connections  int // concurrent connections; beyond: refused with status 503. 10,000
 	Calls        int // a browser's running or queued calls; beyond: overloaded. 4,096

@@ -15,9 +15,9 @@ import (
 // or 12 members.
 const balancedOver = 12
 
-// FindBalanced is like [Find] for a group, but each call on the live reference goes to the next active member. Each vat uses
-// up to 12 members, and different vats use different ones. The calls have no order. An object that a call returns stays at
-// the member that returned it.
+// FindBalanced is like [Find], but spreads calls round-robin over a group's active members. Each vat uses up to 12
+// members, and different vats use different ones. Calls are unordered. An object returned by a call stays on the member
+// that returned it.
 func FindBalanced[C ref.Kind](v *vat.Vat, directory func() Directory, name string) C {
 	if CheckName(name) != nil {
 		return Find[C](v, directory, name) // whose calls fail

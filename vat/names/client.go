@@ -16,19 +16,19 @@ import (
 	"github.com/vatwork/vatwork/vat/ref"
 )
 
-// Directory is the directory of names as a node offers it to one vat. It is the node's bootstrap capability:
+// Directory is the service registry that a node offers to one vat. It is the node's bootstrap capability:
 //
 //	directory := names.Directory(v.Bootstrap(ctx, node))
 //	defer directory.Release()
 //
-// Most programs only need the functions [Publish], [Withdraw], [Lookup], [Describe], [List] and [Watch]. The methods of the
-// directory, which names.capnp documents, also allow calls on an object before its look-up has returned.
+// Most programs need only [Publish], [Withdraw], [Lookup], [Describe], [List] and [Watch]. The directory's methods,
+// documented in names.capnp, also allow pipelining calls on a lookup.
 type Directory = namesapi.Directory
 
-// Publish publishes x under name, at the node of the directory. If this vat already has the name, x replaces the former
-// object. If another vat has it, Publish fails. It takes ownership of x if that is a client of capnpc-go's code.
+// Publish publishes x under name on the directory's node. If this vat already holds the name, x replaces the previous
+// object. If another vat holds it, Publish fails. It takes ownership of x if x is a capnpc-go client.
 //
-// The name stays until it is withdrawn, or for [Hold] after x has broken.
+// The name remains until it is withdrawn, or for [Hold] after x breaks.
 func Publish[C ref.Kind](ctx context.Context, directory Directory, name string, x C, opts ...PublishOption) error {
 	d, e := callable(directory)
 	defer d.Release()
@@ -39,17 +39,16 @@ func Publish[C ref.Kind](ctx context.Context, directory Directory, name string, 
 	return p.Resolve(ctx)
 }
 
-// Withdraw withdraws a name that this vat has published at the node of the directory. It succeeds if there is no such name.
+// Withdraw withdraws a name that this vat published on the directory's node. It succeeds if there is no such name.
 func Withdraw(ctx context.Context, directory Directory, name string) error {
 	d, _ := callable(directory)
 	defer d.Release()
 	return d.Withdraw(ctx, name)
 }
 
-// Lookup returns the object that any node of the cluster has published under name. A client of capnpc-go's code must be
-// released.
+// Lookup returns the object published under name on any node in the cluster. A capnpc-go client must be released.
 //
-// It fails as exc.Disconnected if the host of the object, or the node that holds the name, is lost.
+// It fails as exc.Disconnected if the object's host or the node that holds the name is lost.
 func Lookup[C ref.Kind](ctx context.Context, directory Directory, name string) (found C, err error) {
 	d, e := callable(directory)
 	defer d.Release()
@@ -86,7 +85,7 @@ var outside = sync.OnceValue(func() *vat.Vat {
 	return v
 })
 
-// Describe returns the entry of one name. Its state is Absent if there is no such name.
+// Describe returns the entry for a name. Its state is Absent if there is no such name.
 func Describe(ctx context.Context, directory Directory, name string) (Record, error) {
 	d, _ := callable(directory)
 	defer d.Release()
@@ -94,7 +93,7 @@ func Describe(ctx context.Context, directory Directory, name string) (Record, er
 	return recordOf(e), err
 }
 
-// List returns the entries of all names of the cluster, ordered by name.
+// List returns the entries for all names in the cluster, sorted by name.
 func List(ctx context.Context, directory Directory) ([]Record, error) {
 	d, _ := callable(directory)
 	defer d.Release()
@@ -114,8 +113,8 @@ func List(ctx context.Context, directory Directory) ([]Record, error) {
 	}
 }
 
-// Watch yields the entry of one name, now and after each change. If the loop is slower than the changes, it only gets the
-// latest. The loop ends with ctx, or after an error, for example if the node is lost.
+// Watch yields the entry for a name, initially and after each change. A slow consumer gets only the latest entry.
+// Iteration stops when ctx is done or after an error, such as losing the node.
 func Watch(ctx context.Context, directory Directory, name string) iter.Seq2[Record, error] {
 	return func(yield func(Record, error) bool) {
 		d, _ := callable(directory)

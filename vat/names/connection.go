@@ -15,14 +15,14 @@ import (
 	"github.com/vatwork/vatwork/vat/ref"
 )
 
-// Connection says which nodes get the calls on a live reference.
+// Connection lists the nodes that receive a reconnecting reference's calls.
 type Connection struct {
-	Nodes []string // by their member names; none while calls wait
-	Err   error    // why calls wait; nil if they do not
+	Nodes []string // member names; empty while calls are waiting
+	Err   error    // why calls are waiting, or nil
 }
 
-// Ready waits until a live reference has a host. If ctx ends first, or the reference has ended, the error says why there is
-// none. Any other reference is ready when it is resolved. Ready fails if it is null.
+// Ready waits until a reconnecting reference has a host. If ctx is done first or the reference is broken, the error
+// says why it has none. Any other reference is ready once resolved. Ready fails if x is null.
 func Ready[C ref.Kind](ctx context.Context, x C) error {
 	defer runtime.KeepAlive(x) // The garbage collector would release a reference that only this call uses.
 	live := connectionOf(x)
@@ -46,8 +46,8 @@ func Ready[C ref.Kind](ctx context.Context, x C) error {
 	return fmt.Errorf("waiting for %q: %w", live.name, now.Err)
 }
 
-// Connections yields the connection of a live reference, now and after each change, until ctx or the reference ends. If
-// the loop is slower than the changes, it only gets the latest. For any other reference it yields nothing.
+// Connections yields a reconnecting reference's connection state, initially and after each change, until ctx is done or
+// the reference breaks. A slow consumer gets only the latest state. Other references yield nothing.
 func Connections[C ref.Kind](ctx context.Context, x C) iter.Seq[Connection] {
 	return func(yield func(Connection) bool) {
 		defer runtime.KeepAlive(x) // as in Ready

@@ -19,18 +19,18 @@ import (
 	"github.com/vatwork/vatwork/vat/ref"
 )
 
-// Find returns a live reference to the object that is published under name, now or later. It does not wait. A client of
-// capnpc-go's code must be released.
+// Find returns a reconnecting reference to the object published under name, now or later. It doesn't block. A capnpc-go
+// client must be released.
 //
-// The reference looks up the name in the directory that the function returns, and again when the host stops or is lost.
-// Until it finds a host, calls wait within their contexts. If a host stops and calls [Registry.Retire], it finishes all calls
-// that were sent to it: no call is lost, and none runs twice. If a host is lost without that, calls that it may have got fail
-// as disconnected.
+// The reference looks up the name in the result of directory, and again when the host stops or is lost. Calls wait for
+// a host until their contexts are done. A host that calls [Registry.Retire] as it stops finishes all calls sent to it,
+// so none is lost or runs twice. If a host is lost without retiring, calls that it may have received fail as
+// disconnected.
 //
-// If name is not valid, so that nobody can publish it, all calls fail at once.
+// If name is invalid, all calls fail immediately.
 //
-// A host gets the calls on a live reference in order. Calls at the next host may run before earlier ones at the last host.
-// [Ready] waits for a host, and [Connections] reports changes.
+// Each host receives the reference's calls in order, but calls on a new host may run before earlier calls on the
+// previous one. [Ready] waits for a host, and [Connections] reports changes.
 func Find[C ref.Kind](v *vat.Vat, directory func() Directory, name string) C {
 	return FindBehind[C](v, directory, name, published)
 }
@@ -39,10 +39,10 @@ func Find[C ref.Kind](v *vat.Vat, directory func() Directory, name string) C {
 func published(_ context.Context, c capnp.Client) (capnp.Client, error) { return c.AddRef(), nil }
 
 // FindBehind is like [Find], for an object that get obtains from the published object. It calls get for each host. get
-// must not release the published object, and its result belongs to the live reference.
+// must not release the published object, and the returned reference owns its result.
 //
-// If get fails as exc.Disconnected or exc.Overloaded, or its context ends, the reference looks up the name again. Any other
-// error ends the reference, and all calls on it fail with that error.
+// If get fails as exc.Disconnected or exc.Overloaded, or its context is done, the reference looks up the name again.
+// Any other error breaks the reference, and all calls on it fail with that error.
 func FindBehind[C ref.Kind](v *vat.Vat, directory func() Directory, name string,
 	get func(ctx context.Context, published capnp.Client) (capnp.Client, error)) C {
 	if get == nil {

@@ -10,25 +10,25 @@ import (
 	"github.com/vatwork/vatwork/vat/names/namesapi"
 )
 
-// Role says whether a publication has its name alone, or belongs to a group: see the package comment.
+// Role says whether a publication is exclusive or belongs to a group: see the package comment.
 type Role = namesapi.Role
 
-// The roles of publications.
+// Publication roles.
 const (
-	Sole    = namesapi.Role_sole    // it has the name alone
-	Active  = namesapi.Role_active  // a member of a group; the active members share the clients
-	Standby = namesapi.Role_standby // a member of a group that gets clients only while no active member is alive
+	Sole    = namesapi.Role_sole    // holds the name exclusively
+	Active  = namesapi.Role_active  // a group member; active members share the clients
+	Standby = namesapi.Role_standby // a group member that gets clients only while no active member is alive
 )
 
-// A PublishOption is a setting of a publication.
+// A PublishOption configures a publication.
 type PublishOption func(*Role)
 
-// InGroup publishes for a group: other nodes can publish under the same name if they also use InGroup or AsStandby. The
-// members share the clients.
+// InGroup publishes to a group: other nodes can publish under the same name if they also use InGroup or AsStandby.
+// Clients are spread over the members.
 func InGroup() PublishOption { return func(r *Role) { *r = Active } }
 
-// AsStandby publishes for a group, like InGroup, but gets clients only while no active member is alive. Of several
-// standbys, the one that was published first gets all clients.
+// AsStandby is like InGroup, but the member gets clients only while no active member is alive. If there are several
+// standbys, the first one published gets all clients.
 func AsStandby() PublishOption { return func(r *Role) { *r = Standby } }
 
 func roleBy(opts []PublishOption) (role Role) {

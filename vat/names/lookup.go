@@ -16,7 +16,7 @@ import (
 	"github.com/vatwork/vatwork/vat/ref"
 )
 
-// Lookup returns the capability that is published under name at any node. The caller must release it.
+// Lookup returns the capability published under name on any node. The caller must release it.
 //
 // It fails as exc.Failed if there is no such name, and as exc.Disconnected if the host or the holder is gone.
 func (r *Registry) Lookup(ctx context.Context, name string) (capnp.Client, Record, error) {
@@ -216,7 +216,7 @@ func (r *Registry) choices(q query) []Record {
 	return r.table.choices(q.name, q.client, q.turn)
 }
 
-// Describe returns the record of a name. Its state is Absent if there is no such name. For a group, it is the record of the
+// Describe returns the record for a name. Its state is Absent if there is no such name. For a group, it describes the
 // member that Lookup chooses for this node.
 func (r *Registry) Describe(ctx context.Context, name string) Record {
 	return r.describe(ctx, query{name: name, client: r.cfg.ID})

@@ -13,7 +13,7 @@ import (
 	"github.com/vatwork/vatwork/vat/ref"
 )
 
-// A Member is one publication of a group, with its object.
+// A Member is one publication in a group, with its object.
 type Member[C ref.Kind] struct {
 	Record
 	Object C
@@ -22,11 +22,10 @@ type Member[C ref.Kind] struct {
 // memberLookups is how many members [Members] asks at a time.
 const memberLookups = 16
 
-// Members returns the active members of a group that answer, ordered by the names of their nodes. If none is alive, it
-// returns the standby that has taken over. A name that is no group has one member. Like [Lookup], it fails if there is
-// none.
+// Members returns a group's active, responsive members, sorted by node name. If none is alive, it returns the standby
+// that has taken over. A name that isn't a group has one member. Like [Lookup], it fails if there is none.
 //
-// The references are not live: each breaks when its node stops. Clients of capnpc-go's code must be released.
+// The references don't reconnect: each breaks when its node stops. capnpc-go clients must be released.
 func Members[C ref.Kind](ctx context.Context, directory Directory, name string) ([]Member[C], error) {
 	if err := CheckName(name); err != nil {
 		return nil, err

@@ -14,16 +14,16 @@ import (
 	"github.com/vatwork/vatwork/vat/names/namesapi"
 )
 
-// Bounds of a node. A call that exceeds one fails, and the error names it.
+// Per-node limits. A call that exceeds one fails with an error naming it.
 const (
 	MaxNames     = 4096             // names that one node holds; beyond: overloaded
 	MaxNamesEach = 1024             // names that another vat can publish at one node; beyond: overloaded
-	MaxNameBytes = 128              // bytes of a name
+	MaxNameBytes = 128              // bytes in a name
 	MaxWaiting   = 1024             // registry calls per peer that are waiting for other members; beyond: overloaded
 	MaxWatches   = 1024             // name watches per vat, including calls to Publication.ended; beyond: overloaded
-	MaxPage      = 256              // entries that a call of list returns; more, so as not to split a group
-	Hold         = 10 * time.Minute // how long a name stays when its host or holder is gone
-	Patience     = 5 * time.Second  // how long to wait for the answer of another member
+	MaxPage      = 256              // entries per list call; exceeded to avoid splitting a group
+	Hold         = 10 * time.Minute // how long a name remains after its host or holder is gone
+	Patience     = 5 * time.Second  // how long to wait for another member's response
 	maxWhyBytes  = 512
 )
 
@@ -44,8 +44,8 @@ type Record struct {
 	Holder     transport.VatID // the node that holds the name
 	HolderName string          // its member name; only in records that a [Directory] returns
 	Publisher  transport.VatID
-	Stamp      uint64 // when the name was first published, in nanoseconds since 1970 by the holder's clock
-	Version    uint64 // grows with each change at the holder
+	Stamp      uint64 // when the name was first published, in Unix nanoseconds by the holder's clock
+	Version    uint64 // increases with each change on the holder
 	Why        string // the reason, if State is Gone
 	Role       Role
 }
@@ -64,7 +64,7 @@ func (r Record) before(other Record) bool {
 	return r.Holder < other.Holder
 }
 
-// CheckName accepts names that fit into a line of a table.
+// CheckName requires 1 to MaxNameBytes bytes of printable text.
 func CheckName(name string) error {
 	switch {
 	case name == "":

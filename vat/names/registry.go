@@ -17,39 +17,39 @@ import (
 	"github.com/vatwork/vatwork/vat"
 )
 
-// Config describes the node of a [Registry].
+// Config describes a [Registry]'s node.
 type Config struct {
 	ID   transport.VatID
 	Name string // its member name
 
-	// Epoch must grow with each start of the node: the others forget the names of earlier epochs. 0 means the time in
-	// nanoseconds since 1970.
+	// Epoch must increase each time the node starts: other nodes discard names from earlier epochs. 0 means the current
+	// Unix time in nanoseconds.
 	Epoch uint64
 
 	// Member returns the name of a member, even after it has failed or left, or "" if it is unknown. It must not block.
 	// nil means that no name is known.
 	Member func(transport.VatID) string
 
-	// CatchUp waits until Joined was called for every current member. The registry calls it before it publishes a name or reports an unknown
-	// one, because a new member may hold it. nil means that Joined is never late.
+	// CatchUp waits until Joined has been called for every current member. The registry calls it before publishing a
+	// name or reporting one as unknown, because a new member may hold it. nil means that Joined is never late.
 	CatchUp func(context.Context)
 
-	// HasLeft reports whether the node has left the cluster. The other members then no longer tell it their names, so it asks them for each
-	// look-up that finds nothing. HasLeft must not block. nil means that the node does not leave before Close.
+	// HasLeft reports whether the node has left the cluster. Other members then stop sending it their names, so it
+	// queries them on each lookup miss. HasLeft must not block. nil means that the node doesn't leave before Close.
 	HasLeft func() bool
 
-	// Methods returns further methods of the bootstrap capability for a peer. It must not block. nil means none.
+	// Methods returns additional methods for a peer's bootstrap capability. It must not block. nil means none.
 	Methods func(peer transport.VatID) []server.Method
 
-	// Logger gets a line for each name that is published, lost or withdrawn. nil means slog.Default.
+	// Logger logs each name that is published, lost or withdrawn. nil means slog.Default.
 	Logger *slog.Logger
 }
 
-// Registry is a node's part of the directory of names. It holds the names that are published here, and knows the names
-// of the other nodes.
+// Registry is a node's part of the service registry. It holds the names published on this node, and tracks those of
+// other nodes.
 //
-// Make it before the vat, because vat.Config needs its method BootstrapFor. Call Start after vat.New, and Close before
-// you close the vat. Call Joined and Departed from the callbacks of the cluster.
+// Create it before the vat, because vat.Config needs its BootstrapFor method. Call Start after vat.New, and Close
+// before closing the vat. Call Joined and Departed from the cluster's callbacks.
 type Registry struct {
 	cfg  Config
 	ctx  context.Context // done when the registry is closed
@@ -73,7 +73,7 @@ type Registry struct {
 	servers  map[transport.VatID]*directoryServer
 }
 
-// New makes a registry that knows no other member yet.
+// New returns a registry with no known members yet.
 func New(cfg Config) *Registry {
 	cfg.Logger = cmp.Or(cfg.Logger, slog.Default())
 	cfg.Epoch = cmp.Or(cfg.Epoch, uint64(time.Now().UnixNano()))
@@ -103,14 +103,14 @@ func New(cfg Config) *Registry {
 	return r
 }
 
-// Start sets the vat of the registry. Calls that came earlier wait for it.
+// Start sets the registry's vat. Earlier calls wait for it.
 func (r *Registry) Start(v *vat.Vat) {
 	r.vat = v
 	close(r.ready)
 }
 
-// Close ends all calls and releases all published capabilities. It tells no other node, because a node that closes also
-// leaves the cluster.
+// Close cancels all calls and releases all published capabilities. It doesn't notify other nodes, because a closing
+// node also leaves the cluster.
 func (r *Registry) Close() {
 	r.mu.Lock()
 	if r.ctx.Err() != nil {
@@ -169,8 +169,8 @@ func (r *Registry) Departed(id transport.VatID, how string) {
 	})
 }
 
-// Renew raises the epoch, and tells all members the names again. Call it from cluster.Config.OnDuplicate: members
-// ignore this node's news once another process with its key has told them of a greater epoch.
+// Renew raises the epoch and resends the names to all members. Call it from cluster.Config.OnDuplicate: members ignore
+// this node's updates once another process with its key has announced a higher epoch.
 func (r *Registry) Renew(epoch uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -193,7 +193,7 @@ func (r *Registry) memberName(id transport.VatID) string {
 // Stats counts names and watches.
 type Stats struct{ Held, Known, Watches int }
 
-// Stats returns how many names are held here and known in all, and how many watches are served.
+// Stats returns the number of names held locally, names known in total, and active watches.
 func (r *Registry) Stats() Stats {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -8,11 +8,11 @@ import (
 	"github.com/vatwork/vatwork/transport/vatnet"
 )
 
-// Retire makes live references to the objects of this node move to other hosts: see [Find]. It waits until all calls that
-// were sent here have arrived, or until ctx ends. No call is lost if the node leaves the cluster first, then calls
-// Retire, and then shuts down its vat.
+// Retire moves reconnecting references from this node's objects to other hosts: see [Find]. It waits until all calls
+// sent here have arrived or ctx is done. No call is lost if the node leaves the cluster first, then calls Retire, and
+// then shuts down its vat.
 //
-// Other nodes can no longer look up objects of this node after that. Call Retire at most once, and before Close.
+// Afterward, other nodes can't look up this node's objects. Call Retire at most once, before Close.
 func (r *Registry) Retire(ctx context.Context) {
 	r.mu.Lock()
 	host := r.host

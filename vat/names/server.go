@@ -37,9 +37,10 @@ func (r *Registry) BootstrapFor(peer transport.VatID) capnp.Client {
 	return r.bootstrap(peer, ownNames{})
 }
 
-// BootstrapForOutsider returns the directory for a vat that is not in the cluster. The vat gets what find returns for a name. If that is null, it gets
-// what the cluster has under the name, unless isConfined is set. A confined vat can't list or publish names either. When this node stops, the vat's
-// live references move to another node, like all others. BootstrapForOutsider does not block.
+// BootstrapForOutsider returns the directory for a vat outside the cluster. Lookups return the result of find. If that
+// is null, they fall back to the cluster's registry unless isConfined is set. A confined vat can't list or publish
+// names either. When this node stops, the vat's reconnecting references fail over as usual. BootstrapForOutsider does
+// not block.
 func (r *Registry) BootstrapForOutsider(peer transport.VatID, isConfined bool, find func(ctx context.Context, name string) (capnp.Client, error)) capnp.Client {
 	return r.bootstrap(peer, ownNames{find, isConfined})
 }
@@ -81,8 +82,8 @@ func (s *directoryServer) Shutdown() {
 	}
 }
 
-// Local returns the directory for the program of the node, which publishes as the node itself. Calls wait for Start. The caller must
-// release it.
+// Local returns the directory for the node's own program, which publishes as the node. Calls wait for Start. The caller
+// must release it.
 func (r *Registry) Local() Directory {
 	select {
 	case <-r.ready:
