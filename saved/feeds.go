@@ -12,17 +12,17 @@ import (
 	"github.com/vatwork/vatwork/vat/ref"
 )
 
-// Bounds of events.
+// Event limits.
 const (
 	MaxEventBytes = keyed.MaxEventBytes // bytes of an event; beyond: the write fails
 	MaxEvents     = keyed.MaxEvents     // events per write; beyond: the write fails
 )
 
-// Emit adds an event to the feed of an object, as a part of a [Write] or [StartWrite]. So the event is there if and only if the other changes are:
+// Emit appends an event to the object's feed as part of a [Write] or [StartWrite], atomically with the other changes:
 //
 //	err := saved.Write(ctx, saved.Recipe(next), saved.Emit(jobapi.Finished{Cents: 40}))
 //
-// event is a struct that vatgen has generated, without references. Others get it from [Follow]. It stays when the object is removed.
+// event is a vatgen-generated struct without references. Consumers read it with [Follow]. It outlives the object.
 func Emit[E any, P interface {
 	*E
 	ref.Struct
@@ -35,39 +35,41 @@ func EmitBytes(data []byte) Change {
 	return keyed.Emit(func() ([]byte, error) { return bytes.Clone(data), nil })
 }
 
-// An Event is what an object has added to its feed.
+// An Event is an entry in an object's feed.
 type Event struct {
-	Key  string    // of the object
-	Time time.Time // of the write, by the clock of the object's node
+	Key  string    // the object's key
+	Time time.Time // time of the write, on the object's node
 	Data []byte
 
-	// Cursor says where the follower is after this event. It is text of up to 3,100 characters that fits into a URL, and usually has some hundred.
+	// Cursor is the consumer's position after this event. It is URL-safe text, usually a few hundred characters and at
+	// most 3,100.
 	Cursor string
 }
 
-// Read reads an event of [Emit] into a struct of the same type.
+// Read decodes an event from [Emit] into a struct of the same type.
 func (e Event) Read(into ref.Struct) error { return ref.Unmarshal(e.Data, into) }
 
-// Missed is the code of the error that tells a follower of events that were removed before it has read them: see [ServeOptions].
+// Missed is the error code that tells a consumer that events were deleted before it read them. See [ServeOptions].
 const Missed = route.Missed
 
-// Follow yields the events of all objects of a kind, and waits for more until ctx ends:
+// Follow yields the events of all objects of a kind, and waits for more until ctx is done:
 //
 //	for event, err := range saved.Follow(ctx, node, "job", cursor) {
 //		if err != nil { … }
 //		// Handle the event, and keep event.Cursor together with the outcome.
 //	}
 //
-// It begins after the event that had the cursor. "" means the oldest events that are kept, and [Latest] returns a cursor for those to come. Each event
-// comes once, and those of one object come in their order. Those of different objects can come in any order.
+// It resumes after the cursor's event. "" starts at the oldest retained event, and a cursor from [Latest] skips to new
+// ones. Each event is delivered once. Events are ordered per object, but not across objects.
 //
-// Follow waits while objects move, or while nodes or the database fail. After an error with the code [Missed] the loop can go on, and the Event has only a
-// cursor. Any other error is the last value. Only members of the cluster may follow.
+// Follow waits out object moves and node or database failures. After a [Missed] error, whose Event has only a cursor,
+// the loop can continue. Any other error ends the iteration. Only cluster members may call Follow.
 func Follow(ctx context.Context, at vatwork.Finder, kind, cursor string) iter.Seq2[Event, error] {
 	return events(kindAt(at, kind).Follow(withoutKey(ctx), "", cursor))
 }
 
-// FollowKey is like [Follow], for the events of one object. Its cursors are only for this key. [Missed] may also be about other objects.
+// FollowKey is like [Follow], for one object. Its cursors are valid only for this key. [Missed] may also refer to other
+// objects' events.
 func FollowKey(ctx context.Context, at vatwork.Finder, kind, key, cursor string) iter.Seq2[Event, error] {
 	if err := route.CheckKey(key); err != nil {
 		return func(yield func(Event, error) bool) { yield(Event{}, err) }
@@ -75,15 +77,17 @@ func FollowKey(ctx context.Context, at vatwork.Finder, kind, key, cursor string)
 	return events(kindAt(at, kind).Follow(withoutKey(ctx), key, cursor))
 }
 
-// Latest returns a cursor that is after all events of a kind that were acknowledged so far: for [Follow] if key is "", and otherwise for [FollowKey].
+// Latest returns a cursor positioned after all of a kind's acknowledged events: for [Follow] if key is "", and
+// otherwise for [FollowKey].
 func Latest(ctx context.Context, at vatwork.Finder, kind, key string) (cursor string, err error) {
 	return kindAt(at, kind).Latest(withoutKey(ctx), key)
 }
 
-// WatchKeys is for a live list of all objects of a kind. It yields the keys that [Keys] does, and then the key of each object that emits an event, until
-// ctx ends. Call the object for its state each time. Several events count as one while the loop is busy, so a slow loop does not fall behind.
+// WatchKeys supports a live list of a kind's objects. It yields the same keys as [Keys], and then the key of each
+// object that emits an event, until ctx is done. Call the object for its state each time. Events are coalesced while
+// the loop is busy, so a slow loop does not fall behind.
 //
-// An object should emit an event before it calls [Remove]. Any error is the last value: begin again with an empty list then.
+// An object should emit an event before it calls [Remove]. Any error ends the iteration; start over with an empty list.
 func WatchKeys(ctx context.Context, at vatwork.Finder, kind string) iter.Seq2[string, error] {
 	return kindAt(at, kind).WatchKeys(withoutKey(ctx))
 }

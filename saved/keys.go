@@ -30,38 +30,40 @@ import (
 	"github.com/vatwork/vatwork/vat/ref"
 )
 
-// ServeOptions are the settings of [Serve]. The zero value of a field means the default in its comment.
+// ServeOptions configures [Serve]. Zero fields use the documented defaults.
 type ServeOptions struct {
-	// Shared keeps the entries for all nodes that serve the kinds: see package postgres. nil means the file objects.db in the data folder of the node.
-	// Only one node can serve a kind from its file. Others refuse while that node is running or has crashed, but a node that
-	// first tries after it has stopped gracefully takes the kind over, with no data.
-	// Serve refuses Shared while objects.db still has objects of the kinds.
+	// Shared is the database for all nodes that serve the kinds; see package postgres. nil means objects.db in the
+	// node's data directory. Only one node can serve a kind from its file. Others refuse while that node is running or
+	// has crashed, but a node that first tries after a graceful stop takes the kind over, with no data. Serve refuses
+	// Shared while objects.db still has objects of the kinds.
 	Shared SlotDatabase
 
-	// Idle is the time without calls after which an object is shut down. This may take up to twice as long. 0 means a minute.
+	// Idle is the time without calls after which an object is deactivated, which may take up to twice as long. 0 means
+	// a minute.
 	Idle time.Duration
 
-	// MaxActive is how many objects the node keeps in memory. Near that number, it shuts down the least recently used ones;
-	// their references stay valid. If all are busy, calls on other objects wait, or fail as overloaded after five seconds. An
-	// object that was called only once and has nothing on disk goes sooner, after MaxActive/20 newer ones. 0 means 100,000.
+	// MaxActive limits the node's active objects. Near the limit, it deactivates the least recently used ones; their
+	// references stay valid. If all are busy, calls on other objects wait, or fail as overloaded after five seconds. An
+	// object that was called only once and has nothing on disk is evicted sooner, after MaxActive/20 newer ones. 0
+	// means 100,000.
 	MaxActive int
 
-	// Logger gets errors that no caller sees. nil means the logger of the node.
+	// Logger receives errors that no caller sees. nil means the node's logger.
 	Logger *slog.Logger
 
-	// EventAge is how long events are kept for followers. 0 means seven days.
+	// EventAge is how long events are retained. 0 means seven days.
 	EventAge time.Duration
 
-	// EventCount is how many events of a kind are kept in each of the 256 slots: an event stays at least until as many others of its kind have
-	// followed it, unless it is too old. 0 means a million.
+	// EventCount is how many events per kind each of the 256 shards retains. An event is kept until at least that many
+	// newer ones of its kind exist, unless it is too old. 0 means a million.
 	EventCount int64
 
-	// IdempotencyAge is how long the keys of vat.WithIdempotencyKey are kept at least. 0 means 24 hours. Those of
+	// IdempotencyAge is the minimum retention for keys from vat.WithIdempotencyKey. 0 means 24 hours. Keys from
 	// vat.RetryWithKey are kept for ten minutes.
 	IdempotencyAge time.Duration
 
-	// IdempotencyCount is how many idempotency keys each of the 256 slots keeps. None is dropped early: calls with new keys
-	// fail as overloaded instead. 0 means a million.
+	// IdempotencyCount is how many idempotency keys each of the 256 shards keeps. None is dropped early: calls with new
+	// keys fail as overloaded instead. 0 means a million.
 	IdempotencyCount int64
 }
 
@@ -87,7 +89,7 @@ func (o *ServeOptions) complete() error {
 	return nil
 }
 
-// A Service serves objects by key at one node.
+// A Service hosts durable objects on one node.
 type Service struct {
 	service *keyed.Service
 	node    *vatwork.Node
@@ -100,13 +102,14 @@ type Service struct {
 	closing func() error // close, once
 }
 
-// Serve makes a node serve the objects of the given kinds by key, together with all other nodes that use the same database. [At] returns references
-// to the objects.
+// Serve hosts durable objects of the given kinds on a node, together with all other nodes that use the same database.
+// [At] returns references to the objects.
 //
-// Give all nodes the same kinds. A node that lacks some hosts no objects while nodes with more kinds run, as during an
-// update. Serve fails if another node has a kind that this one lacks, and lacks one that this one has.
+// Give all nodes the same kinds. A node that lacks some hosts no objects while nodes with more kinds run, as in a
+// rolling upgrade. Serve fails if this node and another each have a kind that the other lacks.
 //
-// A node has one service at a time, which the caller must close. When the node stops, the service first leaves its objects to other nodes.
+// A node has one service at a time, which the caller must close. When the node stops, the service first hands its
+// objects over to other nodes.
 func Serve(ctx context.Context, node *vatwork.Node, o ServeOptions, kinds ...AnyKind) (*Service, error) {
 	s := &Service{node: node}
 	if _, isServing := services.LoadOrStore(node, s); isServing {
@@ -224,8 +227,8 @@ func (s *Service) publish(ctx context.Context) error {
 	return nil
 }
 
-// Close leaves the objects to other nodes, and waits a few seconds for running methods. Methods with vat.GoUntilShutdown end at once. A second
-// Close waits for the first one, and returns the same error.
+// Close hands the objects over to other nodes, and waits a few seconds for running methods. Methods that use
+// vat.GoUntilShutdown are canceled at once. A second Close waits for the first and returns the same error.
 func (s *Service) Close() error { return s.closing() }
 
 func (s *Service) close() error {
@@ -240,7 +243,7 @@ func (s *Service) close() error {
 	return err
 }
 
-// WakeDue is for package nodetest: it wakes the objects whose time has come.
+// WakeDue wakes the objects that are due. It is for package nodetest.
 func (s *Service) WakeDue(ctx context.Context) (first time.Time, shares map[string]float64) {
 	return s.service.WakeDue(ctx)
 }
@@ -252,25 +255,26 @@ func kindAt(at vatwork.Finder, kind string) *route.Kind {
 	return route.Of(at.Vat(), at.Directory).To(kind)
 }
 
-// At returns a live reference to the object of a kind with the given key, wherever it is:
+// At returns a reconnecting reference to the durable object with the given kind and key, wherever it is:
 //
 //	room := saved.At[chat.Room](node, "room", "plans")
 //	number, err := room.Say(ctx, "hello")
 //
-// Objects need not be created first. At does not wait, and is cheap: call it whenever you need the reference. Calls wait, within their contexts,
-// until a node serves the kind: see [Serve].
+// Objects need not be created first. At is cheap and doesn't block, so call it whenever you need the reference. Calls
+// wait until a node serves the kind (see [Serve]) or their context is done.
 //
-// When the object moves to another node, calls follow it, and none is lost or runs twice. If its node fails, calls that the node may have received
-// fail as disconnected.
+// When the object moves to another node, calls follow it, and none is lost or runs twice. If its node fails, calls that
+// the node may have received fail as disconnected.
 //
-// If you pass the reference on, the calls of the receiver go through your node. Clients generated by capnpc-go must be released.
+// If you pass the reference on, the recipient's calls go through your node. Clients generated by capnpc-go must be
+// released.
 func At[C ref.Kind](at vatwork.Finder, kind, key string) C {
 	return vat.FromClient[C](at.Vat(), kindAt(at, kind).At(key))
 }
 
-// Lookup returns a reference to the object of a kind with the given key, at the node where it is now. It breaks when the object moves: see [At]. If
-// you pass it on, the receiver connects directly to that node, and need not be a member of the cluster. Clients generated by capnpc-go must be
-// released.
+// Lookup returns a reference to a durable object on its current node. Unlike one from [At], it breaks when the object
+// moves. If you pass it on, the recipient connects directly to that node, and need not be a cluster member. Clients
+// generated by capnpc-go must be released.
 func Lookup[C ref.Kind](ctx context.Context, at vatwork.Finder, kind, key string) (C, error) {
 	c, err := kindAt(at, kind).Lookup(withoutKey(ctx), key)
 	return vat.FromClient[C](at.Vat(), c), err
@@ -281,13 +285,13 @@ func withoutKey(ctx context.Context) context.Context {
 	return vat.WithMetadata(ctx, idempotency.MetadataKey, "")
 }
 
-// Keys yields the keys of all objects of a kind that have a recipe, entries or reminders, or have emitted an event, in no particular order. Objects that are made
-// meanwhile may be left out. Any error is the last value.
+// Keys yields the keys of a kind's objects that have persisted state, entries or reminders, or have emitted an event,
+// in no particular order. It may omit objects created meanwhile. Any error ends the iteration.
 func Keys(ctx context.Context, at vatwork.Finder, kind string) iter.Seq2[string, error] {
 	return kindAt(at, kind).Keys(withoutKey(ctx))
 }
 
-// IsServed reports whether a node serves objects of a kind by key now.
+// IsServed reports whether any node currently serves the kind.
 func IsServed(ctx context.Context, at vatwork.Finder, kind string) bool {
 	d := at.Directory()
 	defer d.Release()
@@ -295,122 +299,128 @@ func IsServed(ctx context.Context, at vatwork.Finder, kind string) bool {
 	return err == nil && r.State == names.Live
 }
 
-// Bounds of the entries of an object.
+// Limits on an object's entries.
 const (
 	MaxEntryKeyBytes = keyed.MaxEntryKeyBytes // bytes in an entry's key; beyond: Set fails
 	MaxEntryBytes    = keyed.MaxEntryBytes    // bytes in an entry's value; beyond: Set fails
 	MaxEntries       = keyed.MaxEntries       // entries per call to Set; beyond: Set fails
 )
 
-// Bounds of calls with vat.WithIdempotencyKey.
+// Limits on calls with vat.WithIdempotencyKey.
 const (
 	MaxIdempotencyKeyBytes = keyed.MaxIdempotencyKeyBytes // bytes of an idempotency key; beyond: the call fails
 	MaxOutcomeBytes        = keyed.MaxOutcomeBytes        // bytes of results stored with an idempotency key; beyond: the call fails and writes nothing
 )
 
-// Key returns the key of an object. ctx must come from one of its methods, or from the function that opens it. Key returns "" for an object that is
-// reached by saved references.
+// Key returns a durable object's key. ctx must come from one of its methods or its open function. Key returns "" for an
+// object that is addressed by saved references.
 func Key(ctx context.Context) string { return keyed.Key(ctx) }
 
-// Get returns the value of an entry of the object whose method runs with ctx, or nil if there is none.
+// Get returns the value of an entry, or nil if there is none. ctx must come from one of the object's methods.
 //
-// An object by key can have any number of entries besides its recipe. Use them for state that is too large to be rewritten with each change, such
-// as the lines of a chat room.
+// A durable object can have any number of entries besides its persisted state (recipe). Use them for data that is too
+// large to rewrite on each change, such as a chat room's messages.
 func Get(ctx context.Context, key string) ([]byte, error) { return keyed.Get(ctx, key) }
 
-// Set changes all given entries of the object whose method runs with ctx, or none. Entries with a nil value are removed. When Set returns nil, the
-// entries are on disk. Like [SetRecipe], it fails if the object has been shut down since.
+// Set atomically writes entries of the object whose method runs with ctx. A nil value deletes the entry. When Set
+// returns nil, the entries are on disk. Like [SetRecipe], it fails if the object has been deactivated.
 func Set(ctx context.Context, entries ...Entry) error { return Write(ctx, Entries(entries...)) }
 
-// Range yields the entries of the object whose method runs with ctx, in the order of their keys: those that begin with prefix and are greater than
-// after. The values are valid until the next one.
+// Range yields, in key order, the entries whose keys begin with prefix and are greater than after. ctx must come from
+// one of the object's methods. Each value is valid until the next iteration.
 func Range(ctx context.Context, prefix, after string) iter.Seq2[Entry, error] {
 	return keyed.Range(ctx, prefix, after)
 }
 
-// Remove removes the object whose method runs with ctx: its recipe, its entries and its reminders. The next call finds a new object, and
-// other methods that still run can't write the old one again. If Remove fails, the object may be removed later.
+// Remove deletes the object whose method runs with ctx: its persisted state, entries and reminders. The next call gets
+// a new object, and methods still running can't write to the old one. If Remove fails, the object may still be deleted
+// later.
 func Remove(ctx context.Context) error { return keyed.Remove(ctx) }
 
-// Write makes several changes to the object by key whose method runs with ctx: all of them or none, even if the node crashes meanwhile. It also
-// takes less time than one write after another.
+// Write applies several changes to the durable object whose method runs with ctx. It is atomic, even if the node
+// crashes, and faster than separate writes.
 //
 //	err := saved.Write(ctx, saved.Recipe(next), saved.Entries(line), saved.Wake(end))
 //
-// If the call has an idempotency key, all its writes are held, and committed when the method returns: see vat.WithIdempotencyKey. Otherwise,
-// when Write returns nil, the changes are on disk, even if ctx has ended. When the database fails, nobody knows: then the object is shut down, its
-// callers get disconnected, and the next call opens it again from what is on disk. Like [SetRecipe], Write fails if the object has been shut down since.
+// If the call has an idempotency key, its writes are buffered and committed when the method returns; see
+// vat.WithIdempotencyKey. Otherwise, when Write returns nil, the changes are on disk, even if ctx is done. If the
+// database fails, the outcome is unknown: the object is deactivated, its calls fail as disconnected, and the next call
+// reloads it. Like [SetRecipe], Write fails if the object has been deactivated.
 func Write(ctx context.Context, changes ...Change) error { return keyed.Write(ctx, changes...) }
 
-// StartWrite is like [Write], but does not wait for the disk. So a busy object is not limited to one commit for each call:
+// StartWrite is like [Write], but does not wait for the disk, so a busy object is not limited to one commit per call:
 //
 //	x.Count++
 //	return x.Count, saved.StartWrite(ctx, saved.Recipe(x.Recipe))
 //
-// The next call on the object begins when the method has returned. But its results, those of later methods, and calls that are made with the context
-// of a method wait until the changes are on disk. So do [Get], [Range] and Write. Call [Sync] before any other effect, such as an HTTP request.
+// The object's next call starts when the method returns. But the method's results, later methods' results, and calls
+// made with a method's context wait until the changes are on disk. So do [Get], [Range] and Write. Call [Sync] before
+// any other side effect, such as an HTTP request.
 //
-// If the write fails, the object is shut down, its callers get disconnected, and its later writes are dropped. If StartWrite itself returns an error,
-// for example because a change is too large, the object is shut down, too, and the method fails with that error.
+// If the write fails, the object is deactivated, its calls fail as disconnected, and its later writes are dropped. If
+// StartWrite itself returns an error, for example because a change is too large, the object is also deactivated, and
+// the method fails with that error.
 func StartWrite(ctx context.Context, changes ...Change) error {
 	return keyed.StartWrite(ctx, changes...)
 }
 
-// Sync waits until all changes of [StartWrite] are on disk. ctx must come from a method of the object. After an error, the object's memory may have
-// changes that are lost.
+// Sync waits until all changes from [StartWrite] are on disk. ctx must come from one of the object's methods. After an
+// error, the in-memory state may include lost changes.
 func Sync(ctx context.Context) error { return keyed.Sync(ctx) }
 
-// A Change is a part of a [Write]: [Recipe], [Entries], [Emit], [Wake] or [Reminder].
+// A Change is one part of a [Write]: [Recipe], [Entries], [Emit], [Wake] or [Reminder].
 type Change = keyed.Change
 
-// Recipe replaces the recipe, as [SetRecipe] does.
+// Recipe replaces the persisted state, like [SetRecipe].
 func Recipe[R any](recipe R) Change {
 	return keyed.Recipe(func(k *activation.Kind) ([]byte, error) { return recipeOf(k, whole(recipe)) })
 }
 
-// Entries changes entries, as [Set] does. One Write can have [MaxEntries].
+// Entries writes entries, like [Set], up to [MaxEntries] per Write.
 func Entries(entries ...Entry) Change { return keyed.Entries(entries...) }
 
-// Wake sets the time at which the object is woken, as [WakeAt] does.
+// Wake sets the object's wake-up time, like [WakeAt].
 func Wake(at time.Time) Change { return keyed.Wake(at) }
 
-// A Waker is an object that is called at the time that it has set with [WakeAt].
+// A Waker is an object that is called at the time it set with [WakeAt].
 type Waker interface {
-	// Wake runs like any other method of the object. If it fails, it is retried, first after a second, and later after up to an hour.
+	// Wake runs like any other method. If it fails, it is retried with a backoff from one second up to an hour.
 	Wake(ctx context.Context) error
 }
 
-// WakeAt makes the method Wake of an object run at the given time of day, or soon after it if no node serves the object then: see [Waker]. ctx must come
-// from a method of the object, such as Wake itself. A later call replaces the time, and the zero time removes it. For several times, see [Reminder].
+// WakeAt schedules an object's Wake method (see [Waker]) for the given wall-clock time, or soon after if no node serves
+// the object then. ctx must come from one of its methods, such as Wake itself. A later call replaces the time, and the
+// zero time cancels it. For multiple timers, see [Reminder].
 //
-// When WakeAt returns nil, the time is on disk. Wake runs at least once: if its node fails meanwhile, it runs again at the next one. An object needs
-// no memory while it waits.
+// When WakeAt returns nil, the time is on disk. Wake runs at least once: if its node fails meanwhile, it runs again on
+// the next node. A waiting object uses no memory.
 //
-// A time that is set while Wake runs, or while it waits to be retried, counts once Wake has succeeded. So Wake can set its next time first, and then
-// do work that may fail.
+// A time set while Wake is running or awaiting a retry takes effect once Wake succeeds. So Wake can schedule its next
+// run first, and then do work that may fail.
 func WakeAt(ctx context.Context, at time.Time) error { return Write(ctx, Wake(at)) }
 
-// Bounds of the reminders of an object.
+// Limits on an object's reminders.
 const (
 	MaxReminders         = keyed.MaxReminders         // named reminders per object; beyond: the write fails
 	MaxReminderNameBytes = keyed.MaxReminderNameBytes // bytes in a reminder's name; beyond: the write fails
 )
 
-// Reminder sets the time of a reminder with a name, as a part of a [Write] or [StartWrite]. The zero time removes it.
+// Reminder schedules a named reminder as part of a [Write] or [StartWrite]. The zero time cancels it.
 //
 //	err := saved.Write(ctx, saved.Reminder("warn", end.Add(-time.Hour)), saved.Reminder("expire", end))
 //
-// The object has to be a [ReminderHandler]. Each name behaves as [WakeAt] describes, and on its own: one that fails is retried, and does not delay the
-// others.
+// The object must be a [ReminderHandler]. Each reminder is independent and behaves as described for [WakeAt]: one that
+// fails is retried without delaying the others.
 func Reminder(name string, at time.Time) Change { return keyed.Reminder(name, at) }
 
-// A ReminderHandler is an object that is called at the times that it has set with [Reminder].
+// A ReminderHandler is an object that is called at the times it set with [Reminder].
 type ReminderHandler interface {
 	// OnReminder runs like any other method of the object, and is retried like Wake.
 	OnReminder(ctx context.Context, name string) error
 }
 
-// Now returns the time for an object by key. ctx must come from one of its methods, or from the function that opens it.
+// Now returns the current time for a durable object. ctx must come from one of its methods or its open function.
 //
-// Use it in place of time.Now for everything that has to do with [WakeAt]. Then a test can let a day pass: see nodetest.Cluster.Advance.
+// Use it instead of time.Now for anything related to [WakeAt], so that tests can advance the clock with
+// nodetest.Cluster.Advance.
 func Now(ctx context.Context) time.Time { return keyed.Now(ctx) }

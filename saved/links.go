@@ -11,26 +11,26 @@ import (
 	"github.com/vatwork/vatwork/saved/internal/route"
 )
 
-// SaveLink is like [Store.SaveKey], for any member of the cluster. Some node must have a store: see [Open]. If the
-// cluster has several stores, any of them may get the link.
+// SaveLink is like [Store.SaveKey], for any cluster member. Some node must have a store; see [Open]. If there are
+// several stores, any of them may hold the reference.
 func SaveLink(ctx context.Context, at vatwork.Finder, kind, key string, all ...Term) (uri string, err error) {
 	return references.SaveLink(withoutKey(ctx), at, kind, key, termsOf(all))
 }
 
-// RevokeLink is like [Store.Revoke], for any member of the cluster. uri must lead to an object by key.
+// RevokeLink is like [Store.Revoke], for any cluster member. uri must refer to a durable object.
 func RevokeLink(ctx context.Context, at vatwork.Finder, uri string) error {
 	return references.RevokeLink(withoutKey(ctx), at, uri)
 }
 
-// Erase removes everything that is stored for an object by key: its links, recipe, entries, reminders and events, and the
-// stored outcomes of its calls. Its running methods fail as disconnected, and followers skip its events without an
-// error. The next call on the key finds a new object. After an error, call Erase again.
+// Erase deletes everything stored for a durable object: its saved references, state, entries, reminders, events and
+// idempotency records. Its running methods fail as disconnected, and consumers silently skip its events. The next call
+// on the key gets a new object. After an error, call Erase again.
 //
 // Erase waits for the object's turn, so it refuses a context from one of that object's methods. It fails as overloaded
-// if one method keeps it waiting for five seconds.
+// if one method blocks it for five seconds.
 //
-// Erase reaches the links in all stores that the cluster knows of. It fails if one of them is down, but a store that has
-// been down for ten minutes is forgotten, and keeps its links.
+// Erase covers all stores known to the cluster. It fails if one of them is down, but a store that has been down for ten
+// minutes is forgotten, and keeps its saved references.
 //
 // Erase does not overwrite anything. Old data can remain in the free pages of objects.db until they are reused, in
 // PostgreSQL's dead rows and log, and in exports and backups.

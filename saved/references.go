@@ -23,7 +23,7 @@ import (
 	"github.com/vatwork/vatwork/vat/ref"
 )
 
-// What a database has to do for this package is described in package [database].
+// Package [database] documents these storage types.
 type (
 	Database       = database.Database
 	SharedDatabase = database.SharedDatabase
@@ -37,43 +37,44 @@ type (
 	Ownership    = database.Ownership
 )
 
-// Slots is the number of slots into which the keys of objects fall.
+// Slots is the number of shards that object keys map to.
 const Slots = database.Slots
 
-// OpenFile opens a Database in a file, and makes the file if there is none. Errors say what to do.
+// OpenFile opens a file-backed Database, creating the file if needed. Errors suggest a fix.
 func OpenFile(path string) (Database, error) { return storage.OpenFile(path) }
 
-// Options are the settings of a store. The zero value of a field means the default in its comment.
+// Options configures a store. Zero fields use the documented defaults.
 type Options struct {
-	// Database keeps the entries of the store. The store closes it. nil means the file saved.db in the data folder of the
-	// node.
+	// Database holds the store's entries. The store closes it. nil means saved.db in the node's data directory.
 	Database Database
 
-	// Shared keeps the entries for several nodes, in place of Database: see package postgres. Open then waits until this node has them.
+	// Shared replaces Database for several nodes; see package postgres. Open then blocks until this node is the host.
 	// Open refuses Shared while saved.db still has references.
 	Shared SharedDatabase
 
-	// Nodes are the nodes that URIs name, for programs outside the cluster: see [Nodes] and ClientConfig.Nodes of package vatwork. nil means this
-	// node, and also others if the store is shared. Loopback addresses are named only if this node has no other one, and only for [Dial]. An empty list means none.
+	// Nodes are the nodes listed in URIs, for programs outside the cluster; see [Nodes] and vatwork.ClientConfig.Nodes.
+	// nil means this node, plus others if the store is shared. Loopback addresses are listed only if this node has no
+	// others, and only for [Dial]. An empty list means none.
 	Nodes []string
 
-	// Idle is the time without calls after which an object is shut down. This may take up to twice as long. 0 means a minute.
+	// Idle is the time without calls after which an object is deactivated, which may take up to twice as long. 0 means
+	// a minute.
 	Idle time.Duration
 
-	// OnHost is called in its own goroutine when this node begins to host the objects: after Open and, if the store is shared, each time after another
-	// node may have had it. Use it to continue what the objects were doing: see [Kind.All]. ctx ends when the node stops hosting them. Close waits for
-	// OnHost. nil means nothing.
+	// OnHost, if not nil, is called in its own goroutine when this node becomes the host: after Open and, for a shared
+	// store, whenever another node may have been the host in between. Use it to resume the objects' work; see
+	// [Kind.All]. ctx is canceled when the node stops hosting. Close waits for OnHost.
 	OnHost func(ctx context.Context)
 
-	// Logger gets errors that no caller sees. nil means the logger of the node.
+	// Logger receives errors that no caller sees. nil means the node's logger.
 	Logger *slog.Logger
 }
 
-// A Store keeps saved references, and hosts their objects. All methods may be called from any goroutine.
+// A Store keeps saved references and hosts their objects. It is safe for concurrent use.
 type Store struct{ store *references.Store }
 
-// Open opens the store of a node, and publishes it for others. It serves the references to objects of the given kinds. The
-// caller must close the store, after the node.
+// Open opens and publishes a node's store, which serves references to objects of the given kinds. The caller must close
+// the store, after the node.
 func Open(ctx context.Context, node *vatwork.Node, o Options, kinds ...AnyKind) (*Store, error) {
 	all := make([]*references.Kind, len(kinds))
 	for i, k := range kinds {
@@ -86,53 +87,55 @@ func Open(ctx context.Context, node *vatwork.Node, o Options, kinds ...AnyKind) 
 	return &Store{s}, nil
 }
 
-// Close ends the store. It shuts down all objects, and waits a few seconds for their methods. Methods with vat.GoUntilShutdown end at once. Calls
-// on the objects fail from then on. A second Close waits for the first one, and returns the same error.
+// Close deactivates all objects, and waits a few seconds for their methods. Methods that use vat.GoUntilShutdown are
+// canceled at once. Later calls on the objects fail. A second Close waits for the first and returns the same error.
 func (s *Store) Close() error { return s.store.Close() }
 
-// Refused returns how many attempts to restore a reference were refused, because it is for other vats or has expired. The log has the details.
+// Refused counts the restore attempts that were refused because the reference is for other vats or has expired. The log
+// has the details.
 func (s *Store) Refused() uint64 { return s.store.Refused.Load() }
 
-// SaveKey saves a reference to the object of a kind with the given key, and returns its URI. So programs outside the cluster can call the object, and
-// store it elsewhere: see [At]. The URI can have terms, and can be revoked, like any other one of the store. Calls on it go through the node that has
-// the store.
+// SaveKey saves a reference to a durable object (see [At]) and returns its URI, so that programs outside the cluster
+// can call the object and store the reference. Like any other URI, it can have terms and be revoked. Calls on it go
+// through the store's node.
 func (s *Store) SaveKey(ctx context.Context, kind, key string, all ...Term) (uri string, err error) {
 	return s.store.SaveKey(ctx, kind, key, termsOf(all))
 }
 
-// Share returns another URI for the object of a reference. The new reference is independent, but allows no methods that the old one forbids.
-// id is as for Revoke.
+// Share returns another URI for a reference's object. The new reference is independent, but allows no methods that the
+// old one forbids. id is as for Revoke.
 func (s *Store) Share(ctx context.Context, id string, all ...Term) (uri string, err error) {
 	return s.store.Share(ctx, id, termsOf(all))
 }
 
-// Revoke ends a reference at once, and all references that its holders have saved. Calls on them fail as "revoked", including running
-// calls. id is the URI, or Listed.ID, or at least the first 8 digits of the ID. Revoke also succeeds if there is no such reference.
+// Revoke immediately revokes a reference and all references derived from it. Calls on them fail as "revoked", including
+// running calls. id is the URI, Listed.ID, or a prefix of the ID with at least 8 digits. Revoke also succeeds if there
+// is no such reference.
 //
-// After Revoke has returned nil, no method begins for those references. For an object by key, Revoke therefore waits
-// until the object's node has canceled the calls that it has, and fails if that node does not answer.
+// After Revoke returns nil, no method starts through those references. For a durable object, Revoke therefore waits
+// until the object's node has canceled its in-flight calls, and fails if that node does not respond.
 func (s *Store) Revoke(ctx context.Context, id string) error {
 	_, err := s.store.Revoke(ctx, id)
 	return err
 }
 
-// A Listed describes a reference of a store. It has no URI, because the store does not know the URI.
+// A Listed describes a saved reference. It has no URI, because the store doesn't keep URIs.
 type Listed struct {
-	ID         string // as Revoke takes it
-	Kind       string // of its object
+	ID         string // pass it to Revoke
+	Kind       string // the object's kind
 	Label      string
 	Recipients []transport.VatID // empty: any vat
 	Created    time.Time
 	Expires    time.Time // zero: never
-	Object     string    // references with the same Object have the same object
-	Origin     string    // the ID of the reference that it ends with; "" for none
-	IsDamaged  bool      // the store can read only the ID; Revoke works
+	Object     string    // equal for references to the same object
+	Origin     string    // ID of the reference that it is revoked with, or ""
+	IsDamaged  bool      // only the ID is readable; Revoke works
 
-	Methods []string          // that it allows, such as "Room.read"; empty: all
-	Holders []transport.VatID // other vats that hold it at the moment, at most 64
+	Methods []string          // allowed methods, such as "Room.read"; empty: all
+	Holders []transport.VatID // other vats that currently hold it, at most 64
 }
 
-// List yields all references of the store, in the order of their ids.
+// List yields the store's references, ordered by ID.
 func (s *Store) List(ctx context.Context) iter.Seq2[Listed, error] {
 	return func(yield func(Listed, error) bool) {
 		for l, err := range s.store.List(ctx, "") {
@@ -166,24 +169,24 @@ func ReadListed(from savedapi.Listed) (Listed, error) {
 	return listedOf(l), err
 }
 
-// Limits of what a reference can have.
+// Limits on saved references.
 const (
 	MaxRecipients  = references.MaxRecipients // vats that may use one saved reference; beyond: saving fails
 	MaxLabelBytes  = references.MaxLabelBytes // bytes of a label; beyond: saving fails
 	MaxRecipeBytes = storage.MaxRecipeBytes   // bytes of persisted state (a recipe); beyond: saving fails
 
-	// MaxSaved counts all references that holders save, directly or indirectly, from one reference of Kind.Save or
-	// Store.Share. So no holder can fill the disk.
+	// MaxSaved counts all references that holders derive, directly or indirectly, from one made by Kind.Save or
+	// Store.Share, so that no holder can fill the disk.
 	MaxSaved = references.MaxSaved // references derived from one saved reference; beyond: saving fails until some are revoked or expire
 )
 
-// A Term binds a saved reference to a condition, or gives it a label.
+// A Term is an option that restricts or labels a saved reference.
 type Term func(*terms)
 
 type terms storeapi.Terms
 
-// For lets only the given vats restore the reference. Their sessions prove who they are. Saving fails if no vat is
-// given: leave For out to admit everybody who has the URI.
+// For lets only the given vats restore the reference. Their sessions authenticate them. Saving fails if no vat is
+// given; omit For to admit anyone with the URI.
 //
 // A vat that forwards a call counts as its caller. So if you name a node, its clients can use the URI, too.
 func For(vats ...transport.VatID) Term {
@@ -197,21 +200,23 @@ func For(vats ...transport.VatID) Term {
 	}
 }
 
-// Expires ends the reference at the given time, even while it is in use. The store
-// removes the reference, and its object with the last one, ten minutes later or more: the clock may be wrong for a moment.
+// Expires makes the reference expire at the given time, even while in use. To tolerate clock errors, the store waits at
+// least ten minutes before it deletes the reference, and the object if that was its last one.
 //
-// With a time that has passed, saving succeeds, but the reference is [Gone] from the start, and the store logs a warning.
+// If the time is in the past, saving succeeds, but the reference is [Gone] from the start, and the store logs a
+// warning.
 func Expires(at time.Time) Term { return func(t *terms) { t.Expires = nanoseconds(at) } }
 
-// Only allows the methods of an interface, or those among them that have the given names, as vat.Only does:
+// Only restricts the reference to an interface's methods, or to the named ones, like vat.Only:
 //
 //	uri, err := rooms.Save(ctx, recipe, saved.Only(chat.RoomMethods, "read"))
 //
-// Other calls fail as vat.Forbidden. References in the results of allowed methods are narrowed in the same way, and end with the saved
-// reference, as do callbacks: see vat.Narrow. References that [Save] and [Store.Share] make from it never allow more.
+// Other calls fail as vat.Forbidden. References in the results of allowed methods are attenuated in the same way, and
+// are revoked with the saved reference, as are callbacks; see vat.Narrow. References derived with [Save] and
+// [Store.Share] never allow more.
 //
-// Saving fails for an empty list of names. Go can't tell a nil list from no names at all, so that allows all methods of
-// the interface: start a computed list with []string{}.
+// Saving fails for an empty list of names. Go can't tell a nil list from no arguments, so nil allows all of the
+// interface's methods. Initialize a computed list with []string{}.
 func Only[S any](generated func([]ref.Method, S) []ref.Method, names ...string) Term {
 	return func(t *terms) {
 		for _, m := range methods.Pick(generated, names) {
@@ -220,7 +225,7 @@ func Only[S any](generated func([]ref.Method, S) []ref.Method, names ...string) 
 	}
 }
 
-// Label gives the reference a note for people: `vatnode saved list` shows it.
+// Label adds a human-readable note, which `vatnode saved list` shows.
 func Label(text string) Term { return func(t *terms) { t.Label = text } }
 
 // nanoseconds returns a time as entries have it: 0 for the zero time, and -1 if they cannot have it.
@@ -249,16 +254,16 @@ func termsOf(all []Term) storeapi.Terms {
 // Scheme is the prefix of all URIs of saved references.
 const Scheme = references.Scheme
 
-// Restore returns the object of a saved reference. The reference breaks when its host stops: see [Live]. If you pass it on, the receiver
-// connects directly to the host. Clients generated by capnpc-go must be released.
+// Restore returns a saved reference's object. The reference breaks when its host stops; see [Live]. If you pass it on,
+// the recipient connects directly to the host. Clients generated by capnpc-go must be released.
 func Restore[C ref.Kind](ctx context.Context, at vatwork.Finder, uri string) (C, error) {
 	c, err := references.Restore(withoutKey(ctx), at.Directory, references.HostOf(at), uri)
 	return vat.FromClient[C](at.Vat(), c), err
 }
 
-// RestoreBy is like [Restore], for a program that has no vat in the cluster, and calls through a vat that it trusts, as vatnode does
-// through the control socket of a node. directory returns a directory of names, which RestoreBy releases. host asks that vat where the
-// calls on an object go.
+// RestoreBy is like [Restore], for a program that has no vat in the cluster and calls through a trusted vat, as vatnode
+// does through a node's control socket. directory returns the service registry, which RestoreBy releases. host asks
+// that vat which vat hosts an object.
 func RestoreBy(ctx context.Context, directory func() names.Directory, host HostFunc, uri string) (capnp.Client, error) {
 	return references.Restore(ctx, directory, host, uri)
 }
@@ -266,42 +271,44 @@ func RestoreBy(ctx context.Context, directory func() names.Directory, host HostF
 // A HostFunc is like vat.Vat.HostOf. It borrows the client.
 type HostFunc func(context.Context, capnp.Client) (transport.VatID, error)
 
-// Live returns a live reference to the object of a saved reference, as vatwork.Find does for a name. It does not wait. When the
-// host stops, long calls fail as disconnected, and new ones wait until the store is served again. If the reference is revoked
-// or has expired, they fail with [Gone].
+// Live returns a reconnecting reference for a URI, as vatwork.Find does for a name. It does not block. When the host
+// stops, long-running calls fail as disconnected, and new ones wait until the store is served again. If the reference
+// is revoked or has expired, they fail with [Gone].
 //
-// If you pass it on, the calls of the receiver go through your node, until it closes. To let the receiver connect directly to the host, pass on
-// the result of [Restore], or the URI. Clients generated by capnpc-go must be released.
+// If you pass it on, the recipient's calls go through your node until it closes. For a direct connection to the host,
+// pass the URI or the result of [Restore]. Clients generated by capnpc-go must be released.
 func Live[C ref.Kind](at vatwork.Finder, uri string) C {
 	return vat.FromClient[C](at.Vat(), references.Live(at, uri))
 }
 
-// Save returns another URI for an object that was restored or found by [Live]. The new reference, and all calls on it, end with the
-// reference of the caller.
+// Save derives another URI for an object from [Restore] or [Live]. The new reference and its calls are revoked along
+// with the caller's reference.
 func Save[C ref.Kind](ctx context.Context, x C, all ...Term) (uri string, err error) {
 	c := vat.ToClient(nil, x)
 	defer c.Release()
 	return references.Save(ctx, c, termsOf(all))
 }
 
-// Revoke ends a URI that [Save] has made from x, like [Store.Revoke]. So a holder can take back what it has passed on.
+// Revoke is like [Store.Revoke], for a URI that [Save] derived from x. It lets a holder withdraw access that it
+// granted.
 func Revoke[C ref.Kind](ctx context.Context, x C, uri string) error {
 	c := vat.ToClient(nil, x)
 	defer c.Release()
 	return references.RevokeSaved(ctx, c, uri)
 }
 
-// Dial returns the object of a saved reference to a program that has nothing but the URI: no node, no key file, and no entry in a list.
+// Dial returns a saved reference's object to a program that has only the URI: no node, key file or allowlist entry.
 //
 //	room, client, err := saved.Dial[chat.Room](ctx, uri)
 //	if err != nil { … }
 //	defer client.Close()
 //
-// The node lets the program in for that object, and shows it no names. The reference is live, as with [Live]. ctx applies only to Dial. The
-// caller must close the client, and release a reference of capnpc-go's code. If the reference was revoked or has expired, the error is [Gone].
+// The node admits the program for that object only, and shows it no names. The reference reconnects, as with [Live].
+// ctx applies only to Dial. The caller must close the client, and release the reference if capnpc-go generated its
+// type. If the reference was revoked or has expired, the error is [Gone].
 //
-// set changes the settings of the client. A reference that was saved [For] certain vats needs ClientConfig.Key, and ClientConfig.Nodes replaces
-// the nodes in the URI.
+// set adjusts the client's configuration. A reference saved [For] certain vats needs ClientConfig.Key, and
+// ClientConfig.Nodes overrides the nodes in the URI.
 func Dial[C ref.Kind](ctx context.Context, uri string, set ...func(*vatwork.ClientConfig)) (x C, client *vatwork.Client, err error) {
 	var cfg vatwork.ClientConfig
 	for _, f := range set {
@@ -314,11 +321,12 @@ func Dial[C ref.Kind](ctx context.Context, uri string, set ...func(*vatwork.Clie
 	return vat.FromClient[C](client.Vat(), c), client, nil
 }
 
-// Nodes returns the nodes that a URI names, as ClientConfig.Nodes of package vatwork takes them. [Dial] connects to these. There are none if
-// Options.Nodes says so, or if the host listened only for programs on its machine when the reference was saved. Dial also finds such a host.
+// Nodes returns the nodes listed in a URI, in the format of vatwork.ClientConfig.Nodes. [Dial] connects to these. There
+// are none if Options.Nodes is an empty list, or if the host listened only locally when the reference was saved. Dial
+// also finds such a host.
 func Nodes(uri string) []string { return references.Nodes(uri) }
 
-// CheckURI returns an error if uri is malformed. It asks no node, and the error does not quote the secret.
+// CheckURI returns an error if uri is malformed. It contacts no node, and the error omits the secret.
 func CheckURI(uri string) error { return references.CheckURI(uri) }
 
 // Gone is the error code of Restore, and of calls, when a saved reference was revoked or has

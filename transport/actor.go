@@ -57,9 +57,9 @@ type Close struct{}
 // Actor moves frames between a session and a connection. Its messages are *Send, *Abort and *Close.
 // None of them blocks the mailbox.
 //
-// While the actor is open, one goroutine reads (read.go), and another one writes (outbox.go). Neither
-// waits for the other, so we keep reading from a peer that does not read. On Stopping the connection
-// is closed, and both goroutines end. The frame of an Abort is still written, for CloseGrace at most.
+// While the actor is open, one goroutine reads (read.go) and another writes (outbox.go). Neither waits for the other,
+// so reading continues even if the peer does not read. On Stopping the connection is closed, and both goroutines exit.
+// An Abort's frame is still written, for at most CloseGrace.
 //
 // Not for programs: it is exported for the other packages of Vatwork.
 type Actor struct {
@@ -112,10 +112,11 @@ func NewActor(conn Conn, up Upcall, limits Limits) actor.Producer {
 	return func() actor.Actor { return a }
 }
 
-// SetShare makes what the peer sends and does not read count in its share of the memory for all peers. Only large frames and queues count.
+// SetShare charges the peer's incoming frames and send queue to its share of the memory budget. Only large frames and
+// queues count.
 //
-// If the peer may not have the memory for a frame, only the beginning of the frame is kept: see IsCut. If it may not have that for the queue, the
-// connection ends with a *SlowPeerError. SetShare is called before the actor starts.
+// If a frame exceeds the share, it is truncated; see IsCut. If the queue does, the connection closes with a
+// *SlowPeerError. Call SetShare before the actor starts.
 func (a *Actor) SetShare(share *budget.Share) {
 	a.outbox.share = share
 	if a.stream != nil {
@@ -143,22 +144,21 @@ func (a *Actor) Receive(ctx actor.Context) {
 	}
 }
 
-// Queued returns the number and the size of the frames that are not written yet. Any goroutine may
-// call it.
+// Queued returns the number and total size of unwritten frames. Any goroutine may call it.
 func (a *Actor) Queued() (frames, bytes int) { return a.outbox.size() }
 
 // Buffer returns an empty slice for a frame, with a capacity of size or more.
 func (a *Actor) Buffer(size int) []byte { return pool.Bytes(size)[:0] }
 
-// Queue adds a frame for Flush to write, and returns how many bytes wait. The actor takes ownership of frame. If nothing more is
-// written, it drops the frame and returns 0.
+// Queue adds a frame for Flush to write, and returns the number of queued bytes. The actor takes ownership of frame. If
+// writing has stopped, it drops the frame and returns 0.
 func (a *Actor) Queue(frame []byte) (bytes int) { return a.QueueOwned(frame, nil) }
 
-// CanJoin reports whether Queue also takes several frames in one slice. They count as one then.
+// CanJoin reports whether Queue accepts several frames in one slice, which then count as one.
 func (a *Actor) CanJoin() bool { return a.outbox.direct != nil }
 
-// An Owner owns the memory of frames. Written is called once for each frame, when nobody reads the frame any more. It must not
-// block or call the Actor. If the connection ends first, Written may never be called.
+// An Owner owns the memory of frames. Written is called once per frame, when the frame is no longer in use. It must not
+// block or call the Actor. If the connection closes first, Written may never be called.
 //
 // Not for programs: it is exported for the other packages of Vatwork.
 type Owner interface{ Written() }
@@ -172,13 +172,12 @@ func (a *Actor) QueueOwned(frame []byte, owner Owner) (bytes int) {
 	return bytes
 }
 
-// Flush writes the queued frames. It never waits for the peer: the writing goroutine writes what the connection does not take at
-// once.
+// Flush writes the queued frames. It never waits for the peer: anything that would block is left to the writing
+// goroutine.
 func (a *Actor) Flush() { a.outbox.flush() }
 
-// AwaitRoom blocks while limit bytes or more wait to be written. It returns false if ctx ended first.
-// Callers wait here before they produce more frames. Turns of a session must not, because they must
-// not block.
+// AwaitRoom provides backpressure: it blocks while at least limit bytes are queued, and returns false if ctx is done
+// first. Call it before producing more frames, but not in a session's turn, which must not block.
 func (a *Actor) AwaitRoom(ctx context.Context, limit int) bool { return a.outbox.awaitRoom(ctx, limit) }
 
 // Done returns a channel that is closed when the connection is closed, Upcall.Closed has returned,

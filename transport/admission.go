@@ -12,10 +12,10 @@ import (
 	"github.com/vatwork/vatwork/internal/redact"
 )
 
-// A RefusedError says that Config.Admit refuses a peer.
+// A RefusedError reports that Config.Admit refused a peer.
 type RefusedError struct {
 	Peer   VatID
-	Reason error // the error of Admit
+	Reason error // the error from Admit
 }
 
 func (e *RefusedError) Error() string {
@@ -27,13 +27,13 @@ func (e *RefusedError) Unwrap() error { return e.Reason }
 // notAdmitted returns the text in the Abort for a vat that Config.Admit refuses: see docs/wire.md.
 func notAdmitted(id VatID) string { return fmt.Sprintf("vat %s is not admitted", id) }
 
-// IsRefusal reports whether an Abort with the given reason says that the peer's Config.Admit refuses the vat self. If the Abort is the
-// peer's first message, the peer has read nothing but our Hello.
+// IsRefusal reports whether an Abort's reason means that the peer's Config.Admit refused the vat self. If the Abort is
+// the peer's first message, the peer has read only our Hello.
 //
 // Not for programs: it is exported for the other packages of Vatwork.
 func IsRefusal(reason string, self VatID) bool { return strings.Contains(reason, notAdmitted(self)) }
 
-// ReasonOfRefusal returns what Config.Admit has said, from the text of an error about a refusal.
+// ReasonOfRefusal extracts Config.Admit's reason from the text of a refusal error.
 //
 // Not for programs: it is exported for the other packages of Vatwork.
 func ReasonOfRefusal(text string) (reason string, isRefusal bool) {

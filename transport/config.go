@@ -16,35 +16,33 @@ type Config struct {
 	// Features to offer; 0 means AllFeatures.
 	Features Features
 
-	// Epoch must grow with each start of the vat; 0 means the time of the call in nanoseconds since
-	// 1970 (in memory: how often the vat of this name has been started). See NextEpoch for a clock that may be
-	// set back.
+	// Epoch must increase each time the vat starts; 0 means the current Unix time in nanoseconds (for Memory, the
+	// number of times this name has been started). Use NextEpoch if the clock may be set back.
 	Epoch uint64
 
 	// Limits on what peers may do; zero fields mean the defaults: see DefaultLimits.
 	Limits Limits
 
-	// Admit decides about each peer, whichever side dials: before we dial it, and when it has
-	// dialed us and proven its identity (in plain mode: claimed it). An error refuses the
-	// connection; the peer gets its text and its vat.ErrorCode, but no other details. Admit may wait,
-	// within ctx. Meanwhile the connection needs a slot of Limits.MaxHandshakes. Admit is called
+	// Admit authorizes each peer: before we dial it, or after it has dialed us and authenticated (in plain mode,
+	// claimed an ID). An error refuses the connection; the peer gets its text and vat.ErrorCode, but no other details.
+	// Admit may block until ctx is done. Meanwhile the connection counts toward Limits.MaxHandshakes. Admit is called
 	// concurrently. nil admits every peer.
 	Admit func(ctx context.Context, peer VatID) error
 
-	// Ticket returns what this vat shows to a peer that it dials, or nil. The Admit of the peer finds it with GuestOf. A ticket is sent over
-	// TLS only, when the peer has proven its id, and may have up to 1 KiB. nil means no tickets.
+	// Ticket returns the credential to present to a dialed peer, or nil. The peer's Admit reads it with GuestOf. A
+	// ticket is sent only over TLS, after the peer has authenticated, and is at most 1 KiB. nil means no tickets.
 	Ticket func(peer VatID) []byte
 
-	// KnownAddress reports whether the address probably belongs to a peer that Admit admits. Half of
-	// the slots of Limits.MaxHandshakes are kept for such addresses. It is called for each connection
-	// that is accepted, and must not block. nil means that no address is known.
+	// KnownAddress reports whether the address probably belongs to a peer that Admit accepts. Half of
+	// Limits.MaxHandshakes is reserved for such addresses. It is called for each accepted connection, and must not
+	// block. nil means that no address is known.
 	KnownAddress func(netip.Addr) bool
 
 	// Wrap is applied to each connection after the hellos, dialed or accepted; nil means none.
 	// Handshakes run it concurrently.
 	Wrap func(Conn) Conn
 
-	// Logger gets the refusals of peers. nil means slog.Default.
+	// Logger records refused peers. nil means slog.Default.
 	Logger *slog.Logger
 }
 

@@ -12,9 +12,8 @@ import (
 //
 // States: open; write side closed (CloseWrite); closed (Close, or an error). It never goes back.
 type Conn interface {
-	// Local returns the hello of this side, and Peer the hello of the other side. The ID of the peer
-	// is proven over TLS, and only claimed in plain mode. Its Features are the ones that both sides
-	// have.
+	// Local returns this side's hello, and Peer the other side's. The peer's ID is authenticated over TLS, but not in
+	// plain mode. Its Features are those that both sides support.
 	Local() Hello
 	Peer() Hello
 
@@ -23,7 +22,7 @@ type Conn interface {
 	// accepted connection, it has the port from which the peer dialed.
 	RemoteAddr() string
 
-	// Limits returns the limits in the configuration of the network, for NewActor.
+	// Limits returns the network's configured limits, for NewActor.
 	Limits() Limits
 
 	// WriteFrames sends encoded messages, in one write if the medium allows that. One goroutine at
@@ -31,24 +30,22 @@ type Conn interface {
 	// error the connection is unusable.
 	WriteFrames(frames [][]byte) error
 
-	// ReadFrame returns the next message, which the caller owns. One goroutine at a time may call it.
-	// Errors: io.EOF at a clean end, *FrameError for bytes that are not an acceptable frame,
-	// net.ErrClosed after Close, and otherwise the error that broke the connection
-	// (io.ErrUnexpectedEOF within a frame). After a *FrameError nobody knows where the next frame
-	// begins: the next call drops all bytes, and returns when the connection ends.
+	// ReadFrame returns the next message, which the caller owns. One goroutine at a time may call it. Errors: io.EOF
+	// after a clean close, *FrameError for an invalid frame, net.ErrClosed after Close, and otherwise the error that
+	// broke the connection (io.ErrUnexpectedEOF within a frame). After a *FrameError the framing is lost: the next call
+	// discards all input until the connection closes.
 	ReadFrame() (*capnp.Message, error)
 
 	// CloseWrite tells the peer that no more frames follow. Reading still works. Only the goroutine
 	// that writes may call it.
 	CloseWrite() error
 
-	// Close ends both directions and unblocks ReadFrame and WriteFrames, which then fail. Any
-	// goroutine may call it, any number of times.
+	// Close closes both directions and unblocks ReadFrame and WriteFrames, which then fail. It is idempotent, and any
+	// goroutine may call it.
 	Close() error
 }
 
-// A Network makes connections of one kind: TLS or plain, over sockets, or in memory. All methods may be
-// called from any goroutine.
+// A Network creates connections of one kind: TLS or plain over sockets, or in memory. It is safe for concurrent use.
 type Network interface {
 	// LocalID returns the id of the vat that this network belongs to.
 	LocalID() VatID
@@ -56,8 +53,8 @@ type Network interface {
 	// LocalName returns Config.Name.
 	LocalName() string
 
-	// Sign returns a signature of message by that vat, or nil if it has no key. Forwarded contacts
-	// need it. See [Identity.Sign] for how the message must begin.
+	// Sign signs message with the vat's key, or returns nil if it has none. Forwarded contacts need it. See
+	// [Identity.Sign] for the required prefix.
 	Sign(message []byte) []byte
 
 	// Dial connects to peer, at the first of addrs that answers. It does not dial a peer that
@@ -66,10 +63,9 @@ type Network interface {
 	// ends the connection before its hello, Dial tries the address again for about 3 s, and then
 	// fails with *NoHelloError.
 	//
-	// ctx bounds Dial. At each address, Limits.HandshakeTimeout bounds the time until the connection
-	// is accepted, and then the time of the handshake. A handshake also gets at most an equal share
-	// of the time that ctx leaves. If an address does not accept the connection at once, Dial tries
-	// the next one in parallel.
+	// ctx bounds Dial. For each address, Limits.HandshakeTimeout applies once to connecting and again to the handshake.
+	// A handshake also gets at most an equal share of ctx's remaining time. If an address does not accept the
+	// connection at once, Dial tries the next one in parallel.
 	Dial(ctx context.Context, peer VatID, addrs []string) (Conn, error)
 
 	// Accept returns the next connection whose handshake is done, blocking until there is one. A slow or
@@ -81,8 +77,7 @@ type Network interface {
 	// There are none if the network does not listen.
 	Addrs() []string
 
-	// Close stops listening, and closes connections that Accept has not returned. Other connections
-	// stay open. Close returns when all goroutines of the network have ended. It may be called
-	// again.
+	// Close stops listening, and closes connections that Accept has not returned. Other connections stay open. Close
+	// waits for the network's goroutines to exit, and is idempotent.
 	Close() error
 }

@@ -29,11 +29,10 @@ const (
 // by seconds.
 const connectBeside = 300 * time.Millisecond
 
-// A NoHelloError says that a peer accepted a connection and closed it before its hello, each time
-// that it was dialed.
+// A NoHelloError reports that on every attempt, the peer accepted the connection and closed it before its hello.
 type NoHelloError struct {
 	Tries int
-	Err   error // the error of the last try
+	Err   error // the last attempt's error
 }
 
 func (e *NoHelloError) Error() string {

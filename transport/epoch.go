@@ -11,9 +11,8 @@ import (
 	"github.com/vatwork/vatwork/internal/osutil"
 )
 
-// NextEpoch returns a value for Config.Epoch, and saves it in the file at path. The epoch is the
-// time in nanoseconds, but always greater than the one in the file, so a clock that was set back
-// does no harm. Only one process at a time may use a path.
+// NextEpoch returns a value for Config.Epoch, and saves it in the file at path. The epoch is the time in nanoseconds,
+// but always greater than the saved one, even if the clock was set back. Only one process at a time may use a path.
 //
 // If NextEpoch cannot write the file, it returns the epoch and the error: the epoch can be used,
 // but a later start may get a smaller one if the clock is set back. If the file holds no epoch, it
@@ -30,7 +29,7 @@ func NextEpoch(path string) (uint64, error) {
 	return next, nil
 }
 
-// LastEpoch returns the epoch in a file of NextEpoch, or 0 if there is no file.
+// LastEpoch returns the epoch that NextEpoch saved, or 0 if there is no file.
 func LastEpoch(path string) (uint64, error) {
 	text, err := osutil.ReadSmall(path, 64)
 	if errors.Is(err, fs.ErrNotExist) {

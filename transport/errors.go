@@ -2,8 +2,7 @@ package transport
 
 import "fmt"
 
-// A FrameError says that a peer sent bytes that are not an acceptable frame. The session answers with
-// an Abort.
+// A FrameError reports that a peer sent an invalid frame. The session responds with an Abort.
 type FrameError struct {
 	Reason string
 	Limit  string // the field of Limits that the frame exceeds, or ""
@@ -16,21 +15,21 @@ func beyond(limit string, allowed int, what string, args ...any) error {
 	return &FrameError{fmt.Sprintf(what, args...) + fmt.Sprintf(": Limits.%s allows %d", limit, allowed), limit}
 }
 
-// A HelloError says that the hello of a peer is malformed, of another version, or false.
+// A HelloError reports a malformed or false hello, or one of another version.
 type HelloError struct {
 	Reason string
 }
 
 func (e *HelloError) Error() string { return "transport: bad hello: " + e.Reason }
 
-// A HandshakeError says that the TLS handshake of a peer does not prove a VatID.
+// A HandshakeError reports that a peer's TLS handshake did not authenticate a VatID.
 type HandshakeError struct {
 	Reason string
 }
 
 func (e *HandshakeError) Error() string { return "transport: bad TLS handshake: " + e.Reason }
 
-// A WrongVatError says that the wrong vat answered at a dialed address.
+// A WrongVatError reports that the wrong vat answered at a dialed address.
 type WrongVatError struct {
 	Want, Got VatID
 }
@@ -39,10 +38,10 @@ func (e *WrongVatError) Error() string {
 	return fmt.Sprintf("transport: reached vat %s, meant %s", e.Got, e.Want)
 }
 
-// A SlowPeerError ends a connection whose peer does not read what we send.
+// A SlowPeerError closes a connection whose peer has stopped reading.
 type SlowPeerError struct {
 	Queued, Limit int  // bytes
-	IsUnfair      bool // the peer takes more than its share of the memory for all peers: see Actor.SetShare
+	IsUnfair      bool // the peer exceeded its share of the memory budget; see Actor.SetShare
 }
 
 func (e *SlowPeerError) Error() string {

@@ -5,8 +5,8 @@ import (
 	"fmt"
 )
 
-// MaxForwards is how often a contact can be forwarded. The vat that holds it then accepts the
-// capability, and makes an introduction of its own.
+// MaxForwards is how many times a contact can be forwarded. Its holder then accepts the capability, and makes a new
+// introduction.
 //
 // Not for programs: it is exported for the other packages of Vatwork.
 const MaxForwards = 8
@@ -36,7 +36,7 @@ type Introduced struct {
 // Not for programs: it is exported for the other packages of Vatwork.
 type Hop struct {
 	To        VatID
-	Signature []byte // 64 bytes by the former holder; none for plain ids
+	Signature []byte // 64 bytes, from the previous holder; none for plain IDs
 }
 
 // Holder returns the vat that may accept: the target of the last forward or, if there is none, the
@@ -62,9 +62,8 @@ func (c Introduced) Forward(to VatID, sign func([]byte) []byte) (Introduced, err
 	return c, nil
 }
 
-// Verify returns an error unless each forward is signed by the holder before it. Either all vats
-// must have keys, or none, because plain mode proves nothing. Verify does not know whether the
-// introduction was made, nor whether c came from its Holder.
+// Verify checks that each forward is signed by the previous holder. Either all vats must have keys or none, because
+// plain mode is unauthenticated. Verify does not check that the introduction was made, or that c came from its Holder.
 func (c Introduced) Verify() error {
 	by := c.Recipient
 	for i, hop := range c.Forwards {

@@ -6,14 +6,14 @@ import (
 	"github.com/vatwork/vatwork/internal/limit/budget"
 )
 
-// A Guest is a connection whose peer has shown a ticket (see Config.Ticket), or was introduced (see AsGuest).
+// A Guest is a connection whose peer presented a ticket (see Config.Ticket) or was introduced (see AsGuest).
 type Guest struct {
 	Ticket []byte
-	// Connected ends when the connection is closed or refused.
+	// Connected is canceled when the connection is closed or refused.
 	Connected context.Context
 	// Close closes the connection.
 	Close func() error
-	// Group is set by the Admit of a node. Guests of one group count as one peer in vat.Limits.PeerBytes.
+	// Group is set by a node's Admit. Guests in one group count as one peer for vat.Limits.PeerBytes.
 	Group *budget.Group
 
 	disconnect context.CancelFunc // ends Connected
@@ -39,7 +39,7 @@ func forAdmit(ctx context.Context, conn *streamConn) context.Context {
 	return ctx
 }
 
-// AsGuest is like GuestOf, but also returns a connection without a ticket. It returns nil if this vat is the one that dials.
+// AsGuest is like GuestOf, but also returns a connection without a ticket. It returns nil for outgoing connections.
 func AsGuest(ctx context.Context) *Guest {
 	conn, ok := ctx.Value(connKey{}).(*streamConn)
 	if !ok {
@@ -54,20 +54,20 @@ func AsGuest(ctx context.Context) *Guest {
 
 type introducedKey struct{}
 
-// WithIntroduction returns a context for Network.Dial that tells the peer that this vat comes to pick up a reference.
+// WithIntroduction returns a context for Network.Dial that tells the peer that this vat is accepting a handoff.
 func WithIntroduction(ctx context.Context) context.Context {
 	return context.WithValue(ctx, introducedKey{}, true)
 }
 
-// ClaimsIntroduction reports whether the peer that Config.Admit has to decide about has dialed with WithIntroduction. The claim is
-// only a reason to wait for the introducer's message: see vat.Vat.IntroducersOf. ctx is the context of Admit.
+// ClaimsIntroduction reports whether the peer dialed with WithIntroduction. The claim is only a reason to wait for the
+// introducer's message; see vat.Vat.IntroducersOf. ctx must come from Config.Admit.
 func ClaimsIntroduction(ctx context.Context) bool {
 	conn, ok := ctx.Value(connKey{}).(*streamConn)
 	return ok && conn.peer.introduced
 }
 
-// GuestOf returns the connection that Config.Admit has to decide about, or nil if its peer has shown no ticket. ctx is the context of
-// Admit.
+// GuestOf returns the connection being admitted, or nil if its peer presented no ticket. ctx must come from
+// Config.Admit.
 func GuestOf(ctx context.Context) *Guest {
 	if conn, ok := ctx.Value(connKey{}).(*streamConn); ok && conn.guest != nil && conn.guest.Ticket != nil {
 		return conn.guest
@@ -75,7 +75,7 @@ func GuestOf(ctx context.Context) *Guest {
 	return nil
 }
 
-// DialsOnly reports whether the peer that Config.Admit has to decide about says that it listens nowhere. ctx is the context of Admit.
+// DialsOnly reports whether the peer claims to have no listening address. ctx must come from Config.Admit.
 //
 // Not for programs: it is exported for the other packages of Vatwork.
 func DialsOnly(ctx context.Context) bool {

@@ -24,7 +24,7 @@ var helloLimits = Limits{
 	MaxDepth:        8,
 }
 
-// Features has a bit for each thing that a vat can do beyond level 1 of rpc.capnp: see Feature in
+// Features is a bit set of the extensions that a vat supports beyond two-party RPC (level 1). See Feature in
 // vatnet.capnp.
 type Features uint64
 
@@ -53,7 +53,7 @@ const (
 	// FeatureBatches is the interface Batch, which carries several one-way messages in one call.
 	FeatureBatches Features = 1 << vatnet.Feature_batches
 
-	// AllFeatures is everything this version knows.
+	// AllFeatures is every feature of this version.
 	AllFeatures = FeatureHandoff | FeatureKeptResults | FeatureForwardedContacts | FeatureCallForwarding |
 		FeatureResultsToYourself | FeatureOwnDialect | FeatureCallContext | FeatureDeadlockProbes | FeatureIdempotencyKeys |
 		FeatureWatches | FeatureBatches
@@ -62,12 +62,12 @@ const (
 // Has reports whether every feature of x is in f.
 func (f Features) Has(x Features) bool { return f&x == x }
 
-// Hello is what a vat says about itself at the start of a connection.
+// A Hello describes a vat at the start of a connection.
 type Hello struct {
-	ID       VatID  // proven over TLS, only claimed in plain mode
-	Name     string // for people only, at most MaxNameBytes of printable text; may be empty
+	ID       VatID  // authenticated over TLS, but not in plain mode
+	Name     string // display only, at most MaxNameBytes of printable text; may be empty
 	Features Features
-	Epoch    uint64 // grows with each start of the vat
+	Epoch    uint64 // increases each time the vat starts
 
 	listens    listening
 	dialsOnly  bool
@@ -75,8 +75,8 @@ type Hello struct {
 	introduced bool   // see WithIntroduction
 }
 
-// Addrs returns the addresses at which the vat says that it listens: its Network.Addrs. Only dialing
-// proves them. There are none if the vat does not listen, or does not say.
+// Addrs returns the vat's advertised addresses (its Network.Addrs), which are unverified until dialed. There are none
+// if the vat doesn't listen or advertise.
 func (h Hello) Addrs() []string { return h.listens.addresses() }
 
 // frame encodes h.

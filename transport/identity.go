@@ -11,15 +11,14 @@ import (
 	"time"
 )
 
-// An Identity is a vat's Ed25519 key pair. It never changes, and may be used from any goroutine.
+// An Identity is a vat's Ed25519 key pair. It is immutable and safe for concurrent use.
 type Identity struct {
 	key  ed25519.PrivateKey
 	id   VatID
 	cert tls.Certificate
 }
 
-// NewIdentity makes an identity with a new key, which is lost when the process ends. LoadIdentity
-// keeps the key in a file.
+// NewIdentity generates an identity whose key is lost when the process exits. LoadIdentity keeps the key in a file.
 func NewIdentity() (*Identity, error) { return newIdentity(newKey()) }
 
 func newKey() ed25519.PrivateKey {
@@ -50,8 +49,8 @@ func newIdentity(key ed25519.PrivateKey) (*Identity, error) {
 // ID returns the VatID, which is the public half of the key.
 func (i *Identity) ID() VatID { return i.id }
 
-// Sign returns a signature of message. The message must begin with a label for its purpose, so that
-// the signature has no other use. TLS signs with the same key: its messages begin with 64 spaces.
+// Sign signs message, which must begin with a domain separation label so that the signature has no other use. TLS signs
+// with the same key; its messages begin with 64 spaces.
 func (i *Identity) Sign(message []byte) []byte {
 	return ed25519.Sign(i.key, message)
 }

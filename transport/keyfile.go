@@ -25,7 +25,7 @@ const (
 	maxKeyFile = 4 << 10
 )
 
-// A KeyFileError reports why a key file is not used, and what to do about it.
+// A KeyFileError reports why a key file was rejected, and how to fix it.
 type KeyFileError struct {
 	Path    string
 	Problem string
@@ -36,23 +36,22 @@ func (e *KeyFileError) Error() string {
 	return fmt.Sprintf("transport: key file %s %s; %s", e.Path, e.Problem, e.Remedy)
 }
 
-// LoadIdentity reads the key at path, PKCS #8 in PEM. If there is none, it creates one with mode 0600:
-// whole or not at all, even if the process crashes or others create one at the same time. Only the owner
-// can access a folder that it creates.
+// LoadIdentity reads the PEM-encoded PKCS #8 key at path. If there is none, it creates one with mode 0600, atomically
+// even under crashes and concurrent creation. Directories that it creates are accessible only to the owner.
 //
-// As ssh does, it refuses a key that other users can access. But if only the group of the file has access,
-// it removes that access: Kubernetes gives it to the fsGroup of a pod, each time it mounts a volume. The
-// file must belong to this user or to root, and path must not be a symbolic link, unless root has made the
-// link for another user, as in the secrets of Kubernetes. On Windows LoadIdentity refuses a key that is open
-// to all users, and checks nothing else. All these errors are *KeyFileError, as is the error for a file that
-// holds anything but one Ed25519 key. LoadIdentity never changes the content of a file.
+// Like ssh, it refuses a key that other users can access. But if only the file's group has access, it removes that
+// access, which Kubernetes grants to a pod's fsGroup on every mount. The file must belong to this user or to root. path
+// must not be a symbolic link, unless root created the link for another user, as with Kubernetes secrets. On Windows,
+// LoadIdentity only refuses a key that all users can access. All these errors are *KeyFileError, as is the error for a
+// file that holds anything but one Ed25519 key. LoadIdentity never changes a file's contents.
 func LoadIdentity(path string) (*Identity, error) { return loadIdentity(path, checkSecret) }
 
-// LoadIdentityLoosely is LoadIdentity for volumes that do not let a program choose the modes of its files. It
-// also accepts a key that other users can access, if it belongs to this user or to root.
+// LoadIdentityLoosely is LoadIdentity for volumes that don't let programs set file modes. It also accepts a key that
+// other users can access, if it belongs to this user or to root.
 func LoadIdentityLoosely(path string) (*Identity, error) { return loadIdentity(path, checkOwner) }
 
-// ReadIdentity reads a key file for tools that only need its VatID. It never changes or creates a file, and accepts any owner and mode.
+// ReadIdentity reads a key file for tools that only need its VatID. It never changes or creates a file, and accepts
+// any owner and mode.
 func ReadIdentity(path string) (*Identity, error) {
 	file, err := osutil.ReadSmall(path, maxKeyFile)
 	if err != nil {

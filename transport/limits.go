@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// Limits bound the memory and the time that a peer can cost. Each comment says what the limit counts, what happens beyond
-// it, and the default, which zero means.
+// Limits bounds the memory and time that a peer can consume. Each comment gives what is counted, what happens beyond
+// the limit, and the default for a zero field.
 type Limits struct {
 	MaxMessageBytes int    // bytes in a frame, including its header; beyond: a *FrameError, before anything is allocated. 64 MiB
 	MaxSegments     int    // segments of a frame; beyond: a *FrameError. 512
@@ -15,26 +15,27 @@ type Limits struct {
 
 	HandshakeTimeout time.Duration // time from connecting to the end of the hello, per dialed address; beyond: the connection is closed. 10s
 
-	// MaxHandshakes counts the connections before that message and those after it separately. Silent peers do not keep others out.
+	// MaxHandshakes applies separately before and after a peer's first message, so silent peers can't lock others out.
 	MaxHandshakes int // connections that are in the handshake or waiting for Accept; beyond: a new one replaces the oldest one from the busiest address. 1,024
 
-	// MaxQueuedBytes is the only limit of the queue, because sessions never stop reading and answering. The queue takes up to a
-	// quarter more memory.
+	// MaxQueuedBytes is the queue's only limit, because sessions never stop reading and answering. The queue's memory
+	// overhead is up to 25%.
 	MaxQueuedBytes int // bytes queued for a peer that does not read; beyond: the connection closes with a *SlowPeerError. 256 MiB
 
 	CloseGrace time.Duration // time for the peer to close its side after an Abort or a failed write; beyond: the connection is closed. 1s
 
-	// KeepAlive is the time before the system probes the other end, and between three probes. So the loss of the other machine is
-	// noticed after four times KeepAlive. On Linux, a peer that takes no bytes for that long also loses its connection. A
-	// negative value sends no probes, and leaves the system's own timeouts. More than nine hours count as nine.
+	// KeepAlive is the idle time before the first TCP keepalive probe, and the interval between the three probes, so a
+	// dead machine is detected after four times KeepAlive. On Linux, a peer that accepts no data for that long is also
+	// disconnected. A negative value disables probes and keeps the system's timeouts. The maximum is nine hours; larger
+	// values are clamped.
 	KeepAlive time.Duration // idle time before each keepalive probe; beyond: the connection breaks after three unanswered probes. 15s
 }
 
 // DefaultLimits returns the usual limits of Cap'n Proto, and generous timeouts.
 //
-// Without TraverseBytes, a small message could take long to read, because all its pointers could lead to the same bytes. For a
-// message of more than a quarter of TraverseBytes, the limit is four times the size of the message. Parameters and results of
-// calls have no limit unless reading them once takes more than four times their size.
+// TraverseBytes prevents amplification attacks, in which a small message's pointers all lead to the same bytes. For a
+// message larger than a quarter of TraverseBytes, the limit is four times its size. Call parameters and results have no
+// limit unless reading them once traverses more than four times their size.
 func DefaultLimits() Limits {
 	return Limits{
 		MaxMessageBytes:  64 << 20,

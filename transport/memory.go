@@ -13,10 +13,9 @@ import (
 
 const memScheme = "mem!"
 
-// Memory connects vats of one process, for tests. It has no goroutine and no clock: a frame that
-// was written can be read at once, unless a Link holds it back. Frames go through the same
-// encoding, decoding and limits as over TCP. The number of frames that wait to be read is
-// unbounded, so a test never blocks in writing.
+// Memory connects vats within one process, for tests. It uses no goroutines or timers: a written frame is readable at
+// once, unless a Link holds it back. Frames go through the same encoding, decoding and limits as over TCP. The queue of
+// unread frames is unbounded, so writes never block.
 type Memory struct {
 	mu     sync.Mutex
 	vats   map[VatID]*memNetwork
@@ -26,7 +25,7 @@ type Memory struct {
 
 type direction struct{ from, to VatID }
 
-// NewMemory returns a memory without vats.
+// NewMemory returns an empty Memory.
 func NewMemory() *Memory {
 	return &Memory{
 		vats:   make(map[VatID]*memNetwork),
@@ -35,8 +34,8 @@ func NewMemory() *Memory {
 	}
 }
 
-// Vat makes the network of the vat "plain:<name>", whose address is "mem!<name>". Only one vat at a
-// time can have a name. After Close the vat can be started again, by default with the next epoch.
+// Vat creates the network for the vat "plain:<name>", whose address is "mem!<name>". Only one vat at a time can use a
+// name. After Close the vat can be restarted, by default with the next epoch.
 func (m *Memory) Vat(name string, cfg Config) (Network, error) {
 	id, err := ParseVatID(plainPrefix + name)
 	if err != nil {
@@ -64,8 +63,7 @@ func (m *Memory) Vat(name string, cfg Config) (Network, error) {
 	return n, nil
 }
 
-// Link returns the direction from one vat to another. It returns the same Link each time, even
-// before the vats exist.
+// Link returns the one-way link between two vats. It returns the same Link each time, even before the vats exist.
 func (m *Memory) Link(from, to VatID) *Link {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -77,8 +75,7 @@ func (m *Memory) Link(from, to VatID) *Link {
 	return l
 }
 
-// Addresses returns the address of a vat of m, even if the vat is not running. So a Memory is a
-// vat.Directory.
+// Addresses returns a vat's address, even if the vat is not running. Memory implements vat.Directory.
 func (m *Memory) Addresses(id VatID) []string {
 	if !id.IsPlain() {
 		return nil
@@ -229,11 +226,11 @@ type Link struct {
 	direction direction
 }
 
-// ErrCut is the error of connections that Link.Cut has ended.
+// ErrCut is the error for connections closed by Link.Cut.
 var ErrCut = errors.New("transport: the link was cut")
 
-// Cut ends all connections between the two vats with ErrCut. Frames that are held or unread are
-// lost. A held link stays held. New connections can be made.
+// Cut closes all connections between the two vats with ErrCut. Held and unread frames are lost. A held link stays held.
+// New connections can be made.
 func (l *Link) Cut() {
 	for _, link := range []*Link{l, l.memory.Link(l.direction.to, l.direction.from)} {
 		link.mu.Lock()

@@ -6,9 +6,9 @@ import (
 	"net"
 )
 
-// ListenPlain makes the network of the vat "plain:<name>". It has sockets without TLS, so peers can
-// claim any name. Therefore it only listens on and dials loopback addresses and Unix sockets. addr
-// is as for ListenTLS. Use it for tests, and to look at the bytes that vats exchange.
+// ListenPlain creates the network for the vat "plain:<name>". It doesn't use TLS, so peers can claim any name. It
+// therefore only listens on and dials loopback addresses and Unix sockets. addr is as for ListenTLS. Use it for tests,
+// and to inspect the traffic between vats.
 func ListenPlain(addr string, name string, cfg Config) (Network, error) {
 	id, err := ParseVatID(plainPrefix + name)
 	if err != nil {

@@ -13,9 +13,8 @@ import (
 type BatchUpcall interface {
 	Upcall
 
-	// Pause is called after the last Frame of a read, because the next one may not be there yet, and after
-	// every 32 frames. It returns false if it has handed the reading over to another goroutine, which
-	// calls ReadOn.
+	// Pause is called after a read's last Frame, because the next may not have arrived, and after every 32 frames. It
+	// returns false if it handed reading over to another goroutine, which calls ReadOn.
 	Pause() (isReading bool)
 }
 
@@ -23,8 +22,8 @@ type BatchUpcall interface {
 // the peer waits longer for the first answer, and has nothing to do meanwhile.
 const maxBatch = 32
 
-// ReadOn reads until the connection ends, or until BatchUpcall.Pause returns false. The goroutine
-// that takes the reading over from Pause calls it.
+// ReadOn reads until the connection closes or BatchUpcall.Pause returns false. The goroutine that takes over from Pause
+// calls it.
 func (a *Actor) ReadOn() {
 	err := a.read()
 	if err == nil {
@@ -101,8 +100,8 @@ func (a *Actor) Received() uint64 {
 	return a.stream.in.from.bytes.Load()
 }
 
-// TakePassed returns how many bytes of the frames since the last call count in the share: see SetShare. The caller gives them back when it
-// has handled the frames. It is called by Upcall.Frame.
+// TakePassed returns the bytes charged to the share (see SetShare) for frames since the last call. Upcall.Frame calls
+// it, and releases them once the frames are handled.
 func (a *Actor) TakePassed() (bytes int) {
 	if a.stream != nil {
 		bytes, a.stream.in.passed = a.stream.in.passed, 0
@@ -116,11 +115,12 @@ func (a *Actor) TakePassed() (bytes int) {
 type Lender interface {
 	BatchUpcall
 
-	// IsQuiet reports whether no call is open on the connection, and the peer has no reference to an object of this vat.
+	// IsQuiet reports whether the connection has no calls in flight, and the peer holds no references to this vat's
+	// objects.
 	IsQuiet() bool
 
-	// Queue puts the frames of a read into the queue of the session. The caller that has read them calls it after the last Frame,
-	// before another goroutine can read the next frames, which keeps the order. If Queue returns true, the caller calls Handle.
+	// Queue adds a read's frames to the session's queue. To preserve order, the reader calls it after the last Frame,
+	// before another goroutine can read more. If Queue returns true, the reader calls Handle.
 	Queue() (mustHandle bool)
 	Handle()
 }
@@ -140,8 +140,8 @@ func loanOf(s *streamConn) *quick.Loan {
 // CanRead reports whether ReadFor would read now.
 func (a *Actor) CanRead() bool { return a.loan.IsFree() }
 
-// ReadFor waits for the next frames and passes them to the Lender, for a caller whose results may be among them. It returns false if
-// another goroutine reads, or done has an element. Whoever sends that element must call Wake afterwards.
+// ReadFor waits for the next frames and passes them to the Lender, for a caller whose results may be among them. It
+// returns false if another goroutine is reading, or done holds a value. The sender on done must call Wake afterward.
 func (a *Actor) ReadFor(done chan struct{}) (hasRead bool) {
 	mustHandle := false
 	hasRead = a.loan.Read(done, func() error {
@@ -155,5 +155,5 @@ func (a *Actor) ReadFor(done chan struct{}) (hasRead bool) {
 	return hasRead
 }
 
-// Wake ends the wait of ReadFor for done, if there is one.
+// Wake interrupts the ReadFor that is waiting on done, if any.
 func (a *Actor) Wake(done chan struct{}) { a.loan.Wake(done) }

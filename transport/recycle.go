@@ -21,8 +21,7 @@ type inFrame struct {
 // smallBody is the size up to which a body needs no memory of its own. With it, an inFrame takes 512 bytes.
 const smallBody = 336
 
-// IsCut reports whether ReadFrame has kept only the beginning of a message, because the peer may not take more memory at the moment: see
-// Actor.SetShare.
+// IsCut reports whether ReadFrame truncated a message because the peer was over its memory share. See Actor.SetShare.
 //
 // Not for programs: it is exported for the other packages of Vatwork.
 func IsCut(msg *capnp.Message) bool {
@@ -45,9 +44,9 @@ func (in *inFrame) message(body []byte, limits Limits) (*capnp.Message, error) {
 	return &in.msg, nil
 }
 
-// Recycle takes ownership of a message that ReadFrame returned, and reuses its memory. The caller
-// must not use the message, or anything in it, from then on. Recycle releases the capabilities in
-// the table of the message, which may run code of the program. Calling it is optional.
+// Recycle takes ownership of a message from ReadFrame, and reuses its memory. The caller must not use the message or
+// its contents afterward. Recycle releases the message's capability table, which may run application code. Calling it
+// is optional.
 //
 // If the message does not come from ReadFrame, Recycle does nothing, and returns false.
 //

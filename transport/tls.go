@@ -11,13 +11,13 @@ import (
 	"github.com/vatwork/vatwork/transport/internal/quick"
 )
 
-// ALPN is the application protocol that both sides of a TLS connection must name.
+// ALPN is the application protocol that both TLS peers must negotiate.
 const ALPN = "vatwork/1"
 
-// ListenTLS makes the network of the vat id: TLS 1.3 over TCP and Unix sockets, in which both sides
-// prove their keys. addr is "host:port", where port 0 takes a free one, or "unix:path". With "" the
-// network only dials, and its Accept blocks until Close. ListenTLS replaces a Unix socket that a
-// killed process has left behind. The mode of its folder decides which users can connect to it.
+// ListenTLS creates the network for the vat id: mutual TLS 1.3 over TCP and Unix sockets. addr is "host:port", where
+// port 0 picks a free one, or "unix:path". With "" the network only dials, and its Accept blocks until Close. ListenTLS
+// replaces a stale Unix socket left by a killed process. The permissions of the socket's directory control who can
+// connect.
 func ListenTLS(addr string, id *Identity, cfg Config) (Network, error) {
 	if id == nil || id.key == nil {
 		return nil, errors.New("transport: ListenTLS needs an identity: see LoadIdentity")

@@ -19,13 +19,12 @@ var twoPartySerial atomic.Uint64
 // rpc, or the TwoPartyVatNetwork of the C++ library. Both sides send messages of rpc.capnp in the
 // standard stream framing from the first byte, without a hello.
 //
-// The Peer of the Conn has no features. Use its id only for logs and Vat.EndSession:
-// "plain:two-party/7@127.0.0.1:4711", for example, which no other connection and no vat can have.
-// The peer has proven nothing, so it cannot be dialed, and other vats cannot be introduced to it.
+// The Conn's Peer has no features. Its ID, such as "plain:two-party/7@127.0.0.1:4711", is unique among connections and
+// vats; use it only for logs and Vat.EndSession. The peer is unauthenticated, so it cannot be dialed, and other vats
+// cannot be introduced to it.
 //
-// TwoParty takes ownership of rw. If rw needs a TLS handshake, do it before, because TwoParty sets
-// no time limit. If rw has no CloseWrite, CloseWrite of the Conn does nothing. TwoParty uses only
-// Limits and Wrap of cfg.
+// TwoParty takes ownership of rw. Complete any TLS handshake first, because TwoParty sets no timeout. If rw has no
+// CloseWrite, the Conn's CloseWrite does nothing. TwoParty uses only cfg.Limits and cfg.Wrap.
 //
 // Not for programs: it is exported for the other packages of Vatwork.
 func TwoParty(rw net.Conn, cfg Config) Conn {
@@ -51,7 +50,7 @@ func TwoParty(rw net.Conn, cfg Config) Conn {
 	return c
 }
 
-// IsTwoParty reports whether TwoParty made up id for a connection. No vat has such an id.
+// IsTwoParty reports whether TwoParty generated id for a connection. No vat has such an ID.
 func (id VatID) IsTwoParty() bool { return strings.HasPrefix(string(id), twoPartyPrefix) }
 
 // twoPartyID returns an id with a new number and the printable characters of the address.

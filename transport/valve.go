@@ -9,12 +9,11 @@ import (
 	"capnproto.org/go/capnp/v3"
 )
 
-// A Valve holds back or delays frames that are written on connections. It produces orders of events
-// that are rare on a network. Use it only for tests and demonstrations, because the number of held
-// frames is unbounded.
+// A Valve holds back or delays outgoing frames, to produce orderings that are rare on a real network. Use it only for
+// tests and demos, because the number of held frames is unbounded.
 //
-// A valve treats all connections that it wraps alike, and keeps the order of the frames of each.
-// Methods may be called from any goroutine, but not from the predicates of the valve.
+// A valve treats all its connections alike, and preserves each one's frame order. Methods may be called from any
+// goroutine, but not from the valve's predicates.
 type Valve struct {
 	mu     sync.Mutex // guards what follows, and is held while a predicate runs
 	lanes  []*lane
@@ -26,7 +25,7 @@ type Valve struct {
 	delayFrom func([]byte) bool // the predicate that sets delaying, or nil
 }
 
-// NewValve returns a valve that is open.
+// NewValve returns an open valve.
 func NewValve() *Valve { return &Valve{} }
 
 // Wrap returns a connection whose frames go through v to c. It can be used as Config.Wrap. If a
@@ -56,17 +55,15 @@ func (v *Valve) Hold() {
 	v.held = true
 }
 
-// HoldIf calls Hold before the first frame for which pred is true. It replaces an earlier pred.
-// pred is called once for each frame, for one at a time, and in order for one connection. It must
-// neither wait nor keep the message.
+// HoldIf calls Hold before the first frame for which pred is true. It replaces an earlier pred. pred is called once per
+// frame, serially, and in order per connection. It must not block or retain the message.
 func (v *Valve) HoldIf(pred func(frame *capnp.Message) bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.holdIf = pred
 }
 
-// Free ends Hold and HoldIf, and writes the held frames of one connection after the other. It may
-// block, as WriteFrames may.
+// Free cancels Hold and HoldIf, and writes the held frames, one connection at a time. Like WriteFrames, it may block.
 func (v *Valve) Free() {
 	v.mu.Lock()
 	v.held, v.holdIf = false, nil

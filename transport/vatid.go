@@ -9,7 +9,7 @@ import (
 	"github.com/vatwork/vatwork/transport/vatnet"
 )
 
-// MaxNameBytes is the longest name that a vat may have, in a plain id or in Hello.Name.
+// MaxNameBytes limits a vat's name, in a plain ID or in Hello.Name.
 const MaxNameBytes = 64
 
 const (
@@ -43,7 +43,7 @@ func ParseVatID(s string) (VatID, error) {
 	return "", fmt.Errorf("transport: vat id %.100q: want %q or %q in front", s, keyPrefix, plainPrefix)
 }
 
-// KeyVatID returns the id of the vat that holds the private half of key.
+// KeyVatID returns the ID of the vat with the given public key.
 func KeyVatID(key ed25519.PublicKey) VatID {
 	var text [len(keyPrefix) + 2*ed25519.PublicKeySize]byte // Each handoff decodes three ids.
 	return VatID(hex.AppendEncode(append(text[:0], keyPrefix...), key))
@@ -62,7 +62,7 @@ func (id VatID) PublicKey() (ed25519.PublicKey, bool) {
 	return key, true
 }
 
-// IsPlain reports whether id is a name that nothing proves, and not a key.
+// IsPlain reports whether id is an unauthenticated name rather than a key.
 func (id VatID) IsPlain() bool {
 	return strings.HasPrefix(string(id), plainPrefix)
 }

@@ -13,7 +13,7 @@ import (
 
 // A Summary counts what was exported, imported or removed.
 type Summary struct {
-	Objects    map[string]int64 // by key, for each kind
+	Objects    map[string]int64 // durable objects per kind
 	References int64
 	Entries    int64 // of all types
 	Damaged    int64 // entries that could not be read
@@ -41,7 +41,7 @@ func (s *Summary) count(r database.Row, isDamaged bool, progress Progress) {
 	}
 }
 
-// Export writes a snapshot of a store, while nodes may use it. It records damaged entries as such, and continues.
+// Export writes a snapshot of a store, which may be in use. It marks damaged entries and continues.
 func Export(ctx context.Context, from database.Archive, to io.Writer, progress Progress) (s Summary, err error) {
 	err = encode(to, func(yield func(database.Row, error) bool) {
 		for r, err := range from.Snapshot(ctx, 0, database.References) {

@@ -13,9 +13,9 @@ import (
 	"github.com/vatwork/vatwork/saved/internal/storage"
 )
 
-// Files is a store whose parts are in up to two databases of one node.
+// Files is a store made of one node's databases, at most two.
 type Files struct {
-	Objects    database.Database // the first byte of each key is the slot; may be nil
+	Objects    database.Database // the first byte of each key is the shard; may be nil
 	References database.Database // may be nil
 }
 
@@ -63,13 +63,13 @@ func (f Files) Put(ctx context.Context, rows []database.Row) error {
 	return db.Set(ctx, entries...)
 }
 
-// A Folder is the store in the data folder of a node that does not run.
+// A Folder is the store in a stopped node's data directory.
 type Folder struct {
 	Files
 	path string
 }
 
-// OpenFolder opens the files objects.db and saved.db, if they exist. Put creates them. The caller must close the folder.
+// OpenFolder opens objects.db and saved.db, if they exist. Put creates them. The caller must close the Folder.
 func OpenFolder(path string) (*Folder, error) {
 	f := &Folder{path: path}
 	for _, part := range []int{0, database.References} {

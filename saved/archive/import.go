@@ -14,21 +14,21 @@ import (
 	"github.com/vatwork/vatwork/saved/internal/activation"
 )
 
-// Options are the settings of [Import]. [RemoveKind] uses IsServed and Progress.
+// Options configures [Import]. [RemoveKind] uses IsServed and Progress.
 type Options struct {
-	// Only lists the kinds to import, by their names in the export. Saved references are left out then. nil means
-	// everything.
+	// Only lists the kinds to import, by their names in the export. If it is set, saved references are skipped. nil
+	// means everything.
 	Only []string
 
-	// Rename maps kinds in the export to their new names. Saved references follow. The objects move to other slots, so
-	// their events get new numbers, and followers have to begin without a cursor.
+	// Rename maps kinds in the export to new names, in saved references too. The objects move to other shards, so their
+	// events are renumbered, and consumers must restart without a cursor.
 	Rename map[string]string
 
-	// SkipDamaged accepts an export with damaged entries, and leaves those out.
+	// SkipDamaged accepts an export with damaged entries, and skips them.
 	SkipDamaged bool
 
-	// IsServed reports whether a node serves a kind. Set it if nodes use the store: then only kinds that nobody serves
-	// can change, and saved references can't. nil means that no node runs.
+	// IsServed reports whether a node serves a kind. Set it if the store is in use: then only unserved kinds can
+	// change, and saved references can't. nil means that no node is running.
 	IsServed func(kind string) bool
 
 	Progress Progress
@@ -59,7 +59,7 @@ type importer struct {
 // Import adds an export to a store that has no objects of its kinds. It checks the whole file before it writes. If it
 // is interrupted, saved.Serve and saved.Open refuse the incomplete data until the same import has run again.
 //
-// If the store has the export's saved references already, they stay as they are, so that no revocation is undone.
+// Saved references that the store already has are left unchanged, so that no revocation is undone.
 func Import(ctx context.Context, to database.Archive, file io.ReaderAt, o Options) (Summary, error) {
 	x := &importer{Options: o, batch: batch{to: to}, file: file, kinds: map[string]bool{}, renamer: renamer{names: o.Rename}}
 	setMarks := func(value func() []byte) func() error {
@@ -216,9 +216,8 @@ func (x *importer) copySlots(ctx context.Context, p phase) error {
 	})
 }
 
-// RemoveKind removes all objects by key of a kind, with their entries, reminders, events and idempotency keys, or what
-// an unfinished import has left of them. If it is interrupted, run it again. It needs a temporary file as large as an
-// export.
+// RemoveKind deletes all durable objects of a kind, with their entries, reminders, events and idempotency keys, or the
+// remains of an unfinished import. If it is interrupted, run it again. It needs a temporary file as large as an export.
 func RemoveKind(ctx context.Context, store database.Archive, kind string, o Options) (s Summary, err error) {
 	if err := cmp.Or(activation.AddKind(map[string]bool{}, kind, true), o.checkUnserved(kind)); err != nil {
 		return s, err

@@ -78,10 +78,10 @@ type sinkWriter struct {
 
 func (w sinkWriter) Write(b []byte) (int, error) { return len(b), w.sink.Write(w.ctx, b) }
 
-// Remote is the store of a running node. Its fields are what the node exposes, or zero.
+// Remote is a running node's store. A field is zero unless the node exposes it.
 type Remote struct{ Objects, References ref.Ref }
 
-// Snapshot implements database.Archive. It takes one snapshot of the slots, and then one of the saved references.
+// Snapshot implements database.Archive. It takes one snapshot of the shards, and then one of the saved references.
 func (r Remote) Snapshot(ctx context.Context, first, last int) iter.Seq2[database.Row, error] {
 	return func(yield func(database.Row, error) bool) {
 		if first < database.Slots && r.Objects.IsValid() && !download(ctx, r.Objects, first, min(last, database.Slots-1), yield) {

@@ -129,8 +129,8 @@ func (d *Database) Put(ctx context.Context, rows []database.Row) error {
 	}
 }
 
-// IsInUse reports whether a node renews its membership or its claim. After a crash, it takes the node's
-// Options.Takeover to find that out.
+// IsInUse reports whether a node is renewing its membership or lease. After a crash, finding out takes the node's
+// Options.Takeover.
 func (d *Database) IsInUse(ctx context.Context) (bool, error) {
 	type usage struct {
 		beats    int64

@@ -13,8 +13,9 @@ import (
 	"github.com/vatwork/vatwork/saved"
 )
 
-// Hold implements saved.SharedDatabase. It fails if the database is unusable for the first Options.Takeover, in which the server may
-// still be starting. Later, it retries until ctx ends. Errors that waiting does not mend, such as a wrong password, end it at once.
+// Hold implements saved.SharedDatabase. It fails if the database is unusable for the first Options.Takeover, which
+// gives the server time to start. After that, it retries until ctx is done. Permanent errors, such as a wrong password,
+// fail at once.
 func (d *Database) Hold(ctx context.Context, node string) (saved.Held, error) {
 	err := d.setUp(ctx, func() error {
 		return d.do(ctx, func(ctx context.Context, c connection) error { return d.prepare(ctx, c, "SELECT, INSERT, UPDATE") })

@@ -12,24 +12,24 @@ import (
 	"time"
 )
 
-// Options are the settings of a [Database].
+// Options configures a [Database].
 type Options struct {
-	// Store is the name of the store. Stores with other names can be in the same database. Empty means "saved".
+	// Store is the store's name. Differently named stores can share a database. Empty means "saved".
 	Store string
 
-	// Takeover is how long the host can fail to renew its claim before another node takes over. 0 means ten seconds, and 1.4 seconds for
-	// objects by key. The setting of the host counts. So give all nodes the same value: the log says if they differ.
+	// Takeover is how long the host can fail to renew its lease before failover. 0 means ten seconds, or 1.4 seconds
+	// for durable objects. The host's setting applies, so give all nodes the same value. A mismatch is logged.
 	Takeover time.Duration
 
 	// AllowFsyncOff accepts a server with fsync = off, which can lose acknowledged writes when its machine crashes.
 	// Set it for throwaway servers in tests, and for services such as Neon that make writes durable in another way.
 	AllowFsyncOff bool
 
-	// Logger gets problems that no call returns. nil means the logger of the node.
+	// Logger receives errors that no call returns. nil means the node's logger.
 	Logger *slog.Logger
 }
 
-// A Database keeps the entries of a store. It implements saved.SharedDatabase and saved.SlotDatabase.
+// A Database holds a store's entries. It implements saved.SharedDatabase and saved.SlotDatabase.
 type Database struct {
 	pool          *connector
 	store         string
@@ -49,9 +49,9 @@ type Database struct {
 	callFunction atomic.Pointer[string]      // see findFunction
 }
 
-// New returns a Database that uses the given pool. It does not connect yet. The pool belongs to the caller, who can close it after the
-// store. A store uses up to 17 connections at a time, or as many as the pool may open. Call pool.SetMaxIdleConns(17): by default a pool closes all
-// idle connections but two, and opening one takes longer than a statement.
+// New returns a Database that uses the given pool. It does not connect yet. The caller owns the pool, and can close it
+// after the store. A store uses up to 17 connections at a time, within the pool's limit. Call pool.SetMaxIdleConns(17):
+// by default a pool keeps only two idle connections, and opening one takes longer than a statement.
 func New(pool *sql.DB, o Options) *Database {
 	d := &Database{
 		allowFsyncOff:  o.AllowFsyncOff,
