@@ -67,6 +67,7 @@ func (x results) draw(path string) error {
 		p.Add(bar)
 		ticks = append(ticks, plot.Tick{Value: y, Label: r.What() + ", " + r.System})
 	}
+	p.X.Max *= 1.05 // a margin beside the longest bar
 	p.Y.Tick.Marker = plot.ConstantTicks(ticks)
 	p.Y.Tick.Length = 0
 	p.Y.Min, p.Y.Max = -0.7, float64(len(rows))-0.3
