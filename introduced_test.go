@@ -64,14 +64,26 @@ type player struct {
 
 const forgedID = 99
 
+// A sharedConn lets a test write frames beside the vat.
+type sharedConn struct {
+	transport.Conn
+	writing sync.Mutex
+}
+
+func (c *sharedConn) WriteFrames(frames [][]byte) error {
+	c.writing.Lock()
+	defer c.writing.Unlock()
+	return c.Conn.WriteFrames(frames)
+}
+
 // newPlayer starts a player that listens at address, which may be empty, and offers its seat to others.
 func newPlayer(t *testing.T, lobby *Node, address string) *player {
 	p := &player{key: mustGet(transport.NewIdentity()), answers: make(chan string, 10)}
 	network := mustGet(transport.ListenTLS(address, p.key, transport.Config{Wrap: func(c transport.Conn) transport.Conn {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		p.conn = c
-		return c
+		p.conn = &sharedConn{Conn: c}
+		return p.conn
 	}}))
 	p.Vat = mustGet(vat.New(vat.Config{Network: network, Tap: p.tap, OfferFor: func(transport.VatID) ref.Object { return p.seat }}))
 	t.Cleanup(func() { p.Close() })
