@@ -20,6 +20,7 @@ import (
 
 	"github.com/vatwork/vatwork/cluster"
 	"github.com/vatwork/vatwork/internal/control"
+	"github.com/vatwork/vatwork/internal/machine"
 	"github.com/vatwork/vatwork/internal/node/membership"
 	nodetelemetry "github.com/vatwork/vatwork/internal/node/telemetry"
 	"github.com/vatwork/vatwork/internal/osutil"
@@ -117,6 +118,7 @@ func (n nodeAddress) String() string { return fmt.Sprintf("node %s at %s", n.id.
 // local node.
 func Dial(ctx context.Context, cfg ClientConfig) (_ *Client, err error) {
 	c := &Client{}
+	cfg.Logger = cmp.Or(cfg.Logger, machine.DefaultLogger())
 	if c.nodes, err = cfg.nodes(); err != nil {
 		return nil, err
 	}
@@ -129,7 +131,7 @@ func Dial(ctx context.Context, cfg ClientConfig) (_ *Client, err error) {
 		return nil, err
 	}
 	instance := rand.Text() // Clients can share a name, and even a key.
-	if c.calls, err = nodetelemetry.NewCalls(cmp.Or(cfg.Name, "client"), instance, cfg.Telemetry, false, cmp.Or(cfg.Logger, slog.Default())); err != nil {
+	if c.calls, err = nodetelemetry.NewCalls(cmp.Or(cfg.Name, "client"), instance, cfg.Telemetry, false, cfg.Logger); err != nil {
 		return nil, errors.Join(err, network.Close())
 	}
 	ofVat := vat.Config{Network: network, Logger: cfg.Logger}
@@ -205,7 +207,7 @@ func (c *ClientConfig) lockKey() *os.File {
 	}
 	if err := osutil.TryLock(f); err != nil {
 		if errors.Is(err, osutil.ErrLocked) {
-			cmp.Or(c.Logger, slog.Default()).Warn("another program uses the same key: nodes end the session of one when the other connects", "key", c.Key,
+			c.Logger.Warn("another program uses the same key: nodes end the session of one when the other connects", "key", c.Key,
 				"remedy", "set another ClientConfig.Key")
 		}
 		_ = f.Close()

@@ -32,6 +32,7 @@ import (
 	"github.com/vatwork/vatwork/internal/node/setting"
 	"github.com/vatwork/vatwork/internal/node/telemetry"
 	"github.com/vatwork/vatwork/internal/node/webserver"
+	"github.com/vatwork/vatwork/internal/once"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/transport/vatnet"
 	"github.com/vatwork/vatwork/vat"
@@ -86,7 +87,7 @@ func Start(ctx context.Context, cfg Config) (_ *Node, err error) {
 		door:    guests.NewDoor(cmp.Or(cfg.Limits.Sessions, vat.DefaultLimits().Sessions)),
 		exposed: map[string]capnp.Client{}, forOutsiders: map[string]findFunc{},
 	}
-	n.close = sync.OnceValue(n.shutDown)
+	n.close = once.Value(n.shutDown)
 	if err := n.start(ctx, lists); err != nil {
 		return nil, errors.Join(cfg.explain(err), n.tearDown())
 	}
@@ -104,7 +105,7 @@ func (n *Node) start(ctx context.Context, lists datadir.Lists) (err error) {
 		n.log.Warn("cannot write the process id into the lock", "data", n.cfg.Data, "err", err)
 	}
 	// Commands can connect from here on. They wait until serve answers them.
-	if n.control, err = control.Listen(n.cfg.Data); err != nil {
+	if n.control, err = control.Listen(n.cfg.Data, n.log); err != nil {
 		return err
 	}
 	if err := n.listenWeb(); err != nil { // Before others know this node.

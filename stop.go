@@ -8,6 +8,7 @@ import (
 
 	"capnproto.org/go/capnp/v3/exc"
 
+	"github.com/vatwork/vatwork/internal/machine"
 	"github.com/vatwork/vatwork/internal/node/health"
 	"github.com/vatwork/vatwork/vat"
 )
@@ -47,14 +48,15 @@ func (n *Node) Run(ctx context.Context) error {
 // f can move work to other nodes. The node waits for f, which should return when ctx expires after Config.Grace. If the
 // node is already stopping, f runs immediately.
 func (n *Node) BeforeStop(f func(ctx context.Context)) {
+	hook := func(ctx context.Context) { machine.Hook(n.log, nil, func() { f(ctx) })() }
 	n.mu.Lock()
 	isLate := n.hasBegunStop
 	if !isLate {
-		n.beforeStop = append(n.beforeStop, f)
+		n.beforeStop = append(n.beforeStop, hook)
 	}
 	n.mu.Unlock()
 	if isLate {
-		f(context.Background())
+		hook(context.Background())
 	}
 }
 
@@ -80,6 +82,9 @@ func (n *Node) Close() error { return n.close() }
 
 func (n *Node) shutDown() error {
 	grace := max(n.cfg.Grace, 0)
+	if machine.HasCrashed(n.log) {
+		grace = 0
+	}
 	n.log.Info("node stopping", "grace", grace)
 	n.callBeforeStop(grace)
 	n.isStopping.Store(true)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
+	"github.com/vatwork/vatwork/internal/machine"
 	"github.com/vatwork/vatwork/transport"
 )
 
@@ -114,6 +115,8 @@ type Config struct {
 	open       func(bind netip.AddrPort, logger *slog.Logger) (carrier, netip.AddrPort, error)
 	readStates func(list any) *stateReader
 	lookupHost func(ctx context.Context, network, host string) ([]netip.Addr, error)
+
+	isSimulated bool // see simulate
 }
 
 // Timing holds gossip intervals and timeouts. Shorter times detect failures sooner, but mark busy members as failed
@@ -174,9 +177,12 @@ func (c Config) validate(now time.Time) (Config, netip.AddrPort, error) {
 	if err != nil {
 		return Config{}, netip.AddrPort{}, err
 	}
+	if sockets, ok := machine.SocketsOf(c.Logger).(simulatedSockets); ok {
+		c.simulate(sockets)
+	}
 	if c.Timing == (Timing{}) {
 		c.Timing = LANTiming()
-		if bind.Addr().IsLoopback() {
+		if bind.Addr().IsLoopback() && !c.isSimulated {
 			c.Timing = LocalTiming()
 		}
 	}

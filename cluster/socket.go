@@ -4,15 +4,39 @@ import (
 	"context"
 	"log/slog"
 	"net"
+	"net/netip"
 	"time"
 
 	"github.com/hashicorp/memberlist"
+
+	"github.com/vatwork/vatwork/internal/machine"
 )
 
 // carrier is a transport for memberlist that can also dial with a context.
 type carrier struct {
 	memberlist.NodeAwareTransport
 	dial func(ctx context.Context, network, address string) (net.Conn, error)
+}
+
+// simulatedSockets are the sockets of a machine in a simulation.
+type simulatedSockets interface {
+	machine.Sockets
+	ListenGossip(port uint16) (memberlist.NodeAwareTransport, netip.AddrPort, error)
+	LookupNetIP(ctx context.Context, network, host string) ([]netip.Addr, error)
+}
+
+// simulate makes the node use s instead of the operating system.
+func (c *Config) simulate(s simulatedSockets) {
+	c.isSimulated = true
+	if c.open == nil {
+		c.open = func(bind netip.AddrPort, _ *slog.Logger) (carrier, netip.AddrPort, error) {
+			t, at, err := s.ListenGossip(bind.Port())
+			return carrier{t, s.Dial}, at, err
+		}
+	}
+	if c.lookupHost == nil {
+		c.lookupHost = s.LookupNetIP
+	}
 }
 
 // socket is the transport of a node. Its streams are closed with the node, and not only after the StreamTimeout.

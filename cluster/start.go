@@ -13,6 +13,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
+	"github.com/vatwork/vatwork/internal/once"
 	"github.com/vatwork/vatwork/internal/osutil"
 )
 
@@ -38,8 +39,8 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 	if cfg.Admission != nil {
 		cfg.Admission.follow(n)
 	}
-	giveUp := sync.OnceFunc(n.undoJoin)
-	stop := context.AfterFunc(ctx, giveUp) // memberlist takes no context.
+	giveUp := once.Value(func() any { n.undoJoin(); return nil })
+	stop := context.AfterFunc(ctx, func() { giveUp() }) // memberlist takes no context.
 	err = n.enter(ctx)
 	if !stop() {
 		giveUp() // waits for the call that has begun
@@ -110,7 +111,7 @@ func newNode(cfg *Config, self *announcement, now time.Time) *Node {
 	}
 	n.leaving, n.beginLeave = context.WithCancel(context.Background())
 	n.closing, n.beginClose = context.WithCancel(context.Background())
-	n.close = sync.OnceValue(n.shutDown)
+	n.close = once.Value(n.shutDown)
 	n.broadcasts.RetransmitMult, n.broadcasts.NumNodes = retransmitMult, n.size
 	return n
 }

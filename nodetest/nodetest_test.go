@@ -2,13 +2,19 @@ package nodetest_test
 
 import (
 	"context"
+	"sync/atomic"
 	"testing"
+	"time"
 
+	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/exc"
+	"capnproto.org/go/capnp/v3/server"
 
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/api/greeting"
+	"github.com/vatwork/vatwork/examples/rooms/roomapi"
 	"github.com/vatwork/vatwork/nodetest"
+	"github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/vat"
 )
 
@@ -46,6 +52,56 @@ func TestClustersApart(t *testing.T) {
 		if all := n.Member().Members(); len(all) != 1 {
 			t.Errorf("Members() = %v, want the node alone", all)
 		}
+	}
+}
+
+type hooked struct {
+	greeter
+	hooks *atomic.Int32
+}
+
+func (h hooked) Shutdown() { h.hooks.Add(1) }
+
+type hookedRoom struct {
+	room
+	hooked
+}
+
+// TestKillRunsNoHook counts the hooks of an actor, a plain object, an object of go-capnp, a durable object and the node.
+func TestKillRunsNoHook(t *testing.T) {
+	test := func(t *testing.T, nodes *nodetest.Cluster, stop func(*vatwork.Node), want int32) {
+		node, h := nodes.Start("host"), hooked{hooks: new(atomic.Int32)}
+		node.BeforeStop(func(context.Context) { h.Shutdown() })
+		actor, err := vat.Spawn[greeting.Greeter](node.Vat(), greeting.GreeterMethods, func() greeting.GreeterServer { return h })
+		check(t, err)
+		check(t, vatwork.Publish(t.Context(), node, "actor", actor))
+		plain, other := greeting.NewGreeter(h), capnp.NewClient(server.New(nil, nil, h))
+		check(t, vatwork.Publish(t.Context(), node, "plain", plain))
+		check(t, vatwork.Publish(t.Context(), node, "other", other))
+		plain.Release()
+		other.Release()
+		_, err = saved.Serve(t.Context(), node, saved.ServeOptions{},
+			saved.KindOf("room", roomapi.RoomMethods, func(context.Context, roomapi.Recipe) (roomapi.RoomServer, error) { return &hookedRoom{hooked: h}, nil }))
+		check(t, err)
+		_, _, err = saved.At[roomapi.Room](node, "room", "x").Say(t.Context(), "hello")
+		check(t, err)
+		stop(node)
+		if got := h.hooks.Load(); got != want {
+			t.Errorf("%d hooks ran, want %d", got, want)
+		}
+	}
+	nodes := nodetest.New(t)
+	test(t, nodes, func(n *vatwork.Node) { nodes.Kill(n); nodes.Start("host") }, 0)
+	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
+		test(t, sim.Cluster, func(n *vatwork.Node) { sim.Kill(n); time.Sleep(time.Minute) }, 0)
+		test(t, sim.Cluster, func(n *vatwork.Node) { n.Close(); time.Sleep(time.Minute) }, 5)
+	})
+}
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
 	}
 }
 

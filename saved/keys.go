@@ -16,6 +16,8 @@ import (
 	"github.com/vatwork/vatwork/cluster"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/internal/capability/idempotency"
+	"github.com/vatwork/vatwork/internal/machine"
+	"github.com/vatwork/vatwork/internal/once"
 	"github.com/vatwork/vatwork/saved/archive"
 	"github.com/vatwork/vatwork/saved/database"
 	"github.com/vatwork/vatwork/saved/internal/activation"
@@ -153,7 +155,7 @@ func (s *Service) start(ctx context.Context, o ServeOptions, kinds []AnyKind) (e
 		return err
 	}
 	s.running, s.stop = context.WithCancel(context.Background())
-	s.closing = sync.OnceValue(s.close)
+	s.closing = once.Value(s.close)
 	if err := s.publish(ctx); err != nil {
 		return errors.Join(err, s.Close())
 	}
@@ -164,6 +166,7 @@ func (s *Service) start(ctx context.Context, o ServeOptions, kinds []AnyKind) (e
 	}
 	archive.Expose(node, archive.ObjectsName, store)
 	node.BeforeStop(func(context.Context) { _ = s.Close() }) // Close returns the same error to the program.
+	machine.OnCrash(node.Logger(), func() { _ = s.Close() })
 	return nil
 }
 

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork/internal/limit/attempts"
+	"github.com/vatwork/vatwork/internal/machine"
 	"github.com/vatwork/vatwork/internal/osutil"
 	"github.com/vatwork/vatwork/transport/internal/quick"
 )
@@ -116,8 +117,7 @@ func (n *socketNetwork) connect(ctx context.Context, peer VatID, addr string) (s
 	}
 	ctx, cancel := within(ctx, n.cfg.Limits.HandshakeTimeout)
 	defer cancel()
-	var dialer net.Dialer
-	conn, err := dialer.DialContext(ctx, to.network, to.address)
+	conn, err := machine.Dial(ctx, n.cfg.Logger, to.network, to.address)
 	if err != nil {
 		return nil, explain(ctx, err)
 	}

@@ -64,7 +64,7 @@ func startSockets(addr string, id VatID, key *Identity, cfg Config) (Network, er
 			return nil, fmt.Errorf("transport: %w", err)
 		}
 	}
-	if n.listen, err = n.at.listen(); err != nil {
+	if n.listen, err = n.at.listen(cfg.Logger); err != nil {
 		return nil, fmt.Errorf("transport: %w", err)
 	}
 	if key == nil {

@@ -2,9 +2,11 @@ package transport
 
 import (
 	"fmt"
+	"log/slog"
 	"net"
 	"strings"
 
+	"github.com/vatwork/vatwork/internal/machine"
 	"github.com/vatwork/vatwork/internal/osutil"
 )
 
@@ -41,7 +43,12 @@ func listenPlace(addr string) place {
 	return place{tcpNetwork, addr}
 }
 
-func (p place) listen() (net.Listener, error) { return osutil.ListenStream(p.network, p.address) }
+func (p place) listen(log *slog.Logger) (net.Listener, error) {
+	if simulated := machine.SocketsOf(log); simulated != nil {
+		return simulated.Listen(p.network, p.address)
+	}
+	return osutil.ListenStream(p.network, p.address)
+}
 
 // of returns the address of the peer of a connection that was accepted at p. Clients of a Unix
 // socket have no address, so it returns the address of the listener.

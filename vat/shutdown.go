@@ -63,13 +63,13 @@ var errClosing = rpc.Closing("the vat is closing")
 
 // Close stops the vat immediately: its sessions, its network and its goroutines. Calls in flight fail as disconnected;
 // use Shutdown to drain them. Close does not wait for objects' methods, including Shutdown. It is idempotent.
-func (v *Vat) Close() error {
-	v.closing.Do(func() {
-		v.local.Stop()
-		v.closeErr = v.peers.CloseAll()
-		v.end()
-	})
-	return v.closeErr
+func (v *Vat) Close() error { return v.closing() }
+
+func (v *Vat) close() error {
+	v.local.Stop()
+	err := v.peers.CloseAll()
+	v.end()
+	return err
 }
 
 // end ends all parts of v except its sessions and its network.

@@ -13,6 +13,7 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 
 	"github.com/vatwork/vatwork/actors"
+	"github.com/vatwork/vatwork/internal/machine"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/gocapnp"
@@ -155,7 +156,7 @@ func (p *producer[S]) instance() (all []server.Method, shutdown func()) {
 		}
 	}
 	if d, ok := any(s).(server.Shutdowner); ok {
-		shutdown = d.Shutdown
+		shutdown = machine.Hook(p.vat.log, d, d.Shutdown)
 	}
 	if all = p.methods(nil, s); !p.withoutCall && !ref.IsOwn(all) {
 		all = gocapnp.Methods(all, nil)

@@ -11,6 +11,7 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 
 	"github.com/vatwork/vatwork/actors"
+	"github.com/vatwork/vatwork/internal/once"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/transport/vatnet"
 	"github.com/vatwork/vatwork/vat/internal/engine"
@@ -51,10 +52,9 @@ type Vat struct {
 	refusals   logCount            // see logRefusal
 	limited    logCount            // see logLimited
 
-	ctx      context.Context // done when the vat closes
-	cancel   context.CancelFunc
-	closing  sync.Once
-	closeErr error
+	ctx     context.Context // done when the vat closes
+	cancel  context.CancelFunc
+	closing func() error // see Close
 
 	mu      sync.Mutex // guards failure
 	failure error      // escalated by an object
@@ -74,6 +74,7 @@ func New(cfg Config) (*Vat, error) {
 		relays: map[*Relay]struct{}{}, relayNames: map[*Relay]string{}, guards: map[string]*guard{},
 	}
 	v.ctx, v.cancel = context.WithCancel(context.Background())
+	v.closing = once.Value(v.close)
 	if err := v.startActors(); err != nil {
 		return nil, fmt.Errorf("vat: %w", err)
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"net"
 	"os"
 	"path/filepath"
@@ -14,6 +15,7 @@ import (
 
 	"capnproto.org/go/capnp/v3/exc"
 
+	"github.com/vatwork/vatwork/internal/machine"
 	"github.com/vatwork/vatwork/internal/osutil"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
@@ -24,8 +26,11 @@ const socketName = "control.sock"
 
 // Listen opens the control socket of the data folder, with mode 0600. It removes the socket of an
 // earlier run. The caller must hold the lock of the folder.
-func Listen(folder string) (net.Listener, error) {
+func Listen(folder string, log *slog.Logger) (net.Listener, error) {
 	path := filepath.Join(folder, socketName)
+	if simulated := machine.SocketsOf(log); simulated != nil {
+		return simulated.Listen("unix", osutil.ShortSocketPath(path))
+	}
 	if err := checkPlace(path); err != nil {
 		return nil, err
 	}
@@ -129,9 +134,8 @@ func Dial(ctx context.Context, folder string, wait time.Duration) (*Connection, 
 // Connect connects to the socket of the node of the data folder. The peer there is a vat of level 1, whose bootstrap capability
 // is a [Control].
 func Connect(ctx context.Context, folder string) (net.Conn, error) {
-	var d net.Dialer
 	path := filepath.Join(folder, socketName)
-	conn, err := d.DialContext(ctx, "unix", osutil.ShortSocketPath(path))
+	conn, err := machine.Dial(ctx, nil, "unix", osutil.ShortSocketPath(path))
 	if err == nil {
 		return conn, nil
 	}

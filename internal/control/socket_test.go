@@ -25,7 +25,7 @@ func TestCloseTwice(t *testing.T) {
 	}
 	t.Chdir(home) // A relative path is short enough.
 	for range 3000 {
-		l, err := Listen(home)
+		l, err := Listen(home, nil)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -25,6 +25,7 @@ var mayImport = map[string][]string{
 
 	"internal":                   {},
 	"internal/api":               {"vat"},
+	"internal/sim":               {"saved", "internal"},
 	"internal/testutil":          {"vat", "internal"},
 	"internal/capability/follow": {"internal/api"},
 	"internal/node":              {"internal/api", "cluster", "vat/names", "vat", "transport", "actors", "internal"},
@@ -33,7 +34,7 @@ var mayImport = map[string][]string{
 
 	".":        {"internal/control", "internal/node", "internal/node/telemetry", "internal/api", "cluster", "vat/names", "vat", "transport", "internal"},
 	"saved":    {".", "saved/savedapi", "internal/capability/follow", "internal/node", "internal/api", "vat/names", "vat", "cluster", "transport", "actors", "internal"},
-	"nodetest": {".", "internal"},
+	"nodetest": {".", "saved", "cluster", "transport", "internal", "internal/sim"},
 	"settings": {".", "vat", "internal"},
 	"web":      {".", "vat", "actors", "internal"},
 	"tests":    {"vat"},

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/vatwork/vatwork/internal/machine"
 	"github.com/vatwork/vatwork/internal/node/setting"
 	"github.com/vatwork/vatwork/internal/osutil"
 )
@@ -47,13 +48,17 @@ type server struct {
 func Listen(log *slog.Logger, endpoints ...Endpoint) (*Servers, error) {
 	s, byAddress := &Servers{log: log, at: map[string]*server{}}, map[string]*server{}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
+	listen := net.Listen
+	if simulated := machine.SocketsOf(log); simulated != nil {
+		listen = simulated.Listen
+	}
 	for _, e := range endpoints {
 		if e.Address == "" {
 			continue
 		}
 		one := byAddress[e.Address]
 		if one == nil {
-			l, err := osutil.Listen(func() (net.Listener, error) { return net.Listen("tcp", e.Address) })
+			l, err := osutil.Listen(func() (net.Listener, error) { return listen("tcp", e.Address) })
 			if err != nil {
 				return nil, errors.Join(setting.ExplainAddress(e.Setting, e.Address, err), s.Close())
 			}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"log/slog"
 	"regexp"
 	"slices"
 	"sync/atomic"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
+	"github.com/vatwork/vatwork/internal/machine"
 	"github.com/vatwork/vatwork/saved/internal/exception"
 	"github.com/vatwork/vatwork/saved/internal/lease"
 	"github.com/vatwork/vatwork/saved/internal/lock"
@@ -40,6 +42,7 @@ type Object struct {
 
 	Client capnp.Client // set by Start
 	host   *actors.Host // set by Start
+	log    *slog.Logger // set by Start
 	calls  atomic.Uint64
 
 	mu          lock.Lock   // guards the fields below; held while a server is opened or shut down
@@ -57,7 +60,7 @@ var Policy = actors.Policy{Restarts: 1000, MaxBackoff: time.Second}
 
 // Start starts the actor of o.
 func (o *Object) Start(v *vat.Vat, name string) (err error) {
-	o.mu, o.usedAt = lock.New(), uses.Add(1)
+	o.mu, o.usedAt, o.log = lock.New(), uses.Add(1), v.Logger()
 	virtual := func(c *actors.HostConfig) {
 		c.WithoutCall, c.IsPermanent = ref.IsOwn(o.Methods), true
 		c.OnSpawn = func(h *actors.Host) { o.host = h }
@@ -71,13 +74,16 @@ func (o *Object) Start(v *vat.Vat, name string) (err error) {
 func (o *Object) Forward(c capnp.Client) { o.mu, o.Client = lock.New(), c }
 
 // An instance gets the calls until a method panics. Then the actor makes another one.
-type instance struct{ *Object }
+type instance struct {
+	machine.Unheld
+	*Object
+}
 
 func (o *Object) newInstance() *instance {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.closeLocked() // Its methods may still run.
-	o.instance = &instance{o}
+	o.instance = &instance{Object: o}
 	return o.instance
 }
 
@@ -216,7 +222,7 @@ func (o *Object) closeLocked() {
 	}
 	a.scope.End(errDeactivated, func() {
 		defer o.Lease.EndServer()
-		a.server.Shutdown()
+		machine.Hook(o.log, nil, a.server.Shutdown)()
 	}, shutdownLimit)
 }
 

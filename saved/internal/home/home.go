@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -16,6 +15,7 @@ import (
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/cluster"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
+	"github.com/vatwork/vatwork/internal/machine"
 	"github.com/vatwork/vatwork/internal/osutil"
 	"github.com/vatwork/vatwork/saved/database"
 	"github.com/vatwork/vatwork/saved/internal/storage"
@@ -182,7 +182,7 @@ func (f *File) askMembers(ctx context.Context, kind string, members map[transpor
 		}
 		asking.Go(func() {
 			r, err := f.publisher(ctx, id, kind)
-			isSilent := err != nil && !hasEnded(ctx, m.Addresses)
+			isSilent := err != nil && !hasEnded(ctx, f.node.Logger(), m.Addresses)
 			mu.Lock()
 			defer mu.Unlock()
 			if answers = append(answers, r); isSilent {
@@ -221,10 +221,10 @@ func (f *File) publisher(ctx context.Context, member transport.VatID, kind strin
 
 // hasEnded reports whether nothing listens at the addresses of a node that does not answer. Then its process has ended, and it can't serve objects that
 // nobody knows of.
-func hasEnded(ctx context.Context, addresses []string) bool {
+func hasEnded(ctx context.Context, log *slog.Logger, addresses []string) bool {
 	for _, a := range addresses {
 		network, address, _ := strings.Cut(a, "!")
-		conn, err := new(net.Dialer).DialContext(ctx, network, address)
+		conn, err := machine.Dial(ctx, log, network, address)
 		if err == nil {
 			conn.Close()
 		}

@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"github.com/vatwork/vatwork/internal/api/storeapi"
+	"github.com/vatwork/vatwork/internal/machine"
 	"github.com/vatwork/vatwork/saved/internal/activation"
 	"github.com/vatwork/vatwork/saved/internal/exception"
 	"github.com/vatwork/vatwork/saved/internal/route"
@@ -15,6 +16,7 @@ import (
 
 // A session is one caller's access to the objects of a kind in a slot. It implements storeapi.SlotServer.
 type session struct {
+	machine.Unheld
 	slot    *slot
 	kind    *activation.Kind
 	isLocal bool   // The caller is in the slot's own vat.

@@ -80,3 +80,54 @@ func (c *Counter) watch() <-chan struct{} {
 	}
 	return c.idle
 }
+
+// An RWLock is like a Lock, for a sync.RWMutex. The zero value is unlocked. A waiting writer keeps new readers out.
+type RWLock struct {
+	mu        sync.Mutex // guards the fields below
+	changed   sync.Cond
+	readers   int
+	hasWriter bool // that holds the lock, or waits for its readers
+}
+
+func (l *RWLock) Lock() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for l.hasWriter {
+		l.wait()
+	}
+	l.hasWriter = true
+	for l.readers > 0 {
+		l.wait()
+	}
+}
+
+func (l *RWLock) Unlock() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.hasWriter = false
+	l.changed.Broadcast()
+}
+
+func (l *RWLock) RLock() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for l.hasWriter {
+		l.wait()
+	}
+	l.readers++
+}
+
+func (l *RWLock) RUnlock() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.readers--; l.readers == 0 {
+		l.changed.Broadcast()
+	}
+}
+
+func (l *RWLock) wait() {
+	if l.changed.L == nil {
+		l.changed.L = &l.mu
+	}
+	l.changed.Wait()
+}

@@ -18,10 +18,12 @@ import (
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/internal/clock"
 	"github.com/vatwork/vatwork/internal/node/guests"
+	"github.com/vatwork/vatwork/internal/once"
 	"github.com/vatwork/vatwork/saved/archive"
 	"github.com/vatwork/vatwork/saved/database"
 	"github.com/vatwork/vatwork/saved/internal/activation"
 	"github.com/vatwork/vatwork/saved/internal/lease"
+	"github.com/vatwork/vatwork/saved/internal/lock"
 	"github.com/vatwork/vatwork/saved/internal/storage"
 	"github.com/vatwork/vatwork/vat"
 )
@@ -54,8 +56,8 @@ type Store struct {
 	tasks    sync.WaitGroup
 
 	// The locks are taken in this order.
-	counting [64]sync.Mutex // see saveForHolder
-	revoking sync.RWMutex   // Writers lock it for reading, so that no entry that they depend on is revoked meanwhile.
+	counting [64]lock.RWLock // see saveForHolder
+	revoking lock.RWLock     // Writers lock it for reading, so that no entry that they depend on is revoked meanwhile.
 	inUse    *inUse
 
 	lease atomic.Pointer[lease.Lease] // see database; changes with revoking locked
@@ -71,7 +73,7 @@ func Open(ctx context.Context, node *vatwork.Node, o Options, kinds []*Kind) (*S
 	s := &Store{Options: o, Node: node, kinds: map[string]*Kind{}, removed: make(chan struct{}, 1)}
 	s.running, s.stop = context.WithCancelCause(context.Background())
 	s.shutdown = vat.WithShutdown(context.Background(), s.running)
-	s.closing = sync.OnceValue(s.close)
+	s.closing = once.Value(s.close)
 	s.inUse = newInUse(s)
 
 	db, err := lease.Acquire(ctx, node.Context(), s.openDatabase)

@@ -10,6 +10,7 @@ import (
 	"capnproto.org/go/capnp/v3/server"
 
 	"github.com/vatwork/vatwork/actors"
+	"github.com/vatwork/vatwork/internal/machine"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/session"
 )
@@ -117,7 +118,7 @@ func (s *Server) close(e *Engine) {
 	case e == nil:
 		go actors.RunShutdown(slog.Default(), s.Name(), d.Shutdown)
 	default:
-		e.GoShutdown(s.Name(), d.Shutdown)
+		e.GoShutdown(s.Name(), machine.Hook(e.Logger, d, d.Shutdown))
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"capnproto.org/go/capnp/v3/server"
 
 	"github.com/vatwork/vatwork/internal/capnpbugs"
+	"github.com/vatwork/vatwork/internal/machine"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/session"
@@ -39,7 +40,7 @@ func (a *Adapter) objectOf(s capnp.ClientSnapshot, own capnp.Client) graph.Desti
 	}
 	o := &clientObject{client: s.Client(), own: own.WeakRef(), brand: s.Brand(), isOfVat: isOfVat}
 	runner := o.runner(capnpbugs.ServerOf(s))
-	runner.Release = func() { a.GoShutdown(runner.Name(), o.client.Release) } // It may block.
+	runner.Release = func() { a.GoShutdown(runner.Name(), machine.Hook(a.Logger, nil, o.client.Release)) } // It may block.
 	object := runner.In(a.Engine)
 	md.Put(objectKey{a}, object)
 	return object

@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/vatwork/vatwork/internal/machine"
 	"github.com/vatwork/vatwork/internal/osutil"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat/internal/graph"
@@ -217,7 +218,7 @@ func (ps *Peers) DialTwoParty(ctx context.Context, network, address string, cfg 
 	}
 	dialing, cancel := ps.dialContext(ctx)
 	defer cancel()
-	c, err := new(net.Dialer).DialContext(dialing, network, address)
+	c, err := machine.Dial(dialing, ps.cfg.Logger, network, address)
 	if err != nil {
 		return nil, fmt.Errorf("vat: %w", err)
 	}

@@ -1,0 +1,66 @@
+package sim
+
+import (
+	"fmt"
+	"io"
+	"log/slog"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/vatwork/vatwork/internal/machine"
+	"github.com/vatwork/vatwork/internal/sim/simnet"
+)
+
+// TestHost runs all code that uses sockets, but has no logger from Boot.
+const TestHost = "test"
+
+// A World is one run of a simulation.
+type World struct {
+	Seed    uint64
+	Network *simnet.Network
+	began   time.Time
+
+	mu  sync.Mutex
+	out io.Writer // of the timeline
+}
+
+// Boot starts a process on the named host. Code that gets the logger uses the process's sockets, and logs to the timeline.
+func (w *World) Boot(host string) (*simnet.Process, *machine.Machine, *slog.Logger) {
+	p := w.Network.Boot(host)
+	m := machine.New(p)
+	return p, m, m.Logger(slog.New(slog.NewTextHandler(hostLog{w, host}, &slog.HandlerOptions{
+		ReplaceAttr: func(groups []string, a slog.Attr) slog.Attr {
+			if len(groups) == 0 && a.Key == slog.TimeKey && a.Value.Kind() == slog.KindTime {
+				return slog.Attr{}
+			}
+			return a
+		},
+	})))
+}
+
+// Notef adds a line to the timeline.
+func (w *World) Notef(format string, args ...any) { w.write("==", fmt.Sprintf(format, args...)) }
+
+func (w *World) write(source, line string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	fmt.Fprintf(w.out, "%9.3fs %s %s\n", time.Since(w.began).Seconds(), source, line)
+}
+
+// Mute ends the timeline.
+func (w *World) Mute() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.out = io.Discard
+}
+
+type hostLog struct {
+	world *World
+	host  string
+}
+
+func (l hostLog) Write(p []byte) (int, error) {
+	l.world.write(l.host+":", strings.TrimSuffix(strings.TrimPrefix(string(p), "level="), "\n"))
+	return len(p), nil
+}
