@@ -3,6 +3,7 @@ package main
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/vatwork/vatwork/cmd/vatgen/internal/source"
@@ -67,5 +68,20 @@ export interface Atlas extends RpcTarget {
 `
 	if got := read(t, "person.vat.d.ts"); got != want {
 		t.Errorf("got:\n%s", got)
+	}
+}
+
+// TestKeepsHandwrittenFiles expects vatgen to write nothing if a file that it didn't generate has the name of its output.
+func TestKeepsHandwrittenFiles(t *testing.T) {
+	for name, text := range map[string]string{"person.vat.go": "package people\n\nconst Mine = 1\n", "person.vat.d.ts": "export type Mine = 1\n"} {
+		dir := filepath.Join(newModule(t, map[string]string{"people/person.capnp": person, "people/" + name: text}), "people")
+		err := run([]string{"-ts", filepath.Join(dir, "person.capnp")})
+		if err == nil || !strings.Contains(err.Error(), name+", which vatgen didn't generate") {
+			t.Errorf("with a handwritten %s, the error is %v", name, err)
+		}
+		now, _ := os.ReadFile(filepath.Join(dir, name))
+		if files, _ := os.ReadDir(dir); string(now) != text || len(files) != 2 {
+			t.Errorf("there are %d files, and %s has %.60q", len(files), name, now)
+		}
 	}
 }
