@@ -117,22 +117,13 @@ func (x *inspector) recipeType(ctx context.Context, object capnp.Client, of stor
 	return found[0], nil
 }
 
-func rootOf(message []byte) (capnp.Struct, error) {
-	msg, err := capnp.Unmarshal(message)
-	if err != nil {
-		return capnp.Struct{}, err
-	}
-	root, err := msg.Root()
-	return root.Struct(), err
-}
-
 // A shownObject is the output of "vatnode saved show".
 type shownObject struct {
 	Exists      bool            `json:"exists"`
 	Revision    string          `json:"revision"`
 	Type        string          `json:"type,omitempty"`
 	State       json.RawMessage `json:"state,omitempty"`
-	StateBase64 []byte          `json:"stateBase64,omitempty"` // if it can't be decoded
+	StateBase64 []byte          `json:"stateBase64,omitempty"` // if it can't be decoded in full
 	Reminders   []shownReminder `json:"reminders"`
 	Entries     []shownEntry    `json:"entries"`
 	More        string          `json:"more,omitempty"` // the value of --after for the next entries
@@ -167,8 +158,9 @@ func newSavedShowCommand() *cobra.Command {
 	cmd := x.command(&cobra.Command{
 		Use:   "show KIND/KEY",
 		Short: "Print a durable object's stored data",
-		Long: `Prints an object's state (its recipe), reminders and entries as JSON, without calling the object. Binary keys and values
-appear as {"base64": "..."}. If there are more entries, pass the value of "more" to --after.`,
+		Long: `Prints an object's state (its recipe), reminders and entries as JSON, without calling the object. Binary keys and values,
+and text that isn't valid UTF-8, appear as {"base64": "..."}. If there are more entries, pass the value of "more" to
+--after.`,
 		Example: "  vatnode saved show room/plans --data data/one",
 	}, func(ctx context.Context, _ []string) error {
 		return x.atOwner(ctx, func(host storeapi.Host, object capnp.Client) error {
@@ -177,9 +169,19 @@ appear as {"base64": "..."}. If there are more entries, pass the value of "more"
 				return err
 			}
 			shown := showStored(found)
-			if shown.Type, shown.State, err = x.decodeState(ctx, object, found); err != nil {
+			var isExact bool
+			of, err := x.recipeType(ctx, object, found)
+			if err == nil {
+				shown.Type, _ = of.DisplayName()
+				shown.State, isExact, err = x.decodeState(ctx, of, found.Recipe)
+			}
+			if !isExact {
 				shown.StateBase64 = found.Recipe
+			}
+			if err != nil {
 				fmt.Fprintln(x.log, "vatnode: the state is not decoded:", visible(err.Error()))
+			} else if !isExact {
+				fmt.Fprintln(x.log, "vatnode:", lossyState)
 			}
 			return x.printJSON(shown, "  ")
 		})
@@ -202,25 +204,10 @@ func showStored(found storeapi.Inspected) shownObject {
 	return shown
 }
 
-func (x *inspector) decodeState(ctx context.Context, object capnp.Client, found storeapi.Inspected) (name string, _ json.RawMessage, _ error) {
-	n, err := x.recipeType(ctx, object, found)
-	if err != nil {
-		return "", nil, err
-	}
-	name, _ = n.DisplayName()
-	root, err := rootOf(found.Recipe)
-	if err != nil {
-		return name, nil, fmt.Errorf("it is damaged: %w", err)
-	}
-	schemas, unlock := x.lock(ctx)
-	defer unlock()
-	state, err := schemas.Results(types.Method{Results: types.Branded{ID: n.Id()}}, root)
-	return name, state, err
-}
-
 func newSavedReplaceCommand() *cobra.Command {
 	var x inspector
 	var revision string
+	var isLossy bool
 	var cmd *cobra.Command
 	cmd = x.command(&cobra.Command{
 		Use:   "replace KIND/KEY STATE",
@@ -243,7 +230,19 @@ deactivated, and the next call loads the new state. Its entries and reminders ar
 			return err
 		}
 		return x.atOwner(ctx, func(host storeapi.Host, object capnp.Client) error {
-			recipe, err := x.encodeState(ctx, host, object, state)
+			found, err := host.Inspect(ctx, x.kind, x.key, nil)
+			if err != nil {
+				return err
+			}
+			of, err := x.recipeType(ctx, object, found)
+			if err != nil {
+				return err
+			}
+			// A state that can't be decoded was never shown, so the operator has written the new one from scratch.
+			if _, isExact, err := x.decodeState(ctx, of, found.Recipe); err == nil && !isExact && !isLossy {
+				return errors.New(lossyState + ": give a complete --schema, or --lossy to drop that data")
+			}
+			recipe, err := x.encodeState(ctx, of, state)
 			if err != nil {
 				return err
 			}
@@ -255,6 +254,7 @@ deactivated, and the next call loads the new state. Its entries and reminders ar
 		})
 	})
 	cmd.Flags().StringVar(&revision, "revision", "", `the revision printed by "vatnode saved show"`)
+	cmd.Flags().BoolVar(&isLossy, "lossy", false, `replace a state even if it has data that "vatnode saved show" can't print`)
 	_ = cmd.MarkFlagRequired("revision")
 	return cmd
 }
@@ -274,23 +274,4 @@ func checkReplacement(state, revision string) error {
 		return fmt.Errorf("the state is not valid JSON: %w", err)
 	}
 	return nil
-}
-
-func (x *inspector) encodeState(ctx context.Context, host storeapi.Host, object capnp.Client, state string) ([]byte, error) {
-	found, err := host.Inspect(ctx, x.kind, x.key, nil)
-	if err != nil {
-		return nil, err
-	}
-	n, err := x.recipeType(ctx, object, found)
-	if err != nil {
-		return nil, err
-	}
-	schemas, unlock := x.lock(ctx)
-	defer unlock()
-	root, err := schemas.Params(types.Method{Params: types.Branded{ID: n.Id()}}, state, nil)
-	if err != nil {
-		return nil, err
-	}
-	defer root.Message().Release()
-	return root.Message().Marshal()
 }

@@ -19,7 +19,8 @@ type Reader struct {
 	// Cap returns a capability, or any other object if t is AnyPointer.
 	Cap func(t *Type, v jsontree.Value) (capnp.Ptr, error)
 
-	bytes int // of structs and lists so far: a few characters can stand for a large struct
+	exactText bool // see Schemas.ExactText
+	bytes     int  // of structs and lists so far: a few characters can stand for a large struct
 }
 
 // Want returns the error for a value of the wrong type.

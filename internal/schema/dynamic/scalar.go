@@ -128,12 +128,26 @@ func (r *Reader) textOf(v jsontree.Value) ([]byte, error) {
 func count(text []byte, part string) int { return bytes.Count(text, []byte(part)) }
 
 func (r *Reader) newText(seg *capnp.Segment, v jsontree.Value) (capnp.Ptr, error) {
-	text, err := r.textOf(v)
+	textOf := r.textOf
+	if r.exactText && v.Is('{') {
+		textOf = decodeText
+	}
+	text, err := textOf(v)
 	if err != nil {
 		return capnp.Ptr{}, err
 	}
 	x, err := capnp.NewTextFromBytes(seg, text)
 	return x.ToPtr(), err
+}
+
+// decodeText returns the bytes of an object such as {"base64": "WsM="}.
+func decodeText(object jsontree.Value) ([]byte, error) {
+	if v, found := object.Member("base64"); found && v.Is('"') && object.Len() == 2 {
+		if text, err := base64.StdEncoding.DecodeString(v.Text()); err == nil {
+			return text, nil
+		}
+	}
+	return nil, Want(`a text, or its bytes, as in {"base64": "WsM="}`, object)
 }
 
 // newEncoded returns Data from a string in base64 or hex.

@@ -25,6 +25,9 @@ type Schemas struct {
 	// ReadableData prints Data as text if it is readable. The tool "capnp convert" reads only numbers.
 	ReadableData bool
 
+	// ExactText writes and reads Text that isn't valid UTF-8 as {"base64": "..."}. Otherwise, its invalid bytes become U+FFFD.
+	ExactText bool
+
 	codec *Codec
 }
 
@@ -57,7 +60,7 @@ func (s *Schemas) write(b []byte, of types.Branded, from capnp.Struct) ([]byte, 
 	if err != nil {
 		return nil, err
 	}
-	w := Writer{Codec: s.codec, Document: &jsontree.Document{Text: b}, ReadableData: s.ReadableData}
+	w := Writer{Codec: s.codec, Document: &jsontree.Document{Text: b}, ReadableData: s.ReadableData, exactText: s.ExactText}
 	w.Caps = &capNames{&w}
 	if err := w.Struct(t, from); err != nil {
 		return nil, err
@@ -167,7 +170,7 @@ func (s *Schemas) Params(m Method, text string, find Finder) (to capnp.Struct, e
 	msg, seg := capnp.NewMultiSegmentMessage(nil)
 	msg.ResetReadLimit(math.MaxUint64)
 	if to, err = capnp.NewRootStruct(seg, of.Node.Size); err == nil {
-		r := Reader{Codec: s.codec, Cap: func(t *Type, v jsontree.Value) (capnp.Ptr, error) { return find.capability(seg, t, v) }}
+		r := Reader{Codec: s.codec, exactText: s.ExactText, Cap: func(t *Type, v jsontree.Value) (capnp.Ptr, error) { return find.capability(seg, t, v) }}
 		err = r.fields(of, to, v)
 	}
 	if err != nil {

@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"strconv"
+	"unicode/utf8"
 
 	"capnproto.org/go/capnp/v3"
 	jsonapi "capnproto.org/go/capnp/v3/std/capnp/compat/json"
@@ -23,8 +24,9 @@ type Writer struct {
 	// ReadableData writes Data as text if it is readable. The tool "capnp convert" reads only numbers.
 	ReadableData bool
 
-	depth   int // of the struct that Struct is writing
-	structs int // so far
+	exactText bool // see Schemas.ExactText
+	depth     int  // of the struct that Struct is writing
+	structs   int  // so far
 }
 
 // A CapWriter writes capabilities. t is AnyPointer if the schema does not say that there is one.
@@ -175,6 +177,11 @@ func (w *Writer) bits(t *Type, v uint64) error {
 // pointer writes the value that p points to. Null is an empty value, unless its type is a capability or unknown.
 func (w *Writer) pointer(t *Type, p capnp.Ptr) error {
 	switch {
+	case t.Kind == types.Text && w.exactText && !utf8.Valid(p.TextBytes()):
+		w.Text = append(w.Text, '{')
+		w.key("base64")
+		w.encoded("base64", p.TextBytes())
+		w.Text = append(w.Text, '}')
 	case t.Kind == types.Text:
 		w.Text = w.dialect.appendText(w.Text, p.TextBytes())
 	case t.Kind == types.Data:
