@@ -29,6 +29,7 @@ import (
 	"github.com/vatwork/vatwork/internal/node/guests"
 	"github.com/vatwork/vatwork/internal/node/health"
 	"github.com/vatwork/vatwork/internal/node/membership"
+	"github.com/vatwork/vatwork/internal/node/owners"
 	"github.com/vatwork/vatwork/internal/node/setting"
 	"github.com/vatwork/vatwork/internal/node/telemetry"
 	"github.com/vatwork/vatwork/internal/node/webserver"
@@ -51,6 +52,7 @@ type Node struct {
 	network  transport.Network
 	member   *membership.Membership
 	registry *names.Registry
+	owners   *owners.Table
 	calls    *telemetry.Calls
 	vat      *vat.Vat
 	control  net.Listener
@@ -127,9 +129,10 @@ func (n *Node) start(ctx context.Context, lists datadir.Lists) (err error) {
 	if err := n.openPage(); err != nil {
 		return err
 	}
+	n.owners = owners.Open(owners.Config{Cluster: n.cfg.Cluster, Folder: n.folder, NameOf: n.member.NameOf, Logger: n.log})
 	n.registry = names.New(names.Config{
 		ID: n.key.ID(), Name: n.cfg.Name, Epoch: epoch, Member: n.member.NameOf, CatchUp: n.member.CatchUp, HasLeft: n.member.HasLeft,
-		Methods: n.peerMethods, Logger: n.log,
+		Methods: n.peerMethods, OnPublished: n.owners.Published, Logger: n.log,
 	})
 	if err := n.member.Join(ctx, n.registry, n.network.Addrs()); err != nil {
 		return err
@@ -138,6 +141,7 @@ func (n *Node) start(ctx context.Context, lists datadir.Lists) (err error) {
 		return err
 	}
 	n.registry.Start(n.vat)
+	n.owners.Start(n.vat, n.Member(), n.registry)
 	n.serve()
 	return nil
 }
@@ -150,6 +154,7 @@ func (n *Node) listen(epoch uint64, lists datadir.Lists) (err error) {
 			Logger: n.log,
 		},
 		Listen: n.cfg.Listen, Folder: n.folder, IsLocal: n.cfg.isLocal(), Access: n.cfg.access(), Lists: lists, Setting: n.cfg.settingName,
+		Joined: func(id transport.VatID) { n.owners.Joined(id) },
 	})
 	ofNetwork := transport.Config{Name: n.cfg.Name, Epoch: epoch, Limits: n.cfg.Connections, Logger: n.log}
 	n.member.Guard(&ofNetwork)
@@ -224,9 +229,10 @@ func (n *Node) openPage() error {
 	return nil
 }
 
-// peerMethods returns the methods that the benchmarks and the pages of other members call.
+// peerMethods returns the methods that other members call, besides those of the registry.
 func (n *Node) peerMethods(peer transport.VatID) []server.Method {
 	all := benchmark.MemberMethods(nil, benchmark.Helper{Vat: n.Vat, IsMember: func() bool { return n.member.NameOf(peer) != "" }})
+	all = append(all, n.owners.Methods(peer)...)
 	if n.cfg.HideActivity {
 		return all
 	}
@@ -236,7 +242,7 @@ func (n *Node) peerMethods(peer transport.VatID) []server.Method {
 // commandsFor returns the bootstrap capability for a peer on the control socket.
 func (n *Node) commandsFor(transport.VatID) capnp.Client {
 	commands := &control.Commands{
-		Name: n.cfg.Name, Started: n.started, Vat: n.vat, Names: n.registry, Member: n.member, Checks: n.checks,
+		Name: n.cfg.Name, Started: n.started, Vat: n.vat, Names: n.registry, Member: n.member, Owners: n.owners, Checks: n.checks,
 		ReadAgain: func() error { return setting.Named(n.reload(), n.cfg.settingName) }, Expose: n.exposedAs,
 		IsInternal: telemetry.IsHidden,
 	}

@@ -127,6 +127,7 @@ func (n *Node) tearDown() error {
 		n.page.Close()
 	}
 	if n.registry != nil {
+		n.owners.Close()
 		n.registry.Close()
 	}
 	n.hideAll()

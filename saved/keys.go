@@ -35,9 +35,9 @@ import (
 // ServeOptions configures [Serve]. Zero fields use the documented defaults.
 type ServeOptions struct {
 	// Shared is the database for all nodes that serve the kinds; see package postgres. nil means objects.db in the
-	// node's data directory. Only one node can serve a kind from its file. Others refuse while that node is running or
-	// has crashed, but a node that first tries after a graceful stop takes the kind over, with no data. Serve refuses
-	// Shared while objects.db still has objects of the kinds.
+	// node's data directory. Only one node can serve a kind from its file. Others refuse, even while that node is down,
+	// until an operator moves the data or runs "vatnode saved forget-owner". Serve refuses Shared while objects.db still
+	// has objects of the kinds.
 	Shared SlotDatabase
 
 	// Idle is the time without calls after which an object is deactivated, which may take up to twice as long. 0 means

@@ -19,6 +19,7 @@ import (
 	"github.com/vatwork/vatwork/internal/control/greeting"
 	"github.com/vatwork/vatwork/internal/node/health"
 	"github.com/vatwork/vatwork/internal/node/membership"
+	"github.com/vatwork/vatwork/internal/node/owners"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/names"
@@ -32,6 +33,7 @@ type Commands struct {
 	Vat     *vat.Vat
 	Names   *names.Registry
 	Member  *membership.Membership
+	Owners  *owners.Table
 	Checks  *health.Checks
 
 	// IsInternal reports whether nodes call a method for themselves.
@@ -184,6 +186,13 @@ func (c *Commands) Readmit(ctx context.Context, named string) (found bool, err e
 	}
 	defer c.Member.SaveExpulsions()
 	return true, c.Member.Cluster().Readmit(id)
+}
+
+// ForgetOwner implements ControlServer.
+func (c *Commands) ForgetOwner(ctx context.Context, kind string) (found bool, name, id string, err error) {
+	vat.Go(ctx)
+	e, found, err := c.Owners.Forget(ctx, kind)
+	return found, e.Name, e.Owner, err
 }
 
 // Health implements ControlServer.

@@ -75,6 +75,9 @@ interface Control {
 
   stop @20 (id :Text) -> (found :Bool);
   # Stops an actor, and waits for that.
+
+  forgetOwner @21 (kind :Text) -> (found :Bool, name :Text, id :Text);
+  # Makes the cluster forget the node that owns a file-backed kind, and returns that node. Fails while it serves the kind.
 }
 
 struct Waiting {

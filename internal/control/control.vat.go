@@ -217,6 +217,18 @@ func (x Control) Stop(ctx context.Context, id string) (found bool, err error) {
 	return r.Bool(0), r.Err()
 }
 
+// Makes the cluster forget the node that owns a file-backed kind, and returns that node. Fails while it serves the kind.
+func (x Control) ForgetOwner(ctx context.Context, kind string) (found bool, name string, id string, err error) {
+	c := ref.Begin(ctx, x.Ref, &control_forgetOwner, capnp.ObjectSize{PointerCount: 1}, len(kind))
+	c.Params().SetText(0, kind)
+	r := c.Wait()
+	defer c.End()
+	found = r.Bool(0)
+	name = r.Text(0)
+	id = r.Text(1)
+	return found, name, id, r.Err()
+}
+
 // ControlServer has the methods of an object.
 type ControlServer interface {
 	Status(ctx context.Context) (status Status, err error)
@@ -265,6 +277,8 @@ type ControlServer interface {
 	Restart(ctx context.Context, id string) (found bool, err error)
 	// Stops an actor, and waits for that.
 	Stop(ctx context.Context, id string) (found bool, err error)
+	// Makes the cluster forget the node that owns a file-backed kind, and returns that node. Fails while it serves the kind.
+	ForgetOwner(ctx context.Context, kind string) (found bool, name string, id string, err error)
 }
 
 // NewControl returns a reference to a new object, which runs its calls one at a time.
@@ -540,6 +554,22 @@ func ControlMethods(all []ref.Method, s ControlServer) []ref.Method {
 			r.SetBool(0, found)
 			return r.Err()
 		}),
+		ref.Handle(&control_forgetOwner, func(ctx context.Context, c *ref.Incoming) error {
+			p := c.Params()
+			kind := p.Text(0)
+			if err := p.Err(); err != nil {
+				return err
+			}
+			found, name, id, err := s.ForgetOwner(ctx, kind)
+			if err != nil {
+				return err
+			}
+			r := c.Results(capnp.ObjectSize{DataSize: 8, PointerCount: 2}, len(name)+len(id))
+			r.SetBool(0, found)
+			r.SetText(0, name)
+			r.SetText(1, id)
+			return r.Err()
+		}),
 	)
 }
 
@@ -644,6 +674,7 @@ var (
 	control_cancel           = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 18, InterfaceName: "control.capnp:Control", MethodName: "cancel"}
 	control_restart          = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 19, InterfaceName: "control.capnp:Control", MethodName: "restart"}
 	control_stop             = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 20, InterfaceName: "control.capnp:Control", MethodName: "stop"}
+	control_forgetOwner      = capnp.Method{InterfaceID: 0x8f0fb80912875d96, MethodID: 21, InterfaceName: "control.capnp:Control", MethodName: "forgetOwner"}
 )
 
 // RegisterSchema registers the schema. Pass it to vatwork.WithSchema.
@@ -654,37 +685,38 @@ func RegisterSchema(to *schemas.Registry) {
 }
 
 const capnp_schema = `
-eNqsWX1wVNX5Pu+5u97FfOze3E2I0d9v5aOisXwklkHSMrtErWJJmxtwkI62vdm9kMX96r03hDDFGCUWrMiglUKtNlhRQz8sTLUwgxTqN4ojWu3glCodlWKH
-duw0jtLR7Zxz7zl7Nuxmc9W/MHvf87zP+5z3vO97jnNOBmK+lprZIYS1/f5z8ra2KfO1qn+PIAggrG4PmOqkwNXq/MA8hPNbb/xh3aS9wc1IqZUKhgjUD6r2
-qEMBGaHLBgNX+9XjVTJC+Xny6uTI4p1HkNIACPnI19NVUwH58ndP77v/xbWb/+V88QP51FLdDAjUd6uiCPIXrRu+cE1K3SwsnUu++/KPXXDynuOvPXJGXLqx
-upUsnVkdRfBp+MS0Ta9uuVX4fKS6jnweJJ/zb9ad2rv9/UX/RVoDYGaxqaaJWDxT/RiC/NX2rsTI+TcdFXxvqakjvp/70X3/v61J/aPo+3Vn6cYaAr5bPmw+
-lb/jiGhwXm0bMThCDP4Q+3j9i0vbhrUG4N931LaT7/W1fQjyxzdcPDDlp1N+iUQLPUj5b68l7I7vu/Qla+/v9wjsjGATYbftwey+qvgb+0TnI0GqzI1Bwi5/
-y5P/WbZHO+OCOxsSpOx2UIPv7Ur8be+eE7e5CJgYpEM0vneDhN4Nt391pzlaNSgi7A5NJQZGiCD0vvfGnEB88C6Rw2iIbuwINdjSN+3hnd/Z8JGIMF+hJE9T
-g5D/mr6jI2fuEeJboNCkqdczO+sPyKeFLwsVmhPXDc+Q79515Tui1yGF0pqvENCXX/rHxqd/fv2w6PUFhdJaRw2Oztny3p+vv+xVEaGmjhocogYP52qnrn39
-tfWigVZHefvriEHy8Iwl+49tuF00uLeOclhEDZ6b8YtV5x4avU00OOa42EQNRu59MPGI8uZo0aFQryUGr1ODNxWz505THhalUbuIAGvmbr35lbb69cKXq1Qq
-za3Vs3trd615QwTdrlLeC1Tq9eZnD56c9+yguOdTwiYxuFcle/6N5YMzt81tLcrpdHgtMZgSJghHunPapVuVzUU5+0GYRpYME4gpd7W+P21t88Yii+/XUxan
-qEXr078+eOzD+94RN2i0nmZesp4YPNVhPfGQ+psDRRC9DVTf09Tiom82/qrm1khR6u1zDNINhOfJ3d/9eNKBEw+IPj5poDR3U4Ovf/Th4NxZVwyJCAsnU4NR
-aiAvVx9qWNr+TxFhaDINY/5kYrD8re2HX7txd5HaL0ymp3cdNehulDI3bJz8qYhQ00jjPEQNVp6aYf3ksoZXkFYLUCixdF/UZxr3qP5G8l/QSGpB+nJp818X
-/v23xBgLxgRWXdC0S328kZ7QxmWAIH/m0Xkv9688+PxYaGrdf/4udWYTsb6kKUKskxnbMDN6Cs+OZzO2mU2xf6Oz4nouk9NCAEI/OK+9QF2pby9QU5S2gmel
-pm3gCgdmYJmetJOZldEltm73WtEOI91tmFoAcP7tS/unhQZGDiAthGHhBZB//Mrai+CJOSeQ1ohh4eUA1Qgp0D7gMkKI/NAC3ZBfmbR7ertnxX3Z9OzVut2X
-NW/i/7KIaCAyXZd3EWahCA2KRy2NjdoJuu2KqPNnJ4C2VPILTQ5YT1O34DaE1SEsQ6GPAWtbaj9uR1hNYxkwa1WFnqTquBlh9Tosg8T7ELC2oy6iXxdgGXy8
-1YDTUtCw2oK7EFYvwTL4eR8B1i7U/6NrFSzDObxTAOsIqh9fi7D6Ccgg8y4ArNqrH0Arwuq7IEOAV3hglVw9BiSiIyDDJF69gRVr9RAQNR4HGc7ldRpYPVZH
-6Nf7QYYqXoOB1Vp1C0UeAhmqeX0FVkfVfro2DTLU8NoJrEaqOnQjrC4HGWp5eQRWDdUOirwQZAjyCgis0qlz4Q6E1RaQIcSrG7Aipn6Jrj0PZFB43QJWn9Qa
-qhWADHW8JAErPcpoG8LKKRlUXmyAFRXleDvCylEZwryMACsXyjPNCCv75KhFD0sMBtL0uFgxCOaSmZUxCNqmYcQgn0iaRtzOmgj6YxDsyVp2DPJ9SbsnYep9
-CKEYRIw1OSMVgwHT0BPppB2DqGmksnoiBtEeQ0/ZPTEYMNbkspZBf8pa9rdWxCBvGXaHYesJJOu2HoOBPuf8xiDfo2cS2RUr2sHIxHvSunkTcTNg9XY7nCJx
-PZWyYhCN65m469myddOOQdCys7kYdALwkwjuQctG6N/8RPrLnUj3L0eZ6Z160NTTFoeTyliZMrHyCN5lRKzelG1pPsmHkA8QKWgIaQEJtDAGd3cgVKh+CCCE
-oAKbLsMKEtgJ03E3f3pnRB8vWG7mauIVvitqnBVuuxvudMxzEGoRdEoAoUKdR0B+rMSLyTlhYiTVyd7pUrrsHjjgUI0wVJenwJHS4NF9l2H1ykSUau7/qlaE
-tJgE2mIMAGHS2JVFTQhpV0qgdWJQMITJXUPp6EZIWyyBdj2GyIpsbyYBgDAAAimZ4JQzeiZrGfEskjMJCyYhDJMqBEI4pSQPQpKDyYQsh8xtvEhEF3GJhC1q
-LmxRcJWVzVTaIA5UFNc5Fdyz6tfvELfQ58uSAlzUwfsMRLqcM0R9MyqXdCGkXSyB9pVCwrSQJPqyBNrluKiKg5Jf/Kfs3Pt2mzvJsVLQmMzh3M+txKBo/ilP
-nRR8fsiEJG8ukeQkjmsk0JYKSa41F5I8mNHTBlc5u9ow+8ykjcBg7INmNmVAMP/I1rdm3/lA9G0SYrD8hnBuXnKSLmI5OS6y53PEGivLj3IZXyRDGQYci1X1
-ieYaX8g2WmTRWmBRJm/K0WDVf8Ji0LmCtVYx26cipE2XQJuDQWGpM7OtcATk1brN1Imahj6B8sB90QrmjSFrt59LJg7lZNVEGbgzF9tjkcLUAgVRkHIEOJLH
-5s7WlWrunlXgYF47uTNxVprWuJW3ac1dxkmNj+55+nKGZMb98xx5juQtPndZqWnU8w5yLI8iuBeEUonsVQUO5TGT2bpSmSwepriegzqfhADqKpPwnMnO/ahU
-NojzRrZ7lRG3K9PgaB4zwllWKiM8lhWONCYfKjUhdjvUbZ016FJ5OR1DJKcnC5cGQke8KvgqwFoIfSZOvLVPwJHTRz1MGO5VuNJ9jJt5THS2brySTYQlh024
-jfH3uPFvYxx9bOZXkpdd+9mtnw9BQuv/dqHL89bf0ixMukmCleiNI6kwjtNni7MS1VfB+9ixSfZKv9T4JJ4eszcDSn7P+pFrT808/Bd3GJ8wPc/jlPt+wius
-oGpTYaDi81RrQWnhMhnpSybsHgggDIFx3iGYK4+JydbxxBQ4tpbg2FzgWNydJnQl5N68lmj6/lRqMG0VB9MLXZKrCtkZSSXTSZurR0bjRRnbQEHitVJn5V49
-jajOKj6iCmSbxxe0SMJgOmsalXadu/I2wjqveKUaXlPhsIjvGWXduzjeWp277AsZfjiWx+HHfb8sNfx404ADeR7inXVf0BDvgnk9V5adzZV6jvOmAUfxcqen
-i0q9M3mOniMVXfzL/f+fZVGnW3YCVHobaS31ADi18GBSNBs7b+TsxMp9Pf1nyeY+jC/TI5RBRapLIvR1mTBt5Ey3k735sQTasNCQ7yf0t0mgPUSoYofqji6E
-tGEJtP0YFEkKg4SQso/MtL+TQDuIAXxh8CGkPNmOkLZXAu1pDIofh8GPkHKI/LhfAu35ohwovg/oiYRpWJaBYOw4GF2ZtaxkjlkO0AQ1EuBHGPwIBnJmNm5Y
-1lkVztVoiR0koVeUqCNCnwGJRGEu0TqixhoJtPWCRINEtx9IoG0QJBoiW3yLBNqdgkQbiW4bHDGZRDsI5M8k0B4ds+1ip7Zs3Z6INkHLSK04K6vdyDuMIIno
-fwEAAP//BqyOlw==
+eNqsWX1wVNXZP8+5G24iSXZv7iaEIO/Kl/jGl6/wMvDmrbNrlCqWaG7QATrS9mb3kixkd+O9N4Qw1TWKClZk0EpJLTZao4Z+aJhqYUYoVPxCcUTUDk6p0vGj
+2KEdOuIInbqdc+6ec8+G3Wyu+hck93d+z+95znOe5zknc9vKIr55Fe8HENYOlYzL2NqW5LfG/3MIQSnC6plSU9VLr1G3lS5EOLN91T1VZXv8W5FSKblABGp3
++W71RKmM0PzjpfeUqHq5jFBmobwuPrR08AhSagAhH/l6S/lUQL7MA9N7dr62Yes/nC8lQD49W14PCNR4eRhB5tJbBy5Z36luFZbuJd99macv/uTBE8eePC8u
+rahoIEuHydIvgyenbXlr2x3CZ62iinwuqSDM71Wd2tP/6ZJ/Ia0GMEMolXUEsaTiaQSZa+xdsaFJa48Ktqsrq4jtl3/08H/tqFP/INpe6SytqCTkw/Jh84XM
+vUdEwM7KRgLQCOD3kXMbX7uxcUCrAf59hr+JfO+v7EGQObHpsvSUn075JRIRH/mp/sl+ou7E3stft/b8breg7pS/jqjb8Vhq7/jou3tF47MCNDIn/URd5vZ9
+ny3frZ3PkjsbEqDqZgQI4Ae7Yn/Zs/vknVkGTABnAtS/eIDIu/nu/x80z47vExkWKFMJ4BRl6P743bml0b77RQ29Ct3YWQoBbOuZ9sTg9zZ9ITLsU6jIWygg
+UHJtz9Gh8w8K/h1UaNJU68nB6v3yaeHLiwrNiZsGZsoP7Lr6Q9FqWRWVtY+SvvH63zYf+vmKAdFqcxWVBVUEcHTuto//uGL+WyLDNgewmAKe6KqcuuGdYxtF
+wDtVVPdmCogfnrns+eOb7hYBE1Wq4QgFvDzzF2suOnj2ThGwSqUmFJUAhh56LPak8t7ZnEOhXkcAKyngPcXsuM+UB8TQqK0kAOsXbL/tzcbqjcKXV1UamjvK
+53RX7lr/rkg6OUh1H3Ss3vbSgU8WvtQn7vlg0CSAiUGy599Z2Tdrx4KGnJw+E9xAAINBwnCkrUu7fLuyNSdnu6upZ6cpxZT7Gz6dtqF+cw7ibDVVkagmiIZD
+vz5w/POHPxQ3qLeGZt5pCnih2XrucfU3+3MoztXQ+N5SQxCXXl/7q4o7Qjmpd8UECjhTQ3R+Mvz9c2X7Tz4i2uibQGUumEAA3/7i874Fs6+6S2R40QH0UoC8
+Un285samv4sMZbXUjX0UsPL9/sPHVg3nRLu5lp5eqCWAtlopefPmCV+KDNtqqZ+LKeD69M3XLKo/lpMlx2tpEmyhgBmfjXt7/qcvPcMCQTds58RWgjheSypE
++6mZ1k/m17yJtEoAt0pTpLqybrfaP5H876GJBJxYJG3985V/fYaAsQAmytSjk3apS+qIgcV1ywFB5vxTC9/obT/wykhqiq6YvEs9OIke6Ekhgo4nbcNM6p14
+TjSVtM1UJ/s3PDuqdyW7tACA0FImNrnSleomV5qiNLqWlYrG9FUOTXq5HrfjyfbwMlu3u61ws5FoM0ytFHDmg8t7pwXSQ/uRFsBw5cWQefbqykvhubknkVaL
+4cpFAOUIKdCUzipCiPxiHrRBpj1ud3S3zY76Uok563S7J2Wu5f8yj6gjMl2XyTLMRiHqFPdaGum143TjVWHnxxYAbYVUIvRJYG1RHcaNCKuDWAa3FQLrfGo/
+bkJY3YJlwKzbuW1N7cP1CKvdWAaJtzJgnUuN06+rsAw+3q3A6UpoQNVwK8LqEixDCW9FwDqOegVdOw/LMI43G2BNRZ2Br0NYnYxlkHkjAdYwVAU3IKyWYBlK
+eZMA1gzUc0A8Og0ylPEGAKzeqyeBROMdkOEiXuqBlXT1Vfp1H8gwnpdxYOVaHabMgyBDOS/RwEqx2k/XbgEZKnj5BVZm1T5oQ1jtBRkqeYUFVlDVBGXWQQY/
+L6LAiqV6E9yLsKqBDAFeIIHVQXUxXft/IIPCSx+wEqfOAhKrKSBDFa9qwKqXWk01l4EMKq9YwCqT8u8mhJUzMgR5LQJWc5SP6hFWjstQzasMsGqiHGlDWHlR
+Dlv0KEUgnaCHyYqAvyuebI+A3zYNIwKZWNw0onbKRNAbAX9HyrIjkOmJ2x0xU+9BCEUgZKzvMjojkDYNPZaI2xEIm0ZnSo9FINxh6J12RwTSxvqulGXQX6Us
++4bVEchYht1s2HoMybqtRyDd45zuCGQ69GQstXp1ExjJaEdCN9cSM2mru83RFIrqnZ1WBMJRPRnNWrZs3bQj4LfsVFcEMqtTZrth39CD5KRhRqAFgJ9byB7L
+VIj+zM9vSaHzm/3JidT0Ft1v6gmL00kFUKZMUB7JW42Q1d1pW5pP8iHkA0TKH0JaqQRaEEN2tyDg1koEEEBQRE2rYfkJ7ZjlZJNhektIH81ZDsvGxCt9a9i4
+wN2mrLvTMc9JqETQIgEE3K6AgPyymC4WzjELI6lP9k6XEgX3wCGHcoShvLAEzpQAj+ZbDatbJkEp5/YXNyCkRSTQlmIACJI5QFlSh5B2tQRaCwYFQ5BcbpTm
+NoS0pRJoKzCEVqe6kzEAhAEQSPEYl5zUkynLiKaQnIxZUIYwlBVxhGjqlDwEkhxUFshCzBzjJUR0EQ+RsEX17hb511ipZLEN4kQ5fo0rYp5Vw15HuIW+Xpa4
+dGGH7ysIaXXOELXNpPx3K0LaZRJo/+smzDySRP8jgbYI51R1UDJL304teHjYHCTHSkEjModrv6iYgpxpqbB00gD4IROSvD5PkhM/rpVAu1FIcq3eTXJ/Uk8Y
+PMqpdYbZY8ZtBAZT7zdTnQb4M09uf3/OfY+EPyAu+gtvCNfmJSfpIpaTozJ7Pkes0bL8KJTxOWEooIBzsao+1lzjC9lGiyoaXBUF8qaQDFb9xxwMOmew1ipm
++1SEtOkSaHMxKCx1ZjW6R0Bep9ssOmHT0MdQHrgtWsG8KWTt9muFiVM5WTVWBdkZjO2xKGGqK0EMSCEBnMljc2fr8jV3z1HgZF47uTOBFpvWOMrbtJZdxkWN
+zu55+nKGZqb96xx5zuTNv+yyfNOo5x3kXB6DkL0w5Etkr1HgVB4zma3Ll8niYYrqXVDlkxBAVXERnjPZuS/lywZx3ki1rTGidnEZnM1jRjjL8mWEx7LCmUbk
+Q7EmxG6Luq2zBp0vL6djCHXpcffSQOSIVwVfEVoLoa+kibf2MRhy+qiHCSN7NS52H+Mwj4nO1o1WsklgyWETbmP89W702xhnH5n5xcLLngHYKwAfgoTW/123
+y/PWP69emHTjhCvWHUWSO47TZ4wLEtVXxPrIsUn2Kj/f+CSeHrM7CUpm98ah607NOvyn7DA+Znmex6nsewqvsEJU69yBis9TDW6khctkqCceszugFGEoHeUd
+gpnymJhsHU9MQWNDHo31rsbc7jSmKyG35rVE0/eofINpgziYXpIVucbNzlBnPBG3efTIaLwkaRvIT6wW66zcqqcR1VnFR1RBbP3oAc0JoT+RMo1iu85NeRth
+nVe9fA2vzj0s4ntGQfNZHm+tLrvsGxl+OJfH4Sf7nplv+PEWA07keYh31n1DQ3yWzOu5suxUV77nOG8x4Cxe7vR0Ub53Js/ecyZPD03sATtpmPnGHXEEXhtP
+xoo1swvovIw54mLmSLHXyfp8r5N17mvOiPIsjvH5ttRXRJE4TBX6Q9zysDOItAAUe3ZqyKd+qqs+R6/z5whWDOWejt4L5Gf/5rBcD1EFRaUuC9GHe6K0livt
+J+H7sQTagDDr7CTyd0igPU6kYkfqo60IaQMSaM9jUCQpCBJCyl5yXfitBNoBDOALgg8hZV8TQtoeCbRDGJQSHIQShJSD5JfPS6C9knO8cq9aeixmGpZlIBg5
+aYfbU5YV72LIND37RgxKEIYSBOkuMxU1LOuC5pGN0TLbT1wvGqLmEH1hJSEK8hDdSqKxXgJtoxCiPhK3H0qgbRJCdBfZ4tsl0O4TQrSZxG2TE0wWokcJ5c8k
+0J7CBdM0ZNm6PZbY+C2jc/UFBSPrebPhJx79JwAA///8nQ2O
 `

@@ -61,8 +61,22 @@ func (r *Registry) publish(ctx context.Context, name string, c capnp.Client, pub
 		return nil, err
 	}
 	r.cfg.Logger.Info("name published", "name", name, "publisher", string(publisher), "role", role)
+	r.reportPublished(name)
 	r.tellAll(ctx, name)
 	return o.pub, nil
+}
+
+// reportPublished calls Config.OnPublished if a name is live.
+func (r *Registry) reportPublished(name string) {
+	if r.cfg.OnPublished == nil {
+		return
+	}
+	r.mu.Lock()
+	found, _ := r.table.find(name)
+	r.mu.Unlock()
+	if found.State == Live {
+		r.cfg.OnPublished(r.named(found))
+	}
 }
 
 func checkPublish(name string, c capnp.Client, publisher transport.VatID, role Role) error {
@@ -268,6 +282,9 @@ func (r *Registry) hear(from transport.VatID, says directoryapi.News) error {
 	r.mu.Unlock()
 	for _, c := range conflicts {
 		r.settle(c)
+	}
+	for _, told := range n.records {
+		r.reportPublished(told.Name)
 	}
 	return err
 }

@@ -41,6 +41,11 @@ type Config struct {
 	// Methods returns additional methods for a peer's bootstrap capability. It must not block. nil means none.
 	Methods func(peer transport.VatID) []server.Method
 
+	// OnPublished is called with the record of a live name after this node has published it, or a member has sent an
+	// update about it. It can be called concurrently, and repeatedly for one record. The publisher waits for it. nil means
+	// no callback.
+	OnPublished func(Record)
+
 	// Logger logs each name that is published, lost or withdrawn. nil means slog.Default.
 	Logger *slog.Logger
 }

@@ -28,7 +28,7 @@ func newSavedCommand() *cobra.Command {
 	}
 	group(cmd)
 	cmd.AddCommand(newSavedListCommand(), newSavedRevokeCommand(), newSavedKeysCommand(), newSavedShowCommand(), newSavedReplaceCommand(),
-		newSavedExportCommand(), newSavedImportCommand(), newSavedRemoveKindCommand(), newSavedEraseCommand())
+		newSavedExportCommand(), newSavedImportCommand(), newSavedRemoveKindCommand(), newSavedEraseCommand(), newSavedForgetOwnerCommand())
 	return cmd
 }
 
@@ -91,6 +91,27 @@ If the object has no stored state, the command still erases its events and links
 		wasAbsent := x.isAbsent(ctx)
 		return orMissing(!wasAbsent, saved.Erase(ctx, q, kind, key), &notFound{fmt.Sprintf(
 			"%q has no stored state: check the key. Any events and links under it are erased", args[0])})
+	})
+}
+
+func newSavedForgetOwnerCommand() *cobra.Command {
+	return newQuickQuery(&cobra.Command{
+		Use:   "forget-owner KIND",
+		Short: "Let another node serve a file-backed kind",
+		Long: `Members remember which node stores a kind in its objects.db, and no other node may serve the kind while that node is
+down. This command makes them forget the owner, so the next node that serves the kind does so from its own file, even
+if that is empty. No data is moved or deleted. Run it on any member, after the owner has stopped serving the kind.`,
+		Example: "  vatnode saved forget-owner room --data data/two",
+	}, func(ctx context.Context, q *query, args []string) error {
+		found, name, id, err := q.node.ForgetOwner(ctx, args[0])
+		if err != nil {
+			return explain(err, "the node runs a version without this command: use another member")
+		}
+		if !found {
+			return &notFound{fmt.Sprintf("no running member knows an owner of the kind %q", args[0])}
+		}
+		fmt.Fprintf(q.log, "vatnode: node %s (%s) no longer owns the kind %q\n", visible(name), id, args[0])
+		return nil
 	})
 }
 

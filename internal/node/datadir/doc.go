@@ -5,6 +5,7 @@
 //	lock        locked while the node runs
 //	contacts    gossip addresses of members, for the next start
 //	expulsions  the result of cluster.Node.Decisions
+//	owners      the nodes that own file-backed kinds: see package owners
 //
 // Package saved adds saved.db and objects.db, and package control a socket.
 //

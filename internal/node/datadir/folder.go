@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 
@@ -23,7 +24,22 @@ const (
 	keyName        = "key.pem"
 	contactsName   = "contacts"
 	expulsionsName = "expulsions"
+	ownersName     = "owners"
+	objectsName    = "objects.db" // written by package saved
+	referencesName = "saved.db"   // written by package saved
 )
+
+// Contains reports whether path is in a data directory, and has the name of a node's file or one of otherNames. The file needn't exist.
+func Contains(path string, otherNames ...string) bool {
+	folder, name := filepath.Split(path) // Unlike Dir, Split keeps a ".." that follows a link.
+	has := func(name string) bool {
+		_, err := os.Lstat(folder + name)
+		return err == nil
+	}
+	isName := func(own string) bool { return strings.EqualFold(own, name) } // Some file systems ignore case.
+	own := append([]string{lockName, epochName, keyName, contactsName, expulsionsName, ownersName, objectsName, referencesName}, otherNames...)
+	return slices.ContainsFunc(own, isName) && (has(keyName) && has(lockName) || has(objectsName) || has(referencesName))
+}
 
 // A Folder is a locked data folder. The lock ends with the process, even after a crash.
 type Folder struct {
@@ -55,7 +71,7 @@ func Open(path string, isLoose bool) (*Folder, error) {
 		return nil, setting.Errorf("{Data} %s: locking it: %w", path, err)
 	}
 	strict.Reclaim(lock)
-	for _, name := range []string{epochName, contactsName, expulsionsName} {
+	for _, name := range []string{epochName, contactsName, expulsionsName, ownersName} {
 		reclaim(filepath.Join(path, name))
 	}
 	return &Folder{path, lock}, nil

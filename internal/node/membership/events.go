@@ -14,6 +14,7 @@ func (m *Membership) onJoin(id transport.VatID) {
 		m.cfg.Logger.Info("member joined", "member", m.called(id), "id", string(id))
 	}
 	m.names.Joined(id)
+	m.cfg.Joined(id)
 }
 
 func (m *Membership) onFailed(id transport.VatID, reason string) {

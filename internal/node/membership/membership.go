@@ -28,6 +28,7 @@ type Config struct {
 	Access  datadir.Access
 	Lists   datadir.Lists
 	Setting func(field string) string // returns what operators call a field of vatwork.Config
+	Joined  func(transport.VatID)     // is called when a member joins; must not wait for the vat
 }
 
 // A Membership connects a node to its cluster.

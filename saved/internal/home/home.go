@@ -16,6 +16,7 @@ import (
 	"github.com/vatwork/vatwork/cluster"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/internal/machine"
+	"github.com/vatwork/vatwork/internal/node/owners"
 	"github.com/vatwork/vatwork/internal/osutil"
 	"github.com/vatwork/vatwork/saved/database"
 	"github.com/vatwork/vatwork/saved/internal/storage"
@@ -26,20 +27,25 @@ import (
 // A File has the objects by key of one node, and the homes of kinds.
 type File struct {
 	database.Database
-	node  *vatwork.Node
-	log   *slog.Logger
-	kinds []string // that the node serves
+	node   *vatwork.Node
+	owners *owners.Table
+	log    *slog.Logger
+	kinds  []string // that the node serves
 
 	leaving sync.Once // see Watch
 }
 
 // Open opens the file of a node. It returns an error unless the node is the home of all given kinds, or can become it.
 func Open(ctx context.Context, node *vatwork.Node, log *slog.Logger, kinds []string) (*File, error) {
+	table := owners.Of(node.Vat())
+	if table == nil {
+		return nil, vatwork.ErrClosed
+	}
 	db, err := storage.OpenFile(pathOf(node))
 	if err != nil {
 		return nil, err
 	}
-	f := &File{Database: db, node: node, log: log, kinds: kinds}
+	f := &File{Database: db, node: node, owners: table, log: log, kinds: kinds}
 	for _, kind := range kinds {
 		if err := f.check(ctx, kind); err != nil {
 			// The advice in err may assume that the file has no objects, so an error about a kind with objects goes first.
@@ -70,14 +76,14 @@ const homes = "h"
 // A home is what a node knows of the home of a kind. It is zero if the node knows nothing.
 type home struct {
 	state homeState
-	ids   []string // of other nodes; see homeState
+	ids   []string // of nodes; see homeState
 }
 
 // A homeState is the first byte of an entry. The ids follow, with spaces between them.
 type homeState byte
 
 const (
-	isHere     homeState = 'h'
+	isHere     homeState = 'h' // The id is that of the node that last served the kind from this file. Earlier versions wrote none.
 	ownedBy    homeState = 'o' // the node with the only id
 	unanswered homeState = 'a' // The nodes with these ids may be the home, and did not answer.
 )
@@ -120,92 +126,98 @@ func (f *File) check(ctx context.Context, kind string) error {
 	var known home
 	if len(value) > 0 {
 		known = parseHome(value)
-	} else if has, err := f.hasObjects(ctx, kind); err != nil {
-		return err
-	} else if has { // Earlier versions have written objects, and no home.
-		known.state = isHere
 	}
-	if known.state == isHere {
-		return f.errIfTwo(ctx, kind)
+	if known.state != isHere {
+		if has, err := f.hasObjects(ctx, kind); err != nil {
+			return err
+		} else if has { // An import or an earlier version has written objects, and no home.
+			known = home{state: isHere}
+		}
 	}
-	now := f.askHome(ctx, kind, known)
-	switch now.state {
-	case ownedBy:
-		return errors.Join(f.errOwner(kind, transport.VatID(now.ids[0])), f.setHome(ctx, kind, now))
-	case unanswered:
+	if known.state == ownedBy { // Any other entry is newer, because this one has no stamp.
+		f.owners.Merge(owners.Entry{Kind: kind, Owner: known.ids[0], Name: f.node.Member().NameOf(transport.VatID(known.ids[0]))})
+	}
+	silent := f.askMembers(ctx, kind, f.membersToAsk(known))
+	owner, isOwned := f.owners.Owner(kind)
+	isOwned = isOwned && owner.Owner != string(f.node.Vat().ID())
+	switch {
+	case known.state == isHere:
+		if err := f.errIfTwo(ctx, kind); err != nil {
+			return err
+		}
+		// A file may have moved here from the owner. If it names another node, then the owner has taken over since it was written.
+		if isOwned && len(known.ids) > 0 && known.ids[0] != owner.Owner {
+			return fmt.Errorf("saved: node %s (%s) has taken over the kind %q since it was last served from this node's file, and may have newer objects. "+
+				"To use this node's objects anyway, run %s", owner.Name, owner.Owner, kind, forgetCommand(kind))
+		}
+	case isOwned:
+		return errors.Join(errOwner(kind, owner.Name, owner.Owner), f.setHome(ctx, kind, home{ownedBy, []string{owner.Owner}}))
+	case len(silent) > 0:
 		var nodes []string
-		for _, id := range now.ids {
+		for _, id := range silent {
 			nodes = append(nodes, f.node.Member().NameOf(transport.VatID(id))+" ("+id+")")
 		}
 		return errors.Join(fmt.Errorf("saved: the kind %q may have objects in the file of a node that does not answer: %s. Start the kind again when these nodes answer, "+
-			"or run \"vatnode expel\" for those that are gone for good", kind, strings.Join(nodes, ", ")), f.setHome(ctx, kind, now))
+			"or run \"vatnode expel\" for those that are gone for good", kind, strings.Join(nodes, ", ")), f.setHome(ctx, kind, home{unanswered, silent}))
 	}
 	return nil
 }
 
-func (f *File) errOwner(kind string, owner transport.VatID) error {
-	return fmt.Errorf("saved: another node serves the kind %q from its file: %s (%s). To share its objects, give both the same ServeOptions.Shared. To move them, "+
-		"stop both nodes, and move objects.db to the one that has no objects yet. If the other node is gone for good, run \"vatnode expel\" for it",
-		kind, f.node.Member().NameOf(owner), owner)
+func forgetCommand(kind string) string {
+	return `"vatnode saved forget-owner ` + kind + `" on a running member`
 }
 
-// askHome asks all other members for the home of a kind, unless the home is known. It returns a zero home if there is none.
-func (f *File) askHome(ctx context.Context, kind string, known home) home {
+func errOwner(kind, name, id string) error {
+	return fmt.Errorf("saved: another node serves the kind %q from its file, or is expected to return: %s (%s). To share its objects, give both the same "+
+		"ServeOptions.Shared. To move them, stop both nodes, and move objects.db to the one that has no objects yet. To serve the kind here without them, run %s",
+		kind, name, id, forgetCommand(kind))
+}
+
+// membersToAsk returns the members that may know the home of a kind. The home itself doesn't wait for failed members.
+func (f *File) membersToAsk(known home) map[transport.VatID]cluster.Member {
 	members := map[transport.VatID]cluster.Member{}
-	for _, id := range known.ids {
-		members[transport.VatID(id)] = cluster.Member{State: cluster.Failed} // The cluster may not know it any more.
+	if known.state == unanswered {
+		for _, id := range known.ids {
+			members[transport.VatID(id)] = cluster.Member{State: cluster.Failed} // The cluster may not know it any more.
+		}
 	}
 	for _, m := range f.node.Member().Members() {
-		members[m.ID] = m
+		if members[m.ID] = m; m.State != cluster.Alive && (m.State != cluster.Failed || known.state == isHere) {
+			delete(members, m.ID)
+		}
 	}
 	for _, x := range f.node.Member().Expelled() {
 		delete(members, x.ID)
 	}
-	if known.state == ownedBy {
-		if _, isMember := members[transport.VatID(known.ids[0])]; isMember {
-			return known
-		}
-	}
-	answers, silent := f.askMembers(ctx, kind, members)
-	return decideHome(f.node.Vat().ID(), members, answers, silent)
+	return members
 }
 
-// askMembers returns what members know about the name of a kind, and the ids of those that did not answer, and may still run.
-func (f *File) askMembers(ctx context.Context, kind string, members map[transport.VatID]cluster.Member) (answers []names.Record, silent []string) {
+// askMembers adds what members know about the owner of a kind to the node's table. It returns the ids of those that did not answer, and may still run.
+func (f *File) askMembers(ctx context.Context, kind string, members map[transport.VatID]cluster.Member) (silent []string) {
 	ctx, cancel := context.WithTimeout(ctx, names.Patience)
 	defer cancel()
-	var mu sync.Mutex // guards the results
+	var mu sync.Mutex // guards silent
 	var asking sync.WaitGroup
 	for id, m := range members {
-		if m.State != cluster.Alive && m.State != cluster.Failed {
-			continue
-		}
 		asking.Go(func() {
+			// Earlier versions have no table, but keep the name of a failed node for a while.
 			r, err := f.publisher(ctx, id, kind)
-			isSilent := err != nil && !hasEnded(ctx, f.node.Logger(), m.Addresses)
-			mu.Lock()
-			defer mu.Unlock()
-			if answers = append(answers, r); isSilent {
+			if err == nil {
+				err = f.owners.Ask(ctx, id)
+			}
+			if r.State != names.Absent && r.Role == names.Sole {
+				f.owners.Merge(owners.Entry{Kind: kind, Owner: string(r.Holder), Name: r.HolderName, Stamp: r.Stamp})
+			}
+			if err != nil && !hasEnded(ctx, f.node.Logger(), m.Addresses) {
+				mu.Lock()
+				defer mu.Unlock()
 				silent = append(silent, string(id))
 			}
 		})
 	}
 	asking.Wait()
-	return answers, silent
-}
-
-// decideHome returns the home of a kind, or a zero home if there is none. A name whose host is gone still counts: the host may come back.
-func decideHome(own transport.VatID, members map[transport.VatID]cluster.Member, answers []names.Record, silent []string) home {
-	for _, r := range answers {
-		if _, isMember := members[r.Holder]; isMember && r.Holder != own && r.State != names.Absent && r.Role == names.Sole {
-			return home{ownedBy, []string{string(r.Holder)}}
-		}
-	}
-	if len(silent) == 0 {
-		return home{}
-	}
 	slices.Sort(silent)
-	return home{unanswered, silent}
+	return silent
 }
 
 // publisher returns what a member knows about the name of a kind.
@@ -240,7 +252,7 @@ func (f *File) Publish(ctx context.Context, kind string, host storeapi.Host) err
 	if err := vatwork.Publish(ctx, f.node, storeapi.GroupName(kind), host); err != nil {
 		return errors.Join(err, f.errIfTwo(ctx, kind))
 	}
-	return f.setHome(ctx, kind, home{state: isHere})
+	return f.setHome(ctx, kind, home{isHere, []string{string(f.node.Vat().ID())}})
 }
 
 // Watch calls leave if another node has published the name of a kind before. It returns after that, or when ctx ends.
@@ -258,7 +270,7 @@ func (f *File) Watch(ctx context.Context, kind string, leave func()) {
 	}
 }
 
-const remedyTwoHomes = "Both files stay as they are. To use the objects of this node, stop the other one, and move its objects.db away. " +
+const remedyTwoHomes = "Both files stay as they are. To use the objects of this node, stop the other one, and run \"vatnode saved forget-owner\". " +
 	"To read them, start this node with another Config.Cluster"
 
 // logOther says that another node has published the name of a kind before.
@@ -275,7 +287,7 @@ func (f *File) errIfTwo(ctx context.Context, kind string) error {
 		return nil
 	}
 	if has, err := f.hasObjects(ctx, kind); err == nil && !has {
-		return errors.Join(f.errOwner(kind, other), f.setHome(ctx, kind, home{ownedBy, []string{string(other)}}))
+		return errors.Join(errOwner(kind, f.node.Member().NameOf(other), string(other)), f.setHome(ctx, kind, home{ownedBy, []string{string(other)}}))
 	}
 	return fmt.Errorf("saved: two nodes have objects of the kind %q in their files: this one, and %s (%s), whose objects are in use. %s",
 		kind, f.node.Member().NameOf(other), other, remedyTwoHomes)
