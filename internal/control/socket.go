@@ -16,6 +16,7 @@ import (
 	"capnproto.org/go/capnp/v3/exc"
 
 	"github.com/vatwork/vatwork/internal/machine"
+	"github.com/vatwork/vatwork/internal/node/datadir"
 	"github.com/vatwork/vatwork/internal/osutil"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
@@ -23,6 +24,9 @@ import (
 
 // socketName is the name of the socket in the data folder.
 const socketName = "control.sock"
+
+// IsNodeFile reports whether path is where a node keeps its socket or one of its files.
+func IsNodeFile(path string) bool { return datadir.Contains(path, socketName) }
 
 // Listen opens the control socket of the data folder, with mode 0600. It removes the socket of an
 // earlier run. The caller must hold the lock of the folder.

@@ -1,7 +1,6 @@
 package command
 
 import (
-	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -10,7 +9,6 @@ import (
 	"log/slog"
 	"maps"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -21,7 +19,6 @@ import (
 
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/internal/control"
-	"github.com/vatwork/vatwork/internal/osutil"
 	"github.com/vatwork/vatwork/saved/archive"
 	"github.com/vatwork/vatwork/saved/database"
 	"github.com/vatwork/vatwork/saved/postgres"
@@ -144,8 +141,8 @@ func newSavedExportCommand() *cobra.Command {
 		Use:   "export FILE",
 		Short: "Write a snapshot of a store to a file",
 		Long: `Writes a consistent snapshot of all durable objects, with their entries, reminders and events, and all saved references
-to FILE, or to standard output if FILE is -. Nodes keep running. FILE is replaced only if the export succeeds. The
-export contains the store's secrets, so protect it accordingly.`,
+to FILE, or to standard output if FILE is -. Nodes keep running. An existing FILE is replaced only if it is an
+earlier export and the new one succeeds. The export contains the store's secrets, so protect it accordingly.`,
 		Example: "  vatnode saved export rooms.export --data data/one",
 	}, func(ctx context.Context, store database.Archive, path string) error {
 		var s archive.Summary
@@ -155,7 +152,13 @@ export contains the store's secrets, so protect it accordingly.`,
 			}
 			return err
 		}
-		if err := writeOutput(path, x.out, export); err != nil {
+		var err error
+		if path == "-" {
+			err = export(x.out)
+		} else {
+			err = exportOutput.replace(path, export)
+		}
+		if err != nil {
 			return err
 		}
 		x.summarize("exported", s)
@@ -185,28 +188,6 @@ func (x *storeCommand) warnOfOtherStores(ctx context.Context, s archive.Summary)
 				visible(r.HolderName), what)
 		}
 	}
-}
-
-// writeOutput replaces a file once write has succeeded and the bytes are on disk.
-func writeOutput(path string, stdout io.Writer, write func(io.Writer) error) error {
-	if path == "-" {
-		return write(stdout)
-	}
-	if info, err := os.Lstat(path); err == nil && !info.Mode().IsRegular() {
-		return fmt.Errorf("%s is not a regular file: give the name of one, or - for standard output", path)
-	}
-	f, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".*.tmp")
-	if err != nil { // Its text has a temporary name that means nothing to the user.
-		return fmt.Errorf("cannot create a file in %s: %w", filepath.Dir(path), cmp.Or(errors.Unwrap(err), err))
-	}
-	defer os.Remove(f.Name())
-	if err = osutil.MakePrivate(f.Name()); err == nil {
-		err = write(f)
-	}
-	if err := cmp.Or(err, f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	return cmp.Or(os.Rename(f.Name(), path), osutil.SyncFolder(filepath.Dir(path)))
 }
 
 func newSavedImportCommand() *cobra.Command {

@@ -24,7 +24,7 @@ checks the outcome.`,
 				return fmt.Errorf("--hold is %v: want a duration from 0 to %v", opts.Hold, demo.MaxHold)
 			}
 			if cmd.Flags().Changed("trace") {
-				file, err := os.Create(tracePath)
+				file, err := traceOutput.create(tracePath)
 				if err != nil {
 					return fmt.Errorf("--trace: %w", err)
 				}

@@ -26,6 +26,9 @@ func runDemo(t *testing.T, flags ...string) (text []byte, stdout, stderr string)
 	if code != exitOK {
 		t.Fatalf("exit code %d\n%s\n%s\n%s", code, out, errs, text)
 	}
+	if err := traceOutput.check(file); err != nil {
+		t.Errorf("another run can't replace the trace: %v", err)
+	}
 	return text, out.String(), errs.String()
 }
 

@@ -2,6 +2,7 @@ package command
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -12,8 +13,10 @@ import (
 	"github.com/vatwork/vatwork/cmd/node/internal/soak"
 )
 
+const soakTitle = "# A soak test\n"
+
 // soakHeading begins the report.
-const soakHeading = "# A soak test\n\nWritten by `vatnode soak --for %v --every %v --workers %d --report FILE`.\n\n" +
+const soakHeading = soakTitle + "\nWritten by `vatnode soak --for %v --every %v --workers %d --report FILE`.\n\n" +
 	"The calls of a killed process were counted just before it was killed, so the last ones are missing.\n\n"
 
 func newSoakCommand() *cobra.Command {
@@ -43,14 +46,23 @@ Windows can't pause processes, so connections stall more often there instead.`,
 }
 
 func runSoak(ctx context.Context, o soak.Options, file string, out, log io.Writer) error {
+	if file != "" {
+		if err := reportOutput.check(file); err != nil { // Fail before a long test, not after it.
+			return err
+		}
+	}
 	o.Log = log
 	result, err := soak.Run(ctx, o)
 	if err != nil {
 		return err
 	}
 	if file != "" {
-		heading := fmt.Sprintf(soakHeading, o.For, o.Every, o.Workers)
-		if err := os.WriteFile(file, []byte(heading+result.Markdown()), 0o666); err != nil {
+		f, err := reportOutput.create(file)
+		if err != nil {
+			return err
+		}
+		_, err = fmt.Fprintf(f, soakHeading+"%s", o.For, o.Every, o.Workers, result.Markdown())
+		if err := errors.Join(err, f.Close()); err != nil {
 			return err
 		}
 	}
