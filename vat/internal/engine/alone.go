@@ -17,9 +17,12 @@ func NewAlone() *Engine {
 	return e
 }
 
-// InBubble reports whether the goroutine belongs to a test of package synctest, whose clock begins with the year 2000. Nothing outside of
-// such a test may use its channels.
-func InBubble() bool { return time.Now().Year() < 2010 }
+// InBubble reports whether the goroutine runs in a synctest bubble. Nothing outside of a bubble may use its channels.
+func InBubble() bool { return isFake(time.Now()) }
+
+// isFake reports whether now comes from a bubble's clock, which has no monotonic reading. The date proves nothing: a
+// device without a battery boots in 1970 or 2000.
+func isFake(now time.Time) bool { return now == now.Round(0) }
 
 // IsInBubble reports whether the vat was made in such a test.
 func (e *Engine) IsInBubble() bool { return e.inBubble }
