@@ -82,7 +82,7 @@ func (c *Call) openStream() bool {
 	o, b := c.to.outbox.Load(), &streamBatch{Call: c, done: c.ctx.Done(), count: 1}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.stream = b
+	o.open, o.stream = nil, b
 	c.e.postBatch(b, inFlight)
 	return true
 }

@@ -263,6 +263,7 @@ func (c *Call) dispatch() error {
 	if c.to.beginDetour(); c.openStream() {
 		return nil
 	}
+	defer c.to.seal() // c may have ended by then.
 	host := c.to.host.Load()
 	if c.mode.isAwaited() {
 		c.reader = c.e.ReaderFor(host)

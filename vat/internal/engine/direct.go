@@ -111,10 +111,7 @@ func newSettledRef(e *Engine, d graph.Destination) *Ref {
 }
 
 // beginDetour counts a call that is about to go through the loop.
-func (r *Ref) beginDetour() {
-	r.detours.Add(1)
-	r.outbox.Load().seal()
-}
+func (r *Ref) beginDetour() { r.detours.Add(1) }
 
 // endDetour is called in the turn that has put such a call on the reference.
 func (r *Ref) endDetour() {

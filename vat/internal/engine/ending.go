@@ -97,6 +97,7 @@ func (c *Call) endMethod(m *Incoming) error {
 		to.endDetour()
 		m.releaseObject()
 	}, GiveUp: m.call.Results.Fail})
+	to.seal()
 	if c.mode == calledBack {
 		c.callback()
 	}

@@ -191,10 +191,10 @@ type outbox struct {
 	route       graph.Destination // the latest import that was asked whether it takes batches; not held
 	isRouteFast bool              // it does
 
-	mu        sync.Mutex // guards what follows
-	open      *remoteBatch
-	stream    *streamBatch // open, like open
-	lastBytes int          // of the previous batch
+	mu        sync.Mutex   // guards what follows
+	open      *remoteBatch // At most one batch is open: the reference's latest event.
+	stream    *streamBatch
+	lastBytes int // of the previous batch
 }
 
 // needOutbox returns the outbox of r, whose calls go through e.
@@ -219,9 +219,10 @@ func (o *outbox) findPeer(d graph.Destination) {
 	o.peer.Store(session.NextHostOf(session.Behind(d, nil)))
 }
 
-// seal keeps later messages from joining the open batch, and so from overtaking a call that follows it. o may be nil.
-func (o *outbox) seal() {
-	if o != nil {
+// seal closes the open batch of r, because a message that joined it would overtake a call that was just queued. It must
+// be called after the call is in the loop's queue: until then, another goroutine can open a batch ahead of the call.
+func (r *Ref) seal() {
+	if o := r.outbox.Load(); o != nil {
 		o.mu.Lock()
 		defer o.mu.Unlock()
 		o.open, o.stream = nil, nil
@@ -258,7 +259,7 @@ func (c *Call) postRemote(o *outbox, segment []byte) error {
 	defer o.mu.Unlock()
 	b.messages = make(messages, 0, o.lastBytes)
 	b.add(c.method, segment)
-	o.open = b
+	o.open, o.stream = b, nil
 	c.e.postBatch(b, o.credit.inFlight()/batchCredit)
 	return nil
 }
