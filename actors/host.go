@@ -53,7 +53,7 @@ type Host struct {
 	process    process
 	supervisor *Supervisor
 	pid        *actor.PID
-	produce    func() ([]server.Method, func())
+	produce    func() ([]server.Method, func()) // guarded by mu; nil once the actor has stopped
 	settings   *settings
 	owner      Owner
 

@@ -94,7 +94,13 @@ func (x *Instance) construct(failed func(reason any)) {
 			failed(reason)
 		}
 	}()
-	methods, shutdown := h.produce()
+	h.mu.Lock()
+	produce := h.produce
+	h.mu.Unlock()
+	if hasReturned = produce == nil; hasReturned { // The actor has stopped meanwhile.
+		return
+	}
+	methods, shutdown := produce()
 	hasReturned = true
 
 	h.mu.Lock()
@@ -255,7 +261,9 @@ func (h *Host) finish() {
 	h.terminate()
 	h.supervisor.remove(h)
 	h.mu.Lock()
-	h.state = stopped
+	// The constructor's closure can lead to a reference to this actor. The garbage collector would never free that
+	// cycle, because references have finalizers.
+	h.state, h.produce = stopped, nil
 	x := h.extras
 	if x.stopped != nil {
 		close(x.stopped)

@@ -30,7 +30,7 @@ func SpawnPool[C ref.Kind, S any](parent Parent, size int, methods func([]server
 	case construct == nil:
 		return x, errors.New("vat: SpawnPool: construct is nil: give it a function that makes a worker")
 	}
-	p := &pool[S]{size: size, worker: producer[S]{methods: methods, construct: construct}, opts: opts}
+	p := &pool[S]{owner: new(owner), size: size, worker: producer[S]{methods: methods, construct: construct}, opts: opts}
 	cfg, err := configure(p.instance, opts)
 	if err != nil {
 		return x, err
@@ -48,7 +48,7 @@ func SpawnPool[C ref.Kind, S any](parent Parent, size int, methods func([]server
 
 // A pool makes the instances of a pool's actor.
 type pool[S any] struct {
-	owner
+	*owner
 	size    int
 	worker  producer[S] // is copied for each worker
 	opts    []SpawnOption

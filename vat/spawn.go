@@ -108,7 +108,7 @@ func Spawn[C ref.Kind, S any](v *Vat, methods func([]server.Method, S) []server.
 
 // A producer makes the instances of one actor, with either construct or produce.
 type producer[S any] struct {
-	owner
+	*owner      // outlives the actor, so it must not keep the producer in memory
 	methods     func([]server.Method, S) []server.Method
 	construct   func(context.Context, Actor) (S, error)
 	produce     func() S
@@ -124,7 +124,7 @@ func (p *producer[S]) spawn(parent Parent, opts []SpawnOption) (*engine.Ref, err
 	if err != nil {
 		return nil, err
 	}
-	p.withoutCall, cfg.CancelsOnFailure = cfg.WithoutCall, p.construct != nil
+	p.owner, p.withoutCall, cfg.CancelsOnFailure = new(owner), cfg.WithoutCall, p.construct != nil
 	if err := p.register(parent, cfg); err != nil {
 		return nil, err
 	}
