@@ -6,79 +6,151 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
 
-// unlucky is a package that fails in some way until it has run as often as the file tries has bytes, and a test that has to run
-// whenever the package does not finish.
+// unlucky is a package whose tests fail in their first runs. The environment says which, how often, and how. Each run of
+// a test adds a byte to a file with its name.
 const unlucky = `package unlucky
 
 import (
+	"fmt"
 	"os"
+	"os/exec"
+	"strings"
 	"testing"
 	"time"
 )
 
-// fails reports whether this is one of the first runs, which fail.
-func fails() bool {
-	left, _ := os.ReadFile("tries")
-	if len(left) == 0 {
-		return false
+func try(t *testing.T) {
+	runs, _ := os.ReadFile(t.Name())
+	os.WriteFile(t.Name(), append(runs, 'x'), 0o600)
+	if len(runs) >= strings.Count(os.Getenv("FAILING"), t.Name()) {
+		return
 	}
-	os.WriteFile("tries", left[1:], 0o600)
-	return true
+	switch os.Getenv("FAILURE") {
+	case "panic":
+		panic("no luck")
+	case "time-out":
+		time.Sleep(time.Hour)
+	case "race":
+		fmt.Println("WARNING: DATA RACE")
+	}
+	t.Error("no luck")
 }
 
-func TestUnlucky(t *testing.T) {
-	t.Run("needed", func(t *testing.T) {})
-	t.Run("part", func(t *testing.T) {
-		if fails() {
-			FAILURE
-		}
-	})
-}
+type program struct{}
 
-func TestNext(t *testing.T) { time.Sleep(time.Millisecond); os.WriteFile("next", nil, 0o600) }
+func (program) start() { exec.Command("true").Run() }
+
+type goroutine struct{}
+
+func (goroutine) start() { exec.LookPath("true") }
+
+var startProgram = func() { program{}.start() }
+
+func TestProcess(t *testing.T) { startProgram(); try(t) }
+
+func TestPlain(t *testing.T) { goroutine{}.start(); try(t) }
+
+func TestMain(m *testing.M) {
+	if code := m.Run(); code != 0 || os.Getenv("FAILURE") == "leak" {
+		os.Exit(1)
+	}
+}
 `
 
-// TestFailedByChance shows which failures stop a run, and which are named at its end.
+// TestFailedByChance shows which failures .ci/test forgives: a single one, of a test that starts a process.
 func TestFailedByChance(t *testing.T) {
+	folder := t.TempDir()
+	for name, text := range map[string]string{"go.mod": "module unlucky\n", "unlucky_test.go": unlucky} {
+		if err := os.WriteFile(filepath.Join(folder, name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
 	for _, c := range []struct {
-		name, failure string
-		tries         int
-		want          string // how the last line begins, and "" if the run fails
+		name, failing, env string
+		runs               [2]int // of TestProcess and TestPlain
+		passes             bool
 	}{
-		{"twice", `t.Error("no luck")`, 2, "failed by chance: unlucky TestUnlucky"},
-		{"three times", `t.Error("no luck")`, 3, ""},
-		{"panic", `panic("no luck")`, 1, "failed by chance: unlucky"},
-		{"time-out", `time.Sleep(time.Hour)`, 1, "failed by chance: unlucky"},
-		{"does not build", `nonsense`, 0, ""},
+		{"once", "TestProcess", "", [2]int{2, 1}, true},
+		{"twice", "TestProcess TestProcess", "", [2]int{2, 1}, false},
+		{"no process", "TestPlain", "", [2]int{1, 1}, false},
+		{"both", "TestProcess TestPlain", "", [2]int{1, 1}, false},
+		{"no reruns", "TestProcess", "NO_RERUNS=1", [2]int{1, 1}, false},
+		{"panic", "TestProcess", "FAILURE=panic", [2]int{1, 0}, false},
+		{"time-out", "TestProcess", "FAILURE=time-out", [2]int{1, 0}, false},
+		{"data race", "TestProcess", "FAILURE=race", [2]int{1, 1}, false},
+		{"TestMain", "", "FAILURE=leak", [2]int{1, 1}, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			t.Parallel()
-			folder := t.TempDir()
-			for name, text := range map[string]string{
-				"go.mod": "module unlucky\n", "tries": strings.Repeat("x", c.tries),
-				"unlucky_test.go": strings.Replace(unlucky, "FAILURE", c.failure, 1),
-			} {
-				if err := os.WriteFile(filepath.Join(folder, name), []byte(text), 0o600); err != nil {
-					t.Fatal(err)
-				}
+			cmd := exec.Command(filepath.Join(repository(t), ".ci", "test"), ".", "-count=1")
+			if c.name == "time-out" {
+				cmd.Args = append(cmd.Args, "-timeout=2s")
 			}
-			cmd := exec.Command(filepath.Join(repository(t), ".ci", "test"), ".", "-timeout", "2s")
-			cmd.Dir, cmd.Env = folder, append(os.Environ(), "GOWORK=off", "PWD="+folder, "FAILED_BY_CHANCE=")
+			cmd.Dir = folder
+			cmd.Env = append(os.Environ(), "GOWORK=off", "PWD="+folder, "FAILED_BY_CHANCE=", "NO_RERUNS=", "FAILING="+c.failing, c.env)
 			out, err := cmd.CombinedOutput()
-			lines := strings.Split(strings.TrimSpace(string(out)), "\n")
-			if last := lines[len(lines)-1]; (err == nil) != (c.want != "") || !strings.HasPrefix(last, c.want) {
-				t.Errorf("%v, want a last line that begins with %q:\n%s", err, c.want, out)
+			isNamed := strings.HasSuffix(string(out), "failed by chance: unlucky TestProcess\n")
+			if (err == nil) != c.passes || isNamed != c.passes {
+				t.Errorf("error %v, want success and a note: %v\n%s", err, c.passes, out)
 			}
-			if c.want == "" {
-				return
-			}
-			if _, err := os.Stat(filepath.Join(folder, "next")); err != nil {
-				t.Errorf("the next test did not run: %v\n%s", err, out)
+			for i, test := range []string{"TestProcess", "TestPlain"} {
+				runs, _ := os.ReadFile(filepath.Join(folder, test)) // missing if the test didn't run
+				if len(runs) != c.runs[i] {
+					t.Errorf("%s ran %d times, want %d:\n%s", test, len(runs), c.runs[i], out)
+				}
+				os.Remove(filepath.Join(folder, test))
 			}
 		})
+	}
+}
+
+// TestProcessTests checks that a database server counts as a process, and that the tests next to it don't.
+func TestProcessTests(t *testing.T) {
+	folder := t.TempDir()
+	const source = `package x_test
+
+import (
+	"testing"
+
+	"` + module + `/internal/testutil/longtests"
+	"` + module + `/internal/testutil/pg"
+)
+
+func TestDatabase(t *testing.T) { t.Run("", func(t *testing.T) { pg.New(t) }) }
+
+func TestLong(t *testing.T) { longtests.Only(t) }
+`
+	if err := os.WriteFile(filepath.Join(folder, "x_test.go"), []byte(source), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	cmd := exec.Command("go", "run", "./internal/testutil/processtests", folder)
+	cmd.Dir = repository(t)
+	if out, err := cmd.CombinedOutput(); err != nil || string(out) != "TestDatabase\n" {
+		t.Errorf("got %q, %v, want only TestDatabase", out, err)
+	}
+}
+
+// TestAllChecksAreListed compares the functions that the script check defines with the checks that it runs.
+func TestAllChecksAreListed(t *testing.T) {
+	script := filepath.Join(repository(t), "check")
+	text, err := os.ReadFile(script)
+	if err != nil {
+		t.Fatal(err)
+	}
+	out, err := exec.Command(script, "-l").Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	var defined []string
+	for _, match := range regexp.MustCompile(`(?m)^\s*(?:function\s+)?check_([^\s(]+)\s*[({]`).FindAllSubmatch(text, -1) {
+		defined = append(defined, string(match[1]))
+	}
+	if listed := strings.Fields(string(out)); len(listed) == 0 || !slices.Equal(listed, defined) {
+		t.Errorf("check lists %q, but defines %q", listed, defined)
 	}
 }
