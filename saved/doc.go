@@ -73,7 +73,8 @@
 //
 // By default, a store is a file on one node. With Options.Shared and package postgres, several nodes serve the same
 // references: one hosts the objects, and another takes over if it fails. Options.OnHost is called when a node becomes
-// the host.
+// the host. A store that closes shuts down its instances before the next node takes over. After a failure, an old
+// instance can briefly outlast the takeover: it gets no new calls and can't write, but other side effects aren't fenced.
 //
 // # Errors
 //

@@ -5,7 +5,9 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"capnproto.org/go/capnp/v3/exc"
 
@@ -109,6 +111,9 @@ func (l *fileLease) Close() error {
 
 // TestTakeOver moves a store back and forth between two nodes. A live reference still works, and a method that runs when its node loses the
 // store fails, because its results may be old.
+//
+// The next owner can't wait for a node that has lost the database, so the old instance may outlast the takeover, and here
+// it always does. It must not get any more calls, and must be shut down before its node asks for the database again.
 func TestTakeOver(t *testing.T) {
 	db := newSharedFile(t)
 	one := serve(t, configure(t, "one"), Options{Shared: db})
@@ -121,15 +126,19 @@ func TestTakeOver(t *testing.T) {
 	wantTitle(t, live, "a")
 	held := restore(t, alice, uri)
 	<-db.asked // by the second node
-	one.onSay = func(context.Context) { db.lose() }
+	var calls atomic.Int32 // at the first node
+	one.onSay = func(context.Context) {
+		if calls.Add(1) == 1 {
+			db.lose()
+		}
+	}
+	overlap, endOverlap := context.WithCancel(t.Context())
+	defer endOverlap()
+	one.onShutdown = func(string) { <-overlap.Done() }
 	if err := say(t.Context(), held, "lost"); !exc.IsType(err, exc.Disconnected) {
 		t.Errorf("a call while the database is lost = %v, want a disconnected exception", err)
 	}
-	(<-two).onSay = func(context.Context) {
-		if one.open.Load() > 0 {
-			t.Error("an object is hosted twice")
-		}
-	}
+	<-two
 	for i, want := range []string{"ab", "abb", "abbb"} {
 		for { // The reference may not know yet that its host has changed.
 			err := say(t.Context(), live, "b")
@@ -141,13 +150,44 @@ func TestTakeOver(t *testing.T) {
 			}
 		}
 		wantTitle(t, live, want)
-		if _, err := read(t.Context(), held); !exc.IsType(err, exc.Disconnected) {
-			t.Errorf("read() at the last host = %v, want a disconnected exception", err)
+		if err := say(t.Context(), held, "stale"); !exc.IsType(err, exc.Disconnected) {
+			t.Errorf("say() at the old instance = %v, want a disconnected exception", err)
+		}
+		if got := calls.Load(); int(got) != i+1 {
+			t.Errorf("round %d: the first node has run %d calls, want %d", i, got, i+1)
 		}
 		if i == 0 {
-			one.onSay = nil
-			db.lose() // Now the first one gets it again, or the second one.
+			if len(db.asked) > 0 {
+				t.Fatal("the first node asked for the database again before its instance was shut down")
+			}
+			endOverlap()
+			if <-db.asked; one.open.Load() != 0 {
+				t.Error("the old instance is still open")
+			}
+			db.lose() // Now the first node gets it again.
 		}
+	}
+}
+
+// TestHandOver closes a store. It keeps the database until its instances are shut down, so the next owner's never overlap them.
+func TestHandOver(t *testing.T) {
+	db := newSharedFile(t)
+	one := serve(t, configure(t, "one"), Options{Shared: db})
+	wantTitle(t, restore(t, one.node, one.save(t, "a")), "a")
+	held := db.now
+	shutDown := make(chan error, 1)
+	one.onShutdown = func(string) {
+		select {
+		case <-held.Lost():
+		case <-time.After(50 * time.Millisecond): // gives a store that doesn't wait the time to show it
+		}
+		shutDown <- held.Err()
+	}
+	if err := one.store.Close(); err != nil || held.Err() == nil {
+		t.Errorf("Close() = %v, and the database has the error %v, want it released", err, held.Err())
+	}
+	if <-shutDown != nil {
+		t.Error("the database was released before the instance was shut down")
 	}
 }
 
