@@ -29,9 +29,12 @@ func mustGet[T any](x T, err error) T {
 }
 
 // until polls until isDone returns true. The timeout of the test binary bounds the wait.
-func until(isDone func() bool) {
-	for !isDone() {
-		time.Sleep(time.Millisecond)
+func until(t *testing.T, isDone func() bool) {
+	t.Helper()
+	for deadline := time.Now().Add(time.Minute); !isDone(); time.Sleep(time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatal("the condition is still false after a minute")
+		}
 	}
 }
 
@@ -166,7 +169,7 @@ func TestIntroducedGuest(t *testing.T) {
 		break
 	}
 
-	until(func() bool { return game.Vat().Tables().Provisions == 0 })
+	until(t, func() bool { return game.Vat().Tables().Provisions == 0 })
 	wantRefusal("its own introduction again", p.send(t, p.replayed()), "withdrawn")
 	wantRefusal("the introduction of another player", other.send(t, p.replayed()), "withdrawn")
 	m, seg := capnp.NewSingleSegmentMessage(nil)
@@ -265,7 +268,7 @@ func TestCallbackGoesDirect(t *testing.T) {
 	}
 	seat := Find[api.Greeter](c, "seat")
 	mustGet(seat.Greet(t.Context(), ""))
-	until(func() bool { return vat.HostOf(game.Vat(), callback) == c.Vat().ID() })
+	until(t, func() bool { return vat.HostOf(game.Vat(), callback) == c.Vat().ID() })
 	if err := lobby.Close(); err != nil {
 		t.Fatal(err)
 	}

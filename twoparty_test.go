@@ -150,9 +150,14 @@ func TestCommandsAreNotEvicted(t *testing.T) {
 	n, _ := start(t, configure(t, "alice", func(c *Config) { c.Limits = vat.Limits{TwoParty: 1} }))
 	command := mustGet(net.Dial("unix", n.control.Addr().String()))
 	defer command.Close()
-	until(func() bool { return strings.Contains(n.Vat().Tree().String(), "session/two-party") })
+	until(t, func() bool { return strings.Contains(n.Vat().Tree().String(), "session/two-party") })
 	v, c := twoPartyClient(t, func(l net.Listener) error { return ServeTwoParty(n, l, greeterSaying("hello")) })
-	if _, err := vat.FromClient[greeting.Greeter](v, c.AddRef()).Greet(t.Context(), ""); err == nil {
-		t.Error("the outsider has taken the place of the command")
+	if _, err := vat.FromClient[greeting.Greeter](v, c.AddRef()).Greet(t.Context(), ""); !strings.Contains(fmt.Sprint(err), "TwoParty") {
+		t.Errorf("the outsider got %v, want a refusal that names the limit", err)
+	}
+	commands := mustGet(v.AttachTwoParty(command))
+	defer commands.Release()
+	if err := expelBy(t.Context(), v, commands); err != nil {
+		t.Errorf("the command has lost its place: %v", err)
 	}
 }

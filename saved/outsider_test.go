@@ -47,11 +47,12 @@ func TestOutsiderCannotErase(t *testing.T) {
 		if _, err := At[chat.Room](client, "room", "plans").Say(ctx, "b"); !errors.Is(err, vat.Forbidden) {
 			t.Errorf("Say() = %v, want %v", err, vat.Forbidden)
 		}
-		for _, err := range Follow(ctx, client, "room", "") {
-			if !errors.Is(err, vat.Forbidden) {
-				t.Errorf("Follow() = %v, want %v", err, vat.Forbidden)
-			}
+		var refusal error
+		for _, refusal = range Follow(ctx, client, "room", "") {
 			break
+		}
+		if !errors.Is(refusal, vat.Forbidden) {
+			t.Errorf("Follow() = %v, want %v", refusal, vat.Forbidden)
 		}
 		for _, name := range []string{storeapi.AnyLinksName, storeapi.LinksName(storeapi.StorePrefix + strings.Repeat("A", 43))} {
 			if _, err := vatwork.Lookup[storeapi.Links](ctx, client, name); !strings.Contains(fmt.Sprint(err), "only members") {

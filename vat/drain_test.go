@@ -103,17 +103,23 @@ func TestShutdownWaitsForMessagesAfterGo(t *testing.T) {
 // TestReleasedReceiverIsFreed checks that a vat doesn't keep a plain object in memory for the sake of its shutdown.
 func TestReleasedReceiverIsFreed(t *testing.T) {
 	onStage(t, func(tr *troupe) {
+		var ran atomic.Bool
 		state := func() weak.Pointer[[64]byte] {
 			state := new([64]byte)
-			x := ticker.SubscriberFunc(func(context.Context, uint32) error { state[0]++; return nil })
+			x := ticker.SubscriberFunc(func(context.Context, uint32) error { state[0]++; ran.Store(true); return nil })
 			defer x.Release()
 			vat.ToClient(tr.vat, x).Release()
-			_ = x.Update(vat.OneWay(tr.Context()), 0)
+			if err := x.Update(vat.OneWay(tr.Context()), 0); err != nil {
+				t.Error(err)
+			}
 			return weak.Make(state)
 		}()
 		for i := 0; i < 10 && state.Value() != nil; i++ {
 			time.Sleep(time.Second)
 			runtime.GC()
+		}
+		if !ran.Load() {
+			t.Error("the message didn't run, so the vat had no reason to track the object")
 		}
 		if state.Value() != nil {
 			t.Error("the object is still in memory")

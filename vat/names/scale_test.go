@@ -2,7 +2,11 @@ package names
 
 import (
 	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
 	"runtime"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -165,8 +169,11 @@ func TestGoneForHold(t *testing.T) {
 	})
 }
 
-// News of one name cost the same, however many names the member has.
-func TestMergeCostIsConstant(t *testing.T) {
+// mergedNames is the number of names that TestMergeAllocationIsConstant publishes, one at a time.
+const mergedNames = 2200
+
+// News of one name allocate the same, however many names the member has.
+func TestMergeAllocationIsConstant(t *testing.T) {
 	x := tables("a", "b")
 	next := 0
 	publish := func(n int) (bytes uint64) {
@@ -184,9 +191,38 @@ func TestMergeCostIsConstant(t *testing.T) {
 		return after.TotalAlloc - before.TotalAlloc
 	}
 	first := publish(200)
-	publish(1800)
+	publish(mergedNames - 400)
 	if last := publish(200); last > 2*first {
 		t.Errorf("the first 200 names allocated %d bytes, and the last ones %d", first, last)
+	}
+}
+
+// TestMergeDoesNotScan runs the test above with coverage counters, because a scan of all names needn't allocate. With
+// one, some statement would run about a thousand times per name.
+func TestMergeDoesNotScan(t *testing.T) {
+	profile := filepath.Join(t.TempDir(), "profile")
+	cmd := exec.Command("go", "test", "-run=^TestMergeAllocationIsConstant$", "-count=1", "-covermode=count", "-coverprofile="+profile)
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	text, err := os.ReadFile(profile)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var hottest string
+	var most int
+	for _, line := range strings.Split(strings.TrimSpace(string(text)), "\n")[1:] { // The first line has the mode.
+		var block string
+		var statements, runs int
+		if _, err := fmt.Sscan(line, &block, &statements, &runs); err != nil {
+			t.Fatalf("%q: %v", line, err)
+		}
+		if runs > most {
+			hottest, most = block, runs
+		}
+	}
+	if most < mergedNames || most > 10*mergedNames {
+		t.Errorf("%s ran %d times for %d names, want 1 to 10 times per name", hottest, most, mergedNames)
 	}
 }
 

@@ -279,6 +279,7 @@ func TestInterruptedImport(t *testing.T) {
 	load := func(to database.Archive) error { _, err := archive.Import(t.Context(), to, export, o); return err }
 	remove := func(to database.Archive) error { _, err := archive.RemoveKind(t.Context(), to, "chat", o); return err }
 	results := map[[2]string]bool{}
+	var interruptions [2]int // of the import and of the removal
 	for writes, isDisturbed := 1, true; isDisturbed; writes++ {
 		path, result := shortFolder(t), [2]string{}
 		isDisturbed = false
@@ -291,6 +292,7 @@ func TestInterruptedImport(t *testing.T) {
 			}
 			if err := with(writes); errors.Is(err, errInterrupted) {
 				isDisturbed = true
+				interruptions[i]++
 				if writes == 2 && i == 0 {
 					if _, err := openHouse(t, path, nil); err == nil || !strings.Contains(err.Error(), "has not finished") {
 						t.Errorf("Open() = %v, want a refusal", err)
@@ -308,6 +310,9 @@ func TestInterruptedImport(t *testing.T) {
 			result[i] = exportOf(t, "--data", path)
 		}
 		results[result] = true
+	}
+	if interruptions[0] < 6 || interruptions[1] < 2 {
+		t.Errorf("the import and the removal were interrupted %v times, too few to check the refusals", interruptions)
 	}
 	if len(results) != 1 {
 		t.Errorf("there are %d different results", len(results))

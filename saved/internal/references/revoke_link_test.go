@@ -107,12 +107,17 @@ func TestRevokeWhileOpening(t *testing.T) {
 		<-goOn
 	}, func(context.Context, string) { t.Error("a method began after Revoke") })
 	room, uri := linkTo(t, h)
-	go room.Say(t.Context(), "")
+	said := make(chan error, 1)
+	go func() {
+		_, err := room.Say(t.Context(), "")
+		said <- err
+	}()
 	<-opening
 	if err := h.store.Revoke(t.Context(), uri); err != nil {
 		t.Error(err)
 	}
 	close(goOn)
+	wantGone(t, <-said, "revoked")
 	if _, _, err := linkedRead(t, h); err != nil {
 		t.Error(err)
 	}
