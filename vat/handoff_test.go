@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"capnproto.org/go/capnp/v3"
 
@@ -148,7 +149,12 @@ func (b book) Addresses(id transport.VatID) []string { return b[id] }
 
 // TestForwardOverTLS passes a capability of Carol's from Bob to Alice, and from Alice to Dave. Dave
 // connects to Carol. Alice does not connect to Carol, because she never calls the capability.
-func TestForwardOverTLS(t *testing.T) {
+//
+// She would pick it up in the background if she kept it for a while, so the test needs a clock that stands still. Fake
+// time does, because goroutines that wait for sockets keep it from advancing.
+func TestForwardOverTLS(t *testing.T) { synctest.Test(t, forwardOverTLS) }
+
+func forwardOverTLS(t *testing.T) {
 	names := []string{"alice", "bob", "carol", "dave"}
 	k, known := newKeys(t, names...), book{}
 	vats, probes, locals := map[string]*vat.Vat{}, map[string]*probe{}, map[string]testapi.Probe{}
