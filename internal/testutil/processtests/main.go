@@ -1,5 +1,5 @@
-// Processtests prints the names of a package's tests that start other processes, such as programs, browsers and
-// database servers. Those are the only tests that .ci/test reruns. Run it in the repository's root:
+// Command processtests prints the names of a package's tests that start other processes, such as programs, browsers
+// and database servers. Those are the only tests that .ci/test reruns. Run it in the repository's root:
 //
 //	go run ./internal/testutil/processtests DIRECTORY
 //

@@ -125,7 +125,7 @@ func TestTakeOver(t *testing.T) {
 	defer live.Release()
 	wantTitle(t, live, "a")
 	held := restore(t, alice, uri)
-	<-db.asked // by the second node
+	<-db.asked             // by the second node
 	var calls atomic.Int32 // at the first node
 	one.onSay = func(context.Context) {
 		if calls.Add(1) == 1 {
