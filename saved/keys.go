@@ -148,7 +148,12 @@ func (s *Service) start(ctx context.Context, o ServeOptions, kinds []AnyKind) (e
 		return err
 	}
 	if store != nil {
-		c.CheckData = func(ctx context.Context) error { return archive.CheckComplete(ctx, store, kindNames) }
+		c.CheckData = func(ctx context.Context, member database.Membership) error {
+			if pager, ok := member.(storage.Pager); ok {
+				return archive.CheckComplete(ctx, pager.Paged(), kindNames)
+			}
+			return archive.CheckComplete(ctx, store, kindNames)
+		}
 	}
 	s.service, err = lease.Acquire(ctx, node.Context(), func(ctx context.Context) (*keyed.Service, error) { return keyed.Start(ctx, node.Vat(), c) })
 	if err != nil {

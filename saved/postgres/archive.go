@@ -5,11 +5,13 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"fmt"
 	"iter"
 	"time"
 
 	"github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/saved/database"
+	"github.com/vatwork/vatwork/saved/internal/storage"
 )
 
 var _ database.Archive = (*Database)(nil)
@@ -45,11 +47,7 @@ func (d *Database) snapshot(ctx context.Context, first, last int, yield func(dat
 		})
 		return err
 	}
-	hasTables := false
-	err := d.setUp(ctx, func() (err error) { // This also gets stale connections out of the pool.
-		hasTables, err = d.hasTables(ctx)
-		return err
-	})
+	hasTables, err := d.hasTables(ctx) // This also gets stale connections out of the pool.
 	if err != nil || !hasTables {
 		return err
 	}
@@ -61,15 +59,30 @@ func (d *Database) snapshot(ctx context.Context, first, last int, yield func(dat
 		return cmp.Or(c.exec(ctx, `BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY`),
 			c.queryRow(ctx, `SELECT `+serverColumns).Scan(&s.isReplica, &s.incarnation))
 	})
-	for part, after := first, ""; part <= last && err == nil; {
+	if err != nil && ctx.Err() == nil && isBroken(err) { // PgBouncer closes the connection, and lib/pq drops its message.
+		return fmt.Errorf("starting a transaction: %w: if the address is a pooler in statement mode, give --postgres that of the server", err)
+	} else if err != nil {
+		return explain(err)
+	}
+	return explain(d.readParts(first, last, yield, func(store, after string) (page, error) {
 		var p page
-		f, from := fence{Store: d.storeOf(part), Incarnation: s.incarnation}, after
-		err = step(func(ctx context.Context, c connection) (err error) {
-			p, err = readPage(ctx, c, f, "", from)
+		err := step(func(ctx context.Context, c connection) (err error) {
+			p, err = readPage(ctx, c, fence{Store: store, Incarnation: s.incarnation}, "", after)
 			return err
 		})
 		if err != nil {
-			break
+			return page{}, err // The statement may still be running, and writing to p.
+		}
+		return p, nil
+	}))
+}
+
+// readParts yields the rows of the parts first to last. read returns a store's next page.
+func (d *Database) readParts(first, last int, yield func(database.Row) bool, read func(store, after string) (page, error)) error {
+	for part, after := first, ""; part <= last; {
+		p, err := read(d.storeOf(part), after)
+		if err != nil {
+			return err
 		}
 		for _, e := range p.entries {
 			if after = e.Key; !yield(database.Row{Part: part, Entry: e}) {
@@ -80,14 +93,51 @@ func (d *Database) snapshot(ctx context.Context, first, last int, yield func(dat
 			part, after = part+1, ""
 		}
 	}
-	return explain(err)
+	return nil
 }
 
-func (d *Database) hasTables(ctx context.Context) (bool, error) {
-	return runOn(ctx, d, d.timeout, func(ctx context.Context, c connection) (has bool, err error) {
-		err = c.queryRow(ctx, `SELECT to_regclass('vatwork_entries') IS NOT NULL`).Scan(&has)
-		return has, err
+var _ storage.Pager = (*members)(nil)
+
+// Paged implements storage.Pager.
+func (m *members) Paged() database.Archive { return pagedArchive{m.db} }
+
+// A pagedArchive reads a store without a transaction.
+type pagedArchive struct{ *Database }
+
+func (a pagedArchive) Snapshot(ctx context.Context, first, last int) iter.Seq2[database.Row, error] {
+	read := func(store, after string) (p page, err error) {
+		err = a.setUp(ctx, func() (err error) {
+			p, err = runOn(ctx, a.Database, a.timeout, func(ctx context.Context, c connection) (page, error) {
+				f := fence{Store: store}
+				if err := c.queryRow(ctx, `SELECT `+currentIncarnation).Scan(&f.Incarnation); err != nil {
+					return page{}, err
+				}
+				return readPage(ctx, c, f, "", after)
+			})
+			return err
+		})
+		return p, err
+	}
+	return func(yield func(database.Row, error) bool) {
+		hasTables, err := a.hasTables(ctx)
+		if hasTables {
+			err = a.readParts(first, last, func(r database.Row) bool { return yield(r, nil) }, read)
+		}
+		if err != nil {
+			yield(database.Row{}, err)
+		}
+	}
+}
+
+func (d *Database) hasTables(ctx context.Context) (has bool, err error) {
+	err = d.setUp(ctx, func() (err error) {
+		has, err = runOn(ctx, d, d.timeout, func(ctx context.Context, c connection) (has bool, err error) {
+			err = c.queryRow(ctx, `SELECT to_regclass('vatwork_entries') IS NOT NULL`).Scan(&has)
+			return has, err
+		})
+		return err
 	})
+	return has, err
 }
 
 // Put implements database.Archive. It creates the store if there is none.

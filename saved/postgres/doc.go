@@ -43,8 +43,11 @@
 //
 // # Connection poolers
 //
-// Behind PgBouncer in transaction mode, lib/pq needs no configuration. Other drivers must send each statement together
-// with its arguments, or it may run with another client's arguments:
+// Nodes work behind PgBouncer in any mode. Export, import and remove-kind read in one transaction, so in statement mode
+// they need the server's own address: vatnode saved export FILE --postgres ADDRESS.
+//
+// lib/pq needs no configuration. Other drivers must send each statement together with its arguments, or it may run with
+// another client's arguments:
 //   - For pgx, add default_query_exec_mode=exec to the address.
 //   - For lib/pq wrapped in another driver, such as a tracing driver, add binary_parameters=yes.
 //

@@ -5,21 +5,26 @@ package postgres
 import (
 	"context"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"sync"
 	"syscall"
 	"testing"
 	"time"
 
+	"github.com/vatwork/vatwork/examples/saved/chat"
 	"github.com/vatwork/vatwork/internal/testutil/pg"
 	"github.com/vatwork/vatwork/saved"
+	"github.com/vatwork/vatwork/saved/archive"
+	"github.com/vatwork/vatwork/saved/database"
 )
 
 // startPooler starts PgBouncer in front of the shared server, and returns its address. Each transaction of a client can get a different one of a
-// few server connections.
-func startPooler(t *testing.T) string {
+// few server connections. mode is its pool_mode.
+func startPooler(t *testing.T, mode string) string {
 	t.Helper()
 	program, err := exec.LookPath("pgbouncer")
 	if err != nil {
@@ -46,14 +51,14 @@ func startPooler(t *testing.T) string {
 [databases]
 postgres = host=%s user=vatwork
 [pgbouncer]
-pool_mode = transaction
+pool_mode = %s
 default_pool_size = 3
 auth_type = any
 listen_addr =
 listen_port = 5432
 unix_socket_dir = %s
 logfile = %s/log
-`, running.Folder, folder, folder), 0o644); err != nil {
+`, running.Folder, mode, folder, folder), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	pooler := exec.Command(program, settings)
@@ -82,7 +87,39 @@ logfile = %s/log
 }
 
 // TestPooler uses stores through a pooler.
-func TestPooler(t *testing.T) { useStores(t, startPooler(t)) }
+func TestPooler(t *testing.T) { useStores(t, startPooler(t, "transaction")) }
+
+// TestStatementPooler serves behind a pooler that refuses transactions. The check for an unfinished import still works,
+// and an export says what to do.
+func TestStatementPooler(t *testing.T) {
+	ctx, address := t.Context(), startPooler(t, "statement")
+	useStores(t, address)
+	d := New(openPool(t, address), Options{Store: t.Name(), Takeover: time.Minute})
+	mark := func(value []byte) { // The kind's mark is on the second page.
+		var rows []database.Row
+		for i := range pageSize {
+			rows = append(rows, database.Row{Entry: saved.Entry{Key: fmt.Sprint("!a", i), Value: value}})
+		}
+		if err := d.Put(ctx, append(rows, database.Row{Entry: saved.Entry{Key: "!counter", Value: value}})); err != nil {
+			t.Fatal(err)
+		}
+	}
+	mark([]byte("import 0"))
+	node := startNode(t, "refused")
+	_, err := saved.Serve(ctx, node, saved.ServeOptions{Shared: d}, saved.KindOf("counter", chat.RoomMethods, openCounter))
+	if err == nil || !strings.Contains(err.Error(), "has not finished") {
+		t.Fatalf("Serve() = %v, want that the import has not finished", err)
+	}
+	node.Close()
+	mark(nil)
+	x := serveCounters(t, "one", d)
+	if n, err := saved.At[chat.Room](x.node, "counter", "a").Say(ctx, "hello"); n != 1 || err != nil {
+		t.Errorf("Say() = %d, %v, want 1", n, err)
+	}
+	if _, err := archive.Export(ctx, d, io.Discard, nil); err == nil || !strings.Contains(err.Error(), "--postgres") {
+		t.Errorf("Export() = %v, want an error that says what to do", err)
+	}
+}
 
 // TestSerializable uses stores on a server whose transactions are serializable by default. Transactions can fail then, and must run again.
 func TestSerializable(t *testing.T) {

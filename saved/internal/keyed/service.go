@@ -49,7 +49,7 @@ type Config struct {
 	IsCutOff func() bool                                                   // see slotConfig; may be nil
 	Withdraw func()                                                        // keeps new callers from asking this node
 
-	CheckData func(context.Context) error // refuses the database before the node takes slots; may be nil
+	CheckData func(context.Context, database.Membership) error // refuses the database before the node takes slots; may be nil
 }
 
 // A Service serves objects by key at one node.
@@ -80,7 +80,7 @@ func Start(ctx context.Context, v *vat.Vat, c Config) (*Service, error) {
 		return nil, err
 	}
 	if c.CheckData != nil {
-		if err := c.CheckData(ctx); err != nil {
+		if err := c.CheckData(ctx, member); err != nil {
 			return nil, errors.Join(fmt.Errorf("saved: %w", err), member.Close())
 		}
 	}
