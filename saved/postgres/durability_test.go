@@ -90,15 +90,22 @@ func wantLost(t *testing.T, h saved.Held) {
 // TestDatabaseGoesBack takes acknowledged writes away from running holders. No renewal is lost with them, and none
 // happens before their next statements. They must not continue from memory.
 func TestDatabaseGoesBack(t *testing.T) {
-	t.Run("pg_restore", func(t *testing.T) {
-		pool, dump := inSchema(t, "restored", ""), filepath.Join(running.Folder, "dump")
-		do := func(program string, args ...string) {
-			if err := running.Run(program, append(args, "-n", "restored", "-d", running.Address())...); err != nil {
-				t.Fatal(err)
+	for schema, only := range map[string][]string{"restored": {"-n", "restored"}, "restored_entries": {"-t", "restored_entries.vatwork_entries"}} {
+		t.Run(schema, func(t *testing.T) {
+			pool, dump := inSchema(t, schema, ""), filepath.Join(running.Folder, "dump")
+			do := func(program string, args ...string) {
+				if err := running.Run(program, append(args, "-d", running.Address())...); err != nil {
+					t.Fatal(err)
+				}
 			}
-		}
-		testGoingBack(t, pool, func() { do("pg_dump", "-Fc", "--no-sync", "-f", dump) },
-			func() { do("pg_restore", "--clean", "--single-transaction", dump) })
+			testGoingBack(t, pool, func() { do("pg_dump", append(only, "-Fc", "--no-sync", "-f", dump)...) },
+				func() { do("pg_restore", "--clean", "--single-transaction", dump) })
+		})
+	}
+	t.Run("truncated entries", func(t *testing.T) {
+		pool := inSchema(t, "truncated", "")
+		testGoingBack(t, pool, func() { run(t, pool, `CREATE TABLE backup AS TABLE vatwork_entries`) },
+			func() { run(t, pool, `TRUNCATE vatwork_entries; INSERT INTO vatwork_entries TABLE backup`) })
 	})
 	t.Run("lagging replica", func(t *testing.T) {
 		t.Parallel()
@@ -148,6 +155,48 @@ func testGoingBack(t *testing.T, pool *sql.DB, backUp, goBack func()) {
 	store = hold(t, d, "a")
 	wantEntry(t, store, "kept")
 	store.Close()
+}
+
+// TestReaderDuringRestore replaces the entries under holders that have only read, in the steps of a restore without a
+// transaction. Neither the one from before the restore nor the one that saw the empty table may write afterwards.
+func TestReaderDuringRestore(t *testing.T) {
+	pool := inSchema(t, "stepwise", "")
+	d := New(pool, Options{Takeover: time.Hour})
+	before := hold(t, d, "a")
+	run(t, pool, `CREATE TABLE next (LIKE vatwork_entries)`, `DROP TABLE vatwork_entries`, `ALTER TABLE next RENAME TO vatwork_entries`)
+	during := hold(t, New(pool, Options{Store: "during", Takeover: time.Hour}), "a")
+	wantEntry(t, during, "")
+	run(t, pool, `INSERT INTO vatwork_entries VALUES ('during', 'x', 'restored')`, `ALTER TABLE vatwork_entries ADD PRIMARY KEY (store, key)`)
+	wantLost(t, before)
+	wantLost(t, during)
+}
+
+// TestWriteWaitsForRestore starts a write while a restore has locked the entries. The write must see the new table.
+func TestWriteWaitsForRestore(t *testing.T) {
+	pool := inSchema(t, "swapped", "")
+	h := hold(t, New(pool, Options{Takeover: time.Hour}), "a")
+	write(t, h, "lost")
+	restore, err := pool.Begin()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer restore.Rollback()
+	_, err = restore.Exec(`ALTER TABLE vatwork_entries RENAME TO old; CREATE TABLE vatwork_entries (LIKE old INCLUDING ALL)`)
+	if err != nil {
+		t.Fatal(err)
+	}
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		wantLost(t, h)
+	}()
+	for isWaiting := false; !isWaiting && err == nil; time.Sleep(time.Millisecond) {
+		err = pool.QueryRow(`SELECT EXISTS (SELECT FROM pg_locks WHERE relation = 'vatwork_entries'::regclass AND NOT granted)`).Scan(&isWaiting)
+	}
+	if err := errors.Join(err, restore.Commit()); err != nil {
+		t.Error(err)
+	}
+	<-done
 }
 
 // TestRowsGoBack restores rows within their tables, as DELETE and COPY do. Holders notice that at their next renewal, and

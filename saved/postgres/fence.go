@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"errors"
 	"math/rand/v2"
+	"strings"
 	"sync"
 	"sync/atomic"
 )
@@ -17,11 +18,24 @@ type fence struct {
 	Incarnation string `json:"incarnation"`
 }
 
-// incarnationOf returns SQL that identifies one run of a server together with one copy of the given table. It changes
-// with a restart, a failover and a restore: with every event after which acknowledged writes may be missing. Objects
-// must then not continue from memory, or they would store a state that never existed.
-func incarnationOf(table string) string {
-	return `concat(pg_relation_filenode(` + table + `), ' ', extract(epoch FROM pg_postmaster_start_time()))`
+// incarnationOf returns SQL that identifies one run of a server together with one copy of each table; stores names
+// vatwork_stores. It changes with a restart, a failover and a restore of either table: with every event after which
+// acknowledged writes may be missing. Objects must then not continue from memory, or they would store a state that never
+// existed.
+func incarnationOf(stores string) string {
+	return `concat(` + entriesCopy + `, '/', pg_relation_filenode(` + stores + `), ' ', extract(epoch FROM pg_postmaster_start_time()))`
+}
+
+// entriesCopy is SQL that identifies one copy of vatwork_entries. The names are resolved at run time, after the statement
+// has waited for its locks. A restore without a transaction adds the primary key last, so the value changes again when
+// the rows are complete, and no write succeeds before that.
+const entriesCopy = `(SELECT concat(pg_relation_filenode(TO_REGCLASS('vatwork_entries')), TO_REGCLASS('vatwork_entries_pkey') IS NULL))`
+
+// hasSameEntries reports whether two incarnations have the same copy of vatwork_entries.
+func hasSameEntries(a, b string) bool {
+	a, _, _ = strings.Cut(a, "/")
+	b, _, _ = strings.Cut(b, "/")
+	return a == b
 }
 
 var (
@@ -118,7 +132,8 @@ func (e *epoch) fenced(ctx context.Context, c connection, statement func(fence) 
 }
 
 // resume returns the fence for the database's new incarnation, if that has the holder's last write, and therefore all
-// earlier ones. Otherwise it returns errLost.
+// earlier ones. Otherwise it returns errLost. Before the first write, the holder's row stands in for it, unless
+// vatwork_entries was replaced: that table may be older than the row.
 func (e *epoch) resume(ctx context.Context, c connection, old fence) (fence, error) {
 	last := receipt{key: []byte{}, transaction: -1}
 	if r := e.lastWrite.Load(); r != nil {
@@ -129,7 +144,7 @@ func (e *epoch) resume(ctx context.Context, c connection, old fence) (fence, err
 		SELECT `+rowIncarnation+` FROM vatwork_stores s WHERE store = $1 AND holder = $2 AND ($4::bigint < 0 OR EXISTS (
 			SELECT FROM vatwork_entries e WHERE e.store = $1 AND key = $3 AND e.xmin::text::bigint = $4::bigint % 4294967296))`,
 		f.Store, f.Holder, last.key, last.transaction).Scan(&f.Incarnation)
-	if errors.Is(err, sql.ErrNoRows) || err == nil && f == old {
+	if errors.Is(err, sql.ErrNoRows) || err == nil && (f == old || last.transaction < 0 && !hasSameEntries(f.Incarnation, old.Incarnation)) {
 		return old, errLost
 	}
 	if err == nil {

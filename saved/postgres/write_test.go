@@ -140,7 +140,7 @@ func TestFunction(t *testing.T) {
 	run(t, admin, `REVOKE CREATE ON SCHEMA public FROM PUBLIC`, `GRANT ALL ON vatwork_stores, vatwork_entries TO guest`,
 		`CREATE TABLE commits (is_by_function bool, setting text)`, `GRANT ALL ON commits TO guest`,
 		`CREATE FUNCTION note() RETURNS trigger LANGUAGE plpgsql AS
-			$$ BEGIN INSERT INTO commits VALUES (current_query() LIKE '%vatwork_write_2%', current_setting('synchronous_commit')); RETURN NULL; END $$`,
+			$$ BEGIN INSERT INTO commits VALUES (current_query() LIKE '%vatwork_write_3%', current_setting('synchronous_commit')); RETURN NULL; END $$`,
 		`CREATE CONSTRAINT TRIGGER note AFTER INSERT OR UPDATE ON vatwork_entries INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION note()`)
 	check := func(h saved.Held, value, want string) {
 		t.Helper()
@@ -154,9 +154,9 @@ func TestFunction(t *testing.T) {
 	}
 	check(owner, "first", "function: true, synchronous: on")
 	early := hold(t, New(openPool(t, address+" user=guest"), Options{Store: "early", Takeover: time.Hour}), "a")
-	run(t, admin, `REVOKE EXECUTE ON FUNCTION vatwork_write_2 FROM PUBLIC`)
+	run(t, admin, `REVOKE EXECUTE ON FUNCTION vatwork_write_3 FROM PUBLIC`)
 	check(early, "early guest's", "function: false, synchronous: on")
-	run(t, admin, `DROP FUNCTION vatwork_write_2`)
+	run(t, admin, `DROP FUNCTION vatwork_write_3`)
 	check(owner, "second", "function: false, synchronous: on")
 	guest := hold(t, New(openPool(t, address+" user=guest"), Options{Store: "guest", Takeover: time.Hour}), "a")
 	check(guest, "guest's", "function: false, synchronous: on")
