@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/saved/internal/keyed"
 	"github.com/vatwork/vatwork/saved/internal/route"
 	"github.com/vatwork/vatwork/vat/ref"
@@ -41,7 +42,7 @@ type Event struct {
 	Time time.Time // time of the write, on the object's node
 	Data []byte
 
-	// Cursor is the consumer's position after this event. It is URL-safe text, usually a few hundred characters and at
+	// Cursor is the consumer's position after this event. It is URL-safe text, usually under 2,000 characters and at
 	// most 3,100.
 	Cursor string
 }
@@ -51,6 +52,11 @@ func (e Event) Read(into ref.Struct) error { return ref.Unmarshal(e.Data, into) 
 
 // Missed is the error code that tells a consumer that events were deleted before it read them. See [ServeOptions].
 const Missed = route.Missed
+
+// Diverged is the error code that tells a consumer that its cursor is past events that the store no longer has, because
+// the store was restored from a backup or lost writes in a failover. Resume from a cursor that is older than the backup,
+// or start over.
+const Diverged = storeapi.Diverged
 
 // Follow yields the events of all objects of a kind, and waits for more until ctx is done:
 //
@@ -63,7 +69,7 @@ const Missed = route.Missed
 // ones. Each event is delivered once. Events are ordered per object, but not across objects.
 //
 // Follow waits out object moves and node or database failures. After a [Missed] error, whose Event has only a cursor,
-// the loop can continue. Any other error ends the iteration. Only cluster members may call Follow.
+// the loop can continue. Any other error, such as [Diverged], ends the iteration. Only cluster members may call Follow.
 func Follow(ctx context.Context, at vatwork.Finder, kind, cursor string) iter.Seq2[Event, error] {
 	return events(kindAt(at, kind).Follow(withoutKey(ctx), "", cursor))
 }

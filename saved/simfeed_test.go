@@ -2,8 +2,11 @@ package saved_test
 
 import (
 	"context"
+	"fmt"
+	"iter"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -106,6 +109,63 @@ func TestFollowDuringUpdate(t *testing.T) {
 		s.ending.Go(s.remove().stop)
 		s.join()
 		finish()
+		s.end()
+	})
+}
+
+// A stamplessHost is the service of a version whose cursors have no stamps.
+type stamplessHost struct{ storeapi.HostServer }
+
+func (h stamplessHost) Events(ctx context.Context, kind, key string, from []storeapi.Position) ([]storeapi.Part, error) {
+	for i, p := range from {
+		from[i] = storeapi.Position{Slot: p.Slot, After: p.After}
+	}
+	parts, err := h.HostServer.Events(ctx, kind, key, from)
+	for i, p := range parts {
+		parts[i] = storeapi.Part{Slot: p.Slot, After: p.After, Last: p.Last, Events: p.Events}
+	}
+	return parts, err
+}
+
+// TestCursorsDuringUpdate expects cursors that an old node accepts as long as it has slots, wherever the followed object
+// is. Afterwards the same followers get cursors with stamps.
+func TestCursorsDuringUpdate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSim(t, 1)
+		s.wrapHost = func(h storeapi.HostServer) storeapi.HostServer { return stamplessHost{h} }
+		s.join()
+		s.wrapHost = nil
+		s.join()
+		s.awaitEven()
+		feeds := map[string]func() (saved.Event, error, bool){}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+		defer cancel()
+		var stops []func()
+		for _, key := range tallyKeys {
+			next, stop := iter.Pull2(s.guide.Follow(ctx, "tally", key, ""))
+			feeds[key], stops = next, append(stops, stop)
+		}
+		wantStamps := func(want bool) {
+			for key, next := range feeds {
+				if err := s.addLine(key, fmt.Sprint(key, want)); err != nil {
+					t.Error(err)
+				}
+				if event, err, _ := next(); err != nil || strings.Contains(event.Cursor, ".") != want {
+					t.Errorf("the cursor of %q is %q, %v, want stamps: %v", key, event.Cursor, err, want)
+				}
+			}
+		}
+		wantStamps(false)
+		s.mu.Lock()
+		old := s.nodes[0]
+		s.nodes = s.nodes[1:]
+		s.mu.Unlock()
+		old.stop()
+		time.Sleep(time.Minute)
+		wantStamps(true)
+		for _, stop := range stops {
+			stop()
+		}
 		s.end()
 	})
 }

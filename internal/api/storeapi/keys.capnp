@@ -60,6 +60,11 @@ struct Position {
   slot @0 :UInt16;
   after @1 :Int64;
   # The number of the last event that the follower has seen there. -1 asks only for the Bounds, as after and last of a Part.
+  stamp @2 :UInt32;
+  # That event's stamp, or 0 if it is unknown. The call fails if the feed has another event with the number. A stamp is a 24-bit hash of the
+  # event's time, and is never 0.
+  wantsStamp @3 :Bool;
+  # Asks for a Part even if there are no new events, provided that the node knows the stamp.
 }
 
 struct Part {
@@ -69,6 +74,11 @@ struct Part {
   after @1 :Int64;
   last @2 :Int64;
   events @3 :List(Event);
+  afterStamp @4 :UInt32;
+  lastStamp @5 :UInt32;
+  # The stamps of the events after and last, or 0 if they are unknown.
+  checksStamps @6 :Bool;
+  # False if the node is of a version without stamps, which also rejects cursors that contain them.
 }
 
 struct Event {
@@ -88,6 +98,9 @@ struct Bounds {
 
   removed @0 :Int64;
   last @1 :Int64;
+  removedStamp @2 :UInt32;
+  lastStamp @3 :UInt32;
+  # The stamps of those two events, or 0. A version without stamps drops these fields when it writes the entry, so they are never stale.
 }
 
 interface Slot {

@@ -304,6 +304,11 @@ type Position struct {
 	Slot uint16
 	// The number of the last event that the follower has seen there. -1 asks only for the Bounds, as after and last of a Part.
 	After int64
+	// That event's stamp, or 0 if it is unknown. The call fails if the feed has another event with the number. A stamp is a 24-bit hash of the
+	// event's time, and is never 0.
+	Stamp uint32
+	// Asks for a Part even if there are no new events, provided that the node knows the stamp.
+	WantsStamp bool
 }
 
 func (*Position) CapnpSize() capnp.ObjectSize { return capnp.ObjectSize{DataSize: 16} }
@@ -311,28 +316,40 @@ func (*Position) CapnpSize() capnp.ObjectSize { return capnp.ObjectSize{DataSize
 func (x *Position) ReadCapnp(r ref.Reader) {
 	x.Slot = r.Uint16(0)
 	x.After = r.Int64(8)
+	x.Stamp = r.Uint32(4)
+	x.WantsStamp = r.Bool(16)
 }
 
 func (x *Position) WriteCapnp(w ref.Writer) {
 	w.SetUint16(0, x.Slot)
 	w.SetInt64(8, x.After)
+	w.SetUint32(4, x.Stamp)
+	w.SetBool(16, x.WantsStamp)
 }
 
 // The events with numbers greater than after, up to last. If after is greater than in the Position, those in between are gone.
 type Part struct {
-	Slot   uint16
-	After  int64
-	Last   int64
-	Events []Event
+	Slot       uint16
+	After      int64
+	Last       int64
+	Events     []Event
+	AfterStamp uint32
+	// The stamps of the events after and last, or 0 if they are unknown.
+	LastStamp uint32
+	// False if the node is of a version without stamps, which also rejects cursors that contain them.
+	ChecksStamps bool
 }
 
-func (*Part) CapnpSize() capnp.ObjectSize { return capnp.ObjectSize{DataSize: 24, PointerCount: 1} }
+func (*Part) CapnpSize() capnp.ObjectSize { return capnp.ObjectSize{DataSize: 32, PointerCount: 1} }
 
 func (x *Part) ReadCapnp(r ref.Reader) {
 	x.Slot = r.Uint16(0)
 	x.After = r.Int64(8)
 	x.Last = r.Int64(16)
 	x.Events = ref.Structs[Event](r, 0)
+	x.AfterStamp = r.Uint32(4)
+	x.LastStamp = r.Uint32(24)
+	x.ChecksStamps = r.Bool(16)
 }
 
 func (x *Part) WriteCapnp(w ref.Writer) {
@@ -340,6 +357,9 @@ func (x *Part) WriteCapnp(w ref.Writer) {
 	w.SetInt64(8, x.After)
 	w.SetInt64(16, x.Last)
 	ref.SetStructs(w, 0, x.Events)
+	w.SetUint32(4, x.AfterStamp)
+	w.SetUint32(24, x.LastStamp)
+	w.SetBool(16, x.ChecksStamps)
 }
 
 // Also an entry on disk.
@@ -371,20 +391,27 @@ func (x *Event) WriteCapnp(w ref.Writer) {
 
 // An entry on disk. The feed of a kind in a slot has the events with numbers greater than removed, up to last.
 type Bounds struct {
-	Removed int64
-	Last    int64
+	Removed      int64
+	Last         int64
+	RemovedStamp uint32
+	// The stamps of those two events, or 0. A version without stamps drops these fields when it writes the entry, so they are never stale.
+	LastStamp uint32
 }
 
-func (*Bounds) CapnpSize() capnp.ObjectSize { return capnp.ObjectSize{DataSize: 16} }
+func (*Bounds) CapnpSize() capnp.ObjectSize { return capnp.ObjectSize{DataSize: 24} }
 
 func (x *Bounds) ReadCapnp(r ref.Reader) {
 	x.Removed = r.Int64(0)
 	x.Last = r.Int64(8)
+	x.RemovedStamp = r.Uint32(16)
+	x.LastStamp = r.Uint32(20)
 }
 
 func (x *Bounds) WriteCapnp(w ref.Writer) {
 	w.SetInt64(0, x.Removed)
 	w.SetInt64(8, x.Last)
+	w.SetUint32(16, x.RemovedStamp)
+	w.SetUint32(20, x.LastStamp)
 }
 
 // The objects of one kind in a slot, for one visitor.

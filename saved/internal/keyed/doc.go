@@ -10,5 +10,6 @@
 // Two alarms in each slot deliver the reminders of its objects.
 //
 // Each kind has a feed of events in each slot (feed.go). The owner is its only writer, so it numbers the events without
-// gaps, in the writes that add them. Followers get only what is on disk, so a number never stands for two events.
+// gaps, in the writes that add them. Followers get only what is on disk, so a number stands for two events only after the database
+// has gone back. Followers notice that by the events' stamps: see storeapi.StampOf.
 package keyed

@@ -66,7 +66,7 @@ func (s *Service) Events(ctx context.Context, kind, key string, from []storeapi.
 // withNews returns the indexes of some feeds that have news. It chooses at random, so that busy ones don't keep the others waiting.
 func withNews(feeds []*feed, from []storeapi.Position) (ready []int) {
 	for i, f := range feeds {
-		if !f.IsQuiet(from[i].After) {
+		if !f.IsQuiet(from[i]) {
 			ready = append(ready, i)
 		}
 	}

@@ -61,6 +61,9 @@ func (f *feed) loadLocked(ctx context.Context) error {
 	}
 	_ = f.latest.Wait() // The writes after a failed one are dropped.
 	found, err := f.readBounds(ctx)
+	if err == nil && found.LastStamp == 0 && found.Last > found.Removed {
+		found.LastStamp, err = f.readStamp(ctx, found.Last)
+	}
 	if err != nil {
 		return err
 	}
@@ -127,17 +130,20 @@ func (f *feed) look(ctx context.Context) (storeapi.Bounds, []storeapi.Event, err
 
 // Append numbers the events, adds them to w, and adds w to the lane.
 func (f *feed) Append(ctx context.Context, w *commit.Write, added []storeapi.Event) error {
-	return f.write(ctx, w, added, 0)
+	return f.write(ctx, w, added, 0, 0)
 }
 
-// write is like Append. w also removes the events up to the number removed.
-func (f *feed) write(ctx context.Context, w *commit.Write, added []storeapi.Event, removed int64) error {
+// write is like Append. w also removes the events up to the number removed, which has the given stamp.
+func (f *feed) write(ctx context.Context, w *commit.Write, added []storeapi.Event, removed int64, removedStamp uint32) error {
 	f.writing.Lock()
 	defer f.writing.Unlock()
 	if err := f.loadLocked(ctx); err != nil {
 		return err
 	}
-	next := storeapi.Bounds{Removed: max(f.planned.Removed, removed), Last: f.planned.Last}
+	next := f.planned
+	if removed > next.Removed {
+		next.Removed, next.RemovedStamp = removed, removedStamp
+	}
 	var failed error
 	put := func(key string, x ref.Struct) {
 		value, err := ref.Marshal(x)
@@ -145,7 +151,7 @@ func (f *feed) write(ctx context.Context, w *commit.Write, added []storeapi.Even
 	}
 	for i := range added {
 		next.Last++
-		added[i].Number = next.Last
+		added[i].Number, next.LastStamp = next.Last, storeapi.StampOf(added[i].Time)
 		put(f.key(next.Last), &added[i])
 	}
 	if put(bounds+f.name, &next); failed != nil {

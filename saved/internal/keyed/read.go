@@ -3,6 +3,7 @@ package keyed
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"iter"
 	"math"
 	"time"
@@ -16,10 +17,13 @@ import (
 	"github.com/vatwork/vatwork/vat/ref"
 )
 
-// IsQuiet reports whether Read has nothing to say to a follower who has seen the events up to a number.
-func (f *feed) IsQuiet(after int64) bool {
+// IsQuiet reports whether Read has nothing to say to a follower at a position.
+func (f *feed) IsQuiet(at storeapi.Position) bool {
 	onDisk, _, isKnown := f.peek()
-	return isKnown && onDisk.Last == after
+	if !isKnown || onDisk.Last != at.After {
+		return false
+	}
+	return onDisk.LastStamp == 0 || onDisk.LastStamp == at.Stamp || at.Stamp == 0 && !at.WantsStamp
 }
 
 // partBytes is after how many bytes of events Read stops.
@@ -27,7 +31,7 @@ const partBytes = 256 << 10
 
 // Read returns the next events after a position: see storeapi.Part. Unless key is "", it leaves out those of other objects.
 func (f *feed) Read(ctx context.Context, key string, from storeapi.Position) (storeapi.Part, error) {
-	part := storeapi.Part{Slot: from.Slot, After: from.After, Last: from.After}
+	part := storeapi.Part{Slot: from.Slot, After: from.After, Last: from.After, ChecksStamps: true}
 	onDisk, recent, err := f.look(ctx)
 	switch {
 	case storage.IsDamaged(err): // Another attempt would not help.
@@ -35,23 +39,33 @@ func (f *feed) Read(ctx context.Context, key string, from storeapi.Position) (st
 	case err != nil:
 		return part, exception.Unread("the feed", err)
 	case from.After < 0:
-		part.After, part.Last = onDisk.Removed, onDisk.Last
+		part.After, part.AfterStamp, part.Last, part.LastStamp = onDisk.Removed, onDisk.RemovedStamp, onDisk.Last, onDisk.LastStamp
 		return part, nil
-	case from.After > onDisk.Last: // unless the next node has added events
-		return part, cmp.Or(f.lease.Confirm(ctx), exception.Failed(
-			"the cursor is ahead of the feed: it belongs to another database, or this one was restored from a backup"))
+	case from.After > onDisk.Last:
+		return part, f.diverged(ctx, "it is ahead of the feed")
+	}
+	start := max(from.After, onDisk.Removed)
+	stamp, err := f.stampOf(ctx, start, onDisk, recent)
+	if err != nil {
+		return part, exception.Unread("the feed", err)
+	}
+	if start == from.After && from.Stamp != 0 && stamp != 0 && stamp != from.Stamp {
+		return part, f.diverged(ctx, "the feed has another event in its place")
 	}
 	size, count := 0, 0
-	for e, err := range f.between(ctx, max(from.After, onDisk.Removed), onDisk.Last, recent) {
+	for e, err := range f.between(ctx, start, onDisk.Last, recent) {
 		if err != nil {
 			return part, exception.Unread("the feed", err)
 		}
 		if count == 0 {
-			part.After = e.Number - 1
+			if part.After = e.Number - 1; part.After == start {
+				part.AfterStamp = stamp
+			}
 		} else if e.Number != part.Last+1 {
 			break // The next part begins with the gap.
 		}
-		if part.Last = e.Number; e.Key != "" && (key == "" || key == e.Key) { // An erased event has no key.
+		part.Last, part.LastStamp = e.Number, storeapi.StampOf(e.Time)
+		if e.Key != "" && (key == "" || key == e.Key) { // An erased event has no key.
 			part.Events, size = append(part.Events, e), size+sizeOf(e)
 		}
 		if count++; count == lease.PageSize || size >= partBytes {
@@ -59,9 +73,41 @@ func (f *feed) Read(ctx context.Context, key string, from storeapi.Position) (st
 		}
 	}
 	if count == 0 {
-		part.After, part.Last = onDisk.Last, onDisk.Last
+		part.After, part.AfterStamp, part.Last, part.LastStamp = onDisk.Last, onDisk.LastStamp, onDisk.Last, onDisk.LastStamp
 	}
 	return part, nil
+}
+
+// diverged returns the error for a position that the feed doesn't have. If the slot has moved, its next owner decides.
+func (f *feed) diverged(ctx context.Context, reason string) error {
+	return cmp.Or(f.lease.Confirm(ctx), fmt.Errorf("saved: %w: %s, so the database was restored, has lost writes or is another one: "+
+		"resume from a cursor that is older than the backup, or start over with an empty one", storeapi.Diverged, reason))
+}
+
+// stampOf returns the stamp of an event from onDisk.Removed to onDisk.Last, or 0 if it is unknown.
+func (f *feed) stampOf(ctx context.Context, number int64, onDisk storeapi.Bounds, recent []storeapi.Event) (uint32, error) {
+	switch later := onDisk.Last - number; {
+	case later == 0:
+		return onDisk.LastStamp, nil
+	case number == onDisk.Removed:
+		return onDisk.RemovedStamp, nil
+	case later < int64(len(recent)):
+		return storeapi.StampOf(recent[len(recent)-1-int(later)].Time), nil
+	}
+	return f.readStamp(ctx, number)
+}
+
+// readStamp returns the stamp of a stored event, or 0 if the event is damaged or removed.
+func (f *feed) readStamp(ctx context.Context, number int64) (uint32, error) {
+	value, err := f.lease.Get(ctx, f.key(number))
+	if err != nil && !storage.IsDamaged(err) {
+		return 0, err
+	}
+	var e storeapi.Event
+	if len(value) == 0 || ref.Unmarshal(value, &e) != nil || e.Number != number {
+		return 0, nil
+	}
+	return storeapi.StampOf(e.Time), nil
 }
 
 // between yields the events after a number, up to the last one. It leaves out those that are damaged, or that Trim has just removed.
@@ -101,7 +147,7 @@ func (f *feed) Trim(ctx context.Context, before time.Time, keep int64) error {
 	}
 	defer f.trimming.Unlock()
 	for last := int64(math.MaxInt64); ; {
-		onDisk, _, err := f.look(ctx)
+		onDisk, recent, err := f.look(ctx)
 		if err != nil {
 			return err
 		}
@@ -120,7 +166,11 @@ func (f *feed) Trim(ctx context.Context, before time.Time, keep int64) error {
 		for number := onDisk.Removed; number < upTo; number++ {
 			w.Entries = append(w.Entries, database.Entry{Key: f.key(number)})
 		}
-		if err := f.write(ctx, w, nil, upTo); err != nil {
+		stamp, err := f.stampOf(ctx, upTo, onDisk, recent)
+		if err != nil {
+			return err
+		}
+		if err := f.write(ctx, w, nil, upTo, stamp); err != nil {
 			return err
 		}
 		if err := cmp.Or(w.Wait(), ctx.Err()); err != nil {

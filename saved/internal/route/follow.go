@@ -31,12 +31,16 @@ type follower struct {
 	*Kind
 	key string // "" for all objects
 
-	slots   []int                 // that it follows, in order
-	after   [storeapi.Slots]int64 // the last number that it has seen in each; negative until it knows where to begin
-	asked   map[int]string        // the node that is being asked about each
+	slots   []int                  // that it follows, in order
+	after   [storeapi.Slots]int64  // the last number that it has seen in each; negative until it knows where to begin
+	stamps  [storeapi.Slots]uint32 // of those events; 0 if unknown
+	asked   map[int]string         // the node that is being asked about each
 	owners  answer
 	replies chan reply
 	heard   [storeapi.Slots]time.Time // when a node last answered for each
+
+	showsStamps bool      // in cursors: see chooseFormat
+	sawOldNode  time.Time // when chooseFormat last decided against that
 }
 
 // A reply is the outcome of a question.
@@ -64,7 +68,7 @@ func (k *Kind) Follow(ctx context.Context, key, cursor string) iter.Seq2[Event, 
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
 		f := k.newFollower(key)
-		var old [storeapi.Slots]int64 // Without a cursor, it may begin anywhere up to these numbers.
+		var old [storeapi.Slots]storeapi.Position // Without a cursor, it may begin anywhere up to these.
 		var err error
 		if cursor == "" {
 			old, err = f.begin(ctx)
@@ -73,10 +77,12 @@ func (k *Kind) Follow(ctx context.Context, key, cursor string) iter.Seq2[Event, 
 		}
 		for err == nil {
 			var parts []storeapi.Part
-			parts, err = f.next(ctx, f.slots)
+			if parts, err = f.next(ctx, f.slots); len(parts) > 0 {
+				f.chooseFormat(ctx)
+			}
 			for _, p := range parts {
 				missed := p.After - f.after[p.Slot]
-				if f.after[p.Slot] = p.After; missed > 0 && p.After > old[p.Slot] {
+				if f.moveTo(p.Slot, p.After, p.AfterStamp); missed > 0 && p.After > old[p.Slot].After {
 					if !yield(Event{Cursor: f.cursor()}, fmt.Errorf("saved: up to %d %w: they were too old or too many to keep, or damaged", missed, Missed)) {
 						return
 					}
@@ -86,11 +92,12 @@ func (k *Kind) Follow(ctx context.Context, key, cursor string) iter.Seq2[Event, 
 						yield(Event{}, context.Cause(ctx))
 						return
 					}
-					if f.after[p.Slot] = e.Number; !yield(Event{e, f.cursor()}, nil) {
+					if f.moveTo(p.Slot, e.Number, storeapi.StampOf(e.Time)); !yield(Event{e, f.cursor()}, nil) {
 						return
 					}
 				}
-				f.after[p.Slot], old[p.Slot] = p.Last, 0
+				f.moveTo(p.Slot, p.Last, p.LastStamp)
+				old[p.Slot].After = 0
 			}
 		}
 		yield(Event{}, err)
@@ -102,19 +109,25 @@ func (k *Kind) Latest(ctx context.Context, key string) (cursor string, err error
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	f := k.newFollower(key)
-	if f.after, err = f.begin(ctx); err != nil {
+	last, err := f.begin(ctx)
+	if err != nil {
 		return "", err
 	}
+	for _, slot := range f.slots {
+		f.moveTo(uint16(slot), last[slot].After, last[slot].Stamp)
+	}
+	f.chooseFormat(ctx)
 	return f.cursor(), nil
 }
 
-// begin places f before the oldest events, and returns the numbers of the latest ones.
-func (f *follower) begin(ctx context.Context) (last [storeapi.Slots]int64, err error) {
+// begin places f before the oldest events, and returns the positions after the latest ones.
+func (f *follower) begin(ctx context.Context) (last [storeapi.Slots]storeapi.Position, err error) {
 	for unknown := slices.Clone(f.slots); len(unknown) > 0 && err == nil; {
 		var parts []storeapi.Part
 		parts, err = f.next(ctx, unknown)
 		for _, p := range parts {
-			f.after[p.Slot], last[p.Slot] = p.After, p.Last
+			f.moveTo(p.Slot, p.After, p.AfterStamp)
+			last[p.Slot] = storeapi.Position{After: p.Last, Stamp: p.LastStamp}
 		}
 		unknown = slices.DeleteFunc(unknown, func(slot int) bool { return f.after[slot] >= 0 })
 	}
@@ -130,7 +143,8 @@ func (f *follower) next(ctx context.Context, slots []int) ([]storeapi.Part, erro
 			node = f.owners.slots[slot]
 		}
 		if _, isAsked := f.asked[slot]; !isAsked {
-			questions[node] = append(questions[node], storeapi.Position{Slot: uint16(slot), After: f.after[slot]})
+			from := storeapi.Position{Slot: uint16(slot), After: f.after[slot], Stamp: f.stamps[slot], WantsStamp: f.stamps[slot] == 0}
+			questions[node] = append(questions[node], from)
 		}
 	}
 	for _, node := range f.asked {
