@@ -5,6 +5,7 @@ package postgres
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -34,6 +35,10 @@ func openCounter(_ context.Context, r chat.Recipe) (chat.RoomServer, error) { re
 func (x *counter) Say(ctx context.Context, text string) (uint32, error) {
 	if keys, ok := strings.CutPrefix(text, "megabytes "); ok {
 		return 0, saved.Set(ctx, megabytes(strings.Fields(keys)...)...)
+	}
+	if text == "emit" {
+		x.Said++
+		return x.Said, saved.Write(ctx, saved.Recipe(x.Recipe), saved.EmitBytes(nil))
 	}
 	if text == "wake" {
 		if err := saved.WakeAt(ctx, time.Now().Add(50*time.Millisecond)); err != nil {
@@ -249,4 +254,39 @@ func serveCountersUntilKilled(t *testing.T, folder string) {
 	fmt.Println("ready")
 	_, _ = io.Copy(io.Discard, os.Stdin)
 	select {}
+}
+
+// TestRestoreUnderNode restores the entries under a running node. Its object continues from the backup, and a cursor
+// from after the backup fails although the feed has caught up with it.
+func TestRestoreUnderNode(t *testing.T) {
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	pool := inSchema(t, "under_node", "")
+	x := serveCounters(t, "one", New(pool, Options{Takeover: 5 * time.Second}))
+	emit := func(want uint32) {
+		t.Helper()
+		got, err := uint32(0), error(errLost)
+		for ; exc.IsType(err, exc.Disconnected) && ctx.Err() == nil; time.Sleep(10 * time.Millisecond) {
+			got, err = saved.At[chat.Room](x.node, "counter", "a").Say(ctx, "emit")
+		}
+		if err != nil || got != want {
+			t.Fatalf("Say() = %d, %v, want %d", got, err, want)
+		}
+	}
+	emit(1)
+	run(t, pool, `CREATE TABLE backup AS TABLE vatwork_entries`)
+	emit(2)
+	cursor, err := saved.Latest(ctx, x.node, "counter", "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	run(t, pool, `TRUNCATE vatwork_entries; INSERT INTO vatwork_entries TABLE backup`)
+	emit(2)
+	emit(3)
+	for _, err := range saved.Follow(ctx, x.node, "counter", cursor) {
+		if !errors.Is(err, saved.Diverged) {
+			t.Errorf("Follow() begins with the error %v, want %q", err, saved.Diverged)
+		}
+		break
+	}
 }
