@@ -23,7 +23,8 @@ import (
 // and the calls that fail have the code [Interrupted]:
 //
 //	question  The caller gets an error, and the peer a Finish.
-//	answer    The method's context is canceled, and the caller gets an exception at once.
+//	answer    The method's context is canceled, and the caller gets an exception at once. Stopping the "parked"
+//	          answer of a handoff has the same effect as stopping an embargo.
 //	import    Calls on the reference fail, and the peer gets a Release.
 //	export    The peer's calls on the object fail. Other holders keep it.
 //	embargo   The held calls fail, and the reference breaks.

@@ -3,7 +3,6 @@ package session
 import (
 	"fmt"
 
-	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 )
 
@@ -104,7 +103,8 @@ func (a *Actor) Entry() Entry {
 	case kindExport:
 		e.State = s.exports.get(a.id).String()
 	case kindEmbargo:
-		e.State, e.Waiting = "standing", s.embargoes.get(a.id).Ref.Waiting()
+		embargo := s.embargoes.get(a.id)
+		e.State, e.Waiting = embargo.String(), embargo.waiting()
 	}
 	if a.isEnded {
 		e.State = "stopped"
@@ -119,7 +119,7 @@ func (s *Session) Entries(max int) []Entry {
 	all = listEntries(all, s, &s.answers, kindAnswer, max, (*answer).waiting)
 	all = listEntries(all, s, &s.imports, kindImport, max, nil)
 	all = listEntries(all, s, &s.exports, kindExport, max, nil)
-	return listEntries(all, s, &s.embargoes, kindEmbargo, max, func(e *graph.Embargo) int { return e.Ref.Waiting() })
+	return listEntries(all, s, &s.embargoes, kindEmbargo, max, (*embargo).waiting)
 }
 
 // listEntries appends the entries of t to all. waiting counts the calls that wait at an entry, and may be nil.

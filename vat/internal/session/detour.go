@@ -113,20 +113,39 @@ func (d *detour) switchTo(direct graph.Destination) {
 	if _, isSettled := graph.End(direct).(*remote); !isSettled || !d.isNeeded() {
 		return
 	}
-	v, vine := d.contact.from.vat, d.contact.vine
-	held, probe := v.graph.NewReference(nil), v.NewResponse(nil)
-	held.Changing()
-	direct.Hold()
-	d.to = held.Hold() // The probe takes over the hold on the vine.
-	probe.whenReturned(func() {
-		next, unused := direct, graph.Destination(vine)
-		if lostRoute(probe.failure) != nil { // Earlier calls may still be on their way, so new ones follow them.
-			next, unused = unused, next
+	from := d.contact.from
+	e := &detourEmbargo{held: from.vat.graph.NewReference(nil), probe: from.vat.NewResponse(nil), vine: d.contact.vine}
+	e.held.Changing()
+	e.direct = direct.Hold()
+	d.to = e.held.Hold() // e takes over the hold on the vine.
+	from.addEmbargo(&e.entry, e)
+	e.probe.whenReturned(func() {
+		if lostRoute(e.probe.failure) != nil { // Earlier calls may still be on their way, so new ones follow them.
+			e.end(e.vine.Hold())
+		} else {
+			e.end(e.direct.Hold())
 		}
-		held.Become(next)
-		held.Release()
-		unused.Release()
-		probe.Release()
 	})
-	vine.Put(&Call{Method: rpc.NoOp, Results: probe})
+	e.vine.Put(&Call{Method: rpc.NoOp, Results: e.probe})
 }
+
+// A detourEmbargo holds the calls of a detour until a probe has followed the earlier ones. It owns all its fields.
+type detourEmbargo struct {
+	entry        embargo
+	held         *graph.Reference
+	probe        *Response
+	vine, direct graph.Destination
+}
+
+// end sends the held calls to next, and cancels the probe if it has not returned. It takes ownership of next.
+func (e *detourEmbargo) end(next graph.Destination) {
+	e.held.Become(next)
+	e.entry.Remove()
+	e.held.Release()
+	e.vine.Release()
+	e.direct.Release()
+	e.probe.Release()
+}
+
+func (e *detourEmbargo) waiting() int                 { return e.held.Waiting() }
+func (e *detourEmbargo) interrupt(err *rpc.Exception) { e.end(&graph.Broken{Err: err}) }

@@ -64,11 +64,14 @@ func (s *Session) sendAcceptEmbargo(target rpc.Target, embargo string) {
 // recently-resolved promise may now be lifted."
 func (s *Session) receiveDisembargo(msg *rpc.Message) error {
 	if msg.Context == rpc.ReceiverLoopback {
-		embargo := s.embargoes.get(msg.ID)
-		if embargo == nil {
+		var held loopback
+		if e := s.embargoes.get(msg.ID); e != nil {
+			held, _ = e.queue.(loopback)
+		}
+		if held.Embargo == nil {
 			return fault("Disembargo %d, which was not asked for", msg.ID)
 		}
-		embargo.Lift(nil)
+		held.Lift(nil)
 		s.embargoes.remove(msg.ID)
 		return nil
 	}

@@ -31,7 +31,7 @@
 //	answers    answer         added by receiveCall and newAnswer, removed by finish: after the Finish
 //	exports    entry          added by newExport, removed by close: after the last Release of the peer
 //	imports    remote         added by importCap, removed by Release, which sends a Release
-//	embargoes  graph.Embargo  added by Loopback, removed when the Disembargo has come back
+//	embargoes  embargo        added by addEmbargo for each queue that keeps calls in order, removed when its wait is over
 //
 // # A call
 //

@@ -43,20 +43,14 @@ func (r *remote) Put(msg graph.Message) {
 }
 
 // Loopback implements graph.Wire with a Disembargo that the peer sends back.
-func (r *remote) Loopback(embargo *graph.Embargo) {
-	var id uint32
-	r.s.embargoes.add(embargo, &id)
+func (r *remote) Loopback(held *graph.Embargo) {
+	id := r.s.addEmbargo(new(embargo), loopback{held}).id
 	r.s.send(rpc.Message{Kind: rpc.Disembargo, Context: rpc.SenderLoopback, Target: r.target, ID: id})
 }
 
 // Probe implements graph.Wire with a call that no object implements.
 func (r *remote) Probe(embargo *graph.Embargo) {
-	response := r.s.vat.NewResponse(nil)
-	embargo.GiveUp = response.Release
-	response.whenReturned(func() {
-		embargo.Lift(lostRoute(response.failure))
-		response.Release()
-	})
+	response := r.s.awaitProbe(embargo)
 	r.Put(&Call{Method: rpc.NoOp, Results: response})
 }
 

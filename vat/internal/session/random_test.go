@@ -39,6 +39,9 @@ var worlds = []struct {
 	{"entries are stopped", options{stops: true}},
 	{"entries are stopped, and methods last", options{stops: true, lasting: true}},
 	{"entries are stopped, and connections are lost", options{stops: true, faults: 10}},
+	{"embargoes are stopped", options{stops: true, embargoes: true}},
+	{"embargoes are stopped, and methods last", options{stops: true, embargoes: true, lasting: true}},
+	{"embargoes are stopped, and pickups are retried", options{stops: true, embargoes: true, pickups: true, faults: 10}},
 	{"contacts are picked up", options{pickups: true}},
 	{"contacts are picked up, and connections are lost", options{pickups: true, faults: 10}},
 	{"contacts are picked up, and limits are low", options{pickups: true, tight: true}},
@@ -155,13 +158,16 @@ func (w *world) live() {
 			if w.opt.pickups && w.coin(3) {
 				w.vats[w.IntN(len(w.vats))].pickUp()
 			}
-			if w.opt.stops && w.coin(6) {
+			if w.opt.stops && (w.opt.embargoes || w.coin(6)) {
 				w.stopEntry()
 			}
 		}
 	}
 	for i := 0; w.opt.stops && i < 300 && w.step(); i++ { // while the backlog is delivered, when embargoes stand
-		if w.coin(8) {
+		if w.opt.embargoes && w.opt.pickups && w.coin(3) {
+			w.vats[w.IntN(len(w.vats))].pickUp()
+		}
+		if w.opt.embargoes || w.coin(8) {
 			w.stopEntry()
 		}
 	}
@@ -254,6 +260,9 @@ func (w *world) stopEntry() {
 // mayStop decides once for each run whether entries in a state are stopped. Most runs spare the common states:
 // otherwise few references would live long enough for handoffs and embargoes.
 func (w *world) mayStop(state string) bool {
+	if w.opt.embargoes && !strings.HasPrefix(state, "embargo") && state != "answer parked" {
+		return false
+	}
 	if _, isDecided := w.stoppable[state]; !isDecided {
 		isCommon := strings.HasSuffix(state, "settled") || state == "question asked"
 		w.stoppable[state] = isCommon && w.coin(5) || !isCommon && !w.coin(3)

@@ -173,9 +173,12 @@ func (q *question) endAccept() *openAccept {
 }
 
 // Deliver implements provision.Accepter: the capability is in this vat.
-func (a *openAccept) Deliver(dest graph.Destination) {
+func (a *openAccept) Deliver(dest graph.Destination) { a.end(HandoffAccepted, nil, dest) }
+
+// end ends an Accept whose host is this vat, without using the vine. It takes ownership of dest.
+func (a *openAccept) end(result HandoffResult, err error, dest graph.Destination) {
 	a.isDecided = true
-	a.count(HandoffAccepted, nil)
+	a.count(result, err)
 	a.become(dest)
 	a.vine.Release()
 }

@@ -28,7 +28,7 @@ type Session struct {
 	answers   table[answer]
 	exports   table[entry]
 	imports   table[remote]
-	embargoes table[graph.Embargo]
+	embargoes table[embargo]
 
 	finished int                          // questions that the peer has not returned, although nobody needs the results
 	awaited  int                          // questions for which isAwaited is true
@@ -213,11 +213,7 @@ func (s *Session) end() {
 		s.vat.work.Closed = append(s.vat.work.Closed, s)
 	}
 	s.startPending(s.err)
-	s.embargoes.each(func(id uint32, embargo *graph.Embargo) {
-		embargo.Ref.Changing()
-		s.embargoes.remove(id)
-		embargo.Lift(s.err)
-	})
+	s.embargoes.each(func(_ uint32, e *embargo) { e.lose() })
 	s.exports.each(func(_ uint32, export *entry) { export.close() })
 	s.answers.each(func(_ uint32, a *answer) { a.lose() })
 	s.loseForgotten()

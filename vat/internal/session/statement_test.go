@@ -10,11 +10,13 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 )
 
-// failingTurns are the turns in which TestEachStatement causes panics. Each begins with a new testbed.
-var failingTurns = []struct {
+// A failingTurn is a turn in which TestEachStatement causes panics. Each begins with a new testbed.
+type failingTurn struct {
 	name string
 	turn func(b *testbed) func()
-}{
+}
+
+var failingTurns = []failingTurn{
 	{"call gets its object", func(b *testbed) func() {
 		r := b.v.NewPromise(nil)
 		r.Put(b.call())

@@ -46,7 +46,7 @@ func (a *Actor) Stop() {
 	case kindExport:
 		s.revoke(s.exports.get(a.id), Interrupt("the reference was revoked in the vat that exported it"))
 	case kindEmbargo:
-		s.embargoes.get(a.id).Break(Interrupt("the embargo on the reference was stopped"))
+		s.embargoes.get(a.id).queue.interrupt(Interrupt("the embargo on the reference was stopped"))
 	}
 }
 
@@ -117,11 +117,12 @@ func (e *entry) withdraw() {
 	}
 }
 
-// stop answers the peer with err and cancels the call, or refuses an Accept, or withdraws a provision.
+// stop answers the peer with err and cancels the call, or breaks the capability of a parked Accept, or withdraws a provision.
 func (a *answer) stop(err *rpc.Exception) {
 	if a.kind != answersProvide {
-		if a.response.state == responseOpen {
-			a.cancelAccept()
+		if a.kind == answersAccept && a.response.state == responseOpen {
+			a.interrupt(err)
+		} else {
 			a.response.Cancel(err)
 		}
 		return

@@ -79,6 +79,7 @@ type join struct {
 	ref     *graph.Reference   // owned
 	refs    []*graph.Reference // held; nil after the end
 	awaited *graph.Reference   // notifies j when it moves
+	entry   embargo
 }
 
 // join returns a reference that holds calls until none of refs does. The caller must release it.
@@ -90,6 +91,7 @@ func (v *Core) join(refs []*graph.Reference) graph.Destination {
 	}
 	dest := joined.ref.Hold()
 	joined.Moved(nil)
+	joined.list()
 	return dest
 }
 
@@ -108,7 +110,7 @@ func (j *join) Moved(*graph.Reference) {
 		return
 	}
 	if len(j.refs) > 0 {
-		j.ref.Become(j.refs[0].Hold())
+		j.ref.Become(j.next())
 		j.end()
 	}
 }
@@ -139,6 +141,7 @@ func (j *join) end() {
 	if refs == nil {
 		return
 	}
+	j.entry.Remove()
 	j.refs = nil
 	j.ref.Disown()
 	for _, ref := range refs {

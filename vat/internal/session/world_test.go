@@ -60,7 +60,9 @@ type options struct {
 	late bool
 	// stops: random entries are stopped.
 	stops bool
-	trace bool
+	// embargoes: with stops, only embargoes and parked Accepts are stopped, and more often.
+	embargoes bool
+	trace     bool
 }
 
 func (w *world) coin(n int) bool { return w.IntN(n) == 0 }

@@ -11,11 +11,19 @@ import (
 
 const maxWaiting = 256 // Accepts waiting for one provision; beyond: overloaded
 
-// An Accepter gets the capability, or learns why it does not. One of its methods is called, once.
+// An Accepter gets the capability, or learns why it does not. Either Deliver or Refuse is called, once.
 type Accepter interface {
 	// Deliver takes ownership of the capability.
 	Deliver(capability graph.Destination)
 	Refuse(err error)
+	// Embargoed is called before that, if the Accept has to wait for its Disembargo.
+	Embargoed() Embargo
+}
+
+// An Embargo lists the calls that wait with an Accept.
+type Embargo interface {
+	// Remove is called when the Accept no longer waits, perhaps more than once.
+	Remove()
 }
 
 // An Accept waits for its provision, or for its Disembargo.
@@ -26,6 +34,7 @@ type Accept struct {
 	Embargo string // or empty
 
 	deadline int
+	listed   Embargo // or nil
 }
 
 // A Table has the provisions of a vat, which sets all exported fields.
@@ -153,15 +162,31 @@ func (t *Table) park(a Accept) {
 		a.Refuse(&rpc.Exception{Type: rpc.Overloaded, Reason: "too many Accepts wait for one provision"})
 		return
 	}
+	if a.Embargo != "" && !p.lifted[a.Embargo] {
+		a.listed = a.Embargoed()
+	}
 	a.deadline = t.Await(func() {
 		a.Refuse(errNotProvided) // first: Forget cancels the deadline, even if the turn fails
+		a.unlist()               // After a failed turn, Forget may not find a.
 		t.Forget(at, a.Accepter)
 	})
 	p.waiting = append(p.waiting, a)
 	t.settle(p)
 }
 
-// Forget forgets an Accept that its sender has finished, or that has waited for too long.
+// endWait cleans up after an Accept that no longer waits.
+func (t *Table) endWait(a *Accept) {
+	a.unlist()
+	t.Cancel(a.deadline)
+}
+
+func (a *Accept) unlist() {
+	if a.listed != nil {
+		a.listed.Remove()
+	}
+}
+
+// Forget forgets an Accept that its sender has finished, that was stopped, or that has waited for too long.
 func (t *Table) Forget(at rpc.Introduction, by Accepter) {
 	p := t.all[at]
 	if p == nil {
@@ -169,7 +194,7 @@ func (t *Table) Forget(at rpc.Introduction, by Accepter) {
 	}
 	p.waiting = slices.DeleteFunc(p.waiting, func(a Accept) bool {
 		if a.Accepter == by {
-			t.Cancel(a.deadline)
+			t.endWait(&a)
 		}
 		return a.Accepter == by
 	})
@@ -187,9 +212,10 @@ func (t *Table) settle(p *provision) {
 	p.waiting = nil
 	for _, a := range waiting {
 		if !p.isFor(&a) {
-			t.Refused(&a, errNotForYou)
+			refused := a // Only this copy escapes to the heap.
+			t.Refused(&refused, errNotForYou)
 			a.Refuse(errNotForYou)
-			t.Cancel(a.deadline)
+			t.endWait(&a)
 			continue
 		}
 		p.claimed()
@@ -198,7 +224,7 @@ func (t *Table) settle(p *provision) {
 			continue
 		}
 		a.Deliver(p.capability.Next().Hold())
-		t.Cancel(a.deadline)
+		t.endWait(&a)
 	}
 }
 
@@ -225,7 +251,7 @@ func (t *Table) Withdraw(at rpc.Introduction, reason *rpc.Exception) {
 	}
 	for _, a := range p.waiting {
 		a.Refuse(reason)
-		t.Cancel(a.deadline)
+		t.endWait(&a)
 	}
 }
 

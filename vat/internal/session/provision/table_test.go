@@ -32,6 +32,8 @@ func TestHandoff(t *testing.T) {
 			[]string{"released", "alice is refused: withdrawn"}},
 		{"Bob is lost", func(h *host) { h.accept(alice, ""); h.WithdrawAll(bob, errWithdrawn) }, []string{"alice is refused: withdrawn"}},
 		{"another introducer is lost", func(h *host) { h.accept(alice, ""); h.WithdrawAll("dave", errWithdrawn) }, nil},
+		{"Disembargo does not come", func(h *host) { h.provide(alice); h.accept(alice, "e"); h.expire() },
+			[]string{"claimed", "alice is refused: the capability was not provided in time: Limits.Handoff"}},
 		{"Provide does not come", func(h *host) { h.accept(alice, ""); h.expire() },
 			[]string{"alice is refused: the capability was not provided in time: Limits.Handoff"}},
 	} {
@@ -42,8 +44,8 @@ func TestHandoff(t *testing.T) {
 				t.Errorf("the host has done %q, want %q", h.log, tt.want)
 			}
 			h.WithdrawAll(bob, errWithdrawn)
-			if h.Len() > 0 || len(h.deadlines) > 0 {
-				t.Errorf("%d provisions and %d deadlines are left", h.Len(), len(h.deadlines))
+			if h.Len() > 0 || len(h.deadlines) > 0 || len(h.embargoed) > 0 {
+				t.Errorf("%d provisions, %d deadlines and %d embargoes are left", h.Len(), len(h.deadlines), len(h.embargoed))
 			}
 		})
 	}
@@ -83,10 +85,11 @@ type host struct {
 	*Table
 	log       []string
 	deadlines map[int]func()
+	embargoed map[*accepter]bool
 }
 
 func newHost() *host {
-	h := &host{deadlines: map[int]func(){}}
+	h := &host{deadlines: map[int]func(){}, embargoed: map[*accepter]bool{}}
 	last := 0
 	h.Table = &Table{
 		Ended: new(Ended), Embargoes: 4,
@@ -133,3 +136,5 @@ type accepter struct {
 
 func (a *accepter) Deliver(graph.Destination) { a.h.add("%s gets it", a.by) }
 func (a *accepter) Refuse(err error)          { a.h.add("%s is refused: %v", a.by, err) }
+func (a *accepter) Embargoed() Embargo        { a.h.embargoed[a] = true; return a }
+func (a *accepter) Remove()                   { delete(a.h.embargoed, a) }
