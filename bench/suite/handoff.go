@@ -41,12 +41,17 @@ var trioSystems = []*systems.System{systems.Vatwork, systems.VatworkProxied, sys
 
 // setUpHandoff adds handoffs, and a plain call of each system for comparison.
 func setUpHandoff(ctx context.Context, s *benchRun) {
-	s.addHandoffs(s.trioOver(ctx, systems.Vatwork, systems.TLS))
+	secure := s.trioOver(ctx, systems.Vatwork, systems.TLS)
+	s.addHandoffs(secure)
+	s.addPipelined(secure)
 	proxied := s.trioOver(ctx, systems.VatworkProxied, systems.TLS)
 	s.addCallers(proxied.doing("proxied call", smallCall(s.given(ctx, proxied, wire.SourceHost))), 1)
 	for _, system := range append([]*systems.System{systems.VatworkCapnpGo}, trioSystems...) {
 		t := s.trio(ctx, system)
 		s.addHandoffs(t)
+		if system == systems.Vatwork || system == systems.VatworkProxied {
+			s.addPipelined(t)
+		}
 		if system == systems.Vatwork {
 			s.addCold(ctx, t)
 		}
@@ -58,6 +63,13 @@ func setUpHandoff(ctx context.Context, s *benchRun) {
 func (s *benchRun) addHandoffs(t trio) {
 	s.addCallers(t.doing("call", t.op), 1, 64)
 	handoff := t.doing("handoff", func(ctx context.Context) error { return systems.Handoff(ctx, t.broker, small) })
+	handoff.before, handoff.slice = t.broker.Stock, 1000
+	s.addCallers(handoff, 1, 64)
+}
+
+// addPipelined adds handoffs whose first call is pipelined on the request to the broker.
+func (s *benchRun) addPipelined(t trio) {
+	handoff := t.doing("pipelined", func(ctx context.Context) error { return systems.PipelinedHandoff(ctx, t.broker, small) })
 	handoff.before, handoff.slice = t.broker.Stock, 1000
 	s.addCallers(handoff, 1, 64)
 }

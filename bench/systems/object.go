@@ -54,6 +54,15 @@ func (o object) Close() error {
 	return o.end()
 }
 
+// PipelinedHandoff is like Handoff with a broker of Vatwork, but calls the object at once, before the broker has said where it is.
+func PipelinedHandoff(ctx context.Context, broker Object, data []byte) error {
+	x, wait := broker.(object).to.Get(ctx, wire.SourceStock)
+	defer x.Release()
+	got, err := x.Echo(ctx, data)
+	_, failure := wait()
+	return errors.Join(checkEchoed(got, data, err), failure)
+}
+
 // promised is the number of the last promise for a Bla.
 var promised atomic.Uint32
 

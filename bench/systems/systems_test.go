@@ -57,6 +57,13 @@ func TestBrokers(t *testing.T) {
 				_, host := start(t, s, over, "")
 				broker, _ := start(t, s, over, host)
 				useBroker(t, broker.(Object))
+				if s == Vatwork || s == VatworkProxied {
+					wantNoError(t, broker.(Object).Stock(t.Context(), 1))
+					wantNoError(t, PipelinedHandoff(t.Context(), broker.(Object), []byte("given")))
+					if PipelinedHandoff(t.Context(), broker.(Object), nil) == nil {
+						t.Error("PipelinedHandoff succeeded with an empty stock")
+					}
+				}
 				if s == Vatwork {
 					for range 3 {
 						wantNoError(t, Scenario(t.Context(), broker.(Object)))
