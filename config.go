@@ -73,6 +73,10 @@ type Config struct {
 	// only to use that reference.
 	RefuseIntroduced bool
 
+	// ProxyCalls turns call forwarding off: the results of calls that this node makes or passes on come back the way
+	// that the calls went. See vat.Config.ProxyCalls.
+	ProxyCalls bool
+
 	// LooseModes accepts files and directories that other users can modify, and keys that they can read. Otherwise the
 	// node rejects them, as sshd does. On Windows, the node rejects files that are open to all users, and doesn't check
 	// parent directories.

@@ -237,7 +237,7 @@ func TestOnlyMembersIntroduce(t *testing.T) {
 }
 
 // TestCallbackGoesDirect passes the callback of a program without an address to the game node, which calls it through the
-// lobby. Once the program has connected to the game node, the callback no longer needs the lobby.
+// lobby. The program connects to the game node to answer, and then the callback no longer needs the lobby.
 func TestCallbackGoesDirect(t *testing.T) {
 	lobby, game := startLobby(t)
 	got := make(chan ticker.Subscriber, 1)
@@ -263,11 +263,6 @@ func TestCallbackGoesDirect(t *testing.T) {
 		}
 	}
 	update(1)
-	if host := vat.HostOf(game.Vat(), callback); host != lobby.Vat().ID() {
-		t.Fatalf("the first call went to %s, want the lobby", host)
-	}
-	seat := Find[api.Greeter](c, "seat")
-	mustGet(seat.Greet(t.Context(), ""))
 	until(t, func() bool { return vat.HostOf(game.Vat(), callback) == c.Vat().ID() })
 	if err := lobby.Close(); err != nil {
 		t.Fatal(err)

@@ -179,7 +179,7 @@ func (n *Node) startVat() (err error) {
 	cfg := vat.Config{
 		Network: n.network, Directory: n.Member(), BootstrapFor: n.bootstrapFor, Logger: n.log,
 		Limits: n.cfg.Limits, TwoParty: transport.Config{Limits: n.cfg.Connections},
-		Schemas: slices.Concat(n.cfg.Schemas, ownSchemas), HideSchemas: n.cfg.HideSchemas,
+		Schemas: slices.Concat(n.cfg.Schemas, ownSchemas), HideSchemas: n.cfg.HideSchemas, ProxyCalls: n.cfg.ProxyCalls,
 		ServerInterceptors: telemetry.ServerInterceptors(n.cfg.ServerInterceptors),
 		ClientInterceptors: telemetry.ClientInterceptors(n.cfg.ClientInterceptors),
 		CallHooks:          telemetry.CallHooks(n.cfg.CallHooks),

@@ -55,6 +55,7 @@ func Define(flags *pflag.FlagSet, defaults vatwork.Config) *Settings {
 		"maximum number of connected members and clients")
 	flags.StringVar(&c.Metrics, "metrics", c.Metrics, "serve Prometheus metrics at http://host:port/metrics")
 	flags.StringVar(&c.Health, "health", c.Health, "serve health checks at http://host:port/livez, /readyz and /readyz/NAME; can share an address with --metrics")
+	flags.BoolVar(&c.ProxyCalls, "proxy-calls", c.ProxyCalls, "turn call forwarding off: results come back the way that their calls went")
 	flags.BoolVar(&c.RefuseIntroduced, "refuse-introduced", c.RefuseIntroduced, "refuse non-members that a member has handed a reference to; their calls are proxied instead")
 	flags.BoolVar(&c.HideSchemas, "hide-schemas", c.HideSchemas, "don't reveal objects' interfaces and schemas to callers")
 	flags.BoolVar(&c.HideActivity, "hide-activity", c.HideActivity, "hide sessions, handoffs and references from other members' dashboards")

@@ -52,11 +52,14 @@ const (
 	FeatureWatches Features = 1 << vatnet.Feature_watches
 	// FeatureBatches is the interface Batch, which carries several one-way messages in one call.
 	FeatureBatches Features = 1 << vatnet.Feature_batches
+	// FeatureDefaultForwarding lets a vat forward any call that it passes on: the results return through that vat if the
+	// callee and the caller can't connect.
+	FeatureDefaultForwarding Features = 1 << vatnet.Feature_defaultForwarding
 
 	// AllFeatures is every feature of this version.
 	AllFeatures = FeatureHandoff | FeatureKeptResults | FeatureForwardedContacts | FeatureCallForwarding |
 		FeatureResultsToYourself | FeatureOwnDialect | FeatureCallContext | FeatureDeadlockProbes | FeatureIdempotencyKeys |
-		FeatureWatches | FeatureBatches
+		FeatureWatches | FeatureBatches | FeatureDefaultForwarding
 )
 
 // Has reports whether every feature of x is in f.

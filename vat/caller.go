@@ -44,19 +44,27 @@ func mapOf(pairs []string) map[string]string {
 	return all
 }
 
-// A CallerInfo describes the vat whose session delivered a call.
+// A CallerInfo describes the vat that made a call.
 type CallerInfo struct {
 	ID   transport.VatID // "" if go-capnp called the method without a vat
 	Name string          // the vat's transport.Config.Name, which is unverified
+
+	// Via is the vat whose session delivered the call, if that is not ID.
+	Via transport.VatID
+
+	// IsProxy means that ID only passed the call on, and the caller is unknown. Don't grant such a call ID's rights.
+	IsProxy bool
 }
 
-// Caller returns the vat whose session delivered a call, or this vat for its own calls. ctx is the
-// context of the method.
+// Caller returns the vat that made a call, or this vat for its own calls. ctx is the context of the method.
 //
-// Use it for logs and quotas, not for authorization: anyone who holds the capability may call. The call can also come
-// from a vat that forwarded it. In a handoff the first calls come from the introducer, and later ones from the
-// recipient.
+// A vat that passes a call on, through a promise, a proxied reference or a [Relay], says who made it. Only vats in the
+// Directory, such as cluster members, are believed: for any other, IsProxy is set. A tail call is a call of the vat
+// whose method makes it.
+//
+// Use Caller for logs and quotas, and prefer references for authorization: anyone who holds the capability may call,
+// and two-party peers and earlier releases pass calls on without saying so.
 func Caller(ctx context.Context) CallerInfo {
-	id, name := engine.CallerOf(ctx)
-	return CallerInfo{transport.VatID(id), name}
+	by, via := engine.CallerOf(ctx)
+	return CallerInfo{ID: transport.VatID(by.ID), Name: by.Name, Via: transport.VatID(via), IsProxy: by.IsProxy}
 }

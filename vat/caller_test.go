@@ -75,8 +75,13 @@ func TestCallContext(t *testing.T) {
 			if want := map[string]string{"tenant": "7", "user": ""}; !maps.Equal(got.metadata, want) {
 				w.Errorf("%s: Metadata() = %v, want %v", name, got.metadata, want)
 			}
-			if got.by != (vat.CallerInfo{ID: id(by), Name: by}) {
-				w.Errorf("%s: Caller() = %+v, want %s", name, got.by, by)
+			by, via, isPassedOn := strings.Cut(by, " via ")
+			want := vat.CallerInfo{ID: id(by), Name: by}
+			if isPassedOn {
+				want.Via = id(via)
+			}
+			if got.by != want {
+				w.Errorf("%s: Caller() = %+v, want %+v", name, got.by, want)
 			}
 			if got.left != time.Minute {
 				w.Errorf("%s: the deadline is in %v, want that of the caller", name, got.left)
@@ -91,7 +96,7 @@ func TestCallContext(t *testing.T) {
 			synctest.Wait()
 			link.Free()
 		}()
-		check("pipelined and passed on", passedOn, "bob")
+		check("pipelined and passed on", passedOn, "alice via bob")
 		if err := passedOn.Resolve(w.Context()); err != nil {
 			w.Fatal(err)
 		}

@@ -47,9 +47,13 @@ type Config struct {
 	// EarlyReturn lists the methods that may return promises before they run.
 	EarlyReturn []EarlyReturn
 
-	// ForwardCalls applies to peers' calls on a promise of this vat that resolves to an object in another vat. If it is
-	// set, the results go from that vat to the caller directly. Otherwise they come back through this vat. See "Call
-	// forwarding" in the package documentation.
+	// ProxyCalls turns call forwarding off: the results of calls that this vat makes or passes on come back the way
+	// that the calls went. Handoffs still happen. See "Call forwarding" in the package documentation.
+	ProxyCalls bool
+
+	// ForwardCalls also forwards calls between peers of earlier releases, where Limits.Awaited can fail them.
+	//
+	// Deprecated: Calls are forwarded by default.
 	ForwardCalls bool
 
 	// ServerInterceptors wrap incoming calls, and ClientInterceptors wrap outgoing calls. The first one is outermost.

@@ -66,14 +66,14 @@
 //
 // # Call forwarding
 //
-// A method can finish with a tail call to another object (see [Tail]). If that object is in another vat, the results go
-// directly to the caller, or through this vat if the caller is unreachable. Tail calls can be chained through many
-// vats. If the last vat doesn't contact the caller within Limits.Awaited, the call fails as disconnected, and the error
-// names the vats that forwarded it. The method itself can run for longer.
+// When a vat passes a call on to a third vat, the results go from there straight to the caller, and the call no longer
+// needs the vat in between. That applies to calls that are pipelined on an answer, calls on a promise or a [Relay], and
+// tail calls (see [Tail]), through any number of vats.
 //
-// When a local promise resolves to a remote object, its queued calls are delivered there, and their results return
-// through this vat. With Config.ForwardCalls, they are forwarded like tail calls and survive the loss of this vat. The
-// cost is twice as many messages, the Limits.Awaited timeout, and a longer wait for calls pipelined on the results.
+// The results come back through the vat in between if the other two can't connect, if one of them runs an earlier
+// release or another implementation, if that vat has to see the results, or if Config.ProxyCalls is set.
+// [Vat.Proxied] counts such calls by their reason. Tail calls are also forwarded between earlier releases. Such a call
+// fails as disconnected if its callee doesn't contact the caller within Limits.Awaited.
 //
 // # Sessions and admission
 //

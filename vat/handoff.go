@@ -44,7 +44,8 @@ func (v *Vat) onHandoff(report func(HandoffEvent)) func(*rpc.Contact, *rpc.CallC
 	}
 }
 
-// Handoffs counts a vat's incoming handoffs by outcome.
+// Handoffs counts a vat's incoming handoffs by outcome. A reference that its host returns for a forwarded call counts
+// as accepted.
 type Handoffs struct {
 	Accepted uint64 // their calls go to the host
 	Vine     uint64 // the host could not be reached, or refused: their calls still go through the introducer
@@ -60,11 +61,11 @@ func (v *Vat) Handoffs() (h Handoffs) {
 	return h
 }
 
-// IntroducersOf returns the vats that have introduced peer to an object of v which peer has yet to accept. A
-// transport.Config.Admit can use it to let such peers connect.
+// IntroducersOf returns the vats that have introduced peer to an object of v which peer has yet to accept, or
+// have forwarded a call between the two while they had no session. A transport.Config.Admit can use it to let such peers connect.
 func (v *Vat) IntroducersOf(peer transport.VatID) (all []transport.VatID) {
 	v.local.Loop.Run(func() {
-		for _, id := range v.core.IntroducersOf(rpc.VatID(peer)) {
+		for _, id := range append(v.core.IntroducersOf(rpc.VatID(peer)), v.core.ForwardersFor(rpc.VatID(peer))...) {
 			all = append(all, transport.VatID(id))
 		}
 	})

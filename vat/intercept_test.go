@@ -114,7 +114,7 @@ func TestInterceptorsOnRoutes(t *testing.T) {
 		l.want(w, "pipelined", "alice calls kept", "bob runs kept for alice")
 		answer, release := kept.Probe().Note(w.Context(), ofNote(1))
 		defer release()
-		l.want(w, "passed on", "alice calls note", "carol runs note for bob", "the object runs note for bob")
+		l.want(w, "passed on", "alice calls note", "carol runs note for alice", "the object runs note for alice")
 		w.link("bob", "alice").Free()
 		if _, err := answer.Struct(); err != nil {
 			w.Errorf("passed on: Note() = %v", err)

@@ -45,7 +45,7 @@ type TapEvent struct {
 type CallEvent struct {
 	Object string          // its name in Vat.Tree; "" unless created by Spawn
 	Method capnp.Method    // includes the names from the schema, if the object has the method
-	Caller transport.VatID // the peer that delivered the call; "" for local code
+	Caller transport.VatID // the vat that made the call, as in [Caller]; "" for local code
 	Began  time.Time       // when the object received the call, before any queueing
 	Took   time.Duration
 	Err    error

@@ -15,8 +15,11 @@ type Proxied struct {
 	//
 	//	not_picked_up  the caller could not accept the handoff, and knows why
 	//	limit          the caller has yet to accept too many handoffs: see Limits.Provisions
-	//	unsupported    the caller or the host doesn't support handoffs
+	//	unsupported    the caller or the host doesn't support handoffs, or forwarding
 	//	relay          the reference is a reconnecting reference or another Relay of this vat
+	//	disabled       this vat or the caller has turned forwarding off: see Config.ProxyCalls
+	//	results        this vat has to see the results: of a narrowed reference or a stream, for example
+	//	no_route       the host and the caller have no connection
 	//
 	// For a caller, it is one of:
 	//
@@ -39,12 +42,15 @@ var proxyReasons = []struct {
 	{session.ProxiedLimit, "proxy", "limit"},
 	{session.ProxiedUnsupported, "proxy", "unsupported"},
 	{session.ProxiedRelay, "proxy", "relay"},
+	{session.ProxiedDisabled, "proxy", "disabled"},
+	{session.ProxiedResults, "proxy", "results"},
+	{session.ProxiedNoRoute, "proxy", "no_route"},
 	{session.ProxiedUnreachable, "caller", "unreachable"},
 	{session.ProxiedRefused, "caller", "refused"},
 }
 
-// Proxied returns a count for each reason why calls don't go directly to their host. Calls on a promise that is about
-// to resolve don't count.
+// Proxied returns a count for each reason why calls don't go directly to their host. Calls on a promise count only if
+// their results come back through this vat.
 func (v *Vat) Proxied() (all []Proxied) {
 	v.local.Loop.Run(func() {
 		counts := v.core.Proxied()

@@ -47,10 +47,12 @@ func TestHostRefuses(t *testing.T) {
 		return v
 	}
 	var all guests
-	carol := start("carol", func(_ context.Context, peer transport.VatID) error {
+	carol := start("carol", func(ctx context.Context, peer transport.VatID) error {
 		if peer == k["alice"].ID() {
-			<-sent
-			refused <- struct{}{}
+			if transport.AsGuest(ctx) != nil { // Otherwise Carol asks whether she may dial, to answer a forwarded call.
+				<-sent
+				refused <- struct{}{}
+			}
 			return errors.New("not on the list")
 		}
 		return nil

@@ -102,7 +102,9 @@ func (x *Relay) forward(c *session.Call, d graph.Destination, m *session.Membran
 		c.Fail(session.ErrCircle)
 		return
 	}
-	next := &session.Call{Method: c.Method, Content: c.Content, Size: c.Size, Caps: c.Caps, Caller: c.Caller, Relays: c.Relays + 1}
+	next := &session.Call{
+		Method: c.Method, Content: c.Content, Size: c.Size, Caps: c.Caps, Caller: c.Caller, From: c.From, Relays: c.Relays + 1,
+	}
 	next.Owner, c.Owner = c.Owner, nil // a Bound, or the memory for a method
 	engine.Bind(next, x.cfg.Context)
 	c.Content, c.Caps = nil, nil

@@ -18,7 +18,7 @@ type RunningCall struct {
 	ID     string        `json:"id"`     // such as call/17; pass it to Vat.Cancel
 	Actor  string        `json:"actor"`  // its id in Vat.Tree, or the Go type of a plain object
 	Method string        `json:"method"` // such as greeting.capnp:Greeter.greet
-	Caller string        `json:"caller"` // the vat that delivered the call; "" for local code
+	Caller string        `json:"caller"` // such as "alice" or "alice via bob"; "" for local code
 	Age    time.Duration `json:"age"`    // since it left the queue
 
 	// Queued is the number of calls queued because the method has not called Go.
@@ -80,6 +80,9 @@ func (v *Vat) describeOldest(all []engine.Active, n int) (calls []RunningCall) {
 		c := RunningCall{ID: a.ID(), Actor: a.Object(), Method: method.String(), Age: a.age, Queued: a.queued}
 		if from := a.From(); from != nil {
 			v.local.Loop.Run(func() { c.Caller = cmp.Or(peers.Label(from), from.Peer().Short()) })
+		}
+		if by := a.Originator(); by != nil && by.ID != "" && c.Caller != "" {
+			c.Caller = cmp.Or(v.peers.LabelOf(by.ID, by.Name), by.ID.Short()) + " via " + c.Caller
 		}
 		c.WaitsFor = a.WaitsFor(maxWaitsFor, v.peers.NameOf)
 		calls = append(calls, c)

@@ -29,7 +29,8 @@ type TwoPartyOptions struct {
 	BootstrapFor func(peer transport.VatID) capnp.Client
 
 	// Trusted gives the peers the full text of errors, and a few slots beyond Limits.TwoParty and Limits.Sessions.
-	// Otherwise a vat in a cluster removes internal details from errors, as it does for all non-members.
+	// Otherwise a vat in a cluster removes internal details from errors, as it does for all non-members. For
+	// [Caller] in other vats, their calls count as calls of this vat.
 	Trusted bool
 }
 

@@ -83,6 +83,7 @@ func New(cfg Config) (*Vat, error) {
 		Limits:       session.Limits(cfg.Limits),
 		EarlyReturns: early,
 		ForwardCalls: cfg.ForwardCalls,
+		ProxyCalls:   cfg.ProxyCalls,
 		Watched:      vatnet.Watched_TypeID,
 		Checked:      vatnet.Serving_TypeID,
 		Narrowing:    vatnet.Narrowing_TypeID,

@@ -141,7 +141,7 @@ func (w *world) startVault(name string) *vault {
 	x.handle = vaultapi.NewVault(x)
 	x.vat = w.start(name, func(cfg *vat.Config, _ *transport.Config) {
 		cfg.Bootstrap.Release()
-		*cfg = vat.Config{Directory: cfg.Directory, Logger: slog.New(slog.NewTextHandler(failingLog{w.T}, &slog.HandlerOptions{Level: slog.LevelError})), Offer: x.handle, ForwardCalls: true}
+		*cfg = vat.Config{Directory: cfg.Directory, Logger: slog.New(slog.NewTextHandler(failingLog{w.T}, &slog.HandlerOptions{Level: slog.LevelError})), Offer: x.handle}
 	}).Vat
 	return x
 }

@@ -76,6 +76,9 @@ enum Feature {
   # Calls of Watched have a limit of their own, and count for no limit of other calls, questions or answers.
   batches @10;
   # The vat answers the interface Batch.
+  defaultForwarding @11;
+  # ToAwait.isHeld and NoOp.arrival. A vat forwards the calls that it passes on only between peers with this feature,
+  # except for tail calls.
 }
 
 const abortIdle :Text = "idle";
@@ -94,6 +97,18 @@ struct CallContext {
   # Names the streaming calls on a reference of the caller, if this is one of them or follows them. 0: neither.
   isStreaming @3 :Bool;
   # This is one of them. If it fails, the object refuses later calls with the same stream.
+  originator @4 :Originator;
+  # Who made the call, if the sender only passes it on. Null: the sender.
+}
+
+struct Originator {
+  # The receiver believes this only if its directory lists the sender. Otherwise it learns only that the sender is not the caller.
+  id @0 :VatId;
+  # Null: the sender can't name a vat, and then isProxy is true.
+  name @1 :Text;
+  # As in that vat's Hello.
+  isProxy @2 :Bool;
+  # That vat only passed the call on, too, and the caller is unknown.
 }
 
 struct ToContact {
@@ -148,7 +163,13 @@ struct ToAwait {
   results @2 :List(KeptResult);
   # Call: the capabilities of the results that the recipient may accept. Else empty.
   addresses @3 :List(Text);
-  # Call: where the recipient may be reached, as in ToContact. Else empty.
+  # Call: where the recipient may be reached, as in ToContact. Return with isHeld: the same, if the caller has no address,
+  # and so has to dial. Else empty.
+  isHeld @4 :Bool;
+  # Call, Return: the caller keeps its question to the introducer open until it has a ThirdPartyAnswer. So the callee may put
+  # that off until it has a session with the caller, or has the results. A Finish before then cancels the call.
+  # A caller that can't keep a ThirdPartyAnswer sets requireEarlyCancellationWorkaround in its Finish, and the callee then answers
+  # through the introducer.
 }
 
 struct KeptResult {
@@ -274,6 +295,10 @@ interface NoOp {
   # that is answered (unimplemented, as a rule) knows that all that went before has been delivered.
 
   nothing @0 () -> ();
+
+  arrival @1 () -> ();
+  # Like nothing, for the calls that were pipelined on a forwarded call. The vat that runs the forwarded call answers it as
+  # unimplemented at once, if that call has not returned. A vat that passes it on to any other target sends nothing instead.
 }
 
 # What follows is for the Go code only.

@@ -226,9 +226,8 @@ func TestTraceOfPromise(t *testing.T) {
     bob runs threeparty.capnp:BobAPI.foo for alice
   alice calls threeparty.capnp:CapBla.bar
     alice picks a capability up at carol, by bob
-    carol runs threeparty.capnp:CapBla.bar for bob
+    carol runs threeparty.capnp:CapBla.bar for alice
   alice calls threeparty.capnp:CapBar.creek
-    alice picks a capability up at carol, by bob
     carol runs threeparty.capnp:CapBar.creek for alice
   alice calls threeparty.capnp:CapBla.bar
     carol runs threeparty.capnp:CapBla.bar for alice

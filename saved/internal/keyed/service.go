@@ -203,8 +203,8 @@ func (s *Service) Owners(ctx context.Context, seen uint64) (nodes []string, slot
 
 // admit returns a kind, if the node serves it to the caller of the method with ctx.
 func (s *Service) admit(ctx context.Context, kind string) (*activation.Kind, error) {
-	caller := vat.Caller(ctx).ID
-	if caller != s.vat.ID() && !caller.IsTwoParty() && !s.IsMember(caller) { // Those without an identity, such as vatnode, come through the control socket of a node.
+	// Callers without an identity, such as vatnode, come through the control socket of a node.
+	if caller := vat.Caller(ctx); caller.IsProxy || caller.ID != s.vat.ID() && !caller.ID.IsTwoParty() && !s.IsMember(caller.ID) {
 		return nil, exception.Failed("only members of the cluster reach objects by key: ask one for a reference")
 	}
 	if k := s.Kinds[kind]; k != nil {

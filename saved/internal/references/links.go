@@ -20,8 +20,8 @@ type linksServer struct{ store *Store }
 // admit lets the next call begin, and refuses callers outside the cluster, as keyed.Service does.
 func (l linksServer) admit(ctx context.Context) error {
 	vat.Go(ctx)
-	node, caller := l.store.Node, vat.Caller(ctx).ID
-	if caller != node.Vat().ID() && !caller.IsTwoParty() && node.Member().NameOf(caller) == "" {
+	node, caller := l.store.Node, vat.Caller(ctx)
+	if caller.IsProxy || caller.ID != node.Vat().ID() && !caller.ID.IsTwoParty() && node.Member().NameOf(caller.ID) == "" {
 		return exception.Failed("only members of the cluster manage links")
 	}
 	return nil

@@ -127,7 +127,11 @@ func (s storeServer) Restore(ctx context.Context, text []byte) (ref.Ref, error) 
 		return ref.Ref{}, errNone
 	}
 	vat.Go(ctx)
-	c, err := s.restore(ctx, secret(text).digest(), vat.Caller(ctx).ID)
+	caller := vat.Caller(ctx)
+	if caller.IsProxy { // An unknown caller must not match the vat that passed its call on.
+		caller.ID = "behind " + caller.ID
+	}
+	c, err := s.restore(ctx, secret(text).digest(), caller.ID)
 	if err != nil {
 		return ref.Ref{}, err
 	}

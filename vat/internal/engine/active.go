@@ -106,6 +106,14 @@ func (a Active) Method() capnp.Method { return a.m.method() }
 // From returns the session that the call has come by, or nil.
 func (a Active) From() *session.Session { return a.m.call.From }
 
+// Originator returns the vat that made the call if another one has passed it on, or nil.
+func (a Active) Originator() *rpc.Originator {
+	if c := a.m.call.Caller; c != nil {
+		return c.Originator
+	}
+	return nil
+}
+
 // Age returns how long ago the call's turn came.
 func (a Active) Age(now time.Time) time.Duration {
 	steps := stampOf(now.UnixNano()) - a.m.turnAt.Load()

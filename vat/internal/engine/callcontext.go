@@ -73,7 +73,7 @@ func CallContextOf(ctx context.Context) (*rpc.CallContext, error) {
 func CallContextFor(ctx context.Context, c *session.Call) (*rpc.CallContext, error) {
 	own, _ := ctx.Value(metadataKey{}).([]string)
 	if len(own) == 0 {
-		return c.Caller, nil
+		return c.Caller.With(nil), nil
 	}
 	var metadata []string
 	if c.Caller != nil {
@@ -135,14 +135,22 @@ func SetPeerMetadata(ctx context.Context, pairs []string) error {
 	return nil
 }
 
-// CallerOf returns the id and the name of the vat that delivered the call whose method got ctx. It
-// returns "" if the method was not called through a vat.
-func CallerOf(ctx context.Context) (id rpc.VatID, name string) {
+// CallerOf returns the vat that made the call whose method got ctx, and the one that delivered it if that is another. It
+// returns zero if the method was not called through a vat.
+func CallerOf(ctx context.Context) (by rpc.Originator, via rpc.VatID) {
 	e, c := Serving(ctx)
 	if c == nil || e.Connections == nil {
-		return "", ""
+		return by, ""
 	}
-	return e.Connections.PeerOf(c.From)
+	if c.Caller != nil && c.Caller.Originator != nil {
+		by = *c.Caller.Originator
+	}
+	if by.ID == "" {
+		by.ID, by.Name = e.Connections.PeerOf(c.From)
+	} else if c.From != nil && c.From.Peer() != by.ID {
+		via = c.From.Peer()
+	}
+	return by, via
 }
 
 var errStopping = ErrorOf(rpc.Closing("the vat is shutting down"))

@@ -64,7 +64,10 @@ func (e *Engine) Report(c *session.Call, x Observed) {
 	if f == nil {
 		return
 	}
-	if c.From != nil {
+	if c.Caller != nil && c.Caller.Originator != nil {
+		x.By = c.Caller.Originator.ID
+	}
+	if x.By == "" && c.From != nil {
 		x.By = c.From.Peer()
 	}
 	(*f)(x)

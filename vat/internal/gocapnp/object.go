@@ -79,7 +79,7 @@ func (o *clientObject) forwarder(m capnp.Method) *server.Method {
 	return &server.Method{Method: m, Impl: func(ctx context.Context, _ *server.Call) error {
 		in := engine.IncomingOf(ctx)
 		if _, call := in.Serving(); o.isOfVat {
-			ctx = engine.Forwarded{Context: ctx, Caller: call.Caller}
+			ctx = engine.Forwarded{Context: ctx, Caller: call.PassedOn()}
 		}
 		outcome := &awaitedReturner{returner: returner{in}, done: make(chan struct{})}
 		o.client.RecvCall(ctx, capnp.Recv{Method: m, Args: Args(in), ReleaseArgs: func() {}, Returner: outcome})

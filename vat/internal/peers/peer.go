@@ -109,8 +109,17 @@ func (p *peer) open(c transport.Conn, state connState, listed []string) {
 	}
 	conn.actor.Flush()
 	p.locate(c, listed)
+	p.session.SetOriginator(p.originator())
 	p.session.Open(features)
 	p.updateIdle()
+}
+
+// originator returns what this vat says about the peer's calls when it passes them on.
+func (p *peer) originator() *rpc.Originator {
+	if transport.VatID(p.id).IsTwoParty() { // The id means nothing in other vats.
+		return &rpc.Originator{IsProxy: true}
+	}
+	return &rpc.Originator{ID: p.id, Name: p.hello.Name}
 }
 
 // do runs f in a turn, and does not wait for it. If it panics, the session ends.

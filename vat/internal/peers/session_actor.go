@@ -66,14 +66,19 @@ func Label(s *session.Session) string {
 	if p == nil {
 		return ""
 	}
-	members, isCluster := p.all.cfg.Directory.(namer)
+	return p.all.LabelOf(p.id, p.hello.Name)
+}
+
+// LabelOf is like Label, for any vat and the name that it gives itself. It needs no turn.
+func (ps *Peers) LabelOf(id rpc.VatID, own string) string {
+	members, isCluster := ps.cfg.Directory.(namer)
 	if !isCluster {
-		return p.hello.Name
+		return own
 	}
-	if name := members.NameOf(transport.VatID(p.id)); name != "" || p.hello.Name == "" {
+	if name := members.NameOf(transport.VatID(id)); name != "" || own == "" {
 		return name
 	}
-	return fmt.Sprintf("%q, no member", p.hello.Name)
+	return fmt.Sprintf("%q, no member", own)
 }
 
 // Receive implements actor.Actor.

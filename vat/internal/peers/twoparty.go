@@ -115,7 +115,9 @@ func (ps *Peers) admit(c net.Conn, terms Listener, err error) {
 			return
 		}
 		p := ps.attach(t)
-		p.role, p.listener = roleClient, terms
+		if p.role, p.listener = roleClient, terms; terms.IsTrusted {
+			p.session.SetOriginator(nil) // Operators act as the vat.
+		}
 	})
 	if err != nil {
 		ps.refuse(t, err)

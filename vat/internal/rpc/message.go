@@ -138,6 +138,28 @@ type CallContext struct {
 	// Stream names the streaming calls on a reference of the caller, if the call is one of them or follows them. Otherwise it is 0.
 	Stream      uint32
 	IsStreaming bool // the call is one of them
+
+	Originator *Originator // nil unless the sender passes on the call of another vat
+}
+
+// An Originator is the vat that made a call which others have passed on. It is never changed.
+type Originator struct {
+	ID      VatID  // "" if the sender can't name a vat
+	Name    string // that the vat gives itself
+	IsProxy bool   // ID only passed the call on, and the caller is unknown
+}
+
+// With returns c with another originator. c, o and the result may be nil.
+func (c *CallContext) With(o *Originator) *CallContext {
+	switch {
+	case c == nil && o == nil, c != nil && c.Originator == o:
+		return c
+	case c == nil:
+		return &CallContext{Originator: o}
+	}
+	next := *c
+	next.Originator = o
+	return &next
 }
 
 const (
@@ -158,3 +180,7 @@ func (c *CallContext) Size() (size int) {
 // NoOp is the method vatnet.NoOp.nothing, which no object has. If a call of NoOp returns
 // NotImplemented, all calls before it have been delivered.
 var NoOp = Method{Interface: 0xd28bd23d7b60111a}
+
+// Arrival is the method vatnet.NoOp.arrival. It is like NoOp, but follows the calls that were pipelined on a forwarded
+// call only as far as the vat that runs that call.
+var Arrival = Method{Interface: NoOp.Interface, Ordinal: 1}

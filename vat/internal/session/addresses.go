@@ -15,6 +15,8 @@ type addressBook struct {
 // Addresses returns the addresses at which the peer may be reached. There may be none.
 func (s *Session) Addresses() []string { return append(slices.Clip(s.addresses), s.near...) }
 
+func (s *Session) hasAddress() bool { return len(s.addresses)+len(s.near) > 0 }
+
 // AddAddresses adds addresses at which the peer may be reached.
 func (s *Session) AddAddresses(addresses []string) {
 	for _, a := range addresses {

@@ -17,9 +17,11 @@ type answer struct {
 	returned       bool // the Return was sent
 	isWatch        bool // it counts in Session.watchAnswers
 	mayForward     bool // the Return may be awaitFromThirdParty
+	isUnannounced  bool // the call was forwarded to this vat, and waits for a session with its caller
+	isProxied      bool // the call is counted in Core.Proxied
 	releasesParams bool // the Return releases the capabilities of the parameters, which were not read
 
-	introduction rpc.Introduction // of an Accept, or of answersForwarded
+	introduction rpc.Introduction // of an Accept, or of a call that was forwarded to this vat
 	early        *EarlyReturn     // set if the call may return before it is delivered
 	relayed      *answer          // of answersForwarded: the call from the vat that forwarded it. Results go there if s is lost. May be nil
 
@@ -194,6 +196,9 @@ func (s *Session) receiveFinish(msg *rpc.Message) error {
 	if msg.LetBegin && answer.response != nil && answer.kind != answersAccept {
 		answer.response.LetBegin()
 	}
+	if msg.LetBegin && answer.kind == answersForwarded && s.has(DefaultForwarding) { // see declineAnswer
+		defer answer.relayed.relay(answer.fallback(), answer.introduction)
+	}
 	answer.finish()
 	if msg.ReleaseResultCaps {
 		return s.releaseAll(exports)
@@ -205,9 +210,8 @@ func (s *Session) receiveFinish(msg *rpc.Message) error {
 // even if others use its results: its own parameters may lead to the results, and would keep the
 // call alive.
 func (a *answer) lose() {
-	if a.kind == answersForwarded && !a.response.isBypassed() {
-		a.response.Hold()
-		defer a.relayed.relay(a.response, a.introduction)
+	if a.kind == answersForwarded {
+		defer a.relayed.relay(a.fallback(), a.introduction)
 	}
 	defer a.finish() // even after a panic: otherwise the next attempt to end the session would panic here, too
 	switch a.kind {
@@ -224,6 +228,7 @@ func (a *answer) lose() {
 // finish ends an answer: the peer has finished it, or is lost.
 func (a *answer) finish() {
 	session := a.s
+	a.stopAwaitingCaller()
 	session.answers.remove(a.id)
 	if a.isWatch {
 		session.watchAnswers--

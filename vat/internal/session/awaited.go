@@ -1,6 +1,7 @@
 package session
 
 import (
+	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/session/provision"
 )
@@ -13,10 +14,17 @@ func (s *Session) receiveRedirect(response *Response, msg *rpc.Message) {
 	if msg.Returns == rpc.AwaitFromThirdParty {
 		at := msg.Await.By(s.peer)
 		awaited := s.vat.expected(at)
-		awaited.named, awaited.original = msg.Await.Recipient, response
+		awaited.named, awaited.original, awaited.isHeld = msg.Await.Recipient, response, msg.Await.IsHeld
+		if callee := s.vat.sessions[awaited.named]; awaited.isHeld && (callee == nil || !callee.IsOpen()) {
+			s.vat.absent.invite(invitation{awaited.named, s.peer})
+			if awaited.addresses = msg.Await.Addresses; len(awaited.addresses) > 0 {
+				s.vat.pickups.answers = append(s.vat.pickups.answers, at)
+			}
+		}
 		if response.state == responseOpen { // the peer can relay the answer as long as the question is open
 			response.question = s.questions.get(msg.ID)
 			response.question.hold()
+			response.question.isRedirected = true
 		}
 		s.vat.match(at)
 		return
@@ -38,6 +46,24 @@ type awaitedAnswer struct {
 	answered *Response // the third party's; held. Nil before its ThirdPartyAnswer
 	question *question // of answered; held. If its session is lost, the answer comes through the introducer
 	deadline int
+
+	isHeld    bool     // see rpc.Await
+	addresses []string // of named, if this vat has to dial it
+}
+
+// isPromised reports whether the answer is sure to come, unless a session ends. Then the call is no worse off than a
+// proxied one, and Limits.Awaited must not fail it.
+func (w *awaitedAnswer) isPromised() bool { return w.isHeld && w.original.state == responseOpen }
+
+// dialCallee connects to the vat that runs a forwarded call, if the call still waits for that.
+func (v *Core) dialCallee(at rpc.Introduction) {
+	awaited := v.awaits[at]
+	if awaited == nil || awaited.named == "" || awaited.original.state != responseOpen || !v.hasRoomForSession(awaited.named) {
+		return
+	}
+	callee := v.Session(awaited.named)
+	callee.isIntroduced = true
+	callee.AddAddresses(awaited.addresses)
 }
 
 // expected returns the awaitedAnswer for a forwarded call. The first of its two messages makes it.
@@ -53,7 +79,9 @@ func (v *Core) expected(at rpc.Introduction) *awaitedAnswer {
 			}
 			v.giveUpAnswer(at, err)
 		})
-		v.awaits[at] = awaited
+		d, last := v.deadlines[awaited.deadline], v.now+v.cfg.Limits.Results
+		d.defers = func() bool { return v.now < last && awaited.isPromised() }
+		v.awaits[at], v.deadlines[awaited.deadline] = awaited, d
 	}
 	return awaited
 }
@@ -83,11 +111,14 @@ func (s *Session) receiveThirdPartyAnswer(msg *rpc.Message) error {
 	introducer := s.vat.sessions[at.Introducer]
 	switch {
 	case awaited != nil && awaited.answered != nil, s.vat.ended.Reason(at) != nil, // only the first one counts
-		awaited == nil && introducer == s,                             // it would have sent its Return before
-		awaited == nil && (introducer == nil || !introducer.IsOpen()): // its Return cannot come
+		awaited == nil && introducer == s: // it would have sent its Return before
+		response.Release()
+	case awaited == nil && (introducer == nil || !introducer.IsOpen()): // lost, or about to open
+		q.declineAnswer()
 		response.Release()
 	case awaited == nil && s.hasTooManyAnswers():
 		s.vat.Exceed("Parked")
+		q.declineAnswer()
 		response.Release()
 	default:
 		awaited = s.vat.expected(at)
@@ -97,6 +128,10 @@ func (s *Session) receiveThirdPartyAnswer(msg *rpc.Message) error {
 	}
 	return nil
 }
+
+// declineAnswer prepares the release of the third-party answer q, whose call may still need it. The Finish then asks the
+// peer not to cancel that call, but to answer it through the forwarder.
+func (q *question) declineAnswer() { q.mustBegin = q.mustBegin || q.s.has(DefaultForwarding) }
 
 // hasTooManyAnswers reports whether Limits.Parked third-party answers of the peer wait for the
 // Return that names the peer.
@@ -137,11 +172,28 @@ func (v *Core) match(at rpc.Introduction) {
 		return
 	}
 	response.releaseQuestion()
-	response.takeFrom(awaited.answered, func(p part) {
-		if !p.ref.IsUsed() {
-			p.ref.SwitchToAnswer(awaited.answered.At(p.path))
+	answered, callee := awaited.answered, awaited.question.s
+	if by != at.Introducer {
+		answered.whenReturned(func() { callee.countHandedOff(answered, at) })
+	}
+	response.takeFrom(answered, func(p part) { p.leaveForwarder(answered, v.sessions[at.Introducer], callee) })
+}
+
+// countHandedOff counts the peer's own capabilities in the results of a forwarded call as handoffs. They need no Accept.
+func (s *Session) countHandedOff(results *Response, at rpc.Introduction) {
+	for _, dest := range results.caps {
+		last := graph.End(dest)
+		if promise, ok := last.(*graph.Reference); ok {
+			last = promise.Via()
 		}
-	})
+		if imported, ok := last.(*remote); ok && imported.s == s && imported.q == nil && !imported.isVine {
+			imported.introducer = at.Introducer
+			s.vat.handoffs[HandoffAccepted]++
+			if report := s.vat.cfg.OnHandoff; report != nil {
+				report(&rpc.Contact{Host: s.peer, Completion: rpc.Completion{Introducer: at.Introducer, Nonce: at.Nonce}}, nil)(HandoffAccepted, nil)
+			}
+		}
+	}
 }
 
 // loseAwaited gives up the forwarded calls that wait for a message of the peer, whose session has
@@ -171,6 +223,8 @@ func (v *Core) giveUpAnswer(at rpc.Introduction, err error) {
 	if awaited.original != nil {
 		awaited.original.Fail(err)
 		awaited.original.releaseQuestion()
+	} else if awaited.answered != nil {
+		awaited.question.declineAnswer()
 	}
 	awaited.dropAnswer()
 }

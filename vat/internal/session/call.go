@@ -1,7 +1,6 @@
 package session
 
 import (
-	"cmp"
 	"slices"
 
 	"github.com/vatwork/vatwork/vat/internal/graph"
@@ -108,7 +107,9 @@ func (c *LocalCall) IsFree() bool {
 }
 
 // isProbe reports whether the call expects the answer "unimplemented": it only follows earlier calls.
-func (c *Call) isProbe() bool { return c.Method == rpc.NoOp || c.Method.Ordinal == cycleOrdinal }
+func (c *Call) isProbe() bool {
+	return c.Method == rpc.NoOp || c.Method == rpc.Arrival || c.Method.Ordinal == cycleOrdinal
+}
 
 // Fail implements graph.Message.
 func (c *Call) Fail(err error) {
@@ -213,11 +214,15 @@ func (s *Session) sendCall(call *Call, to *remote) {
 	isTracked := s.depart(question, call, to) // Then its cancellation has to take the same route as the call.
 	msg := rpc.Message{
 		Kind: rpc.Call, ID: question.id, Target: to.target, Method: call.Method, MayLead: call.MayLead,
-		Payload:                 rpc.Payload{Content: call.Content, Size: call.Size},
-		AllowThirdPartyTailCall: s.has(TailToThird) && !question.isProbe && !question.isWatch && !isTracked,
+		Payload: rpc.Payload{Content: call.Content, Size: call.Size},
+		AllowThirdPartyTailCall: s.has(TailToThird) && !question.isProbe && !question.isWatch && !isTracked &&
+			!s.vat.cfg.ProxyCalls && !to.failed.isRefused(),
+	}
+	if call.Method == rpc.Arrival && !s.has(DefaultForwarding) {
+		msg.Method = rpc.NoOp
 	}
 	if s.has(CallContext) {
-		msg.Caller = call.Caller
+		msg.Caller = call.PassedOn()
 	}
 	if accept == nil {
 		s.chooseResultsTo(call, question, &msg)
@@ -254,7 +259,7 @@ func (s *Session) receiveCall(msg *rpc.Message) {
 	a, response, call := &incoming.answer, &incoming.response, &incoming.Call
 	response.vat, response.holds = s.vat, 1
 	call.Method, call.Content, call.Size, call.Results = msg.Method, payload.Content, payload.Size, response
-	call.Caller, call.From = cmp.Or(msg.Caller, s.caller), s
+	call.Caller, call.From = s.receiveCaller(msg.Caller), s
 	// There is no answer msg.ID yet: a call must neither wait for itself nor hold its own results.
 	to := s.callTarget(msg)
 	refusal := s.checkBatch(msg.Method, to)
@@ -282,6 +287,10 @@ func (s *Session) receiveCall(msg *rpc.Message) {
 	}
 	if refusal != nil {
 		call.Fail(refusal)
+		return
+	}
+	if msg.Method == rpc.Arrival && s.hasArrived(call, msg.Target, to) {
+		call.Fail(errUnknownMethod)
 		return
 	}
 	to.findCycle(msg.Method)

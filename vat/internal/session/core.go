@@ -35,6 +35,7 @@ type Core struct {
 
 	ended provision.Ended // provisions and awaits
 
+	absent        absentCallers
 	pickups       pickups
 	detours       map[rpc.VatID]*list.List // of *detour, by the host whose next session they wait for
 	introductions introductions
@@ -66,9 +67,9 @@ type Config struct {
 	// EarlyReturns are the methods that may be returned before they are delivered.
 	EarlyReturns map[rpc.Method]*EarlyReturn
 
-	// ForwardCalls lets the results of a call bypass this vat if the call was sent to a promise here that
-	// leads to another vat. The results of tail calls can always do that.
-	ForwardCalls bool
+	// The results of a call that this vat passes on bypass it, if both peers have DefaultForwarding, or if it is a
+	// tail call. ForwardCalls drops that condition. ProxyCalls keeps all results on the route of their calls.
+	ForwardCalls, ProxyCalls bool
 
 	// Watched is the interface whose calls watch an object, and return only when the object is lost.
 	// HasCalls does not count them. 0 means none.
@@ -124,6 +125,7 @@ func New(cfg Config) *Core {
 		cfg: cfg, budget: budget.New(cfg.Limits.PeerBytes), sessions: map[rpc.VatID]*Session{}, exceeded: map[string]uint64{},
 		refusedCalls: map[rpc.Method]uint64{}, awaits: map[rpc.Introduction]*awaitedAnswer{}, deadlines: map[int]deadline{},
 		detours: map[rpc.VatID]*list.List{},
+		absent:  absentCallers{answers: map[rpc.VatID]*list.List{}, places: map[*answer]unannounced{}},
 	}
 	v.provisions = &provision.Table{
 		Ended: &v.ended, Embargoes: cfg.Limits.Pipelined,
@@ -185,7 +187,8 @@ type deadline struct {
 	at     time.Duration // by Core.now
 	limit  string        // counted in Exceeded when the time is over
 	expire func()
-	runs   int // calls of expire so far. There is a second one if the first has panicked
+	defers func() bool // reports whether to wait for another Tick; may be nil
+	runs   int         // calls of expire so far. There is a second one if the first has panicked
 }
 
 // await sets a deadline that calls expire, unless the deadline is deleted before. It returns the
@@ -206,7 +209,7 @@ func (v *Core) Tick(elapsed time.Duration) {
 	v.now += elapsed
 	v.ageIntroductions()
 	for _, key := range slices.Sorted(maps.Keys(v.deadlines)) {
-		if d, waits := v.deadlines[key]; waits && d.at <= v.now {
+		if d, waits := v.deadlines[key]; waits && d.at <= v.now && (d.defers == nil || !d.defers()) {
 			if d.runs++; d.runs <= 2 {
 				v.deadlines[key] = d
 				v.Exceed(d.limit)

@@ -22,11 +22,11 @@ const maxPipeline = 4096
 
 // Place returns where the call of r is.
 func (r *Response) Place() Place {
-	for i := 0; i < maxPipeline && r != nil && r.state == responseOpen; i++ {
+	for i := 0; i < maxPipeline && r != nil && (r.state == responseOpen || r.isBypassed() && r.question.isForwarded()); i++ {
 		switch q := r.question; {
 		case r.source != nil:
 			r = r.source
-		case q != nil && q.state == questionOpen && q.s.IsOpen():
+		case q != nil && q.state <= questionReturned && q.s.IsOpen(): // It has returned if the call was forwarded.
 			return Place{Peer: q.s, question: q}
 		case r.isRunning():
 			return Place{Call: r.call}

@@ -13,25 +13,64 @@ import (
 // chooseResultsTo decides who gets the results of call, which s sends as question q.
 func (s *Session) chooseResultsTo(call *Call, q *question, msg *rpc.Message) {
 	response, answer := call.Results, call.Results.answer
+	isNeededHere := len(response.waiters) > 0 || response.pipeline != nil ||
+		response.stream != 0 // The error of a streaming call is: see failStream.
 	switch {
-	case answer == nil, answer.s.hasEnded(): // No peer waits for the results.
 	case call.isProbe(), q.isWatch: // It must come back on its own route.
-	case len(response.waiters) > 0, response.pipeline != nil: // The results are needed in this vat.
-	case response.stream != 0: // So is the error of a streaming call: see failStream.
+	case answer == nil:
+		if response.crossing() != nil {
+			s.countNotForwarded(call, ProxiedResults)
+		}
+	case answer.s.hasEnded(): // No peer waits for the results.
+	case isNeededHere:
+		s.countNotForwarded(call, ProxiedResults)
 	case answer.kind == answersEarly:
 		if answer.s != s && s.has(KeptResults|Handoff) && s.isKnownTo(answer.s) && s.mayProvide(len(answer.early.Paths)) {
 			s.keepResults(answer, q, msg)
 		}
-	case answer.returned || !call.isTail && !s.vat.cfg.ForwardCalls:
+	case answer.isUnannounced:
+		s.countNotForwarded(call, ProxiedNoRoute)
+	case answer.returned:
 	case answer.s == s:
-		if s.has(TailToCaller | Handoff) { // see retrieve
+		if s.has(TailToCaller|Handoff) && !s.vat.cfg.ProxyCalls && s.isForwardingSafe(call) { // see retrieve
 			msg.ResultsTo = rpc.Yourself
 		}
-	case answer.mayForward && s.has(TailToThird) && answer.s.has(TailToThird) && answer.s.isKnownTo(s) && !s.isUnreachable(answer.s.peer):
-		msg.ResultsTo = rpc.ThirdParty
-		q.await = &rpc.Await{Recipient: answer.s.peer, Nonce: s.vat.cfg.NewNonce(), Addresses: answer.s.addressesFor(s)}
-		msg.Await = q.await
+	default:
+		if why := s.whyProxied(call); why != 0 {
+			s.countNotForwarded(call, why)
+			return
+		}
+		q.await = &rpc.Await{
+			Recipient: answer.s.peer, Nonce: s.vat.cfg.NewNonce(), Addresses: answer.s.addressesFor(s),
+			IsHeld: s.has(DefaultForwarding) && answer.s.has(DefaultForwarding),
+		}
+		msg.ResultsTo, msg.Await = rpc.ThirdParty, q.await
 	}
+}
+
+// whyProxied returns why the peer can't answer call to the vat that it came from, or 0.
+func (s *Session) whyProxied(call *Call) ProxyReason {
+	answer := call.Results.answer
+	caller := answer.s
+	switch {
+	case s.vat.cfg.ProxyCalls:
+		return ProxiedDisabled
+	case !s.has(TailToThird) || !caller.has(TailToThird) || !s.isForwardingSafe(call):
+		return ProxiedUnsupported
+	case !answer.mayForward:
+		return ProxiedDisabled
+	case !caller.isKnownTo(s):
+		return ProxiedNoRoute
+	// A call on a promise comes with a handoff, so the two vats are about to try to connect anyway.
+	case (call.isTail || answer.isProxied || !s.has(DefaultForwarding) || !caller.has(DefaultForwarding)) && s.isUnreachable(caller.peer):
+		return ProxiedNoRoute
+	}
+	return 0
+}
+
+// isForwardingSafe reports whether the program has asked to forward call, or forwarding can't make it fail.
+func (s *Session) isForwardingSafe(call *Call) bool {
+	return call.isTail || s.vat.cfg.ForwardCalls || s.has(DefaultForwarding) && call.Results.answer.s.has(DefaultForwarding)
 }
 
 // redirectResults ends response: q was sent with msg, and its results bypass this vat. Calls that
@@ -43,11 +82,16 @@ func (q *question) redirectResults(response *Response, msg *rpc.Message) {
 	case msg.ResultsTo == rpc.Yourself:
 		response.answer.send(rpc.Message{Returns: rpc.TakeFromOtherQuestion, OtherQuestion: q.id})
 	case q.isForwarded():
-		await := &rpc.Await{Recipient: q.s.peer, Nonce: q.await.Nonce}
+		await := &rpc.Await{Recipient: q.s.peer, Nonce: q.await.Nonce, IsHeld: q.await.IsHeld}
+		if caller := response.answer.s; await.IsHeld && !caller.hasAddress() {
+			await.Addresses = q.s.addressesFor(caller)
+		}
 		response.answer.send(rpc.Message{Returns: rpc.AwaitFromThirdParty, Await: await})
 	}
 	q.hold()
-	q.bypassFor = response.answer
+	if q.bypassFor = response.answer; q.isForwarded() {
+		q.s.forwarded[q.await.Nonce] = q
+	}
 	response.question = q
 	for _, part := range response.parts {
 		part.ref.MoveTo(q.at(part.path))
@@ -84,16 +128,20 @@ func (s *Session) receiveResultsTo(a *answer, msg *rpc.Message) {
 		}
 	default:
 		a.response.changing() // If the turn fails, the caller gets that as its answer.
-		a.response.Hold()
-		at := msg.Await.By(s.peer)
+		a.introduction = msg.Await.By(s.peer)
 		caller := s.vat.Session(msg.Await.Recipient)
 		caller.AddAddresses(msg.Await.Addresses)
+		if msg.Await.IsHeld {
+			a.awaitCaller(caller)
+			return
+		}
+		a.response.Hold() // The caller may have finished its question, and still wait for the answer.
 		caller.whenOpen(nil, func(err error) {
-			if err != nil || !caller.has(Handoff|TailToThird) {
-				a.relay(a.response, at)
-				return
+			defer a.response.Release()
+			if err != nil {
+				caller = nil
 			}
-			caller.announce(a.response, at, a)
+			a.announceTo(caller)
 		})
 	}
 }
@@ -113,6 +161,18 @@ func (s *Session) announce(response *Response, of rpc.Introduction, relay *answe
 	}
 }
 
+// fallback returns what the forwarder gets if the caller doesn't take the answer a. The caller must release it.
+func (a *answer) fallback() *Response {
+	if !a.response.isBypassed() {
+		a.response.Hold()
+		return a.response
+	}
+	v := a.s.vat
+	failed := v.NewResponse(nil)
+	failed.Fail(rpc.Disconnect("%s forwarded the call again, but could not tell %s", v.cfg.NameOf(v.cfg.ID), a.s.name()))
+	return failed
+}
+
 // relay announces response to the peer that made the call a, if a is still open: this vat cannot reach the original
 // caller. It takes ownership of a hold on response.
 func (a *answer) relay(response *Response, of rpc.Introduction) {
@@ -126,21 +186,50 @@ func (a *answer) relay(response *Response, of rpc.Introduction) {
 // relayAnswer handles the answer to a call that this vat has forwarded to the peer. The peer could not reach the caller
 // itself, so this vat passes the answer on. It takes ownership of a hold on response.
 func (s *Session) relayAnswer(response *Response, of rpc.Introduction) {
-	var call *answer
-	s.questions.each(func(_ uint32, q *question) {
-		if q.isForwarded() && q.await.Nonce == of.Nonce {
-			call = q.bypassFor
-		}
-	})
-	if call != nil {
-		s.setUnreachable(call.s.peer)
+	q := s.forwarded[of.Nonce]
+	if q == nil {
+		response.Release()
+		return
 	}
-	call.relay(response, of)
+	delete(s.forwarded, of.Nonce)
+	s.countRelayed(q)
+	q.bypassFor.relay(response, of)
+}
+
+// endForwarded is called when q is closed.
+func (q *question) endForwarded() {
+	if s := q.s; q.isForwarded() && s.forwarded[q.await.Nonce] == q { // The answer was not relayed.
+		delete(s.forwarded, q.await.Nonce)
+		delete(s.unreachable, q.await.Recipient)
+	}
+}
+
+// isForwarding reports whether q is a call that this vat has forwarded, and whose caller still needs this vat: to learn
+// who answers, or for the calls that it has pipelined. Other implementations may keep their question open after that.
+func (q *question) isForwarding() bool {
+	a := q.bypassFor
+	return a != nil && a.kind != answersEarly && a.s.has(OwnDialect) && a.s.answers.get(a.id) == a
+}
+
+// countRelayed notes that the results of q come back through this vat.
+func (s *Session) countRelayed(q *question) {
+	call := q.bypassFor
+	caller := call.s.peer
+	if !call.isProxied {
+		s.vat.countProxied(ProxiedNoRoute, Proxied{Caller: caller, Via: s.vat.cfg.ID, Host: s.peer})
+	}
+	u := s.unreachable[caller]
+	u.relayed++
+	s.unreachable[caller] = u
+	if !q.await.IsHeld || u.relayed >= minPause { // Fewer may only have been quicker than a connection.
+		s.setUnreachable(caller)
+	}
 }
 
 // An unreachable says how long results for a vat come back through this vat, because the peer could not reach that vat
 // itself. left counts the calls until this vat tries to forward one again, since the two may have connected meanwhile.
-type unreachable struct{ left, pause int }
+// relayed counts the answers that have come back since the last direct one.
+type unreachable struct{ left, pause, relayed int }
 
 // Bounds of a pause. It doubles each time that the peer still cannot reach the vat.
 const (
@@ -151,7 +240,7 @@ const (
 func (s *Session) setUnreachable(caller rpc.VatID) {
 	if last := s.unreachable[caller]; last.left == 0 { // otherwise this call was under way when another one failed
 		pause := min(max(2*last.pause, minPause), maxPause)
-		s.unreachable[caller] = unreachable{left: pause, pause: pause}
+		s.unreachable[caller] = unreachable{left: pause, pause: pause, relayed: last.relayed}
 	}
 }
 
@@ -161,7 +250,8 @@ func (s *Session) isUnreachable(caller rpc.VatID) bool {
 	if u.left == 0 {
 		return false
 	}
-	s.unreachable[caller] = unreachable{left: u.left - 1, pause: u.pause}
+	u.left--
+	s.unreachable[caller] = u
 	return true
 }
 

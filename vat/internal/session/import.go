@@ -51,7 +51,7 @@ func (r *remote) Loopback(held *graph.Embargo) {
 // Probe implements graph.Wire with a call that no object implements.
 func (r *remote) Probe(embargo *graph.Embargo) {
 	response := r.s.awaitProbe(embargo)
-	r.Put(&Call{Method: rpc.NoOp, Results: response})
+	r.Put(&Call{Method: rpc.Arrival, Results: response})
 }
 
 // lostRoute returns why calls that went before a probe may be lost, or nil. f is the exception that the

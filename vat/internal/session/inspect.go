@@ -89,14 +89,14 @@ func (v *Core) Sessions() []*Session {
 func (v *Core) RefuseCalls(err *rpc.Exception) { v.refusal = err }
 
 // HasCalls reports whether a call of a peer runs or waits, or a peer has not returned a call of ours. Calls of Config.Watched
-// do not count.
+// do not count. A forwarded call counts until its caller and its callee have met.
 func (v *Core) HasCalls() bool {
 	for _, session := range v.sessions {
 		if session.calls > session.watches || session.hasQuestion((*question).isInFlight) {
 			return true
 		}
 	}
-	return false
+	return len(v.absent.answers) > 0
 }
 
 // InFlight returns the methods of the calls that HasCalls waits for. It has the zero method for a call of the peer that still runs after
@@ -118,10 +118,10 @@ func (s *Session) InFlight() (sent, received []rpc.Method) {
 	return sent, received
 }
 
-// hasQuestion reports whether there is a question q that the peer has not returned, and for which is(q) is true.
+// hasQuestion reports whether there is a question q whose results are still to come, and for which is(q) is true.
 func (s *Session) hasQuestion(is func(*question) bool) (found bool) {
 	s.questions.each(func(_ uint32, q *question) {
-		found = found || q.state == questionOpen && is(q)
+		found = found || (q.state == questionOpen || q.isRedirected || q.isForwarding()) && is(q)
 	})
 	return found
 }

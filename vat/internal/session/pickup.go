@@ -17,6 +17,9 @@ type pickups struct {
 	aged   []*graph.Reference // arrived before the latest AgeContacts
 	due    []*pickupQueue
 	failed []*remote // vines of pickups that have failed since the latest AgeContacts
+
+	// Forwarded calls whose callee this vat has to dial. Most end too soon for that to pay.
+	answers, agedAnswers []rpc.Introduction
 }
 
 // A pickupQueue holds the due contacts of one introducer for one host, so a slow pair delays no other.
@@ -36,7 +39,7 @@ type route struct {
 // intervals, and AdvanceHandoffs after that and after messages have arrived.
 func (v *Core) HasHandoffs() bool {
 	p := &v.pickups
-	return len(v.graph.Contacts)+len(p.aged)+len(p.due)+len(p.failed)+len(v.introductions.backlogs) > 0
+	return len(v.graph.Contacts)+len(p.aged)+len(p.due)+len(p.failed)+len(p.answers)+len(p.agedAnswers)+len(v.introductions.backlogs) > 0
 }
 
 // AgeContacts queues the contacts that have been here for a whole interval.
@@ -61,6 +64,10 @@ func (v *Core) AgeContacts() {
 	}
 	p.aged, v.graph.Contacts = v.graph.Contacts, nil
 	v.reportFailedPickups()
+	for _, at := range p.agedAnswers {
+		v.dialCallee(at)
+	}
+	p.agedAnswers, p.answers = p.answers, nil
 }
 
 // reportFailedPickups calls the vines that nobody else has called, which tells their introducers not to wait for a pickup.
@@ -90,14 +97,19 @@ func (v *Core) AdvanceHandoffs() {
 // the host keeps only Limits.Parked such Accepts.
 func (v *Core) maxAccepting() int { return max(v.cfg.Limits.Parked/2, 1) }
 
-func (q *pickupQueue) advance() {
-	v := q.from.vat
-	// Contacts that nobody calls leave a quarter of the sessions to calls and to peers that connect.
-	isFull := v.sessions[q.host] == nil && len(v.sessions) >= v.cfg.Limits.Sessions-v.cfg.Limits.Sessions/4
+// hasRoomForSession reports whether this vat may connect to peer in the background. That leaves a quarter of the sessions
+// to calls and to peers that connect.
+func (v *Core) hasRoomForSession(peer rpc.VatID) bool {
+	isFull := v.sessions[peer] == nil && len(v.sessions) >= v.cfg.Limits.Sessions-v.cfg.Limits.Sessions/4
 	if isFull {
 		v.Exceed("Sessions")
 	}
-	if isFull || q.from.hasEnded() {
+	return !isFull
+}
+
+func (q *pickupQueue) advance() {
+	v := q.from.vat
+	if !v.hasRoomForSession(q.host) || q.from.hasEnded() {
 		q.contacts, q.retries = nil, nil
 	}
 	for len(q.contacts) > 0 && q.from.accepting[q.host] < v.maxAccepting() {

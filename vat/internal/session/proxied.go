@@ -16,6 +16,9 @@ const (
 	ProxiedLimit                              // Limits.Provisions was reached
 	ProxiedUnsupported                        // the caller or the host can't take part in a handoff
 	ProxiedRelay                              // the reference is a relay
+	ProxiedDisabled                           // Config.ProxyCalls is set here, or the caller doesn't allow forwarding
+	ProxiedResults                            // this vat has to see the results
+	ProxiedNoRoute                            // the host and the caller have no session
 
 	// The caller counts these:
 	ProxiedUnreachable // the host has no address, or doesn't answer
@@ -34,21 +37,38 @@ type Proxied struct {
 // Proxied returns the counts, indexed by reason.
 func (v *Core) Proxied() [proxyReasons]Proxied { return v.proxied }
 
-func (v *Core) countProxied(call *Call, why ProxyReason, latest Proxied) {
-	if !call.isProbe() && !v.isWatch(call) {
-		latest.Calls = v.proxied[why].Calls + 1
-		v.proxied[why] = latest
+func (v *Core) countProxied(why ProxyReason, latest Proxied) {
+	latest.Calls = v.proxied[why].Calls + 1
+	v.proxied[why] = latest
+}
+
+// isOfProgram reports whether call is neither a marker nor a watch.
+func (v *Core) isOfProgram(call *Call) bool { return !call.isProbe() && !v.isWatch(call) }
+
+// CountProxied counts call if it comes from one peer, and dest leads to another one. A call counts once.
+func (v *Core) CountProxied(call *Call, dest graph.Destination, why ProxyReason) {
+	if host := HostOf(dest); host != nil {
+		host.countNotForwarded(call, why)
 	}
 }
 
-// CountProxied counts call if it comes from one peer, and dest leads to another one.
-func (v *Core) CountProxied(call *Call, dest graph.Destination, why ProxyReason) {
-	if call.From == nil {
+// countNotForwarded counts call, which is sent to the peer, if it comes from another peer. A call counts once.
+func (s *Session) countNotForwarded(call *Call, why ProxyReason) {
+	r := call.Results
+	for c := r.crossing(); c != nil && c.outer != nil; c = r.crossing() {
+		r = c.outer
+	}
+	caller := call.From
+	if caller == nil && r.answer != nil { // a tail call
+		caller = r.answer.s
+	}
+	if caller == nil || caller == s || !s.vat.isOfProgram(call) || r.answer != nil && r.answer.isProxied {
 		return
 	}
-	if host := HostOf(dest); host != nil && host != call.From {
-		v.countProxied(call, why, Proxied{Caller: call.From.peer, Via: v.cfg.ID, Host: host.peer})
+	if r.answer != nil {
+		r.answer.isProxied = true
 	}
+	s.vat.countProxied(why, Proxied{Caller: caller.peer, Via: s.vat.cfg.ID, Host: s.peer})
 }
 
 // describeProxied describes r as a capability of this vat, which forwards its calls. It returns what describe does.
@@ -65,12 +85,17 @@ type failedPickup struct {
 	isCalled bool
 }
 
+// isRefused reports whether the host doesn't admit this vat, and so would not answer it either. f may be nil.
+func (f *failedPickup) isRefused() bool { return f != nil && errors.Is(f.cause, ErrRefused) }
+
 // count counts a call that is sent to the vine at via.
 func (f *failedPickup) count(call *Call, via *Session) {
 	f.isCalled = true
 	why := ProxiedRefused
-	if exception(f.cause).Type == rpc.Disconnected && !errors.Is(f.cause, ErrRefused) {
+	if exception(f.cause).Type == rpc.Disconnected && !f.isRefused() {
 		why = ProxiedUnreachable
 	}
-	via.vat.countProxied(call, why, Proxied{Caller: via.vat.cfg.ID, Via: via.peer, Host: f.host, Cause: f.cause})
+	if via.vat.isOfProgram(call) {
+		via.vat.countProxied(why, Proxied{Caller: via.vat.cfg.ID, Via: via.peer, Host: f.host, Cause: f.cause})
+	}
 }

@@ -34,7 +34,8 @@ type question struct {
 	pipelined *Call
 	failed    *rpc.Exception // the exception that the call returned, if that came first
 
-	provides int32 // how many capabilities it provides to third vats
+	provides     int32 // how many capabilities it provides to third vats
+	isRedirected bool  // the Return has named a third vat, whose answer has not come
 
 	// Of a call whose results bypass this vat.
 	bypassFor *answer    // the answer that the results belong to; nil unless they bypass this vat
@@ -75,7 +76,7 @@ func (q *question) method() rpc.Method {
 // isInFlight reports whether the peer has not returned a call whose results are needed, unless that only watches an object.
 func (q *question) isInFlight() bool {
 	isNeeded := q.response != nil || q.pipelined != nil && q.pipelined.Results.state == responseOpen
-	return q.state == questionOpen && isNeeded && !q.isWatch
+	return q.state == questionOpen && isNeeded && !q.isWatch || q.isRedirected || q.isForwarding()
 }
 
 // isAwaited reports whether q counts in Session.OpenCalls.
@@ -122,6 +123,7 @@ func (q *question) release() {
 func (q *question) close() {
 	q.setState(questionClosed)
 	q.endProvisions()
+	q.endForwarded()
 	q.s.questions.remove(q.id)
 	if q.isWatch {
 		q.s.watchQuestions--

@@ -126,7 +126,7 @@ func (r *Response) Unused() {
 // question, the peer gets a Finish.
 func (r *Response) releaseQuestion() {
 	if question := r.question; question != nil {
-		r.question, question.mustBegin = nil, question.mustBegin || r.mustBegin
+		r.question, question.mustBegin, question.isRedirected = nil, question.mustBegin || r.mustBegin, false
 		question.release()
 	}
 }
@@ -287,6 +287,9 @@ func (r *Response) end() {
 		for _, part := range r.parts {
 			graph.PickUpEagerly(part.ref)
 		}
+	}
+	if r.answer != nil {
+		r.answer.relayIfReady()
 	}
 	r.notify()
 	r.tellWaiters()

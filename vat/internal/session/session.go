@@ -22,6 +22,7 @@ type Session struct {
 	features Features
 	pending  []pendingStart   // wait for the connection: see whenOpen
 	caller   *rpc.CallContext // the context of the peer's calls that come without one; may be nil
+	mark     *rpc.CallContext // has only the originator of the peer's calls: see SetOriginator; may be nil
 
 	// The package comment says who adds to these tables, and who removes.
 	questions table[question]
@@ -54,6 +55,8 @@ type Session struct {
 	introduced
 	addressBook
 	forgottenCalls
+	connectWait
+	forwarded   map[rpc.Nonce]*question   // calls whose answer the peer may still send back
 	unreachable map[rpc.VatID]unreachable // vats that the peer could not reach to answer them
 }
 
@@ -98,6 +101,8 @@ const (
 	Watches
 	// Batches lets one call carry several one-way messages: see BatchTarget.
 	Batches
+	// DefaultForwarding is rpc.Await.IsHeld and rpc.Arrival, which make it safe to forward any call.
+	DefaultForwarding
 
 	AllFeatures = 1<<iota - 1
 )
@@ -111,7 +116,8 @@ func (v *Core) Session(peer rpc.VatID) *Session {
 	session := &Session{
 		vat: v, peer: peer, exported: map[graph.Destination]*entry{}, load: load{share: v.budget.Share()},
 		forgottenCalls: forgottenCalls{forgotten: map[*Response]uint64{}}, unreachable: map[rpc.VatID]unreachable{},
-		accepting: map[rpc.VatID]int{},
+		accepting: map[rpc.VatID]int{}, forwarded: map[rpc.Nonce]*question{},
+		mark: &rpc.CallContext{Originator: &rpc.Originator{ID: peer}},
 	}
 	v.sessions[peer], v.work.Connect = session, append(v.work.Connect, session) // all at once, in case the turn fails
 	return session
@@ -125,6 +131,7 @@ func (s *Session) Open(features Features) {
 	s.takePart()
 	s.state, s.features = sessionOpen, features
 	s.startPending(nil)
+	s.answerWaiting()
 }
 
 // A pendingStart waits for the connection of a session.
@@ -180,7 +187,7 @@ func (s *Session) Err() error {
 
 func (s *Session) has(features Features) bool { return s.features&features == features }
 
-// IsIntroduced reports whether this vat has tried to pick up a capability from the peer in this session.
+// IsIntroduced reports whether this vat was introduced to the peer in this session: for a handoff, or a forwarded call.
 func (s *Session) IsIntroduced() bool { return s.isIntroduced }
 
 // IsOpen reports whether messages can be exchanged with the peer.
@@ -213,6 +220,7 @@ func (s *Session) end() {
 		s.vat.work.Closed = append(s.vat.work.Closed, s)
 	}
 	s.startPending(s.err)
+	s.answerWaiting()
 	s.embargoes.each(func(_ uint32, e *embargo) { e.lose() })
 	s.exports.each(func(_ uint32, export *entry) { export.close() })
 	s.answers.each(func(_ uint32, a *answer) { a.lose() })

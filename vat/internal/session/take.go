@@ -16,7 +16,9 @@ func (r *Response) takeFrom(other *Response, lead func(p part)) {
 		}
 	}
 	for _, p := range r.parts {
-		lead(p)
+		if p.ref.State() != graph.Fixed { // Otherwise the method had set it before its tail call.
+			lead(p)
+		}
 	}
 	other.Hold()
 	r.source = other

@@ -470,16 +470,25 @@ func (w *world) passTime() (any bool) {
 			return true
 		}
 		accepts := v.waitFor("Handoff") + v.waitFor("")
-		if accepts > 0 || len(v.v.awaits) > 0 {
-			any = true
-			needed := accepts > 0
-			for _, x := range v.v.awaits { // an answer that is not needed may not come
-				needed = needed || x.original != nil && x.original.state == responseOpen
+		needed, answers := accepts > 0, 0
+		for _, x := range v.v.awaits {
+			// Whatever was lost, a promised answer must come without the help of a deadline.
+			if x.isPromised() && !w.opt.hostile && w.seen["panics"] == 0 {
+				continue
 			}
+			answers++
+			needed = needed || x.original != nil && x.original.state == responseOpen // Others may not come.
+		}
+		if accepts+answers > 0 {
+			any = true
 			if needed && v.v.exceeded["Parked"] == 0 && (w.cuts == 0 || w.opt.tight && w.seen["panics"] == 0) && !w.opt.hostile {
 				w.fail("%s waits for a deadline, and nothing was lost: %d Accepts, awaited answers %v", v.name, accepts, v.v.awaits)
 			}
-			v.turn(func() { v.v.Tick(30 * time.Hour) })
+			elapsed := 30 * time.Hour
+			if accepts == 0 && answers < len(v.v.awaits) {
+				elapsed = v.v.cfg.Limits.Awaited
+			}
+			v.turn(func() { v.v.Tick(elapsed) })
 		}
 	}
 	return any
@@ -549,6 +558,7 @@ func (w *world) leftovers() string {
 	for _, v := range w.vats {
 		all["provisions"] += v.v.provisions.Len()
 		all["awaited answers"] += len(v.v.awaits)
+		all["answers that wait for their caller"] += len(v.v.absent.answers)
 		all["deadlines"] += len(v.v.deadlines)
 		all["detours"] += len(v.v.detours)
 		all["introductions"] += v.v.Introductions()
@@ -566,6 +576,7 @@ func (w *world) leftovers() string {
 		all["exports by key"] += len(s.exported)
 		all["imports"] += s.imports.len()
 		all["embargoes"] += s.embargoes.len()
+		all["forwarded calls"] += len(s.forwarded)
 		all["pending"] += len(s.pending)
 		all["counts of handoffs"] += len(s.pairs) + s.pendingThere + s.stale.Len() + len(s.accepting)
 		all["invitations"] += len(s.vat.IntroducersOf(s.peer))
@@ -667,7 +678,7 @@ func (w *world) newVat(i int) *testVat {
 	}
 	early := &EarlyReturn{Content: earlyContent{}, Paths: paths}
 	v.v = New(Config{
-		ID: v.name, NewNonce: w.newNonce, Limits: limits, Parts: parts, ForwardCalls: true, OnHandoff: w.onHandoff,
+		ID: v.name, NewNonce: w.newNonce, Limits: limits, Parts: parts, ForwardCalls: i%2 == 0, OnHandoff: w.onHandoff,
 		Bootstrap:    func(rpc.VatID) graph.Destination { return v.obj.Hold() },
 		EarlyReturns: map[rpc.Method]*EarlyReturn{methods[1]: early},
 	})

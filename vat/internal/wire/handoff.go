@@ -31,13 +31,22 @@ func (x *coder) embargo(o object, m *rpc.Message, least int) {
 
 // await reads or writes the ToAwait that pointer i of o leads to.
 func (x *coder) await(o object, i int, m *rpc.Message) {
-	a, to := made(x, &m.Await), x.child(o, i, 0, 4)
+	a, words := made(x, &m.Await), 0
+	if a.IsHeld {
+		words = 1
+	}
+	to := x.child(o, i, words, 4)
+	if !x.writes || a.IsHeld {
+		x.bool(to, 0, &a.IsHeld, false)
+	}
 	x.vatID(to, 0, &a.Recipient, "recipient")
 	if !x.has(to, 2, len(a.Kept)) || m.Kind != rpc.Call {
 		x.nonce(to, 1, &a.Nonce)
 	}
-	if m.Kind == rpc.Call {
+	if m.Kind == rpc.Call || a.IsHeld {
 		x.addresses(to, 3, &a.Addresses)
+	}
+	if m.Kind == rpc.Call {
 		each(x, to, 2, &a.Kept, layout{0, 2}, maxKept, "kept results", x.kept)
 	}
 }

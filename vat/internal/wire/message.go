@@ -4,6 +4,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 )
 
@@ -151,7 +152,11 @@ func (x *coder) caller(m *rpc.Message) {
 	if c == nil {
 		return
 	}
-	o, timeout := x.child(x.payloadOf, at, 2, 1), uint64(0)
+	pointers := 1
+	if c.Originator != nil {
+		pointers = 2
+	}
+	o, timeout := x.child(x.payloadOf, at, 2, pointers), uint64(0)
 	if !c.Deadline.IsZero() {
 		timeout = uint64(max(c.Deadline.Sub(x.now()), 1))
 	}
@@ -170,6 +175,20 @@ func (x *coder) caller(m *rpc.Message) {
 	})
 	if len(c.Metadata)%2 != 0 {
 		refuse("metadata has a key without a value")
+	}
+	if c.Originator != nil || !x.writes && x.field(o, 1).pointer != 0 {
+		x.originator(x.child(o, 1, 1, 2), made(x, &c.Originator))
+	}
+}
+
+func (x *coder) originator(o object, by *rpc.Originator) {
+	x.bool(o, 0, &by.IsProxy, false)
+	if by.ID != "" || !x.writes && x.field(o, 0).pointer != 0 {
+		x.vatID(o, 0, &by.ID, "originator")
+		x.text(o, 1, &by.Name)
+	}
+	if len(by.Name) > transport.MaxNameBytes {
+		refuse("originator: a name of more than %d bytes", transport.MaxNameBytes)
 	}
 }
 

@@ -54,11 +54,11 @@ func writeScript(seed uint64) *script {
 	}
 	a.known = make([][]entity, len(a.vats))
 	a.holds = make([][]entity, len(a.vats))
-	forwards := ""
+	option := ""
 	if seed%2 == 0 {
-		forwards = ":" + optionForwards
+		option = ":" + optionProxies
 	}
-	a.say("vats %s%s", strings.Join(a.vats, forwards+" "), forwards)
+	a.say("vats %s%s", strings.Join(a.vats, option+" "), option)
 	for i, v := range a.vats {
 		for j, w := range a.vats {
 			if i != j {

@@ -82,7 +82,8 @@ const (
 	optionLevel1    = "level1"    // none of the features of Vatwork
 	optionOld       = "old"       // like level1, and its Finishes ask the peer to run canceled calls, too
 	optionNoForward = "noforward" // no contacts that were forwarded
-	optionForwards  = "forwards"  // Config.ForwardCalls
+	optionProxies   = "proxies"   // Config.ProxyCalls
+	optionEarlier   = "earlier"   // the features of 72be20ea, which forwards only tail calls
 	optionPromised  = "promised"  // its bootstrap is a promise of its own, called boot
 )
 
@@ -110,6 +111,8 @@ func (st *stage) add(spec string) error {
 	case optionOld:
 		cfg.Features = noFeatures
 		cfg.Wrap = func(c transport.Conn) transport.Conn { return oldpeer.Conn{Conn: st.wire.wrap(c)} }
+	case optionEarlier:
+		cfg.Features = transport.AllFeatures &^ transport.FeatureDefaultForwarding
 	case optionNoForward:
 		cfg.Features = transport.AllFeatures &^ transport.FeatureForwardedContacts
 	}
@@ -119,13 +122,13 @@ func (st *stage) add(spec string) error {
 	}
 	dialing := dialer{network, st, name}
 	m.v, err = vat.New(vat.Config{
-		Network:      dialing,
-		Directory:    dialing,
-		Serve:        serve,
-		ForwardCalls: rest == optionForwards,
-		EarlyReturn:  []vat.EarlyReturn{{Interface: play.Thing_TypeID, Method: 1, Caps: [][]uint16{{0}}}},
-		Logger:       slog.New(slog.NewTextHandler(st.t.Output(), nil)),
-		Tap:          func(vat.TapEvent) { st.dice.stumble() },
+		Network:     dialing,
+		Directory:   dialing,
+		Serve:       serve,
+		ProxyCalls:  rest == optionProxies,
+		EarlyReturn: []vat.EarlyReturn{{Interface: play.Thing_TypeID, Method: 1, Caps: [][]uint16{{0}}}},
+		Logger:      slog.New(slog.NewTextHandler(st.t.Output(), nil)),
+		Tap:         func(vat.TapEvent) { st.dice.stumble() },
 	})
 	if err != nil {
 		return err

@@ -133,11 +133,11 @@ func (m *member) start() {
 	}
 	var root simapi.Node
 	cfg := vat.Config{
-		Network:      network,
-		Directory:    w.memory,
-		Logger:       quiet,
-		Tap:          m.tap,
-		ForwardCalls: w.plan.forward,
+		Network:    network,
+		Directory:  w.memory,
+		Logger:     quiet,
+		Tap:        m.tap,
+		ProxyCalls: !w.plan.forward,
 		Serve: func(v *vat.Vat) (capnp.Client, error) {
 			c, err := m.newObject(v)
 			root = c

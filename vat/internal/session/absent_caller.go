@@ -1,0 +1,139 @@
+package session
+
+import (
+	"container/list"
+	"slices"
+	"time"
+
+	"github.com/vatwork/vatwork/vat/internal/rpc"
+)
+
+// The callee's part of a forwarded call whose caller has no session with this vat. The answer is announced as soon as
+// there is one, whichever side has dialed. If the results are ready first, they return through the forwarder.
+
+// connectGrace is how long results wait for a connection that is being made. Ticks round it to one or two seconds.
+const connectGrace = 1500 * time.Millisecond
+
+const maxInvited = 1024 // vats without a session that may connect because of a forwarded call; beyond: the oldest one is forgotten
+
+// An unannounced is a forwarded call that waits for a session with its caller.
+type unannounced struct {
+	caller  rpc.VatID
+	element *list.Element // in absentCallers.answers
+}
+
+// absentCallers is the state of a vat for such calls.
+type absentCallers struct {
+	answers map[rpc.VatID]*list.List // of *answer, by caller, oldest first
+	places  map[*answer]unannounced
+
+	// Either end of a forwarded call may dial the other one, and may arrive after the call has ended. It is still
+	// admitted: after a refusal, its handoffs would avoid this vat for Limits.Unreached.
+	invited []invitation
+}
+
+type invitation struct{ peer, forwarder rpc.VatID }
+
+// connectWait is the state of a connecting session for which answers wait.
+type connectWait struct {
+	graceDeadline int // key in Core.deadlines, or 0
+	isGraceOver   bool
+}
+
+// awaitCaller announces the call a to caller, now or when that session opens.
+func (a *answer) awaitCaller(caller *Session) {
+	v := a.s.vat
+	if caller.IsOpen() {
+		a.announceTo(caller)
+		return
+	}
+	all := v.absent.answers[caller.peer]
+	if all == nil {
+		all = list.New()
+		v.absent.answers[caller.peer] = all
+	}
+	a.response.answer, a.isUnannounced, v.absent.places[a] = a, true, unannounced{caller.peer, all.PushBack(a)} // all at once, in case the turn fails
+	v.absent.invite(invitation{caller.peer, a.s.peer})
+	caller.isIntroduced = true
+	if caller.graceDeadline == 0 && !caller.hasEnded() {
+		caller.graceDeadline = v.await("", connectGrace, func() {
+			caller.isGraceOver = true
+			caller.answerWaiting()
+		})
+	}
+}
+
+func (x *absentCallers) invite(i invitation) {
+	if !slices.Contains(x.invited, i) {
+		x.invited = append(x.invited[max(len(x.invited)+1-maxInvited, 0):], i)
+	}
+}
+
+// ForwardersFor returns the vats that have forwarded calls between this vat and peer, since their last session.
+func (v *Core) ForwardersFor(peer rpc.VatID) (all []rpc.VatID) {
+	for _, i := range v.absent.invited {
+		if i.peer == peer {
+			all = append(all, i.forwarder)
+		}
+	}
+	return all
+}
+
+// answerWaiting continues the calls that wait for s, which has opened, has ended, or takes too long to connect.
+func (s *Session) answerWaiting() {
+	absent := &s.vat.absent
+	delete(s.vat.deadlines, s.graceDeadline)
+	if s.IsOpen() {
+		absent.invited = slices.DeleteFunc(absent.invited, func(i invitation) bool { return i.peer == s.peer })
+	}
+	all := absent.answers[s.peer]
+	if all == nil {
+		return
+	}
+	for e := all.Front(); e != nil; {
+		a := e.Value.(*answer)
+		if e = e.Next(); s.IsOpen() && a.isUnannounced {
+			a.announceTo(s)
+		} else {
+			a.relayIfReady()
+		}
+	}
+}
+
+// relayIfReady sends the results of a through the forwarder, if they wait for a caller that isn't about to connect.
+func (a *answer) relayIfReady() {
+	if !a.isUnannounced || a.response.state == responseOpen {
+		return
+	}
+	v := a.s.vat
+	if s := v.sessions[v.absent.places[a].caller]; s == nil || s.hasEnded() || s.isGraceOver {
+		a.announceTo(nil)
+	}
+}
+
+// announceTo announces the call a to its caller, or to the forwarder if caller is nil or can't take it.
+func (a *answer) announceTo(caller *Session) {
+	a.s.takePart() // If the turn fails, the forwarder tells the caller.
+	a.stopAwaitingCaller()
+	a.response.Hold()
+	if caller != nil && caller.has(Handoff|TailToThird) {
+		caller.announce(a.response, a.introduction, a)
+	} else {
+		a.relay(a.response, a.introduction)
+	}
+}
+
+func (a *answer) stopAwaitingCaller() {
+	if !a.isUnannounced {
+		return
+	}
+	absent := &a.s.vat.absent
+	x := absent.places[a]
+	if all := absent.answers[x.caller]; all != nil {
+		if all.Remove(x.element); all.Len() == 0 {
+			delete(absent.answers, x.caller)
+		}
+	}
+	delete(absent.places, a)
+	a.isUnannounced = false
+}
