@@ -23,7 +23,11 @@ func (n *Node) admit(peer *memberlist.Node) error {
 	now := time.Now()
 	n.mu.Lock()
 	if err == nil {
-		err = n.dir.admit(a, now)
+		known := n.dir.vats[a.id]
+		isNewRun := known != nil && a.seq > known.seq
+		if err = n.dir.admit(a, now); err == nil && isNewRun {
+			n.runLater(func() { n.meetNewRun(a) })
+		}
 	}
 	refusal, isRefused := errors.AsType[*Refusal](err)
 	if isRefused {
@@ -37,6 +41,19 @@ func (n *Node) admit(peer *memberlist.Node) error {
 		n.logger.Warn("cluster: vat refused as a member", "gossip", gossipAddress(peer).String(), "err", err)
 	}
 	return err
+}
+
+// meetNewRun makes a full exchange with a restarted member, unless memberlist has accepted it. memberlist ignores a member
+// whose incarnation number has gone back. The exchange shows the member its old number, so that it picks a higher one.
+func (n *Node) meetNewRun(a *announcement) {
+	n.list.NumMembers() // waits for memberlist's lock, and so for its decision
+	n.mu.RLock()
+	e := n.dir.live(a.id)
+	isAccepted := e != nil && e.seq >= a.seq
+	n.mu.RUnlock()
+	if !isAccepted {
+		n.contactOne([]string{a.gossip.String()}, 0)
+	}
 }
 
 // join adds an admitted peer to the directory, or updates its entry.
