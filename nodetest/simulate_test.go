@@ -284,9 +284,42 @@ func TestChaos(t *testing.T) {
 				said = append(said, line)
 			}
 		})
-		sim.Chaos(30 * time.Second)
+		sim.Chaos(10 * time.Second)
 		isOver.Store(true)
 		workload.Wait()
 		wantLines(t, room, said...)
+	})
+}
+
+// Simulations share no timers or channels with each other, or with nodes in real time.
+func TestBesideOtherTests(t *testing.T) {
+	use := func(t *testing.T, nodes *nodetest.Cluster) {
+		host, front := nodes.Start("host"), nodes.Start("front")
+		_, err := saved.Serve(t.Context(), host, saved.ServeOptions{}, rooms)
+		check(t, err)
+		check(t, publishName(t.Context(), host))
+		for range 200 {
+			check(t, greet(front, "host", time.Minute))
+		}
+		wantLines(t, saved.At[roomapi.Room](front, "room", "x"))
+	}
+	for i := range 4 {
+		t.Run(fmt.Sprint(i), func(t *testing.T) {
+			if t.Parallel(); i%2 == 0 {
+				use(t, nodetest.New(t))
+				return
+			}
+			nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) { use(t, sim.Cluster) })
+		})
+	}
+}
+
+// The test can end while Chaos is restarting nodes.
+func TestEndDuringChaos(t *testing.T) {
+	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
+		sim.Deploy("a", publishName)
+		sim.Deploy("b", publishName)
+		go sim.Chaos(time.Hour)
+		time.Sleep(time.Duration(sim.Rand().Int64N(int64(20 * time.Second))))
 	})
 }

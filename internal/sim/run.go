@@ -20,6 +20,14 @@ func Run(t *testing.T, seed uint64, f func(*testing.T, *World)) {
 	if machine.Bubble() != "" {
 		t.Fatal("a simulation has its own synctest bubble: don't call it inside synctest.Test or another simulation")
 	}
+	if problem := run(t, seed, f); problem != "" {
+		t.Fatal(problem)
+	}
+}
+
+// run returns the problem that keeps the bubble from ending, if any.
+func run(t *testing.T, seed uint64, f func(*testing.T, *World)) (problem string) {
+	defer serialize()()
 	d := newWatchdog()
 	ended := make(chan string, 1)
 	go func() { // A stuck bubble never returns, so the test's goroutine stays outside.
@@ -37,9 +45,7 @@ func Run(t *testing.T, seed uint64, f func(*testing.T, *World)) {
 		}()
 		synctest.Test(t, func(t *testing.T) { inBubble(t, seed, d, f) })
 	}()
-	if problem := d.watch(t, ended); problem != "" {
-		t.Fatal(problem)
-	}
+	return d.watch(t, ended)
 }
 
 func inBubble(t *testing.T, seed uint64, d *watchdog, f func(*testing.T, *World)) {

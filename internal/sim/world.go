@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"regexp"
 	"strings"
 	"sync"
 	"time"
@@ -55,12 +56,16 @@ func (w *World) Mute() {
 	w.out = io.Discard
 }
 
+// longID matches a vat ID, and its short form.
+var longID = regexp.MustCompile(`ed25519:([0-9a-f]{8})[0-9a-f]{56}`)
+
 type hostLog struct {
 	world *World
 	host  string
 }
 
 func (l hostLog) Write(p []byte) (int, error) {
-	l.world.write(l.host+":", strings.TrimSuffix(strings.TrimPrefix(string(p), "level="), "\n"))
+	line := strings.TrimSuffix(strings.TrimPrefix(string(p), "level="), "\n")
+	l.world.write(l.host+":", longID.ReplaceAllString(line, "$1"))
 	return len(p), nil
 }

@@ -39,6 +39,7 @@ type conn struct {
 
 	isShut, isClosed bool
 	readBy, writeBy  time.Time
+	resetAt          time.Time // No reset arrives at the peer before then.
 	deadline, probe  *time.Timer
 	silence          time.Duration // how long a segment may stay unacknowledged
 }
@@ -87,8 +88,24 @@ func stop(t *time.Timer) {
 // sendReset sends one RST, which may be lost.
 func (c *conn) sendReset() {
 	if c.reachesPeer() {
-		c.process.network.after(c.delay(), func() { c.peer.fail(syscall.ECONNRESET) })
+		c.process.network.after(max(c.delay(), time.Until(c.resetAt)), func() { c.peer.fail(syscall.ECONNRESET) })
 	}
+}
+
+// abort resets a closed connection. Segments that are on their way arrive before the reset, but none is sent again.
+func (c *conn) abort() {
+	inFlight, due := c.out, time.Now().Add(c.delay())
+	c.fail(syscall.ECONNRESET)
+	for _, s := range inFlight {
+		if s.due.After(due) {
+			due = s.due
+		}
+	}
+	if c.reachesPeer() {
+		c.process.network.after(time.Until(due), func() { c.peer.receive(inFlight) })
+	}
+	c.resetAt = due.Add(1)
+	c.sendReset()
 }
 
 func isPast(deadline time.Time) bool { return !deadline.IsZero() && !time.Now().Before(deadline) }
@@ -166,7 +183,8 @@ func (c *conn) transmit(resend time.Duration) {
 		isOpen := c.peer.receive(c.out[:due])
 		if c.peer.reachesPeer() {
 			if !isOpen {
-				c.fail(syscall.ECONNRESET)
+				c.out = c.out[:0]
+				c.peer.sendReset()
 			} else if c.out = c.out[due:]; len(c.out) > 0 {
 				c.transmitAfter(time.Until(c.out[0].due), firstResend)
 			}
@@ -191,7 +209,7 @@ func (c *conn) receive(segments []segment) bool {
 		case s.data == nil:
 			c.isEOF = true
 		case c.isClosed:
-			c.fail(syscall.ECONNRESET) // As on Linux, what c has not sent yet is lost.
+			c.abort()
 			return false
 		case len(c.in) == 0:
 			c.in = s.data
@@ -254,6 +272,9 @@ func (c *conn) Close() error {
 	defer c.changed.L.Unlock()
 	if c.isClosed {
 		return net.ErrClosed
+	}
+	if len(c.in) > 0 && c.errno == 0 {
+		c.abort() // The peer learns that its bytes were not read.
 	}
 	c.shut()
 	c.isClosed, c.in = true, nil
