@@ -1,0 +1,253 @@
+package campaign
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/vatwork/vatwork"
+	_ "github.com/vatwork/vatwork/internal/testutil/lightactors"
+	"github.com/vatwork/vatwork/nodetest"
+	"github.com/vatwork/vatwork/saved"
+	api "github.com/vatwork/vatwork/tests/campaign/campaignapi"
+	"github.com/vatwork/vatwork/vat"
+)
+
+// patience bounds the wait for anything that should happen after the faults have ended.
+const patience = 3 * time.Minute
+
+// TestMain keeps a plain go test short. ./check runs more seeds.
+func TestMain(m *testing.M) {
+	flag.Parse()
+	isSet := false
+	flag.Visit(func(f *flag.Flag) { isSet = isSet || strings.HasPrefix(f.Name, "nodetest.") })
+	if !isSet {
+		_ = flag.Set("nodetest.runs", "3")
+	}
+	os.Exit(m.Run())
+}
+
+// A campaign is one run. Its deployed nodes serve and call, while the node "front", a client and a guest only call, and never stop.
+type campaign struct {
+	*ledger
+	sim      *nodetest.Simulation
+	deployed []string
+	pace     time.Duration // average pause of a worker
+	callers  []*caller     // that never stop
+	over     chan struct{}
+	runs     sync.Map // the latest *caller of each deployed node, by name
+}
+
+func TestCampaign(t *testing.T) {
+	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
+		r := rand.New(rand.NewPCG(sim.Rand().Uint64(), 0))
+		c := &campaign{ledger: newLedger(t, r.IntN(4) == 0), sim: sim, deployed: []string{"a", "b", "c", "d"}[:2+r.IntN(3)], over: make(chan struct{})}
+		length := time.Duration(5+r.IntN(45)) * time.Second
+		c.pace = length / 100 // Short runs are busy, and long ones leave time for timeouts.
+		for _, name := range c.deployed {
+			sim.Deploy(name, c.serve)
+		}
+		front := sim.Start("front")
+		c.callers = []*caller{c.newCaller("front", front, true), c.newCaller("client", sim.Dial("client"), true)}
+		for _, from := range c.callers {
+			c.startWorkers(t.Context(), from)
+		}
+		guest := c.startGuest(front)
+		go c.followFeed(front)
+
+		if c.isGraceful {
+			c.restartNodes(r, length)
+		} else {
+			sim.Chaos(length)
+		}
+		close(c.over)
+		c.eventually("progress", c.openOperations)
+		c.checkProgress(r, guest)
+		c.checkJournals(front)
+		c.checkLeaks()
+		t.Logf("%d messages ran, and these operations succeeded: %v", len(c.ran), c.successes)
+	})
+}
+
+// restartNodes restarts nodes gracefully, at times several at once.
+func (c *campaign) restartNodes(r *rand.Rand, d time.Duration) {
+	var restarts sync.WaitGroup
+	for end := time.Now().Add(d / 2); time.Now().Before(end); time.Sleep(time.Duration(r.Int64N(int64(10*time.Millisecond) << r.IntN(11)))) {
+		name := c.deployed[r.IntN(len(c.deployed))]
+		restarts.Go(func() { c.sim.Restart(name) })
+		if r.IntN(3) != 0 {
+			restarts.Wait()
+		}
+	}
+	restarts.Wait()
+}
+
+// startGuest starts a program that has only the link to a journal, and returns its operation.
+func (c *campaign) startGuest(front *vatwork.Node) func(context.Context) error {
+	ctx, key := c.t.Context(), journalKey(0)
+	store, err := saved.Open(ctx, front, saved.Options{Shared: c.sim.Database(front)})
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	c.t.Cleanup(func() { store.Close() })
+	uri, err := store.SaveKey(ctx, "journal", key)
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	j, client, err := saved.Dial[api.Journal](ctx, uri)
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	c.t.Cleanup(func() { client.Close() })
+	operation := func(ctx context.Context) error { return c.appendTo(ctx, j, key, c.unique("line from a guest")) }
+	c.work(ctx, rand.New(rand.NewPCG(c.sim.Rand().Uint64(), 0)), func() {
+		if err := c.track("guest", "guest", func() error { return operation(ctx) }); err != nil && c.isGraceful {
+			c.fail("graceful stop", "guest: %v", err)
+		}
+	})
+	return operation
+}
+
+func (c *campaign) followFeed(front *vatwork.Node) {
+	for event, err := range saved.Follow(c.t.Context(), front, "journal", "") {
+		var e api.Appended
+		if err == nil {
+			err = event.Read(&e)
+		}
+		if err != nil && c.t.Context().Err() == nil {
+			c.fail("feed", "%v", err)
+		}
+		c.locked(func() { c.events[event.Key] = append(c.events[event.Key], e.Line) })
+	}
+}
+
+// eventually waits until problem returns "".
+func (c *campaign) eventually(invariant string, problem func() string) {
+	for began, pause := time.Now(), 100*time.Millisecond; ; pause = min(2*pause, 5*time.Second) {
+		p := problem()
+		if p == "" {
+			return
+		}
+		if time.Since(began) > patience {
+			c.fail(invariant, "after %v: %s", patience, p)
+			c.t.FailNow()
+		}
+		time.Sleep(pause)
+	}
+}
+
+func (c *campaign) openOperations() (problem string) {
+	c.locked(func() {
+		for _, name := range slices.Sorted(maps.Keys(c.open)) {
+			problem += fmt.Sprintf("%s hangs since %s; ", name, c.open[name].UTC().Format("04:05.000"))
+		}
+	})
+	return problem
+}
+
+// checkProgress checks that each operation works again, from the references that have lived through the faults.
+func (c *campaign) checkProgress(r *rand.Rand, guest func(context.Context) error) {
+	succeeds := func(name string, operation func(context.Context) error) {
+		c.eventually("progress", func() string {
+			ctx, cancel := context.WithTimeout(c.t.Context(), patience)
+			defer cancel()
+			if err := operation(ctx); err != nil {
+				return fmt.Sprintf("%s: %v", name, err)
+			}
+			return ""
+		})
+	}
+	succeeds("guest", guest)
+	callers := slices.Clone(c.callers)
+	for _, name := range c.deployed {
+		from, _ := c.runs.Load(name)
+		callers = append(callers, from.(*caller))
+	}
+	for _, from := range callers {
+		succeeds("names at "+from.name, func(ctx context.Context) error { return c.checkNames(ctx, from.at) })
+		for _, op := range operations {
+			if op.name != "topic" && op.name != "panic" && (from.isMember() || !op.isForMembers) {
+				succeeds(op.name+" from "+from.name, func(ctx context.Context) error { return op.run(from, ctx, r) })
+			}
+		}
+		from.keep(api.Receiver{})
+	}
+	succeeds("topic", func(ctx context.Context) error { return c.callers[0].subscribe(ctx, r) })
+}
+
+func (c *campaign) checkNames(ctx context.Context, at vatwork.Finder) error {
+	members, err := vatwork.Members[api.Service](ctx, at, "service")
+	for _, m := range members {
+		m.Object.Release()
+	}
+	if err == nil && len(members) != len(c.deployed) {
+		err = fmt.Errorf("the group has %d members, want %d", len(members), len(c.deployed))
+	}
+	return err
+}
+
+func (c *campaign) checkJournals(front *vatwork.Node) {
+	final := map[string][]string{}
+	c.eventually("acknowledged", func() (problem string) { // Reminders and the feed may lag.
+		for i := range journalCount {
+			key := journalKey(i)
+			lines, err := saved.At[api.Journal](front, "journal", key).Lines(c.t.Context())
+			if final[key] = lines; err != nil {
+				return err.Error()
+			}
+			c.locked(func() {
+				if len(c.events[key]) != len(lines) {
+					problem = fmt.Sprintf("%s has %d lines, and %d events", key, len(lines), len(c.events[key]))
+				}
+				for _, line := range c.reminders[key] {
+					if !slices.Contains(lines, line) {
+						problem = fmt.Sprintf("%s never ran %q", key, line)
+					}
+				}
+			})
+		}
+		return problem
+	})
+	for key, lines := range final {
+		c.checkJournal(key, lines)
+	}
+}
+
+// checkLeaks checks that released actors have stopped, and that handoffs and one-way messages have come to an end.
+func (c *campaign) checkLeaks() {
+	vats := map[string]*vat.Vat{}
+	for _, from := range c.callers {
+		vats[from.name] = from.at.Vat()
+	}
+	for _, name := range c.deployed {
+		vats[name] = c.sim.Node(name).Vat()
+	}
+	c.eventually("leaks", func() (problem string) {
+		for name, v := range vats {
+			if t := v.Tables(); t.Embargoes+t.Provisions > 0 {
+				problem += fmt.Sprintf("%s has %+v; ", name, t)
+			}
+		}
+		c.locked(func() {
+			for child := range c.actors {
+				if child.node.Context().Err() == nil {
+					problem += fmt.Sprintf("a child on %s has not stopped; ", child.host.run)
+				}
+			}
+		})
+		return problem
+	})
+	for _, from := range c.callers {
+		c.checkOneWay(from.name, from.at.Vat().DeadLetters())
+	}
+}
+
+func isPanic(err error) bool { return strings.Contains(err.Error(), "panic") }

@@ -1,0 +1,169 @@
+package campaign
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/actors"
+	"github.com/vatwork/vatwork/saved"
+	api "github.com/vatwork/vatwork/tests/campaign/campaignapi"
+	"github.com/vatwork/vatwork/vat"
+)
+
+// A host is one run of a deployed node.
+type host struct {
+	*ledger
+	node *vatwork.Node
+	run  string
+}
+
+// A receiver records its messages.
+type receiver struct {
+	*host
+	work   time.Duration // for each call
+	isDown atomic.Bool
+}
+
+func (r *receiver) Tell(_ context.Context, sequence string, number uint32) error {
+	if r.isDown.Load() {
+		r.fail("lifecycle", "%s %d ran on %s after Shutdown", sequence, number, r.host.run)
+	}
+	r.ledger.run(r.host.run, message{sequence, number})
+	return nil
+}
+
+func (r *receiver) Item(ctx context.Context, sequence string, number uint32) error {
+	return r.Tell(ctx, sequence, number)
+}
+
+func (r *receiver) Call(ctx context.Context, sequence string, number uint32) (uint32, error) {
+	err := r.Tell(ctx, sequence, number)
+	time.Sleep(r.work)
+	return number, err
+}
+
+func (r *receiver) Shutdown() {
+	if r.isDown.Swap(true) {
+		r.fail("lifecycle", "Shutdown ran twice on %s", r.host.run)
+	}
+	r.locked(func() { delete(r.actors, r) })
+}
+
+// A service is the root of a node's tree. It has a pool, a timer and a topic, and spawns children on request.
+type service struct {
+	*receiver
+	self  vat.Actor
+	pool  api.Receiver
+	ticks vat.Topic[uint32]
+}
+
+func (h *host) newService(_ context.Context, self vat.Actor) (_ api.ServiceServer, err error) {
+	s := &service{receiver: &receiver{host: h, work: time.Millisecond}, self: self}
+	s.pool, err = vat.SpawnPool[api.Receiver](self, 3, api.ReceiverMethods, func(context.Context, vat.Actor) (api.ReceiverServer, error) {
+		return &receiver{host: h, work: 20 * time.Millisecond}, nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	var tick uint32
+	_, err = self.Every(250*time.Millisecond, func(context.Context) {
+		if s.isDown.Load() {
+			h.fail("lifecycle", "a timer ran on %s after Shutdown", h.run)
+		}
+		tick++
+		s.ticks.Publish(tick)
+	})
+	return s, err
+}
+
+func (s *service) Child(context.Context) (api.Receiver, error) {
+	return vat.SpawnActor[api.Receiver](s.self, api.ReceiverMethods, func(context.Context, vat.Actor) (api.ReceiverServer, error) {
+		child := &receiver{host: s.host, work: time.Millisecond}
+		s.locked(func() { s.actors[child] = true })
+		return child, nil
+	})
+}
+
+func (s *service) Pool(context.Context) (api.Receiver, error) { return s.pool, nil }
+
+func (s *service) Elsewhere(ctx context.Context, node string) (api.Receiver, error) {
+	vat.Go(ctx)
+	other, err := vatwork.Lookup[api.Service](ctx, s.node, "service-"+node)
+	if err != nil {
+		return api.Receiver{}, err
+	}
+	defer other.Release()
+	return other.Child(context.WithoutCancel(ctx)), nil
+}
+
+func (s *service) Forward(ctx context.Context, to api.Receiver, sequence string, number uint32) error {
+	vat.Go(ctx)
+	defer to.Release()
+	_, err := to.Call(ctx, sequence, number)
+	return err
+}
+
+func (s *service) Subscribe(ctx context.Context, l api.Listener) error {
+	defer l.Release()
+	return s.ticks.Subscribe(ctx, l.Tick)
+}
+
+func (s *service) Fail(context.Context) error { panic("on request") }
+
+// A journal is a durable list of lines, each of which is also an event.
+type journal struct{ api.JournalState }
+
+var journals = saved.KindOf("journal", api.JournalMethods, func(_ context.Context, s api.JournalState) (api.JournalServer, error) {
+	return &journal{s}, nil
+})
+
+func (j *journal) Append(ctx context.Context, line string) (uint32, error) {
+	write := saved.Write
+	if j.Length++; j.Length%2 == 0 {
+		write = saved.StartWrite
+	}
+	return j.Length, write(ctx, saved.Recipe(j.JournalState), saved.Entries(saved.Entry{Key: fmt.Sprintf("%09d", j.Length), Value: []byte(line)}),
+		saved.Emit(api.Appended{Line: line, Position: j.Length}))
+}
+
+func (j *journal) Lines(ctx context.Context) (lines []string, _ error) {
+	for e, err := range saved.Range(ctx, "", "") {
+		if err != nil {
+			return nil, err
+		}
+		lines = append(lines, string(e.Value))
+	}
+	return lines, nil
+}
+
+func (j *journal) Remind(ctx context.Context, line string, millis uint32) error {
+	return saved.Write(ctx, saved.Reminder(line, saved.Now(ctx).Add(time.Duration(millis)*time.Millisecond)))
+}
+
+func (j *journal) OnReminder(ctx context.Context, line string) error {
+	_, err := j.Append(ctx, line)
+	return err
+}
+
+// serve is the program of a deployed node.
+func (c *campaign) serve(ctx context.Context, node *vatwork.Node) error {
+	h := &host{ledger: c.ledger, node: node, run: c.unique(node.Name())}
+	s, err := vat.SpawnActor[api.Service](node.Vat(), api.ServiceMethods, h.newService, vat.Named("service"),
+		vat.Supervised(actors.Policy{Children: actors.OneForAll, Restarts: 1000, MaxBackoff: 100 * time.Millisecond}))
+	if err != nil {
+		return err
+	}
+	defer s.Release()
+	_, err = saved.Serve(ctx, node, saved.ServeOptions{Shared: c.sim.Database(node), Idle: 3 * time.Second}, journals)
+	err = errors.Join(err, vatwork.Publish(ctx, node, "service-"+node.Name(), s), vatwork.Publish(ctx, node, "service", s, vatwork.InGroup()))
+	if err == nil {
+		from := c.newCaller(h.run, node, false)
+		c.runs.Store(node.Name(), from)
+		c.startWorkers(node.Context(), from)
+	}
+	return err
+}
