@@ -21,6 +21,11 @@ import (
 type owners struct {
 	asking lock.Lock // held while owner asks a node, so that the other callers use the same answer
 
+	// The last answer that had no news, and its time; guarded by asking. In an outage, all slots retry. They share that
+	// answer for a while, and watch still reports a change at once.
+	unchanged   answer
+	unchangedAt time.Time
+
 	mu    sync.Mutex // guards the fields below
 	known answer
 	users int                // of watch
@@ -74,6 +79,9 @@ func (o *owners) doubt(slot int, node string) {
 
 var errNoOwner = errors.New("no node has this part of the objects by key yet")
 
+// reuseFor is how long owner repeats an answer that had no news.
+const reuseFor = lastPause / 2
+
 // owner returns the node that has a slot.
 func (k *Kind) owner(ctx context.Context, slot int) (string, error) {
 	select {
@@ -83,10 +91,16 @@ func (k *Kind) owner(ctx context.Context, slot int) (string, error) {
 		return "", ctx.Err()
 	}
 	known := k.owners.last()
+	if known.slots == nil && known.version == k.owners.unchanged.version && time.Since(k.owners.unchangedAt) < reuseFor {
+		known = k.owners.unchanged
+	}
 	if known.slots == nil {
 		now, err := k.ask(ctx, known, 0)
 		if err != nil {
 			return "", err
+		}
+		if now.version == known.version {
+			k.owners.unchanged, k.owners.unchangedAt = now, time.Now()
 		}
 		known = k.owners.fill(now)
 	}
