@@ -163,6 +163,9 @@ func New(cfg Config) *Engine {
 	e.closed, e.close = context.WithCancelCause(context.Background())
 	e.stopping, e.stop = context.WithCancelCause(e.closed)
 	e.Loop = turns.New(turns.Config{Turn: e.turn, Collect: e.collect, Limit: cfg.Core.Limits().Questions, Scheduler: cfg.Scheduler})
+	if e.inBubble && cfg.Scheduler == nil {
+		e.pollDropped()
+	}
 	return e
 }
 

@@ -127,6 +127,16 @@ func (l *Loop) Park(e Event) {
 	l.parked++
 }
 
+// Unpark handles the parked events, if there are any.
+func (l *Loop) Unpark() {
+	l.mu.Lock()
+	hasParked := l.parked > 0
+	l.mu.Unlock()
+	if hasParked {
+		l.Post(Func(func() {}))
+	}
+}
+
 // Add is the first half of Do, for callers that have to release something before turns run. If it returns true, the caller has claimed the
 // loop, and must call RunAdded.
 func (l *Loop) Add(e Event) (mustRun bool) { return l.add(e, 1) }
