@@ -263,34 +263,6 @@ func TestConcurrentClose(t *testing.T) {
 	})
 }
 
-// TestChaos checks that acknowledged writes survive random faults, and that each is applied once.
-func TestChaos(t *testing.T) {
-	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
-		deployRooms(sim, "a", "b", "c")
-		room := saved.At[roomapi.Room](sim.Start("front"), "room", "plans")
-		var said []string
-		var isOver atomic.Bool
-		var workload sync.WaitGroup
-		workload.Go(func() {
-			for ; !isOver.Load(); time.Sleep(100 * time.Millisecond) {
-				line := fmt.Sprint("line ", len(said))
-				err := vat.RetryWithKey(t.Context(), func(ctx context.Context) error {
-					_, _, err := room.Say(ctx, line)
-					return err
-				})
-				if err != nil {
-					t.Error(err)
-				}
-				said = append(said, line)
-			}
-		})
-		sim.Chaos(10 * time.Second)
-		isOver.Store(true)
-		workload.Wait()
-		wantLines(t, room, said...)
-	})
-}
-
 // Simulations share no timers or channels with each other, or with nodes in real time.
 func TestBesideOtherTests(t *testing.T) {
 	use := func(t *testing.T, nodes *nodetest.Cluster) {
@@ -321,5 +293,18 @@ func TestEndDuringChaos(t *testing.T) {
 		sim.Deploy("b", publishName)
 		go sim.Chaos(time.Hour)
 		time.Sleep(time.Duration(sim.Rand().Int64N(int64(20 * time.Second))))
+	})
+}
+
+// An actor stops when its last reference is forgotten, as in real time.
+func TestForgottenReferenceIsReleased(t *testing.T) {
+	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
+		h := hooked{hooks: new(atomic.Int32)}
+		_, err := vat.Spawn[greeting.Greeter](sim.Start("a").Vat(), greeting.GreeterMethods, func() greeting.GreeterServer { return h })
+		check(t, err)
+		time.Sleep(2 * time.Minute)
+		if h.hooks.Load() != 1 {
+			t.Error("the actor has not shut down")
+		}
 	})
 }

@@ -2,5 +2,4 @@
 
 package sim
 
-// serialize is only needed with the race detector.
-func serialize() (end func()) { return func() {} }
+const hasRaceDetector = false

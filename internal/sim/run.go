@@ -27,7 +27,7 @@ func Run(t *testing.T, seed uint64, f func(*testing.T, *World)) {
 
 // run returns the problem that keeps the bubble from ending, if any.
 func run(t *testing.T, seed uint64, f func(*testing.T, *World)) (problem string) {
-	defer serialize()()
+	defer tuneRuntime()()
 	d := newWatchdog()
 	ended := make(chan string, 1)
 	go func() { // A stuck bubble never returns, so the test's goroutine stays outside.
@@ -53,6 +53,7 @@ func inBubble(t *testing.T, seed uint64, d *watchdog, f func(*testing.T, *World)
 	_, _, log := w.Boot(TestHost)
 	end := machine.SetDefault(log)
 	stop := d.start(w)
+	go collectGarbage(t.Context())
 	t.Cleanup(func() {
 		w.Mute()
 		stop()

@@ -1,0 +1,60 @@
+package sim
+
+import (
+	"context"
+	"os"
+	"runtime"
+	"runtime/debug"
+	"runtime/metrics"
+	"sync"
+	"time"
+
+	"github.com/vatwork/vatwork/internal/clock"
+)
+
+var tuning struct {
+	sync.Mutex
+	runs       int // that are in progress
+	gcPercent  int // the values to restore
+	processors int
+}
+
+// tuneRuntime changes settings of the whole program, until all simulations have called restore.
+//
+// A simulation has a small heap and much garbage, so fewer collections save a third of its time. And on several processors,
+// the race detector of Go 1.26 crashes when two timers of a bubble are due at once.
+func tuneRuntime() (restore func()) {
+	tuning.Lock()
+	defer tuning.Unlock()
+	if tuning.runs++; tuning.runs == 1 {
+		if tuning.gcPercent = debug.SetGCPercent(400); tuning.gcPercent != 100 || os.Getenv("GOGC") != "" {
+			debug.SetGCPercent(tuning.gcPercent) // The user has chosen it.
+		}
+		if hasRaceDetector {
+			tuning.processors = runtime.GOMAXPROCS(1)
+		}
+	}
+	return func() {
+		tuning.Lock()
+		defer tuning.Unlock()
+		if tuning.runs--; tuning.runs == 0 {
+			debug.SetGCPercent(tuning.gcPercent)
+			runtime.GOMAXPROCS(tuning.processors) // 0 changes nothing.
+		}
+	}
+}
+
+// collectGarbage stands in for the collections that vats force in real time, so that forgotten references are released.
+// The pauses grow, to keep long sleeps cheap.
+func collectGarbage(ctx context.Context) {
+	finalizers := []metrics.Sample{{Name: "/gc/finalizers/queued:finalizers"}, {Name: "/gc/finalizers/executed:finalizers"}}
+	for began := time.Now(); clock.Sleep(ctx, max(20*time.Second, time.Since(began)/10)); {
+		runtime.GC()
+		for range 10_000 { // Finalizers run outside of the bubble, so the clock wouldn't wait for them.
+			if metrics.Read(finalizers); finalizers[0].Value.Uint64() == finalizers[1].Value.Uint64() {
+				break
+			}
+			runtime.Gosched()
+		}
+	}
+}
