@@ -43,10 +43,11 @@ type campaign struct {
 	pace     time.Duration // average pause of a worker
 	callers  []*caller     // that never stop
 	over     chan struct{}
+	guest    *vatwork.Client
 	runs     sync.Map // the latest *caller of each deployed node, by name
 }
 
-func TestCampaign(t *testing.T) {
+func TestSim(t *testing.T) {
 	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
 		r := rand.New(rand.NewPCG(sim.Rand().Uint64(), 0))
 		c := &campaign{ledger: newLedger(t, r.IntN(4) == 0), sim: sim, deployed: []string{"a", "b", "c", "d"}[:2+r.IntN(3)], over: make(chan struct{})}
@@ -69,7 +70,9 @@ func TestCampaign(t *testing.T) {
 			sim.Chaos(length)
 		}
 		close(c.over)
+		recovered := time.Now()
 		c.eventually("progress", c.openOperations)
+		t.Logf("the last operation returned %v after the recovery", time.Since(recovered))
 		c.checkProgress(r, guest)
 		c.checkJournals(front)
 		c.checkLeaks()
@@ -79,6 +82,8 @@ func TestCampaign(t *testing.T) {
 
 // restartNodes restarts nodes gracefully, at times several at once.
 func (c *campaign) restartNodes(r *rand.Rand, d time.Duration) {
+	c.sim.Degrade(0, time.Duration(r.IntN(3))*25*time.Millisecond) // widens the races
+	defer c.sim.Heal()
 	var restarts sync.WaitGroup
 	for end := time.Now().Add(d / 2); time.Now().Before(end); time.Sleep(time.Duration(r.Int64N(int64(10*time.Millisecond) << r.IntN(11)))) {
 		name := c.deployed[r.IntN(len(c.deployed))]
@@ -106,6 +111,7 @@ func (c *campaign) startGuest(front *vatwork.Node) func(context.Context) error {
 	if err != nil {
 		c.t.Fatal(err)
 	}
+	c.guest = client
 	c.t.Cleanup(func() { client.Close() })
 	operation := func(ctx context.Context) error { return c.appendTo(ctx, j, key, c.unique("line from a guest")) }
 	c.work(ctx, rand.New(rand.NewPCG(c.sim.Rand().Uint64(), 0)), func() {
@@ -223,7 +229,7 @@ func (c *campaign) checkJournals(front *vatwork.Node) {
 
 // checkLeaks checks that released actors have stopped, and that handoffs and one-way messages have come to an end.
 func (c *campaign) checkLeaks() {
-	vats := map[string]*vat.Vat{}
+	vats := map[string]*vat.Vat{"guest": c.guest.Vat()}
 	for _, from := range c.callers {
 		vats[from.name] = from.at.Vat()
 	}
@@ -231,10 +237,19 @@ func (c *campaign) checkLeaks() {
 		vats[name] = c.sim.Node(name).Vat()
 	}
 	c.eventually("leaks", func() (problem string) {
+		var calls, capabilities int // that only one side knows
 		for name, v := range vats {
-			if t := v.Tables(); t.Embargoes+t.Provisions > 0 {
+			t := v.Tables()
+			calls, capabilities = calls+t.Questions-t.Answers, capabilities+t.Imports-t.Exports
+			if t.Embargoes+t.Provisions > 0 {
 				problem += fmt.Sprintf("%s has %+v; ", name, t)
 			}
+			if method := openCall(v.Tree()); method != "" {
+				problem += fmt.Sprintf("%s has an open call of %s; ", name, method)
+			}
+		}
+		if calls != 0 || capabilities != 0 {
+			problem += fmt.Sprintf("there are %d more questions than answers, and %d more imports than exports; ", calls, capabilities)
 		}
 		c.locked(func() {
 			for child := range c.actors {
@@ -248,6 +263,19 @@ func (c *campaign) checkLeaks() {
 	for _, from := range c.callers {
 		c.checkOneWay(from.name, from.at.Vat().DeadLetters())
 	}
+}
+
+// openCall returns a method of the campaign that has an entry in a vat's tree, or "".
+func openCall(n vat.Node) string {
+	if strings.Contains(n.Method, "campaign") {
+		return n.Method
+	}
+	for _, child := range n.Children {
+		if method := openCall(child); method != "" {
+			return method
+		}
+	}
+	return ""
 }
 
 func isPanic(err error) bool { return strings.Contains(err.Error(), "panic") }

@@ -148,6 +148,9 @@ func (l *ledger) checkOneWay(sender string, deadLetters uint64) {
 	for _, m := range l.accepted[sender] {
 		if _, ok := l.ran[m]; !ok {
 			missing = append(missing, m)
+			if l.isGraceful && (strings.HasPrefix(m.sequence, "find") || strings.HasPrefix(m.sequence, unordered+"balanced")) {
+				l.violate("graceful stop", "the one-way message %v never ran", m)
+			}
 		}
 	}
 	if uint64(len(missing)) > deadLetters {

@@ -5,8 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
+	"strings"
 	"sync"
 	"time"
+
+	"capnproto.org/go/capnp/v3/exc"
 
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/saved"
@@ -81,11 +85,23 @@ func (c *campaign) startWorkers(ctx context.Context, from *caller) {
 				defer cancel()
 			}
 			err := c.track(from.name, op.name, func() error { return op.run(from, ctx, r) })
-			if err != nil && c.isGraceful && op.isLossless && from.isLasting {
+			switch {
+			case err == nil, ctx.Err() != nil:
+			case c.isGraceful && op.isLossless:
 				c.fail("graceful stop", "%s from %s: %v", op.name, from.name, err)
+			case !isExpected(err):
+				c.fail("errors", "%s from %s: %v", op.name, from.name, err)
 			}
 		})
 	}
+}
+
+// isExpected reports whether a fault or another worker explains an error. Programs retry only what fails as disconnected.
+func isExpected(err error) bool {
+	if all, ok := err.(interface{ Unwrap() []error }); ok && !exc.IsType(err, exc.Disconnected) {
+		return !slices.ContainsFunc(all.Unwrap(), func(err error) bool { return !isExpected(err) })
+	}
+	return exc.IsType(err, exc.Disconnected) || strings.Contains(err.Error(), "no such name") || strings.Contains(err.Error(), "reference that was released")
 }
 
 // work calls step on a new goroutine, with pauses, until ctx is done or the workload is over.
@@ -121,15 +137,19 @@ func (l *ledger) track(from, operation string, f func() error) error {
 func (c *caller) burst(ctx context.Context, r *rand.Rand, to api.Receiver, kind string) error {
 	sequence := c.unique(kind + " from " + c.name)
 	var waits []func() error
-	for number, last := uint32(1), uint32(1+r.IntN(6)); number <= last; number++ {
-		if number < last && r.IntN(2) == 0 {
+	last, callEvery := uint32(1+r.IntN(6)), 2
+	if r.IntN(10) == 0 {
+		last, callEvery = 50, 10 // in batches
+	}
+	for number := uint32(1); number <= last; number++ {
+		if number < last && r.IntN(callEvery) != 0 {
 			if to.Tell(vat.OneWay(ctx), sequence, number) == nil {
 				c.locked(func() { c.accepted[c.name] = append(c.accepted[c.name], message{sequence, number}) })
 			}
 		} else {
 			waits = append(waits, vat.Start(ctx, func(ctx context.Context) error { return c.call(ctx, to, sequence, number) }))
 		}
-		if r.IntN(2) == 0 {
+		if r.IntN(callEvery) == 0 {
 			time.Sleep(time.Duration(r.Int64N(int64(time.Millisecond) << r.IntN(8))))
 		}
 	}
