@@ -18,6 +18,35 @@ func embargoOf(s *Session, state string) (Entry, bool) {
 	return all[i], true
 }
 
+// heldReferences returns the references that stopping a must break, if a is an embargo or a parked answer.
+func heldReferences(a *Actor) []*graph.Reference {
+	var queue embargoQueue
+	if a.kind == kindEmbargo {
+		queue = a.s.embargoes.get(a.id).queue
+	} else if a.Entry().State == "parked" {
+		queue = a.s.answers.get(a.id)
+	}
+	switch q := queue.(type) {
+	case loopback:
+		return []*graph.Reference{q.Ref}
+	case *probeEmbargo:
+		return []*graph.Reference{q.held.Ref}
+	case *detourEmbargo:
+		return []*graph.Reference{q.held}
+	case *join:
+		return []*graph.Reference{q.ref}
+	case *openAccept:
+		return []*graph.Reference{q.ref}
+	case *answer:
+		for _, p := range q.response.parts {
+			if p.path == "" {
+				return []*graph.Reference{p.ref}
+			}
+		}
+	}
+	return nil
+}
+
 // A standingEmbargo has one call waiting.
 type standingEmbargo struct {
 	ref  graph.Destination // that the call was made on

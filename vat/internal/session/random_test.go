@@ -253,7 +253,13 @@ func (w *world) stopEntry() {
 		}
 		w.seen["stopped: "+state]++
 		w.stops++
+		held := heldReferences(a)
 		a.Stop()
+		for _, ref := range held {
+			if broken, ok := graph.End(ref).(*graph.Broken); !ok || !isInterruption(broken.Err) {
+				w.fail("%s has stopped %s, and its calls go to %s", v.name, state, show(ref))
+			}
+		}
 	})
 }
 
