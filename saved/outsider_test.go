@@ -13,7 +13,7 @@ import (
 	"github.com/vatwork/vatwork/vat"
 )
 
-// TestOutsiderCannotErase pipelines calls on a lookup, so a member forwards them, and their host sees a member as the caller.
+// TestOutsiderCannotErase pipelines calls on a lookup, so a member forwards them.
 func TestOutsiderCannotErase(t *testing.T) {
 	ctx, cfg, doorCfg := t.Context(), configure(t, "one"), configure(t, "door")
 	cfg.Open, doorCfg.Open = true, true

@@ -188,7 +188,8 @@ type terms storeapi.Terms
 // For lets only the given vats restore the reference. Their sessions authenticate them. Saving fails if no vat is
 // given; omit For to admit anyone with the URI.
 //
-// A vat that forwards a call counts as its caller. So if you name a node, its clients can use the URI, too.
+// Naming a node doesn't admit the clients whose calls it passes on, unless it runs an earlier release. It does admit
+// the programs that use its data directory, such as vatnode.
 func For(vats ...transport.VatID) Term {
 	return func(t *terms) {
 		if len(vats) == 0 {
