@@ -24,6 +24,14 @@ func (p part) leaveForwarder(answered *Response, forwarder, callee *Session) {
 	p.ref.SwitchToAnswer(next)
 }
 
+// methodFor returns the method under which call is sent to the peer.
+func (s *Session) methodFor(call *Call) rpc.Method {
+	if call.Method == rpc.Arrival && !s.has(DefaultForwarding) {
+		return rpc.NoOp
+	}
+	return call.Method
+}
+
 // hasArrived reports whether the marker call has reached the vat that runs the forwarded call. If the marker doesn't
 // follow that call any further, it becomes a NoOp. to is the entry of target.
 func (s *Session) hasArrived(call *Call, target rpc.Target, to *entry) bool {

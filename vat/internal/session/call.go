@@ -213,13 +213,10 @@ func (s *Session) sendCall(call *Call, to *remote) {
 	}
 	isTracked := s.depart(question, call, to) // Then its cancellation has to take the same route as the call.
 	msg := rpc.Message{
-		Kind: rpc.Call, ID: question.id, Target: to.target, Method: call.Method, MayLead: call.MayLead,
+		Kind: rpc.Call, ID: question.id, Target: to.target, Method: s.methodFor(call), MayLead: call.MayLead,
 		Payload: rpc.Payload{Content: call.Content, Size: call.Size},
 		AllowThirdPartyTailCall: s.has(TailToThird) && !question.isProbe && !question.isWatch && !isTracked &&
 			!s.vat.cfg.ProxyCalls && !to.failed.isRefused(),
-	}
-	if call.Method == rpc.Arrival && !s.has(DefaultForwarding) {
-		msg.Method = rpc.NoOp
 	}
 	if s.has(CallContext) {
 		msg.Caller = call.PassedOn()

@@ -64,7 +64,7 @@ type (
 	}
 )
 
-var sceneLimits = vat.Limits{Dial: time.Second, Handoff: 2 * time.Second, Awaited: 3 * time.Second}
+var sceneLimits = vat.Limits{Dial: time.Second, Handoff: 2 * time.Second}
 
 // playScene runs a scene until its orders end.
 func playScene(name, folder string, in io.Reader, out io.Writer) error {
