@@ -1,19 +1,18 @@
 package cluster
 
 import (
-	"sync/atomic"
 	"testing"
+
+	"github.com/vatwork/vatwork/internal/sim"
 )
 
 // TestIsAlone cuts a node off, and expects IsAlone to report that before gossip has noticed a lost member.
 func TestIsAlone(t *testing.T) {
-	inFakeTime(t, func(t *testing.T, connect func(*Config)) {
-		var isCut atomic.Bool
+	sim.Run(t, 1, func(t *testing.T, world *sim.World) {
 		begin := func(name string, join ...string) *testNode {
 			cfg := configOf(name)
 			cfg.Join = join
-			connect(&cfg)
-			cfg.SetReaches(func(string) bool { return !isCut.Load() })
+			onOwnHost(world)(&cfg)
 			return start(t, cfg)
 		}
 		alice := begin("alice")
@@ -26,14 +25,14 @@ func TestIsAlone(t *testing.T) {
 		if alice.IsAlone() {
 			t.Error("a node is alone before the cut")
 		}
-		isCut.Store(true)
+		world.Network.Partition("alice")
 		if !alice.IsAlone() {
 			t.Error("a node is not alone after the cut")
 		}
 		if n := alice.size(); n != 3 {
 			t.Errorf("%d members are alive by then, want 3", n)
 		}
-		isCut.Store(false)
+		world.Network.Heal()
 		if alice.IsAlone() {
 			t.Error("a node is alone after the cut has ended")
 		}

@@ -4,13 +4,14 @@ import (
 	"errors"
 	"math/rand/v2"
 	"net/netip"
+	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/hashicorp/memberlist"
 
+	"github.com/vatwork/vatwork/internal/sim"
 	"github.com/vatwork/vatwork/internal/testutil/longtests"
 )
 
@@ -18,11 +19,10 @@ import (
 const soon = 20 * time.Second
 
 // startAs starts a node with a key and a name that need not belong together.
-func startAs(t *testing.T, connect func(*Config), key, name, bind string, join ...string) *testNode {
+func startAs(t *testing.T, key, name, bind string, join ...string) *testNode {
 	t.Helper()
 	cfg, p := configOf(name), newTestIdentity(key)
 	cfg.ID, cfg.Sign, cfg.Bind, cfg.Join, cfg.Timing = p.id, p.sign, bind, join, LANTiming()
-	connect(&cfg)
 	return start(t, cfg)
 }
 
@@ -39,11 +39,11 @@ func TestLostKey(t *testing.T) {
 		{"two at once, with each other's address", func(bob, carol string) (string, string) { return carol, bob }},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			inFakeTime(t, func(t *testing.T, connect func(*Config)) {
-				alice := startAs(t, connect, "alice", "alice", anyPort)
-				dave := startAs(t, connect, "dave", "dave", anyPort, alice.GossipAddr())
-				bob := startAs(t, connect, "bob", "bob", anyPort, alice.GossipAddr())
-				carol := startAs(t, connect, "carol", "carol", anyPort, alice.GossipAddr())
+			sim.Run(t, 1, func(t *testing.T, _ *sim.World) {
+				alice := startAs(t, "alice", "alice", anyPort)
+				dave := startAs(t, "dave", "dave", anyPort, alice.GossipAddr())
+				bob := startAs(t, "bob", "bob", anyPort, alice.GossipAddr())
+				carol := startAs(t, "carol", "carol", anyPort, alice.GossipAddr())
 				time.Sleep(time.Minute)
 				newBob, newCarol := tt.at(bob.GossipAddr(), carol.GossipAddr())
 				bob.close()
@@ -51,9 +51,9 @@ func TestLostKey(t *testing.T) {
 					carol.close()
 				}
 				began := time.Now()
-				heirs := []*testNode{startAs(t, connect, "bob's heir", "bob", newBob, alice.GossipAddr())}
+				heirs := []*testNode{startAs(t, "bob's heir", "bob", newBob, alice.GossipAddr())}
 				if newCarol != "" {
-					heirs = append(heirs, startAs(t, connect, "carol's heir", "carol", newCarol, alice.GossipAddr()))
+					heirs = append(heirs, startAs(t, "carol's heir", "carol", newCarol, alice.GossipAddr()))
 				}
 				for _, heir := range heirs {
 					for _, w := range []*testNode{alice, dave} {
@@ -82,16 +82,16 @@ func TestLostKey(t *testing.T) {
 // TestLostKeyOfFirstNode kills the first node of a cluster, and starts it again without its key and its contacts. It knows nobody, so
 // the others have to notice.
 func TestLostKeyOfFirstNode(t *testing.T) {
-	inFakeTime(t, func(t *testing.T, connect func(*Config)) {
-		alice := startAs(t, connect, "alice", "alice", "127.0.0.1:0")
+	sim.Run(t, 1, func(t *testing.T, _ *sim.World) {
+		alice := startAs(t, "alice", "alice", "127.0.0.1:0")
 		var others []*testNode
 		for _, name := range []string{"bob", "carol", "dave", "erin"} {
-			others = append(others, startAs(t, connect, name, name, "127.0.0.1:0", alice.GossipAddr()))
+			others = append(others, startAs(t, name, name, "127.0.0.1:0", alice.GossipAddr()))
 		}
 		time.Sleep(longtests.Pick(time.Minute, time.Minute+rand.N(30*time.Second)))
 		alice.close()
 		began := time.Now()
-		heir := startAs(t, connect, "heir", "alice", alice.GossipAddr())
+		heir := startAs(t, "heir", "alice", alice.GossipAddr())
 		for _, w := range others {
 			w.waits(heir.id)
 		}
@@ -106,8 +106,8 @@ func TestLostKeyOfFirstNode(t *testing.T) {
 // TestStrangerClaims lets a stranger announce the name of a live member, at the address of the member and at another one. The
 // member keeps its name.
 func TestStrangerClaims(t *testing.T) {
-	inFakeTime(t, func(t *testing.T, connect func(*Config)) {
-		alice, bob, carol := three(t, connect)
+	sim.Run(t, 1, func(t *testing.T, _ *sim.World) {
+		alice, bob, carol := three(t, nil)
 		mallory := newTestIdentity("mallory")
 		for _, at := range []string{bob.GossipAddr(), carol.GossipAddr(), "127.0.0.1:9"} {
 			gossip := netip.MustParseAddrPort(at)
@@ -133,37 +133,19 @@ func TestStrangerClaims(t *testing.T) {
 	})
 }
 
-// cables is a network in which vats can be cut off.
-type cables struct{ cut sync.Map } // has the gossip addresses and the ids of the vats that are cut off
-
-// connect adds to a change of a Config that the node reaches others only by these cables.
-func (c *cables) connect(connect func(*Config)) func(*Config) {
-	return func(cfg *Config) {
-		connect(cfg)
-		id := cfg.ID
-		cfg.SetReaches(func(address string) bool {
-			_, isThereCut := c.cut.Load(address)
-			_, isHereCut := c.cut.Load(id)
-			return !isThereCut && !isHereCut
-		})
-	}
-}
-
 // TestPartitionedKeepsName cuts bob off. Another vat with his name has to wait, and bob keeps the name if he is back in time.
 func TestPartitionedKeepsName(t *testing.T) {
-	inFakeTime(t, func(t *testing.T, connect func(*Config)) {
-		var c cables
-		alice, bob, carol := three(t, c.connect(connect))
-		c.cut.Store(bob.GossipAddr(), true)
-		c.cut.Store(bob.id, true)
+	sim.Run(t, 1, func(t *testing.T, world *sim.World) {
+		alice, bob, carol := three(t, onOwnHost(world))
+		world.Network.Partition("bob")
 		alice.sees("failed " + string(bob.id))
-		heir := startAs(t, c.connect(connect), "heir", "bob", "127.0.0.1:0", carol.GossipAddr())
+		heir := startAs(t, "heir", "bob", "127.0.0.1:0", carol.GossipAddr())
 		time.Sleep(NameHold / 3)
 		var refusal *Refusal
 		if err := heir.Accepted(); !errors.As(err, &refusal) || !strings.Contains(err.Error(), bob.id.Short()) {
 			t.Errorf("Accepted() while bob is cut off = %v, want a refusal that names him", err)
 		}
-		c.cut.Clear()
+		world.Network.Heal()
 		alice.waits(bob.id)
 		time.Sleep(2 * NameHold)
 		for _, w := range []*testNode{alice, carol} {
@@ -191,19 +173,18 @@ func TestPartitionedKeepsName(t *testing.T) {
 // TestGoodbyeFreesName lets a member leave whose address cannot be reached afterwards, like that of a deleted pod. Another vat
 // with its name is accepted at once.
 func TestGoodbyeFreesName(t *testing.T) {
-	inFakeTime(t, func(t *testing.T, connect func(*Config)) {
-		var c cables
-		alice, bob, carol := three(t, c.connect(connect))
+	sim.Run(t, 1, func(t *testing.T, world *sim.World) {
+		alice, bob, carol := three(t, onOwnHost(world))
 		if err := bob.Leave(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		c.cut.Store(bob.GossipAddr(), true)
+		world.Network.Partition("bob")
 		bob.close()
 		for _, w := range []*testNode{alice, carol} {
 			w.sees("leave " + string(bob.id))
 		}
 		began := time.Now()
-		heir := startAs(t, c.connect(connect), "heir", "bob", "127.0.0.1:0", alice.GossipAddr())
+		heir := startAs(t, "heir", "bob", "127.0.0.1:0", alice.GossipAddr())
 		for _, w := range []*testNode{alice, carol} {
 			w.waits(heir.id)
 		}
@@ -222,10 +203,10 @@ func TestGoodbyeFreesName(t *testing.T) {
 // TestRivalMeetsNewMember lets another bob contact bob right after he has joined, before he has seen himself in a member's list.
 // The word of the other bob alone must not make him count as refused.
 func TestRivalMeetsNewMember(t *testing.T) {
-	inFakeTime(t, func(t *testing.T, connect func(*Config)) {
-		alice := startAs(t, connect, "alice", "alice", "127.0.0.1:0")
-		rival := startAs(t, connect, "rival", "bob", "127.0.0.1:0")
-		bob := startAs(t, connect, "bob", "bob", "127.0.0.1:0", alice.GossipAddr())
+	sim.Run(t, 1, func(t *testing.T, _ *sim.World) {
+		alice := startAs(t, "alice", "alice", "127.0.0.1:0")
+		rival := startAs(t, "rival", "bob", "127.0.0.1:0")
+		bob := startAs(t, "bob", "bob", "127.0.0.1:0", alice.GossipAddr())
 		if err := bob.exchange(rival.GossipAddr()); err != nil {
 			t.Fatal(err)
 		}
@@ -235,6 +216,50 @@ func TestRivalMeetsNewMember(t *testing.T) {
 		rival.waits(alice.id)
 		if err := rival.Accepted(); err == nil {
 			t.Error("Accepted() of the other bob = nil, want a refusal")
+		}
+	})
+}
+
+// TestMergedNames merges two clusters that both have a bob. Each member keeps the bob that it knows, and lists the
+// other one as refused until he has another name.
+func TestMergedNames(t *testing.T) {
+	sim.Run(t, 1, func(t *testing.T, _ *sim.World) {
+		node := func(key, name string, join ...string) *testNode {
+			cfg, p := configOf(name), newTestIdentity(key)
+			cfg.ID, cfg.Sign, cfg.Join = p.id, p.sign, join
+			return start(t, cfg)
+		}
+		alice := node("alice", "alice")
+		bob := node("bob", "bob", alice.GossipAddr())
+		carol := node("carol", "carol")
+		other := node("other", "bob", carol.GossipAddr())
+		if _, err := alice.list.Join([]string{carol.GossipAddr()}); err != nil {
+			t.Fatal(err)
+		}
+		// knows checks which of the vats called bob are in the list of w.
+		knows := func(w *testNode, want ...string) {
+			t.Helper()
+			var all []string
+			for _, m := range w.Members() {
+				if m.Name == "bob" {
+					all = append(all, m.State.String()+" "+string(m.ID))
+				}
+			}
+			if !slices.Equal(all, want) {
+				t.Errorf("%s lists as bob: %q, want %q", w.name, all, want)
+			}
+		}
+		time.Sleep(10 * time.Second) // until all nodes have exchanged their states
+		for _, tt := range []struct{ at, knows, refuses *testNode }{
+			{alice, bob, other}, {bob, bob, other}, {carol, other, bob}, {other, other, bob},
+		} {
+			knows(tt.at, "alive "+string(tt.knows.id), "refused "+string(tt.refuses.id))
+		}
+		other.close()
+		node("other", "bobby", carol.GossipAddr())
+		time.Sleep(10 * time.Second)
+		for _, w := range []*testNode{alice, bob} {
+			knows(w, "alive "+string(bob.id))
 		}
 	})
 }

@@ -112,11 +112,10 @@ type Config struct {
 
 	// The following are set by tests only.
 
-	open       func(bind netip.AddrPort, logger *slog.Logger) (carrier, netip.AddrPort, error)
 	readStates func(list any) *stateReader
 	lookupHost func(ctx context.Context, network, host string) ([]netip.Addr, error)
 
-	isSimulated bool // see simulate
+	simulated simulatedSockets // nil outside of a simulation
 }
 
 // Timing holds gossip intervals and timeouts. Shorter times detect failures sooner, but mark busy members as failed
@@ -177,12 +176,12 @@ func (c Config) validate(now time.Time) (Config, netip.AddrPort, error) {
 	if err != nil {
 		return Config{}, netip.AddrPort{}, err
 	}
-	if sockets, ok := machine.SocketsOf(c.Logger).(simulatedSockets); ok {
-		c.simulate(sockets)
+	if c.simulated, _ = machine.SocketsOf(c.Logger).(simulatedSockets); c.simulated != nil && c.lookupHost == nil {
+		c.lookupHost = c.simulated.LookupNetIP
 	}
 	if c.Timing == (Timing{}) {
 		c.Timing = LANTiming()
-		if bind.Addr().IsLoopback() && !c.isSimulated {
+		if bind.Addr().IsLoopback() && c.simulated == nil {
 			c.Timing = LocalTiming()
 		}
 	}
@@ -193,9 +192,6 @@ func (c Config) validate(now time.Time) (Config, netip.AddrPort, error) {
 		if c.Keys, err = UserKeys(); err != nil {
 			return Config{}, netip.AddrPort{}, err
 		}
-	}
-	if c.open == nil {
-		c.open = listen
 	}
 	if c.readStates == nil {
 		c.readStates = newStateReader

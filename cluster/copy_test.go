@@ -8,6 +8,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/vatwork/vatwork/internal/sim"
 )
 
 // journal keeps a node's log.
@@ -111,11 +113,10 @@ func TestCopyGone(t *testing.T) {
 // TestClockSetBack starts bob again after his clock was set back, and the number of his last start was lost. His announcement is older
 // than the one that the others know, and he has its address.
 func TestClockSetBack(t *testing.T) {
-	inFakeTime(t, func(t *testing.T, connect func(*Config)) {
-		alice, bob, carol := three(t, connect)
+	sim.Run(t, 1, func(t *testing.T, _ *sim.World) {
+		alice, bob, carol := three(t, nil)
 		bob.close()
 		cfg := configOf("bob")
-		connect(&cfg)
 		cfg.Bind, cfg.Join, cfg.Addresses, cfg.Seq = bob.GossipAddr(), []string{alice.GossipAddr()}, []string{"tcp!new:1"}, 1
 		start(t, cfg)
 		for _, w := range []*testNode{alice, carol} {

@@ -13,10 +13,11 @@ import (
 	"strings"
 	"testing"
 	"testing/iotest"
-	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/memberlist"
+
+	"github.com/vatwork/vatwork/internal/sim"
 )
 
 // seal encrypts a message as a member of the test cluster does.
@@ -42,7 +43,7 @@ func sealedStream(version byte, plain []byte) []byte {
 	return slices.Concat(header, seal(version, plain, slices.Concat(header, []byte(gossipLabel))))
 }
 
-// stranger is a socket without a gossip key, on a network in memory with one node.
+// stranger is a socket without a gossip key, on a simulated network with one node.
 type stranger struct {
 	carrier
 	at   netip.AddrPort
@@ -51,10 +52,9 @@ type stranger struct {
 
 // withStranger runs f in fake time, and then checks that a new member can still join the node.
 func withStranger(t *testing.T, isOpen bool, f func(t *testing.T, s stranger)) {
-	inFakeTime(t, func(t *testing.T, connect func(*Config)) {
+	sim.Run(t, 1, func(t *testing.T, _ *sim.World) {
 		config := func(name string) Config {
 			cfg := configOf(name)
-			connect(&cfg)
 			cfg.Timing.StreamTimeout = fast.ProbeInterval // Gossip goes on while the node waits, which slows fuzzing down.
 			if cfg.Open = isOpen; isOpen {
 				cfg.Keys = nil
@@ -64,7 +64,7 @@ func withStranger(t *testing.T, isOpen bool, f func(t *testing.T, s stranger)) {
 		cfg := config("alice")
 		s := stranger{node: start(t, cfg)}
 		var err error
-		if s.carrier, s.at, err = cfg.open(netip.MustParseAddrPort("127.0.0.1:0"), quiet); err != nil {
+		if s.carrier, s.at, err = s.node.cfg.open(netip.MustParseAddrPort("127.0.0.1:0")); err != nil {
 			t.Fatal(err)
 		}
 		f(t, s)
@@ -82,7 +82,7 @@ func withStranger(t *testing.T, isOpen bool, f func(t *testing.T, s stranger)) {
 
 func (s stranger) sendPacket(b []byte) {
 	_, _ = s.WriteTo(b, s.node.GossipAddr())
-	synctest.Wait()
+	time.Sleep(time.Millisecond) // until it has arrived
 }
 
 // converse writes b to conn, and reads until the node closes it.

@@ -3,14 +3,15 @@ package cluster
 import (
 	"testing"
 	"time"
+
+	"github.com/vatwork/vatwork/internal/sim"
 )
 
 // TestForgotten makes memberlist forget a node, which is then asked to announce itself again.
 func TestForgotten(t *testing.T) {
-	inFakeTime(t, func(t *testing.T, connect func(*Config)) {
+	sim.Run(t, 1, func(t *testing.T, _ *sim.World) {
 		cfg := configOf("alice")
 		cfg.Timing.DeadTime = time.Nanosecond
-		connect(&cfg)
 		alice := start(t, cfg)
 		if !alice.isListed() {
 			t.Error("the node is not listed after its start")

@@ -23,8 +23,7 @@ func TestManyNodes(t *testing.T) {
 	pace := cluster.LANTiming()
 	pace.ProbeInterval, pace.ProbeTimeout, pace.SuspicionMult = 10*time.Second, 9*time.Second, 10
 	pace.PushPullInterval, pace.MaxSlowdown = 5*time.Second, 1
-	tc := newTestCluster(t, pace)
-	tc.direct = true
+	tc := newTestCluster(t, pace, nil)
 	all := make([]string, many)
 	for i := range all {
 		all[i] = fmt.Sprintf("n%02d", i)

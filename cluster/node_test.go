@@ -12,6 +12,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
+	"github.com/vatwork/vatwork/internal/sim"
 	"github.com/vatwork/vatwork/transport"
 )
 
@@ -97,6 +98,11 @@ func (w *testNode) until(what string, pleases func() bool) {
 	}
 }
 
+// onOwnHost gives a node a simulated host with its name, so that faults can single it out. Other nodes share one host.
+func onOwnHost(world *sim.World) func(*Config) {
+	return func(c *Config) { _, _, c.Logger = world.Boot(c.Name) }
+}
+
 // three starts alice, bob and carol, and waits until they know each other.
 func three(t *testing.T, change func(*Config)) (alice, bob, carol *testNode) {
 	t.Helper()
@@ -167,8 +173,8 @@ func TestNodesJoin(t *testing.T) {
 }
 
 func TestMemberCrashed(t *testing.T) {
-	inFakeTime(t, func(t *testing.T, connect func(*Config)) {
-		alice, bob, carol := three(t, connect)
+	sim.Run(t, 1, func(t *testing.T, _ *sim.World) {
+		alice, bob, carol := three(t, nil)
 		bob.close()
 		alice.sees("failed " + string(bob.id))
 		carol.sees("failed " + string(bob.id))
@@ -191,8 +197,8 @@ func TestMemberCrashed(t *testing.T) {
 }
 
 func TestMemberLeft(t *testing.T) {
-	inFakeTime(t, func(t *testing.T, connect func(*Config)) {
-		alice, bob, carol := three(t, connect)
+	sim.Run(t, 1, func(t *testing.T, _ *sim.World) {
+		alice, bob, carol := three(t, nil)
 		if err := bob.Leave(t.Context()); err != nil {
 			t.Fatal(err)
 		}
@@ -255,8 +261,8 @@ func TestRestart(t *testing.T) {
 		{"other port, noticed", false, true},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			inFakeTime(t, func(t *testing.T, connect func(*Config)) {
-				alice, bob, carol := three(t, connect)
+			sim.Run(t, 1, func(t *testing.T, _ *sim.World) {
+				alice, bob, carol := three(t, nil)
 				at := bob.GossipAddr()
 				if !tt.samePort {
 					at = "127.0.0.1:0"
@@ -267,7 +273,6 @@ func TestRestart(t *testing.T) {
 					carol.sees("failed " + string(bob.id))
 				}
 				cfg := configOf("bob")
-				connect(&cfg)
 				cfg.Bind, cfg.Join, cfg.Addresses = at, []string{alice.GossipAddr()}, []string{"tcp!127.0.0.1:5000"}
 				start(t, cfg)
 				for _, w := range []*testNode{alice, carol} {

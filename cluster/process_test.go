@@ -132,8 +132,7 @@ type processCluster struct {
 }
 
 func newProcessCluster(t *testing.T, names ...string) *processCluster {
-	tc := newTestCluster(t, quick)
-	tc.direct = true
+	tc := newTestCluster(t, quick, nil)
 	v := &processCluster{T: t, folder: t.TempDir(), local: tc.start("local"), processes: map[string]*process{}}
 	t.Cleanup(v.end)
 	for _, name := range names {

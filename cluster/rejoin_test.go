@@ -11,19 +11,17 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/vatwork/vatwork/internal/sim"
 )
 
 // TestRejoin starts a crashed member again at its old address, without Join, after the others have
 // stopped sending it gossip.
 func TestRejoin(t *testing.T) {
-	inFakeTime(t, func(t *testing.T, connect func(*Config)) {
-		forget := func(c *Config) {
-			connect(c)
-			c.Timing.DeadTime = time.Nanosecond
-		}
+	sim.Run(t, 1, func(t *testing.T, _ *sim.World) {
+		forget := func(c *Config) { c.Timing.DeadTime = time.Nanosecond }
 		alice, bob, carol := three(t, forget)
 		cfg := configOf("bob")
 		forget(&cfg)
@@ -40,39 +38,25 @@ func TestRejoin(t *testing.T) {
 
 // TestRejoinSoon splits two members whose next full exchange is an hour away. They go on trying to reach each other.
 func TestRejoinSoon(t *testing.T) {
-	t.Parallel()
-	var isSplit atomic.Bool
-	tried := make(chan string, 1)
-	begin := func(name string, join ...string) *testNode {
-		cfg := configOf(name)
-		cfg.Join, cfg.Timing.DeadTime, cfg.Timing.PushPullInterval = join, time.Nanosecond, time.Hour
-		cfg.SetReaches(func(address string) bool {
-			if !isSplit.Load() {
-				return true
-			}
-			select {
-			case tried <- address:
-			default:
-			}
-			return false
-		})
-		return start(t, cfg)
-	}
-	alice := begin("alice")
-	bob := begin("bob", alice.GossipAddr())
-	alice.waits(bob.id)
-	isSplit.Store(true)
-	for w, other := range map[*testNode]*testNode{alice: bob, bob: alice} {
-		w.sees("join " + string(other.id))
-		w.sees("failed " + string(other.id))
-	}
-	// Skip the last probe of each member, and the attempt that follows the failure at once.
-	for range 4 {
-		<-tried
-	}
-	isSplit.Store(false)
-	alice.waits(bob.id)
-	bob.waits(alice.id)
+	sim.Run(t, 1, func(t *testing.T, world *sim.World) {
+		begin := func(name string, join ...string) *testNode {
+			cfg := configOf(name)
+			cfg.Join, cfg.Timing.DeadTime, cfg.Timing.PushPullInterval = join, time.Nanosecond, time.Hour
+			onOwnHost(world)(&cfg)
+			return start(t, cfg)
+		}
+		alice := begin("alice")
+		bob := begin("bob", alice.GossipAddr())
+		alice.waits(bob.id)
+		world.Network.Partition("bob")
+		for n, other := range map[*testNode]*testNode{alice: bob, bob: alice} {
+			n.sees("join "+string(other.id), "failed "+string(other.id))
+		}
+		time.Sleep(time.Minute) // The last probes and the first attempts have timed out by then.
+		world.Network.Heal()
+		alice.waits(bob.id)
+		bob.waits(alice.id)
+	})
 }
 
 // TestContacts starts the first node of a cluster again before others have missed it. It has no seed, and finds the others
@@ -311,17 +295,17 @@ func TestJoinOtherPort(t *testing.T) {
 
 // TestAloneWarned starts a node whose seed does not answer. The seed may be starting, too, so the warning comes later.
 func TestAloneWarned(t *testing.T) {
-	inFakeTime(t, func(t *testing.T, connect func(*Config)) {
+	sim.Run(t, 1, func(t *testing.T, world *sim.World) {
+		seed := netip.AddrPortFrom(world.Network.Boot("seed").IP(), 7946).String()
 		log := newJournal()
 		cfg := configOf("alice")
-		connect(&cfg)
-		cfg.Join, cfg.KeepTrying, cfg.Logger = []string{"127.0.0.1:9"}, true, log.logger()
+		cfg.Join, cfg.KeepTrying, cfg.Logger = []string{seed}, true, log.logger()
 		start(t, cfg)
 		if len(log.lines("level=INFO", "no member answers")) != 1 || len(log.lines("level=WARN")) > 0 {
 			t.Errorf("Start logs %q, want that no member answers, and no warning", log.lines())
 		}
 		time.Sleep(aloneAfter + time.Second)
-		if len(log.lines("level=WARN", "still alone", "127.0.0.1:9")) != 1 {
+		if len(log.lines("level=WARN", "still alone", seed)) != 1 {
 			t.Errorf("after %v, the log is %q, want a warning that names the seed", aloneAfter, log.lines())
 		}
 	})

@@ -25,18 +25,13 @@ type simulatedSockets interface {
 	LookupNetIP(ctx context.Context, network, host string) ([]netip.Addr, error)
 }
 
-// simulate makes the node use s instead of the operating system.
-func (c *Config) simulate(s simulatedSockets) {
-	c.isSimulated = true
-	if c.open == nil {
-		c.open = func(bind netip.AddrPort, _ *slog.Logger) (carrier, netip.AddrPort, error) {
-			t, at, err := s.ListenGossip(bind.Port())
-			return carrier{t, s.Dial}, at, err
-		}
+// open opens the gossip port, in a simulation or with the operating system.
+func (c *Config) open(bind netip.AddrPort) (carrier, netip.AddrPort, error) {
+	if c.simulated == nil {
+		return listen(bind, c.Logger)
 	}
-	if c.lookupHost == nil {
-		c.lookupHost = s.LookupNetIP
-	}
+	t, at, err := c.simulated.ListenGossip(bind.Port())
+	return carrier{t, c.simulated.Dial}, at, err
 }
 
 // socket is the transport of a node. Its streams are closed with the node, and not only after the StreamTimeout.

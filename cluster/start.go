@@ -74,7 +74,7 @@ func prepare(cfg Config) (*Node, error) {
 	}
 	warnings := newRepeats(cfg.Logger.Handler())
 	cfg.Logger = slog.New(warnings)
-	sockets, at, err := cfg.open(bind, cfg.Logger)
+	sockets, at, err := cfg.open(bind)
 	if err != nil {
 		return nil, err
 	}

@@ -6,17 +6,17 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/vatwork/vatwork/internal/sim"
 	"github.com/vatwork/vatwork/transport"
 )
 
 // TestUnknownMemberlist starts a node with a memberlist whose states it cannot read. The node warns
 // once, and takes a member that leaves for failed.
 func TestUnknownMemberlist(t *testing.T) {
-	inFakeTime(t, func(t *testing.T, connect func(*Config)) {
+	sim.Run(t, 1, func(t *testing.T, _ *sim.World) {
 		plain := func(name string, join ...string) Config {
 			cfg := configOf(name)
 			cfg.ID, cfg.Sign, cfg.Join = transport.VatID("plain:"+name), nil, join // plain vats say no goodbye
-			connect(&cfg)
 			return cfg
 		}
 		var log bytes.Buffer

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"sync"
 	"testing"
@@ -13,6 +12,7 @@ import (
 	"capnproto.org/go/capnp/v3/exc"
 
 	"github.com/vatwork/vatwork/cluster"
+	"github.com/vatwork/vatwork/internal/sim"
 	"github.com/vatwork/vatwork/internal/testutil/townapi"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
@@ -38,15 +38,13 @@ var quick = cluster.Timing{
 
 // nodeConfig has the settings of a testNode.
 type nodeConfig struct {
-	name    string
-	key     *transport.Identity
-	epoch   uint64
-	join    []string
-	pace    cluster.Timing
-	probe   time.Duration                             // Limits.Probe
-	over    func(transport.Network) transport.Network // wraps the network; may be nil
-	reaches func(address string) bool
-	log     *slog.Logger
+	name  string
+	key   *transport.Identity
+	epoch uint64
+	join  []string
+	pace  cluster.Timing
+	probe time.Duration // Limits.Probe
+	log   *slog.Logger
 }
 
 // testNode is a node with a vat, a cluster member, a registry of names, and a worker.
@@ -72,9 +70,6 @@ func open(ctx context.Context, p nodeConfig) (_ *testNode, err error) {
 		return nil, err
 	}
 	addresses := network.Addrs()
-	if p.over != nil {
-		network = p.over(network)
-	}
 	n.registry = names.New(names.Config{ID: p.key.ID(), Name: p.name, Member: n.nameOf, Logger: p.log})
 	cfg := cluster.Config{
 		ID: p.key.ID(), Name: p.name, Seq: p.epoch, Addresses: addresses, Join: p.join, Sign: p.key.Sign,
@@ -93,7 +88,6 @@ func open(ctx context.Context, p nodeConfig) (_ *testNode, err error) {
 			n.events <- "failed " + string(id)
 		},
 	}
-	cfg.SetReaches(p.reaches)
 	if n.member, err = cluster.Start(ctx, cfg); err != nil {
 		return nil, errors.Join(err, network.Close())
 	}
@@ -267,38 +261,33 @@ func (n *testNode) pass(ctx context.Context, w townapi.Worker, via []string, tok
 	})
 }
 
-// A testCluster is a cluster of nodes in this process, over TLS on loopback.
+// A testCluster is a cluster of nodes in this process, over TLS.
 type testCluster struct {
-	t       *testing.T
-	pace    cluster.Timing
-	network *testNetwork
-
-	direct bool          // nodes do not use network
-	probe  time.Duration // Limits.Probe; 0 means the default
+	t     *testing.T
+	pace  cluster.Timing
+	world *sim.World    // nil on loopback
+	probe time.Duration // Limits.Probe; 0 means the default
 
 	mu    sync.Mutex
 	keys  map[string]*transport.Identity
 	nodes map[string]*testNode
 }
 
-func newTestCluster(t *testing.T, pace cluster.Timing) *testCluster {
-	slog.SetDefault(slog.New(slog.NewTextHandler(io.Discard, nil)))
-	tc := &testCluster{t: t, pace: pace, keys: map[string]*transport.Identity{}, nodes: map[string]*testNode{}}
-	tc.network = newTestNetwork(tc.called)
-	t.Cleanup(tc.network.close)
-	return tc
+func newTestCluster(t *testing.T, pace cluster.Timing, world *sim.World) *testCluster {
+	return &testCluster{t: t, pace: pace, world: world, keys: map[string]*transport.Identity{}, nodes: map[string]*testNode{}}
 }
 
-// called returns the name of a vat.
-func (tc *testCluster) called(id transport.VatID) string {
-	tc.mu.Lock()
-	defer tc.mu.Unlock()
-	for name, key := range tc.keys {
-		if key.ID() == id {
-			return name
-		}
-	}
-	return ""
+// simulate runs f with an empty cluster in virtual time. Each node gets a host with its name.
+func simulate(t *testing.T, f func(t *testing.T, tc *testCluster)) {
+	t.Helper()
+	sim.Run(t, 1, func(t *testing.T, world *sim.World) { f(t, newTestCluster(t, quick, world)) })
+}
+
+// freeze stalls the connection between two nodes, and no later one. If both have dialed at once, it first lets them
+// choose one connection.
+func (tc *testCluster) freeze(a, b string) {
+	time.Sleep(time.Second)
+	tc.world.Network.Freeze(a, b)
 }
 
 // start starts a node that joins the others, and publishes its objects. A second start uses the same key.
@@ -319,21 +308,21 @@ func (tc *testCluster) launch(name string) (*testNode, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := nodeConfig{name: name, key: key, epoch: uint64(time.Now().UnixNano()), join: join, pace: tc.pace, probe: tc.probe, log: slog.Default()}
-	if !tc.direct {
-		p.over = func(network transport.Network) transport.Network { return &lossyTransport{network, tc.network, name} }
-		p.reaches = func(address string) bool { return tc.network.gossips(name, address) }
+	p := nodeConfig{name: name, key: key, epoch: uint64(time.Now().UnixNano()), join: join, pace: tc.pace, probe: tc.probe, log: slog.New(slog.DiscardHandler)}
+	if tc.world != nil {
+		_, _, p.log = tc.world.Boot(name)
 	}
 	n, err := open(tc.t.Context(), p)
 	if err != nil {
 		return nil, err
 	}
-	tc.network.at(n.member.GossipAddr(), name)
 	tc.mu.Lock()
 	tc.nodes[name] = n
 	tc.mu.Unlock()
 	tc.t.Cleanup(func() {
-		tc.network.heal()
+		if tc.world != nil {
+			tc.world.Network.Heal()
+		}
 		if err := n.close(); err != nil {
 			tc.t.Errorf("closing %s: %v", name, err)
 		}

@@ -38,6 +38,7 @@ type conn struct {
 	errno   syscall.Errno // set once the connection is broken
 
 	isShut, isClosed bool
+	frozenIn         uint64 // the network's era at the last Freeze
 	readBy, writeBy  time.Time
 	resetAt          time.Time // No reset arrives at the peer before then.
 	deadline, probe  *time.Timer
@@ -63,6 +64,7 @@ func (c *conn) route() (from, to *host) {
 
 func (c *conn) delay() time.Duration { return c.process.network.delay(c.route()) }
 func (c *conn) reachesPeer() bool    { return c.process.network.carries(c.route()) }
+func (c *conn) isFrozen() bool       { return c.frozenIn == c.process.network.era }
 
 // fail breaks this end.
 func (c *conn) fail(errno syscall.Errno) {
@@ -87,7 +89,7 @@ func stop(t *time.Timer) {
 
 // sendReset sends one RST, which may be lost.
 func (c *conn) sendReset() {
-	if c.reachesPeer() {
+	if c.reachesPeer() && !c.isFrozen() {
 		c.process.network.after(max(c.delay(), time.Until(c.resetAt)), func() { c.peer.fail(syscall.ECONNRESET) })
 	}
 }
@@ -101,7 +103,7 @@ func (c *conn) abort() {
 			due = s.due
 		}
 	}
-	if c.reachesPeer() {
+	if c.reachesPeer() && !c.isFrozen() {
 		c.process.network.after(time.Until(due), func() { c.peer.receive(inFlight) })
 	}
 	c.resetAt = due.Add(1)
@@ -173,6 +175,10 @@ func (c *conn) transmitAfter(d, resend time.Duration) {
 // resend. So in a one-way partition, the first bytes arrive, and then the sender stalls.
 func (c *conn) transmit(resend time.Duration) {
 	if len(c.out) == 0 {
+		return
+	}
+	if c.isFrozen() {
+		c.transmitAfter(firstResend, firstResend)
 		return
 	}
 	due := 1

@@ -56,7 +56,7 @@ func (g *gossip) WriteTo(b []byte, address string) (time.Time, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	peer := n.byIP[to.Addr().Unmap()]
-	if peer == nil || from.listeners[g.at.Port()] != g.listener || !n.carries(from, peer) {
+	if peer == nil || from.listeners[g.at.Port()] != g.listener || from.isMute || peer.isMute || !n.carries(from, peer) {
 		return time.Now(), nil
 	}
 	b = slices.Clone(b)

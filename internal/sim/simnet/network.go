@@ -31,6 +31,7 @@ type Network struct {
 	cuts   []func(from, to string) bool
 	loss   float64
 	spread time.Duration // longest extra delay
+	era    uint64        // begins with 1, and grows with each Heal
 }
 
 // A host has a name and an address, which outlast its processes.
@@ -38,6 +39,7 @@ type host struct {
 	name      string
 	ip        netip.Addr
 	isOff     bool
+	isMute    bool // see DropGossip
 	listeners map[uint16]*listener
 	conns     []*conn // open ones, oldest first
 	lastPort  uint16
@@ -52,7 +54,7 @@ type link struct {
 // New returns a network without hosts.
 func New(seed uint64) *Network {
 	return &Network{
-		seed: seed, hosts: map[string]*host{}, byIP: map[netip.Addr]*host{}, links: map[[2]*host]*link{}, unix: map[string]*listener{},
+		seed: seed, era: 1, hosts: map[string]*host{}, byIP: map[netip.Addr]*host{}, links: map[[2]*host]*link{}, unix: map[string]*listener{},
 	}
 }
 
@@ -105,11 +107,34 @@ func (n *Network) Degrade(loss float64, delay time.Duration) {
 	n.loss, n.spread = loss, delay
 }
 
-// Heal undoes Partition, Block and Degrade.
+// DropGossip drops the gossip packets and streams from and to a host, and nothing else.
+func (n *Network) DropGossip(name string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.hosts[name].isMute = true
+}
+
+// Freeze holds back the bytes and the end of the current connections between two hosts, like a stalled proxy: they don't
+// time out, and new connections work.
+func (n *Network) Freeze(a, b string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for _, c := range n.hosts[a].conns {
+		if c.peer.process.host.name == b {
+			c.frozenIn, c.peer.frozenIn = n.era, n.era
+		}
+	}
+}
+
+// Heal undoes Partition, Block, Degrade, DropGossip and Freeze.
 func (n *Network) Heal() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.cuts, n.loss, n.spread = nil, 0, 0
+	n.era++
+	for _, h := range n.hosts {
+		h.isMute = false
+	}
 }
 
 // Reset breaks the TCP connections of a host.

@@ -250,7 +250,11 @@ func (p *Process) syn(to netip.Addr, port uint16) (net.Conn, error) {
 	if p.isDead || peer == nil || !n.carries(p.host, peer) || !n.carries(peer, p.host) {
 		return nil, nil
 	}
-	return p.connect(peer.listeners[port], net.TCPAddrFromAddrPort(netip.AddrPortFrom(p.host.ip, p.host.freePort())))
+	l := peer.listeners[port]
+	if l != nil && l.gossip != nil && (p.host.isMute || peer.isMute) {
+		return nil, nil
+	}
+	return p.connect(l, net.TCPAddrFromAddrPort(netip.AddrPortFrom(p.host.ip, p.host.freePort())))
 }
 
 // connect connects to l, which may be nil.
