@@ -1,16 +1,14 @@
 package nodetest
 
 import (
-	"cmp"
 	"context"
-	"math"
-	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/vatwork/vatwork/cluster"
 	"github.com/vatwork/vatwork/internal/clock"
+	"github.com/vatwork/vatwork/internal/sim"
 )
 
 // maxRecovery bounds how long Chaos waits for the nodes to see each other again.
@@ -27,14 +25,7 @@ func (s *Simulation) Chaos(d time.Duration) {
 	s.t.Helper()
 	s.isRandom.Store(true)
 	c, ctx := s.newChaos(), s.t.Context()
-	began := time.Now().Add(time.Second).Truncate(time.Second)
-	for _, step := range c.plan(d) {
-		if !clock.Sleep(ctx, time.Until(began.Add(step.at))) {
-			return
-		}
-		step.do()
-	}
-	if !clock.Sleep(ctx, time.Until(began.Add(d))) {
+	if !c.Run(ctx, d, c.faults()...) {
 		return
 	}
 	s.Heal()
@@ -68,27 +59,21 @@ func (s *Simulation) hasConverged() bool {
 	return true
 }
 
-// chaos plans one call of Chaos. The plan never depends on the state of the cluster, which differs between runs.
+// chaos plans one call of Chaos.
 type chaos struct {
 	*Simulation
-	random   *rand.Rand
+	*sim.Schedule
 	hosts    []string // of nodes and clients
 	nodes    []string
 	deployed []*program
-	steps    []step
 	restarts sync.WaitGroup
-}
-
-type step struct {
-	at time.Duration
-	do func()
 }
 
 func (s *Simulation) newChaos() *chaos {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.rounds++
-	c := &chaos{Simulation: s, random: rand.New(rand.NewPCG(s.world.Seed, s.rounds))}
+	c := &chaos{Simulation: s, Schedule: sim.NewSchedule(s.world.Seed, s.rounds)}
 	for _, p := range s.programs {
 		if c.nodes = append(c.nodes, p.name); p.setup != nil {
 			c.deployed = append(c.deployed, p)
@@ -98,68 +83,55 @@ func (s *Simulation) newChaos() *chaos {
 	return c
 }
 
-// plan returns the steps of the next d, in order.
-func (c *chaos) plan(d time.Duration) []step {
-	var kinds []func(at, left time.Duration)
-	add := func(isPossible bool, kind func(at, left time.Duration)) {
-		// Uneven weights let some seeds pile up one kind of fault, which an even mix rarely does.
-		for n := []int{0, 1, 1, 3}[c.random.IntN(4)]; isPossible && n > 0; n-- {
-			kinds = append(kinds, kind)
+// faults returns all kinds of faults, with nil for those that don't apply to this cluster.
+func (c *chaos) faults() []sim.Fault {
+	when := func(isPossible bool, fault sim.Fault) sim.Fault {
+		if !isPossible {
+			return nil
 		}
+		return fault
 	}
-	for tries := 0; len(kinds) == 0 && tries < 100; tries++ {
-		add(len(c.hosts) > 1, c.lasting(c.partition))
-		add(len(c.hosts) > 1, c.lasting(c.degrade))
-		add(len(c.hosts) > 1, c.reset)
-		add(c.database.IsUsed(), c.lasting(c.breakDatabase))
-		add(len(c.deployed) > 0, c.outage(func(p *process) { c.crash(p, false) }))
-		add(len(c.deployed) > 0, c.outage(func(p *process) { c.crash(p, true) }))
-		add(len(c.deployed) > 0, c.outage(c.stop))
+	return []sim.Fault{
+		when(len(c.hosts) > 1, c.lasting(c.partition)),
+		when(len(c.hosts) > 1, c.lasting(c.degrade)),
+		when(len(c.hosts) > 1, c.reset),
+		when(c.database.IsUsed(), c.lasting(c.breakDatabase)),
+		when(len(c.deployed) > 0, c.outage(func(p *process) { c.crash(p, false) })),
+		when(len(c.deployed) > 0, c.outage(func(p *process) { c.crash(p, true) })),
+		when(len(c.deployed) > 0, c.outage(c.stop)),
 	}
-	pace := min(c.between(2*time.Second, 10*time.Second), d/2)
-	for at := c.between(pace/50, pace); at < d && len(kinds) > 0; at += c.between(pace/50, 2*pace) {
-		pick(c, kinds)(at, d-at)
-	}
-	slices.SortStableFunc(c.steps, func(a, b step) int { return cmp.Compare(a.at, b.at) })
-	return c.steps
 }
 
-func pick[T any](c *chaos, all []T) T { return all[c.random.IntN(len(all))] }
-
-// between returns a time in whole milliseconds, for which each order of magnitude is equally likely.
-func (c *chaos) between(least, most time.Duration) time.Duration {
-	least, most = max(least, time.Millisecond), max(most, time.Millisecond)
-	return time.Duration(float64(least) * math.Pow(float64(most)/float64(least), c.random.Float64())).Round(time.Millisecond)
-}
+func pick[T any](c *chaos, all []T) T { return all[c.Schedule.Rand.IntN(len(all))] }
 
 // lasting plans a fault that needs Heal. Heal also ends the faults that overlap with it.
-func (c *chaos) lasting(choose func() func()) func(at, left time.Duration) {
+func (c *chaos) lasting(choose func() func()) sim.Fault {
 	return func(at, left time.Duration) {
-		c.steps = append(c.steps, step{at, choose()})
-		if length := c.between(300*time.Millisecond, 2*time.Minute); length < left {
-			c.steps = append(c.steps, step{at + length, c.Heal})
+		c.At(at, choose())
+		if length := c.Between(300*time.Millisecond, 2*time.Minute); length < left {
+			c.At(at+length, c.Heal)
 		}
 	}
 }
 
 func (c *chaos) partition() func() {
 	hosts := slices.Clone(c.hosts)
-	c.random.Shuffle(len(hosts), func(i, k int) { hosts[i], hosts[k] = hosts[k], hosts[i] })
-	if c.random.IntN(3) == 0 {
+	c.Schedule.Rand.Shuffle(len(hosts), func(i, k int) { hosts[i], hosts[k] = hosts[k], hosts[i] })
+	if c.Schedule.Rand.IntN(3) == 0 {
 		return func() { c.PartitionOneWay(hosts[0], hosts[1]) }
 	}
-	side := hosts[:1+c.random.IntN(len(hosts)/2)]
+	side := hosts[:1+c.Schedule.Rand.IntN(len(hosts)/2)]
 	return func() { c.Partition(side...) }
 }
 
 func (c *chaos) degrade() func() {
-	loss, delay := pick(c, []float64{0, 0.01, 0.1, 0.3}), c.between(5*time.Millisecond, time.Second)
+	loss, delay := pick(c, []float64{0, 0.01, 0.1, 0.3}), c.Between(5*time.Millisecond, time.Second)
 	return func() { c.Degrade(loss, delay) }
 }
 
 func (c *chaos) reset(at, _ time.Duration) {
 	host := pick(c, c.hosts)
-	c.steps = append(c.steps, step{at, func() { c.Reset(host) }})
+	c.At(at, func() { c.Reset(host) })
 }
 
 func (c *chaos) breakDatabase() func() {
@@ -169,10 +141,10 @@ func (c *chaos) breakDatabase() func() {
 }
 
 // outage plans that a node goes down, and starts again. The step does nothing if the node is down or restarting already.
-func (c *chaos) outage(bringDown func(*process)) func(at, left time.Duration) {
+func (c *chaos) outage(bringDown func(*process)) sim.Fault {
 	return func(at, left time.Duration) {
-		prog, length := pick(c, c.deployed), min(c.between(50*time.Millisecond, time.Minute), left)
-		c.steps = append(c.steps, step{at, func() {
+		prog, length := pick(c, c.deployed), min(c.Between(50*time.Millisecond, time.Minute), left)
+		c.At(at, func() {
 			select {
 			case prog.busy <- struct{}{}:
 			default:
@@ -186,6 +158,6 @@ func (c *chaos) outage(bringDown func(*process)) func(at, left time.Duration) {
 				<-down.Done()
 				c.revive(prog)
 			})
-		}})
+		})
 	}
 }

@@ -22,6 +22,8 @@ type World struct {
 	Network *simnet.Network
 	began   time.Time
 
+	addresses sync.Map // of plain vats, by ID
+
 	mu  sync.Mutex
 	out io.Writer // of the timeline
 }

@@ -25,7 +25,7 @@ var mayImport = map[string][]string{
 
 	"internal":                   {},
 	"internal/api":               {"vat"},
-	"internal/sim":               {"saved", "internal"},
+	"internal/sim":               {"saved", "transport", "internal"},
 	"internal/testutil":          {"vat", "internal"},
 	"internal/capability/follow": {"internal/api"},
 	"internal/node":              {"internal/api", "cluster", "vat/names", "vat", "transport", "actors", "internal"},

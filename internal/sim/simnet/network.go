@@ -28,11 +28,14 @@ type Network struct {
 	byIP   map[netip.Addr]*host
 	links  map[[2]*host]*link
 	unix   map[string]*listener // by path
-	cuts   []func(from, to string) bool
+	cuts   []*cut
 	loss   float64
 	spread time.Duration // longest extra delay
 	era    uint64        // begins with 1, and grows with each Heal
 }
+
+// A cut reports whether it drops the packets from one host to another.
+type cut func(from, to string) bool
 
 // A host has a name and an address, which outlast its processes.
 type host struct {
@@ -83,21 +86,27 @@ func (n *Network) Has(name string) bool {
 // Events returns how many events the network has handled.
 func (n *Network) Events() uint64 { return n.events.Load() }
 
-// Partition drops all packets between the given hosts and the others, including those that start later.
-func (n *Network) Partition(side ...string) {
+// Partition drops all packets between the given hosts and the others, including those that start later, until Heal
+// or undo.
+func (n *Network) Partition(side ...string) (undo func()) {
 	side = slices.Clone(side)
-	n.cut(func(from, to string) bool { return slices.Contains(side, from) != slices.Contains(side, to) })
+	return n.cut(func(from, to string) bool { return slices.Contains(side, from) != slices.Contains(side, to) })
 }
 
-// Block drops all packets from one host to another.
-func (n *Network) Block(sender, receiver string) {
-	n.cut(func(from, to string) bool { return from == sender && to == receiver })
+// Block drops all packets from one host to another, until Heal or undo.
+func (n *Network) Block(sender, receiver string) (undo func()) {
+	return n.cut(func(from, to string) bool { return from == sender && to == receiver })
 }
 
-func (n *Network) cut(drops func(from, to string) bool) {
+func (n *Network) cut(drops cut) (undo func()) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.cuts = append(n.cuts, drops)
+	n.cuts = append(n.cuts, &drops)
+	return func() {
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		n.cuts = slices.DeleteFunc(n.cuts, func(other *cut) bool { return other == &drops })
+	}
 }
 
 // Degrade makes all links lose a fraction of their packets, and delay each one by up to delay.
@@ -189,7 +198,7 @@ func (n *Network) carries(from, to *host) bool {
 		return false
 	}
 	for _, drops := range n.cuts {
-		if drops(from.name, to.name) {
+		if (*drops)(from.name, to.name) {
 			return false
 		}
 	}

@@ -171,3 +171,25 @@ func TestPowerOffIsSilent(t *testing.T) {
 		wantRead(t, p.near, maxResend+time.Second, "", syscall.ECONNRESET)
 	})
 }
+
+func TestUndoEndsOnePartition(t *testing.T) {
+	withPair(t, func(t *testing.T, p pair) {
+		first, second := p.Partition("a"), p.Partition("b")
+		first()
+		p.wantDial(t, context.DeadlineExceeded)
+		second()
+		p.wantDial(t, nil)
+	})
+}
+
+func TestFreezeHoldsOnlyCurrentConnections(t *testing.T) {
+	withPair(t, func(t *testing.T, p pair) {
+		p.Freeze("a", "b")
+		p.near.Write([]byte("late"))
+		p.near.Close()
+		wantRead(t, p.far, 2*defaultSilence, "", os.ErrDeadlineExceeded)
+		p.wantDial(t, nil)
+		p.Heal()
+		wantRead(t, p.far, time.Second, "late", nil)
+	})
+}
