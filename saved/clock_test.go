@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -12,9 +11,9 @@ import (
 
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/saved/chat"
+	"github.com/vatwork/vatwork/internal/clock"
 	"github.com/vatwork/vatwork/nodetest"
 	"github.com/vatwork/vatwork/saved"
-	"github.com/vatwork/vatwork/saved/postgres"
 )
 
 // A reporter writes a line each day.
@@ -83,49 +82,34 @@ func TestAdvance(t *testing.T) {
 
 // TestAdvanceAfterKill kills the node of an object. Time passes only when another one has the object.
 func TestAdvanceAfterKill(t *testing.T) {
-	nodes, server, began := nodetest.New(t), newSimServer(), time.Now()
-	serve := func(name string) (*vatwork.Node, chat.Room) {
-		pool, _ := server.connect(1)
-		t.Cleanup(func() { pool.Close() })
-		node := nodes.Start(name)
-		return node, report(t, node, saved.ServeOptions{Shared: postgres.New(pool, postgres.Options{})}, reporter{began: began, now: saved.Now})
-	}
-	one, daily := serve("one")
-	if _, err := daily.Say(t.Context(), ""); err != nil {
-		t.Fatal(err)
-	}
-	_, daily = serve("two")
-	nodes.Kill(one)
-	nodes.Advance(25 * time.Hour)
-	wantDays(t, daily, "day 1")
+	nodetest.Simulate(t, func(t *testing.T, nodes *nodetest.Simulation) {
+		began := time.Now()
+		serve := func(name string) chat.Room {
+			node := nodes.Start(name)
+			return report(t, node, saved.ServeOptions{Shared: nodes.Database(node)}, reporter{began: began, now: saved.Now})
+		}
+		if _, err := serve("one").Say(t.Context(), ""); err != nil {
+			t.Fatal(err)
+		}
+		daily := serve("two")
+		nodes.Kill(nodes.Node("one"))
+		nodes.Advance(25 * time.Hour)
+		wantDays(t, daily, "day 1")
+	})
 }
 
-// A failing test ends its goroutine, and keeps the message.
-type failing struct {
-	testing.TB
-	message string
-}
-
-func (f *failing) Fatal(args ...any) {
-	f.message = fmt.Sprint(args...)
-	runtime.Goexit()
-}
-
-// TestAdvanceRealTime has an object use the real time. It always wants to be woken in what is now the past.
+// TestAdvanceRealTime has an object use time.Now. It always wants to be woken in what is now the past.
 func TestAdvanceRealTime(t *testing.T) {
-	f := &failing{TB: t}
-	nodes := nodetest.New(f)
-	daily := report(t, nodes.Start("host"), saved.ServeOptions{}, reporter{now: func(context.Context) time.Time { return time.Now() }})
-	if _, err := daily.Say(t.Context(), ""); err != nil {
-		t.Fatal(err)
-	}
-	ended := make(chan struct{})
-	go func() {
-		defer close(ended)
-		nodes.Advance(48 * time.Hour)
-	}()
-	<-ended
-	if want := "reporter/daily was woken"; !strings.Contains(f.message, want) {
-		t.Errorf("Advance() = %q, want %q", f.message, want)
-	}
+	nodetest.Simulate(t, func(t *testing.T, nodes *nodetest.Simulation) {
+		node := nodes.Start("host")
+		daily := report(t, node, saved.ServeOptions{Shared: nodes.Database(node)}, reporter{now: func(context.Context) time.Time { return time.Now() }})
+		if _, err := daily.Say(t.Context(), ""); err != nil {
+			t.Fatal(err)
+		}
+		// nodes.Advance would fail the test with this error.
+		err := clock.Of(node.Vat()).Advance(t.Context(), 48*time.Hour)
+		if want := "reporter/daily was woken"; !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("Advance() = %v, want %q", err, want)
+		}
+	})
 }

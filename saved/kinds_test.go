@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/vatwork/vatwork/examples/saved/chat"
@@ -16,13 +15,13 @@ import (
 // TestFewerKinds adds a node that serves only one of the two kinds. It stands by, and takes over when the other node
 // stops. A node with a third kind in place of one of them is refused.
 func TestFewerKinds(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := newSim(t, 1)
+	runSim(t, 1, func(t *testing.T, s *sim) {
 		defer s.end()
 		s.join()
 		serve := func(name string, names ...string) (*simNode, error) {
-			n := &simNode{name: name, vat: s.newVat(name, nil)}
-			n.pool, n.link = s.server.connect(1)
+			n := &simNode{name: name}
+			n.vat, n.sockets = s.newVat(name, nil)
+			n.pool, n.link = s.server.Connect(1)
 			var kinds []saved.AnyKind
 			for _, kind := range names {
 				kinds = append(kinds, saved.KindOf(kind, chat.RoomMethods, func(context.Context, chat.Recipe) (chat.RoomServer, error) { return nil, nil }))
@@ -44,8 +43,8 @@ func TestFewerKinds(t *testing.T) {
 		}
 		defer part.stop()
 		for _, want := range []int{0, saved.Slots} {
-			if time.Sleep(20 * time.Second); s.server.holders()["plain:part"] != want {
-				t.Errorf("the nodes have the slots %v, want %d at the one with fewer kinds", s.server.holders(), want)
+			if time.Sleep(20 * time.Second); s.server.Holders()["plain:part"] != want {
+				t.Errorf("the nodes have the slots %v, want %d at the one with fewer kinds", s.server.Holders(), want)
 			}
 			if want == 0 {
 				s.remove().stop()
@@ -56,8 +55,7 @@ func TestFewerKinds(t *testing.T) {
 
 // TestLookupWhileMoving looks objects up while nodes join and stop.
 func TestLookupWhileMoving(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := newSim(t, 1)
+	runSim(t, 1, func(t *testing.T, s *sim) {
 		defer s.end()
 		s.join()
 		done := make(chan struct{})

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/vatwork/vatwork"
@@ -37,8 +36,7 @@ func TestLeaveDuringChain(t *testing.T) {
 }
 
 func testRings(t *testing.T, nodes int, name func(i int) string) {
-	synctest.Test(t, func(t *testing.T) {
-		s := newSim(t, 1)
+	runSim(t, 1, func(t *testing.T, s *sim) {
 		for range nodes {
 			s.join()
 		}

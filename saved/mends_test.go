@@ -3,7 +3,7 @@ package saved_test
 import (
 	"flag"
 	"os/exec"
-	"strings"
+	"regexp"
 	"testing"
 	"time"
 
@@ -42,17 +42,17 @@ func TestRulesMatter(t *testing.T) {
 			}
 			test := mutant.Break(t, tt.file, tt.line, tt.broken)
 			began := time.Now()
-			cmd := exec.Command(test, "-test.run", "^TestSim$", "-runs", "2000", "-stop")
+			cmd := exec.Command(test, "-test.run", "^TestSim$", "-runs", "2000")
 			cmd.Env = append(cmd.Environ(), "GOMAXPROCS=1")
 			out, err := cmd.CombinedOutput()
 			if err == nil {
 				t.Fatalf("random runs do not notice it in %v", time.Since(began))
 			}
-			_, line, found := strings.Cut(string(out), "--- FAIL: TestSim")
-			if !found {
+			failure := regexp.MustCompile(`(?s)--- FAIL: TestSim/(seed=\d+).*?(\w+_test.go:[^\n]*)`).FindSubmatch(out)
+			if failure == nil {
 				t.Fatalf("%v: %s", err, out)
 			}
-			t.Logf("after %v: %s", time.Since(began).Round(time.Millisecond), strings.Split(line, "\n")[1])
+			t.Logf("after %v, with %s: %s", time.Since(began).Round(time.Millisecond), failure[1], failure[2])
 		})
 	}
 }

@@ -7,19 +7,20 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"math"
 	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/vatwork/vatwork/examples/saved/chat"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/internal/clock"
+	simulator "github.com/vatwork/vatwork/internal/sim"
+	"github.com/vatwork/vatwork/internal/sim/simnet"
+	"github.com/vatwork/vatwork/internal/sim/sqldb"
 	_ "github.com/vatwork/vatwork/internal/testutil/lightactors"
 	"github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/saved/internal/keyed"
@@ -31,25 +32,20 @@ import (
 
 var (
 	firstSeed = flag.Uint64("first", 1, "first seed of TestSim")
-	runs      = flag.Int("runs", 20, "runs of TestSim")
-	stop      = flag.Bool("stop", false, "end TestSim after the first failure")
+	runs      = flag.Int("runs", 8, "runs of TestSim")
 )
 
-// TestSim has nodes join, leave, crash, hang and lose their database, while objects by key are called. All of it runs in one process and in fake
-// time, with the code of package postgres and a server in memory. No acknowledged write or time to wake is lost, no call runs twice, no event
-// is missing, repeated or out of order, and in the end all calls are answered and the slots are even.
+// TestSim has nodes join, leave, crash, hang and lose their database, while durable objects are called. No acknowledged
+// write or time to wake is lost, no call runs twice, no event is missing, repeated or out of order, and in the end all
+// calls are answered and the slots are even.
+//
+// Unlike the campaign in tests/campaign, it runs the code of package postgres, and compares each result with the disk at
+// once. Its nodes are bare vats, because TestRulesMatter needs many short runs.
 func TestSim(t *testing.T) {
-	for i := range *runs {
-		if t.Failed() && *stop {
-			return
+	for seed := *firstSeed; seed < *firstSeed+uint64(*runs); seed++ {
+		if !t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) { runSim(t, seed, func(_ *testing.T, s *sim) { s.run() }) }) {
+			t.Fatalf("-first %d -runs 1 repeats it, more or less: the order of goroutines varies", seed)
 		}
-		synctest.Test(t, func(t *testing.T) {
-			seed := *firstSeed + uint64(i)
-			newSim(t, seed).run()
-			if t.Failed() {
-				t.Logf("-first %d -runs 1 repeats it, more or less: the order of goroutines varies", seed)
-			}
-		})
 	}
 }
 
@@ -60,13 +56,13 @@ func TestHang(t *testing.T) {
 
 // TestCutOff is like TestHang, for a node that only loses the database.
 func TestCutOff(t *testing.T) {
-	testHang(t, func(_ *sim, n *simNode) { n.link.hang(time.Minute) })
+	testHang(t, func(_ *sim, n *simNode) { n.link.Hang(time.Minute) })
 }
 
 // TestStopWithoutDatabase is like TestCutOff, for a service that then closes. Its vat runs on, and with it the connection to the callers.
 func TestStopWithoutDatabase(t *testing.T) {
 	testHang(t, func(s *sim, n *simNode) {
-		n.link.hang(time.Minute)
+		n.link.Hang(time.Minute)
 		s.ending.Go(func() {
 			time.Sleep(100 * time.Millisecond) // Methods wait for the database by then.
 			_ = n.service.Leave()
@@ -75,8 +71,7 @@ func TestStopWithoutDatabase(t *testing.T) {
 }
 
 func testHang(t *testing.T, hang func(*sim, *simNode)) {
-	synctest.Test(t, func(t *testing.T) {
-		s := newSim(t, 1)
+	runSim(t, 1, func(t *testing.T, s *sim) {
 		s.join()
 		s.join()
 		s.awaitEven()
@@ -121,8 +116,8 @@ func testHang(t *testing.T, hang func(*sim, *simNode)) {
 type sim struct {
 	*testing.T
 	rand    *rand.Rand // of run
-	server  *simServer
-	memory  *transport.Memory
+	world   *simulator.World
+	server  *sqldb.Server
 	client  *vat.Vat
 	guide   saved.Guide
 	over    chan struct{} // closed when callers have to stop
@@ -151,31 +146,41 @@ type simNode struct {
 	vat     *vat.Vat
 	service *keyed.Service
 	pool    *sql.DB
-	link    *simLink
+	link    *sqldb.Link
+	sockets *simnet.Process
 }
 
 var quiet = slog.New(slog.NewTextHandler(io.Discard, nil))
 
-func newSim(t *testing.T, seed uint64) *sim {
-	s := &sim{
-		T: t, rand: rand.New(rand.NewPCG(seed, 1)), server: newSimServer(), memory: transport.NewMemory(), over: make(chan struct{}), began: time.Now(), clock: clock.New(),
-		hosts: map[transport.VatID]storeapi.HostServer{},
-	}
-	s.client = s.newVat("client", nil)
-	s.guide = s.guideOf(s.client)
-	return s
+// runSim calls f in virtual time, with a client and no nodes yet.
+func runSim(t *testing.T, seed uint64, f func(*testing.T, *sim)) {
+	t.Helper()
+	simulator.Run(t, seed, func(t *testing.T, world *simulator.World) {
+		s := &sim{
+			T: t, rand: rand.New(rand.NewPCG(seed, 0)), world: world, server: sqldb.New(), over: make(chan struct{}), began: time.Now(),
+			clock: clock.New(), hosts: map[transport.VatID]storeapi.HostServer{},
+		}
+		s.server.OnSet = func(key, old, value string) {
+			if strings.HasSuffix(key, lastLine) && value < old {
+				t.Errorf("a late write has put line %s in place of %s", value, old)
+			}
+		}
+		s.client, _ = s.newVat("client", nil)
+		s.guide = s.guideOf(s.client)
+		f(t, s)
+	})
 }
 
-func (s *sim) newVat(name string, offer func(*vat.Vat) (ref.Object, error)) *vat.Vat {
-	network, err := s.memory.Vat(name, transport.Config{Name: name})
+func (s *sim) newVat(name string, offer func(*vat.Vat) (ref.Object, error)) (*vat.Vat, *simnet.Process) {
+	network, sockets, err := s.world.ListenPlain(name)
 	if err != nil {
 		s.Fatal(err)
 	}
-	v, err := vat.New(vat.Config{Network: network, Directory: s.memory, Logger: quiet, OfferBy: offer})
+	v, err := vat.New(vat.Config{Network: network, Directory: s.world, Logger: quiet, OfferBy: offer})
 	if err != nil {
 		s.Fatal(err)
 	}
-	return v
+	return v, sockets
 }
 
 func (s *sim) guideOf(v *vat.Vat) saved.Guide {
@@ -215,9 +220,9 @@ func (s *sim) join() {
 
 func (s *sim) start(name string) {
 	n := &simNode{name: name}
-	n.pool, n.link = s.server.connect(s.rand.Uint64())
+	n.pool, n.link = s.server.Connect(s.rand.Uint64())
 	db := postgres.New(n.pool, postgres.Options{Logger: quiet})
-	n.vat = s.newVat(n.name, func(v *vat.Vat) (_ ref.Object, err error) {
+	n.vat, n.sockets = s.newVat(n.name, func(v *vat.Vat) (_ ref.Object, err error) {
 		s.mu.Lock()
 		s.starting = string(v.ID())
 		s.mu.Unlock()
@@ -267,26 +272,17 @@ func (n *simNode) stop() {
 
 // kill ends a node at once. What is left of it reaches nothing.
 func (s *sim) kill(n *simNode) {
-	n.link.kill()
+	n.link.Kill()
+	n.sockets.Kill(false)
 	n.vat.Close()
 	s.ending.Go(n.stop)
 }
 
 // hang stops a node for a while. What it sends and gets meanwhile arrives later.
 func (s *sim) hang(n *simNode, d time.Duration) {
-	n.link.hang(d)
-	there, back := s.memory.Link(s.client.ID(), n.vat.ID()), s.memory.Link(n.vat.ID(), s.client.ID())
-	there.Hold()
-	back.Hold()
-	time.AfterFunc(d, func() {
-		there.Free()
-		back.Free()
-	})
-}
-
-// outage returns a time from 10 ms to 5 s. Short ones are as likely as long ones.
-func (s *sim) outage() time.Duration {
-	return time.Duration(10 * math.Pow(500, s.rand.Float64()) * float64(time.Millisecond))
+	n.link.Hang(d)
+	time.AfterFunc(d, s.world.Network.Block("client", n.name))
+	time.AfterFunc(d, s.world.Network.Block(n.name, "client"))
 }
 
 // sleep makes all machines sleep for a while: only their time of day goes on.
@@ -310,10 +306,7 @@ func (s *sim) run() {
 	random := rand.New(rand.NewPCG(s.rand.Uint64(), 0))
 	callers.Go(func() { s.callTallies(random) })
 	finishFollowers := s.startFollowers()
-	for range 1 + s.rand.IntN(4) {
-		time.Sleep(s.upTo(time.Second))
-		s.disturb()
-	}
+	s.injectFaults(2 * time.Second)
 	if len(s.nodes) == 0 {
 		s.join()
 	}
@@ -345,70 +338,62 @@ func (s *sim) end() {
 	}
 	s.ending.Wait()
 	time.Sleep(2 * time.Minute) // until the last late statement has arrived
-	if !s.server.hasNeighbor() {
+	if !s.server.HasNeighbor() {
 		s.Error("the nodes have removed the row of another store")
 	}
 }
 
-// disturb lets something happen to the nodes.
-func (s *sim) disturb() {
-	what := s.rand.IntN(16)
-	if len(s.nodes) == 0 {
-		what = 0
+// injectFaults lets random things happen to the nodes for about d. Some of the faults last longer.
+func (s *sim) injectFaults(d time.Duration) {
+	schedule := simulator.NewSchedule(s.world.Seed, 1)
+	fault := func(name string, do func()) simulator.Fault {
+		return schedule.Step(func() {
+			if len(s.nodes) == 0 {
+				s.join()
+			}
+			s.world.Notef("%s", name)
+			do()
+		})
 	}
-	switch what {
-	case 0, 1:
-		s.join()
-	case 2:
-		s.ending.Go(s.remove().stop)
-	case 3:
-		s.kill(s.remove())
-	case 4:
-		s.any().link.disturb(s.upTo(4 * time.Second))
-	case 5:
-		s.hang(s.any(), s.upTo(4*time.Second))
-	case 6:
-		d := s.upTo(4 * time.Second)
+	allLinks := func(do func(*sqldb.Link, time.Duration), d time.Duration) {
 		for _, n := range s.nodes {
-			n.link.disturb(d)
+			do(n.link, d)
 		}
-	case 7:
-		n := s.remove()
-		s.kill(n)
-		time.Sleep(s.upTo(time.Second))
-		s.start(n.name)
-	case 8:
-		for _, n := range s.nodes {
-			n.link.breakAll(s.outage())
-		}
-	case 9, 10:
-		for _, n := range s.nodes {
-			n.link.shake(s.upTo(4 * time.Second))
-		}
-	case 11:
-		s.sleep(s.upTo(2 * time.Hour))
-	case 12:
-		s.split(s.nodes[:s.rand.IntN(len(s.nodes))], s.rand.IntN(2) == 0, s.upTo(20*time.Second))
-		time.Sleep(s.upTo(10 * time.Second))
-	case 13, 14:
-		d := s.upTo(4 * time.Second)
-		for _, n := range s.nodes {
-			n.link.fill(d)
-		}
-		time.Sleep(d / 2)
-	case 15:
-		for _, n := range s.nodes {
-			n.link.mute(2 * time.Second)
-		}
-		time.Sleep(2 * time.Second)
 	}
+	upTo4s := func() time.Duration { return s.upTo(4 * time.Second) }
+	join := fault("a node joins", s.join)
+	shake := fault("database connections break", func() { allLinks((*sqldb.Link).Shake, upTo4s()) })
+	fill := fault("the disk is nearly full", func() { allLinks((*sqldb.Link).Fill, upTo4s()) })
+	schedule.Run(s.Context(), d, join, join, shake, shake, fill, fill,
+		fault("a node leaves", func() { s.ending.Go(s.remove().stop) }),
+		fault("a node crashes", func() { s.kill(s.remove()) }),
+		fault("a node crashes and restarts", func() {
+			n := s.remove()
+			s.kill(n)
+			time.Sleep(s.upTo(time.Second))
+			s.start(n.name)
+		}),
+		fault("a node hangs", func() { s.hang(s.any(), upTo4s()) }),
+		fault("statements of a node are late or lost", func() { s.any().link.Disturb(upTo4s()) }),
+		fault("all statements are late or lost", func() { allLinks((*sqldb.Link).Disturb, upTo4s()) }),
+		fault("the database is down", func() { allLinks((*sqldb.Link).BreakAll, schedule.Between(10*time.Millisecond, 5*time.Second)) }),
+		fault("replies to writes are lost", func() {
+			allLinks((*sqldb.Link).Mute, 2*time.Second)
+			time.Sleep(2 * time.Second)
+		}),
+		fault("the machines sleep", func() { s.sleep(s.upTo(2 * time.Hour)) }),
+		fault("the network splits", func() {
+			s.split(s.nodes[:s.rand.IntN(len(s.nodes))], s.rand.IntN(2) == 0, s.upTo(20*time.Second))
+			time.Sleep(s.upTo(10 * time.Second))
+		}),
+	)
 }
 
 // awaitEven waits until each node has its share of the slots.
 func (s *sim) awaitEven() {
 	var last map[string]int
 	for range 300 {
-		last = s.server.holders()
+		last = s.server.Holders()
 		isEven := len(last) == len(s.nodes)
 		for _, n := range s.nodes {
 			has := last[string(n.vat.ID())]

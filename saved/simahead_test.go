@@ -116,7 +116,7 @@ type simLine struct {
 // entries returns the entries that a tally has on disk.
 func (s *sim) entries(key string) map[string]string {
 	id := storeapi.KeyID("tally", key)
-	return s.server.entriesOf(storeapi.SlotOf(id), "e"+id)
+	return s.server.EntriesOf(storeapi.SlotOf(id), "e"+id)
 }
 
 func (s *sim) lines(key string) map[string]string {
@@ -194,9 +194,6 @@ func (s *sim) callTally(key, name string, isRead bool) error {
 // checkTallies expects that all lines are still there that somebody has learned of, that none is there without those before it, and that their
 // reminders have come.
 func (s *sim) checkTallies() {
-	if err := s.server.undone; err != nil {
-		s.Error(err)
-	}
 	all := map[string]map[string]string{}
 	for _, key := range tallyKeys {
 		all[key] = s.lines(key)

@@ -15,6 +15,7 @@ import (
 	"capnproto.org/go/capnp/v3/exc"
 
 	"github.com/vatwork/vatwork/examples/saved/chat"
+	"github.com/vatwork/vatwork/internal/sim/sqldb"
 	"github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/vat"
 )
@@ -136,7 +137,7 @@ func (c *simCaller) talk() {
 
 // mayFail reports whether a call may fail with err, and may have run.
 func mayFail(err error) bool {
-	return exc.IsType(err, exc.Disconnected) || err != nil && (strings.Contains(err.Error(), errSimBroken.Error()) || errors.Is(err, context.DeadlineExceeded))
+	return exc.IsType(err, exc.Disconnected) || err != nil && (strings.Contains(err.Error(), sqldb.ErrBroken.Error()) || errors.Is(err, context.DeadlineExceeded))
 }
 
 // callUntilAnswered calls a room until a call succeeds.
@@ -221,12 +222,12 @@ func (c *simCaller) setWakeOnce() {
 func (s *sim) awaitWoken() {
 	now := string(binary.BigEndian.AppendUint64(nil, uint64(s.clock.Now().UnixNano())))
 	isDue := func(slot int) bool {
-		for key := range s.server.entriesOf(slot, "w") {
+		for key := range s.server.EntriesOf(slot, "w") {
 			if key < now {
 				return true
 			}
 		}
-		for key := range s.server.entriesOf(slot, "m") {
+		for key := range s.server.EntriesOf(slot, "m") {
 			if !strings.HasSuffix(key, hopeless) {
 				return true
 			}

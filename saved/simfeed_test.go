@@ -9,7 +9,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"capnproto.org/go/capnp/v3"
@@ -96,8 +95,7 @@ func (oldHost) Events(context.Context, string, string, []storeapi.Position) ([]s
 
 // TestFollowDuringUpdate has followers wait for a node without feeds, until a new node has taken its place.
 func TestFollowDuringUpdate(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := newSim(t, 1)
+	runSim(t, 1, func(t *testing.T, s *sim) {
 		s.wrapHost = func(h storeapi.HostServer) storeapi.HostServer { return oldHost{h} }
 		s.join()
 		s.wrapHost = nil
@@ -130,8 +128,7 @@ func (h stamplessHost) Events(ctx context.Context, kind, key string, from []stor
 // TestCursorsDuringUpdate expects cursors that an old node accepts as long as it has slots, wherever the followed object
 // is. Afterwards the same followers get cursors with stamps.
 func TestCursorsDuringUpdate(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := newSim(t, 1)
+	runSim(t, 1, func(t *testing.T, s *sim) {
 		s.wrapHost = func(h storeapi.HostServer) storeapi.HostServer { return stamplessHost{h} }
 		s.join()
 		s.wrapHost = nil
@@ -180,8 +177,7 @@ func (h farHost) Owners(ctx context.Context, seen uint64) ([]string, []uint16, u
 
 // TestFollowBesideCutOff has a follower whose nearest node has lost the database, and its slots with it. The follower gets the events of the other node.
 func TestFollowBesideCutOff(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := newSim(t, 1)
+	runSim(t, 1, func(t *testing.T, s *sim) {
 		s.join()
 		s.wrapHost = func(h storeapi.HostServer) storeapi.HostServer { return farHost{h} }
 		s.join()
@@ -189,7 +185,7 @@ func TestFollowBesideCutOff(t *testing.T) {
 		if err := s.addLine("a", "first"); err != nil {
 			t.Error(err)
 		}
-		s.nodes[0].link.hang(time.Minute)
+		s.nodes[0].link.Hang(time.Minute)
 		time.Sleep(10 * time.Second)
 		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 		defer cancel()

@@ -5,10 +5,10 @@ import (
 	"slices"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/vatwork/vatwork/examples/saved/chat"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/transport"
 )
 
@@ -19,14 +19,13 @@ func TestSplit(t *testing.T) { testSplit(t, 3, 1) }
 // TestScattered is like TestSplit, for seven nodes of eight that do not reach each other either. Gossip has not told them yet whom they have lost, and the
 // client has often asked only such nodes who has the slots.
 func TestScattered(t *testing.T) {
-	for range 5 {
+	for range longtests.Pick(1, 5) {
 		testSplit(t, 8, 7)
 	}
 }
 
 func testSplit(t *testing.T, all, far int) {
-	synctest.Test(t, func(t *testing.T) {
-		s := newSim(t, 1)
+	runSim(t, 1, func(t *testing.T, s *sim) {
 		for range all {
 			s.join()
 		}
@@ -46,7 +45,7 @@ func testSplit(t *testing.T, all, far int) {
 		took := time.Since(began)
 		t.Logf("all objects answer after %v of a split", took)
 		if took > 15*time.Second {
-			t.Errorf("want 15 seconds at most: the nodes have these slots: %v", s.server.holders())
+			t.Errorf("want 15 seconds at most: the nodes have these slots: %v", s.server.Holders())
 		}
 		time.Sleep(time.Minute)
 		s.awaitEven()
@@ -55,7 +54,6 @@ func testSplit(t *testing.T, all, far int) {
 }
 
 // split keeps some nodes from reaching the others and the client for a while, and each other if isScattered is set. All of them reach the database.
-// What they send each other arrives later.
 func (s *sim) split(far []*simNode, isScattered bool, d time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -63,34 +61,18 @@ func (s *sim) split(far []*simNode, isScattered bool, d time.Duration) {
 		return
 	}
 	s.isScattered = isScattered
+	var side []string
 	for _, n := range far {
-		s.far = append(s.far, string(n.vat.ID()))
-	}
-	near := []transport.VatID{s.client.ID()}
-	for _, n := range s.nodes {
-		if !slices.Contains(far, n) {
-			near = append(near, n.vat.ID())
-		}
-	}
-	var links []*transport.Link
-	for _, n := range far {
-		for _, id := range near {
-			links = append(links, s.memory.Link(id, n.vat.ID()), s.memory.Link(n.vat.ID(), id))
-		}
+		s.far, side = append(s.far, string(n.vat.ID())), append(side, n.name)
 		if isScattered {
-			near = append(near, n.vat.ID())
+			time.AfterFunc(d, s.world.Network.Partition(n.name))
 		}
 	}
-	for _, l := range links {
-		l.Hold()
-	}
+	time.AfterFunc(d, s.world.Network.Partition(side...))
 	time.AfterFunc(d, func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.far = nil
-		for _, l := range links {
-			l.Free()
-		}
 	})
 }
 

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/vatwork/vatwork/examples/saved/chat"
@@ -19,8 +18,7 @@ func TestTakeover(t *testing.T) {
 	var mu sync.Mutex
 	var all []time.Duration // until objects of the killed nodes answer
 	for seed := range uint64(*takeovers) {
-		synctest.Test(t, func(t *testing.T) {
-			s := newSim(t, seed)
+		runSim(t, seed, func(t *testing.T, s *sim) {
 			for range 4 {
 				s.join()
 				time.Sleep(s.upTo(time.Second))

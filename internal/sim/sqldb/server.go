@@ -1,4 +1,4 @@
-package saved_test
+package sqldb
 
 import (
 	"database/sql"
@@ -15,49 +15,51 @@ import (
 	"time"
 )
 
-// A simServer does what package postgres needs of a PostgreSQL server, in memory.
-type simServer struct {
+// A Server does what package postgres needs of a PostgreSQL server, in memory.
+type Server struct {
+	// OnSet, if not nil, sees each value that is written. It must not call the server.
+	OnSet func(key, old, value string)
+
 	mu      sync.Mutex
-	stores  map[string]*simStore
+	stores  map[string]*storeRow
 	entries map[string]map[string][]byte // by store and key
-	writing map[*simWrite]struct{}       // that have checked their term, and have not changed their entries yet
-	undone  error                        // set if an entry lastLine has gone back
+	writing map[*write]struct{}          // that have checked their term, and have not changed their entries yet
 }
 
-// simIncarnation identifies the only run of a simServer.
-const simIncarnation = "1 1"
+// incarnation identifies the only run of a Server.
+const incarnation = "1 1"
 
-// A simWrite is a running statement that changes the entries of a store.
-type simWrite struct {
+// A write is a running statement that changes the entries of a store.
+type write struct {
 	store string
 	lock  string // of the store's row: KEY SHARE, SHARE or UPDATE
 	ended chan struct{}
 }
 
-// A simStore is a row of vatwork_stores.
-type simStore struct {
+// A storeRow is a row of vatwork_stores.
+type storeRow struct {
 	term, beat int64
 	holder     string
 }
 
-// A simAnswer is the answer to a statement.
-type simAnswer struct {
+// A result is the answer to a statement.
+type result struct {
 	rows    [][]driver.Value
 	changed int64
 }
 
-type simRows struct{ rows [][]driver.Value }
+type resultRows struct{ rows [][]driver.Value }
 
-func (r *simRows) Close() error { return nil }
+func (r *resultRows) Close() error { return nil }
 
-func (r *simRows) Columns() []string {
+func (r *resultRows) Columns() []string {
 	if len(r.rows) == 0 {
 		return nil
 	}
 	return make([]string, len(r.rows[0]))
 }
 
-func (r *simRows) Next(to []driver.Value) error {
+func (r *resultRows) Next(to []driver.Value) error {
 	if len(r.rows) == 0 {
 		return io.EOF
 	}
@@ -66,25 +68,25 @@ func (r *simRows) Next(to []driver.Value) error {
 	return nil
 }
 
-func row(values ...driver.Value) simAnswer { return simAnswer{rows: [][]driver.Value{values}} }
+func row(values ...driver.Value) result { return result{rows: [][]driver.Value{values}} }
 
-func changed(is bool) simAnswer {
+func changed(is bool) result {
 	if is {
-		return simAnswer{changed: 1}
+		return result{changed: 1}
 	}
-	return simAnswer{}
+	return result{}
 }
 
 // run runs a statement of package postgres. A write takes the given time between its look at the term and its changes.
-func (s *simServer) run(statement string, args []driver.NamedValue, work time.Duration) simAnswer {
+func (s *Server) run(statement string, args []driver.NamedValue, work time.Duration) result {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.awaitLocks(statement, args)
 	if !isWrite(statement) {
 		return s.answer(statement, args)
 	}
-	parts := decode[[]simPart](args[0].Value.(string))
-	parts = slices.DeleteFunc(parts, func(p simPart) bool {
+	parts := decode[[]part](args[0].Value.(string))
+	parts = slices.DeleteFunc(parts, func(p part) bool {
 		x := s.stores[p.Store]
 		return x == nil || x.term != p.Term || x.holder != p.Holder
 	})
@@ -92,7 +94,7 @@ func (s *simServer) run(statement string, args []driver.NamedValue, work time.Du
 		ended := make(chan struct{})
 		defer close(ended)
 		for _, p := range parts {
-			w := &simWrite{store: p.Store, lock: lockOf(statement), ended: ended}
+			w := &write{store: p.Store, lock: lockOf(statement), ended: ended}
 			s.writing[w] = struct{}{}
 			defer delete(s.writing, w)
 		}
@@ -100,7 +102,7 @@ func (s *simServer) run(statement string, args []driver.NamedValue, work time.Du
 		time.Sleep(work)
 		s.mu.Lock()
 	}
-	var written simAnswer
+	var written result
 	for _, p := range parts {
 		s.set(p)
 		written.rows = append(written.rows, []driver.Value{p.Store, p.Term, int64(1), false})
@@ -108,8 +110,8 @@ func (s *simServer) run(statement string, args []driver.NamedValue, work time.Du
 	return written
 }
 
-// A simPart is what a statement writes to one store, if that has the term.
-type simPart struct {
+// A part is what a statement writes to one store, if that has the term.
+type part struct {
 	Store        string
 	Holder       string
 	Term         int64
@@ -139,19 +141,19 @@ var conflicts = map[string][]string{
 }
 
 // awaitLocks waits for writes that hold a lock which a statement needs. The caller holds mu.
-func (s *simServer) awaitLocks(statement string, args []driver.NamedValue) {
+func (s *Server) awaitLocks(statement string, args []driver.NamedValue) {
 	lock := lockOf(statement)
 	if strings.Contains(statement, "SKIP LOCKED") {
 		return // see take
 	}
-	blocks := func(w *simWrite) bool {
+	blocks := func(w *write) bool {
 		return slices.Contains(conflicts[w.lock], lock) && slices.ContainsFunc(args, func(a driver.NamedValue) bool {
 			text, is := a.Value.(string)
 			return is && (text == w.store || strings.Contains(text, strconv.Quote(w.store)))
 		})
 	}
 	for {
-		var first *simWrite
+		var first *write
 		for w := range s.writing {
 			if blocks(w) {
 				first = w
@@ -167,7 +169,7 @@ func (s *simServer) awaitLocks(statement string, args []driver.NamedValue) {
 }
 
 // answer runs a statement at once. Each case begins with a part of its text that no other statement has.
-func (s *simServer) answer(statement string, args []driver.NamedValue) simAnswer {
+func (s *Server) answer(statement string, args []driver.NamedValue) result {
 	text := func(i int) string {
 		if b, is := args[i].Value.([]byte); is {
 			return string(b)
@@ -175,7 +177,7 @@ func (s *simServer) answer(statement string, args []driver.NamedValue) simAnswer
 		return args[i].Value.(string)
 	}
 	number := func(i int) int64 { return args[i].Value.(int64) }
-	is := func(part string) bool { return strings.Contains(statement, part) }
+	is := func(text string) bool { return strings.Contains(statement, text) }
 	switch {
 	case is("current_setting('fsync')"):
 		return row("on")
@@ -186,19 +188,19 @@ func (s *simServer) answer(statement string, args []driver.NamedValue) simAnswer
 	case is("FROM pg_proc"): // The user may not create the function, so each write shows its locks.
 		return row("function", false, nil)
 	case is("WHERE beat > 0"): // stores that are named like a slot
-		return simAnswer{}
+		return result{}
 	case is("generate_series"):
 		for i := range number(1) {
 			s.add(fmt.Sprint(text(0), i), "")
 		}
-		return simAnswer{}
+		return result{}
 	case is("VALUES ($1, 0, 0, '')"):
 		return changed(s.add(text(0), ""))
 	case is("SELECT $1::text, 0, 0, $2::text"):
 		s.add(text(0), text(1))
-		return row(simIncarnation)
+		return row(incarnation)
 	case is("e.xmin::text"): // The server never restarts, so a holder that has failed its fence has lost its row.
-		return simAnswer{}
+		return result{}
 	case is("DELETE FROM vatwork_stores WHERE store = $1 AND beat = $2"):
 		x := s.stores[text(0)]
 		if x == nil || x.beat != number(1) {
@@ -208,16 +210,16 @@ func (s *simServer) answer(statement string, args []driver.NamedValue) simAnswer
 		return changed(true)
 	case is("DELETE FROM vatwork_stores WHERE store = $1"):
 		delete(s.stores, text(0))
-		return simAnswer{}
+		return result{}
 	case is("WITH own AS"):
 		return s.renew(text(0), text(1), text(2), text(3))
 	case is("SET holder = '' FROM json_to_recordset"):
 		for _, x := range s.atTerm(text(0)) {
-			if x.holder == decode[[]simPart](text(0))[0].Holder {
+			if x.holder == decode[[]part](text(0))[0].Holder {
 				x.holder = ""
 			}
 		}
-		return simAnswer{}
+		return result{}
 	case is("WITH wanted AS"):
 		return s.take(text(0), text(1))
 	case is("SET term = $3"):
@@ -229,9 +231,9 @@ func (s *simServer) answer(statement string, args []driver.NamedValue) simAnswer
 		return changed(true)
 	case is("(SELECT value FROM vatwork_entries"):
 		if value, has := s.entries[text(0)][text(1)]; has {
-			return row(false, simIncarnation, slices.Clone(value))
+			return row(false, incarnation, slices.Clone(value))
 		}
-		return row(false, simIncarnation, nil)
+		return row(false, incarnation, nil)
 	case is("count(*) OVER ()"):
 		return s.page(text(0), text(1), text(2), text(3), number(4))
 	}
@@ -245,16 +247,16 @@ func decode[T any](text string) (x T) {
 	return x
 }
 
-func (s *simServer) add(name, holder string) bool {
+func (s *Server) add(name, holder string) bool {
 	if s.stores[name] != nil {
 		return false
 	}
-	s.stores[name] = &simStore{holder: holder}
+	s.stores[name] = &storeRow{holder: holder}
 	return true
 }
 
 // renew is the statement of members.beat. Like PostgreSQL, it returns the rows as they were before.
-func (s *simServer) renew(own, holder, slots, members string) (a simAnswer) {
+func (s *Server) renew(own, holder, slots, members string) (a result) {
 	x := s.stores[own]
 	for name, r := range s.stores {
 		if strings.HasPrefix(name, slots) || strings.HasPrefix(name, members) {
@@ -268,7 +270,7 @@ func (s *simServer) renew(own, holder, slots, members string) (a simAnswer) {
 	return a
 }
 
-func (s *simServer) take(wanted, holder string) (a simAnswer) {
+func (s *Server) take(wanted, holder string) (a result) {
 	free := s.atTerm(wanted)
 	for w := range s.writing {
 		delete(free, w.store)
@@ -276,15 +278,15 @@ func (s *simServer) take(wanted, holder string) (a simAnswer) {
 	for name, x := range free {
 		x.term++
 		x.holder = holder
-		a.rows = append(a.rows, []driver.Value{name, x.term, holder, simIncarnation})
+		a.rows = append(a.rows, []driver.Value{name, x.term, holder, incarnation})
 	}
 	return a
 }
 
 // atTerm returns those of the given rows that still have the given terms.
-func (s *simServer) atTerm(wanted string) map[string]*simStore {
-	all := map[string]*simStore{}
-	for _, w := range decode[[]simPart](wanted) {
+func (s *Server) atTerm(wanted string) map[string]*storeRow {
+	all := map[string]*storeRow{}
+	for _, w := range decode[[]part](wanted) {
 		if x := s.stores[w.Store]; x.term == w.Term {
 			all[w.Store] = x
 		}
@@ -292,7 +294,7 @@ func (s *simServer) atTerm(wanted string) map[string]*simStore {
 	return all
 }
 
-func (s *simServer) set(p simPart) {
+func (s *Server) set(p part) {
 	all := s.entries[p.Store]
 	if all == nil {
 		all = map[string][]byte{}
@@ -304,29 +306,29 @@ func (s *simServer) set(p simPart) {
 			delete(all, key)
 			continue
 		}
-		if old := string(all[key]); strings.HasSuffix(key, lastLine) && string(value) < old {
-			s.undone = fmt.Errorf("a late write has put line %s in place of %s", value, old)
+		if s.OnSet != nil {
+			s.OnSet(key, string(all[key]), string(value))
 		}
 		all[key] = value
 	}
 }
 
-func (s *simServer) page(store, prefix, after, behind string, most int64) (a simAnswer) {
+func (s *Server) page(store, prefix, after, behind string, most int64) (a result) {
 	all := s.entries[store]
 	keys := slices.Sorted(maps.Keys(all))
 	keys = slices.DeleteFunc(keys, func(k string) bool { return k < prefix || k <= after || k >= behind })
 	keys = keys[:min(len(keys), int(most))]
 	for _, k := range keys {
-		a.rows = append(a.rows, []driver.Value{false, simIncarnation, []byte(k), slices.Clone(all[k]), int64(len(keys))})
+		a.rows = append(a.rows, []driver.Value{false, incarnation, []byte(k), slices.Clone(all[k]), int64(len(keys))})
 	}
 	if len(keys) == 0 {
-		return row(false, simIncarnation, nil, nil, nil)
+		return row(false, incarnation, nil, nil, nil)
 	}
 	return a
 }
 
-// entriesOf returns the entries of a slot that begin with a prefix, without it.
-func (s *simServer) entriesOf(slot int, prefix string) map[string]string {
+// EntriesOf returns the entries of a slot that begin with a prefix, without it.
+func (s *Server) EntriesOf(slot int, prefix string) map[string]string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	all := map[string]string{}
@@ -338,8 +340,8 @@ func (s *simServer) entriesOf(slot int, prefix string) map[string]string {
 	return all
 }
 
-// holders returns how many slots each member has.
-func (s *simServer) holders() map[string]int {
+// Holders returns how many slots each member has.
+func (s *Server) Holders() map[string]int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	all := map[string]int{}
@@ -355,21 +357,23 @@ func (s *simServer) holders() map[string]int {
 // neighbor is another store in the same database, whose name begins like the rows of the first store's members.
 const neighbor = "saved@test"
 
-func newSimServer() *simServer {
-	return &simServer{
-		stores: map[string]*simStore{neighbor: {term: 1, beat: 1, holder: "node/RUN/10s"}}, entries: map[string]map[string][]byte{}, writing: map[*simWrite]struct{}{},
+// New returns an empty database.
+func New() *Server {
+	return &Server{
+		stores: map[string]*storeRow{neighbor: {term: 1, beat: 1, holder: "node/RUN/10s"}}, entries: map[string]map[string][]byte{}, writing: map[*write]struct{}{},
 	}
 }
 
-func (s *simServer) hasNeighbor() bool {
+// HasNeighbor reports whether the row of the other store is still there.
+func (s *Server) HasNeighbor() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.stores[neighbor] != nil
 }
 
-// connect returns a pool for one node.
-func (s *simServer) connect(seed uint64) (*sql.DB, *simLink) {
-	l := &simLink{server: s, rand: rand.New(rand.NewPCG(seed, 0)), latency: time.Millisecond, cut: make(chan struct{})}
+// Connect returns a pool for one node.
+func (s *Server) Connect(seed uint64) (*sql.DB, *Link) {
+	l := &Link{server: s, rand: rand.New(rand.NewPCG(seed, 0)), latency: time.Millisecond, cut: make(chan struct{})}
 	if l.rand.IntN(4) == 0 {
 		l.latency = 100 * time.Millisecond
 	}

@@ -1,4 +1,4 @@
-package saved_test
+package sqldb
 
 import (
 	"context"
@@ -10,9 +10,9 @@ import (
 	"time"
 )
 
-// A simLink connects one node to the server. It implements driver.Connector and driver.Driver.
-type simLink struct {
-	server *simServer
+// A Link connects one node to the server. It implements driver.Connector and driver.Driver.
+type Link struct {
+	server *Server
 
 	mu      sync.Mutex // guards the fields below
 	rand    *rand.Rand
@@ -27,47 +27,47 @@ type simLink struct {
 	cut     chan struct{} // closed and replaced when all connections break
 }
 
-func (l *simLink) Connect(context.Context) (driver.Conn, error) {
+func (l *Link) Connect(context.Context) (driver.Conn, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if time.Now().Before(l.down) {
-		return nil, errSimBroken
+		return nil, ErrBroken
 	}
-	return &simConn{l, l.cut}, nil
+	return &conn{l, l.cut}, nil
 }
 
-func (l *simLink) Driver() driver.Driver            { return l }
-func (l *simLink) Open(string) (driver.Conn, error) { return l.Connect(context.Background()) }
+func (l *Link) Driver() driver.Driver            { return l }
+func (l *Link) Open(string) (driver.Conn, error) { return l.Connect(context.Background()) }
 
-// disturb makes the link lose and delay statements for a while.
-func (l *simLink) disturb(d time.Duration) {
+// Disturb makes the link lose and delay statements for a while.
+func (l *Link) Disturb(d time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.healthy = time.Now().Add(d)
 }
 
-// hang makes the link pass nothing on for a while.
-func (l *simLink) hang(d time.Duration) {
+// Hang makes the link pass nothing on for a while.
+func (l *Link) Hang(d time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.silent = time.Now().Add(d)
 }
 
-// shake makes connections break for a while, each at any moment of a statement. The server may go on with that.
-func (l *simLink) shake(d time.Duration) {
+// Shake makes connections break for a while, each at any moment of a statement. The server may go on with that.
+func (l *Link) Shake(d time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.shaky = time.Now().Add(d)
 }
 
-// fill makes the server refuse half of all writes for a while, as if its disk were nearly full. The node keeps its slots, and later writes can succeed.
-func (l *simLink) fill(d time.Duration) {
+// Fill makes the server refuse half of all writes for a while, as if its disk were nearly full. The node keeps its slots, and later writes can succeed.
+func (l *Link) Fill(d time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.full = time.Now().Add(d)
 }
 
-func (l *simLink) refuses(statement string) bool {
+func (l *Link) refuses(statement string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return time.Now().Before(l.full) && isWrite(statement) && l.rand.IntN(2) == 0
@@ -77,8 +77,8 @@ func isWrite(statement string) bool {
 	return strings.Contains(statement, "INSERT INTO vatwork_entries")
 }
 
-// mute breaks the connection of each write after its commit, for a while. The node keeps its slots, and never learns the outcome.
-func (l *simLink) mute(d time.Duration) {
+// Mute breaks the connection of each write after its commit, for a while. The node keeps its slots, and never learns the outcome.
+func (l *Link) Mute(d time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.muted = time.Now().Add(d)
@@ -90,8 +90,8 @@ type diskFull struct{}
 func (diskFull) Error() string    { return "no space left on device" }
 func (diskFull) SQLState() string { return "53100" }
 
-// breakAll breaks all connections, and refuses new ones for a while. The server goes on with the statements that have arrived.
-func (l *simLink) breakAll(d time.Duration) {
+// BreakAll breaks all connections, and refuses new ones for a while. The server goes on with the statements that have arrived.
+func (l *Link) BreakAll(d time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.down = time.Now().Add(d)
@@ -99,7 +99,8 @@ func (l *simLink) breakAll(d time.Duration) {
 	l.cut = make(chan struct{})
 }
 
-func (l *simLink) kill() {
+// Kill drops all statements from now on, including those that are on their way.
+func (l *Link) Kill() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.isDead = true
@@ -112,7 +113,7 @@ type fate struct {
 	isBroken              bool          // the client gets an error in place of the answer, half-way through work
 }
 
-func (l *simLink) fate(statement string) (f fate) {
+func (l *Link) fate(statement string) (f fate) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.isDead {
@@ -158,28 +159,29 @@ func (l *simLink) fate(statement string) (f fate) {
 	return fate{request: late}
 }
 
-var errSimBroken = errors.New("the connection is broken")
+// ErrBroken is the error of a statement whose outcome is unknown.
+var ErrBroken = errors.New("the connection is broken")
 
-// A simConn is a connection. Transactions and prepared statements are not needed.
-type simConn struct {
-	*simLink
+// A conn is a connection. Transactions and prepared statements are not needed.
+type conn struct {
+	*Link
 	cut <-chan struct{} // closed when the connection breaks
 }
 
 // run runs a statement.
-func (c *simConn) run(ctx context.Context, statement string, args []driver.NamedValue) (answer simAnswer, err error) {
+func (c *conn) run(ctx context.Context, statement string, args []driver.NamedValue) (answer result, err error) {
 	if c.refuses(statement) {
 		time.Sleep(5 * time.Millisecond)
 		return answer, diskFull{}
 	}
 	f := c.fate(statement)
-	answers := make(chan simAnswer, 1)
+	answers := make(chan result, 1)
 	go func() { // It continues after the client has given up.
 		time.Sleep(f.request)
 		c.mu.Lock()
 		f.isLost = f.isLost || c.isDead
 		c.mu.Unlock()
-		var a simAnswer
+		var a result
 		if !f.isLost {
 			a = c.server.run(statement, args, f.work)
 		}
@@ -193,28 +195,28 @@ func (c *simConn) run(ctx context.Context, statement string, args []driver.Named
 	select {
 	case answer = <-answers:
 		if f.isLost || f.isBroken {
-			return answer, errSimBroken
+			return answer, ErrBroken
 		}
 		return answer, nil
 	case <-broken:
-		return answer, errSimBroken
+		return answer, ErrBroken
 	case <-c.cut:
-		return answer, errSimBroken
+		return answer, ErrBroken
 	case <-ctx.Done():
 		return answer, ctx.Err()
 	}
 }
 
-func (c *simConn) Prepare(string) (driver.Stmt, error) { return nil, errors.ErrUnsupported }
-func (c *simConn) Begin() (driver.Tx, error)           { return nil, errors.ErrUnsupported }
-func (c *simConn) Close() error                        { return nil }
+func (c *conn) Prepare(string) (driver.Stmt, error) { return nil, errors.ErrUnsupported }
+func (c *conn) Begin() (driver.Tx, error)           { return nil, errors.ErrUnsupported }
+func (c *conn) Close() error                        { return nil }
 
-func (c *simConn) QueryContext(ctx context.Context, statement string, args []driver.NamedValue) (driver.Rows, error) {
+func (c *conn) QueryContext(ctx context.Context, statement string, args []driver.NamedValue) (driver.Rows, error) {
 	a, err := c.run(ctx, statement, args)
-	return &simRows{a.rows}, err
+	return &resultRows{a.rows}, err
 }
 
-func (c *simConn) ExecContext(ctx context.Context, statement string, args []driver.NamedValue) (driver.Result, error) {
+func (c *conn) ExecContext(ctx context.Context, statement string, args []driver.NamedValue) (driver.Result, error) {
 	a, err := c.run(ctx, statement, args)
 	return driver.RowsAffected(a.changed), err
 }
