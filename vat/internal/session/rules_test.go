@@ -10,32 +10,47 @@ import (
 	"github.com/vatwork/vatwork/internal/testutil/mutant"
 )
 
-var breakRules = flag.Bool("rules", false, "break each rule of order, and expect random runs to fail")
+var breakRules = flag.Bool("rules", false, "break each rule of order, and expect random runs and searches to fail")
 
 // rules are lines that keep calls in order or release entries, each with a replacement that breaks
-// it. world is the kind of world that shows the damage soonest.
+// it. world is the kind of random world that shows the damage soonest. plan is a small world that shows it in one of its
+// orders, or empty if none does.
 var rules = []struct {
 	name, file, line, broken string
-	world                    string
+	world, plan              string
 }{
-	{"new calls wait for a Disembargo", "../graph/switch.go", "(here Passage) {\n", "(here Passage) {\nr.used = false\n", "hold"},
-	{"new calls wait for the embargo of an Accept", "recipient.go", "	if embargo {\n", "	if false {\n", "hold"},
-	{"the next reference counts as used", "../graph/switch.go", "ok && r.used {", "ok && false {", "hold"},
-	{"new calls wait for a probe", "../graph/switch.go", "SwitchToAnswer(next Destination) {\n", "SwitchToAnswer(next Destination) {\nr.used = false\n", "hold"},
-	{"a promise leads where its Resolve says", "resolve.go", "e.leadTo(session.sendResolve(e))", "session.sendResolve(e).Release()", "hold"},
-	{"an answer leads where its Return says", "answer.go", "entry.leadTo(described[i].Hold())", "", "hold"},
-	{"a resolved promise is not sent again", "resolve.go", "	e.forgetKey()", "	//", "hold"},
+	{"new calls wait for a Disembargo", "../graph/switch.go", "(here Passage) {\n", "(here Passage) {\nr.used = false\n", "hold",
+		"tail call to the caller"},
+	{"new calls wait for the embargo of an Accept", "recipient.go", "	if embargo {\n", "	if false {\n", "hold",
+		"handoff"},
+	{"the next reference counts as used", "../graph/switch.go", "ok && r.used {", "ok && false {", "hold",
+		"promise that leads back"},
+	{"new calls wait for a probe", "../graph/switch.go", "SwitchToAnswer(next Destination) {\n", "SwitchToAnswer(next Destination) {\nr.used = false\n", "hold",
+		"tail call"},
+	{"a promise leads where its Resolve says", "resolve.go", "e.leadTo(session.sendResolve(e))", "session.sendResolve(e).Release()", "hold",
+		"Tribble's race through the caller"},
+	{"an answer leads where its Return says", "answer.go", "entry.leadTo(described[i].Hold())", "", "hold",
+		"Tribble's race in a proxied call"},
+	{"a resolved promise is not sent again", "resolve.go", "	e.forgetKey()", "	//", "hold",
+		""},
 	{"no early return before that of an Accept", "kept.go", "answersAccept && !on.returned {\n",
-		"answersAccept && !on.returned {\na.early = early\na.decideEarly(s.vat.NewPromise(nil))\n", "hold"},
-	{"a Return names no capability of an open question", "capability.go", "at.q != nil && (binds || ", "at.q != nil && (", "hold"},
-	{"two paths to one capability count as used together", "return.go", "if part.ref.IsUsed() {", "if false {", "hold"},
-	{"a call is canceled with its last capability", "../graph/reference.go", "		r.owner.Unused()\n", "", "methods"},
-	{"a forgotten call begins", "response.go", "r.mustBegin && r.forget()", "false", "hold"},
-	{"a marker that nobody needs is given up", "../graph/reference.go", "		r.activeEmbargo.giveUp()\n", "", "methods"},
-	{"results that went past are retrieved", "kept.go", "!ok || result.q == nil || result.q.bypassFor", "true || !ok || result.q.bypassFor", "hold"},
+		"answersAccept && !on.returned {\na.early = early\na.decideEarly(s.vat.NewPromise(nil))\n", "hold",
+		"handoff"},
+	{"a Return names no capability of an open question", "capability.go", "at.q != nil && (binds || ", "at.q != nil && (", "hold",
+		"answers that name each other"},
+	{"two paths to one capability count as used together", "return.go", "if part.ref.IsUsed() {", "if false {", "hold",
+		"two paths to one object"},
+	{"a call is canceled with its last capability", "../graph/reference.go", "		r.owner.Unused()\n", "", "methods",
+		"cancellation"},
+	{"a forgotten call begins", "response.go", "r.mustBegin && r.forget()", "false", "hold",
+		"forgotten call"},
+	{"a marker that nobody needs is given up", "../graph/reference.go", "		r.activeEmbargo.giveUp()\n", "", "methods",
+		"cancellation behind a marker"},
+	{"results that went past are retrieved", "kept.go", "!ok || result.q == nil || result.q.bypassFor", "true || !ok || result.q.bypassFor", "hold",
+		"result that the forwarder uses"},
 }
 
-// TestRulesMatter breaks one rule at a time. Random runs that do not notice prove nothing.
+// TestRulesMatter breaks one rule at a time. Random runs and searches that do not notice prove nothing.
 func TestRulesMatter(t *testing.T) {
 	for _, tt := range rules {
 		t.Run(tt.name, func(t *testing.T) {
@@ -44,18 +59,31 @@ func TestRulesMatter(t *testing.T) {
 			}
 			t.Parallel()
 			test := mutant.Break(t, tt.file, tt.line, tt.broken)
-			began := time.Now()
-			out, err := exec.Command(test, "-test.run", "^TestRandom$/"+tt.world, "-runs", "50000", "-stop", "1").CombinedOutput()
-			if err == nil {
-				t.Errorf("random runs do not notice it in %v", time.Since(began))
-				return
-			}
-			_, line, found := strings.Cut(string(out), ": run ")
-			if !found {
-				t.Fatalf("%v: %s", err, out)
-			}
-			line, _, _ = strings.Cut(line, "\n")
-			t.Logf("after %v: run %s", time.Since(began).Round(time.Millisecond), line)
+			t.Run("random runs", func(t *testing.T) {
+				expectFailure(t, ": run ", test, "-test.run", "^TestRandom$/"+tt.world, "-runs", "50000", "-stop", "1")
+			})
+			t.Run("every order", func(t *testing.T) {
+				if tt.plan == "" {
+					t.Log("beyond the bounds of the plans")
+					return
+				}
+				expectFailure(t, ": "+brokenRule, test, "-test.run", "^TestEveryOrder$/^"+tt.plan+"$/none", "-orders")
+			})
 		})
 	}
+}
+
+// expectFailure runs a test program, and logs the rest of the line in which it reports a failure after marker.
+func expectFailure(t *testing.T, marker, test string, args ...string) {
+	began := time.Now()
+	out, err := exec.Command(test, args...).CombinedOutput()
+	if err == nil {
+		t.Fatalf("not noticed in %v", time.Since(began))
+	}
+	_, line, found := strings.Cut(string(out), marker)
+	if !found {
+		t.Fatalf("%v: %s", err, out)
+	}
+	line, _, _ = strings.Cut(line, "\n")
+	t.Logf("noticed after %v%s%s", time.Since(began).Round(time.Millisecond), marker, line)
 }

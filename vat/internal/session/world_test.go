@@ -7,7 +7,6 @@ import (
 	"math/rand/v2"
 	"runtime/debug"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/vatwork/vatwork/vat/internal/graph"
@@ -610,25 +609,12 @@ func (w *world) trace(l *link, m *rpc.Message) {
 	if !w.opt.trace {
 		return
 	}
-	var b strings.Builder
-	fmt.Fprintf(&b, "%s>%s %s %d", l.from.vat.cfg.ID, l.to.vat.cfg.ID, kinds[m.Kind], m.ID)
-	switch m.Kind {
-	case rpc.Call:
-		fmt.Fprintf(&b, " on %+v method %v caps %+v results to %d %+v", m.Target, m.Method, m.Payload.Caps, m.ResultsTo, m.Await)
-		if c, ok := m.Payload.Content.(*content); ok {
-			fmt.Fprintf(&b, " call %d: %d.%d to %s", c.call.id, c.call.tag, c.call.seq, c.call.target.end())
-		}
-	case rpc.Return:
-		fmt.Fprintf(&b, " kind %d caps %+v %v other %d %+v", m.Returns, m.Payload.Caps, m.Exception, m.OtherQuestion, m.Await)
-	case rpc.Resolve:
-		fmt.Fprintf(&b, " to %+v %v", m.Cap, m.Exception)
-	default:
-		fmt.Fprintf(&b, " target %+v context %d embargo %x count %d %+v %+v", m.Target, m.Context, m.Embargo, m.Count, m.Await, m.Completion)
+	line := fmt.Sprintf("%s>%s %s", l.from.vat.cfg.ID, l.to.vat.cfg.ID, showMessage(m))
+	if c, ok := m.Payload.Content.(*content); ok && c.call != nil {
+		line += fmt.Sprintf(" (call %d: %d.%d to %s)", c.call.id, c.call.tag, c.call.seq, c.call.target.end())
 	}
-	fmt.Println(readable.Replace(b.String()))
+	fmt.Println(line)
 }
-
-var readable = strings.NewReplacer(string(paths[1]), "P1", string(paths[2]), "P2", string(paths[0]), "P0", "OnAnswer:", "", "Contact:<nil>", "", "<nil>", "")
 
 var kinds = []string{"unknown", "unimplemented", "abort", "bootstrap", "call", "return", "finish", "resolve", "release", "disembargo", "provide", "accept", "thirdPartyAnswer"}
 

@@ -1,0 +1,157 @@
+package session
+
+// plans are the worlds of TestEveryOrder. Most faults that a plan doesn't list have too many states.
+var plans = []plan{
+	{
+		name: "handoff", quick: "none", long: "ab bc",
+		knows:   "ab bc",
+		script:  []string{"a: x = b.get(); x.first()", "a: x.second()"},
+		methods: map[string]string{"get": "return c"}, early: "second",
+		arrive: []string{"b: get", "c: first second"},
+	},
+	{
+		// The exchange of docs/handoff.md.
+		name: "early return", long: "none",
+		knows: "ab bc", connected: "ac",
+		script:  []string{"a: x = b.foo(); y = x.bar()", "b: resolve p c", "a: y.creek(); x.second()"},
+		methods: map[string]string{"foo": "promise p; return p", "bar": "return c"}, early: "bar",
+		arrive: []string{"b: foo", "c: bar creek", "c: bar second"},
+	},
+	{
+		// The caller hosts the second promise, so its Disembargo must not be led to c.
+		name: "Tribble's race through the caller", long: "none",
+		knows: "ab ac", connected: "bc",
+		setup:   []string{"a: promise q; x = b.outer(q)"},
+		script:  []string{"a: x.first()", "a: resolve q c", "a: x.second()", "b: resolve p q"},
+		methods: map[string]string{"outer": "promise p; return p"},
+		arrive:  []string{"b: outer", "c: first second"},
+	},
+	{
+		// The same race, if a Return names the second promise.
+		name: "Tribble's race in a proxied call", quick: "none ab",
+		knows: "ab", lacks: map[string]Features{"b": TailToCaller},
+		script:  []string{"a: promise q; x = b.foo(a); x.first()", "a: resolve q b", "a: x.second()"},
+		methods: map[string]string{"foo": "tail a.back()", "back": "return q"},
+		arrive:  []string{"b: foo first second", "a: back"},
+	},
+	{
+		name: "promise that leads back", quick: "none ab",
+		knows: "ab ba", reconnects: true,
+		script:  []string{"a: x = b.foo(); x.first()", "b: resolve p a", "a: x.second()"},
+		methods: map[string]string{"foo": "promise p; return p"},
+		arrive:  []string{"b: foo", "a: first second"},
+	},
+	{
+		name: "tail call to the caller", quick: "none ab",
+		knows:   "ab",
+		script:  []string{"a: x = b.foo(a); x.first()", "a: x.second()"},
+		methods: map[string]string{"foo": "tail a.back()", "back": "later; return a"},
+		arrive:  []string{"b: foo", "a: back first second"},
+	},
+	{
+		name: "forwarded twice, back to the caller", long: "none ab bc",
+		knows:   "ab bc ca",
+		script:  []string{"a: x = b.foo(); x.first()", "a: x.second()"},
+		methods: map[string]string{"foo": "tail c.bar()", "bar": "tail a.back()", "back": "return a"},
+		arrive:  []string{"b: foo", "c: bar", "a: back first second"},
+	},
+	{
+		name: "tail call", quick: "none", long: "ab bc crash",
+		knows: "ab bc", connected: "ac",
+		script:  []string{"a: x = b.foo(); x.first(); drop b", "a: x.second()"},
+		methods: map[string]string{"foo": "tail c.bar()", "bar": "return c"},
+		arrive:  []string{"b: foo", "c: bar first second"},
+	},
+	{
+		name: "forwarded twice", quick: "none", long: "ab bc cd ac ad crash",
+		knows:   "ab bc cd",
+		script:  []string{"a: b.foo(); drop b"},
+		methods: map[string]string{"foo": "tail c.bar()", "bar": "later; tail d.baz()", "baz": "later; return"},
+		arrive:  []string{"b: foo", "c: bar", "d: baz"},
+	},
+	{
+		name: "middle vat can't forward", quick: "none", long: "ab bc cd",
+		knows: "ab bc cd", lacks: map[string]Features{"c": AllFeatures},
+		script:  []string{"a: x = b.foo(); x.first()", "a: x.second()"},
+		methods: map[string]string{"foo": "tail c.bar()", "bar": "tail d.baz()", "baz": "return d"},
+		arrive:  []string{"b: foo", "c: bar", "d: baz first second"},
+	},
+	{
+		name: "middle vat can't forward to the last one", long: "none",
+		knows: "ab bc cd", lacks: map[string]Features{"d": AllFeatures}, connected: "ac",
+		script:  []string{"a: x = b.foo(); x.first()", "a: x.second()"},
+		methods: map[string]string{"foo": "tail c.bar()", "bar": "tail d.baz()", "baz": "return d"},
+		arrive:  []string{"b: foo", "c: bar", "d: baz first second"},
+	},
+	{
+		name: "chain with a slow middle", long: "none ab bc crash",
+		knows: "ab bc", connected: "ac",
+		script:  []string{"a: x = b.one(); y = x.two(); y.three(); drop b x y"},
+		methods: map[string]string{"one": "return c", "two": "later; return c"},
+		arrive:  []string{"b: one", "c: two three"},
+	},
+	{
+		name: "chain with a slow end", long: "none ab bc crash",
+		knows: "ab bc", connected: "ac",
+		script:  []string{"a: x = b.one(); y = x.two(); y.three(); drop b x y"},
+		methods: map[string]string{"one": "return c", "two": "return c", "three": "later; return"},
+		arrive:  []string{"b: one", "c: two three"},
+	},
+	{
+		name: "caller without an address", quick: "none", long: "ab bc ac crash",
+		knows: "ab bc", guest: "a",
+		script:  []string{"a: x = b.get(); x.first(); drop b x"},
+		methods: map[string]string{"get": "return c", "first": "later; return"},
+		arrive:  []string{"b: get", "c: first"},
+	},
+	{
+		name: "caller can't reach the host", quick: "none", long: "ab bc",
+		knows: "ab bc", apart: "ac",
+		script:  []string{"a: x = b.get(); x.first()", "a: x.second()"},
+		methods: map[string]string{"get": "return c"},
+		arrive:  []string{"b: get", "c: first second"},
+	},
+	{
+		name: "cancellation", quick: "none", long: "bc ac",
+		knows: "ab bc", connected: "ac",
+		script:  []string{"a: x = b.foo(); x.first()", "a: cancel foo; cancel first", "a: drop x"},
+		methods: map[string]string{"foo": "tail c.bar()", "bar": "hang"},
+		arrive:  []string{"b: foo", "c: bar?"},
+	},
+	{
+		// The marker behind first waits for a method that runs as long as somebody needs its results.
+		name: "cancellation behind a marker", long: "none",
+		knows: "ab bc", connected: "ac",
+		script:  []string{"a: x = b.foo(); x.first(); cancel first", "a: await foo; drop x"},
+		methods: map[string]string{"foo": "tail c.bar()", "bar": "y = c.inner(); cancel inner; return y; drop y", "inner": "hang"},
+		arrive:  []string{"b: foo", "c: bar inner"},
+	},
+	{
+		name: "forgotten call", quick: "none ab",
+		knows:   "ab",
+		script:  []string{"a: x = b.foo(); x.first()", "a: forget first", "b: resolve p b"},
+		methods: map[string]string{"foo": "promise p; return p"},
+		arrive:  []string{"b: foo first"},
+	},
+	{
+		name: "two paths to one object", quick: "none ab",
+		knows:   "ab",
+		script:  []string{"a: x,y = b.foo(a); y.first()", "a: y.second()"},
+		methods: map[string]string{"foo": "return a a"},
+		arrive:  []string{"b: foo", "a: first second"},
+	},
+	{
+		name: "answers that name each other", quick: "none ab",
+		knows:   "ab ba",
+		script:  []string{"a: x,y = b.foo()"},
+		methods: map[string]string{"foo": "v,w = a.bar(); return w b", "bar": "return y a"},
+		arrive:  []string{"b: foo", "a: bar"},
+	},
+	{
+		name: "result that the forwarder uses", quick: "none", long: "ab bc ac",
+		knows: "ab bc", connected: "ac",
+		script:  []string{"a: x = b.foo(); b.keep(x)", "b: x.first()"},
+		methods: map[string]string{"foo": "tail c.bar()", "bar": "return c"},
+		arrive:  []string{"b: foo keep", "c: bar first"},
+	},
+}
