@@ -20,6 +20,8 @@ func TestUrgency(t *testing.T) {
 		{"Finish", rpc.Message{Kind: rpc.Finish}, canWait},
 		{"Release", rpc.Message{Kind: rpc.Release}, canWait},
 		{"Return of a Provide", rpc.Message{Kind: rpc.Return, ID: 3}, canWait},
+		{"ThirdPartyAnswer", rpc.Message{Kind: rpc.ThirdPartyAnswer}, canWait},
+		{"Return to a forwarder", rpc.Message{Kind: rpc.Return, Returns: rpc.ResultsSentElsewhere}, canWait},
 		{"Return of a call without results", rpc.Message{Kind: rpc.Return, ID: 3, NoFinishNeeded: true}, urgent},
 		{"Return of a forwarded call without results", rpc.Message{Kind: rpc.Return, ID: 1<<30 | 3}, urgent},
 	} {
