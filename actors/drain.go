@@ -46,8 +46,7 @@ func (d *Drainer) Drain(ctx context.Context) {
 func (d *Drainer) mark() (marks []*drainMark) {
 	queues := d.Others()
 	for _, h := range d.Supervisor.Hosts() {
-		isWorker := h.isPermanent && h.parent != nil // Its pool counts its calls.
-		if h.open.Load() > 0 || isWorker && h.Parent().open.Load() > 0 {
+		if h.open.Load() > 0 || h.isWorker() && h.Parent().open.Load() > 0 { // A pool counts its workers' calls.
 			queues = append(queues, h.Queue())
 		}
 	}

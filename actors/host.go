@@ -125,6 +125,9 @@ func (h *Host) Parent() *Host {
 	return h.parent.Host()
 }
 
+// isWorker reports whether the actor belongs to a pool.
+func (h *Host) isWorker() bool { return h.isPermanent && h.parent != nil }
+
 // Children returns the actor's children, oldest first.
 func (h *Host) Children() []*Host {
 	h.mu.Lock()

@@ -182,7 +182,13 @@ func (s *Scope) cancel(cause error) {
 }
 
 // stopChildren stops the children, newest first, and waits for each. The scope was canceled, so it gets no new ones.
+// A pool's workers don't depend on each other, so they stop at the same time.
 func (s *Scope) stopChildren(cause error) {
+	for _, child := range s.Host().supervisor.list(&s.children) {
+		if child.isWorker() {
+			child.stop(child.withParent(cause), false)
+		}
+	}
 	for {
 		child := s.Host().supervisor.newest(&s.children)
 		if child == nil {

@@ -41,7 +41,7 @@ func TestPoolSharesCalls(t *testing.T) {
 			x.Release()
 			own.Release()
 			time.Sleep(time.Second)
-			tr.wantLog("-p/3 -p/2 -p/1")
+			tr.wantInAnyOrder("-p/1 -p/2 -p/3")
 		})
 	}
 }
@@ -66,7 +66,7 @@ func TestPoolRestarts(t *testing.T) {
 		if _, err := queued(); err != nil {
 			t.Errorf("the call that was queued during the pool's restart = %v", err)
 		}
-		tr.wantLog("canceled -p/2 canceled -p/1 +p/1 +p/2")
+		tr.wantInAnyOrder("+p/1 +p/2 -p/1 -p/2 canceled canceled")
 
 		_, _ = x.Greet(tr.Context(), "stop")
 		if log := tr.takeLog(); log != "-p/1 +p/1" && log != "-p/2 +p/2" {
@@ -81,8 +81,8 @@ func TestPoolRestarts(t *testing.T) {
 	})
 }
 
-// TestPoolSkipsWorkersOutOfService has idle workers that restart after a timer's panic, and that wait to be stopped by the
-// pool's restart. Calls go to neither.
+// TestPoolSkipsWorkersOutOfService has idle workers that restart after a timer's panic, and that the pool's restart has
+// stopped. Calls go to neither.
 func TestPoolSkipsWorkersOutOfService(t *testing.T) {
 	onStage(t, func(tr *troupe) {
 		x, _ := tr.pool(2, actors.Policy{})
@@ -97,7 +97,7 @@ func TestPoolSkipsWorkersOutOfService(t *testing.T) {
 
 		tr.endings["p/2"] = "hang"
 		go vat.Restart(tr.Context(), tr.vat, x)
-		tr.wantLog("-p/2")
+		tr.wantInAnyOrder("-p/1 -p/2")
 		for _, wait := range []func() (string, error){tr.begin(x, "hang"), tr.begin(x, "hang")} {
 			if got, err := wait(); got != "p/1#3" && got != "p/2#2" {
 				t.Errorf("a call during the pool's restart = %q, %v", got, err)

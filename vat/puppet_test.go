@@ -154,6 +154,14 @@ func (tr *troupe) wantLog(want string) {
 	}
 }
 
+// wantInAnyOrder is like wantLog, for concurrent events. want is sorted.
+func (tr *troupe) wantInAnyOrder(want string) {
+	tr.Helper()
+	if got := strings.Join(slices.Sorted(strings.FieldsSeq(tr.takeLog())), " "); got != want {
+		tr.Errorf("the actors did %q, want %q", got, want)
+	}
+}
+
 // tell calls the puppet at path.
 func (tr *troupe) tell(path, command string) (string, error) {
 	return tr.ref(path).Greet(tr.Context(), command)
