@@ -85,6 +85,26 @@ func TestExport(t *testing.T) {
 	}
 }
 
+// TestMetricsWithoutTraces closes a node while its collector for traces is down. The last metrics still arrive.
+func TestMetricsWithoutTraces(t *testing.T) {
+	got := collectorFor(t)
+	down := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusServiceUnavailable) }))
+	defer down.Close()
+	t.Setenv("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT", down.URL)
+	node, _ := start(t, configure(t, "job"))
+	if err := node.Publish(t.Context(), "greeter", greeting.Greeter_ServerToClient(counted{&sync.Mutex{}, map[string]int{}})); err != nil {
+		t.Fatal(err)
+	}
+	c := Find[greeting.Greeter](node, "greeter")
+	defer c.Release()
+	if err := errors.Join(greet(t.Context(), c, "x"), node.Close()); err != nil {
+		t.Fatal(err)
+	}
+	if !strings.Contains(got("/v1/metrics"), "Greeter.greet") {
+		t.Errorf("the collector for metrics got %q", got("/v1/metrics"))
+	}
+}
+
 // A drain discards what is written to it.
 type drain struct{}
 

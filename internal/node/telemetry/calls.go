@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"sync"
 	"time"
 
 	"capnproto.org/go/capnp/v3"
@@ -66,7 +67,9 @@ func NewCalls(name, instance string, custom *telemetry.Telemetry, hasPage bool, 
 	if spans != nil {
 		tracer := trace.NewTracerProvider(trace.WithResource(about), trace.WithBatcher(spans))
 		cfg.TracerProvider = tracer
-		c.shutdowns = append(c.shutdowns, tracer.Shutdown, spans.Shutdown) // The second one ends an export that takes too long.
+		c.shutdowns = append(c.shutdowns, func(ctx context.Context) error {
+			return errors.Join(tracer.Shutdown(ctx), spans.Shutdown(ctx)) // The second one ends an export that takes too long.
+		})
 	}
 	c.shutdowns = append(c.shutdowns, meter.Shutdown)
 	c.ofProgram, err = telemetry.New(cfg)
@@ -112,14 +115,16 @@ func (c *Calls) Close() error {
 	ctx, cancel := context.WithTimeout(context.Background(), longestExport)
 	defer cancel()
 	c.ofProgram.Flush()
-	var err error
-	for _, shutdown := range c.shutdowns {
-		err = errors.Join(err, shutdown(ctx))
+	errs := make([]error, len(c.shutdowns))
+	var all sync.WaitGroup
+	for i, shutdown := range c.shutdowns { // At the same time, so a collector that is down can't use up the time of another one.
+		all.Go(func() { errs[i] = shutdown(ctx) })
 	}
+	all.Wait()
 	if ctx.Err() != nil {
 		return nil // The log says what is lost.
 	}
-	return err
+	return errors.Join(errs...)
 }
 
 // byName returns the counts of methods, of which only the ids may be known, by the values of rpc_method. Two versions of an interface can have the same names, and
