@@ -84,7 +84,7 @@ func (v *Vat) end() {
 	v.local.Close()
 	v.supervisor.Close(errClosing, func() { v.system.Root.Stop(v.root) })
 	v.offer.client.Release()
-	v.system.Shutdown()
+	// ActorSystem.Shutdown is left to the program. It frees nothing, and panics if it is called twice.
 }
 
 // Context returns a context that is canceled when Shutdown or Close begins, for goroutines that belong to v. errors.Is

@@ -125,9 +125,18 @@ func (v *Vat) startActors() (err error) {
 	v.supervisor = actors.NewSupervisor(v.system, v.log, func(child *actor.PID, reason any) {
 		v.log.Error("actor failed", "actor", child.Id, "panic", reason)
 	})
-	props := actor.PropsFromFunc(actors.Parent, actors.Inline(), actor.WithSupervisor(v.supervisor))
+	props := actor.PropsFromFunc(v.receive, actors.Inline(), actor.WithSupervisor(v.supervisor))
 	v.root, err = v.system.Root.SpawnNamed(props, "vat")
 	return err
+}
+
+// receive is the receive function of the vat's actor. Without that actor, the vat could start no session and restart no
+// actor, so stopping it closes the vat.
+func (v *Vat) receive(ctx actor.Context) {
+	if _, isStopping := ctx.Message().(*actor.Stopping); isStopping && v.ctx.Err() == nil {
+		go v.Close()
+	}
+	actors.Parent(ctx)
 }
 
 // ID returns the vat's ID.
