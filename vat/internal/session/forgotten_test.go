@@ -1,6 +1,10 @@
 package session
 
-import "github.com/vatwork/vatwork/vat/internal/rpc"
+import (
+	"testing"
+
+	"github.com/vatwork/vatwork/vat/internal/rpc"
+)
 
 // askToBegin makes some Finishes ask for their calls to begin, as old peers do, and tells the oracle which calls must
 // begin.
@@ -24,4 +28,23 @@ func (w *world) askToBegin(to *Session, m *rpc.Message) {
 		}
 	}
 	m.LetBegin = true
+}
+
+// TestForgottenCallReturnsEarly has a forgotten call whose results are still in use when its callee returns it early.
+// The Finish must ask the callee to let the call begin.
+func TestForgottenCallReturnsEarly(t *testing.T) {
+	v := New(Config{ID: "a"})
+	s, response := v.Session("b"), v.NewResponse(nil)
+	v.Turn(func() {
+		s.Open(AllFeatures)
+		s.importCap(0).Put(&Call{Method: methods[1], Results: response})
+		response.LetBegin()
+	})
+	call := s.Take(nil)[0]
+	s.Receive(&rpc.Message{Kind: rpc.Return, ID: call.ID, Payload: rpc.Payload{
+		Content: earlyContent{}, Caps: []rpc.Descriptor{{Kind: rpc.SenderPromise, ID: 1}},
+	}})
+	if out := s.Take(nil); len(out) != 1 || out[0].Kind != rpc.Finish || !out[0].LetBegin {
+		t.Errorf("the vat sends %+v, want a Finish with LetBegin", out)
+	}
 }

@@ -160,7 +160,8 @@ func (q *question) detach() *Response {
 	response.enter()
 	q.response = nil
 	if response.state != responseClosed {
-		response.question = nil
+		// After an early return, the call may still wait at the peer.
+		response.question, q.mustBegin = nil, q.mustBegin || response.mustBegin && !rpc.IsThirdPartyAnswer(q.id)
 		q.release()
 	}
 	return response
