@@ -30,17 +30,16 @@ func (f *faultRun) reachForwarded() {
 	const before = 3 // two bootstraps and capBla
 	switch f.phase {
 	case "awaited":
-		f.await("alice", "in thirdPartyAnswer", 1)
-		f.await("alice", "in return results", before+1) // bar
-		f.await("bob", "in return results", 3)          // a bootstrap, capBla, creek
+		f.await("alice", "in return results", before+2) // bar, creek
 	case "announced":
-		f.await("carol", "out thirdPartyAnswer", 1)
-		f.await("alice", "in return results", before+1) // creek
+		f.await("carol", "out thirdPartyAnswer", 2)
+		f.await("alice", "in return awaitFromThirdParty", 2)
 	case "kept back":
 		f.await("alice", "in thirdPartyAnswer", 1)
 		f.await("alice", "in return results", before+1) // bar
 	case "picked up":
 		f.fates()
+		f.await("alice", "in return exception", 1) // the marker behind creek
 	}
 }
 
