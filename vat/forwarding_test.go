@@ -175,3 +175,25 @@ func TestCallerOfUnlistedForwarder(t *testing.T) {
 		}
 	}, "alice", "bob")
 }
+
+// TestPipelinedCallTrips counts the one-way trips of a pipelined first call between vats that have sessions.
+func TestPipelinedCallTrips(t *testing.T) {
+	const trip = 20 * time.Millisecond
+	for want, proxies := range map[time.Duration]bool{3: false, 4: true} {
+		inHall(t, func(h *hall) {
+			bob := h.start("bob", func(cfg *vat.Config, _ *transport.Config) { cfg.ProxyCalls = proxies })
+			bob.object.keep(bob.connected("carol").AddRef())
+			h.at("alice").connected("carol")
+			broker := h.at("alice").connected("bob")
+			h.eachLink(func(l *transport.Link) { l.Delay(trip, nil) })
+			defer h.undelay()
+			began := time.Now()
+			kept, release := broker.Kept(h.Context(), nil)
+			defer release()
+			if err := note(h.Context(), kept.Probe(), 1); err != nil || time.Since(began) != want*trip {
+				h.Errorf("with ProxyCalls %v, the call took %v, want %v: %v", proxies, time.Since(began), want*trip, err)
+			}
+			time.Sleep(time.Second)
+		}, "alice", "carol")
+	}
+}

@@ -78,6 +78,7 @@ func playHandoff(t *testing.T, programs map[string]string, isRecipientOld bool) 
 		do("call", "<nil>")
 	}
 	do("await pickups", "<nil>")
+	do("pipeline", "<nil>")
 	do("watch", "<nil>")
 	require(t, bob.cmd.Process.Kill())
 	do("call", "<nil>")

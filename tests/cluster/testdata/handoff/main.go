@@ -68,6 +68,16 @@ func (a *alice) do(ctx context.Context, command string) (err error) {
 			a.held = append(a.held, must(answer.Struct()).By().AddRef())
 			release()
 		}
+	case "pipeline":
+		bob := files.File(a.vat.Bootstrap(ctx, "plain:bob", os.Args[2]))
+		for range references {
+			answer, release := bob.Replace(ctx, nil)
+			completed, releaseCompleted := answer.By().Complete(ctx, nil)
+			_, failure := completed.Struct()
+			err = errors.Join(err, failure)
+			releaseCompleted()
+			release()
+		}
 	case "await pickups":
 		for a.vat.Handoffs().Accepted < references {
 			time.Sleep(time.Millisecond)
