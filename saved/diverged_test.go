@@ -6,6 +6,7 @@ import (
 	"errors"
 	"iter"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -134,4 +135,51 @@ func TestReleasedCursor(t *testing.T) {
 	if succeed(t, err); again != ofOne {
 		t.Errorf("Latest() = %q without stamps in the bounds, want %q as before", again, ofOne)
 	}
+}
+
+// A lateDatabase applies a write to a feed at once, but returns from it only after somebody has read an event that it
+// has removed.
+type lateDatabase struct {
+	Database
+	read    <-chan struct{}
+	hasRead func()
+}
+
+func (d *lateDatabase) Get(ctx context.Context, key string) ([]byte, error) {
+	value, err := d.Database.Get(ctx, key)
+	if isEventKey(key) && len(value) == 0 {
+		d.hasRead()
+	}
+	return value, err
+}
+
+func isEventKey(key string) bool { return strings.Contains(key, "froom/") }
+
+func (d *lateDatabase) Set(ctx context.Context, entries ...Entry) error {
+	err := d.Database.Set(ctx, entries...)
+	if slices.ContainsFunc(entries, func(e Entry) bool { return isEventKey(e.Key) }) {
+		<-d.read
+	}
+	return err
+}
+
+// TestCursorDuringTrim follows from a discarded event's place while the database has removed the event that is there
+// now, and the node doesn't know that yet.
+func TestCursorDuringTrim(t *testing.T) {
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	node, path := start(t, configure(t, "one")), t.TempDir()+"/objects.db"
+	service, _ := serveFile(t, node, t.TempDir()+"/objects.db", ServeOptions{})
+	shout(t, node, "a", "lost")
+	cursor := wantWords(t, FollowKey(ctx, node, "room", "a", ""), "a:lost")
+	succeed(t, service.Close())
+	service, _ = serveFile(t, node, path, ServeOptions{})
+	shout(t, node, "a", "one two")
+	succeed(t, service.Close())
+
+	waiting, hasRead := context.WithCancel(ctx)
+	db := &lateDatabase{open(t, path), waiting.Done(), hasRead}
+	serveLoud(t, node, ServeOptions{Shared: &home.SoleOwner{Database: db}, Idle: time.Millisecond, EventCount: 1})
+	awaitEvents(t, db, 1)
+	wantDiverged(t, FollowKey(ctx, node, "room", "a", cursor))
 }

@@ -49,6 +49,9 @@ func (f *feed) Read(ctx context.Context, key string, from storeapi.Position) (st
 	if err != nil {
 		return part, exception.Unread("the feed", err)
 	}
+	if stamp == 0 && start > onDisk.Removed && f.isTrimmedBeyond(onDisk.Removed) {
+		return f.Read(ctx, key, from) // The stamp is now in the bounds, or the follower has missed events.
+	}
 	if start == from.After && from.Stamp != 0 && stamp != 0 && stamp != from.Stamp {
 		return part, f.diverged(ctx, "the feed has another event in its place")
 	}
@@ -76,6 +79,19 @@ func (f *feed) Read(ctx context.Context, key string, from storeapi.Position) (st
 		part.After, part.AfterStamp, part.Last, part.LastStamp = onDisk.Last, onDisk.LastStamp, onDisk.Last, onDisk.LastStamp
 	}
 	return part, nil
+}
+
+// isTrimmedBeyond reports whether Trim may have removed events after a number. It waits for pending writes, because the
+// database can show a removal before the write has returned.
+func (f *feed) isTrimmedBeyond(removed int64) bool {
+	f.writing.Lock()
+	latest, planned := f.latest, f.planned
+	f.writing.Unlock()
+	if planned.Removed <= removed {
+		return false
+	}
+	_ = latest.Wait() // After an error, look reads the bounds again.
+	return true
 }
 
 // diverged returns the error for a position that the feed doesn't have. If the slot has moved, its next owner decides.
