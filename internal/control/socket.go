@@ -69,8 +69,11 @@ func Check(folder string) error {
 }
 
 func checkPlace(path string) error {
-	if info, err := os.Lstat(path); err == nil && info.IsDir() {
+	switch info, err := os.Lstat(path); {
+	case err == nil && info.IsDir():
 		return fmt.Errorf("control socket: %s is a folder: remove it", path)
+	case err == nil && info.Mode().IsRegular() && info.Size() > 0:
+		return fmt.Errorf("control socket: %s is a file that no node wrote: move it away", path)
 	}
 	return nil
 }

@@ -41,3 +41,17 @@ func TestCloseTwice(t *testing.T) {
 		<-other
 	}
 }
+
+func TestForeignFile(t *testing.T) {
+	folder := t.TempDir()
+	path := filepath.Join(folder, socketName)
+	if err := os.WriteFile(path, []byte("precious"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if l, err := Listen(folder, nil); err == nil {
+		l.Close()
+	}
+	if text, err := os.ReadFile(path); string(text) != "precious" {
+		t.Errorf("after Listen, the file has %q, %v", text, err)
+	}
+}

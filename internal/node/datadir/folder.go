@@ -57,6 +57,9 @@ func Open(path string, isLoose bool) (*Folder, error) {
 	if err := setting.CheckModes("{Data}", path, isLoose); err != nil {
 		return nil, err
 	}
+	if err := checkForeign(path); err != nil {
+		return nil, err
+	}
 	lock, err := openLock(path, os.O_CREATE)
 	if err != nil {
 		return nil, err
@@ -144,6 +147,9 @@ func Check(path string, isLoose bool) (f *Folder, isRunning bool, err error) {
 		}
 	}
 	if _, err := transport.LastEpoch(filepath.Join(path, epochName)); err != nil {
+		return nil, false, err
+	}
+	if err := checkForeign(path); err != nil {
 		return nil, false, err
 	}
 	lock, err := openLock(path, 0)

@@ -2,6 +2,7 @@ package datadir
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"path/filepath"
 
@@ -19,5 +20,9 @@ func (f *Folder) Owners() ([]byte, error) {
 
 // SaveOwners saves the table of package owners.
 func (f *Folder) SaveOwners(text []byte) error {
-	return osutil.ReplaceFile(filepath.Join(f.path, ownersName), text)
+	path := filepath.Join(f.path, ownersName)
+	if isForeign(f.path, ownersName) { // Earlier versions didn't use the name.
+		return fmt.Errorf("%s is damaged or not a node's file: move it away, and restart the node", path)
+	}
+	return osutil.ReplaceFile(path, text)
 }
