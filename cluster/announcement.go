@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
+	"github.com/vatwork/vatwork/internal/revision"
 	"github.com/vatwork/vatwork/transport"
 )
 
@@ -33,6 +34,8 @@ type announcement struct {
 	seq       uint64
 	started   uint64 // seq of the first announcement of the same process; 0 in that one
 	signature []byte
+
+	revision revision.Number // not signed, because earlier versions would reject the signature
 }
 
 // statement returns the bytes that the signature covers.

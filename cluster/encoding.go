@@ -10,6 +10,7 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
+	"github.com/vatwork/vatwork/internal/revision"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/transport/vatnet"
 )
@@ -17,7 +18,7 @@ import (
 // The sizes of the structs in internal/wire/gossip.capnp. They and the offsets below are those that "capnp compile -ocapnp" prints.
 var (
 	vatIDSize        = capnp.ObjectSize{DataSize: 8, PointerCount: 1}
-	announcementSize = capnp.ObjectSize{DataSize: 16, PointerCount: 3}
+	announcementSize = capnp.ObjectSize{DataSize: 24, PointerCount: 3}
 	decisionSize     = capnp.ObjectSize{DataSize: 16, PointerCount: 4}
 	copySize         = capnp.ObjectSize{PointerCount: 3}
 	goodbyeSize      = capnp.ObjectSize{DataSize: 8, PointerCount: 2}
@@ -26,7 +27,14 @@ var (
 
 // encode returns the metadata of a member. The name and the gossip address are not in there.
 func (a *announcement) encode() []byte {
-	root := newRoot(announcementSize)
+	size := announcementSize
+	if a.revision == 0 {
+		size.DataSize -= 8
+	}
+	root := newRoot(size)
+	if a.revision != 0 {
+		root.SetUint8(16, uint8(a.revision))
+	}
 	setVatIDs(root, a.id)
 	if len(a.addresses) > 0 {
 		list, err := capnp.NewTextList(root.Segment(), int32(len(a.addresses)))
@@ -55,6 +63,7 @@ func decodeAnnouncement(name string, gossip netip.AddrPort, meta []byte) (*annou
 	var r reader
 	root := r.root(meta, 16*maxMetadataBytes)
 	a := &announcement{name: name, gossip: gossip, id: r.vatID(root, 0), signature: r.signature(root, 2), seq: root.Uint64(0), started: root.Uint64(8)}
+	a.revision = revision.Number(root.Uint8(16))
 	list := capnp.TextList(r.list(root, 1, maxAddresses, "addresses"))
 	for i := range list.Len() {
 		address, err := list.At(i)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/vatwork/vatwork/internal/once"
 	"github.com/vatwork/vatwork/internal/osutil"
+	"github.com/vatwork/vatwork/internal/revision"
 )
 
 // Start creates a node and joins the cluster. When it returns, the node knows every member that the contacted members
@@ -78,8 +79,11 @@ func prepare(cfg Config) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	self := &announcement{name: cfg.Name, gossip: at, id: cfg.ID, addresses: cfg.Addresses, seq: cfg.Seq}
+	self := &announcement{name: cfg.Name, gossip: at, id: cfg.ID, addresses: cfg.Addresses, seq: cfg.Seq, revision: revision.Current}
 	self.signature = cfg.sign(self.statement())
+	if len(self.encode()) > maxMetadataBytes { // Addresses that earlier versions accepted must still fit.
+		self.revision = 0
+	}
 	n := newNode(&cfg, self, now)
 	n.warnings = warnings
 	n.socket = newSocket(n.closing, sockets, len(cfg.Keys) > 0, cfg.Logger)

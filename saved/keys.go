@@ -18,6 +18,7 @@ import (
 	"github.com/vatwork/vatwork/internal/capability/idempotency"
 	"github.com/vatwork/vatwork/internal/machine"
 	"github.com/vatwork/vatwork/internal/once"
+	"github.com/vatwork/vatwork/internal/revision"
 	"github.com/vatwork/vatwork/saved/archive"
 	"github.com/vatwork/vatwork/saved/database"
 	"github.com/vatwork/vatwork/saved/internal/activation"
@@ -194,8 +195,9 @@ func (s *Service) config(o ServeOptions) keyed.Config {
 		Find: func(ctx context.Context, id string) (storeapi.Host, error) {
 			return vatwork.Lookup[storeapi.Host](ctx, s.node, storeapi.HostName(id))
 		},
-		IsMember: func(id transport.VatID) bool { return member.NameOf(id) != "" },
-		IsCutOff: member.IsAlone,
+		IsMember:     func(id transport.VatID) bool { return member.NameOf(id) != "" },
+		IsCutOff:     member.IsAlone,
+		AllowsStamps: func() bool { return revision.Lowest(member) >= revision.Stamps },
 		Failed: func() (all []string) {
 			for _, m := range member.Members() {
 				if m.State == cluster.Failed || m.State == cluster.Expelled {

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -111,58 +112,41 @@ func TestFollowDuringUpdate(t *testing.T) {
 	})
 }
 
-// A stamplessHost is the service of a version whose cursors have no stamps.
-type stamplessHost struct{ storeapi.HostServer }
+// A mixedHost is the service in a cluster that may have a member of a version without stamps.
+type mixedHost struct {
+	storeapi.HostServer
+	hasOldMember *atomic.Bool
+}
 
-func (h stamplessHost) Events(ctx context.Context, kind, key string, from []storeapi.Position) ([]storeapi.Part, error) {
-	for i, p := range from {
-		from[i] = storeapi.Position{Slot: p.Slot, After: p.After}
-	}
+func (h mixedHost) Events(ctx context.Context, kind, key string, from []storeapi.Position) ([]storeapi.Part, error) {
 	parts, err := h.HostServer.Events(ctx, kind, key, from)
-	for i, p := range parts {
-		parts[i] = storeapi.Part{Slot: p.Slot, After: p.After, Last: p.Last, Events: p.Events}
+	for i := range parts {
+		parts[i].AllowsStamps = parts[i].AllowsStamps && !h.hasOldMember.Load()
 	}
 	return parts, err
 }
 
-// TestCursorsDuringUpdate expects cursors that an old node accepts as long as it has slots, wherever the followed object
-// is. Afterwards the same followers get cursors with stamps.
+// TestCursorsDuringUpdate follows a feed through an upgrade, a rollback and another upgrade. Cursors have stamps exactly
+// while no member is old.
 func TestCursorsDuringUpdate(t *testing.T) {
 	runSim(t, 1, func(t *testing.T, s *sim) {
-		s.wrapHost = func(h storeapi.HostServer) storeapi.HostServer { return stamplessHost{h} }
-		s.join()
-		s.wrapHost = nil
+		hasOldMember := new(atomic.Bool)
+		s.wrapHost = func(h storeapi.HostServer) storeapi.HostServer { return mixedHost{h, hasOldMember} }
 		s.join()
 		s.awaitEven()
-		feeds := map[string]func() (saved.Event, error, bool){}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		defer cancel()
-		var stops []func()
-		for _, key := range tallyKeys {
-			next, stop := iter.Pull2(s.guide.Follow(ctx, "tally", key, ""))
-			feeds[key], stops = next, append(stops, stop)
-		}
-		wantStamps := func(want bool) {
-			for key, next := range feeds {
-				if err := s.addLine(key, fmt.Sprint(key, want)); err != nil {
-					t.Error(err)
-				}
-				if event, err, _ := next(); err != nil || strings.Contains(event.Cursor, ".") != want {
-					t.Errorf("the cursor of %q is %q, %v, want stamps: %v", key, event.Cursor, err, want)
-				}
+		next, stop := iter.Pull2(s.guide.Follow(ctx, "tally", "", ""))
+		for i, isOld := range []bool{true, false, true, false} {
+			hasOldMember.Store(isOld)
+			if err := s.addLine(tallyKeys[0], fmt.Sprint("line ", i)); err != nil {
+				t.Error(err)
+			}
+			if event, err, _ := next(); err != nil || strings.Contains(event.Cursor, ".") == isOld {
+				t.Errorf("cursor %d is %q, %v, want stamps: %v", i, event.Cursor, err, !isOld)
 			}
 		}
-		wantStamps(false)
-		s.mu.Lock()
-		old := s.nodes[0]
-		s.nodes = s.nodes[1:]
-		s.mu.Unlock()
-		old.stop()
-		time.Sleep(time.Minute)
-		wantStamps(true)
-		for _, stop := range stops {
-			stop()
-		}
+		stop()
 		s.end()
 	})
 }

@@ -30,16 +30,21 @@ const keysRelease = "7a80b8e"
 
 // buildOldRooms returns the path of examples/rooms, as a release has it.
 func buildOldRooms(t *testing.T, release string) string {
+	return buildOld(t, release, "./examples/rooms")
+}
+
+// buildOld builds a package or Go file within the module of a release, and returns the program's path.
+func buildOld(t *testing.T, release, source string) string {
 	folder := t.TempDir()
 	if out, err := exec.Command("git", "-C", "../..", "archive", "-o", folder+"/release.tar", release).CombinedOutput(); err != nil {
 		t.Skipf("the release is not in this clone: %v: %s", err, out)
 	}
-	build := exec.Command("sh", "-c", "tar -xf release.tar && GOWORK=off go build -trimpath -o rooms ./examples/rooms")
+	build := exec.Command("sh", "-c", "tar -xf release.tar && GOWORK=off go build -trimpath -o program \"$0\"", source)
 	build.Dir = folder
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	return filepath.Join(folder, "rooms")
+	return filepath.Join(folder, "program")
 }
 
 // A newRoom keeps its lines like a room of examples/rooms. It also emits them, and sets a reminder with a name.

@@ -40,6 +40,10 @@ struct Announcement {
   started @4 :UInt64;
   # 0 in the first announcement of a run, later the seq of that first one. A vat announces itself again when it
   # meets a copy of itself, that is, another process with the same key. The copy with the smaller number stays.
+
+  revision @5 :UInt8;
+  # The data formats that the vat understands: from 1 on, feed cursors with stamps. Members produce only formats that
+  # all of them understand. The signature doesn't cover it, because earlier versions would then reject the announcement.
 }
 
 struct Expulsion {

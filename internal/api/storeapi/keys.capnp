@@ -77,8 +77,8 @@ struct Part {
   afterStamp @4 :UInt32;
   lastStamp @5 :UInt32;
   # The stamps of the events after and last, or 0 if they are unknown.
-  checksStamps @6 :Bool;
-  # False if the node is of a version without stamps, which also rejects cursors that contain them.
+  allowsStamps @6 :Bool;
+  # Whether cursors may contain stamps. False while any member of the cluster is of a version that rejects such cursors.
 }
 
 struct Event {

@@ -336,8 +336,8 @@ type Part struct {
 	AfterStamp uint32
 	// The stamps of the events after and last, or 0 if they are unknown.
 	LastStamp uint32
-	// False if the node is of a version without stamps, which also rejects cursors that contain them.
-	ChecksStamps bool
+	// Whether cursors may contain stamps. False while any member of the cluster is of a version that rejects such cursors.
+	AllowsStamps bool
 }
 
 func (*Part) CapnpSize() capnp.ObjectSize { return capnp.ObjectSize{DataSize: 32, PointerCount: 1} }
@@ -349,7 +349,7 @@ func (x *Part) ReadCapnp(r ref.Reader) {
 	x.Events = ref.Structs[Event](r, 0)
 	x.AfterStamp = r.Uint32(4)
 	x.LastStamp = r.Uint32(24)
-	x.ChecksStamps = r.Bool(16)
+	x.AllowsStamps = r.Bool(16)
 }
 
 func (x *Part) WriteCapnp(w ref.Writer) {
@@ -359,7 +359,7 @@ func (x *Part) WriteCapnp(w ref.Writer) {
 	ref.SetStructs(w, 0, x.Events)
 	w.SetUint32(4, x.AfterStamp)
 	w.SetUint32(24, x.LastStamp)
-	w.SetBool(16, x.ChecksStamps)
+	w.SetBool(16, x.AllowsStamps)
 }
 
 // Also an entry on disk.

@@ -31,7 +31,7 @@ const partBytes = 256 << 10
 
 // Read returns the next events after a position: see storeapi.Part. Unless key is "", it leaves out those of other objects.
 func (f *feed) Read(ctx context.Context, key string, from storeapi.Position) (storeapi.Part, error) {
-	part := storeapi.Part{Slot: from.Slot, After: from.After, Last: from.After, ChecksStamps: true}
+	part := storeapi.Part{Slot: from.Slot, After: from.After, Last: from.After}
 	onDisk, recent, err := f.look(ctx)
 	switch {
 	case storage.IsDamaged(err): // Another attempt would not help.

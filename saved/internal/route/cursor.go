@@ -1,25 +1,16 @@
 package route
 
 import (
-	"context"
 	"encoding/base64"
 	"encoding/binary"
 	"fmt"
 	"hash/crc32"
-	"slices"
 	"strings"
-	"sync"
-	"sync/atomic"
-	"time"
-
-	"capnproto.org/go/capnp/v3/exc"
-
-	"github.com/vatwork/vatwork/internal/api/storeapi"
 )
 
 // A cursor is NUMBERS or NUMBERS.STAMPS, both in base64. NUMBERS is a checksum of the kind and the key, and then the last
 // number of each slot as a varint. STAMPS has three bytes for each number other than 0. Versions without stamps accept
-// only NUMBERS.
+// only NUMBERS, and only in its shortest encoding, so no form of it can carry the stamps.
 //
 // The documented limit of 3,100 characters holds for up to 2^42 events in each slot.
 
@@ -63,37 +54,5 @@ func (f *follower) parse(cursor string) error {
 func (f *follower) moveTo(slot uint16, number int64, stamp uint32) {
 	if number != f.after[slot] || stamp != 0 {
 		f.after[slot], f.stamps[slot] = number, stamp
-	}
-}
-
-const (
-	versionTimeout  = time.Second      // how long chooseFormat waits for a node
-	versionInterval = 10 * time.Second // how often it asks again while there are old nodes
-)
-
-// chooseFormat turns on stamps in cursors, unless a node of an earlier version has slots: during a rolling upgrade, the
-// consumer may resume on that node, which would reject them. A node that doesn't answer doesn't count.
-func (f *follower) chooseFormat(ctx context.Context) {
-	if f.showsStamps || time.Since(f.sawOldNode) < versionInterval {
-		return
-	}
-	ctx, cancel := context.WithTimeout(ctx, versionTimeout)
-	defer cancel()
-	var asking sync.WaitGroup
-	var hasOld atomic.Bool
-	for slot, node := range f.owners.slots {
-		if node == "" || slices.Index(f.owners.slots, node) < slot {
-			continue
-		}
-		asking.Go(func() {
-			parts, err := f.events(ctx, node, []storeapi.Position{{Slot: uint16(slot), After: -1}})
-			if exc.IsType(err, exc.Unimplemented) || len(parts) > 0 && !parts[0].ChecksStamps {
-				hasOld.Store(true)
-			}
-		})
-	}
-	asking.Wait()
-	if f.showsStamps = !hasOld.Load(); !f.showsStamps {
-		f.sawOldNode = time.Now()
 	}
 }

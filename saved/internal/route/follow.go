@@ -39,8 +39,7 @@ type follower struct {
 	replies chan reply
 	heard   [storeapi.Slots]time.Time // when a node last answered for each
 
-	showsStamps bool      // in cursors: see chooseFormat
-	sawOldNode  time.Time // when chooseFormat last decided against that
+	showsStamps bool // in cursors; the latest Part decides, because the consumer may resume on any member
 }
 
 // A reply is the outcome of a question.
@@ -77,9 +76,7 @@ func (k *Kind) Follow(ctx context.Context, key, cursor string) iter.Seq2[Event, 
 		}
 		for err == nil {
 			var parts []storeapi.Part
-			if parts, err = f.next(ctx, f.slots); len(parts) > 0 {
-				f.chooseFormat(ctx)
-			}
+			parts, err = f.next(ctx, f.slots)
 			for _, p := range parts {
 				missed := p.After - f.after[p.Slot]
 				if f.moveTo(p.Slot, p.After, p.AfterStamp); missed > 0 && p.After > old[p.Slot].After {
@@ -116,7 +113,6 @@ func (k *Kind) Latest(ctx context.Context, key string) (cursor string, err error
 	for _, slot := range f.slots {
 		f.moveTo(uint16(slot), last[slot].After, last[slot].Stamp)
 	}
-	f.chooseFormat(ctx)
 	return f.cursor(), nil
 }
 
@@ -172,6 +168,7 @@ func (f *follower) take(r reply) ([]storeapi.Part, error) {
 		if f.asked[int(p.Slot)] != r.node {
 			return nil, fmt.Errorf("saved: a node has sent events of the slot %d, which it was not asked for", p.Slot)
 		}
+		f.showsStamps = p.AllowsStamps
 	}
 	if final, isFinal := errors.AsType[*follow.Final](r.err); isFinal {
 		return nil, final.Err
