@@ -112,5 +112,7 @@ func TestTwoHomes(t *testing.T) {
 			}
 		}
 	}
-	wantRefused(t, nodes.Start("one"), `two nodes have objects of the kind "reporter"`, archives)
+	one := nodes.Start("one")
+	wantRefused(t, one, `two nodes have objects of the kind "reporter"`, archives)
+	wantRefused(t, one, `run "vatnode saved forget-owner reporter" on a running member`, archives)
 }

@@ -270,13 +270,15 @@ func (f *File) Watch(ctx context.Context, kind string, leave func()) {
 	}
 }
 
-const remedyTwoHomes = "Both files stay as they are. To use the objects of this node, stop the other one, and run \"vatnode saved forget-owner\". " +
-	"To read them, start this node with another Config.Cluster"
+func remedyTwoHomes(kind string) string {
+	return "Both files stay as they are. To use the objects of this node, stop the other one, and run " + forgetCommand(kind) +
+		". To read them, start this node with another Config.Cluster"
+}
 
 // logOther says that another node has published the name of a kind before.
 func (f *File) logOther(ctx context.Context, kind string, other transport.VatID) {
 	f.log.Error("another node serves objects by key from its own file, too, so this one stops doing so", "kind", kind, "node", f.node.Member().NameOf(other),
-		"id", other, "kinds with objects in the file of this node", f.usedKinds(ctx), "remedy", remedyTwoHomes)
+		"id", other, "kinds with objects in the file of this node", f.usedKinds(ctx), "remedy", remedyTwoHomes(kind))
 }
 
 // errIfTwo returns an error if the home of a kind is here, and another node has published its name.
@@ -290,5 +292,5 @@ func (f *File) errIfTwo(ctx context.Context, kind string) error {
 		return errors.Join(errOwner(kind, f.node.Member().NameOf(other), string(other)), f.setHome(ctx, kind, home{ownedBy, []string{string(other)}}))
 	}
 	return fmt.Errorf("saved: two nodes have objects of the kind %q in their files: this one, and %s (%s), whose objects are in use. %s",
-		kind, f.node.Member().NameOf(other), other, remedyTwoHomes)
+		kind, f.node.Member().NameOf(other), other, remedyTwoHomes(kind))
 }
