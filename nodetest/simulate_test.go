@@ -308,3 +308,20 @@ func TestForgottenReferenceIsReleased(t *testing.T) {
 		}
 	})
 }
+
+// The directory of a local client whose node is down belongs to no vat. Using it leaves nothing behind in the bubble.
+func TestLocalClientOutlivesNode(t *testing.T) {
+	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
+		sim.Deploy("a", publishName)
+		client, err := vatwork.Dial(t.Context(), vatwork.ClientConfig{Data: sim.Node("a").Data()})
+		check(t, err)
+		defer client.Close()
+		check(t, sim.Node("a").Close())
+		time.Sleep(time.Second)
+		if _, err := vatwork.Lookup[greeting.Greeter](t.Context(), client, "a"); !exc.IsType(err, exc.Disconnected) {
+			t.Errorf("Lookup() while the node is down = %v, want disconnected", err)
+		}
+		sim.Restart("a")
+		check(t, greet(client, "a", time.Minute))
+	})
+}

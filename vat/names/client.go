@@ -3,13 +3,10 @@ package names
 import (
 	"context"
 	"iter"
-	"sync"
 
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/internal/api/directoryapi"
-	"github.com/vatwork/vatwork/transport"
-	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/gocapnp"
 	"github.com/vatwork/vatwork/vat/names/namesapi"
@@ -64,26 +61,11 @@ func Lookup[C ref.Kind](ctx context.Context, directory Directory, name string) (
 func callable(directory Directory) (directoryapi.Directory, *engine.Engine) {
 	c := capnp.Client(directory).AddRef()
 	e := gocapnp.EngineOf(c)
-	if e == nil && c.IsValid() {
-		promise, resolver := vat.NewPromise[capnp.Client](outside())
-		resolver.Fulfill(c)
-		c, e = promise, gocapnp.EngineOf(promise)
+	if e == nil && c.IsValid() { // an error, or a directory from a connection of go-capnp
+		e = gocapnp.NewAlone().Engine
 	}
 	return engine.ClientAs[directoryapi.Directory](e, c), e
 }
-
-// outside returns a vat for directories that belong to none, such as those from a connection of go-capnp.
-var outside = sync.OnceValue(func() *vat.Vat {
-	network, err := transport.NewMemory().Vat("outside", transport.Config{})
-	if err != nil {
-		panic(err) // The name is valid.
-	}
-	v, err := vat.New(vat.Config{Network: network})
-	if err != nil {
-		panic(err) // The defaults are valid.
-	}
-	return v
-})
 
 // Describe returns the entry for a name. Its state is Absent if there is no such name.
 func Describe(ctx context.Context, directory Directory, name string) (Record, error) {

@@ -21,14 +21,7 @@ import (
 
 func TestMain(m *testing.M) {
 	slog.SetDefault(slog.New(slog.NewTextHandler(io.Discard, nil)))
-	goleak.VerifyTestMain(tests{m})
-}
-
-type tests struct{ *testing.M }
-
-func (t tests) Run() int {
-	defer outside().Close()
-	return t.M.Run()
+	goleak.VerifyTestMain(m)
 }
 
 // patience bounds waits for events. Only a test that hangs reaches it.

@@ -38,5 +38,12 @@ func New(cfg Config) *Adapter {
 	return a
 }
 
+// NewAlone is like engine.NewAlone, for calls on clients that belong to no vat.
+func NewAlone() *Adapter {
+	a := &Adapter{Engine: engine.NewAlone(), promises: map[*Promise]bool{}}
+	a.Clients = a
+	return a
+}
+
 // Close ends the contexts of all methods that still run, and breaks the promises that nobody has resolved.
 func (a *Adapter) Close() { a.Engine.Close(a.endPromises) }
