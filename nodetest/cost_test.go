@@ -1,3 +1,5 @@
+//go:build unix
+
 package nodetest_test
 
 import (
@@ -5,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -14,23 +17,14 @@ import (
 	"github.com/vatwork/vatwork/saved"
 )
 
-// TestCost is the benchmark of docs/performance.md. It is a test, because synctest can't run in a benchmark.
+// TestCost is the benchmark of docs/performance.md, in CPU time. It is a test, because synctest can't run in a benchmark.
 func TestCost(t *testing.T) {
 	longtests.Only(t)
-	asked, realTime := make(chan struct{}), make(chan time.Time)
-	defer close(asked)
-	go func() {
-		for range asked {
-			realTime <- time.Now()
-		}
-	}()
 	costs := map[string][]time.Duration{}
 	measure := func(name string, f func()) {
-		asked <- struct{}{}
-		began := <-realTime
+		before := cpuTime()
 		f()
-		asked <- struct{}{}
-		costs[name] = append(costs[name], (<-realTime).Sub(began))
+		costs[name] = append(costs[name], cpuTime()-before)
 	}
 	nodes := []string{"a", "b", "c"}
 	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
@@ -54,4 +48,10 @@ func TestCost(t *testing.T) {
 		slices.Sort(all)
 		t.Logf("%s: median %v, from %v to %v", name, all[len(all)/2], all[0], all[len(all)-1])
 	}
+}
+
+func cpuTime() time.Duration {
+	var used syscall.Rusage
+	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &used) // fails only for invalid arguments
+	return time.Duration(used.Utime.Nano() + used.Stime.Nano())
 }

@@ -131,6 +131,9 @@ func (c *Cluster) start(name string, set []func(*vatwork.Config)) (_ *process, e
 		<-p.node.Vat().Done()
 		p.cancel()
 		takeClock()
+		if c.sim != nil && !p.machine.HasCrashed() {
+			_ = p.node.Close() // as Node.Run does if an actor's failure has closed the vat
+		}
 	}()
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -325,3 +325,13 @@ func TestLocalClientOutlivesNode(t *testing.T) {
 		check(t, greet(client, "a", time.Minute))
 	})
 }
+
+// A node whose vat has failed stops like a real program, and frees its address.
+func TestFailedNodeStops(t *testing.T) {
+	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
+		sim.Deploy("a", publishName)
+		check(t, sim.Node("a").Vat().Close())
+		time.Sleep(time.Minute)
+		check(t, publishName(t.Context(), sim.Start("a")))
+	})
+}

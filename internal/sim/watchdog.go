@@ -78,6 +78,7 @@ func (d *watchdog) start(w *World) (stop func()) {
 // A wait is where the test's goroutine was in the latest samples.
 type wait struct {
 	place string
+	notes uint64 // While faults are being injected, the test is making progress.
 	since time.Time
 }
 
@@ -87,8 +88,8 @@ func (w *wait) sample(in *inside) (problem string) {
 	switch {
 	case i < 0 || all[i].isSleeping() || all[i].isActive():
 		w.place = ""
-	case all[i].frames != w.place:
-		w.place, w.since = all[i].frames, time.Now()
+	case all[i].frames != w.place || in.world.notes.Load() != w.notes:
+		*w = wait{all[i].frames, in.world.notes.Load(), time.Now()}
 	case time.Since(w.since) >= maxWait:
 		return fmt.Sprintf("the test has been waiting for over %v of virtual time. If that is intended, pass the time with time.Sleep:\n\n%s",
 			maxWait, describe(all[i:i+1]))

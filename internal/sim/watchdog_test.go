@@ -60,6 +60,12 @@ func TestWatchdog(t *testing.T) {
 	}
 }
 
-func TestLongSleepIsNoHang(t *testing.T) {
-	Run(t, 1, func(*testing.T, *World) { time.Sleep(3 * maxWait) })
+func TestLongRunIsNoHang(t *testing.T) {
+	Run(t, 1, func(_ *testing.T, w *World) {
+		time.Sleep(3 * maxWait)
+		for range 6 {
+			<-time.After(maxWait / 2)
+			w.Notef("a fault")
+		}
+	})
 }

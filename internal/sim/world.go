@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/vatwork/vatwork/internal/machine"
@@ -21,6 +22,7 @@ type World struct {
 	Seed    uint64
 	Network *simnet.Network
 	began   time.Time
+	notes   atomic.Uint64 // calls of Notef
 
 	addresses sync.Map // of plain vats, by ID
 
@@ -43,7 +45,10 @@ func (w *World) Boot(host string) (*simnet.Process, *machine.Machine, *slog.Logg
 }
 
 // Notef adds a line to the timeline.
-func (w *World) Notef(format string, args ...any) { w.write("==", fmt.Sprintf(format, args...)) }
+func (w *World) Notef(format string, args ...any) {
+	w.notes.Add(1)
+	w.write("==", fmt.Sprintf(format, args...))
+}
 
 func (w *World) write(source, line string) {
 	w.mu.Lock()
