@@ -28,26 +28,55 @@ func TestEveryOrder(t *testing.T) {
 		for _, fault := range faultsToTry(p.quick, p.long) {
 			t.Run(p.name+"/"+fault, func(t *testing.T) {
 				t.Parallel()
-				checkOrders(t, newSearch(p, fault))
+				checkOrders(t, p, fault)
 			})
 		}
 	}
 }
 
-func checkOrders(t *testing.T, s *search) {
-	hasFault := false
-	s.onEnd = func(w worldState) { hasFault = hasFault || w.fault != noFault }
-	orders, err := s.run()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if hasFault != (s.faults != noFault) {
+func checkOrders(t *testing.T, p plan, fault string) {
+	s := newSearch(p, fault)
+	orders, ends := explore(t, s)
+	t.Logf("%s: %.2g orders, %d states, %d states of single vats", t.Name(), orders, len(s.orders), len(s.locals))
+	if !slices.ContainsFunc(slices.Collect(maps.Keys(ends)), func(e end) bool { return e.fault == s.faults }) {
 		t.Error("the fault never happens")
 	}
 	if err := s.checkMerges(); err != nil {
 		t.Error(err)
 	}
-	t.Logf("%s: %.2g orders, %d states, %d states of single vats", t.Name(), orders, len(s.orders), len(s.locals))
+	if *allOrders && len(s.orders) < 30000 {
+		all := newSearch(p, fault)
+		all.commute = false
+		if _, want := explore(t, all); !maps.Equal(ends, want) || len(s.locals) != len(all.locals) {
+			t.Errorf("all interleavings reach %d ends and %d states of single vats, not %d and %d", len(want), len(all.locals), len(ends), len(s.locals))
+		}
+	}
+}
+
+// An end is a state in which nothing is left to do, in a form that several searches can compare.
+type end struct {
+	vats  [maxVats]fingerprint
+	fault faults
+}
+
+// explore runs s, and returns the number of its orders and their ends.
+func explore(t *testing.T, s *search) (orders float64, ends map[end]bool) {
+	ends = map[end]bool{}
+	also := s.onEnd
+	s.onEnd = func(w worldState) {
+		e := end{fault: w.fault}
+		for i, v := range w.vats[:s.plan.vats] {
+			e.vats[i] = v.print
+		}
+		if ends[e] = true; also != nil {
+			also(w)
+		}
+	}
+	orders, err := s.run()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return orders, ends
 }
 
 // TestReductionsMissNothing compares the search with one that follows every interleaving to its end.
@@ -65,7 +94,6 @@ func TestReductionsMissNothing(t *testing.T) {
 		}
 		full, classes := newSearch(tiny, f), map[class]bool{}
 		full.commute, full.merge = false, false
-		wantEnds := map[[maxVats]fingerprint]bool{}
 		full.onEnd = func(w worldState) {
 			c := class{histories: w.vats}
 			for _, x := range full.path {
@@ -73,31 +101,15 @@ func TestReductionsMissNothing(t *testing.T) {
 					c.kinds = c.kinds<<4 | uint64(k)
 				}
 			}
-			if !classes[c] {
-				classes[c], wantEnds[w.prints()] = true, true
-			}
+			classes[c] = true
 		}
-		interleavings, err := full.run()
-		if err != nil {
-			t.Fatal(err)
-		}
-		s, ends := newSearch(tiny, f), map[[maxVats]fingerprint]bool{}
-		s.onEnd = func(w worldState) { ends[w.prints()] = true }
-		orders, err := s.run()
-		t.Logf("%.0f interleavings, %d orders, %d ends, %d states of single vats", interleavings, len(classes), len(wantEnds), len(full.locals))
-		if err != nil || int(orders) != len(classes) || !maps.Equal(ends, wantEnds) || len(s.locals) != len(full.locals) {
-			t.Errorf("with reductions: %.0f orders, %d ends, %d states of single vats, error %v", orders, len(ends), len(s.locals), err)
+		interleavings, wantEnds := explore(t, full)
+		t.Logf("%s: %.0f interleavings, %d orders, %d ends, %d states of single vats", f, interleavings, len(classes), len(wantEnds), len(full.locals))
+		s := newSearch(tiny, f)
+		if orders, ends := explore(t, s); int(orders) != len(classes) || !maps.Equal(ends, wantEnds) || len(s.locals) != len(full.locals) {
+			t.Errorf("with reductions: %.0f orders, %d ends, %d states of single vats", orders, len(ends), len(s.locals))
 		}
 	}
-}
-
-func (w *worldState) prints() (all [maxVats]fingerprint) {
-	for i, v := range w.vats {
-		if v != nil {
-			all[i] = v.print
-		}
-	}
-	return all
 }
 
 // checkBypass checks that a doesn't need b if only methods keep the world from being idle.
@@ -162,7 +174,7 @@ func (s *search) checkArrivals(w *worldState, v *vatState, calls []string) (name
 			lost = name
 		case at < last:
 			panic(fmt.Sprintf("%s overtakes %s", name, v.arrived[last]))
-		case lost != "":
+		case lost != "" && !hasPair(s.plan.gapsAt, s.cut[0], s.cut[1]):
 			panic(fmt.Sprintf("%s arrives, although %s was lost", name, lost))
 		default:
 			last = at

@@ -1,13 +1,21 @@
 package session
 
-// plans are the worlds of TestEveryOrder. Most faults that a plan doesn't list have too many states.
+// plans are the worlds of TestEveryOrder. A fault that a plan doesn't list has too many states for the long tests.
 var plans = []plan{
 	{
+		// second may be returned early, but not before the Accept that it is pipelined on.
 		name: "handoff", quick: "none", long: "ab bc",
 		knows:   "ab bc",
 		script:  []string{"a: x = b.get(); x.first()", "a: x.second()"},
 		methods: map[string]string{"get": "return c"}, early: "second",
 		arrive: []string{"b: get", "c: first second"},
+	},
+	{
+		name: "handoff by an older vat", quick: "none", long: "ab bc ac",
+		knows: "ab bc", connected: "ac", lacks: map[string]Features{"b": DefaultForwarding},
+		script:  []string{"a: x = b.get(); x.first()", "a: x.second()"},
+		methods: map[string]string{"get": "return c"},
+		arrive:  []string{"b: get", "c: first second"},
 	},
 	{
 		// The exchange of docs/handoff.md.
@@ -16,6 +24,24 @@ var plans = []plan{
 		script:  []string{"a: x = b.foo(); y = x.bar()", "b: resolve p c", "a: y.creek(); x.second()"},
 		methods: map[string]string{"foo": "promise p; return p", "bar": "return c"}, early: "bar",
 		arrive: []string{"b: foo", "c: bar creek", "c: bar second"},
+	},
+	{
+		// rpc.capnp's Tribble 4-way race: b's promise resolves to c's, which resolves to d's object at the same time. If all
+		// four vats have level 3, there are more than 30 million states.
+		name: "Tribble's race with a level 1 caller", long: "none",
+		knows: "ab bc cd", connected: "bd", lacks: map[string]Features{"a": AllFeatures},
+		setup:   []string{"b: promise p; q = c.inner()", "a: x = b.outer()"},
+		script:  []string{"a: x.first()", "a: x.second()", "b: resolve p q", "c: resolve r d"},
+		methods: map[string]string{"outer": "return p", "inner": "promise r; return r"},
+		arrive:  []string{"b: outer", "c: inner", "d: first second"},
+	},
+	{
+		name: "Tribble's race with a level 1 host", long: "none",
+		knows: "ab bc cd", connected: "ac", lacks: map[string]Features{"d": AllFeatures},
+		setup:   []string{"b: promise p; q = c.inner()", "a: x = b.outer()"},
+		script:  []string{"a: x.first()", "a: x.second()", "b: resolve p q", "c: resolve r d"},
+		methods: map[string]string{"outer": "return p", "inner": "promise r; return r"},
+		arrive:  []string{"b: outer", "c: inner", "d: first second"},
 	},
 	{
 		// The caller hosts the second promise, so its Disembargo must not be led to c.
@@ -56,11 +82,47 @@ var plans = []plan{
 		arrive:  []string{"b: foo", "c: bar", "a: back first second"},
 	},
 	{
-		name: "tail call", quick: "none", long: "ab bc crash",
+		// If bc is cut, first can fail while it waits at c, after the marker has let second go there directly.
+		name: "tail call", quick: "none", long: "ab bc crash", gapsAt: "bc",
 		knows: "ab bc", connected: "ac",
 		script:  []string{"a: x = b.foo(); x.first(); drop b", "a: x.second()"},
-		methods: map[string]string{"foo": "tail c.bar()", "bar": "return c"},
+		methods: map[string]string{"foo": "tail c.bar()", "bar": "later; return c"},
 		arrive:  []string{"b: foo", "c: bar first second"},
+	},
+	{
+		name: "tail call that returns the caller", long: "none",
+		knows:   "ab bc ca",
+		script:  []string{"a: x = b.foo(); x.first(); drop b", "a: x.second()"},
+		methods: map[string]string{"foo": "tail c.bar()", "bar": "later; return a"},
+		arrive:  []string{"b: foo", "c: bar", "a: first second"},
+	},
+	{
+		name: "tail call to an older vat", quick: "none",
+		knows: "ab bc", lacks: map[string]Features{"c": DefaultForwarding},
+		script:  []string{"a: x = b.foo(); x.first(); drop b", "a: x.second()"},
+		methods: map[string]string{"foo": "tail c.bar()", "bar": "later; return c"},
+		arrive:  []string{"b: foo", "c: bar first second"},
+	},
+	{
+		name: "tail call to a new peer", quick: "none ab bc ac crash",
+		knows: "ab bc", reconnects: true,
+		script:  []string{"a: b.foo(); drop b"},
+		methods: map[string]string{"foo": "tail c.bar()", "bar": "later; return c"},
+		arrive:  []string{"b: foo", "c: bar"},
+	},
+	{
+		name: "tail call with a reference", long: "none ab bc ac",
+		knows: "ab bc", connected: "ac",
+		script:  []string{"a: b.foo(a); drop b", "c: a.notify()"},
+		methods: map[string]string{"foo": "tail c.watch(a)", "watch": "later; return"},
+		arrive:  []string{"b: foo", "c: watch", "a: notify"},
+	},
+	{
+		name: "forwarded back after the marker", long: "none",
+		knows:   "ab bc ca",
+		script:  []string{"a: x = b.foo(); x.first(); drop b", "a: x.second()"},
+		methods: map[string]string{"foo": "tail c.bar()", "bar": "later; tail a.back()", "back": "return a"},
+		arrive:  []string{"b: foo", "c: bar", "a: back first second"},
 	},
 	{
 		name: "forwarded twice", quick: "none", long: "ab bc cd ac ad crash",
@@ -105,18 +167,26 @@ var plans = []plan{
 		arrive:  []string{"b: get", "c: first"},
 	},
 	{
-		name: "caller can't reach the host", quick: "none", long: "ab bc",
+		name: "caller can't reach the host", long: "none ab bc",
 		knows: "ab bc", apart: "ac",
 		script:  []string{"a: x = b.get(); x.first()", "a: x.second()"},
 		methods: map[string]string{"get": "return c"},
 		arrive:  []string{"b: get", "c: first second"},
 	},
 	{
+		// Cutting ab breaks a rule: a declines the answer to first, which then has to begin, so bar is never canceled.
 		name: "cancellation", quick: "none", long: "bc ac",
 		knows: "ab bc", connected: "ac",
 		script:  []string{"a: x = b.foo(); x.first()", "a: cancel foo; cancel first", "a: drop x"},
 		methods: map[string]string{"foo": "tail c.bar()", "bar": "hang"},
 		arrive:  []string{"b: foo", "c: bar?"},
+	},
+	{
+		name: "cancellation behind two vats", long: "none ab bc cd ac ad",
+		knows: "ab bc cd", connected: "ac",
+		script:  []string{"a: b.foo(); drop b", "a: cancel foo"},
+		methods: map[string]string{"foo": "tail c.bar()", "bar": "tail d.baz()", "baz": "hang"},
+		arrive:  []string{"b: foo", "c: bar?", "d: baz?"},
 	},
 	{
 		// The marker behind first waits for a method that runs as long as somebody needs its results.

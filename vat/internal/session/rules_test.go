@@ -12,42 +12,45 @@ import (
 
 var breakRules = flag.Bool("rules", false, "break each rule of order, and expect random runs and searches to fail")
 
-// rules are lines that keep calls in order or release entries, each with a replacement that breaks
-// it. world is the kind of random world that shows the damage soonest. plan is a small world that shows it in one of its
-// orders, or empty if none does.
+// rules are lines that keep calls in order or release entries, each with a replacement that breaks it. world is the kind
+// of random world that shows the damage soonest. plan is a search of TestEveryOrder that shows it. Either may be empty.
 var rules = []struct {
 	name, file, line, broken string
 	world, plan              string
 }{
 	{"new calls wait for a Disembargo", "../graph/switch.go", "(here Passage) {\n", "(here Passage) {\nr.used = false\n", "hold",
-		"tail call to the caller"},
+		"tail call to the caller/none"},
 	{"new calls wait for the embargo of an Accept", "recipient.go", "	if embargo {\n", "	if false {\n", "hold",
-		"handoff"},
+		"handoff/none"},
 	{"the next reference counts as used", "../graph/switch.go", "ok && r.used {", "ok && false {", "hold",
-		"promise that leads back"},
+		"promise that leads back/none"},
 	{"new calls wait for a probe", "../graph/switch.go", "SwitchToAnswer(next Destination) {\n", "SwitchToAnswer(next Destination) {\nr.used = false\n", "hold",
-		"tail call"},
+		"tail call/none"},
 	{"a promise leads where its Resolve says", "resolve.go", "e.leadTo(session.sendResolve(e))", "session.sendResolve(e).Release()", "hold",
-		"Tribble's race through the caller"},
+		"Tribble's race through the caller/none"},
 	{"an answer leads where its Return says", "answer.go", "entry.leadTo(described[i].Hold())", "", "hold",
-		"Tribble's race in a proxied call"},
+		"Tribble's race in a proxied call/none"},
 	{"a resolved promise is not sent again", "resolve.go", "	e.forgetKey()", "	//", "hold",
 		""},
 	{"no early return before that of an Accept", "kept.go", "answersAccept && !on.returned {\n",
 		"answersAccept && !on.returned {\na.early = early\na.decideEarly(s.vat.NewPromise(nil))\n", "hold",
-		"handoff"},
+		"handoff/none"},
 	{"a Return names no capability of an open question", "capability.go", "at.q != nil && (binds || ", "at.q != nil && (", "hold",
-		"answers that name each other"},
+		"answers that name each other/none"},
 	{"two paths to one capability count as used together", "return.go", "if part.ref.IsUsed() {", "if false {", "hold",
-		"two paths to one object"},
+		"two paths to one object/none"},
 	{"a call is canceled with its last capability", "../graph/reference.go", "		r.owner.Unused()\n", "", "methods",
-		"cancellation"},
+		"cancellation/none"},
 	{"a forgotten call begins", "response.go", "r.mustBegin && r.forget()", "false", "hold",
-		"forgotten call"},
+		"forgotten call/none"},
 	{"a marker that nobody needs is given up", "../graph/reference.go", "		r.activeEmbargo.giveUp()\n", "", "methods",
-		"cancellation behind a marker"},
+		"cancellation behind a marker/none"},
 	{"results that went past are retrieved", "kept.go", "!ok || result.q == nil || result.q.bypassFor", "true || !ok || result.q.bypassFor", "hold",
-		"result that the forwarder uses"},
+		"result that the forwarder uses/none"},
+	{"pipelined calls leave the forwarder", "arrival.go", "if isUsed && !(", "if isUsed || !(", "",
+		"chain with a slow middle/crash"},
+	{"the callee may pass pipelined calls on", "arrival.go", "		ref.MarkUsed()", "		_ = ref", "",
+		"forwarded back after the marker/none"},
 }
 
 // TestRulesMatter breaks one rule at a time. Random runs and searches that do not notice prove nothing.
@@ -60,6 +63,10 @@ func TestRulesMatter(t *testing.T) {
 			t.Parallel()
 			test := mutant.Break(t, tt.file, tt.line, tt.broken)
 			t.Run("random runs", func(t *testing.T) {
+				if tt.world == "" {
+					t.Log("not checked by random runs")
+					return
+				}
 				expectFailure(t, ": run ", test, "-test.run", "^TestRandom$/"+tt.world, "-runs", "50000", "-stop", "1")
 			})
 			t.Run("every order", func(t *testing.T) {
@@ -67,7 +74,7 @@ func TestRulesMatter(t *testing.T) {
 					t.Log("beyond the bounds of the plans")
 					return
 				}
-				expectFailure(t, ": "+brokenRule, test, "-test.run", "^TestEveryOrder$/^"+tt.plan+"$/none", "-orders")
+				expectFailure(t, ": "+brokenRule, test, "-test.run", "^TestEveryOrder$/^"+strings.ReplaceAll(tt.plan, "/", "$/"), "-orders")
 			})
 		})
 	}

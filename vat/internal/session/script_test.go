@@ -46,6 +46,7 @@ type plan struct {
 	// arrive lists calls that one object must get in this order, such as "c: first second". Every call is listed. One
 	// with a question mark may be canceled before it arrives.
 	arrive []string
+	gapsAt string // a cut after which a call may arrive although an earlier one was lost
 
 	// The faults to try, each in a search of its own: "none", a pair of vats whose connection is cut, or "crash". A plan
 	// with "crash" promises that a stops depending on b while methods still run, and that b may crash from then on.

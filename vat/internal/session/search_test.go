@@ -102,7 +102,7 @@ type step struct {
 	from  *vatState
 }
 
-// newSearch returns a search of p with one of the faults that plan.faults can list.
+// newSearch returns a search of p with one of the faults that a plan can list.
 func newSearch(p plan, fault string) *search {
 	s := &search{
 		plan: p.parsed(), commute: true, merge: true, prints: newFingerprinter(), seed: maphash.MakeSeed(),
@@ -182,7 +182,7 @@ func (s *search) visit(w worldState) (orders float64) {
 	key := maphash.Comparable(s.seed, w)
 	if n, isKnown := s.orders[key]; isKnown && s.merge {
 		if n < 0 {
-			panic("the steps go on forever")
+			panic("the steps form a cycle")
 		}
 		return n
 	}
@@ -208,7 +208,9 @@ func (s *search) visit(w worldState) (orders float64) {
 }
 
 func (s *search) visitAfter(w worldState, x step) float64 {
-	s.path = append(s.path, x)
+	if s.path = append(s.path, x); len(s.path) > 500 {
+		panic("the steps don't end")
+	}
 	orders := s.visit(s.take(w, x))
 	s.path = s.path[:len(s.path)-1]
 	return orders
@@ -296,7 +298,7 @@ func (s *search) visitIdle(w worldState) (orders float64) {
 	hasDeadline := false
 	for i, v := range s.survivors(&w) {
 		if v.hasDeadline {
-			if hasDeadline = true; w.fault == noFault {
+			if hasDeadline = true; w.fault == noFault && v.missesMessage {
 				panic(vatName(i) + " waits for a deadline, and nothing was lost")
 			}
 			orders += s.visitAfter(w, step{i, event{kind: timesOut}, v})

@@ -20,6 +20,7 @@ type vatState struct {
 	outcomes             map[string]outcome
 	unresolved, left     string
 	isDone, hasDeadline  bool
+	missesMessage        bool
 	hasActed             bool
 	needsBob, hasLostBob bool
 }
@@ -99,9 +100,10 @@ func (s *search) stateOf(v *scriptedVat, parent *vatState, e event) *vatState {
 	state := &vatState{
 		id: v.id, identity: id, parent: parent, event: e, own: v.ownEvents(),
 		arrived: slices.Clone(v.arrived), waiting: slices.Sorted(maps.Keys(v.waiting)), outcomes: maps.Clone(v.outcomes),
-		unresolved: v.unresolved(), isDone: v.isDone, hasDeadline: v.hasDeadline(),
+		unresolved: v.unresolved(), isDone: v.isDone,
 		hasActed: v.next == len(s.plan.steps[v.id]), needsBob: v.dependsOn(bob), hasLostBob: v.peers[bob].wasCut,
 	}
+	state.hasDeadline, state.missesMessage = v.deadlines()
 	if v.isDone {
 		state.left = v.leftovers()
 	} else {
