@@ -130,4 +130,3 @@ func (v *scriptedVat) endCall(r *Response, result outcome) {
 	delete(v.waiting, name)
 	r.Forget()
 }
-
