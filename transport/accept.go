@@ -35,6 +35,8 @@ type pendingConn struct {
 	slot    *handshakes.Slot
 	answers bool   // the connection has a place in socketNetwork.answering
 	secured stream // nil before TLS is done
+
+	isIntroduced bool // the peer's hello says that another vat has introduced it
 }
 
 func (n *socketNetwork) Accept() (Conn, error) {
@@ -134,6 +136,7 @@ func (c *pendingConn) handshake() (_ *streamConn, err error) {
 		return nil, err
 	}
 	ctx := forAdmit(c.ctx, conn)
+	c.isIntroduced = ClaimsIntroduction(ctx)
 	defer func() {
 		if err != nil {
 			conn.guest.end()
@@ -203,6 +206,8 @@ func (c *pendingConn) log(cause error) {
 	refused, ok := errors.AsType[*RefusedError](cause)
 	switch {
 	case n.ctx.Err() != nil:
+	case ok && c.isIntroduced: // It has dialed only to shorten a route, and its calls still go through the introducer.
+		n.refusals.log(slog.LevelInfo, "introduced vat refused", "peer", string(refused.Peer), "from", c.remote, "err", cause)
 	case ok:
 		n.refusals.log(slog.LevelWarn, "vat refused", "peer", string(refused.Peer), "from", c.remote, "err", cause)
 	default:
