@@ -93,8 +93,8 @@ func TestAnswersOvertakeReturns(t *testing.T) {
 				h.Errorf("call %d: %v", i, err)
 			}
 		}
-		if h.at("alice").Exceeded()["Parked"] == 0 {
-			h.Error("the limit was not reached")
+		if n := h.at("alice").Exceeded()["Parked"]; n > 0 {
+			h.Errorf("%d answers to open calls were declined", n)
 		}
 	}, "bob", "carol")
 }

@@ -125,7 +125,19 @@ func (ps *Peers) addressesOf(id rpc.VatID) []string {
 func (p *peer) locate(c transport.Conn, listed []string) {
 	announced := c.Peer().Addrs()
 	near := slices.DeleteFunc(slices.Clone(announced), func(a string) bool { return !isNear(a) })
-	p.session.Locate(listed, slices.DeleteFunc(announced, isNear), near, isNear(c.RemoteAddr()))
+	p.isNear = isNear(c.RemoteAddr())
+	p.session.Locate(listed, slices.DeleteFunc(announced, isNear), near, p.isNear)
+}
+
+// locateAgain looks the peer up in a cluster's directory, in a turn. A member can connect before that lists it, and only
+// listed peers are believed about the callers of what they pass on. Other directories may block.
+func (p *peer) locateAgain() {
+	if _, isCluster := p.all.cfg.Directory.(namer); !isCluster {
+		return
+	}
+	if listed := p.all.addressesOf(p.id); len(listed) > 0 {
+		p.session.Locate(listed, nil, nil, p.isNear)
+	}
 }
 
 // isNear reports whether only vats on one machine can reach an address: it is a Unix socket, or a loopback address of TCP.

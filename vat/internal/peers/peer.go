@@ -29,6 +29,7 @@ type peer struct {
 	conn    *conn                // nil in the state connDialing, and once the session has ended
 	shared  atomic.Pointer[conn] // conn, for callers outside of the loop
 	hello   transport.Hello      // of the latest connection
+	isNear  bool                 // the latest connection is within this machine
 	unread  unread
 	redials int // how often this vat has dialed again since the peer sent anything but an idle Abort
 
@@ -149,6 +150,9 @@ func (p *peer) receive(m *rpc.Message) {
 	}
 	if p.state == connDialed {
 		p.state = connAnswered
+	}
+	if m.Caller != nil && m.Caller.Originator != nil && !p.session.IsListed() {
+		p.locateAgain()
 	}
 	p.received++
 	p.redials, p.unread = 0, unread{}

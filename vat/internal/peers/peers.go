@@ -192,7 +192,7 @@ func (ps *Peers) afterTurn() {
 	if ps.drained != nil && !(ps.awaitsPickups && ps.cfg.Core.HasIntroductions()) && !ps.cfg.Core.HasCalls() {
 		ps.drained()
 	}
-	if !ps.isAging && ps.cfg.Core.HasHandoffs() && ps.ctx.Err() == nil {
+	if !ps.isAging && (ps.cfg.Core.HasHandoffs() || ps.cfg.Core.NeedsFastTicks()) && ps.ctx.Err() == nil {
 		ps.isAging = true
 		time.AfterFunc(pickUpAfter, func() { ps.loop.Do(turns.Func(ps.ageContacts)) })
 	}
@@ -207,6 +207,16 @@ func (ps *Peers) ageContacts() {
 	defer ps.afterTurn() // even if the turn panics
 	ps.cfg.Core.AgeContacts()
 	ps.cfg.Core.AdvanceHandoffs()
+	if ps.cfg.Core.NeedsFastTicks() && !ps.ticked.IsZero() {
+		ps.advanceClock()
+	}
+}
+
+// advanceClock gives the core the time since its last tick.
+func (ps *Peers) advanceClock() {
+	elapsed := time.Since(ps.ticked)
+	ps.ticked = ps.ticked.Add(elapsed)
+	ps.cfg.Core.Tick(elapsed)
 }
 
 func (ps *Peers) tickLater() {
@@ -214,15 +224,13 @@ func (ps *Peers) tickLater() {
 }
 
 func (ps *Peers) tick() {
-	elapsed := time.Since(ps.ticked)
 	defer func() { // even if the tick panics
 		if ps.ctx.Err() != nil || !ps.cfg.Core.Waits() {
 			ps.ticked = time.Time{}
 			return
 		}
-		ps.ticked = ps.ticked.Add(elapsed)
 		ps.tickLater()
 	}()
-	ps.cfg.Core.Tick(elapsed)
+	ps.advanceClock()
 	ps.afterTurn()
 }

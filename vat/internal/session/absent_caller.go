@@ -11,8 +11,9 @@ import (
 // The callee's part of a forwarded call whose caller has no session with this vat. The answer is announced as soon as
 // there is one, whichever side has dialed. If the results are ready first, they return through the forwarder.
 
-// connectGrace is how long results wait for a connection that is being made. Ticks round it to one or two seconds.
-const connectGrace = 1500 * time.Millisecond
+// connectGrace is how long results wait for a connection that is being made, at most. A firewall may drop the dial, so
+// this must be short.
+const connectGrace = 200 * time.Millisecond
 
 const maxInvited = 1024 // vats without a session that may connect because of a forwarded call; beyond: the oldest one is forgotten
 
@@ -20,12 +21,16 @@ const maxInvited = 1024 // vats without a session that may connect because of a 
 type unannounced struct {
 	caller  rpc.VatID
 	element *list.Element // in absentCallers.answers
+
+	isUrgent bool // The results don't wait for a connection, because the call might miss a deadline that it meets if proxied.
 }
 
 // absentCallers is the state of a vat for such calls.
 type absentCallers struct {
 	answers map[rpc.VatID]*list.List // of *answer, by caller, oldest first
 	places  map[*answer]unannounced
+
+	graceUntil time.Duration // when the latest grace period ends, by Core.now
 
 	// Either end of a forwarded call may dial the other one, and may arrive after the call has ended. It is still
 	// admitted: after a refusal, its handoffs would avoid this vat for Limits.Unreached.
@@ -40,27 +45,42 @@ type connectWait struct {
 	isGraceOver   bool
 }
 
-// awaitCaller announces the call a to caller, now or when that session opens.
-func (a *answer) awaitCaller(caller *Session) {
-	v := a.s.vat
-	if caller.IsOpen() {
-		a.announceTo(caller)
-		return
+// awaitCaller announces the call a to the caller that msg names, now or when that session opens.
+func (a *answer) awaitCaller(msg *rpc.Message) {
+	v, id := a.s.vat, msg.Await.Recipient
+	var caller *Session
+	if v.hasRoomForSession(id) {
+		caller = v.Session(id)
+		caller.AddAddresses(msg.Await.Addresses)
+		if caller.IsOpen() {
+			a.announceTo(caller)
+			return
+		}
 	}
-	all := v.absent.answers[caller.peer]
+	all := v.absent.answers[id]
 	if all == nil {
 		all = list.New()
-		v.absent.answers[caller.peer] = all
+		v.absent.answers[id] = all
 	}
-	a.response.answer, a.isUnannounced, v.absent.places[a] = a, true, unannounced{caller.peer, all.PushBack(a)} // all at once, in case the turn fails
-	v.absent.invite(invitation{caller.peer, a.s.peer})
+	isUrgent := msg.Caller != nil && msg.Caller.Originator != nil && !msg.Caller.Deadline.IsZero()
+	a.response.answer, a.isUnannounced, v.absent.places[a] = a, true, unannounced{id, all.PushBack(a), isUrgent} // all at once, in case the turn fails
+	v.absent.invite(invitation{id, a.s.peer})
+	if caller == nil {
+		return
+	}
 	caller.isIntroduced = true
 	if caller.graceDeadline == 0 && !caller.hasEnded() {
+		v.absent.graceUntil = v.now + connectGrace
 		caller.graceDeadline = v.await("", connectGrace, func() {
 			caller.isGraceOver = true
 			caller.answerWaiting()
 		})
 	}
+}
+
+// NeedsFastTicks reports whether a wait of much less than a second may be under way.
+func (v *Core) NeedsFastTicks() bool {
+	return len(v.absent.answers) > 0 && len(v.deadlines) > 0 && v.now < v.absent.graceUntil
 }
 
 func (x *absentCallers) invite(i invitation) {
@@ -106,7 +126,8 @@ func (a *answer) relayIfReady() {
 		return
 	}
 	v := a.s.vat
-	if s := v.sessions[v.absent.places[a].caller]; s == nil || s.hasEnded() || s.isGraceOver {
+	place := v.absent.places[a]
+	if s := v.sessions[place.caller]; s == nil || s.hasEnded() || s.graceDeadline == 0 || s.isGraceOver || place.isUrgent {
 		a.announceTo(nil)
 	}
 }
@@ -116,7 +137,7 @@ func (a *answer) announceTo(caller *Session) {
 	a.s.takePart() // If the turn fails, the forwarder tells the caller.
 	a.stopAwaitingCaller()
 	a.response.Hold()
-	if caller != nil && caller.has(Handoff|TailToThird) {
+	if caller != nil && caller.canAnnounce() {
 		caller.announce(a.response, a.introduction, a)
 	} else {
 		a.relay(a.response, a.introduction)

@@ -40,6 +40,9 @@ func (s *Session) Locate(listed, said, near []string, isNear bool) {
 	}
 }
 
+// IsListed reports whether the directory of this vat knows the peer.
+func (s *Session) IsListed() bool { return s.isListed }
+
 // hasDirectory reports whether the peer can look up all vats that the directory of this vat knows. A peer of another implementation may
 // have no directory.
 func (s *Session) hasDirectory() bool { return s.isListed && s.has(OwnDialect) }

@@ -77,10 +77,10 @@ func (s *Session) checkAnswerID(id uint32) error {
 		return fault("question %d is still open", id)
 	case rpc.IsThirdPartyAnswer(id):
 		return fault("question %d has an id that is for third-party answers", id)
-	case s.answers.len()-s.watchAnswers >= s.vat.cfg.Limits.Answers:
+	case s.otherAnswers() >= s.vat.cfg.Limits.Answers:
 		return s.faultLimit("Answers", s.vat.cfg.Limits.Answers)
 	}
-	return nil
+	return s.checkAnnounced()
 }
 
 // at returns the entry for path in the results.
@@ -232,6 +232,8 @@ func (a *answer) finish() {
 	session.answers.remove(a.id)
 	if a.isWatch {
 		session.watchAnswers--
+	} else if a.kind == answersForwarded {
+		session.announced--
 	}
 	if a.response != nil {
 		defer a.response.Release() // even if the turn fails: nothing else refers to them

@@ -15,6 +15,10 @@ func (s *Session) receiveRedirect(response *Response, msg *rpc.Message) {
 		at := msg.Await.By(s.peer)
 		awaited := s.vat.expected(at)
 		awaited.named, awaited.original, awaited.isHeld = msg.Await.Recipient, response, msg.Await.IsHeld
+		// A held call gets to its deadline only if it was canceled before the callee could announce it.
+		d := s.vat.deadlines[awaited.deadline]
+		d.isCleanup = awaited.isHeld
+		s.vat.deadlines[awaited.deadline] = d
 		if callee := s.vat.sessions[awaited.named]; awaited.isHeld && (callee == nil || !callee.IsOpen()) {
 			s.vat.absent.invite(invitation{awaited.named, s.peer})
 			if awaited.addresses = msg.Await.Addresses; len(awaited.addresses) > 0 {
@@ -24,7 +28,7 @@ func (s *Session) receiveRedirect(response *Response, msg *rpc.Message) {
 		if response.state == responseOpen { // the peer can relay the answer as long as the question is open
 			response.question = s.questions.get(msg.ID)
 			response.question.hold()
-			response.question.isRedirected = true
+			response.question.isRedirected, response.question.namesThirdParty = true, true
 		}
 		s.vat.match(at)
 		return
@@ -55,6 +59,18 @@ type awaitedAnswer struct {
 // proxied one, and Limits.Awaited must not fail it.
 func (w *awaitedAnswer) isPromised() bool { return w.isHeld && w.original.state == responseOpen }
 
+// isForwardedAgain reports whether the answer waits for a Return that may still come, and must not be declined: its
+// sender has forwarded the call again, and so has no results to send through the introducer.
+func (w *awaitedAnswer) isForwardedAgain(at rpc.Introduction) bool {
+	if w.answered == nil || !w.question.namesThirdParty {
+		return false
+	}
+	introducer := w.question.s.vat.sessions[at.Introducer]
+	return introducer != nil && introducer.has(DefaultForwarding) && introducer.hasQuestion(func(q *question) bool {
+		return q.state == questionOpen && q.isInFlight()
+	})
+}
+
 // dialCallee connects to the vat that runs a forwarded call, if the call still waits for that.
 func (v *Core) dialCallee(at rpc.Introduction) {
 	awaited := v.awaits[at]
@@ -79,8 +95,8 @@ func (v *Core) expected(at rpc.Introduction) *awaitedAnswer {
 			}
 			v.giveUpAnswer(at, err)
 		})
-		d, last := v.deadlines[awaited.deadline], v.now+v.cfg.Limits.Results
-		d.defers = func() bool { return v.now < last && awaited.isPromised() }
+		d := v.deadlines[awaited.deadline]
+		d.defers = func() bool { return awaited.isPromised() || awaited.isForwardedAgain(at) }
 		v.awaits[at], v.deadlines[awaited.deadline] = awaited, d
 	}
 	return awaited
@@ -91,15 +107,12 @@ func (v *Core) expected(at rpc.Introduction) *awaitedAnswer {
 // adopt the call into its connection." The answer becomes a question here, with an id that the peer
 // has chosen.
 func (s *Session) receiveThirdPartyAnswer(msg *rpc.Message) error {
-	limit := 2 * s.vat.cfg.Limits.Questions
-	switch {
-	case !rpc.IsThirdPartyAnswer(msg.ID) || s.questions.get(msg.ID) != nil:
-		return fault("third-party answer with the id %d, which is not free", msg.ID)
-	case s.otherQuestions() >= limit:
-		return s.faultLimit("Questions", limit)
+	if err := s.checkThirdPartyAnswer(msg.ID); err != nil {
+		return err
 	}
 	q := &question{s: s, id: msg.ID}
 	s.questions.put(msg.ID, q)
+	s.adopted++
 	response := s.vat.NewResponse(nil)
 	q.carry(response)
 	at := msg.Completion.Introduction()
@@ -116,13 +129,13 @@ func (s *Session) receiveThirdPartyAnswer(msg *rpc.Message) error {
 	case awaited == nil && (introducer == nil || !introducer.IsOpen()): // lost, or about to open
 		q.declineAnswer()
 		response.Release()
-	case awaited == nil && s.hasTooManyAnswers():
+	case awaited == nil && s.hasTooManyParked():
 		s.vat.Exceed("Parked")
 		q.declineAnswer()
 		response.Release()
 	default:
 		awaited = s.vat.expected(at)
-		awaited.answered, awaited.question = response, q
+		awaited.answered, awaited.question, s.parked = response, q, s.parked+1
 		q.hold()
 		s.vat.match(at)
 	}
@@ -132,21 +145,6 @@ func (s *Session) receiveThirdPartyAnswer(msg *rpc.Message) error {
 // declineAnswer prepares the release of the third-party answer q, whose call may still need it. The Finish then asks the
 // peer not to cancel that call, but to answer it through the forwarder.
 func (q *question) declineAnswer() { q.mustBegin = q.mustBegin || q.s.has(DefaultForwarding) }
-
-// hasTooManyAnswers reports whether Limits.Parked third-party answers of the peer wait for the
-// Return that names the peer.
-func (s *Session) hasTooManyAnswers() bool {
-	limit, n := s.vat.cfg.Limits.Parked, 0
-	if len(s.vat.awaits) < limit {
-		return false
-	}
-	for _, awaited := range s.vat.awaits {
-		if awaited.named == "" && awaited.question.s == s {
-			n++
-		}
-	}
-	return n >= limit
-}
 
 // match switches the original call to the third party's answer when both have come.
 func (v *Core) match(at rpc.Introduction) {
@@ -239,6 +237,7 @@ func (w *awaitedAnswer) dropAnswer() {
 	if w.answered != nil {
 		w.answered.Release()
 		w.question.release()
+		w.question.s.parked--
 		w.answered, w.question = nil, nil
 	}
 }

@@ -189,6 +189,8 @@ type deadline struct {
 	expire func()
 	defers func() bool // reports whether to wait for another Tick; may be nil
 	runs   int         // calls of expire so far. There is a second one if the first has panicked
+
+	isCleanup bool // expire fails nothing, so limit isn't counted
 }
 
 // await sets a deadline that calls expire, unless the deadline is deleted before. It returns the
@@ -212,7 +214,9 @@ func (v *Core) Tick(elapsed time.Duration) {
 		if d, waits := v.deadlines[key]; waits && d.at <= v.now && (d.defers == nil || !d.defers()) {
 			if d.runs++; d.runs <= 2 {
 				v.deadlines[key] = d
-				v.Exceed(d.limit)
+				if !d.isCleanup {
+					v.Exceed(d.limit)
+				}
 				d.expire()
 			}
 			delete(v.deadlines, key)

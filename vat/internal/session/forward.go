@@ -2,6 +2,7 @@ package session
 
 import (
 	"fmt"
+	"maps"
 
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 )
@@ -129,12 +130,12 @@ func (s *Session) receiveResultsTo(a *answer, msg *rpc.Message) {
 	default:
 		a.response.changing() // If the turn fails, the caller gets that as its answer.
 		a.introduction = msg.Await.By(s.peer)
-		caller := s.vat.Session(msg.Await.Recipient)
-		caller.AddAddresses(msg.Await.Addresses)
 		if msg.Await.IsHeld {
-			a.awaitCaller(caller)
+			a.awaitCaller(msg)
 			return
 		}
+		caller := s.vat.Session(msg.Await.Recipient)
+		caller.AddAddresses(msg.Await.Addresses)
 		a.response.Hold() // The caller may have finished its question, and still wait for the answer.
 		caller.whenOpen(nil, func(err error) {
 			defer a.response.Release()
@@ -151,6 +152,7 @@ func (s *Session) receiveResultsTo(a *answer, msg *rpc.Message) {
 func (s *Session) announce(response *Response, of rpc.Introduction, relay *answer) {
 	a := &answer{s: s, kind: answersForwarded, response: response, mayForward: true, introduction: of, relayed: relay}
 	s.answers.addFrom(rpc.FirstThirdPartyAnswer, a, &a.id)
+	s.announced++
 	if response.state == responseOpen {
 		response.answer = a
 	}
@@ -217,6 +219,9 @@ func (s *Session) countRelayed(q *question) {
 	caller := call.s.peer
 	if !call.isProxied {
 		s.vat.countProxied(ProxiedNoRoute, Proxied{Caller: caller, Via: s.vat.cfg.ID, Host: s.peer})
+	}
+	if len(s.unreachable) > 2*len(s.vat.sessions) { // Callers come and go.
+		maps.DeleteFunc(s.unreachable, func(id rpc.VatID, _ unreachable) bool { return s.vat.sessions[id] == nil })
 	}
 	u := s.unreachable[caller]
 	u.relayed++

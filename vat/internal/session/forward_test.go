@@ -1,6 +1,7 @@
 package session
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/vatwork/vatwork/vat/internal/graph"
@@ -62,5 +63,18 @@ func TestForwardsAgain(t *testing.T) {
 		if got != want {
 			t.Errorf("%d calls are not forwarded, want %d", got, want)
 		}
+	}
+}
+
+// Guests come and go, each with a new id. The forwarder must not remember all that the callee could not reach.
+func TestUnreachableCallersAreForgotten(t *testing.T) {
+	b := newTestbed()
+	callee := b.v.Sessions()[0]
+	for i := range 1000 {
+		guest := &Session{peer: rpc.VatID(fmt.Sprint("guest", i))}
+		callee.countRelayed(&question{bypassFor: &answer{s: guest}, await: &rpc.Await{IsHeld: true}})
+	}
+	if n := len(callee.unreachable); n > 10 {
+		t.Errorf("the session remembers %d callers that have left", n)
 	}
 }

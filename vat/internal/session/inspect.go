@@ -119,11 +119,10 @@ func (s *Session) InFlight() (sent, received []rpc.Method) {
 }
 
 // hasQuestion reports whether there is a question q whose results are still to come, and for which is(q) is true.
-func (s *Session) hasQuestion(is func(*question) bool) (found bool) {
-	s.questions.each(func(_ uint32, q *question) {
-		found = found || (q.state == questionOpen || q.isRedirected || q.isForwarding()) && is(q)
+func (s *Session) hasQuestion(is func(*question) bool) bool {
+	return s.questions.has(func(q *question) bool {
+		return (q.state == questionOpen || q.isRedirected || q.isForwarding()) && is(q)
 	})
-	return found
 }
 
 // isCallBack reports whether a call of ours may wait for the peer's calls on target.
@@ -145,7 +144,7 @@ func (s *Session) Usage() []Usage {
 	limits := &s.vat.cfg.Limits
 	return []Usage{
 		{"Questions", s.otherQuestions(), limits.Questions},
-		{"Answers", s.answers.len() - s.watchAnswers, limits.Answers},
+		{"Answers", s.otherAnswers(), limits.Answers},
 		{"Calls", s.calls - s.watches, limits.Calls},
 		{"Watches", max(s.watchQuestions, s.watchAnswers), limits.Watches},
 		{"CallBytes", s.callBytes, limits.CallBytes},

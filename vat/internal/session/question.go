@@ -34,8 +34,9 @@ type question struct {
 	pipelined *Call
 	failed    *rpc.Exception // the exception that the call returned, if that came first
 
-	provides     int32 // how many capabilities it provides to third vats
-	isRedirected bool  // the Return has named a third vat, whose answer has not come
+	provides        int32 // how many capabilities it provides to third vats
+	namesThirdParty bool  // the Return has named a third vat
+	isRedirected    bool  // that vat's answer has not come
 
 	// Of a call whose results bypass this vat.
 	bypassFor *answer    // the answer that the results belong to; nil unless they bypass this vat
@@ -127,6 +128,8 @@ func (q *question) close() {
 	q.s.questions.remove(q.id)
 	if q.isWatch {
 		q.s.watchQuestions--
+	} else if rpc.IsThirdPartyAnswer(q.id) {
+		q.s.adopted--
 	}
 }
 

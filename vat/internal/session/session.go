@@ -56,6 +56,7 @@ type Session struct {
 	addressBook
 	forgottenCalls
 	connectWait
+	thirdPartyCounts
 	forwarded   map[rpc.Nonce]*question   // calls whose answer the peer may still send back
 	unreachable map[rpc.VatID]unreachable // vats that the peer could not reach to answer them
 }

@@ -83,6 +83,16 @@ func (t *table[T]) remove(id uint32) {
 	}
 }
 
+// has reports whether there is an entry for which is returns true.
+func (t *table[T]) has(is func(*T) bool) bool {
+	for _, entry := range t.high {
+		if is(entry) {
+			return true
+		}
+	}
+	return slices.ContainsFunc(t.low, func(entry *T) bool { return entry != nil && is(entry) })
+}
+
 // each calls f for every entry, in the order of their ids. f may remove entries.
 func (t *table[T]) each(f func(id uint32, entry *T)) {
 	for id, entry := range t.low {

@@ -24,10 +24,14 @@ func (v *Core) isWatch(call *Call) bool {
 
 // otherQuestions returns how many questions count for Limits.Questions.
 func (s *Session) otherQuestions() int {
+	n := s.questions.len()
 	if s.has(Watches) {
-		return s.questions.len() - s.watchQuestions
+		n -= s.watchQuestions
 	}
-	return s.questions.len()
+	if s.has(DefaultForwarding) {
+		n -= s.adopted
+	}
+	return n
 }
 
 // maxWatches returns how many watches the peer takes. Without the feature Watches, it counts them as calls.
