@@ -274,8 +274,10 @@ func (n *simNode) stop() {
 func (s *sim) kill(n *simNode) {
 	n.link.Kill()
 	n.sockets.Kill(false)
-	n.vat.Close()
-	s.ending.Go(n.stop)
+	s.ending.Go(func() { // Close waits for peers that never answer.
+		n.vat.Close()
+		n.stop()
+	})
 }
 
 // hang stops a node for a while. What it sends and gets meanwhile arrives later.
