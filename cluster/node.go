@@ -55,7 +55,7 @@ type Node struct {
 	events     chan event // for the callbacks
 	broadcasts memberlist.TransmitLimitedQueue
 
-	settling sync.Mutex    // guards copy, and self besides mu
+	settling lock          // guards copy, and self besides mu
 	copy     *announcement // a live process with the same key, or nil
 	updating lock          // see gossipAgain
 
@@ -71,6 +71,15 @@ type lock chan struct{}
 
 func (l lock) Lock()   { l <- struct{}{} }
 func (l lock) Unlock() { <-l }
+
+func (l lock) TryLock() bool {
+	select {
+	case l <- struct{}{}:
+		return true
+	default:
+		return false
+	}
+}
 
 // Addresses returns the vat's listen addresses in order of preference, or nil if it isn't alive. This method makes a
 // Node a vat.Config.Directory.

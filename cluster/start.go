@@ -106,6 +106,7 @@ func newNode(cfg *Config, self *announcement, now time.Time) *Node {
 		events:    make(chan event, maxEvents),
 		order:     make(lock, 1),
 		updating:  make(lock, 1),
+		settling:  make(lock, 1),
 		dir:       newDirectory(self, maxVats, now),
 		changed:   make(chan struct{}),
 		refused:   make(map[Cause]uint64),
