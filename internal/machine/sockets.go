@@ -63,6 +63,16 @@ func SetDefault(log *slog.Logger) (end func()) {
 	}
 }
 
+// IsSimulated reports whether the caller is in a simulation. Its crashes keep what was written to files, so syncing them
+// would only cost real time.
+func IsSimulated() bool {
+	if simulations.Load() == 0 {
+		return false
+	}
+	_, ok := defaults.Load(Bubble())
+	return ok
+}
+
 // Bubble returns the ID of the caller's synctest bubble, or "" if it is in none.
 func Bubble() string {
 	var trace [128]byte

@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"runtime"
 	"syscall"
+
+	"github.com/vatwork/vatwork/internal/machine"
 )
 
 // ErrIrregular is wrapped by the errors for a file that is a pipe, a device or a folder.
@@ -74,7 +76,7 @@ func writeFile(path string, text []byte, place func(temp, path string) error) er
 	if err = MakePrivate(f.Name()); err == nil {
 		_, err = f.Write(text)
 	}
-	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
+	if err := errors.Join(err, syncFile(f), f.Close()); err != nil {
 		return err
 	}
 	if err := place(f.Name(), path); err != nil {
@@ -93,7 +95,14 @@ func SyncFolder(path string) error {
 		return err
 	}
 	defer d.Close()
-	return d.Sync()
+	return syncFile(d)
+}
+
+func syncFile(f *os.File) error {
+	if machine.IsSimulated() {
+		return nil
+	}
+	return f.Sync()
 }
 
 // ErrLocked is the error of TryLock for a file that is locked already.

@@ -21,6 +21,7 @@ import (
 	"go.etcd.io/bbolt"
 	bolterrors "go.etcd.io/bbolt/errors"
 
+	"github.com/vatwork/vatwork/internal/machine"
 	"github.com/vatwork/vatwork/internal/osutil"
 	"github.com/vatwork/vatwork/internal/osutil/strict"
 	"github.com/vatwork/vatwork/internal/redact"
@@ -92,7 +93,7 @@ func openBolt(path string) (*boltFile, error) {
 func (f *boltFile) open(create int) error {
 	return guard(func() error {
 		db, err := bbolt.Open(f.path, 0o600, &bbolt.Options{
-			Timeout: time.Second, FreelistType: bbolt.FreelistMapType,
+			Timeout: time.Second, FreelistType: bbolt.FreelistMapType, NoSync: machine.IsSimulated(),
 			OpenFile: func(name string, flag int, mode os.FileMode) (_ *os.File, err error) {
 				if f.file, err = osutil.OpenRegular(name, flag&^os.O_CREATE|create, mode); err == nil {
 					strict.Reclaim(f.file) // The file has the private key of the store.
