@@ -10,31 +10,38 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/vatwork/vatwork/internal/sim"
 	"github.com/vatwork/vatwork/internal/testutil/longtests"
 )
 
 // TestChaos publishes and withdraws names at all nodes at once. Meanwhile, pairs of nodes lose each other and meet again,
 // links fall silent, and nodes restart. In the end, each name has at most one holder or belongs to a group, all nodes
 // agree, and no publication is lost.
+//
+// Unlike the campaign in tests/campaign, it has nodes compete for names, and chooses which pairs see each other. Gossip
+// rarely produces such views.
 func TestChaos(t *testing.T) {
-	for seed := range longtests.Pick[uint64](6, 40) {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) { chaos(t, rand.New(rand.NewPCG(seed, 1))) })
-		})
+	for seed := range longtests.Pick[uint64](6, 200) {
+		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) { sim.Run(t, seed, chaos) })
 	}
 }
 
-func chaos(t *testing.T, chance *rand.Rand) {
+func chaos(t *testing.T, world *sim.World) {
 	nodes := []string{"a", "b", "c", "d"}
 	names := []string{"x", "y", "group", "both"}
-	tc := newTestCluster(t, nodes...)
+	tc := &testCluster{t: t, world: world, nodes: map[string]*testNode{}}
+	tc.startAll(nodes)
 	var published ledger
-	apart := map[[2]string]bool{}
-	for range 60 {
-		switch at := pick(chance, nodes); chance.IntN(9) {
-		case 0, 1, 2:
-			name, registry, what := pick(chance, names), tc.nodes[at].registry, tc.nodes[at].object(t)
-			role := Sole
+	schedule, chance := sim.NewSchedule(world.Seed, 1), rand.New(rand.NewPCG(world.Seed, 0))
+	startOperations := func() {
+		for range chance.IntN(4) {
+			at, name := pick(chance, nodes), pick(chance, names)
+			registry := tc.nodes[at].registry
+			if chance.IntN(4) == 0 {
+				published.tasks.Go(func() { _, _ = registry.Withdraw(context.Background(), name, id(at)) })
+				continue
+			}
+			what, role := tc.nodes[at].object(t), Sole
 			if name == "group" || name == "both" && chance.IntN(2) == 0 {
 				role = Role(1 + chance.IntN(2))
 			}
@@ -43,35 +50,40 @@ func chaos(t *testing.T, chance *rand.Rand) {
 					published.add(p)
 				}
 			})
-		case 3:
-			name, registry := pick(chance, names), tc.nodes[at].registry
-			published.tasks.Go(func() { _, _ = registry.Withdraw(context.Background(), name, id(at)) })
-		case 4, 5:
-			if other := pick(chance, nodes); other < at {
-				pair := [2]string{other, at}
-				if apart[pair] = !apart[pair]; apart[pair] {
-					tc.part(other, at)
-				} else {
-					tc.meet(other, at)
-				}
-			}
-		case 6:
-			if other := pick(chance, nodes); other != at {
-				link := tc.memory.Link(id(at), id(other))
-				link.Hold()
-				time.AfterFunc(time.Duration(chance.IntN(int(2*Patience))), link.Free)
-			}
-		case 7:
-			time.Sleep(time.Duration(chance.IntN(int(Patience))))
-		case 8:
-			if chance.IntN(4) == 0 {
-				tc.restart(at, nodes, apart)
-			}
-		}
-		if chance.IntN(3) == 0 {
-			synctest.Wait()
 		}
 	}
+	// Each fault hits two nodes while operations are in flight.
+	fault := func(do func(a, b string)) sim.Fault {
+		return schedule.Step(func() {
+			startOperations()
+			time.Sleep(time.Duration(chance.IntN(3)) * 500 * time.Microsecond)
+			order := chance.Perm(len(nodes))
+			do(nodes[order[0]], nodes[order[1]])
+			startOperations()
+		})
+	}
+	apart := map[[2]string]bool{}
+	partOrMeet := fault(func(a, b string) {
+		pair := [2]string{min(a, b), max(a, b)}
+		if apart[pair] = !apart[pair]; apart[pair] {
+			world.Notef("%s and %s part", a, b)
+			tc.part(a, b)
+		} else {
+			world.Notef("%s and %s meet", a, b)
+			tc.meet(a, b)
+		}
+	})
+	schedule.Run(t.Context(), 6*Patience, partOrMeet, partOrMeet,
+		fault(func(a, b string) {
+			d := time.Duration(chance.Int64N(int64(2 * Patience)))
+			world.Notef("drop packets from %s to %s for %v", a, b, d)
+			time.AfterFunc(d, world.Network.Block(a, b))
+		}),
+		fault(func(a, _ string) {
+			world.Notef("restart %s", a)
+			tc.restart(a, nodes, apart)
+		}),
+	)
 	for pair, cut := range apart {
 		if cut {
 			tc.meet(pair[0], pair[1])

@@ -13,6 +13,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/vatwork/vatwork/examples/hello/greeting"
+	"github.com/vatwork/vatwork/internal/sim"
 	_ "github.com/vatwork/vatwork/internal/testutil/lightactors"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
@@ -45,6 +46,7 @@ func eventually(t *testing.T, what string, cond func() bool) {
 type testCluster struct {
 	t      *testing.T
 	memory *transport.Memory
+	world  *sim.World // if not nil, its network replaces memory
 	nodes  map[string]*testNode
 }
 
@@ -58,6 +60,11 @@ type testNode struct {
 // newTestCluster starts nodes that all see each other.
 func newTestCluster(t *testing.T, names ...string) *testCluster {
 	tc := &testCluster{t: t, memory: transport.NewMemory(), nodes: map[string]*testNode{}}
+	tc.startAll(names)
+	return tc
+}
+
+func (tc *testCluster) startAll(names []string) {
 	for _, name := range names {
 		tc.start(name)
 	}
@@ -66,7 +73,6 @@ func newTestCluster(t *testing.T, names ...string) *testCluster {
 			tc.meet(a, b)
 		}
 	}
-	return tc
 }
 
 func id(name string) transport.VatID { return transport.VatID("plain:" + name) }
@@ -88,11 +94,17 @@ func (tc *testCluster) guest(name string) *testNode { return tc.startVat(name, v
 
 func (tc *testCluster) startVat(name string, cfg vat.Config) *testNode {
 	tc.t.Helper()
-	network, err := tc.memory.Vat(name, transport.Config{Name: name})
+	var err error
+	if tc.world != nil {
+		cfg.Directory = tc.world
+		cfg.Network, _, err = tc.world.ListenPlain(name)
+	} else {
+		cfg.Directory = tc.memory
+		cfg.Network, err = tc.memory.Vat(name, transport.Config{Name: name})
+	}
 	if err != nil {
 		tc.t.Fatal(err)
 	}
-	cfg.Network, cfg.Directory = network, tc.memory
 	v, err := vat.New(cfg)
 	if err != nil {
 		tc.t.Fatal(err)
