@@ -40,65 +40,67 @@ func greet(ctx context.Context, g greeting.Greeter, name string) error {
 // TestRollingRestart restarts a service under load, with real connections and gossip. Each call runs
 // once.
 func TestRollingRestart(t *testing.T) {
-	const restarts, callers, callsBetween = 5, 8, 20
-	service := counted{&sync.Mutex{}, map[string]int{}}
-	cfg := configure(t, "store")
-	serve := func() *Node {
-		n, _ := start(t, cfg)
-		if err := n.Publish(t.Context(), "store", greeting.Greeter_ServerToClient(service)); err != nil {
-			t.Fatal(err)
-		}
-		return n
-	}
-	n := serve()
-	client, _ := start(t, configure(t, "client"))
-	store := Find[greeting.Greeter](client, "store")
-	defer store.Release()
-
-	var made [callers]atomic.Int64
-	var all sync.WaitGroup
-	ctx, stop := context.WithCancel(t.Context())
-	progress := make(chan struct{}, 1)
-	for i := range made {
-		all.Go(func() {
-			for ctx.Err() == nil {
-				if err := greet(t.Context(), store, fmt.Sprint(i, " ", made[i].Load())); err != nil {
-					t.Errorf("a call while the service restarts = %v", err)
-					stop()
-				}
-				made[i].Add(1)
-				select {
-				case progress <- struct{}{}:
-				default:
-				}
+	simulate(t, func(t *testing.T) {
+		const restarts, callers, callsBetween = 5, 8, 20
+		service := counted{&sync.Mutex{}, map[string]int{}}
+		cfg := configure(t, "store")
+		serve := func() *Node {
+			n, _ := start(t, cfg)
+			if err := n.Publish(t.Context(), "store", greeting.Greeter_ServerToClient(service)); err != nil {
+				t.Fatal(err)
 			}
-		})
-	}
-	total := func() (sum int64) {
+			return n
+		}
+		n := serve()
+		client, _ := start(t, configure(t, "client"))
+		store := Find[greeting.Greeter](client, "store")
+		defer store.Release()
+
+		var made [callers]atomic.Int64
+		var all sync.WaitGroup
+		ctx, stop := context.WithCancel(t.Context())
+		progress := make(chan struct{}, 1)
 		for i := range made {
-			sum += made[i].Load()
+			all.Go(func() {
+				for ctx.Err() == nil {
+					if err := greet(t.Context(), store, fmt.Sprint(i, " ", made[i].Load())); err != nil {
+						t.Errorf("a call while the service restarts = %v", err)
+						stop()
+					}
+					made[i].Add(1)
+					select {
+					case progress <- struct{}{}:
+					default:
+					}
+				}
+			})
 		}
-		return sum
-	}
-	for range restarts {
-		for enough := total() + callers*callsBetween; total() < enough && ctx.Err() == nil; {
-			<-progress
+		total := func() (sum int64) {
+			for i := range made {
+				sum += made[i].Load()
+			}
+			return sum
 		}
-		if err := n.Close(); err != nil {
-			t.Errorf("Close() = %v", err)
+		for range restarts {
+			for enough := total() + callers*callsBetween; total() < enough && ctx.Err() == nil; {
+				<-progress
+			}
+			if err := n.Close(); err != nil {
+				t.Errorf("Close() = %v", err)
+			}
+			n = serve()
 		}
-		n = serve()
-	}
-	stop()
-	all.Wait()
-	for name, times := range service.names {
-		if times != 1 {
-			t.Errorf("call %s has run %d times", name, times)
+		stop()
+		all.Wait()
+		for name, times := range service.names {
+			if times != 1 {
+				t.Errorf("call %s has run %d times", name, times)
+			}
 		}
-	}
-	if int64(len(service.names)) != total() {
-		t.Errorf("%d calls were made, and %d have run", total(), len(service.names))
-	}
+		if int64(len(service.names)) != total() {
+			t.Errorf("%d calls were made, and %d have run", total(), len(service.names))
+		}
+	})
 }
 
 // TestFindAfterLeave looks up a name at a node that has left the cluster, and still forwards calls: see Node.Close.

@@ -24,6 +24,7 @@ import (
 	"github.com/vatwork/vatwork/examples/hello/greeting"
 	"github.com/vatwork/vatwork/internal/control"
 	"github.com/vatwork/vatwork/internal/node/membership"
+	"github.com/vatwork/vatwork/internal/sim"
 	_ "github.com/vatwork/vatwork/internal/testutil/lightactors"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
@@ -61,6 +62,12 @@ func (j *journal) String() string {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	return j.text.String()
+}
+
+// simulate runs f in virtual time, with simulated sockets and without syncing files.
+func simulate(t *testing.T, f func(*testing.T)) {
+	t.Helper()
+	sim.Run(t, 1, func(t *testing.T, _ *sim.World) { f(t) })
 }
 
 // configure returns the configuration of a node, with all changes applied.

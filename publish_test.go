@@ -125,26 +125,28 @@ func TestGroupRestart(t *testing.T) {
 // TestGroupKilled kills the active member of a group. The standby takes over when the gossip has
 // noticed, and hands the clients back when the active one has returned.
 func TestGroupKilled(t *testing.T) {
-	cfg := configure(t, "active")
-	active, _ := start(t, cfg)
-	standby, _ := start(t, configure(t, "standby"))
-	client, _ := start(t, configure(t, "client"))
-	all := newCounted()
-	publishFor(t, standby, all, AsStandby())
-	publishFor(t, active, all, InGroup())
-	store := Find[greeting.Greeter](client, "store")
-	defer store.Release()
-	connected(t, store, "active")
-	if err := active.tearDown(); err != nil {
-		t.Fatal(err)
-	}
-	connected(t, store, "standby")
-	if err := greet(t.Context(), store, "you"); err != nil {
-		t.Errorf("a call after the active member is lost = %v", err)
-	}
-	active, _ = start(t, cfg)
-	publishFor(t, active, all, InGroup())
-	connected(t, store, "active")
+	simulate(t, func(t *testing.T) {
+		cfg := configure(t, "active")
+		active, _ := start(t, cfg)
+		standby, _ := start(t, configure(t, "standby"))
+		client, _ := start(t, configure(t, "client"))
+		all := newCounted()
+		publishFor(t, standby, all, AsStandby())
+		publishFor(t, active, all, InGroup())
+		store := Find[greeting.Greeter](client, "store")
+		defer store.Release()
+		connected(t, store, "active")
+		if err := active.tearDown(); err != nil {
+			t.Fatal(err)
+		}
+		connected(t, store, "standby")
+		if err := greet(t.Context(), store, "you"); err != nil {
+			t.Errorf("a call after the active member is lost = %v", err)
+		}
+		active, _ = start(t, cfg)
+		publishFor(t, active, all, InGroup())
+		connected(t, store, "active")
+	})
 }
 
 // A parting closes a channel when it is shut down.

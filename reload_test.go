@@ -122,42 +122,44 @@ func TestExpelCommandSaves(t *testing.T) {
 
 // An expelled member loses its sessions with all members, and is refused by one that joins later.
 func TestExpel(t *testing.T) {
-	alice, _ := start(t, configure(t, "alice"))
-	join := func(name string) *Node {
-		n, _ := start(t, configure(t, name, joining(alice)))
-		return n
-	}
-	bob, carol := join("bob"), join("carol")
-	if err := bob.Member().WaitFor(t.Context(), carol.key.ID()); err != nil {
-		t.Fatal(err)
-	}
-	reach := func(n *Node) names.Directory {
-		d := names.Directory(bob.vat.Bootstrap(t.Context(), n.key.ID(), n.network.Addrs()...))
-		t.Cleanup(d.Release)
-		return d
-	}
-	atAlice, atCarol := reach(alice), reach(carol)
-	for _, d := range []names.Directory{atAlice, atCarol} {
-		if err := membership.Identify(t.Context(), d); err != nil {
+	simulate(t, func(t *testing.T) {
+		alice, _ := start(t, configure(t, "alice"))
+		join := func(name string) *Node {
+			n, _ := start(t, configure(t, name, joining(alice)))
+			return n
+		}
+		bob, carol := join("bob"), join("carol")
+		if err := bob.Member().WaitFor(t.Context(), carol.key.ID()); err != nil {
 			t.Fatal(err)
 		}
-	}
-	if err := alice.Member().Expel(bob.key.ID(), "stolen laptop"); err != nil {
-		t.Fatal(err)
-	}
-	wantSessionEnd(t, bob.vat, atAlice, "expelled by alice: stolen laptop")
-	wantSessionEnd(t, bob.vat, atCarol, "expelled by alice: stolen laptop")
-	for _, n := range []*Node{alice, carol, join("dave")} {
-		if err := membership.Identify(t.Context(), reach(n)); err == nil || !strings.Contains(err.Error(), "expelled") {
-			t.Errorf("bob calls %s: %v, want an error that says that he is expelled", n.cfg.Name, err)
+		reach := func(n *Node) names.Directory {
+			d := names.Directory(bob.vat.Bootstrap(t.Context(), n.key.ID(), n.network.Addrs()...))
+			t.Cleanup(d.Release)
+			return d
 		}
-	}
-	if err := carol.Member().Readmit(bob.key.ID()); err != nil {
-		t.Fatal(err)
-	}
-	if err := membership.Identify(t.Context(), reach(carol)); err != nil {
-		t.Errorf("bob is readmitted, and calls carol: %v", err)
-	}
+		atAlice, atCarol := reach(alice), reach(carol)
+		for _, d := range []names.Directory{atAlice, atCarol} {
+			if err := membership.Identify(t.Context(), d); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := alice.Member().Expel(bob.key.ID(), "stolen laptop"); err != nil {
+			t.Fatal(err)
+		}
+		wantSessionEnd(t, bob.vat, atAlice, "expelled by alice: stolen laptop")
+		wantSessionEnd(t, bob.vat, atCarol, "expelled by alice: stolen laptop")
+		for _, n := range []*Node{alice, carol, join("dave")} {
+			if err := membership.Identify(t.Context(), reach(n)); err == nil || !strings.Contains(err.Error(), "expelled") {
+				t.Errorf("bob calls %s: %v, want an error that says that he is expelled", n.cfg.Name, err)
+			}
+		}
+		if err := carol.Member().Readmit(bob.key.ID()); err != nil {
+			t.Fatal(err)
+		}
+		if err := membership.Identify(t.Context(), reach(carol)); err != nil {
+			t.Errorf("bob is readmitted, and calls carol: %v", err)
+		}
+	})
 }
 
 // TestReloadNamesSettings expects errors at the control socket to name settings as the operator

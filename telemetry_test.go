@@ -212,7 +212,8 @@ func TestMetricsOfManyMethods(t *testing.T) {
 	got := collectorFor(t)
 	t.Setenv("OTEL_METRIC_EXPORT_INTERVAL", "1000") // milliseconds. The last export, by Close, is too short for a busy machine.
 	n, _ := start(t, configure(t, "n", func(c *Config) { c.Metrics = "127.0.0.1:0" }))
-	name := func(i int) string { return fmt.Sprintf("large.capnp:Large.method%04d", i) }
+	const prefix = "large.capnp:Large.method"
+	name := func(i int) string { return fmt.Sprintf("%s%04d", prefix, i) }
 	for i := range methods {
 		m := capnp.Method{InterfaceID: 1, MethodID: uint16(i), InterfaceName: "large.capnp:Large", MethodName: fmt.Sprintf("method%04d", i)}
 		_, ended := callHook(n)(t.Context(), vat.ClientCall{Method: m})
@@ -221,8 +222,12 @@ func TestMetricsOfManyMethods(t *testing.T) {
 	page := pageAt(t, n, "/metrics")
 	wait(t, "an export of the last method", func() bool { return strings.Contains(got("/v1/metrics"), name(methods-1)) })
 	for where, text := range map[string]string{"/metrics": page, "the collector": got("/v1/metrics")} {
+		found := map[string]bool{} // A search for each name would read the megabytes of text 2100 times.
+		for _, rest := range strings.Split(text, prefix) {
+			found[prefix+rest[:min(4, len(rest))]] = true
+		}
 		for i := range methods {
-			if !strings.Contains(text, name(i)) {
+			if !found[name(i)] {
 				t.Fatalf("%s does not have %s", where, name(i))
 			}
 		}

@@ -32,34 +32,35 @@ func (p payer) Greet(ctx context.Context, kind string) (string, error) {
 
 // TestDeadlockByKey lets objects by key on two nodes wait for each other. One call fails, and the other goes on.
 func TestDeadlockByKey(t *testing.T) {
-	t.Parallel()
-	cluster, turns := nodetest.New(t), new(sync.WaitGroup)
-	turns.Add(2)
-	var node *vatwork.Node
-	for _, name := range []string{"one", "two"} {
-		n := cluster.Start(name)
-		open := func(context.Context, chat.Recipe) (greeting.GreeterServer, error) { return payer{n, turns}, nil }
-		if _, err := saved.Serve(t.Context(), n, saved.ServeOptions{}, saved.KindOf("wallet-"+name, greeting.GreeterMethods, open)); err != nil {
-			t.Fatal(err)
+	nodetest.Simulate(t, func(t *testing.T, cluster *nodetest.Simulation) {
+		turns := new(sync.WaitGroup)
+		turns.Add(2)
+		var node *vatwork.Node
+		for _, name := range []string{"one", "two"} {
+			n := cluster.Start(name)
+			open := func(context.Context, chat.Recipe) (greeting.GreeterServer, error) { return payer{n, turns}, nil }
+			if _, err := saved.Serve(t.Context(), n, saved.ServeOptions{}, saved.KindOf("wallet-"+name, greeting.GreeterMethods, open)); err != nil {
+				t.Fatal(err)
+			}
+			node = n
 		}
-		node = n
-	}
-	errs := make(chan error)
-	for from, to := range map[string]string{"wallet-one": "wallet-two", "wallet-two": "wallet-one"} {
-		go func() {
-			_, err := saved.At[greeting.Greeter](node, from, "a").Greet(t.Context(), to)
-			errs <- err
-		}()
-	}
-	first, second := <-errs, <-errs
-	err := errors.Join(first, second)
-	if first != nil && second != nil || !errors.Is(err, vat.Deadlock) {
-		t.Fatalf("the calls end with %v and %v, want one deadlock", first, second)
-	}
-	for _, want := range []string{"wallet-one", ".greet (node one) -> ", "wallet-two", ".greet (node two) -> "} {
-		if !strings.Contains(err.Error(), want) {
-			t.Errorf("the error %q lacks %q", err, want)
+		errs := make(chan error)
+		for from, to := range map[string]string{"wallet-one": "wallet-two", "wallet-two": "wallet-one"} {
+			go func() {
+				_, err := saved.At[greeting.Greeter](node, from, "a").Greet(t.Context(), to)
+				errs <- err
+			}()
 		}
-	}
-	t.Log(err)
+		first, second := <-errs, <-errs
+		err := errors.Join(first, second)
+		if first != nil && second != nil || !errors.Is(err, vat.Deadlock) {
+			t.Fatalf("the calls end with %v and %v, want one deadlock", first, second)
+		}
+		for _, want := range []string{"wallet-one", ".greet (node one) -> ", "wallet-two", ".greet (node two) -> "} {
+			if !strings.Contains(err.Error(), want) {
+				t.Errorf("the error %q lacks %q", err, want)
+			}
+		}
+		t.Log(err)
+	})
 }

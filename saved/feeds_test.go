@@ -166,54 +166,58 @@ func TestOldEvents(t *testing.T) {
 		kept []string
 	}{"by number": {ServeOptions{EventCount: 2}, []string{"a:three", "a:four"}}, "by age": {ServeOptions{EventAge: time.Nanosecond}, nil}} {
 		t.Run(name, func(t *testing.T) {
-			ctx, node, path := t.Context(), start(t, configure(t, "one")), t.TempDir()+"/objects.db"
-			db := open(t, path)
-			before := serveLoud(t, node, ServeOptions{Shared: &home.SoleOwner{Database: db}})
-			shout(t, node, "a", "one two three four")
-			cursor := wantWords(t, Follow(ctx, node, "room", ""), "a:one")
-			if err := before.Close(); err != nil {
-				t.Fatal(err)
-			}
-			db = open(t, path)
-			tt.Idle, tt.Shared = time.Millisecond, &home.SoleOwner{Database: db}
-			trimming := serveLoud(t, node, tt.ServeOptions)
-			awaitEvents(t, db, len(tt.kept))
-			if err := trimming.Close(); err != nil {
-				t.Fatal(err)
-			}
-			serveLoud(t, node, ServeOptions{Shared: &home.SoleOwner{Database: open(t, path)}})
-			shout(t, node, "a", "five")
-			want := append(tt.kept, "a:five")
-			wantWords(t, Follow(ctx, node, "room", ""), want...)
-			wantWords(t, Follow(ctx, node, "room", cursor), append([]string{"missed"}, want...)...)
-			wantWords(t, Follow(ctx, node, "room", wantWords(t, Follow(ctx, node, "room", cursor), "missed")), want...)
+			simulate(t, func(t *testing.T) {
+				ctx, node, path := t.Context(), start(t, configure(t, "one")), t.TempDir()+"/objects.db"
+				db := open(t, path)
+				before := serveLoud(t, node, ServeOptions{Shared: &home.SoleOwner{Database: db}})
+				shout(t, node, "a", "one two three four")
+				cursor := wantWords(t, Follow(ctx, node, "room", ""), "a:one")
+				if err := before.Close(); err != nil {
+					t.Fatal(err)
+				}
+				db = open(t, path)
+				tt.Idle, tt.Shared = time.Millisecond, &home.SoleOwner{Database: db}
+				trimming := serveLoud(t, node, tt.ServeOptions)
+				awaitEvents(t, db, len(tt.kept))
+				if err := trimming.Close(); err != nil {
+					t.Fatal(err)
+				}
+				serveLoud(t, node, ServeOptions{Shared: &home.SoleOwner{Database: open(t, path)}})
+				shout(t, node, "a", "five")
+				want := append(tt.kept, "a:five")
+				wantWords(t, Follow(ctx, node, "room", ""), want...)
+				wantWords(t, Follow(ctx, node, "room", cursor), append([]string{"missed"}, want...)...)
+				wantWords(t, Follow(ctx, node, "room", wantWords(t, Follow(ctx, node, "room", cursor), "missed")), want...)
+			})
 		})
 	}
 }
 
 // TestWatchKeys changes objects while the loop is busy with them. Each key comes again, and many events count as few.
 func TestWatchKeys(t *testing.T) {
-	node := start(t, configure(t, "one"))
-	serveLoud(t, node, ServeOptions{})
-	shout(t, node, "a", "old")
-	var got []string
-	for key, err := range WatchKeys(t.Context(), node, "room") {
-		if err != nil {
-			t.Fatal(err)
+	simulate(t, func(t *testing.T) {
+		node := start(t, configure(t, "one"))
+		serveLoud(t, node, ServeOptions{})
+		shout(t, node, "a", "old")
+		var got []string
+		for key, err := range WatchKeys(t.Context(), node, "room") {
+			if err != nil {
+				t.Fatal(err)
+			}
+			if got = append(got, key); key == "last" {
+				break
+			}
+			switch len(got) {
+			case 1, 2:
+				shout(t, node, "a", strings.Repeat("new ", 100))
+			case 3:
+				shout(t, node, "last", "new")
+			}
 		}
-		if got = append(got, key); key == "last" {
-			break
+		if len(got) > 100 {
+			t.Errorf("WatchKeys() yields %d keys for 200 events of one object", len(got))
 		}
-		switch len(got) {
-		case 1, 2:
-			shout(t, node, "a", strings.Repeat("new ", 100))
-		case 3:
-			shout(t, node, "last", "new")
-		}
-	}
-	if len(got) > 100 {
-		t.Errorf("WatchKeys() yields %d keys for 200 events of one object", len(got))
-	}
+	})
 }
 
 // TestDamagedEvent damages an event, so that it can't be read, or has the number of another. Followers miss that one, and get the others once.
@@ -222,8 +226,10 @@ func TestDamagedEvent(t *testing.T) {
 		"no event": []byte("damaged"), "earlier number": marshaled(t, &storeapi.Event{Number: 1}), "later number": marshaled(t, &storeapi.Event{Number: 9}),
 	} {
 		t.Run(name, func(t *testing.T) {
-			node, cursor := serveDamaged(t, "froom/\x00\x00\x00\x00\x00\x00\x00\x02", value)
-			wantWords(t, Follow(t.Context(), node, "room", cursor), "missed", "a:three")
+			simulate(t, func(t *testing.T) {
+				node, cursor := serveDamaged(t, "froom/\x00\x00\x00\x00\x00\x00\x00\x02", value)
+				wantWords(t, Follow(t.Context(), node, "room", cursor), "missed", "a:three")
+			})
 		})
 	}
 }

@@ -143,48 +143,50 @@ func wantLines(t *testing.T, room chat.Room, want ...string) {
 
 // TestAt calls objects by key from another node, before and after their host restarts.
 func TestAt(t *testing.T) {
-	cfg := configure(t, "one")
-	alice := start(t, configure(t, "alice"))
-	plans := At[chat.Room](alice, "room", "plans")
-	early := make(chan error)
-	go func() { // It waits until there is a host.
-		_, err := plans.Say(t.Context(), "a")
-		early <- err
-	}()
-	one, service, _ := serveKeyed(t, cfg, ServeOptions{})
-	if err := <-early; err != nil {
-		t.Fatal(err)
-	}
-	if n, err := At[chat.Room](alice, "room", "plans").Say(t.Context(), "b"); n != 2 || err != nil {
-		t.Errorf("Say() = %d, %v", n, err)
-	}
-	if key, lines, err := At[chat.Room](one, "room", "plans").Read(t.Context()); key != "plans" || len(lines) != 2 || err != nil {
-		t.Errorf("Read() = %q, %q, %v", key, lines, err)
-	}
-	wantLines(t, At[chat.Room](alice, "room", "other"))
-	one.Close()
-	if err := service.Close(); err != nil {
-		t.Error(err)
-	}
-	serveKeyed(t, cfg, ServeOptions{})
-	wantLines(t, plans, "a", "b")
-	var keys []string
-	for key, err := range Keys(t.Context(), alice, "room") {
-		if err != nil {
+	simulate(t, func(t *testing.T) {
+		cfg := configure(t, "one")
+		alice := start(t, configure(t, "alice"))
+		plans := At[chat.Room](alice, "room", "plans")
+		early := make(chan error)
+		go func() { // It waits until there is a host.
+			_, err := plans.Say(t.Context(), "a")
+			early <- err
+		}()
+		one, service, _ := serveKeyed(t, cfg, ServeOptions{})
+		if err := <-early; err != nil {
 			t.Fatal(err)
 		}
-		keys = append(keys, key)
-	}
-	if !slices.Equal(keys, []string{"plans"}) {
-		t.Errorf("Keys() = %q, want only that of the room in which something was said", keys)
-	}
-	if _, err := plans.Say(t.Context(), "remove"); err != nil {
-		t.Error(err)
-	}
-	wantLines(t, plans)
-	if n, err := plans.Say(t.Context(), "a"); n != 1 || err != nil {
-		t.Errorf("Say() after Remove = %d, %v, want 1: the room is new", n, err)
-	}
+		if n, err := At[chat.Room](alice, "room", "plans").Say(t.Context(), "b"); n != 2 || err != nil {
+			t.Errorf("Say() = %d, %v", n, err)
+		}
+		if key, lines, err := At[chat.Room](one, "room", "plans").Read(t.Context()); key != "plans" || len(lines) != 2 || err != nil {
+			t.Errorf("Read() = %q, %q, %v", key, lines, err)
+		}
+		wantLines(t, At[chat.Room](alice, "room", "other"))
+		one.Close()
+		if err := service.Close(); err != nil {
+			t.Error(err)
+		}
+		serveKeyed(t, cfg, ServeOptions{})
+		wantLines(t, plans, "a", "b")
+		var keys []string
+		for key, err := range Keys(t.Context(), alice, "room") {
+			if err != nil {
+				t.Fatal(err)
+			}
+			keys = append(keys, key)
+		}
+		if !slices.Equal(keys, []string{"plans"}) {
+			t.Errorf("Keys() = %q, want only that of the room in which something was said", keys)
+		}
+		if _, err := plans.Say(t.Context(), "remove"); err != nil {
+			t.Error(err)
+		}
+		wantLines(t, plans)
+		if n, err := plans.Say(t.Context(), "a"); n != 1 || err != nil {
+			t.Errorf("Say() after Remove = %d, %v, want 1: the room is new", n, err)
+		}
+	})
 }
 
 // TestRemoveWhileUsed removes an object while another of its methods runs, which can't bring the old state back.
@@ -230,48 +232,52 @@ func TestOneFile(t *testing.T) {
 // TestWake expects objects to wake at their times: once, after a failure, and after a restart of
 // the host.
 func TestWake(t *testing.T) {
-	cfg := configure(t, "one")
-	one, service, woken := serveKeyed(t, cfg, ServeOptions{})
-	for _, command := range []string{"wake 10ms", "fail"} {
-		if _, err := At[chat.Room](one, "room", command).Say(t.Context(), command); err != nil {
+	simulate(t, func(t *testing.T) {
+		cfg := configure(t, "one")
+		one, service, woken := serveKeyed(t, cfg, ServeOptions{})
+		for _, command := range []string{"wake 10ms", "fail"} {
+			if _, err := At[chat.Room](one, "room", command).Say(t.Context(), command); err != nil {
+				t.Fatal(err)
+			}
+			if got := <-woken; got != command {
+				t.Errorf("woken: %q, want %q", got, command)
+			}
+		}
+		if _, err := At[chat.Room](one, "room", "later").Say(t.Context(), "wake 300ms"); err != nil {
 			t.Fatal(err)
 		}
-		if got := <-woken; got != command {
-			t.Errorf("woken: %q, want %q", got, command)
+		one.Close()
+		service.Close()
+		_, _, woken = serveKeyed(t, cfg, ServeOptions{})
+		if got := <-woken; got != "later" {
+			t.Errorf("woken: %q, want %q", got, "later")
 		}
-	}
-	if _, err := At[chat.Room](one, "room", "later").Say(t.Context(), "wake 300ms"); err != nil {
-		t.Fatal(err)
-	}
-	one.Close()
-	service.Close()
-	_, _, woken = serveKeyed(t, cfg, ServeOptions{})
-	if got := <-woken; got != "later" {
-		t.Errorf("woken: %q, want %q", got, "later")
-	}
-	select {
-	case again := <-woken:
-		t.Errorf("%q was woken again", again)
-	case <-time.After(50 * time.Millisecond):
-	}
+		select {
+		case again := <-woken:
+			t.Errorf("%q was woken again", again)
+		case <-time.After(50 * time.Millisecond):
+		}
+	})
 }
 
 // TestKeyRefused calls objects with invalid keys, and of a kind that nobody serves.
 func TestKeyRefused(t *testing.T) {
-	one, _, _ := serveKeyed(t, configure(t, "one"), ServeOptions{})
-	for key, want := range map[string]string{"": "a key of 0 bytes", strings.Repeat("k", MaxKeyBytes+1): "a key of 513 bytes"} {
-		_, err := At[chat.Room](one, "room", key).Say(t.Context(), "")
-		wantError(t, err, want)
-	}
-	const reason = `no such name: "objects/hall"`
-	var err error
-	for limit := 100 * time.Millisecond; limit < time.Minute && !strings.Contains(fmt.Sprint(err), reason); limit *= 4 { // until the look-up is done in time
-		ctx, cancel := context.WithTimeout(t.Context(), limit)
-		_, err = At[chat.Room](one, "hall", "plans").Say(ctx, "")
-		cancel()
-	}
-	wantError(t, err, reason)
-	wantError(t, Set(t.Context()), "not that of a method of an object by key")
+	simulate(t, func(t *testing.T) {
+		one, _, _ := serveKeyed(t, configure(t, "one"), ServeOptions{})
+		for key, want := range map[string]string{"": "a key of 0 bytes", strings.Repeat("k", MaxKeyBytes+1): "a key of 513 bytes"} {
+			_, err := At[chat.Room](one, "room", key).Say(t.Context(), "")
+			wantError(t, err, want)
+		}
+		const reason = `no such name: "objects/hall"`
+		var err error
+		for limit := 100 * time.Millisecond; limit < time.Minute && !strings.Contains(fmt.Sprint(err), reason); limit *= 4 { // until the look-up is done in time
+			ctx, cancel := context.WithTimeout(t.Context(), limit)
+			_, err = At[chat.Room](one, "hall", "plans").Say(ctx, "")
+			cancel()
+		}
+		wantError(t, err, reason)
+		wantError(t, Set(t.Context()), "not that of a method of an object by key")
+	})
 }
 
 // TestAtFromPrograms calls an object from one program after another. Then the object still ends with its service.
@@ -354,14 +360,16 @@ func TestCloseSubscriber(t *testing.T) {
 
 // TestWriteInRange changes entries of an object while it ranges over others. The file grows meanwhile.
 func TestWriteInRange(t *testing.T) {
-	node, _, _ := serveKeyed(t, configure(t, "one"), ServeOptions{})
-	room := At[chat.Room](node, "room", "plans")
-	for _, text := range []string{"a", "b", "c", "d", "e", "copy"} {
-		if _, err := room.Say(t.Context(), text); err != nil {
-			t.Fatal(err)
+	simulate(t, func(t *testing.T) {
+		node, _, _ := serveKeyed(t, configure(t, "one"), ServeOptions{})
+		room := At[chat.Room](node, "room", "plans")
+		for _, text := range []string{"a", "b", "c", "d", "e", "copy"} {
+			if _, err := room.Say(t.Context(), text); err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	wantLines(t, room, "a", "b", "c", "d", "e")
+		wantLines(t, room, "a", "b", "c", "d", "e")
+	})
 }
 
 // A busyDatabase answers a Range only while others run.

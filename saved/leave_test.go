@@ -85,25 +85,27 @@ func (c caller) Greet(ctx context.Context, name string) (string, error) {
 
 // TestStopNode stops a node while one of its objects is about to call another one for the first time.
 func TestStopNode(t *testing.T) {
-	nodes, begun := nodetest.New(t), make(chan struct{})
-	host := nodes.Start("host")
-	greeters := saved.KindOf("greeter", greeting.GreeterMethods, func(context.Context, chat.Recipe) (greeting.GreeterServer, error) {
-		return caller{host, begun}, nil
+	nodetest.Simulate(t, func(t *testing.T, nodes *nodetest.Simulation) {
+		begun := make(chan struct{})
+		host := nodes.Start("host")
+		greeters := saved.KindOf("greeter", greeting.GreeterMethods, func(context.Context, chat.Recipe) (greeting.GreeterServer, error) {
+			return caller{host, begun}, nil
+		})
+		if _, err := saved.Serve(t.Context(), host, saved.ServeOptions{}, greeters); err != nil {
+			t.Fatal(err)
+		}
+		client := nodes.Start("client")
+		stopped := make(chan error)
+		go func() {
+			<-begun
+			stopped <- host.Close()
+		}()
+		text, err := saved.At[greeting.Greeter](client, "greeter", "first").Greet(t.Context(), "world")
+		if text != "Hello, world!" || err != nil {
+			t.Errorf("Greet() = %q, %v", text, err)
+		}
+		if err := <-stopped; err != nil {
+			t.Error(err)
+		}
 	})
-	if _, err := saved.Serve(t.Context(), host, saved.ServeOptions{}, greeters); err != nil {
-		t.Fatal(err)
-	}
-	client := nodes.Start("client")
-	stopped := make(chan error)
-	go func() {
-		<-begun
-		stopped <- host.Close()
-	}()
-	text, err := saved.At[greeting.Greeter](client, "greeter", "first").Greet(t.Context(), "world")
-	if text != "Hello, world!" || err != nil {
-		t.Errorf("Greet() = %q, %v", text, err)
-	}
-	if err := <-stopped; err != nil {
-		t.Error(err)
-	}
 }

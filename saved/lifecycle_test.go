@@ -49,31 +49,33 @@ func (s supervisor) Shutdown() {
 // TestLifecycleOfObjectByKey deactivates an object by Stop, and by leaving it idle. Each time its handle ends, then its child
 // stops, and then it shuts down. The next call activates it again.
 func TestLifecycleOfObjectByKey(t *testing.T) {
-	nodes, events := nodetest.New(t), make(chan string, 10)
-	node := nodes.Start("host")
-	var activations atomic.Int32
-	kind := saved.KindOf("boss", greeting.GreeterMethods, func(ctx context.Context, _ roomapi.Recipe) (greeting.GreeterServer, error) {
-		activations.Add(1)
-		self := vat.ActorOf(ctx)
-		child, err := vat.SpawnActor[greeting.Greeter](self, greeting.GreeterMethods, func(_ context.Context, self vat.Actor) (greeting.GreeterServer, error) {
-			return supervisor{self, events, "child"}, nil
-		}, vat.Named("child"))
-		child.Release()     // It stays, like the children of a constructor.
-		self.Vat().Tables() // waits for a turn, and so for the release
-		return supervisor{self, events, "boss"}, err
+	nodetest.Simulate(t, func(t *testing.T, nodes *nodetest.Simulation) {
+		events := make(chan string, 10)
+		node := nodes.Start("host")
+		var activations atomic.Int32
+		kind := saved.KindOf("boss", greeting.GreeterMethods, func(ctx context.Context, _ roomapi.Recipe) (greeting.GreeterServer, error) {
+			activations.Add(1)
+			self := vat.ActorOf(ctx)
+			child, err := vat.SpawnActor[greeting.Greeter](self, greeting.GreeterMethods, func(_ context.Context, self vat.Actor) (greeting.GreeterServer, error) {
+				return supervisor{self, events, "child"}, nil
+			}, vat.Named("child"))
+			child.Release()     // It stays, like the children of a constructor.
+			self.Vat().Tables() // waits for a turn, and so for the release
+			return supervisor{self, events, "boss"}, err
+		})
+		if _, err := saved.Serve(t.Context(), node, saved.ServeOptions{Idle: time.Second}, kind); err != nil {
+			t.Fatal(err)
+		}
+		boss := saved.At[greeting.Greeter](node, "boss", "a")
+		for i, command := range []string{"stop", "", "stop"} {
+			if _, err := boss.Greet(t.Context(), command); err != nil || int(activations.Load()) != i+1 {
+				t.Fatalf("call %d = %v, after %d activations", i, err, activations.Load())
+			}
+			if first, second := <-events, <-events; first != "child" || second != "boss" {
+				t.Errorf("after call %d came %q and %q, want the child's Shutdown, and then the parent's", i, first, second)
+			}
+		}
 	})
-	if _, err := saved.Serve(t.Context(), node, saved.ServeOptions{Idle: time.Second}, kind); err != nil {
-		t.Fatal(err)
-	}
-	boss := saved.At[greeting.Greeter](node, "boss", "a")
-	for i, command := range []string{"stop", "", "stop"} {
-		if _, err := boss.Greet(t.Context(), command); err != nil || int(activations.Load()) != i+1 {
-			t.Fatalf("call %d = %v, after %d activations", i, err, activations.Load())
-		}
-		if first, second := <-events, <-events; first != "child" || second != "boss" {
-			t.Errorf("after call %d came %q and %q, want the child's Shutdown, and then the parent's", i, first, second)
-		}
-	}
 }
 
 // An adder adds up prices, and saves the sum in a timer.
@@ -96,34 +98,36 @@ func (a *adder) Update(ctx context.Context, price uint32) error {
 // TestTimersOfObjectByKey sends one-way messages from another node, the last of which starts a timer that writes. A periodic
 // timer does not keep the object active.
 func TestTimersOfObjectByKey(t *testing.T) {
-	nodes, written, opened, ended := nodetest.New(t), make(chan error, 1), make(chan string, 2), make(chan struct{}, 2)
-	host, caller := nodes.Start("host"), nodes.Start("caller")
-	kind := saved.KindOf("sum", ticker.SubscriberMethods, func(ctx context.Context, _ roomapi.Recipe) (ticker.SubscriberServer, error) {
-		sum, _ := saved.Get(ctx, "sum")
-		opened <- string(sum)
-		self := vat.ActorOf(ctx)
-		context.AfterFunc(self.Context(), func() { ended <- struct{}{} })
-		_, err := self.Every(300*time.Millisecond, func(context.Context) {})
-		return &adder{saved: written}, err
-	})
-	if _, err := saved.Serve(t.Context(), host, saved.ServeOptions{Idle: time.Second}, kind); err != nil {
-		t.Fatal(err)
-	}
-	x := saved.At[ticker.Subscriber](caller, "sum", "a")
-	for price := 3000; price >= 0; price-- {
-		if err := x.Update(vat.OneWay(t.Context()), uint32(price)); err != nil {
+	nodetest.Simulate(t, func(t *testing.T, nodes *nodetest.Simulation) {
+		written, opened, ended := make(chan error, 1), make(chan string, 2), make(chan struct{}, 2)
+		host, caller := nodes.Start("host"), nodes.Start("caller")
+		kind := saved.KindOf("sum", ticker.SubscriberMethods, func(ctx context.Context, _ roomapi.Recipe) (ticker.SubscriberServer, error) {
+			sum, _ := saved.Get(ctx, "sum")
+			opened <- string(sum)
+			self := vat.ActorOf(ctx)
+			context.AfterFunc(self.Context(), func() { ended <- struct{}{} })
+			_, err := self.Every(300*time.Millisecond, func(context.Context) {})
+			return &adder{saved: written}, err
+		})
+		if _, err := saved.Serve(t.Context(), host, saved.ServeOptions{Idle: time.Second}, kind); err != nil {
 			t.Fatal(err)
 		}
-	}
-	if err := <-written; err != nil {
-		t.Fatalf("Set() in a timer = %v", err)
-	}
-	<-opened
-	<-ended
-	if err := x.Update(t.Context(), 1); err != nil {
-		t.Fatal(err)
-	}
-	if got := <-opened; got != "a4501500" {
-		t.Errorf("the timer has saved %q, want a4501500", got)
-	}
+		x := saved.At[ticker.Subscriber](caller, "sum", "a")
+		for price := 3000; price >= 0; price-- {
+			if err := x.Update(vat.OneWay(t.Context()), uint32(price)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := <-written; err != nil {
+			t.Fatalf("Set() in a timer = %v", err)
+		}
+		<-opened
+		<-ended
+		if err := x.Update(t.Context(), 1); err != nil {
+			t.Fatal(err)
+		}
+		if got := <-opened; got != "a4501500" {
+			t.Errorf("the timer has saved %q, want a4501500", got)
+		}
+	})
 }

@@ -25,20 +25,22 @@ func (d *brokenDatabase) Close() error { return nil }
 
 // TestOutage calls an object while the node cannot use the database. The error and the metrics say so.
 func TestOutage(t *testing.T) {
-	node, _, _ := serveKeyed(t, configure(t, "one"), ServeOptions{Shared: &brokenDatabase{}})
-	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-	defer cancel()
-	_, err := At[chat.Room](node, "room", "plans").Say(ctx, "")
-	wantError(t, err, "node one cannot use the database of the objects by key: connection refused")
-	all, err := node.Metrics().(prometheus.Gatherer).Gather()
-	if err != nil {
-		t.Fatal(err)
-	}
-	isReported := false
-	for _, f := range all {
-		isReported = isReported || f.GetName() == "vatwork_objects_database_up" && f.GetMetric()[0].GetGauge().GetValue() == 0
-	}
-	if !isReported {
-		t.Errorf("the metrics do not say that the database is unavailable: %v", all)
-	}
+	simulate(t, func(t *testing.T) {
+		node, _, _ := serveKeyed(t, configure(t, "one"), ServeOptions{Shared: &brokenDatabase{}})
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		_, err := At[chat.Room](node, "room", "plans").Say(ctx, "")
+		wantError(t, err, "node one cannot use the database of the objects by key: connection refused")
+		all, err := node.Metrics().(prometheus.Gatherer).Gather()
+		if err != nil {
+			t.Fatal(err)
+		}
+		isReported := false
+		for _, f := range all {
+			isReported = isReported || f.GetName() == "vatwork_objects_database_up" && f.GetMetric()[0].GetGauge().GetValue() == 0
+		}
+		if !isReported {
+			t.Errorf("the metrics do not say that the database is unavailable: %v", all)
+		}
+	})
 }

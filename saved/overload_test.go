@@ -39,40 +39,42 @@ func neighborOf(key string) string {
 
 // TestAtAfterOverload gets a reference while the node of its object takes no more calls. The reference works once the load is gone.
 func TestAtAfterOverload(t *testing.T) {
-	cfg := configure(t, "host")
-	cfg.Limits.Calls = 32
-	host, client := start(t, cfg), start(t, configure(t, "client"))
-	outcomes, end := make(chan error, 100), make(chan struct{})
-	rooms := KindOf("room", chat.RoomMethods, func(context.Context, chat.Recipe) (chat.RoomServer, error) {
-		return waitingRoom{begun: outcomes, end: end}, nil
-	})
-	if _, err := Serve(t.Context(), host, ServeOptions{}, rooms); err != nil {
-		t.Fatal(err)
-	}
-	var callers sync.WaitGroup
-	say := func(room chat.Room) error { // returns when the call has begun, or has failed
-		callers.Go(func() {
-			if _, err := room.Say(t.Context(), ""); err != nil {
-				outcomes <- err
-			}
+	simulate(t, func(t *testing.T) {
+		cfg := configure(t, "host")
+		cfg.Limits.Calls = 32
+		host, client := start(t, cfg), start(t, configure(t, "client"))
+		outcomes, end := make(chan error, 100), make(chan struct{})
+		rooms := KindOf("room", chat.RoomMethods, func(context.Context, chat.Recipe) (chat.RoomServer, error) {
+			return waitingRoom{begun: outcomes, end: end}, nil
 		})
-		return <-outcomes
-	}
-	for say(At[chat.Room](client, "room", "busy")) == nil {
-	}
-	room := At[chat.Room](client, "room", neighborOf("busy"))
-	if err := say(room); err != nil && !exc.IsType(err, exc.Overloaded) {
-		t.Errorf("Say() = %v, want overloaded", err)
-	}
-	close(end)
-	for began := time.Now(); ; time.Sleep(10 * time.Millisecond) {
-		err := say(room)
-		if err == nil {
-			break
+		if _, err := Serve(t.Context(), host, ServeOptions{}, rooms); err != nil {
+			t.Fatal(err)
 		}
-		if time.Since(began) > time.Minute {
-			t.Fatalf("without load, Say() = %v", err)
+		var callers sync.WaitGroup
+		say := func(room chat.Room) error { // returns when the call has begun, or has failed
+			callers.Go(func() {
+				if _, err := room.Say(t.Context(), ""); err != nil {
+					outcomes <- err
+				}
+			})
+			return <-outcomes
 		}
-	}
-	callers.Wait()
+		for say(At[chat.Room](client, "room", "busy")) == nil {
+		}
+		room := At[chat.Room](client, "room", neighborOf("busy"))
+		if err := say(room); err != nil && !exc.IsType(err, exc.Overloaded) {
+			t.Errorf("Say() = %v, want overloaded", err)
+		}
+		close(end)
+		for began := time.Now(); ; time.Sleep(10 * time.Millisecond) {
+			err := say(room)
+			if err == nil {
+				break
+			}
+			if time.Since(began) > time.Minute {
+				t.Fatalf("without load, Say() = %v", err)
+			}
+		}
+		callers.Wait()
+	})
 }

@@ -60,60 +60,62 @@ func (p *planner) OnReminder(_ context.Context, name string) error {
 
 // TestReminders sets, moves and removes reminders. They come at their times, also after a restart, and beside one that fails.
 func TestReminders(t *testing.T) {
-	nodes, p := nodetest.New(t), new(planner)
-	node := nodes.Start("host")
-	serve := func(kind saved.AnyKind) *saved.Service {
-		service, err := saved.Serve(t.Context(), node, saved.ServeOptions{}, kind)
-		if err != nil {
+	nodetest.Simulate(t, func(t *testing.T, nodes *nodetest.Simulation) {
+		p := new(planner)
+		node := nodes.Start("host")
+		serve := func(kind saved.AnyKind) *saved.Service {
+			service, err := saved.Serve(t.Context(), node, saved.ServeOptions{}, kind)
+			if err != nil {
+				t.Fatal(err)
+			}
+			return service
+		}
+		say := func(text, wantErr string) {
+			t.Helper()
+			if _, err := saved.At[chat.Room](node, "planner", "a").Say(t.Context(), text); (err == nil) != (wantErr == "") || !strings.Contains(fmt.Sprint(err), wantErr) {
+				t.Errorf("Say(%.30q) = %v, want the error %q", text, err, wantErr)
+			}
+		}
+		wantAfter := func(d time.Duration, want ...string) {
+			t.Helper()
+			nodes.Advance(d)
+			p.mu.Lock()
+			defer p.mu.Unlock()
+			if !slices.Equal(p.came, want) {
+				t.Errorf("these came: %q, want %q", p.came, want)
+			}
+			p.came = nil
+		}
+		kind := func() saved.AnyKind {
+			return saved.KindOf("planner", chat.RoomMethods, func(context.Context, chat.Recipe) (chat.RoomServer, error) { return p, nil })
+		}
+		service := serve(kind())
+		say("bad=1h tea=2h lunch=9h lunch=4h Wake=3h dropped=2h moved=1h late=10h", "")
+		say("dropped moved=5h", "")
+		wantAfter(210*time.Minute, "tea", "Wake")
+		if err := service.Close(); err != nil {
 			t.Fatal(err)
 		}
-		return service
-	}
-	say := func(text, wantErr string) {
-		t.Helper()
-		if _, err := saved.At[chat.Room](node, "planner", "a").Say(t.Context(), text); (err == nil) != (wantErr == "") || !strings.Contains(fmt.Sprint(err), wantErr) {
-			t.Errorf("Say(%.30q) = %v, want the error %q", text, err, wantErr)
+		// The next program has code of capnpc-go.
+		service = serve(saved.NewKind("planner", func(all []server.Method, _ *planner) []server.Method { return oldchat.Room_Methods(all, nil) },
+			oldchat.NewRootRecipe, func(context.Context, oldchat.Recipe) (*planner, error) { return p, nil }))
+		wantAfter(2*time.Hour, "lunch", "moved")
+		if err := service.Close(); err != nil {
+			t.Fatal(err)
 		}
-	}
-	wantAfter := func(d time.Duration, want ...string) {
-		t.Helper()
-		nodes.Advance(d)
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		if !slices.Equal(p.came, want) {
-			t.Errorf("these came: %q, want %q", p.came, want)
-		}
-		p.came = nil
-	}
-	kind := func() saved.AnyKind {
-		return saved.KindOf("planner", chat.RoomMethods, func(context.Context, chat.Recipe) (chat.RoomServer, error) { return p, nil })
-	}
-	service := serve(kind())
-	say("bad=1h tea=2h lunch=9h lunch=4h Wake=3h dropped=2h moved=1h late=10h", "")
-	say("dropped moved=5h", "")
-	wantAfter(210*time.Minute, "tea", "Wake")
-	if err := service.Close(); err != nil {
-		t.Fatal(err)
-	}
-	// The next program has code of capnpc-go.
-	service = serve(saved.NewKind("planner", func(all []server.Method, _ *planner) []server.Method { return oldchat.Room_Methods(all, nil) },
-		oldchat.NewRootRecipe, func(context.Context, oldchat.Recipe) (*planner, error) { return p, nil }))
-	wantAfter(2*time.Hour, "lunch", "moved")
-	if err := service.Close(); err != nil {
-		t.Fatal(err)
-	}
-	defer serve(kind()).Close()
-	say("remove", "")
-	say("new=24h", "")
-	wantAfter(48*time.Hour, "new")
+		defer serve(kind()).Close()
+		say("remove", "")
+		say("new=24h", "")
+		wantAfter(48*time.Hour, "new")
 
-	var many []string
-	for i := range saved.MaxReminders {
-		many = append(many, fmt.Sprint(i, "=1h"))
-	}
-	say(strings.Join(many, " ")+" Wake=1h", "")
-	say("more=1h", "at most 100")
-	say("0 instead=1h", "")
-	say("=1h", "a name of 1 to 64 bytes")
-	say(strings.Repeat("x", saved.MaxReminderNameBytes+1)+"=1h", "a name of 1 to 64 bytes")
+		var many []string
+		for i := range saved.MaxReminders {
+			many = append(many, fmt.Sprint(i, "=1h"))
+		}
+		say(strings.Join(many, " ")+" Wake=1h", "")
+		say("more=1h", "at most 100")
+		say("0 instead=1h", "")
+		say("=1h", "a name of 1 to 64 bytes")
+		say(strings.Repeat("x", saved.MaxReminderNameBytes+1)+"=1h", "a name of 1 to 64 bytes")
+	})
 }

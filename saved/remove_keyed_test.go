@@ -34,39 +34,41 @@ func TestRemoveMany(t *testing.T) {
 		isStopped bool
 	}{"at once": {writes: 100}, "goes on": {writes: 2}, "starts again": {writes: 2, isStopped: true}} {
 		t.Run(name, func(t *testing.T) {
-			path := t.TempDir() + "/objects.db"
-			db := &weakDatabase{open(t, path), 100}
-			cfg := configure(t, "one")
-			node, service, _ := serveKeyed(t, cfg, ServeOptions{Shared: &home.SoleOwner{Database: db}})
-			room := At[chat.Room](node, "room", "plans")
-			if _, err := room.Say(t.Context(), "fill "+strconv.Itoa(2*MaxEntries+1)); err != nil {
-				t.Fatal(err)
-			}
-			db.left = test.writes
-			if _, err := room.Say(t.Context(), "remove"); (err == nil) != (test.writes > 2) {
-				t.Errorf("Remove() = %v", err)
-			}
-			var keys []string
-			for key := range Keys(t.Context(), node, "room") {
-				keys = append(keys, key)
-			}
-			if len(keys) > 0 {
-				t.Errorf("Keys() = %q after Remove", keys)
-			}
-			db.left = 100
-			if test.isStopped {
-				node.Close()
-				service.Close()
-				db.Database = open(t, path)
-				node, _, _ = serveKeyed(t, cfg, ServeOptions{Shared: &home.SoleOwner{Database: db}})
-				room = At[chat.Room](node, "room", "plans")
-			}
-			if _, err := room.Say(t.Context(), "new"); err != nil {
-				t.Error(err)
-			}
-			if _, lines, err := room.Read(t.Context()); !slices.Equal(lines, []string{"new"}) || err != nil {
-				t.Errorf("Read() = %d lines, %v, want only the new one", len(lines), err)
-			}
+			simulate(t, func(t *testing.T) {
+				path := t.TempDir() + "/objects.db"
+				db := &weakDatabase{open(t, path), 100}
+				cfg := configure(t, "one")
+				node, service, _ := serveKeyed(t, cfg, ServeOptions{Shared: &home.SoleOwner{Database: db}})
+				room := At[chat.Room](node, "room", "plans")
+				if _, err := room.Say(t.Context(), "fill "+strconv.Itoa(2*MaxEntries+1)); err != nil {
+					t.Fatal(err)
+				}
+				db.left = test.writes
+				if _, err := room.Say(t.Context(), "remove"); (err == nil) != (test.writes > 2) {
+					t.Errorf("Remove() = %v", err)
+				}
+				var keys []string
+				for key := range Keys(t.Context(), node, "room") {
+					keys = append(keys, key)
+				}
+				if len(keys) > 0 {
+					t.Errorf("Keys() = %q after Remove", keys)
+				}
+				db.left = 100
+				if test.isStopped {
+					node.Close()
+					service.Close()
+					db.Database = open(t, path)
+					node, _, _ = serveKeyed(t, cfg, ServeOptions{Shared: &home.SoleOwner{Database: db}})
+					room = At[chat.Room](node, "room", "plans")
+				}
+				if _, err := room.Say(t.Context(), "new"); err != nil {
+					t.Error(err)
+				}
+				if _, lines, err := room.Read(t.Context()); !slices.Equal(lines, []string{"new"}) || err != nil {
+					t.Errorf("Read() = %d lines, %v, want only the new one", len(lines), err)
+				}
+			})
 		})
 	}
 }

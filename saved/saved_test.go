@@ -9,6 +9,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/internal/sim"
 	_ "github.com/vatwork/vatwork/internal/testutil/lightactors"
 	"github.com/vatwork/vatwork/internal/testutil/longtests"
 )
@@ -34,6 +35,12 @@ func wantError(t *testing.T, err error, want string) {
 	if err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("got the error %v, want one with %q", err, want)
 	}
+}
+
+// simulate runs f in virtual time, with simulated sockets and without syncing files.
+func simulate(t *testing.T, f func(*testing.T)) {
+	t.Helper()
+	sim.Run(t, 1, func(t *testing.T, _ *sim.World) { f(t) })
 }
 
 // configure returns the settings of a node on this machine, with a folder of its own.

@@ -97,22 +97,24 @@ func (d *unreadable) Get(ctx context.Context, key string) ([]byte, error) {
 
 // TestWakeUnread wakes an object whose recipe cannot be read at first. It is woken later, and has lost nothing.
 func TestWakeUnread(t *testing.T) {
-	cfg := configure(t, "one")
-	one, service, _ := serveKeyed(t, cfg, ServeOptions{})
-	for _, text := range []string{"hello", "wake 200ms"} {
-		if _, err := At[chat.Room](one, "room", "plans").Say(t.Context(), text); err != nil {
+	simulate(t, func(t *testing.T) {
+		cfg := configure(t, "one")
+		one, service, _ := serveKeyed(t, cfg, ServeOptions{})
+		for _, text := range []string{"hello", "wake 200ms"} {
+			if _, err := At[chat.Room](one, "room", "plans").Say(t.Context(), text); err != nil {
+				t.Fatal(err)
+			}
+		}
+		one.Close()
+		service.Close()
+		if err := os.Rename(cfg.Data+"/objects.db", cfg.Data+"/shared.db"); err != nil {
 			t.Fatal(err)
 		}
-	}
-	one.Close()
-	service.Close()
-	if err := os.Rename(cfg.Data+"/objects.db", cfg.Data+"/shared.db"); err != nil {
-		t.Fatal(err)
-	}
-	db := &unreadable{Database: open(t, cfg.Data+"/shared.db"), id: storeapi.KeyID("room", "plans")}
-	one, _, woken := serveKeyed(t, cfg, ServeOptions{Shared: &home.SoleOwner{Database: db}})
-	<-woken
-	if n, err := At[chat.Room](one, "room", "plans").Say(t.Context(), "again"); n != 2 || err != nil {
-		t.Errorf("Say() = %d, %v, want 2", n, err)
-	}
+		db := &unreadable{Database: open(t, cfg.Data+"/shared.db"), id: storeapi.KeyID("room", "plans")}
+		one, _, woken := serveKeyed(t, cfg, ServeOptions{Shared: &home.SoleOwner{Database: db}})
+		<-woken
+		if n, err := At[chat.Room](one, "room", "plans").Say(t.Context(), "again"); n != 2 || err != nil {
+			t.Errorf("Say() = %d, %v, want 2", n, err)
+		}
+	})
 }

@@ -44,93 +44,97 @@ func (h *host) titles(t *testing.T, each func(Object[chat.Recipe])) map[string]i
 // TestAll finds the rooms of a program after a restart. The program calls the same objects as the
 // holders of references.
 func TestAll(t *testing.T) {
-	cfg := configure(t, "host")
-	h := serve(t, cfg, Options{})
-	const rooms = lease.PageSize + 10 // more than All reads at a time
-	uris := map[string]string{}
-	for i := range rooms {
-		title := fmt.Sprint("room ", i)
-		uris[title] = h.save(t, title)
-	}
-	if _, err := h.store.Share(t.Context(), uris["room 1"]); err != nil {
-		t.Fatal(err)
-	}
-	h.end()
-	h = serve(t, cfg, Options{})
-	h.isMany = true
-	got := h.titles(t, nil)
-	for title := range uris {
-		if got[title] != 1 {
-			t.Errorf("All() yields %q %d times, want once", title, got[title])
+	simulate(t, func(t *testing.T) {
+		cfg := configure(t, "host")
+		h := serve(t, cfg, Options{})
+		const rooms = lease.PageSize + 10 // more than All reads at a time
+		uris := map[string]string{}
+		for i := range rooms {
+			title := fmt.Sprint("room ", i)
+			uris[title] = h.save(t, title)
 		}
-	}
-	if len(got) != rooms {
-		t.Errorf("All() yields %d rooms, want %d", len(got), rooms)
-	}
-	theirs := restore(t, h.node, uris["room 7"])
-	for o, err := range h.rooms.All(t.Context()) {
-		if err != nil {
+		if _, err := h.store.Share(t.Context(), uris["room 1"]); err != nil {
 			t.Fatal(err)
 		}
-		if title, _ := o.Recipe.Title(); title != "room 7" {
-			continue
+		h.end()
+		h = serve(t, cfg, Options{})
+		h.isMany = true
+		got := h.titles(t, nil)
+		for title := range uris {
+			if got[title] != 1 {
+				t.Errorf("All() yields %q %d times, want once", title, got[title])
+			}
 		}
-		c, err := o.Client(t.Context())
-		if err != nil {
-			t.Fatal(err)
+		if len(got) != rooms {
+			t.Errorf("All() yields %d rooms, want %d", len(got), rooms)
 		}
-		own := chat.Room(c)
-		defer own.Release()
-		if err := say(t.Context(), own, "!"); err != nil {
-			t.Fatal(err)
+		theirs := restore(t, h.node, uris["room 7"])
+		for o, err := range h.rooms.All(t.Context()) {
+			if err != nil {
+				t.Fatal(err)
+			}
+			if title, _ := o.Recipe.Title(); title != "room 7" {
+				continue
+			}
+			c, err := o.Client(t.Context())
+			if err != nil {
+				t.Fatal(err)
+			}
+			own := chat.Room(c)
+			defer own.Release()
+			if err := say(t.Context(), own, "!"); err != nil {
+				t.Fatal(err)
+			}
+			wantTitle(t, theirs, "room 7!")
+			_, err = Save(t.Context(), own)
+			wantError(t, err, "Object.Share")
+			another, err := o.Share(t.Context(), Label("again"))
+			if err != nil {
+				t.Fatal(err)
+			}
+			wantTitle(t, restore(t, h.node, another), "room 7!")
+			if err := errors.Join(h.store.Revoke(t.Context(), uris["room 7"]), h.store.Revoke(t.Context(), another)); err != nil {
+				t.Fatal(err)
+			}
+			_, err = read(t.Context(), own)
+			wantError(t, err, "revoked")
+			_, err = o.Client(t.Context())
+			wantError(t, err, "no such saved reference")
+			_, err = o.Share(t.Context())
+			wantError(t, err, "no such saved reference")
 		}
-		wantTitle(t, theirs, "room 7!")
-		_, err = Save(t.Context(), own)
-		wantError(t, err, "Object.Share")
-		another, err := o.Share(t.Context(), Label("again"))
-		if err != nil {
-			t.Fatal(err)
-		}
-		wantTitle(t, restore(t, h.node, another), "room 7!")
-		if err := errors.Join(h.store.Revoke(t.Context(), uris["room 7"]), h.store.Revoke(t.Context(), another)); err != nil {
-			t.Fatal(err)
-		}
-		_, err = read(t.Context(), own)
-		wantError(t, err, "revoked")
-		_, err = o.Client(t.Context())
-		wantError(t, err, "no such saved reference")
-		_, err = o.Share(t.Context())
-		wantError(t, err, "no such saved reference")
-	}
+	})
 }
 
 // TestAllChanges saves and revokes references while All runs. Objects that stay are yielded once.
 func TestAllChanges(t *testing.T) {
-	h := serve(t, configure(t, "host"), Options{})
-	uris := make([]string, 3*lease.PageSize)
-	for i := range uris {
-		uris[i] = h.save(t, fmt.Sprint(i))
-	}
-	got := h.titles(t, func(o Object[chat.Recipe]) {
-		title, _ := o.Recipe.Title()
-		i, err := strconv.Atoi(title)
-		if err != nil { // a new one
-			return
+	simulate(t, func(t *testing.T) {
+		h := serve(t, configure(t, "host"), Options{})
+		uris := make([]string, 3*lease.PageSize)
+		for i := range uris {
+			uris[i] = h.save(t, fmt.Sprint(i))
 		}
-		if i%2 == 1 {
-			if err := h.store.Revoke(t.Context(), uris[i]); err != nil {
-				t.Fatal(err)
+		got := h.titles(t, func(o Object[chat.Recipe]) {
+			title, _ := o.Recipe.Title()
+			i, err := strconv.Atoi(title)
+			if err != nil { // a new one
+				return
+			}
+			if i%2 == 1 {
+				if err := h.store.Revoke(t.Context(), uris[i]); err != nil {
+					t.Fatal(err)
+				}
+			}
+			if i < 100 {
+				h.save(t, "new")
+			}
+		})
+		for i := 0; i < len(uris); i += 2 {
+			if got[fmt.Sprint(i)] != 1 {
+				t.Fatalf("All() yields room %d %d times, want once", i, got[fmt.Sprint(i)])
 			}
 		}
-		if i < 100 {
-			h.save(t, "new")
-		}
 	})
-	for i := 0; i < len(uris); i += 2 {
-		if got[fmt.Sprint(i)] != 1 {
-			t.Fatalf("All() yields room %d %d times, want once", i, got[fmt.Sprint(i)])
-		}
-	}
 }
 
 // TestAllExpired expects All to leave out objects that nobody can restore, although the store still

@@ -390,28 +390,30 @@ func TestHoldersOnPage(t *testing.T) {
 
 // TestGuestTakeOver moves a shared store to another node that the URI names. The guest follows.
 func TestGuestTakeOver(t *testing.T) {
-	db := newSharedFile(t)
-	one := serve(t, configure(t, "one"), Options{Shared: db})
-	two := make(chan *host)
-	go func() { two <- serve(t, configure(t, "two"), Options{Shared: db}) }()
-	<-db.asked
-	var uri string
-	eventually(t, "the URI names both nodes", func() bool {
-		uri = one.save(t, "plans", Only(plain.RoomMethods, "read"))
-		return len(references.LocalNodes(uri)) == 2
+	simulate(t, func(t *testing.T) {
+		db := newSharedFile(t)
+		one := serve(t, configure(t, "one"), Options{Shared: db})
+		two := make(chan *host)
+		go func() { two <- serve(t, configure(t, "two"), Options{Shared: db}) }()
+		<-db.asked
+		var uri string
+		eventually(t, "the URI names both nodes", func() bool {
+			uri = one.save(t, "plans", Only(plain.RoomMethods, "read"))
+			return len(references.LocalNodes(uri)) == 2
+		})
+		room, guest := dial[plain.Room](t, uri)
+		wantPlain(t, room, "plans")
+		db.lose()
+		next := <-two
+		eventually(t, "the guest has followed", func() bool {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			_, _, err := room.Read(ctx)
+			return err == nil && hasSession(next.node, guest)
+		})
+		_, err := room.Say(t.Context(), "more")
+		wantForbidden(t, "Say() at the next host", err)
 	})
-	room, guest := dial[plain.Room](t, uri)
-	wantPlain(t, room, "plans")
-	db.lose()
-	next := <-two
-	eventually(t, "the guest has followed", func() bool {
-		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-		defer cancel()
-		_, _, err := room.Read(ctx)
-		return err == nil && hasSession(next.node, guest)
-	})
-	_, err := room.Say(t.Context(), "more")
-	wantForbidden(t, "Say() at the next host", err)
 }
 
 // TestRevokeByKey revokes the URI of an object by key while another node than that of the store runs a call on it.

@@ -12,32 +12,34 @@ import (
 
 // TestMigrate rewrites the recipes of rooms, and fails once halfway.
 func TestMigrate(t *testing.T) {
-	h := serve(t, configure(t, "host"), Options{})
-	const rooms = 300 // more than Migrate reads at a time
-	uris := make([]string, rooms)
-	for i := range uris {
-		uris[i] = h.save(t, "plans")
-	}
-	left := 100
-	migrate := func() (int, error) {
-		return h.rooms.Migrate(t.Context(), func(to, from chat.Recipe) (bool, error) {
-			if left--; left == 0 {
-				return false, errors.New("halfway")
-			}
-			title, err := from.Title()
-			if strings.HasPrefix(title, "new ") {
-				return false, err
-			}
-			return true, errors.Join(err, to.SetTitle("new "+title))
-		})
-	}
-	if n, err := migrate(); n != 99 || err == nil || !strings.Contains(err.Error(), "halfway") {
-		t.Errorf("Migrate() = %d, %v, want 99 and an error", n, err)
-	}
-	if n, err := migrate(); n != rooms-99 || err != nil {
-		t.Errorf("Migrate() = %d, %v the second time, want the other %d", n, err, rooms-99)
-	}
-	wantTitle(t, restore(t, h.node, uris[0]), "new plans")
+	simulate(t, func(t *testing.T) {
+		h := serve(t, configure(t, "host"), Options{})
+		const rooms = 300 // more than Migrate reads at a time
+		uris := make([]string, rooms)
+		for i := range uris {
+			uris[i] = h.save(t, "plans")
+		}
+		left := 100
+		migrate := func() (int, error) {
+			return h.rooms.Migrate(t.Context(), func(to, from chat.Recipe) (bool, error) {
+				if left--; left == 0 {
+					return false, errors.New("halfway")
+				}
+				title, err := from.Title()
+				if strings.HasPrefix(title, "new ") {
+					return false, err
+				}
+				return true, errors.Join(err, to.SetTitle("new "+title))
+			})
+		}
+		if n, err := migrate(); n != 99 || err == nil || !strings.Contains(err.Error(), "halfway") {
+			t.Errorf("Migrate() = %d, %v, want 99 and an error", n, err)
+		}
+		if n, err := migrate(); n != rooms-99 || err != nil {
+			t.Errorf("Migrate() = %d, %v the second time, want the other %d", n, err, rooms-99)
+		}
+		wantTitle(t, restore(t, h.node, uris[0]), "new plans")
+	})
 }
 
 // TestNewKindNil leaves functions out. NewKind panics, so that the mistake does not first show when

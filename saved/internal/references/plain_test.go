@@ -25,72 +25,74 @@ func (x *plainRoom) Read(context.Context) (string, []string, error) { return x.T
 
 // TestKindOf opens the same store with the code of both generators in turn.
 func TestKindOf(t *testing.T) {
-	cfg := configure(t, "host")
-	node := start(t, cfg)
-	alice := start(t, configure(t, "alice"))
-	rooms := KindOf("room", plain.RoomMethods, openPlainRoom)
-	store, err := Open(t.Context(), node, Options{}, rooms)
-	if err != nil {
-		t.Fatal(err)
-	}
-	uri, err := rooms.Save(t.Context(), plain.Recipe{Title: "a", Lines: []string{"kept"}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	room := Live[plain.Room](alice, uri)
-	if n, err := room.Say(t.Context(), "b"); n != 1 || err != nil {
-		t.Errorf("Say() = %d, %v", n, err)
-	}
-	if title, lines, err := room.Read(t.Context()); title != "ab" || len(lines) != 1 || err != nil {
-		t.Errorf("Read() = %q, %q, %v", title, lines, err)
-	}
-	node.Close()
-	store.Close()
+	simulate(t, func(t *testing.T) {
+		cfg := configure(t, "host")
+		node := start(t, cfg)
+		alice := start(t, configure(t, "alice"))
+		rooms := KindOf("room", plain.RoomMethods, openPlainRoom)
+		store, err := Open(t.Context(), node, Options{}, rooms)
+		if err != nil {
+			t.Fatal(err)
+		}
+		uri, err := rooms.Save(t.Context(), plain.Recipe{Title: "a", Lines: []string{"kept"}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		room := Live[plain.Room](alice, uri)
+		if n, err := room.Say(t.Context(), "b"); n != 1 || err != nil {
+			t.Errorf("Say() = %d, %v", n, err)
+		}
+		if title, lines, err := room.Read(t.Context()); title != "ab" || len(lines) != 1 || err != nil {
+			t.Errorf("Read() = %q, %q, %v", title, lines, err)
+		}
+		node.Close()
+		store.Close()
 
-	old := serve(t, cfg, Options{})
-	if err := say(t.Context(), restore(t, alice, uri), "c"); err != nil {
-		t.Error(err)
-	}
-	other := old.save(t, "x")
-	old.end()
+		old := serve(t, cfg, Options{})
+		if err := say(t.Context(), restore(t, alice, uri), "c"); err != nil {
+			t.Error(err)
+		}
+		other := old.save(t, "x")
+		old.end()
 
-	node = start(t, cfg)
-	rooms = KindOf("room", plain.RoomMethods, openPlainRoom)
-	if store, err = Open(t.Context(), node, Options{}, rooms); err != nil {
-		t.Fatal(err)
-	}
-	defer store.Close()
-	defer node.Close()
-	if title, _, err := room.Read(t.Context()); title != "abc" || err != nil {
-		t.Errorf("Read() = %q, %v, want abc", title, err)
-	}
-	wantTitle(t, restore(t, alice, other), "x")
-	written, err := rooms.Migrate(t.Context(), func(to, from *plain.Recipe) (bool, error) {
-		*to = *from
-		to.Title = "new " + from.Title
-		return from.Title == "x", nil
+		node = start(t, cfg)
+		rooms = KindOf("room", plain.RoomMethods, openPlainRoom)
+		if store, err = Open(t.Context(), node, Options{}, rooms); err != nil {
+			t.Fatal(err)
+		}
+		defer store.Close()
+		defer node.Close()
+		if title, _, err := room.Read(t.Context()); title != "abc" || err != nil {
+			t.Errorf("Read() = %q, %v, want abc", title, err)
+		}
+		wantTitle(t, restore(t, alice, other), "x")
+		written, err := rooms.Migrate(t.Context(), func(to, from *plain.Recipe) (bool, error) {
+			*to = *from
+			to.Title = "new " + from.Title
+			return from.Title == "x", nil
+		})
+		if written != 1 || err != nil {
+			t.Errorf("Migrate() = %d, %v, want 1", written, err)
+		}
+		titles := map[string]bool{}
+		for o, err := range rooms.All(t.Context()) {
+			if err != nil {
+				t.Fatal(err)
+			}
+			titles[o.Recipe.Title] = true
+			own, err := ReferenceTo[plain.Room](t.Context(), o)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if title, _, err := own.Read(t.Context()); "new "+title != o.Recipe.Title && title != "abc" || err != nil { // x keeps its server.
+				t.Errorf("Read() = %q, %v", title, err)
+			}
+			own.Release()
+		}
+		if len(titles) != 2 || !titles["abc"] || !titles["new x"] {
+			t.Errorf("All() has %v", titles)
+		}
 	})
-	if written != 1 || err != nil {
-		t.Errorf("Migrate() = %d, %v, want 1", written, err)
-	}
-	titles := map[string]bool{}
-	for o, err := range rooms.All(t.Context()) {
-		if err != nil {
-			t.Fatal(err)
-		}
-		titles[o.Recipe.Title] = true
-		own, err := ReferenceTo[plain.Room](t.Context(), o)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if title, _, err := own.Read(t.Context()); "new "+title != o.Recipe.Title && title != "abc" || err != nil { // x keeps its server.
-			t.Errorf("Read() = %q, %v", title, err)
-		}
-		own.Release()
-	}
-	if len(titles) != 2 || !titles["abc"] || !titles["new x"] {
-		t.Errorf("All() has %v", titles)
-	}
 }
 
 // TestSetRecipeLater changes the recipe of an object while none of its methods runs. This fails

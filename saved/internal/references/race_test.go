@@ -23,37 +23,39 @@ import (
 
 // TestRevokeRestore restores a reference while it is revoked. After that no call on it succeeds.
 func TestRevokeRestore(t *testing.T) {
-	h := serve(t, configure(t, "host"), Options{})
-	for range 50 {
-		uri := h.save(t, "")
-		_, s, err := references.Parse(uri)
-		if err != nil {
-			t.Fatal(err)
-		}
-		var all sync.WaitGroup
-		revoked := make(chan struct{})
-		for range 4 {
-			all.Go(func() {
-				for {
-					c, err := inner(h.store).Restore(t.Context(), s.Digest(), h.node.Vat().ID())
-					if err != nil {
-						wantError(t, err, "no such saved reference")
-						return
+	simulate(t, func(t *testing.T) {
+		h := serve(t, configure(t, "host"), Options{})
+		for range 50 {
+			uri := h.save(t, "")
+			_, s, err := references.Parse(uri)
+			if err != nil {
+				t.Fatal(err)
+			}
+			var all sync.WaitGroup
+			revoked := make(chan struct{})
+			for range 4 {
+				all.Go(func() {
+					for {
+						c, err := inner(h.store).Restore(t.Context(), s.Digest(), h.node.Vat().ID())
+						if err != nil {
+							wantError(t, err, "no such saved reference")
+							return
+						}
+						<-revoked
+						if _, err := read(t.Context(), chat.Room(c)); err == nil {
+							t.Error("a call on a revoked reference succeeded")
+						}
+						c.Release()
 					}
-					<-revoked
-					if _, err := read(t.Context(), chat.Room(c)); err == nil {
-						t.Error("a call on a revoked reference succeeded")
-					}
-					c.Release()
-				}
-			})
+				})
+			}
+			if err := h.store.Revoke(t.Context(), uri); err != nil {
+				t.Error(err)
+			}
+			close(revoked)
+			all.Wait()
 		}
-		if err := h.store.Revoke(t.Context(), uri); err != nil {
-			t.Error(err)
-		}
-		close(revoked)
-		all.Wait()
-	}
+	})
 }
 
 // TestForget restores and releases references to one object while it is shut down again and again. It has one server at a time,
@@ -291,21 +293,23 @@ func TestTermsOutOfRange(t *testing.T) {
 
 // TestExpireMany ends more references at once than the store ends in one write.
 func TestExpireMany(t *testing.T) {
-	h := serve(t, configure(t, "host"), Options{})
-	uri := h.save(t, "")
-	h.saveMany(t, uri, 2*references.MaxExpired+1, func(r *references.Reference) { r.Terms.Expires = time.Now().Add(time.Hour).UnixNano() })
-	if err := inner(h.store).RevokeExpired(t.Context(), time.Now().Add(2*time.Hour)); err != nil {
-		t.Fatal(err)
-	}
-	n := 0
-	for _, err := range h.store.List(t.Context()) {
-		if n++; err != nil {
+	simulate(t, func(t *testing.T) {
+		h := serve(t, configure(t, "host"), Options{})
+		uri := h.save(t, "")
+		h.saveMany(t, uri, 2*references.MaxExpired+1, func(r *references.Reference) { r.Terms.Expires = time.Now().Add(time.Hour).UnixNano() })
+		if err := inner(h.store).RevokeExpired(t.Context(), time.Now().Add(2*time.Hour)); err != nil {
 			t.Fatal(err)
 		}
-	}
-	if n != 1 {
-		t.Errorf("%d references are left, want 1", n)
-	}
+		n := 0
+		for _, err := range h.store.List(t.Context()) {
+			if n++; err != nil {
+				t.Fatal(err)
+			}
+		}
+		if n != 1 {
+			t.Errorf("%d references are left, want 1", n)
+		}
+	})
 }
 
 // TestExpireChain ends a chain of references, each saved by the holder of the one before. Each is read only once, because the

@@ -78,24 +78,26 @@ func TestOnRemove(t *testing.T) {
 
 // TestOnRemoveExpired removes many rooms that have expired.
 func TestOnRemoveExpired(t *testing.T) {
-	removed := make(chan string, 200)
-	h := serveRemoving(t, configure(t, "host"), Options{}, func(_ context.Context, title string) error {
-		removed <- title
-		return nil
+	simulate(t, func(t *testing.T) {
+		removed := make(chan string, 200)
+		h := serveRemoving(t, configure(t, "host"), Options{}, func(_ context.Context, title string) error {
+			removed <- title
+			return nil
+		})
+		for i := range cap(removed) {
+			h.save(t, fmt.Sprint(i), Expires(time.Now()))
+		}
+		if err := inner(h.store).RevokeExpired(t.Context(), time.Now().Add(time.Hour)); err != nil {
+			t.Fatal(err)
+		}
+		seen := map[string]bool{}
+		for range cap(removed) {
+			seen[<-removed] = true
+		}
+		if len(seen) != cap(removed) {
+			t.Errorf("%d rooms were removed, want %d", len(seen), cap(removed))
+		}
 	})
-	for i := range cap(removed) {
-		h.save(t, fmt.Sprint(i), Expires(time.Now()))
-	}
-	if err := inner(h.store).RevokeExpired(t.Context(), time.Now().Add(time.Hour)); err != nil {
-		t.Fatal(err)
-	}
-	seen := map[string]bool{}
-	for range cap(removed) {
-		seen[<-removed] = true
-	}
-	if len(seen) != cap(removed) {
-		t.Errorf("%d rooms were removed, want %d", len(seen), cap(removed))
-	}
 }
 
 // TestOnRemoveAgain makes OnRemove fail, and then restarts the program. OnRemove is called for the

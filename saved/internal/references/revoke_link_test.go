@@ -61,35 +61,37 @@ func linkTo(t *testing.T, h *host) (chat.Room, string) {
 // TestRevokeLink ends a link while its calls run and wait at another node. They are canceled by the time that Revoke or
 // Close returns.
 func TestRevokeLink(t *testing.T) {
-	const callers = 8
-	running := make(chan context.Context, callers)
-	_, h := serveHooked(t, Options{}, nil, func(ctx context.Context, _ string) {
-		running <- ctx
-		<-ctx.Done()
+	simulate(t, func(t *testing.T) {
+		const callers = 8
+		running := make(chan context.Context, callers)
+		_, h := serveHooked(t, Options{}, nil, func(ctx context.Context, _ string) {
+			running <- ctx
+			<-ctx.Done()
+		})
+		for round := range 10 {
+			room, uri := linkTo(t, h)
+			ctx, stop := context.WithCancel(t.Context())
+			var calling sync.WaitGroup
+			for range callers {
+				calling.Go(func() { _, _ = room.Say(ctx, "") })
+			}
+			method, end := <-running, h.store.Close
+			if round < 9 {
+				end = func() error { return h.store.Revoke(t.Context(), uri) }
+			}
+			if err := end(); err != nil || method.Err() == nil {
+				t.Errorf("round %d: ending the link returned %v, and the method's context has %v", round, err, method.Err())
+			}
+			stop()
+			calling.Wait()
+			if _, _, err := linkedRead(t, h); err != nil {
+				t.Fatal(err)
+			}
+			for len(running) > 0 {
+				<-running
+			}
+		}
 	})
-	for round := range 10 {
-		room, uri := linkTo(t, h)
-		ctx, stop := context.WithCancel(t.Context())
-		var calling sync.WaitGroup
-		for range callers {
-			calling.Go(func() { _, _ = room.Say(ctx, "") })
-		}
-		method, end := <-running, h.store.Close
-		if round < 9 {
-			end = func() error { return h.store.Revoke(t.Context(), uri) }
-		}
-		if err := end(); err != nil || method.Err() == nil {
-			t.Errorf("round %d: ending the link returned %v, and the method's context has %v", round, err, method.Err())
-		}
-		stop()
-		calling.Wait()
-		if _, _, err := linkedRead(t, h); err != nil {
-			t.Fatal(err)
-		}
-		for len(running) > 0 {
-			<-running
-		}
-	}
 }
 
 func (hookedRoom) Read(context.Context) (string, []string, error) { return "", nil, nil }
@@ -226,39 +228,41 @@ func TestIdempotentLink(t *testing.T) {
 
 // TestLinksFromAnyMember makes, uses and ends links through a member that has no store, and that the URIs alone name.
 func TestLinksFromAnyMember(t *testing.T) {
-	door := start(t, configure(t, "door"))
-	_, h := serveHooked(t, Options{Nodes: []string{string(door.Vat().ID()) + "@" + strings.TrimPrefix(door.Vat().Addrs()[0], "tcp!")}},
-		nil, func(context.Context, string) {})
-	for name, end := range map[string]func(uri string) error{
-		"RevokeLink": func(uri string) error { return RevokeLink(t.Context(), door, uri) },
-		"Erase":      func(string) error { return Erase(t.Context(), door, "room", "plans") },
-	} {
-		uri, err := SaveLink(t.Context(), door, "room", "plans", Only(chat.RoomMethods, "say"))
-		if err != nil {
-			t.Fatal(err)
+	simulate(t, func(t *testing.T) {
+		door := start(t, configure(t, "door"))
+		_, h := serveHooked(t, Options{Nodes: []string{string(door.Vat().ID()) + "@" + strings.TrimPrefix(door.Vat().Addrs()[0], "tcp!")}},
+			nil, func(context.Context, string) {})
+		for name, end := range map[string]func(uri string) error{
+			"RevokeLink": func(uri string) error { return RevokeLink(t.Context(), door, uri) },
+			"Erase":      func(string) error { return Erase(t.Context(), door, "room", "plans") },
+		} {
+			uri, err := SaveLink(t.Context(), door, "room", "plans", Only(chat.RoomMethods, "say"))
+			if err != nil {
+				t.Fatal(err)
+			}
+			room, client, err := Dial[chat.Room](t.Context(), uri)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer client.Close()
+			if _, err := room.Say(t.Context(), ""); err != nil {
+				t.Error(err)
+			}
+			if _, _, err := room.Read(t.Context()); !errors.Is(err, vat.Forbidden) {
+				t.Errorf("Read() = %v, want it forbidden", err)
+			}
+			_, err = vatwork.Lookup[storeapi.Links](t.Context(), client, storeapi.AnyLinksName)
+			wantError(t, err, "no such name for programs outside")
+			if err := end(uri); err != nil {
+				t.Fatal(name, err)
+			}
+			if _, err := room.Say(t.Context(), ""); !errors.Is(err, Gone) {
+				t.Errorf("Say() after %s = %v", name, err)
+			}
+			if _, _, err := Dial[chat.Room](t.Context(), uri); !errors.Is(err, Gone) {
+				t.Errorf("Dial() after %s = %v", name, err)
+			}
 		}
-		room, client, err := Dial[chat.Room](t.Context(), uri)
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer client.Close()
-		if _, err := room.Say(t.Context(), ""); err != nil {
-			t.Error(err)
-		}
-		if _, _, err := room.Read(t.Context()); !errors.Is(err, vat.Forbidden) {
-			t.Errorf("Read() = %v, want it forbidden", err)
-		}
-		_, err = vatwork.Lookup[storeapi.Links](t.Context(), client, storeapi.AnyLinksName)
-		wantError(t, err, "no such name for programs outside")
-		if err := end(uri); err != nil {
-			t.Fatal(name, err)
-		}
-		if _, err := room.Say(t.Context(), ""); !errors.Is(err, Gone) {
-			t.Errorf("Say() after %s = %v", name, err)
-		}
-		if _, _, err := Dial[chat.Room](t.Context(), uri); !errors.Is(err, Gone) {
-			t.Errorf("Dial() after %s = %v", name, err)
-		}
-	}
-	wantError(t, RevokeLink(t.Context(), door, h.save(t, "plans")), "no link to an object by key")
+		wantError(t, RevokeLink(t.Context(), door, h.save(t, "plans")), "no link to an object by key")
+	})
 }

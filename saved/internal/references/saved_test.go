@@ -21,6 +21,7 @@ import (
 
 	"github.com/vatwork/vatwork"
 	chat "github.com/vatwork/vatwork/examples/saved/chat/capnpgo"
+	"github.com/vatwork/vatwork/internal/sim"
 	_ "github.com/vatwork/vatwork/internal/testutil/lightactors"
 	. "github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/saved/internal/references"
@@ -141,6 +142,12 @@ func wantError(t *testing.T, err error, want string) {
 	if err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("got the error %v, want one with %q", err, want)
 	}
+}
+
+// simulate runs f in virtual time, with simulated sockets and without syncing files.
+func simulate(t *testing.T, f func(*testing.T)) {
+	t.Helper()
+	sim.Run(t, 1, func(t *testing.T, _ *sim.World) { f(t) })
 }
 
 // configure returns the settings of a node on this machine, with a folder of its own.
@@ -469,67 +476,71 @@ func TestTerms(t *testing.T) {
 
 // TestLive restarts a host under load. Each call runs once, and the room has everything that was said.
 func TestLive(t *testing.T) {
-	cfg := configure(t, "host")
-	h := serve(t, cfg, Options{})
-	uri := h.save(t, "")
-	alice := start(t, configure(t, "alice"))
-	r := Live[chat.Room](alice, uri)
-	defer r.Release()
-	var said atomic.Int32
-	ctx, stop := context.WithCancel(t.Context())
-	var all sync.WaitGroup
-	for range 4 {
-		all.Go(func() {
-			for ctx.Err() == nil {
-				if err := say(t.Context(), r, "x"); err != nil {
-					t.Errorf("a call while the host restarts = %v", err)
-					return
+	simulate(t, func(t *testing.T) {
+		cfg := configure(t, "host")
+		h := serve(t, cfg, Options{})
+		uri := h.save(t, "")
+		alice := start(t, configure(t, "alice"))
+		r := Live[chat.Room](alice, uri)
+		defer r.Release()
+		var said atomic.Int32
+		ctx, stop := context.WithCancel(t.Context())
+		var all sync.WaitGroup
+		for range 4 {
+			all.Go(func() {
+				for ctx.Err() == nil {
+					if err := say(t.Context(), r, "x"); err != nil {
+						t.Errorf("a call while the host restarts = %v", err)
+						return
+					}
+					said.Add(1)
 				}
-				said.Add(1)
-			}
-		})
-	}
-	for range 3 {
-		for n := said.Load() + 50; said.Load() < n && !t.Failed(); {
-			time.Sleep(time.Millisecond)
+			})
 		}
-		h.end()
-		h = serve(t, cfg, Options{})
-	}
-	stop()
-	all.Wait()
-	wantTitle(t, r, strings.Repeat("x", int(said.Load())))
+		for range 3 {
+			for n := said.Load() + 50; said.Load() < n && !t.Failed(); {
+				time.Sleep(time.Millisecond)
+			}
+			h.end()
+			h = serve(t, cfg, Options{})
+		}
+		stop()
+		all.Wait()
+		wantTitle(t, r, strings.Repeat("x", int(said.Load())))
 
-	if err := h.store.Revoke(t.Context(), uri); err != nil {
-		t.Fatal(err)
-	}
-	wantGone(t, say(t.Context(), r, ""), "revoked")
+		if err := h.store.Revoke(t.Context(), uri); err != nil {
+			t.Fatal(err)
+		}
+		wantGone(t, say(t.Context(), r, ""), "revoked")
+	})
 }
 
 func TestList(t *testing.T) {
-	h := serve(t, configure(t, "host"), Options{})
-	var want []string
-	for i := range 300 { // more than a page
-		want = append(want, fmt.Sprint("number ", i))
-		h.save(t, "", Label(want[i]))
-	}
-	var got []string
-	objects := map[string]bool{}
-	for l, err := range h.store.List(t.Context()) {
-		if err != nil || l.Kind != "room" {
-			t.Fatalf("List() yields %+v, %v", l, err)
+	simulate(t, func(t *testing.T) {
+		h := serve(t, configure(t, "host"), Options{})
+		var want []string
+		for i := range 300 { // more than a page
+			want = append(want, fmt.Sprint("number ", i))
+			h.save(t, "", Label(want[i]))
 		}
-		got = append(got, l.Label)
-		objects[l.Object[:8]] = true
-	}
-	if len(objects) < 290 {
-		t.Errorf("List() has %d beginnings of Object for 300 objects, which vatnode shows", len(objects))
-	}
-	slices.Sort(got)
-	slices.Sort(want)
-	if !slices.Equal(got, want) {
-		t.Errorf("List() has the labels %q, want %q", got, want)
-	}
+		var got []string
+		objects := map[string]bool{}
+		for l, err := range h.store.List(t.Context()) {
+			if err != nil || l.Kind != "room" {
+				t.Fatalf("List() yields %+v, %v", l, err)
+			}
+			got = append(got, l.Label)
+			objects[l.Object[:8]] = true
+		}
+		if len(objects) < 290 {
+			t.Errorf("List() has %d beginnings of Object for 300 objects, which vatnode shows", len(objects))
+		}
+		slices.Sort(got)
+		slices.Sort(want)
+		if !slices.Equal(got, want) {
+			t.Errorf("List() has the labels %q, want %q", got, want)
+		}
+	})
 }
 
 func TestParse(t *testing.T) {

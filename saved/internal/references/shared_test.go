@@ -115,58 +115,60 @@ func (l *fileLease) Close() error {
 // The next owner can't wait for a node that has lost the database, so the old instance may outlast the takeover, and here
 // it always does. It must not get any more calls, and must be shut down before its node asks for the database again.
 func TestTakeOver(t *testing.T) {
-	db := newSharedFile(t)
-	one := serve(t, configure(t, "one"), Options{Shared: db})
-	two := make(chan *host)
-	go func() { two <- serve(t, configure(t, "two"), Options{Shared: db}) }()
-	uri := one.save(t, "a")
-	alice := start(t, configure(t, "alice"))
-	live := Live[chat.Room](alice, uri)
-	defer live.Release()
-	wantTitle(t, live, "a")
-	held := restore(t, alice, uri)
-	<-db.asked             // by the second node
-	var calls atomic.Int32 // at the first node
-	one.onSay = func(context.Context) {
-		if calls.Add(1) == 1 {
-			db.lose()
-		}
-	}
-	overlap, endOverlap := context.WithCancel(t.Context())
-	defer endOverlap()
-	one.onShutdown = func(string) { <-overlap.Done() }
-	if err := say(t.Context(), held, "lost"); !exc.IsType(err, exc.Disconnected) {
-		t.Errorf("a call while the database is lost = %v, want a disconnected exception", err)
-	}
-	<-two
-	for i, want := range []string{"ab", "abb", "abbb"} {
-		for { // The reference may not know yet that its host has changed.
-			err := say(t.Context(), live, "b")
-			if err == nil {
-				break
-			}
-			if !exc.IsType(err, exc.Disconnected) {
-				t.Fatal(err)
+	simulate(t, func(t *testing.T) {
+		db := newSharedFile(t)
+		one := serve(t, configure(t, "one"), Options{Shared: db})
+		two := make(chan *host)
+		go func() { two <- serve(t, configure(t, "two"), Options{Shared: db}) }()
+		uri := one.save(t, "a")
+		alice := start(t, configure(t, "alice"))
+		live := Live[chat.Room](alice, uri)
+		defer live.Release()
+		wantTitle(t, live, "a")
+		held := restore(t, alice, uri)
+		<-db.asked             // by the second node
+		var calls atomic.Int32 // at the first node
+		one.onSay = func(context.Context) {
+			if calls.Add(1) == 1 {
+				db.lose()
 			}
 		}
-		wantTitle(t, live, want)
-		if err := say(t.Context(), held, "stale"); !exc.IsType(err, exc.Disconnected) {
-			t.Errorf("say() at the old instance = %v, want a disconnected exception", err)
+		overlap, endOverlap := context.WithCancel(t.Context())
+		defer endOverlap()
+		one.onShutdown = func(string) { <-overlap.Done() }
+		if err := say(t.Context(), held, "lost"); !exc.IsType(err, exc.Disconnected) {
+			t.Errorf("a call while the database is lost = %v, want a disconnected exception", err)
 		}
-		if got := calls.Load(); int(got) != i+1 {
-			t.Errorf("round %d: the first node has run %d calls, want %d", i, got, i+1)
-		}
-		if i == 0 {
-			if len(db.asked) > 0 {
-				t.Fatal("the first node asked for the database again before its instance was shut down")
+		<-two
+		for i, want := range []string{"ab", "abb", "abbb"} {
+			for { // The reference may not know yet that its host has changed.
+				err := say(t.Context(), live, "b")
+				if err == nil {
+					break
+				}
+				if !exc.IsType(err, exc.Disconnected) {
+					t.Fatal(err)
+				}
 			}
-			endOverlap()
-			if <-db.asked; one.open.Load() != 0 {
-				t.Error("the old instance is still open")
+			wantTitle(t, live, want)
+			if err := say(t.Context(), held, "stale"); !exc.IsType(err, exc.Disconnected) {
+				t.Errorf("say() at the old instance = %v, want a disconnected exception", err)
 			}
-			db.lose() // Now the first node gets it again.
+			if got := calls.Load(); int(got) != i+1 {
+				t.Errorf("round %d: the first node has run %d calls, want %d", i, got, i+1)
+			}
+			if i == 0 {
+				if len(db.asked) > 0 {
+					t.Fatal("the first node asked for the database again before its instance was shut down")
+				}
+				endOverlap()
+				if <-db.asked; one.open.Load() != 0 {
+					t.Error("the old instance is still open")
+				}
+				db.lose() // Now the first node gets it again.
+			}
 		}
-	}
+	})
 }
 
 // TestHandOver closes a store. It keeps the database until its instances are shut down, so the next owner's never overlap them.
