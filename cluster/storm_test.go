@@ -60,12 +60,15 @@ func (l *ledger) note(t *testing.T, what, host string, token uint64, got townapi
 
 // TestStorm kills, stops and restarts three of four nodes while all of them look up, hand off and call objects. Each call
 // gets an answer, no work is done twice, and in the end everything works.
+//
+// The quick tests leave this to tests/campaign. Only here are the nodes real processes, which a signal can pause.
 func TestStorm(t *testing.T) {
+	longtests.Only(t)
 	t.Parallel()
 	names := []string{"alice", "bob", "carol"}
 	v := newProcessCluster(t, names...)
-	rounds := longtests.Pick(2, 6)
-	seed := longtests.Pick(1, uint64(time.Now().UnixNano()))
+	const rounds = 6
+	seed := uint64(time.Now().UnixNano())
 	t.Logf("seed %d", seed)
 	l := &ledger{done: map[townapi.Receipt]int{}, byHost: map[string]uint64{}, failures: map[string]int{}}
 	everyone := append([]string{v.local.name}, names...)
