@@ -6,4 +6,6 @@
 //		node, err := cluster.Start(t.Context(), cluster.Config{Logger: log, ...})
 //		w.Network.Partition("a")
 //	})
+//
+// Tests of bare vats connect them with [World.ListenPlain], and inject random faults with a [Schedule].
 package sim
