@@ -79,6 +79,9 @@ func changed(is bool) result {
 
 // run runs a statement of package postgres. A write takes the given time between its look at the term and its changes.
 func (s *Server) run(statement string, args []driver.NamedValue, work time.Duration) result {
+	if r, isKnown := describe(statement); isKnown {
+		return r
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.awaitLocks(statement, args)
@@ -168,6 +171,24 @@ func (s *Server) awaitLocks(statement string, args []driver.NamedValue) {
 	}
 }
 
+// describe answers the questions that package postgres asks about the server when it starts.
+func describe(statement string) (_ result, isKnown bool) {
+	is := func(text string) bool { return strings.Contains(statement, text) }
+	switch {
+	case is("current_setting('fsync')"):
+		return row("on"), true
+	case is("SELECT to_regclass('vatwork_entries') IS NOT NULL"): // Package archive then looks for no unfinished import.
+		return row(false), true
+	case is("to_regclass"):
+		return row("user", "schema", true, true), true
+	case is("FROM pg_proc"): // The user may not create the function, so each write shows its locks.
+		return row("function", false, nil), true
+	case is("WHERE beat > 0"): // stores that are named like a slot
+		return result{}, true
+	}
+	return result{}, false
+}
+
 // answer runs a statement at once. Each case begins with a part of its text that no other statement has.
 func (s *Server) answer(statement string, args []driver.NamedValue) result {
 	text := func(i int) string {
@@ -179,16 +200,6 @@ func (s *Server) answer(statement string, args []driver.NamedValue) result {
 	number := func(i int) int64 { return args[i].Value.(int64) }
 	is := func(text string) bool { return strings.Contains(statement, text) }
 	switch {
-	case is("current_setting('fsync')"):
-		return row("on")
-	case is("SELECT to_regclass('vatwork_entries') IS NOT NULL"): // Package archive then looks for no unfinished import.
-		return row(false)
-	case is("to_regclass"):
-		return row("user", "schema", true, true)
-	case is("FROM pg_proc"): // The user may not create the function, so each write shows its locks.
-		return row("function", false, nil)
-	case is("WHERE beat > 0"): // stores that are named like a slot
-		return result{}
 	case is("generate_series"):
 		for i := range number(1) {
 			s.add(fmt.Sprint(text(0), i), "")
