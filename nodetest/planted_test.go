@@ -14,7 +14,7 @@ import (
 // An edit replaces the only occurrence of a text in a file.
 type edit struct{ file, old, new string }
 
-// plantedBugs do no harm until something fails. symptom matches the message with which TestChaos reports them.
+// plantedBugs are mistakes that faults expose. symptom matches the message with which TestChaos reports them.
 var plantedBugs = []struct {
 	name, example, symptom string
 	edits                  []edit
