@@ -2,6 +2,7 @@ package vatwork_test
 
 import (
 	"context"
+	"errors"
 	"testing"
 	"time"
 
@@ -149,6 +150,28 @@ func TestSubscriptionOutlivesIntroducer(t *testing.T) {
 		}
 		if err := <-ended; err == nil {
 			t.Error("the method has ended, and its context was not canceled")
+		}
+	})
+}
+
+// TestIdleCallbackOutlivesRelay subscribes through Bob's reconnecting reference, so Alice gets no reference from Carol and has
+// nothing to send her. Carol can't dial a guest, and has to accept the callback once the guest has dialed her.
+func TestIdleCallbackOutlivesRelay(t *testing.T) {
+	withoutBob(t, func(t *testing.T, carol, bob *vatwork.Node, alice vatwork.Finder, lose func()) {
+		publish(t, carol, "carol", ticker.TickerFunc(func(ctx context.Context, s ticker.Subscriber) error {
+			return errors.Join(sleep(ctx, time.Minute), s.Update(ctx, 1))
+		}))
+		publish(t, bob, "bob", party.BobAPIFunc(func(context.Context) (party.CapBla, error) {
+			return vatwork.Find[party.CapBla](bob, "carol"), nil
+		}))
+		wait := vat.Start(t.Context(), func(ctx context.Context) error {
+			prices := ticker.Ticker(vatwork.Find[party.BobAPI](alice, "bob").Foo(ctx))
+			return prices.Subscribe(ctx, ticker.SubscriberFunc(func(context.Context, uint32) error { return nil }))
+		})
+		time.Sleep(time.Second)
+		lose()
+		if err := wait(); err != nil {
+			t.Error(err)
 		}
 	})
 }

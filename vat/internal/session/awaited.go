@@ -77,9 +77,17 @@ func (v *Core) dialCallee(at rpc.Introduction) {
 	if awaited == nil || awaited.named == "" || awaited.original.state != responseOpen || !v.hasRoomForSession(awaited.named) {
 		return
 	}
+	isNew := v.sessions[awaited.named] == nil
 	callee := v.Session(awaited.named)
 	callee.isIntroduced = true
 	callee.AddAddresses(awaited.addresses)
+	if isNew { // The callee may hold callbacks that it could not pick up. It tries again after the first message: see retryDetours.
+		callee.whenOpen(nil, func(err error) {
+			if err == nil {
+				callee.Bootstrap().Release() // every vat answers it
+			}
+		})
+	}
 }
 
 // expected returns the awaitedAnswer for a forwarded call. The first of its two messages makes it.
