@@ -39,7 +39,8 @@ func run(t *testing.T, seed uint64, f func(*testing.T, *World)) (problem string)
 				panic(r)
 			}
 			if r != nil {
-				problem = "goroutines are still blocked after the test. Stop them when their node stops, or with t.Context():\n\n" +
+				problem = "goroutines are still blocked after the test. Close the clients and vats that the test has made itself, " +
+					"as with vatwork.Dial. Stop your own goroutines when their node stops, or with t.Context():\n\n" +
 					describe(goroutinesOf(d.bubble()))
 			}
 		}()
