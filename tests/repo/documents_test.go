@@ -18,7 +18,7 @@ import (
 var (
 	// quoted matches a block of quoted code, with a comment before it that names the file, and the
 	// function if only one is quoted.
-	quoted = regexp.MustCompile("(?s)(<!-- source: ([^ ]+)(?: ([A-Za-z]+))? -->\n```[a-z]*\n)(.*?)(\n```)")
+	quoted = regexp.MustCompile("(?ms)(<!-- source: ([^ ]+)(?: ([A-Za-z]+))? -->\n```[a-z]*\n)(.*?)(^```[a-z]*)")
 	block  = regexp.MustCompile("(?ms)^```.*?^```$")
 	span   = regexp.MustCompile("`[^`\n]+`")
 	// link matches a link to a file, or to a heading. Links to other sites have a colon.
@@ -58,6 +58,10 @@ func TestDocumentsQuoteTheSource(t *testing.T) {
 		fresh := quoted.ReplaceAllStringFunc(text, func(all string) string {
 			found++
 			m := quoted.FindStringSubmatch(all)
+			if m[5] != "```" {
+				t.Errorf("%s: the quote of %s has no closing fence", name, m[2])
+				return all
+			}
 			src := read(t, root, m[2])
 			if m[3] != "" {
 				var err error
@@ -68,7 +72,7 @@ func TestDocumentsQuoteTheSource(t *testing.T) {
 			if src = strings.TrimSpace(src); src != strings.TrimSpace(m[4]) && !*update {
 				t.Errorf("%s quotes an old version of %s %s: run go test ./tests/repo -update", name, m[2], m[3])
 			}
-			return m[1] + src + m[5]
+			return m[1] + src + "\n" + m[5]
 		})
 		if *update && fresh != text {
 			if err := os.WriteFile(filepath.Join(root, name), []byte(fresh), 0o644); err != nil {
