@@ -168,7 +168,7 @@ struct ToAwait {
   isHeld @4 :Bool;
   # Call, Return: the caller keeps its question to the introducer open until it has a ThirdPartyAnswer. So the callee may put
   # that off until it has a session with the caller, or has the results. A Finish before then cancels the call.
-  # A caller that can't keep a ThirdPartyAnswer sets requireEarlyCancellationWorkaround in its Finish, and the callee then answers
+  # A caller that can't keep a ThirdPartyAnswer sends it back as unimplemented before its Finish, and the callee then answers
   # through the introducer.
 }
 

@@ -196,9 +196,6 @@ func (s *Session) receiveFinish(msg *rpc.Message) error {
 	if msg.LetBegin && answer.response != nil && answer.kind != answersAccept {
 		answer.response.LetBegin()
 	}
-	if msg.LetBegin && answer.kind == answersForwarded && s.has(DefaultForwarding) { // see declineAnswer
-		defer answer.relayed.relay(answer.fallback(), answer.introduction)
-	}
 	answer.finish()
 	if msg.ReleaseResultCaps {
 		return s.releaseAll(exports)

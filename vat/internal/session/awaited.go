@@ -135,11 +135,11 @@ func (s *Session) receiveThirdPartyAnswer(msg *rpc.Message) error {
 		awaited == nil && introducer == s: // it would have sent its Return before
 		response.Release()
 	case awaited == nil && (introducer == nil || !introducer.IsOpen()): // lost, or about to open
-		q.declineAnswer()
+		q.declineAnswer(at)
 		response.Release()
 	case awaited == nil && s.hasTooManyParked():
 		s.vat.Exceed("Parked")
-		q.declineAnswer()
+		q.declineAnswer(at)
 		response.Release()
 	default:
 		awaited = s.vat.expected(at)
@@ -150,9 +150,14 @@ func (s *Session) receiveThirdPartyAnswer(msg *rpc.Message) error {
 	return nil
 }
 
-// declineAnswer prepares the release of the third-party answer q, whose call may still need it. The Finish then asks the
-// peer not to cancel that call, but to answer it through the forwarder.
-func (q *question) declineAnswer() { q.mustBegin = q.mustBegin || q.s.has(DefaultForwarding) }
+// declineAnswer precedes the release of the third-party answer q, whose call may still need it. The peer then answers
+// that call through the forwarder.
+func (q *question) declineAnswer(at rpc.Introduction) {
+	if q.s.IsOpen() && q.s.has(DefaultForwarding) {
+		completion := &rpc.Completion{Introducer: at.Introducer, Nonce: at.Nonce}
+		q.s.send(rpc.Message{Kind: rpc.Unimplemented, Original: &rpc.Message{Kind: rpc.ThirdPartyAnswer, ID: q.id, Completion: completion}})
+	}
+}
 
 // match switches the original call to the third party's answer when both have come.
 func (v *Core) match(at rpc.Introduction) {
@@ -230,7 +235,7 @@ func (v *Core) giveUpAnswer(at rpc.Introduction, err error) {
 		awaited.original.Fail(err)
 		awaited.original.releaseQuestion()
 	} else if awaited.answered != nil {
-		awaited.question.declineAnswer()
+		awaited.question.declineAnswer(at)
 	}
 	awaited.dropAnswer()
 }

@@ -174,8 +174,7 @@ var plans = []plan{
 		arrive:  []string{"b: get", "c: first second"},
 	},
 	{
-		// Cutting ab breaks a rule: a declines the answer to first, which then has to begin, so bar is never canceled.
-		name: "cancellation", quick: "none", long: "bc ac",
+		name: "cancellation", quick: "none", long: "ab bc ac",
 		knows: "ab bc", connected: "ac",
 		script:  []string{"a: x = b.foo(); x.first()", "a: cancel foo; cancel first", "a: drop x"},
 		methods: map[string]string{"foo": "tail c.bar()", "bar": "hang"},

@@ -164,7 +164,7 @@ func (q *question) detach() *Response {
 	q.response = nil
 	if response.state != responseClosed {
 		// After an early return, the call may still wait at the peer.
-		response.question, q.mustBegin = nil, q.mustBegin || response.mustBegin && !rpc.IsThirdPartyAnswer(q.id)
+		response.question, q.mustBegin = nil, q.mustBegin || response.mustBegin
 		q.release()
 	}
 	return response

@@ -80,6 +80,12 @@ func (s *Session) receiveUnimplemented(msg *rpc.Message) error {
 		// rpc.capnp: "the sender (of the Resolve) can respond to this as if the receiver had
 		// immediately released any capability to which the promise resolved."
 		return s.releaseAll(exportsIn(original.Cap))
+	case rpc.ThirdPartyAnswer: // see declineAnswer
+		if a := s.answers.get(original.ID); a != nil && a.relayed != nil {
+			relayed := a.relayed
+			a.relayed = nil
+			relayed.relay(a.fallback(), a.introduction)
+		}
 	case rpc.Call, rpc.Bootstrap, rpc.Accept:
 		return s.receiveReturn(&rpc.Message{
 			Kind: rpc.Return, ID: original.ID, Returns: rpc.Failure, Exception: errUnknownMessage,
