@@ -19,7 +19,7 @@ import (
 // and handshakes.
 type Limits struct {
 	// To and from one peer, at a time.
-	Questions    int // outstanding calls to the peer; beyond: overloaded, or Abort at twice as many third-party answers. 65,536
+	Questions    int // outstanding calls to the peer; beyond: overloaded, or Abort at twice as many unexpected third-party answers. 65,536
 	Answers      int // the peer's calls that haven't both returned and finished; beyond: Abort. 65,536
 	Calls        int // the peer's running or queued calls; beyond: overloaded. 16,384
 	Watches      int // watches in each direction, counted separately from calls; beyond: Watch retries, and meanwhile only notices the loss of the session. 131,072
@@ -36,7 +36,7 @@ type Limits struct {
 	// In the vat, at a time.
 	Sessions   int // sessions; beyond: overloaded, and Abort for a peer that connects. 16,384
 	Provisions int // capabilities and results that one introducer keeps here for others; beyond: calls are proxied. 16,384
-	Parked     int // one peer's Accepts and ThirdPartyAnswers that arrived before their provision; beyond: overloaded. 1,024
+	Parked     int // one peer's Accepts and unexpected ThirdPartyAnswers that arrived before their provision; beyond: overloaded. 1,024
 	TwoParty   int // peers connected through ServeTwoParty, over all listeners; beyond: a new peer replaces a silent one, or gets an Abort. 1,024
 
 	// PeerBytes bounds the memory for all peers together. A peer may use half of what the others leave free.
