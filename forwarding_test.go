@@ -196,3 +196,36 @@ func TestProxyCalls(t *testing.T) {
 		}
 	})
 }
+
+// TestStopRightAfterSubscribing stops Bob gracefully while a guest is still connecting to Carol, who has its callback.
+func TestStopRightAfterSubscribing(t *testing.T) {
+	for after := time.Duration(0); after <= 200*time.Millisecond; after += 40 * time.Millisecond {
+		t.Run(after.String(), func(t *testing.T) {
+			nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
+				carol, bob := sim.Start("carol"), sim.Start("bob")
+				began := make(chan struct{})
+				publish(t, carol, "carol", ticker.TickerFunc(func(ctx context.Context, s ticker.Subscriber) (err error) {
+					close(began)
+					for price := uint32(1); price <= 100 && err == nil; price++ {
+						err = errors.Join(s.Update(ctx, price), sleep(ctx, 30*time.Millisecond))
+					}
+					return err
+				}))
+				publish(t, bob, "bob", party.BobAPIFunc(func(context.Context) (party.CapBla, error) {
+					return vatwork.Find[party.CapBla](bob, "carol"), nil
+				}))
+				alice := dialAsGuest(t, bob)
+				sim.Degrade(0, 20*time.Millisecond)
+				wait := vat.Start(t.Context(), func(ctx context.Context) error {
+					prices := ticker.Ticker(vatwork.Find[party.BobAPI](alice, "bob").Foo(ctx))
+					return prices.Subscribe(ctx, ticker.SubscriberFunc(func(context.Context, uint32) error { return nil }))
+				})
+				<-began
+				time.Sleep(after)
+				if err := errors.Join(bob.Close(), wait()); err != nil {
+					t.Error(err)
+				}
+			})
+		})
+	}
+}

@@ -279,7 +279,7 @@ func (s *Session) receiveCall(msg *rpc.Message) {
 	}
 	s.breakCycle(to, msg.Method)
 	if to.proxied != 0 {
-		to.introduction.markStale()
+		to.introduction.called()
 		s.vat.CountProxied(call, to, to.proxied)
 	}
 	if refusal != nil {

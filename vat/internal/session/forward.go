@@ -92,6 +92,7 @@ func (q *question) redirectResults(response *Response, msg *rpc.Message) {
 	q.hold()
 	if q.bypassFor = response.answer; q.isForwarded() {
 		q.s.forwarded[q.await.Nonce] = q
+		q.expectDial(q.await.IsHeld && !response.answer.s.hasAddress())
 	}
 	response.question = q
 	for _, part := range response.parts {
@@ -151,6 +152,9 @@ func (s *Session) receiveResultsTo(a *answer, msg *rpc.Message) {
 // the call of the vat in between, or nil. If the peer is lost before it has the results, they return through that call.
 func (s *Session) announce(response *Response, of rpc.Introduction, relay *answer) {
 	a := &answer{s: s, kind: answersForwarded, response: response, mayForward: true, introduction: of, relayed: relay}
+	if relay != nil {
+		a.method = relay.method
+	}
 	s.answers.addFrom(rpc.FirstThirdPartyAnswer, a, &a.id)
 	s.announced++
 	if response.state == responseOpen {
@@ -195,6 +199,7 @@ func (s *Session) relayAnswer(response *Response, of rpc.Introduction) {
 	}
 	delete(s.forwarded, of.Nonce)
 	s.countRelayed(q)
+	q.expectDial(false)
 	q.bypassFor.relay(response, of)
 }
 

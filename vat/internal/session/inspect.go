@@ -127,7 +127,7 @@ func (s *Session) hasQuestion(is func(*question) bool) bool {
 
 // isCallBack reports whether a call of ours may wait for the peer's calls on target.
 func (s *Session) isCallBack(target rpc.Target) bool {
-	return target.OnAnswer || s.hasQuestion(func(q *question) bool { return slices.Contains(q.params, target.ID) })
+	return target.OnAnswer || s.awaitsDial(target.ID) || s.hasQuestion(func(q *question) bool { return slices.Contains(q.params, target.ID) })
 }
 
 // Calls returns how many calls the session has sent and received so far.
@@ -169,12 +169,14 @@ func (q *question) String() string {
 
 func (a *answer) String() string {
 	switch {
+	case a.returned && a.response != nil && a.response.isBypassed() && a.response.question.isForwarded():
+		return "forwarded"
 	case a.returned:
 		return "returned"
 	case a.kind == answersAccept:
 		return "parked"
 	case a.response != nil && a.response.question != nil:
-		return "forwarded"
+		return "proxied"
 	}
 	return "running"
 }

@@ -49,6 +49,10 @@ type introduction struct {
 	since   time.Duration
 	in      *list.List // pending or stale; may be nil
 	element *list.Element
+
+	// awaitsDial means that the host has no address, but is about to dial the recipient for the results of a forwarded
+	// call. The recipient calls the vine until then, and picks it up afterwards.
+	awaitsDial, isCalled bool
 }
 
 // HasIntroductions reports whether peers are about to pick up capabilities that they would lose with this vat.
@@ -148,6 +152,36 @@ func (x *introduction) markStale() {
 	if x != nil && x.endPending() && x.pair != nil {
 		x.moveTo(&x.pair.host.stale)
 	}
+}
+
+// called records that the recipient has called the vine. x may be nil.
+func (x *introduction) called() {
+	if x != nil {
+		x.isCalled = true
+		x.setAwaitsDial(x.awaitsDial)
+	}
+}
+
+func (x *introduction) setAwaitsDial(awaitsDial bool) {
+	if x.awaitsDial = awaitsDial; x.isCalled && !awaitsDial {
+		x.markStale()
+	}
+}
+
+// expectDial records whether the caller of the forwarded call q will dial its callee, in the introductions of the
+// caller's capabilities among the parameters.
+func (q *question) expectDial(willDial bool) {
+	for _, id := range q.params {
+		if e := q.s.exports.get(id); e != nil && e.introduction != nil && HostOf(e) == q.bypassFor.s {
+			e.introduction.setAwaitsDial(willDial)
+		}
+	}
+}
+
+// awaitsDial reports whether the export with the id is a vine that the peer is about to stop using.
+func (s *Session) awaitsDial(id uint32) bool {
+	e := s.exports.get(id)
+	return e != nil && e.introduction != nil && e.introduction.awaitsDial
 }
 
 // endIntroduction stops tracking e, if it is a vine.
