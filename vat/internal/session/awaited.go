@@ -59,6 +59,9 @@ type awaitedAnswer struct {
 // proxied one, and Limits.Awaited must not fail it.
 func (w *awaitedAnswer) isPromised() bool { return w.isHeld && w.original.state == responseOpen }
 
+// The Return may also have been lost with an earlier session, and the answer would then keep its call running for good.
+const chainPatience = 10 // multiple of `Awaited` that the answer to a call that was forwarded twice waits for its Return; beyond: the call is canceled
+
 // isForwardedAgain reports whether the answer waits for a Return that may still come, and must not be declined: its
 // sender has forwarded the call again, and so has no results to send through the introducer.
 func (w *awaitedAnswer) isForwardedAgain(at rpc.Introduction) bool {
@@ -103,8 +106,8 @@ func (v *Core) expected(at rpc.Introduction) *awaitedAnswer {
 			}
 			v.giveUpAnswer(at, err)
 		})
-		d := v.deadlines[awaited.deadline]
-		d.defers = func() bool { return awaited.isPromised() || awaited.isForwardedAgain(at) }
+		d, last := v.deadlines[awaited.deadline], v.now+chainPatience*v.cfg.Limits.Awaited
+		d.defers = func() bool { return awaited.isPromised() || v.now < last && awaited.isForwardedAgain(at) }
 		v.awaits[at], v.deadlines[awaited.deadline] = awaited, d
 	}
 	return awaited

@@ -32,9 +32,9 @@ func TestPanics(t *testing.T) {
 		t.Skip("takes a while: see -panics")
 	}
 	files := map[string]string{
-		"../graph/step.go":  "package graph\nvar Step = func() {}\nfunc step() { Step() }\n",
-		"provision/step.go": "package provision\nimport \"github.com/vatwork/vatwork/vat/internal/graph\"\nfunc step() { graph.Step() }\n",
-		"step.go":           "package session\nimport \"github.com/vatwork/vatwork/vat/internal/graph\"\nfunc step() { graph.Step() }\n",
+		"../graph/step.go":  "package graph\nvar Step = func() {}\nfunc countStatement() { Step() }\n",
+		"provision/step.go": "package provision\nimport \"github.com/vatwork/vatwork/vat/internal/graph\"\nfunc countStatement() { graph.Step() }\n",
+		"step.go":           "package session\nimport \"github.com/vatwork/vatwork/vat/internal/graph\"\nfunc countStatement() { graph.Step() }\n",
 		"step_test.go": `package session
 import "github.com/vatwork/vatwork/vat/internal/graph"
 func init() {
@@ -66,7 +66,7 @@ func init() {
 	}
 }
 
-// withSteps puts a call of step before each statement.
+// withSteps puts a call of countStatement before each statement.
 func withSteps(t *testing.T, source string) string {
 	t.Helper()
 	set := token.NewFileSet()
@@ -91,7 +91,7 @@ func withSteps(t *testing.T, source string) string {
 		return true
 	})
 	for _, i := range slices.Backward(slices.Sorted(maps.Keys(at))) {
-		source = source[:i] + "step(); " + source[i:]
+		source = source[:i] + "countStatement(); " + source[i:]
 	}
 	return source
 }

@@ -83,7 +83,7 @@ var plans = []plan{
 	},
 	{
 		// If bc is cut, first can fail while it waits at c, after the marker has let second go there directly.
-		name: "tail call", quick: "none", long: "ab bc crash", gapsAt: "bc",
+		name: "tail call", quick: "none", long: "ab bc crash", gapsAt: "ab bc",
 		knows: "ab bc", connected: "ac",
 		script:  []string{"a: x = b.foo(); x.first(); drop b", "a: x.second()"},
 		methods: map[string]string{"foo": "tail c.bar()", "bar": "later; return c"},

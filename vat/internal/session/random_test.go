@@ -62,6 +62,14 @@ func TestJoinBehindEndingJoin(t *testing.T) {
 	}
 }
 
+// TestAnswerOutlivesSession repeats a run in which the Return for an answer is lost with its session. The answer must not
+// wait for good in the next one.
+func TestAnswerOutlivesSession(t *testing.T) {
+	if w := run(202612266275, options{lasting: true, faults: 10, acts: 30}); w.failure != "" {
+		t.Error(w.failure)
+	}
+}
+
 func TestRandom(t *testing.T) {
 	for _, tt := range worlds {
 		t.Run(tt.name, func(t *testing.T) {
