@@ -472,7 +472,7 @@ func (w *world) passTime() (any bool) {
 		needed, answers := accepts > 0, 0
 		for _, x := range v.v.awaits {
 			// Whatever was lost, a promised answer must come without the help of a deadline.
-			if v.v.deadlines[x.deadline].defers() {
+			if x.isPromised() {
 				continue
 			}
 			answers++
