@@ -30,7 +30,7 @@ var rules = []struct {
 		"Tribble's race through the caller/none"},
 	{"an answer leads where its Return says", "answer.go", "entry.leadTo(described[i].Hold())", "", "hold",
 		"Tribble's race in a proxied call/none"},
-	{"a resolved promise is not sent again", "resolve.go", "	e.forgetKey()", "	//", "hold",
+	{"a resolved promise is not sent again", "resolve.go", "	e.forgetKey()", "	//", "^entries_are_stopped$",
 		""},
 	{"no early return before that of an Accept", "kept.go", "answersAccept && !on.returned {\n",
 		"answersAccept && !on.returned {\na.early = early\na.decideEarly(s.vat.NewPromise(nil))\n", "hold",
