@@ -296,7 +296,7 @@ interface NoOp {
 
   nothing @0 () -> ();
 
-  arrival @1 () -> ();
-  # Like nothing, for the calls that were pipelined on a forwarded call. The vat that runs the forwarded call answers it as
+  # Method 1, arrival, is not declared, because released code implements this interface.
+  # It is like nothing, for the calls that were pipelined on a forwarded call. The vat that runs the forwarded call answers it as
   # unimplemented at once, if that call has not returned. A vat that passes it on to any other target sends nothing instead.
 }
