@@ -18,8 +18,9 @@ import (
 
 // running is the server of all tests; nil before the first one that needs it.
 var (
-	starting sync.Mutex // guards running
+	starting sync.Mutex // guards running and users
 	running  *pg.Server
+	users    = map[string]*testing.T{} // of running, by name
 )
 
 func TestMain(m *testing.M) {
@@ -47,12 +48,18 @@ func connect(t *testing.T) (*sql.DB, string) {
 	t.Helper()
 	starting.Lock()
 	defer starting.Unlock()
+	if earlier := users[t.Name()]; earlier != nil && earlier != t { // Stores are named after their tests, so each round of -count needs a new server.
+		running.Remove()
+		running = nil
+		clear(users)
+	}
 	if running == nil {
 		running = pg.New(t)
 		if err := running.Create(); err != nil {
 			t.Fatal(err)
 		}
 	}
+	users[t.Name()] = t
 	return openPool(t, running.Address()), running.Address()
 }
 
