@@ -47,7 +47,7 @@ type Simulation struct {
 
 // Simulate runs f in a [testing/synctest] bubble, where nodes and clients use a simulated network. Time is virtual: it
 // jumps ahead whenever all goroutines are blocked, so time.Sleep fires every timer, reminder and expiry on the way, and a
-// minute takes a fraction of a second.
+// quiet minute takes a fraction of a second.
 //
 // f runs as a subtest. If it uses [Simulation.Chaos] or [Simulation.Rand], it runs once for each of the seeds 1 to 10, up to
 // the first failure. The test flags -nodetest.seed and -nodetest.runs select other seeds. A failure prints a timeline of
