@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"sync"
 
-	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 )
 
@@ -41,14 +40,14 @@ func (v *Vat) Shutdown(ctx context.Context) error {
 
 // stopActors drains the mailboxes, stops the actors, and waits for that.
 func (v *Vat) stopActors(ctx context.Context) error {
-	mailboxes := actors.Drainer{Supervisor: v.supervisor, Others: v.local.BusyReceivers}
-	mailboxes.Drain(ctx)
+	if err := v.drainMailboxes(ctx); err != nil {
+		return err
+	}
 	stopped := make(chan struct{})
 	v.supervisor.Close(errClosing, func() { close(stopped) })
 	select {
 	case <-stopped:
-		mailboxes.Drain(ctx) // The actors' Shutdown methods may have sent messages to plain objects.
-		return nil
+		return v.drainMailboxes(ctx) // The actors' Shutdown methods may have sent messages to plain objects.
 	case <-ctx.Done():
 	}
 	left := v.supervisor.Hosts()
