@@ -70,6 +70,23 @@ func TestCommandWritesResults(t *testing.T) {
 	}
 }
 
+func TestCommandWritesProfiles(t *testing.T) {
+	folder := filepath.Join(t.TempDir(), "profiles")
+	code, stdout, stderr := bench(t, "actors", "--only", "topic.*tcp.* vatwork", "--rounds", "1", "--many", "1000", "--profile", folder)
+	if code != exitOK || strings.Count(stdout, "\n") != 3 || strings.Contains(stdout, "failed") {
+		t.Fatalf("exit code %d, want one row\n%s%s", code, stdout, stderr)
+	}
+	files, _ := filepath.Glob(filepath.Join(folder, "topic-*-vatwork.[12].*"))
+	if len(files) != 6 {
+		t.Errorf("profiles %q, want three for each of two processes", files)
+	}
+	for _, name := range files {
+		if len(read(t, name)) == 0 {
+			t.Errorf("%s is empty", name)
+		}
+	}
+}
+
 func read(t *testing.T, name string) []byte {
 	t.Helper()
 	b, err := os.ReadFile(name)

@@ -63,7 +63,7 @@ func (o *options) run(ctx context.Context, name string, out, progress io.Writer)
 	return nil
 }
 
-// check returns the benches to run and the current text of the page, or an error if an option is wrong. It creates the folder for plots.
+// check returns the benches to run and the current text of the page, or an error if an option is wrong. It creates the folders for plots and profiles.
 func (o *options) check(name string) (benches []suite.Bench, page string, err error) {
 	benches = slices.DeleteFunc(slices.Clone(suite.Benches), func(b suite.Bench) bool { return name != allBenches && name != b.Name })
 	if len(benches) == 0 {
@@ -91,6 +91,11 @@ func (o *options) check(name string) (benches []suite.Bench, page string, err er
 	if o.plots != "" {
 		if err := os.MkdirAll(o.plots, 0o755); err != nil {
 			return nil, "", fmt.Errorf("--plot: %w", err)
+		}
+	}
+	if o.suite.Profiles != "" {
+		if err := os.MkdirAll(o.suite.Profiles, 0o755); err != nil {
+			return nil, "", fmt.Errorf("--profile: %w", err)
 		}
 	}
 	return benches, page, nil

@@ -22,6 +22,7 @@ var columns = []struct {
 	{"op/s", func(r suite.Row) string { return fmt.Sprintf("%.0f", r.Rate) }},
 	{"allocs", func(r suite.Row) string { return fmt.Sprintf("%.0f", r.Allocs) }},
 	{"CPU µs", func(r suite.Row) string { return micros(r.CPU) }},
+	{"peak MiB", peak},
 	{"× raw", func(r suite.Row) string { return ratio(r, "raw") }},
 	{"× C++", func(r suite.Row) string { return ratio(r, "c++") }},
 	{"× go-capnp", func(r suite.Row) string { return ratio(r, "go-capnp") }},
@@ -38,6 +39,13 @@ func micros(us float64) string {
 		return fmt.Sprintf("%.1f", us)
 	}
 	return fmt.Sprintf("%.2f", us)
+}
+
+func peak(r suite.Row) string {
+	if r.Peak == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%.0f", r.Peak/(1<<20))
 }
 
 func ratio(r suite.Row, to string) string {

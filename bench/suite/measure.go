@@ -2,6 +2,7 @@ package suite
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"runtime"
 	"slices"
@@ -26,6 +27,10 @@ type subject struct {
 	// before, if not nil, prepares the next operations, at most slice at a time. The preparation is not measured.
 	before func(ctx context.Context, ops int) error
 	slice  int
+	// whole, if not nil, replaces all of the above: it measures one round of a fixed amount of work.
+	whole func(context.Context) (round, error)
+	// profile, if not nil, starts profiles of a round.
+	profile func() (stop func() error, err error)
 
 	rounds []round
 	err    error
@@ -50,14 +55,26 @@ const maxOps = 1 << 22
 
 // measure runs s for about d, after a warm-up of a fifth of d. It returns when the processes are idle again.
 func (s *subject) measure(ctx context.Context, d time.Duration) error {
+	if s.whole != nil {
+		r, err := s.whole(ctx)
+		s.rounds = append(s.rounds, r)
+		return err
+	}
 	if s.procs > 0 {
 		defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(s.procs))
 	}
 	if _, err := s.run(ctx, d/5); err != nil {
 		return err
 	}
+	stop := func() error { return nil }
+	if s.profile != nil {
+		var err error
+		if stop, err = s.profile(); err != nil {
+			return err
+		}
+	}
 	r, err := s.run(ctx, d)
-	if err != nil {
+	if err := errors.Join(err, stop()); err != nil {
 		return err
 	}
 	s.rounds = append(s.rounds, r)
@@ -104,7 +121,7 @@ func (s *subject) run(ctx context.Context, d time.Duration) (sum round, err erro
 		if err != nil {
 			return sum, err
 		}
-		sum = round{sum.Usage.plus(r.Usage), sum.Wall + r.Wall, append(sum.Latencies, r.Latencies...)}
+		sum = round{Usage: sum.Usage.plus(r.Usage), Wall: sum.Wall + r.Wall, Latencies: append(sum.Latencies, r.Latencies...)}
 	}
 	return sum, nil
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork/bench/systems"
+	"github.com/vatwork/vatwork/bench/workloads"
 	"github.com/vatwork/vatwork/internal/testutil/subprocess"
 )
 
@@ -20,6 +21,8 @@ type role struct {
 	Host      string // the address of the host, for a broker or idle connections; otherwise ""
 	Idle      int    // how many idle connections to the host the peer opens; if it is not 0, the peer serves nothing
 	HasActors bool   // System is one of systems.Runtimes
+	Workload  int    // if not 0, the peer runs this one of workloads.All(Size), counted from 1
+	Size      int    // Config.Many
 }
 
 func overTCP(system *systems.System) role { return role{System: system.Name, Transport: systems.TCP} }
@@ -46,7 +49,7 @@ type reply struct {
 	Error  string `json:"error,omitempty"`
 }
 
-// Requests to a peer process. Processes that make calls also get orders.
+// Requests to a peer process. Processes that make calls also get orders and profileRequests.
 const (
 	askUsage  = `"usage"`
 	askMemory = `"memory"`
@@ -79,26 +82,34 @@ func servePeer(argument string) {
 	var caller interface{ call(order) (round, error) } // nil if the peer gets no orders
 	server := &systems.Server{Close: func() error { return nil }}
 	switch {
+	case r.Workload > 0:
+		part := must(workloads.All(r.Size)[r.Workload-1].Prepare(r.System, r.Host))
+		caller, server.Addr = workloadPeer{part}, part.Addr
 	case r.HasActors:
 		runtime := must(systems.Runtimes[r.System]())
-		caller = &actorPeer{Runtime: runtime, host: r.Host, counters: map[[2]int][]systems.Counter{}}
+		caller = &actorPeer{Runtime: runtime, host: r.Host, size: r.Size, counters: map[[2]int][]systems.Counter{}}
 		server = &systems.Server{Addr: runtime.Addr(), Close: runtime.Close}
 	case r.System == grainSystem:
 		caller = serveGrains()
 	default:
 		server = must(r.serve())
 	}
+	var profile profiler
 	answer := func(_ context.Context, request json.RawMessage) any {
 		var r reply
 		var err error
 		var o order
+		var p profileRequest
 		switch {
 		case string(request) == askMemory:
 			r.Memory = ownMemory()
 		case json.Unmarshal(request, &o) == nil:
 			r.round, err = caller.call(o)
+		case json.Unmarshal(request, &p) == nil:
+			err = profile.serve(p)
 		default:
 			r.Usage, err = ownUsage()
+			r.Peak = ownPeak()
 		}
 		if err != nil {
 			r.Error = err.Error()
@@ -118,9 +129,11 @@ type process struct {
 const replyTime = 30 * time.Second
 
 // startProcess starts a peer, and waits until it serves.
-func startProcess(cmd *exec.Cmd) (*process, error) {
+func startProcess(cmd *exec.Cmd) (*process, error) { return startWithTimeout(cmd, replyTime) }
+
+func startWithTimeout(cmd *exec.Cmd, timeout time.Duration) (*process, error) {
 	cmd.Stderr = os.Stderr
-	p, err := subprocess.Start(cmd, replyTime)
+	p, err := subprocess.Start(cmd, timeout)
 	if err != nil {
 		return nil, err
 	}

@@ -25,6 +25,7 @@ type Row struct {
 	Rate     float64   `json:"ops_per_s"`
 	Allocs   float64   `json:"allocs_per_op"`        // of all processes together
 	CPU      float64   `json:"cpu_us_per_op"`        // of all processes together
+	Peak     float64   `json:"peak_bytes,omitempty"` // peak resident memory of a workload, of all processes together
 	Bytes    float64   `json:"bytes_each,omitempty"` // memory of one idle thing; then the other numbers are 0
 	Busiest  float64   `json:"busiest,omitempty"`    // what the busiest node has, divided by the average; then the other numbers are 0
 	Rounds   int       `json:"rounds"`
@@ -59,13 +60,14 @@ type round struct {
 	Usage     usage           `json:"usage"`
 	Wall      time.Duration   `json:"wall,omitempty"`
 	Latencies []time.Duration `json:"latencies,omitempty"` // one for each operation
+	Peak      int64           `json:"peak,omitempty"`      // peak resident memory in bytes
 }
 
 func micros(d time.Duration) float64 { return float64(d) / float64(time.Microsecond) }
 
 // summarize returns row with the medians of the rounds. There must be at least one round, and none may be empty.
 func summarize(row Row, rounds []round) Row {
-	var p50, p99, allocs, cpu []float64
+	var p50, p99, allocs, cpu, peak []float64
 	for _, r := range rounds {
 		ops := len(r.Latencies)
 		slices.Sort(r.Latencies)
@@ -74,11 +76,12 @@ func summarize(row Row, rounds []round) Row {
 		p50 = append(p50, micros(r.Latencies[(ops-1)*50/100]))
 		p99 = append(p99, micros(r.Latencies[(ops-1)*99/100]))
 		allocs = append(allocs, float64(r.Usage.Mallocs)/float64(ops))
+		peak = append(peak, float64(r.Peak))
 		cpu = append(cpu, micros(r.Usage.CPU)/float64(ops))
 	}
 	row.Micros, row.Least, row.Most = median(row.Each), slices.Min(row.Each), slices.Max(row.Each)
 	row.P50, row.P99, row.Allocs, row.CPU = median(p50), median(p99), median(allocs), median(cpu)
-	row.Rate = 1e6 / row.Micros
+	row.Rate, row.Peak = 1e6/row.Micros, median(peak)
 	row.Rounds = len(rounds)
 	return row
 }

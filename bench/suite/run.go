@@ -15,12 +15,16 @@ type Config struct {
 	// Rounds is how often each subject is measured.
 	Rounds int
 	// For is how long each subject is measured in a round; 0 means a duration that keeps a bench under two minutes.
+	// It does not apply to workloads, which run to their end.
 	For time.Duration
-	// Only, if not nil, selects subjects. It must match the text "What System" of a row. Memory is always measured.
+	// Only, if not nil, selects subjects. It must match the text "What System" of a row. Only the bench actors applies it to
+	// rows of memory.
 	Only *regexp.Regexp
 	// Many is the largest number of exports in the bench scale. The numbers of sessions and vats are a hundredth and a
-	// two-thousandth of it.
+	// two-thousandth of it. It also scales the actor workloads, whose standard size is 100,000.
 	Many int
+	// Profiles, if not "", is an existing directory for profiles of the processes of the bench actors.
+	Profiles string
 	// Progress receives a line for each step.
 	Progress io.Writer
 }
@@ -41,7 +45,7 @@ var Benches = []Bench{
 	{"shortened", "a call through the introducer, one after the handoff, and a direct one", 40, setUpShortened},
 	{"narrowed", "a call on a narrowed reference and on a plain one, after two handoffs", 15, setUpNarrowed},
 	{"forward", "a call that the broker forwards to the host", 25, setUpForward},
-	{"actors", "one-way messages, calls, a ring and spawning, beside protoactor-go", 30, setUpActors},
+	{"actors", "standard workloads, one-way messages, calls and spawning, beside protoactor-go", 50, setUpActors},
 	{"local", "a call on an object of the same vat", 12, setUpLocal},
 	{"scale", "what it costs to have many", 30, setUpScale},
 	{"saved", "references that outlive their host are saved and restored", 30, setUpSaved},

@@ -1,7 +1,10 @@
 package suite
 
 import (
+	"fmt"
+	"os"
 	"runtime"
+	"strings"
 	"syscall"
 	"time"
 
@@ -24,6 +27,15 @@ func ownUsage() (usage, error) {
 	var r syscall.Rusage
 	err := syscall.Getrusage(syscall.RUSAGE_SELF, &r)
 	return usage{m.Mallocs, time.Duration(r.Utime.Nano() + r.Stime.Nano())}, err
+}
+
+// ownPeak returns the most resident memory that this process has had, in bytes, or 0 if that is unknown. Getrusage can't
+// tell: on Linux, a new process inherits the peak of its parent.
+func ownPeak() (bytes int64) {
+	status, _ := os.ReadFile("/proc/self/status")
+	_, peak, _ := strings.Cut(string(status), "VmHWM:")
+	_, _ = fmt.Sscan(peak, &bytes)
+	return bytes << 10
 }
 
 // ownMemory returns the size of the heap and of the stacks of this process, after garbage collection.
