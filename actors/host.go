@@ -9,7 +9,6 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/server"
-	"github.com/asynkron/protoactor-go/actor"
 )
 
 // HostConfig configures an actor. Each vat.SpawnOption modifies it.
@@ -30,6 +29,9 @@ type HostConfig struct {
 	// CancelsOnFailure makes a failure cancel the instance's other running methods, as in vat.SpawnActor. Otherwise
 	// they run alongside the next instance, as in vat.Spawn.
 	CancelsOnFailure bool
+
+	// KeepsAlive makes package vat keep the actor when its last reference is gone: see vat.KeepAlive.
+	KeepsAlive bool
 
 	Policy    Policy
 	Admission Admission
@@ -52,13 +54,12 @@ type Owner interface {
 type Host struct {
 	process    process
 	supervisor *Supervisor
-	pid        *actor.PID
 	produce    func() ([]server.Method, func()) // guarded by mu; nil once the actor has stopped
 	settings   *settings
 	owner      Owner
 
 	parent       *Scope // nil for a top-level actor
-	older, newer *Host  // siblings; guarded by supervisor.mu
+	older, newer *Host  // siblings; guarded by their family's mu
 
 	bytes   atomic.Int64 // parameters of calls
 	open    atomic.Int32 // calls and callbacks that were accepted and have not finished
@@ -82,6 +83,8 @@ type extras struct {
 	stopped   chan struct{} // see Broken
 	budget    budget
 	history   History
+
+	restartRequests chan struct{} // see Host.restartRequests
 }
 
 func (h *Host) extrasLocked() *extras {
@@ -110,7 +113,7 @@ func (h *Host) History() History {
 
 // Name returns the actor's path below the vat, such as object/match/board.
 func (h *Host) Name() string {
-	_, name, _ := strings.Cut(h.pid.Id, "/")
+	_, name, _ := strings.Cut(h.process.id, "/")
 	return name
 }
 
@@ -139,7 +142,7 @@ func (h *Host) Children() []*Host {
 	if scope == nil {
 		return nil
 	}
-	return h.supervisor.list(&scope.children)
+	return scope.children.list()
 }
 
 // Broken returns a channel that is closed when the actor has stopped: its instance has shut down, and its name is free.

@@ -45,16 +45,6 @@ func (m *inlineMailbox) PostUserMessage(msg any) {
 	m.runSystem()
 }
 
-// inTurn runs f in a turn of the actor, with its context, and waits for it. It must not be called in such a turn.
-func (m *inlineMailbox) inTurn(f func(actor.Context)) {
-	m.turn.Lock()
-	m.drainSystem()
-	f(m.invoker.(actor.Context))
-	m.drainSystem()
-	m.turn.Unlock()
-	m.runSystem()
-}
-
 func (m *inlineMailbox) PostSystemMessage(msg any) {
 	m.sysMu.Lock()
 	if m.sys == nil {

@@ -94,7 +94,7 @@ func (x *Instance) retireLocked(cause error) bool {
 
 // isIdleLocked reports whether end would neither wait nor run code of the program.
 func (x *Instance) isIdleLocked() bool {
-	return x.running.n == 0 && x.shutdown == nil && x.scope == nil
+	return x.running.n == 0 && x.shutdown == nil && (x.scope == nil || x.scope.isIdleLocked())
 }
 
 // end ends a retired instance, in this order:
@@ -113,7 +113,7 @@ func (x *Instance) end(sparesMethods bool) {
 	idle := x.running.idle()
 	hasShutdown := x.shutdown != nil
 	var scope *Scope
-	if !x.isIdleLocked() {
+	if x.scope != nil || !x.isIdleLocked() {
 		scope = x.scopeLocked()
 	}
 	h.mu.Unlock()

@@ -8,7 +8,6 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/exc"
-	"github.com/asynkron/protoactor-go/actor"
 )
 
 // state is the state of a Host. This file makes all transitions.
@@ -142,10 +141,8 @@ func (h *Host) fail(x *Instance, reason any) {
 	}
 }
 
-// report passes a failure to the strategy of the actor's parent, which is Supervisor.HandleFailure.
-func (h *Host) report(x *Instance, reason any) {
-	h.withActor(func(ctx actor.Context) { ctx.(actor.Supervisor).EscalateFailure(reason, x) })
-}
+// report passes a failure to the supervisor, which may have to wait for the instance's methods.
+func (h *Host) report(x *Instance, reason any) { go h.supervise(x, reason) }
 
 func (h *Host) tellPanic(m capnp.Method, reason any) {
 	if h.owner != nil {
@@ -211,6 +208,7 @@ func (h *Host) Restart() <-chan struct{} {
 		x.isDown.Store(true)
 		go h.restartOnRequest(x)
 	}
+	h.noteRestartRequestLocked()
 	h.mu.Unlock()
 	go func() {
 		defer close(done)
@@ -258,7 +256,6 @@ func (h *Host) stop(err error, isFailure bool) {
 
 // finish enters the state stopped, after the last instance has ended.
 func (h *Host) finish() {
-	h.terminate()
 	h.supervisor.remove(h)
 	h.mu.Lock()
 	// The constructor's closure can lead to a reference to this actor. The garbage collector would never free that

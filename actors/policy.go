@@ -40,11 +40,14 @@ type Policy struct {
 
 	// Restarts is how often an actor may restart per Within interval. Each actor has its own count, which includes only
 	// its own failures. A negative number means never.
+	//
+	// If a top-level actor leaves Restarts zero, errors that its constructor returns don't count. It keeps trying, with
+	// backoff, so it outlasts the outage of a database.
 	Restarts int
 	Within   time.Duration
 
 	// Backoff is the delay before the second restart within that interval. The first restart has none, and each further
-	// delay doubles, up to MaxBackoff. Calls wait meanwhile.
+	// delay doubles, up to MaxBackoff. Calls wait meanwhile. If Backoff is set and exceeds MaxBackoff, it is the maximum.
 	Backoff, MaxBackoff time.Duration
 
 	Children Strategy // which children restart when one of them fails
@@ -75,7 +78,7 @@ func (p Policy) withDefaults(d Policy) (Policy, error) {
 		return p, fmt.Errorf("actors: Policy.Children is %d: want OneForOne, OneForAll or RestForOne", p.Children)
 	}
 	p.Restarts, p.Within = cmp.Or(p.Restarts, d.Restarts), cmp.Or(p.Within, d.Within)
-	p.Backoff, p.MaxBackoff = cmp.Or(p.Backoff, d.Backoff), cmp.Or(p.MaxBackoff, d.MaxBackoff)
+	p.Backoff, p.MaxBackoff = cmp.Or(p.Backoff, d.Backoff), max(cmp.Or(p.MaxBackoff, d.MaxBackoff), p.Backoff)
 	p.StopTimeout = cmp.Or(p.StopTimeout, d.StopTimeout)
 	return p, nil
 }
@@ -84,6 +87,8 @@ func (p Policy) withDefaults(d Policy) (Policy, error) {
 type settings struct {
 	policy    Policy
 	admission Admission
+
+	hasOwnBudget bool // Policy.Restarts was set for this actor
 }
 
 var defaultSettings = settings{policy: DefaultPolicy(), admission: Admission{Calls: defaultCalls, Bytes: defaultBytes}}
@@ -95,16 +100,22 @@ func newSettings(cfg *HostConfig, parent *settings) (*settings, error) {
 		err = fmt.Errorf("actors: Admission.Calls is %d: want zero for the default, or more", a.Calls)
 	}
 	a.Calls, a.Bytes = cmp.Or(a.Calls, defaultCalls), cmp.Or(a.Bytes, defaultBytes)
-	if (settings{p, a}) == defaultSettings {
+	switch own := (settings{p, a, cfg.Policy.Restarts != 0}); own {
+	case defaultSettings:
 		return &defaultSettings, err
+	case *parent:
+		return parent, err
+	default:
+		return new(own), err
 	}
-	return &settings{p, a}, err
 }
 
 // budget counts the restarts of one object. It has no clock.
 type budget struct {
 	policy *Policy
 	times  []time.Time // restarts that still count, oldest first
+
+	retries int // failed starts in a row that don't count
 }
 
 // spend counts a restart, and returns the pause before it. ok is false if the object has to stop instead.
@@ -112,6 +123,7 @@ func (b *budget) spend(now time.Time) (wait time.Duration, ok bool) {
 	if b.policy.On != Restart {
 		return 0, false
 	}
+	b.retries = 0
 	for len(b.times) > 0 && now.Sub(b.times[0]) >= b.policy.Within {
 		b.times = b.times[1:]
 	}
@@ -119,15 +131,28 @@ func (b *budget) spend(now time.Time) (wait time.Duration, ok bool) {
 	if n >= b.policy.Restarts {
 		return 0, false
 	}
-	b.times = append(b.times, now)
+	wait = b.policy.backoff(n)
+	b.times = append(b.times, now.Add(wait)) // Counted from now, a pause longer than Within would reset the backoff.
+	return wait, true
+}
+
+// retry is like spend, for a restart that doesn't count.
+func (b *budget) retry() (wait time.Duration, ok bool) {
+	b.retries++
+	return b.policy.backoff(max(len(b.times), 1) + b.retries - 1), b.policy.On == Restart
+}
+
+// backoff returns the pause before a restart that follows n others.
+func (p *Policy) backoff(n int) time.Duration {
 	if n == 0 {
-		return 0, true
+		return 0
 	}
-	wait = b.policy.Backoff
+	wait := p.Backoff
 	for range n - 1 {
-		if wait *= 2; wait >= b.policy.MaxBackoff {
-			break
+		if wait > p.MaxBackoff/2 {
+			return p.MaxBackoff
 		}
+		wait *= 2
 	}
-	return min(wait, b.policy.MaxBackoff), true
+	return min(wait, p.MaxBackoff)
 }

@@ -1,57 +1,157 @@
 package actors
 
-import "github.com/asynkron/protoactor-go/actor"
+import (
+	"slices"
 
-// A process is the protoactor mailbox of a Host. It passes stop requests to the host, because protoactor would free the
-// actor's name and tell its watchers before the instance has shut down.
+	"github.com/asynkron/protoactor-go/actor"
+)
+
+// A process is a Host as protoactor sees it: messages to the actor's PID arrive here. It replaces protoactor's own
+// context and mailbox, which would free the actor's name and tell its watchers before the instance has shut down.
 type process struct {
-	inlineMailbox
 	host *Host
+	id   string // in the process registry
+
+	watchers     *watchers // nil before the first Watch; guarded by host.mu
+	isTerminated bool      // guarded by host.mu
+	depth        uint8     // 0 for a top-level actor
 }
 
-// A lookup is a message that asks a process for its host.
-type lookup struct{ host *Host }
+var _ actor.Process = (*process)(nil)
 
-func (p *process) PostUserMessage(msg any) {
-	if _, isPill := actor.UnwrapEnvelopeMessage(msg).(*actor.PoisonPill); isPill {
-		p.host.InTurn(func() { p.host.Scope().Stop(nil) })
-	} else {
-		p.inlineMailbox.PostUserMessage(msg)
+type watchers struct {
+	all        []*actor.PID
+	ofInstance []*actor.PID // wait only for the end of the current instance; see process.expectStop
+}
+
+// A responder is an Owner that answers requests to the actor's PID.
+type responder interface {
+	// Responder returns a function that computes the response to msg, or nil if msg is unknown.
+	Responder(h *Host, msg any) func() any
+}
+
+// SendUserMessage implements actor.Process.
+func (p *process) SendUserMessage(pid *actor.PID, envelope any) {
+	if next := p.successor(); next != nil {
+		next.SendUserMessage(pid, envelope)
+		return
 	}
-}
-
-func (p *process) PostSystemMessage(msg any) {
-	switch m := msg.(type) {
-	case *lookup:
-		m.host = p.host
-	case *actor.Stop:
-		go func() { // The sender may hold this actor's turn.
-			p.host.supervisor.Count() // waits until the actor is registered
-			p.host.Stop(nil)
-		}()
-	case *actor.SuspendMailbox: // Calls wait in the host's queue. Messages to the PID must not be dropped meanwhile.
+	h, system := p.host, p.host.supervisor.system
+	_, msg, sender := actor.UnwrapEnvelope(envelope)
+	var respond func() any
+	switch msg.(type) {
+	case *actor.PoisonPill:
+		h.InTurn(func() {
+			p.expectStop()
+			h.Scope().Stop(nil)
+		})
+		return
+	case *actor.Touch:
+		respond = func() any { return &actor.Touched{Who: system.NewLocalPID(p.id)} }
 	default:
-		p.inlineMailbox.PostSystemMessage(msg)
+		if r, ok := h.owner.(responder); ok {
+			respond = r.Responder(h, msg)
+		}
+	}
+	if respond == nil || sender == nil {
+		system.DeadLetter.SendUserMessage(pid, envelope)
+		return
+	}
+	go func() { system.Root.Send(sender, respond()) }() // The sender may hold its own turn.
+}
+
+// SendSystemMessage implements actor.Process.
+func (p *process) SendSystemMessage(pid *actor.PID, msg any) {
+	switch m := msg.(type) {
+	case *actor.Stop:
+		p.Stop(pid)
+	case *actor.Watch, *actor.Unwatch:
+		if !p.updateWatchers(m) {
+			p.successor().SendSystemMessage(pid, msg)
+		}
 	}
 }
 
-// receive is the receive function of all hosts' actors. Their state is in the hosts.
-func receive(actor.Context) {}
-
-// withActor runs f in a turn of h's protoactor actor, unless the actor has terminated: its id may belong to another
-// actor by then.
-func (h *Host) withActor(f func(actor.Context)) {
-	h.process.inTurn(func(ctx actor.Context) {
-		if !h.process.suspended {
-			f(ctx)
-		}
-	})
+// Stop implements actor.Process. No call starts on the instance after Stop has returned.
+func (p *process) Stop(pid *actor.PID) {
+	if next := p.successor(); next != nil {
+		next.Stop(pid)
+		return
+	}
+	p.expectStop()
+	p.host.Stop(nil)
 }
 
-// terminate stops h's protoactor actor, which frees its id, and tells its parent and its watchers.
-func (h *Host) terminate() {
-	h.withActor(func(actor.Context) {
-		h.process.invoker.InvokeSystemMessage(&actor.Stop{})
-		h.process.suspended = true
-	})
+// successor returns nil until the actor has terminated. Then it returns the actor that has taken over the name, or
+// protoactor's dead letters. A PID caches its process, so messages for these still arrive here.
+func (p *process) successor() actor.Process {
+	p.host.mu.Lock()
+	isTerminated := p.isTerminated
+	p.host.mu.Unlock()
+	if !isTerminated {
+		return nil
+	}
+	next, _ := p.host.supervisor.system.ProcessRegistry.GetLocal(p.id)
+	return next
+}
+
+// updateWatchers handles a Watch or an Unwatch. It reports false if the actor has terminated.
+func (p *process) updateWatchers(msg any) bool {
+	p.host.mu.Lock()
+	defer p.host.mu.Unlock()
+	if p.isTerminated {
+		return false
+	}
+	if p.watchers == nil {
+		p.watchers = new(watchers)
+	}
+	switch w := p.watchers; m := msg.(type) {
+	case *actor.Watch:
+		if !slices.ContainsFunc(w.all, m.Watcher.Equal) {
+			w.all = append(w.all, m.Watcher)
+		}
+	case *actor.Unwatch:
+		w.all, w.ofInstance = slices.DeleteFunc(w.all, m.Watcher.Equal), slices.DeleteFunc(w.ofInstance, m.Watcher.Equal)
+	}
+	return true
+}
+
+// expectStop precedes a stop through the PID. A permanent actor never terminates, so its current watchers are told when
+// the instance has ended, as if another actor then took over the name. That completes StopFuture and PoisonFuture.
+func (p *process) expectStop() {
+	p.host.mu.Lock()
+	defer p.host.mu.Unlock()
+	if w := p.watchers; w != nil && p.host.isPermanent {
+		w.all, w.ofInstance = nil, append(w.ofInstance, w.all...)
+	}
+}
+
+// instanceEnded tells the watchers that wait for the end of the instance.
+func (p *process) instanceEnded() {
+	var told []*actor.PID
+	p.host.mu.Lock()
+	if w := p.watchers; w != nil {
+		told, w.ofInstance = w.ofInstance, nil
+	}
+	p.host.mu.Unlock()
+	p.notify(told)
+}
+
+// terminate tells all watchers that the actor has stopped. Its name must be free by then.
+func (p *process) terminate() {
+	p.host.mu.Lock()
+	w := p.watchers
+	p.watchers, p.isTerminated = nil, true
+	p.host.mu.Unlock()
+	if w != nil {
+		p.notify(append(w.all, w.ofInstance...))
+	}
+}
+
+func (p *process) notify(watchers []*actor.PID) {
+	system := p.host.supervisor.system
+	for _, watcher := range watchers {
+		to, _ := system.ProcessRegistry.Get(watcher)
+		to.SendSystemMessage(watcher, &actor.Terminated{Who: system.NewLocalPID(p.id)})
+	}
 }

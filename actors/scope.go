@@ -13,7 +13,7 @@ import (
 // A durable object has a scope for each activation, and closes it with [Scope.End].
 type Scope struct {
 	instance *Instance
-	children family // guarded by Supervisor.mu
+	children family
 
 	// See Activate.
 	around       atomic.Pointer[func(context.Context, func(context.Context))]
@@ -184,13 +184,13 @@ func (s *Scope) cancel(cause error) {
 // stopChildren stops the children, newest first, and waits for each. The scope was canceled, so it gets no new ones.
 // A pool's workers don't depend on each other, so they stop at the same time.
 func (s *Scope) stopChildren(cause error) {
-	for _, child := range s.Host().supervisor.list(&s.children) {
+	for _, child := range s.children.list() {
 		if child.isWorker() {
 			child.stop(child.withParent(cause), false)
 		}
 	}
 	for {
-		child := s.Host().supervisor.newest(&s.children)
+		child := s.children.last()
 		if child == nil {
 			return
 		}

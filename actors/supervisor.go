@@ -4,35 +4,34 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
-	"sync"
+	"sync/atomic"
 	"time"
 
 	"capnproto.org/go/capnp/v3/exc"
 	"github.com/asynkron/protoactor-go/actor"
 )
 
-// A Supervisor is the protoactor strategy of a vat and of all its actors. It restarts hosts as their policies say, and
-// stops any other child that fails.
+// A Supervisor holds a vat's supervision tree, and restarts its hosts as their policies say. It is also the protoactor
+// strategy of the vat's own actor, and stops any other child of it that fails.
 type Supervisor struct {
-	others actor.SupervisorStrategy // for children that are not hosts
-	system *actor.ActorSystem
-	logger *slog.Logger
-	props  *actor.Props // shared by the actors of all hosts
+	others  actor.SupervisorStrategy // for children that are not hosts
+	system  *actor.ActorSystem
+	allPIDs pidTable // nil unless the registry has only one part, as that of NewSystem does
+	logger  *slog.Logger
 
-	mu        sync.Mutex // guards what follows, and all families; locked before Host.mu
+	closed    atomic.Pointer[error] // see Close
+	count     atomic.Int64
 	top       family
-	count     int
-	spawning  *Host  // gets the actor that is being spawned from props
-	closed    error  // see Close
-	whenEmpty func() // see Close
+	whenEmpty func() // see Close; guarded by top.mu
 }
 
 // NewSupervisor returns a supervisor without hosts. For other children that fail, it calls failed in the supervisor's
 // turn.
 func NewSupervisor(system *actor.ActorSystem, logger *slog.Logger, failed func(child *actor.PID, reason any)) *Supervisor {
 	s := &Supervisor{others: StopOnFailure(failed), system: system, logger: logger}
-	s.props = actor.PropsFromFunc(receive, actor.WithSupervisor(s),
-		actor.WithMailbox(func() actor.Mailbox { return &s.spawning.process }))
+	if parts := system.ProcessRegistry.LocalPIDs.LocalPIDs; len(parts) == 1 {
+		s.allPIDs = parts[0]
+	}
 	return s
 }
 
@@ -44,12 +43,7 @@ func (s *Supervisor) End() {}
 // HandleFailure implements actor.SupervisorStrategy.
 func (s *Supervisor) HandleFailure(system *actor.ActorSystem, parent actor.Supervisor, child *actor.PID,
 	statistics *actor.RestartStatistics, reason, message any) {
-	x, isHost := message.(*Instance)
-	if !isHost {
-		s.others.HandleFailure(system, parent, child, statistics, reason, message)
-		return
-	}
-	go x.host.supervise(x, reason) // It waits, and the parent's turn must stay free: constructors spawn children.
+	s.others.HandleFailure(system, parent, child, statistics, reason, message)
 }
 
 // supervise applies the policy to the failure of instance x.
@@ -76,8 +70,42 @@ func (h *Host) supervise(x *Instance, reason any) {
 			down = group
 		}
 		if backoff > 0 {
-			await(failed.Broken(), backoff)
+			failed.backOff(backoff)
 		}
+	}
+}
+
+// backOff waits before a restart, unless the actor stops or is told to restart.
+func (h *Host) backOff(d time.Duration) {
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+	case <-h.Broken():
+	case <-h.restartRequests():
+	}
+}
+
+// restartRequests returns a channel that has an element if Host.Restart was called since the latest instance was made.
+func (h *Host) restartRequests() chan struct{} {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.restartRequestsLocked()
+}
+
+func (h *Host) restartRequestsLocked() chan struct{} {
+	x := h.extrasLocked()
+	if x.restartRequests == nil {
+		x.restartRequests = make(chan struct{}, 1)
+	}
+	return x.restartRequests
+}
+
+// noteRestartRequestLocked wakes a supervisor that waits for the actor's backoff or constructor.
+func (h *Host) noteRestartRequestLocked() {
+	select {
+	case h.restartRequestsLocked() <- struct{}{}:
+	default:
 	}
 }
 
@@ -87,11 +115,13 @@ func (h *Host) restartOnRequest(x *Instance) {
 	if !h.awaitsRestart(x) {
 		return
 	}
-	h.suspend(h.Name()+" was told to restart", false)
+	h.suspendOnRequest()
 	if reason := h.start(); reason != nil {
 		h.report(h.latest(), reason)
 	}
 }
+
+func (h *Host) suspendOnRequest() { h.suspend(h.Name()+" was told to restart", false) }
 
 // awaitsRestart reports whether x is still the actor's instance, and nobody else has begun to end it.
 func (h *Host) awaitsRestart(x *Instance) bool { return h.latest() == x && x.Err() == nil }
@@ -115,13 +145,13 @@ func (h *Host) lockFamily() (unlock func()) {
 	if h.strategy() == OneForOne {
 		return func() {}
 	}
-	f := &h.parent.children
-	h.supervisor.mu.Lock()
+	f := h.family()
+	f.mu.Lock()
 	if f.restarting == nil {
 		f.restarting = make(chan struct{}, 1)
 	}
 	lock := f.restarting
-	h.supervisor.mu.Unlock()
+	f.mu.Unlock()
 	lock <- struct{}{}
 	return func() { <-lock }
 }
@@ -131,7 +161,7 @@ func (h *Host) group() []*Host {
 	if h.strategy() == OneForOne {
 		return []*Host{h}
 	}
-	all := h.supervisor.list(&h.parent.children)
+	all := h.family().list()
 	at := slices.Index(all, h)
 	switch {
 	case at < 0: // It has stopped meanwhile.
@@ -170,16 +200,41 @@ func startAll(down []*Host) (failed *Host, reason any, rest []*Host) {
 // start makes the next instance of a suspended actor. If the constructor fails, start returns the reason, and its caller
 // has to handle that failure.
 func (h *Host) start() (reason any) {
-	if h.parent != nil && h.parent.isEnding() {
-		return nil // The parent is about to stop all its children.
+	for {
+		if h.parent != nil && h.parent.isEnding() {
+			return nil // The parent is about to stop all its children.
+		}
+		x := h.nextInstance()
+		if x == nil {
+			return nil
+		}
+		h.process.instanceEnded()
+		reason, isInterrupted := x.constructAside()
+		if isInterrupted {
+			h.suspendOnRequest()
+			continue
+		}
+		if err := x.startError(); err != nil && reason != nil {
+			h.supervisor.logger.Error("constructor failed", "object", h.Name(), "err", err)
+		}
+		return reason
 	}
-	x := h.nextInstance()
-	if x == nil {
-		return nil
+}
+
+// constructAside runs the constructor on another goroutine, because it may exit that or never return, and waits for it.
+// isInterrupted means that the caller has to carry out a request to restart the actor.
+func (x *Instance) constructAside() (reason any, isInterrupted bool) {
+	h, result := x.host, make(chan any, 1)
+	requests := h.restartRequests()
+	select {
+	case <-requests: // Either x satisfies it, or x is down.
+	default:
 	}
-	h.withActor(func(ctx actor.Context) { ctx.(actor.Supervisor).RestartChildren(h.pid) })
-	result := make(chan any, 1)
-	go func() { // The constructor may exit its goroutine, or never return.
+	if h.strategy() == OneForOne {
+		requests = nil // The caller holds no lock that would hold up restartOnRequest.
+	}
+	isInterrupted = requests != nil && x.IsDown()
+	go func() {
 		defer close(result)
 		x.construct(func(reason any) {
 			if h.pause(x, reason) {
@@ -187,22 +242,31 @@ func (h *Host) start() (reason any) {
 			}
 		})
 	}()
-	select {
-	case reason = <-result:
-	case <-h.Broken():
+	for !isInterrupted {
+		select {
+		case reason = <-result:
+			return reason, false
+		case <-h.Broken():
+			return nil, false
+		case <-requests:
+			isInterrupted = x.IsDown()
+		}
 	}
-	if err := x.startError(); err != nil && reason != nil {
-		h.supervisor.logger.Error("constructor failed", "object", h.Name(), "err", err)
-	}
-	return reason
+	return nil, true
 }
 
 // spendRestart counts a restart, and returns the pause before it. If the policy allows none, the actor gives up.
 func (h *Host) spendRestart(reason any) (backoff time.Duration, ok bool) {
 	policy := &h.settings.policy
+	// Nobody is above a top-level actor to try again, and a constructor's error usually means that a dependency is down.
+	isRetry := h.parent == nil && !h.settings.hasOwnBudget && h.latest().startError() != nil
 	h.mu.Lock()
 	budget := &h.extrasLocked().budget
-	backoff, ok = budget.spend(time.Now())
+	if isRetry {
+		backoff, ok = budget.retry()
+	} else {
+		backoff, ok = budget.spend(time.Now())
+	}
 	spent := len(budget.times)
 	h.mu.Unlock()
 	switch {

@@ -3,19 +3,20 @@ package actors
 import (
 	"context"
 	"log/slog"
+	"runtime/debug"
 	"slices"
 	"time"
 
 	"github.com/asynkron/protoactor-go/actor"
 )
 
-// NewSystem makes an actor system that logs errors to logger. It takes about 4 ms, so make one for
+// NewSystem makes an actor system that logs to logger. It takes about 4 ms, so make one for
 // each vat, and not for each object. Stop it with [actor.ActorSystem.Shutdown] once its actors have
 // stopped.
 func NewSystem(logger *slog.Logger) *actor.ActorSystem {
 	system := actor.NewActorSystem(
 		actor.WithLoggerFactory(func(*actor.ActorSystem) *slog.Logger {
-			return slog.New(errorsOnly{logger.Handler()})
+			return slog.New(systemLog{logger.Handler()})
 		}),
 		func(c *actor.Config) {
 			c.DeadLetterRequestLogging = false // messages to stopped actors are normal here
@@ -33,16 +34,31 @@ func NewSystem(logger *slog.Logger) *actor.ActorSystem {
 	return system
 }
 
-// errorsOnly is a log handler for protoactor-go that drops everything below errors: protoactor warns
-// of failures that a supervisor has handled.
-type errorsOnly struct{ slog.Handler }
+// systemLog is the log handler of an actor system. Plain actors share it with protoactor itself, whose routine messages
+// it drops. protoactor logs a panic as mere information, so systemLog turns that into an error, with the stack.
+type systemLog struct{ slog.Handler }
 
-func (h errorsOnly) Enabled(ctx context.Context, level slog.Level) bool {
-	return level >= slog.LevelError && h.Handler.Enabled(ctx, level)
+func (h systemLog) Enabled(ctx context.Context, level slog.Level) bool {
+	return h.Handler.Enabled(ctx, level) || level == slog.LevelInfo && h.Handler.Enabled(ctx, slog.LevelError)
 }
 
-func (h errorsOnly) WithAttrs(attrs []slog.Attr) slog.Handler {
-	return errorsOnly{h.Handler.WithAttrs(attrs)}
+func (h systemLog) Handle(ctx context.Context, r slog.Record) error {
+	switch r.Message {
+	case "actor system started", "[DeadLetter]", "[SUPERVISION]":
+		return nil
+	case "[ACTOR] Recovering": // logged by the function that has recovered, so the stack is still that of the panic
+		r = r.Clone()
+		r.Level, r.Message = slog.LevelError, "actor panicked"
+		r.AddAttrs(slog.String("stack", string(debug.Stack())))
+	}
+	if !h.Handler.Enabled(ctx, r.Level) {
+		return nil
+	}
+	return h.Handler.Handle(ctx, r)
 }
 
-func (h errorsOnly) WithGroup(name string) slog.Handler { return errorsOnly{h.Handler.WithGroup(name)} }
+func (h systemLog) WithAttrs(attrs []slog.Attr) slog.Handler {
+	return systemLog{h.Handler.WithAttrs(attrs)}
+}
+
+func (h systemLog) WithGroup(name string) slog.Handler { return systemLog{h.Handler.WithGroup(name)} }

@@ -40,6 +40,16 @@ func (s *Scope) newAlarm() (*alarm, error) {
 	return a, nil
 }
 
+// isIdleLocked reports whether the scope has no timers, monitors or children.
+func (s *Scope) isIdleLocked() bool { return len(s.alarms) == 0 && s.children.size.Load() == 0 }
+
+// HasTimers reports whether the actor has a timer or a monitor.
+func (h *Host) HasTimers() bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.instance != nil && h.instance.scope != nil && len(h.instance.scope.alarms) > 0
+}
+
 // cancel ends the alarm. Its callback does not begin afterwards, even if it is queued.
 func (a *alarm) cancel() {
 	a.mu.Lock()

@@ -4,71 +4,45 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
+	"sync"
+	"sync/atomic"
 
 	"github.com/asynkron/protoactor-go/actor"
 )
 
-// A family is a list of siblings, linked by Host.older and Host.newer. protoactor's own set of children loses their
-// order. Supervisor.mu guards it.
+// A family is a list of siblings, linked by Host.older and Host.newer.
 type family struct {
+	size atomic.Int32 // members, and actors that are about to join
+
+	mu         sync.Mutex // guards what follows, and the members' links; locked before Host.mu
 	newest     *Host
 	restarting chan struct{} // a lock for restarts that involve several siblings; nil before the first one
 }
 
 const maxDepth = 64 // levels of a supervision tree; beyond: spawning fails
 
-// Spawn makes a top-level actor below parent, whose supervisor must be s. The caller must call Begin or Start.
+// Spawn makes a top-level actor whose PID is below parent. The caller must call Begin or Start.
 func (s *Supervisor) Spawn(parent *actor.PID, cfg HostConfig) (*Host, error) {
 	h, err := s.newHost(&cfg, &defaultSettings)
 	if err != nil {
 		return nil, err
 	}
-	// The parent's Context.SpawnNamed would also add the actor to a set that never shrinks, and a vat may have had millions.
-	id := parent.Id + "/" + cfg.Name
-	return s.add(h, id, func() error {
-		return s.register(h, &s.top, func() (*actor.PID, error) {
-			return actor.DefaultSpawner(s.system, id, s.props, spawner{self: parent})
-		})
-	})
+	h.process.id = parent.Id + "/" + cfg.Name
+	return s.add(h)
 }
-
-// A spawner is all that protoactor's default spawner needs of a parent.
-type spawner struct {
-	actor.SpawnerContext
-	self *actor.PID
-}
-
-func (s spawner) Self() *actor.PID { return s.self }
 
 // Spawn makes a child that stops with the scope. The caller must call Begin or Start.
 func (s *Scope) Spawn(cfg HostConfig) (*Host, error) {
-	parent, depth := s.Host(), 1
-	for p := parent; p != nil; p = p.Parent() {
-		depth++
-	}
-	if depth > maxDepth {
+	parent := s.Host()
+	if parent.process.depth+1 >= maxDepth {
 		return nil, fmt.Errorf("a supervision tree can have %d levels", maxDepth)
 	}
 	h, err := parent.supervisor.newHost(&cfg, parent.settings)
 	if err != nil {
 		return nil, err
 	}
-	h.parent = s
-	return parent.supervisor.add(h, parent.pid.Id+"/"+cfg.Name, func() (err error) {
-		parent.withActor(func(ctx actor.Context) {
-			err = parent.supervisor.register(h, &s.children, func() (*actor.PID, error) {
-				if cause := s.endCause(); cause != nil {
-					return nil, s.endedError(cause)
-				}
-				return ctx.SpawnNamed(parent.supervisor.props, cfg.Name)
-			})
-		})
-		if h.pid == nil && err == nil { // The parent has terminated.
-			return s.endedError(parent.Err())
-		}
-		return err
-	})
+	h.parent, h.process.id, h.process.depth = s, parent.process.id+"/"+cfg.Name, parent.process.depth+1
+	return parent.supervisor.add(h)
 }
 
 func (s *Supervisor) newHost(cfg *HostConfig, inherited *settings) (*Host, error) {
@@ -78,18 +52,17 @@ func (s *Supervisor) newHost(cfg *HostConfig, inherited *settings) (*Host, error
 	return h, err
 }
 
-// add calls try, which registers h under id. If an actor that is stopping has the id, add waits for it: its callers
-// learn of the stop at once, and may want to replace it.
-func (s *Supervisor) add(h *Host, id string, try func() error) (*Host, error) {
-	err := try()
-	if errors.Is(err, actor.ErrNameExists) {
-		if other := s.lookup(id); other != nil && other.Err() != nil {
+var errNameTaken = fmt.Errorf("another actor has that name (%w)", actor.ErrNameExists)
+
+// add adds h to the tree. If an actor that is stopping has the name, add waits for it: its callers learn of the stop at
+// once, and may want to replace it.
+func (s *Supervisor) add(h *Host) (*Host, error) {
+	err := s.register(h)
+	if errors.Is(err, errNameTaken) {
+		if other := s.lookup(h.process.id); other != nil && other.Err() != nil {
 			<-other.Broken()
 		}
-		err = try()
-	}
-	if errors.Is(err, actor.ErrNameExists) {
-		err = fmt.Errorf("another actor has that name (%w)", err)
+		err = s.register(h)
 	}
 	if err != nil {
 		return nil, err
@@ -97,35 +70,75 @@ func (s *Supervisor) add(h *Host, id string, try func() error) (*Host, error) {
 	return h, nil
 }
 
-// register calls spawn, which spawns an actor from s.props, and makes h the host of that actor and the newest of f.
-func (s *Supervisor) register(h *Host, f *family, spawn func() (*actor.PID, error)) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.closed != nil {
-		return s.closed
+// family returns the family that h belongs to.
+func (h *Host) family() *family {
+	if h.parent == nil {
+		return &h.supervisor.top
 	}
-	s.spawning = h
-	pid, err := spawn()
-	s.spawning = nil
+	return &h.parent.children
+}
+
+// register gives h its PID, and makes it the newest of its family.
+func (s *Supervisor) register(h *Host) error {
+	f := h.family()
+	f.mu.Lock() // A Stop can reach the PID at once, and has to find h in the list.
+	defer f.mu.Unlock()
+	f.size.Add(1) // before the check, so a parent that stops either sees the child or refuses it
+	err := s.refusal(h.parent)
+	if id := h.process.id; err == nil && !s.pids(id).SetIfAbsent(id, &h.process) {
+		err = errNameTaken
+	}
 	if err != nil {
+		f.size.Add(-1)
 		return err
 	}
-	h.pid = pid
 	if h.older = f.newest; h.older != nil {
 		h.older.newer = h
 	}
 	f.newest = h
-	s.count++
+	s.count.Add(1)
 	return nil
 }
 
-// remove takes a stopped actor out of the tree.
-func (s *Supervisor) remove(h *Host) {
-	f := &s.top
-	if h.parent != nil {
-		f = &h.parent.children
+// refusal returns why parent, which is nil for the vat, takes no more children.
+func (s *Supervisor) refusal(parent *Scope) error {
+	if closed := s.closed.Load(); closed != nil {
+		return *closed
 	}
-	s.mu.Lock()
+	if parent == nil {
+		return nil
+	}
+	cause := parent.endCause()
+	if cause == nil {
+		cause = parent.instance.Err()
+	}
+	if cause != nil {
+		return parent.endedError(cause)
+	}
+	return nil
+}
+
+// A pidTable is a part of protoactor's process registry.
+type pidTable interface {
+	SetIfAbsent(id string, process any) bool
+	Remove(id string)
+}
+
+// pids returns the part of the registry that holds id. Unlike ProcessRegistry.Add, this allocates nothing.
+func (s *Supervisor) pids(id string) pidTable {
+	if s.allPIDs != nil {
+		return s.allPIDs
+	}
+	return s.system.ProcessRegistry.LocalPIDs.GetBucket(id)
+}
+
+// remove takes a stopped actor out of the tree, frees its name, and tells the watchers of its PID.
+func (s *Supervisor) remove(h *Host) {
+	f := h.family()
+	s.pids(h.process.id).Remove(h.process.id)
+	h.process.terminate() // while the parent still waits for h, so watchers hear of children first
+	var whenEmpty func()
+	f.mu.Lock()
 	if h.older != nil {
 		h.older.newer = h.newer
 	}
@@ -135,31 +148,35 @@ func (s *Supervisor) remove(h *Host) {
 		f.newest = h.older
 	}
 	h.older, h.newer = nil, nil
-	s.count--
-	whenEmpty := s.takeWhenEmptyLocked()
-	s.mu.Unlock()
+	f.size.Add(-1)
+	s.count.Add(-1)
+	if f == &s.top { // Children stop before their parents.
+		whenEmpty = s.takeWhenEmptyLocked()
+	}
+	f.mu.Unlock()
 	if whenEmpty != nil {
 		whenEmpty()
 	}
 }
 
 func (s *Supervisor) takeWhenEmptyLocked() (f func()) {
-	if s.count == 0 {
+	if s.top.newest == nil {
 		f, s.whenEmpty = s.whenEmpty, nil
 	}
 	return f
 }
 
-func (s *Supervisor) newest(f *family) *Host {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+// last returns the newest member of f, or nil.
+func (f *family) last() *Host {
+	f.mu.Lock()
+	defer f.mu.Unlock()
 	return f.newest
 }
 
 // list returns the members of f, oldest first.
-func (s *Supervisor) list(f *family) (all []*Host) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+func (f *family) list() (all []*Host) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
 	for h := f.newest; h != nil; h = h.older {
 		all = append(all, h)
 	}
@@ -168,7 +185,7 @@ func (s *Supervisor) list(f *family) (all []*Host) {
 }
 
 // TopLevel returns the actors that have no parent but the vat, oldest first.
-func (s *Supervisor) TopLevel() []*Host { return s.list(&s.top) }
+func (s *Supervisor) TopLevel() []*Host { return s.top.list() }
 
 // Hosts returns all actors that have not stopped. Parents come before their children.
 func (s *Supervisor) Hosts() []*Host {
@@ -180,35 +197,26 @@ func (s *Supervisor) Hosts() []*Host {
 }
 
 // Count returns the number of actors that have not stopped.
-func (s *Supervisor) Count() int {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.count
-}
+func (s *Supervisor) Count() int { return int(s.count.Load()) }
 
 // Lookup returns the actor with this [Host.Name] below root, or nil.
 func (s *Supervisor) Lookup(root *actor.PID, name string) *Host {
-	if !strings.HasPrefix(name, "object/") { // Other actors would not understand a lookup.
-		return nil
-	}
 	return s.lookup(root.Id + "/" + name)
 }
 
 func (s *Supervisor) lookup(id string) *Host {
-	var m lookup
-	if p, ok := s.system.ProcessRegistry.GetLocal(id); ok {
-		s.mu.Lock() // The actor may be half registered until then.
-		defer s.mu.Unlock()
-		p.SendSystemMessage(nil, &m)
+	found, _ := s.system.ProcessRegistry.GetLocal(id)
+	if p, isHost := found.(*process); isHost {
+		return p.host
 	}
-	return m.host
+	return nil
 }
 
 // Close stops all actors with err, and refuses new ones. Top-level actors are independent, so they stop at the same
 // time. Close does not wait: it calls done when the last actor has stopped. It may be called repeatedly.
 func (s *Supervisor) Close(err error, done func()) {
-	s.mu.Lock()
-	s.closed = err
+	s.top.mu.Lock()
+	s.closed.Store(&err)
 	earlier := s.whenEmpty
 	s.whenEmpty = func() {
 		if earlier != nil {
@@ -217,7 +225,7 @@ func (s *Supervisor) Close(err error, done func()) {
 		done()
 	}
 	whenEmpty := s.takeWhenEmptyLocked()
-	s.mu.Unlock()
+	s.top.mu.Unlock()
 	if whenEmpty != nil {
 		whenEmpty()
 	}

@@ -54,6 +54,25 @@ func (v *Vat) Subtree(id string, width int) (Node, error) {
 	return root, nil
 }
 
+const inspectWidth = 100 // children per actor in a response to vat.Inspect; beyond: the rest are only counted
+
+// inspect returns the response to Inspect of an object, or of the vat if h is nil.
+func (v *Vat) inspect(h *actors.Host) Node {
+	if h == nil {
+		root, _ := v.Subtree("", inspectWidth)
+		return root
+	}
+	return (&treeWalk{v: v, width: inspectWidth, left: inspectWidth * nodesPerWidth}).object(h)
+}
+
+// Responder answers Inspect for the actor's PID.
+func (o *owner) Responder(h *actors.Host, msg any) func() any {
+	if !isInspect(msg) {
+		return nil
+	}
+	return func() any { return o.vat.inspect(h) }
+}
+
 // A treeWalk builds a tree of bounded size.
 type treeWalk struct {
 	v     *Vat

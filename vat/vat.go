@@ -136,6 +136,9 @@ func (v *Vat) receive(ctx actor.Context) {
 	if _, isStopping := ctx.Message().(*actor.Stopping); isStopping && v.ctx.Err() == nil {
 		go v.Close()
 	}
+	if sender := ctx.Sender(); sender != nil && isInspect(ctx.Message()) {
+		go func() { v.system.Root.Send(sender, v.inspect(nil)) }() // It needs the loop, which may need this actor's turn.
+	}
 	actors.Parent(ctx)
 }
 
@@ -151,5 +154,5 @@ func (v *Vat) Addrs() []string { return v.network.Addrs() }
 // ActorSystem returns the protoactor system that the vat lives in. Its Root can spawn plain actors.
 // They are not part of the vat: protoactor supervises them, and Close does not stop them. See
 // actors.Ask to serve a capability with a plain actor, and actors.PipeTo to call capabilities from
-// one. See [Inspect] for the actors of sessions and their entries.
+// one. Their log lines and panics go to the vat's logger. See [Inspect] for the actors of the vat itself.
 func (v *Vat) ActorSystem() *actor.ActorSystem { return v.system }
