@@ -1,8 +1,8 @@
 // Package actors is a vat's actor runtime. It implements mailboxes, instance lifecycles, timers and supervision.
 //
-// Programs start actors with vat.SpawnActor or vat.Spawn, and configure them with two types from this package: [Policy]
-// controls restarts, and [Admission] bounds the mailbox. [Ask] and [PipeTo] connect objects to plain protoactor-go
-// actors. Everything else is exported only for package vat.
+// Programs start actors with vat.SpawnActor, vat.Spawn or vat.SpawnPrivate, and configure them with two types from this
+// package: [Policy] controls restarts, and [Admission] bounds the mailbox. [Ask] and [PipeTo] connect objects to plain
+// protoactor-go actors. Everything else is exported only for package vat.
 //
 // # The supervision tree
 //

@@ -1,6 +1,7 @@
 package actors
 
 import (
+	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -9,6 +10,8 @@ import (
 
 	"capnproto.org/go/capnp/v3/exc"
 	"github.com/asynkron/protoactor-go/actor"
+
+	"github.com/vatwork/vatwork/internal/gaveup"
 )
 
 // A Supervisor holds a vat's supervision tree, and restarts its hosts as their policies say. It is also the protoactor
@@ -281,7 +284,7 @@ func (h *Host) spendRestart(reason any) (backoff time.Duration, ok bool) {
 
 // giveUp stops an actor that has failed and must not restart, and escalates the failure if its policy says so.
 func (h *Host) giveUp(why string) {
-	err := exc.New(exc.Failed, "", h.Name()+" has stopped: "+why)
+	err := &exc.Exception{Type: exc.Failed, Cause: gaveup.Mark(errors.New(h.Name() + " has stopped: " + why))}
 	on := h.settings.policy.On
 	switch {
 	case h.Err() != nil: // It was stopped meanwhile.

@@ -21,10 +21,10 @@ type Directory interface {
 	Addresses(transport.VatID) []string
 }
 
-// Config configures a vat. New copies it. Only Network is required.
+// Config configures a vat. New copies it. The zero Config makes a vat for local actors.
 type Config struct {
 	// Network connects the vat to others, for example transport.ListenTLS. After New has succeeded,
-	// the vat owns it, and Close closes it.
+	// the vat owns it, and Close closes it. With nil, the vat is named "local" and opens no socket.
 	Network transport.Network
 
 	// Directory finds the addresses of other vats. With nil, they must be given to Vat.Bootstrap,
@@ -96,8 +96,8 @@ type Config struct {
 }
 
 func (c Config) validate() error {
-	if c.Network == nil {
-		return errors.New("vat: Config.Network is nil: give it one, for example transport.ListenTLS")
+	if c.Network == nil && c.Directory != nil {
+		return errors.New("vat: Config.Network is nil, but there is a Directory: give it one, for example transport.ListenTLS")
 	}
 	if hasNil(c.ServerInterceptors) || hasNil(c.ClientInterceptors) || hasNil(c.CallHooks) {
 		return errors.New("vat: Config has an interceptor that is nil")

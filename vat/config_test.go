@@ -22,7 +22,7 @@ func TestConfigRefused(t *testing.T) {
 		want string
 		set  func(*vat.Config)
 	}{
-		{"Config.Network is nil", func(c *vat.Config) { c.Network = nil }},
+		{"Config.Network is nil", func(c *vat.Config) { c.Network, c.Directory = nil, transport.NewMemory() }},
 		{"both Bootstrap and Serve", func(c *vat.Config) { c.Bootstrap, c.Serve = capnp.Client(offer), serve }},
 		{"both BootstrapFor and Serve", func(c *vat.Config) {
 			c.Serve, c.BootstrapFor = serve, func(transport.VatID) capnp.Client { return capnp.Client{} }

@@ -12,20 +12,26 @@ import (
 // Unlike [Watch], Monitor does not keep the object alive. The monitor stops with self's instance, or when cancel is
 // called: f does not begin after that.
 func Monitor[C ref.Kind](self Actor, x C, f func(ctx context.Context, reason error)) (cancel func(), err error) {
+	return monitor(self, f, func(ctx context.Context, lost func(error)) {
+		watch(ctx, self.Vat(), x, true, func(err error) {
+			if err != nil {
+				go lost(err) // It takes locks of the actor, which the caller of Monitor may hold.
+			}
+		})
+	})
+}
+
+// monitor runs f when watch calls lost, which it must do on another goroutine. watch gives up when its context is done.
+func monitor(self Actor, f func(context.Context, error), watch func(ctx context.Context, lost func(error))) (cancel func(), err error) {
 	switch {
 	case self.scope == nil:
 		return nil, errZeroActor
 	case f == nil:
 		return nil, errNoCallback
 	}
-	v := self.Vat()
 	return self.scope.Monitor(func(lost func(error)) func() {
-		ctx, stop := context.WithCancel(v.ctx)
-		watch(ctx, v, x, true, func(err error) {
-			if err != nil {
-				go lost(err) // It takes locks of the actor, which the caller of Monitor may hold.
-			}
-		})
+		ctx, stop := context.WithCancel(self.Vat().ctx)
+		watch(ctx, lost)
 		return stop
 	}, f)
 }

@@ -35,6 +35,10 @@ func Supervised(p actors.Policy) SpawnOption { return func(o *actors.HostConfig)
 // Admitting bounds the object's mailbox.
 func Admitting(a actors.Admission) SpawnOption { return func(o *actors.HostConfig) { o.Admission = a } }
 
+// KeepAlive keeps the actor running when nobody holds a reference to it. Use it for an actor that works on its own, for
+// example with a timer. It still stops when it is told to, when its policy gives up, and with its parent or its vat.
+func KeepAlive() SpawnOption { return func(o *actors.HostConfig) { o.KeepsAlive = true } }
+
 // A Parent supervises actors: a *Vat, or an [Actor].
 type Parent interface {
 	// spawnIn returns the vat, and the scope of the parent's instance, or nil for the vat itself.
@@ -51,7 +55,7 @@ func (v *Vat) spawnIn() (*Vat, *actors.Scope) { return v, nil }
 //			c := new(clock)
 //			_, err := self.Every(time.Second, c.tick)
 //			return c, err
-//		})
+//		}, vat.KeepAlive())
 //
 // The constructor is where an actor starts its timers and spawns its children, with self as their parent. When the
 // instance stops, so do they, and ctx is canceled. Calls wait until the constructor returns, so its own calls with ctx
@@ -67,8 +71,8 @@ func (v *Vat) spawnIn() (*Vat, *actors.Scope) { return v, nil }
 // as its actors.Policy says. References stay valid, and queued calls run on the new instance.
 //
 // An actor stops when it is told to ([Actor.Stop], [Stop]), when its policy gives up, when its parent's instance stops,
-// or when its last reference in all vats is released and its calls have finished. Children that a constructor has
-// spawned need no reference to stay alive.
+// or when its last reference in all vats is released or garbage collected, and its calls have finished. Actors with
+// [KeepAlive], and children that a constructor has spawned, need no reference to stay alive.
 //
 // When an instance stops, its running methods' contexts are canceled. Once they have returned, its children stop,
 // newest first, and then its Shutdown() method runs, if it has one. Only then does the next instance start, or does
@@ -124,7 +128,10 @@ func (p *producer[S]) spawn(parent Parent, opts []SpawnOption) (*engine.Ref, err
 	if err != nil {
 		return nil, err
 	}
-	p.owner, p.withoutCall, cfg.CancelsOnFailure = new(owner), cfg.WithoutCall, p.construct != nil
+	if p.owner == nil {
+		p.owner = new(owner)
+	}
+	p.withoutCall, cfg.CancelsOnFailure = cfg.WithoutCall, p.construct != nil
 	if err := p.register(parent, cfg); err != nil {
 		return nil, err
 	}
@@ -133,6 +140,9 @@ func (p *producer[S]) spawn(parent Parent, opts []SpawnOption) (*engine.Ref, err
 		cfg.OnSpawn(p.host)
 	}
 	if p.construct == nil {
+		if p.keepsAlive {
+			engine.Pin(p.host)
+		}
 		p.host.Begin()
 		return r, nil
 	}
@@ -183,6 +193,8 @@ func configure(produce func() ([]server.Method, func()), opts []SpawnOption) (*a
 type owner struct {
 	vat  *Vat
 	host *actors.Host
+
+	isNamed, isPermanent, isPrivate, keepsAlive bool
 }
 
 // register adds the actor to the supervision tree.
@@ -195,8 +207,10 @@ func (o *owner) register(parent Parent, cfg *actors.HostConfig) (err error) {
 	if v == nil {
 		return errors.New("vat: Spawn: the parent is nil: give it a vat, or the handle of an actor")
 	}
-	intercept(cfg, v.onMethod)
-	cfg.Owner = o
+	if !o.isPrivate {
+		intercept(cfg, v.onMethod)
+	}
+	cfg.Owner, o.isNamed, o.isPermanent, o.keepsAlive = o, cfg.Name != "", cfg.IsPermanent, cfg.KeepsAlive
 	for isUnnamed := cfg.Name == ""; ; {
 		name := cfg.Name
 		if isUnnamed {
@@ -226,7 +240,7 @@ func (o *owner) register(parent Parent, cfg *actors.HostConfig) (err error) {
 
 // start runs the constructor for the first time. If that fails, it releases r.
 func (o *owner) start(parent Parent, r *engine.Ref) error {
-	if _, scope := parent.spawnIn(); scope != nil && scope.IsStarting() {
+	if _, scope := parent.spawnIn(); o.keepsAlive || scope != nil && scope.IsStarting() {
 		engine.Pin(o.host)
 	}
 	if err := o.host.Start(); err != nil {

@@ -38,6 +38,7 @@ type Vat struct {
 	observers observers
 	holds     holds
 	dead      deadLetters
+	collected collectedLog
 
 	system     *actor.ActorSystem
 	root       *actor.PID          // the actor of the vat, which supervises the sessions and the objects of Spawn
@@ -68,6 +69,9 @@ func New(cfg Config) (*Vat, error) {
 	early, err := earlyReturns(cfg.EarlyReturn)
 	if err != nil {
 		return nil, err
+	}
+	if cfg.Network == nil {
+		cfg.Network, _ = transport.NewMemory().Vat("local", transport.Config{}) // can't fail with these arguments
 	}
 	v := &Vat{
 		network: cfg.Network, log: cmp.Or(cfg.Logger, slog.Default()),

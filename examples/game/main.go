@@ -78,7 +78,7 @@ func publishLobby(ctx context.Context, node *vatwork.Node) error {
 	hall, err := vat.SpawnActor[gameapi.Lobby](node.Vat(), gameapi.LobbyMethods,
 		func(_ context.Context, self vat.Actor) (gameapi.LobbyServer, error) {
 			return &lobby{self: self, node: node, matches: map[string]gameapi.Match{}}, nil
-		}, vat.Named("lobby"))
+		}, vat.Named("lobby"), vat.KeepAlive())
 	if err != nil {
 		return err
 	}

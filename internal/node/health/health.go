@@ -24,7 +24,8 @@ type Checks struct {
 	Accepted   func() error // returns why the other members refuse the node, or nil
 	IsStopping func() bool
 
-	pulse pulse // of Vat
+	pulse    pulse // of Vat
+	services services
 }
 
 // Alive returns why the process has to be restarted, or nil.
@@ -33,8 +34,11 @@ func (c *Checks) Alive() error {
 	case <-c.Vat.Done():
 		return fmt.Errorf("the vat has ended: %w", c.Vat.Err())
 	default:
-		return c.pulse.check(func() { c.Vat.Tables() })
 	}
+	if err := c.pulse.check(func() { c.Vat.Tables() }); err != nil {
+		return err
+	}
+	return c.services.check(c.Vat, c.Registry)
 }
 
 // Ready returns why the node does not serve, or nil.
