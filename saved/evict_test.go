@@ -12,6 +12,7 @@ import (
 
 	"capnproto.org/go/capnp/v3/exc"
 
+	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/examples/saved/chat"
 	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	. "github.com/vatwork/vatwork/saved"
@@ -116,6 +117,27 @@ func TestScanKeys(t *testing.T) {
 		opened := s.opened.Load()
 		if s.wantSay("-", "hello", 2); s.opened.Load() != opened {
 			s.Error("the scan has evicted an object with state")
+		}
+	})
+}
+
+// TestAdmission fills an object's mailbox up to ServeOptions.Admission. The next call is refused, and the others run.
+func TestAdmission(t *testing.T) {
+	onStage(t, ServeOptions{Admission: actors.Admission{Calls: 3}}, 0, func(s *stage) {
+		goOn, errs := make(chan error), make(chan error)
+		s.scripts["wait"] = func(context.Context) error { return <-goOn }
+		room := s.room("x")
+		for range 4 {
+			go func() { _, err := room.Say(s.Context(), "wait"); errs <- err }()
+		}
+		if err := <-errs; !exc.IsType(err, exc.Overloaded) {
+			s.Errorf("the fourth call = %v, want overloaded", err)
+		}
+		close(goOn)
+		for range 3 {
+			if err := <-errs; err != nil {
+				s.Error(err)
+			}
 		}
 	})
 }

@@ -23,6 +23,7 @@ func StartAt(ctx context.Context, v *vat.Vat, failed func() []string, isAlone fu
 	return keyed.Start(ctx, v, keyed.Config{
 		Name: string(v.ID()), Database: o.Shared, Kinds: all, Idle: o.Idle, Log: o.Logger, Failed: failed, IsCutOff: isAlone,
 		EventAge: o.EventAge, EventCount: o.EventCount, IdempotencyAge: o.IdempotencyAge, IdempotencyCount: o.IdempotencyCount, MaxActive: o.MaxActive,
+		Admission: o.Admission,
 		Find: func(ctx context.Context, id string) (storeapi.Host, error) {
 			return vat.Bootstrap[storeapi.Host](ctx, v, transport.VatID(id)), nil
 		},

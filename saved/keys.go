@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/cluster"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/internal/capability/idempotency"
@@ -51,6 +52,10 @@ type ServeOptions struct {
 	// means 100,000.
 	MaxActive int
 
+	// Admission bounds the mailbox of each object, as vat.Admitting does for an actor. Its field IdempotencyKeys is
+	// ignored, because durable objects always accept idempotency keys.
+	Admission actors.Admission
+
 	// Logger receives errors that no caller sees. nil means the node's logger.
 	Logger *slog.Logger
 
@@ -78,6 +83,8 @@ func (o *ServeOptions) complete() error {
 	switch {
 	case o.MaxActive < 0:
 		return fmt.Errorf("saved: ServeOptions.MaxActive is %d: want a positive number", o.MaxActive)
+	case o.Admission.Calls < 0:
+		return fmt.Errorf("saved: ServeOptions.Admission.Calls is %d: want a positive number", o.Admission.Calls)
 	case o.IdempotencyAge < 0 || o.IdempotencyAge > 100*365*24*time.Hour:
 		return fmt.Errorf("saved: ServeOptions.IdempotencyAge is %v: want a positive time of up to 100 years", o.IdempotencyAge)
 	case o.IdempotencyCount < 0:
@@ -191,7 +198,7 @@ func (s *Service) config(o ServeOptions) keyed.Config {
 	member := s.node.Member()
 	return keyed.Config{
 		Name: s.node.Name(), Database: o.Shared, Kinds: s.kinds, Idle: o.Idle, Log: o.Logger, EventAge: o.EventAge, EventCount: o.EventCount,
-		IdempotencyAge: o.IdempotencyAge, IdempotencyCount: o.IdempotencyCount, MaxActive: o.MaxActive,
+		IdempotencyAge: o.IdempotencyAge, IdempotencyCount: o.IdempotencyCount, MaxActive: o.MaxActive, Admission: o.Admission,
 		Find: func(ctx context.Context, id string) (storeapi.Host, error) {
 			return vatwork.Lookup[storeapi.Host](ctx, s.node, storeapi.HostName(id))
 		},

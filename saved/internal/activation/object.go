@@ -59,11 +59,12 @@ type Object struct {
 var Policy = actors.Policy{Restarts: 1000, MaxBackoff: time.Second}
 
 // Start starts the actor of o.
-func (o *Object) Start(v *vat.Vat, name string) (err error) {
+func (o *Object) Start(v *vat.Vat, name string, mailbox actors.Admission) (err error) {
 	o.mu, o.usedAt, o.log = lock.New(), uses.Add(1), v.Logger()
 	virtual := func(c *actors.HostConfig) {
 		c.WithoutCall, c.IsPermanent = ref.IsOwn(o.Methods), true
 		c.OnSpawn = func(h *actors.Host) { o.host = h }
+		c.Admission = mailbox
 		_, c.Admission.IdempotencyKeys = o.Backend.(Deduplicator)
 	}
 	o.Client, err = vat.Spawn[capnp.Client](v, addMethods, o.newInstance, vat.Named(name), vat.Supervised(Policy), virtual)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/internal/clock"
 	"github.com/vatwork/vatwork/internal/redact"
@@ -39,6 +40,7 @@ type Config struct {
 	EventCount int64
 
 	MaxActive int
+	Admission actors.Admission
 
 	IdempotencyAge   time.Duration
 	IdempotencyCount int64

@@ -118,7 +118,9 @@ func (x *slot) hostLocked(k *activation.Kind, key string) (*object, error) {
 		return o, nil
 	}
 	o := &object{record: record{slot: x, kind: k, id: id, key: key, updating: lock.New()}}
-	o.Object = activation.Object{Backend: o, Kind: k, Lease: x.Lease, Methods: activation.WithWake(k.Methods, nil), Updating: o.updating}
+	o.Object = activation.Object{
+		Backend: o, Kind: k, Lease: x.Lease, Methods: activation.WithWake(k.Methods, nil), Updating: o.updating,
+	}
 	name := storeapi.ActorName(k.Name, id)
 	if simpleKey.MatchString(key) {
 		name = k.Name + "." + key
@@ -126,7 +128,7 @@ func (x *slot) hostLocked(k *activation.Kind, key string) (*object, error) {
 	if full := x.service.residents.room(); full != nil { // Looking first saves an actor.
 		return nil, x.service.errFull(full)
 	}
-	if err := o.Start(x.service.vat, fmt.Sprintf("%s.%d", name, x.service.actors.Add(1))); err != nil {
+	if err := o.Start(x.service.vat, fmt.Sprintf("%s.%d", name, x.service.actors.Add(1)), x.service.Admission); err != nil {
 		return nil, err
 	}
 	if full := x.service.residents.add(o); full != nil {

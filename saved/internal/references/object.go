@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/saved/internal/activation"
 	"github.com/vatwork/vatwork/saved/internal/exception"
@@ -74,7 +75,7 @@ func (u *inUse) hostLocked(id string, t target) (*object, error) {
 	}
 	o.Kind, o.Methods = &t.kind.Kind, t.kind.Methods
 	u.hosted++
-	return o, o.Start(s.Node.Vat(), fmt.Sprintf("%s.%d", storeapi.ActorName(t.kind.Name, id), u.hosted))
+	return o, o.Start(s.Node.Vat(), fmt.Sprintf("%s.%d", storeapi.ActorName(t.kind.Name, id), u.hosted), actors.Admission{})
 }
 
 // Shutdown, ReadRecipe and WriteRecipe implement activation.Backend.
