@@ -12,8 +12,8 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/engine"
 )
 
-// A Topic broadcasts values to subscribers, which may be local or remote. Each subscriber has its own backlog, so a
-// slow one delays neither the publisher nor the others. The zero value is ready for use, and its methods are safe for
+// A Topic broadcasts values to subscribers, which may be local or remote. Each subscriber proceeds at its own pace, so
+// a slow one delays neither the publisher nor the others. The zero value is ready for use, and its methods are safe for
 // concurrent use.
 //
 // A subscription is a running call. An actor keeps a topic in a field, and offers it with a method:
@@ -22,47 +22,74 @@ import (
 //		return m.moves.Subscribe(ctx, s.Moved)
 //	}
 //
-// Subscriptions don't count toward the actor's Admission.Calls. A topic can have 65,536 of them.
+// Subscriptions don't count toward the actor's Admission.Calls. A topic can have 65,536 of them. It stores each value
+// once, until all subscribers have taken it.
 type Topic[T any] struct {
 	// Backlog is how many values a subscriber may fall behind before its subscription fails with ErrSlowSubscriber. 0
-	// means 1,024. Set it before the first use.
+	// allows for bursts: a subscriber may fall 65,536 values behind, but only 1,024 if it takes none for 10 seconds.
+	// Set it before the first use.
 	Backlog int
 
+	// Keep is how many of the latest values a new subscriber gets first. They don't count toward its Backlog. Set it
+	// before the first use.
+	Keep int
+
 	mu          sync.Mutex
-	subscribers map[*subscriber[T]]struct{}
+	log         topicLog[T]
+	subscribers map[*subscriber]struct{}
+	leaving     int       // subscribers that only drain their backlog
+	idle        int       // subscribers that wait for a value
+	checkedAt   time.Time // of the latest check for stalled subscribers
+	isClosed    bool
+	reason      error // of Close
 }
 
 // ErrSlowSubscriber terminates a subscription that has fallen too far behind. Values are never dropped silently.
 const ErrSlowSubscriber ErrorCode = "the subscriber is too slow"
 
 const (
-	defaultBacklog = 1024        // values that a subscriber of a Topic may fall behind (see Topic.Backlog); beyond: its subscription ends
-	maxSubscribers = 1 << 16     // subscribers per Topic; beyond: overloaded
-	topicFlush     = time.Second // how long a subscriber has to drain its backlog when the publisher stops; beyond: its subscription ends
+	defaultBacklog = 1 << 16          // values that a subscriber of a Topic may fall behind (see Topic.Backlog); beyond: its subscription ends
+	stalledBacklog = 1024             // values that a stalled subscriber of a Topic may fall behind; beyond: its subscription ends
+	topicStall     = 10 * time.Second // how long a subscriber may take no value before it counts as stalled; beyond: stalledBacklog applies
+	maxSubscribers = 1 << 16          // subscribers per Topic; beyond: overloaded
+	topicFlush     = time.Second      // how long a subscriber has to drain its backlog when the publisher stops; beyond: its subscription ends
 )
 
-type subscriber[T any] struct {
-	backlog []T           // guarded by Topic.mu
-	wake    chan struct{} // has an element if backlog may have grown
-	drop    context.CancelCauseFunc
+// A subscriber is a reader of a topic's log. Topic.mu guards its fields. The numbers are positions in the log.
+type subscriber struct {
+	next      int64 // of the value to deliver next
+	joined    int64 // of the first value that was published after it joined
+	last      int64 // where it stops, if isLeaving
+	isLeaving bool
+	isRemoved bool
+	isIdle    bool
+	isStalled bool          // it was far behind at the latest check, and has taken no value since
+	wake      chan struct{} // gets an element when isIdle ends
+	drop      context.CancelCauseFunc
 }
 
 // Publish passes value to all current subscribers. It never waits. They share the value, so don't change it afterwards.
+// After Close, it does nothing.
 func (t *Topic[T]) Publish(value T) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for s := range t.subscribers {
-		if limit := cmp.Or(max(t.Backlog, 0), defaultBacklog); len(s.backlog) >= limit {
-			s.backlog = nil
-			delete(t.subscribers, s)
-			s.drop(fmt.Errorf("%w: it fell %d values behind", ErrSlowSubscriber, limit))
-			continue
-		}
-		s.backlog = append(s.backlog, value)
-		select {
-		case s.wake <- struct{}{}:
-		default:
-		}
+	if t.isClosed {
+		return
+	}
+	t.dropSlowLocked()
+	t.log.add(value)
+	t.log.trim(t.Keep)
+	t.wakeAllLocked()
+}
+
+// Close ends the topic. Subscribers get the rest of their backlog, and then Subscribe returns reason, which may be nil.
+// Later subscribers get the kept values and the same reason. Close doesn't wait, and only its first call has an effect.
+func (t *Topic[T]) Close(reason error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if !t.isClosed {
+		t.isClosed, t.reason = true, reason
+		t.wakeAllLocked()
 	}
 }
 
@@ -70,19 +97,21 @@ func (t *Topic[T]) Publish(value T) {
 func (t *Topic[T]) Subscribers() int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return len(t.subscribers)
+	return len(t.subscribers) - t.leaving
 }
 
-// Subscribe calls deliver with each value that is published from now on, one at a time and in order. If ctx belongs to
-// a method, Subscribe calls [GoUntilShutdown], so the object keeps serving other calls.
+// Subscribe calls deliver with the kept values (see Topic.Keep), and then with each value that is published from now
+// on, one at a time and in order. If ctx belongs to a method, Subscribe calls [GoUntilShutdown], so the object keeps
+// serving other calls.
 //
-// Subscribe returns why the subscription ended: ctx was done, the actor or its vat stopped, deliver failed, or the
-// subscriber was too slow. When ctx is done, it first delivers the backlog, for up to a second, so that the last values
-// of a stopping actor are not lost.
+// Subscribe returns why the subscription ended: the topic was closed, ctx was done, the actor or its vat stopped,
+// deliver failed, or the subscriber was too slow. It returns nil only after Close(nil), when every value has been
+// delivered. When ctx is done, it first delivers the backlog, for up to a second, so that the last values of a stopping
+// actor are not lost.
 func (t *Topic[T]) Subscribe(ctx context.Context, deliver func(context.Context, T) error) error {
 	delivery, drop := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer drop(ErrReturned)
-	s := &subscriber[T]{wake: make(chan struct{}, 1), drop: drop}
+	s := &subscriber{wake: make(chan struct{}, 1), drop: drop}
 	if !t.add(s) {
 		return exc.New(exc.Overloaded, "", fmt.Sprintf("the topic has %d subscribers, and allows no more", maxSubscribers))
 	}
@@ -93,62 +122,141 @@ func (t *Topic[T]) Subscribe(ctx context.Context, deliver func(context.Context, 
 	ctx, cancel := UntilShutdown(ctx)
 	defer cancel()
 	defer context.AfterFunc(ctx, func() {
-		t.remove(s)
+		t.leave(s)
 		flush := time.NewTimer(topicFlush)
 		defer flush.Stop()
 		select {
 		case <-flush.C:
 			drop(context.Cause(ctx))
+			t.remove(s)
 		case <-delivery.Done():
 		}
 	})()
 
 	for {
-		hasEnded := ctx.Err() != nil
-		for value, ok := t.next(s); ok && delivery.Err() == nil; value, ok = t.next(s) {
+		switch value, step := t.next(s); step {
+		case deliverValue:
 			if err := deliver(delivery, value); err != nil {
 				return cmp.Or(context.Cause(delivery), err)
 			}
-		}
-		if hasEnded || delivery.Err() != nil {
+		case awaitValue:
+			<-s.wake
+		case topicClosed:
+			return t.reason // It no longer changes.
+		case subscriberLeft:
 			return cmp.Or(context.Cause(delivery), context.Cause(ctx))
-		}
-		select {
-		case <-s.wake:
-		case <-ctx.Done():
-		case <-delivery.Done():
 		}
 	}
 }
 
-func (t *Topic[T]) add(s *subscriber[T]) bool {
+// A subscriberStep is what a subscriber does next.
+type subscriberStep uint8
+
+const (
+	deliverValue subscriberStep = iota
+	awaitValue
+	topicClosed
+	subscriberLeft
+)
+
+// next returns the next step of s, and takes its next value if that is deliverValue.
+func (t *Topic[T]) next(s *subscriber) (value T, _ subscriberStep) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	switch isAtEnd := s.next == t.log.end(); {
+	case s.isRemoved:
+		return value, subscriberLeft
+	case isAtEnd && t.isClosed:
+		return value, topicClosed
+	case s.isLeaving && s.next == s.last:
+		return value, subscriberLeft
+	case isAtEnd:
+		s.isIdle = true
+		t.idle++
+		return value, awaitValue
+	}
+	value = t.log.read(s.next)
+	s.next, s.isStalled = s.next+1, false
+	t.log.trim(t.Keep)
+	return value, deliverValue
+}
+
+func (t *Topic[T]) add(s *subscriber) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.subscribers == nil {
-		t.subscribers = map[*subscriber[T]]struct{}{}
+		t.subscribers = map[*subscriber]struct{}{}
 	}
-	if len(t.subscribers) == maxSubscribers {
+	if len(t.subscribers)-t.leaving == maxSubscribers {
 		return false
 	}
 	t.subscribers[s] = struct{}{}
+	s.next, s.joined = t.log.join(t.Keep), t.log.end()
 	return true
 }
 
-func (t *Topic[T]) remove(s *subscriber[T]) {
+// leave makes s stop after the values that have been published so far.
+func (t *Topic[T]) leave(s *subscriber) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	delete(t.subscribers, s)
+	if !s.isRemoved {
+		s.isLeaving, s.last = true, t.log.end()
+		t.leaving++
+		t.wakeLocked(s)
+	}
 }
 
-// next takes the oldest value of s's backlog.
-func (t *Topic[T]) next(s *subscriber[T]) (value T, ok bool) {
+func (t *Topic[T]) remove(s *subscriber) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if len(s.backlog) == 0 {
-		s.backlog = nil
-		return value, false
+	t.removeLocked(s)
+}
+
+func (t *Topic[T]) removeLocked(s *subscriber) {
+	if s.isRemoved {
+		return
 	}
-	value, s.backlog[0] = s.backlog[0], value
-	s.backlog = s.backlog[1:]
-	return value, true
+	if s.isRemoved = true; s.isLeaving {
+		t.leaving--
+	}
+	delete(t.subscribers, s)
+	t.log.leave(s.next)
+	t.log.trim(t.Keep)
+	t.wakeLocked(s)
+}
+
+// dropSlowLocked ends the subscriptions that have no room for another value.
+func (t *Topic[T]) dropSlowLocked() {
+	limit, stored := int64(cmp.Or(max(t.Backlog, 0), defaultBacklog)), int64(len(t.log.entries))
+	checksStalls := t.Backlog <= 0 && stored >= stalledBacklog && time.Since(t.checkedAt) >= topicStall
+	if checksStalls {
+		t.checkedAt = time.Now()
+	} else if stored < limit {
+		return
+	}
+	for s := range t.subscribers {
+		behind := t.log.end() - max(s.next, s.joined)
+		if behind >= limit || checksStalls && s.isStalled {
+			s.drop(fmt.Errorf("%w: it fell %d values behind", ErrSlowSubscriber, behind))
+			t.removeLocked(s)
+		} else if checksStalls {
+			s.isStalled = behind >= stalledBacklog
+		}
+	}
+}
+
+func (t *Topic[T]) wakeAllLocked() {
+	if t.idle > 0 {
+		for s := range t.subscribers {
+			t.wakeLocked(s)
+		}
+	}
+}
+
+func (t *Topic[T]) wakeLocked(s *subscriber) {
+	if s.isIdle {
+		s.isIdle = false
+		t.idle--
+		s.wake <- struct{}{}
+	}
 }
