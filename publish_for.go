@@ -165,7 +165,7 @@ func (n *Node) directoryFor(peer transport.VatID) capnp.Client {
 			return guests.Lookup(ctx, n, name)
 		case isConfined:
 			all := slices.Sorted(maps.Keys(published))
-			return capnp.Client{}, fmt.Errorf("no such name for programs outside the cluster: %q; there are: %s", name, strings.Join(all, ", "))
+			return capnp.Client{}, fmt.Errorf("%w for programs outside the cluster: %q; there are: %s", vat.NoSuchName, name, strings.Join(all, ", "))
 		case storeapi.IsHost(name) && n.member.NameOf(peer) == "": // The peer may have joined since it connected.
 			return capnp.Client{}, n.refuseInternal(ctx, name)
 		}

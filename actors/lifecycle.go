@@ -8,6 +8,8 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/exc"
+
+	"github.com/vatwork/vatwork/internal/errcode"
 )
 
 // state is the state of a Host. This file makes all transitions.
@@ -53,7 +55,7 @@ func (h *Host) Start() (err error) {
 	}
 	x.construct(func(reason any) {
 		if err = x.startError(); err == nil {
-			err = fmt.Errorf("the constructor panicked: %v", reason)
+			err = errcode.With(fmt.Errorf("the constructor panicked: %v", reason), errcode.Panicked)
 		}
 		h.stop(h.stopError(err), false)
 	})
@@ -192,9 +194,9 @@ func (h *Host) Stop(reason error) {
 // stopError returns the error for the holders of an actor that was stopped on request.
 func (h *Host) stopError(reason error) error {
 	if reason == nil {
-		return exc.New(exc.Failed, "", h.Name()+" has stopped")
+		return errcode.Failed(errors.New(h.Name()+" has stopped"), errcode.Stopped)
 	}
-	return &exc.Exception{Type: exc.Failed, Cause: fmt.Errorf("%s has stopped: %w", h.Name(), reason)}
+	return errcode.Failed(fmt.Errorf("%s has stopped: %w", h.Name(), reason), errcode.Stopped)
 }
 
 // Restart replaces the current instance, without backoff and outside of the restart budget. Later calls run on the next
@@ -281,5 +283,6 @@ func (h *Host) withParent(cause error) error {
 	if e, ok := errors.AsType[*exc.Exception](cause); ok {
 		kind = e.Type
 	}
-	return &exc.Exception{Type: kind, Cause: fmt.Errorf("%s has stopped with its parent: %w", h.Name(), cause)}
+	err := fmt.Errorf("%s has stopped with its parent: %w", h.Name(), cause)
+	return &exc.Exception{Type: kind, Cause: errcode.With(err, errcode.Stopped)}
 }

@@ -7,6 +7,8 @@ import (
 	"runtime"
 	"runtime/debug"
 	"strings"
+
+	"github.com/vatwork/vatwork/internal/errcode"
 )
 
 // ofCapnp begins the names of all functions of go-capnp.
@@ -23,6 +25,11 @@ func Recovered(logger *slog.Logger, recovered any, what string, attrs ...any) (r
 	}
 	logger.Error(what+" panicked", append(attrs, "panic", reason, "stack", string(debug.Stack()))...)
 	return reason, capnpPanic(reason)
+}
+
+// panicError returns the error for the caller of a method that has panicked.
+func (h *Host) panicError(reason any) error {
+	return errcode.Failed(fmt.Errorf("%s panicked: %v", h.Name(), reason), errcode.Panicked)
 }
 
 // RunShutdown calls the Shutdown method of an object. A panic in it is logged.
@@ -48,7 +55,7 @@ func capnpPanic(reason any) error {
 	if _, isRuntime := reason.(runtime.Error); isRuntime && strings.HasPrefix(name, "Client.") {
 		return errors.New("call on a null capability: the caller may have left it out")
 	}
-	return fmt.Errorf("%s panicked: %v", name, reason)
+	return errcode.With(fmt.Errorf("%s panicked: %v", name, reason), errcode.Panicked)
 }
 
 // panickedIn returns the name of the function that has panicked. For functions of the standard library, it returns their caller.

@@ -7,7 +7,6 @@ import (
 	"unique"
 
 	"capnproto.org/go/capnp/v3"
-	"capnproto.org/go/capnp/v3/exc"
 	"capnproto.org/go/capnp/v3/server"
 )
 
@@ -115,7 +114,7 @@ func (h *Host) guard(ctx context.Context, x *Instance, m *method, c *server.Call
 		if reason, err = Recovered(h.supervisor.logger, recover(), "method", "object", h.Name(), "method", id.String()); err != nil {
 			return
 		}
-		err = exc.New(exc.Failed, "", fmt.Sprintf("%s panicked: %v", h.Name(), reason))
+		err = h.panicError(reason)
 		h.tellPanic(id, reason)
 		h.fail(x, reason)
 	}()

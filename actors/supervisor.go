@@ -8,9 +8,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"capnproto.org/go/capnp/v3/exc"
 	"github.com/asynkron/protoactor-go/actor"
 
+	"github.com/vatwork/vatwork/internal/errcode"
 	"github.com/vatwork/vatwork/internal/gaveup"
 )
 
@@ -284,7 +284,7 @@ func (h *Host) spendRestart(reason any) (backoff time.Duration, ok bool) {
 
 // giveUp stops an actor that has failed and must not restart, and escalates the failure if its policy says so.
 func (h *Host) giveUp(why string) {
-	err := &exc.Exception{Type: exc.Failed, Cause: gaveup.Mark(errors.New(h.Name() + " has stopped: " + why))}
+	err := errcode.Failed(gaveup.Mark(errors.New(h.Name()+" has stopped: "+why)), errcode.Stopped)
 	on := h.settings.policy.On
 	switch {
 	case h.Err() != nil: // It was stopped meanwhile.

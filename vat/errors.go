@@ -3,6 +3,7 @@ package vat
 import (
 	"errors"
 
+	"github.com/vatwork/vatwork/internal/errcode"
 	"github.com/vatwork/vatwork/internal/redact"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat/internal/engine"
@@ -37,6 +38,17 @@ type ErrorCode string
 // A method counts as waiting for the calls that it makes with its context, or with one that is canceled with it. To
 // avoid the deadlock, one of the methods has to call [Go] before it waits.
 const Deadlock ErrorCode = engine.Deadlock
+
+// These codes mark failures that the runtime reports. Vats of releases that lack them send only the text.
+const (
+	// Panicked is the code of a call whose method panicked, and of a spawn whose constructor did.
+	Panicked ErrorCode = errcode.Panicked
+	// Stopped is the code of a call on an actor that has stopped for good: on request, with its parent, or because its
+	// policy gave up. [Watch] reports it, too. The reason given to [Stop] keeps its own codes, which come first.
+	Stopped ErrorCode = errcode.Stopped
+	// NoSuchName is the code of a lookup of a name that is not published.
+	NoSuchName ErrorCode = errcode.NoSuchName
+)
 
 // Deadlocks returns how many calls on the vat's objects have failed with [Deadlock].
 func (v *Vat) Deadlocks() uint64 { return v.local.Deadlocks() }

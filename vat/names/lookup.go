@@ -2,6 +2,7 @@ package names
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"sort"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"capnproto.org/go/capnp/v3/exc"
 
 	"github.com/vatwork/vatwork/internal/api/directoryapi"
+	"github.com/vatwork/vatwork/internal/errcode"
 	"github.com/vatwork/vatwork/internal/limit/attempts"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
@@ -18,7 +20,7 @@ import (
 
 // Lookup returns the capability published under name on any node. The caller must release it.
 //
-// It fails as exc.Failed if there is no such name, and as exc.Disconnected if the host or the holder is gone.
+// It fails with vat.NoSuchName if there is no such name, and as exc.Disconnected if the host or the holder is gone.
 func (r *Registry) Lookup(ctx context.Context, name string) (capnp.Client, Record, error) {
 	o, err := r.lookup(ctx, query{name: name, client: r.cfg.ID})
 	return o.cap, o.Record, err
@@ -91,7 +93,7 @@ func (r *Registry) lookup(ctx context.Context, q query) (offer, error) {
 		case isMissing && r.cfg.HasLeft():
 			return r.lookupElsewhere(ctx, q)
 		case len(choices) == 0:
-			return offer{Record: Record{Name: q.name}}, failed("no such name: %q", q.name)
+			return offer{Record: Record{Name: q.name}}, noSuchName(q.name)
 		case choices[0].State == Gone:
 			return offer{Record: choices[0]}, disconnected("%q is gone: %s", q.name, choices[0].Why)
 		}
@@ -101,6 +103,10 @@ func (r *Registry) lookup(ctx context.Context, q query) (offer, error) {
 		}
 	}
 	return offer{}, failed("the name %q is changing its holder too often: try again", q.name)
+}
+
+func noSuchName(name string) error {
+	return errcode.Failed(fmt.Errorf("no such name: %q", name), errcode.NoSuchName)
 }
 
 // maxElsewhere is how many members a node that has left asks for a name.
@@ -115,7 +121,7 @@ func (r *Registry) lookupElsewhere(ctx context.Context, q query) (o offer, err e
 	r.mu.Lock()
 	members := r.table.answeringFirst(r.table.directories())
 	r.mu.Unlock()
-	err = failed("no such name: %q", q.name)
+	err = noSuchName(q.name)
 	for _, id := range members[:min(len(members), maxElsewhere)] {
 		if o, err = r.lookupAt(ctx, id, q); err == nil || exc.TypeOf(err) != exc.Disconnected {
 			break

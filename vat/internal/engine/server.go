@@ -10,6 +10,7 @@ import (
 	"capnproto.org/go/capnp/v3/server"
 
 	"github.com/vatwork/vatwork/actors"
+	"github.com/vatwork/vatwork/internal/errcode"
 	"github.com/vatwork/vatwork/internal/machine"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/session"
@@ -81,7 +82,7 @@ func (s *Server) run(m *Incoming) (err error) {
 		if !hasReturned {
 			var reason any
 			if reason, err = actors.Recovered(e.Logger, recover(), "method", "method", x.String()); err == nil {
-				err = fmt.Errorf("the method panicked: %v", reason)
+				err = errcode.With(fmt.Errorf("the method panicked: %v", reason), errcode.Panicked)
 			}
 		}
 	}()
