@@ -3,19 +3,19 @@ package actors
 import (
 	"context"
 	"sync/atomic"
-	"time"
+
+	"github.com/vatwork/vatwork/internal/mailbox"
 )
 
-const (
-	maxQueuedDo = 1 << 16          // queued functions of Actor.Do per instance; beyond: Do waits
-	doStall     = 10 * time.Second // how long Actor.Do waits for room while the actor starts no call; beyond: Do reports false
-)
+const maxQueuedDo = 1 << 16 // queued functions of Actor.Do per instance; beyond: Do waits
 
 // A doLimit bounds the functions that Scope.Do has queued.
 type doLimit struct {
-	slots     chan struct{} // has an element for each function
-	stalledAt atomic.Int64  // the number of begun calls when Do last gave up, or -1
+	mailbox.Credit
+	stalledAt atomic.Int64 // how many turns had begun when Do last gave up, or -1
 }
+
+var oneDo = mailbox.Amount{Count: 1}
 
 // Do implements vat.Actor.Do.
 func (s *Scope) Do(f func()) bool {
@@ -23,9 +23,9 @@ func (s *Scope) Do(f func()) bool {
 	if limit == nil || !limit.take(s) {
 		return false
 	}
-	// A function is dropped only when the scope has ended, and then its slot doesn't matter.
+	// A function is dropped only when the scope has ended, and then its credit doesn't matter.
 	return s.post(&doMethod, func(ctx context.Context) {
-		<-limit.slots
+		limit.Give(oneDo)
 		s.invoke(ctx, func(context.Context) { f() })
 	})
 }
@@ -38,32 +38,27 @@ func (s *Scope) doLimit() *doLimit {
 		return nil
 	}
 	if s.dos == nil {
-		s.dos = &doLimit{slots: make(chan struct{}, maxQueuedDo)}
+		s.dos = new(doLimit)
+		s.dos.SetLimit(mailbox.Amount{Count: maxQueuedDo, Bytes: 1})
 		s.dos.stalledAt.Store(-1)
 	}
 	return s.dos
 }
 
-// take waits for a slot. It gives up if the actor makes no progress, because the caller may be the actor's own method.
+// take waits for room. It gives up if the actor makes no progress, because the caller may be the actor's own method.
 // Later callers then fail immediately, until the actor moves on.
 func (l *doLimit) take(s *Scope) bool {
-	select {
-	case l.slots <- struct{}{}:
+	if l.TryTake(oneDo) {
 		return true
-	default:
 	}
 	h := s.Host()
-	for begun := begunIn(h.Queue()); int64(begun) != l.stalledAt.Load(); begun = begunIn(h.Queue()) {
-		select {
-		case l.slots <- struct{}{}:
-			return true
-		case <-s.Done():
-			return false
-		case <-time.After(doStall):
+	begunNow := func() int64 { return int64(h.mailbox().Counts().Begun) }
+	for begun := begunNow(); begun != l.stalledAt.Load(); begun = begunNow() {
+		if err := l.Take(s, oneDo, mailbox.WhileProgressing); err != mailbox.ErrStalled {
+			return err == nil
 		}
-		if begun == begunIn(h.Queue()) && l.stalledAt.Swap(int64(begun)) != int64(begun) {
-			h.supervisor.logger.Error("Actor.Do refuses functions: the mailbox is full, and the actor makes no progress",
-				"object", h.Name(), "waited", doStall)
+		if begun == begunNow() && l.stalledAt.Swap(begun) != begun {
+			h.supervisor.logger.Error("Actor.Do refuses functions: the mailbox is full, and the actor makes no progress", "object", h.Name())
 		}
 	}
 	return false

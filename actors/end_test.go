@@ -190,8 +190,8 @@ func TestAdmission(t *testing.T) {
 				wantNil(t, "one that fit", <-c)
 			}
 			wantNil(t, "one after", <-h.callWith(t.Context(), mark, test.bytes))
-			if calls, bytes := h.calls.Load(), h.bytes.Load(); calls != 0 || bytes != 0 {
-				t.Errorf("%d calls and %d bytes are still counted", calls, bytes)
+			if err := h.Admit(int(h.Admission().Bytes)); err != nil || h.openCalls() != 1 {
+				t.Errorf("earlier calls are still counted: %v", err)
 			}
 		})
 	}

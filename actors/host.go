@@ -9,6 +9,8 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/server"
+
+	"github.com/vatwork/vatwork/internal/mailbox"
 )
 
 // HostConfig configures an actor. Each vat.SpawnOption modifies it.
@@ -61,9 +63,7 @@ type Host struct {
 	parent       *Scope // nil for a top-level actor
 	older, newer *Host  // siblings; guarded by their family's mu
 
-	bytes   atomic.Int64 // parameters of calls
-	open    atomic.Int32 // calls and callbacks that were accepted and have not finished
-	calls   atomic.Int32 // those of them that Admission limits
+	box     atomic.Pointer[mailbox.Mailbox] // see Host.mailbox
 	closing atomic.Bool
 
 	isPermanent, cancelsOnFailure bool // see HostConfig

@@ -243,7 +243,7 @@ func (h *Host) stop(err error, isFailure bool) {
 	isQuick := mustEnd && x.isIdleLocked()
 	queue, _ := h.queue.(vatQueue)
 	h.mu.Unlock()
-	if queue != nil && h.open.Load() > 0 {
+	if queue != nil && h.openCalls() > 0 {
 		queue.Interrupt(nil, err) // including methods that have outlasted their instance
 	}
 	switch {

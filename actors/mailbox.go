@@ -2,16 +2,18 @@ package actors
 
 import (
 	"context"
-	"fmt"
+	"math"
 	"time"
 
 	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/exc"
+
+	"github.com/vatwork/vatwork/internal/mailbox"
 )
 
-// Admission bounds an actor's mailbox, which holds its queued and running calls: see vat.Admitting. Further calls fail
-// as exc.Overloaded at once. Streaming calls and one-way messages never fail that way, because their senders wait
-// instead.
+// Admission bounds an actor's mailbox: see vat.Admitting. The mailbox holds this many queued and running calls, and
+// further ones fail as exc.Overloaded at once. Apart from these, it holds as many one-way messages and stream items,
+// whose senders wait instead, whichever vat they are in.
 type Admission struct {
 	Calls int    // 0 means 1,024
 	Bytes uint64 // the size of the parameters of these calls; 0 means 64 MiB
@@ -21,18 +23,14 @@ type Admission struct {
 	IdempotencyKeys bool
 }
 
-// The defaults of Admission.
-const (
-	defaultCalls = 1024     // running or queued non-streaming calls per actor (see vat.Admitting); beyond: overloaded
-	defaultBytes = 64 << 20 // bytes of their parameters (see vat.Admitting); beyond: overloaded
-)
+const defaultCalls, defaultBytes = mailbox.DefaultCalls, mailbox.DefaultBytes
 
-// A Queue orders the calls in a mailbox. The mailbox belongs to the [Host], not to an instance, so queued calls survive
-// a restart. Package vat uses one kind of queue for actors and for plain objects.
+// A Queue runs the entries of a mailbox. The mailbox belongs to the [Host], not to an instance, so queued calls survive
+// a restart.
 //
-// For each call, the queue calls Host.Admit or Host.Stream when the call arrives, Host.Call to run the method, and
-// Host.Answered or Host.Streamed before the caller gets the results. If it has a Shutdown() method, that is called when
-// the actor stops, and must not call the Host.
+// For each call, a Queue of another package than vat calls Host.Admit or Host.Stream when the call arrives, Host.Call
+// to run the method, and Host.Answered or Host.Streamed before the caller gets the results. If it has a Shutdown()
+// method, that is called when the actor stops, and must not call the Host.
 type Queue interface {
 	Do(f func())            // see Host.InTurn
 	Blocked() time.Duration // see Host.Blocked
@@ -42,28 +40,15 @@ type Queue interface {
 // A vatQueue is the Queue of an actor in a vat, which knows the calls that run.
 type vatQueue interface {
 	Queue
+	Mailbox() *mailbox.Mailbox
 	// DoNext runs f before the queued calls.
 	DoNext(f func())
-	// AfterMessages is like Do, but f also waits for the local one-way messages that have called Go.
-	AfterMessages(f func())
-	// DoAs is like Do, but f gets a context like that of a method.
+	// DoAs queues f as a callback, which gets a context like that of a method.
 	DoAs(m *capnp.Method, f func(context.Context))
 	// Interrupt cancels the contexts of the methods that run on an instance, or on any instance if on is nil.
 	Interrupt(on *Instance, cause error)
 	// Abandon fails the calls of these methods, and lets the next call begin.
 	Abandon(on *Instance, err error)
-	// Begun returns how many calls have begun so far.
-	Begun() uint32
-	// Batched returns how many one-way messages share their slot with an earlier one.
-	Batched() int
-}
-
-// begunIn returns how many calls have begun in q so far, or 0 if q doesn't count them.
-func begunIn(q Queue) uint32 {
-	if q, ok := q.(vatQueue); ok {
-		return q.Begun()
-	}
-	return 0
 }
 
 // QueueIn makes q order all calls. Call it before Begin or Start.
@@ -71,6 +56,19 @@ func (h *Host) QueueIn(q Queue) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.queue = q
+	if q, ok := q.(vatQueue); ok {
+		h.box.Store(q.Mailbox())
+	}
+}
+
+// mailbox returns the actor's mailbox. Outside of a vat, it only counts.
+func (h *Host) mailbox() *mailbox.Mailbox {
+	if h.box.Load() == nil {
+		box, limit := new(mailbox.Mailbox), h.Admission()
+		box.Init(mailbox.Amount{Count: limit.Calls, Bytes: int(min(limit.Bytes, math.MaxInt))}, nil)
+		h.box.CompareAndSwap(nil, box)
+	}
+	return h.box.Load()
 }
 
 // Admission returns the bounds of the mailbox.
@@ -78,61 +76,44 @@ func (h *Host) Admission() Admission { return h.settings.admission }
 
 // Admit counts a call for Admission, with the size of its parameters. It returns an error if there are too many.
 func (h *Host) Admit(bytes int) error {
-	size := int64(bytes)
-	h.open.Add(1)
-	calls, all := int(h.calls.Add(1)), h.bytes.Add(size)
-	limit := h.settings.admission
-	if calls > limit.Calls || uint64(all) > limit.Bytes {
-		h.Answered(bytes)
-		return exc.New(exc.Overloaded, "", fmt.Sprintf("%s: %d calls with %d bytes wait: Admission allows %d with %d",
-			h.Name(), calls-1, all-size, limit.Calls, limit.Bytes))
+	if err := h.mailbox().Reserve(mailbox.Call, mailbox.Amount{Count: 1, Bytes: bytes}); err != nil {
+		return exc.New(exc.Overloaded, "", h.Name()+": "+err.Error())
 	}
 	return nil
 }
 
 // Answered releases the slot that Admit took.
 func (h *Host) Answered(bytes int) {
-	h.bytes.Add(-int64(bytes))
-	h.calls.Add(-1)
-	h.Streamed()
+	h.mailbox().Free(mailbox.Call, mailbox.Amount{Count: 1, Bytes: bytes})
 }
 
 // Exempt keeps an admitted call from counting toward Admission.Calls, until undo is called.
-func (h *Host) Exempt() (undo func()) {
-	h.calls.Add(-1)
-	return func() { h.calls.Add(1) }
-}
+func (h *Host) Exempt() (undo func()) { return h.mailbox().Exempt() }
 
 // openCalls returns the number of calls, messages and callbacks that wait or run.
 func (h *Host) openCalls() int {
-	n := int(h.open.Load())
-	if n > 0 {
-		if q, ok := h.Queue().(vatQueue); ok {
-			n += q.Batched()
-		}
+	if box := h.box.Load(); box != nil {
+		return box.Counts().Len()
 	}
-	return n
+	return 0
 }
 
-// Stream is like Admit, for work that Admission doesn't limit, such as a streaming call. It never fails.
-func (h *Host) Stream() { h.open.Add(1) }
+// Stream is like Admit, for work that Admission doesn't limit. It never fails.
+func (h *Host) Stream() { _ = h.mailbox().Reserve(mailbox.Callback, mailbox.Amount{Count: 1}) }
 
 // Streamed releases the slot that Stream took.
-func (h *Host) Streamed() {
-	if h.open.Add(-1) == 0 && h.closing.Load() {
-		go h.End(nil) // The caller may hold a lock.
-	}
-}
+func (h *Host) Streamed() { h.mailbox().Free(mailbox.Callback, mailbox.Amount{Count: 1}) }
 
 // Close stops the actor once all accepted calls have been answered. It does not wait. No more timers or monitors begin,
 // and those that have called Go are canceled.
 func (h *Host) Close() {
 	h.closing.Store(true)
-	if h.open.Load() == 0 {
+	box := h.mailbox()
+	if !box.WhenEmpty(func() { go h.End(nil) }) { // The caller of that function may hold a lock.
 		h.End(nil)
 	} else if q, ok := h.Queue().(vatQueue); ok {
 		q.Do(func() {
-			if h.calls.Load() == 0 {
+			if box.Counts().Calls == 0 {
 				q.Interrupt(nil, (*releasedError)(h))
 			}
 		})

@@ -69,7 +69,6 @@ func (s *Scope) invoke(ctx context.Context, f func(context.Context)) {
 // queueCallback adds f to the mailbox. If s is not nil, f is dropped when s ends.
 func (h *Host) queueCallback(id *capnp.Method, s *Scope, f func(context.Context)) {
 	run := func(ctx context.Context) {
-		defer h.Streamed()
 		if s != nil && s.endCause() != nil {
 			return
 		}
@@ -87,16 +86,19 @@ func (h *Host) queueCallback(id *capnp.Method, s *Scope, f func(context.Context)
 		m := method{unique.Make(*id), func(ctx context.Context, _ *server.Call) error { f(ctx); return nil }}
 		_ = h.guard(ctx, x, &m, nil) // A callback has no caller.
 	}
-	h.Stream()
 	switch q := h.Queue().(type) {
 	case vatQueue:
 		q.DoAs(id, run)
 	default:
-		q.Do(func() { run(context.Background()) })
+		h.Stream()
+		q.Do(func() {
+			defer h.Streamed()
+			run(context.Background())
+		})
 	}
 }
 
-// A repeater is the context of a call that may stand for several one-way messages. Repeat calls run for each.
+// A repeater is the context of a one-way message. Repeat calls run for it, and for the like ones that follow.
 type repeater interface {
 	Repeat(run func(context.Context, *server.Call) error) error
 }

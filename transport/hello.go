@@ -55,11 +55,13 @@ const (
 	// FeatureDefaultForwarding lets a vat forward any call that it passes on: the results return through that vat if the
 	// callee and the caller can't connect.
 	FeatureDefaultForwarding Features = 1 << vatnet.Feature_defaultForwarding
+	// FeatureMailboxLimits lets a sender ask how many one-way messages an object's mailbox holds.
+	FeatureMailboxLimits Features = 1 << vatnet.Feature_mailboxLimits
 
 	// AllFeatures is every feature of this version.
 	AllFeatures = FeatureHandoff | FeatureKeptResults | FeatureForwardedContacts | FeatureCallForwarding |
 		FeatureResultsToYourself | FeatureOwnDialect | FeatureCallContext | FeatureDeadlockProbes | FeatureIdempotencyKeys |
-		FeatureWatches | FeatureBatches | FeatureDefaultForwarding
+		FeatureWatches | FeatureBatches | FeatureDefaultForwarding | FeatureMailboxLimits
 )
 
 // Has reports whether every feature of x is in f.

@@ -136,7 +136,7 @@ type leaving struct {
 func (f leaving) Shutdown() { _ = f.to.Update(vat.OneWay(context.Background()), 0) }
 
 // TestShutdownDrainsLastMessages passes a message from a plain object to an actor, and one from an actor's Shutdown to a
-// plain object. An object that is stuck delays the shutdown only once.
+// plain object. A slow object gets all the time that it needs.
 func TestShutdownDrainsLastMessages(t *testing.T) {
 	onStage(t, func(tr *troupe) {
 		var ran atomic.Int32
@@ -151,13 +151,13 @@ func TestShutdownDrainsLastMessages(t *testing.T) {
 		_ = first.Update(vat.OneWay(tr.Context()), 7)
 		var late atomic.Bool
 		stuck := tr.plainIn(func(context.Context, uint32) error {
-			time.Sleep(13 * time.Second) // outlasts one drain, but not two
+			time.Sleep(time.Minute)
 			late.Store(true)
 			return nil
 		})
 		_ = stuck.Update(vat.OneWay(tr.Context()), 0)
-		if tr.shutDownVat(); late.Load() {
-			t.Error("Shutdown has waited for the stuck object")
+		if tr.shutDownVat(); !late.Load() {
+			t.Error("Shutdown has not waited for the slow object")
 		}
 		if ran.Load() != 1 {
 			t.Error("the message of the actor's Shutdown has not run")

@@ -11,6 +11,7 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
+	"github.com/vatwork/vatwork/internal/capability/builtin"
 	"github.com/vatwork/vatwork/internal/limit/budget"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/transport/vatnet"
@@ -104,7 +105,7 @@ func (g *guard) check(c *session.Call, isCallback bool) error {
 		return errExpired
 	}
 	g.vat.dropClients(c)
-	if isCallback || isAlwaysAllowed(c.Method) {
+	if isCallback || builtin.Of(c.Method.Interface).OnlyAsks() {
 		return nil
 	}
 	if err := g.only.check(c.Method); err != nil {
@@ -172,15 +173,10 @@ func (s methodSet) check(m rpc.Method) error {
 	switch {
 	case m.Interface == persistentID:
 		return errNoSaving
-	case s == nil, s[m], isAlwaysAllowed(m):
+	case s == nil, s[m], builtin.Of(m.Interface).OnlyAsks():
 		return nil
 	}
 	return errForbidden
-}
-
-// isAlwaysAllowed reports whether m only asks whether an object is there, or what its schema is.
-func isAlwaysAllowed(m rpc.Method) bool {
-	return m.Interface == vatnet.Watched_TypeID || m.Interface == vatnet.Serving_TypeID || m.Interface == vatnet.Described_TypeID
 }
 
 // answerNarrowing implements session.Config.Narrow.

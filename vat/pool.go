@@ -17,7 +17,7 @@ import (
 const maxWorkers = 1 << 16 // workers per pool; beyond: SpawnPool fails
 
 // SpawnPool is like [SpawnActor], but starts size workers behind one reference. Calls wait in one mailbox, and start in
-// order, each on the next idle worker. So up to size calls run at the same time, and a call must not depend on state
+// order, each on the next idle worker. So up to size calls run at the same time, even if they call [Go], and a call must not depend on state
 // that an earlier one left behind. Calls that have not begun survive a restart of the pool, but may be reordered.
 //
 // The pool is an actor, and the workers are its children. The options apply to the pool: its Policy says how often a

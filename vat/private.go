@@ -63,44 +63,38 @@ func Ask[T, R any](ctx context.Context, p Private[T], f func(T, context.Context)
 		return none, errNoFunction
 	}
 	var result R
-	var hasEnded atomic.Bool
-	done := make(chan error, 1)
-	err := p.send(ctx, &askMethod, &privateCall[T]{
-		caller: ctx,
-		f: func(state T, ctx context.Context) (err error) {
-			defer hasEnded.Store(true)
-			result, err = f(state, ctx)
-			return err
-		},
-		done: func(err error) { done <- err },
+	var own atomic.Pointer[error] // f may still run when the call has failed.
+	c, err := p.begin(ctx, &askMethod, func(state T, ctx context.Context) (err error) {
+		if result, err = f(state, ctx); err != nil {
+			own.Store(new(err))
+		}
+		return err
 	})
 	if err != nil {
 		return none, err
 	}
-	select {
-	case err = <-done:
-	case <-ctx.Done():
-		return none, engine.CallerError(ctx)
-	case <-p.owner.host.Broken():
-		if !hasEnded.Load() { // f has not begun, or ignores its context.
-			return none, p.owner.host.Err()
-		}
-		err = <-done
+	_, results := c.Wait()
+	defer c.End()
+	if err := own.Load(); err != nil && errors.Is(results.Err, *err) {
+		return result, *err
 	}
-	return result, err
+	if results.Err != nil {
+		return none, results.Err
+	}
+	return result, nil
 }
 
-// Tell is like [Ask], but returns once f is in the mailbox. An error means that f will not run: the actor has stopped,
-// its mailbox is full, or ctx is done. f is not canceled with ctx. If it fails or can't run later, that is a [DeadLetter].
+// Tell is like [Ask], but sends f as a one-way message: see [OneWay]. An error means that f will not run. If f fails or
+// can't run later, that is a [DeadLetter].
 func Tell[T any](ctx context.Context, p Private[T], f func(T, context.Context) error) error {
 	if f == nil {
 		return errNoFunction
 	}
-	return p.send(ctx, &tellMethod, &privateCall[T]{f: f, done: func(err error) {
-		if err != nil {
-			p.owner.vat.deadLetter(tellMethod, fmt.Errorf("vat.Tell to %s: %w", p.owner.host.Name(), err))
-		}
-	}})
+	c, err := p.begin(ctx, &tellMethod, f)
+	if err != nil {
+		return err
+	}
+	return c.Post()
 }
 
 // Stop stops the actor and waits for that, as the function [Stop] does.
@@ -137,85 +131,25 @@ var (
 	tellMethod = capnp.Method{InterfaceName: "vat", MethodName: "Tell", MethodID: 1}
 )
 
-// send checks that c can be delivered, and queues it.
-func (p Private[T]) send(ctx context.Context, m *capnp.Method, c *privateCall[T]) error {
+// begin begins a call that brings f to the actor.
+func (p Private[T]) begin(ctx context.Context, m *capnp.Method, f func(T, context.Context) error) (*engine.Call, error) {
 	if p.owner == nil {
-		return errZeroPrivate
+		return nil, errZeroPrivate
 	}
-	h := p.owner.host
-	if ctx.Err() != nil {
-		return engine.CallerError(ctx)
+	if err := p.owner.host.Err(); err != nil {
+		return nil, err
 	}
-	if err := h.Err(); err != nil {
-		return err
-	}
-	if waiting := actors.ConstructionOf(ctx); c.caller != nil && waiting != nil && waiting.Blocks(h) {
-		return fmt.Errorf("%w: %s can't serve before the constructor that asks it has returned: use vat.Tell", Deadlock, h.Name())
-	}
-	return queuePrivate(h, m, func(turn context.Context) error { return c.run(turn, h, m) }, c.done)
+	return engine.BeginFunction(ctx, p.owner.host, m, f, m == &tellMethod), nil
 }
-
-// queuePrivate adds a call to the mailbox of h, unless that is full. run gets the context of a method when the call's
-// turn comes, even if h has stopped by then. done gets its error, once the call has left the mailbox.
-func queuePrivate(h *actors.Host, m *capnp.Method, run func(turn context.Context) error, done func(error)) error {
-	if err := h.Admit(0); err != nil {
-		return err
-	}
-	h.Queue().(interface {
-		DoAs(*capnp.Method, func(context.Context))
-	}).DoAs(m, func(turn context.Context) {
-		err := errExited
-		defer func() {
-			h.Answered(0)
-			done(err)
-		}()
-		err = run(turn)
-	})
-	return nil
-}
-
-var errExited = errors.New("the function called runtime.Goexit")
-
-// A privateCall is a call of Ask or Tell. It is the context that takes the function through Host.Call, to the instance.
-type privateCall[T any] struct {
-	context.Context                 // for f; set by run
-	turn            context.Context // set by run
-	caller          context.Context // nil for Tell
-	f               func(T, context.Context) error
-	done            func(error)
-}
-
-// run calls f on the current instance, unless the caller has given up.
-func (c *privateCall[T]) run(turn context.Context, h *actors.Host, m *capnp.Method) error {
-	c.Context, c.turn = turn, turn
-	if c.caller != nil && c.caller.Done() != nil {
-		if c.caller.Err() != nil {
-			return engine.CallerError(c.caller)
-		}
-		if deadline, ok := c.caller.Deadline(); ok {
-			ctx, cancel := context.WithDeadline(turn, deadline)
-			defer cancel()
-			c.Context = ctx
-		}
-		ctx, cancel := context.WithCancelCause(c.Context)
-		defer cancel(ErrReturned)
-		defer context.AfterFunc(c.caller, func() { cancel(context.Cause(c.caller)) })()
-		c.Context = ctx
-	}
-	return h.Call(c, *m)
-}
-
-// Begins implements actors.Beginner.
-func (c *privateCall[T]) Begins(on *actors.Instance) { c.turn.(actors.Beginner).Begins(on) }
 
 // privateMethods adds the methods that run the functions of Ask and Tell on state.
 func privateMethods[T any](all []server.Method, state T) []server.Method {
 	run := func(ctx context.Context, _ *server.Call) error {
-		c, ok := ctx.(*privateCall[T])
+		f, ok := engine.FunctionOf(ctx).(func(T, context.Context) error)
 		if !ok { // The call came through Self, or through PrivateSelf with another type.
 			return capnp.Unimplemented(fmt.Sprintf("the actor can only be called through a %T", Private[T]{}))
 		}
-		return c.f(state, c.Context)
+		return f(state, ctx)
 	}
 	return append(all, server.Method{Method: askMethod, Impl: run}, server.Method{Method: tellMethod, Impl: run})
 }

@@ -122,7 +122,17 @@ func TestAskFollowsItsContext(t *testing.T) {
 
 func TestPrivateMailboxIsBounded(t *testing.T) {
 	withJournal(t, func(t *testing.T, v *vat.Vat, p vat.Private[*journal]) {
-		_, _ = vat.Tell(t.Context(), p, pause), vat.Tell(t.Context(), p, record(1))
+		start := time.Now()
+		for _, f := range []func(*journal, context.Context) error{pause, record(1), pause} {
+			_ = vat.Tell(t.Context(), p, f)
+		}
+		if time.Since(start) == 0 {
+			t.Error("the third Tell has not waited for room")
+		}
+		for range 2 {
+			go vat.Ask(t.Context(), p, (*journal).list)
+		}
+		synctest.Wait()
 		if _, err := vat.Ask(t.Context(), p, (*journal).list); exc.TypeOf(err) != exc.Overloaded {
 			t.Errorf("Ask() = %v, want overloaded", err)
 		}

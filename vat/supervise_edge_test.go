@@ -242,10 +242,10 @@ func (sleeper) Update(_ context.Context, price uint32) error {
 	return nil
 }
 
-// TestShutdownDrainsSlowMailbox runs all messages of an actor that makes progress, beside one that is stuck. If the deadline
-// is too near for that, the actors still shut down in time.
+// TestShutdownDrainsSlowMailbox runs all messages of an actor that makes progress, beside one that is stuck. The error counts
+// what the deadline has cut off, and the actors still shut down in time.
 func TestShutdownDrainsSlowMailbox(t *testing.T) {
-	for _, limit := range []time.Duration{time.Minute, 15 * time.Second} {
+	for limit, left := range map[time.Duration]string{time.Minute: "1 calls and 0 one-way", 15 * time.Second: "1 calls and 8 one-way"} {
 		onStage(t, func(tr *troupe) {
 			x := tr.mustSpawn(role{name: "x"})
 			tr.begin(tr.mustSpawn(role{name: "stuck"}), "wait")
@@ -253,8 +253,8 @@ func TestShutdownDrainsSlowMailbox(t *testing.T) {
 			ctx, cancel := context.WithTimeout(tr.Context(), limit)
 			defer cancel()
 			tr.at("alice").closed = true
-			if err := tr.vat.Shutdown(ctx); err != nil {
-				t.Errorf("Shutdown() within %v = %v", limit, err)
+			if err := tr.vat.Shutdown(ctx); !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), left) || ctx.Err() != nil {
+				t.Errorf("Shutdown() within %v = %v, want an early error with %q", limit, err, left)
 			}
 			if limit == time.Minute {
 				tr.puppet("x").wantPrices(7)

@@ -76,12 +76,14 @@ func TestTopicOutgrowsMailbox(t *testing.T) {
 		subscriber := ticker.Subscriber(tr.mustSpawn(role{name: "x"}))
 		for range 2 {
 			ctx, leave := context.WithCancel(tr.Context())
-			for range 20 {
+			go x.Subscribe(ctx, subscriber)
+			synctest.Wait()
+			for range 999 { // all at once
 				go x.Subscribe(ctx, subscriber)
-				synctest.Wait()
 			}
-			if n := e.prices.Subscribers(); n != 20 {
-				t.Errorf("%d of 20 have subscribed", n)
+			synctest.Wait()
+			if n := e.prices.Subscribers(); n != 1000 {
+				t.Errorf("%d of 1000 have subscribed", n)
 			}
 			leave()
 			synctest.Wait()

@@ -79,6 +79,8 @@ enum Feature {
   defaultForwarding @11;
   # ToAwait.isHeld and NoOp.arrival. A vat forwards the calls that it passes on only between peers with this feature,
   # except for tail calls.
+  mailboxLimits @12;
+  # The vat answers method 1 of Serving.
 }
 
 const abortIdle :Text = "idle";
@@ -210,6 +212,10 @@ interface Serving {
   # Returns at once if the object takes calls, however many wait for it. Fails if it has stopped, or if calls wait until it has
   # started. Vats without this interface answer unimplemented, as soon as the object gets to the call.
   # busy says, for people, which method keeps the calls waiting. It is empty if none does for long.
+
+  # Method 1, limit, is not declared, because released code implements this interface.
+  # It returns at once how many one-way messages and streaming calls the object's mailbox holds, and how many bytes of their
+  # parameters, as two UInt64. A sender keeps no more than that in flight. 0, or an exception: unknown.
 }
 
 interface Described {

@@ -24,7 +24,10 @@ type stamp = uint32
 
 const stampShift = 23
 
-func stampOf(unixNano int64) stamp { return stamp(unixNano >> stampShift) }
+// stampAt returns the stamp for a result of uptime.
+func (e *Engine) stampAt(uptime time.Duration) stamp {
+	return stamp((e.started.UnixNano() + int64(uptime)) >> stampShift)
+}
 
 // ActiveOn returns the calls that run on an actor.
 func (e *Engine) ActiveOn(h *actors.Host) []Active {
@@ -63,8 +66,8 @@ func (e *Engine) appendActive(all []Active, b *binding) []Active {
 	if b == nil {
 		return all
 	}
-	for _, m := range slices.Backward(b.queue.running()) {
-		if m.binding.e == e {
+	for _, m := range b.running() {
+		if d := m.direct(); m.e == e && (d == nil || d.callback == nil || m.stage.load() == running) {
 			all = append(all, Active{m, b})
 		}
 	}
@@ -116,7 +119,7 @@ func (a Active) Originator() *rpc.Originator {
 
 // Age returns how long ago the call's turn came.
 func (a Active) Age(now time.Time) time.Duration {
-	steps := stampOf(now.UnixNano()) - a.m.turnAt.Load()
+	steps := a.at.e.stampAt(now.Sub(a.at.e.started)) - a.m.turnAt.Load()
 	if steps > ^stamp(0)-1<<20 { // The turn came after now, or the clock was set back.
 		return 0
 	}
@@ -125,10 +128,10 @@ func (a Active) Age(now time.Time) time.Duration {
 
 // Queued returns how many calls wait because this one has the turn.
 func (a Active) Queued() int {
-	if a.at.queue.holder() != a.m {
+	if a.at.holder() != a.m {
 		return 0
 	}
-	return a.at.queue.waitingCalls()
+	return a.at.box.Counts().Queued
 }
 
 // WaitsFor describes up to max things that the call waits for. nameOf is called in a turn.
@@ -164,7 +167,7 @@ func (m *Incoming) whereabouts() string {
 	if !m.isQueued() {
 		return fmt.Sprintf("%s (%s)", at, m.id())
 	}
-	if holder := m.binding.queue.holder(); holder != nil {
+	if holder := m.binding.holder(); holder != nil {
 		return fmt.Sprintf("%s (queued behind %s)", at, holder.id())
 	}
 	return at + " (queued)"

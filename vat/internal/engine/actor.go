@@ -1,10 +1,15 @@
 package engine
 
 import (
+	"context"
+	"math"
+
 	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/exc"
 
 	"github.com/vatwork/vatwork/actors"
+	"github.com/vatwork/vatwork/internal/capability/builtin"
+	"github.com/vatwork/vatwork/internal/mailbox"
 	"github.com/vatwork/vatwork/transport/vatnet"
 	"github.com/vatwork/vatwork/vat/internal/session"
 )
@@ -14,8 +19,10 @@ import (
 func NewActor(e *Engine, h *actors.Host) *Ref { return newHosted(e, h, actor{h}) }
 
 func newHosted(e *Engine, h *actors.Host, r runner) *Ref {
-	o := &object{runner: r}
+	limit := h.Admission()
+	o := newObject(r, mailbox.Amount{Count: limit.Calls, Bytes: int(min(limit.Bytes, math.MaxInt))})
 	o.first.object, o.first.e = o, e
+	o.first.isListed.Store(true) // by its supervisor
 	h.QueueIn(&o.first)
 	ref := o.ref()
 	ref.e.Store(e)
@@ -26,7 +33,7 @@ func newHosted(e *Engine, h *actors.Host, r runner) *Ref {
 func bindingOf(h *actors.Host) *binding { return h.Queue().(*binding) }
 
 // Pin keeps the actor of h alive without a reference, until it is stopped.
-func Pin(h *actors.Host) { bindingOf(h).users.Add(1) }
+func Pin(h *actors.Host) { bindingOf(h).box.Hold() }
 
 // HostOf returns the actor of this process that r leads to, or nil.
 func (r *Ref) HostOf() *actors.Host {
@@ -41,9 +48,40 @@ func (r *Ref) HostOf() *actors.Host {
 	return nil
 }
 
+// Mailbox returns the actor's mailbox, for its Host.
+func (b *binding) Mailbox() *mailbox.Mailbox { return &b.box }
+
+// Do implements actors.Queue.
+func (b *binding) Do(f func()) {
+	duty, _ := b.box.Put(&mailbox.Entry{Work: f, Kind: mailbox.Chore}) // A chore is always admitted.
+	b.start(duty)
+}
+
+// DoNext runs f before the queued calls.
+func (b *binding) DoNext(f func()) {
+	b.start(b.box.PutFirst(&mailbox.Entry{Work: f, Kind: mailbox.Chore}))
+}
+
+// LeaveMailbox frees the place that the call of ctx has in its actor's mailbox, until undo is called. A pool's worker can
+// take its next call. Later calls of the same method take no place in the first place, so that thousands can arrive at once.
+func LeaveMailbox(ctx context.Context) (undo func()) {
+	m := IncomingOf(ctx)
+	if m == nil || m.binding == nil {
+		return func() {}
+	}
+	if j := m.job.Load(); j != nil {
+		j.freeWorker()
+	}
+	if x := m.slot(); x.Work == nil || x.Kind != mailbox.Call {
+		return func() {}
+	}
+	m.binding.exempt.Store(new(m.call.Method))
+	return m.binding.box.Exempt()
+}
+
 // Interrupt cancels the contexts of the methods that run on an instance, or on any instance if on is nil.
 func (b *binding) Interrupt(on *actors.Instance, cause error) {
-	for _, m := range b.queue.running() {
+	for _, m := range b.running() {
 		if x := m.instance.Load(); x != nil && (x == on || on == nil) {
 			m.interrupt(cause)
 		}
@@ -52,7 +90,7 @@ func (b *binding) Interrupt(on *actors.Instance, cause error) {
 
 // Abandon fails the calls whose methods still run on an instance, and lets the next call begin.
 func (b *binding) Abandon(on *actors.Instance, err error) {
-	for _, m := range b.queue.running() {
+	for _, m := range b.running() {
 		if m.instance.Load() == on {
 			m.failEarly(err)
 			m.GoOn()
@@ -64,10 +102,10 @@ func (b *binding) Abandon(on *actors.Instance, err error) {
 type actor struct{ *actors.Host }
 
 func (a actor) aside(b *binding, c *session.Call) func(*Incoming) error {
-	switch c.Method.Interface {
-	case vatnet.Watched_TypeID:
+	switch builtin.Of(c.Method.Interface) {
+	case builtin.Watched:
 		return func(m *Incoming) error { return m.Park(a.Broken(), a.Err) }
-	case vatnet.Serving_TypeID:
+	case builtin.Serving:
 		return a.answerCheck
 	}
 	return b.describe(c)
@@ -92,41 +130,16 @@ func (a actor) answerCheck(m *Incoming) error {
 // A hosted is a runner with an actor: an actor, or a *Pool.
 type hosted interface {
 	host() *actors.Host
-	reserve(c *session.Call) error
 }
 
 func (a actor) host() *actors.Host { return a.Host }
 
-// reserve takes a place in the mailbox for c.
-func (a actor) reserve(c *session.Call) error {
-	if isStreaming(c) {
-		a.Stream()
-		return nil
+func (a actor) close(_ *Engine, wasCollected bool) {
+	if owner, ok := a.Owner().(interface{ Collected() }); ok && wasCollected {
+		owner.Collected()
 	}
-	return a.Admit(c.Size)
+	a.Close()
 }
-
-func (a actor) admit(_ *binding, c *session.Call) bool {
-	err := a.reserve(c)
-	if err != nil {
-		c.Fail(ExceptionOf(err))
-	}
-	return err == nil
-}
-
-func (a actor) run(m *Incoming) error { return a.Call(m, idsOf(m.call)) }
-
-func (a actor) answered(c *session.Call) {
-	if isStreaming(c) {
-		a.Streamed()
-	} else {
-		a.Answered(c.Size)
-	}
-}
-
-func (a actor) close(*Engine) { a.Close() }
-
-func isStreaming(c *session.Call) bool { return c.Caller != nil && c.Caller.IsStreaming }
 
 func (a actor) withNames(_ *Engine, m capnp.Method) capnp.Method {
 	m, _ = a.Find(m)

@@ -13,6 +13,7 @@ import (
 // and need not be closed.
 func NewAlone() *Engine {
 	e := New(Config{Core: NewCore(session.Config{}), Logger: slog.Default()})
+	e.isAlone = true
 	e.Runners.End()
 	e.Loop.Close()
 	return e

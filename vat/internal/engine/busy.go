@@ -2,10 +2,11 @@ package engine
 
 import (
 	"fmt"
-	"log/slog"
 	"math/rand/v2"
 	"sync"
 	"time"
+
+	"github.com/vatwork/vatwork/internal/mailbox"
 )
 
 // busyWarnAfter is how long a method may keep others waiting before it is reported.
@@ -29,7 +30,7 @@ type busyQueue interface {
 // A busyWatch looks at a Queue as long as calls wait there.
 type busyWatch struct {
 	q    busyQueue
-	log  *slog.Logger
+	warn func(msg string, args ...any)
 	rank uint64 // random: see deadlock.go
 
 	mu         sync.Mutex // guards the fields below
@@ -38,10 +39,10 @@ type busyWatch struct {
 	isReported bool
 }
 
-// watchBusy watches q, where a call waits. begun is from q.Look. log gets one warning for each method that keeps others waiting for
-// tooLong.
-func watchBusy(q busyQueue, begun uint32, log *slog.Logger) *busyWatch {
-	w := &busyWatch{q: q, log: log, rank: rand.Uint64(), begun: begun, since: time.Now()}
+// watchBusy watches q, where a call waits. begun is from q.Look. warn is called once for each method that keeps others
+// waiting for busyWarnAfter.
+func watchBusy(q busyQueue, begun uint32, warn func(string, ...any)) *busyWatch {
+	w := &busyWatch{q: q, warn: warn, rank: rand.Uint64(), begun: begun, since: time.Now()}
 	time.AfterFunc(busyPollInterval, w.look)
 	return w
 }
@@ -54,9 +55,9 @@ func (w *busyWatch) look() {
 	isStuck, isOverdue := w.record(begun)
 	if isOverdue {
 		if object, method, holdup := w.q.Latest(); holdup != "" {
-			w.log.Warn("calls on an object wait", "object", object, "reason", holdup, "for", busyWarnAfter)
+			w.warn("calls on an object wait", "object", object, "reason", holdup, "for", busyWarnAfter)
 		} else {
-			w.log.Warn("a method keeps the other calls on its object waiting: it must call Go before it does what takes long",
+			w.warn("a method keeps the other calls on its object waiting: it must call Go before it does what takes long",
 				"object", object, "method", method, "for", busyWarnAfter)
 		}
 	}
@@ -106,24 +107,56 @@ func (w *busyWatch) Text(begun uint32) string {
 // busyObject implements busyQueue for an object.
 type busyObject binding
 
+// watchIf starts a watch if duty asks for one. It returns duty.
+func (b *binding) watchIf(duty mailbox.Duty) mailbox.Duty {
+	if duty&mailbox.MustWatch != 0 {
+		b.watch.Store(watchBusy((*busyObject)(b), b.box.Counts().Begun, b.e.warnBusy))
+	}
+	return duty
+}
+
+// busyLog limits the warnings about blocked objects, because one cause can block thousands.
+type busyLog struct {
+	mu      sync.Mutex
+	since   time.Time
+	lines   int
+	skipped int
+}
+
+const maxBusyWarnings = 10 // warnings about blocked objects per vat and minute; beyond: the next warning counts them
+
+func (e *Engine) warnBusy(msg string, args ...any) {
+	l := &e.busyLog
+	l.mu.Lock()
+	if time.Since(l.since) >= time.Minute {
+		l.since, l.lines = time.Now(), 0
+	}
+	isLogged := l.lines < maxBusyWarnings
+	if !isLogged {
+		l.skipped++
+	} else if l.lines++; l.skipped > 0 {
+		args, l.skipped = append(args, "earlier ones not logged", l.skipped), 0
+	}
+	l.mu.Unlock()
+	if isLogged {
+		e.Logger.Warn(msg, args...)
+	}
+}
+
 func (b *busyObject) Look() (begun uint32, waits bool) {
-	q := &b.queue
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	if waits = q.hasWaitingLocked(); !waits {
-		q.watched = nil
+	w := b.watch.Load()
+	if begun, waits = b.box.Look(); !waits {
+		b.watch.CompareAndSwap(w, nil)
 	}
 	b.e.detector.setBlocked((*binding)(b), waits)
-	return q.begun.Load(), waits
+	return begun, waits
 }
 
 func (b *busyObject) Latest() (object, method, holdup string) {
 	method = "a method"
-	if x := b.queue.latest.Load(); x != nil {
-		if m, isCall := x.work.(*Incoming); isCall {
-			called := m.method()
-			method = called.String()
-		}
+	if m := b.holder(); m != nil {
+		called := m.method()
+		method = called.String()
 	}
 	return b.Name(), method, b.Holdup()
 }
@@ -133,15 +166,8 @@ func (b *binding) Busy() string {
 	if holdup := b.Holdup(); holdup != "" {
 		return holdup
 	}
-	return b.queue.watch().Text(b.queue.begun.Load())
+	return b.watch.Load().Text(b.box.Counts().Begun)
 }
 
 // Blocked implements actors.Queue.
-func (b *binding) Blocked() time.Duration { return b.queue.watch().Waited(b.queue.begun.Load()) }
-
-// watch returns the watch over the waiting calls, or nil.
-func (q *queue) watch() *busyWatch {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	return q.watched
-}
+func (b *binding) Blocked() time.Duration { return b.watch.Load().Waited(b.box.Counts().Begun) }

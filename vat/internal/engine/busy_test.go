@@ -47,7 +47,7 @@ func (l *line) next() (begun uint32) {
 func TestWatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &line{}
-		w := watchBusy(l, 0, slog.New(slog.NewTextHandler(l, nil)))
+		w := watchBusy(l, 0, slog.New(slog.NewTextHandler(l, nil)).Warn)
 		for _, takes := range []time.Duration{time.Second / 2, 4 * time.Second, 20 * time.Second, time.Second, 7 * time.Second} {
 			begun := l.next()
 			time.Sleep(takes - time.Millisecond)

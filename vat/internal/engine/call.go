@@ -3,12 +3,9 @@ package engine
 import (
 	"cmp"
 	"context"
-	"errors"
-	"sync"
 
 	"capnproto.org/go/capnp/v3"
 
-	"github.com/vatwork/vatwork/internal/capability/gate"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/session"
 	"github.com/vatwork/vatwork/vat/internal/turns"
@@ -17,7 +14,7 @@ import (
 
 // A Call is a call of local code. After Begin, the code writes the parameters, and then calls one of Wait, Start, Send, Then and Stream.
 //
-// The goroutine of the caller runs the methods in this file. Once the call is sent, the loop of the vat runs those in sent.go.
+// The goroutine of the caller runs the methods in this file and in send.go. Once the call is sent, the loop of the vat runs those in sent.go.
 type Call struct {
 	request
 	flight
@@ -34,15 +31,16 @@ type request struct {
 	root      capnp.Struct // of the parameters
 	params    OutTable
 	pipelined []pipelined
-	raw       *Raw          // see BeginRaw; otherwise nil
-	callback  func()        // of Then, or of Post
+	raw       *Raw // see BeginRaw; otherwise nil
+	options   *options
+	parcel    *parcel       // of a one-way message or stream item that goes through the loop
+	callback  func()        // of Then
 	done      chan struct{} // gets a value when Wait may go on; nil if it need not wait
 	reader    Reader        // the connection that the caller may read, or nil
 	onEnd     func(error)   // returned by Config.OnCall; may be nil
 	number    uint32        // of a streaming call on its reference; of another call, how many streaming calls came before
 	mode      mode
 	isDirect  bool // see direct.go
-	isOneWay  bool // see OneWay
 	follows   bool // streaming calls on the reference were under way when c was made
 }
 
@@ -82,6 +80,9 @@ const (
 
 func (m mode) isAwaited() bool { return m == started || m == blocking }
 
+// waitsForRoom reports whether a full mailbox makes the sender wait. Other calls are refused.
+func (m mode) waitsForRoom() bool { return m == streamed || m == posted }
+
 // returnsResults reports whether the program reads the results.
 func (m mode) returnsResults() bool { return m.isAwaited() || m == calledBack }
 
@@ -103,38 +104,12 @@ type pipelined struct {
 	ref  *Ref
 }
 
-// spareCalls has the memory of calls that have ended. A call takes a kilobyte, and a program with many callers makes hundreds of thousands
-// a second. Without this, Go collects its garbage all the time, and such calls take a sixth longer.
-var spareCalls = sync.Pool{New: func() any { return new(Call) }}
-
-// Begin begins a call of m. size is the size of the parameter struct, and bytes an estimate of its text and data.
-func Begin(ctx context.Context, to *Ref, m *capnp.Method, size capnp.ObjectSize, bytes int) *Call {
-	var c *Call
-	hasParams, isOneWay := false, ctx != nil && ctx.Value(oneWayKey{}) != nil
-	if isOneWay {
-		c, hasParams = beginOneWay(size)
-	} else {
-		c = spareCalls.Get().(*Call)
-	}
-	if c.to, c.ctx, c.method, c.isOneWay = to, ctx, m, isOneWay; hasParams {
-		return c
-	}
-	content, root, err := wire.NewContentFor(size, bytes)
-	if err != nil {
-		c.params.Fail(err)
-		return c
-	}
-	c.local.Content, c.root = content, root
-	return c
-}
-
 // Params returns the parameter struct, and the table for its references.
 func (c *Call) Params() (capnp.Struct, *OutTable) { return c.root, &c.params }
 
 // Ref returns the reference at path in the results, before they arrive. It must be called before the call is sent.
 func (c *Call) Ref(path ...uint16) *Ref {
 	r := new(Ref)
-	r.begin()
 	c.pipelined = append(c.pipelined, pipelined{rpc.PathOf(path...), r})
 	return r
 }
@@ -163,123 +138,6 @@ func (c *Call) Then(f func()) {
 	if c.send(calledBack) != nil {
 		f()
 	}
-}
-
-// send hands c to its vat. If that fails, it sets c.err, and breaks the references from Ref.
-func (c *Call) send(m mode) error {
-	c.mode = m
-	ctx := c.ctx // Config.OnCall may replace the context, and c may have ended when dispatch returns.
-	err := c.prepare()
-	if err != nil {
-		if content, ok := c.local.Content.(*wire.Content); ok {
-			go content.Release() // It may run a hook of the program, which may block.
-		}
-	} else {
-		err = c.dispatch()
-	}
-	if err == nil {
-		if tellSent(ctx); m != streamed && m != posted {
-			freeObject(ctx)
-		}
-		return nil
-	}
-	c.mode, c.phase, c.err = refused, over, c.explain(err)
-	for _, p := range c.pipelined {
-		p.ref.err = c.err
-	}
-	if c.onEnd != nil {
-		c.onEnd(c.err)
-	}
-	return c.err
-}
-
-// ErrNilContext is the error of a call without a context.
-var ErrNilContext = errors.New("the context of the call is nil: use context.Background()")
-
-// prepare prepares c for the loop. It waits while too much is queued for the peer.
-func (c *Call) prepare() (err error) {
-	switch {
-	case c.ctx == nil:
-		return ErrNilContext
-	case c.params.Err != nil:
-		return c.params.Err
-	case c.to == nil:
-		return ErrNull
-	case c.isOneWay && c.mode != posted:
-		return errOneWayResults
-	case c.to.err != nil:
-		return c.to.err
-	case c.ctx.Err() != nil && !IsForgotten(c.ctx):
-		return CallerError(c.ctx)
-	}
-	if err := gate.Pass(c.ctx); err != nil {
-		return err
-	}
-	if err := c.followStream(); err != nil {
-		return err
-	}
-	c.e = c.to.engineFor(c.ctx)
-	if c.mode == blocking {
-		if err := c.checkConstructor(); err != nil {
-			return err
-		}
-	}
-	c.params.bind(c.e)
-	if host := c.to.host.Load(); host != nil && !c.isPosted() && c.e.Connections.AwaitRoom(c.ctx, host) != nil {
-		return CallerError(c.ctx)
-	}
-	if err := c.e.CheckLoop(); err != nil {
-		return err
-	}
-	if c.e.OnCall != nil && c.raw == nil && !c.isIntercepted() {
-		c.observe()
-	}
-	c.e.Core.Begin(&c.local, c)
-	c.local.Method = rpc.Method{Interface: c.method.InterfaceID, Ordinal: c.method.MethodID}
-	c.local.Size = c.local.Content.(*wire.Content).Size()
-	if c.local.Caller, err = c.callContext(); err == nil && c.mode == streamed {
-		c.number = c.to.Window().Begin(c.local.Size, c.e.Core.Limits())
-	}
-	return err
-}
-
-// dispatch hands the parameters to the vat.
-func (c *Call) dispatch() error {
-	for _, p := range c.pipelined {
-		p.ref.e.Store(c.e)
-	}
-	if c.isIntercepted() {
-		return c.sendByClient()
-	}
-	if t, ok := c.ctx.(tailContext); ok && c.endsMethod(t) {
-		return c.endMethod(t.method)
-	}
-	if c.sendDirect() {
-		return nil
-	}
-	if c.countsAsWait() {
-		c.beginWait()
-	}
-	if c.to.beginDetour(); c.openStream() {
-		return nil
-	}
-	defer c.to.seal() // c may have ended by then.
-	host := c.to.host.Load()
-	if c.mode.isAwaited() {
-		c.reader = c.e.ReaderFor(host)
-	}
-	if c.reader != nil { // Nothing else is open. To wait for more calls would wake a thread, which takes longer than a second write.
-		c.local.MayLead = false
-	}
-	switch {
-	case c.isPosted():
-		c.e.Loop.Post(c)
-	case host != nil:
-		c.e.Loop.Callers.Do(c)
-	default:
-		c.e.Loop.Do(c)
-	}
-	return nil
 }
 
 // Wait waits for the results, and sends c first unless Start did. The results are valid until End. Their table has the error.
@@ -319,9 +177,6 @@ func (c *Call) await() {
 	case c.viaClient != nil: // The client watches the context.
 	case c.reader != nil: // Handle watches the context.
 		c.reader.Await(c.done)
-	case c.direct() != nil:
-		c.awaitDirect()
-		return
 	case c.ctx.Done() != nil:
 		c.awaitContext()
 		return
@@ -331,7 +186,7 @@ func (c *Call) await() {
 
 func (c *Call) awaitContext() {
 	var long <-chan struct{}
-	if _, hasDeadline := c.ctx.Deadline(); hasDeadline {
+	if _, hasDeadline := c.ctx.Deadline(); hasDeadline && !c.isDirect { // giveUp can look at a local object itself.
 		long = c.e.Tick()
 	}
 	select {

@@ -38,40 +38,18 @@ func ObjectOf(ctx context.Context) any {
 	return nil
 }
 
-// metadataKey is the context key of the metadata for calls.
-type metadataKey struct{}
-
-// WithMetadata returns a copy of ctx that adds a key to the metadata of its calls, or replaces the key's
-// value.
-func WithMetadata(ctx context.Context, key, value string) context.Context {
-	old, _ := ctx.Value(metadataKey{}).([]string)
-	return context.WithValue(ctx, metadataKey{}, setPair(slices.Clone(old), key, value))
-}
-
-// setPair sets the value of a key in pairs, and returns them.
-func setPair(pairs []string, key, value string) []string {
-	for i := 0; i < len(pairs); i += 2 {
-		if pairs[i] == key {
-			pairs[i+1] = value
-			return pairs
-		}
-	}
-	return append(pairs, key, value)
-}
-
 // CallContextOf returns the deadline and the metadata of ctx for calls, or nil if it has neither. It
 // returns an error if there is too much metadata.
 func CallContextOf(ctx context.Context) (*rpc.CallContext, error) {
 	if f, isForwarded := ctx.(Forwarded); isForwarded {
 		return f.Caller, nil
 	}
-	metadata, _ := ctx.Value(metadataKey{}).([]string)
-	return newCallContext(ctx, metadata)
+	return newCallContext(ctx, optionsOf(ctx).metadata)
 }
 
 // CallContextFor is like CallContextOf, for a tail call by the method that runs for c. It includes the metadata of c.
 func CallContextFor(ctx context.Context, c *session.Call) (*rpc.CallContext, error) {
-	own, _ := ctx.Value(metadataKey{}).([]string)
+	own := optionsOf(ctx).metadata
 	if len(own) == 0 {
 		return c.Caller.With(nil), nil
 	}

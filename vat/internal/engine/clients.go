@@ -27,7 +27,7 @@ func (r *Ref) Client(e *Engine) capnp.Client {
 	if e == nil || e.Clients == nil {
 		return capnp.ErrorClient(errNoClient)
 	}
-	if r.client.IsValid() && r.e.Load() == e && !r.isReleased.Load() {
+	if r.client.IsValid() && r.e.Load() == e && !r.isReleased() {
 		return r.client.AddRef()
 	}
 	return clientsOf(e, []*Ref{r}, false)[0]

@@ -35,6 +35,16 @@ var forced = collector{gc: runtime.GC, delay: 5 * time.Second, share: 100}
 // SetForcedGC implements vat.SetForcedGC.
 func SetForcedGC(enabled bool) { forced.isOff.Store(!enabled) }
 
+// hold counts a new reference, and sees to it that a collection follows.
+func (c *collector) hold() {
+	c.held.Add(1)
+	if (!c.hasNew.Load() || c.isCrowded()) && !InBubble() { // where a timer would run on fake time
+		c.schedule()
+	}
+}
+
+func (c *collector) isCrowded() bool { return c.held.Load() > max(alwaysHeld, 2*c.seen.Load()) }
+
 // schedule sees to it that a collection follows a new reference, which held counts already.
 func (c *collector) schedule() {
 	if c.isOff.Load() {
@@ -43,7 +53,7 @@ func (c *collector) schedule() {
 	if !c.hasNew.Load() { // A load is cheaper than a store.
 		c.hasNew.Store(true)
 	}
-	if c.held.Load() > max(alwaysHeld, 2*c.seen.Load()) && c.isUrgent.CompareAndSwap(false, true) {
+	if c.isCrowded() && c.isUrgent.CompareAndSwap(false, true) {
 		go c.collect()
 	} else if c.isScheduled.CompareAndSwap(false, true) {
 		time.AfterFunc(c.delay, c.collectAndPause)

@@ -28,7 +28,7 @@ func (c *Call) checkConstructor() error {
 func (c *Call) spawner() *Incoming {
 	if construction := actors.ConstructionOf(c.ctx); construction != nil {
 		if h := construction.Spawner(); h != nil {
-			return bindingOf(h).queue.holder()
+			return bindingOf(h).holder()
 		}
 	}
 	return nil

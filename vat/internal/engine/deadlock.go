@@ -81,7 +81,7 @@ func (b *busyObject) BreakDeadlocks(rank uint64) {
 
 // breakDeadlock sends one probe, and reports whether it has failed a call.
 func (b *binding) breakDeadlock(rank uint64) bool {
-	e, holder := b.e, b.queue.holder()
+	e, holder := b.e, b.holder()
 	if holder == nil || len(holder.awaitedCalls()) == 0 {
 		return false
 	}
@@ -89,7 +89,7 @@ func (b *binding) breakDeadlock(rank uint64) bool {
 	e.detector.begin(p.id)
 	found := e.followMethod(p, holder)
 	victims := e.detector.end(p.id)
-	if found == nil || int64(found.victim) >= int64(len(victims)) || b.queue.holder() != holder {
+	if found == nil || int64(found.victim) >= int64(len(victims)) || b.holder() != holder {
 		return false
 	}
 	victim := victims[found.victim]
@@ -163,8 +163,8 @@ func (e *Engine) followCall(p probe, locate func() place) (found *cycle) {
 
 // followQueued follows a call that waits for its object's turn.
 func (e *Engine) followQueued(p probe, m *Incoming) *cycle {
-	q := &m.binding.queue
-	holder, w := q.holder(), q.watch()
+	q := m.binding.object
+	holder, w := q.holder(), q.watch.Load()
 	switch {
 	case holder == nil || w == nil || w.rank > p.rank:
 		return nil

@@ -7,47 +7,34 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
-	"github.com/vatwork/vatwork/internal/pool"
-	"github.com/vatwork/vatwork/transport/vatnet"
-	"github.com/vatwork/vatwork/vat/internal/graph"
+	"github.com/vatwork/vatwork/internal/mailbox"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/session"
 	"github.com/vatwork/vatwork/vat/internal/turns"
-	"github.com/vatwork/vatwork/vat/internal/wire"
 )
 
-// This file is the fast path for local calls. A call on a reference that has settled on an object of its own vat goes
-// straight into that object's queue, and its results straight back. It takes no turn of the vat's loop, so independent
-// actors share no lock.
-//
-// All other calls take a detour through the loop: those on promises, relays and narrowed references, and those that pass
-// or pipeline references. To keep the order, a call goes direct only when all earlier detours of its reference have
-// reached the queue.
-
-// plainPath turns the fast paths off if the linker sets it, so that the tests can run without them.
-var plainPath string
-
-// HasFastPath reports whether the fast paths are on.
-func HasFastPath() bool { return plainPath == "" }
-
-// A direct is a call that has bypassed the loop, or a callback of an actor. Its session.Call has no Object, and its
-// Results are unused unless it is upgraded.
+// A direct is a call that has entered its mailbox without a turn of the loop, or a callback of an actor. If its method just
+// returns, the results go straight back. For anything else, the loop adopts the call, and treats it like all others: a
+// cancellation, a tail call, references that have not settled, or the use of a result before it is there.
 type direct struct {
 	Incoming
 	memory   session.Call
-	named    *capnp.Method         // nil for a batched message
-	caller   *Call                 // nil for a callback or a batched message
+	named    *capnp.Method         // nil for a peer's message
+	caller   *Call                 // nil for a callback or a Message
 	callback func(context.Context) // runs in place of a method; otherwise nil
-	message  *messageCall          // that d is part of, or nil
-	state    atomic.Int32
+	message  *Message              // that has borrowed d, or nil
+	resolved chan struct{}         // closed when the caller's references from Call.Ref lead somewhere; nil if it has none
+	unwatch  func() bool           // stops watching the context of a caller that doesn't wait; may be nil
+
+	state     atomic.Int32 // changes under Running.mu
+	isAdopted bool         // belongs to the loop
 }
 
 // The states of a direct call. Only pending ever changes.
 const (
-	pending   int32 = iota
-	answered        // The caller has its outcome.
-	abandoned       // The caller has given up.
-	upgraded        // The rest of the call goes through the loop.
+	pending  int32 = iota
+	answered       // The caller has its outcome.
+	looped         // The outcome goes through the loop.
 )
 
 // direct returns the direct call that m is part of, or nil.
@@ -67,222 +54,183 @@ func (c *Call) direct() *direct {
 	return c.local.Owner.(*direct)
 }
 
-func (b *binding) newDirect(m *capnp.Method) *direct {
-	d := &direct{named: m}
-	d.init(b, rpc.Method{Interface: m.InterfaceID, Ordinal: m.MethodID})
+func (d *direct) init(b *binding, m *capnp.Method) {
+	d.memory.Owner, d.memory.Method = d, rpc.Method{Interface: m.InterfaceID, Ordinal: m.MethodID}
+	d.Running.Begin(b.e, &d.memory)
+	d.binding, d.named = b, m
+}
+
+// newDirect returns the receiver's half of c, which takes over the parameters.
+func (c *Call) newDirect(b *binding) *direct {
+	c.e.Core.Begin(&c.local, c)
+	d := &direct{caller: c}
+	d.init(b, c.method)
+	d.memory.Size, d.memory.Caller, d.memory.Results = c.local.Size, c.local.Caller, c.local.Results
+	d.entry = b.entryFor(&d.Incoming)
+	d.args, d.params.Refs = c.paramContent(), c.params.Refs
+	c.isDirect, c.local.Owner, c.local.Content, c.params.Refs = true, d, nil, nil
+	if b.e.IsObserved() {
+		d.began = b.e.uptime()
+	}
+	for _, p := range c.pipelined {
+		p.ref.e.Store(c.e)
+		p.ref.promisedBy.Store(d)
+	}
+	if len(c.pipelined) > 0 {
+		d.resolved = make(chan struct{})
+	}
+	if !c.mode.isAwaited() && c.ctx.Done() != nil {
+		d.unwatch = context.AfterFunc(c.ctx, func() { b.e.Loop.Do(turns.Func(func() { d.adopt() })) })
+	}
 	return d
 }
 
-func (d *direct) init(b *binding, m rpc.Method) {
-	d.memory.Owner, d.memory.Method = d, m
-	d.Running.Begin(b.e, &d.memory)
-	d.entry, d.call = entry{binding: b, work: &d.Incoming}, &d.memory
+// undo ends a call that its mailbox has not admitted.
+func (d *direct) undo(err error) {
+	d.settle(answered)
+	d.args.Release()
+	d.params.ReleaseOthers()
+	for _, p := range d.caller.pipelined {
+		p.ref.promisedBy.Store(nil)
+	}
+	if e, m := d.e, d.memory.Method; d.entry.Kind == mailbox.Call {
+		e.Loop.Do(turns.Func(func() { e.Core.CountRefusal(m, err) }))
+	}
 }
 
 // DoAs queues a callback of an actor, which gets a context like that of a method.
 func (b *binding) DoAs(m *capnp.Method, f func(context.Context)) {
-	d := b.newDirect(m)
-	d.callback = f
-	b.enqueueDirect(&d.entry)
+	d := &direct{callback: f}
+	d.init(b, m)
+	d.entry = mailbox.Entry{Work: &d.Incoming, Kind: mailbox.Callback}
+	duty, _ := b.box.Put(&d.entry) // A callback is always admitted.
+	b.start(duty)
 }
 
-// enqueueDirect adds x to the queue, and wakes a goroutine for it if the object is idle. Go runs that goroutine next on
-// the same thread, so a caller that now waits, or a method that returns, hands its thread over.
-func (b *binding) enqueueDirect(x *entry) {
-	switch {
-	case b.enqueue(x) == nil:
-	case b.e.inBubble:
-		go (*directRun)(b).Do()
-	default:
-		pool.GoWarm((*directRun)(b))
-	}
-}
-
-type directRun binding
-
-func (b *directRun) Do() { (*run)(b).Run(nil) }
-
-// newSettledRef is like NewRef, in a turn. Calls on the reference go direct if d is an object of this vat.
-func newSettledRef(e *Engine, d graph.Destination) *Ref {
-	r := NewRef(e, d)
-	r.beginDetour() // Earlier calls of whoever passed the reference may still be on their way to the queue.
-	r.endDetour()
-	return r
-}
-
-// beginDetour counts a call that is about to go through the loop.
-func (r *Ref) beginDetour() { r.detours.Add(1) }
-
-// endDetour is called in the turn that has put such a call on the reference.
-func (r *Ref) endDetour() {
-	b := settledOn(r.to)
-	if b == nil {
-		r.detours.Add(-1)
-		return
-	}
-	r.local.Store(b)
-	b.e.After((*detourEnded)(r)) // The call reaches the queue after the turn, and before the tasks.
-}
-
-type detourEnded Ref
-
-func (r *detourEnded) Do() { r.detours.Add(-1) }
-
-// settledOn returns the object that d leads to for good, with nothing in between that holds or checks calls, or nil.
-func settledOn(d graph.Destination) *binding {
-	for {
-		r, isReference := d.(*graph.Reference)
-		if !isReference {
-			break
-		}
-		if r.State() != graph.Fixed {
-			return nil
-		}
-		d = r.Via()
-	}
-	if b := bindingAt(d); b != nil && !b.isForeign() {
-		return b
-	}
-	return nil
-}
-
-// settled returns the object of vat e that r has settled on, or nil.
-func (r *Ref) settled(e *Engine) *binding {
-	b := r.local.Load()
-	if b == nil && r.own != nil && !r.own.isForeign() {
-		r.own.mu.Lock()
-		b = r.own.bindingLocked(e)
-		r.own.mu.Unlock()
-		r.local.Store(b)
-	}
-	return b
-}
-
-func (o *object) isForeign() bool {
-	s, isServer := o.runner.(*Server)
-	return isServer && s.IsForeign
-}
-
-// directTarget returns the object whose queue c may enter directly, or nil.
-func (c *Call) directTarget() *binding {
-	if plainPath != "" || c.raw != nil || c.follows || len(c.params.Refs)+len(c.pipelined) > 0 {
-		return nil
-	}
-	switch c.method.InterfaceID {
-	case vatnet.Watched_TypeID, vatnet.Serving_TypeID, vatnet.Described_TypeID, vatnet.Narrowing_TypeID:
-		return nil // The vat answers these in place of the object.
-	}
-	// In this order, because endDetour sets local before the detour has ended.
-	if b := c.to.settled(c.e); c.to.detours.Load() == 0 && !c.to.isReleased.Load() {
-		return b
-	}
-	return nil
-}
-
-// sendDirect puts c into the queue of its object, or reports false if c has to go through the loop.
-func (c *Call) sendDirect() bool {
-	if !c.mode.isAwaited() && c.mode != posted {
-		return false
-	}
-	b := c.directTarget()
-	if b == nil || !b.tryUse() {
-		return false
-	}
-	d := b.newDirect(c.method)
-	d.memory.Size, d.memory.Caller, d.memory.Results = c.local.Size, c.local.Caller, c.local.Results
-	if a, isActor := b.runner.(hosted); isActor && a.reserve(&d.memory) != nil {
-		b.unuse()
-		return false // The loop counts the refusal.
-	}
-	if c.mode == posted {
-		b.listReceiver()
-	}
-	d.caller, c.isDirect, c.local.Owner = c, true, d
-	d.args, c.local.Content = c.local.Content.(*wire.Content), nil
-	if b.e.IsObserved() {
-		d.began = b.e.uptime()
-	}
-	b.enqueueDirect(&d.entry)
-	return true
+// settle moves a pending call to a final state, and returns the state that it has then.
+func (d *direct) settle(to int32) int32 {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.state.CompareAndSwap(pending, to)
+	return d.state.Load()
 }
 
 // conclude hands the outcome of a method to the caller. It reports false if that needs the loop.
 func (d *direct) conclude() (isDone bool) {
-	if d.message != nil {
-		d.message.conclude()
+	switch {
+	case d.message != nil:
+		d.message.conclude(&d.Incoming)
 		return true
+	case d.caller == nil:
+		d.End()
+		return true
+	case d.unwatch != nil:
+		d.unwatch()
 	}
-	hasRefs := d.err == nil && (len(d.results.Refs) > 0 || d.caps != nil)
-	if d.ending == tailCalled {
+	if !d.canAnswer() || !d.answer() {
+		d.settle(looped)
 		return false
 	}
-	if hasRefs {
-		d.upgrade()
+	return true
+}
+
+// canAnswer reports whether the caller can take the outcome as it is.
+func (d *direct) canAnswer() bool {
+	c := d.caller
+	switch {
+	case d.ending == tailCalled:
+		return false
+	case d.err != nil: // An overdue caller gets the error of its own context.
+		return len(c.pipelined) == 0 && !errors.Is(d.Err(), context.DeadlineExceeded)
+	case d.caps != nil, !d.results.isSettled(d.e):
 		return false
 	}
-	isOverdue := d.err != nil && errors.Is(d.Err(), context.DeadlineExceeded) // The caller gets the error of its own context.
-	if d.End(); d.callback == nil {
-		d.binding.unuse() // first, because the caller may release the object next, and wait for its Shutdown
+	for _, p := range c.pipelined {
+		if d.resultAt(p.path) == nil {
+			return false
+		}
 	}
-	isTaken := !isOverdue && d.answer(d.content, d.err) && d.err == nil && !isStreaming(d.call)
-	if d.content != nil && !isTaken {
+	return true
+}
+
+// resultAt returns the reference at path in the results, or nil.
+func (d *direct) resultAt(path rpc.Path) *Ref {
+	if d.content != nil {
+		if i := d.content.CapAt(path); i >= 0 && i < len(d.results.Refs) {
+			return d.results.Refs[i]
+		}
+	}
+	return nil
+}
+
+// answer gives the caller the outcome. It reports false if the loop has adopted the call.
+func (d *direct) answer() bool {
+	c := d.caller
+	d.mu.Lock()
+	if d.state.Load() != pending {
+		d.mu.Unlock()
+		return false
+	}
+	for _, p := range c.pipelined {
+		d.resultAt(p.path).shareWith(p.ref, d.e)
+		p.ref.promisedBy.Store(nil)
+	}
+	d.state.Store(answered)
+	d.mu.Unlock()
+	d.End()
+
+	var err error
+	if d.err != nil {
+		err = ExceptionOf(d.err)
+	}
+	if err == nil && c.mode.returnsResults() {
+		d.results.share(d.e)
+		c.content, c.results.Refs = d.content, d.results.Refs
+	} else if d.content != nil {
 		d.content.Release()
 	}
+	d.results.Refs = nil
+	if d.resolved != nil {
+		close(d.resolved)
+	}
+	c.end(err).Do()
 	return true
 }
 
-// answer gives the caller the results or err, and reports false if the caller has no use for them.
-func (d *direct) answer(results *wire.Content, err error) bool {
-	c := d.caller
-	if c == nil || !d.state.CompareAndSwap(pending, answered) {
+// adopt makes d a call like those that the loop has delivered, in a turn. It reports false if d has no caller that waits
+// for its outcome. It is idempotent.
+func (d *direct) adopt() bool {
+	if d.caller == nil || d.settle(looped) == answered {
 		return false
 	}
-	if err != nil {
-		err = ExceptionOf(err)
-	} else if c.mode != posted {
-		c.content = results
+	if !d.isAdopted {
+		d.isAdopted = true
+		d.binding.object.in(d.e).Adopt(&d.memory) // releaseObject ends this hold.
+		d.caller.follow()
+		if d.resolved != nil {
+			close(d.resolved)
+		}
 	}
-	c.end(err).Do()
 	return true
 }
 
-// upgrade leaves the answer to the loop, because the results have references or come from a tail call. The method's
-// goroutine calls it, once.
-func (d *direct) upgrade() {
-	if !d.state.CompareAndSwap(pending, upgraded) { // The caller has its outcome already.
-		e := d.binding.e
-		d.memory.Results = e.Core.NewResponse(nil)
-		e.Loop.Do(turns.Func(d.memory.Results.Forget))
-	}
-}
-
-// awaitDirect waits for the outcome of a direct call, or until the context ends.
-func (c *Call) awaitDirect() {
-	if ended := c.ctx.Done(); ended != nil {
-		select {
-		case <-c.done:
-			return
-		case <-ended:
-			c.giveUpDirect()
+// InLoop runs f in a turn, with the Response of m. It does nothing if m has no caller, or has answered it already.
+func (m *Incoming) InLoop(f func(*session.Response)) {
+	m.e.Loop.Do(turns.Func(func() {
+		if d := m.direct(); d == nil || d.adopt() {
+			f(m.call.Results)
 		}
-	}
-	<-c.done
+	}))
 }
 
-func (c *Call) giveUpDirect() {
+// NeedsPipeline reports whether a caller may be using the references in the results of m before they are there.
+func (m *Incoming) NeedsPipeline() bool {
+	d := m.direct()
+	return d == nil || d.resolved != nil
+}
+
+// adopt is direct.adopt for any call. It reports false if c has its outcome, and the loop must not touch it.
+func (c *Call) adopt() bool {
 	d := c.direct()
-	if !d.state.CompareAndSwap(pending, abandoned) {
-		if d.state.Load() == upgraded {
-			c.e.Loop.Do(turns.Func(c.GiveUp))
-		}
-		return
-	}
-	err := CallerError(c.ctx)
-	if why := d.binding.Busy(); why != "" && c.e.Describe != nil { // Without Describe, the vat hides its methods.
-		err = explainWait(err, errors.New(why))
-	}
-	if d.cancel(IsForgotten(c.ctx), nil) {
-		d.drop(context.Canceled)
-	}
-	c.end(err).Do()
+	return d == nil || d.adopt()
 }

@@ -44,11 +44,17 @@ type tailContext struct {
 	method *Incoming
 }
 
-// endsMethod reports whether c, whose context is t, ends the method of t. Only a call through the vat of the method can
-// do that. Otherwise the method waits for the results, and returns them.
-func (c *Call) endsMethod(t tailContext) bool {
-	d := t.method.direct()
-	return t.method.binding.e == c.e && c.mode != streamed && (d == nil || d.caller != nil)
+// tailOf returns the method that c ends, or nil. Only a call through the vat of the method can do that. Otherwise the method
+// waits for the results, and returns them.
+func (c *Call) tailOf() *Incoming {
+	t, isTail := c.ctx.(tailContext)
+	if !isTail || t.method.e != c.e || c.mode.waitsForRoom() {
+		return nil
+	}
+	if d := t.method.direct(); d != nil && d.caller == nil {
+		return nil
+	}
+	return t.method
 }
 
 // freeObject lets the next call on the object of a method begin if a call that was sent with the context ctx is the last one of the method.
@@ -85,11 +91,11 @@ func (c *Call) endMethod(m *Incoming) error {
 	next := &session.Call{Method: c.local.Method, Content: c.local.Content, Size: c.local.Size, Caller: caller}
 	Bind(next, m.Bound())
 	to := c.to // End clears c.to.
-	if d := m.direct(); d != nil {
-		d.upgrade()
-	}
 	to.beginDetour()
 	c.e.Loop.Do(&turns.Attempt{Try: func() {
+		if d := m.direct(); d != nil {
+			d.adopt()
+		}
 		next.Caps = c.caps()
 		d := to.destination().Hold()
 		m.call.EndIn(next, d)
@@ -105,9 +111,6 @@ func (c *Call) endMethod(m *Incoming) error {
 }
 
 var errEarlyTwice = errors.New("the references of a call were returned early already")
-
-// IsDirect reports whether m has bypassed the loop, so that its session.Call has no Response.
-func (m *Incoming) IsDirect() bool { return m.direct() != nil }
 
 // Early implements vat.ReturnEarly.
 func Early(ctx context.Context, refs []*Ref) error {
@@ -139,13 +142,13 @@ func Early(ctx context.Context, refs []*Ref) error {
 	if !m.BeginEarly() {
 		return errEarlyTwice
 	}
-	if m.direct() != nil { // Its caller has asked for no reference in advance.
+	if !m.NeedsPipeline() {
 		content.Release()
 		return nil
 	}
 	e := m.binding.e
 	early.bind(e)
-	e.Loop.Do(turns.Func(func() { m.call.Results.SetPipeline(content, passAll(e, early.Refs)) }))
+	m.InLoop(func(results *session.Response) { results.SetPipeline(content, passAll(e, early.Refs)) })
 	return nil
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
+	"github.com/vatwork/vatwork/internal/mailbox"
 	"github.com/vatwork/vatwork/internal/pool"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
@@ -132,11 +133,14 @@ type Engine struct {
 	detector detector
 	watches  watches
 	inBubble bool // see Drop
+	isAlone  bool // see NewAlone
 	started  time.Time
 
-	shutdowns   shutdowns
-	receivers   receivers
-	peerCredits peerCredits
+	shutdowns shutdowns
+	plain     plainObjects
+	lanes     lanes
+	outgoing  mailbox.Mailbox // has a parcel for each one-way message and stream item that went through the loop, until it has run
+	busyLog   busyLog
 
 	// These belong to the loop:
 	work      session.Work        // reused for the next TakeWork

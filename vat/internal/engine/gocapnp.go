@@ -10,7 +10,6 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/session"
 	"github.com/vatwork/vatwork/vat/internal/turns"
-	"github.com/vatwork/vatwork/vat/internal/wire"
 )
 
 // This file has what only package gocapnp needs.
@@ -26,14 +25,14 @@ type Raw struct {
 // BeginRaw is like Begin, for a call that interceptors surround already. Then sends it, and RawResults returns its results.
 func BeginRaw(ctx context.Context, to *Ref, m *capnp.Method, size capnp.ObjectSize, raw *Raw) *Call {
 	c := Begin(ctx, to, m, size, 0)
-	c.raw, c.isOneWay = raw, false
+	c.raw = raw
 	return c
 }
 
-func (c *Call) isPosted() bool { return c.raw != nil && c.raw.IsPosted }
+func (c *Call) mayHoldLocks() bool { return c.raw != nil && c.raw.IsPosted }
 
 // Size returns the size of the parameters.
-func (c *Call) Size() int { return c.local.Content.(*wire.Content).Size() }
+func (c *Call) Size() int { return c.paramContent().Size() }
 
 // Refuse makes c fail with err instead of being sent.
 func (c *Call) Refuse(err error) { c.params.Fail(err) }

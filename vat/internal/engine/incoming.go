@@ -12,6 +12,7 @@ import (
 
 	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/internal/capability/idempotency"
+	"github.com/vatwork/vatwork/internal/mailbox"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/session"
 	"github.com/vatwork/vatwork/vat/internal/turns"
@@ -21,10 +22,10 @@ import (
 // An Incoming is a call that an object runs. It is the context of the method.
 type Incoming struct {
 	Running
-	entry
-	call     *session.Call
+	entry    mailbox.Entry
+	binding  *binding
 	instance atomic.Pointer[actors.Instance] // that runs the method; nil if the object has no actor
-	worker   *binding                        // of a pool, which runs the method in place of entry.binding; otherwise nil
+	job      atomic.Pointer[poolJob]         // of a pool's call that has a worker
 	unbind   func() bool                     // see bind; nil for most calls
 
 	stage       atomicStage
@@ -99,7 +100,7 @@ func (b *binding) take(c *session.Call) *Incoming {
 		b.e.Core.SetMemory(newIncoming)
 	}
 	m.Running.Begin(b.e, c)
-	m.entry, m.call = entry{binding: b, work: m}, c
+	m.binding, m.entry = b, b.entryFor(m)
 	c.Object.Hold()
 	m.args, _ = c.Content.(*wire.Content)
 	for _, d := range c.Caps {
@@ -160,7 +161,7 @@ func (m *Incoming) Args() capnp.Struct {
 	}
 	if m.args == nil {
 		if d := m.direct(); d != nil && d.message != nil {
-			return d.message.view.Root()
+			return d.message.frame.view.Root()
 		}
 		return capnp.Struct{}
 	}
@@ -189,88 +190,15 @@ func (m *Incoming) AllocResults(size capnp.ObjectSize) (capnp.Struct, error) {
 	return s, t.Err
 }
 
-// run implements work. If the method has called Go, another goroutine runs the next calls.
-func (m *Incoming) run() (answer turns.Event, isNext bool) {
-	if !m.stage.move(waiting, starting) && m.stage.load() == dropped {
-		return nil, true
-	}
-	if p, isPool := m.binding.runner.(*Pool); isPool && m.worker == nil && p.forward(m) {
-		return nil, true
-	}
-	hasReturned := false
-	defer func() {
-		if !hasReturned {
-			m.exited()
-		}
-	}()
-	err := m.runMethod()
-	if hasReturned = true; err != nil && m.worker != nil && m.binding.runner.(*Pool).takeBack(m) {
-		return nil, true
-	}
-	return m.leave(err)
-}
-
-// leave ends the turn of a method that has returned err.
-func (m *Incoming) leave(err error) (answer turns.Event, isNext bool) {
-	m.answered()
-	answer = m.conclude(err)
-	if isNext = !m.wentOn.Swap(true); !isNext {
-		m.at().queue.forget(&m.entry)
-	}
-	return answer, isNext
-}
-
-var errGoexit = errors.New("the method called runtime.Goexit")
-
-// exited does the rest of the goroutine's work when a method has called runtime.Goexit, as t.Fatal does.
-func (m *Incoming) exited() {
-	m.GoOn()
-	m.at().queue.latest.CompareAndSwap(&m.entry, nil)
-	if answer, _ := m.leave(errGoexit); answer != nil {
-		m.binding.e.Loop.Do(answer)
-	}
-}
-
-// at returns the binding whose queue runs the method.
-func (m *Incoming) at() *binding { return cmp.Or(m.worker, m.binding) }
-
-// answered frees the call's place in the mailbox.
-func (m *Incoming) answered() {
-	if d := m.direct(); d == nil || d.caller != nil {
-		m.binding.answered(m.call)
-	}
-}
-
 // drop fails a call that has entered the stage dropped, and takes it out of the mailbox.
 func (m *Incoming) drop(err error) {
-	m.binding.queue.withdraw(&m.entry)
-	m.answered()
+	m.binding.box.Done(m.slot())
 	m.end(err)
 }
 
 // failEarly gives the caller err while the method still runs. The method's own results are discarded.
 func (m *Incoming) failEarly(err error) {
-	if d := m.direct(); d == nil || !d.answer(nil, err) && d.state.Load() == upgraded {
-		m.binding.e.Loop.Do(turns.Func(func() { m.call.Results.Fail(ExceptionOf(err)) }))
-	}
-}
-
-// runMethod runs the method, unless the caller has given up, or an earlier call of the same stream has failed.
-func (m *Incoming) runMethod() error {
-	if d := m.direct(); d != nil && d.callback != nil {
-		d.callback(m)
-		return nil
-	}
-	if err := m.Err(); err != nil && !m.isForgotten.Load() {
-		return err
-	}
-	if err := m.checkKey(); err != nil {
-		return err
-	}
-	if err := m.binding.e.Core.Streams().Failure(m.call.Caller); err != nil {
-		return err
-	}
-	return m.at().run(m)
+	m.InLoop(func(results *session.Response) { results.Fail(ExceptionOf(err)) })
 }
 
 // method returns the method that m calls, with its names in the schema if the object knows them.
@@ -294,6 +222,9 @@ func (m *Incoming) Begins(on *actors.Instance) {
 	if on != nil {
 		m.instance.Store(on)
 		if cause := on.Err(); cause != nil { // binding.Interrupt may have missed m.
+			if d := m.direct(); d != nil && d.message != nil {
+				d.message.tie()
+			}
 			m.interrupt(cause)
 		}
 	}
@@ -326,7 +257,6 @@ func (m *Incoming) conclude(err error) turns.Event {
 	}
 	if err == nil {
 		err = m.results.Err
-		m.results.bind(e)
 	}
 	if m.ending != tailCalled { // Otherwise the tail call answers the caller.
 		m.err = err
@@ -339,6 +269,9 @@ func (m *Incoming) conclude(err error) turns.Event {
 		return nil
 	}
 	if m.ending != tailCalled {
+		if err == nil {
+			m.results.bind(e)
+		}
 		return (*returned)(m)
 	}
 	m.End()
@@ -353,6 +286,9 @@ type returned Incoming
 
 func (r *returned) Handle() {
 	m, e := (*Incoming)(r), r.binding.e
+	if d := m.direct(); d != nil {
+		d.adopt()
+	}
 	m.End()
 	m.releaseObject()
 	switch {
@@ -370,12 +306,8 @@ func (r *returned) Handle() {
 
 // releaseObject ends the call's hold on its object, in a turn.
 func (m *Incoming) releaseObject() {
-	switch {
-	case m.isWeak:
-	case m.call.Object != nil:
+	if !m.isWeak {
 		m.call.Object.Release()
-	default:
-		m.binding.e.After(m.binding.unuseLater(m.binding.e))
 	}
 }
 
@@ -423,13 +355,6 @@ func (m *Incoming) Go() {
 
 // IsServedBy reports whether c is the argument of ServedBy, or nil without one.
 func (m *Incoming) IsServedBy(c *server.Call) bool { return m.served == c }
-
-// GoOn lets the next call on the object begin.
-func (m *Incoming) GoOn() {
-	if !m.wentOn.Load() {
-		m.at().detach(m)
-	}
-}
 
 // IsForgotten reports whether ctx belongs to a method that runs although its call was canceled: see session.Call.MustBegin. The method
 // may forward the call, so the calls that it makes with ctx begin, too.

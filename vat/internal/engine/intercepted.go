@@ -6,7 +6,6 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/vat/internal/session"
-	"github.com/vatwork/vatwork/vat/internal/wire"
 )
 
 // Interceptors get a capnp.Answer for each call. So a vat with interceptors makes its calls through a client of go-capnp.
@@ -26,7 +25,11 @@ func (r *Ref) Intercept() { r.isIntercepted = true }
 
 // sendByClient sends c through a client of go-capnp.
 func (c *Call) sendByClient() error {
-	content := c.local.Content.(*wire.Content)
+	if c.parcel != nil {
+		c.e.Loop.Run(c.parcel.enterLane)
+	}
+	content := c.paramContent()
+	c.local.Content = nil
 	defer content.Release()
 	if err := AddClients(content.Message(), c.e, c.params.Refs); err != nil {
 		return err
@@ -84,9 +87,10 @@ func (c *Call) observe() {
 	if c.mode == streamed {
 		kind.Stream = &c.to.Window().stream
 	}
-	tail, isTail := c.ctx.(tailContext)
-	kind.IsTail = isTail && c.endsMethod(tail)
-	if c.ctx, c.onEnd = c.e.OnCall(c.ctx, *c.method, kind); kind.IsTail {
-		c.ctx = tailContext{c.ctx, tail.method}
+	tail := c.tailOf()
+	kind.IsTail = tail != nil
+	c.ctx, c.onEnd = c.e.OnCall(c.ctx, *c.method, kind)
+	if c.options = optionsOf(c.ctx); kind.IsTail {
+		c.ctx = tailContext{c.ctx, tail}
 	}
 }

@@ -66,10 +66,10 @@ func (e *Engine) WatchLoss(ctx context.Context, to graph.Destination, isWeak boo
 
 // RouteIn returns the destination of r, in a turn of e, or nil if r has none in that vat. The caller must release it.
 func (r *Ref) RouteIn(e *Engine) graph.Destination {
-	if r.err != nil || r.e.Load() != e || r.to == nil {
+	if r.err != nil || r.e.Load() != e || r.to == nil && r.own != nil {
 		return nil
 	}
-	return r.to.Hold()
+	return r.destination().Hold()
 }
 
 // EndLossWatches ends all watches, and those that start later.

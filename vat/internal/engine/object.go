@@ -1,15 +1,17 @@
 package engine
 
 import (
-	"errors"
+	"context"
 	"sync"
 	"sync/atomic"
 
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/actors"
-	"github.com/vatwork/vatwork/transport/vatnet"
+	"github.com/vatwork/vatwork/internal/capability/builtin"
+	"github.com/vatwork/vatwork/internal/mailbox"
 	"github.com/vatwork/vatwork/vat/internal/graph"
+	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/session"
 	"github.com/vatwork/vatwork/vat/internal/turns"
 )
@@ -17,11 +19,13 @@ import (
 // An object runs its methods one at a time. Each vat with a reference to the object has a binding.
 type object struct {
 	runner
-	queue queue
+	box mailbox.Mailbox // Its holds are the program's references, and the bindings in use.
 
-	users      atomic.Int32           // references of the program, bindings in use, and direct calls
-	isReceiver atomic.Bool            // first is among the receivers of its vat
-	credit     atomic.Pointer[credit] // of local senders of one-way messages; nil before the first one
+	reader       atomic.Pointer[turns.Reader] // the reader that runs a method, or nil
+	watch        atomic.Pointer[busyWatch]    // the latest one; may be nil
+	exempt       atomic.Pointer[rpc.Method]   // see LeaveMailbox; nil for most objects
+	took         atomic.Int32                 // how long a peer's call takes on average, in nanoseconds
+	wasCollected atomic.Bool                  // The garbage collector has dropped the latest reference to go.
 
 	mu    sync.Mutex // guards what follows, and the lists of bindings
 	first binding    // most objects are in one vat
@@ -33,14 +37,10 @@ type runner interface {
 	// aside returns a function that answers c in place of a method, without waiting for other calls, or nil. aside is called between
 	// turns, so it must not block, but the function may.
 	aside(b *binding, c *session.Call) func(*Incoming) error
-	// admit reports whether c may wait for its method. Otherwise, it has answered c. It is called between turns, too.
-	admit(b *binding, c *session.Call) bool
-	// run runs the method of m.
-	run(m *Incoming) error
-	// answered is called before the caller of an admitted call gets the answer, because it may then make the next call at once.
-	answered(c *session.Call)
-	// close is called when nothing refers to the object any more. e is the first vat that the object was in, or nil.
-	close(e *Engine)
+	// run runs the method of m, whose context is ctx.
+	run(ctx context.Context, m *Incoming) error
+	// close is called when nothing refers to the object any more. e is a vat that the object was in, or nil.
+	close(e *Engine, wasCollected bool)
 
 	// Holdup says why calls wait although no method has begun, or returns "".
 	Holdup() string
@@ -55,6 +55,8 @@ type binding struct {
 	*object
 	e  *Engine
 	in *session.Object // nil while nothing in the vat refers to the object; belongs to the loop of e
+
+	isListed atomic.Bool // Drain finds the object: see plainObjects.
 }
 
 var (
@@ -71,11 +73,25 @@ func bindingAt(d graph.Destination) (b *binding) {
 	return b
 }
 
+func newObject(r runner, limit mailbox.Amount) *object {
+	o := &object{runner: r}
+	o.box.Init(limit, o)
+	return o
+}
+
+func (o *object) isForeign() bool {
+	s, isServer := o.runner.(*Server)
+	return isServer && s.IsForeign
+}
+
 // ref returns another reference to o.
 func (o *object) ref() *Ref {
-	o.users.Add(1)
+	if !o.box.Hold() {
+		o.box.Release()
+		return Broken(mailbox.ErrClosed)
+	}
 	r := &Ref{own: o}
-	r.begin()
+	r.track()
 	return r
 }
 
@@ -88,9 +104,16 @@ func (o *object) in(e *Engine) *session.Object {
 		b.in.Hold()
 		return b.in
 	}
-	o.users.Add(1)
+	o.box.Hold()
 	b.in = e.Core.NewObject(b)
 	return b.in
+}
+
+// bindingFor returns the binding for e.
+func (o *object) bindingFor(e *Engine) *binding {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.bindingLocked(e)
 }
 
 // bindingLocked returns the binding for e. The caller must hold mu.
@@ -111,67 +134,122 @@ func (o *object) bindingLocked(e *Engine) *binding {
 	return b
 }
 
-// tryUse adds a user, unless the object is closed.
-func (o *object) tryUse() bool {
-	for n := o.users.Load(); n > 0; n = o.users.Load() {
-		if o.users.CompareAndSwap(n, n+1) {
-			return true
+// engine returns the first vat that o was in. If there is none, it returns the engine that stands in for one, or nil.
+func (o *object) engine() *Engine {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	e := o.first.e
+	for _, b := range o.more {
+		if e.isAlone {
+			e = b.e
 		}
 	}
-	return false
+	return e
 }
 
-// unuse removes a user. After the last one, it closes the object.
-func (o *object) unuse() {
-	if o.users.Add(-1) == 0 {
+// Closed implements mailbox.Owner.
+func (o *object) Closed() {
+	e := o.engine()
+	if _, isPlain := o.runner.(*Server); isPlain && e != nil {
 		o.mu.Lock()
-		e := o.first.e
-		o.unlistReceiverLocked()
+		o.first.unlist()
+		for _, b := range o.more {
+			b.unlist()
+		}
 		o.mu.Unlock()
-		o.close(e)
 	}
+	o.close(e, o.wasCollected.Load())
 }
 
-// unuseLater returns a task that calls unuse, in a turn of e. Engine.AwaitShutdowns waits for it.
-func (o *object) unuseLater(e *Engine) turns.Task {
+// releaseLater returns a task that ends a hold on o, in a turn of e. Engine.AwaitShutdowns waits for it.
+func (o *object) releaseLater(e *Engine) turns.Task {
 	e.shutdowns.begin()
 	return turns.Func(func() {
 		defer e.shutdowns.end()
-		o.unuse()
+		o.box.Release()
 	})
 }
 
 // self returns a reference to the object through the vat of b.
 func (b *binding) self() *Ref {
-	if !b.tryUse() {
-		return Broken(errors.New("the object has been released"))
-	}
-	defer b.unuse()
 	r := b.ref()
-	r.e.Store(b.e)
+	if r.err == nil {
+		r.e.Store(b.e)
+	}
 	return r
 }
 
-// Deliver implements engine.Host.
+// entryFor returns the mailbox entry for a call. Only actors refuse calls: the limits of their callers bound the others.
+func (b *binding) entryFor(m *Incoming) mailbox.Entry {
+	return mailbox.Entry{Work: m, Kind: b.kindOf(m.call), Bytes: uint32(m.call.Size)}
+}
+
+func (b *binding) kindOf(c *session.Call) mailbox.Kind {
+	if isStreaming(c) {
+		return mailbox.Message
+	}
+	if _, isPlain := b.runner.(*Server); isPlain {
+		return mailbox.UnlimitedCall
+	}
+	if m := b.exempt.Load(); m != nil && *m == c.Method {
+		return mailbox.UnlimitedCall
+	}
+	return mailbox.Call
+}
+
+func isStreaming(c *session.Call) bool { return c.Caller != nil && c.Caller.IsStreaming }
+
+// Deliver implements engine.Host: it admits a call that comes from the loop.
 func (b *binding) Deliver(c *session.Call) turns.Task {
-	if c.Method.Interface == vatnet.Batch_TypeID {
-		return b.deliverBatch(c)
+	if i := builtin.Of(c.Method.Interface); i != builtin.None {
+		if task, isAnswered := b.answerBuiltin(i, c); isAnswered {
+			return task
+		}
+	}
+	err := b.reserve(c)
+	if err != nil {
+		c.Fail(err)
+		return nil
+	}
+	if c.From == nil {
+		b.list()
+	}
+	return b.startLater(b.box.Enqueue(&b.take(c).entry))
+}
+
+func (b *binding) reserve(c *session.Call) error {
+	if b.isForeign() {
+		if err := b.e.Core.CheckWaiting(b.box.Counts().Queued); err != nil {
+			return err
+		}
+	}
+	if err := b.box.Reserve(b.kindOf(c), mailbox.Amount{Count: 1, Bytes: int(uint32(c.Size))}); err != nil {
+		return admissionError(context.Background(), b, err)
+	}
+	return nil
+}
+
+// answerBuiltin answers a call of a built-in interface, unless it is for the object after all.
+func (b *binding) answerBuiltin(i builtin.Interface, c *session.Call) (_ turns.Task, isAnswered bool) {
+	if i == builtin.Batch {
+		return b.unpack(c), true
+	}
+	if c.Method == askLimit {
+		b.tellLimit(c)
+		return nil, true
 	}
 	if answer := b.aside(b, c); answer != nil {
 		m := b.take(c)
-		if m.isWeak = c.Method.Interface == vatnet.Watched_TypeID; m.isWeak {
+		if m.isWeak = i == builtin.Watched; m.isWeak {
 			c.Object.Release()
 		}
-		return m.answerBy(answer)
+		return m.answerBy(answer), true
 	}
-	if !b.admit(b, c) {
+	if _, isPlain := b.runner.(*Server); isPlain && !b.isForeign() && b.e.AnswerCheck(c, b.Busy) {
 		graph.ReleaseAll(c.Caps)
-		return nil
+		return nil, true
 	}
-	if isLocalOneWay(c) {
-		b.listReceiver()
-	}
-	return b.enqueue(&b.take(c).entry)
+	return nil, false
 }
 
 // Unused implements engine.Host.
@@ -180,7 +258,7 @@ func (b *binding) Unused(x *session.Object) turns.Task {
 		return nil
 	}
 	b.in = nil
-	return b.unuseLater(b.e)
+	return b.releaseLater(b.e)
 }
 
 // About implements engine.Known.

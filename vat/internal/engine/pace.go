@@ -4,6 +4,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/vatwork/vatwork/internal/mailbox"
 	"github.com/vatwork/vatwork/vat/internal/session"
 )
 
@@ -36,6 +37,8 @@ type sample struct {
 // A link holds what the streams to one peer know about their route. If each measured alone, it would take the queue of the
 // others for the distance, and they would drive each other's delay up.
 type link struct {
+	common, reserve mailbox.Credit // the peer's limits, as far as one-way messages may use them: see parcel.takeShareOfPeer
+
 	mu       sync.Mutex
 	shortest time.Duration // round trip; 0 if unknown
 	limit    int           // the latest window, with which new streams begin
@@ -55,9 +58,12 @@ const (
 )
 
 // linkTo returns the link to the peer of s.
-func linkTo(s *session.Session) *link {
+func linkTo(s *session.Session, limits session.Limits) *link {
 	if s.Link.Load() == nil {
-		s.Link.CompareAndSwap(nil, new(link))
+		l := new(link)
+		l.common.SetLimit(mailbox.Amount{Count: limits.Calls / 2, Bytes: limits.CallBytes / 4})
+		l.reserve.SetLimit(mailbox.Amount{Count: limits.Calls / 4, Bytes: limits.CallBytes / 4})
+		s.Link.CompareAndSwap(nil, l)
 	}
 	return s.Link.Load().(*link)
 }

@@ -31,39 +31,79 @@ type Ref struct {
 	waiters []*waiter         // of Resolve
 
 	// Any goroutine may use these:
-	isReleased atomic.Bool
-	detours    atomic.Int32                    // calls that go through the loop, and may not be in the object's queue yet: see direct.go
+	state      atomic.Uint32                   // the bits below
+	detours    atomic.Int32                    // calls that go through the loop, and may not be in the object's mailbox yet
 	local      atomic.Pointer[binding]         // the object of this vat that r has settled on, or nil
+	anchor     atomic.Pointer[anchor]          // if r is a copy, or has copies: see share.go
+	promisedBy atomic.Pointer[direct]          // the local call that is going to return r, until r leads somewhere
+	twin       atomic.Pointer[Ref]             // see forCall
 	outbox     atomic.Pointer[outbox]          // of one-way messages
 	host       atomic.Pointer[session.Session] // where the next call probably goes. It waits while the queue of this session is full
 	window     atomic.Pointer[Window]          // of streaming calls
 }
 
+// The bits of Ref.state.
+const (
+	isReleased uint32 = 1 << iota
+	isTracked         // r has a finalizer, because it holds own or to.
+	isInLoop          // Events or turns may refer to r, so its release has to follow them.
+)
+
+func (r *Ref) isReleased() bool { return r.state.Load()&isReleased != 0 }
+
 // ErrNull is the error of a call on null.
 var ErrNull = errors.New("call on a null reference")
 
+var errReleased = errors.New("call on a reference that was released")
+
 // releasedTarget is where all released references lead.
-var releasedTarget = &graph.Broken{Err: errors.New("call on a reference that was released")}
+var releasedTarget = &graph.Broken{Err: errReleased}
 
 // NewRef returns a reference for the program to d. It takes ownership of d.
 func NewRef(e *Engine, d graph.Destination) *Ref {
 	r := &Ref{to: d}
 	r.e.Store(e)
-	r.begin()
+	r.enterLoop()
 	return r
 }
 
-// begin counts r, and makes the garbage collector release it.
-func (r *Ref) begin() {
+// track counts r, which nobody else has yet, and makes the garbage collector release it.
+func (r *Ref) track() {
+	r.state.Store(isTracked)
 	runtime.SetFinalizer(r, (*Ref).finalize)
-	forced.held.Add(1)
-	if !InBubble() { // where a timer would run on fake time
-		forced.schedule()
+	forced.hold()
+}
+
+// enterLoop is called before an event or a turn refers to r. It reports false if r was released without the loop.
+func (r *Ref) enterLoop() bool {
+	for {
+		state := r.state.Load()
+		if state&(isInLoop|isReleased) != 0 {
+			return state&isInLoop != 0
+		}
+		if r.state.CompareAndSwap(state, state|isInLoop|isTracked) {
+			if state&isTracked == 0 {
+				runtime.SetFinalizer(r, (*Ref).finalize)
+				forced.hold()
+			}
+			return true
+		}
 	}
 }
 
 // finalize is called by the garbage collector, outside of the synctest bubble that the vat may run in.
-func (r *Ref) finalize() { r.release((*Engine).Drop) }
+func (r *Ref) finalize() {
+	state := r.state.Or(isReleased)
+	if state&isReleased != 0 {
+		return
+	}
+	forced.held.Add(-1)
+	if e := r.e.Load(); e != nil {
+		e.Drop((*collecting)(r))
+	} else {
+		r.letGo()
+	}
+}
 
 // Lead sets the destination of r, which NewRef has made without one, in a turn. It takes ownership of d.
 func (r *Ref) Lead(d graph.Destination) { r.to = d }
@@ -71,54 +111,94 @@ func (r *Ref) Lead(d graph.Destination) { r.to = d }
 // Broken returns a reference whose calls fail with err.
 func Broken(err error) *Ref {
 	r := &Ref{err: err}
-	r.isReleased.Store(true) // There is nothing to release, and begin has not counted r.
+	r.state.Store(isReleased) // There is nothing to release.
 	return r
 }
 
 // Release releases r now. r may be null.
 func (r *Ref) Release() {
-	if r != nil {
-		runtime.SetFinalizer(r, nil)
-		r.release(r.post)
-	}
-}
-
-// post hands the release of r to e. The message to a peer waits for the next one anyway, so it is not worth waking a goroutine.
-func (r *Ref) post(e *Engine, event turns.Event) {
-	if r.host.Load() != nil && !e.IsInBubble() {
-		e.Loop.Defer(event)
-	} else {
-		e.Loop.Post(event)
-	}
-}
-
-// release releases r in a turn that post starts.
-func (r *Ref) release(post func(*Engine, turns.Event)) {
-	if r.isReleased.Swap(true) {
+	if r == nil {
 		return
 	}
-	forced.held.Add(-1)
-	if e := r.e.Load(); e != nil {
-		post(e, (*releasing)(r))
-	} else if r.own != nil {
-		r.own.unuse()
+	if r.promisedBy.Load() != nil { // The loop cancels a call whose results nobody needs.
+		r.enterLoop()
+	}
+	state := r.state.Or(isReleased)
+	if state&isReleased != 0 {
+		return
+	}
+	if state&isTracked != 0 {
+		runtime.SetFinalizer(r, nil)
+		forced.held.Add(-1)
+	}
+	r.twin.Load().Release()
+	if o := r.object(); o != nil && o.wasCollected.Load() {
+		o.wasCollected.Store(false)
+	}
+	switch e := r.e.Load(); {
+	case state&isInLoop == 0 || e == nil:
+		r.letGo()
+	case r.host.Load() != nil && !e.inBubble: // The message to a peer waits for the next one anyway.
+		e.Loop.Defer((*releasing)(r))
+	default:
+		e.Loop.Post((*releasing)(r))
+	}
+}
+
+// object returns the object of this process that r is known to lead to without a turn, or nil.
+func (r *Ref) object() *object {
+	if b := r.local.Load(); b != nil {
+		return b.object
+	}
+	return r.own
+}
+
+// letGo ends the holds that r has outside of the loop.
+func (r *Ref) letGo() {
+	r.anchor.Swap(nil).release()
+	if r.own != nil {
+		r.own.box.Release()
 	}
 }
 
 // releasing is the event that a reference is released.
 type releasing Ref
 
-func (r *releasing) Handle() {
-	if r.own != nil {
-		r.e.Load().After(r.own.unuseLater(r.e.Load()))
+func (x *releasing) Handle() {
+	r := (*Ref)(x)
+	e := r.e.Load()
+	if d := r.promisedBy.Load(); d != nil {
+		d.adopt()
+	}
+	if r.own != nil || r.anchor.Load() != nil {
+		e.shutdowns.begin()
+		e.After((*lettingGo)(r))
 	}
 	if r.to == nil { // It has made only direct calls, or none.
 		r.to = releasedTarget
 	} else {
-		(*Ref)(r).breakOff(releasedTarget)
+		r.breakOff(releasedTarget)
 		if c := r.client; c.IsValid() {
-			r.e.Load().After(turns.Func(c.Release))
+			e.After(turns.Func(c.Release))
 		}
+	}
+}
+
+// lettingGo is the task that follows. Engine.AwaitShutdowns waits for it.
+type lettingGo Ref
+
+func (r *lettingGo) Do() {
+	defer r.e.Load().shutdowns.end()
+	(*Ref)(r).letGo()
+}
+
+// collecting is the event that the garbage collector releases a reference.
+type collecting Ref
+
+func (r *collecting) Handle() {
+	(*releasing)(r).Handle()
+	if o := (*Ref)(r).object(); o != nil {
+		o.noteCollected(r.e.Load())
 	}
 }
 
@@ -139,7 +219,7 @@ func (r *Ref) engineFor(ctx context.Context) *Engine {
 	if e := r.e.Load(); e != nil {
 		return e
 	}
-	e, _ := Serving(ctx)
+	e := vatOf(ctx)
 	if e == nil {
 		e = NewAlone()
 	}
@@ -147,11 +227,51 @@ func (r *Ref) engineFor(ctx context.Context) *Engine {
 	return r.e.Load()
 }
 
+// vatOf returns the vat of the method or constructor that got ctx, or nil.
+func vatOf(ctx context.Context) *Engine {
+	if e, _ := Serving(ctx); e != nil {
+		return e
+	}
+	if s := actors.ScopeOf(ctx); s != nil {
+		if b, ok := s.Host().Queue().(*binding); ok {
+			return b.e
+		}
+	}
+	return nil
+}
+
+// forCall returns the reference and the vat that a call on r goes through. If an object was first called outside of any vat, the
+// first vat that calls it gets a twin of r for all later calls. So its dead letters and its shutdown belong to that vat.
+func (r *Ref) forCall(ctx context.Context) (*Ref, *Engine) {
+	e := r.engineFor(ctx)
+	if !e.isAlone || r.own == nil || r.isReleased() {
+		return r, e
+	}
+	if r.twin.Load() == nil {
+		v := vatOf(ctx)
+		if v == nil || v.isAlone || r.settled(e) == nil {
+			return r, e
+		}
+		if twin := r.shareWith(new(Ref), v); !r.twin.CompareAndSwap(nil, twin) || r.isReleased() {
+			twin.Release()
+		}
+	}
+	twin := r.twin.Load()
+	return twin, twin.e.Load()
+}
+
 // destination returns the destination of r, in a turn of its vat. The caller must not release it.
 func (r *Ref) destination() graph.Destination {
-	if r.to == nil {
-		r.to = r.own.in(r.e.Load())
+	if r.to != nil {
+		return r.to
 	}
+	if d := r.promisedBy.Load(); d != nil && d.adopt() {
+		return r.to
+	}
+	if !r.enterLoop() {
+		return releasedTarget
+	}
+	r.to = r.object().in(r.e.Load())
 	return r.to
 }
 
@@ -192,7 +312,7 @@ func localize(e *Engine, refs []*Ref) {
 // convert returns a reference through e for r, which leads through another vat.
 func convert(from, e *Engine, r *Ref) *Ref {
 	var local *binding
-	from.Loop.Run(func() { local = bindingAt(graph.End(r.to)) })
+	from.Loop.Run(func() { local = bindingAt(graph.End(r.destination())) })
 	switch {
 	case local != nil:
 		return local.ref()
@@ -200,7 +320,7 @@ func convert(from, e *Engine, r *Ref) *Ref {
 		return Broken(errors.New("a promise of an object that no vat has called cannot be passed on: wait for it with Resolve"))
 	}
 	var c capnp.Client
-	from.Loop.Run(func() { c = from.Clients.Client(r.to.Hold()) })
+	from.Loop.Run(func() { c = from.Clients.Client(r.destination().Hold()) })
 	defer c.Release()
 	return NewRef(e, e.Clients.Find(c))
 }
@@ -223,11 +343,13 @@ func (r *Ref) end() any {
 	switch {
 	case r.own != nil:
 		return r.own
+	case r.local.Load() != nil && !r.isReleased():
+		return r.object()
 	case e == nil: // The call that returns r was not sent yet.
 		return r
 	}
 	var end graph.Destination
-	e.Loop.Run(func() { end = graph.End(r.to) })
+	e.Loop.Run(func() { end = graph.End(r.destination()) })
 	if end == releasedTarget { // All released references lead there.
 		return r
 	}
@@ -252,64 +374,4 @@ func Self(ctx context.Context) (self *Ref) {
 		return bindingOf(s.Host()).self()
 	}
 	return Broken(errNoSelf)
-}
-
-// Resolve waits until r leads to a known object. If it never will, Resolve returns the reason. r may be null.
-func (r *Ref) Resolve(ctx context.Context) error {
-	switch {
-	case r == nil:
-		return ErrNull
-	case r.err != nil:
-		return r.err
-	}
-	e, w := r.engineFor(ctx), &waiter{of: r, done: make(chan error, 1)}
-	e.Loop.Do(turns.Func(w.check))
-	select {
-	case err := <-w.done:
-		return err
-	case <-ctx.Done():
-		e.Loop.Do(turns.Func(func() {
-			if w.promise != nil {
-				w.promise.Unwatch(w)
-				w.end()
-			}
-		}))
-		return CallerError(ctx)
-	}
-}
-
-// A waiter waits until a promise resolves.
-type waiter struct {
-	of      *Ref
-	promise *graph.Reference // nil unless w waits; belongs to the loop
-	done    chan error
-}
-
-// Moved implements graph.Watcher.
-func (w *waiter) Moved(*graph.Reference) { w.check() }
-
-// check ends w if the destination is known, or waits for its next change.
-func (w *waiter) check() {
-	to := session.Behind(w.of.destination(), nil)
-	graph.PickUpEagerly(to)
-	end := graph.End(to)
-	if r, ok := end.(*graph.Reference); ok && r.State() != graph.AtContact {
-		if w.promise == nil {
-			w.of.waiters = append(w.of.waiters, w)
-		}
-		w.promise = r
-		r.Watch(w)
-		return
-	}
-	w.end()
-	var err error
-	if b, ok := end.(*graph.Broken); ok {
-		err = ErrorOf(b.Err)
-	}
-	w.done <- err
-}
-
-func (w *waiter) end() {
-	w.promise = nil
-	w.of.waiters = slices.DeleteFunc(w.of.waiters, func(x *waiter) bool { return x == w })
 }

@@ -111,7 +111,7 @@ func (r *Running) Value(key any) any {
 // isCallOption reports whether key is one that each call looks up in its context, and that a method's own context never has.
 func isCallOption(key any) bool {
 	switch key.(type) {
-	case gate.Key, sentKey, metadataKey, oneWayKey, awaitedKey, actors.ConstructorKey:
+	case optionsKey, gate.Key, awaitedKey, actors.ConstructorKey:
 		return true
 	}
 	return false

@@ -19,17 +19,29 @@ import (
 // The loop of the vat runs what follows, up to the end of a call.
 
 // Handle implements turns.Event: the call begins.
-func (c *Call) Handle() {
+func (c *Call) Handle() { c.putOn(c.to.destination()) }
+
+// putOn sends c to a destination: that of its reference, or the one beyond a relay.
+func (c *Call) putOn(to graph.Destination) {
 	c.local.Caps = c.caps()
-	results, to := c.local.Results, c.to.destination()
 	defer c.to.endDetour()
 	to.Put(&c.local.Call)
-	c.considerBatches(to)
-	if host := session.HostOf(to); host != c.to.host.Load() {
+	if c.parcel != nil {
+		c.parcel.enterLane()
+	}
+	if host := session.HostOf(c.to.destination()); host != c.to.host.Load() {
 		c.to.host.Store(host)
 	}
+	c.follow()
+}
+
+// follow connects the references from Ref with the results, and watches the caller's context.
+func (c *Call) follow() {
+	results := c.local.Results
 	for _, p := range c.pipelined {
+		p.ref.enterLoop()
 		p.ref.to = results.At(p.path)
+		p.ref.promisedBy.Store(nil)
 	}
 	switch done := c.ctx.Done(); {
 	case c.mode.isAwaited() && (c.reader == nil || done == nil): // Wait looks at the context.
@@ -50,15 +62,19 @@ func (c *Call) Returned() turns.Task {
 	c.e.EndInquiry(c)
 	c.e.After(c.e.Unwatch(c))
 	if failure != nil {
-		c.host = session.HostOf(c.to.destination())
+		c.host = cmp.Or(c.host, session.HostOf(c.to.destination()))
 		o.Forget()
 		return c.end(failure)
 	}
 	if !c.mode.returnsResults() {
+		var err error
+		if c.parcel != nil {
+			err = c.parcel.readFailures(o.Content())
+		}
 		o.Forget()
-		return c.end(nil)
+		return c.end(err)
 	}
-	c.phase = c.take(o)
+	c.phase = c.takeResults(o)
 	return (*ended)(c)
 }
 
@@ -68,8 +84,8 @@ func (c *Call) isOverdue() bool {
 	return ok && c.phase != kept && !time.Now().Before(d)
 }
 
-// take takes the results, and returns the last phase of c.
-func (c *Call) take(o *session.Response) phase {
+// takeResults takes the results, and returns the last phase of c.
+func (c *Call) takeResults(o *session.Response) phase {
 	take := o.TakeAll
 	if c.raw != nil {
 		c.raw.Take(o.Caps())
@@ -125,7 +141,7 @@ func (c *Call) Ask() {
 // GiveUp implements engine.Waiter: the context of the caller has ended.
 func (c *Call) GiveUp() {
 	switch {
-	case c.isOver():
+	case !c.adopt() || c.isOver():
 	case c.mode == streamed && context.Cause(c.ctx) == ErrReturned:
 		c.phase = kept // The method that made the call has returned without waiting for it.
 	default:
@@ -138,7 +154,7 @@ var errCanceled = &exc.Exception{Cause: fmt.Errorf("call canceled by its caller:
 
 // canceled is the event that Cancel was called.
 func (c *Call) canceled() {
-	if !c.isOver() {
+	if c.adopt() && !c.isOver() {
 		c.e.After(c.e.Unwatch(c))
 		c.giveUp(errCanceled)
 	}
@@ -147,6 +163,11 @@ func (c *Call) canceled() {
 func (c *Call) giveUp(err error) {
 	to := c.to.destination()
 	c.host = session.HostOf(to)
+	if d := c.direct(); d != nil && c.e.Describe != nil { // Without Describe, the vat hides its methods.
+		if why := d.binding.Busy(); why != "" {
+			err = explainWait(err, errors.New(why))
+		}
+	}
 	ended := c.end(c.e.Explain(c, to, err))
 	for _, p := range c.pipelined {
 		p.ref.breakOff(&graph.Broken{Err: ExceptionOf(c.err)})
@@ -193,13 +214,17 @@ func (x *ended) Do() {
 		if reader != nil {
 			reader.Wake(done)
 		}
-	case calledBack, posted:
+	case calledBack:
 		if c.raw != nil {
 			c.endWait(IncomingOf(c.ctx))
 		}
 		c.callback()
-	case streamed:
-		c.to.Window().End(c.local.Size, c.e.Core.Limits())
+	case streamed, posted:
+		if c.parcel != nil {
+			c.parcel.end()
+		} else if c.err != nil {
+			c.e.deadLetter(c.method, c.failure())
+		}
 	}
 }
 

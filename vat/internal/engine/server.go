@@ -12,14 +12,14 @@ import (
 	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/internal/errcode"
 	"github.com/vatwork/vatwork/internal/machine"
+	"github.com/vatwork/vatwork/internal/mailbox"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/session"
 )
 
 // NewObject returns a reference to a new object. x has its methods, and may have a method Shutdown.
 func NewObject(methods []server.Method, x any) *Ref {
-	o := &object{runner: &Server{Methods: methods, Value: x, hasShutdown: true}}
-	return o.ref()
+	return newObject(&Server{Methods: methods, Value: x, hasShutdown: true}, mailbox.Default).ref()
 }
 
 // A Server has the methods of an object that is no actor. Package gocapnp sets the fields after Release, for objects that it makes.
@@ -38,8 +38,7 @@ type Server struct {
 
 // In returns the destination for a new object of s in the vat of e, in a turn. The caller must release it.
 func (s *Server) In(e *Engine) *session.Object {
-	o := &object{runner: s}
-	return o.in(e)
+	return newObject(s, mailbox.Default).in(e)
 }
 
 // TagOf returns the Tag of the Server that d leads to, in a turn. It returns nil for other objects, and after the last use.
@@ -59,18 +58,7 @@ func (s *Server) aside(b *binding, c *session.Call) func(*Incoming) error {
 	return b.describe(c)
 }
 
-func (s *Server) admit(b *binding, c *session.Call) bool {
-	if !s.IsForeign {
-		return !b.e.AnswerCheck(c, b.Busy)
-	}
-	err := b.e.Core.CheckWaiting(b.queue.length())
-	if err != nil {
-		c.Fail(err)
-	}
-	return err == nil
-}
-
-func (s *Server) run(m *Incoming) (err error) {
+func (s *Server) run(ctx context.Context, m *Incoming) (err error) {
 	m.Begins(nil)
 	x := s.find(idsOf(m.call))
 	if x == nil {
@@ -87,9 +75,12 @@ func (s *Server) run(m *Incoming) (err error) {
 		}
 	}()
 	if e.AroundMethod != nil && !s.IsOutside {
-		err = e.AroundMethod(m, s.withNames(e, x.Method), m, func(ctx context.Context) error { return x.Impl(ctx, nil) })
+		IncomingOf(ctx) // ties a Message, because interceptors may keep m
+		err = e.AroundMethod(ctx, s.withNames(e, x.Method), m, func(ctx context.Context) error { return x.Impl(ctx, nil) })
+	} else if message, ok := ctx.(*Message); ok {
+		err = message.Repeat(x.Impl)
 	} else {
-		err = m.Repeat(x.Impl)
+		err = x.Impl(ctx, nil)
 	}
 	hasReturned = true
 	return err
@@ -107,9 +98,7 @@ func (s *Server) find(m capnp.Method) *server.Method {
 	return nil
 }
 
-func (s *Server) answered(*session.Call) {}
-
-func (s *Server) close(e *Engine) {
+func (s *Server) close(e *Engine, _ bool) {
 	if s.Release != nil {
 		s.Release()
 	}

@@ -134,3 +134,11 @@ func (f *failedStreams) Failure(c *rpc.CallContext) error {
 	defer f.mu.Unlock()
 	return f.errs[c.Stream]
 }
+
+// oneWayStream marks one-way messages.
+var oneWayStream = func() *Stream {
+	s := new(Stream)
+	s.isKnown.Store(true)
+	s.caller.Store(oneWayCaller)
+	return s
+}()

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"errors"
+	"math"
 
 	"capnproto.org/go/capnp/v3"
 
@@ -13,9 +14,13 @@ import (
 // the message itself stays empty. All readers and writers of a message share a table, and record the first error there.
 type Table struct {
 	Refs  []*Ref
-	taken uint64 // a bit for each of the first 64 references, set when the program gets it
 	Err   error
-	budget
+	taken uint32 // a bit for each of the first 32 references, set when the program gets it
+
+	// The budget limits the memory for values read from a message. A list of a million empty structs takes a few bytes in a
+	// message, and any number of pointers may lead to the same text.
+	size uint32 // of the message, or 0 before it is needed
+	used int
 }
 
 // An OutTable is the table of a message that is being written.
@@ -37,7 +42,7 @@ func (t *Table) At(p capnp.Ptr) *Ref {
 // ReleaseOthers releases the references that the program has not read from the message.
 func (t *Table) ReleaseOthers() {
 	for i, r := range t.Refs {
-		if i < 64 && t.taken&(1<<i) == 0 {
+		if i < 32 && t.taken&(1<<i) == 0 {
 			r.Release()
 		}
 	}
@@ -51,7 +56,9 @@ func (t *Table) bind(e *Engine) {
 		if own := r.own; own != nil && !r.e.CompareAndSwap(nil, e) && r.e.Load() != e { // The object serves several vats.
 			t.Refs[i] = own.ref()
 			t.Refs[i].isOfMessage = true
+			t.Refs[i].e.Store(e)
 		}
+		t.Refs[i].enterLoop()
 	}
 }
 
@@ -86,12 +93,6 @@ func passAll(e *Engine, refs []*Ref) []graph.Destination {
 	return all
 }
 
-// A budget limits the memory for values read from a message. A list of a million empty structs takes a few bytes in a message, and any
-// number of pointers may lead to the same text.
-type budget struct {
-	used, size int // size is the size of the message, or 0 before it is needed
-}
-
 const (
 	freeBytes = 4 << 20 // allowed for any message
 	expansion = 32      // how many times larger than its message a value may be
@@ -109,9 +110,9 @@ func (t *Table) Spend(msg *capnp.Message, bytes int) bool {
 	if t.size == 0 && msg != nil {
 		size, err := msg.TotalSize()
 		t.Fail(err)
-		t.size = int(size)
+		t.size = uint32(min(size, math.MaxUint32))
 	}
-	if t.used-freeBytes > t.size*expansion {
+	if int64(t.used-freeBytes) > int64(t.size)*expansion {
 		t.Fail(errExpansion)
 		return false
 	}

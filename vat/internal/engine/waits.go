@@ -75,7 +75,7 @@ func (m *Incoming) awaitedCalls() (all []*Call) {
 // but contexts that inherit cancellation embed their parent, and WithoutCancel doesn't.
 func endsWith(ctx context.Context, m *Incoming) bool {
 	for ctx != nil && ctx.Done() != nil { // A type of the program may embed its parent and still drop the cancellation.
-		if message, isBatched := ctx.(*MessageContext); isBatched {
+		if message, isMessage := ctx.(*Message); isMessage {
 			return message.context() == m
 		}
 		v := reflect.ValueOf(ctx)
@@ -131,6 +131,9 @@ func incomingFor(c *session.Call) *Incoming {
 	if m, ok := c.Owner.(*Incoming); ok && m.call == c {
 		return m
 	}
+	if d, ok := c.Owner.(*direct); ok {
+		return &d.Incoming
+	}
 	return nil
 }
 
@@ -140,7 +143,7 @@ func (c *Call) place() place {
 		switch state := d.state.Load(); {
 		case state == pending:
 			return place{at: &d.Incoming}
-		case state != upgraded:
+		case !d.adopt():
 			return place{}
 		}
 	}
@@ -151,14 +154,4 @@ func (c *Call) place() place {
 func (m *Incoming) isQueued() bool {
 	s := m.stage.load()
 	return s == waiting || s == mustBegin
-}
-
-// holder returns the call that keeps the other calls of q waiting, or nil.
-func (q *queue) holder() *Incoming {
-	if x := q.latest.Load(); x != nil {
-		if m, isCall := x.work.(*Incoming); isCall && !m.wentOn.Load() {
-			return m
-		}
-	}
-	return nil
 }

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"sync/atomic"
@@ -33,8 +34,10 @@ func (r *Ref) Window() *Window {
 		r.window.CompareAndSwap(nil, w)
 	}
 	w := r.window.Load()
-	if host := r.host.Load(); host != nil && w.link.Load() != linkTo(host) {
-		w.link.Store(linkTo(host))
+	if host := r.host.Load(); host != nil {
+		if l := linkTo(host, r.e.Load().Core.Limits()); w.link.Load() != l {
+			w.link.Store(l)
+		}
 	}
 	return w
 }
@@ -85,6 +88,19 @@ func (w *Window) Begin(size int, l session.Limits) (number uint32) {
 	w.begun++
 	w.isReported = false
 	return w.begun
+}
+
+// grow adds bytes to the latest call, for one that has joined its batch. It reports false if a call has failed.
+func (w *Window) grow(bytes int, l session.Limits) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.failed != nil {
+		return false
+	}
+	w.add(bytes, 0, l)
+	w.pace.begin(w.pace.last+bytes, w.bytes, w.calls, w.isCapped(l, 0))
+	w.isReported = false
+	return true
 }
 
 // End counts the end of a call. Waiting callers go on when an eighth of the window is free, or if a call has failed.
@@ -165,17 +181,14 @@ func (w *Window) report(err error, failed *Call) error {
 // Stream sends a streaming call without waiting for its end. It blocks while too many calls are under way. The error may come from an
 // earlier call on the reference.
 func (c *Call) Stream() error {
-	if c.isOneWay {
+	if c.IsOneWay() {
 		return c.Post()
 	}
 	if c.to == nil || c.to.err != nil || c.ctx == nil {
 		return c.send(streamed)
 	}
+	c.to, c.e = c.to.forCall(c.ctx)
 	w := c.to.Window()
-	if c.e = c.to.engineFor(c.ctx); c.joinStream(w) {
-		c.joined()
-		return nil
-	}
 	if err := w.Await(c.ctx, c.e.Core.Limits()); err != nil {
 		return c.explain(err)
 	}
@@ -220,10 +233,14 @@ func (c *Call) callContext() (*rpc.CallContext, error) {
 		}
 	}
 	if c.mode == posted {
-		return oneWayStream.CallContextOf(c.ctx, c.local.Method, true)
+		caller, err := newCallContext(context.Background(), c.options.metadata)
+		return oneWayStream.Mark(caller, true), err
+	}
+	if f, isForwarded := c.ctx.(Forwarded); isForwarded {
+		return f.Caller, nil
 	}
 	if c.mode != streamed && !c.follows || c.isIntercepted() {
-		return CallContextOf(c.ctx)
+		return newCallContext(c.ctx, c.options.metadata)
 	}
 	return c.to.Window().stream.CallContextOf(c.ctx, c.local.Method, c.mode == streamed)
 }
@@ -232,6 +249,9 @@ func (c *Call) callContext() (*rpc.CallContext, error) {
 func (r *Ref) WaitStreaming(ctx context.Context) error {
 	if r == nil {
 		return ErrNull
+	}
+	if twin := r.twin.Load(); twin != nil {
+		return cmp.Or(r.Window().finish(ctx), twin.WaitStreaming(ctx))
 	}
 	if r.outbox.Load() != nil {
 		r.e.Load().Loop.Flush() // for an open batch

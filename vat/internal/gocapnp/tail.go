@@ -8,7 +8,7 @@ import (
 
 	"github.com/vatwork/vatwork/internal/capability/gate"
 	"github.com/vatwork/vatwork/vat/internal/engine"
-	"github.com/vatwork/vatwork/vat/internal/turns"
+	"github.com/vatwork/vatwork/vat/internal/session"
 	"github.com/vatwork/vatwork/vat/internal/wire"
 )
 
@@ -38,7 +38,7 @@ func SetPipeline(ctx context.Context, results capnp.Struct) error {
 		return nil
 	case !m.BeginEarly():
 		return errPipelineTwice
-	case m.IsDirect(): // Its caller has asked for no reference in advance.
+	case !m.NeedsPipeline():
 		return nil
 	}
 	if err := gate.Pass(ctx); err != nil {
@@ -52,8 +52,8 @@ func SetPipeline(ctx context.Context, results capnp.Struct) error {
 	if err != nil {
 		return err
 	}
-	e, call := m.Serving()
-	e.Loop.Do(turns.Func(func() { call.Results.SetPipeline(early, e.Clients.Targets(early.Message())) }))
+	e, _ := m.Serving()
+	m.InLoop(func(r *session.Response) { r.SetPipeline(early, e.Clients.Targets(early.Message())) })
 	return nil
 }
 

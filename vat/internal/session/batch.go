@@ -13,6 +13,9 @@ func BatchTarget(dest graph.Destination) graph.Destination {
 	return nil
 }
 
+// TellsMailboxLimits reports whether the peer has the feature MailboxLimits.
+func (s *Session) TellsMailboxLimits() bool { return s.has(MailboxLimits) }
+
 var errBatchTarget = &rpc.Exception{Type: rpc.NotImplemented, Reason: "a batch has to go straight to an object"}
 
 // checkBatch refuses a call of Config.Batched unless it goes straight to an object of this vat. Otherwise its messages would

@@ -86,6 +86,9 @@ func (o *Object) Put(msg graph.Message) {
 	}
 }
 
+// Adopt makes call, which the object has got without the core, one that Work.Calls has listed.
+func (o *Object) Adopt(call *Call) { call.Object, call.Results.call = o, call }
+
 // A LocalCall is the memory for a call of local code, in one allocation.
 type LocalCall struct {
 	Call

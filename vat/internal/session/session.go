@@ -104,6 +104,8 @@ const (
 	Batches
 	// DefaultForwarding is rpc.Await.IsHeld and rpc.Arrival, which make it safe to forward any call.
 	DefaultForwarding
+	// MailboxLimits means that the peer tells how many messages an object's mailbox holds.
+	MailboxLimits
 
 	AllFeatures = 1<<iota - 1
 )

@@ -112,6 +112,10 @@ func (m method) Run(r *Reader) {
 	if m.mayEnd != nil {
 		<-m.mayEnd
 	}
+	if r == nil {
+		m.on.Do(m.on.event(m.n))
+		return
+	}
 	r.Defer(m.on.event(m.n))
 	r.End()
 }
@@ -142,6 +146,17 @@ func TestResultsAroundSlowMethod(t *testing.T) {
 		time.Sleep(10 * tickEvery)
 		close(mayEnd)
 		r.want(t, []int{2})
+	})
+}
+
+// TestManySlowMethods shows that methods which block don't take turns at blocking a reader.
+func TestManySlowMethods(t *testing.T) {
+	inBubble(t, Config{}, func(t *testing.T, r *recorder) {
+		never := make(chan struct{})
+		defer close(never)
+		go r.read(append(slices.Repeat([]method{{r, 0, never}}, 100), method{r, 1, nil})...)
+		time.Sleep(3 * tickEvery)
+		r.want(t, []int{1})
 	})
 }
 

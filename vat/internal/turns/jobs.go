@@ -92,6 +92,10 @@ func (rs *readers) replaceBlocked() (needsTick bool) {
 	for i, r := range rs.active {
 		if r.state.CompareAndSwap(overdue, replaced) {
 			rs.active[i] = r.startReplacement()
+			for _, job := range rs.jobs { // They may block, too, and each would keep a reader for two ticks.
+				r.loop.Start(job, false)
+			}
+			rs.jobs = nil
 		} else {
 			r.state.CompareAndSwap(inStep, overdue)
 		}

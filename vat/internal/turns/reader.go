@@ -7,7 +7,7 @@ import "sync/atomic"
 // 1.9 times with 64.
 //
 // A job can still block. So a reader does all that may block in steps, between Begin and End. If a step lasts for two ticks, the reader is
-// replaced: a new Reader takes over the waiting jobs and the connection, and the old one only finishes its job.
+// replaced: a new Reader takes over the connection, the waiting jobs get goroutines of their own, and the old one only finishes its job.
 type Reader struct {
 	loop        *Loop
 	readOn      func(*Reader)

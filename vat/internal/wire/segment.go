@@ -54,3 +54,9 @@ const viewLimit = 1 << 20
 
 // Root returns the result of the latest Show.
 func (v *View) Root() capnp.Struct { return v.root }
+
+// Release releases the clients in the capability table of the latest message.
+func (v *View) Release() {
+	v.msg.Release()
+	v.shape = 0
+}

@@ -1,0 +1,46 @@
+package builtin
+
+import "github.com/vatwork/vatwork/transport/vatnet"
+
+// An Interface is one of the interfaces in vatnet.capnp that objects don't implement. The zero value stands for all others.
+type Interface uint8
+
+const (
+	None      Interface = iota
+	Watched             // waits until the object is lost
+	Serving             // health checks, and the limit of the mailbox
+	Described           // the object's schema
+	Narrowing           // makes and revokes narrowed references
+	Batch               // several messages in one call
+	Deadlocks           // follows a call that waits
+	NoOp                // follows earlier calls
+)
+
+var table = [...]struct {
+	id       uint64
+	onlyAsks bool
+}{
+	Watched:   {vatnet.Watched_TypeID, true},
+	Serving:   {vatnet.Serving_TypeID, true},
+	Described: {vatnet.Described_TypeID, true},
+	Narrowing: {vatnet.Narrowing_TypeID, false},
+	Batch:     {vatnet.Batch_TypeID, false},
+	Deadlocks: {vatnet.Deadlocks_TypeID, false},
+	NoOp:      {vatnet.NoOp_TypeID, false},
+}
+
+// Of returns the interface with an ID, or None.
+func Of(id uint64) Interface {
+	for i := range table {
+		if table[i].id == id {
+			return Interface(i)
+		}
+	}
+	return None
+}
+
+// ID returns the ID of the interface.
+func (i Interface) ID() uint64 { return table[i].id }
+
+// OnlyAsks reports whether the interface only asks about an object. Narrowed references allow such calls, and don't count them.
+func (i Interface) OnlyAsks() bool { return table[i].onlyAsks }

@@ -1,0 +1,50 @@
+package mailbox
+
+// Counts say what is in a mailbox.
+type Counts struct {
+	Calls, Messages, Callbacks int // that are queued or run
+	Queued                     int // entries that wait for their turn
+	Begun                      uint32
+}
+
+// Len returns the number of calls, messages and callbacks.
+func (c Counts) Len() int { return c.Calls + c.Messages + c.Callbacks }
+
+// Counts returns what is in the mailbox now.
+func (m *Mailbox) Counts() Counts {
+	m.messages.mu.Lock()
+	defer m.messages.mu.Unlock()
+	return Counts{m.calls.Count + int(m.unlimited), m.messages.used.Count, int(m.callbacks), int(m.queued), m.begun}
+}
+
+// Look is for the goroutine that was told MustWatch. It returns how many turns have begun, and whether entries wait. If
+// none does, the watch is over.
+func (m *Mailbox) Look() (begun uint32, waits bool) {
+	m.messages.mu.Lock()
+	defer m.messages.mu.Unlock()
+	m.isWatched = m.queue.head != nil
+	return m.begun, m.isWatched
+}
+
+// Running returns the work of the entries that run, oldest first.
+func (m *Mailbox) Running() (all []any) {
+	m.messages.mu.Lock()
+	defer m.messages.mu.Unlock()
+	for x := range m.entriesLocked() {
+		if x.place == queued {
+			break
+		}
+		all = append(all, x.Work)
+	}
+	return all
+}
+
+// Current returns the work of the entry that has the turn, or nil.
+func (m *Mailbox) Current() any {
+	m.messages.mu.Lock()
+	defer m.messages.mu.Unlock()
+	if m.current == nil {
+		return nil
+	}
+	return m.current.Work
+}

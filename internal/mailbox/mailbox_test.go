@@ -1,0 +1,133 @@
+package mailbox
+
+import (
+	"context"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+type closeCounter int
+
+func (n *closeCounter) Closed() { *n++ }
+
+func newBox(count int, owner Owner) *Mailbox {
+	m := new(Mailbox)
+	m.Init(Amount{count, 100}, owner)
+	return m
+}
+
+func put(t *testing.T, m *Mailbox, k Kind) *Entry {
+	t.Helper()
+	x := &Entry{Kind: k}
+	if _, err := m.Put(x); err != nil {
+		t.Fatal(err)
+	}
+	return x
+}
+
+// Calls and messages each have the limit, so neither kind locks the other out.
+func TestLimits(t *testing.T) {
+	m := newBox(2, nil)
+	for _, k := range []Kind{Message, Message, Call, Call, Callback, UnlimitedCall, Chore} {
+		put(t, m, k)
+	}
+	if _, err := m.Put(&Entry{Kind: Message}); err != ErrFull {
+		t.Errorf("a third message: %v", err)
+	}
+	if _, err := m.Put(&Entry{Kind: Call}); err == nil || err == ErrFull {
+		t.Errorf("a third call: %v, want a refusal", err)
+	}
+	if got, want := m.Counts(), (Counts{Calls: 3, Messages: 2, Callbacks: 1, Queued: 7}); got != want {
+		t.Errorf("Counts() = %+v, want %+v", got, want)
+	}
+	if _, err := newBox(2, nil).Put(&Entry{Kind: Message, Bytes: 1000}); err != nil {
+		t.Errorf("a large message in an empty mailbox: %v", err)
+	}
+}
+
+// Senders get room in the order in which they began to wait, apart from those that gave up.
+func TestSendersWaitInLine(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newBox(1, nil)
+		put(t, m, Message)
+		impatient, cancel := context.WithCancel(t.Context())
+		for i, ctx := range []context.Context{t.Context(), impatient, t.Context(), t.Context()} {
+			go m.Wait(ctx, &Entry{Work: i, Kind: Message}, Indefinitely)
+			synctest.Wait()
+		}
+		cancel()
+		synctest.Wait()
+		var order []any
+		for x := m.Next(); x != nil; x = m.Next() {
+			order = append(order, x.Work)
+			m.Done(x)
+			synctest.Wait()
+		}
+		if want := []any{nil, 0, 2, 3}; !slices.Equal(order, want) {
+			t.Errorf("the order is %v, want %v", order, want)
+		}
+	})
+}
+
+// A sender gives up only after a whole period in which no turn began.
+func TestStall(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, start := newBox(1, nil), time.Now()
+		put(t, m, Call)
+		put(t, m, Message)
+		time.AfterFunc(time.Second, func() { m.Next() })
+		if _, err := m.Wait(t.Context(), &Entry{Kind: Message}, WhileProgressing); err != ErrStalled || time.Since(start) != 2*stallLimit {
+			t.Errorf("Wait() = %v after %v", err, time.Since(start))
+		}
+	})
+}
+
+// A mailbox closes once, after its last hold and its last detached call. Callbacks don't keep it open.
+func TestClose(t *testing.T) {
+	var closed closeCounter
+	m := newBox(1, &closed)
+	m.Hold()
+	x := put(t, m, Call)
+	put(t, m, Callback)
+	m.Detach(m.Next())
+	if m.Release(); closed != 0 {
+		t.Error("the mailbox has closed while a call runs")
+	}
+	m.Done(x)
+	m.Done(x)
+	if _, err := m.Put(&Entry{Kind: Call}); closed != 1 || err != ErrClosed || m.Hold() {
+		t.Errorf("closed %d times, and Put() = %v", closed, err)
+	}
+}
+
+// Drain follows a message to a mailbox that it has already looked at, and ends in spite of endless traffic.
+func TestDrain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		boxes, hops := []*Mailbox{newBox(9, nil), newBox(9, nil)}, 0
+		x := put(t, boxes[1], Message)
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		go func() {
+			for at := 1; ctx.Err() == nil; at = 1 - at {
+				select {
+				case <-time.After(time.Second):
+				case <-ctx.Done():
+					return
+				}
+				last := x
+				x, hops = put(t, boxes[1-at], Message), hops+1
+				boxes[at].Done(last)
+			}
+		}()
+		if !Drain(ctx, func() []*Mailbox { return boxes }) || hops != drainRounds {
+			t.Errorf("Drain has ended after %d hops, want %d", hops, drainRounds)
+		}
+		short, stop := context.WithTimeout(ctx, time.Millisecond)
+		defer stop()
+		if Drain(short, func() []*Mailbox { return boxes }) {
+			t.Error("Drain reports success after its deadline")
+		}
+	})
+}

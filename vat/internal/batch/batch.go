@@ -1,0 +1,153 @@
+package batch
+
+import (
+	"encoding/binary"
+	"errors"
+	"iter"
+	"strings"
+
+	"capnproto.org/go/capnp/v3"
+
+	"github.com/vatwork/vatwork/transport/vatnet"
+	"github.com/vatwork/vatwork/vat/internal/rpc"
+	"github.com/vatwork/vatwork/vat/internal/wire"
+)
+
+// Deliver is the method that carries a batch.
+var Deliver = rpc.Method{Interface: vatnet.Batch_TypeID}
+
+// Each message is a header, and then its parameters as one segment.
+const (
+	HeaderBytes = 16 // the interface id in 8 bytes, the method id in 4, and the bytes of the segment in 4
+
+	MaxMessages     = 256      // one-way messages in a batch; beyond: a new batch starts; an oversized incoming batch is refused
+	MaxMessageBytes = 1 << 10  // parameter bytes of a batched message; beyond: it is sent individually
+	FullBytes       = 16 << 10 // a batch with this many bytes takes no more messages
+)
+
+// Messages are the content of a batch.
+type Messages []byte
+
+// Add appends a message.
+func (all Messages) Add(m rpc.Method, segment []byte) Messages {
+	all = binary.LittleEndian.AppendUint64(all, m.Interface)
+	all = binary.LittleEndian.AppendUint64(all, uint64(m.Ordinal)|uint64(len(segment))<<32)
+	return append(all, segment...)
+}
+
+// All yields the method and the parameters of each message.
+func (all Messages) All() iter.Seq2[rpc.Method, []byte] {
+	return func(yield func(rpc.Method, []byte) bool) {
+		for rest := all; len(rest) > 0; {
+			header := binary.LittleEndian.Uint64(rest[8:])
+			m, end := rpc.Method{Interface: binary.LittleEndian.Uint64(rest), Ordinal: uint16(header)}, HeaderBytes+int(header>>32)
+			if !yield(m, rest[HeaderBytes:end:end]) {
+				return
+			}
+			rest = rest[end:]
+		}
+	}
+}
+
+// Params returns the parameters of Deliver.
+func (all Messages) Params() (*wire.Content, error) {
+	content, params, err := wire.NewContentFor(capnp.ObjectSize{PointerCount: 1}, len(all))
+	if err != nil {
+		return nil, err
+	}
+	return content, wire.SetData(params, 0, all)
+}
+
+var errMalformed = errors.New("the batch is malformed, or too large")
+
+// Read checks and counts the messages in the parameters of a peer's call, which may be nil.
+func Read(params *wire.Content) (all Messages, count int, err error) {
+	if params == nil {
+		return nil, 0, nil
+	}
+	root, err := params.Message().Root()
+	if err != nil {
+		return nil, 0, err
+	}
+	if all, err = vatnet.Batch_deliver_Params(root.Struct()).Messages(); err != nil {
+		return nil, 0, err
+	}
+	for rest := all; len(rest) > 0; count++ {
+		if len(rest) < HeaderBytes || count == MaxMessages {
+			return nil, 0, errMalformed
+		}
+		size := binary.LittleEndian.Uint32(rest[12:])
+		if size == 0 || size%8 != 0 || size > MaxMessageBytes || int(size) > len(rest)-HeaderBytes {
+			return nil, 0, errMalformed
+		}
+		rest = rest[HeaderBytes+size:]
+	}
+	return all, count, nil
+}
+
+// A Failure is a message of a batch that has failed.
+type Failure struct {
+	Method rpc.Method
+	*rpc.Exception
+}
+
+const maxFailure = 1 << 10 // bytes in the error of a batched message; beyond: it is truncated
+
+func shortened(reason string) string {
+	return strings.Clone(strings.ToValidUTF8(reason[:min(len(reason), maxFailure)], ""))
+}
+
+// ReadFailures reads the results of a batch with count messages, which may be nil.
+func ReadFailures(results *wire.Content, count int) (all []Failure, err error) {
+	if results == nil {
+		return nil, nil
+	}
+	root, err := results.Message().Root()
+	if err != nil {
+		return nil, err
+	}
+	list, err := vatnet.Batch_deliver_Results(root.Struct()).Failures()
+	for i := range min(list.Len(), count) {
+		f := list.At(i)
+		e := &rpc.Exception{Type: rpc.ExceptionType(min(f.Type(), uint16(rpc.NotImplemented)))}
+		reason, reasonErr := f.Reason()
+		details, detailsErr := f.Details()
+		for j := range min(details.Len(), rpc.MaxDetails) {
+			data, _ := details.At(j).Data() // An unreadable detail is empty.
+			e.Details = append(e.Details, rpc.Detail{ID: details.At(j).Id(), Data: string(data[:min(len(data), maxFailure)])})
+		}
+		if err = errors.Join(reasonErr, detailsErr); err != nil {
+			return nil, err
+		}
+		e.Reason = shortened(reason)
+		all = append(all, Failure{rpc.Method{Interface: f.InterfaceId(), Ordinal: f.MethodId()}, e})
+	}
+	return all, err
+}
+
+// WriteFailures returns the results of a batch. A peer that is not trusted gets redacted errors.
+func WriteFailures(all []Failure, isTrusted bool) (*wire.Content, error) {
+	content, s, err := wire.NewContent(capnp.ObjectSize{PointerCount: 1})
+	if err != nil {
+		return nil, err
+	}
+	list, err := vatnet.Batch_deliver_Results(s).NewFailures(int32(len(all)))
+	for i := 0; i < len(all) && err == nil; i++ {
+		f, e := list.At(i), all[i].Exception
+		if !isTrusted {
+			e = e.ForStranger()
+		}
+		f.SetInterfaceId(all[i].Method.Interface)
+		f.SetMethodId(all[i].Method.Ordinal)
+		f.SetType(uint16(e.Type))
+		details, detailsErr := f.NewDetails(int32(min(len(e.Details), rpc.MaxDetails)))
+		err = errors.Join(detailsErr, f.SetReason(shortened(e.Reason)))
+		for j := range details.Len() {
+			if d := e.Details[j]; len(d.Data) <= maxFailure {
+				details.At(j).SetId(d.ID)
+				err = errors.Join(err, details.At(j).SetData([]byte(d.Data)))
+			}
+		}
+	}
+	return content, err
+}

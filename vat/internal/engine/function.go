@@ -1,0 +1,35 @@
+package engine
+
+import (
+	"context"
+
+	"capnproto.org/go/capnp/v3"
+
+	"github.com/vatwork/vatwork/actors"
+)
+
+// A call of a private actor has a Go function in place of parameters. It takes the same path as any local call, but no
+// interceptor or hook sees it, and it never needs the loop.
+
+// BeginFunction is like Begin, for a call that brings f to an actor which is kept alive by other means.
+func BeginFunction(ctx context.Context, h *actors.Host, m *capnp.Method, f any, isOneWay bool) *Call {
+	b, to := bindingOf(h), new(Ref)
+	to.e.Store(b.e)
+	to.local.Store(b)
+	if ctx != nil {
+		ctx = withOptions(ctx, func(o *options) { o.function, o.isOneWay = f, isOneWay })
+	}
+	return Begin(ctx, to, m, capnp.ObjectSize{}, 0)
+}
+
+// FunctionOf returns the function of the call whose method got ctx, or nil.
+func FunctionOf(ctx context.Context) any {
+	if m := IncomingOf(ctx); m != nil {
+		if d := m.direct(); d != nil && d.caller != nil {
+			return d.caller.options.function
+		}
+	}
+	return nil
+}
+
+func (c *Call) hasFunction() bool { return c.options.function != nil }

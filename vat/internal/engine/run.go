@@ -1,0 +1,281 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/vatwork/vatwork/internal/mailbox"
+	"github.com/vatwork/vatwork/internal/pool"
+	"github.com/vatwork/vatwork/vat/internal/turns"
+)
+
+// This file runs the entries of a mailbox, one after the other: on the goroutine that read them from a connection if the
+// object's methods are short, otherwise on one that it borrows.
+
+const (
+	// shortMethod is how long the methods of an object may take on average to run on the goroutine that reads their calls. Waking
+	// another goroutine takes up to this long.
+	shortMethod = 20 * time.Microsecond
+	// longestMethod limits how much a single slow method counts in the average.
+	longestMethod = 10 * time.Millisecond
+	// maxShort is how many short methods run before the next calls are read, and results are written.
+	maxShort = 256
+)
+
+// start does the duty for new entries. Go runs a woken goroutine next on the same thread, so a caller that now waits, or a
+// method that returns, hands its thread over.
+func (b *binding) start(duty mailbox.Duty) {
+	switch {
+	case b.watchIf(duty)&mailbox.MustRun == 0:
+	case b.e.inBubble:
+		go (*run)(b).Do()
+	default:
+		pool.GoWarm((*run)(b))
+	}
+}
+
+// startLater is like start, between turns. The task may be nil.
+func (b *binding) startLater(duty mailbox.Duty) turns.Task {
+	if b.watchIf(duty)&mailbox.MustRun == 0 {
+		return nil
+	}
+	return (*startRun)(b)
+}
+
+type startRun binding
+
+func (s *startRun) Do() { s.e.Loop.Start((*run)(s), s.took.Load() < int32(shortMethod)) }
+
+// A run is the job of taking the turns of a mailbox until it is empty.
+type run binding
+
+// Do implements pool.Job.
+func (job *run) Do() { job.Run(nil) }
+
+// Run implements turns.Job.
+func (job *run) Run(r *turns.Reader) {
+	var now time.Duration // by Engine.uptime; 0 if it has to be read again
+	for n := 0; ; n++ {
+		if r != nil && n == maxShort {
+			job.e.Loop.Start(job, false)
+			return
+		}
+		x := job.box.Next()
+		if x == nil {
+			return
+		}
+		if r.Begin(); r != nil {
+			job.reader.Store(r)
+		}
+		var answer turns.Event
+		m, isNext := callFor(x.Work), true
+		if m != nil {
+			answer, isNext = job.runTimed(m, &now)
+		}
+		if isNext && r != nil {
+			job.reader.Store(nil)
+		}
+		if !job.finish(m, answer, r) {
+			r = nil
+		}
+		if !isNext {
+			return
+		}
+		if m == nil || answer != nil && r == nil { // If writing the results counted, the methods would never seem short again.
+			now = 0
+		}
+	}
+}
+
+// callFor returns the call for the turn of an entry. If the entry is a function, callFor runs it, and returns nil.
+func callFor(work any) *Incoming {
+	switch x := work.(type) {
+	case *Message:
+		return x.borrow()
+	case *Incoming:
+		return x
+	case *poolJob:
+		return x.call
+	case func():
+		x()
+	}
+	return nil
+}
+
+// runTimed runs m, and measures how long the calls of peers take.
+func (job *run) runTimed(m *Incoming, now *time.Duration) (answer turns.Event, isNext bool) {
+	began, isOfPeer := *now, m.call.From != nil
+	if began == 0 {
+		began = job.e.uptime()
+	}
+	m.turnAt.Store(job.e.stampAt(began))
+	answer, isNext = m.run()
+	if *now = 0; isOfPeer && isNext {
+		*now = job.e.uptime()
+		mean := job.took.Load()
+		job.took.Store(mean + (int32(min(*now-began, longestMethod))-mean)/8)
+	}
+	return answer, isNext
+}
+
+// finish hands the answer of m to its vat, and ends the step of r. Only results for peers of the reader's vat wait for those of later calls.
+func (job *run) finish(m *Incoming, answer turns.Event, r *turns.Reader) (isReading bool) {
+	if answer == nil {
+		return r.End()
+	}
+	if m.e != job.e || m.call.From == nil {
+		m.e.Loop.Do(answer)
+		return r.End()
+	}
+	if r == nil {
+		job.e.Loop.Do(answer)
+	} else {
+		r.Defer(answer)
+	}
+	isReading = r.End()
+	// End the context before the next method, but after queuing the answer: earlier, it would cancel calls whose references are in the results.
+	m.End()
+	return isReading
+}
+
+// run runs m in its turn. It returns the event that answers the caller, or nil. isNext is false if the method has called Go,
+// so that another goroutine takes the next turns.
+func (m *Incoming) run() (answer turns.Event, isNext bool) {
+	if !m.stage.move(waiting, starting) && m.stage.load() == dropped {
+		return nil, true
+	}
+	p, isPool := m.binding.runner.(*Pool)
+	if isPool && m.job.Load() == nil && p.forward(m) {
+		return nil, true
+	}
+	hasReturned := false
+	defer func() {
+		if !hasReturned {
+			m.exited()
+		}
+	}()
+	err := m.runMethod()
+	if hasReturned = true; err != nil && isPool && p.takeBack(m) {
+		return nil, true
+	}
+	return m.leave(err)
+}
+
+// runMethod runs the method, unless the caller has given up, or an earlier call of the same stream has failed.
+func (m *Incoming) runMethod() error {
+	var ctx context.Context = m
+	if d := m.direct(); d != nil && d.callback != nil {
+		d.callback(m)
+		return nil
+	} else if d != nil && d.message != nil {
+		ctx = d.message
+	}
+	if err := ctx.Err(); err != nil && !m.isForgotten.Load() {
+		return err
+	}
+	if err := m.checkKey(); err != nil {
+		return err
+	}
+	if err := m.e.Core.Streams().Failure(m.call.Caller); err != nil {
+		return err
+	}
+	return m.at().run(ctx, m)
+}
+
+// run implements runner: the actor's current instance runs the method.
+func (a actor) run(ctx context.Context, m *Incoming) error { return a.Call(ctx, idsOf(m.call)) }
+
+// leave ends the turn of a method that has returned err.
+func (m *Incoming) leave(err error) (answer turns.Event, isNext bool) {
+	box, x, d := &m.binding.box, m.slot(), m.direct()
+	if j := m.job.Load(); j != nil {
+		j.end()
+	}
+	if d == nil || x.Kind == mailbox.Call || x.Kind == mailbox.UnlimitedCall {
+		box.Done(x) // first, because the caller may make its next call, or release the object, as soon as it has the answer
+	}
+	answer = m.conclude(err)
+	isNext = !m.wentOn.Swap(true)
+	if _, isPool := m.binding.runner.(*Pool); !isNext || isPool {
+		box.Done(x) // Otherwise the next turn does that, under the same lock.
+	} else if d != nil && d.message != nil {
+		d.message.giveBack()
+	}
+	return answer, isNext
+}
+
+var errGoexit = errors.New("the method called runtime.Goexit")
+
+// exited does the rest of the goroutine's work when a method has called runtime.Goexit, as t.Fatal does.
+func (m *Incoming) exited() {
+	m.GoOn()
+	if answer, _ := m.leave(errGoexit); answer != nil {
+		m.e.Loop.Do(answer)
+	}
+}
+
+// GoOn lets the next entries run beside the method of m, which is likely to take long.
+func (m *Incoming) GoOn() {
+	if m.wentOn.Swap(true) {
+		return
+	}
+	b, x := m.binding, m.slot()
+	if j := m.job.Load(); j != nil {
+		b, x = j.worker, &j.entry
+	}
+	b.box.Detach(x)
+	if r := b.reader.Swap(nil); r != nil {
+		r.Leave()
+	}
+	if b.box.Leave() {
+		b.e.Loop.Start((*run)(b), false)
+	}
+}
+
+// slot returns the entry of m in the mailbox of its object.
+func (m *Incoming) slot() *mailbox.Entry {
+	if d := m.direct(); d != nil && d.message != nil {
+		return &d.message.entry
+	}
+	return &m.entry
+}
+
+// at returns the binding whose turn runs the method: that of the object, or of a pool's worker.
+func (m *Incoming) at() *binding {
+	if j := m.job.Load(); j != nil {
+		return j.worker
+	}
+	return m.binding
+}
+
+// callOf returns the call of an entry that runs, or nil.
+func callOf(work any) *Incoming {
+	switch x := work.(type) {
+	case *Message:
+		return x.tie()
+	case *Incoming:
+		return x
+	case *poolJob:
+		return x.call
+	}
+	return nil
+}
+
+// running returns the calls whose turn has come at b, and whose methods have not returned, oldest first.
+func (b *binding) running() (all []*Incoming) {
+	for _, work := range b.box.Running() {
+		if m := callOf(work); m != nil && m.at().object == b.object {
+			all = append(all, m)
+		}
+	}
+	return all
+}
+
+// holder returns the call that keeps the other calls of o waiting, or nil.
+func (o *object) holder() *Incoming {
+	if m := callOf(o.box.Current()); m != nil && !m.wentOn.Load() {
+		return m
+	}
+	return nil
+}

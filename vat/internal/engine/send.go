@@ -1,0 +1,330 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"sync"
+
+	"capnproto.org/go/capnp/v3"
+
+	"github.com/vatwork/vatwork/actors"
+	"github.com/vatwork/vatwork/internal/capability/builtin"
+	"github.com/vatwork/vatwork/internal/capability/gate"
+	"github.com/vatwork/vatwork/internal/mailbox"
+	"github.com/vatwork/vatwork/vat/internal/batch"
+	"github.com/vatwork/vatwork/vat/internal/rpc"
+	"github.com/vatwork/vatwork/vat/internal/turns"
+	"github.com/vatwork/vatwork/vat/internal/wire"
+)
+
+// This file is the send path. Every call, one-way message and stream item is prepared, routed and admitted here, on its
+// caller's goroutine. run.go has the steps that follow.
+
+// These keep the memory of calls that have ended. A call takes a kilobyte, and a busy program makes millions a second.
+// Those of one-way messages also keep their parameter struct.
+var spareCalls, spareMessages = sync.Pool{New: newCall}, sync.Pool{New: newCall}
+
+func newCall() any { return new(Call) }
+
+// Begin begins a call of m. size is the size of the parameter struct, and bytes an estimate of its text and data.
+func Begin(ctx context.Context, to *Ref, m *capnp.Method, size capnp.ObjectSize, bytes int) *Call {
+	o, spare := optionsOf(ctx), &spareCalls
+	if o.isOneWay {
+		spare = &spareMessages
+	}
+	c := spare.Get().(*Call)
+	c.to, c.ctx, c.method, c.options = to, ctx, m, o
+	if content := c.paramContent(); content != nil {
+		if c.root.Size() == size {
+			clear(content.Segment()[8:]) // after the root pointer
+			return c
+		}
+		content.Release()
+		c.local.Content = nil
+	}
+	content, root, err := wire.NewContentFor(size, bytes)
+	if err != nil {
+		c.params.Fail(err)
+		return c
+	}
+	c.local.Content, c.root = content, root
+	return c
+}
+
+func (c *Call) paramContent() *wire.Content {
+	content, _ := c.local.Content.(*wire.Content)
+	return content
+}
+
+// recycle keeps the memory of c, whose parameters were copied into a Message or a batch.
+func (c *Call) recycle() {
+	if c.mode == streamed {
+		c.paramContent().Release()
+		*c = Call{}
+		spareCalls.Put(c)
+		return
+	}
+	if size := c.root.Size(); c.local.Size > 8+int(size.DataSize)+8*int(size.PointerCount) { // It has text or lists.
+		c.paramContent().Release()
+		c.local.Content = nil
+	}
+	clear(c.params.Refs)
+	c.to, c.ctx, c.e, c.mode, c.params.Refs, c.params.Spare = nil, nil, nil, unsent, c.params.Refs[:0], capnp.Struct{}
+	spareMessages.Put(c)
+}
+
+// IsOneWay reports whether the context of c comes from OneWay.
+func (c *Call) IsOneWay() bool { return c.options.isOneWay }
+
+// Post sends c as a one-way message. It waits for room, but not for the method. If it returns nil, a later failure is a
+// dead letter.
+func (c *Call) Post() error { return c.send(posted) }
+
+// send sends c. If that fails, it sets c.err, and breaks the references from Ref.
+func (c *Call) send(m mode) error {
+	c.mode = m
+	ctx, o := c.ctx, c.options // prepare may replace them, and c may have ended when route returns.
+	err := c.prepare()
+	if err == nil {
+		err = c.route(ctx)
+	}
+	if err != nil {
+		return c.refuse(err)
+	}
+	if o.tellSent(); !m.waitsForRoom() {
+		freeObject(ctx)
+	}
+	return nil
+}
+
+func (c *Call) refuse(err error) error {
+	if content := c.paramContent(); content != nil {
+		go content.Release() // It may run a hook of the program, which may block.
+	}
+	c.mode, c.phase, c.err = refused, over, c.explain(err)
+	for _, p := range c.pipelined {
+		p.ref.err = c.err
+	}
+	if c.onEnd != nil {
+		c.onEnd(c.err)
+	}
+	return c.err
+}
+
+var (
+	// ErrNilContext is the error of a call without a context.
+	ErrNilContext    = errors.New("the context of the call is nil: use context.Background()")
+	errOneWayResults = errors.New("the method has results, so it can't be called with a context of vat.OneWay")
+)
+
+// prepare checks all preconditions, and reads the context.
+func (c *Call) prepare() (err error) {
+	switch {
+	case c.ctx == nil:
+		return ErrNilContext
+	case c.params.Err != nil:
+		return c.params.Err
+	case c.to == nil:
+		return ErrNull
+	case c.options.isOneWay && c.mode != posted && c.raw == nil:
+		return errOneWayResults
+	case c.to.err != nil:
+		return c.to.err
+	case c.ctx.Err() != nil && !IsForgotten(c.ctx):
+		return CallerError(c.ctx)
+	}
+	if err := gate.Pass(c.ctx); err != nil {
+		return err
+	}
+	c.to, c.e = c.to.forCall(c.ctx)
+	if err := c.followStream(); err != nil {
+		return err
+	}
+	if c.mode == blocking {
+		if err := c.checkConstructor(); err != nil {
+			return err
+		}
+	}
+	if c.e.closed.Err() != nil {
+		return rpc.ErrClosed
+	}
+	if c.e.OnCall != nil && c.raw == nil && !c.isIntercepted() && !c.hasFunction() {
+		c.detach()
+		c.observe()
+	}
+	c.local.Method = rpc.Method{Interface: c.method.InterfaceID, Ordinal: c.method.MethodID}
+	c.local.Size = len(c.paramContent().Segment())
+	c.local.Caller, err = c.callContext()
+	return err
+}
+
+// detach frees a one-way message from the deadline and the cancellation of its context.
+func (c *Call) detach() {
+	if c.mode == posted && c.options.isOneWay {
+		c.ctx = withOptions(context.WithoutCancel(c.ctx), func(o *options) { o.isOneWay = false })
+		c.options = optionsOf(c.ctx)
+	}
+}
+
+// route hands c to a mailbox, or to the vat's loop, which leads to sessions, promises, relays and membranes. This step
+// fixes the order. ctx bounds the wait for room.
+func (c *Call) route(ctx context.Context) error {
+	tail := c.tailOf()
+	if b := c.localTarget(); b != nil && tail == nil {
+		return c.sendLocal(ctx, b)
+	}
+	if c.mode.waitsForRoom() {
+		if isJoined, err := c.admitToLane(ctx); err != nil || isJoined {
+			return err
+		}
+	}
+	err := c.sendByLoop(ctx, tail)
+	if err != nil && c.parcel != nil {
+		c.parcel.cancel()
+	}
+	return err
+}
+
+// plainPath sends all calls through the loop, one by one, if the linker sets it. The tests must pass either way.
+var plainPath string
+
+// HasFastPath reports whether calls may skip the loop, and share batches.
+func HasFastPath() bool { return plainPath == "" }
+
+// localTarget returns the object whose mailbox c can enter without a turn of the loop, or nil. That takes a target and
+// parameters that have settled on objects of this vat.
+func (c *Call) localTarget() *binding {
+	b := c.to.settled(c.e)
+	switch {
+	case c.hasFunction():
+	case b == nil, plainPath != "", c.raw != nil, c.isIntercepted(), builtin.Of(c.method.InterfaceID) != builtin.None:
+		return nil
+	case c.mode == streamed, c.follows, c.mode == unawaited && len(c.pipelined) == 0: // Only the loop cancels these.
+		return nil
+	case !c.params.isSettled(c.e):
+		return nil
+	}
+	return b
+}
+
+// isSmall reports whether a copy of its parameters is all that the receiver needs of c.
+func (c *Call) isSmall(maxRefs int) bool {
+	return c.local.Size <= batch.MaxMessageBytes && len(c.params.Refs) <= maxRefs && c.e.OnCall == nil && c.local.Caller.Size() == 0
+}
+
+// sendLocal puts c into the mailbox of b.
+func (c *Call) sendLocal(ctx context.Context, b *binding) error {
+	c.params.share(c.e)
+	if c.mode == posted && c.isSmall(len(Message{}.refs)) && !c.hasFunction() {
+		x := &Message{binding: b, method: c.method}
+		x.begin(append(x.inline[:0], c.paramContent().Segment()...))
+		copy(x.refs[:], c.params.Refs)
+		if err := b.admit(ctx, &x.entry); err != nil {
+			c.params.ReleaseOthers()
+			return err
+		}
+		c.recycle()
+		return nil
+	}
+	c.detach()
+	d := c.newDirect(b)
+	err := b.admit(ctx, &d.entry)
+	if err != nil {
+		d.undo(err)
+	}
+	return err
+}
+
+// admit puts x into the mailbox, waits for room, or refuses x.
+func (b *binding) admit(ctx context.Context, x *mailbox.Entry) error {
+	b.list()
+	duty, err := b.box.Put(x)
+	if err == mailbox.ErrFull {
+		holder := turnOf(ctx)
+		if holder != nil && holder.at().object == b.object {
+			return &rpc.Exception{Type: rpc.Overloaded, Reason: "the mailbox of " + b.Name() + " is full, and it can't wait for itself"}
+		}
+		duty, err = b.box.Wait(ctx, x, patienceOf(ctx))
+	}
+	if err != nil {
+		return admissionError(ctx, b, err)
+	}
+	b.start(duty)
+	return nil
+}
+
+// turnOf returns the call whose method got ctx if it has its object's turn, or nil.
+func turnOf(ctx context.Context) *Incoming {
+	if m := IncomingOf(ctx); m != nil && m.binding != nil && !m.wentOn.Load() {
+		return m
+	}
+	return nil
+}
+
+// patienceOf returns how long the sender of a one-way message waits. One that keeps its own mailbox from draining may be
+// part of a cycle.
+func patienceOf(ctx context.Context) mailbox.Patience {
+	return turnOf(ctx) != nil || actors.ConstructionOf(ctx) != nil
+}
+
+// admissionError converts an error of package mailbox for the sender. b may be nil.
+func admissionError(ctx context.Context, b *binding, err error) error {
+	_, isRefusal := err.(*mailbox.Refusal)
+	switch {
+	case isRefusal:
+		return &rpc.Exception{Type: rpc.Overloaded, Reason: b.Name() + ": " + err.Error()}
+	case err == mailbox.ErrStalled:
+		return &rpc.Exception{Type: rpc.Overloaded, Reason: err.Error()}
+	case err == mailbox.ErrClosed:
+		return ExceptionOf(errReleased)
+	}
+	return CallerError(ctx)
+}
+
+// sendByLoop hands c to the vat's loop. tail is the method that c ends, or nil.
+func (c *Call) sendByLoop(ctx context.Context, tail *Incoming) error {
+	e, to := c.e, c.to
+	host := to.host.Load()
+	if host != nil && !c.mayHoldLocks() && e.Connections.AwaitRoom(ctx, host) != nil {
+		return CallerError(ctx)
+	}
+	if err := e.CheckLoop(); err != nil {
+		return err
+	}
+	c.detach()
+	c.params.bind(e)
+	e.Core.Begin(&c.local, c)
+	for _, p := range c.pipelined {
+		p.ref.e.Store(e)
+		p.ref.enterLoop()
+	}
+	to.enterLoop()
+	switch {
+	case c.isIntercepted():
+		return c.sendByClient()
+	case tail != nil:
+		return c.endMethod(tail)
+	case c.countsAsWait():
+		c.beginWait()
+	}
+	if to.beginDetour(); c.parcel != nil && c.parcel.open() {
+		return nil
+	}
+	defer to.seal() // c may have ended by then.
+	if c.mode.isAwaited() {
+		c.reader = e.ReaderFor(host)
+	}
+	if c.reader != nil { // Nothing else is open. To wait for more calls would wake a thread, which takes longer than a second write.
+		c.local.MayLead = false
+	}
+	var event turns.Event = c
+	switch {
+	case c.mayHoldLocks():
+		e.Loop.Post(event)
+	case host != nil:
+		e.Loop.Callers.Do(event)
+	default:
+		e.Loop.Do(event)
+	}
+	return nil
+}

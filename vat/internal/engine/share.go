@@ -1,0 +1,173 @@
+package engine
+
+import (
+	"runtime"
+	"sync/atomic"
+
+	"github.com/vatwork/vatwork/vat/internal/graph"
+	"github.com/vatwork/vatwork/vat/internal/turns"
+)
+
+// This file passes references between objects of one vat without the loop.
+//
+// A reference has settled when it leads to an object of its vat for good, and its earlier calls are in that object's
+// mailbox. Then a copy needs nothing but a pointer to the object, and a way to keep it alive.
+
+// An anchor keeps an object alive for a reference and all its copies. It lets go when each of them was released, or when
+// the garbage collector finds the rest unreachable. So there is one cleanup for all of them, and no finalizer for each.
+type anchor struct {
+	object  *object
+	shares  atomic.Int64
+	cleanup runtime.Cleanup
+}
+
+// settled returns the object of vat e that r has settled on, or nil.
+func (r *Ref) settled(e *Engine) *binding {
+	b := r.local.Load() // first, because endDetour sets it before the detour has ended
+	if (b == nil || b.e != e) && r.own != nil && !r.own.isForeign() {
+		r.e.CompareAndSwap(nil, e)
+		if b = r.own.bindingFor(e); r.e.Load() == e {
+			r.local.Store(b)
+		}
+	}
+	if b == nil || b.e != e || r.detours.Load() != 0 || r.isReleased() || r.isIntercepted {
+		return nil
+	}
+	return b
+}
+
+// isSettled reports whether all references of t have settled in the vat of e.
+func (t *Table) isSettled(e *Engine) bool {
+	for _, r := range t.Refs {
+		if r.settled(e) == nil {
+			return false
+		}
+	}
+	return true
+}
+
+// share replaces the references of t, which have settled, with copies for the receiver.
+func (t *Table) share(e *Engine) {
+	for i, r := range t.Refs {
+		t.Refs[i] = r.shareWith(new(Ref), e)
+	}
+}
+
+// shareWith makes x a copy of r, which has settled or is an object's own, for the vat of e. It returns x.
+func (r *Ref) shareWith(x *Ref, e *Engine) *Ref {
+	b := r.local.Load()
+	if b == nil || b.e != e {
+		b = r.own.bindingFor(e)
+	}
+	x.e.Store(e)
+	x.local.Store(b)
+	if a := r.takeShare(b.object); a != nil {
+		x.anchor.Store(a)
+	} else { // Another goroutine has just released r.
+		x.state.Or(isReleased)
+	}
+	return x
+}
+
+// takeShare returns the anchor of r with one more share, or nil if r was released.
+func (r *Ref) takeShare(o *object) *anchor {
+	for !r.isReleased() {
+		a := r.anchor.Load()
+		if a == nil {
+			r.dropAnchor(o)
+			continue
+		}
+		if n := a.shares.Load(); n > 0 && a.shares.CompareAndSwap(n, n+1) {
+			return a
+		}
+	}
+	return nil
+}
+
+// dropAnchor gives r an anchor, with a share for r itself.
+func (r *Ref) dropAnchor(o *object) {
+	a := &anchor{object: o}
+	a.shares.Store(1)
+	o.box.Hold()
+	a.cleanup = runtime.AddCleanup(a, (*object).collected, o)
+	forced.hold()
+	if !r.anchor.CompareAndSwap(nil, a) {
+		a.release()
+	} else if r.isReleased() { // Release may have missed the anchor.
+		r.anchor.Swap(nil).release()
+	}
+}
+
+// release ends a share. a may be nil.
+func (a *anchor) release() {
+	switch {
+	case a == nil:
+	case a.shares.Add(-1) == 0:
+		a.cleanup.Stop()
+		forced.held.Add(-1)
+		a.object.box.Release()
+	case !forced.hasNew.Load() && !InBubble(): // The other copies may be garbage.
+		forced.schedule()
+	}
+}
+
+// collected ends the hold of an anchor that has become unreachable. It runs outside of the synctest bubble that the vat may be in.
+func (o *object) collected() {
+	forced.held.Add(-1)
+	e := o.engine()
+	e.Drop(turns.Func(func() {
+		o.noteCollected(e)
+		e.After(o.releaseLater(e))
+	}))
+}
+
+// noteCollected records that the garbage collector has dropped a reference to o, in a turn. If something else in the vat still
+// refers to o, such as a peer, its end is not the collector's doing.
+func (o *object) noteCollected(e *Engine) {
+	in := o.bindingFor(e).in
+	o.wasCollected.Store(in == nil || !in.IsUsed())
+}
+
+// newSettledRef is like NewRef, in a turn. The reference settles if d is an object of this vat.
+func newSettledRef(e *Engine, d graph.Destination) *Ref {
+	r := NewRef(e, d)
+	r.beginDetour() // Earlier calls of whoever passed the reference may still be on their way to the mailbox.
+	r.endDetour()
+	return r
+}
+
+// beginDetour counts a call that is about to go through the loop.
+func (r *Ref) beginDetour() { r.detours.Add(1) }
+
+// endDetour is called in the turn that has put such a call on the reference.
+func (r *Ref) endDetour() {
+	b := settledOn(r.to)
+	if b == nil {
+		r.detours.Add(-1)
+		return
+	}
+	r.local.Store(b)
+	b.e.After((*detourEnded)(r)) // The call reaches the mailbox after the turn, and before the tasks.
+}
+
+type detourEnded Ref
+
+func (r *detourEnded) Do() { r.detours.Add(-1) }
+
+// settledOn returns the object that d leads to for good, with nothing in between that holds or checks calls, or nil.
+func settledOn(d graph.Destination) *binding {
+	for {
+		r, isReference := d.(*graph.Reference)
+		if !isReference {
+			break
+		}
+		if r.State() != graph.Fixed {
+			return nil
+		}
+		d = r.Via()
+	}
+	if b := bindingAt(d); b != nil && !b.isForeign() {
+		return b
+	}
+	return nil
+}
