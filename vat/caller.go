@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/vatwork/vatwork/transport"
+	"github.com/vatwork/vatwork/vat/internal/callctx"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 )
 
@@ -16,7 +17,7 @@ import (
 // not inherit it. A call fails if it has more than 64 keys or 8 KiB in total. Two-party peers neither receive nor send
 // metadata: see SetPeerMetadata.
 func WithMetadata(ctx context.Context, key, value string) context.Context {
-	return engine.WithMetadata(ctx, key, value)
+	return callctx.WithMetadata(ctx, key, value)
 }
 
 // Metadata returns the metadata of a call. ctx is the context of its method.

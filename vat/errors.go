@@ -7,6 +7,7 @@ import (
 	"github.com/vatwork/vatwork/internal/redact"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat/internal/engine"
+	"github.com/vatwork/vatwork/vat/internal/fault"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 )
 
@@ -68,7 +69,7 @@ func CodeOf(err error) ErrorCode {
 // ReasonOf returns the text of err. For the error of a call, this is the text that the method returned, without the
 // names of the method and its host. Show it to users, and log err itself.
 func ReasonOf(err error) string {
-	if e, ok := errors.AsType[*engine.CallError](err); ok {
+	if e, ok := errors.AsType[*fault.CallError](err); ok {
 		return e.Cause.Error()
 	}
 	return err.Error()
@@ -99,7 +100,7 @@ func (d detailed) Detail() (id uint64, data []byte) { return d.id, d.data }
 // DetailOf returns the data that WithDetail added to err, or to an error that it wraps. It reports false if there is
 // none with that id.
 func DetailOf(err error, id uint64) (data []byte, ok bool) {
-	for _, d := range engine.DetailsOf(err) {
+	for _, d := range fault.DetailsOf(err) {
 		if d.ID == id {
 			return []byte(d.Data), true
 		}
@@ -117,4 +118,4 @@ func LostVat(err error) (id transport.VatID, ok bool) {
 
 // TraceOf returns the trace that came with an exception, or "". The originating vat sends one if the method's error, or
 // an error that it wraps, has a method Trace() string.
-func TraceOf(err error) string { return engine.TraceOf(err) }
+func TraceOf(err error) string { return fault.TraceOf(err) }

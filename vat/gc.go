@@ -1,8 +1,6 @@
 package vat
 
-import (
-	"github.com/vatwork/vatwork/vat/internal/engine"
-)
+import "github.com/vatwork/vatwork/vat/internal/collector"
 
 // SetForcedGC sets whether this process's vats may trigger garbage collections. By default they do, so that references
 // that the program has dropped don't keep objects alive in other vats:
@@ -11,4 +9,4 @@ import (
 //
 // Turn them off if your program controls garbage collection itself. Then release every reference, including those in
 // parameters. A dropped one lives until Go's next collection, and calls fail if too many of them reach Limits.Exports.
-func SetForcedGC(enabled bool) { engine.SetForcedGC(enabled) }
+func SetForcedGC(enabled bool) { collector.SetForcedGC(enabled) }

@@ -15,7 +15,7 @@ import (
 	"github.com/vatwork/vatwork/internal/limit/budget"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/transport/vatnet"
-	"github.com/vatwork/vatwork/vat/internal/engine"
+	"github.com/vatwork/vatwork/vat/internal/fault"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/session"
@@ -42,8 +42,8 @@ type guard struct {
 const maxNarrowed = 32 // times that a reference can be narrowed in a chain; beyond: vat.Narrow fails
 
 var (
-	errRevoked = engine.ExceptionOf(Revoked)
-	errExpired = engine.ExceptionOf(fmt.Errorf("%w: it has expired", Revoked))
+	errRevoked = fault.ExceptionOf(Revoked)
+	errExpired = fault.ExceptionOf(fmt.Errorf("%w: it has expired", Revoked))
 )
 
 // narrow returns a narrowed reference to object, and the id of its guard, in a turn. from is the session that asks, or nil. The caller must
@@ -51,7 +51,7 @@ var (
 func (v *Vat) narrow(object graph.Destination, t terms, from *session.Session) (graph.Destination, string, error) {
 	depth := 0
 	if broken, ok := session.Behind(object, func(*session.Membrane) { depth++ }).(*graph.Broken); ok {
-		return nil, "", engine.ErrorOf(broken.Err)
+		return nil, "", fault.ErrorOf(broken.Err)
 	}
 	if depth >= maxNarrowed {
 		return nil, "", fmt.Errorf("the reference was narrowed %d times already: more is not allowed", depth)
@@ -112,7 +112,7 @@ func (g *guard) check(c *session.Call, isCallback bool) error {
 		return err
 	}
 	if g.calls != 0 && g.called == g.calls {
-		return engine.ExceptionOf(fmt.Errorf("%w: its calls are used up: it allows %d", Forbidden, g.calls))
+		return fault.ExceptionOf(fmt.Errorf("%w: its calls are used up: it allows %d", Forbidden, g.calls))
 	}
 	if g.perSecond != 0 && !g.takeToken(time.Now()) {
 		return &rpc.Exception{Type: rpc.Overloaded, Reason: fmt.Sprintf("the reference allows %d calls a second", g.perSecond)}
@@ -165,8 +165,8 @@ func newMethodSet(all []capnp.Method) methodSet {
 const persistentID = 0xc8cb212fcd9f5691
 
 var (
-	errForbidden = engine.ExceptionOf(fmt.Errorf("%w: it was narrowed to other methods", Forbidden))
-	errNoSaving  = engine.ExceptionOf(fmt.Errorf("%w: a narrowed reference can't be saved; save the original one with saved.Only", Forbidden))
+	errForbidden = fault.ExceptionOf(fmt.Errorf("%w: it was narrowed to other methods", Forbidden))
+	errNoSaving  = fault.ExceptionOf(fmt.Errorf("%w: a narrowed reference can't be saved; save the original one with saved.Only", Forbidden))
 )
 
 func (s methodSet) check(m rpc.Method) error {
@@ -182,7 +182,7 @@ func (s methodSet) check(m rpc.Method) error {
 // answerNarrowing implements session.Config.Narrow.
 func (v *Vat) answerNarrowing(c *session.Call, object graph.Destination) {
 	if err := v.dispatchNarrowing(c, object); err != nil {
-		c.Results.Fail(engine.ExceptionOf(err))
+		c.Results.Fail(fault.ExceptionOf(err))
 	}
 }
 
@@ -236,7 +236,7 @@ func (v *Vat) answerRevoke(c *session.Call, p vatnet.Narrowing_revoke_Params) er
 	}
 	v.revokeGuard(id, func(err error) {
 		if err != nil {
-			c.Results.Fail(engine.ExceptionOf(unconfirmed(err)))
+			c.Results.Fail(fault.ExceptionOf(unconfirmed(err)))
 		} else {
 			c.Results.Return(nil, 0, nil)
 		}
@@ -279,7 +279,7 @@ func unconfirmed(err error) error {
 	if err == nil {
 		return nil
 	}
-	return fmt.Errorf("new calls are refused, but the object's host has not confirmed that earlier ones are canceled: %w", engine.ErrorOf(err))
+	return fmt.Errorf("new calls are refused, but the object's host has not confirmed that earlier ones are canceled: %w", fault.ErrorOf(err))
 }
 
 // A Narrowed describes a result of [Narrow] whose calls a vat checks.

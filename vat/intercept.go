@@ -9,6 +9,7 @@ import (
 
 	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/transport/vatnet"
+	"github.com/vatwork/vatwork/vat/internal/callctx"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/gocapnp"
 	"github.com/vatwork/vatwork/vat/ref"
@@ -103,7 +104,7 @@ type ClientCall struct {
 }
 
 // A Stream identifies the streaming calls on a capability: calls of methods that return stream in the schema.
-type Stream = engine.Stream
+type Stream = callctx.Stream
 
 // OnDone calls f once when the call behind answer finishes, with the call's error or nil. f may run on any goroutine,
 // even before OnDone returns. It must not block: results of other calls may wait for it.

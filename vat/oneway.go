@@ -7,7 +7,7 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
-	"github.com/vatwork/vatwork/vat/internal/engine"
+	"github.com/vatwork/vatwork/vat/internal/callctx"
 )
 
 // OneWay returns a context for one-way messages. A method without results that is called with it returns as soon as the
@@ -28,7 +28,7 @@ import (
 // [GoUntilShutdown].
 //
 // Methods with results fail with such a context. capnpc-go code ignores it.
-func OneWay(ctx context.Context) context.Context { return engine.OneWay(ctx) }
+func OneWay(ctx context.Context) context.Context { return callctx.OneWay(ctx) }
 
 // A DeadLetter is a one-way message that has failed, or could not be delivered. It goes to Observer.DeadLetter and to
 // the log, and Vat.DeadLetters counts it. If Err is of type disconnected, the method may have run.

@@ -5,7 +5,7 @@ import (
 
 	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/transport"
-	"github.com/vatwork/vatwork/vat/internal/engine"
+	"github.com/vatwork/vatwork/vat/internal/driver"
 	"github.com/vatwork/vatwork/vat/internal/session"
 )
 
@@ -58,7 +58,7 @@ func referenceOf(h session.Held) Reference {
 	if h.Object == nil {
 		return r
 	}
-	own, m := engine.About(h.Object)
+	own, m := driver.About(h.Object)
 	r.Method = m
 	if actor, ok := own.(*actors.Host); ok {
 		r.Object = actor.Name()

@@ -9,7 +9,7 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
-	"github.com/vatwork/vatwork/vat/internal/engine"
+	"github.com/vatwork/vatwork/vat/internal/fault"
 	"github.com/vatwork/vatwork/vat/internal/gocapnp"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
@@ -164,7 +164,7 @@ func (x *Relay) Explain(why error) { x.why.Store(&why) }
 // End closes the relay, failing all queued and new calls with err. Only the first End counts. Calls that were forwarded
 // continue: see RelayConfig.Context.
 func (x *Relay) End(err error) {
-	err = engine.ErrorOf(err)
+	err = fault.ErrorOf(err)
 	x.vat.local.Loop.RunAfter(func() {
 		if x.err != nil {
 			return
@@ -176,7 +176,7 @@ func (x *Relay) End(err error) {
 			close(x.ended)
 		}
 		if next != nil {
-			next.Resolve(&graph.Broken{Err: engine.ExceptionOf(err)})
+			next.Resolve(&graph.Broken{Err: fault.ExceptionOf(err)})
 		}
 		if to != nil {
 			to.Release()
@@ -191,7 +191,7 @@ func (x *Relay) AwaitCanceled(ctx context.Context) error {
 		return errors.New("vat: AwaitCanceled: RelayConfig.Context has not ended")
 	}
 	return x.vat.awaitSettled(ctx, func(settled func(error)) {
-		x.membrane.Revoke(engine.ExceptionOf(context.Cause(x.cfg.Context)))
+		x.membrane.Revoke(fault.ExceptionOf(context.Cause(x.cfg.Context)))
 		x.membrane.WhenSettled(settled)
 	})
 }

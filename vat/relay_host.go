@@ -6,7 +6,9 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/transport/vatnet"
+	"github.com/vatwork/vatwork/vat/internal/driver"
 	"github.com/vatwork/vatwork/vat/internal/engine"
+	"github.com/vatwork/vatwork/vat/internal/fault"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/session"
@@ -17,12 +19,12 @@ import (
 type relayHost Relay
 
 var (
-	_ engine.Host   = (*relayHost)(nil)
-	_ engine.Known  = (*relayHost)(nil)
-	_ engine.Holder = (*relayHost)(nil)
+	_ driver.Host   = (*relayHost)(nil)
+	_ driver.Known  = (*relayHost)(nil)
+	_ driver.Holder = (*relayHost)(nil)
 )
 
-// Deliver implements engine.Host.
+// Deliver implements driver.Host.
 func (h *relayHost) Deliver(c *session.Call) turns.Task {
 	x := (*Relay)(h)
 	switch answer := x.cfg.Answer[c.Method.Interface]; {
@@ -33,7 +35,7 @@ func (h *relayHost) Deliver(c *session.Call) turns.Task {
 	case answer != nil:
 		return x.answerBy(c, answer)
 	case x.err != nil:
-		c.Fail(engine.ExceptionOf(x.err))
+		c.Fail(fault.ExceptionOf(x.err))
 	case x.cfg.Distribute != nil:
 		x.forward(c, x.vat.local.Target(x.cfg.Distribute()), x.membrane)
 	default:
@@ -118,11 +120,11 @@ func (x *Relay) newMembrane() *session.Membrane {
 	m.Owner, m.IsShallow, m.Unused = x, only == nil, func() {}
 	m.Check = func(c *session.Call, isCallback bool) error {
 		if ctx != nil && ctx.Err() != nil { // The membrane is revoked a moment later.
-			return engine.ExceptionOf(context.Cause(ctx))
+			return fault.ExceptionOf(context.Cause(ctx))
 		}
 		if x.cfg.Check != nil {
 			if err := x.cfg.Check(); err != nil {
-				return engine.ExceptionOf(err)
+				return fault.ExceptionOf(err)
 			}
 		}
 		if only == nil {
@@ -136,14 +138,14 @@ func (x *Relay) newMembrane() *session.Membrane {
 	}
 	if ctx != nil {
 		stop := context.AfterFunc(ctx, func() {
-			x.vat.local.Loop.Do(turns.Func(func() { m.Revoke(engine.ExceptionOf(context.Cause(ctx))) }))
+			x.vat.local.Loop.Do(turns.Func(func() { m.Revoke(fault.ExceptionOf(context.Cause(ctx))) }))
 		})
 		m.Unused = func() { stop() }
 	}
 	return m
 }
 
-// Forwards implements engine.Forwarder.
+// Forwards implements flow.Forwarder.
 func (h *relayHost) Forwards() graph.Destination {
 	if h.membrane != nil || h.cfg.Distribute != nil || h.to == nil || session.IsLost(h.to) {
 		return nil
@@ -151,10 +153,10 @@ func (h *relayHost) Forwards() graph.Destination {
 	return h.to
 }
 
-// About implements engine.Known.
+// About implements driver.Known.
 func (h *relayHost) About() (own any, first capnp.Method) { return h, first }
 
-// Waits implements engine.Holder.
+// Waits implements driver.Holder.
 func (h *relayHost) Waits() error {
 	if why := h.why.Load(); why != nil {
 		return *why
@@ -162,7 +164,7 @@ func (h *relayHost) Waits() error {
 	return nil
 }
 
-// Unused implements engine.Host.
+// Unused implements driver.Host.
 func (h *relayHost) Unused(o *session.Object) turns.Task {
 	x := (*Relay)(h)
 	if o.IsUsed() || x.isReleased {

@@ -11,9 +11,10 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 
 	"github.com/vatwork/vatwork/actors"
+	"github.com/vatwork/vatwork/internal/capability/builtin"
 	"github.com/vatwork/vatwork/internal/once"
 	"github.com/vatwork/vatwork/transport"
-	"github.com/vatwork/vatwork/transport/vatnet"
+	"github.com/vatwork/vatwork/vat/internal/driver"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/gocapnp"
 	"github.com/vatwork/vatwork/vat/internal/peers"
@@ -82,18 +83,18 @@ func New(cfg Config) (*Vat, error) {
 	if err := v.startActors(); err != nil {
 		return nil, fmt.Errorf("vat: %w", err)
 	}
-	v.core = engine.NewCore(session.Config{
+	v.core = driver.NewCore(session.Config{
 		ID:           rpc.VatID(cfg.Network.LocalID()),
 		Limits:       session.Limits(cfg.Limits),
 		EarlyReturns: early,
 		ForwardCalls: cfg.ForwardCalls,
 		ProxyCalls:   cfg.ProxyCalls,
-		Watched:      vatnet.Watched_TypeID,
-		Checked:      vatnet.Serving_TypeID,
-		Narrowing:    vatnet.Narrowing_TypeID,
-		Batched:      vatnet.Batch_TypeID,
+		Watched:      builtin.Watched.ID(),
+		Checked:      builtin.Serving.ID(),
+		Narrowing:    builtin.Narrowing.ID(),
+		Batched:      builtin.Batch.ID(),
 		Narrow:       v.answerNarrowing,
-		Followed:     vatnet.Deadlocks_TypeID,
+		Followed:     builtin.Deadlocks.ID(),
 		Follow:       func(probe *session.Call, r *session.Response) { v.local.Follow(probe, r) },
 		Refused:      v.logRefusal,
 		Limited:      v.logLimited,
@@ -108,8 +109,8 @@ func New(cfg Config) (*Vat, error) {
 	v.onMethod = aroundMethod(cfg.ServerInterceptors)
 	scheduler, _ := cfg.Network.(turns.Scheduler)
 	v.local = gocapnp.New(gocapnp.Config{Config: engine.Config{
-		Core: v.core, Connections: v.peers, Logger: v.log, Scheduler: scheduler,
-		Describe: v.describer(&cfg), Described: vatnet.Described_TypeID, Checked: vatnet.Serving_TypeID,
+		Driver:   driver.Config{Core: v.core, Connections: v.peers, Logger: v.log, Scheduler: scheduler, Checked: builtin.Serving.ID()},
+		Describe: v.describer(&cfg), Described: builtin.Described.ID(),
 		NameOf: v.schemas.nameOf, AroundMethod: v.onMethod, OnCall: onCall(cfg.CallHooks), DeadLetter: v.deadLetter,
 		VatName: cmp.Or(cfg.Network.LocalName(), cfg.Network.LocalID().Short()), IsTrusted: peers.IsTrusted,
 	}, AroundSend: aroundSend(cfg.ClientInterceptors)})

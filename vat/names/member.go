@@ -6,14 +6,14 @@ import (
 
 	"github.com/vatwork/vatwork/internal/api/directoryapi"
 	"github.com/vatwork/vatwork/transport"
-	"github.com/vatwork/vatwork/vat/internal/engine"
+	"github.com/vatwork/vatwork/vat/internal/fault"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/ref"
 )
 
 // errClosing is the answer of a node that closes. By then it has released its names, and an answer without them would
 // tell other nodes that they were withdrawn.
-var errClosing = engine.ErrorOf(rpc.Closing("the node is closing"))
+var errClosing = fault.ErrorOf(rpc.Closing("the node is closing"))
 
 // checkMember returns an error unless the vat is a member. A new member may call before the cluster has reported it here.
 func (r *Registry) checkMember(ctx context.Context, id transport.VatID) error {

@@ -9,7 +9,9 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/actors"
+	"github.com/vatwork/vatwork/vat/internal/driver"
 	"github.com/vatwork/vatwork/vat/internal/engine"
+	"github.com/vatwork/vatwork/vat/internal/flow"
 	"github.com/vatwork/vatwork/vat/internal/gocapnp"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/turns"
@@ -51,7 +53,7 @@ func Tail(ctx context.Context) context.Context { return engine.Tail(ctx) }
 func Early(ctx context.Context, refs ...Object) error { return engine.Early(ctx, engine.RefsIn(refs)) }
 
 // Deprecated: Streaming calls manage their own window.
-type Window = engine.Window
+type Window = flow.Window
 
 // Deprecated: Use the context of the method.
 func IsForgotten(ctx context.Context) bool { return engine.IsForgotten(ctx) }
@@ -109,4 +111,4 @@ func (c *Call) Handle() { c.inner().Handle() }
 func (c *Call) Returned() turns.Task { return c.inner().Returned() }
 
 // Deprecated: Only the vat may call it.
-func (c *Call) Watched() *engine.Watched { return c.inner().Watched() }
+func (c *Call) Watched() *driver.Watched { return c.inner().Watched() }

@@ -7,7 +7,7 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
-	"github.com/vatwork/vatwork/vat/internal/engine"
+	"github.com/vatwork/vatwork/vat/internal/callctx"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 )
 
@@ -24,7 +24,7 @@ func SendAll[T any](ctx context.Context, x Ref, values iter.Seq[T], send func(co
 
 // A Stream groups streaming calls that are sent with [Call.Then], by code that has its own flow control. After one of
 // them has failed, the host refuses the later calls of the stream.
-type Stream struct{ inner engine.Stream }
+type Stream struct{ inner callctx.Stream }
 
 // NewStream returns an empty stream.
 func NewStream() *Stream {
@@ -35,7 +35,7 @@ func NewStream() *Stream {
 
 // Context returns a context for a call of m. A streaming call belongs to s, and any other call follows the calls of s.
 func (s *Stream) Context(ctx context.Context, m *capnp.Method, isStreaming bool) context.Context {
-	return engine.WithStream(ctx, rpc.Method{Interface: m.InterfaceID, Ordinal: m.MethodID}, &s.inner, isStreaming)
+	return callctx.WithStream(ctx, rpc.Method{Interface: m.InterfaceID, Ordinal: m.MethodID}, &s.inner, isStreaming)
 }
 
 // Stream returns the id of m's stream. For an ordinary call, it returns the preceding stream if the caller doesn't know

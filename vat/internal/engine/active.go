@@ -9,6 +9,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/actors"
+	"github.com/vatwork/vatwork/vat/internal/fault"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/session"
 )
@@ -26,7 +27,7 @@ const stampShift = 23
 
 // stampAt returns the stamp for a result of uptime.
 func (e *Engine) stampAt(uptime time.Duration) stamp {
-	return stamp((e.started.UnixNano() + int64(uptime)) >> stampShift)
+	return stamp((e.Started().UnixNano() + int64(uptime)) >> stampShift)
 }
 
 // ActiveOn returns the calls that run on an actor.
@@ -119,7 +120,7 @@ func (a Active) Originator() *rpc.Originator {
 
 // Age returns how long ago the call's turn came.
 func (a Active) Age(now time.Time) time.Duration {
-	steps := a.at.e.stampAt(now.Sub(a.at.e.started)) - a.m.turnAt.Load()
+	steps := a.at.e.stampAt(now.Sub(a.at.e.Started())) - a.m.turnAt.Load()
 	if steps > ^stamp(0)-1<<20 { // The turn came after now, or the clock was set back.
 		return 0
 	}
@@ -176,5 +177,5 @@ func (m *Incoming) whereabouts() string {
 // Cancel gives the caller err at once, and cancels the context of the method.
 func (a Active) Cancel(err *rpc.Exception) {
 	a.m.failEarly(err)
-	a.m.interrupt(ErrorOf(err))
+	a.m.interrupt(fault.ErrorOf(err))
 }

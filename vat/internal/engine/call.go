@@ -6,6 +6,8 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
+	"github.com/vatwork/vatwork/vat/internal/callctx"
+	"github.com/vatwork/vatwork/vat/internal/driver"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/session"
 	"github.com/vatwork/vatwork/vat/internal/turns"
@@ -32,11 +34,11 @@ type request struct {
 	params    OutTable
 	pipelined []pipelined
 	raw       *Raw // see BeginRaw; otherwise nil
-	options   *options
+	options   *callctx.Options
 	parcel    *parcel       // of a one-way message or stream item that goes through the loop
 	callback  func()        // of Then
 	done      chan struct{} // gets a value when Wait may go on; nil if it need not wait
-	reader    Reader        // the connection that the caller may read, or nil
+	reader    driver.Reader // the connection that the caller may read, or nil
 	onEnd     func(error)   // returned by Config.OnCall; may be nil
 	number    uint32        // of a streaming call on its reference; of another call, how many streaming calls came before
 	mode      mode
@@ -48,7 +50,7 @@ type request struct {
 type flight struct {
 	e       *Engine
 	local   session.LocalCall
-	watched Watched
+	watched driver.Watched
 	phase   phase
 	isWoken bool // the loop counts the caller: see turns.Callers
 

@@ -3,9 +3,8 @@ package engine
 import (
 	"context"
 	"errors"
-	"fmt"
-	"slices"
 
+	"github.com/vatwork/vatwork/vat/internal/callctx"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/session"
 )
@@ -38,54 +37,6 @@ func ObjectOf(ctx context.Context) any {
 	return nil
 }
 
-// CallContextOf returns the deadline and the metadata of ctx for calls, or nil if it has neither. It
-// returns an error if there is too much metadata.
-func CallContextOf(ctx context.Context) (*rpc.CallContext, error) {
-	if f, isForwarded := ctx.(Forwarded); isForwarded {
-		return f.Caller, nil
-	}
-	return newCallContext(ctx, optionsOf(ctx).metadata)
-}
-
-// CallContextFor is like CallContextOf, for a tail call by the method that runs for c. It includes the metadata of c.
-func CallContextFor(ctx context.Context, c *session.Call) (*rpc.CallContext, error) {
-	own := optionsOf(ctx).metadata
-	if len(own) == 0 {
-		return c.Caller.With(nil), nil
-	}
-	var metadata []string
-	if c.Caller != nil {
-		metadata = slices.Clone(c.Caller.Metadata)
-	}
-	for i := 0; i < len(own); i += 2 {
-		metadata = setPair(metadata, own[i], own[i+1])
-	}
-	next, err := newCallContext(ctx, metadata)
-	if err == nil && c.Caller != nil {
-		next.Stream, next.IsStreaming = c.Caller.Stream, c.Caller.IsStreaming
-	}
-	return next, err
-}
-
-// A Forwarded is the context of a call that go-capnp forwards to another vat of this program.
-type Forwarded struct {
-	context.Context
-	Caller *rpc.CallContext // may be nil
-}
-
-func newCallContext(ctx context.Context, metadata []string) (*rpc.CallContext, error) {
-	deadline, hasDeadline := ctx.Deadline()
-	if !hasDeadline && len(metadata) == 0 {
-		return nil, nil
-	}
-	c := &rpc.CallContext{Deadline: deadline, Metadata: metadata}
-	if len(metadata) > 2*rpc.MaxMetadataPairs || c.Size() > rpc.MaxMetadataBytes {
-		return nil, fmt.Errorf("too much metadata: a call can have %d pairs, and %d bytes in all",
-			rpc.MaxMetadataPairs, rpc.MaxMetadataBytes)
-	}
-	return c, nil
-}
-
 // Metadata returns the metadata of the call whose method got ctx, as alternating keys and values.
 func Metadata(ctx context.Context) []string {
 	if _, c := Serving(ctx); c != nil && c.Caller != nil {
@@ -101,7 +52,7 @@ func SetPeerMetadata(ctx context.Context, pairs []string) error {
 	if call == nil || call.From == nil {
 		return errors.New("no peer has made the call")
 	}
-	c, err := newCallContext(context.Background(), pairs)
+	c, err := callctx.NewCallContext(context.Background(), pairs)
 	if err != nil {
 		return err
 	}
@@ -131,8 +82,6 @@ func CallerOf(ctx context.Context) (by rpc.Originator, via rpc.VatID) {
 	return by, via
 }
 
-var errStopping = ErrorOf(rpc.Closing("the vat is shutting down"))
-
 // stoppingKey is the context key for the second argument of WithShutdown.
 type stoppingKey struct{}
 
@@ -155,7 +104,7 @@ func UntilShutdown(ctx context.Context) (context.Context, context.CancelFunc) {
 	endWith(stopping)
 	if m, ok := ctx.Value(MethodKey{}).(Method); ok {
 		e, _ := m.Serving()
-		endWith(e.stopping)
+		endWith(e.Stopping())
 		endWith(m.Life())
 	}
 	return until, func() {
@@ -164,4 +113,11 @@ func UntilShutdown(ctx context.Context) (context.Context, context.CancelFunc) {
 		}
 		cancel(nil)
 	}
+}
+
+// BeginsStream reports whether the method with the context ctx serves the first call of a Stream. It compares the method,
+// because a tail call passes the metadata on to other methods.
+func BeginsStream(ctx context.Context) bool {
+	_, c := Serving(ctx)
+	return c != nil && callctx.BeginsStream(c.Caller, c.Method)
 }

@@ -8,6 +8,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/internal/mailbox"
+	"github.com/vatwork/vatwork/vat/internal/fault"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/session"
 	"github.com/vatwork/vatwork/vat/internal/turns"
@@ -70,7 +71,7 @@ func (c *Call) newDirect(b *binding) *direct {
 	d.args, d.params.Refs = c.paramContent(), c.params.Refs
 	c.isDirect, c.local.Owner, c.local.Content, c.params.Refs = true, d, nil, nil
 	if b.e.IsObserved() {
-		d.began = b.e.uptime()
+		d.began = b.e.Uptime()
 	}
 	for _, p := range c.pipelined {
 		p.ref.e.Store(c.e)
@@ -181,7 +182,7 @@ func (d *direct) answer() bool {
 
 	var err error
 	if d.err != nil {
-		err = ExceptionOf(d.err)
+		err = fault.ExceptionOf(d.err)
 	}
 	if err == nil && c.mode.returnsResults() {
 		d.results.share(d.e)

@@ -9,6 +9,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/internal/capability/gate"
+	"github.com/vatwork/vatwork/vat/internal/callctx"
 	"github.com/vatwork/vatwork/vat/internal/session"
 	"github.com/vatwork/vatwork/vat/internal/turns"
 	"github.com/vatwork/vatwork/vat/internal/wire"
@@ -71,12 +72,12 @@ func (c *Call) endMethod(m *Incoming) error {
 	if m.ending == tailCalled {
 		return errTailTwice
 	}
-	caller, err := CallContextFor(c.ctx, m.call)
+	caller, err := callctx.CallContextFor(c.ctx, m.call.Caller)
 	if err != nil {
 		return err
 	}
 	if c.follows {
-		caller = c.to.Window().stream.Mark(caller, false)
+		caller = c.to.Window().Stream().Mark(caller, false)
 	}
 	if c.mode.isAwaited() {
 		c.mode = unawaited // The results are the caller's.

@@ -1,74 +1,17 @@
 package engine
 
 import (
-	"context"
-	"crypto/rand"
-	"fmt"
 	"log/slog"
 	"sync/atomic"
-	"time"
 
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/internal/mailbox"
-	"github.com/vatwork/vatwork/internal/pool"
+	"github.com/vatwork/vatwork/vat/internal/driver"
+	"github.com/vatwork/vatwork/vat/internal/flow"
 	"github.com/vatwork/vatwork/vat/internal/graph"
-	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/session"
-	"github.com/vatwork/vatwork/vat/internal/turns"
-	"github.com/vatwork/vatwork/vat/internal/wire"
 )
-
-// Connections connect the sessions of a vat to their peers. The methods that return tasks are called
-// between turns, so they must not block. The tasks may block, and may be nil.
-type Connections interface {
-	Connect(s *session.Session) turns.Task // s needs a connection
-	Send(s *session.Session) turns.Task    // s has messages to send
-	Close(s *session.Session) turns.Task   // s has ended
-
-	// AwaitRoom waits while too much is queued for the peer of s, and returns an error if ctx ends first.
-	// It must not be called in a turn.
-	AwaitRoom(ctx context.Context, s *session.Session) error
-
-	// PeerOf returns the id and the name of the vat at the other end of s, or of this vat if s is nil. It
-	// must not be called in a turn.
-	PeerOf(s *session.Session) (id rpc.VatID, name string)
-
-	// ReaderFor returns the connection of s, or nil if the caller cannot read it.
-	ReaderFor(s *session.Session) Reader
-}
-
-// A Reader is a connection that callers can read while they wait for results.
-type Reader interface {
-	// Await reads until done has an element, or until other goroutines read.
-	Await(done chan struct{})
-	// Wake must be called after an element was sent to done.
-	Wake(done chan struct{})
-}
-
-// A Host runs the calls on an object of this vat. Its methods are called between turns, so they must not block.
-type Host interface {
-	// Deliver takes a call, with its parameters and their capabilities. Calls come in the order in which the object has to run
-	// them. The task, if it is not nil, may block.
-	Deliver(c *session.Call) turns.Task
-	// Unused is called when nothing refers to o any more. There may be a new reference by then.
-	Unused(o *session.Object) turns.Task
-}
-
-// A Canceler is the Owner of a call that an object runs.
-type Canceler interface {
-	// Canceled is called between turns: nobody needs the results any more. If Call.MustBegin is true, the context of the method
-	// must not end before the method has begun.
-	Canceled()
-}
-
-// A Caller is the Owner of the results of a call that local code has made.
-type Caller interface {
-	// Returned takes the results, between turns, and returns the task that delivers them.
-	Returned() turns.Task
-	// Fail ends a call whose results cannot be taken, in a turn.
-	Fail(err error)
-}
 
 // Clients convert between destinations and the clients that code of capnpc-go uses.
 type Clients interface {
@@ -82,20 +25,12 @@ type Clients interface {
 
 // Config has the settings of an Engine.
 type Config struct {
-	Core        *session.Core
-	Connections Connections // nil if the core gets no sessions
-	Logger      *slog.Logger
-
-	Scheduler turns.Scheduler // nil except in simulations
+	Driver driver.Config
 
 	// Describe answers the calls of the interface Described on objects whose interfaces are known. It gets the ids of the
 	// interfaces, and may block. If it is nil, the objects answer the calls.
 	Describe  func(m capnp.Method, params capnp.Struct, interfaces []uint64, allocResults func(capnp.ObjectSize) (capnp.Struct, error)) error
 	Described uint64
-
-	// Checked is the interface of health checks. The vat answers them at once, even if the object is busy: see AnswerCheck. 0 means
-	// none.
-	Checked uint64
 
 	// NameOf returns m with the names of its schema, or m itself if the vat does not have the schema.
 	NameOf func(m capnp.Method) capnp.Method
@@ -111,10 +46,9 @@ type Config struct {
 	DeadLetter func(m capnp.Method, err error)
 }
 
-// An Engine runs the turns of a session.Core.
+// An Engine has the references, calls and objects of a vat.
 type Engine struct {
-	Loop    *turns.Loop
-	Runners pool.Runners // run code of users, which may block
+	*driver.Driver
 	Config
 
 	// Clients converts references for the code of capnpc-go. It is nil for an engine without such code.
@@ -122,183 +56,29 @@ type Engine struct {
 	// HasAroundSend is true if local code must make its calls through Clients, because interceptors surround them.
 	HasAroundSend bool
 
-	closed   context.Context
-	close    context.CancelCauseFunc
-	stopping context.Context // ends when the vat begins to shut down: see UntilShutdown
-	stop     context.CancelCauseFunc
-	refused  atomic.Uint64 // local calls that were refused because the loop was full
 	observer atomic.Pointer[func(Observed)]
-	ticking  atomic.Pointer[chan struct{}] // see Tick
-	lastCall atomic.Uint32                 // see Active.ID
+	lastCall atomic.Uint32 // see Active.ID
+	isAlone  bool          // see NewAlone
 	detector detector
-	watches  watches
-	inBubble bool // see Drop
-	isAlone  bool // see NewAlone
-	started  time.Time
-
-	shutdowns shutdowns
-	plain     plainObjects
-	lanes     lanes
-	outgoing  mailbox.Mailbox // has a parcel for each one-way message and stream item that went through the loop, until it has run
-	busyLog   busyLog
-
-	// These belong to the loop:
-	work      session.Work        // reused for the next TakeWork
-	tasks     turns.Tasks         // added by turns, in addition to the work of the core
-	inquiries map[Waiter]*inquiry // see Inquire
-	losses    lossWatches
-}
-
-// NewCore is session.New with what that package cannot have itself: random nonces, and a lock for the failed streams.
-func NewCore(cfg session.Config) *session.Core {
-	cfg.Streams = &failedStreams{errs: map[uint32]error{}}
-	cfg.NewNonce = func() (n rpc.Nonce) {
-		_, _ = rand.Read(n[:]) // never fails: it ends the process first
-		return n
-	}
-	return session.New(cfg)
+	busyLog  busyLog
+	plain    plainObjects
+	lanes    flow.Lanes
+	outgoing mailbox.Mailbox // has a parcel for each one-way message and stream item that went through the loop, until it has run
 }
 
 // New returns an engine. The caller must Close it.
 func New(cfg Config) *Engine {
-	e := &Engine{Config: cfg, inBubble: InBubble(), started: time.Now(), inquiries: map[Waiter]*inquiry{}}
+	e := &Engine{Driver: driver.New(cfg.Driver), Config: cfg}
 	e.detector.blocked = map[*binding]struct{}{}
-	e.watches.all = map[<-chan struct{}]*watch{}
-	e.closed, e.close = context.WithCancelCause(context.Background())
-	e.stopping, e.stop = context.WithCancelCause(e.closed)
-	e.Loop = turns.New(turns.Config{Turn: e.turn, Collect: e.collect, Limit: cfg.Core.Limits().Questions, Scheduler: cfg.Scheduler})
-	if e.inBubble && cfg.Scheduler == nil {
-		e.pollDropped()
-	}
 	return e
 }
 
-// uptime returns the time since New, which is smaller than a time.Time. It is never 0.
-func (e *Engine) uptime() time.Duration { return max(time.Since(e.started), 1) }
-
-// Stop ends the context of Stopping.
-func (e *Engine) Stop() { e.stop(errStopping) }
-
-// Stopping returns a context that ends when the vat begins to shut down.
-func (e *Engine) Stopping() context.Context { return e.stopping }
-
-// Closed returns a context that ends when the vat closes.
-func (e *Engine) Closed() context.Context { return e.closed }
-
-// Close ends the contexts of Stopping and Closed, calls last in a turn, and ends the goroutines that the engine keeps. last is
-// called once more if it panics.
-func (e *Engine) Close(last func()) {
-	e.close(errStopping)
-	e.Loop.Do(&turns.Attempt{Try: last, GiveUp: func(error) { last() }})
-	e.watches.end()
+// NewAlone returns an engine for objects that a program calls without a vat, as in a test. It has no sessions, keeps no goroutine,
+// and need not be closed.
+func NewAlone() *Engine {
+	e := New(Config{Driver: driver.Config{Core: driver.NewCore(session.Config{}), Logger: slog.Default()}})
+	e.isAlone = true
 	e.Runners.End()
 	e.Loop.Close()
-}
-
-// ReaderFor returns the connection of s if its caller can read it while it waits, or nil. s may be nil.
-func (e *Engine) ReaderFor(s *session.Session) Reader {
-	if s == nil {
-		return nil
-	}
-	return e.Connections.ReaderFor(s)
-}
-
-// CheckLoop returns an exception if local code cannot make a call: the vat is closed, or too many calls wait for their turn.
-func (e *Engine) CheckLoop() *rpc.Exception {
-	if e.closed.Err() != nil {
-		return rpc.ErrClosed
-	}
-	if !e.Loop.IsFull() {
-		return nil
-	}
-	e.refused.Add(1)
-	return &rpc.Exception{Type: rpc.Overloaded, Reason: fmt.Sprintf(
-		"calls that wait for their turn: Limits.Questions allows %d", e.Core.Limits().Questions)}
-}
-
-// Refused returns how many local calls were refused because of Limits.Questions before their turn.
-func (e *Engine) Refused() uint64 { return e.refused.Load() }
-
-// collect appends the tasks that the turns have left. Delivering a call can leave more work, so it repeats until there is
-// none.
-func (e *Engine) collect(tasks turns.Tasks) turns.Tasks {
-	for {
-		w := e.Core.TakeWork(e.work)
-		e.work = w
-		if w.IsEmpty() && len(e.tasks) == 0 {
-			return tasks
-		}
-		e.list(&w)
-		tasks = append(tasks, e.tasks...)
-		clear(e.tasks)
-		e.tasks = e.tasks[:0]
-	}
-}
-
-// list does the part of w that must happen between turns, and adds tasks for the rest. The order is that of the fields of w:
-// messages are encoded before their content is released, and calls reach their objects before earlier results reach local
-// code.
-func (e *Engine) list(w *session.Work) {
-	for _, s := range w.Connect {
-		e.protect(func() { e.After(e.Connections.Connect(s)) }, s.Abort)
-	}
-	for _, s := range w.Send {
-		e.protect(func() { e.After(e.Connections.Send(s)) }, s.Abort)
-	}
-	for _, c := range w.Calls {
-		e.protect(func() { e.After(c.Object.Host.(Host).Deliver(c)) }, c.Results.Fail)
-	}
-	for _, c := range w.Canceled {
-		if m, ok := c.Owner.(Canceler); ok { // otherwise it was not delivered
-			m.Canceled()
-		}
-	}
-	for _, o := range w.Returned {
-		if c, ok := o.Owner.(Caller); ok { // otherwise a later turn has given it up
-			e.protect(func() { e.After(c.Returned()) }, c.Fail)
-		}
-	}
-	for _, o := range w.Unused {
-		e.After(o.Host.(Host).Unused(o))
-	}
-	for _, s := range w.Closed {
-		e.protect(func() { e.After(e.Connections.Close(s)) }, nil)
-	}
-	for _, c := range w.Released {
-		e.After((*released)(c.(*wire.Content)))
-	}
-}
-
-// released is the task to release content that the core does not need any more.
-type released wire.Content
-
-// Do implements turns.Task.
-func (r *released) Do() { (*wire.Content)(r).Release() }
-
-// After adds t, unless it is nil, to the tasks that are done after the turn.
-func (e *Engine) After(t turns.Task) {
-	if t != nil {
-		e.tasks = append(e.tasks, t)
-	}
-}
-
-// turn handles x in a turn of the core.
-func (e *Engine) turn(x turns.Event) {
-	var fail func(error)
-	if f, ok := x.(turns.Failer); ok {
-		fail = f.Fail
-	}
-	e.protect(x.Handle, fail)
-}
-
-// protect runs do in a turn of the core. If do panics, fail ends the call or session that do was handling. fail may be nil.
-func (e *Engine) protect(do func(), fail func(error)) {
-	f := e.Core.Turn(do)
-	if f == nil {
-		return
-	}
-	e.Logger.Error("turn failed", "panic", f.Panic, "stack", string(f.Stack))
-	if fail != nil {
-		e.Core.Turn(func() { fail(&rpc.Exception{Reason: f.Error(), Cause: f}) })
-	}
+	return e
 }

@@ -6,6 +6,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/actors"
+	"github.com/vatwork/vatwork/vat/internal/callctx"
 )
 
 // A call of a private actor has a Go function in place of parameters. It takes the same path as any local call, but no
@@ -17,7 +18,7 @@ func BeginFunction(ctx context.Context, h *actors.Host, m *capnp.Method, f any, 
 	to.e.Store(b.e)
 	to.local.Store(b)
 	if ctx != nil {
-		ctx = withOptions(ctx, func(o *options) { o.function, o.isOneWay = f, isOneWay })
+		ctx = callctx.WithOptions(ctx, func(o *callctx.Options) { o.Function, o.IsOneWay = f, isOneWay })
 	}
 	return Begin(ctx, to, m, capnp.ObjectSize{}, 0)
 }
@@ -26,10 +27,10 @@ func BeginFunction(ctx context.Context, h *actors.Host, m *capnp.Method, f any, 
 func FunctionOf(ctx context.Context) any {
 	if m := IncomingOf(ctx); m != nil {
 		if d := m.direct(); d != nil && d.caller != nil {
-			return d.caller.options.function
+			return d.caller.options.Function
 		}
 	}
 	return nil
 }
 
-func (c *Call) hasFunction() bool { return c.options.function != nil }
+func (c *Call) hasFunction() bool { return c.options.Function != nil }

@@ -6,6 +6,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/server"
 
+	"github.com/vatwork/vatwork/vat/internal/fault"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/session"
@@ -40,7 +41,7 @@ func (c *Call) Refuse(err error) { c.params.Fail(err) }
 // RawResults returns the results of c, which has ended. They are valid until End.
 func (c *Call) RawResults() (capnp.Struct, error) {
 	if c.err != nil {
-		return capnp.Struct{}, ErrorOf(c.err)
+		return capnp.Struct{}, fault.ErrorOf(c.err)
 	}
 	return c.resultStruct(), c.results.Err
 }
@@ -59,7 +60,7 @@ func (c *Call) RefAt(path rpc.Path) *Ref {
 func (c *Call) At(path rpc.Path) graph.Destination {
 	switch {
 	case c.err != nil:
-		return &graph.Broken{Err: ExceptionOf(c.err)}
+		return &graph.Broken{Err: fault.ExceptionOf(c.err)}
 	case c.phase == over, c.local.Results == nil:
 		return session.Null
 	}

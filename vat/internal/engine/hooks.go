@@ -7,6 +7,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/transport/vatnet"
+	"github.com/vatwork/vatwork/vat/internal/callctx"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/session"
 	"github.com/vatwork/vatwork/vat/internal/wire"
@@ -23,8 +24,8 @@ type AroundMethod func(ctx context.Context, m capnp.Method, c Served, next func(
 
 // A CallKind says what is special about a call.
 type CallKind struct {
-	IsTail bool    // Its results go elsewhere.
-	Stream *Stream // of a streaming call; nil for others
+	IsTail bool            // Its results go elsewhere.
+	Stream *callctx.Stream // of a streaming call; nil for others
 }
 
 // An OnCall is called before local code sends a call. It returns the context for the call, and a function that is called when the call has
@@ -71,21 +72,6 @@ func (e *Engine) Report(c *session.Call, x Observed) {
 		x.By = c.From.Peer()
 	}
 	(*f)(x)
-}
-
-// Known is a Host that can describe its object.
-type Known interface {
-	// About returns the value that runs the calls in the layer above, such as an actor. If there is none, it returns nil and one of the
-	// object's methods, if they are known.
-	About() (own any, first capnp.Method)
-}
-
-// About returns the results of Known.About for o, if its Host is a Known.
-func About(o *session.Object) (own any, first capnp.Method) {
-	if k, ok := o.Host.(Known); ok {
-		return k.About()
-	}
-	return nil, capnp.Method{}
 }
 
 // AnswerCheck answers c between turns, in place of its object, if it is a health check. Otherwise it returns false. busy returns the

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/vatwork/vatwork/internal/capability/idempotency"
+	"github.com/vatwork/vatwork/vat/internal/fault"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/wire"
 )
@@ -21,7 +22,7 @@ func (m *Incoming) checkKey() error {
 	return unsupported("only objects by key deduplicate calls, see saved.At")
 }
 
-func unsupported(why string) error { return ErrorOf(rpc.KeyUnsupported(why)) }
+func unsupported(why string) error { return fault.ErrorOf(rpc.KeyUnsupported(why)) }
 
 // keyedCall is an Incoming as package saved sees it.
 type keyedCall Incoming
@@ -72,7 +73,7 @@ func (c *keyedCall) Outcome(err error) ([]byte, error) {
 	case c.ending == tailCalled:
 		return nil, nil
 	case err != nil:
-		e := ExceptionOf(err)
+		e := fault.ExceptionOf(err)
 		stored := storedError{Type: e.Type, Reason: e.Reason}
 		for _, d := range e.Details {
 			stored.Details = append(stored.Details, storedDetail{d.ID, []byte(d.Data)})
@@ -101,7 +102,7 @@ func (c *keyedCall) Replay(outcome []byte) (err error) {
 			for _, d := range stored.Details {
 				e.Details = append(e.Details, rpc.Detail{ID: d.ID, Data: string(d.Data)})
 			}
-			return ErrorOf(e)
+			return fault.ErrorOf(e)
 		}
 	}
 	if err != nil {

@@ -13,6 +13,8 @@ import (
 	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/internal/capability/idempotency"
 	"github.com/vatwork/vatwork/internal/mailbox"
+	"github.com/vatwork/vatwork/vat/internal/driver"
+	"github.com/vatwork/vatwork/vat/internal/fault"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/session"
 	"github.com/vatwork/vatwork/vat/internal/turns"
@@ -47,7 +49,7 @@ type Incoming struct {
 	turnAt atomic.Uint32 // a stamp: when its turn came
 	serial atomic.Uint32 // see Active.ID; 0 until the call is listed
 
-	began time.Duration // when the object was given the call, by Engine.uptime; 0 unless somebody observes the vat
+	began time.Duration // when the object was given the call, by Engine.Uptime; 0 unless somebody observes the vat
 }
 
 // A stage says how far an Incoming has come on the way to its method. The queue of the object moves it forward, while Canceled may
@@ -75,7 +77,7 @@ func (s *atomicStage) move(from, to stage) bool { return s.v.CompareAndSwap(int3
 var (
 	_ context.Context = (*Incoming)(nil)
 	_ Method          = (*Incoming)(nil)
-	_ Canceler        = (*Incoming)(nil)
+	_ driver.Canceler = (*Incoming)(nil)
 )
 
 type incomingKey struct{}
@@ -108,7 +110,7 @@ func (b *binding) take(c *session.Call) *Incoming {
 	}
 	c.Content, c.Caps = nil, nil
 	if b.e.IsObserved() {
-		m.began = b.e.uptime()
+		m.began = b.e.Uptime()
 	}
 	return m
 }
@@ -198,7 +200,7 @@ func (m *Incoming) drop(err error) {
 
 // failEarly gives the caller err while the method still runs. The method's own results are discarded.
 func (m *Incoming) failEarly(err error) {
-	m.InLoop(func(results *session.Response) { results.Fail(ExceptionOf(err)) })
+	m.InLoop(func(results *session.Response) { results.Fail(fault.ExceptionOf(err)) })
 }
 
 // method returns the method that m calls, with its names in the schema if the object knows them.
@@ -263,7 +265,7 @@ func (m *Incoming) conclude(err error) turns.Event {
 	}
 	if m.began != 0 {
 		object, _ := m.binding.About()
-		e.Report(m.call, Observed{Object: object, Method: m.method(), Began: e.started.Add(m.began), Err: m.err})
+		e.Report(m.call, Observed{Object: object, Method: m.method(), Began: e.Started().Add(m.began), Err: m.err})
 	}
 	if d := m.direct(); d != nil && d.conclude() {
 		return nil
@@ -293,7 +295,7 @@ func (r *returned) Handle() {
 	m.releaseObject()
 	switch {
 	case m.err != nil:
-		m.call.Results.Fail(ExceptionOf(m.err))
+		m.call.Results.Fail(fault.ExceptionOf(m.err))
 		if m.content != nil {
 			e.After(turns.Func(func() { e.Runners.Go(m.content.Release) })) // It may run a hook of the program, which may block.
 		}
@@ -322,7 +324,7 @@ func (m *Incoming) resultCaps() []graph.Destination {
 // Fail implements turns.Failer.
 func (r *returned) Fail(err error) { r.call.Results.Fail(err) }
 
-// Canceled implements engine.Canceler.
+// Canceled implements driver.Canceler.
 func (m *Incoming) Canceled() {
 	if m.call == nil { // The call was refused or forwarded, and m is unused memory: see newIncoming.
 		return

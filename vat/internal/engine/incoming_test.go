@@ -4,6 +4,7 @@ import (
 	"reflect"
 	"testing"
 
+	"github.com/vatwork/vatwork/vat/internal/driver"
 	"github.com/vatwork/vatwork/vat/internal/session"
 )
 
@@ -22,5 +23,5 @@ func TestIncomingMemory(t *testing.T) {
 
 // TestCanceledWithoutMethod cancels a call that never reached a method, because it was refused or forwarded. That must not panic.
 func TestCanceledWithoutMethod(t *testing.T) {
-	newIncoming().Call.Owner.(Canceler).Canceled()
+	newIncoming().Call.Owner.(driver.Canceler).Canceled()
 }

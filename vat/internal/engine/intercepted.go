@@ -5,6 +5,8 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
+	"github.com/vatwork/vatwork/vat/internal/callctx"
+	"github.com/vatwork/vatwork/vat/internal/fault"
 	"github.com/vatwork/vatwork/vat/internal/session"
 )
 
@@ -36,12 +38,12 @@ func (c *Call) sendByClient() error {
 	}
 	client := c.to.Client(c.e)
 	defer client.Release()
-	ctx := withoutStart(c.ctx)
+	ctx := callctx.WithoutStart(c.ctx)
 	if c.mode == streamed || c.follows { // The next call may go through another client, so the context identifies the stream.
-		ctx = WithStream(ctx, c.local.Method, &c.to.Window().stream, c.mode == streamed)
+		ctx = callctx.WithStream(ctx, c.local.Method, c.to.Window().Stream(), c.mode == streamed)
 	}
 	if c.mode == posted {
-		ctx = WithStream(ctx, c.local.Method, oneWayStream, true)
+		ctx = callctx.WithStream(ctx, c.local.Method, callctx.OneWayStream, true)
 	}
 	if c.mode != blocking {
 		ctx = notAwaited(ctx)
@@ -71,7 +73,7 @@ func (c *Call) awaitAnswer(answer *capnp.Answer) {
 		c.results.Refs, err = RefsOf(c.e, results)
 	}
 	if c.viaClient.results = results; err != nil {
-		err = ExceptionOf(err)
+		err = fault.ExceptionOf(err)
 		c.e.Loop.Run(func() { c.host = session.HostOf(c.to.destination()) })
 	}
 	if !c.mode.returnsResults() {
@@ -85,12 +87,12 @@ func (c *Call) awaitAnswer(answer *capnp.Answer) {
 func (c *Call) observe() {
 	var kind CallKind
 	if c.mode == streamed {
-		kind.Stream = &c.to.Window().stream
+		kind.Stream = c.to.Window().Stream()
 	}
 	tail := c.tailOf()
 	kind.IsTail = tail != nil
 	c.ctx, c.onEnd = c.e.OnCall(c.ctx, *c.method, kind)
-	if c.options = optionsOf(c.ctx); kind.IsTail {
+	if c.options = callctx.OptionsOf(c.ctx); kind.IsTail {
 		c.ctx = tailContext{c.ctx, tail}
 	}
 }

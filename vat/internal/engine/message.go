@@ -11,7 +11,8 @@ import (
 
 	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/internal/mailbox"
-	"github.com/vatwork/vatwork/vat/internal/rpc"
+	"github.com/vatwork/vatwork/vat/internal/callctx"
+	"github.com/vatwork/vatwork/vat/internal/fault"
 	"github.com/vatwork/vatwork/vat/internal/wire"
 )
 
@@ -48,10 +49,6 @@ type frame struct {
 
 var frames = sync.Pool{New: func() any { return new(frame) }}
 
-// oneWayCaller marks a one-way message as a streaming call that belongs to no stream: so a mailbox never refuses it, and its
-// failure affects no other call.
-var oneWayCaller = &rpc.CallContext{IsStreaming: true}
-
 func (x *Message) begin(segment []byte) {
 	x.segment, x.entry = segment, mailbox.Entry{Work: x, Kind: mailbox.Message, Bytes: uint32(len(segment))}
 }
@@ -59,7 +56,7 @@ func (x *Message) begin(segment []byte) {
 // describe gives d all of x but its parameters.
 func (x *Message) describe(d *direct) {
 	d.init(x.binding, x.method)
-	if d.memory.Caller = oneWayCaller; x.batch != nil {
+	if d.memory.Caller = callctx.OneWayCaller; x.batch != nil {
 		d.named, d.memory.Caller, d.memory.From = nil, x.batch.caller, x.batch.call.From
 	}
 }
@@ -72,7 +69,7 @@ func (x *Message) borrow() *Incoming {
 		return nil
 	}
 	if e := x.binding.e; e.IsObserved() {
-		f.began = e.uptime()
+		f.began = e.Uptime()
 	}
 	f.show(x)
 	return &f.Incoming
@@ -123,7 +120,7 @@ func (x *Message) Repeat(run func(context.Context, *server.Call) error) error {
 			x.batch.messageEnded(f.memory.Method, nil)
 		}
 		if isSlow || n%16 == 0 { // Reading the clock takes longer than the rest.
-			now := e.stampAt(e.uptime())
+			now := e.stampAt(e.Uptime())
 			isSlow = f.turnAt.Swap(now) != now
 		}
 		if x = next; x.instance != nil && x.instance.IsDown() { // binding.Interrupt may have missed x.
@@ -145,7 +142,7 @@ func (x *Message) conclude(m *Incoming) {
 	if x.batch != nil {
 		x.batch.messageEnded(m.call.Method, m.err)
 	} else if m.err != nil {
-		x.binding.e.deadLetter(x.method, callError(x.method, "", m.err))
+		x.binding.e.deadLetter(x.method, fault.OfCall(x.method, "", m.err))
 	}
 }
 

@@ -10,10 +10,13 @@ import (
 	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/internal/capability/builtin"
 	"github.com/vatwork/vatwork/internal/mailbox"
+	"github.com/vatwork/vatwork/vat/internal/driver"
+	"github.com/vatwork/vatwork/vat/internal/flow"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/session"
 	"github.com/vatwork/vatwork/vat/internal/turns"
+	"github.com/vatwork/vatwork/vat/internal/wire"
 )
 
 // An object runs its methods one at a time. Each vat with a reference to the object has a binding.
@@ -60,8 +63,8 @@ type binding struct {
 }
 
 var (
-	_ Host         = (*binding)(nil)
-	_ Known        = (*binding)(nil)
+	_ driver.Host  = (*binding)(nil)
+	_ driver.Known = (*binding)(nil)
 	_ actors.Queue = (*binding)(nil)
 )
 
@@ -161,15 +164,6 @@ func (o *object) Closed() {
 	o.close(e, o.wasCollected.Load())
 }
 
-// releaseLater returns a task that ends a hold on o, in a turn of e. Engine.AwaitShutdowns waits for it.
-func (o *object) releaseLater(e *Engine) turns.Task {
-	e.shutdowns.begin()
-	return turns.Func(func() {
-		defer e.shutdowns.end()
-		o.box.Release()
-	})
-}
-
 // self returns a reference to the object through the vat of b.
 func (b *binding) self() *Ref {
 	r := b.ref()
@@ -199,7 +193,7 @@ func (b *binding) kindOf(c *session.Call) mailbox.Kind {
 
 func isStreaming(c *session.Call) bool { return c.Caller != nil && c.Caller.IsStreaming }
 
-// Deliver implements engine.Host: it admits a call that comes from the loop.
+// Deliver implements driver.Host: it admits a call that comes from the loop.
 func (b *binding) Deliver(c *session.Call) turns.Task {
 	if i := builtin.Of(c.Method.Interface); i != builtin.None {
 		if task, isAnswered := b.answerBuiltin(i, c); isAnswered {
@@ -234,7 +228,7 @@ func (b *binding) answerBuiltin(i builtin.Interface, c *session.Call) (_ turns.T
 	if i == builtin.Batch {
 		return b.unpack(c), true
 	}
-	if c.Method == askLimit {
+	if c.Method == flow.AskLimit {
 		b.tellLimit(c)
 		return nil, true
 	}
@@ -252,16 +246,17 @@ func (b *binding) answerBuiltin(i builtin.Interface, c *session.Call) (_ turns.T
 	return nil, false
 }
 
-// Unused implements engine.Host.
+// Unused implements driver.Host.
 func (b *binding) Unused(x *session.Object) turns.Task {
 	if x.IsUsed() || b.in != x {
 		return nil
 	}
 	b.in = nil
-	return b.releaseLater(b.e)
+	b.e.AfterReleasing(b.box.Release)
+	return nil
 }
 
-// About implements engine.Known.
+// About implements driver.Known.
 func (b *binding) About() (own any, first capnp.Method) {
 	switch r := b.runner.(type) {
 	case hosted:
@@ -308,3 +303,19 @@ func (m *Incoming) Park(ended <-chan struct{}, why func() error) error {
 		return m.Err()
 	}
 }
+
+// tellLimit answers flow.AskLimit, between turns.
+func (b *binding) tellLimit(c *session.Call) {
+	content, results, err := wire.NewContent(capnp.ObjectSize{DataSize: 16})
+	if err != nil {
+		c.Fail(err)
+		return
+	}
+	results.SetUint64(0, uint64(b.box.Limit().Count))
+	results.SetUint64(8, uint64(b.box.Limit().Bytes))
+	graph.ReleaseAll(c.Caps)
+	c.Results.Return(content, content.Size(), nil)
+}
+
+// Limit implements flow.Receiver.
+func (b *binding) Limit() mailbox.Amount { return b.box.Limit() }

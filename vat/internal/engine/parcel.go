@@ -10,6 +10,8 @@ import (
 
 	"github.com/vatwork/vatwork/internal/mailbox"
 	"github.com/vatwork/vatwork/vat/internal/batch"
+	"github.com/vatwork/vatwork/vat/internal/fault"
+	"github.com/vatwork/vatwork/vat/internal/flow"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/session"
@@ -23,11 +25,11 @@ import (
 type parcel struct {
 	entry mailbox.Entry // in Engine.outgoing
 	call  *Call         // of the first message
-	lane  *lane
+	lane  *flow.Lane
 	done  <-chan struct{} // of the context that all items of a stream's batch have
 
 	peer     *mailbox.Credit // the share of the peer's limits that p uses, or nil
-	hasSpare bool            // p has lane.spare
+	hasSpare bool            // p has lane.Spare
 	receiver graph.Destination
 
 	// The mutex of the outbox guards these until the parcel's turn.
@@ -42,7 +44,7 @@ type parcel struct {
 
 // An outbox is the state of a reference whose messages go through the loop.
 type outbox struct {
-	lane atomic.Pointer[lane]
+	lane atomic.Pointer[flow.Lane]
 
 	mu        sync.Mutex // guards what follows
 	open      *parcel    // takes more messages, because it is the reference's latest event; may be nil
@@ -53,7 +55,7 @@ type outbox struct {
 func (r *Ref) needOutbox(e *Engine) *outbox {
 	if r.outbox.Load() == nil {
 		o := new(outbox)
-		e.Loop.Run(func() { o.lane.Store(e.findLane(r.destination())) })
+		e.Loop.Run(func() { o.lane.Store(e.lanes.Find(e.Driver, r.destination())) })
 		r.outbox.CompareAndSwap(nil, o)
 	}
 	return r.outbox.Load()
@@ -73,7 +75,7 @@ func (r *Ref) seal() {
 func (c *Call) admitToLane(ctx context.Context) (isJoined bool, err error) {
 	o := c.to.needOutbox(c.e)
 	l, cost := o.lane.Load(), mailbox.Amount{Count: 1, Bytes: c.local.Size}
-	if err := c.take(ctx, &l.credit, cost); err != nil {
+	if err := c.take(ctx, &l.Credit, cost); err != nil {
 		return false, err
 	}
 	if c.mayBatch(l) && c.join(o, l) {
@@ -107,22 +109,22 @@ func (c *Call) take(ctx context.Context, from *mailbox.Credit, n mailbox.Amount)
 // takeShareOfPeer keeps one-way messages within the peer's limits. Busy receivers can use up one share. A second one gives
 // each receiver room for one call, so stuck ones block nobody else. Streams have their windows for this.
 func (p *parcel) takeShareOfPeer(ctx context.Context) error {
-	c, peer := p.call, p.lane.peer.Load()
+	c, peer := p.call, p.lane.Peer.Load()
 	if peer == nil || c.mode == streamed {
 		return nil
 	}
-	link, n := linkTo(peer, c.e.Core.Limits()), p.cost
-	if link.common.TryTake(n) {
-		p.peer, p.peerBytes = &link.common, n.Bytes
+	link, n := flow.LinkTo(peer, c.e.Core.Limits()), p.cost
+	if link.Common.TryTake(n) {
+		p.peer, p.peerBytes = &link.Common, n.Bytes
 		return nil
 	}
-	if err := c.take(ctx, &p.lane.spare, mailbox.Amount{Count: 1}); err != nil {
+	if err := c.take(ctx, &p.lane.Spare, mailbox.Amount{Count: 1}); err != nil {
 		return err
 	}
 	p.hasSpare = true
-	err := c.take(ctx, &link.reserve, n)
+	err := c.take(ctx, &link.Reserve, n)
 	if err == nil {
-		p.peer, p.peerBytes = &link.reserve, n.Bytes
+		p.peer, p.peerBytes = &link.Reserve, n.Bytes
 	}
 	return err
 }
@@ -132,19 +134,19 @@ func (p *parcel) giveCredit() {
 		p.peer.Give(mailbox.Amount{Count: 1, Bytes: p.peerBytes})
 	}
 	if p.hasSpare {
-		p.lane.spare.Give(mailbox.Amount{Count: 1})
+		p.lane.Spare.Give(mailbox.Amount{Count: 1})
 	}
-	p.lane.credit.Give(p.cost)
+	p.lane.Credit.Give(p.cost)
 }
 
 // mayBatch reports whether c can be part of a batch. A stream's batch fails as a whole, so it can't be taken apart, and
 // needs a receiver that stays where it is.
-func (c *Call) mayBatch(l *lane) bool {
-	return l.batching.Load() > 1 && c.isSmall(0) && !c.isIntercepted() && !c.to.isReleased() && (c.mode == posted || l.isImport.Load())
+func (c *Call) mayBatch(l *flow.Lane) bool {
+	return plainPath == "" && l.Batching.Load() > 1 && c.isSmall(0) && !c.isIntercepted() && !c.to.isReleased() && (c.mode == posted || l.IsImport.Load())
 }
 
 // join adds c to the open parcel of its reference, if there is one that suits it.
-func (c *Call) join(o *outbox, l *lane) bool {
+func (c *Call) join(o *outbox, l *flow.Lane) bool {
 	var done <-chan struct{}
 	if c.mode == streamed {
 		done = c.ctx.Done()
@@ -158,7 +160,7 @@ func (c *Call) join(o *outbox, l *lane) bool {
 	}
 	first := p.call
 	if c.mode == streamed {
-		if !c.to.Window().grow(batch.HeaderBytes+len(segment), c.e.Core.Limits()) {
+		if !c.to.Window().Grow(batch.HeaderBytes+len(segment), c.e.Core.Limits()) {
 			return false
 		}
 		first.local.Size += batch.HeaderBytes + len(segment)
@@ -171,7 +173,7 @@ func (c *Call) join(o *outbox, l *lane) bool {
 	}
 	p.messages = p.messages.Add(c.local.Method, segment)
 	p.cost.Count, p.cost.Bytes = p.cost.Count+1, p.cost.Bytes+c.local.Size
-	if p.cost.Count >= int(l.batching.Load()) || len(p.messages) >= batch.FullBytes {
+	if p.cost.Count >= int(l.Batching.Load()) || len(p.messages) >= batch.FullBytes {
 		o.open = nil
 		c.e.Loop.Flush()
 	}
@@ -182,7 +184,7 @@ func (c *Call) join(o *outbox, l *lane) bool {
 // are in flight, it waits for the next event, or for a millisecond at most, because each write wakes the peer.
 func (p *parcel) open() bool {
 	c := p.call
-	used, _ := p.lane.credit.Usage()
+	used, _ := p.lane.Credit.Usage()
 	if !c.mayBatch(p.lane) || c.mode == streamed && used.Count < 2 {
 		return false
 	}
@@ -217,15 +219,15 @@ func (p *parcel) Handle() {
 		p.peerBytes = p.cost.Bytes
 	}
 	to := c.to.destination()
-	switch route := routeOf(to); {
+	switch route := flow.RouteOf(to); {
 	case p.messages == nil:
 		c.putOn(to)
-	case c.mode == streamed || route == p.lane.route && p.lane.takesBatches && session.BatchTarget(route) != nil:
+	case c.mode == streamed || p.lane.TakesBatches(route):
 		content, err := p.messages.Params()
 		if err != nil {
 			panic(err) // A batch is far smaller than a message can be.
 		}
-		c.e.After((*released)(c.paramContent()))
+		c.e.ReleaseAfter(c.paramContent())
 		if c.local.Content, c.local.Method = content, batch.Deliver; c.mode == posted {
 			c.local.Size, c.host = content.Size(), session.HostOf(route)
 		}
@@ -246,7 +248,7 @@ func (p *parcel) sendApart(to graph.Destination) {
 			p.call.putOn(to)
 			continue
 		}
-		e.put(to, m, wire.CopySegment(segment), func(_ capnp.Struct, err error) turns.Task {
+		e.Put(to, m, wire.CopySegment(segment), func(_ capnp.Struct, err error) turns.Task {
 			return turns.Func(func() {
 				if err != nil {
 					p.deadLetter(nil, m, err)
@@ -261,11 +263,11 @@ func (p *parcel) sendApart(to graph.Destination) {
 func (p *parcel) enterLane() {
 	e, to := p.call.e, p.call.to.destination()
 	p.receiver = graph.End(to)
-	l := e.lanes.use(p.receiver, p.lane)
+	l := e.lanes.Use(p.receiver, p.lane)
 	if o := p.call.to.outbox.Load(); o.lane.Load() != l {
 		o.lane.Store(l)
 	}
-	l.follow(e, to)
+	l.Follow(e.Driver, to)
 }
 
 // readFailures reads the results of a batch of one-way messages, between turns.
@@ -309,7 +311,7 @@ func (p *parcel) release() {
 	}
 	e := p.call.e
 	if p.giveCredit(); p.receiver != nil {
-		e.lanes.unuse(p.receiver)
+		e.lanes.Unuse(p.receiver)
 	}
 	e.outgoing.Done(&p.entry)
 }
@@ -321,7 +323,7 @@ func (p *parcel) deadLetter(host *session.Session, id rpc.Method, err error) {
 			m = other
 		}
 	}
-	e.deadLetter(m, callError(m, e.nameOf(host), err))
+	e.deadLetter(m, fault.OfCall(m, e.nameOf(host), err))
 }
 
 func (e *Engine) deadLetter(m *capnp.Method, err error) {

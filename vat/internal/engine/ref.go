@@ -10,6 +10,9 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/actors"
+	"github.com/vatwork/vatwork/vat/internal/collector"
+	"github.com/vatwork/vatwork/vat/internal/fault"
+	"github.com/vatwork/vatwork/vat/internal/flow"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/session"
 	"github.com/vatwork/vatwork/vat/internal/turns"
@@ -39,7 +42,7 @@ type Ref struct {
 	twin       atomic.Pointer[Ref]             // see forCall
 	outbox     atomic.Pointer[outbox]          // of one-way messages
 	host       atomic.Pointer[session.Session] // where the next call probably goes. It waits while the queue of this session is full
-	window     atomic.Pointer[Window]          // of streaming calls
+	window     atomic.Pointer[flow.Window]     // of streaming calls
 }
 
 // The bits of Ref.state.
@@ -71,7 +74,7 @@ func NewRef(e *Engine, d graph.Destination) *Ref {
 func (r *Ref) track() {
 	r.state.Store(isTracked)
 	runtime.SetFinalizer(r, (*Ref).finalize)
-	forced.hold()
+	collector.Hold()
 }
 
 // enterLoop is called before an event or a turn refers to r. It reports false if r was released without the loop.
@@ -84,7 +87,7 @@ func (r *Ref) enterLoop() bool {
 		if r.state.CompareAndSwap(state, state|isInLoop|isTracked) {
 			if state&isTracked == 0 {
 				runtime.SetFinalizer(r, (*Ref).finalize)
-				forced.hold()
+				collector.Hold()
 			}
 			return true
 		}
@@ -97,7 +100,7 @@ func (r *Ref) finalize() {
 	if state&isReleased != 0 {
 		return
 	}
-	forced.held.Add(-1)
+	collector.Release()
 	if e := r.e.Load(); e != nil {
 		e.Drop((*collecting)(r))
 	} else {
@@ -129,7 +132,7 @@ func (r *Ref) Release() {
 	}
 	if state&isTracked != 0 {
 		runtime.SetFinalizer(r, nil)
-		forced.held.Add(-1)
+		collector.Release()
 	}
 	r.twin.Load().Release()
 	if o := r.object(); o != nil && o.wasCollected.Load() {
@@ -138,7 +141,7 @@ func (r *Ref) Release() {
 	switch e := r.e.Load(); {
 	case state&isInLoop == 0 || e == nil:
 		r.letGo()
-	case r.host.Load() != nil && !e.inBubble: // The message to a peer waits for the next one anyway.
+	case r.host.Load() != nil && !e.IsInBubble(): // The message to a peer waits for the next one anyway.
 		e.Loop.Defer((*releasing)(r))
 	default:
 		e.Loop.Post((*releasing)(r))
@@ -171,8 +174,7 @@ func (x *releasing) Handle() {
 		d.adopt()
 	}
 	if r.own != nil || r.anchor.Load() != nil {
-		e.shutdowns.begin()
-		e.After((*lettingGo)(r))
+		e.AfterReleasing(r.letGo)
 	}
 	if r.to == nil { // It has made only direct calls, or none.
 		r.to = releasedTarget
@@ -182,14 +184,6 @@ func (x *releasing) Handle() {
 			e.After(turns.Func(c.Release))
 		}
 	}
-}
-
-// lettingGo is the task that follows. Engine.AwaitShutdowns waits for it.
-type lettingGo Ref
-
-func (r *lettingGo) Do() {
-	defer r.e.Load().shutdowns.end()
-	(*Ref)(r).letGo()
 }
 
 // collecting is the event that the garbage collector releases a reference.
@@ -280,7 +274,7 @@ func (r *Ref) destination() graph.Destination {
 func (r *Ref) DestinationFor(e *Engine) graph.Destination {
 	switch {
 	case r.err != nil:
-		return &graph.Broken{Err: ExceptionOf(r.err)}
+		return &graph.Broken{Err: fault.ExceptionOf(r.err)}
 	case r.own != nil && r.e.Load() != e && !r.e.CompareAndSwap(nil, e):
 		return r.own.in(e) // The object serves several vats.
 	}
@@ -295,7 +289,7 @@ func (r *Ref) Offered(e *Engine) graph.Destination {
 	case r == nil:
 		return nil
 	case r.err == nil && r.own == nil && r.e.Load() != e:
-		return &graph.Broken{Err: ExceptionOf(errOfOther)}
+		return &graph.Broken{Err: fault.ExceptionOf(errOfOther)}
 	}
 	return r.DestinationFor(e)
 }
@@ -374,4 +368,12 @@ func Self(ctx context.Context) (self *Ref) {
 		return bindingOf(s.Host()).self()
 	}
 	return Broken(errNoSelf)
+}
+
+// RouteIn returns the destination of r, in a turn of e, or nil if r has none in that vat. The caller must release it.
+func (r *Ref) RouteIn(e *Engine) graph.Destination {
+	if r.err != nil || r.e.Load() != e || r.to == nil && r.own != nil {
+		return nil
+	}
+	return r.destination().Hold()
 }

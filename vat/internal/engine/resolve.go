@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/vatwork/vatwork/vat/internal/fault"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/session"
 	"github.com/vatwork/vatwork/vat/internal/turns"
@@ -21,7 +22,7 @@ func (r *Ref) Resolve(ctx context.Context) error {
 		select {
 		case <-d.resolved:
 		case <-ctx.Done():
-			return CallerError(ctx)
+			return fault.CallerError(ctx)
 		}
 	}
 	if r.object() != nil && !r.isReleased() {
@@ -40,7 +41,7 @@ func (r *Ref) Resolve(ctx context.Context) error {
 				w.end()
 			}
 		}))
-		return CallerError(ctx)
+		return fault.CallerError(ctx)
 	}
 }
 
@@ -70,7 +71,7 @@ func (w *waiter) check() {
 	w.end()
 	var err error
 	if b, ok := end.(*graph.Broken); ok {
-		err = ErrorOf(b.Err)
+		err = fault.ErrorOf(b.Err)
 	}
 	w.done <- err
 }

@@ -28,7 +28,7 @@ const (
 func (b *binding) start(duty mailbox.Duty) {
 	switch {
 	case b.watchIf(duty)&mailbox.MustRun == 0:
-	case b.e.inBubble:
+	case b.e.IsInBubble():
 		go (*run)(b).Do()
 	default:
 		pool.GoWarm((*run)(b))
@@ -55,7 +55,7 @@ func (job *run) Do() { job.Run(nil) }
 
 // Run implements turns.Job.
 func (job *run) Run(r *turns.Reader) {
-	var now time.Duration // by Engine.uptime; 0 if it has to be read again
+	var now time.Duration // by Engine.Uptime; 0 if it has to be read again
 	for n := 0; ; n++ {
 		if r != nil && n == maxShort {
 			job.e.Loop.Start(job, false)
@@ -107,12 +107,12 @@ func callFor(work any) *Incoming {
 func (job *run) runTimed(m *Incoming, now *time.Duration) (answer turns.Event, isNext bool) {
 	began, isOfPeer := *now, m.call.From != nil
 	if began == 0 {
-		began = job.e.uptime()
+		began = job.e.Uptime()
 	}
 	m.turnAt.Store(job.e.stampAt(began))
 	answer, isNext = m.run()
 	if *now = 0; isOfPeer && isNext {
-		*now = job.e.uptime()
+		*now = job.e.Uptime()
 		mean := job.took.Load()
 		job.took.Store(mean + (int32(min(*now-began, longestMethod))-mean)/8)
 	}

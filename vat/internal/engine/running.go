@@ -9,6 +9,8 @@ import (
 
 	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/internal/capability/gate"
+	"github.com/vatwork/vatwork/vat/internal/callctx"
+	"github.com/vatwork/vatwork/vat/internal/fault"
 	"github.com/vatwork/vatwork/vat/internal/session"
 )
 
@@ -67,12 +69,12 @@ func (r *Running) interrupt(cause error) {
 // canceled the call itself. It is called between turns.
 func lossOf(c *session.Call) error {
 	if err := c.CutBy(); err != nil {
-		return ErrorOf(err)
+		return fault.ErrorOf(err)
 	}
 	if c.From == nil || c.From.Err() == nil {
 		return nil
 	}
-	return ErrorOf(c.From.Err())
+	return fault.ErrorOf(c.From.Err())
 }
 
 // Deadline implements context.Context. It returns the deadline of the caller.
@@ -111,7 +113,7 @@ func (r *Running) Value(key any) any {
 // isCallOption reports whether key is one that each call looks up in its context, and that a method's own context never has.
 func isCallOption(key any) bool {
 	switch key.(type) {
-	case optionsKey, gate.Key, awaitedKey, actors.ConstructorKey:
+	case callctx.Key, gate.Key, awaitedKey, actors.ConstructorKey:
 		return true
 	}
 	return false

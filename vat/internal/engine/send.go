@@ -12,6 +12,8 @@ import (
 	"github.com/vatwork/vatwork/internal/capability/gate"
 	"github.com/vatwork/vatwork/internal/mailbox"
 	"github.com/vatwork/vatwork/vat/internal/batch"
+	"github.com/vatwork/vatwork/vat/internal/callctx"
+	"github.com/vatwork/vatwork/vat/internal/fault"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/turns"
 	"github.com/vatwork/vatwork/vat/internal/wire"
@@ -28,8 +30,8 @@ func newCall() any { return new(Call) }
 
 // Begin begins a call of m. size is the size of the parameter struct, and bytes an estimate of its text and data.
 func Begin(ctx context.Context, to *Ref, m *capnp.Method, size capnp.ObjectSize, bytes int) *Call {
-	o, spare := optionsOf(ctx), &spareCalls
-	if o.isOneWay {
+	o, spare := callctx.OptionsOf(ctx), &spareCalls
+	if o.IsOneWay {
 		spare = &spareMessages
 	}
 	c := spare.Get().(*Call)
@@ -74,7 +76,7 @@ func (c *Call) recycle() {
 }
 
 // IsOneWay reports whether the context of c comes from OneWay.
-func (c *Call) IsOneWay() bool { return c.options.isOneWay }
+func (c *Call) IsOneWay() bool { return c.options.IsOneWay }
 
 // Post sends c as a one-way message. It waits for room, but not for the method. If it returns nil, a later failure is a
 // dead letter.
@@ -91,7 +93,7 @@ func (c *Call) send(m mode) error {
 	if err != nil {
 		return c.refuse(err)
 	}
-	if o.tellSent(); !m.waitsForRoom() {
+	if o.TellSent(); !m.waitsForRoom() {
 		freeObject(ctx)
 	}
 	return nil
@@ -126,12 +128,12 @@ func (c *Call) prepare() (err error) {
 		return c.params.Err
 	case c.to == nil:
 		return ErrNull
-	case c.options.isOneWay && c.mode != posted && c.raw == nil:
+	case c.options.IsOneWay && c.mode != posted && c.raw == nil:
 		return errOneWayResults
 	case c.to.err != nil:
 		return c.to.err
 	case c.ctx.Err() != nil && !IsForgotten(c.ctx):
-		return CallerError(c.ctx)
+		return fault.CallerError(c.ctx)
 	}
 	if err := gate.Pass(c.ctx); err != nil {
 		return err
@@ -145,7 +147,7 @@ func (c *Call) prepare() (err error) {
 			return err
 		}
 	}
-	if c.e.closed.Err() != nil {
+	if c.e.Closed().Err() != nil {
 		return rpc.ErrClosed
 	}
 	if c.e.OnCall != nil && c.raw == nil && !c.isIntercepted() && !c.hasFunction() {
@@ -160,9 +162,9 @@ func (c *Call) prepare() (err error) {
 
 // detach frees a one-way message from the deadline and the cancellation of its context.
 func (c *Call) detach() {
-	if c.mode == posted && c.options.isOneWay {
-		c.ctx = withOptions(context.WithoutCancel(c.ctx), func(o *options) { o.isOneWay = false })
-		c.options = optionsOf(c.ctx)
+	if c.mode == posted && c.options.IsOneWay {
+		c.ctx = callctx.WithOptions(context.WithoutCancel(c.ctx), func(o *callctx.Options) { o.IsOneWay = false })
+		c.options = callctx.OptionsOf(c.ctx)
 	}
 }
 
@@ -276,9 +278,9 @@ func admissionError(ctx context.Context, b *binding, err error) error {
 	case err == mailbox.ErrStalled:
 		return &rpc.Exception{Type: rpc.Overloaded, Reason: err.Error()}
 	case err == mailbox.ErrClosed:
-		return ExceptionOf(errReleased)
+		return fault.ExceptionOf(errReleased)
 	}
-	return CallerError(ctx)
+	return fault.CallerError(ctx)
 }
 
 // sendByLoop hands c to the vat's loop. tail is the method that c ends, or nil.
@@ -286,7 +288,7 @@ func (c *Call) sendByLoop(ctx context.Context, tail *Incoming) error {
 	e, to := c.e, c.to
 	host := to.host.Load()
 	if host != nil && !c.mayHoldLocks() && e.Connections.AwaitRoom(ctx, host) != nil {
-		return CallerError(ctx)
+		return fault.CallerError(ctx)
 	}
 	if err := e.CheckLoop(); err != nil {
 		return err

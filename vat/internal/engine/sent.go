@@ -7,9 +7,11 @@ import (
 	"fmt"
 	"time"
 
-	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/exc"
 
+	"github.com/vatwork/vatwork/vat/internal/driver"
+	"github.com/vatwork/vatwork/vat/internal/fault"
+	"github.com/vatwork/vatwork/vat/internal/flow"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/session"
 	"github.com/vatwork/vatwork/vat/internal/turns"
@@ -52,7 +54,7 @@ func (c *Call) follow() {
 	}
 }
 
-// Returned implements engine.Caller.
+// Returned implements driver.Caller.
 func (c *Call) Returned() turns.Task {
 	o := c.local.Results
 	failure := o.Failure()
@@ -115,8 +117,8 @@ func (c *Call) takeResults(o *session.Response) phase {
 	return over
 }
 
-// Watched implements engine.Waiter.
-func (c *Call) Watched() *Watched { return &c.watched }
+// Watched implements driver.Waiter.
+func (c *Call) Watched() *driver.Watched { return &c.watched }
 
 // watch makes c give up when its context ends, and ask what it waits for. Wait delays this, because most calls end sooner.
 func (c *Call) watch() {
@@ -125,7 +127,7 @@ func (c *Call) watch() {
 	}
 }
 
-// Ask implements engine.Waiter.
+// Ask implements driver.Waiter.
 func (c *Call) Ask() {
 	if c.isOver() {
 		return
@@ -138,18 +140,18 @@ func (c *Call) Ask() {
 	c.e.Inquire(c, to)
 }
 
-// GiveUp implements engine.Waiter: the context of the caller has ended.
+// GiveUp implements driver.Waiter: the context of the caller has ended.
 func (c *Call) GiveUp() {
 	switch {
 	case !c.adopt() || c.isOver():
 	case c.mode == streamed && context.Cause(c.ctx) == ErrReturned:
 		c.phase = kept // The method that made the call has returned without waiting for it.
 	default:
-		c.giveUp(CallerError(c.ctx))
+		c.giveUp(fault.CallerError(c.ctx))
 	}
 }
 
-// errCanceled is what engine.CallerError returns for a canceled context.
+// errCanceled is what fault.CallerError returns for a canceled context.
 var errCanceled = &exc.Exception{Cause: fmt.Errorf("call canceled by its caller: %w", context.Canceled)}
 
 // canceled is the event that Cancel was called.
@@ -165,12 +167,12 @@ func (c *Call) giveUp(err error) {
 	c.host = session.HostOf(to)
 	if d := c.direct(); d != nil && c.e.Describe != nil { // Without Describe, the vat hides its methods.
 		if why := d.binding.Busy(); why != "" {
-			err = explainWait(err, errors.New(why))
+			err = fault.ExplainWait(err, errors.New(why))
 		}
 	}
 	ended := c.end(c.e.Explain(c, to, err))
 	for _, p := range c.pipelined {
-		p.ref.breakOff(&graph.Broken{Err: ExceptionOf(c.err)})
+		p.ref.breakOff(&graph.Broken{Err: fault.ExceptionOf(c.err)})
 	}
 	if c.ctx.Err() != nil && IsForgotten(c.ctx) {
 		c.local.Results.LetBegin()
@@ -179,10 +181,10 @@ func (c *Call) giveUp(err error) {
 	c.e.After(ended)
 }
 
-// Fail implements turns.Failer and engine.Caller.
+// Fail implements turns.Failer and driver.Caller.
 func (c *Call) Fail(err error) {
 	if !c.isOver() {
-		c.e.After(c.end(ExceptionOf(err)))
+		c.e.After(c.end(fault.ExceptionOf(err)))
 	}
 }
 
@@ -190,7 +192,7 @@ func (c *Call) Fail(err error) {
 func (c *Call) end(err error) turns.Task {
 	c.phase, c.err = over, err
 	if err != nil && c.mode == streamed {
-		c.to.Window().fail(c)
+		c.to.Window().Fail(&flow.Failure{Number: c.number, Err: c.failure})
 	}
 	return (*ended)(c)
 }
@@ -239,10 +241,10 @@ func (c *Call) failure() error {
 // explain adds the method and its host to err. If the error already belongs to the earlier call that should have returned the reference, it
 // stays unchanged.
 func (c *Call) explain(err error) error {
-	if _, isOfCall := errors.Unwrap(err).(*CallError); isOfCall { // A method can also return an error that wraps that of its own call.
+	if _, isOfCall := errors.Unwrap(err).(*fault.CallError); isOfCall { // A method can also return an error that wraps that of its own call.
 		return err
 	}
-	return callError(c.method, c.e.nameOf(c.host), err)
+	return fault.OfCall(c.method, c.e.nameOf(c.host), err)
 }
 
 // nameOf returns the name of a session's peer for errors, or "" if s is nil. It must not be called in a turn.
@@ -252,10 +254,4 @@ func (e *Engine) nameOf(s *session.Session) string {
 	}
 	id, name := e.Connections.PeerOf(s)
 	return cmp.Or(name, id.Short())
-}
-
-// callError returns the error of a call of m at a host, which is "" for this vat.
-func callError(m *capnp.Method, host string, err error) error {
-	e := &CallError{Method: m, At: host, Cause: ExceptionOf(err)}
-	return &exc.Exception{Type: exc.Type(e.Cause.Type), Cause: e}
 }

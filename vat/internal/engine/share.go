@@ -4,6 +4,7 @@ import (
 	"runtime"
 	"sync/atomic"
 
+	"github.com/vatwork/vatwork/vat/internal/collector"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/turns"
 )
@@ -90,7 +91,7 @@ func (r *Ref) dropAnchor(o *object) {
 	a.shares.Store(1)
 	o.box.Hold()
 	a.cleanup = runtime.AddCleanup(a, (*object).collected, o)
-	forced.hold()
+	collector.Hold()
 	if !r.anchor.CompareAndSwap(nil, a) {
 		a.release()
 	} else if r.isReleased() { // Release may have missed the anchor.
@@ -104,20 +105,20 @@ func (a *anchor) release() {
 	case a == nil:
 	case a.shares.Add(-1) == 0:
 		a.cleanup.Stop()
-		forced.held.Add(-1)
+		collector.Release()
 		a.object.box.Release()
-	case !forced.hasNew.Load() && !InBubble(): // The other copies may be garbage.
-		forced.schedule()
+	default:
+		collector.Suspect() // The other copies may be garbage.
 	}
 }
 
 // collected ends the hold of an anchor that has become unreachable. It runs outside of the synctest bubble that the vat may be in.
 func (o *object) collected() {
-	forced.held.Add(-1)
+	collector.Release()
 	e := o.engine()
 	e.Drop(turns.Func(func() {
 		o.noteCollected(e)
-		e.After(o.releaseLater(e))
+		e.AfterReleasing(o.box.Release)
 	}))
 }
 

@@ -10,6 +10,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/server"
 
+	"github.com/vatwork/vatwork/vat/internal/callctx"
 	"github.com/vatwork/vatwork/vat/internal/turns"
 )
 
@@ -45,7 +46,7 @@ func newBox(e *Engine) (*Ref, *box) {
 }
 
 func set(t *testing.T, to, x *Ref) {
-	c := Begin(OneWay(t.Context()), to, &setMethod, oneRef, 0)
+	c := Begin(callctx.OneWay(t.Context()), to, &setMethod, oneRef, 0)
 	params, table := c.Params()
 	c.params.Fail(params.SetPtr(0, table.Add(params.Segment(), x)))
 	if err := c.Post(); err != nil {
@@ -98,7 +99,7 @@ func TestSettledReferencesTakeNoTurn(t *testing.T) {
 // TestForgottenCopiesAreCollected forgets the copy that a method got, and releases the original.
 func TestForgottenCopiesAreCollected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		e := New(Config{Core: NewAlone().Core})
+		e := New(Config{Driver: NewAlone().Driver.Config})
 		defer e.Close(func() {})
 		holder, state := newBox(e)
 		defer holder.Release()

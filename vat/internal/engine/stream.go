@@ -3,142 +3,92 @@ package engine
 import (
 	"cmp"
 	"context"
-	"fmt"
-	"math/rand/v2"
-	"strings"
-	"sync"
-	"sync/atomic"
 
+	"github.com/vatwork/vatwork/vat/internal/callctx"
+	"github.com/vatwork/vatwork/vat/internal/flow"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 )
 
-// A Stream stands for the streaming calls on a capability. It must not be copied.
-type Stream struct {
-	isKnown atomic.Bool
-	caller  atomic.Pointer[rpc.CallContext] // of streaming calls without a deadline and metadata; nil if the host does not need to know s
+// Window returns the window for the streaming calls on r.
+func (r *Ref) Window() *flow.Window {
+	if r.window.Load() == nil {
+		r.window.CompareAndSwap(nil, flow.NewWindow())
+	}
+	w := r.window.Load()
+	if host := r.host.Load(); host != nil {
+		w.SetLink(flow.LinkTo(host, r.e.Load().Core.Limits()))
+	}
+	return w
 }
 
-// Renew gives the calls a new id, so that the host does not refuse them because of earlier ones.
-func (s *Stream) Renew() {
-	s.caller.Store(&rpc.CallContext{Stream: max(rand.Uint32(), 1), IsStreaming: true})
+// Stream sends a streaming call without waiting for its end. It blocks while too many calls are under way. The error may come from an
+// earlier call on the reference.
+func (c *Call) Stream() error {
+	if c.IsOneWay() {
+		return c.Post()
+	}
+	if c.to == nil || c.to.err != nil || c.ctx == nil {
+		return c.send(streamed)
+	}
+	c.to, c.e = c.to.forCall(c.ctx)
+	w := c.to.Window()
+	if err := w.Await(c.ctx, c.e.Core.Limits()); err != nil {
+		return c.explain(err)
+	}
+	return w.Report(c.send(streamed), nil)
 }
 
-// Mark adds s to c, the context of a streaming call, or of another call that follows streaming calls. c may be nil.
-func (s *Stream) Mark(c *rpc.CallContext, isStreaming bool) *rpc.CallContext {
-	own := s.caller.Load()
-	if own == nil || c == nil && isStreaming {
-		return cmp.Or(c, own)
-	}
-	marked := rpc.CallContext{Stream: own.Stream, IsStreaming: isStreaming}
-	if c != nil {
-		marked.Deadline, marked.Metadata = c.Deadline, c.Metadata
-	}
-	return &marked
-}
-
-// membershipKey is the context key of a membership.
-type membershipKey struct{}
-
-// A membership says that a call of a method belongs to a stream.
-type membership struct {
-	*Stream
-	method      rpc.Method
-	isStreaming bool
-}
-
-// WithStream returns a context for a call of m that belongs to s, or follows its calls. Package ref uses it for a call that it sends through
-// a client of go-capnp.
-func WithStream(ctx context.Context, m rpc.Method, s *Stream, isStreaming bool) context.Context {
-	return context.WithValue(ctx, membershipKey{}, membership{s, m, isStreaming})
-}
-
-// StreamOf returns what WithStream has put into ctx for a call of m. s may be nil.
-func StreamOf(ctx context.Context, m rpc.Method) (s *Stream, isStreaming bool) {
-	if x, ok := ctx.Value(membershipKey{}).(membership); ok && x.method == m {
-		return x.Stream, x.isStreaming
-	}
-	return nil, false
-}
-
-// CallContextOf is like the function CallContextOf, for a call of m that belongs to s, or follows its calls. The first streaming call tells the
-// host that m is a streaming method: see BeginsStream.
-func (s *Stream) CallContextOf(ctx context.Context, m rpc.Method, isStreaming bool) (*rpc.CallContext, error) {
-	if isStreaming && !s.isKnown.Swap(true) {
-		if c, err := CallContextOf(WithMetadata(ctx, streamKey, streamValue(m))); err == nil {
-			return s.Mark(c, true), nil
-		}
-	}
-	c, err := CallContextOf(ctx) // The call may have no room for more metadata.
-	if err != nil {
-		return nil, err
-	}
-	return s.Mark(c, isStreaming), nil
-}
-
-// BeginsStream reports whether the method with the context ctx serves the first call of a Stream. It compares the method,
-// because a tail call passes the metadata on to other methods.
-func BeginsStream(ctx context.Context) bool {
-	_, c := Serving(ctx)
-	if c == nil || c.Caller == nil {
-		return false
-	}
-	for i := 0; i+1 < len(c.Caller.Metadata); i += 2 {
-		if c.Caller.Metadata[i] == streamKey {
-			return c.Caller.Metadata[i+1] == streamValue(c.Method)
-		}
-	}
-	return false
-}
-
-const streamKey = "vatwork-stream"
-
-func streamValue(m rpc.Method) string { return fmt.Sprintf("%#x.%d", m.Interface, m.Ordinal) }
-
-// failedStreams implements session.Streams. A caller can make more calls before it learns that one has failed. They are refused, because they
-// may rely on what the failed call has sent: a file must not be closed and kept if a part is missing.
-type failedStreams struct {
-	mu     sync.Mutex
-	errs   map[uint32]error // of the first call that has failed, by rpc.CallContext.Stream
-	oldest []uint32         // the keys of errs, the oldest one first
-}
-
-const (
-	maxFailedStreams = 4096    // failed streams that a vat remembers, to refuse later calls; beyond: the oldest one is forgotten
-	maxFailure       = 1 << 10 // bytes in a failed stream's remembered error; beyond: it is truncated
-)
-
-func (f *failedStreams) Fail(c *rpc.CallContext, err error) {
-	if c == nil || !c.IsStreaming || c.Stream == 0 {
-		return
-	}
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.errs[c.Stream] != nil {
-		return
-	}
-	if len(f.oldest) == maxFailedStreams {
-		delete(f.errs, f.oldest[0])
-		f.oldest = f.oldest[1:]
-	}
-	e := ExceptionOf(err)
-	reason := strings.ToValidUTF8(e.Reason[:min(len(e.Reason), maxFailure)], "")
-	f.errs[c.Stream] = &rpc.Exception{Type: e.Type, Reason: reason, Details: e.Details}
-	f.oldest = append(f.oldest, c.Stream)
-}
-
-func (f *failedStreams) Failure(c *rpc.CallContext) error {
-	if c == nil || c.Stream == 0 {
+// followStream makes c, which does not stream, follow the streaming calls that have begun on the reference. If one of them is known to have
+// failed, followStream returns the error, once.
+func (c *Call) followStream() error {
+	w := c.to.window.Load()
+	if w == nil || c.mode == streamed || c.mode == posted || c.raw != nil {
 		return nil
 	}
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.errs[c.Stream]
+	c.number, c.follows = w.Follow()
+	return c.streamFailure()
 }
 
-// oneWayStream marks one-way messages.
-var oneWayStream = func() *Stream {
-	s := new(Stream)
-	s.isKnown.Store(true)
-	s.caller.Store(oneWayCaller)
-	return s
-}()
+// streamFailure returns the error of a streaming call that c has followed, unless the program has got an error since. Old hosts run c in
+// spite of such errors.
+func (c *Call) streamFailure() error {
+	w := c.to.window.Load()
+	if w == nil {
+		return nil
+	}
+	return w.FailureBefore(c.number)
+}
+
+// callContext returns what the host gets of the context of c.
+func (c *Call) callContext() (*rpc.CallContext, error) {
+	if c.mode == calledBack { // A page may have made the call: see ref.Stream.
+		if s, isStreaming := callctx.StreamOf(c.ctx, c.local.Method); s != nil {
+			return s.CallContextOf(c.ctx, c.local.Method, isStreaming)
+		}
+	}
+	if c.mode == posted {
+		caller, err := callctx.NewCallContext(context.Background(), c.options.Metadata)
+		return callctx.OneWayStream.Mark(caller, true), err
+	}
+	if f, isForwarded := c.ctx.(callctx.Forwarded); isForwarded {
+		return f.Caller, nil
+	}
+	if c.mode != streamed && !c.follows || c.isIntercepted() {
+		return callctx.NewCallContext(c.ctx, c.options.Metadata)
+	}
+	return c.to.Window().Stream().CallContextOf(c.ctx, c.local.Method, c.mode == streamed)
+}
+
+// WaitStreaming waits until all streaming calls on r have returned, and returns the error of the first one that failed. r may be null.
+func (r *Ref) WaitStreaming(ctx context.Context) error {
+	if r == nil {
+		return ErrNull
+	}
+	if twin := r.twin.Load(); twin != nil {
+		return cmp.Or(r.Window().Finish(ctx), twin.WaitStreaming(ctx))
+	}
+	if r.outbox.Load() != nil {
+		r.e.Load().Loop.Flush() // for an open batch
+	}
+	return r.Window().Finish(ctx)
+}

@@ -8,6 +8,8 @@ import (
 
 	"github.com/vatwork/vatwork/internal/mailbox"
 	"github.com/vatwork/vatwork/vat/internal/batch"
+	"github.com/vatwork/vatwork/vat/internal/callctx"
+	"github.com/vatwork/vatwork/vat/internal/fault"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/session"
@@ -38,7 +40,7 @@ func (b *binding) unpack(c *session.Call) turns.Task {
 		c.Fail(errNoBatches)
 		return nil
 	}
-	p := &peerBatch{e: b.e, call: c, caller: oneWayCaller}
+	p := &peerBatch{e: b.e, call: c, caller: callctx.OneWayCaller}
 	p.params, _ = c.Content.(*wire.Content)
 	all, count, err := batch.Read(p.params)
 	if err == nil {
@@ -76,7 +78,7 @@ func (b *binding) unpack(c *session.Call) turns.Task {
 func (p *peerBatch) messageEnded(m rpc.Method, err error) {
 	if err != nil {
 		p.mu.Lock()
-		p.failures = append(p.failures, batch.Failure{Method: m, Exception: ExceptionOf(err)})
+		p.failures = append(p.failures, batch.Failure{Method: m, Exception: fault.ExceptionOf(err)})
 		p.mu.Unlock()
 	}
 	if p.left.Add(-1) == 0 {

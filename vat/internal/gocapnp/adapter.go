@@ -29,7 +29,7 @@ var warnOfVersion sync.Once
 func New(cfg Config) *Adapter {
 	if !capnpbugs.AreWorkedAround() {
 		warnOfVersion.Do(func() {
-			cfg.Logger.Warn("this program has a version of go-capnp that Vatwork does not know. In code of capnpc-go, take each field of results " +
+			cfg.Driver.Logger.Warn("this program has a version of go-capnp that Vatwork does not know. In code of capnpc-go, take each field of results " +
 				"once, release results last, and check capabilities for null. Code of vatgen is not affected")
 		})
 	}

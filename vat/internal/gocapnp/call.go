@@ -24,7 +24,7 @@ type call struct {
 
 	isReleased  atomic.Bool // by the caller
 	leaveWindow func()      // nil unless the call is streaming
-	streams     sync.Map    // the *engine.Stream of each field that has got streaming calls, by its rpc.Path
+	streams     sync.Map    // the *callctx.Stream of each field that has got streaming calls, by its rpc.Path
 }
 
 // callKey is the key of the call in the metadata of its answer.

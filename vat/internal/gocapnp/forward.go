@@ -7,7 +7,7 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
-	"github.com/vatwork/vatwork/vat/internal/engine"
+	"github.com/vatwork/vatwork/vat/internal/fault"
 )
 
 // forward makes a call that go-capnp passes on. It only adds an event, because go-capnp holds locks. Parameters and results are copied.
@@ -41,7 +41,7 @@ func copyArgs(to, from capnp.Struct) (err error) {
 func copyResults(to capnp.Returner, answer *capnp.Answer) error {
 	from, err := answer.Future().Ptr()
 	if err != nil {
-		return engine.ErrorOf(err) // without the name of the method, which go-capnp adds again
+		return fault.ErrorOf(err) // without the name of the method, which go-capnp adds again
 	}
 	if !from.IsValid() {
 		return nil

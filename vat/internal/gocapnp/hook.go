@@ -6,6 +6,7 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
+	"github.com/vatwork/vatwork/vat/internal/callctx"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 )
@@ -14,9 +15,9 @@ import (
 type hook struct {
 	adapter   *Adapter
 	to        *engine.Ref
-	around    AroundSend                    // set by Intercept; otherwise nil
-	server    capnp.ClientSnapshot          // the hook that a serverHook has replaced; otherwise invalid
-	streaming atomic.Pointer[engine.Stream] // nil before the first streaming call
+	around    AroundSend                     // set by Intercept; otherwise nil
+	server    capnp.ClientSnapshot           // the hook that a serverHook has replaced; otherwise invalid
+	streaming atomic.Pointer[callctx.Stream] // nil before the first streaming call
 }
 
 // Client returns a client for d, in a turn. It takes ownership of d. Calls on the client go through the loop, even to an object of this vat.

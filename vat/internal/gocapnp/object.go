@@ -8,6 +8,7 @@ import (
 
 	"github.com/vatwork/vatwork/internal/capnpbugs"
 	"github.com/vatwork/vatwork/internal/machine"
+	"github.com/vatwork/vatwork/vat/internal/callctx"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/session"
@@ -79,7 +80,7 @@ func (o *clientObject) forwarder(m capnp.Method) *server.Method {
 	return &server.Method{Method: m, Impl: func(ctx context.Context, _ *server.Call) error {
 		in := engine.IncomingOf(ctx)
 		if _, call := in.Serving(); o.isOfVat {
-			ctx = engine.Forwarded{Context: ctx, Caller: call.PassedOn()}
+			ctx = callctx.Forwarded{Context: ctx, Caller: call.PassedOn()}
 		}
 		outcome := &awaitedReturner{returner: returner{in}, done: make(chan struct{})}
 		o.client.RecvCall(ctx, capnp.Recv{Method: m, Args: Args(in), ReleaseArgs: func() {}, Returner: outcome})

@@ -5,7 +5,7 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
-	"github.com/vatwork/vatwork/vat/internal/engine"
+	"github.com/vatwork/vatwork/vat/internal/fault"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/turns"
@@ -83,7 +83,7 @@ func (p *Promise) Reject(err error) {
 }
 
 // fail breaks p, in a turn.
-func (p *Promise) fail(err error) { p.Resolve(&graph.Broken{Err: engine.ExceptionOf(err)}) }
+func (p *Promise) fail(err error) { p.Resolve(&graph.Broken{Err: fault.ExceptionOf(err)}) }
 
 func (p *Promise) markResolved() {
 	if p.isResolved.Swap(true) {

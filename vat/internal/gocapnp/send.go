@@ -6,6 +6,7 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
+	"github.com/vatwork/vatwork/vat/internal/callctx"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 )
 
@@ -31,7 +32,7 @@ func (a *Adapter) send(ctx context.Context, s capnp.Send, to target, ofClient Ar
 		}
 		derived = engine.KeepTail(derived, ctx)
 		if stream != nil {
-			derived = engine.WithStream(derived, methodOf(s.Method), stream, isStreaming)
+			derived = callctx.WithStream(derived, methodOf(s.Method), stream, isStreaming)
 		}
 		return a.sendNow(derived, s, to, isStreaming)
 	}

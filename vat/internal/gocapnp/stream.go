@@ -6,14 +6,14 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/internal/capnpbugs"
-	"github.com/vatwork/vatwork/vat/internal/engine"
+	"github.com/vatwork/vatwork/vat/internal/callctx"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 )
 
 // streamOf returns the Stream that a call belongs to or, if isStreaming is false, follows. It may be nil. Call streamOf before any
 // interceptor runs.
-func streamOf(ctx context.Context, m capnp.Method, to target) (s *engine.Stream, isStreaming bool) {
-	if s, isStreaming = engine.StreamOf(ctx, methodOf(m)); s != nil { // Package engine makes the call.
+func streamOf(ctx context.Context, m capnp.Method, to target) (s *callctx.Stream, isStreaming bool) {
+	if s, isStreaming = callctx.StreamOf(ctx, methodOf(m)); s != nil { // Package engine makes the call.
 		return s, isStreaming
 	}
 	if capnpbugs.IsStreaming(m) {
@@ -44,13 +44,13 @@ func (c *call) passStreamsOn(results capnp.Ptr) {
 			ops[i].Field = path.Field(i)
 		}
 		if p, err := capnp.Transform(results, ops); err == nil {
-			continueStream(p.Interface().Client(), stream.(*engine.Stream))
+			continueStream(p.Interface().Client(), stream.(*callctx.Stream))
 		}
 	}
 }
 
 // continueStream makes s the Stream of c, unless c already has one, or belongs to no vat.
-func continueStream(c capnp.Client, s *engine.Stream) {
+func continueStream(c capnp.Client, s *callctx.Stream) {
 	snapshot := c.Snapshot()
 	defer snapshot.Release()
 	if h := hookOf(snapshot); h != nil {

@@ -3,7 +3,9 @@ package gocapnp
 import (
 	"capnproto.org/go/capnp/v3"
 
+	"github.com/vatwork/vatwork/vat/internal/callctx"
 	"github.com/vatwork/vatwork/vat/internal/engine"
+	"github.com/vatwork/vatwork/vat/internal/flow"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 )
@@ -12,8 +14,8 @@ import (
 type target interface {
 	ref() *engine.Ref               // The caller must release that of a field.
 	destination() graph.Destination // in a turn; the caller must release it
-	stream() *engine.Stream         // of the streaming calls on the target
-	window() *engine.Window         // limits them
+	stream() *callctx.Stream        // of the streaming calls on the target
+	window() *flow.Window           // limits them
 }
 
 // A field is a capability in the results of a call, before they arrive.
@@ -24,19 +26,19 @@ type field struct {
 
 func (f field) ref() *engine.Ref               { return f.call.RefAt(f.path) }
 func (f field) destination() graph.Destination { return f.call.At(f.path) }
-func (f field) window() *engine.Window         { return f.call.to.window() }
+func (f field) window() *flow.Window           { return f.call.to.window() }
 
-func (f field) stream() *engine.Stream {
-	s, _ := f.call.streams.LoadOrStore(f.path, new(engine.Stream))
-	return s.(*engine.Stream)
+func (f field) stream() *callctx.Stream {
+	s, _ := f.call.streams.LoadOrStore(f.path, new(callctx.Stream))
+	return s.(*callctx.Stream)
 }
 
 func (h *hook) ref() *engine.Ref               { return h.to }
 func (h *hook) destination() graph.Destination { return h.to.DestinationFor(h.adapter.Engine) }
-func (h *hook) window() *engine.Window         { return h.to.Window() }
+func (h *hook) window() *flow.Window           { return h.to.Window() }
 
-func (h *hook) stream() *engine.Stream {
-	h.streaming.CompareAndSwap(nil, new(engine.Stream))
+func (h *hook) stream() *callctx.Stream {
+	h.streaming.CompareAndSwap(nil, new(callctx.Stream))
 	return h.streaming.Load()
 }
 

@@ -9,7 +9,7 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
-	"github.com/vatwork/vatwork/vat/internal/engine"
+	"github.com/vatwork/vatwork/vat/internal/driver"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/session"
 	"github.com/vatwork/vatwork/vat/internal/testapi"
@@ -36,7 +36,7 @@ func (faultyObject) Deliver(*session.Call) turns.Task  { panic("on purpose") }
 func (faultyObject) Unused(*session.Object) turns.Task { return nil }
 
 // object returns a client for an object that h runs.
-func (x *testVat) object(h engine.Host) (c capnp.Client) {
+func (x *testVat) object(h driver.Host) (c capnp.Client) {
 	x.Loop.Run(func() { c = x.Client(x.Core.NewObject(h)) })
 	return c
 }

@@ -10,6 +10,7 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
+	"github.com/vatwork/vatwork/vat/internal/driver"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
@@ -47,13 +48,13 @@ func (w *world) at(id rpc.VatID) *testVat {
 // vat starts a vat that offers bootstrap, of which it takes ownership.
 func (w *world) vat(id rpc.VatID, bootstrap capnp.Client) *testVat {
 	x := &testVat{world: w, id: id, codec: &wire.Codec{Self: id, Capabilities: 4096}}
-	core := engine.NewCore(session.Config{
+	core := driver.NewCore(session.Config{
 		ID:        id,
 		Limits:    w.limits,
 		Bootstrap: func(rpc.VatID) graph.Destination { return x.bootstrap.Hold() },
 	})
 	x.Adapter = New(Config{Config: engine.Config{
-		Core: core, Connections: x, Logger: slog.Default(), NameOf: func(m capnp.Method) capnp.Method { return m },
+		Driver: driver.Config{Core: core, Connections: x, Logger: slog.Default()}, NameOf: func(m capnp.Method) capnp.Method { return m },
 	}})
 	x.bootstrap = x.Find(bootstrap)
 	w.vats.Store(id, x)
@@ -111,7 +112,7 @@ func (x *testVat) AwaitRoom(context.Context, *session.Session) error { return ni
 func (x *testVat) PeerOf(*session.Session) (rpc.VatID, string) { return "", "" }
 
 // ReaderFor implements Connections.
-func (x *testVat) ReaderFor(*session.Session) engine.Reader { return nil }
+func (x *testVat) ReaderFor(*session.Session) driver.Reader { return nil }
 
 // Close implements Connections.
 func (x *testVat) Close(*session.Session) turns.Task { return nil }

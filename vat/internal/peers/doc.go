@@ -2,7 +2,7 @@
 // calls Connect, Send and Close after turns:
 //
 //	p := peers.New(peers.Config{Network: network, Core: core, System: system, Parent: actor, Logger: log})
-//	e := engine.New(engine.Config{Core: core, Connections: p, Logger: log})
+//	e := driver.New(driver.Config{Core: core, Connections: p, Logger: log})
 //	p.SetLoop(e.Loop)
 //	p.Start()
 //	...

@@ -1,28 +1,28 @@
 package peers
 
 import (
-	"github.com/vatwork/vatwork/vat/internal/engine"
+	"github.com/vatwork/vatwork/vat/internal/driver"
 	"github.com/vatwork/vatwork/vat/internal/session"
 )
 
 // A caller that waits alone for its results reads the connection itself, because waking it would take longer: see quick.Loan. The engine
 // asks ReaderFor for the connection, and calls Await. That passes the frames to conn.Frame, and then calls Queue and Handle.
 
-// ReaderFor implements engine.Connections.
-func (ps *Peers) ReaderFor(s *session.Session) engine.Reader {
+// ReaderFor implements driver.Connections.
+func (ps *Peers) ReaderFor(s *session.Session) driver.Reader {
 	if c := connOf(s); c != nil && c.IsQuiet() && c.actor.CanRead() {
 		return c
 	}
 	return nil
 }
 
-// Await implements engine.Reader.
+// Await implements driver.Reader.
 func (c *conn) Await(done chan struct{}) {
 	for c.load.Load() <= lone && c.actor.ReadFor(done) {
 	}
 }
 
-// Wake implements engine.Reader.
+// Wake implements driver.Reader.
 func (c *conn) Wake(done chan struct{}) { c.actor.Wake(done) }
 
 // IsQuiet implements transport.Lender.

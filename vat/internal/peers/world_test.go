@@ -18,6 +18,7 @@ import (
 
 	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/transport"
+	"github.com/vatwork/vatwork/vat/internal/driver"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/gocapnp"
 	"github.com/vatwork/vatwork/vat/internal/graph"
@@ -91,7 +92,7 @@ type testVat struct {
 
 func newVat(t testing.TB, network transport.Network, directory peers.Directory, offer testapi.Probe, l session.Limits) *testVat {
 	v := &testVat{t: t, local: offer}
-	core := engine.NewCore(session.Config{
+	core := driver.NewCore(session.Config{
 		ID: rpc.VatID(network.LocalID()), Limits: l,
 		Bootstrap: func(rpc.VatID) graph.Destination { return v.offer.Hold() },
 	})
@@ -103,7 +104,7 @@ func newVat(t testing.TB, network transport.Network, directory peers.Directory, 
 		Network: network, Directory: directory, Core: core, System: system, Parent: parent, Logger: quiet(),
 		MethodName: func(m rpc.Method) string { return fmt.Sprint("method ", m.Ordinal) },
 	})
-	v.Adapter = gocapnp.New(gocapnp.Config{Config: engine.Config{Core: core, Connections: v.peers, Logger: quiet()}})
+	v.Adapter = gocapnp.New(gocapnp.Config{Config: engine.Config{Driver: driver.Config{Core: core, Connections: v.peers, Logger: quiet()}}})
 	v.peers.SetLoop(v.Loop)
 	v.peers.SetTap(tap(t, network.LocalID()), peers.AllKinds)
 	v.offer = v.Find(capnp.Client(offer))

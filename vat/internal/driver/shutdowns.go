@@ -1,10 +1,11 @@
-package engine
+package driver
 
 import (
 	"context"
 	"sync"
 
 	"github.com/vatwork/vatwork/actors"
+	"github.com/vatwork/vatwork/vat/internal/turns"
 )
 
 // shutdowns counts the Shutdown methods of plain objects that run, and the releases that may lead to one.
@@ -29,8 +30,17 @@ func (s *shutdowns) end() {
 	}
 }
 
+// AfterReleasing is like After, for a task that may lead to a Shutdown method. AwaitShutdowns waits for it.
+func (e *Driver) AfterReleasing(release func()) {
+	e.shutdowns.begin()
+	e.After(turns.Func(func() {
+		defer e.shutdowns.end()
+		release()
+	}))
+}
+
 // GoShutdown runs the Shutdown method of a plain object on another goroutine.
-func (e *Engine) GoShutdown(object string, shutdown func()) {
+func (e *Driver) GoShutdown(object string, shutdown func()) {
 	e.shutdowns.begin()
 	e.Runners.Go(func() {
 		defer e.shutdowns.end()
@@ -39,7 +49,7 @@ func (e *Engine) GoShutdown(object string, shutdown func()) {
 }
 
 // AwaitShutdowns waits for the Shutdown methods of the plain objects that were released so far.
-func (e *Engine) AwaitShutdowns(ctx context.Context) error {
+func (e *Driver) AwaitShutdowns(ctx context.Context) error {
 	e.Loop.Run(func() {}) // handles the releases
 	e.Loop.Run(func() {}) // comes after the work of that turn was collected
 	s := &e.shutdowns

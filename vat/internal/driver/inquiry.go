@@ -1,16 +1,16 @@
-package engine
+package driver
 
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"runtime/debug"
 	"slices"
 	"time"
 
-	"capnproto.org/go/capnp/v3/exc"
+	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/transport/vatnet"
+	"github.com/vatwork/vatwork/vat/internal/fault"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/session"
@@ -31,7 +31,7 @@ type inquiry struct {
 
 // Inquire asks the host what calls on d wait for, in a turn. Explain adds the answer to the error if w is given up. If w ends in another
 // way, the caller must call EndInquiry.
-func (e *Engine) Inquire(w Waiter, d graph.Destination) {
+func (e *Driver) Inquire(w Waiter, d graph.Destination) {
 	if _, isPromise := graph.End(d).(*graph.Reference); isPromise || e.Checked == 0 || e.inquiries[w] != nil {
 		return // Nobody knows yet whom to ask.
 	}
@@ -63,7 +63,7 @@ func (x *inquiry) end() {
 }
 
 // EndInquiry ends the inquiry for w, in a turn. It returns the answer of the host, or nil.
-func (e *Engine) EndInquiry(w Waiter) (why error) {
+func (e *Driver) EndInquiry(w Waiter) (why error) {
 	x := e.inquiries[w]
 	if x == nil {
 		return nil
@@ -78,7 +78,7 @@ const beforeDeadline = 200 * time.Millisecond
 
 // Tick returns a channel that is closed within a second. A call can use it to notice that it has waited for long, without a timer of its
 // own.
-func (e *Engine) Tick() <-chan struct{} {
+func (e *Driver) Tick() <-chan struct{} {
 	if c := e.ticking.Load(); c != nil {
 		return *c
 	}
@@ -145,20 +145,12 @@ type Holder interface {
 
 // Explain adds to err why calls on d wait now. err is the error of w, a call on d that was given up. If it is disconnected, as in a
 // shutdown, the wait is not to blame. Explain is called in a turn.
-func (e *Engine) Explain(w Waiter, d graph.Destination, err error) error {
-	return explainWait(err, cmp.Or(e.EndInquiry(w), e.waits(d)))
-}
-
-// explainWait adds why, which may be nil, to the error of a call that was given up.
-func explainWait(err, why error) error {
-	if why != nil && exc.TypeOf(err) != exc.Disconnected {
-		return &exc.Exception{Type: exc.TypeOf(err), Cause: fmt.Errorf("%w (calls wait now: %v)", errors.Unwrap(err), why)}
-	}
-	return err
+func (e *Driver) Explain(w Waiter, d graph.Destination, err error) error {
+	return fault.ExplainWait(err, cmp.Or(e.EndInquiry(w), e.waits(d)))
 }
 
 // waits returns why calls on d wait in this vat, if a Holder says so.
-func (e *Engine) waits(d graph.Destination) (why error) {
+func (e *Driver) waits(d graph.Destination) (why error) {
 	o, ok := graph.End(d).(*session.Object)
 	if !ok {
 		return nil
@@ -175,4 +167,19 @@ func (e *Engine) waits(d graph.Destination) (why error) {
 		}
 	}()
 	return h.Waits()
+}
+
+// Known is a Host that can describe its object.
+type Known interface {
+	// About returns the value that runs the calls in the layer above, such as an actor. If there is none, it returns nil and one of the
+	// object's methods, if they are known.
+	About() (own any, first capnp.Method)
+}
+
+// About returns the results of Known.About for o, if its Host is a Known.
+func About(o *session.Object) (own any, first capnp.Method) {
+	if k, ok := o.Host.(Known); ok {
+		return k.About()
+	}
+	return nil, capnp.Method{}
 }

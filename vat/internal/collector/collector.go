@@ -1,4 +1,4 @@
-package engine
+package collector
 
 import (
 	"runtime"
@@ -35,7 +35,6 @@ var forced = collector{gc: runtime.GC, delay: 5 * time.Second, share: 100}
 // SetForcedGC implements vat.SetForcedGC.
 func SetForcedGC(enabled bool) { forced.isOff.Store(!enabled) }
 
-// hold counts a new reference, and sees to it that a collection follows.
 func (c *collector) hold() {
 	c.held.Add(1)
 	if (!c.hasNew.Load() || c.isCrowded()) && !InBubble() { // where a timer would run on fake time
@@ -80,4 +79,24 @@ func (c *collector) collect() {
 	}
 	c.seen.Store(c.held.Load())
 	c.isUrgent.Store(false)
+}
+
+// InBubble reports whether the goroutine runs in a synctest bubble. Nothing outside of a bubble may use its channels.
+func InBubble() bool { return isFake(time.Now()) }
+
+// isFake reports whether now comes from a bubble's clock, which has no monotonic reading. The date proves nothing: a
+// device without a battery boots in 1970 or 2000.
+func isFake(now time.Time) bool { return now == now.Round(0) }
+
+// Hold counts a new reference, and sees to it that a collection follows.
+func Hold() { forced.hold() }
+
+// Release counts a reference less.
+func Release() { forced.held.Add(-1) }
+
+// Suspect schedules a collection, because some references may have become garbage.
+func Suspect() {
+	if !forced.hasNew.Load() && !InBubble() {
+		forced.schedule()
+	}
 }

@@ -1,45 +1,52 @@
-package engine
+package flow
 
 import (
-	"cmp"
 	"context"
 	"sync"
 	"sync/atomic"
 
-	"github.com/vatwork/vatwork/vat/internal/rpc"
+	"github.com/vatwork/vatwork/vat/internal/callctx"
+	"github.com/vatwork/vatwork/vat/internal/fault"
 	"github.com/vatwork/vatwork/vat/internal/session"
 )
 
 // A Window limits the streaming calls on one reference that have not returned. Their callers do not wait for results, so a caller that
 // is faster than the object would reach the limits of the host, and delay all other calls to it.
 type Window struct {
-	stream Stream               // says to interceptors and to the host which calls belong together
-	link   atomic.Pointer[link] // to the host of the reference; nil until that is known
+	stream callctx.Stream       // says to interceptors and to the host which calls belong together
+	link   atomic.Pointer[Link] // to the host of the reference; nil until that is known
 
 	mu         sync.Mutex // guards what follows
 	pace       pace
 	bytes      int
 	calls      int
 	begun      uint32        // how many calls have begun so far; may overflow
-	failed     *Call         // the first call that has failed, until WaitStreaming returns its error
+	failed     *Failure      // the first call that has failed, until WaitStreaming returns its error
 	isReported bool          // the program has got an error since the last call began
 	changed    chan struct{} // closed when there is room again, or no call is left; nil if nobody waits for that
 }
 
-// Window returns the window for the streaming calls on r.
-func (r *Ref) Window() *Window {
-	if r.window.Load() == nil {
-		w := new(Window)
-		w.stream.Renew()
-		r.window.CompareAndSwap(nil, w)
-	}
-	w := r.window.Load()
-	if host := r.host.Load(); host != nil {
-		if l := linkTo(host, r.e.Load().Core.Limits()); w.link.Load() != l {
-			w.link.Store(l)
-		}
-	}
+// A Failure is a streaming call that has failed.
+type Failure struct {
+	Number uint32       // from Begin
+	Err    func() error // may block
+}
+
+// NewWindow returns a window for a new stream.
+func NewWindow() *Window {
+	w := new(Window)
+	w.stream.Renew()
 	return w
+}
+
+// Stream returns what marks the calls of w.
+func (w *Window) Stream() *callctx.Stream { return &w.stream }
+
+// SetLink says where the calls go.
+func (w *Window) SetLink(l *Link) {
+	if w.link.Load() != l {
+		w.link.Store(l)
+	}
 }
 
 // windowsOfPeer is the number of full windows that together reach the limits for the calls of one
@@ -68,12 +75,12 @@ func (w *Window) isCapped(l session.Limits, spare int) bool {
 
 // Await waits until there is room for a call. It returns an error if ctx ends first, or if a call has failed.
 func (w *Window) Await(ctx context.Context, l session.Limits) error {
-	var failed *Call
+	var failed *Failure
 	err := w.await(ctx, func() bool {
 		failed = w.failed
 		return failed != nil || w.calls == 0 || !w.isCapped(l, 0) && w.pace.hasRoom(w.bytes, w.calls, 0)
 	})
-	return w.report(err, failed)
+	return w.Report(err, failed)
 }
 
 // Begin counts a call with parameters of this size, and returns its number.
@@ -90,8 +97,8 @@ func (w *Window) Begin(size int, l session.Limits) (number uint32) {
 	return w.begun
 }
 
-// grow adds bytes to the latest call, for one that has joined its batch. It reports false if a call has failed.
-func (w *Window) grow(bytes int, l session.Limits) bool {
+// Grow adds bytes to the latest call, for one that has joined its batch. It reports false if a call has failed.
+func (w *Window) Grow(bytes int, l session.Limits) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.failed != nil {
@@ -119,8 +126,8 @@ func (w *Window) End(size int, l session.Limits) {
 	}
 }
 
-// fail records that c has failed. It is called before the results of later calls reach the program.
-func (w *Window) fail(c *Call) {
+// Fail records that c has failed. It is called before the results of later calls reach the program.
+func (w *Window) Fail(c *Failure) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.failed == nil {
@@ -128,9 +135,9 @@ func (w *Window) fail(c *Call) {
 	}
 }
 
-// finish waits until all calls have returned. It returns and forgets the error of the first one that failed.
-func (w *Window) finish(ctx context.Context) error {
-	var failed *Call
+// Finish waits until all calls have returned. It returns and forgets the error of the first one that failed.
+func (w *Window) Finish(ctx context.Context) error {
+	var failed *Failure
 	err := w.await(ctx, func() bool {
 		if w.calls > 0 {
 			return false
@@ -140,7 +147,7 @@ func (w *Window) finish(ctx context.Context) error {
 		}
 		return true
 	})
-	return w.report(err, failed)
+	return w.Report(err, failed)
 }
 
 // await waits until isReady returns true. It holds mu while it calls isReady.
@@ -159,13 +166,13 @@ func (w *Window) await(ctx context.Context, isReady func() bool) error {
 		select {
 		case <-changed:
 		case <-ctx.Done():
-			return CallerError(ctx)
+			return fault.CallerError(ctx)
 		}
 	}
 }
 
-// report returns err, or the error of a failed call, and records that the program gets it. Both may be nil.
-func (w *Window) report(err error, failed *Call) error {
+// Report returns err, or the error of a failed call, and records that the program gets it. Both may be nil.
+func (w *Window) Report(err error, failed *Failure) error {
 	if err == nil && failed == nil {
 		return nil
 	}
@@ -175,86 +182,24 @@ func (w *Window) report(err error, failed *Call) error {
 	if err != nil {
 		return err
 	}
-	return failed.failure()
+	return failed.Err()
 }
 
-// Stream sends a streaming call without waiting for its end. It blocks while too many calls are under way. The error may come from an
-// earlier call on the reference.
-func (c *Call) Stream() error {
-	if c.IsOneWay() {
-		return c.Post()
-	}
-	if c.to == nil || c.to.err != nil || c.ctx == nil {
-		return c.send(streamed)
-	}
-	c.to, c.e = c.to.forCall(c.ctx)
-	w := c.to.Window()
-	if err := w.Await(c.ctx, c.e.Core.Limits()); err != nil {
-		return c.explain(err)
-	}
-	return w.report(c.send(streamed), nil)
-}
-
-// followStream makes c, which does not stream, follow the streaming calls that have begun on the reference. If one of them is known to have
-// failed, followStream returns the error, once.
-func (c *Call) followStream() error {
-	w := c.to.window.Load()
-	if w == nil || c.mode == streamed || c.mode == posted || c.raw != nil {
-		return nil
-	}
+// Follow returns how many calls have begun, and whether another call has to follow some of them.
+func (w *Window) Follow() (number uint32, follows bool) {
 	w.mu.Lock()
-	c.number, c.follows = w.begun, w.calls > 0 && !w.isReported
-	w.mu.Unlock()
-	return c.streamFailure()
+	defer w.mu.Unlock()
+	return w.begun, w.calls > 0 && !w.isReported
 }
 
-// streamFailure returns the error of a streaming call that c has followed, unless the program has got an error since. Old hosts run c in
-// spite of such errors.
-func (c *Call) streamFailure() error {
-	w := c.to.window.Load()
-	if w == nil {
-		return nil
-	}
+// FailureBefore returns the error of one of the calls up to a number, unless the program has got an error since.
+func (w *Window) FailureBefore(number uint32) error {
 	w.mu.Lock()
 	failed := w.failed
-	isNews := failed != nil && !w.isReported && int32(c.number-failed.number) >= 0
+	isNews := failed != nil && !w.isReported && int32(number-failed.Number) >= 0
 	w.mu.Unlock()
 	if !isNews {
 		return nil
 	}
-	return w.report(nil, failed)
-}
-
-// callContext returns what the host gets of the context of c.
-func (c *Call) callContext() (*rpc.CallContext, error) {
-	if c.mode == calledBack { // A page may have made the call: see ref.Stream.
-		if s, isStreaming := StreamOf(c.ctx, c.local.Method); s != nil {
-			return s.CallContextOf(c.ctx, c.local.Method, isStreaming)
-		}
-	}
-	if c.mode == posted {
-		caller, err := newCallContext(context.Background(), c.options.metadata)
-		return oneWayStream.Mark(caller, true), err
-	}
-	if f, isForwarded := c.ctx.(Forwarded); isForwarded {
-		return f.Caller, nil
-	}
-	if c.mode != streamed && !c.follows || c.isIntercepted() {
-		return newCallContext(c.ctx, c.options.metadata)
-	}
-	return c.to.Window().stream.CallContextOf(c.ctx, c.local.Method, c.mode == streamed)
-}
-
-// WaitStreaming waits until all streaming calls on r have returned, and returns the error of the first one that failed. r may be null.
-func (r *Ref) WaitStreaming(ctx context.Context) error {
-	if r == nil {
-		return ErrNull
-	}
-	if twin := r.twin.Load(); twin != nil {
-		return cmp.Or(r.Window().finish(ctx), twin.WaitStreaming(ctx))
-	}
-	if r.outbox.Load() != nil {
-		r.e.Load().Loop.Flush() // for an open batch
-	}
-	return r.Window().finish(ctx)
+	return w.Report(nil, failed)
 }

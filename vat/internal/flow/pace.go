@@ -1,4 +1,4 @@
-package engine
+package flow
 
 import (
 	"sync"
@@ -13,7 +13,7 @@ import (
 // trip of one and a half times the shortest one: once per round trip, it times the call that fills the window, and scales
 // the window by the ratio of the two. The mutex of its Window guards it.
 type pace struct {
-	link  *link
+	link  *Link
 	limit int // bytes in flight
 	last  int // size of the latest call, which predicts the next
 
@@ -34,10 +34,10 @@ type sample struct {
 	left         int // calls that have to end; 0 if no call is timed
 }
 
-// A link holds what the streams to one peer know about their route. If each measured alone, it would take the queue of the
+// A Link holds what the streams to one peer know about their route. If each measured alone, it would take the queue of the
 // others for the distance, and they would drive each other's delay up.
-type link struct {
-	common, reserve mailbox.Credit // the peer's limits, as far as one-way messages may use them: see parcel.takeShareOfPeer
+type Link struct {
+	Common, Reserve mailbox.Credit // the peer's limits, as far as one-way messages may use them
 
 	mu       sync.Mutex
 	shortest time.Duration // round trip; 0 if unknown
@@ -57,19 +57,19 @@ const (
 	lateSamples = 4
 )
 
-// linkTo returns the link to the peer of s.
-func linkTo(s *session.Session, limits session.Limits) *link {
+// LinkTo returns the link to the peer of s.
+func LinkTo(s *session.Session, limits session.Limits) *Link {
 	if s.Link.Load() == nil {
-		l := new(link)
-		l.common.SetLimit(mailbox.Amount{Count: limits.Calls / 2, Bytes: limits.CallBytes / 4})
-		l.reserve.SetLimit(mailbox.Amount{Count: limits.Calls / 4, Bytes: limits.CallBytes / 4})
+		l := new(Link)
+		l.Common.SetLimit(mailbox.Amount{Count: limits.Calls / 2, Bytes: limits.CallBytes / 4})
+		l.Reserve.SetLimit(mailbox.Amount{Count: limits.Calls / 4, Bytes: limits.CallBytes / 4})
 		s.Link.CompareAndSwap(nil, l)
 	}
-	return s.Link.Load().(*link)
+	return s.Link.Load().(*Link)
 }
 
 // moveTo makes p follow the link l.
-func (p *pace) moveTo(l *link) {
+func (p *pace) moveTo(l *Link) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	p.link, p.limit, p.samples, p.late, p.sample = l, max(l.limit, firstWindow), 0, 0, sample{}
@@ -84,7 +84,7 @@ func (p *pace) hasRoom(bytes, calls, spare int) bool {
 // allows no more.
 func (p *pace) begin(size, bytes, calls int, isCapped bool) {
 	if p.link == nil {
-		p.moveTo(new(link))
+		p.moveTo(new(Link))
 	}
 	p.last = size
 	if calls == 1 {
@@ -110,7 +110,7 @@ func (p *pace) end() {
 }
 
 // measured records a round trip.
-func (l *link) measured(took time.Duration) {
+func (l *Link) measured(took time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.shortest == 0 || took < l.shortest {

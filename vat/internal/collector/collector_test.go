@@ -1,30 +1,14 @@
-package engine
+package collector
 
 import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"capnproto.org/go/capnp/v3"
 )
 
 // On a busy machine, a collection takes seconds. A hundred times as long would be minutes.
 func init() { forced.delay, forced.share = 10*time.Millisecond, 10 }
-
-// A forgotten is an object that reports its end.
-type forgotten chan struct{}
-
-func (f forgotten) Shutdown() { close(f) }
-
-// TestForgottenAreCollected forgets references in a program that makes no garbage. The second one comes while the collector pauses.
-func TestForgottenAreCollected(t *testing.T) {
-	for range 2 {
-		ended := make(forgotten)
-		NewObject(nil, ended)
-		<-ended
-	}
-}
 
 // TestCollections counts the collections that follow new references: at once, and later.
 func TestCollections(t *testing.T) {
@@ -57,18 +41,5 @@ func TestCollections(t *testing.T) {
 	}
 }
 
-// TestRefusedCallsAreReleased releases the references that calls were to return, but could not be sent. Other tests may leave references to
-// the garbage collector, so the number that is held is not exact.
-func TestRefusedCallsAreReleased(t *testing.T) {
-	const calls = 10_000
-	before := forced.held.Load()
-	for range calls {
-		c := Begin(t.Context(), nil, &capnp.Method{}, capnp.ObjectSize{}, 0)
-		x := c.Ref(0)
-		c.Send()
-		x.Release()
-	}
-	if more := forced.held.Load() - before; more > calls/2 {
-		t.Errorf("%d more references are held", more)
-	}
-}
+// Held returns how many references are counted.
+func Held() int64 { return forced.held.Load() }

@@ -1,4 +1,4 @@
-package engine
+package driver
 
 import (
 	"context"
@@ -10,7 +10,7 @@ import (
 
 // A Waiter is a call of local code. It is given up when the context of its caller ends.
 type Waiter interface {
-	// Watched returns a field of the call, which belongs to the engine.
+	// Watched returns a field of the call, which belongs to the driver.
 	Watched() *Watched
 	// GiveUp ends the call, in a turn.
 	GiveUp()
@@ -18,7 +18,7 @@ type Waiter interface {
 	Ask()
 }
 
-// Watched is what the engine keeps with a call. The zero value is ready for use.
+// Watched is what the driver keeps with a call. The zero value is ready for use.
 type Watched struct {
 	by    *watch // nil if the context never ends, and after the end of the call
 	index int    // in the calls of by
@@ -36,7 +36,7 @@ type watches struct {
 // A watch lives as long as it has calls. The last watch in use stays, for a caller that makes one
 // call after another.
 type watch struct {
-	e      *Engine
+	e      *Driver
 	ctx    context.Context // of the first call
 	calls  []Waiter        // guarded by watches.mu
 	isOver atomic.Bool     // the context is not watched any more
@@ -50,7 +50,7 @@ type watch struct {
 }
 
 // Watch gives c up when ctx ends. done is ctx.Done(). It returns a task that starts the watch, or nil.
-func (e *Engine) Watch(ctx context.Context, done <-chan struct{}, c Waiter) turns.Task {
+func (e *Driver) Watch(ctx context.Context, done <-chan struct{}, c Waiter) turns.Task {
 	if done == nil {
 		return nil
 	}
@@ -79,7 +79,7 @@ func (e *Engine) Watch(ctx context.Context, done <-chan struct{}, c Waiter) turn
 
 // Unwatch removes a call that has ended from its watch. It returns a task that ends the watch of another
 // context, or nil.
-func (e *Engine) Unwatch(c Waiter) turns.Task {
+func (e *Driver) Unwatch(c Waiter) turns.Task {
 	ws, at := &e.watches, c.Watched()
 	ws.mu.Lock()
 	defer ws.mu.Unlock()

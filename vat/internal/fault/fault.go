@@ -1,4 +1,4 @@
-package engine
+package fault
 
 import (
 	"cmp"
@@ -118,4 +118,18 @@ func CallerError(ctx context.Context) error {
 		return &exc.Exception{Type: exc.Disconnected, Cause: cause}
 	}
 	return &exc.Exception{Type: exc.Type(typeOf(cause)), Cause: fmt.Errorf("call canceled by its caller: %w", cause)}
+}
+
+// OfCall returns the error of a call of m at a host, which is "" for this vat.
+func OfCall(m *capnp.Method, host string, err error) error {
+	e := &CallError{Method: m, At: host, Cause: ExceptionOf(err)}
+	return &exc.Exception{Type: exc.Type(e.Cause.Type), Cause: e}
+}
+
+// ExplainWait adds why, which may be nil, to the error of a call that was given up.
+func ExplainWait(err, why error) error {
+	if why != nil && exc.TypeOf(err) != exc.Disconnected {
+		return &exc.Exception{Type: exc.TypeOf(err), Cause: fmt.Errorf("%w (calls wait now: %v)", errors.Unwrap(err), why)}
+	}
+	return err
 }

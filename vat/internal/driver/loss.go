@@ -1,4 +1,4 @@
-package engine
+package driver
 
 import (
 	"context"
@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork/transport/vatnet"
+	"github.com/vatwork/vatwork/vat/internal/fault"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/session"
@@ -18,7 +19,7 @@ import (
 // It waits until its reference has resolved, and then calls Watched.untilBroken. Not every failure of that call is a
 // loss: a limit may refuse it, or its route may break after the reference has moved to another one. Then it calls again.
 type lossWatch struct {
-	e       *Engine
+	e       *Driver
 	ctx     context.Context
 	report  func(error)
 	watched Watched
@@ -34,7 +35,7 @@ type lossWatch struct {
 	pause, left int // retry intervals: the latest pause, and what is left of it
 }
 
-// lossWatches holds the watches of an engine. It belongs to the loop.
+// lossWatches holds the watches of a driver. It belongs to the loop.
 type lossWatches struct {
 	all      map[*lossWatch]struct{}
 	paused   []*lossWatch // the timer for retryWatches is set unless this is empty
@@ -50,7 +51,7 @@ const (
 // WatchLoss starts a watch on to, in a turn, and takes ownership of to. report is called once, after a turn: with the
 // reason of the loss, or with nil if ctx has ended or the vat has closed. It must not block. A weak watch doesn't keep
 // its object alive.
-func (e *Engine) WatchLoss(ctx context.Context, to graph.Destination, isWeak bool, report func(error)) {
+func (e *Driver) WatchLoss(ctx context.Context, to graph.Destination, isWeak bool, report func(error)) {
 	w := &lossWatch{e: e, ctx: ctx, report: report, to: to, isWeak: isWeak}
 	if e.losses.all == nil {
 		e.losses.all = map[*lossWatch]struct{}{}
@@ -64,16 +65,8 @@ func (e *Engine) WatchLoss(ctx context.Context, to graph.Destination, isWeak boo
 	w.try()
 }
 
-// RouteIn returns the destination of r, in a turn of e, or nil if r has none in that vat. The caller must release it.
-func (r *Ref) RouteIn(e *Engine) graph.Destination {
-	if r.err != nil || r.e.Load() != e || r.to == nil && r.own != nil {
-		return nil
-	}
-	return r.destination().Hold()
-}
-
 // EndLossWatches ends all watches, and those that start later.
-func (e *Engine) EndLossWatches() {
+func (e *Driver) EndLossWatches() {
 	e.Loop.Run(func() {
 		e.losses.isClosed = true
 		for w := range e.losses.all {
@@ -157,11 +150,11 @@ func (w *lossWatch) retryLater(refusal error) {
 	all.paused = append(all.paused, w)
 }
 
-func (e *Engine) retryWatchesLater() {
+func (e *Driver) retryWatchesLater() {
 	time.AfterFunc(watchRetry, func() { e.Loop.Do(turns.Func(e.retryWatches)) })
 }
 
-func (e *Engine) retryWatches() {
+func (e *Driver) retryWatches() {
 	var waiting []*lossWatch
 	for _, w := range e.losses.paused {
 		switch w.left--; {
@@ -187,7 +180,7 @@ func (w *lossWatch) end(err error) {
 	if w.ctx.Err() != nil || errors.Is(err, rpc.ErrClosed) && e.stopping.Err() != nil {
 		err = nil
 	} else if err != nil {
-		err = ErrorOf(err)
+		err = fault.ErrorOf(err)
 	}
 	e.After(turns.Func(func() { w.report(err) }))
 	e.After(e.Unwatch(w))

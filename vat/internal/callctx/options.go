@@ -1,0 +1,90 @@
+package callctx
+
+import (
+	"context"
+	"slices"
+)
+
+// Options are what a program has put into a context for its calls. One key has them all, so a call searches its context once.
+type Options struct {
+	IsOneWay bool
+	Metadata []string
+	Function any    // that a call of a private actor brings, or nil
+	Sent     func() // of Start, which waits until later calls can't overtake the call; may be nil
+}
+
+// Key is the context key of the Options.
+type Key struct{}
+
+type optionsContext struct {
+	context.Context
+	options *Options
+}
+
+func (c *optionsContext) Value(key any) any {
+	if _, ok := key.(Key); ok {
+		return c.options
+	}
+	return c.Context.Value(key)
+}
+
+var noOptions, onlyOneWay = new(Options), &Options{IsOneWay: true}
+
+// OptionsOf returns the options of ctx, which may be nil. The caller must not change them.
+func OptionsOf(ctx context.Context) *Options {
+	if ctx != nil {
+		if o, ok := ctx.Value(Key{}).(*Options); ok {
+			return o
+		}
+	}
+	return noOptions
+}
+
+// WithOptions returns ctx with a changed copy of its options.
+func WithOptions(ctx context.Context, change func(*Options)) context.Context {
+	o := *OptionsOf(ctx)
+	change(&o)
+	return &optionsContext{ctx, &o}
+}
+
+// OneWay implements vat.OneWay.
+func OneWay(ctx context.Context) context.Context {
+	switch {
+	case ctx == nil:
+		return nil // The call reports that.
+	case OptionsOf(ctx) == noOptions:
+		return &optionsContext{ctx, onlyOneWay}
+	}
+	return WithOptions(ctx, func(o *Options) { o.IsOneWay = true })
+}
+
+// WithMetadata returns a copy of ctx that adds a key to the metadata of its calls, or replaces the key's value.
+func WithMetadata(ctx context.Context, key, value string) context.Context {
+	return WithOptions(ctx, func(o *Options) { o.Metadata = setPair(slices.Clone(o.Metadata), key, value) })
+}
+
+// setPair sets the value of a key in pairs, and returns them.
+func setPair(pairs []string, key, value string) []string {
+	for i := 0; i < len(pairs); i += 2 {
+		if pairs[i] == key {
+			pairs[i+1] = value
+			return pairs
+		}
+	}
+	return append(pairs, key, value)
+}
+
+// TellSent calls Sent, if there is one.
+func (o *Options) TellSent() {
+	if o.Sent != nil {
+		o.Sent()
+	}
+}
+
+// WithoutStart hides Start from interceptors, because they may make other calls before the one that Start waits for.
+func WithoutStart(ctx context.Context) context.Context {
+	if OptionsOf(ctx).Sent == nil {
+		return ctx
+	}
+	return WithOptions(ctx, func(o *Options) { o.Sent = nil })
+}

@@ -1,0 +1,2 @@
+// Package collector forces garbage collections, so that references which a program has forgotten are released.
+package collector

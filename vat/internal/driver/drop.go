@@ -1,0 +1,33 @@
+package driver
+
+import (
+	"math/rand/v2"
+	"time"
+
+	"github.com/vatwork/vatwork/vat/internal/turns"
+)
+
+// IsInBubble reports whether the vat was made in such a test.
+func (e *Driver) IsInBubble() bool { return e.inBubble }
+
+// Drop handles x at some later time. The garbage collector calls it from outside any synctest bubble. If the vat lives in a bubble, x
+// waits for the next event, or for pollDropped.
+func (e *Driver) Drop(x turns.Event) {
+	if e.inBubble {
+		e.Loop.Park(x)
+	} else {
+		e.Loop.Post(x)
+	}
+}
+
+// pollDropped looks for the events of Drop from inside the bubble. The pauses grow, and end after some years, so that long
+// sleeps stay cheap, and synctest still detects deadlocks. They vary, because the race detector of Go 1.26 can crash on
+// timers that are due at once.
+func (e *Driver) pollDropped() {
+	if age := e.Uptime(); age < 10*365*24*time.Hour && e.closed.Err() == nil {
+		time.AfterFunc(max(time.Second, age/32)+rand.N(time.Millisecond), func() {
+			e.Loop.Unpark()
+			e.pollDropped()
+		})
+	}
+}

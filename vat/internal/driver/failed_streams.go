@@ -1,0 +1,50 @@
+package driver
+
+import (
+	"strings"
+	"sync"
+
+	"github.com/vatwork/vatwork/vat/internal/fault"
+	"github.com/vatwork/vatwork/vat/internal/rpc"
+)
+
+// failedStreams implements session.Streams. A caller can make more calls before it learns that one has failed. They are refused, because they
+// may rely on what the failed call has sent: a file must not be closed and kept if a part is missing.
+type failedStreams struct {
+	mu     sync.Mutex
+	errs   map[uint32]error // of the first call that has failed, by rpc.CallContext.Stream
+	oldest []uint32         // the keys of errs, the oldest one first
+}
+
+const (
+	maxFailedStreams = 4096    // failed streams that a vat remembers, to refuse later calls; beyond: the oldest one is forgotten
+	maxFailure       = 1 << 10 // bytes in a failed stream's remembered error; beyond: it is truncated
+)
+
+func (f *failedStreams) Fail(c *rpc.CallContext, err error) {
+	if c == nil || !c.IsStreaming || c.Stream == 0 {
+		return
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.errs[c.Stream] != nil {
+		return
+	}
+	if len(f.oldest) == maxFailedStreams {
+		delete(f.errs, f.oldest[0])
+		f.oldest = f.oldest[1:]
+	}
+	e := fault.ExceptionOf(err)
+	reason := strings.ToValidUTF8(e.Reason[:min(len(e.Reason), maxFailure)], "")
+	f.errs[c.Stream] = &rpc.Exception{Type: e.Type, Reason: reason, Details: e.Details}
+	f.oldest = append(f.oldest, c.Stream)
+}
+
+func (f *failedStreams) Failure(c *rpc.CallContext) error {
+	if c == nil || c.Stream == 0 {
+		return nil
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.errs[c.Stream]
+}
