@@ -93,7 +93,15 @@ type settings struct {
 
 var defaultSettings = settings{policy: DefaultPolicy(), admission: Admission{Calls: defaultCalls, Bytes: defaultBytes}}
 
+// newSettings returns the settings of a host, whose parent has the settings parent.
 func newSettings(cfg *HostConfig, parent *settings) (*settings, error) {
+	if parent == &defaultSettings && cfg.Policy == (Policy{}) && cfg.Admission == (Admission{}) {
+		return parent, nil // The large frames below would often make a new goroutine's stack grow.
+	}
+	return ownSettings(cfg, parent)
+}
+
+func ownSettings(cfg *HostConfig, parent *settings) (*settings, error) {
 	p, err := cfg.Policy.withDefaults(parent.policy)
 	a := cfg.Admission
 	if a.Calls < 0 {

@@ -124,9 +124,12 @@ func (p *producer[S]) spawn(parent Parent, opts []SpawnOption) (*engine.Ref, err
 	if p.methods == nil {
 		return nil, errors.New("vat: Spawn: methods is nil: give it the generated function, such as GreeterMethods")
 	}
-	cfg, err := configure(p.instance, opts)
-	if err != nil {
-		return nil, err
+	cfg := &actors.HostConfig{Produce: p.instance} // stays on the stack, unlike one that options have seen
+	if len(opts) > 0 {
+		var err error
+		if cfg, err = configure(cfg.Produce, opts); err != nil {
+			return nil, err
+		}
 	}
 	if p.owner == nil {
 		p.owner = new(owner)
@@ -211,31 +214,35 @@ func (o *owner) register(parent Parent, cfg *actors.HostConfig) (err error) {
 		intercept(cfg, v.onMethod)
 	}
 	cfg.Owner, o.isNamed, o.isPermanent, o.keepsAlive = o, cfg.Name != "", cfg.IsPermanent, cfg.KeepsAlive
-	for isUnnamed := cfg.Name == ""; ; {
-		name := cfg.Name
-		if isUnnamed {
+	for name := cfg.Name; ; {
+		if !o.isNamed {
 			name = strconv.FormatUint(v.unnamed.Add(1), 10)
 		}
-		own := *cfg
 		if scope == nil {
-			own.Name = "object/" + name
-			o.host, err = v.supervisor.Spawn(v.root, own)
-			name = own.Name
+			cfg.Name = "object/" + name
+			o.host, err = v.supervisor.Spawn(v.root, *cfg)
 		} else {
-			own.Name = name
-			o.host, err = scope.Spawn(own)
-			name = scope.Host().Name() + "/" + name
+			cfg.Name = name
+			o.host, err = scope.Spawn(*cfg)
 		}
 		switch {
 		case err == nil:
 			return nil
-		case isUnnamed && errors.Is(err, actor.ErrNameExists): // The program has named another actor with a number.
-		case errors.Is(err, rpc.ErrClosed):
-			return fmt.Errorf("vat: %s cannot be spawned: %w", name, rpc.ErrClosed)
-		default:
-			return fmt.Errorf("vat: %s cannot be spawned: %w", name, err)
+		case o.isNamed || !errors.Is(err, actor.ErrNameExists): // Otherwise another actor is named with that number.
+			return spawnError(scope, cfg.Name, err)
 		}
 	}
+}
+
+// spawnError describes why an actor could not join the tree. parent is nil for a top-level actor.
+func spawnError(parent *actors.Scope, name string, err error) error {
+	if parent != nil {
+		name = parent.Host().Name() + "/" + name
+	}
+	if errors.Is(err, rpc.ErrClosed) {
+		err = rpc.ErrClosed
+	}
+	return fmt.Errorf("vat: %s cannot be spawned: %w", name, err)
 }
 
 // start runs the constructor for the first time. If that fails, it releases r.
