@@ -10,6 +10,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/server"
 
+	lazy "github.com/vatwork/vatwork/internal/dormant"
 	"github.com/vatwork/vatwork/internal/mailbox"
 )
 
@@ -40,6 +41,8 @@ type HostConfig struct {
 
 	Owner   Owner       // may be nil
 	OnSpawn func(*Host) // called by vat.Spawn before the first instance is made; may be nil
+
+	lazy *lazy.Config // nil unless the actor can be dormant
 }
 
 // An Owner is notified about an actor. Its methods must not block.
@@ -66,7 +69,7 @@ type Host struct {
 	box     atomic.Pointer[mailbox.Mailbox] // see Host.mailbox
 	closing atomic.Bool
 
-	isPermanent, cancelsOnFailure bool // see HostConfig
+	isPermanent, cancelsOnFailure, isLazy bool // see HostConfig
 
 	state    state // guarded by mu, like the fields after it
 	mu       sync.Mutex
@@ -83,6 +86,7 @@ type extras struct {
 	stopped   chan struct{} // see Broken
 	budget    budget
 	history   History
+	lazy      *lazy.Config // see HostConfig
 
 	restartRequests chan struct{} // see Host.restartRequests
 }
@@ -193,7 +197,13 @@ func (h *Host) stateNow() state {
 }
 
 // IsServing reports whether a call would find an instance.
-func (h *Host) IsServing() bool { return h.stateNow() == serving }
+func (h *Host) IsServing() bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.hasInstanceLocked()
+}
+
+func (h *Host) hasInstanceLocked() bool { return h.state == serving || h.state == dormant }
 
 // IsEnding reports whether the actor is stopping, or about to stop with its parent's instance.
 func (h *Host) IsEnding() bool {

@@ -111,7 +111,7 @@ func (x *Instance) end(sparesMethods bool) {
 	limit := h.settings.policy.StopTimeout
 	h.mu.Lock()
 	idle := x.running.idle()
-	hasShutdown := x.shutdown != nil
+	awaitsSpared := x.shutdown != nil && !x.isDeactivated()
 	var scope *Scope
 	if x.scope != nil || !x.isIdleLocked() {
 		scope = x.scopeLocked()
@@ -124,7 +124,7 @@ func (x *Instance) end(sparesMethods bool) {
 		case idle == nil:
 		case !sparesMethods:
 			x.endMethods(scope, idle)
-		case hasShutdown:
+		case awaitsSpared:
 			await(idle, min(limit, spareLimit))
 		}
 		scope.stopChildren(e.cause)
@@ -132,6 +132,12 @@ func (x *Instance) end(sparesMethods bool) {
 
 	h.mu.Lock()
 	shutdown := x.takeShutdownLocked()
+	if h.isLazy && h.state != stopping { // Its successor reads the state that it has stored.
+		if shutdown == nil {
+			shutdown, x.shutdown = x.shutdown, nil
+		}
+		limit = lazyShutdownLimit
+	}
 	e.isOverdue = x.running.n > 0
 	h.mu.Unlock()
 	if shutdown != nil {
@@ -174,12 +180,56 @@ func (x *Instance) takeShutdownLocked() (shutdown func()) {
 	return shutdown
 }
 
+// acquire waits until the actor serves, and returns its instance. The caller must release it. A call gets its instance
+// only when its turn comes, so queued calls survive a restart.
+func (h *Host) acquire(ctx context.Context) (*Instance, error) {
+	for {
+		x, ready, err := h.tryAcquire()
+		if ready == nil {
+			return x, err
+		}
+		select {
+		case <-ready:
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
+}
+
+// tryAcquire returns the instance, or a channel that is closed at the next change, or why the actor stops.
+func (h *Host) tryAcquire() (*Instance, <-chan struct{}, error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.state == serving {
+		h.instance.endIfExpiredLocked()
+	}
+	switch h.state {
+	case dormant, serving:
+		h.instance.running.n++
+		return h.instance, nil, nil
+	case stopping, stopped:
+		return nil, nil, h.extras.err
+	}
+	return nil, h.readyLocked(), nil
+}
+
+// readyLocked returns a channel that is closed when calls need not wait for an instance any more.
+func (h *Host) readyLocked() <-chan struct{} {
+	x := h.extrasLocked()
+	if x.ready == nil {
+		x.ready = make(chan struct{})
+	}
+	return x.ready
+}
+
 // release ends a use of the instance that Host.acquire or Host.nextInstance began.
 func (x *Instance) release() {
 	h := x.host
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	x.running.done()
+	if x.running.done(); x.running.n == 0 {
+		x.endIfExpiredLocked()
+	}
 	if e := x.ending.Load(); e != nil && e.isOverdue {
 		if shutdown := x.takeShutdownLocked(); shutdown != nil {
 			go RunShutdown(h.supervisor.logger, h.Name(), shutdown)

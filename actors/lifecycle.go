@@ -12,11 +12,12 @@ import (
 	"github.com/vatwork/vatwork/internal/errcode"
 )
 
-// state is the state of a Host. This file makes all transitions.
+// state is the state of a Host. This file and dormant.go make all transitions.
 //
 //	state       calls  next state
 //	starting    wait   serving when the constructor returns; restarting if it fails
-//	serving     run    restarting after a failure, or for a restart that a sibling's failure or the owner has caused
+//	dormant     run    starting when a method calls the lazy constructor. Durable objects begin each instance here
+//	serving     run    restarting after a failure, on request, for a sibling's failure, or to become dormant
 //	restarting  wait   starting when the old instance has ended, and the supervisor's backoff is over
 //	stopping    fail   stopped when the instance has ended. Each of the states above can lead here
 //	stopped     fail   none. The name is free, and watchers are told
@@ -26,14 +27,16 @@ type state uint8
 
 const (
 	starting state = iota
+	dormant
 	serving
 	restarting
 	stopping
 	stopped
 )
 
+// String returns the name of the state. To its callers, a dormant actor is serving.
 func (s state) String() string {
-	return [...]string{"starting", "serving", "restarting", "stopping", "stopped"}[s]
+	return [...]string{"starting", "serving", "serving", "restarting", "stopping", "stopped"}[s]
 }
 
 // constructor stands for HostConfig.Produce in logs and events.
@@ -72,7 +75,7 @@ func (h *Host) nextInstance() *Instance {
 	if h.state >= stopping {
 		return nil
 	}
-	if h.instance != nil {
+	if h.instance != nil && !h.instance.isDeactivated() {
 		h.extrasLocked().history.Restarts++
 	}
 	h.state, h.instance = starting, &Instance{host: h, running: counter{n: 1}}
@@ -108,7 +111,9 @@ func (x *Instance) construct(failed func(reason any)) {
 	defer h.mu.Unlock()
 	x.setMethods(methods, shutdown)
 	if h.instance == x && h.state == starting && (x.scope == nil || x.scope.startErr == nil) {
-		h.state = serving
+		if h.state = serving; h.isLazy {
+			h.state = dormant
+		}
 		h.wakeLocked()
 	}
 }

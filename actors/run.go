@@ -128,37 +128,3 @@ func (h *Host) guard(ctx context.Context, x *Instance, m *method, c *server.Call
 	hasReturned = true
 	return err
 }
-
-// acquire waits until the actor serves, and returns its instance. The caller must release it. A call gets its instance
-// only when its turn comes, so queued calls survive a restart.
-func (h *Host) acquire(ctx context.Context) (*Instance, error) {
-	for {
-		x, ready, err := h.tryAcquire()
-		if ready == nil {
-			return x, err
-		}
-		select {
-		case <-ready:
-		case <-ctx.Done():
-			return nil, ctx.Err()
-		}
-	}
-}
-
-// tryAcquire returns the instance, or a channel that is closed at the next change, or why the actor stops.
-func (h *Host) tryAcquire() (*Instance, <-chan struct{}, error) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	switch h.state {
-	case serving:
-		h.instance.running.n++
-		return h.instance, nil, nil
-	case stopping, stopped:
-		return nil, nil, h.extras.err
-	}
-	x := h.extrasLocked()
-	if x.ready == nil {
-		x.ready = make(chan struct{})
-	}
-	return nil, x.ready, nil
-}

@@ -9,13 +9,11 @@ import (
 
 // A Scope holds an instance's resources: its context, timers, monitors and children. It is that context itself, and
 // vat.Actor is a handle for it.
-//
-// A durable object has a scope for each activation, and closes it with [Scope.End].
 type Scope struct {
 	instance *Instance
 	children family
 
-	// See Activate.
+	// around runs the callbacks, unless it is nil. See Activate for isActivating.
 	around       atomic.Pointer[func(context.Context, func(context.Context))]
 	isActivating atomic.Bool
 
@@ -24,9 +22,10 @@ type Scope struct {
 	ctx       context.Context // nil until somebody waits for the end
 	cancelCtx context.CancelCauseFunc
 	alarms    map[*alarm]struct{}
-	dos       *doLimit // nil before the first Do
-	step      string   // what the end of the scope waits for; see Host.Holdup
-	startErr  error    // see FailStart
+	dos       *doLimit   // nil before the first Do
+	step      string     // what the end of the scope waits for; see Host.Holdup
+	startErr  error      // see FailStart
+	activated *activated // nil unless a lazy constructor has returned
 }
 
 // ScopeKey is the context key of a *Scope, in the context of an actor's constructor, method or callback.
@@ -150,6 +149,8 @@ func (s *Scope) Stop(reason error) {
 // End closes the scope, and its instance continues with a new one. The steps are those of stopping an instance: it
 // cancels the context and the timers, stops the children, and calls shutdown, which may be nil. limit bounds the wait
 // for shutdown.
+//
+// Deprecated: A scope ends with its instance. Use [Host.Restart].
 func (s *Scope) End(cause error, shutdown func(), limit time.Duration) {
 	h := s.Host()
 	s.cancel(cause)

@@ -49,6 +49,9 @@ func (s *Supervisor) newHost(cfg *HostConfig, inherited *settings) (*Host, error
 	settings, err := newSettings(cfg, inherited)
 	h := &Host{supervisor: s, produce: cfg.Produce, settings: settings, owner: cfg.Owner}
 	h.process.host, h.isPermanent, h.cancelsOnFailure = h, cfg.IsPermanent, cfg.CancelsOnFailure
+	if cfg.lazy != nil {
+		h.isLazy, h.extras = true, &extras{budget: budget{policy: &settings.policy}, lazy: cfg.lazy}
+	}
 	return h, err
 }
 

@@ -7,8 +7,8 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/internal/capability/gate"
+	"github.com/vatwork/vatwork/internal/dormant"
 	"github.com/vatwork/vatwork/saved/internal/commit"
 	"github.com/vatwork/vatwork/saved/internal/exception"
 	"github.com/vatwork/vatwork/saved/internal/lease"
@@ -20,19 +20,24 @@ import (
 // What a server has in memory must be what is on disk. So after a write whose outcome is unknown, the activation is broken: nothing more is written,
 // running methods fail as disconnected, and the next call opens a new server from what is on disk.
 type Activation struct {
-	Object *Object
-	server *Server       // nil while it is being opened
-	scope  *actors.Scope // has its timers and children
+	Object   *Object
+	server   *Server          // nil while it is being opened
+	instance dormant.Instance // of the actor; it ends with the activation
 
-	isOver    bool           // guarded by Object.Updating, like remover
-	isRemoved atomic.Bool    // see Remove
-	remover   *methodContext // of the method that has called Remove; nil before
+	isOver  bool           // guarded by Object.Updating, like remover
+	remover *methodContext // of the method that has called Remove; nil before
 
 	latest atomic.Pointer[commit.Write] // of StartWrite; nil before the first one
 	hold   atomic.Pointer[hold]         // changes with Object.Updating locked
 
 	broken context.Context         // ends when the activation is broken
-	fail   context.CancelCauseFunc // ends broken
+	cancel context.CancelCauseFunc // ends broken
+}
+
+// fail breaks the activation.
+func (a *Activation) fail(cause error) {
+	a.instance.Expire()
+	a.cancel(cause)
 }
 
 // Of returns the activation whose method runs with ctx, or nil.
@@ -76,7 +81,7 @@ func (a *Activation) breakIfUnsure(err error) {
 // Remove calls f, which removes the object. The next call opens a new server, and other methods that still run can't write the object again.
 func (a *Activation) Remove(ctx context.Context, f func() error) error {
 	return a.Write(ctx, func() error {
-		a.isRemoved.Store(true)
+		a.instance.Expire()
 		a.remover = methodOf(ctx)
 		return f()
 	})
@@ -88,6 +93,7 @@ func (a *Activation) end() {
 	defer a.Object.Updating.Unlock()
 	a.isOver = true
 	_ = a.Sync()
+	a.Object.latest.CompareAndSwap(a, nil)
 }
 
 // A methodContext is the context of a method. It also ends when this node loses the object, its activation breaks, or the method returns. Most methods
@@ -113,6 +119,13 @@ type methodKey struct{}
 func methodOf(ctx context.Context) *methodContext {
 	c, _ := ctx.Value(methodKey{}).(*methodContext)
 	return c
+}
+
+// setActivation sets the activation, unless the method has opened it, and so may have shared the context already.
+func (c *methodContext) setActivation(a *Activation) {
+	if c.activation == nil {
+		c.activation = a
+	}
 }
 
 // finish ends the context. A second call changes nothing.
@@ -156,8 +169,6 @@ func (c *methodContext) Value(key any) any {
 	switch key {
 	case methodKey{}, gate.Key{}:
 		return c
-	case actors.ScopeKey{}:
-		return c.activation.scope
 	}
 	if value := c.shutdown.Value(key); value != nil {
 		return value

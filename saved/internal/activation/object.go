@@ -3,10 +3,7 @@ package activation
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"log/slog"
-	"regexp"
-	"slices"
 	"sync/atomic"
 	"time"
 
@@ -14,7 +11,7 @@ import (
 	"capnproto.org/go/capnp/v3/server"
 
 	"github.com/vatwork/vatwork/actors"
-	"github.com/vatwork/vatwork/internal/api/storeapi"
+	"github.com/vatwork/vatwork/internal/dormant"
 	"github.com/vatwork/vatwork/internal/machine"
 	"github.com/vatwork/vatwork/saved/internal/exception"
 	"github.com/vatwork/vatwork/saved/internal/lease"
@@ -32,7 +29,7 @@ type Backend interface {
 	Shutdown() context.Context
 }
 
-// An Object is an actor that has a server only while it is called. Set the exported fields before Start.
+// An Object is an actor that is dormant unless it is being called. Set the exported fields before Start.
 type Object struct {
 	Backend  Backend
 	Kind     *Kind
@@ -40,103 +37,107 @@ type Object struct {
 	Methods  []server.Method // They are only descriptions. Calls go to those of the server.
 	Updating lock.Lock       // orders writes of the object's entries; locked after mu
 
-	Client capnp.Client // set by Start
-	host   *actors.Host // set by Start
-	log    *slog.Logger // set by Start
-	calls  atomic.Uint64
+	Client capnp.Client  // set by Start
+	host   *actors.Host  // set by Start
+	actor  dormant.Actor // set by Start or Forward
+	log    *slog.Logger  // set by Start
 
-	mu          lock.Lock   // guards the fields below; held while a server is opened or shut down
-	active      *Activation // nil while the object rests
-	instance    *instance   // the latest
-	running     int         // methods
-	usedAt      uint64      // see LastUse
-	isUsed      bool        // since the last call of Rest
-	isForgotten bool        // the owner may host the object again, so this one must not open it
+	calls  atomic.Uint64
+	usedAt atomic.Uint64 // see LastUse
+	isUsed atomic.Bool   // since the last call of Rest
+
+	latest      atomic.Pointer[Activation] // nil once its writes have ended
+	isForgotten atomic.Bool                // the owner may host the object again, so this one must not open it
+	mu          lock.Lock                  // held while a server is opened, or must not be
 }
 
 // Policy restarts an object after up to 1,000 panics in a minute, with pauses of up to a second. With the default of ten,
 // a caller who can make a method panic could stop the object for everybody.
 var Policy = actors.Policy{Restarts: 1000, MaxBackoff: time.Second}
 
+// Options has the settings of an object's actor.
+type Options struct {
+	Name    string
+	Mailbox actors.Admission
+	Self    func() capnp.Client // see dormant.Config
+}
+
 // Start starts the actor of o.
-func (o *Object) Start(v *vat.Vat, name string, mailbox actors.Admission) (err error) {
-	o.mu, o.usedAt, o.log = lock.New(), uses.Add(1), v.Logger()
+func (o *Object) Start(v *vat.Vat, options Options) (err error) {
+	o.mu, o.log = lock.New(), v.Logger()
+	o.usedAt.Store(uses.Add(1))
 	virtual := func(c *actors.HostConfig) {
 		c.WithoutCall, c.IsPermanent = ref.IsOwn(o.Methods), true
-		c.OnSpawn = func(h *actors.Host) { o.host = h }
-		c.Admission = mailbox
+		c.OnSpawn = func(h *actors.Host) { o.host, o.actor = h, dormant.ActorOf(h) }
+		c.Admission = options.Mailbox
 		_, c.Admission.IdempotencyKeys = o.Backend.(Deduplicator)
+		dormant.Configure(c, &dormant.Config{Open: o.open, Self: options.Self})
 	}
-	o.Client, err = vat.Spawn[capnp.Client](v, addMethods, o.newInstance, vat.Named(name), vat.Supervised(Policy), virtual)
+	produce := func() *Object { return o }
+	o.Client, err = vat.Spawn[capnp.Client](v, addMethods, produce, vat.Named(options.Name), vat.Supervised(Policy), virtual)
 	return err
 }
 
 // Forward is called in place of Start, for an object that has no server: its calls go to c.
-func (o *Object) Forward(c capnp.Client) { o.mu, o.Client = lock.New(), c }
+func (o *Object) Forward(c capnp.Client) { o.mu, o.Client, o.actor = lock.New(), c, noActor{} }
 
-// An instance gets the calls until a method panics. Then the actor makes another one.
-type instance struct {
-	machine.Unheld
-	*Object
-}
+// noActor is the actor of an object that forwards its calls.
+type noActor struct{ dormant.Actor }
 
-func (o *Object) newInstance() *instance {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.closeLocked() // Its methods may still run.
-	o.instance = &instance{Object: o}
-	return o.instance
-}
+func (noActor) Usage(bool) dormant.Usage                         { return dormant.Dormant }
+func (noActor) Deactivate(bool) (dormant.Usage, <-chan struct{}) { return dormant.Dormant, nil }
 
-// Shutdown implements server.Shutdowner. The actor calls it when a method has panicked, or when it ends.
-func (x *instance) Shutdown() {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	if x.Object.instance == x {
-		x.closeLocked()
-	}
-}
-
-// addMethods adds methods that forward calls to the server of x.
-func addMethods(methods []server.Method, x *instance) []server.Method {
-	for i, m := range x.Methods {
+// addMethods adds methods that forward calls to the server of o.
+func addMethods(methods []server.Method, o *Object) []server.Method {
+	for i, m := range o.Methods {
 		m.Impl = func(ctx context.Context, call *server.Call) error {
-			return x.run(ctx, nil, func(ctx context.Context, s *Server) error { return s.Methods[i].Impl(ctx, call) })
+			return o.run(ctx, nil, func(ctx context.Context, s *Server) error { return s.Methods[i].Impl(ctx, call) })
 		}
 		methods = append(methods, m)
 	}
 	return methods
 }
 
-// runCallback runs a timer, a monitor or a function of Actor.Do like a method, unless the activation is over.
-func (a *Activation) runCallback(ctx context.Context, f func(context.Context)) {
-	_ = a.Object.run(ctx, a, func(ctx context.Context, _ *Server) error { f(ctx); return nil }) // It has no caller.
+// RunCallback implements dormant.Activation. A callback runs like a method, but has no caller for its error.
+func (a *Activation) RunCallback(ctx context.Context, f func(context.Context)) {
+	_ = a.Object.run(ctx, a, func(ctx context.Context, _ *Server) error { f(ctx); return nil })
 }
 
-// run runs a method of the server. If only is not nil, the method is a callback of that activation.
-func (o *Object) run(caller context.Context, only *Activation, method func(context.Context, *Server) error) error {
+var errForgotten = exception.Disconnected("the object was released")
+
+// run runs a callback of the activation a, or a call if a is nil.
+func (o *Object) run(caller context.Context, a *Activation, method func(context.Context, *Server) error) (err error) {
 	if err := o.Lease.Confirm(caller); err != nil {
 		return err
 	}
+	if o.isForgotten.Load() {
+		return errForgotten
+	}
 	ctx := &methodContext{Context: caller, shutdown: o.Backend.Shutdown(), lease: o.Lease}
 	defer ctx.finish(vat.ErrReturned)
-	a, err := o.begin(ctx, only)
-	if err != nil {
-		return err
-	}
-	hasPanicked := true
-	defer func() {
-		if hasPanicked {
-			_ = a.Sync() // The caller gets the text of the panic.
+	if a == nil {
+		o.noteCall()
+		active, err := dormant.InstanceOf(caller).Activate(caller, ctx)
+		if err != nil {
+			return err
 		}
-		o.end(hasPanicked)
+		a = active.(*Activation)
+	}
+	ctx.setActivation(a)
+	o.Lease.Begin()
+	hasReturned := false
+	defer func() {
+		if !hasReturned {
+			_ = a.Sync() // The text of a panic may reveal state that is not on disk yet.
+		}
+		o.Lease.End()
 	}()
 	// Opening the server takes time, in which the reference may have been revoked.
 	//lint:ignore SA1019 there is no other way to ask
 	if err = caller.Err(); err == nil || ref.IsForgotten(caller) {
 		err = a.invoke(ctx, method)
 	}
-	hasPanicked = false
+	hasReturned = true
 	err = cmp.Or(ctx.awaitDisk(), err)
 	if lost := o.Lease.Confirm(caller); lost != nil {
 		return lost // The results may be older than what another node has acknowledged.
@@ -144,130 +145,104 @@ func (o *Object) run(caller context.Context, only *Activation, method func(conte
 	return err
 }
 
-// begin returns the activation for a method. The caller must call end.
-func (o *Object) begin(ctx *methodContext, only *Activation) (*Activation, error) {
+// open is the actor's lazy constructor. It opens a server for the method with ctx.
+func (o *Object) open(ctx context.Context, instance dormant.Instance) (dormant.Activation, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.isForgotten {
-		return nil, exception.Disconnected("the object was released")
+	o.endWrites()
+	a := &Activation{Object: o, instance: instance}
+	a.broken, a.cancel = context.WithCancelCause(context.Background())
+	if o.isForgotten.Load() {
+		return nil, errForgotten
 	}
-	if o.active != nil && (o.active.broken.Err() != nil || o.active.isRemoved.Load()) {
-		o.closeLocked() // Its methods may still run.
-	}
-	if only == nil {
-		o.isUsed, o.usedAt = true, uses.Add(1) // Timers don't keep an object active.
-		o.calls.Add(1)
-	} else if o.active != only {
-		return nil, errDeactivated
-	}
-	if o.active == nil {
-		if err := o.openLocked(ctx); err != nil {
-			return nil, err
-		}
-	}
-	ctx.activation = o.active
-	o.running++
-	o.Lease.Begin()
-	return o.active, nil
-}
-
-// openLocked opens a server for the method with ctx.
-func (o *Object) openLocked(ctx *methodContext) (err error) {
-	a := &Activation{Object: o, scope: actors.ScopeOf(ctx.Context)}
-	a.broken, a.fail = context.WithCancelCause(context.Background())
-	ctx.activation = a
-	defer a.scope.Activate(a.runCallback)()
 	if err := o.Lease.BeginServer(); err != nil {
-		return err
+		return nil, err
 	}
+	o.latest.Store(a)
+	isOpen := false
 	defer func() {
-		if o.active == nil {
+		if !isOpen {
 			a.end()
-			a.scope.End(errDeactivated, nil, shutdownLimit)
 			o.Lease.EndServer()
 		}
 	}()
+	methodOf(ctx).setActivation(a)
 	recipe, err := o.Backend.ReadRecipe(ctx)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if a.server, err = o.Kind.Open(ctx, recipe); err != nil {
-		return err
+		return nil, err
 	}
-	o.active = a
-	return nil
+	isOpen = true
+	return a, nil
 }
 
-// end ends a method. After a panic, after Remove, and if the object is forgotten, the server is shut down, unless other methods run.
-func (o *Object) end(hasPanicked bool) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.running--
-	o.Lease.End()
-	if o.running == 0 && (hasPanicked || o.isForgotten || o.active != nil && o.active.isRemoved.Load()) {
-		o.closeLocked()
+// endWrites ends the writes of the latest activation. The actor's wait for Shutdown is bounded, and this one must not be.
+func (o *Object) endWrites() {
+	if a := o.latest.Load(); a != nil {
+		a.end()
 	}
 }
 
-func (o *Object) closeLocked() {
-	a := o.active
-	if a == nil {
-		return
-	}
+// Shutdown implements dormant.Activation.
+func (a *Activation) Shutdown() {
+	o := a.Object
+	defer o.Lease.EndServer()
 	a.end()
-	o.active = nil
-	if a.server.Shutdown == nil {
-		a.scope.End(errDeactivated, nil, shutdownLimit)
-		o.Lease.EndServer()
-		return
-	}
-	a.scope.End(errDeactivated, func() {
-		defer o.Lease.EndServer()
+	if a.server.Shutdown != nil {
 		machine.Hook(o.log, nil, a.server.Shutdown)()
-	}, shutdownLimit)
+	}
 }
 
-var errDeactivated = exception.Disconnected("the object was deactivated")
-
-const shutdownLimit = 30 * time.Second // how long a call waits for a persisted object's Shutdown; beyond: the object is reactivated anyway
-
-// Rest shuts the server down if no method has run since the last call of Rest. It reports whether the server is down.
+// Rest deactivates the object if no call has begun since the last call of Rest, and none runs. It reports whether the
+// object is dormant.
 func (o *Object) Rest() bool {
+	if o.isUsed.Swap(false) {
+		return false
+	}
+	usage, done := o.actor.Deactivate(false)
+	await(done)
+	return usage != dormant.Busy
+}
+
+// await waits until done is closed, unless it is nil.
+func await(done <-chan struct{}) {
+	if done != nil {
+		<-done
+	}
+}
+
+// Forget makes a dormant object refuse calls, and ends its actor. It returns false if the object is not dormant. inTurn
+// says whether the caller is a function of InTurn.
+func (o *Object) Forget(inTurn bool) bool {
 	if !o.mu.TryLock() {
 		return false // A server is being opened, which may take long.
 	}
 	defer o.mu.Unlock()
-	isIdle := o.running == 0 && !o.isUsed
-	o.isUsed = false
-	if isIdle {
-		o.closeLocked()
-	}
-	return isIdle
-}
-
-// Forget makes an object without running methods refuse calls, and ends its actor. It returns false if a method runs, or if the object has a server and
-// mayClose is false.
-func (o *Object) Forget(mayClose bool) bool {
-	if !o.mu.TryLock() {
-		return false // A server is being opened or shut down, which may take long.
-	}
-	defer o.mu.Unlock()
-	if o.running > 0 || o.active != nil && !mayClose {
+	if o.actor.Usage(inTurn) != dormant.Dormant {
 		return false
 	}
-	o.closeLocked()
-	o.isForgotten = true
+	o.isForgotten.Store(true)
 	o.Client.Release()
 	return true
 }
 
-// Close ends the actor. Its server shuts down once all waiting calls have run, even if somebody holds a reference from vat.Self.
+// Retire is like Forget, but first deactivates an object in which nothing runs.
+func (o *Object) Retire() bool {
+	if o.actor.Usage(false) == dormant.Idle { // The caller may be one of its callbacks.
+		_, done := o.actor.Deactivate(false)
+		await(done)
+	}
+	return o.Forget(false)
+}
+
+// Close ends the actor. Its server shuts down once all waiting calls have run, even if somebody still holds a reference.
 func (o *Object) Close() {
 	o.InTurn(func() {
-		o.mu.Lock()
-		defer o.mu.Unlock()
-		if o.isForgotten = true; o.running == 0 {
-			o.closeLocked()
+		o.isForgotten.Store(true)
+		if a := o.latest.Load(); a != nil {
+			a.instance.Expire()
 		}
 	})
 	o.Client.Release()
@@ -275,65 +250,3 @@ func (o *Object) Close() {
 
 // InTurn runs f after the calls that wait for the object. It reports false if the object has no actor, or has ended.
 func (o *Object) InTurn(f func()) bool { return o.host != nil && o.host.InTurn(f) }
-
-// A Kind is what all objects of a kind have in common.
-type Kind struct {
-	Name    string
-	Methods []server.Method
-	Open    func(ctx context.Context, recipe []byte) (*Server, error) // makes the server of an object; its last methods are those of WithWake
-	Recipes any                                                       // converts recipes for the program: see saved.Kind
-	Blank   func() ([]byte, error)                                    // returns a zero recipe
-
-	RecipeType  string             // the name of the Go type, for commands
-	CheckRecipe func([]byte) error // reports whether a recipe can be decoded
-}
-
-// A Server implements the methods of an object.
-type Server struct {
-	Methods  []server.Method // in the order of Object.Methods
-	Shutdown func()          // may be nil
-}
-
-// A reminderBackend is the Backend of an object by key.
-type reminderBackend interface {
-	// BeginReminder reports whether a reminder is still set, now that its call has reached the server.
-	BeginReminder(ctx context.Context, name string) (bool, error)
-}
-
-// WithWake adds the methods by which the host of an object by key wakes it.
-func WithWake(methods []server.Method, handle func(ctx context.Context, reminder string) error) []server.Method {
-	wake := func(ctx context.Context, reminder string) error {
-		if isSet, err := Of(ctx).Object.Backend.(reminderBackend).BeginReminder(ctx, reminder); !isSet {
-			return err
-		}
-		return handle(ctx, reminder)
-	}
-	m := server.Method{Method: storeapi.WakeMethod, Impl: func(ctx context.Context, call *server.Call) error {
-		name, err := call.Args().Ptr(0)
-		if err != nil {
-			return err
-		}
-		return wake(ctx, string(name.Data()))
-	}}
-	if ref.IsOwn(methods) { // code of vatgen
-		m = ref.Handle(&storeapi.WakeMethod, func(ctx context.Context, call *ref.Incoming) error {
-			return wake(ctx, string(call.Params().BorrowData(0)))
-		})
-	}
-	return slices.Concat(methods, []server.Method{m, {Method: storeapi.ReminderMethod, Impl: m.Impl}})
-}
-
-// kindName matches names that fit the name of an actor.
-var kindName = regexp.MustCompile(`^[A-Za-z0-9._-]{1,40}$`)
-
-// AddKind adds a kind to those of a program, by its name.
-func AddKind[K any](kinds map[string]K, name string, k K) error {
-	if !kindName.MatchString(name) {
-		return fmt.Errorf("saved: the kind %.50q: want a name of 1 to 40 letters, digits, dots, hyphens or underscores", name)
-	}
-	if _, isThere := kinds[name]; isThere {
-		return fmt.Errorf("saved: the kind %q was given twice", name)
-	}
-	kinds[name] = k
-	return nil
-}

@@ -50,16 +50,18 @@ func (o *Object) closeAndCall(ctx context.Context, f func() error) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	if o.isForgotten {
-		return exception.Disconnected("the object was released")
+	if o.isForgotten.Load() {
+		return errForgotten
 	}
 	if err := o.Lease.BeginServer(); err != nil { // The slot must not move before f has returned.
 		return err
 	}
 	defer o.Lease.EndServer()
-	if o.active != nil && o.running > 0 {
-		o.active.fail(exception.Disconnected("the object was closed, because it is being erased or its state replaced"))
+	done := o.actor.Discard()
+	if a := o.latest.Load(); a != nil {
+		a.fail(exception.Disconnected("the object was closed, because it is being erased or its state replaced"))
 	}
-	o.closeLocked()
+	o.endWrites()
+	await(done)
 	return f()
 }

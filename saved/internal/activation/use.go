@@ -1,6 +1,10 @@
 package activation
 
-import "sync/atomic"
+import (
+	"sync/atomic"
+
+	"github.com/vatwork/vatwork/internal/dormant"
+)
 
 // uses orders the uses of all objects.
 var uses atomic.Uint64
@@ -8,21 +12,29 @@ var uses atomic.Uint64
 // Calls returns how many methods have begun.
 func (o *Object) Calls() uint64 { return o.calls.Load() }
 
-// LastUse returns a number that is greater for objects that were started or called later. isIdle is false while a
-// method runs, or a server is opened or shut down.
-func (o *Object) LastUse() (at uint64, isIdle bool) {
-	if !o.mu.TryLock() {
-		return 0, false
-	}
-	defer o.mu.Unlock()
-	return o.usedAt, o.running == 0
+// noteCall records that a call begins. Timers and other callbacks don't count, so they don't keep an object active.
+func (o *Object) noteCall() {
+	o.isUsed.Store(true)
+	o.usedAt.Store(uses.Add(1))
+	o.calls.Add(1)
 }
 
-// Deactivate shuts the server down, unless a method runs.
-func (o *Object) Deactivate() {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if o.running == 0 {
-		o.closeLocked()
+// LastUse returns a number that is greater for objects that were started or called later. isIdle is false while a
+// call runs, or a server is opened or shut down.
+func (o *Object) LastUse() (at uint64, isIdle bool) {
+	return o.usedAt.Load(), o.actor.Usage(false) != dormant.Busy
+}
+
+// Deactivate begins to deactivate the object, unless it is dormant or a call runs, and reports whether it has. The
+// caller is a function of InTurn. Later such functions run when the object is dormant.
+func (o *Object) Deactivate() bool {
+	_, done := o.actor.Deactivate(true)
+	return done != nil
+}
+
+// InterruptCallbacks begins to deactivate the object if only callbacks run, because they could hold its turn forever.
+func (o *Object) InterruptCallbacks() {
+	if o.actor.Usage(false) == dormant.InCallback {
+		o.actor.Deactivate(false)
 	}
 }

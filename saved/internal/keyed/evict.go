@@ -161,6 +161,7 @@ func (x *slot) evict(o *object) {
 	if o.relay != nil {
 		o.relay.Hold().Release()
 	}
+	o.InterruptCallbacks()
 	e := &eviction{o}
 	if o.eviction = e; !o.InTurn(e.finish) {
 		go e.finish()
@@ -170,20 +171,17 @@ func (x *slot) evict(o *object) {
 // An eviction is one attempt to evict an object. A call that arrives meanwhile cancels it.
 type eviction struct{ *object }
 
+// finish runs in the object's turn: once to deactivate it, and again to forget it.
 func (e *eviction) finish() {
 	o, x := e.object, e.slot
-	x.mu.Lock()
-	isCanceled := o.eviction != e
-	x.mu.Unlock()
-	if isCanceled {
-		return
-	}
-	o.Deactivate() // without the slot's mutex, because the server's Shutdown may take long
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	switch {
 	case o.eviction != e || x.objects[o.id] != o:
-	case x.isWaking(o.id) || !o.Forget(false):
+	case x.isWaking(o.id):
+		o.resumeLocked()
+	case o.Deactivate() && o.InTurn(e.finish): // The server's Shutdown may take long.
+	case !o.Forget(true):
 		o.resumeLocked()
 	default:
 		x.dropLocked(o)

@@ -128,7 +128,7 @@ func (x *slot) hostLocked(k *activation.Kind, key string) (*object, error) {
 	if full := x.service.residents.room(); full != nil { // Looking first saves an actor.
 		return nil, x.service.errFull(full)
 	}
-	if err := o.Start(x.service.vat, fmt.Sprintf("%s.%d", name, x.service.actors.Add(1)), x.service.Admission); err != nil {
+	if err := o.Start(x.service.vat, activation.Options{Name: fmt.Sprintf("%s.%d", name, x.service.actors.Add(1)), Mailbox: x.service.Admission}); err != nil {
 		return nil, err
 	}
 	if full := x.service.residents.add(o); full != nil {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/saved/internal/activation"
 	"github.com/vatwork/vatwork/saved/internal/exception"
@@ -75,7 +74,8 @@ func (u *inUse) hostLocked(id string, t target) (*object, error) {
 	}
 	o.Kind, o.Methods = &t.kind.Kind, t.kind.Methods
 	u.hosted++
-	return o, o.Start(s.Node.Vat(), fmt.Sprintf("%s.%d", storeapi.ActorName(t.kind.Name, id), u.hosted), actors.Admission{})
+	name := fmt.Sprintf("%s.%d", storeapi.ActorName(t.kind.Name, id), u.hosted)
+	return o, o.Start(s.Node.Vat(), activation.Options{Name: name})
 }
 
 // Shutdown, ReadRecipe and WriteRecipe implement activation.Backend.
@@ -136,7 +136,7 @@ func (u *inUse) retire(id string) bool {
 	if o == nil {
 		return true
 	}
-	if !o.Forget(true) {
+	if !o.Retire() {
 		return false
 	}
 	u.mu.Lock()

@@ -1,0 +1,188 @@
+package actors
+
+import (
+	"context"
+	"time"
+
+	"capnproto.org/go/capnp/v3"
+
+	lazy "github.com/vatwork/vatwork/internal/dormant"
+)
+
+// This file has the transitions into and out of the state dormant. Package internal/dormant documents its methods.
+
+func init() {
+	lazy.Configure = func(cfg any, c *lazy.Config) { cfg.(*HostConfig).lazy = c }
+	lazy.InstanceOf = func(ctx context.Context) lazy.Instance { return (*lazyInstance)(ScopeOf(ctx)) }
+	lazy.ActorOf = func(host any) lazy.Actor {
+		if h := host.(*Host); h != nil && h.isLazy {
+			return (*lazyHost)(h)
+		}
+		return nil
+	}
+}
+
+const lazyShutdownLimit = 30 * time.Second // how long a call waits for a persisted object's Shutdown; beyond: the object is reactivated anyway
+
+// An activated holds what the lazy constructor has made for a scope. Host.mu guards it.
+type activated struct {
+	lazy.Activation
+	callbacks int32 // those of Instance.running that are the scope's callbacks
+}
+
+// A lazyInstance is the scope of an instance that begins dormant.
+type lazyInstance Scope
+
+func (l *lazyInstance) Activate(caller, ctx context.Context) (lazy.Activation, error) {
+	x, h := l.instance, l.instance.host
+	for {
+		h.mu.Lock()
+		switch {
+		case l.activated != nil:
+			a := l.activated.Activation
+			h.mu.Unlock()
+			return a, nil
+		case h.instance != x || h.state > dormant:
+			h.mu.Unlock()
+			return nil, lazy.ErrDeactivated
+		case h.state == dormant:
+			h.state = starting
+			open := h.extras.lazy.Open
+			h.mu.Unlock()
+			return l.construct(ctx, open)
+		}
+		ready := h.readyLocked() // An interceptor has called Go, so another method got here first.
+		h.mu.Unlock()
+		select {
+		case <-ready:
+		case <-caller.Done():
+			return nil, caller.Err()
+		}
+	}
+}
+
+// construct runs the lazy constructor. If that fails, the instance ends with the timers and children that it has by then.
+func (l *lazyInstance) construct(ctx context.Context, open func(context.Context, lazy.Instance) (lazy.Activation, error)) (a lazy.Activation, err error) {
+	x, h := l.instance, l.instance.host
+	defer func() {
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		if a == nil {
+			x.isDown.Store(true)
+		} else {
+			around := l.runCallback
+			l.around.Store(&around)
+			l.activated, x.shutdown = &activated{Activation: a}, a.Shutdown
+		}
+		if h.instance == x && h.state == starting {
+			h.state = serving
+			h.wakeLocked()
+		}
+	}()
+	return open(ctx, l)
+}
+
+func (l *lazyInstance) runCallback(ctx context.Context, f func(context.Context)) {
+	count := func(n int32) {
+		l.instance.host.mu.Lock()
+		defer l.instance.host.mu.Unlock()
+		l.activated.callbacks += n
+	}
+	count(1)
+	defer count(-1)
+	l.activated.RunCallback(ctx, f)
+}
+
+func (l *lazyInstance) Expire() {
+	x, h := l.instance, l.instance.host
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	x.isDown.Store(true)
+	if x.running.n == 0 {
+		x.endIfExpiredLocked()
+	}
+}
+
+// endIfExpiredLocked deactivates an instance that is down although it has not failed.
+func (x *Instance) endIfExpiredLocked() {
+	if h := x.host; h.isLazy && x.IsDown() && h.instance == x && h.hasInstanceLocked() {
+		h.deactivateLocked(true)
+	}
+}
+
+// isDeactivated reports whether deactivateLocked has retired the instance.
+func (x *Instance) isDeactivated() bool { return x.Err() == lazy.ErrDeactivated }
+
+// deactivateLocked begins to replace the instance by a dormant one, and returns a channel that is closed after that.
+// Unlike a restart, this is not part of the actor's history.
+func (h *Host) deactivateLocked(sparesMethods bool) <-chan struct{} {
+	x, done := h.instance, make(chan struct{})
+	h.state = restarting
+	x.retireLocked(lazy.ErrDeactivated)
+	go func() {
+		defer close(done)
+		x.end(sparesMethods)
+		if next := h.nextInstance(); next != nil {
+			h.process.instanceEnded()
+			next.construct(func(reason any) { h.fail(next, reason) })
+		}
+	}()
+	return done
+}
+
+// A lazyHost is a Host whose instances begin dormant.
+type lazyHost Host
+
+func (l *lazyHost) Usage(inTurn bool) lazy.Usage {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.usageLocked(inTurn)
+}
+
+func (l *lazyHost) usageLocked(inTurn bool) lazy.Usage {
+	if l.state == stopped {
+		return lazy.Dormant
+	}
+	x := l.instance
+	others := x.running.n
+	if inTurn {
+		others--
+	}
+	switch {
+	case l.state == dormant && others <= 0:
+		return lazy.Dormant
+	case l.state != serving:
+		return lazy.Busy
+	case others <= 0:
+		return lazy.Idle
+	case x.scope.activated != nil && others == x.scope.activated.callbacks:
+		return lazy.InCallback
+	}
+	return lazy.Busy
+}
+
+func (l *lazyHost) Deactivate(inTurn bool) (lazy.Usage, <-chan struct{}) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	usage := l.usageLocked(inTurn)
+	if usage == lazy.Dormant || usage == lazy.Busy {
+		return usage, nil
+	}
+	return usage, (*Host)(l).deactivateLocked(false)
+}
+
+func (l *lazyHost) Discard() <-chan struct{} {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.state != serving {
+		return nil
+	}
+	return (*Host)(l).deactivateLocked(true)
+}
+
+func (l *lazyHost) Self() (capnp.Client, bool) {
+	if self := l.extras.lazy.Self; self != nil { // Neither field changes after the spawn.
+		return self(), true
+	}
+	return capnp.Client{}, false
+}

@@ -1,0 +1,70 @@
+package dormant
+
+import (
+	"context"
+
+	"capnproto.org/go/capnp/v3"
+	"capnproto.org/go/capnp/v3/exc"
+)
+
+// Package actors sets these functions.
+var (
+	// Configure makes an *actors.HostConfig describe an actor that can be dormant. It must have no parent.
+	Configure func(cfg any, c *Config)
+	// ActorOf returns the Actor of an *actors.Host, or nil if the host can't be dormant.
+	ActorOf func(host any) Actor
+	// InstanceOf returns the instance whose method runs with ctx.
+	InstanceOf func(ctx context.Context) Instance
+)
+
+// ErrDeactivated is the cause with which a deactivated instance ends.
+var ErrDeactivated error = exc.New(exc.Disconnected, "", "the object was deactivated")
+
+// Config describes an actor that can be dormant.
+type Config struct {
+	// Open is the lazy constructor. It gets the context of Instance.Activate. Its error is not a failure of the actor.
+	Open func(ctx context.Context, x Instance) (Activation, error)
+
+	// Self returns the reference for vat.Self, which may outlast the actor. It may be nil.
+	Self func() capnp.Client
+}
+
+// An Activation is the state of an active instance.
+type Activation interface {
+	// RunCallback runs a timer, a monitor or a function of vat.Actor.Do.
+	RunCallback(ctx context.Context, f func(context.Context))
+	// Shutdown is the last step of the instance. Methods that have called vat.Go may still run.
+	Shutdown()
+}
+
+// An Instance is one instance of an actor that can be dormant.
+type Instance interface {
+	// Activate returns the instance's activation, and calls Config.Open if there is none. Only methods may call it.
+	// caller ends a wait for another method that does so, and ctx is for Open.
+	Activate(caller, ctx context.Context) (Activation, error)
+	// Expire deactivates the instance when its methods have returned, or before the next one begins. It does not block.
+	Expire()
+}
+
+// An Actor is an actor that can be dormant. For inTurn, pass whether the caller is a function of actors.Host.InTurn.
+type Actor interface {
+	// Usage says what the actor is doing.
+	Usage(inTurn bool) Usage
+	// Deactivate begins to end an instance that is Idle or InCallback, and cancels its callbacks. It returns the usage
+	// that it found, and a channel that is closed when the instance has ended, or nil if it did nothing.
+	Deactivate(inTurn bool) (Usage, <-chan struct{})
+	// Discard is like Deactivate, whatever the usage, but neither cancels running methods nor waits for them.
+	Discard() <-chan struct{}
+	// Self calls Config.Self. ok is false if that is nil.
+	Self() (c capnp.Client, ok bool)
+}
+
+// Usage says what an actor is doing.
+type Usage int
+
+const (
+	Dormant    Usage = iota // It is not active, and nothing runs.
+	Idle                    // It is active, and nothing runs.
+	InCallback              // Only timers, monitors and functions of vat.Actor.Do run.
+	Busy                    // A call runs, or an instance is starting or ending.
+)

@@ -1,0 +1,75 @@
+package activation
+
+import (
+	"context"
+	"fmt"
+	"regexp"
+	"slices"
+
+	"capnproto.org/go/capnp/v3/server"
+
+	"github.com/vatwork/vatwork/internal/api/storeapi"
+	"github.com/vatwork/vatwork/vat/ref"
+)
+
+// A Kind is what all objects of a kind have in common.
+type Kind struct {
+	Name    string
+	Methods []server.Method
+	Open    func(ctx context.Context, recipe []byte) (*Server, error) // makes the server of an object; its last methods are those of WithWake
+	Recipes any                                                       // converts recipes for the program: see saved.Kind
+	Blank   func() ([]byte, error)                                    // returns a zero recipe
+
+	RecipeType  string             // the name of the Go type, for commands
+	CheckRecipe func([]byte) error // reports whether a recipe can be decoded
+}
+
+// A Server implements the methods of an object.
+type Server struct {
+	Methods  []server.Method // in the order of Object.Methods
+	Shutdown func()          // may be nil
+}
+
+// A reminderBackend is the Backend of an object by key.
+type reminderBackend interface {
+	// BeginReminder reports whether a reminder is still set, now that its call has reached the server.
+	BeginReminder(ctx context.Context, name string) (bool, error)
+}
+
+// WithWake adds the methods by which the host of an object by key wakes it.
+func WithWake(methods []server.Method, handle func(ctx context.Context, reminder string) error) []server.Method {
+	wake := func(ctx context.Context, reminder string) error {
+		if isSet, err := Of(ctx).Object.Backend.(reminderBackend).BeginReminder(ctx, reminder); !isSet {
+			return err
+		}
+		return handle(ctx, reminder)
+	}
+	m := server.Method{Method: storeapi.WakeMethod, Impl: func(ctx context.Context, call *server.Call) error {
+		name, err := call.Args().Ptr(0)
+		if err != nil {
+			return err
+		}
+		return wake(ctx, string(name.Data()))
+	}}
+	if ref.IsOwn(methods) { // code of vatgen
+		m = ref.Handle(&storeapi.WakeMethod, func(ctx context.Context, call *ref.Incoming) error {
+			return wake(ctx, string(call.Params().BorrowData(0)))
+		})
+	}
+	return slices.Concat(methods, []server.Method{m, {Method: storeapi.ReminderMethod, Impl: m.Impl}})
+}
+
+// kindName matches names that fit the name of an actor.
+var kindName = regexp.MustCompile(`^[A-Za-z0-9._-]{1,40}$`)
+
+// AddKind adds a kind to those of a program, by its name.
+func AddKind[K any](kinds map[string]K, name string, k K) error {
+	if !kindName.MatchString(name) {
+		return fmt.Errorf("saved: the kind %.50q: want a name of 1 to 40 letters, digits, dots, hyphens or underscores", name)
+	}
+	if _, isThere := kinds[name]; isThere {
+		return fmt.Errorf("saved: the kind %q was given twice", name)
+	}
+	kinds[name] = k
+	return nil
+}
