@@ -219,12 +219,8 @@ func TestRetryWithKey(t *testing.T) {
 func TestIdempotencyDiscards(t *testing.T) {
 	onStage(t, ServeOptions{}, 0, func(s *stage) {
 		for want, script := range map[string]func(context.Context) error{
-			"can't make calls":  func(ctx context.Context) error { _, _ = s.room("b").Say(ctx, "leak"); return nil },
-			"wait for the disk": Sync,
-			"Range would miss": func(ctx context.Context) error {
-				Range(ctx, "", "")(func(Entry, error) bool { return true })
-				return nil
-			},
+			"can't make calls":   func(ctx context.Context) error { _, _ = s.room("b").Say(ctx, "leak"); return nil },
+			"wait for the disk":  Sync,
 			"has not returned":   func(ctx context.Context) error { <-ctx.Done(); return nil },
 			"oops":               func(context.Context) error { panic("oops") },
 			"the bank is busy":   func(context.Context) error { return exc.New(exc.Overloaded, "", "the bank is busy") },

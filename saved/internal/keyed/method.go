@@ -104,9 +104,6 @@ func unreadEntry(err error) error {
 func Range(ctx context.Context, prefix, after string) iter.Seq2[database.Entry, error] {
 	return func(yield func(database.Entry, error) bool) {
 		o, err := synced(ctx)
-		if held, removes, _ := onceOf(ctx).pending(); err == nil && (len(held) > 0 || removes) {
-			err = activation.Of(ctx).Refuse(ctx, activation.Unsupported("Range would miss the entries that the method has changed, which are held until it returns"))
-		}
 		if err != nil {
 			yield(database.Entry{}, err)
 			return
@@ -115,7 +112,7 @@ func Range(ctx context.Context, prefix, after string) iter.Seq2[database.Entry, 
 		if after != "" {
 			after = own + after
 		}
-		for e, err := range o.slot.Range(ctx, own+prefix, after) {
+		for e, err := range onceOf(ctx).overlay(o.slot.Range(ctx, own+prefix, after), own+prefix, after) {
 			if len(e.Key) >= len(own) {
 				e.Key = e.Key[len(own):]
 			}

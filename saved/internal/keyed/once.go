@@ -1,10 +1,13 @@
 package keyed
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"iter"
+	"os"
 	"slices"
 	"strings"
 
@@ -15,6 +18,7 @@ import (
 	"github.com/vatwork/vatwork/saved/internal/activation"
 	"github.com/vatwork/vatwork/saved/internal/commit"
 	"github.com/vatwork/vatwork/saved/internal/exception"
+	"github.com/vatwork/vatwork/saved/internal/storage"
 	"github.com/vatwork/vatwork/vat"
 )
 
@@ -82,9 +86,23 @@ func (o *object) RunOnce(ctx context.Context, call idempotency.Call, method func
 	return cmp.Or(err, failure)
 }
 
+// isTransient reports whether a method has failed because of the runtime, and not by its own decision.
 func isTransient(err error) bool {
-	e, isException := errors.AsType[*exc.Exception](err)
-	return isException && (e.Type == exc.Disconnected || e.Type == exc.Overloaded)
+	if e, ok := errors.AsType[*exc.Exception](err); ok && (e.Type == exc.Disconnected || e.Type == exc.Overloaded) {
+		return true
+	}
+	for _, code := range []vat.ErrorCode{vat.Deadlock, vat.Panicked, vat.Stopped, vat.Interrupted, vat.NoSuchName} {
+		if errors.Is(err, code) {
+			return true
+		}
+	}
+	// Only the text of these errors crosses the network. A false match is safe, because the method's writes are dropped.
+	for _, end := range []error{context.DeadlineExceeded, context.Canceled, os.ErrDeadlineExceeded} {
+		if errors.Is(err, end) || strings.Contains(err.Error(), end.Error()) {
+			return true
+		}
+	}
+	return false
 }
 
 // finish stops collecting writes, and returns them.
@@ -218,6 +236,45 @@ func (c *onceCall) pending() (entries []database.Entry, removes, isHolding bool)
 	entries = slices.Clone(c.heldOrNone().entries)
 	slices.Reverse(entries)
 	return entries, c.removes, c.held != nil
+}
+
+// overlay applies the held changes to stored, which yields the entries on disk for prefix and after. c may be nil.
+func (c *onceCall) overlay(stored iter.Seq2[database.Entry, error], prefix, after string) iter.Seq2[database.Entry, error] {
+	held, removes, isHolding := c.pending()
+	if !isHolding {
+		return stored
+	}
+	held = slices.DeleteFunc(held, func(e database.Entry) bool { return !strings.HasPrefix(e.Key, prefix) || e.Key <= after })
+	slices.SortStableFunc(held, func(a, b database.Entry) int { return strings.Compare(a.Key, b.Key) })
+	held = slices.CompactFunc(held, func(a, b database.Entry) bool { return a.Key == b.Key }) // keeps the latest change
+	return func(yield func(database.Entry, error) bool) {
+		if removes { // Nothing can be written after that.
+			return
+		}
+		rest := held
+		yieldHeld := func() bool {
+			e := rest[0]
+			rest = rest[1:]
+			return e.Value == nil || yield(database.Entry{Key: e.Key, Value: bytes.Clone(e.Value)}, nil)
+		}
+		for e, err := range stored {
+			if err != nil && !storage.IsDamaged(err) {
+				yield(e, err)
+				return
+			}
+			isChanged := false
+			for len(rest) > 0 && rest[0].Key <= e.Key {
+				if isChanged = rest[0].Key == e.Key; !yieldHeld() {
+					return
+				}
+			}
+			if !isChanged && !yield(e, err) {
+				return
+			}
+		}
+		for len(rest) > 0 && yieldHeld() {
+		}
+	}
 }
 
 var errInProgress = exception.Disconnected("an earlier call with the same idempotency key is still running")
