@@ -186,3 +186,36 @@ func (l *lazyHost) Self() (capnp.Client, bool) {
 	}
 	return capnp.Client{}, false
 }
+
+// shareID reports whether h may join the tree although another actor has its id. A key can be any text, so the name of a
+// durable object may equal that of a child of another actor. It also equals that of the object's previous actor, which
+// may still be answering its last calls. A new durable actor takes the PID from an old one. Otherwise the first actor keeps
+// it. The caller holds the mutex of h's family.
+func (s *Supervisor) shareID(h *Host) bool {
+	id := h.process.id
+	other := s.lookup(id)
+	switch {
+	case other == nil: // It has just stopped.
+		return s.pids(id).SetIfAbsent(id, &h.process)
+	case h.isLazy && other.isLazy: // They are in the same family.
+		other.hasNoPID = true
+		s.pids(id).Remove(id)
+		h.hasNoPID = !s.pids(id).SetIfAbsent(id, &h.process)
+	case h.isLazy || other.isLazy:
+		h.hasNoPID = true
+	default:
+		return false
+	}
+	return true
+}
+
+// freeID removes the PID of an actor that has stopped.
+func (s *Supervisor) freeID(h *Host) {
+	if h.isLazy { // Only then can hasNoPID change.
+		s.top.mu.Lock()
+		defer s.top.mu.Unlock()
+	}
+	if !h.hasNoPID {
+		s.pids(h.process.id).Remove(h.process.id)
+	}
+}

@@ -71,6 +71,8 @@ type Host struct {
 
 	isPermanent, cancelsOnFailure, isLazy bool // see HostConfig
 
+	hasNoPID bool // see Supervisor.shareID; guarded by its family's mu
+
 	state    state // guarded by mu, like the fields after it
 	mu       sync.Mutex
 	queue    Queue     // nil before QueueIn or Queue

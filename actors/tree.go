@@ -27,6 +27,9 @@ func (s *Supervisor) Spawn(parent *actor.PID, cfg HostConfig) (*Host, error) {
 	if err != nil {
 		return nil, err
 	}
+	if cfg.lazy != nil && cfg.lazy.Path != "" {
+		cfg.Name = cfg.lazy.Path
+	}
 	h.process.id = parent.Id + "/" + cfg.Name
 	return s.add(h)
 }
@@ -88,7 +91,7 @@ func (s *Supervisor) register(h *Host) error {
 	defer f.mu.Unlock()
 	f.size.Add(1) // before the check, so a parent that stops either sees the child or refuses it
 	err := s.refusal(h.parent)
-	if id := h.process.id; err == nil && !s.pids(id).SetIfAbsent(id, &h.process) {
+	if id := h.process.id; err == nil && !s.pids(id).SetIfAbsent(id, &h.process) && !s.shareID(h) {
 		err = errNameTaken
 	}
 	if err != nil {
@@ -138,7 +141,7 @@ func (s *Supervisor) pids(id string) pidTable {
 // remove takes a stopped actor out of the tree, frees its name, and tells the watchers of its PID.
 func (s *Supervisor) remove(h *Host) {
 	f := h.family()
-	s.pids(h.process.id).Remove(h.process.id)
+	s.freeID(h)
 	h.process.terminate() // while the parent still waits for h, so watchers hear of children first
 	var whenEmpty func()
 	f.mu.Lock()

@@ -3,6 +3,7 @@ package vat
 import (
 	"context"
 
+	"github.com/vatwork/vatwork/internal/dormant"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/ref"
 )
@@ -49,7 +50,20 @@ func ReturnEarly(ctx context.Context, refs ...ref.Object) error {
 //	err := news.Subscribe(ctx, vat.Self[ticker.Subscriber](ctx))
 //
 // An object that keeps the reference is never released, so it lives until it is stopped.
-func Self[C ref.Kind](ctx context.Context) C { return engine.As[C](nil, engine.Self(ctx)) }
+//
+// A durable object gets a reference like one from saved.Lookup: it survives deactivation and eviction, and breaks when the
+// object moves to another node.
+func Self[C ref.Kind](ctx context.Context) C {
+	r := engine.Self(ctx)
+	h := r.HostOf()
+	if a := dormant.ActorOf(h); a != nil {
+		if c, ok := a.Self(); ok {
+			r.Release()
+			return FromClient[C](h.Owner().(*owner).vat, c)
+		}
+	}
+	return engine.As[C](nil, r)
+}
 
 // GoUntilShutdown lets the next call on an object begin, as [Go] does, and returns a context that is canceled with ctx
 // or when Vat.Shutdown begins. ctx is the context of a method.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork/actors"
+	"github.com/vatwork/vatwork/internal/dormant"
 	"github.com/vatwork/vatwork/vat/internal/session"
 )
 
@@ -96,9 +97,18 @@ func await(ctx context.Context, h *actors.Host, done <-chan struct{}) error {
 	}
 }
 
-// hostAt returns the object with an id, or nil.
+// hostAt returns the object with an id, or nil. The id of a durable object can also be KIND/KEY.
 func (v *Vat) hostAt(id string) *actors.Host {
-	return v.supervisor.Lookup(v.root, strings.TrimPrefix(id, v.root.Id+"/"))
+	if h := v.supervisor.Lookup(v.root, strings.TrimPrefix(id, v.root.Id+"/")); h != nil {
+		return h
+	}
+	h := v.supervisor.Lookup(v.root, dormant.Path(id))
+	for top := h; top != nil; top = top.Parent() {
+		if dormant.ActorOf(top) != nil {
+			return h
+		}
+	}
+	return nil
 }
 
 // protocolActor describes the session, transport or entry with an id. An entry's name is enough, because it is unique,

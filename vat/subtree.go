@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/vatwork/vatwork/actors"
+	"github.com/vatwork/vatwork/internal/dormant"
 )
 
 // Tree returns all actors of the vat: its sessions with their entries, and the supervision trees of its objects. Use
@@ -47,7 +48,10 @@ func (v *Vat) Subtree(id string, width int) (Node, error) {
 		}
 		return n, nil
 	}
-	w.addObjects(&root, slices.DeleteFunc(v.supervisor.TopLevel(), func(h *actors.Host) bool { return !strings.HasPrefix(h.Name(), id) }))
+	durable := dormant.Path(id)
+	w.addObjects(&root, slices.DeleteFunc(v.supervisor.TopLevel(), func(h *actors.Host) bool {
+		return !strings.HasPrefix(h.Name(), id) && (dormant.ActorOf(h) == nil || !strings.HasPrefix(h.Name(), durable))
+	}))
 	if len(root.Children) == 0 {
 		return Node{}, unknownID(id)
 	}

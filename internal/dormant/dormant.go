@@ -2,6 +2,10 @@ package dormant
 
 import (
 	"context"
+	"net/url"
+	"strings"
+	"unicode"
+	"unicode/utf8"
 
 	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/exc"
@@ -25,8 +29,28 @@ type Config struct {
 	// Open is the lazy constructor. It gets the context of Instance.Activate. Its error is not a failure of the actor.
 	Open func(ctx context.Context, x Instance) (Activation, error)
 
+	// Path replaces the actor's name in the tree, unless it is "". It need not be unique: see [Path].
+	Path string
+
 	// Self returns the reference for vat.Self, which may outlast the actor. It may be nil.
 	Self func() capnp.Client
+}
+
+// Path returns the name in the tree of a durable object, given as KIND/KEY. Bytes that are unsafe in a terminal are
+// escaped as in a URL.
+func Path(kindAndKey string) string {
+	var path strings.Builder
+	path.WriteString("object/")
+	for rest := kindAndKey; rest != ""; {
+		r, size := utf8.DecodeRuneInString(rest)
+		if r != utf8.RuneError && unicode.IsPrint(r) {
+			path.WriteString(rest[:size])
+		} else {
+			path.WriteString(url.PathEscape(rest[:size]))
+		}
+		rest = rest[size:]
+	}
+	return path.String()
 }
 
 // An Activation is the state of an active instance.

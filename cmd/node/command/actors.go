@@ -20,9 +20,10 @@ const tooOld = "the node runs an earlier release, which doesn't have this comman
 
 func noActor(id string) error {
 	if !strings.Contains(id, "/") {
-		return &notFound{fmt.Sprintf("%.200q is not an id: give one from vatnode tree or vatnode calls, as in object/NAME or call/17", id)}
+		return &notFound{fmt.Sprintf("%.200q is not an id: give one from vatnode tree or vatnode calls, as in object/NAME, KIND/KEY or call/17", id)}
 	}
-	return &notFound{fmt.Sprintf("no actor or call has the id %.200q, perhaps because it has ended: vatnode tree and vatnode calls list them", id)}
+	return &notFound{fmt.Sprintf("no actor or call has the id %.200q, perhaps because it has ended: vatnode tree and vatnode calls list them. "+
+		"A durable object is an actor only while it is in memory, on the node that vatnode lookup names", id)}
 }
 
 func newTreeCommand() *cobra.Command {
@@ -34,8 +35,8 @@ func newTreeCommand() *cobra.Command {
 and running calls. An object's mailbox size includes both running and queued calls.
 
 With ID, it prints only that actor and its children, or the objects whose IDs start with ID. If an actor has more
-children than --width, busy and failed ones are shown first.`,
-		Example: "  vatnode tree --data carol\n  vatnode tree object/match --data carol",
+children than --width, busy and failed ones are shown first. The ID of a durable object is KIND/KEY.`,
+		Example: "  vatnode tree --data carol\n  vatnode tree object/match --data carol\n  vatnode tree room/plans --data carol",
 	}, func(ctx context.Context, q *query, args []string) error {
 		id := strings.Join(args, "")
 		found, text, err := q.node.Subtree(ctx, id, width)
@@ -116,8 +117,9 @@ func newRestartCommand() *cobra.Command {
 		Use:   "restart ID",
 		Short: "Restart an actor",
 		Long: `Restarts an actor from "vatnode tree" and waits until it is serving again. Its running calls are canceled and its
-children restart. References and queued calls survive, but in-memory state is lost.`,
-		Example: "  vatnode restart object/match/board --data carol",
+children restart. References and queued calls survive, but in-memory state is lost. The ID of a durable object is
+KIND/KEY.`,
+		Example: "  vatnode restart object/match/board --data carol\n  vatnode restart room/plans --data carol",
 	}, func(ctx context.Context, q *query, args []string) error {
 		found, err := q.node.Restart(ctx, args[0])
 		return acted(args[0], found, err)
@@ -134,7 +136,7 @@ func newStopCommand() *cobra.Command {
   question, answer    cancels the call
   export              cuts that peer off from the object
   import, embargo     breaks the reference`,
-		Example: "  vatnode stop object/match --data carol",
+		Example: "  vatnode stop object/match --data carol\n  vatnode stop room/plans --data carol",
 	}, func(ctx context.Context, q *query, args []string) error {
 		found, err := q.node.Stop(ctx, args[0])
 		return acted(args[0], found, err)

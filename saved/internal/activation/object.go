@@ -58,6 +58,7 @@ var Policy = actors.Policy{Restarts: 1000, MaxBackoff: time.Second}
 // Options has the settings of an object's actor.
 type Options struct {
 	Name    string
+	Path    string // see dormant.Config
 	Mailbox actors.Admission
 	Self    func() capnp.Client // see dormant.Config
 }
@@ -71,7 +72,7 @@ func (o *Object) Start(v *vat.Vat, options Options) (err error) {
 		c.OnSpawn = func(h *actors.Host) { o.host, o.actor = h, dormant.ActorOf(h) }
 		c.Admission = options.Mailbox
 		_, c.Admission.IdempotencyKeys = o.Backend.(Deduplicator)
-		dormant.Configure(c, &dormant.Config{Open: o.open, Self: options.Self})
+		dormant.Configure(c, &dormant.Config{Open: o.open, Path: options.Path, Self: options.Self})
 	}
 	produce := func() *Object { return o }
 	o.Client, err = vat.Spawn[capnp.Client](v, addMethods, produce, vat.Named(options.Name), vat.Supervised(Policy), virtual)

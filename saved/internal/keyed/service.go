@@ -68,7 +68,6 @@ type Service struct {
 	stop     context.CancelCauseFunc
 	tasks    sync.WaitGroup
 	alarmSet chan struct{} // has a value if keepWaking should look soon
-	actors   atomic.Int64  // of objects so far, for their names
 
 	residents residents
 	slowWakes atomic.Int64 // reminders that have been running for slowAfter

@@ -3,9 +3,7 @@ package keyed
 import (
 	"context"
 	"errors"
-	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -14,6 +12,7 @@ import (
 	"capnproto.org/go/capnp/v3/exc"
 
 	"github.com/vatwork/vatwork/internal/api/storeapi"
+	"github.com/vatwork/vatwork/internal/dormant"
 	"github.com/vatwork/vatwork/saved/database"
 	"github.com/vatwork/vatwork/saved/internal/activation"
 	"github.com/vatwork/vatwork/saved/internal/commit"
@@ -101,6 +100,15 @@ func (x *slot) open(ctx context.Context, k *activation.Kind, key string) (c capn
 	return c, err
 }
 
+// self returns the object's reference for vat.Self. It leads to the relay, which outlasts an eviction.
+func (o *object) self() capnp.Client {
+	c, err := o.slot.open(o.slot.Lost, o.kind, o.key)
+	if err != nil {
+		return capnp.ErrorClient(err)
+	}
+	return c
+}
+
 // refuseWake keeps callers from the method that runs an object's reminders.
 var refuseWake = map[uint64]func() capnp.Client{
 	storeapi.WakeMethod.InterfaceID: func() capnp.Client { return capnp.ErrorClient(capnp.Unimplemented("only the host wakes an object")) },
@@ -121,14 +129,11 @@ func (x *slot) hostLocked(k *activation.Kind, key string) (*object, error) {
 	o.Object = activation.Object{
 		Backend: o, Kind: k, Lease: x.Lease, Methods: activation.WithWake(k.Methods, nil), Updating: o.updating,
 	}
-	name := storeapi.ActorName(k.Name, id)
-	if simpleKey.MatchString(key) {
-		name = k.Name + "." + key
-	}
 	if full := x.service.residents.room(); full != nil { // Looking first saves an actor.
 		return nil, x.service.errFull(full)
 	}
-	if err := o.Start(x.service.vat, activation.Options{Name: fmt.Sprintf("%s.%d", name, x.service.actors.Add(1)), Mailbox: x.service.Admission}); err != nil {
+	options := activation.Options{Name: k.Name, Path: dormant.Path(k.Name + "/" + key), Mailbox: x.service.Admission, Self: o.self}
+	if err := o.Start(x.service.vat, options); err != nil {
 		return nil, err
 	}
 	if full := x.service.residents.add(o); full != nil {
@@ -153,9 +158,6 @@ func (x *slot) dropLocked(o *object) {
 func (x *slot) isWaking(id string) bool {
 	return x.alarms[wakeQueue].isWaking(id) || x.alarms[namedQueue].isWaking(id)
 }
-
-// simpleKey matches keys that fit the name of an actor.
-var simpleKey = regexp.MustCompile(`^[A-Za-z0-9@_-]{1,40}$`)
 
 var errRemoved = errors.New("the object was removed")
 
