@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -99,6 +100,30 @@ func TestRangeWithKey(t *testing.T) {
 			if _, _, err := s.room(key).Read(ctx); first != nil || err != nil {
 				s.Errorf("%s: %v, %v", key, first, err)
 			}
+		}
+	})
+}
+
+// TestReplayOfReleasedOutcomes retries calls whose outcomes release 72be20ea has stored. The file has the entries of its
+// database, as quoted keys and values. The last outcome is one that is no longer stored.
+func TestReplayOfReleasedOutcomes(t *testing.T) {
+	stored, err := os.ReadFile("testdata/outcomes-72be20ea.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	onStage(t, ServeOptions{}, 0, func(s *stage) {
+		for line := range strings.Lines(string(stored)) {
+			var e Entry
+			if _, err := fmt.Sscanf(line, "%q %q", &e.Key, &e.Value); err != nil || s.db.Set(s.Context(), e) != nil {
+				s.Fatalf("can't load %s: %v", line, err)
+			}
+		}
+		s.wantSay("one", "hello", 1)
+		s.wantCode("one", "other", vat.KeyReused)
+		s.wantCode("two", "full", vat.ErrorCode("the room is full"))
+		s.wantCode("three", "deadlock", vat.Deadlock)
+		if runs := s.runs.Load(); runs != 0 {
+			s.Errorf("%d methods have run again", runs)
 		}
 	})
 }

@@ -119,11 +119,16 @@ func TestSelfSurvivesEviction(t *testing.T) {
 		})
 		greet(t, node, "listener", "register")
 		for i, self := range []greeting.Greeter{<-selves, <-selves, <-selves} {
+			watched := vat.Watch(t.Context(), node.Vat(), self)
+			time.Sleep(time.Second)
 			for j := range 4 {
 				greet(t, node, fmt.Sprint(i, j), "")
 			}
 			if _, err := self.Greet(t.Context(), ""); err != nil || opened != i+2 {
 				t.Errorf("reference %d: %v, after %d activations", i, err, opened)
+			}
+			if time.Sleep(time.Second); len(watched) > 0 {
+				t.Errorf("reference %d: Watch() = %v at an eviction", i, <-watched)
 			}
 		}
 	})
