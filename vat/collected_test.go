@@ -1,8 +1,10 @@
 package vat_test
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"runtime"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -62,12 +64,15 @@ func TestCollectedActorsAreLogged(t *testing.T) {
 				return quiet{}, nil
 			}
 			if tt.isPool {
-				_, _ = vat.SpawnPool[greeting.Greeter](v, 2, greeting.GreeterMethods, construct, vat.KeepAlive())
+				_, _ = vat.SpawnPool[greeting.Greeter](v, 2, greeting.GreeterMethods, construct)
 			} else {
-				_, _ = vat.SpawnActor[greeting.Greeter](v, greeting.GreeterMethods, construct, vat.Named(tt.name), vat.KeepAlive())
+				_, _ = vat.SpawnActor[greeting.Greeter](v, greeting.GreeterMethods, construct, vat.Named(tt.name))
 			}
-			id := v.Tree().Children[0].ID
-			v.Collected(id)
+			id := "object/" + cmp.Or(tt.name, "1")
+			for i := 0; i < 100 && len(v.Tree().Children) > 0; i++ {
+				runtime.GC()
+				time.Sleep(10 * time.Second)
+			}
 			switch text := log(); {
 			case tt.want == "" && text != "":
 				t.Errorf("%+v: the log has %q", tt, text)

@@ -146,6 +146,7 @@ func (p *producer[S]) spawn(parent Parent, opts []SpawnOption) (*engine.Ref, err
 		if p.keepsAlive {
 			engine.Pin(p.host)
 		}
+		defer engine.Constructed(p.host)
 		p.host.Begin()
 		return r, nil
 	}
@@ -250,6 +251,7 @@ func (o *owner) start(parent Parent, r *engine.Ref) error {
 	if _, scope := parent.spawnIn(); o.keepsAlive || scope != nil && scope.IsStarting() {
 		engine.Pin(o.host)
 	}
+	defer engine.Constructed(o.host)
 	if err := o.host.Start(); err != nil {
 		r.Release()
 		return fmt.Errorf("vat: %s cannot be spawned: %w", o.host.Name(), err)

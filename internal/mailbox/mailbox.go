@@ -222,7 +222,7 @@ func (m *Mailbox) enqueueLocked(x, prev, next *Entry) Duty {
 	case !m.isRunning:
 		m.isRunning = true
 		return MustRun
-	case !m.isWatched:
+	case !m.isWatched && x.Kind != Chore:
 		m.isWatched = true
 		return MustWatch
 	}

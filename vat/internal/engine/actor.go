@@ -23,11 +23,22 @@ func newHosted(e *Engine, h *actors.Host, r runner) *Ref {
 	o := newObject(r, mailbox.Amount{Count: limit.Calls, Bytes: int(min(limit.Bytes, math.MaxInt))})
 	o.first.object, o.first.e = o, e
 	o.first.isListed.Store(true) // by its supervisor
+	ref, a := &Ref{own: o}, newAnchor(o)
+	o.firstHold = a.hold
 	h.QueueIn(&o.first)
-	ref := o.ref()
 	ref.e.Store(e)
+	ref.local.Store(&o.first)
+	ref.anchor.Store(a)
+	o.firstRef.Store(ref)
 	return ref
 }
+
+// Constructed must be called when the first constructor of an actor has returned. Until then, Self makes copies of the first
+// reference, which are cheaper than new ones.
+func Constructed(h *actors.Host) { bindingOf(h).firstRef.Store(nil) }
+
+// Shutdown is called when the actor stops. From then on, it doesn't matter whether its references are released.
+func (b *binding) Shutdown() { b.firstHold.end() }
 
 // bindingOf returns the binding of an actor that NewActor or NewPool has made.
 func bindingOf(h *actors.Host) *binding { return h.Queue().(*binding) }

@@ -26,6 +26,8 @@ type object struct {
 
 	reader       atomic.Pointer[turns.Reader] // the reader that runs a method, or nil
 	watch        atomic.Pointer[busyWatch]    // the latest one; may be nil
+	firstRef     atomic.Pointer[Ref]          // of an actor, while its first constructor runs
+	firstHold    *hold                        // of that reference
 	exempt       atomic.Pointer[rpc.Method]   // see LeaveMailbox; nil for most objects
 	took         atomic.Int32                 // how long a peer's call takes on average, in nanoseconds
 	wasCollected atomic.Bool                  // The garbage collector has dropped the latest reference to go.
@@ -166,6 +168,9 @@ func (o *object) Closed() {
 
 // self returns a reference to the object through the vat of b.
 func (b *binding) self() *Ref {
+	if first := b.firstRef.Load(); first != nil {
+		return first.shareWith(&Ref{own: b.object}, b.e)
+	}
 	r := b.ref()
 	if r.err == nil {
 		r.e.Store(b.e)

@@ -49,6 +49,7 @@ type Ref struct {
 const (
 	isReleased uint32 = 1 << iota
 	isTracked         // r has a finalizer, because it holds own or to.
+	holdsOwn          // r has a hold on the mailbox of own. Otherwise its anchor has.
 	isInLoop          // Events or turns may refer to r, so its release has to follow them.
 )
 
@@ -72,7 +73,7 @@ func NewRef(e *Engine, d graph.Destination) *Ref {
 
 // track counts r, which nobody else has yet, and makes the garbage collector release it.
 func (r *Ref) track() {
-	r.state.Store(isTracked)
+	r.state.Store(isTracked | holdsOwn)
 	runtime.SetFinalizer(r, (*Ref).finalize)
 	collector.Hold()
 }
@@ -159,7 +160,7 @@ func (r *Ref) object() *object {
 // letGo ends the holds that r has outside of the loop.
 func (r *Ref) letGo() {
 	r.anchor.Swap(nil).release()
-	if r.own != nil {
+	if r.state.Load()&holdsOwn != 0 {
 		r.own.box.Release()
 	}
 }

@@ -17,9 +17,35 @@ import (
 // An anchor keeps an object alive for a reference and all its copies. It lets go when each of them was released, or when
 // the garbage collector finds the rest unreachable. So there is one cleanup for all of them, and no finalizer for each.
 type anchor struct {
+	*hold
+	shares atomic.Int64
+}
+
+// A hold is what an anchor has of its object. It is apart, so that the object can refer to it.
+type hold struct {
 	object  *object
-	shares  atomic.Int64
 	cleanup runtime.Cleanup
+	isOver  atomic.Bool
+}
+
+// newAnchor returns an anchor with one share.
+func newAnchor(o *object) *anchor {
+	a := &anchor{hold: &hold{object: o}}
+	a.shares.Store(1)
+	o.box.Hold()
+	a.cleanup = runtime.AddCleanup(a, (*hold).collected, a.hold)
+	collector.Hold()
+	return a
+}
+
+// end reports whether this call has ended the wait for the garbage collector.
+func (h *hold) end() bool {
+	if h.isOver.Swap(true) {
+		return false
+	}
+	h.cleanup.Stop()
+	collector.Release()
+	return true
 }
 
 // settled returns the object of vat e that r has settled on, or nil.
@@ -75,7 +101,7 @@ func (r *Ref) takeShare(o *object) *anchor {
 	for !r.isReleased() {
 		a := r.anchor.Load()
 		if a == nil {
-			r.dropAnchor(o)
+			r.giveAnchor(o)
 			continue
 		}
 		if n := a.shares.Load(); n > 0 && a.shares.CompareAndSwap(n, n+1) {
@@ -85,13 +111,9 @@ func (r *Ref) takeShare(o *object) *anchor {
 	return nil
 }
 
-// dropAnchor gives r an anchor, with a share for r itself.
-func (r *Ref) dropAnchor(o *object) {
-	a := &anchor{object: o}
-	a.shares.Store(1)
-	o.box.Hold()
-	a.cleanup = runtime.AddCleanup(a, (*object).collected, o)
-	collector.Hold()
+// giveAnchor gives r an anchor, with a share for r itself.
+func (r *Ref) giveAnchor(o *object) {
+	a := newAnchor(o)
 	if !r.anchor.CompareAndSwap(nil, a) {
 		a.release()
 	} else if r.isReleased() { // Release may have missed the anchor.
@@ -104,17 +126,21 @@ func (a *anchor) release() {
 	switch {
 	case a == nil:
 	case a.shares.Add(-1) == 0:
-		a.cleanup.Stop()
-		collector.Release()
-		a.object.box.Release()
-	default:
+		if a.end() {
+			a.object.box.Release()
+		}
+	case !a.isOver.Load():
 		collector.Suspect() // The other copies may be garbage.
 	}
 }
 
 // collected ends the hold of an anchor that has become unreachable. It runs outside of the synctest bubble that the vat may be in.
-func (o *object) collected() {
+func (h *hold) collected() {
+	if h.isOver.Swap(true) {
+		return
+	}
 	collector.Release()
+	o := h.object
 	e := o.engine()
 	e.Drop(turns.Func(func() {
 		o.noteCollected(e)
