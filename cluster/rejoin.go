@@ -7,6 +7,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/vatwork/vatwork/internal/clock"
 	"github.com/vatwork/vatwork/internal/osutil"
 )
 
@@ -39,7 +40,8 @@ func (n *Node) rejoin() {
 	interval := n.cfg.Timing.PushPullInterval
 	longest := min(minContactPause, interval)
 	attempt, contacted := 0, time.Now()
-	for pause := firstRetry; n.wait(pause); pause = min(2*pause, longest) {
+	pauses := clock.Backoff{First: firstRetry, Max: longest}
+	for n.wait(pauses.Next()) {
 		isAlone := len(n.others()) == 0
 		if isAlone || time.Since(contacted) >= contactEvery(n.size(), interval) {
 			var seeds []string // none while there are others: their names would be resolved each time
@@ -50,7 +52,7 @@ func (n *Node) rejoin() {
 			attempt, contacted = attempt+1, time.Now()
 		}
 		if isInDoubt := n.checkAcceptance(); !isInDoubt && !isAlone {
-			pause = longest
+			pauses.Idle()
 		}
 	}
 }

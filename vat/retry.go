@@ -7,7 +7,8 @@ import (
 	"time"
 
 	"capnproto.org/go/capnp/v3/exc"
-	"github.com/cenkalti/backoff/v7"
+
+	"github.com/vatwork/vatwork/internal/clock"
 )
 
 const (
@@ -29,8 +30,7 @@ const (
 // Retry backs off between attempts. It returns any other error at once. It gives up after 10 attempts in a row that
 // failed within 5 seconds, when ctx is done, or when the caller's vat has closed.
 func Retry(ctx context.Context, f func() error) error {
-	pauses := backoff.NewExponentialBackOff()
-	pauses.InitialInterval, pauses.MaxInterval, pauses.Multiplier = firstPause, lastPause, 2
+	pauses := clock.Backoff{First: firstPause, Max: lastPause, Jitter: true}
 	for left := retries; ; left-- {
 		began := time.Now()
 		err := f()
@@ -44,9 +44,7 @@ func Retry(ctx context.Context, f func() error) error {
 		if left == 1 {
 			return fmt.Errorf("%d attempts have failed, the last one with: %w", retries, err)
 		}
-		select {
-		case <-time.After(pauses.NextBackOff()):
-		case <-ctx.Done():
+		if !pauses.Sleep(ctx) {
 			return fmt.Errorf("%w while waiting to try again: %w", ctx.Err(), err)
 		}
 	}

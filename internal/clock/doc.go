@@ -1,2 +1,2 @@
-// Package clock tells objects by key the time. Tests can move it forward.
+// Package clock tells durable objects the time, which tests can move forward. It also has Sleep and Backoff.
 package clock

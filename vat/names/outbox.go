@@ -8,6 +8,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/vatwork/vatwork/internal/api/directoryapi"
+	"github.com/vatwork/vatwork/internal/clock"
 	"github.com/vatwork/vatwork/transport"
 )
 
@@ -74,7 +75,7 @@ func (r *Registry) askLocked(id transport.VatID) <-chan struct{} {
 
 // send sends the contents of an outbox until it is empty, or the member has departed.
 func (r *Registry) send(id transport.VatID, o *outbox) {
-	pause := minPause
+	pauses := clock.Backoff{First: minPause, Max: maxPause}
 	for {
 		m, ok := r.take(id, o)
 		if !ok {
@@ -83,14 +84,13 @@ func (r *Registry) send(id transport.VatID, o *outbox) {
 		err := r.exchange(id, m)
 		close(m.sent)
 		if err == nil {
-			pause = minPause
+			pauses.Reset()
 			continue
 		}
 		r.mu.Lock()
 		o.addAll() // The member may have got the message or not.
 		r.mu.Unlock()
-		r.pause(o, pause)
-		pause = min(2*pause, maxPause)
+		r.pause(o, pauses.Next())
 	}
 }
 

@@ -14,13 +14,14 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/cenkalti/backoff/v7"
 	"go.opentelemetry.io/otel/sdk/trace"
 	collectorpb "go.opentelemetry.io/proto/slim/otlp/collector/trace/v1"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/vatwork/vatwork/internal/clock"
 )
 
-// The retry schedule and the size limits are those of OpenTelemetry's exporters.
+// The retry and size limits are those of OpenTelemetry's exporters.
 const (
 	firstRetry       = 5 * time.Second
 	longestRetry     = 30 * time.Second
@@ -80,15 +81,14 @@ func (x *spanExporter) ExportSpans(ctx context.Context, spans []trace.ReadOnlySp
 		ctx, cancel = context.WithTimeout(ctx, x.timeout)
 		defer cancel()
 	}
-	pauses := backoff.NewExponentialBackOff()
-	pauses.InitialInterval, pauses.MaxInterval = firstRetry, longestRetry
+	pauses := clock.Backoff{First: firstRetry, Max: longestRetry, Jitter: true}
 	for giveUp := time.Now().Add(retryFor); ; {
 		err := x.post(ctx, body)
 		transient, ok := errors.AsType[transientError](err)
 		if !ok {
 			return err
 		}
-		pause := max(pauses.NextBackOff(), transient.retryAfter)
+		pause := max(pauses.Next(), transient.retryAfter)
 		if pause > time.Until(giveUp) {
 			return err
 		}

@@ -83,7 +83,8 @@ func (s *Store) callOnHost() {
 // retryAndLog calls f until it succeeds, or ctx ends.
 func (s *Store) retryAndLog(ctx context.Context, failure string, f func() error) {
 	last := ""
-	for pause := 100 * time.Millisecond; ctx.Err() == nil; pause = min(2*pause, 2*time.Second) {
+	pauses := clock.Backoff{First: 100 * time.Millisecond, Max: 2 * time.Second}
+	for ctx.Err() == nil {
 		err := f()
 		if err == nil || ctx.Err() != nil {
 			return
@@ -92,7 +93,7 @@ func (s *Store) retryAndLog(ctx context.Context, failure string, f func() error)
 			last = text
 			s.Logger.Error(failure, "err", err)
 		}
-		clock.Sleep(ctx, pause)
+		pauses.Sleep(ctx)
 	}
 }
 

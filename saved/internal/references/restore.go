@@ -108,8 +108,9 @@ func proof(host string) []byte { return []byte("vatwork/1 saved references:" + h
 func retry(ctx context.Context, f func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	for pause := time.Millisecond; ; pause *= 2 {
-		if err := f(ctx); err == nil || !clock.Sleep(ctx, pause) {
+	pauses := clock.Backoff{First: time.Millisecond, Max: patience}
+	for {
+		if err := f(ctx); err == nil || !pauses.Sleep(ctx) {
 			return err
 		}
 	}

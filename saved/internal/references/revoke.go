@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork/internal/api/storeapi"
+	"github.com/vatwork/vatwork/internal/clock"
 	"github.com/vatwork/vatwork/saved/database"
 	"github.com/vatwork/vatwork/saved/internal/exception"
 	"github.com/vatwork/vatwork/saved/internal/lease"
@@ -145,21 +146,21 @@ const busyPause = 10 * time.Millisecond
 
 // keepCleaningUp calls the functions of OnRemove, until ctx ends.
 func (s *Store) keepCleaningUp(ctx context.Context) {
-	for pause := s.Idle; ; {
+	pauses := clock.Backoff{First: busyPause, Max: s.Idle}
+	for pauses.Idle(); ; {
 		if l := s.database(); l.Check() == nil {
 			areBusy, err := s.cleanUp(ctx, l)
 			if err != nil && ctx.Err() == nil && l.Check() == nil {
 				s.Logger.Error("cannot read which saved objects were removed", "err", err)
 			}
 			if !areBusy {
-				pause = s.Idle
+				pauses.Idle()
 			}
 		}
 		select {
 		case <-s.removed:
-			pause = busyPause
-		case <-time.After(pause):
-			pause = min(2*pause, s.Idle)
+			pauses.Reset()
+		case <-time.After(pauses.Next()):
 		case <-ctx.Done():
 			return
 		}

@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/vatwork/vatwork/internal/clock"
 	"github.com/vatwork/vatwork/internal/machine"
 	"github.com/vatwork/vatwork/internal/osutil"
 	"github.com/vatwork/vatwork/transport"
@@ -61,12 +62,12 @@ func (ps *Peers) OfferOf(id rpc.VatID) func(transport.VatID) graph.Destination {
 func (ps *Peers) ServeTwoParty(l net.Listener, terms Listener) error {
 	defer context.AfterFunc(ps.ctx, func() { l.Close() })()
 	defer l.Close()
-	const minPause, maxPause = 5 * time.Millisecond, time.Second
-	for pause := minPause; ; {
+	pauses := clock.Backoff{First: 5 * time.Millisecond, Max: time.Second}
+	for {
 		c, err := l.Accept()
 		switch {
 		case err == nil:
-			pause = minPause
+			pauses.Reset()
 			ps.loop.Run(func() {
 				if ps.ctx.Err() != nil {
 					c.Close()
@@ -80,12 +81,9 @@ func (ps *Peers) ServeTwoParty(l net.Listener, terms Listener) error {
 		case !isTemporary(err):
 			return fmt.Errorf("vat: accepting two-party connections: %w", err)
 		default:
+			pause := pauses.Next()
 			ps.cfg.Logger.Warn("accepting connections fails, trying again", "err", err, "pause", pause)
-			select {
-			case <-time.After(pause):
-			case <-ps.ctx.Done():
-			}
-			pause = min(2*pause, maxPause)
+			clock.Sleep(ps.ctx, pause)
 		}
 	}
 }

@@ -1,0 +1,36 @@
+package clock
+
+import (
+	"cmp"
+	"context"
+	"math/rand/v2"
+	"time"
+)
+
+// A Backoff yields the pauses between attempts, which double from First to Max. A copy continues on its own, so
+// a package variable can serve as a template.
+type Backoff struct {
+	First, Max time.Duration
+	Jitter     bool // each pause varies by half, so that the clients of one server spread out
+
+	next time.Duration // 0 means First
+}
+
+// Next returns the next pause.
+func (b *Backoff) Next() time.Duration {
+	d := cmp.Or(b.next, b.First)
+	b.next = min(2*d, b.Max)
+	if b.Jitter {
+		return d/2 + rand.N(d)
+	}
+	return d
+}
+
+// Sleep waits for the next pause. It returns false if ctx is done first.
+func (b *Backoff) Sleep(ctx context.Context) bool { return Sleep(ctx, b.Next()) }
+
+// Reset starts again with First.
+func (b *Backoff) Reset() { b.next = 0 }
+
+// Idle skips ahead to Max.
+func (b *Backoff) Idle() { b.next = b.Max }

@@ -1,0 +1,28 @@
+package clock
+
+import (
+	"slices"
+	"testing"
+	"time"
+)
+
+func TestBackoff(t *testing.T) {
+	p := Backoff{First: 2, Max: 7}
+	got := []time.Duration{p.Next(), p.Next(), p.Next(), p.Next()}
+	p.Reset()
+	got = append(got, p.Next())
+	p.Idle()
+	if got, want := append(got, p.Next()), []time.Duration{2, 4, 7, 7, 2, 7}; !slices.Equal(got, want) {
+		t.Errorf("pauses = %v, want %v", got, want)
+	}
+}
+
+func TestBackoffJitter(t *testing.T) {
+	p, seen := Backoff{First: 4, Max: 4, Jitter: true}, map[time.Duration]bool{}
+	for range 1000 {
+		seen[p.Next()] = true
+	}
+	if len(seen) != 4 || !seen[2] || !seen[5] {
+		t.Errorf("pauses = %v, want 2 to 5", seen)
+	}
+}
