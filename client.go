@@ -23,7 +23,9 @@ import (
 	"github.com/vatwork/vatwork/internal/machine"
 	"github.com/vatwork/vatwork/internal/node/membership"
 	nodetelemetry "github.com/vatwork/vatwork/internal/node/telemetry"
+	"github.com/vatwork/vatwork/internal/once"
 	"github.com/vatwork/vatwork/internal/osutil"
+	"github.com/vatwork/vatwork/internal/stop"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/names"
@@ -59,6 +61,9 @@ type ClientConfig struct {
 	// Name identifies the client in node logs. Empty means "client".
 	Name string
 
+	// Grace is like Config.Grace, for Client.Close.
+	Grace time.Duration
+
 	// Logger receives errors from the client and its peers. nil means slog.Default.
 	Logger *slog.Logger
 
@@ -81,6 +86,8 @@ type Client struct {
 	key   *os.File // the locked key file, or nil
 	calls *nodetelemetry.Calls
 	nodes []directoryNode
+	grace time.Duration
+	close func() error // shutDown, once
 
 	mu        sync.Mutex // guards the fields below
 	asked     int        // index of the node that the client asks for names
@@ -117,7 +124,8 @@ func (n nodeAddress) String() string { return fmt.Sprintf("node %s at %s", n.id.
 // Config.RefuseIntroduced, through the node that handled the lookup. With ClientConfig.Data, all calls go through the
 // local node.
 func Dial(ctx context.Context, cfg ClientConfig) (_ *Client, err error) {
-	c := &Client{}
+	c := &Client{grace: cmp.Or(cfg.Grace, defaultGrace)}
+	c.close = once.Value(c.shutDown)
 	cfg.Logger = cmp.Or(cfg.Logger, machine.DefaultLogger())
 	if c.nodes, err = cfg.nodes(); err != nil {
 		return nil, err
@@ -152,10 +160,10 @@ func Dial(ctx context.Context, cfg ClientConfig) (_ *Client, err error) {
 	c.key = cfg.lockKey()
 	err = untilOne(ctx, len(c.nodes), c.try)
 	if err != nil && cfg.Data != "" {
-		return nil, errors.Join(fmt.Errorf("vatwork: %w", err), c.Close())
+		return nil, errors.Join(fmt.Errorf("vatwork: %w", err), c.tearDown())
 	}
 	if err != nil {
-		return nil, errors.Join(explainDial(key.ID(), err), c.Close())
+		return nil, errors.Join(explainDial(key.ID(), err), c.tearDown())
 	}
 	return c, nil
 }
@@ -317,8 +325,18 @@ func (c *Client) Directory() names.Directory {
 // vat's ID.
 func (c *Client) Vat() *vat.Vat { return c.vat }
 
-// Close closes the client. Calls in flight fail.
-func (c *Client) Close() error {
+// Close stops the client gracefully, within ClientConfig.Grace. It delivers the one-way messages that the client has
+// sent, finishes the calls that its objects have accepted, and stops its actors, as [vat.Vat.Shutdown] does. It doesn't
+// wait for the results of the client's own calls, which fail. If the grace period cuts work off, the error counts it, and
+// wraps context.DeadlineExceeded. Close is idempotent.
+func (c *Client) Close() error { return c.close() }
+
+func (c *Client) shutDown() error {
+	return errors.Join(shutDown(c.vat, c.grace, stop.Plan{AbortsOwnCalls: true}), c.tearDown())
+}
+
+// tearDown closes the client without waiting for anything but the export of telemetry.
+func (c *Client) tearDown() error {
 	c.mu.Lock()
 	c.isClosed = true
 	c.directory.Release()

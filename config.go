@@ -82,7 +82,8 @@ type Config struct {
 	// parent directories.
 	LooseModes bool
 
-	// Grace is how long Close waits for calls and handoffs in flight. 0 means 10 s, and a negative value does not wait.
+	// Grace is the time limit of a graceful stop: see Node.Close. 0 means 10 s. With a negative value, Close aborts all
+	// work, and doesn't count that as an error.
 	Grace time.Duration
 
 	// Limits caps the resources held for other vats and the program, and Connections sets the connection limits. Zero
@@ -197,7 +198,7 @@ func (c *Config) settingName(field string) string {
 func (c Config) complete() (Config, datadir.Lists, error) {
 	c.Listen = cmp.Or(c.Listen, "127.0.0.1:0")
 	c.Gossip = cmp.Or(c.Gossip, "127.0.0.1:0")
-	c.Grace = cmp.Or(c.Grace, 10*time.Second)
+	c.Grace = cmp.Or(c.Grace, defaultGrace)
 	c.Logger = cmp.Or(c.Logger, slog.Default())
 	if err := c.makeAbsolute(); err != nil {
 		return c, datadir.Lists{}, err

@@ -33,7 +33,7 @@
 //
 // # Graceful shutdown
 //
-// When its context is done, [Node.Run] leaves the cluster and gives calls in flight Config.Grace to finish. Pass it a
+// When its context is done, [Node.Run] stops the node within Config.Grace, as [Node.Close] describes. Pass it a
 // context from signal.NotifyContext. If the signal arrives before Run, then Start, Publish or saved.Open returns an
 // error that wraps context.Canceled. Treat that as a normal exit:
 //

@@ -3,18 +3,24 @@ package vatwork
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 	"time"
 
 	"capnproto.org/go/capnp/v3/exc"
 
+	"github.com/vatwork/vatwork/internal/clock"
 	"github.com/vatwork/vatwork/internal/machine"
 	"github.com/vatwork/vatwork/internal/node/health"
+	"github.com/vatwork/vatwork/internal/stop"
 	"github.com/vatwork/vatwork/vat"
 )
 
 // ErrClosed is returned by calls after their node has closed. Test for it with errors.Is, and don't retry.
 var ErrClosed = vat.ErrClosed
+
+// defaultGrace is the default of Config.Grace and ClientConfig.Grace.
+const defaultGrace = 10 * time.Second
 
 // errEnded is the cause of Node.Context. Its type tells callers to try again, at the next host.
 var errEnded = error(&exc.Exception{Type: exc.Disconnected, Cause: stoppingError{}})
@@ -28,8 +34,8 @@ func (stoppingError) Unwrap() error { return ErrClosed }
 // done or the node failed. Use it for goroutines tied to the node. Long-lived methods should use vat.GoUntilShutdown.
 func (n *Node) Context() context.Context { return n.ctx }
 
-// Run serves until ctx is done or the node fails, and then closes the node. It returns the cause of the failure, or nil
-// after a clean shutdown.
+// Run serves until ctx is done or the node fails, and then closes the node. It returns the cause of the failure and the
+// error of Close, or nil after a clean shutdown.
 func (n *Node) Run(ctx context.Context) error {
 	var failure error
 	select {
@@ -45,8 +51,8 @@ func (n *Node) Run(ctx context.Context) error {
 }
 
 // BeforeStop registers f to run when the node begins to stop, while it is still a cluster member and accepts calls, so
-// f can move work to other nodes. The node waits for f, which should return when ctx expires after Config.Grace. If the
-// node is already stopping, f runs immediately.
+// f can move work to other nodes. The functions run concurrently, and their time counts toward Config.Grace. The node
+// waits for f, which should return when ctx is done. If the node is already stopping, f runs immediately.
 func (n *Node) BeforeStop(f func(ctx context.Context)) {
 	hook := func(ctx context.Context) { machine.Hook(n.log, nil, func() { f(ctx) })() }
 	n.mu.Lock()
@@ -61,9 +67,7 @@ func (n *Node) BeforeStop(f func(ctx context.Context)) {
 }
 
 // callBeforeStop calls all functions of BeforeStop at the same time.
-func (n *Node) callBeforeStop(grace time.Duration) {
-	ctx, cancel := context.WithTimeout(context.Background(), grace)
-	defer cancel()
+func (n *Node) callBeforeStop(ctx context.Context) {
 	n.mu.Lock()
 	n.hasBegunStop = true
 	n.mu.Unlock()
@@ -74,47 +78,77 @@ func (n *Node) callBeforeStop(grace time.Duration) {
 	calls.Wait()
 }
 
-// Close shuts the node down gracefully. It leaves the cluster, moves reconnecting references to other hosts (see Find),
-// rejects new calls, and gives calls in flight Config.Grace to finish. Longer calls are aborted, and unresponsive
-// members will consider the node failed; both are logged, not returned as errors. Close returns once the node has fully
-// stopped, and is idempotent.
+// Close shuts the node down gracefully, within Config.Grace. It runs the functions of BeforeStop, leaves the cluster,
+// moves reconnecting references to other hosts (see Find), and continues like [vat.Vat.Shutdown]. If the grace period cuts
+// work off, the error counts it, and wraps context.DeadlineExceeded. Close returns once the node has fully stopped, and
+// is idempotent.
 func (n *Node) Close() error { return n.close() }
 
 func (n *Node) shutDown() error {
-	grace := max(n.cfg.Grace, 0)
-	if machine.HasCrashed(n.log) {
-		grace = 0
+	n.log.Info("node stopping", "grace", max(n.cfg.Grace, 0))
+	left := make(chan error, 1)
+	var errRetire error
+	err := shutDown(n.vat, n.cfg.Grace, stop.Plan{
+		Withdraw: func(ctx context.Context) error { return n.withdraw(ctx, left) },
+		Retire: func(ctx context.Context) {
+			isInTime := ctx.Err() == nil
+			if n.registry.Retire(ctx); isInTime && ctx.Err() != nil {
+				errRetire = ctx.Err()
+			}
+		},
+		Unpublish: n.registry.Close,
+	})
+	if err == nil && errRetire != nil {
+		err = fmt.Errorf("reconnecting references of other vats still led here: %w", errRetire)
 	}
-	n.log.Info("node stopping", "grace", grace)
-	n.callBeforeStop(grace)
-	n.isStopping.Store(true)
-	n.stop(errEnded)
-	n.member.SaveExpulsions() // Readmissions by other members are not saved yet.
-	leave := n.Member().Leave(context.Background())
-	if errors.Is(leave, context.DeadlineExceeded) {
-		n.log.Warn("no other member knows yet that this node has left: they will take it for dead", "err", leave)
-		leave = nil
+	return errors.Join(err, <-left, n.tearDown())
+}
+
+// shutDown runs the stop sequence of a node or a client.
+func shutDown(v *vat.Vat, grace time.Duration, plan stop.Plan) error {
+	if machine.HasCrashed(v.Logger()) {
+		grace = -1
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), grace)
 	defer cancel()
-	n.retire(ctx, grace/2) // The other half is for calls in flight.
-	n.registry.Close()
-	err := n.vat.Shutdown(ctx)
-	if errors.Is(err, context.DeadlineExceeded) {
-		n.log.Warn("calls in flight cut off", "grace", grace, "err", err)
-		err = nil
+	err := v.Shutdown(stop.With(ctx, plan))
+	switch {
+	case !errors.Is(err, context.DeadlineExceeded):
+		return err
+	case grace < 0: // The program has asked not to wait.
+		v.Logger().Warn("calls in flight cut off", "err", err)
+		return nil
 	}
-	return errors.Join(leave, err, n.tearDown())
+	v.Logger().Warn("calls in flight cut off", "grace", grace, "err", err)
+	return fmt.Errorf("vatwork: cut off after the grace period of %v: %w", grace, err)
 }
 
-// retire moves live references from objects of this node to other hosts.
-func (n *Node) retire(ctx context.Context, longest time.Duration) {
-	ctx, cancel := context.WithTimeout(ctx, longest)
-	defer cancel()
-	n.registry.Retire(ctx)
-	if ctx.Err() != nil {
-		n.log.Warn("live references still lead here: methods without vat.Go keep their objects busy, or their vats do not answer", "waited", longest)
+// leavePatience is the time for telling another member that the node leaves, even if the grace period is over. If it
+// takes longer, the stop goes on meanwhile.
+const leavePatience = time.Second
+
+// withdraw stops attracting work. It sends the result of leaving the cluster to left, which may happen after it returns.
+func (n *Node) withdraw(ctx context.Context, left chan<- error) (err error) {
+	isInTime := ctx.Err() == nil
+	if n.callBeforeStop(ctx); isInTime && ctx.Err() != nil {
+		err = fmt.Errorf("the functions of BeforeStop used up the time: %w", ctx.Err())
 	}
+	n.isStopping.Store(true)
+	n.stop(errEnded)
+	n.member.SaveExpulsions() // Readmissions by other members are not saved yet.
+	deadline, _ := ctx.Deadline()
+	leaving, done := context.WithTimeout(context.Background(), max(time.Until(deadline), leavePatience))
+	go func() {
+		defer done()
+		err := n.Member().Leave(leaving)
+		if errors.Is(err, context.DeadlineExceeded) {
+			n.log.Warn("no other member knows yet that this node has left: they will take it for dead", "err", err)
+			err = nil
+		}
+		left <- err
+	}()
+	clock.Sleep(leaving, leavePatience)
+	return err
 }
 
 // tearDown ends all parts that have started, without waiting for calls.

@@ -143,7 +143,11 @@ func (c *Cluster) start(name string, set []func(*vatwork.Config)) (_ *process, e
 
 // finish stops a node at the end of the test.
 func (c *Cluster) finish(p *process) {
-	if err := p.node.Close(); err != nil && !p.machine.HasCrashed() {
+	switch err := p.node.Close(); {
+	case err == nil || p.machine.HasCrashed():
+	case errors.Is(err, context.DeadlineExceeded): // A test may leave calls open.
+		c.t.Logf("node %s: %v", p.name, err)
+	default:
 		c.t.Errorf("node %s: %v", p.name, err)
 	}
 }

@@ -6,43 +6,85 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"time"
 
+	"github.com/vatwork/vatwork/internal/stop"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 )
 
-// Shutdown stops the vat gracefully. It waits until the calls in flight are answered, in both directions, until actors
-// have drained their mailboxes, and until plain objects have run their one-way messages. Then it stops the actors,
-// waits until peers have accepted the references that the vat handed off within the last Limits.Dial, closes the vat,
-// and waits for the Shutdown methods of its objects. If ctx is done first, it closes the vat at once. The error wraps
-// the cause of ctx, and says what was left.
+// Shutdown stops the vat gracefully. It finishes the calls in flight, in both directions, runs what is in the mailboxes,
+// and delivers the one-way messages that it has accepted. Then it stops the actors, waits until peers have accepted the
+// references that the vat handed off within the last Limits.Dial, closes the vat, and waits for the Shutdown methods of
+// its objects. If ctx is done first, it closes the vat at once. The error wraps the cause of ctx, and counts what was cut
+// off.
 //
-// Meanwhile, new calls and connections from peers are refused, except for calls on objects that this vat passed in the
-// parameters of a call that is still in flight. Local code can still make calls, because running methods may need to.
-// Shutdown does not wait for Vat.Watch. Methods that run as long as their clients want need GoUntilShutdown.
+// Meanwhile, local code can still make calls. New calls and connections from peers fail with [NotRun], unless they may
+// be callbacks that a call in flight waits for. Shutdown does not wait for Vat.Watch. Methods that run as long as their
+// clients want need GoUntilShutdown.
 func (v *Vat) Shutdown(ctx context.Context) error {
+	// This is also the stop sequence of nodes and clients, which add to it with a plan. After ctx is done, the steps that
+	// wait for work still run, to count what is left.
+	plan := stop.PlanOf(ctx)
+	v.peers.BeginDrain(plan.AbortsOwnCalls)
+
+	// 1. Stop attracting work.
+	withdrawn := plan.Withdraw(ctx)
+	v.retire(ctx, plan)
 	v.local.Stop()
-	err := errors.Join(v.peers.DrainCalls(ctx), v.holds.wait(ctx))
+
+	// 2. Finish accepted work. Callbacks are accepted work, too, and so are new calls that were mistaken for them.
+	var held error
+	for round := range callbackRounds {
+		v.peers.FinishRound(ctx)
+		held = v.holds.wait(ctx)
+		if round == callbackRounds-1 {
+			v.peers.EndCallbacks()
+		}
+		v.retire(ctx, plan)
+	}
+	v.peers.FinishRound(ctx)
+
+	// 3. Deliver messages. Names can be looked up until then.
+	delivered := v.drainMailboxes(ctx)
+	plan.Unpublish()
+	err := errors.Join(v.peers.DrainCalls(ctx), held, delivered)
+
+	// 4. Stop the actors, and deliver their last messages. Pickups come last, because a silent peer can use up ctx.
 	if err == nil {
 		err = v.stopActors(ctx)
 	}
 	if err == nil {
-		// For the last messages of the actors, and for pickups. These come last, because a silent peer can use up ctx.
 		err = v.peers.Drain(ctx)
 	}
+
+	// 5. Close the sessions.
 	closeErr := v.Close()
 	if err == nil && ctx.Err() == nil {
 		if err = v.local.AwaitShutdowns(ctx); err != nil {
 			err = fmt.Errorf("the Shutdown method of an object still runs: %w", err)
 		}
 	}
-	return errors.Join(err, closeErr)
+	return errors.Join(withdrawn, err, closeErr)
 }
 
-// stopActors drains the mailboxes, stops the actors, and waits for that.
+const callbackRounds = 2 // generations of calls that can be called back during a shutdown; beyond: their callbacks are refused, or wait for another host
+
+// retirePatience is how long references usually take to leave, at most.
+const retirePatience = time.Second
+
+// retire waits until peers' reconnecting references have left. If that takes long, it removes the two causes that would
+// last: a long-lived method that blocks its object, and a peer that hangs.
+func (v *Vat) retire(ctx context.Context, plan stop.Plan) {
+	slow := time.AfterFunc(retirePatience, func() {
+		v.local.Stop()
+		v.peers.ProbeIdle()
+	})
+	defer slow.Stop()
+	plan.Retire(ctx)
+}
+
+// stopActors stops the actors, and waits for that.
 func (v *Vat) stopActors(ctx context.Context) error {
-	if err := v.drainMailboxes(ctx); err != nil {
-		return err
-	}
 	stopped := make(chan struct{})
 	v.supervisor.Close(errClosing, func() { close(stopped) })
 	select {
@@ -140,6 +182,8 @@ func (h *holds) wait(ctx context.Context) error {
 	case <-ended:
 		return nil
 	case <-ctx.Done():
-		return fmt.Errorf("calls of pages in flight: %w", context.Cause(ctx))
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		return fmt.Errorf("%d pages have calls in flight: %w", h.n, context.Cause(ctx))
 	}
 }

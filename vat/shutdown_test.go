@@ -34,8 +34,8 @@ func wantPending(w *world, done <-chan error) {
 }
 
 // TestShutdown shuts a vat down while calls are in flight, in both directions. These calls are
-// answered, and so are the calls on their results. New calls of peers are refused. Local code can
-// still call other vats.
+// answered, and so are the calls on their results. New calls of peers are refused, unless they may be
+// callbacks. Local code can still call other vats.
 func TestShutdown(t *testing.T) {
 	inWorld(t, func(w *world) {
 		alice, bob, carol := w.at("alice"), w.at("bob"), w.at("carol")
@@ -52,8 +52,13 @@ func TestShutdown(t *testing.T) {
 		done := bob.shutDown(w.Context())
 		wantPending(w, done)
 		const refusal = "shutting down"
-		w.wantError("Note() by a peer", note(w.Context(), atBob, 1), exc.Disconnected, refusal)
-		w.wantError("Note() by a new peer", note(w.Context(), w.start("dave").reach("bob"), 1), exc.Disconnected, refusal)
+		if err := note(w.Context(), atBob, 1); err != nil {
+			w.Errorf("Note() by the peer that bob waits for = %v", err)
+		}
+		err := note(w.Context(), w.start("dave").reach("bob"), 1)
+		if w.wantError("Note() by another peer", err, exc.Disconnected, refusal); !errors.Is(err, vat.NotRun) {
+			w.Errorf("Note() by another peer = %v, want the code NotRun", err)
+		}
 		if err := note(w.Context(), atCarol, 1); err != nil {
 			w.Errorf("Note() of what bob has = %v", err)
 		}

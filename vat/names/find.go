@@ -5,7 +5,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"math/rand/v2"
+	"sync/atomic"
 	"time"
 
 	"capnproto.org/go/capnp/v3"
@@ -13,6 +13,7 @@ import (
 
 	"github.com/vatwork/vatwork/internal/api/directoryapi"
 	"github.com/vatwork/vatwork/internal/capability/follow"
+	"github.com/vatwork/vatwork/internal/clock"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/internal/gocapnp"
@@ -63,8 +64,13 @@ func newFinder(v *vat.Vat, directory func() Directory, name string,
 	if CheckName(name) != nil {
 		label = "an invalid name"
 	}
-	c, relay := vat.NewRelayWith[capnp.Client](v, vat.RelayConfig{Name: label, HoldWhenLost: true})
-	return &finder{vat: v, directory: directory, name: name, get: get, relay: relay, connection: newConnection(label)}, c
+	f := &finder{vat: v, directory: directory, name: name, get: get, connection: newConnection(label), called: make(chan struct{}, 1)}
+	c, relay := vat.NewRelayWith[capnp.Client](v, vat.RelayConfig{Name: label, HoldWhenLost: true, OnWait: func() {
+		f.isAwaited.Store(true)
+		signal(f.called)
+	}})
+	f.relay = relay
+	return f, c
 }
 
 var (
@@ -81,14 +87,17 @@ type finder struct {
 	get       func(context.Context, capnp.Client) (capnp.Client, error) // see FindBehind
 	relay     *vat.Relay
 
+	isAwaited atomic.Bool   // a call has waited since the last host
+	called    chan struct{} // signaled when the first one begins to
+
 	connection *connection
 	balancer   *balancer // that the finder is part of, or nil
 
 	// These belong to run.
-	tried    Record     // a live record whose host was not found, or was lost at once
-	waiting  time.Time  // when calls began to wait
-	isLogged bool       // the log says that the name is missing
-	level    slog.Level // of that line
+	tried     Record     // a live record whose host was not found, or was lost at once
+	mayBorrow bool       // the latest lookup has failed as stillStopping
+	isLogged  bool       // the log says that the name is missing
+	level     slog.Level // of that line
 }
 
 func (f *finder) set(now Connection) {
@@ -112,7 +121,7 @@ func (f *finder) run() {
 		case <-ctx.Done():
 		}
 	}()
-	if err := f.follow(ctx); err != nil {
+	if err := f.follow(ctx); err != nil && err != ctx.Err() {
 		f.set(Connection{Err: err})
 		f.relay.End(err)
 		return
@@ -126,35 +135,37 @@ const firstPause, longestPause = 10 * time.Millisecond, 5 * time.Second
 // settled is how long a host has to be there so that the next one is looked for at once. Otherwise the next one may be broken, too.
 const settled = time.Second
 
-// follow sends the calls to one host after the other. It returns nil when ctx ends, or the error after which there will be no host any more.
+// follow sends the calls to one host after the other. It returns the error of ctx, or the one after which there will be no host any more.
 func (f *finder) follow(ctx context.Context) error {
 	if err := CheckName(f.name); err != nil {
 		return err
 	}
-	f.waiting = time.Now()
-	for pause := firstPause; ctx.Err() == nil; {
-		host, err := f.lookup(ctx)
-		if final, isFinal := errors.AsType[*follow.Final](err); isFinal {
-			return final.Err
-		}
-		found := time.Now()
-		if err == nil {
-			f.logFound(host.HolderName)
-			err = f.use(ctx, host)
-		} else if ctx.Err() == nil {
-			f.logMissing(err)
-		}
-		f.set(Connection{Err: err})
-		switch {
-		case time.Since(found) > settled:
-			f.tried, f.waiting, pause = Record{}, time.Now(), firstPause
-		case f.await(ctx, pause/2+rand.N(pause)):
-			pause = firstPause // The first look-up may still use the old session.
-		default:
-			pause = min(2*pause, longestPause)
-		}
+	return follow.Loop{
+		Locate: f.locate, Missing: f.logMissing, Await: f.await,
+		Pauses: clock.Backoff{First: firstPause, Max: longestPause, Jitter: true}, Steady: settled,
+	}.Run(ctx)
+}
+
+// locate implements follow.Loop.Locate.
+func (f *finder) locate(ctx context.Context) (stay func() error, err error) {
+	select {
+	case <-f.called: // This lookup answers it.
+	default:
 	}
-	return nil
+	host, err := f.lookup(ctx)
+	if f.mayBorrow = errors.Is(err, stillStopping); err != nil {
+		f.set(Connection{Err: err})
+		return nil, err
+	}
+	f.logFound(host.HolderName)
+	return func() error {
+		found := time.Now()
+		why := f.use(ctx, host)
+		if f.set(Connection{Err: why}); time.Since(found) >= settled {
+			f.tried = Record{}
+		}
+		return why
+	}, nil
 }
 
 // open returns the directory. The caller must release it.
@@ -168,7 +179,7 @@ func (f *finder) lookup(ctx context.Context) (*offer, error) {
 	defer cancel()
 	d := f.open()
 	defer d.Release()
-	h, err := lookupIn(ctx, d, query{name: f.name, turn: f.turn, isLive: true})
+	h, err := lookupIn(ctx, d, query{name: f.name, turn: f.turn, isLive: true, isAwaited: f.isAwaited.Load()})
 	if err != nil {
 		return nil, gocapnp.WithoutMethod(err)
 	}
@@ -189,6 +200,7 @@ func (f *finder) lookup(ctx context.Context) (*offer, error) {
 func (f *finder) use(ctx context.Context, host *offer) (why error) {
 	for host != nil {
 		f.set(Connection{Nodes: []string{host.HolderName}}) // before the host gets a call
+		f.isAwaited.Store(false)
 		f.relay.Connect(host.cap.AddRef())
 		former := host
 		host, why = f.untilLost(ctx, host)
@@ -203,7 +215,7 @@ const longestLeave = time.Minute
 
 // leave releases h when all calls on it have arrived, or after longestLeave. last is the client to which the relay sent them.
 func (f *finder) leave(h *offer, last capnp.Client) {
-	ctx, cancel := context.WithTimeout(f.vat.Context(), longestLeave) // An object that is busy does not hold up Vat.Shutdown.
+	ctx, cancel := context.WithTimeout(context.Background(), longestLeave)
 	defer cancel()
 	follow.Arrived(ctx, last)
 	h.release()
@@ -220,7 +232,7 @@ func (f *finder) untilLost(ctx context.Context, h *offer) (*offer, error) {
 	}
 	lost := f.vat.Watch(ctx, h.cap)
 	better := make(chan *offer)
-	if h.isShared() {
+	if h.isShared() || h.State == Gone { // A host that is gone has lent its object.
 		go f.findBetter(ctx, h.Holder, better)
 	}
 	var err error
@@ -278,9 +290,20 @@ func (f *finder) awaitBetter(ctx context.Context, now transport.VatID) *offer {
 }
 
 // await waits for a pause. It returns true as soon as another host has published the name, or the node of the last host is back.
+// It also returns when the first call begins to wait, which a stopping host may be waiting for.
 func (f *finder) await(ctx context.Context, pause time.Duration) (hasChanged bool) {
+	if f.mayBorrow {
+		pause = min(pause, borrowPause)
+	}
 	ctx, cancel := context.WithTimeout(ctx, pause)
 	defer cancel()
+	go func() {
+		select {
+		case <-f.called:
+			cancel()
+		case <-ctx.Done():
+		}
+	}()
 	d := f.open()
 	defer d.Release()
 	for r, err := range watchTurn(ctx, d, f.name, f.turn) {
@@ -305,8 +328,8 @@ const (
 )
 
 // logMissing logs that the name has not been found for some time, and why.
-func (f *finder) logMissing(why error) {
-	waited, level := time.Since(f.waiting), slog.LevelInfo
+func (f *finder) logMissing(why error, waited time.Duration) {
+	level := slog.LevelInfo
 	if waited >= warnAfter {
 		level = slog.LevelWarn
 	}

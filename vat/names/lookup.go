@@ -47,10 +47,11 @@ func (r *Registry) heldLocked(name string) *publication {
 
 // A query is a look-up: see lookup in names.capnp.
 type query struct {
-	name   string
-	turn   uint16
-	isLive bool // adds the host to the offer
-	client transport.VatID
+	name      string
+	turn      uint16
+	isLive    bool // adds the host to the offer
+	isAwaited bool // calls wait for this live lookup: see borrow
+	client    transport.VatID
 }
 
 // An offer is the result of a look-up. Its owner must release it.
@@ -95,9 +96,12 @@ func (r *Registry) lookup(ctx context.Context, q query) (offer, error) {
 		case len(choices) == 0:
 			return offer{Record: Record{Name: q.name}}, noSuchName(q.name)
 		case choices[0].State == Gone:
-			return offer{Record: choices[0]}, disconnected("%q is gone: %s", q.name, choices[0].Why)
+			return r.borrow(ctx, choices[0], q)
 		}
 		o, err := r.getFirst(ctx, choices, q)
+		if err != nil && q.client == r.cfg.ID && ctx.Err() == nil && r.cfg.HasLeft() { // The name may have moved since.
+			return r.lookupElsewhere(ctx, q)
+		}
 		if err != nil || o.cap.IsValid() {
 			return o, err
 		}
@@ -144,6 +148,9 @@ func (r *Registry) lookupAt(ctx context.Context, member transport.VatID, q query
 
 // lookupIn looks up a name in a directory, for this vat.
 func lookupIn(ctx context.Context, d directoryapi.Directory, q query) (offer, error) {
+	if q.isAwaited {
+		ctx = asLastResort(ctx)
+	}
 	object, host, wait := d.Lookup(ctx, q.name, q.isLive, q.turn)
 	entry, err := wait()
 	if err != nil {
@@ -186,24 +193,28 @@ func (r *Registry) get(ctx context.Context, found Record, q query) (offer, error
 		defer r.mu.Unlock()
 		return r.offerLocked(q)
 	}
-	p, err := r.peer(ctx, found.Holder)
-	if err != nil {
-		return offer{}, err
-	}
-	defer p.Release()
-	object, host, wait := p.Get(ctx, q.name, q.isLive)
-	held, err := wait()
-	if err != nil {
-		return offer{}, err
-	}
-	if held {
-		return offer{cap: intoClient(object), host: intoClient(host)}, nil
+	if o, err := r.getAt(ctx, found.Holder, q); err != nil || o.cap.IsValid() {
+		return o, err
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.table.forget(found)
 	r.changedLocked(found.Name)
 	return offer{}, nil
+}
+
+// getAt asks another node for its offer.
+func (r *Registry) getAt(ctx context.Context, holder transport.VatID, q query) (offer, error) {
+	p, err := r.peer(ctx, holder)
+	if err != nil {
+		return offer{}, err
+	}
+	defer p.Release()
+	object, host, wait := p.Get(ctx, q.name, q.isLive)
+	if held, err := wait(); err != nil || !held {
+		return offer{}, err
+	}
+	return offer{cap: intoClient(object), host: intoClient(host)}, nil
 }
 
 // known is like choices. If there are none, it first asks the members that have not told all their names yet. They answer only members.

@@ -72,8 +72,12 @@ func (s *directoryServer) Get(ctx context.Context, name string, live bool) (held
 			return false, object, host, err
 		}
 	}
+	q := query{name: name, isLive: live, client: s.peer}
 	s.registry.mu.Lock()
-	o, err := s.registry.offerLocked(query{name: name, isLive: live, client: s.peer})
+	o, err := s.registry.offerLocked(q)
 	s.registry.mu.Unlock()
+	if err != nil && isLastResort(ctx) {
+		o, err = s.registry.lend(q)
+	}
 	return o.cap.IsValid(), forResults[ref.Ref](ctx, o.cap), forResults[ref.Ref](ctx, o.host), err
 }

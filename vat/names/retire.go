@@ -2,9 +2,12 @@ package names
 
 import (
 	"context"
+	"time"
 
 	"capnproto.org/go/capnp/v3"
 
+	"github.com/vatwork/vatwork/internal/api/directoryapi"
+	"github.com/vatwork/vatwork/internal/stop"
 	"github.com/vatwork/vatwork/transport/vatnet"
 )
 
@@ -12,18 +15,30 @@ import (
 // sent here have arrived or ctx is done. No call is lost if the node leaves the cluster first, then calls Retire, and
 // then shuts down its vat.
 //
-// Afterward, other nodes can't look up this node's objects. Call Retire at most once, before Close.
+// Afterward, other nodes can look up this node's objects only as a last resort, while its vat shuts down and waits for a
+// callback. Another call of Retire moves those references away again. Call Retire before Close.
 func (r *Registry) Retire(ctx context.Context) {
 	r.mu.Lock()
-	host := r.host
-	r.host = capnp.Client{}
+	host, hosts := r.host, r.hosts
+	r.host, r.hosts, r.retired = capnp.Client{}, map[*hostServer]bool{}, time.Now()
 	r.mu.Unlock()
-	close(r.hostServer.stopping)
-	host.Release()
-	select {
-	case <-r.hostServer.unused:
-	case <-ctx.Done():
+	for h := range hosts {
+		close(h.stopping)
 	}
+	host.Release()
+	for h := range hosts {
+		select {
+		case <-h.unused:
+		case <-ctx.Done():
+		}
+	}
+}
+
+// These calls keep names working while a vat stops.
+func init() {
+	stop.Background(directoryapi.PeerMethods(nil, nil), "lookup", "claim", "tell", "get")
+	stop.Background(directoryapi.PublicationMethods(nil, nil), "ended")
+	stop.Background(directoryapi.WatcherMethods(nil, nil), "changed")
 }
 
 // hostServer tells vats with live references that this node stops. It serves the capability that lookup in names.capnp
@@ -32,6 +47,11 @@ type hostServer struct {
 	name     string
 	stopping chan struct{} // closed when the node begins to stop
 	unused   chan struct{} // closed when no vat has the capability any more
+	onUnused func()
+}
+
+func newHostServer(name string) *hostServer {
+	return &hostServer{name: name, stopping: make(chan struct{}), unused: make(chan struct{}), onUnused: func() {}}
 }
 
 // UntilBroken implements vatnet.Watched.
@@ -46,4 +66,7 @@ func (h *hostServer) UntilBroken(ctx context.Context, call vatnet.Watched_untilB
 }
 
 // Shutdown implements server.Shutdowner.
-func (h *hostServer) Shutdown() { close(h.unused) }
+func (h *hostServer) Shutdown() {
+	h.onUnused()
+	close(h.unused)
+}

@@ -5,8 +5,10 @@ import (
 	"math"
 
 	"capnproto.org/go/capnp/v3"
+	"capnproto.org/go/capnp/v3/server"
 
 	"github.com/vatwork/vatwork/internal/api/directoryapi"
+	"github.com/vatwork/vatwork/internal/stop"
 )
 
 // A Final is an error after which there will be no host any more. It ends a live reference.
@@ -17,6 +19,9 @@ func (e *Final) Unwrap() error { return e.Err }
 
 // missing is a method that no object has.
 var missing = capnp.Method{InterfaceID: directoryapi.WatcherMethods(nil, nil)[0].InterfaceID, MethodID: math.MaxUint16}
+
+// An object that is busy must not delay the stop of its caller's vat.
+func init() { stop.Background([]server.Method{{Method: missing}}, missing.MethodName) }
 
 // Arrived waits until all calls on an object have arrived, or ctx ends. It releases the client.
 func Arrived(ctx context.Context, last capnp.Client) {

@@ -157,7 +157,7 @@ func (f *follower) next(ctx context.Context, slots []int) ([]storeapi.Part, erro
 		return f.take(r)
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
-	case <-f.running.Done():
+	case <-f.vat.Context().Done(): // Otherwise the vat would wait for the questions.
 		return nil, vat.ErrClosed
 	}
 }

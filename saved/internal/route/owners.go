@@ -163,7 +163,7 @@ func (k *Kind) use() (end func()) {
 	defer o.mu.Unlock()
 	if o.users++; o.users == 1 {
 		var ctx context.Context
-		ctx, o.stop = context.WithCancel(k.running)
+		ctx, o.stop = context.WithCancel(k.ctx)
 		go k.watch(ctx)
 	}
 	return func() {

@@ -14,7 +14,7 @@ import (
 
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/internal/capability/follow"
-	"github.com/vatwork/vatwork/internal/clock"
+	"github.com/vatwork/vatwork/internal/stop"
 	"github.com/vatwork/vatwork/saved/internal/exception"
 	"github.com/vatwork/vatwork/saved/internal/lock"
 	"github.com/vatwork/vatwork/vat"
@@ -30,12 +30,14 @@ type Router struct {
 	find FindFunc
 	ctx  context.Context // ends when the vat has closed
 
-	// running ends when the vat begins to stop. It then waits for its calls, so the router no longer waits for news of others. But methods that still
-	// run can call objects.
-	running context.Context
-
 	mu    sync.Mutex
 	kinds map[string]*Kind
+}
+
+// These long polls keep references working while their vat stops.
+func init() {
+	stop.Background(storeapi.HostMethods(nil, nil), "owners")
+	stop.Background(storeapi.SlotMethods(nil, nil), "leaving")
 }
 
 // New returns a Router that finds nodes with find.
@@ -45,7 +47,7 @@ func New(v *vat.Vat, find FindFunc) *Router {
 		<-v.Done()
 		cancel()
 	}()
-	return &Router{vat: v, find: find, ctx: ctx, running: v.Context(), kinds: map[string]*Kind{}}
+	return &Router{vat: v, find: find, ctx: ctx, kinds: map[string]*Kind{}}
 }
 
 // routers has the results of Of.
@@ -66,7 +68,7 @@ func Of(v *vat.Vat, directory func() names.Directory) *Router {
 		return vat.FromClient[storeapi.Host](v, c), err
 	}))
 	if !isLate {
-		context.AfterFunc(v.Context(), func() { routers.Delete(v) })
+		context.AfterFunc(r.(*Router).ctx, func() { routers.Delete(v) })
 	}
 	return r.(*Router)
 }
@@ -212,7 +214,7 @@ const movePatience = 15 * time.Second
 // once if no node serves the kind.
 func (k *Kind) atOwner(ctx context.Context, key string, f func(slot storeapi.Slot, node string) error) error {
 	until := time.Now().Add(movePatience)
-	for pause := firstPause; ; pause = min(2*pause, lastPause) {
+	for pauses := pauses; ; {
 		node := ""
 		slot, err := k.enter(ctx, storeapi.SlotOf(storeapi.KeyID(k.name, key)), patience, func(tried string) { node = tried })
 		_, isFinal := errors.AsType[*follow.Final](err)
@@ -223,7 +225,7 @@ func (k *Kind) atOwner(ctx context.Context, key string, f func(slot storeapi.Slo
 			slot.Release()
 			isMoving = exc.IsType(err, exc.Disconnected)
 		}
-		if err == nil || !isMoving || errors.Is(err, vat.ErrClosed) || time.Now().After(until) || !clock.Sleep(ctx, pause) {
+		if err == nil || !isMoving || errors.Is(err, vat.ErrClosed) || time.Now().After(until) || !pauses.Sleep(ctx) {
 			return err
 		}
 	}

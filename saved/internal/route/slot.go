@@ -2,7 +2,6 @@ package route
 
 import (
 	"context"
-	"errors"
 	"math/rand/v2"
 	"sync"
 	"time"
@@ -109,47 +108,54 @@ const (
 // firstPatience is how long the first attempt waits for a node, which may have just failed. Later ones wait longer.
 const firstPatience = 300 * time.Millisecond
 
+// pauses are those between two attempts to begin a session.
+var pauses = clock.Backoff{First: firstPause, Max: lastPause, Jitter: true}
+
 // run follows the slot until there are no more references, or the vat closes.
 func (s *slot) run() {
 	defer s.use()()
-	for s.followOwner() {
-	}
-}
-
-// followOwner finds the node that has the slot, and stays there until the slot moves. It returns false if run has to end.
-func (s *slot) followOwner() bool {
-	lost, pause, timeout := time.Now(), firstPause, firstPatience
-	for s.ctx.Err() == nil {
-		attempt, move := context.WithCancel(s.ctx) // ends when another node has the slot
-		session, err := s.begin(attempt, move, timeout)
-		if err == nil {
-			isUsed := s.stay(attempt, session)
+	timeouts := clock.Backoff{First: firstPatience, Max: patience}
+	attempt, move := s.ctx, func() {} // attempt ends when another node has the slot
+	err := follow.Loop{
+		Locate: func(ctx context.Context) (func() error, error) {
 			move()
-			if isUsed {
-				s.leave(session)
-			} else {
-				session.Release()
+			attempt, move = context.WithCancel(ctx)
+			session, err := s.begin(attempt, move, timeouts.Next())
+			if err != nil {
+				return nil, err
 			}
-			return isUsed
-		}
-		if time.Since(lost) > complainAfter {
-			s.complain(err)
-		}
-		if final, isFinal := errors.AsType[*follow.Final](err); isFinal {
-			move()
-			s.end(final.Err)
-			return false
-		}
-		s.explain(err)
-		clock.Sleep(attempt, pause/2+rand.N(pause))
-		pause, timeout = min(2*pause, lastPause), min(2*timeout, patience)
-		if attempt.Err() != nil { // Another node has the slot.
-			pause, timeout = firstPause, firstPatience
-		}
-		move()
+			timeouts.Reset()
+			return func() error {
+				if isUsed := s.stay(attempt, session); !isUsed {
+					session.Release()
+					return &follow.Final{}
+				}
+				s.leave(session)
+				return errMoving
+			}, nil
+		},
+		Missing: func(why error, waited time.Duration) {
+			if waited > complainAfter {
+				s.complain(why)
+			}
+			s.explain(why)
+		},
+		Await: func(_ context.Context, pause time.Duration) (hasMoved bool) {
+			if hasMoved = !clock.Sleep(attempt, pause); hasMoved {
+				timeouts.Reset()
+			}
+			return hasMoved
+		},
+		Pauses: pauses, Steady: firstPause, // A host whose vat is stopping dismisses its callers at once.
+	}.Run(s.ctx)
+	move()
+	switch {
+	case err == nil: // sweep has ended the slot, and another run may have begun.
+	case s.ctx.Err() != nil:
+		s.end(vat.ErrClosed)
+	default:
+		s.end(err)
 	}
-	s.end(vat.ErrClosed)
-	return false
 }
 
 // begin begins a session with the node that has the slot. If another node takes the slot meanwhile, check calls move.
@@ -176,12 +182,7 @@ func (s *slot) stay(ctx context.Context, with storeapi.Slot) bool {
 	left := make(chan struct{})
 	go func() {
 		defer close(left)
-		asking, cancel := context.WithCancel(ctx)
-		defer context.AfterFunc(s.running, cancel)()
-		_ = with.Leaving(asking) // An error means that the node is lost.
-		if s.running.Err() != nil {
-			<-ctx.Done()
-		}
+		_ = with.Leaving(ctx) // An error means that the node is lost.
 	}()
 	for {
 		select {

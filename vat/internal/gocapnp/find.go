@@ -107,10 +107,18 @@ func (a *Adapter) follow(c capnp.Client, s capnp.ClientSnapshot) graph.Destinati
 
 // EngineOf returns the engine of the vat that c belongs to, or nil if go-capnp alone has made c.
 func EngineOf(c capnp.Client) *engine.Engine {
+	if a := AdapterOf(c); a != nil {
+		return a.Engine
+	}
+	return nil
+}
+
+// AdapterOf returns the adapter of the vat that c belongs to, or nil if go-capnp alone has made c.
+func AdapterOf(c capnp.Client) *Adapter {
 	s := c.Snapshot()
 	defer s.Release()
 	if h := hookOf(s); h != nil {
-		return h.adapter.Engine
+		return h.adapter
 	}
 	return nil
 }

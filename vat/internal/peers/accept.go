@@ -113,7 +113,7 @@ func (ps *Peers) checkAccept(reserve int) error {
 	switch {
 	case ps.ctx.Err() != nil:
 		return ps.closing()
-	case ps.drained != nil:
+	case ps.cfg.Core.IsRefusing():
 		return errShutdown
 	case len(ps.live)-reserve >= ps.limits.Sessions:
 		return ps.cfg.Core.Overloaded("Sessions", ps.limits.Sessions, "sessions")

@@ -3,12 +3,16 @@ package peers
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
+	"github.com/vatwork/vatwork/internal/stop"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
+	"github.com/vatwork/vatwork/vat/internal/session"
+	"github.com/vatwork/vatwork/vat/internal/turns"
 )
 
-var errShutdown = rpc.Closing("the vat is shutting down")
+var errShutdown = rpc.Refusing("the vat is shutting down")
 
 // closing returns the exception that ends sessions when the vat closes.
 func (ps *Peers) closing() *rpc.Exception {
@@ -30,45 +34,97 @@ func (ps *Peers) CloseAll() error {
 	return err
 }
 
-// Drain refuses new connections, and new calls of peers. It waits until no call of a peer runs, and all
-// peers have returned the calls of this vat, and have picked up what it has handed off. Meanwhile, it accepts calls that an
-// open call of this vat may wait for. If ctx ends first, the error wraps its cause and names the peers of calls in flight.
-func (ps *Peers) Drain(ctx context.Context) error { return ps.drain(ctx, true) }
+// BeginDrain prepares a shutdown: see session.Drain. It refuses nothing yet.
+func (ps *Peers) BeginDrain(abortsOwnCalls bool) {
+	isBackground := func(m rpc.Method) bool { return stop.IsBackground(m.Interface, m.Ordinal) }
+	ps.loop.Run(func() {
+		ps.cfg.Core.BeginDrain(session.Drain{Refusal: errShutdown, IsBackground: isBackground, AbortsOwnCalls: abortsOwnCalls})
+	})
+}
+
+// FinishRound waits until the calls that are in flight now have returned, in both directions, or ctx is done. From
+// then on, new calls and connections are refused, except for what may be callbacks.
+func (ps *Peers) FinishRound(ctx context.Context) {
+	ps.loop.Run(ps.cfg.Core.BeginRound)
+	ps.await(ctx, func() bool { return !ps.cfg.Core.HasEarlierCalls() })
+}
+
+// EndCallbacks refuses callbacks, too, except on objects that this vat has passed in a call that is still in flight.
+func (ps *Peers) EndCallbacks() { ps.loop.Run(ps.cfg.Core.EndCallbacks) }
+
+// ProbeIdle closes the sessions without calls whose peers don't answer within Limits.Probe. It does not wait for that.
+func (ps *Peers) ProbeIdle() {
+	ps.loop.Do(turns.Func(func() {
+		for _, s := range ps.cfg.Core.Sessions() {
+			if p := ps.find(s.Peer()); p != nil && !s.HasCalls() {
+				p.suspect("this vat is shutting down")
+			}
+		}
+	}))
+}
+
+// Drain waits until no call is in flight, in either direction, and peers have picked up what this vat has handed off.
+// If ctx is done first, the error wraps its cause, and counts and names the calls.
+func (ps *Peers) Drain(ctx context.Context) error {
+	return ps.drain(ctx, func() bool { return !ps.cfg.Core.HasCalls() && !ps.cfg.Core.HasIntroductions() })
+}
 
 // DrainCalls is like Drain, but doesn't wait for pickups.
-func (ps *Peers) DrainCalls(ctx context.Context) error { return ps.drain(ctx, false) }
+func (ps *Peers) DrainCalls(ctx context.Context) error {
+	return ps.drain(ctx, func() bool { return !ps.cfg.Core.HasCalls() })
+}
 
-func (ps *Peers) drain(ctx context.Context, awaitsPickups bool) error {
-	drained, end := context.WithCancel(context.Background())
+func (ps *Peers) drain(ctx context.Context, isDone func() bool) error {
+	if ps.await(ctx, isDone) {
+		return nil
+	}
+	return fmt.Errorf("%s: %w", ps.inFlight(), context.Cause(ctx))
+}
+
+// A drainWait is a call of await.
+type drainWait struct {
+	isDone func() bool
+	end    func()
+}
+
+// await waits until isDone, which runs in turns, returns true, or the vat has closed. It returns false if ctx is done first.
+func (ps *Peers) await(ctx context.Context, isDone func() bool) bool {
+	done, end := context.WithCancel(ps.ctx)
 	defer end()
+	w := &drainWait{isDone, end}
 	ps.loop.Run(func() {
-		ps.drained, ps.awaitsPickups = end, awaitsPickups
-		ps.cfg.Core.RefuseCalls(errShutdown)
+		ps.drains = append(ps.drains, w)
 		ps.afterTurn()
 	})
 	select {
-	case <-drained.Done():
-	case <-ps.ctx.Done():
+	case <-done.Done():
 	case <-ctx.Done():
-		if drained.Err() == nil { // Otherwise nothing was in flight.
-			return fmt.Errorf("calls in flight: %s: %w", ps.inFlight(), context.Cause(ctx))
+	}
+	ps.loop.Run(func() { ps.drains = slices.DeleteFunc(ps.drains, func(x *drainWait) bool { return x == w }) })
+	return done.Err() != nil
+}
+
+func (ps *Peers) endDrains() {
+	for _, w := range ps.drains {
+		if w.isDone() {
+			w.end()
 		}
 	}
-	return nil
 }
 
 // maxDescribed is how many different calls inFlight describes.
 const maxDescribed = 10
 
-// inFlight describes the calls that Drain waits for, such as "Room.say from alice, 2 calls of Ledger.add to carol".
+// inFlight describes the calls that Drain waits for, such as "3 calls in flight: Room.say from alice, 2 calls of Ledger.add to carol".
 func (ps *Peers) inFlight() string {
 	type call struct {
 		method rpc.Method
 		route  string // from whom, or to whom
 	}
 	var all []call
-	count := map[call]int{}
+	count, total := map[call]int{}, 0
 	add := func(methods []rpc.Method, route string) {
+		total += len(methods)
 		for _, m := range methods {
 			c := call{m, route}
 			if count[c]++; count[c] == 1 {
@@ -102,5 +158,8 @@ func (ps *Peers) inFlight() string {
 	if handoffs > 0 {
 		texts = append(texts, fmt.Sprintf("handoffs that were not picked up: %d", handoffs))
 	}
-	return strings.Join(texts, ", ")
+	if total == 1 {
+		return "1 call in flight: " + strings.Join(texts, ", ")
+	}
+	return fmt.Sprintf("%d calls in flight: %s", total, strings.Join(texts, ", "))
 }

@@ -6,6 +6,8 @@
 //	p.SetLoop(e.Loop)
 //	p.Start()
 //	...
+//	p.BeginDrain(false)
+//	p.FinishRound(ctx)
 //	err := errors.Join(p.Drain(ctx), p.CloseAll())
 //
 // Start with the states of a peer in peer.go. A peer is the vat at the other end of one session:

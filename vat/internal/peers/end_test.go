@@ -61,7 +61,7 @@ func TestShutdownInTime(t *testing.T) {
 		<-ofBob.waiting
 		ctx, cancel := context.WithTimeout(context.Background(), time.Hour)
 		defer cancel()
-		const calls = "calls in flight: method 6 from alice"
+		const calls = "1 call in flight: method 6 from alice"
 		if err := bob.shutdown(ctx); !errors.Is(err, context.DeadlineExceeded) || !strings.HasPrefix(err.Error(), calls) {
 			w.t.Errorf("Shutdown() = %v, want %s: %v", err, calls, context.DeadlineExceeded)
 		}

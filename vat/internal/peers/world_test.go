@@ -147,6 +147,8 @@ func (v *testVat) sessions() (n int) {
 }
 
 func (v *testVat) shutdown(ctx context.Context) error {
+	v.peers.BeginDrain(false)
+	v.peers.FinishRound(ctx)
 	return errors.Join(v.peers.Drain(ctx), v.peers.CloseAll())
 }
 

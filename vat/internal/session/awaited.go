@@ -121,7 +121,7 @@ func (s *Session) receiveThirdPartyAnswer(msg *rpc.Message) error {
 	if err := s.checkThirdPartyAnswer(msg.ID); err != nil {
 		return err
 	}
-	q := &question{s: s, id: msg.ID}
+	q := &question{s: s, id: msg.ID, round: s.vat.drain.round}
 	s.questions.put(msg.ID, q)
 	s.adopted++
 	response := s.vat.NewResponse(nil)

@@ -35,8 +35,8 @@ func (s *Session) askBootstrap(response *Response, err error) {
 // receiveBootstrap handles a Bootstrap: "Get the bootstrap interface exported by the remote vat."
 func (s *Session) receiveBootstrap(msg *rpc.Message) {
 	response := s.newAnswer(msg.ID, answersCall).response
-	if s.vat.refusal != nil { // Calls on the answer would not be refused.
-		response.Fail(s.vat.refusal)
+	if s.vat.IsRefusing() { // Calls on the answer would not be refused.
+		response.Fail(s.vat.drain.Refusal)
 	} else if dest := s.offer(); dest == nil {
 		response.Fail(errNoOffer)
 	} else {

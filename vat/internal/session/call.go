@@ -174,6 +174,9 @@ func (c *Call) releaseParams() {
 func (c *Call) EndIn(next *Call, to graph.Destination) {
 	next.Results, next.isTail = c.Results, true
 	c.Results.call = nil
+	if next.Relays <= c.Relays { // Otherwise a relay only forwards c.
+		c.Results.hasRun = true
+	}
 	to.Put(next)
 }
 
@@ -209,6 +212,7 @@ func (s *Session) sendCall(call *Call, to *remote) {
 	s.callsSent++
 	question.isWatch, question.isProbe = s.vat.isWatch(call), call.isProbe()
 	question.interfaceID, question.ordinal = call.Method.Interface, call.Method.Ordinal
+	question.isMessage = call.Caller != nil && call.Caller.IsStreaming || call.Method.Interface == s.vat.cfg.Batched
 	if question.isAwaited() {
 		s.awaited++
 	} else if question.isWatch {
@@ -264,7 +268,10 @@ func (s *Session) receiveCall(msg *rpc.Message) {
 	to := s.callTarget(msg)
 	refusal := s.checkBatch(msg.Method, to)
 	if refusal == nil {
-		refusal = s.countCall(incoming, &payload, msg.Target)
+		refusal = s.checkDraining(call, msg, to)
+	}
+	if refusal == nil {
+		refusal = s.countCall(incoming, &payload)
 	}
 	if refusal != nil { // The entries for pipelined capabilities would outlast the call, and count against no limit of calls.
 		payload.Caps = slices.DeleteFunc(payload.Caps, func(d rpc.Descriptor) bool { return d.Kind == rpc.ReceiverAnswer })

@@ -25,7 +25,7 @@ type Core struct {
 	refusedCalls map[rpc.Method]uint64 // see Refused
 
 	handoffs [handoffResults]uint64
-	refusal  *rpc.Exception // the error for calls of peers after RefuseCalls; nil before
+	drain    draining
 
 	provisions   *provision.Table
 	awaits       map[rpc.Introduction]*awaitedAnswer

@@ -83,53 +83,6 @@ func (v *Core) Sessions() []*Session {
 	return slices.SortedFunc(maps.Values(v.sessions), func(a, b *Session) int { return cmp.Compare(a.peer, b.peer) })
 }
 
-// RefuseCalls makes calls of peers fail with err from now on. It still accepts calls that one of our calls may wait
-// for: calls on a promised answer, and on capabilities that the peer got in the parameters of a call it has not
-// returned.
-func (v *Core) RefuseCalls(err *rpc.Exception) { v.refusal = err }
-
-// HasCalls reports whether a call of a peer runs or waits, or a peer has not returned a call of ours. Calls of Config.Watched
-// do not count. A forwarded call counts until its caller and its callee have met.
-func (v *Core) HasCalls() bool {
-	for _, session := range v.sessions {
-		if session.calls > session.watches || session.hasQuestion((*question).isInFlight) {
-			return true
-		}
-	}
-	return len(v.absent.answers) > 0
-}
-
-// InFlight returns the methods of the calls that HasCalls waits for. It has the zero method for a call of the peer that still runs after
-// its Return.
-func (s *Session) InFlight() (sent, received []rpc.Method) {
-	s.questions.each(func(_ uint32, q *question) {
-		if q.isInFlight() {
-			sent = append(sent, q.method())
-		}
-	})
-	s.answers.each(func(_ uint32, a *answer) {
-		if !a.returned && a.method.Interface != 0 && a.method.Interface != s.vat.cfg.Watched {
-			received = append(received, a.method)
-		}
-	})
-	for len(received) < s.calls-s.watches {
-		received = append(received, rpc.Method{})
-	}
-	return sent, received
-}
-
-// hasQuestion reports whether there is a question q whose results are still to come, and for which is(q) is true.
-func (s *Session) hasQuestion(is func(*question) bool) bool {
-	return s.questions.has(func(q *question) bool {
-		return (q.state == questionOpen || q.isRedirected || q.isForwarding()) && is(q)
-	})
-}
-
-// isCallBack reports whether a call of ours may wait for the peer's calls on target.
-func (s *Session) isCallBack(target rpc.Target) bool {
-	return target.OnAnswer || s.awaitsDial(target.ID) || s.hasQuestion(func(q *question) bool { return slices.Contains(q.params, target.ID) })
-}
-
 // Calls returns how many calls the session has sent and received so far.
 func (s *Session) Calls() (sent, received uint64) { return s.callsSent, s.callsReceived }
 

@@ -101,12 +101,13 @@ func (s *Session) faultLimit(name string, limit int) error {
 type load struct {
 	share *budget.Share // of the memory for all peers
 
-	calls       int // of the peer, that run or wait: see countCall
-	watches     int // how many of them call the interface Config.Watched
-	callBytes   int // of their parameters
-	resultBytes int // bytes of results that the peer has not finished: see answer.sendResults
-	pipelined   int // entries for capabilities in the results of answers: see answer.at
-	tableBytes  int // bytes of the tables that count in share: see countEntries
+	calls        int // of the peer, that run or wait: see countCall
+	watches      int // how many of them call the interface Config.Watched
+	earlierCalls int // how many of them a shutdown waits for: see BeginRound
+	callBytes    int // of their parameters
+	resultBytes  int // bytes of results that the peer has not finished: see answer.sendResults
+	pipelined    int // entries for capabilities in the results of answers: see answer.at
+	tableBytes   int // bytes of the tables that count in share: see countEntries
 
 	// Of handoffs:
 	accepts         int // of the peer, that wait for their provision
@@ -188,20 +189,19 @@ func (v *Core) partsFull() error {
 type charge struct {
 	session *Session
 	bytes   int
-	isWatch bool // the call is of Config.Watched
+	isWatch bool  // the call is of Config.Watched
+	round   uint8 // see draining
 }
 
 // countCall counts a call of the peer until Response.uncount. It returns an exception if there are too many.
-func (s *Session) countCall(incoming *Incoming, payload *rpc.Payload, target rpc.Target) error {
+func (s *Session) countCall(incoming *Incoming, payload *rpc.Payload) error {
 	limits, size := &s.vat.cfg.Limits, cost(payload.Size+incoming.Call.Caller.Size(), len(payload.Caps))
-	c := charge{s, size, s.vat.isWatch(&incoming.Call)}
+	c := charge{s, size, s.vat.isWatch(&incoming.Call), s.vat.drain.round}
 	switch {
 	case payload.IsUnread():
 		return s.unread(payload)
 	case c.isWatch && s.watchAnswers >= limits.Watches:
 		return s.vat.Overloaded("Watches", limits.Watches, "watches of one peer")
-	case !c.isWatch && s.vat.refusal != nil && !s.isCallBack(target): // To the watcher, a refusal would be a loss.
-		return s.vat.refusal
 	case !c.isWatch && s.calls-s.watches >= limits.Calls:
 		return s.vat.Overloaded("Calls", limits.Calls, "calls of one peer")
 	case s.callBytes+c.callBytes() > limits.CallBytes:
@@ -236,6 +236,9 @@ func (r *Response) uncount() {
 	r.charge = nil
 	session := charge.session
 	session.calls--
+	if session.vat.isEarlier(charge) {
+		session.earlierCalls--
+	}
 	session.callBytes -= charge.callBytes()
 	session.share.Add(-charge.bytes)
 	if charge.isWatch {

@@ -36,6 +36,7 @@ type Response struct {
 	abandoned   bool     // Abandon: Owner has no hold, and gets one with the results
 	undescribed bool     // forward.go: an answer was returned without a description of the results
 	mustBegin   bool     // forgotten.go: a Finish asked that the call begin
+	hasRun      bool     // EndIn: a method has ended in a tail call
 	stream      uint32   // failed_stream.go: rpc.CallContext.Stream, if it is a streaming call; otherwise 0
 	charge      *charge  // limits.go: of a call of a peer that runs or waits; otherwise nil
 	cycleState           // cycle.go: of the entry that a peer called
@@ -261,7 +262,9 @@ func (r *Response) Fail(err error) {
 	}
 	r.enter()
 	defer r.Release()
-	r.failure = exception(err)
+	if r.failure = exception(err); r.hasRun || r.isRunning() {
+		r.failure = r.failure.AfterRun()
+	}
 	r.failStream(r.failure)
 	r.fixParts()
 	r.end()

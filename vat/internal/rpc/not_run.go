@@ -1,0 +1,45 @@
+package rpc
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/vatwork/vatwork/internal/redact"
+)
+
+// NotRun is the error code of a call that was refused before its method began: see vat.NotRun.
+const NotRun = "not run"
+
+var notRun = Detail{redact.CodeID, NotRun}
+
+// Refusing is like Closing, with the code NotRun.
+func Refusing(reason string) *Exception {
+	e := Closing(reason)
+	e.Details = []Detail{notRun}
+	return e
+}
+
+// AfterRun returns e as the outcome of a method that has run. The code NotRun is removed, because it was about a call
+// that the method made.
+func (e *Exception) AfterRun() *Exception {
+	if !slices.Contains(e.Details, notRun) {
+		return e
+	}
+	ran := *e
+	ran.Details = slices.DeleteFunc(slices.Clone(e.Details), func(d Detail) bool { return d == notRun })
+	if e.Cause != nil {
+		ran.Cause = ranError{e.Cause}
+	}
+	return &ran
+}
+
+// A ranError hides the code NotRun of its cause from errors.Is.
+type ranError struct{ cause error }
+
+func (e ranError) Error() string      { return e.cause.Error() }
+func (e ranError) As(target any) bool { return errors.As(e.cause, target) }
+
+func (e ranError) Is(target error) bool {
+	d, _ := DetailOf(target)
+	return d != notRun && errors.Is(e.cause, target)
+}
