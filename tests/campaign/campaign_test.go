@@ -45,12 +45,18 @@ type campaign struct {
 	over     chan struct{}
 	guest    *vatwork.Client
 	runs     sync.Map // the latest *caller of each deployed node, by name
+
+	// The ledger's mutex guards these:
+	allRuns    []*caller      // of deployed nodes and of short-lived clients
+	restarting map[string]int // calls of Restart under way, by node
+	outageEnd  time.Time      // when a restart last ended while all nodes were restarting
 }
 
 func TestSim(t *testing.T) {
 	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
 		r := rand.New(rand.NewPCG(sim.Rand().Uint64(), 0))
-		c := &campaign{ledger: newLedger(t, r.IntN(4) == 0), sim: sim, deployed: []string{"a", "b", "c", "d"}[:2+r.IntN(3)], over: make(chan struct{})}
+		c := &campaign{ledger: newLedger(t, r.IntN(4) == 0), sim: sim, deployed: []string{"a", "b", "c", "d"}[:2+r.IntN(3)], over: make(chan struct{}),
+			restarting: map[string]int{}}
 		length := time.Duration(5+r.IntN(45)) * time.Second
 		c.pace = length / 100 // Short runs are busy, and long ones leave time for timeouts.
 		for _, name := range c.deployed {
@@ -87,12 +93,50 @@ func (c *campaign) restartNodes(r *rand.Rand, d time.Duration) {
 	var restarts sync.WaitGroup
 	for end := time.Now().Add(d / 2); time.Now().Before(end); time.Sleep(time.Duration(r.Int64N(int64(10*time.Millisecond) << r.IntN(11)))) {
 		name := c.deployed[r.IntN(len(c.deployed))]
-		restarts.Go(func() { c.sim.Restart(name) })
+		restarts.Go(func() { c.restart(name) })
+		if r.IntN(4) == 0 {
+			c.runJob()
+		}
 		if r.IntN(3) != 0 {
 			restarts.Wait()
 		}
 	}
 	restarts.Wait()
+}
+
+func (c *campaign) restart(name string) {
+	c.locked(func() { c.restarting[name]++ })
+	stopping, began := c.sim.Node(name), time.Now()
+	c.sim.Restart(name)
+	if err := stopping.Close(); err != nil && !c.wasOutageSince(began) {
+		c.fail("graceful stop", "%s: %v", name, err)
+	}
+	c.locked(func() {
+		if len(c.restarting) == len(c.deployed) {
+			c.outageEnd = time.Now()
+		}
+		if c.restarting[name]--; c.restarting[name] == 0 {
+			delete(c.restarting, name)
+		}
+	})
+}
+
+// wasOutageSince reports whether all deployed nodes were restarting at once, at some time after began.
+func (c *campaign) wasOutageSince(began time.Time) (was bool) {
+	c.locked(func() { was = len(c.restarting) == len(c.deployed) || !c.outageEnd.Before(began) })
+	return was
+}
+
+// runJob runs a client that sends messages and closes.
+func (c *campaign) runJob() {
+	name := strings.ReplaceAll(c.unique("job"), " ", "")
+	client := c.sim.Dial(name, func(cfg *vatwork.ClientConfig) { cfg.Grace = patience })
+	job := c.newCaller(name, client, false)
+	c.locked(func() { c.allRuns = append(c.allRuns, job) })
+	job.sendLastMessages()
+	if err := client.Close(); err != nil {
+		c.fail("graceful stop", "%s: %v", name, err)
+	}
 }
 
 // startGuest starts a program that has only the link to a journal, and returns its operation.
@@ -260,7 +304,11 @@ func (c *campaign) checkLeaks() {
 		})
 		return problem
 	})
-	for _, from := range c.callers {
+	senders := c.callers
+	if c.isGraceful { // A sender that crashes can't count its dead letters.
+		c.locked(func() { senders = slices.Concat(senders, c.allRuns) })
+	}
+	for _, from := range senders {
 		c.checkOneWay(from.name, from.at.Vat().DeadLetters())
 	}
 }

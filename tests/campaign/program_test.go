@@ -163,7 +163,15 @@ func (c *campaign) serve(ctx context.Context, node *vatwork.Node) error {
 	if err == nil {
 		from := c.newCaller(h.run, node, false)
 		c.runs.Store(node.Name(), from)
+		c.locked(func() { c.allRuns = append(c.allRuns, from) })
 		c.startWorkers(node.Context(), from)
+		if c.isGraceful {
+			release := node.Vat().Hold()
+			context.AfterFunc(node.Context(), func() {
+				defer release()
+				from.sendLastMessages()
+			})
+		}
 	}
 	return err
 }

@@ -79,6 +79,14 @@ func (c *campaign) startWorkers(ctx context.Context, from *caller) {
 				return
 			}
 			ctx, isCanceled := ctx, r.IntN(10) == 0 && !c.isGraceful
+			if c.isGraceful && !from.isLasting { // The operation is accepted work, which the node's stop has to finish.
+				defer from.at.Vat().Hold()()
+				if ctx.Err() != nil {
+					return
+				}
+				ctx = c.t.Context()
+			}
+			began := time.Now()
 			if isCanceled {
 				var cancel func()
 				ctx, cancel = context.WithTimeout(ctx, time.Duration(r.Int64N(int64(time.Millisecond)<<r.IntN(12))))
@@ -87,6 +95,8 @@ func (c *campaign) startWorkers(ctx context.Context, from *caller) {
 			err := c.track(from.name, op.name, func() error { return op.run(from, ctx, r) })
 			switch {
 			case err == nil, ctx.Err() != nil:
+			case op.isForMembers && !from.isLasting && errors.Is(err, vat.ErrClosed) && c.wasOutageSince(began):
+				// All hosts of durable objects were stopping, and none could restart before its operations had failed.
 			case c.isGraceful && op.isLossless:
 				c.fail("graceful stop", "%s from %s: %v", op.name, from.name, err)
 			case !isExpected(err):
@@ -170,6 +180,19 @@ func (c *caller) call(ctx context.Context, to api.Receiver, sequence string, num
 	}
 	c.acknowledge(sequence, number, number)
 	return nil
+}
+
+// sendLastMessages sends one-way messages right before the caller closes.
+func (c *caller) sendLastMessages() {
+	ctx, sequence := c.t.Context(), c.unique("find at the end from "+c.name)
+	const count = 3
+	for number := range uint32(count) {
+		if c.service.Tell(vat.OneWay(ctx), sequence, number) == nil {
+			c.locked(func() { c.accepted[c.name] = append(c.accepted[c.name], message{sequence, number}) })
+		}
+	}
+	// The stop doesn't yet wait for messages that are queued in a reconnecting reference.
+	_ = c.call(ctx, api.Receiver(c.service), sequence, count)
 }
 
 func (c *caller) viaFind(ctx context.Context, r *rand.Rand) error {
