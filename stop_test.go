@@ -264,6 +264,27 @@ func TestNotRun(t *testing.T) {
 	})
 }
 
+// TestCloseDeliversQueuedMessage closes a node and a client whose message waits for a name to be published.
+func TestCloseDeliversQueuedMessage(t *testing.T) {
+	simulateStop(t, func(s stopTest) {
+		host := s.Start("host")
+		node, client := s.Start("job"), s.Dial("client")
+		var closed []<-chan error
+		for from, closeIt := range map[vatwork.Finder]func() error{node: node.Close, client: client.Close} {
+			if err := vatwork.Find[ticker.Subscriber](from, "log").Update(vat.OneWay(s.Context()), 0); err != nil {
+				s.Fatal(err)
+			}
+			closed = append(closed, s.begin(func(context.Context) error { return closeIt() }))
+		}
+		time.Sleep(time.Second)
+		var got atomic.Int32
+		err := vatwork.Publish(s.Context(), host, "log", ticker.SubscriberFunc(func(context.Context, uint32) error { got.Add(1); return nil }))
+		if err := errors.Join(err, <-closed[0], <-closed[1]); err != nil || got.Load() != 2 {
+			s.Errorf("%d of 2 messages ran, and the error is %v", got.Load(), err)
+		}
+	})
+}
+
 // TestClientCloseDeliversMessages closes a client with one-way messages and an endless call in flight.
 func TestClientCloseDeliversMessages(t *testing.T) {
 	simulateStop(t, func(s stopTest) {

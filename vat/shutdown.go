@@ -50,8 +50,8 @@ func (v *Vat) Shutdown(ctx context.Context) error {
 	err := errors.Join(v.peers.DrainCalls(ctx), held, delivered)
 
 	// 4. Stop the actors, and deliver their last messages. Pickups come last, because a silent peer can use up ctx.
-	if err == nil {
-		err = v.stopActors(ctx)
+	if err == nil || ctx.Err() == nil { // drainMailboxes leaves time for this.
+		err = cmp.Or(err, v.stopActors(ctx))
 	}
 	if err == nil {
 		err = v.peers.Drain(ctx)

@@ -191,7 +191,7 @@ func (c *caller) sendLastMessages() {
 			c.locked(func() { c.accepted[c.name] = append(c.accepted[c.name], message{sequence, number}) })
 		}
 	}
-	// The stop doesn't yet wait for messages that are queued in a reconnecting reference.
+	// This call returns after the messages have run.
 	_ = c.call(ctx, api.Receiver(c.service), sequence, count)
 }
 
