@@ -52,11 +52,11 @@ func (d *Database) snapshot(ctx context.Context, first, last int, yield func(dat
 		return err
 	}
 	if conn, err = d.pool.acquire(ctx); err != nil {
-		return err
+		return explain(err)
 	}
 	defer func() { go discard(conn) }() // That ends the transaction. It waits for a statement that was given up.
 	err = step(func(ctx context.Context, c connection) error {
-		return cmp.Or(c.exec(ctx, `BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY`),
+		return cmp.Or(c.exec(ctx, `BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY`), c.exec(ctx, withoutTimeouts),
 			c.queryRow(ctx, `SELECT `+serverColumns).Scan(&s.isReplica, &s.incarnation))
 	})
 	if err != nil && ctx.Err() == nil && isBroken(err) { // PgBouncer closes the connection, and lib/pq drops its message.
@@ -64,18 +64,32 @@ func (d *Database) snapshot(ctx context.Context, first, last int, yield func(dat
 	} else if err != nil {
 		return explain(err)
 	}
-	return explain(d.readParts(first, last, yield, func(store, after string) (page, error) {
+	check := func(now server) error { return now.check(fence{Incarnation: s.incarnation}) }
+	if s.isReplica && d.snapshotReplica {
+		d.log().Warn("reading from a replica, which may lack the latest writes")
+		check = func(server) error { return nil } // The transaction keeps its snapshot, even if the server is promoted.
+	}
+	err = d.readParts(first, last, yield, func(store, after string) (page, error) {
 		var p page
 		err := step(func(ctx context.Context, c connection) (err error) {
-			p, err = readPage(ctx, c, fence{Store: store, Incarnation: s.incarnation}, "", after)
+			p, err = readPage(ctx, c, store, "", after, check)
 			return err
 		})
 		if err != nil {
 			return page{}, err // The statement may still be running, and writing to p.
 		}
 		return p, nil
-	}))
+	})
+	if err != nil && s.isReplica && ctx.Err() == nil && (isConflict(err) || isBroken(err)) {
+		return fmt.Errorf("%w: a replica cancels reads that delay its recovery: set hot_standby_feedback = on there, or use the primary", explain(err))
+	}
+	return explain(err)
 }
+
+// withoutTimeouts turns the server's time limits off for one transaction, which lasts as long as the reader of a snapshot needs.
+// Older servers lack some of these settings.
+const withoutTimeouts = `SELECT set_config(name, '0', true) FROM pg_settings
+	WHERE name IN ('idle_in_transaction_session_timeout', 'transaction_timeout', 'statement_timeout', 'lock_timeout')`
 
 // readParts yields the rows of the parts first to last. read returns a store's next page.
 func (d *Database) readParts(first, last int, yield func(database.Row) bool, read func(store, after string) (page, error)) error {
@@ -112,7 +126,7 @@ func (a pagedArchive) Snapshot(ctx context.Context, first, last int) iter.Seq2[d
 				if err := c.queryRow(ctx, `SELECT `+currentIncarnation).Scan(&f.Incarnation); err != nil {
 					return page{}, err
 				}
-				return readPage(ctx, c, f, "", after)
+				return readPage(ctx, c, store, "", after, func(s server) error { return s.check(f) })
 			})
 			return err
 		})
@@ -180,13 +194,19 @@ func (d *Database) Put(ctx context.Context, rows []database.Row) error {
 }
 
 // IsInUse reports whether a node is renewing its membership or lease. After a crash, finding out takes the node's
-// Options.Takeover.
+// Options.Takeover. It fails on a replica, which may not have seen the renewals yet.
 func (d *Database) IsInUse(ctx context.Context) (bool, error) {
 	type usage struct {
 		beats    int64
 		takeover time.Duration
 	}
 	look := func(ctx context.Context, c connection) (u usage, err error) {
+		var isReplica bool
+		if err := c.queryRow(ctx, `SELECT pg_is_in_recovery()`).Scan(&isReplica); err != nil {
+			return u, err
+		} else if isReplica {
+			return u, permanent{errReplica}
+		}
 		err = c.query(ctx, func(rows *sql.Rows) error {
 			var store, holder string
 			var beat int64

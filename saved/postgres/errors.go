@@ -1,6 +1,8 @@
 package postgres
 
 import (
+	"database/sql"
+	"database/sql/driver"
 	"errors"
 	"fmt"
 	"net/url"
@@ -113,7 +115,10 @@ var loginErrors = regexp.MustCompile(`(?i)authentication failed|wrong password|n
 
 // addressErrors matches what pgx and lib/pq say about an address that they cannot read. Only the text tells, because this package imports no driver. If a
 // driver changes the text, the error is merely reported later, after Options.Takeover.
-var addressErrors = regexp.MustCompile("^(cannot parse `|pq: wrong value for )|in connection (info )?string$")
+var addressErrors = regexp.MustCompile("^(cannot parse `|pq: wrong value for |" + noTLS + ")|in connection (info )?string$")
+
+// noTLS is what lib/pq says about a server without TLS, which it requires by default.
+const noTLS = "pq: SSL is not enabled on the server"
 
 // forCaller returns the error of a query on the entries, as callers of objects get it. If the server could not be used, the error is disconnected: the
 // caller may try again, and a write may have happened.
@@ -134,6 +139,11 @@ func explain(err error) error {
 		return fmt.Errorf("%w: the database has to be writable: if its address can lead to a replica, add target_session_attrs=read-write", err)
 	case state == invalidStatementName, state == duplicatePreparedStatement:
 		return fmt.Errorf("%w: a pooler has moved a prepared statement: see Poolers in the documentation of saved/postgres", err)
+	case errors.Is(err, driver.ErrBadConn), errors.Is(err, sql.ErrConnDone): // lib/pq drops the server's last message.
+		return fmt.Errorf("the connection to the database was closed (%w): the log of the server or pooler says why, "+
+			"such as a restart, a timeout or pg_terminate_backend", err)
+	case err != nil && strings.Contains(err.Error(), noTLS):
+		return fmt.Errorf("%w: to connect without TLS, add sslmode=disable to the address", err)
 	}
 	return err
 }

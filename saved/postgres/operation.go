@@ -62,8 +62,10 @@ func retrying[T any](ctx context.Context, d *Database, op operation[T]) (T, erro
 	for stale := d.pool.Stats().Idle; ; {
 		value, isConnected, err := once(ctx, d, op)
 		switch {
-		case !isConnected, isAnswer(err):
+		case isAnswer(err):
 			return value, err
+		case !isConnected:
+			return value, explain(err)
 		case ctx.Err() == nil && isConflict(err):
 			continue
 		case ctx.Err() == nil && isOfConnection(err) && stale > 0:

@@ -25,15 +25,20 @@ type Options struct {
 	// Set it for throwaway servers in tests, and for services such as Neon that make writes durable in another way.
 	AllowFsyncOff bool
 
+	// SnapshotReplica lets [Database.Snapshot], and thus an export, read from a hot standby, which may lack the latest
+	// writes. Nodes never use a replica for anything else.
+	SnapshotReplica bool
+
 	// Logger receives errors that no call returns. nil means the node's logger.
 	Logger *slog.Logger
 }
 
 // A Database holds a store's entries. It implements saved.SharedDatabase and saved.SlotDatabase.
 type Database struct {
-	pool          *connector
-	store         string
-	allowFsyncOff bool
+	pool            *connector
+	store           string
+	allowFsyncOff   bool
+	snapshotReplica bool
 
 	timeout      time.Duration // how long a statement waits for the server
 	timePerMiB   time.Duration // how much longer a write waits for each whole MiB
@@ -54,14 +59,15 @@ type Database struct {
 // by default a pool keeps only two idle connections, and opening one takes longer than a statement.
 func New(pool *sql.DB, o Options) *Database {
 	d := &Database{
-		allowFsyncOff:  o.AllowFsyncOff,
-		store:          cmp.Or(o.Store, "saved"),
-		timeout:        cmp.Or(o.Takeover, 10*time.Second),
-		reconnectGrace: 5 * time.Second,
-		timePerMiB:     time.Second,
-		takeover:       cmp.Or(o.Takeover, 10*time.Second),
-		slotTakeover:   cmp.Or(o.Takeover, 1400*time.Millisecond),
-		ownLog:         o.Logger,
+		allowFsyncOff:   o.AllowFsyncOff,
+		snapshotReplica: o.SnapshotReplica,
+		store:           cmp.Or(o.Store, "saved"),
+		timeout:         cmp.Or(o.Takeover, 10*time.Second),
+		reconnectGrace:  5 * time.Second,
+		timePerMiB:      time.Second,
+		takeover:        cmp.Or(o.Takeover, 10*time.Second),
+		slotTakeover:    cmp.Or(o.Takeover, 1400*time.Millisecond),
+		ownLog:          o.Logger,
 	}
 	d.pool = &connector{DB: pool, isLibPQ: isLibPQ(pool), log: d.log, spare: make(chan *sql.Conn)}
 	return d

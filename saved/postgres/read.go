@@ -86,19 +86,20 @@ func behind(prefix string) []byte {
 func (h *held) page(ctx context.Context, prefix, after string) (page, error) {
 	return runHeld(ctx, h, h.db.timeout, func(ctx context.Context, c connection) (p page, err error) {
 		err = h.epoch.fenced(ctx, c, func(f fence) (err error) {
-			p, err = readPage(ctx, c, f, prefix, after)
+			p, err = readPage(ctx, c, f.Store, prefix, after, func(s server) error { return s.check(f) })
 			return err
 		})
 		return p, err
 	})
 }
 
-func readPage(ctx context.Context, c connection, f fence, prefix, after string) (p page, err error) {
+// readPage reads the next entries of a store. check judges the server that has answered.
+func readPage(ctx context.Context, c connection, store, prefix, after string, check func(server) error) (p page, err error) {
 	var found sql.NullInt64 // including entries beyond pageBytes
 	err = c.query(ctx, func(rows *sql.Rows) error {
 		var key, value []byte
 		var s server
-		if err := cmp.Or(rows.Scan(&s.isReplica, &s.incarnation, &key, &value, &found), s.check(f)); err != nil {
+		if err := cmp.Or(rows.Scan(&s.isReplica, &s.incarnation, &key, &value, &found), check(s)); err != nil {
 			return err
 		}
 		if key != nil {
@@ -112,7 +113,7 @@ func readPage(ctx context.Context, c connection, f fence, prefix, after string) 
 				WHERE store = $1 AND key >= $2 AND key > $3 AND key < $4 ORDER BY key LIMIT $5
 			) entries
 		) page ON before < $6 ORDER BY key`,
-		f.Store, []byte(prefix), []byte(after), behind(prefix), pageSize, pageBytes)
+		store, []byte(prefix), []byte(after), behind(prefix), pageSize, pageBytes)
 	p.hasMore = found.Int64 == pageSize || int(found.Int64) > len(p.entries)
 	return p, err
 }

@@ -2,7 +2,6 @@ package command
 
 import (
 	"context"
-	"database/sql"
 	"errors"
 	"fmt"
 	"io"
@@ -14,7 +13,6 @@ import (
 	"time"
 
 	"capnproto.org/go/capnp/v3/exc"
-	_ "github.com/lib/pq" // for --postgres
 	"github.com/spf13/cobra"
 
 	"github.com/vatwork/vatwork/internal/api/storeapi"
@@ -38,7 +36,8 @@ type storeCommand struct {
 const aboutStores = `
 
 --data is a node's data directory. The command uses the node's store if it is running, and the directory's files
-otherwise. --postgres and --store access a PostgreSQL store directly. Pass the password in PGPASSWORD.`
+otherwise. --postgres and --store access a PostgreSQL store directly, at an address as psql takes it. Pass the password
+in PGPASSWORD.`
 
 func (x *storeCommand) command(cmd *cobra.Command, run func(context.Context, database.Archive, string) error) *cobra.Command {
 	cmd.Long += aboutStores
@@ -65,13 +64,15 @@ func (x *storeCommand) command(cmd *cobra.Command, run func(context.Context, dat
 }
 
 func (x *storeCommand) withPostgres(ctx context.Context, use func(context.Context, database.Archive) error) error {
-	pool, err := sql.Open("postgres", x.address)
+	pool, err := openPostgres(x.address)
 	if err != nil {
-		return errors.New("--postgres: want an address such as postgres://chat@db.example.com/chat") // err may have the password.
+		return err
 	}
 	defer pool.Close()
 	// The nodes decide whether they accept a server without fsync.
-	db := postgres.New(pool, postgres.Options{Store: x.name, AllowFsyncOff: true, Logger: slog.New(slog.NewTextHandler(x.log, nil))})
+	db := postgres.New(pool, postgres.Options{
+		Store: x.name, AllowFsyncOff: true, SnapshotReplica: x.isReadOnly, Logger: slog.New(slog.NewTextHandler(x.log, nil)),
+	})
 	if !x.isReadOnly {
 		if isInUse, err := db.IsInUse(ctx); err != nil {
 			return err
@@ -202,7 +203,7 @@ While nodes are using the store, you can import only kinds that no node serves, 
 		Example: `  vatnode saved import rooms.export --postgres postgres://chat@db.example.com/chat --store rooms
   vatnode saved import rooms.export --only room --rename room=chat --data data/one`,
 	}, func(ctx context.Context, store database.Archive, path string) error {
-		file, remove, err := openSeekable(path, x.in)
+		file, remove, err := x.openSeekable(path)
 		if err != nil {
 			return err
 		}
@@ -223,7 +224,8 @@ While nodes are using the store, you can import only kinds that no node serves, 
 }
 
 // openSeekable opens a file that can be read several times. It copies a pipe to a temporary file.
-func openSeekable(path string, stdin io.Reader) (_ *os.File, release func(), _ error) {
+func (x *storeCommand) openSeekable(path string) (_ *os.File, release func(), _ error) {
+	stdin := x.in
 	if path != "-" {
 		f, err := os.Open(path)
 		if err != nil {
@@ -234,6 +236,9 @@ func openSeekable(path string, stdin io.Reader) (_ *os.File, release func(), _ e
 		}
 		defer f.Close()
 		stdin = f
+	}
+	if err := ensureTempDir(x.data); err != nil {
+		return nil, nil, err
 	}
 	f, err := os.CreateTemp("", "import-*.tmp")
 	if err != nil {
@@ -257,6 +262,9 @@ func newSavedRemoveKindCommand() *cobra.Command {
 No node may be serving the kind. Saved references to its objects remain until they are revoked.`,
 		Example: "  vatnode saved remove-kind room --data data/one",
 	}, func(ctx context.Context, store database.Archive, kind string) error {
+		if err := ensureTempDir(x.data); err != nil {
+			return err
+		}
 		s, err := archive.RemoveKind(ctx, store, kind, x.Options)
 		if err == nil {
 			x.summarize("removed", s)

@@ -28,6 +28,9 @@ const benchKeyFile = "gossip.key"
 
 // runLocally runs the benchmark on three new processes, which form a cluster of their own.
 func (b *handoffBench) runLocally(ctx context.Context, q *query) error {
+	if err := ensureTempDir(q.data); err != nil {
+		return err
+	}
 	folder, err := os.MkdirTemp("", "vatnode-bench-")
 	if err != nil {
 		return err

@@ -31,6 +31,9 @@ checks the outcome.`,
 				defer file.Close()
 				opts.Trace = file
 			}
+			if err := ensureTempDir(""); err != nil {
+				return failed(err)
+			}
 			return failed(demo.Run(cmd.Context(), opts, os.Stdout, os.Stderr))
 		},
 	}

@@ -35,6 +35,9 @@ Windows can't pause processes, so connections stall more often there instead.`,
 			if o.For <= 0 || o.Every <= 0 || o.Workers <= 0 {
 				return fmt.Errorf("--for %v --every %v --workers %d: want more than zero for each", o.For, o.Every, o.Workers)
 			}
+			if err := ensureTempDir(""); err != nil {
+				return failed(err)
+			}
 			return failed(runSoak(cmd.Context(), o, file, cmd.OutOrStdout(), cmd.ErrOrStderr()))
 		},
 	}
