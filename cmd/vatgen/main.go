@@ -18,6 +18,7 @@
 //     vatgen also generates their Go code if it is missing or incomplete.
 //   - files under a -I directory, which takes precedence, as it does for capnp.
 //   - files in modules that go.mod requires or go.work uses, as in import "/github.com/owner/module/dir/file.capnp".
+//     Like Go, vatgen prefers their copies in a vendor directory.
 //   - standard files, as in import "/capnp/persistent.capnp", and other languages' annotations.
 //
 // If another module's schema has no Go code, this command generates it in the directory people:

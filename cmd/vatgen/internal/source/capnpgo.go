@@ -102,7 +102,7 @@ func (l *Load) AddCapnpGo() error {
 		if err != nil {
 			return err
 		}
-		cmd := exec.Command("go", "run", "-mod=readonly", "capnproto.org/go/capnp/v3/capnpc-go")
+		cmd := l.capnpGoCommand()
 		cmd.Dir, cmd.Stdin = l.main.dir, bytes.NewReader(req)
 		if out, err := cmd.CombinedOutput(); err != nil {
 			return fmt.Errorf("capnpc-go cannot write %s: %s\n%s", shortened(dir), cmp.Or(strings.TrimSpace(string(out)), err.Error()), withoutCapnpGo)
@@ -119,6 +119,15 @@ func (l *Load) AddCapnpGo() error {
 		}
 	}
 	return nil
+}
+
+// capnpGoCommand runs the version of capnpc-go that the module requires, from its vendor directory if it is there.
+func (l *Load) capnpGoCommand() *exec.Cmd {
+	const program = "capnproto.org/go/capnp/v3/capnpc-go"
+	if l.modules.vendored(l.main, program) != "" {
+		return exec.Command("go", "run", "-mod=vendor", program)
+	}
+	return exec.Command("go", "run", "-mod=readonly", program)
 }
 
 // capnpGoMarks returns texts that only capnpc-go's code for f has.

@@ -39,7 +39,19 @@ func newTree(main module, folders []string) (*tree, error) {
 }
 
 func (t *tree) compile(files ...string) (schema.CodeGeneratorRequest, error) {
-	result, err := compiler.Config{Imports: t.folders, Prefixes: t.folders, Locate: t.inRequiredModule}.Compile(files...)
+	cfg := compiler.Config{Imports: t.folders, Prefixes: t.folders, Locate: t.inRequiredModule}
+	result, err := cfg.Compile(files...)
+	if withVendor := t.modules; err != nil && len(withVendor.fromVendor) > 0 {
+		// Go vendors only the packages that are imported already, so try the whole modules.
+		t.modules = newModules()
+		t.modules.skipsVendor = true
+		var errWhole error
+		if result, errWhole = cfg.Compile(files...); errWhole == nil {
+			err = nil
+		} else if t.modules = withVendor; errWhole.Error() != err.Error() {
+			err = fmt.Errorf("%w\nIf a schema is missing from the vendor directory, run \"go mod download\", vatgen, and then \"go mod vendor\"", err)
+		}
+	}
 	if err != nil {
 		return schema.CodeGeneratorRequest{}, err
 	}
@@ -91,5 +103,7 @@ func (t *tree) fileOf(n schema.Node) (file string, m module) {
 	return file, t.modules.around(file)
 }
 
-// isForeign reports whether a file is outside of the main module's folder.
-func (t *tree) isForeign(file string) bool { return !isBelow(t.main.dir, file) }
+// isForeign reports whether a file is outside of the main module's folder, or vendored.
+func (t *tree) isForeign(file string) bool {
+	return !isBelow(t.main.dir, file) || t.modules.isVendored(file)
+}

@@ -79,9 +79,15 @@ func (m module) packagePath(dir string) string {
 // modules caches what the go command says about modules.
 type modules struct {
 	visible map[module]map[string]string // the folders of modules by their paths, or "" until dependency has asked
+
+	vendors     map[module]string // see vendorOf
+	fromVendor  []string          // the dependencies' folders that are in a vendor directory
+	skipsVendor bool
 }
 
-func newModules() *modules { return &modules{map[module]map[string]string{}} }
+func newModules() *modules {
+	return &modules{visible: map[module]map[string]string{}, vendors: map[module]string{}}
+}
 
 // visibleFrom returns the modules whose packages m can import: itself, the others of its workspace, and all that these require.
 func (all *modules) visibleFrom(m module) map[string]string {
@@ -111,6 +117,11 @@ func (all *modules) visibleFrom(m module) map[string]string {
 // dependency returns a module that is visible from m.
 func (all *modules) dependency(m module, name string) (module, error) {
 	visible := all.visibleFrom(m)
+	if visible[name] == "" {
+		if visible[name] = all.vendored(m, name); visible[name] != "" {
+			all.fromVendor = append(all.fromVendor, visible[name])
+		}
+	}
 	if visible[name] == "" {
 		dir, err := run(m.dir, exec.Command("go", "list", "-mod=readonly", "-m", "-f", "{{.Dir}}", name))
 		if err == nil && dir == "" {
