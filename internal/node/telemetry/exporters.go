@@ -58,6 +58,10 @@ func isWanted(signal string, log *slog.Logger) bool {
 	case url != "" && !strings.HasPrefix(url, "http://") && !strings.HasPrefix(url, "https://"):
 		why = "OTEL_EXPORTER_OTLP_ENDPOINT: want a URL such as " + standardEndpoint // The value may contain a password.
 	default:
+		if p := setting(signal, "PROTOCOL"); p != "" && p != "http/protobuf" && (p != "http/json" || signal != "TRACES") {
+			log.Warn("invalid telemetry setting", "variable", "OTEL_EXPORTER_OTLP_PROTOCOL",
+				"err", fmt.Sprintf("%s can't be exported as %q: using http/protobuf", strings.ToLower(signal), p))
+		}
 		return true
 	}
 	log.Warn(strings.ToLower(signal)+" are not exported", "err", why)

@@ -29,6 +29,9 @@ func TestSettings(t *testing.T) {
 		{"disabled", []string{prefix + "ENDPOINT", "http://c", "OTEL_SDK_DISABLED", "True"}, false, false, ""},
 		{"other exporter", []string{prefix + "ENDPOINT", "http://c", "OTEL_TRACES_EXPORTER", "zipkin"}, false, true, "want otlp or none"},
 		{"no URL", []string{prefix + "ENDPOINT", "user:secret@c:4318"}, false, false, "want a URL"},
+		{"JSON", []string{prefix + "ENDPOINT", "http://c", prefix + "PROTOCOL", "http/json"}, true, true, "metrics can't be exported as"},
+		{"JSON for traces", []string{prefix + "ENDPOINT", "http://c", prefix + "TRACES_PROTOCOL", "http/json"}, true, true, ""},
+		{"unknown protocol", []string{prefix + "ENDPOINT", "http://c", prefix + "TRACES_PROTOCOL", "json"}, true, true, "traces can't be exported as"},
 		{"gRPC", []string{prefix + "ENDPOINT", "http://c", prefix + "PROTOCOL", "gRPC"}, false, false, "want http/protobuf"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
