@@ -42,7 +42,8 @@ func newReloadCommand() *cobra.Command {
 		Use:   "reload",
 		Short: "Reload the --gossip-key and --allow files",
 		Long: `Reloads the --gossip-key and --allow files, as SIGHUP does for a node without a terminal. Vats that are no longer
-allowed are disconnected. If either file is invalid, nothing changes.`,
+allowed are disconnected. If either file is invalid, nothing changes. The node logs the fingerprints of the keys that it has
+read: compare them on all nodes before the next step of a key rotation.`,
 		Example: "  vatnode reload --data carol",
 	}, func(ctx context.Context, q *query, _ []string) error {
 		return plain(q.node.Reload(ctx))

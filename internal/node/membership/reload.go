@@ -1,6 +1,8 @@
 package membership
 
 import (
+	"crypto/sha256"
+	"encoding/hex"
 	"slices"
 
 	"github.com/vatwork/vatwork/cluster"
@@ -29,8 +31,19 @@ func (m *Membership) Reload(read func() (datadir.Lists, error)) error {
 	if m.admission != nil {
 		m.allow(lists.Allowed)
 	}
-	m.cfg.Logger.Info("gossip keys and allowed vats read again", "keys", len(lists.GossipKeys), "allowed", len(lists.Allowed))
+	m.cfg.Logger.Info("gossip keys and allowed vats read again", "keys", len(lists.GossipKeys), "allowed", len(lists.Allowed),
+		"fingerprints", fingerprints(lists.GossipKeys))
 	return nil
+}
+
+// fingerprints identifies keys without revealing them. Operators compare them between nodes, because a file can be updated late, as a
+// Kubernetes Secret is.
+func fingerprints(keys [][]byte) (all []string) {
+	for _, key := range keys {
+		sum := sha256.Sum256(key)
+		all = append(all, hex.EncodeToString(sum[:4]))
+	}
+	return all
 }
 
 // allow replaces the vats that may connect besides the members. It ends the sessions of those that
