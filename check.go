@@ -37,6 +37,11 @@ func (n *Node) tryAddresses(lists datadir.Lists, isRunning bool) (err error) {
 	if err := n.listenWeb(); isWrong(err) {
 		return err
 	}
+	n.twoParty, err = n.cfg.twoParty().Listen(func(err error) bool { return !isWrong(err) })
+	defer n.twoParty.Close()
+	if err != nil {
+		return err
+	}
 	if n.key, err = transport.NewIdentity(); err != nil {
 		return err
 	}

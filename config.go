@@ -18,6 +18,7 @@ import (
 
 	"github.com/vatwork/vatwork/internal/node/datadir"
 	"github.com/vatwork/vatwork/internal/node/setting"
+	"github.com/vatwork/vatwork/internal/node/twoparty"
 	"github.com/vatwork/vatwork/internal/node/webserver"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
@@ -120,6 +121,20 @@ type Config struct {
 	// token.
 	HTTPClientCA string
 
+	// TwoParty lists listeners for clients that speak plain Cap'n Proto RPC, such as pycapnp, each as "ADDRESS=OBJECT".
+	// ADDRESS is "host:port" or "unix:path". OBJECT is a published name or, in a program that imports package saved, a
+	// durable object's KIND/KEY or a saved reference's URI. Calls wait until the object has a host. Anyone who can
+	// connect can call it: see [ServeTwoParty].
+	TwoParty []string
+
+	// TwoPartyCert and TwoPartyKey are the paths of a PEM certificate and key that enable TLS on the TCP listeners of
+	// TwoParty. A renewed certificate takes effect immediately.
+	TwoPartyCert, TwoPartyKey string
+
+	// TwoPartyClientCA is the path of a PEM file of CA certificates. If it is set, clients of those listeners need a
+	// certificate from one of these CAs.
+	TwoPartyClientCA string
+
 	// SettingName maps a Config field to the name that operators use, such as a flag, for errors and logs. nil means
 	// "Config." plus the field name.
 	SettingName func(field string) string
@@ -206,6 +221,9 @@ func (c Config) complete() (Config, datadir.Lists, error) {
 	if err := c.validate(); err != nil {
 		return c, datadir.Lists{}, err
 	}
+	if _, err := c.twoParty().LoadTLS(); err != nil {
+		return c, datadir.Lists{}, err
+	}
 	lists, err := c.readFiles()
 	return c, lists, err
 }
@@ -216,6 +234,7 @@ func (c *Config) makeAbsolute() error {
 	for field, path := range map[string]*string{
 		"{Data}": &c.Data, "{GossipKey}": &c.GossipKey, "{Allow}": &c.Allow, "{HTTPToken}": &c.HTTPToken,
 		"{HTTPCert}": &c.HTTPCert, "{HTTPKey}": &c.HTTPKey, "{HTTPClientCA}": &c.HTTPClientCA,
+		"{TwoPartyCert}": &c.TwoPartyCert, "{TwoPartyKey}": &c.TwoPartyKey, "{TwoPartyClientCA}": &c.TwoPartyClientCA,
 	} {
 		if *path == "" {
 			continue
@@ -247,6 +266,12 @@ func (c *Config) access() datadir.Access {
 func (c *Config) pageAccess() webserver.Access {
 	return webserver.Access{
 		Token: c.HTTPToken, Cert: c.HTTPCert, Key: c.HTTPKey, ClientCA: c.HTTPClientCA, IsLoose: c.LooseModes, Logger: c.Logger,
+	}
+}
+
+func (c *Config) twoParty() twoparty.Config {
+	return twoparty.Config{
+		Offers: c.TwoParty, Cert: c.TwoPartyCert, Key: c.TwoPartyKey, ClientCA: c.TwoPartyClientCA, IsLoose: c.LooseModes, Logger: c.Logger,
 	}
 }
 
@@ -304,7 +329,8 @@ func (c *Config) validate() error {
 			found = append(found, c.checkLoopback("{Join}", seed, ip.AsSlice()))
 		}
 	}
-	return setting.Join(append(found, c.validatePages())...)
+	_, err = c.twoParty().Parse(c.Listen, c.Gossip, c.HTTP, c.Metrics, c.Health)
+	return setting.Join(append(found, c.validatePages(), err)...)
 }
 
 // validatePages checks the addresses of the web servers.

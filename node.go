@@ -32,6 +32,7 @@ import (
 	"github.com/vatwork/vatwork/internal/node/owners"
 	"github.com/vatwork/vatwork/internal/node/setting"
 	"github.com/vatwork/vatwork/internal/node/telemetry"
+	"github.com/vatwork/vatwork/internal/node/twoparty"
 	"github.com/vatwork/vatwork/internal/node/webserver"
 	"github.com/vatwork/vatwork/internal/once"
 	"github.com/vatwork/vatwork/transport"
@@ -57,6 +58,7 @@ type Node struct {
 	vat      *vat.Vat
 	control  net.Listener
 	web      *webserver.Servers
+	twoParty twoparty.Listeners // the vat owns them once they are served
 	page     *dashboard.Page
 	checks   *health.Checks
 	metrics  *prometheus.Registry
@@ -91,6 +93,7 @@ func Start(ctx context.Context, cfg Config) (_ *Node, err error) {
 	}
 	n.close = once.Value(n.shutDown)
 	if err := n.start(ctx, lists); err != nil {
+		n.twoParty.Close()
 		return nil, errors.Join(cfg.explain(err), n.tearDown())
 	}
 	n.log.Info("node started", "name", cfg.Name, "id", string(n.key.ID()), "listen", n.network.Addrs(), "gossip", n.Member().GossipAddr(),
@@ -111,6 +114,9 @@ func (n *Node) start(ctx context.Context, lists datadir.Lists) (err error) {
 		return err
 	}
 	if err := n.listenWeb(); err != nil { // Before others know this node.
+		return err
+	}
+	if n.twoParty, err = n.cfg.twoParty().Listen(func(error) bool { return false }); err != nil {
 		return err
 	}
 	if n.key, err = datadir.LoadIdentity(n.cfg.Data, n.cfg.LooseModes); err != nil {
@@ -262,6 +268,7 @@ func (n *Node) serve() {
 	n.web.Handle("{Metrics}", "GET /metrics", metrics.Page(n.metrics))
 	n.checks.Handle(func(pattern string, page http.Handler) { n.web.Handle("{Health}", pattern, page) })
 	n.web.Serve()
+	n.serveTwoParty()
 }
 
 // Vat returns the node's vat, for use with functions such as vat.Spawn. The node owns it.

@@ -1,13 +1,19 @@
 package vatwork
 
 import (
+	"context"
 	"errors"
 	"net"
+	"strings"
+	"sync"
 
 	"capnproto.org/go/capnp/v3"
 
+	"github.com/vatwork/vatwork/internal/api/storeapi"
+	"github.com/vatwork/vatwork/internal/node/twoparty"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/names"
 	"github.com/vatwork/vatwork/vat/ref"
 )
 
@@ -16,7 +22,8 @@ import (
 //	err := vatwork.ServeTwoParty(node, l, vatwork.Find[greeting.Greeter](node, "greeter"))
 //
 // x is their bootstrap capability. They get nothing else, except for the references that its methods return or pass to
-// their callbacks. x can be any reference: a local object, or the result of [Find], saved.At or saved.Live.
+// their callbacks. x can be any reference: a local object, or the result of [Find], saved.At or saved.Live. To let
+// operators choose the address and the object, use Config.TwoParty instead.
 //
 // The clients are unauthenticated, so l controls who may connect: use Unix socket permissions, or client certificates
 // with tls.NewListener.
@@ -35,6 +42,68 @@ func ServeTwoParty[C ref.Kind](n *Node, l net.Listener, x C) error {
 		c, _ := served.AddRef() // null for a client that asks after the listener has closed
 		return c
 	}})
+}
+
+// serveTwoParty serves the listeners of Config.TwoParty until the vat closes.
+func (n *Node) serveTwoParty() {
+	for _, l := range n.twoParty {
+		n.log.Info("serving two-party clients", "address", l.Addr())
+		n.tasks.Go(func() {
+			x := n.findOffered(l.Offer)
+			defer x.Release()
+			if err := ServeTwoParty(n, l.Listener, x); err != nil {
+				n.log.Error("no longer serving two-party clients", "address", l.Addr(), "err", err)
+			}
+		})
+	}
+}
+
+// findOffered returns a reconnecting reference to a listener's object, without waiting. The caller must release it.
+func (n *Node) findOffered(o twoparty.Offer) capnp.Client {
+	kind, key, hasKey := strings.Cut(o.Object, "/")
+	switch {
+	case o.IsURI():
+		return twoparty.Saved.Live(n, o.Object)
+	case !hasKey:
+		return Find[capnp.Client](n, o.Object)
+	}
+	// Names can have slashes, too. As in vatnode call, a name goes before a key, but neither may be there yet.
+	promise, resolver := vat.NewPromise[capnp.Client](n.vat)
+	n.tasks.Go(func() {
+		switch isName, err := awaitNameOrKind(n, o.Object, kind); {
+		case err != nil:
+			resolver.Reject(err)
+		case isName:
+			resolver.Fulfill(Find[capnp.Client](n, o.Object))
+		case twoparty.Saved.At == nil:
+			n.log.Error("two-party clients can't reach their object", "address", o.Address, "err", twoparty.ErrNoSaved)
+			resolver.Reject(twoparty.ErrNoSaved)
+		default:
+			resolver.Fulfill(twoparty.Saved.At(n, kind, key))
+		}
+	})
+	return promise
+}
+
+// awaitNameOrKind waits until a name is published, a kind is served, or the node stops.
+func awaitNameOrKind(n *Node, name, kind string) (isName bool, err error) {
+	d := n.Directory()
+	defer d.Release()
+	ctx, found := context.WithCancel(n.Context())
+	defer found()
+	var watches sync.WaitGroup
+	for _, watched := range []string{name, storeapi.GroupName(kind)} {
+		watches.Go(func() {
+			for r, err := range names.Watch(ctx, d, watched) { // It fails if the text can be only one of the two.
+				if err == nil && r.State == names.Live {
+					found()
+				}
+			}
+		})
+	}
+	watches.Wait()
+	r, _ := names.Describe(n.Context(), d, name)
+	return r.State != names.Absent, context.Cause(n.Context())
 }
 
 var errNoTwoPartyOffer = errors.New("this node offers no object on this connection: use vatwork.ServeTwoParty")

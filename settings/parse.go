@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"github.com/spf13/pflag"
 
@@ -39,9 +40,17 @@ func parse(args []string, own *flag.FlagSet, defaults vatwork.Config, stdout, st
 	program := filepath.Base(args[0])
 	flags := pflag.NewFlagSet(program, pflag.ContinueOnError)
 	flags.Usage = func() {}
+	own.VisitAll(func(f *flag.Flag) {
+		if strings.HasPrefix(f.Name, twoPartyFlag) { // Programs had these names to themselves in earlier releases.
+			flags.AddFlag(pflag.PFlagFromGoFlag(f))
+		}
+	})
 	s := Define(flags, defaults)
 	s.Log = stderr
 	own.VisitAll(func(f *flag.Flag) {
+		if strings.HasPrefix(f.Name, twoPartyFlag) {
+			return
+		}
 		if flags.Lookup(f.Name) != nil {
 			panic(fmt.Sprintf("settings: the node has a flag --%s: give that of the program another name", f.Name))
 		}

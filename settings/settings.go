@@ -64,6 +64,7 @@ func Define(flags *pflag.FlagSet, defaults vatwork.Config) *Settings {
 	flags.StringVar(&c.HTTPCert, "http-cert", c.HTTPCert, "PEM certificate file that enables HTTPS for the dashboard")
 	flags.StringVar(&c.HTTPKey, "http-key", c.HTTPKey, "PEM key file for --http-cert")
 	flags.StringVar(&c.HTTPClientCA, "http-client-ca", c.HTTPClientCA, "PEM file of CAs; dashboard clients with a certificate from one of them need no token")
+	defineTwoParty(flags, c)
 	if c.Logger == nil {
 		flags.StringVar(&s.logFormat, "log-format", s.logFormat, "text or json")
 		flags.StringVar(&s.logLevel, "log-level", s.logLevel, "debug, info, warn or error")

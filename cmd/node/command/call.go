@@ -20,7 +20,7 @@ func newCallCommand() *cobra.Command {
   a published name
   KIND/KEY, for a durable object
   the URI of a saved reference; without --data, the command connects to the nodes in the URI
-  unix:PATH or tcp:HOST:PORT, for any two-party Cap'n Proto server
+  unix:PATH or tcp:HOST:PORT, for any two-party Cap'n Proto server; add --tls if it uses TLS
 
 The server supplies the schema if it uses vatwork.WithSchema. Otherwise, pass --schema. Qualify METHOD with its
 interface, as in Door.open, if the name is ambiguous or the object's type is just Capability.

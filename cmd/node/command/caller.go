@@ -3,6 +3,7 @@ package command
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -16,6 +17,7 @@ import (
 
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/internal/control"
+	"github.com/vatwork/vatwork/internal/osutil"
 	"github.com/vatwork/vatwork/internal/schema/types"
 	"github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/vat"
@@ -26,6 +28,7 @@ import (
 type caller struct {
 	catalog
 	key        string         // path of the key file, for a saved reference without a node; "" for a new key
+	tls        clientTLS      // for a two-party server
 	isWatching bool           // print the calls of callbacks
 	metadata   []string       // of calls, as KEY=VALUE
 	callbacks  sync.WaitGroup // callbacks that the object can still call
@@ -47,6 +50,7 @@ func (x *caller) command(cmd *cobra.Command, use func(context.Context, target) e
 	cmd.Flags().StringVar(&x.key, "key", "", "client key file, for a saved reference that is restricted to certain vats")
 	cmd.Flags().StringVar(&x.file, "schema", "", "the object's schema: a .capnp file, or the output of \"vatgen compile -o-\"")
 	cmd.Flags().StringArrayVarP(&x.imports, "import-path", "I", nil, "directory to search for absolute imports in --schema")
+	x.tls.define(cmd.Flags())
 	return cmd
 }
 
@@ -58,7 +62,9 @@ func (x *caller) with(ctx context.Context, name string, use func(context.Context
 			return err
 		}
 		interfaces, err := x.identify(ctx, c)
-		if err != nil {
+		if err != nil && osutil.IsStreamAddress(name) {
+			return x.tls.explain(err)
+		} else if err != nil {
 			return err
 		}
 		return use(ctx, target{c, interfaces})
@@ -68,15 +74,21 @@ func (x *caller) with(ctx context.Context, name string, use func(context.Context
 		return err
 	}
 	switch {
-	case isAddress(name):
-		network, address, err := parseAddress(name)
+	case osutil.IsStreamAddress(name):
+		network, address, err := osutil.ParseStreamAddress(name)
 		if err != nil {
 			return err
 		}
 		if len(metadata) > 0 {
 			return fmt.Errorf("--metadata: the server at %s gets none; nodes do", name)
 		}
-		return failed(x.withServer(ctx, network, address, useClient))
+		secure, err := x.tls.load()
+		if err != nil {
+			return err
+		}
+		return failed(x.withServer(ctx, network, address, secure, useClient))
+	case x.tls.isWanted():
+		return errors.New("--tls is for the address of a two-party server, as in tcp:127.0.0.1:4711")
 	case x.data == "" && strings.HasPrefix(strings.TrimSpace(name), saved.Scheme):
 		return failed(x.withLink(ctx, name, metadata, useClient))
 	case x.key != "":
@@ -112,16 +124,16 @@ func parseMetadata(flags []string) (pairs []string, err error) {
 }
 
 // withServer gives use the bootstrap capability of a Cap'n Proto server.
-func (x *caller) withServer(ctx context.Context, network, address string, use func(capnp.Client) error) error {
+func (x *caller) withServer(ctx context.Context, network, address string, secure *tls.Config, use func(capnp.Client) error) error {
 	v, err := control.NewVat(vat.Config{HideSchemas: true})
 	if err != nil {
 		return err
 	}
 	dialing, cancel := x.bounded(ctx)
 	defer cancel()
-	c, err := v.DialTwoParty(dialing, network, address)
+	c, err := v.DialTwoPartyTLS(dialing, network, address, secure)
 	if err != nil {
-		return errors.Join(&exc.Exception{Type: exc.Disconnected, Cause: err}, v.Close())
+		return errors.Join(&exc.Exception{Type: exc.Disconnected, Cause: x.tls.explain(err)}, v.Close())
 	}
 	return cmp.Or(use(c), v.Close())
 }

@@ -118,7 +118,7 @@ func TestWrongCommandLines(t *testing.T) {
 		{"capitals", []string{"call", "TCP:127.0.0.1:4711", "greet"}, "give tcp:127.0.0.1:4711"},
 		{"two-party without an object", []string{"run", "--name", "x", "--data", "x", "--two-party", ":4711"}, "want ADDRESS=OBJECT"},
 		{"two-party without a port", []string{"run", "--name", "x", "--data", "x", "--two-party", "localhost=a"}, "a host and a port"},
-		{"two-party with an invalid name", []string{"run", "--name", "x", "--data", "x", "--two-party", ":0=a\n"}, "not printable"},
+		{"two-party with an invalid name", []string{"run", "--name", "x", "--data", "x", "--two-party", "127.0.0.1:0=a\nb"}, "not printable"},
 		{"two-party with half a link", []string{"run", "--name", "x", "--data", "x", "--two-party", ":0=" + saved.Scheme + "abc"}, "--two-party :0"},
 		{"certificate without two-party", []string{"run", "--name", "x", "--data", "x", "--two-party-cert", "x"}, "--two-party is missing"},
 		{"two-party without a key", []string{"run", "--name", "x", "--data", "x", "--two-party", "127.0.0.1:0=a", "--two-party-cert", "x"}, "--two-party-key"},

@@ -178,7 +178,7 @@ func completeFlags(cmd *cobra.Command) {
 	for name, complete := range map[string]cobra.CompletionFunc{
 		"schema": file, "key": file, "gossip-key": file, "allow": file, "trace": file, "report": file,
 		"http-token": file, "http-cert": file, "http-key": file, "http-client-ca": file,
-		"two-party-cert": file, "two-party-key": file, "two-party-client-ca": file,
+		"two-party-cert": file, "two-party-key": file, "two-party-client-ca": file, "tls-ca": file, "tls-cert": file, "tls-key": file,
 		"data": folder, "import-path": folder, "via": completeBy(suggestMembers),
 		"config":     cobra.FixedCompletions([]string{"toml"}, cobra.ShellCompDirectiveFilterFileExt),
 		"log-format": values("text", "json"), "log-level": values("debug", "info", "warn", "error"), "until": values(stateNames...),

@@ -18,7 +18,6 @@ import (
 
 func newRunCommand() *cobra.Command {
 	var node *settings.Settings
-	var clients twoParty
 	cmd := &cobra.Command{
 		Use:   "run",
 		Short: "Run a node",
@@ -35,15 +34,14 @@ To export traces and metrics by OTLP over HTTP, set the standard variables, such
 OTEL_EXPORTER_OTLP_ENDPOINT=http://localhost:4318.`,
 		Example: "  vatnode run --name carol --data carol",
 		Args:    positional,
-		RunE:    func(cmd *cobra.Command, _ []string) error { return runNode(cmd, node, &clients) },
+		RunE:    func(cmd *cobra.Command, _ []string) error { return runNode(cmd, node) },
 	}
 	node = settings.Define(cmd.Flags(), vatwork.Config{})
-	clients.define(cmd.Flags())
 	return cmd
 }
 
 // runNode runs a node until a signal ends it, or only checks its settings.
-func runNode(cmd *cobra.Command, node *settings.Settings, clients *twoParty) error {
+func runNode(cmd *cobra.Command, node *settings.Settings) error {
 	// The signals come first, because reading the settings can take long, for example if a host does not resolve.
 	ends, reload := []os.Signal{os.Interrupt, syscall.SIGTERM}, make(chan os.Signal, 1)
 	defer close(reload)
@@ -59,10 +57,6 @@ func runNode(cmd *cobra.Command, node *settings.Settings, clients *twoParty) err
 	node.Log = logPipe{os.Stderr, stop}
 	cfg, err := node.Load()
 	if err != nil {
-		return err
-	}
-	defer clients.close()
-	if err := clients.listen(cfg); err != nil {
 		return err
 	}
 	if node.Check {
@@ -84,7 +78,6 @@ func runNode(cmd *cobra.Command, node *settings.Settings, clients *twoParty) err
 	if err != nil {
 		return failed(err)
 	}
-	clients.serve(n)
 	defer context.AfterFunc(ctx, func() {
 		// A terminal that closes sends several SIGHUPs. A second signal of any other kind ends the
 		// process.

@@ -129,6 +129,21 @@ func TestRunTwoParty(t *testing.T) {
 	if got, err := greet("tcp", secured, secure); got != "name greets you" {
 		t.Errorf("with a certificate: got %q, %v", got, err)
 	}
+	withCA := []string{"--tls-ca", cert}
+	withAll := append([]string{"--tls-cert", cert, "--tls-key", key}, withCA...)
+	for want, flags := range map[string][]string{
+		"name greets you":        withAll,
+		"add --tls":              nil,
+		"with --tls-ca":          {"--tls"},
+		"with --tls-server-name": append([]string{"--tls-server-name", "other"}, withAll...),
+		"belong together":        {"--tls-cert", cert},
+	} {
+		var out strings.Builder
+		args := []string{"call", "tcp:" + secured, "greet", `{"name": "you"}`, "--schema", "../../../examples/hello/greeting/greeting.capnp"}
+		if execute(ctx, append(args, flags...), &out, &out); !strings.Contains(out.String(), want) {
+			t.Errorf("vatnode call %q says %q, want %q", flags, &out, want)
+		}
+	}
 	must(0, store.Revoke(ctx, uri))
 	if got, err := greet("unix", v.data("link"), nil); err == nil || ctx.Err() != nil {
 		t.Errorf("a revoked link: got %q, %v", got, err)
