@@ -160,7 +160,10 @@ func (n *Node) listen(epoch uint64, lists datadir.Lists) (err error) {
 			Logger: n.log,
 		},
 		Listen: n.cfg.Listen, Folder: n.folder, IsLocal: n.cfg.isLocal(), Access: n.cfg.access(), Lists: lists, Setting: n.cfg.settingName,
-		Joined: func(id transport.VatID) { n.owners.Joined(id) },
+		Joined: func(id transport.VatID) {
+			n.owners.Joined(id)
+			n.door.Joined(id)
+		},
 	})
 	ofNetwork := transport.Config{Name: n.cfg.Name, Epoch: epoch, Limits: n.cfg.Connections, Logger: n.log}
 	n.member.Guard(&ofNetwork)

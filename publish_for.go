@@ -34,6 +34,8 @@ import (
 // find runs when a program connects and when it looks up the name. It must return an error for unknown IDs, which may
 // belong to a new cluster member. The error is logged, but not sent to the program.
 //
+// These programs and guests together get at most seven eighths of Limits.Sessions, so that members can still connect.
+//
 // Call PublishFor on every node that these programs connect to. To revoke a program's access, make find return an
 // error, and then close its sessions with `vatnode expel`.
 func PublishFor[C ref.Object](n *Node, name string, find func(ctx context.Context, program transport.VatID) (C, error)) {
@@ -92,6 +94,11 @@ func (n *Node) admit(next func(context.Context, transport.VatID) error) func(con
 		if err := n.member.RefuseIfCopy(); err != nil {
 			return err
 		}
+		defer func() {
+			if n.member.NameOf(peer) != "" { // It may have joined just before it got its place.
+				n.door.Joined(peer)
+			}
+		}()
 		guest, published := transport.GuestOf(ctx), n.publishedFor()
 		if !n.isStranger(peer) || guest == nil && len(published) == 0 {
 			return next(ctx, peer)
@@ -101,6 +108,9 @@ func (n *Node) admit(next func(context.Context, transport.VatID) error) func(con
 		}
 		unknown := findAny(ctx, published, peer)
 		if unknown == nil {
+			if full := n.door.AdmitClient(ctx, peer); full != nil && next(ctx, peer) != nil { // next waits for news of a new member.
+				return full
+			}
 			return nil
 		}
 		if guest != nil {

@@ -50,7 +50,9 @@ type Door struct {
 	introduced map[transport.VatID]int // connections of AdmitIntroduced; nil before the first one
 	inside     int
 	wasEntered bool
-	ofGroup    map[string]*group // that have guests inside
+	ofGroup    map[string]*group                                          // that have guests inside
+	clients    map[transport.VatID]int                                    // connections of AdmitClient
+	stays      map[transport.VatID]map[context.Context]context.CancelFunc // see beginStay
 }
 
 type group struct {
@@ -59,7 +61,12 @@ type group struct {
 }
 
 // NewDoor returns a door without stores, for a vat that may have so many sessions.
-func NewDoor(sessions int) *Door { return &Door{sessions: sessions, ofGroup: map[string]*group{}} }
+func NewDoor(sessions int) *Door {
+	return &Door{
+		sessions: sessions, ofGroup: map[string]*group{}, clients: map[transport.VatID]int{},
+		stays: map[transport.VatID]map[context.Context]context.CancelFunc{},
+	}
+}
 
 var doors sync.Map // of a vat: *Door
 
@@ -114,11 +121,12 @@ var ErrNoStore = errors.New("this node does not have the store of the saved refe
 // Admit returns nil if guest may come in. It then closes the connection when the invitation has ended.
 func (d *Door) Admit(ctx context.Context, in Cluster, peer transport.VatID, guest *transport.Guest) (err error) {
 	name, proof, _ := strings.Cut(string(guest.Ticket), " ")
+	stay := d.beginStay(peer, guest)
 	var invitation Invitation
 	if store := d.Store(name); store != nil {
 		invitation, err = store.Invite(ctx, peer, proof)
 	} else {
-		invitation, err = inviteRemote(ctx, guest.Connected, in, name, peer, proof)
+		invitation, err = inviteRemote(ctx, stay, in, name, peer, proof)
 	}
 	if err != nil {
 		return err
@@ -132,11 +140,11 @@ func (d *Door) Admit(ctx context.Context, in Cluster, peer transport.VatID, gues
 			select {
 			case <-time.After(farewell):
 				_ = guest.Close()
-			case <-guest.Connected.Done():
+			case <-stay.Done():
 			}
 		}))
 	}
-	context.AfterFunc(guest.Connected, func() {
+	context.AfterFunc(stay, func() {
 		for _, stop := range stops {
 			stop()
 		}
@@ -158,6 +166,9 @@ func (d *Door) enter(name string, part int, who string) (*budget.Group, error) {
 	}
 	if most := d.sessions / partOfAll; d.inside >= most {
 		return nil, fmt.Errorf("%d programs are connected as guests, a part of Limits.Sessions: try again later", most)
+	}
+	if err := d.checkReserve(); err != nil {
+		return nil, err
 	}
 	d.inside++
 	d.wasEntered = true

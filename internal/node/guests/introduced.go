@@ -51,14 +51,14 @@ func (d *Door) AwaitIntroduction(ctx context.Context, peer transport.VatID, isMe
 }
 
 // AdmitIntroduced gives a place to a peer for which AwaitIntroduction has returned true, or says that there is none.
-// The connection keeps the place and the guests' memory limit until it closes, even if the peer joins the cluster.
+// The connection keeps the place until it closes, or until Joined.
 func (d *Door) AdmitIntroduced(ctx context.Context, peer transport.VatID) (err error) {
 	guest := transport.AsGuest(ctx)
 	if guest.Group, err = d.enter(introducedGroup, partOfIntroduced, "by introduction"); err != nil {
 		return err
 	}
 	d.countIntroduced(peer, 1)
-	context.AfterFunc(guest.Connected, func() {
+	context.AfterFunc(d.beginStay(peer, guest), func() {
 		d.countIntroduced(peer, -1)
 		d.leave(introducedGroup)
 	})
