@@ -17,8 +17,8 @@ import (
 	"capnproto.org/go/capnp/v3/schemas"
 
 	"github.com/vatwork/vatwork/internal/node/datadir"
+	"github.com/vatwork/vatwork/internal/node/guests"
 	"github.com/vatwork/vatwork/internal/node/setting"
-	"github.com/vatwork/vatwork/internal/node/twoparty"
 	"github.com/vatwork/vatwork/internal/node/webserver"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
@@ -269,8 +269,8 @@ func (c *Config) pageAccess() webserver.Access {
 	}
 }
 
-func (c *Config) twoParty() twoparty.Config {
-	return twoparty.Config{
+func (c *Config) twoParty() guests.TwoParty {
+	return guests.TwoParty{
 		Offers: c.TwoParty, Cert: c.TwoPartyCert, Key: c.TwoPartyKey, ClientCA: c.TwoPartyClientCA, IsLoose: c.LooseModes, Logger: c.Logger,
 	}
 }

@@ -32,7 +32,6 @@ import (
 	"github.com/vatwork/vatwork/internal/node/owners"
 	"github.com/vatwork/vatwork/internal/node/setting"
 	"github.com/vatwork/vatwork/internal/node/telemetry"
-	"github.com/vatwork/vatwork/internal/node/twoparty"
 	"github.com/vatwork/vatwork/internal/node/webserver"
 	"github.com/vatwork/vatwork/internal/once"
 	"github.com/vatwork/vatwork/transport"
@@ -58,7 +57,7 @@ type Node struct {
 	vat      *vat.Vat
 	control  net.Listener
 	web      *webserver.Servers
-	twoParty twoparty.Listeners // the vat owns them once they are served
+	twoParty guests.Listeners // the vat owns them once they are served
 	page     *dashboard.Page
 	checks   *health.Checks
 	metrics  *prometheus.Registry

@@ -10,7 +10,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/internal/api/storeapi"
-	"github.com/vatwork/vatwork/internal/node/twoparty"
+	"github.com/vatwork/vatwork/internal/node/guests"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/names"
@@ -59,11 +59,11 @@ func (n *Node) serveTwoParty() {
 }
 
 // findOffered returns a reconnecting reference to a listener's object, without waiting. The caller must release it.
-func (n *Node) findOffered(o twoparty.Offer) capnp.Client {
+func (n *Node) findOffered(o guests.Offer) capnp.Client {
 	kind, key, hasKey := strings.Cut(o.Object, "/")
 	switch {
 	case o.IsURI():
-		return twoparty.Saved.Live(n, o.Object)
+		return guests.Saved.Live(n, o.Object)
 	case !hasKey:
 		return Find[capnp.Client](n, o.Object)
 	}
@@ -75,11 +75,11 @@ func (n *Node) findOffered(o twoparty.Offer) capnp.Client {
 			resolver.Reject(err)
 		case isName:
 			resolver.Fulfill(Find[capnp.Client](n, o.Object))
-		case twoparty.Saved.At == nil:
-			n.log.Error("two-party clients can't reach their object", "address", o.Address, "err", twoparty.ErrNoSaved)
-			resolver.Reject(twoparty.ErrNoSaved)
+		case guests.Saved.At == nil:
+			n.log.Error("two-party clients can't reach their object", "address", o.Address, "err", guests.ErrNoSaved)
+			resolver.Reject(guests.ErrNoSaved)
 		default:
-			resolver.Fulfill(twoparty.Saved.At(n, kind, key))
+			resolver.Fulfill(guests.Saved.At(n, kind, key))
 		}
 	})
 	return promise

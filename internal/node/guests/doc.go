@@ -4,4 +4,6 @@
 // A program with a URI shows a ticket in its Hello. So until the store has accepted the ticket, the program is only a connection in its
 // handshake, for which package transport bounds places, bytes and time. Package saved makes tickets and checks them, and the node asks
 // its [Door].
+//
+// [TwoParty] opens the listeners for programs that speak only plain Cap'n Proto RPC.
 package guests

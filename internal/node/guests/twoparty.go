@@ -1,4 +1,4 @@
-package twoparty
+package guests
 
 import (
 	"crypto/tls"
@@ -41,8 +41,8 @@ type Offer struct {
 // IsURI reports whether the object is a saved reference.
 func (o Offer) IsURI() bool { return strings.HasPrefix(o.Object, scheme) }
 
-// parse reads ADDRESS=OBJECT.
-func parse(text string) (o Offer, err error) {
+// parseOffer reads ADDRESS=OBJECT.
+func parseOffer(text string) (o Offer, err error) {
 	at, object, _ := strings.Cut(text, "=")
 	if at == "" || object == "" || strings.Contains(at, scheme) {
 		return o, setting.Errorf("{TwoParty}: want ADDRESS=OBJECT, as in 127.0.0.1:4711=greeter")
@@ -68,8 +68,8 @@ func parse(text string) (o Offer, err error) {
 	return o, nil
 }
 
-// Config has the fields of vatwork.Config that concern two-party listeners.
-type Config struct {
+// TwoParty has the fields of vatwork.Config that concern two-party listeners.
+type TwoParty struct {
 	Offers              []string // ADDRESS=OBJECT
 	Cert, Key, ClientCA string
 	IsLoose             bool // other users may have access to the files
@@ -77,14 +77,14 @@ type Config struct {
 }
 
 // Parse returns the offers. taken lists the node's other addresses: while the node runs, listening would not reveal a conflict.
-func (c Config) Parse(taken ...string) (all []Offer, err error) {
+func (c TwoParty) Parse(taken ...string) (all []Offer, err error) {
 	var found []error
 	isTaken := map[string]bool{}
 	for _, address := range taken {
 		isTaken[strings.TrimPrefix(address, "unix:")] = true
 	}
 	for _, text := range c.Offers {
-		o, err := parse(text)
+		o, err := parseOffer(text)
 		if err == nil && isTaken[o.Address] && !strings.HasSuffix(o.Address, ":0") {
 			err = setting.Errorf("{TwoParty} %s: the settings use this address twice: each object needs its own", o.Address)
 		}
@@ -95,7 +95,7 @@ func (c Config) Parse(taken ...string) (all []Offer, err error) {
 }
 
 // LoadTLS returns the TLS configuration for TCP listeners, or nil if there is no certificate.
-func (c Config) LoadTLS() (*tls.Config, error) {
+func (c TwoParty) LoadTLS() (*tls.Config, error) {
 	switch {
 	case c.Cert == "" && c.Key == "" && c.ClientCA == "":
 		return nil, nil
@@ -138,7 +138,7 @@ func (all Listeners) Close() {
 }
 
 // Listen opens the listeners. It skips an address if isExpected accepts its error. The caller must close the result, even after an error.
-func (c Config) Listen(isExpected func(error) bool) (all Listeners, err error) {
+func (c TwoParty) Listen(isExpected func(error) bool) (all Listeners, err error) {
 	offers, err := c.Parse()
 	if err != nil {
 		return nil, err
