@@ -7,6 +7,7 @@ on:
   schedule:
     - cron: "17 3 * * *"
   workflow_dispatch:
+  workflow_call: # by release.yml
 
 permissions:
   contents: read
@@ -24,14 +25,21 @@ jobs:
       options: --init --cap-add NET_ADMIN --cap-add SYS_ADMIN --security-opt apparmor=unconfined # for network namespaces
     env:
       INSTALL_TOOLS: 1
+      PYTHON: /opt/pycapnp/bin/python
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0 # ./check released compares with earlier commits.
-      - uses: actions/setup-node@v4
+      - uses: actions/setup-node@v7
         with:
           node-version: 22
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - name: Install pycapnp for the test of the Python client
+        run: |
+          apt-get -qq update && apt-get -qq install -y python3-venv
+          python3 -m venv /opt/pycapnp
+          "$PYTHON" -m pip install 'pycapnp>=2,<3'
+          "$PYTHON" -c 'import capnp; capnp.run' # Otherwise the test would be skipped.
       - name: Quick checks
         run: ./check
       - name: Long checks

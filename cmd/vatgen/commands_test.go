@@ -65,3 +65,9 @@ func TestFmt(t *testing.T) {
 		}
 	}
 }
+
+func TestVersion(t *testing.T) {
+	if out, code := vatgen(t.TempDir(), "--version"); code != 0 || !strings.HasPrefix(out, "vatgen version ") {
+		t.Errorf("vatgen --version: exit code %d: %s", code, out)
+	}
+}

@@ -122,6 +122,7 @@ import (
 	"github.com/vatwork/vatwork/cmd/vatgen/internal/source"
 	"github.com/vatwork/vatwork/cmd/vatgen/internal/typescript"
 	"github.com/vatwork/vatwork/compiler/syntax"
+	"github.com/vatwork/vatwork/internal/version"
 )
 
 const usage = `usage: vatgen [flags] greeting/greeting.capnp...  write Go code
@@ -158,11 +159,16 @@ func run(args []string) error {
 	older := flags.String("against", "", "compare the schemas with an older `version` (a Git revision, directory or file) instead of writing code. "+
 		"By default, all schemas under the current directory are compared")
 	fail := flags.String("fail", failOnMessages, "exit with 1 if -against finds changes that break `messages`. With \"programs\", also if they only break Go code")
+	showsVersion := flags.Bool("version", false, "print the version and exit")
 	flags.Usage = func() {
 		fmt.Fprint(flags.Output(), usage)
 		flags.PrintDefaults()
 	}
 	if err := flags.Parse(args); err != nil {
+		return err
+	}
+	if *showsVersion {
+		_, err := fmt.Println("vatgen version", version.String())
 		return err
 	}
 	isComparison := false
@@ -178,12 +184,17 @@ func run(args []string) error {
 	if flags.NArg() == 0 {
 		return errors.New("which schema? As in \"vatgen greeting/greeting.capnp\"")
 	}
+	return generateAll(flags.Args(), o, *withTypes)
+}
+
+// generateAll writes the code for schemas of any modules.
+func generateAll(schemas []string, o source.Options, withTypes bool) error {
 	// The schemas of one module may import those of a later one, whose code has to be written first.
-	for groups := source.ByModule(flags.Args()); len(groups) > 0; {
+	for groups := source.ByModule(schemas); len(groups) > 0; {
 		var failed [][]string
 		var errs []error
 		for _, files := range groups {
-			if err := generate(files, o, *withTypes); err != nil {
+			if err := generate(files, o, withTypes); err != nil {
 				failed, errs = append(failed, files), append(errs, err)
 			}
 		}

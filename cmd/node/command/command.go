@@ -6,10 +6,11 @@ import (
 	"io"
 	"os"
 	"os/signal"
-	"runtime/debug"
 	"syscall"
 
 	"github.com/spf13/cobra"
+
+	"github.com/vatwork/vatwork/internal/version"
 )
 
 // Run carries out a command line and returns the exit code. A signal ends the command gracefully. A
@@ -50,7 +51,7 @@ func newRoot() *cobra.Command {
 		SilenceUsage:  true,
 		Args:          unknownCommand,
 		RunE:          func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
-		Version:       version(),
+		Version:       version.String(),
 	}
 	root.SetFlagErrorFunc(explainFlag)
 	root.CompletionOptions.SetDefaultShellCompDirective(noFiles)
@@ -64,19 +65,4 @@ func newRoot() *cobra.Command {
 	mendCompletion(root)
 	mendHelp(root)
 	return root
-}
-
-// version returns the module version of this program, and the version of Go.
-func version() string {
-	info, ok := debug.ReadBuildInfo()
-	if !ok {
-		return "unknown"
-	}
-	module := info.Main
-	for _, m := range info.Deps { // With "go tool", the main module is another one.
-		if m.Path == "github.com/vatwork/vatwork" {
-			module = *m
-		}
-	}
-	return module.Version + " (" + info.GoVersion + ")"
 }
