@@ -5,6 +5,8 @@ import (
 	"database/sql/driver"
 	"errors"
 	"fmt"
+	"io"
+	"net"
 	"net/url"
 	"regexp"
 	"strings"
@@ -132,6 +134,14 @@ func forCaller(err error) error {
 	return redact.Error(err)
 }
 
+// isClosed reports whether err says only that an established connection has ended.
+func isClosed(err error) bool {
+	if op, ok := errors.AsType[*net.OpError](err); ok {
+		return op.Op == "read" || op.Op == "write"
+	}
+	return errors.Is(err, driver.ErrBadConn) || errors.Is(err, sql.ErrConnDone) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
+}
+
 // explain adds to err what to do about it.
 func explain(err error) error {
 	switch state := stateOf(err); {
@@ -139,7 +149,7 @@ func explain(err error) error {
 		return fmt.Errorf("%w: the database has to be writable: if its address can lead to a replica, add target_session_attrs=read-write", err)
 	case state == invalidStatementName, state == duplicatePreparedStatement:
 		return fmt.Errorf("%w: a pooler has moved a prepared statement: see Poolers in the documentation of saved/postgres", err)
-	case errors.Is(err, driver.ErrBadConn), errors.Is(err, sql.ErrConnDone): // lib/pq drops the server's last message.
+	case isClosed(err): // lib/pq drops the server's last message.
 		return fmt.Errorf("the connection to the database was closed (%w): the log of the server or pooler says why, "+
 			"such as a restart, a timeout or pg_terminate_backend", err)
 	case err != nil && strings.Contains(err.Error(), noTLS):
