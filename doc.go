@@ -17,6 +17,10 @@
 //
 // The vatgen command generates packages such as docs from schemas. See docs/tutorial.md for a complete program.
 //
+// [Publish] and [Find] are all that most programs need. A reference from Find reconnects when its host restarts or
+// moves. To hand the object to another node, use [Lookup], whose reference leads straight to the current host.
+// [PublishFor] gives each program outside the cluster its own object.
+//
 // A node has its own key, belongs to a cluster, and takes part in the cluster's service registry. Nodes that one user
 // starts on one machine find each other automatically. To span machines, set Config.GossipKey and Config.Join. Programs
 // outside the cluster connect with [Dial].

@@ -143,7 +143,7 @@ func TestHealthOfStoppedObject(t *testing.T) {
 	defer g.Release()
 	_, release := g.Greet(t.Context(), nil)
 	defer release()
-	<-n.Vat().Watch(t.Context(), g)
+	<-vat.Watch(t.Context(), n.Vat(), g)
 	if err := health.Answers(t.Context(), capnp.Client(g)); err == nil || !strings.Contains(err.Error(), "has stopped") {
 		t.Errorf("answers() = %v, want that the object has stopped", err)
 	}

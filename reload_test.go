@@ -33,7 +33,7 @@ func newClient(t *testing.T, key *transport.Identity) *vat.Vat {
 // wantSessionEnd waits until d breaks, and expects a reason.
 func wantSessionEnd(t *testing.T, v *vat.Vat, d names.Directory, reason string) {
 	t.Helper()
-	if err := <-v.Watch(t.Context(), d); err == nil || !strings.Contains(err.Error(), reason) {
+	if err := <-vat.Watch(t.Context(), v, d); err == nil || !strings.Contains(err.Error(), reason) {
 		t.Errorf("the session ended with %v, want %q", err, reason)
 	}
 }

@@ -1,15 +1,20 @@
-// Package actors is a vat's actor runtime. It implements mailboxes, instance lifecycles, timers and supervision.
+// Package actors configures a vat's actors. Package vat starts them, and takes a [Policy], which controls restarts, and
+// an [Admission], which bounds the mailbox:
 //
-// Programs start actors with vat.SpawnActor, vat.Spawn or vat.SpawnPrivate, and configure them with two types from this
-// package: [Policy] controls restarts, and [Admission] bounds the mailbox. [Ask] and [PipeTo] connect objects to plain
-// protoactor-go actors. Everything else is exported only for package vat.
+//	c, err := vat.SpawnPrivate(v, newCounter,
+//		vat.Supervised(actors.Policy{Restarts: 3, Within: time.Minute}),
+//		vat.Admitting(actors.Admission{Calls: 100}))
+//
+// [Ask] and [PipeTo] connect objects to plain protoactor-go actors. Programs need nothing else from this package. The
+// other names implement lifecycles, timers and supervision for package vat, and are marked as deprecated. See
+// docs/actors.md.
 //
 // # The supervision tree
 //
 // Each vat is one protoactor system, in which an actor's ID is its path in this tree:
 //
 //	vat                          supervises everything below it
-//	├── object/match             a program's actor: a Host with its own mailbox
+//	├── object/match             a program's actor, with its own mailbox
 //	│   ├── board                its children, in spawn order
 //	│   └── bots                 a pool
 //	│       ├── 1                its workers

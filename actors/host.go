@@ -15,6 +15,9 @@ import (
 )
 
 // HostConfig configures an actor. Each vat.SpawnOption modifies it.
+//
+// Deprecated: It is exported only for Vatwork's own packages. Use spawn options, such as vat.Supervised and
+// vat.Admitting.
 type HostConfig struct {
 	Name string // appears in logs and errors
 
@@ -46,6 +49,8 @@ type HostConfig struct {
 }
 
 // An Owner is notified about an actor. Its methods must not block.
+//
+// Deprecated: It is exported only for Vatwork's own packages. Use vat.Observer or vat.Watch.
 type Owner interface {
 	// Panicked is called for each panic, before the actor restarts or stops.
 	Panicked(m capnp.Method, reason any)
@@ -56,6 +61,8 @@ type Owner interface {
 }
 
 // A Host is one actor: its mailbox, its current [Instance], and its place in the supervision tree.
+//
+// Deprecated: It is exported only for Vatwork's own packages. Use vat.SpawnActor or vat.SpawnPrivate.
 type Host struct {
 	process    process
 	supervisor *Supervisor
@@ -101,6 +108,8 @@ func (h *Host) extrasLocked() *extras {
 }
 
 // History records an actor's restarts.
+//
+// Deprecated: It is exported only for Vatwork's own packages. Use vat.Vat.Tree.
 type History struct {
 	Restarts    int    // for any reason
 	LastFailure string // "" if there was none

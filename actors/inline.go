@@ -12,6 +12,8 @@ import (
 // should set a field of the message to confirm it.
 //
 // Use Inline for actors that only change their state, or add to a queue. An actor that sends to itself deadlocks.
+//
+// Deprecated: It is exported only for Vatwork's own packages.
 func Inline() actor.PropsOption {
 	return actor.WithMailbox(func() actor.Mailbox { return &inlineMailbox{} })
 }

@@ -31,6 +31,8 @@ const defaultCalls, defaultBytes = mailbox.DefaultCalls, mailbox.DefaultBytes
 // For each call, a Queue of another package than vat calls Host.Admit or Host.Stream when the call arrives, Host.Call
 // to run the method, and Host.Answered or Host.Streamed before the caller gets the results. If it has a Shutdown()
 // method, that is called when the actor stops, and must not call the Host.
+//
+// Deprecated: It is exported only for Vatwork's own packages.
 type Queue interface {
 	Do(f func())            // see Host.InTurn
 	Blocked() time.Duration // see Host.Blocked

@@ -13,6 +13,8 @@ import (
 // NewSystem makes an actor system that logs to logger. It takes about 4 ms, so make one for
 // each vat, and not for each object. Stop it with [actor.ActorSystem.Shutdown] once its actors have
 // stopped.
+//
+// Deprecated: It is exported only for Vatwork's own packages. Use vat.Vat.ActorSystem.
 func NewSystem(logger *slog.Logger) *actor.ActorSystem {
 	system := actor.NewActorSystem(
 		actor.WithLoggerFactory(func(*actor.ActorSystem) *slog.Logger {

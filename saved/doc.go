@@ -1,10 +1,27 @@
-// Package saved provides objects that survive restarts. It has two ways to address them: by key, and by URI.
+// Package saved provides objects that survive restarts: durable objects, which you address by key, and saved
+// references, which are URIs. Start with durable objects.
 //
 // # Durable objects
 //
-// A durable object, which this API calls an object by key, is a virtual actor. [Serve] hosts a kind of object, [At]
-// returns a reference to one, and the first call activates it. [Follow] consumes the events that such objects emit. See
-// docs/keys.md.
+// A durable object is a virtual actor. [KindOf] defines a kind of object, and [Serve] hosts it:
+//
+//	rooms := saved.KindOf("room", chat.RoomMethods, func(_ context.Context, state chat.Recipe) (chat.RoomServer, error) {
+//		return &room{state}, nil
+//	})
+//	service, err := saved.Serve(ctx, node, saved.ServeOptions{}, rooms)
+//	if err != nil { … }
+//	defer service.Close()
+//
+// On any node, [At] returns a reference to an object, and the first call activates it:
+//
+//	number, err := saved.At[chat.Room](node, "room", "plans").Say(ctx, "hello")
+//
+// A method persists its changes with [Write] before it returns. The API calls the persisted state a recipe:
+//
+//	err := saved.Write(ctx, saved.Recipe(next), saved.Reminder("expire", end))
+//
+// [SetRecipe], [Set] and [WakeAt] each write one kind of change, and [StartWrite] lets calls share a commit. [Follow]
+// consumes the events that objects [Emit]. See docs/keys.md.
 //
 // # Saved references
 //
@@ -23,8 +40,10 @@
 //
 // Other nodes, and clients from vatwork.Dial, turn the URI into a reference:
 //
-//	room := saved.Live[chat.Room](node, uri) // reconnects when the host restarts
-//	room, err := saved.Restore[chat.Room](ctx, node, uri)
+//	room := saved.Live[chat.Room](node, uri)
+//
+// Like vatwork.Find, [At] and [Live] return references that reconnect. Like vatwork.Lookup, [Lookup] and [Restore]
+// return references to the current host, which you can hand off.
 //
 // Any other program needs only the URI:
 //

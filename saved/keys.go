@@ -260,7 +260,9 @@ func (s *Service) close() error {
 	return err
 }
 
-// WakeDue wakes the objects that are due. It is for package nodetest.
+// WakeDue wakes the objects that are due.
+//
+// Deprecated: Use nodetest.Cluster.Advance, or nodetest.Simulate.
 func (s *Service) WakeDue(ctx context.Context) (first time.Time, shares map[string]float64) {
 	return s.service.WakeDue(ctx)
 }

@@ -163,6 +163,8 @@ func listedOf(from storeapi.Listed) Listed {
 }
 
 // ReadListed reads an entry of savedapi.Admin.list.
+//
+// Deprecated: It is exported only for Vatwork's own packages. Use [Store.List].
 func ReadListed(from savedapi.Listed) (Listed, error) {
 	var l storeapi.Listed
 	err := vat.ReadStruct(nil, from, &l)
@@ -265,11 +267,15 @@ func Restore[C ref.Kind](ctx context.Context, at vatwork.Finder, uri string) (C,
 // RestoreBy is like [Restore], for a program that has no vat in the cluster and calls through a trusted vat, as vatnode
 // does through a node's control socket. directory returns the service registry, which RestoreBy releases. host asks
 // that vat which vat hosts an object.
+//
+// Deprecated: It is exported only for vatnode. Use [Restore].
 func RestoreBy(ctx context.Context, directory func() names.Directory, host HostFunc, uri string) (capnp.Client, error) {
 	return references.Restore(ctx, directory, host, uri)
 }
 
-// A HostFunc is like vat.Vat.HostOf. It borrows the client.
+// A HostFunc is like vat.HostOf. It borrows the client.
+//
+// Deprecated: Only [RestoreBy] uses it.
 type HostFunc func(context.Context, capnp.Client) (transport.VatID, error)
 
 // Live returns a reconnecting reference for a URI, as vatwork.Find does for a name. It does not block. When the host

@@ -89,6 +89,8 @@ func (s *Settings) checkNames(env environment) error {
 }
 
 // ExplainValue adds the expected value format to a flag's error.
+//
+// Deprecated: It is exported only for vatnode.
 func ExplainValue(err error) error {
 	switch text := err.Error(); {
 	case strings.Contains(text, "missing unit in duration"):

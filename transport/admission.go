@@ -30,12 +30,12 @@ func notAdmitted(id VatID) string { return fmt.Sprintf("vat %s is not admitted",
 // IsRefusal reports whether an Abort's reason means that the peer's Config.Admit refused the vat self. If the Abort is
 // the peer's first message, the peer has read only our Hello.
 //
-// Not for programs: it is exported for the other packages of Vatwork.
+// Deprecated: It is exported only for Vatwork's own packages.
 func IsRefusal(reason string, self VatID) bool { return strings.Contains(reason, notAdmitted(self)) }
 
 // ReasonOfRefusal extracts Config.Admit's reason from the text of a refusal error.
 //
-// Not for programs: it is exported for the other packages of Vatwork.
+// Deprecated: It is exported only for Vatwork's own packages.
 func ReasonOfRefusal(text string) (reason string, isRefusal bool) {
 	_, reason, isRefusal = strings.Cut(text, " is not admitted: ")
 	return reason, isRefusal

@@ -1,5 +1,5 @@
-// Package transport connects vats. It provides identities, connections and message framing. Create a [Network] and pass
-// it to vat.New:
+// Package transport connects vats. It provides identities, connections and message framing. vatwork.Start sets all
+// of this up for a node. For a vat without a cluster, create a [Network] and pass it to vat.New:
 //
 //	key, err := transport.LoadIdentity("alice.pem") // creates the file if it doesn't exist
 //	...
@@ -7,9 +7,6 @@
 //
 // [NewMemory] connects vats within one process, and [ListenPlain] creates an unencrypted network for a single machine.
 // docs/wire.md and vatnet.capnp specify the protocol.
-//
-// Declarations marked "Not for programs", such as [Actor] and its messages, are exported only for Vatwork's other
-// packages.
 //
 // # Identity
 //

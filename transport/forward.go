@@ -8,7 +8,7 @@ import (
 // MaxForwards is how many times a contact can be forwarded. Its holder then accepts the capability, and makes a new
 // introduction.
 //
-// Not for programs: it is exported for the other packages of Vatwork.
+// Deprecated: It is exported only for Vatwork's own packages.
 const MaxForwards = 8
 
 // forwardLabel begins the text that a forward signs, so that no signature for another purpose can
@@ -22,7 +22,7 @@ const forwardLabel = "vatwork/1 forwarded contact"
 // with the rest of the introduction. So a vat that has only seen a chain of forwards can neither
 // shorten it nor add to it.
 //
-// Not for programs: it is exported for the other packages of Vatwork.
+// Deprecated: It is exported only for Vatwork's own packages.
 type Introduced struct {
 	Host       VatID
 	Introducer VatID
@@ -33,7 +33,7 @@ type Introduced struct {
 
 // A Hop is one forward: the Forward of vatnet.capnp.
 //
-// Not for programs: it is exported for the other packages of Vatwork.
+// Deprecated: It is exported only for Vatwork's own packages.
 type Hop struct {
 	To        VatID
 	Signature []byte // 64 bytes, from the previous holder; none for plain IDs

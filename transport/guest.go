@@ -77,7 +77,7 @@ func GuestOf(ctx context.Context) *Guest {
 
 // DialsOnly reports whether the peer claims to have no listening address. ctx must come from Config.Admit.
 //
-// Not for programs: it is exported for the other packages of Vatwork.
+// Deprecated: It is exported only for Vatwork's own packages.
 func DialsOnly(ctx context.Context) bool {
 	conn, ok := ctx.Value(connKey{}).(*streamConn)
 	return ok && conn.peer.dialsOnly

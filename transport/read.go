@@ -9,7 +9,7 @@ import (
 
 // A BatchUpcall is an Upcall that handles the frames of one read together.
 //
-// Not for programs: it is exported for the other packages of Vatwork.
+// Deprecated: It is exported only for Vatwork's own packages.
 type BatchUpcall interface {
 	Upcall
 
@@ -111,7 +111,7 @@ func (a *Actor) TakePassed() (bytes int) {
 
 // A Lender is a BatchUpcall that lets callers read its connection: see Actor.ReadFor.
 //
-// Not for programs: it is exported for the other packages of Vatwork.
+// Deprecated: It is exported only for Vatwork's own packages.
 type Lender interface {
 	BatchUpcall
 

@@ -23,7 +23,7 @@ const smallBody = 336
 
 // IsCut reports whether ReadFrame truncated a message because the peer was over its memory share. See Actor.SetShare.
 //
-// Not for programs: it is exported for the other packages of Vatwork.
+// Deprecated: It is exported only for Vatwork's own packages.
 func IsCut(msg *capnp.Message) bool {
 	in, ok := msg.Arena.(*inFrame)
 	return ok && in.isCut
@@ -50,7 +50,7 @@ func (in *inFrame) message(body []byte, limits Limits) (*capnp.Message, error) {
 //
 // If the message does not come from ReadFrame, Recycle does nothing, and returns false.
 //
-// Not for programs: it is exported for the other packages of Vatwork.
+// Deprecated: It is exported only for Vatwork's own packages.
 func Recycle(msg *capnp.Message) (taken bool) {
 	in, ok := msg.Arena.(*inFrame)
 	if !ok {

@@ -26,7 +26,7 @@ var twoPartySerial atomic.Uint64
 // TwoParty takes ownership of rw. Complete any TLS handshake first, because TwoParty sets no timeout. If rw has no
 // CloseWrite, the Conn's CloseWrite does nothing. TwoParty uses only cfg.Limits and cfg.Wrap.
 //
-// Not for programs: it is exported for the other packages of Vatwork.
+// Deprecated: It is exported only for Vatwork's own packages.
 func TwoParty(rw net.Conn, cfg Config) Conn {
 	limits := cfg.Limits.withDefaults()
 	keepAlive(rw, limits.KeepAlive)

@@ -89,7 +89,7 @@ func (id VatID) Encode(dst vatnet.VatId) error {
 
 // DecodeVatID reads an id that a peer has sent. The result is well-formed.
 //
-// Not for programs: it is exported for the other packages of Vatwork.
+// Deprecated: It is exported only for Vatwork's own packages.
 func DecodeVatID(src vatnet.VatId) (VatID, error) {
 	switch src.Which() {
 	case vatnet.VatId_Which_ed25519:

@@ -1,5 +1,7 @@
 package vat
 
+//lint:file-ignore SA1019 These names are deprecated only for other modules.
+
 import (
 	"context"
 	"slices"
@@ -33,7 +35,7 @@ import (
 //   - calls that the vat forwards, through a promise, a handoff or a Relay
 //   - local calls on a client made by ..._ServerToClient: go-capnp delivers them without the vat. Objects
 //     made by Spawn have no such calls.
-//   - methods that the object does not have, and calls of Vat.Watch
+//   - methods that the object does not have, and calls of Watch
 //   - calls on clients that are not objects, such as clients of a connection made by go-capnp's own package rpc.
 //
 // A method that ends in a TailCall returns nil before the results arrive.
@@ -160,7 +162,7 @@ func intercept(o *actors.HostConfig, around engine.AroundMethod) {
 	}
 }
 
-// isWatch reports whether m is the call that Vat.Watch makes, which interceptors and hooks do not see.
+// isWatch reports whether m is the call that Watch makes, which interceptors and hooks do not see.
 func isWatch(m capnp.Method) bool { return m.InterfaceID == vatnet.Watched_TypeID }
 
 // aroundMethod joins the interceptors of methods into one function for the engine, or returns nil if there are none.

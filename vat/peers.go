@@ -35,15 +35,17 @@ func (v *Vat) Bootstrap(ctx context.Context, peer transport.VatID, addrs ...stri
 	return c
 }
 
-// HostOf returns the vat that calls on x go to now, as [Vat.HostOf] does.
+// HostOf returns the vat that calls on x go to now: the host of its object, or a vat that forwards them. For a promise,
+// and once the session with the host has closed, it returns v itself. Resolve waits until the host is known.
 func HostOf[C ref.Kind](v *Vat, x C) transport.VatID {
 	c := ToClient(v, x)
 	defer c.Release()
 	return v.HostOf(capnp.ClientKind(c))
 }
 
-// HostOf returns the vat that calls on c go to now: the host of its object, or a vat that forwards them. For a promise,
-// and once the session with the host has closed, it returns v itself. Client.Resolve waits until the host is known.
+// HostOf is like the function [HostOf]. It borrows c, a client of any interface.
+//
+// Deprecated: Use the function [HostOf], which takes any reference or client.
 func (v *Vat) HostOf(c capnp.ClientKind) transport.VatID {
 	to, id := v.local.Find(capnp.Client(c)), v.ID()
 	v.local.Loop.Run(func() {

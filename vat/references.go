@@ -1,5 +1,7 @@
 package vat
 
+//lint:file-ignore SA1019 These names are deprecated only for other modules.
+
 import (
 	"capnproto.org/go/capnp/v3"
 
@@ -67,6 +69,8 @@ func referenceOf(h session.Held) Reference {
 }
 
 // RelayHolders returns the peers whose references go through each relay of v.
+//
+// Deprecated: It is exported only for Vatwork's own packages. Use [Vat.References].
 func (v *Vat) RelayHolders() map[*Relay][]transport.VatID {
 	holders, _ := v.holders()
 	return holders

@@ -20,7 +20,7 @@ import (
 // A Relay is an object that forwards its calls to another object, which may change. Calls wait while there is none.
 // Results bypass the relay, and calls on them can be pipelined.
 //
-// As many calls can wait as on a promise: see Limits.Pipelined and Limits.EmbargoBytes. Vat.Watch fires only when the
+// As many calls can wait as on a promise: see Limits.Pipelined and Limits.EmbargoBytes. Watch fires only when the
 // relay itself closes.
 //
 // A relay works with capnpc-go clients. [ToClient] and [FromClient] convert other references.

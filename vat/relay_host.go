@@ -44,7 +44,7 @@ func (h *relayHost) Deliver(c *session.Call) turns.Task {
 	return nil
 }
 
-// answerWatch answers a call of Vat.Watch when the relay ends.
+// answerWatch answers a call of Watch when the relay ends.
 func (x *Relay) answerWatch(c *session.Call) turns.Task {
 	if x.ended == nil {
 		x.ended = make(chan struct{})

@@ -19,7 +19,7 @@ import (
 // off.
 //
 // Meanwhile, local code can still make calls. New calls and connections from peers fail with [NotRun], unless they may
-// be callbacks that a call in flight waits for. Shutdown does not wait for Vat.Watch. Methods that run as long as their
+// be callbacks that a call in flight waits for. Shutdown does not wait for Watch. Methods that run as long as their
 // clients want need GoUntilShutdown.
 func (v *Vat) Shutdown(ctx context.Context) error {
 	// This is also the stop sequence of nodes and clients, which add to it with a plan. After ctx is done, the steps that

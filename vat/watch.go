@@ -12,7 +12,8 @@ import (
 
 // Watch reports when x is permanently lost: its object has stopped, or its session or node is lost. A restart doesn't
 // count. The channel receives one error with the reason, and is then closed. It is also closed when ctx is done or v
-// closes. Until then, Watch keeps the object alive. See [Vat.Watch] for limits.
+// closes. Until then, Watch keeps the object alive. It works over any route, and needs no goroutine: see
+// Limits.Watches. If the host is not a Vatwork vat, Watch only notices the loss of the session. Actors use [Monitor].
 //
 // A watch on a reconnecting reference (vatwork.Find) doesn't fire when the actor behind it stops, because the reference
 // reconnects. Watch a reference from vatwork.Lookup instead.
@@ -27,13 +28,9 @@ func Watch[C ref.Kind](ctx context.Context, v *Vat, x C) <-chan error {
 	return lost
 }
 
-// Watch reports when c is permanently lost: its object has stopped, the session is lost, or the node is dead. The
-// channel receives one error with the reason, and is then closed. It is also closed when ctx is done, or the vat
-// closes.
+// Watch is like the function [Watch]. It borrows c, a client of any interface.
 //
-// Watch borrows c, a client of any interface. It holds a reference until it reports, so the object is not released
-// meanwhile. It works over any route, and needs no goroutine: see Limits.Watches. If the host is not a Vatwork vat,
-// Watch only notices the loss of the session.
+// Deprecated: Use the function [Watch], which takes any reference or client.
 func (v *Vat) Watch(ctx context.Context, c capnp.ClientKind) <-chan error {
 	return Watch(ctx, v, capnp.Client(c))
 }

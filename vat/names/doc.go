@@ -1,13 +1,19 @@
-// Package names is a cluster's service registry, which the API calls the directory of names. A vat publishes an object
-// under a name at one node, and any vat can find it through any node:
+// Package names is a cluster's service registry, which the API calls a directory. Most programs use it through
+// vatwork.Publish and vatwork.Find, and need this package only to [List] or [Watch] names:
+//
+//	directory := node.Directory()
+//	defer directory.Release()
+//	records, err := names.List(ctx, directory)
+//
+// A vat that is not a node can publish an object at one node, and find it through any node:
 //
 //	directory := names.Directory(v.Bootstrap(ctx, node))
 //	defer directory.Release()
 //	err := names.Publish(ctx, directory, "greeter", greeter)
 //	g, err := names.Lookup[greeting.Greeter](ctx, directory, "greeter")
 //
-// A reference from Lookup breaks when its host is lost. [Find] returns a reconnecting (live) reference, which looks the
-// name up again.
+// A reference from Lookup breaks when its host is lost. [Find] returns a reconnecting reference, which looks the name
+// up again.
 //
 // [Registry] is one node's part of the registry, and is needed only by programs that assemble their own nodes. The
 // interface is in namesapi/names.capnp.

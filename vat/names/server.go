@@ -41,6 +41,8 @@ func (r *Registry) BootstrapFor(peer transport.VatID) capnp.Client {
 // is null, they fall back to the cluster's registry unless isConfined is set. A confined vat can't list or publish
 // names either. When this node stops, the vat's reconnecting references fail over as usual. BootstrapForOutsider does
 // not block.
+//
+// Deprecated: It is exported only for Vatwork's own packages. Use vatwork.PublishFor.
 func (r *Registry) BootstrapForOutsider(peer transport.VatID, isConfined bool, find func(ctx context.Context, name string) (capnp.Client, error)) capnp.Client {
 	return r.bootstrap(peer, ownNames{find, isConfined})
 }

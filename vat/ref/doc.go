@@ -3,7 +3,13 @@
 // # For programs
 //
 // [Ref] is an untyped reference, which every generated reference type embeds. [Any] is a value of any type. [Marshal]
-// and [Unmarshal] convert between structs and bytes. All other operations on references are in package vat.
+// and [Unmarshal] convert between structs and bytes:
+//
+//	data, err := ref.Marshal(&order)
+//	...
+//	err = ref.Unmarshal(data, &order)
+//
+// All other operations on references are in package vat.
 //
 // # For generated code
 //

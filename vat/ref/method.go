@@ -46,6 +46,8 @@ func (run handler) serve(ctx context.Context, c *server.Call) error {
 // Such a method is marked by its Impl, because Method is a go-capnp struct with no spare field, and capnpc-go code
 // gives its methods the same ids and names. A program that wraps Impl removes the mark, as it should: its function may
 // use the *server.Call.
+//
+// Deprecated: It is exported only for Vatwork's own packages.
 func IsOwn(methods []Method) bool {
 	serve := reflect.ValueOf(handler(nil).serve).Pointer()
 	return !slices.ContainsFunc(methods, func(m Method) bool { return reflect.ValueOf(m.Impl).Pointer() != serve })

@@ -1,5 +1,7 @@
 package activation
 
+//lint:file-ignore SA1019 These names are deprecated only for other modules.
+
 import (
 	"cmp"
 	"context"
@@ -134,7 +136,6 @@ func (o *Object) run(caller context.Context, a *Activation, method func(context.
 		o.Lease.End()
 	}()
 	// Opening the server takes time, in which the reference may have been revoked.
-	//lint:ignore SA1019 there is no other way to ask
 	if err = caller.Err(); err == nil || ref.IsForgotten(caller) {
 		err = a.invoke(ctx, method)
 	}

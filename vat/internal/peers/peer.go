@@ -1,5 +1,7 @@
 package peers
 
+//lint:file-ignore SA1019 These names are deprecated only for other modules.
+
 import (
 	"bytes"
 	"errors"

@@ -1,3 +1,4 @@
-// Package play defines the interface of the objects in Vatwork's scenario tests. It is public only for backward
-// compatibility.
+// Package play defines the interface of the objects in Vatwork's scenario tests.
+//
+// Deprecated: It is public only for backward compatibility.
 package play

@@ -1,5 +1,7 @@
 package flood
 
+//lint:file-ignore SA1019 These names are deprecated only for other modules.
+
 import (
 	"context"
 	"net"

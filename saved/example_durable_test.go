@@ -1,0 +1,68 @@
+package saved_test
+
+import (
+	"context"
+	"fmt"
+	"log"
+	"log/slog"
+	"os"
+
+	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/examples/robot/robotapi"
+	"github.com/vatwork/vatwork/saved"
+)
+
+// A rover is a durable object whose persisted state is its position.
+type rover struct {
+	robotapi.RobotServer // the methods that this example leaves out
+	state                robotapi.Recipe
+}
+
+func openRover(_ context.Context, state robotapi.Recipe) (robotapi.RobotServer, error) {
+	return &rover{state: state}, nil
+}
+
+func (r *rover) Position(context.Context) (int32, error) { return r.state.Meters, nil }
+
+func (r *rover) Move(ctx context.Context, meters int32) error {
+	next := robotapi.Recipe{Meters: r.state.Meters + meters}
+	if err := saved.Write(ctx, saved.Recipe(next)); err != nil {
+		return err
+	}
+	r.state = next
+	return nil
+}
+
+// A durable object keeps its state when its node restarts.
+func Example() {
+	ctx := context.Background()
+	dir, err := os.MkdirTemp("", "vw")
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer os.RemoveAll(dir)
+
+	run := func() {
+		node, err := vatwork.Start(ctx, vatwork.Config{Name: "base", Data: dir, Logger: slog.New(slog.DiscardHandler)})
+		if err != nil {
+			log.Fatal(err)
+		}
+		defer node.Close()
+		service, err := saved.Serve(ctx, node, saved.ServeOptions{}, saved.KindOf("rover", robotapi.RobotMethods, openRover))
+		if err != nil {
+			log.Fatal(err)
+		}
+		defer service.Close()
+
+		robot := saved.At[robotapi.Robot](node, "rover", "spirit")
+		if err := robot.Move(ctx, 5); err != nil {
+			log.Fatal(err)
+		}
+		fmt.Println(robot.Position(ctx))
+	}
+	run()
+	run()
+	// Output:
+	// 5 <nil>
+	// 10 <nil>
+}

@@ -1,0 +1,52 @@
+package vat_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log"
+	"log/slog"
+
+	"github.com/vatwork/vatwork/examples/api/greeting"
+	"github.com/vatwork/vatwork/vat"
+)
+
+// A receptionist counts its visitors. It needs no lock, because an actor runs one call at a time.
+type receptionist struct{ visitors int }
+
+func newReceptionist(context.Context, vat.Actor) (greeting.GreeterServer, error) {
+	return new(receptionist), nil
+}
+
+func (r *receptionist) Greet(_ context.Context, name string) (string, error) {
+	if name == "" {
+		panic("no name")
+	}
+	r.visitors++
+	return fmt.Sprintf("Hello, %s! You are visitor %d.", name, r.visitors), nil
+}
+
+// After a panic, the actor restarts with fresh state, and its reference stays valid.
+func Example() {
+	v, err := vat.New(vat.Config{Logger: slog.New(slog.DiscardHandler)}) // or node.Vat()
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer v.Close()
+	greeter, err := vat.SpawnActor[greeting.Greeter](v, greeting.GreeterMethods, newReceptionist)
+	if err != nil {
+		log.Fatal(err)
+	}
+	for _, name := range []string{"Alice", "Bob", "", "Carol"} {
+		text, err := greeter.Greet(context.Background(), name)
+		if errors.Is(err, vat.Panicked) {
+			text = "The receptionist panicked."
+		}
+		fmt.Println(text)
+	}
+	// Output:
+	// Hello, Alice! You are visitor 1.
+	// Hello, Bob! You are visitor 2.
+	// The receptionist panicked.
+	// Hello, Carol! You are visitor 1.
+}
