@@ -35,12 +35,14 @@ type Entry struct {
 
 	prev, next *Entry
 	Bytes      uint32
+	more       int32 // messages of a series beyond the first
+	isSeries   bool
 	Kind       Kind
 	place      place
 	isMarked   bool // Drain waits for it
 }
 
-func (x *Entry) amount() Amount { return Amount{1, int(x.Bytes)} }
+func (x *Entry) amount() Amount { return Amount{1 + int(x.more), int(x.Bytes)} }
 
 // A place says where an entry is.
 type place uint8
@@ -164,14 +166,11 @@ func (m *Mailbox) Reserve(k Kind, n Amount) error {
 	return m.admitLocked(k, n, true)
 }
 
-// Enqueue queues entries that Reserve has admitted.
-func (m *Mailbox) Enqueue(all ...*Entry) (duty Duty) {
+// Enqueue queues an entry that Reserve has admitted.
+func (m *Mailbox) Enqueue(x *Entry) Duty {
 	m.messages.mu.Lock()
 	defer m.messages.mu.Unlock()
-	for _, x := range all {
-		duty |= m.enqueueLocked(x, m.queue.tail, nil)
-	}
-	return duty
+	return m.enqueueLocked(x, m.queue.tail, nil)
 }
 
 // PutFirst queues a callback or chore before all other entries.
@@ -215,39 +214,42 @@ func (m *Mailbox) admitLocked(k Kind, n Amount, mayOverdraw bool) error {
 	return nil
 }
 
-func (m *Mailbox) enqueueLocked(x, prev, next *Entry) Duty {
+func (m *Mailbox) enqueueLocked(x, prev, next *Entry) (duty Duty) {
 	m.queue.insert(x, prev, next)
-	m.queued++
-	switch x.place = queued; {
-	case !m.isRunning:
-		m.isRunning = true
-		return MustRun
-	case !m.isWatched && x.Kind != Chore:
-		m.isWatched = true
-		return MustWatch
+	x.place, m.queued = queued, m.queued+1+x.more
+	if x.more > 0 || m.isRunning && x.Kind != Chore {
+		duty = m.watchLocked()
 	}
-	return Nothing
+	if !m.isRunning {
+		m.isRunning, duty = true, duty|MustRun
+	}
+	return duty
+}
+
+func (m *Mailbox) watchLocked() Duty {
+	if m.isWatched {
+		return Nothing
+	}
+	m.isWatched = true
+	return MustWatch
 }
 
 // Next ends the turn of the current entry, which is done unless it was detached, and returns the entry whose turn is next.
 // If there is none, the run is over.
-func (m *Mailbox) Next() *Entry { return m.NextIf(nil) }
-
-// NextIf is like Next if an entry waits whose work fits. Otherwise it changes nothing, and returns nil. fits runs under the
-// mailbox's lock.
-func (m *Mailbox) NextIf(fits func(work any) bool) *Entry {
+func (m *Mailbox) Next() *Entry {
 	var after afterwards
 	m.messages.mu.Lock()
-	if fits != nil && (m.queue.head == nil || !fits(m.queue.head.Work)) {
-		m.messages.mu.Unlock()
-		return nil
-	}
 	if m.current != nil {
 		after = m.finishLocked(m.current)
 	}
 	x := m.queue.head
 	if m.isRunning = x != nil; x != nil {
-		m.queue.remove(x)
+		if s := x; s.isSeries {
+			x = s.Work.(Series).Split()
+			m.splitLocked(s, x)
+		} else {
+			m.queue.remove(x)
+		}
 		m.queued--
 		m.begun++
 		m.messages.progress++
@@ -292,7 +294,7 @@ func (m *Mailbox) finishLocked(x *Entry) afterwards {
 		return afterwards{}
 	case queued:
 		m.queue.remove(x)
-		m.queued--
+		m.queued -= 1 + x.more
 	case current:
 		m.current = nil
 	case detached:

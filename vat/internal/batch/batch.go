@@ -35,16 +35,21 @@ func (all Messages) Add(m rpc.Method, segment []byte) Messages {
 	return append(all, segment...)
 }
 
+// Cut returns the method and the parameters of the first message, and the other messages.
+func (all Messages) Cut() (m rpc.Method, segment []byte, rest Messages) {
+	header := binary.LittleEndian.Uint64(all[8:])
+	end := HeaderBytes + int(header>>32)
+	return rpc.Method{Interface: binary.LittleEndian.Uint64(all), Ordinal: uint16(header)}, all[HeaderBytes:end:end], all[end:]
+}
+
 // All yields the method and the parameters of each message.
 func (all Messages) All() iter.Seq2[rpc.Method, []byte] {
 	return func(yield func(rpc.Method, []byte) bool) {
-		for rest := all; len(rest) > 0; {
-			header := binary.LittleEndian.Uint64(rest[8:])
-			m, end := rpc.Method{Interface: binary.LittleEndian.Uint64(rest), Ordinal: uint16(header)}, HeaderBytes+int(header>>32)
-			if !yield(m, rest[HeaderBytes:end:end]) {
+		for left := all; len(left) > 0; {
+			m, segment, rest := left.Cut()
+			if left = rest; !yield(m, segment) {
 				return
 			}
-			rest = rest[end:]
 		}
 	}
 }

@@ -85,7 +85,7 @@ func LeaveMailbox(ctx context.Context) (undo func()) {
 	if j := m.job.Load(); j != nil {
 		j.freeWorker()
 	}
-	if x := m.slot(); x.Work == nil || x.Kind != mailbox.Call {
+	if x := &m.entry; x.Work == nil || x.Kind != mailbox.Call {
 		return func() {}
 	}
 	m.binding.exempt.Store(new(m.call.Method))

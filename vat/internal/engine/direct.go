@@ -55,17 +55,16 @@ func (c *Call) direct() *direct {
 	return c.local.Owner.(*direct)
 }
 
-func (d *direct) init(b *binding, m *capnp.Method) {
-	d.memory.Owner, d.memory.Method = d, rpc.Method{Interface: m.InterfaceID, Ordinal: m.MethodID}
+func (d *direct) init(b *binding, m rpc.Method) {
+	d.memory.Owner, d.memory.Method, d.binding = d, m, b
 	d.Running.Begin(b.e, &d.memory)
-	d.binding, d.named = b, m
 }
 
 // newDirect returns the receiver's half of c, which takes over the parameters.
 func (c *Call) newDirect(b *binding) *direct {
 	c.e.Core.Begin(&c.local, c)
-	d := &direct{caller: c}
-	d.init(b, c.method)
+	d := &direct{caller: c, named: c.method}
+	d.init(b, c.local.Method)
 	d.memory.Size, d.memory.Caller, d.memory.Results = c.local.Size, c.local.Caller, c.local.Results
 	d.entry = b.entryFor(&d.Incoming)
 	d.args, d.params.Refs = c.paramContent(), c.params.Refs
@@ -101,8 +100,8 @@ func (d *direct) undo(err error) {
 
 // DoAs queues a callback of an actor, which gets a context like that of a method.
 func (b *binding) DoAs(m *capnp.Method, f func(context.Context)) {
-	d := &direct{callback: f}
-	d.init(b, m)
+	d := &direct{callback: f, named: m}
+	d.init(b, rpc.Method{Interface: m.InterfaceID, Ordinal: m.MethodID})
 	d.entry = mailbox.Entry{Work: &d.Incoming, Kind: mailbox.Callback}
 	duty, _ := b.box.Put(&d.entry) // A callback is always admitted.
 	b.start(duty)
@@ -120,7 +119,7 @@ func (d *direct) settle(to int32) int32 {
 func (d *direct) conclude() (isDone bool) {
 	switch {
 	case d.message != nil:
-		d.message.conclude(&d.Incoming)
+		d.message.conclude()
 		return true
 	case d.caller == nil:
 		d.End()

@@ -165,7 +165,7 @@ func (m *Incoming) Args() capnp.Struct {
 	}
 	if m.args == nil {
 		if d := m.direct(); d != nil && d.message != nil {
-			return d.message.frame.view.Root()
+			return d.message.loan.frame.view.Root()
 		}
 		return capnp.Struct{}
 	}
@@ -196,7 +196,7 @@ func (m *Incoming) AllocResults(size capnp.ObjectSize) (capnp.Struct, error) {
 
 // drop fails a call that has entered the stage dropped, and takes it out of the mailbox.
 func (m *Incoming) drop(err error) {
-	m.binding.box.Done(m.slot())
+	m.binding.box.Done(&m.entry)
 	m.end(err)
 }
 

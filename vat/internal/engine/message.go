@@ -4,6 +4,7 @@ package engine
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -13,159 +14,189 @@ import (
 
 	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/internal/mailbox"
+	"github.com/vatwork/vatwork/vat/internal/batch"
 	"github.com/vatwork/vatwork/vat/internal/callctx"
 	"github.com/vatwork/vatwork/vat/internal/fault"
+	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/wire"
 )
 
-// A Message is a small one-way message or stream item in a mailbox, and the context of its method. It takes a quarter of the
-// memory of an Incoming, and borrows one for its turn. Most such methods never look at their context, and then the next
-// message can borrow the same one.
-type Message struct {
+// This file is how a mailbox stores small one-way messages and stream items. They wait as bytes, and each borrows an Incoming
+// for its turn. Most such methods never look at their context, and then the next message can borrow the same one.
+
+// A series holds messages that follow each other in a mailbox: those of one local method, or a peer's batch. It implements
+// mailbox.Series, and the mailbox's lock guards what changes.
+type series struct {
 	entry    mailbox.Entry
 	binding  *binding
-	method   *capnp.Method
-	batch    *peerBatch // nil for a local sender
-	segment  []byte     // the parameters
-	refs     [2]*Ref
-	frame    *frame           // set before the state is borrowing
-	instance *actors.Instance // that runs the method; may be nil
-	state    atomic.Int32
-	inline   [36]byte // memory for a short segment
+	method   *capnp.Method // nil for a batch
+	batch    *peerBatch    // nil for local senders
+	messages batch.Messages
+	refs     [2]*Ref // of the first message
+
+	first  loan     // memory for the first turn
+	inline [40]byte // memory for a short message
 }
 
-// The states of a Message.
-const (
-	queued    int32 = iota
-	borrowing       // The message has its turn.
-	tied            // Somebody refers to its frame, which is never used again.
-	finished        // The message was dropped, or has given its frame back.
-)
+// add appends a local message without references, if s suits it.
+func (s *series) add(b *binding, c *Call) bool {
+	if s.binding != b || s.method != c.method {
+		return false
+	}
+	if need := batch.HeaderBytes + c.local.Size; cap(s.messages)-len(s.messages) < need {
+		s.messages = slices.Grow(s.messages, max(4*need, len(s.messages)))
+	}
+	s.messages = s.messages.Add(c.local.Method, c.paramContent().Segment())
+	return true
+}
 
-// A frame is the Incoming that a Message borrows.
+// A frame is the Incoming that messages borrow.
 type frame struct {
 	direct
 	view     wire.View
+	segment  []byte
+	refs     [2]*Ref
 	isUntied bool // Its message is finished, and nobody else refers to the frame.
 }
 
 var frames = sync.Pool{New: func() any { return new(frame) }}
 
-func (x *Message) begin(segment []byte) {
-	x.segment, x.entry = segment, mailbox.Entry{Work: x, Kind: mailbox.Message, Bytes: uint32(len(segment))}
+// A loan is one use of a frame, by one or more messages of a series. Their contexts refer to it for good.
+type loan struct {
+	*series
+	frame    *frame
+	instance *actors.Instance // that runs the methods; may be nil
+	first    Message
 }
 
-// describe gives d all of x but its parameters.
-func (x *Message) describe(d *direct) {
-	d.init(x.binding, x.method)
-	if d.memory.Caller = callctx.OneWayCaller; x.batch != nil {
-		d.named, d.memory.Caller, d.memory.From = nil, x.batch.caller, x.batch.call.From
+// A Message is the context of a method that runs in a borrowed frame.
+type Message struct {
+	loan  *loan
+	state atomic.Int32
+}
+
+// The states of a Message.
+const (
+	borrowing int32 = iota // The message has its turn.
+	tied                   // Somebody refers to its frame, which is never used again.
+	finished               // It has given its frame back.
+)
+
+// Split implements mailbox.Series.
+func (s *series) Split() *mailbox.Entry {
+	f, l := frames.Get().(*frame), &s.first
+	if l.series != nil {
+		l = new(loan)
+	}
+	l.series, l.frame, l.first.loan = s, f, l
+	var m rpc.Method
+	m, f.segment, s.messages = s.messages.Cut()
+	f.refs, s.refs = s.refs, [2]*Ref{}
+	s.describe(&f.direct, m)
+	f.message, f.entry.Work, f.entry.Bytes = &l.first, &l.first, uint32(len(f.segment))
+	return &f.entry
+}
+
+// describe gives d all of a message but its parameters.
+func (s *series) describe(d *direct, m rpc.Method) {
+	d.init(s.binding, m)
+	if d.named, d.memory.Caller = s.method, callctx.OneWayCaller; s.batch != nil {
+		d.memory.Caller, d.memory.From = s.batch.caller, s.batch.call.From
 	}
 }
 
-// borrow returns the call for the turn of x, or nil if x was dropped.
-func (x *Message) borrow() *Incoming {
-	f := frames.Get().(*frame)
-	x.describe(&f.direct)
-	if !x.claim(f) {
-		return nil
+// begin returns the call for the turn of x.
+func (x *Message) begin() *Incoming {
+	f := x.loan.frame
+	if f.e.IsObserved() {
+		f.began = f.e.Uptime()
 	}
-	if e := x.binding.e; e.IsObserved() {
-		f.began = e.Uptime()
+	if _, f.params.Err = f.view.Show(f.segment); f.refs[1] != nil {
+		f.params.Refs = f.refs[:]
+	} else if f.refs[0] != nil {
+		f.params.Refs = f.refs[:1]
 	}
-	f.show(x)
 	return &f.Incoming
 }
 
-// claim begins the turn of x, unless x was dropped.
-func (x *Message) claim(f *frame) bool {
-	x.frame, f.message = f, x
-	return x.state.CompareAndSwap(queued, borrowing)
-}
-
-// show makes the parameters of x those of the frame.
-func (f *frame) show(x *Message) {
-	_, err := f.view.Show(x.segment)
-	if f.params = (Table{Err: err}); x.refs[1] != nil {
-		f.params.Refs = x.refs[:]
-	} else if x.refs[0] != nil {
-		f.params.Refs = x.refs[:1]
-	}
-}
-
-// Repeat calls run, the method of x. While the next entry is a message of the same method, and nothing has happened that the
-// end of a turn would have to handle, it calls run for that one, too.
+// Repeat calls run, the method of x. While the series goes on with that method, and nothing has happened that the end of a turn
+// would have to handle, it calls run for the next message, too.
 func (x *Message) Repeat(run func(context.Context, *server.Call) error) error {
-	f, e := x.frame, x.binding.e
-	isLike := func(work any) bool {
-		next, ok := work.(*Message)
-		return ok && next.method == x.method && next.batch == x.batch && next.binding == x.binding && (x.instance == nil || !x.instance.IsDown())
+	l, f := x.loan, x.loan.frame
+	var spare []Message
+	split := func(work any) uint32 {
+		if s, _ := work.(*series); s != l.series || l.instance != nil && l.instance.IsDown() {
+			return 0
+		}
+		m, segment, rest := l.messages.Cut()
+		if m != f.memory.Method {
+			return 0
+		}
+		if len(spare) == 0 {
+			spare = make([]Message, min(len(l.messages)/(batch.HeaderBytes+len(segment)), 64))
+		}
+		x, spare = &spare[0], spare[1:]
+		x.loan, f.message, f.entry.Work, f.segment, l.messages = l, x, x, segment, rest
+		return uint32(len(segment))
 	}
 	for n, isSlow := 1, true; ; n++ {
-		if err := run(x, nil); err != nil || f.content != nil || f.began != 0 || f.wentOn.Load() || x.Err() != nil {
+		if err := run(x, nil); err != nil || f.content != nil || f.began != 0 || f.refs[0] != nil || f.wentOn.Load() || x.Err() != nil {
 			return err
 		}
-		if f.isUntied = x.state.CompareAndSwap(borrowing, finished); !f.isUntied {
+		if f.isUntied = x.state.CompareAndSwap(borrowing, finished); !f.isUntied || !l.binding.box.Again(&f.entry, split) {
 			return nil
 		}
-		entry := x.binding.box.NextIf(isLike)
-		if entry == nil {
-			return nil
-		}
-		next := entry.Work.(*Message)
-		if next.instance = x.instance; !next.claim(f) {
-			f.message = x
-			return nil
-		}
-		f.params.ReleaseOthers()
-		if x.refs, f.isUntied = [2]*Ref{}, false; x.batch != nil {
-			x.batch.messageEnded(f.memory.Method, nil)
+		if f.isUntied = false; l.batch != nil {
+			l.batch.messagesEnded(1)
 		}
 		if isSlow || n%16 == 0 { // Reading the clock takes longer than the rest.
-			now := e.stampAt(e.Uptime())
+			now := f.e.stampAt(f.e.Uptime())
 			isSlow = f.turnAt.Swap(now) != now
 		}
-		if x = next; x.instance != nil && x.instance.IsDown() { // binding.Interrupt may have missed x.
-			x.Begins(x.instance)
-		}
-		f.show(x)
+		_, err := f.view.Show(f.segment)
+		f.params = Table{Err: err}
 	}
 }
 
 // conclude reports the outcome of the method.
-func (x *Message) conclude(m *Incoming) {
-	if m.End(); m.content != nil {
-		m.content.Release()
+func (x *Message) conclude() {
+	l, f := x.loan, x.loan.frame
+	if f.End(); f.content != nil {
+		f.content.Release()
 	}
-	if x.refs[0] != nil {
-		x.frame.view.Release() // Code of capnpc-go may have put clients there.
-		clear(x.refs[:])
+	if f.refs[0] != nil {
+		f.view.Release() // Code of capnpc-go may have put clients there.
+		f.refs = [2]*Ref{}
 	}
-	if x.batch != nil {
-		x.batch.messageEnded(m.call.Method, m.err)
-	} else if m.err != nil {
-		x.binding.e.deadLetter(x.method, fault.OfCall(x.method, "", m.err))
+	if l.batch != nil {
+		l.batch.failed(f.memory.Method, f.err)
+		l.batch.messagesEnded(1)
+	} else if f.err != nil {
+		f.e.deadLetter(l.method, fault.OfCall(l.method, "", f.err))
 	}
 }
 
-// giveBack lets a later message borrow the frame of x, unless somebody refers to it.
+// giveBack lets a later message borrow the frame of x, unless somebody refers to it. The mailbox must be done with its entry.
 func (x *Message) giveBack() {
-	if f := x.frame; f.isUntied || x.state.CompareAndSwap(borrowing, finished) {
-		f.direct, f.isUntied = direct{}, false
+	if x.state.Load() == tied { // A pool's worker may still be using it.
+		return
+	}
+	if f := x.loan.frame; f.isUntied || f.message.state.CompareAndSwap(borrowing, finished) {
+		f.direct, f.segment, f.isUntied = direct{}, nil, false
 		frames.Put(f)
 	}
 }
 
-// tie returns the call of x for others to keep. It returns nil before the turn of x, and if x has given it back.
+// tie returns the call of x for others to keep. It returns nil if x has given it back.
 func (x *Message) tie() *Incoming {
 	if x.state.CompareAndSwap(borrowing, tied) || x.state.Load() == tied {
-		return &x.frame.Incoming
+		return &x.loan.frame.Incoming
 	}
 	return nil
 }
 
 // Params returns the call, for reading the parameters while the method runs.
-func (x *Message) Params() *Incoming { return &x.frame.Incoming }
+func (x *Message) Params() *Incoming { return &x.loan.frame.Incoming }
 
 // context returns the context that x stands for.
 func (x *Message) context() *Incoming {
@@ -173,22 +204,22 @@ func (x *Message) context() *Incoming {
 		return m
 	}
 	d := new(direct) // A goroutine has kept the context beyond the method. It gets that of a call which has returned.
-	x.describe(d)
+	x.loan.describe(d, rpc.Method{})
 	d.isEnded = true
-	d.instance.Store(x.instance)
+	d.instance.Store(x.loan.instance)
 	d.wentOn.Store(true)
 	return &d.Incoming
 }
 
 // Begins implements actors.Beginner.
 func (x *Message) Begins(on *actors.Instance) {
-	x.instance = on
-	x.frame.Begins(on)
+	x.loan.instance = on
+	x.loan.frame.Begins(on)
 }
 
 func (x *Message) Deadline() (deadline time.Time, ok bool) {
-	if x.batch != nil {
-		deadline = x.batch.caller.Deadline
+	if b := x.loan.batch; b != nil {
+		deadline = b.caller.Deadline
 	}
 	return deadline, !deadline.IsZero()
 }
@@ -209,10 +240,8 @@ func (x *Message) Value(key any) any {
 	if isCallOption(key) { // So a method can send messages without tying its call.
 		return nil
 	}
-	if _, isScope := key.(actors.ScopeKey); isScope && x.instance != nil {
-		return x.instance.Scope()
+	if _, isScope := key.(actors.ScopeKey); isScope && x.loan.instance != nil {
+		return x.loan.instance.Scope()
 	}
 	return x.context().Value(key)
 }
-
-var _ context.Context = (*Message)(nil)

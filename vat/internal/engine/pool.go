@@ -89,7 +89,7 @@ func (p *Pool) forward(m *Incoming) bool {
 	} else if d != nil && d.message != nil {
 		d.message.tie()
 	}
-	m.binding.box.Detach(m.slot())
+	m.binding.box.Detach(&m.entry)
 	for before := m.job.Load(); ; m.job.Store(before) {
 		var worker *binding
 		select {

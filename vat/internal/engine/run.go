@@ -55,6 +55,7 @@ func (job *run) Do() { job.Run(nil) }
 
 // Run implements turns.Job.
 func (job *run) Run(r *turns.Reader) {
+	var last *Message     // whose entry the next turn ends
 	var now time.Duration // by Engine.Uptime; 0 if it has to be read again
 	for n := 0; ; n++ {
 		if r != nil && n == maxShort {
@@ -62,9 +63,13 @@ func (job *run) Run(r *turns.Reader) {
 			return
 		}
 		x := job.box.Next()
+		if last != nil {
+			last.giveBack()
+		}
 		if x == nil {
 			return
 		}
+		last, _ = x.Work.(*Message)
 		if r.Begin(); r != nil {
 			job.reader.Store(r)
 		}
@@ -92,7 +97,7 @@ func (job *run) Run(r *turns.Reader) {
 func callFor(work any) *Incoming {
 	switch x := work.(type) {
 	case *Message:
-		return x.borrow()
+		return x.begin()
 	case *Incoming:
 		return x
 	case *poolJob:
@@ -188,7 +193,7 @@ func (a actor) run(ctx context.Context, m *Incoming) error { return a.Call(ctx, 
 
 // leave ends the turn of a method that has returned err.
 func (m *Incoming) leave(err error) (answer turns.Event, isNext bool) {
-	box, x, d := &m.binding.box, m.slot(), m.direct()
+	box, x, d := &m.binding.box, &m.entry, m.direct()
 	if j := m.job.Load(); j != nil {
 		j.end()
 	}
@@ -199,8 +204,6 @@ func (m *Incoming) leave(err error) (answer turns.Event, isNext bool) {
 	isNext = !m.wentOn.Swap(true)
 	if _, isPool := m.binding.runner.(*Pool); !isNext || isPool {
 		box.Done(x) // Otherwise the next turn does that, under the same lock.
-	} else if d != nil && d.message != nil {
-		d.message.giveBack()
 	}
 	return answer, isNext
 }
@@ -220,7 +223,7 @@ func (m *Incoming) GoOn() {
 	if m.wentOn.Swap(true) {
 		return
 	}
-	b, x := m.binding, m.slot()
+	b, x := m.binding, &m.entry
 	if j := m.job.Load(); j != nil {
 		b, x = j.worker, &j.entry
 	}
@@ -231,14 +234,6 @@ func (m *Incoming) GoOn() {
 	if b.box.Leave() {
 		b.e.Loop.Start((*run)(b), false)
 	}
-}
-
-// slot returns the entry of m in the mailbox of its object.
-func (m *Incoming) slot() *mailbox.Entry {
-	if d := m.direct(); d != nil && d.message != nil {
-		return &d.message.entry
-	}
-	return &m.entry
 }
 
 // at returns the binding whose turn runs the method: that of the object, or of a pool's worker.

@@ -60,7 +60,7 @@ func (c *Call) paramContent() *wire.Content {
 	return content
 }
 
-// recycle keeps the memory of c, whose parameters were copied into a Message or a batch.
+// recycle keeps the memory of c, whose parameters were copied into a series or a batch.
 func (c *Call) recycle() {
 	if c.mode == streamed {
 		c.paramContent().Release()
@@ -219,16 +219,8 @@ func (c *Call) isSmall(maxRefs int) bool {
 // sendLocal puts c into the mailbox of b.
 func (c *Call) sendLocal(ctx context.Context, b *binding) error {
 	c.params.share(c.e)
-	if c.mode == posted && c.isSmall(len(Message{}.refs)) && !c.hasFunction() {
-		x := &Message{binding: b, method: c.method}
-		x.begin(append(x.inline[:0], c.paramContent().Segment()...))
-		copy(x.refs[:], c.params.Refs)
-		if err := b.admit(ctx, &x.entry); err != nil {
-			c.params.ReleaseOthers()
-			return err
-		}
-		c.recycle()
-		return nil
+	if c.mode == posted && c.isSmall(len(series{}.refs)) && !c.hasFunction() {
+		return c.sendCopy(ctx, b)
 	}
 	c.detach()
 	d := c.newDirect(b)
@@ -237,6 +229,28 @@ func (c *Call) sendLocal(ctx context.Context, b *binding) error {
 		d.undo(err)
 	}
 	return err
+}
+
+// sendCopy is sendLocal for a small one-way message, which joins the last entry if it can.
+func (c *Call) sendCopy(ctx context.Context, b *binding) error {
+	if len(c.params.Refs) == 0 {
+		add := func(work any) bool { return work.(*series).add(b, c) }
+		if duty, isAdded := b.box.Append(c.local.Size, add); isAdded {
+			b.start(duty)
+			c.recycle()
+			return nil
+		}
+	}
+	s := &series{binding: b, method: c.method}
+	s.entry = mailbox.NewSeries(s, mailbox.Amount{Count: 1, Bytes: c.local.Size})
+	s.messages = batch.Messages(s.inline[:0]).Add(c.local.Method, c.paramContent().Segment())
+	copy(s.refs[:], c.params.Refs)
+	if err := b.admit(ctx, &s.entry); err != nil {
+		c.params.ReleaseOthers()
+		return err
+	}
+	c.recycle()
+	return nil
 }
 
 // admit puts x into the mailbox, waits for room, or refuses x.

@@ -4,8 +4,6 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"capnproto.org/go/capnp/v3"
-
 	"github.com/vatwork/vatwork/internal/mailbox"
 	"github.com/vatwork/vatwork/vat/internal/batch"
 	"github.com/vatwork/vatwork/vat/internal/callctx"
@@ -21,12 +19,12 @@ import (
 // it when the last message has ended. A batch only ever goes from an import straight to the object behind it, so nothing
 // that checks, counts or forwards single calls has to understand batches.
 type peerBatch struct {
-	e        *Engine
-	call     *session.Call
-	caller   *rpc.CallContext // of all messages
-	params   *wire.Content    // has their parameters
-	messages []Message
-	left     atomic.Int32
+	e      *Engine
+	call   *session.Call
+	caller *rpc.CallContext // of all messages
+	params *wire.Content    // has their parameters
+	series series
+	left   atomic.Int32
 
 	mu       sync.Mutex // guards failures
 	failures []batch.Failure
@@ -43,8 +41,9 @@ func (b *binding) unpack(c *session.Call) turns.Task {
 	p := &peerBatch{e: b.e, call: c, caller: callctx.OneWayCaller}
 	p.params, _ = c.Content.(*wire.Content)
 	all, count, err := batch.Read(p.params)
+	n := mailbox.Amount{Count: count, Bytes: len(all) - count*batch.HeaderBytes}
 	if err == nil {
-		err = b.box.Reserve(mailbox.Message, mailbox.Amount{Count: count, Bytes: len(all) - count*batch.HeaderBytes})
+		err = b.box.Reserve(mailbox.Message, n)
 	}
 	if err != nil {
 		c.Fail(err)
@@ -59,29 +58,22 @@ func (b *binding) unpack(c *session.Call) turns.Task {
 		return turns.Func(p.end)
 	}
 	p.left.Store(int32(count))
-	p.messages = make([]Message, count)
-	var memory [batch.MaxMessages]*mailbox.Entry
-	entries, method := memory[:0], new(capnp.Method)
-	for m, segment := range all.All() {
-		if method.InterfaceID != m.Interface || method.MethodID != m.Ordinal {
-			method = &capnp.Method{InterfaceID: m.Interface, MethodID: m.Ordinal}
-		}
-		x := &p.messages[len(entries)]
-		x.binding, x.method, x.batch = b, method, p
-		x.begin(segment)
-		entries = append(entries, &x.entry)
-	}
-	return b.startLater(b.box.Enqueue(entries...))
+	s := &p.series
+	s.entry, s.binding, s.batch, s.messages = mailbox.NewSeries(s, n), b, p, all
+	return b.startLater(b.box.Enqueue(&s.entry))
 }
 
-// messageEnded is called once for each message. err may be nil.
-func (p *peerBatch) messageEnded(m rpc.Method, err error) {
+// failed records err, unless it is nil.
+func (p *peerBatch) failed(m rpc.Method, err error) {
 	if err != nil {
 		p.mu.Lock()
+		defer p.mu.Unlock()
 		p.failures = append(p.failures, batch.Failure{Method: m, Exception: fault.ExceptionOf(err)})
-		p.mu.Unlock()
 	}
-	if p.left.Add(-1) == 0 {
+}
+
+func (p *peerBatch) messagesEnded(n int) {
+	if n > 0 && p.left.Add(int32(-n)) == 0 {
 		p.end()
 	}
 }
@@ -113,18 +105,21 @@ func (p *peerBatch) answer() {
 
 // Canceled implements Canceler. As with single calls, messages that have not begun are dropped.
 func (p *peerBatch) Canceled() {
-	var dropped []*Message
-	for i := len(p.messages) - 1; i >= 0; i-- { // last to first, so that none begins after an earlier one was dropped
-		if x := &p.messages[i]; x.state.CompareAndSwap(queued, finished) {
-			dropped = append(dropped, x)
-		} else if m := x.tie(); m != nil {
-			m.interrupt(lossOf(p.call))
+	b, cause := p.series.binding, lossOf(p.call)
+	if b == nil {
+		return
+	}
+	b.box.Hold() // The object must not close between turns.
+	dropped := b.box.Withdraw(&p.series.entry)
+	for _, work := range b.box.Running() {
+		if x, ok := work.(*Message); ok && x.loan.batch == p {
+			if m := x.tie(); m != nil {
+				m.interrupt(cause)
+			}
 		}
 	}
-	p.e.After(turns.Func(func() {
-		for _, x := range dropped {
-			x.binding.box.Done(&x.entry)
-			p.messageEnded(rpc.Method{}, nil)
-		}
-	}))
+	p.e.AfterReleasing(func() {
+		p.messagesEnded(dropped)
+		b.box.Release()
+	})
 }
