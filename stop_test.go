@@ -253,6 +253,10 @@ func TestNotRun(t *testing.T) {
 				s.Errorf("%s: the call = %v, want disconnected and NotRun", name, err)
 			}
 		}
+		local := greeting.GreeterFunc(func(ctx context.Context, _ string) (string, error) { return "", job(ctx) })
+		if _, err := local.Greet(s.Context(), ""); err == nil || errors.Is(err, vat.NotRun) {
+			s.Errorf("a local call = %v, want the refusal without NotRun", err)
+		}
 		for _, name := range []string{"wrapped", "passed", "tail"} {
 			if err := s.plain(front, name)(s.Context()); errors.Is(err, vat.NotRun) || !strings.Contains(fmt.Sprint(err), "shutting down") {
 				s.Errorf("%s: the call = %v, want the refusal without NotRun", name, err)

@@ -53,7 +53,7 @@ const (
 
 // NotRun is the code of a call that a stopping vat refused before its method began. The call also fails as
 // disconnected, but unlike other such calls, it can be retried even if it isn't idempotent. A method that returns such an
-// error doesn't pass the code on to callers in other vats, because that method has run. A caller in its own vat may see it.
+// error doesn't pass the code on, because that method has run.
 const NotRun ErrorCode = rpc.NotRun
 
 // Deadlocks returns how many calls on the vat's objects have failed with [Deadlock].

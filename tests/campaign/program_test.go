@@ -80,12 +80,15 @@ func (h *host) newService(_ context.Context, self vat.Actor) (_ api.ServiceServe
 	return s, err
 }
 
+// childMailbox is more than the calls that a caller has in flight, and less than the messages of a flood.
+const childMailbox = 32
+
 func (s *service) Child(context.Context) (api.Receiver, error) {
 	return vat.SpawnActor[api.Receiver](s.self, api.ReceiverMethods, func(context.Context, vat.Actor) (api.ReceiverServer, error) {
 		child := &receiver{host: s.host, work: time.Millisecond}
 		s.locked(func() { s.actors[child] = true })
 		return child, nil
-	})
+	}, vat.Admitting(actors.Admission{Calls: childMailbox}))
 }
 
 func (s *service) Pool(context.Context) (api.Receiver, error) { return s.pool, nil }

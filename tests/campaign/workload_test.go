@@ -55,6 +55,7 @@ var operations = []operation{
 	{name: "find", run: (*caller).viaFind, isLossless: true},
 	{name: "balanced", run: (*caller).viaBalanced, isLossless: true},
 	{name: "child", run: (*caller).viaChild},
+	{name: "flood", run: (*caller).flood},
 	{name: "handoff", run: (*caller).viaHandoff},
 	{name: "shared", run: (*caller).viaKept},
 	{name: "forward", run: (*caller).forward},
@@ -191,8 +192,6 @@ func (c *caller) sendLastMessages() {
 			c.locked(func() { c.accepted[c.name] = append(c.accepted[c.name], message{sequence, number}) })
 		}
 	}
-	// This call returns after the messages have run.
-	_ = c.call(ctx, api.Receiver(c.service), sequence, count)
 }
 
 func (c *caller) viaFind(ctx context.Context, r *rand.Rand) error {
@@ -207,6 +206,22 @@ func (c *caller) viaChild(ctx context.Context, r *rand.Rand) error {
 	child := c.balanced.Child(ctx)
 	defer child.Release()
 	return c.burst(ctx, r, child, "child")
+}
+
+// flood sends a child more messages than its mailbox holds, so the sender has to wait, perhaps while a node stops or fails.
+func (c *caller) flood(ctx context.Context, r *rand.Rand) error {
+	child, sequence := c.balanced.Child(ctx), c.unique("flood from "+c.name)
+	defer child.Release()
+	last := uint32(childMailbox + r.IntN(3*childMailbox))
+	if err := c.call(ctx, child, sequence, 1); err != nil {
+		return err
+	}
+	for number := uint32(2); number < last; number++ {
+		if child.Tell(vat.OneWay(ctx), sequence, number) == nil {
+			c.locked(func() { c.accepted[c.name] = append(c.accepted[c.name], message{sequence, number}) })
+		}
+	}
+	return c.call(ctx, child, sequence, last)
 }
 
 func (c *caller) viaHandoff(ctx context.Context, r *rand.Rand) error {

@@ -181,7 +181,7 @@ func (d *direct) answer() bool {
 
 	var err error
 	if d.err != nil {
-		err = fault.ExceptionOf(d.err)
+		err = fault.ExceptionOf(d.err).AfterRun()
 	}
 	if err == nil && c.mode.returnsResults() {
 		d.results.share(d.e)
