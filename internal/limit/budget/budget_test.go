@@ -42,3 +42,20 @@ func TestGiveBack(t *testing.T) {
 		t.Errorf("%d bytes are left after all were given back", b.Used())
 	}
 }
+
+// A user that leaves its group stops limiting the others, and they stop limiting it.
+func TestLeave(t *testing.T) {
+	b, all := New(1000), new(Group)
+	stays, leaves, part := b.Share(), b.Share(), all.Part()
+	stays.Join(all.Part())
+	leaves.Join(part)
+	if !stays.Take(200) || !leaves.Take(200) || stays.Fits(150) || leaves.Fits(150) {
+		t.Fatal("the parts of a group don't count as one user")
+	}
+	if part.Leave(); !stays.Fits(150) || !leaves.Fits(150) {
+		t.Error("a part that has left still counts together with its group")
+	}
+	if leaves.Add(-200); all.counted() != 200 {
+		t.Errorf("the group has %d bytes, want 200", all.counted())
+	}
+}

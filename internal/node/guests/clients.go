@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/vatwork/vatwork/internal/limit/budget"
 	"github.com/vatwork/vatwork/transport"
 )
 
@@ -60,8 +61,19 @@ func (d *Door) beginStay(peer transport.VatID, guest *transport.Guest) context.C
 	return stay
 }
 
-// Joined frees the places of a peer that has become a member, and keeps its connections open when their invitations end. They stay
-// in their memory group until they close. Joined does not block.
+// shareMemory makes a guest's memory count together with that of its group, until the guest joins the cluster.
+func shareMemory(stay context.Context, guest *transport.Guest, group *budget.Group) {
+	part := group.Part()
+	guest.Group = part
+	context.AfterFunc(stay, func() {
+		if guest.Connected.Err() == nil {
+			part.Leave()
+		}
+	})
+}
+
+// Joined frees the places and the memory group of a peer that has become a member, and keeps its connections open when their
+// invitations end. It does not block.
 func (d *Door) Joined(peer transport.VatID) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

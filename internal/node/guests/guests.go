@@ -131,9 +131,11 @@ func (d *Door) Admit(ctx context.Context, in Cluster, peer transport.VatID, gues
 	if err != nil {
 		return err
 	}
-	if guest.Group, err = d.enter(invitation.Group, partOfGroup, "with this saved reference"); err != nil {
+	memory, err := d.enter(invitation.Group, partOfGroup, "with this saved reference")
+	if err != nil {
 		return err
 	}
+	shareMemory(stay, guest, memory)
 	var stops []func() bool
 	for _, until := range invitation.Until {
 		stops = append(stops, context.AfterFunc(until, func() {

@@ -54,13 +54,16 @@ func (d *Door) AwaitIntroduction(ctx context.Context, peer transport.VatID, isMe
 
 // AdmitIntroduced gives a place to a peer for which AwaitIntroduction has returned true, or says that there is none.
 // The connection keeps the place until it closes, or until Joined.
-func (d *Door) AdmitIntroduced(ctx context.Context, peer transport.VatID) (err error) {
+func (d *Door) AdmitIntroduced(ctx context.Context, peer transport.VatID) error {
 	guest := transport.AsGuest(ctx)
-	if guest.Group, err = d.enter(introducedGroup, partOfIntroduced, "by introduction"); err != nil {
+	memory, err := d.enter(introducedGroup, partOfIntroduced, "by introduction")
+	if err != nil {
 		return err
 	}
+	stay := d.beginStay(peer, guest)
+	shareMemory(stay, guest, memory)
 	d.countIntroduced(peer, 1)
-	context.AfterFunc(d.beginStay(peer, guest), func() {
+	context.AfterFunc(stay, func() {
 		d.countIntroduced(peer, -1)
 		d.leave(introducedGroup)
 	})
