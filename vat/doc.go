@@ -12,7 +12,8 @@
 // # Where to start
 //
 //   - Start an actor with [SpawnActor], or with [SpawnPrivate] if only this program calls it and it has no schema.
-//     [SpawnPool] starts several workers. An object that needs no supervision comes from the generated NewGreeter.
+//     [Spawn] takes a simpler constructor, and [SpawnPool] starts several workers. An object that needs no supervision
+//     comes from a generated function such as NewGreeter.
 //   - Inside an actor, [Actor] starts timers and children, and [Go] lets the next call begin.
 //   - Send without waiting with [OneWay], or [Tell] for a private actor. Broadcast with a [Topic].
 //   - Stop an actor with [Stop], or with [Actor.Stop] from inside. Learn of a stop with [Monitor] in an actor, and with
