@@ -25,18 +25,26 @@ import (
 // caller's goroutine. run.go has the steps that follow.
 
 // These keep the memory of calls that have ended. A call takes a kilobyte, and a busy program makes millions a second.
-// Those of one-way messages also keep their parameter struct.
-var spareCalls, spareMessages = sync.Pool{New: newCall}, sync.Pool{New: newCall}
+// Those of one-way messages also keep their parameter struct, so they are sorted by its size.
+var (
+	spareCalls    sync.Pool
+	spareMessages [16]sync.Pool
+)
 
-func newCall() any { return new(Call) }
+func spareMessagesFor(size capnp.ObjectSize) *sync.Pool {
+	return &spareMessages[(int(size.DataSize/8)+5*int(size.PointerCount))%len(spareMessages)]
+}
 
 // Begin begins a call of m. size is the size of the parameter struct, and bytes an estimate of its text and data.
 func Begin(ctx context.Context, to *Ref, m *capnp.Method, size capnp.ObjectSize, bytes int) *Call {
 	o, spare := callctx.OptionsOf(ctx), &spareCalls
 	if o.IsOneWay {
-		spare = &spareMessages
+		spare = spareMessagesFor(size)
 	}
-	c := spare.Get().(*Call)
+	c, _ := spare.Get().(*Call)
+	if c == nil {
+		c = new(Call)
+	}
 	c.to, c.ctx, c.method, c.options = to, ctx, m, o
 	if content := c.paramContent(); content != nil {
 		if c.root.Size() == size {
@@ -68,13 +76,14 @@ func (c *Call) recycle() {
 		spareCalls.Put(c)
 		return
 	}
-	if size := c.root.Size(); c.local.Size > 8+int(size.DataSize)+8*int(size.PointerCount) { // It has text or lists.
+	size := c.root.Size()
+	if c.local.Size > 8+int(size.DataSize)+8*int(size.PointerCount) { // It has text or lists.
 		c.paramContent().Release()
 		c.local.Content = nil
 	}
 	clear(c.params.Refs)
 	c.to, c.ctx, c.e, c.mode, c.params.Refs, c.params.Spare = nil, nil, nil, unsent, c.params.Refs[:0], capnp.Struct{}
-	spareMessages.Put(c)
+	spareMessagesFor(size).Put(c)
 }
 
 // IsOneWay reports whether the context of c comes from OneWay.
