@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
@@ -18,7 +17,6 @@ import (
 	"capnproto.org/go/capnp/v3/std/capnp/rpc"
 
 	"github.com/vatwork/vatwork/examples/api/greeting"
-	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/transport/vatnet"
 	"github.com/vatwork/vatwork/vat"
@@ -162,16 +160,27 @@ func TestDeadlockWithItself(t *testing.T) {
 			defer cancel()
 			return self(ctx)
 		}},
-		{"100 calls on goroutines", true, func(ctx context.Context, self call) error {
-			began, errs := time.Now(), make([]error, 100)
-			var wg sync.WaitGroup
-			for i := range errs {
-				wg.Go(func() { errs[i] = self(ctx) })
+		{"20 calls of Start", true, func(ctx context.Context, self call) error {
+			began, waits := time.Now(), make([]func() error, 20)
+			for i := range waits {
+				waits[i] = vat.Start(ctx, self)
 			}
-			if wg.Wait(); time.Since(began) > 2*time.Second {
+			var errs []error
+			for _, wait := range waits {
+				errs = append(errs, wait())
+			}
+			if time.Since(began) > 2*time.Second {
 				return errors.New("too late")
 			}
 			return errs[0]
+		}},
+		{"call without cancellation", true, func(ctx context.Context, self call) error { return self(context.WithoutCancel(ctx)) }},
+		{"goroutine, slow work and Go", false, func(ctx context.Context, self call) error {
+			done := make(chan error)
+			go func() { done <- self(ctx) }()
+			time.Sleep(slow)
+			vat.Go(ctx)
+			return <-done
 		}},
 		{"Start", true, func(ctx context.Context, self call) error { return vat.Start(ctx, self)() }},
 		{"Go", false, func(ctx context.Context, self call) error { vat.Go(ctx); return self(ctx) }},
@@ -210,7 +219,7 @@ func TestDeadlockWithItself(t *testing.T) {
 						}
 						return "", tt.method(ctx, func(ctx context.Context) error { return greetErr(ctx, self, "inner") })
 					})
-					ctx, cancel := context.WithTimeout(h.Context(), time.Hour)
+					ctx, cancel := context.WithTimeout(h.Context(), time.Minute)
 					defer cancel()
 					err := greetErr(ctx, self, "outer")
 					if errors.Is(err, vat.Deadlock) != tt.isDeadlock || !tt.isDeadlock && err != nil {
@@ -395,148 +404,4 @@ func TestDeadlockWithOutsider(t *testing.T) {
 			}
 		})
 	}
-}
-
-// A waiter is a method in a random wait graph. Each runs on an object of its own.
-type waiter struct {
-	at      string
-	object  greeting.Greeter
-	callsGo bool
-	start   time.Duration // before it makes its calls
-	waits   []*wait
-}
-
-// A wait is a call of a waiter on the object of another one.
-type wait struct {
-	to  int
-	ref greeting.Greeter
-	err error
-	at  time.Duration // when it has ended
-}
-
-// TestRandomWaitGraphs lets independent calls take the turns of objects in three vats. Their methods then call each
-// other's objects, and keep their turns for a while afterwards. Within two seconds no cycle may be left. Each call that
-// fails must be on a cycle, and a cycle that shares no method with another one loses exactly one call.
-func TestRandomWaitGraphs(t *testing.T) {
-	cyclic, broken := 0, 0
-	for seed := range longtests.Pick[uint64](40, 1000) {
-		inHall(t, func(h *hall) {
-			all := h.runWaitGraph(rand.New(rand.NewPCG(seed, 0)))
-			n, err := checkWaitGraph(all)
-			if err != nil {
-				h.Errorf("seed %d: %v", seed, err)
-			}
-			cyclic, broken = cyclic+min(n, 1), broken+n
-		}, "one", "two", "three")
-	}
-	t.Logf("%d graphs had cycles, and %d calls have failed", cyclic, broken)
-	if cyclic < 10 {
-		t.Errorf("only %d graphs had cycles", cyclic)
-	}
-}
-
-const lastStart = 3 * time.Second
-
-func (h *hall) runWaitGraph(r *rand.Rand) []*waiter {
-	all, began := make([]*waiter, 1+r.IntN(9)), time.Time{}
-	for i := range all {
-		x := &waiter{at: []string{"one", "two", "three"}[r.IntN(3)], callsGo: r.IntN(5) == 0}
-		x.start = time.Duration(1 + r.Int64N(int64(lastStart)))
-		method := script(func(ctx context.Context, name string) (string, error) {
-			if name == "inner" {
-				return "", nil
-			}
-			if x.callsGo {
-				vat.Go(ctx)
-			}
-			time.Sleep(x.start)
-			var wg sync.WaitGroup
-			for _, w := range x.waits {
-				wg.Go(func() { w.err, w.at = greetErr(ctx, w.ref, "inner"), time.Since(began) })
-			}
-			wg.Wait()
-			time.Sleep(lastStart)
-			return "", nil
-		})
-		if v := h.at(x.at).Vat; r.IntN(3) == 0 {
-			x.object = h.keep(vat.FromClient[greeting.Greeter](v, vat.ToClient(v, h.keep(greeting.NewGreeter(method)))))
-		} else {
-			x.object = h.spawn(x.at, fmt.Sprint("w", i), method)
-		}
-		all[i] = x
-	}
-	for _, x := range all {
-		for range []int{0, 1, 1, 1, 2, 3}[r.IntN(6)] {
-			w := &wait{to: r.IntN(len(all))}
-			w.ref = h.give(all[w.to].object, all[w.to].at, x.at)
-			x.waits = append(x.waits, w)
-		}
-	}
-	synctest.Wait()
-	h.eachLink(func(l *transport.Link) { l.Delay(time.Duration(r.IntN(10))*time.Millisecond, nil) })
-	defer h.undelay()
-	began = time.Now()
-	ctx, cancel := context.WithTimeout(h.Context(), time.Hour)
-	defer cancel()
-	var wg sync.WaitGroup
-	for _, x := range all {
-		wg.Go(func() {
-			if err := greetErr(ctx, x.object, "outer"); err != nil {
-				h.Errorf("an outer call fails with %v", err)
-			}
-		})
-	}
-	wg.Wait()
-	return all
-}
-
-// checkWaitGraph compares what has happened with the graph, and returns the number of calls that have failed.
-func checkWaitGraph(all []*waiter) (failed int, _ error) {
-	// reaches reports whether from waits for to, by way of calls for which counts is true.
-	reaches := func(from, to int, counts func(*wait) bool) bool {
-		seen := map[int]bool{}
-		for next := []int{from}; len(next) > 0; next = next[1:] {
-			for _, w := range all[next[0]].waits {
-				if !all[w.to].callsGo && counts(w) && !seen[w.to] {
-					seen[w.to], next = true, append(next, w.to)
-				}
-			}
-		}
-		return seen[to]
-	}
-	always := func(*wait) bool { return true }
-	for i, x := range all {
-		if reaches(i, i, func(w *wait) bool { return w.at > lastStart+2*time.Second }) {
-			return 0, fmt.Errorf("a cycle through %d was not broken in time", i)
-		}
-		for _, w := range x.waits {
-			if w.err == nil {
-				continue
-			}
-			if failed++; !errors.Is(w.err, vat.Deadlock) || all[w.to].callsGo || !reaches(w.to, i, always) {
-				return 0, fmt.Errorf("the call of %d on %d is on no cycle, and fails with %v", i, w.to, w.err)
-			}
-		}
-		methods, calls, lost := 0, 0, 0 // of the strongly connected component
-		isInside := func(j int) bool { return reaches(i, j, always) && reaches(j, i, always) }
-		for j, y := range all {
-			if isInside(j) {
-				methods++
-				for _, w := range y.waits {
-					calls, lost = calls+btoi(isInside(w.to)), lost+btoi(w.err != nil)
-				}
-			}
-		}
-		if methods > 0 && calls == methods && lost != 1 {
-			return 0, fmt.Errorf("the only cycle through %d has lost %d calls", i, lost)
-		}
-	}
-	return failed, nil
-}
-
-func btoi(b bool) int {
-	if b {
-		return 1
-	}
-	return 0
 }

@@ -36,8 +36,9 @@ type ErrorCode string
 //
 //	deadlock: a.transfer (node one) -> b.transfer (node two) -> a
 //
-// A method counts as waiting for the calls that it makes with its context, or with one that is canceled with it. To
-// avoid the deadlock, one of the methods has to call [Go] before it waits.
+// Only a call that could not have finished fails, such as the one whose deadline comes first. If the cycle may dissolve
+// by itself, as when a method calls from another goroutine, it is only logged. To avoid the deadlock, one of the methods
+// has to call [Go] before it waits.
 const Deadlock ErrorCode = engine.Deadlock
 
 // These codes mark failures that the runtime reports. Vats of releases that lack them send only the text.

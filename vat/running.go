@@ -24,8 +24,9 @@ type RunningCall struct {
 	// Queued is the number of calls queued because the method has not called Go.
 	Queued int `json:"queued"`
 
-	// WaitsFor describes the calls that the method waits for: see [Deadlock]. It is empty if the method is busy, or
-	// waits for something that the vat can't see, such as a channel.
+	// WaitsFor describes the calls, references and streams that the method or its goroutines wait for. Those in a cycle
+	// end in "[possible deadlock]": see [Deadlock]. It is empty if the method is busy, or waits for something that the vat
+	// can't see, such as a channel.
 	WaitsFor []string `json:"waitsFor,omitempty"`
 }
 

@@ -3,12 +3,11 @@ package vat_test
 import (
 	"bytes"
 	"context"
+	"errors"
 	"log/slog"
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"capnproto.org/go/capnp/v3/exc"
 
 	"github.com/vatwork/vatwork/internal/testutil/workarounds"
 	"github.com/vatwork/vatwork/transport"
@@ -37,8 +36,8 @@ func (p *patient) Note(ctx context.Context, _ testapi.Probe_note) error {
 	}
 }
 
-// TestObjectWaitsForItself makes objects wait for each other in a ring. They use the code of capnpc-go. One call fails, and
-// the vat logs that once.
+// TestObjectWaitsForItself makes objects wait for each other in a ring. They use the code of capnpc-go, whose waits
+// the vat can't see. So no call fails early, and the vat logs the cycle once.
 func TestObjectWaitsForItself(t *testing.T) {
 	server := func(v *vat.Vat, p *patient) testapi.Probe {
 		c, promise := vat.NewPromise[testapi.Probe](v) // Otherwise go-capnp would deliver the calls without the vat.
@@ -82,11 +81,13 @@ func TestObjectWaitsForItself(t *testing.T) {
 				alice.object.keep(clients[0].AddRef())
 				kept, release := w.start("bob").reach("alice").Kept(w.Context(), nil)
 				defer release()
-				ctx, cancel := context.WithTimeout(w.Context(), time.Minute)
+				ctx, cancel := context.WithTimeout(w.Context(), 4*time.Second)
 				defer cancel()
-				w.wantError("Note()", note(ctx, kept.Probe(), 1), exc.Failed, "deadlock: ")
+				if err := note(ctx, kept.Probe(), 1); !errors.Is(err, context.DeadlineExceeded) {
+					w.Errorf("Note() = %v, want a timeout", err)
+				}
 				synctest.Wait()
-				if n := bytes.Count(log.Bytes(), []byte("deadlock: one call of the cycle fails")); n != 1 {
+				if n := bytes.Count(log.Bytes(), []byte("possible deadlock")); n != 1 {
 					w.Errorf("the log says so %d times, want once:\n%s", n, &log)
 				}
 				for _, c := range clients {

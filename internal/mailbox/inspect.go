@@ -39,6 +39,16 @@ func (m *Mailbox) Running() (all []any) {
 	return all
 }
 
+// Queued returns the work of the entries that wait for their turn, oldest first.
+func (m *Mailbox) Queued() (all []any) {
+	m.messages.mu.Lock()
+	defer m.messages.mu.Unlock()
+	for x := m.queue.head; x != nil; x = x.next {
+		all = append(all, x.Work)
+	}
+	return all
+}
+
 // Current returns the work of the entry that has the turn, or nil.
 func (m *Mailbox) Current() any {
 	m.messages.mu.Lock()

@@ -265,11 +265,28 @@ interface Narrowing {
 interface Deadlocks {
   # A vat with the feature deadlockProbes answers this itself, if the call's target is a promisedAnswer. It need not wait for that answer.
 
-  follow @0 (probe :UInt64, rank :UInt64, depth :UInt16) -> (isCycle :Bool, victim :UInt32, steps :List(Text));
+  follow @0 (probe :UInt64, rank :UInt64, depth :UInt16, wantsWaits :Bool, isBlocking :Bool, nominee :UInt64)
+      -> (isCycle :Bool, victim :UInt32, steps :List(Text), isComplete :Bool, waits :List(Wait), queue :UInt64, hasTurn :Bool);
   # Follows what the answer's call waits for: the calls of its method or, if it is queued, of the method that has its object's turn.
   # probe is a random number for one search, and depth counts the methods so far. An object with queued calls has a random rank. The
   # search ends at the queue of an object with a higher one, and has found a cycle at the one with this rank. That object's vat chooses
   # victim, which the others pass back if their calls still wait. steps names the methods from here on, for people.
+  #
+  # With wantsWaits, the prober decides by waits whether a call may fail. Without it, the prober may fail a call of any cycle, so the
+  # search skips waits that are cancelable or not blocking. isBlocking says that all waits so far were blocking. A nominee other than 0
+  # is a rank: the search passes higher ranks, follows only blocking waits, and ends at the nominee's queue, which then searches with
+  # its own rank as the nominee.
+  #
+  # waits has the waits from here on, last to first, and isComplete says that no vat has dropped any. queue is the rank of the queue
+  # that holds the answer's call, or 0 if the call runs. hasTurn says that it runs, and keeps later calls on its object waiting.
+
+  struct Wait {
+    isBlocking @0 :Bool;    # The method can't proceed meanwhile.
+    isCancelable @1 :Bool;  # The program may cancel it at any time, without the method's caller.
+    isInherited @2 :Bool;   # It ends when the previous wait of the cycle does.
+    timeout @3 :UInt64;     # Nanoseconds until it expires. 0: never.
+    queue @4 :UInt64;       # As in the results, for the awaited call.
+  }
 }
 
 interface Batch {

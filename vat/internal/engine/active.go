@@ -5,7 +5,6 @@ package engine
 import (
 	"fmt"
 	"maps"
-	"slices"
 	"time"
 
 	"capnproto.org/go/capnp/v3"
@@ -144,36 +143,39 @@ func (a Active) WaitsFor(max int, nameOf func(rpc.VatID) string) (all []string) 
 			return []string{holdup}
 		}
 	}
-	calls := a.m.awaitedCalls()
-	for _, c := range slices.Backward(calls) {
-		if len(all) == max {
-			return append(all, fmt.Sprintf("%d more", len(calls)-max))
+	waits := a.m.currentWaits()
+	for i, w := range waits {
+		if i == max {
+			return append(all, fmt.Sprintf("%d more", len(waits)-max))
 		}
-		var at place
-		where := ""
-		c.e.Loop.Run(func() {
-			if at = c.place(); at.Peer != nil && c.e == a.m.binding.e {
-				where = " at " + nameOf(at.Peer.Peer())
+		var t trace
+		e := w.on.vat()
+		e.Loop.Run(func() {
+			if t = w.on.trace(); t.Peer != nil && e == a.m.binding.e {
+				t.what += " at " + nameOf(t.Peer.Peer())
 			}
 		})
-		if at.at != nil {
-			where = at.at.whereabouts()
+		if t.what += t.whereabouts(); w.isInCycle() {
+			t.what += " [possible deadlock]"
 		}
-		all = append(all, c.method.String()+where)
+		all = append(all, t.what)
 	}
 	return all
 }
 
-// whereabouts says where a call is that an object of this process has got.
-func (m *Incoming) whereabouts() string {
-	at := " at " + m.binding.Name()
-	if !m.isQueued() {
-		return fmt.Sprintf("%s (%s)", at, m.id())
+// whereabouts says where a call is that an object of this process has got. It returns "" for other calls.
+func (p place) whereabouts() string {
+	b := p.queuedAt()
+	switch {
+	case b == nil && p.at == nil:
+		return ""
+	case b == nil:
+		return fmt.Sprintf(" at %s (%s)", p.at.binding.Name(), p.at.id())
 	}
-	if holder := m.binding.holder(); holder != nil {
-		return fmt.Sprintf("%s (queued behind %s)", at, holder.id())
+	if holder := b.holder(); holder != nil {
+		return fmt.Sprintf(" at %s (queued behind %s)", b.Name(), holder.id())
 	}
-	return at + " (queued)"
+	return " at " + b.Name() + " (queued)"
 }
 
 // Cancel gives the caller err at once, and cancels the context of the method.

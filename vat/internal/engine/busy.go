@@ -24,25 +24,26 @@ type busyQueue interface {
 	// what it waits for.
 	Latest() (object, method, holdup string)
 	// BreakDeadlocks is called when one method has kept calls waiting since the previous look. It may block.
-	BreakDeadlocks(rank uint64)
+	BreakDeadlocks(*busyWatch)
 }
 
 // A busyWatch looks at a Queue as long as calls wait there.
 type busyWatch struct {
 	q    busyQueue
 	warn func(msg string, args ...any)
-	rank uint64 // random: see deadlock.go
+	rank uint64 // see deadlock.Queue
 
 	mu         sync.Mutex // guards the fields below
 	begun      uint32     // how many methods had begun at the last look
 	since      time.Time  // when that was seen first
 	isReported bool
+	cycle      string // the latest one that was logged since then
 }
 
 // watchBusy watches q, where a call waits. begun is from q.Look. warn is called once for each method that keeps others
 // waiting for busyWarnAfter.
 func watchBusy(q busyQueue, begun uint32, warn func(string, ...any)) *busyWatch {
-	w := &busyWatch{q: q, warn: warn, rank: rand.Uint64(), begun: begun, since: time.Now()}
+	w := &busyWatch{q: q, warn: warn, rank: rand.Uint64() | 1, begun: begun, since: time.Now()}
 	time.AfterFunc(busyPollInterval, w.look)
 	return w
 }
@@ -63,7 +64,7 @@ func (w *busyWatch) look() {
 	}
 	time.AfterFunc(busyPollInterval, w.look)
 	if isStuck {
-		w.q.BreakDeadlocks(w.rank)
+		w.q.BreakDeadlocks(w)
 	}
 }
 
@@ -73,12 +74,20 @@ func (w *busyWatch) record(begun uint32) (isStuck, isOverdue bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if begun != w.begun {
-		w.begun, w.since, w.isReported = begun, time.Now(), false
+		w.begun, w.since, w.isReported, w.cycle = begun, time.Now(), false, ""
 		return false, false
 	}
 	isOverdue = !w.isReported && time.Since(w.since) >= busyWarnAfter
 	w.isReported = w.isReported || isOverdue
 	return true, isOverdue
+}
+
+// recordCycle reports whether a cycle through the latest method is news.
+func (w *busyWatch) recordCycle(cycle string) (isNew bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	isNew, w.cycle = cycle != w.cycle, cycle
+	return isNew
 }
 
 // Waited returns how long the latest method has kept calls waiting, in whole seconds. begun is how many methods have begun. w may be nil.

@@ -25,7 +25,7 @@ func (l *line) Look() (begun uint32, waits bool) {
 
 func (l *line) Latest() (object, method, holdup string) { return "shelf", "find", "" }
 
-func (l *line) BreakDeadlocks(uint64) {}
+func (l *line) BreakDeadlocks(*busyWatch) {}
 
 // Write takes a warning.
 func (l *line) Write(b []byte) (int, error) {

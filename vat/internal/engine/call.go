@@ -22,7 +22,7 @@ type Call struct {
 	flight
 	outcome
 
-	nextAwaited *Call // see beginWait; guarded by the mutex of the method that waits
+	wait *wait // see beginRawWait; nil for other calls
 }
 
 // A request is what the program asks for. It does not change from Send to End.
@@ -54,7 +54,9 @@ type flight struct {
 	phase   phase
 	isWoken bool // the loop counts the caller: see turns.Callers
 
-	isFollowed bool // A deadlock probe may refer to the call. It is guarded like nextAwaited.
+	// These belong to the goroutine that waits:
+	isFollowed bool // A deadlock probe may refer to the call.
+	isWatching bool // The loop was asked to watch the context.
 }
 
 // An outcome is set before the program learns of the end.
@@ -129,8 +131,8 @@ func (c *Call) Start() {
 }
 
 func (c *Call) start(m mode) {
-	c.done = make(chan struct{}, 1)
-	_ = c.send(m) // Wait returns the error.
+	c.done = make(chan struct{}, 2) // see wait.inspect
+	_ = c.send(m)                   // Wait returns the error.
 }
 
 // Then sends c, and calls f once it has ended. f must not block.
@@ -168,9 +170,7 @@ func (c *Call) awaitAsMethod() {
 		c.await()
 		return
 	}
-	m := c.beginWait()
-	c.await()
-	c.endWait(m)
+	c.isFollowed = waitFor(c.ctx, c, c.await)
 }
 
 // await waits for the results, or until the context ends.
@@ -188,7 +188,7 @@ func (c *Call) await() {
 
 func (c *Call) awaitContext() {
 	var long <-chan struct{}
-	if _, hasDeadline := c.ctx.Deadline(); hasDeadline && !c.isDirect { // giveUp can look at a local object itself.
+	if _, hasDeadline := c.ctx.Deadline(); hasDeadline && !c.isDirect && !c.isWatching { // giveUp can look at a local object itself.
 		long = c.e.Tick()
 	}
 	select {
@@ -198,7 +198,7 @@ func (c *Call) awaitContext() {
 		c.local.IsSole = false // because the loop may come to GiveUp after the results
 		c.e.Loop.Do(turns.Func(c.GiveUp))
 	case <-long:
-		c.local.IsSole = false
+		c.local.IsSole, c.isWatching = false, true
 		c.e.Loop.Do(turns.Func(c.watch))
 	}
 	<-c.done

@@ -3,6 +3,7 @@ package engine
 //lint:file-ignore SA1019 These names are deprecated only for other modules.
 
 import (
+	"context"
 	"errors"
 	"fmt"
 
@@ -26,9 +27,9 @@ func (c *Call) checkConstructor() error {
 		" can't serve before the constructor that calls it has returned: use vat.OneWay, or call it in a timer"))
 }
 
-// spawner returns the method that waits for c because it spawns the actor whose constructor has made c, or nil.
-func (c *Call) spawner() *Incoming {
-	if construction := actors.ConstructionOf(c.ctx); construction != nil {
+// spawnerOf returns the method that spawns the actor whose constructor got ctx and is the caller, or nil.
+func spawnerOf(ctx context.Context) *Incoming {
+	if construction := actors.ConstructionOf(ctx); construction != nil {
 		if h := construction.Spawner(); h != nil {
 			return bindingOf(h).holder()
 		}

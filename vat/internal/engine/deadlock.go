@@ -1,9 +1,9 @@
 package engine
 
 import (
+	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
@@ -11,174 +11,86 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork/internal/redact"
+	"github.com/vatwork/vatwork/vat/internal/deadlock"
+	"github.com/vatwork/vatwork/vat/internal/rpc"
+	"github.com/vatwork/vatwork/vat/internal/session"
 )
 
-// Deadlocks are found by edge chasing. When a method has kept calls waiting for a whole look of the busyWatch, its
-// object sends a probe along the wait-for graph (waits.go), to other vats too (follow.go). If the probe reaches a call
-// in the same object's queue, that call fails. It has not begun, so it has had no effect.
-//
-// Every blocked object of a cycle sends probes. To fail only one call, each has a random rank, and a probe ends at the
-// queue of an object with a higher one.
-//
-// Each edge is checked again when the probe returns. An edge that has disappeared never comes back, so all of them
-// existed at the moment when the probe closed the cycle.
+// This file presents objects, methods and their waits to package deadlock, and fails the calls that it chooses.
 
 // Deadlock is the error code of the call that fails: see vat.Deadlock.
 const Deadlock = "deadlock"
-
-const (
-	maxCycle    = 1024    // methods in a deadlock cycle; beyond: it isn't detected
-	maxBranches = 1 << 12 // calls that a vat's deadlock probes follow at a time; beyond: the rest wait for a later probe
-	maxVisits   = 1 << 16 // methods that a vat remembers as visited by such a probe; beyond: the set is cleared
-	maxSteps    = 16      // methods named in a deadlock error; beyond: the rest are omitted
-
-	probeTimeout = 3 * time.Second // how long a deadlock probe waits for another vat; beyond: a later probe tries again
-)
-
-// A probe is one search for a cycle.
-type probe struct {
-	id    uint64 // random
-	rank  uint64 // of the object that has sent it
-	depth uint16 // methods that it has passed
-}
-
-// A cycle is the part of a deadlock from some point to the call that closes it.
-type cycle struct {
-	steps  []string // the methods, for people
-	victim uint32   // index in detector.victims
-}
-
-// after returns c with one more step at its start.
-func (c cycle) after(step string) *cycle {
-	c.steps = slices.Concat([]string{step}, c.steps[:min(len(c.steps), maxSteps)])
-	return &c
-}
-
-// A detector has the state of all probes in a vat.
-type detector struct {
-	branches atomic.Int32
-	found    atomic.Uint64
-
-	mu      sync.Mutex             // guards what follows
-	victims map[uint64][]*Incoming // of this vat's running probes: the calls in the queue of their object that they have reached
-	visited map[visit]struct{}     // nil while no probe is recent
-	blocked map[*binding]struct{}  // plain objects whose method keeps calls waiting: see ActiveOnPlain
-}
-
-type visit struct {
-	probe  uint64
-	method *Incoming
-}
-
-// Deadlocks returns how many deadlocks this vat has broken.
-func (e *Engine) Deadlocks() uint64 { return e.detector.found.Load() }
-
-// BreakDeadlocks implements busyQueue.
-func (b *busyObject) BreakDeadlocks(rank uint64) {
-	for (*binding)(b).breakDeadlock(rank) {
-	}
-}
-
-// breakDeadlock sends one probe, and reports whether it has failed a call.
-func (b *binding) breakDeadlock(rank uint64) bool {
-	e, holder := b.e, b.holder()
-	if holder == nil || len(holder.awaitedCalls()) == 0 {
-		return false
-	}
-	p := probe{id: rand.Uint64(), rank: rank}
-	e.detector.begin(p.id)
-	found := e.followMethod(p, holder)
-	victims := e.detector.end(p.id)
-	if found == nil || int64(found.victim) >= int64(len(victims)) || b.holder() != holder {
-		return false
-	}
-	victim := victims[found.victim]
-	if !victim.stage.move(waiting, dropped) && !victim.stage.move(mustBegin, dropped) {
-		return false
-	}
-	if len(found.steps) > maxSteps {
-		found.steps = append(found.steps[:maxSteps], "...")
-	}
-	text := strings.Join(append(found.steps, b.shortName()), " -> ")
-	e.detector.found.Add(1)
-	e.Logger.Warn("deadlock: one call of the cycle fails. A method must call Go before it waits for a call that can lead back to its object",
-		"cycle", text)
-	if e.Describe == nil && e.Connections != nil { // The vat hides its methods.
-		text = "the log of the object's vat has the cycle"
-	}
-	victim.drop(fmt.Errorf("%w: %w", deadlockCode{}, redact.Error(errors.New(text))))
-	return true
-}
 
 type deadlockCode struct{}
 
 func (deadlockCode) Error() string                    { return Deadlock }
 func (deadlockCode) Detail() (id uint64, data []byte) { return redact.CodeID, []byte(Deadlock) }
 
-// followMethod follows all calls that m waits for at once, and returns the first cycle, or nil.
-func (e *Engine) followMethod(p probe, m *Incoming) *cycle {
-	calls := m.awaitedCalls()
-	if p.depth++; len(calls) == 0 || p.depth > maxCycle || !e.detector.visit(p.id, m) {
-		return nil
-	}
-	results := make(chan *cycle, len(calls))
-	for _, c := range calls {
-		if !e.detector.branch(func() { results <- c.e.followCall(p, c.place) }) {
-			results <- nil
+type detector struct {
+	deadlock.Detector
+	found atomic.Uint64
+
+	mu      sync.Mutex
+	blocked map[*binding]struct{} // plain objects whose method keeps calls waiting: see ActiveOnPlain
+}
+
+// SkipsDeadlockChecks turns the search off in all vats, for tests that compare outcomes with and without it.
+var SkipsDeadlockChecks atomic.Bool
+
+// Deadlocks returns how many deadlocks this vat has broken.
+func (e *Engine) Deadlocks() uint64 { return e.detector.found.Load() }
+
+// Follow answers the probe of a peer, which asks about the call of r. It implements session.Config.Follow.
+func (e *Engine) Follow(probe *session.Call, r *session.Response) {
+	showsNames := e.Describe != nil && e.IsTrusted(probe.From)
+	e.detector.Answer(probe, showsNames, func() deadlock.Place { return placeOf(r).forProbe() })
+}
+
+// BreakDeadlocks implements busyQueue. A method that has started many calls may run into the next deadlock at once, so
+// the checks repeat until the next look, as long as they find victims.
+func (b *busyObject) BreakDeadlocks(w *busyWatch) {
+	const pause = 10 * time.Millisecond
+	end := time.Now().Add(busyPollInterval - pause)
+	var check func()
+	check = func() {
+		if deadlock.Check((*probedQueue)(w)) && time.Now().Before(end) {
+			time.AfterFunc(pause, check)
 		}
 	}
-	for range calls {
-		if found := <-results; found != nil {
-			return found.after(m.step())
-		}
+	if !SkipsDeadlockChecks.Load() {
+		check()
+	}
+}
+
+// probedQueue implements deadlock.Queue.
+type probedQueue busyWatch
+
+func (q *probedQueue) object() *binding             { return (*binding)(q.q.(*busyObject)) }
+func (q *probedQueue) Name() string                 { return q.object().shortName() }
+func (q *probedQueue) Rank() uint64                 { return q.rank }
+func (q *probedQueue) Detector() *deadlock.Detector { return &q.object().e.detector.Detector }
+
+func (q *probedQueue) Holder() deadlock.Method {
+	if m := q.object().holder(); m != nil {
+		return (*probedMethod)(m)
 	}
 	return nil
 }
 
-// followCall follows a call, which locate finds in a turn.
-func (e *Engine) followCall(p probe, locate func() place) (found *cycle) {
-	var at, now place
-	var hop *hop
-	e.Loop.Run(func() {
-		if at = locate(); at.CanFollow() {
-			hop = e.sendProbe(p, at.Place)
-		}
-	})
-	switch {
-	case hop != nil:
-		found = hop.await()
-	case at.at != nil && at.at.isQueued():
-		found = e.followQueued(p, at.at)
-	case at.at != nil:
-		found = e.followMethod(p, at.at)
+func (q *probedQueue) Report(cycle string) {
+	if (*busyWatch)(q).recordCycle(cycle) {
+		q.warn("possible deadlock: no call fails, because a timeout, a cancellation or another goroutine may still end the cycle",
+			"cycle", cycle)
 	}
-	if found == nil {
-		return nil
-	}
-	if e.Loop.Run(func() { now = locate() }); now != at {
-		return nil
-	}
-	return found
 }
 
-// followQueued follows a call that waits for its object's turn.
-func (e *Engine) followQueued(p probe, m *Incoming) *cycle {
-	q := m.binding.object
-	holder, w := q.holder(), q.watch.Load()
-	switch {
-	case holder == nil || w == nil || w.rank > p.rank:
-		return nil
-	case w.rank == p.rank:
-		return w.q.(*busyObject).e.detector.close(p.id, m) // The object may be in several vats.
-	}
-	if found := e.followMethod(p, holder); q.holder() == holder && m.isQueued() {
-		return found
-	}
-	return nil
-}
+func (o *object) shortName() string { return strings.TrimPrefix(o.Name(), "object/") }
 
-// step names the method of m for the text of a cycle.
-func (m *Incoming) step() string {
+// probedMethod implements deadlock.Method and deadlock.Call.
+type probedMethod Incoming
+
+func (p *probedMethod) Name() string {
+	m := (*Incoming)(p)
 	method, b := m.method(), m.at()
 	name := method.MethodName
 	if name == "" {
@@ -190,67 +102,137 @@ func (m *Incoming) step() string {
 	return fmt.Sprintf("%s.%s (node %s)", b.shortName(), name, b.e.VatName)
 }
 
-func (o *object) shortName() string { return strings.TrimPrefix(o.Name(), "object/") }
-
-func (d *detector) begin(id uint64) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.victims == nil {
-		d.victims = map[uint64][]*Incoming{}
+func (p *probedMethod) Waits() (all []deadlock.Wait) {
+	var blocking []*wait
+	waits := (*Incoming)(p).currentWaits()
+	for _, w := range waits {
+		if w.isBlocking() {
+			blocking = append(blocking, w)
+		}
 	}
-	d.victims[id] = nil
-}
-
-// close records that a probe of this vat has come back to its object, by way of m. It returns nil if the probe is over.
-func (d *detector) close(id uint64, m *Incoming) *cycle {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	earlier, isRunning := d.victims[id]
-	if !isRunning || len(earlier) == maxBranches {
-		return nil
+	for _, w := range waits {
+		// A goroutine waits in one place. If there are more, an interceptor hedges, or another method uses the context.
+		if len(blocking) == 1 && w == blocking[0] {
+			all = slices.Insert(all, 0, deadlock.Wait(probedWait{w, true}))
+		} else {
+			all = append(all, probedWait{w, false})
+		}
 	}
-	d.victims[id] = append(earlier, m)
-	return &cycle{victim: uint32(len(earlier))}
+	return all
 }
 
-func (d *detector) end(id uint64) []*Incoming {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	victims := d.victims[id]
-	delete(d.victims, id)
-	return victims
+// probedWait implements deadlock.Wait.
+type probedWait struct {
+	*wait
+	blocks bool
 }
 
-// visit reports whether a probe has reached m for the first time. Otherwise probes would multiply where paths join.
-func (d *detector) visit(id uint64, m *Incoming) bool {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.visited == nil {
-		d.visited = map[visit]struct{}{}
-		time.AfterFunc(probeTimeout, d.forgetVisits)
-	} else if len(d.visited) == maxVisits {
-		clear(d.visited)
+func (w probedWait) Detector() *deadlock.Detector { return &w.on.vat().detector.Detector }
+
+func (w probedWait) Locate() (deadlock.Place, []deadlock.Link) {
+	if !w.isActive() {
+		return deadlock.Place{}, nil
 	}
-	_, isKnown := d.visited[visit{id, m}]
-	d.visited[visit{id, m}] = struct{}{}
-	return !isKnown
+	t, ctx := w.on.trace(), w.ctx
+	if c, isCall := w.on.(*Call); isCall {
+		ctx = c.programContext()
+	}
+	first := w.linkFor(ctx)
+	deadline, hasDeadline := w.method.Deadline()
+	first.IsInherited = ctx.Done() == w.method.Done() || hasDeadline && deadline.Equal(first.Deadline)
+	first.IsBlocking, first.IsForRoom = w.blocks && !t.mayDissolve, t.isForRoom
+	links := []deadlock.Link{first}
+	for _, next := range t.contexts {
+		if next.Done() != ctx.Done() {
+			ctx, links = next, append(links, w.linkFor(next))
+		}
+	}
+	return t.forProbe(), links
 }
 
-func (d *detector) forgetVisits() {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.visited = nil
+// linkFor describes ctx. Only a context that adds no cancellation to the method's shares its Done channel.
+func (w probedWait) linkFor(ctx context.Context) deadlock.Link {
+	l := deadlock.Link{IsBlocking: true, IsCancelable: ctx.Done() != nil && ctx.Done() != w.method.Done()}
+	if deadline, ok := ctx.Deadline(); ok {
+		l.Deadline = deadline
+	}
+	return l
 }
 
-// branch runs f on a new goroutine, unless there are too many.
-func (d *detector) branch(f func()) bool {
-	if d.branches.Add(1) > maxBranches {
-		d.branches.Add(-1)
+func (w probedWait) MarkCycle() {
+	w.method.mu.Lock()
+	defer w.method.mu.Unlock()
+	w.inCycleAt = time.Now()
+}
+
+// isInCycle reports whether one of the latest probes has found a cycle through w.
+func (w *wait) isInCycle() bool {
+	w.method.mu.Lock()
+	defer w.method.mu.Unlock()
+	return time.Since(w.inCycleAt) < 3*busyPollInterval
+}
+
+func (p *probedMethod) Break(cycle string) bool {
+	m := (*Incoming)(p)
+	if !m.claimQueued() {
 		return false
 	}
-	go func() {
-		defer d.branches.Add(-1)
-		f()
-	}()
+	m.drop(m.binding.breakStream(m.call.Caller, m.binding.e.deadlockError(cycle)))
 	return true
+}
+
+// claimQueued moves a queued call to the stage dropped. If it returns true, the caller must call drop.
+func (m *Incoming) claimQueued() bool {
+	return m.stage.move(waiting, dropped) || m.stage.move(mustBegin, dropped)
+}
+
+// probedBatch implements deadlock.Call.
+type probedBatch peerBatch
+
+func (x *probedBatch) Break(cycle string) bool {
+	p := (*peerBatch)(x)
+	return p.caller.Stream != 0 && p.dropQueued(func() error { return p.series.binding.breakStream(p.caller, p.e.deadlockError(cycle)) })
+}
+
+// dropQueued fails the messages of p that haven't begun, and reports whether there were any. Only then does it call why.
+func (p *peerBatch) dropQueued(why func() error) bool {
+	n := p.series.binding.box.Withdraw(&p.series.entry)
+	if n > 0 {
+		p.failed(p.call.Method, why())
+		p.messagesEnded(n)
+	}
+	return n > 0
+}
+
+// deadlockError counts and logs a deadlock, and returns the victim's error.
+func (e *Engine) deadlockError(cycle string) error {
+	e.detector.found.Add(1)
+	e.Logger.Warn("deadlock: one call of the cycle fails. A method must call Go before it waits for a call that can lead back to its object",
+		"cycle", cycle)
+	if e.Describe == nil && e.Connections != nil { // The vat hides its methods.
+		cycle = "the log of the object's vat has the cycle"
+	}
+	return fmt.Errorf("%w: %w", deadlockCode{}, redact.Error(errors.New(cycle)))
+}
+
+// breakStream fails the other queued items of the victim's stream, if it has one, and returns err. They would fail in
+// their turn anyway, but the sender waits for them.
+func (b *binding) breakStream(victim *rpc.CallContext, err error) error {
+	if victim == nil || !victim.IsStreaming || victim.Stream == 0 {
+		return err
+	}
+	b.e.Core.Streams().Fail(victim, err)
+	for _, work := range b.box.Queued() {
+		switch x := work.(type) {
+		case *Incoming:
+			if c := x.call.Caller; c != nil && c.Stream == victim.Stream && x.claimQueued() {
+				x.drop(err)
+			}
+		case *series:
+			if x.batch != nil && x.batch.caller.Stream == victim.Stream {
+				x.batch.dropQueued(func() error { return err })
+			}
+		}
+	}
+	return err
 }

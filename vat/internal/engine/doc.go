@@ -15,6 +15,6 @@
 //	methods      run.go; incoming.go, running.go and callcontext.go for their contexts; message.go for a small message's;
 //	             direct.go for a call that has skipped the loop; ending.go for tail calls and early returns; idempotency.go
 //	operators    active.go lists and cancels running calls; busy.go reports methods that block a mailbox; hooks.go
-//	deadlocks    waits.go has the wait-for graph; deadlock.go searches it, and follow.go in other vats; constructor.go
+//	deadlocks    waits.go records what methods wait for, awaited.go finds it, and deadlock.go serves that package; constructor.go
 //	go-capnp     clients.go converts references, intercepted.go sends calls through interceptors, gocapnp.go serves that package
 package engine

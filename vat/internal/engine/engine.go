@@ -69,7 +69,7 @@ type Engine struct {
 // New returns an engine. The caller must Close it.
 func New(cfg Config) *Engine {
 	e := &Engine{Driver: driver.New(cfg.Driver), Config: cfg}
-	e.detector.blocked = map[*binding]struct{}{}
+	e.detector.Driver, e.detector.blocked = e.Driver, map[*binding]struct{}{}
 	return e
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"github.com/vatwork/vatwork/vat/internal/callctx"
 	"github.com/vatwork/vatwork/vat/internal/fault"
+	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/session"
 )
 
@@ -45,10 +46,8 @@ func (c *Call) sendByClient() error {
 	if c.mode == posted {
 		ctx = callctx.WithStream(ctx, c.local.Method, callctx.OneWayStream, true)
 	}
-	if c.mode != blocking {
-		ctx = notAwaited(ctx)
-	}
 	ctx, cancel := context.WithCancel(ctx)
+	ctx = c.withDeputy(ctx)
 	answer, release := client.SendCall(ctx, capnp.Send{
 		Method: *c.method, ArgsSize: c.root.Size(),
 		PlaceArgs: func(s capnp.Struct) error { return s.CopyFrom(c.root) },
@@ -64,6 +63,45 @@ func (c *Call) sendByClient() error {
 	c.viaClient = &clientCall{release: release, cancel: cancel}
 	go c.awaitAnswer(answer)
 	return nil
+}
+
+// A deputy links the call that a client makes to the program's Call, for deadlock detection.
+type deputy struct {
+	method rpc.Method
+	outer  context.Context // of the Call
+	done   <-chan struct{} // of the context that the client has got
+	sender goroutine       // known only if it waits for the call
+	parcel *parcel         // may be nil
+}
+
+// deputyKey is the context key of the *deputy.
+type deputyKey struct{}
+
+func (c *Call) withDeputy(ctx context.Context) context.Context {
+	if IncomingOf(ctx) == nil {
+		return ctx
+	}
+	d := &deputy{method: c.local.Method, outer: c.ctx, done: ctx.Done(), parcel: c.parcel}
+	if c.mode == blocking {
+		d.sender = currentGoroutine()
+	}
+	return context.WithValue(ctx, deputyKey{}, d)
+}
+
+// deputy returns nil unless a client has made c for another Call.
+func (c *Call) deputy() *deputy {
+	if d, _ := c.ctx.Value(deputyKey{}).(*deputy); d != nil && c.raw != nil && d.method == (rpc.Method{Interface: c.method.InterfaceID, Ordinal: c.method.MethodID}) {
+		return d
+	}
+	return nil
+}
+
+// programContext returns the context of c, without the cancellation that sendByClient adds.
+func (c *Call) programContext() context.Context {
+	if d := c.deputy(); d != nil && d.done == c.ctx.Done() {
+		return d.outer
+	}
+	return c.ctx
 }
 
 // awaitAnswer waits for the results of a call that was made by a client. The call must go on until its references have arrived.

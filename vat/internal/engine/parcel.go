@@ -31,6 +31,7 @@ type parcel struct {
 	peer     *mailbox.Credit // the share of the peer's limits that p uses, or nil
 	hasSpare bool            // p has lane.Spare
 	receiver graph.Destination
+	sentAs   atomic.Pointer[Call] // the call that interceptors have made of it, or nil
 
 	// The mutex of the outbox guards these until the parcel's turn.
 	cost     mailbox.Amount
@@ -100,7 +101,10 @@ func (c *Call) take(ctx context.Context, from *mailbox.Credit, n mailbox.Amount)
 		return nil
 	}
 	c.e.Loop.Flush() // The credit may be in an open parcel.
-	if err := from.Take(ctx, n, mailbox.Patience(c.mode == posted) && patienceOf(ctx)); err != nil {
+	var err error
+	on := &backlog{to: c.to, lane: c.to.outbox.Load().lane.Load(), isForRoom: true, isOneWay: c.mode == posted}
+	waitFor(ctx, on, func() { err = from.Take(ctx, n, mailbox.Patience(c.mode == posted) && patienceOf(ctx)) })
+	if err != nil {
 		return admissionError(ctx, nil, err)
 	}
 	return nil

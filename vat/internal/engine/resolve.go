@@ -19,9 +19,7 @@ func (r *Ref) Resolve(ctx context.Context) error {
 		return r.err
 	}
 	if d := r.promisedBy.Load(); d != nil {
-		select {
-		case <-d.resolved:
-		case <-ctx.Done():
+		if _, ok := awaitPromise(ctx, r, d.resolved); !ok {
 			return fault.CallerError(ctx)
 		}
 	}
@@ -31,18 +29,33 @@ func (r *Ref) Resolve(ctx context.Context) error {
 	e, w := r.engineFor(ctx), &waiter{of: r, done: make(chan error, 1)}
 	r.enterLoop()
 	e.Loop.Do(turns.Func(w.check))
-	select {
-	case err := <-w.done:
+	if err, ok := awaitPromise(ctx, r, w.done); ok {
 		return err
-	case <-ctx.Done():
-		e.Loop.Do(turns.Func(func() {
-			if w.promise != nil {
-				w.promise.Unwatch(w)
-				w.end()
-			}
-		}))
-		return fault.CallerError(ctx)
 	}
+	e.Loop.Do(turns.Func(func() {
+		if w.promise != nil {
+			w.promise.Unwatch(w)
+			w.end()
+		}
+	}))
+	return fault.CallerError(ctx)
+}
+
+// awaitPromise receives from a channel that tells about the promise r. ok is false if ctx ends first.
+func awaitPromise[T any](ctx context.Context, r *Ref, ready <-chan T) (x T, ok bool) {
+	select {
+	case x = <-ready:
+		return x, true
+	default:
+	}
+	waitFor(ctx, (*promised)(r), func() {
+		select {
+		case x = <-ready:
+			ok = true
+		case <-ctx.Done():
+		}
+	})
+	return x, ok
 }
 
 // A waiter waits until a promise resolves.

@@ -23,12 +23,12 @@ type Running struct {
 	call  *session.Call
 	bound context.Context // see Bound; nil for most calls
 
-	mu           sync.Mutex // guards what follows
-	isEnded      bool
-	awaitedCount uint16
-	awaited      *Call           // the newest of the calls that the method waits for: see waits.go
-	watched      context.Context // ends with the method; nil until somebody waits for the end
-	end          context.CancelCauseFunc
+	mu        sync.Mutex // guards what follows
+	isEnded   bool
+	waitCount uint16
+	waits     *wait           // the newest one: see waits.go
+	watched   context.Context // ends with the method; nil until somebody waits for the end
+	end       context.CancelCauseFunc
 }
 
 // Begin sets the call. It is called once, before the method gets the context.
@@ -115,7 +115,7 @@ func (r *Running) Value(key any) any {
 // isCallOption reports whether key is one that each call looks up in its context, and that a method's own context never has.
 func isCallOption(key any) bool {
 	switch key.(type) {
-	case callctx.Key, gate.Key, awaitedKey, actors.ConstructorKey:
+	case callctx.Key, gate.Key, taskKey, deputyKey, actors.ConstructorKey:
 		return true
 	}
 	return false

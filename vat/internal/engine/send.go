@@ -271,7 +271,7 @@ func (b *binding) admit(ctx context.Context, x *mailbox.Entry) error {
 		if holder != nil && holder.at().object == b.object {
 			return &rpc.Exception{Type: rpc.Overloaded, Reason: "the mailbox of " + b.Name() + " is full, and it can't wait for itself"}
 		}
-		duty, err = b.box.Wait(ctx, x, patienceOf(ctx))
+		waitFor(ctx, (*fullMailbox)(b), func() { duty, err = b.box.Wait(ctx, x, patienceOf(ctx)) })
 	}
 	if err != nil {
 		return admissionError(ctx, b, err)
@@ -331,8 +331,8 @@ func (c *Call) sendByLoop(ctx context.Context, tail *Incoming) error {
 		return c.sendByClient()
 	case tail != nil:
 		return c.endMethod(tail)
-	case c.countsAsWait():
-		c.beginWait()
+	case c.raw != nil:
+		c.beginRawWait()
 	}
 	if to.beginDetour(); c.parcel != nil && c.parcel.open() {
 		return nil

@@ -217,9 +217,7 @@ func (x *ended) Do() {
 			reader.Wake(done)
 		}
 	case calledBack:
-		if c.raw != nil {
-			c.endWait(IncomingOf(c.ctx))
-		}
+		c.wait.end()
 		c.callback()
 	case streamed, posted:
 		if c.parcel != nil {

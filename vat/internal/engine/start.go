@@ -8,24 +8,46 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/callctx"
 )
 
+// A task is a function that Start runs. Its waits block a method only while that waits for the task.
+type task struct {
+	outer  context.Context
+	waiter atomic.Int32 // the goroutine that waits for the task
+	done   chan struct{}
+	err    error
+}
+
+// taskKey is the context key of the *task.
+type taskKey struct{}
+
 // Start implements vat.Start.
 func Start(ctx context.Context, f func(context.Context) error) (wait func() error) {
-	sent, done := make(chan struct{}), make(chan struct{})
-	var err error
-	var isWaiting atomic.Bool
-	go func() {
-		defer close(done)
-		started := context.WithValue(ctx, awaitedKey{}, func() bool { return isWaiting.Load() && isAwaited(ctx) })
-		err = f(callctx.WithOptions(started, func(o *callctx.Options) { o.Sent = sync.OnceFunc(func() { close(sent) }) }))
-	}()
+	t, sent := &task{outer: ctx, done: make(chan struct{})}, make(chan struct{})
+	go t.run(f, sent)
 	select {
 	case <-sent:
 		callctx.OptionsOf(ctx).TellSent() // because this Start may run within the function of another Start
-	case <-done:
+	case <-t.done:
 	}
-	return func() error {
-		isWaiting.Store(true)
-		<-done
-		return err
+	return t.wait
+}
+
+func (t *task) run(f func(context.Context) error, sent chan struct{}) {
+	defer close(t.done)
+	ctx := context.WithValue(t.outer, taskKey{}, t)
+	t.err = f(callctx.WithOptions(ctx, func(o *callctx.Options) { o.Sent = sync.OnceFunc(func() { close(sent) }) }))
+}
+
+func (t *task) wait() error {
+	select {
+	case <-t.done:
+		return t.err
+	default:
 	}
+	if IncomingOf(t.outer) != nil {
+		if g := currentGoroutine(); g != otherGoroutine {
+			t.waiter.Store(int32(g))
+		}
+	}
+	<-t.done
+	return t.err
 }

@@ -32,7 +32,7 @@ func (c *Call) Stream() error {
 	}
 	c.to, c.e = c.to.forCall(c.ctx)
 	w := c.to.Window()
-	if err := w.Await(c.ctx, c.e.Core.Limits()); err != nil {
+	if err := c.to.awaitWindow(c.ctx, w, c.e.Core.Limits()); err != nil {
 		return c.explain(err)
 	}
 	return w.Report(c.send(streamed), nil)
@@ -85,10 +85,10 @@ func (r *Ref) WaitStreaming(ctx context.Context) error {
 		return ErrNull
 	}
 	if twin := r.twin.Load(); twin != nil {
-		return cmp.Or(r.Window().Finish(ctx), twin.WaitStreaming(ctx))
+		return cmp.Or(r.finishStream(ctx), twin.WaitStreaming(ctx))
 	}
 	if r.outbox.Load() != nil {
 		r.e.Load().Loop.Flush() // for an open batch
 	}
-	return r.Window().Finish(ctx)
+	return r.finishStream(ctx)
 }

@@ -2,156 +2,198 @@ package engine
 
 import (
 	"context"
-	"reflect"
-
-	"github.com/vatwork/vatwork/vat/internal/session"
+	"runtime"
+	"slices"
+	"strings"
+	"sync"
+	"time"
 )
 
-// This file has the edges of the wait-for graph: a method waits for the calls that it makes with its context, and a
-// queued call waits for the method that has its object's turn.
+// This file records what methods wait for. Deadlock detection and Active.WaitsFor read the records, and awaited.go
+// finds the calls behind them.
 
-const maxAwaited = 1024 // calls per method that deadlock detection follows; beyond: later ones are ignored
+const maxAwaited = 1024 // waits per method that deadlock detection follows; beyond: later ones are ignored
 
-// beginWait records that the method whose context made c waits for c. It returns the method for endWait, or nil.
-func (c *Call) beginWait() *Incoming {
-	m := IncomingOf(c.ctx)
-	if m == nil && c.raw == nil {
-		m = c.spawner()
+// A wait is the record of code that waits with a method's context.
+type wait struct {
+	method *Incoming
+	ctx    context.Context
+	on     awaited
+
+	// The method's mutex guards these:
+	next       *wait
+	goroutine  goroutine
+	inspected  chan struct{} // made by inspect, and closed once goroutine is known
+	inCycleAt  time.Time     // when a probe last found a cycle through the wait
+	isFollowed bool          // Others may refer to the record, and to what it waits for.
+	isOver     bool
+}
+
+var spareWaits = sync.Pool{New: func() any { return new(wait) }}
+
+// waitFor is where methods wait: it calls block, and records meanwhile that the method of ctx, if any, waits for on. It
+// reports whether anybody has read the record, and so may still refer to on.
+//
+// Finding out which goroutine waits takes longer than a whole local call. So the wait for a *Call does it only when a probe
+// asks: see wait.inspect. Then block returns early, and is called again.
+func waitFor(ctx context.Context, on awaited, block func()) (isFollowed bool) {
+	m := IncomingOf(ctx)
+	if m == nil {
+		m = spawnerOf(ctx)
 	}
+	g := unknownGoroutine
+	if _, isCall := on.(*Call); m != nil && !isCall {
+		g = currentGoroutine()
+	}
+	w := m.beginWait(ctx, on, g)
+	for {
+		block()
+		if isOver, isFollowed := w.end(); isOver {
+			return isFollowed
+		}
+	}
+}
+
+// beginWait adds a record to m, which may be nil. It may return nil.
+func (m *Incoming) beginWait(ctx context.Context, on awaited, g goroutine) *wait {
 	if m == nil {
 		return nil
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.awaitedCount == maxAwaited {
+	if m.waitCount == maxAwaited {
 		return nil
 	}
-	c.nextAwaited, m.awaited = m.awaited, c
-	m.awaitedCount++
-	return m
+	w := spareWaits.Get().(*wait)
+	w.method, w.ctx, w.on, w.goroutine = m, ctx, on, g
+	w.next, m.waits = m.waits, w
+	m.waitCount++
+	return w
 }
 
-// endWait removes c from the calls that m waits for, if it is among them. m may be nil.
-func (c *Call) endWait(m *Incoming) {
-	if m == nil {
-		return
+// end removes w, which may be nil, unless inspect has woken the goroutine.
+func (w *wait) end() (isOver, isFollowed bool) {
+	if w == nil {
+		return true, false
 	}
+	m := w.method
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for at := &m.awaited; *at != nil; at = &(*at).nextAwaited {
-		if *at == c {
-			*at, c.nextAwaited = c.nextAwaited, nil
-			m.awaitedCount--
-			return
-		}
+	if w.inspected != nil && w.goroutine == unknownGoroutine {
+		w.goroutine = currentGoroutine()
+		close(w.inspected)
+		return false, true
+	}
+	at := &m.waits
+	for *at != w {
+		at = &(*at).next
+	}
+	*at, w.next, w.isOver = w.next, nil, true
+	m.waitCount--
+	if isFollowed = w.isFollowed; !isFollowed {
+		*w = wait{}
+		spareWaits.Put(w)
+	}
+	return true, isFollowed
+}
+
+// beginRawWait records a call of capnpc-go's code. Such code waits inside go-capnp, if at all, so the record lasts as
+// long as the call.
+func (c *Call) beginRawWait() {
+	if d := c.deputy(); d != nil && d.parcel != nil {
+		d.parcel.sentAs.Store(c)
+	}
+	if !isStreaming(&c.local.Call) && !IsTail(c.ctx) {
+		c.wait = IncomingOf(c.ctx).beginWait(c.ctx, c, otherGoroutine)
 	}
 }
 
-// countsAsWait reports whether c is a call of capnpc-go's code that its caller presumably waits for. Such code waits
-// inside go-capnp, where the engine can't see it.
-func (c *Call) countsAsWait() bool {
-	return c.raw != nil && !isStreaming(&c.local.Call) && !IsTail(c.ctx)
-}
-
-// awaitedCalls returns the calls that m waits for, newest first.
-func (m *Incoming) awaitedCalls() (all []*Call) {
-	var candidates []*Call
+// currentWaits returns the waits of m, oldest first.
+func (m *Incoming) currentWaits() (all []*wait) {
 	m.mu.Lock()
-	for c := m.awaited; c != nil; c = c.nextAwaited {
-		c.isFollowed = true
-		candidates = append(candidates, c)
+	defer m.mu.Unlock()
+	for w := m.waits; w != nil; w = w.next {
+		w.isFollowed = true
+		all = append(all, w)
 	}
-	m.mu.Unlock()
-	for _, c := range candidates {
-		if (endsWith(c.ctx, m) || IncomingOf(c.ctx) == nil) && isAwaited(c.ctx) { // The latter is a call of Call.spawner.
-			all = append(all, c)
-		}
-	}
+	slices.Reverse(all)
 	return all
 }
 
-// endsWith reports whether ctx is canceled when the method of m returns. Only then does a call with ctx count as a wait:
-// with context.WithoutCancel, it is background work that the method leaves behind. Package context has no API for this,
-// but contexts that inherit cancellation embed their parent, and WithoutCancel doesn't.
-func endsWith(ctx context.Context, m *Incoming) bool {
-	for ctx != nil && ctx.Done() != nil { // A type of the program may embed its parent and still drop the cancellation.
-		if message, isMessage := ctx.(*Message); isMessage {
-			return message.context() == m
-		}
-		v := reflect.ValueOf(ctx)
-		if v.Kind() == reflect.Pointer && v.Pointer() == reflect.ValueOf(m).Pointer() {
-			return true
-		}
-		if v = reflect.Indirect(v); v.Kind() != reflect.Struct {
-			return false
-		}
-		field, ok := v.Type().FieldByName("Context")
-		if !ok || field.Type != reflect.TypeFor[context.Context]() {
-			return false
-		}
-		parent, err := v.FieldByIndexErr(field.Index)
-		if err != nil {
-			return false
-		}
-		ctx, _ = reflect.TypeAssert[context.Context](parent)
+// isActive reports whether w goes on.
+func (w *wait) isActive() bool {
+	if w.ctx.Err() != nil {
+		return false
 	}
-	return false
+	w.method.mu.Lock()
+	defer w.method.mu.Unlock()
+	return !w.isOver
 }
 
-// An awaitedKey is the context key of a func() bool that reports whether anybody waits for the calls with that context.
-type awaitedKey struct{}
-
-func isAwaited(ctx context.Context) bool {
-	is, ok := ctx.Value(awaitedKey{}).(func() bool)
-	return !ok || is()
-}
-
-// notAwaited returns a context whose calls don't count as waits.
-func notAwaited(ctx context.Context) context.Context {
-	return context.WithValue(ctx, awaitedKey{}, func() bool { return false })
-}
-
-// A place is where a call is. The zero value means that it is over, or waits for something unknown.
-type place struct {
-	session.Place
-	at *Incoming // in this process; otherwise nil
-}
-
-// placeOf returns where the call of r is, in a turn. r may be nil.
-func placeOf(r *session.Response) place {
-	p := place{Place: r.Place()}
-	if p.Call != nil {
-		p.at = incomingFor(p.Call)
+// isBlocking reports whether the method can't proceed during w. It may block briefly.
+func (w *wait) isBlocking() bool {
+	if c, isCall := w.on.(*Call); isCall && c.raw != nil {
+		d := c.deputy()
+		return d != nil && d.sender.blocksMethod(d.outer)
 	}
-	return p
+	g, inspected := w.inspect()
+	if inspected != nil {
+		<-inspected
+		g, _ = w.inspect()
+	}
+	return g.blocksMethod(w.ctx)
 }
 
-// incomingFor returns c as its object has taken it, in a turn, or nil.
-func incomingFor(c *session.Call) *Incoming {
-	if m, ok := c.Owner.(*Incoming); ok && m.call == c {
-		return m
+// inspect returns the goroutine that waits. If that isn't known yet, it wakes the goroutine with an extra value in
+// Call.done, and returns a channel to wait for. It doesn't matter which of the two values the goroutine gets first.
+func (w *wait) inspect() (goroutine, <-chan struct{}) {
+	w.method.mu.Lock()
+	defer w.method.mu.Unlock()
+	if w.isOver || w.goroutine != unknownGoroutine {
+		return w.goroutine, nil
 	}
-	if d, ok := c.Owner.(*direct); ok {
-		return &d.Incoming
-	}
-	return nil
-}
-
-// place returns where c is, in a turn. c is one of the results of awaitedCalls.
-func (c *Call) place() place {
-	if d := c.direct(); d != nil {
-		switch state := d.state.Load(); {
-		case state == pending:
-			return place{at: &d.Incoming}
-		case !d.adopt():
-			return place{}
+	if w.inspected == nil {
+		c := w.on.(*Call)
+		w.inspected = make(chan struct{})
+		if c.done <- struct{}{}; c.reader != nil {
+			c.reader.Wake(c.done)
 		}
 	}
-	return placeOf(c.local.Results)
+	return unknownGoroutine, w.inspected
 }
 
-// isQueued reports whether m waits for its object's turn.
-func (m *Incoming) isQueued() bool {
-	s := m.stage.load()
-	return s == waiting || s == mustBegin
+// A goroutine is a kind of goroutine. All that a method starts share its context, so only the stack tells them apart.
+type goroutine int32
+
+const (
+	unknownGoroutine goroutine = iota
+	methodGoroutine            // runs a method
+	startGoroutine             // runs the function of Start
+	otherGoroutine
+)
+
+func currentGoroutine() goroutine {
+	var memory [64]uintptr
+	stack := memory[:]
+	n := runtime.Callers(2, stack)
+	for ; n == len(stack); n = runtime.Callers(2, stack) {
+		stack = make([]uintptr, 4*n)
+	}
+	for _, pc := range slices.Backward(stack[:n]) {
+		switch name := runtime.FuncForPC(pc - 1).Name(); {
+		case strings.HasSuffix(name, "/engine.(*Incoming).run"):
+			return methodGoroutine
+		case strings.HasSuffix(name, "/engine.(*task).run"):
+			return startGoroutine
+		}
+	}
+	return otherGoroutine
+}
+
+// blocksMethod reports whether the method of ctx is blocked while g waits with ctx.
+func (g goroutine) blocksMethod(ctx context.Context) bool {
+	if t, _ := ctx.Value(taskKey{}).(*task); t != nil {
+		return g == startGoroutine && goroutine(t.waiter.Load()).blocksMethod(t.outer)
+	}
+	return g == methodGoroutine
 }

@@ -78,9 +78,21 @@ func (w *Window) Await(ctx context.Context, l session.Limits) error {
 	var failed *Failure
 	err := w.await(ctx, func() bool {
 		failed = w.failed
-		return failed != nil || w.calls == 0 || !w.isCapped(l, 0) && w.pace.hasRoom(w.bytes, w.calls, 0)
+		return w.isReadyLocked(l)
 	})
 	return w.Report(err, failed)
+}
+
+// TryAwait is like Await, but reports false instead of waiting.
+func (w *Window) TryAwait(l session.Limits) (isReady bool, _ error) {
+	w.mu.Lock()
+	isReady, failed := w.isReadyLocked(l), w.failed
+	w.mu.Unlock()
+	return isReady, w.Report(nil, failed)
+}
+
+func (w *Window) isReadyLocked(l session.Limits) bool {
+	return w.failed != nil || w.calls == 0 || !w.isCapped(l, 0) && w.pace.hasRoom(w.bytes, w.calls, 0)
 }
 
 // Begin counts a call with parameters of this size, and returns its number.

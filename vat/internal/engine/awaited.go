@@ -1,0 +1,243 @@
+package engine
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/vatwork/vatwork/vat/internal/deadlock"
+	"github.com/vatwork/vatwork/vat/internal/flow"
+	"github.com/vatwork/vatwork/vat/internal/graph"
+	"github.com/vatwork/vatwork/vat/internal/session"
+)
+
+// This file has the things that a method can wait for, and finds the call that holds each of them up.
+
+// An awaited is a *Call, a *promised, a *backlog or a *fullMailbox.
+type awaited interface {
+	vat() *Engine
+	// trace finds the call, in a turn of the vat.
+	trace() trace
+}
+
+// A trace leads from a wait to a call.
+type trace struct {
+	place
+	what string // for people
+
+	// contexts belong to the local calls on the way: the awaited one, the one on whose results it is pipelined, and so on.
+	contexts []context.Context
+
+	isForRoom   bool // see deadlock.Link
+	mayDissolve bool // The wait is part of no deadlock that failing the call would solve.
+}
+
+// A place is where a call is. The zero value means that it is over, or waits for something unknown.
+type place struct {
+	session.Place
+	at    *Incoming  // in this process
+	batch *peerBatch // in this process, and queued
+	full  *binding   // has no room for it yet
+}
+
+// placeOf returns where the call of r is, in a turn. r may be nil.
+func placeOf(r *session.Response) place {
+	p := place{Place: r.Place()}
+	if p.Call == nil {
+		return p
+	}
+	switch owner := p.Call.Owner.(type) {
+	case *Incoming:
+		if owner.call == p.Call {
+			p.at = owner
+		}
+	case *direct:
+		p.at = &owner.Incoming
+	case *peerBatch:
+		return owner.place()
+	}
+	return p
+}
+
+// place returns where the oldest message of p is that hasn't ended.
+func (p *peerBatch) place() place {
+	if p.left.Load() == 0 {
+		return place{}
+	}
+	for _, work := range p.series.binding.box.Running() {
+		if x, ok := work.(*Message); ok && x.loan.batch == p {
+			return place{at: x.tie()}
+		}
+	}
+	return place{batch: p}
+}
+
+// queuedAt returns the object whose turn the call waits for, or nil.
+func (p place) queuedAt() *binding {
+	switch {
+	case p.batch != nil:
+		return p.batch.series.binding
+	case p.at != nil && p.at.isQueued():
+		return p.at.binding
+	}
+	return p.full
+}
+
+// isQueued reports whether m waits for its object's turn.
+func (m *Incoming) isQueued() bool {
+	s := m.stage.load()
+	return s == waiting || s == mustBegin
+}
+
+// forProbe converts p for package deadlock.
+func (p place) forProbe() (at deadlock.Place) {
+	b := p.queuedAt()
+	switch {
+	case p.Peer != nil:
+		return deadlock.Place{Remote: p.Place}
+	case b == nil && p.at != nil:
+		return deadlock.Place{Running: (*probedMethod)(p.at), HasTurn: p.at.binding.holder() == p.at}
+	case b == nil:
+		return at
+	case p.batch != nil:
+		at.Queued = (*probedBatch)(p.batch)
+	case p.at != nil:
+		at.Queued = (*probedMethod)(p.at)
+	}
+	if w := b.watch.Load(); w != nil {
+		at.Queue = (*probedQueue)(w)
+	}
+	return at
+}
+
+func (c *Call) vat() *Engine { return c.e }
+
+func (c *Call) trace() trace {
+	t := trace{what: c.method.String(), contexts: []context.Context{c.programContext()}}
+	if d := c.direct(); d != nil {
+		if d.state.Load() == pending {
+			t.at = &d.Incoming
+		} else if d.adopt() {
+			t.place = placeOf(c.local.Results)
+		}
+		return t
+	}
+	t.place = placeOf(c.local.Results)
+	t.addOrigins(c.origin())
+	return t
+}
+
+const maxOrigins = 16 // pipelined calls whose contexts deadlock detection compares for one wait; beyond: a cycle through it is only logged
+
+// addOrigins adds the contexts of r's call and of the earlier ones that it is pipelined on. r may be nil.
+func (t *trace) addOrigins(r *session.Response) {
+	for n := 0; r != nil; n++ {
+		c, isKnown := r.Owner.(*Call)
+		if !isKnown { // Only its references keep the call going.
+			t.contexts = append(t.contexts, context.Background())
+			return
+		}
+		if t.mayDissolve = t.mayDissolve || n == maxOrigins; t.mayDissolve {
+			return
+		}
+		t.contexts, r = append(t.contexts, c.programContext()), c.origin()
+	}
+}
+
+// origin returns the response that is going to yield c's target, in a turn, or nil.
+func (c *Call) origin() *session.Response {
+	switch {
+	case c.isDirect || c.isOver():
+		return nil
+	case c.raw != nil:
+		to := c.raw.Target()
+		defer to.Release()
+		return originOf(to)
+	}
+	return originOf(c.to.destination())
+}
+
+func originOf(d graph.Destination) *session.Response {
+	if promise, ok := graph.End(session.Behind(d, nil)).(*graph.Reference); ok {
+		if r, _ := promise.Owner().(*session.Response); r.Place() != (session.Place{}) {
+			return r
+		}
+	}
+	return nil
+}
+
+// A promised is a reference that Resolve waits for.
+type promised Ref
+
+func (p *promised) vat() *Engine { return p.e.Load() }
+
+func (p *promised) trace() trace {
+	r := originOf((*Ref)(p).destination())
+	t := trace{what: "a reference", place: placeOf(r)}
+	if r != nil {
+		if c, ok := r.Owner.(*Call); ok {
+			t.what += " from " + c.method.String()
+		}
+	}
+	t.addOrigins(r)
+	return t
+}
+
+// A backlog is the stream items and one-way messages in flight that keep their sender waiting.
+type backlog struct {
+	to        *Ref
+	lane      *flow.Lane // if the sender waits for credit; nil if it waits for the window of its stream
+	isForRoom bool       // Otherwise it waits for all items.
+	isOneWay  bool       // The stall limit ends the wait, and no message in flight may fail in its place.
+}
+
+func (b *backlog) vat() *Engine { return b.to.e.Load() }
+
+// trace follows the oldest parcel, because the others are behind it.
+func (b *backlog) trace() trace {
+	var t trace
+	what := "the stream of "
+	if b.isForRoom {
+		what = "room for "
+	}
+	for _, work := range b.vat().outgoing.Running() {
+		p := work.(*parcel)
+		if p.receiver == nil { // It hasn't reached the loop yet.
+			continue
+		}
+		if isOwn := p.call.mode == streamed && p.call.to == b.to; p.lane == b.lane || b.lane == nil && isOwn {
+			t = cmp.Or(p.sentAs.Load(), p.call).trace()
+			t.mayDissolve = t.mayDissolve || b.isOneWay || !isOwn
+			break
+		}
+	}
+	t.what, t.isForRoom = what+cmp.Or(t.what, "earlier messages"), b.isForRoom
+	return t
+}
+
+// awaitWindow is flow.Window.Await for the window of r.
+func (r *Ref) awaitWindow(ctx context.Context, w *flow.Window, l session.Limits) (err error) {
+	if isReady, err := w.TryAwait(l); isReady {
+		return err
+	}
+	waitFor(ctx, &backlog{to: r, isForRoom: true}, func() { err = w.Await(ctx, l) })
+	return err
+}
+
+// finishStream is flow.Window.Finish for the window of r.
+func (r *Ref) finishStream(ctx context.Context) (err error) {
+	w := r.Window()
+	if r.outbox.Load() == nil {
+		return w.Finish(ctx)
+	}
+	waitFor(ctx, &backlog{to: r}, func() { err = w.Finish(ctx) })
+	return err
+}
+
+// A fullMailbox is an object that the sender of a one-way message waits for.
+type fullMailbox binding
+
+func (b *fullMailbox) vat() *Engine { return b.e }
+
+func (b *fullMailbox) trace() trace {
+	return trace{what: "room in the mailbox", place: place{full: (*binding)(b)}, mayDissolve: true}
+}
