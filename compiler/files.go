@@ -107,7 +107,7 @@ func (c *compilation) embedFile(from *node, x *syntax.Expr) (content string, ok 
 
 func explain(err error) error {
 	if missing, ok := errors.AsType[*fs.PathError](err); ok && errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("there is no file %s. A path without a slash in front begins in the folder of the schema", shortened(missing.Path))
+		return fmt.Errorf("there is no file %s. A path without a slash in front begins in the directory of the schema", shortened(missing.Path))
 	}
 	return err
 }
@@ -115,7 +115,7 @@ func explain(err error) error {
 // beside returns the place that a path in f stands for.
 func (c *compilation) beside(f *file, name string) (place, error) {
 	if strings.Contains(name, `\`) {
-		return place{}, errors.New("separate folders by forward slashes")
+		return place{}, errors.New("separate directories with forward slashes")
 	}
 	if path.IsAbs(name) {
 		return place{name: path.Clean(name)[1:]}, nil
@@ -131,8 +131,8 @@ func (c *compilation) beside(f *file, name string) (place, error) {
 			return place{folder, filepath.ToSlash(rel)}, nil
 		}
 	}
-	return place{}, fmt.Errorf("it is outside of the folder %s, in which the paths of schemas begin: "+
-		"add a folder above both files to those for imports, or copy the file", strings.TrimPrefix(f.folder, standard))
+	return place{}, fmt.Errorf("it is outside of the directory %s, in which the paths of schemas begin: "+
+		"add a directory above both files to the import directories, or copy the file", strings.TrimPrefix(f.folder, standard))
 }
 
 // load returns the schema at a place. It parses each file once, by whatever paths it is reached.
@@ -202,7 +202,7 @@ func (c *compilation) find(wanted place, limit int64) (at place, abs string, con
 		}
 	}
 	if c.Locate == nil {
-		return at, "", nil, errors.New("none of the folders for imports has it")
+		return at, "", nil, errors.New("none of the import directories has it")
 	}
 	if abs, err = c.Locate("/" + wanted.name); err != nil {
 		return at, "", nil, err

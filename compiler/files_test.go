@@ -74,7 +74,7 @@ func TestImports(t *testing.T) {
 			"b.capnp:1:39: X is not declared"},
 		{"two copies", fmt.Sprintf(useB, "b.capnp") + `using C = import "c.capnp";`, map[string]string{"src/b.capnp": b, "src/c.capnp": b}, "has the same id"},
 		{"a folder", fmt.Sprintf(useB, "b"), map[string]string{"src/b/b.capnp": b}, `cannot import "b"`},
-		{"above the current folder", fmt.Sprintf(useB, "../../b.capnp"), nil, "outside of the folder"},
+		{"above the current folder", fmt.Sprintf(useB, "../../b.capnp"), nil, "outside of the directory"},
 		{"the advice of Locate", fmt.Sprintf(useB, "/b.capnp"), nil, `cannot import "/b.capnp": ask a friend`},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -31,7 +31,7 @@ const (
 func compareAgainst(out io.Writer, older string, files []string, fail string, o source.Options) error {
 	switch {
 	case older == "": // A variable of a CI job can be missing.
-		return exit{errors.New("-against is empty: want a Git revision, a folder or a file"), exitFailed}
+		return exit{errors.New("-against is empty: want a Git revision, a directory or a file"), exitFailed}
 	case fail != failOnMessages && fail != failOnPrograms:
 		return exit{fmt.Errorf("-fail=%s: want %s or %s", fail, failOnMessages, failOnPrograms), exitFailed}
 	}

@@ -34,13 +34,13 @@ func printID(args []string, _ io.Reader, out io.Writer) error {
 // compile runs plugins. Its flags are those of "capnp compile", where a value can touch its flag, as in -oc++.
 func compile(args []string, _ io.Reader, out io.Writer) error {
 	config := compiler.Config{Locate: func(string) (string, error) {
-		return "", errors.New("there is no such file. If it exists, name the folder in which its path begins, as in -I FOLDER")
+		return "", errors.New("there is no such file. If it exists, name the directory in which its path begins, as in -I DIR")
 	}}
 	flags := pflag.NewFlagSet("vatgen compile", pflag.ExitOnError)
-	plugins := flags.StringArrayP("output", "o", nil, "run `PLUGIN[:FOLDER]`: the program capnpc-PLUGIN, or a path, in that folder. "+
+	plugins := flags.StringArrayP("output", "o", nil, "run `PLUGIN[:DIR]`: the program capnpc-PLUGIN, or a path, in that directory. "+
 		"With -, print the request for plugins")
-	flags.StringArrayVarP(&config.Imports, "import-path", "I", nil, "a `folder` with schemas that are imported by a path with a slash in front")
-	flags.StringArrayVar(&config.Prefixes, "src-prefix", nil, "leave this `folder` out of the paths of the files that plugins write")
+	flags.StringArrayVarP(&config.Imports, "import-path", "I", nil, "a `directory` with schemas that are imported by a path with a slash in front")
+	flags.StringArrayVar(&config.Prefixes, "src-prefix", nil, "leave this `directory` out of the paths of the files that plugins write")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
@@ -71,7 +71,7 @@ func runPlugin(plugin string, request []byte, out io.Writer) (err error) {
 	volume := filepath.VolumeName(plugin)
 	program, dir, _ := strings.Cut(plugin[len(volume):], ":")
 	if info, err := os.Stat(dir); dir != "" && (err != nil || !info.IsDir()) {
-		return fmt.Errorf("there is no folder %s: create it first", dir)
+		return fmt.Errorf("there is no directory %s: create it first", dir)
 	}
 	if filepath.Base(program) == program {
 		program = "capnpc-" + program

@@ -36,7 +36,7 @@ func TestPlugins(t *testing.T) {
 	for args, want := range map[string]string{
 		"compile -o- schemas/a.capnp":           "schemas/a.capnp:Thing",
 		"compile -o cobol schemas/a.capnp":      "capnpc-cobol is not in PATH",
-		"compile -o go:missing schemas/a.capnp": "there is no folder missing",
+		"compile -o go:missing schemas/a.capnp": "there is no directory missing",
 		"compile schemas/a.capnp":               "which plugin?",
 	} {
 		if out := command(args, ""); !strings.Contains(out, want) {

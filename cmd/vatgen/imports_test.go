@@ -53,7 +53,7 @@ func TestFoldersOfOthers(t *testing.T) {
 	t.Chdir(dir)
 	for _, c := range []struct{ args, want string }{
 		{others + "/brain/segment.capnp", "vatgen -I"},
-		{"-I " + others + " a/a.capnp", "vatgen -I " + others + " -o FOLDER /brain/segment.capnp"},
+		{"-I " + others + " a/a.capnp", "vatgen -I " + others + " -o DIR /brain/segment.capnp"},
 		{"/github.com/owner/module/a.capnp", "go get"},
 		{"-I " + others + " -o segments /brain/segment.capnp", ""},
 		{"-I " + others + " a/a.capnp", ""},
@@ -113,7 +113,7 @@ func TestCodeOfOthersIsInternal(t *testing.T) {
 	const names = "/github.com/vatwork/vatwork/vat/names/namesapi/names.capnp"
 	dir := newModule(t, map[string]string{"a/a.capnp": "@0xb329c2347609f1d6;\nstruct A { entry @0 :import \"" + names + "\".Entry; }\n"})
 	t.Chdir(dir)
-	if err := run([]string{"a/a.capnp"}); err == nil || !strings.Contains(err.Error(), "vatgen -o FOLDER "+names) {
+	if err := run([]string{"a/a.capnp"}); err == nil || !strings.Contains(err.Error(), "vatgen -o DIR "+names) {
 		t.Errorf("vatgen a/a.capnp: %v, want how to write the missing code", err)
 	}
 	for _, args := range []string{"-o names " + names, "a/a.capnp"} {

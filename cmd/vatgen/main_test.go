@@ -90,7 +90,7 @@ func TestSchemasOfOthers(t *testing.T) {
 	dir := newModule(t, map[string]string{"a/a.capnp": "@0xb329c2347609f1e1;\nstruct A { id @0 :import \"/capnp/rpc-twoparty.capnp\".VatId; }\n"})
 	t.Chdir(dir)
 	args := []string{"a/a.capnp"}
-	if err := run(args); err == nil || !strings.Contains(err.Error(), "vatgen -o FOLDER /capnp/rpc-twoparty.capnp") {
+	if err := run(args); err == nil || !strings.Contains(err.Error(), "vatgen -o DIR /capnp/rpc-twoparty.capnp") {
 		t.Errorf("without code: %v", err)
 	}
 	if err := run([]string{"-o", "twoparty", "/capnp/rpc-twoparty.capnp"}); err != nil {
@@ -137,7 +137,7 @@ func TestErrors(t *testing.T) {
 		want  []string // in the error
 	}{
 		{"a file that is not there", nil, []string{"a/a.capnp", "no such file"}},
-		{"a folder", map[string]string{"a/a.capnp/a.capnp": person}, []string{"a/a.capnp is a folder", "*.capnp"}},
+		{"a folder", map[string]string{"a/a.capnp/a.capnp": person}, []string{"a/a.capnp is a directory", "*.capnp"}},
 		{"a mistake in a schema", map[string]string{"a/a.capnp": "@0xb329c2347609f1e1;\nstruct A { b @0 :C; }\n"},
 			[]string{"a/a.capnp:2:", "C is not declared"}},
 		{"a comment in Latin-1", map[string]string{"a/a.capnp": person + "# caf\xe9\n"}, []string{"a/a.capnp:", "not in UTF-8"}},
@@ -146,16 +146,16 @@ func TestErrors(t *testing.T) {
 		{"packages that need each other", map[string]string{
 			"a/a.capnp": "@0xb329c2347609f1e1;\nstruct A { b @0 :import \"../b/b.capnp\".B; }\n",
 			"b/b.capnp": "@0xb329c2347609f1e2;\nstruct B { a @0 :import \"../a/a.capnp\".A; }\n",
-		}, []string{"example.com/user/a and example.com/user/b would import each other", "one folder"}},
+		}, []string{"example.com/user/a and example.com/user/b would import each other", "one directory"}},
 		{"methods of one name", map[string]string{"a/a.capnp": `@0xb329c2347609f1e1;
 interface A { close @0 (force :Bool); }
 interface B { close @0 (); }
 interface C extends(A, B) {}
 `}, []string{"C inherits another method close from B", `$Go.name("other")`}},
 		{"an import from outside of the module", map[string]string{"a/a.capnp": "@0xb329c2347609f1e1;\nusing X = import \"../../x.capnp\";\n"},
-			[]string{"a/a.capnp:2:", "outside of the folder"}},
+			[]string{"a/a.capnp:2:", "outside of the directory"}},
 		{"an import that is not there", map[string]string{"a/a.capnp": "@0xb329c2347609f1e1;\nusing X = import \"/other/x.capnp\";\n"},
-			[]string{"a/a.capnp:2:", "vatgen -I FOLDER"}},
+			[]string{"a/a.capnp:2:", "vatgen -I DIR"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			dir := newModule(t, c.files)
@@ -178,7 +178,7 @@ interface C extends(A, B) {}
 // TestFolderNames refuses to write a package that Go cannot import.
 func TestFolderNames(t *testing.T) {
 	dir := newModule(t, map[string]string{"my api/a.capnp": person})
-	if err := run([]string{filepath.Join(dir, "my api", "a.capnp")}); err == nil || !strings.Contains(err.Error(), "rename the folder") {
+	if err := run([]string{filepath.Join(dir, "my api", "a.capnp")}); err == nil || !strings.Contains(err.Error(), "rename the directory") {
 		t.Errorf("got %v, want an error that says what to do", err)
 	}
 }

@@ -25,7 +25,7 @@ var (
 )
 
 // impossible matches the errors for schemas that Go cannot express. Any other error of a random project is a fault of vatgen.
-var impossible = regexp.MustCompile(`inherits another method|twice, with different type arguments|rename the folder|is internal to`)
+var impossible = regexp.MustCompile(`inherits another method|twice, with different type arguments|rename the directory|is internal to`)
 
 // TestRandomProjects generates random schemas, names and folders, runs vatgen on them in a random order, and compiles the result.
 func TestRandomProjects(t *testing.T) {

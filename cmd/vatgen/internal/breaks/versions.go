@@ -146,7 +146,7 @@ func (c *comparison) compare(p pair) {
 	case p.older.Title != p.newer.Title && p.older.Name != p.newer.Name:
 		c.changes(p, name, "use it", "was called %s", p.older.Title)
 	case p.older.File.Package.Path != p.newer.File.Package.Path:
-		c.changes(p, name, "use it", "was in the folder %s", p.older.File.Package.Path)
+		c.changes(p, name, "use it", "was in the directory %s", p.older.File.Package.Path)
 	case len(p.older.Params) != len(p.newer.Params):
 		c.changes(p, name, "use it", "has %d type parameters, had %d", len(p.newer.Params), len(p.older.Params))
 	}

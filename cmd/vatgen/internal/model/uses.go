@@ -71,7 +71,7 @@ func (r *Request) checkCycles() {
 	for _, f := range r.Files {
 		for _, p := range reachable(uses, f.Package) {
 			if slices.Contains(uses[p], f.Package) {
-				types.Fail(fmt.Errorf("%s: the Go packages %s and %s would import each other: move their schemas into one folder", f.Name, f.Package.Path, p.Path))
+				types.Fail(fmt.Errorf("%s: the Go packages %s and %s would import each other: move their schemas into one directory", f.Name, f.Package.Path, p.Path))
 			}
 		}
 	}

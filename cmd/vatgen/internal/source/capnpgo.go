@@ -75,7 +75,7 @@ func (l *Load) chooseCapnpGo(wants func(dir string) bool) {
 }
 
 // withoutCapnpGo is the advice for code of capnpc-go that cannot be written.
-const withoutCapnpGo = "Only programs on go-capnp need the code of capnpc-go: to do without it, remove the folder " + CapnpGo + ", and give -capnpgo=false"
+const withoutCapnpGo = "Only programs on go-capnp need the code of capnpc-go: to do without it, remove the directory " + CapnpGo + ", and give -capnpgo=false"
 
 // AddCapnpGo runs capnpc-go for the schemas that need its code, and adds the result to the files that Write writes. The module pins the
 // version of capnpc-go.

@@ -30,7 +30,7 @@ func newTree(main module, folders []string) (*tree, error) {
 			return nil, err
 		}
 		if !isFolder(abs) {
-			return nil, fmt.Errorf("-I %s: there is no such folder", dir)
+			return nil, fmt.Errorf("-I %s: there is no such directory", dir)
 		}
 		t.folders, t.flags = append(t.folders, abs), t.flags+"-I "+dir+" "
 	}
@@ -59,7 +59,7 @@ func (t *tree) compile(files ...string) (schema.CodeGeneratorRequest, error) {
 	return result.Request, nil
 }
 
-var errNotFound = errors.New(`there is no such file. If it exists, name the folder in which its path begins, as in "vatgen -I FOLDER". ` +
+var errNotFound = errors.New(`there is no such file. If it exists, name the directory in which its path begins, as in "vatgen -I DIR". ` +
 	`If another module has it, add that by "go get"`)
 
 // inRequiredModule returns the file for an import such as "/github.com/owner/module/folder/file.capnp".

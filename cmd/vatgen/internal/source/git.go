@@ -161,7 +161,7 @@ func (c *checkout) addSubmodule(top, name, commit string) {
 	}
 	entry, _ := git(top, "ls-files", "--stage", "--", ":(literal)"+name)
 	if strings.HasPrefix(entry, submoduleMode) && !strings.Contains(entry, commit) {
-		c.incomplete[dir] = errors.New(`it has changed, but is not checked out: run "git submodule update --init", or name the folders to compare`)
+		c.incomplete[dir] = errors.New(`it has changed, but is not checked out: run "git submodule update --init", or name the directories to compare`)
 	}
 }
 

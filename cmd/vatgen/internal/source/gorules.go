@@ -46,7 +46,7 @@ func beginsPlainly(name string) bool {
 // checkImportPath returns an error if the go command cannot build a package with this path.
 func checkImportPath(importPath string) error {
 	if last := path.Base(importPath); !beginsPlainly(last) && last[0] != '_' && last[0] != '.' {
-		return errors.New("the name of a package's folder must begin with a letter or a digit")
+		return errors.New("the name of a package's directory must begin with a letter or a digit")
 	}
 	return gomodule.CheckImportPath(importPath)
 }

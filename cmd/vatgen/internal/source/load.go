@@ -52,7 +52,7 @@ func Read(files []string, o Options) (*Load, error) {
 	}
 	main, err := moduleOf(dir)
 	if _, errHere := moduleOf("."); err != nil && errHere == nil {
-		err = fmt.Errorf("%w. To write the code into the module here, run \"vatgen -I %s -o FOLDER /%s\"", err, shortened(dir), filepath.Base(all[0]))
+		err = fmt.Errorf("%w. To write the code into the module here, run \"vatgen -I %s -o DIR /%s\"", err, shortened(dir), filepath.Base(all[0]))
 	}
 	if err != nil {
 		return nil, err
@@ -90,7 +90,7 @@ func separate(files []string) (all, imports []string, err error) {
 		case err != nil:
 			return nil, nil, err
 		case info.IsDir():
-			return nil, nil, fmt.Errorf("%s is a folder: name the schemas in it, as in \"vatgen %s\"", file, filepath.Join(file, "*.capnp"))
+			return nil, nil, fmt.Errorf("%s is a directory: name the schemas in it, as in \"vatgen %s\"", file, filepath.Join(file, "*.capnp"))
 		}
 		all = append(all, abs)
 	}
@@ -145,7 +145,7 @@ func read(t *tree, files []string, o Options) (*Load, error) {
 func (p *packages) request(files []string) error {
 	for _, file := range files {
 		if dir := p.folder(file); isCovered(dir, file) {
-			return fmt.Errorf("%s has the code of capnpc-go, and programs may import that: choose another folder for the new code, as in \"vatgen -o %s %s\"",
+			return fmt.Errorf("%s has the code of capnpc-go, and programs may import that: choose another directory for the new code, as in \"vatgen -o %s %s\"",
 				dir, "api", filepath.Base(file))
 		}
 		if err := checkText(file); err != nil {

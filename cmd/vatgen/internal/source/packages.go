@@ -57,7 +57,7 @@ func (p *packages) of(n schema.Node) (*model.Package, error) {
 	if m == p.main {
 		p.missing = append(p.missing, file)
 	}
-	return &model.Package{Problem: fmt.Sprintf("there is no Go code for the types of %s: write it by \"vatgen %s-o FOLDER /%s\"", name, p.flags, name)}, nil
+	return &model.Package{Problem: fmt.Sprintf("there is no Go code for the types of %s: write it by \"vatgen %s-o DIR /%s\"", name, p.flags, name)}, nil
 }
 
 // typeDeclaration matches the name of a type in generated code.
@@ -160,7 +160,7 @@ func (p *packages) at(dir string, m module, file schema.Node, name string) (*mod
 		return x, nil
 	}
 	if err := checkImportPath(importPath); err != nil {
-		return nil, fmt.Errorf("%s: %w: rename the folder, or choose another one by vatgen -o", dir, err)
+		return nil, fmt.Errorf("%s: %w: rename the directory, or choose another one by vatgen -o", dir, err)
 	}
 	x := handwritten(dir)
 	if name == "" && p.out == "" {

@@ -27,10 +27,10 @@ func findPast(main module, root, name string) (*past, error) {
 	_, missing := os.Stat(name)
 	switch {
 	case err != nil && missing != nil:
-		return nil, fmt.Errorf("%q is no file, folder or Git revision here. A CI job has to fetch a branch first, as in "+
+		return nil, fmt.Errorf("%q is not a file, directory or Git revision here. A CI job has to fetch a branch first, as in "+
 			"\"git fetch --depth=1 origin main\", and then compares with FETCH_HEAD", name)
 	case err == nil && missing == nil:
-		return nil, fmt.Errorf("%q is in this folder, and a Git revision, too: write ./%s or %s~0", name, name, name)
+		return nil, fmt.Errorf("%q is in this directory, and a Git revision, too: write ./%s or %s~0", name, name, name)
 	case err != nil:
 		given, err := filepath.Abs(name)
 		return &past{name: name, main: main, given: given, dir: rootAbove(given)}, err
@@ -63,12 +63,12 @@ func (p *past) pair(file string, was, is map[string]string) error {
 	}
 	switch {
 	case isFile(abs) && !isFile(older):
-		return fmt.Errorf("%s has no %s. If it is new, or had another name, compare its folder", p.name, file)
+		return fmt.Errorf("%s has no %s. If it is new, or had another name, compare its directory", p.name, file)
 	case isFile(abs):
 		was[older], is[abs] = abs, abs
 		return nil
 	case !isFolder(abs) && !isFolder(older):
-		return fmt.Errorf("%s: no such file or folder", file)
+		return fmt.Errorf("%s: no such file or directory", file)
 	}
 	isStray := func(file string) bool {
 		return slices.ContainsFunc(strays, func(stray string) bool { return isBelow(stray, file) && !isBelow(stray, abs) })

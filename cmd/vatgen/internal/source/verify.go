@@ -132,7 +132,7 @@ func (v *verifier) checkImports(dir string, m module) error {
 
 // whyNot says why the package from, which is in the module m, cannot import the package to. It returns "" if it can.
 func (v *verifier) whyNot(from string, m module, to string) string {
-	const move = ": move the schema, or write its code into another folder by vatgen -o"
+	const move = ": move the schema, or write its code into another directory by vatgen -o"
 	files, internal := v.parse(v.dirs[to]), strings.LastIndex(to+"/", "/internal/")
 	switch {
 	case len(files) == 0:
@@ -142,7 +142,7 @@ func (v *verifier) whyNot(from string, m module, to string) string {
 	case internal >= 0 && !strings.HasPrefix(from+"/", to[:internal+1]):
 		return "which is internal to " + to[:internal] + move
 	case strings.Contains(to, "/vendor/"):
-		return "which is in a folder called vendor" + move
+		return "which is in a directory called vendor" + move
 	}
 	if other := v.modules.around(filepath.Join(v.dirs[to], "file")); other != m {
 		if _, ok := v.modules.visibleFrom(m)[other.path]; !ok {
