@@ -258,7 +258,7 @@ func explainDial(client transport.VatID, err error) error {
 
 func parseNodes(texts []string) ([]directoryNode, error) {
 	if len(texts) == 0 {
-		return nil, errors.New(`vatwork: ClientConfig.Nodes is empty: give the id and the address of a node, as "ID@HOST:PORT", or in Data the folder of one on this machine`)
+		return nil, errors.New(`vatwork: ClientConfig.Nodes is empty: give a node's id and address as "ID@HOST:PORT", or set Data to the data directory of a node on this machine`)
 	}
 	nodes := make([]directoryNode, len(texts))
 	for i, text := range texts {

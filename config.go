@@ -291,7 +291,7 @@ func (c *Config) validate() error {
 		bad("{Cluster} %q: want at most 64 lower-case letters, digits and dashes", c.Cluster)
 	}
 	if c.Data == "" {
-		bad("{Data} is missing: the node needs a folder of its own")
+		bad("{Data} is missing: the node needs its own data directory")
 	}
 	if slices.ContainsFunc(c.Schemas, func(f func(*schemas.Registry)) bool { return f == nil }) {
 		bad("{Schemas} has a function that is nil: give it RegisterSchema of the package that capnpc-go has generated")

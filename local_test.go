@@ -152,7 +152,7 @@ func TestDialWrong(t *testing.T) {
 		cfg  ClientConfig
 		want string
 	}{
-		{ClientConfig{}, "in Data the folder"},
+		{ClientConfig{}, "set Data to the data directory"},
 		{ClientConfig{Data: "x", Nodes: []string{"y"}}, "give one of them"},
 		{ClientConfig{Data: t.TempDir()}, "start one with"},
 	} {

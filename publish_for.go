@@ -188,7 +188,7 @@ func (n *Node) directoryFor(peer transport.VatID) capnp.Client {
 // refuseInternal returns an error if name belongs to one of package saved's interfaces for members. These check their
 // callers, but a member that forwards a call counts as its caller. So no outsider may get the reference.
 func (n *Node) refuseInternal(ctx context.Context, name string) error {
-	errInternal := fmt.Errorf("%w: only members of the cluster reach durable objects by key: ask one for a reference", vat.Forbidden)
+	errInternal := fmt.Errorf("%w: only members of the cluster reach durable objects: ask one for a reference", vat.Forbidden)
 	_, notHost := transport.ParseVatID(strings.TrimPrefix(name, storeapi.HostName("")))
 	store := storeapi.StorePrefix + strings.TrimPrefix(name, storeapi.LinksName(""))
 	if notHost == nil || storeapi.IsStore(store) || name == storeapi.AnyLinksName {

@@ -63,11 +63,11 @@ func newCommand() *cobra.Command {
 	cmd.CompletionOptions.HiddenDefaultCmd = true
 	flags := cmd.Flags()
 	flags.StringVar(&o.json, "json", "", "write the results to this `file` as JSON")
-	flags.StringVar(&o.plots, "plot", "", "draw the results as SVG files into this `folder`, which is created if needed")
+	flags.StringVar(&o.plots, "plot", "", "draw the results as SVG files into this `directory`, which is created if needed")
 	flags.StringVar(&o.page, "readme", "", "write the results into this Markdown `file`, between its marks")
 	flags.StringVar(&o.only, "only", "",
 		"measure only rows that match this `regexp`, written as in the tables: \"x64, 2 processes (vatwork|go-capnp)\"")
-	flags.StringVar(&o.suite.Profiles, "profile", "", "write CPU, allocation and mutex profiles of each row of actors into this `folder`, which is created if needed")
+	flags.StringVar(&o.suite.Profiles, "profile", "", "write CPU, allocation and mutex profiles of each row of actors into this `directory`, which is created if needed")
 	flags.IntVar(&o.suite.Rounds, "rounds", 5, "measure each row this many times")
 	flags.DurationVar(&o.suite.For, "for", 0, "measure each row for this long in a round (default: a bench takes about two minutes at most)")
 	flags.IntVar(&o.suite.Many, "many", 100_000, "measure scale with up to this many exports, a hundredth as many sessions, and a two-thousandth as many vats; also scales the workloads of actors")

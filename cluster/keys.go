@@ -166,7 +166,7 @@ func setRing(ring *memberlist.Keyring, keys [][]byte) (err error) {
 func UserKeyFile() (string, error) {
 	folder, err := os.UserConfigDir()
 	if err != nil {
-		return "", &ConfigError{"Keys", fmt.Sprintf("none are given, and there is no folder for those that the nodes of this "+
+		return "", &ConfigError{"Keys", fmt.Sprintf("none are given, and there is no directory for those that the nodes of this "+
 			"user share (%v): give a key file, or set HOME", err)}
 	}
 	return filepath.Join(folder, "vatwork", "gossip.key"), nil
@@ -182,7 +182,7 @@ func UserKeys() ([][]byte, error) {
 	if _, err := os.Lstat(path); err != nil {
 		if err := createKeyFile(path); err != nil {
 			return nil, &ConfigError{"Keys", fmt.Sprintf("none are given, and the file of those that the nodes of this user share "+
-				"cannot be made (%v): give a key file, or set HOME to a folder that is writable", err)}
+				"cannot be made (%v): give a key file, or set HOME to a writable directory", err)}
 		}
 	}
 	return loadKeys(path, strict.Reclaim)

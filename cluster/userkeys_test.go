@@ -91,7 +91,7 @@ func TestUserKeysRefused(t *testing.T) {
 				t.Fatal(err)
 			}
 			return path
-		}, "set HOME to a folder that is writable"},
+		}, "set HOME to a writable directory"},
 		{"others may write", func(t *testing.T) string {
 			home := t.TempDir()
 			path := asUser(t, home)

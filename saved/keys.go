@@ -123,7 +123,7 @@ type Service struct {
 func Serve(ctx context.Context, node *vatwork.Node, o ServeOptions, kinds ...AnyKind) (*Service, error) {
 	s := &Service{node: node}
 	if _, isServing := services.LoadOrStore(node, s); isServing {
-		return nil, fmt.Errorf("saved: node %s serves objects by key already: give all kinds to one call of Serve", node.Name())
+		return nil, fmt.Errorf("saved: node %s serves durable objects already: give all kinds to one call of Serve", node.Name())
 	}
 	if err := s.start(ctx, o, kinds); err != nil {
 		services.CompareAndDelete(node, s)

@@ -276,7 +276,7 @@ func TestKeyRefused(t *testing.T) {
 			cancel()
 		}
 		wantError(t, err, reason)
-		wantError(t, Set(t.Context()), "not that of a method of an object by key")
+		wantError(t, Set(t.Context()), "not that of a durable object's method")
 	})
 }
 

@@ -137,7 +137,7 @@ func Update[R any](ctx context.Context, set func(R) error) error {
 func recipeOf[R any](of *activation.Kind, set func(R) error) ([]byte, error) {
 	recipes, ok := of.Recipes.(recipeForm[R])
 	if !ok {
-		return nil, fmt.Errorf("saved: the recipes of %q have another type than %T", of.Name, *new(R))
+		return nil, fmt.Errorf("saved: the persisted state of %q is not of type %T", of.Name, *new(R))
 	}
 	return recipes.write(set)
 }
@@ -159,7 +159,7 @@ func marshal[R ~capnp.StructKind](newRoot func(*capnp.Segment) (R, error), set f
 		}
 	}
 	if msg.CapTable().Len() > 0 {
-		return nil, errors.New("saved: the recipe has a capability: save that, and put its URI into the recipe")
+		return nil, errors.New("saved: the persisted state contains a capability: save that, and store its URI instead")
 	}
 	return msg.Marshal()
 }

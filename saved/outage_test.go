@@ -30,7 +30,7 @@ func TestOutage(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		_, err := At[chat.Room](node, "room", "plans").Say(ctx, "")
-		wantError(t, err, "node one cannot use the database of the objects by key: connection refused")
+		wantError(t, err, "node one cannot use the database of durable objects: connection refused")
 		all, err := node.Metrics().(prometheus.Gatherer).Gather()
 		if err != nil {
 			t.Fatal(err)

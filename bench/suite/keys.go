@@ -48,9 +48,9 @@ func setUpKeys(ctx context.Context, s *benchRun) {
 
 // Cases that Vatwork and protoactor-go have in common.
 const (
-	callByKey = "a call on an object by key"
+	callByKey = "a call on a durable object"
 	firstCall = "the first call on a sleeping object"
-	idleByKey = "an idle object by key, with its reference"
+	idleByKey = "an idle durable object, with its reference"
 )
 
 func roomKey(n int64) string { return strconv.FormatInt(n, 10) }

@@ -49,7 +49,7 @@ var Benches = []Bench{
 	{"local", "a call on an object of the same vat", 12, setUpLocal},
 	{"scale", "what it costs to have many", 30, setUpScale},
 	{"saved", "references that outlive their host are saved and restored", 30, setUpSaved},
-	{"keys", "calls on objects by key, which three nodes share in PostgreSQL", 60, setUpKeys},
+	{"keys", "calls on durable objects, which three nodes share in PostgreSQL", 60, setUpKeys},
 	{"web", "a call of a page, over one WebSocket", 30, setUpWeb},
 }
 

@@ -26,7 +26,7 @@ import (
 func main() {
 	database := flag.String("database", "", "the address of a PostgreSQL database, which nodes share")
 	node := flag.String("serve", "", "only serve rooms, as a node of this name")
-	folder := flag.String("folder", "data", "where nodes have their data folders")
+	folder := flag.String("folder", "data", "where nodes have their data directories")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()

@@ -71,7 +71,7 @@ func Check(folder string) error {
 func checkPlace(path string) error {
 	switch info, err := os.Lstat(path); {
 	case err == nil && info.IsDir():
-		return fmt.Errorf("control socket: %s is a folder: remove it", path)
+		return fmt.Errorf("control socket: %s is a directory: remove it", path)
 	case err == nil && info.Mode().IsRegular() && info.Size() > 0:
 		return fmt.Errorf("control socket: %s is a file that no node wrote: move it away", path)
 	}
@@ -91,10 +91,10 @@ func (l *farListener) Close() error { return errors.Join(l.remove(), l.Listener.
 // is too long.
 func explain(err error, path string) error {
 	if osutil.IsErrno(err, syscall.EINVAL) {
-		return fmt.Errorf("control socket: the path %s is too long for a socket (about 100 bytes): choose a shorter one for the data folder", path)
+		return fmt.Errorf("control socket: the path %s is too long for a socket (about 100 bytes): choose a shorter one for the data directory", path)
 	}
 	if osutil.IsErrno(err, syscall.ENOTDIR) {
-		return fmt.Errorf("%s is no folder: want the data folder of a node", filepath.Dir(path))
+		return fmt.Errorf("%s is not a directory: want a node's data directory", filepath.Dir(path))
 	}
 	return fmt.Errorf("control socket: %w", err)
 }

@@ -140,7 +140,7 @@ func (d *decoder) readHeader() error {
 	case bytes.HasPrefix(start, []byte{0x1f, 0x8b}):
 		return errors.New("the file is compressed with gzip: decompress it first")
 	case len(start) > 20 && binary.LittleEndian.Uint32(start[16:]) == 0xED0CDAED:
-		return errors.New("the file is a node's database, not an export: export its folder first")
+		return errors.New("the file is a node's database, not an export: export its data directory first")
 	}
 	return fmt.Errorf("the file is not an export: it begins with %q", start)
 }

@@ -125,7 +125,7 @@ func (x *importer) scan(ctx context.Context) error {
 func (x *importer) chooseKinds(byKey, stored map[string]bool) error {
 	for _, kind := range x.Only {
 		if !byKey[kind] {
-			return fmt.Errorf("the export has no objects by key of the kind %q: it has %q", kind, slices.Sorted(maps.Keys(byKey)))
+			return fmt.Errorf("the export has no durable objects of the kind %q: it has %q", kind, slices.Sorted(maps.Keys(byKey)))
 		}
 	}
 	for from, to := range x.Rename {

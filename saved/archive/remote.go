@@ -122,7 +122,7 @@ func (s pipeSink) Write(_ context.Context, data []byte) error {
 // Put implements database.Archive.
 func (r Remote) Put(ctx context.Context, rows []database.Row) error {
 	if !r.Objects.IsValid() {
-		return errors.New("the node keeps no objects by key: stop it first")
+		return errors.New("the node keeps no durable objects: stop it first")
 	}
 	all := make([]storeapi.Row, len(rows))
 	for i, row := range rows {

@@ -30,7 +30,7 @@ func (d *Database) Hold(ctx context.Context, node string) (saved.Held, error) {
 		case isPermanent(err):
 			return nil, fmt.Errorf("saved: PostgreSQL: %w", err)
 		case err == nil && current.isSlot():
-			return nil, fmt.Errorf("saved: PostgreSQL: the store %q has the name of a slot of another store, which has objects by key: set Options.Store to another name", d.store)
+			return nil, fmt.Errorf("saved: PostgreSQL: the store %q has the name of a shard of another store, which has durable objects: set Options.Store to another name", d.store)
 		case err == nil:
 			holder, _, takeover := parseHolder(current.holder)
 			takeover = cmp.Or(takeover, d.takeover) // The holder's own setting counts.

@@ -129,10 +129,10 @@ func (m *members) renew(ctx context.Context, p saved.Presence) (saved.Ownership,
 	}
 	if !rows.isRenewed {
 		if slices.ContainsFunc(rows.members, func(row memberRow) bool { return row.id == m.id }) {
-			m.db.log().Warn("PostgreSQL has restarted, failed over or been restored: objects by key are loaded again")
+			m.db.log().Warn("PostgreSQL has restarted, failed over or been restored: durable objects are loaded again")
 			m.reentered = time.Now()
 		} else {
-			m.db.log().Warn("the other nodes took this one for dead, because it did not reach the database in time, or the database was restored: objects by key go to them", "takeover", m.lease.takeover)
+			m.db.log().Warn("the other nodes took this one for dead, because it did not reach the database in time, or the database was restored: durable objects go to them", "takeover", m.lease.takeover)
 		}
 		m.loseAll()
 		return saved.Ownership{Again: time.Millisecond}, m.enter(ctx)
@@ -277,7 +277,7 @@ func (m *members) Close() error {
 		return c.exec(ctx, `DELETE FROM vatwork_stores WHERE store = $1`, own)
 	})
 	if err != nil {
-		return fmt.Errorf("saved: PostgreSQL: the other nodes have to wait for the slots of this one: %w", err)
+		return fmt.Errorf("saved: PostgreSQL: the other nodes have to wait for this node's shards: %w", err)
 	}
 	return nil
 }

@@ -76,7 +76,7 @@ func TestRefusedNames(t *testing.T) {
 		want string // part of the error; "" for none
 	}{
 		{rooms, join, ""},
-		{rooms + "#5", open, "a slot of another store"},
+		{rooms + "#5", open, "a shard of another store"},
 		{rooms + "2#5", open, ""},
 		{rooms + "2", join, `a store "` + rooms + `2#5"`},
 		{rooms + "@a/ABCDEFGHIJKLMNOPQRSTUVWXYZ", open, "the row of a member"},

@@ -25,7 +25,7 @@ func (d *Database) createSlots(ctx context.Context, c connection) error {
 	err := c.queryRow(ctx, `SELECT store FROM vatwork_stores JOIN generate_series(0, $2 - 1) i ON store = $1::text || i WHERE beat > 0 LIMIT 1`,
 		d.slotPrefix(), saved.Slots).Scan(&other)
 	if err == nil {
-		return permanent{fmt.Errorf("the store %q cannot have objects by key, because the database has a store %q: set Options.Store to another name", d.store, other)}
+		return permanent{fmt.Errorf("the store %q cannot have durable objects, because the database has a store %q: set Options.Store to another name", d.store, other)}
 	}
 	if !errors.Is(err, sql.ErrNoRows) {
 		return err

@@ -62,7 +62,7 @@ func TestMemberWithoutDirectory(t *testing.T) {
 					t.Error(err)
 				}
 			}
-			if n := log.count("level=WARN"); n != 1 || log.count("member has no directory") != 1 {
+			if n := log.count("level=WARN"); n != 1 || log.count("member has no service registry") != 1 {
 				t.Errorf("%d warnings, want one: %s", n, log.text.String())
 			}
 			without.close()

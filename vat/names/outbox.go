@@ -194,7 +194,7 @@ func (r *Registry) noteAnswer(id transport.VatID, err error) {
 	case is == directoryAnswers:
 		r.cfg.Logger.Info("member answers again", "member", r.display(id))
 	case is == directoryMissing:
-		r.cfg.Logger.Warn("member has no directory of names: not asking it again", "member", r.display(id))
+		r.cfg.Logger.Warn("member has no service registry: not asking it again", "member", r.display(id))
 	default:
 		r.cfg.Logger.Warn("member does not answer: trying again", "member", r.display(id), "err", err)
 	}

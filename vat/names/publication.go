@@ -84,7 +84,7 @@ func checkPublish(name string, c capnp.Client, publisher transport.VatID, role R
 	case !c.IsValid():
 		return failed("cannot publish null under %q", name)
 	case publisher.IsTwoParty():
-		return failed("cannot publish %q: a peer of level 1 has no identity that could own a name", name)
+		return failed("cannot publish %q: a two-party peer has no identity that could own a name", name)
 	case role > Standby:
 		return failed("cannot publish %q: this node does not know the role %d", name, role)
 	}

@@ -48,7 +48,7 @@ func (x *storeCommand) command(cmd *cobra.Command, run func(context.Context, dat
 		use := func(ctx context.Context, store database.Archive) error { return plain(run(ctx, store, args[0])) }
 		switch {
 		case x.address != "" && cmd.Flags().Changed("data"), x.address == "" && x.data == "":
-			return errors.New("give either --data, a node's data folder, or --postgres, the address of a database")
+			return errors.New("give either --data, a node's data directory, or --postgres, the address of a database")
 		case x.address == "" && cmd.Flags().Changed("store"):
 			return errors.New("--store is for --postgres: a node knows its store")
 		case x.address != "":

@@ -176,7 +176,7 @@ func TestRenameKind(t *testing.T) {
 	runSaved(t, exitFailed, `a node serves the kind "room"`, "remove-kind", "room", "--data", folder)
 	runSaved(t, exitOK, `1 objects of the kind "lobby"`, "import", file, "--only", "hall", "--rename", "hall=lobby", "--data", folder) // It has no links.
 	h.stop()
-	runSaved(t, exitFailed, `no objects by key of the kind "rom"`, "import", file, "--only", "rom", "--data", folder)
+	runSaved(t, exitFailed, `no durable objects of the kind "rom"`, "import", file, "--only", "rom", "--data", folder)
 	runSaved(t, exitFailed, "list of kinds to import is empty", "import", file, "--only", "", "--data", folder)
 	runSaved(t, exitFailed, "two kinds", "import", file, "--rename", "room=hall", "--data", folder)
 	runSaved(t, exitOK, `12 objects of the kind "chat"`, rename...)

@@ -96,7 +96,7 @@ func (x *caller) with(ctx context.Context, name string, use func(context.Context
 	case x.key != "":
 		return errors.New("--key is for the URI of a saved reference, without --data: otherwise the node makes the calls, with its own key")
 	case x.data == "" && addressIn(name) != "":
-		return fmt.Errorf("%q is a name here, and --data, the folder of a node that knows names, is missing: for the server at that address give %s",
+		return fmt.Errorf("%q is a name here, and --data, the data directory of a node that knows names, is missing: for the server at that address give %s",
 			name, addressIn(name))
 	}
 	return x.connect(ctx, func(ctx context.Context) error {

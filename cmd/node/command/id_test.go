@@ -38,8 +38,8 @@ func TestIDOfKey(t *testing.T) {
 		"PowerShell":         {string(wide), ""},
 		"UTF-16 without BOM": {string(wide[2:]), "save it as UTF-8"},
 		"a certificate":      {strings.ReplaceAll(string(clean), "PRIVATE KEY", "CERTIFICATE"), `a PEM block of type "CERTIFICATE"`},
-		"an id":              {string(key.ID()), "want the key.pem of a data folder"},
-		"nothing":            {"", "want the key.pem of a data folder"},
+		"an id":              {string(key.ID()), "want the key.pem of a data directory"},
+		"nothing":            {"", "want the key.pem of a data directory"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			file := filepath.Join(t.TempDir(), "x")

@@ -65,7 +65,7 @@ func idOfKey(path string) (transport.VatID, error) {
 	}
 	key, err := transport.ReadIdentity(path)
 	if e, ok := errors.AsType[*transport.KeyFileError](err); ok {
-		return "", fmt.Errorf("%s %s: want the %s of a data folder, or the key file of a program", path, e.Problem, keyFile)
+		return "", fmt.Errorf("%s %s: want the %s of a data directory, or the key file of a program", path, e.Problem, keyFile)
 	}
 	if errors.Is(err, fs.ErrNotExist) {
 		return "", fmt.Errorf("%w: a node or program creates its key when it first starts", err)
@@ -129,7 +129,7 @@ func newPingCommand() *cobra.Command {
 		found, id, took, err := q.node.Ping(ctx, args[0])
 		switch {
 		case err != nil:
-			return explain(err, args[0]+" is alive, but has no directory of names, which ping calls: vatnode run starts members that have one")
+			return explain(err, args[0]+" is alive, but has no service registry, which ping calls: vatnode run starts members that have one")
 		case !found:
 			return noMember(args[0])
 		}

@@ -43,7 +43,7 @@ func (q *query) noKind(ctx context.Context, kind string) error {
 			kinds = append(kinds, other)
 		}
 	}
-	text := fmt.Sprintf("no node serves objects of the kind %q by key", kind)
+	text := fmt.Sprintf("no node serves durable objects of the kind %q", kind)
 	if len(kinds) > 0 {
 		text += " (the kinds are: " + strings.Join(slices.Compact(kinds), ", ") + ")" // A group has several records.
 	}

@@ -33,7 +33,7 @@ func TestLookupByKey(t *testing.T) {
 		code       int
 	}{
 		{"room/plans", "room/plans  live   host", exitOK},
-		{"rom/plans", `no node serves objects of the kind "rom" by key (the kinds are: room), and nothing is published under the name "rom/plans"`, exitNotFound},
+		{"rom/plans", `no node serves durable objects of the kind "rom" (the kinds are: room), and nothing is published under the name "rom/plans"`, exitNotFound},
 		{"room", `nothing is published under the name "room"`, exitNotFound},
 	} {
 		var out bytes.Buffer

@@ -137,7 +137,7 @@ func noName(name string, others ...string) error {
 func (q *query) describe(ctx context.Context, of string) (name, error) {
 	r, err := names.Describe(ctx, q.directory, of)
 	if err != nil {
-		return name{}, explain(err, "this member has no directory of names: look the name up at one that vatnode run started")
+		return name{}, explain(err, "this member has no service registry: look the name up at one that vatnode run started")
 	}
 	if r.State == names.Absent {
 		records, _ := names.List(ctx, q.directory) // The error is just less helpful without them.

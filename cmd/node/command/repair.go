@@ -111,7 +111,7 @@ func (x *inspector) recipeType(ctx context.Context, object capnp.Client, of stor
 		})
 	}
 	if len(found) != 1 {
-		return schema.Node{}, fmt.Errorf("%d structs in the schemas match the program's recipe %s: give --schema, and --type if its name differs there",
+		return schema.Node{}, fmt.Errorf("%d structs in the schemas match the program's state type %s: give --schema, and --type if its name differs there",
 			len(found), of.TypeName)
 	}
 	return found[0], nil
@@ -158,7 +158,7 @@ func newSavedShowCommand() *cobra.Command {
 	cmd := x.command(&cobra.Command{
 		Use:   "show KIND/KEY",
 		Short: "Print a durable object's stored data",
-		Long: `Prints an object's state (its recipe), reminders and entries as JSON, without calling the object. Binary keys and values,
+		Long: `Prints an object's persisted state, reminders and entries as JSON, without calling the object. Binary keys and values,
 and text that isn't valid UTF-8, appear as {"base64": "..."}. If there are more entries, pass the value of "more" to
 --after.`,
 		Example: "  vatnode saved show room/plans --data data/one",
@@ -212,7 +212,7 @@ func newSavedReplaceCommand() *cobra.Command {
 	cmd = x.command(&cobra.Command{
 		Use:   "replace KIND/KEY STATE",
 		Short: "Replace a durable object's state",
-		Long: `Replaces an object's state (its recipe) in a running cluster, and prints the new revision. STATE is JSON in the format
+		Long: `Replaces an object's persisted state in a running cluster, and prints the new revision. STATE is JSON in the format
 of "state" in "vatnode saved show", or - for standard input. Omitted fields get their defaults.
 
 The command fails if the state has changed since the given revision. The object finishes its queued calls and is

@@ -24,7 +24,7 @@ func newSavedCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "saved",
 		Short: "Manage saved references and durable objects",
-		Long:  `Lists and revokes saved references, inspects and repairs durable objects (objects by key), and exports and imports both.`,
+		Long:  `Lists and revokes saved references, inspects and repairs durable objects, and exports and imports both.`,
 	}
 	group(cmd)
 	cmd.AddCommand(newSavedListCommand(), newSavedRevokeCommand(), newSavedKeysCommand(), newSavedShowCommand(), newSavedReplaceCommand(),

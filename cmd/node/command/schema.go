@@ -44,7 +44,7 @@ func readSchema(file string, folders []string) ([]byte, error) {
 	}
 	root := []string{"/"} // No output is named after the file, so its relative imports may lead anywhere.
 	result, err := compiler.Config{Imports: folders, Prefixes: root, AnyTargets: true, Locate: func(string) (string, error) {
-		return "", errors.New("--import-path has to name the folder in which the path begins")
+		return "", errors.New("--import-path has to name the directory in which the path begins")
 	}}.Compile(file)
 	if err != nil {
 		return nil, err

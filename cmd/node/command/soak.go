@@ -79,6 +79,6 @@ func runSoak(ctx context.Context, o soak.Options, file string, out, log io.Write
 }
 
 func newSoakVatCommand() *cobra.Command {
-	return newHiddenCommand("soak-vat NAME FOLDER", "Be one of soak's processes",
+	return newHiddenCommand("soak-vat NAME DIR", "Be one of soak's processes",
 		func(args []string) error { return soak.Play(args[0], args[1], os.Stdin, os.Stdout) })
 }

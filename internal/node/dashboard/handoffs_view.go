@@ -30,7 +30,7 @@ var whyProxied = map[string]string{
 	"not_picked_up": "The caller could not connect to the host",
 	"limit":         "The caller has too many references to pick up",
 	"unsupported":   "The caller or the host has no handoffs, or no forwarding",
-	"relay":         "A live reference of this node was passed on",
+	"relay":         "A reconnecting reference of this node was passed on",
 	"disabled":      "This node or the caller has turned forwarding off",
 	"results":       "This node has to see the results",
 	"no_route":      "The host and the caller have no connection",

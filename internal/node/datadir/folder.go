@@ -68,7 +68,7 @@ func Open(path string, isLoose bool) (*Folder, error) {
 		holder, _ := io.ReadAll(io.LimitReader(lock, 32)) // It is only part of the error.
 		lock.Close()
 		if errors.Is(err, osutil.ErrLocked) {
-			return nil, setting.Errorf("{Data} %s: another node runs on it (process %s): stop that, or give this one a folder of its own",
+			return nil, setting.Errorf("{Data} %s: another node runs on it (process %s): stop that, or give this one its own data directory",
 				path, strings.TrimSpace(string(holder)))
 		}
 		return nil, setting.Errorf("{Data} %s: locking it: %w", path, err)
@@ -175,7 +175,7 @@ func checkWritable(what, path string, isLoose bool) error {
 		return setting.Errorf(what+" %w", err)
 	}
 	if !info.IsDir() {
-		return setting.Errorf(what+" %s is no folder", path)
+		return setting.Errorf(what+" %s is not a directory", path)
 	}
 	if err := osutil.CanWrite(path); err != nil {
 		return setting.Errorf(what+" the node has to write in %s: %w", path, err)

@@ -17,7 +17,7 @@ import (
 	"github.com/chromedp/chromedp"
 )
 
-var shots = flag.String("shots", "", "write pictures of the pages to this folder")
+var shots = flag.String("shots", "", "write pictures of the pages to this directory")
 
 // A Window shows a page. It fails the test if the browser complains.
 type Window struct {

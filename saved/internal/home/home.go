@@ -277,7 +277,7 @@ func remedyTwoHomes(kind string) string {
 
 // logOther says that another node has published the name of a kind before.
 func (f *File) logOther(ctx context.Context, kind string, other transport.VatID) {
-	f.log.Error("another node serves objects by key from its own file, too, so this one stops doing so", "kind", kind, "node", f.node.Member().NameOf(other),
+	f.log.Error("another node serves durable objects from its own file, too, so this one stops doing so", "kind", kind, "node", f.node.Member().NameOf(other),
 		"id", other, "kinds with objects in the file of this node", f.usedKinds(ctx), "remedy", remedyTwoHomes(kind))
 }
 

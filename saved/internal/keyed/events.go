@@ -26,7 +26,7 @@ func (s *Service) Events(ctx context.Context, kind, key string, from []storeapi.
 		return nil, err
 	}
 	if len(from) > storeapi.Slots {
-		return nil, exception.Failed("positions in %d slots: there are only %d", len(from), storeapi.Slots)
+		return nil, exception.Failed("the request has positions in %d shards: there are only %d", len(from), storeapi.Slots)
 	}
 	ctx = vat.GoUntilShutdown(ctx)
 	feeds, changed := make([]*feed, len(from)), make(chan struct{}, 1)

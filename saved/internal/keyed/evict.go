@@ -222,7 +222,7 @@ type fullError struct {
 func (e *fullError) Unwrap() error { return e.error }
 
 func (s *Service) errFull(changed <-chan struct{}) error {
-	text := fmt.Sprintf("node %s has %d objects by key in memory, which are busy: ServeOptions.MaxActive allows no more", s.Name, s.MaxActive)
+	text := fmt.Sprintf("node %s has %d durable objects in memory, which are busy: ServeOptions.MaxActive allows no more", s.Name, s.MaxActive)
 	return &fullError{exc.New(exc.Overloaded, "", text), changed}
 }
 

@@ -126,7 +126,7 @@ func drain(all []*slot) {
 func (x *slot) awaitCallers(until time.Time, sessions ...*lock.Counter) {
 	for _, open := range sessions {
 		if !open.AwaitIdle(until) {
-			x.service.Log.Warn("some callers of objects by key have not noticed that these move", "slot", x.number)
+			x.service.Log.Warn("some callers have not noticed that their durable objects are moving", "slot", x.number)
 		}
 	}
 	x.shutdown.Load().begin(lease.ErrElsewhere)
@@ -169,6 +169,6 @@ func (x *slot) end(until time.Time) {
 		err = x.GiveUp(until, x.service.Log)
 	}
 	if err != nil {
-		x.service.Log.Warn("another node has to wait for a slot of the objects by key", "slot", x.number, "err", err)
+		x.service.Log.Warn("another node has to wait for a shard of durable objects", "slot", x.number, "err", err)
 	}
 }

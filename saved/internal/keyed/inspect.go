@@ -61,7 +61,7 @@ func (s *Service) Inspect(ctx context.Context, kind, key string, after []byte) (
 	case storage.IsDamaged(err):
 		x.Exists, x.Revision = true, storeapi.DamagedRevision
 	case err != nil:
-		return x, exception.Unread("the objects by key", err)
+		return x, exception.Unread("the durable objects", err)
 	case found == nil || found.Kind == "":
 		x.Recipe, x.Revision = x.Blank, revisionOf(x.Blank)
 		return x, r.slot.Confirm(ctx)
@@ -71,7 +71,7 @@ func (s *Service) Inspect(ctx context.Context, kind, key string, after []byte) (
 	if err := cmp.Or(r.inspectReminders(ctx, &x), r.inspectEntries(ctx, string(after), &x)); storage.IsDamaged(err) {
 		return x, exception.Failed("the object's reminders can't be read: %v", err)
 	} else if err != nil {
-		return x, exception.Unread("the objects by key", err)
+		return x, exception.Unread("the durable objects", err)
 	}
 	return x, r.slot.Confirm(ctx)
 }
@@ -116,7 +116,7 @@ func (s *Service) Replace(ctx context.Context, kind, key, revision string, recip
 		return "", err
 	}
 	if err := o.kind.CheckRecipe(recipe); err != nil {
-		return "", exception.Failed("the state is not a recipe of the kind %q: %v", kind, err)
+		return "", exception.Failed("the state is not valid for the kind %q: %v", kind, err)
 	}
 	recipe = bytes.Clone(recipe) // The write can outlast this method.
 	err = o.WhileClosed(ctx, func() error {

@@ -68,8 +68,8 @@ func (m *slotManager[S]) noteKinds(o *database.Ownership) {
 
 func logStandby(log *slog.Logger, missing []string) {
 	if missing != nil {
-		log.Warn("this node hosts no objects by key while other nodes of its store serve kinds that it lacks", "kinds", missing)
+		log.Warn("this node hosts no durable objects while other nodes of its store serve kinds that it lacks", "kinds", missing)
 	} else {
-		log.Info("this node hosts objects by key again")
+		log.Info("this node hosts durable objects again")
 	}
 }

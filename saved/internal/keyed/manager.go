@@ -206,9 +206,9 @@ func (m *slotManager[S]) logError(err error) {
 	m.mu.Unlock()
 	switch {
 	case err != nil && (last == nil || last.Error() != err.Error()):
-		m.Log.Error("the database of objects by key does not answer", "err", err)
+		m.Log.Error("the database of durable objects does not answer", "err", err)
 	case err == nil && last != nil:
-		m.Log.Info("the database of objects by key answers again")
+		m.Log.Info("the database of durable objects answers again")
 	}
 }
 

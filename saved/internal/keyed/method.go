@@ -41,7 +41,7 @@ func methodOf(ctx context.Context) (*activation.Activation, *object, error) {
 			return a, o, nil
 		}
 	}
-	return nil, nil, errors.New("saved: the context is not that of a method of an object by key: see Serve")
+	return nil, nil, errors.New("saved: the context is not that of a durable object's method: see Serve")
 }
 
 func Key(ctx context.Context) string {

@@ -35,7 +35,7 @@ func (f *feed) Read(ctx context.Context, key string, from storeapi.Position) (st
 	onDisk, recent, err := f.look(ctx)
 	switch {
 	case storage.IsDamaged(err): // Another attempt would not help.
-		return part, exception.Failed("saved: the feed of %q cannot be read in slot %d: restore the database from a backup: %v", f.name, from.Slot, err)
+		return part, exception.Failed("saved: the feed of %q cannot be read in shard %d: restore the database from a backup: %v", f.name, from.Slot, err)
 	case err != nil:
 		return part, exception.Unread("the feed", err)
 	case from.After < 0:

@@ -106,7 +106,7 @@ func (t *receipts) claim(ctx context.Context, key string) (earlier *receipt, err
 	case value != nil:
 		earlier, err = parseReceipt(key, value)
 	case count > most:
-		err = exc.New(exc.Overloaded, "", fmt.Sprintf("the object's slot has %d idempotency keys: ServeOptions.IdempotencyCount allows no more until some expire", most))
+		err = exc.New(exc.Overloaded, "", fmt.Sprintf("the object's shard has %d idempotency keys: ServeOptions.IdempotencyCount allows no more until some expire", most))
 	default:
 		return nil, nil
 	}

@@ -71,7 +71,7 @@ func (r *record) ReadRecipe(ctx context.Context) ([]byte, error) {
 	case storage.IsDamaged(err): // Another attempt would not help.
 		return nil, err
 	case err != nil:
-		return nil, exception.Unread("the objects by key", err)
+		return nil, exception.Unread("the durable objects", err)
 	case found == nil:
 		r.state = absent
 	case found.Kind == "":

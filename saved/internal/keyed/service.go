@@ -128,7 +128,7 @@ func (s *Service) Leave() error {
 	}
 	s.Withdraw()
 	s.slots.LeaveAll()
-	s.stop(exception.Disconnected("node %s serves no objects by key any more", s.Name))
+	s.stop(exception.Disconnected("node %s no longer serves durable objects", s.Name))
 	s.slots.Wait()
 	s.tasks.Wait()
 	err := s.member.Close()
@@ -150,18 +150,18 @@ func (s *Service) Metrics() []prometheus.Collector {
 		o := prometheus.GaugeOpts{Name: "vatwork_objects_" + name, Help: help, ConstLabels: kinds}
 		return prometheus.NewGaugeFunc(o, func() float64 { return float64(value()) })
 	}
-	failed := prometheus.CounterOpts{Name: "vatwork_objects_failed_wakes_total", Help: "Reminders of objects by key that have failed, and were tried again.", ConstLabels: kinds}
-	evicted := prometheus.CounterOpts{Name: "vatwork_objects_evictions_total", Help: "Objects by key that were shut down to make room for others.", ConstLabels: kinds}
+	failed := prometheus.CounterOpts{Name: "vatwork_objects_failed_wakes_total", Help: "Reminders of durable objects that have failed, and were tried again.", ConstLabels: kinds}
+	evicted := prometheus.CounterOpts{Name: "vatwork_objects_evictions_total", Help: "Durable objects that were shut down to make room for others.", ConstLabels: kinds}
 	return []prometheus.Collector{
 		prometheus.NewCounterFunc(evicted, func() float64 { return float64(s.evictions.Load()) }),
-		gauge("database_up", "1 if the node could use the database of its objects by key at the last attempt, otherwise 0.", func() int {
+		gauge("database_up", "1 if the node could use the database of its durable objects at the last attempt, otherwise 0.", func() int {
 			if s.slots.Err() != nil {
 				return 0
 			}
 			return 1
 		}),
-		gauge("slots", "Slots of objects by key that the node has. All nodes together have 256.", func() int { return len(s.slots.Slots()) }),
-		gauge("loaded", "Objects by key in the memory of the node.", func() (n int) {
+		gauge("slots", "Shards of durable objects that the node owns. All nodes together own 256.", func() int { return len(s.slots.Slots()) }),
+		gauge("loaded", "Durable objects in the node's memory.", func() (n int) {
 			for _, x := range s.slots.Slots() {
 				n += len(x.loaded())
 			}
@@ -208,7 +208,7 @@ func (s *Service) Owners(ctx context.Context, seen uint64) (nodes []string, slot
 func (s *Service) admit(ctx context.Context, kind string) (*activation.Kind, error) {
 	// Callers without an identity, such as vatnode, come through the control socket of a node.
 	if caller := vat.Caller(ctx); caller.IsProxy || caller.ID != s.vat.ID() && !caller.ID.IsTwoParty() && !s.IsMember(caller.ID) {
-		return nil, exception.Failed("only members of the cluster reach objects by key: ask one for a reference")
+		return nil, exception.Failed("only members of the cluster reach durable objects: ask one for a reference")
 	}
 	if k := s.Kinds[kind]; k != nil {
 		return k, nil
@@ -221,12 +221,12 @@ func (s *Service) lacks(slot int) error {
 	if err := s.slots.Err(); err != nil {
 		return s.unavailable(err)
 	}
-	return exception.Disconnected("node %s does not have the slot %d of the objects by key", s.Name, slot)
+	return exception.Disconnected("node %s does not own shard %d of the durable objects", s.Name, slot)
 }
 
 // unavailable tells callers why a node has no objects.
 func (s *Service) unavailable(err error) error {
-	return exception.Disconnected("node %s cannot use the database of the objects by key: %w", s.Name, redact.Error(err))
+	return exception.Disconnected("node %s cannot use the database of durable objects: %w", s.Name, redact.Error(err))
 }
 
 // Changed implements storeapi.HostServer.

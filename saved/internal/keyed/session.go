@@ -74,7 +74,7 @@ func (s *session) Keys(ctx context.Context, after string) (keys []string, hasMor
 			isListed, err = s.slot.hasOwnData(ctx, o.ID)
 		}
 		if err != nil {
-			return nil, false, exception.Unread("the objects by key", err)
+			return nil, false, exception.Unread("the durable objects", err)
 		}
 		if !isListed {
 			continue

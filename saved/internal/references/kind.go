@@ -54,7 +54,7 @@ func (k *Kind) Migrate(ctx context.Context, convert func(recipe []byte) ([]byte,
 		}
 		hasWritten, err := k.Store.migrate(ctx, o.ID, convert)
 		if err != nil {
-			return written, fmt.Errorf("saved: the recipe of the object %s: %w", storeapi.ObjectName(o.ID), err)
+			return written, fmt.Errorf("saved: the persisted state of the object %s: %w", storeapi.ObjectName(o.ID), err)
 		}
 		if hasWritten {
 			written++

@@ -223,7 +223,7 @@ func TestIdempotentLink(t *testing.T) {
 		}
 	}
 	wantTitle(t, room, "a")
-	wantError(t, say(ctx, restore(t, h.node, h.save(t, "b")), "c"), "only objects by key")
+	wantError(t, say(ctx, restore(t, h.node, h.save(t, "b")), "c"), "only durable objects")
 }
 
 // TestLinksFromAnyMember makes, uses and ends links through a member that has no store, and that the URIs alone name.
@@ -263,6 +263,6 @@ func TestLinksFromAnyMember(t *testing.T) {
 				t.Errorf("Dial() after %s = %v", name, err)
 			}
 		}
-		wantError(t, RevokeLink(t.Context(), door, h.save(t, "plans")), "no link to an object by key")
+		wantError(t, RevokeLink(t.Context(), door, h.save(t, "plans")), "not a link to a durable object")
 	})
 }

@@ -166,7 +166,7 @@ func (f *follower) next(ctx context.Context, slots []int) ([]storeapi.Part, erro
 func (f *follower) take(r reply) ([]storeapi.Part, error) {
 	for _, p := range r.parts {
 		if f.asked[int(p.Slot)] != r.node {
-			return nil, fmt.Errorf("saved: a node has sent events of the slot %d, which it was not asked for", p.Slot)
+			return nil, fmt.Errorf("saved: a node has sent events of shard %d, which it was not asked for", p.Slot)
 		}
 		f.showsStamps = p.AllowsStamps
 	}
@@ -214,7 +214,7 @@ func (f *follower) question(ctx context.Context, node string, from []storeapi.Po
 
 func (f *follower) events(ctx context.Context, node string, from []storeapi.Position) ([]storeapi.Part, error) {
 	if node == "" {
-		return nil, exception.Disconnected("no node has the slot %d of the objects by key yet", from[0].Slot)
+		return nil, exception.Disconnected("no node owns shard %d of the durable objects yet", from[0].Slot)
 	}
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()

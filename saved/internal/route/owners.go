@@ -77,7 +77,7 @@ func (o *owners) doubt(slot int, node string) {
 	}
 }
 
-var errNoOwner = errors.New("no node has this part of the objects by key yet")
+var errNoOwner = errors.New("no node owns these durable objects yet")
 
 // reuseFor is how long owner repeats an answer that had no news.
 const reuseFor = lastPause / 2
@@ -106,7 +106,7 @@ func (k *Kind) owner(ctx context.Context, slot int) (string, error) {
 	}
 	if known.slots[slot] == "" {
 		k.owners.doubt(slot, "")
-		return "", exception.Disconnected("%w: slot %d", errNoOwner, slot)
+		return "", exception.Disconnected("%w: shard %d", errNoOwner, slot)
 	}
 	return known.slots[slot], nil
 }
@@ -145,7 +145,7 @@ func (k *Kind) askOne(ctx context.Context, name string, seen uint64) (now answer
 		return now, err
 	}
 	if len(places) != storeapi.Slots {
-		return now, fmt.Errorf("the objects by key of the kind %q have %d slots, and this program knows %d", k.name, len(places), storeapi.Slots)
+		return now, fmt.Errorf("the durable objects of the kind %q have %d shards, and this program knows %d", k.name, len(places), storeapi.Slots)
 	}
 	now = answer{nodes, make([]string, storeapi.Slots), version, string(vat.HostOf(k.vat, host))}
 	for i, place := range places {

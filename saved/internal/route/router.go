@@ -140,7 +140,7 @@ const complainAfter = 20 * time.Second
 func (k *Kind) complain(err error) {
 	now := time.Now().UnixNano()
 	if last := k.complained.Load(); now-last > int64(complainAfter) && k.complained.CompareAndSwap(last, now) {
-		k.vat.Logger().Warn("calls wait for objects by key: some node has to serve their kind, and all nodes that use their database must be in one cluster, and reach each other",
+		k.vat.Logger().Warn("calls wait for durable objects: some node has to serve their kind, and all nodes that use their database must be in one cluster, and reach each other",
 			"kind", k.name, "err", err)
 	}
 }

@@ -205,7 +205,7 @@ func (s *slot) check(owner string) {
 		return
 	}
 	if s.session.IsValid() {
-		s.vat.Suspect(transport.VatID(s.tried), "other nodes have taken its objects by key")
+		s.vat.Suspect(transport.VatID(s.tried), "other nodes have taken its durable objects")
 	}
 	s.move()
 }

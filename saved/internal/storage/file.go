@@ -37,7 +37,7 @@ func OpenFile(path string) (database.Database, error) {
 	case errors.Is(err, bolterrors.ErrTimeout):
 		return nil, fmt.Errorf("saved: %s is in use: close the other store of this program, or stop the other program", path)
 	case errors.Is(err, fs.ErrPermission), osutil.IsErrno(err, syscall.EROFS):
-		return nil, fmt.Errorf("saved: let the user of this process write to the file and its folder: %w", err)
+		return nil, fmt.Errorf("saved: let the user of this process write to the file and its directory: %w", err)
 	case osutil.IsErrno(err, syscall.ENOSPC, syscall.EDQUOT):
 		return nil, fmt.Errorf("saved: free some space on the disk: %w", err)
 	case errors.Is(err, bolterrors.ErrVersionMismatch):
@@ -333,5 +333,5 @@ func RefuseIfUsed(path, option string, describe func(database.Database) (string,
 	}
 	return fmt.Errorf("saved: %s has %s, which this node would no longer serve because %s is set. To keep using the file, unset that option. "+
 		`To migrate, run "vatnode saved export FILE --data %s" and "vatnode saved import FILE --postgres ADDRESS --store NAME". `+
-		"After that, or if you don't need the data, move the file out of the data folder", path, found, option, filepath.Dir(path))
+		"After that, or if you don't need the data, move the file out of the data directory", path, found, option, filepath.Dir(path))
 }

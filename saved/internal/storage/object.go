@@ -27,7 +27,7 @@ type Object struct {
 // ObjectEntry returns the entry of an object.
 func ObjectEntry(id string, o storeapi.Object) (database.Entry, error) {
 	if len(o.Recipe) > MaxRecipeBytes {
-		return database.Entry{}, fmt.Errorf("saved: a recipe of %d bytes: at most %d are allowed", len(o.Recipe), MaxRecipeBytes)
+		return database.Entry{}, fmt.Errorf("saved: the persisted state has %d bytes: at most %d are allowed", len(o.Recipe), MaxRecipeBytes)
 	}
 	value, err := ref.Marshal(&o)
 	return database.Entry{Key: Objects + id, Value: value}, err

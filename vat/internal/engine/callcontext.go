@@ -59,7 +59,7 @@ func SetPeerMetadata(ctx context.Context, pairs []string) error {
 	isSet := false
 	e.Loop.Run(func() { isSet = call.From.SetCaller(c) })
 	if !isSet {
-		return errors.New("the peer is no peer of level 1: it sends metadata itself")
+		return errors.New("the caller is not a two-party peer: it sends metadata itself")
 	}
 	return nil
 }

@@ -19,7 +19,7 @@ func (m *Incoming) checkKey() error {
 	if a, isActor := m.binding.runner.(actor); isActor && a.Admission().IdempotencyKeys {
 		return nil
 	}
-	return unsupported("only objects by key deduplicate calls, see saved.At")
+	return unsupported("only durable objects deduplicate calls, see saved.At")
 }
 
 func unsupported(why string) error { return fault.ErrorOf(rpc.KeyUnsupported(why)) }
