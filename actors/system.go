@@ -5,9 +5,9 @@ import (
 	"log/slog"
 	"runtime/debug"
 	"slices"
-	"time"
 
 	"github.com/asynkron/protoactor-go/actor"
+	"github.com/asynkron/protoactor-go/eventstream"
 )
 
 // NewSystem makes an actor system that logs to logger. It takes about 4 ms, so make one for
@@ -16,16 +16,16 @@ import (
 //
 // Deprecated: It is exported only for Vatwork's own packages. Use vat.Vat.ActorSystem.
 func NewSystem(logger *slog.Logger) *actor.ActorSystem {
-	system := actor.NewActorSystem(
-		actor.WithLoggerFactory(func(*actor.ActorSystem) *slog.Logger {
-			return slog.New(systemLog{logger.Handler()})
-		}),
-		func(c *actor.Config) {
-			c.DeadLetterRequestLogging = false // messages to stopped actors are normal here
-			// protoactor counts dead letters on a goroutine that may outlive the system by this interval.
-			c.DeadLetterThrottleInterval = time.Millisecond
-		},
-	)
+	system := actor.NewActorSystem(actor.WithLoggerFactory(func(*actor.ActorSystem) *slog.Logger {
+		return slog.New(systemLog{logger.Handler()})
+	}))
+	// protoactor's own subscribers log dead letters, which are normal here, and count them on a goroutine that outlives the system.
+	system.EventStream = eventstream.NewEventStream()
+	system.EventStream.Subscribe(func(event any) {
+		if letter, ok := event.(*actor.DeadLetterEvent); ok {
+			answerDeadLetter(system, letter)
+		}
+	})
 	// protoactor keeps the actors of a system in 1,024 concurrent maps with 32 parts each: 66,000 objects, which take 3 MB for each
 	// vat, and which every garbage collection has to visit. One map is enough, and safe: GetBucket chooses the map of an actor by a hash modulo
 	// the number of maps. Only the processes that NewActorSystem has added have to be added again.
@@ -34,6 +34,17 @@ func NewSystem(logger *slog.Logger) *actor.ActorSystem {
 	registry.Add(system.DeadLetter, "deadletter")
 	registry.Add(actor.NewEventStreamProcess(system), "eventstream")
 	return system
+}
+
+// answerDeadLetter tells a sender or a watcher that the actor doesn't exist.
+func answerDeadLetter(system *actor.ActorSystem, letter *actor.DeadLetterEvent) {
+	if letter.Sender != nil {
+		system.Root.Send(letter.Sender, &actor.DeadLetterResponse{})
+	}
+	if watch, ok := letter.Message.(*actor.Watch); ok {
+		watcher, _ := system.ProcessRegistry.Get(watch.Watcher)
+		watcher.SendSystemMessage(watch.Watcher, &actor.Terminated{Who: letter.PID, Why: actor.TerminatedReason_NotFound})
+	}
 }
 
 // systemLog is the log handler of an actor system. Plain actors share it with protoactor itself, whose routine messages
@@ -46,7 +57,7 @@ func (h systemLog) Enabled(ctx context.Context, level slog.Level) bool {
 
 func (h systemLog) Handle(ctx context.Context, r slog.Record) error {
 	switch r.Message {
-	case "actor system started", "[DeadLetter]", "[SUPERVISION]":
+	case "actor system started":
 		return nil
 	case "[ACTOR] Recovering": // logged by the function that has recovered, so the stack is still that of the panic
 		r = r.Clone()

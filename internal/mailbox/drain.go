@@ -104,7 +104,7 @@ func (m *Mailbox) WhenEmpty(f func()) bool {
 func (m *Mailbox) Track(x *Entry) {
 	m.messages.mu.Lock()
 	defer m.messages.mu.Unlock()
-	x.Kind, x.place = Message, detached
-	m.messages.used.add(x.amount())
+	x.Kind, x.place = Credited, detached
+	m.credited++
 	m.detached.insert(x, m.detached.tail, nil)
 }

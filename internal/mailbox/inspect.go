@@ -14,7 +14,7 @@ func (c Counts) Len() int { return c.Calls + c.Messages + c.Callbacks }
 func (m *Mailbox) Counts() Counts {
 	m.messages.mu.Lock()
 	defer m.messages.mu.Unlock()
-	return Counts{m.calls.Count + int(m.unlimited), m.messages.used.Count, int(m.callbacks), int(m.queued), m.begun}
+	return Counts{m.calls.Count + int(m.unlimited), m.messages.used.Count + int(m.credited), int(m.callbacks), int(m.queued), m.begun}
 }
 
 // Look is for the goroutine that was told MustWatch. It returns how many turns have begun, and whether entries wait. If
@@ -57,4 +57,11 @@ func (m *Mailbox) Current() any {
 		return nil
 	}
 	return m.current.Work
+}
+
+// IsFull reports whether some sender of messages may have to wait.
+func (m *Mailbox) IsFull() bool {
+	m.messages.mu.Lock()
+	defer m.messages.mu.Unlock()
+	return !m.messages.hasRoomLocked() || int(m.credited) >= m.Limit().Count
 }

@@ -24,6 +24,7 @@ type Kind uint8
 const (
 	Call          Kind = iota // is refused at the limit, because its caller can handle an error
 	Message                   // a one-way message or stream item, whose sender waits at the limit
+	Credited                  // such a message whose sender has waited for a Credit of its own. So each vat has the limit, and none can starve another.
 	UnlimitedCall             // a call that other limits bound
 	Callback                  // a timer, monitor or function of the object's actor
 	Chore                     // a step of the runtime itself, which nothing counts
@@ -99,10 +100,10 @@ type Mailbox struct {
 	current  *Entry
 	detached list
 
-	queued, unlimited, callbacks int32
-	begun                        uint32
-	isRunning                    bool // a goroutine takes the turns, or is about to
-	isWatched                    bool // see MustWatch
+	queued, credited, unlimited, callbacks int32
+	begun                                  uint32
+	isRunning                              bool // a goroutine takes the turns, or is about to
+	isWatched                              bool // see MustWatch
 
 	holds   atomic.Int32 // negative once the mailbox is closed
 	owner   Owner
@@ -140,7 +141,7 @@ func (r *Refusal) Error() string {
 func (m *Mailbox) Put(x *Entry) (Duty, error) {
 	m.messages.mu.Lock()
 	defer m.messages.mu.Unlock()
-	if err := m.admitLocked(x.Kind, x.amount(), false); err != nil {
+	if err := m.admitLocked(x.Kind, x.amount()); err != nil {
 		return Nothing, err
 	}
 	return m.enqueueLocked(x, m.queue.tail, nil), nil
@@ -158,12 +159,11 @@ func (m *Mailbox) Wait(ctx context.Context, x *Entry, p Patience) (Duty, error) 
 	return m.Enqueue(x), nil
 }
 
-// Reserve is the first half of Put, and Enqueue the second. Reserve admits messages beyond the limit, because it is for those
-// whose senders have waited for a Credit of their own.
+// Reserve is the first half of Put, and Enqueue the second.
 func (m *Mailbox) Reserve(k Kind, n Amount) error {
 	m.messages.mu.Lock()
 	defer m.messages.mu.Unlock()
-	return m.admitLocked(k, n, true)
+	return m.admitLocked(k, n)
 }
 
 // Enqueue queues an entry that Reserve has admitted.
@@ -177,7 +177,7 @@ func (m *Mailbox) Enqueue(x *Entry) Duty {
 func (m *Mailbox) PutFirst(x *Entry) Duty {
 	m.messages.mu.Lock()
 	defer m.messages.mu.Unlock()
-	_ = m.admitLocked(x.Kind, x.amount(), true) // can't fail
+	_ = m.admitLocked(x.Kind, x.amount()) // can't fail
 	return m.enqueueLocked(x, nil, m.queue.head)
 }
 
@@ -188,11 +188,11 @@ func (m *Mailbox) PutIfIdle(x *Entry) (_ Duty, isPut bool) {
 	if m.current != nil || m.queue.head != nil {
 		return Nothing, false
 	}
-	_ = m.admitLocked(x.Kind, x.amount(), true) // can't fail
+	_ = m.admitLocked(x.Kind, x.amount()) // can't fail
 	return m.enqueueLocked(x, nil, nil), true
 }
 
-func (m *Mailbox) admitLocked(k Kind, n Amount, mayOverdraw bool) error {
+func (m *Mailbox) admitLocked(k Kind, n Amount) error {
 	switch {
 	case k == Chore:
 	case k == Callback:
@@ -206,8 +206,8 @@ func (m *Mailbox) admitLocked(k Kind, n Amount, mayOverdraw bool) error {
 			return &Refusal{m.calls, limit}
 		}
 		m.calls.add(n)
-	case mayOverdraw:
-		m.messages.used.add(n)
+	case k == Credited:
+		m.credited += int32(n.Count)
 	case !m.messages.tryTakeLocked(n):
 		return ErrFull
 	}
@@ -320,6 +320,9 @@ func (m *Mailbox) freeLocked(k Kind, n Amount) (after afterwards) {
 		m.calls.remove(n)
 	case Message:
 		m.messages.giveLocked(n)
+	case Credited:
+		m.credited -= int32(n.Count)
+		m.messages.progress++
 	case UnlimitedCall:
 		m.unlimited -= int32(n.Count)
 	case Callback:
@@ -379,5 +382,5 @@ func (m *Mailbox) closeIfUnusedLocked() Owner {
 }
 
 func (m *Mailbox) lenLocked() int {
-	return m.calls.Count + m.messages.used.Count + int(m.unlimited+m.callbacks)
+	return m.calls.Count + m.messages.used.Count + int(m.credited+m.unlimited+m.callbacks)
 }

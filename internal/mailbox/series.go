@@ -8,8 +8,8 @@ type Series interface {
 }
 
 // NewSeries returns the entry for a series with at least one message.
-func NewSeries(s Series, n Amount) Entry {
-	return Entry{Work: s, Kind: Message, Bytes: uint32(n.Bytes), more: int32(n.Count - 1), isSeries: true}
+func NewSeries(s Series, k Kind, n Amount) Entry {
+	return Entry{Work: s, Kind: k, Bytes: uint32(n.Bytes), more: int32(n.Count - 1), isSeries: true}
 }
 
 // Append is like Put for a message, but lets it join the last entry. add gets that series under the mailbox's lock, and may
@@ -18,7 +18,7 @@ func (m *Mailbox) Append(bytes int, add func(work any) bool) (_ Duty, isAdded bo
 	m.messages.mu.Lock()
 	defer m.messages.mu.Unlock()
 	x := m.queue.tail
-	if x == nil || !x.isSeries || x.isMarked || x.Bytes > 1<<30 || !m.messages.hasRoomLocked() || !add(x.Work) {
+	if x == nil || !x.isSeries || x.Kind != Message || x.isMarked || x.Bytes > 1<<30 || !m.messages.hasRoomLocked() || !add(x.Work) {
 		return Nothing, false
 	}
 	m.messages.used.add(Amount{1, bytes})
@@ -39,7 +39,7 @@ func (m *Mailbox) Again(x *Entry, split func(work any) (bytes uint32)) bool {
 	if bytes == 0 {
 		return false
 	}
-	if m.messages.giveLocked(x.amount()); x.isMarked {
+	if m.freeLocked(x.Kind, x.amount()); x.isMarked { // s is left, so nothing has to happen afterwards.
 		m.unmarkLocked(x)
 	}
 	x.Bytes = bytes
@@ -51,7 +51,7 @@ func (m *Mailbox) Again(x *Entry, split func(work any) (bytes uint32)) bool {
 
 // splitLocked accounts for x, which was the first message of s.
 func (m *Mailbox) splitLocked(s, x *Entry) {
-	x.Kind, x.isMarked, s.Bytes = Message, s.isMarked, s.Bytes-x.Bytes
+	x.Kind, x.isMarked, s.Bytes = s.Kind, s.isMarked, s.Bytes-x.Bytes
 	if s.more == 0 {
 		m.queue.remove(s)
 		s.place, s.isMarked = outside, false

@@ -186,8 +186,10 @@ func (b *binding) entryFor(m *Incoming) mailbox.Entry {
 }
 
 func (b *binding) kindOf(c *session.Call) mailbox.Kind {
-	if isStreaming(c) {
+	if _, isDirect := c.Owner.(*direct); isStreaming(c) && isDirect {
 		return mailbox.Message
+	} else if isStreaming(c) {
+		return mailbox.Credited
 	}
 	if _, isPlain := b.runner.(*Server); isPlain {
 		return mailbox.UnlimitedCall

@@ -251,7 +251,7 @@ func (c *Call) sendCopy(ctx context.Context, b *binding) error {
 		}
 	}
 	s := &series{binding: b, method: c.method}
-	s.entry = mailbox.NewSeries(s, mailbox.Amount{Count: 1, Bytes: c.local.Size})
+	s.entry = mailbox.NewSeries(s, mailbox.Message, mailbox.Amount{Count: 1, Bytes: c.local.Size})
 	s.messages = batch.Messages(s.inline[:0]).Add(c.local.Method, c.paramContent().Segment())
 	copy(s.refs[:], c.params.Refs)
 	if err := b.admit(ctx, &s.entry); err != nil {
@@ -289,8 +289,13 @@ func turnOf(ctx context.Context) *Incoming {
 }
 
 // patienceOf returns how long the sender of a one-way message waits. One that keeps its own mailbox from draining may be
-// part of a cycle.
+// part of a cycle: it has the turn, occupies a pool's worker, or takes up room in a full mailbox.
 func patienceOf(ctx context.Context) mailbox.Patience {
+	if m := IncomingOf(ctx); m != nil && m.binding != nil && m.Err() == nil {
+		if j := m.job.Load(); j != nil && !j.isFreed.Load() || isStreaming(m.call) && m.binding.box.IsFull() {
+			return mailbox.WhileProgressing
+		}
+	}
 	return turnOf(ctx) != nil || actors.ConstructionOf(ctx) != nil
 }
 

@@ -43,7 +43,7 @@ func (b *binding) unpack(c *session.Call) turns.Task {
 	all, count, err := batch.Read(p.params)
 	n := mailbox.Amount{Count: count, Bytes: len(all) - count*batch.HeaderBytes}
 	if err == nil {
-		err = b.box.Reserve(mailbox.Message, n)
+		err = b.box.Reserve(mailbox.Credited, n)
 	}
 	if err != nil {
 		c.Fail(err)
@@ -59,7 +59,7 @@ func (b *binding) unpack(c *session.Call) turns.Task {
 	}
 	p.left.Store(int32(count))
 	s := &p.series
-	s.entry, s.binding, s.batch, s.messages = mailbox.NewSeries(s, n), b, p, all
+	s.entry, s.binding, s.batch, s.messages = mailbox.NewSeries(s, mailbox.Credited, n), b, p, all
 	return b.startLater(b.box.Enqueue(&s.entry))
 }
 

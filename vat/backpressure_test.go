@@ -1,0 +1,100 @@
+package vat_test
+
+import (
+	"context"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/vatwork/vatwork/actors"
+	"github.com/vatwork/vatwork/examples/api/greeting"
+	"github.com/vatwork/vatwork/examples/api/ticker"
+	"github.com/vatwork/vatwork/vat"
+)
+
+func spawnUpdater(tr *troupe, limit int, f updater) ticker.Subscriber {
+	x, err := vat.Spawn[ticker.Subscriber](tr.vat, ticker.SubscriberMethods, func() ticker.SubscriberServer { return f }, vat.Admitting(actors.Admission{Calls: limit}))
+	if err != nil {
+		tr.Fatal(err)
+	}
+	tr.Cleanup(x.Release)
+	return x
+}
+
+// Messages that have called Go keep their room, so they must not wait for more without a limit.
+func TestMessagesAfterGoCannotDeadlock(t *testing.T) {
+	onStage(t, func(tr *troupe) {
+		var began, ended atomic.Int32
+		x := spawnUpdater(tr, 0, func(ctx context.Context, depth uint32) error {
+			began.Add(1)
+			defer ended.Add(1)
+			vat.Go(ctx)
+			time.Sleep(time.Millisecond)
+			self := vat.Self[ticker.Subscriber](ctx)
+			defer self.Release()
+			for i := 0; i < 4 && depth > 0; i++ {
+				if err := self.Update(vat.OneWay(ctx), depth-1); err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+		_ = x.Update(vat.OneWay(tr.Context()), 6)
+		time.Sleep(time.Hour)
+		if began.Load() != ended.Load() {
+			t.Errorf("after an hour, %d messages have begun and %d ended", began.Load(), ended.Load())
+		}
+		_ = vat.Stop(tr.Context(), tr.vat, x, nil)
+	})
+}
+
+func TestPoolCannotDeadlockOnItsMailbox(t *testing.T) {
+	onStage(t, func(tr *troupe) {
+		var began, ended atomic.Int32
+		var x ticker.Subscriber
+		x = spawnWorkers(tr, 2, nil, func(ctx context.Context, n uint32) error {
+			began.Add(1)
+			defer ended.Add(1)
+			vat.Go(ctx)
+			time.Sleep(time.Millisecond)
+			for range n {
+				if err := x.Update(vat.OneWay(ctx), 0); err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+		for range 2 {
+			vat.Start(tr.Context(), func(ctx context.Context) error { return x.Update(ctx, 2000) })
+		}
+		time.Sleep(time.Hour)
+		if began.Load() != ended.Load() {
+			t.Errorf("after an hour, %d have begun and %d ended", began.Load(), ended.Load())
+		}
+		_ = vat.Stop(tr.Context(), tr.vat, x, nil)
+	})
+}
+
+func TestPeersDontStarveLocalSender(t *testing.T) {
+	inWorld(t, func(w *world) {
+		tr := w.troupe("alice")
+		var ran atomic.Int32
+		x := spawnUpdater(tr, 16, func(context.Context, uint32) error { time.Sleep(100 * time.Millisecond); ran.Add(1); return nil })
+		ctx, cancel := context.WithCancel(tr.Context())
+		for _, name := range []string{"bob", "carol"} {
+			y := ticker.Subscriber(tr.from(name, greeting.Greeter(x)))
+			go func() {
+				for y.Update(vat.OneWay(ctx), 1) == nil {
+				}
+			}()
+		}
+		time.Sleep(20 * time.Second)
+		short, stop := context.WithTimeout(ctx, 5*time.Minute)
+		defer stop()
+		if err := x.Update(vat.OneWay(short), 2); err != nil {
+			t.Errorf("one local message, while %d remote ones ran: %v", ran.Load(), err)
+		}
+		cancel()
+		time.Sleep(time.Minute)
+	}, "alice", "bob", "carol")
+}
