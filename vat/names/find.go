@@ -1,5 +1,7 @@
 package names
 
+//lint:file-ignore SA1019 These names are deprecated only for other modules.
+
 import (
 	"cmp"
 	"context"
