@@ -265,6 +265,10 @@ func TestNotRun(t *testing.T) {
 		if err := errors.Join(<-running, <-closed); err != nil || ran.Load() != 1 {
 			s.Errorf("%d jobs ran, and the error is %v; want 1 and none", ran.Load(), err)
 		}
+		time.Sleep(time.Second)
+		if err := refused["node"](s.Context()); !errors.Is(err, vat.NotRun) {
+			s.Errorf("a call after the stop = %v, want NotRun", err)
+		}
 	})
 }
 

@@ -98,3 +98,47 @@ func TestPeersDontStarveLocalSender(t *testing.T) {
 		time.Sleep(time.Minute)
 	}, "alice", "bob", "carol")
 }
+
+func TestObjectOutlivesVatThatCalledIt(t *testing.T) {
+	onStage(t, func(tr *troupe) {
+		object := ticker.SubscriberFunc(func(context.Context, uint32) error { return nil })
+		defer object.Release()
+		sender := tr.plainIn(func(ctx context.Context, price uint32) error { return object.Update(ctx, price) })
+		if err := object.Update(tr.Context(), 0); err != nil {
+			t.Fatal(err)
+		}
+		if err := sender.Update(tr.Context(), 1); err != nil {
+			t.Fatal(err)
+		}
+		tr.shutDownVat()
+		if err := object.Update(tr.Context(), 0); err != nil {
+			t.Errorf("a call outside of any vat = %v", err)
+		}
+		other := tr.world.troupe("bob").plainIn(func(ctx context.Context, price uint32) error { return object.Update(ctx, price) })
+		if err := other.Update(tr.Context(), 0); err != nil {
+			t.Errorf("a call from another vat = %v", err)
+		}
+	})
+}
+
+// Low limits slow one-way messages down, and lose none.
+func TestMessagesWithinLowLimits(t *testing.T) {
+	for _, l := range []vat.Limits{{Calls: 8}, {Questions: 32}, {Pipelined: 1}, {CallBytes: 1 << 14}} {
+		inWorld(t, func(w *world) {
+			w.start("alice", withLimits(l))
+			w.start("bob", withLimits(l))
+			tr := w.troupe("alice")
+			var ran atomic.Int32
+			var all []greeting.Greeter
+			for range 5 {
+				all = append(all, tr.from("bob", greeting.Greeter(spawnUpdater(tr, 0, slowCounter(&ran)))))
+			}
+			for i := range 500 {
+				send(tr, all[i%5], 1)
+			}
+			if time.Sleep(10 * time.Minute); ran.Load() != 500 {
+				t.Errorf("%d of 500 messages ran with %+v", ran.Load(), l)
+			}
+		})
+	}
+}

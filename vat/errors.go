@@ -52,7 +52,7 @@ const (
 	NoSuchName ErrorCode = errcode.NoSuchName
 )
 
-// NotRun is the code of a call that a stopping vat refused before its method began. The call also fails as
+// NotRun is the code of a call that a stopping vat refused, or that could not be sent because its peer was lost. The call also fails as
 // disconnected, but unlike other such calls, it can be retried even if it isn't idempotent. A method that returns such an
 // error doesn't pass the code on, because that method has run.
 const NotRun ErrorCode = rpc.NotRun

@@ -107,7 +107,7 @@ func (t *Topic[T]) Subscribers() int {
 // Subscribe returns why the subscription ended: the topic was closed, ctx was done, the actor or its vat stopped,
 // deliver failed, or the subscriber was too slow. It returns nil only after Close(nil), when every value has been
 // delivered. When ctx is done, it first delivers the backlog, for up to a second, so that the last values of a stopping
-// actor are not lost.
+// actor are not lost. If the topic is closed, a graceful stop waits for the whole backlog.
 func (t *Topic[T]) Subscribe(ctx context.Context, deliver func(context.Context, T) error) error {
 	delivery, drop := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer drop(ErrReturned)
@@ -119,6 +119,7 @@ func (t *Topic[T]) Subscribe(ctx context.Context, deliver func(context.Context, 
 	defer engine.LeaveMailbox(ctx)() // Otherwise subscribers would lock out all other callers.
 
 	Go(ctx) // only now, so that the subscriber gets all that later calls publish
+	own := ctx
 	ctx, cancel := UntilShutdown(ctx)
 	defer cancel()
 	defer context.AfterFunc(ctx, func() {
@@ -127,10 +128,17 @@ func (t *Topic[T]) Subscribe(ctx context.Context, deliver func(context.Context, 
 		defer flush.Stop()
 		select {
 		case <-flush.C:
-			drop(context.Cause(ctx))
-			t.remove(s)
 		case <-delivery.Done():
+			return
 		}
+		if t.hasClosed() { // The backlog is finite, so it is accepted work, which a graceful stop finishes.
+			select {
+			case <-own.Done():
+			case <-delivery.Done():
+			}
+		}
+		drop(context.Cause(ctx))
+		t.remove(s)
 	})()
 
 	for {
@@ -147,6 +155,12 @@ func (t *Topic[T]) Subscribe(ctx context.Context, deliver func(context.Context, 
 			return cmp.Or(context.Cause(delivery), context.Cause(ctx))
 		}
 	}
+}
+
+func (t *Topic[T]) hasClosed() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.isClosed
 }
 
 // A subscriberStep is what a subscriber does next.

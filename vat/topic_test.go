@@ -3,6 +3,7 @@ package vat_test
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -87,6 +88,26 @@ func TestTopicOutgrowsMailbox(t *testing.T) {
 			}
 			leave()
 			synctest.Wait()
+		}
+	})
+}
+
+// A graceful stop delivers the whole backlog of a closed topic, however long that takes.
+func TestShutdownFinishesClosedTopic(t *testing.T) {
+	onStage(t, func(tr *troupe) {
+		e := new(broadcaster)
+		own, _ := vat.Spawn[greeting.Greeter](tr.vat, ticker.TickerMethods, func() ticker.TickerServer { return e })
+		defer own.Release()
+		var got atomic.Int32
+		x := ticker.Ticker(tr.from("bob", own))
+		wait := vat.Start(tr.Context(), func(ctx context.Context) error { return x.Subscribe(ctx, ticker.SubscriberFunc(slowCounter(&got))) })
+		time.Sleep(time.Second)
+		for _, price := range countTo(20) {
+			e.prices.Publish(price)
+		}
+		e.prices.Close(nil)
+		if tr.shutDownVat(); wait() != nil || got.Load() != 20 {
+			t.Errorf("Subscribe() = %v after %d of 20 values", wait(), got.Load())
 		}
 	})
 }

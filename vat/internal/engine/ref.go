@@ -244,16 +244,20 @@ func (r *Ref) forCall(ctx context.Context) (*Ref, *Engine) {
 	if !e.isAlone || r.own == nil || r.isReleased() {
 		return r, e
 	}
-	if r.twin.Load() == nil {
-		v := vatOf(ctx)
-		if v == nil || v.isAlone || r.settled(e) == nil {
-			return r, e
-		}
-		if twin := r.shareWith(new(Ref), v); !r.twin.CompareAndSwap(nil, twin) || r.isReleased() {
-			twin.Release()
-		}
+	if twin := r.twin.Load(); twin != nil && twin.e.Load().Closed().Err() != nil && r.twin.CompareAndSwap(twin, nil) {
+		twin.Release() // The object outlives that vat.
 	}
 	twin := r.twin.Load()
+	if twin == nil {
+		v := vatOf(ctx)
+		if v == nil || v.isAlone || v.Closed().Err() != nil || r.settled(e) == nil {
+			return r, e
+		}
+		if twin = r.shareWith(new(Ref), v); !r.twin.CompareAndSwap(nil, twin) || r.isReleased() {
+			twin.Release()
+			return r.forCall(ctx)
+		}
+	}
 	return twin, twin.e.Load()
 }
 

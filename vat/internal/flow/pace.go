@@ -61,8 +61,9 @@ const (
 func LinkTo(s *session.Session, limits session.Limits) *Link {
 	if s.Link.Load() == nil {
 		l := new(Link)
-		l.Common.SetLimit(mailbox.Amount{Count: limits.Calls / 2, Bytes: limits.CallBytes / 4})
-		l.Reserve.SetLimit(mailbox.Amount{Count: limits.Calls / 4, Bytes: limits.CallBytes / 4})
+		calls := min(limits.Calls, limits.Questions, limits.CallBytes/1024) // A peer counts some hundred bytes for each call.
+		l.Common.SetLimit(mailbox.Amount{Count: calls / 2, Bytes: limits.CallBytes / 4})
+		l.Reserve.SetLimit(mailbox.Amount{Count: calls / 4, Bytes: limits.CallBytes / 4})
 		s.Link.CompareAndSwap(nil, l)
 	}
 	return s.Link.Load().(*Link)

@@ -59,7 +59,7 @@ func (p *peer) codec() *wire.Codec {
 	cfg := &p.all.cfg
 	return &wire.Codec{
 		Self: p.all.self, Sign: cfg.Network.Sign, Capabilities: p.all.limits.Capabilities,
-		LevelOne: !p.hello.Features.Has(transport.FeatureHandoff),
+		LevelOne: !p.hello.Features.Has(transport.FeatureHandoff), ReadsCaller: p.listener.IsTrusted,
 	}
 }
 

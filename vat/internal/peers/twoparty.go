@@ -114,8 +114,8 @@ func (ps *Peers) admit(c net.Conn, terms Listener, err error) {
 			ps.twoParty--
 			return
 		}
-		p := ps.attach(t)
-		if p.role, p.listener = roleClient, terms; terms.IsTrusted {
+		p := ps.attach(t, terms)
+		if p.role = roleClient; terms.IsTrusted {
 			p.session.SetOriginator(nil) // Operators act as the vat.
 		}
 	})
@@ -182,8 +182,9 @@ func handshake(ctx context.Context, c net.Conn, t transport.Conn) error {
 }
 
 // attach makes a session of t, in a turn.
-func (ps *Peers) attach(t transport.Conn) *peer {
+func (ps *Peers) attach(t transport.Conn, terms Listener) *peer {
 	p := ps.newPeer(ps.cfg.Core.Session(rpc.VatID(t.Peer().ID)))
+	p.listener = terms
 	p.open(t, connAccepted, nil)
 	return p
 }
@@ -192,11 +193,18 @@ func (ps *Peers) attach(t transport.Conn) *peer {
 // must release it, in a turn. AttachTwoParty takes ownership of c. The session ends, and c with it, when
 // neither side uses it any more. ctx bounds the handshake, if c is a connection of TLS.
 func (ps *Peers) AttachTwoParty(ctx context.Context, c net.Conn) (d graph.Destination, err error) {
+	node, isNode := c.(nodeConn)
+	if isNode {
+		c = node.Node()
+	}
 	t := transport.TwoParty(c, ps.cfg.TwoParty)
 	if err = handshake(ctx, c, t); err == nil {
 		ps.loop.Run(func() {
 			if err = ps.checkAccept(0); err == nil {
-				p := ps.attach(t)
+				p := ps.attach(t, Listener{})
+				if isNode {
+					p.session.MarkOneWay()
+				}
 				d = p.session.Bootstrap()
 				p.role = roleServer
 			}
@@ -232,3 +240,6 @@ func (ps *Peers) DialTwoParty(ctx context.Context, network, address string, cfg 
 	}
 	return ps.AttachTwoParty(ctx, c)
 }
+
+// A nodeConn is a connection to the control socket of a node: see session.Session.MarkOneWay.
+type nodeConn interface{ Node() net.Conn }

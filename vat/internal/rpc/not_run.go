@@ -19,6 +19,16 @@ func Refusing(reason string) *Exception {
 	return e
 }
 
+// BeforeRun returns e as the outcome of a call that has not reached its object.
+func (e *Exception) BeforeRun() *Exception {
+	if slices.Contains(e.Details, notRun) {
+		return e
+	}
+	unrun := *e
+	unrun.Details = append(slices.Clip(e.Details), notRun)
+	return &unrun
+}
+
 // AfterRun returns e as the outcome of a method that has run. The code NotRun is removed, because it was about a call
 // that the method made.
 func (e *Exception) AfterRun() *Exception {

@@ -13,8 +13,12 @@ func BatchTarget(dest graph.Destination) graph.Destination {
 	return nil
 }
 
-// TellsMailboxLimits reports whether the peer has the feature MailboxLimits.
-func (s *Session) TellsMailboxLimits() bool { return s.has(MailboxLimits) }
+// TellsMailboxLimits reports whether the peer can be asked for the limit of a mailbox.
+func (s *Session) TellsMailboxLimits() bool { return s.has(MailboxLimits) || s.oneWay != nil }
+
+// MarkOneWay is for a session without features whose peer is known to be a Vatwork node. It makes one-way messages say what they
+// are, so that a full mailbox doesn't refuse them. Nodes of earlier releases ignore the mark.
+func (s *Session) MarkOneWay() { s.oneWay = &rpc.CallContext{IsStreaming: true} }
 
 var errBatchTarget = &rpc.Exception{Type: rpc.NotImplemented, Reason: "a batch has to go straight to an object"}
 

@@ -25,6 +25,7 @@ type Call struct {
 	IsSole bool
 
 	isTail     bool             // a method of this vat returns the results of this call: see EndIn
+	wasSent    bool             // to a peer, which may have run it even if it is put on another route
 	isCanceled bool             // Work.Canceled has listed it, although it is not over: see forget
 	memory     *question        // for the question that the call becomes, or nil
 	waitsAt    *graph.Reference // the latest reference that had the call in its queue
@@ -118,6 +119,9 @@ func (c *Call) isProbe() bool {
 func (c *Call) Fail(err error) {
 	c.Results.vat.CountRefusal(c.Method, err)
 	c.joinStream()
+	if e := exception(err); e.Type == rpc.Disconnected && c.From == nil && !c.wasSent && !c.Results.vat.isWatch(c) {
+		err = e.BeforeRun()
+	}
 	c.Results.Fail(err)
 	c.releaseParams()
 }
@@ -208,7 +212,7 @@ func (s *Session) sendCall(call *Call, to *remote) {
 		accept = to.q.openAccept
 	}
 	question := s.ask(call.memory)
-	call.memory = nil
+	call.memory, call.wasSent = nil, true
 	s.callsSent++
 	question.isWatch, question.isProbe = s.vat.isWatch(call), call.isProbe()
 	question.interfaceID, question.ordinal = call.Method.Interface, call.Method.Ordinal
@@ -227,6 +231,8 @@ func (s *Session) sendCall(call *Call, to *remote) {
 	}
 	if s.has(CallContext) {
 		msg.Caller = call.PassedOn()
+	} else if c := call.Caller; c != nil && c.IsStreaming && c.Stream == 0 {
+		msg.Caller = s.oneWay
 	}
 	if accept == nil {
 		s.chooseResultsTo(call, question, &msg)

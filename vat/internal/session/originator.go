@@ -14,6 +14,12 @@ func (s *Session) receiveCaller(c *rpc.CallContext) *rpc.CallContext {
 	switch {
 	case c == nil:
 		return s.caller
+	case !s.has(CallContext): // The peer can only mark a one-way message: see MarkOneWay.
+		marked := rpc.CallContext{IsStreaming: c.IsStreaming}
+		if s.caller != nil {
+			marked.Metadata = s.caller.Metadata
+		}
+		return &marked
 	case c.Originator != nil && !s.isListed:
 		return c.With(&rpc.Originator{IsProxy: true})
 	}

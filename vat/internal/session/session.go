@@ -22,6 +22,7 @@ type Session struct {
 	features Features
 	pending  []pendingStart   // wait for the connection: see whenOpen
 	caller   *rpc.CallContext // the context of the peer's calls that come without one; may be nil
+	oneWay   *rpc.CallContext // see MarkOneWay; may be nil
 	mark     *rpc.CallContext // has only the originator of the peer's calls: see SetOriginator; may be nil
 
 	// The package comment says who adds to these tables, and who removes.

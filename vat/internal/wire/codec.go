@@ -29,6 +29,8 @@ type Codec struct {
 	// Messages that depend on the network are then read as Unknown, and a capability of a third vat is
 	// read as its vine.
 	LevelOne bool
+	// ReadsCaller makes a codec of LevelOne read a CallContext, by which a node's local client marks its one-way messages.
+	ReadsCaller bool
 
 	// Now is the clock of deadlines. Nil: time.Now.
 	Now func() time.Time

@@ -145,7 +145,7 @@ func (x *coder) call(o object, m *rpc.Message) {
 // those of rpc.capnp.
 func (x *coder) caller(m *rpc.Message) {
 	const at = 2
-	if !x.writes && !x.LevelOne && x.field(x.payloadOf, at).pointer != 0 {
+	if !x.writes && (!x.LevelOne || x.ReadsCaller) && x.field(x.payloadOf, at).pointer != 0 {
 		m.Caller = &rpc.CallContext{}
 	}
 	c := m.Caller
