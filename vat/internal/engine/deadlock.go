@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/vatwork/vatwork/internal/capability/gate"
 	"github.com/vatwork/vatwork/internal/redact"
 	"github.com/vatwork/vatwork/vat/internal/deadlock"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
@@ -139,7 +140,7 @@ func (w probedWait) Locate() (deadlock.Place, []deadlock.Link) {
 	}
 	first := w.linkFor(ctx)
 	deadline, hasDeadline := w.method.Deadline()
-	first.IsInherited = ctx.Done() == w.method.Done() || hasDeadline && deadline.Equal(first.Deadline)
+	first.IsInherited = w.endsWithMethod(ctx) || hasDeadline && deadline.Equal(first.Deadline)
 	first.IsBlocking, first.IsForRoom = w.blocks && !t.mayDissolve, t.isForRoom
 	links := []deadlock.Link{first}
 	for _, next := range t.contexts {
@@ -150,9 +151,18 @@ func (w probedWait) Locate() (deadlock.Place, []deadlock.Link) {
 	return t.forProbe(), links
 }
 
-// linkFor describes ctx. Only a context that adds no cancellation to the method's shares its Done channel.
+// endsWithMethod reports whether ctx adds no cancellation to the context that the method got, and so shares its Done
+// channel. A durable object's method gets a context of its own, which is also its durability gate.
+func (w probedWait) endsWithMethod(ctx context.Context) bool {
+	if ctx.Done() == w.method.Done() {
+		return true
+	}
+	durable, ok := ctx.Value(gate.Key{}).(context.Context)
+	return ok && ctx.Done() == durable.Done()
+}
+
 func (w probedWait) linkFor(ctx context.Context) deadlock.Link {
-	l := deadlock.Link{IsBlocking: true, IsCancelable: ctx.Done() != nil && ctx.Done() != w.method.Done()}
+	l := deadlock.Link{IsBlocking: true, IsCancelable: ctx.Done() != nil && !w.endsWithMethod(ctx)}
 	if deadline, ok := ctx.Deadline(); ok {
 		l.Deadline = deadline
 	}
