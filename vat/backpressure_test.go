@@ -6,7 +6,10 @@ import (
 	"testing"
 	"time"
 
+	"capnproto.org/go/capnp/v3/exc"
+
 	"github.com/vatwork/vatwork/actors"
+	"github.com/vatwork/vatwork/examples/api/files"
 	"github.com/vatwork/vatwork/examples/api/greeting"
 	"github.com/vatwork/vatwork/examples/api/ticker"
 	"github.com/vatwork/vatwork/vat"
@@ -141,4 +144,79 @@ func TestMessagesWithinLowLimits(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A method may send to a receiver that is slow, but not to one that is stuck, whichever vat it is in.
+func TestSlowReceiverIsNotStuck(t *testing.T) {
+	for _, from := range []string{"alice", "bob"} {
+		for _, each := range []time.Duration{100 * time.Millisecond, time.Hour} {
+			onStage(t, func(tr *troupe) {
+				own := spawnUpdater(tr, 0, func(ctx context.Context, _ uint32) error {
+					select {
+					case <-time.After(each):
+					case <-ctx.Done():
+					}
+					return nil
+				})
+				x := ticker.Subscriber(tr.from(from, greeting.Greeter(own)))
+				sender := tr.world.troupe(from).plainIn(func(ctx context.Context, n uint32) (err error) {
+					for ; n > 0 && err == nil; n-- {
+						err = x.Update(vat.OneWay(ctx), 1)
+					}
+					return err
+				})
+				if err := sender.Update(tr.Context(), 3000); exc.IsType(err, exc.Overloaded) != (each == time.Hour) {
+					t.Errorf("%s sends to a receiver that takes %v: %v", from, each, err)
+				}
+				_ = vat.Stop(tr.Context(), tr.vat, own, nil)
+			})
+		}
+	}
+}
+
+func TestMethodShutsItsVatDown(t *testing.T) {
+	onStage(t, func(tr *troupe) {
+		x := tr.plainIn(func(ctx context.Context, _ uint32) error { return tr.vat.Shutdown(ctx) })
+		ctx, cancel := context.WithTimeout(tr.Context(), time.Hour)
+		defer cancel()
+		tr.at("alice").closed = true
+		if err := x.Update(ctx, 1); err != nil {
+			t.Errorf("Shutdown() = %v", err)
+		}
+		if x.Release(); x.Update(vat.OneWay(ctx), 1) == nil {
+			t.Error("a message on a released reference was accepted")
+		}
+	})
+}
+
+// An earlyFile returns its upload early, and then waits until it is canceled.
+type earlyFile struct {
+	files.FileServer
+	upload files.Upload
+}
+
+func (f earlyFile) Replace(ctx context.Context) (files.Upload, error) {
+	_ = vat.ReturnEarly(ctx, f.upload)
+	<-ctx.Done()
+	return f.upload, ctx.Err()
+}
+
+// A reference that was returned early breaks with its call, even if it has settled.
+func TestEarlyReferenceBreaksWithItsCall(t *testing.T) {
+	onStage(t, func(tr *troupe) {
+		own := files.NewUpload(orderedUpload(nil))
+		defer own.Release()
+		x, _ := vat.Spawn[files.File](tr.vat, files.FileMethods, func() files.FileServer { return earlyFile{upload: own} })
+		defer x.Release()
+		ctx, cancel := context.WithCancel(tr.Context())
+		upload := x.Replace(ctx)
+		defer upload.Release()
+		if time.Sleep(time.Second); upload.Complete(tr.Context()) != nil {
+			t.Error("the reference doesn't work before its call returns")
+		}
+		cancel()
+		if time.Sleep(time.Second); upload.Complete(tr.Context()) == nil || upload.Resolve(tr.Context()) == nil {
+			t.Error("the reference outlives its call")
+		}
+	})
 }

@@ -20,8 +20,7 @@ import (
 //
 // The sender waits while the receiver's mailbox is full, whichever vat that is in. An error means that the message was not
 // sent: ctx was done during that wait, or the reference is null or broken. A method that holds up its own mailbox gets an
-// overloaded error if the receiver takes no message for 10 seconds, so actors that send to each other can't deadlock. A
-// remote receiver acknowledges up to a quarter of its mailbox at a time, so it also counts as stuck if that takes so long.
+// overloaded error if the receiver takes no message for 10 seconds, so actors that send to each other can't deadlock.
 //
 // If the method fails later, or the message can't be delivered, that is a [DeadLetter] in the sender's vat. It does not
 // affect later messages. Vat.Shutdown waits for accepted messages, so a method that runs indefinitely needs

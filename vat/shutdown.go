@@ -103,7 +103,7 @@ func (v *Vat) stopActors(ctx context.Context) error {
 var errClosing = rpc.Closing("the vat is closing")
 
 // Close stops the vat immediately: its sessions, its network and its goroutines. Calls in flight fail as disconnected;
-// use Shutdown to drain them. Close does not wait for objects' methods, including Shutdown. It is idempotent.
+// use Shutdown to drain them. Local calls on plain objects go on. Close does not wait for objects' methods, including Shutdown. It is idempotent.
 func (v *Vat) Close() error { return v.closing() }
 
 func (v *Vat) close() error {

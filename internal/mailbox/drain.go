@@ -68,7 +68,7 @@ func (m *Mailbox) mark() <-chan struct{} {
 	m.messages.mu.Lock()
 	defer m.messages.mu.Unlock()
 	for x := range m.entriesLocked() {
-		if x.isMarked || x.Kind == Chore || x.Kind == Callback && x.place != queued {
+		if x.isMarked || x.isIgnored || x.Kind == Chore || x.Kind == Callback && x.place != queued {
 			continue
 		}
 		w := m.waitersLocked()
@@ -87,6 +87,13 @@ func (m *Mailbox) unmarkLocked(x *Entry) {
 	if x.isMarked, w.marked = false, w.marked-1; w.marked == 0 {
 		close(w.drained)
 	}
+}
+
+// Ignore keeps later calls of Drain from waiting for x.
+func (m *Mailbox) Ignore(x *Entry) {
+	m.messages.mu.Lock()
+	defer m.messages.mu.Unlock()
+	x.isIgnored = true
 }
 
 // WhenEmpty arranges a call of f for when no call, message or callback is left. If none is left now, it only reports false.

@@ -40,6 +40,7 @@ type Entry struct {
 	isSeries   bool
 	Kind       Kind
 	place      place
+	isIgnored  bool // see Ignore
 	isMarked   bool // Drain waits for it
 }
 

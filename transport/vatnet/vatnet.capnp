@@ -215,7 +215,7 @@ interface Serving {
 
   # Method 1, limit, is not declared, because released code implements this interface.
   # It returns at once how many one-way messages and streaming calls the object's mailbox holds, and how many bytes of their
-  # parameters, as two UInt64. A sender keeps no more than that in flight. 0, or an exception: unknown.
+  # parameters, as two UInt64, and then a UInt32 that changes when it begins a call. A sender keeps no more than that in flight. 0, or an exception: unknown.
 }
 
 interface Described {

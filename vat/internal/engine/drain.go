@@ -60,6 +60,10 @@ func (e *Engine) mailboxes(s *actors.Supervisor) (all []*mailbox.Mailbox) {
 // Drain waits until the calls and messages in the vat's mailboxes have run, and the messages that it has sent have, too. If
 // ctx ends first, the error counts what is left.
 func (e *Engine) Drain(ctx context.Context, s *actors.Supervisor) error {
+	if m := IncomingOf(ctx); m != nil && m.binding != nil { // A method that stops its vat can't wait for itself.
+		m.GoOn()
+		m.binding.box.Ignore(&m.entry)
+	}
 	if mailbox.Drain(ctx, func() []*mailbox.Mailbox { return append(e.mailboxes(s), &e.outgoing) }) {
 		return nil
 	}

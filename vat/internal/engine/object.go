@@ -315,13 +315,14 @@ func (m *Incoming) Park(ended <-chan struct{}, why func() error) error {
 
 // tellLimit answers flow.AskLimit, between turns.
 func (b *binding) tellLimit(c *session.Call) {
-	content, results, err := wire.NewContent(capnp.ObjectSize{DataSize: 16})
+	content, results, err := wire.NewContent(capnp.ObjectSize{DataSize: 24})
 	if err != nil {
 		c.Fail(err)
 		return
 	}
 	results.SetUint64(0, uint64(b.box.Limit().Count))
 	results.SetUint64(8, uint64(b.box.Limit().Bytes))
+	results.SetUint32(16, b.box.Counts().Begun)
 	graph.ReleaseAll(c.Caps)
 	c.Results.Return(content, content.Size(), nil)
 }

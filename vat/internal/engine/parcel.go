@@ -103,7 +103,11 @@ func (c *Call) take(ctx context.Context, from *mailbox.Credit, n mailbox.Amount)
 	c.e.Loop.Flush() // The credit may be in an open parcel.
 	var err error
 	on := &backlog{to: c.to, lane: c.to.outbox.Load().lane.Load(), isForRoom: true, isOneWay: c.mode == posted}
-	waitFor(ctx, on, func() { err = from.Take(ctx, n, mailbox.Patience(c.mode == posted) && patienceOf(ctx)) })
+	waitFor(ctx, on, func() {
+		for isFirst := true; isFirst || err == mailbox.ErrStalled && on.lane.HasAdvanced(c.e.Driver, c.to.destination); isFirst = false {
+			err = from.Take(ctx, n, mailbox.Patience(c.mode == posted) && patienceOf(ctx))
+		}
+	})
 	if err != nil {
 		return admissionError(ctx, nil, err)
 	}

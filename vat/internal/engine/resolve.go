@@ -23,7 +23,7 @@ func (r *Ref) Resolve(ctx context.Context) error {
 			return fault.CallerError(ctx)
 		}
 	}
-	if r.object() != nil && !r.isReleased() {
+	if r.object() != nil && !r.isReleased() && (r.own != nil || r.detours.Load() == 0) {
 		return nil
 	}
 	e, w := r.engineFor(ctx), &waiter{of: r, done: make(chan error, 1)}

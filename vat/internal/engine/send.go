@@ -143,6 +143,8 @@ func (c *Call) prepare() (err error) {
 		return errOneWayResults
 	case c.to.err != nil:
 		return c.to.err
+	case c.mode == posted && c.to.isReleased():
+		return errReleased
 	case c.ctx.Err() != nil && !IsForgotten(c.ctx):
 		return fault.CallerError(c.ctx)
 	}

@@ -172,6 +172,7 @@ func (c *Call) giveUp(err error) {
 	}
 	ended := c.end(c.e.Explain(c, to, err))
 	for _, p := range c.pipelined {
+		p.ref.beginDetour() // for good: it may have settled on an object that was returned early
 		p.ref.breakOff(&graph.Broken{Err: fault.ExceptionOf(c.err)})
 	}
 	if c.ctx.Err() != nil && IsForgotten(c.ctx) {

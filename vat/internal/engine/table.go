@@ -51,8 +51,10 @@ func (t *Table) ReleaseOthers() {
 // bind prepares the references for a message of e. The message holds its objects only from its turn on, and the program may release them
 // before. So their releases have to follow that turn, in the same loop.
 func (t *Table) bind(e *Engine) {
-	localize(e, t.Refs)
 	for i, r := range t.Refs {
+		if localize(e, t.Refs[i:i+1]); t.Refs[i] != r {
+			t.Refs[i].isOfMessage = true
+		}
 		if own := r.own; own != nil && !r.e.CompareAndSwap(nil, e) && r.e.Load() != e { // The object serves several vats.
 			t.Refs[i] = own.ref()
 			t.Refs[i].isOfMessage = true

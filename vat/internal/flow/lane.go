@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"capnproto.org/go/capnp/v3"
 
@@ -31,7 +32,8 @@ type Lane struct {
 	route        graph.Destination // where the messages went last; not held
 	hasAsked     bool              // about route
 	takesBatches bool
-	knowsLimit   bool // The limit is from an answer, of route or of an earlier one.
+	begun        uint32 // turns of the receiver, by its latest answer
+	knowsLimit   bool   // The limit is from an answer, of route or of an earlier one.
 }
 
 const firstBurst = 64 // one-way messages and stream items in flight before a peer has told the limit of their mailbox; beyond: the sender waits for that
@@ -165,7 +167,7 @@ func (l *Lane) ask(e *driver.Driver, d graph.Destination, peer *session.Session)
 		e.Put(d, AskLimit, nil, func(results capnp.Struct, _ error) turns.Task {
 			if l.route == route {
 				count, bytes := int(min(results.Uint64(0), 1<<30)), int(min(results.Uint64(8), 1<<30))
-				l.knowsLimit = true
+				l.knowsLimit, l.begun = true, results.Uint32(16)
 				l.setLimit(e, mailbox.Amount{Count: cmp.Or(count, mailbox.DefaultCalls), Bytes: cmp.Or(bytes, mailbox.DefaultBytes)})
 			}
 			return nil
@@ -183,4 +185,32 @@ func (l *Lane) ask(e *driver.Driver, d graph.Destination, peer *session.Session)
 		}
 		return nil
 	})
+}
+
+const progressTimeout = 2 * time.Second // how long a stalled sender waits to hear whether its receiver makes progress; beyond: overloaded
+
+// HasAdvanced asks whether the receiver has begun a turn since its last answer. Credit returns by the batch, so it says little
+// about a slow receiver. to is called in a turn.
+func (l *Lane) HasAdvanced(e *driver.Driver, to func() graph.Destination) bool {
+	answer := make(chan bool, 1)
+	e.Loop.Do(turns.Func(func() {
+		if peer := l.Peer.Load(); peer == nil || !peer.TellsMailboxLimits() {
+			answer <- false
+			return
+		}
+		e.Put(to(), AskLimit, nil, func(results capnp.Struct, err error) turns.Task {
+			before := l.begun
+			if err == nil {
+				l.begun = results.Uint32(16)
+			}
+			answer <- l.begun != before
+			return nil
+		})
+	}))
+	select {
+	case hasAdvanced := <-answer:
+		return hasAdvanced
+	case <-time.After(progressTimeout):
+		return false
+	}
 }
