@@ -229,11 +229,7 @@ func (s *Session) sendCall(call *Call, to *remote) {
 		AllowThirdPartyTailCall: s.has(TailToThird) && !question.isProbe && !question.isWatch && !isTracked &&
 			!s.vat.cfg.ProxyCalls && !to.failed.isRefused(),
 	}
-	if s.has(CallContext) {
-		msg.Caller = call.PassedOn()
-	} else if c := call.Caller; c != nil && c.IsStreaming && c.Stream == 0 {
-		msg.Caller = s.oneWay
-	}
+	msg.Caller = s.callerFor(call)
 	if accept == nil {
 		s.chooseResultsTo(call, question, &msg)
 	}

@@ -26,6 +26,17 @@ func (s *Session) receiveCaller(c *rpc.CallContext) *rpc.CallContext {
 	return c
 }
 
+// callerFor returns what the peer gets of the context of call, or nil.
+func (s *Session) callerFor(call *Call) *rpc.CallContext {
+	if s.has(CallContext) {
+		return call.PassedOn()
+	}
+	if c := call.Caller; c != nil && c.IsStreaming && c.Stream == 0 {
+		return s.oneWay
+	}
+	return nil
+}
+
 // PassedOn returns the context that c has when this vat passes it on.
 func (c *Call) PassedOn() *rpc.CallContext {
 	if c.From == nil || c.From.mark == nil {
