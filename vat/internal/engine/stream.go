@@ -66,6 +66,9 @@ func (c *Call) callContext() (*rpc.CallContext, error) {
 			return s.CallContextOf(c.ctx, c.local.Method, isStreaming)
 		}
 	}
+	if c.mode == posted && len(c.options.Metadata) == 0 {
+		return callctx.OneWayCaller, nil
+	}
 	if c.mode == posted {
 		caller, err := callctx.NewCallContext(context.Background(), c.options.Metadata)
 		return callctx.OneWayStream.Mark(caller, true), err
