@@ -122,6 +122,7 @@ type sim struct {
 	guide   saved.Guide
 	over    chan struct{} // closed when callers have to stop
 	ran     sync.Map      // the calls that rooms have begun
+	wanted  sync.Map      // by key: the latest time to wake that a caller has asked for
 	learned sync.Map      // of simLine
 	clock   *clock.Clock  // of all machines
 	began   time.Time

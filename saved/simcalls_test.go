@@ -70,6 +70,7 @@ func (x *simRoom) setWake(ctx context.Context) (uint32, error) {
 	if rand.IntN(2) == 0 {
 		write = saved.StartWrite
 	}
+	x.sim.wanted.Store(saved.Key(ctx), at)
 	return uint32(at.Sub(x.sim.began).Milliseconds()), write(ctx, saved.Wake(at))
 }
 
@@ -77,6 +78,9 @@ func (x *simRoom) setWake(ctx context.Context) (uint32, error) {
 func (x *simRoom) Wake(ctx context.Context) error {
 	now := saved.Now(ctx)
 	if rand.IntN(4) == 0 {
+		if at, ok := x.sim.wanted.Load(saved.Key(ctx)); ok && now.Before(at.(time.Time)) {
+			return errors.New("not now") // This call is for an earlier time. WakeAt would replace the one that a caller waits for.
+		}
 		return cmp.Or(saved.WakeAt(ctx, now.Add(24*time.Hour)), errors.New("not now"))
 	}
 	next := x.Recipe
