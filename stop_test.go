@@ -322,3 +322,21 @@ func TestClientCloseDeliversMessages(t *testing.T) {
 		}
 	})
 }
+
+// A message to a node that starts during the stop needs a sender that is still a member.
+func TestMessageReachesNodeThatStartsLater(t *testing.T) {
+	simulateStop(t, func(s stopTest) {
+		s.Start("seed")
+		job := s.Start("job")
+		if err := vatwork.Find[ticker.Subscriber](job, "log").Update(vat.OneWay(s.Context()), 0); err != nil {
+			s.Fatal(err)
+		}
+		closed := s.begin(func(context.Context) error { return job.Close() })
+		time.Sleep(time.Second)
+		var got atomic.Int32
+		log := ticker.SubscriberFunc(func(context.Context, uint32) error { got.Add(1); return nil })
+		if err := errors.Join(vatwork.Publish(s.Context(), s.Start("host"), "log", log), <-closed); err != nil || got.Load() != 1 {
+			s.Errorf("%d messages arrived, and the error is %v", got.Load(), err)
+		}
+	})
+}
