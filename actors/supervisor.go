@@ -265,7 +265,7 @@ func (x *Instance) constructAside() (reason any, isInterrupted bool) {
 // spendRestart counts a restart, and returns the pause before it. If the policy allows none, the actor gives up.
 func (h *Host) spendRestart(reason any) (backoff time.Duration, ok bool) {
 	policy := &h.settings.policy
-	// Nobody is above a top-level actor to try again, and a constructor's error usually means that a dependency is down.
+	// A top-level actor has no parent to restart it, and a constructor's error usually means that a dependency is down.
 	isRetry := h.parent == nil && !h.settings.hasOwnBudget && h.latest().startError() != nil
 	h.mu.Lock()
 	budget := &h.extrasLocked().budget

@@ -38,7 +38,7 @@ type reminderBackend interface {
 	BeginReminder(ctx context.Context, name string) (bool, error)
 }
 
-// WithWake adds the methods by which the host of an object by key wakes it.
+// WithWake adds the methods that deliver a durable object's reminders.
 func WithWake(methods []server.Method, handle func(ctx context.Context, reminder string) error) []server.Method {
 	wake := func(ctx context.Context, reminder string) error {
 		if isSet, err := Of(ctx).Object.Backend.(reminderBackend).BeginReminder(ctx, reminder); !isSet {

@@ -61,7 +61,8 @@ type frame struct {
 
 var frames = sync.Pool{New: func() any { return new(frame) }}
 
-// A loan is one use of a frame, by one or more messages of a series. Their contexts refer to it for good.
+// A loan is one use of a frame, by one or more messages of a series. Their contexts point to the loan even after
+// the frame is reused.
 type loan struct {
 	*series
 	frame    *frame
