@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"time"
+
+	"github.com/vatwork/vatwork/internal/clock"
 )
 
 // A Directive says what happens to an actor when it fails: when a method, a timer or the constructor panics, or a child
@@ -155,12 +157,5 @@ func (p *Policy) backoff(n int) time.Duration {
 	if n == 0 {
 		return 0
 	}
-	wait := p.Backoff
-	for range n - 1 {
-		if wait > p.MaxBackoff/2 {
-			return p.MaxBackoff
-		}
-		wait *= 2
-	}
-	return min(wait, p.MaxBackoff)
+	return clock.Backoff{First: p.Backoff, Max: p.MaxBackoff}.At(n - 1)
 }

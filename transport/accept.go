@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/vatwork/vatwork/internal/clock"
 	"github.com/vatwork/vatwork/internal/limit/handshakes"
 	"github.com/vatwork/vatwork/internal/osutil"
 	"github.com/vatwork/vatwork/transport/internal/quick"
@@ -51,29 +52,25 @@ func (n *socketNetwork) Accept() (Conn, error) {
 // acceptLoop accepts connections until the network is closed. After any other error it tries again.
 // If the process has no file descriptor left, it closes pending connections to get some back.
 func (n *socketNetwork) acceptLoop() {
-	const minPause, maxPause = 5 * time.Millisecond, time.Second
-	pause := minPause
+	pauses := clock.Backoff{First: 5 * time.Millisecond, Max: time.Second}
 	for {
 		sock, err := n.listen.Accept()
 		switch {
 		case err == nil:
-			pause = minPause
+			pauses.Reset()
 			n.admit(sock.(socket))
 			continue
 		case n.ctx.Err() != nil:
 			return
 		}
-		closed := 0
+		closed, pause := 0, pauses.Next()
 		if osutil.IsErrno(err, syscall.EMFILE, syscall.ENFILE) {
 			closed = n.silent.Shed() + n.speaking.Shed()
 		}
 		n.refusals.log(slog.LevelWarn, "accepting connections failed, trying again", "err", err, "pause", pause, "closed", closed)
-		select {
-		case <-time.After(pause):
-		case <-n.ctx.Done():
+		if !clock.Sleep(n.ctx, pause) {
 			return
 		}
-		pause = min(2*pause, maxPause)
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/vatwork/vatwork/internal/clock"
 	"github.com/vatwork/vatwork/internal/limit/attempts"
 	"github.com/vatwork/vatwork/internal/machine"
 	"github.com/vatwork/vatwork/internal/osutil"
@@ -57,13 +58,13 @@ func (n *socketNetwork) Dial(ctx context.Context, peer VatID, addrs []string) (C
 	for i, addr := range addrs {
 		targets[i] = &target{addr: addr}
 	}
-	left := targets
+	left, pauses := targets, clock.Backoff{First: dialRetryAfter, Max: dialRetryAfter << dialRetries}
 	for try := 1; ; try++ {
 		conn, again := n.dialEach(ctx, peer, left, try)
 		if conn != nil {
 			return conn, nil
 		}
-		if len(again) == 0 || try > dialRetries || !pause(ctx, dialRetryAfter<<(try-1)) {
+		if len(again) == 0 || try > dialRetries || !pause(ctx, pauses.Next()) {
 			break
 		}
 		left = again
@@ -141,12 +142,7 @@ func (n *socketNetwork) checkDial(peer VatID, to place) error {
 // pause waits for half of d or more, at random, so that dialers which were refused together do not
 // return together. It reports false if ctx ends first.
 func pause(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d/2 + rand.N(d/2)):
-		return true
-	case <-ctx.Done():
-		return false
-	}
+	return clock.Sleep(ctx, d/2+rand.N(d/2))
 }
 
 // endedEarly reports whether err says that the peer ended the connection, or never took it off the

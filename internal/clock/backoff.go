@@ -19,7 +19,27 @@ type Backoff struct {
 // Next returns the next pause.
 func (b *Backoff) Next() time.Duration {
 	d := cmp.Or(b.next, b.First)
-	b.next = min(2*d, b.Max)
+	b.next = b.double(d)
+	return b.vary(d)
+}
+
+// At returns the pause that follows n others, for callers that count their attempts. It doesn't advance b.
+func (b Backoff) At(n int) time.Duration {
+	d := b.First
+	for ; n > 0 && d < b.Max; n-- {
+		d = b.double(d)
+	}
+	return b.vary(min(d, b.Max))
+}
+
+func (b *Backoff) double(d time.Duration) time.Duration {
+	if d > b.Max/2 { // 2*d could overflow.
+		return b.Max
+	}
+	return 2 * d
+}
+
+func (b *Backoff) vary(d time.Duration) time.Duration {
 	if b.Jitter {
 		return d/2 + rand.N(d)
 	}

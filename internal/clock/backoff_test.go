@@ -1,6 +1,7 @@
 package clock
 
 import (
+	"math"
 	"slices"
 	"testing"
 	"time"
@@ -14,6 +15,17 @@ func TestBackoff(t *testing.T) {
 	p.Idle()
 	if got, want := append(got, p.Next()), []time.Duration{2, 4, 7, 7, 2, 7}; !slices.Equal(got, want) {
 		t.Errorf("pauses = %v, want %v", got, want)
+	}
+}
+
+func TestBackoffAt(t *testing.T) {
+	p := Backoff{First: 2, Max: 7}
+	got := []time.Duration{p.At(0), p.At(1), p.At(2), p.At(math.MaxInt), p.Next()}
+	if want := []time.Duration{2, 4, 7, 7, 2}; !slices.Equal(got, want) {
+		t.Errorf("pauses = %v, want %v", got, want)
+	}
+	if got := (Backoff{First: 3, Max: math.MaxInt64}).At(100); got != math.MaxInt64 {
+		t.Errorf("At(100) = %v, want the longest duration", got)
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/vatwork/vatwork/internal/clock"
 	"github.com/vatwork/vatwork/saved/internal/lease"
 	"github.com/vatwork/vatwork/saved/internal/lock"
 	"github.com/vatwork/vatwork/vat"
@@ -72,9 +73,10 @@ func (x *slot) Leave() {
 	go x.loseEarly()
 	until := time.Now().Add(lease.Patience)
 	awaitMethods(quietPatience, x)
-	for patience := methodsPatience; ; patience *= 2 {
+	patience := clock.Backoff{First: methodsPatience, Max: lease.Patience}
+	for {
 		x.dismissCallers()
-		if awaitMethods(patience, x) || x.Lost.Err() != nil || time.Until(until) <= lease.Patience/2 {
+		if awaitMethods(patience.Next(), x) || x.Lost.Err() != nil || time.Until(until) <= lease.Patience/2 {
 			break
 		}
 		x.serve()

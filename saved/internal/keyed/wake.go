@@ -7,6 +7,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/internal/api/storeapi"
+	"github.com/vatwork/vatwork/internal/clock"
 	"github.com/vatwork/vatwork/saved/database"
 	"github.com/vatwork/vatwork/saved/internal/lease"
 )
@@ -49,7 +50,7 @@ func (x *slot) wake(ctx context.Context, rem reminder) (name string, isOver bool
 	}
 	next := func(old reminder) reminder { return old.movedTo(old.next) }
 	if err != nil {
-		pause := min(time.Second<<min(rem.attempts, 12), longest)
+		pause := clock.Backoff{First: time.Second, Max: longest}.At(int(rem.attempts))
 		next = func(old reminder) reminder { return old.retry(x.service.clock.Now(), pause) }
 		x.service.failedWakes.Add(1)
 		x.service.Log.Error("an object could not be woken, and is tried again", "object", name, "err", err, "pause", pause)

@@ -187,23 +187,23 @@ const (
 // watch tells the slots when another node has taken them, until ctx ends. The last owner may hang, and then it cannot tell them. While no slot
 // moves, watch only waits for answers.
 func (k *Kind) watch(ctx context.Context) {
-	for seen, timeout := uint64(0), askPatience; ctx.Err() == nil; {
-		patient, cancel := context.WithTimeout(ctx, timeout)
+	timeouts := clock.Backoff{First: askPatience, Max: watchPatience}
+	for seen := uint64(0); ctx.Err() == nil; {
+		patient, cancel := context.WithTimeout(ctx, timeouts.Next())
 		now, err := k.ask(patient, k.owners.last(), seen)
 		cancel()
 		pause := lastPause
 		switch {
 		case err == nil:
-			pause, timeout = watchPause, watchPatience
+			pause = watchPause
+			timeouts.Idle()
 			if k.owners.learn(now) {
 				for i, s := range k.slots {
 					s.check(now.slots[i])
 				}
 			}
 		case seen > 0:
-			timeout = askPatience
-		default:
-			timeout = min(2*timeout, watchPatience)
+			timeouts.Reset()
 		}
 		seen = now.version // After an error, the next question needs no news.
 		clock.Sleep(ctx, pause)

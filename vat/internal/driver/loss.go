@@ -6,6 +6,7 @@ import (
 	"math/bits"
 	"time"
 
+	"github.com/vatwork/vatwork/internal/clock"
 	"github.com/vatwork/vatwork/transport/vatnet"
 	"github.com/vatwork/vatwork/vat/internal/fault"
 	"github.com/vatwork/vatwork/vat/internal/graph"
@@ -32,7 +33,8 @@ type lossWatch struct {
 	response *session.Response // of the open call, or nil
 	earlier  string            // the reason of the latest failure that may have been only the route's
 
-	pause, left int // retry intervals: the latest pause, and what is left of it
+	retries int           // after refusals
+	left    time.Duration // of the latest pause
 }
 
 // lossWatches holds the watches of a driver. It belongs to the loop.
@@ -45,7 +47,7 @@ type lossWatches struct {
 
 const (
 	watchRetry    = time.Second
-	maxWatchPause = 32 // seconds between retries of a refused watch; beyond: the backoff stops growing
+	maxWatchPause = 32 * time.Second // time between retries of a refused watch; beyond: the backoff stops growing
 )
 
 // WatchLoss starts a watch on to, in a turn, and takes ownership of to. report is called once, after a turn: with the
@@ -137,13 +139,13 @@ func (w *lossWatch) Returned() turns.Task {
 
 func (w *lossWatch) retryLater(refusal error) {
 	all := &w.e.losses
-	if w.pause == 0 {
+	if w.retries == 0 {
 		if all.refusals++; bits.OnesCount(all.refusals) == 1 {
 			w.e.Logger.Warn("a watch was refused, and waits for room", "err", refusal, "count", all.refusals)
 		}
 	}
-	w.pause = min(max(2*w.pause, 1), maxWatchPause)
-	w.left = w.pause
+	w.left = clock.Backoff{First: watchRetry, Max: maxWatchPause}.At(w.retries)
+	w.retries++
 	if len(all.paused) == 0 {
 		w.e.retryWatchesLater()
 	}
@@ -157,7 +159,7 @@ func (e *Driver) retryWatchesLater() {
 func (e *Driver) retryWatches() {
 	var waiting []*lossWatch
 	for _, w := range e.losses.paused {
-		switch w.left--; {
+		switch w.left -= watchRetry; {
 		case w.to == nil: // It has ended.
 		case session.HasEnded(w.to) || w.left <= 0 && session.HasRoomForWatch(w.to):
 			w.try()

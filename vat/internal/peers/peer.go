@@ -175,7 +175,7 @@ func (p *peer) refused(why *rpc.Exception) {
 func (p *peer) lost(err error) {
 	ps := p.all
 	if errors.Is(err, io.EOF) && p.state == connDialed && ps.self > p.id && p.redials < maxRedials {
-		p.redial(redialAfter << p.redials)
+		p.redial(redialPauses.At(p.redials))
 		return
 	}
 	if bad, ok := errors.AsType[*transport.FrameError](err); ok {

@@ -4,17 +4,21 @@ import (
 	"bytes"
 	"time"
 
+	"github.com/vatwork/vatwork/internal/clock"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 )
 
 // A session outlives its connection in two cases, in which the peer has read nothing on it: both vats have dialed (see judge), or the peer
 // has ended an idle session just when this vat used it again. Then open sends the frames again, on the next connection.
 
-// Bounds for dialing again. After a peer with a lower id has closed the connection, there is a pause, which doubles each time.
+// Bounds for dialing again.
 const (
 	maxRedials  = 6 // 3 s in all: longer than it takes the peer to find that an old session is dead
 	redialAfter = 50 * time.Millisecond
 )
+
+// redialPauses apply after a peer with a lower id has closed the connection.
+var redialPauses = clock.Backoff{First: redialAfter, Max: redialAfter << maxRedials}
 
 // unread has the frames that the peer may not have read. It collects them from the beginning of the
 // session, or from the moment the session becomes idle, until the next message of the peer.
