@@ -89,8 +89,7 @@ func (n *Node) shutDown() error {
 	left := make(chan error, 1)
 	var errRetire error
 	err := shutDown(n.vat, n.cfg.Grace, stop.Plan{
-		Withdraw: n.withdraw,
-		Leave:    func(ctx context.Context) { n.leave(ctx, left) },
+		Withdraw: func(ctx context.Context) error { return n.withdraw(ctx, left) },
 		Retire: func(ctx context.Context) {
 			isInTime := ctx.Err() == nil
 			if n.registry.Retire(ctx); isInTime && ctx.Err() != nil {
@@ -128,19 +127,14 @@ func shutDown(v *vat.Vat, grace time.Duration, plan stop.Plan) error {
 // takes longer, the stop goes on meanwhile.
 const leavePatience = time.Second
 
-// withdraw stops attracting work.
-func (n *Node) withdraw(ctx context.Context) (err error) {
+// withdraw stops attracting work. It sends the result of leaving the cluster to left, which may happen after it returns.
+func (n *Node) withdraw(ctx context.Context, left chan<- error) (err error) {
 	isInTime := ctx.Err() == nil
 	if n.callBeforeStop(ctx); isInTime && ctx.Err() != nil {
 		err = fmt.Errorf("the functions of BeforeStop used up the time: %w", ctx.Err())
 	}
 	n.isStopping.Store(true)
 	n.stop(errEnded)
-	return err
-}
-
-// leave leaves the cluster, and sends the result to left, which may happen after it returns.
-func (n *Node) leave(ctx context.Context, left chan<- error) {
 	n.member.SaveExpulsions() // Readmissions by other members are not saved yet.
 	deadline, _ := ctx.Deadline()
 	leaving, done := context.WithTimeout(context.Background(), max(time.Until(deadline), leavePatience))
@@ -154,6 +148,7 @@ func (n *Node) leave(ctx context.Context, left chan<- error) {
 		left <- err
 	}()
 	clock.Sleep(leaving, leavePatience)
+	return err
 }
 
 // tearDown ends all parts that have started, without waiting for calls.

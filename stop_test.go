@@ -323,7 +323,7 @@ func TestClientCloseDeliversMessages(t *testing.T) {
 	})
 }
 
-// A message to a node that starts during the stop needs a sender that is still a member.
+// A node that starts during the stop learns that the sender was a member.
 func TestMessageReachesNodeThatStartsLater(t *testing.T) {
 	simulateStop(t, func(s stopTest) {
 		s.Start("seed")

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"time"
 
 	"capnproto.org/go/capnp/v3"
 
@@ -24,7 +25,8 @@ var (
 	decisionSize     = capnp.ObjectSize{DataSize: 16, PointerCount: 4}
 	copySize         = capnp.ObjectSize{PointerCount: 3}
 	goodbyeSize      = capnp.ObjectSize{DataSize: 8, PointerCount: 2}
-	messageSize      = capnp.ObjectSize{PointerCount: 3}
+	departureSize    = capnp.ObjectSize{DataSize: 8, PointerCount: 3}
+	messageSize      = capnp.ObjectSize{PointerCount: 4}
 )
 
 // encode returns the metadata of a member. The name and the gossip address are not in there.
@@ -76,7 +78,11 @@ func decodeAnnouncement(name string, gossip netip.AddrPort, meta []byte) (*annou
 }
 
 func (m *message) encode() []byte {
-	root := newRoot(messageSize)
+	size := messageSize
+	if len(m.departures) == 0 {
+		size.PointerCount--
+	}
+	root := newRoot(size)
 	if len(m.decisions) > 0 {
 		list, err := capnp.NewCompositeList(root.Segment(), decisionSize, int32(len(m.decisions)))
 		written(err, root.SetPtr(0, list.ToPtr()))
@@ -88,9 +94,8 @@ func (m *message) encode() []byte {
 			s.SetBit(64, d.readmitted)
 		}
 	}
-	if a := m.copy; a != nil {
-		s := newChild(root, 1, copySize)
-		written(s.SetText(0, a.name), s.SetText(1, a.gossip.String()), s.SetData(2, a.encode()))
+	if m.copy != nil {
+		setMember(newChild(root, 1, copySize), m.copy)
 	}
 	if g := m.goodbye; g != nil {
 		s := newChild(root, 2, goodbyeSize)
@@ -98,7 +103,20 @@ func (m *message) encode() []byte {
 		written(s.SetData(1, g.signature))
 		s.SetUint64(0, g.seq)
 	}
+	if len(m.departures) > 0 {
+		list, err := capnp.NewCompositeList(root.Segment(), departureSize, int32(len(m.departures)))
+		written(err, root.SetPtr(3, list.ToPtr()))
+		for i, left := range m.departures {
+			setMember(list.Struct(i), left.announcement)
+			list.Struct(i).SetUint32(0, uint32(left.age.Milliseconds()))
+		}
+	}
 	return marshal(root)
+}
+
+// setMember sets the pointers of a Copy or a Departure.
+func setMember(s capnp.Struct, a *announcement) {
+	written(s.SetText(0, a.name), s.SetText(1, a.gossip.String()), s.SetData(2, a.encode()))
 }
 
 // decodeMessage reads a Message from any sender. It verifies no signature, and keeps nothing of b.
@@ -113,15 +131,16 @@ func decodeMessage(b []byte) (*message, error) {
 		})
 	}
 	if root.HasPtr(1) {
-		s := r.ptr(root, 1).Struct()
-		gossip, _ := netip.ParseAddrPort(r.ptr(s, 1).Text()) // decodeAnnouncement refuses an invalid one.
-		a, err := decodeAnnouncement(r.ptr(s, 0).Text(), gossip, r.ptr(s, 2).Data())
-		r.fail(err)
-		m.copy = a
+		m.copy = r.member(r.ptr(root, 1).Struct())
 	}
 	if root.HasPtr(2) {
 		s := r.ptr(root, 2).Struct()
 		m.goodbye = &goodbye{vat: r.vatID(s, 0), signature: r.signature(s, 1), seq: s.Uint64(0)}
+	}
+	list = r.list(root, 3, maxDepartures, "departures")
+	for i := range list.Len() {
+		s := list.Struct(i)
+		m.departures = append(m.departures, departure{r.member(s), time.Duration(s.Uint32(0)) * time.Millisecond})
 	}
 	return m, r.err
 }
@@ -190,6 +209,14 @@ func (r *reader) vatID(s capnp.Struct, i uint16) transport.VatID {
 	id, err := transport.DecodeVatID(vatnet.VatId(r.ptr(s, i).Struct()))
 	r.fail(err)
 	return id
+}
+
+// member reads the pointers of a Copy or a Departure.
+func (r *reader) member(s capnp.Struct) *announcement {
+	gossip, _ := netip.ParseAddrPort(r.ptr(s, 1).Text()) // decodeAnnouncement refuses an invalid one.
+	a, err := decodeAnnouncement(r.ptr(s, 0).Text(), gossip, r.ptr(s, 2).Data())
+	r.fail(err)
+	return a
 }
 
 func (r *reader) signature(s capnp.Struct, i uint16) []byte {

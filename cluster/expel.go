@@ -106,7 +106,7 @@ func (n *Node) apply(d *decision, now time.Time) error {
 
 // Decisions returns all known expulsions and readmissions, to pass as Config.Decisions on the next start. It returns
 // nil if there are none.
-func (n *Node) Decisions() []byte { return n.encodeDecisions(nil) }
+func (n *Node) Decisions() []byte { return n.encodeDecisions(message{}) }
 
 // restore records the decisions of an earlier run. It must be called before the node joins.
 func (n *Node) restore(b []byte) error {

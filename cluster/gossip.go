@@ -31,9 +31,9 @@ func (g *gossip) GetBroadcasts(overhead, limit int) [][]byte {
 // LocalState implements memberlist.Delegate.
 func (g *gossip) LocalState(bool) []byte {
 	g.node.mu.RLock()
-	farewell := g.node.goodbye
+	state := message{goodbye: g.node.goodbye, departures: g.node.dir.departures(time.Now())}
 	g.node.mu.RUnlock()
-	return g.node.encodeDecisions(farewell)
+	return g.node.encodeDecisions(state)
 }
 
 // MergeRemoteState implements memberlist.Delegate.

@@ -14,6 +14,8 @@ type message struct {
 	decisions []*decision
 	copy      *announcement // announces a second process with the key of the receiver
 	goodbye   *goodbye
+
+	departures []departure // only in full exchanges
 }
 
 // receive handles a message from another member.
@@ -36,15 +38,17 @@ func (n *Node) receive(b []byte) {
 	if m.goodbye != nil {
 		n.receiveGoodbye(m.goodbye)
 	}
+	if len(m.departures) > 0 {
+		n.receiveDepartures(m.departures)
+	}
 }
 
-// encodeDecisions returns a message with all decisions, and with g unless g is nil. It returns nil if there is nothing to
-// tell.
-func (n *Node) encodeDecisions(g *goodbye) []byte {
+// encodeDecisions adds all decisions to m, and encodes it. It returns nil if there is nothing to tell.
+func (n *Node) encodeDecisions(m message) []byte {
 	n.mu.RLock()
-	m := message{decisions: slices.Collect(maps.Values(n.dir.decisions)), goodbye: g}
+	m.decisions = slices.Collect(maps.Values(n.dir.decisions))
 	n.mu.RUnlock()
-	if len(m.decisions) == 0 && g == nil {
+	if len(m.decisions) == 0 && m.goodbye == nil && len(m.departures) == 0 {
 		return nil
 	}
 	return m.encode()

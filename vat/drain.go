@@ -17,12 +17,3 @@ func (v *Vat) drainMailboxes(ctx context.Context) error {
 	}
 	return v.local.Drain(ctx, v.supervisor)
 }
-
-// awaitSent gives the messages in flight a head start before a node leaves its cluster, because a receiver that has never
-// heard of the node would refuse it afterwards. The node keeps its names meanwhile, so this gets only a quarter of the time.
-func (v *Vat) awaitSent(ctx context.Context) {
-	deadline, _ := ctx.Deadline()
-	ctx, cancel := context.WithTimeout(ctx, time.Until(deadline)/4)
-	defer cancel()
-	v.local.AwaitSent(ctx)
-}

@@ -29,10 +29,6 @@ func (v *Vat) Shutdown(ctx context.Context) error {
 
 	// 1. Stop attracting work.
 	withdrawn := plan.Withdraw(ctx)
-	if plan.Leave != nil {
-		v.awaitSent(ctx)
-		plan.Leave(ctx)
-	}
 	v.retire(ctx, plan)
 	v.local.Stop()
 

@@ -12,8 +12,6 @@ type Plan struct {
 	// Withdraw stops attracting work.
 	Withdraw func(context.Context) error
 
-	// Leave leaves the cluster. It is nil for a vat that is no member.
-	Leave func(ctx context.Context)
 	// Retire moves other vats' reconnecting references away, and returns when their calls have arrived or the context is
 	// done. It is called again for those that have come back for a callback.
 	Retire func(context.Context)

@@ -102,6 +102,19 @@ struct Goodbye {
   #   64 bits   seq
 }
 
+struct Departure {
+  # A vat that left less than 30 seconds ago. It may still be finishing its calls, so the reader treats it as a former
+  # member, even if it has joined since.
+
+  name @0 :Text;
+  gossip @1 :Text;
+  announcement @2 :Data;
+  # As in Copy.
+
+  age @3 :UInt32;
+  # Milliseconds since it left.
+}
+
 struct Message {
   expulsions @0 :List(Expulsion);
   # At most 256.
@@ -111,4 +124,7 @@ struct Message {
 
   goodbye @2 :Goodbye;
   # Null if there is nothing to tell. A member passes on what is news to it.
+
+  departures @3 :List(Departure);
+  # At most 64, and only in a full exchange. Earlier versions ignore it.
 }

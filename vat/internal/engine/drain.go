@@ -84,11 +84,6 @@ func (e *Engine) Drain(ctx context.Context, s *actors.Supervisor) error {
 		calls, messages, sent, context.Cause(ctx))
 }
 
-// AwaitSent is like Drain, for the messages that the vat has sent.
-func (e *Engine) AwaitSent(ctx context.Context) {
-	mailbox.Drain(ctx, func() []*mailbox.Mailbox { return []*mailbox.Mailbox{&e.outgoing} })
-}
-
 func (p *parcel) count() int {
 	o := p.call.to.outbox.Load()
 	o.mu.Lock()
