@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -159,6 +160,33 @@ func TestDroppedIsNotPickedUp(t *testing.T) {
 		if n := alice.sessions(); n != 1 {
 			w.Errorf("Alice has %d sessions, want only the one with Bob", n)
 		}
+	})
+}
+
+// TestDirectAfterOutage fails pickups while Alice can't connect to Carol. Nothing else makes her try again.
+func TestDirectAfterOutage(t *testing.T) {
+	inWorld(t, func(w *world) {
+		var isOver atomic.Bool
+		var dials atomic.Int32
+		bob := w.startBroker()
+		alice := w.startLoose("alice", func(_ *vat.Config, cfg *transport.Config) {
+			cfg.Admit = func(_ context.Context, peer transport.VatID) error {
+				if peer == id("carol") && !isOver.Load() {
+					dials.Add(1)
+					return errors.New("not now")
+				}
+				return nil
+			}
+		})
+		all := alice.fetch("bob", 10)
+		time.Sleep(time.Hour)
+		if n := dials.Load(); n < 2 || n > 8 {
+			w.Errorf("Alice has dialed %d times in an hour, want a few", n)
+		}
+		isOver.Store(true)
+		time.Sleep(20 * time.Minute)
+		bob.close()
+		w.wantWorking(all)
 	})
 }
 

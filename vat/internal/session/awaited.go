@@ -77,19 +77,8 @@ func (w *awaitedAnswer) isForwardedAgain(at rpc.Introduction) bool {
 // dialCallee connects to the vat that runs a forwarded call, if the call still waits for that.
 func (v *Core) dialCallee(at rpc.Introduction) {
 	awaited := v.awaits[at]
-	if awaited == nil || awaited.named == "" || awaited.original.state != responseOpen || !v.hasRoomForSession(awaited.named) {
-		return
-	}
-	isNew := v.sessions[awaited.named] == nil
-	callee := v.Session(awaited.named)
-	callee.isIntroduced = true
-	callee.AddAddresses(awaited.addresses)
-	if isNew { // The callee may hold callbacks that it could not pick up. It tries again after the first message: see retryDetours.
-		callee.whenOpen(nil, func(err error) {
-			if err == nil {
-				callee.Bootstrap().Release() // every vat answers it
-			}
-		})
+	if awaited != nil && awaited.named != "" && awaited.original.state == responseOpen {
+		v.dialIntroduced(awaited.named, awaited.addresses)
 	}
 }
 

@@ -37,7 +37,7 @@ type Core struct {
 
 	absent        absentCallers
 	pickups       pickups
-	detours       map[rpc.VatID]*list.List // of *detour, by the host whose next session they wait for
+	detours       map[rpc.VatID]*detours // by the host whose next session they wait for
 	introductions introductions
 	proxied       [proxyReasons]Proxied
 
@@ -124,7 +124,7 @@ func New(cfg Config) *Core {
 	v := &Core{
 		cfg: cfg, budget: budget.New(cfg.Limits.PeerBytes), sessions: map[rpc.VatID]*Session{}, exceeded: map[string]uint64{},
 		refusedCalls: map[rpc.Method]uint64{}, awaits: map[rpc.Introduction]*awaitedAnswer{}, deadlines: map[int]deadline{},
-		detours: map[rpc.VatID]*list.List{},
+		detours: map[rpc.VatID]*detours{},
 		absent:  absentCallers{answers: map[rpc.VatID]*list.List{}, places: map[*answer]unannounced{}},
 	}
 	v.provisions = &provision.Table{
@@ -203,13 +203,14 @@ func (v *Core) await(limit string, after time.Duration, expire func()) int {
 
 // Waits reports whether something in the vat waits for another vat and has a deadline. While Waits
 // returns true, the owner calls Tick about once a second.
-func (v *Core) Waits() bool { return len(v.deadlines)+v.introductions.pending.Len() > 0 }
+func (v *Core) Waits() bool { return len(v.deadlines)+v.introductions.pending.Len()+len(v.detours) > 0 }
 
 // Tick ends the waits whose deadline has passed. elapsed is the time since the last Tick, or since
 // Waits began to be true: the clock of the vat stands still while nothing waits.
 func (v *Core) Tick(elapsed time.Duration) {
 	v.now += elapsed
 	v.ageIntroductions()
+	v.redialHosts()
 	for _, key := range slices.Sorted(maps.Keys(v.deadlines)) {
 		if d, waits := v.deadlines[key]; waits && d.at <= v.now && (d.defers == nil || !d.defers()) {
 			if d.runs++; d.runs <= 2 {

@@ -3,14 +3,17 @@ package session
 import (
 	"container/list"
 	"errors"
+	"maps"
+	"slices"
+	"time"
 
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 )
 
 // A detour is a capability whose pickup has failed for a reason that may pass, so its calls go through the vine. It
-// tries again when a new session with the host begins. For a host without an address, that is the only way to a
-// direct route.
+// tries again when a new session with the host begins, and the vat dials the host from time to time. A host without an
+// address has to dial this vat.
 //
 // The second Accept has no calls pipelined on it, so it delays nothing if it fails. If it succeeds, the detour holds
 // new calls until a probe has followed the earlier ones through the vine. The detour is a graph.Passage: whoever has
@@ -58,10 +61,45 @@ func (d *detour) isNeeded() bool {
 	return d.holds > 0 && !d.contact.from.hasEnded() && d.contact.vine.stopped == nil
 }
 
+// detours are those that wait for a session with one host.
+type detours struct {
+	list.List               // of *detour
+	dialAt    time.Duration // by Core.now
+	dials     int
+}
+
+const maxRedialDoublings = 4 // how often the pause between dials for proxied references doubles; beyond: it stays
+
+// redialPause returns the time between dials of an unreachable host. It starts when Limits.Unreached is surely over.
+func (v *Core) redialPause(dials int) time.Duration {
+	return (v.cfg.Limits.Unreached + v.cfg.Limits.Dial) << min(dials, maxRedialDoublings)
+}
+
+// redialHosts dials the hosts of detours that are due. Otherwise a short outage would leave them proxied for good.
+func (v *Core) redialHosts() {
+	if len(v.detours) == 0 {
+		return
+	}
+	for _, host := range slices.Sorted(maps.Keys(v.detours)) {
+		all := v.detours[host]
+		if all == nil || v.now < all.dialAt {
+			continue
+		}
+		all.dials++
+		all.dialAt = v.now + v.redialPause(all.dials)
+		for e := all.Front(); e != nil; e = e.Next() {
+			if d := e.Value.(*detour); d.isNeeded() {
+				v.dialIntroduced(host, d.contact.Addresses)
+				break
+			}
+		}
+	}
+}
+
 func (d *detour) awaitSession() {
 	v, host := d.contact.from.vat, d.contact.Host
 	if v.detours[host] == nil {
-		v.detours[host] = list.New()
+		v.detours[host] = &detours{dialAt: v.now + v.redialPause(0)}
 	}
 	d.waiting = v.detours[host].PushBack(d)
 }

@@ -135,3 +135,21 @@ func (v *Core) queueRetry(d *detour) {
 	}
 	p.due[i].retries = append(p.due[i].retries, d)
 }
+
+// dialIntroduced connects to peer in the background, if there is room.
+func (v *Core) dialIntroduced(peer rpc.VatID, addresses []string) {
+	if !v.hasRoomForSession(peer) {
+		return
+	}
+	isNew := v.sessions[peer] == nil
+	s := v.Session(peer)
+	s.isIntroduced = true
+	s.AddAddresses(addresses)
+	if isNew { // Both vats retry their failed pickups after the first message: see retryDetours.
+		s.whenOpen(nil, func(err error) {
+			if err == nil {
+				s.Bootstrap().Release() // every vat answers it
+			}
+		})
+	}
+}
