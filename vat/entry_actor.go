@@ -12,8 +12,12 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/turns"
 )
 
-// Inspect asks the actor of a session, a transport, a question, an answer, an import, an export or an embargo for its
-// state. The response is a [Node]. These actors also support protoactor's Watch and Stop:
+// Inspect asks an actor of [Vat.Tree] for its state. The response is a [Node]. The vat's actor answers with the tree, and
+// a spawned object with its subtree, even while a method blocks it. Both list up to 100 children per actor. Plain
+// objects have no actor and no PID, so they can't be inspected, and the tree omits them.
+//
+// The actors of sessions, transports, questions, answers, imports, exports and embargoes answer with their own entry.
+// They also support protoactor's Watch and Stop:
 //
 //	pid := v.PID("session/bob/question/3.17") // a Node.ID in Vat.Tree
 //	node, err := v.ActorSystem().Root.RequestFuture(pid, &vat.Inspect{}, time.Second).Result()
