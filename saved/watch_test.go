@@ -134,6 +134,40 @@ func TestSelfSurvivesEviction(t *testing.T) {
 	})
 }
 
+// TestStopAndRestartAcceptSelf ends the instance of a durable object by way of its own reference, also after an eviction.
+func TestStopAndRestartAcceptSelf(t *testing.T) {
+	nodetest.Simulate(t, func(t *testing.T, nodes *nodetest.Simulation) {
+		node, opened := nodes.Start("host"), 0
+		var self greeting.Greeter
+		serveGreeters(t, node, saved.ServeOptions{MaxActive: 2}, func(ctx context.Context) (greeting.GreeterServer, error) {
+			if saved.Key(ctx) == "x" {
+				if opened++; opened == 1 {
+					self = vat.Self[greeting.Greeter](ctx)
+				}
+			}
+			return funcGreeter(func(context.Context, string) error { return nil }), nil
+		})
+		greet(t, node, "x", "")
+		stop := func() error { return vat.Stop(t.Context(), node.Vat(), self, nil) }
+		restart := func() error { return vat.Restart(t.Context(), node.Vat(), self) }
+		whileEvicted := func() error {
+			for j := range 4 {
+				greet(t, node, fmt.Sprint(j), "")
+			}
+			return errors.Join(stop(), restart())
+		}
+		for i, end := range []func() error{stop, restart, whileEvicted, stop, restart} {
+			time.Sleep(time.Second)
+			if err := end(); err != nil {
+				t.Fatalf("step %d: %v", i, err)
+			}
+			if _, err := self.Greet(t.Context(), ""); err != nil || opened != i+2 {
+				t.Fatalf("step %d: Greet() = %v after %d activations, want %d", i, err, opened, i+2)
+			}
+		}
+	})
+}
+
 // TestCallbacksDontKeepActive runs timers that never return by themselves. Their object is deactivated when it is idle,
 // and when its place is needed.
 func TestCallbacksDontKeepActive(t *testing.T) {

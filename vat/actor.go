@@ -114,10 +114,11 @@ func (a Actor) Every(period time.Duration, f func(ctx context.Context)) (cancel 
 // even if ctx is done first, as happens when the caller is a method of the actor or of a descendant.
 //
 // Only the program that hosts an actor can stop it: holding a reference isn't enough. For other programs, give the
-// actor a method that calls [Actor.Stop]. Stopping an actor that has stopped is not an error.
+// actor a method that calls [Actor.Stop]. Stopping an actor that has stopped is not an error. A durable object
+// outlives a stop: given its [Self], Stop ends only the current instance, and does not wait.
 func Stop[C ref.Kind](ctx context.Context, v *Vat, x C, reason error) error {
 	h, err := actorAt(ctx, v, "Stop", x)
-	if err != nil {
+	if h == nil {
 		return err
 	}
 	h.Stop(reason)
@@ -132,7 +133,7 @@ func Stop[C ref.Kind](ctx context.Context, v *Vat, x C, reason error) error {
 // with [Stop], the actor must be in this program.
 func Restart[C ref.Kind](ctx context.Context, v *Vat, x C) error {
 	h, err := actorAt(ctx, v, "Restart", x)
-	if err != nil {
+	if h == nil {
 		return err
 	}
 	if err := awaitActor(ctx, h.Restart()); err != nil {
@@ -150,7 +151,7 @@ func awaitActor(ctx context.Context, done <-chan struct{}) error {
 	}
 }
 
-// actorAt returns the local actor that x leads to.
+// actorAt returns the local actor that x leads to. It returns nil and no error for a durable object that is evicted.
 func actorAt[C ref.Kind](ctx context.Context, v *Vat, function string, x C) (*actors.Host, error) {
 	if h := engine.RefIn(x).HostOf(); h != nil {
 		return h, nil
@@ -159,6 +160,9 @@ func actorAt[C ref.Kind](ctx context.Context, v *Vat, function string, x C) (*ac
 	defer r.Release()
 	if err := r.Resolve(ctx); err != nil {
 		return nil, fmt.Errorf("vat: %s: %w", function, err)
+	}
+	if h, isDurable := durableActorAt(r); isDurable {
+		return h, nil
 	}
 	h := r.HostOf()
 	if h == nil {

@@ -29,6 +29,7 @@ type Relay struct {
 	cfg      RelayConfig
 	membrane *session.Membrane     // for cfg.Context and cfg.Only, and nil without them; held while something refers to the relay
 	why      atomic.Pointer[error] // see Explain
+	actor    func() any            // see dormant.SetActorBehind; nil for most relays
 
 	inUse  context.Context // see Unused. Unlike a channel, it takes little memory until somebody waits
 	endUse context.CancelFunc

@@ -1,10 +1,14 @@
 package vat
 
+//lint:file-ignore SA1019 These names are deprecated only for other modules.
+
 import (
 	"context"
 
 	"capnproto.org/go/capnp/v3"
 
+	"github.com/vatwork/vatwork/actors"
+	"github.com/vatwork/vatwork/internal/dormant"
 	"github.com/vatwork/vatwork/transport/vatnet"
 	"github.com/vatwork/vatwork/vat/internal/driver"
 	"github.com/vatwork/vatwork/vat/internal/engine"
@@ -23,6 +27,20 @@ var (
 	_ driver.Known  = (*relayHost)(nil)
 	_ driver.Holder = (*relayHost)(nil)
 )
+
+func init() {
+	dormant.SetActorBehind = func(relay any, host func() any) { relay.(*Relay).actor = host }
+}
+
+// durableActorAt returns the actor of the durable object whose relay r leads to. It is nil if the object is evicted.
+func durableActorAt(r *engine.Ref) (h *actors.Host, isDurable bool) {
+	x, _ := r.ObjectHost().(*relayHost)
+	if x == nil || x.actor == nil {
+		return nil, false
+	}
+	h, _ = x.actor().(*actors.Host)
+	return h, true
+}
 
 // Deliver implements driver.Host.
 func (h *relayHost) Deliver(c *session.Call) turns.Task {

@@ -21,6 +21,10 @@ var (
 	InstanceOf func(ctx context.Context) Instance
 )
 
+// SetActorBehind lets vat.Stop and vat.Restart accept references to a *vat.Relay, such as that of Config.Self. host returns
+// the *actors.Host that the relay stands for, which is nil while the object is evicted. Package vat sets this function.
+var SetActorBehind func(relay any, host func() any)
+
 // ErrDeactivated is the cause with which a deactivated instance ends.
 var ErrDeactivated error = exc.New(exc.Disconnected, "", "the object was deactivated")
 

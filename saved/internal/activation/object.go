@@ -81,6 +81,9 @@ func (o *Object) Start(v *vat.Vat, options Options) (err error) {
 	return err
 }
 
+// Host returns the actor that Start has started.
+func (o *Object) Host() *actors.Host { return o.host }
+
 // Forward is called in place of Start, for an object that has no server: its calls go to c.
 func (o *Object) Forward(c capnp.Client) { o.mu, o.Client, o.actor = lock.New(), c, noActor{} }
 

@@ -1,5 +1,7 @@
 package keyed
 
+//lint:file-ignore SA1019 These names are deprecated only for other modules.
+
 import (
 	"context"
 	"errors"
@@ -11,6 +13,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/exc"
 
+	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/internal/dormant"
 	"github.com/vatwork/vatwork/saved/database"
@@ -94,10 +97,21 @@ func (x *slot) open(ctx context.Context, k *activation.Kind, key string) (c capn
 		}
 		var relay *vat.Relay
 		c, relay = vat.NewRelayWith[capnp.Client](x.service.vat, vat.RelayConfig{Answer: refuseWake, OnWait: func() { x.unpark(k, key, relay) }})
+		dormant.SetActorBehind(relay, func() any { return x.actorOf(k, key) })
 		relay.Connect(o.Client.AddRef())
 		o.relay = relay
 	})
 	return c, err
+}
+
+// actorOf returns the actor of an object, or nil if the object is not in memory.
+func (x *slot) actorOf(k *activation.Kind, key string) *actors.Host {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if o := x.objects[storeapi.KeyID(k.Name, key)]; o != nil {
+		return o.Host()
+	}
+	return nil
 }
 
 // self returns the object's reference for vat.Self. It leads to the relay, which outlasts an eviction.

@@ -61,6 +61,18 @@ func (r *Ref) HostOf() *actors.Host {
 	return nil
 }
 
+// ObjectHost returns the host of the object that r leads to, if that belongs to the loop, as a relay does. Otherwise it
+// returns nil.
+func (r *Ref) ObjectHost() any {
+	if r == nil || r.err != nil {
+		return nil
+	}
+	if o, isObject := r.end().(*session.Object); isObject {
+		return o.Host
+	}
+	return nil
+}
+
 // Mailbox returns the actor's mailbox, for its Host.
 func (b *binding) Mailbox() *mailbox.Mailbox { return &b.box }
 
