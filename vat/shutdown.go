@@ -52,16 +52,14 @@ func (v *Vat) Shutdown(ctx context.Context) error {
 	// 4. Stop the actors, and deliver their last messages. Pickups come last, because a silent peer can use up ctx.
 	if err == nil || ctx.Err() == nil { // drainMailboxes leaves time for this.
 		err = cmp.Or(err, v.stopActors(ctx))
-	}
-	if err == nil {
-		err = v.peers.Drain(ctx)
+		err = cmp.Or(err, v.peers.Drain(ctx))
 	}
 
 	// 5. Close the sessions.
 	closeErr := v.Close()
-	if err == nil && ctx.Err() == nil {
-		if err = v.local.AwaitShutdowns(ctx); err != nil {
-			err = fmt.Errorf("the Shutdown method of an object still runs: %w", err)
+	if ctx.Err() == nil {
+		if late := v.local.AwaitShutdowns(ctx); late != nil {
+			err = errors.Join(err, fmt.Errorf("the Shutdown method of an object still runs: %w", late))
 		}
 	}
 	return errors.Join(withdrawn, err, closeErr)

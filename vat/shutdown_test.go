@@ -4,7 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
+	"regexp"
+	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -12,6 +16,9 @@ import (
 	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/exc"
 
+	"github.com/vatwork/vatwork/examples/api/greeting"
+	"github.com/vatwork/vatwork/examples/api/ticker"
+	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/internal/testapi"
 )
@@ -193,4 +200,111 @@ func TestTwoShutdowns(t *testing.T) {
 			}
 		}
 	})
+}
+
+// TestShutdownFollowsChain passes a message around a ring of actors. A long chain is finished. An endless one is cut off
+// before the deadline, and counted.
+func TestShutdownFollowsChain(t *testing.T) {
+	for _, tt := range []struct {
+		hops        uint32
+		step, grace time.Duration
+	}{
+		{1000, 0, time.Minute}, {25, time.Second, time.Minute}, {25, time.Second, 0},
+		{math.MaxUint32, 0, time.Minute}, {math.MaxUint32, time.Second, time.Minute}, {math.MaxUint32, time.Second, 0},
+	} {
+		onStage(t, func(tr *troupe) {
+			var ring [5]ticker.Subscriber
+			var isFinished atomic.Bool
+			for i := range ring {
+				pass := updater(func(ctx context.Context, hops uint32) error {
+					if time.Sleep(tt.step); hops == 0 {
+						isFinished.Store(true)
+						return nil
+					}
+					return ring[(i+len(ring)-1)%len(ring)].Update(vat.OneWay(ctx), hops-1)
+				})
+				ring[i], _ = vat.Spawn[ticker.Subscriber](tr.vat, ticker.SubscriberMethods, func() ticker.SubscriberServer { return pass })
+				defer ring[i].Release()
+			}
+			ctx, cancel := tr.Context(), func() {}
+			if tt.grace > 0 {
+				ctx, cancel = context.WithTimeout(ctx, tt.grace)
+			}
+			defer cancel()
+			_ = ring[0].Update(vat.OneWay(tr.Context()), tt.hops)
+			switch err := <-tr.at("alice").shutDown(ctx); {
+			case tt.hops < math.MaxUint32:
+				if err != nil || !isFinished.Load() {
+					t.Errorf("%v: Shutdown() = %v, and the chain has finished: %v", tt, err, isFinished.Load())
+				}
+			case !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "messages kept coming") ||
+				strings.Contains(err.Error(), " 0 one-way") || ctx.Err() != nil:
+				t.Errorf("%v: Shutdown() = %v, want an early error that counts the message", tt, err)
+			}
+		})
+	}
+}
+
+// TestShutdownCountsOnce cuts off calls and messages of all routes. The error has each of them once, and names methods
+// although the vat has no schema for them.
+func TestShutdownCountsOnce(t *testing.T) {
+	const deadline = ": context deadline exceeded"
+	left := func(calls, messages, sent int) string {
+		return fmt.Sprintf("%d calls and %d one-way messages were left in mailboxes, and %d sent messages were not acknowledged",
+			calls, messages, sent) + deadline
+	}
+	slow := slices.Repeat([]uint32{slowPrice}, 20)
+	for name, tt := range map[string]struct {
+		stops string
+		begin func(tr *troupe, x greeting.Greeter)
+		want  string
+	}{
+		"received calls": {"alice", func(tr *troupe, x greeting.Greeter) {
+			tr.begin(tr.from("bob", x), "hang")
+			tr.begin(x, "")
+		}, "1 call in flight: greeting.capnp:Greeter.greet from bob" + deadline + "\n" + left(1, 0, 0)},
+		"sent call": {"bob", func(tr *troupe, x greeting.Greeter) { tr.begin(tr.from("bob", x), "hang") },
+			"1 call in flight: greeting.capnp:Greeter.greet to alice" + deadline},
+		"proxied call": {"proxy", func(tr *troupe, x greeting.Greeter) {
+			proxy := tr.start("proxy", func(cfg *vat.Config, _ *transport.Config) { cfg.ProxyCalls = true })
+			relayed, relay := vat.NewRelay[greeting.Greeter](proxy.Vat)
+			relay.Connect(vat.ToClient(proxy.Vat, tr.from("proxy", x)))
+			atProxy := &troupe{world: tr.world, vat: proxy.Vat}
+			tr.begin(atProxy.from("bob", relayed), "hang")
+		}, "1 call in flight: @0xb329c2347609f1e8.@0 from bob" + deadline}, // A proxy knows no name.
+		"received messages": {"alice", func(tr *troupe, x greeting.Greeter) {
+			remote := tr.from("bob", x)
+			warmUp(tr, remote)
+			tr.begin(x, "hang")
+			send(tr, remote, slow...)
+		}, "20 calls in flight: "},
+		"sent messages": {"bob", func(tr *troupe, x greeting.Greeter) {
+			remote := tr.from("bob", x)
+			warmUp(tr, remote)
+			tr.begin(x, "hang")
+			send(tr, remote, slow...)
+		}, "sent messages were in flight" + deadline + "\n" + left(0, 0, 20)},
+		"messages through a relay": {"alice", func(tr *troupe, x greeting.Greeter) {
+			relayed, relay := vat.NewRelay[greeting.Greeter](tr.vat)
+			relay.Connect(vat.ToClient(tr.vat, x))
+			tr.begin(x, "hang")
+			send(tr, relayed, slow...)
+		}, left(1, 20, 0)},
+	} {
+		onStage(t, func(tr *troupe) {
+			tt.begin(tr, tr.mustSpawn(role{name: "x"}))
+			time.Sleep(time.Second)
+			ctx, cancel := context.WithTimeout(tr.Context(), 10*time.Second)
+			defer cancel()
+			text := fmt.Sprint(<-tr.at(tt.stops).shutDown(ctx))
+			text = regexp.MustCompile(` \(\w+\)`).ReplaceAllString(text, "") // IDs of vats
+			if name == "received messages" {                                 // How they are batched varies.
+				if !strings.HasPrefix(text, tt.want) || !strings.HasSuffix(text, left(1, 0, 0)) || strings.Contains(text, "0x") {
+					t.Errorf("%s: Shutdown() = %s", name, text)
+				}
+			} else if text != tt.want {
+				t.Errorf("%s: Shutdown() = %s\nwant %s", name, text, tt.want)
+			}
+		})
+	}
 }

@@ -106,7 +106,7 @@ func New(cfg Config) (*Vat, error) {
 	})
 	v.peers = peers.New(peers.Config{
 		Network: cfg.Network, Directory: cfg.Directory, Core: v.core, System: v.system, Parent: v.root,
-		TwoParty: cfg.TwoParty, Logger: v.log, MethodName: v.methodName, OnMessage: v.inspectSession,
+		TwoParty: cfg.TwoParty, Logger: v.log, MethodName: v.methodName, DescribeCall: engine.DescribeCall, OnMessage: v.inspectSession,
 	})
 	v.onMethod = aroundMethod(cfg.ServerInterceptors)
 	scheduler, _ := cfg.Network.(turns.Scheduler)

@@ -105,6 +105,7 @@ type Mailbox struct {
 	begun                                  uint32
 	isRunning                              bool // a goroutine takes the turns, or is about to
 	isWatched                              bool // see MustWatch
+	hadMessage                             bool // one has ended since the last call of lookForMessages
 
 	holds   atomic.Int32 // negative once the mailbox is closed
 	owner   Owner
@@ -316,6 +317,7 @@ func (m *Mailbox) Free(k Kind, n Amount) {
 }
 
 func (m *Mailbox) freeLocked(k Kind, n Amount) (after afterwards) {
+	m.hadMessage = m.hadMessage || k.isMessage()
 	switch k {
 	case Call:
 		m.calls.remove(n)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/vatwork/vatwork/internal/stop"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
@@ -110,56 +109,4 @@ func (ps *Peers) endDrains() {
 			w.end()
 		}
 	}
-}
-
-// maxDescribed is how many different calls inFlight describes.
-const maxDescribed = 10
-
-// inFlight describes the calls that Drain waits for, such as "3 calls in flight: Room.say from alice, 2 calls of Ledger.add to carol".
-func (ps *Peers) inFlight() string {
-	type call struct {
-		method rpc.Method
-		route  string // from whom, or to whom
-	}
-	var all []call
-	count, total := map[call]int{}, 0
-	add := func(methods []rpc.Method, route string) {
-		total += len(methods)
-		for _, m := range methods {
-			c := call{m, route}
-			if count[c]++; count[c] == 1 {
-				all = append(all, c)
-			}
-		}
-	}
-	handoffs := 0
-	ps.loop.Run(func() {
-		handoffs = ps.cfg.Core.Introductions()
-		for _, s := range ps.cfg.Core.Sessions() {
-			sent, received := s.InFlight()
-			add(sent, " to "+ps.NameOf(s.Peer()))
-			add(received, " from "+ps.NameOf(s.Peer()))
-		}
-	})
-	var texts []string
-	for _, c := range all[:min(maxDescribed, len(all))] {
-		what := "a call"
-		if c.method != (rpc.Method{}) {
-			what = ps.cfg.MethodName(c.method)
-		}
-		if n := count[c]; n > 1 {
-			what = fmt.Sprintf("%d calls of %s", n, what)
-		}
-		texts = append(texts, what+c.route)
-	}
-	if more := len(all) - maxDescribed; more > 0 {
-		texts = append(texts, fmt.Sprintf("and %d others", more))
-	}
-	if handoffs > 0 {
-		texts = append(texts, fmt.Sprintf("handoffs that were not picked up: %d", handoffs))
-	}
-	if total == 1 {
-		return "1 call in flight: " + strings.Join(texts, ", ")
-	}
-	return fmt.Sprintf("%d calls in flight: %s", total, strings.Join(texts, ", "))
 }

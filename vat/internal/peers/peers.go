@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"capnproto.org/go/capnp/v3"
 	"github.com/asynkron/protoactor-go/actor"
 
 	"github.com/vatwork/vatwork/transport"
@@ -39,6 +40,11 @@ type Config struct {
 	Logger    *slog.Logger
 
 	MethodName func(rpc.Method) string // names a method in errors
+
+	// DescribeCall is called in a turn, for the error of a shutdown. count is the number of messages in a batch, 0 for a call
+	// that another error counts, and otherwise 1. method is nil, or may know the method's name, and is called after the turn.
+	// DescribeCall may be nil.
+	DescribeCall func(*session.Response) (count int, method func() capnp.Method)
 
 	// OnMessage gets the messages for the actors of s and of its connection. It must not wait for a turn. It may be nil.
 	OnMessage func(ctx actor.Context, s *session.Session)

@@ -92,21 +92,27 @@ func (s *Session) HasCalls() bool {
 	return received > 0 || s.hasQuestion((*question).isWork)
 }
 
-// InFlight returns the methods of the calls that HasCalls waits for. It has the zero method for a call of the peer that
-// still runs after its Return.
-func (s *Session) InFlight() (sent, received []rpc.Method) {
+// An OpenCall is a call in flight. One that this vat passes on has the same Results in both sessions.
+type OpenCall struct {
+	Method  rpc.Method
+	Results *Response // may be nil
+}
+
+// InFlight returns the calls that HasCalls waits for. It has the zero value for a call of the peer that still runs after
+// its Return.
+func (s *Session) InFlight() (sent, received []OpenCall) {
 	s.questions.each(func(_ uint32, q *question) {
 		if q.isWork() {
-			sent = append(sent, q.method())
+			sent = append(sent, OpenCall{q.method(), q.response})
 		}
 	})
 	s.answers.each(func(_ uint32, a *answer) {
 		if !a.returned && a.method.Interface != 0 && a.method.Interface != s.vat.cfg.Watched {
-			received = append(received, a.method)
+			received = append(received, OpenCall{a.method, a.response})
 		}
 	})
 	for len(received) < s.calls-s.watches {
-		received = append(received, rpc.Method{})
+		received = append(received, OpenCall{})
 	}
 	return sent, received
 }

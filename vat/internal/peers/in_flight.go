@@ -1,0 +1,108 @@
+package peers
+
+import (
+	"fmt"
+	"strings"
+
+	"capnproto.org/go/capnp/v3"
+
+	"github.com/vatwork/vatwork/transport/vatnet"
+	"github.com/vatwork/vatwork/vat/internal/rpc"
+	"github.com/vatwork/vatwork/vat/internal/session"
+)
+
+// maxDescribed is how many different calls inFlight describes.
+const maxDescribed = 10
+
+// A callGroup is the calls in flight with one method and one route.
+type callGroup struct {
+	method rpc.Method
+	route  string // from whom, or to whom
+	count  int
+	named  func() capnp.Method // see Config.DescribeCall
+}
+
+// inFlight describes the calls that Drain waits for, such as "3 calls in flight: Room.say from alice, 2 calls of Ledger.add to carol".
+func (ps *Peers) inFlight() string {
+	var groups []*callGroup
+	total, handoffs := 0, 0
+	ps.loop.Run(func() { groups, handoffs = ps.groupCalls(), ps.cfg.Core.Introductions() })
+	var texts []string
+	for i, g := range groups {
+		if total += g.count; i < maxDescribed {
+			texts = append(texts, ps.describe(g)+g.route)
+		}
+	}
+	if more := len(groups) - maxDescribed; more > 0 {
+		texts = append(texts, fmt.Sprintf("and %d others", more))
+	}
+	if handoffs > 0 {
+		texts = append(texts, fmt.Sprintf("handoffs that were not picked up: %d", handoffs))
+	}
+	switch {
+	case len(texts) == 0:
+		return "sent messages were in flight"
+	case total == 1:
+		return "1 call in flight: " + strings.Join(texts, ", ")
+	}
+	return fmt.Sprintf("%d calls in flight: %s", total, strings.Join(texts, ", "))
+}
+
+// groupCalls lists the calls in flight, in a turn. A call that this vat passes on is listed only as received.
+func (ps *Peers) groupCalls() (groups []*callGroup) {
+	type key struct {
+		method rpc.Method
+		route  string
+	}
+	byKey, isListed := map[key]*callGroup{}, map[*session.Response]bool{}
+	add := func(calls []session.OpenCall, route string) {
+		for _, c := range calls {
+			count, named := 1, (func() capnp.Method)(nil)
+			if c.Results != nil && ps.cfg.DescribeCall != nil {
+				count, named = ps.cfg.DescribeCall(c.Results)
+			}
+			if count == 0 || isListed[c.Results] {
+				continue
+			}
+			isListed[c.Results] = c.Results != nil
+			g := byKey[key{c.Method, route}]
+			if g == nil {
+				g = &callGroup{method: c.Method, route: route}
+				byKey[key{c.Method, route}], groups = g, append(groups, g)
+			}
+			if g.count += count; named != nil {
+				g.named = named
+			}
+		}
+	}
+	for _, s := range ps.cfg.Core.Sessions() {
+		_, received := s.InFlight()
+		add(received, " from "+ps.NameOf(s.Peer()))
+	}
+	for _, s := range ps.cfg.Core.Sessions() {
+		sent, _ := s.InFlight()
+		add(sent, " to "+ps.NameOf(s.Peer()))
+	}
+	return groups
+}
+
+// describe names the method of g. Callers and objects know the names of their methods even if the vat has no schema.
+func (ps *Peers) describe(g *callGroup) string {
+	var named capnp.Method
+	if g.named != nil {
+		named = g.named()
+	}
+	what := "a call"
+	switch {
+	case g.method.Interface == vatnet.Batch_TypeID:
+		return fmt.Sprintf("%d one-way or streaming calls", g.count)
+	case named.MethodName != "":
+		what = named.String()
+	case g.method != rpc.Method{}:
+		what = ps.cfg.MethodName(g.method)
+	}
+	if g.count > 1 {
+		return fmt.Sprintf("%d calls of %s", g.count, what)
+	}
+	return what
+}
