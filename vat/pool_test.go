@@ -146,3 +146,71 @@ func TestPoolMistakes(t *testing.T) {
 		tr.wantAnswer(x, "p/1#2") // The first instance was that of the pool that failed.
 	})
 }
+
+// TestPoolDeadlock lets all workers of a pool call the pool, directly or through an actor of another vat. One call fails, and
+// the others finish. None fails while a worker is only slow, or if a timeout of a method ends the cycle.
+func TestPoolDeadlock(t *testing.T) {
+	for _, tt := range []struct {
+		calls     []string // one for each worker
+		deadlocks int
+	}{
+		{[]string{"self"}, 1},
+		{[]string{"self", "self"}, 1},
+		{[]string{"self", "go", "self", "go"}, 1},
+		{[]string{"remote"}, 1},
+		{[]string{"self", "remote", "self"}, 1},
+		{[]string{"self", "self", "slow"}, 0},
+		{[]string{"self", "timeout"}, 0},
+	} {
+		inHall(t, func(h *hall) {
+			var pool, remote greeting.Greeter
+			work := script(func(ctx context.Context, how string) (string, error) {
+				switch time.Sleep(time.Millisecond); how {
+				case "":
+					return "", nil
+				case "slow":
+					time.Sleep(time.Minute)
+					return "", nil
+				case "remote":
+					return remote.Greet(ctx, "")
+				case "go":
+					vat.Go(ctx)
+				case "timeout":
+					ctx, cancel := context.WithTimeout(ctx, time.Minute)
+					defer cancel()
+					if _, err := pool.Greet(ctx, ""); !errors.Is(err, context.DeadlineExceeded) {
+						return "", err
+					}
+					return "", nil
+				}
+				return pool.Greet(ctx, "")
+			})
+			pool, err := vat.SpawnPool[greeting.Greeter](h.at("alice").Vat, len(tt.calls), greeting.GreeterMethods,
+				func(context.Context, vat.Actor) (greeting.GreeterServer, error) { return work, nil })
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer pool.Release()
+			atAlice, atBob := &troupe{world: h.world, vat: h.at("alice").Vat}, &troupe{world: h.world, vat: h.at("bob").Vat}
+			back := atAlice.from("bob", pool)
+			remote = atBob.from("alice", h.spawn("bob", "remote", back.Greet))
+
+			ctx, cancel := context.WithTimeout(h.Context(), time.Hour)
+			defer cancel()
+			results, deadlocks := make(chan error), 0
+			for _, how := range tt.calls {
+				go func() { _, err := pool.Greet(ctx, how); results <- err }()
+			}
+			for range tt.calls {
+				if err := <-results; errors.Is(err, vat.Deadlock) {
+					deadlocks++
+				} else if err != nil {
+					t.Errorf("%v: Greet() = %v", tt.calls, err)
+				}
+			}
+			if deadlocks != tt.deadlocks {
+				t.Errorf("%v: %d calls failed as deadlocks, want %d", tt.calls, deadlocks, tt.deadlocks)
+			}
+		}, "alice", "bob")
+	}
+}

@@ -26,6 +26,13 @@ func (m *Mailbox) Look() (begun uint32, waits bool) {
 	return m.begun, m.isWatched
 }
 
+// Watch is for an entry that has to wait although its turn has come. It returns MustWatch unless somebody watches already.
+func (m *Mailbox) Watch() Duty {
+	m.messages.mu.Lock()
+	defer m.messages.mu.Unlock()
+	return m.watchLocked()
+}
+
 // Running returns the work of the entries that run, oldest first.
 func (m *Mailbox) Running() (all []any) {
 	m.messages.mu.Lock()

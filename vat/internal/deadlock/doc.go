@@ -8,6 +8,9 @@
 // with a higher one. The highest gets a [Link] for each wait, and chooses the victim. If that is in another queue, a
 // second probe nominates the queue, which then confirms the cycle itself: a vat fails calls only in its own queues.
 //
+// A pool's queue is deadlocked only if all of its workers are. It sends a probe for each, and the probes of other queues
+// end there.
+//
 // graph.go has the interfaces that the engine implements, search.go the probes, victim.go the choice, and hop.go the
 // protocol between vats.
 package deadlock

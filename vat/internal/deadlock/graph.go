@@ -41,12 +41,14 @@ type Call interface {
 // A Queue holds the calls that wait for an object's turn. Its implementation must be comparable.
 type Queue interface {
 	Name() string
-	// Rank returns a random number other than zero, which never changes.
+	// Rank returns a random number other than zero, which never changes. Only its own probes check a queue with several
+	// holders, so that should have a high rank.
 	Rank() uint64
 	// Detector returns the detector that sends the queue's probes.
 	Detector() *Detector
-	// Holder returns the method that has the turn, or nil.
-	Holder() Method
+	// Holders returns the methods of which one has to return before the next call can begin: the one that has the turn, or
+	// one for each worker of a pool. It is empty if the calls wait for something else.
+	Holders() []Method
 	// Report is called whenever a probe finds a cycle in which no call may fail.
 	Report(cycle string)
 }

@@ -69,18 +69,17 @@ type cycle struct {
 func Check(q Queue) (hasVictim bool) { return check(q, 0) }
 
 func check(q Queue, nominee uint64) (hasVictim bool) {
-	d, holder := q.Detector(), q.Holder()
-	if holder == nil {
+	d, holders := q.Detector(), q.Holders()
+	if len(holders) == 0 {
 		return false
+	} else if len(holders) > 1 {
+		return checkPool(q, holders)
 	}
 	p, began := probe{id: rand.Uint64(), rank: q.Rank(), nominee: nominee, isBlocking: true}, time.Now()
-	d.begin(p.id)
-	found := d.followMethod(p, holder)
-	reached := d.end(p.id)
-	if found == nil || int64(found.victim) >= int64(len(reached)) || q.Holder() != holder {
+	found, call := d.findCycle(p, holders[0])
+	if found == nil || !slices.Equal(q.Holders(), holders) {
 		return false
 	}
-	slices.Reverse(found.links)
 	var victim uint64
 	switch {
 	case found.isLegacy:
@@ -92,7 +91,7 @@ func check(q Queue, nominee uint64) (hasVictim bool) {
 	default:
 		victim = chooseVictim(found.links, 0)
 	}
-	switch call := reached[found.victim]; {
+	switch {
 	case victim == p.rank && call != nil:
 		return call.Break(found.text(q))
 	case victim == 0 || victim == p.rank || nominee != 0:
@@ -100,8 +99,55 @@ func check(q Queue, nominee uint64) (hasVictim bool) {
 		return false
 	}
 	p.id, p.nominee = rand.Uint64(), victim
-	d.followMethod(p, holder)
+	d.followMethod(p, holders[0])
 	return true
+}
+
+// checkPool is like check for a queue with several holders, each of which must be in a cycle. The first wait that ends frees
+// a worker, and then all other calls may finish. So only the call whose deadline comes first is doomed, and none is if a
+// wait can be canceled.
+func checkPool(q Queue, holders []Method) (hasVictim bool) {
+	var (
+		first    *cycle
+		victim   Call
+		earliest time.Time
+	)
+	isDoomed := true
+	for _, holder := range holders {
+		found, call := q.Detector().findCycle(probe{id: rand.Uint64(), rank: q.Rank(), isBlocking: true}, holder)
+		if found == nil {
+			return false
+		}
+		var ends expiry
+		for _, l := range found.links {
+			ends.add(expiry{deadline: l.Deadline})
+		}
+		isDoomed = isDoomed && !found.isLegacy && !slices.ContainsFunc(found.links, Link.mayDissolve)
+		if first == nil || isEarlier(ends.deadline, earliest) {
+			first, victim, earliest = found, call, ends.deadline
+		}
+	}
+	switch {
+	case !slices.Equal(q.Holders(), holders):
+	case isDoomed && victim != nil && chooseVictim(first.links, 0) == q.Rank():
+		return victim.Break(first.text(q))
+	default:
+		q.Report(first.text(q))
+	}
+	return false
+}
+
+// findCycle sends p from a holder of its queue. It returns the cycle, with its links from first to last, and the queued call
+// that closes it. The cycle is nil if there is none.
+func (d *Detector) findCycle(p probe, holder Method) (*cycle, Call) {
+	d.begin(p.id)
+	found := d.followMethod(p, holder)
+	reached := d.end(p.id)
+	if found == nil || int64(found.victim) >= int64(len(reached)) {
+		return nil, nil
+	}
+	slices.Reverse(found.links)
+	return found, reached[found.victim]
 }
 
 func (c *cycle) text(q Queue) string {
@@ -186,14 +232,18 @@ func (d *Detector) followCall(p probe, locate func() (Place, []Link)) (found *cy
 // followQueue follows a call that waits for its object's turn.
 func (d *Detector) followQueue(p probe, at Place) (found *cycle) {
 	q := at.Queue
-	switch holder, rank := q.Holder(), q.Rank(); {
-	case holder == nil, rank > p.rank && p.nominee == 0:
+	switch rank := q.Rank(); {
+	case rank > p.rank && p.nominee == 0:
 	case rank == p.rank:
 		found = q.Detector().close(p.id, at.Queued) // The object may be in several vats.
 	case rank == p.nominee:
 		check(q, rank)
 	default:
-		if found = d.followMethod(p, holder); q.Holder() != holder {
+		holders := q.Holders()
+		if len(holders) != 1 {
+			return nil
+		}
+		if found = d.followMethod(p, holders[0]); !slices.Equal(q.Holders(), holders) {
 			return nil
 		}
 	}

@@ -82,10 +82,10 @@ func (p place) queuedAt() *binding {
 	return p.full
 }
 
-// isQueued reports whether m waits for its object's turn.
+// isQueued reports whether m waits for its object's turn, or for a worker.
 func (m *Incoming) isQueued() bool {
 	s := m.stage.load()
-	return s == waiting || s == mustBegin
+	return s == waiting || s == mustBegin || m.binding.nextInPool() == m
 }
 
 // forProbe converts p for package deadlock.

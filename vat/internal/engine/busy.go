@@ -154,7 +154,10 @@ func (e *Engine) warnBusy(msg string, args ...any) {
 
 func (b *busyObject) Look() (begun uint32, waits bool) {
 	w := b.watch.Load()
-	if begun, waits = b.box.Look(); !waits {
+	if begun, waits = b.box.Look(); !waits && b.nextInPool() != nil { // That call has left the queue.
+		waits = b.box.Watch() == mailbox.MustWatch
+	}
+	if !waits {
 		b.watch.CompareAndSwap(w, nil)
 	}
 	b.e.detector.setBlocked((*binding)(b), waits)

@@ -68,14 +68,27 @@ type probedQueue busyWatch
 
 func (q *probedQueue) object() *binding             { return (*binding)(q.q.(*busyObject)) }
 func (q *probedQueue) Name() string                 { return q.object().shortName() }
-func (q *probedQueue) Rank() uint64                 { return q.rank }
 func (q *probedQueue) Detector() *deadlock.Detector { return &q.object().e.detector.Detector }
 
-func (q *probedQueue) Holder() deadlock.Method {
-	if m := q.object().holder(); m != nil {
-		return (*probedMethod)(m)
+func (q *probedQueue) Holders() (all []deadlock.Method) {
+	b := q.object()
+	if m := b.holder(); m != nil {
+		return append(all, (*probedMethod)(m))
 	}
-	return nil
+	if p, isPool := b.runner.(*Pool); isPool {
+		for _, m := range p.holders() {
+			all = append(all, (*probedMethod)(m))
+		}
+	}
+	return all
+}
+
+// Rank puts a pool above nearly all other queues.
+func (q *probedQueue) Rank() uint64 {
+	if _, isPool := q.object().runner.(*Pool); isPool {
+		return q.rank | 0xffff<<48
+	}
+	return q.rank
 }
 
 func (q *probedQueue) Report(cycle string) {
@@ -184,10 +197,12 @@ func (w *wait) isInCycle() bool {
 
 func (p *probedMethod) Break(cycle string) bool {
 	m := (*Incoming)(p)
+	why := func() error { return m.binding.breakStream(m.call.Caller, m.binding.e.deadlockError(cycle)) }
 	if !m.claimQueued() {
-		return false
+		pool, isPool := m.binding.runner.(*Pool)
+		return isPool && pool.refuse(m, why)
 	}
-	m.drop(m.binding.breakStream(m.call.Caller, m.binding.e.deadlockError(cycle)))
+	m.drop(why())
 	return true
 }
 

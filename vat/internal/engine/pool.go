@@ -3,6 +3,7 @@ package engine
 //lint:file-ignore SA1019 These names are deprecated only for other modules.
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"sync/atomic"
@@ -17,6 +18,10 @@ type Pool struct {
 	actor
 	free    chan *binding  // workers without a call; those of an earlier instance of the pool have stopped
 	waiting chan *Incoming // unbuffered: a call that waits for a worker
+
+	next     atomic.Pointer[Incoming]   // waits for a worker, ahead of the queue; may be nil
+	refusals chan func(*Incoming) error // unbuffered: gets next, and may return an error that fails it
+	refused  error                      // that error; belongs to the pool's turn
 }
 
 // A poolJob is the turn of a pool's call at a worker.
@@ -30,6 +35,7 @@ type poolJob struct {
 // NewPool is like NewActor, for a pool of size workers.
 func NewPool(e *Engine, h *actors.Host, size int) (*Ref, *Pool) {
 	p := &Pool{actor: actor{h}, free: make(chan *binding, size), waiting: make(chan *Incoming)}
+	p.refusals = make(chan func(*Incoming) error)
 	return newHosted(e, h, p), p
 }
 
@@ -81,7 +87,7 @@ func assign(m *Incoming, worker *binding) *mailbox.Entry {
 }
 
 // forward waits for an idle worker, and gives it m. It reports false if m is a callback of the pool itself, or has to fail:
-// because its caller has given up, or the pool has stopped.
+// because its caller has given up, it is in a deadlock, or the pool has stopped.
 func (p *Pool) forward(m *Incoming) bool {
 	if d := m.direct(); d != nil && d.callback != nil {
 		p.awaitCalls()
@@ -95,14 +101,9 @@ func (p *Pool) forward(m *Incoming) bool {
 		select {
 		case worker = <-p.free:
 		default:
-			select {
-			case worker = <-p.free:
-			case p.waiting <- m:
-				return true
-			case <-p.Broken():
-				return false
-			case <-m.Done():
-				return false
+			var isTaken bool
+			if worker, isTaken = p.awaitWorker(m, before == nil); worker == nil {
+				return isTaken
 			}
 		}
 		h := worker.runner.(actor)
@@ -119,6 +120,72 @@ func (p *Pool) forward(m *Incoming) bool {
 		}
 		p.offerInTurn(worker)
 	}
+}
+
+// awaitWorker returns a worker for m. It returns nil if a worker has taken m by itself, or m has to fail. hasTurn is false for
+// a call that was taken back.
+func (p *Pool) awaitWorker(m *Incoming, hasTurn bool) (worker *binding, isTaken bool) {
+	var refusals chan func(*Incoming) error
+	if hasTurn {
+		refusals, p.refused = p.refusals, nil
+		p.next.Store(m)
+		defer p.next.Store(nil)
+		m.binding.watchIf(m.binding.box.Watch())
+	}
+	for {
+		select {
+		case worker = <-p.free:
+			return worker, false
+		case p.waiting <- m:
+			return nil, true
+		case <-p.Broken():
+		case <-m.Done():
+		case refuse := <-refusals:
+			if p.refused = refuse(m); p.refused == nil {
+				continue
+			}
+		}
+		return nil, false
+	}
+}
+
+// nextInPool returns the call that waits for a worker ahead of the queue. It is nil if there is none, or o is no pool.
+func (o *object) nextInPool() *Incoming {
+	if p, isPool := o.runner.(*Pool); isPool {
+		return p.next.Load()
+	}
+	return nil
+}
+
+// refuse fails m if it is the call that waits for a worker, and reports whether it was. Only then does it call why.
+func (p *Pool) refuse(m *Incoming, why func() error) bool {
+	isRefused := make(chan bool, 1)
+	select {
+	case p.refusals <- func(next *Incoming) error {
+		if isRefused <- next == m; next != m {
+			return nil
+		}
+		return why()
+	}:
+		return <-isRefused
+	default:
+		return false
+	}
+}
+
+// holders returns the calls that occupy the workers, oldest first. It returns nil unless each worker runs one.
+func (p *Pool) holders() (all []*Incoming) {
+	for _, work := range bindingOf(p.Host).box.Running() {
+		if m := callOf(work); m != nil && m.stage.load() == running {
+			if j := m.job.Load(); j != nil && !j.isFreed.Load() && j.worker.runner.(actor).IsServing() {
+				all = append(all, m)
+			}
+		}
+	}
+	if len(all) != cap(p.free) {
+		return nil
+	}
+	return all
 }
 
 // awaitCalls waits for the calls that the workers run, unless they have called Go. So a callback of the pool comes after the
@@ -159,7 +226,7 @@ func (p *Pool) run(ctx context.Context, _ *Incoming) error {
 	if err := p.Err(); err != nil {
 		return err
 	}
-	return ctx.Err()
+	return cmp.Or(ctx.Err(), p.refused)
 }
 
 // Holdup implements runner.
