@@ -3,6 +3,7 @@ package engine
 import (
 	"cmp"
 	"context"
+	"sync"
 
 	"capnproto.org/go/capnp/v3"
 
@@ -127,12 +128,19 @@ func (c *Call) Send() {
 // Start sends the call. Wait returns the results later.
 func (c *Call) Start() {
 	c.local.MayLead = true
-	c.start(started)
+	_ = c.send(started) // Wait returns the error.
 }
 
-func (c *Call) start(m mode) {
-	c.done = make(chan struct{}, 2) // see wait.inspect
-	_ = c.send(m)                   // Wait returns the error.
+// spareDones has empty channels for Call.done. A synctest bubble can't share channels with other goroutines.
+var spareDones sync.Pool
+
+func (c *Call) makeDone() {
+	if !c.e.IsInBubble() {
+		c.done, _ = spareDones.Get().(chan struct{})
+	}
+	if c.done == nil {
+		c.done = make(chan struct{}, 2) // see wait.inspect
+	}
 }
 
 // Then sends c, and calls f once it has ended. f must not block.
@@ -148,12 +156,15 @@ func (c *Call) Then(f func()) {
 func (c *Call) Wait() (root capnp.Struct, _ *Table) {
 	if c.mode == unsent {
 		c.local.IsSole = true
-		c.start(blocking)
+		_ = c.send(blocking) // c.err has it.
 	}
 	if c.mode.returnsResults() {
 		if c.done != nil {
 			if c.awaitAsMethod(); c.isWoken {
 				c.e.Loop.Callers.Resumed()
+			}
+			if !c.isFollowed && c.reader == nil && c.viaClient == nil && !c.e.IsInBubble() { // Nobody else uses it again.
+				spareDones.Put(c.done)
 			}
 			c.done = nil
 		}
@@ -250,7 +261,7 @@ func (c *Call) reuse() {
 	if c.err != nil || c.phase == holding || len(c.pipelined) > 0 || c.onEnd != nil || c.isFollowed || !c.isFree() {
 		return
 	}
-	*c = Call{} // without its channel: a synctest bubble must not use that of another one
+	*c = Call{}
 	spareCalls.Put(c)
 }
 

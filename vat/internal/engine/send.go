@@ -99,6 +99,9 @@ func (c *Call) send(m mode) error {
 	ctx, o := c.ctx, c.options // prepare may replace them, and c may have ended when route returns.
 	err := c.prepare()
 	if err == nil {
+		if m.isAwaited() {
+			c.makeDone()
+		}
 		err = c.route(ctx)
 	}
 	if err != nil {

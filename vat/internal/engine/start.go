@@ -11,7 +11,8 @@ import (
 // A task is a function that Start runs. Its waits block a method only while that waits for the task.
 type task struct {
 	outer  context.Context
-	waiter atomic.Int32 // the goroutine that waits for the task
+	waiter atomic.Int32 // the goroutine that waits for the task, once a probe has asked
+	asks   chan chan struct{}
 	done   chan struct{}
 	err    error
 }
@@ -22,6 +23,9 @@ type taskKey struct{}
 // Start implements vat.Start.
 func Start(ctx context.Context, f func(context.Context) error) (wait func() error) {
 	t, sent := &task{outer: ctx, done: make(chan struct{})}, make(chan struct{})
+	if IncomingOf(ctx) != nil {
+		t.asks = make(chan chan struct{})
+	}
 	go t.run(f, sent)
 	select {
 	case <-sent:
@@ -37,17 +41,30 @@ func (t *task) run(f func(context.Context) error, sent chan struct{}) {
 	t.err = f(callctx.WithOptions(ctx, func(o *callctx.Options) { o.Sent = sync.OnceFunc(func() { close(sent) }) }))
 }
 
+// wait finds out which goroutine it is only when a probe asks, because that takes longer than a local call.
 func (t *task) wait() error {
-	select {
-	case <-t.done:
-		return t.err
-	default:
-	}
-	if IncomingOf(t.outer) != nil {
-		if g := currentGoroutine(); g != otherGoroutine {
-			t.waiter.Store(int32(g))
+	for asks := t.asks; ; asks = nil {
+		select {
+		case <-t.done:
+			return t.err
+		case answered := <-asks:
+			if g := currentGoroutine(); g != otherGoroutine {
+				t.waiter.Store(int32(g))
+			}
+			close(answered)
 		}
 	}
-	<-t.done
-	return t.err
+}
+
+// inspect returns the goroutine of a method or a task that waits for t, or unknownGoroutine. It may block briefly.
+func (t *task) inspect() goroutine {
+	for {
+		answered := make(chan struct{})
+		select {
+		case t.asks <- answered:
+			<-answered
+		default:
+			return goroutine(t.waiter.Load())
+		}
+	}
 }

@@ -190,10 +190,10 @@ func currentGoroutine() goroutine {
 	return otherGoroutine
 }
 
-// blocksMethod reports whether the method of ctx is blocked while g waits with ctx.
+// blocksMethod reports whether the method of ctx is blocked while g waits with ctx. It may block briefly.
 func (g goroutine) blocksMethod(ctx context.Context) bool {
 	if t, _ := ctx.Value(taskKey{}).(*task); t != nil {
-		return g == startGoroutine && goroutine(t.waiter.Load()).blocksMethod(t.outer)
+		return g == startGoroutine && t.inspect().blocksMethod(t.outer)
 	}
 	return g == methodGoroutine
 }
