@@ -187,6 +187,10 @@ type releasedError Host
 
 func (e *releasedError) Error() string { return (*Host)(e).Name() + " has been released" }
 
+type stoppedError Host
+
+func (e *stoppedError) Error() string { return (*Host)(e).Name() + " has stopped" }
+
 // Stop is like End, for a stop on request. reason may be nil. A permanent actor restarts instead.
 func (h *Host) Stop(reason error) {
 	if h.isPermanent {
@@ -199,7 +203,7 @@ func (h *Host) Stop(reason error) {
 // stopError returns the error for the holders of an actor that was stopped on request.
 func (h *Host) stopError(reason error) error {
 	if reason == nil {
-		return errcode.Failed(errors.New(h.Name()+" has stopped"), errcode.Stopped)
+		return errcode.Failed((*stoppedError)(h), errcode.Stopped)
 	}
 	return errcode.Failed(fmt.Errorf("%s has stopped: %w", h.Name(), reason), errcode.Stopped)
 }

@@ -103,7 +103,16 @@ func (s *Scope) Value(key any) any {
 	if key == (ScopeKey{}) || key == (ConstructorKey{}) && s.isConstructing() {
 		return s
 	}
-	return s.context().Value(key) // for the keys of package context itself
+	if s.isUnwatched() {
+		return nil
+	}
+	return s.context().Value(key) // for the keys of package context itself, which follow a call of Done or the end
+}
+
+func (s *Scope) isUnwatched() bool {
+	s.Host().mu.Lock()
+	defer s.Host().mu.Unlock()
+	return s.ctx == nil && s.cause == nil
 }
 
 func (s *Scope) context() context.Context {
