@@ -17,6 +17,9 @@ func (m *Mailbox) Counts() Counts {
 	return Counts{m.calls.Count + int(m.unlimited), m.messages.used.Count + int(m.credited), int(m.callbacks), int(m.queued), m.begun}
 }
 
+// IsClosed reports whether the mailbox has closed. It still runs callbacks.
+func (m *Mailbox) IsClosed() bool { return m.holds.Load() < 0 }
+
 // Look is for the goroutine that was told MustWatch. It returns how many turns have begun, and whether entries wait. If
 // none does, the watch is over.
 func (m *Mailbox) Look() (begun uint32, waits bool) {

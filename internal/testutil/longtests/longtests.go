@@ -30,4 +30,4 @@ func Only(t testing.TB) {
 
 // Collector is the function that forces garbage collections, for goleak to ignore. A collection can't be interrupted,
 // and with the heap of a long test it outlasts goleak's retries.
-const Collector = "github.com/vatwork/vatwork/vat/internal/engine.(*collector).collect"
+const Collector = "github.com/vatwork/vatwork/vat/internal/collector.(*collector).collect"

@@ -34,8 +34,9 @@ type busyWatch struct {
 	rank uint64 // see deadlock.Queue
 
 	mu         sync.Mutex // guards the fields below
-	begun      uint32     // how many methods had begun at the last look
-	since      time.Time  // when that was seen first
+	timer      *time.Timer
+	begun      uint32    // how many methods had begun at the last look
+	since      time.Time // when that was seen first
 	isReported bool
 	cycle      string // the latest one that was logged since then
 }
@@ -44,8 +45,32 @@ type busyWatch struct {
 // waiting for busyWarnAfter.
 func watchBusy(q busyQueue, begun uint32, warn func(string, ...any)) *busyWatch {
 	w := &busyWatch{q: q, warn: warn, rank: rand.Uint64() | 1, begun: begun, since: time.Now()}
-	time.AfterFunc(busyPollInterval, w.look)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.timer = time.AfterFunc(busyPollInterval, w.look)
 	return w
+}
+
+func (w *busyWatch) lookLater() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.timer.Reset(busyPollInterval)
+}
+
+// endEarly ends w now if no call waits, because its timer would keep a released object in memory. w may be nil.
+func (w *busyWatch) endEarly() {
+	if w == nil {
+		return
+	}
+	w.mu.Lock()
+	isStopped := w.timer.Stop()
+	w.mu.Unlock()
+	if !isStopped {
+		return
+	}
+	if _, waits := w.q.Look(); waits {
+		w.lookLater()
+	}
 }
 
 func (w *busyWatch) look() {
@@ -62,7 +87,7 @@ func (w *busyWatch) look() {
 				"object", object, "method", method, "for", busyWarnAfter)
 		}
 	}
-	time.AfterFunc(busyPollInterval, w.look)
+	w.lookLater()
 	if isStuck {
 		w.q.BreakDeadlocks(w)
 	}

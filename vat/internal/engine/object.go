@@ -165,6 +165,7 @@ func (o *object) Closed() {
 		}
 		o.mu.Unlock()
 	}
+	o.watch.Load().endEarly()
 	o.close(e, o.wasCollected.Load())
 }
 

@@ -67,6 +67,9 @@ func (job *run) Run(r *turns.Reader) {
 			last.giveBack()
 		}
 		if x == nil {
+			if job.box.IsClosed() {
+				job.watch.Load().endEarly()
+			}
 			return
 		}
 		last, _ = x.Work.(*Message)
