@@ -27,7 +27,7 @@ import (
 type Topic[T any] struct {
 	// Backlog is how many values a subscriber may fall behind before its subscription fails with ErrSlowSubscriber. 0
 	// allows for bursts: a subscriber may fall 65,536 values behind, but only 1,024 if it takes none for 10 seconds.
-	// Values that are on their way to it don't count: one, and up to a sixteenth of the limit. Set it before the first use.
+	// Set it before the first use.
 	Backlog int
 
 	// Keep is how many of the latest values a new subscriber gets first. They don't count toward its Backlog. Set it
@@ -55,13 +55,9 @@ const (
 	topicFlush     = time.Second      // how long a subscriber has to drain its backlog when the publisher stops; beyond: its subscription ends
 )
 
-// minOffered is how many values have to follow one before it pays to send them together.
-const minOffered = 2
-
 // A subscriber is a reader of a topic's log. Topic.mu guards its fields. The numbers are positions in the log.
 type subscriber struct {
 	next      int64 // of the value to deliver next
-	offered   int   // values from next on that are part of the current delivery, and that it may or may not take
 	joined    int64 // of the first value that was published after it joined
 	last      int64 // where it stops, if isLeaving
 	isLeaving bool
@@ -106,8 +102,7 @@ func (t *Topic[T]) Subscribers() int {
 
 // Subscribe calls deliver with the kept values (see Topic.Keep), and then with each value that is published from now
 // on, one at a time and in order. If ctx belongs to a method, Subscribe calls [GoUntilShutdown], so the object keeps
-// serving other calls. If deliver is a reference's method, such as s.Moved, a backlog takes fewer round trips than with
-// a function around it.
+// serving other calls.
 //
 // Subscribe returns why the subscription ended: the topic was closed, ctx was done, the actor or its vat stopped,
 // deliver failed, or the subscriber was too slow. It returns nil only after Close(nil), when every value has been
@@ -146,24 +141,18 @@ func (t *Topic[T]) Subscribe(ctx context.Context, deliver func(context.Context, 
 		t.remove(s)
 	})()
 
-	chainer := engine.NewChainer(delivery)
-	for taken := 0; ; {
-		var err error
-		value, step := t.next(s, taken)
-		switch taken = 0; step {
+	for {
+		switch value, step := t.next(s); step {
 		case deliverValue:
-			err = deliver(delivery, value)
-		case deliverBacklog:
-			taken, err = engine.CallChained(&chainer, deliver, value, func() []T { return t.offer(s) })
+			if err := deliver(delivery, value); err != nil {
+				return cmp.Or(context.Cause(delivery), err)
+			}
 		case awaitValue:
 			<-s.wake
 		case topicClosed:
 			return t.reason // It no longer changes.
 		case subscriberLeft:
 			return cmp.Or(context.Cause(delivery), context.Cause(ctx))
-		}
-		if err != nil {
-			return cmp.Or(context.Cause(delivery), err)
 		}
 	}
 }
@@ -178,23 +167,16 @@ func (t *Topic[T]) hasClosed() bool {
 type subscriberStep uint8
 
 const (
-	deliverValue   subscriberStep = iota
-	deliverBacklog                // Enough values follow to send them together.
+	deliverValue subscriberStep = iota
 	awaitValue
 	topicClosed
 	subscriberLeft
 )
 
-// next returns the next step of s, and takes its next value if that is a delivery. taken is the result of the previous
-// step if that was deliverBacklog.
-func (t *Topic[T]) next(s *subscriber, taken int) (value T, _ subscriberStep) {
+// next returns the next step of s, and takes its next value if that is deliverValue.
+func (t *Topic[T]) next(s *subscriber) (value T, _ subscriberStep) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if s.offered = 0; taken > 1 && !s.isRemoved {
-		t.log.skip(s.next, taken-1)
-		t.log.trim(t.Keep)
-		s.next += int64(taken - 1)
-	}
 	switch isAtEnd := s.next == t.log.end(); {
 	case s.isRemoved:
 		return value, subscriberLeft
@@ -210,33 +192,8 @@ func (t *Topic[T]) next(s *subscriber, taken int) (value T, _ subscriberStep) {
 	value = t.log.read(s.next)
 	s.next, s.isStalled = s.next+1, false
 	t.log.trim(t.Keep)
-	if t.offerableLocked(s) >= minOffered {
-		return value, deliverBacklog
-	}
 	return value, deliverValue
 }
-
-// offer returns the values that may follow the one which s has just taken, in the same delivery.
-func (t *Topic[T]) offer(s *subscriber) []T {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	s.offered = t.offerableLocked(s)
-	return t.log.peek(s.next, s.offered)
-}
-
-// offerableLocked returns how many values that is. They don't count as backlog, because s may have taken them. So they are
-// only a small part of the limit.
-func (t *Topic[T]) offerableLocked(s *subscriber) int {
-	end := t.log.end()
-	if s.isRemoved {
-		return 0
-	} else if s.isLeaving {
-		end = s.last
-	}
-	return min(int(end-s.next), engine.MaxChainCalls-1, t.limit()/16)
-}
-
-func (t *Topic[T]) limit() int { return cmp.Or(max(t.Backlog, 0), defaultBacklog) }
 
 func (t *Topic[T]) add(s *subscriber) bool {
 	t.mu.Lock()
@@ -284,7 +241,7 @@ func (t *Topic[T]) removeLocked(s *subscriber) {
 
 // dropSlowLocked ends the subscriptions that have no room for another value.
 func (t *Topic[T]) dropSlowLocked() {
-	limit, stored := int64(t.limit()), int64(len(t.log.entries))
+	limit, stored := int64(cmp.Or(max(t.Backlog, 0), defaultBacklog)), int64(len(t.log.entries))
 	checksStalls := t.Backlog <= 0 && stored >= stalledBacklog && time.Since(t.checkedAt) >= topicStall
 	if checksStalls {
 		t.checkedAt = time.Now()
@@ -292,7 +249,7 @@ func (t *Topic[T]) dropSlowLocked() {
 		return
 	}
 	for s := range t.subscribers {
-		behind := t.log.end() - max(s.next+int64(s.offered), s.joined)
+		behind := t.log.end() - max(s.next, s.joined)
 		if behind >= limit || checksStalls && s.isStalled {
 			s.drop(fmt.Errorf("%w: it fell %d values behind", ErrSlowSubscriber, behind))
 			t.removeLocked(s)

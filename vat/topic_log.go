@@ -40,23 +40,9 @@ func (l *topicLog[T]) leave(position int64) { *l.readersAt(position)-- }
 
 // read returns the value at a reader's position, and moves the reader on.
 func (l *topicLog[T]) read(position int64) T {
-	l.skip(position, 1)
-	return l.entries[position-l.first].value
-}
-
-// peek returns a copy of the n values from a reader's position on.
-func (l *topicLog[T]) peek(position int64, n int) []T {
-	values := make([]T, n)
-	for i := range values {
-		values[i] = l.entries[position-l.first+int64(i)].value
-	}
-	return values
-}
-
-// skip moves a reader on by n values.
-func (l *topicLog[T]) skip(position int64, n int) {
 	*l.readersAt(position)--
-	*l.readersAt(position + int64(n))++
+	*l.readersAt(position + 1)++
+	return l.entries[position-l.first].value
 }
 
 // trim frees the values that all readers have passed, except for the last keep.

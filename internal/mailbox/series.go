@@ -49,27 +49,6 @@ func (m *Mailbox) Again(x *Entry, split func(work any) (bytes uint32)) bool {
 	return true
 }
 
-// Replace is like Again for a call that would be put as soon as x is done. It takes the room of x, and its turn if nothing
-// else waits. split is as in Again, and gets work.
-func (m *Mailbox) Replace(x *Entry, work any, split func(work any) (bytes uint32)) bool {
-	m.messages.mu.Lock()
-	defer m.messages.mu.Unlock()
-	if m.queue.head != nil || m.current != x || x.isMarked {
-		return false
-	}
-	bytes := split(work)
-	if bytes == 0 {
-		return false
-	}
-	if x.Kind == Call {
-		m.calls.Bytes += int(bytes) - int(x.Bytes)
-	}
-	x.Bytes = bytes
-	m.begun++
-	m.messages.progress++
-	return true
-}
-
 // splitLocked accounts for x, which was the first message of s.
 func (m *Mailbox) splitLocked(s, x *Entry) {
 	x.Kind, x.isMarked, s.Bytes = s.Kind, s.isMarked, s.Bytes-x.Bytes

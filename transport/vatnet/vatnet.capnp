@@ -299,12 +299,6 @@ interface Batch {
   # id in 4, and a length in 4. The parameters follow, as one segment of that length, from 8 to 1,024 bytes, without capabilities.
   # If this call belongs to a stream (see CallContext), so do its messages, and it fails with the first of them that fails.
 
-  # Method 1, chain, is not declared, because released code implements this interface. It has the parameters of deliver, but the
-  # messages are ordinary calls: the vat admits each one when the previous one has succeeded, and may stop after any. The results
-  # have a UInt16, the number that have succeeded. If one fails, chain fails with its exception. But unimplemented means that no
-  # call has run, and so does overloaded with a reason that begins with "parameters of the calls". So if a method fails with such an
-  # exception, chain returns the results of deliver, with that one failure.
-
   struct Failure {
     interfaceId @0 :UInt64;
     methodId @1 :UInt16;

@@ -58,9 +58,6 @@ func Run(c *Call) error {
 	if c.inner().IsOneWay() {
 		return c.inner().Post()
 	}
-	if c.inner().Collect() {
-		return nil
-	}
 	results := c.Wait()
 	defer c.End()
 	return results.Err()

@@ -10,7 +10,6 @@ type Options struct {
 	IsOneWay bool
 	Metadata []string
 	Function any    // that a call of a private actor brings, or nil
-	Chainer  any    // the *engine.Chainer that may collect the call, or nil
 	Sent     func() // of Start, which waits until later calls can't overtake the call; may be nil
 }
 

@@ -51,20 +51,11 @@ func placeOf(r *session.Response) place {
 			p.at = owner
 		}
 	case *direct:
-		p.at, p.batch = owner.place()
+		p.at = &owner.Incoming
 	case *peerBatch:
 		return owner.place()
 	}
 	return p
-}
-
-// place returns the fields at and batch of the place of d.
-func (d *direct) place() (*Incoming, *peerBatch) {
-	if d.carried == nil {
-		return &d.Incoming, nil
-	}
-	p := d.carried.place()
-	return p.at, p.batch
 }
 
 // place returns where the oldest message of p is that hasn't ended.
@@ -124,7 +115,7 @@ func (c *Call) trace() trace {
 	t := trace{what: c.method.String(), contexts: []context.Context{c.programContext()}}
 	if d := c.direct(); d != nil {
 		if d.state.Load() == pending {
-			t.at, t.batch = d.place()
+			t.at = &d.Incoming
 		} else if d.adopt() {
 			t.place = placeOf(c.local.Results)
 		}

@@ -44,7 +44,6 @@ type request struct {
 	number    uint32        // of a streaming call on its reference; of another call, how many streaming calls came before
 	mode      mode
 	isDirect  bool // see direct.go
-	isChain   bool // see chain.go
 	follows   bool // streaming calls on the reference were under way when c was made
 }
 

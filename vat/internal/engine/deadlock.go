@@ -216,7 +216,7 @@ type probedBatch peerBatch
 
 func (x *probedBatch) Break(cycle string) bool {
 	p := (*peerBatch)(x)
-	return (p.isChain || p.caller.Stream != 0) && p.dropQueued(func() error { return p.series.binding.breakStream(p.caller, p.e.deadlockError(cycle)) })
+	return p.caller.Stream != 0 && p.dropQueued(func() error { return p.series.binding.breakStream(p.caller, p.e.deadlockError(cycle)) })
 }
 
 // dropQueued fails the messages of p that haven't begun, and reports whether there were any. Only then does it call why.

@@ -24,7 +24,6 @@ type direct struct {
 	caller   *Call                 // nil for a callback or a Message
 	callback func(context.Context) // runs in place of a method; otherwise nil
 	message  *Message              // that has borrowed d, or nil
-	carried  *peerBatch            // the chain whose calls run in place of a method, or nil
 	resolved chan struct{}         // closed when the caller's references from Call.Ref lead somewhere; nil if it has none
 	unwatch  func() bool           // stops watching the context of a caller that doesn't wait; may be nil
 

@@ -202,10 +202,6 @@ func (m *Incoming) drop(err error) {
 
 // failEarly gives the caller err while the method still runs. The method's own results are discarded.
 func (m *Incoming) failEarly(err error) {
-	if p := m.chain(); p != nil {
-		p.failChainEarly(m.call.Method, err)
-		return
-	}
 	m.InLoop(func(results *session.Response) { results.Fail(fault.ExceptionOf(err)) })
 }
 

@@ -144,10 +144,12 @@ func (x *Message) Repeat(run func(context.Context, *server.Call) error) error {
 		if err := run(x, nil); err != nil || f.content != nil || f.began != 0 || f.refs[0] != nil || f.wentOn.Load() || x.Err() != nil {
 			return err
 		}
-		if f.isUntied = x.state.CompareAndSwap(borrowing, finished); !f.isUntied || !l.again(split) {
+		if f.isUntied = x.state.CompareAndSwap(borrowing, finished); !f.isUntied || !l.binding.box.Again(&f.entry, split) {
 			return nil
 		}
-		f.isUntied = false
+		if f.isUntied = false; l.batch != nil {
+			l.batch.messagesEnded(1)
+		}
 		if isSlow || n%16 == 0 { // Reading the clock takes longer than the rest.
 			now := f.e.stampAt(f.e.Uptime())
 			isSlow = f.turnAt.Swap(now) != now
@@ -155,18 +157,6 @@ func (x *Message) Repeat(run func(context.Context, *server.Call) error) error {
 		_, err := f.view.Show(f.segment)
 		f.params = Table{Err: err}
 	}
-}
-
-// again ends the message that has just succeeded, and gives its turn to the next one of the series if it can.
-func (l *loan) again(split func(work any) uint32) bool {
-	if l.batch != nil && l.batch.isChain {
-		return l.batch.replaceLink(&l.frame.entry, split)
-	}
-	isNext := l.binding.box.Again(&l.frame.entry, split)
-	if isNext && l.batch != nil {
-		l.batch.messagesEnded(1)
-	}
-	return isNext
 }
 
 // conclude reports the outcome of the method.

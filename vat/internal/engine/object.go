@@ -192,14 +192,10 @@ func (b *binding) kindOf(c *session.Call) mailbox.Kind {
 	} else if isStreaming(c) {
 		return mailbox.Credited
 	}
-	return b.kindOfCall(c.Method)
-}
-
-func (b *binding) kindOfCall(method rpc.Method) mailbox.Kind {
 	if _, isPlain := b.runner.(*Server); isPlain {
 		return mailbox.UnlimitedCall
 	}
-	if m := b.exempt.Load(); m != nil && *m == method {
+	if m := b.exempt.Load(); m != nil && *m == c.Method {
 		return mailbox.UnlimitedCall
 	}
 	return mailbox.Call

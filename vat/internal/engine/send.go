@@ -232,9 +232,6 @@ func (c *Call) isSmall(maxRefs int) bool {
 
 // sendLocal puts c into the mailbox of b.
 func (c *Call) sendLocal(ctx context.Context, b *binding) error {
-	if c.isChain {
-		return c.sendLocalChain(ctx, b)
-	}
 	c.params.share(c.e)
 	if c.mode == posted && c.isSmall(len(series{}.refs)) && !c.hasFunction() {
 		return c.sendCopy(ctx, b)

@@ -21,13 +21,7 @@ import (
 // The loop of the vat runs what follows, up to the end of a call.
 
 // Handle implements turns.Event: the call begins.
-func (c *Call) Handle() {
-	to := c.to.destination()
-	if c.isChain {
-		to = c.chainTo(to)
-	}
-	c.putOn(to)
-}
+func (c *Call) Handle() { c.putOn(c.to.destination()) }
 
 // putOn sends c to a destination: that of its reference, or the one beyond a relay.
 func (c *Call) putOn(to graph.Destination) {

@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"context"
 	"sync"
 	"sync/atomic"
 
@@ -18,7 +17,7 @@ import (
 
 // A peerBatch is a peer's call of vatnet.Batch, whose messages are in a mailbox. It is the Owner of that call, and answers
 // it when the last message has ended. A batch only ever goes from an import straight to the object behind it, so nothing
-// that checks, counts or forwards single calls has to understand batches. A chain may also come from this vat: see chain.go.
+// that checks, counts or forwards single calls has to understand batches.
 type peerBatch struct {
 	e      *Engine
 	call   *session.Call
@@ -27,25 +26,21 @@ type peerBatch struct {
 	series series
 	left   atomic.Int32
 
-	mu       sync.Mutex // guards what follows
+	mu       sync.Mutex // guards failures
 	failures []batch.Failure
-	chain
 }
 
 var errNoBatches = &rpc.Exception{Type: rpc.NotImplemented, Reason: "the object takes no batches"}
 
 // unpack is Deliver for a call of vatnet.Batch.
 func (b *binding) unpack(c *session.Call) turns.Task {
-	if b.isForeign() || c.From == nil || c.Method != batch.Deliver && c.Method != batch.Chain {
+	if b.isForeign() || c.From == nil || c.Method != batch.Deliver {
 		c.Fail(errNoBatches)
 		return nil
 	}
 	p := &peerBatch{e: b.e, call: c, caller: callctx.OneWayCaller}
 	p.params, _ = c.Content.(*wire.Content)
 	all, count, err := batch.Read(p.params)
-	if err == nil && count > 0 && c.Method == batch.Chain {
-		return p.takeChain(b, all)
-	}
 	n := mailbox.Amount{Count: count, Bytes: len(all) - count*batch.HeaderBytes}
 	if err == nil {
 		err = b.box.Reserve(mailbox.Credited, n)
@@ -54,7 +49,8 @@ func (b *binding) unpack(c *session.Call) turns.Task {
 		c.Fail(err)
 		return nil
 	}
-	p.take()
+	graph.ReleaseAll(c.Caps)
+	c.Content, c.Caps, c.Owner = nil, nil, p
 	if from := c.Caller; from != nil && from.Stream != 0 {
 		p.caller = &rpc.CallContext{Deadline: from.Deadline, Stream: from.Stream, IsStreaming: true}
 	}
@@ -67,12 +63,6 @@ func (b *binding) unpack(c *session.Call) turns.Task {
 	return b.startLater(b.box.Enqueue(&s.entry))
 }
 
-// take takes over the call of p, which has been admitted.
-func (p *peerBatch) take() {
-	graph.ReleaseAll(p.call.Caps)
-	p.call.Content, p.call.Caps, p.call.Owner = nil, nil, p
-}
-
 // failed records err, unless it is nil.
 func (p *peerBatch) failed(m rpc.Method, err error) {
 	if err != nil {
@@ -83,50 +73,34 @@ func (p *peerBatch) failed(m rpc.Method, err error) {
 }
 
 func (p *peerBatch) messagesEnded(n int) {
-	if n > 0 && p.left.Add(int32(-n)) == 0 && !(p.isChain && p.goOn()) {
+	if n > 0 && p.left.Add(int32(-n)) == 0 {
 		p.end()
 	}
 }
 
 func (p *peerBatch) end() {
-	if p.carrier != nil {
-		p.endLocalChain()
-		return
-	}
 	if p.params != nil {
 		p.params.Release()
 	}
-	p.e.Loop.Do(p)
+	p.e.Loop.Do(&turns.Attempt{Try: p.answer, GiveUp: p.call.Results.Fail})
 }
 
-// Handle implements turns.Event: it answers the call of p.
-func (p *peerBatch) Handle() {
-	switch results := p.call.Results; {
-	case p.isChain:
-		p.answerChain()
-	case len(p.failures) == 0:
+func (p *peerBatch) answer() {
+	results, from := p.call.Results, p.call.From
+	if len(p.failures) == 0 {
 		results.Return(nil, 0, nil)
-	case p.caller.Stream != 0:
-		results.Fail(p.failures[0].Exception) // The later calls of the stream have not run.
-	default:
-		p.returnFailures(p.failures)
-	}
-}
-
-// Fail implements turns.Failer.
-func (p *peerBatch) Fail(err error) { p.call.Results.Fail(err) }
-
-func (p *peerBatch) returnFailures(all []batch.Failure) {
-	from := p.call.From
-	p.returnContent(batch.WriteFailures(all, from.Err() == nil && p.e.IsTrusted(from)))
-}
-
-func (p *peerBatch) returnContent(content *wire.Content, err error) {
-	if err != nil {
-		p.Fail(err)
 		return
 	}
-	p.call.Results.Return(content, content.Size(), nil)
+	if p.caller.Stream != 0 {
+		results.Fail(p.failures[0].Exception) // The later calls of the stream have not run.
+		return
+	}
+	content, err := batch.WriteFailures(p.failures, from.Err() == nil && p.e.IsTrusted(from))
+	if err != nil {
+		results.Fail(err)
+		return
+	}
+	results.Return(content, content.Size(), nil)
 }
 
 // Canceled implements Canceler. As with single calls, messages that have not begun are dropped.
@@ -134,9 +108,6 @@ func (p *peerBatch) Canceled() {
 	b, cause := p.series.binding, lossOf(p.call)
 	if b == nil {
 		return
-	}
-	if p.isChain {
-		p.failed(p.call.Method, context.Canceled) // so that no call follows
 	}
 	b.box.Hold() // The object must not close between turns.
 	dropped := b.box.Withdraw(&p.series.entry)

@@ -216,7 +216,7 @@ func (s *Session) sendCall(call *Call, to *remote) {
 	s.callsSent++
 	question.isWatch, question.isProbe = s.vat.isWatch(call), call.isProbe()
 	question.interfaceID, question.ordinal = call.Method.Interface, call.Method.Ordinal
-	question.isMessage = call.Caller != nil && call.Caller.IsStreaming || call.Method == rpc.Method{Interface: s.vat.cfg.Batched}
+	question.isMessage = call.Caller != nil && call.Caller.IsStreaming || call.Method.Interface == s.vat.cfg.Batched
 	if question.isAwaited() {
 		s.awaited++
 	} else if question.isWatch {
