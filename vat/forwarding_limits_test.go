@@ -130,8 +130,9 @@ func TestRelayedAnswersFitLimits(t *testing.T) {
 		kept, release := ofBob.Kept(w.Context(), nil)
 		defer release()
 		var waits []func() error
+		promised := kept.Probe() // only once: without package capnpbugs, a second call leaves go-capnp's promise locked
 		for range 50 {
-			waits = append(waits, noteAll(w.Context(), kept.Probe(), 1))
+			waits = append(waits, noteAll(w.Context(), promised, 1))
 			synctest.Wait()
 		}
 		w.link("bob", "alice").Free()

@@ -37,6 +37,7 @@ func TestCallsLeaveNothing(t *testing.T) {
 				client.Release()
 				receive(w, "shutdown of what was passed", mine.shut)
 			}
+			time.Sleep(time.Second)  // A vat lists new contacts for 80 ms, and fake time stands still during the calls.
 			w.at("alice").sessions() // waits until all is done
 			if n := w.at("alice").Tables(); n.Questions+n.Exports+n.Embargoes > 0 || n.Imports != 2 {
 				w.Errorf("alice holds %+v after the calls, want 2 imports", n)

@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/vatwork/vatwork/internal/capnpbugs"
 	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/internal/testutil/workarounds"
 )
@@ -29,6 +30,9 @@ var needWorkarounds = []string{
 	"pipeline_only", "tail_forward_cancel_waiting",
 }
 
+// racingReturns has two calls that end together. Without the workarounds, each returns on its own goroutine, in any order.
+const racingReturns = "forward_slow_middle"
+
 func TestScenarios(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.txt")
 	if err != nil || len(files) == 0 {
@@ -43,7 +47,7 @@ func TestScenarios(t *testing.T) {
 			s := readScript(t, file)
 			variants := s.variants()
 			if variants == nil {
-				if !s.has("loose") {
+				if !s.has("loose") && (capnpbugs.AreWorkedAround() || name != racingReturns) {
 					t.Run("exact", func(t *testing.T) { runExact(t, s) })
 				}
 				t.Run("schedules", func(t *testing.T) { runSchedules(t, s) })
