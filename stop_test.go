@@ -340,3 +340,38 @@ func TestMessageReachesNodeThatStartsLater(t *testing.T) {
 		}
 	})
 }
+
+// A reference leaves a standby that has a backlog. Later messages, which go to the active member, don't overtake it.
+func TestMoveKeepsOrder(t *testing.T) {
+	simulateStop(t, func(s stopTest) {
+		var ran, atActive atomic.Uint32
+		publish := func(n *vatwork.Node, work time.Duration, role vatwork.PublishOption) {
+			log := ticker.SubscriberFunc(func(_ context.Context, i uint32) error {
+				if want := ran.Add(1); i != want {
+					s.Errorf("message %d ran in place of %d", i, want)
+				}
+				if time.Sleep(work); work == 0 {
+					atActive.Add(1)
+				}
+				return nil
+			})
+			if err := vatwork.Publish(s.Context(), n, "log", log, role); err != nil {
+				s.Fatal(err)
+			}
+		}
+		active := s.Start("active")
+		publish(s.Start("standby"), 20*time.Millisecond, vatwork.AsStandby())
+		log := vatwork.Find[ticker.Subscriber](s.Start("sender"), "log")
+		for i := uint32(1); i <= 100; i++ {
+			if err := log.Update(vat.OneWay(s.Context()), i); err != nil {
+				s.Fatal(err)
+			}
+			if time.Sleep(5 * time.Millisecond); i == 20 {
+				publish(active, 0, vatwork.InGroup())
+			}
+		}
+		if time.Sleep(5 * time.Second); ran.Load() != 100 || atActive.Load() == 0 || atActive.Load() == 100 {
+			s.Errorf("%d messages ran, %d of them at the active member", ran.Load(), atActive.Load())
+		}
+	})
+}

@@ -32,8 +32,8 @@ import (
 //
 // If name is invalid, all calls fail immediately.
 //
-// Each host receives the reference's calls in order, but calls on a new host may run before earlier calls on the
-// previous one. [Ready] waits for a host, and [Connections] reports changes.
+// Each host receives the reference's calls in order. Calls on a new host wait up to a second for the earlier calls to
+// begin on the previous one. [Ready] waits for a host, and [Connections] reports changes.
 func Find[C ref.Kind](v *vat.Vat, directory func() Directory, name string) C {
 	return FindBehind[C](v, directory, name, published)
 }
@@ -206,7 +206,10 @@ func (f *finder) use(ctx context.Context, host *offer) (why error) {
 		f.relay.Connect(host.cap.AddRef())
 		former := host
 		host, why = f.untilLost(ctx, host)
-		go f.leave(former, f.relay.Hold())
+		last := f.relay.Hold()
+		awaitBegun := follow.Begun(ctx, last, movePatience) // so that calls on the next host don't overtake these
+		go f.leave(former, last)
+		awaitBegun()
 	}
 	return why
 }
@@ -214,6 +217,8 @@ func (f *finder) use(ctx context.Context, host *offer) (why error) {
 // longestLeave is how long a former host may take to finish its calls. A node that stops usually waits a shorter time,
 // Config.Grace.
 const longestLeave = time.Minute
+
+const movePatience = time.Second // how long calls on a reference that changes its host wait for the earlier ones to begin; beyond: they may overtake these
 
 // leave releases h when all calls on it have arrived, or after longestLeave. last is the client to which the relay sent them.
 func (f *finder) leave(h *offer, last capnp.Client) {

@@ -3,6 +3,7 @@ package follow
 import (
 	"context"
 	"math"
+	"time"
 
 	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/server"
@@ -20,8 +21,24 @@ func (e *Final) Unwrap() error { return e.Err }
 // missing is a method that no object has.
 var missing = capnp.Method{InterfaceID: directoryapi.WatcherMethods(nil, nil)[0].InterfaceID, MethodID: math.MaxUint16}
 
+// queued is another one. Vats answer missing on arrival, but this one waits in the mailbox.
+var queued = capnp.Method{InterfaceID: missing.InterfaceID, MethodID: math.MaxUint16 - 1, MethodName: "queued"}
+
 // An object that is busy must not delay the stop of its caller's vat.
-func init() { stop.Background([]server.Method{{Method: missing}}, missing.MethodName) }
+func init() {
+	stop.Background([]server.Method{{Method: missing}, {Method: queued}}, missing.MethodName, queued.MethodName)
+}
+
+// Begun returns a function that waits until the calls made on an object so far have begun, for up to patience, or until ctx ends.
+func Begun(ctx context.Context, object capnp.Client, patience time.Duration) (wait func()) {
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	answer, release := object.SendCall(ctx, capnp.Send{Method: queued})
+	return func() {
+		defer cancel()
+		<-answer.Done()
+		release()
+	}
+}
 
 // Arrived waits until all calls on an object have arrived, or ctx ends. It releases the client.
 func Arrived(ctx context.Context, last capnp.Client) {
