@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Dave joins after Alice has left, and Erin joins by way of Dave alone. Both admit Alice, who may still be finishing calls.
+// Dave joins after Alice has left, and Erin joins with Dave as her only seed. Both admit Alice, who may still be finishing calls.
 func TestLaterMembersKnowWhoLeft(t *testing.T) {
 	alice, bob, carol := three(t, unprobed)
 	if err := alice.Leave(t.Context()); err != nil {

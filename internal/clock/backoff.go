@@ -23,7 +23,7 @@ func (b *Backoff) Next() time.Duration {
 	return b.vary(d)
 }
 
-// At returns the pause that follows n others, for callers that count their attempts. It doesn't advance b.
+// At returns pause number n, from 0, for callers that count their attempts. It doesn't advance b.
 func (b Backoff) At(n int) time.Duration {
 	d := b.First
 	for ; n > 0 && d < b.Max; n-- {

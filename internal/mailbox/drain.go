@@ -48,7 +48,7 @@ func await(ctx context.Context, marks []<-chan struct{}) bool {
 	return true
 }
 
-// ErrEndless is the error of FollowMessages for a chain that it has given up on.
+// ErrEndless is returned by FollowMessages when a chain of messages exceeds its hop or time limit.
 var ErrEndless = errors.New("one-way messages kept coming")
 
 // FollowMessages waits until the mailboxes have no message left. A chain of messages may be endless, so it gives up long

@@ -14,7 +14,7 @@ import (
 // maxDescribed is how many different calls inFlight describes.
 const maxDescribed = 10
 
-// A callGroup is the calls in flight with one method and one route.
+// A callGroup counts the calls in flight that share a method and a route.
 type callGroup struct {
 	method rpc.Method
 	route  string // from whom, or to whom
