@@ -294,6 +294,7 @@ func (c *campaign) checkLeaks() {
 		}
 		if calls != 0 || capabilities != 0 {
 			problem += fmt.Sprintf("there are %d more questions than answers, and %d more imports than exports; ", calls, capabilities)
+			problem += listCalls(vats)
 		}
 		c.locked(func() {
 			for child := range c.actors {
@@ -324,6 +325,25 @@ func openCall(n vat.Node) string {
 		}
 	}
 	return ""
+}
+
+// listCalls lists the questions and answers of each session, to show which have no counterpart.
+func listCalls(vats map[string]*vat.Vat) (list string) {
+	var add func(name string, n vat.Node)
+	add = func(name string, n vat.Node) {
+		if n.Kind == "session" {
+			list += fmt.Sprintf("\n%s to %s, %s:", name, n.Peer, n.State)
+		} else if n.Kind == "question" || n.Kind == "answer" {
+			list += fmt.Sprintf(" %s %s (%s);", n.Name, n.Method, n.State)
+		}
+		for _, child := range n.Children {
+			add(name, child)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(vats)) {
+		add(name, vats[name].Tree())
+	}
+	return list
 }
 
 func isPanic(err error) bool { return strings.Contains(err.Error(), "panic") }
