@@ -21,7 +21,9 @@ func (p *peer) updateIdle() {
 		p.session.End(rpc.Disconnect("nothing of %s is used any more", p.name()))
 		return
 	}
-	p.unread = unread{isComplete: true}
+	if p.session.IsIdle() { // Otherwise the peer may not have read the finished questions.
+		p.unread = unread{isComplete: true}
+	}
 	if p.idle == nil {
 		var timer *time.Timer
 		timer = time.AfterFunc(p.all.limits.Idle, func() {

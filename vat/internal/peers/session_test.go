@@ -87,6 +87,33 @@ func idleRace(w *world, asking, idling string) {
 	}
 }
 
+// TestFinishedQuestionsAreSentAgain finishes a question that the peer never reads. It has to get it on the next connection, or
+// no Return would free the question.
+func TestFinishedQuestionsAreSentAgain(t *testing.T) {
+	inWorld(t, func(w *world) {
+		alice, _ := w.start("alice", func(l *session.Limits) { l.Idle = time.Hour })
+		w.start("bob", func(l *session.Limits) { l.Idle = time.Minute })
+		bob := alice.reach(id("bob"))
+		echo(w.t, bob, "used")
+		bob.Release()
+		synctest.Wait()
+		there, back := w.memory.Link(id("alice"), id("bob")), w.memory.Link(id("bob"), id("alice"))
+		there.Hold()
+		back.Hold()
+		alice.reach(id("bob")).Release()
+		time.Sleep(time.Minute + time.Second)
+		there.Free()
+		back.Free()
+		time.Sleep(time.Second)
+		var left session.Counts
+		s := alice.session(id("bob"))
+		alice.Loop.Run(func() { left = s.Counts() })
+		if left != (session.Counts{}) {
+			w.t.Errorf("alice's session has %+v, want nothing", left)
+		}
+	})
+}
+
 // TestLostConnection cuts the connection during a call. A new call uses a new connection.
 func TestLostConnection(t *testing.T) {
 	inWorld(t, func(w *world) {
