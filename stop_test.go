@@ -154,6 +154,32 @@ func TestStopLendsBusyObject(t *testing.T) {
 	})
 }
 
+// TestStopRecallsLoansInTime lends a name while a stop is stuck. The borrower's calls move on before the grace period ends, so
+// only the stuck call is cut off.
+func TestStopRecallsLoansInTime(t *testing.T) {
+	simulateStop(t, func(s stopTest) {
+		two := s.Start("two")
+		s.serve(two, "stuck", time.Hour, nil)
+		s.Deploy("one", func(_ context.Context, one *vatwork.Node) error {
+			s.serve(one, "prices", 300*time.Millisecond, nil)
+			return nil
+		})
+		price := s.found(two, "prices")
+		s.begin(s.found(s.Node("one"), "stuck"))
+		var calls sync.WaitGroup
+		calls.Go(func() { s.Restart("one") })
+		for range 150 {
+			time.Sleep(100 * time.Millisecond)
+			calls.Go(func() {
+				if err := price(s.Context()); err != nil {
+					s.Errorf("a call through Find = %v", err)
+				}
+			})
+		}
+		calls.Wait()
+	})
+}
+
 // TestStopUnderSteadyTraffic stops a node while requests keep coming, each of which calls back. All that it has accepted
 // finish, and the others wait for its restart.
 func TestStopUnderSteadyTraffic(t *testing.T) {

@@ -33,16 +33,7 @@ func (v *Vat) Shutdown(ctx context.Context) error {
 	v.local.Stop()
 
 	// 2. Finish accepted work. Callbacks are accepted work, too, and so are new calls that were mistaken for them.
-	var held error
-	for round := range callbackRounds {
-		v.peers.FinishRound(ctx)
-		held = v.holds.wait(ctx)
-		if round == callbackRounds-1 {
-			v.peers.EndCallbacks()
-		}
-		v.retire(ctx, plan)
-	}
-	v.peers.FinishRound(ctx)
+	held := v.finishCalls(ctx, plan)
 
 	// 3. Deliver messages. Names can be looked up until then.
 	delivered := v.drainMailboxes(ctx)
@@ -66,6 +57,26 @@ func (v *Vat) Shutdown(ctx context.Context) error {
 }
 
 const callbackRounds = 2 // generations of calls that can be called back during a shutdown; beyond: their callbacks are refused, or wait for another host
+
+// finishCalls waits for the calls in flight, and takes their callbacks. It returns the error of the holds. Callbacks end a little
+// before the deadline of ctx, so that references to lent objects can leave without losing a call.
+func (v *Vat) finishCalls(ctx context.Context, plan stop.Plan) (held error) {
+	lending, cancel := withReserve(ctx)
+	defer cancel()
+	for round := range callbackRounds {
+		v.peers.FinishRound(lending)
+		held = v.holds.wait(lending)
+		if round == callbackRounds-1 || lending.Err() != nil {
+			v.peers.EndCallbacks()
+		}
+		v.retire(ctx, plan)
+	}
+	v.peers.FinishRound(ctx)
+	if held != nil {
+		held = v.holds.wait(ctx)
+	}
+	return held
+}
 
 // retirePatience is how long references usually take to leave, at most.
 const retirePatience = time.Second
@@ -182,6 +193,6 @@ func (h *holds) wait(ctx context.Context) error {
 	case <-ctx.Done():
 		h.mu.Lock()
 		defer h.mu.Unlock()
-		return fmt.Errorf("%d pages have calls in flight: %w", h.n, context.Cause(ctx))
+		return fmt.Errorf("%d calls of browsers or of Vat.Hold are in flight: %w", h.n, context.Cause(ctx))
 	}
 }
