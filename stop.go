@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"capnproto.org/go/capnp/v3/exc"
@@ -87,19 +88,19 @@ func (n *Node) Close() error { return n.close() }
 func (n *Node) shutDown() error {
 	n.log.Info("node stopping", "grace", max(n.cfg.Grace, 0))
 	left := make(chan error, 1)
-	var errRetire error
+	var isRetireCut atomic.Bool
 	err := shutDown(n.vat, n.cfg.Grace, stop.Plan{
 		Withdraw: func(ctx context.Context) error { return n.withdraw(ctx, left) },
 		Retire: func(ctx context.Context) {
 			isInTime := ctx.Err() == nil
 			if n.registry.Retire(ctx); isInTime && ctx.Err() != nil {
-				errRetire = ctx.Err()
+				isRetireCut.Store(true)
 			}
 		},
 		Unpublish: n.registry.Close,
 	})
-	if err == nil && errRetire != nil {
-		err = fmt.Errorf("reconnecting references of other vats still led here: %w", errRetire)
+	if err == nil && isRetireCut.Load() {
+		err = fmt.Errorf("reconnecting references of other vats still led here: %w", context.DeadlineExceeded)
 	}
 	return errors.Join(err, <-left, n.tearDown())
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 	"time"
 
 	"github.com/vatwork/vatwork/internal/stop"
@@ -15,8 +14,8 @@ import (
 // Shutdown stops the vat gracefully. It finishes the calls in flight, in both directions, runs what is in the mailboxes,
 // and delivers the one-way messages that it has accepted. Then it stops the actors, waits until peers have accepted the
 // references that the vat handed off within the last Limits.Dial, closes the vat, and waits for the Shutdown methods of
-// its objects. If ctx is done first, it closes the vat at once. The error wraps the cause of ctx, and counts what was cut
-// off.
+// its objects. If ctx is done first, it closes the vat at once. If ctx has a deadline, the last tenth of the time, at most 5
+// seconds, is kept for stopping the actors. The error wraps the cause of ctx, and counts what was cut off.
 //
 // Meanwhile, local code can still make calls. New calls and connections from peers fail with [NotRun], unless they may
 // be callbacks that a call in flight waits for. Shutdown does not wait for Watch. Methods that run as long as their
@@ -29,19 +28,26 @@ func (v *Vat) Shutdown(ctx context.Context) error {
 
 	// 1. Stop attracting work.
 	withdrawn := plan.Withdraw(ctx)
-	v.retire(ctx, plan)
+	work, cancel := withReserve(ctx) // Otherwise one stuck call would keep all actors from saving their state.
+	defer cancel()
+	v.retire(work, plan)
 	v.local.Stop()
 
-	// 2. Finish accepted work. Callbacks are accepted work, too, and so are new calls that were mistaken for them.
-	held := v.finishCalls(ctx, plan)
+	// 2. Finish accepted work.
+	v.finishCalls(work, plan)
 
 	// 3. Deliver messages. Names can be looked up until then.
-	delivered := v.drainMailboxes(ctx)
+	var held error
+	delivered := v.local.Drain(work, v.supervisor)
+	if v.holds.isHeld() {
+		held = v.holds.wait(work)
+		delivered = v.local.Drain(work, v.supervisor)
+	}
 	plan.Unpublish()
-	err := errors.Join(v.peers.DrainCalls(ctx), held, delivered)
+	err := errors.Join(v.peers.DrainCalls(work), held, delivered)
 
 	// 4. Stop the actors, and deliver their last messages. Pickups come last, because a silent peer can use up ctx.
-	if err == nil || ctx.Err() == nil { // drainMailboxes leaves time for this.
+	if err == nil || ctx.Err() == nil { // The reserve is for this.
 		err = cmp.Or(err, v.stopActors(ctx))
 		err = cmp.Or(err, v.peers.Drain(ctx))
 	}
@@ -58,24 +64,46 @@ func (v *Vat) Shutdown(ctx context.Context) error {
 
 const callbackRounds = 2 // generations of calls that can be called back during a shutdown; beyond: their callbacks are refused, or wait for another host
 
-// finishCalls waits for the calls in flight, and takes their callbacks. It returns the error of the holds. Callbacks end a little
-// before the deadline of ctx, so that references to lent objects can leave without losing a call.
-func (v *Vat) finishCalls(ctx context.Context, plan stop.Plan) (held error) {
-	lending, cancel := withReserve(ctx)
-	defer cancel()
+// finishCalls waits for the calls in flight. Callbacks are accepted work, too, and so are new calls that were mistaken for them.
+func (v *Vat) finishCalls(ctx context.Context, plan stop.Plan) {
+	defer v.recallInTime(ctx, plan)()
 	for round := range callbackRounds {
-		v.peers.FinishRound(lending)
-		held = v.holds.wait(lending)
-		if round == callbackRounds-1 || lending.Err() != nil {
+		v.peers.FinishRound(ctx)
+		_ = v.holds.wait(ctx) // Shutdown looks again.
+		if round == callbackRounds-1 {
 			v.peers.EndCallbacks()
 		}
 		v.retire(ctx, plan)
 	}
 	v.peers.FinishRound(ctx)
-	if held != nil {
-		held = v.holds.wait(ctx)
+}
+
+// recallInTime ends all loans a little before the deadline of ctx, so that their references can leave without losing a call.
+func (v *Vat) recallInTime(ctx context.Context, plan stop.Plan) (end func()) {
+	lending, cancel := withReserve(ctx)
+	recalled := make(chan struct{})
+	prevent := context.AfterFunc(lending, func() {
+		defer close(recalled)
+		v.peers.EndLending()
+		v.retire(ctx, plan)
+	})
+	return func() {
+		if !prevent() {
+			<-recalled
+		}
+		cancel()
 	}
-	return held
+}
+
+const maxStopReserve = 5 * time.Second // the part of a graceful stop's time that is kept for Shutdown methods, at most a tenth; beyond: they may not finish
+
+// withReserve returns a context that ends a little before the deadline of ctx.
+func withReserve(ctx context.Context) (context.Context, context.CancelFunc) {
+	deadline, ok := ctx.Deadline()
+	if !ok {
+		return context.WithCancel(ctx)
+	}
+	return context.WithDeadline(ctx, deadline.Add(-min(time.Until(deadline)/10, maxStopReserve)))
 }
 
 // retirePatience is how long references usually take to leave, at most.
@@ -98,7 +126,9 @@ func (v *Vat) stopActors(ctx context.Context) error {
 	v.supervisor.Close(errClosing, func() { close(stopped) })
 	select {
 	case <-stopped:
-		return v.drainMailboxes(ctx) // The actors' Shutdown methods may have sent messages to plain objects.
+		ctx, cancel := withReserve(ctx)
+		defer cancel()
+		return v.local.Drain(ctx, v.supervisor) // The actors' Shutdown methods may have sent messages to plain objects.
 	case <-ctx.Done():
 	}
 	left := v.supervisor.Hosts()
@@ -149,50 +179,4 @@ func (v *Vat) Err() error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return v.failure
-}
-
-// holds are the calls for which Shutdown waits, besides those of peers.
-type holds struct {
-	mu    sync.Mutex // guards what follows
-	n     int
-	ended chan struct{} // closed when n is 0; nil unless Shutdown waits
-}
-
-// Hold makes Shutdown wait until release is called, as it waits for peers' calls. Use it for calls that reach the
-// program by another route, such as from browsers.
-func (v *Vat) Hold() (release func()) {
-	h := &v.holds
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.n++
-	return sync.OnceFunc(func() {
-		h.mu.Lock()
-		defer h.mu.Unlock()
-		if h.n--; h.n == 0 && h.ended != nil {
-			close(h.ended)
-			h.ended = nil
-		}
-	})
-}
-
-// wait waits until nobody holds the vat.
-func (h *holds) wait(ctx context.Context) error {
-	h.mu.Lock()
-	if h.n == 0 {
-		h.mu.Unlock()
-		return nil
-	}
-	if h.ended == nil { // Otherwise another Shutdown waits, too.
-		h.ended = make(chan struct{})
-	}
-	ended := h.ended
-	h.mu.Unlock()
-	select {
-	case <-ended:
-		return nil
-	case <-ctx.Done():
-		h.mu.Lock()
-		defer h.mu.Unlock()
-		return fmt.Errorf("%d calls of browsers or of Vat.Hold are in flight: %w", h.n, context.Cause(ctx))
-	}
 }

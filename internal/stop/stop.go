@@ -13,7 +13,7 @@ type Plan struct {
 	Withdraw func(context.Context) error
 
 	// Retire moves other vats' reconnecting references away, and returns when their calls have arrived or the context is
-	// done. It is called again for those that have come back for a callback.
+	// done. It is called again for those that have come back for a callback, possibly while an earlier call still waits.
 	Retire func(context.Context)
 
 	// Unpublish releases the published objects. Names are looked up until then.

@@ -51,6 +51,9 @@ func (ps *Peers) FinishRound(ctx context.Context) {
 // EndCallbacks refuses callbacks, too, except on objects that this vat has passed in a call that is still in flight.
 func (ps *Peers) EndCallbacks() { ps.loop.Run(ps.cfg.Core.EndCallbacks) }
 
+// EndLending refuses further loans: see session.Core.MayLend.
+func (ps *Peers) EndLending() { ps.loop.Run(ps.cfg.Core.EndLending) }
+
 // ProbeIdle closes the sessions without calls whose peers don't answer within Limits.Probe. It does not wait for that.
 func (ps *Peers) ProbeIdle() {
 	ps.loop.Do(turns.Func(func() {

@@ -16,6 +16,7 @@ type draining struct {
 	Drain
 	round          uint8 // 0 until BeginRound. Questions and charges have the round in which they began
 	takesCallbacks bool
+	refusesLoans   bool
 	loans          int // see Lend
 }
 
@@ -195,8 +196,11 @@ func (v *Core) MayLend(peer rpc.VatID, object graph.Destination, isUrgent bool) 
 	if isUrgent {
 		from = v.sessions[peer]
 	}
-	return v.mayCallBack(from, object, func(*charge) bool { return true })
+	return !v.drain.refusesLoans && v.mayCallBack(from, object, func(*charge) bool { return true })
 }
+
+// EndLending makes MayLend report false from now on.
+func (v *Core) EndLending() { v.drain.refusesLoans = true }
 
 // Lend accepts all calls until EndLoan, because a reconnecting reference leads here again and must lose none.
 func (v *Core) Lend() { v.drain.loans++ }
