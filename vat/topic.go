@@ -9,6 +9,7 @@ import (
 
 	"capnproto.org/go/capnp/v3/exc"
 
+	"github.com/vatwork/vatwork/vat/internal/callctx"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 )
 
@@ -60,6 +61,7 @@ type subscriber struct {
 	next      int64 // of the value to deliver next
 	joined    int64 // of the first value that was published after it joined
 	last      int64 // where it stops, if isLeaving
+	streaming int   // deliveries that are streaming calls, and have not ended
 	isLeaving bool
 	isRemoved bool
 	isIdle    bool
@@ -106,7 +108,7 @@ func (t *Topic[T]) Subscribers() int {
 //
 // Subscribe returns why the subscription ended: the topic was closed, ctx was done, the actor or its vat stopped,
 // deliver failed, or the subscriber was too slow. It returns nil only after Close(nil), when every value has been
-// delivered. When ctx is done, it first delivers the backlog, for up to a second, so that the last values of a stopping
+// delivered, also by streaming calls. When ctx is done, it first delivers the backlog, for up to a second, so that the last values of a stopping
 // actor are not lost. If the topic is closed, a graceful stop waits for the whole backlog.
 func (t *Topic[T]) Subscribe(ctx context.Context, deliver func(context.Context, T) error) error {
 	delivery, drop := context.WithCancelCause(context.WithoutCancel(ctx))
@@ -141,10 +143,11 @@ func (t *Topic[T]) Subscribe(ctx context.Context, deliver func(context.Context, 
 		t.remove(s)
 	})()
 
+	calls := callctx.WithOptions(delivery, func(o *callctx.Options) { o.Streams = topicStream[T]{t, s} })
 	for {
 		switch value, step := t.next(s); step {
 		case deliverValue:
-			if err := deliver(delivery, value); err != nil {
+			if err := deliver(calls, value); err != nil {
 				return cmp.Or(context.Cause(delivery), err)
 			}
 		case awaitValue:
@@ -177,14 +180,14 @@ const (
 func (t *Topic[T]) next(s *subscriber) (value T, _ subscriberStep) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	switch isAtEnd := s.next == t.log.end(); {
+	switch isAtEnd, isAtLast := s.next == t.log.end(), s.isLeaving && s.next == s.last; {
 	case s.isRemoved:
 		return value, subscriberLeft
-	case isAtEnd && t.isClosed:
+	case isAtEnd && t.isClosed && s.streaming == 0:
 		return value, topicClosed
-	case s.isLeaving && s.next == s.last:
+	case isAtLast && s.streaming == 0:
 		return value, subscriberLeft
-	case isAtEnd:
+	case isAtEnd, isAtLast:
 		s.isIdle = true
 		t.idle++
 		return value, awaitValue
@@ -193,6 +196,31 @@ func (t *Topic[T]) next(s *subscriber) (value T, _ subscriberStep) {
 	s.next, s.isStalled = s.next+1, false
 	t.log.trim(t.Keep)
 	return value, deliverValue
+}
+
+// A topicStream makes a subscription wait for the deliveries that are streaming calls, and end with the first failure.
+type topicStream[T any] struct {
+	topic *Topic[T]
+	*subscriber
+}
+
+// Began implements callctx.StreamObserver.
+func (x topicStream[T]) Began() {
+	x.topic.mu.Lock()
+	defer x.topic.mu.Unlock()
+	x.streaming++
+}
+
+// Ended implements callctx.StreamObserver.
+func (x topicStream[T]) Ended(err error) {
+	x.topic.mu.Lock()
+	defer x.topic.mu.Unlock()
+	if x.streaming--; err != nil {
+		x.drop(err)
+		x.topic.removeLocked(x.subscriber)
+	} else if x.streaming == 0 {
+		x.topic.wakeLocked(x.subscriber)
+	}
 }
 
 func (t *Topic[T]) add(s *subscriber) bool {

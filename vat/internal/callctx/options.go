@@ -9,8 +9,15 @@ import (
 type Options struct {
 	IsOneWay bool
 	Metadata []string
-	Function any    // that a call of a private actor brings, or nil
-	Sent     func() // of Start, which waits until later calls can't overtake the call; may be nil
+	Function any            // that a call of a private actor brings, or nil
+	Sent     func()         // of Start, which waits until later calls can't overtake the call; may be nil
+	Streams  StreamObserver // may be nil
+}
+
+// A StreamObserver learns of the streaming calls of a context, whose callers don't wait for them. A batch counts as one call.
+type StreamObserver interface {
+	Began()
+	Ended(error) // is called outside of turns
 }
 
 // Key is the context key of the Options.

@@ -21,6 +21,8 @@ type Raw struct {
 	Caps     func(params *capnp.Message) []graph.Destination // returns the capabilities in the parameters
 	Take     func(caps []graph.Destination)                  // gets those in the results, and must hold what it keeps
 	IsPosted bool                                            // The caller may hold locks, so the call must not wait or run a turn.
+
+	IsStreaming bool // The caller doesn't wait for the call.
 }
 
 // BeginRaw is like Begin, for a call that interceptors surround already. Then sends it, and RawResults returns its results.

@@ -90,6 +90,9 @@ func (c *Call) admitToLane(ctx context.Context) (isJoined bool, err error) {
 	}
 	if c.parcel, p.entry.Work = p, p; c.mode == streamed {
 		p.done, c.number = c.ctx.Done(), c.to.Window().Begin(c.local.Size, c.e.Core.Limits())
+		if o := c.options.Streams; o != nil {
+			o.Began()
+		}
 	}
 	c.e.outgoing.Track(&p.entry)
 	return false, nil
@@ -290,7 +293,7 @@ func (p *parcel) readFailures(results rpc.Content) (err error) {
 func (p *parcel) end() {
 	switch c := p.call; {
 	case c.mode == streamed:
-		c.to.Window().End(c.local.Size, c.e.Core.Limits())
+		c.leaveWindow()
 	case c.err == nil:
 		for _, f := range p.failures {
 			p.deadLetter(c.host, f.Method, f.Exception)
@@ -308,9 +311,17 @@ func (p *parcel) end() {
 // cancel ends a parcel that was not sent.
 func (p *parcel) cancel() {
 	if c := p.call; c.mode == streamed {
-		c.to.Window().End(c.local.Size, c.e.Core.Limits())
+		c.leaveWindow()
 	}
 	p.release()
+}
+
+// leaveWindow counts the end of a streaming call.
+func (c *Call) leaveWindow() {
+	c.to.Window().End(c.local.Size, c.e.Core.Limits())
+	if o := c.options.Streams; o != nil {
+		o.Ended(c.failure())
+	}
 }
 
 func (p *parcel) release() {

@@ -144,7 +144,7 @@ func (c *Call) Ask() {
 func (c *Call) GiveUp() {
 	switch {
 	case !c.adopt() || c.isOver():
-	case c.mode == streamed && context.Cause(c.ctx) == ErrReturned:
+	case (c.mode == streamed || c.raw != nil && c.raw.IsStreaming) && context.Cause(c.ctx) == ErrReturned:
 		c.phase = kept // The method that made the call has returned without waiting for it.
 	default:
 		c.giveUp(fault.CallerError(c.ctx))

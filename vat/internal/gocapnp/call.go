@@ -16,6 +16,7 @@ import (
 // A call is a call of local code, together with the answer that the code gets. It implements capnpbugs.Call.
 type call struct {
 	*engine.Call
+	raw     engine.Raw
 	adapter *Adapter
 	to      target
 	toRef   *engine.Ref
@@ -23,7 +24,7 @@ type call struct {
 	clients []capnp.Client // for the capabilities in the results
 
 	isReleased  atomic.Bool // by the caller
-	leaveWindow func()      // nil unless the call is streaming
+	leaveWindow func(error) // nil unless the call is streaming
 	streams     sync.Map    // the *callctx.Stream of each field that has got streaming calls, by its rpc.Path
 }
 
@@ -33,6 +34,7 @@ type callKey struct{}
 // sendNow makes a call that has passed the interceptors.
 func (a *Adapter) sendNow(ctx context.Context, s capnp.Send, to target, isStreaming bool) (*capnp.Answer, capnp.ReleaseFunc) {
 	c := a.newCall(ctx, s.Method, s.ArgsSize, to, false)
+	c.raw.IsStreaming = isStreaming
 	var err error
 	if s.PlaceArgs != nil {
 		params, _ := c.Params()
@@ -47,7 +49,8 @@ func (a *Adapter) sendNow(ctx context.Context, s capnp.Send, to target, isStream
 // newCall returns a call with empty parameters. If mayHoldLocks is true, sending it only adds an event to the loop.
 func (a *Adapter) newCall(ctx context.Context, m capnp.Method, size capnp.ObjectSize, to target, mayHoldLocks bool) *call {
 	c := &call{adapter: a, to: to, toRef: to.ref()}
-	c.Call = engine.BeginRaw(ctx, c.toRef, &m, size, &engine.Raw{Target: to.destination, Caps: a.Targets, Take: c.takeCaps, IsPosted: mayHoldLocks})
+	c.raw = engine.Raw{Target: to.destination, Caps: a.Targets, Take: c.takeCaps, IsPosted: mayHoldLocks}
+	c.Call = engine.BeginRaw(ctx, c.toRef, &m, size, &c.raw)
 	return c
 }
 
@@ -75,10 +78,10 @@ func (c *call) takeCaps(caps []graph.Destination) {
 
 // deliver gives local code the results, after the turn.
 func (c *call) deliver() {
-	if c.leaveWindow != nil {
-		c.leaveWindow()
-	}
 	results, err := c.RawResults()
+	if c.leaveWindow != nil {
+		c.leaveWindow(err)
+	}
 	if msg := results.Message(); msg != nil {
 		msg.CapTable().Reset(c.clients...) // releases what a method of this vat has put there
 	} else {

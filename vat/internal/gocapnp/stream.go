@@ -30,7 +30,16 @@ func (c *call) enterWindow(ctx context.Context) error {
 	}
 	size := c.Size()
 	window.Begin(size, limits)
-	c.leaveWindow = func() { window.End(size, limits) } // go-capnp keeps the error of the call.
+	observer := callctx.OptionsOf(ctx).Streams
+	if observer != nil {
+		observer.Began()
+	}
+	c.leaveWindow = func(err error) {
+		window.End(size, limits) // go-capnp keeps the error of the call.
+		if observer != nil {
+			observer.Ended(err)
+		}
+	}
 	return nil
 }
 

@@ -1,0 +1,107 @@
+package vatwork_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/examples/printing"
+	"github.com/vatwork/vatwork/examples/stream/files"
+	"github.com/vatwork/vatwork/vat"
+)
+
+type sinkFunc func() error
+
+func (f sinkFunc) Write(context.Context, files.Sink_write) error { return f() }
+
+// streamTo publishes a streaming method at host, and returns a function with which caller calls it.
+type streamTo func(s stopTest, caller, host *vatwork.Node, method func() error) func(context.Context, int) error
+
+var generators = map[string]streamTo{
+	"vatgen": func(s stopTest, caller, host *vatwork.Node, method func() error) func(context.Context, int) error {
+		pages := printing.PagesFunc(func(context.Context, printing.Page) error { return method() })
+		defer pages.Release()
+		s.must(vatwork.Publish(s.Context(), host, "sink", pages))
+		to, err := vatwork.Lookup[printing.Pages](s.Context(), caller, "sink")
+		s.must(err)
+		return func(ctx context.Context, _ int) error { return to.Add(ctx, printing.Page{}) }
+	},
+	"capnpc-go": func(s stopTest, caller, host *vatwork.Node, method func() error) func(context.Context, int) error {
+		sink := files.Sink_ServerToClient(sinkFunc(method))
+		defer sink.Release()
+		s.must(vatwork.Publish(s.Context(), host, "sink", sink))
+		to, err := vatwork.Lookup[files.Sink](s.Context(), caller, "sink")
+		s.must(err)
+		s.Cleanup(to.Release)
+		return func(ctx context.Context, _ int) error { return to.Write(ctx, nil) }
+	},
+}
+
+func (s stopTest) must(err error) {
+	s.Helper()
+	if err != nil {
+		s.Fatal(err)
+	}
+}
+
+const streamItems = 20
+
+// TestStreamOutlivesMethod returns from a method right after its streaming calls.
+func TestStreamOutlivesMethod(t *testing.T) {
+	for name, connect := range generators {
+		t.Run(name, func(t *testing.T) {
+			simulateStop(t, func(s stopTest) {
+				one := s.Start("one")
+				var ran atomic.Int32
+				send := connect(s, one, s.Start("two"), func() error { time.Sleep(50 * time.Millisecond); ran.Add(1); return nil })
+				s.serve(one, "sender", 0, func(ctx context.Context) (err error) {
+					for i := range streamItems {
+						err = errors.Join(err, send(ctx, i))
+					}
+					return err
+				})
+				s.must(s.plain(one, "sender")(s.Context()))
+				if time.Sleep(time.Minute); ran.Load() != streamItems {
+					s.Errorf("%d items ran, want %d", ran.Load(), streamItems)
+				}
+			})
+		})
+	}
+}
+
+// TestTopicAwaitsStream checks that Subscribe returns the outcome of streaming deliveries, and not of sending them.
+func TestTopicAwaitsStream(t *testing.T) {
+	for name, connect := range generators {
+		for _, c := range []struct{ isClosed, fails bool }{{true, false}, {true, true}, {false, true}} {
+			t.Run(fmt.Sprintf("%s %+v", name, c), func(t *testing.T) {
+				simulateStop(t, func(s stopTest) {
+					var ran atomic.Int32
+					send := connect(s, s.Start("one"), s.Start("two"), func() error {
+						if time.Sleep(50 * time.Millisecond); ran.Add(1) == 3 && c.fails {
+							return errors.New("disk full")
+						}
+						return nil
+					})
+					topic := vat.Topic[int]{Keep: streamItems}
+					for i := range streamItems {
+						topic.Publish(i)
+					}
+					if c.isClosed {
+						topic.Close(nil)
+					}
+					ctx, cancel := context.WithTimeout(s.Context(), time.Minute)
+					defer cancel()
+					err := topic.Subscribe(ctx, send)
+					if c.fails && !strings.Contains(fmt.Sprint(err), "disk full") || !c.fails && (err != nil || ran.Load() != streamItems) {
+						s.Errorf("Subscribe() = %v after %d of %d values", err, ran.Load(), streamItems)
+					}
+				})
+			})
+		}
+	}
+}
