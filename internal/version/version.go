@@ -20,7 +20,7 @@ func String() string {
 }
 
 func of(info *debug.BuildInfo) string {
-	m := &info.Main
+	m := cmp.Or(info.Main.Replace, &info.Main)
 	for _, dep := range info.Deps { // In another program, the main module and its commit are not Vatwork's.
 		if dep.Path == modulePath {
 			m = cmp.Or(dep.Replace, dep)

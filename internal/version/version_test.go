@@ -12,6 +12,7 @@ func TestTagOrCommit(t *testing.T) {
 		return debug.BuildInfo{Main: debug.Module{Path: "example.com/chat", Version: "v9.0.0"}, Deps: []*debug.Module{&dep}, Settings: vcs}
 	}
 	for want, info := range map[string]debug.BuildInfo{
+		"v0.4.0":             {Main: debug.Module{Path: modulePath, Version: "v0.0.0-00010101000000-000000000000", Replace: &debug.Module{Version: "v0.4.0"}}},
 		"v0.1.0":             {Main: main("v0.1.0")},
 		"v0.2.0-rc.1+dirty":  {Main: main("v0.2.0-rc.1+dirty")},
 		"abcdefabcdef":       {Main: main("v0.1.1-0.20260102030405-abcdefabcdef")},
