@@ -164,7 +164,7 @@ func (h *Host) suspend(why string, sparesMethods bool) {
 	if h.state < restarting && x != nil {
 		h.state = restarting
 	}
-	mustEnd := x != nil && x.retireLocked(exc.New(exc.Disconnected, "", why+", and the object starts again"))
+	mustEnd := x != nil && x.retireLocked(exc.New(exc.Disconnected, "", why+", and the actor restarts"))
 	h.mu.Unlock()
 	if mustEnd {
 		x.end(sparesMethods)

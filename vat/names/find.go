@@ -344,7 +344,7 @@ func (f *finder) logMissing(why error, waited time.Duration) {
 		return
 	}
 	f.isLogged, f.level = true, level
-	f.vat.Logger().Log(context.Background(), level, "nothing found under a name, calls wait", "name", f.name, "err", why)
+	f.vat.Logger().Log(context.Background(), level, "name not found, calls are waiting", "name", f.name, "err", why)
 }
 
 // logFound logs where the name was found, if the log says that it was missing.

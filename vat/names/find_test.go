@@ -373,7 +373,7 @@ func TestFindLogs(t *testing.T) {
 			t.Fatal(err)
 		}
 		synctest.Wait()
-		for _, want := range []string{"level=INFO msg=\"nothing found", "level=WARN msg=\"nothing found", "name found"} {
+		for _, want := range []string{"level=INFO msg=\"name not found", "level=WARN msg=\"name not found", "name found"} {
 			if n := strings.Count(log.String(), want); n != 1 {
 				t.Errorf("the log has %q %d times, want once:\n%s", want, n, &log)
 			}
@@ -394,7 +394,7 @@ func TestFindLogsSilentNode(t *testing.T) {
 		defer g.Release()
 		time.Sleep(3 * Patience)
 		synctest.Wait()
-		if want := "calls wait"; !strings.Contains(log.String(), want) {
+		if want := "calls are waiting"; !strings.Contains(log.String(), want) {
 			t.Errorf("the log is %q, want %q in it", &log, want)
 		}
 	})

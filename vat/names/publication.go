@@ -259,7 +259,7 @@ func (p *publication) end(why string) {
 	close(p.ended)
 	r.mu.Unlock()
 	published.Release()
-	r.cfg.Logger.Info("name given up", "name", o.Name, "err", why)
+	r.cfg.Logger.Info("name withdrawn", "name", o.Name, "reason", why)
 }
 
 // hear records the news of a member. It ends the publications of names that the member keeps.
