@@ -134,7 +134,9 @@ func (s *Session) receiveThirdPartyAnswer(msg *rpc.Message) error {
 		q.declineAnswer(at)
 		response.Release()
 	default:
-		awaited = s.vat.expected(at)
+		if awaited = s.vat.expected(at); awaited.original != nil {
+			awaited.original.changing() // From here on, the end of s no longer brings the answer through the introducer.
+		}
 		awaited.answered, awaited.question, s.parked = response, q, s.parked+1
 		q.hold()
 		s.vat.match(at)

@@ -158,6 +158,7 @@ func (r *Response) At(path rpc.Path) graph.Destination {
 		return &graph.Broken{Err: r.vat.partsFull()}
 	}
 	ref := r.vat.graph.NewReference(r)
+	ref.Changing() // Otherwise later calls could find a part that leads nowhere.
 	r.parts = append(r.parts, part{path, ref})
 	ref.Hold()
 	switch {
