@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"capnproto.org/go/capnp/v3/exc"
+
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/api/greeting"
 	"github.com/vatwork/vatwork/vat"
@@ -88,5 +90,24 @@ func TestLateCallback(t *testing.T) {
 		if err := <-done; err != nil {
 			s.Errorf("the request = %v", err)
 		}
+	})
+}
+
+// TestLateLookupTimesOut looks a name up during a stop, while the other member is silent. The caller has set no deadline, so it
+// gets an error that it can retry.
+func TestLateLookupTimesOut(t *testing.T) {
+	simulateStop(t, func(s stopTest) {
+		one, two := s.Start("one"), s.Start("two")
+		s.serve(two, "prices", 0, nil)
+		s.plain(one, "prices") // opens a session
+		release := one.Vat().Hold()
+		closed := s.begin(func(context.Context) error { return one.Close() })
+		s.Partition("two")
+		if err := s.lookingUp(one, "orders")(s.Context()); !exc.IsType(err, exc.Disconnected) {
+			s.Errorf("Lookup() = %v, want disconnected", err)
+		}
+		s.Heal()
+		release()
+		<-closed
 	})
 }

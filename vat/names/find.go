@@ -177,7 +177,7 @@ func (f *finder) open() directoryapi.Directory {
 
 // lookup looks up the name, and calls get.
 func (f *finder) lookup(ctx context.Context) (*offer, error) {
-	ctx, cancel := context.WithTimeout(ctx, 2*Patience)
+	ctx, cancel := context.WithTimeoutCause(ctx, 2*Patience, disconnected("no answer within %v", 2*Patience))
 	defer cancel()
 	d := f.open()
 	defer d.Release()

@@ -136,7 +136,7 @@ func (r *Registry) lookupElsewhere(ctx context.Context, q query) (o offer, err e
 
 // lookupAt looks up a name in the directory of another member, for up to Patience. It also works after Close, for methods that still run.
 func (r *Registry) lookupAt(ctx context.Context, member transport.VatID, q query) (offer, error) {
-	ctx, cancel := context.WithTimeout(ctx, Patience)
+	ctx, cancel := context.WithTimeoutCause(ctx, Patience, errSilent)
 	defer cancel()
 	p, err := r.peer(ctx, member)
 	if err != nil {
