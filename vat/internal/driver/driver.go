@@ -93,7 +93,8 @@ type Driver struct {
 	refused   atomic.Uint64                 // local calls that were refused because the loop was full
 	ticking   atomic.Pointer[chan struct{}] // see Tick
 	watches   watches
-	inBubble  bool // see Drop
+	inBubble  bool        // see Drop
+	isClosed  atomic.Bool // for Drop, which must not use the context closed from outside its bubble
 	started   time.Time
 	shutdowns shutdowns
 
@@ -148,6 +149,7 @@ func (e *Driver) Closed() context.Context { return e.closed }
 // called once more if it panics.
 func (e *Driver) Close(last func()) {
 	e.close(errStopping)
+	e.isClosed.Store(true)
 	e.Loop.Do(&turns.Attempt{Try: last, GiveUp: func(error) { last() }})
 	e.watches.end()
 	e.Runners.End()

@@ -11,12 +11,14 @@ import (
 func (e *Driver) IsInBubble() bool { return e.inBubble }
 
 // Drop handles x at some later time. The garbage collector calls it from outside any synctest bubble. If the vat lives in a bubble, x
-// waits for the next event, or for pollDropped.
+// waits for the next event, or for pollDropped. Neither comes after Close, so x is then discarded: in the queue it could form a cycle with
+// a finalizer, which is never freed.
 func (e *Driver) Drop(x turns.Event) {
-	if e.inBubble {
-		e.Loop.Park(x)
-	} else {
+	switch {
+	case !e.inBubble:
 		e.Loop.Post(x)
+	case !e.isClosed.Load():
+		e.Loop.Park(x)
 	}
 }
 

@@ -19,8 +19,9 @@ import (
 // plainObjects lists the plain objects that local code has called, until they are released. A graceful stop drains their
 // mailboxes, and nothing else knows them: they have no supervisor, and no session waits for them.
 type plainObjects struct {
-	mu  sync.Mutex
-	all map[*binding]struct{}
+	mu       sync.Mutex
+	all      map[*binding]struct{}
+	isClosed bool
 }
 
 // list is called before b gets an entry from local code. The caller must hold the object.
@@ -31,6 +32,9 @@ func (b *binding) list() {
 	r := &b.e.plain
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if r.isClosed {
+		return
+	}
 	if r.all == nil {
 		r.all = map[*binding]struct{}{}
 	}
@@ -44,6 +48,15 @@ func (b *binding) unlist() {
 		defer r.mu.Unlock()
 		delete(r.all, b)
 	}
+}
+
+// Close is like Driver.Close, and forgets the plain objects. Their references lead back to e, and the garbage collector never
+// frees a cycle with a finalizer.
+func (e *Engine) Close(last func()) {
+	e.Driver.Close(last)
+	e.plain.mu.Lock()
+	defer e.plain.mu.Unlock()
+	e.plain.all, e.plain.isClosed = nil, true
 }
 
 // mailboxes lets the calls in the loop reach their mailboxes, and returns those of the vat's objects.

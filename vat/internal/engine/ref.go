@@ -73,6 +73,15 @@ func NewRef(e *Engine, d graph.Destination) *Ref {
 	return r
 }
 
+// NewOwnedRef is like NewRef, for an owner that d refers to. The owner must release the reference. It has no finalizer: one in a cycle
+// never runs, and would keep the whole vat in memory after it has closed.
+func NewOwnedRef(e *Engine, d graph.Destination) *Ref {
+	r := &Ref{to: d}
+	r.e.Store(e)
+	r.state.Store(isInLoop)
+	return r
+}
+
 // track counts r, which nobody else has yet, and makes the garbage collector release it.
 func (r *Ref) track() {
 	r.state.Store(isTracked | holdsOwn)
@@ -111,7 +120,7 @@ func (r *Ref) finalize() {
 	}
 }
 
-// Lead sets the destination of r, which NewRef has made without one, in a turn. It takes ownership of d.
+// Lead sets the destination of r, which was made without one, in a turn. It takes ownership of d.
 func (r *Ref) Lead(d graph.Destination) { r.to = d }
 
 // Broken returns a reference whose calls fail with err.

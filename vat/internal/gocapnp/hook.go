@@ -39,7 +39,7 @@ func (a *Adapter) Client(d graph.Destination) capnp.Client {
 
 // newClient returns the first client for d. It takes ownership of d.
 func (a *Adapter) newClient(d graph.Destination) (c capnp.Client) {
-	h := &hook{adapter: a, to: engine.NewRef(a.Engine, d)}
+	h := &hook{adapter: a, to: engine.NewOwnedRef(a.Engine, d)}
 	if object := serverAt(d); object != nil {
 		c = newServerClient(h, object)
 	} else {

@@ -20,7 +20,7 @@ type promiseHook struct {
 
 // newPromiseHook returns a client and its hook. The caller must call follow next, in a turn.
 func (a *Adapter) newPromiseHook() (capnp.Client, *promiseHook) {
-	h := &promiseHook{hook: hook{adapter: a, to: engine.NewRef(a.Engine, nil)}}
+	h := &promiseHook{hook: hook{adapter: a, to: engine.NewOwnedRef(a.Engine, nil)}}
 	c, fulfill := capnpbugs.NewPromisedClient(h)
 	h.client, h.fulfill = c.WeakRef(), fulfill
 	return c, h
