@@ -180,6 +180,7 @@ func TestWakeRetried(t *testing.T) {
 						time.Sleep(s)
 					}
 					end()
+					synctest.Wait()
 					if !slices.Equal(w.woken, c.want) {
 						t.Errorf("woken after %v, want %v", w.woken, c.want)
 					}
@@ -214,6 +215,7 @@ func TestWakeAfterSetting(t *testing.T) {
 				time.Sleep(s / 2)
 				w.clock.Set(w.clock.Now().Add(c.set))
 				time.Sleep(h)
+				synctest.Wait() // Unlike Sleep, it synchronizes with Wake.
 				if len(w.woken) != len(c.after) {
 					t.Fatalf("woken after %v, want %d times", w.woken, len(c.after))
 				}
