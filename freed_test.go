@@ -9,6 +9,8 @@ import (
 	"time"
 	"weak"
 
+	"capnproto.org/go/capnp/v3"
+
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/api/greeting"
 	oldgreeting "github.com/vatwork/vatwork/examples/hello/greeting"
@@ -16,17 +18,17 @@ import (
 	"github.com/vatwork/vatwork/vat"
 )
 
-// A forwarder is an object that holds a reference.
+// A forwarder is a Greeter that passes each call on to next.
 type forwarder struct{ next greeting.Greeter }
 
 func (f *forwarder) Greet(ctx context.Context, name string) (string, error) {
 	return f.next.Greet(ctx, name)
 }
 
-// TestClosedNodesAreFreed checks that references which the program never released don't keep a closed node in memory. The garbage
-// collector never frees a cycle with a finalizer.
+// TestClosedNodesAreFreed checks that a closed node is garbage collected even if the program never released its
+// references. References have finalizers, so a cycle through one would leak the node.
 func TestClosedNodesAreFreed(t *testing.T) {
-	// Each use returns an object that leads to the name "greeter".
+	// Each case leaves references unreleased, and returns a Greeter whose calls reach the published "greeter".
 	uses := map[string]func(*vatwork.Node) (greeting.Greeter, error){
 		"Find": func(n *vatwork.Node) (greeting.Greeter, error) {
 			return vatwork.Find[greeting.Greeter](n, "greeter"), nil
@@ -34,6 +36,13 @@ func TestClosedNodesAreFreed(t *testing.T) {
 		"client of capnpc-go": func(n *vatwork.Node) (greeting.Greeter, error) {
 			vatwork.Find[oldgreeting.Greeter](n, "greeter")
 			return vatwork.Find[greeting.Greeter](n, "greeter"), nil
+		},
+		"interceptor": func(n *vatwork.Node) (greeting.Greeter, error) {
+			pass := func(ctx context.Context, _ vat.ClientCall, next vat.Sender) (*capnp.Answer, capnp.ReleaseFunc) {
+				return next(ctx)
+			}
+			vat.Intercept(n.Vat(), vatwork.Find[oldgreeting.Greeter](n, "greeter"), pass)
+			return vat.Intercept(n.Vat(), vatwork.Find[greeting.Greeter](n, "greeter"), pass), nil
 		},
 		"plain object with a reference": func(n *vatwork.Node) (greeting.Greeter, error) {
 			return greeting.NewGreeter(&forwarder{vatwork.Find[greeting.Greeter](n, "greeter")}), nil
@@ -47,7 +56,7 @@ func TestClosedNodesAreFreed(t *testing.T) {
 	for name, use := range uses {
 		t.Run(name, func(t *testing.T) {
 			var vats [2]weak.Pointer[vat.Vat]
-			// In real time, timers of a closed node would hold it for some minutes.
+			// Use virtual time: pending timers keep a closed node reachable for up to ten minutes.
 			sim.Run(t, 1, func(t *testing.T, _ *sim.World) { vats = useAndClose(t, use) })
 			for rounds := 0; vats[0].Value() != nil || vats[1].Value() != nil; rounds++ {
 				if rounds == 200 {
@@ -60,7 +69,7 @@ func TestClosedNodesAreFreed(t *testing.T) {
 	}
 }
 
-// useAndClose has two nodes call each other, and closes them.
+// useAndClose starts two nodes, makes a call through the result of use, and closes them. It returns their vats.
 func useAndClose(t *testing.T, use func(*vatwork.Node) (greeting.Greeter, error)) [2]weak.Pointer[vat.Vat] {
 	check := func(err error) {
 		t.Helper()

@@ -215,7 +215,7 @@ func TestWakeAfterSetting(t *testing.T) {
 				time.Sleep(s / 2)
 				w.clock.Set(w.clock.Now().Add(c.set))
 				time.Sleep(h)
-				synctest.Wait() // Unlike Sleep, it synchronizes with Wake.
+				synctest.Wait() // Sleep alone doesn't order Wake's write to woken before the reads below.
 				if len(w.woken) != len(c.after) {
 					t.Fatalf("woken after %v, want %d times", w.woken, len(c.after))
 				}

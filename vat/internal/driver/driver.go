@@ -94,7 +94,7 @@ type Driver struct {
 	ticking   atomic.Pointer[chan struct{}] // see Tick
 	watches   watches
 	inBubble  bool        // see Drop
-	isClosed  atomic.Bool // for Drop, which must not use the context closed from outside its bubble
+	isClosed  atomic.Bool // Drop reads this instead of e.closed, which can't be used outside the bubble.
 	started   time.Time
 	shutdowns shutdowns
 

@@ -11,8 +11,8 @@ import (
 func (e *Driver) IsInBubble() bool { return e.inBubble }
 
 // Drop handles x at some later time. The garbage collector calls it from outside any synctest bubble. If the vat lives in a bubble, x
-// waits for the next event, or for pollDropped. Neither comes after Close, so x is then discarded: in the queue it could form a cycle with
-// a finalizer, which is never freed.
+// waits for the next event, or for pollDropped. After Close, nothing polls, so Drop discards x. Left in the queue,
+// x could keep a Ref with a finalizer reachable from its own vat, and Go never frees such a cycle.
 func (e *Driver) Drop(x turns.Event) {
 	switch {
 	case !e.inBubble:

@@ -50,8 +50,8 @@ func (b *binding) unlist() {
 	}
 }
 
-// Close is like Driver.Close, and forgets the plain objects. Their references lead back to e, and the garbage collector never
-// frees a cycle with a finalizer.
+// Close closes the driver and clears the list of plain objects. A listed object may hold a Ref, which has a finalizer
+// and points back to e. Go never frees such a cycle, so the vat would leak.
 func (e *Engine) Close(last func()) {
 	e.Driver.Close(last)
 	e.plain.mu.Lock()

@@ -73,8 +73,8 @@ func NewRef(e *Engine, d graph.Destination) *Ref {
 	return r
 }
 
-// NewOwnedRef is like NewRef, for an owner that d refers to. The owner must release the reference. It has no finalizer: one in a cycle
-// never runs, and would keep the whole vat in memory after it has closed.
+// NewOwnedRef is like NewRef, but sets no finalizer, so the caller must call Release. Use it when d points back to the
+// Ref, as it does through a cached capnp.Client. Go never frees a cycle that contains a finalizer, so the vat would leak.
 func NewOwnedRef(e *Engine, d graph.Destination) *Ref {
 	r := &Ref{to: d}
 	r.e.Store(e)
@@ -120,7 +120,7 @@ func (r *Ref) finalize() {
 	}
 }
 
-// Lead sets the destination of r, which was made without one, in a turn. It takes ownership of d.
+// Lead sets the destination of a Ref that was created with a nil one. It must run in a turn, and takes ownership of d.
 func (r *Ref) Lead(d graph.Destination) { r.to = d }
 
 // Broken returns a reference whose calls fail with err.
