@@ -7,7 +7,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"strings"
+	"slices"
 
 	"github.com/spf13/pflag"
 
@@ -18,8 +18,8 @@ import (
 // values left unset.
 //
 // Like flag.Parse, it prints any error and exits. It also exits after --help and --check. Parse replaces flag.Parse for
-// the program's own flags: flag.Args returns the remaining arguments. The program's flag names must not collide with
-// the node's.
+// the program's own flags: flag.Args returns the remaining arguments. See [Define] for flags that have the name of
+// a node's flag.
 func Parse(defaults vatwork.Config) vatwork.Config {
 	cfg, code := parse(os.Args, flag.CommandLine, defaults, os.Stdout, os.Stderr)
 	if code != goOn {
@@ -40,18 +40,10 @@ func parse(args []string, own *flag.FlagSet, defaults vatwork.Config, stdout, st
 	program := filepath.Base(args[0])
 	flags := pflag.NewFlagSet(program, pflag.ContinueOnError)
 	flags.Usage = func() {}
-	own.VisitAll(func(f *flag.Flag) {
-		if strings.HasPrefix(f.Name, twoPartyFlag) { // Programs had these names to themselves in earlier releases.
-			flags.AddFlag(pflag.PFlagFromGoFlag(f))
-		}
-	})
 	s := Define(flags, defaults)
 	s.Log = stderr
 	own.VisitAll(func(f *flag.Flag) {
-		if strings.HasPrefix(f.Name, twoPartyFlag) {
-			return
-		}
-		if flags.Lookup(f.Name) != nil {
+		if slices.Contains(reserved, f.Name) && flags.Lookup(f.Name) != nil {
 			panic(fmt.Sprintf("settings: the node has a flag --%s: give that of the program another name", f.Name))
 		}
 		flags.AddFlag(pflag.PFlagFromGoFlag(f))

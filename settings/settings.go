@@ -35,8 +35,19 @@ type Settings struct {
 
 // Define adds a node's flags to flags. defaults supplies any values left unset. If it has a Logger, the logging flags
 // are omitted.
+//
+// A program's own flag can't have the name of a basic setting, such as --name or --listen. For other names, such as
+// --two-party, it replaces the node's flag, so new settings don't break existing programs.
 func Define(flags *pflag.FlagSet, defaults vatwork.Config) *Settings {
 	s := &Settings{flags: flags, node: defaults, logFormat: "text", logLevel: "info"}
+	addFlags(flags, s.nodeFlags())
+	return s
+}
+
+// nodeFlags returns the flags that set the fields of s.
+func (s *Settings) nodeFlags() *pflag.FlagSet {
+	flags := pflag.NewFlagSet("node", pflag.ContinueOnError)
+	flags.SortFlags = false
 	c := &s.node
 	c.Limits.PeerBytes = cmp.Or(c.Limits.PeerBytes, vat.DefaultLimits().PeerBytes)
 	flags.StringVar(&c.Name, "name", c.Name, "member name, unique in the cluster: at most 64 visible ASCII characters, without /")
@@ -71,12 +82,12 @@ func Define(flags *pflag.FlagSet, defaults vatwork.Config) *Settings {
 	}
 	flags.StringVar(&s.path, "config", "", "TOML settings file, whose keys are the flag names")
 	flags.BoolVar(&s.Check, "check", false, "validate the settings and exit")
-	return s
+	return flags
 }
 
 // isSetting reports whether the environment and the file can set a flag.
 func isSetting(flag *pflag.Flag) bool {
-	return flag.Name != "config" && flag.Name != "check" && flag.Name != "help"
+	return flag.Name != "config" && flag.Name != "check" && flag.Name != "help" && !strings.HasPrefix(flag.Name, replacedPrefix)
 }
 
 // Load returns the settings; call it after parsing the flags. Settings not given as flags come from the environment or

@@ -9,17 +9,9 @@ import (
 	"github.com/vatwork/vatwork"
 )
 
-// twoPartyFlag is also the prefix of the flags for TLS.
-const twoPartyFlag = "two-party"
-
-// defineTwoParty adds the flags for two-party listeners, unless the program has its own flags with such names.
+// defineTwoParty adds the flags for two-party listeners.
 func defineTwoParty(flags *pflag.FlagSet, c *vatwork.Config) {
-	isTaken := false
-	flags.VisitAll(func(f *pflag.Flag) { isTaken = isTaken || strings.HasPrefix(f.Name, twoPartyFlag) })
-	if isTaken {
-		return
-	}
-	flags.Var(&offers{list: &c.TwoParty}, twoPartyFlag, "ADDRESS=OBJECT: serve a name, KIND/KEY or the URI of a saved reference "+
+	flags.Var(&offers{list: &c.TwoParty}, "two-party", "ADDRESS=OBJECT: serve a name, KIND/KEY or the URI of a saved reference "+
 		"to clients of plain Cap'n Proto RPC, such as pycapnp, at host:port or unix:path (repeatable, or comma-separated)")
 	flags.StringVar(&c.TwoPartyCert, "two-party-cert", c.TwoPartyCert, "PEM certificate file that enables TLS on --two-party TCP listeners")
 	flags.StringVar(&c.TwoPartyKey, "two-party-key", c.TwoPartyKey, "PEM key file for --two-party-cert")
