@@ -20,7 +20,7 @@ func Go(ctx context.Context) { engine.Go(ctx) }
 //
 // The results of the call go to the method's caller directly, even from another vat, and the object is free for its
 // next call at once. The method must return the call's return values, normally zero. Both methods need the same results
-// in the schema.
+// in the schema. If the method has added a timeout to ctx, or is the function of [Ask], the results pass through it.
 func Tail(ctx context.Context) context.Context { return engine.Tail(ctx) }
 
 // ReturnEarly returns the references in the results of a method before the method has the other results. Calls on them
@@ -76,7 +76,8 @@ func Self[C ref.Kind](ctx context.Context) C {
 //		return f.notify(ctx, subscriber)
 //	}
 //
-// Like any actor method's context, it is also canceled when the actor restarts or stops.
+// Like any actor method's context, it is also canceled when the actor restarts or stops. In a pool, the method no longer
+// occupies a worker.
 //
 // After that, calls with the context fail as disconnected, and context.Cause returns an error of that type. The method
 // should return this error, so that its caller knows to subscribe again. A reconnecting reference (see package names)
@@ -85,6 +86,7 @@ func GoUntilShutdown(ctx context.Context) context.Context {
 	until, cancel := engine.UntilShutdown(ctx)
 	context.AfterFunc(ctx, cancel) // at the latest when the method returns
 	Go(ctx)
+	engine.FreeWorker(ctx)
 	return until
 }
 

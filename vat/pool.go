@@ -19,8 +19,10 @@ import (
 const maxWorkers = 1 << 16 // workers per pool; beyond: SpawnPool fails
 
 // SpawnPool is like [SpawnActor], but starts size workers behind one reference. Calls wait in one mailbox, and start in
-// order, each on the next idle worker. So up to size calls run at the same time, even if they call [Go], and a call must not depend on state
-// that an earlier one left behind. Calls that have not begun survive a restart of the pool, but may be reordered.
+// order, each on the next idle worker. So up to size calls run at the same time, even if they call [Go], and a call must
+// not depend on state that an earlier one left behind. Two kinds of methods make room for another call: those that have
+// called Go, while they wait for their own pool, and those that have called [GoUntilShutdown]. Calls that have not begun
+// survive a restart of the pool, but may be reordered.
 //
 // The pool is an actor, and the workers are its children. The options apply to the pool: its Policy says how often a
 // worker may restart, and whether the others restart with it. Beyond that, the whole pool fails.

@@ -148,7 +148,7 @@ func TestPoolMistakes(t *testing.T) {
 }
 
 // TestPoolDeadlock lets all workers of a pool call the pool, directly or through an actor of another vat. One call fails, and
-// the others finish. None fails while a worker is only slow, or if a timeout of a method ends the cycle.
+// the others finish. None fails while a worker is only slow or has called Go, or if a timeout of a method ends the cycle.
 func TestPoolDeadlock(t *testing.T) {
 	for _, tt := range []struct {
 		calls     []string // one for each worker
@@ -156,7 +156,7 @@ func TestPoolDeadlock(t *testing.T) {
 	}{
 		{[]string{"self"}, 1},
 		{[]string{"self", "self"}, 1},
-		{[]string{"self", "go", "self", "go"}, 1},
+		{[]string{"self", "go", "self", "go"}, 0},
 		{[]string{"remote"}, 1},
 		{[]string{"self", "remote", "self"}, 1},
 		{[]string{"self", "self", "slow"}, 0},

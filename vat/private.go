@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
 	"slices"
 	"sync/atomic"
 
@@ -14,6 +15,7 @@ import (
 
 	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/vat/internal/engine"
+	"github.com/vatwork/vatwork/vat/internal/fault"
 )
 
 // A Private is the handle of an actor whose state is a plain Go value of type T. Call it with [Ask] and [Tell]. The
@@ -64,27 +66,40 @@ func Ask[T, R any](ctx context.Context, p Private[T], f func(T, context.Context)
 	if f == nil {
 		return none, errNoFunction
 	}
-	var result R
-	var own atomic.Pointer[error] // f may still run when the call has failed.
-	c, err := p.begin(ctx, &askMethod, func(state T, ctx context.Context) (err error) {
-		if result, err = f(state, ctx); err != nil {
-			own.Store(new(err))
-		}
-		return err
-	})
+	q := &question[T, R]{f: f}
+	c, err := p.begin(ctx, &askMethod, q)
 	if err != nil {
 		return none, err
 	}
 	_, results := c.Wait()
 	defer c.End()
-	if err := own.Load(); err != nil && errors.Is(results.Err, *err) {
-		return result, *err
+	switch hasReturned := q.hasReturned.Load(); {
+	case hasReturned && results.Err == nil:
+		return q.result, nil
+	case hasReturned && q.err != nil && fault.IsFrom(results.Err, q.err):
+		return q.result, q.err
+	case results.Err == nil:
+		return none, errNotRun
 	}
-	if results.Err != nil {
-		return none, results.Err
-	}
-	return result, nil
+	return none, results.Err
 }
+
+// A question is the function of an Ask, and its results.
+type question[T, R any] struct {
+	f           func(T, context.Context) (R, error)
+	result      R
+	err         error
+	hasReturned atomic.Bool // f may still run when the call has failed.
+}
+
+func (q *question[T, R]) run(state T, ctx context.Context) error {
+	q.result, q.err = q.f(state, ctx)
+	q.hasReturned.Store(true)
+	return q.err
+}
+
+// Code lets the engine tell the functions of an actor apart, as it does the methods of others.
+func (q *question[T, R]) Code() uintptr { return reflect.ValueOf(q.f).Pointer() }
 
 // Tell is like [Ask], but sends f as a one-way message: see [OneWay]. An error means that f will not run. If f fails or
 // can't run later, that is a [DeadLetter].
@@ -127,6 +142,7 @@ func (p Private[T]) Monitor(self Actor, f func(ctx context.Context, reason error
 var (
 	errZeroPrivate = errors.New("vat: the Private is zero: use the one that SpawnPrivate returned")
 	errNoFunction  = errors.New("vat: the function of Ask or Tell is nil")
+	errNotRun      = errors.New("vat: the function of Ask did not run: an interceptor has returned nil in its place")
 
 	// These stand for the calls on private actors, in logs and in the tree.
 	askMethod  = capnp.Method{InterfaceName: "vat", MethodName: "Ask", MethodID: 0}
@@ -134,7 +150,7 @@ var (
 )
 
 // begin begins a call that brings f to the actor.
-func (p Private[T]) begin(ctx context.Context, m *capnp.Method, f func(T, context.Context) error) (*engine.Call, error) {
+func (p Private[T]) begin(ctx context.Context, m *capnp.Method, f any) (*engine.Call, error) {
 	if p.owner == nil {
 		return nil, errZeroPrivate
 	}
@@ -147,11 +163,16 @@ func (p Private[T]) begin(ctx context.Context, m *capnp.Method, f func(T, contex
 // privateMethods adds the methods that run the functions of Ask and Tell on state.
 func privateMethods[T any](all []server.Method, state T) []server.Method {
 	run := func(ctx context.Context, _ *server.Call) error {
-		f, ok := engine.FunctionOf(ctx).(func(T, context.Context) error)
-		if !ok { // The call came through Self, or through PrivateSelf with another type.
-			return capnp.Unimplemented(fmt.Sprintf("the actor can only be called through a %T", Private[T]{}))
+		switch f := engine.FunctionOf(ctx).(type) {
+		case func(T, context.Context) error:
+			return f(state, ctx)
+		case interface {
+			run(T, context.Context) error
+		}:
+			return f.run(state, ctx)
 		}
-		return f(state, ctx)
+		// The call came through Self, or through PrivateSelf with another type.
+		return capnp.Unimplemented(fmt.Sprintf("the actor can only be called through a %T", Private[T]{}))
 	}
 	return append(all, server.Method{Method: askMethod, Impl: run}, server.Method{Method: tellMethod, Impl: run})
 }

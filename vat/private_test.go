@@ -7,6 +7,7 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -14,6 +15,7 @@ import (
 	"capnproto.org/go/capnp/v3/exc"
 
 	"github.com/vatwork/vatwork/actors"
+	"github.com/vatwork/vatwork/examples/api/greeting"
 	"github.com/vatwork/vatwork/vat"
 )
 
@@ -225,4 +227,88 @@ func TestPrivateMisuse(t *testing.T) {
 		_, err = vat.Ask(t.Context(), wrong, func(int, context.Context) (int, error) { return 0, nil })
 		wantPart(t, err, "can only be called through a vat.Private[*")
 	})
+}
+
+type badRows []int
+
+func (badRows) Error() string { return "some rows are invalid" }
+
+// Ask returns the results of its function, however that has got them.
+func TestAskKeepsResults(t *testing.T) {
+	withJournal(t, func(t *testing.T, v *vat.Vat, p vat.Private[*journal]) {
+		colleague, _ := vat.Spawn[greeting.Greeter](v, greeting.GreeterMethods, func() greeting.GreeterServer {
+			return script(func(_ context.Context, name string) (string, error) {
+				if name == "" {
+					return "", gameOver
+				}
+				return "Hello, " + name, nil
+			})
+		})
+		text, err := vat.Ask(t.Context(), p, func(_ *journal, ctx context.Context) (string, error) {
+			return colleague.Greet(vat.Tail(ctx), "world")
+		})
+		if text != "Hello, world" || err != nil {
+			t.Errorf("Ask with a tail call = %q, %v", text, err)
+		}
+		_, ofCall := colleague.Greet(t.Context(), "")
+		for _, own := range []error{badRows{3}, ofCall} {
+			n, err := vat.Ask(t.Context(), p, func(*journal, context.Context) (int, error) { return 7, own })
+			if n != 7 || err == nil || err.Error() != own.Error() {
+				t.Errorf("Ask = %d, %v, want 7, %v", n, err, own)
+			}
+		}
+	})
+	skip := func(context.Context, vat.ServerCall, func(context.Context) error) error { return nil }
+	withJournal(t, func(t *testing.T, _ *vat.Vat, p vat.Private[*journal]) {
+		_, err := vat.Ask(t.Context(), p, (*journal).list)
+		wantPart(t, err, "did not run")
+	}, vat.Intercepted(skip))
+}
+
+// Only the functions that subscribe to a topic are exempt from the mailbox's limit.
+func TestSubscriptionsLeaveLimitIntact(t *testing.T) {
+	withJournal(t, func(t *testing.T, _ *vat.Vat, p vat.Private[*journal]) {
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		var topic vat.Topic[int]
+		follow := func(ctx context.Context) (int, error) {
+			return 0, topic.Subscribe(ctx, func(context.Context, int) error { return nil })
+		}
+		var follows atomic.Bool
+		follows.Store(true)
+		first := func(_ *journal, ctx context.Context) (int, error) { return follow(ctx) }
+		second := func(_ *journal, ctx context.Context) (int, error) {
+			if follows.Load() {
+				return follow(ctx)
+			}
+			return 0, nil
+		}
+		other := func(*journal, context.Context) (int, error) { return 0, nil }
+		refusals := func(f func(*journal, context.Context) (int, error)) int32 {
+			var n atomic.Int32
+			_ = vat.Tell(ctx, p, pause)
+			for range 100 {
+				go func() {
+					if _, err := vat.Ask(ctx, p, f); exc.IsType(err, exc.Overloaded) {
+						n.Add(1)
+					}
+				}()
+			}
+			time.Sleep(time.Minute)
+			return n.Load()
+		}
+		for i, tt := range []struct {
+			f       func(*journal, context.Context) (int, error)
+			follows bool
+			want    int32
+		}{
+			{first, true, 90}, {second, true, 90}, {first, true, 0}, {second, true, 0}, {other, true, 90},
+			{second, false, 0}, {second, false, 90}, {first, false, 0},
+		} {
+			follows.Store(tt.follows)
+			if got := refusals(tt.f); got != tt.want {
+				t.Errorf("step %d: %d of 100 calls were refused, want %d", i, got, tt.want)
+			}
+		}
+	}, vat.Admitting(actors.Admission{Calls: 10}))
 }

@@ -17,24 +17,36 @@ func CallContextOf(ctx context.Context) (*rpc.CallContext, error) {
 	return NewCallContext(ctx, OptionsOf(ctx).Metadata)
 }
 
-// CallContextFor is like CallContextOf, for a tail call by a method that was called with caller. It includes that metadata.
+// CallContextFor is like CallContextOf, for a tail call by a method that was called with caller. It includes that metadata,
+// and has the earlier deadline of the two.
 func CallContextFor(ctx context.Context, caller *rpc.CallContext) (*rpc.CallContext, error) {
-	own := OptionsOf(ctx).Metadata
-	if len(own) == 0 {
+	next, err := NewCallContext(ctx, Inherit(caller, OptionsOf(ctx).Metadata))
+	switch {
+	case err != nil || caller == nil:
+		return next, err
+	case next == nil:
 		return caller.With(nil), nil
 	}
-	var metadata []string
-	if caller != nil {
-		metadata = slices.Clone(caller.Metadata)
+	if next.Deadline.IsZero() || !caller.Deadline.IsZero() && caller.Deadline.Before(next.Deadline) {
+		next.Deadline = caller.Deadline
 	}
+	next.Stream, next.IsStreaming = caller.Stream, caller.IsStreaming
+	return next, nil
+}
+
+// Inherit returns the metadata of caller, which may be nil, with the pairs of own. The result must not be changed.
+func Inherit(caller *rpc.CallContext, own []string) []string {
+	switch {
+	case caller == nil:
+		return own
+	case len(own) == 0:
+		return caller.Metadata
+	}
+	metadata := slices.Clone(caller.Metadata)
 	for i := 0; i < len(own); i += 2 {
 		metadata = setPair(metadata, own[i], own[i+1])
 	}
-	next, err := NewCallContext(ctx, metadata)
-	if err == nil && caller != nil {
-		next.Stream, next.IsStreaming = caller.Stream, caller.IsStreaming
-	}
-	return next, err
+	return metadata
 }
 
 // A Forwarded is the context of a call that go-capnp forwards to another vat of this program.

@@ -43,7 +43,11 @@ func (e *Driver) Inquire(w Waiter, d graph.Destination) {
 }
 
 func (x *inquiry) Returned() turns.Task {
-	if content, ok := x.Results.Content().(*wire.Content); ok && x.Results.Failure() == nil {
+	if failure := x.Results.Failure(); failure != nil {
+		if e := fault.ExceptionOf(failure); e.Type == rpc.Overloaded { // An actor that doesn't serve fails its health check.
+			x.why = errors.New(e.Reason)
+		}
+	} else if content, ok := x.Results.Content().(*wire.Content); ok {
 		root, _ := content.Message().Root() // Unreadable results give no reason.
 		if busy, _ := vatnet.Serving_check_Results(root.Struct()).Busy(); busy != "" {
 			x.why = errors.New(busy)

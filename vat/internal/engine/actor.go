@@ -3,8 +3,8 @@ package engine
 //lint:file-ignore SA1019 These names are deprecated only for other modules.
 
 import (
-	"context"
 	"math"
+	"strings"
 
 	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/exc"
@@ -87,23 +87,6 @@ func (b *binding) DoNext(f func()) {
 	b.start(b.box.PutFirst(&mailbox.Entry{Work: f, Kind: mailbox.Chore}))
 }
 
-// LeaveMailbox frees the place that the call of ctx has in its actor's mailbox, until undo is called. A pool's worker can
-// take its next call. Later calls of the same method take no place in the first place, so that thousands can arrive at once.
-func LeaveMailbox(ctx context.Context) (undo func()) {
-	m := IncomingOf(ctx)
-	if m == nil || m.binding == nil {
-		return func() {}
-	}
-	if j := m.job.Load(); j != nil {
-		j.freeWorker()
-	}
-	if x := &m.entry; x.Work == nil || x.Kind != mailbox.Call {
-		return func() {}
-	}
-	m.binding.exempt.Store(new(m.call.Method))
-	return m.binding.box.Exempt()
-}
-
 // Interrupt cancels the contexts of the methods that run on an instance, or on any instance if on is nil.
 func (b *binding) Interrupt(on *actors.Instance, cause error) {
 	for _, m := range b.running() {
@@ -142,7 +125,8 @@ func (a actor) answerCheck(m *Incoming) error {
 		return err
 	}
 	if state, _ := a.State(); state != "serving" {
-		return exc.New(exc.Overloaded, "", a.Name()+" is "+state+": calls wait")
+		forWhat := strings.TrimPrefix(a.Holdup(), a.Name()+" waits")
+		return exc.New(exc.Overloaded, "", a.Name()+" is "+state+": calls wait"+forWhat)
 	}
 	results, err := m.AllocResults(capnp.ObjectSize{PointerCount: 1})
 	showsMethods := m.binding.e.Describe != nil

@@ -184,6 +184,9 @@ func (b *busyObject) Look() (begun uint32, waits bool) {
 	}
 	if !waits {
 		b.watch.CompareAndSwap(w, nil)
+		if p, isPool := b.runner.(*Pool); isPool {
+			p.isInCycle.Store(false)
+		}
 	}
 	b.e.detector.setBlocked((*binding)(b), waits)
 	return begun, waits

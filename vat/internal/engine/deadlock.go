@@ -183,6 +183,7 @@ func (w probedWait) linkFor(ctx context.Context) deadlock.Link {
 }
 
 func (w probedWait) MarkCycle() {
+	w.job.leaveCycle()
 	w.method.mu.Lock()
 	defer w.method.mu.Unlock()
 	w.inCycleAt = time.Now()

@@ -88,6 +88,9 @@ func (c *Call) newDirect(b *binding) *direct {
 // undo ends a call that its mailbox has not admitted.
 func (d *direct) undo(err error) {
 	d.settle(answered)
+	if d.unwatch != nil {
+		d.unwatch()
+	}
 	d.args.Release()
 	d.params.ReleaseOthers()
 	for _, p := range d.caller.pipelined {

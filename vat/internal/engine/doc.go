@@ -11,7 +11,8 @@
 //	references   ref.go; share.go copies them within a vat; resolve.go; box.go converts the types of programs; table.go has those of a message
 //	callers      call.go and send.go on the caller's goroutine, sent.go in the loop; stream.go; start.go; function.go for private actors
 //	messages     parcel.go sends one-way messages and stream items through the loop; unpack.go takes a peer's batch apart
-//	objects      object.go with the interface runner, which server.go, actor.go and pool.go implement; drain.go for a graceful stop
+//	objects      object.go with the interface runner, which server.go, actor.go and pool.go implement; pooljob.go has a pool's slots;
+//	             subscribing.go exempts subscriptions from the limit; drain.go for a graceful stop
 //	methods      run.go; incoming.go, running.go and callcontext.go for their contexts; message.go for a small message's;
 //	             direct.go for a call that has skipped the loop; ending.go for tail calls and early returns; idempotency.go
 //	operators    active.go lists and cancels running calls; busy.go reports methods that block a mailbox; hooks.go

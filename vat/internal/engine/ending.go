@@ -37,22 +37,28 @@ func Tail(ctx context.Context) context.Context {
 	if in == nil || in.binding == nil {
 		return ctx
 	}
-	return tailContext{ctx, in}
+	own, hasOwn := ctx.Deadline()
+	callers, hasCallers := in.Deadline()
+	return tailContext{ctx, in, hasOwn && (!hasCallers || own.Before(callers))}
 }
 
 type tailContext struct {
 	context.Context
-	method *Incoming
+	method     *Incoming
+	hasTimeout bool // The method has added an earlier deadline than its caller's.
 }
 
-// tailOf returns the method that c ends, or nil. Only a call through the vat of the method can do that. Otherwise the method
-// waits for the results, and returns them.
+// tailOf returns the method that c ends, or nil. Then the method waits for the results, and returns them. It has to if the call
+// goes through another vat, if its own results don't travel in a message, or if it has a timeout to enforce.
 func (c *Call) tailOf() *Incoming {
 	t, isTail := c.ctx.(tailContext)
 	if !isTail || t.method.e != c.e || c.mode.waitsForRoom() {
 		return nil
 	}
-	if d := t.method.direct(); d != nil && d.caller == nil {
+	if t.hasTimeout && (c.mode == blocking || c.raw != nil) {
+		return nil
+	}
+	if d := t.method.direct(); d != nil && (d.caller == nil || d.caller.hasFunction()) {
 		return nil
 	}
 	return t.method

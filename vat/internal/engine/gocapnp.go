@@ -91,15 +91,16 @@ func (c *Call) Abandon() {
 // KeepTail returns ctx, which was derived from tail, as a context of Tail if tail is one.
 func KeepTail(ctx, tail context.Context) context.Context {
 	if t, isTail := tail.(tailContext); isTail {
-		return tailContext{ctx, t.method}
+		t.Context = ctx
+		return t
 	}
 	return ctx
 }
 
-// IsTail reports whether ctx is a context of Tail.
+// IsTail reports whether ctx is a context of Tail whose method need not wait for the results.
 func IsTail(ctx context.Context) bool {
-	_, isTail := ctx.(tailContext)
-	return isTail
+	t, isTail := ctx.(tailContext)
+	return isTail && !t.hasTimeout
 }
 
 // ServedBy tells that the method has a turn of a server of go-capnp, where its calls also wait. When the turn ends, GoOn has to be called.

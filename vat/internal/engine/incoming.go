@@ -32,11 +32,12 @@ type Incoming struct {
 	job      atomic.Pointer[poolJob]         // of a pool's call that has a worker
 	unbind   func() bool                     // see bind; nil for most calls
 
-	stage       atomicStage
-	ending      ending      // belongs to the method
-	isWeak      bool        // The call does not keep its object alive: it is a watch.
-	isForgotten atomic.Bool // see IsForgotten
-	wentOn      atomic.Bool // Go was called, or the method has returned
+	stage         atomicStage
+	ending        ending      // belongs to the method
+	isWeak        bool        // The call does not keep its object alive: it is a watch.
+	hasSubscribed bool        // see LeaveMailbox; guarded by mu
+	isForgotten   atomic.Bool // see IsForgotten
+	wentOn        atomic.Bool // Go was called, or the method has returned
 
 	args   *wire.Content
 	params Table

@@ -127,10 +127,7 @@ func (c *Call) observe() {
 	if c.mode == streamed {
 		kind.Stream = c.to.Window().Stream()
 	}
-	tail := c.tailOf()
-	kind.IsTail = tail != nil
-	c.ctx, c.onEnd = c.e.OnCall(c.ctx, *c.method, kind)
-	if c.options = callctx.OptionsOf(c.ctx); kind.IsTail {
-		c.ctx = tailContext{c.ctx, tail}
-	}
+	kind.IsTail = c.tailOf() != nil
+	ctx, onEnd := c.e.OnCall(c.ctx, *c.method, kind)
+	c.ctx, c.onEnd, c.options = KeepTail(ctx, c.ctx), onEnd, callctx.OptionsOf(ctx)
 }

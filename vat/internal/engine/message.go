@@ -206,7 +206,7 @@ func (x *Message) context() *Incoming {
 	}
 	d := new(direct) // A goroutine has kept the context beyond the method. It gets that of a call which has returned.
 	x.loan.describe(d, rpc.Method{})
-	d.isEnded = true
+	d.End()
 	d.instance.Store(x.loan.instance)
 	d.wentOn.Store(true)
 	return &d.Incoming
@@ -228,11 +228,9 @@ func (x *Message) Deadline() (deadline time.Time, ok bool) {
 func (x *Message) Done() <-chan struct{} { return x.context().Done() }
 
 func (x *Message) Err() error {
-	if x.state.Load() != borrowing { // Whoever cancels a message ties it.
+	// Whoever cancels a message ties it.
+	if deadline, ok := x.Deadline(); x.state.Load() != borrowing || ok && !time.Now().Before(deadline) {
 		return x.context().Err()
-	}
-	if deadline, ok := x.Deadline(); ok && !time.Now().Before(deadline) {
-		return context.DeadlineExceeded
 	}
 	return nil
 }

@@ -15,7 +15,6 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/driver"
 	"github.com/vatwork/vatwork/vat/internal/flow"
 	"github.com/vatwork/vatwork/vat/internal/graph"
-	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/session"
 	"github.com/vatwork/vatwork/vat/internal/turns"
 	"github.com/vatwork/vatwork/vat/internal/wire"
@@ -30,7 +29,7 @@ type object struct {
 	watch        atomic.Pointer[busyWatch]    // the latest one; may be nil
 	firstRef     atomic.Pointer[Ref]          // of an actor, while its first constructor runs
 	firstHold    *hold                        // of that reference
-	exempt       atomic.Pointer[rpc.Method]   // see LeaveMailbox; nil for most objects
+	subscribing  atomic.Pointer[[]entryPoint] // see subscribing.go; nil for most objects
 	took         atomic.Int32                 // how long a peer's call takes on average, in nanoseconds
 	wasCollected atomic.Bool                  // The garbage collector has dropped the latest reference to go.
 
@@ -195,7 +194,7 @@ func (b *binding) kindOf(c *session.Call) mailbox.Kind {
 	if _, isPlain := b.runner.(*Server); isPlain {
 		return mailbox.UnlimitedCall
 	}
-	if m := b.exempt.Load(); m != nil && *m == c.Method {
+	if b.isSubscribing(c) {
 		return mailbox.UnlimitedCall
 	}
 	return mailbox.Call

@@ -6,10 +6,10 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"sync"
 	"sync/atomic"
 
 	"github.com/vatwork/vatwork/actors"
-	"github.com/vatwork/vatwork/internal/mailbox"
 )
 
 // A Pool is the runner of an actor whose children run its calls. The calls stay in the pool's own mailbox until they are done,
@@ -22,14 +22,10 @@ type Pool struct {
 	next     atomic.Pointer[Incoming]   // waits for a worker, ahead of the queue; may be nil
 	refusals chan func(*Incoming) error // unbuffered: gets next, and may return an error that fails it
 	refused  error                      // that error; belongs to the pool's turn
-}
 
-// A poolJob is the turn of a pool's call at a worker.
-type poolJob struct {
-	entry   mailbox.Entry
-	call    *Incoming
-	worker  *binding
-	isFreed atomic.Bool
+	isInCycle atomic.Bool // see poolJob.leaveCycle
+	mu        sync.Mutex  // guards resumed, and the slots of jobs
+	resumed   []*poolJob  // that run without a slot, oldest first
 }
 
 // NewPool is like NewActor, for a pool of size workers.
@@ -77,13 +73,6 @@ func (p *Pool) offerInTurn(worker *binding) {
 			p.offer(worker)
 		}
 	})
-}
-
-func assign(m *Incoming, worker *binding) *mailbox.Entry {
-	j := &poolJob{call: m, worker: worker}
-	j.entry = mailbox.Entry{Work: j, Kind: mailbox.Callback}
-	m.job.Store(j)
-	return &j.entry
 }
 
 // forward waits for an idle worker, and gives it m. It reports false if m is a callback of the pool itself, or has to fail:
@@ -177,7 +166,7 @@ func (p *Pool) refuse(m *Incoming, why func() error) bool {
 func (p *Pool) holders() (all []*Incoming) {
 	for _, work := range bindingOf(p.Host).box.Running() {
 		if m := callOf(work); m != nil && m.stage.load() == running {
-			if j := m.job.Load(); j != nil && !j.isFreed.Load() && j.worker.runner.(actor).IsServing() {
+			if j := m.job.Load(); j != nil && j.hasSlot() && j.worker.runner.(actor).IsServing() {
 				all = append(all, m)
 			}
 		}
@@ -188,25 +177,18 @@ func (p *Pool) holders() (all []*Incoming) {
 	return all
 }
 
-// awaitCalls waits for the calls that the workers run, unless they have called Go. So a callback of the pool comes after the
+// awaitCalls waits until the calls that the workers run have returned or called Go. So a callback of the pool comes after the
 // earlier calls, like that of any actor.
 func (p *Pool) awaitCalls() {
 	for _, work := range bindingOf(p.Host).box.Running() {
 		if m := callOf(work); m != nil && m.job.Load() != nil && !m.wentOn.Load() {
-			<-m.Done()
+			nextTurn := make(chan struct{})
+			m.job.Load().worker.Do(func() { close(nextTurn) })
+			select {
+			case <-nextTurn:
+			case <-m.Done():
+			}
 		}
-	}
-}
-
-// end ends the job of a method that has returned.
-func (j *poolJob) end() {
-	j.worker.box.Done(&j.entry)
-	j.freeWorker()
-}
-
-func (j *poolJob) freeWorker() {
-	if !j.isFreed.Swap(true) && j.worker.runner.(actor).Err() == nil {
-		j.call.binding.runner.(*Pool).offer(j.worker)
 	}
 }
 

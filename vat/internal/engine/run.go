@@ -200,6 +200,9 @@ func (m *Incoming) leave(err error) (answer turns.Event, isNext bool) {
 	if j := m.job.Load(); j != nil {
 		j.end()
 	}
+	if err == nil {
+		m.checkSubscribed()
+	}
 	if d == nil || x.Kind == mailbox.Call || x.Kind == mailbox.UnlimitedCall {
 		box.Done(x) // first, because the caller may make its next call, or release the object, as soon as it has the answer
 	}

@@ -24,12 +24,23 @@ type Running struct {
 	bound context.Context // see Bound; nil for most calls
 
 	mu        sync.Mutex // guards what follows
-	isEnded   bool
+	state     contextState
 	waitCount uint16
 	waits     *wait           // the newest one: see waits.go
 	watched   context.Context // ends with the method; nil until somebody waits for the end
 	end       context.CancelCauseFunc
 }
+
+// A contextState says whether a context has ended, and with which error. It leaves live once, so Err never changes.
+type contextState uint8
+
+const (
+	live contextState = iota
+	canceled
+	expired
+)
+
+var contextErrors = [...]error{canceled: context.Canceled, expired: context.DeadlineExceeded}
 
 // Begin sets the call. It is called once, before the method gets the context.
 func (r *Running) Begin(e *Engine, c *session.Call) { r.e, r.call = e, c }
@@ -50,8 +61,10 @@ var ErrReturned = fmt.Errorf("the method has returned: %w", context.Canceled)
 func (r *Running) End() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.isEnded = true; r.end != nil {
-		r.end(ErrReturned)
+	if r.watched == nil && r.state == live { // Nobody has seen an error, so the clock doesn't matter.
+		r.state = canceled
+	} else {
+		r.cancelLocked(ErrReturned)
 	}
 }
 
@@ -62,9 +75,35 @@ func (r *Running) interrupt(cause error) {
 	if cause != nil {
 		r.watchLocked() // which keeps the cause
 	}
-	if r.isEnded = true; r.end != nil {
+	r.cancelLocked(cause)
+}
+
+// cancelLocked cancels the context, unless its deadline has passed. Then the timer of watched is due, and ends that.
+func (r *Running) cancelLocked(cause error) {
+	if r.updateLocked() == expired {
+		return
+	}
+	r.state = canceled
+	if r.end != nil {
 		r.end(cause)
 	}
+}
+
+// updateLocked checks the deadline and the bound context, and returns the state.
+func (r *Running) updateLocked() contextState {
+	if r.state != live {
+		return r.state
+	}
+	var err error
+	if parent := cmp.Or(r.watched, r.bound); parent != nil {
+		err = parent.Err()
+	}
+	if err == context.Canceled {
+		r.state = canceled
+	} else if deadline, ok := r.Deadline(); err != nil || ok && !time.Now().Before(deadline) {
+		r.state = expired
+	}
+	return r.state
 }
 
 // lossOf returns the error that ended the session with the caller of c, or that revoked its reference. It returns nil if the caller has
@@ -92,16 +131,7 @@ func (r *Running) Done() <-chan struct{} { return r.watch().Done() }
 func (r *Running) Err() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.isEnded {
-		return context.Canceled
-	}
-	if d, ok := r.Deadline(); ok && !time.Now().Before(d) {
-		return context.DeadlineExceeded
-	}
-	if r.bound != nil {
-		return r.bound.Err()
-	}
-	return nil
+	return contextErrors[r.updateLocked()]
 }
 
 // Value implements context.Context. The type that embeds r handles its own keys.
@@ -132,19 +162,21 @@ func (r *Running) watchLocked() context.Context {
 	if r.watched != nil {
 		return r.watched
 	}
-	r.watched, r.end = context.WithCancelCause(cmp.Or(r.bound, context.Background()))
-	if deadline, ok := r.Deadline(); ok {
-		end := r.end
-		ctx, stop := context.WithDeadline(r.watched, deadline)
-		r.watched, r.end = ctx, func(cause error) {
-			if cause == nil && !time.Now().Before(deadline) {
-				cause = context.DeadlineExceeded // The caller gave up for the same reason.
-			}
+	state, ctx := r.updateLocked(), cmp.Or(r.bound, context.Background())
+	if err := ctx.Err(); err != nil && err != contextErrors[state] && state != live { // It has ended after r.
+		ctx = context.WithoutCancel(ctx)
+	}
+	if deadline, ok := r.Deadline(); ok && state != canceled {
+		ctx, stop := context.WithDeadline(ctx, deadline)
+		watched, end := context.WithCancelCause(ctx)
+		r.watched, r.end = watched, func(cause error) {
 			end(cause)
 			stop()
 		}
+		return watched
 	}
-	if r.isEnded {
+	r.watched, r.end = context.WithCancelCause(ctx)
+	if state == canceled {
 		r.end(nil)
 	}
 	return r.watched

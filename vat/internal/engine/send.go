@@ -297,7 +297,7 @@ func turnOf(ctx context.Context) *Incoming {
 // part of a cycle: it has the turn, occupies a pool's worker, or takes up room in a full mailbox.
 func patienceOf(ctx context.Context) mailbox.Patience {
 	if m := IncomingOf(ctx); m != nil && m.binding != nil && m.Err() == nil {
-		if j := m.job.Load(); j != nil && !j.isFreed.Load() || isStreaming(m.call) && m.binding.box.IsFull() {
+		if j := m.job.Load(); j != nil && j.hasSlot() || isStreaming(m.call) && m.binding.box.IsFull() {
 			return mailbox.WhileProgressing
 		}
 	}

@@ -77,7 +77,11 @@ func (c *Call) callContext() (*rpc.CallContext, error) {
 		return f.Caller, nil
 	}
 	if c.mode != streamed && !c.follows || c.isIntercepted() {
-		return callctx.NewCallContext(c.ctx, c.options.Metadata)
+		metadata := c.options.Metadata
+		if t, isTail := c.ctx.(tailContext); isTail {
+			metadata = callctx.Inherit(t.method.call.Caller, metadata)
+		}
+		return callctx.NewCallContext(c.ctx, metadata)
 	}
 	return c.to.Window().Stream().CallContextOf(c.ctx, c.local.Method, c.mode == streamed)
 }

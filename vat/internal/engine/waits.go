@@ -19,6 +19,7 @@ type wait struct {
 	method *Incoming
 	ctx    context.Context
 	on     awaited
+	job    *poolJob // that counts the wait; may be nil
 
 	// The method's mutex guards these:
 	next       *wait
@@ -65,7 +66,7 @@ func (m *Incoming) beginWait(ctx context.Context, on awaited, g goroutine) *wait
 		return nil
 	}
 	w := spareWaits.Get().(*wait)
-	w.method, w.ctx, w.on, w.goroutine = m, ctx, on, g
+	w.method, w.ctx, w.on, w.goroutine, w.job = m, ctx, on, g, m.beginJobWait(on)
 	w.next, m.waits = m.waits, w
 	m.waitCount++
 	return w
@@ -90,6 +91,7 @@ func (w *wait) end() (isOver, isFollowed bool) {
 	}
 	*at, w.next, w.isOver = w.next, nil, true
 	m.waitCount--
+	w.job.endWait()
 	if isFollowed = w.isFollowed; !isFollowed {
 		*w = wait{}
 		spareWaits.Put(w)

@@ -133,3 +133,9 @@ func ExplainWait(err, why error) error {
 	}
 	return err
 }
+
+// IsFrom reports whether err, the error of a call, stands for the error that its method has returned. errors.Is alone misses
+// errors that aren't comparable, and those whose annotations ExceptionOf has dropped.
+func IsFrom(err, ofMethod error) bool {
+	return errors.Is(err, ofMethod) || ExceptionOf(err).Reason == ExceptionOf(ofMethod).Reason
+}

@@ -1,0 +1,161 @@
+package engine
+
+//lint:file-ignore SA1019 These names are deprecated only for other modules.
+
+import (
+	"context"
+	"slices"
+	"sync/atomic"
+
+	"github.com/vatwork/vatwork/internal/mailbox"
+)
+
+// A poolJob is the turn of a pool's call at a worker.
+//
+// A pool has one slot for each worker, and a call needs a slot to begin. So the pool's size bounds running work. It doesn't
+// bound waiting: a method that has called Go gives up its slot while it waits for its own pool, and one that runs until
+// shutdown gives it up for good. A method never waits to get a slot back, because the methods in the slots may be waiting for
+// it. It takes the slot of the call that it has waited for, or else the next free one, ahead of the queue.
+type poolJob struct {
+	entry  mailbox.Entry
+	call   *Incoming
+	worker *binding // runs the method
+
+	// Pool.mu guards changes of these.
+	slot     atomic.Pointer[binding] // the worker that takes no new call because of this job; may be nil
+	waits    int                     // that the method has begun after Go, and that have not ended
+	isExempt bool                    // The job needs no slot any more.
+}
+
+func assign(m *Incoming, worker *binding) *mailbox.Entry {
+	j := &poolJob{call: m, worker: worker}
+	j.entry = mailbox.Entry{Work: j, Kind: mailbox.Callback}
+	j.slot.Store(worker)
+	m.job.Store(j)
+	return &j.entry
+}
+
+func (j *poolJob) pool() *Pool { return j.call.binding.runner.(*Pool) }
+
+func (j *poolJob) hasSlot() bool { return j.slot.Load() != nil }
+
+// end ends the job of a method that has returned.
+func (j *poolJob) end() {
+	j.worker.box.Done(&j.entry)
+	j.exempt(j.caller())
+}
+
+// caller returns the job of the same pool that has made the call, or nil.
+func (j *poolJob) caller() *poolJob {
+	if d := j.call.direct(); d != nil && d.caller != nil {
+		if m := IncomingOf(d.caller.ctx); m != nil && m.binding == j.call.binding {
+			return m.job.Load()
+		}
+	}
+	return nil
+}
+
+// exempt frees the slot of j for good. If caller, which may be nil, has only waited for j, it gets the slot.
+func (j *poolJob) exempt(caller *poolJob) {
+	p := j.pool()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	j.isExempt = true
+	if caller != nil && caller.waits == 1 && !caller.hasSlot() && !caller.isExempt {
+		caller.slot.Store(j.slot.Swap(nil))
+	}
+	j.freeSlotLocked()
+}
+
+// freeSlotLocked passes the slot of j, if it has one, to a method that runs without one, or else to the next call.
+func (j *poolJob) freeSlotLocked() {
+	p := j.pool()
+	switch slot := j.slot.Swap(nil); {
+	case slot == nil:
+		if i := slices.Index(p.resumed, j); i >= 0 {
+			p.resumed = slices.Delete(p.resumed, i, i+1)
+		}
+	case slot.runner.(actor).Err() != nil: // The pool's next instance has its own slots.
+	case len(p.resumed) > 0:
+		p.resumed[0].slot.Store(slot)
+		p.resumed = slices.Delete(p.resumed, 0, 1)
+	default:
+		p.offer(slot)
+	}
+}
+
+// FreeWorker lets a pool's worker take its next call, although the method of ctx goes on.
+func FreeWorker(ctx context.Context) {
+	if m := IncomingOf(ctx); m != nil {
+		if j := m.job.Load(); j != nil {
+			j.exempt(nil)
+		}
+	}
+}
+
+// beginJobWait counts a wait of a pool's method that has called Go, and returns its job. For other methods, it returns nil.
+func (m *Incoming) beginJobWait(on awaited) *poolJob {
+	j := m.job.Load()
+	if j == nil || !m.wentOn.Load() {
+		return nil
+	}
+	p := j.pool()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	j.waits++
+	if p.isInCycle.Load() || awaitedObject(on) == m.binding.object {
+		j.freeSlotLocked()
+	}
+	return j
+}
+
+// awaitedObject returns the local object that a wait is for, if that is known without a turn, or nil.
+func awaitedObject(on awaited) *object {
+	switch x := on.(type) {
+	case *Call:
+		return x.to.object()
+	case *fullMailbox:
+		return x.object
+	case *promised:
+		if d := x.promisedBy.Load(); d != nil {
+			return d.binding.object
+		}
+	}
+	return nil
+}
+
+// endWait undoes beginJobWait. j may be nil.
+func (j *poolJob) endWait() {
+	if j == nil {
+		return
+	}
+	p := j.pool()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	j.waits--
+	if j.waits > 0 || j.isExempt || j.hasSlot() {
+		return
+	}
+	select {
+	case slot := <-p.free:
+		j.slot.Store(slot)
+	default:
+		p.resumed = append(p.resumed, j)
+	}
+}
+
+// leaveCycle frees the slot of j, because a probe has found that its method waits for the pool by way of other objects. The
+// calls in the queue are likely to do the same, and each probe takes half a second. So until the queue is empty, all waits
+// after Go free their slots. j may be nil.
+func (j *poolJob) leaveCycle() {
+	if j == nil || j.call.binding.nextInPool() == nil {
+		return
+	}
+	p := j.pool()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if j.waits > 0 {
+		p.isInCycle.Store(true)
+		j.freeSlotLocked()
+	}
+}
