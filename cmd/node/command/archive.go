@@ -1,6 +1,7 @@
 package command
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"log/slog"
 	"maps"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -64,7 +66,9 @@ func (x *storeCommand) command(cmd *cobra.Command, run func(context.Context, dat
 }
 
 func (x *storeCommand) withPostgres(ctx context.Context, use func(context.Context, database.Archive) error) error {
-	pool, err := openPostgres(x.address)
+	pool, err := openPostgres(x.address, func(database string) {
+		fmt.Fprintf(x.log, "vatnode: using the store %q in %s\n", x.name, database)
+	})
 	if err != nil {
 		return err
 	}
@@ -102,6 +106,9 @@ func (x *storeCommand) withFolder(ctx context.Context, use func(context.Context,
 			r, err := names.Describe(ctx, x.directory, storeapi.GroupName(kind))
 			return err != nil || r.State == names.Live
 		}
+		if !x.isReadOnly {
+			x.announceStore(ctx)
+		}
 		return use(ctx, store)
 	})
 	if _, isStopped := errors.AsType[*control.NotRunningError](err); !isStopped {
@@ -111,7 +118,21 @@ func (x *storeCommand) withFolder(ctx context.Context, use func(context.Context,
 	if err != nil {
 		return failed(err)
 	}
+	if !x.isReadOnly {
+		fmt.Fprintf(x.log, "vatnode: using the store in %s\n", absolute(x.data))
+	}
 	return failed(errors.Join(use(ctx, folder), folder.Close()))
+}
+
+// announceStore names the running node whose store a command is about to change. The environment may have chosen it.
+func (q *query) announceStore(ctx context.Context) {
+	status, _ := q.node.Status(ctx) // The command's own call reports a failure.
+	fmt.Fprintf(q.log, "vatnode: using the store of node %s, which runs on %s\n", visible(status.Name), absolute(q.data))
+}
+
+func absolute(path string) string {
+	full, _ := filepath.Abs(path)
+	return cmp.Or(full, path)
 }
 
 // progress prints a line every few seconds.

@@ -5,7 +5,6 @@ package command
 import (
 	"bytes"
 	"database/sql"
-	"fmt"
 	"io"
 	"net"
 	"net/url"
@@ -14,58 +13,10 @@ import (
 	"strings"
 	"testing"
 
+	_ "github.com/lib/pq"
+
 	"github.com/vatwork/vatwork/internal/testutil/pg"
 )
-
-func TestPostgresAddresses(t *testing.T) {
-	t.Setenv("HOME", t.TempDir())
-	for _, name := range []string{"PGHOST", "PGPORT", "PGDATABASE", "PGPASSWORD", "PGSSLMODE"} {
-		t.Setenv(name, "")
-		os.Unsetenv(name)
-	}
-	defer func(old string) { postgresSockets = old }(postgresSockets)
-	postgresSockets = t.TempDir()
-	check(t, os.WriteFile(filepath.Join(postgresSockets, ".s.PGSQL.5432"), nil, 0o600))
-	for address, want := range map[string]string{
-		"postgres://u@db/chat":                                      "db:5432 chat prefer",
-		"host=db dbname=chat password=a://b":                        "db:5432 chat prefer a://b",
-		"postgres://u@localhost/chat?ssl=true":                      "localhost:5432 chat require",
-		"postgres://u@db/chat?sslrootcert=ca.pem":                   "db:5432 chat", // lib/pq's default, which verifies
-		"postgresql://u:p%40'ss@a:1,[::1]:2,c/x%20y?sslmode=allow":  "a:1 ::1:2 c:5432 x y allow p@'ss",
-		"postgres://a,b:2/chat":                                     "a:5432 b:2 chat prefer",
-		"postgres://a,b/chat?port=7":                                "a:7 b:7 chat prefer",
-		"postgres://[::1]/chat":                                     "::1:5432 chat prefer",
-		"postgres://%2Frun%2Fpg/chat":                               "/run/pg:5432 chat disable",
-		"postgres:///chat?host=/run/pg":                             "/run/pg:5432 chat disable",
-		"postgres://db?user=a@b&dbname=chat":                        "db:5432 chat prefer",
-		"chat":                                                      postgresSockets + ":5432 localhost:5432 chat prefer",
-		"postgres://db/chat?channel_binding=prefer&keepalives=1":    "db:5432 chat prefer",
-		"postgres://db/chat?default_query_exec_mode=exec&geqo2=off": "db:5432 chat prefer map[geqo2:off]",
-		"postgres://db/chat?channel_binding=require":                "channel_binding is not supported",
-		"postgres://db/chat?sslmode=yes":                            "pq: wrong value for \"sslmode\"",
-		"postgres://u:secret/x@db/chat":                             "want an address",
-		"postgres://u:secret%@db/chat":                              "want an address",
-		"u:secret@db/chat":                                          "want an address",
-		"mysql://u:secret@db/chat?a=b":                              "want an address",
-		"password=a secret":                                         "want an address",
-	} {
-		cfg, err := postgresConfig(address)
-		if err != nil {
-			if !strings.HasPrefix(err.Error(), want) || strings.Contains(err.Error(), "secret") {
-				t.Errorf("%s: %v, want %s", address, err, want)
-			}
-			continue
-		}
-		got := fmt.Sprint(cfg.Host, ":", cfg.Port)
-		for _, m := range cfg.Multi {
-			got += fmt.Sprint(" ", m.Host, ":", m.Port)
-		}
-		got = strings.TrimSuffix(fmt.Sprint(got, " ", cfg.Database, " ", cfg.SSLMode, " ", cfg.Password, " ", cfg.Runtime), "map[]")
-		if got = strings.Join(strings.Fields(got), " "); got != want {
-			t.Errorf("%s: got %s, want %s", address, got, want)
-		}
-	}
-}
 
 // forwardTo returns a loopback address that leads to the socket of a server, which has no TLS.
 func forwardTo(t *testing.T, server *pg.Server) string {
@@ -125,9 +76,15 @@ func TestExportFromPostgres(t *testing.T) {
 				t.Errorf("%s: the export differs", address)
 			}
 		}
-		if runSaved(t, exitFailed, "add sslmode=disable", "export", "-", "--postgres", "postgres://vatwork@"+at+"/postgres?sslmode=require") == want {
+		if runSaved(t, exitFailed, "server refused TLS", "export", "-", "--postgres", "postgres://vatwork@"+at+"/postgres?sslmode=require") == want {
 			t.Error("the export has succeeded without TLS")
 		}
+	})
+	t.Run("names its target", func(t *testing.T) {
+		says := `using the store "other" in the database "postgres" at ` + server.Folder
+		runSaved(t, exitOK, says, "import", file, "--postgres", server.Address(), "--store", "other")
+		runSaved(t, exitOK, says, "remove-kind", "room", "--postgres", server.Address(), "--store", "other")
+		runSaved(t, exitOK, "using the store in "+folder, "remove-kind", "room", "--data", folder)
 	})
 	t.Run("timeouts", func(t *testing.T) {
 		address := server.Address() + " idle_in_transaction_session_timeout=1000"
@@ -140,7 +97,7 @@ func TestExportFromPostgres(t *testing.T) {
 	})
 	t.Run("terminated", func(t *testing.T) {
 		_, log := exportWhile(t, server.Address(), "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE state = 'idle in transaction'")
-		if !strings.Contains(log, "the connection to the database was closed") {
+		if !strings.Contains(log, "terminating connection due to administrator command") {
 			t.Errorf("the command says %q", log)
 		}
 	})

@@ -17,7 +17,7 @@ import (
 // A Server is a PostgreSQL server.
 type Server struct {
 	Folder string // of its socket, data and log
-	Listen string // an IP address on which it also listens; only for a network namespace, since it asks for no password
+	Listen string // an IP address on which it also listens; by default it asks for no password, so use a network namespace
 
 	programs string
 	as       *syscall.Credential // nil for the user of the test
@@ -84,18 +84,24 @@ func (s *Server) Command(program string, args ...string) *exec.Cmd {
 	return cmd
 }
 
+// Program returns the path of one of PostgreSQL's programs.
+func (s *Server) Program(name string) string { return filepath.Join(s.programs, name) }
+
 // Run runs one of the programs of PostgreSQL.
 func (s *Server) Run(program string, args ...string) error {
-	if out, err := s.Command(filepath.Join(s.programs, program), args...).CombinedOutput(); err != nil {
+	if out, err := s.Command(s.Program(program), args...).CombinedOutput(); err != nil {
 		return fmt.Errorf("%s: %w\n%s", program, err, out)
 	}
 	return nil
 }
 
-// Create makes a database, and starts the server.
-func (s *Server) Create() error {
-	return errors.Join(s.Run("initdb", "-D", s.Data(), "-U", "vatwork", "-A", "trust", "-E", "UTF8", "--locale=C", "--no-sync"), s.Start())
+// Init creates the data directory.
+func (s *Server) Init() error {
+	return s.Run("initdb", "-D", s.Data(), "-U", "vatwork", "-A", "trust", "-E", "UTF8", "--locale=C", "--no-sync")
 }
+
+// Create makes a database, and starts the server.
+func (s *Server) Create() error { return errors.Join(s.Init(), s.Start()) }
 
 // Start returns when the server answers.
 func (s *Server) Start() error {
