@@ -37,9 +37,10 @@
 // one. Calls fail or wait until there is a primary.
 //
 // After a restart, failover or restore, the database may be missing acknowledged writes. Nodes detect this before their
-// next write and reload their objects. That includes restoring only one of the tables, with pg_restore --clean or after
-// TRUNCATE. VACUUM FULL also causes a reload. To restore while nodes are running, use --single-transaction, or calls
-// see empty tables meanwhile. Stop the nodes before you change entries with DELETE, UPDATE or INSERT.
+// next write and reload their objects. That includes switching to a copy of the database, and restoring only one of the
+// tables, with pg_restore --clean or after TRUNCATE. VACUUM FULL also causes a reload. To restore while nodes are
+// running, use --single-transaction, or calls see empty tables meanwhile. Stop the nodes before you change entries with
+// DELETE, UPDATE or INSERT.
 //
 // Give the store its own pool if the program changes session settings such as search_path.
 //
@@ -74,7 +75,7 @@
 //
 //	GRANT SELECT, INSERT, UPDATE, DELETE ON vatwork_stores, vatwork_entries TO chat;
 //
-// A node that can create tables also creates the function vatwork_write_3, whose query plans the server caches. Writes
+// A node that can create tables also creates the function vatwork_write_4, whose query plans the server caches. Writes
 // work without it, but are planned each time unless the driver prepares statements, as pgx does.
 //
 // Nodes find the tables through search_path, so untrusted roles must not be able to create tables in those schemas.

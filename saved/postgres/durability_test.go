@@ -107,6 +107,14 @@ func TestDatabaseGoesBack(t *testing.T) {
 		testGoingBack(t, pool, func() { run(t, pool, `CREATE TABLE backup AS TABLE vatwork_entries`) },
 			func() { run(t, pool, `TRUNCATE vatwork_entries; INSERT INTO vatwork_entries TABLE backup`) })
 	})
+	t.Run("copy of the database", func(t *testing.T) { // Its tables keep their OIDs and file names.
+		admin, address := connect(t)
+		run(t, admin, `CREATE DATABASE live`)
+		pool := openPool(t, address+" dbname=live")
+		pool.SetMaxIdleConns(-1)
+		testGoingBack(t, pool, func() { run(t, admin, `CREATE DATABASE copy TEMPLATE live`) },
+			func() { run(t, admin, `ALTER DATABASE live RENAME TO spoiled`, `ALTER DATABASE copy RENAME TO live`) })
+	})
 	t.Run("lagging replica", func(t *testing.T) {
 		t.Parallel()
 		connect(t)

@@ -23,18 +23,19 @@ type fence struct {
 // acknowledged writes may be missing. Objects must then not continue from memory, or they would store a state that never
 // existed.
 func incarnationOf(stores string) string {
-	return `concat(` + entriesCopy + `, '/', pg_relation_filenode(` + stores + `), ' ', extract(epoch FROM pg_postmaster_start_time()))`
+	return `concat(` + entriesCopy + `, ';', pg_relation_filenode(` + stores + `), ' ', extract(epoch FROM pg_postmaster_start_time()))`
 }
 
-// entriesCopy is SQL that identifies one copy of vatwork_entries. The names are resolved at run time, after the statement
-// has waited for its locks. A restore without a transaction adds the primary key last, so the value changes again when
-// the rows are complete, and no write succeeds before that.
-const entriesCopy = `(SELECT concat(pg_relation_filenode(TO_REGCLASS('vatwork_entries')), TO_REGCLASS('vatwork_entries_pkey') IS NULL))`
+// entriesCopy is SQL that identifies one copy of vatwork_entries. The file's path includes the database's OID, which is
+// all that distinguishes a copy made by CREATE DATABASE with TEMPLATE. The names are resolved at run time, after the
+// statement has waited for its locks. A restore without a transaction adds the primary key last, so the value changes
+// again when the rows are complete, and no write succeeds before that.
+const entriesCopy = `(SELECT concat(pg_relation_filepath(TO_REGCLASS('vatwork_entries')), TO_REGCLASS('vatwork_entries_pkey') IS NULL))`
 
 // hasSameEntries reports whether two incarnations have the same copy of vatwork_entries.
 func hasSameEntries(a, b string) bool {
-	a, _, _ = strings.Cut(a, "/")
-	b, _, _ = strings.Cut(b, "/")
+	a, _, _ = strings.Cut(a, ";")
+	b, _, _ = strings.Cut(b, ";")
 	return a == b
 }
 

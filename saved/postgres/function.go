@@ -9,7 +9,7 @@ import (
 // The server needs longer to plan writeParts than to run it. It keeps the plans of a function, with any driver, and
 // behind any pooler. Without sequential scans, a plan stays good while the tables grow. Nodes of several versions share
 // the database: if the function changes, it needs another name.
-const functionName = "vatwork_write_3"
+const functionName = "vatwork_write_4"
 
 var functionDefinition = `(text) RETURNS TABLE (changed text, epoch bigint, txid bigint, has_standbys bool) LANGUAGE plpgsql
 	SET enable_seqscan = off AS $$ BEGIN RETURN QUERY ` + writeParts + `; END $$`
