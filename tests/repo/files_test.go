@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -139,8 +140,10 @@ func TestCommentRule(t *testing.T) {
 	}
 }
 
-// TestNoPrograms finds programs that were committed by mistake after a build.
-func TestNoPrograms(t *testing.T) {
+var privateKey = regexp.MustCompile(`(?m)^-----BEGIN [A-Z ]*PRIVATE KEY-----\r?$`)
+
+// TestNoStrayFiles finds programs and nodes' data directories that were committed by mistake.
+func TestNoStrayFiles(t *testing.T) {
 	root := repository(t)
 	list := exec.Command("git", "ls-files", "-z")
 	list.Dir = root
@@ -152,6 +155,13 @@ func TestNoPrograms(t *testing.T) {
 	for name := range strings.SplitSeq(strings.Trim(string(out), "\x00"), "\x00") {
 		if info, err := os.Lstat(filepath.Join(root, name)); err == nil && info.Size() > most {
 			t.Errorf("%s has %d bytes, more than %d: is it a program?", name, info.Size(), most)
+		}
+		if strings.Contains(name, "/testdata/") {
+			continue
+		}
+		text, _ := os.ReadFile(filepath.Join(root, name))
+		if privateKey.Match(text) || slices.Contains([]string{"gossip.key", "epoch", "objects.db", "saved.db"}, filepath.Base(name)) {
+			t.Errorf("%s is a private key or a node's file", name)
 		}
 	}
 }

@@ -138,6 +138,7 @@ func TestWrongCommandLines(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			folder := t.TempDir()
 			cmd, stdout, stderr := vatnode(t, folder, tt.args...)
+			cmd.Dir = folder // If a node starts after all, its data directory must not land among the sources.
 			if code := exitCode(t, cmd.Run()); code != exitUsage {
 				t.Errorf("exit code %d, want %d", code, exitUsage)
 			}
