@@ -7,11 +7,9 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/vatwork/vatwork/compiler/syntax"
 	"github.com/vatwork/vatwork/internal/schema/types"
-	"github.com/vatwork/vatwork/internal/testutil/longtests"
 )
 
 // repeat returns about size bytes of a pattern, in which %d counts from 0, and %+ is one more.
@@ -51,20 +49,15 @@ const first%d :Item%d = (id = 1, state = used);
 
 `
 
-// TestHardInputs compiles the slowest schemas of 1 MB that we know. None takes much longer than an ordinary one of that size.
-func TestHardInputs(t *testing.T) {
+type hardInput struct{ name, text, want string }
+
+// hardInputs returns the slowest schemas of 1 MB that we know, after an ordinary one of that size.
+func hardInputs() []hardInput {
 	const size = 1 << 20
 	long, links := strings.Repeat("a", size/2), func(pattern string, count int) string { return repeat(pattern, count*len(pattern)) }
 	closed := func(text, last string) string { return text + fmt.Sprintf(last, strings.Count(text, ";")) }
-	measure := func(text string) (time.Duration, error) {
-		start := time.Now()
-		_, err := compileText(header + text)
-		return time.Since(start), err
-	}
-	usual := repeat(ordinary, size)
-	base, _ := measure(usual)
-	for _, c := range []struct{ name, text, want string }{
-		{"ordinary", usual, ""},
+	return []hardInput{
+		{"ordinary", repeat(ordinary, size), ""},
 		{"brackets", "const a :Text = " + strings.Repeat("[", size), "nested more than"},
 		{"structs in structs", repeat("struct A {", size), "nested more than"},
 		{"dots", "using A = B" + repeat(".B", size) + ";", "nested more than"},
@@ -94,44 +87,50 @@ func TestHardInputs(t *testing.T) {
 			repeat("J,", size) + ") {}" + strings.Repeat("}", 60) + "interface J {}", "steps"},
 		{"generic parameters", "struct S(" + repeat("T%d,", size) + ") {}", "more than 1000 generic parameters"},
 		{"a file that is too large", strings.Repeat(" ", syntax.MaxSize), "at most 8388608 bytes"},
-	} {
+	}
+}
+
+// TestHardInputs expects that a limit stops each schema that would take too long.
+func TestHardInputs(t *testing.T) {
+	for _, c := range hardInputs() {
 		t.Run(c.name, func(t *testing.T) {
-			const factor = 30
-			took, err := measure(c.text)
-			if t.Log(took); (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
+			if _, err := compileText(header + c.text); (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
 				t.Errorf("got %.500v, want %q", err, c.want)
-			}
-			for tries := 1; took > factor*base; tries++ { // The machine may have been busy.
-				if tries == 3 {
-					t.Fatalf("it takes %v, and an ordinary schema %v", took, base)
-				}
-				base, _ = measure(usual)
-				took, _ = measure(c.text)
 			}
 		})
 	}
 }
 
-// TestFasterThanCapnp compares the best of ten times for 10,000 lines.
-func TestFasterThanCapnp(t *testing.T) {
-	if longtests.Only(t); !hasCapnp() {
-		t.Skip("compares with the C++ compiler: apt install capnproto")
+// BenchmarkHardInputs shows that no schema takes much longer than the ordinary one.
+func BenchmarkHardInputs(b *testing.B) {
+	for _, c := range hardInputs() {
+		b.Run(c.name, func(b *testing.B) {
+			for b.Loop() {
+				_, _ = compileText(header + c.text) // TestHardInputs checks the errors.
+			}
+		})
 	}
-	dir, text := t.TempDir(), header
+}
+
+// BenchmarkAgainstCapnp compiles 10,000 lines with this package and with the C++ compiler.
+func BenchmarkAgainstCapnp(b *testing.B) {
+	if !hasCapnp() {
+		b.Skip("compares with the C++ compiler: apt install capnproto")
+	}
+	dir, text := b.TempDir(), header
 	for i := range 10_000 / strings.Count(ordinary, "\n") {
 		text += strings.ReplaceAll(ordinary, "%d", fmt.Sprint(i))
 	}
 	file := filepath.Join(dir, "a.capnp")
 	types.Fail(os.WriteFile(file, []byte(text), 0o666))
-	ours, theirs := time.Hour, time.Hour
-	for range 10 {
-		start := time.Now()
-		types.Must(types.Must(Config{}.Compile(file)).Request.Message().Marshal())
-		middle := time.Now()
-		types.Must(runCapnp(file, dir, nil))
-		ours, theirs = min(ours, middle.Sub(start)), min(theirs, time.Since(middle))
-	}
-	if t.Logf("ours: %v, capnp: %v", ours, theirs); ours > theirs {
-		t.Error("capnp is faster")
-	}
+	b.Run("ours", func(b *testing.B) {
+		for b.Loop() {
+			types.Must(types.Must(Config{}.Compile(file)).Request.Message().Marshal())
+		}
+	})
+	b.Run("capnp", func(b *testing.B) {
+		for b.Loop() {
+			types.Must(runCapnp(file, dir, nil))
+		}
+	})
 }

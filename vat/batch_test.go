@@ -32,13 +32,27 @@ func warmUp(tr *troupe, x greeting.Greeter) {
 	time.Sleep(4 * time.Second)
 }
 
-func countCalls(v *vat.Vat) *atomic.Int32 {
-	calls := new(atomic.Int32)
-	v.Observe(vat.Observer{Messages: []rpc.Message_Which{rpc.Message_Which_call}, Tap: func(vat.TapEvent) { calls.Add(1) }})
-	return calls
+// callsWhileBusy runs send while v's event loop is held in a turn, and returns the number of calls that carry what it
+// has sent. In an idle vat, that number would depend on the scheduler. x is any remote reference of v. send must not wait.
+func callsWhileBusy(tr *troupe, v *vat.Vat, x greeting.Greeter, send func()) int {
+	var calls atomic.Int32
+	isHeld, resume := make(chan struct{}), make(chan struct{})
+	replace := v.Observe(vat.Observer{Messages: []rpc.Message_Which{rpc.Message_Which_call}, Tap: func(vat.TapEvent) {
+		if calls.Add(1) == 1 {
+			close(isHeld)
+			<-resume
+		}
+	}})
+	defer replace(vat.Observer{})
+	go x.Greet(tr.Context(), "") // Only the turn that sends this call matters.
+	<-isHeld
+	send()
+	close(resume)
+	synctest.Wait()
+	return int(calls.Load()) - 1
 }
 
-// TestBatchesOnTheWire sends 5,000 messages in few calls, unless the peer lacks the feature. Failures keep their details.
+// TestBatchesOnTheWire sends messages in few calls, unless the peer lacks the feature. Failures keep their details.
 func TestBatchesOnTheWire(t *testing.T) {
 	for _, features := range []transport.Features{transport.AllFeatures, transport.AllFeatures &^ transport.FeatureBatches} {
 		inWorld(t, func(w *world) {
@@ -46,15 +60,16 @@ func TestBatchesOnTheWire(t *testing.T) {
 			tr, bob := w.troupe("alice"), w.at("bob").Vat
 			x := tr.from("bob", tr.mustSpawn(role{name: "x"}))
 			warmUp(tr, x)
-			calls, dead := countCalls(bob), observeDeadLetters(bob)
-			send(tr, x, append(countTo(5000), failPrice)...)
+			dead, prices := observeDeadLetters(bob), countTo(5000)
+			calls := callsWhileBusy(tr, bob, x, func() { send(tr, x, append(prices[:20:20], failPrice)...) })
+			if isBatched := calls == 1; isBatched != (features == transport.AllFeatures && engine.HasFastPath()) {
+				t.Errorf("with the features %b, 21 messages took %d calls", features, calls)
+			}
+			send(tr, x, prices[20:]...)
 			if d := <-dead; !errors.Is(d.Err, gameOver) || !strings.Contains(d.Err.Error(), "Subscriber.update at alice") {
 				t.Errorf("the dead letter has %v", d.Err)
 			}
-			tr.puppet("x").wantPrices(countTo(5000)...)
-			if isBatched := calls.Load() < 2500; isBatched != (features == transport.AllFeatures && engine.HasFastPath()) {
-				t.Errorf("with the features %b, the messages took %d calls", features, calls.Load())
-			}
+			tr.puppet("x").wantPrices(prices...)
 		}, "bob")
 	}
 }
@@ -204,22 +219,29 @@ func TestBatchesOfStream(t *testing.T) {
 			s := &smallSink{failsAt: failsAt}
 			own := files.NewSink(s)
 			defer own.Release()
-			x, calls := files.Sink(tr.from("bob", greeting.Greeter(own))), countCalls(tr.at("bob").Vat)
+			x := files.Sink(tr.from("bob", greeting.Greeter(own)))
 			ctx, cancel := context.WithTimeout(tr.Context(), time.Hour)
 			defer cancel()
 			var err error
-			for n := uint32(0); n < 20_000 && err == nil; n++ {
-				err = x.Write(ctx, binary.LittleEndian.AppendUint32(nil, n))
+			var n uint32
+			writeUpTo := func(end uint32) {
+				for ; n < end && err == nil; n++ {
+					err = x.Write(ctx, binary.LittleEndian.AppendUint32(nil, n))
+				}
 			}
+			writeUpTo(10) // The reference finds out that the sink takes batches.
+			time.Sleep(time.Second)
+			calls := callsWhileBusy(tr, tr.at("bob").Vat, tr.from("bob", tr.mustSpawn(role{name: "x"})), func() { writeUpTo(30) })
+			if isBatched := calls == 2; isBatched != engine.HasFastPath() { // The first value travels alone.
+				t.Errorf("20 values took %d calls", calls)
+			}
+			writeUpTo(20_000)
 			err = x.WaitStreaming(ctx)
 			if s.next != min(failsAt, 20_000) || errors.Is(err, gameOver) != (s.next == failsAt) || s.deadline.IsZero() {
 				t.Errorf("%d values arrived with the deadline %v, and WaitStreaming() = %v", s.next, s.deadline, err)
 			}
 			if err != nil && !strings.Contains(err.Error(), "Sink.write at alice: got 15000") {
 				t.Errorf("WaitStreaming() = %v, want the error of the value that failed", err)
-			}
-			if isBatched := calls.Load() < 7500; isBatched != engine.HasFastPath() {
-				t.Errorf("the stream took %d calls", calls.Load())
 			}
 			time.Sleep(time.Second)
 		})
@@ -294,4 +316,39 @@ func TestBatchesKeepTheirTargets(t *testing.T) {
 		tr.puppet("x").wantPrices(countTo(600)...)
 		tr.puppet("y").wantPrices(slices.Repeat([]uint32{1}, 600)...)
 	})
+}
+
+type nullSink struct{}
+
+func (nullSink) Write(context.Context, []byte) error { return nil }
+
+// BenchmarkBatches reports how many calls carry each value of a stream, which depends on the scheduler.
+func BenchmarkBatches(b *testing.B) {
+	memory := transport.NewMemory()
+	start := func(name string, offer files.Sink) *vat.Vat {
+		network, err := memory.Vat(name, transport.Config{})
+		if err != nil {
+			b.Fatal(err)
+		}
+		v, err := vat.New(vat.Config{Network: network, Directory: memory, Offer: offer.Ref})
+		if err != nil {
+			b.Fatal(err)
+		}
+		b.Cleanup(func() { v.Close() })
+		return v
+	}
+	alice, bob := start("alice", files.NewSink(nullSink{})), start("bob", files.Sink{})
+	x := vat.FromClient[files.Sink](bob, bob.Bootstrap(b.Context(), alice.ID()))
+	defer x.Release()
+	var calls atomic.Int64
+	bob.Observe(vat.Observer{Messages: []rpc.Message_Which{rpc.Message_Which_call}, Tap: func(vat.TapEvent) { calls.Add(1) }})
+	for b.Loop() {
+		if err := x.Write(b.Context(), []byte("data")); err != nil {
+			b.Fatal(err)
+		}
+	}
+	if err := x.WaitStreaming(b.Context()); err != nil {
+		b.Fatal(err)
+	}
+	b.ReportMetric(float64(calls.Load())/float64(b.N), "calls/op")
 }

@@ -33,6 +33,7 @@ func TestNarrowRandom(t *testing.T) {
 					b.at(name).close()
 				}
 				time.Sleep(time.Minute)
+				synctest.Wait()
 				b.carol.visitor, b.erin.visitor = vaultapi.Visitor{}, vaultapi.Visitor{}
 				for i := 0; len(b.erin.vat.Narrowed())+len(b.carol.vat.Narrowed()) > 0; i++ {
 					if i == 200 {

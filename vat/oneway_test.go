@@ -184,6 +184,7 @@ func TestOneWayFromManyReferences(t *testing.T) {
 		}
 		_, _ = wait()
 		time.Sleep(time.Second)
+		synctest.Wait()
 		if got := len(tr.puppet("x").prices); got != 120 || sender.DeadLetters() > 0 {
 			t.Errorf("%d of 120 messages arrived, and %d are dead letters", got, sender.DeadLetters())
 		}

@@ -76,6 +76,7 @@ func TestNoSink(t *testing.T) {
 // heap returns the size of all memory in use.
 func heap() int64 {
 	runtime.GC()
+	runtime.GC() // What sync.Pool holds survives one collection, and its amount depends on scheduling.
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
 	return int64(m.HeapAlloc)

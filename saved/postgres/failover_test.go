@@ -177,20 +177,24 @@ func TestUnreplicated(t *testing.T) {
 	}
 	await("nobody")
 	defer await("") // Otherwise the holder could not close.
-	write := func() (acknowledged, waited bool) {
-		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
-		defer cancel()
-		_, err := retrying(ctx, host.db, func(ctx context.Context, c connection) (any, error) {
-			return host.db.write(ctx, c, newPart(host.epoch.fence, []saved.Entry{{Key: "x", Value: []byte("x")}}))
-		})
-		return err == nil, ctx.Err() != nil
-	}
 	// Writes do not wait until the server's checkpointer has read the new settings, and nothing else tells when it has.
-	acknowledged, waited := write()
-	for !waited {
-		acknowledged, waited = write()
-	}
-	if acknowledged {
-		t.Error("a write that no replica has is acknowledged")
+	for isWaiting := false; !isWaiting; {
+		ctx, cancel := context.WithCancel(t.Context())
+		done := make(chan error, 1)
+		go func() {
+			_, err := retrying(ctx, host.db, func(ctx context.Context, c connection) (commit, error) {
+				return host.db.write(ctx, c, newPart(host.epoch.fence, []saved.Entry{{Key: "x", Value: []byte("x")}}))
+			})
+			done <- err
+		}()
+		for ; !isWaiting && len(done) == 0; time.Sleep(time.Millisecond) {
+			if err := pool.QueryRow(`SELECT EXISTS (SELECT FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND query LIKE '%vatwork_write%')`).Scan(&isWaiting); err != nil {
+				t.Fatal(err)
+			}
+		}
+		cancel()
+		if err := <-done; isWaiting == (err == nil) {
+			t.Fatalf("the write returned %v; it has waited for the missing replica: %v", err, isWaiting)
+		}
 	}
 }

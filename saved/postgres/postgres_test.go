@@ -14,6 +14,7 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/vatwork/vatwork/internal/testutil/pg"
@@ -257,14 +258,16 @@ func TestWrongOptions(t *testing.T) {
 
 // TestNoServer joins a server that does not run. The log says so before Join gives up.
 func TestNoServer(t *testing.T) {
-	var log bytes.Buffer
-	d := New(openPool(t, pg.AddressIn(t.TempDir())), Options{Takeover: 300 * time.Millisecond, Logger: slog.New(slog.NewTextHandler(&log, nil))})
-	if _, err := d.Join(t.Context(), "a"); err == nil {
-		t.Error("Join() = nil without a server")
-	}
-	if strings.Count(log.String(), "cannot be used yet") != 1 || !strings.Contains(log.String(), ".s.PGSQL") {
-		t.Errorf("the log has %q, want one line with the reason", &log)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		var log bytes.Buffer
+		d := New(openPool(t, pg.AddressIn(t.TempDir())), Options{Takeover: 300 * time.Millisecond, Logger: slog.New(slog.NewTextHandler(&log, nil))})
+		if _, err := d.Join(t.Context(), "a"); err == nil {
+			t.Error("Join() = nil without a server")
+		}
+		if strings.Count(log.String(), "cannot be used yet") != 1 || !strings.Contains(log.String(), ".s.PGSQL") {
+			t.Errorf("the log has %q, want one line with the reason", &log)
+		}
+	})
 }
 
 // TestStalledConnection stalls one connection at the server for a while. The next holder does not wait for it, and the write that was in flight
@@ -272,8 +275,9 @@ func TestNoServer(t *testing.T) {
 func TestStalledConnection(t *testing.T) {
 	t.Parallel()
 	pool, _ := connect(t)
-	d := New(pool, Options{Store: t.Name(), Takeover: 3 * time.Second})
+	d := New(pool, Options{Store: t.Name(), Takeover: time.Hour})
 	first := hold(t, d, "a")
+	d.timeout = 300 * time.Millisecond // From here on, the test is right whether or not a statement times out.
 	c, err := pool.Conn(t.Context())
 	if err != nil {
 		t.Fatal(err)

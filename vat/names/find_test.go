@@ -246,10 +246,11 @@ func TestFindAfterPartition(t *testing.T) {
 		time.Sleep(time.Minute)
 		tc.part("a", "b")
 		time.Sleep(time.Minute)
+		synctest.Wait()
+		failures = 3
 		there.Free()
 		back.Free()
 		healed := time.Now()
-		failures = 3
 		tc.meet("a", "b")
 		if err := Ready(t.Context(), g); err != nil {
 			t.Fatal(err)

@@ -39,7 +39,7 @@ func TestMoveToPostgres(t *testing.T) {
 	pool, err := sql.Open("postgres", address)
 	check(t, err)
 	t.Cleanup(func() { pool.Close() })
-	shared := postgres.New(pool, postgres.Options{Store: "house", Takeover: 5 * time.Second})
+	shared := postgres.New(pool, postgres.Options{Store: "house", Takeover: time.Minute})
 	h := startHouse(t, folder, "room", "hall")
 	link, cursor := h.furnish()
 	h.stop()

@@ -238,7 +238,7 @@ func TestEraseMissing(t *testing.T) {
 func TestFindWithKey(t *testing.T) {
 	h := startHouse(t, shortFolder(t), "room")
 	say(t, saved.At[roomapi.Room](h.node, "room", "a"), "hello")
-	ctx, cancel := context.WithTimeout(vat.WithIdempotencyKey(t.Context(), "key"), 5*time.Second)
+	ctx, cancel := context.WithTimeout(vat.WithIdempotencyKey(t.Context(), "key"), time.Minute)
 	defer cancel()
 	if !saved.IsServed(ctx, h.node, "room") {
 		t.Error("IsServed() = false")

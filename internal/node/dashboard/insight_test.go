@@ -3,6 +3,7 @@ package dashboard
 import (
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"capnproto.org/go/capnp/v3"
 
@@ -24,7 +25,10 @@ func TestInsightFlood(t *testing.T) {
 	insight := s.insight(idOf("alice"), idOf("carol"))
 	defer insight.Release()
 	const questions = 1000
-	for range questions {
+	for i := range questions {
+		for i == 1 && s.pages["carol"].sample.Load() == nil { // The first question has started the sampler.
+			time.Sleep(time.Millisecond)
+		}
 		if list, _, err := insight.References(t.Context()); err != nil || len(list) != 1 {
 			t.Fatalf("References() = %v, %v, want that of bob", list, err)
 		}
