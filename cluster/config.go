@@ -34,9 +34,14 @@ type Config struct {
 	// signature, they must fit in 512 bytes, which is enough for about eight. Leave it empty for a vat that only dials.
 	Addresses []string
 
-	// Bind is the IP address and port for gossip, over UDP and TCP. Other members must be able to reach it. Port 0
-	// means any free port. Empty means "127.0.0.1:0". A non-loopback address requires Keys or Open.
+	// Bind is the IP address and port for gossip, over UDP and TCP. Other members must be able to reach it, unless
+	// Advertise is set. Port 0 means any free port. Empty means "127.0.0.1:0". A non-loopback address requires Keys or
+	// Open.
 	Bind string
+
+	// Advertise is the IP address and port at which other members reach Bind through a NAT, which must forward both UDP
+	// and TCP. Bind may then be all interfaces, as in "0.0.0.0:7946". Empty means Bind.
+	Advertise string
 
 	// Join lists members' gossip addresses, as "host:port". Only one needs to respond; the node keeps trying the
 	// others. A hostname is resolved on each attempt, and may resolve to several members, including this node. Leave it
@@ -181,7 +186,7 @@ func (c Config) validate(now time.Time) (Config, netip.AddrPort, error) {
 	}
 	if c.Timing == (Timing{}) {
 		c.Timing = LANTiming()
-		if bind.Addr().IsLoopback() && c.simulated == nil {
+		if c.advertised(bind).Addr().IsLoopback() && c.simulated == nil {
 			c.Timing = LocalTiming()
 		}
 	}
@@ -233,7 +238,8 @@ func (c Config) check() (netip.AddrPort, error) {
 	}
 	bind, badBind := c.checkBind()
 	return bind, cmp.Or(in("ID", badID), in("Name", checkName(c.Name)), in("Cluster", badCluster), in("Sign", badSign),
-		in("Addresses", checkAddresses(c.Addresses)), in("Keys", checkKeys(c.Keys)), in("Bind", badBind), in("Join", c.checkJoin()))
+		in("Addresses", checkAddresses(c.Addresses)), in("Keys", checkKeys(c.Keys)), in("Bind", badBind), in("Advertise", c.checkAdvertise()),
+		in("Join", c.checkJoin()))
 }
 
 func checkAddresses(all []string) error {
@@ -254,13 +260,35 @@ func (c Config) checkBind() (netip.AddrPort, error) {
 		return bind, fmt.Errorf("%q: want an IP address and a port, such as 127.0.0.1:0", c.Bind)
 	}
 	bind = netip.AddrPortFrom(bind.Addr().Unmap(), bind.Port())
-	if bind.Addr().IsUnspecified() {
-		return bind, fmt.Errorf("%s is not an address that other nodes can reach: bind the one that they use", c.Bind)
+	if bind.Addr().IsUnspecified() && c.Advertise == "" {
+		return bind, fmt.Errorf("%s is not an address that other nodes can reach: bind the one that they use, or set Advertise", c.Bind)
 	}
 	if c.local() && !bind.Addr().IsLoopback() {
 		return bind, fmt.Errorf("%s is not loopback, and other machines do not have this user's keys: set Keys to the same on all, or bind 127.0.0.1", c.Bind)
 	}
 	return bind, nil
+}
+
+func (c Config) checkAdvertise() error {
+	if c.Advertise == "" {
+		return nil
+	}
+	at, err := netip.ParseAddrPort(c.Advertise)
+	if ip := at.Addr().Unmap(); err != nil || at.Addr().Zone() != "" || ip.IsUnspecified() || at.Port() == 0 {
+		return fmt.Errorf("%q: want the IP address and the port that other nodes use, such as 192.0.2.1:7946", c.Advertise)
+	} else if c.local() && !ip.IsLoopback() {
+		return fmt.Errorf("%s is not loopback, and other machines do not have this user's keys: set Keys to the same on all", c.Advertise)
+	}
+	return nil
+}
+
+// advertised returns the address at which others reach a node that has bound an address.
+func (c Config) advertised(bound netip.AddrPort) netip.AddrPort {
+	at, err := netip.ParseAddrPort(c.Advertise)
+	if err != nil {
+		return bound
+	}
+	return netip.AddrPortFrom(at.Addr().Unmap(), at.Port())
 }
 
 // local reports whether the node uses UserKeys, so that it can only gossip with nodes of this machine.

@@ -125,8 +125,8 @@ func (n *Node) memberlistConfig() *memberlist.Config {
 	c, cfg, g := memberlist.DefaultLANConfig(), n.cfg, &gossip{n}
 	c.Name, c.Label = cfg.Name, cfg.label()
 	c.Transport, c.Keyring = n.socket, n.keyring
-	c.BindAddr, c.BindPort = n.at.Addr().String(), int(n.at.Port())
-	c.AdvertiseAddr, c.AdvertisePort = c.BindAddr, c.BindPort
+	c.BindAddr, c.BindPort = n.bound.Addr().String(), int(n.bound.Port())
+	c.AdvertiseAddr, c.AdvertisePort = n.at.Addr().String(), int(n.at.Port())
 	c.ProbeInterval, c.ProbeTimeout = cfg.Timing.ProbeInterval, cfg.Timing.ProbeTimeout
 	c.SuspicionMult = cfg.Timing.SuspicionMult
 	c.GossipInterval = cfg.Timing.GossipInterval

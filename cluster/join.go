@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -46,37 +47,81 @@ func (n *Node) enter(ctx context.Context) error {
 	return nil
 }
 
-// joinSeeds contacts all addresses of Config.Join. It fails if none answers, unless there are none.
+// errOwnSeed is the result for a seed whose only address is this node's. That is no failure: the first node of a headless
+// service finds only itself. But it is no answer of a member either.
+var errOwnSeed = errors.New("the address is this node's")
+
+// joinSeeds contacts all addresses of Config.Join at the same time. It fails if none answers, unless there are none.
+//
+// The first member to answer may be alone, so the others get as much time as for a probe. It must not be longer: members
+// now know this node, and wait for it. Exchanges that take longer go on in the background.
 func (n *Node) joinSeeds(ctx context.Context) error {
-	var results []error
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	results := make(chan error, len(n.cfg.Join))
 	for _, seed := range n.cfg.Join {
-		if ctx.Err() != nil {
-			return fmt.Errorf("cluster: join: %w", errors.Join(append(results, ctx.Err())...))
-		}
-		results = append(results, n.joinSeed(ctx, seed))
+		n.spawnFor(results, func() error { return n.joinSeed(ctx, seed) })
 	}
-	if len(results) == 0 || slices.Contains(results, nil) {
+	var failures []error
+	var late <-chan time.Time // nil until a member has answered
+	for range n.cfg.Join {
+		select {
+		case err := <-results:
+			if err == nil && late == nil {
+				late = time.After(n.cfg.Timing.ProbeTimeout)
+			} else if err != nil && err != errOwnSeed {
+				failures = append(failures, err)
+			}
+		case <-late:
+			return nil
+		}
+	}
+	if len(failures) == 0 || len(failures) < len(n.cfg.Join) {
 		return nil
 	}
-	return fmt.Errorf("cluster: join: none of %d addresses answered: %w", len(results), errors.Join(append(results, ctx.Err())...))
+	return fmt.Errorf("cluster: join: none of %d addresses answered: %w", len(failures), errors.Join(append(failures, ctx.Err())...))
 }
 
-// joinSeed contacts the addresses of seed until one answers. It succeeds if the only address is this node's:
-// the first node of a headless service finds only itself.
+// joinSeed contacts the addresses of seed until one answers. It tries the next one as soon as the last one has failed, or
+// has been silent for half the time of a probe.
 func (n *Node) joinSeed(ctx context.Context, seed string) error {
 	addresses, err := n.resolve(ctx, seed)
 	if err != nil {
 		return err
 	}
-	for _, address := range addresses {
-		if address == n.at.String() {
-			continue
+	if addresses = slices.DeleteFunc(addresses, n.isOwn); len(addresses) == 0 {
+		return errOwnSeed
+	}
+	results := make(chan error, len(addresses))
+	for pending := 0; pending > 0 || len(addresses) > 0 && ctx.Err() == nil; {
+		var next <-chan time.Time
+		if len(addresses) > 0 && ctx.Err() == nil {
+			address := addresses[0]
+			addresses, pending, next = addresses[1:], pending+1, time.After(n.cfg.Timing.ProbeTimeout/2)
+			n.spawnFor(results, func() error { return n.exchange(address) })
 		}
-		if err = n.exchange(address); err == nil || ctx.Err() != nil {
-			return err
+		select {
+		case err = <-results:
+			if pending--; err == nil {
+				return nil
+			}
+		case <-next:
 		}
 	}
-	return explainJoin(err)
+	return cmp.Or(explainJoin(err), ctx.Err())
+}
+
+// spawnFor runs a task on another goroutine, and sends its result to a channel that has room for it.
+func (n *Node) spawnFor(results chan<- error, task func() error) {
+	if !n.spawn(func() { results <- task() }) {
+		results <- ErrClosed
+	}
+}
+
+// isOwn reports whether a gossip address leads to this node, through a NAT or directly.
+func (n *Node) isOwn(address string) bool {
+	at, _ := netip.ParseAddrPort(address)
+	return at == n.at || at == n.bound || n.bound.Addr().IsUnspecified() && at.Port() == n.bound.Port() && hasAddress(at.Addr())
 }
 
 // resolve looks up the host of seed, and returns its IP addresses with the port. Look-ups are not cached:
@@ -137,12 +182,30 @@ func saysLost(err error) bool {
 // would report it as failed some seconds later, and ignore its next start until then.
 func (n *Node) undoJoin() {
 	defer n.stop()
-	if n.rival() != nil { // The members would think that the other vat is leaving.
+	n.awaitMember(n.cfg.Timing.ProbeTimeout) // A member learns of this node before its answer arrives.
+	if n.rival() != nil {                    // The members would think that the other vat is leaving.
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
 	_ = n.Leave(ctx) // If no member answers, they will notice the failure.
+}
+
+// awaitMember waits for a limited time until this node knows another member.
+func (n *Node) awaitMember(limit time.Duration) {
+	for late := time.After(limit); ; {
+		n.mu.RLock()
+		changed := n.changed
+		n.mu.RUnlock()
+		if len(n.others()) > 0 {
+			return
+		}
+		select {
+		case <-changed:
+		case <-late:
+			return
+		}
+	}
 }
 
 // exchange makes a full exchange with the member at a gossip address: each side learns all that the other one knows.

@@ -33,7 +33,8 @@ type Node struct {
 	// These do not change after Start.
 	name     string
 	id       transport.VatID
-	at       netip.AddrPort // where this node gossips
+	at       netip.AddrPort // where others reach this node's gossip
+	bound    netip.AddrPort // differs from at behind a NAT
 	cfg      *Config        // complete
 	logger   *slog.Logger
 	warnings *repeats // the handler of logger

@@ -100,9 +100,9 @@ func (n *Node) updateContacts(saved []string) []string {
 }
 
 func (n *Node) checkAddress() {
-	if n.cfg.simulated == nil && !hasAddress(n.at.Addr()) {
+	if n.cfg.simulated == nil && !hasAddress(n.bound.Addr()) {
 		n.logger.Error("cluster: this machine no longer has the address at which members reach this node: "+
-			"assign it again, or restart the node with another one", "address", n.at.Addr())
+			"assign it again, or restart the node with another one", "address", n.bound.Addr())
 	}
 }
 

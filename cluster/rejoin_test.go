@@ -189,6 +189,7 @@ func TestStartGivenUp(t *testing.T) {
 	alice := start(t, configOf("alice"))
 	cfg := configOf("bob")
 	cfg.Join, cfg.KeepTrying, cfg.Timing.StreamTimeout = []string{alice.GossipAddr(), silent.Addr().String()}, true, time.Hour
+	cfg.Timing.ProbeInterval, cfg.Timing.ProbeTimeout = time.Hour, time.Minute // Start waits that long for the second seed.
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	started := make(chan error)

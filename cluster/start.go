@@ -19,8 +19,8 @@ import (
 )
 
 // Start creates a node and joins the cluster. When it returns, the node knows every member that the contacted members
-// know. Others may not know this node yet. Callbacks may run before Start returns. ctx applies only to Start. Each Join
-// address may take up to StreamTimeout.
+// know. Others may not know this node yet. Callbacks may run before Start returns. ctx applies only to Start. Once a Join
+// address has answered, Start waits up to ProbeTimeout for the others. If none answers, it takes about StreamTimeout.
 //
 // Start returns a *ConfigError, a *Refusal if another vat has this Name or this vat was expelled, or a network error.
 func Start(ctx context.Context, cfg Config) (*Node, error) {
@@ -75,17 +75,17 @@ func prepare(cfg Config) (*Node, error) {
 	}
 	warnings := newRepeats(cfg.Logger.Handler())
 	cfg.Logger = slog.New(warnings)
-	sockets, at, err := cfg.open(bind)
+	sockets, bound, err := cfg.open(bind)
 	if err != nil {
 		return nil, err
 	}
-	self := &announcement{name: cfg.Name, gossip: at, id: cfg.ID, addresses: cfg.Addresses, seq: cfg.Seq, revision: revision.Current}
+	self := &announcement{name: cfg.Name, gossip: cfg.advertised(bound), id: cfg.ID, addresses: cfg.Addresses, seq: cfg.Seq, revision: revision.Current}
 	self.signature = cfg.sign(self.statement())
 	if len(self.encode()) > maxMetadataBytes { // Addresses that earlier versions accepted must still fit.
 		self.revision = 0
 	}
 	n := newNode(&cfg, self, now)
-	n.warnings = warnings
+	n.warnings, n.bound = warnings, bound
 	n.socket = newSocket(n.closing, sockets, len(cfg.Keys) > 0, cfg.Logger)
 	if len(cfg.Keys) > 0 {
 		n.keyring, err = memberlist.NewKeyring(cfg.Keys[1:], cfg.Keys[0]) // The second argument is the key that encrypts.

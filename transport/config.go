@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"net"
 	"net/netip"
 )
 
@@ -19,6 +20,10 @@ type Config struct {
 	// Epoch must increase each time the vat starts; 0 means the current Unix time in nanoseconds (for Memory, the
 	// number of times this name has been started). Use NextEpoch if the clock may be set back.
 	Epoch uint64
+
+	// Advertise is the "host:port" that peers dial, if a NAT or a proxy is in front of the listener. It replaces the
+	// listener's own addresses in Network.Addrs and in handoffs. Memory ignores it.
+	Advertise string
 
 	// Limits on what peers may do; zero fields mean the defaults: see DefaultLimits.
 	Limits Limits
@@ -51,6 +56,9 @@ type Config struct {
 func (c Config) withDefaults(epoch uint64) (Config, error) {
 	if err := checkName(c.Name); err != nil {
 		return Config{}, fmt.Errorf("transport: Config.Name: %w", err)
+	}
+	if _, _, err := net.SplitHostPort(c.Advertise); c.Advertise != "" && err != nil {
+		return Config{}, fmt.Errorf("transport: Config.Advertise: %w", err)
 	}
 	c.Features = cmp.Or(c.Features, AllFeatures)
 	c.Epoch = cmp.Or(c.Epoch, epoch)

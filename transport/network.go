@@ -110,6 +110,9 @@ func (n *socketNetwork) Addrs() []string {
 	if n.listen == nil {
 		return nil
 	}
+	if n.cfg.Advertise != "" {
+		return []string{tcpScheme + n.cfg.Advertise}
+	}
 	return n.at.advertised(n.listen.Addr())
 }
 
