@@ -52,6 +52,13 @@ type Config struct {
 	// means "127.0.0.1:0". A non-loopback address requires GossipKey or Open.
 	Gossip string
 
+	// Advertise and AdvertiseGossip are the addresses ("host:port") at which other nodes reach Listen and Gossip, if
+	// the node is behind a NAT such as Docker's published ports. Set both, and give Listen and Gossip fixed ports. Their
+	// hosts may then be omitted, as in ":7946", to listen on all interfaces. Callers resolve a host name in Advertise
+	// for each connection, but that of AdvertiseGossip is resolved once, by Start. Empty means the address that the
+	// node listens on.
+	Advertise, AdvertiseGossip string
+
 	// Join lists members' gossip addresses ("host:port"). The node retries addresses that don't respond or resolve.
 	// After a restart with the same Join, it also tries previously known members. Without Join, GossipKey and Open, the
 	// node joins the user's other nodes on this machine.
@@ -100,8 +107,11 @@ type Config struct {
 	// same as Metrics. Empty means none. The endpoints return 200, or 503 with a reason:
 	//
 	//	/livez         the process is healthy; otherwise restart it
-	//	/readyz        the node is serving, isn't stopping, and is accepted by the other members
+	//	/readyz        the program has started, the node isn't stopping, and the other members accept it
 	//	/readyz/NAME   the same, and the node's object published as NAME accepts calls, even if it is busy
+	//
+	// A program has started once it has called Node.Run, and no saved.Serve or saved.Open is pending. Without Run,
+	// it counts as started a second after Start or the last of those calls, if they have succeeded.
 	Health string
 
 	// HTTP is the address ("host:port") of the node's dashboard, which shows its cluster, vat and handoffs. It may be
@@ -302,6 +312,7 @@ func (c *Config) validate() error {
 	if c.Open && c.Allow != "" {
 		bad("{Allow} and {Open}: give one; with {Open} any vat may connect")
 	}
+	found = append(found, setting.Join(c.validateAdvertised()))
 	var err error
 	if !strings.HasPrefix(c.Listen, "unix:") {
 		if c.Listen, err = c.resolve("{Listen}", c.Listen); err != nil {
@@ -310,10 +321,10 @@ func (c *Config) validate() error {
 	}
 	if c.Gossip, err = c.resolve("{Gossip}", c.Gossip); err != nil {
 		found = append(found, err)
-	} else if host, port, _ := net.SplitHostPort(c.Gossip); net.ParseIP(host).IsUnspecified() {
+	} else if host, port, _ := net.SplitHostPort(c.Gossip); net.ParseIP(host).IsUnspecified() && c.AdvertiseGossip == "" {
 		own, err := soleAddress(net.InterfaceAddrs())
 		if err != nil {
-			bad("{Gossip} %s: other members use this address, so give one by which they reach this machine: %w", c.Gossip, err)
+			bad("{Gossip} %s: other members use this address, so give one by which they reach this machine, or {AdvertiseGossip}: %w", c.Gossip, err)
 		}
 		c.Gossip = net.JoinHostPort(own, port)
 	}
@@ -331,6 +342,25 @@ func (c *Config) validate() error {
 	}
 	_, err = c.twoParty().Parse(c.Listen, c.Gossip, c.HTTP, c.Metrics, c.Health)
 	return setting.Join(append(found, c.validatePages(), err)...)
+}
+
+// validateAdvertised checks Advertise and AdvertiseGossip, and resolves the latter: gossip carries only IP addresses.
+func (c *Config) validateAdvertised() (forCalls, forGossip error) {
+	host, _, err := net.SplitHostPort(c.Listen)
+	if c.Advertise != "" {
+		var ip net.IP
+		if ip, forCalls = setting.CheckAdvertised("{Advertise}", c.Advertise, "{Listen}", c.Listen); ip != nil {
+			forCalls = c.checkLoopback("{Advertise}", c.Advertise, ip)
+		}
+	} else if c.AdvertiseGossip != "" && err == nil && (host == "" || net.ParseIP(host).IsUnspecified()) {
+		forCalls = setting.Errorf("{Advertise} is missing: with {AdvertiseGossip}, give the address at which other nodes reach {Listen} %s", c.Listen)
+	}
+	if c.AdvertiseGossip != "" {
+		if _, forGossip = setting.CheckAdvertised("{AdvertiseGossip}", c.AdvertiseGossip, "{Gossip}", c.Gossip); forGossip == nil {
+			c.AdvertiseGossip, forGossip = c.resolve("{AdvertiseGossip}", c.AdvertiseGossip)
+		}
+	}
+	return forCalls, forGossip
 }
 
 // validatePages checks the addresses of the web servers.

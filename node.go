@@ -155,16 +155,16 @@ func (n *Node) start(ctx context.Context, lists datadir.Lists) (err error) {
 func (n *Node) listen(epoch uint64, lists datadir.Lists) (err error) {
 	n.member = membership.New(membership.Config{
 		Config: cluster.Config{
-			ID: n.key.ID(), Name: n.cfg.Name, Cluster: n.cfg.Cluster, Bind: n.cfg.Gossip, Join: n.cfg.Join, Open: n.cfg.Open, Sign: n.key.Sign, Seq: epoch,
-			Logger: n.log,
+			ID: n.key.ID(), Name: n.cfg.Name, Cluster: n.cfg.Cluster, Bind: n.cfg.Gossip, Advertise: n.cfg.AdvertiseGossip, Join: n.cfg.Join,
+			Open: n.cfg.Open, Sign: n.key.Sign, Seq: epoch, Logger: n.log,
 		},
-		Listen: n.cfg.Listen, Folder: n.folder, IsLocal: n.cfg.isLocal(), Access: n.cfg.access(), Lists: lists, Setting: n.cfg.settingName,
+		Listen: cmp.Or(n.cfg.Advertise, n.cfg.Listen), Folder: n.folder, IsLocal: n.cfg.isLocal(), Access: n.cfg.access(), Lists: lists, Setting: n.cfg.settingName,
 		Joined: func(id transport.VatID) {
 			n.owners.Joined(id)
 			n.door.Joined(id)
 		},
 	})
-	ofNetwork := transport.Config{Name: n.cfg.Name, Epoch: epoch, Limits: n.cfg.Connections, Logger: n.log}
+	ofNetwork := transport.Config{Name: n.cfg.Name, Epoch: epoch, Advertise: n.cfg.Advertise, Limits: n.cfg.Connections, Logger: n.log}
 	n.member.Guard(&ofNetwork)
 	ofNetwork.Admit = n.admit(ofNetwork.Admit)
 	if n.network, err = transport.ListenTLS(n.cfg.Listen, n.key, ofNetwork); err != nil {

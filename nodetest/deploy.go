@@ -155,7 +155,7 @@ func (s *Simulation) boot(p *process, cfg *vatwork.Config) error {
 	p.sockets, p.machine, cfg.Logger = s.world.Boot(p.name)
 	cfg.Listen = netip.AddrPortFrom(p.sockets.IP(), vatPort).String()
 	cfg.Gossip = netip.AddrPortFrom(p.sockets.IP(), gossipPort).String()
-	cfg.Allow = s.allowFile()
+	cfg.Advertise, cfg.AdvertiseGossip, cfg.Allow = "", "", s.allowFile()
 	for _, other := range s.allProcesses() {
 		if address := other.node.Member().GossipAddr(); other.name != p.name && !slices.Contains(cfg.Join, address) {
 			cfg.Join = append(cfg.Join, address)

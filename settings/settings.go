@@ -55,6 +55,8 @@ func (s *Settings) nodeFlags() *pflag.FlagSet {
 	flags.StringVar(&c.Data, "data", c.Data, "directory for the node's key, lock and control socket; created if missing")
 	flags.StringVar(&c.Listen, "listen", cmp.Or(c.Listen, "127.0.0.1:0"), "address for RPC connections: host:port or unix:path; port 0 picks a free port")
 	flags.StringVar(&c.Gossip, "gossip", cmp.Or(c.Gossip, "127.0.0.1:0"), "address for gossip over UDP and TCP: host:port, or :port if this machine has only one address")
+	flags.StringVar(&c.Advertise, "advertise", c.Advertise, "host:port at which other nodes reach --listen, if this one is behind a NAT such as Docker's published ports")
+	flags.StringVar(&c.AdvertiseGossip, "advertise-gossip", c.AdvertiseGossip, "host:port at which other nodes reach --gossip, over both UDP and TCP")
 	flags.StringSliceVar(&c.Join, "join", c.Join, "comma-separated gossip addresses of members, retried until one responds; without --gossip-key or --open, the node joins this user's nodes on this machine")
 	flags.StringVar(&c.GossipKey, "gossip-key", c.GossipKey, "file of base64 gossip keys, one per line; the first encrypts; by default, this user's nodes share a key")
 	flags.StringVar(&c.Allow, "allow", c.Allow, "file of vat IDs (see vatnode id) that may connect in addition to members, one per line")

@@ -3,6 +3,7 @@ package settings
 import (
 	"bytes"
 	"flag"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -219,6 +220,54 @@ func TestParse(t *testing.T) {
 	}
 }
 
+// Parse takes the command lines that flag.Parse takes.
+func TestParseOneDash(t *testing.T) {
+	for args, want := range map[string]string{ // -region, -verbose, -v, -n, -name and the arguments
+		"-region north":             "north false false  chat []",
+		"-region=north -verbose a":  "north true false  chat [a]",
+		"-verbose=false -name shop": " false false  shop []",
+		"-region -verbose":          "-verbose false false  chat []",
+		"--region -name -v":         "-name false true  chat []",
+		"-v -- -region north":       " false true  chat [-region north]",
+		"-n -region -":              " false false -region chat [-]",
+		"-vn -region":               " false true -region chat []",
+		"-n5 -region north":         "north false false 5 chat []",
+		"-region -- -verbose":       "-- true false  chat []",
+	} {
+		own := flag.NewFlagSet("chat", flag.ContinueOnError)
+		region, verbose, v, n := own.String("region", "", ""), own.Bool("verbose", false, ""), own.Bool("v", false, ""), own.String("n", "", "")
+		var out bytes.Buffer
+		cfg, _ := parse(strings.Fields("chat "+args), own, vatwork.Config{Name: "chat", Data: "d"}, &out, &out)
+		if got := fmt.Sprintf("%s %v %v %s %s %v", *region, *verbose, *v, *n, cfg.Name, own.Args()); got != want {
+			t.Errorf("chat %s: got %q, want %q\n%s", args, got, want, &out)
+		}
+	}
+}
+
+func TestAdvertise(t *testing.T) {
+	args := []string{"--name", "a", "--data", "d", "--open", "--listen", ":4711", "--gossip", ":7946"}
+	c, err := load(t, args, map[string]string{"VATNODE_ADVERTISE": "shop.example:1"}, `advertise-gossip = "192.0.2.1:2"`)
+	if err != nil || c.Advertise != "shop.example:1" || c.AdvertiseGossip != "192.0.2.1:2" {
+		t.Errorf("got %q, %q and %v", c.Advertise, c.AdvertiseGossip, err)
+	}
+	for wrong, says := range map[string]string{
+		"--advertise 192.0.2.1":                                 "--advertise 192.0.2.1: want the host and port",
+		"--advertise :4711":                                     "--advertise :4711: want the host and port",
+		"--advertise 0.0.0.0:4711":                              "--advertise 0.0.0.0:4711: want",
+		"--advertise 192.0.2.1:0":                               "--advertise 192.0.2.1:0: want",
+		"--advertise tcp://shop:1":                              "--advertise tcp://shop:1: want",
+		"--advertise 192.0.2.1:1 --listen :0":                   "--listen :0 picks a free one",
+		"--advertise-gossip [::]:7946":                          "--advertise-gossip [::]:7946: want",
+		"--advertise-gossip 192.0.2.1:2":                        "--advertise is missing",
+		"--advertise-gossip 192.0.2.1:2 --gossip :0":            "--gossip :0 picks a free one",
+		"--advertise 192.0.2.1:1 --open=false --listen [::1]:1": "--advertise 192.0.2.1:1 is not loopback",
+	} {
+		if _, err := load(t, slices.Concat(args, strings.Fields(wrong)), nil, ""); err == nil || !strings.Contains(err.Error(), says) {
+			t.Errorf("%s: got %v, want %q", wrong, err, says)
+		}
+	}
+}
+
 func TestParseEnds(t *testing.T) {
 	for _, tt := range []struct {
 		args           string
@@ -228,7 +277,10 @@ func TestParseEnds(t *testing.T) {
 		{"chat --help", exitOK, "--gossip-key", ""},
 		{"chat --check", exitOK, "ok\n", ""},
 		{"chat --check --data /dev/null/x", exitBad, "", "chat: --data: "},
-		{"chat -data x", exitUse, "", "two dashes"},
+		{"chat -check", exitOK, "ok\n", ""},
+		{"chat -help", exitOK, "--gossip-key", ""},
+		{"chat -h", exitOK, "--gossip-key", ""},
+		{"chat -jion x", exitUse, "", "unknown flag: --jion"},
 		{"chat --jion x", exitUse, "", "unknown flag: --jion"},
 		{"chat --listen 192.0.2.1:1", exitUse, "", "chat: --listen 192.0.2.1:1 is not loopback"},
 	} {

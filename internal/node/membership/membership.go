@@ -22,7 +22,7 @@ import (
 type Config struct {
 	cluster.Config // as far as it comes from vatwork.Config, and from the data folder
 
-	Listen  string // where the vat listens
+	Listen  string // where the vat listens, or the address that it advertises
 	Folder  *datadir.Folder
 	IsLocal bool // join the other nodes of this user on this machine, and ignore Join
 	Access  datadir.Access
@@ -127,7 +127,7 @@ func (m *Membership) configure(addresses []string, keys func(datadir.Lists) ([][
 	if cfg.Keys, err = keys(m.cfg.Lists); err != nil {
 		return cfg, err
 	}
-	cfg.Addresses, cfg.Admission = reachedFirst(addresses, m.cfg.Listen, cfg.Bind), m.admission
+	cfg.Addresses, cfg.Admission = reachedFirst(addresses, m.cfg.Listen, cmp.Or(cfg.Advertise, cfg.Bind)), m.admission
 	cfg.Contacts, cfg.SaveContacts, cfg.KeepTrying = m.cfg.Folder.Contacts(cfg.Join), m.saveContacts, true
 	cfg.OnJoin, cfg.OnLeave, cfg.OnExpelled = m.onJoin, m.onLeave, m.onExpelled
 	cfg.OnFailed, cfg.OnRestarted, cfg.OnDuplicate = m.onFailed, m.onRestarted, m.onDuplicate
