@@ -34,6 +34,7 @@ import (
 	"github.com/vatwork/vatwork/internal/node/telemetry"
 	"github.com/vatwork/vatwork/internal/node/webserver"
 	"github.com/vatwork/vatwork/internal/once"
+	"github.com/vatwork/vatwork/internal/startup"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/transport/vatnet"
 	"github.com/vatwork/vatwork/vat"
@@ -203,11 +204,12 @@ func (n *Node) startVat() (err error) {
 	if n.vat, err = vat.New(cfg); err != nil {
 		return err
 	}
-	n.ctx, n.stop = context.WithCancelCause(n.vat.Context())
+	progress, running := startup.New(n.vat.Context())
+	n.ctx, n.stop = context.WithCancelCause(running)
 	context.AfterFunc(n.ctx, n.door.Give(n.vat))
 	n.member.Serve(n.vat)
 	n.page.Start(n.vat, n.Member())
-	n.checks = &health.Checks{Vat: n.vat, Registry: n.registry, Accepted: n.member.Accepted, IsStopping: n.isStopping.Load}
+	n.checks = &health.Checks{Vat: n.vat, Registry: n.registry, Accepted: n.member.Accepted, IsStopping: n.isStopping.Load, Startup: progress}
 	return nil
 }
 

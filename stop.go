@@ -38,6 +38,7 @@ func (n *Node) Context() context.Context { return n.ctx }
 // Run serves until ctx is done or the node fails, and then closes the node. It returns the cause of the failure and the
 // error of Close, or nil after a clean shutdown.
 func (n *Node) Run(ctx context.Context) error {
+	n.checks.Startup.Finish()
 	var failure error
 	select {
 	case <-ctx.Done():

@@ -54,7 +54,7 @@
 // All references to an object share one instance, which is an actor: calls run one at a time, and a panic replaces the
 // instance. An instance is deactivated after Options.Idle without calls, even if references to it remain, and the next
 // call reactivates it. An object must therefore persist its state, usually with [SetRecipe]. [Kind.Migrate] rewrites
-// all recipes of a kind, for example after a schema change.
+// the recipes of a kind in the store, for example after a schema change.
 //
 // An instance stays active while any of its methods is running, but not for goroutines that outlive their methods. So
 // implement a subscription as one long call with vat.GoUntilShutdown, which also stops it when the reference is revoked

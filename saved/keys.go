@@ -8,6 +8,7 @@ import (
 	"iter"
 	"log/slog"
 	"maps"
+	"reflect"
 	"slices"
 	"sync"
 	"time"
@@ -20,6 +21,7 @@ import (
 	"github.com/vatwork/vatwork/internal/machine"
 	"github.com/vatwork/vatwork/internal/once"
 	"github.com/vatwork/vatwork/internal/revision"
+	"github.com/vatwork/vatwork/internal/startup"
 	"github.com/vatwork/vatwork/saved/archive"
 	"github.com/vatwork/vatwork/saved/database"
 	"github.com/vatwork/vatwork/saved/internal/activation"
@@ -125,7 +127,10 @@ func Serve(ctx context.Context, node *vatwork.Node, o ServeOptions, kinds ...Any
 	if _, isServing := services.LoadOrStore(node, s); isServing {
 		return nil, fmt.Errorf("saved: node %s serves durable objects already: give all kinds to one call of Serve", node.Name())
 	}
-	if err := s.start(ctx, o, kinds); err != nil {
+	ctx, end := startup.Begin(ctx, node.Context(), "saved.Serve")
+	err := s.start(ctx, o, kinds)
+	end(err)
+	if err != nil {
 		services.CompareAndDelete(node, s)
 		return nil, err
 	}
@@ -189,6 +194,7 @@ func byName(kinds []AnyKind) (map[string]*activation.Kind, error) {
 		if err := activation.AddKind(all, k.of().Name, &k.of().Kind); err != nil {
 			return nil, err
 		}
+		k.of().IsServed.Store(true)
 	}
 	return all, nil
 }
@@ -392,54 +398,8 @@ type Change = keyed.Change
 
 // Recipe replaces the persisted state, like [SetRecipe].
 func Recipe[R any](recipe R) Change {
-	return keyed.Recipe(func(k *activation.Kind) ([]byte, error) { return recipeOf(k, whole(recipe)) })
+	return keyed.Recipe(func(k *activation.Kind) ([]byte, error) { return recipeOf(k, whole(recipe), reflect.TypeFor[R]()) })
 }
 
 // Entries writes entries, like [Set], up to [MaxEntries] per Write.
 func Entries(entries ...Entry) Change { return keyed.Entries(entries...) }
-
-// Wake sets the object's wake-up time, like [WakeAt].
-func Wake(at time.Time) Change { return keyed.Wake(at) }
-
-// A Waker is an object that is called at the time it set with [WakeAt].
-type Waker interface {
-	// Wake runs like any other method. If it fails, it is retried with a backoff from one second up to an hour.
-	Wake(ctx context.Context) error
-}
-
-// WakeAt schedules an object's Wake method (see [Waker]) for the given wall-clock time, or soon after if no node serves
-// the object then. ctx must come from one of its methods, such as Wake itself. A later call replaces the time, and the
-// zero time cancels it. For multiple timers, see [Reminder].
-//
-// When WakeAt returns nil, the time is on disk. Wake runs at least once: if its node fails meanwhile, it runs again on
-// the next node. A waiting object uses no memory.
-//
-// A time set while Wake is running or awaiting a retry takes effect once Wake succeeds. So Wake can schedule its next
-// run first, and then do work that may fail.
-func WakeAt(ctx context.Context, at time.Time) error { return Write(ctx, Wake(at)) }
-
-// Limits on an object's reminders.
-const (
-	MaxReminders         = keyed.MaxReminders         // named reminders per object; beyond: the write fails
-	MaxReminderNameBytes = keyed.MaxReminderNameBytes // bytes in a reminder's name; beyond: the write fails
-)
-
-// Reminder schedules a named reminder as part of a [Write] or [StartWrite]. The zero time cancels it.
-//
-//	err := saved.Write(ctx, saved.Reminder("warn", end.Add(-time.Hour)), saved.Reminder("expire", end))
-//
-// The object must be a [ReminderHandler]. Each reminder is independent and behaves as described for [WakeAt]: one that
-// fails is retried without delaying the others.
-func Reminder(name string, at time.Time) Change { return keyed.Reminder(name, at) }
-
-// A ReminderHandler is an object that is called at the times it set with [Reminder].
-type ReminderHandler interface {
-	// OnReminder runs like any other method of the object, and is retried like Wake.
-	OnReminder(ctx context.Context, name string) error
-}
-
-// Now returns the current time for a durable object. ctx must come from one of its methods or its open function.
-//
-// Use it instead of time.Now for anything related to [WakeAt], so that tests can advance the clock with
-// nodetest.Cluster.Advance.
-func Now(ctx context.Context) time.Time { return keyed.Now(ctx) }

@@ -5,14 +5,16 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"reflect"
 	"strings"
 
 	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/server"
 
+	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/saved/internal/activation"
-	"github.com/vatwork/vatwork/saved/internal/exception"
+	"github.com/vatwork/vatwork/saved/internal/home"
 	"github.com/vatwork/vatwork/saved/internal/keyed"
 	"github.com/vatwork/vatwork/saved/internal/references"
 	"github.com/vatwork/vatwork/saved/internal/storage"
@@ -75,32 +77,17 @@ func newKind[S, R any](name string, methods func([]server.Method, S) []server.Me
 		if err != nil {
 			return nil, err
 		}
-		opened := &activation.Server{Methods: activation.WithWake(methods(nil, s), wakeOf(name, s))}
+		h := handlers{name, s}
+		opened := &activation.Server{Methods: activation.WithWake(methods(nil, s), h.run), CheckReminder: h.check}
 		if x, ok := any(s).(server.Shutdowner); ok {
 			opened.Shutdown = x.Shutdown
 		}
 		return opened, nil
 	}
-	kind := activation.Kind{Name: name, Methods: methods(nil, none), Open: start, Recipes: form, Blank: blank}
+	kind := activation.Kind{Name: name, Methods: methods(nil, none), Open: start, Recipes: form, StateType: reflect.TypeFor[R](), Blank: blank}
 	kind.CheckRecipe = func(message []byte) error { _, err := form.read(message); return err }
 	_, kind.RecipeType, _ = strings.Cut(fmt.Sprintf("%T", *new(R)), ".")
 	return &Kind[R]{references.Kind{Kind: kind}, form}
-}
-
-// wakeOf returns a function that calls the method of a server for a reminder. The one without a name is for Wake.
-func wakeOf(kind string, server any) func(ctx context.Context, reminder string) error {
-	return func(ctx context.Context, reminder string) error {
-		if reminder == "" {
-			if w, is := server.(Waker); is {
-				return w.Wake(ctx)
-			}
-			return exception.Failed("saved: WakeAt: the server %T of the kind %q has no method Wake(context.Context) error", server, kind)
-		}
-		if r, is := server.(ReminderHandler); is {
-			return r.OnReminder(ctx, reminder)
-		}
-		return exception.Failed("saved: Reminder: the server %T of the kind %q has no method OnReminder(context.Context, string) error", server, kind)
-	}
 }
 
 // Save creates an object and its first saved reference, and returns the URI. set writes the persisted state, which must
@@ -118,12 +105,15 @@ func (k *Kind[R]) Save(ctx context.Context, set func(R) error, all ...Term) (uri
 // it.
 //
 // An object that calls Update before its method returns never loses an acknowledged change.
-func Update[R any](ctx context.Context, set func(R) error) error {
+func Update[R any](ctx context.Context, set func(R) error) error { return update(ctx, set, nil) }
+
+// update implements Update and SetRecipe. given is as for recipeOf.
+func update[R any](ctx context.Context, set func(R) error, given reflect.Type) error {
 	a := activation.Of(ctx)
 	if a == nil {
 		return errors.New("saved: Update: the context is not that of a method of a saved object")
 	}
-	recipe, err := recipeOf(a.Object.Kind, set)
+	recipe, err := recipeOf(a.Object.Kind, set, given)
 	if err != nil {
 		return err
 	}
@@ -133,13 +123,31 @@ func Update[R any](ctx context.Context, set func(R) error) error {
 	return a.Write(ctx, func() error { return a.Object.Backend.WriteRecipe(ctx, recipe) })
 }
 
-// recipeOf returns a recipe of a kind. R must be the type of its recipes.
-func recipeOf[R any](of *activation.Kind, set func(R) error) ([]byte, error) {
-	recipes, ok := of.Recipes.(recipeForm[R])
-	if !ok {
-		return nil, fmt.Errorf("saved: the persisted state of %q is not of type %T", of.Name, *new(R))
+// recipeOf returns a recipe of a kind. R must be the type of its recipes. given is the type of the state that the
+// program has passed, or nil if it has passed set.
+func recipeOf[R any](of *activation.Kind, set func(R) error, given reflect.Type) ([]byte, error) {
+	if recipes, ok := of.Recipes.(recipeForm[R]); ok {
+		return recipes.write(set)
 	}
-	return recipes.write(set)
+	want := of.StateType // a pointer for KindOf, and a struct for NewKind
+	switch {
+	case given == nil:
+		return nil, wrongType(of.Name, "the function for Update must take", want, reflect.TypeFor[R]())
+	case want.Kind() == reflect.Pointer:
+		return nil, wrongType(of.Name, "the persisted state must have the type", want.Elem(), given)
+	}
+	return nil, fmt.Errorf("saved: the kind %q is from NewKind: write its persisted state with Update, which takes a func(%v) error", of.Name, want)
+}
+
+func wrongType(kind, rule string, want, got reflect.Type) error {
+	if want.String() == got.String() { // two versions of one package
+		named := want
+		if named.Kind() == reflect.Pointer {
+			named = named.Elem()
+		}
+		return fmt.Errorf("saved: the kind %q: %s %v of the package %s, not of another package with that name", kind, rule, want, named.PkgPath())
+	}
+	return fmt.Errorf("saved: the kind %q: %s %v, not %v", kind, rule, want, got)
 }
 
 // marshal returns a message with a new struct of capnpc-go's code that set has written.
@@ -215,7 +223,9 @@ func (k *PlainKind[R]) Save(ctx context.Context, recipe R, all ...Term) (uri str
 //
 // A goroutine that outlives the method must pass context.WithoutCancel(ctx). SetRecipe fails once the object has been
 // deactivated, since a newer instance may have written the state. For background work, see the package comment.
-func SetRecipe[R any](ctx context.Context, recipe R) error { return Update(ctx, whole(recipe)) }
+func SetRecipe[R any](ctx context.Context, recipe R) error {
+	return update(ctx, whole(recipe), reflect.TypeFor[R]())
+}
 
 // whole returns a function for Update that replaces the whole recipe by from.
 func whole[R any](from R) func(*R) error {
@@ -320,16 +330,20 @@ func (k *Kind[R]) OnRemove(f func(ctx context.Context, removed Object[R]) error)
 	}
 }
 
-// Migrate rewrites the persisted state of all objects of the kind, for example for a new schema, and returns how many
-// it wrote. set writes the whole new state from the old one, or returns false to leave it unchanged. It must not use
-// the store. Adding fields needs no migration: they get their defaults.
+// Migrate rewrites the persisted state of the kind's objects in a store from [Open], for example for a new schema, and
+// returns how many it wrote. set writes the whole new state from the old one, or returns false to leave it unchanged.
+// It must not use the store. Adding fields needs no migration: they get their defaults.
 //
 // Each object is rewritten atomically, so Migrate can be rerun after an error; set must recognize migrated state. An
 // active object sees the new state only at its next activation, so call Migrate soon after Open.
 //
-// Alternatively, migrate lazily: the open function passed to KindOf may call [SetRecipe].
+// Migrate doesn't rewrite durable objects, and returns an error if it finds that the kind has any. Migrate those
+// lazily, in the open function passed to KindOf, which may call [SetRecipe]. See docs/recipes.md.
 func (k *Kind[R]) Migrate(ctx context.Context, set func(to, from R) (bool, error)) (written int, err error) {
-	return k.kind.Migrate(ctx, func(recipe []byte) ([]byte, error) {
+	if k.kind.Store == nil && k.kind.IsServed.Load() {
+		return 0, errDurable(k.kind.Name)
+	}
+	written, err = k.kind.Migrate(ctx, func(recipe []byte) ([]byte, error) {
 		from, err := k.recipes.read(recipe)
 		if err != nil {
 			return nil, err
@@ -344,4 +358,24 @@ func (k *Kind[R]) Migrate(ctx context.Context, set func(to, from R) (bool, error
 		}
 		return next, err
 	})
+	if err != nil {
+		return written, err
+	}
+	return written, refuseDurable(ctx, k.kind.Store.Node, k.kind.Name)
+}
+
+func errDurable(kind string) error {
+	return fmt.Errorf("saved: Migrate can't rewrite the durable objects of the kind %q: convert their state in the kind's open function", kind)
+}
+
+// refuseDurable returns an error if a kind has durable objects that a node serves, or that wait in this node's file.
+func refuseDurable(ctx context.Context, node *vatwork.Node, kind string) error {
+	if IsServed(ctx, node, kind) {
+		for _, err := range Keys(ctx, node, kind) {
+			return errors.Join(errDurable(kind), err)
+		}
+	} else if home.HasObjects(ctx, node, kind) {
+		return errDurable(kind)
+	}
+	return nil
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/internal/capability/methods"
+	"github.com/vatwork/vatwork/internal/startup"
 	"github.com/vatwork/vatwork/saved/database"
 	"github.com/vatwork/vatwork/saved/internal/references"
 	"github.com/vatwork/vatwork/saved/internal/storage"
@@ -80,7 +81,9 @@ func Open(ctx context.Context, node *vatwork.Node, o Options, kinds ...AnyKind) 
 	for i, k := range kinds {
 		all[i] = k.of()
 	}
+	ctx, end := startup.Begin(ctx, node.Context(), "saved.Open")
 	s, err := references.Open(ctx, node, references.Options(o), all)
+	end(err)
 	if err != nil {
 		return nil, err
 	}

@@ -28,17 +28,22 @@ func noActor(id string) error {
 
 func newTreeCommand() *cobra.Command {
 	var width uint32
+	var onlyObjects bool
 	cmd := withJSON(newQuickQuery(&cobra.Command{
 		Use:   "tree [ID]",
 		Short: "Print the node's actor tree",
 		Long: `Prints the node's actor tree: its sessions and their entries, and its supervision trees with restarts, last failures
-and running calls. An object's mailbox size includes both running and queued calls.
+and running calls. With --objects, it leaves out the sessions, and so shows only the program's own actors. An object's
+mailbox size includes both running and queued calls.
 
 With ID, it prints only that actor and its children, or the objects whose IDs start with ID. If an actor has more
 children than --width, busy and failed ones are shown first. The ID of a durable object is KIND/KEY.`,
-		Example: "  vatnode tree --data carol\n  vatnode tree object/match --data carol\n  vatnode tree room/plans --data carol",
+		Example: "  vatnode tree --objects --data carol\n  vatnode tree object/match --data carol\n  vatnode tree room/plans --data carol",
 	}, func(ctx context.Context, q *query, args []string) error {
 		id := strings.Join(args, "")
+		if onlyObjects && id == "" {
+			return q.printObjects(ctx, width)
+		}
 		found, text, err := q.node.Subtree(ctx, id, width)
 		if exc.TypeOf(err) == exc.Unimplemented && id == "" { // The node runs an earlier release.
 			found = true
@@ -54,7 +59,21 @@ children than --width, busy and failed ones are shown first. The ID of a durable
 		return q.print(tree, tree.String())
 	}))
 	cmd.Flags().Uint32Var(&width, "width", 100, "how many children of each actor to show; 0 for all")
+	cmd.Flags().BoolVar(&onlyObjects, "objects", false, "show only the program's own actors, without sessions and their entries")
 	return cmd
+}
+
+// printObjects prints the tree without its sessions.
+func (q *query) printObjects(ctx context.Context, width uint32) error {
+	found, text, err := q.node.Subtree(ctx, "object/", width) // All objects' IDs have this prefix.
+	tree := vat.Node{Kind: "vat", Name: "vat", State: "open"}
+	if err == nil && found {
+		err = json.Unmarshal([]byte(text), &tree)
+	}
+	if err != nil {
+		return explain(err, tooOld)
+	}
+	return q.print(tree, tree.String())
 }
 
 func newCallsCommand() *cobra.Command {
@@ -65,7 +84,8 @@ func newCallsCommand() *cobra.Command {
 		Short: "List running calls",
 		Long: `Lists the node's running calls, starting with those that block others and then the oldest. QUEUED is the number of
 calls waiting for each one to return or to call vat.Go. To find a stuck call, follow WAITS FOR until it is empty or
-leads to another node. Calls on plain objects are listed only if they come from a peer or block other calls.`,
+leads to another node. Reminders and timers are listed like calls. Calls on plain objects are listed only if they come
+from a peer or block other calls.`,
 		Example: "  vatnode calls --data carol",
 	}, func(ctx context.Context, q *query, _ []string) error {
 		text, more, err := q.node.Calls(ctx, cmp.Or(limit, math.MaxUint32), withInternal)

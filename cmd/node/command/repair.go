@@ -130,10 +130,15 @@ type shownObject struct {
 }
 
 type shownReminder struct {
-	Name     textOrBytes `json:"name"` // empty for Wake
-	At       time.Time   `json:"at"`
-	Failures uint8       `json:"failures,omitempty"`
-	Next     time.Time   `json:"next,omitzero"`
+	Name      textOrBytes `json:"name"` // empty for Wake
+	At        time.Time   `json:"at"`
+	Failures  uint8       `json:"failures,omitempty"`
+	Next      time.Time   `json:"next,omitzero"`
+	LastError string      `json:"lastError,omitempty"`
+}
+
+func showReminder(r storeapi.InspectedReminder) shownReminder {
+	return shownReminder{r.Name, storeapi.Time(r.At), r.Failures, storeapi.Time(r.Next), r.LastError}
 }
 
 type shownEntry struct {
@@ -193,7 +198,7 @@ and text that isn't valid UTF-8, appear as {"base64": "..."}. If there are more 
 func showStored(found storeapi.Inspected) shownObject {
 	shown := shownObject{Exists: found.Exists, Revision: found.Revision, Reminders: []shownReminder{}, Entries: []shownEntry{}}
 	for _, r := range found.Reminders {
-		shown.Reminders = append(shown.Reminders, shownReminder{r.Name, storeapi.Time(r.At), r.Failures, storeapi.Time(r.Next)})
+		shown.Reminders = append(shown.Reminders, showReminder(r))
 	}
 	for _, e := range found.Entries {
 		shown.Entries = append(shown.Entries, shownEntry{e.Key, e.Value, e.IsDamaged})

@@ -28,7 +28,8 @@ func newSavedCommand() *cobra.Command {
 	}
 	group(cmd)
 	cmd.AddCommand(newSavedListCommand(), newSavedRevokeCommand(), newSavedKeysCommand(), newSavedShowCommand(), newSavedReplaceCommand(),
-		newSavedExportCommand(), newSavedImportCommand(), newSavedRemoveKindCommand(), newSavedEraseCommand(), newSavedForgetOwnerCommand())
+		newSavedExportCommand(), newSavedImportCommand(), newSavedRemoveKindCommand(), newSavedEraseCommand(), newSavedForgetOwnerCommand(),
+		newSavedRemindersCommand())
 	return cmd
 }
 

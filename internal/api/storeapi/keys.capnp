@@ -27,6 +27,18 @@ interface Host {
 
   erase @6 (kind :Text, key :Text) -> ();
   # Shuts an object down, and removes it with its events and the stored outcomes of its calls.
+
+  stuckReminders @7 (kind :Text, limit :UInt32) -> (reminders :List(StuckReminder), total :UInt64, slots :List(UInt16));
+  # Returns the reminders in the node's slots that are overdue or have failed: those of a kind, or all if kind is empty. It lists up to limit of
+  # them, and counts all. slots has the slots that it has read.
+}
+
+struct StuckReminder {
+  kind @0 :Text;
+  key @1 :Data;
+  # If the object's entry can't be read, kind is empty, and key is the object's name in logs.
+  reminder @2 :InspectedReminder;
+  isRunning @3 :Bool;
 }
 
 struct Inspected {
@@ -48,6 +60,8 @@ struct InspectedReminder {
   next @2 :Int64;
   # Replaces at once the reminder has succeeded; or 0.
   failures @3 :UInt8;
+  lastError @4 :Text;
+  # Empty if the reminder has not failed since its slot came to this node.
 }
 
 struct InspectedEntry {

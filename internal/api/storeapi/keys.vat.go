@@ -91,6 +91,21 @@ func (x Host) Erase(ctx context.Context, kind string, key string) error {
 	return ref.Run(c)
 }
 
+// Returns the reminders in the node's slots that are overdue or have failed: those of a kind, or all if kind is empty. It lists up to limit of
+// them, and counts all. slots has the slots that it has read.
+func (x Host) StuckReminders(ctx context.Context, kind string, limit uint32) (reminders []StuckReminder, total uint64, slots []uint16, err error) {
+	c := ref.Begin(ctx, x.Ref, &host_stuckReminders, capnp.ObjectSize{DataSize: 8, PointerCount: 1}, len(kind))
+	p := c.Params()
+	p.SetText(0, kind)
+	p.SetUint32(0, limit)
+	r := c.Wait()
+	defer c.End()
+	reminders = ref.Structs[StuckReminder](r, 0)
+	total = r.Uint64(0)
+	slots = ref.Numbers[uint16](r, 1)
+	return reminders, total, slots, r.Err()
+}
+
 // HostServer has the methods of an object. It must not keep the data that it gets, as with io.Writer.
 type HostServer interface {
 	// Returns who has the slots. slots has a value for each: the place of its node in nodes, counted from 1, or 0 if nobody has it. version grows when
@@ -109,6 +124,9 @@ type HostServer interface {
 	Replace(ctx context.Context, kind string, key string, revision string, recipe []byte) (revisionResult string, err error)
 	// Shuts an object down, and removes it with its events and the stored outcomes of its calls.
 	Erase(ctx context.Context, kind string, key string) error
+	// Returns the reminders in the node's slots that are overdue or have failed: those of a kind, or all if kind is empty. It lists up to limit of
+	// them, and counts all. slots has the slots that it has read.
+	StuckReminders(ctx context.Context, kind string, limit uint32) (reminders []StuckReminder, total uint64, slots []uint16, err error)
 }
 
 // NewHost returns a reference to a new object, which runs its calls one at a time.
@@ -212,7 +230,50 @@ func HostMethods(all []ref.Method, s HostServer) []ref.Method {
 			}
 			return s.Erase(ctx, kind, key)
 		}),
+		ref.Handle(&host_stuckReminders, func(ctx context.Context, c *ref.Incoming) error {
+			p := c.Params()
+			kind := p.Text(0)
+			limit := p.Uint32(0)
+			if err := p.Err(); err != nil {
+				return err
+			}
+			reminders, total, slots, err := s.StuckReminders(ctx, kind, limit)
+			if err != nil {
+				return err
+			}
+			r := c.Results(capnp.ObjectSize{DataSize: 8, PointerCount: 2}, 0)
+			ref.SetStructs(r, 0, reminders)
+			r.SetUint64(0, total)
+			ref.SetNumbers(r, 1, slots)
+			return r.Err()
+		}),
 	)
+}
+
+type StuckReminder struct {
+	Kind string
+	// If the object's entry can't be read, kind is empty, and key is the object's name in logs.
+	Key       []byte
+	Reminder  InspectedReminder
+	IsRunning bool
+}
+
+func (*StuckReminder) CapnpSize() capnp.ObjectSize {
+	return capnp.ObjectSize{DataSize: 8, PointerCount: 3}
+}
+
+func (x *StuckReminder) ReadCapnp(r ref.Reader) {
+	x.Kind = r.Text(0)
+	x.Key = r.Data(1)
+	x.Reminder.ReadCapnp(r.Struct(2))
+	x.IsRunning = r.Bool(0)
+}
+
+func (x *StuckReminder) WriteCapnp(w ref.Writer) {
+	w.SetText(0, x.Kind)
+	w.SetData(1, x.Key)
+	w.SetNested(2, x.Reminder.CapnpSize(), x.Reminder.WriteCapnp)
+	w.SetBool(0, x.IsRunning)
 }
 
 type Inspected struct {
@@ -258,10 +319,12 @@ type InspectedReminder struct {
 	// Replaces at once the reminder has succeeded; or 0.
 	Next     int64
 	Failures uint8
+	// Empty if the reminder has not failed since its slot came to this node.
+	LastError string
 }
 
 func (*InspectedReminder) CapnpSize() capnp.ObjectSize {
-	return capnp.ObjectSize{DataSize: 24, PointerCount: 1}
+	return capnp.ObjectSize{DataSize: 24, PointerCount: 2}
 }
 
 func (x *InspectedReminder) ReadCapnp(r ref.Reader) {
@@ -269,6 +332,7 @@ func (x *InspectedReminder) ReadCapnp(r ref.Reader) {
 	x.At = r.Int64(0)
 	x.Next = r.Int64(8)
 	x.Failures = r.Uint8(16)
+	x.LastError = r.Text(1)
 }
 
 func (x *InspectedReminder) WriteCapnp(w ref.Writer) {
@@ -276,6 +340,7 @@ func (x *InspectedReminder) WriteCapnp(w ref.Writer) {
 	w.SetInt64(0, x.At)
 	w.SetInt64(8, x.Next)
 	w.SetUint8(16, x.Failures)
+	w.SetText(1, x.LastError)
 }
 
 type InspectedEntry struct {
@@ -538,15 +603,16 @@ func (x *Reminder) WriteCapnp(w ref.Writer) {
 }
 
 var (
-	host_owners  = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 0, InterfaceName: "keys.capnp:Host", MethodName: "owners"}
-	host_enter   = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 1, InterfaceName: "keys.capnp:Host", MethodName: "enter"}
-	host_changed = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 2, InterfaceName: "keys.capnp:Host", MethodName: "changed"}
-	host_events  = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 3, InterfaceName: "keys.capnp:Host", MethodName: "events"}
-	host_inspect = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 4, InterfaceName: "keys.capnp:Host", MethodName: "inspect"}
-	host_replace = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 5, InterfaceName: "keys.capnp:Host", MethodName: "replace"}
-	host_erase   = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 6, InterfaceName: "keys.capnp:Host", MethodName: "erase"}
-	slot_open    = capnp.Method{InterfaceID: 0xf37f9ce9df456069, MethodID: 0, InterfaceName: "keys.capnp:Slot", MethodName: "open"}
-	slot_leaving = capnp.Method{InterfaceID: 0xf37f9ce9df456069, MethodID: 1, InterfaceName: "keys.capnp:Slot", MethodName: "leaving"}
-	slot_left    = capnp.Method{InterfaceID: 0xf37f9ce9df456069, MethodID: 2, InterfaceName: "keys.capnp:Slot", MethodName: "left"}
-	slot_keys    = capnp.Method{InterfaceID: 0xf37f9ce9df456069, MethodID: 3, InterfaceName: "keys.capnp:Slot", MethodName: "keys"}
+	host_owners         = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 0, InterfaceName: "keys.capnp:Host", MethodName: "owners"}
+	host_enter          = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 1, InterfaceName: "keys.capnp:Host", MethodName: "enter"}
+	host_changed        = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 2, InterfaceName: "keys.capnp:Host", MethodName: "changed"}
+	host_events         = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 3, InterfaceName: "keys.capnp:Host", MethodName: "events"}
+	host_inspect        = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 4, InterfaceName: "keys.capnp:Host", MethodName: "inspect"}
+	host_replace        = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 5, InterfaceName: "keys.capnp:Host", MethodName: "replace"}
+	host_erase          = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 6, InterfaceName: "keys.capnp:Host", MethodName: "erase"}
+	host_stuckReminders = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 7, InterfaceName: "keys.capnp:Host", MethodName: "stuckReminders"}
+	slot_open           = capnp.Method{InterfaceID: 0xf37f9ce9df456069, MethodID: 0, InterfaceName: "keys.capnp:Slot", MethodName: "open"}
+	slot_leaving        = capnp.Method{InterfaceID: 0xf37f9ce9df456069, MethodID: 1, InterfaceName: "keys.capnp:Slot", MethodName: "leaving"}
+	slot_left           = capnp.Method{InterfaceID: 0xf37f9ce9df456069, MethodID: 2, InterfaceName: "keys.capnp:Slot", MethodName: "left"}
+	slot_keys           = capnp.Method{InterfaceID: 0xf37f9ce9df456069, MethodID: 3, InterfaceName: "keys.capnp:Slot", MethodName: "keys"}
 )

@@ -9,6 +9,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 	"golang.org/x/sync/singleflight"
 
+	"github.com/vatwork/vatwork/internal/startup"
 	"github.com/vatwork/vatwork/transport/vatnet"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/names"
@@ -23,6 +24,7 @@ type Checks struct {
 	Registry   *names.Registry
 	Accepted   func() error // returns why the other members refuse the node, or nil
 	IsStopping func() bool
+	Startup    *startup.Progress
 
 	pulse    pulse // of Vat
 	services services
@@ -45,6 +47,11 @@ func (c *Checks) Alive() error {
 func (c *Checks) Ready() error {
 	if c.IsStopping() {
 		return ErrStopping
+	}
+	if err := c.Startup.Check(); c.IsStopping() { // The check may have waited.
+		return ErrStopping
+	} else if err != nil {
+		return err
 	}
 	if err := c.Alive(); err != nil {
 		return err

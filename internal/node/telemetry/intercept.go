@@ -33,8 +33,12 @@ func init() {
 	}
 }
 
-// IsHidden reports whether the live page leaves out calls of a method: internal calls between nodes, commands and tools.
+// IsHidden reports whether the dashboard and vatnode leave out calls of a method: internal calls between nodes, commands
+// and tools. Reminders run the program's own code, so they are shown.
 func IsHidden(m capnp.Method) bool {
+	if m.InterfaceID == storeapi.WakeMethod.InterfaceID {
+		return false
+	}
 	return IsInternal(m) || m.InterfaceID == vatnet.Described_TypeID || m.InterfaceID == vatnet.Watched_TypeID
 }
 

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork/internal/clock"
+	"github.com/vatwork/vatwork/internal/startup"
 	"github.com/vatwork/vatwork/saved/database"
 )
 
@@ -31,6 +32,7 @@ func (c *Client) Hold(ctx context.Context, node string) (database.Held, error) {
 			own.renewed = time.Now()
 			return store.take(own), nil
 		}})
+		startup.SetStandby(ctx, err == nil && epoch == 0)
 		if err != nil {
 			watching = time.Now() // The holder may not have reached the database either.
 		} else if epoch != 0 {

@@ -24,6 +24,8 @@ type Activation struct {
 	server   *Server          // nil while it is being opened
 	instance dormant.Instance // of the actor; it ends with the activation
 
+	reminders reminderCheck
+
 	isOver  bool           // guarded by Object.Updating, like remover
 	remover *methodContext // of the method that has called Remove; nil before
 

@@ -3,10 +3,13 @@ package activation
 //lint:file-ignore SA1019 These names are deprecated only for other modules.
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"reflect"
 	"regexp"
 	"slices"
+	"sync"
 
 	"capnproto.org/go/capnp/v3/server"
 
@@ -22,6 +25,7 @@ type Kind struct {
 	Recipes any                                                       // converts recipes for the program: see saved.Kind
 	Blank   func() ([]byte, error)                                    // returns a zero recipe
 
+	StateType   reflect.Type       // R of saved.Kind
 	RecipeType  string             // the name of the Go type, for commands
 	CheckRecipe func([]byte) error // reports whether a recipe can be decoded
 }
@@ -30,6 +34,8 @@ type Kind struct {
 type Server struct {
 	Methods  []server.Method // in the order of Object.Methods
 	Shutdown func()          // may be nil
+
+	CheckReminder func(name string) error // fails unless the server has a method for the reminder; may be nil
 }
 
 // A reminderBackend is the Backend of an object by key.
@@ -59,6 +65,48 @@ func WithWake(methods []server.Method, handle func(ctx context.Context, reminder
 		})
 	}
 	return slices.Concat(methods, []server.Method{m, {Method: storeapi.ReminderMethod, Impl: m.Impl}})
+}
+
+// A reminderCheck refuses reminders that an activation's server can't handle.
+type reminderCheck struct {
+	mu     sync.Mutex
+	server *Server  // nil while it is being opened
+	early  []string // reminders that the open function has set
+}
+
+// CheckReminder returns an error unless the object's server has a method for a reminder. The open function has not
+// returned a server yet, so its reminders make the activation fail later.
+func (o *Object) CheckReminder(name string) error {
+	a := o.latest.Load()
+	if a == nil { // The write fails anyway.
+		return nil
+	}
+	c := &a.reminders
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.server == nil {
+		c.early = append(c.early, name)
+		return nil
+	}
+	return c.server.checkReminder(name)
+}
+
+// opened checks the reminders that the open function has set.
+func (c *reminderCheck) opened(s *Server) (err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, name := range c.early {
+		err = cmp.Or(err, s.checkReminder(name))
+	}
+	c.server, c.early = s, nil
+	return err
+}
+
+func (s *Server) checkReminder(name string) error {
+	if s.CheckReminder == nil {
+		return nil
+	}
+	return s.CheckReminder(name)
 }
 
 // kindName matches names that fit the name of an actor.

@@ -180,6 +180,10 @@ func (o *Object) open(ctx context.Context, instance dormant.Instance) (dormant.A
 		return nil, err
 	}
 	isOpen = true
+	if err := a.reminders.opened(a.server); err != nil {
+		a.Shutdown()
+		return nil, err
+	}
 	return a, nil
 }
 

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -68,6 +69,20 @@ func RefuseIfUsed(ctx context.Context, node *vatwork.Node, kinds []string) error
 		}
 		return "", nil
 	})
+}
+
+// HasObjects reports whether the file of a node has objects of a kind. It returns false if the file is in use.
+func HasObjects(ctx context.Context, node *vatwork.Node, kind string) bool {
+	if _, err := os.Stat(pathOf(node)); err != nil {
+		return false
+	}
+	db, err := storage.OpenFile(pathOf(node))
+	if err != nil {
+		return false
+	}
+	defer db.Close()
+	has, _ := (&File{Database: db}).hasObjects(ctx, kind)
+	return has
 }
 
 // homes is the prefix of entries in the first slot. The kind follows.

@@ -80,14 +80,17 @@ func (r *record) inspectReminders(ctx context.Context, x *storeapi.Inspected) er
 	onDisk := record{slot: r.slot, id: r.id} // r.schedule may assume a write that has failed.
 	all, err := onDisk.readSchedule(ctx)
 	for _, name := range slices.Sorted(maps.Keys(all)) {
-		rem := all[name]
-		shown := storeapi.InspectedReminder{Name: []byte(name), At: rem.at.UnixNano(), Failures: rem.attempts}
-		if !rem.next.IsZero() {
-			shown.Next = rem.next.UnixNano()
-		}
-		x.Reminders = append(x.Reminders, shown)
+		x.Reminders = append(x.Reminders, r.slot.service.inspectReminder(all[name]))
 	}
 	return err
+}
+
+func (s *Service) inspectReminder(rem reminder) storeapi.InspectedReminder {
+	shown := storeapi.InspectedReminder{Name: []byte(rem.name), At: rem.at.UnixNano(), Failures: rem.attempts, LastError: s.failures.last(rem)}
+	if !rem.next.IsZero() {
+		shown.Next = rem.next.UnixNano()
+	}
+	return shown
 }
 
 func (r *record) inspectEntries(ctx context.Context, after string, x *storeapi.Inspected) error {

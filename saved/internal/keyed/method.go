@@ -293,6 +293,11 @@ func remind(name string, at time.Time) Change {
 		if !at.IsZero() && (at.Before(storage.FirstTime) || at.After(storage.LastTime)) {
 			return fmt.Errorf("saved: a time to wake of %v: want a time from 1971 to 2261", at)
 		}
+		if !at.IsZero() {
+			if err := u.object.CheckReminder(name); err != nil {
+				return err
+			}
+		}
 		u.reminders = append(u.reminders, reschedule{name, func(old reminder) reminder { return old.set(at.Round(0), u.object.calls[name]) }})
 		return nil
 	}

@@ -72,6 +72,7 @@ type Service struct {
 	residents residents
 	slowWakes atomic.Int64 // reminders that have been running for slowAfter
 
+	failures    failures
 	failedWakes atomic.Uint64 // reminders
 	evictions   atomic.Uint64
 }
@@ -206,14 +207,22 @@ func (s *Service) Owners(ctx context.Context, seen uint64) (nodes []string, slot
 
 // admit returns a kind, if the node serves it to the caller of the method with ctx.
 func (s *Service) admit(ctx context.Context, kind string) (*activation.Kind, error) {
-	// Callers without an identity, such as vatnode, come through the control socket of a node.
-	if caller := vat.Caller(ctx); caller.IsProxy || caller.ID != s.vat.ID() && !caller.ID.IsTwoParty() && !s.IsMember(caller.ID) {
-		return nil, exception.Failed("only members of the cluster reach durable objects: ask one for a reference")
+	if err := s.admitCaller(ctx); err != nil {
+		return nil, err
 	}
 	if k := s.Kinds[kind]; k != nil {
 		return k, nil
 	}
 	return nil, exception.Disconnected("node %s serves no objects of the kind %q", s.Name, kind)
+}
+
+// admitCaller returns an error unless the caller of the method with ctx may reach durable objects.
+func (s *Service) admitCaller(ctx context.Context) error {
+	// Callers without an identity, such as vatnode, come through the control socket of a node.
+	if caller := vat.Caller(ctx); caller.IsProxy || caller.ID != s.vat.ID() && !caller.ID.IsTwoParty() && !s.IsMember(caller.ID) {
+		return exception.Failed("only members of the cluster reach durable objects: ask one for a reference")
+	}
+	return nil
 }
 
 // lacks tells callers that a slot is not here.

@@ -48,6 +48,7 @@ func (x *slot) wake(ctx context.Context, rem reminder) (name string, isOver bool
 	if ctx.Err() != nil || err == lease.ErrElsewhere || x.Confirm(ctx) != nil { // The next node wakes the object.
 		return name, false
 	}
+	x.service.failures.note(rem, err)
 	next := func(old reminder) reminder { return old.movedTo(old.next) }
 	if err != nil {
 		pause := clock.Backoff{First: time.Second, Max: longest}.At(int(rem.attempts))

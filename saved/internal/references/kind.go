@@ -3,6 +3,7 @@ package references
 import (
 	"context"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/vatwork/vatwork/internal/api/storeapi"
@@ -15,10 +16,16 @@ type Kind struct {
 	activation.Kind
 	Store  *Store                                                   // nil before Open
 	Remove func(ctx context.Context, removed *storage.Object) error // called after the last reference was revoked; may be nil
+
+	IsServed atomic.Bool // the kind was given to saved.Serve
 }
 
 // errNoStore is the error of methods that need a store.
 func (k *Kind) errNoStore() error {
+	if k.IsServed.Load() {
+		return fmt.Errorf("saved: the kind %q has durable objects, which saved.At reaches and saved.Keys lists. "+
+			"This method is for the separate objects of a store from saved.Open", k.Name)
+	}
 	return fmt.Errorf("saved: the kind %q has no store: give it to saved.Open", k.Name)
 }
 

@@ -1,0 +1,100 @@
+package saved
+
+import (
+	"context"
+	"fmt"
+	"reflect"
+	"time"
+
+	"github.com/vatwork/vatwork/saved/internal/exception"
+	"github.com/vatwork/vatwork/saved/internal/keyed"
+)
+
+// Wake sets the object's wake-up time, like [WakeAt].
+func Wake(at time.Time) Change { return keyed.Wake(at) }
+
+// A Waker is an object that is called at the time it set with [WakeAt].
+type Waker interface {
+	// Wake runs like any other method. If it fails, it is retried with a backoff from one second up to an hour.
+	Wake(ctx context.Context) error
+}
+
+// WakeAt schedules an object's Wake method (see [Waker]) for the given wall-clock time, or soon after if no node serves
+// the object then. ctx must come from one of its methods, such as Wake itself. A later call replaces the time, and the
+// zero time cancels it. For multiple timers, see [Reminder].
+//
+// When WakeAt returns nil, the time is on disk. Wake runs at least once: if its node fails meanwhile, it runs again on
+// the next node. A waiting object uses no memory.
+//
+// A time set while Wake is running or awaiting a retry takes effect once Wake succeeds. So Wake can schedule its next
+// run first, and then do work that may fail.
+func WakeAt(ctx context.Context, at time.Time) error { return Write(ctx, Wake(at)) }
+
+// Limits on an object's reminders.
+const (
+	MaxReminders         = keyed.MaxReminders         // named reminders per object; beyond: the write fails
+	MaxReminderNameBytes = keyed.MaxReminderNameBytes // bytes in a reminder's name; beyond: the write fails
+)
+
+// Reminder schedules a named reminder as part of a [Write] or [StartWrite]. The zero time cancels it.
+//
+//	err := saved.Write(ctx, saved.Reminder("warn", end.Add(-time.Hour)), saved.Reminder("expire", end))
+//
+// The write fails unless the object is a [ReminderHandler]. Each reminder is independent and behaves as described for
+// [WakeAt]: one that fails is retried without delaying the others.
+func Reminder(name string, at time.Time) Change { return keyed.Reminder(name, at) }
+
+// A ReminderHandler is an object that is called at the times it set with [Reminder].
+type ReminderHandler interface {
+	// OnReminder runs like any other method of the object, and is retried like Wake.
+	OnReminder(ctx context.Context, name string) error
+}
+
+// Now returns the current time for a durable object. ctx must come from one of its methods or its open function.
+//
+// Use it instead of time.Now for anything related to [WakeAt], so that tests can advance the clock with
+// nodetest.Cluster.Advance.
+func Now(ctx context.Context) time.Time { return keyed.Now(ctx) }
+
+// handlers finds the methods of a server that handle reminders. The reminder without a name is for Wake.
+type handlers struct {
+	kind   string
+	server any
+}
+
+// run calls the handler of a reminder. An earlier version of the program may have set it, so there may be none.
+func (h handlers) run(ctx context.Context, reminder string) error {
+	if err := h.check(reminder); err != nil {
+		return err
+	}
+	if reminder == "" {
+		return h.server.(Waker).Wake(ctx)
+	}
+	return h.server.(ReminderHandler).OnReminder(ctx, reminder)
+}
+
+// check returns an error unless the server has a handler for the reminder.
+func (h handlers) check(reminder string) error {
+	_, isWaker := h.server.(Waker)
+	_, isHandler := h.server.(ReminderHandler)
+	// The names are constants, because the linker would otherwise keep all methods of all types.
+	switch {
+	case reminder == "" && !isWaker:
+		return h.missing("WakeAt", "Wake(context.Context) error", func(v reflect.Value) reflect.Value { return v.MethodByName("Wake") })
+	case reminder != "" && !isHandler:
+		return h.missing("Reminder", "OnReminder(context.Context, string) error",
+			func(v reflect.Value) reflect.Value { return v.MethodByName("OnReminder") })
+	}
+	return nil
+}
+
+// missing returns the error for a missing method, and points out a method that only has the same name.
+func (h handlers) missing(function, method string, find func(reflect.Value) reflect.Value) error {
+	hint := ""
+	if v := reflect.ValueOf(h.server); v.IsValid() && find(v).IsValid() {
+		hint = fmt.Sprintf(": its method of that name is a %v", find(v).Type())
+	} else if v.IsValid() && find(reflect.New(v.Type())).IsValid() {
+		hint = ": that method has a pointer receiver, so the open function must return a pointer"
+	}
+	return exception.Failed("saved: %s: the server %T of the kind %q has no method %s%s", function, h.server, h.kind, method, hint)
+}
