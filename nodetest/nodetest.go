@@ -50,7 +50,7 @@ type process struct {
 func New(t testing.TB) *Cluster {
 	t.Helper()
 	if machine.Bubble() != "" {
-		t.Fatal("nodetest.New opens real sockets, which stop the clock of testing/synctest: call nodetest.Simulate instead of synctest.Test and New")
+		t.Log("nodetest.New opens real sockets, which stop the clock of testing/synctest: if this test hangs, use nodetest.Simulate")
 	}
 	c := &Cluster{t: t, folder: makeFolder(t), log: &output{to: t.Output()}, clock: clock.New()}
 	t.Cleanup(c.log.end)

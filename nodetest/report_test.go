@@ -28,8 +28,6 @@ func TestFailing(t *testing.T) {
 		})
 	case "typo":
 		nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) { sim.Partition("nobody") })
-	case "new":
-		synctest.Test(t, func(t *testing.T) { nodetest.New(t) })
 	case "nested":
 		synctest.Test(t, func(t *testing.T) { nodetest.Simulate(t, nil) })
 	}
@@ -62,6 +60,5 @@ func TestReport(t *testing.T) {
 
 func TestMisuse(t *testing.T) {
 	runFailing(t, []string{"FAILURE=typo"}, nil, `no node or client "nobody"`, "-nodetest.seed=1")
-	runFailing(t, []string{"FAILURE=new"}, nil, "call nodetest.Simulate instead of synctest.Test")
 	runFailing(t, []string{"FAILURE=nested"}, nil, "has its own synctest bubble")
 }
