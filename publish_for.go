@@ -36,7 +36,7 @@ import (
 // find runs when a program connects and when it looks up the name. It must return an error for unknown IDs, which may
 // belong to a new cluster member. The error is logged, but not sent to the program.
 //
-// These programs and guests together get at most seven eighths of Limits.Sessions, so that members can still connect.
+// These programs and guests leave room in Limits.Sessions for all known members and 32 new ones, up to an eighth of it.
 //
 // Call PublishFor on every node that these programs connect to. To revoke a program's access, make find return an
 // error, and then close its sessions with `vatnode expel`.
@@ -110,7 +110,7 @@ func (n *Node) admit(next func(context.Context, transport.VatID) error) func(con
 		}
 		unknown := findAny(ctx, published, peer)
 		if unknown == nil {
-			if full := n.door.AdmitClient(ctx, peer); full != nil && next(ctx, peer) != nil { // next waits for news of a new member.
+			if full := n.door.AdmitClient(ctx, peer, len(n.Member().Members())); full != nil && next(ctx, peer) != nil { // next waits for news of a new member.
 				return full
 			}
 			return nil

@@ -10,8 +10,12 @@ import (
 
 const partOfMembers = 8 // divisor of `Sessions` that guests and clients of `PublishFor` leave to others; beyond: new ones are refused
 
-// AdmitClient gives a place to a client of PublishFor, or says that there is none. ctx is the context of transport.Config.Admit.
-func (d *Door) AdmitClient(ctx context.Context, peer transport.VatID) error {
+// newMembers is how many nodes can join at once and still connect to a node that clients have filled.
+const newMembers = 32
+
+// AdmitClient gives a place to a client of PublishFor, or says that there is none. ctx is the context of
+// transport.Config.Admit, and members the size of the cluster.
+func (d *Door) AdmitClient(ctx context.Context, peer transport.VatID, members int) error {
 	guest := transport.AsGuest(ctx)
 	if guest == nil { // The node is dialing.
 		return nil
@@ -19,6 +23,7 @@ func (d *Door) AdmitClient(ctx context.Context, peer transport.VatID) error {
 	stay := d.beginStay(peer, guest)
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	d.members = members
 	// A client that reconnects before its old connection has timed out keeps its place.
 	if err := d.checkReserve(); err != nil && d.clients[peer] == 0 {
 		return err
@@ -36,7 +41,8 @@ func (d *Door) AdmitClient(ctx context.Context, peer transport.VatID) error {
 
 // checkReserve returns an error if one more outsider would take a session that is reserved for members. The caller holds d.mu.
 func (d *Door) checkReserve() error {
-	if most := max(d.sessions-max(d.sessions/partOfMembers, 1), 1); d.inside+len(d.clients) >= most {
+	reserve := max(min(d.sessions/partOfMembers, d.members+newMembers), 1)
+	if most := max(d.sessions-reserve, 1); d.inside+len(d.clients) >= most {
 		return fmt.Errorf("%d programs outside the cluster are connected, and the rest of Limits.Sessions is for members: try again later", most)
 	}
 	return nil

@@ -49,6 +49,7 @@ type Door struct {
 	host       Host                    // nil before Give
 	introduced map[transport.VatID]int // connections of AdmitIntroduced; nil before the first one
 	inside     int
+	members    int // of the cluster, when the latest client connected
 	wasEntered bool
 	ofGroup    map[string]*group                                          // that have guests inside
 	clients    map[transport.VatID]int                                    // connections of AdmitClient
