@@ -22,7 +22,8 @@ jobs:
     timeout-minutes: 120
     container:
       image: golang:1.26-bookworm # ./check installs its tools from Debian's packages.
-      options: --init --cap-add NET_ADMIN --cap-add SYS_ADMIN --security-opt apparmor=unconfined # for network namespaces
+      # Tests make network namespaces, and configure them in /proc/sys.
+      options: --init --cap-add NET_ADMIN --cap-add SYS_ADMIN --security-opt apparmor=unconfined --security-opt systempaths=unconfined
     env:
       INSTALL_TOOLS: 1
       PYTHON: /opt/pycapnp/bin/python

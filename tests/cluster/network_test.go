@@ -24,8 +24,9 @@ func newNamespace() (namespace, error) {
 			return fmt.Errorf("making a network namespace: %w", err)
 		}
 		// The test needs no IPv6, and IPv6 packets would count as traffic of the nodes. The file is
-		// missing if the kernel has no IPv6.
-		if err := os.WriteFile("/proc/sys/net/ipv6/conf/default/disable_ipv6", []byte("1"), 0); err != nil && !errors.Is(err, os.ErrNotExist) {
+		// missing if the kernel has no IPv6, and read-only in most containers.
+		err = os.WriteFile("/proc/sys/net/ipv6/conf/default/disable_ipv6", []byte("1"), 0)
+		if err != nil && !errors.Is(err, os.ErrNotExist) && !errors.Is(err, unix.EROFS) {
 			return err
 		}
 		s.file, err = os.Open("/proc/thread-self/ns/net")

@@ -4,12 +4,14 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net"
 	"os"
 	"slices"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -38,7 +40,11 @@ func TestHostsStream(t *testing.T) {
 			identity, err := transport.LoadIdentity(key)
 			require(t, err)
 			for _, host := range hosts { // By default, a socket has at most 4 MiB in flight.
-				require(t, host.do(func() error { return os.WriteFile("/proc/sys/net/ipv4/tcp_wmem", []byte("4096 16384 16777216"), 0) }))
+				err := host.do(func() error { return os.WriteFile("/proc/sys/net/ipv4/tcp_wmem", []byte("4096 16384 16777216"), 0) })
+				if errors.Is(err, syscall.EROFS) {
+					t.Skip("/proc/sys is read-only, as in most containers")
+				}
+				require(t, err)
 			}
 			startIn(t, hosts[1], roleCommand(t, "receiver", key))
 			require(t, startIn(t, hosts[0], roleCommand(t, "sender", string(identity.ID()))).Wait())
