@@ -10,6 +10,7 @@ before:
   hooks:
     - mkdir -p completions
     - sh -c 'for shell in bash zsh fish; do go run -trimpath ./cmd/vatnode completion $shell > completions/vatnode.$shell || exit; done'
+    - .ci/notices
 
 # The go command records the tag in the programs, and --version prints that.
 builds:
@@ -32,7 +33,7 @@ archives:
     format_overrides:
       - goos: windows
         formats: [zip]
-    files: [LICENSE, README.md, completions/*]
+    files: [LICENSE, README.md, completions/*, notices/**/*]
 
 checksum:
   name_template: checksums.txt
