@@ -234,6 +234,7 @@ deactivated, and the next call loads the new state. Its entries and reminders ar
 		if err := checkReplacement(state, revision); err != nil {
 			return err
 		}
+		x.announceStore(ctx)
 		return x.atOwner(ctx, func(host storeapi.Host, object capnp.Client) error {
 			found, err := host.Inspect(ctx, x.kind, x.key, nil)
 			if err != nil {

@@ -205,7 +205,7 @@ func TestRepairDamaged(t *testing.T) {
 	t.Run("state", func(t *testing.T) {
 		var shown struct{ Revision string }
 		check(t, json.Unmarshal([]byte(runSaved(t, exitOK, "damaged", "show", "room/a", schema, "--data", path)), &shown))
-		runSaved(t, exitOK, "", "replace", "room/a", `{"said": 7}`, "--revision", shown.Revision, schema, "--data", path)
+		runSaved(t, exitOK, "using the store of node", "replace", "room/a", `{"said": 7}`, "--revision", shown.Revision, schema, "--data", path)
 		if got := say(t, saved.At[roomapi.Room](h.node, "room", "a"), "next"); got != 8 {
 			t.Errorf("the next line has the number %d, want 8", got)
 		}
@@ -227,7 +227,7 @@ func TestEraseMissing(t *testing.T) {
 	say(t, saved.At[roomapi.Room](h.node, "room", "bob"), "secret")
 	say(t, saved.At[roomapi.Room](h.node, "room", "bob"), "remove")
 	runSaved(t, exitNotFound, `"room/alcie" has no stored state`, "erase", "room/alcie", "--data", path)
-	runSaved(t, exitOK, "", "erase", "room/alice", "--data", path)
+	runSaved(t, exitOK, "using the store of node host, which runs on "+path, "erase", "room/alice", "--data", path)
 	runSaved(t, exitNotFound, "has no stored state", "erase", "room/bob", "--data", path)
 	if strings.Contains(exportOf(t, "--data", path), "secret") {
 		t.Error("an event is still in the store")

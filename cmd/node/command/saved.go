@@ -89,6 +89,7 @@ If the object has no stored state, the command still erases its events and links
 		}
 		x := inspector{kind: kind, key: key}
 		x.query = q
+		q.announceStore(ctx)
 		wasAbsent := x.isAbsent(ctx)
 		return orMissing(!wasAbsent, saved.Erase(ctx, q, kind, key), &notFound{fmt.Sprintf(
 			"%q has no stored state: check the key. Any events and links under it are erased", args[0])})
@@ -202,6 +203,7 @@ the same object are unaffected. REFERENCE is a URI, or an ID from "vatnode saved
 			return err
 		}
 		defer store.Release()
+		q.announceStore(ctx)
 		found, err := store.Revoke(ctx, args[0])
 		return orMissing(found, err, &notFound{"there is no such saved reference"})
 	})
