@@ -4,7 +4,7 @@
 //	if err := web.Publish(objects, "greeter", greeting.NewGreeter(greeter{}), greeting.RegisterSchema); err != nil {
 //		return err
 //	}
-//	http.Handle("/objects/", objects)
+//	mux.Handle("/objects/", objects)
 //
 // In a browser or Node.js:
 //

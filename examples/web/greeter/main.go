@@ -27,17 +27,18 @@ func main() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	if err := serve(node); err != nil {
+	mux := http.NewServeMux()
+	if err := serve(mux, node); err != nil {
 		log.Fatal(err)
 	}
-	log.Fatal(http.ListenAndServe("localhost:8080", nil))
+	log.Fatal(http.ListenAndServe("localhost:8080", mux))
 }
 
 // serve serves the page, the modules that it imports, and the objects that it may call.
-func serve(node *vatwork.Node) error {
+func serve(mux *http.ServeMux, node *vatwork.Node) error {
 	objects := web.NewHandler(node, web.Options{})
-	http.Handle("/", http.FileServerFS(page))
-	http.Handle("/modules/", http.StripPrefix("/modules/", client.Handler()))
-	http.Handle("/objects/", objects)
+	mux.Handle("/", http.FileServerFS(page))
+	mux.Handle("/modules/", http.StripPrefix("/modules/", client.Handler()))
+	mux.Handle("/objects/", objects)
 	return web.Publish(objects, "greeter", greeting.NewGreeter(greeter{}), greeting.RegisterSchema)
 }

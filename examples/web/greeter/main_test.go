@@ -15,10 +15,11 @@ import (
 // TestGreeterInBrowser opens the page that docs/web.md begins with.
 func TestGreeterInBrowser(t *testing.T) {
 	w := browser.Open(t)
-	if err := serve(nodetest.New(t).Start("greeter")); err != nil {
+	mux := http.NewServeMux()
+	if err := serve(mux, nodetest.New(t).Start("greeter")); err != nil {
 		t.Fatal(err)
 	}
-	server := httptest.NewServer(http.DefaultServeMux)
+	server := httptest.NewServer(mux)
 	defer server.Close()
 	defer w.Close()
 	w.Do(chromedp.Navigate(server.URL))
