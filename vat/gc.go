@@ -6,6 +6,8 @@ import "github.com/vatwork/vatwork/vat/internal/collector"
 // that the program has dropped don't keep objects alive in other vats:
 //   - 5 seconds after new references were made. These collections take at most 1% of one CPU.
 //   - at once when more than 16,384 references are held, and twice as many as after the last collection.
+//   - at once when one peer's references have used half of the room that was left below Limits.Imports. If they keep
+//     coming faster than the collection runs, the peer's connection isn't read until it has ended.
 //
 // Turn them off if your program controls garbage collection itself. Then release every reference, including those in
 // parameters. A dropped one lives until Go's next collection, and calls fail if too many of them reach Limits.Exports.

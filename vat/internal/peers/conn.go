@@ -9,6 +9,7 @@ import (
 
 	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/transport"
+	"github.com/vatwork/vatwork/vat/internal/collector"
 	"github.com/vatwork/vatwork/vat/internal/turns"
 	"github.com/vatwork/vatwork/vat/internal/wire"
 )
@@ -24,7 +25,8 @@ type conn struct {
 	load   atomic.Int32 // a load: see updateLoad
 	isFull atomic.Bool  // the queue has reached Limits.QueueBytes: see AwaitRoom
 
-	isClosed atomic.Bool // see close
+	isClosed atomic.Bool  // see close
+	imports  atomic.Int32 // of the session, after the latest arrival
 
 	// These belong to the loop:
 	small struct { // frames that go into the queue together; empty after peer.send
@@ -33,9 +35,10 @@ type conn struct {
 	}
 
 	// These belong to the goroutine that reads:
-	reader  *turns.Reader // handles the messages of a read, and runs short methods
-	arrival *arrival      // the messages since the last Pause, or nil
-	free    chan *arrival // handled arrivals, for reuse
+	reader  *turns.Reader   // handles the messages of a read, and runs short methods
+	arrival *arrival        // the messages since the last Pause, or nil
+	free    chan *arrival   // handled arrivals, for reuse
+	garbage collector.Gauge // of imports
 }
 
 // newConn starts the actor of a connection. The session may be ended in the same turn.

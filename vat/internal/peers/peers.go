@@ -13,6 +13,7 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 
 	"github.com/vatwork/vatwork/transport"
+	"github.com/vatwork/vatwork/vat/internal/collector"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/session"
@@ -55,6 +56,7 @@ type Peers struct {
 	cfg        Config
 	limits     session.Limits
 	self       rpc.VatID
+	isInBubble bool // of synctest
 	loop       *turns.Loop
 	ctx        context.Context // done when the vat closes. After that, only goroutines start other goroutines
 	cancel     context.CancelCauseFunc
@@ -81,7 +83,7 @@ func New(cfg Config) *Peers {
 	ps := &Peers{
 		cfg: cfg, limits: cfg.Core.Limits(), self: rpc.VatID(cfg.Network.LocalID()), refusals: make(chan struct{}, maxRefusals),
 		live: map[rpc.VatID]*peer{}, leaving: map[rpc.VatID]*conn{}, unreached: map[rpc.VatID]unreached{},
-		handshaking: map[net.Conn]bool{},
+		handshaking: map[net.Conn]bool{}, isInBubble: collector.InBubble(),
 	}
 	ps.ctx, ps.cancel = context.WithCancelCause(context.Background())
 	return ps

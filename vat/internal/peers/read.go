@@ -16,6 +16,7 @@ const maxArrivals = 4
 // Frame implements transport.Upcall.
 func (c *conn) Frame(frame *capnp.Message) {
 	if c.arrival == nil {
+		c.collectImports()
 		c.arrival = <-c.free
 	}
 	a := c.arrival
@@ -44,6 +45,15 @@ func (c *conn) Pause() (isReading bool) {
 	}
 	c.out.endRead()
 	return true
+}
+
+// collectImports keeps forgotten references from reaching this vat's Limits.Imports, or the peer's Limits.Exports. It
+// may wait for a garbage collection, and so keeps the peer from adding more.
+func (c *conn) collectImports() {
+	if n := c.imports.Load(); n > 0 && !c.peer.all.isInBubble {
+		limits := &c.peer.all.limits
+		c.garbage.Check(int(n), min(limits.Imports, limits.Exports))
+	}
 }
 
 // readOn continues to read when next has replaced a reader that is blocked in Pause.
@@ -89,6 +99,9 @@ func (a *arrival) Handle() {
 		p.all.cfg.Core.AdvanceHandoffs()
 		p.updateIdle()
 		a.conn.updateLoad()
+		if n := int32(p.session.Counts().Imports); n != a.conn.imports.Load() {
+			a.conn.imports.Store(n)
+		}
 	}
 	p.all.afterTurn()
 }
