@@ -3,6 +3,7 @@ package actors
 import (
 	"context"
 	"sync/atomic"
+	"time"
 
 	"github.com/vatwork/vatwork/internal/mailbox"
 )
@@ -48,18 +49,28 @@ func (s *Scope) doLimit() *doLimit {
 // take waits for room. It gives up if the actor makes no progress, because the caller may be the actor's own method.
 // Later callers then fail immediately, until the actor moves on.
 func (l *doLimit) take(s *Scope) bool {
-	if l.TryTake(oneDo) {
+	if l.TryTake(oneDo, nil) {
 		return true
 	}
 	h := s.Host()
-	begunNow := func() int64 { return int64(h.mailbox().Counts().Begun) }
-	for begun := begunNow(); begun != l.stalledAt.Load(); begun = begunNow() {
-		if err := l.Take(s, oneDo, mailbox.WhileProgressing); err != mailbox.ErrStalled {
-			return err == nil
-		}
-		if begun == begunNow() && l.stalledAt.Swap(begun) != begun {
-			h.supervisor.logger.Error("Actor.Do refuses functions: the mailbox is full, and the actor makes no progress", "object", h.Name())
-		}
+	begun := int64(h.mailbox().Counts().Begun)
+	if begun == l.stalledAt.Load() {
+		return false
 	}
-	return false
+	var seen atomic.Int64
+	seen.Store(begun)
+	patience := mailbox.Patience{MayStall: true, HasAdvanced: func(time.Duration) bool {
+		now := int64(h.mailbox().Counts().Begun)
+		return seen.Swap(now) != now
+	}}
+	err := l.Take(oneDo, nil, func(ready <-chan struct{}) error {
+		if mailbox.AwaitBriefly(s, ready) {
+			return nil
+		}
+		return patience.Await(s, ready)
+	})
+	if begun := seen.Load(); err == mailbox.ErrStalled && l.stalledAt.Swap(begun) != begun {
+		h.supervisor.logger.Error("Actor.Do refuses functions: the mailbox is full, and the actor makes no progress", "object", h.Name())
+	}
+	return err == nil
 }

@@ -57,11 +57,13 @@ const (
 	FeatureDefaultForwarding Features = 1 << vatnet.Feature_defaultForwarding
 	// FeatureMailboxLimits lets a sender ask how many one-way messages an object's mailbox holds.
 	FeatureMailboxLimits Features = 1 << vatnet.Feature_mailboxLimits
+	// featureMessageBudget limits a peer's one-way messages and stream items only in bytes, apart from its calls.
+	featureMessageBudget Features = 1 << vatnet.Feature_messageBudget
 
 	// AllFeatures is every feature of this version.
 	AllFeatures = FeatureHandoff | FeatureKeptResults | FeatureForwardedContacts | FeatureCallForwarding |
 		FeatureResultsToYourself | FeatureOwnDialect | FeatureCallContext | FeatureDeadlockProbes | FeatureIdempotencyKeys |
-		FeatureWatches | FeatureBatches | FeatureDefaultForwarding | FeatureMailboxLimits
+		FeatureWatches | FeatureBatches | FeatureDefaultForwarding | FeatureMailboxLimits | featureMessageBudget
 )
 
 // Has reports whether every feature of x is in f.

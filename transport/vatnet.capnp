@@ -81,6 +81,9 @@ enum Feature {
   # except for tail calls.
   mailboxLimits @12;
   # The vat answers method 1 of Serving.
+  messageBudget @13;
+  # Calls of Batch and calls with CallContext.isStreaming are limited only in bytes. They count for no limit of other calls,
+  # questions or answers.
 }
 
 const abortIdle :Text = "idle";
@@ -265,8 +268,9 @@ interface Narrowing {
 interface Deadlocks {
   # A vat with the feature deadlockProbes answers this itself, if the call's target is a promisedAnswer. It need not wait for that answer.
 
-  follow @0 (probe :UInt64, rank :UInt64, depth :UInt16, wantsWaits :Bool, isBlocking :Bool, nominee :UInt64)
-      -> (isCycle :Bool, victim :UInt32, steps :List(Text), isComplete :Bool, waits :List(Wait), queue :UInt64, hasTurn :Bool);
+  follow @0 (probe :UInt64, rank :UInt64, depth :UInt16, wantsWaits :Bool, isBlocking :Bool, nominee :UInt64, fewest :UInt32)
+      -> (isCycle :Bool, victim :UInt32, steps :List(Text), isComplete :Bool, waits :List(Wait), queue :UInt64, hasTurn :Bool,
+          fewest :UInt32);
   # Follows what the answer's call waits for: the calls of its method or, if it is queued, of the method that has its object's turn.
   # probe is a random number for one search, and depth counts the methods so far. An object with queued calls has a random rank. The
   # search ends at the queue of an object with a higher one, and has found a cycle at the one with this rank. That object's vat chooses
@@ -279,6 +283,11 @@ interface Deadlocks {
   #
   # waits has the waits from here on, last to first, and isComplete says that no vat has dropped any. queue is the rank of the queue
   # that holds the answer's call, or 0 if the call runs. hasTurn says that it runs, and keeps later calls on its object waiting.
+  #
+  # A probe with the highest possible rank comes from a sender that waits for room in a mailbox, and has found a cycle when it is
+  # back at that sender. No call fails. Instead, the waiting sender with the fewest messages in flight may send more. In the
+  # parameters, fewest is the minimum so far. In the results, it is that of the whole cycle, or 0xffffffff once a vat has made room.
+  # 0 means unknown, and then the prober makes room itself.
 
   struct Wait {
     isBlocking @0 :Bool;    # The method can't proceed meanwhile.

@@ -14,11 +14,12 @@ import (
 )
 
 // spawnWith spawns a puppet whose constructor also calls f.
-func (tr *troupe) spawnWith(parent vat.Parent, name string, f func(ctx context.Context, p *puppet) error) (greeting.Greeter, error) {
+func (tr *troupe) spawnWith(parent vat.Parent, name string, f func(ctx context.Context, p *puppet) error,
+	opts ...vat.SpawnOption) (greeting.Greeter, error) {
 	return vat.SpawnActor[greeting.Greeter](parent, puppetMethods, func(ctx context.Context, self vat.Actor) (*puppet, error) {
 		p, _ := tr.construct(self)
 		return p, f(ctx, p)
-	}, vat.Named(name))
+	}, append(opts, vat.Named(name))...)
 }
 
 // greetBriefly calls x, and gives up after a minute.
@@ -100,17 +101,18 @@ func TestConstructorMayWait(t *testing.T) {
 	})
 }
 
-// TestConstructorFloodsItself gets an error when its own mailbox is full.
+// TestConstructorFloodsItself grows its own mailbox, and gets an error at the limit in bytes.
 func TestConstructorFloodsItself(t *testing.T) {
 	onStage(t, func(tr *troupe) {
+		sent := 0
 		_, err := tr.spawnWith(tr.vat, "x", func(ctx context.Context, _ *puppet) (err error) {
-			ctx, cancel := context.WithTimeout(ctx, time.Minute)
-			defer cancel()
-			for self := vat.Self[ticker.Subscriber](ctx); err == nil; {
+			for self := vat.Self[ticker.Subscriber](ctx); err == nil; sent++ {
 				err = self.Update(vat.OneWay(ctx), 1)
 			}
 			return err
-		})
-		tr.wantText("SpawnActor()", err, "has taken no one-way message")
+		}, vat.Admitting(actors.Admission{Calls: 10, Bytes: 1 << 16}))
+		if tr.wantText("SpawnActor()", err, "Admission.Bytes: raise it, or send less at a time: x's constructor -> x's constructor"); sent < 1000 {
+			t.Errorf("only %d messages were accepted", sent)
+		}
 	})
 }

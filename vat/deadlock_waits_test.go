@@ -48,6 +48,7 @@ func waitsOf(m *member) string {
 }
 
 // TestDeadlockInOtherWaits has a method that waits for something else than results, from an actor that calls it back.
+// A stream that waits for room gets more, so its deadlock begins when it waits for its end.
 func TestDeadlockInOtherWaits(t *testing.T) {
 	write := func(ctx context.Context, x greeting.Greeter, n, size int) (err error) {
 		for i := 0; i < n && err == nil; i++ {
@@ -73,10 +74,10 @@ func TestDeadlockInOtherWaits(t *testing.T) {
 		{"WaitStreaming", "the stream of", func(ctx context.Context, _ *vat.Vat, x greeting.Greeter) error {
 			return errors.Join(write(ctx, x, 5, 1), x.WaitStreaming(ctx))
 		}},
-		{"credit", "room for", func(ctx context.Context, _ *vat.Vat, x greeting.Greeter) error {
+		{"credit", "the stream of", func(ctx context.Context, _ *vat.Vat, x greeting.Greeter) error {
 			return errors.Join(write(ctx, x, 3000, 1), x.WaitStreaming(ctx))
 		}},
-		{"window", "room for", func(ctx context.Context, _ *vat.Vat, x greeting.Greeter) error {
+		{"window", "the stream of", func(ctx context.Context, _ *vat.Vat, x greeting.Greeter) error {
 			return errors.Join(write(ctx, x, 200, 1<<18), x.WaitStreaming(ctx))
 		}},
 	} {

@@ -207,7 +207,7 @@ func (f flooder) Update(ctx context.Context, price uint32) (err error) {
 	return nil
 }
 
-// TestOneWayCannotDeadlock lets an actor flood itself, and two actors each other. They get errors instead of waiting forever.
+// TestOneWayCannotDeadlock lets an actor flood itself, and two actors each other. All their messages are accepted.
 func TestOneWayCannotDeadlock(t *testing.T) {
 	for n := 1; n <= 2; n++ {
 		inWorld(t, func(w *world) {
@@ -225,7 +225,11 @@ func TestOneWayCannotDeadlock(t *testing.T) {
 				_ = x.Update(vat.OneWay(w.Context()), 1)
 			}
 			close(hold)
-			w.wantError("the first send into a full mailbox", <-errs, exc.Overloaded, "")
+			for range n {
+				if err := <-errs; err != nil {
+					t.Errorf("a flood in a ring of %d: %v", n, err)
+				}
+			}
 			time.Sleep(time.Minute)
 		}, "alice")
 	}

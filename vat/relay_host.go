@@ -13,6 +13,7 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/driver"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/fault"
+	"github.com/vatwork/vatwork/vat/internal/flow"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/session"
@@ -164,11 +165,16 @@ func (x *Relay) newMembrane() *session.Membrane {
 }
 
 // Forwards implements flow.Forwarder.
-func (h *relayHost) Forwards() graph.Destination {
-	if h.membrane != nil || h.cfg.Distribute != nil || h.to == nil || session.IsLost(h.to) {
-		return nil
+func (h *relayHost) Forwards(isSending bool) flow.Forwarding {
+	f := flow.Forwarding{Name: h.cfg.Name, IsPlain: h.membrane == nil && h.cfg.Answer == nil, Distributes: h.cfg.Distribute != nil}
+	switch {
+	case f.Distributes || h.err != nil:
+	case isSending && !h.isReleased:
+		f.To = (*Relay)(h).destination()
+	case h.to != nil && !session.IsLost(h.to):
+		f.To = h.to
 	}
-	return h.to
+	return f
 }
 
 // About implements driver.Known.

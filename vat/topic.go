@@ -211,6 +211,13 @@ func (x topicStream[T]) Began() {
 	x.streaming++
 }
 
+// Advanced implements callctx.StreamObserver.
+func (x topicStream[T]) Advanced() {
+	x.topic.mu.Lock()
+	defer x.topic.mu.Unlock()
+	x.isStalled = false
+}
+
 // Ended implements callctx.StreamObserver.
 func (x topicStream[T]) Ended(err error) {
 	x.topic.mu.Lock()

@@ -1,11 +1,8 @@
 package mailbox
 
 import (
-	"context"
-	"errors"
-	"fmt"
 	"sync"
-	"time"
+	"sync/atomic"
 )
 
 // An Amount is a number of calls or messages, and the bytes of their parameters.
@@ -14,35 +11,36 @@ type Amount struct{ Count, Bytes int }
 func (a *Amount) add(n Amount)    { a.Count, a.Bytes = a.Count+n.Count, a.Bytes+n.Bytes }
 func (a *Amount) remove(n Amount) { a.Count, a.Bytes = a.Count-n.Count, a.Bytes-n.Bytes }
 
-// Actors that send to each other would otherwise deadlock when their mailboxes are full.
-const stallLimit = 10 * time.Second // how long a method or Actor.Do waits for room while the receiver makes no progress; beyond: overloaded
-
-// ErrStalled is the error of a sender that waits [WhileProgressing].
-var ErrStalled = errors.New(fmt.Sprint("the receiver has taken no one-way message for ", stallLimit))
-
-// Patience says how long a sender waits for room, apart from its context.
-type Patience bool
-
-const (
-	Indefinitely     Patience = false
-	WhileProgressing Patience = true // for senders that the receiver may be waiting for
-)
-
 // A Credit counts messages in flight, and makes their senders wait in line at a limit. One message always fits, whatever
 // its size. The zero value has room for just that.
+//
+// A sender whose wait is part of a cycle gets a higher limit from Grant, until the Credit has drained. The limit of all
+// other senders stays as it is. Otherwise they would fill the new room, and the cycle would jam and grow without end.
 type Credit struct {
-	mu       sync.Mutex
-	limit    Amount
-	used     Amount
-	line     *sender // the first one that waits, in a ring; nil if none does
-	progress uint32  // changes whenever the receiver begins or finishes something
+	mu        sync.Mutex
+	limit     Amount
+	used      Amount
+	line      *waiter // the first one, in a ring; nil if nobody waits. Those with a grant come first.
+	grants    *grants // nil unless a sender has a higher limit
+	progress  uint32  // changes whenever the receiver begins or finishes something
+	hasGrants atomic.Bool
 }
 
-// A sender waits for room.
-type sender struct {
+// A Sender identifies the sender of a message for Grant. It must be comparable. nil is anonymous, and never has a grant.
+type Sender any
+
+type grants struct {
+	counts   map[Sender]int
+	returned int // messages that Give has returned since the first grant
+}
+
+// A waiter is a sender's place in line.
+type waiter struct {
 	n          Amount
+	sender     Sender
+	due        int // value of grants.returned at which it is admitted without room; 0 if not set
 	admitted   chan struct{}
-	prev, next *sender
+	prev, next *waiter
 }
 
 // SetLimit changes the limit. What is in use stays, even if it exceeds the new one.
@@ -67,19 +65,54 @@ func (c *Credit) Progress() uint32 {
 	return c.progress
 }
 
-func (c *Credit) hasRoomLocked() bool {
-	return c.used.Count == 0 || c.used.Count < c.limit.Count && c.used.Bytes < c.limit.Bytes
-}
+// HasGrants reports whether the identity of a sender makes any difference at the moment.
+func (c *Credit) HasGrants() bool { return c.hasGrants.Load() }
 
-// TryTake takes n if there is room. Room goes to waiting senders first, so TryTake never overtakes them.
-func (c *Credit) TryTake(n Amount) bool {
+// Grant lets s send while fewer than count messages are in flight. The limit in bytes still applies.
+func (c *Credit) Grant(s Sender, count int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.tryTakeLocked(n)
+	if c.used.Count == 0 {
+		return
+	}
+	if c.grants == nil {
+		c.grants = &grants{counts: map[Sender]int{}}
+		c.hasGrants.Store(true)
+	}
+	c.grants.counts[s] = max(count, c.grants.counts[s])
+	var own []*waiter
+	for w := c.line; w != nil; w = c.nextLocked(w) {
+		if w.sender == s {
+			own = append(own, w)
+		}
+	}
+	for _, w := range own {
+		c.removeLocked(w)
+		c.insertLocked(w)
+	}
+	c.admitLocked()
 }
 
-func (c *Credit) tryTakeLocked(n Amount) bool {
-	hasRoom := c.hasRoomLocked()
+func (c *Credit) grantLocked(s Sender) int {
+	if c.grants == nil || s == nil {
+		return 0
+	}
+	return c.grants.counts[s]
+}
+
+func (c *Credit) hasRoomLocked(s Sender) bool {
+	return c.used.Count == 0 || c.used.Bytes < c.limit.Bytes && (c.used.Count < c.limit.Count || c.used.Count < c.grantLocked(s))
+}
+
+// TryTake takes n if there is room. Room goes to waiting senders first, so only a sender with a grant overtakes them.
+func (c *Credit) TryTake(n Amount, s Sender) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.tryTakeLocked(n, s)
+}
+
+func (c *Credit) tryTakeLocked(n Amount, s Sender) bool {
+	hasRoom := c.hasRoomLocked(s)
 	if hasRoom {
 		c.used.add(n)
 	}
@@ -93,66 +126,69 @@ func (c *Credit) Overdraw(n Amount) {
 	c.used.add(n)
 }
 
-// Take waits in line until there is room, and takes n. It fails with the error of ctx, or with ErrStalled.
-func (c *Credit) Take(ctx context.Context, n Amount, p Patience) error {
-	s, progress := c.join(n)
-	if s == nil {
+// Take takes n. If there is no room, it gets in line and calls await, whose error it returns unless it has got room after all.
+func (c *Credit) Take(n Amount, s Sender, await Awaiter) error {
+	w := c.join(n, s)
+	if w == nil {
 		return nil
 	}
-	for {
-		var stalled <-chan time.Time
-		if p == WhileProgressing {
-			stalled = time.After(stallLimit)
-		}
-		select {
-		case <-s.admitted:
-			return nil
-		case <-ctx.Done():
-			return c.leave(s, ctx.Err())
-		case <-stalled:
-		}
-		before := progress
-		if progress = c.Progress(); progress == before {
-			return c.leave(s, ErrStalled)
-		}
+	if err := await(w.admitted); err != nil && c.leave(w) {
+		return err
 	}
+	return nil
 }
 
-// join puts a sender at the end of the line. It returns nil if it could take n at once.
-func (c *Credit) join(n Amount) (s *sender, progress uint32) {
+// join puts a sender in line. It returns nil if it could take n at once.
+func (c *Credit) join(n Amount, s Sender) *waiter {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.tryTakeLocked(n) {
-		return nil, 0
-	}
-	s = &sender{n: n, admitted: make(chan struct{})}
-	if first := c.line; first == nil {
-		s.prev, s.next, c.line = s, s, s
-	} else {
-		s.prev, s.next = first.prev, first
-		s.prev.next, first.prev = s, s
-	}
-	return s, c.progress
-}
-
-// leave takes s out of the line, and returns err. If s was admitted meanwhile, it returns nil.
-func (c *Credit) leave(s *sender, err error) error {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if s.next == nil {
+	if c.tryTakeLocked(n, s) {
 		return nil
 	}
-	c.removeLocked(s)
-	return err
+	w := &waiter{n: n, sender: s, admitted: make(chan struct{})}
+	c.insertLocked(w)
+	return w
 }
 
-func (c *Credit) removeLocked(s *sender) {
-	if s.next == s {
-		c.line = nil
-	} else if s.prev.next, s.next.prev = s.next, s.prev; c.line == s {
-		c.line = s.next
+// leave takes w out of the line. It reports false if w was admitted meanwhile.
+func (c *Credit) leave(w *waiter) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if w.next == nil {
+		return false
 	}
-	s.prev, s.next = nil, nil
+	c.removeLocked(w)
+	return true
+}
+
+// insertLocked puts w at the end of the line, or at its front if it has a grant.
+func (c *Credit) insertLocked(w *waiter) {
+	first := c.line
+	if first == nil {
+		w.prev, w.next, c.line = w, w, w
+		return
+	}
+	w.prev, w.next = first.prev, first
+	w.prev.next, first.prev = w, w
+	if c.grantLocked(w.sender) > 0 {
+		c.line = w
+	}
+}
+
+func (c *Credit) removeLocked(w *waiter) {
+	if c.line == w {
+		c.line = c.nextLocked(w)
+	}
+	w.prev.next, w.next.prev = w.next, w.prev
+	w.prev, w.next = nil, nil
+}
+
+// nextLocked returns the waiter behind w, or nil.
+func (c *Credit) nextLocked(w *waiter) *waiter {
+	if w.next == c.line {
+		return nil
+	}
+	return w.next
 }
 
 // Give returns n.
@@ -165,13 +201,56 @@ func (c *Credit) Give(n Amount) {
 func (c *Credit) giveLocked(n Amount) {
 	c.used.remove(n)
 	c.progress++
+	switch {
+	case c.grants == nil:
+	case c.used.Count > 0:
+		c.grants.returned += n.Count
+	default:
+		c.grants = nil
+		c.hasGrants.Store(false)
+	}
 	c.admitLocked()
 }
 
 // admitLocked wakes as many senders as fit. It takes their room for them, so each sender wakes only once.
 func (c *Credit) admitLocked() {
-	for s := c.line; s != nil && c.tryTakeLocked(s.n); s = c.line {
-		c.removeLocked(s)
-		close(s.admitted)
+	for w := c.line; w != nil; {
+		next := c.nextLocked(w)
+		switch {
+		case c.hasRoomLocked(w.sender) || c.isDueLocked(w):
+			c.used.add(w.n)
+			c.removeLocked(w)
+			close(w.admitted)
+		case c.grantLocked(w.sender) == 0:
+			return
+		}
+		w = next
 	}
+}
+
+// isDueLocked reports whether the receiver has finished as many messages as were ahead of w when its turn came. A cycle
+// may keep the Credit above its limit forever, and must not starve the senders outside of it.
+func (c *Credit) isDueLocked(w *waiter) bool {
+	if c.grants == nil || c.grantLocked(w.sender) > 0 {
+		return false
+	}
+	if w.due == 0 {
+		w.due = c.grants.returned + c.used.Count
+	}
+	return c.grants.returned >= w.due && c.used.Bytes < c.limit.Bytes
+}
+
+// What a message counts for beside its parameters when a Credit grows. Otherwise the limit in bytes would not bound memory.
+const (
+	packedBytes = 16  // for each message
+	entryBytes  = 256 // for each message that is stored by itself, and for each series or batch
+)
+
+// Footprint returns the bytes that n counts for when a Credit grows, if it is stored in so many entries.
+func Footprint(n Amount, entries int) int { return n.Bytes + packedBytes*n.Count + entryBytes*entries }
+
+// Doubled returns the count for the next Grant: twice that of used, or as much as keeps its footprint within maxBytes. At
+// that limit, the result is no more than used.Count.
+func Doubled(used Amount, footprint, maxBytes int) int {
+	return int(float64(used.Count) * min(2, float64(maxBytes)/float64(max(footprint, 1))))
 }

@@ -2,6 +2,6 @@
 // entries, their limits, who waits for room, and what a graceful stop waits for. It runs nothing itself: whoever adds an
 // entry to an idle mailbox starts a goroutine that calls [Mailbox.Next] until the mailbox is empty.
 //
-// A [Credit] is the part that makes senders wait. Senders that can't reach a mailbox directly, such as those of another
-// vat, use a Credit with the same limit.
+// A [Credit] is the part that makes senders wait. Those of another vat use a Credit with the same limit. [Patience] is how they
+// wait, and has the stall rule.
 package mailbox

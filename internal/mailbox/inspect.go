@@ -14,7 +14,7 @@ func (c Counts) Len() int { return c.Calls + c.Messages + c.Callbacks }
 func (m *Mailbox) Counts() Counts {
 	m.messages.mu.Lock()
 	defer m.messages.mu.Unlock()
-	return Counts{m.calls.Count + int(m.unlimited), m.messages.used.Count + int(m.credited), int(m.callbacks), int(m.queued), m.begun}
+	return Counts{m.calls.Count + int(m.unlimited), int(m.direct + m.credited), int(m.callbacks), int(m.queued), m.begun}
 }
 
 // IsClosed reports whether the mailbox has closed. It still runs callbacks.
@@ -73,5 +73,18 @@ func (m *Mailbox) Current() any {
 func (m *Mailbox) IsFull() bool {
 	m.messages.mu.Lock()
 	defer m.messages.mu.Unlock()
-	return !m.messages.hasRoomLocked() || int(m.credited) >= m.Limit().Count
+	return !m.messages.hasRoomLocked(nil) || int(m.credited) >= m.Limit().Count
+}
+
+// Doubled returns the count that the mailbox's Credit can grant to a sender in a cycle: see the function Doubled.
+func (m *Mailbox) Doubled() int {
+	m.messages.mu.Lock()
+	defer m.messages.mu.Unlock()
+	used, entries := m.messages.used, 0
+	for x := range m.entriesLocked() {
+		if x.Kind.isMessage() {
+			entries++
+		}
+	}
+	return Doubled(used, Footprint(used, min(entries, used.Count)), m.messages.limit.Bytes)
 }

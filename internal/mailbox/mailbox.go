@@ -1,7 +1,6 @@
 package mailbox
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"math"
@@ -24,7 +23,7 @@ type Kind uint8
 const (
 	Call          Kind = iota // is refused at the limit, because its caller can handle an error
 	Message                   // a one-way message or stream item, whose sender waits at the limit
-	Credited                  // such a message whose sender has waited for a Credit of its own. So each vat has the limit, and none can starve another.
+	Credited                  // such a message whose sender holds credit until it has run. Each vat has its own, so none can starve another.
 	UnlimitedCall             // a call that other limits bound
 	Callback                  // a timer, monitor or function of the object's actor
 	Chore                     // a step of the runtime itself, which nothing counts
@@ -101,11 +100,11 @@ type Mailbox struct {
 	current  *Entry
 	detached list
 
-	queued, credited, unlimited, callbacks int32
-	begun                                  uint32
-	isRunning                              bool // a goroutine takes the turns, or is about to
-	isWatched                              bool // see MustWatch
-	hadMessage                             bool // one has ended since the last call of lookForMessages
+	queued, direct, credited, unlimited, callbacks int32 // direct counts messages of the kind Message
+	begun                                          uint32
+	isRunning                                      bool // a goroutine takes the turns, or is about to
+	isWatched                                      bool // see MustWatch
+	hadMessage                                     bool // one has ended since the last call of lookForMessages
 
 	holds   atomic.Int32 // negative once the mailbox is closed
 	owner   Owner
@@ -117,6 +116,9 @@ func (m *Mailbox) Init(limit Amount, owner Owner) { m.messages.limit, m.owner = 
 
 // Limit returns the limit.
 func (m *Mailbox) Limit() Amount { return m.messages.limit }
+
+// Credit returns the credit of this vat's senders. Those that put entries of the kind Credited take and return it themselves.
+func (m *Mailbox) Credit() *Credit { return &m.messages }
 
 // A Duty is what the caller has to do after it has added entries. It is a set of bits.
 type Duty uint8
@@ -149,16 +151,19 @@ func (m *Mailbox) Put(x *Entry) (Duty, error) {
 	return m.enqueueLocked(x, m.queue.tail, nil), nil
 }
 
-// Wait is like Put for a message, but waits in line until there is room.
-func (m *Mailbox) Wait(ctx context.Context, x *Entry, p Patience) (Duty, error) {
+// Wait is like Put for a message, but waits in line until there is room: see Credit.Take.
+func (m *Mailbox) Wait(x *Entry, s Sender, await Awaiter) (Duty, error) {
 	if !m.Hold() {
 		return Nothing, ErrClosed
 	}
 	defer m.Release()
-	if err := m.messages.Take(ctx, x.amount(), p); err != nil {
+	if err := m.messages.Take(x.amount(), s, await); err != nil {
 		return Nothing, err
 	}
-	return m.Enqueue(x), nil
+	m.messages.mu.Lock()
+	defer m.messages.mu.Unlock()
+	m.direct += 1 + x.more
+	return m.enqueueLocked(x, m.queue.tail, nil), nil
 }
 
 // Reserve is the first half of Put, and Enqueue the second.
@@ -210,7 +215,9 @@ func (m *Mailbox) admitLocked(k Kind, n Amount) error {
 		m.calls.add(n)
 	case k == Credited:
 		m.credited += int32(n.Count)
-	case !m.messages.tryTakeLocked(n):
+	case m.messages.tryTakeLocked(n, nil):
+		m.direct += int32(n.Count)
+	default:
 		return ErrFull
 	}
 	return nil
@@ -322,6 +329,7 @@ func (m *Mailbox) freeLocked(k Kind, n Amount) (after afterwards) {
 	case Call:
 		m.calls.remove(n)
 	case Message:
+		m.direct -= int32(n.Count)
 		m.messages.giveLocked(n)
 	case Credited:
 		m.credited -= int32(n.Count)
@@ -385,5 +393,5 @@ func (m *Mailbox) closeIfUnusedLocked() Owner {
 }
 
 func (m *Mailbox) lenLocked() int {
-	return m.calls.Count + m.messages.used.Count + int(m.credited+m.unlimited+m.callbacks)
+	return m.calls.Count + int(m.direct+m.credited+m.unlimited+m.callbacks)
 }

@@ -27,6 +27,16 @@ func put(t *testing.T, m *Mailbox, k Kind) *Entry {
 	return x
 }
 
+func awaiter(ctx context.Context, m *Mailbox, mayStall bool) Awaiter {
+	seen := m.Credit().Progress()
+	p := Patience{MayStall: mayStall, HasAdvanced: func(time.Duration) bool {
+		before := seen
+		seen = m.Credit().Progress()
+		return seen != before
+	}}
+	return func(ready <-chan struct{}) error { return p.Await(ctx, ready) }
+}
+
 // Calls and messages each have the limit, so neither kind locks the other out.
 func TestLimits(t *testing.T) {
 	m := newBox(2, nil)
@@ -54,7 +64,7 @@ func TestSendersWaitInLine(t *testing.T) {
 		put(t, m, Message)
 		impatient, cancel := context.WithCancel(t.Context())
 		for i, ctx := range []context.Context{t.Context(), impatient, t.Context(), t.Context()} {
-			go m.Wait(ctx, &Entry{Work: i, Kind: Message}, Indefinitely)
+			go m.Wait(&Entry{Work: i, Kind: Message}, nil, awaiter(ctx, m, false))
 			synctest.Wait()
 		}
 		cancel()
@@ -78,7 +88,8 @@ func TestStall(t *testing.T) {
 		put(t, m, Call)
 		put(t, m, Message)
 		time.AfterFunc(time.Second, func() { m.Next() })
-		if _, err := m.Wait(t.Context(), &Entry{Kind: Message}, WhileProgressing); err != ErrStalled || time.Since(start) != 2*stallLimit {
+		_, err := m.Wait(&Entry{Kind: Message}, nil, awaiter(t.Context(), m, true))
+		if took := time.Since(start) - time.Second; err != ErrStalled || took < stallLimit || took > stallLimit+2*longestPause {
 			t.Errorf("Wait() = %v after %v", err, time.Since(start))
 		}
 	})

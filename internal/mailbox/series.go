@@ -14,14 +14,15 @@ func NewSeries(s Series, k Kind, n Amount) Entry {
 
 // Append is like Put for a message, but lets it join the last entry. add gets that series under the mailbox's lock, and may
 // decline. If Append reports false, nothing has changed.
-func (m *Mailbox) Append(bytes int, add func(work any) bool) (_ Duty, isAdded bool) {
+func (m *Mailbox) Append(bytes int, s Sender, add func(work any) bool) (_ Duty, isAdded bool) {
 	m.messages.mu.Lock()
 	defer m.messages.mu.Unlock()
 	x := m.queue.tail
-	if x == nil || !x.isSeries || x.Kind != Message || x.isMarked || x.Bytes > 1<<30 || !m.messages.hasRoomLocked() || !add(x.Work) {
+	if x == nil || !x.isSeries || x.Kind != Message || x.isMarked || x.Bytes > 1<<30 || !m.messages.hasRoomLocked(s) || !add(x.Work) {
 		return Nothing, false
 	}
 	m.messages.used.add(Amount{1, bytes})
+	m.direct++
 	x.more, x.Bytes, m.queued = x.more+1, x.Bytes+uint32(bytes), m.queued+1
 	return m.watchLocked(), true
 }

@@ -23,7 +23,7 @@ func FindBalanced[C ref.Kind](v *vat.Vat, directory func() Directory, name strin
 		return Find[C](v, directory, name) // whose calls fail
 	}
 	b := &balancer{connection: newConnection(name)}
-	c, relay := vat.NewRelayWith[capnp.Client](v, vat.RelayConfig{Distribute: b.next})
+	c, relay := vat.NewRelayWith[capnp.Client](v, vat.RelayConfig{Name: name, Distribute: b.next})
 	b.relay = relay
 	for i := range b.finders {
 		f, c := newFinder(v, directory, name, published)

@@ -18,6 +18,8 @@ type Options struct {
 type StreamObserver interface {
 	Began()
 	Ended(error) // is called outside of turns
+	// Advanced is called now and then while a call waits for room, if its receiver makes progress.
+	Advanced()
 }
 
 // Key is the context key of the Options.

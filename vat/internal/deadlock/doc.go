@@ -12,5 +12,5 @@
 // end there.
 //
 // graph.go has the interfaces that the engine implements, search.go the probes, victim.go the choice, and hop.go the
-// protocol between vats.
+// protocol between vats. room.go handles cycles in which a sender waits for room in a mailbox.
 package deadlock

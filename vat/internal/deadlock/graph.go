@@ -17,6 +17,8 @@ type Wait interface {
 	// Locate returns the call's place, in a turn of that vat. The first link describes the wait itself. More follow if
 	// it depends on calls with other contexts.
 	Locate() (Place, []Link)
+	// Room returns nil unless the method waits for room for a message or stream item.
+	Room() Room
 	// MarkCycle is called whenever a probe finds a cycle through the wait.
 	MarkCycle()
 }
@@ -28,8 +30,9 @@ type Place struct {
 	Running Method // set if the method has begun
 	HasTurn bool   // Running keeps the later calls on its object waiting.
 
-	Queue  Queue // set if the call waits for its turn
-	Queued Call  // nil if the sender still waits for room in Queue
+	Object Object // set if the call waits for its turn, or its sender for room
+	Queue  Queue  // the same, but nil while nothing is queued there
+	Queued Call   // nil if the sender still waits for room in Queue
 }
 
 // A Call waits in a Queue. Its implementation must be comparable.

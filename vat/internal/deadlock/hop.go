@@ -18,7 +18,7 @@ import (
 
 var (
 	followParams  = capnp.ObjectSize{DataSize: 32}
-	followResults = capnp.ObjectSize{DataSize: 16, PointerCount: 2}
+	followResults = capnp.ObjectSize{DataSize: 24, PointerCount: 2}
 )
 
 const (
@@ -47,6 +47,7 @@ func (d *Detector) send(p probe, at session.Place) *hop {
 	params.SetWantsWaits(!p.isLegacy)
 	params.SetIsBlocking(p.isBlocking)
 	params.SetNominee(p.nominee)
+	params.SetFewest(p.fewest)
 	h := &hop{loop: d.Driver.Loop, result: make(chan *cycle, 1)}
 	d.Driver.Core.Begin(&h.LocalCall, h)
 	h.Method, h.Content, h.Size = rpc.Method{Interface: vatnet.Deadlocks_TypeID}, content, content.Size()
@@ -96,7 +97,7 @@ func (d *Detector) Answer(call *session.Call, showsNames bool, locate func() Pla
 	}
 	p := probe{
 		id: params.Probe(), rank: params.Rank(), depth: min(params.Depth(), maxCycle),
-		nominee: params.Nominee(), isBlocking: params.IsBlocking(), isLegacy: !params.WantsWaits(),
+		nominee: params.Nominee(), isBlocking: params.IsBlocking(), isLegacy: !params.WantsWaits(), fewest: params.Fewest(),
 	}
 	answer := call.Results
 	isStarted := d.branch(func() {
@@ -136,6 +137,7 @@ func writeCycle(results vatnet.Deadlocks_follow_Results, found *cycle) error {
 	results.SetIsComplete(!found.isLegacy)
 	results.SetQueue(found.queue)
 	results.SetHasTurn(found.hasTurn)
+	results.SetFewest(found.fewest)
 	if steps, err := results.NewSteps(int32(len(found.steps))); err == nil {
 		for i, step := range found.steps {
 			_ = steps.Set(i, step) // The deadlock is broken without the name, too.
@@ -164,6 +166,7 @@ func readCycle(results vatnet.Deadlocks_follow_Results) *cycle {
 		return nil
 	}
 	found := &cycle{victim: results.Victim(), queue: results.Queue(), hasTurn: results.HasTurn(), isLegacy: !results.IsComplete()}
+	found.fewest = results.Fewest()
 	steps, _ := results.Steps()
 	for i := range min(steps.Len(), maxSteps+1) {
 		step, _ := steps.At(i)

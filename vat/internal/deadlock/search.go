@@ -29,6 +29,7 @@ type Detector struct {
 	Driver *driver.Driver
 
 	branches atomic.Int32
+	seekers  sync.Map // by running probe for room of this vat: the Room.Key of its sender
 
 	mu      sync.Mutex         // guards what follows
 	reached map[uint64][]Call  // by running probe of this vat: the calls by which it has come back to its queue
@@ -51,6 +52,8 @@ type probe struct {
 	nominee    uint64
 	isBlocking bool // so are all waits that it has passed
 	isLegacy   bool // It has passed a vat that drops the links, so any cycle may fail a call.
+
+	fewest uint32 // of a probe for room: the size of the smallest room that it has passed
 }
 
 // A cycle is the part of a cycle from some place to the prober's queue.
@@ -62,6 +65,7 @@ type cycle struct {
 	queue    uint64 // rank of the queue at that place, or 0
 	hasTurn  bool   // see Place.HasTurn
 	isLegacy bool   // A vat has dropped the later links.
+	fewest   uint32 // as in the probe that has closed the cycle, until a room has grown
 }
 
 // Check looks for a cycle through q. If there is one, it fails a call in it or reports it, and returns whether it has
@@ -150,11 +154,13 @@ func (d *Detector) findCycle(p probe, holder Method) (*cycle, Call) {
 	return found, reached[found.victim]
 }
 
-func (c *cycle) text(q Queue) string {
+func (c *cycle) text(q Queue) string { return strings.Join(append(c.namedSteps(), q.Name()), " -> ") }
+
+func (c *cycle) namedSteps() []string {
 	if len(c.steps) > maxSteps {
-		c.steps = append(c.steps[:maxSteps], "...")
+		return append(c.steps[:maxSteps], "...")
 	}
-	return strings.Join(append(c.steps, q.Name()), " -> ")
+	return c.steps
 }
 
 // followMethod follows all waits of m at once. It returns the cycle through the first one that has any, or nil. So a
@@ -181,14 +187,12 @@ func (d *Detector) followMethod(p probe, m Method) *cycle {
 }
 
 func followWait(p probe, w Wait) *cycle {
-	found, links := w.Detector().followCall(p, w.Locate)
-	if found == nil {
-		return nil
+	if room := w.Room(); room != nil && p.isForRoom() {
+		return followRoom(p, w, room)
 	}
-	if links[0].IsForRoom && found.queue == 0 && !found.hasTurn {
-		if links[0].IsBlocking = false; p.isLegacy {
-			return nil
-		}
+	found, links := w.Detector().followCall(p, w.Locate)
+	if found == nil || p.isForRoom() {
+		return found
 	}
 	w.MarkCycle()
 	links[len(links)-1].queue, found.queue, found.hasTurn = found.queue, 0, false
@@ -203,8 +207,11 @@ func (d *Detector) followCall(p probe, locate func() (Place, []Link)) (found *cy
 	var hop *hop
 	d.Driver.Loop.Run(func() {
 		at, links = locate()
+		if len(links) > 0 && links[0].IsForRoom && !p.isForRoom() {
+			links[0].IsBlocking = false
+		}
 		p.isBlocking = p.isBlocking && (len(links) == 0 || links[0].IsBlocking)
-		if p.nominee != 0 && !p.isBlocking || p.isLegacy && slices.ContainsFunc(links, Link.mayDissolve) {
+		if p.nominee != 0 && !p.isBlocking || p.isLegacy && !p.isForRoom() && slices.ContainsFunc(links, Link.mayDissolve) {
 			at = Place{}
 		} else if at.Remote.CanFollow() {
 			hop = d.send(p, at.Remote)
@@ -213,6 +220,8 @@ func (d *Detector) followCall(p probe, locate func() (Place, []Link)) (found *cy
 	switch {
 	case hop != nil:
 		found = hop.await()
+	case at.Object != nil && p.isForRoom():
+		found = d.followObject(p, at.Object)
 	case at.Queue != nil:
 		found = d.followQueue(p, at)
 	case at.Running != nil:

@@ -165,11 +165,12 @@ func (e *Driver) ReaderFor(s *session.Session) Reader {
 }
 
 // CheckLoop returns an exception if local code cannot make a call: the vat is closed, or too many calls wait for their turn.
-func (e *Driver) CheckLoop() *rpc.Exception {
+// The latter doesn't apply to a message that holds credit.
+func (e *Driver) CheckLoop(hasCredit bool) *rpc.Exception {
 	if e.closed.Err() != nil {
 		return rpc.ErrClosed
 	}
-	if !e.Loop.IsFull() {
+	if hasCredit || !e.Loop.IsFull() {
 		return nil
 	}
 	e.refused.Add(1)

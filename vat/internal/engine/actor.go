@@ -73,7 +73,7 @@ func (r *Ref) ObjectHost() any {
 	return nil
 }
 
-// Mailbox returns the actor's mailbox, for its Host.
+// Mailbox returns the object's mailbox. It implements flow.Receiver.
 func (b *binding) Mailbox() *mailbox.Mailbox { return &b.box }
 
 // Do implements actors.Queue.

@@ -5,14 +5,13 @@ import (
 	"context"
 
 	"github.com/vatwork/vatwork/vat/internal/deadlock"
-	"github.com/vatwork/vatwork/vat/internal/flow"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/session"
 )
 
 // This file has the things that a method can wait for, and finds the call that holds each of them up.
 
-// An awaited is a *Call, a *promised, a *backlog or a *fullMailbox.
+// An awaited is a *Call, a *promised, a *backlog or a *roomWait.
 type awaited interface {
 	vat() *Engine
 	// trace finds the call, in a turn of the vat.
@@ -27,7 +26,6 @@ type trace struct {
 	// contexts belong to the local calls on the way: the awaited one, the one on whose results it is pipelined, and so on.
 	contexts []context.Context
 
-	isForRoom   bool // see deadlock.Link
 	mayDissolve bool // The wait is part of no deadlock that failing the call would solve.
 }
 
@@ -103,6 +101,7 @@ func (p place) forProbe() (at deadlock.Place) {
 	case p.at != nil:
 		at.Queued = (*probedMethod)(p.at)
 	}
+	at.Object = (*probedObject)(b)
 	if w := b.watch.Load(); w != nil {
 		at.Queue = (*probedQueue)(w)
 	}
@@ -182,45 +181,21 @@ func (p *promised) trace() trace {
 	return t
 }
 
-// A backlog is the stream items and one-way messages in flight that keep their sender waiting.
-type backlog struct {
-	to        *Ref
-	lane      *flow.Lane // if the sender waits for credit; nil if it waits for the window of its stream
-	isForRoom bool       // Otherwise it waits for all items.
-	isOneWay  bool       // The stall limit ends the wait, and no message in flight may fail in its place.
-}
+// A backlog is a reference whose stream items WaitStreaming waits for.
+type backlog Ref
 
-func (b *backlog) vat() *Engine { return b.to.e.Load() }
+func (b *backlog) vat() *Engine { return b.e.Load() }
 
-// trace follows the oldest parcel, because the others are behind it.
-func (b *backlog) trace() trace {
-	var t trace
-	what := "the stream of "
-	if b.isForRoom {
-		what = "room for "
-	}
+// trace follows the oldest item, because the others are behind it.
+func (b *backlog) trace() (t trace) {
 	for _, work := range b.vat().outgoing.Running() {
-		p := work.(*parcel)
-		if p.receiver == nil { // It hasn't reached the loop yet.
-			continue
-		}
-		if isOwn := p.call.mode == streamed && p.call.to == b.to; p.lane == b.lane || b.lane == nil && isOwn {
-			t = cmp.Or(p.sentAs.Load(), p.call).trace()
-			t.mayDissolve = t.mayDissolve || b.isOneWay || !isOwn
+		if p := work.(*parcel); p.charge.HasEntered() && p.call.mode == streamed && p.call.to == (*Ref)(b) {
+			t = p.trace()
 			break
 		}
 	}
-	t.what, t.isForRoom = what+cmp.Or(t.what, "earlier messages"), b.isForRoom
+	t.what = "the stream of " + cmp.Or(t.what, "earlier messages")
 	return t
-}
-
-// awaitWindow is flow.Window.Await for the window of r.
-func (r *Ref) awaitWindow(ctx context.Context, w *flow.Window, l session.Limits) (err error) {
-	if isReady, err := w.TryAwait(l); isReady {
-		return err
-	}
-	waitFor(ctx, &backlog{to: r, isForRoom: true}, func() { err = w.Await(ctx, l) })
-	return err
 }
 
 // finishStream is flow.Window.Finish for the window of r.
@@ -229,15 +204,6 @@ func (r *Ref) finishStream(ctx context.Context) (err error) {
 	if r.outbox.Load() == nil {
 		return w.Finish(ctx)
 	}
-	waitFor(ctx, &backlog{to: r}, func() { err = w.Finish(ctx) })
+	waitFor(ctx, (*backlog)(r), func() { err = w.Finish(ctx) })
 	return err
-}
-
-// A fullMailbox is an object that the sender of a one-way message waits for.
-type fullMailbox binding
-
-func (b *fullMailbox) vat() *Engine { return b.e }
-
-func (b *fullMailbox) trace() trace {
-	return trace{what: "room in the mailbox", place: place{full: (*binding)(b)}, mayDissolve: true}
 }

@@ -29,7 +29,8 @@ func (deadlockCode) Detail() (id uint64, data []byte) { return redact.CodeID, []
 
 type detector struct {
 	deadlock.Detector
-	found atomic.Uint64
+	found        atomic.Uint64
+	constructors sync.Map // has a *constructorWait for each constructor that waits for room
 
 	mu      sync.Mutex
 	blocked map[*binding]struct{} // plain objects whose method keeps calls waiting: see ActiveOnPlain
@@ -127,7 +128,8 @@ func (p *probedMethod) Waits() (all []deadlock.Wait) {
 	for _, w := range waits {
 		// A goroutine waits in one place. If there are more, an interceptor hedges, or another method uses the context.
 		if len(blocking) == 1 && w == blocking[0] {
-			all = slices.Insert(all, 0, deadlock.Wait(probedWait{w, true}))
+			_, isForRoom := w.on.(*roomWait)
+			all = slices.Insert(all, 0, deadlock.Wait(probedWait{w, isForRoom || !w.isOfActor}))
 		} else {
 			all = append(all, probedWait{w, false})
 		}
@@ -143,6 +145,11 @@ type probedWait struct {
 
 func (w probedWait) Detector() *deadlock.Detector { return &w.on.vat().detector.Detector }
 
+func (w probedWait) Room() deadlock.Room {
+	room, _ := w.on.(deadlock.Room)
+	return room
+}
+
 func (w probedWait) Locate() (deadlock.Place, []deadlock.Link) {
 	if !w.isActive() {
 		return deadlock.Place{}, nil
@@ -154,7 +161,7 @@ func (w probedWait) Locate() (deadlock.Place, []deadlock.Link) {
 	first := w.linkFor(ctx)
 	deadline, hasDeadline := w.method.Deadline()
 	first.IsInherited = w.endsWithMethod(ctx) || hasDeadline && deadline.Equal(first.Deadline)
-	first.IsBlocking, first.IsForRoom = w.blocks && !t.mayDissolve, t.isForRoom
+	first.IsBlocking, first.IsForRoom = w.blocks && !t.mayDissolve, w.Room() != nil
 	links := []deadlock.Link{first}
 	for _, next := range t.contexts {
 		if next.Done() != ctx.Done() {

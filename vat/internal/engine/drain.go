@@ -142,10 +142,10 @@ func sessionOf(work any) *session.Session {
 
 // hasArrived reports whether p is in one of boxes, in a turn.
 func (p *parcel) hasArrived(boxes []*mailbox.Mailbox) bool {
-	if p.receiver == nil { // It hasn't reached the loop yet.
+	if !p.charge.HasEntered() { // It hasn't reached the loop yet.
 		return false
 	}
-	m := cmp.Or(p.sentAs.Load(), p.call).trace().at
+	m := p.trace().at
 	return m != nil && slices.Contains(boxes, &m.binding.box)
 }
 
@@ -175,5 +175,5 @@ func (p *parcel) count() int {
 	o := p.call.to.outbox.Load()
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return p.cost.Count
+	return p.charge.Amount.Count
 }

@@ -70,6 +70,7 @@ type Engine struct {
 func New(cfg Config) *Engine {
 	e := &Engine{Driver: driver.New(cfg.Driver), Config: cfg}
 	e.detector.Driver, e.detector.blocked = e.Driver, map[*binding]struct{}{}
+	e.lanes.Driver = e.Driver
 	return e
 }
 

@@ -145,6 +145,11 @@ func (m *Incoming) Value(key any) any {
 	switch key.(type) {
 	case incomingKey, MethodKey:
 		return m
+	case senderKey:
+		if m.binding == nil {
+			return nil
+		}
+		return m.binding.object
 	case actors.ScopeKey:
 		if x := m.instance.Load(); x != nil {
 			return x.Scope()

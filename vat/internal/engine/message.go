@@ -239,6 +239,9 @@ func (x *Message) Value(key any) any {
 	if isCallOption(key) { // So a method can send messages without tying its call.
 		return nil
 	}
+	if _, isSender := key.(senderKey); isSender {
+		return x.loan.binding.object
+	}
 	if _, isScope := key.(actors.ScopeKey); isScope && x.loan.instance != nil {
 		return x.loan.instance.Scope()
 	}

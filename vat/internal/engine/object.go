@@ -221,13 +221,13 @@ func (b *binding) Deliver(c *session.Call) turns.Task {
 }
 
 func (b *binding) reserve(c *session.Call) error {
-	if b.isForeign() {
+	if b.isForeign() && !isStreaming(c) {
 		if err := b.e.Core.CheckWaiting(b.box.Counts().Queued); err != nil {
 			return err
 		}
 	}
 	if err := b.box.Reserve(b.kindOf(c), mailbox.Amount{Count: 1, Bytes: int(uint32(c.Size))}); err != nil {
-		return admissionError(context.Background(), b, err)
+		return b.admissionError(err)
 	}
 	return nil
 }
@@ -326,6 +326,3 @@ func (b *binding) tellLimit(c *session.Call) {
 	graph.ReleaseAll(c.Caps)
 	c.Results.Return(content, content.Size(), nil)
 }
-
-// Limit implements flow.Receiver.
-func (b *binding) Limit() mailbox.Amount { return b.box.Limit() }

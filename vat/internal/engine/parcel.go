@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -23,29 +24,28 @@ import (
 // for its turn, later small ones of its reference can join it, and it becomes a batch. So batches grow with the load, and
 // no message waits for a later one.
 type parcel struct {
-	entry mailbox.Entry // in Engine.outgoing
-	call  *Call         // of the first message
-	lane  *flow.Lane
+	entry mailbox.Entry   // in Engine.outgoing
+	call  *Call           // of the first message
 	done  <-chan struct{} // of the context that all items of a stream's batch have
 
-	peer     *mailbox.Credit // the share of the peer's limits that p uses, or nil
-	hasSpare bool            // p has lane.Spare
-	receiver graph.Destination
-	sentAs   atomic.Pointer[Call] // the call that interceptors have made of it, or nil
+	sentAs atomic.Pointer[Call] // the call that interceptors have made of it, or nil
 
 	// The mutex of the outbox guards these until the parcel's turn.
-	cost     mailbox.Amount
+	charge   flow.Charge
 	messages batch.Messages // nil until a second one has joined
 	methods  []*capnp.Method
 
-	peerBytes int
-	failures  []batch.Failure
-	apart     atomic.Int32 // messages that were sent by themselves after all, and have not ended
+	failures   []batch.Failure
+	apart      atomic.Int32 // messages that were sent by themselves after all, and have not ended
+	unanswered int          // the same, until their turn has seen the end; belongs to the loop
 }
 
 // An outbox is the state of a reference whose messages go through the loop.
 type outbox struct {
-	lane atomic.Pointer[flow.Lane]
+	// These describe the reference's route as of its latest message.
+	lane     atomic.Pointer[flow.Lane]
+	isPlain  atomic.Bool // see flow.Route
+	isImport atomic.Bool // No relay is on the way, so the receiver stays where it is.
 
 	mu        sync.Mutex // guards what follows
 	open      *parcel    // takes more messages, because it is the reference's latest event; may be nil
@@ -56,10 +56,31 @@ type outbox struct {
 func (r *Ref) needOutbox(e *Engine) *outbox {
 	if r.outbox.Load() == nil {
 		o := new(outbox)
-		e.Loop.Run(func() { o.lane.Store(e.lanes.Find(e.Driver, r.destination())) })
+		e.Loop.Run(func() { o.refresh(e, r, false) })
 		r.outbox.CompareAndSwap(nil, o)
 	}
 	return r.outbox.Load()
+}
+
+// refresh finds the lane for the next message on r, in a turn. If isWaiting is true, a sender waits for r to resolve.
+func (o *outbox) refresh(e *Engine, r *Ref, isWaiting bool) *flow.Lane {
+	if isWaiting {
+		graph.PickUpEagerly(flow.RouteOf(r.destination()).Receiver)
+	}
+	route := flow.RouteOf(r.destination())
+	l := e.lanes.Find(route)
+	o.follow(r, l, route)
+	return l
+}
+
+// follow records the route of r, in a turn.
+func (o *outbox) follow(r *Ref, l *flow.Lane, route flow.Route) {
+	isImport := route.Receiver == graph.End(r.destination())
+	if o.lane.Load() != l || o.isPlain.Load() != route.IsPlain || o.isImport.Load() != isImport { // Loads are cheaper than stores.
+		o.isImport.Store(isImport)
+		o.isPlain.Store(route.IsPlain)
+		o.lane.Store(l)
+	}
 }
 
 // seal closes the open parcel of r, because a message that joined it would overtake a call that was just queued. It must
@@ -75,17 +96,19 @@ func (r *Ref) seal() {
 // admitToLane waits until the receiver has room for c. Then c has joined a batch, and has ended, or else it has a parcel.
 func (c *Call) admitToLane(ctx context.Context) (isJoined bool, err error) {
 	o := c.to.needOutbox(c.e)
-	l, cost := o.lane.Load(), mailbox.Amount{Count: 1, Bytes: c.local.Size}
-	if err := c.take(ctx, &l.Credit, cost); err != nil {
+	n := mailbox.Amount{Count: 1, Bytes: c.local.Size}
+	l, err := c.takeFromLane(ctx, o, n)
+	if err != nil {
 		return false, err
 	}
-	if c.mayBatch(l) && c.join(o, l) {
+	if c.mayBatch(o, l) && c.join(o, l) {
 		c.recycle()
 		return true, nil
 	}
-	p := &parcel{call: c, lane: l, cost: cost}
-	if err := p.takeShareOfPeer(ctx); err != nil {
-		p.giveCredit()
+	p := &parcel{call: c}
+	p.charge = flow.Charge{Owner: p, Paid: l, Amount: n}
+	if err := p.takeFromLink(ctx); err != nil {
+		p.charge.End()
 		return false, err
 	}
 	if c.parcel, p.entry.Work = p, p; c.mode == streamed {
@@ -98,62 +121,48 @@ func (c *Call) admitToLane(ctx context.Context) (isJoined bool, err error) {
 	return false, nil
 }
 
-// take waits for credit.
-func (c *Call) take(ctx context.Context, from *mailbox.Credit, n mailbox.Amount) error {
-	if from.TryTake(n) {
+// takeFromLane takes n from the credit of the receiver, and returns its lane.
+func (c *Call) takeFromLane(ctx context.Context, o *outbox, n mailbox.Amount) (*flow.Lane, error) {
+	for {
+		l := o.lane.Load()
+		if l.Credit.TryTake(n, senderFor(ctx, l.Credit)) {
+			return l, nil
+		}
+		w := c.to.waitOn(ctx, c.e, l, c.mode)
+		if err := l.Credit.Take(n, w.sender, w.await); err != errRerouted {
+			return l, err
+		}
+	}
+}
+
+// takeFromLink keeps p within the limits of the peer, if there is one.
+func (p *parcel) takeFromLink(ctx context.Context) error {
+	c, l := p.call, p.charge.Paid
+	link, n := l.Link(), mailbox.Amount{Count: 1, Bytes: c.cost()}
+	if link == nil {
 		return nil
 	}
-	c.e.Loop.Flush() // The credit may be in an open parcel.
-	var err error
-	on := &backlog{to: c.to, lane: c.to.outbox.Load().lane.Load(), isForRoom: true, isOneWay: c.mode == posted}
-	waitFor(ctx, on, func() {
-		for isFirst := true; isFirst || err == mailbox.ErrStalled && on.lane.HasAdvanced(c.e.Driver, c.to.destination); isFirst = false {
-			err = from.Take(ctx, n, mailbox.Patience(c.mode == posted) && patienceOf(ctx))
+	if !link.Credit.TryTake(n, nil) {
+		w := c.to.waitOn(ctx, c.e, l, c.mode)
+		w.link = link
+		if err := link.Credit.Take(n, nil, w.await); err != nil {
+			return err
 		}
-	})
-	if err != nil {
-		return admissionError(ctx, nil, err)
 	}
+	p.charge.Link, p.charge.Cost = link, n.Bytes
 	return nil
 }
 
-// takeShareOfPeer keeps one-way messages within the peer's limits. Busy receivers can use up one share. A second one gives
-// each receiver room for one call, so stuck ones block nobody else. Streams have their windows for this.
-func (p *parcel) takeShareOfPeer(ctx context.Context) error {
-	c, peer := p.call, p.lane.Peer.Load()
-	if peer == nil || c.mode == streamed {
-		return nil
-	}
-	link, n := flow.LinkTo(peer, c.e.Core.Limits()), p.cost
-	if link.Common.TryTake(n) {
-		p.peer, p.peerBytes = &link.Common, n.Bytes
-		return nil
-	}
-	if err := c.take(ctx, &p.lane.Spare, mailbox.Amount{Count: 1}); err != nil {
-		return err
-	}
-	p.hasSpare = true
-	err := c.take(ctx, &link.Reserve, n)
-	if err == nil {
-		p.peer, p.peerBytes = &link.Reserve, n.Bytes
-	}
-	return err
-}
-
-func (p *parcel) giveCredit() {
-	if p.peer != nil {
-		p.peer.Give(mailbox.Amount{Count: 1, Bytes: p.peerBytes})
-	}
-	if p.hasSpare {
-		p.lane.Spare.Give(mailbox.Amount{Count: 1})
-	}
-	p.lane.Credit.Give(p.cost)
+// cost returns the bytes that c counts for at a peer.
+func (c *Call) cost() int {
+	return session.Cost(c.local.Size+c.local.Caller.Size(), len(c.params.Refs))
 }
 
 // mayBatch reports whether c can be part of a batch. A stream's batch fails as a whole, so it can't be taken apart, and
 // needs a receiver that stays where it is.
-func (c *Call) mayBatch(l *flow.Lane) bool {
-	return plainPath == "" && l.Batching.Load() > 1 && c.isSmall(0) && !c.isIntercepted() && !c.to.isReleased() && (c.mode == posted || l.IsImport.Load())
+func (c *Call) mayBatch(o *outbox, l *flow.Lane) bool {
+	return plainPath == "" && l.BatchSize() > 1 && o.isPlain.Load() && c.isSmall(0) &&
+		!c.isIntercepted() && !c.to.isReleased() && (c.mode == posted || o.isImport.Load())
 }
 
 // join adds c to the open parcel of its reference, if there is one that suits it.
@@ -166,7 +175,7 @@ func (c *Call) join(o *outbox, l *flow.Lane) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	p := o.open
-	if p == nil || p.lane != l || p.call.mode != c.mode || c.mode == streamed && (p.call.method != c.method || p.done != done) {
+	if p == nil || p.charge.Paid != l || p.call.mode != c.mode || c.mode == streamed && (p.call.method != c.method || p.done != done) {
 		return false
 	}
 	first := p.call
@@ -183,8 +192,9 @@ func (c *Call) join(o *outbox, l *flow.Lane) bool {
 		p.methods = append(p.methods, c.method)
 	}
 	p.messages = p.messages.Add(c.local.Method, segment)
-	p.cost.Count, p.cost.Bytes = p.cost.Count+1, p.cost.Bytes+c.local.Size
-	if p.cost.Count >= int(l.Batching.Load()) || len(p.messages) >= batch.FullBytes {
+	n := &p.charge.Amount
+	n.Count, n.Bytes = n.Count+1, n.Bytes+c.local.Size
+	if n.Count >= l.BatchSize() || len(p.messages) >= batch.FullBytes {
 		o.open = nil
 		c.e.Loop.Flush()
 	}
@@ -195,11 +205,11 @@ func (c *Call) join(o *outbox, l *flow.Lane) bool {
 // are in flight, it waits for the next event, or for a millisecond at most, because each write wakes the peer.
 func (p *parcel) open() bool {
 	c := p.call
-	used, _ := p.lane.Credit.Usage()
-	if !c.mayBatch(p.lane) || c.mode == streamed && used.Count < 2 {
+	o := c.to.outbox.Load()
+	used, _ := p.charge.Paid.Credit.Usage()
+	if !c.mayBatch(o, p.charge.Paid) || c.mode == streamed && used.Count < 2 {
 		return false
 	}
-	o := c.to.outbox.Load()
 	o.mu.Lock() // The parcel must have its place in the loop before another sender can join it.
 	defer o.mu.Unlock()
 	if o.open = p; used.Count > 2 {
@@ -225,24 +235,20 @@ func (p *parcel) Handle() {
 		o.open = nil
 	}
 	o.mu.Unlock()
-	if p.peer != nil {
-		p.peer.Overdraw(mailbox.Amount{Bytes: p.cost.Bytes - p.peerBytes})
-		p.peerBytes = p.cost.Bytes
-	}
 	to := c.to.destination()
 	switch route := flow.RouteOf(to); {
 	case p.messages == nil:
 		c.putOn(to)
-	case c.mode == streamed || p.lane.TakesBatches(route):
+	case c.mode == streamed || p.charge.Paid.TakesBatches(route):
 		content, err := p.messages.Params()
 		if err != nil {
 			panic(err) // A batch is far smaller than a message can be.
 		}
 		c.e.ReleaseAfter(c.paramContent())
 		if c.local.Content, c.local.Method = content, batch.Deliver; c.mode == posted {
-			c.local.Size, c.host = content.Size(), session.HostOf(route)
+			c.local.Size, c.host = content.Size(), session.HostOf(route.Receiver)
 		}
-		c.putOn(route)
+		c.putOn(route.Receiver)
 	default:
 		p.sendApart(to)
 	}
@@ -252,7 +258,8 @@ func (p *parcel) Handle() {
 func (p *parcel) sendApart(to graph.Destination) {
 	e, all, isFirst := p.call.e, p.messages, true
 	p.messages = nil
-	p.apart.Store(int32(p.cost.Count - 1))
+	p.unanswered = p.charge.Amount.Count - 1
+	p.apart.Store(int32(p.unanswered))
 	for m, segment := range all.All() {
 		if isFirst {
 			isFirst = false
@@ -260,6 +267,7 @@ func (p *parcel) sendApart(to graph.Destination) {
 			continue
 		}
 		e.Put(to, m, wire.CopySegment(segment), func(_ capnp.Struct, err error) turns.Task {
+			p.answered()
 			return turns.Func(func() {
 				if err != nil {
 					p.deadLetter(nil, m, err)
@@ -270,27 +278,36 @@ func (p *parcel) sendApart(to graph.Destination) {
 	}
 }
 
-// enterLane makes later senders to the same receiver use one lane, in the turn that sends p.
+// enterLane moves p to the lane of its receiver, in the turn that sends it.
 func (p *parcel) enterLane() {
-	e, to := p.call.e, p.call.to.destination()
-	p.receiver = graph.End(to)
-	l := e.lanes.Use(p.receiver, p.lane)
-	if o := p.call.to.outbox.Load(); o.lane.Load() != l {
-		o.lane.Store(l)
-	}
-	l.Follow(e.Driver, to)
+	r := p.call.to
+	l, route := p.charge.Enter(r.destination(), p.call.cost())
+	r.outbox.Load().follow(r, l, route)
 }
+
+// answered returns the credit of p when its last call has ended, in a turn.
+func (p *parcel) answered() {
+	if p.unanswered--; p.unanswered < 0 {
+		p.charge.End()
+	}
+}
+
+// trace finds the call of p, in a turn.
+func (p *parcel) trace() trace { return cmp.Or(p.sentAs.Load(), p.call).trace() }
 
 // readFailures reads the results of a batch of one-way messages, between turns.
 func (p *parcel) readFailures(results rpc.Content) (err error) {
 	if content, ok := results.(*wire.Content); ok && p.messages != nil && p.call.mode == posted {
-		p.failures, err = batch.ReadFailures(content, p.cost.Count)
+		p.failures, err = batch.ReadFailures(content, p.charge.Amount.Count)
 	}
 	return err
 }
 
-// end reports the dead letters of p, whose call has ended, and returns its credit.
+// end reports the dead letters of p, whose call has ended.
 func (p *parcel) end() {
+	if p.call.viaClient != nil { // It has ended outside of the loop.
+		p.call.e.Loop.Run(p.answered)
+	}
 	switch c := p.call; {
 	case c.mode == streamed:
 		c.leaveWindow()
@@ -310,6 +327,7 @@ func (p *parcel) end() {
 
 // cancel ends a parcel that was not sent.
 func (p *parcel) cancel() {
+	p.call.e.Loop.Run(p.answered)
 	if c := p.call; c.mode == streamed {
 		c.leaveWindow()
 	}
@@ -325,14 +343,9 @@ func (c *Call) leaveWindow() {
 }
 
 func (p *parcel) release() {
-	if p.apart.Add(-1) >= 0 {
-		return
+	if p.apart.Add(-1) < 0 {
+		p.call.e.outgoing.Done(&p.entry)
 	}
-	e := p.call.e
-	if p.giveCredit(); p.receiver != nil {
-		e.lanes.Unuse(p.receiver)
-	}
-	e.outgoing.Done(&p.entry)
 }
 
 func (p *parcel) deadLetter(host *session.Session, id rpc.Method, err error) {

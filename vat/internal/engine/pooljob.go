@@ -114,8 +114,10 @@ func awaitedObject(on awaited) *object {
 	switch x := on.(type) {
 	case *Call:
 		return x.to.object()
-	case *fullMailbox:
-		return x.object
+	case *roomWait:
+		if x.local != nil {
+			return x.local.object
+		}
 	case *promised:
 		if d := x.promisedBy.Load(); d != nil {
 			return d.binding.object

@@ -238,10 +238,8 @@ func vatOf(ctx context.Context) *Engine {
 	if e, _ := Serving(ctx); e != nil {
 		return e
 	}
-	if s := actors.ScopeOf(ctx); s != nil {
-		if b, ok := s.Host().Queue().(*binding); ok {
-			return b.e
-		}
+	if b := actorOf(ctx); b != nil {
+		return b.e
 	}
 	return nil
 }

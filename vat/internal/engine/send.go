@@ -1,7 +1,5 @@
 package engine
 
-//lint:file-ignore SA1019 These names are deprecated only for other modules.
-
 import (
 	"context"
 	"errors"
@@ -9,7 +7,6 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
-	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/internal/capability/builtin"
 	"github.com/vatwork/vatwork/internal/capability/gate"
 	"github.com/vatwork/vatwork/internal/mailbox"
@@ -249,7 +246,7 @@ func (c *Call) sendLocal(ctx context.Context, b *binding) error {
 func (c *Call) sendCopy(ctx context.Context, b *binding) error {
 	if len(c.params.Refs) == 0 {
 		add := func(work any) bool { return work.(*series).add(b, c) }
-		if duty, isAdded := b.box.Append(c.local.Size, add); isAdded {
+		if duty, isAdded := b.box.Append(c.local.Size, senderFor(ctx, b.box.Credit()), add); isAdded {
 			b.start(duty)
 			c.recycle()
 			return nil
@@ -272,50 +269,25 @@ func (b *binding) admit(ctx context.Context, x *mailbox.Entry) error {
 	b.list()
 	duty, err := b.box.Put(x)
 	if err == mailbox.ErrFull {
-		holder := turnOf(ctx)
-		if holder != nil && holder.at().object == b.object {
-			return &rpc.Exception{Type: rpc.Overloaded, Reason: "the mailbox of " + b.Name() + " is full, and it can't wait for itself"}
-		}
-		waitFor(ctx, (*fullMailbox)(b), func() { duty, err = b.box.Wait(ctx, x, patienceOf(ctx)) })
+		w := &roomWait{e: b.e, ctx: ctx, sender: senderOf(ctx), isOneWay: true, local: b}
+		duty, err = b.box.Wait(x, w.sender, w.await)
 	}
 	if err != nil {
-		return admissionError(ctx, b, err)
+		return b.admissionError(err)
 	}
 	b.start(duty)
 	return nil
 }
 
-// turnOf returns the call whose method got ctx if it has its object's turn, or nil.
-func turnOf(ctx context.Context) *Incoming {
-	if m := IncomingOf(ctx); m != nil && m.binding != nil && !m.wentOn.Load() {
-		return m
-	}
-	return nil
-}
-
-// patienceOf returns how long the sender of a one-way message waits. One that keeps its own mailbox from draining may be
-// part of a cycle: it has the turn, occupies a pool's worker, or takes up room in a full mailbox.
-func patienceOf(ctx context.Context) mailbox.Patience {
-	if m := IncomingOf(ctx); m != nil && m.binding != nil && m.Err() == nil {
-		if j := m.job.Load(); j != nil && j.hasSlot() || isStreaming(m.call) && m.binding.box.IsFull() {
-			return mailbox.WhileProgressing
-		}
-	}
-	return turnOf(ctx) != nil || actors.ConstructionOf(ctx) != nil
-}
-
-// admissionError converts an error of package mailbox for the sender. b may be nil.
-func admissionError(ctx context.Context, b *binding, err error) error {
-	_, isRefusal := err.(*mailbox.Refusal)
-	switch {
-	case isRefusal:
+// admissionError converts an error of package mailbox for the sender.
+func (b *binding) admissionError(err error) error {
+	if _, isRefusal := err.(*mailbox.Refusal); isRefusal {
 		return &rpc.Exception{Type: rpc.Overloaded, Reason: b.Name() + ": " + err.Error()}
-	case err == mailbox.ErrStalled:
-		return &rpc.Exception{Type: rpc.Overloaded, Reason: err.Error()}
-	case err == mailbox.ErrClosed:
+	}
+	if err == mailbox.ErrClosed {
 		return fault.ExceptionOf(errReleased)
 	}
-	return fault.CallerError(ctx)
+	return err
 }
 
 // sendByLoop hands c to the vat's loop. tail is the method that c ends, or nil.
@@ -325,7 +297,7 @@ func (c *Call) sendByLoop(ctx context.Context, tail *Incoming) error {
 	if host != nil && !c.mayHoldLocks() && e.Connections.AwaitRoom(ctx, host) != nil {
 		return fault.CallerError(ctx)
 	}
-	if err := e.CheckLoop(); err != nil {
+	if err := e.CheckLoop(c.parcel != nil); err != nil {
 		return err
 	}
 	c.detach()

@@ -195,6 +195,9 @@ func (c *Call) end(err error) turns.Task {
 	if err != nil && c.mode == streamed {
 		c.to.Window().Fail(&flow.Failure{Number: c.number, Err: c.failure})
 	}
+	if c.parcel != nil && c.viaClient == nil {
+		c.parcel.answered()
+	}
 	return (*ended)(c)
 }
 

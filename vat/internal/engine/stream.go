@@ -16,7 +16,7 @@ func (r *Ref) Window() *flow.Window {
 	}
 	w := r.window.Load()
 	if host := r.host.Load(); host != nil {
-		w.SetLink(flow.LinkTo(host, r.e.Load().Core.Limits()))
+		w.SetLink(flow.LinkTo(host))
 	}
 	return w
 }
@@ -32,10 +32,21 @@ func (c *Call) Stream() error {
 	}
 	c.to, c.e = c.to.forCall(c.ctx)
 	w := c.to.Window()
-	if err := c.to.awaitWindow(c.ctx, w, c.e.Core.Limits()); err != nil {
+	if err := c.awaitWindow(w); err != nil {
 		return c.explain(err)
 	}
 	return w.Report(c.send(streamed), nil)
+}
+
+// awaitWindow is flow.Window.Await for the window of c's reference.
+func (c *Call) awaitWindow(window *flow.Window) error {
+	limits := c.e.Core.Limits()
+	if isReady, err := window.TryAwait(limits); isReady {
+		return err
+	}
+	w := c.to.waitOn(c.ctx, c.e, c.to.needOutbox(c.e).lane.Load(), streamed)
+	w.window = window
+	return window.AwaitWith(limits, w.await)
 }
 
 // followStream makes c, which does not stream, follow the streaming calls that have begun on the reference. If one of them is known to have

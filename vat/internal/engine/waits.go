@@ -21,6 +21,10 @@ type wait struct {
 	on     awaited
 	job    *poolJob // that counts the wait; may be nil
 
+	// isOfActor says that ctx is that of the method's actor. The record counts only if some method's goroutine waits. That
+	// may still be another method, so no call fails because of it.
+	isOfActor bool
+
 	// The method's mutex guards these:
 	next       *wait
 	goroutine  goroutine
@@ -42,11 +46,15 @@ func waitFor(ctx context.Context, on awaited, block func()) (isFollowed bool) {
 	if m == nil {
 		m = spawnerOf(ctx)
 	}
+	isOfActor := m == nil
+	if isOfActor {
+		m = holderOf(ctx)
+	}
 	g := unknownGoroutine
 	if _, isCall := on.(*Call); m != nil && !isCall {
 		g = currentGoroutine()
 	}
-	w := m.beginWait(ctx, on, g)
+	w := m.beginWait(ctx, on, g, isOfActor)
 	for {
 		block()
 		if isOver, isFollowed := w.end(); isOver {
@@ -55,8 +63,17 @@ func waitFor(ctx context.Context, on awaited, block func()) (isFollowed bool) {
 	}
 }
 
-// beginWait adds a record to m, which may be nil. It may return nil.
-func (m *Incoming) beginWait(ctx context.Context, on awaited, g goroutine) *wait {
+// holderOf returns the method or callback that has the turn of the actor that ctx belongs to, or nil. A function of Actor.Do
+// has no other context than that of its actor.
+func holderOf(ctx context.Context) *Incoming {
+	if b := actorOf(ctx); b != nil {
+		return b.holder()
+	}
+	return nil
+}
+
+// beginWait adds a record to m, which may be nil. It may return nil. isOfActor says that m is from holderOf.
+func (m *Incoming) beginWait(ctx context.Context, on awaited, g goroutine, isOfActor bool) *wait {
 	if m == nil {
 		return nil
 	}
@@ -67,6 +84,7 @@ func (m *Incoming) beginWait(ctx context.Context, on awaited, g goroutine) *wait
 	}
 	w := spareWaits.Get().(*wait)
 	w.method, w.ctx, w.on, w.goroutine, w.job = m, ctx, on, g, m.beginJobWait(on)
+	w.isOfActor = isOfActor
 	w.next, m.waits = m.waits, w
 	m.waitCount++
 	return w
@@ -106,12 +124,23 @@ func (c *Call) beginRawWait() {
 		d.parcel.sentAs.Store(c)
 	}
 	if !isStreaming(&c.local.Call) && !IsTail(c.ctx) {
-		c.wait = IncomingOf(c.ctx).beginWait(c.ctx, c, otherGoroutine)
+		c.wait = IncomingOf(c.ctx).beginWait(c.ctx, c, otherGoroutine, false)
 	}
 }
 
-// currentWaits returns the waits of m, oldest first.
-func (m *Incoming) currentWaits() (all []*wait) {
+// isWaiting reports whether m has a wait.
+func (m *Incoming) isWaiting() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.waits != nil
+}
+
+// currentWaits returns the waits of m, oldest first. It may block briefly.
+func (m *Incoming) currentWaits() []*wait {
+	return slices.DeleteFunc(m.records(), func(w *wait) bool { return w.isOfActor && !w.isBlocking() })
+}
+
+func (m *Incoming) records() (all []*wait) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for w := m.waits; w != nil; w = w.next {

@@ -2,215 +2,267 @@ package flow
 
 import (
 	"cmp"
-	"sync"
+	"container/list"
+	"math"
 	"sync/atomic"
 	"time"
 
-	"capnproto.org/go/capnp/v3"
-
-	"github.com/vatwork/vatwork/internal/capability/builtin"
 	"github.com/vatwork/vatwork/internal/mailbox"
 	"github.com/vatwork/vatwork/vat/internal/batch"
 	"github.com/vatwork/vatwork/vat/internal/driver"
 	"github.com/vatwork/vatwork/vat/internal/graph"
-	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/session"
-	"github.com/vatwork/vatwork/vat/internal/turns"
 )
 
-// A Lane stands in for the mailbox of a receiver that senders can only reach through the loop. It has that mailbox's limit,
-// and counts this vat's one-way messages and stream items until they have run. All references to the receiver share it.
+// A Lane has this vat's one-way messages and stream items to one receiver, from their turn in the loop until they have run.
+// All references to the receiver share it, and it holds the receiver meanwhile, so that a later lookup finds the same one.
+//
+// The lane of a local object uses the credit of its mailbox. Any other lane has its own, with the limit that the receiver
+// has told. A promise has a lane, too, whose messages move to the receiver's when it resolves.
+//
+// A new promise for each message would bypass all of that. So the first message on a promise also takes credit from a
+// shared lane, and keeps it if the receiver turns out to be full. Once that is used up, senders wait for their own promise
+// to resolve, and then for its receiver alone.
+//
+// Any goroutine may use Credit, Local, Link and BatchSize. All else belongs to the loop.
 type Lane struct {
-	Credit mailbox.Credit
-	Spare  mailbox.Credit // for the one call that the receiver may have in flight while others use up the peer's share
+	Credit *mailbox.Credit
+	Local  Receiver // nil unless the receiver is an object of this vat
 
-	Peer     atomic.Pointer[session.Session] // where the messages probably leave this vat; may be nil
-	Batching atomic.Int32                    // the most messages in a batch; 0 unless route takes batches
-	IsImport atomic.Bool                     // The receiver is route itself, and not a relay that may lead elsewhere later.
+	lanes   *Lanes
+	key     key
+	link    atomic.Pointer[Link]
+	own     mailbox.Credit
+	charges list.List // of *Charge, oldest first
 
-	// These belong to the loop:
-	route        graph.Destination // where the messages went last; not held
-	hasAsked     bool              // about route
-	takesBatches bool
-	begun        uint32 // turns of the receiver, by its latest answer
-	knowsLimit   bool   // The limit is from an answer, of route or of an earlier one.
+	peer *session.Session // where the messages probably leave this vat; may be nil
+	remote
 }
 
-const firstBurst = 64 // one-way messages and stream items in flight before a peer has told the limit of their mailbox; beyond: the sender waits for that
-
-// Lanes has the lanes with messages in flight, by the end of their references' routes.
+// Lanes has the lanes of a vat. Driver must be set before use.
 type Lanes struct {
-	mu  sync.Mutex
-	all map[graph.Destination]laneUse
+	Driver *driver.Driver
+	busy   map[key]*Lane // those with charges, except for imports, which keep their own
 }
 
-type laneUse struct {
-	*Lane
-	users int
-}
+const firstBurst = 64 // one-way messages and stream items in flight before a peer has told the limit of their mailbox, and first ones on promises of one peer or name; beyond: the sender waits for that
 
-// Use returns the lane of a receiver. If it has none, it gets own.
-func (ls *Lanes) Use(receiver graph.Destination, own *Lane) *Lane {
-	ls.mu.Lock()
-	defer ls.mu.Unlock()
-	if ls.all == nil {
-		ls.all = map[graph.Destination]laneUse{}
+// Find returns the lane whose credit the next message on r takes, in a turn.
+func (ls *Lanes) Find(r Route) *Lane {
+	k := r.key()
+	if shared, ok := r.sharedKey(); ok && ls.busy[k] == nil {
+		k = shared
 	}
-	u := ls.all[receiver]
-	u.Lane, u.users = cmp.Or(u.Lane, own), u.users+1
-	ls.all[receiver] = u
-	return u.Lane
-}
-
-// Unuse undoes Use.
-func (ls *Lanes) Unuse(receiver graph.Destination) {
-	ls.mu.Lock()
-	defer ls.mu.Unlock()
-	if u := ls.all[receiver]; u.users > 1 {
-		u.users--
-		ls.all[receiver] = u
-	} else {
-		delete(ls.all, receiver)
-	}
-}
-
-// Find returns the lane for the first message of a reference, in a turn.
-func (ls *Lanes) Find(e *driver.Driver, to graph.Destination) *Lane {
-	l := ls.Use(graph.End(to), new(Lane))
-	ls.Unuse(graph.End(to))
-	l.Follow(e, to)
+	l := ls.get(k, nil)
+	l.refresh(r)
 	return l
 }
 
-// TakesBatches reports whether a batch can go to route, in a turn.
-func (l *Lane) TakesBatches(route graph.Destination) bool {
-	return route == l.route && l.takesBatches && session.BatchTarget(route) != nil
+// get returns the lane with a key. If there is none, it uses spare if that has the key, and otherwise makes one.
+func (ls *Lanes) get(k key, spare *Lane) *Lane {
+	slot := session.LaneOf(k.receiver)
+	if slot != nil && *slot != nil {
+		return (*slot).(*Lane)
+	}
+	if l := ls.busy[k]; l != nil {
+		return l
+	}
+	if spare != nil && spare.key == k {
+		return spare
+	}
+	l := &Lane{lanes: ls, key: k}
+	l.Credit = &l.own
+	if local, ok := hostAt(k.receiver).(Receiver); ok {
+		l.Local, l.Credit = local, local.Mailbox().Credit()
+	}
+	if slot != nil {
+		*slot = l
+	}
+	return l
 }
 
-// A Receiver is a driver.Host with a mailbox.
-type Receiver interface{ Limit() mailbox.Amount }
+// IsSame reports whether l and other are for the same messages.
+func (l *Lane) IsSame(other *Lane) bool { return l.key == other.key }
 
-// hostAt returns the driver.Host that d is the destination for, or nil.
-func hostAt(d graph.Destination) any {
-	if o, isObject := d.(*session.Object); isObject {
-		return o.Host
+// IsShared reports whether l is for the first messages on promises. Any goroutine may call it.
+func (l *Lane) IsShared() bool { return l.key.isShared }
+
+// Link returns the link that the messages probably take, or nil.
+func (l *Lane) Link() *Link { return l.link.Load() }
+
+// Newest returns the Owner of the latest charge, or nil. If any message of the lane waits for its turn, that one does.
+func (l *Lane) Newest() any {
+	if e := l.charges.Back(); e != nil {
+		return e.Value.(*Charge).Owner
 	}
 	return nil
 }
 
-// A Forwarder is a Host that passes calls on.
-type Forwarder interface {
-	// Forwards returns where all calls go unchanged at the moment, or nil. It is called in a turn.
-	Forwards() graph.Destination
-}
-
-// RouteOf returns the end of the route from d, beyond a Forwarder.
-func RouteOf(d graph.Destination) graph.Destination {
-	if f, ok := hostAt(graph.End(d)).(Forwarder); ok {
-		d = cmp.Or(f.Forwards(), d)
-	}
-	return graph.End(d)
-}
-
-// Follow updates l for a message that goes to d, in a turn. Once several are in flight, it asks the receiver about itself.
-func (l *Lane) Follow(e *driver.Driver, d graph.Destination) {
-	route := RouteOf(d)
-	behind := session.Behind(route, nil)
-	peer := session.NextHostOf(behind)
-	if l.Peer.Load() != peer {
-		l.Peer.Store(peer)
-	}
-	if route != l.route {
-		l.route, l.hasAsked, l.takesBatches = route, false, false
-		l.IsImport.Store(route == graph.End(d))
-		_, limit := l.Credit.Usage()
-		switch local, isLocal := hostAt(behind).(Receiver); {
-		case isLocal:
-			l.hasAsked, l.knowsLimit, limit = true, true, local.Limit()
-		case l.knowsLimit:
-		case peer != nil && peer.TellsMailboxLimits():
-			limit = mailbox.Amount{Count: firstBurst, Bytes: mailbox.DefaultBytes}
-		default:
-			limit = mailbox.Default
-		}
-		l.setLimit(e, limit)
-	}
-	if l.hasAsked {
+// followPeer records where the messages on r leave this vat.
+func (l *Lane) followPeer(r Route) {
+	if l.Local != nil || l.key.name != "" {
 		return
 	}
-	_, isPromise := behind.(*graph.Reference)
-	if used, _ := l.Credit.Usage(); used.Count > 1 && (peer != nil || !isPromise) {
-		l.hasAsked = true
-		l.ask(e, d, peer)
+	peer := session.NextHostOf(r.Receiver)
+	link := LinkTo(peer)
+	if link != nil {
+		link.setLimit(peer, l.lanes.Driver.Core.Limits())
+	}
+	if peer != l.peer {
+		l.peer = peer
+		l.link.Store(link)
 	}
 }
 
-// setLimit sets the receiver's limit, as far as promises, relays and peers on the way can hold that much.
-func (l *Lane) setLimit(e *driver.Driver, n mailbox.Amount) {
-	limits := e.Core.Limits()
-	n.Count, n.Bytes = min(n.Count, limits.Pipelined/2, limits.Calls/4), min(n.Bytes, limits.EmbargoBytes/2, limits.CallBytes/2)
-	l.Credit.SetLimit(n)
-	most := 0
+// refresh updates l for a message on r.
+func (l *Lane) refresh(r Route) {
+	l.followPeer(r)
+	if !l.hasAsked && l.canAsk(r) {
+		if used, _ := l.Credit.Usage(); used.Count > 1 {
+			l.ask(r.Receiver)
+		}
+	}
+	l.updateLimit()
+}
+
+// canAsk reports whether the receiver answers questions about itself without waiting for a promise of this vat.
+func (l *Lane) canAsk(r Route) bool {
+	return l.Local == nil && !l.key.isShared && !r.isHolding && (r.promise() == nil || l.peer != nil)
+}
+
+// updateLimit sets the limit of a lane that has its own credit.
+func (l *Lane) updateLimit() {
+	if l.Local != nil {
+		return
+	}
+	n := l.receiverLimit()
 	if l.takesBatches { // Credit returns by the batch, so several have to be in flight.
-		most = max(min(batch.MaxMessages, n.Count/4), 1)
+		l.batchSize.Store(int32(max(min(batch.MaxMessages, n.Count/4), 1)))
 	}
-	l.Batching.Store(int32(most))
+	n.Count = max(n.Count, l.distanceWindow(n.Count))
+	if link := l.Link(); link != nil && link.isCrowded() {
+		n.Count = 1
+	}
+	l.Credit.SetLimit(n)
 }
 
-// AskLimit is the method of vatnet.Serving that returns the limit of a mailbox.
-var AskLimit = rpc.Method{Interface: builtin.Serving.ID(), Ordinal: 1}
-
-// ask asks for the limit of the receiver's mailbox, and whether it takes batches. An empty batch asks the latter.
-func (l *Lane) ask(e *driver.Driver, d graph.Destination, peer *session.Session) {
-	route := l.route
-	if peer == nil || peer.TellsMailboxLimits() {
-		e.Put(d, AskLimit, nil, func(results capnp.Struct, _ error) turns.Task {
-			if l.route == route {
-				count, bytes := int(min(results.Uint64(0), 1<<30)), int(min(results.Uint64(8), 1<<30))
-				l.knowsLimit, l.begun = true, results.Uint32(16)
-				l.setLimit(e, mailbox.Amount{Count: cmp.Or(count, mailbox.DefaultCalls), Bytes: cmp.Or(bytes, mailbox.DefaultBytes)})
-			}
-			return nil
-		})
+// receiverLimit returns the receiver's limit, as far as promises, relays and peers on the way can hold that much.
+func (l *Lane) receiverLimit() mailbox.Amount {
+	n := mailbox.Default
+	switch {
+	case l.told != (mailbox.Amount{}):
+		n = l.told
+	case l.peer == nil && l.key.isShared, l.peer != nil && l.peer.TellsMailboxLimits():
+		n.Count = firstBurst
 	}
-	limits := e.Core.Limits()
-	if session.BatchTarget(route) == nil || min(limits.CallBytes/16, limits.MessageBytes) < 2*batch.FullBytes {
+	limits := l.lanes.Driver.Core.Limits()
+	n.Bytes = min(n.Bytes, limits.CallBytes/2)
+	if !l.takesBatches {
+		n.Count, n.Bytes = min(n.Count, limits.Pipelined/2, limits.Calls/4), min(n.Bytes, limits.EmbargoBytes/2)
+	}
+	return n
+}
+
+// BatchSize returns the most messages that a batch may have, or 0 if they have to travel one by one.
+func (l *Lane) BatchSize() int { return int(l.batchSize.Load()) }
+
+// TakesBatches reports whether a batch can go straight to the receiver of r.
+func (l *Lane) TakesBatches(r Route) bool {
+	return l.takesBatches && r.IsPlain && r.Receiver == l.key.receiver && session.BatchTarget(r.Receiver) != nil
+}
+
+// Doubled returns the count that Credit can grant to a sender in a cycle. If that is no more than is in flight, the result
+// names the setting that keeps it from growing.
+func (l *Lane) Doubled() (count int, setting string) {
+	used, limit := l.Credit.Usage()
+	footprint, maxBytes, maxCount := mailbox.Footprint(used, l.charges.Len()), limit.Bytes, math.MaxInt
+	limits := l.lanes.Driver.Core.Limits()
+	setting = "Limits.CallBytes"
+	if maxBytes == cmp.Or(l.told.Bytes, mailbox.DefaultBytes) {
+		setting = "Admission.Bytes"
+	}
+	if link := l.Link(); link != nil {
+		if most := footprint + link.roomToGrow(); most < maxBytes {
+			maxBytes, setting = most, link.Setting()
+		}
+		if _, isImport := l.key.receiver.(graph.Wire); !isImport { // The messages wait on a promise at the peer.
+			maxCount = limits.Pipelined / 2
+		}
+	}
+	count = mailbox.Doubled(used, footprint, maxBytes)
+	if count > maxCount {
+		return maxCount, "Limits.Pipelined"
+	}
+	return count, setting
+}
+
+// add puts c at the end of l.
+func (l *Lane) add(c *Charge) seat {
+	if l.charges.Len() == 0 {
+		l.open()
+	}
+	return seat{l, l.charges.PushBack(c)}
+}
+
+func (l *Lane) open() {
+	receiver := l.key.receiver
+	if session.LaneOf(receiver) == nil {
+		if l.lanes.busy == nil {
+			l.lanes.busy = map[key]*Lane{}
+		}
+		l.lanes.busy[l.key] = l
+	}
+	if receiver != nil {
+		receiver.Hold()
+	}
+	if promise, ok := receiver.(*graph.Reference); ok {
+		promise.Watch(l)
+	}
+}
+
+// A seat is the place of a charge in a lane, whose credit it holds.
+type seat struct {
+	lane    *Lane
+	element *list.Element
+}
+
+// leave takes the charge out of the lane, and returns n to its credit.
+func (s seat) leave(n mailbox.Amount) {
+	l := s.lane
+	if l == nil {
 		return
 	}
-	e.Put(route, batch.Deliver, nil, func(_ capnp.Struct, err error) turns.Task {
-		if l.route == route {
-			_, limit := l.Credit.Usage()
-			l.takesBatches = err == nil
-			l.setLimit(e, limit)
-		}
-		return nil
-	})
+	l.charges.Remove(s.element)
+	l.updateLimit()
+	l.Credit.Give(n)
+	if l.charges.Len() > 0 {
+		return
+	}
+	delete(l.lanes.busy, l.key)
+	if promise, ok := l.key.receiver.(*graph.Reference); ok {
+		promise.Unwatch(l)
+	}
+	if l.key.receiver != nil {
+		l.key.receiver.Release()
+	}
 }
 
-const progressTimeout = 2 * time.Second // how long a stalled sender waits to hear whether its receiver makes progress; beyond: overloaded
+// Moved implements graph.Watcher: the lane's promise has resolved, and its messages count for their receiver from now on.
+func (l *Lane) Moved(promise *graph.Reference) {
+	r := RouteOf(promise)
+	if r.key() == l.key {
+		promise.Watch(l)
+		return
+	}
+	for l.charges.Len() > 0 {
+		l.charges.Front().Value.(*Charge).moveTo(r)
+	}
+}
 
-// HasAdvanced asks whether the receiver has begun a turn since its last answer. Credit returns by the batch, so it says little
-// about a slow receiver. to is called in a turn.
-func (l *Lane) HasAdvanced(e *driver.Driver, to func() graph.Destination) bool {
-	answer := make(chan bool, 1)
-	e.Loop.Do(turns.Func(func() {
-		if peer := l.Peer.Load(); peer == nil || !peer.TellsMailboxLimits() {
-			answer <- false
-			return
-		}
-		e.Put(to(), AskLimit, nil, func(results capnp.Struct, err error) turns.Task {
-			before := l.begun
-			if err == nil {
-				l.begun = results.Uint32(16)
-			}
-			answer <- l.begun != before
-			return nil
-		})
-	}))
-	select {
-	case hasAdvanced := <-answer:
-		return hasAdvanced
-	case <-time.After(progressTimeout):
-		return false
+// delivered records that n messages have run, which were sent at a time.
+func (l *Lane) delivered(n int, sentAt time.Time) {
+	if !sentAt.IsZero() {
+		l.measured(time.Since(sentAt))
+		l.count += n
 	}
 }

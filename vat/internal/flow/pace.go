@@ -1,12 +1,6 @@
 package flow
 
-import (
-	"sync"
-	"time"
-
-	"github.com/vatwork/vatwork/internal/mailbox"
-	"github.com/vatwork/vatwork/vat/internal/session"
-)
+import "time"
 
 // A pace sizes the window of a stream by the delay of its calls. The window has to cover the bandwidth-delay product of
 // the link. Anything beyond that only waits in a queue, ahead of all other calls to the peer. So a pace aims at a round
@@ -34,17 +28,6 @@ type sample struct {
 	left         int // calls that have to end; 0 if no call is timed
 }
 
-// A Link holds what the streams to one peer know about their route. If each measured alone, it would take the queue of the
-// others for the distance, and they would drive each other's delay up.
-type Link struct {
-	Common, Reserve mailbox.Credit // the peer's limits, as far as one-way messages may use them
-
-	mu       sync.Mutex
-	shortest time.Duration // round trip; 0 if unknown
-	limit    int           // the latest window, with which new streams begin
-	onTimeAt time.Time     // of the latest sample within the aim
-}
-
 const (
 	firstWindow = 128 << 10
 	minWindow   = 64 << 10
@@ -56,18 +39,6 @@ const (
 	// lateSamples is how many samples show that a smaller window doesn't help: the route has become longer, or others fill it.
 	lateSamples = 4
 )
-
-// LinkTo returns the link to the peer of s.
-func LinkTo(s *session.Session, limits session.Limits) *Link {
-	if s.Link.Load() == nil {
-		l := new(Link)
-		calls := min(limits.Calls, limits.Questions, limits.CallBytes/1024) // A peer counts some hundred bytes for each call.
-		l.Common.SetLimit(mailbox.Amount{Count: calls / 2, Bytes: limits.CallBytes / 4})
-		l.Reserve.SetLimit(mailbox.Amount{Count: calls / 4, Bytes: limits.CallBytes / 4})
-		s.Link.CompareAndSwap(nil, l)
-	}
-	return s.Link.Load().(*Link)
-}
 
 // moveTo makes p follow the link l.
 func (p *pace) moveTo(l *Link) {

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/vatwork/vatwork/internal/mailbox"
 	"github.com/vatwork/vatwork/vat/internal/callctx"
 	"github.com/vatwork/vatwork/vat/internal/fault"
 	"github.com/vatwork/vatwork/vat/internal/session"
@@ -20,6 +21,7 @@ type Window struct {
 	pace       pace
 	bytes      int
 	calls      int
+	granted    int           // calls that may be in flight whatever the limits, until none is; see Double
 	begun      uint32        // how many calls have begun so far; may overflow
 	failed     *Failure      // the first call that has failed, until WaitStreaming returns its error
 	isReported bool          // the program has got an error since the last call began
@@ -75,12 +77,39 @@ func (w *Window) isCapped(l session.Limits, spare int) bool {
 
 // Await waits until there is room for a call. It returns an error if ctx ends first, or if a call has failed.
 func (w *Window) Await(ctx context.Context, l session.Limits) error {
+	return w.AwaitWith(l, until(ctx))
+}
+
+// AwaitWith is like Await, but leaves the waiting to await.
+func (w *Window) AwaitWith(l session.Limits, await mailbox.Awaiter) error {
 	var failed *Failure
-	err := w.await(ctx, func() bool {
+	err := w.await(await, func() bool {
 		failed = w.failed
 		return w.isReadyLocked(l)
 	})
 	return w.Report(err, failed)
+}
+
+// Progress returns how many calls are in flight, and how many have ended.
+func (w *Window) Progress() (calls int, ended uint32) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.calls, w.begun - uint32(w.calls)
+}
+
+// Double lets a sender in a cycle have twice as many calls in flight. The credit of its lane still bounds them.
+func (w *Window) Double() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.granted = 2 * w.calls
+	w.wakeLocked()
+}
+
+func (w *Window) wakeLocked() {
+	if w.changed != nil {
+		close(w.changed)
+		w.changed = nil
+	}
 }
 
 // TryAwait is like Await, but reports false instead of waiting.
@@ -92,7 +121,7 @@ func (w *Window) TryAwait(l session.Limits) (isReady bool, _ error) {
 }
 
 func (w *Window) isReadyLocked(l session.Limits) bool {
-	return w.failed != nil || w.calls == 0 || !w.isCapped(l, 0) && w.pace.hasRoom(w.bytes, w.calls, 0)
+	return w.failed != nil || w.calls == 0 || w.calls < w.granted || !w.isCapped(l, 0) && w.pace.hasRoom(w.bytes, w.calls, 0)
 }
 
 // Begin counts a call with parameters of this size, and returns its number.
@@ -128,13 +157,15 @@ func (w *Window) End(size int, l session.Limits) {
 	defer w.mu.Unlock()
 	w.add(-size, -1, l)
 	w.pace.end()
+	if w.calls == 0 {
+		w.granted = 0
+	}
 	if w.changed == nil {
 		return
 	}
 	hasRoom := !w.isCapped(l, l.Calls/windowsOfPeer/8) && w.pace.hasRoom(w.bytes, w.calls, max(w.pace.limit/8-w.pace.last, 0))
-	if hasRoom || w.calls == 0 || w.failed != nil {
-		close(w.changed)
-		w.changed = nil
+	if hasRoom || w.calls == 0 || w.calls < w.granted || w.failed != nil {
+		w.wakeLocked()
 	}
 }
 
@@ -150,7 +181,7 @@ func (w *Window) Fail(c *Failure) {
 // Finish waits until all calls have returned. It returns and forgets the error of the first one that failed.
 func (w *Window) Finish(ctx context.Context) error {
 	var failed *Failure
-	err := w.await(ctx, func() bool {
+	err := w.await(until(ctx), func() bool {
 		if w.calls > 0 {
 			return false
 		}
@@ -163,7 +194,7 @@ func (w *Window) Finish(ctx context.Context) error {
 }
 
 // await waits until isReady returns true. It holds mu while it calls isReady.
-func (w *Window) await(ctx context.Context, isReady func() bool) error {
+func (w *Window) await(await mailbox.Awaiter, isReady func() bool) error {
 	for {
 		w.mu.Lock()
 		if isReady() {
@@ -175,8 +206,18 @@ func (w *Window) await(ctx context.Context, isReady func() bool) error {
 		}
 		changed := w.changed
 		w.mu.Unlock()
+		if err := await(changed); err != nil {
+			return err
+		}
+	}
+}
+
+// until returns an Awaiter that gives up when ctx ends.
+func until(ctx context.Context) mailbox.Awaiter {
+	return func(ready <-chan struct{}) error {
 		select {
-		case <-changed:
+		case <-ready:
+			return nil
 		case <-ctx.Done():
 			return fault.CallerError(ctx)
 		}

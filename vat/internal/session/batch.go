@@ -13,8 +13,19 @@ func BatchTarget(dest graph.Destination) graph.Destination {
 	return nil
 }
 
+// LaneOf returns where the layer above keeps what it knows about messages to dest, or nil unless dest is at a peer for good.
+func LaneOf(dest graph.Destination) *any {
+	if r, ok := dest.(*remote); ok {
+		return &r.lane
+	}
+	return nil
+}
+
 // TellsMailboxLimits reports whether the peer can be asked for the limit of a mailbox.
 func (s *Session) TellsMailboxLimits() bool { return s.has(MailboxLimits) || s.oneWay != nil }
+
+// HasMessageBudget reports whether the peer limits one-way messages and stream items only in bytes.
+func (s *Session) HasMessageBudget() bool { return s.has(MessageBudget) }
 
 // MarkOneWay is for a session without features whose peer is known to be a Vatwork node. It makes one-way messages say what they
 // are, so that a full mailbox doesn't refuse them. Nodes of earlier releases ignore the mark.

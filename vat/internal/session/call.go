@@ -115,6 +115,12 @@ func (c *Call) isProbe() bool {
 	return c.Method == rpc.NoOp || c.Method == rpc.Arrival || c.Method.Ordinal == cycleOrdinal
 }
 
+// IsMessage reports whether c is a one-way message, a stream item, or a batch of them.
+func (c *Call) IsMessage() bool {
+	batched := c.Results.vat.cfg.Batched
+	return c.Caller != nil && c.Caller.IsStreaming || batched != 0 && c.Method.Interface == batched
+}
+
 // Fail implements graph.Message.
 func (c *Call) Fail(err error) {
 	c.Results.vat.CountRefusal(c.Method, err)
@@ -136,9 +142,11 @@ func (c *Call) WaitAt(ref *graph.Reference) bool {
 		c.Fail(errUnknownMethod)
 		return false
 	}
-	if err := v.CheckWaiting(ref.Waiting()); err != nil {
-		c.Fail(err)
-		return false
+	if c.From != nil || !c.IsMessage() { // The sender of a local message has waited for credit.
+		if err := v.CheckWaiting(ref.Waiting()); err != nil {
+			c.Fail(err)
+			return false
+		}
 	}
 	if limit := v.cfg.Limits.EmbargoBytes; ref.Waits+c.cost() > limit {
 		c.Fail(v.Overloaded("EmbargoBytes", limit, "parameters of calls that wait on one promise"))
@@ -195,6 +203,9 @@ func (s *Session) checkSend(call *Call) error {
 	if s.vat.isWatch(call) {
 		return s.roomForWatch()
 	}
+	if s.has(MessageBudget) && call.IsMessage() {
+		return nil
+	}
 	return s.roomForQuestions(1)
 }
 
@@ -216,12 +227,8 @@ func (s *Session) sendCall(call *Call, to *remote) {
 	s.callsSent++
 	question.isWatch, question.isProbe = s.vat.isWatch(call), call.isProbe()
 	question.interfaceID, question.ordinal = call.Method.Interface, call.Method.Ordinal
-	question.isMessage = call.Caller != nil && call.Caller.IsStreaming || call.Method.Interface == s.vat.cfg.Batched
-	if question.isAwaited() {
-		s.awaited++
-	} else if question.isWatch {
-		s.watchQuestions++
-	}
+	question.isMessage = call.IsMessage() && !question.isWatch
+	question.count()
 	isTracked := s.depart(question, call, to) // Then its cancellation has to take the same route as the call.
 	msg := rpc.Message{
 		Kind: rpc.Call, ID: question.id, Target: to.target, Method: s.methodFor(call), MayLead: call.MayLead,

@@ -16,6 +16,8 @@ type remote struct {
 	received uint32           // descriptors that named an import: a Release returns this count
 	promise  *graph.Reference // leads here until the peer says what the capability is; not held
 
+	lane any // see LaneOf
+
 	introducer rpc.VatID // has introduced this vat to an import; "" if no vat has
 
 	isVine  bool           // an import that came with a contact

@@ -98,9 +98,9 @@ func (s *Session) Usage() []Usage {
 	return []Usage{
 		{"Questions", s.otherQuestions(), limits.Questions},
 		{"Answers", s.otherAnswers(), limits.Answers},
-		{"Calls", s.calls - s.watches, limits.Calls},
+		{"Calls", s.calls - s.watches - s.messages, limits.Calls},
 		{"Watches", max(s.watchQuestions, s.watchAnswers), limits.Watches},
-		{"CallBytes", s.callBytes, limits.CallBytes},
+		{"CallBytes", max(s.callBytes, s.messageBytes), limits.CallBytes},
 		{"ResultBytes", s.resultBytes, limits.ResultBytes},
 		{"Exports", s.exports.len(), limits.Exports},
 		{"Imports", s.imports.len(), limits.Imports},

@@ -109,6 +109,12 @@ type load struct {
 	pipelined    int // entries for capabilities in the results of answers: see answer.at
 	tableBytes   int // bytes of the tables that count in share: see countEntries
 
+	// With the feature MessageBudget, one-way messages and stream items have Limits.CallBytes to themselves, and no limit
+	// in number. So they never make a call fail, and a mailbox in a cycle can grow until it reaches a limit in bytes.
+	messages         int // how many of calls they are
+	messageBytes     int // of their parameters, which don't count in callBytes
+	messageQuestions int // this vat's own, in the table of questions
+
 	// Of handoffs:
 	accepts         int // of the peer, that wait for their provision
 	provisionsHere  int // provisions that the peer has announced
@@ -117,6 +123,9 @@ type load struct {
 
 // cost returns how many bytes a message counts for in limits.
 func cost(size, caps int) int { return size + 256 + 1024*caps }
+
+// Cost returns how many bytes a call with size bytes and caps capabilities counts for in the limits of a peer.
+func Cost(size, caps int) int { return cost(size, caps) }
 
 // roomFor returns an exception if a message with size bytes and caps capabilities is too much for the
 // peer.
@@ -187,36 +196,57 @@ func (v *Core) partsFull() error {
 
 // A charge is what a call of a peer counts for in the load of its session, as long as it runs or waits.
 type charge struct {
-	session *Session
-	bytes   int
-	isWatch bool  // the call is of Config.Watched
-	round   uint8 // see draining
+	session   *Session
+	bytes     int
+	isWatch   bool  // the call is of Config.Watched
+	isMessage bool  // it counts in load.messages
+	round     uint8 // see draining
 }
 
 // countCall counts a call of the peer until Response.uncount. It returns an exception if there are too many.
 func (s *Session) countCall(incoming *Incoming, payload *rpc.Payload) error {
 	limits, size := &s.vat.cfg.Limits, cost(payload.Size+incoming.Call.Caller.Size(), len(payload.Caps))
-	c := charge{s, size, s.vat.isWatch(&incoming.Call), s.vat.drain.round}
+	c := charge{session: s, bytes: size, isWatch: s.vat.isWatch(&incoming.Call), round: s.vat.drain.round}
+	c.isMessage = !c.isWatch && s.has(MessageBudget) && incoming.Call.IsMessage()
 	switch {
 	case payload.IsUnread():
 		return s.unread(payload)
 	case c.isWatch && s.watchAnswers >= limits.Watches:
 		return s.vat.Overloaded("Watches", limits.Watches, "watches of one peer")
-	case !c.isWatch && s.calls-s.watches >= limits.Calls:
+	case !c.isWatch && !c.isMessage && s.calls-s.watches-s.messages >= limits.Calls:
 		return s.vat.Overloaded("Calls", limits.Calls, "calls of one peer")
-	case s.callBytes+c.callBytes() > limits.CallBytes:
+	case c.exceeds(limits.CallBytes):
 		return s.vat.Overloaded("CallBytes", limits.CallBytes, "parameters of the calls of one peer")
 	case !s.share.Take(size):
 		return s.overShare("parameters of the calls")
 	}
 	s.calls++
-	s.callBytes += c.callBytes()
+	*c.budget() += c.callBytes()
 	incoming.charge = c
 	incoming.response.charge = &incoming.charge
 	if incoming.charge.isWatch {
 		s.watches++
+	} else if c.isMessage {
+		s.messages++
 	}
 	return nil
+}
+
+// exceeds reports whether c is beyond Limits.CallBytes. A message fits into any room that is left, because its sender
+// waits by the same rule.
+func (c *charge) exceeds(limit int) bool {
+	if c.isMessage {
+		return c.bytes > limit || *c.budget() >= limit
+	}
+	return *c.budget()+c.callBytes() > limit
+}
+
+// budget returns the sum that c counts in for Limits.CallBytes.
+func (c *charge) budget() *int {
+	if c.isMessage {
+		return &c.session.messageBytes
+	}
+	return &c.session.callBytes
 }
 
 // callBytes returns what c counts for in Limits.CallBytes. Watches have a limit of their own, so only their parameters count.
@@ -239,10 +269,12 @@ func (r *Response) uncount() {
 	if session.vat.isEarlier(charge) {
 		session.earlierCalls--
 	}
-	session.callBytes -= charge.callBytes()
+	*charge.budget() -= charge.callBytes()
 	session.share.Add(-charge.bytes)
 	if charge.isWatch {
 		session.watches--
+	} else if charge.isMessage {
+		session.messages--
 	}
 	delete(session.forgotten, r)
 }

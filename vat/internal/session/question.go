@@ -89,6 +89,18 @@ func (q *question) isAwaited() bool {
 	return q.state == questionOpen && q.interfaceID != 0 && !q.isWatch
 }
 
+// count adds a new call to the counts of its session.
+func (q *question) count() {
+	if q.isMessage {
+		q.s.messageQuestions++
+	}
+	if q.isAwaited() {
+		q.s.awaited++
+	} else if q.isWatch {
+		q.s.watchQuestions++
+	}
+}
+
 // setState changes the state of q, and with it the counts of its session.
 func (q *question) setState(next questionState) {
 	s := q.s
@@ -132,6 +144,8 @@ func (q *question) close() {
 	q.s.questions.remove(q.id)
 	if q.isWatch {
 		q.s.watchQuestions--
+	} else if q.isMessage {
+		q.s.messageQuestions--
 	} else if rpc.IsThirdPartyAnswer(q.id) {
 		q.s.adopted--
 	}

@@ -69,7 +69,7 @@ func TestMetadataCounts(t *testing.T) {
 	v := New(Config{ID: "a", Limits: Limits{CallBytes: 1 << 10}})
 	s := v.Session("b")
 	s.Open(AllFeatures)
-	c := &Incoming{Call: Call{Caller: &rpc.CallContext{Metadata: []string{"key", strings.Repeat("x", 1<<10)}}}}
+	c := &Incoming{Call: Call{Results: &Response{vat: v}, Caller: &rpc.CallContext{Metadata: []string{"key", strings.Repeat("x", 1<<10)}}}}
 	if err := s.countCall(c, &rpc.Payload{}); err == nil {
 		t.Error("a call with metadata beyond Limits.CallBytes was taken")
 	}

@@ -107,6 +107,8 @@ const (
 	DefaultForwarding
 	// MailboxLimits means that the peer tells how many messages an object's mailbox holds.
 	MailboxLimits
+	// MessageBudget means that the peer limits one-way messages and stream items only in bytes, apart from calls.
+	MessageBudget
 
 	AllFeatures = 1<<iota - 1
 )

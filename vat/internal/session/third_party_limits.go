@@ -15,10 +15,11 @@ type thirdPartyCounts struct {
 
 // otherAnswers returns how many answers count for Limits.Answers.
 func (s *Session) otherAnswers() int {
+	n := s.answers.len() - s.watchAnswers - s.messages
 	if s.has(DefaultForwarding) {
-		return s.answers.len() - s.watchAnswers - s.announced
+		n -= s.announced
 	}
-	return s.answers.len() - s.watchAnswers
+	return max(n, 0) // A message that was canceled may run for longer than its answer lasts.
 }
 
 // canAnnounce reports whether the peer can take the answer to a forwarded call. If not, the forwarder gets it.

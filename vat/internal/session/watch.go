@@ -28,6 +28,9 @@ func (s *Session) otherQuestions() int {
 	if s.has(Watches) {
 		n -= s.watchQuestions
 	}
+	if s.has(MessageBudget) {
+		n -= s.messageQuestions
+	}
 	if s.has(DefaultForwarding) {
 		n -= s.adopted
 	}

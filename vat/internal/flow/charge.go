@@ -1,0 +1,123 @@
+package flow
+
+import (
+	"time"
+
+	"github.com/vatwork/vatwork/internal/mailbox"
+	"github.com/vatwork/vatwork/vat/internal/graph"
+)
+
+// A Charge is the credit that a message or a batch holds until it has run. The sender takes that credit, and sets the
+// exported fields. From Enter on, the charge belongs to the loop.
+type Charge struct {
+	Owner  any
+	Paid   *Lane          // whose credit the sender has taken
+	Amount mailbox.Amount // of that credit
+
+	Link *Link // whose credit the sender has taken, or nil
+	Cost int   // bytes of that credit
+
+	seat   seat // in the receiver's lane
+	bond   seat // in a shared lane; zero for most charges
+	sentAt time.Time
+	isOver bool
+}
+
+// Enter moves c to the lane of its receiver, in the turn that sends it to d, and returns that lane and the route. cost is what
+// the call finally counts for at a peer.
+func (c *Charge) Enter(d graph.Destination, cost int) (*Lane, Route) {
+	if c.Link != nil {
+		c.Link.Credit.Overdraw(mailbox.Amount{Bytes: cost - c.Cost})
+	}
+	c.Cost = cost
+	ls, r := c.Paid.lanes, routeOf(d, true)
+	l := ls.get(r.key(), c.Paid)
+	if l.Credit == c.Paid.Credit {
+		c.seat = l.add(c)
+	} else {
+		c.transfer(l, r)
+	}
+	l.refresh(r)
+	c.followLink()
+	if l.roundTrip > 0 {
+		c.sentAt = time.Now()
+	}
+	return l, r
+}
+
+// transfer is Enter for a charge whose sender has taken the credit of another lane.
+func (c *Charge) transfer(l *Lane, r Route) {
+	paid, isFirst := c.Paid, l.charges.Len() == 0
+	fits := c.sit(l, r)
+	isUnresolved := r.promise() != nil || r.isHolding
+	if paid.IsShared() && (!fits || isUnresolved && isFirst) {
+		shared := paid.lanes.get(paid.key, paid)
+		c.bond = shared.add(c)
+		if shared == paid {
+			return
+		}
+		shared.updateLimit()
+		shared.Credit.Overdraw(c.Amount)
+	}
+	paid.Credit.Give(c.Amount)
+}
+
+// sit gives c a seat and credit in l, and reports whether there was room.
+func (c *Charge) sit(l *Lane, r Route) (fits bool) {
+	l.followPeer(r)
+	l.updateLimit()
+	fits = l.Credit.TryTake(c.Amount, nil)
+	if !fits {
+		l.Credit.Overdraw(c.Amount)
+	}
+	c.seat = l.add(c)
+	return fits
+}
+
+// moveTo moves c from the lane of a promise to that of the promise's resolution.
+func (c *Charge) moveTo(r Route) {
+	former, l := c.seat, c.Paid.lanes.get(r.key(), nil)
+	fits := c.sit(l, r)
+	if fits && r.promise() == nil {
+		c.bond.leave(c.Amount)
+		c.bond = seat{}
+	}
+	former.leave(c.Amount)
+	c.followLink()
+}
+
+// followLink makes c count on the link of its lane.
+func (c *Charge) followLink() {
+	link, n := c.seat.lane.Link(), mailbox.Amount{Count: 1, Bytes: c.Cost}
+	if link == c.Link {
+		return
+	}
+	if c.Link != nil {
+		c.Link.Credit.Give(n)
+	}
+	if link != nil {
+		link.Credit.Overdraw(n)
+	}
+	c.Link = link
+}
+
+// HasEntered reports whether Enter was called, in a turn.
+func (c *Charge) HasEntered() bool { return c.seat.lane != nil }
+
+// End returns all credit. It is idempotent. If c has entered, End must be called in a turn.
+func (c *Charge) End() {
+	if c.isOver {
+		return
+	}
+	c.isOver = true
+	if c.Link != nil {
+		c.Link.Credit.Give(mailbox.Amount{Count: 1, Bytes: c.Cost})
+	}
+	if !c.HasEntered() {
+		c.Paid.Credit.Give(c.Amount)
+		return
+	}
+	c.seat.lane.delivered(c.Amount.Count, c.sentAt)
+	c.bond.leave(c.Amount)
+	c.seat.leave(c.Amount)
+}

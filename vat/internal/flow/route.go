@@ -1,0 +1,109 @@
+package flow
+
+import (
+	"cmp"
+
+	"github.com/vatwork/vatwork/internal/mailbox"
+	"github.com/vatwork/vatwork/vat/internal/graph"
+	"github.com/vatwork/vatwork/vat/internal/session"
+)
+
+// A Receiver is a driver.Host with a mailbox.
+type Receiver interface{ Mailbox() *mailbox.Mailbox }
+
+// A Forwarder is a driver.Host that passes calls on.
+type Forwarder interface {
+	// Forwards says where calls go at the moment, in a turn. If isSending is true, one is on its way, so a forwarder that is
+	// going to hold it must return the promise that it will wait on.
+	Forwards(isSending bool) Forwarding
+}
+
+// A Forwarding describes a Forwarder.
+type Forwarding struct {
+	To          graph.Destination // nil if that is unknown
+	IsPlain     bool              // All calls go there unchecked.
+	Distributes bool              // Each call may go to another object.
+	Name        string            // Forwarders with the same name lead to the same objects. It may be empty.
+}
+
+// A Route says where the messages to a destination go at the moment. It is valid for one turn.
+type Route struct {
+	// Receiver is the end of the route, beyond relays and membranes: an object, an import, a promise, or a relay that
+	// has no single target.
+	Receiver graph.Destination
+	// IsPlain says that nothing on the way checks calls, so a batch may go straight to Receiver.
+	IsPlain bool
+
+	name        string // of the first forwarder that has one
+	isHolding   bool   // Receiver is a forwarder without a target.
+	distributes bool   // Receiver is a forwarder with several.
+}
+
+// RouteOf returns the route from d, in a turn.
+func RouteOf(d graph.Destination) Route { return routeOf(d, false) }
+
+func routeOf(d graph.Destination, isSending bool) Route {
+	r := Route{IsPlain: true}
+	for range session.MaxRelays {
+		r.Receiver = session.Behind(d, nil)
+		r.IsPlain = r.IsPlain && r.Receiver == graph.End(d)
+		forwarder, ok := hostAt(r.Receiver).(Forwarder)
+		if !ok {
+			break
+		}
+		f := forwarder.Forwards(isSending)
+		r.name = cmp.Or(r.name, f.Name)
+		if f.To == nil {
+			r.isHolding, r.distributes = !f.Distributes, f.Distributes
+			break
+		}
+		d, r.IsPlain = f.To, r.IsPlain && f.IsPlain
+	}
+	return r
+}
+
+// hostAt returns the driver.Host that d is the destination for, or nil.
+func hostAt(d graph.Destination) any {
+	if o, isObject := d.(*session.Object); isObject {
+		return o.Host
+	}
+	return nil
+}
+
+// promise returns the receiver if it is a promise, or nil.
+func (r Route) promise() *graph.Reference {
+	promise, _ := r.Receiver.(*graph.Reference)
+	return promise
+}
+
+// A key identifies a lane.
+type key struct {
+	receiver graph.Destination
+
+	// These are set in place of receiver, for a lane that several references share although their receivers may differ.
+	isShared bool
+	name     string
+	peer     *session.Session
+}
+
+// key returns the key of the receiver's own lane.
+func (r Route) key() key {
+	if r.distributes && r.name != "" {
+		return key{name: r.name}
+	}
+	return key{receiver: r.Receiver}
+}
+
+// sharedKey returns the key of the lane for the first message on an unresolved reference, if a program may make such
+// references anew for each message: by a name, a pipelined call or a handoff.
+func (r Route) sharedKey() (_ key, ok bool) {
+	promise := r.promise()
+	if r.name != "" && (promise != nil || r.isHolding) {
+		return key{isShared: true, name: r.name}, true
+	}
+	if promise == nil {
+		return key{}, false
+	}
+	_, isResult := promise.Owner().(*session.Response)
+	return key{isShared: true, peer: session.NextHostOf(promise)}, isResult || promise.Contact() != nil
+}
