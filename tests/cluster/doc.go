@@ -28,6 +28,8 @@
 //
 //	LONG_TESTS=1 go test ./tests/cluster -v -run FailOver -failovers 10
 //
+// TestHostsBehindNAT runs the nodes of examples/bank/compose.yaml behind NATs. It needs root and the command nft.
+//
 // TestHostsUpdate builds a node of the last release, and replaces it by one of today while its objects are called.
 // TestHostsMoveOldData exports and imports what nodes of earlier releases have stored.
 //

@@ -1,0 +1,53 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"sync/atomic"
+	"time"
+
+	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/examples/bank/bankapi"
+	"github.com/vatwork/vatwork/saved"
+	"github.com/vatwork/vatwork/vat"
+)
+
+// A ledger sums up the bookings of all accounts. Its fields are atomic, because follow runs beside its methods.
+type ledger struct {
+	node      *vatwork.Node
+	totals    atomic.Pointer[bankapi.Totals]
+	isRunning atomic.Bool
+}
+
+func (l *ledger) Start(ctx context.Context) error              { return l.Wake(ctx) }
+func (l *ledger) Read(context.Context) (bankapi.Totals, error) { return *l.totals.Load(), nil }
+
+// Wake keeps the ledger active, and restarts follow after an error or on a new host.
+func (l *ledger) Wake(ctx context.Context) error {
+	if !l.isRunning.Swap(true) {
+		if _, err := vat.ActorOf(ctx).After(0, func(ctx context.Context) {
+			defer l.isRunning.Store(false)
+			l.node.Logger().Info("the ledger has stopped", "err", l.follow(vat.GoUntilShutdown(ctx)))
+		}); err != nil {
+			return err
+		}
+	}
+	return saved.WakeAt(ctx, saved.Now(ctx).Add(5*time.Second))
+}
+
+// follow writes the totals together with the cursor, so each booking counts once.
+func (l *ledger) follow(ctx context.Context) error {
+	for event, err := range saved.Follow(ctx, l.node, "account", l.totals.Load().Cursor) {
+		var booking bankapi.Booking
+		if err := cmp.Or(err, event.Read(&booking)); err != nil {
+			return err
+		}
+		last := l.totals.Load()
+		next := bankapi.Totals{Bookings: last.Bookings + 1, Cents: last.Cents + booking.Cents, Cursor: event.Cursor}
+		if err := saved.SetRecipe(ctx, next); err != nil {
+			return err
+		}
+		l.totals.Store(&next)
+	}
+	return ctx.Err()
+}
