@@ -52,6 +52,7 @@ spec:
             - --join=vatnode:7946
             - --gossip-key=/etc/vatnode/gossip.key
             - --health=[$(POD_IP)]:8080
+            - --metrics=[$(POD_IP)]:8080
             - --grace=20s
             - --strict-modes=false # some volumes are world-writable
           env:

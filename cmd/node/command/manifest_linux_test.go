@@ -148,7 +148,9 @@ func TestManifestRuns(t *testing.T) {
 			running = append(running, cmd)
 		}
 		for _, p := range pods {
-			for _, x := range []probe{p.StartupProbe, p.LivenessProbe, p.ReadinessProbe} {
+			metrics := p.ReadinessProbe
+			metrics.HTTPGet.Path = "/metrics"
+			for _, x := range []probe{p.StartupProbe, p.LivenessProbe, p.ReadinessProbe, metrics} {
 				eventually(t, x.HTTPGet.Path+" answers", func() bool { return p.passes(x) })
 			}
 		}
