@@ -13,7 +13,7 @@ import (
 type goroutine struct {
 	id     string
 	state  string // such as "chan receive (durable)"
-	frames string // without arguments and offsets
+	trace  string
 }
 
 var (
@@ -39,11 +39,14 @@ func goroutinesOf(bubble string) (all []goroutine) {
 	for trace := range strings.SplitSeq(string(dump), "\n\n") {
 		first, frames, _ := strings.Cut(trace, "\n")
 		if m := header.FindStringSubmatch(first); m != nil && machine.BubbleOf([]byte(first)) == bubble && !strings.HasPrefix(m[2], "synctest.Run") {
-			all = append(all, goroutine{m[1], m[2], noise.ReplaceAllString(strings.TrimSpace(frames), "")})
+			all = append(all, goroutine{m[1], m[2], frames})
 		}
 	}
 	return all
 }
+
+// frames returns the stack without arguments and offsets.
+func (g goroutine) frames() string { return noise.ReplaceAllString(strings.TrimSpace(g.trace), "") }
 
 func (g goroutine) holdsClock() bool { return !strings.Contains(g.state, "(durable)") }
 func (g goroutine) isSleeping() bool { return strings.HasPrefix(g.state, "sleep") }
@@ -64,14 +67,14 @@ func describe(all []goroutine) string {
 	var distinct []goroutine
 	counts := map[goroutine]int{}
 	for _, g := range all {
-		g.id = ""
+		g.id, g.trace = "", g.frames()
 		if counts[g]++; counts[g] == 1 {
 			distinct = append(distinct, g)
 		}
 	}
 	var text strings.Builder
 	for _, g := range distinct[:min(len(distinct), maxDescribed)] {
-		fmt.Fprintf(&text, "%d x goroutine [%s]:\n%s\n\n", counts[g], g.state, g.frames)
+		fmt.Fprintf(&text, "%d x goroutine [%s]:\n%s\n\n", counts[g], g.state, g.trace)
 	}
 	if more := len(distinct) - maxDescribed; more > 0 {
 		fmt.Fprintf(&text, "and %d other stacks", more)

@@ -88,8 +88,8 @@ func (w *wait) sample(in *inside) (problem string) {
 	switch {
 	case i < 0 || all[i].isSleeping() || all[i].isActive():
 		w.place = ""
-	case all[i].frames != w.place || in.world.notes.Load() != w.notes:
-		*w = wait{all[i].frames, in.world.notes.Load(), time.Now()}
+	case all[i].frames() != w.place || in.world.notes.Load() != w.notes:
+		*w = wait{all[i].frames(), in.world.notes.Load(), time.Now()}
 	case time.Since(w.since) >= maxWait:
 		return fmt.Sprintf("the test has been waiting for over %v of virtual time. If that is intended, pass the time with time.Sleep:\n\n%s",
 			maxWait, describe(all[i:i+1]))
@@ -103,7 +103,8 @@ func (d *watchdog) watch(t *testing.T, ended <-chan string) (problem string) {
 	defer looks.Stop()
 	deadline, hasDeadline := t.Deadline()
 	var last [2]uint64
-	var still, frozen time.Duration // counted in looks, so that a paused process isn't blamed
+	var still, inspected time.Duration // counted in looks, so that a paused process isn't blamed
+	wasBlocked := false
 	for problem == "" {
 		select {
 		case problem = <-ended:
@@ -117,15 +118,18 @@ func (d *watchdog) watch(t *testing.T, ended <-chan string) (problem string) {
 			continue
 		}
 		if now := [2]uint64{uint64(d.elapsed.Load()), in.world.Network.Events()}; now != last {
-			last, still, frozen = now, 0, 0
-		} else if still += lookEvery; still >= maxFrozen/5 {
+			last, still, inspected, wasBlocked = now, 0, 0, false
+		} else {
+			still += lookEvery
+		}
+		// Reading the stacks stops the world. Done often, it would keep a large, busy bubble from moving on.
+		if still-inspected >= maxFrozen/2 {
 			all := goroutinesOf(in.bubble)
-			if frozen += lookEvery; slices.ContainsFunc(all, goroutine.isActive) {
-				frozen = 0
-			}
-			if frozen >= maxFrozen || still >= maxBusy {
+			isBlocked := !slices.ContainsFunc(all, goroutine.isActive)
+			if isBlocked && wasBlocked || still >= maxBusy {
 				problem = explainStandstill(all)
 			}
+			inspected, wasBlocked = still, isBlocked
 		}
 		if hasDeadline && problem == "" && time.Until(deadline) < 4*lookEvery {
 			test := slices.DeleteFunc(goroutinesOf(in.bubble), func(g goroutine) bool { return g.id != in.test })
