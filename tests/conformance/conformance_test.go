@@ -1,0 +1,94 @@
+package conformance
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	_ "github.com/vatwork/vatwork/internal/testutil/lightactors"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
+	"github.com/vatwork/vatwork/nodetest"
+)
+
+var (
+	cellsFlag  = flag.String("cells", "", "run only the cells that have these `values`, such as 'kept file|shared host-stops'")
+	everyFlag  = flag.Bool("every", false, "run every cell that -cells matches, instead of those that cover pairs or triples")
+	listedFlag = flag.Bool("listed", false, "run only the cells that failing.txt lists")
+	whyFlag    = flag.Bool("why", false, "print the violations of listed cells, too")
+	updateFlag = flag.Bool("update", false, "make failing.txt agree with the cells that run")
+)
+
+// attempts is how often a listed cell must pass before its fault counts as fixed. Some faults need a certain schedule.
+const attempts = 5
+
+func TestGuarantees(t *testing.T) {
+	known := readList(t)
+	var mu sync.Mutex
+	failed := map[set]bool{}
+	if *updateFlag {
+		t.Cleanup(func() { known.update(cover(3), failed).write(t) })
+	}
+	for _, cell := range selectCells(t, known) {
+		t.Run(strings.ReplaceAll(cell.String(), " ", ","), func(t *testing.T) {
+			t.Parallel()
+			defer func() {
+				if t.Failed() {
+					t.Logf("To run this cell alone:\n    go test ./tests/conformance -run TestGuarantees -cells '%v'", cell)
+				}
+			}()
+			isListed := known.has(cell)
+			violations := simulate(t, cell, isListed || *updateFlag)
+			for i := 1; i < attempts && isListed && violations == ""; i++ {
+				violations = simulate(t, cell, true)
+			}
+			if violations == "" && isListed && !*updateFlag {
+				t.Errorf("the cell passes: take it out of %s, by hand or with -update", listFile)
+			}
+			if violations != "" && (*whyFlag || *updateFlag && !isListed) {
+				fmt.Printf("%v\n\t%s\n", cell, strings.ReplaceAll(violations, "\n", "\n\t"))
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			failed[cell] = violations != ""
+		})
+	}
+}
+
+func selectCells(t *testing.T, known list) []set {
+	pattern, err := parsePattern(*cellsFlag)
+	if err != nil {
+		t.Fatal("-cells: ", err)
+	}
+	var cells []set
+	if isCell := pattern.size() == len(dimensions); isCell && exclusion(pattern) != "" {
+		t.Fatal("-cells: the cell is excluded, because ", exclusion(pattern))
+	} else if isCell || *everyFlag {
+		cells = product(pattern)
+	} else {
+		cells = slices.DeleteFunc(cover(longtests.Pick(2, 3)), func(cell set) bool { return !pattern.matches(cell) })
+	}
+	if len(cells) == 0 {
+		t.Fatalf("-cells: no cell of this run has the values %v: try -every", pattern)
+	}
+	return slices.DeleteFunc(cells, func(cell set) bool { return *listedFlag && !known.has(cell) })
+}
+
+// simulate runs a cell's workload, and returns its violations. They fail the test, unless mayFail is set.
+func simulate(t *testing.T, cell set, mayFail bool) (violations string) {
+	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		w := newWorld(ctx, t, sim, cell)
+		workloads[cell&guarantee.all](w)
+		if violations = w.verdict(); violations != "" && !mayFail {
+			t.Error(violations)
+		} else if violations != "" {
+			t.Log(violations)
+		}
+	})
+	return violations
+}

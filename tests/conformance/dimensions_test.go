@@ -1,0 +1,123 @@
+package conformance
+
+// To add a value, declare it here, exclude what it can't be combined with, and handle it where its dimension's other
+// values are handled.
+var (
+	guarantee = newDimension() // see workloads_test.go
+	once      = guarantee.add("once")
+	order     = guarantee.add("order")
+	direct    = guarantee.add("direct")
+	bounded   = guarantee.add("bounded")
+	kept      = guarantee.add("kept")
+
+	receiverKind = newDimension() // see receiver_test.go
+	object       = receiverKind.add("object")
+	actor        = receiverKind.add("actor")
+	private      = receiverKind.add("private")
+	child        = receiverKind.add("child")
+	pool         = receiverKind.add("pool")
+	file         = receiverKind.add("file")   // a durable object in the host's file
+	shared       = receiverKind.add("shared") // a durable object in the shared database
+	durableChild = receiverKind.add("durable-child")
+	subscriber   = receiverKind.add("subscriber") // of a topic on the host, which publishes the items
+
+	referenceKind = newDimension() // see sender.connect
+	plain         = referenceKind.add("plain")
+	find          = referenceKind.add("find")
+	balanced      = referenceKind.add("balanced")
+	savedAt       = referenceKind.add("at")
+	savedURI      = referenceKind.add("uri")
+	narrowed      = referenceKind.add("narrowed")
+	pipelined     = referenceKind.add("pipelined")
+	handedOff     = referenceKind.add("handed-off")
+
+	lifetime = newDimension()
+	held     = lifetime.add("held")
+	fresh    = lifetime.add("fresh") // a new reference for each item
+
+	sendKind = newDimension() // see sender.send
+	call     = sendKind.add("call")
+	message  = sendKind.add("message")
+	stream   = sendKind.add("stream")
+	tailCall = sendKind.add("tail")
+	ask      = sendKind.add("ask")
+	tell     = sendKind.add("tell")
+
+	senderKind = newDimension() // see senderActor.Run
+	goroutine  = senderKind.add("goroutine")
+	method     = senderKind.add("method")
+	timer      = senderKind.add("timer")
+	do         = senderKind.add("do")
+	reminder   = senderKind.add("reminder")
+
+	senderPlace = newDimension()
+	local       = senderPlace.add("local")
+	remote      = senderPlace.add("remote")
+	client      = senderPlace.add("client")
+
+	settings     = newDimension() // see world.configure
+	_            = settings.add("defaults")
+	instrumented = settings.add("instrumented") // metrics, traces and interceptors
+
+	behavior = newDimension() // of the receiver: see receiver.handle
+	_        = behavior.add("prompt")
+	slow     = behavior.add("slow")
+	stuck    = behavior.add("stuck")
+	replies  = behavior.add("replies")
+	panics   = behavior.add("panics")
+
+	event           = newDimension() // see world.happen
+	calm            = event.add("calm")
+	move            = event.add("move")     // the name is withdrawn and published elsewhere, or the shard is rebalanced
+	failback        = event.add("failback") // the host is a standby, and an active member appears
+	hostStops       = event.add("host-stops")
+	senderStops     = event.add("sender-stops")
+	introducerStops = event.add("introducer-stops")
+	allStop         = event.add("all-stop")
+	crash           = event.add("crash")     // of the host, which then restarts
+	partition       = event.add("partition") // cuts the host off, and heals
+)
+
+var (
+	durable      = file | shared | durableChild
+	inDatabase   = shared | durableChild
+	byName       = find | balanced
+	reconnecting = byName | savedAt | savedURI
+	oneWay       = message | tell
+	awaited      = call | tailCall | ask
+	running      = method | timer | do // senders whose script is accepted work for a graceful stop
+)
+
+// A rule excludes the cells that have a value from each of its sets.
+type rule struct {
+	reason string
+	sets   []set
+}
+
+func exclude(reason string, sets ...set) rule { return rule{reason, sets} }
+
+var rules = []rule{
+	exclude("only Ask and Tell reach a private actor", private, sendKind.except(ask|tell)),
+	exclude("Ask and Tell reach only private actors", ask|tell, receiverKind.except(private)),
+	exclude("a private actor's handle is not a reference", private, referenceKind.except(plain)|fresh),
+	exclude("a private actor's handle can't leave its vat", private, remote|client),
+	exclude("keys and their URIs name durable objects", savedAt|savedURI, receiverKind.except(file|shared)),
+	exclude("only members may call saved.At", savedAt, client),
+	exclude("a durable object's child ends with each activation, so it can't keep a name", durableChild, byName),
+	exclude("a subscription is with one member of a group", subscriber, balanced),
+	exclude("a stream belongs to one reference", stream, fresh),
+	exclude("clients have no durable objects", reminder, client),
+
+	exclude("only names and shards move", move, receiverKind.except(inDatabase), referenceKind.except(byName)),
+	exclude("a file has one host", move|failback, file),
+	exclude("a standby is found by name", failback, referenceKind.except(find)),
+	exclude("a durable object has no standby", failback, durable),
+	exclude("a local sender stops with the host", senderStops, local),
+	exclude("only a handoff has an introducer", introducerStops, referenceKind.except(handedOff)),
+
+	exclude("order holds for one reference", order, fresh),
+	exclude("FindBalanced is unordered", order, balanced),
+	exclude("the sender must outlive the event", direct, senderStops|allStop),
+	exclude("the sender must outlive the event", direct, local, hostStops|crash),
+	exclude("each new handoff needs the introducer", direct, handedOff, fresh),
+}

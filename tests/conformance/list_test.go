@@ -1,0 +1,162 @@
+package conformance
+
+import (
+	"os"
+	"slices"
+	"strings"
+	"testing"
+)
+
+const listFile = "failing.txt"
+
+// A list is the lines of failing.txt.
+type list []line
+
+// A line is a pattern of cells that fail, or a comment.
+type line struct {
+	text    string
+	pattern set // 0 for a comment, which matches no cell
+}
+
+func readList(t *testing.T) (l list) {
+	data, err := os.ReadFile(listFile)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for text := range strings.Lines(string(data)) {
+		next := line{text: strings.TrimSpace(text)}
+		if next.text != "" && next.text[0] != '#' {
+			if next.pattern, err = parsePattern(next.text); err != nil {
+				t.Fatalf("%s:%d: %v", listFile, len(l)+1, err)
+			}
+		}
+		l = append(l, next)
+	}
+	return l
+}
+
+func (l list) write(t *testing.T) {
+	if err := os.WriteFile(listFile, []byte(l.String()), 0o644); err != nil {
+		t.Error(err)
+	}
+}
+
+func (l list) String() string {
+	var text strings.Builder
+	for _, line := range l {
+		text.WriteString(line.text + "\n")
+	}
+	return text.String()
+}
+
+func (l list) has(cell set) bool {
+	return slices.ContainsFunc(l, func(line line) bool { return line.pattern.matches(cell) })
+}
+
+// update returns a list that agrees with the cells that ran, which are the keys of failed. Other cells of the suite keep
+// their verdicts, unless all cells of their line that ran have passed. Lines that are still true stay as they are.
+func (l list) update(suite []set, failed map[set]bool) (updated list) {
+	l = slices.DeleteFunc(slices.Clone(l), func(line line) bool {
+		outcomes := map[bool]bool{}
+		for cell, hasFailed := range failed {
+			outcomes[hasFailed] = outcomes[hasFailed] || line.pattern.matches(cell)
+		}
+		return outcomes[false] && !outcomes[true]
+	})
+	var failing, passing []set
+	for _, cell := range suite {
+		if hasFailed, hasRun := failed[cell]; hasFailed || !hasRun && l.has(cell) {
+			failing = append(failing, cell)
+		} else {
+			passing = append(passing, cell)
+		}
+	}
+	isTrue := func(line line) bool { return !slices.ContainsFunc(passing, line.pattern.matches) }
+	intact := slices.DeleteFunc(slices.Clone(l), func(line line) bool { return !isTrue(line) })
+	failing = slices.DeleteFunc(failing, intact.has)
+	// describe adds lines for the failing cells within a pattern.
+	describe := func(within set) {
+		for slices.ContainsFunc(failing, within.matches) {
+			pattern := bestPattern(within, failing, passing)
+			updated = append(updated, line{pattern.String(), pattern})
+			failing = slices.DeleteFunc(failing, pattern.matches)
+		}
+	}
+	for _, line := range l {
+		if isTrue(line) {
+			updated = append(updated, line)
+		} else {
+			describe(line.pattern)
+		}
+	}
+	for g := range guarantee.all.values() {
+		describe(^guarantee.except(g))
+	}
+	return updated
+}
+
+// bestPattern returns a pattern that matches many of the failing cells within the given one, and no passing cell.
+func bestPattern(within set, failing, passing []set) (best set) {
+	most := 0
+	for _, seed := range failing {
+		if !within.matches(seed) || best.matches(seed) {
+			continue
+		}
+		pattern := generalize(seed, within, failing, passing)
+		if n := countMatches(pattern, failing); n > most {
+			best, most = pattern, n
+		}
+	}
+	return best
+}
+
+// generalize begins with a whole pattern, and drops values that seed lacks until no passing cell is left. It then
+// allows whole dimensions again where it can.
+func generalize(seed, within set, failing, passing []set) set {
+	within &= 1<<len(valueNames) - 1
+	pattern := within
+	for {
+		passing := slices.DeleteFunc(slices.Clone(passing), func(cell set) bool { return !pattern.matches(cell) })
+		if len(passing) == 0 {
+			break
+		}
+		var next set
+		bestScore := -1.0
+		for _, d := range dimensions {
+			for value := range (pattern & d.all).values() {
+				narrower := pattern &^ value
+				if seed.has(value) {
+					narrower = pattern &^ d.except(value)
+				}
+				good, bad := countMatches(narrower, failing), countMatches(narrower, passing)
+				if score := float64(good) / float64(good+bad+2); bad < len(passing) && score > bestScore {
+					next, bestScore = narrower, score
+				}
+			}
+		}
+		pattern = next
+	}
+	widen := func(values set) {
+		if countMatches(pattern|values, passing) == 0 {
+			pattern |= values
+		}
+	}
+	for _, d := range dimensions {
+		widen(within & d.all)
+	}
+	for value := range (within &^ pattern).values() {
+		if countMatches(pattern|value, failing) > countMatches(pattern, failing) {
+			widen(value)
+		}
+	}
+	return pattern
+}
+
+func countMatches(pattern set, cells []set) (n int) {
+	for _, cell := range cells {
+		if pattern.matches(cell) {
+			n++
+		}
+	}
+	return n
+}

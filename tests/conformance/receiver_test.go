@@ -1,0 +1,241 @@
+package conformance
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/actors"
+	"github.com/vatwork/vatwork/saved"
+	api "github.com/vatwork/vatwork/tests/conformance/conformanceapi"
+	"github.com/vatwork/vatwork/vat"
+)
+
+const (
+	mailboxLimit = 32   // of all actors and durable objects
+	objectLimit  = 1024 // of a plain object, which has no setting for it
+	poolSize     = 3
+
+	// The host has two receivers. The neighbor gets only items from probeItem on.
+	target   = "target"
+	neighbor = "neighbor"
+
+	panicItem = 3
+	probeItem = 1 << 20 // Items from this one on take no time, whatever the cell's behavior.
+)
+
+var admission = actors.Admission{Calls: mailboxLimit}
+
+// A receiver is the server behind every kind of receiver.
+type receiver struct {
+	*world
+	at        vatwork.Finder
+	node      string
+	isDurable bool
+	topic     *vat.Topic[uint32] // if set, it gets the items
+	child     api.Receiver
+}
+
+func (r *receiver) Call(ctx context.Context, item uint32, replyTo api.Sender) (uint32, error) {
+	return item, r.Tell(ctx, item, replyTo)
+}
+
+func (r *receiver) Stream(ctx context.Context, item uint32, replyTo api.Sender) error {
+	return r.Tell(ctx, item, replyTo)
+}
+
+func (r *receiver) Tell(ctx context.Context, item uint32, replyTo api.Sender) error {
+	if r.topic != nil {
+		r.locked(func() { r.publishers[item] = r.node })
+		r.topic.Publish(item)
+		return nil
+	}
+	r.begin(item, r.node)
+	if item < probeItem {
+		if err := r.handle(ctx, item, replyTo); err != nil {
+			return err
+		}
+	}
+	r.update(item, func(r *record) { r.isFinished = true })
+	return nil
+}
+
+// handle does an item's work. Like most real work, it ignores cancellation.
+func (r *receiver) handle(ctx context.Context, item uint32, replyTo api.Sender) error {
+	switch {
+	case r.cell.has(panics) && item == panicItem:
+		panic("as planned")
+	case r.cell.has(stuck) && r.node != "spare":
+		r.sleep(r.until(r.load.stuckFor))
+	case r.cell.has(slow) && r.until(r.load.slowFor) > 0:
+		r.sleep(r.load.slowWork)
+	}
+	r.sleep(r.load.work)
+	if r.cell.has(replies) {
+		r.reply(ctx, item, replyTo)
+	}
+	if r.isDurable && r.cell.has(kept) {
+		return saved.Set(ctx, saved.Entry{Key: fmt.Sprint(item), Value: []byte{1}})
+	}
+	return nil
+}
+
+// reply sends a message back to the item's sender, or begins a chain of calls with its node.
+func (r *receiver) reply(ctx context.Context, item uint32, to api.Sender) {
+	s := r.senders[item/senderItems]
+	if r.load.hops > 0 {
+		s = r.senders[1]
+	}
+	if r.cell.has(subscriber) {
+		to = s.self
+	} else if !to.IsValid() {
+		to = s.lookUp(r.at)
+	}
+	ctx, cancel := context.WithTimeout(ctx, r.load.replyTimeout)
+	defer cancel()
+	var err error
+	if r.load.hops == 0 {
+		err = to.Reply(vat.OneWay(ctx), item)
+	} else if item%4 == 0 {
+		err = api.Echo(to).Bounce(ctx, r.load.hops, api.Echo{})
+	}
+	if err != nil {
+		r.locked(func() { r.replyErrors = append(r.replyErrors, fmt.Errorf("item %d: %w", item, err)) })
+	}
+}
+
+func (r *receiver) Bounce(ctx context.Context, hops uint32, replyTo api.Echo) error {
+	vat.Go(ctx)
+	if !replyTo.IsValid() {
+		replyTo = api.Echo(r.senders[1].lookUp(r.at))
+	}
+	return replyTo.Bounce(ctx, hops-1, api.Echo{})
+}
+
+func (r *receiver) Child(ctx context.Context) (_ api.Receiver, err error) {
+	if !r.child.IsValid() {
+		r.child, err = r.spawnActor(vat.ActorOf(ctx), &receiver{world: r.world, at: r.at, node: r.node})
+	}
+	return r.child, err
+}
+
+func (r *receiver) Subscribe(ctx context.Context, s api.Receiver) error {
+	return r.topic.Subscribe(ctx, func(ctx context.Context, item uint32) error {
+		if r.cell.has(stream) {
+			return s.Stream(ctx, item, api.Sender{})
+		}
+		return s.Tell(ctx, item, api.Sender{})
+	})
+}
+
+func (r *receiver) Written(ctx context.Context) (items []uint32, _ error) {
+	for entry, err := range saved.Range(ctx, "", "") {
+		if err != nil {
+			return nil, err
+		}
+		item, err := strconv.Atoi(entry.Key)
+		if err != nil {
+			return nil, err
+		}
+		items = append(items, uint32(item))
+	}
+	return items, nil
+}
+
+func (w *world) spawnActor(parent vat.Parent, r *receiver) (api.Receiver, error) {
+	return vat.SpawnActor[api.Receiver](parent, api.ReceiverMethods, r.construct, vat.Admitting(admission))
+}
+
+func (r *receiver) construct(context.Context, vat.Actor) (api.ReceiverServer, error) { return r, nil }
+
+// receiverKind returns the kind of durable receivers for one run of a node.
+func (w *world) receiverKind(node *vatwork.Node) saved.AnyKind {
+	return saved.KindOf("receiver", api.ReceiverMethods, func(context.Context, api.Empty) (api.ReceiverServer, error) {
+		return &receiver{world: w, at: node, node: node.Name(), isDurable: true}, nil
+	})
+}
+
+// spawnReceiver makes the target or the neighbor on a node.
+func (w *world) spawnReceiver(ctx context.Context, node *vatwork.Node, name string) (api.Receiver, error) {
+	r := &receiver{world: w, at: node, node: node.Name()}
+	switch {
+	case w.cell.has(durable):
+		return saved.At[api.Receiver](node, "receiver", w.key(name)), nil
+	case name == neighbor:
+	case w.cell.has(object):
+		return api.NewReceiver(r), nil
+	case w.cell.has(pool):
+		return vat.SpawnPool[api.Receiver](node.Vat(), poolSize, api.ReceiverMethods, r.construct, vat.Admitting(admission))
+	case w.cell.has(subscriber):
+		r.topic = new(vat.Topic[uint32])
+	case w.cell.has(child):
+		parent, err := vat.SpawnActor[api.Receiver](node.Vat(), api.ReceiverMethods, r.construct, vat.KeepAlive())
+		if err != nil {
+			return api.Receiver{}, err
+		}
+		x := parent.Child(ctx)
+		return x, x.Resolve(ctx)
+	case w.cell.has(private) && w.private == vat.Private[*receiver]{}:
+		var err error
+		w.private, err = vat.SpawnPrivate(node.Vat(), func(context.Context, vat.Actor) (*receiver, error) { return r, nil },
+			vat.Admitting(admission))
+		if err != nil {
+			return api.Receiver{}, err
+		}
+	}
+	return w.spawnActor(node.Vat(), r)
+}
+
+// publishReceivers publishes the target and the neighbor under the names that Find uses.
+func (w *world) publishReceivers(ctx context.Context, node *vatwork.Node, all map[string]api.Receiver, opts ...vatwork.PublishOption) error {
+	return errors.Join(vatwork.Publish(ctx, node, target, all[target], opts...), vatwork.Publish(ctx, node, neighbor, all[neighbor], opts...))
+}
+
+// A hostFront returns plain references to the host's receivers.
+type hostFront struct {
+	*world
+	node      *vatwork.Node
+	receivers map[string]api.Receiver
+}
+
+func (f hostFront) Get(ctx context.Context, name string) (api.Receiver, error) {
+	vat.Go(ctx)
+	switch {
+	case f.cell.has(durableChild):
+		x := f.receivers[name].Child(ctx)
+		return x, x.Resolve(ctx)
+	case f.cell.has(durable):
+		return saved.Lookup[api.Receiver](ctx, f.node, "receiver", f.key(name))
+	}
+	return f.receivers[name], nil
+}
+
+// An introducerFront passes on references to the host's receivers.
+type introducerFront struct {
+	*world
+	receivers map[string]api.Receiver
+}
+
+func (f introducerFront) Get(ctx context.Context, name string) (api.Receiver, error) {
+	if f.cell.has(introducerStops, held) && name == target {
+		vat.Go(ctx)
+		time.Sleep(f.until(f.load.eventAt + 20*time.Millisecond)) // so that the handoff happens during the stop
+	}
+	return f.receivers[name], nil
+}
+
+// A bystander is an actor on the host that has nothing to do with the workload.
+type bystander struct {
+	*world
+	isDown *bool
+}
+
+const shutdownWork = 100 * time.Millisecond
+
+func (b bystander) Shutdown() {
+	b.sleep(shutdownWork)
+	b.locked(func() { *b.isDown = true })
+}

@@ -1,0 +1,344 @@
+package conformance
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"capnproto.org/go/capnp/v3"
+	"go.opentelemetry.io/otel/sdk/metric"
+	"go.opentelemetry.io/otel/sdk/trace"
+
+	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/nodetest"
+	"github.com/vatwork/vatwork/saved"
+	api "github.com/vatwork/vatwork/tests/conformance/conformanceapi"
+	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/telemetry"
+)
+
+// A world is the cluster of one cell. It has only those of these members that the cell needs:
+//
+//	host         has the receivers, and a local sender
+//	spare        takes over names and shards
+//	introducer   hands off references to the receivers
+//	sender       is the node or client of any other sender
+type world struct {
+	*ledger
+	t     *testing.T
+	sim   *nodetest.Simulation
+	ctx   context.Context // canceled when the verdict is in
+	cell  set
+	load  load
+	began time.Time // when the workload began
+
+	// Set before the workload begins:
+	from    vatwork.Finder // where the senders are
+	senders [2]*sender
+	private vat.Private[*receiver]
+	uris    map[string]string
+
+	// The ledger's mutex guards these:
+	keys         map[string]string // of durable objects, by name
+	runs         map[string]*run   // the latest of the host and the spare
+	publishers   map[uint32]string // the node whose topic got each item
+	stops        []stop
+	replyErrors  []error
+	streamErrors []error // of streams and subscriptions
+	deadLetters  int     // among the items
+}
+
+// A run is one run of the host or the spare.
+type run struct {
+	ctx             context.Context // canceled when the run has ended
+	node            *vatwork.Node
+	receivers       map[string]api.Receiver
+	service         *saved.Service
+	isBystanderDown bool
+}
+
+func newWorld(ctx context.Context, t *testing.T, sim *nodetest.Simulation, cell set) *world {
+	w := &world{
+		ledger: &ledger{records: map[uint32]*record{}, counts: map[string]int{}},
+		t:      t, sim: sim, ctx: ctx, cell: cell,
+		uris: map[string]string{}, keys: map[string]string{}, runs: map[string]*run{}, publishers: map[uint32]string{},
+	}
+	for i, name := range senderNames {
+		w.senders[i] = w.newSender(name)
+	}
+	return w
+}
+
+func (w *world) must(err error) {
+	w.t.Helper()
+	if err != nil {
+		w.t.Fatal("setup: ", err)
+	}
+}
+
+// sleep is like time.Sleep, but ends with the verdict.
+func (w *world) sleep(d time.Duration) {
+	if d > 0 {
+		w.await(nil, d)
+	}
+}
+
+// await reports whether done is closed within d.
+func (w *world) await(done <-chan struct{}, d time.Duration) bool {
+	select {
+	case <-done:
+		return true
+	case <-time.After(d):
+	case <-w.ctx.Done():
+	}
+	return false
+}
+
+// eventually reports whether the condition holds within d.
+func (w *world) eventually(d time.Duration, condition func() bool) bool {
+	for began := time.Now(); !condition(); time.Sleep(50*time.Millisecond + time.Since(began)/8) {
+		if time.Since(began) > d {
+			return false
+		}
+	}
+	return true
+}
+
+// until returns the time that is left until the workload has run for d.
+func (w *world) until(d time.Duration) time.Duration { return time.Until(w.began.Add(d)) }
+
+func (w *world) key(name string) (key string) {
+	w.locked(func() { key = w.keys[name] })
+	if key == "" {
+		return name
+	}
+	return key
+}
+
+func (w *world) run(name string) (r *run) {
+	w.locked(func() { r = w.runs[name] })
+	return r
+}
+
+func (w *world) hasSpare() bool {
+	return w.cell.has(balanced|move|failback|partition) || w.cell.has(inDatabase, hostStops|crash)
+}
+
+// start starts the cell's members, and begins the workload's clock.
+func (w *world) start(l load) {
+	w.load = l
+	w.sim.Deploy("host", w.serve, w.configure)
+	if w.hasSpare() {
+		w.sim.Deploy("spare", w.serve, w.configure)
+		if w.cell.has(inDatabase) {
+			w.placeObjects()
+		}
+	}
+	w.must(w.offer(w.run("host")))
+	if w.hasSpare() {
+		w.must(w.offer(w.run("spare")))
+	}
+	if w.cell.has(handedOff) {
+		w.startIntroducer()
+	}
+	w.startSenders()
+	w.began = time.Now()
+	if w.cell.has(held) {
+		for _, s := range w.senders {
+			var err error
+			s.held, err = s.connect(w.ctx, target)
+			w.must(err)
+		}
+	}
+}
+
+func (w *world) startSenders() {
+	lifetime := w.ctx
+	if w.cell.has(client) {
+		w.from = w.sim.Dial("sender", w.configureClient)
+	} else {
+		node := w.sim.Node("host")
+		if w.cell.has(remote) {
+			node = w.sim.Start("sender", w.configure)
+		}
+		if w.cell.has(remote, reminder) {
+			service, err := saved.Serve(w.ctx, node, saved.ServeOptions{Admission: admission}, w.senderKind())
+			w.must(err)
+			w.t.Cleanup(func() { _ = service.Close() })
+		}
+		w.from, lifetime = node, node.Context()
+	}
+	w.from.Vat().Observe(vat.Observer{DeadLetter: func(d vat.DeadLetter) {
+		if d.Method.MethodName != "reply" {
+			w.locked(func() { w.deadLetters++ })
+		}
+	}})
+	for _, s := range w.senders {
+		w.must(s.spawn(w.ctx))
+	}
+	if w.cell.has(subscriber) {
+		w.must(w.senders[0].subscribe(lifetime))
+	}
+	time.Sleep(200 * time.Millisecond) // for names to spread, and for the subscription
+}
+
+func (w *world) startIntroducer() {
+	node := w.sim.Start("introducer", w.configure)
+	host, err := vatwork.Lookup[api.Front](w.ctx, node, "host")
+	w.must(err)
+	front := introducerFront{w, map[string]api.Receiver{}}
+	for _, name := range []string{target, neighbor} {
+		front.receivers[name] = host.Get(w.ctx, name)
+		w.must(front.receivers[name].Resolve(w.ctx))
+	}
+	w.must(vatwork.Publish(w.ctx, node, "introducer", api.NewFront(front)))
+}
+
+// serve is the program of the host and the spare. In their first run, start calls offer once the keys are known.
+func (w *world) serve(ctx context.Context, node *vatwork.Node) error {
+	r := &run{ctx: ctx, node: node, receivers: map[string]api.Receiver{}}
+	isRestart := w.run(node.Name()) != nil
+	w.locked(func() { w.runs[node.Name()] = r })
+	if err := w.serveKinds(r); err != nil || !isRestart {
+		return err
+	}
+	return w.offer(r)
+}
+
+func (w *world) serveKinds(r *run) (err error) {
+	var kinds []saved.AnyKind
+	if w.cell.has(durable) {
+		kinds = append(kinds, w.receiverKind(r.node))
+	}
+	if w.cell.has(local, reminder) {
+		kinds = append(kinds, w.senderKind())
+	}
+	options := saved.ServeOptions{Admission: admission}
+	if w.cell.has(inDatabase) {
+		options.Shared = w.sim.Database(r.node)
+	} else if len(kinds) == 0 || r.node.Name() != "host" {
+		return nil
+	}
+	service, err := saved.Serve(r.ctx, r.node, options, kinds...)
+	if err == nil {
+		r.service = service
+		context.AfterFunc(r.ctx, func() { _ = service.Close() })
+	}
+	return err
+}
+
+// placeObjects chooses keys that the host owns. For a move, the target's key goes to the spare when that serves again.
+func (w *world) placeObjects() {
+	time.Sleep(2 * time.Second) // for the shards to be balanced
+	choose := func(kind, name, owner string) {
+		for i := 0; ; i++ {
+			key := fmt.Sprint(name, i)
+			x, err := saved.Lookup[api.Echo](w.ctx, w.sim.Node("host"), kind, key)
+			w.must(err)
+			id, err := vatwork.HostOf(w.ctx, w.sim.Node("host"), x)
+			w.must(err)
+			if x.Release(); id == w.sim.Node(owner).Vat().ID() {
+				w.locked(func() { w.keys[name] = key })
+				return
+			}
+		}
+	}
+	choose("receiver", neighbor, "host")
+	if w.cell.has(local, reminder) {
+		choose("sender", senderNames[0], "host")
+		choose("sender", senderNames[1], "host")
+	}
+	if !w.cell.has(move) {
+		choose("receiver", target, "host")
+		return
+	}
+	choose("receiver", target, "spare")
+	w.must(w.run("spare").service.Close())
+	time.Sleep(time.Second)
+}
+
+// offer spawns a node's receivers, and publishes what the cell's references need.
+func (w *world) offer(r *run) (err error) {
+	ctx := r.ctx
+	for _, name := range []string{target, neighbor} {
+		if r.receivers[name], err = w.spawnReceiver(ctx, r.node, name); err != nil {
+			return err
+		}
+	}
+	isHost := r.node.Name() == "host"
+	switch {
+	case w.cell.has(balanced):
+		err = w.publishReceivers(ctx, r.node, r.receivers, vatwork.InGroup())
+	case w.cell.has(failback) && isHost:
+		err = w.publishReceivers(ctx, r.node, r.receivers, vatwork.AsStandby())
+	case w.cell.has(find) && isHost:
+		err = w.publishReceivers(ctx, r.node, r.receivers)
+	case w.cell.has(savedURI) && isHost:
+		err = w.openStore(ctx, r.node)
+	case w.cell.has(plain) && isHost:
+		for name, x := range r.receivers {
+			err = errors.Join(err, vatwork.Publish(ctx, r.node, "host-"+name, x))
+		}
+	}
+	if err != nil || !isHost {
+		return err
+	}
+	_, err = vat.SpawnPrivate(r.node.Vat(), func(context.Context, vat.Actor) (bystander, error) {
+		return bystander{w, &r.isBystanderDown}, nil
+	})
+	return errors.Join(err, vatwork.Publish(ctx, r.node, "host", api.NewFront(hostFront{w, r.node, r.receivers})))
+}
+
+func (w *world) openStore(ctx context.Context, node *vatwork.Node) error {
+	store, err := saved.Open(ctx, node, saved.Options{})
+	if err != nil {
+		return err
+	}
+	context.AfterFunc(ctx, func() { _ = store.Close() })
+	for _, name := range []string{target, neighbor} {
+		if w.uris[name] == "" && err == nil {
+			w.uris[name], err = store.SaveKey(ctx, "receiver", w.key(name))
+		}
+	}
+	return err
+}
+
+func (w *world) configure(cfg *vatwork.Config) {
+	cfg.Grace = grace
+	if w.cell.has(instrumented) {
+		cfg.Metrics, cfg.Telemetry = "127.0.0.1:0", w.newTelemetry()
+		cfg.ServerInterceptors = slices.Concat(cfg.ServerInterceptors, []vat.ServerInterceptor{passIncoming})
+		cfg.ClientInterceptors = slices.Concat(cfg.ClientInterceptors, []vat.ClientInterceptor{passOutgoing})
+	}
+}
+
+func (w *world) configureClient(cfg *vatwork.ClientConfig) {
+	cfg.Grace = grace
+	if w.cell.has(instrumented) {
+		cfg.Telemetry = w.newTelemetry()
+		cfg.ClientInterceptors = slices.Concat(cfg.ClientInterceptors, []vat.ClientInterceptor{passOutgoing})
+	}
+}
+
+// newTelemetry records all metrics and samples all traces, but exports nothing.
+func (w *world) newTelemetry() *telemetry.Telemetry {
+	t, err := telemetry.New(telemetry.Config{
+		TracerProvider: trace.NewTracerProvider(),
+		MeterProvider:  metric.NewMeterProvider(metric.WithReader(metric.NewManualReader())),
+	})
+	if err != nil {
+		w.t.Error(err)
+	}
+	return t
+}
+
+func passIncoming(ctx context.Context, _ vat.ServerCall, next func(context.Context) error) error {
+	return next(ctx)
+}
+
+func passOutgoing(ctx context.Context, _ vat.ClientCall, next vat.Sender) (*capnp.Answer, capnp.ReleaseFunc) {
+	return next(ctx)
+}
