@@ -11,9 +11,9 @@ import (
 
 // A goroutine is one entry of runtime.Stack.
 type goroutine struct {
-	id     string
-	state  string // such as "chan receive (durable)"
-	trace  string
+	id    string
+	state string // such as "chan receive (durable)"
+	trace string
 }
 
 var (

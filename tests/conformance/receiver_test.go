@@ -23,6 +23,8 @@ const (
 	target   = "target"
 	neighbor = "neighbor"
 
+	hopWork = 30 * time.Millisecond // of the neighbor, in a chain of calls
+
 	panicItem = 3
 	probeItem = 1 << 20 // Items from this one on take no time, whatever the cell's behavior.
 )
@@ -35,7 +37,8 @@ type receiver struct {
 	at        vatwork.Finder
 	node      string
 	isDurable bool
-	topic     *vat.Topic[uint32] // if set, it gets the items
+	isTopic   bool // it publishes the items instead of handling them
+	topic     vat.Topic[uint32]
 	child     api.Receiver
 }
 
@@ -48,7 +51,7 @@ func (r *receiver) Stream(ctx context.Context, item uint32, replyTo api.Sender) 
 }
 
 func (r *receiver) Tell(ctx context.Context, item uint32, replyTo api.Sender) error {
-	if r.topic != nil {
+	if r.isTopic {
 		r.locked(func() { r.publishers[item] = r.node })
 		r.topic.Publish(item)
 		return nil
@@ -68,6 +71,10 @@ func (r *receiver) handle(ctx context.Context, item uint32, replyTo api.Sender) 
 	switch {
 	case r.cell.has(panics) && item == panicItem:
 		panic("as planned")
+	case r.cell.has(stuck) && r.node == "subscriber": // The end of its subscription frees it.
+		if d := r.until(r.load.stuckFor); d > 0 && r.await(ctx.Done(), d) {
+			return ctx.Err()
+		}
 	case r.cell.has(stuck) && r.node != "spare":
 		r.sleep(r.until(r.load.stuckFor))
 	case r.cell.has(slow) && r.until(r.load.slowFor) > 0:
@@ -109,6 +116,7 @@ func (r *receiver) reply(ctx context.Context, item uint32, to api.Sender) {
 
 func (r *receiver) Bounce(ctx context.Context, hops uint32, replyTo api.Echo) error {
 	vat.Go(ctx)
+	r.sleep(hopWork)
 	if !replyTo.IsValid() {
 		replyTo = api.Echo(r.senders[1].lookUp(r.at))
 	}
@@ -170,7 +178,7 @@ func (w *world) spawnReceiver(ctx context.Context, node *vatwork.Node, name stri
 	case w.cell.has(pool):
 		return vat.SpawnPool[api.Receiver](node.Vat(), poolSize, api.ReceiverMethods, r.construct, vat.Admitting(admission))
 	case w.cell.has(subscriber):
-		r.topic = new(vat.Topic[uint32])
+		r.isTopic = true
 	case w.cell.has(child):
 		parent, err := vat.SpawnActor[api.Receiver](node.Vat(), api.ReceiverMethods, r.construct, vat.KeepAlive())
 		if err != nil {
@@ -222,7 +230,7 @@ type introducerFront struct {
 func (f introducerFront) Get(ctx context.Context, name string) (api.Receiver, error) {
 	if f.cell.has(introducerStops, held) && name == target {
 		vat.Go(ctx)
-		time.Sleep(f.until(f.load.eventAt + 20*time.Millisecond)) // so that the handoff happens during the stop
+		time.Sleep(f.until(f.load.eventAt + 110*time.Millisecond)) // so that the handoff happens during the stop
 	}
 	return f.receivers[name], nil
 }

@@ -23,14 +23,14 @@ type sender struct {
 	front   api.Front // of the host, or of the introducer
 	held    api.Receiver
 	tail    api.Receiver // a local object that makes the tail calls
-	scripts chan func(context.Context)
+	scripts chan func(context.Context) error
 	waits   []func() error // of calls in flight
 }
 
 var senderNames = [2]string{"first", "second"}
 
 func (w *world) newSender(name string) *sender {
-	s := &sender{world: w, name: name, scripts: make(chan func(context.Context), 1)}
+	s := &sender{world: w, name: name, scripts: make(chan func(context.Context) error, 1)}
 	s.tail = api.NewReceiver(tailCaller{sender: s})
 	return s
 }
@@ -182,13 +182,14 @@ func (s *sender) sendAll(ctx context.Context, first, n uint32, pause time.Durati
 // start runs a script as the cell's kind of sender. The channel is closed when the script and its calls have returned.
 func (s *sender) start(script func(context.Context)) <-chan struct{} {
 	done := make(chan struct{})
-	run := func(ctx context.Context) {
+	run := func(ctx context.Context) error {
 		defer close(done)
 		script(ctx)
 		s.flush(ctx)
+		return nil
 	}
 	if s.cell.has(goroutine) {
-		go run(s.ctx)
+		go func() { _ = run(s.ctx) }()
 		return done
 	}
 	s.scripts <- run
@@ -201,11 +202,12 @@ func (s *sender) start(script func(context.Context)) <-chan struct{} {
 }
 
 // runScript runs the next script, if there is one. A reminder can fire more than once.
-func (s *sender) runScript(ctx context.Context) {
+func (s *sender) runScript(ctx context.Context) error {
 	select {
 	case script := <-s.scripts:
-		script(ctx)
+		return script(ctx)
 	default:
+		return nil
 	}
 }
 
@@ -238,21 +240,18 @@ type senderActor struct{ *sender }
 func (s senderActor) Run(ctx context.Context) (err error) {
 	switch self := vat.ActorOf(ctx); {
 	case s.cell.has(method):
-		s.runScript(ctx)
+		err = s.runScript(ctx)
 	case s.cell.has(timer):
-		_, err = self.After(0, s.runScript)
+		_, err = self.After(0, func(ctx context.Context) { _ = s.runScript(ctx) })
 	case s.cell.has(do):
-		self.Do(func() { s.runScript(self.Context()) })
+		self.Do(func() { _ = s.runScript(self.Context()) })
 	case s.cell.has(reminder):
 		err = saved.WakeAt(ctx, saved.Now(ctx))
 	}
 	return err
 }
 
-func (s senderActor) Wake(ctx context.Context) error {
-	s.runScript(ctx)
-	return ctx.Err()
-}
+func (s senderActor) Wake(ctx context.Context) error { return s.runScript(ctx) }
 
 func (s senderActor) Reply(_ context.Context, item uint32) error {
 	s.update(item, func(r *record) { r.isReplied = true })

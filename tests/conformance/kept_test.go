@@ -1,0 +1,157 @@
+package conformance
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/vatwork/vatwork/saved"
+	api "github.com/vatwork/vatwork/tests/conformance/conformanceapi"
+	"github.com/vatwork/vatwork/vat"
+)
+
+// checkNothingLost checks that accepted work finishes or is reported.
+func (w *world) checkNothingLost() {
+	l := light
+	l.hops = 21
+	if w.cell.has(hostStops|allStop) || w.cell.has(subscriber, senderStops) {
+		l.stuckFor = 2 * grace
+	}
+	w.start(l)
+	if w.cell.has(stuck) && !w.cell.has(durable|subscriber) { // The program waits for its stuck work, too.
+		w.sim.Node("host").BeforeStop(func(ctx context.Context) { w.await(ctx.Done(), w.until(l.stuckFor)) })
+	}
+	checkResumed := w.startStandingWork()
+	s, happened := w.senders[0], make(chan struct{})
+	done := s.start(func(ctx context.Context) {
+		s.sendAll(ctx, 0, burst, 0)
+		if w.cell.has(allStop) { // There is no host left for more.
+			return
+		}
+		w.sleep(w.until(l.eventAt - pace))
+		s.sendAll(ctx, burst, trailing, pace)
+		// New calls must not prolong a stop. The window keeps the accepted ones within the grace period.
+		for item := uint32(burst + trailing); item < 100 && w.cell.has(awaited, hostStops, remote|client); item++ {
+			if s.send(ctx, item); w.await(happened, pace) {
+				break
+			}
+		}
+	})
+	w.happen()
+	close(happened)
+	checkResumed()
+	if !w.finish(max(w.until(l.stuckFor), light.stuckFor), done) {
+		return
+	}
+	w.drain()
+	w.checkStops()
+	w.checkAccepted()
+	if w.cell.has(file|shared, awaited) {
+		w.checkWrites()
+	}
+}
+
+// startStandingWork gives the idle sender a reminder that runs until its node stops. A graceful stop is no failure, so the
+// reminder must fire again without a backoff.
+func (w *world) startStandingWork() (checkResumed func()) {
+	if !w.cell.has(reminder, local, hostStops) || w.cell.has(stuck|replies|inDatabase) {
+		return func() {}
+	}
+	s, resumed := w.senders[1], make(chan struct{})
+	s.scripts <- func(ctx context.Context) error {
+		s.scripts <- func(context.Context) error { close(resumed); return nil }
+		ctx = vat.GoUntilShutdown(ctx)
+		w.await(ctx.Done(), time.Hour)
+		return context.Cause(ctx)
+	}
+	w.must(s.self.Run(w.ctx))
+	return func() {
+		if !w.await(resumed, 200*time.Millisecond) {
+			w.violated("a reminder that the stop interrupted hasn't fired again")
+		}
+	}
+}
+
+// checkStops checks that each stop took as long as its work, and reported an error only if the work outlasted the grace period.
+func (w *world) checkStops() {
+	work := (burst+trailing)*w.load.work + trailing*pace + shutdownWork
+	switch {
+	case w.cell.has(slow):
+		work += (burst + trailing) * w.load.slowWork
+	case w.cell.has(replies):
+		work += (burst + trailing) / 4 * time.Duration(w.load.hops/2) * hopWork
+	case w.cell.has(stuck) && !w.cell.has(subscriber): // Subscriptions don't prolong a stop.
+		work += w.load.stuckFor
+	}
+	var stops []stop
+	w.locked(func() { stops = w.stops })
+	for _, s := range stops {
+		if limit := min(work, grace) + 2*time.Second; s.took > limit {
+			w.violated("%s took %v to stop, want at most %v", s.name, s.took.Round(time.Millisecond), limit)
+		}
+		if s.err != nil && work < grace {
+			w.violated("%s had time for its work, but Close failed: %v", s.name, s.err)
+		}
+		if !s.isBystanderDown {
+			w.violated("%s didn't wait for the Shutdown method of an idle actor", s.name)
+		}
+	}
+}
+
+func (w *world) checkAccepted() {
+	all := w.items(0, probeItem)
+	streamErr := w.firstOf(&w.streamErrors)
+	// A stop that was cut off has reported its losses, and a crash takes the sender's dead letters with it.
+	if w.wasCutOff() || w.cell.has(local, crash) {
+		return
+	}
+	lost := count(all, func(r record) bool { return r.succeeded() && !r.isFinished })
+	if w.cell.has(subscriber|stream) && streamErr != nil {
+		lost = 0
+	}
+	if !w.eventually(recovery, func() (ok bool) { w.locked(func() { ok = lost <= w.deadLetters }); return ok }) {
+		w.violated("%d items were accepted and didn't run, but the sender learned of fewer", lost)
+	}
+
+	// A subscription may end with an error at any event. A goroutine's or reminder's calls may be canceled when its vat stops.
+	if w.isFaulty() || w.cell.has(panics, stream|subscriber) || w.cell.has(subscriber) && !w.cell.has(introducerStops) ||
+		w.isSenderStopped() && !w.cell.has(running|oneWay) {
+		return
+	}
+	for _, r := range all {
+		switch {
+		case r.isFinished && r.err == nil || w.cell.has(panics) && r.item == panicItem:
+		case r.item < burst && !w.cell.has(fresh, plain|narrowed, stuck):
+			w.violated("%v was sent before the event and didn't finish, but no stop reported that", r)
+		case !w.mayRefuse():
+			w.violated("%v failed during a graceful event", r)
+		}
+	}
+	if err := w.firstOf(&w.replyErrors); err != nil && w.mustCallBack() {
+		w.violated("accepted work couldn't call back: %v", err)
+	}
+}
+
+// mustCallBack reports whether the chains of calls between the receiver and the sender's vat must succeed.
+func (w *world) mustCallBack() bool {
+	// A stopping sender doesn't wait for what its messages cause, and each hop to the neighbor makes a new reference.
+	return !(w.isSenderStopped() && !w.cell.has(local) && w.cell.has(oneWay)) && !w.cell.has(handedOff, introducerStops|allStop)
+}
+
+// checkWrites checks that the writes of the calls that succeeded are there after a crash.
+func (w *world) checkWrites() {
+	w.sim.Kill(w.sim.Node("host"))
+	w.sim.Restart("host")
+	ctx, cancel := context.WithTimeout(w.ctx, recovery)
+	defer cancel()
+	var written []uint32
+	err := vat.Retry(ctx, func() (err error) {
+		written, err = saved.At[api.Receiver](w.sim.Node("host"), "receiver", w.key(target)).Written(ctx)
+		return err
+	})
+	for _, r := range w.items(0, probeItem) {
+		if r.succeeded() && !slices.Contains(written, r.item) {
+			w.violated("the acknowledged write of item %d is gone: %v", r.item, err)
+		}
+	}
+}
