@@ -89,7 +89,7 @@ func (w *world) checkBacklog(limit int) {
 		w.violated("unbounded: %d items were accepted and haven't begun, want at most %d", n, limit)
 	}
 	isRefused := func(r record) bool { return exc.TypeOf(r.err) == exc.Overloaded }
-	if w.cell.has(awaited, stuck) && !w.cell.has(balanced) && !slices.ContainsFunc(all, isRefused) {
+	if w.cell.has(awaited, stuck) && !w.cell.has(balanced|introducerStops) && !slices.ContainsFunc(all, isRefused) {
 		w.violated("unbounded: a mailbox of %d refused none of %d calls", mailboxLimit, len(all))
 	}
 }
@@ -139,6 +139,7 @@ func (w *world) checkFlood() {
 		isRefused := exc.TypeOf(r.err) == exc.Overloaded
 		switch {
 		case isRefused && w.cell.has(awaited): // A full mailbox refuses calls.
+		case w.cell.has(partition): // To a sender, it looks like a receiver that is stuck for good.
 		case isRefused || errors.Is(r.err, vat.Deadlock):
 			w.violated("%v was refused instead of waiting", r)
 		case isExcused || w.cell.has(panics) && r.item == panicItem:

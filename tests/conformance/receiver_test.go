@@ -29,7 +29,12 @@ const (
 	probeItem = 1 << 20 // Items from this one on take no time, whatever the cell's behavior.
 )
 
-var admission = actors.Admission{Calls: mailboxLimit}
+func (w *world) admission() actors.Admission {
+	if w.cell.has(replies) && w.load.hops > 0 {
+		return actors.Admission{} // Each running hop of a chain takes room.
+	}
+	return actors.Admission{Calls: mailboxLimit}
+}
 
 // A receiver is the server behind every kind of receiver.
 type receiver struct {
@@ -154,7 +159,7 @@ func (r *receiver) Written(ctx context.Context) (items []uint32, _ error) {
 }
 
 func (w *world) spawnActor(parent vat.Parent, r *receiver) (api.Receiver, error) {
-	return vat.SpawnActor[api.Receiver](parent, api.ReceiverMethods, r.construct, vat.Admitting(admission))
+	return vat.SpawnActor[api.Receiver](parent, api.ReceiverMethods, r.construct, vat.Admitting(w.admission()))
 }
 
 func (r *receiver) construct(context.Context, vat.Actor) (api.ReceiverServer, error) { return r, nil }
@@ -176,7 +181,7 @@ func (w *world) spawnReceiver(ctx context.Context, node *vatwork.Node, name stri
 	case w.cell.has(object):
 		return api.NewReceiver(r), nil
 	case w.cell.has(pool):
-		return vat.SpawnPool[api.Receiver](node.Vat(), poolSize, api.ReceiverMethods, r.construct, vat.Admitting(admission))
+		return vat.SpawnPool[api.Receiver](node.Vat(), poolSize, api.ReceiverMethods, r.construct, vat.Admitting(w.admission()))
 	case w.cell.has(subscriber):
 		r.isTopic = true
 	case w.cell.has(child):
@@ -189,7 +194,7 @@ func (w *world) spawnReceiver(ctx context.Context, node *vatwork.Node, name stri
 	case w.cell.has(private) && w.private == vat.Private[*receiver]{}:
 		var err error
 		w.private, err = vat.SpawnPrivate(node.Vat(), func(context.Context, vat.Actor) (*receiver, error) { return r, nil },
-			vat.Admitting(admission))
+			vat.Admitting(w.admission()))
 		if err != nil {
 			return api.Receiver{}, err
 		}

@@ -50,7 +50,7 @@ func (s *sender) spawn(ctx context.Context) (err error) {
 	}
 	s.self, err = vat.SpawnActor[api.Sender](s.from.Vat(), api.SenderMethods, func(context.Context, vat.Actor) (api.SenderServer, error) {
 		return senderActor{s}, nil
-	}, vat.Admitting(admission))
+	}, vat.Admitting(s.admission()))
 	if err == nil && s.repliesByName() {
 		err = vatwork.Publish(ctx, s.from.(*vatwork.Node), s.name, s.self)
 	}

@@ -165,7 +165,7 @@ func (w *world) startSenders() {
 			node = w.sim.Start("sender", w.configure)
 		}
 		if w.cell.has(remote, reminder) {
-			service, err := saved.Serve(w.ctx, node, saved.ServeOptions{Admission: admission}, w.senderKind())
+			service, err := saved.Serve(w.ctx, node, saved.ServeOptions{Admission: w.admission()}, w.senderKind())
 			w.must(err)
 			w.t.Cleanup(func() { _ = service.Close() })
 		}
@@ -216,7 +216,7 @@ func (w *world) serveKinds(r *run) (err error) {
 	if w.cell.has(local, reminder) {
 		kinds = append(kinds, w.senderKind())
 	}
-	options := saved.ServeOptions{Admission: admission}
+	options := saved.ServeOptions{Admission: w.admission()}
 	if w.cell.has(inDatabase) {
 		options.Shared = w.sim.Database(r.node)
 	} else if len(kinds) == 0 || r.node.Name() != "host" {
