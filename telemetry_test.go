@@ -21,6 +21,7 @@ import (
 	stream "github.com/vatwork/vatwork/examples/stream/files"
 	"github.com/vatwork/vatwork/internal/testutil/workarounds"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/ref"
 	"github.com/vatwork/vatwork/vat/telemetry"
 )
 
@@ -199,11 +200,16 @@ func TestMethodMetrics(t *testing.T) {
 	}
 }
 
-// callHook returns the hook with which a node counts the calls that it sends.
-func callHook(n *Node) vat.CallHook {
-	var cfg vat.Config
-	n.calls.AddTo(&cfg)
-	return cfg.CallHooks[0]
+// callOnce makes a call of m on a local object, which doesn't have the method.
+func callOnce(t *testing.T, n *Node, m capnp.Method) {
+	g, err := vat.Spawn[capnp.Client](n.Vat(), func([]ref.Method, struct{}) []ref.Method { return nil }, func() struct{} { return struct{}{} })
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer g.Release()
+	answer, release := g.SendCall(t.Context(), capnp.Send{Method: m})
+	defer release()
+	<-answer.Done()
 }
 
 // TestMetricsOfManyMethods calls more methods than OpenTelemetry tells apart by default.
@@ -216,8 +222,7 @@ func TestMetricsOfManyMethods(t *testing.T) {
 	name := func(i int) string { return fmt.Sprintf("%s%04d", prefix, i) }
 	for i := range methods {
 		m := capnp.Method{InterfaceID: 1, MethodID: uint16(i), InterfaceName: "large.capnp:Large", MethodName: fmt.Sprintf("method%04d", i)}
-		_, ended := callHook(n)(t.Context(), vat.ClientCall{Method: m})
-		ended(nil)
+		callOnce(t, n, m)
 	}
 	page := pageAt(t, n, "/metrics")
 	wait(t, "an export of the last method", func() bool { return strings.Contains(got("/v1/metrics"), name(methods-1)) })
@@ -239,8 +244,7 @@ func TestMetricsOfManyMethods(t *testing.T) {
 func TestMetricsInUTF8(t *testing.T) {
 	n, _ := start(t, configure(t, "n", func(c *Config) { c.Metrics = "127.0.0.1:0" }))
 	m := capnp.Method{InterfaceID: 1, InterfaceName: "caf\xe9", MethodName: "greet"}
-	_, ended := callHook(n)(t.Context(), vat.ClientCall{Method: m})
-	ended(errors.New("refused"))
+	callOnce(t, n, m)
 	if text := pageAt(t, n, "/metrics"); !strings.Contains(text, "rpc_method=\"caf\uFFFD.greet\"") {
 		t.Errorf("the metrics have no method called caf\uFFFD.greet:\n%s", text)
 	}

@@ -100,9 +100,10 @@ func (h *Host) queueCallback(id *capnp.Method, s *Scope, f func(context.Context)
 	}
 }
 
-// A repeater is the context of a one-way message. Repeat calls run for it, and for the like ones that follow.
-type repeater interface {
-	Repeat(run func(context.Context, *server.Call) error) error
+// An invoker is the context of a call in a vat. Invoke calls run for it, and for similar one-way messages that follow, and
+// counts them in the vat's metrics.
+type invoker interface {
+	Invoke(id capnp.Method, run func(context.Context, *server.Call) error) error
 }
 
 // guard runs a method. If the method panics or exits its goroutine, the caller gets an exception, the log gets the
@@ -122,8 +123,8 @@ func (h *Host) guard(ctx context.Context, x *Instance, m *method, c *server.Call
 		h.tellPanic(id, reason)
 		h.fail(x, reason)
 	}()
-	if r, ok := ctx.(repeater); ok {
-		err = r.Repeat(m.run)
+	if call, ok := ctx.(invoker); ok && c == nil {
+		err = call.Invoke(m.id.Value(), m.run)
 	} else {
 		err = m.run(ctx, c)
 	}

@@ -10,6 +10,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/schemas"
 
+	"github.com/vatwork/vatwork/internal/meter"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat/ref"
 )
@@ -93,7 +94,11 @@ type Config struct {
 	Bootstrap    capnp.Client
 	Serve        func(*Vat) (capnp.Client, error)
 	BootstrapFor func(peer transport.VatID) capnp.Client
+
+	meter *meter.Meter // of a node or client; may be nil
 }
+
+func init() { meter.Install = func(cfg any, m *meter.Meter) { cfg.(*Config).meter = m } }
 
 func (c Config) validate() error {
 	if c.Network == nil && c.Directory != nil {

@@ -197,23 +197,9 @@ func onCall(all []CallHook) engine.OnCall {
 		for _, f := range all {
 			var last func(error)
 			ctx, last = f(ctx, call)
-			ended = both(last, ended)
+			ended = engine.Both(last, ended)
 		}
 		return ctx, ended
-	}
-}
-
-// both returns a function that calls f and g. Either may be nil.
-func both(f, g func(error)) func(error) {
-	switch {
-	case f == nil:
-		return g
-	case g == nil:
-		return f
-	}
-	return func(err error) {
-		f(err)
-		g(err)
 	}
 }
 

@@ -29,7 +29,7 @@ type Private[T any] struct{ owner *owner }
 //	c, err := vat.SpawnPrivate(v, func(context.Context, vat.Actor) (*counter, error) { return new(counter), nil })
 //
 // The actor lives until it is stopped, its parent's instance stops or its policy gives up, as with [KeepAlive].
-// Interceptors and call hooks don't see its calls.
+// Interceptors, call hooks and metrics don't see its calls, but traces continue through them.
 func SpawnPrivate[T any](parent Parent, construct func(ctx context.Context, self Actor) (T, error),
 	opts ...SpawnOption) (Private[T], error) {
 	if construct == nil {
@@ -157,13 +157,17 @@ func (p Private[T]) begin(ctx context.Context, m *capnp.Method, f any) (*engine.
 	if err := p.owner.host.Err(); err != nil {
 		return nil, err
 	}
-	return engine.BeginFunction(ctx, p.owner.host, m, f, m == &tellMethod), nil
+	if p.owner.target.Load() == nil {
+		p.owner.target.CompareAndSwap(nil, engine.NewPrivateRef(p.owner.host))
+	}
+	return engine.BeginFunction(ctx, p.owner.target.Load(), m, f, m == &tellMethod), nil
 }
 
 // privateMethods adds the methods that run the functions of Ask and Tell on state.
 func privateMethods[T any](all []server.Method, state T) []server.Method {
 	run := func(ctx context.Context, _ *server.Call) error {
-		switch f := engine.FunctionOf(ctx).(type) {
+		function, ctx := engine.FunctionOf(ctx)
+		switch f := function.(type) {
 		case func(T, context.Context) error:
 			return f(state, ctx)
 		case interface {

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"capnproto.org/go/capnp/v3"
@@ -197,8 +198,9 @@ func configure(produce func() ([]server.Method, func()), opts []SpawnOption) (*a
 
 // An owner connects an actor with its vat.
 type owner struct {
-	vat  *Vat
-	host *actors.Host
+	vat    *Vat
+	host   *actors.Host
+	target atomic.Pointer[engine.Ref] // of a private actor's calls; nil before the first one
 
 	isNamed, isPermanent, isPrivate, keepsAlive bool
 }

@@ -113,7 +113,7 @@ func New(cfg Config) (*Vat, error) {
 	v.local = gocapnp.New(gocapnp.Config{Config: engine.Config{
 		Driver:   driver.Config{Core: v.core, Connections: v.peers, Logger: v.log, Scheduler: scheduler, Checked: builtin.Serving.ID()},
 		Describe: v.describer(&cfg), Described: builtin.Described.ID(),
-		NameOf: v.schemas.nameOf, AroundMethod: v.onMethod, OnCall: onCall(cfg.CallHooks), DeadLetter: v.deadLetter,
+		NameOf: v.schemas.nameOf, Meter: cfg.meter, AroundMethod: v.onMethod, OnCall: onCall(cfg.CallHooks), DeadLetter: v.deadLetter,
 		VatName: cmp.Or(cfg.Network.LocalName(), cfg.Network.LocalID().Short()), IsTrusted: peers.IsTrusted,
 	}, AroundSend: aroundSend(cfg.ClientInterceptors)})
 	v.peers.SetLoop(v.local.Loop)

@@ -9,7 +9,7 @@
 //		...
 //	})
 //
-// Nodes do this automatically (see vatwork.Config.Telemetry).
+// Nodes and clients need no interceptors: give them t as vatwork.Config.Telemetry, which makes calls faster.
 //
 // This package uses only the OpenTelemetry API. To export data, a program also needs the SDK, and must set its
 // providers in Config or with otel.SetTracerProvider and otel.SetMeterProvider.
@@ -24,7 +24,7 @@
 // vatwork.stream.errors. The span ends after ten idle seconds, or when the node stops.
 //
 // Calls propagate the W3C Trace Context keys traceparent and tracestate as metadata. A tail call has no client span,
-// because its results bypass the vat.
+// because its results bypass the vat. Traces continue through vat.Ask and vat.Tell, which have no spans.
 //
 // # Metrics
 //

@@ -8,15 +8,12 @@ import (
 	"time"
 
 	"capnproto.org/go/capnp/v3"
-	"github.com/prometheus/client_golang/prometheus"
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/sdk/metric"
-	"go.opentelemetry.io/otel/sdk/metric/metricdata"
 	"go.opentelemetry.io/otel/sdk/resource"
 	"go.opentelemetry.io/otel/sdk/trace"
-	"go.opentelemetry.io/otel/trace/noop"
 
-	"github.com/vatwork/vatwork/transport/vatnet"
+	"github.com/vatwork/vatwork/internal/meter"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/telemetry"
 )
@@ -24,10 +21,7 @@ import (
 // Calls reports the calls of a vat: to a collector, if the environment names one, and to the page
 // /metrics. nil reports nothing.
 type Calls struct {
-	ofProgram *telemetry.Telemetry
-	ofNodes   *telemetry.Telemetry // for the calls of IsInternal: it counts them, and begins no traces
-
-	page      *metric.ManualReader          // for /metrics; may be nil
+	meter     *meter.Meter
 	shutdowns []func(context.Context) error // of what the vat's calls go through, in this order
 }
 
@@ -36,7 +30,7 @@ type Calls struct {
 // replaces the collector and the page. hasPage is true if there is a page /metrics.
 func NewCalls(name, instance string, custom *telemetry.Telemetry, hasPage bool, logger *slog.Logger) (*Calls, error) {
 	if custom != nil {
-		return &Calls{ofProgram: custom, ofNodes: custom}, nil
+		return &Calls{meter: (*meter.Meter)(custom)}, nil
 	}
 	// The variables may be for another program, so the vat starts even if they are wrong.
 	spans, metrics := newExporters(context.Background(), logger)
@@ -49,59 +43,44 @@ func NewCalls(name, instance string, custom *telemetry.Telemetry, hasPage bool, 
 	if err != nil { // about still has the other attributes.
 		logger.Warn("telemetry lacks attributes of OTEL_RESOURCE_ATTRIBUTES", "err", err)
 	}
-	c := &Calls{}
-	// Package telemetry has its own limit for methods. By default, the SDK would drop their names beyond 1,999 series.
-	readers := []metric.Option{metric.WithResource(about), metric.WithCardinalityLimit(0)}
-	if hasPage {
-		c.page = metric.NewManualReader()
-		readers = append(readers, metric.WithReader(c.page))
-	}
-	if metrics != nil {
-		readers = append(readers, metric.WithReader(metric.NewPeriodicReader(metrics)))
-	}
-	meter := metric.NewMeterProvider(readers...)
-	cfg := telemetry.Config{TracerProvider: noop.NewTracerProvider(), MeterProvider: meter}
-	if c.ofNodes, err = telemetry.New(cfg); err != nil {
-		return nil, err
-	}
+	c, cfg := new(Calls), meter.Config{Counts: hasPage, IsUntraced: IsInternal}
 	if spans != nil {
-		tracer := trace.NewTracerProvider(trace.WithResource(about), trace.WithBatcher(spans))
-		cfg.TracerProvider = tracer
+		cfg.Sampling = samplingOfEnvironment()
+		tracer := trace.NewTracerProvider(trace.WithResource(about), trace.WithBatcher(spans),
+			trace.WithIDGenerator(sampledIDs{1 - cfg.Sampling.SkipsRoots}))
+		cfg.Traces = tracer
 		c.shutdowns = append(c.shutdowns, func(ctx context.Context) error {
 			return errors.Join(tracer.Shutdown(ctx), spans.Shutdown(ctx)) // The second one ends an export that takes too long.
 		})
 	}
-	c.shutdowns = append(c.shutdowns, meter.Shutdown)
-	c.ofProgram, err = telemetry.New(cfg)
-	return c, err
+	export := func(options ...metric.PeriodicReaderOption) *metric.MeterProvider {
+		// The Meter has its own limit for methods. By default, the SDK would drop their names beyond 1,999 series.
+		provider := metric.NewMeterProvider(metric.WithResource(about), metric.WithCardinalityLimit(0),
+			metric.WithReader(metric.NewPeriodicReader(metrics, options...)))
+		c.shutdowns = append(c.shutdowns, provider.Shutdown)
+		return provider
+	}
+	exportsTotals := metrics != nil && takesTotals(metrics)
+	if exportsTotals {
+		cfg.Counts = true
+	} else if metrics != nil {
+		cfg.Metrics = export()
+	}
+	if c.meter, err = meter.New(cfg); err != nil {
+		return nil, err
+	}
+	if exportsTotals {
+		export(metric.WithProducer(producer{c.meter, time.Now()}))
+	}
+	return c, nil
 }
 
-// AddTo lets a vat report its calls, including those that other interceptors refuse.
+// AddTo lets a vat report its calls, including those that interceptors refuse.
 func (c *Calls) AddTo(cfg *vat.Config) {
-	if c == nil {
-		return
+	if c != nil {
+		cfg.OnHandoff = (*telemetry.Telemetry)(c.meter).Handoff
+		meter.Install(cfg, c.meter)
 	}
-	cfg.OnHandoff = c.ofProgram.Handoff
-	cfg.ServerInterceptors = append([]vat.ServerInterceptor{c.server}, cfg.ServerInterceptors...)
-	cfg.CallHooks = append([]vat.CallHook{c.call}, cfg.CallHooks...)
-}
-
-func (c *Calls) of(m capnp.Method) *telemetry.Telemetry {
-	if IsInternal(m) {
-		return c.ofNodes
-	}
-	return c.ofProgram
-}
-
-func (c *Calls) server(ctx context.Context, call vat.ServerCall, next func(context.Context) error) error {
-	return c.of(call.Method).Server(ctx, call, next)
-}
-
-func (c *Calls) call(ctx context.Context, call vat.ClientCall) (context.Context, func(error)) {
-	if call.Method.InterfaceID == vatnet.Serving_TypeID {
-		return ctx, nil // A health check that succeeds can count as a call that fails.
-	}
-	return c.of(call.Method).Call(ctx, call)
 }
 
 // longestExport is how long Close waits for the collector.
@@ -114,7 +93,7 @@ func (c *Calls) Close() error {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), longestExport)
 	defer cancel()
-	c.ofProgram.Flush()
+	c.meter.Flush()
 	errs := make([]error, len(c.shutdowns))
 	var all sync.WaitGroup
 	for i, shutdown := range c.shutdowns { // At the same time, so a collector that is down can't use up the time of another one.
@@ -134,43 +113,9 @@ func (c *Calls) byName(counts map[capnp.Method]uint64) map[string]uint64 {
 	for m, n := range counts {
 		name := otherNames
 		if m != (capnp.Method{}) {
-			name = c.of(m).NameOf(m)
+			name = c.meter.NameOf(m)
 		}
 		sums[name] += n
 	}
 	return sums
-}
-
-// collect sends the histograms, with the names that OpenTelemetry gives them for Prometheus.
-func (c *Calls) collect(to chan<- prometheus.Metric) {
-	if c == nil || c.page == nil {
-		return
-	}
-	var all metricdata.ResourceMetrics
-	if err := c.page.Collect(context.Background(), &all); err != nil {
-		return // It is closed.
-	}
-	for _, scope := range all.ScopeMetrics {
-		for _, m := range scope.Metrics {
-			h, ok := m.Data.(metricdata.Histogram[float64])
-			if !ok {
-				continue
-			}
-			name, help := "rpc_server_call_duration_seconds", "Duration of calls that objects of this node have received."
-			if m.Name == "rpc.client.call.duration" {
-				name, help = "rpc_client_call_duration_seconds", "Duration of calls that this node has sent."
-			}
-			d := prometheus.NewDesc(name, help, []string{"rpc_method", "error_type"}, nil)
-			for _, p := range h.DataPoints {
-				buckets, sum := make(map[float64]uint64, len(p.Bounds)), uint64(0)
-				for i, bound := range p.Bounds {
-					sum += p.BucketCounts[i]
-					buckets[bound] = sum
-				}
-				method, _ := p.Attributes.Value("rpc.method")
-				errorType, _ := p.Attributes.Value("error.type")
-				to <- prometheus.MustNewConstHistogram(d, p.Count, p.Sum, buckets, method.AsString(), errorType.AsString())
-			}
-		}
-	}
 }

@@ -8,7 +8,7 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
-	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/internal/meter"
 )
 
 // TestMetricsOfVersions counts two methods with the same name but different ids as one.
@@ -21,8 +21,7 @@ func TestMetricsOfVersions(t *testing.T) {
 	refused := map[capnp.Method]uint64{}
 	for id := range uint64(2) {
 		m := capnp.Method{InterfaceID: id + 1, InterfaceName: "store.capnp:Store", MethodName: "get"}
-		_, ended := r.call(t.Context(), vat.ClientCall{Method: m})
-		ended(errors.New("refused"))
+		r.meter.Method(&m).Count(meter.Client, 0, errors.New("refused"))
 		refused[capnp.Method{InterfaceID: m.InterfaceID}] = 3
 	}
 	if got, want := r.byName(refused), map[string]uint64{"store.capnp:Store.get": 6}; !maps.Equal(got, want) {

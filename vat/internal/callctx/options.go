@@ -9,7 +9,6 @@ import (
 type Options struct {
 	IsOneWay bool
 	Metadata []string
-	Function any            // that a call of a private actor brings, or nil
 	Sent     func()         // of Start, which waits until later calls can't overtake the call; may be nil
 	Streams  StreamObserver // may be nil
 }
@@ -70,6 +69,26 @@ func OneWay(ctx context.Context) context.Context {
 // WithMetadata returns a copy of ctx that adds a key to the metadata of its calls, or replaces the key's value.
 func WithMetadata(ctx context.Context, key, value string) context.Context {
 	return WithOptions(ctx, func(o *Options) { o.Metadata = setPair(slices.Clone(o.Metadata), key, value) })
+}
+
+// WithPairs is like WithMetadata, for alternating keys and values.
+func WithPairs(ctx context.Context, pairs []string) context.Context {
+	return WithOptions(ctx, func(o *Options) { o.Metadata = merge(o.Metadata, pairs) })
+}
+
+// merge returns the pairs of old and new, where those of new win. The result may be one of the two.
+func merge(old, new []string) []string {
+	switch {
+	case len(old) == 0:
+		return new
+	case len(new) == 0:
+		return old
+	}
+	all := slices.Clone(old)
+	for i := 0; i < len(new); i += 2 {
+		all = setPair(all, new[i], new[i+1])
+	}
+	return all
 }
 
 // setPair sets the value of a key in pairs, and returns them.

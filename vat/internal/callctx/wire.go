@@ -3,7 +3,6 @@ package callctx
 import (
 	"context"
 	"fmt"
-	"slices"
 
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 )
@@ -36,17 +35,10 @@ func CallContextFor(ctx context.Context, caller *rpc.CallContext) (*rpc.CallCont
 
 // Inherit returns the metadata of caller, which may be nil, with the pairs of own. The result must not be changed.
 func Inherit(caller *rpc.CallContext, own []string) []string {
-	switch {
-	case caller == nil:
+	if caller == nil {
 		return own
-	case len(own) == 0:
-		return caller.Metadata
 	}
-	metadata := slices.Clone(caller.Metadata)
-	for i := 0; i < len(own); i += 2 {
-		metadata = setPair(metadata, own[i], own[i+1])
-	}
-	return metadata
+	return merge(caller.Metadata, own)
 }
 
 // A Forwarded is the context of a call that go-capnp forwards to another vat of this program.

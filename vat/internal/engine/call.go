@@ -40,8 +40,9 @@ type request struct {
 	callback  func()        // of Then
 	done      chan struct{} // gets a value when Wait may go on; nil if it need not wait
 	reader    driver.Reader // the connection that the caller may read, or nil
-	onEnd     func(error)   // returned by Config.OnCall; may be nil
-	number    uint32        // of a streaming call on its reference; of another call, how many streaming calls came before
+	receipt   receipt
+	function  function
+	number    uint32 // of a streaming call on its reference; of another call, how many streaming calls came before
 	mode      mode
 	isDirect  bool // see direct.go
 	follows   bool // streaming calls on the reference were under way when c was made
@@ -258,7 +259,7 @@ func (c *Call) End() {
 // reuse keeps the memory of c, which has ended, if nothing can still refer to it. That is so if only Wait has used it, and a peer or
 // a direct call has returned its results.
 func (c *Call) reuse() {
-	if c.err != nil || c.phase == holding || len(c.pipelined) > 0 || c.onEnd != nil || c.isFollowed || !c.isFree() {
+	if c.err != nil || c.phase == holding || len(c.pipelined) > 0 || c.receipt.isNeeded() || c.isFollowed || !c.isFree() {
 		return
 	}
 	*c = Call{}

@@ -15,7 +15,8 @@
 //	             subscribing.go exempts subscriptions from the limit; drain.go for a graceful stop
 //	methods      run.go; incoming.go, running.go and callcontext.go for their contexts; message.go for a small message's;
 //	             direct.go for a call that has skipped the loop; ending.go for tail calls and early returns; idempotency.go
-//	operators    active.go lists and cancels running calls; busy.go reports methods that block a mailbox; hooks.go
+//	operators    active.go lists and cancels running calls; busy.go reports methods that block a mailbox; hooks.go;
+//	             metered.go counts and traces calls
 //	deadlocks    waits.go records what methods wait for, awaited.go finds it, and deadlock.go serves that package; constructor.go
 //	go-capnp     clients.go converts references, intercepted.go sends calls through interceptors, gocapnp.go serves that package
 package engine

@@ -88,9 +88,7 @@ func (c *Call) endMethod(m *Incoming) error {
 	if c.mode.isAwaited() {
 		c.mode = unawaited // The results are the caller's.
 	}
-	if c.onEnd != nil {
-		c.onEnd(nil)
-	}
+	c.receipt.report(0, nil) // A tail call isn't counted.
 	for _, p := range c.pipelined {
 		p.ref.err = errors.New("the results of a tail call are the caller's")
 	}

@@ -7,6 +7,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/internal/mailbox"
+	"github.com/vatwork/vatwork/internal/meter"
 	"github.com/vatwork/vatwork/vat/internal/driver"
 	"github.com/vatwork/vatwork/vat/internal/flow"
 	"github.com/vatwork/vatwork/vat/internal/graph"
@@ -39,6 +40,7 @@ type Config struct {
 	// IsTrusted reports whether the peer of a session may learn the names of objects, in a turn. Follow needs it.
 	IsTrusted func(*session.Session) bool
 
+	Meter        *meter.Meter // counts and traces calls, outside of AroundMethod and OnCall; may be nil
 	AroundMethod AroundMethod // for the methods of all objects; nil for none
 	OnCall       OnCall       // for all calls of local code; nil for none
 

@@ -15,6 +15,7 @@ import (
 	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/internal/capability/idempotency"
 	"github.com/vatwork/vatwork/internal/mailbox"
+	"github.com/vatwork/vatwork/internal/meter"
 	"github.com/vatwork/vatwork/vat/internal/driver"
 	"github.com/vatwork/vatwork/vat/internal/fault"
 	"github.com/vatwork/vatwork/vat/internal/graph"
@@ -36,6 +37,7 @@ type Incoming struct {
 	ending        ending      // belongs to the method
 	isWeak        bool        // The call does not keep its object alive: it is a watch.
 	hasSubscribed bool        // see LeaveMailbox; guarded by mu
+	isUntraced    bool        // see meter.Trace; set before the method begins
 	isForgotten   atomic.Bool // see IsForgotten
 	wentOn        atomic.Bool // Go was called, or the method has returned
 
@@ -157,6 +159,8 @@ func (m *Incoming) Value(key any) any {
 		return nil
 	case idempotency.CallKey:
 		return m.keyed()
+	case meter.UntracedKey:
+		return valueIf(m.isUntraced)
 	}
 	return m.Running.Value(key)
 }

@@ -120,14 +120,3 @@ func (c *Call) awaitAnswer(answer *capnp.Answer) {
 	}
 	c.end(err).Do()
 }
-
-// observe calls Config.OnCall, which may replace the context of c.
-func (c *Call) observe() {
-	var kind CallKind
-	if c.mode == streamed {
-		kind.Stream = c.to.Window().Stream()
-	}
-	kind.IsTail = c.tailOf() != nil
-	ctx, onEnd := c.e.OnCall(c.ctx, *c.method, kind)
-	c.ctx, c.onEnd, c.options = KeepTail(ctx, c.ctx), onEnd, callctx.OptionsOf(ctx)
-}

@@ -3,19 +3,17 @@ package engine
 //lint:file-ignore SA1019 These names are deprecated only for other modules.
 
 import (
-	"context"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"capnproto.org/go/capnp/v3"
-	"capnproto.org/go/capnp/v3/server"
 
 	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/internal/mailbox"
+	"github.com/vatwork/vatwork/internal/meter"
 	"github.com/vatwork/vatwork/vat/internal/batch"
-	"github.com/vatwork/vatwork/vat/internal/callctx"
 	"github.com/vatwork/vatwork/vat/internal/fault"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/wire"
@@ -29,24 +27,68 @@ import (
 type series struct {
 	entry    mailbox.Entry
 	binding  *binding
-	method   *capnp.Method // nil for a batch
-	batch    *peerBatch    // nil for local senders
+	method   *capnp.Method    // nil for a batch
+	batch    *peerBatch       // nil for local senders
+	caller   *rpc.CallContext // of all messages
 	messages batch.Messages
+	notes    *notes  // of local messages that need them; otherwise nil
 	refs     [2]*Ref // of the first message
 
 	first  loan     // memory for the first turn
 	inline [40]byte // memory for a short message
 }
 
+// A note is what a local message has besides its bytes. The messages of one method either all have one, or none has.
+type note struct {
+	receipt  receipt
+	function function
+}
+
+type notes struct {
+	queued []note
+	inline [1]note
+}
+
+// newSeries returns an empty series for messages like c. It has the note of c already.
+func newSeries(b *binding, c *Call) *series {
+	if !c.e.IsObservingCalls() && !c.hasFunction() {
+		return &series{binding: b, method: c.method, caller: c.local.Caller}
+	}
+	x := &struct {
+		series
+		memory notes
+	}{series: series{binding: b, method: c.method, caller: c.local.Caller}}
+	x.notes, x.memory.queued = &x.memory, append(x.memory.inline[:0], note{c.receipt, c.function})
+	return &x.series
+}
+
+// takeNote moves the note of the first message to f.
+func (s *series) takeNote(f *frame) {
+	if n := s.notes; n != nil {
+		f.note, n.queued[0], n.queued = n.queued[0], note{}, n.queued[1:]
+	}
+}
+
+// isSameCaller reports whether messages with the two contexts can share one of them. Both may be nil.
+func isSameCaller(a, b *rpc.CallContext) bool {
+	return a == b || a != nil && b != nil && a.Stream == b.Stream && slices.Equal(a.Metadata, b.Metadata)
+}
+
 // add appends a local message without references, if s suits it.
 func (s *series) add(b *binding, c *Call) bool {
-	if s.binding != b || s.method != c.method {
+	if s.binding != b || s.method != c.method || !isSameCaller(s.caller, c.local.Caller) {
 		return false
 	}
 	if need := batch.HeaderBytes + c.local.Size; cap(s.messages)-len(s.messages) < need {
 		s.messages = slices.Grow(s.messages, max(4*need, len(s.messages)))
 	}
 	s.messages = s.messages.Add(c.local.Method, c.paramContent().Segment())
+	if n := s.notes; n != nil {
+		if len(n.queued) == cap(n.queued) {
+			n.queued = slices.Grow(n.queued, max(4, len(n.queued)))
+		}
+		n.queued = append(n.queued, note{c.receipt, c.function})
+	}
 	return true
 }
 
@@ -56,6 +98,7 @@ type frame struct {
 	view     wire.View
 	segment  []byte
 	refs     [2]*Ref
+	note     note
 	isUntied bool // Its message is finished, and nobody else refers to the frame.
 }
 
@@ -72,8 +115,9 @@ type loan struct {
 
 // A Message is the context of a method that runs in a borrowed frame.
 type Message struct {
-	loan  *loan
-	state atomic.Int32
+	loan       *loan
+	state      atomic.Int32
+	isUntraced bool // as in Incoming
 }
 
 // The states of a Message.
@@ -93,6 +137,7 @@ func (s *series) Split() *mailbox.Entry {
 	var m rpc.Method
 	m, f.segment, s.messages = s.messages.Cut()
 	f.refs, s.refs = s.refs, [2]*Ref{}
+	s.takeNote(f)
 	s.describe(&f.direct, m)
 	f.message, f.entry.Work, f.entry.Bytes = &l.first, &l.first, uint32(len(f.segment))
 	return &f.entry
@@ -101,8 +146,9 @@ func (s *series) Split() *mailbox.Entry {
 // describe gives d all of a message but its parameters.
 func (s *series) describe(d *direct, m rpc.Method) {
 	d.init(s.binding, m)
-	if d.named, d.memory.Caller = s.method, callctx.OneWayCaller; s.batch != nil {
-		d.memory.Caller, d.memory.From = s.batch.caller, s.batch.call.From
+	d.named, d.memory.Caller = s.method, s.caller
+	if s.batch != nil {
+		d.memory.From = s.batch.call.From
 	}
 }
 
@@ -120,9 +166,9 @@ func (x *Message) begin() *Incoming {
 	return &f.Incoming
 }
 
-// Repeat calls run, the method of x. While the series goes on with that method, and nothing has happened that the end of a turn
+// Invoke calls run, the method of x. While the series goes on with that method, and nothing has happened that the end of a turn
 // would have to handle, it calls run for the next message, too.
-func (x *Message) Repeat(run func(context.Context, *server.Call) error) error {
+func (x *Message) Invoke(id capnp.Method, run methodFunc) error {
 	l, f := x.loan, x.loan.frame
 	var spare []Message
 	split := func(work any) uint32 {
@@ -138,11 +184,26 @@ func (x *Message) Repeat(run func(context.Context, *server.Call) error) error {
 		}
 		x, spare = &spare[0], spare[1:]
 		x.loan, f.message, f.entry.Work, f.segment, l.messages = l, x, x, segment, rest
+		l.takeNote(f)
 		return uint32(len(segment))
 	}
+	var now time.Duration
+	counter := f.meterForMethod(&id)
+	if counter != nil {
+		now = f.e.Uptime()
+	}
 	for n, isSlow := 1, true; ; n++ {
-		if err := run(x, nil); err != nil || f.content != nil || f.began != 0 || f.refs[0] != nil || f.wentOn.Load() || x.Err() != nil {
+		var err error
+		if counter == nil {
+			err = run(x, nil)
+		} else {
+			err = f.measure(x, counter, run, &now)
+		}
+		if err != nil || f.content != nil || f.began != 0 || f.refs[0] != nil || f.wentOn.Load() || x.Err() != nil {
 			return err
+		}
+		if f.note.receipt.isNeeded() {
+			f.note.receipt.report(now, nil)
 		}
 		if f.isUntied = x.state.CompareAndSwap(borrowing, finished); !f.isUntied || !l.binding.box.Again(&f.entry, split) {
 			return nil
@@ -154,7 +215,7 @@ func (x *Message) Repeat(run func(context.Context, *server.Call) error) error {
 			now := f.e.stampAt(f.e.Uptime())
 			isSlow = f.turnAt.Swap(now) != now
 		}
-		_, err := f.view.Show(f.segment)
+		_, err = f.view.Show(f.segment)
 		f.params = Table{Err: err}
 	}
 }
@@ -172,8 +233,17 @@ func (x *Message) conclude() {
 	if l.batch != nil {
 		l.batch.failed(f.memory.Method, f.err)
 		l.batch.messagesEnded(1)
-	} else if f.err != nil {
-		f.e.deadLetter(l.method, fault.OfCall(l.method, "", f.err))
+		return
+	}
+	var err error
+	if f.err != nil {
+		err = fault.OfCall(l.method, "", f.err)
+	}
+	if f.note.receipt.isNeeded() {
+		f.note.receipt.report(f.e.Uptime(), err)
+	}
+	if err != nil {
+		f.e.deadLetter(l.method, err)
 	}
 }
 
@@ -183,7 +253,7 @@ func (x *Message) giveBack() {
 		return
 	}
 	if f := x.loan.frame; f.isUntied || f.message.state.CompareAndSwap(borrowing, finished) {
-		f.direct, f.segment, f.isUntied = direct{}, nil, false
+		f.direct, f.segment, f.note, f.isUntied = direct{}, nil, note{}, false
 		frames.Put(f)
 	}
 }
@@ -241,6 +311,9 @@ func (x *Message) Value(key any) any {
 	}
 	if _, isSender := key.(senderKey); isSender {
 		return x.loan.binding.object
+	}
+	if _, isUntraced := key.(meter.UntracedKey); isUntraced {
+		return valueIf(x.isUntraced)
 	}
 	if _, isScope := key.(actors.ScopeKey); isScope && x.loan.instance != nil {
 		return x.loan.instance.Scope()

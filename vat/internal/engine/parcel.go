@@ -161,7 +161,7 @@ func (c *Call) cost() int {
 // mayBatch reports whether c can be part of a batch. A stream's batch fails as a whole, so it can't be taken apart, and
 // needs a receiver that stays where it is.
 func (c *Call) mayBatch(o *outbox, l *flow.Lane) bool {
-	return plainPath == "" && l.BatchSize() > 1 && o.isPlain.Load() && c.isSmall(0) &&
+	return plainPath == "" && l.BatchSize() > 1 && o.isPlain.Load() && c.isSmall(0) && !c.receipt.isNeeded() && c.local.Caller.Size() == 0 &&
 		!c.isIntercepted() && !c.to.isReleased() && (c.mode == posted || o.isImport.Load())
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/internal/capability/gate"
+	"github.com/vatwork/vatwork/internal/meter"
 	"github.com/vatwork/vatwork/vat/internal/callctx"
 	"github.com/vatwork/vatwork/vat/internal/fault"
 	"github.com/vatwork/vatwork/vat/internal/session"
@@ -148,7 +149,7 @@ func isCallOption(key any) bool {
 	case callctx.Key, gate.Key, taskKey, deputyKey, actors.ConstructorKey:
 		return true
 	}
-	return false
+	return meter.IsSpanKey(key)
 }
 
 func (r *Running) watch() context.Context {

@@ -38,6 +38,10 @@ func Begin(ctx context.Context, to *Ref, m *capnp.Method, size capnp.ObjectSize,
 	if o.IsOneWay {
 		spare = spareMessagesFor(size)
 	}
+	return begin(spare, ctx, o, to, m, size, bytes)
+}
+
+func begin(spare *sync.Pool, ctx context.Context, o *callctx.Options, to *Ref, m *capnp.Method, size capnp.ObjectSize, bytes int) *Call {
 	c, _ := spare.Get().(*Call)
 	if c == nil {
 		c = new(Call)
@@ -79,6 +83,7 @@ func (c *Call) recycle() {
 		c.local.Content = nil
 	}
 	clear(c.params.Refs)
+	c.receipt, c.function = receipt{}, function{}
 	c.to, c.ctx, c.e, c.mode, c.params.Refs, c.params.Spare = nil, nil, nil, unsent, c.params.Refs[:0], capnp.Struct{}
 	spareMessagesFor(size).Put(c)
 }
@@ -118,9 +123,7 @@ func (c *Call) refuse(err error) error {
 	for _, p := range c.pipelined {
 		p.ref.err = c.err
 	}
-	if c.onEnd != nil {
-		c.onEnd(c.err)
-	}
+	c.report()
 	return c.err
 }
 
@@ -139,7 +142,7 @@ func (c *Call) prepare() (err error) {
 		return c.params.Err
 	case c.to == nil:
 		return ErrNull
-	case c.options.IsOneWay && c.mode != posted && c.raw == nil:
+	case c.options.IsOneWay && c.mode != posted && c.raw == nil && !c.hasFunction():
 		return errOneWayResults
 	case c.to.err != nil:
 		return c.to.err
@@ -163,13 +166,16 @@ func (c *Call) prepare() (err error) {
 	if c.e.Closed().Err() != nil {
 		return rpc.ErrClosed
 	}
-	if c.e.OnCall != nil && c.raw == nil && !c.isIntercepted() && !c.hasFunction() {
-		c.detach()
-		c.observe()
+	isUntraced := false
+	if c.e.IsObservingCalls() && c.raw == nil && !c.isIntercepted() && !c.hasFunction() {
+		isUntraced = c.observe()
 	}
 	c.local.Method = rpc.Method{Interface: c.method.InterfaceID, Ordinal: c.method.MethodID}
 	c.local.Size = len(c.paramContent().Segment())
 	c.local.Caller, err = c.callContext()
+	if isUntraced {
+		c.local.Caller = markUntraced(c.local.Caller)
+	}
 	return err
 }
 
@@ -224,13 +230,13 @@ func (c *Call) localTarget() *binding {
 
 // isSmall reports whether a copy of its parameters is all that the receiver needs of c.
 func (c *Call) isSmall(maxRefs int) bool {
-	return c.local.Size <= batch.MaxMessageBytes && len(c.params.Refs) <= maxRefs && c.e.OnCall == nil && c.local.Caller.Size() == 0
+	return c.local.Size <= batch.MaxMessageBytes && len(c.params.Refs) <= maxRefs && c.local.Caller.IdempotencyKey() == ""
 }
 
 // sendLocal puts c into the mailbox of b.
 func (c *Call) sendLocal(ctx context.Context, b *binding) error {
 	c.params.share(c.e)
-	if c.mode == posted && c.isSmall(len(series{}.refs)) && !c.hasFunction() {
+	if c.mode == posted && (c.isSmall(len(series{}.refs)) || c.hasFunction()) {
 		return c.sendCopy(ctx, b)
 	}
 	c.detach()
@@ -252,7 +258,7 @@ func (c *Call) sendCopy(ctx context.Context, b *binding) error {
 			return nil
 		}
 	}
-	s := &series{binding: b, method: c.method}
+	s := newSeries(b, c)
 	s.entry = mailbox.NewSeries(s, mailbox.Message, mailbox.Amount{Count: 1, Bytes: c.local.Size})
 	s.messages = batch.Messages(s.inline[:0]).Add(c.local.Method, c.paramContent().Segment())
 	copy(s.refs[:], c.params.Refs)

@@ -49,7 +49,7 @@ func (c *Call) follow() {
 	case c.mode.isAwaited() && (c.reader == nil || done == nil): // Wait looks at the context.
 	case done != nil:
 		c.e.After(c.e.Watch(c.ctx, done, c))
-	case c.mode == unawaited && c.onEnd == nil: // The references keep the call going.
+	case c.mode == unawaited && !c.receipt.isNeeded(): // The references keep the call going.
 		results.Forget()
 	}
 }
@@ -206,10 +206,7 @@ type ended Call
 
 func (x *ended) Do() {
 	c := (*Call)(x)
-	if tell := c.onEnd; tell != nil {
-		c.onEnd = nil
-		tell(c.failure())
-	}
+	c.report()
 	switch c.mode {
 	case started, blocking:
 		done, reader := c.done, c.reader // The caller may end c as soon as done has its value.

@@ -76,16 +76,27 @@ func (s *Server) run(ctx context.Context, m *Incoming) (err error) {
 			}
 		}
 	}()
-	if e.AroundMethod != nil && !s.IsOutside {
-		IncomingOf(ctx) // ties a Message, because interceptors may keep m
-		err = e.AroundMethod(ctx, s.withNames(e, x.Method), m, func(ctx context.Context) error { return x.Impl(ctx, nil) })
-	} else if message, ok := ctx.(*Message); ok {
-		err = message.Repeat(x.Impl)
-	} else {
+	switch method := x.Method; {
+	case s.IsOutside:
 		err = x.Impl(ctx, nil)
+	case e.AroundMethod != nil:
+		named := s.withNames(e, method)
+		err = ctx.(invoker).Invoke(named, func(ctx context.Context, _ *server.Call) error {
+			// IncomingOf ties a Message, because interceptors may keep the call.
+			return e.AroundMethod(ctx, named, IncomingOf(ctx), func(ctx context.Context) error { return x.Impl(ctx, nil) })
+		})
+	case s.IsForeign && e.Meter != nil:
+		err = m.Invoke(s.withNames(e, method), x.Impl)
+	default:
+		err = ctx.(invoker).Invoke(method, x.Impl)
 	}
 	hasReturned = true
 	return err
+}
+
+// An invoker is the context of a method that is about to run: an *Incoming or a *Message.
+type invoker interface {
+	Invoke(capnp.Method, methodFunc) error
 }
 
 func (s *Server) find(m capnp.Method) *server.Method {

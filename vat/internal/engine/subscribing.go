@@ -25,7 +25,7 @@ type entryPoint struct {
 func entryPointOf(c *session.Call) entryPoint {
 	p := entryPoint{method: c.Method}
 	if d, _ := c.Owner.(*direct); d != nil && d.caller != nil {
-		if f, ok := d.caller.options.Function.(interface{ Code() uintptr }); ok {
+		if f, ok := d.caller.function.run.(interface{ Code() uintptr }); ok {
 			p.code = f.Code()
 		}
 	}

@@ -59,7 +59,7 @@ func (b *binding) unpack(c *session.Call) turns.Task {
 	}
 	p.left.Store(int32(count))
 	s := &p.series
-	s.entry, s.binding, s.batch, s.messages = mailbox.NewSeries(s, mailbox.Credited, n), b, p, all
+	s.entry, s.binding, s.batch, s.caller, s.messages = mailbox.NewSeries(s, mailbox.Credited, n), b, p, p.caller, all
 	return b.startLater(b.box.Enqueue(&s.entry))
 }
 

@@ -17,6 +17,7 @@ type Config struct {
 type Adapter struct {
 	*engine.Engine
 	aroundSend AroundSend
+	observe    AroundSend // Config.Meter and Config.OnCall; may be nil
 
 	// These belong to the loop:
 	promises map[*Promise]bool // promises that are still needed, and not resolved
@@ -35,6 +36,9 @@ func New(cfg Config) *Adapter {
 	}
 	a := &Adapter{Engine: engine.New(cfg.Config), aroundSend: cfg.AroundSend, promises: map[*Promise]bool{}}
 	a.Clients, a.HasAroundSend = a, cfg.AroundSend != nil
+	if a.IsObservingCalls() {
+		a.observe = asInterceptor(a.ObserveCall)
+	}
 	return a
 }
 

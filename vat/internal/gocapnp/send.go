@@ -16,7 +16,8 @@ type Sender = func(context.Context) (*capnp.Answer, capnp.ReleaseFunc)
 // An AroundSend is an interceptor for the calls of local code. next sends the call. The answer to a tail call has no results.
 type AroundSend func(ctx context.Context, m capnp.Method, kind engine.CallKind, next Sender) (*capnp.Answer, capnp.ReleaseFunc)
 
-// send makes a call of local code. It passes the interceptor of its client, which may be nil, then Config.OnCall, and then Config.AroundSend.
+// send makes a call of local code. It passes the interceptor of its client, which may be nil, then Config.Meter and
+// Config.OnCall, and then Config.AroundSend.
 func (a *Adapter) send(ctx context.Context, s capnp.Send, to target, ofClient AroundSend) (*capnp.Answer, capnp.ReleaseFunc) {
 	if ctx == nil {
 		return capnp.ErrorAnswer(s.Method, engine.ErrNilContext), func() {}
@@ -36,7 +37,7 @@ func (a *Adapter) send(ctx context.Context, s capnp.Send, to target, ofClient Ar
 		}
 		return a.sendNow(derived, s, to, isStreaming)
 	}
-	for _, around := range []AroundSend{a.aroundSend, asInterceptor(a.OnCall), ofClient} {
+	for _, around := range []AroundSend{a.aroundSend, a.observe, ofClient} {
 		next = around.wrap(s.Method, kind, next)
 	}
 	return next(ctx)
@@ -61,11 +62,8 @@ func (around AroundSend) wrap(m capnp.Method, kind engine.CallKind, next Sender)
 	}
 }
 
-// asInterceptor returns an interceptor that calls onCall, or nil if that is nil.
+// asInterceptor returns an interceptor that calls onCall.
 func asInterceptor(onCall engine.OnCall) AroundSend {
-	if onCall == nil {
-		return nil
-	}
 	return func(ctx context.Context, m capnp.Method, kind engine.CallKind, next Sender) (*capnp.Answer, capnp.ReleaseFunc) {
 		ctx, ended := onCall(ctx, m, kind)
 		answer, release := next(ctx)

@@ -1,0 +1,245 @@
+package meter
+
+import (
+	"context"
+	"encoding/binary"
+	"math/rand/v2"
+	"time"
+
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/codes"
+	"go.opentelemetry.io/otel/propagation"
+	"go.opentelemetry.io/otel/trace"
+)
+
+// A call is in one of three states. It may be part of a trace, sampled or not, whose ids travel in its metadata. It may be
+// untraced: a sampler has decided against a trace, which never got ids. That travels as the constant UntracedHeader, so that
+// no later call begins a trace, and messages can share a batch. Or nothing is decided yet.
+
+// UntracedHeader is the metadata key of an untraced call. Its value is empty.
+const UntracedHeader = "vatwork-untraced"
+
+// Sampling describes the sampler of Config.Traces. The zero value knows nothing, and asks the sampler about every call.
+type Sampling struct {
+	// SkipsRoots is the share of new traces that the Meter drops itself. The sampler must accept the others.
+	SkipsRoots float64
+	// SkipsUnsampled is true if the sampler never samples the child of an unsampled span.
+	SkipsUnsampled bool
+}
+
+// UntracedKey is the context key of a value that is not nil if calls with the context are untraced, unless it has a span.
+type UntracedKey struct{}
+
+// spanKey is the context key of package trace.
+var spanKey = func() any {
+	c := new(keySpy)
+	trace.SpanFromContext(c)
+	return c.key
+}()
+
+type keySpy struct {
+	context.Context
+	key any
+}
+
+func (c *keySpy) Value(key any) any {
+	c.key = key
+	return nil
+}
+
+// IsSpanKey reports whether key is the context key of a span. A context that never has one can answer that quickly.
+func IsSpanKey(key any) bool { return key == spanKey }
+
+// validSpan returns the span of ctx if it belongs to a trace, or nil.
+func validSpan(ctx context.Context) trace.Span {
+	if span, _ := ctx.Value(spanKey).(trace.Span); span != nil && span.SpanContext().IsValid() {
+		return span
+	}
+	return nil
+}
+
+// A Trace is the tracing state of a context, without its other values. The zero value is undecided.
+type Trace struct {
+	span       trace.Span // may be nil
+	IsUntraced bool
+}
+
+// TraceOf returns the tracing state of ctx.
+func TraceOf(ctx context.Context) Trace {
+	if span := validSpan(ctx); span != nil {
+		return Trace{span: span}
+	}
+	return Trace{IsUntraced: ctx.Value(UntracedKey{}) != nil}
+}
+
+// AddTo returns ctx, which is undecided, with the state t.
+func (t Trace) AddTo(ctx context.Context) context.Context {
+	switch {
+	case t.span != nil:
+		return trace.ContextWithSpan(ctx, t.span)
+	case t.IsUntraced:
+		return context.WithValue(ctx, UntracedKey{}, true)
+	}
+	return ctx
+}
+
+// HasIDs reports whether t is part of a trace.
+func (t Trace) HasIDs() bool { return t.span != nil }
+
+// IsSampled reports whether t is part of a sampled trace.
+func (t Trace) IsSampled() bool { return t.span != nil && t.span.SpanContext().IsSampled() }
+
+// Headers returns the W3C Trace Context of t, which has ids, as alternating keys and values.
+func (t Trace) Headers() []string {
+	pairs := make(carrier, 0, 4)
+	propagation.TraceContext{}.Inject(t.AddTo(context.Background()), &pairs)
+	return pairs
+}
+
+// TraceIn returns the tracing state of a call with the given metadata.
+func TraceIn(metadata []string) (t Trace) {
+	for i := 0; i+1 < len(metadata); i += 2 {
+		switch metadata[i] {
+		case UntracedHeader:
+			t.IsUntraced = true
+		case "traceparent":
+			if span := validSpan(propagation.TraceContext{}.Extract(context.Background(), new(carrier(metadata)))); span != nil {
+				return Trace{span: span}
+			}
+		}
+	}
+	return t
+}
+
+// A carrier has metadata as alternating keys and values.
+type carrier []string
+
+func (c *carrier) Set(key, value string) { *c = append(*c, key, value) }
+func (c *carrier) Keys() []string        { return nil }
+
+func (c *carrier) Get(key string) string {
+	for i := 0; i+1 < len(*c); i += 2 {
+		if (*c)[i] == key {
+			return (*c)[i+1]
+		}
+	}
+	return ""
+}
+
+// A Span is the span of a call that has not ended yet. The zero value stands for a call without one.
+type Span struct {
+	span   trace.Span
+	stream *stream // that span belongs to; nil if the call has a span of its own
+	IsNew  bool    // The call has begun the span.
+}
+
+// IsZero reports whether the call has no span.
+func (s Span) IsZero() bool { return s.span == nil }
+
+// MayTrace reports whether a call with the state parent can get a span. If not, the state passes on unchanged.
+func (x *Method) MayTrace(parent Trace) bool {
+	isUnsampled := parent.IsUntraced || parent.span != nil && !parent.IsSampled()
+	return x.isTraced && !(isUnsampled && x.meter.cfg.Sampling.SkipsUnsampled)
+}
+
+// Start begins the span of a call for which MayTrace is true, and returns the state for what the call causes. ctx is only for
+// the sampler and span processors. Calls with the same stream share a span. stream is nil if the call does not stream.
+func (x *Method) Start(ctx context.Context, parent Trace, side Side, stream any) (Trace, Span) {
+	if stream != nil {
+		if t, s, isJoined := x.join(ctx, parent, side, stream); isJoined {
+			return t, s
+		}
+	}
+	return x.start(ctx, parent, side)
+}
+
+var spanKinds = [...]trace.SpanStartOption{
+	Client: trace.WithSpanKind(trace.SpanKindClient),
+	Server: trace.WithSpanKind(trace.SpanKindServer),
+}
+
+func (x *Method) start(ctx context.Context, parent Trace, side Side) (Trace, Span) {
+	switch skips := x.meter.cfg.Sampling.SkipsRoots; {
+	case parent.IsUntraced:
+		ctx = trace.ContextWithRemoteSpanContext(ctx, newUnsampled())
+	case parent.span != nil:
+		ctx = parent.AddTo(ctx)
+	case skips > 0 && rand.Float64() < skips:
+		return Trace{IsUntraced: true}, Span{}
+	}
+	_, span := x.meter.tracer.Start(ctx, x.span, spanKinds[side], x.ofSpan)
+	t := parent
+	if span.SpanContext().IsValid() {
+		t = Trace{span: span}
+	}
+	if !span.IsRecording() {
+		return t, Span{}
+	}
+	return t, Span{span: span, IsNew: true}
+}
+
+// newUnsampled makes up the parent of an untraced call. No sampler that compares trace ids with a ratio accepts it.
+func newUnsampled() trace.SpanContext {
+	var c trace.SpanContextConfig
+	binary.BigEndian.PutUint64(c.TraceID[:], rand.Uint64())
+	binary.BigEndian.PutUint64(c.TraceID[8:], rand.Uint64()|0xffffff<<40)
+	binary.BigEndian.PutUint64(c.SpanID[:], rand.Uint64()|1)
+	return trace.NewSpanContext(c)
+}
+
+// IsStream reports whether the served calls of x are streaming. begins is true if the caller of the current one says so.
+func (x *Method) IsStream(begins bool) bool {
+	if begins && x != x.meter.other {
+		x.isStream.Store(true)
+	}
+	return x.isStream.Load()
+}
+
+// SetCaller adds the calling vat to a server span.
+func (s Span) SetCaller(id, name string) {
+	s.span.SetAttributes(attribute.String("vatwork.caller.id", id), attribute.String("vatwork.caller.name", readable(name)))
+}
+
+// End records a call, and ends its span, which may be zero. err may be nil.
+func (x *Method) End(side Side, s Span, took time.Duration, err error) {
+	x.count(side, took, err, s.span)
+	switch {
+	case s.stream != nil:
+		x.meter.leave(s.stream, err)
+	case s.span != nil:
+		fail(s.span, err)
+		s.span.End()
+	}
+}
+
+// fail records the error of a call, which may be nil.
+func fail(span trace.Span, err error) {
+	if err != nil {
+		span.SetStatus(codes.Error, readable(err.Error()))
+		span.SetAttributes(attribute.String("error.type", errorTypes[typeOf(err)]))
+	}
+}
+
+// A Handoff is an attempt to accept a capability from a third vat.
+type Handoff struct {
+	Host, Introducer string
+	Began, Ended     time.Time
+	Err              error
+	IsBroken         bool
+	Metadata         map[string]string // of the call that needs the capability
+}
+
+// Handoff reports h as a child of the span of its call. Without such a span, it reports nothing.
+func (m *Meter) Handoff(h Handoff) {
+	ctx := propagation.TraceContext{}.Extract(context.Background(), propagation.MapCarrier(h.Metadata))
+	if m.tracer == nil || validSpan(ctx) == nil {
+		return
+	}
+	_, span := m.tracer.Start(ctx, "handoff", trace.WithTimestamp(h.Began), trace.WithAttributes(
+		attribute.String("vatwork.host.id", h.Host), attribute.String("vatwork.introducer.id", h.Introducer)))
+	if h.Err != nil {
+		fail(span, h.Err)
+		span.SetAttributes(attribute.Bool("vatwork.handoff.broken", h.IsBroken))
+	}
+	span.End(trace.WithTimestamp(h.Ended))
+}

@@ -1,0 +1,270 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"capnproto.org/go/capnp/v3"
+	"capnproto.org/go/capnp/v3/server"
+
+	"github.com/vatwork/vatwork/internal/capability/builtin"
+	"github.com/vatwork/vatwork/internal/meter"
+	"github.com/vatwork/vatwork/vat/internal/callctx"
+	"github.com/vatwork/vatwork/vat/internal/rpc"
+)
+
+// This file reports calls to Config.Meter and Config.OnCall: the caller's side from prepare to return, and the receiver's
+// side around the method.
+
+// A receipt is what has to be told when a sent call ends. A series or batch keeps one for each message, in place of its Call.
+type receipt struct {
+	meter *meter.Method // nil if the call isn't counted, or if onEnd does that
+	began time.Duration // by Engine.Uptime
+	onEnd func(error)   // ends the span, and tells the hooks; may be nil
+}
+
+func (r *receipt) isNeeded() bool { return r.meter != nil || r.onEnd != nil }
+
+// report tells the outcome, once. now is from Engine.Uptime.
+func (r *receipt) report(now time.Duration, err error) {
+	x, tell := r.meter, r.onEnd
+	r.meter, r.onEnd = nil, nil
+	if tell != nil {
+		tell(err)
+	}
+	if x != nil {
+		x.Count(meter.Client, max(now-r.began, 0), err)
+	}
+}
+
+// report tells the meter and the hooks that c has ended, unless they know already.
+func (c *Call) report() {
+	if c.receipt.isNeeded() {
+		c.receipt.report(c.e.Uptime(), c.failure())
+	}
+}
+
+// IsObservingCalls reports whether a meter or a hook sees the calls of local code.
+func (e *Engine) IsObservingCalls() bool { return e.Meter != nil || e.OnCall != nil }
+
+// meterForCall returns the entry that counts sent calls of m, or nil. A health check that succeeds can look like a failed call.
+func (e *Engine) meterForCall(m *capnp.Method) *meter.Method {
+	if i := builtin.Of(m.InterfaceID); e.Meter == nil || i == builtin.Watched || i == builtin.Serving {
+		return nil
+	}
+	return e.Meter.Method(m)
+}
+
+// observe begins to measure c, and calls the hooks. Both may replace its context. It reports whether c needs the header of an
+// untraced call, which is cheaper to add without a new context.
+func (c *Call) observe() (isUntraced bool) {
+	kind := CallKind{IsTail: c.tailOf() != nil}
+	if c.mode == streamed {
+		kind.Stream = c.to.Window().Stream()
+	}
+	if x := c.e.meterForCall(c.method); x != nil {
+		t, span := startCall(c.ctx, x, kind)
+		isUntraced = t.IsUntraced || c.mode == posted && t.HasIDs() && !t.IsSampled()
+		if t.HasIDs() && !isUntraced || isUntraced && kind.IsTail {
+			c.setContext(withTrace(c.ctx, t))
+		}
+		if !span.IsZero() {
+			c.receipt.onEnd = endCall(x, span)
+		} else if !kind.IsTail {
+			c.receipt.meter, c.receipt.began = x, c.e.Uptime()
+		}
+	}
+	if c.e.OnCall != nil {
+		c.detach()
+		ctx, onEnd := c.e.OnCall(c.ctx, *c.method, kind)
+		c.setContext(ctx)
+		c.receipt.onEnd = Both(onEnd, c.receipt.onEnd)
+	}
+	return isUntraced
+}
+
+// setContext replaces the context of c with one that was derived from it.
+func (c *Call) setContext(ctx context.Context) {
+	c.ctx, c.options = KeepTail(ctx, c.ctx), callctx.OptionsOf(ctx)
+}
+
+// ObserveCall is like observe, for a call through a client of go-capnp. It has the signature of an OnCall.
+func (e *Engine) ObserveCall(ctx context.Context, m capnp.Method, kind CallKind) (_ context.Context, onEnd func(error)) {
+	if x := e.meterForCall(&m); x != nil {
+		ctx, onEnd = MeterCall(ctx, x, kind)
+	}
+	if e.OnCall == nil {
+		return ctx, onEnd
+	}
+	ctx, ofHooks := e.OnCall(ctx, m, kind)
+	return ctx, Both(ofHooks, onEnd)
+}
+
+// Both returns a function that calls f and g. Either may be nil.
+func Both(f, g func(error)) func(error) {
+	switch {
+	case f == nil:
+		return g
+	case g == nil:
+		return f
+	}
+	return func(err error) {
+		f(err)
+		g(err)
+	}
+}
+
+// MeterCall reports a sent call to x, in the manner of an OnCall.
+func MeterCall(ctx context.Context, x *meter.Method, kind CallKind) (context.Context, func(error)) {
+	t, span := startCall(ctx, x, kind)
+	if kind.IsTail {
+		return withTrace(ctx, t), nil
+	}
+	return withTrace(ctx, t), endCall(x, span)
+}
+
+// startCall begins the client span of a call, if it gets one. A tail call doesn't, because its results bypass the vat.
+func startCall(ctx context.Context, x *meter.Method, kind CallKind) (meter.Trace, meter.Span) {
+	parent := meter.TraceOf(ctx)
+	switch {
+	case kind.IsTail || !x.MayTrace(parent):
+		return parent, meter.Span{}
+	case kind.Stream != nil:
+		return x.Start(ctx, parent, meter.Client, kind.Stream)
+	}
+	return x.Start(ctx, parent, meter.Client, nil)
+}
+
+func endCall(x *meter.Method, span meter.Span) func(error) {
+	began := time.Now()
+	return func(err error) { x.End(meter.Client, span, time.Since(began), err) }
+}
+
+// withTrace adds t to ctx, and to the metadata of its calls.
+func withTrace(ctx context.Context, t meter.Trace) context.Context {
+	switch {
+	case t.HasIDs():
+		return callctx.WithPairs(t.AddTo(ctx), t.Headers())
+	case t.IsUntraced:
+		return callctx.WithPairs(ctx, untracedHeaders)
+	}
+	return ctx
+}
+
+var (
+	untracedHeaders = []string{meter.UntracedHeader, ""}
+	untracedCall    = &rpc.CallContext{Metadata: untracedHeaders}
+	untracedMessage = &rpc.CallContext{Metadata: untracedHeaders, IsStreaming: true}
+)
+
+// markUntraced returns c, which may be nil, with the header of an untraced call, if it has room for that.
+func markUntraced(c *rpc.CallContext) *rpc.CallContext {
+	switch {
+	case c == nil:
+		return untracedCall
+	case c == callctx.OneWayCaller:
+		return untracedMessage
+	case len(c.Metadata) >= 2*rpc.MaxMetadataPairs || c.Size()+len(meter.UntracedHeader) > rpc.MaxMetadataBytes:
+		return c
+	}
+	marked := *c
+	marked.Metadata = callctx.Inherit(untracedCall, c.Metadata)
+	return &marked
+}
+
+// A methodFunc is the code of a method. The engine passes it a nil *server.Call.
+type methodFunc = func(context.Context, *server.Call) error
+
+// meterForMethod returns the entry that counts m, whose method is id, or nil.
+func (m *Incoming) meterForMethod(id *capnp.Method) *meter.Method {
+	if m.e.Meter == nil || builtin.Of(id.InterfaceID) == builtin.Watched {
+		return nil
+	}
+	if d := m.direct(); d != nil && d.callback != nil || m.function().run != nil {
+		return nil
+	}
+	return m.e.Meter.Method(id)
+}
+
+// Invoke runs the method of m. It implements actors.invoker.
+func (m *Incoming) Invoke(id capnp.Method, run methodFunc) error {
+	x := m.meterForMethod(&id)
+	if x == nil {
+		return run(m, nil)
+	}
+	now := m.e.Uptime()
+	return m.measure(m, x, run, &now)
+}
+
+var errPanic = errors.New("the method panicked")
+
+// measure runs a method with ctx, which is m or its Message, and reports it to x. It advances now, a result of Engine.Uptime,
+// from the beginning to the end.
+func (m *Incoming) measure(ctx context.Context, x *meter.Method, run methodFunc, now *time.Duration) (err error) {
+	t, span := startMethod(ctx, x, m.call.Caller, m.call.Method)
+	if message, isMessage := ctx.(*Message); isMessage && t.IsUntraced {
+		message.isUntraced = true
+	}
+	if m.isUntraced = t.IsUntraced; t.HasIDs() {
+		ctx = t.AddTo(ctx)
+	}
+	err = errPanic
+	defer func() {
+		began := *now
+		*now = m.e.Uptime()
+		x.End(meter.Server, span, *now-began, err)
+	}()
+	return run(ctx, nil)
+}
+
+// MeterMethod reports a method to x, in the manner of an AroundMethod.
+func MeterMethod(ctx context.Context, x *meter.Method, next func(context.Context) error) (err error) {
+	var caller *rpc.CallContext
+	var method rpc.Method
+	if _, c := Serving(ctx); c != nil {
+		caller, method = c.Caller, c.Method
+	}
+	began := time.Now()
+	t, span := startMethod(ctx, x, caller, method)
+	err = errPanic
+	defer func() { x.End(meter.Server, span, time.Since(began), err) }()
+	return next(t.AddTo(ctx))
+}
+
+// A servedStream identifies the streaming calls of one vat on an object.
+type servedStream struct {
+	object any // see ObjectOf
+	by     rpc.VatID
+}
+
+// startMethod begins the server span of a method, if it gets one. caller may be nil.
+func startMethod(ctx context.Context, x *meter.Method, caller *rpc.CallContext, m rpc.Method) (t meter.Trace, span meter.Span) {
+	if caller != nil {
+		t = meter.TraceIn(caller.Metadata)
+	}
+	if !t.HasIDs() && !t.IsUntraced {
+		t = meter.TraceOf(ctx) // of an outer interceptor, or of a relay
+	}
+	if !x.MayTrace(t) {
+		return t, span
+	}
+	var stream any
+	if x.IsStream(callctx.BeginsStream(caller, m)) {
+		by, _ := CallerOf(ctx)
+		stream = servedStream{ObjectOf(ctx), by.ID}
+	}
+	if t, span = x.Start(ctx, t, meter.Server, stream); span.IsNew {
+		by, _ := CallerOf(ctx)
+		span.SetCaller(string(by.ID), by.Name)
+	}
+	return t, span
+}
+
+// valueIf returns a context value that is nil unless is is true.
+func valueIf(is bool) any {
+	if is {
+		return true
+	}
+	return nil
+}
