@@ -27,8 +27,8 @@ import (
 // once, until all subscribers have taken it.
 type Topic[T any] struct {
 	// Backlog is how many values a subscriber may fall behind before its subscription fails with ErrSlowSubscriber. 0
-	// allows for bursts: a subscriber may fall 65,536 values behind, but only 1,024 if it takes none for 10 seconds.
-	// Set it before the first use.
+	// allows for bursts: a subscriber may fall 65,536 values or 128 MiB behind, but only 1,024 values if it takes none for
+	// 10 seconds. The size of a value is that of its strings and slices. Set Backlog before the first use.
 	Backlog int
 
 	// Keep is how many of the latest values a new subscriber gets first. They don't count toward its Backlog. Set it
@@ -50,6 +50,7 @@ const ErrSlowSubscriber ErrorCode = "the subscriber is too slow"
 
 const (
 	defaultBacklog = 1 << 16          // values that a subscriber of a Topic may fall behind (see Topic.Backlog); beyond: its subscription ends
+	backlogBytes   = 128 << 20        // bytes of those values; beyond: its subscription ends
 	stalledBacklog = 1024             // values that a stalled subscriber of a Topic may fall behind; beyond: its subscription ends
 	topicStall     = 10 * time.Second // how long a subscriber may take no value before it counts as stalled; beyond: stalledBacklog applies
 	maxSubscribers = 1 << 16          // subscribers per Topic; beyond: overloaded
@@ -73,13 +74,17 @@ type subscriber struct {
 // Publish passes value to all current subscribers. It never waits. They share the value, so don't change it afterwards.
 // After Close, it does nothing.
 func (t *Topic[T]) Publish(value T) {
+	size := 0
+	if t.Backlog <= 0 {
+		size = sizeOf(value)
+	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.isClosed {
 		return
 	}
 	t.dropSlowLocked()
-	t.log.add(value)
+	t.log.add(value, size)
 	t.log.trim(t.Keep)
 	t.wakeAllLocked()
 }
@@ -143,7 +148,8 @@ func (t *Topic[T]) Subscribe(ctx context.Context, deliver func(context.Context, 
 		t.remove(s)
 	})()
 
-	calls := callctx.WithOptions(delivery, func(o *callctx.Options) { o.Streams = topicStream[T]{t, s} })
+	stream := topicStream[T]{t, s}
+	calls := callctx.WithOptions(engine.EndsWithMethod(delivery), func(o *callctx.Options) { o.Streams = stream })
 	for {
 		switch value, step := t.next(s); step {
 		case deliverValue:
@@ -152,6 +158,8 @@ func (t *Topic[T]) Subscribe(ctx context.Context, deliver func(context.Context, 
 			}
 		case awaitValue:
 			<-s.wake
+		case awaitValueOrStream:
+			engine.AwaitStreams(calls, stream, s.wake)
 		case topicClosed:
 			return t.reason // It no longer changes.
 		case subscriberLeft:
@@ -172,6 +180,7 @@ type subscriberStep uint8
 const (
 	deliverValue subscriberStep = iota
 	awaitValue
+	awaitValueOrStream // Streaming deliveries are under way, and the subscription can't end before them.
 	topicClosed
 	subscriberLeft
 )
@@ -190,6 +199,9 @@ func (t *Topic[T]) next(s *subscriber) (value T, _ subscriberStep) {
 	case isAtEnd, isAtLast:
 		s.isIdle = true
 		t.idle++
+		if s.streaming > 0 {
+			return value, awaitValueOrStream
+		}
 		return value, awaitValue
 	}
 	value = t.log.read(s.next)
@@ -280,15 +292,19 @@ func (t *Topic[T]) dropSlowLocked() {
 	checksStalls := t.Backlog <= 0 && stored >= stalledBacklog && time.Since(t.checkedAt) >= topicStall
 	if checksStalls {
 		t.checkedAt = time.Now()
-	} else if stored < limit {
+	} else if stored < limit && t.log.bytesFrom(t.log.first) < backlogBytes {
 		return
 	}
 	for s := range t.subscribers {
-		behind := t.log.end() - max(s.next, s.joined)
-		if behind >= limit || checksStalls && s.isStalled {
+		from := max(s.next, s.joined)
+		switch behind, bytes := t.log.end()-from, t.log.bytesFrom(from); {
+		case behind >= limit || checksStalls && s.isStalled:
 			s.drop(fmt.Errorf("%w: it fell %d values behind", ErrSlowSubscriber, behind))
 			t.removeLocked(s)
-		} else if checksStalls {
+		case behind > 1 && bytes >= backlogBytes:
+			s.drop(fmt.Errorf("%w: it fell %d values with %d MiB behind (see Topic.Backlog)", ErrSlowSubscriber, behind, bytes>>20))
+			t.removeLocked(s)
+		case checksStalls:
 			s.isStalled = behind >= stalledBacklog
 		}
 	}

@@ -7,11 +7,13 @@ type topicLog[T any] struct {
 	entries  []topicEntry[T]
 	first    int64 // position of entries[0]
 	caughtUp int   // readers at the end
+	bytes    int64 // of all values so far
 }
 
 type topicEntry[T any] struct {
 	value   T
-	readers int // that read this value next
+	readers int   // that read this value next
+	offset  int64 // bytes of all earlier values
 }
 
 // end returns the position of the next value.
@@ -24,8 +26,17 @@ func (l *topicLog[T]) readersAt(position int64) *int {
 	return &l.entries[position-l.first].readers
 }
 
-func (l *topicLog[T]) add(value T) {
-	l.entries, l.caughtUp = append(l.entries, topicEntry[T]{value, l.caughtUp}), 0
+// bytesFrom returns the size of the values from a position on.
+func (l *topicLog[T]) bytesFrom(position int64) int64 {
+	if position == l.end() {
+		return 0
+	}
+	return l.bytes - l.entries[position-l.first].offset
+}
+
+func (l *topicLog[T]) add(value T, size int) {
+	l.entries, l.caughtUp = append(l.entries, topicEntry[T]{value, l.caughtUp, l.bytes}), 0
+	l.bytes += int64(size)
 }
 
 // join adds a reader up to keep values before the end, and returns its position.

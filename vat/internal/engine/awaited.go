@@ -3,7 +3,9 @@ package engine
 import (
 	"cmp"
 	"context"
+	"time"
 
+	"github.com/vatwork/vatwork/vat/internal/callctx"
 	"github.com/vatwork/vatwork/vat/internal/deadlock"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/session"
@@ -181,15 +183,18 @@ func (p *promised) trace() trace {
 	return t
 }
 
-// A backlog is a reference whose stream items WaitStreaming waits for.
-type backlog Ref
+// A backlog is the stream items in flight that a sender waits for.
+type backlog struct {
+	e        *Engine
+	includes func(*Call) bool
+}
 
-func (b *backlog) vat() *Engine { return b.e.Load() }
+func (b *backlog) vat() *Engine { return b.e }
 
 // trace follows the oldest item, because the others are behind it.
 func (b *backlog) trace() (t trace) {
-	for _, work := range b.vat().outgoing.Running() {
-		if p := work.(*parcel); p.charge.HasEntered() && p.call.mode == streamed && p.call.to == (*Ref)(b) {
+	for _, work := range b.e.outgoing.Running() {
+		if p := work.(*parcel); p.charge.HasEntered() && p.call.mode == streamed && b.includes(p.call) {
 			t = p.trace()
 			break
 		}
@@ -204,6 +209,17 @@ func (r *Ref) finishStream(ctx context.Context) (err error) {
 	if r.outbox.Load() == nil {
 		return w.Finish(ctx)
 	}
-	waitFor(ctx, (*backlog)(r), func() { err = w.Finish(ctx) })
+	waitFor(ctx, &backlog{r.e.Load(), func(c *Call) bool { return c.to == r }}, func() { err = w.Finish(ctx) })
 	return err
+}
+
+// AwaitStreams receives from wake, for a method that can't return before the streaming calls of o have ended.
+func AwaitStreams(ctx context.Context, o callctx.StreamObserver, wake <-chan struct{}) {
+	timer := time.NewTimer(busyPollInterval / 2) // Most waits are too short to be worth a record.
+	defer timer.Stop()
+	select {
+	case <-wake:
+	case <-timer.C:
+		waitFor(ctx, &backlog{vatOf(ctx), func(c *Call) bool { return c.options.Streams == o }}, func() { <-wake })
+	}
 }

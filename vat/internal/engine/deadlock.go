@@ -171,10 +171,18 @@ func (w probedWait) Locate() (deadlock.Place, []deadlock.Link) {
 	return t.forProbe(), links
 }
 
+// methodEndKey is the context key of the Done channel that EndsWithMethod has vouched for.
+type methodEndKey struct{}
+
+// EndsWithMethod returns ctx, and tells deadlock detection that its cancellation stands for that of its method.
+func EndsWithMethod(ctx context.Context) context.Context {
+	return context.WithValue(ctx, methodEndKey{}, ctx.Done())
+}
+
 // endsWithMethod reports whether ctx adds no cancellation to the context that the method got, and so shares its Done
 // channel. A durable object's method gets a context of its own, which is also its durability gate.
 func (w probedWait) endsWithMethod(ctx context.Context) bool {
-	if ctx.Done() == w.method.Done() {
+	if ctx.Done() == w.method.Done() || ctx.Value(methodEndKey{}) == ctx.Done() {
 		return true
 	}
 	durable, ok := ctx.Value(gate.Key{}).(context.Context)

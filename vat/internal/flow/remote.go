@@ -63,15 +63,15 @@ func (l *Lane) ask(receiver graph.Destination) {
 
 func (r *remote) measured(took time.Duration) { r.roundTrip = min(r.roundTrip, took) }
 
-// distanceWindow returns how many messages must be in flight to keep a distant receiver busy: twice as many as it has
-// lately run in one round trip. So the window doubles with each round trip until the receiver is the bottleneck, and
+// distanceWindow returns how many messages must be in flight to keep a distant receiver busy: three times as many as it
+// has lately run in one round trip. So the window grows with each round trip until the receiver is the bottleneck, and
 // is of no consequence for one that is near, slow or stuck. A limit below the default is always exact.
 func (r *remote) distanceWindow(limit int) int {
 	if r.roundTrip == 0 || limit < mailbox.DefaultCalls {
 		return 0
 	}
 	if elapsed := time.Since(r.since); elapsed >= r.roundTrip {
-		r.window = int(2 * float64(r.count) * float64(r.roundTrip) / float64(elapsed))
+		r.window = int(3 * float64(r.count) * float64(r.roundTrip) / float64(elapsed))
 		r.since, r.count = r.since.Add(elapsed), 0
 	}
 	return r.window
