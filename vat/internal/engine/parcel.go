@@ -155,7 +155,7 @@ func (p *parcel) takeFromLink(ctx context.Context) error {
 
 // cost returns the bytes that c counts for at a peer.
 func (c *Call) cost() int {
-	return session.Cost(c.local.Size+c.local.Caller.Size(), len(c.params.Refs))
+	return session.Cost(c.local.Size, c.local.Caller, len(c.params.Refs))
 }
 
 // mayBatch reports whether c can be part of a batch. A stream's batch fails as a whole, so it can't be taken apart, and
@@ -179,6 +179,9 @@ func (c *Call) join(o *outbox, l *flow.Lane) bool {
 		return false
 	}
 	first := p.call
+	if !p.charge.Extend(batch.HeaderBytes + len(segment)) {
+		return false
+	}
 	if c.mode == streamed {
 		if !c.to.Window().Grow(batch.HeaderBytes+len(segment), c.e.Core.Limits()) {
 			return false

@@ -17,10 +17,24 @@ type Charge struct {
 	Link *Link // whose credit the sender has taken, or nil
 	Cost int   // bytes of that credit
 
+	spare  int  // part of Cost that Extend has taken in advance
 	seat   seat // in the receiver's lane
 	bond   seat // in a shared lane; zero for most charges
 	sentAt time.Time
 	isOver bool
+}
+
+// Extend takes the link's credit for another message in the batch, before Enter. It reports false if there is no room.
+func (c *Charge) Extend(bytes int) bool {
+	if c.Link != nil && c.spare < bytes {
+		more := max(bytes, c.Cost) // Most messages don't touch the link.
+		if !c.Link.Credit.TryTake(mailbox.Amount{Bytes: more}, nil) {
+			return false
+		}
+		c.Cost, c.spare = c.Cost+more, c.spare+more
+	}
+	c.spare -= bytes
+	return true
 }
 
 // Enter moves c to the lane of its receiver, in the turn that sends it to d, and returns that lane and the route. cost is what

@@ -175,7 +175,8 @@ func (l *Lane) TakesBatches(r Route) bool {
 // names the setting that keeps it from growing.
 func (l *Lane) Doubled() (count int, setting string) {
 	used, limit := l.Credit.Usage()
-	footprint, maxBytes, maxCount := mailbox.Footprint(used, l.charges.Len()), limit.Bytes, math.MaxInt
+	footprint := mailbox.Footprint(used, 2*l.charges.Len()) // A call has an entry at either end.
+	maxBytes, maxCount := limit.Bytes, math.MaxInt
 	limits := l.lanes.Driver.Core.Limits()
 	setting = "Limits.CallBytes"
 	if maxBytes == cmp.Or(l.told.Bytes, mailbox.DefaultBytes) {

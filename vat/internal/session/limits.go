@@ -124,8 +124,10 @@ type load struct {
 // cost returns how many bytes a message counts for in limits.
 func cost(size, caps int) int { return size + 256 + 1024*caps }
 
-// Cost returns how many bytes a call with size bytes and caps capabilities counts for in the limits of a peer.
-func Cost(size, caps int) int { return cost(size, caps) }
+// Cost returns the most bytes that a call counts for in the limits of a peer, which sees the size of its whole frame.
+func Cost(size int, caller *rpc.CallContext, caps int) int {
+	return cost(size+2*caller.Size()+256*(1+caps), caps)
+}
 
 // roomFor returns an exception if a message with size bytes and caps capabilities is too much for the
 // peer.
