@@ -26,6 +26,7 @@ const (
 type inbound struct {
 	streams *handshakes.Queue
 	held    atomic.Int64
+	isUsed  atomic.Bool // a stream has arrived
 	conns   chan net.Conn
 	ctx     context.Context // done after stop
 	cancel  context.CancelFunc
@@ -52,6 +53,7 @@ func newInbound(from <-chan net.Conn) *inbound {
 // admit passes conn on to memberlist. If there are maxStreams, it closes one that memberlist has not answered: the
 // oldest one from the busiest address.
 func (in *inbound) admit(conn net.Conn) {
+	in.isUsed.Store(true)
 	c := &inboundConn{Conn: &versionConn{Conn: conn}, all: in}
 	c.slot = in.streams.Enter(in.ctx, handshakes.SourceOf(conn.RemoteAddr(), nil), func() { conn.Close() })
 	if c.slot == nil {

@@ -63,3 +63,15 @@ func TestJoinPastSilentAddresses(t *testing.T) {
 		})
 	})
 }
+
+// TestAdvertiseAddressOfAnother starts a node with the advertised address of its seed, which it then takes for itself.
+func TestAdvertiseAddressOfAnother(t *testing.T) {
+	alice, log := start(t, configOf("alice")), newJournal()
+	cfg := configOf("bob")
+	cfg.Advertise, cfg.Join, cfg.Logger = alice.GossipAddr(), []string{alice.GossipAddr()}, log.logger()
+	cfg.Timing.StreamTimeout = time.Second
+	if got := start(t, cfg).GossipAddr(); got != cfg.Advertise {
+		t.Errorf("GossipAddr() = %s, want %s", got, cfg.Advertise)
+	}
+	log.waits(t, "level=WARN", "the advertised gossip address leads to another process")
+}

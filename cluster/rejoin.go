@@ -106,6 +106,15 @@ func (n *Node) checkAddress() {
 	}
 }
 
+// checkAdvertised warns if the advertised address leads elsewhere, as after copying another member's settings. A failed
+// connection proves nothing, because many NATs don't forward those that come from inside.
+func (n *Node) checkAdvertised() {
+	timeout := n.cfg.Timing.StreamTimeout
+	if n.socket.connects(n.at.String(), n.cfg.label(), timeout) && n.wait(timeout) && !n.socket.inbound.isUsed.Load() {
+		n.logger.Warn("cluster: the advertised gossip address leads to another process: give each node its own", "address", n.at)
+	}
+}
+
 // hasAddress reports whether this machine has an IP address. It returns true if it cannot tell.
 func hasAddress(ip netip.Addr) bool {
 	conn, err := net.ListenUDP("udp", net.UDPAddrFromAddrPort(netip.AddrPortFrom(ip, 0)))

@@ -53,6 +53,9 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 	close(n.joined)
 	n.tasks.Go(n.rejoin)
 	n.tasks.Go(n.maintain)
+	if n.at != n.bound {
+		n.tasks.Go(n.checkAdvertised)
+	}
 	time.AfterFunc(aloneAfter, func() { n.runLater(n.warnAlone) })
 	return n, nil
 }
