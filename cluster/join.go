@@ -14,6 +14,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/vatwork/vatwork/internal/clock"
 	"github.com/vatwork/vatwork/internal/osutil"
 )
 
@@ -62,6 +63,12 @@ func (n *Node) joinSeeds(ctx context.Context) error {
 	for _, seed := range n.cfg.Join {
 		n.spawnFor(results, func() error { return n.joinSeed(ctx, seed) })
 	}
+	contacted := make(chan struct{}) // closed when one of Config.Contacts has answered in place of silent seeds
+	n.spawn(func() {
+		if clock.Sleep(ctx, n.cfg.Timing.ProbeTimeout) && len(n.others()) == 0 && n.joinAny(ctx, slices.Clone(n.cfg.Contacts)) == nil {
+			close(contacted)
+		}
+	})
 	var failures []error
 	var late <-chan time.Time // nil until a member has answered
 	for range n.cfg.Join {
@@ -74,6 +81,8 @@ func (n *Node) joinSeeds(ctx context.Context) error {
 			}
 		case <-late:
 			return nil
+		case <-contacted:
+			return nil
 		}
 	}
 	if len(failures) == 0 || len(failures) < len(n.cfg.Join) {
@@ -82,13 +91,18 @@ func (n *Node) joinSeeds(ctx context.Context) error {
 	return fmt.Errorf("cluster: join: none of %d addresses answered: %w", len(failures), errors.Join(append(failures, ctx.Err())...))
 }
 
-// joinSeed contacts the addresses of seed until one answers. It tries the next one as soon as the last one has failed, or
-// has been silent for half the time of a probe.
+// joinSeed contacts the addresses of seed until one answers.
 func (n *Node) joinSeed(ctx context.Context, seed string) error {
 	addresses, err := n.resolve(ctx, seed)
 	if err != nil {
 		return err
 	}
+	return n.joinAny(ctx, addresses)
+}
+
+// joinAny contacts addresses until one answers. It tries the next one as soon as the last one has failed, or has been
+// silent for half the time of a probe. It modifies the slice.
+func (n *Node) joinAny(ctx context.Context, addresses []string) (err error) {
 	if addresses = slices.DeleteFunc(addresses, n.isOwn); len(addresses) == 0 {
 		return errOwnSeed
 	}

@@ -36,6 +36,11 @@ func TestJoinPastSilentAddresses(t *testing.T) {
 			c.Join = []string{silentAddress(t, "127.0.0.1", "0"), silentAddress(t, "127.0.0.1", "0"), silentAddress(t, "127.0.0.1", "0"), alice.GossipAddr()}
 		})
 	})
+	t.Run("an earlier contact answers", func(t *testing.T) {
+		join(t, "erin", func(c *Config) {
+			c.Join, c.Contacts = []string{silentAddress(t, "127.0.0.1", "0")}, []string{silentAddress(t, "127.0.0.1", "0"), alice.GossipAddr()}
+		})
+	})
 	t.Run("behind one name", func(t *testing.T) {
 		silentAddress(t, "127.0.0.2", port)
 		join(t, "carol", func(c *Config) {
