@@ -307,6 +307,10 @@ interface Batch {
   # ones. There are at most 256 messages. Each has a header with three little-endian numbers: the interface id in 8 bytes, the method
   # id in 4, and a length in 4. The parameters follow, as one segment of that length, from 8 to 1,024 bytes, without capabilities.
   # If this call belongs to a stream (see CallContext), so do its messages, and it fails with the first of them that fails.
+  #
+  # If bit 0 of the results of an empty batch is set, which is not declared, the vat is exact. Then the messages get the metadata of
+  # their batch, which must have no idempotency key. A Failure has the message's number, from 1, as a UInt16 at byte 12. The last detail
+  # of a stream's exception has the id 0xb7a3d04c91e6f258, and one byte: how many messages have succeeded. It is left out for 0.
 
   struct Failure {
     interfaceId @0 :UInt64;

@@ -2,6 +2,8 @@ package vat_test
 
 import (
 	"context"
+	"encoding/binary"
+	"errors"
 	"fmt"
 	"maps"
 	"sync"
@@ -13,11 +15,13 @@ import (
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 	"go.opentelemetry.io/otel/trace"
 
+	"github.com/vatwork/vatwork/examples/api/files"
 	"github.com/vatwork/vatwork/examples/api/greeting"
 	"github.com/vatwork/vatwork/examples/api/ticker"
 	"github.com/vatwork/vatwork/internal/meter"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/internal/engine"
 )
 
 // metered runs f with the vats alice and bob, which report to one Meter, as nodes do.
@@ -190,4 +194,44 @@ func TestTracesPassThrough(t *testing.T) {
 			}
 		}
 	})
+}
+
+// Metrics, unsampled traces, metadata and hooks leave messages and stream items batched. The items of a stream that ran before
+// its failure count as successes.
+func TestObservedMessagesStayBatched(t *testing.T) {
+	hook := func(ctx context.Context, _ vat.ClientCall) (context.Context, func(error)) {
+		return vat.WithMetadata(ctx, "tenant", "a"), func(error) {}
+	}
+	never := sdk.NewTracerProvider(sdk.WithSampler(sdk.NeverSample()))
+	for name, cfg := range map[string]meter.Config{
+		"metrics":       {},
+		"node's SDK":    {Traces: never, Sampling: meter.Sampling{SkipsRoots: 1, SkipsUnsampled: true}},
+		"program's SDK": {Traces: never},
+	} {
+		metered(t, cfg, func(h *hall, m *meter.Meter) {
+			tr, bob := h.troupe("alice"), h.at("bob").Vat
+			x := tr.from("bob", tr.mustSpawn(role{name: "x"}))
+			warmUp(tr, x)
+			if n := callsWhileBusy(tr, bob, x, func() { send(tr, x, make([]uint32, 200)...) }); n != 1 && engine.HasFastPath() {
+				t.Errorf("%s: 200 messages took %d calls", name, n)
+			}
+
+			sink := files.Sink(h.give(h.keep(greeting.Greeter(files.NewSink(&smallSink{failsAt: 150}))), "alice", "bob"))
+			write := func(from, to uint32) {
+				for n := from; n < to; n++ {
+					_ = sink.Write(h.Context(), binary.LittleEndian.AppendUint32(nil, n))
+				}
+			}
+			write(0, 100)
+			time.Sleep(time.Second)
+			if n := callsWhileBusy(tr, bob, x, func() { write(100, 200) }); n > 2 && engine.HasFastPath() {
+				t.Errorf("%s: 100 stream items took %d calls", name, n)
+			}
+			if err := sink.WaitStreaming(h.Context()); !errors.Is(err, gameOver) {
+				t.Errorf("%s: WaitStreaming() = %v", name, err)
+			}
+			h.wantCounts(m, meter.Client, "files.capnp:Sink.write", map[string]uint64{"": 150, "failed": 50})
+			h.wantCounts(m, meter.Server, "files.capnp:Sink.write", map[string]uint64{"": 150, "failed": 1})
+		}, hook)
+	}
 }

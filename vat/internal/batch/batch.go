@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"iter"
+	"slices"
 	"strings"
 
 	"capnproto.org/go/capnp/v3"
@@ -93,7 +94,48 @@ func Read(params *wire.Content) (all Messages, count int, err error) {
 // A Failure is a message of a batch that has failed.
 type Failure struct {
 	Method rpc.Method
+	Index  int // of the message in its batch; -1 if the receiver isn't exact
 	*rpc.Exception
+}
+
+// These undeclared fields are described in vatnet.capnp.
+const (
+	numberOffset = 12                 // in a Failure
+	passedID     = 0xb7a3d04c91e6f258 // of a detail
+)
+
+// ExactResults returns the results of an empty batch, which say that the receiver is exact: its messages get the metadata of
+// their batch, and its failures tell which messages have failed.
+func ExactResults() (*wire.Content, error) {
+	content, s, err := wire.NewContent(capnp.ObjectSize{DataSize: 8})
+	if err == nil {
+		s.SetBit(0, true)
+	}
+	return content, err
+}
+
+// IsExact reads the results of an empty batch.
+func IsExact(results capnp.Struct) bool { return results.Bit(0) }
+
+// OfStream returns the exception for a stream's batch whose first failure is f.
+func (f Failure) OfStream() *rpc.Exception {
+	if f.Index <= 0 {
+		return f.Exception
+	}
+	e := *f.Exception
+	e.Details = append(slices.Clip(e.Details), rpc.Detail{ID: passedID, Data: string([]byte{byte(f.Index)})})
+	return &e
+}
+
+// CutPassed undoes OfStream. It returns how many messages have succeeded before the failure.
+func CutPassed(e *rpc.Exception) (_ *rpc.Exception, passed int) {
+	last := len(e.Details) - 1
+	if last < 0 || e.Details[last].ID != passedID || len(e.Details[last].Data) != 1 {
+		return e, 0
+	}
+	cut := *e
+	cut.Details = e.Details[:last:last]
+	return &cut, int(e.Details[last].Data[0])
 }
 
 const maxFailure = 1 << 10 // bytes in the error of a batched message; beyond: it is truncated
@@ -125,7 +167,7 @@ func ReadFailures(results *wire.Content, count int) (all []Failure, err error) {
 			return nil, err
 		}
 		e.Reason = shortened(reason)
-		all = append(all, Failure{rpc.Method{Interface: f.InterfaceId(), Ordinal: f.MethodId()}, e})
+		all = append(all, Failure{rpc.Method{Interface: f.InterfaceId(), Ordinal: f.MethodId()}, int(capnp.Struct(f).Uint16(numberOffset)) - 1, e})
 	}
 	return all, err
 }
@@ -145,6 +187,7 @@ func WriteFailures(all []Failure, isTrusted bool) (*wire.Content, error) {
 		f.SetInterfaceId(all[i].Method.Interface)
 		f.SetMethodId(all[i].Method.Ordinal)
 		f.SetType(uint16(e.Type))
+		capnp.Struct(f).SetUint16(numberOffset, uint16(all[i].Index+1))
 		details, detailsErr := f.NewDetails(int32(min(len(e.Details), rpc.MaxDetails)))
 		err = errors.Join(detailsErr, f.SetReason(shortened(e.Reason)))
 		for j := range details.Len() {

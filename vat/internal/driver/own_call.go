@@ -20,9 +20,15 @@ type ownCall struct {
 
 // Put sends a one-way message, in a turn. It takes ownership of params, which may be nil.
 func (e *Driver) Put(to graph.Destination, m rpc.Method, params *wire.Content, ended func(capnp.Struct, error) turns.Task) {
+	e.PutAs(callctx.OneWayCaller, to, m, params, ended)
+}
+
+// PutAs is like Put, for a message with the given context.
+func (e *Driver) PutAs(caller *rpc.CallContext, to graph.Destination, m rpc.Method, params *wire.Content,
+	ended func(capnp.Struct, error) turns.Task) {
 	x := &ownCall{ended: ended, e: e}
 	e.Core.Begin(&x.LocalCall, x)
-	x.Method, x.Caller = m, callctx.OneWayCaller
+	x.Method, x.Caller = m, caller
 	if params != nil {
 		x.Content, x.Size = params, params.Size()
 	}

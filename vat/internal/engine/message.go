@@ -44,9 +44,42 @@ type note struct {
 	function function
 }
 
+// The notes of a series. The first one is inline. Later ones share a pooled chunk, and the series ends when that is full.
 type notes struct {
-	queued []note
-	inline [1]note
+	first    note
+	hasFirst bool
+	from, to uint8 // in chunk
+	chunk    *noteChunk
+}
+
+type noteChunk [64]note
+
+var noteChunks = sync.Pool{New: func() any { return new(noteChunk) }}
+
+// add appends the note of c, and reports whether it had room.
+func (n *notes) add(c *Call) bool {
+	if n.chunk == nil {
+		n.chunk = noteChunks.Get().(*noteChunk)
+	} else if int(n.to) == len(n.chunk) {
+		return false
+	}
+	n.chunk[n.to] = note{c.receipt, c.function}
+	n.to++
+	return true
+}
+
+// take moves the oldest note to x.
+func (n *notes) take(x *note) {
+	if n.hasFirst {
+		*x, n.first, n.hasFirst = n.first, note{}, false
+		return
+	}
+	*x, n.chunk[n.from] = n.chunk[n.from], note{}
+	n.from++
+	if n.from == n.to {
+		noteChunks.Put(n.chunk)
+		n.chunk, n.from, n.to = nil, 0, 0
+	}
 }
 
 // newSeries returns an empty series for messages like c. It has the note of c already.
@@ -54,18 +87,21 @@ func newSeries(b *binding, c *Call) *series {
 	if !c.e.IsObservingCalls() && !c.hasFunction() {
 		return &series{binding: b, method: c.method, caller: c.local.Caller}
 	}
-	x := &struct {
+	x := new(struct {
 		series
 		memory notes
-	}{series: series{binding: b, method: c.method, caller: c.local.Caller}}
-	x.notes, x.memory.queued = &x.memory, append(x.memory.inline[:0], note{c.receipt, c.function})
+	})
+	x.binding, x.method, x.caller, x.notes = b, c.method, c.local.Caller, &x.memory
+	x.memory.first, x.memory.hasFirst = note{c.receipt, c.function}, true
 	return &x.series
 }
 
-// takeNote moves the note of the first message to f.
+// takeNote gives f what s knows about its first message, besides the bytes.
 func (s *series) takeNote(f *frame) {
-	if n := s.notes; n != nil {
-		f.note, n.queued[0], n.queued = n.queued[0], note{}, n.queued[1:]
+	if s.notes != nil {
+		s.notes.take(&f.note)
+	} else if s.batch != nil {
+		f.index = s.batch.begun.Add(1) - 1
 	}
 }
 
@@ -79,16 +115,13 @@ func (s *series) add(b *binding, c *Call) bool {
 	if s.binding != b || s.method != c.method || !isSameCaller(s.caller, c.local.Caller) {
 		return false
 	}
+	if s.notes != nil && !s.notes.add(c) {
+		return false
+	}
 	if need := batch.HeaderBytes + c.local.Size; cap(s.messages)-len(s.messages) < need {
 		s.messages = slices.Grow(s.messages, max(4*need, len(s.messages)))
 	}
 	s.messages = s.messages.Add(c.local.Method, c.paramContent().Segment())
-	if n := s.notes; n != nil {
-		if len(n.queued) == cap(n.queued) {
-			n.queued = slices.Grow(n.queued, max(4, len(n.queued)))
-		}
-		n.queued = append(n.queued, note{c.receipt, c.function})
-	}
 	return true
 }
 
@@ -99,7 +132,8 @@ type frame struct {
 	segment  []byte
 	refs     [2]*Ref
 	note     note
-	isUntied bool // Its message is finished, and nobody else refers to the frame.
+	index    int32 // of the message in its batch
+	isUntied bool  // Its message is finished, and nobody else refers to the frame.
 }
 
 var frames = sync.Pool{New: func() any { return new(frame) }}
@@ -231,7 +265,7 @@ func (x *Message) conclude() {
 		f.refs = [2]*Ref{}
 	}
 	if l.batch != nil {
-		l.batch.failed(f.memory.Method, f.err)
+		l.batch.failed(f.memory.Method, int(f.index), f.err)
 		l.batch.messagesEnded(1)
 		return
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/vatwork/vatwork/internal/meter"
 	"github.com/vatwork/vatwork/vat/internal/callctx"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
+	"github.com/vatwork/vatwork/vat/internal/session"
 )
 
 // This file reports calls to Config.Meter and Config.OnCall: the caller's side from prepare to return, and the receiver's
@@ -42,6 +43,27 @@ func (r *receipt) report(now time.Duration, err error) {
 func (c *Call) report() {
 	if c.receipt.isNeeded() {
 		c.receipt.report(c.e.Uptime(), c.failure())
+	}
+}
+
+// report tells the meter and the hooks how each message of a batch has ended.
+func (p *parcel) report() {
+	if p.receipts == nil {
+		return
+	}
+	c, now, i := p.call, p.call.e.Uptime(), 0
+	for _, f := range p.failures {
+		if f.Index >= 0 && f.Index < len(p.receipts) {
+			p.receipts[f.Index].report(now, p.errorOf(c.host, f.Method, f.Exception))
+		}
+	}
+	for m := range p.messages.All() {
+		var err error
+		if i >= p.passed {
+			err = p.errorOf(c.host, m, c.err)
+		}
+		p.receipts[i].report(now, err)
+		i++
 	}
 }
 
@@ -202,7 +224,14 @@ var errPanic = errors.New("the method panicked")
 // measure runs a method with ctx, which is m or its Message, and reports it to x. It advances now, a result of Engine.Uptime,
 // from the beginning to the end.
 func (m *Incoming) measure(ctx context.Context, x *meter.Method, run methodFunc, now *time.Duration) (err error) {
-	t, span := startMethod(ctx, x, m.call.Caller, m.call.Method)
+	var t meter.Trace
+	var span meter.Span
+	if m.call.Caller.Size() > 0 || m.bound != nil { // Otherwise neither the call nor ctx has a trace.
+		t = traceOfMethod(ctx, m.call)
+	}
+	if x.MayTrace(t) {
+		t, span = startMethod(ctx, x, t, m.call)
+	}
 	if message, isMessage := ctx.(*Message); isMessage && t.IsUntraced {
 		message.isUntraced = true
 	}
@@ -220,13 +249,15 @@ func (m *Incoming) measure(ctx context.Context, x *meter.Method, run methodFunc,
 
 // MeterMethod reports a method to x, in the manner of an AroundMethod.
 func MeterMethod(ctx context.Context, x *meter.Method, next func(context.Context) error) (err error) {
-	var caller *rpc.CallContext
-	var method rpc.Method
-	if _, c := Serving(ctx); c != nil {
-		caller, method = c.Caller, c.Method
+	_, c := Serving(ctx)
+	if c == nil {
+		c = new(session.Call)
 	}
-	began := time.Now()
-	t, span := startMethod(ctx, x, caller, method)
+	var span meter.Span
+	began, t := time.Now(), traceOfMethod(ctx, c)
+	if x.MayTrace(t) {
+		t, span = startMethod(ctx, x, t, c)
+	}
 	err = errPanic
 	defer func() { x.End(meter.Server, span, time.Since(began), err) }()
 	return next(t.AddTo(ctx))
@@ -238,19 +269,20 @@ type servedStream struct {
 	by     rpc.VatID
 }
 
-// startMethod begins the server span of a method, if it gets one. caller may be nil.
-func startMethod(ctx context.Context, x *meter.Method, caller *rpc.CallContext, m rpc.Method) (t meter.Trace, span meter.Span) {
-	if caller != nil {
-		t = meter.TraceIn(caller.Metadata)
+// traceOfMethod returns the tracing state of c, or else that of ctx, which an outer interceptor or a relay may have set.
+func traceOfMethod(ctx context.Context, c *session.Call) meter.Trace {
+	if c.Caller != nil {
+		if t := meter.TraceIn(c.Caller.Metadata); t.IsUntraced || t.HasIDs() {
+			return t
+		}
 	}
-	if !t.HasIDs() && !t.IsUntraced {
-		t = meter.TraceOf(ctx) // of an outer interceptor, or of a relay
-	}
-	if !x.MayTrace(t) {
-		return t, span
-	}
+	return meter.TraceOf(ctx)
+}
+
+// startMethod begins the server span of c, if the sampler wants one.
+func startMethod(ctx context.Context, x *meter.Method, t meter.Trace, c *session.Call) (_ meter.Trace, span meter.Span) {
 	var stream any
-	if x.IsStream(callctx.BeginsStream(caller, m)) {
+	if x.IsStream(callctx.BeginsStream(c.Caller, c.Method)) {
 		by, _ := CallerOf(ctx)
 		stream = servedStream{ObjectOf(ctx), by.ID}
 	}

@@ -34,8 +34,10 @@ type parcel struct {
 	charge   flow.Charge
 	messages batch.Messages // nil until a second one has joined
 	methods  []*capnp.Method
+	receipts []receipt // one for each of messages, in a vat with a meter or hooks
 
 	failures   []batch.Failure
+	passed     int          // items of a stream's batch that have succeeded before one failed
 	apart      atomic.Int32 // messages that were sent by themselves after all, and have not ended
 	unanswered int          // the same, until their turn has seen the end; belongs to the loop
 }
@@ -50,6 +52,7 @@ type outbox struct {
 	mu        sync.Mutex // guards what follows
 	open      *parcel    // takes more messages, because it is the reference's latest event; may be nil
 	lastBytes int        // of the previous batch
+	lastCount int        // of its receipts
 }
 
 // needOutbox returns the outbox of r, whose calls go through e.
@@ -161,7 +164,8 @@ func (c *Call) cost() int {
 // mayBatch reports whether c can be part of a batch. A stream's batch fails as a whole, so it can't be taken apart, and
 // needs a receiver that stays where it is.
 func (c *Call) mayBatch(o *outbox, l *flow.Lane) bool {
-	return plainPath == "" && l.BatchSize() > 1 && o.isPlain.Load() && c.isSmall(0) && !c.receipt.isNeeded() && c.local.Caller.Size() == 0 &&
+	return plainPath == "" && l.BatchSize() > 1 && o.isPlain.Load() && c.isSmall(0) &&
+		(l.HasExactBatches() || !c.receipt.isNeeded() && c.local.Caller.Size() == 0) &&
 		!c.isIntercepted() && !c.to.isReleased() && (c.mode == posted || o.isImport.Load())
 }
 
@@ -179,7 +183,7 @@ func (c *Call) join(o *outbox, l *flow.Lane) bool {
 		return false
 	}
 	first := p.call
-	if !p.charge.Extend(batch.HeaderBytes + len(segment)) {
+	if !isSameCaller(first.local.Caller, c.local.Caller) || !p.charge.Extend(batch.HeaderBytes+len(segment)) {
 		return false
 	}
 	if c.mode == streamed {
@@ -190,6 +194,12 @@ func (c *Call) join(o *outbox, l *flow.Lane) bool {
 	}
 	if p.messages == nil {
 		p.messages = make(batch.Messages, 0, o.lastBytes).Add(first.local.Method, first.paramContent().Segment())
+		if c.e.IsObservingCalls() {
+			p.receipts, first.receipt = append(make([]receipt, 0, max(o.lastCount, 2)), first.receipt), receipt{}
+		}
+	}
+	if p.receipts != nil {
+		p.receipts = append(p.receipts, c.receipt)
 	}
 	if c.method != first.method && !slices.Contains(p.methods, c.method) {
 		p.methods = append(p.methods, c.method)
@@ -234,7 +244,10 @@ func (p *parcel) Handle() {
 	c := p.call
 	o := c.to.outbox.Load()
 	o.mu.Lock()
-	if o.lastBytes = len(p.messages); o.open == p {
+	if p.messages != nil { // A single message between two batches, such as a traced one, says nothing about the next.
+		o.lastBytes, o.lastCount = len(p.messages), len(p.receipts)
+	}
+	if o.open == p {
 		o.open = nil
 	}
 	o.mu.Unlock()
@@ -259,19 +272,26 @@ func (p *parcel) Handle() {
 
 // sendApart sends the messages one by one, because the reference no longer leads to an object that takes batches.
 func (p *parcel) sendApart(to graph.Destination) {
-	e, all, isFirst := p.call.e, p.messages, true
-	p.messages = nil
+	e, caller, all, receipts, isFirst := p.call.e, p.call.local.Caller, p.messages, p.receipts, true
+	p.messages, p.receipts = nil, nil
 	p.unanswered = p.charge.Amount.Count - 1
 	p.apart.Store(int32(p.unanswered))
 	for m, segment := range all.All() {
+		var r receipt
+		if len(receipts) > 0 {
+			r, receipts = receipts[0], receipts[1:]
+		}
 		if isFirst {
-			isFirst = false
+			isFirst, p.call.receipt = false, r
 			p.call.putOn(to)
 			continue
 		}
-		e.Put(to, m, wire.CopySegment(segment), func(_ capnp.Struct, err error) turns.Task {
+		e.PutAs(caller, to, m, wire.CopySegment(segment), func(_ capnp.Struct, err error) turns.Task {
 			p.answered()
 			return turns.Func(func() {
+				if r.isNeeded() {
+					r.report(e.Uptime(), p.errorOf(nil, m, err))
+				}
 				if err != nil {
 					p.deadLetter(nil, m, err)
 				}
@@ -311,6 +331,7 @@ func (p *parcel) end() {
 	if p.call.viaClient != nil { // It has ended outside of the loop.
 		p.call.e.Loop.Run(p.answered)
 	}
+	p.report()
 	switch c := p.call; {
 	case c.mode == streamed:
 		c.leaveWindow()
@@ -352,13 +373,25 @@ func (p *parcel) release() {
 }
 
 func (p *parcel) deadLetter(host *session.Session, id rpc.Method, err error) {
-	e, m := p.call.e, p.call.method
+	p.call.e.deadLetter(p.methodOf(id), p.errorOf(host, id, err))
+}
+
+// errorOf returns the program's error for a message of p, or nil if err is nil.
+func (p *parcel) errorOf(host *session.Session, id rpc.Method, err error) error {
+	if err == nil {
+		return nil
+	}
+	return fault.OfCall(p.methodOf(id), p.call.e.nameOf(host), err)
+}
+
+func (p *parcel) methodOf(id rpc.Method) *capnp.Method {
+	m := p.call.method
 	for _, other := range p.methods {
 		if other.InterfaceID == id.Interface && other.MethodID == id.Ordinal {
 			m = other
 		}
 	}
-	e.deadLetter(m, fault.OfCall(m, e.nameOf(host), err))
+	return m
 }
 
 func (e *Engine) deadLetter(m *capnp.Method, err error) {

@@ -9,6 +9,7 @@ import (
 
 	"capnproto.org/go/capnp/v3/exc"
 
+	"github.com/vatwork/vatwork/vat/internal/batch"
 	"github.com/vatwork/vatwork/vat/internal/driver"
 	"github.com/vatwork/vatwork/vat/internal/fault"
 	"github.com/vatwork/vatwork/vat/internal/flow"
@@ -66,6 +67,9 @@ func (c *Call) Returned() turns.Task {
 	if failure != nil {
 		c.host = cmp.Or(c.host, session.HostOf(c.to.destination()))
 		o.Forget()
+		if p := c.parcel; p != nil && p.messages != nil && c.mode == streamed {
+			failure, p.passed = batch.CutPassed(fault.ExceptionOf(failure))
+		}
 		return c.end(failure)
 	}
 	if !c.mode.returnsResults() {

@@ -25,6 +25,7 @@ type peerBatch struct {
 	params *wire.Content    // has their parameters
 	series series
 	left   atomic.Int32
+	begun  atomic.Int32 // messages that have left the series
 
 	mu       sync.Mutex // guards failures
 	failures []batch.Failure
@@ -42,6 +43,9 @@ func (b *binding) unpack(c *session.Call) turns.Task {
 	p.params, _ = c.Content.(*wire.Content)
 	all, count, err := batch.Read(p.params)
 	n := mailbox.Amount{Count: count, Bytes: len(all) - count*batch.HeaderBytes}
+	if err == nil && c.Caller.IdempotencyKey() != "" {
+		err = unsupported("all messages of a batch would have the same key")
+	}
 	if err == nil {
 		err = b.box.Reserve(mailbox.Credited, n)
 	}
@@ -52,7 +56,9 @@ func (b *binding) unpack(c *session.Call) turns.Task {
 	graph.ReleaseAll(c.Caps)
 	c.Content, c.Caps, c.Owner = nil, nil, p
 	if from := c.Caller; from != nil && from.Stream != 0 {
-		p.caller = &rpc.CallContext{Deadline: from.Deadline, Stream: from.Stream, IsStreaming: true}
+		p.caller = &rpc.CallContext{Deadline: from.Deadline, Metadata: from.Metadata, Stream: from.Stream, IsStreaming: true}
+	} else if from != nil && len(from.Metadata) > 0 {
+		p.caller = &rpc.CallContext{Metadata: from.Metadata, IsStreaming: true}
 	}
 	if count == 0 {
 		return turns.Func(p.end)
@@ -63,12 +69,12 @@ func (b *binding) unpack(c *session.Call) turns.Task {
 	return b.startLater(b.box.Enqueue(&s.entry))
 }
 
-// failed records err, unless it is nil.
-func (p *peerBatch) failed(m rpc.Method, err error) {
+// failed records the error of the message at index, unless it is nil.
+func (p *peerBatch) failed(m rpc.Method, index int, err error) {
 	if err != nil {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		p.failures = append(p.failures, batch.Failure{Method: m, Exception: fault.ExceptionOf(err)})
+		p.failures = append(p.failures, batch.Failure{Method: m, Index: index, Exception: fault.ExceptionOf(err)})
 	}
 }
 
@@ -87,12 +93,18 @@ func (p *peerBatch) end() {
 
 func (p *peerBatch) answer() {
 	results, from := p.call.Results, p.call.From
+	if p.series.binding == nil { // The batch was empty.
+		if content, err := batch.ExactResults(); err == nil {
+			results.Return(content, content.Size(), nil)
+			return
+		}
+	}
 	if len(p.failures) == 0 {
 		results.Return(nil, 0, nil)
 		return
 	}
 	if p.caller.Stream != 0 {
-		results.Fail(p.failures[0].Exception) // The later calls of the stream have not run.
+		results.Fail(p.failures[0].OfStream()) // The later calls of the stream have not run.
 		return
 	}
 	content, err := batch.WriteFailures(p.failures, from.Err() == nil && p.e.IsTrusted(from))

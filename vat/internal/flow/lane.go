@@ -166,6 +166,10 @@ func (l *Lane) receiverLimit() mailbox.Amount {
 // BatchSize returns the most messages that a batch may have, or 0 if they have to travel one by one.
 func (l *Lane) BatchSize() int { return int(l.batchSize.Load()) }
 
+// HasExactBatches reports whether batches keep metadata, and tell which messages have failed: see batch.ExactResults. Any
+// goroutine may call it.
+func (l *Lane) HasExactBatches() bool { return l.isExact.Load() }
+
 // TakesBatches reports whether a batch can go straight to the receiver of r.
 func (l *Lane) TakesBatches(r Route) bool {
 	return l.takesBatches && r.IsPlain && r.Receiver == l.key.receiver && session.BatchTarget(r.Receiver) != nil

@@ -21,6 +21,7 @@ type remote struct {
 	hasAsked     bool
 	takesBatches bool
 	batchSize    atomic.Int32
+	isExact      atomic.Bool
 	told         mailbox.Amount // the mailbox's limit; zero until the receiver has answered
 	begun        atomic.Uint32  // turns of the receiver, by its latest answer
 
@@ -51,8 +52,9 @@ func (l *Lane) ask(receiver graph.Destination) {
 		return
 	}
 	sentAt := time.Now()
-	e.Put(receiver, batch.Deliver, nil, func(_ capnp.Struct, err error) turns.Task {
+	e.Put(receiver, batch.Deliver, nil, func(results capnp.Struct, err error) turns.Task {
 		if err == nil {
+			l.isExact.Store(batch.IsExact(results))
 			l.takesBatches, l.since = true, time.Now()
 			l.roundTrip = l.since.Sub(sentAt)
 			l.updateLimit()
