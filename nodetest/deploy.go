@@ -1,6 +1,7 @@
 package nodetest
 
 import (
+	"cmp"
 	"context"
 	"crypto/ed25519"
 	"crypto/sha256"
@@ -12,6 +13,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"time"
@@ -82,6 +84,7 @@ func (s *Simulation) launch(prog *program) error {
 		return err
 	}
 	giveUp := time.AfterFunc(restartLimit, p.cancel)
+	defer giveUp.Stop() // Setup may panic.
 	err = setup(p.ctx, p.node)
 	if !giveUp.Stop() {
 		err = errors.Join(fmt.Errorf("setup has not returned within %v: start long-running work in a goroutine", restartLimit), err)
@@ -136,6 +139,11 @@ func (s *Simulation) stop(p *process) {
 // revive starts a node that is down, unless the test ends first.
 func (s *Simulation) revive(prog *program) {
 	s.t.Helper()
+	defer func() {
+		if r := recover(); r != nil { // On a goroutine of Chaos, it would end the process before the seed is printed.
+			s.t.Errorf("node %s: panic: %v\n\n%s", prog.name, r, debug.Stack())
+		}
+	}()
 	for began := time.Now(); s.t.Context().Err() == nil; clock.Sleep(s.t.Context(), restartPause) {
 		s.world.Notef("start %s", prog.name)
 		err := s.launch(prog)
@@ -220,14 +228,16 @@ func (s *Simulation) dial(name string, set []func(*vatwork.ClientConfig)) (*vatw
 	for _, f := range set {
 		f(&cfg)
 	}
-	if cfg.Logger != nil {
-		log = m.Logger(cfg.Logger)
-	}
-	cfg.Logger = log
+	var w witness
+	w, cfg.Logger = s.watch(name, m, cmp.Or(cfg.Logger, log))
 	s.mu.Lock()
 	s.clients = append(s.clients, name)
 	s.mu.Unlock()
-	return vatwork.Dial(context.Background(), cfg)
+	client, err := vatwork.Dial(context.Background(), cfg)
+	if err == nil {
+		w.observe(client.Vat())
+	}
+	return client, err
 }
 
 func (s *Simulation) allowFile() string { return filepath.Join(s.folder, "clients.allow") }

@@ -3,18 +3,39 @@ package nodetest
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
+	"github.com/vatwork/vatwork/internal/sim"
 	"github.com/vatwork/vatwork/internal/sim/memdb"
 )
 
 // Partition silently drops all packets between the named nodes or clients and all others, until Heal. Partitions add up.
 // Like the other network faults, it doesn't affect the database: see BreakDatabase.
+//
+// The names are one side of the partition, so Partition("a") separates a from b. If several names leave nobody on the
+// other side, the test fails.
 func (s *Simulation) Partition(side ...string) {
 	s.checkNames(side...)
 	s.world.Notef("partition %s from the others", strings.Join(side, ", "))
 	s.world.Network.Partition(side...)
+	if len(side) > 1 {
+		side = slices.Clone(side)
+		time.AfterFunc(time.Nanosecond, func() { // The test may be about to start the other side.
+			if !s.hasOthers(side) {
+				s.t.Errorf("nodetest: Partition(%q) leaves nobody on the other side: to separate %s from the others, name only %[2]s", side, side[0])
+			}
+		})
+	}
+}
+
+// hasOthers reports whether there is a node or client besides the named ones, even one that is down or still starting.
+func (s *Simulation) hasOthers(names []string) bool {
+	if !s.world.Network.HasDialed(sim.TestHost) {
+		names = append(slices.Clone(names), sim.TestHost)
+	}
+	return slices.ContainsFunc(s.world.Network.Hosts(), func(host string) bool { return !slices.Contains(names, host) })
 }
 
 // PartitionOneWay drops all packets from one node or client to another, until Heal. Gossip packets still arrive in the

@@ -116,7 +116,9 @@ func (c *Cluster) start(name string, set []func(*vatwork.Config)) (_ *process, e
 		cfg.Logger = slog.Default()
 	}
 	cfg.Logger, p.cluster, p.data = p.machine.Logger(cfg.Logger), cfg.Cluster, cfg.Data
+	var w witness
 	if c.sim != nil {
+		w, cfg.Logger = c.sim.watch(name, p.machine, cfg.Logger)
 		cfg.Data = c.sim.currentFolder(cfg.Data)
 		if cfg.Open && cfg.Allow == c.sim.allowFile() {
 			cfg.Allow = "" // They exclude each other.
@@ -124,6 +126,9 @@ func (c *Cluster) start(name string, set []func(*vatwork.Config)) (_ *process, e
 	}
 	if p.node, err = vatwork.Start(context.Background(), cfg); err != nil {
 		return nil, err
+	}
+	if c.sim != nil {
+		w.observe(p.node.Vat())
 	}
 	p.ctx, p.cancel = context.WithCancel(context.Background())
 	takeClock := c.clock.Give(p.node.Vat())

@@ -1,6 +1,7 @@
 package nodetest_test
 
 import (
+	"context"
 	"os"
 	"os/exec"
 	"regexp"
@@ -10,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/nodetest"
 )
 
@@ -28,6 +30,27 @@ func TestFailing(t *testing.T) {
 		})
 	case "typo":
 		nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) { sim.Partition("nobody") })
+	case "partition of all":
+		nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
+			sim.Start("a")
+			sim.Start("b")
+			sim.Partition("a", "b")
+		})
+	case "setup":
+		nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
+			runs := 0
+			sim.Deploy("a", func(context.Context, *vatwork.Node) error {
+				if runs++; runs > 1 {
+					panic("registered twice")
+				}
+				return nil
+			})
+			sim.Chaos(20 * time.Second)
+		})
+	case "lost line":
+		nodetest.Simulate(t, loseLine)
+	case "incidents":
+		nodetest.Simulate(t, provokeIncidents)
 	case "nested":
 		synctest.Test(t, func(t *testing.T) { nodetest.Simulate(t, nil) })
 	}
@@ -60,5 +83,10 @@ func TestReport(t *testing.T) {
 
 func TestMisuse(t *testing.T) {
 	runFailing(t, []string{"FAILURE=typo"}, nil, `no node or client "nobody"`, "-nodetest.seed=1")
+	runFailing(t, []string{"FAILURE=partition of all"}, nil, "leaves nobody on the other side")
 	runFailing(t, []string{"FAILURE=nested"}, nil, "has its own synctest bubble")
+}
+
+func TestSetupPanicsInChaos(t *testing.T) {
+	runFailing(t, []string{"FAILURE=setup"}, nil, "node a: panic: registered twice", "== start a", "-nodetest.seed=")
 }

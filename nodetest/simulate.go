@@ -11,6 +11,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/internal/clock"
@@ -23,6 +24,9 @@ import (
 var (
 	seedFlag = flag.Uint64("nodetest.seed", 0, "run each simulation with this `seed`, or begin with it if -nodetest.runs is set")
 	runsFlag = flag.Uint64("nodetest.runs", 0, "run each simulation that uses Chaos or Rand with this `number` of seeds (default 10)")
+
+	objectFlag = flag.String("nodetest.object", "", "show only faults and the events of the object with this `name`, such as room/plans")
+	quietFlag  = flag.Bool("nodetest.quiet", false, "don't list the panics and dead letters of simulations that pass")
 )
 
 const defaultRuns = 10
@@ -33,6 +37,7 @@ type Simulation struct {
 	*Cluster
 	world    *sim.World
 	database *memdb.Server
+	history  *history
 	rand     *rand.Rand
 	isRandom *atomic.Bool   // the test depends on its seed
 	tasks    sync.WaitGroup // dismantle crashed nodes
@@ -52,7 +57,11 @@ type Simulation struct {
 // f runs as a subtest. If it uses [Simulation.Chaos] or [Simulation.Rand], it runs once for each of the seeds 1 to 10, up to
 // the first failure. The test flags -nodetest.seed and -nodetest.runs select other seeds. A failure prints a timeline of
 // faults and logs, and the command that repeats its seed. A seed fixes the faults and their times, but not the
-// scheduling of goroutines, so a rare failure may take several runs.
+// scheduling of goroutines, so a rare failure may take several runs. The timeline also has failed calls, and the
+// activations, moves and commits of durable objects. The flag -nodetest.object filters it by an object's name.
+//
+// The test fails if a node dies of an escalated failure, unless the test gets that error from Node.Run or Vat.Err. Other
+// panics and dead letters don't fail it, but are listed when it ends.
 //
 // Virtual time stands still while a goroutine waits for a mutex, a real socket or a channel from outside of f. The test then
 // fails with that goroutine's stack. It also fails if f waits in one place for an hour without time.Sleep, or leaves
@@ -74,6 +83,9 @@ func Simulate(t *testing.T, f func(t *testing.T, sim *Simulation)) {
 			defer func() {
 				if sub.Failed() {
 					fmt.Fprintf(sub.Output(), "The simulation failed with seed %d. To run it again:\n    %s\n", seed, command(t, seed))
+					if *objectFlag == "" {
+						fmt.Fprintln(sub.Output(), "To follow one object, add -nodetest.object=NAME.")
+					}
 				}
 			}()
 			folder := makeFolder(sub)
@@ -99,6 +111,10 @@ func simulate(t *testing.T, w *sim.World, folder string, isRandom *atomic.Bool, 
 	s := &Simulation{
 		Cluster: &Cluster{t: t, folder: folder, clock: clock.New()}, world: w, database: memdb.New(w.Seed),
 		rand: rand.New(&lockedSource{source: rand.NewPCG(w.Seed, 0)}), isRandom: isRandom, folders: map[string]string{},
+		history: newHistory(),
+	}
+	if *objectFlag != "" {
+		w.Select(*objectFlag)
 	}
 	s.Cluster.sim = s
 	t.Cleanup(s.end)
@@ -109,7 +125,10 @@ func simulate(t *testing.T, w *sim.World, folder string, isRandom *atomic.Bool, 
 		if r := recover(); r != nil { // A panic would end the process before the seed is printed.
 			t.Errorf("panic: %v\n\n%s", r, debug.Stack())
 		}
-		if w.Notef("the test has ended"); t.Failed() {
+		time.Sleep(time.Nanosecond) // lets the local messages that are under way run
+		w.Notef("the test has ended")
+		s.history.listIncidents(t)
+		if t.Failed() {
 			w.Mute() // The failure stays at the end of the timeline.
 		}
 		s.heal()

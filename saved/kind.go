@@ -86,8 +86,17 @@ func newKind[S, R any](name string, methods func([]server.Method, S) []server.Me
 	}
 	kind := activation.Kind{Name: name, Methods: methods(nil, none), Open: start, Recipes: form, StateType: reflect.TypeFor[R](), Blank: blank}
 	kind.CheckRecipe = func(message []byte) error { _, err := form.read(message); return err }
+	kind.Describe = func(message []byte) string { return describeState(form.read(message)) }
 	_, kind.RecipeType, _ = strings.Cut(fmt.Sprintf("%T", *new(R)), ".")
 	return &Kind[R]{references.Kind{Kind: kind}, form}
+}
+
+// describeState formats a persisted state for the timeline of a simulation.
+func describeState[R any](state R, err error) string {
+	if err != nil {
+		return fmt.Sprintf("an unreadable state (%v)", err)
+	}
+	return fmt.Sprintf("state %.200s", strings.TrimPrefix(fmt.Sprintf("%+v", state), "&"))
 }
 
 // Save creates an object and its first saved reference, and returns the URI. set writes the persisted state, which must

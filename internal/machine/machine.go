@@ -9,8 +9,11 @@ import (
 
 // A Machine runs one program under test, from its start until it stops or crashes.
 type Machine struct {
-	sockets    Sockets // nil means real ones
+	sockets    Sockets  // nil means real ones
+	timeline   Timeline // nil outside a simulation
 	hasCrashed atomic.Bool
+
+	isFailureNoticed atomic.Bool
 
 	mu      sync.Mutex // guards the fields below
 	onCrash []func()

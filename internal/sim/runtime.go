@@ -14,9 +14,10 @@ import (
 
 var tuning struct {
 	sync.Mutex
-	runs       int // that are in progress
-	gcPercent  int // the values to restore
-	processors int
+	runs        int // that are in progress
+	gcPercent   int // the values to restore
+	processors  int
+	isProfiling bool // see countWakeups
 }
 
 // tuneRuntime changes settings of the whole program, until all simulations have called restore.
@@ -40,6 +41,10 @@ func tuneRuntime() (restore func()) {
 		if tuning.runs--; tuning.runs == 0 {
 			debug.SetGCPercent(tuning.gcPercent)
 			runtime.GOMAXPROCS(tuning.processors) // 0 changes nothing.
+			if tuning.isProfiling {
+				tuning.isProfiling = false
+				runtime.SetBlockProfileRate(0)
+			}
 		}
 	}
 }

@@ -80,17 +80,22 @@ type wait struct {
 	place string
 	notes uint64 // While faults are being injected, the test is making progress.
 	since time.Time
+
+	wakeups int // of the goroutine, which may be in a loop
 }
 
 func (w *wait) sample(in *inside) (problem string) {
 	all := goroutinesOf(in.bubble)
 	i := slices.IndexFunc(all, func(g goroutine) bool { return g.id == in.test })
-	switch {
-	case i < 0 || all[i].isSleeping() || all[i].isActive():
+	if i < 0 || all[i].isSleeping() || all[i].isActive() {
 		w.place = ""
-	case all[i].frames() != w.place || in.world.notes.Load() != w.notes:
-		*w = wait{all[i].frames(), in.world.notes.Load(), time.Now()}
-	case time.Since(w.since) >= maxWait:
+		return ""
+	}
+	now := wait{all[i].frames(), in.world.notes.Load(), w.since, countWakeups()}
+	if now != *w {
+		now.since = time.Now()
+		*w = now
+	} else if time.Since(w.since) >= maxWait {
 		return fmt.Sprintf("the test has been waiting for over %v of virtual time. If that is intended, pass the time with time.Sleep:\n\n%s",
 			maxWait, describe(all[i:i+1]))
 	}

@@ -67,5 +67,8 @@ func TestLongRunIsNoHang(t *testing.T) {
 			<-time.After(maxWait / 2)
 			w.Notef("a fault")
 		}
+		for range 3 * maxWait / time.Minute { // Each sample finds the loop in the same place.
+			<-time.After(time.Minute + time.Millisecond)
+		}
 	})
 }

@@ -26,8 +26,9 @@ type World struct {
 
 	addresses sync.Map // of plain vats, by ID
 
-	mu  sync.Mutex
-	out io.Writer // of the timeline
+	mu       sync.Mutex
+	out      io.Writer      // of the timeline
+	selected *regexp.Regexp // see Select; nil selects all lines
 }
 
 // Boot starts a process on the named host. Code that gets the logger uses the process's sockets, and logs to the timeline.
@@ -50,13 +51,37 @@ func (w *World) Notef(format string, args ...any) {
 	w.write("==", fmt.Sprintf(format, args...))
 }
 
+// Logf adds a line of a host to the timeline, unless Select has excluded it.
+func (w *World) Logf(host, format string, args ...any) {
+	if line := fmt.Sprintf(format, args...); w.IsSelected(line) {
+		w.LogAlways(host, line)
+	}
+}
+
+// LogAlways adds a line of a host to the timeline, whatever is selected.
+func (w *World) LogAlways(host, line string) { w.write(host+":", longID.ReplaceAllString(line, "$1")) }
+
+// Select restricts the hosts' lines to those that mention a name, such as "room/7", but not "room/70".
+func (w *World) Select(name string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.selected = regexp.MustCompile(`(^|[^\pL\pN_-])` + regexp.QuoteMeta(name) + `($|[^\pL\pN_-])`)
+}
+
+// IsSelected reports whether a text mentions the name from Select, or there is none.
+func (w *World) IsSelected(text string) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.selected == nil || w.selected.MatchString(text)
+}
+
 func (w *World) write(source, line string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	fmt.Fprintf(w.out, "%9.3fs %s %s\n", time.Since(w.began).Seconds(), source, line)
 }
 
-// Mute ends the timeline.
+// Mute discards all further lines.
 func (w *World) Mute() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -72,7 +97,6 @@ type hostLog struct {
 }
 
 func (l hostLog) Write(p []byte) (int, error) {
-	line := strings.TrimSuffix(strings.TrimPrefix(string(p), "level="), "\n")
-	l.world.write(l.host+":", longID.ReplaceAllString(line, "$1"))
+	l.world.Logf(l.host, "%s", strings.TrimSuffix(strings.TrimPrefix(string(p), "level="), "\n"))
 	return len(p), nil
 }

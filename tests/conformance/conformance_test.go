@@ -25,6 +25,11 @@ var (
 // attempts is how often a listed cell must pass before its fault counts as fixed. Some faults need a certain schedule.
 const attempts = 5
 
+func TestMain(m *testing.M) {
+	_ = flag.Set("nodetest.quiet", "true") // The workloads cause panics and dead letters, and account for them.
+	m.Run()
+}
+
 func TestGuarantees(t *testing.T) {
 	known := readList(t)
 	var mu sync.Mutex

@@ -35,7 +35,7 @@ var mayImport = map[string][]string{
 
 	".":        {"internal/control", "internal/node", "internal/node/telemetry", "internal/api", "cluster", "vat/names", "vat", "transport", "internal"},
 	"saved":    {".", "saved/savedapi", "internal/capability/follow", "internal/node", "internal/api", "vat/names", "vat", "cluster", "transport", "actors", "internal"},
-	"nodetest": {".", "saved", "cluster", "transport", "internal", "internal/sim"},
+	"nodetest": {".", "saved", "vat", "cluster", "transport", "internal", "internal/node/telemetry", "internal/sim"},
 	"settings": {".", "vat", "internal"},
 	"web":      {".", "vat", "actors", "internal"},
 	"tests":    {"vat"},

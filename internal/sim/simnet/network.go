@@ -2,6 +2,7 @@ package simnet
 
 import (
 	"hash/fnv"
+	"maps"
 	"math/rand/v2"
 	"net/netip"
 	"slices"
@@ -81,6 +82,20 @@ func (n *Network) Has(name string) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.hosts[name] != nil
+}
+
+// Hosts returns the names of all hosts.
+func (n *Network) Hosts() []string {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return slices.Collect(maps.Keys(n.hosts))
+}
+
+// HasDialed reports whether the named host has ever opened a connection.
+func (n *Network) HasDialed(name string) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.hosts[name].lastPort != 0
 }
 
 // Events returns how many events the network has handled.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/vatwork/vatwork/internal/capability/gate"
 	"github.com/vatwork/vatwork/internal/dormant"
+	"github.com/vatwork/vatwork/internal/machine"
 	"github.com/vatwork/vatwork/saved/internal/commit"
 	"github.com/vatwork/vatwork/saved/internal/exception"
 	"github.com/vatwork/vatwork/saved/internal/lease"
@@ -93,8 +94,13 @@ func (a *Activation) Remove(ctx context.Context, f func() error) error {
 func (a *Activation) end() {
 	a.Object.Updating.Lock()
 	defer a.Object.Updating.Unlock()
+	_, isDurable := a.Object.Backend.(reminderBackend)
+	isOpen := !a.isOver && a.server != nil
 	a.isOver = true
 	_ = a.Sync()
+	if timeline := machine.TimelineOf(a.Object.log); timeline != nil && isOpen && isDurable {
+		timeline.Deactivated(a.Object.host.Name())
+	}
 	a.Object.latest.CompareAndSwap(a, nil)
 }
 

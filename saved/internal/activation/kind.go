@@ -25,9 +25,10 @@ type Kind struct {
 	Recipes any                                                       // converts recipes for the program: see saved.Kind
 	Blank   func() ([]byte, error)                                    // returns a zero recipe
 
-	StateType   reflect.Type       // R of saved.Kind
-	RecipeType  string             // the name of the Go type, for commands
-	CheckRecipe func([]byte) error // reports whether a recipe can be decoded
+	StateType   reflect.Type        // R of saved.Kind
+	RecipeType  string              // the name of the Go type, for commands
+	CheckRecipe func([]byte) error  // reports whether a recipe can be decoded
+	Describe    func([]byte) string // formats a recipe for the timeline of a simulation
 }
 
 // A Server implements the methods of an object.

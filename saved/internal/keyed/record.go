@@ -63,6 +63,14 @@ func (r *record) awaitWrites() {
 
 // ReadRecipe implements activation.Backend. An object without an entry has a zero recipe.
 func (r *record) ReadRecipe(ctx context.Context) ([]byte, error) {
+	recipe, err := r.readRecipe(ctx)
+	if err == nil {
+		r.noteActivation(recipe)
+	}
+	return recipe, err
+}
+
+func (r *record) readRecipe(ctx context.Context) ([]byte, error) {
 	r.updating.Lock()
 	defer r.updating.Unlock()
 	r.awaitWrites()
@@ -172,6 +180,7 @@ func (r *record) submit(ctx context.Context, u *update) (*commit.Write, error) {
 		next, w.Entries = planned, append(w.Entries, entries...)
 		w.Ended = append(w.Ended, func(error) { r.setAlarms(planned, u.reminders) }) // also after an error: the changes may be on disk all the same
 	}
+	r.noteCommit(w, u, next)
 	if len(u.events) == 0 {
 		r.slot.writes.Add(w)
 	} else if err := r.slot.feeds[r.kind.Name].Append(ctx, w, u.events); err != nil {

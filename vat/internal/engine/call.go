@@ -7,6 +7,7 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
+	"github.com/vatwork/vatwork/internal/machine"
 	"github.com/vatwork/vatwork/vat/internal/callctx"
 	"github.com/vatwork/vatwork/vat/internal/driver"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
@@ -172,8 +173,21 @@ func (c *Call) Wait() (root capnp.Struct, _ *Table) {
 		root = c.resultStruct()
 		c.err = cmp.Or(c.streamFailure(), c.failure())
 	}
+	if c.err != nil {
+		c.noteFailure()
+	}
 	c.results.Fail(c.err)
 	return root, &c.results
+}
+
+// noteFailure puts c's error on the timeline of a simulation.
+func (c *Call) noteFailure() {
+	if c.e == nil || c.method == nil { // It was never sent.
+		return
+	}
+	if timeline := machine.TimelineOf(c.e.Logger); timeline != nil {
+		timeline.CallFailed(c.method.InterfaceID, c.method.MethodID, c.err)
+	}
 }
 
 // awaitAsMethod is await, and records the wait if a method has made c.

@@ -1,0 +1,90 @@
+package nodetest_test
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"os"
+	"os/exec"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/examples/api/greeting"
+	"github.com/vatwork/vatwork/examples/rooms/roomapi"
+	"github.com/vatwork/vatwork/nodetest"
+	"github.com/vatwork/vatwork/saved"
+	"github.com/vatwork/vatwork/vat"
+)
+
+// loseLine fails after the room "plans" has moved, in a crash during one of its calls.
+func loseLine(t *testing.T, sim *nodetest.Simulation) {
+	serve := func(ctx context.Context, node *vatwork.Node) error {
+		_, err := saved.Serve(ctx, node, saved.ServeOptions{Shared: sim.Database(node)}, rooms)
+		return err
+	}
+	sim.Deploy("a", serve)
+	front := sim.Start("front")
+	plans := saved.At[roomapi.Room](front, "room", "plans")
+	_, _, _ = saved.At[roomapi.Room](front, "room", "plans2").Say(t.Context(), "elsewhere")
+	_, _, _ = plans.Say(t.Context(), "first")
+	sim.BreakDatabase(nodetest.DatabaseHangs)
+	wait := vat.Start(t.Context(), func(ctx context.Context) (err error) { _, _, err = plans.Say(ctx, "second"); return err })
+	time.Sleep(100 * time.Millisecond)
+	sim.Kill(sim.Node("a"))
+	_ = wait()
+	sim.Heal()
+	sim.Deploy("b", serve)
+	_, _ = plans.Read(t.Context(), 0)
+	sim.Restart("b")
+	t.Error("a line is lost")
+}
+
+func TestTimelineOfObject(t *testing.T) {
+	story := regexp.MustCompile(`(?s)a: object/room/plans activated with state .*a: object/room/plans committed [^\n]*first` +
+		`.*== crash a.*front: call failed: [^\n]*Room.say.*b: object/room/plans moved here from a.*b: object/room/plans deactivated`)
+	all := runFailing(t, []string{"FAILURE=lost line"}, nil, "plans2", "node started", "-nodetest.object=NAME")
+	one := runFailing(t, []string{"FAILURE=lost line"}, []string{"-nodetest.object=room/plans"}, "a: object/room/plans ran say")
+	for _, out := range []string{all, one} {
+		if !story.MatchString(out) {
+			t.Errorf("the timeline doesn't match %s:\n%s", story, out)
+		}
+	}
+	if strings.Contains(one, "plans2") || strings.Contains(one, "node started") {
+		t.Errorf("the filtered timeline has other lines:\n%s", one)
+	}
+}
+
+type sentinel struct{}
+
+// provokeIncidents passes, on a node without a log.
+func provokeIncidents(t *testing.T, sim *nodetest.Simulation) {
+	node := sim.Start("a", func(cfg *vatwork.Config) { cfg.Logger = slog.New(slog.DiscardHandler) })
+	greeter := greeting.GreeterFunc(func(context.Context, string) (string, error) { panic("no name") })
+	if err := vatwork.Publish(t.Context(), node, "greeter", greeter); err != nil {
+		t.Fatal(err)
+	}
+	client := sim.Dial("client")
+	for range 3 {
+		_, _ = vatwork.Find[greeting.Greeter](client, "greeter").Greet(t.Context(), "")
+	}
+	p, err := vat.SpawnPrivate(client.Vat(), func(context.Context, vat.Actor) (sentinel, error) { return sentinel{}, nil })
+	if err != nil {
+		t.Fatal(err)
+	}
+	for range 2 {
+		_ = vat.Tell(t.Context(), p, func(sentinel, context.Context) error { return errors.New("no such order") })
+	}
+}
+
+func TestIncidentsOfPassingTest(t *testing.T) {
+	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestFailing$")
+	cmd.Env = append(os.Environ(), "FAILURE=incidents")
+	out, err := cmd.CombinedOutput()
+	want := regexp.MustCompile(`3 x method panicked at a .*Greeter.greet: panic=no name\n.*2 x dead letter of .* at client: .*no such order`)
+	if err != nil || !want.Match(out) {
+		t.Errorf("want a pass that matches %s, got %v:\n%s", want, err, out)
+	}
+}
