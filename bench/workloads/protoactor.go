@@ -21,6 +21,7 @@ func newProto(name string) system {
 	if name != "" {
 		remote.NewRemote(s, remote.Configure("127.0.0.1", 0)).Start()
 	}
+	must(s.Root.SpawnNamed(actor.PropsFromFunc(protoAgency), "agency"))
 	return proto{s.Root, must(s.Root.SpawnNamed(actor.PropsFromProducer(func() actor.Actor { return new(protoFeed) }), "feed"))}
 }
 

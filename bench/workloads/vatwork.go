@@ -18,14 +18,14 @@ import (
 type vatwork struct {
 	vat   *vat.Vat
 	news  *feed
-	offer api.Feed
+	offer api.Host
 }
 
 var background, oneWay = context.Background(), vat.OneWay(context.Background())
 
 func newVatwork(name string) system {
 	s := &vatwork{news: new(feed)}
-	s.offer = api.NewFeed(s.news)
+	s.offer = api.NewHost(host{s.news, s})
 	network := must(transport.ListenPlain("127.0.0.1:0", "vat"+name, transport.Config{}))
 	s.vat = must(vat.New(vat.Config{Network: network, Offer: s.offer}))
 	s.vat.Observe(vat.Observer{DeadLetter: func(d vat.DeadLetter) { fail(fmt.Errorf("dead letter: %v", d)) }})
@@ -285,7 +285,7 @@ func (s *vatwork) topic() (string, func(int64)) {
 }
 
 func (s *vatwork) subscribe(address string, subscribers, values int) {
-	f := s.offer
+	f := api.Feed(s.offer)
 	if id, at, ok := strings.Cut(address, " "); ok {
 		f = vat.Bootstrap[api.Feed](background, s.vat, transport.VatID(id), at)
 	}

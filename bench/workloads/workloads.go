@@ -18,7 +18,8 @@ type system interface {
 	boundedBuffer(slots, pairs, items int)
 	forkJoin(workers, messages int)
 	topic() (address string, publish func(int64))
-	subscribe(address string, subscribers, values int) // to the topic of this process if address is ""
+	subscribe(address string, subscribers, values int)     // to the topic of this process if address is ""
+	coordinator(address string, jobs int64) (start func()) // with workers in this process if address is ""
 	passReference(n int)
 	returnReference(n int)
 }
@@ -72,6 +73,8 @@ func All(size int) []Workload {
 		topicOf(scaled(10_000), 20, true),
 		simple("a call that passes a reference", size, 1, size, func(s system) { s.passReference(size) }),
 		simple("a call that returns a reference", size, 1, size, func(s system) { s.returnReference(size) }),
+		jobsOf(size, false), jobsOf(10*size, false),
+		jobsOf(size, true), jobsOf(10*size, true),
 	}
 }
 

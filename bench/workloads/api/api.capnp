@@ -51,3 +51,11 @@ interface Holder {
   set @0 (holder :Holder) -> ();
   get @1 () -> (holder :Holder);
 }
+
+interface Coordinator extends(Sink) {
+  run @0 () -> ();
+}
+
+interface Host extends(Feed) {
+  hire @0 (coordinator :Sink) -> (worker :Sink);
+}

@@ -522,6 +522,89 @@ func HolderMethods(all []ref.Method, s HolderServer) []ref.Method {
 	)
 }
 
+type Coordinator struct{ ref.Ref }
+
+func (x Coordinator) Run(ctx context.Context) error {
+	c := ref.Begin(ctx, x.Ref, &coordinator_run, capnp.ObjectSize{}, 0)
+	return ref.Run(c)
+}
+
+func (x Coordinator) Receive(ctx context.Context, value int64) error {
+	return Sink(x).Receive(ctx, value)
+}
+
+// CoordinatorServer has the methods of an object.
+type CoordinatorServer interface {
+	SinkServer
+	Run(ctx context.Context) error
+}
+
+// NewCoordinator returns a reference to a new object, which runs its calls one at a time.
+func NewCoordinator(s CoordinatorServer) Coordinator {
+	return Coordinator{Ref: ref.New(CoordinatorMethods(nil, s), s)}
+}
+
+// CoordinatorMethods adds the methods of s, for vat.Spawn and saved.KindOf.
+func CoordinatorMethods(all []ref.Method, s CoordinatorServer) []ref.Method {
+	all = SinkMethods(all, s)
+	return append(all,
+		ref.Handle(&coordinator_run, func(ctx context.Context, _ *ref.Incoming) error {
+			return s.Run(ctx)
+		}),
+	)
+}
+
+type Host struct{ ref.Ref }
+
+func (x Host) Hire(ctx context.Context, coordinator Sink) (worker Sink) {
+	c := ref.Begin(ctx, x.Ref, &host_hire, capnp.ObjectSize{PointerCount: 1}, 0)
+	c.Params().SetRef(0, coordinator.Ref)
+	worker = Sink{Ref: c.Ref(0)}
+	c.Send()
+	return worker
+}
+
+func (x Host) Subscribe(ctx context.Context, subscriber Sink) error {
+	return Feed(x).Subscribe(ctx, subscriber)
+}
+
+func (x Host) Count(ctx context.Context) (subscribers int64, err error) {
+	return Feed(x).Count(ctx)
+}
+
+// HostServer has the methods of an object.
+type HostServer interface {
+	FeedServer
+	Hire(ctx context.Context, coordinator Sink) (worker Sink, err error)
+}
+
+// NewHost returns a reference to a new object, which runs its calls one at a time.
+func NewHost(s HostServer) Host {
+	return Host{Ref: ref.New(HostMethods(nil, s), s)}
+}
+
+// HostMethods adds the methods of s, for vat.Spawn and saved.KindOf.
+func HostMethods(all []ref.Method, s HostServer) []ref.Method {
+	all = FeedMethods(all, s)
+	return append(all,
+		ref.Handle(&host_hire, func(ctx context.Context, c *ref.Incoming) error {
+			c.ResultRefs(0)
+			p := c.Params()
+			coordinator := Sink{Ref: p.Ref(0)}
+			if err := p.Err(); err != nil {
+				return err
+			}
+			worker, err := s.Hire(ctx, coordinator)
+			if err != nil {
+				return err
+			}
+			r := c.Results(capnp.ObjectSize{PointerCount: 1}, 0)
+			r.SetRef(0, worker.Ref)
+			return r.Err()
+		}),
+	)
+}
+
 var (
 	skynet_run        = capnp.Method{InterfaceID: 0x833c8e3d65d11957, MethodID: 0, InterfaceName: "api.capnp:Skynet", MethodName: "run"}
 	skynet_add        = capnp.Method{InterfaceID: 0x833c8e3d65d11957, MethodID: 1, InterfaceName: "api.capnp:Skynet", MethodName: "add"}
@@ -541,6 +624,8 @@ var (
 	feed_count        = capnp.Method{InterfaceID: 0xf54fd0d36810e6d1, MethodID: 1, InterfaceName: "api.capnp:Feed", MethodName: "count"}
 	holder_set        = capnp.Method{InterfaceID: 0x95b819a27c9bb781, MethodID: 0, InterfaceName: "api.capnp:Holder", MethodName: "set"}
 	holder_get        = capnp.Method{InterfaceID: 0x95b819a27c9bb781, MethodID: 1, InterfaceName: "api.capnp:Holder", MethodName: "get"}
+	coordinator_run   = capnp.Method{InterfaceID: 0x90e98757cd7e20a5, MethodID: 0, InterfaceName: "api.capnp:Coordinator", MethodName: "run"}
+	host_hire         = capnp.Method{InterfaceID: 0xc646530f2b9f914c, MethodID: 0, InterfaceName: "api.capnp:Host", MethodName: "hire"}
 )
 
 // RegisterSchema registers the schema. Pass it to vatwork.WithSchema.
@@ -549,31 +634,34 @@ func RegisterSchema(to *schemas.Registry) {
 }
 
 const capnp_schema = `
-eNqcWH1sFMcVn7d35r5vPV4gNZXlQCENFrlwQNXUKtyB5FATWfFelKZUUGl9t9gn7Nvjdo8PKw5FKb3UqKEukFI+KkKhKU0thdA2jlqiUpU2JKXCSlEFKcWQ
-hgYqIgilaZzCVrN7szvnvQ8nf1he+735vTe/9zFvZv68KXF3NFSoR5z427op+tgj85a907FzDwI34oRT3oQQ9b6CXPoTjaPy4me//DTCfpethEDAvkHhqNeD
-kDDsLQh3yJee/+jef/7gf+8dQyIGDiE3kW71XUYg3PFuQKCD+uy+c2/e3IswhqJ4i+8acuu/PjbS0fvDj3eQhVRy3Fi4zhdDoBfeH3jv+Es/v8MsfNVYyAf4
-sY1nZgw73HvXd1AY9hHFI77lwij50nu2fTF+dsP53yFxKrWycKZ/BiAQzhpmFk+L7lh6vf0wqyD7ZxGFRj9RGP3VM5//6rofX3eYe9XfL6z0E3OP+wvCYfKl
-//fG+38YgTeOIMwDQnVApNf95xEIzxtgx998A/9kyn/+asqNTV31X0ZuferA3ob86st3GcG7/vPIrT+4v2naa1LTTkZwyVgx3nkysU/hXnb4FQ0MCqOGX6f9
-BaEpQPwaXoXPDv7o0ItFsk3HjgTGEQhNARKmk9vmnB88N/I3m+2FhwMcILf+0JId3JI/pa+wcboUuIZA2BUgW9oW/MuJOQeEZ5g4XQh8gNy6+tmRJH9GuuRw
-0Bd8WRgNGA4Glgu3DQeP7h/49/i+1R8iPJ3ah6Cf2N948WfHvrn76sUSSQMg992NTzdtT0x7eyL8yuD3TVDhZqAgtAUJfODt0x3P4bERJDZY+194msCA0BYk
-BFwN7j7xS2HRGMIN1MxocAZxYKjlN59L3Dq+p7jWEOGQnyw9GSQMrJ/ZOV+4xY+xCmLIwK4LEYWt/O1dveKBYw4mDocGhbYQcXVpqCAMhYwUam4fmrPrvjsl
-oWoKk8IYChFPX//j5g8PXPj2WwzhjWFSGE/lG8PP/WPBRVNgLlwZJpHyhYkbt+9bNxKIb9/PLHw8TCL1+0e+tu87+/9+yOHflvAeoT1MFNvCy4U+8qX/eSh5
-uX3awIsIC3Szm8INRqbATm5869FhRjIQNihsHjsNh177xTmHgSPhfmGdYaAvvFzYZRiYdSw9oz+Y24dE3kq4C+EPyP6NbUz/3r2n2ldd+ylTEefC48itj16p
-73nrzKO3HVYe4PuFU4aVk+GC0MgTKwuE7bF7rpy6wVTqQpnnSNCm8cRM96LdG3cGs4dsMwsl3sjI/oN9p1eNfOtjxgGJJyW57qn+e173D77Eev48TwIgGpBb
-Xtn75MHGkV0OB2/yg8IQcUv4Ll8QLhgO3nohNcA/uvwuG8259SQNLhhgJ/61ZMvU4W+8w0RzTj1Jg47po00j93/ECmbWE/duZOuuh598ocAirq4n7uF6grhB
-ya3tVaQUpz4oZdPkJ5KUspksEucBMKeC2Mr04I4E0yE7Wpi21N7KtIC2Lqtc25YxBbG0lcm+xSuYTFncwgT0Sy0MeV9ojT22dlNG1vSH011KRkomEaT5TlnO
-xZ6Q0pqc0zt70r2KqmSRp0fObV6aTCr5jBZbll+zhghzSiqflHMIIf6xdGYt/7Asp2JfUXpTck6nm0aQrcgHNd8JIHpddcwhCPS0w9FZiMNzPADWOQf0QMON
-RBbyeHL5TBw8UioVh04AyzRkW018hCwX3BNdMDUiuXxmdqeUk/pAFb0uN0JuQAjPXYCQONsF4nwOMIBxsOEHWhAS73eBuIiD5jXpnKpBHeKgDgGvpvtl+ofl
-BjfRiEfqUyflUEJW870uTa0AlZBVPt+r1caSUilrc25rc6FZCIleF4hTOfCo+b4qjhcBJuU40a3ieFFc6rhrIhbNR0iT3HAbuUEnEKCTBsbLEIfrPJuTSl82
-r8mO6JsonmQybVmqq2QpHSmimEypCLFUNdhUQcZBlKsSjIvhaxKWDdq00iAtsC03r5d68/LkrBMoD0uxo/aMOrcrjw5cQCcrHG2hlUdnKqAzFG5sMSqPz6Yz
-3XHgswr5xbKPYtlWYqByuhBphKwvS3irve2YKmdScg6w3R8RAC5N1FI0V7U8tVUp3+WBHBRWQFKYLTiRlMm7pFR1SSnnkrOjmo3bjisdWIEOpjjaSuNKJ1Kg
-oyeNa6wnn+nObYoDn1IyzroybVTrqqZGxISZ3SnxhB62sXbZPZT21Sjpq/NcID7EgZ5lDx7A9gFohp5XZUkr17BKDcfMuEzWz4TcrBp9iSp4nRqGAqKAFfAI
-azTqbFa32FldawdFCH5S/hvKVnJUALN2V7Hr0tOecG73XXqjAHqBwHiW0Xc9sqQ5csPEaFayPVWLv2ipR85FZEmzAsX0tIkqVolRUF8tUBqsWhpQhZLiyIPs
-gqI3IKAXHRxdgTg8lxQUveEAvcngJnJEYY+u5aSMusaYleKwOSVnFTXtJM+0BlrlQ6PoT4TiUVrY2pphDy3WzNJq15tLUwDTIdIsp5jUR1DLHS3lDYL6CVyk
-cUBVca2ZoWLS0CVF9mjSVDo2au+JAjlSq66Wabol1vYy2/bmLqlXyiTlyRh35KCzp5vzNnNWF2+2QG+wzJRM765AL6m0p3uyeS0OvCatdTZ000C1hm5qRLJ5
-rdyYvKJWN7dvCoDte0qxl6c1uezwWWqz+vDJ6JYbPkvFNabmojJhqlwTJ5sNukD8DAd6Usmo+T66MevO5ZxPSjFrdHVWuVxXL5XX7OoW+XZPp28PQJ8arFm6
-GCpnXzf+72Kauq+SoUgRg9ZVLY1qzcSxomwzKa/lqjr+khurTQh9KwH6KGIRkpOTcnq97BxvCUCV21A6szZSXEvT95PN9dxEkOYaw0yJtpXmleASMbk0cZwU
-kfu83XXoQw/QBx0cTdCDj77kAH25wU0LzINPzXepyVy6C4Ech2aj9TmpJIYq74tIIxTH4oEl8+tMSVoGXcbgWKkmvU5cM1srjXYTtC362GvYBBUrVatvzSDF
-KgUmXqXS6g2Q0aXJzzLUVY4hj5xTy6VdKRZfPUuKDz52ntD3NqAPa8zpRJ/UgD6hWW84qqzFwdMtO4ciE78ai6ZGRJW1cs8c7EzQY2gCth/BnK26FK0664xu
-uWOnVFzj2Ckqd8tlc6FUOimvuuXyufApCelmdvH/AAAA///joJ80
+eNqcWH9wVNX1v2d345JkNy83j+g3fCcTTcVqqqvhx1QzxU3oSAw2YzYMxbbQzsvuI3lDsm957y0/MgbKWBoJM2IKKAJpkUKptcwIlDZOizN0GmvUOGQoY8FS
+Anao0OKANFViYTv3vr3v3c17uxv7B8PCOe9zzv2cH/fc89A/b6v31QZfLEOeyJ8LbkuNPXH//A+bt+1E4EMe8Uphq/hI4fvIm1pSMSrPe+5rzyBc5LWVEIhz
+i/rEU4V+hMTRwl7xriI/QqnkjTv//uJ/PjqCIhg8CPmI9JWiCwjEu4pWI0iB/tzu0+9c24UwhrR4f9Fl5Ev99shgc+dLn28lHzLJefrh9qIwglTvxz0fHXvt
+lze5D8/SD4ViYWzNiRkHHe4VFu8VR4lT4khRozhO3evY/NX6U6vP/B5FpjMrsx8rngEIxBvUzLzy2q0NV5r28wqbiquJwrxiojD662e//M2VP73iMHe2uFvs
+KSbm1hb3isPkV+qzqx+/OQhvv4KwAAgVAJHiwBkE4hAFO/bO2/hnt/37fVNODxUMXEC+1PSeXWXJZRducYLCwBnkSz04UFn+hlS5jRMU0C8mWoZad6ueww6/
+Fgf6xHHq17XiXrEhQPw6uBSf6vvxvlfTZJuOjQQmEIgNARKmoc0zz/SdHvyLzfbs4YAHkC/18KNbPY++q1zk41QQvIxAfD1AjrQ58KfjM/eIz3JxguAnyJfS
+/38wKpyQzjscfCB4WBwPUAcDjWJFkDh4aKDnXxO7l32K8O3M/sxgEbG/5twvjnx/x6VzGZIyQL5ba56p3NJa/sFk+J7gj0xQsTzYKyoUvviDkeYX8NggipRZ
+5599jcCAqAQJAZcCO44fFeeMIVzGzIwHZxAH+mt+96XW68d2pr+lorklReTTS0HCwKq7Wh4SrwtjvEKyhGLfV0IUNgrj2zsje444mBgu6ROVEuKqXNIrHi2h
+KVTV1D9z+z03M0LVIJDCOFpCPH3rj+s/3XP2hyc5wucJpDDWJStKXvjbrHOmwPywRyCRekAgbozfs3KwuH7LAPfhWoFE6g9PPLV708Bf9zn82y/sFLsEoqgI
+jWI/+ZV6rz96oam851WERXbYAaGMZgps80xsPHSQk7wsUAqrxkZg3xu/Ou0wMCJ0i9upgX6hUXydGqg+oszoDmi7UUSwEg5KPyHnp8e4/fk7h5uWXv45VxE3
+hQnkS41eLO04eeLJcYeVSGm3eIVauST0ivNKiZVZ4pbwHReHr3KVOntTqYcE7ZFSYqZ9zo412wKJfbaZ2RtLaUZ27+0aWTr4g885BzaWkpJcua77jreK+l7j
+PR8qJQFIUsgNv9n19N6Kwe0OB8txn3iUuCUeKu0VARMHrx+I9QhPNt7io9mMSRoAJmDH//HohukHv/shF80mTNKg+fbRysF7b/CCxzBx72qi4ErJ0wd6ecQN
+mLg3lyLuv3PdyJLeS8873DuKD4tJ4pS4EjeKL+E7EEpN7L3xnXevzj3AleVBTOnpX/LU6aFROJkhoQnyjf6ffEVYtOBNh4HzuFt8mRoYwI3iEDUw1nvPZ/dr
+pRv5VlpRRlrpMPX2e2svDlZvfu88L19cRvgpLCPy1aq2olOVYh79QSmhkD+hqJSIJ1BkDgB3x0l13I2yrJXr98tquCb7rTquoS1us5rP4vlceUfquFpqXsjl
+fXMNl55NNVwqPFbHEd/QxpHUUBNetGJtXDZSC5Q2NS5FowgUoUWWtfASSTFkLdXSoXSquppA/g5ZW98QjarJuBGen1y+nAg1NZaMyhpCSFikxFcIC2Q5Fn5c
+7YzJWurrqqrFlLiE/IaqCY+rupFiDCFIZCWvLu1RC0BkmreAu/+BXfS4thp58Ew/gHXFA7vLcQWRBf1+LRmvB78Ui9VDC4BlGhJ1Jj5Clgu+yS6YGiEtGb+7
+RdKkLtAj07w+hHyAEL5vFkKRu70QecgDGIDe6fiBGoQi93ohMscDVcsVTTegAHmgAIGgK90y+4flhmeyEb/UpU/JoVZZT3Z6DT0LVKusC8lOIz+WFItZh/NZ
+hwtWIxSZ5oXIdA/49WRXDsfTAFNynOjmcDwtznTcOxmLpSgoJDd8NDfY8AVsyMJ4PvLgAv/6qNqVSBqyI/omij8aVSxLBdksKaE0ismUjhBPVZlNFcQdRHmz
+wXg5vqZgmdJmZAZplm25apXUmZSnZp1A+XmKHbVHS9+uPDZrAhsqcW0Nqzw2TgIbH3FFDa08IaHE2+tBSKjkL559FE7UEQPZ04VIQ+R7V8Lr7GOHdTkekzXA
+djNFADgzUTPRvLny1FZlfLsDOSjMgqRyR3AiqVN3Sc3pkurmkrOjmr3cjiub1YHN5Li2jsWVDePApm4W13BHMt6ura0HIabGnXVl2sjVVU2NkAlzd4skEHr4
+xtpm91DWV2tJX73fC5GHPZBK8HcRYPu2NEMv6LJkuDWsTMNhMy5T9bNVrtJpX2IK05waVAExwCx4hDUWdT6ra+yszneCNIQwJf+pspUcWcCs02XtumwAIJzb
+fZc9poC9nTCupn3XL0uGIzdMjCo10ZGz+NOWOmQtJEuGFSiup01WsUqMgRbmA2XByqcBOShJT0HILij2+AP2xsO1C5EH30cKij3ugD3icCW5orA/ZWhSXF9O
+x6d6WB+TE6quOMkzrYGR/dJI+xNieIwWvrZm2EOLNbPU2fXmNVTAbOI0yyksdRFUt6vF3SDoX8BFFgeUE9eaGbImDfskzR5LmmzXRv4zMSBHahXkM82OxNue
+b9te3yZ1SvGoPBXjjhx09nRzBOfu6vSjHtjjnZuS2bMd2Puc9XR/ImnUg2BIK5wN3TSQq6GbGqFE0nAbkxfm6+b24wGw/ahJ93LFkF2Hz0ybuYdPTtdt+MwU
+55ma08qEKbcmTg4b8ELk/zyQiqpxPdnFDmY90JzzSSZmnq7OK7t19Ux53q5ukW/3dLZ2AbZlsWbpdKicfZ3+v5dr6oXZDIXSGKyu8mnkaiaOL1ybibuWN+f4
+Sx6xNiFsTQRsH2QRoslRWVklO8dbApDjNaTEV4TS37L0/WJzvWcySFWeYSZD20rzbHCtYTkzcZwUkSe+3XXYjgvYLgvXtrKLjy2xgC2tcOUs8+LTk216VFPa
+EMj1UEVbn5NKYij7uYg0xHAsHngyv82VpGXQSwfHbDU5zYlrZmu20W6StkUf/wybpGKlau6jUVKsUuDilSnN3QA5XZb8PENtbgz5ZU13S7tMLCF3lqR3QHae
+sFUjsJ0idzuxbSKw7aG1w9Flox787bJzKDLxc7FoaoR02XBbc/AzQQfVBGxvzJytOhMtN+ucrtu1kynOc+2kldtl11zIlE7Jq3bZPRf+R0La3U7huG3YKtBv
+qNwbgu13ga1zrTcE3d1FfABcpSI+/CZgVVwy1BwPCmbWUDW6G3N5UExWyf+gmPyF80HhrpFrmKPbUZsYtpcGtoDGuIYSI3Qompxmxtr1csyQtkkXrTmyQDdC
+BMV1wdKWMcVw69vcc0wmqDd3FjJVt70Wn4QEQp6yYTYR/TcAAP//17HKLg==
 `
