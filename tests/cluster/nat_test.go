@@ -4,6 +4,7 @@ package cluster
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"io"
 	"maps"
@@ -120,7 +121,7 @@ func (c *container) await(t *testing.T, n int, text string, args ...string) {
 
 // deposit pays a cent into an account through the container's API, and returns the reply.
 func (c *container) deposit(t *testing.T, account, key string) string {
-	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true, Dial: func(network, address string) (conn net.Conn, err error) {
+	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: func(_ context.Context, network, address string) (conn net.Conn, err error) {
 		err = c.inside.do(func() (err error) { conn, err = net.Dial(network, address); return err })
 		return conn, err
 	}}}
