@@ -43,3 +43,10 @@ func TestCollections(t *testing.T) {
 
 // Held returns how many references are counted.
 func Held() int64 { return forced.held.Load() }
+
+// AwaitIdle waits until no collection is due or running.
+func AwaitIdle() {
+	for forced.isScheduled.Load() || forced.isUrgent.Load() || forced.hasNew.Load() {
+		time.Sleep(time.Millisecond)
+	}
+}

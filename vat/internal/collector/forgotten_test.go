@@ -1,10 +1,14 @@
 package collector_test
 
 import (
+	"context"
+	"runtime/metrics"
 	"testing"
+	"time"
 
 	"capnproto.org/go/capnp/v3"
 
+	"github.com/vatwork/vatwork/examples/api/files"
 	"github.com/vatwork/vatwork/vat/internal/collector"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 )
@@ -14,12 +18,72 @@ type forgotten chan struct{}
 
 func (f forgotten) Shutdown() { close(f) }
 
-// TestForgottenAreCollected forgets references in a program that makes no garbage. The second one comes while the collector pauses.
+// A factory returns new objects, and drops its own references.
+type factory struct{ ended forgotten }
+
+func (f factory) Replace(context.Context) (files.Upload, error) {
+	return files.NewUpload(upload{forgotten: f.ended}), nil
+}
+
+func (factory) Read(context.Context, files.Sink) error { return nil }
+
+type upload struct {
+	files.UploadServer
+	forgotten
+}
+
+// TestForgottenAreCollected waits for Shutdown in a program that makes no garbage. A factory has forgotten the original
+// reference, or a method its copy. The second round comes while the collector pauses.
 func TestForgottenAreCollected(t *testing.T) {
 	for range 2 {
+		f := factory{make(forgotten)}
+		file := files.NewFile(f)
+		x := file.Replace(t.Context())
+		if err := x.Resolve(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		x.Release()
+		await(t, f.ended)
+
 		ended := make(forgotten)
-		engine.NewObject(nil, ended)
-		<-ended
+		x = files.NewUpload(upload{forgotten: ended})
+		if err := file.Read(t.Context(), files.Sink(x)); err != nil {
+			t.Fatal(err)
+		}
+		collector.AwaitIdle()
+		x.Release()
+		await(t, ended)
+	}
+}
+
+// await waits for less than the two minutes after which Go collects by itself.
+func await(t *testing.T, ended forgotten) {
+	t.Helper()
+	select {
+	case <-ended:
+	case <-time.After(time.Minute):
+		t.Fatal("the object was not collected")
+	}
+}
+
+// TestLocalReferencesForceNoCollections passes many callbacks to a method that drops them.
+func TestLocalReferencesForceNoCollections(t *testing.T) {
+	collections := func() uint64 {
+		collector.AwaitIdle()
+		sample := []metrics.Sample{{Name: "/gc/cycles/forced:gc-cycles"}}
+		metrics.Read(sample)
+		return sample[0].Value.Uint64()
+	}
+	before, file := collections(), files.NewFile(factory{})
+	for range 20_000 {
+		sink := files.SinkFunc(nil)
+		if err := file.Read(t.Context(), sink); err != nil {
+			t.Fatal(err)
+		}
+		sink.Release()
+	}
+	if n := collections() - before; n > 0 && engine.HasFastPath() {
+		t.Errorf("%d collections were forced", n)
 	}
 }
 

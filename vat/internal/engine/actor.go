@@ -28,6 +28,7 @@ func newHosted(e *Engine, h *actors.Host, r runner) *Ref {
 	ref, a := &Ref{own: o}, newAnchor(o)
 	o.firstHold = a.hold
 	h.QueueIn(&o.first)
+	ref.state.Store(isFirst)
 	ref.e.Store(e)
 	ref.local.Store(&o.first)
 	ref.anchor.Store(a)

@@ -53,6 +53,9 @@ const (
 	isTracked         // r has a finalizer, because it holds own or to.
 	holdsOwn          // r has a hold on the mailbox of own. Otherwise its anchor has.
 	isInLoop          // Events or turns may refer to r, so its release has to follow them.
+	isCounted         // Package collector counts r, because it may keep an object of another vat alive.
+	isFirst           // r was made with its object.
+	wasPassed         // Such a reference has been in a message.
 )
 
 func (r *Ref) isReleased() bool { return r.state.Load()&isReleased != 0 }
@@ -82,11 +85,10 @@ func NewOwnedRef(e *Engine, d graph.Destination) *Ref {
 	return r
 }
 
-// track counts r, which nobody else has yet, and makes the garbage collector release it.
+// track makes the garbage collector release r, which nobody else has yet.
 func (r *Ref) track() {
 	r.state.Store(isTracked | holdsOwn)
 	runtime.SetFinalizer(r, (*Ref).finalize)
-	collector.Hold()
 }
 
 // enterLoop is called before an event or a turn refers to r. It reports false if r was released without the loop.
@@ -96,9 +98,15 @@ func (r *Ref) enterLoop() bool {
 		if state&(isInLoop|isReleased) != 0 {
 			return state&isInLoop != 0
 		}
-		if r.state.CompareAndSwap(state, state|isInLoop|isTracked) {
+		next := state | isInLoop | isTracked
+		if r.object() == nil {
+			next |= isCounted
+		}
+		if r.state.CompareAndSwap(state, next) {
 			if state&isTracked == 0 {
 				runtime.SetFinalizer(r, (*Ref).finalize)
+			}
+			if next&isCounted != 0 {
 				collector.Hold()
 			}
 			return true
@@ -112,7 +120,9 @@ func (r *Ref) finalize() {
 	if state&isReleased != 0 {
 		return
 	}
-	collector.Release()
+	if state&isCounted != 0 {
+		collector.Release()
+	}
 	if e := r.e.Load(); e != nil {
 		e.Drop((*collecting)(r))
 	} else {
@@ -144,6 +154,8 @@ func (r *Ref) Release() {
 	}
 	if state&isTracked != 0 {
 		runtime.SetFinalizer(r, nil)
+	}
+	if state&isCounted != 0 {
 		collector.Release()
 	}
 	r.twin.Load().Release()
@@ -170,7 +182,9 @@ func (r *Ref) object() *object {
 
 // letGo ends the holds that r has outside of the loop.
 func (r *Ref) letGo() {
-	r.anchor.Swap(nil).release()
+	if hasCopies := r.anchor.Swap(nil).release(); hasCopies && r.state.Load()&isFirst != 0 {
+		r.own.collectSoon()
+	}
 	if r.state.Load()&holdsOwn != 0 {
 		r.own.box.Release()
 	}
@@ -286,6 +300,7 @@ func (r *Ref) destination() graph.Destination {
 // DestinationFor returns the destination of r for a message of e, in a turn of e. r must not lead through another vat: see localize. The
 // caller must release the result.
 func (r *Ref) DestinationFor(e *Engine) graph.Destination {
+	r.notePassed()
 	switch {
 	case r.err != nil:
 		return &graph.Broken{Err: fault.ExceptionOf(r.err)}

@@ -21,7 +21,9 @@ import (
 
 // NewObject returns a reference to a new object. x has its methods, and may have a method Shutdown.
 func NewObject(methods []server.Method, x any) *Ref {
-	return newObject(&Server{Methods: methods, Value: x, hasShutdown: true}, mailbox.Default).ref()
+	r := newObject(&Server{Methods: methods, Value: x, hasShutdown: true}, mailbox.Default).ref()
+	r.state.Or(isFirst)
+	return r
 }
 
 // A Server has the methods of an object that is no actor. Package gocapnp sets the fields after Release, for objects that it makes.
@@ -115,14 +117,21 @@ func (s *Server) close(e *Engine, _ bool) {
 	if s.Release != nil {
 		s.Release()
 	}
-	d, ok := s.Value.(server.Shutdowner)
-	switch {
-	case !ok || !s.hasShutdown:
+	switch d := s.shutdowner(); {
+	case d == nil:
 	case e == nil:
 		go actors.RunShutdown(slog.Default(), s.Name(), d.Shutdown)
 	default:
 		e.GoShutdown(s.Name(), machine.Hook(e.Logger, d, d.Shutdown))
 	}
+}
+
+// shutdowner returns Value if close has to call its Shutdown method, or nil.
+func (s *Server) shutdowner() server.Shutdowner {
+	if d, ok := s.Value.(server.Shutdowner); ok && s.hasShutdown {
+		return d
+	}
+	return nil
 }
 
 func (s *Server) Holdup() string { return "" }

@@ -34,7 +34,6 @@ func newAnchor(o *object) *anchor {
 	a.shares.Store(1)
 	o.box.Hold()
 	a.cleanup = runtime.AddCleanup(a, (*hold).collected, a.hold)
-	collector.Hold()
 	return a
 }
 
@@ -44,7 +43,6 @@ func (h *hold) end() bool {
 		return false
 	}
 	h.cleanup.Stop()
-	collector.Release()
 	return true
 }
 
@@ -121,16 +119,33 @@ func (r *Ref) giveAnchor(o *object) {
 	}
 }
 
-// release ends a share. a may be nil.
-func (a *anchor) release() {
-	switch {
-	case a == nil:
-	case a.shares.Add(-1) == 0:
-		if a.end() {
-			a.object.box.Release()
-		}
-	case !a.isOver.Load():
-		collector.Suspect() // The other copies may be garbage.
+// release ends a share, and reports whether others still keep the object alive. a may be nil.
+func (a *anchor) release() (hasCopies bool) {
+	if a == nil {
+		return false
+	}
+	if a.shares.Add(-1) > 0 {
+		return !a.isOver.Load()
+	}
+	if a.end() {
+		a.object.box.Release()
+	}
+	return false
+}
+
+// notePassed is called when r is put into a message, or converted. A factory usually drops the reference that it returns.
+func (r *Ref) notePassed() {
+	if r.state.Load()&(isFirst|wasPassed) == isFirst {
+		r.state.Or(wasPassed)
+		r.own.collectSoon()
+	}
+}
+
+// collectSoon schedules a garbage collection if the program can notice the end of o, which dropped references may delay. That
+// happens at most twice for an object. Otherwise local references cost only memory, so Go's own pace suits them.
+func (o *object) collectSoon() {
+	if s, isPlain := o.runner.(*Server); !isPlain || s.shutdowner() != nil {
+		collector.Suspect()
 	}
 }
 
@@ -139,7 +154,6 @@ func (h *hold) collected() {
 	if h.isOver.Swap(true) {
 		return
 	}
-	collector.Release()
 	o := h.object
 	e := o.engine()
 	e.Drop(turns.Func(func() {
@@ -157,7 +171,10 @@ func (o *object) noteCollected(e *Engine) {
 
 // newSettledRef is like NewRef, in a turn. The reference settles if d is an object of this vat.
 func newSettledRef(e *Engine, d graph.Destination) *Ref {
-	r := NewRef(e, d)
+	r := &Ref{to: d}
+	r.e.Store(e)
+	r.local.Store(settledOn(d))
+	r.enterLoop()
 	r.beginDetour() // Earlier calls of whoever passed the reference may still be on their way to the mailbox.
 	r.endDetour()
 	return r

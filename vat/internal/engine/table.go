@@ -69,6 +69,7 @@ func (t *Table) Add(seg *capnp.Segment, r *Ref) capnp.Ptr {
 	if r == nil {
 		return capnp.Ptr{}
 	}
+	r.notePassed()
 	t.Refs = append(t.Refs, r)
 	return capnp.NewInterface(seg, capnp.CapabilityID(len(t.Refs)-1)).ToPtr()
 }
