@@ -332,7 +332,10 @@ func (c *Client) Vat() *vat.Vat { return c.vat }
 // sent, finishes the calls that its objects have accepted, and stops its actors, as [vat.Vat.Shutdown] does. It doesn't
 // wait for the results of the client's own calls, which fail. If the grace period cuts work off, the error counts it, and
 // wraps context.DeadlineExceeded. Close is idempotent.
-func (c *Client) Close() error { return c.close() }
+func (c *Client) Close() error {
+	stop.SequenceOf(c.vat).ExcuseCaller()
+	return c.close()
+}
 
 func (c *Client) shutDown() error {
 	return errors.Join(shutDown(c.vat, c.grace, stop.Plan{AbortsOwnCalls: true}), c.tearDown())

@@ -10,10 +10,12 @@ import (
 
 	"capnproto.org/go/capnp/v3/exc"
 
+	"github.com/vatwork/vatwork/cluster"
 	"github.com/vatwork/vatwork/internal/clock"
 	"github.com/vatwork/vatwork/internal/machine"
 	"github.com/vatwork/vatwork/internal/node/health"
 	"github.com/vatwork/vatwork/internal/stop"
+	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 )
 
@@ -53,8 +55,8 @@ func (n *Node) Run(ctx context.Context) error {
 }
 
 // BeforeStop registers f to run when the node begins to stop, while it is still a cluster member and accepts calls, so
-// f can move work to other nodes. The functions run concurrently, and their time counts toward Config.Grace. The node
-// waits for f, which should return when ctx is done. If the node is already stopping, f runs immediately.
+// f can move work to other nodes. The functions run concurrently, and their time counts toward Config.Grace. f has to
+// return when ctx is done, which leaves time for the actors' Shutdown methods. If the node is already stopping, f runs immediately.
 func (n *Node) BeforeStop(f func(ctx context.Context)) {
 	hook := func(ctx context.Context) { machine.Hook(n.log, nil, func() { f(ctx) })() }
 	n.mu.Lock()
@@ -81,10 +83,13 @@ func (n *Node) callBeforeStop(ctx context.Context) {
 }
 
 // Close shuts the node down gracefully, within Config.Grace. It runs the functions of BeforeStop, leaves the cluster,
-// moves reconnecting references to other hosts (see Find), and continues like [vat.Vat.Shutdown]. If the grace period cuts
-// work off, the error counts it, and wraps context.DeadlineExceeded. Close returns once the node has fully stopped, and
-// is idempotent.
-func (n *Node) Close() error { return n.close() }
+// moves reconnecting references to other hosts (see Find), and continues like [vat.Vat.Shutdown]. It returns nil only if
+// nothing was cut off. Otherwise the error counts the work, and wraps context.DeadlineExceeded. Close returns once the node
+// has fully stopped, and is idempotent. A method may close its own node.
+func (n *Node) Close() error {
+	stop.SequenceOf(n.vat).ExcuseCaller()
+	return n.close()
+}
 
 func (n *Node) shutDown() error {
 	n.log.Info("node stopping", "grace", max(n.cfg.Grace, 0))
@@ -151,6 +156,19 @@ func (n *Node) withdraw(ctx context.Context, left chan<- error) (err error) {
 	}()
 	clock.Sleep(leaving, leavePatience)
 	return err
+}
+
+// A directory is the node's vat.Directory.
+type directory struct{ *cluster.Node }
+
+// AddressesOfLeaver lets callbacks reach a member that has left the cluster, and is still finishing its work.
+func (d directory) AddressesOfLeaver(id transport.VatID) []string {
+	for _, m := range d.Members() {
+		if m.ID == id && m.State == cluster.Left {
+			return m.Addresses
+		}
+	}
+	return nil
 }
 
 // tearDown ends all parts that have started, without waiting for calls.

@@ -21,7 +21,7 @@ var oneDo = mailbox.Amount{Count: 1}
 // Do implements vat.Actor.Do.
 func (s *Scope) Do(f func()) bool {
 	limit := s.doLimit()
-	if limit == nil || !limit.take(s) {
+	if limit == nil || !s.Host().admitsCallbacks() || !limit.take(s) {
 		return false
 	}
 	// A function is dropped only when the scope has ended, and then its credit doesn't matter.

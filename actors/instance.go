@@ -163,6 +163,9 @@ func (x *Instance) endMethods(scope *Scope, idle <-chan struct{}) {
 	queue, isOfVat := x.host.Queue().(vatQueue)
 	if isOfVat {
 		queue.Interrupt(x, x.Err())
+		if queue.AwaitsStop() {
+			return
+		}
 	}
 	if !scope.await(idle, x.host.settings.policy.StopTimeout, "a method of its last instance") && isOfVat {
 		queue.Abandon(x, &exc.Exception{Type: exc.Disconnected, Cause: x.Err()})

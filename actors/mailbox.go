@@ -51,6 +51,15 @@ type vatQueue interface {
 	Interrupt(on *Instance, cause error)
 	// Abandon fails the calls of these methods, and lets the next call begin.
 	Abandon(on *Instance, err error)
+	// AdmitsCallbacks reports false if the vat is stopping, and no work is left that could wait for a timer or for Do.
+	AdmitsCallbacks() bool
+	// AwaitsStop reports whether one of the methods is waiting for the vat to stop.
+	AwaitsStop() bool
+}
+
+func (h *Host) admitsCallbacks() bool {
+	q, ok := h.Queue().(vatQueue)
+	return !ok || q.AdmitsCallbacks()
 }
 
 // QueueIn makes q order all calls. Call it before Begin or Start.

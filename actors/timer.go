@@ -73,9 +73,19 @@ func (a *alarm) wait(begin func() (stop func())) {
 	}
 }
 
-func (a *alarm) waitFor(d time.Duration, ring func()) {
+// retryAfter is the shortest time by which a stopping vat postpones a timer.
+const retryAfter = 10 * time.Millisecond
+
+// waitFor calls ring after d. While a stopping vat admits no callbacks, it tries again after each period.
+func (a *alarm) waitFor(d, period time.Duration, ring func()) {
 	a.wait(func() func() {
-		t := time.AfterFunc(d, ring)
+		t := time.AfterFunc(d, func() {
+			if a.scope.Host().admitsCallbacks() {
+				ring()
+			} else {
+				a.waitFor(max(period, retryAfter), period, ring)
+			}
+		})
 		return func() { t.Stop() }
 	})
 }
@@ -106,7 +116,7 @@ func (s *Scope) After(d time.Duration, f func(context.Context)) (cancel func(), 
 	if err != nil {
 		return nil, err
 	}
-	a.waitFor(d, func() { a.ringOnce(&afterMethod, f) })
+	a.waitFor(d, 0, func() { a.ringOnce(&afterMethod, f) })
 	return a.cancel, nil
 }
 
@@ -123,7 +133,7 @@ func (s *Scope) Every(period time.Duration, f func(context.Context)) (cancel fun
 		s.invoke(ctx, f)
 	}
 	waitForTick = func() {
-		a.waitFor(period-time.Since(start)%period, func() { a.ring(&everyMethod, tick) })
+		a.waitFor(period-time.Since(start)%period, period, func() { a.ring(&everyMethod, tick) })
 	}
 	waitForTick()
 	return a.cancel, nil

@@ -22,6 +22,7 @@ import (
 	"github.com/vatwork/vatwork/internal/once"
 	"github.com/vatwork/vatwork/internal/revision"
 	"github.com/vatwork/vatwork/internal/startup"
+	"github.com/vatwork/vatwork/internal/stop"
 	"github.com/vatwork/vatwork/saved/archive"
 	"github.com/vatwork/vatwork/saved/database"
 	"github.com/vatwork/vatwork/saved/internal/activation"
@@ -120,8 +121,8 @@ type Service struct {
 // Give all nodes the same kinds. A node that lacks some hosts no objects while nodes with more kinds run, as in a
 // rolling upgrade. Serve fails if this node and another each have a kind that the other lacks.
 //
-// A node has one service at a time, which the caller must close. When the node stops, the service first hands its
-// objects over to other nodes.
+// A node has one service at a time, which the caller must close. When the node stops, the service hands its objects
+// over to other nodes. If there are none, it serves them until the node has finished its work.
 func Serve(ctx context.Context, node *vatwork.Node, o ServeOptions, kinds ...AnyKind) (*Service, error) {
 	s := &Service{node: node}
 	if _, isServing := services.LoadOrStore(node, s); isServing {
@@ -183,9 +184,23 @@ func (s *Service) start(ctx context.Context, o ServeOptions, kinds []AnyKind) (e
 		}
 	}
 	archive.Expose(node, archive.ObjectsName, store)
-	node.BeforeStop(func(context.Context) { _ = s.Close() }) // Close returns the same error to the program.
+	if leave, ok := stop.SequenceOf(node.Vat()).Join((*participant)(s)); ok {
+		context.AfterFunc(s.running, leave)
+	} else {
+		_ = s.Close()
+	}
 	machine.OnCrash(node.Logger(), func() { _ = s.Close() })
 	return nil
+}
+
+// A participant is a Service in its node's graceful stop.
+type participant Service
+
+func (p *participant) Withdraw() { p.service.BeginStop() }
+
+func (p *participant) Stop(ctx context.Context) {
+	p.service.EndStop(ctx)
+	_ = p.closing() // Close returns the same error to the program.
 }
 
 func byName(kinds []AnyKind) (map[string]*activation.Kind, error) {

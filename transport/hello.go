@@ -59,11 +59,13 @@ const (
 	FeatureMailboxLimits Features = 1 << vatnet.Feature_mailboxLimits
 	// featureMessageBudget limits a peer's one-way messages and stream items only in bytes, apart from its calls.
 	featureMessageBudget Features = 1 << vatnet.Feature_messageBudget
+	// featureDrainTokens lets a stopping vat tell callbacks from new work.
+	featureDrainTokens Features = 1 << vatnet.Feature_drainTokens
 
 	// AllFeatures is every feature of this version.
 	AllFeatures = FeatureHandoff | FeatureKeptResults | FeatureForwardedContacts | FeatureCallForwarding |
 		FeatureResultsToYourself | FeatureOwnDialect | FeatureCallContext | FeatureDeadlockProbes | FeatureIdempotencyKeys |
-		FeatureWatches | FeatureBatches | FeatureDefaultForwarding | FeatureMailboxLimits | featureMessageBudget
+		FeatureWatches | FeatureBatches | FeatureDefaultForwarding | FeatureMailboxLimits | featureMessageBudget | featureDrainTokens
 )
 
 // Has reports whether every feature of x is in f.

@@ -84,6 +84,10 @@ enum Feature {
   messageBudget @13;
   # Calls of Batch and calls with CallContext.isStreaming are limited only in bytes. They count for no limit of other calls,
   # questions or answers.
+
+  drainTokens @14;
+  # CallContext.drainTime. A method passes the token of its call on to the calls that it makes. A stopping vat serves calls
+  # with a token, and refuses others. The vat also answers method 2 of NoOp, whatever its target.
 }
 
 const abortIdle :Text = "idle";
@@ -104,6 +108,10 @@ struct CallContext {
   # This is one of them. If it fails, the object refuses later calls with the same stream.
   originator @4 :Originator;
   # Who made the call, if the sender only passes it on. Null: the sender.
+
+  # Two more fields are not declared, and hold the drain token. drainTime is the UInt64 at byte 16: the work of a stopping
+  # vat has caused the call, and its stop lasts for this many nanoseconds at most. 0: no token. isIncidental is bit 97: that
+  # work was admitted only because accepted work might have been waiting for it.
 }
 
 struct Originator {
@@ -335,4 +343,8 @@ interface NoOp {
   # Method 1, arrival, is not declared, because released code implements this interface.
   # It is like nothing, for the calls that were pipelined on a forwarded call. The vat that runs the forwarded call answers it as
   # unimplemented at once, if that call has not returned. A vat that passes it on to any other target sends nothing instead.
+  #
+  # Method 2, drainStatus, says that the caller is stopping. It returns at once with a UInt64 and a Data. The number is
+  # 0xffffffffffffffff if the callee is stopping, too, and has work left. Otherwise it changes whenever a stopping callee admits work. The
+  # data lists the caller's questions whose methods run until it cancels them, each as a little-endian UInt32.
 }

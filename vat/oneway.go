@@ -2,6 +2,7 @@ package vat
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"time"
 
@@ -41,6 +42,7 @@ type DeadLetter struct {
 type deadLetters struct {
 	mu       sync.Mutex
 	count    uint64
+	closed   uint64 // how many of them failed because the vat was closing
 	logged   uint64 // count at the last line of the log
 	loggedAt time.Time
 }
@@ -52,11 +54,20 @@ func (v *Vat) DeadLetters() uint64 {
 	return v.dead.count
 }
 
+func (d *deadLetters) ofClosedActors() uint64 {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.closed
+}
+
 // deadLetter reports a dead letter. The log gets at most one line a second, because a lost peer fails many at once.
 func (v *Vat) deadLetter(m capnp.Method, err error) {
 	d, now := &v.dead, time.Now()
 	d.mu.Lock()
 	d.count++
+	if errors.Is(err, ErrClosed) {
+		d.closed++
+	}
 	isLogged, unlogged := now.Sub(d.loggedAt) >= time.Second, d.count-d.logged-1
 	if isLogged {
 		d.logged, d.loggedAt = d.count, now

@@ -29,6 +29,7 @@ type Relay struct {
 	cfg      RelayConfig
 	membrane *session.Membrane     // for cfg.Context and cfg.Only, and nil without them; held while something refers to the relay
 	why      atomic.Pointer[error] // see Explain
+	onToken  func()                // see stop.Relay; nil for most relays
 	actor    func() any            // see dormant.SetActorBehind; nil for most relays
 
 	inUse  context.Context // see Unused. Unlike a channel, it takes little memory until somebody waits
@@ -38,6 +39,7 @@ type Relay struct {
 	object     *session.Object
 	to         graph.Destination // held; nil if there is no object, and no call waits
 	next       *gocapnp.Promise  // the promise that to refers to while calls wait for Connect; otherwise nil
+	bypass     graph.Destination // held; see stop.Relay; usually nil
 	promises   int               // that calls may still wait on
 	isReleased bool              // nothing refers to the relay any more
 	err        error             // of End; nil before
@@ -181,6 +183,10 @@ func (x *Relay) End(err error) {
 		}
 		if to != nil {
 			to.Release()
+		}
+		if bypass := x.bypass; bypass != nil {
+			x.bypass = nil
+			bypass.Release()
 		}
 	})
 }

@@ -58,7 +58,11 @@ func (h *relayHost) Deliver(c *session.Call) turns.Task {
 	case x.cfg.Distribute != nil:
 		x.forward(c, x.vat.local.Target(x.cfg.Distribute()), x.membrane)
 	default:
-		x.forward(c, x.destination().Hold(), x.membrane)
+		to := x.bypassFor(c)
+		if to == nil {
+			to = x.destination()
+		}
+		x.forward(c, to.Hold(), x.membrane)
 	}
 	return nil
 }

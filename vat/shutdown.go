@@ -5,97 +5,268 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
+	"github.com/vatwork/vatwork/internal/capability/builtin"
 	"github.com/vatwork/vatwork/internal/stop"
+	"github.com/vatwork/vatwork/vat/internal/engine"
+	"github.com/vatwork/vatwork/vat/internal/flow"
+	"github.com/vatwork/vatwork/vat/internal/peers"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 )
 
-// Shutdown stops the vat gracefully. It finishes the calls in flight, in both directions, runs what is in the mailboxes,
-// and delivers the one-way messages that it has accepted. Then it stops the actors, waits until peers have accepted the
-// references that the vat handed off within the last Limits.Dial, closes the vat, and waits for the Shutdown methods of
-// its objects. If ctx is done first, it closes the vat at once. If ctx has a deadline, the last tenth of the time, at most 5
-// seconds, is kept for stopping the actors. The error wraps the cause of ctx, and counts what was cut off.
+// Shutdown stops the vat gracefully. It finishes the work that the vat has accepted: the calls in flight, in both
+// directions, the contents of its mailboxes, the one-way messages that it has sent, and whatever these call or are called
+// back by. Then it stops the actors, waits until peers have accepted the references that the vat handed off within the
+// last Limits.Dial, closes the vat, and waits for the Shutdown methods of its objects.
 //
-// Meanwhile, local code can still make calls. New calls and connections from peers fail with [NotRun], unless they may
-// be callbacks that a call in flight waits for. Shutdown does not wait for Watch. Methods that run as long as their
-// clients want need GoUntilShutdown.
+// If ctx is done first, Shutdown closes the vat at once. If ctx has a deadline, the last tenth of the time, at most 5
+// seconds, is reserved for stopping the actors. The result is nil only if nothing was cut off. Otherwise the error wraps
+// the cause of ctx, and counts the work.
+//
+// New calls from peers fail with [NotRun]. Timers and the program's goroutines keep running and calling until the accepted
+// work is done, and their later calls fail with NotRun and [ErrClosed]. Shutdown does not wait for Watch, or for methods
+// that use [GoUntilShutdown] in other vats.
 func (v *Vat) Shutdown(ctx context.Context) error {
-	// This is also the stop sequence of nodes and clients, which add to it with a plan. After ctx is done, the steps that
-	// wait for work still run, to count what is left.
-	plan := stop.PlanOf(ctx)
-	v.peers.BeginDrain(plan.AbortsOwnCalls)
-
-	// 1. Stop attracting work.
-	withdrawn := plan.Withdraw(ctx)
-	work, cancel := withReserve(ctx) // Otherwise one stuck call would keep all actors from saving their state.
+	if m := engine.IncomingOf(ctx); m != nil {
+		m.Excuse()
+	}
+	v.stop.ExcuseCaller()
+	s := &shutdown{Vat: v, plan: stop.PlanOf(ctx)} // Nodes and clients add their steps with the plan.
+	work, cancel := withReserve(ctx)
 	defer cancel()
-	v.retire(work, plan)
-	v.local.Stop()
 
-	// 2. Finish accepted work.
-	v.finishCalls(work, plan)
-
-	// 3. Deliver messages. Names can be looked up until then.
-	var held error
-	delivered := v.local.Drain(work, v.supervisor)
-	if v.holds.isHeld() {
-		held = v.holds.wait(work)
-		delivered = v.local.Drain(work, v.supervisor)
-	}
-	plan.Unpublish()
-	err := errors.Join(v.peers.DrainCalls(work), held, delivered)
-
-	// 4. Stop the actors, and deliver their last messages. Pickups come last, because a silent peer can use up ctx.
-	if err == nil || ctx.Err() == nil { // The reserve is for this.
-		err = cmp.Or(err, v.stopActors(ctx))
-		err = cmp.Or(err, v.peers.Drain(ctx))
-	}
-
-	// 5. Close the sessions.
+	s.withdraw(ctx, work)
+	s.retire(work)
+	unfinished := s.finishWork(work)
+	unstopped := s.stopObjects(ctx, unfinished == nil)
 	closeErr := v.Close()
 	if ctx.Err() == nil {
 		if late := v.local.AwaitShutdowns(ctx); late != nil {
-			err = errors.Join(err, fmt.Errorf("the Shutdown method of an object still runs: %w", late))
+			unstopped = errors.Join(unstopped, fmt.Errorf("the Shutdown method of an object still runs: %w", late))
 		}
 	}
-	return errors.Join(withdrawn, err, closeErr)
+	s.tasks.Wait()
+	return errors.Join(s.withdrawn, unfinished, unstopped, closeErr)
 }
 
-const callbackRounds = 2 // generations of calls that can be called back during a shutdown; beyond: their callbacks are refused, or wait for another host
+// A shutdown is one run of the stop sequence.
+type shutdown struct {
+	*Vat
+	plan         stop.Plan
+	participants []stop.Participant
+	tasks        sync.WaitGroup // They end soon after the vat has closed.
+	withdrawn    error          // of Plan.Withdraw, which is one of them
+}
 
-// finishCalls waits for the calls in flight. Callbacks are accepted work, too, and so are new calls that were mistaken for them.
-func (v *Vat) finishCalls(ctx context.Context, plan stop.Plan) {
-	defer v.recallInTime(ctx, plan)()
-	for round := range callbackRounds {
-		v.peers.FinishRound(ctx)
-		_ = v.holds.wait(ctx) // Shutdown looks again.
-		if round == callbackRounds-1 {
-			v.peers.EndCallbacks()
-		}
-		v.retire(ctx, plan)
+// withdraw is step 1: it stops attracting work. The vat still serves all calls, and its own have a drain token.
+func (s *shutdown) withdraw(ctx, work context.Context) {
+	deadline, hasDeadline := ctx.Deadline()
+	if !hasDeadline {
+		deadline = time.Now().Add(tokenLife)
 	}
-	v.peers.FinishRound(ctx)
-}
-
-// recallInTime ends all loans a little before the deadline of ctx, so that their references can leave without losing a call.
-func (v *Vat) recallInTime(ctx context.Context, plan stop.Plan) (end func()) {
-	lending, cancel := withReserve(ctx)
-	recalled := make(chan struct{})
-	prevent := context.AfterFunc(lending, func() {
-		defer close(recalled)
-		v.peers.EndLending()
-		v.retire(ctx, plan)
+	s.local.BeginDrain(engine.DrainConfig{
+		Deadline: deadline, CallbackTime: min(time.Until(deadline)/4, maxCallbackTime), AbortsOwnCalls: s.plan.AbortsOwnCalls,
+		IsBackground: isBackground, IsReminder: isReminder, Refusal: peers.ErrShutdown,
 	})
-	return func() {
-		if !prevent() {
-			<-recalled
+	s.participants = s.stop.begin()
+	for _, p := range s.participants {
+		p.Withdraw()
+	}
+	var steps []func()
+	if s.plan.Withdraw != nil {
+		steps = append(steps, func() { s.withdrawn = s.plan.Withdraw(work) })
+	}
+	if work.Err() != nil { // Even without a grace period, a node says goodbye before it closes.
+		work = context.WithoutCancel(work)
+	}
+	s.await(work, s.start(steps...), func(engine.Survey) bool { return true })
+}
+
+// retire is step 2: the vat serves all calls until those that it made without a token have returned, because their callbacks
+// have none either. Then reconnecting references move away.
+func (s *shutdown) retire(work context.Context) {
+	serving, cancel := withReserve(work) // The references need time to leave, or they would lose calls.
+	defer cancel()
+	s.await(serving, nil, func(now engine.Survey) bool {
+		if now.LacksTokens {
+			s.local.Stop() // Methods that run until a shutdown may have made those calls.
 		}
-		cancel()
+		return !now.LacksTokens
+	})
+	s.stop.recall(anyCalls)
+	var steps []func()
+	if s.plan.Retire != nil {
+		steps = append(steps, func() { s.plan.Retire(work) })
+	}
+	s.await(work, s.start(steps...), func(engine.Survey) bool { return s.stop.passes(anyCalls) == 0 })
+	s.local.Stop() // only now, so that subscribers try again at the next host
+}
+
+// finishWork is step 3: the vat finishes its accepted work, and stays for that of peers that are stopping, too. The error
+// counts what is left when work is done.
+func (s *shutdown) finishWork(work context.Context) error {
+	s.local.Finish()
+	lending, cancel := withReserve(work)
+	defer cancel()
+	isDone := func(now engine.Survey) bool {
+		s.stop.updateLoans(now, lending.Err() == nil)
+		return now.IsSettled && s.stop.passes(anyCalls) == 0
+	}
+	if !s.await(lending, nil, isDone) {
+		s.await(work, nil, func(now engine.Survey) bool { return isDone(now) || now.IsIdle })
+	}
+	s.stop.recall(tokenCalls)
+	if s.await(work, nil, func(now engine.Survey) bool { return now.IsIdle && s.stop.passes(tokenCalls) == 0 }) {
+		return nil
+	}
+	return s.leftover(work)
+}
+
+// stopObjects is step 4: it stops the actors and durable objects, delivers their last messages, and waits for handoffs.
+// Those come last, because a silent peer can use up ctx.
+func (s *shutdown) stopObjects(ctx context.Context, wasIdle bool) error {
+	s.local.Loop.Run(s.core.RefuseSessions)
+	var steps []func()
+	for _, p := range s.participants {
+		steps = append(steps, func() { p.Stop(ctx) })
+	}
+	deactivated := s.start(steps...)
+	dropped := s.dead.ofClosedActors()
+	err := s.stopActors(ctx)
+	isDone := s.await(ctx, deactivated, func(now engine.Survey) bool { return now.IsIdle && !s.hasIntroductions() })
+	switch dropped = s.dead.ofClosedActors() - dropped; {
+	case !wasIdle: // The work that is left has been counted.
+	case !isDone:
+		err = errors.Join(err, s.leftover(ctx))
+	case dropped > 0:
+		err = errors.Join(err, fmt.Errorf("%d one-way messages were sent to actors that had stopped: %w", dropped, ErrClosed))
+	}
+	return err
+}
+
+// stopActors stops the actors, and releases the published objects. It waits for their Shutdown methods.
+func (s *shutdown) stopActors(ctx context.Context) error {
+	s.local.AdmitShutdowns(true)
+	defer s.local.AdmitShutdowns(false)
+	s.plan.Unpublish()
+	stopped := make(chan struct{})
+	s.supervisor.Close(errClosing, func() { close(stopped) })
+	isInTime := ctx.Err() == nil
+	select {
+	case <-stopped:
+		plain, cancel := withReserve(ctx)
+		defer cancel()
+		_ = s.local.AwaitShutdowns(plain) // Shutdown waits again, and reports them.
+		return nil
+	case <-ctx.Done():
+	}
+	left := s.supervisor.Hosts()
+	if len(left) == 0 || !isInTime {
+		return nil
+	}
+	last := left[len(left)-1]
+	return fmt.Errorf("%d actors have not stopped, such as %s: %w", len(left), cmp.Or(last.Holdup(), last.Name()), context.Cause(ctx))
+}
+
+func (s *shutdown) hasIntroductions() (has bool) {
+	s.local.Loop.Run(func() { has = s.core.HasIntroductions() })
+	return has
+}
+
+// start runs functions concurrently. The channel is closed when all have returned, and is nil if there are none.
+func (s *shutdown) start(steps ...func()) <-chan struct{} {
+	if len(steps) == 0 {
+		return nil
+	}
+	done := make(chan struct{})
+	s.tasks.Go(func() {
+		defer close(done)
+		var all sync.WaitGroup
+		for _, step := range steps {
+			all.Go(step)
+		}
+		all.Wait()
+	})
+	return done
+}
+
+// probeAfter is how long a step waits before it looks for the two causes that would last: a long-lived method that blocks
+// its object, and a peer that hangs.
+const probeAfter = time.Second
+
+// await surveys the vat until step, which may be nil, is closed and isDone returns true, or until the vat has closed. It
+// reports false if ctx is done first. The pause between surveys is a twentieth of the time so far.
+func (s *shutdown) await(ctx context.Context, step <-chan struct{}, isDone func(engine.Survey) bool) bool {
+	began, hasProbed := time.Now(), false
+	for {
+		now := s.local.Survey(s.supervisor, s.otherWork)
+		if step == nil && isDone(now) || s.ctx.Err() != nil {
+			return true
+		}
+		if ctx.Err() != nil {
+			return false
+		}
+		waited := time.Since(began)
+		if waited >= probeAfter && !hasProbed && s.stop.hasRecalled() {
+			hasProbed = true
+			s.local.Stop()
+			s.peers.ProbeIdle()
+		}
+		select {
+		case <-step:
+			step = nil
+		case <-s.local.Emptied():
+		case <-time.After(min(max(waited/20, time.Millisecond), probeAfter)):
+		case <-ctx.Done():
+		case <-s.ctx.Done():
+		}
 	}
 }
 
-const maxStopReserve = 5 * time.Second // the part of a graceful stop's time that is kept for Shutdown methods, at most a tenth; beyond: they may not finish
+// otherWork counts the work that neither mailboxes nor sessions have, in a turn.
+func (s *shutdown) otherWork() (n engine.Count) {
+	if !s.plan.AbortsOwnCalls {
+		n = s.heldWork()
+	}
+	n.Add(nil, int(s.holds.Load()))
+	return n
+}
+
+// leftover returns an error that counts each unfinished call and message once, or nil if there is none.
+func (s *shutdown) leftover(ctx context.Context) error {
+	var held engine.Count
+	s.local.Loop.Run(func() { held = s.otherWork() })
+	holds := int(s.holds.Load())
+	texts := []string{s.peers.InFlight(), s.local.Leftover(s.supervisor)}
+	if holds > 0 {
+		texts = append(texts, fmt.Sprintf("%d calls of browsers or of Vat.Hold are in flight", holds))
+	}
+	if held.All > holds {
+		texts = append(texts, fmt.Sprintf("%d calls were waiting for a host", held.All-holds))
+	}
+	var errs []error
+	for _, text := range texts {
+		if text != "" {
+			errs = append(errs, fmt.Errorf("%s: %w", text, context.Cause(ctx)))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// isBackground reports whether calls of m are housekeeping, which a stop serves but doesn't wait for.
+func isBackground(m rpc.Method) bool {
+	return m.Interface == builtin.Watched.ID() || m == rpc.DrainStatus || m == flow.AskLimit || stop.IsBackground(m.Interface, m.Ordinal)
+}
+
+func isReminder(m rpc.Method) bool { return stop.IsReminder(m.Interface, m.Ordinal) }
+
+const (
+	maxCallbackTime = 30 * time.Second // how long a graceful stop waits for timers and reminders that run without making a call, at most a quarter of its time; beyond: they are canceled
+	maxStopReserve  = 5 * time.Second  // the part of a graceful stop's time that is kept for Shutdown methods, at most a tenth; beyond: they may not finish
+	tokenLife       = time.Hour        // how long a Shutdown without a deadline recognizes callbacks; beyond: they are refused
+)
 
 // withReserve returns a context that ends a little before the deadline of ctx.
 func withReserve(ctx context.Context) (context.Context, context.CancelFunc) {
@@ -104,79 +275,4 @@ func withReserve(ctx context.Context) (context.Context, context.CancelFunc) {
 		return context.WithCancel(ctx)
 	}
 	return context.WithDeadline(ctx, deadline.Add(-min(time.Until(deadline)/10, maxStopReserve)))
-}
-
-// retirePatience is how long references usually take to leave, at most.
-const retirePatience = time.Second
-
-// retire waits until peers' reconnecting references have left. If that takes long, it removes the two causes that would
-// last: a long-lived method that blocks its object, and a peer that hangs.
-func (v *Vat) retire(ctx context.Context, plan stop.Plan) {
-	slow := time.AfterFunc(retirePatience, func() {
-		v.local.Stop()
-		v.peers.ProbeIdle()
-	})
-	defer slow.Stop()
-	plan.Retire(ctx)
-}
-
-// stopActors stops the actors, and waits for that.
-func (v *Vat) stopActors(ctx context.Context) error {
-	stopped := make(chan struct{})
-	v.supervisor.Close(errClosing, func() { close(stopped) })
-	select {
-	case <-stopped:
-		ctx, cancel := withReserve(ctx)
-		defer cancel()
-		return v.local.Drain(ctx, v.supervisor) // The actors' Shutdown methods may have sent messages to plain objects.
-	case <-ctx.Done():
-	}
-	left := v.supervisor.Hosts()
-	if len(left) == 0 {
-		return nil
-	}
-	last := left[len(left)-1]
-	return fmt.Errorf("%d actors have not stopped, such as %s: %w", len(left), cmp.Or(last.Holdup(), last.Name()), context.Cause(ctx))
-}
-
-var errClosing = rpc.Closing("the vat is closing")
-
-// Close stops the vat immediately: its sessions, its network and its goroutines. Calls in flight fail as disconnected;
-// use Shutdown to drain them. Local calls on plain objects go on. Close does not wait for objects' methods, including Shutdown. It is idempotent.
-func (v *Vat) Close() error { return v.closing() }
-
-func (v *Vat) close() error {
-	v.local.Stop()
-	err := v.peers.CloseAll()
-	v.end()
-	return err
-}
-
-// end ends all parts of v except its sessions and its network.
-func (v *Vat) end() {
-	v.cancel()
-	v.local.EndLossWatches()
-	v.endRelays()
-	v.endGuards()
-	if v.offer.shared != nil {
-		v.local.Loop.Run(v.offer.shared.Release)
-	}
-	v.local.Close()
-	v.supervisor.Close(errClosing, func() { v.system.Root.Stop(v.root) })
-	v.offer.client.Release()
-	// ActorSystem.Shutdown is left to the program. It frees nothing, and panics if it is called twice.
-}
-
-// Context returns a context that is canceled when Shutdown or Close begins, for goroutines that belong to v. errors.Is
-// finds ErrClosed in its cause. Methods that run as long as their clients want use GoUntilShutdown.
-func (v *Vat) Context() context.Context { return v.local.Stopping() }
-
-// Done returns a channel that is closed when the vat closes, even if an object's failure closed it.
-func (v *Vat) Done() <-chan struct{} { return v.ctx.Done() }
-
-// Err returns the failure that was escalated to the vat. It is nil after an ordinary Close.
-func (v *Vat) Err() error {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	return v.failure
 }

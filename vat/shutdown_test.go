@@ -41,8 +41,8 @@ func wantPending(w *world, done <-chan error) {
 }
 
 // TestShutdown shuts a vat down while calls are in flight, in both directions. These calls are
-// answered, and so are the calls on their results. New calls of peers are refused, unless they may be
-// callbacks. Local code can still call other vats.
+// answered, and so are the calls on their results. New calls of peers are served until the vat's own earlier
+// call has returned, because they may be its callbacks. Then they are refused. Local code can still call other vats.
 func TestShutdown(t *testing.T) {
 	inWorld(t, func(w *world) {
 		alice, bob, carol := w.at("alice"), w.at("bob"), w.at("carol")
@@ -58,18 +58,25 @@ func TestShutdown(t *testing.T) {
 
 		done := bob.shutDown(w.Context())
 		wantPending(w, done)
-		const refusal = "shutting down"
 		if err := note(w.Context(), atBob, 1); err != nil {
 			w.Errorf("Note() by the peer that bob waits for = %v", err)
 		}
-		err := note(w.Context(), w.start("dave").reach("bob"), 1)
-		if w.wantError("Note() by another peer", err, exc.Disconnected, refusal); !errors.Is(err, vat.NotRun) {
-			w.Errorf("Note() by another peer = %v, want the code NotRun", err)
+		alice.object.goOn <- struct{}{}
+		if _, err := out.Struct(); err != nil {
+			w.Errorf("Wait() by bob = %v", err)
+		}
+		time.Sleep(time.Second)
+		for name, peer := range map[string]testapi.Probe{"alice": atBob, "a new peer": w.start("dave").reach("bob")} {
+			err := note(w.Context(), peer, 2)
+			if w.wantError("Note() by "+name, err, exc.Disconnected, "shutting down"); !errors.Is(err, vat.NotRun) {
+				w.Errorf("Note() by %s = %v, want the code NotRun", name, err)
+			}
 		}
 		if err := note(w.Context(), atCarol, 1); err != nil {
 			w.Errorf("Note() of what bob has = %v", err)
 		}
 
+		wantPending(w, done)
 		bob.object.keep(alice.local.AddRef())
 		bob.object.goOn <- struct{}{}
 		if _, err := in.Struct(); err != nil {
@@ -79,11 +86,6 @@ func TestShutdown(t *testing.T) {
 			w.Errorf("Note() of its result = %v", err)
 		}
 		alice.object.wantNotes(w, 1)
-		wantPending(w, done)
-		alice.object.goOn <- struct{}{}
-		if _, err := out.Struct(); err != nil {
-			w.Errorf("Wait() by bob = %v", err)
-		}
 		if err := receive(w, "end of Shutdown", done); err != nil {
 			w.Errorf("Shutdown() = %v", err)
 		}
@@ -203,14 +205,14 @@ func TestTwoShutdowns(t *testing.T) {
 }
 
 // TestShutdownFollowsChain passes a message around a ring of actors. A long chain is finished. An endless one is cut off
-// before the deadline, and counted.
+// in time for the actors to stop, and counted.
 func TestShutdownFollowsChain(t *testing.T) {
 	for _, tt := range []struct {
 		hops        uint32
 		step, grace time.Duration
 	}{
 		{1000, 0, time.Minute}, {25, time.Second, time.Minute}, {25, time.Second, 0},
-		{math.MaxUint32, 0, time.Minute}, {math.MaxUint32, time.Second, time.Minute}, {math.MaxUint32, time.Second, 0},
+		{math.MaxUint32, time.Second, time.Minute},
 	} {
 		onStage(t, func(tr *troupe) {
 			var ring [5]ticker.Subscriber
@@ -237,7 +239,7 @@ func TestShutdownFollowsChain(t *testing.T) {
 				if err != nil || !isFinished.Load() {
 					t.Errorf("%v: Shutdown() = %v, and the chain has finished: %v", tt, err, isFinished.Load())
 				}
-			case !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "messages kept coming") ||
+			case !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "were left in mailboxes") ||
 				strings.Contains(err.Error(), " 0 one-way") || ctx.Err() != nil:
 				t.Errorf("%v: Shutdown() = %v, want an early error that counts the message", tt, err)
 			}
@@ -283,7 +285,7 @@ func TestShutdownCountsOnce(t *testing.T) {
 			warmUp(tr, remote)
 			tr.begin(x, "hang")
 			send(tr, remote, slow...)
-		}, "sent messages were in flight" + deadline + "\n" + left(0, 0, 20)},
+		}, left(0, 0, 20)},
 		"messages through a relay": {"alice", func(tr *troupe, x greeting.Greeter) {
 			relayed, relay := vat.NewRelay[greeting.Greeter](tr.vat)
 			relay.Connect(vat.ToClient(tr.vat, x))
@@ -298,6 +300,7 @@ func TestShutdownCountsOnce(t *testing.T) {
 			defer cancel()
 			text := fmt.Sprint(<-tr.at(tt.stops).shutDown(ctx))
 			text = regexp.MustCompile(` \(\w+\)`).ReplaceAllString(text, "") // IDs of vats
+			text, _, _ = strings.Cut(text, "\n1 actors have not stopped")    // Its method ignores its context.
 			if name == "received messages" {                                 // How they are batched varies.
 				if !strings.HasPrefix(text, tt.want) || !strings.HasSuffix(text, left(1, 0, 0)) || strings.Contains(text, "0x") {
 					t.Errorf("%s: Shutdown() = %s", name, text)

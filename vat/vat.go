@@ -39,7 +39,8 @@ type Vat struct {
 	offer     offer
 	schemas   catalog
 	observers observers
-	holds     holds
+	holds     atomic.Int64 // see Hold
+	stop      stopSequence
 	dead      deadLetters
 	collected collectedLog
 
@@ -56,9 +57,10 @@ type Vat struct {
 	refusals   logCount            // see logRefusal
 	limited    logCount            // see logLimited
 
-	ctx     context.Context // done when the vat closes
-	cancel  context.CancelFunc
-	closing func() error // see Close
+	ctx      context.Context // done when the vat closes
+	cancel   context.CancelFunc
+	stopping context.Context // see Context
+	closing  func() error    // see Close
 
 	mu      sync.Mutex // guards failure
 	failure error      // escalated by an object
@@ -85,25 +87,7 @@ func New(cfg Config) (*Vat, error) {
 	if err := v.startActors(); err != nil {
 		return nil, fmt.Errorf("vat: %w", err)
 	}
-	v.core = driver.NewCore(session.Config{
-		ID:           rpc.VatID(cfg.Network.LocalID()),
-		Limits:       session.Limits(cfg.Limits),
-		EarlyReturns: early,
-		ForwardCalls: cfg.ForwardCalls,
-		ProxyCalls:   cfg.ProxyCalls,
-		Watched:      builtin.Watched.ID(),
-		Checked:      builtin.Serving.ID(),
-		Narrowing:    builtin.Narrowing.ID(),
-		Batched:      builtin.Batch.ID(),
-		Narrow:       v.answerNarrowing,
-		Followed:     builtin.Deadlocks.ID(),
-		Follow:       func(probe *session.Call, r *session.Response) { v.local.Follow(probe, r) },
-		Refused:      v.logRefusal,
-		Limited:      v.logLimited,
-		NameOf:       func(id rpc.VatID) string { return v.peers.NameOf(id) },
-		OnHandoff:    v.onHandoff(cfg.OnHandoff),
-		Bootstrap:    v.offerTo,
-	})
+	v.core = v.newCore(&cfg, early)
 	v.peers = peers.New(peers.Config{
 		Network: cfg.Network, Directory: cfg.Directory, Core: v.core, System: v.system, Parent: v.root,
 		TwoParty: cfg.TwoParty, Logger: v.log, MethodName: v.methodName, DescribeCall: engine.DescribeCall, OnMessage: v.inspectSession,
@@ -116,6 +100,7 @@ func New(cfg Config) (*Vat, error) {
 		NameOf: v.schemas.nameOf, Meter: cfg.meter, AroundMethod: v.onMethod, OnCall: onCall(cfg.CallHooks), DeadLetter: v.deadLetter,
 		VatName: cmp.Or(cfg.Network.LocalName(), cfg.Network.LocalID().Short()), IsTrusted: peers.IsTrusted,
 	}, AroundSend: aroundSend(cfg.ClientInterceptors)})
+	v.stopping = v.stop.init(v)
 	v.peers.SetLoop(v.local.Loop)
 	v.Observe(Observer{Tap: cfg.Tap})
 	if v.offer, err = v.newOffer(&cfg); err != nil {
@@ -124,6 +109,30 @@ func New(cfg Config) (*Vat, error) {
 	}
 	v.peers.Start()
 	return v, nil
+}
+
+// newCore returns the protocol core, whose hooks lead back to v.
+func (v *Vat) newCore(cfg *Config, early map[rpc.Method]*session.EarlyReturn) *session.Core {
+	return driver.NewCore(session.Config{
+		ID:           rpc.VatID(cfg.Network.LocalID()),
+		Limits:       session.Limits(cfg.Limits),
+		EarlyReturns: early,
+		ForwardCalls: cfg.ForwardCalls,
+		ProxyCalls:   cfg.ProxyCalls,
+		Watched:      builtin.Watched.ID(),
+		Checked:      builtin.Serving.ID(),
+		Narrowing:    builtin.Narrowing.ID(),
+		Batched:      builtin.Batch.ID(),
+		Narrow:       v.answerNarrowing,
+		Followed:     builtin.Deadlocks.ID(),
+		Follow:       func(probe *session.Call, r *session.Response) { v.local.Follow(probe, r) },
+		DrainStatus:  func(call *session.Call) { v.local.AnswerStatus(call) },
+		Refused:      v.logRefusal,
+		Limited:      v.logLimited,
+		NameOf:       func(id rpc.VatID) string { return v.peers.NameOf(id) },
+		OnHandoff:    v.onHandoff(cfg.OnHandoff),
+		Bootstrap:    v.offerTo,
+	})
 }
 
 // startActors starts the actor of the vat.

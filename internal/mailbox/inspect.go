@@ -82,7 +82,7 @@ func (m *Mailbox) Doubled() int {
 	defer m.messages.mu.Unlock()
 	used, entries := m.messages.used, 0
 	for x := range m.entriesLocked() {
-		if x.Kind.isMessage() {
+		if x.Kind.IsMessage() {
 			entries++
 		}
 	}

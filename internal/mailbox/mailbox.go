@@ -39,8 +39,6 @@ type Entry struct {
 	isSeries   bool
 	Kind       Kind
 	place      place
-	isIgnored  bool // see Ignore
-	isMarked   bool // Drain waits for it
 }
 
 func (x *Entry) amount() Amount { return Amount{1 + int(x.more), int(x.Bytes)} }
@@ -104,11 +102,10 @@ type Mailbox struct {
 	begun                                          uint32
 	isRunning                                      bool // a goroutine takes the turns, or is about to
 	isWatched                                      bool // see MustWatch
-	hadMessage                                     bool // one has ended since the last call of lookForMessages
 
-	holds   atomic.Int32 // negative once the mailbox is closed
-	owner   Owner
-	waiters *waiters // nil for most mailboxes
+	holds     atomic.Int32 // negative once the mailbox is closed
+	owner     Owner
+	whenEmpty func() // see WhenEmpty; guarded by the mutex
 }
 
 // Init sets the limit, and the owner, which may be nil. Then the mailbox never closes.
@@ -262,9 +259,7 @@ func (m *Mailbox) Next() *Entry {
 		m.queued--
 		m.begun++
 		m.messages.progress++
-		if x.place, m.current = current, x; x.isMarked && x.Kind == Callback {
-			m.unmarkLocked(x)
-		}
+		x.place, m.current = current, x
 	}
 	m.messages.mu.Unlock()
 	after.do()
@@ -309,9 +304,7 @@ func (m *Mailbox) finishLocked(x *Entry) afterwards {
 	case detached:
 		m.detached.remove(x)
 	}
-	if x.place = outside; x.isMarked {
-		m.unmarkLocked(x)
-	}
+	x.place = outside
 	return m.freeLocked(x.Kind, x.amount())
 }
 
@@ -324,7 +317,6 @@ func (m *Mailbox) Free(k Kind, n Amount) {
 }
 
 func (m *Mailbox) freeLocked(k Kind, n Amount) (after afterwards) {
-	m.hadMessage = m.hadMessage || k.isMessage()
 	switch k {
 	case Call:
 		m.calls.remove(n)
@@ -339,8 +331,8 @@ func (m *Mailbox) freeLocked(k Kind, n Amount) (after afterwards) {
 	case Callback:
 		m.callbacks -= int32(n.Count)
 	}
-	if m.waiters != nil && m.lenLocked() == 0 {
-		after.whenEmpty, m.waiters.whenEmpty = m.waiters.whenEmpty, nil
+	if m.whenEmpty != nil && m.lenLocked() == 0 {
+		after.whenEmpty, m.whenEmpty = m.whenEmpty, nil
 	}
 	after.closed = m.closeIfUnusedLocked()
 	return after

@@ -112,33 +112,3 @@ func TestClose(t *testing.T) {
 		t.Errorf("closed %d times, and Put() = %v", closed, err)
 	}
 }
-
-// Drain follows a message to a mailbox that it has already looked at, and ends in spite of endless traffic.
-func TestDrain(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		boxes, hops := []*Mailbox{newBox(9, nil), newBox(9, nil)}, 0
-		x := put(t, boxes[1], Message)
-		ctx, cancel := context.WithCancel(t.Context())
-		defer cancel()
-		go func() {
-			for at := 1; ctx.Err() == nil; at = 1 - at {
-				select {
-				case <-time.After(time.Second):
-				case <-ctx.Done():
-					return
-				}
-				last := x
-				x, hops = put(t, boxes[1-at], Message), hops+1
-				boxes[at].Done(last)
-			}
-		}()
-		if !Drain(ctx, func() []*Mailbox { return boxes }) || hops != drainRounds {
-			t.Errorf("Drain has ended after %d hops, want %d", hops, drainRounds)
-		}
-		short, stop := context.WithTimeout(ctx, time.Millisecond)
-		defer stop()
-		if Drain(short, func() []*Mailbox { return boxes }) {
-			t.Error("Drain reports success after its deadline")
-		}
-	})
-}

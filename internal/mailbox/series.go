@@ -18,7 +18,7 @@ func (m *Mailbox) Append(bytes int, s Sender, add func(work any) bool) (_ Duty, 
 	m.messages.mu.Lock()
 	defer m.messages.mu.Unlock()
 	x := m.queue.tail
-	if x == nil || !x.isSeries || x.Kind != Message || x.isMarked || x.Bytes > 1<<30 || !m.messages.hasRoomLocked(s) || !add(x.Work) {
+	if x == nil || !x.isSeries || x.Kind != Message || x.Bytes > 1<<30 || !m.messages.hasRoomLocked(s) || !add(x.Work) {
 		return Nothing, false
 	}
 	m.messages.used.add(Amount{1, bytes})
@@ -40,9 +40,7 @@ func (m *Mailbox) Again(x *Entry, split func(work any) (bytes uint32)) bool {
 	if bytes == 0 {
 		return false
 	}
-	if m.freeLocked(x.Kind, x.amount()); x.isMarked { // s is left, so nothing has to happen afterwards.
-		m.unmarkLocked(x)
-	}
+	m.freeLocked(x.Kind, x.amount()) // s is left, so nothing has to happen afterwards.
 	x.Bytes = bytes
 	m.splitLocked(s, x)
 	m.queued--
@@ -52,12 +50,12 @@ func (m *Mailbox) Again(x *Entry, split func(work any) (bytes uint32)) bool {
 
 // splitLocked accounts for x, which was the first message of s.
 func (m *Mailbox) splitLocked(s, x *Entry) {
-	x.Kind, x.isMarked, s.Bytes = s.Kind, s.isMarked, s.Bytes-x.Bytes
+	x.Kind, s.Bytes = s.Kind, s.Bytes-x.Bytes
 	if s.more == 0 {
 		m.queue.remove(s)
-		s.place, s.isMarked = outside, false
-	} else if s.more--; s.isMarked {
-		m.waiters.marked++
+		s.place = outside
+	} else {
+		s.more--
 	}
 }
 

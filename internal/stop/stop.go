@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/server"
 )
 
@@ -12,8 +13,7 @@ type Plan struct {
 	// Withdraw stops attracting work.
 	Withdraw func(context.Context) error
 
-	// Retire moves other vats' reconnecting references away, and returns when their calls have arrived or the context is
-	// done. It is called again for those that have come back for a callback, possibly while an earlier call still waits.
+	// Retire moves other vats' reconnecting references away, and returns when their calls have arrived or the context is done.
 	Retire func(context.Context)
 
 	// Unpublish releases the published objects. Names are looked up until then.
@@ -28,15 +28,9 @@ type planKey struct{}
 // With returns a context for Vat.Shutdown that carries p.
 func With(ctx context.Context, p Plan) context.Context { return context.WithValue(ctx, planKey{}, p) }
 
-// PlanOf returns the plan of ctx, with functions that do nothing in place of nil.
+// PlanOf returns the plan of ctx. Its Unpublish is never nil.
 func PlanOf(ctx context.Context) Plan {
 	p, _ := ctx.Value(planKey{}).(Plan)
-	if p.Withdraw == nil {
-		p.Withdraw = func(context.Context) error { return nil }
-	}
-	if p.Retire == nil {
-		p.Retire = func(context.Context) {}
-	}
 	if p.Unpublish == nil {
 		p.Unpublish = func() {}
 	}
@@ -48,11 +42,11 @@ type method struct {
 	ordinal     uint16
 }
 
-// background is written only during package initialization.
-var background = map[method]bool{}
+// These are written only during package initialization.
+var background, reminders = map[method]bool{}, map[method]bool{}
 
 // Background declares that the named methods are housekeeping, such as long polls. They keep references working while a
-// vat stops, so it must not wait for them. Call Background from init.
+// vat stops, so it serves them, and doesn't wait for them. Call Background from init.
 func Background(methods []server.Method, names ...string) {
 	for _, name := range names {
 		m := methods[slices.IndexFunc(methods, func(m server.Method) bool { return m.MethodName == name })]
@@ -63,4 +57,17 @@ func Background(methods []server.Method, names ...string) {
 // IsBackground reports whether a method was passed to Background.
 func IsBackground(interfaceID uint64, ordinal uint16) bool {
 	return background[method{interfaceID, ordinal}]
+}
+
+// Reminders declares that the methods run reminders. Nobody waits for their results, and a stop may interrupt them. Call
+// Reminders from init.
+func Reminders(methods ...capnp.Method) {
+	for _, m := range methods {
+		reminders[method{m.InterfaceID, m.MethodID}] = true
+	}
+}
+
+// IsReminder reports whether a method was passed to Reminders.
+func IsReminder(interfaceID uint64, ordinal uint16) bool {
+	return reminders[method{interfaceID, ordinal}]
 }

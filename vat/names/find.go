@@ -16,6 +16,7 @@ import (
 	"github.com/vatwork/vatwork/internal/api/directoryapi"
 	"github.com/vatwork/vatwork/internal/capability/follow"
 	"github.com/vatwork/vatwork/internal/clock"
+	"github.com/vatwork/vatwork/internal/stop"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/internal/gocapnp"
@@ -71,7 +72,8 @@ func newFinder(v *vat.Vat, directory func() Directory, name string,
 		f.isAwaited.Store(true)
 		signal(f.called)
 	}})
-	f.relay = relay
+	f.relay, f.drain = relay, stop.SequenceOf(v).Relay(relay)
+	f.drain.OnToken(func() { signal(f.called) })
 	return f, c
 }
 
@@ -88,6 +90,7 @@ type finder struct {
 	turn      uint16                                                    // see lookup in names.capnp
 	get       func(context.Context, capnp.Client) (capnp.Client, error) // see FindBehind
 	relay     *vat.Relay
+	drain     stop.Relay
 
 	isAwaited atomic.Bool   // a call has waited since the last host
 	called    chan struct{} // signaled when the first one begins to
@@ -98,12 +101,17 @@ type finder struct {
 	// These belong to run.
 	tried     Record     // a live record whose host was not found, or was lost at once
 	mayBorrow bool       // the latest lookup has failed as stillStopping
+	isAbsent  bool       // it has failed otherwise
 	isLogged  bool       // the log says that the name is missing
 	level     slog.Level // of that line
 }
 
 func (f *finder) set(now Connection) {
-	f.relay.Explain(now.Err)
+	why := now.Err
+	if why != nil && !f.isAbsent {
+		why = stop.Underway{Err: why}
+	}
+	f.relay.Explain(why)
 	f.connection.set(now)
 	if f.balancer != nil {
 		f.balancer.update()
@@ -113,10 +121,10 @@ func (f *finder) set(now Connection) {
 // run keeps the relay connected until it is no longer used, or the vat closes.
 func (f *finder) run() {
 	defer close(f.connection.ended)
-	ctx, stop := context.WithCancel(context.Background())
-	defer stop()
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
 	go func() {
-		defer stop()
+		defer cancel()
 		select {
 		case <-f.relay.Unused():
 		case <-f.vat.Done():
@@ -143,7 +151,7 @@ func (f *finder) follow(ctx context.Context) error {
 		return err
 	}
 	return follow.Loop{
-		Locate: f.locate, Missing: f.logMissing, Await: f.await,
+		Locate: f.locate, Bypass: f.bypass, Missing: f.logMissing, Await: f.await,
 		Pauses: clock.Backoff{First: firstPause, Max: longestPause, Jitter: true}, Steady: settled,
 	}.Run(ctx)
 }
@@ -155,7 +163,9 @@ func (f *finder) locate(ctx context.Context) (stay func() error, err error) {
 	default:
 	}
 	host, err := f.lookup(ctx)
-	if f.mayBorrow = errors.Is(err, stillStopping); err != nil {
+	f.mayBorrow = errors.Is(err, stillStopping)
+	f.isAbsent = err != nil && !f.mayBorrow
+	if err != nil {
 		f.set(Connection{Err: err})
 		return nil, err
 	}
@@ -163,11 +173,34 @@ func (f *finder) locate(ctx context.Context) (stay func() error, err error) {
 	return func() error {
 		found := time.Now()
 		why := f.use(ctx, host)
-		if f.set(Connection{Err: why}); time.Since(found) >= settled {
+		f.set(Connection{Err: why})
+		if time.Since(found) >= settled {
 			f.tried = Record{}
 		}
 		return why
 	}, nil
+}
+
+// bypass implements follow.Loop.Bypass.
+func (f *finder) bypass(ctx context.Context) (stay func(context.Context)) {
+	withToken, isNeeded := f.drain.WithToken(ctx)
+	if !isNeeded {
+		return nil
+	}
+	host, err := f.lookup(withToken)
+	if err != nil {
+		return nil
+	}
+	return func(until context.Context) {
+		f.drain.Bypass(host.cap.AddRef()).Release()
+		watching, cancel := context.WithCancel(until)
+		defer cancel()
+		select {
+		case <-f.watchHost(watching, host):
+		case <-f.vat.Watch(watching, host.cap):
+		}
+		f.depart(ctx, host, f.drain.Bypass(capnp.Client{}))
+	}
 }
 
 // open returns the directory. The caller must release it.
@@ -206,12 +239,17 @@ func (f *finder) use(ctx context.Context, host *offer) (why error) {
 		f.relay.Connect(host.cap.AddRef())
 		former := host
 		host, why = f.untilLost(ctx, host)
-		last := f.relay.Hold()
-		awaitBegun := follow.Begun(ctx, last, movePatience) // so that calls on the next host don't overtake these
-		go f.leave(former, last)
-		awaitBegun()
+		f.depart(ctx, former, f.relay.Hold())
 	}
 	return why
+}
+
+// depart leaves a host that gets no more calls. It waits for the earlier ones to begin, so that calls on the next host don't
+// overtake them. It takes ownership of h, and of last, the client to which the relay sent them.
+func (f *finder) depart(ctx context.Context, h *offer, last capnp.Client) {
+	awaitBegun := follow.Begun(ctx, last, movePatience)
+	go f.leave(h, last)
+	awaitBegun()
 }
 
 // longestLeave is how long a former host may take to finish its calls. A node that stops usually waits a shorter time,
@@ -231,13 +269,9 @@ func (f *finder) leave(h *offer, last capnp.Client) {
 // untilLost waits until h stops or is lost, and returns the reason. If h is a member of a group, untilLost may instead
 // return another member that the vat should use from now on.
 func (f *finder) untilLost(ctx context.Context, h *offer) (*offer, error) {
-	ctx, stop := context.WithCancel(ctx)
-	defer stop()
-	var stopping <-chan error // nil if the host does not report that it stops
-	if h.host.IsValid() {
-		stopping = f.vat.Watch(ctx, h.host)
-	}
-	lost := f.vat.Watch(ctx, h.cap)
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	stopping, lost := f.watchHost(ctx, h), f.vat.Watch(ctx, h.cap)
 	better := make(chan *offer)
 	if h.isShared() || h.State == Gone { // A host that is gone has lent its object.
 		go f.findBetter(ctx, h.Holder, better)
@@ -250,6 +284,14 @@ func (f *finder) untilLost(ctx context.Context, h *offer) (*offer, error) {
 	case err = <-lost:
 	}
 	return nil, cmp.Or(err, errUnused)
+}
+
+// watchHost returns a channel that reports when the host of h stops. It is nil if the host doesn't report that.
+func (f *finder) watchHost(ctx context.Context, h *offer) <-chan error {
+	if !h.host.IsValid() {
+		return nil
+	}
+	return f.vat.Watch(ctx, h.host)
 }
 
 // findBetter waits until the directory chooses a member of the group other than now for this vat, and sends this member

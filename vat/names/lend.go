@@ -2,59 +2,84 @@ package names
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/exc"
 
+	"github.com/vatwork/vatwork/internal/stop"
 	"github.com/vatwork/vatwork/transport/vatnet"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/internal/gocapnp"
+	"github.com/vatwork/vatwork/vat/internal/peers"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
-	"github.com/vatwork/vatwork/vat/internal/turns"
 )
 
 // A stopping node's last calls may wait for a callback to one of its own names. If that name has no other host, the
-// callback would wait for the node's restart, and the restart for the callback. So a lookup that finds a name gone asks
-// the former holder as a last resort, which lends the object if its vat expects a callback. The next Retire recalls it.
+// callback would wait for the node's restart, and the restart for the callback. So a lookup that finds no host asks the
+// stopping holders as a last resort. Their vats decide: see stop.Sequence.Admit.
 
-// lastResort is a metadata key. On a lookup for a reconnecting reference, it says that calls wait. On a get, it asks for
-// a loan. Earlier releases ignore it.
+// lastResort is a metadata key. On a lookup for a reconnecting reference, it says that calls wait. On a get, it asks a
+// stopping holder for its object. Earlier releases ignore it, or its value.
 const lastResort = "vatwork-last-resort"
 
-func asLastResort(ctx context.Context) context.Context { return vat.WithMetadata(ctx, lastResort, "1") }
+// The values of lastResort. A get can't rely on its own drain token, because a stopping node that looks a name up for
+// another vat adds one.
+const (
+	forAnyCalls   = "1"
+	forTokenCalls = "token"
+)
 
-// isLastResort reports whether the call of a method was made with asLastResort.
-func isLastResort(ctx context.Context) bool { return vat.Metadata(ctx)[lastResort] != "" }
-
-// stillStopping is the code of a failed lookup whose former holder may lend the object a moment later.
+// stillStopping is the code of a failed lookup whose former holder is still there, and may answer otherwise a moment later.
 const stillStopping vat.ErrorCode = "node is stopping"
 
 const (
 	// borrowPause is the longest pause between such lookups.
 	borrowPause = 100 * time.Millisecond
 
-	// borrowPatience is how long a lookup waits for the former holder.
+	// borrowPatience is how long a lookup waits for a former holder.
 	borrowPatience = time.Second
-
-	// lendBusyAfter is how long a busy object is withheld. Until then, calls on it are more likely to be new work than
-	// callbacks, and the calls that keep it busy may finish without them.
-	lendBusyAfter = time.Second
 )
 
-// borrow returns the object of a name that is gone, if its holder is still connected and lends it.
-func (r *Registry) borrow(ctx context.Context, gone Record, q query) (offer, error) {
-	err := disconnected("%q is gone: %s", q.name, gone.Why)
-	if q.isLive && !q.isAwaited || !r.isConnectedToStopping(gone) {
-		return offer{Record: gone}, err
+// borrow returns the offer of a stopping holder, after a lookup has failed with err. Its record is Gone.
+func (r *Registry) borrow(ctx context.Context, q query, missing offer, err error) (offer, error) {
+	if q.isLive && !q.isAwaited {
+		return missing, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, borrowPatience)
+	holders := r.formerHolders(q)
+	for _, held := range holders {
+		if o := r.borrowFrom(ctx, held, q); o.cap.IsValid() {
+			o.Record, o.State = held, Gone
+			return o, nil
+		}
+	}
+	if slices.ContainsFunc(holders, r.isConnected) {
+		err = &exc.Exception{Type: exc.Disconnected, Cause: codedError{err, stillStopping}}
+	}
+	return missing, err
+}
+
+func (r *Registry) borrowFrom(ctx context.Context, held Record, q query) offer {
+	if held.Holder == r.cfg.ID {
+		o, _ := r.lend(q)
+		return o
+	}
+	use := forAnyCalls
+	if q.hasToken {
+		use = forTokenCalls
+	}
+	ctx, cancel := context.WithTimeout(vat.WithMetadata(ctx, lastResort, use), borrowPatience)
 	defer cancel()
-	if o, _ := r.getAt(asLastResort(ctx), gone.Holder, q); o.cap.IsValid() {
-		o.Record = gone
-		return o, nil
+	if !r.isConnected(held) {
+		addresses := r.adapter().Connections.(*peers.Peers).AddressesOfLeaver(rpc.VatID(held.Holder))
+		if !q.hasToken || len(addresses) == 0 { // Only a token suggests that the holder is still there.
+			return offer{}
+		}
+		defer r.vat.Bootstrap(ctx, held.Holder, addresses...).Release()
 	}
-	return offer{Record: gone}, &exc.Exception{Type: exc.Disconnected, Cause: codedError{err, stillStopping}}
+	o, _ := r.getAt(ctx, held.Holder, q)
+	return o
 }
 
 // A codedError has a code that is not part of its text.
@@ -65,16 +90,26 @@ type codedError struct {
 
 func (e codedError) Unwrap() []error { return []error{e.error, e.code} }
 
-// isConnectedToStopping reports whether the holder of a record has departed, but still has a session with this node.
-func (r *Registry) isConnectedToStopping(gone Record) (is bool) {
+// formerHolders returns the records of a name whose holders may be stopping: those that have left the cluster, and those that
+// the lookup has just asked in vain, because gossip may not have reported yet that they have.
+func (r *Registry) formerHolders(q query) []Record {
 	r.mu.Lock()
-	holder := r.table.others[gone.Holder]
-	hasDeparted := holder != nil && !holder.isAlive()
-	r.mu.Unlock()
-	if hasDeparted {
-		local := r.adapter()
-		local.Loop.Run(func() { is = local.Core.HasOpenSession(rpc.VatID(gone.Holder)) })
+	defer r.mu.Unlock()
+	all := r.table.choices(q.name, q.client, q.turn)
+	for _, held := range r.table.group(q.name) {
+		if held.State == Gone && !slices.Contains(all, held) {
+			all = append(all, held)
+		}
 	}
+	return slices.DeleteFunc(all, func(held Record) bool { // These have lost their object.
+		return held.State == Gone && (held.Holder == r.cfg.ID || r.table.isAlive(held.Holder))
+	})
+}
+
+// isConnected reports whether the holder of a record can be asked without a dial.
+func (r *Registry) isConnected(held Record) (is bool) {
+	local := r.adapter()
+	local.Loop.Run(func() { is = held.Holder == r.cfg.ID || local.Core.HasOpenSession(rpc.VatID(held.Holder)) })
 	return is
 }
 
@@ -86,41 +121,45 @@ func (r *Registry) adapter() *gocapnp.Adapter {
 	return gocapnp.AdapterOf(capnp.Client(d))
 }
 
-// lend returns the offer of a node that has retired, if its vat expects a callback from q.client.
+// hasToken reports whether the method with ctx works for a stopping vat.
+func (r *Registry) hasToken(ctx context.Context) bool {
+	select {
+	case <-r.ready:
+		return stop.SequenceOf(r.vat).HasToken(ctx)
+	default:
+		return false
+	}
+}
+
+// lend returns this node's offer for a lookup that has found no other host.
 func (r *Registry) lend(q query) (offer, error) {
-	local, isLent := r.adapter(), false
+	isDraining := r.adapter().IsDraining()
 	r.mu.Lock()
+	if r.host.IsValid() { // The node has not retired yet.
+		defer r.mu.Unlock()
+		return r.offerLocked(q)
+	}
 	p := r.heldLocked(q.name)
-	if p == nil || r.retired.IsZero() || r.ctx.Err() != nil {
+	if p == nil || !isDraining || r.ctx.Err() != nil {
 		r.mu.Unlock()
 		return offer{}, errClosing
 	}
-	o, isUrgent := offer{cap: p.published.AddRef()}, !q.isLive || time.Since(r.retired) >= lendBusyAfter
-	if q.isLive { // The loan is listed first, so that a concurrent Retire can't miss it.
-		h := newHostServer(r.cfg.Name)
-		h.onUnused = func() {
-			r.mu.Lock()
-			delete(r.hosts, h)
-			r.mu.Unlock()
-			local.Loop.Do(turns.Func(func() {
-				if isLent {
-					local.Core.EndLoan()
-				}
-			}))
-		}
-		o.host, r.hosts[h] = capnp.Client(vatnet.Watched_ServerToClient(h)), true
-	}
+	o := offer{cap: p.published.AddRef()}
 	r.mu.Unlock()
-	object := local.Find(o.cap)
-	local.Loop.Run(func() {
-		defer object.Release()
-		if isLent = local.Core.MayLend(rpc.VatID(q.client), object, isUrgent); isLent && q.isLive {
-			local.Core.Lend()
-		}
-	})
-	if !isLent {
+
+	applicant := stop.Applicant{Peer: string(q.client), HasToken: q.hasToken}
+	if q.isLive { // Otherwise the vat judges each call.
+		applicant.Object = o.cap
+	}
+	pass := stop.SequenceOf(r.vat).Admit(applicant)
+	switch {
+	case pass == nil:
 		o.release()
 		return offer{}, errClosing
+	case q.isLive:
+		o.host = capnp.Client(vatnet.Watched_ServerToClient(&hostServer{name: r.cfg.Name, stopping: pass.Recalled, onUnused: pass.End}))
+	default:
+		pass.End()
 	}
 	return o, nil
 }

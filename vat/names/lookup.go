@@ -22,7 +22,7 @@ import (
 //
 // It fails with vat.NoSuchName if there is no such name, and as exc.Disconnected if the host or the holder is gone.
 func (r *Registry) Lookup(ctx context.Context, name string) (capnp.Client, Record, error) {
-	o, err := r.lookup(ctx, query{name: name, client: r.cfg.ID})
+	o, err := r.lookup(ctx, query{name: name, hasToken: r.hasToken(ctx), client: r.cfg.ID})
 	return o.cap, o.Record, err
 }
 
@@ -51,6 +51,7 @@ type query struct {
 	turn      uint16
 	isLive    bool // adds the host to the offer
 	isAwaited bool // calls wait for this live lookup: see borrow
+	hasToken  bool // The client is going to send only calls with a drain token.
 	client    transport.VatID
 }
 
@@ -86,6 +87,15 @@ func (r *Registry) lookup(ctx context.Context, q query) (offer, error) {
 	if err := CheckName(q.name); err != nil {
 		return offer{}, err
 	}
+	o, err := r.lookupHost(ctx, q)
+	if err != nil && ctx.Err() == nil {
+		return r.borrow(ctx, q, o, err)
+	}
+	return o, err
+}
+
+// lookupHost returns the offer of a holder that isn't stopping.
+func (r *Registry) lookupHost(ctx context.Context, q query) (offer, error) {
 	// If a holder no longer has the name, get removes its record. The next attempt then finds another one.
 	for range 4 {
 		choices := r.known(ctx, q)
@@ -96,7 +106,7 @@ func (r *Registry) lookup(ctx context.Context, q query) (offer, error) {
 		case len(choices) == 0:
 			return offer{Record: Record{Name: q.name}}, noSuchName(q.name)
 		case choices[0].State == Gone:
-			return r.borrow(ctx, choices[0], q)
+			return offer{Record: choices[0]}, disconnected("%q is gone: %s", q.name, choices[0].Why)
 		}
 		o, err := r.getFirst(ctx, choices, q)
 		if err != nil && q.client == r.cfg.ID && ctx.Err() == nil && r.cfg.HasLeft() { // The name may have moved since.
@@ -149,7 +159,7 @@ func (r *Registry) lookupAt(ctx context.Context, member transport.VatID, q query
 // lookupIn looks up a name in a directory, for this vat.
 func lookupIn(ctx context.Context, d directoryapi.Directory, q query) (offer, error) {
 	if q.isAwaited {
-		ctx = asLastResort(ctx)
+		ctx = vat.WithMetadata(ctx, lastResort, forAnyCalls)
 	}
 	object, host, wait := d.Lookup(ctx, q.name, q.isLive, q.turn)
 	entry, err := wait()

@@ -6,6 +6,7 @@ import (
 
 	"github.com/vatwork/vatwork/internal/api/directoryapi"
 	"github.com/vatwork/vatwork/transport"
+	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/internal/fault"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/ref"
@@ -76,7 +77,8 @@ func (s *directoryServer) Get(ctx context.Context, name string, live bool) (held
 	s.registry.mu.Lock()
 	o, err := s.registry.offerLocked(q)
 	s.registry.mu.Unlock()
-	if err != nil && isLastResort(ctx) {
+	if use := vat.Metadata(ctx)[lastResort]; err != nil && use != "" {
+		q.hasToken = use == forTokenCalls
 		o, err = s.registry.lend(q)
 	}
 	return o.cap.IsValid(), forResults[ref.Ref](ctx, o.cap), forResults[ref.Ref](ctx, o.host), err

@@ -64,15 +64,15 @@ type Registry struct {
 	vat   *vat.Vat
 
 	hostServer *hostServer
-	waiting    quota // calls that wait for other members
-	watching   quota // watches, and calls that wait for the end of a publication
+	retire     func()        // makes hostServer report that the node stops; idempotent
+	retired    chan struct{} // closed when no vat has its capability any more
+	waiting    quota         // calls that wait for other members
+	watching   quota         // watches, and calls that wait for the end of a publication
 
 	// mu guards the fields below, and is held when ctx ends. With mu held, no code waits or calls the vat.
 	mu       sync.Mutex
-	host     capnp.Client         // of hostServer; null after Retire or Close, when other vats get no objects
-	hosts    map[*hostServer]bool // for the next Retire: hostServer at first, and then those of loans
-	retired  time.Time            // of the latest Retire
-	tasks    sync.WaitGroup       // started by spawnLocked; none starts after Close
+	host     capnp.Client   // of hostServer; null after Retire or Close, when other vats get no objects
+	tasks    sync.WaitGroup // started by spawnLocked; none starts after Close
 	table    *table
 	listed   []Record // the answer of list, nil after a change; never written to
 	outboxes map[transport.VatID]*outbox
@@ -104,8 +104,9 @@ func New(cfg Config) *Registry {
 		watching: quota{name: "MaxWatches", max: MaxWatches, unbounded: cfg.ID, used: map[transport.VatID]int{}},
 	}
 	r.table.display = r.display
-	r.hostServer = newHostServer(cfg.Name)
-	r.hosts = map[*hostServer]bool{r.hostServer: true}
+	stopping := make(chan struct{})
+	r.retire, r.retired = sync.OnceFunc(func() { close(stopping) }), make(chan struct{})
+	r.hostServer = &hostServer{name: cfg.Name, stopping: stopping, onUnused: func() { close(r.retired) }}
 	r.host = capnp.Client(vatnet.Watched_ServerToClient(r.hostServer))
 	r.ctx, r.stop = context.WithCancel(context.Background())
 	return r

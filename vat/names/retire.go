@@ -2,7 +2,6 @@ package names
 
 import (
 	"context"
-	"time"
 
 	"capnproto.org/go/capnp/v3"
 
@@ -15,28 +14,24 @@ import (
 // sent here have arrived or ctx is done. No call is lost if the node leaves the cluster first, then calls Retire, and
 // then shuts down its vat.
 //
-// Afterward, other nodes can look up this node's objects only as a last resort, while its vat shuts down and waits for a
-// callback. Another call of Retire moves those references away again. Call Retire before Close.
+// Afterward, other nodes can look up this node's objects only as a last resort, for the callbacks of its shutdown. Call
+// Retire before Close.
 func (r *Registry) Retire(ctx context.Context) {
 	r.mu.Lock()
-	host, hosts := r.host, r.hosts
-	r.host, r.hosts, r.retired = capnp.Client{}, map[*hostServer]bool{}, time.Now()
+	host := r.host
+	r.host = capnp.Client{}
 	r.mu.Unlock()
-	for h := range hosts {
-		close(h.stopping)
-	}
+	r.retire()
 	host.Release()
-	for h := range hosts {
-		select {
-		case <-h.unused:
-		case <-ctx.Done():
-		}
+	select {
+	case <-r.retired:
+	case <-ctx.Done():
 	}
 }
 
 // These calls keep names working while a vat stops.
 func init() {
-	stop.Background(directoryapi.PeerMethods(nil, nil), "lookup", "claim", "tell", "get")
+	stop.Background(directoryapi.PeerMethods(nil, nil), "lookup", "describe", "watch", "claim", "tell", "get")
 	stop.Background(directoryapi.PublicationMethods(nil, nil), "ended")
 	stop.Background(directoryapi.WatcherMethods(nil, nil), "changed")
 }
@@ -45,13 +40,8 @@ func init() {
 // returns as host.
 type hostServer struct {
 	name     string
-	stopping chan struct{} // closed when the node begins to stop
-	unused   chan struct{} // closed when no vat has the capability any more
-	onUnused func()
-}
-
-func newHostServer(name string) *hostServer {
-	return &hostServer{name: name, stopping: make(chan struct{}), unused: make(chan struct{}), onUnused: func() {}}
+	stopping <-chan struct{} // closed when the holders of the capability have to leave
+	onUnused func()          // called when no vat has it any more
 }
 
 // UntilBroken implements vatnet.Watched.
@@ -66,7 +56,4 @@ func (h *hostServer) UntilBroken(ctx context.Context, call vatnet.Watched_untilB
 }
 
 // Shutdown implements server.Shutdowner.
-func (h *hostServer) Shutdown() {
-	h.onUnused()
-	close(h.unused)
-}
+func (h *hostServer) Shutdown() { h.onUnused() }

@@ -187,7 +187,9 @@ func (s *directoryServer) Withdraw(ctx context.Context, name string) error {
 
 // Lookup implements directoryapi.DirectoryServer.
 func (s *directoryServer) Lookup(ctx context.Context, name string, live bool, turn uint16) (object ref.Ref, e directoryapi.Entry, host ref.Ref, err error) {
-	o, err := s.lookup(ctx, query{name: name, turn: turn, isLive: live, isAwaited: isLastResort(ctx), client: s.peer})
+	o, err := s.lookup(ctx, query{
+		name: name, turn: turn, isLive: live, isAwaited: vat.Metadata(ctx)[lastResort] != "", hasToken: s.registry.hasToken(ctx), client: s.peer,
+	})
 	if err != nil {
 		return object, e, host, err
 	}

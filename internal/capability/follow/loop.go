@@ -15,6 +15,11 @@ type Loop struct {
 	// the reason. A *Final from either of them ends the loop.
 	Locate func(context.Context) (stay func() error, err error)
 
+	// Bypass is called after Locate has failed, unless an earlier bypass still lasts. If calls with a drain token wait, it
+	// finds the stopping host that takes them, and otherwise returns nil. stay runs on another goroutine. It sends those
+	// calls there until the host recalls them or the context is done, and makes them wait again.
+	Bypass func(context.Context) (stay func(context.Context))
+
 	// Missing is told why Locate has failed, and how long there has been no steady host.
 	Missing func(why error, waited time.Duration)
 
@@ -30,11 +35,16 @@ type Loop struct {
 
 // Run follows the object from host to host. It returns the Err of a *Final, or that of ctx.
 func (l Loop) Run(ctx context.Context) error {
+	var bypass task
+	defer bypass.end()
 	for lost := time.Now(); ctx.Err() == nil; {
 		stay, err := l.Locate(ctx)
 		found := time.Now()
 		if stay != nil {
+			bypass.end()
 			err = stay()
+		} else if ctx.Err() == nil && !bypass.isRunning() {
+			bypass.start(ctx, l.Bypass(ctx))
 		}
 		if final, isFinal := errors.AsType[*Final](err); isFinal {
 			return final.Err
@@ -52,4 +62,42 @@ func (l Loop) Run(ctx context.Context) error {
 		}
 	}
 	return ctx.Err()
+}
+
+// A task is a goroutine that can be canceled. The zero value isn't running.
+type task struct {
+	cancel context.CancelFunc
+	done   chan struct{}
+}
+
+// start runs f, unless that is nil.
+func (t *task) start(ctx context.Context, f func(context.Context)) {
+	if f == nil {
+		return
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	done := make(chan struct{})
+	t.cancel, t.done = cancel, done
+	go func() {
+		defer close(done)
+		defer cancel()
+		f(ctx)
+	}()
+}
+
+func (t *task) isRunning() bool {
+	select {
+	case <-t.done:
+		return false
+	default:
+		return t.done != nil
+	}
+}
+
+// end cancels the task, and waits for it.
+func (t *task) end() {
+	if t.done != nil {
+		t.cancel()
+		<-t.done
+	}
 }

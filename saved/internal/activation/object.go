@@ -204,10 +204,10 @@ func (a *Activation) Shutdown() {
 	}
 }
 
-// Rest deactivates the object if no call has begun since the last call of Rest, and none runs. It reports whether the
-// object is dormant.
+// Rest deactivates the object if no call has begun since the last call of Rest, none runs, and its children have no work.
+// It reports whether the object is dormant.
 func (o *Object) Rest() bool {
-	if o.isUsed.Swap(false) {
+	if o.isUsed.Swap(false) || o.HasBusyChild() {
 		return false
 	}
 	usage, done := o.actor.Deactivate(false)

@@ -1,9 +1,14 @@
 package activation
 
+//lint:file-ignore SA1019 These names are deprecated only for other modules.
+
 import (
+	"slices"
 	"sync/atomic"
 
+	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/internal/dormant"
+	"github.com/vatwork/vatwork/internal/mailbox"
 )
 
 // uses orders the uses of all objects.
@@ -20,9 +25,26 @@ func (o *Object) noteCall() {
 }
 
 // LastUse returns a number that is greater for objects that were started or called later. isIdle is false while a
-// call runs, or a server is opened or shut down.
+// call runs, a child has work, or a server is opened or shut down.
 func (o *Object) LastUse() (at uint64, isIdle bool) {
-	return o.usedAt.Load(), o.actor.Usage(false) != dormant.Busy
+	return o.usedAt.Load(), o.actor.Usage(false) != dormant.Busy && !o.HasBusyChild()
+}
+
+// HasBusyChild reports whether a descendant of the object has work that a deactivation would drop.
+func (o *Object) HasBusyChild() bool {
+	return o.host != nil && slices.ContainsFunc(o.host.Children(), isBusy)
+}
+
+// isBusy reports whether an actor or one of its descendants has a call or a message. Timers and subscriptions don't count,
+// because they may last as long as the actor.
+func isBusy(h *actors.Host) (is bool) {
+	if q, ok := h.Queue().(interface{ Mailbox() *mailbox.Mailbox }); ok {
+		q.Mailbox().Each(func(x *mailbox.Entry, _ int, _ mailbox.Place) {
+			m, ok := x.Work.(interface{ IsLongLived() bool })
+			is = is || (x.Kind.IsMessage() || x.Kind.IsCall()) && !(ok && m.IsLongLived())
+		})
+	}
+	return is || slices.ContainsFunc(h.Children(), isBusy)
 }
 
 // Deactivate begins to deactivate the object, unless it is dormant or a call runs, and reports whether it has. The

@@ -32,13 +32,14 @@ func (p phase) admits(isLocal bool) bool { return p == serving || p == localOnly
 // A shutdown ends methods with vat.GoUntilShutdown when their slot moves: see activation.Backend.
 type shutdown struct {
 	context.Context
-	begin context.CancelCauseFunc
+	running context.Context // ends with those methods
+	begin   context.CancelCauseFunc
 }
 
 // serve lets callers use the slot, at first or again.
 func (x *slot) serve() {
 	running, stop := context.WithCancelCause(context.Background())
-	x.shutdown.Store(&shutdown{vat.WithShutdown(context.Background(), running), stop})
+	x.shutdown.Store(&shutdown{vat.WithShutdown(context.Background(), running), running, stop})
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.phase = serving
@@ -68,19 +69,22 @@ const (
 	returnPatience  = time.Second            // for its methods, while the callers are back
 )
 
-// Leave implements ownedSlot.
+// Leave implements ownedSlot. It gives up on the methods after lease.Patience, unless the node is stopping: then the stop
+// decides when their time is over.
 func (x *slot) Leave() {
 	go x.loseEarly()
-	until := time.Now().Add(lease.Patience)
-	awaitMethods(quietPatience, x)
-	patience := clock.Backoff{First: methodsPatience, Max: lease.Patience}
-	for {
+	s, until := x.service, time.Now().Add(lease.Patience)
+	s.awaitMethods(quietPatience, x)
+	for patience := (clock.Backoff{First: methodsPatience, Max: lease.Patience}); s.handover.Err() == nil; {
 		x.dismissCallers()
-		if awaitMethods(patience.Next(), x) || x.Lost.Err() != nil || time.Until(until) <= lease.Patience/2 {
+		if s.isStopping.Load() { // The methods may take long, and their callbacks must not have to wait as long.
+			patience.Reset()
+		}
+		if s.awaitMethods(patience.Next(), x) || x.Lost.Err() != nil || !s.isStopping.Load() && time.Until(until) <= lease.Patience/2 {
 			break
 		}
 		x.serve()
-		awaitMethods(returnPatience, x)
+		s.awaitMethods(returnPatience, x)
 	}
 	x.end(until)
 }
@@ -108,35 +112,56 @@ func (x *slot) dismissCallers() {
 	if x.service.slots.IsAlone() { // Only callers at this node can still reach the objects.
 		patience /= 10
 	}
-	x.awaitCallers(time.Now().Add(patience), &x.remoteSessions, &x.localSessions)
+	ctx, cancel := context.WithTimeout(x.service.handover, patience)
+	defer cancel()
+	x.awaitCallers(ctx, &x.remoteSessions, &x.localSessions)
 }
 
-// drain lets running methods end that call other objects of this node. It is needed when no other node takes these objects over. Callers from other
-// vats leave first, so that no more methods begin.
-func drain(all []*slot) {
+// drain lets running methods end that call other objects of this node. It is needed when the service closes, and no other node
+// takes these objects over. Callers from other vats leave first, so that no more methods begin.
+func (s *Service) drain(all []*slot) {
 	until := time.Now().Add(lease.Patience / 2)
+	ctx, cancel := context.WithDeadline(s.handover, until)
+	defer cancel()
 	for _, x := range all {
 		x.advance(localOnly)
 	}
 	for _, x := range all {
-		x.awaitCallers(until, &x.remoteSessions)
+		x.awaitCallers(ctx, &x.remoteSessions)
 	}
-	awaitMethods(time.Until(until), all...)
+	s.awaitMethods(time.Until(until), all...)
 }
 
 // awaitCallers waits for the end of sessions whose callers have to leave. Then it ends the methods that last until a shutdown.
-func (x *slot) awaitCallers(until time.Time, sessions ...*lock.Counter) {
+func (x *slot) awaitCallers(ctx context.Context, sessions ...*lock.Counter) {
 	for _, open := range sessions {
-		if !open.AwaitIdle(until) {
+		if !open.AwaitIdle(ctx) && x.service.handover.Err() == nil {
 			x.service.Log.Warn("some callers have not noticed that their durable objects are moving", "slot", x.number)
 		}
 	}
 	x.shutdown.Load().begin(lease.ErrElsewhere)
 }
 
-// awaitMethods waits until all calls on the slots have returned. It returns false if that takes longer than patience.
-func awaitMethods(patience time.Duration, all ...*slot) bool {
-	until := time.Now().Add(patience)
+// childPoll is the time between two looks at the mailboxes of the objects' children.
+const childPoll = 10 * time.Millisecond
+
+// awaitMethods waits until all calls on the slots have returned, and the objects' children have emptied their mailboxes. It
+// returns false if that takes longer than patience.
+func (s *Service) awaitMethods(patience time.Duration, all ...*slot) bool {
+	ctx, cancel := context.WithTimeout(s.handover, patience)
+	defer cancel()
+	for awaitOwnMethods(ctx, all) {
+		if !slices.ContainsFunc(all, (*slot).hasBusyChild) && !slices.ContainsFunc(all, (*slot).IsBusy) {
+			return true
+		}
+		if !clock.Sleep(ctx, childPoll) {
+			break
+		}
+	}
+	return false
+}
+
+func awaitOwnMethods(ctx context.Context, all []*slot) bool {
 	var queued lock.Counter // objects with calls that have not begun
 	for _, x := range all {
 		for _, o := range x.loaded() {
@@ -146,7 +171,7 @@ func awaitMethods(patience time.Duration, all ...*slot) bool {
 			}
 		}
 	}
-	for busy := &queued; busy.AwaitIdle(until); { // A method in one slot can call another slot that was idle before.
+	for busy := &queued; busy.AwaitIdle(ctx); { // A method in one slot can call another slot that was idle before.
 		i := slices.IndexFunc(all, (*slot).IsBusy)
 		if i < 0 {
 			return true
@@ -155,6 +180,8 @@ func awaitMethods(patience time.Duration, all ...*slot) bool {
 	}
 	return false
 }
+
+func (x *slot) hasBusyChild() bool { return slices.ContainsFunc(x.loaded(), (*object).HasBusyChild) }
 
 // end shuts down the objects, waits for their methods, and gives up the slot.
 func (x *slot) end(until time.Time) {
@@ -168,7 +195,12 @@ func (x *slot) end(until time.Time) {
 		x.Lose()
 		err = x.Close()
 	default:
-		err = x.GiveUp(until, x.service.Log)
+		ctx, cancel := x.service.deadline, func() {}
+		if !x.service.isStopping.Load() {
+			ctx, cancel = context.WithDeadline(ctx, until)
+		}
+		defer cancel()
+		err = x.GiveUp(ctx, x.service.Log)
 	}
 	if err != nil {
 		x.service.Log.Warn("another node has to wait for a shard of durable objects", "slot", x.number, "err", err)

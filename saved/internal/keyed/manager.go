@@ -53,6 +53,7 @@ type slotManager[S ownedSlot] struct {
 	slots      map[int]S     // of this node, without those that it is leaving
 	leaving    map[int]S
 	isResigned bool  // the node wants no more slots
+	isStopping bool  // see BeginStop
 	hasLeft    bool  // the node has left some slots since the last Renew
 	failed     error // of the last Renew
 }
@@ -105,11 +106,11 @@ func (m *slotManager[S]) rebalance(ctx context.Context) (again time.Duration) {
 	m.rebalancing.Lock()
 	defer m.rebalancing.Unlock()
 	m.mu.Lock()
-	isResigned, hasLeft := m.isResigned, m.hasLeft
+	wantsNone, hasLeft := m.isResigned || m.isStopping, m.hasLeft
 	m.hasLeft = false
 	m.mu.Unlock()
 	owners, err := m.Member.Renew(ctx, database.Presence{
-		WantsNone: isResigned || m.Missing != nil, Lost: m.lookout.lost, IsAlone: m.isAlone.Load(), Kinds: m.Kinds,
+		WantsNone: wantsNone || m.Missing != nil, Lost: m.lookout.lost, IsAlone: m.isAlone.Load(), Kinds: m.Kinds,
 	})
 	if ctx.Err() != nil {
 		return 0
@@ -128,8 +129,18 @@ func (m *slotManager[S]) rebalance(ctx context.Context) (again time.Duration) {
 	m.mu.Lock()
 	m.setOwners(owners)
 	var take, leave []int
-	if !isResigned && len(owners.Nodes) > 0 { // LeaveAll leaves the slots, and without other nodes nobody would take them.
-		take, leave = share(&owners, m.Node, slices.Sorted(maps.Keys(m.slots)))
+	switch mine := slices.Sorted(maps.Keys(m.slots)); {
+	case m.isResigned: // LeaveAll leaves the slots.
+	case m.isStopping && m.hasOthersLocked():
+		leave = mine
+	case m.isStopping && m.Missing == nil: // All nodes are stopping, and their last calls may need any slot.
+		for slot, owner := range owners.Owners {
+			if owner == "" {
+				take = append(take, slot)
+			}
+		}
+	case len(owners.Nodes) > 0: // Otherwise nobody would take the slots.
+		take, leave = share(&owners, m.Node, mine)
 	}
 	for _, i := range leave {
 		m.leaveLocked(i)
@@ -231,7 +242,11 @@ func (m *slotManager[S]) TellOthers() {
 // watchAlone keeps isAlone up to date until ctx ends.
 func (m *slotManager[S]) watchAlone(ctx context.Context) {
 	for silent := 0; ctx.Err() == nil; clock.Sleep(ctx, time.Second) {
-		if silent++; !m.IsCutOff() {
+		m.mu.Lock()
+		isStopping := m.isStopping // Then the node leaves the cluster, and gets no more answers.
+		m.mu.Unlock()
+		silent++
+		if isStopping || !m.IsCutOff() {
 			silent = 0
 		}
 		m.isAlone.Store(silent >= aloneAfter)
@@ -299,7 +314,19 @@ func (m *slotManager[S]) Resign(ctx context.Context) (hasOthers bool) {
 	m.rebalance(ctx)
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	return m.hasOthersLocked()
+}
+
+func (m *slotManager[S]) hasOthersLocked() bool {
 	return slices.ContainsFunc(m.owners.Nodes, func(node string) bool { return node != m.Node })
+}
+
+// BeginStop makes the node leave its slots whenever another node wants them. While none does, it keeps them.
+func (m *slotManager[S]) BeginStop() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.isStopping = true
+	m.RebalanceSoon()
 }
 
 // LeaveAll leaves all slots, after Resign, and waits for that.

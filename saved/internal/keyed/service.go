@@ -59,6 +59,7 @@ type Config struct {
 // A Service serves objects by key at one node.
 type Service struct {
 	Config
+	stopping
 	vat      *vat.Vat
 	member   database.Membership
 	slots    *slotManager[*slot]
@@ -99,6 +100,7 @@ func Start(ctx context.Context, v *vat.Vat, c Config) (*Service, error) {
 	s.residents = residents{limit: c.MaxActive, crowded: make(chan struct{}, 1), all: map[*object]struct{}{}}
 	s.writes.Group, _ = member.(database.GroupWriter)
 	s.running, s.stop = context.WithCancelCause(context.Background())
+	s.init(s.running)
 	s.slots = newSlotManager(slotConfig[*slot]{
 		Node: string(v.ID()), Member: member, Log: c.Log, Failed: c.Failed, IsCutOff: c.IsCutOff, Kinds: kinds, Missing: missing,
 		Begin: func(number int, held database.Held) *slot {
@@ -114,7 +116,7 @@ func Start(ctx context.Context, v *vat.Vat, c Config) (*Service, error) {
 	})
 	s.slots.Start(s.running)
 	context.AfterFunc(s.running, s.clock.Serve(s))
-	s.tasks.Go(func() { s.keepWaking(s.running) })
+	s.tasks.Go(func() { s.keepWaking(s.reminders) })
 	s.tasks.Go(func() { s.keepEvicting(s.running) })
 	s.tasks.Go(func() { s.every(s.Idle, s.sweep) })
 	s.tasks.Go(func() { s.every(min(s.Idle, time.Minute), s.trimFeeds) })
@@ -122,10 +124,11 @@ func Start(ctx context.Context, v *vat.Vat, c Config) (*Service, error) {
 	return s, nil
 }
 
-// Leave leaves all slots to other nodes, and ends the membership. It waits a few seconds for running methods.
+// Leave leaves all slots to other nodes, and ends the membership. It waits a few seconds for running methods, unless
+// EndStop was called.
 func (s *Service) Leave() error {
-	if hasOthers := s.slots.Resign(s.running); !hasOthers && s.vat.Context().Err() == nil {
-		drain(s.slots.Slots())
+	if hasOthers := s.slots.Resign(s.running); !hasOthers && s.handover.Err() == nil {
+		s.drain(s.slots.Slots())
 	}
 	s.Withdraw()
 	s.slots.LeaveAll()
@@ -220,6 +223,9 @@ func (s *Service) admit(ctx context.Context, kind string) (*activation.Kind, err
 func (s *Service) admitCaller(ctx context.Context) error {
 	// Callers without an identity, such as vatnode, come through the control socket of a node.
 	if caller := vat.Caller(ctx); caller.IsProxy || caller.ID != s.vat.ID() && !caller.ID.IsTwoParty() && !s.IsMember(caller.ID) {
+		if s.isStopping.Load() { // The node no longer learns of new members.
+			return exception.Disconnected("node %s is stopping", s.Name)
+		}
 		return exception.Failed("only members of the cluster reach durable objects: ask one for a reference")
 	}
 	return nil

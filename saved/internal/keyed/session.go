@@ -6,6 +6,7 @@ import (
 
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/internal/machine"
+	"github.com/vatwork/vatwork/internal/stop"
 	"github.com/vatwork/vatwork/saved/internal/activation"
 	"github.com/vatwork/vatwork/saved/internal/exception"
 	"github.com/vatwork/vatwork/saved/internal/route"
@@ -17,10 +18,11 @@ import (
 // A session is one caller's access to the objects of a kind in a slot. It implements storeapi.SlotServer.
 type session struct {
 	machine.Unheld
-	slot    *slot
-	kind    *activation.Kind
-	isLocal bool   // The caller is in the slot's own vat.
-	end     func() // once
+	slot     *slot
+	kind     *activation.Kind
+	isLocal  bool            // The caller is in the slot's own vat.
+	recalled <-chan struct{} // closed when the node stops serving the caller; nil if isLocal
+	end      func()          // once
 }
 
 // Enter implements storeapi.HostServer. It begins a session, unless the slot is being left.
@@ -42,7 +44,19 @@ func (s *Service) Enter(ctx context.Context, kind string, number uint16) (storea
 		open.End()
 		return storeapi.Slot{}, s.lacks(x.number)
 	}
-	slot := storeapi.NewSlot(&session{slot: x, kind: k, isLocal: isLocal, end: sync.OnceFunc(open.End)})
+	pass := &stop.Pass{End: func() {}} // The stop itself limits local calls.
+	if !isLocal {
+		sequence := stop.SequenceOf(s.vat)
+		if pass = sequence.Admit(stop.Applicant{Peer: string(vat.Caller(ctx).ID), HasToken: sequence.HasToken(ctx)}); pass == nil {
+			open.End()
+			return storeapi.Slot{}, s.lacks(x.number)
+		}
+	}
+	end := sync.OnceFunc(func() {
+		open.End()
+		pass.End()
+	})
+	slot := storeapi.NewSlot(&session{slot: x, kind: k, isLocal: isLocal, recalled: pass.Recalled, end: end})
 	context.AfterFunc(ctx, func() { // The caller may be gone already. Then the session would last until the next garbage collection.
 		vat.ToClient(s.vat, slot).Release() // waits for the turn that ends ctx, and returns the slot to the caller
 		slot.Release()
@@ -88,7 +102,7 @@ func (s *session) Keys(ctx context.Context, after string) (keys []string, hasMor
 }
 
 func (s *session) Leaving(ctx context.Context) error {
-	ctx = vat.GoUntilShutdown(ctx)
+	vat.Go(ctx)
 	for {
 		now, advanced := s.slot.watchPhase()
 		if !now.admits(s.isLocal) {
@@ -96,6 +110,8 @@ func (s *session) Leaving(ctx context.Context) error {
 		}
 		select {
 		case <-advanced:
+		case <-s.recalled:
+			return nil
 		case <-ctx.Done():
 			s.end()
 			return context.Cause(ctx)

@@ -23,6 +23,7 @@ const (
 func (x *slot) wake(ctx context.Context, rem reminder) (name string, isOver bool) {
 	ctx, end := lease.Bind(ctx, x.Lost)
 	defer end(nil)
+	serving := x.shutdown.Load().running
 	o, err := x.hostByID(ctx, rem.id)
 	if err == errRemoved && rem.name != "" { // by a node of an earlier version, which does not know these reminders
 		return storeapi.ObjectName(rem.id), x.Set(ctx, database.Entry{Key: rem.key()}) == nil
@@ -45,7 +46,8 @@ func (x *slot) wake(ctx context.Context, rem reminder) (name string, isOver bool
 		_, err = answer.Struct()
 		release()
 	}
-	if ctx.Err() != nil || err == lease.ErrElsewhere || x.Confirm(ctx) != nil { // The next node wakes the object.
+	isInterrupted := err != nil && (serving.Err() != nil || x.service.isStopping.Load())
+	if isInterrupted || ctx.Err() != nil || err == lease.ErrElsewhere || x.Confirm(ctx) != nil { // The next node wakes the object.
 		return name, false
 	}
 	x.service.failures.note(rem, err)

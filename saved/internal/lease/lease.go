@@ -91,14 +91,15 @@ func (l *Lease) EndServer() { l.servers.End() }
 // Finish keeps objects from opening more servers.
 func (l *Lease) Finish() { l.isOver.Store(true) }
 
-// Patience is how long a node waits for the methods of its objects when it closes, or when another node takes over.
+// Patience is how long a node waits for the methods of its objects when their store closes, or when another node takes over.
+// When the node itself stops, its grace period applies instead.
 const Patience = 10 * time.Second
 
-// GiveUp leaves the entries to the next node, after Finish. Until the given time, it waits for the end of all servers, so that the next node opens its
+// GiveUp leaves the entries to the next node, after Finish. Until ctx is done, it waits for the end of all servers, so that the next node opens its
 // own ones only after that.
-func (l *Lease) GiveUp(until time.Time, log *slog.Logger) error {
-	if !l.servers.AwaitIdle(until) {
-		log.Warn("methods of saved objects still run", "waited", Patience)
+func (l *Lease) GiveUp(ctx context.Context, log *slog.Logger) error {
+	if !l.servers.AwaitIdle(ctx) {
+		log.Warn("methods of saved objects still run, and are canceled")
 	}
 	l.Lose() // Methods that still run may wait for a renewal of the slots, and a node that stops makes none.
 	return l.Close()

@@ -1,8 +1,8 @@
 package lock
 
 import (
+	"context"
 	"sync"
-	"time"
 )
 
 // A Lock is a mutex. Unlike with a sync.Mutex, the fake time of testing/synctest passes while others wait for it.
@@ -57,8 +57,8 @@ func (c *Counter) End() {
 // IsBusy reports whether something runs.
 func (c *Counter) IsBusy() bool { return c.watch() != nil }
 
-// AwaitIdle waits for a moment in which nothing runs. It returns false if there is none until the given time.
-func (c *Counter) AwaitIdle(until time.Time) bool {
+// AwaitIdle waits for a moment in which nothing runs. It returns false if ctx is done first.
+func (c *Counter) AwaitIdle(ctx context.Context) bool {
 	idle := c.watch()
 	if idle == nil {
 		return true
@@ -66,7 +66,7 @@ func (c *Counter) AwaitIdle(until time.Time) bool {
 	select {
 	case <-idle:
 		return true
-	case <-time.After(time.Until(until)):
+	case <-ctx.Done():
 		return false
 	}
 }

@@ -1,6 +1,7 @@
 package lock
 
 import (
+	"context"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -14,16 +15,21 @@ func TestCounter(t *testing.T) {
 			c.Begin()
 			time.AfterFunc(d, c.End)
 		}
-		if !c.AwaitIdle(time.Time{}) {
+		within := func(d time.Duration) context.Context {
+			ctx, cancel := context.WithTimeout(t.Context(), d)
+			t.Cleanup(cancel)
+			return ctx
+		}
+		if !c.AwaitIdle(within(0)) {
 			t.Error("a new counter is not idle")
 		}
 		for range 2 {
 			run(time.Second)
 			run(3 * time.Second)
-			if c.AwaitIdle(time.Now().Add(2*time.Second)) || !c.IsBusy() {
+			if c.AwaitIdle(within(2*time.Second)) || !c.IsBusy() {
 				t.Error("the counter is idle while something runs")
 			}
-			if !c.AwaitIdle(time.Now().Add(time.Hour)) || c.IsBusy() {
+			if !c.AwaitIdle(within(time.Hour)) || c.IsBusy() {
 				t.Error("the counter is busy after everything has ended")
 			}
 		}

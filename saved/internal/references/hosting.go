@@ -109,5 +109,7 @@ func (s *Store) leave(l *lease.Lease, why error) error {
 	ctx, cancel := context.WithDeadline(s.Node.Context(), until)
 	defer cancel()
 	_ = s.inUse.awaitCanceled(ctx) // A host that doesn't answer cancels the calls when it loses its session.
-	return l.GiveUp(until, s.Logger)
+	ctx, cancel = context.WithDeadline(context.Background(), until)
+	defer cancel()
+	return l.GiveUp(ctx, s.Logger)
 }

@@ -10,7 +10,9 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/internal/clock"
+	"github.com/vatwork/vatwork/internal/stop"
 	"github.com/vatwork/vatwork/saved/internal/exception"
 	"github.com/vatwork/vatwork/saved/savedapi"
 	"github.com/vatwork/vatwork/transport"
@@ -50,6 +52,9 @@ type HostFunc = func(context.Context, capnp.Client) (transport.VatID, error)
 func HostOf(at vatwork.Finder) HostFunc {
 	return func(ctx context.Context, c capnp.Client) (transport.VatID, error) { return vatwork.HostOf(ctx, at, c) }
 }
+
+// These calls keep such references working while a vat stops.
+func init() { stop.Background(storeapi.StoreMethods(nil, nil), "prove", "restore") }
 
 // Live returns a reference that restores a URI again whenever its store has another host. The caller must release it.
 func Live(at vatwork.Finder, uri string) capnp.Client {

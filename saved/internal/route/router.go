@@ -26,18 +26,19 @@ type FindFunc func(ctx context.Context, name string) (storeapi.Host, error)
 
 // A Router finds objects by key for a vat.
 type Router struct {
-	vat  *vat.Vat
-	find FindFunc
-	ctx  context.Context // ends when the vat has closed
+	vat      *vat.Vat
+	sequence stop.Sequence
+	find     FindFunc
+	ctx      context.Context // ends when the vat has closed
 
 	mu    sync.Mutex
 	kinds map[string]*Kind
 }
 
-// These long polls keep references working while their vat stops.
+// These calls keep references working while their vat stops.
 func init() {
-	stop.Background(storeapi.HostMethods(nil, nil), "owners")
-	stop.Background(storeapi.SlotMethods(nil, nil), "leaving")
+	stop.Background(storeapi.HostMethods(nil, nil), "owners", "enter", "changed")
+	stop.Background(storeapi.SlotMethods(nil, nil), "open", "leaving", "left")
 }
 
 // New returns a Router that finds nodes with find.
@@ -47,7 +48,7 @@ func New(v *vat.Vat, find FindFunc) *Router {
 		<-v.Done()
 		cancel()
 	}()
-	return &Router{vat: v, find: find, ctx: ctx, kinds: map[string]*Kind{}}
+	return &Router{vat: v, sequence: stop.SequenceOf(v), find: find, ctx: ctx, kinds: map[string]*Kind{}}
 }
 
 // routers has the results of Of.

@@ -2,8 +2,10 @@ package route
 
 import (
 	"context"
+	"errors"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"capnproto.org/go/capnp/v3"
@@ -12,6 +14,7 @@ import (
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/internal/capability/follow"
 	"github.com/vatwork/vatwork/internal/clock"
+	"github.com/vatwork/vatwork/internal/stop"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 )
@@ -24,16 +27,20 @@ type slot struct {
 	mu         sync.Mutex // guards the fields below; locked while relays are connected to the slot, or made to wait
 	references map[string]*reference
 	session    storeapi.Slot // null while there is none
+	bypass     storeapi.Slot // a session for calls with a drain token, while there is no other; usually null
 	tried      string        // the node of the session, or of the last attempt to begin one
 	move       func()        // ends the session, or the attempt to begin one; nil before the first one
 	why        error         // why there is none
 	isRunning  bool
 	added      int // references since the last sweep
+
+	hasTokens atomic.Bool // A call with a drain token may be waiting.
 }
 
 // A reference is a live reference to an object.
 type reference struct {
 	relay  *vat.Relay
+	drain  stop.Relay
 	kept   capnp.Client // keeps the reference for the next call of at; null when it was not used for idle
 	isUsed bool         // since the last sweep
 }
@@ -61,17 +68,21 @@ func (s *slot) at(key string) capnp.Client {
 			}
 			return c
 		}
-		x.relay.Hold().Release() // Nobody uses the old relay any more, but it still refers to the object.
+		s.disconnect(x) // Nobody uses the old relay any more, but it still refers to the object.
 	}
 	if s.added++; s.added > max(sweepEvery, len(s.references)/8) {
 		s.sweepLocked()
 	}
 	x = &reference{isUsed: true}
 	x.kept, x.relay = vat.NewRelayWith[capnp.Client](s.vat, vat.RelayConfig{HoldWhenLost: true})
+	x.drain = s.sequence.Relay(x.relay)
+	x.drain.OnToken(func() { s.hasTokens.Store(true) })
 	x.relay.Explain(s.why)
 	s.references[key] = x
 	if s.session.IsValid() {
 		s.connect(key, x)
+	} else if s.bypass.IsValid() {
+		s.connectBypass(key, x)
 	}
 	if !s.isRunning {
 		s.isRunning = true
@@ -97,6 +108,14 @@ func (s *slot) connect(key string, x *reference) {
 			s.connect(key, x)
 		}
 	}()
+}
+
+// disconnect releases the object of a reference that nobody uses. The caller holds mu.
+func (s *slot) disconnect(x *reference) {
+	x.relay.Hold().Release()
+	if s.bypass.IsValid() {
+		x.drain.Bypass(capnp.Client{}).Release()
+	}
 }
 
 // Pauses between two attempts to begin a session. They double, and vary by half.
@@ -134,6 +153,7 @@ func (s *slot) run() {
 				return errMoving
 			}, nil
 		},
+		Bypass: s.beginBypass,
 		Missing: func(why error, waited time.Duration) {
 			if waited > complainAfter {
 				s.complain(why)
@@ -214,6 +234,9 @@ func (s *slot) check(owner string) {
 func (s *slot) explain(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if s.tried != "" || errors.Is(err, errNoOwner) { // Some node serves the kind.
+		err = stop.Underway{Err: err}
+	}
 	s.why = err
 	for _, x := range s.references {
 		x.relay.Explain(err)
@@ -240,22 +263,28 @@ func (s *slot) leave(last storeapi.Slot) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.session, s.why = storeapi.Slot{}, errMoving
-	ctx, cancel := context.WithTimeout(s.ctx, leavePatience)
-	var arriving sync.WaitGroup
+	var objects []capnp.Client
 	for _, x := range s.references {
 		x.relay.Explain(errMoving)
-		object := x.relay.Hold()
-		arriving.Go(func() { follow.Arrived(ctx, object) })
+		objects = append(objects, x.relay.Hold())
 	}
-	go func() {
-		arriving.Wait()
-		cancel()
-		_ = last.Left(s.ctx) // If this message is lost, the node waits a few seconds.
-		last.Release()
-	}()
+	go s.endSession(last, objects)
 }
 
-var errMoving = exc.New(exc.Disconnected, "", "the object moves to another node")
+// endSession ends a session when all calls on its objects have arrived. It takes ownership of its arguments.
+func (s *slot) endSession(session storeapi.Slot, objects []capnp.Client) {
+	ctx, cancel := context.WithTimeout(s.ctx, leavePatience)
+	defer cancel()
+	var arriving sync.WaitGroup
+	for _, object := range objects {
+		arriving.Go(func() { follow.Arrived(ctx, object) })
+	}
+	arriving.Wait()
+	_ = session.Left(s.ctx) // If this message is lost, the node waits a few seconds.
+	session.Release()
+}
+
+var errMoving = stop.Underway{Err: exc.New(exc.Disconnected, "", "the object moves to another node")}
 
 // sweep forgets references that nobody uses. It returns false, and ends the session, if none is left.
 func (s *slot) sweep() bool {
@@ -278,7 +307,7 @@ func (s *slot) sweepLocked() {
 		x.isUsed = false
 		if x.relay.IsUnused() {
 			delete(s.references, key)
-			x.relay.Hold().Release()
+			s.disconnect(x)
 		}
 	}
 }

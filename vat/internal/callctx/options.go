@@ -3,6 +3,8 @@ package callctx
 import (
 	"context"
 	"slices"
+
+	"github.com/vatwork/vatwork/vat/internal/rpc"
 )
 
 // Options are what a program has put into a context for its calls. One key has them all, so a call searches its context once.
@@ -11,6 +13,7 @@ type Options struct {
 	Metadata []string
 	Sent     func()         // of Start, which waits until later calls can't overtake the call; may be nil
 	Streams  StreamObserver // may be nil
+	Token    *rpc.Token     // the drain token of the method whose context it is; usually nil
 }
 
 // A StreamObserver learns of the streaming calls of a context, whose callers don't wait for them. A batch counts as one call.

@@ -29,7 +29,7 @@ func (s *Stream) Mark(c *rpc.CallContext, isStreaming bool) *rpc.CallContext {
 	}
 	marked := rpc.CallContext{Stream: own.Stream, IsStreaming: isStreaming}
 	if c != nil {
-		marked.Deadline, marked.Metadata = c.Deadline, c.Metadata
+		marked.Deadline, marked.Metadata, marked.Token = c.Deadline, c.Metadata, c.Token
 	}
 	return &marked
 }

@@ -3,6 +3,7 @@ package callctx
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 )
@@ -60,3 +61,6 @@ func NewCallContext(ctx context.Context, metadata []string) (*rpc.CallContext, e
 	}
 	return c, nil
 }
+
+// IsValid reports whether a drain token, which may be nil, has not expired.
+func IsValid(t *rpc.Token) bool { return t != nil && time.Now().Before(t.Expires) }

@@ -102,6 +102,9 @@ func UntilShutdown(ctx context.Context) (context.Context, context.CancelFunc) {
 	}
 	stopping, _ := ctx.Value(stoppingKey{}).(context.Context)
 	endWith(stopping)
+	if m := IncomingOf(ctx); m != nil {
+		m.lifetime.CompareAndSwap(ordinary, longLived)
+	}
 	if m, ok := ctx.Value(MethodKey{}).(Method); ok {
 		e, _ := m.Serving()
 		endWith(e.Stopping())

@@ -105,6 +105,7 @@ func (d *direct) undo(err error) {
 func (b *binding) DoAs(m *capnp.Method, f func(context.Context)) {
 	d := &direct{callback: f, named: m}
 	d.init(b, rpc.Method{Interface: m.InterfaceID, Ordinal: m.MethodID})
+	d.memory.Caller = b.e.countCallback()
 	d.entry = mailbox.Entry{Work: &d.Incoming, Kind: mailbox.Callback}
 	duty, _ := b.box.Put(&d.entry) // A callback is always admitted.
 	b.start(duty)

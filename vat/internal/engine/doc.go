@@ -12,9 +12,10 @@
 //	callers      call.go and send.go on the caller's goroutine, sent.go in the loop; stream.go; start.go; function.go for private actors
 //	messages     parcel.go sends one-way messages and stream items through the loop; unpack.go takes a peer's batch apart
 //	objects      object.go with the interface runner, which server.go, actor.go and pool.go implement; pooljob.go has a pool's slots;
-//	             subscribing.go exempts subscriptions from the limit; drain.go for a graceful stop
+//	             subscribing.go exempts subscriptions from the limit; plain.go lists the plain ones
 //	methods      run.go; incoming.go, running.go and callcontext.go for their contexts; message.go for a small message's;
 //	             direct.go for a call that has skipped the loop; ending.go for tail calls and early returns; idempotency.go
+//	stopping     drain.go admits calls during a graceful stop, survey.go finds what is left, and drain_peers.go asks other vats
 //	operators    active.go lists and cancels running calls; busy.go reports methods that block a mailbox; hooks.go;
 //	             metered.go counts and traces calls
 //	deadlocks    waits.go records what methods wait for, awaited.go finds it, and deadlock.go serves that package; constructor.go

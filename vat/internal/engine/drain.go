@@ -3,177 +3,233 @@ package engine
 //lint:file-ignore SA1019 These names are deprecated only for other modules.
 
 import (
-	"cmp"
 	"context"
-	"fmt"
-	"slices"
-	"sync"
-
-	"capnproto.org/go/capnp/v3"
+	"sync/atomic"
+	"time"
 
 	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/internal/mailbox"
+	"github.com/vatwork/vatwork/vat/internal/callctx"
+	"github.com/vatwork/vatwork/vat/internal/flow"
+	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/session"
 )
 
-// plainObjects lists the plain objects that local code has called, until they are released. A graceful stop drains their
-// mailboxes, and nothing else knows them: they have no supervisor, and no session waits for them.
-type plainObjects struct {
-	mu       sync.Mutex
-	all      map[*binding]struct{}
-	isClosed bool
+// This file admits local calls during a graceful stop. survey.go finds out what is left, and drain_peers.go asks other
+// stopping vats.
+//
+// Until Finish, all work is accepted work, and so is whatever an accepted method calls with its context. After Finish, other
+// local sources are incidental: timers, goroutines, and messages that an actor keeps sending to itself. Accepted work may be
+// waiting for them, so they are admitted for as long as there is any. What they have begun is finished, too, but doesn't
+// keep them running. So a stop ends under continuous local traffic, and cuts nothing off.
+
+// drain is the state of an engine's graceful stop.
+type drain struct {
+	phase atomic.Int32 // a drainPhase
+
+	// These are set before the phase leaves serving.
+	DrainConfig
+	incidental *rpc.Token
+
+	// These count admissions after Finish: all, and those of accepted work. A sender counts while it is still in its own
+	// mailbox, so a survey notices work that has moved past it.
+	admitted, accepted atomic.Uint64
+
+	hasAccepted atomic.Bool // accepted work may be in progress; changes in turns
+	isShutDown  atomic.Bool // the actors' Shutdown methods run
+
+	// The latest survey has picked one busy mailbox. When that runs out of work, the next survey is due at once.
+	watched atomic.Pointer[mailbox.Mailbox]
+	emptied chan struct{}
+
+	// These belong to the loop.
+	peers                 drainPeers
+	anyWork, acceptedWork activity
 }
 
-// list is called before b gets an entry from local code. The caller must hold the object.
-func (b *binding) list() {
-	if b.isListed.Load() {
-		return
-	}
-	r := &b.e.plain
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.isClosed {
-		return
-	}
-	if r.all == nil {
-		r.all = map[*binding]struct{}{}
-	}
-	r.all[b] = struct{}{}
-	b.isListed.Store(true)
+type drainPhase = int32
+
+const (
+	serving   drainPhase = iota
+	announced            // see BeginDrain
+	finishing            // see Finish
+)
+
+// DrainConfig has the settings of a graceful stop.
+type DrainConfig struct {
+	Deadline time.Time // of its tokens
+
+	// CallbackTime is how long the stop waits for running callbacks once nothing else happens. Callbacks are the runs of
+	// timers, monitors, reminders and Do. Nobody waits for their results, and they may run until their actor stops.
+	CallbackTime time.Duration
+
+	AbortsOwnCalls bool // see session.Drain
+	IsBackground   func(rpc.Method) bool
+	IsReminder     func(rpc.Method) bool
+	Refusal        *rpc.Exception // for peers
 }
 
-func (b *binding) unlist() {
-	if r := &b.e.plain; b.isListed.Load() {
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		delete(r.all, b)
-	}
-}
-
-// Close closes the driver and clears the list of plain objects. A listed object may hold a Ref, which has a finalizer
-// and points back to e. Go never frees such a cycle, so the vat would leak.
-func (e *Engine) Close(last func()) {
-	e.Driver.Close(last)
-	e.plain.mu.Lock()
-	defer e.plain.mu.Unlock()
-	e.plain.all, e.plain.isClosed = nil, true
-}
-
-// mailboxes lets the calls in the loop reach their mailboxes, and returns those of the vat's objects.
-func (e *Engine) mailboxes(s *actors.Supervisor) (all []*mailbox.Mailbox) {
-	e.Loop.RunAfter(func() {})
-	for _, h := range s.Hosts() {
-		if b, ok := h.Queue().(*binding); ok {
-			all = append(all, &b.box)
+// BeginDrain begins a graceful stop: from now on, calls to peers have a drain token. Only its first call has an effect.
+func (e *Engine) BeginDrain(cfg DrainConfig) {
+	e.Loop.Run(func() {
+		d := &e.drain
+		if d.phase.Load() != serving {
+			return
 		}
-	}
-	e.plain.mu.Lock()
-	defer e.plain.mu.Unlock()
-	for b := range e.plain.all {
-		all = append(all, &b.box)
-	}
-	return all
-}
-
-// Drain waits until the calls and messages in the vat's mailboxes have run, and the messages that it has sent have, too. If
-// ctx ends first, or a chain of messages seems endless, the error counts what is left.
-func (e *Engine) Drain(ctx context.Context, s *actors.Supervisor) error {
-	if m := IncomingOf(ctx); m != nil && m.binding != nil { // A method that stops its vat can't wait for itself.
-		m.GoOn()
-		m.binding.box.Ignore(&m.entry)
-	}
-	local := func() []*mailbox.Mailbox { return e.mailboxes(s) }
-	chained, cause := 0, error(nil)
-	if mailbox.Drain(ctx, func() []*mailbox.Mailbox { return append(local(), &e.outgoing) }) {
-		chained, cause = mailbox.FollowMessages(ctx, local) // Sent messages form no chain here, but the last hop may have sent some.
-		if mailbox.Drain(ctx, func() []*mailbox.Mailbox { return []*mailbox.Mailbox{&e.outgoing} }) && cause == nil {
-			return nil
-		}
-	}
-	calls, messages, sent := e.countLeft(local())
-	if cause == mailbox.ErrEndless {
-		messages = cmp.Or(messages, chained) // The count misses a message that is between two mailboxes.
-		cause = fmt.Errorf("%w: %w", cause, context.DeadlineExceeded)
-	}
-	if calls+messages+sent == 0 {
-		return nil
-	}
-	return fmt.Errorf("%d calls and %d one-way messages were left in mailboxes, and %d sent messages were not acknowledged: %w",
-		calls, messages, sent, cmp.Or(context.Cause(ctx), cause))
-}
-
-// countLeft counts the entries of boxes, and the sent messages that are in no mailbox of this vat. It leaves out the calls
-// of sessions that the vat still waits for, because that wait has an error of its own.
-func (e *Engine) countLeft(boxes []*mailbox.Mailbox) (calls, messages, sent int) {
-	isAwaited := map[*session.Session]bool{}
-	e.Loop.Run(func() { // Open parcels close before this turn.
-		for _, s := range e.Core.Sessions() {
-			isAwaited[s] = s.HasCalls()
-		}
-		for _, work := range e.outgoing.Running() {
-			if p := work.(*parcel); !p.hasArrived(boxes) {
-				sent += p.count()
-			}
-		}
+		d.DrainConfig, d.incidental = cfg, &rpc.Token{Expires: cfg.Deadline, IsIncidental: true}
+		d.emptied = make(chan struct{}, 1)
+		d.hasAccepted.Store(true)
+		d.phase.Store(announced)
+		e.Core.BeginDrain(session.Drain{
+			Token: &rpc.Token{Expires: cfg.Deadline}, Incidental: d.incidental, Refusal: cfg.Refusal, AbortsOwnCalls: cfg.AbortsOwnCalls,
+			IsBackground: cfg.IsBackground, IsBusy: d.hasAccepted.Load, Admitted: d.admittedFromPeer,
+			IsExcused: func(r *session.Response) bool { return placeOf(r).at.lifetimeNow() == excused },
+		})
 	})
-	for _, box := range boxes {
-		c, m := box.Left(func(work any) bool { return isAwaited[sessionOf(work)] })
-		calls, messages = calls+c, messages+m
-	}
-	return calls, messages, sent
 }
 
-// sessionOf returns the session that the work of an entry has come by, or nil.
-func sessionOf(work any) *session.Session {
-	var s *series
-	switch x := work.(type) {
-	case *Incoming:
-		return x.call.From
-	case *Message:
-		s = x.loan.series
-	case *series:
-		s = x
+// IsDraining reports whether BeginDrain was called.
+func (e *Engine) IsDraining() bool { return e.drain.phase.Load() != serving }
+
+// Finish stops accepting new work, from peers and from local sources.
+func (e *Engine) Finish() {
+	e.Loop.Run(func() {
+		e.drain.phase.Store(finishing)
+		e.drain.anyWork.at, e.drain.acceptedWork.at = time.Now(), time.Now()
+		e.Core.RefuseNewCalls()
+	})
+}
+
+// AdmitShutdowns admits all local calls while the actors stop, because a Shutdown method has no context.
+func (e *Engine) AdmitShutdowns(admits bool) { e.drain.isShutDown.Store(admits) }
+
+func (d *drain) count(isIncidental bool) {
+	d.admitted.Add(1)
+	if !isIncidental {
+		d.accepted.Add(1)
 	}
-	if s == nil || s.batch == nil {
+}
+
+// admittedFromPeer counts a peer's call, in a turn.
+func (d *drain) admittedFromPeer(isIncidental bool) {
+	d.count(isIncidental)
+	if !isIncidental {
+		d.hasAccepted.Store(true)
+	}
+}
+
+var errStopping = (&rpc.Exception{Type: rpc.Failed, Reason: "the vat is stopping", Cause: rpc.ErrClosed}).BeforeRun()
+
+// addToken gives c the drain token that it needs, or refuses it because its vat is stopping.
+func (c *Call) addToken() error {
+	token, d := c.options.Token, &c.e.drain
+	if d.phase.Load() == finishing && !d.IsBackground(c.local.Method) {
+		isAccepted, err := c.classify()
+		if err != nil {
+			return err
+		}
+		token = d.incidental
+		if isAccepted {
+			token = nil // The session adds one.
+		}
+	} else if !callctx.IsValid(token) {
 		return nil
 	}
-	return s.batch.call.From
+	c.local.Caller = c.local.Caller.WithToken(token)
+	return nil
 }
 
-// hasArrived reports whether p is in one of boxes, in a turn.
-func (p *parcel) hasArrived(boxes []*mailbox.Mailbox) bool {
-	if !p.charge.HasEntered() { // It hasn't reached the loop yet.
+// classify decides whether c, a call after Finish, is accepted work, is incidental, or is refused.
+func (c *Call) classify() (isAccepted bool, refusal error) {
+	d := &c.e.drain
+	if m := c.maker(); m != nil && m.e == c.e && m.Err() == nil && m.role() != noWork && !c.continuesLoop(m) {
+		return !m.call.Caller.IsIncidental(), nil
+	}
+	if d.isShutDown.Load() {
+		if o := c.to.object(); o == nil || !o.hasStopped() {
+			return false, nil
+		}
+	} else if d.hasAccepted.Load() {
+		return false, nil
+	}
+	return false, errStopping
+}
+
+// maker returns the method or callback that has made c, or nil. A function of Do has only its actor's context.
+func (c *Call) maker() *Incoming {
+	if m := IncomingOf(c.ctx); m != nil && m.Err() == nil {
+		return m
+	}
+	if s := actors.ScopeOf(c.ctx); s != nil {
+		if b, ok := s.Host().Queue().(*binding); ok {
+			return b.holder()
+		}
+	}
+	return nil
+}
+
+func (o *object) hasStopped() bool {
+	a, isActor := o.runner.(hosted)
+	return isActor && a.host().Err() != nil
+}
+
+// continuesLoop reports whether c is a message that m, also a message, sends to its own object.
+func (c *Call) continuesLoop(m *Incoming) (is bool) {
+	if c.mode != posted || !isStreaming(m.call) {
 		return false
 	}
-	m := p.trace().at
-	return m != nil && slices.Contains(boxes, &m.binding.box)
+	if o := c.to.object(); o != nil || c.to.host.Load() != nil || c.mayHoldLocks() {
+		return o == m.binding.object
+	}
+	c.e.Loop.Run(func() {
+		b := bindingAt(flow.RouteOf(c.to.destination()).Receiver)
+		is = b != nil && b.object == m.binding.object
+	})
+	return is
 }
 
-// DescribeCall implements peers.Config.DescribeCall.
-func DescribeCall(r *session.Response) (count int, method func() capnp.Method) {
-	if c, isOwn := r.Owner.(*Call); isOwn {
-		if c.parcel != nil { // Drain counts its messages.
-			return 0, nil
-		}
-		named := *c.method
-		return 1, func() capnp.Method { return named }
+// AdmitsCallbacks reports whether the actor's timers may begin a run, and Do may queue a function. During a stop, they may
+// while accepted work is in progress, or while a call on this actor waits for something.
+func (b *binding) AdmitsCallbacks() bool {
+	d := &b.e.drain
+	if d.phase.Load() != finishing || d.hasAccepted.Load() {
+		return true
 	}
-	call := r.Place().Call
-	if call == nil {
-		return 1, nil
-	}
-	if p, isBatch := call.Owner.(*peerBatch); isBatch {
-		return int(p.left.Load()), nil
-	}
-	if m := placeOf(r).at; m != nil {
-		return 1, m.method
-	}
-	return 1, nil
+	isAwaited := false
+	b.box.Each(func(x *mailbox.Entry, _ int, place mailbox.Place) {
+		isAwaited = isAwaited || place == mailbox.Detached && x.Kind.IsCall()
+	})
+	return isAwaited
 }
 
-func (p *parcel) count() int {
-	o := p.call.to.outbox.Load()
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return p.charge.Amount.Count
+// countCallback counts a callback that is about to be queued, and returns its context.
+func (e *Engine) countCallback() *rpc.CallContext {
+	if e.drain.phase.Load() != finishing {
+		return nil
+	}
+	e.drain.count(true)
+	return &rpc.CallContext{Token: e.drain.incidental}
+}
+
+// HasToken implements stop.Sequence.HasToken.
+func (e *Engine) HasToken(ctx context.Context) bool {
+	if callctx.IsValid(callctx.OptionsOf(ctx).Token) {
+		return true
+	}
+	_, call := Serving(ctx)
+	return e.IsDraining() && (call == nil || call.From == nil)
+}
+
+// MayPrecede reports whether two calls on one reference may have the same sender, so that earlier has to begin first. It
+// runs in a turn.
+func MayPrecede(earlier, later *session.Call) bool {
+	if earlier.From != nil || later.From != nil {
+		return earlier.From == later.From && earlier.IsMessage()
+	}
+	first, isKnown := earlier.Results.Owner.(*Call)
+	if !isKnown {
+		return true
+	}
+	second, isKnown := later.Results.Owner.(*Call)
+	return first.mode != blocking && (!isKnown || ObjectOf(first.ctx) == ObjectOf(second.ctx)) // A blocked sender makes no later call.
 }

@@ -82,6 +82,7 @@ func (c *Call) endMethod(m *Incoming) error {
 	if err != nil {
 		return err
 	}
+	caller = caller.WithToken(c.local.Caller.DrainToken())
 	if c.follows {
 		caller = c.to.Window().Stream().Mark(caller, false)
 	}

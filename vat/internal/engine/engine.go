@@ -64,6 +64,7 @@ type Engine struct {
 	detector detector
 	busyLog  busyLog
 	plain    plainObjects
+	drain    drain
 	lanes    flow.Lanes
 	outgoing mailbox.Mailbox // has a parcel for each one-way message and stream item that went through the loop, until it has run
 }

@@ -51,8 +51,9 @@ type Incoming struct {
 	resultRefs pointerList                              // see ResultRefs
 	err        error                                    // of the method, once it has returned
 
-	turnAt atomic.Uint32 // a stamp: when its turn came
-	serial atomic.Uint32 // see Active.ID; 0 until the call is listed
+	lifetime atomic.Uint32 // see the type
+	turnAt   atomic.Uint32 // a stamp: when its turn came
+	serial   atomic.Uint32 // see Active.ID; 0 until the call is listed
 
 	began time.Duration // when the object was given the call, by Engine.Uptime; 0 unless somebody observes the vat
 }

@@ -107,7 +107,8 @@ func (s *series) takeNote(f *frame) {
 
 // isSameCaller reports whether messages with the two contexts can share one of them. Both may be nil.
 func isSameCaller(a, b *rpc.CallContext) bool {
-	return a == b || a != nil && b != nil && a.Stream == b.Stream && slices.Equal(a.Metadata, b.Metadata)
+	return a == b || a != nil && b != nil && a.Stream == b.Stream && slices.Equal(a.Metadata, b.Metadata) &&
+		(a.Token == nil) == (b.Token == nil) && a.IsIncidental() == b.IsIncidental()
 }
 
 // add appends a local message without references, if s suits it.
@@ -340,7 +341,7 @@ func (x *Message) Err() error {
 }
 
 func (x *Message) Value(key any) any {
-	if isCallOption(key) { // So a method can send messages without tying its call.
+	if isCallOption(key) && x.loan.caller.DrainToken() == nil { // So a method can send messages without tying its call.
 		return nil
 	}
 	if _, isSender := key.(senderKey); isSender {

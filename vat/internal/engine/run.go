@@ -3,6 +3,7 @@ package engine
 import (
 	"context"
 	"errors"
+	"runtime"
 	"time"
 
 	"github.com/vatwork/vatwork/internal/mailbox"
@@ -67,6 +68,7 @@ func (job *run) Run(r *turns.Reader) {
 			last.giveBack()
 		}
 		if x == nil {
+			(*binding)(job).noteEmptied()
 			if job.box.IsClosed() {
 				job.watch.Load().endEarly()
 			}
@@ -175,6 +177,7 @@ func (m *Incoming) runMethod() error {
 	var ctx context.Context = m
 	if d := m.direct(); d != nil && d.callback != nil {
 		d.callback(m)
+		runtime.KeepAlive(m)
 		return nil
 	} else if d != nil && d.message != nil {
 		ctx = d.message
@@ -188,7 +191,9 @@ func (m *Incoming) runMethod() error {
 	if err := m.e.Core.Streams().Failure(m.call.Caller); err != nil {
 		return err
 	}
-	return m.at().run(ctx, m)
+	err := m.at().run(ctx, m)
+	runtime.KeepAlive(m) // so that a stack trace shows it: see ExcuseCaller
+	return err
 }
 
 // run implements runner: the actor's current instance runs the method.

@@ -104,7 +104,11 @@ func (c *Call) send(m mode) error {
 		if m.isAwaited() {
 			c.makeDone()
 		}
+		e, isIncidental, method := c.e, c.local.Caller.IsIncidental(), c.local.Method
 		err = c.route(ctx)
+		if e.drain.phase.Load() == finishing && !e.drain.IsBackground(method) {
+			e.drain.count(isIncidental)
+		}
 	}
 	if err != nil {
 		return c.refuse(err)
@@ -172,11 +176,13 @@ func (c *Call) prepare() (err error) {
 	}
 	c.local.Method = rpc.Method{Interface: c.method.InterfaceID, Ordinal: c.method.MethodID}
 	c.local.Size = len(c.paramContent().Segment())
-	c.local.Caller, err = c.callContext()
+	if c.local.Caller, err = c.callContext(); err != nil {
+		return err
+	}
 	if isUntraced {
 		c.local.Caller = markUntraced(c.local.Caller)
 	}
-	return err
+	return c.addToken()
 }
 
 // detach frees a one-way message from the deadline and the cancellation of its context.

@@ -60,6 +60,7 @@ func (b *binding) unpack(c *session.Call) turns.Task {
 	} else if from != nil && len(from.Metadata) > 0 {
 		p.caller = &rpc.CallContext{Metadata: from.Metadata, IsStreaming: true}
 	}
+	p.caller = p.caller.WithToken(c.Caller.DrainToken())
 	if count == 0 {
 		return turns.Func(p.end)
 	}

@@ -62,6 +62,14 @@ func (p *Promise) end() {
 	p.ended()
 }
 
+// Reference returns the reference at which calls wait for p, in a turn. It returns nil if there is none, or p is nil.
+func (p *Promise) Reference() *graph.Reference {
+	if p == nil {
+		return nil
+	}
+	return p.ref
+}
+
 // Waiting returns how many calls wait for p, in a turn.
 func (p *Promise) Waiting() int {
 	if p.ref == nil {

@@ -132,6 +132,9 @@ func (r *Reference) IsShared() bool {
 // Waiting returns the number of messages in the queue of r.
 func (r *Reference) Waiting() int { return len(r.queue) }
 
+// Queue returns the messages that wait at r, oldest first. The caller must not change or keep the slice.
+func (r *Reference) Queue() []Message { return r.queue }
+
 func (r *Reference) Hold() Destination { r.holds++; return r }
 
 func (r *Reference) Release() {

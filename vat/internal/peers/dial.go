@@ -121,6 +121,16 @@ func (ps *Peers) addressesOf(id rpc.VatID) []string {
 	return ps.cfg.Directory.Addresses(transport.VatID(id))
 }
 
+// AddressesOfLeaver returns the addresses of a member that has left the cluster, and may still be finishing its work.
+func (ps *Peers) AddressesOfLeaver(id rpc.VatID) []string {
+	if d, ok := ps.cfg.Directory.(interface {
+		AddressesOfLeaver(transport.VatID) []string
+	}); ok {
+		return d.AddressesOfLeaver(transport.VatID(id))
+	}
+	return nil
+}
+
 // locate records the addresses of the peer for later handoffs: those in the directory, or else those in its Hello.
 func (p *peer) locate(c transport.Conn, listed []string) {
 	announced := c.Peer().Addrs()

@@ -6,9 +6,7 @@
 //	p.SetLoop(e.Loop)
 //	p.Start()
 //	...
-//	p.BeginDrain(false)
-//	p.FinishRound(ctx)
-//	err := errors.Join(p.Drain(ctx), p.CloseAll())
+//	err := p.CloseAll()
 //
 // Start with the states of a peer in peer.go. A peer is the vat at the other end of one session:
 //
@@ -18,7 +16,7 @@
 //	conn.go                          has the state of one connection
 //	read.go, loan.go                 read messages, and bring them to the loop
 //	write.go, sender.go              encode messages, and decide when to write them
-//	close.go                         ends all sessions, at once or after their calls
+//	close.go                         ends all sessions
 //	session_actor.go                 has the actors of the session
 //
 // # Goroutines and locks

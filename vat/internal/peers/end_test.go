@@ -2,7 +2,6 @@ package peers_test
 
 import (
 	"context"
-	"errors"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -19,53 +18,6 @@ func fails(t testing.TB, p testapi.Probe, want string) {
 	if err := echoData(t.Context(), p, nil); err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("Echo() = %v, want an error with %q", err, want)
 	}
-}
-
-// TestShutdown shuts down a vat that runs a call. The vat waits for this call, and refuses new
-// ones.
-func TestShutdown(t *testing.T) {
-	inWorld(t, func(w *world) {
-		alice, _ := w.start("alice")
-		bob, ofBob := w.start("bob")
-		p := alice.reach(id("bob"))
-		defer p.Release()
-		answer, release := p.Wait(w.t.Context(), nil)
-		defer release()
-		<-ofBob.waiting
-		ended := make(chan error, 1)
-		go func() { ended <- bob.shutdown(context.Background()) }()
-		synctest.Wait()
-		fails(w.t, p, "shutting down")
-		if len(ended) > 0 {
-			w.t.Fatal("Shutdown() has not waited for the call that ran")
-		}
-		ofBob.goOn <- struct{}{}
-		if _, err := answer.Struct(); err != nil {
-			w.t.Errorf("Wait() = %v at a vat that is shutting down", err)
-		}
-		if err := <-ended; err != nil {
-			w.t.Errorf("Shutdown() = %v", err)
-		}
-	})
-}
-
-// TestShutdownInTime shuts down a vat that runs a call. The call does not end in time, and the error names its method.
-func TestShutdownInTime(t *testing.T) {
-	inWorld(t, func(w *world) {
-		alice, _ := w.start("alice")
-		bob, ofBob := w.start("bob")
-		p := alice.reach(id("bob"))
-		defer p.Release()
-		_, release := p.Wait(w.t.Context(), nil)
-		defer release()
-		<-ofBob.waiting
-		ctx, cancel := context.WithTimeout(context.Background(), time.Hour)
-		defer cancel()
-		const calls = "1 call in flight: method 6 from alice"
-		if err := bob.shutdown(ctx); !errors.Is(err, context.DeadlineExceeded) || !strings.HasPrefix(err.Error(), calls) {
-			w.t.Errorf("Shutdown() = %v, want %s: %v", err, calls, context.DeadlineExceeded)
-		}
-	})
 }
 
 // TestRestart restarts a vat while its peer still has the session with the earlier run.

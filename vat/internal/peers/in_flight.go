@@ -22,8 +22,9 @@ type callGroup struct {
 	named  func() capnp.Method // see Config.DescribeCall
 }
 
-// inFlight describes the calls that Drain waits for, such as "3 calls in flight: Room.say from alice, 2 calls of Ledger.add to carol".
-func (ps *Peers) inFlight() string {
+// InFlight describes the calls that a graceful stop waits for, such as "3 calls in flight: Room.say from alice, 2 calls of Ledger.add to carol".
+// It returns "" if there are none.
+func (ps *Peers) InFlight() string {
 	var groups []*callGroup
 	total, handoffs := 0, 0
 	ps.loop.Run(func() { groups, handoffs = ps.groupCalls(), ps.cfg.Core.Introductions() })
@@ -41,7 +42,7 @@ func (ps *Peers) inFlight() string {
 	}
 	switch {
 	case len(texts) == 0:
-		return "sent messages were in flight"
+		return ""
 	case total == 1:
 		return "1 call in flight: " + strings.Join(texts, ", ")
 	}

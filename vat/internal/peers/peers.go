@@ -72,7 +72,6 @@ type Peers struct {
 	handshaking map[net.Conn]bool // accepted two-party connections without a session, except trusted ones
 	ticked      time.Time         // when the core last got a tick; zero while nothing in the core waits
 	isAging     bool              // the timer for ageContacts is set
-	drains      []*drainWait
 }
 
 // New returns Peers without sessions. The caller must call SetLoop and Start.
@@ -193,11 +192,8 @@ const tickEvery = time.Second
 // pickUpAfter is the interval at which contacts age. One that nobody calls is picked up after one or two intervals.
 const pickUpAfter = 40 * time.Millisecond
 
-// afterTurn starts the timers of the core if something in it waits, and ends the waits of a shutdown.
+// afterTurn starts the timers of the core if something in it waits.
 func (ps *Peers) afterTurn() {
-	if len(ps.drains) > 0 {
-		ps.endDrains()
-	}
 	if !ps.isAging && (ps.cfg.Core.HasHandoffs() || ps.cfg.Core.NeedsFastTicks()) && ps.ctx.Err() == nil {
 		ps.isAging = true
 		time.AfterFunc(pickUpAfter, func() { ps.loop.Do(turns.Func(ps.ageContacts)) })

@@ -3,8 +3,6 @@ package peers_test
 //lint:file-ignore SA1019 These names are deprecated only for other modules.
 
 import (
-	"context"
-	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -146,12 +144,6 @@ func (v *testVat) suspect(id transport.VatID) { v.peers.Suspect(rpc.VatID(id), "
 func (v *testVat) sessions() (n int) {
 	v.Loop.Run(func() { n = len(v.core.Sessions()) })
 	return n
-}
-
-func (v *testVat) shutdown(ctx context.Context) error {
-	v.peers.BeginDrain(false)
-	v.peers.FinishRound(ctx)
-	return errors.Join(v.peers.Drain(ctx), v.peers.CloseAll())
 }
 
 func (v *testVat) close() { v.once.Do(v.end) }

@@ -140,6 +140,7 @@ type CallContext struct {
 	IsStreaming bool // the call is one of them
 
 	Originator *Originator // nil unless the sender passes on the call of another vat
+	Token      *Token      // nil unless a stopping vat's work has caused the call
 }
 
 // An Originator is the vat that made a call which others have passed on. It is never changed.

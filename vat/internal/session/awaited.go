@@ -110,7 +110,7 @@ func (s *Session) receiveThirdPartyAnswer(msg *rpc.Message) error {
 	if err := s.checkThirdPartyAnswer(msg.ID); err != nil {
 		return err
 	}
-	q := &question{s: s, id: msg.ID, round: s.vat.drain.round}
+	q := &question{s: s, id: msg.ID, marks: s.vat.marksFor(nil)}
 	s.questions.put(msg.ID, q)
 	s.adopted++
 	response := s.vat.NewResponse(nil)
@@ -175,6 +175,9 @@ func (v *Core) match(at rpc.Introduction) {
 	defer awaited.dropAnswer()
 	if response.state != responseOpen {
 		return
+	}
+	if q := response.question; q != nil {
+		awaited.question.marks = q.marks
 	}
 	response.releaseQuestion()
 	answered, callee := awaited.answered, awaited.question.s

@@ -227,6 +227,7 @@ func (s *Session) sendCall(call *Call, to *remote) {
 	s.callsSent++
 	question.isWatch, question.isProbe = s.vat.isWatch(call), call.isProbe()
 	question.interfaceID, question.ordinal = call.Method.Interface, call.Method.Ordinal
+	question.marks = s.vat.marksFor(call.Caller)
 	question.isMessage = call.IsMessage() && !question.isWatch
 	question.count()
 	isTracked := s.depart(question, call, to) // Then its cancellation has to take the same route as the call.
@@ -277,7 +278,7 @@ func (s *Session) receiveCall(msg *rpc.Message) {
 	to := s.callTarget(msg)
 	refusal := s.checkBatch(msg.Method, to)
 	if refusal == nil {
-		refusal = s.checkDraining(call, msg, to)
+		refusal = s.admitInDrain(call, msg, to)
 	}
 	if refusal == nil {
 		refusal = s.countCall(incoming, &payload)

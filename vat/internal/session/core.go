@@ -91,6 +91,10 @@ type Config struct {
 	Follow   func(probe *Call, r *Response)
 	Followed uint64
 
+	// DrainStatus answers a peer's call of rpc.DrainStatus. It borrows the call, and ends its Results in the same turn.
+	// Nil: such calls are like all others.
+	DrainStatus func(*Call)
+
 	// OnHandoff is called when this vat begins to pick up a capability of a third vat. caller is of the latest call on the capability,
 	// or nil. ended is called with the result, and with the reason if calls don't go to the host. Both run in turns. It may be nil.
 	OnHandoff func(c *rpc.Contact, caller *rpc.CallContext) (ended func(HandoffResult, error))

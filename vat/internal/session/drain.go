@@ -7,90 +7,229 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 )
 
-// A vat that shuts down finishes its calls in rounds. Each round waits only for the calls that were in flight when it
-// began, so new traffic can't prolong it. New calls are refused, unless they may be callbacks that those calls wait for.
-// Nothing on the wire marks a callback, so mayCallBack has to guess. A wrong guess leaves work for the next round.
+// This file is a graceful stop as sessions see it. From BeginDrain on, every call that the vat sends has an rpc.Token.
+// From RefuseNewCalls on, it serves only calls with a token, and those that are known to belong to a call in flight.
+// drain_legacy.go has the exceptions for peers that don't pass tokens on.
 
-// draining is the part of a Core that belongs to its shutdown.
+// Drain has the settings of a graceful stop. Its functions run in turns.
+type Drain struct {
+	Token, Incidental *rpc.Token
+	Refusal           *rpc.Exception // the error of refused calls
+	AbortsOwnCalls    bool           // The stop doesn't wait for this vat's calls, except one-way and streaming ones.
+
+	IsBackground func(rpc.Method) bool // Such calls are always served, and the stop doesn't wait for them.
+	IsExcused    func(*Response) bool  // The call's method waits for the stop, so the stop can't wait for it.
+	IsBusy       func() bool           // Accepted work is in progress.
+	Admitted     func(isIncidental bool)
+}
+
+// draining is the part of a Core that belongs to its graceful stop.
 type draining struct {
 	Drain
-	round          uint8 // 0 until BeginRound. Questions and charges have the round in which they began
-	takesCallbacks bool
-	refusesLoans   bool
-	loans          int // see Lend
+	phase drainPhase
+	loans int // see Lend
 }
 
-// Drain has the settings of a shutdown.
-type Drain struct {
-	Refusal        *rpc.Exception        // the error of refused calls
-	IsBackground   func(rpc.Method) bool // the shutdown doesn't wait for such calls; may be nil
-	AbortsOwnCalls bool                  // nor for calls of this vat, except one-way and streaming ones
-}
+type drainPhase uint8
 
-// BeginDrain prepares a shutdown. Calls are accepted until BeginRound.
+const (
+	notDraining     drainPhase = iota
+	sendsTokens                // see BeginDrain
+	refusesCalls               // see RefuseNewCalls
+	refusesSessions            // see RefuseSessions
+)
+
+// drainMarks say what a question means to a graceful stop. A question from before BeginDrain has none.
+type drainMarks uint8
+
+const (
+	hasToken     drainMarks = 1 << iota // Its callbacks have a token, too, if the peer passes it on.
+	isIncidental                        // see rpc.Token
+	isLongLived                         // see MarkLongLived
+)
+
+// BeginDrain begins a graceful stop. It refuses nothing yet. Only its first call has an effect.
 func (v *Core) BeginDrain(d Drain) {
-	if v.drain.Refusal == nil {
-		v.drain.Drain, v.drain.takesCallbacks = d, true
+	if v.drain.phase == notDraining {
+		v.drain.Drain, v.drain.phase = d, sendsTokens
 	}
 }
 
-// BeginRound makes the calls in flight those that HasEarlierCalls reports.
-func (v *Core) BeginRound() {
-	v.drain.round = v.drain.round%255 + 1
-	for _, s := range v.sessions {
-		s.earlierCalls = s.calls - s.watches
-		s.answers.each(func(_ uint32, a *answer) {
-			if r := a.response; r != nil && r.charge != nil && r.charge.session == s && s.isBackground(a.method) && v.isEarlier(r.charge) {
-				r.charge.round = v.drain.round
-				s.earlierCalls--
-			}
-		})
+// RefuseNewCalls makes the vat refuse the calls of peers that no work in progress has caused.
+func (v *Core) RefuseNewCalls() { v.drain.phase = max(v.drain.phase, refusesCalls) }
+
+// RefuseSessions makes the vat refuse new sessions while it has no call in flight that could need one for a callback.
+func (v *Core) RefuseSessions() { v.drain.phase = refusesSessions }
+
+// IsRefusing reports whether the vat refuses new sessions.
+func (v *Core) IsRefusing() bool {
+	return v.drain.phase == refusesSessions && !v.hasQuestion((*question).isWork)
+}
+
+// marksFor returns the marks for a question that is sent now, with the context c.
+func (v *Core) marksFor(c *rpc.CallContext) drainMarks {
+	switch {
+	case v.drain.phase == notDraining:
+		return 0
+	case c.IsIncidental():
+		return hasToken | isIncidental
 	}
+	return hasToken
 }
 
-// EndCallbacks ends the guessing. After the loans have ended, only calls that isCallBack reports are accepted.
-func (v *Core) EndCallbacks() { v.drain.takesCallbacks = false }
-
-func (v *Core) isEarlier(c *charge) bool { return !c.isWatch && c.round != v.drain.round }
-
-func (s *Session) isBackground(m rpc.Method) bool {
-	is := s.vat.drain.IsBackground
-	return is != nil && is(m)
+// withToken returns the context that the peer gets in place of c.
+func (s *Session) withToken(c *rpc.CallContext) *rpc.CallContext {
+	switch {
+	case !s.has(DrainTokens):
+		return c.WithToken(nil)
+	case s.vat.drain.phase == notDraining:
+		return c
+	case c.IsIncidental():
+		return c.WithToken(s.vat.drain.Incidental)
+	}
+	return c.WithToken(s.vat.drain.Token)
 }
 
-// isWork reports whether the shutdown waits for q.
+// admitInDrain returns the exception for a call that the stop refuses, or nil. to is the call's target.
+func (s *Session) admitInDrain(call *Call, msg *rpc.Message, to graph.Destination) error {
+	v, d := s.vat, &s.vat.drain
+	if d.phase == notDraining || v.isWatch(call) || call.isProbe() || d.IsBackground(call.Method) { // To a watcher, a refusal would be a loss.
+		return nil
+	}
+	switch {
+	case call.Caller.DrainToken() != nil, d.phase == sendsTokens:
+	case d.loans > 0, s.isCallBack(msg.Target), v.hasQuestion((*question).lacksToken), v.mayCallBack(s, to, true):
+		call.Caller = call.Caller.WithToken(d.Incidental)
+	case msg.ResultsTo != rpc.Caller: // If this is a tail call, the results go to the caller of a method that has run.
+		return d.Refusal.AfterRun()
+	default:
+		return d.Refusal
+	}
+	d.Admitted(call.Caller.IsIncidental())
+	return nil
+}
+
+// isCallBack reports whether a call on target belongs to a call in flight: it is pipelined on one, or one of ours has
+// passed the target.
+func (s *Session) isCallBack(target rpc.Target) bool {
+	if target.OnAnswer { // A Bootstrap is no call, and a lookup is no work.
+		a := s.answers.get(target.ID)
+		return a == nil || a.kind != answersCall || a.method != rpc.Method{} && !s.vat.drain.IsBackground(a.method)
+	}
+	return s.awaitsDial(target.ID) || s.hasQuestion(func(q *question) bool {
+		return slices.Contains(q.params, target.ID) && (q.isWork() || s.vat.drain.IsBusy())
+	})
+}
+
+// isWork reports whether the stop waits for q.
 func (q *question) isWork() bool {
-	return q.isInFlight() && (q.isMessage || !q.s.vat.drain.AbortsOwnCalls) && !q.s.isBackground(q.method())
+	d := &q.s.vat.drain
+	if !q.isInFlight() || d.phase == notDraining {
+		return q.isInFlight()
+	}
+	return q.marks&isLongLived == 0 && (q.isMessage || !d.AbortsOwnCalls) && !d.IsBackground(q.method())
 }
 
-// HasEarlierCalls reports whether a call from before the latest BeginRound is still in flight, in either direction.
-func (v *Core) HasEarlierCalls() bool {
+// lacksToken reports whether the stop waits for q although its callbacks have no token.
+func (q *question) lacksToken() bool { return q.marks&hasToken == 0 && q.isWork() }
+
+// isAccepted reports whether q is work, and not incidental.
+func (q *question) isAccepted() bool { return q.marks&isIncidental == 0 && q.isWork() }
+
+// hasQuestion reports whether there is a question q whose results are still to come, and for which is(q) is true.
+func (s *Session) hasQuestion(is func(*question) bool) bool {
+	return s.questions.has(func(q *question) bool {
+		return (q.state == questionOpen || q.isRedirected || q.isForwarding()) && is(q)
+	})
+}
+
+func (v *Core) hasQuestion(is func(*question) bool) bool {
 	for _, s := range v.sessions {
-		if s.earlierCalls > 0 || s.hasQuestion(func(q *question) bool { return q.round != v.drain.round && q.isWork() }) {
+		if s.hasQuestion(is) {
 			return true
 		}
 	}
 	return false
 }
 
-// HasCalls reports whether a call of a peer runs or waits, or a peer has not returned a call of ours. Calls of
-// Config.Watched do not count. A forwarded call counts until its caller and its callee have met.
-func (v *Core) HasCalls() bool {
-	for _, s := range v.sessions {
-		if s.HasCalls() {
-			return true
-		}
-	}
-	return len(v.absent.answers) > 0
+// A Workload says which calls a stop still waits for.
+type Workload struct {
+	HasCalls    bool // in either direction. A forwarded call counts until its caller and its callee have met.
+	HasAccepted bool // Some of them aren't incidental.
+	LacksTokens bool // This vat made some before BeginDrain.
+	AwaitsPeers bool // Accepted work waits for another vat.
 }
 
-// HasCalls is like Core.HasCalls, for one peer.
-func (s *Session) HasCalls() bool {
-	received := s.calls - s.watches
-	if s.vat.drain.AbortsOwnCalls { // Those may be called back without end.
-		received = s.earlierCalls
+// Workload returns the workload of all sessions.
+func (v *Core) Workload() Workload {
+	w := Workload{HasCalls: len(v.absent.answers) > 0}
+	for _, s := range v.sessions {
+		all, incidental := s.receivedWork()
+		w.HasCalls = w.HasCalls || all > 0 || s.AwaitsResults()
+		w.AwaitsPeers = w.AwaitsPeers || s.hasQuestion((*question).isAccepted)
+		w.HasAccepted = w.HasAccepted || w.AwaitsPeers || all > incidental
+		w.LacksTokens = w.LacksTokens || s.hasQuestion((*question).lacksToken)
 	}
-	return received > 0 || s.hasQuestion((*question).isWork)
+	return w
+}
+
+// HasCalls is like Workload.HasCalls, for one peer.
+func (s *Session) HasCalls() bool {
+	all, _ := s.receivedWork()
+	return all > 0 || s.AwaitsResults()
+}
+
+// AwaitsResults reports whether the stop waits for a call to the peer.
+func (s *Session) AwaitsResults() bool { return s.hasQuestion((*question).isWork) }
+
+// receivedWork counts the peer's calls that the stop waits for.
+func (s *Session) receivedWork() (all, incidental int) {
+	all = s.calls - s.watches
+	if all == 0 {
+		return 0, 0
+	}
+	callbacks := s.abortedCallbacks()
+	s.answers.each(func(_ uint32, a *answer) {
+		switch r := a.response; {
+		case r == nil || r.charge == nil || r.charge.session != s || r.charge.isWatch:
+		case !a.isWork(callbacks):
+			all--
+		case r.charge.isIncidental:
+			incidental++
+		}
+	})
+	return all, incidental
+}
+
+// isWork reports whether the stop waits for a, which has not returned. callbacks is the result of abortedCallbacks.
+func (a *answer) isWork(callbacks []graph.Destination) bool {
+	d, r := &a.s.vat.drain, a.response
+	switch {
+	case d.phase == notDraining:
+		return true
+	case d.IsBackground(a.method), d.IsExcused(r), r.IsLongLived():
+		return false
+	}
+	return !r.isRunning() || r.call.IsMessage() || !slices.Contains(callbacks, graph.Destination(r.call.Object))
+}
+
+// abortedCallbacks returns the objects that this vat has passed to the peer in calls that the stop is going to abort. The
+// peer's calls on them are part of those calls.
+func (s *Session) abortedCallbacks() (objects []graph.Destination) {
+	if !s.vat.drain.AbortsOwnCalls {
+		return nil
+	}
+	s.questions.each(func(_ uint32, q *question) {
+		if !q.isInFlight() || q.isMessage {
+			return
+		}
+		for _, id := range q.params {
+			if export := s.exports.get(id); export != nil {
+				objects = append(objects, graph.End(export.to))
+			}
+		}
+	})
+	return objects
 }
 
 // An OpenCall is a call in flight. One that this vat passes on has the same Results in both sessions.
@@ -107,106 +246,62 @@ func (s *Session) InFlight() (sent, received []OpenCall) {
 			sent = append(sent, OpenCall{q.method(), q.response})
 		}
 	})
+	callbacks := s.abortedCallbacks()
 	s.answers.each(func(_ uint32, a *answer) {
-		if !a.returned && a.method.Interface != 0 && a.method.Interface != s.vat.cfg.Watched {
+		if !a.returned && a.method.Interface != 0 && a.method.Interface != s.vat.cfg.Watched && a.isWork(callbacks) {
 			received = append(received, OpenCall{a.method, a.response})
 		}
 	})
-	for len(received) < s.calls-s.watches {
+	for all, _ := s.receivedWork(); len(received) < all; {
 		received = append(received, OpenCall{})
 	}
 	return sent, received
 }
 
-// hasQuestion reports whether there is a question q whose results are still to come, and for which is(q) is true.
-func (s *Session) hasQuestion(is func(*question) bool) bool {
-	return s.questions.has(func(q *question) bool {
-		return (q.state == questionOpen || q.isRedirected || q.isForwarding()) && is(q)
+// TakesTokens reports whether the peer passes drain tokens on, and answers rpc.DrainStatus.
+func (s *Session) TakesTokens() bool { return s.IsOpen() && s.has(DrainTokens) }
+
+// StatusTarget returns the destination for a call of rpc.DrainStatus. It needs no release.
+func (s *Session) StatusTarget() graph.Destination {
+	// The peer ignores the target. This one is valid in any session, because it looks like an answer that has been closed.
+	return &remote{s: s, target: rpc.Target{OnAnswer: true, ID: rpc.FirstThirdPartyAnswer - 1}}
+}
+
+// AnswersWhere returns the ids of the peer's open calls for which is reports true.
+func (s *Session) AnswersWhere(is func(*Response) bool) (ids []uint32) {
+	s.answers.each(func(id uint32, a *answer) {
+		if !a.returned && a.response != nil && !a.isWatch && is(a.response) {
+			ids = append(ids, id)
+		}
 	})
+	return ids
 }
 
-// IsRefusing reports whether the vat shuts down and expects no callback, so that it needs no new sessions.
-func (v *Core) IsRefusing() bool { return v.drain.round > 0 && v.drain.loans == 0 && !v.awaitsPeers() }
-
-// awaitsPeers reports whether there is a call that could lead to a callback.
-func (v *Core) awaitsPeers() bool {
-	if v.drain.takesCallbacks {
-		for _, s := range v.sessions {
-			if s.hasQuestion((*question).isWork) {
-				return true
-			}
-		}
+// MarkLongLived records that the method behind a question runs for as long as its caller wants, as a subscription does.
+// The stop no longer waits for it.
+func (s *Session) MarkLongLived(id uint32) {
+	if q := s.questions.get(id); q != nil {
+		q.marks |= isLongLived
 	}
-	return false
 }
 
-// checkDraining returns the exception for a call that the shutdown refuses, or nil. to is the call's target.
-func (s *Session) checkDraining(call *Call, msg *rpc.Message, to graph.Destination) error {
-	v := s.vat
-	if v.drain.round == 0 || v.isWatch(call) { // To a watcher, a refusal would be a loss.
-		return nil
-	}
-	if v.drain.loans > 0 || s.isCallBack(msg.Target) || v.mayCallBack(s, to, v.isEarlier) {
-		return nil
-	}
-	if s.isBackground(msg.Method) && v.awaitsPeers() { // such as the lookup that precedes a callback
-		return nil
-	}
-	if msg.ResultsTo != rpc.Caller { // If this is a tail call, the results go to the caller of a method that has run.
-		return v.drain.Refusal.AfterRun()
-	}
-	return v.drain.Refusal
+// IsLongLived reports whether the call of r has been sent to a peer, and marked by MarkLongLived.
+func (r *Response) IsLongLived() bool {
+	q := r.Place().question
+	return q != nil && q.marks&isLongLived != 0
 }
 
-// isCallBack reports whether a call of ours may wait for the peer's calls on target, because it has passed the target.
-func (s *Session) isCallBack(target rpc.Target) bool {
-	if target.OnAnswer { // It continues an accepted call, unless the answer is that of a Bootstrap.
-		a := s.answers.get(target.ID)
-		return a == nil || a.kind != answersCall || a.method != rpc.Method{}
-	}
-	return s.awaitsDial(target.ID) || s.hasQuestion(func(q *question) bool { return slices.Contains(q.params, target.ID) })
+// statusDesk is the destination of calls of rpc.DrainStatus.
+type statusDesk struct{}
+
+func (d statusDesk) Hold() graph.Destination { return d }
+func (statusDesk) Release()                  {}
+
+func (statusDesk) Put(msg graph.Message) {
+	call := msg.(*Call)
+	call.Results.vat.cfg.DrainStatus(call)
+	call.releaseParams()
 }
-
-// mayCallBack guesses whether a call on object is a callback. There are none unless this vat waits for another one.
-// An object that is busy with peers' calls, of those that counts reports, is where work enters this vat. So calls on it
-// are new work, unless this vat waits for their very sender. from may be nil.
-func (v *Core) mayCallBack(from *Session, object graph.Destination, counts func(*charge) bool) bool {
-	if !v.awaitsPeers() {
-		return false
-	}
-	if from != nil && from.hasQuestion((*question).isWork) {
-		return true
-	}
-	object = graph.End(object)
-	for _, s := range v.sessions {
-		if s.calls > s.watches && s.answers.has(func(a *answer) bool {
-			r := a.response
-			return r != nil && r.isRunning() && r.call.Object == object && r.charge != nil && !r.charge.isWatch && counts(r.charge)
-		}) {
-			return false
-		}
-	}
-	return true
-}
-
-// MayLend reports whether a stopping vat should give object to a peer that has found no other host for its name. A
-// loan can't be refused call by call, so a busy object is lent only if isUrgent.
-func (v *Core) MayLend(peer rpc.VatID, object graph.Destination, isUrgent bool) bool {
-	var from *Session
-	if isUrgent {
-		from = v.sessions[peer]
-	}
-	return !v.drain.refusesLoans && v.mayCallBack(from, object, func(*charge) bool { return true })
-}
-
-// EndLending makes MayLend report false from now on.
-func (v *Core) EndLending() { v.drain.refusesLoans = true }
-
-// Lend accepts all calls until EndLoan, because a reconnecting reference leads here again and must lose none.
-func (v *Core) Lend() { v.drain.loans++ }
-
-// EndLoan undoes one Lend.
-func (v *Core) EndLoan() { v.drain.loans-- }
 
 // HasOpenSession reports whether peer can be called without a dial.
 func (v *Core) HasOpenSession(peer rpc.VatID) bool {

@@ -50,6 +50,9 @@ func (p Place) Follow(probe *Call) {
 // callTarget returns the entry that a Call of the peer goes to.
 func (s *Session) callTarget(msg *rpc.Message) *entry {
 	cfg := &s.vat.cfg
+	if msg.Method == rpc.DrainStatus && cfg.DrainStatus != nil && s.has(DrainTokens) {
+		return &entry{s: s, holds: 1, to: statusDesk{}}
+	}
 	if msg.Method.Interface != cfg.Followed || !msg.Target.OnAnswer || cfg.Follow == nil {
 		return s.target(msg.Target).forPeer()
 	}

@@ -101,13 +101,12 @@ func (s *Session) faultLimit(name string, limit int) error {
 type load struct {
 	share *budget.Share // of the memory for all peers
 
-	calls        int // of the peer, that run or wait: see countCall
-	watches      int // how many of them call the interface Config.Watched
-	earlierCalls int // how many of them a shutdown waits for: see BeginRound
-	callBytes    int // of their parameters
-	resultBytes  int // bytes of results that the peer has not finished: see answer.sendResults
-	pipelined    int // entries for capabilities in the results of answers: see answer.at
-	tableBytes   int // bytes of the tables that count in share: see countEntries
+	calls       int // of the peer, that run or wait: see countCall
+	watches     int // how many of them call the interface Config.Watched
+	callBytes   int // of their parameters
+	resultBytes int // bytes of results that the peer has not finished: see answer.sendResults
+	pipelined   int // entries for capabilities in the results of answers: see answer.at
+	tableBytes  int // bytes of the tables that count in share: see countEntries
 
 	// With the feature MessageBudget, one-way messages and stream items have Limits.CallBytes to themselves, and no limit
 	// in number. So they never make a call fail, and a mailbox in a cycle can grow until it reaches a limit in bytes.
@@ -198,17 +197,17 @@ func (v *Core) partsFull() error {
 
 // A charge is what a call of a peer counts for in the load of its session, as long as it runs or waits.
 type charge struct {
-	session   *Session
-	bytes     int
-	isWatch   bool  // the call is of Config.Watched
-	isMessage bool  // it counts in load.messages
-	round     uint8 // see draining
+	session      *Session
+	bytes        int
+	isWatch      bool // the call is of Config.Watched
+	isMessage    bool // it counts in load.messages
+	isIncidental bool // see rpc.Token
 }
 
 // countCall counts a call of the peer until Response.uncount. It returns an exception if there are too many.
 func (s *Session) countCall(incoming *Incoming, payload *rpc.Payload) error {
 	limits, size := &s.vat.cfg.Limits, cost(payload.Size+incoming.Call.Caller.Size(), len(payload.Caps))
-	c := charge{session: s, bytes: size, isWatch: s.vat.isWatch(&incoming.Call), round: s.vat.drain.round}
+	c := charge{session: s, bytes: size, isWatch: s.vat.isWatch(&incoming.Call), isIncidental: incoming.Call.Caller.IsIncidental()}
 	c.isMessage = !c.isWatch && s.has(MessageBudget) && incoming.Call.IsMessage()
 	switch {
 	case payload.IsUnread():
@@ -268,9 +267,6 @@ func (r *Response) uncount() {
 	r.charge = nil
 	session := charge.session
 	session.calls--
-	if session.vat.isEarlier(charge) {
-		session.earlierCalls--
-	}
 	*charge.budget() -= charge.callBytes()
 	session.share.Add(-charge.bytes)
 	if charge.isWatch {

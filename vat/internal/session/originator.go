@@ -29,7 +29,7 @@ func (s *Session) receiveCaller(c *rpc.CallContext) *rpc.CallContext {
 // callerFor returns what the peer gets of the context of call, or nil.
 func (s *Session) callerFor(call *Call) *rpc.CallContext {
 	if s.has(CallContext) {
-		return call.PassedOn()
+		return s.withToken(call.PassedOn())
 	}
 	if c := call.Caller; c != nil && c.IsStreaming && c.Stream == 0 {
 		return s.oneWay

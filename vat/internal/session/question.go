@@ -38,8 +38,8 @@ type question struct {
 	namesThirdParty bool  // the Return has named a third vat
 	isRedirected    bool  // that vat's answer has not come
 
-	round     uint8 // see draining
-	isMessage bool  // a one-way or streaming call, or a batch of them
+	marks     drainMarks
+	isMessage bool // a one-way or streaming call, or a batch of them
 
 	// Of a call whose results bypass this vat.
 	bypassFor *answer    // the answer that the results belong to; nil unless they bypass this vat
@@ -68,7 +68,7 @@ func (s *Session) ask(memory *question) *question {
 		memory = &question{}
 	}
 	memory.s = s // first: the end of the session needs it, even if the turn fails in add
-	memory.round = s.vat.drain.round
+	memory.marks = s.vat.marksFor(nil)
 	s.questions.add(memory, &memory.id)
 	return memory
 }

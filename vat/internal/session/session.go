@@ -109,6 +109,8 @@ const (
 	MailboxLimits
 	// MessageBudget means that the peer limits one-way messages and stream items only in bytes, apart from calls.
 	MessageBudget
+	// DrainTokens means that the peer passes an rpc.Token on, and answers rpc.DrainStatus.
+	DrainTokens
 
 	AllFeatures = 1<<iota - 1
 )

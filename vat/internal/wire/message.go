@@ -156,7 +156,11 @@ func (x *coder) caller(m *rpc.Message) {
 	if c.Originator != nil {
 		pointers = 2
 	}
-	o, timeout := x.child(x.payloadOf, at, 2, pointers), uint64(0)
+	words := 2
+	if c.Token != nil {
+		words = 3
+	}
+	o, timeout := x.child(x.payloadOf, at, words, pointers), uint64(0)
 	if !c.Deadline.IsZero() {
 		timeout = uint64(max(c.Deadline.Sub(x.now()), 1))
 	}
@@ -166,6 +170,9 @@ func (x *coder) caller(m *rpc.Message) {
 	}
 	x.uint32(o, 8, &c.Stream)
 	x.bool(o, 96, &c.IsStreaming, false)
+	if c.Token != nil || !x.writes {
+		x.token(o, &c.Token)
+	}
 	size := 0
 	each(x, o, 0, &c.Metadata, layout{}, 2*rpc.MaxMetadataPairs, "texts of metadata", func(o object, text *string) {
 		x.text(o, 0, text)
@@ -178,6 +185,20 @@ func (x *coder) caller(m *rpc.Message) {
 	}
 	if c.Originator != nil || !x.writes && x.field(o, 1).pointer != 0 {
 		x.originator(x.child(o, 1, 1, 2), made(x, &c.Originator))
+	}
+}
+
+// token reads or writes the drain token in a CallContext.
+func (x *coder) token(o object, token **rpc.Token) {
+	var left uint64
+	var isIncidental bool
+	if t := *token; t != nil {
+		left, isIncidental = uint64(max(t.Expires.Sub(x.now()), 1)), t.IsIncidental
+	}
+	x.uint64(o, 16, &left)
+	x.bool(o, 97, &isIncidental, false)
+	if d := time.Duration(left); !x.writes && d > 0 {
+		*token = &rpc.Token{Expires: x.now().Add(d), IsIncidental: isIncidental}
 	}
 }
 

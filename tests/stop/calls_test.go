@@ -1,4 +1,4 @@
-package vatwork_test
+package stop_test
 
 import (
 	"context"

@@ -1,0 +1,80 @@
+package stop
+
+import (
+	"context"
+
+	"capnproto.org/go/capnp/v3"
+)
+
+// A Sequence is a vat's stop sequence, for the parts of a node that host objects or route calls to them.
+type Sequence interface {
+	// Join adds a participant until leave is called. It reports false if the stop has begun.
+	Join(Participant) (leave func(), ok bool)
+
+	// HasToken reports whether the method with ctx works for a stopping vat: its call has a drain token, or was made in
+	// this vat while it stops.
+	HasToken(ctx context.Context) bool
+
+	// Admit returns a pass for the holder of a reconnecting reference, or nil if the vat would refuse its calls.
+	Admit(Applicant) *Pass
+
+	// ExcuseCaller is called before a goroutine waits for the stop. If that goroutine runs a method, the stop no longer
+	// waits for it.
+	ExcuseCaller()
+
+	// Relay returns the drain controls of relay, which is a *vat.Relay of this vat.
+	Relay(relay any) Relay
+}
+
+// SequenceKey is the key of the Sequence in the context of Vat.Context.
+type SequenceKey struct{}
+
+// SequenceOf returns the stop sequence of a *vat.Vat.
+func SequenceOf(v interface{ Context() context.Context }) Sequence {
+	return v.Context().Value(SequenceKey{}).(Sequence)
+}
+
+// A Participant hosts objects that can move to other nodes. It has no deadline of its own.
+type Participant interface {
+	// Withdraw begins to move the objects, if another node can take them. Otherwise the participant keeps serving them.
+	// It must not block.
+	Withdraw()
+
+	// Stop deactivates the remaining objects, and waits for their methods until ctx is done.
+	Stop(ctx context.Context)
+}
+
+// An Applicant wants to send the calls of a reconnecting reference to this vat.
+type Applicant struct {
+	Peer     string       // the ID of its vat
+	HasToken bool         // It sends only calls with a drain token.
+	Object   capnp.Client // that it is going to call; null if there are several
+}
+
+// A Pass guarantees that the vat serves its holder's calls. When Recalled is closed, the holder makes new calls wait,
+// lets the earlier ones arrive, and calls End. A stop waits for that, so no call is lost.
+type Pass struct {
+	Recalled <-chan struct{}
+	End      func() // idempotent
+}
+
+// A Relay makes calls wait for the next host. Calls with a drain token must not, because the last host may be waiting
+// for them before it stops. They take a bypass to that host.
+type Relay interface {
+	// OnToken sets a function that is called when such a call begins to wait. It must not block.
+	OnToken(func())
+
+	// WithToken returns ctx with the token of a call that waits. It reports false if none does.
+	WithToken(ctx context.Context) (context.Context, bool)
+
+	// Bypass sends such calls to c, which may be null, while the relay has no object. It takes ownership of c, and returns
+	// the previous bypass, which the caller must release.
+	Bypass(c capnp.Client) (previous capnp.Client)
+}
+
+// Underway marks the reason why a relay's calls wait as temporary: the object has a host, or is moving to one. A stop waits
+// for such calls. It doesn't wait for a service that nobody offers.
+type Underway struct{ Err error }
+
+func (u Underway) Error() string { return u.Err.Error() }
+func (u Underway) Unwrap() error { return u.Err }

@@ -1,0 +1,2 @@
+// Package stop tests graceful stops of simulated nodes and clients, through the public API.
+package stop

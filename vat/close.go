@@ -1,0 +1,49 @@
+package vat
+
+import (
+	"context"
+
+	"github.com/vatwork/vatwork/vat/internal/rpc"
+)
+
+var errClosing = rpc.Closing("the vat is closing")
+
+// Close stops the vat immediately: its sessions, its network and its goroutines. Calls in flight fail as disconnected;
+// use Shutdown to drain them. Local calls on plain objects go on. Close does not wait for objects' methods, including Shutdown. It is idempotent.
+func (v *Vat) Close() error { return v.closing() }
+
+func (v *Vat) close() error {
+	v.local.Stop()
+	err := v.peers.CloseAll()
+	v.end()
+	return err
+}
+
+// end ends all parts of v except its sessions and its network.
+func (v *Vat) end() {
+	v.cancel()
+	v.local.EndLossWatches()
+	v.endRelays()
+	v.endGuards()
+	if v.offer.shared != nil {
+		v.local.Loop.Run(v.offer.shared.Release)
+	}
+	v.local.Close()
+	v.supervisor.Close(errClosing, func() { v.system.Root.Stop(v.root) })
+	v.offer.client.Release()
+	// ActorSystem.Shutdown is left to the program. It frees nothing, and panics if it is called twice.
+}
+
+// Context returns a context that is canceled when Shutdown or Close begins, for goroutines that belong to v. errors.Is
+// finds ErrClosed in its cause. Methods that run as long as their clients want use GoUntilShutdown.
+func (v *Vat) Context() context.Context { return v.stopping }
+
+// Done returns a channel that is closed when the vat closes, even if an object's failure closed it.
+func (v *Vat) Done() <-chan struct{} { return v.ctx.Done() }
+
+// Err returns the failure that was escalated to the vat. It is nil after an ordinary Close.
+func (v *Vat) Err() error {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return v.failure
+}

@@ -1,0 +1,136 @@
+package engine
+
+import (
+	"encoding/binary"
+
+	"capnproto.org/go/capnp/v3"
+
+	"github.com/vatwork/vatwork/vat/internal/rpc"
+	"github.com/vatwork/vatwork/vat/internal/session"
+	"github.com/vatwork/vatwork/vat/internal/turns"
+	"github.com/vatwork/vatwork/vat/internal/wire"
+)
+
+// A stopping vat calls rpc.DrainStatus on its peers, for two reasons. It learns which of its calls are subscriptions, which
+// it must not wait for. And vats that stop at the same time stay for each other, because the accepted work of one may still
+// call another.
+//
+// The latter is termination detection by counting (Mattern, 1987). A vat asks all stopping peers in waves. If two waves in a
+// row find each of them idle, with the same count of admitted work, then all were idle at the same moment. No call can have
+// been in transit either, because its sender would not have been idle.
+
+// drainPeers is what a vat knows about the stops of its peers, and what it tells them.
+type drainPeers struct {
+	all    map[*session.Session]*peerDrain
+	isIdle bool   // by the latest survey
+	idleAt uint64 // drain.admitted at that time
+	waveAt uint64 // the same when the latest wave began, or busy
+}
+
+// busy stands in for the count of a vat that has work in progress.
+const busy = ^uint64(0)
+
+// A peerDrain is the state of one peer.
+type peerDrain struct {
+	isStopping bool // It has asked this vat.
+	isTold     bool // This vat has asked it.
+	isAsked    bool // and waits for the answer
+	count      uint64
+	isStable   bool // The last two answers had the same count, and that wasn't busy.
+}
+
+func (p *drainPeers) of(s *session.Session) *peerDrain {
+	if p.all == nil {
+		p.all = map[*session.Session]*peerDrain{}
+	}
+	if p.all[s] == nil {
+		p.forgetClosed()
+		p.all[s] = &peerDrain{count: busy}
+	}
+	return p.all[s]
+}
+
+func (p *drainPeers) forgetClosed() {
+	for s := range p.all {
+		if !s.IsOpen() {
+			delete(p.all, s)
+		}
+	}
+}
+
+// ownCount returns the count that this vat reports, in a turn.
+func (d *drain) ownCount() uint64 {
+	if !d.peers.isIdle || d.admitted.Load() != d.peers.idleAt {
+		return busy
+	}
+	return d.peers.idleAt
+}
+
+// exchangeStatus records the result of a survey, and asks the peers that matter. It reports whether this vat and all stopping
+// peers are idle for good. It runs in a turn.
+func (e *Engine) exchangeStatus(isIdle bool) (isSettled bool) {
+	d, p := &e.drain, &e.drain.peers
+	p.isIdle, p.idleAt = isIdle, d.admitted.Load()
+	p.forgetClosed()
+	hasStopping, isWaveOver, isStable := false, true, true
+	for _, peer := range p.all {
+		if peer.isStopping && !d.AbortsOwnCalls { // Nobody depends on a client.
+			hasStopping, isWaveOver, isStable = true, isWaveOver && !peer.isAsked, isStable && peer.isStable
+		}
+	}
+	if isIdle && (!hasStopping || isWaveOver && isStable && p.waveAt == d.ownCount()) {
+		return true
+	}
+	if isWaveOver {
+		p.waveAt = d.ownCount()
+	}
+	for _, s := range e.Core.Sessions() {
+		if !s.TakesTokens() {
+			continue
+		}
+		peer := p.of(s)
+		if !peer.isAsked && (!peer.isTold || peer.isStopping && isWaveOver || !peer.isStopping && s.AwaitsResults()) {
+			e.askStatus(s, peer)
+		}
+	}
+	return false
+}
+
+var statusSize = capnp.ObjectSize{DataSize: 8, PointerCount: 1}
+
+func (e *Engine) askStatus(s *session.Session, peer *peerDrain) {
+	peer.isTold, peer.isAsked = true, true
+	e.Put(s.StatusTarget(), rpc.DrainStatus, nil, func(results capnp.Struct, err error) turns.Task {
+		count := results.Uint64(0) // After an error, the peer counts as idle.
+		peer.isAsked, peer.isStable, peer.count = false, count == peer.count && count != busy, count
+		list, _ := results.Ptr(0)
+		for ids := list.Data(); len(ids) >= 4; ids = ids[4:] {
+			s.MarkLongLived(binary.LittleEndian.Uint32(ids))
+		}
+		return nil
+	})
+}
+
+// AnswerStatus implements session.Config.DrainStatus.
+func (e *Engine) AnswerStatus(call *session.Call) {
+	e.drain.peers.of(call.From).isStopping = true
+	var ids []byte
+	for _, id := range call.From.AnswersWhere(outlastsStop) {
+		ids = binary.LittleEndian.AppendUint32(ids, id)
+	}
+	content, results, err := wire.NewContentFor(statusSize, len(ids))
+	if err == nil {
+		err = results.SetData(0, ids)
+	}
+	if err != nil {
+		call.Results.Fail(err)
+		return
+	}
+	if e.IsDraining() {
+		results.SetUint64(0, e.drain.ownCount())
+	}
+	call.Results.Return(content, content.Size(), nil)
+}
+
+// outlastsStop reports whether the caller's stop must not wait for a call.
+func outlastsStop(r *session.Response) bool { return placeOf(r).at.IsLongLived() }

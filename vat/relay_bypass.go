@@ -1,0 +1,112 @@
+package vat
+
+import (
+	"context"
+	"errors"
+
+	"capnproto.org/go/capnp/v3"
+
+	"github.com/vatwork/vatwork/internal/stop"
+	"github.com/vatwork/vatwork/vat/internal/callctx"
+	"github.com/vatwork/vatwork/vat/internal/engine"
+	"github.com/vatwork/vatwork/vat/internal/graph"
+	"github.com/vatwork/vatwork/vat/internal/rpc"
+	"github.com/vatwork/vatwork/vat/internal/session"
+)
+
+// relayDrain is a Relay as a stop.Relay. It keeps these methods out of the API.
+type relayDrain Relay
+
+// OnToken implements stop.Relay. It is called before the relay gets its first call.
+func (x *relayDrain) OnToken(f func()) { x.onToken = f }
+
+// WithToken implements stop.Relay.
+func (x *relayDrain) WithToken(ctx context.Context) (_ context.Context, isWaiting bool) {
+	var token *rpc.Token
+	x.vat.local.Loop.Run(func() {
+		for _, c := range (*Relay)(x).waitingCalls() {
+			if t := c.Caller.DrainToken(); callctx.IsValid(t) {
+				token = t
+			}
+		}
+	})
+	if token == nil {
+		return ctx, false
+	}
+	return callctx.WithOptions(ctx, func(o *callctx.Options) { o.Token = token }), true
+}
+
+// Bypass implements stop.Relay.
+func (x *relayDrain) Bypass(c capnp.Client) (previous capnp.Client) {
+	local, relay := x.vat.local, (*Relay)(x)
+	to := local.Find(c)
+	c.Release()
+	local.Loop.RunAfter(func() {
+		if x.bypass != nil {
+			previous, x.bypass = local.Client(x.bypass), nil
+		}
+		if to == session.Null || x.err != nil {
+			to.Release()
+			return
+		}
+		x.bypass = to
+		for _, c := range relay.waitingCalls() {
+			if callctx.IsValid(c.Caller.DrainToken()) && c.IsWaitingAt(x.next.Reference()) {
+				relay.promoteEarlier(c)
+				c.Divert(to)
+			}
+		}
+	})
+	return previous
+}
+
+// bypassFor returns the bypass if c, a new call, has to take it. Otherwise it returns nil. It runs between turns.
+func (x *Relay) bypassFor(c *session.Call) graph.Destination {
+	if x.onToken == nil || !callctx.IsValid(c.Caller.DrainToken()) || x.isConnected() {
+		return nil
+	}
+	if x.bypass == nil || session.IsLost(x.bypass) {
+		x.onToken()
+		return nil
+	}
+	x.promoteEarlier(c)
+	return x.bypass
+}
+
+func (x *Relay) isConnected() bool { return x.next == nil && x.to != nil && !session.IsLost(x.to) }
+
+// promoteEarlier keeps the order of a sender's calls: before c takes the bypass, its sender's waiting calls do, with the
+// token of c. Those of other senders keep waiting. Otherwise new work would follow each callback to the stopping host.
+func (x *Relay) promoteEarlier(c *session.Call) {
+	for _, earlier := range x.waitingCalls() {
+		if earlier == c {
+			return
+		}
+		if engine.MayPrecede(earlier, c) {
+			earlier.Caller = earlier.Caller.WithToken(c.Caller.Token)
+			earlier.Divert(x.bypass)
+		}
+	}
+}
+
+// waitingCalls returns the calls that wait for Connect, oldest first. It runs in a turn.
+func (x *Relay) waitingCalls() []*session.Call { return session.WaitingAt(x.next.Reference()) }
+
+// heldWork counts the calls of local code that wait at relays for a host that is about to be there. It runs in a turn.
+// Sessions count the calls of peers, and the engine counts messages.
+func (v *Vat) heldWork() (n engine.Count) {
+	for x := range v.relays {
+		if x.next == nil || x.onToken == nil {
+			continue
+		}
+		if why := (*relayHost)(x).Waits(); why != nil && !errors.As(why, new(stop.Underway)) {
+			continue
+		}
+		for _, c := range x.waitingCalls() {
+			if c.From == nil && !c.IsMessage() && !isBackground(c.Method) {
+				n.Add(c.Caller, 1)
+			}
+		}
+	}
+	return n
+}
