@@ -3,9 +3,11 @@ package systems
 import (
 	"context"
 
+	"go.opentelemetry.io/otel/sdk/metric"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/stats/opentelemetry"
 )
 
 // bytesCodec encodes a *[]byte as its bytes.
@@ -44,19 +46,32 @@ func takeAll(_ any, s grpc.ServerStream) error {
 
 const maxGRPCMessage = 64 << 20
 
-func serveGRPC(t Transport, _ string) (*Server, error) {
+// grpcSystem is a variant of grpc-go.
+type grpcSystem struct{ hasMetrics bool }
+
+// grpcMetrics returns the options for metrics that are kept in memory, ready to be scraped.
+func grpcMetrics() opentelemetry.Options {
+	provider := metric.NewMeterProvider(metric.WithReader(metric.NewManualReader()))
+	return opentelemetry.Options{MetricsOptions: opentelemetry.MetricsOptions{MeterProvider: provider}}
+}
+
+func (g grpcSystem) serve(t Transport, _ string) (*Server, error) {
 	l, err := listen(t)
 	if err != nil {
 		return nil, err
 	}
-	s := grpc.NewServer(grpc.ForceServerCodec(bytesCodec{}), grpc.MaxRecvMsgSize(maxGRPCMessage))
+	options := []grpc.ServerOption{grpc.ForceServerCodec(bytesCodec{}), grpc.MaxRecvMsgSize(maxGRPCMessage)}
+	if g.hasMetrics {
+		options = append(options, opentelemetry.ServerOption(grpcMetrics()))
+	}
+	s := grpc.NewServer(options...)
 	s.RegisterService(&echoService, new(any))
 	done := make(chan error, 1)
 	go func() { done <- s.Serve(l) }()
 	return &Server{l.Addr().String(), func() error { s.Stop(); return <-done }}, nil
 }
 
-func dialGRPC(ctx context.Context, t Transport, addr string) (Caller, error) {
+func (g grpcSystem) dial(ctx context.Context, t Transport, addr string) (Caller, error) {
 	security, scheme := insecure.NewCredentials(), "passthrough:///"
 	switch t {
 	case TLS:
@@ -64,8 +79,14 @@ func dialGRPC(ctx context.Context, t Transport, addr string) (Caller, error) {
 	case Unix:
 		scheme = "unix:"
 	}
-	c, err := grpc.NewClient(scheme+addr, grpc.WithTransportCredentials(security),
-		grpc.WithDefaultCallOptions(grpc.ForceCodec(bytesCodec{}), grpc.MaxCallRecvMsgSize(maxGRPCMessage)))
+	options := []grpc.DialOption{
+		grpc.WithTransportCredentials(security),
+		grpc.WithDefaultCallOptions(grpc.ForceCodec(bytesCodec{}), grpc.MaxCallRecvMsgSize(maxGRPCMessage)),
+	}
+	if g.hasMetrics {
+		options = append(options, opentelemetry.DialOption(grpcMetrics()))
+	}
+	c, err := grpc.NewClient(scheme+addr, options...)
 	if err != nil {
 		return nil, err
 	}

@@ -125,7 +125,11 @@ var (
 	// VatworkWeb is package web. Its client sends what the npm package capnweb would.
 	VatworkWeb = register(System{"vatwork-web", serveWeb, dialWeb})
 	// GRPC is grpc-go. Its messages are plain bytes without protobuf, which is the fastest way to use it.
-	GRPC = register(System{"grpc", serveGRPC, dialGRPC})
+	GRPC = register(System{"grpc", grpcSystem{}.serve, grpcSystem{}.dial})
+	// GRPCMetrics is GRPC with the default metrics of its OpenTelemetry plugin at both ends.
+	GRPCMetrics = register(System{"grpc-metrics", grpcSystem{hasMetrics: true}.serve, grpcSystem{hasMetrics: true}.dial})
+	// VatworkNode is two nodes with metrics, of which one calls the other's object by name. Closing either checks its counts.
+	VatworkNode = register(System{"vatwork-node", serveNode, dialNode})
 	// Raw sends frames back and forth over plain connections. No RPC system can be faster. Each open call has its own connection.
 	Raw = register(System{"raw", serveRaw, dialRaw})
 )
