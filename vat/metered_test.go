@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -234,4 +235,69 @@ func TestObservedMessagesStayBatched(t *testing.T) {
 			h.wantCounts(m, meter.Server, "files.capnp:Sink.write", map[string]uint64{"": 150, "failed": 1})
 		}, hook)
 	}
+}
+
+// Calls that panic, time out, are canceled or are lost with their peer count once, under their error type.
+func TestMeterCountsFailures(t *testing.T) {
+	for _, from := range []string{"alice", "bob"} {
+		metered(t, meter.Config{}, func(h *hall, m *meter.Meter) {
+			tr := h.troupe("alice")
+			x := h.give(tr.mustSpawn(role{name: "x"}), "alice", from)
+			warmUp(tr, x)
+			send(tr, x, 1, panicPrice, 2, exitPrice, 3)
+			time.Sleep(time.Minute)
+			for _, side := range []meter.Side{meter.Client, meter.Server} {
+				h.wantCounts(m, side, "ticker.capnp:Subscriber.update", map[string]uint64{"": 6, "failed": 2})
+			}
+
+			short, stop := context.WithTimeout(h.Context(), time.Second)
+			defer stop()
+			_, _ = x.Greet(short, "wait")
+			canceled, cancel := context.WithCancel(h.Context())
+			time.AfterFunc(time.Second, cancel)
+			_, _ = x.Greet(canceled, "wait")
+			for _, side := range []meter.Side{meter.Client, meter.Server} {
+				h.wantCounts(m, side, "greeting.capnp:Greeter.greet", map[string]uint64{"timeout": 1, "canceled": 1})
+			}
+
+			if from == "bob" {
+				send(tr, x, slowPrice, 1, 2, 3)
+				time.Sleep(time.Second / 2)
+				h.link("bob", "alice").Cut()
+				time.Sleep(time.Minute)
+				h.wantCounts(m, meter.Client, "ticker.capnp:Subscriber.update", map[string]uint64{"": 6, "failed": 2, "disconnected": 4})
+			}
+		})
+	}
+}
+
+// Messages that wait next to each other run in their own senders' traces, or in none.
+func TestNeighborsKeepTheirTraces(t *testing.T) {
+	metered(t, meter.Config{}, func(h *hall, _ *meter.Meter) {
+		contextOf := func(n uint32) context.Context {
+			id := trace.TraceID{byte(n / 3 % 3)} // The first of the three is invalid.
+			return trace.ContextWithSpanContext(h.Context(),
+				trace.NewSpanContext(trace.SpanContextConfig{TraceID: id, SpanID: trace.SpanID{1}, TraceFlags: trace.FlagsSampled}))
+		}
+		var checked atomic.Int32
+		check := func(ctx context.Context, n uint32) error {
+			time.Sleep(time.Millisecond)
+			checked.Add(1)
+			if got, want := trace.SpanContextFromContext(ctx).TraceID(), trace.SpanContextFromContext(contextOf(n)).TraceID(); got != want {
+				t.Errorf("message %d runs in trace %v, want %v", n, got, want)
+			}
+			return nil
+		}
+		local := h.keep(greeting.Greeter(spawnUpdater(h.troupe("alice"), 1024, check)))
+		remote := h.give(local, "alice", "bob")
+		private, _ := vat.SpawnPrivate(h.at("alice").Vat, newJournal)
+		for n := range uint32(300) {
+			_ = ticker.Subscriber(local).Update(vat.OneWay(contextOf(n)), n)
+			_ = ticker.Subscriber(remote).Update(vat.OneWay(contextOf(n)), n)
+			_ = vat.Tell(contextOf(n), private, func(_ *journal, ctx context.Context) error { return check(ctx, n) })
+		}
+		if time.Sleep(time.Minute); checked.Load() != 900 {
+			t.Errorf("%d of 900 messages have run", checked.Load())
+		}
+	})
 }

@@ -66,7 +66,7 @@ type Exemplar struct {
 }
 
 func (h *histogram) add(took time.Duration, span trace.Span) {
-	for sum := h.sum.Load(); !h.sum.CompareAndSwap(sum, math.Float64bits(math.Float64frombits(sum)+float64(took)*1e-9)); {
+	for sum := h.sum.Load(); !h.sum.CompareAndSwap(sum, math.Float64bits(math.Float64frombits(sum)+float64(took)/1e9)); {
 		sum = h.sum.Load()
 	}
 	raise(&h.longest, int64(took))
