@@ -10,7 +10,6 @@ import (
 	"net/netip"
 	"net/url"
 	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -29,14 +28,11 @@ func postgresConfig(text string) (*pgx.ConnConfig, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Without TLS, pgconn lists each host once. The ports may belong to the list in hostaddr.
-	listing := address.with("sslmode", "disable").with("port", "")
-	listed, err := listing.parse()
-	if folder := os.Getenv("PGSYSCONFDIR"); err != nil && folder != "" && strings.HasPrefix(err.Error(), "failed to read service") {
-		file := filepath.Join(folder, "pg_service.conf")
-		address = address.with("servicefile", file)
-		listed, err = listing.with("servicefile", file).parse()
+	if address, err = address.withServiceFile(); err != nil {
+		return nil, err
 	}
+	// Without TLS, pgconn lists each host once. The ports may belong to the list in hostaddr.
+	listed, err := address.with("sslmode", "disable").with("port", "").parse()
 	if err != nil {
 		return nil, err
 	}
@@ -172,18 +168,47 @@ func (a postgresAddress) with(key, value string) postgresAddress {
 	if !postgresURL.MatchString(string(a)) {
 		return a + postgresAddress(" "+key+"='"+strings.NewReplacer(`\`, `\\`, `'`, `\'`).Replace(value)+"'")
 	}
-	// A password may contain "?".
-	_, rest, _ := strings.Cut(string(a), "://")
-	if i := strings.IndexAny(rest, "@/"); i >= 0 {
-		rest = rest[i:]
-	}
-	switch _, query, hasQuery := strings.Cut(rest, "?"); {
+	switch query, hasQuery := a.query(); {
 	case !hasQuery:
 		a += "?"
 	case query != "" && !strings.HasSuffix(query, "&"):
 		a += "&"
 	}
 	return a + postgresAddress(key+"="+strings.ReplaceAll(url.QueryEscape(value), "+", "%20"))
+}
+
+// query returns the query of an address that is a URL.
+func (a postgresAddress) query() (query string, hasQuery bool) {
+	_, rest, _ := strings.Cut(string(a), "://")
+	if i := strings.IndexAny(rest, "@/"); i >= 0 { // A password may contain "?".
+		rest = rest[i:]
+	}
+	_, query, hasQuery = strings.Cut(rest, "?")
+	return query, hasQuery
+}
+
+var (
+	listedParameter = regexp.MustCompile(`(?s)(\w+)\s*=\s*(?:'((?:\\.|[^'\\])*)'|((?:\\.|[^\s\\])*))`)
+	escapedByte     = regexp.MustCompile(`(?s)\\(.)`)
+)
+
+// get returns the last value of a parameter in the address itself, or "". In a URL, it looks only at the query.
+func (a postgresAddress) get(key string) (value string) {
+	if !postgresURL.MatchString(string(a)) {
+		for _, p := range listedParameter.FindAllStringSubmatch(string(a), -1) {
+			if p[1] == key {
+				value = escapedByte.ReplaceAllString(p[2]+p[3], "$1")
+			}
+		}
+		return value
+	}
+	query, _ := a.query()
+	for p := range strings.SplitSeq(query, "&") {
+		if escaped, ok := strings.CutPrefix(p, key+"="); ok {
+			value, _ = url.PathUnescape(escaped) // parse reports the error.
+		}
+	}
+	return value
 }
 
 func (a postgresAddress) parse() (*pgx.ConnConfig, error) {
