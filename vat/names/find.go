@@ -17,7 +17,6 @@ import (
 	"github.com/vatwork/vatwork/internal/capability/follow"
 	"github.com/vatwork/vatwork/internal/clock"
 	"github.com/vatwork/vatwork/internal/stop"
-	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/internal/gocapnp"
 	"github.com/vatwork/vatwork/vat/ref"
@@ -26,8 +25,9 @@ import (
 // Find returns a reconnecting reference to the object published under name, now or later. It doesn't block. A capnpc-go
 // client must be released.
 //
-// The reference looks up the name in the result of directory, and again when the host stops or is lost. Calls wait for
-// a host until their contexts are done. A host that calls [Registry.Retire] as it stops finishes all calls sent to it,
+// The reference looks up the name in the result of directory, and again when the host stops or is lost, or when the name
+// leads to another object. Subscriptions at a standby, or at an object that has lost the name, then fail as
+// disconnected. Calls wait for a host until their contexts are done. A host that calls [Registry.Retire] as it stops finishes all calls sent to it,
 // so none is lost or runs twice. If a host is lost without retiring, calls that it may have received fail as
 // disconnected.
 //
@@ -230,7 +230,7 @@ func (f *finder) lookup(ctx context.Context) (*offer, error) {
 	return &h, nil
 }
 
-// use sends the calls to host, and then to each better member of its group. When the last one stops or is lost, use holds the
+// use sends the calls to host, and then to each better one. When the last one stops or is lost, use holds the
 // calls, and returns the reason. It takes ownership of host.
 func (f *finder) use(ctx context.Context, host *offer) (why error) {
 	for host != nil {
@@ -239,7 +239,11 @@ func (f *finder) use(ctx context.Context, host *offer) (why error) {
 		f.relay.Connect(host.cap.AddRef())
 		former := host
 		host, why = f.untilLost(ctx, host)
-		f.depart(ctx, former, f.relay.Hold())
+		last := f.relay.Hold()
+		if errors.Is(why, superseded) || host != nil && (former.Role == Standby || !former.isShared()) && !host.cap.IsSame(former.cap) {
+			go follow.Unsubscribe(last.AddRef(), longestLeave)
+		}
+		f.depart(ctx, former, last)
 	}
 	return why
 }
@@ -266,15 +270,15 @@ func (f *finder) leave(h *offer, last capnp.Client) {
 	h.release()
 }
 
-// untilLost waits until h stops or is lost, and returns the reason. If h is a member of a group, untilLost may instead
-// return another member that the vat should use from now on.
+// untilLost waits until h stops or is lost, and returns the reason. It may instead return another host that the vat should
+// use from now on.
 func (f *finder) untilLost(ctx context.Context, h *offer) (*offer, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	stopping, lost := f.watchHost(ctx, h), f.vat.Watch(ctx, h.cap)
 	better := make(chan *offer)
-	if h.isShared() || h.State == Gone { // A host that is gone has lent its object.
-		go f.findBetter(ctx, h.Holder, better)
+	if h.isShared() || h.State == Gone || stopping == nil { // A host that is gone has lent its object.
+		go f.findBetter(ctx, h.Record, better)
 	}
 	var err error
 	select {
@@ -294,9 +298,9 @@ func (f *finder) watchHost(ctx context.Context, h *offer) <-chan error {
 	return f.vat.Watch(ctx, h.host)
 }
 
-// findBetter waits until the directory chooses a member of the group other than now for this vat, and sends this member
-// to found. So some clients move to a member that joins, and all leave a standby when an active member is back.
-func (f *finder) findBetter(ctx context.Context, now transport.VatID, found chan<- *offer) {
+// findBetter waits until the directory chooses a host other than now for this vat, and sends this host to
+// found. So some clients move to a member that joins, and all leave a standby when an active member is back.
+func (f *finder) findBetter(ctx context.Context, now Record, found chan<- *offer) {
 	for ctx.Err() == nil {
 		if h := f.awaitBetter(ctx, now); h != nil {
 			select {
@@ -314,7 +318,7 @@ func (f *finder) findBetter(ctx context.Context, now transport.VatID, found chan
 }
 
 // awaitBetter waits for the host that findBetter sends. It returns nil if findBetter has to try again.
-func (f *finder) awaitBetter(ctx context.Context, now transport.VatID) *offer {
+func (f *finder) awaitBetter(ctx context.Context, now Record) *offer {
 	watching, tryAgain := context.WithCancel(ctx)
 	defer tryAgain()
 	d := f.open()
@@ -323,11 +327,11 @@ func (f *finder) awaitBetter(ctx context.Context, now transport.VatID) *offer {
 		if err != nil {
 			return nil
 		}
-		if r.State != Live || r.Holder == now {
+		if r.State != Live || !r.replaces(now) {
 			continue
 		}
 		h, err := f.lookup(ctx)
-		if err == nil && h.Holder != now {
+		if err == nil && h.replaces(now) {
 			return h
 		}
 		if err == nil { // The other member does not answer: see groupPatience.

@@ -77,7 +77,7 @@ func (r *Registry) offerLocked(q query) (o offer, err error) {
 	if p := r.heldLocked(q.name); p != nil {
 		o.cap = p.published.AddRef()
 		if q.isLive && p.own.Publisher == r.cfg.ID {
-			o.host = r.host.AddRef()
+			o.host = r.leaseLocked(p, q.client == r.cfg.ID)
 		}
 	}
 	return o, nil

@@ -24,6 +24,7 @@ type publication struct {
 
 	// Registry.mu guards what follows.
 	published capnp.Client
+	object    *publishedObject
 	server    capnp.WeakClient // the one client that all callers of publish share
 }
 
@@ -105,7 +106,7 @@ func (r *Registry) holdLocked(o *ownName, c capnp.Client, refused error) error {
 	if err := r.table.establish(o); err != nil {
 		return err
 	}
-	o.pub = &publication{registry: r, own: o, published: c, stop: func() {}, ended: make(chan struct{})}
+	o.pub = &publication{registry: r, own: o, published: c, object: new(publishedObject), stop: func() {}, ended: make(chan struct{})}
 	r.watchHostLocked(o.pub, c)
 	r.changedLocked(o.Name)
 	return nil
@@ -199,7 +200,9 @@ func (p *publication) replace(ctx context.Context, c capnp.Client) error {
 		return failed("the name %q no longer belongs to this publication", o.Name)
 	}
 	old := p.published
-	p.published = c
+	if p.published = c; !c.IsSame(old) {
+		p.object.hasEnded, p.object = true, new(publishedObject)
+	}
 	r.watchHostLocked(p, c)
 	o.State, o.Why = Live, ""
 	r.table.change(o)
@@ -249,6 +252,7 @@ func (p *publication) end(why string) {
 		return
 	}
 	r.table.end(o)
+	p.object.hasEnded = true
 	r.changedLocked(o.Name)
 	for _, id := range r.table.directories() {
 		r.tellLocked(id, o.Name)

@@ -64,6 +64,12 @@ func (r Record) before(other Record) bool {
 	return r.Holder < other.Holder
 }
 
+// replaces reports whether references that were found by old have to look the name up again to get the object of r. If
+// a node has published an object itself, its lease tells them when it is replaced there.
+func (r Record) replaces(old Record) bool {
+	return r.Holder != old.Holder || old.Publisher != old.Holder && (r.Stamp != old.Stamp || r.Version > old.Version)
+}
+
 // CheckName requires 1 to MaxNameBytes bytes of printable text.
 func CheckName(name string) error {
 	switch {

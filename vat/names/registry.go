@@ -77,6 +77,7 @@ type Registry struct {
 	listed   []Record // the answer of list, nil after a change; never written to
 	outboxes map[transport.VatID]*outbox
 	watches  map[string]map[*watch]bool
+	leases   map[string][]*lease // that references may be watching, by name
 	servers  map[transport.VatID]*directoryServer
 }
 
@@ -99,6 +100,7 @@ func New(cfg Config) *Registry {
 		table:    newTable(cfg.ID, cfg.Epoch),
 		outboxes: map[transport.VatID]*outbox{},
 		watches:  map[string]map[*watch]bool{},
+		leases:   map[string][]*lease{},
 		servers:  map[transport.VatID]*directoryServer{},
 		waiting:  quota{name: "MaxWaiting", max: MaxWaiting, unbounded: cfg.ID, used: map[transport.VatID]int{}},
 		watching: quota{name: "MaxWatches", max: MaxWatches, unbounded: cfg.ID, used: map[transport.VatID]int{}},

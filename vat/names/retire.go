@@ -6,6 +6,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/internal/api/directoryapi"
+	"github.com/vatwork/vatwork/internal/errcode"
 	"github.com/vatwork/vatwork/internal/stop"
 	"github.com/vatwork/vatwork/transport/vatnet"
 )
@@ -36,12 +37,13 @@ func init() {
 	stop.Background(directoryapi.WatcherMethods(nil, nil), "changed")
 }
 
-// hostServer tells vats with live references that this node stops. It serves the capability that lookup in names.capnp
+// hostServer tells vats with live references that this node stops, or that their name has moved. It serves the capability that lookup in names.capnp
 // returns as host.
 type hostServer struct {
-	name     string
-	stopping <-chan struct{} // closed when the holders of the capability have to leave
-	onUnused func()          // called when no vat has it any more
+	name       string
+	stopping   <-chan struct{} // closed when the holders of the capability have to leave
+	superseded <-chan struct{} // see lease; may be nil
+	onUnused   func()          // called when no vat has it any more
 }
 
 // UntilBroken implements vatnet.Watched.
@@ -50,6 +52,8 @@ func (h *hostServer) UntilBroken(ctx context.Context, call vatnet.Watched_untilB
 	select {
 	case <-h.stopping:
 		return disconnected("node %s is stopping", h.name)
+	case <-h.superseded:
+		return errcode.With(disconnected("the name has moved from an object at node %s", h.name), string(superseded))
 	case <-ctx.Done():
 		return ctx.Err()
 	}

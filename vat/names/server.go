@@ -205,7 +205,7 @@ func (s *directoryServer) lookup(ctx context.Context, q query) (offer, error) {
 		}
 	}
 	o, err := s.registry.lookup(ctx, q)
-	if o.Holder == s.peer { // A node does not watch itself.
+	if o.Holder == s.peer && s.peer != s.registry.cfg.ID { // A node does not watch its own stop.
 		o.host.Release()
 		o.host = capnp.Client{}
 	}

@@ -164,7 +164,7 @@ func TestConflictReason(t *testing.T) {
 	r := New(Config{ID: b.self})
 	defer r.Close()
 	r.table = b
-	o.pub = &publication{registry: r, own: o, stop: func() {}, ended: make(chan struct{})}
+	o.pub = &publication{registry: r, object: new(publishedObject), own: o, stop: func() {}, ended: make(chan struct{})}
 	_, conflicts, _ := b.merge(a.self, a.news(nil, true), 20)
 	o.State = Gone
 	r.settle(conflicts[0])

@@ -77,10 +77,11 @@ func (r *Registry) report(ctx context.Context, q query, changed <-chan struct{},
 	}
 }
 
-// changedLocked wakes the watches of some names, and clears the cache of list. The caller must hold mu.
+// changedLocked wakes the watches and leases of some names, and clears the cache of list. The caller must hold mu.
 func (r *Registry) changedLocked(names ...string) {
 	for _, name := range names {
 		r.listed = nil
+		r.supersedeLocked(name)
 		for w := range r.watches[name] {
 			signal(w.changed)
 		}

@@ -16,6 +16,10 @@ const (
 	NoOp                // follows earlier calls
 )
 
+// LeftID is the ID of an interface whose only method ends the caller's subscriptions at an object. Unlike those above, it
+// waits in the mailbox like any other call. See docs/wire.md.
+const LeftID = 0xd3b1f6c2a87e4951
+
 var table = [...]struct {
 	id       uint64
 	onlyAsks bool

@@ -104,6 +104,7 @@ func UntilShutdown(ctx context.Context) (context.Context, context.CancelFunc) {
 	endWith(stopping)
 	if m := IncomingOf(ctx); m != nil {
 		m.lifetime.CompareAndSwap(ordinary, longLived)
+		m.endIfLeft()
 	}
 	if m, ok := ctx.Value(MethodKey{}).(Method); ok {
 		e, _ := m.Serving()

@@ -185,6 +185,10 @@ func (m *Incoming) runMethod() error {
 	if err := ctx.Err(); err != nil && !m.isForgotten.Load() {
 		return err
 	}
+	if m.call.Method == leftMethod {
+		m.leaveEarlier()
+		return nil
+	}
 	if err := m.checkKey(); err != nil {
 		return err
 	}
