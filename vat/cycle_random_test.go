@@ -36,9 +36,6 @@ type vertex struct {
 	most        int                 // of any one of those counts
 }
 
-// warmUpValue is a message that is not forwarded, and not counted.
-const warmUpValue = 1 << 30
-
 func newActorGraph(h *hall, random *rand.Rand, hasCycles bool) *actorGraph {
 	n := &actorGraph{hall: h, nodes: []string{"one", "two", "three"}[:1+random.IntN(3)]}
 	for _, name := range n.nodes {
@@ -65,21 +62,11 @@ func newActorGraph(h *hall, random *rand.Rand, hasCycles bool) *actorGraph {
 	}
 	latency := time.Duration(random.IntN(3)) * time.Millisecond
 	h.eachLink(func(l *transport.Link) { l.Delay(latency, nil) })
-	for _, s := range n.vertices { // Another node learns a mailbox's limit from its first messages.
-		for _, x := range s.refs {
-			_ = postMany(h.Context(), x, 3, warmUpValue)
-		}
-	}
-	time.Sleep(time.Second)
 	return n
 }
 
 // forward is the method of s. A message has its sender's node in the lowest two bits, and its hops above.
 func (n *actorGraph) forward(ctx context.Context, s *vertex, m uint32) (err error) {
-	if m == warmUpValue {
-		time.Sleep(10 * time.Millisecond)
-		return nil
-	}
 	time.Sleep(s.work)
 	for i := 0; i < len(s.edges) && m>>2 > 0 && err == nil; i++ {
 		err = n.send(ctx, s.node, n.vertices[s.edges[i]], m>>2-1)

@@ -131,6 +131,34 @@ func TestCoordinatorGetsAllReplies(t *testing.T) {
 	}
 }
 
+// A function of Do waits for a call, whose method floods the function's actor.
+func TestCycleThroughCallOfDo(t *testing.T) {
+	for _, isStarted := range []bool{false, true} {
+		inHall(t, func(h *hall) {
+			var toA ticker.Subscriber
+			b := h.pass(h.updaterAt("two", "b", actors.Admission{}, func(ctx context.Context, _ uint32) error {
+				return postMany(ctx, toA, 100, replyValue)
+			}), "two", "one")
+			result := make(chan error, 1)
+			a := h.updaterAt("one", "a", actors.Admission{Calls: 4}, func(ctx context.Context, n uint32) error {
+				self, call := vat.ActorOf(ctx), func(ctx context.Context) error { return b.Update(ctx, jobValue) }
+				if n == beginValue && isStarted {
+					self.Do(func() { result <- vat.Start(self.Context(), call)() })
+				} else if n == beginValue {
+					self.Do(func() { result <- call(self.Context()) })
+				}
+				return nil
+			})
+			toA = h.pass(a, "one", "two")
+			_ = post(h.Context(), a, beginValue)
+			if err := <-result; err != nil {
+				t.Errorf("with Start %v: %v", isStarted, err)
+			}
+			time.Sleep(time.Second)
+		}, "one", "two")
+	}
+}
+
 // A cycle's extra room is not for others. Otherwise a program that feeds the coordinator would never be held back.
 func TestCycleStillHoldsOthersBack(t *testing.T) {
 	for _, at := range []string{"one", "two"} {

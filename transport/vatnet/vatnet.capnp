@@ -83,7 +83,7 @@ enum Feature {
   # The vat answers method 1 of Serving.
   messageBudget @13;
   # Calls of Batch and calls with CallContext.isStreaming are limited only in bytes. They count for no limit of other calls,
-  # questions or answers.
+  # questions or answers. A CapDescriptor with senderHosted may point to a Mailbox.
 
   drainTokens @14;
   # CallContext.drainTime. A method passes the token of its call on to the calls that it makes. A stopping vat serves calls
@@ -112,6 +112,17 @@ struct CallContext {
   # Two more fields are not declared, and hold the drain token. drainTime is the UInt64 at byte 16: the work of a stopping
   # vat has caused the call, and its stop lasts for this many nanoseconds at most. 0: no token. isIncidental is bit 97: that
   # work was admitted only because accepted work might have been waiting for it.
+}
+
+struct Mailbox {
+  # The mailbox that a capability leads to. It is the pointer of a CapDescriptor with senderHosted, which rpc.capnp leaves unused.
+  # Null: unknown, or the object's own capability and the default limits.
+  id @0 :UInt64;
+  # Equal for all capabilities of this vat that lead to the mailbox indirectly, such as narrowed ones. They share its limits.
+  # 0: this is the object's own capability.
+  count @1 :UInt32;
+  bytes @2 :UInt32;
+  # As in the results of method 1 of Serving.
 }
 
 struct Originator {

@@ -4,6 +4,7 @@ package engine
 
 import (
 	"context"
+	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 
@@ -15,6 +16,7 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/driver"
 	"github.com/vatwork/vatwork/vat/internal/flow"
 	"github.com/vatwork/vatwork/vat/internal/graph"
+	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/session"
 	"github.com/vatwork/vatwork/vat/internal/turns"
 	"github.com/vatwork/vatwork/vat/internal/wire"
@@ -30,6 +32,7 @@ type object struct {
 	firstRef     atomic.Pointer[Ref]          // of an actor, while its first constructor runs
 	firstHold    *hold                        // of that reference
 	subscribing  atomic.Pointer[[]entryPoint] // see subscribing.go; nil for most objects
+	mailboxID    atomic.Uint64                // see rpc.Mailbox.ID; 0 until it is needed
 	took         atomic.Int32                 // how long a peer's call takes on average, in nanoseconds
 	wasCollected atomic.Bool                  // The garbage collector has dropped the latest reference to go.
 
@@ -325,4 +328,18 @@ func (b *binding) tellLimit(c *session.Call) {
 	results.SetUint32(16, b.box.Counts().Begun)
 	graph.ReleaseAll(c.Caps)
 	c.Results.Return(content, content.Size(), nil)
+}
+
+// DescribeMailbox implements session.MailboxHost.
+func (b *binding) DescribeMailbox(isIndirect bool) *rpc.Mailbox {
+	limit := b.box.Limit()
+	if !isIndirect && limit == mailbox.Default {
+		return nil
+	}
+	m := &rpc.Mailbox{Count: uint32(min(limit.Count, 1<<30)), Bytes: uint32(min(limit.Bytes, 1<<30))}
+	if isIndirect {
+		b.mailboxID.CompareAndSwap(0, rand.Uint64()|1)
+		m.ID = b.mailboxID.Load()
+	}
+	return m
 }

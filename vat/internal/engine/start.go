@@ -23,7 +23,7 @@ type taskKey struct{}
 // Start implements vat.Start.
 func Start(ctx context.Context, f func(context.Context) error) (wait func() error) {
 	t, sent := &task{outer: ctx, done: make(chan struct{})}, make(chan struct{})
-	if IncomingOf(ctx) != nil {
+	if IncomingOf(ctx) != nil || actorOf(ctx) != nil {
 		t.asks = make(chan chan struct{})
 	}
 	go t.run(f, sent)

@@ -45,7 +45,7 @@ type Lanes struct {
 	busy   map[key]*Lane // those with charges, except for imports, which keep their own
 }
 
-const firstBurst = 64 // one-way messages and stream items in flight before a peer has told the limit of their mailbox, and first ones on promises of one peer or name; beyond: the sender waits for that
+const firstBurst = 64 // one-way messages and stream items in flight before a peer has told the limit of their mailbox, and first ones on unresolved references; beyond: the sender waits for that
 
 // Find returns the lane whose credit the next message on r takes, in a turn.
 func (ls *Lanes) Find(r Route) *Lane {
@@ -98,10 +98,14 @@ func (l *Lane) Newest() any {
 	return nil
 }
 
-// followPeer records where the messages on r leave this vat.
+// followPeer records where the messages on r leave this vat, and what that peer has told about their receiver.
 func (l *Lane) followPeer(r Route) {
-	if l.Local != nil || l.key.name != "" {
+	if l.Local != nil || l.key.isShared || l.key.name != "" {
 		return
+	}
+	if m := session.MailboxOf(r.Receiver); m != nil && l.told == (mailbox.Amount{}) {
+		l.tell(uint64(m.Count), uint64(m.Bytes))
+		l.hasAsked = m.ID != 0 // Such a capability takes no batches.
 	}
 	peer := session.NextHostOf(r.Receiver)
 	link := LinkTo(peer)
@@ -152,7 +156,7 @@ func (l *Lane) receiverLimit() mailbox.Amount {
 	switch {
 	case l.told != (mailbox.Amount{}):
 		n = l.told
-	case l.peer == nil && l.key.isShared, l.peer != nil && l.peer.TellsMailboxLimits():
+	case l.key.isShared, l.peer != nil && l.peer.TellsMailboxLimits():
 		n.Count = firstBurst
 	}
 	limits := l.lanes.Driver.Core.Limits()
@@ -190,7 +194,7 @@ func (l *Lane) Doubled() (count int, setting string) {
 		if most := footprint + link.roomToGrow(); most < maxBytes {
 			maxBytes, setting = most, link.Setting()
 		}
-		if _, isImport := l.key.receiver.(graph.Wire); !isImport { // The messages wait on a promise at the peer.
+		if _, isImport := l.key.receiver.(graph.Wire); !isImport && l.key.mailbox == 0 { // The messages wait on a promise at the peer.
 			maxCount = limits.Pipelined / 2
 		}
 	}

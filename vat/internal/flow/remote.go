@@ -40,8 +40,7 @@ func (l *Lane) ask(receiver graph.Destination) {
 	l.hasAsked = true
 	if l.peer == nil || l.peer.TellsMailboxLimits() {
 		e.Put(receiver, AskLimit, nil, func(results capnp.Struct, _ error) turns.Task {
-			count, bytes := int(min(results.Uint64(0), 1<<30)), int(min(results.Uint64(8), 1<<30))
-			l.told = mailbox.Amount{Count: cmp.Or(count, mailbox.DefaultCalls), Bytes: cmp.Or(bytes, mailbox.DefaultBytes)}
+			l.tell(results.Uint64(0), results.Uint64(8))
 			l.begun.Store(results.Uint32(16))
 			l.updateLimit()
 			return nil
@@ -61,6 +60,12 @@ func (l *Lane) ask(receiver graph.Destination) {
 		}
 		return nil
 	})
+}
+
+// tell records the receiver's limit. 0 means the default.
+func (r *remote) tell(count, bytes uint64) {
+	r.told.Count = cmp.Or(int(min(count, 1<<30)), mailbox.DefaultCalls)
+	r.told.Bytes = cmp.Or(int(min(bytes, 1<<30)), mailbox.DefaultBytes)
 }
 
 func (r *remote) measured(took time.Duration) { r.roundTrip = min(r.roundTrip, took) }

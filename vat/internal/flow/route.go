@@ -5,11 +5,15 @@ import (
 
 	"github.com/vatwork/vatwork/internal/mailbox"
 	"github.com/vatwork/vatwork/vat/internal/graph"
+	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/session"
 )
 
 // A Receiver is a driver.Host with a mailbox.
-type Receiver interface{ Mailbox() *mailbox.Mailbox }
+type Receiver interface {
+	session.MailboxHost
+	Mailbox() *mailbox.Mailbox
+}
 
 // A Forwarder is a driver.Host that passes calls on.
 type Forwarder interface {
@@ -62,6 +66,14 @@ func routeOf(d graph.Destination, isSending bool) Route {
 	return r
 }
 
+// DescribeMailbox is session.MailboxHost.DescribeMailbox for the Forwarder at d.
+func DescribeMailbox(d graph.Destination) *rpc.Mailbox {
+	if host, ok := hostAt(RouteOf(d).Receiver).(Receiver); ok {
+		return host.DescribeMailbox(true)
+	}
+	return nil
+}
+
 // hostAt returns the driver.Host that d is the destination for, or nil.
 func hostAt(d graph.Destination) any {
 	if o, isObject := d.(*session.Object); isObject {
@@ -80,10 +92,11 @@ func (r Route) promise() *graph.Reference {
 type key struct {
 	receiver graph.Destination
 
-	// These are set in place of receiver, for a lane that several references share although their receivers may differ.
-	isShared bool
+	// These are set in place of receiver, for a lane that references to different destinations share.
+	isShared bool // see sharedKey
 	name     string
 	peer     *session.Session
+	mailbox  uint64 // see rpc.Mailbox.ID
 }
 
 // key returns the key of the receiver's own lane.
@@ -91,11 +104,15 @@ func (r Route) key() key {
 	if r.distributes && r.name != "" {
 		return key{name: r.name}
 	}
+	if m := session.MailboxOf(r.Receiver); m != nil && m.ID != 0 {
+		return key{peer: session.HostOf(r.Receiver), mailbox: m.ID}
+	}
 	return key{receiver: r.Receiver}
 }
 
-// sharedKey returns the key of the lane for the first message on an unresolved reference, if a program may make such
-// references anew for each message: by a name, a pipelined call or a handoff.
+// sharedKey returns the key of the lane for the first message on an unresolved reference. A program may make such references
+// anew for each message: by a name, a pipelined call or a handoff. Only its own promises have no such lane, because it may
+// send to any number of them before it fulfills one.
 func (r Route) sharedKey() (_ key, ok bool) {
 	promise := r.promise()
 	if r.name != "" && (promise != nil || r.isHolding) {
@@ -105,5 +122,5 @@ func (r Route) sharedKey() (_ key, ok bool) {
 		return key{}, false
 	}
 	_, isResult := promise.Owner().(*session.Response)
-	return key{isShared: true, peer: session.NextHostOf(promise)}, isResult || promise.Contact() != nil
+	return key{isShared: true}, isResult || promise.Via() != nil || promise.Contact() != nil
 }

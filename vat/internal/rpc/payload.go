@@ -53,6 +53,13 @@ type Descriptor struct {
 
 	Path    Path     // of ReceiverAnswer
 	Contact *Contact // of ThirdPartyHosted
+	Mailbox *Mailbox // of SenderHosted; usually nil
+}
+
+// A Mailbox describes the mailbox that a capability leads to: see vatnet.Mailbox.
+type Mailbox struct {
+	ID           uint64 // 0 if the capability is the object itself
+	Count, Bytes uint32
 }
 
 // DescriptorKind is the member of the union CapDescriptor that is set.

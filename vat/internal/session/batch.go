@@ -21,6 +21,31 @@ func LaneOf(dest graph.Destination) *any {
 	return nil
 }
 
+// A MailboxHost is the Host of an Object that leads to a mailbox.
+type MailboxHost interface {
+	// DescribeMailbox returns what peers should know about that mailbox, in a turn, or nil. isIndirect says that their
+	// capability is not the object itself.
+	DescribeMailbox(isIndirect bool) *rpc.Mailbox
+}
+
+// describeMailbox returns the Mailbox for a descriptor of dest, or nil.
+func (s *Session) describeMailbox(dest graph.Destination) *rpc.Mailbox {
+	if o, isObject := Behind(dest, nil).(*Object); isObject && s.has(MailboxLimits|MessageBudget) {
+		if host, ok := o.Host.(MailboxHost); ok {
+			return host.DescribeMailbox(graph.Destination(o) != dest)
+		}
+	}
+	return nil
+}
+
+// MailboxOf returns what the peer has told about the mailbox of dest, an import, or nil.
+func MailboxOf(dest graph.Destination) *rpc.Mailbox {
+	if r, ok := dest.(*remote); ok {
+		return r.mailbox
+	}
+	return nil
+}
+
 // TellsMailboxLimits reports whether the peer can be asked for the limit of a mailbox.
 func (s *Session) TellsMailboxLimits() bool { return s.has(MailboxLimits) || s.oneWay != nil }
 

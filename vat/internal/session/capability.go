@@ -43,7 +43,11 @@ func (s *Session) receiveCap(desc rpc.Descriptor) graph.Destination {
 	case rpc.None:
 		return Null
 	case rpc.SenderHosted:
-		return s.importCap(desc.ID)
+		imported := s.importCap(desc.ID)
+		if imported.received == 1 && s.has(MessageBudget) {
+			imported.mailbox = desc.Mailbox
+		}
+		return imported
 	case rpc.SenderPromise:
 		return s.importPromise(desc.ID)
 	case rpc.ReceiverHosted:
@@ -135,7 +139,7 @@ func (s *Session) describeRemote(r *remote, binds bool) (rpc.Descriptor, graph.D
 
 func (s *Session) describeHosted(dest graph.Destination) (rpc.Descriptor, graph.Destination) {
 	entry := s.export(dest.Hold())
-	return rpc.Descriptor{Kind: rpc.SenderHosted, ID: entry.id}, entry.Hold()
+	return rpc.Descriptor{Kind: rpc.SenderHosted, ID: entry.id, Mailbox: s.describeMailbox(dest)}, entry.Hold()
 }
 
 // mustStayPromise reports whether ref, which can still move, is described to the peer as a promise of

@@ -16,7 +16,8 @@ type remote struct {
 	received uint32           // descriptors that named an import: a Release returns this count
 	promise  *graph.Reference // leads here until the peer says what the capability is; not held
 
-	lane any // see LaneOf
+	lane    any          // see LaneOf
+	mailbox *rpc.Mailbox // as the peer has first described it; may be nil
 
 	introducer rpc.VatID // has introduced this vat to an import; "" if no vat has
 

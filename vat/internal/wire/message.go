@@ -326,6 +326,9 @@ func (x *coder) descriptor(o object, d *rpc.Descriptor) {
 	case rpc.None:
 	case rpc.ReceiverAnswer:
 		x.answer(o, &d.ID, &d.Path)
+	case rpc.SenderHosted:
+		x.uint32(o, 4, &d.ID)
+		x.mailbox(o, &d.Mailbox)
 	case rpc.ThirdPartyHosted:
 		x.thirdPartyHosted(x.child(o, 0, 1, 1), d)
 	case rpc.UnknownDescriptor:

@@ -1,0 +1,9 @@
+package vat
+
+import (
+	"github.com/vatwork/vatwork/vat/internal/flow"
+	"github.com/vatwork/vatwork/vat/internal/rpc"
+)
+
+// DescribeMailbox implements session.MailboxHost.
+func (h *relayHost) DescribeMailbox(bool) *rpc.Mailbox { return flow.DescribeMailbox(h.object) }
