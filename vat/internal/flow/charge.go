@@ -20,7 +20,7 @@ type Charge struct {
 	spare  int  // part of Cost that Extend has taken in advance
 	seat   seat // in the receiver's lane
 	bond   seat // in a shared lane; zero for most charges
-	sentAt time.Time
+	sent   departure
 	isOver bool
 }
 
@@ -53,8 +53,8 @@ func (c *Charge) Enter(d graph.Destination, cost int) (*Lane, Route) {
 	}
 	l.refresh(r)
 	c.followLink()
-	if l.roundTrip > 0 {
-		c.sentAt = time.Now()
+	if l.takesBatches {
+		c.sent = departure{time.Now(), l.delivered}
 	}
 	return l, r
 }
@@ -131,7 +131,7 @@ func (c *Charge) End() {
 		c.Paid.Credit.Give(c.Amount)
 		return
 	}
-	c.seat.lane.delivered(c.Amount.Count, c.sentAt)
+	c.seat.lane.measure(c.Amount.Count, c.sent)
 	c.bond.leave(c.Amount)
 	c.seat.leave(c.Amount)
 }

@@ -5,7 +5,6 @@ import (
 	"container/list"
 	"math"
 	"sync/atomic"
-	"time"
 
 	"github.com/vatwork/vatwork/internal/mailbox"
 	"github.com/vatwork/vatwork/vat/internal/batch"
@@ -265,13 +264,5 @@ func (l *Lane) Moved(promise *graph.Reference) {
 	}
 	for l.charges.Len() > 0 {
 		l.charges.Front().Value.(*Charge).moveTo(r)
-	}
-}
-
-// delivered records that n messages have run, which were sent at a time.
-func (l *Lane) delivered(n int, sentAt time.Time) {
-	if !sentAt.IsZero() {
-		l.measured(time.Since(sentAt))
-		l.count += n
 	}
 }

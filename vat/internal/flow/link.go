@@ -16,6 +16,10 @@ import (
 type Link struct {
 	Credit mailbox.Credit // counts calls, and their session.Cost
 
+	// distance is the shortest round trip of any lane, or 0. It belongs to the loop. A lane that begins while others are busy
+	// would take their queues for distance.
+	distance time.Duration
+
 	// The streams share what they know about the route. If each measured alone, it would take the queue of the others for the
 	// distance, and they would drive each other's delay up.
 	mu       sync.Mutex
@@ -42,6 +46,12 @@ func (l *Link) setLimit(peer *session.Session, limits session.Limits) {
 		n.Count, n.Bytes = min(limits.Calls, limits.Questions)/4*3, min(n.Bytes, limits.CallBytes/2)
 	}
 	l.Credit.SetLimit(n)
+}
+
+func (l *Link) measureDistance(roundTrip time.Duration) {
+	if l.distance == 0 || roundTrip < l.distance {
+		l.distance = max(roundTrip, 1)
+	}
 }
 
 func (l *Link) isCrowded() bool {

@@ -25,10 +25,9 @@ type remote struct {
 	told         mailbox.Amount // the mailbox's limit; zero until the receiver has answered
 	begun        atomic.Uint32  // turns of the receiver, by its latest answer
 
-	roundTrip time.Duration // the shortest one, without time in the mailbox; 0 if unknown
-	since     time.Time     // when count began
-	count     int           // messages that have run since
-	window    int           // see distanceWindow
+	delivered int       // messages that have run so far
+	window    int       // see distanceWindow
+	windowAt  time.Time // when that was measured
 }
 
 // AskLimit is the method of vatnet.Serving that returns the limit of a mailbox.
@@ -54,8 +53,8 @@ func (l *Lane) ask(receiver graph.Destination) {
 	e.Put(receiver, batch.Deliver, nil, func(results capnp.Struct, err error) turns.Task {
 		if err == nil {
 			l.isExact.Store(batch.IsExact(results))
-			l.takesBatches, l.since = true, time.Now()
-			l.roundTrip = l.since.Sub(sentAt)
+			l.takesBatches = true
+			l.Link().measureDistance(time.Since(sentAt))
 			l.updateLimit()
 		}
 		return nil
@@ -68,21 +67,38 @@ func (r *remote) tell(count, bytes uint64) {
 	r.told.Bytes = cmp.Or(int(min(bytes, 1<<30)), mailbox.DefaultBytes)
 }
 
-func (r *remote) measured(took time.Duration) { r.roundTrip = min(r.roundTrip, took) }
+// A departure is the state of a lane when a message was sent. It is zero unless the lane takes batches.
+type departure struct {
+	at        time.Time
+	delivered int
+}
 
-// distanceWindow returns how many messages must be in flight to keep a distant receiver busy: three times as many as it
-// has lately run in one round trip. So the window grows with each round trip until the receiver is the bottleneck, and
-// is of no consequence for one that is near, slow or stuck. A limit below the default is always exact.
-func (r *remote) distanceWindow(limit int) int {
-	if r.roundTrip == 0 || limit < mailbox.DefaultCalls {
+// measure records that n messages have run. The rate during their trip, times the link's distance, is how many have to be
+// in flight. Three times as many let the window grow with each round trip until the receiver is the bottleneck.
+func (l *Lane) measure(n int, sent departure) {
+	l.delivered += n
+	if sent.at.IsZero() {
+		return
+	}
+	l.windowAt = time.Now()
+	took, link := max(l.windowAt.Sub(sent.at), 1), l.Link()
+	link.measureDistance(took)
+	l.window = int(3 * float64(l.delivered-sent.delivered) * float64(link.distance) / float64(took))
+}
+
+// distanceWindow returns how many messages must be in flight to keep a distant receiver busy. That is far below the limit
+// for one that is near, slow or stuck. A limit below the default is always exact, and so is any while the round trip is short.
+func (l *Lane) distanceWindow(limit int) int {
+	if l.window <= limit || limit < mailbox.DefaultCalls {
 		return 0
 	}
-	if elapsed := time.Since(r.since); elapsed >= r.roundTrip {
-		r.window = int(3 * float64(r.count) * float64(r.roundTrip) / float64(elapsed))
-		r.since, r.count = r.since.Add(elapsed), 0
+	if distance := l.Link().distance; distance < minDistance || time.Since(l.windowAt) > 4*distance {
+		return 0
 	}
-	return r.window
+	return l.window
 }
+
+const minDistance = time.Millisecond // round trip up to which a sender keeps to the mailbox's limit; beyond: it may have more in flight to a fast receiver
 
 // Begun returns the receiver's latest known count of turns. Any goroutine may call it.
 func (l *Lane) Begun() uint32 { return l.begun.Load() }
