@@ -13,7 +13,7 @@ import (
 
 // Admission bounds an actor's mailbox: see vat.Admitting. The mailbox holds this many queued and running calls, and
 // further ones fail as exc.Overloaded at once. Apart from these, it holds as many one-way messages and stream items,
-// whose senders wait instead, whichever vat they are in.
+// whose senders wait instead, whichever vat they are in. For senders in a cycle, it grows up to Bytes.
 type Admission struct {
 	Calls int    // 0 means 1,024
 	Bytes uint64 // the size of the parameters of these calls; 0 means 64 MiB

@@ -20,8 +20,9 @@ import (
 // metadata of ctx, but not its deadline, and is not canceled with it.
 //
 // The sender waits while the receiver's mailbox is full, whichever vat that is in. An error means that the message was not
-// sent: ctx was done during that wait, or the reference is null or broken. A method that holds up its own mailbox gets an
-// overloaded error if the receiver takes no message for 10 seconds, so actors that send to each other can't deadlock.
+// sent: ctx was done during that wait, or the reference is null or broken. If the receiver is waiting for the sender's
+// method, or is its own actor, the mailbox grows up to its limit in bytes, and then the send fails as overloaded. So it
+// does for a method whose receiver makes no progress for 10 seconds.
 //
 // If the method fails later, or the message can't be delivered, that is a [DeadLetter] in the sender's vat. It does not
 // affect later messages. Vat.Shutdown waits for accepted messages, so a method that runs indefinitely needs

@@ -36,6 +36,7 @@ func AwaitBriefly(ctx context.Context, ready <-chan struct{}) bool {
 }
 
 // Patience says how one sender waits for room. Its functions run one at a time on another goroutine, and may block briefly.
+// The zero value waits as long as the context allows.
 type Patience struct {
 	// HasAdvanced reports whether the receiver has made progress since the previous call, or since the wait began.
 	HasAdvanced func(waited time.Duration) bool
@@ -52,7 +53,9 @@ func (p Patience) Await(ctx context.Context, ready <-chan struct{}) error {
 	}
 	over, failed := make(chan struct{}), make(chan error, 1)
 	defer close(over)
-	go func() { failed <- p.watch(over) }()
+	if p.HasAdvanced != nil {
+		go func() { failed <- p.watch(over) }()
+	}
 	select {
 	case <-ready:
 		return nil

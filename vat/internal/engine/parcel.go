@@ -45,9 +45,9 @@ type parcel struct {
 // An outbox is the state of a reference whose messages go through the loop.
 type outbox struct {
 	// These describe the reference's route as of its latest message.
-	lane     atomic.Pointer[flow.Lane]
-	isPlain  atomic.Bool // see flow.Route
-	isImport atomic.Bool // No relay is on the way, so the receiver stays where it is.
+	lane    atomic.Pointer[flow.Lane]
+	isPlain atomic.Bool // see flow.Route
+	isFixed atomic.Bool // No relay or promise is on the way, so the receiver stays the same.
 
 	mu        sync.Mutex // guards what follows
 	open      *parcel    // takes more messages, because it is the reference's latest event; may be nil
@@ -78,9 +78,9 @@ func (o *outbox) refresh(e *Engine, r *Ref, isWaiting bool) *flow.Lane {
 
 // follow records the route of r, in a turn.
 func (o *outbox) follow(r *Ref, l *flow.Lane, route flow.Route) {
-	isImport := route.Receiver == graph.End(r.destination())
-	if o.lane.Load() != l || o.isPlain.Load() != route.IsPlain || o.isImport.Load() != isImport { // Loads are cheaper than stores.
-		o.isImport.Store(isImport)
+	isFixed := route.IsFinal() && route.Receiver == graph.End(r.destination())
+	if o.lane.Load() != l || o.isPlain.Load() != route.IsPlain || o.isFixed.Load() != isFixed { // Loads are cheaper than stores.
+		o.isFixed.Store(isFixed)
 		o.isPlain.Store(route.IsPlain)
 		o.lane.Store(l)
 	}
@@ -166,7 +166,7 @@ func (c *Call) cost() int {
 func (c *Call) mayBatch(o *outbox, l *flow.Lane) bool {
 	return plainPath == "" && l.BatchSize() > 1 && o.isPlain.Load() && c.isSmall(0) &&
 		(l.HasExactBatches() || !c.receipt.isNeeded() && c.local.Caller.Size() == 0) &&
-		!c.isIntercepted() && !c.to.isReleased() && (c.mode == posted || o.isImport.Load())
+		!c.isIntercepted() && !c.to.isReleased() && (c.mode == posted || o.isFixed.Load())
 }
 
 // join adds c to the open parcel of its reference, if there is one that suits it.

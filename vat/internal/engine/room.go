@@ -119,10 +119,24 @@ func (w *roomWait) await(ready <-chan struct{}) (err error) {
 		name, holdsUp = actorOf(w.ctx).shortName()+"'s constructor", true
 		defer w.e.detector.addConstructor(&constructorWait{c, w, name})()
 	}
-	observer := callctx.OptionsOf(w.ctx).Streams
-	p := mailbox.Patience{MayStall: w.isOneWay && holdsUp}
-	p.HasAdvanced = func(waited time.Duration) bool {
-		if w.progress() == seen && w.lane != nil && waited >= askAfter && (p.MayStall || observer != nil) {
+	var p mailbox.Patience
+	if name != "" || holdsUp || w.mayMove() || callctx.OptionsOf(w.ctx).Streams != nil {
+		p = w.patience(name, holdsUp, seen)
+	}
+	waitFor(w.ctx, w, func() { err = p.Await(w.ctx, ready) })
+	if err == mailbox.ErrStalled {
+		return &rpc.Exception{Type: rpc.Overloaded, Reason: err.Error()}
+	} else if err != nil && err == w.ctx.Err() {
+		return fault.CallerError(w.ctx)
+	}
+	return err
+}
+
+// patience returns how a sender waits that describeSender has described. seen is the progress when it began.
+func (w *roomWait) patience(name string, holdsUp bool, seen uint32) mailbox.Patience {
+	observer, mayStall := callctx.OptionsOf(w.ctx).Streams, w.isOneWay && holdsUp
+	hasAdvanced := func(waited time.Duration) bool {
+		if w.progress() == seen && w.lane != nil && waited >= askAfter && (mayStall || observer != nil) {
 			w.lane.AskBegun(w.to.destination)
 		}
 		before := seen
@@ -130,7 +144,7 @@ func (w *roomWait) await(ready <-chan struct{}) (err error) {
 		return seen != before
 	}
 	var probedAt time.Duration
-	p.Look = func(idle time.Duration) error {
+	look := func(idle time.Duration) error {
 		switch {
 		case w.hasMoved():
 			return errRerouted
@@ -143,13 +157,7 @@ func (w *roomWait) await(ready <-chan struct{}) (err error) {
 		probedAt = min(probedAt, idle)
 		return nil
 	}
-	waitFor(w.ctx, w, func() { err = p.Await(w.ctx, ready) })
-	if err == mailbox.ErrStalled {
-		return &rpc.Exception{Type: rpc.Overloaded, Reason: err.Error()}
-	} else if err != nil && err == w.ctx.Err() {
-		return fault.CallerError(w.ctx)
-	}
-	return err
+	return mailbox.Patience{HasAdvanced: hasAdvanced, Look: look, MayStall: mayStall}
 }
 
 // describeSender names the method that waits, or returns "" if that is unknown. holdsUp reports whether it keeps its own
@@ -169,9 +177,18 @@ func (w *roomWait) describeSender() (name string, holdsUp bool) {
 	return (*probedMethod)(m).Name(), isOccupant || !m.wentOn.Load()
 }
 
+// mayMove reports whether w waits for a lane that its reference may leave.
+func (w *roomWait) mayMove() bool {
+	if w.lane == nil || w.link != nil || w.window != nil {
+		return false
+	}
+	o := w.to.outbox.Load()
+	return !o.isFixed.Load() || o.lane.Load() != w.lane
+}
+
 // hasMoved reports whether w waits for a lane that the next message on its reference would no longer use.
 func (w *roomWait) hasMoved() (hasMoved bool) {
-	if w.lane == nil || w.link != nil || w.window != nil {
+	if !w.mayMove() {
 		return false
 	}
 	w.e.Loop.Run(func() {

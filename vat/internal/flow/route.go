@@ -88,6 +88,9 @@ func (r Route) promise() *graph.Reference {
 	return promise
 }
 
+// IsFinal reports whether the receiver is an object or an import, and so will never lead elsewhere.
+func (r Route) IsFinal() bool { return r.promise() == nil && !r.isHolding && !r.distributes }
+
 // A key identifies a lane.
 type key struct {
 	receiver graph.Destination
