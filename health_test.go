@@ -193,3 +193,24 @@ func TestHealthOfNames(t *testing.T) {
 		t.Error("Health(greeter) after its host has closed = nil, want an error")
 	}
 }
+
+// A function of BeforeStop may close the program's own listeners, so load balancers have to know of the stop by then.
+func TestUnreadyDuringBeforeStop(t *testing.T) {
+	n, _ := start(t, configure(t, "n", func(c *Config) { c.Health, c.Grace = "127.0.0.1:0", time.Minute }))
+	entered, resume, closed := make(chan struct{}), make(chan struct{}), make(chan error, 1)
+	n.BeforeStop(func(context.Context) {
+		close(entered)
+		<-resume
+	})
+	go func() { closed <- n.Close() }()
+	<-entered
+	for path, want := range map[string]int{"/readyz": 503, "/livez": 200} {
+		if got, text := get(t, n, path); got != want {
+			t.Errorf("GET %s = %d %q, want %d", path, got, text, want)
+		}
+	}
+	close(resume)
+	if err := <-closed; err != nil {
+		t.Error(err)
+	}
+}

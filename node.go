@@ -209,7 +209,7 @@ func (n *Node) startVat() (err error) {
 	context.AfterFunc(n.ctx, n.door.Give(n.vat))
 	n.member.Serve(n.vat)
 	n.page.Start(n.vat, n.Member())
-	n.checks = &health.Checks{Vat: n.vat, Registry: n.registry, Accepted: n.member.Accepted, IsStopping: n.isStopping.Load, Startup: progress}
+	n.checks = &health.Checks{Vat: n.vat, Registry: n.registry, Accepted: n.member.Accepted, IsStopping: n.isClosing, Startup: progress}
 	return nil
 }
 
@@ -300,3 +300,10 @@ func (n *Node) Metrics() prometheus.Registerer { return n.metrics }
 func (n *Node) Reload() error { return n.cfg.explain(n.reload()) }
 
 func (n *Node) reload() error { return n.member.Reload(n.cfg.readFiles) }
+
+// isClosing reports whether the stop has begun, even if the functions of BeforeStop are still running.
+func (n *Node) isClosing() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.hasBegunStop
+}
