@@ -130,10 +130,6 @@ func shutDown(v *vat.Vat, grace time.Duration, plan stop.Plan) error {
 	return fmt.Errorf("vatwork: cut off after the grace period of %v: %w", grace, err)
 }
 
-// leavePatience is the time for telling another member that the node leaves, even if the grace period is over. If it
-// takes longer, the stop goes on meanwhile.
-const leavePatience = time.Second
-
 // withdraw stops attracting work. It sends the result of leaving the cluster to left, which may happen after it returns.
 func (n *Node) withdraw(ctx context.Context, left chan<- error) (err error) {
 	isInTime := ctx.Err() == nil
@@ -144,7 +140,7 @@ func (n *Node) withdraw(ctx context.Context, left chan<- error) (err error) {
 	n.stop(errEnded)
 	n.member.SaveExpulsions() // Readmissions by other members are not saved yet.
 	deadline, _ := ctx.Deadline()
-	leaving, done := context.WithTimeout(context.Background(), max(time.Until(deadline), leavePatience))
+	leaving, done := context.WithTimeout(context.Background(), max(time.Until(deadline), stop.Goodbye))
 	go func() {
 		defer done()
 		err := n.Member().Leave(leaving)
@@ -154,7 +150,7 @@ func (n *Node) withdraw(ctx context.Context, left chan<- error) (err error) {
 		}
 		left <- err
 	}()
-	clock.Sleep(leaving, leavePatience)
+	clock.Sleep(leaving, stop.Goodbye)
 	return err
 }
 

@@ -141,9 +141,19 @@ func (x *Instance) end(sparesMethods bool) {
 		limit = lazyShutdownLimit
 	}
 	e.isOverdue = x.running.n > 0
+	var overdue <-chan struct{}            // closed when Shutdown returns; nil if it has
+	if later := x.shutdown; later != nil { // The last method to return runs it.
+		returned := make(chan struct{})
+		x.shutdown, overdue = func() { defer close(returned); later() }, returned
+	}
 	h.mu.Unlock()
 	if shutdown != nil {
-		scope.shutDown(shutdown, limit)
+		overdue = scope.shutDown(shutdown, limit)
+	}
+	if overdue != nil {
+		if queue, isOfVat := h.Queue().(vatQueue); isOfVat {
+			queue.NoteOverdue(overdue)
+		}
 	}
 
 	h.mu.Lock()

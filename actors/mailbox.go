@@ -55,6 +55,8 @@ type vatQueue interface {
 	AdmitsCallbacks() bool
 	// AwaitsStop reports whether one of the methods is waiting for the vat to stop.
 	AwaitsStop() bool
+	// NoteOverdue tells a stopping vat that the actor no longer waits for its Shutdown method.
+	NoteOverdue(returned <-chan struct{})
 }
 
 func (h *Host) admitsCallbacks() bool {

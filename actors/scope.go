@@ -218,13 +218,17 @@ func (s *Scope) stopChildren(cause error) {
 }
 
 // shutDown calls a Shutdown method, and waits for it up to limit.
-func (s *Scope) shutDown(shutdown func(), limit time.Duration) {
+// If it is still running after limit, the result is a channel that is closed when it returns. Otherwise it is nil.
+func (s *Scope) shutDown(shutdown func(), limit time.Duration) (overdue <-chan struct{}) {
 	h, done := s.Host(), make(chan struct{})
 	go func() {
 		defer close(done)
 		RunShutdown(h.supervisor.logger, h.Name(), shutdown)
 	}()
-	s.await(done, limit, "the Shutdown of its last instance")
+	if s.await(done, limit, "the Shutdown of its last instance") {
+		return nil
+	}
+	return done
 }
 
 // await waits up to limit for a step of the scope's end, and logs it if the step takes longer.

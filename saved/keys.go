@@ -18,6 +18,7 @@ import (
 	"github.com/vatwork/vatwork/cluster"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/internal/capability/idempotency"
+	"github.com/vatwork/vatwork/internal/clock"
 	"github.com/vatwork/vatwork/internal/machine"
 	"github.com/vatwork/vatwork/internal/once"
 	"github.com/vatwork/vatwork/internal/revision"
@@ -200,7 +201,18 @@ func (p *participant) Withdraw() { p.service.BeginStop() }
 
 func (p *participant) Stop(ctx context.Context) {
 	p.service.EndStop(ctx)
-	_ = p.closing() // Close returns the same error to the program.
+	closed, giveUp := context.WithCancel(context.Background())
+	go func() {
+		defer giveUp()
+		_ = p.closing() // Close returns the same error to the program.
+	}()
+	if p.file == nil { // A file has to be closed for the next run, but a shared database may hang.
+		defer context.AfterFunc(ctx, func() {
+			clock.Sleep(closed, stop.Goodbye)
+			giveUp()
+		})()
+	}
+	<-closed.Done()
 }
 
 func byName(kinds []AnyKind) (map[string]*activation.Kind, error) {

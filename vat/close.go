@@ -13,6 +13,7 @@ var errClosing = rpc.Closing("the vat is closing")
 func (v *Vat) Close() error { return v.closing() }
 
 func (v *Vat) close() error {
+	v.stop.isAborted.Store(!v.stop.isOver.Load())
 	v.local.Stop()
 	err := v.peers.CloseAll()
 	v.end()

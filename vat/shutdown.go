@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/vatwork/vatwork/internal/capability/builtin"
@@ -37,10 +38,15 @@ func (v *Vat) Shutdown(ctx context.Context) error {
 	work, cancel := withReserve(ctx)
 	defer cancel()
 
+	wasAborted := v.stop.isAborted.Load()
 	s.withdraw(ctx, work)
 	s.retire(work)
 	unfinished := s.finishWork(work)
-	unstopped := s.stopObjects(ctx, unfinished == nil)
+	if unfinished == nil && !wasAborted && v.stop.isAborted.Load() {
+		unfinished = errAborted
+	}
+	unstopped := s.stopObjects(ctx, work, unfinished == nil)
+	v.stop.isOver.Store(true)
 	closeErr := v.Close()
 	if ctx.Err() == nil {
 		if late := v.local.AwaitShutdowns(ctx); late != nil {
@@ -50,6 +56,8 @@ func (v *Vat) Shutdown(ctx context.Context) error {
 	s.tasks.Wait()
 	return errors.Join(s.withdrawn, unfinished, unstopped, closeErr)
 }
+
+var errAborted = fmt.Errorf("the vat was closed before it had finished its work: %w", context.Canceled)
 
 // A shutdown is one run of the stop sequence.
 type shutdown struct {
@@ -124,16 +132,12 @@ func (s *shutdown) finishWork(work context.Context) error {
 	return s.leftover(work)
 }
 
-// stopObjects is step 4: it stops the actors and durable objects, delivers their last messages, and waits for handoffs.
+// stopObjects is step 4: it stops the durable objects and the actors, delivers their last messages, and waits for handoffs.
 // Those come last, because a silent peer can use up ctx.
-func (s *shutdown) stopObjects(ctx context.Context, wasIdle bool) error {
+func (s *shutdown) stopObjects(ctx, work context.Context, wasIdle bool) error {
 	s.local.Loop.Run(s.core.RefuseSessions)
-	var steps []func()
-	for _, p := range s.participants {
-		steps = append(steps, func() { p.Stop(ctx) })
-	}
-	deactivated := s.start(steps...)
 	dropped := s.dead.ofClosedActors()
+	deactivated, isLate := s.stopParticipants(ctx, work)
 	err := s.stopActors(ctx)
 	isDone := s.await(ctx, deactivated, func(now engine.Survey) bool { return now.IsIdle && !s.hasIntroductions() })
 	switch dropped = s.dead.ofClosedActors() - dropped; {
@@ -143,7 +147,33 @@ func (s *shutdown) stopObjects(ctx context.Context, wasIdle bool) error {
 	case dropped > 0:
 		err = errors.Join(err, fmt.Errorf("%d one-way messages were sent to actors that had stopped: %w", dropped, ErrClosed))
 	}
+	if err == nil && wasIdle && isLate() { // Otherwise the cause has been counted.
+		err = fmt.Errorf("durable objects were still waiting for their database: %w", context.Cause(ctx))
+	}
 	return err
+}
+
+// stopParticipants deactivates the durable objects. Their Shutdown methods may call actors, so it waits for them and their
+// messages, but not into the time that is reserved for the actors. isLate reports whether they have used up ctx.
+func (s *shutdown) stopParticipants(ctx, work context.Context) (done <-chan struct{}, isLate func() bool) {
+	var steps []func()
+	var inTime atomic.Int32
+	for _, p := range s.participants {
+		steps = append(steps, func() {
+			if p.Stop(ctx); ctx.Err() == nil {
+				inTime.Add(1)
+			}
+		})
+	}
+	hadTime := ctx.Err() == nil
+	if len(steps) > 0 {
+		s.local.AdmitShutdowns(true)
+		done = s.start(steps...)
+		s.await(work, done, func(engine.Survey) bool { return true })
+		s.local.AdmitShutdowns(false)
+		s.await(work, nil, func(now engine.Survey) bool { return now.IsIdle })
+	}
+	return done, func() bool { return hadTime && ctx.Err() != nil && int(inTime.Load()) < len(steps) }
 }
 
 // stopActors stops the actors, and releases the published objects. It waits for their Shutdown methods.
@@ -159,7 +189,7 @@ func (s *shutdown) stopActors(ctx context.Context) error {
 		plain, cancel := withReserve(ctx)
 		defer cancel()
 		_ = s.local.AwaitShutdowns(plain) // Shutdown waits again, and reports them.
-		return nil
+		return s.awaitOverdue(ctx)
 	case <-ctx.Done():
 	}
 	left := s.supervisor.Hosts()
@@ -168,6 +198,18 @@ func (s *shutdown) stopActors(ctx context.Context) error {
 	}
 	last := left[len(left)-1]
 	return fmt.Errorf("%d actors have not stopped, such as %s: %w", len(left), cmp.Or(last.Holdup(), last.Name()), context.Cause(ctx))
+}
+
+// awaitOverdue waits for the Shutdown methods that their actors have given up on. Without a deadline, Policy.StopTimeout is
+// the only bound, so it just counts them.
+func (s *shutdown) awaitOverdue(ctx context.Context) error {
+	if _, hasDeadline := ctx.Deadline(); hasDeadline && s.local.OverdueShutdowns() > 0 {
+		s.await(ctx, nil, func(engine.Survey) bool { return s.local.OverdueShutdowns() == 0 })
+	}
+	if n := s.local.OverdueShutdowns(); n > 0 {
+		return fmt.Errorf("the Shutdown methods of %d actors have not returned: %w", n, cmp.Or(context.Cause(ctx), context.DeadlineExceeded))
+	}
+	return nil
 }
 
 func (s *shutdown) hasIntroductions() (has bool) {

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/vatwork/vatwork/internal/stop"
@@ -14,7 +15,7 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/turns"
 )
 
-// A stopSequence implements stop.Sequence. The vat's loop guards its fields.
+// A stopSequence implements stop.Sequence. The vat's loop guards the fields that aren't atomic.
 //
 // It issues two classes of passes. Those for any calls are recalled in step 2 of the stop, and those for calls with a drain
 // token at the end of step 3. In between, a pass for any calls is a loan to a vat whose callbacks have lost their token.
@@ -23,6 +24,9 @@ type stopSequence struct {
 	participants map[*stop.Participant]struct{}
 	hasBegun     bool
 	classes      [2]passClass
+
+	isOver    atomic.Bool // A Shutdown has come to its last step.
+	isAborted atomic.Bool // The vat was closed before that.
 
 	lends      bool      // Step 3 has time left for loans.
 	progress   uint64    // see engine.Survey

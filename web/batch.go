@@ -3,6 +3,7 @@ package web
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"io"
 	"maps"
 	"net/http"
@@ -12,7 +13,9 @@ import (
 // serveBatch runs s over one request, whose body has the messages of the page, one a line. The answer has the results that the page waits for.
 func serveBatch(w http.ResponseWriter, r *http.Request, s *session) error {
 	defer s.end(nil)
+	keepHold := context.AfterFunc(s.ctx, s.free) // No call has been accepted yet, so a stop doesn't wait for the upload.
 	text, err := io.ReadAll(http.MaxBytesReader(w, r.Body, int64(s.limits.MessageBytes)))
+	keepHold()
 	if err != nil {
 		http.Error(w, http.StatusText(http.StatusRequestEntityTooLarge), http.StatusRequestEntityTooLarge)
 		return err

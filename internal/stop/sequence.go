@@ -40,7 +40,8 @@ type Participant interface {
 	// It must not block.
 	Withdraw()
 
-	// Stop deactivates the remaining objects, and waits for their methods until ctx is done.
+	// Stop deactivates the remaining objects, and waits for their methods until ctx is done. It returns at most
+	// Goodbye later.
 	Stop(ctx context.Context)
 }
 

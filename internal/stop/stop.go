@@ -3,10 +3,14 @@ package stop
 import (
 	"context"
 	"slices"
+	"time"
 
 	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/server"
 )
+
+// Goodbye is the time for telling the cluster and the database that a node leaves, even if its grace period is over.
+const Goodbye = time.Second
 
 // A Plan is what a node or a client adds to Vat.Shutdown. All fields are optional.
 type Plan struct {

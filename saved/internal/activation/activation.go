@@ -35,6 +35,8 @@ type Activation struct {
 
 	broken context.Context         // ends when the activation is broken
 	cancel context.CancelCauseFunc // ends broken
+
+	isUncounted atomic.Bool // see endServer
 }
 
 // fail breaks the activation.

@@ -168,7 +168,7 @@ func (o *Object) open(ctx context.Context, instance dormant.Instance) (dormant.A
 	defer func() {
 		if !isOpen {
 			a.end()
-			o.Lease.EndServer()
+			a.endServer()
 		}
 	}()
 	methodOf(ctx).setActivation(a)
@@ -197,10 +197,29 @@ func (o *Object) endWrites() {
 // Shutdown implements dormant.Activation.
 func (a *Activation) Shutdown() {
 	o := a.Object
-	defer o.Lease.EndServer()
+	defer a.endServer()
 	a.end()
 	if a.server.Shutdown != nil {
 		machine.Hook(o.log, nil, a.server.Shutdown)()
+	}
+}
+
+// endServer lets the lease end without waiting for a. It is idempotent.
+func (a *Activation) endServer() {
+	if !a.isUncounted.Swap(true) {
+		a.Object.Lease.EndServer()
+	}
+}
+
+// Excuse keeps the lease from waiting for the object if one of its methods is waiting for the node to stop.
+func (o *Object) Excuse() {
+	if o.host == nil {
+		return
+	}
+	q, ok := o.host.Queue().(interface{ AwaitsStop() bool })
+	if a := o.latest.Load(); ok && a != nil && q.AwaitsStop() {
+		a.end()
+		a.endServer()
 	}
 }
 

@@ -16,7 +16,7 @@ import (
 // A slot can move to another node once its callers have left and its methods have returned. But a method may call another object in the same slot,
 // and that call waits for the move, which waits for the method. So if the methods don't return soon, Leave lets the callers back in, and tries again.
 
-// A phase says how far a slot has come on its way to another node. Only Leave goes back, from emptying to serving.
+// A phase says how far a slot has come on its way to another node. Only Leave and drain go back to serving.
 type phase int
 
 const (
@@ -118,18 +118,27 @@ func (x *slot) dismissCallers() {
 }
 
 // drain lets running methods end that call other objects of this node. It is needed when the service closes, and no other node
-// takes these objects over. Callers from other vats leave first, so that no more methods begin.
+// takes these objects over. Callers from other vats leave first, so that no more methods begin. As in Leave, they come back
+// for a while if the methods don't return, because those may be waiting for their callbacks.
 func (s *Service) drain(all []*slot) {
 	until := time.Now().Add(lease.Patience / 2)
-	ctx, cancel := context.WithDeadline(s.handover, until)
-	defer cancel()
-	for _, x := range all {
-		x.advance(localOnly)
+	for s.handover.Err() == nil && (s.isStopping.Load() || time.Now().Before(until)) {
+		ctx, cancel := context.WithTimeout(s.handover, callersPatience)
+		for _, x := range all {
+			x.advance(localOnly)
+		}
+		for _, x := range all {
+			x.awaitCallers(ctx, &x.remoteSessions)
+		}
+		cancel()
+		if s.awaitMethods(methodsPatience, all...) {
+			return
+		}
+		for _, x := range all {
+			x.serve()
+		}
+		s.awaitMethods(returnPatience, all...)
 	}
-	for _, x := range all {
-		x.awaitCallers(ctx, &x.remoteSessions)
-	}
-	s.awaitMethods(time.Until(until), all...)
 }
 
 // awaitCallers waits for the end of sessions whose callers have to leave. Then it ends the methods that last until a shutdown.
@@ -162,6 +171,11 @@ func (s *Service) awaitMethods(patience time.Duration, all ...*slot) bool {
 }
 
 func awaitOwnMethods(ctx context.Context, all []*slot) bool {
+	for _, x := range all { // Only then does InTurn queue functions: a stop would wait for those behind a stuck timer.
+		if x.IsBusy() && !x.Counter.AwaitIdle(ctx) {
+			return false
+		}
+	}
 	var queued lock.Counter // objects with calls that have not begun
 	for _, x := range all {
 		for _, o := range x.loaded() {
@@ -188,6 +202,12 @@ func (x *slot) end(until time.Time) {
 	x.Finish()
 	x.advance(ended)
 	x.shutdown.Load().begin(lease.ErrElsewhere)
+	if x.service.handover.Err() != nil { // The stop has waited for methods and callbacks for as long as it is going to.
+		for _, o := range x.loaded() {
+			o.Excuse()
+			o.InterruptCallbacks()
+		}
+	}
 	x.closeObjects()
 	var err error
 	select {

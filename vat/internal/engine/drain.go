@@ -45,6 +45,7 @@ type drain struct {
 	// These belong to the loop.
 	peers                 drainPeers
 	anyWork, acceptedWork activity
+	overdue               []<-chan struct{} // see OverdueShutdowns; each is closed when its method returns
 }
 
 type drainPhase = int32
@@ -102,6 +103,28 @@ func (e *Engine) Finish() {
 
 // AdmitShutdowns admits all local calls while the actors stop, because a Shutdown method has no context.
 func (e *Engine) AdmitShutdowns(admits bool) { e.drain.isShutDown.Store(admits) }
+
+// OverdueShutdowns returns the number of Shutdown methods that have outlasted Policy.StopTimeout during the stop, and have
+// not returned. Some may not have begun, because a method of their actor ignores its context.
+func (e *Engine) OverdueShutdowns() (n int) {
+	e.Loop.Run(func() {
+		for _, returned := range e.drain.overdue {
+			select {
+			case <-returned:
+			default:
+				n++
+			}
+		}
+	})
+	return n
+}
+
+// NoteOverdue records such a method.
+func (b *binding) NoteOverdue(returned <-chan struct{}) {
+	if d := &b.e.drain; b.e.IsDraining() && !b.AwaitsStop() {
+		b.e.Loop.Run(func() { d.overdue = append(d.overdue, returned) })
+	}
+}
 
 func (d *drain) count(isIncidental bool) {
 	d.admitted.Add(1)

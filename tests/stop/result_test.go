@@ -1,0 +1,132 @@
+package stop_test
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/examples/billing/jobapi"
+	"github.com/vatwork/vatwork/nodetest"
+	"github.com/vatwork/vatwork/vat"
+)
+
+// wantCutoff closes a node that has the default Grace. Only the goodbyes may take longer than that.
+func (s stopTest) wantCutoff(n *vatwork.Node) {
+	s.Helper()
+	began := time.Now()
+	if err := n.Close(); !errors.Is(err, context.DeadlineExceeded) || time.Since(began) > 12*time.Second {
+		s.Errorf("Close() = %v after %v, want a cutoff at the deadline", err, time.Since(began))
+	}
+}
+
+// TestSlowShutdownMethods outlasts Policy.StopTimeout. The stop waits for Shutdown until its own deadline, and then reports it.
+func TestSlowShutdownMethods(t *testing.T) {
+	for name, start := range map[string]func(s stopTest, n *vatwork.Node, d time.Duration, save func()){
+		"actor": func(s stopTest, n *vatwork.Node, d time.Duration, save func()) {
+			x, err := vat.Spawn[jobapi.Job](n.Vat(), jobapi.JobMethods, func() jobapi.JobServer {
+				return savingJob{new(job), func() { time.Sleep(d); save() }}
+			})
+			s.must(err)
+			s.Cleanup(x.Release)
+		},
+		"behind a timer": func(s stopTest, n *vatwork.Node, d time.Duration, save func()) {
+			x, err := vat.SpawnActor[jobapi.Job](n.Vat(), jobapi.JobMethods, func(_ context.Context, self vat.Actor) (jobapi.JobServer, error) {
+				_, err := self.After(0, func(context.Context) { time.Sleep(d) })
+				return savingJob{new(job), save}, err
+			})
+			s.must(err)
+			s.Cleanup(x.Release)
+			time.Sleep(time.Millisecond)
+		},
+		"durable": func(s stopTest, n *vatwork.Node, d time.Duration, save func()) {
+			s.serveSavingJobs(n, job{}, func() { time.Sleep(d); save() })
+			s.must(starting(n, "key", 0)(s.Context()))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulateStop(t, func(s stopTest) {
+				var isSaved atomic.Bool
+				slow := s.Start("slow")
+				start(s, slow, 8*time.Second, func() { isSaved.Store(true) })
+				if s.closeWithin(9*time.Second, slow); !isSaved.Load() {
+					s.Error("Close has not waited for Shutdown")
+				}
+				stuck := s.Start("stuck")
+				start(s, stuck, time.Minute, func() {})
+				s.wantCutoff(stuck)
+				time.Sleep(time.Minute)
+			})
+		})
+	}
+}
+
+// TestHungDatabaseKeepsDeadline stops a node that can't give its shards back.
+func TestHungDatabaseKeepsDeadline(t *testing.T) {
+	simulateStop(t, func(s stopTest) {
+		one, x := s.Start("one"), new(saver)
+		s.spawn(one, x)
+		s.serveJobs(one, true, job{})
+		s.must(starting(one, "key", 0)(s.Context()))
+		s.BreakDatabase(nodetest.DatabaseHangs)
+		if s.wantCutoff(one); !x.isSaved.Load() {
+			s.Error("the actor had no time to save")
+		}
+		s.Heal()
+	})
+}
+
+// TestAbortDuringStop closes the vat while its node waits for a call.
+func TestAbortDuringStop(t *testing.T) {
+	simulateStop(t, func(s stopTest) {
+		one, front := s.Start("one"), s.Start("front")
+		s.serve(one, "slow", 5*time.Second, nil)
+		done := s.begin(s.found(front, "slow"))
+		closed := s.begin(func(context.Context) error { return one.Close() })
+		s.closeWithin(time.Second, one.Vat())
+		if closeErr, callErr := <-closed, <-done; !errors.Is(closeErr, context.Canceled) || callErr == nil {
+			s.Errorf("Close() = %v, and the call = %v; want both to fail", closeErr, callErr)
+		}
+	})
+}
+
+// TestConcurrentStops stops a node three times at once. Each caller waits for the work, and none takes the others for an abort.
+func TestConcurrentStops(t *testing.T) {
+	simulateStop(t, func(s stopTest) {
+		one, front := s.Start("one"), s.Start("front")
+		var isDone atomic.Bool
+		s.serve(one, "slow", 3*time.Second, func(context.Context) error { isDone.Store(true); return nil })
+		done := s.begin(s.found(front, "slow"))
+		var all sync.WaitGroup
+		for i, stop := range []func() error{one.Close, one.Close, func() error { return one.Vat().Shutdown(s.Context()) }} {
+			all.Go(func() {
+				if err := stop(); err != nil || !isDone.Load() {
+					s.Errorf("stop %d = %v, and the work is done = %v", i, err, isDone.Load())
+				}
+			})
+			time.Sleep(300 * time.Millisecond)
+		}
+		all.Wait()
+		s.must(<-done)
+	})
+}
+
+// TestNegativeGrace doesn't wait for a stuck durable object, and still leaves its shard to the next node at once.
+func TestNegativeGrace(t *testing.T) {
+	simulateStop(t, func(s stopTest) {
+		one, front := s.Start("one", func(c *vatwork.Config) { c.Grace = -1 }), s.Start("front")
+		s.serveJobs(one, true, job{work: func(context.Context) error { time.Sleep(time.Minute); return nil }})
+		done := s.begin(starting(front, "key", 1))
+		if s.closeWithin(time.Second/2, one); <-done == nil {
+			s.Error("the stuck call has succeeded")
+		}
+		s.serveJobs(front, true, job{})
+		ctx, cancel := context.WithTimeout(s.Context(), time.Second)
+		defer cancel()
+		s.must(starting(front, "key", 0)(ctx))
+		time.Sleep(time.Minute)
+	})
+}
