@@ -110,8 +110,8 @@ func bestPattern(within set, failing, passing []set) (best set) {
 	return best
 }
 
-// generalize begins with a whole pattern, and drops values that seed lacks until no passing cell is left. It then
-// allows whole dimensions again where it can.
+// generalize returns a pattern that matches seed, many other failing cells, and no passing one. It drops values that seed
+// lacks until no passing cell is left.
 func generalize(seed, within set, failing, passing []set) set {
 	within &= 1<<len(valueNames) - 1
 	pattern := within
@@ -136,20 +136,19 @@ func generalize(seed, within set, failing, passing []set) set {
 		}
 		pattern = next
 	}
-	widen := func(values set) {
-		if countMatches(pattern|values, passing) == 0 {
-			pattern |= values
+	// Keep only the values that were seen to fail, except in dimensions that don't seem to matter.
+	var seen set
+	for _, cell := range failing {
+		if pattern.matches(cell) {
+			seen |= cell
 		}
 	}
 	for _, d := range dimensions {
-		widen(within & d.all)
-	}
-	for value := range (within &^ pattern).values() {
-		if countMatches(pattern|value, failing) > countMatches(pattern, failing) {
-			widen(value)
+		if wider := seen | within&d.all; (seen&d.all).size() > 1 && countMatches(wider, passing) == 0 {
+			seen = wider
 		}
 	}
-	return pattern
+	return seen
 }
 
 func countMatches(pattern set, cells []set) (n int) {

@@ -23,6 +23,8 @@ const (
 	target   = "target"
 	neighbor = "neighbor"
 
+	lateTarget = "late" // asks the host to return the target only after the event has begun
+
 	hopWork = 30 * time.Millisecond // of the neighbor, in a chain of calls
 
 	panicItem = 3
@@ -216,6 +218,12 @@ type hostFront struct {
 
 func (f hostFront) Get(ctx context.Context, name string) (api.Receiver, error) {
 	vat.Go(ctx)
+	if name == lateTarget {
+		// A link takes 200 to 400 µs. So the next item leaves before its sender learns of the host, and reaches the
+		// introducer after that has.
+		name = target
+		time.Sleep(f.until(f.load.eventAt + 3*pace - 390*time.Microsecond))
+	}
 	switch {
 	case f.cell.has(durableChild):
 		x := f.receivers[name].Child(ctx)
@@ -229,13 +237,13 @@ func (f hostFront) Get(ctx context.Context, name string) (api.Receiver, error) {
 // An introducerFront passes on references to the host's receivers.
 type introducerFront struct {
 	*world
+	host      api.Front
 	receivers map[string]api.Receiver
 }
 
 func (f introducerFront) Get(ctx context.Context, name string) (api.Receiver, error) {
 	if f.cell.has(introducerStops, held) && name == target {
-		vat.Go(ctx)
-		time.Sleep(f.until(f.load.eventAt + 110*time.Millisecond)) // so that the handoff happens during the stop
+		return f.host.Get(context.WithoutCancel(ctx), lateTarget), nil
 	}
 	return f.receivers[name], nil
 }

@@ -141,6 +141,9 @@ func (w *world) start(l load) {
 	if w.hasSpare() {
 		w.must(w.offer(w.run("spare")))
 	}
+	if w.cell.has(inDatabase) {
+		time.Sleep(2 * time.Second) // for the host to claim its shards
+	}
 	if w.cell.has(handedOff) {
 		w.startIntroducer()
 	}
@@ -189,7 +192,7 @@ func (w *world) startIntroducer() {
 	node := w.sim.Start("introducer", w.configure)
 	host, err := vatwork.Lookup[api.Front](w.ctx, node, "host")
 	w.must(err)
-	front := introducerFront{w, map[string]api.Receiver{}}
+	front := introducerFront{w, host, map[string]api.Receiver{}}
 	for _, name := range []string{target, neighbor} {
 		front.receivers[name] = host.Get(w.ctx, name)
 		w.must(front.receivers[name].Resolve(w.ctx))
