@@ -159,3 +159,32 @@ func countMatches(pattern set, cells []set) (n int) {
 	}
 	return n
 }
+
+func TestUpdate(t *testing.T) {
+	suite, before := cover(2), list{{text: "# the cause"}}
+	for _, text := range []string{"kept host-stops", "order find"} {
+		pattern, _ := parsePattern(text)
+		before = append(before, line{text, pattern})
+	}
+	// A run of the durable cells finds one fault fixed, another one half fixed, and a new one.
+	failsNow := func(cell set) bool { return cell.has(kept, hostStops, remote|client) || cell.has(direct, crash) }
+	failed := map[set]bool{}
+	for _, cell := range suite {
+		if cell.has(durable) {
+			failed[cell] = failsNow(cell)
+		}
+	}
+	after := before.update(suite, failed)
+	for _, cell := range suite {
+		want := failsNow(cell)
+		if !cell.has(durable) {
+			want = cell.has(kept, hostStops)
+		}
+		if after.has(cell) != want {
+			t.Errorf("%v: listed is %v, want %v, in:\n%v", cell, !want, want, after)
+		}
+	}
+	if after[0] != before[0] {
+		t.Errorf("the comment is gone:\n%v", after)
+	}
+}
