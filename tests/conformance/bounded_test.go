@@ -19,8 +19,8 @@ func (w *world) checkBounded() {
 	if w.cell.has(awaited) || w.cell.has(balanced, fresh) { // Calls never wait for room, and new balanced references are costly.
 		n = 2 * mailboxLimit
 	}
-	if w.cell.has(subscriber, held, slow) { // more than a subscriber may fall behind without making progress
-		n = objectLimit/2 + 4*mailboxLimit
+	if w.cell.has(subscriber, stream, slow) { // more than are in flight, and than it may fall behind without making progress
+		n = objectLimit + 4*mailboxLimit
 	}
 	const work = 3 * time.Second
 	flood := load{
@@ -28,7 +28,10 @@ func (w *world) checkBounded() {
 		work: work / time.Duration(2*n), slowWork: 3 * time.Second, slowFor: 24 * time.Second, stuckFor: 4 * time.Second,
 		replyTimeout: time.Minute,
 	}
-	if !w.cell.has(calm) {
+	if w.cell.has(subscriber) {
+		flood.slowFrom = 500 * time.Millisecond // when its stream has reached full speed
+	}
+	if !w.cell.has(calm | introducerStops) {
 		flood.slowFor = flood.stuckFor // The backlog must fit into the grace period.
 	}
 	if w.cell.has(stuck, move|failback) {
@@ -38,7 +41,13 @@ func (w *world) checkBounded() {
 	w.subscribeToTarget()
 	var scripts []<-chan struct{}
 	for i, s := range w.senders {
-		scripts = append(scripts, s.start(func(ctx context.Context) { s.sendAll(ctx, uint32(i)*senderItems, n, 0) }))
+		scripts = append(scripts, s.start(func(ctx context.Context) {
+			first := uint32(i) * senderItems
+			s.sendAll(ctx, first, n, 0)
+			if w.cell.has(subscriber, slow) { // Nothing slows a publisher down, so it goes on.
+				s.sendAll(ctx, first+n, uint32(flood.slowFor/time.Second), time.Second)
+			}
+		}))
 	}
 
 	time.Sleep(w.until(flood.eventAt - 500*time.Millisecond))
@@ -144,7 +153,7 @@ func (w *world) checkFlood() {
 			w.violated("%v was refused instead of waiting", r)
 		case isExcused || w.cell.has(panics) && r.item == panicItem:
 		case !r.isFinished:
-			w.violated("%v is lost", r)
+			w.violated("%v is lost; the first error of a stream or subscription: %v", r, w.firstOf(&w.streamErrors))
 		}
 	}
 	if !w.cell.has(replies) || isExcused || !w.cell.has(calm|move|failback|introducerStops) {

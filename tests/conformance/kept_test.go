@@ -113,9 +113,10 @@ func (w *world) checkAccepted() {
 		w.violated("%d items were accepted and didn't run, but the sender learned of fewer", lost)
 	}
 
-	// A subscription may end with an error at any event. A goroutine's or reminder's calls may be canceled when its vat stops.
+	// A subscription may end with an error at any event. A stop interrupts reminders, and a client doesn't wait for its
+	// goroutines' calls.
 	if w.isFaulty() || w.cell.has(panics, stream|subscriber) || w.cell.has(subscriber) && !w.cell.has(introducerStops) ||
-		w.isSenderStopped() && !w.cell.has(running|oneWay) {
+		w.isSenderStopped() && !w.cell.has(oneWay) && (w.cell.has(reminder) || w.cell.has(goroutine, client)) {
 		return
 	}
 	for _, r := range all {

@@ -50,7 +50,23 @@ type receiver struct {
 }
 
 func (r *receiver) Call(ctx context.Context, item uint32, replyTo api.Sender) (uint32, error) {
-	return item, r.Tell(ctx, item, replyTo)
+	if err := r.Tell(ctx, item, replyTo); err != nil || !r.endsInTailCalls(item) {
+		return item, err
+	}
+	return r.senderOf(item, replyTo).Bounce(vat.Tail(ctx), item, r.load.hops, api.Echo{})
+}
+
+// endsInTailCalls reports whether an item's results come from the end of a chain, in which no method waits for the next.
+func (w *world) endsInTailCalls(item uint32) bool {
+	return w.load.hops > 0 && item%4 == (burst-1)%4 && w.cell.has(replies, call|tailCall) && !w.cell.has(subscriber) && w.mustCallBack()
+}
+
+// hop returns the context for the next call in an item's chain.
+func (w *world) hop(ctx context.Context, item uint32) context.Context {
+	if w.endsInTailCalls(item) {
+		return vat.Tail(ctx)
+	}
+	return ctx
 }
 
 func (r *receiver) Stream(ctx context.Context, item uint32, replyTo api.Sender) error {
@@ -84,7 +100,7 @@ func (r *receiver) handle(ctx context.Context, item uint32, replyTo api.Sender) 
 		}
 	case r.cell.has(stuck) && r.node != "spare":
 		r.sleep(r.until(r.load.stuckFor))
-	case r.cell.has(slow) && r.until(r.load.slowFor) > 0:
+	case r.cell.has(slow) && r.until(r.load.slowFrom) <= 0 && r.until(r.load.slowFor) > 0:
 		r.sleep(r.load.slowWork)
 	}
 	r.sleep(r.load.work)
@@ -97,37 +113,43 @@ func (r *receiver) handle(ctx context.Context, item uint32, replyTo api.Sender) 
 	return nil
 }
 
-// reply sends a message back to the item's sender, or begins a chain of calls with its node.
-func (r *receiver) reply(ctx context.Context, item uint32, to api.Sender) {
+// senderOf returns the reference for the reply to an item.
+func (r *receiver) senderOf(item uint32, replyTo api.Sender) api.Sender {
 	s := r.senders[item/senderItems]
 	if r.load.hops > 0 {
-		s = r.senders[1]
+		s = r.senders[1] // The first is busy.
 	}
-	if r.cell.has(subscriber) {
-		to = s.self
-	} else if !to.IsValid() {
-		to = s.lookUp(r.at)
+	switch {
+	case r.cell.has(subscriber):
+		return s.self
+	case replyTo.IsValid():
+		return replyTo
 	}
+	return s.lookUp(r.at)
+}
+
+// reply sends a message back to the item's sender, or begins a chain of calls with its vat.
+func (r *receiver) reply(ctx context.Context, item uint32, replyTo api.Sender) {
 	ctx, cancel := context.WithTimeout(ctx, r.load.replyTimeout)
 	defer cancel()
 	var err error
 	if r.load.hops == 0 {
-		err = to.Reply(vat.OneWay(ctx), item)
+		err = r.senderOf(item, replyTo).Reply(vat.OneWay(ctx), item)
 	} else if item%4 == 0 {
-		err = api.Echo(to).Bounce(ctx, r.load.hops, api.Echo{})
+		_, err = r.senderOf(item, replyTo).Bounce(ctx, item, r.load.hops, api.Echo{})
 	}
 	if err != nil {
 		r.locked(func() { r.replyErrors = append(r.replyErrors, fmt.Errorf("item %d: %w", item, err)) })
 	}
 }
 
-func (r *receiver) Bounce(ctx context.Context, hops uint32, replyTo api.Echo) error {
+func (r *receiver) Bounce(ctx context.Context, item, hops uint32, replyTo api.Echo) (uint32, error) {
 	vat.Go(ctx)
 	r.sleep(hopWork)
 	if !replyTo.IsValid() {
 		replyTo = api.Echo(r.senders[1].lookUp(r.at))
 	}
-	return replyTo.Bounce(ctx, hops-1, api.Echo{})
+	return replyTo.Bounce(r.hop(ctx, item), item, hops-1, api.Echo{})
 }
 
 func (r *receiver) Child(ctx context.Context) (_ api.Receiver, err error) {

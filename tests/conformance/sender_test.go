@@ -213,10 +213,7 @@ func (s *sender) runScript(ctx context.Context) error {
 
 // subscribe keeps a subscriber at the sender's vat subscribed to the host's topic, as the manual says to.
 func (s *sender) subscribe(ctx context.Context) error {
-	x, err := s.spawnActor(s.from.Vat(), &receiver{world: s.world, at: s.from, node: "subscriber"})
-	if err != nil {
-		return err
-	}
+	x := api.NewReceiver(&receiver{world: s.world, at: s.from, node: "subscriber"})
 	topic, err := s.connect(ctx, target)
 	if err != nil {
 		return err
@@ -258,17 +255,17 @@ func (s senderActor) Reply(_ context.Context, item uint32) error {
 	return nil
 }
 
-func (s senderActor) Bounce(ctx context.Context, hops uint32, _ api.Echo) error {
+func (s senderActor) Bounce(ctx context.Context, item, hops uint32, _ api.Echo) (uint32, error) {
 	if hops <= 1 {
-		return nil
+		return item, nil
 	}
 	vat.Go(ctx)
 	x, err := s.connect(ctx, neighbor)
 	if err != nil {
-		return err
+		return 0, err
 	}
 	defer x.Release()
-	return x.Bounce(ctx, hops-1, api.Echo(s.replyTo()))
+	return x.Bounce(s.hop(ctx, item), item, hops-1, api.Echo(s.replyTo()))
 }
 
 // senderKind returns the kind of the senders that have reminders.

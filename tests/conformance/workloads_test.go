@@ -27,6 +27,7 @@ type load struct {
 
 	work         time.Duration // for each item
 	slowWork     time.Duration // that a slow receiver adds
+	slowFrom     time.Duration
 	slowFor      time.Duration
 	stuckFor     time.Duration
 	hops         uint32 // if not 0, replies are chains of calls instead of messages
@@ -107,6 +108,7 @@ func (w *world) checkAtMostOnce() {
 		switch {
 		case len(r.begins) > 1:
 			w.violated("%v ran twice", r)
+		case w.cell.has(local, crash): // The sender is dead, whatever its goroutines still see.
 		case r.succeeded() && !r.isFinished && w.cell.has(awaited) && !w.cell.has(subscriber):
 			w.violated("%v succeeded without running", r)
 		case r.err != nil && len(r.begins) > 0 && !mayHaveRun(r.err):

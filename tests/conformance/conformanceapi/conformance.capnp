@@ -2,7 +2,7 @@
 # A workload sends numbered items. replyTo is null unless the receiver replies without looking up a name.
 
 interface Echo {
-  bounce @0 (hops :UInt32, replyTo :Echo) -> ();
+  bounce @0 (item :UInt32, hops :UInt32, replyTo :Echo) -> (item :UInt32);
   # Calls the other side until no hops are left.
 }
 

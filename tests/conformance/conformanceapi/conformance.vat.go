@@ -13,18 +13,21 @@ import (
 type Echo struct{ ref.Ref }
 
 // Calls the other side until no hops are left.
-func (x Echo) Bounce(ctx context.Context, hops uint32, replyTo Echo) error {
+func (x Echo) Bounce(ctx context.Context, item uint32, hops uint32, replyTo Echo) (itemResult uint32, err error) {
 	c := ref.Begin(ctx, x.Ref, &echo_bounce, capnp.ObjectSize{DataSize: 8, PointerCount: 1}, 0)
 	p := c.Params()
-	p.SetUint32(0, hops)
+	p.SetUint32(0, item)
+	p.SetUint32(4, hops)
 	p.SetRef(0, replyTo.Ref)
-	return ref.Run(c)
+	r := c.Wait()
+	defer c.End()
+	return r.Uint32(0), r.Err()
 }
 
 // EchoServer has the methods of an object.
 type EchoServer interface {
 	// Calls the other side until no hops are left.
-	Bounce(ctx context.Context, hops uint32, replyTo Echo) error
+	Bounce(ctx context.Context, item uint32, hops uint32, replyTo Echo) (itemResult uint32, err error)
 }
 
 // NewEcho returns a reference to a new object, which runs its calls one at a time.
@@ -33,14 +36,14 @@ func NewEcho(s EchoServer) Echo {
 }
 
 // EchoFunc returns a new Echo that calls f for Bounce.
-func EchoFunc(f func(ctx context.Context, hops uint32, replyTo Echo) error) Echo {
+func EchoFunc(f func(ctx context.Context, item uint32, hops uint32, replyTo Echo) (itemResult uint32, err error)) Echo {
 	return NewEcho(echo_func(f))
 }
 
-type echo_func func(ctx context.Context, hops uint32, replyTo Echo) error
+type echo_func func(ctx context.Context, item uint32, hops uint32, replyTo Echo) (itemResult uint32, err error)
 
-func (f echo_func) Bounce(ctx context.Context, hops uint32, replyTo Echo) error {
-	return f(ctx, hops, replyTo)
+func (f echo_func) Bounce(ctx context.Context, item uint32, hops uint32, replyTo Echo) (itemResult uint32, err error) {
+	return f(ctx, item, hops, replyTo)
 }
 
 // EchoMethods adds the methods of s, for vat.Spawn and saved.KindOf.
@@ -48,12 +51,19 @@ func EchoMethods(all []ref.Method, s EchoServer) []ref.Method {
 	return append(all,
 		ref.Handle(&echo_bounce, func(ctx context.Context, c *ref.Incoming) error {
 			p := c.Params()
-			hops := p.Uint32(0)
+			item := p.Uint32(0)
+			hops := p.Uint32(4)
 			replyTo := Echo{Ref: p.Ref(0)}
 			if err := p.Err(); err != nil {
 				return err
 			}
-			return s.Bounce(ctx, hops, replyTo)
+			itemResult, err := s.Bounce(ctx, item, hops, replyTo)
+			if err != nil {
+				return err
+			}
+			r := c.Results(capnp.ObjectSize{DataSize: 8}, 0)
+			r.SetUint32(0, itemResult)
+			return r.Err()
 		}),
 	)
 }
@@ -108,8 +118,8 @@ func (x Receiver) Written(ctx context.Context) (items []uint32, err error) {
 }
 
 // Calls the other side until no hops are left.
-func (x Receiver) Bounce(ctx context.Context, hops uint32, replyTo Echo) error {
-	return Echo(x).Bounce(ctx, hops, replyTo)
+func (x Receiver) Bounce(ctx context.Context, item uint32, hops uint32, replyTo Echo) (itemResult uint32, err error) {
+	return Echo(x).Bounce(ctx, item, hops, replyTo)
 }
 
 // ReceiverServer has the methods of an object.
@@ -211,8 +221,8 @@ func (x Sender) Reply(ctx context.Context, item uint32) error {
 }
 
 // Calls the other side until no hops are left.
-func (x Sender) Bounce(ctx context.Context, hops uint32, replyTo Echo) error {
-	return Echo(x).Bounce(ctx, hops, replyTo)
+func (x Sender) Bounce(ctx context.Context, item uint32, hops uint32, replyTo Echo) (itemResult uint32, err error) {
+	return Echo(x).Bounce(ctx, item, hops, replyTo)
 }
 
 // SenderServer has the methods of an object.
@@ -328,20 +338,21 @@ func RegisterSchema(to *schemas.Registry) {
 }
 
 const capnp_schema = `
-eNrEV29sE2UYf567a6/tNsrrjWwTSGEZBhYp0IkmS0gbzCSQEHZVIxCIdu2x1bTXcncbIYpziUDQEIOIiBp1wjAS/81EcVMEiRg1akIiHyQh4QMEjcKXhQgK
-nHnvdte3+79uxk+95n3e3+/3Pv/e5116lY8Jyyre8gEnpzxes+VG39Jn5hw5B1gOnHRAeElaKzwGvJn5NrP93LtXbgG5iy8YAUpnhH5pryACSHuEVVIv/TJ/
-PPX1zBc/+mAfyFWIAB4UARqaPPUIKJ0QtgGaB9bXXVx3vLIHSBUC0E0NsieCIJgNn53vi0V/PTyMKOE9Lz3qsS13o9TkrQIwP/zm8On93cFjIM8uMF32NlKm
-zV7KFGn4fMa1yo9fH7SwqJaLK6nB794ooHnp5fA1/z2v7imCOCFaEMtFCtGa63/7t/4nXgEy20H4iSII5lP7P+1cuHbgq6K9G3xr6N6z1t6Bv71H980bOMns
-zfqsvc8KUmPoTtWf9sogrb11q48Ke27+zZMdm8p2sgaz/C3U4Ixl8GVV3/yLLxy7zWAv8j9JsX9ZfGvnia6rfczKCn+crqx7407rvO7nL7Cg3f6NFLTJT0Gv
-vBm+0HSwbdcw/5PAD9J7fhroHv9u6bqfun/X9e8Gvt+5+iyQGoenJlBLeS7M2VTV8H71UWZlQaCerryz/i/9/supL0CucQOyNRChChYEqILq1I2u1JbQOWbr
-jkAj3dr5RzZ1MPf0P8O09QVOS10Bqm1HYJXUQ7/MI4EHE59cinUDqXZPejtwN+XptXiyHRtmPjDz5+OswdqyWmpw2zZYf1Nu6b+X0mGBzsr1DWWnJblMBN40
-FN3QlyRzHnVLTssm1KSyJJlzvxP5NPs3nEzkeTUvVyIyFTW/nsn6uWuYEMxtZM5cE2EUzYoEm5JtOTOuJJV0h6IBQPRhRU0pWughLacaoaZs3thuOtw4SK5i
-3lXsnahiNd9IuaAZURZ4D1Pg6NQxIY3AEY8Ybcm1q0klhs2Iw8mjNpCrQJykgrCNXtccSmiJrC77eAFAQACyqB5AruNRXsohYiVNLLJ4JYC8kEf5Pg6Dbbm8
-jj7g0AfYqSn5zPZHckgKQQBEAgXJ/CjEiSAlnvIB4lFFb88Y+nh8cSVk25USMys1xA5Fo3GrtuLmtEt0uiLprQeO9IhY6IPotDtyiK7tFZFz+xyqvae2Nbz2
-+CHSRePdLiLvdjh0GhpJR4Ajm0UU3BaGTqsichw4slpEj9uj0GlJZMVK4MgyMZhMZDIxDBoK/YnqhqYksjEMJdvSmVQMTb29RU9q6RZAJYad27S0YShqDGWB
-LSoA17fcEJd08IrmOtQ3WYd2KFqYCqxrtnIQJpOEaUPJjpCEbr2PnoTF1FGbexoOEbfzEEAW3GNU0GP4eJQrh0h2hVWMB+cIK0UXDfv/5FyLelqcayG5zh3T
-cUWmU3GcXSi261D/D10njENOTzy11KSVXsAaM+1Y06l4zway44A6Ww6RQjnYPQhJ4b6egGtY5Cm7xml+7l3EKt0IIJfzKFdzTJfkFW2SglkOTZxyLRTg3Ots
-YuxxRQ8W3X4l0Q9eEFaO8NmxuVnbLE4TMY28mDFGzKk6DkO0+nScAdjMo1WFM8aJDwuc4UucDqxhEa3ZwGfNBs4sj87oTpbVAkcW0NnAmdnRmc1JDb3jK0RR
-a1djGLJ6xsSuYHtIZcpAnKxoLay1q+4oNkI/L7IqTuASyYYlLj+K2ZCELYWOutK5hCZ1K/OjYA1Oy66o8lJFOS1sPDNnuC0lLa3HCzBPDecZh85zjZBa66kh
-tipG8TsjMBSmhPvA2hhuVQwndUYLgZrIKlgOHJaPHIIiIKvxlJIUBRQnt1g9a5h+rxUegmO0e34UaKtBlfYypO9MK2AjVbu9+m8AAAD//5ynGE4=
+eNrEV2tsFNUXP2dmtrPd3bLc//SftgJZ2hSDjSzQ+ohNzK7ViiU2dFYSkWB0uzu0a/blzLak0VibCAQNMYiIqFErDxOiYk0UW0UeUSNGTEjsB0ia8AGDRuFL
+Y6QKrLkze2fvtvS1rfFTd3rP/f3OPed3zj13lUcKSqvL3nGCoEYdJdn2q4Ornlt8YBjQA4KyR3pFaZUeBTEb/zbeM/z+pWtA/ifmjQCVb6QhZackAyg7pDXK
+AP2V/eHEyYUvH/lwF6gViAAOlAEa+hx1CKgck44AZvdsqL2w7mj5wZwF3dVwxlFPDfocAcBsw2fnB4OBc/sn8I2UnFfOOiz77aicLKkAyH709f5Tu/u9h0Fd
+lCcMy40U71zJFsBsfcPnC66Uf/xmzsIkHJCbqIEmU8KLr/qvlN76+o4CiHucJsSATCE6UkPv/jL05GtAFjGEFmcTgpR9ZvenvctbR78q2DvsXEv3tjrp3tG/
+Sg7tWjp6nNv7q7X3eUlp9N2o+N1aydGWmlsvO6ljL1SPHe/e5N7KG+wqbacG95VSgy8rBqsvvHT4Ood9sPQpiv3Timtbj/VdHuRWBktDdGXdWzc6lva/OMKD
+LnFtpKAnTdBLb/tHmvd2bpsQ/52u75VlLprvatd25WkXDf+2P74bPb215SyQKsazx1VDeUYWb6po+KDyELfS76qjK+9t+NO46+foF6BW2Qm57DIV0O+iHlRG
+r/ZFN/uGua1jrka6tfe3RHRv6tm/J/h2p/uUct30bcy1Rql2Uy0ecN0f/uRisB9IpX3SHvctlGeFm/Ikuh9bePfCH4/yBqfdNdSgxzLYMKa2D91O6TBPZ0p+
+2H1KOeOWQcxmNCNjrIykHMnNKT0RTka0lZGU/TucjvGf/kg4LSbTajkiV1jVdZzql6zlUrCkkTtzVT3n0f/rvc2RzlQ2pEW0WLemA0DgES0Z1XTfg3oqmfE1
+J9KZnizjxhx5EtO2xyUz9TiZbqRc0IaoSqKDq3Nk5UxIIwjEIQfaU13JiBbENsSJ5AELyPZAnqUHfgu9ts0X1sMJQ/WIEoCEAKS5DkANiqg+LCBBLKfKIi30
+nw+IqLYJiEI5CgCktQlAfUhEdb2A3lhGS6ATBHQCejtTaYN99OpaOt6zPoUknyZAJJA/lDiJa2EvdW3ORwwFNKMrnjFUyT5jGT2OU0S1fJzr0/kU0nwmVlGZ
+NwUmd2s6zX6lmX3WdJH1VjJQBwI5KGO+myJrmmQfXdspo2B3S0wOnNjS8MYT+0gfVU2XjKLdJ5G1RRKrB4E8LqNkN0JkDY+oIRBIi4wOu9Mha2zk3iYQyGrZ
+GwnH40H0ZjT6J2BkdC2cCKIv0hmLR4OYNbrajYgeawfUgti7RY9lMloyiKrElyaAHVthXEi6RU23A+qcbUC7Nd1PHaxtM5VM88rSfBtNc62I6ioBmZJXUNUu
+F1G9Y1zqOaHaXWNyoRZSByzueThEyNIqwKzUWjYdHHOsGL9o2v+j4JrU8xJcE8kO7pSBKzCdS+CsQrFCh8a/GDppGnJ64rlJk1Z6HmtK2fGmc4meBWTlAQua
+d32+HKwehCR/688gNDzynEPDmp99X/GebgRQPSKqlQLXJUVNn6XDPIcuz7kW8nD2dTYz9pBmeAtuv6LocxeEqRExMTU3b5vAeSKmmZfHDQRMU7UC+mj1GbgA
+sE1EswoXTJMfHjguFjkdmCMnmrOB05wN2IsA2QOArK4BgSyjswGb/JFN+KSK3vFlsqx3JYPoM3vGzK5ga9TlykCerdO6X+9K2uPaTfp5gVWhgIskmyBccRKz
+cYItho6Gkl1Cxc6QBVi5mdt2ylOsU6yFTWeWG4CLkqX5BALuwcIeg8gefYTUmA8WuUPLFL5WXONhirgPzI3+Di3DpDNZCpLhhIYeENBz8xQUAJmNpxhR5FGY
+tnh/1nL9Xs8/J6do9+Ik0GaDKu59SV+rZsJuVu3W6j8BAAD//0HmJRk=
 `
