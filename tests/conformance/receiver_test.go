@@ -265,6 +265,8 @@ type introducerFront struct {
 
 func (f introducerFront) Get(ctx context.Context, name string) (api.Receiver, error) {
 	if f.cell.has(introducerStops, held) && name == target {
+		vat.Go(ctx) // The sender gets a promise during the stop, and sends items on it until it resolves.
+		time.Sleep(f.until(f.load.eventAt + pace/2))
 		return f.host.Get(context.WithoutCancel(ctx), lateTarget), nil
 	}
 	return f.receivers[name], nil

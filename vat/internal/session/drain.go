@@ -109,14 +109,14 @@ func (s *Session) admitInDrain(call *Call, msg *rpc.Message, to graph.Destinatio
 	return nil
 }
 
-// isCallBack reports whether a call on target belongs to a call in flight: it is pipelined on one, or one of ours has
-// passed the target.
+// isCallBack reports whether a call on target belongs to a call in flight: it is pipelined on one, one of ours has passed
+// the target, or the target is being handed off.
 func (s *Session) isCallBack(target rpc.Target) bool {
 	if target.OnAnswer { // A Bootstrap is no call, and a lookup is no work.
 		a := s.answers.get(target.ID)
 		return a == nil || a.kind != answersCall || a.method != rpc.Method{} && !s.vat.drain.IsBackground(a.method)
 	}
-	return s.awaitsDial(target.ID) || s.hasQuestion(func(q *question) bool {
+	return s.isHandingOff(target.ID) || s.hasQuestion(func(q *question) bool {
 		return slices.Contains(q.params, target.ID) && (q.isWork() || s.vat.drain.IsBusy())
 	})
 }

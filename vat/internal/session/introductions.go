@@ -64,6 +64,9 @@ func (v *Core) Introductions() int {
 	for _, p := range v.introductions.backlogs {
 		n += len(p.backlog)
 	}
+	for _, s := range v.sessions {
+		n += s.loopbacks()
+	}
 	return n
 }
 
@@ -178,10 +181,52 @@ func (q *question) expectDial(willDial bool) {
 	}
 }
 
-// awaitsDial reports whether the export with the id is a vine that the peer is about to stop using.
-func (s *Session) awaitsDial(id uint32) bool {
+// isHandingOff reports whether the peer is about to get a route for an export that doesn't lead through this vat. A stop
+// must pass calls on such an export on, because the peer's later calls will run.
+func (s *Session) isHandingOff(id uint32) bool {
 	e := s.exports.get(id)
-	return e != nil && e.introduction != nil && e.introduction.awaitsDial
+	switch {
+	case e == nil:
+		return false
+	case e.isVine():
+		return e.introduction != nil && e.introduction.awaitsDial
+	case vineOf(e) != nil, s.leadsBack(e): // The call has crossed the promise's Resolve.
+		return true
+	}
+	ref, isPromise := graph.End(e).(*graph.Reference)
+	if !isPromise || ref.Contact() != nil {
+		return false
+	}
+	if ref.State() == graph.Held {
+		return s.vat.drain.IsBusy() // Accepted work may resolve it.
+	}
+	at, _ := ref.Via().(*remote)
+	return at != nil && at.q != nil
+}
+
+// leadsBack reports whether dest is one of the peer's own capabilities.
+func (s *Session) leadsBack(dest graph.Destination) bool {
+	r, ok := graph.End(dest).(*remote)
+	return ok && r.s == s
+}
+
+// loopbacks counts the promises and answers that have resolved to the peer's own capabilities, and that it hasn't released
+// yet. Until then it may need this vat to reflect a Disembargo. Other implementations may hold them indefinitely.
+func (s *Session) loopbacks() (n int) {
+	if !s.has(OwnDialect) {
+		return 0
+	}
+	s.exports.each(func(_ uint32, e *entry) {
+		if !e.isVine() && s.leadsBack(e) {
+			n++
+		}
+	})
+	s.answers.each(func(_ uint32, a *answer) {
+		if a.returned && slices.ContainsFunc(a.sent.caps, s.leadsBack) {
+			n++
+		}
+	})
+	return n
 }
 
 // endIntroduction stops tracking e, if it is a vine.
