@@ -47,6 +47,12 @@ func TestFailing(t *testing.T) {
 			})
 			sim.Chaos(20 * time.Second)
 		})
+	case "dead node":
+		nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
+			sim.Deploy("a", publishName)
+			escalate(t, sim.Node("a"))
+			sim.Chaos(time.Second)
+		})
 	case "lost line":
 		nodetest.Simulate(t, loseLine)
 	case "incidents":

@@ -146,6 +146,7 @@ func (s *Simulation) end() {
 		s.finish(p)
 	}
 	s.tasks.Wait()
+	s.checkDeaths()
 	s.runHeldHooks()
 }
 

@@ -195,3 +195,15 @@ func (p panicWatcher) WithAttrs(attrs []slog.Attr) slog.Handler {
 func (p panicWatcher) WithGroup(name string) slog.Handler {
 	return panicWatcher{p.Handler.WithGroup(name), p.witness}
 }
+
+// checkDeaths fails the test for each node that has died unnoticed, even if it was restarted since.
+func (s *Simulation) checkDeaths() {
+	for _, p := range s.allProcesses() {
+		if p.machine.IsFailureNoticed() || p.machine.HasCrashed() {
+			continue
+		}
+		if err := p.node.Vat().Err(); err != nil {
+			s.t.Errorf("node %s has died: %v\nIf that is intended, check the error of its Vat().Err or Run in the test.", p.name, err)
+		}
+	}
+}

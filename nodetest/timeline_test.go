@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/examples/api/greeting"
 	"github.com/vatwork/vatwork/examples/rooms/roomapi"
 	"github.com/vatwork/vatwork/nodetest"
@@ -58,6 +59,33 @@ func TestTimelineOfObject(t *testing.T) {
 }
 
 type sentinel struct{}
+
+// escalate makes a node die.
+func escalate(t *testing.T, node *vatwork.Node) {
+	p, err := vat.SpawnPrivate(node.Vat(), func(context.Context, vat.Actor) (sentinel, error) { return sentinel{}, nil },
+		vat.Supervised(actors.Policy{On: actors.Escalate}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	_ = vat.Tell(t.Context(), p, func(sentinel, context.Context) error { panic("out of stock") })
+	<-node.Vat().Done()
+}
+
+// Chaos restarts the node, which must not hide its death.
+func TestDeadNode(t *testing.T) {
+	runFailing(t, []string{"FAILURE=dead node"}, nil, "node a has died", "out of stock", "-nodetest.seed=1")
+}
+
+func TestIntendedDeath(t *testing.T) {
+	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
+		a, b := sim.Start("a"), sim.Start("b")
+		escalate(t, a)
+		escalate(t, b)
+		if a.Vat().Err() == nil || b.Run(t.Context()) == nil {
+			t.Error("the nodes have stopped without an error")
+		}
+	})
+}
 
 // provokeIncidents passes, on a node without a log.
 func provokeIncidents(t *testing.T, sim *nodetest.Simulation) {

@@ -3,6 +3,7 @@ package vat
 import (
 	"context"
 
+	"github.com/vatwork/vatwork/internal/machine"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 )
 
@@ -46,5 +47,8 @@ func (v *Vat) Done() <-chan struct{} { return v.ctx.Done() }
 func (v *Vat) Err() error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
+	if v.failure != nil {
+		machine.NoticeFailure(v.log)
+	}
 	return v.failure
 }
