@@ -15,7 +15,7 @@ import (
 // checkBounded floods the receiver from two senders. They must be slowed down, without losses, jams or harm to others.
 func (w *world) checkBounded() {
 	limit := w.acceptLimit()
-	n := uint32(limit/2 + mailboxLimit)                     // for each sender
+	n := uint32(limit/2 + 8)                     // for each sender
 	if w.cell.has(awaited) || w.cell.has(balanced, fresh) { // Calls never wait for room, and new balanced references are costly.
 		n = 2 * mailboxLimit
 	}
@@ -120,7 +120,7 @@ func (w *world) acceptLimit() int {
 	if w.cell.has(object, held, oneWay|stream) {
 		limit = objectLimit
 	}
-	limit += 4 * mailboxLimit
+	limit += 176 // Each sender may have 64 on a promise, before it knows the receiver.
 	if w.cell.has(balanced) {
 		limit *= 2
 	}

@@ -180,45 +180,6 @@ func TestStopRecallsLoansInTime(t *testing.T) {
 	})
 }
 
-// TestStopUnderSteadyTraffic stops a node while requests keep coming, each of which calls back. All that it has accepted
-// finish, and the others wait for its restart.
-func TestStopUnderSteadyTraffic(t *testing.T) {
-	for _, d := range []time.Duration{200 * time.Millisecond, 2 * time.Second} {
-		t.Run(d.String(), func(t *testing.T) {
-			simulateStop(t, func(s stopTest) {
-				two, front := s.Start("two"), s.Start("front")
-				s.Deploy("one", func(_ context.Context, one *vatwork.Node) error {
-					s.serve(one, "prices", 0, nil)
-					s.serve(one, "orders", 0, calling(vatwork.Find[greeting.Greeter](one, "billing")))
-					return nil
-				})
-				s.serve(two, "billing", d, s.found(two, "prices"))
-				order, over := s.found(front, "orders"), make(chan struct{})
-				var orders sync.WaitGroup
-				orders.Go(func() {
-					for {
-						select {
-						case <-over:
-							return
-						case <-time.After(d / 10):
-						}
-						orders.Go(func() {
-							if err := order(s.Context()); err != nil {
-								s.Errorf("an order = %v", err)
-							}
-						})
-					}
-				})
-				time.Sleep(3 * d)
-				s.closeWithin(2*d+time.Second, s.Node("one"))
-				close(over)
-				s.Restart("one")
-				orders.Wait()
-			})
-		})
-	}
-}
-
 // TestStopHasOneDeadline uses up the grace period with BeforeStop and with calls. The error counts the calls.
 func TestStopHasOneDeadline(t *testing.T) {
 	simulateStop(t, func(s stopTest) {

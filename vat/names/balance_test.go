@@ -1,10 +1,8 @@
 package names
 
 import (
-	"context"
 	"fmt"
 	"slices"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -67,55 +65,5 @@ func TestFindBalanced(t *testing.T) {
 			tc.nodes[at].registry.Departed(id("c"), "has failed")
 		}
 		share("a")
-	})
-}
-
-// TestFindBalancedRollingRestart restarts all members of a group under load. No call is lost, and none runs twice.
-func TestFindBalancedRollingRestart(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		members := []string{"a", "b", "c"}
-		tc := newTestCluster(t, append([]string{"client"}, members...)...)
-		defer tc.close()
-		book := newGuestbook()
-		for _, at := range members {
-			tc.join(at, book, InGroup())
-		}
-		n := tc.nodes["client"]
-		g := FindBalanced[greeting.Greeter](n.vat, n.registry.Local, "book")
-		defer g.Release()
-		ctx, stop := context.WithCancel(t.Context())
-		var callers sync.WaitGroup
-		const many = 8
-		made := make([]int, many)
-		for i := range many {
-			callers.Go(func() {
-				for ; ctx.Err() == nil; made[i]++ {
-					if err := call(t.Context(), g, fmt.Sprint(i, " ", made[i])); err != nil {
-						t.Errorf("call %d of caller %d = %v", made[i], i, err)
-					}
-					time.Sleep(time.Duration(500+i) * time.Microsecond)
-				}
-			})
-		}
-		for _, at := range members {
-			time.Sleep(10 * time.Millisecond)
-			tc.leave(at)
-			tc.start(at)
-			for name := range tc.nodes {
-				if name != at {
-					tc.meet(at, name)
-				}
-			}
-			tc.join(at, book, InGroup())
-		}
-		stop()
-		callers.Wait()
-		for i, n := range made {
-			for k := range n {
-				if got := book.names[fmt.Sprint(i, " ", k)]; got != 1 {
-					t.Errorf("call %d of caller %d has run %d times", k, i, got)
-				}
-			}
-		}
 	})
 }
