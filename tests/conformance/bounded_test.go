@@ -15,7 +15,7 @@ import (
 // checkBounded floods the receiver from two senders. They must be slowed down, without losses, jams or harm to others.
 func (w *world) checkBounded() {
 	limit := w.acceptLimit()
-	n := uint32(limit/2 + 8)                     // for each sender
+	n := uint32(limit/2 + 8)                                // for each sender
 	if w.cell.has(awaited) || w.cell.has(balanced, fresh) { // Calls never wait for room, and new balanced references are costly.
 		n = 2 * mailboxLimit
 	}
@@ -31,7 +31,7 @@ func (w *world) checkBounded() {
 	if w.cell.has(subscriber) {
 		flood.slowFrom = 500 * time.Millisecond // when its stream has reached full speed
 	}
-	if !w.cell.has(calm | introducerStops) {
+	if !w.cell.has(calm) && !w.cell.has(subscriber, introducerStops) {
 		flood.slowFor = flood.stuckFor // The backlog must fit into the grace period.
 	}
 	if w.cell.has(stuck, move|failback) {
