@@ -9,6 +9,7 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
+	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/fault"
 	"github.com/vatwork/vatwork/vat/internal/gocapnp"
 	"github.com/vatwork/vatwork/vat/internal/graph"
@@ -27,10 +28,11 @@ import (
 type Relay struct {
 	vat      *Vat
 	cfg      RelayConfig
-	membrane *session.Membrane     // for cfg.Context and cfg.Only, and nil without them; held while something refers to the relay
-	why      atomic.Pointer[error] // see Explain
-	onToken  func()                // see stop.Relay; nil for most relays
-	actor    func() any            // see dormant.SetActorBehind; nil for most relays
+	membrane *session.Membrane             // for cfg.Context and cfg.Only, and nil without them; held while something refers to the relay
+	why      atomic.Pointer[error]         // see Explain
+	current  atomic.Pointer[engine.Switch] // while calls go to the object unchecked, and otherwise nil; set in turns
+	onToken  func()                        // see stop.Relay; nil for most relays
+	actor    func() any                    // see dormant.SetActorBehind; nil for most relays
 
 	inUse  context.Context // see Unused. Unlike a channel, it takes little memory until somebody waits
 	endUse context.CancelFunc
@@ -132,7 +134,7 @@ func (x *Relay) Client() (c capnp.Client) {
 func (x *Relay) Connect(c capnp.Client) {
 	to := x.vat.local.Find(c)
 	c.Release()
-	x.vat.local.Loop.RunAfter(func() {
+	x.change(func() {
 		last, next := x.to, x.next
 		x.to, x.next = nil, nil
 		if next != nil { // Calls that wait come first: no other call is delivered before the end of the turn.
@@ -142,6 +144,7 @@ func (x *Relay) Connect(c capnp.Client) {
 			to.Release()
 		} else {
 			x.to = to
+			x.openSwitch()
 		}
 		if last != nil {
 			last.Release()
@@ -152,12 +155,21 @@ func (x *Relay) Connect(c capnp.Client) {
 // Hold makes new calls wait for the next Connect. It returns the object that the relay was connected
 // to, or null. The caller must release it.
 func (x *Relay) Hold() (to capnp.Client) {
-	x.vat.local.Loop.RunAfter(func() {
+	x.change(func() {
 		if x.next == nil && x.to != nil {
 			to, x.to = x.vat.local.Client(x.to), nil
 		}
 	})
 	return to
+}
+
+// change runs f in a turn, after all earlier calls have been forwarded.
+func (x *Relay) change(f func()) {
+	x.current.Load().CloseAndWait()
+	x.vat.local.Loop.RunAfter(func() {
+		x.closeSwitch()
+		f()
+	})
 }
 
 // Explain sets why calls wait. Local callers whose contexts are done meanwhile see it in their errors. nil means that
@@ -168,7 +180,7 @@ func (x *Relay) Explain(why error) { x.why.Store(&why) }
 // continue: see RelayConfig.Context.
 func (x *Relay) End(err error) {
 	err = fault.ErrorOf(err)
-	x.vat.local.Loop.RunAfter(func() {
+	x.change(func() {
 		if x.err != nil {
 			return
 		}

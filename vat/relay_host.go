@@ -8,8 +8,10 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/actors"
+	"github.com/vatwork/vatwork/internal/capability/builtin"
 	"github.com/vatwork/vatwork/internal/dormant"
 	"github.com/vatwork/vatwork/transport/vatnet"
+	"github.com/vatwork/vatwork/vat/internal/batch"
 	"github.com/vatwork/vatwork/vat/internal/driver"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/fault"
@@ -18,15 +20,17 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/session"
 	"github.com/vatwork/vatwork/vat/internal/turns"
+	"github.com/vatwork/vatwork/vat/internal/wire"
 )
 
 // relayHost is a Relay as the engine sees it. It keeps these methods out of the API.
 type relayHost Relay
 
 var (
-	_ driver.Host   = (*relayHost)(nil)
-	_ driver.Known  = (*relayHost)(nil)
-	_ driver.Holder = (*relayHost)(nil)
+	_ driver.Host     = (*relayHost)(nil)
+	_ driver.Known    = (*relayHost)(nil)
+	_ driver.Holder   = (*relayHost)(nil)
+	_ engine.Switcher = (*relayHost)(nil)
 )
 
 func init() {
@@ -49,7 +53,7 @@ func (h *relayHost) Deliver(c *session.Call) turns.Task {
 	switch answer := x.cfg.Answer[c.Method.Interface]; {
 	case c.Method.Interface == vatnet.Watched_TypeID && x.err == nil:
 		return x.answerWatch(c)
-	case c.Method.Interface == vatnet.Batch_TypeID: // The next object might not take batches.
+	case c.Method.Interface == vatnet.Batch_TypeID && !x.takesBatch(c):
 		c.Fail(&rpc.Exception{Type: rpc.NotImplemented, Reason: "a relay takes no batches"})
 	case answer != nil:
 		return x.answerBy(c, answer)
@@ -66,6 +70,42 @@ func (h *relayHost) Deliver(c *session.Call) turns.Task {
 	}
 	return nil
 }
+
+// takesBatch reports whether x can forward a peer's batch as a whole. Only a durable object's relay knows that its next object
+// takes batches, too.
+func (x *Relay) takesBatch(c *session.Call) bool {
+	if x.actor == nil {
+		return false
+	}
+	content, _ := c.Content.(*wire.Content)
+	all, _, _ := batch.Read(content) // The object reports a malformed one.
+	for m := range all.All() {
+		if x.cfg.Answer[m.Interface] != nil {
+			return false
+		}
+	}
+	return true
+}
+
+// openSwitch lets calls go to x.to without Deliver, unless the relay has to check them. It runs in a turn.
+func (x *Relay) openSwitch() {
+	if x.membrane != nil || x.cfg.Distribute != nil {
+		return
+	}
+	answer := x.cfg.Answer
+	s := &engine.Switch{Pass: session.Pass{To: x.to, Takes: func(id uint64) bool { return builtin.Of(id) == builtin.None && answer[id] == nil }}}
+	x.object.Pass = &s.Pass
+	x.current.Store(s)
+}
+
+// closeSwitch is called in a turn, before x.to changes.
+func (x *Relay) closeSwitch() {
+	x.object.Pass = nil
+	x.current.Swap(nil).Close()
+}
+
+// Switch implements engine.Switcher.
+func (h *relayHost) Switch() *engine.Switch { return h.current.Load() }
 
 // answerWatch answers a call of Watch when the relay ends.
 func (x *Relay) answerWatch(c *session.Call) turns.Task {
@@ -98,6 +138,7 @@ func (x *Relay) answerBy(c *session.Call, answer func() capnp.Client) turns.Task
 // destination returns the connected object, or else a promise that the next Connect resolves. The caller must not release it.
 func (x *Relay) destination() graph.Destination {
 	if x.cfg.HoldWhenLost && x.next == nil && x.to != nil && session.IsLost(x.to) {
+		x.closeSwitch()
 		x.to.Release()
 		x.to = nil
 	}

@@ -208,6 +208,7 @@ func (e *Driver) list(w *session.Work) {
 		e.protect(func() { e.After(e.Connections.Send(s)) }, s.Abort)
 	}
 	for _, c := range w.Calls {
+		c.Object.Delivered()
 		e.protect(func() { e.After(c.Object.Host.(Host).Deliver(c)) }, c.Results.Fail)
 	}
 	for _, c := range w.Canceled {

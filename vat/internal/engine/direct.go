@@ -66,6 +66,7 @@ func (c *Call) newDirect(b *binding) *direct {
 	d := &direct{caller: c, named: c.method}
 	d.init(b, c.local.Method)
 	d.memory.Size, d.memory.Caller, d.memory.Results = c.local.Size, c.local.Caller, c.local.Results
+	d.memory.Relays = c.local.Relays
 	d.entry = b.entryFor(&d.Incoming)
 	d.args, d.params.Refs = c.paramContent(), c.params.Refs
 	c.isDirect, c.local.Owner, c.local.Content, c.params.Refs = true, d, nil, nil
@@ -97,7 +98,7 @@ func (d *direct) undo(err error) {
 		p.ref.promisedBy.Store(nil)
 	}
 	if e, m := d.e, d.memory.Method; d.entry.Kind == mailbox.Call {
-		e.Loop.Do(turns.Func(func() { e.Core.CountRefusal(m, err) }))
+		e.Loop.Post(turns.Func(func() { e.Core.CountRefusal(m, err) })) // The caller may hold a Switch.
 	}
 }
 

@@ -201,7 +201,7 @@ func (c *Call) continuesLoop(m *Incoming) (is bool) {
 	if c.mode != posted || !isStreaming(m.call) {
 		return false
 	}
-	if o := c.to.object(); o != nil || c.to.host.Load() != nil || c.mayHoldLocks() {
+	if o := c.to.object(); o != nil || c.to.host.Load() != nil && !c.to.mayMove() || c.mayHoldLocks() {
 		return o == m.binding.object
 	}
 	c.e.Loop.Run(func() {

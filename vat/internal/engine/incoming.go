@@ -39,7 +39,6 @@ type Incoming struct {
 	hasSubscribed bool        // see LeaveMailbox; guarded by mu
 	isUntraced    bool        // see meter.Trace; set before the method begins
 	isForgotten   atomic.Bool // see IsForgotten
-	isLeft        atomic.Bool // see leaveEarlier
 	wentOn        atomic.Bool // Go was called, or the method has returned
 
 	args   *wire.Content

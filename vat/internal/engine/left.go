@@ -20,14 +20,19 @@ func (m *Incoming) leaveEarlier() {
 		if x == nil || x == m || x.call.From != m.call.From || x.call.From == nil && x.call.Relays == 0 {
 			continue
 		}
-		x.isLeft.Store(true)
+		x.mu.Lock()
+		x.isLeft = true
+		x.mu.Unlock()
 		x.endIfLeft()
 	}
 }
 
 // endIfLeft fails m once it is known both to be long-lived, and to have been left.
 func (m *Incoming) endIfLeft() {
-	if m.isLeft.Load() && m.lifetime.Load() == longLived {
+	m.mu.Lock()
+	isLeft := m.isLeft
+	m.mu.Unlock()
+	if isLeft && m.lifetime.Load() == longLived {
 		m.failEarly(errLeft)
 		m.interrupt(errLeft)
 	}

@@ -39,6 +39,7 @@ type Ref struct {
 	state      atomic.Uint32                   // the bits below
 	detours    atomic.Int32                    // calls that go through the loop, and may not be in the object's mailbox yet
 	local      atomic.Pointer[binding]         // the object of this vat that r has settled on, or nil
+	shortcut   atomic.Pointer[shortcut]        // through relays to an object of this vat, or nil
 	anchor     atomic.Pointer[anchor]          // if r is a copy, or has copies: see share.go
 	promisedBy atomic.Pointer[direct]          // the local call that is going to return r, until r leads somewhere
 	twin       atomic.Pointer[Ref]             // see forCall
@@ -55,10 +56,14 @@ const (
 	isInLoop          // Events or turns may refer to r, so its release has to follow them.
 	isCounted         // Package collector counts r, because it may keep an object of another vat alive.
 	isFirst           // r was made with its object.
+	isRelayed         // host is beyond a relay.
 	wasPassed         // Such a reference has been in a message.
 )
 
 func (r *Ref) isReleased() bool { return r.state.Load()&isReleased != 0 }
+
+// mayMove reports whether the next call may go to another host than r.host, although that is still there.
+func (r *Ref) mayMove() bool { return r.state.Load()&isRelayed != 0 }
 
 // ErrNull is the error of a call on null.
 var ErrNull = errors.New("call on a null reference")

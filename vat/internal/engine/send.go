@@ -200,6 +200,11 @@ func (c *Call) route(ctx context.Context) error {
 	if b := c.localTarget(); b != nil && tail == nil {
 		return c.sendLocal(ctx, b)
 	}
+	if s := c.to.shortcut.Load(); s != nil && tail == nil {
+		if err := c.sendByShortcut(ctx, s); err != errNoShortcut {
+			return err
+		}
+	}
 	if c.mode.waitsForRoom() {
 		if isJoined, err := c.admitToLane(ctx); err != nil || isJoined {
 			return err
@@ -222,16 +227,20 @@ func HasFastPath() bool { return plainPath == "" }
 // parameters that have settled on objects of this vat.
 func (c *Call) localTarget() *binding {
 	b := c.to.settled(c.e)
-	switch {
-	case c.hasFunction():
-	case b == nil, plainPath != "", c.raw != nil, c.isIntercepted(), builtin.Of(c.method.InterfaceID) != builtin.None:
-		return nil
-	case c.mode == streamed, c.follows, c.mode == unawaited && len(c.pipelined) == 0: // Only the loop cancels these.
-		return nil
-	case !c.params.isSettled(c.e):
+	if b == nil || !c.hasFunction() && !c.maySkipLoop() {
 		return nil
 	}
 	return b
+}
+
+func (c *Call) maySkipLoop() bool {
+	switch {
+	case plainPath != "", c.raw != nil, c.isIntercepted(), builtin.Of(c.method.InterfaceID) != builtin.None:
+		return false
+	case c.mode == streamed, c.follows, c.mode == unawaited && len(c.pipelined) == 0: // Only the loop cancels these.
+		return false
+	}
+	return c.params.isSettled(c.e)
 }
 
 // isSmall reports whether a copy of its parameters is all that the receiver needs of c.
@@ -247,7 +256,7 @@ func (c *Call) sendLocal(ctx context.Context, b *binding) error {
 	}
 	c.detach()
 	d := c.newDirect(b)
-	err := b.admit(ctx, &d.entry)
+	err := b.admit(ctx, &d.entry, true)
 	if err != nil {
 		d.undo(err)
 	}
@@ -268,7 +277,7 @@ func (c *Call) sendCopy(ctx context.Context, b *binding) error {
 	s.entry = mailbox.NewSeries(s, mailbox.Message, mailbox.Amount{Count: 1, Bytes: c.local.Size})
 	s.messages = batch.Messages(s.inline[:0]).Add(c.local.Method, c.paramContent().Segment())
 	copy(s.refs[:], c.params.Refs)
-	if err := b.admit(ctx, &s.entry); err != nil {
+	if err := b.admit(ctx, &s.entry, c.local.Relays == 0); err != nil {
 		c.params.ReleaseOthers()
 		return err
 	}
@@ -277,9 +286,12 @@ func (c *Call) sendCopy(ctx context.Context, b *binding) error {
 }
 
 // admit puts x into the mailbox, waits for room, or refuses x.
-func (b *binding) admit(ctx context.Context, x *mailbox.Entry) error {
+func (b *binding) admit(ctx context.Context, x *mailbox.Entry, mayWait bool) error {
 	b.list()
 	duty, err := b.box.Put(x)
+	if err == mailbox.ErrFull && !mayWait {
+		return errNoShortcut
+	}
 	if err == mailbox.ErrFull {
 		w := &roomWait{e: b.e, ctx: ctx, sender: senderOf(ctx), isOneWay: true, local: b}
 		duty, err = b.box.Wait(x, w.sender, w.await)
@@ -306,7 +318,7 @@ func (b *binding) admissionError(err error) error {
 func (c *Call) sendByLoop(ctx context.Context, tail *Incoming) error {
 	e, to := c.e, c.to
 	host := to.host.Load()
-	if host != nil && !c.mayHoldLocks() && e.Connections.AwaitRoom(ctx, host) != nil {
+	if host != nil && !c.mayHoldLocks() && !to.mayMove() && e.Connections.AwaitRoom(ctx, host) != nil {
 		return fault.CallerError(ctx)
 	}
 	if err := e.CheckLoop(c.parcel != nil); err != nil {

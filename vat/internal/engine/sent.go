@@ -32,7 +32,10 @@ func (c *Call) putOn(to graph.Destination) {
 	if c.parcel != nil {
 		c.parcel.enterLane()
 	}
-	if host := session.HostOf(c.to.destination()); host != c.to.host.Load() {
+	if host, isPassed := session.HostBeyond(c.to.destination()); host != c.to.host.Load() {
+		if isPassed {
+			c.to.state.Or(isRelayed)
+		}
 		c.to.host.Store(host)
 	}
 	c.follow()

@@ -186,11 +186,12 @@ func (r *Ref) beginDetour() { r.detours.Add(1) }
 // endDetour is called in the turn that has put such a call on the reference.
 func (r *Ref) endDetour() {
 	b := settledOn(r.to)
-	if b == nil {
+	if b != nil {
+		r.local.Store(b)
+	} else if b = r.findShortcut(); b == nil {
 		r.detours.Add(-1)
 		return
 	}
-	r.local.Store(b)
 	b.e.After((*detourEnded)(r)) // The call reaches the mailbox after the turn, and before the tasks.
 }
 
@@ -200,18 +201,22 @@ func (r *detourEnded) Do() { r.detours.Add(-1) }
 
 // settledOn returns the object that d leads to for good, with nothing in between that holds or checks calls, or nil.
 func settledOn(d graph.Destination) *binding {
+	if b := bindingAt(fixedEnd(d)); b != nil && !b.isForeign() {
+		return b
+	}
+	return nil
+}
+
+// fixedEnd returns where d leads for good, or nil if a promise on the way may still change.
+func fixedEnd(d graph.Destination) graph.Destination {
 	for {
 		r, isReference := d.(*graph.Reference)
 		if !isReference {
-			break
+			return d
 		}
 		if r.State() != graph.Fixed {
 			return nil
 		}
 		d = r.Via()
 	}
-	if b := bindingAt(d); b != nil && !b.isForeign() {
-		return b
-	}
-	return nil
 }

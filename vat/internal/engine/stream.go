@@ -15,7 +15,7 @@ func (r *Ref) Window() *flow.Window {
 		r.window.CompareAndSwap(nil, flow.NewWindow())
 	}
 	w := r.window.Load()
-	if host := r.host.Load(); host != nil {
+	if host := r.host.Load(); host != nil && !r.mayMove() {
 		w.SetLink(flow.LinkTo(host))
 	}
 	return w

@@ -47,8 +47,13 @@ type Object struct {
 	holds graph.Holds
 	watch *sharedWatch // the latest one; may be nil
 
+	listed int32 // calls in Work.Calls that Host has not been given yet
+
 	// Host runs the calls. It belongs to the layer above.
 	Host any
+
+	// Pass is set by a Host that forwards calls, while it has nothing to decide about them. Usually it is nil.
+	Pass *Pass
 }
 
 // NewObject returns an object whose calls are listed in Work.Calls. The caller must release it. The last release lists
@@ -78,7 +83,11 @@ func (o *Object) Put(msg graph.Message) {
 		o.vat.answerNarrowing(call, o)
 	case o.vat.isWatch(call) && (o.watch == nil || o.watch.response != call.Results):
 		o.joinWatch(call)
+	case o.Pass != nil && o.mayPass(call):
+		call.Relays++
+		o.Pass.To.Put(call)
 	case !call.isOver():
+		o.listed++
 		// All at once: if the turn fails, a call that has an object counts as listed.
 		o.vat.work.Calls, call.Object, call.Results.call = append(o.vat.work.Calls, call), o, call
 		if call.Results.mustBegin {

@@ -1,0 +1,83 @@
+package find_test
+
+import (
+	"context"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"capnproto.org/go/capnp/v3"
+
+	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/examples/api/ticker"
+	"github.com/vatwork/vatwork/internal/capability/follow"
+	"github.com/vatwork/vatwork/internal/dormant"
+	"github.com/vatwork/vatwork/nodetest"
+	"github.com/vatwork/vatwork/vat"
+)
+
+// A relay moves between local objects under a busy sender. Once Hold has returned, no message enters the former object.
+func TestRelayMovesUnderLoad(t *testing.T) {
+	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
+		const messages = 30_000
+		v := sim.Start("a").Vat()
+		x, relay := vat.NewRelay[ticker.Subscriber](v)
+		var next atomic.Uint32
+		sent := make(chan error, 1)
+		go func() {
+			var err error
+			for i := uint32(0); i < messages && err == nil; i++ {
+				err = x.Update(vat.OneWay(t.Context()), i)
+			}
+			sent <- err
+		}()
+		for next.Load() < messages && !t.Failed() {
+			var hasLeft atomic.Bool
+			got, n := make(chan struct{}), 0
+			relay.Connect(vat.ToClient(v, ticker.SubscriberFunc(func(_ context.Context, i uint32) error {
+				if want := next.Add(1) - 1; i != want || hasLeft.Load() {
+					t.Errorf("message %d ran in place of %d; the relay had left its object: %v", i, want, hasLeft.Load())
+				}
+				if n++; n == 1 {
+					close(got)
+				}
+				return nil
+			})))
+			<-got
+			last := relay.Hold()
+			follow.Begun(t.Context(), last, time.Hour)()
+			hasLeft.Store(true)
+			last.Release()
+		}
+		relay.End(vat.ErrClosed)
+		check(t, <-sent)
+	})
+}
+
+const subscriberID = 0xd305f2807103238c
+
+// A durable object's relay takes batches. They must not carry methods past it that it answers otherwise.
+func TestBatchesRespectAnswer(t *testing.T) {
+	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
+		host := sim.Start("host")
+		var passed atomic.Int64
+		refuse := func() capnp.Client { return capnp.ErrorClient(capnp.Unimplemented("not for callers")) }
+		x, relay := vat.NewRelayWith[ticker.Subscriber](host.Vat(), vat.RelayConfig{
+			Answer: map[uint64]func() capnp.Client{subscriberID: refuse},
+		})
+		dormant.SetActorBehind(relay, func() any { return nil })
+		relay.Connect(vat.ToClient(host.Vat(), ticker.SubscriberFunc(func(context.Context, uint32) error { passed.Add(1); return nil })))
+		check(t, vatwork.Publish(t.Context(), host, "guarded", x))
+
+		caller := sim.Start("caller")
+		remote := vatwork.Find[ticker.Subscriber](caller, "guarded")
+		const messages = 1000
+		for range messages {
+			check(t, remote.Update(vat.OneWay(t.Context()), 1))
+		}
+		time.Sleep(time.Minute)
+		if n, dead := passed.Load(), caller.Vat().DeadLetters(); n != 0 || dead != messages {
+			t.Errorf("%d messages have passed, and %d are dead letters, want 0 and %d", n, dead, messages)
+		}
+	})
+}

@@ -1,0 +1,120 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"sync/atomic"
+
+	"github.com/vatwork/vatwork/vat/internal/graph"
+	"github.com/vatwork/vatwork/vat/internal/session"
+)
+
+// This file lets calls through relays enter a local mailbox without the loop, like those on a reference that has settled.
+// Unlike that, the route can change, so a sender keeps it open while it enters the mailbox.
+
+// A Switch stands for the time that a relay has one session.Pass.
+type Switch struct {
+	session.Pass
+
+	entering sync.RWMutex // Senders hold it for reading, and don't wait for anything meanwhile.
+	isClosed atomic.Bool
+}
+
+// A Switcher is the host of a relay.
+type Switcher interface {
+	// Switch returns the current switch, or nil. It is called in a turn.
+	Switch() *Switch
+}
+
+// Close makes later calls go through the loop. s may be nil.
+func (s *Switch) Close() {
+	if s != nil {
+		s.isClosed.Store(true)
+	}
+}
+
+// CloseAndWait is like Close, and waits until the earlier calls are in their mailbox. It must not be called in a turn.
+func (s *Switch) CloseAndWait() {
+	if s != nil {
+		s.entering.Lock()
+		defer s.entering.Unlock()
+		s.Close()
+	}
+}
+
+// A shortcut is a route through relays to an object of this vat. A durable object has two: the caller's and the host's.
+type shortcut struct {
+	switches [2]*Switch // nil at the end
+	binding  *binding
+}
+
+// shortcutOf returns the shortcut from d, in a turn. Its binding is nil if there is none.
+func shortcutOf(d graph.Destination) (s shortcut) {
+	for i := range s.switches {
+		o, _ := fixedEnd(d).(*session.Object)
+		if o == nil || o.Pass == nil {
+			break
+		}
+		s.switches[i] = o.Host.(Switcher).Switch()
+		d = o.Pass.To
+	}
+	if s.switches[0] != nil {
+		s.binding = settledOn(d)
+	}
+	return s
+}
+
+// findShortcut updates the shortcut of r, in a turn, and returns the object that it leads to, or nil.
+func (r *Ref) findShortcut() *binding {
+	now, known := shortcutOf(r.to), r.shortcut.Load()
+	switch {
+	case now.binding == nil && known != nil:
+		r.shortcut.Store(nil)
+	case now.binding != nil && (known == nil || *known != now):
+		r.shortcut.Store(new(now))
+	}
+	return now.binding
+}
+
+// enter reports whether calls of an interface can take s. Then the route doesn't change until leave.
+func (s *shortcut) enter(interfaceID uint64) bool {
+	for i, x := range s.switches {
+		if x == nil {
+			break
+		}
+		if x.entering.RLock(); x.isClosed.Load() || !x.Takes(interfaceID) {
+			s.leave(i + 1)
+			return false
+		}
+	}
+	return true
+}
+
+// leave unlocks the first n switches.
+func (s *shortcut) leave(n int) {
+	for _, x := range s.switches[:n] {
+		if x != nil {
+			x.entering.RUnlock()
+		}
+	}
+}
+
+// errNoShortcut says that a call has not been sent, and has to go through the loop.
+var errNoShortcut = errors.New("no shortcut")
+
+// sendByShortcut is sendLocal for a reference to a relay. A message doesn't wait for room here, because the route may change
+// meanwhile. So only those qualify that are intact after a refusal.
+func (c *Call) sendByShortcut(ctx context.Context, s *shortcut) error {
+	if r := c.to; r.detours.Load() != 0 || r.isReleased() || r.isIntercepted || s.binding.e != c.e || c.hasFunction() ||
+		!c.maySkipLoop() || c.mode == posted && !c.isSmall(0) || !s.enter(c.method.InterfaceID) {
+		return errNoShortcut
+	}
+	defer s.leave(len(s.switches))
+	c.local.Relays = 1
+	err := c.sendLocal(ctx, s.binding)
+	if err == errNoShortcut {
+		c.local.Relays = 0
+	}
+	return err
+}

@@ -1,0 +1,34 @@
+package session
+
+import "github.com/vatwork/vatwork/vat/internal/graph"
+
+// A Pass lets calls go through an object within their turn, instead of being listed for its Host to forward.
+type Pass struct {
+	To    graph.Destination             // held by the Host
+	Takes func(interfaceID uint64) bool // The Host gets the calls of other interfaces.
+}
+
+// Delivered is called for each call of Work.Calls, when the Host of its object gets it.
+func (o *Object) Delivered() { o.listed-- }
+
+// mayPass reports whether call can use o.Pass. It must not overtake a listed call. A peer's call to another peer has to
+// become a tail call, so that its results can bypass this vat.
+func (o *Object) mayPass(call *Call) bool {
+	if o.listed > 0 || call.Relays == MaxRelays || !o.Pass.Takes(call.Method.Interface) || IsLost(o.Pass.To) {
+		return false
+	}
+	_, staysHere := graph.End(o.Pass.To).(*Object)
+	return staysHere || call.From == nil && call.Results.answer == nil && call.Results.crossing() == nil
+}
+
+// HostBeyond is like HostOf, but follows objects with a Pass.
+func HostBeyond(dest graph.Destination) (host *Session, isPassed bool) {
+	for range MaxRelays {
+		o, isObject := graph.End(dest).(*Object)
+		if !isObject || o.Pass == nil {
+			break
+		}
+		dest, isPassed = o.Pass.To, true
+	}
+	return HostOf(dest), isPassed
+}
