@@ -164,6 +164,8 @@ func lookupIn(ctx context.Context, d directoryapi.Directory, q query) (offer, er
 	object, host, wait := d.Lookup(ctx, q.name, q.isLive, q.turn)
 	entry, err := wait()
 	if err != nil {
+		object.Release()
+		host.Release()
 		return offer{}, err
 	}
 	return offer{recordOf(entry), intoClient(object), intoClient(host)}, nil
