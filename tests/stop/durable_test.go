@@ -180,6 +180,34 @@ func TestChildrenFinishTheirMessages(t *testing.T) {
 	}
 }
 
+// TestReminderDoesNotHoldUpHandover stops a node whose reminder hangs, while another node waits for the shard.
+func TestReminderDoesNotHoldUpHandover(t *testing.T) {
+	simulateStop(t, func(s stopTest) {
+		hosts := make(chan *vatwork.Node, 10)
+		for _, name := range []string{"one", "two"} {
+			s.Deploy(name, func(_ context.Context, n *vatwork.Node) error {
+				s.serveJobs(n, true, job{
+					work: func(ctx context.Context) error { return saved.WakeAt(ctx, saved.Now(ctx).Add(5*time.Second)) },
+					wake: func(ctx context.Context) error {
+						hosts <- n
+						<-ctx.Done()
+						return context.Cause(ctx)
+					},
+				})
+				return nil
+			})
+		}
+		if err := starting(s.Node("one"), "job", 1)(s.Context()); err != nil {
+			s.Fatal(err)
+		}
+		first := <-hosts
+		s.closeWithin(3*time.Second, first)
+		if <-hosts == first {
+			s.Error("the reminder ran again on the node that was stopping")
+		}
+	})
+}
+
 // TestInterruptedReminderIsNoFailure restarts a node again and again while a reminder runs. The reminder neither delays the
 // stop for long nor backs off.
 func TestInterruptedReminderIsNoFailure(t *testing.T) {

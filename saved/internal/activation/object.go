@@ -278,3 +278,12 @@ func (o *Object) Close() {
 
 // InTurn runs f after the calls that wait for the object. It reports false if the object has no actor, or has ended.
 func (o *Object) InTurn(f func()) bool { return o.host != nil && o.host.InTurn(f) }
+
+// AfterQueued is like InTurn for a function that only observes the mailbox. A graceful stop doesn't count it as work.
+func (o *Object) AfterQueued(f func()) bool {
+	if o.host == nil || o.host.Err() != nil {
+		return false
+	}
+	o.host.Queue().Do(f)
+	return true
+}

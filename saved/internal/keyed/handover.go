@@ -180,7 +180,7 @@ func awaitOwnMethods(ctx context.Context, all []*slot) bool {
 	for _, x := range all {
 		for _, o := range x.loaded() {
 			queued.Begin()
-			if !o.InTurn(queued.End) {
+			if !o.AfterQueued(queued.End) {
 				queued.End()
 			}
 		}
