@@ -2,6 +2,7 @@ package sim
 
 import (
 	"context"
+	"flag"
 	"os"
 	"runtime"
 	"runtime/debug"
@@ -46,6 +47,16 @@ func tuneRuntime() (restore func()) {
 				runtime.SetBlockProfileRate(0)
 			}
 		}
+	}
+}
+
+// startBlockProfile turns the block profile on until all simulations have ended, unless go test has done so.
+func startBlockProfile() {
+	tuning.Lock()
+	defer tuning.Unlock()
+	if f := flag.Lookup("test.blockprofile"); f == nil || f.Value.String() == "" {
+		tuning.isProfiling = true
+		runtime.SetBlockProfileRate(1)
 	}
 }
 

@@ -1,8 +1,6 @@
 package sim
 
 import (
-	"flag"
-	"runtime"
 	"runtime/pprof"
 	"strconv"
 	"strings"
@@ -11,12 +9,7 @@ import (
 // countWakeups returns a number that grows whenever the test's goroutine of a simulation stops blocking. Stacks can't tell
 // one long wait from a loop of short ones, so this uses the block profile. That is costly, and only begins with the first call.
 func countWakeups() (n int) {
-	tuning.Lock()
-	if !tuning.isProfiling && !isBlockProfileWanted() {
-		tuning.isProfiling = true
-		runtime.SetBlockProfileRate(1)
-	}
-	tuning.Unlock()
+	startBlockProfile()
 	var profile strings.Builder
 	_ = pprof.Lookup("block").WriteTo(&profile, 1) // A Builder doesn't fail.
 	for record := range strings.SplitSeq(profile.String(), "\n\n") {
@@ -28,10 +21,4 @@ func countWakeups() (n int) {
 		}
 	}
 	return n
-}
-
-// isBlockProfileWanted reports whether go test has turned the block profile on.
-func isBlockProfileWanted() bool {
-	f := flag.Lookup("test.blockprofile")
-	return f != nil && f.Value.String() != ""
 }
