@@ -187,8 +187,11 @@ func (d *Detector) followMethod(p probe, m Method) *cycle {
 }
 
 func followWait(p probe, w Wait) *cycle {
-	if room := w.Room(); room != nil && p.isForRoom() {
+	switch room := w.Room(); {
+	case room != nil && p.isForRoom():
 		return followRoom(p, w, room)
+	case room != nil: // The sender's own probe ends such a cycle, so there is nothing to fail or report.
+		return nil
 	}
 	found, links := w.Detector().followCall(p, w.Locate)
 	if found == nil || p.isForRoom() {
@@ -207,9 +210,6 @@ func (d *Detector) followCall(p probe, locate func() (Place, []Link)) (found *cy
 	var hop *hop
 	d.Driver.Loop.Run(func() {
 		at, links = locate()
-		if len(links) > 0 && links[0].IsForRoom && !p.isForRoom() {
-			links[0].IsBlocking = false
-		}
 		p.isBlocking = p.isBlocking && (len(links) == 0 || links[0].IsBlocking)
 		if p.nominee != 0 && !p.isBlocking || p.isLegacy && !p.isForRoom() && slices.ContainsFunc(links, Link.mayDissolve) {
 			at = Place{}

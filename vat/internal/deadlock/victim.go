@@ -10,8 +10,6 @@ type Link struct {
 	// IsBlocking is true if the method can't proceed during the wait. Otherwise the wait may be background work, or one of
 	// several alternatives.
 	IsBlocking bool
-	// IsForRoom is true if more room would end the wait. Then no call of the cycle has to fail: see room.go.
-	IsForRoom bool
 	// IsCancelable is true if the context is not simply the method's, so the program may cancel it at any time.
 	IsCancelable bool
 	// IsInherited is true if the wait ends when the previous link's does.

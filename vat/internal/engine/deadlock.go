@@ -161,7 +161,7 @@ func (w probedWait) Locate() (deadlock.Place, []deadlock.Link) {
 	first := w.linkFor(ctx)
 	deadline, hasDeadline := w.method.Deadline()
 	first.IsInherited = w.endsWithMethod(ctx) || hasDeadline && deadline.Equal(first.Deadline)
-	first.IsBlocking, first.IsForRoom = w.blocks && !t.mayDissolve, w.Room() != nil
+	first.IsBlocking = w.blocks && !t.mayDissolve
 	links := []deadlock.Link{first}
 	for _, next := range t.contexts {
 		if next.Done() != ctx.Done() {

@@ -275,7 +275,7 @@ func (w *roomWait) Room() deadlock.Room          { return w }
 func (w *roomWait) MarkCycle()                   {}
 
 func (w *roomWait) Locate() (deadlock.Place, []deadlock.Link) {
-	return w.trace().forProbe(), []deadlock.Link{{IsBlocking: true, IsForRoom: true}}
+	return w.trace().forProbe(), []deadlock.Link{{IsBlocking: true}}
 }
 
 // A constructorWait is a constructor that waits for room. It holds up mailboxes like a method, and implements deadlock.Method.
