@@ -33,8 +33,8 @@ import (
 //
 // If name is invalid, all calls fail immediately.
 //
-// Each host receives the reference's calls in order. Calls on a new host wait up to a second for the earlier calls to
-// begin on the previous one. [Ready] waits for a host, and [Connections] reports changes.
+// Each host receives the reference's calls in order. Calls on a new host wait for the earlier calls to begin on the
+// previous one, unless that begins no call for a second. [Ready] waits for a host, and [Connections] reports changes.
 func Find[C ref.Kind](v *vat.Vat, directory func() Directory, name string) C {
 	return FindBehind[C](v, directory, name, published)
 }
@@ -260,7 +260,7 @@ func (f *finder) depart(ctx context.Context, h *offer, last capnp.Client) {
 // Config.Grace.
 const longestLeave = time.Minute
 
-const movePatience = time.Second // how long calls on a reference that changes its host wait for the earlier ones to begin; beyond: they may overtake these
+const movePatience = time.Second // how long calls on a reference that changes its host wait for a former host that begins no call; beyond: they may overtake the earlier ones
 
 // leave releases h when all calls on it have arrived, or after longestLeave. last is the client to which the relay sent them.
 func (f *finder) leave(h *offer, last capnp.Client) {

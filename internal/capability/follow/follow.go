@@ -3,6 +3,7 @@ package follow
 import (
 	"context"
 	"math"
+	"sync"
 	"time"
 
 	"capnproto.org/go/capnp/v3"
@@ -25,6 +26,9 @@ var missing = capnp.Method{InterfaceID: directoryapi.WatcherMethods(nil, nil)[0]
 // queued is another one. Vats answer missing on arrival, but this one waits in the mailbox.
 var queued = capnp.Method{InterfaceID: missing.InterfaceID, MethodID: math.MaxUint16 - 1, MethodName: "queued"}
 
+// askLimit is flow.AskLimit, which a vat answers without waiting for the object.
+var askLimit = capnp.Method{InterfaceID: builtin.Serving.ID(), MethodID: 1}
+
 var left = capnp.Method{InterfaceID: builtin.LeftID, MethodName: "left"}
 
 // An object that is busy must not delay the stop of its caller's vat.
@@ -32,15 +36,48 @@ func init() {
 	stop.Background([]server.Method{{Method: missing}, {Method: queued}, {Method: left}}, missing.MethodName, queued.MethodName, left.MethodName)
 }
 
-// Begun returns a function that waits until the calls made on an object so far have begun, for up to patience, or until ctx ends.
+// Begun returns a function that waits until the calls made on an object so far have begun, or ctx ends. It gives up on an
+// object that is stuck: one that begins no call for the time of patience.
 func Begun(ctx context.Context, object capnp.Client, patience time.Duration) (wait func()) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithCancel(ctx)
 	answer, release := object.SendCall(ctx, capnp.Send{Method: queued})
+	object = object.AddRef()
 	return func() {
-		defer cancel()
+		var watching sync.WaitGroup
+		watching.Go(func() {
+			defer cancel()
+			awaitStall(ctx, object, patience)
+		})
 		<-answer.Done()
+		cancel()
+		watching.Wait()
 		release()
+		object.Release()
 	}
+}
+
+// awaitStall returns when an object has begun no call for the time of patience, or ctx ends.
+func awaitStall(ctx context.Context, object capnp.Client, patience time.Duration) {
+	for last, isFirst := uint32(0), true; ctx.Err() == nil; isFirst = false {
+		period, cancel := context.WithTimeout(ctx, patience)
+		now, err := countBegun(period, object)
+		isStuck := !isFirst && now == last
+		if !isStuck {
+			<-period.Done()
+		}
+		if cancel(); isStuck || err != nil {
+			return
+		}
+		last = now
+	}
+}
+
+// countBegun returns how many calls an object has begun. Earlier releases always answer 0, or fail.
+func countBegun(ctx context.Context, object capnp.Client) (uint32, error) {
+	answer, release := object.SendCall(ctx, capnp.Send{Method: askLimit})
+	defer release()
+	results, err := answer.Struct()
+	return results.Uint32(16), err
 }
 
 // Arrived waits until all calls on an object have arrived, or ctx ends. It releases the client.

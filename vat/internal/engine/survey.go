@@ -69,6 +69,7 @@ func (e *Engine) Survey(s *actors.Supervisor, others func() Count) (now Survey) 
 		rest := others()
 		now.Workload, now.Progress = e.Core.Workload(), d.accepted.Load()
 		hasAccepted := n.Accepted+rest.Accepted > 0 || now.HasAccepted || now.Progress != accepted
+		hasAccepted = hasAccepted || now.AbortsCalls && callbacks.Accepted > 0 // A client's timer may be waiting for them.
 		hasAny := n.All+rest.All > 0 || now.HasCalls || d.admitted.Load() != admitted
 		hasAccepted = d.acceptedWork.isRecent(hasAccepted, now.Progress, d.CallbackTime) && callbacks.Accepted > 0 || hasAccepted
 		hasAny = d.anyWork.isRecent(hasAny, d.admitted.Load(), d.CallbackTime) && callbacks.All > 0 || hasAny

@@ -28,6 +28,8 @@ type draining struct {
 	Drain
 	phase drainPhase
 	loans int // see Lend
+
+	cutStreams map[uint32]bool // One of their calls was refused, so all later ones are.
 }
 
 type drainPhase uint8
@@ -97,16 +99,31 @@ func (s *Session) admitInDrain(call *Call, msg *rpc.Message, to graph.Destinatio
 		return nil
 	}
 	switch {
+	case call.Caller != nil && d.cutStreams[call.Caller.Stream]:
+		return d.refuse(call, msg)
 	case call.Caller.DrainToken() != nil, d.phase == sendsTokens:
 	case d.loans > 0, s.isCallBack(msg.Target), v.hasQuestion((*question).lacksToken), v.mayCallBack(s, to, true):
 		call.Caller = call.Caller.WithToken(d.Incidental)
-	case msg.ResultsTo != rpc.Caller: // If this is a tail call, the results go to the caller of a method that has run.
-		return d.Refusal.AfterRun()
 	default:
-		return d.Refusal
+		return d.refuse(call, msg)
 	}
 	d.Admitted(call.Caller.IsIncidental())
 	return nil
+}
+
+// refuse returns the exception for a call that the stop refuses. It takes the call out of its stream, whose earlier calls
+// have been accepted, and would be dropped by the failure.
+func (d *draining) refuse(call *Call, msg *rpc.Message) error {
+	if c := call.Caller; c != nil && c.Stream != 0 {
+		if d.cutStreams == nil {
+			d.cutStreams = map[uint32]bool{}
+		}
+		d.cutStreams[c.Stream], call.Caller = true, nil
+	}
+	if msg.ResultsTo != rpc.Caller { // If this is a tail call, the results go to the caller of a method that has run.
+		return d.Refusal.AfterRun()
+	}
+	return d.Refusal
 }
 
 // isCallBack reports whether a call on target belongs to a call in flight: it is pipelined on one, one of ours has passed
@@ -128,6 +145,11 @@ func (q *question) isWork() bool {
 		return q.isInFlight()
 	}
 	return q.marks&isLongLived == 0 && (q.isMessage || !d.AbortsOwnCalls) && !d.IsBackground(q.method())
+}
+
+// isAborted reports whether q is no work only because of Drain.AbortsOwnCalls.
+func (q *question) isAborted() bool {
+	return q.isInFlight() && !q.isWork() && q.marks&(isLongLived|isIncidental) == 0 && !q.s.vat.drain.IsBackground(q.method())
 }
 
 // lacksToken reports whether the stop waits for q although its callbacks have no token.
@@ -156,7 +178,8 @@ func (v *Core) hasQuestion(is func(*question) bool) bool {
 type Workload struct {
 	HasCalls    bool // in either direction. A forwarded call counts until its caller and its callee have met.
 	HasAccepted bool // Some of them aren't incidental.
-	LacksTokens bool // This vat made some before BeginDrain.
+	LacksTokens bool // This vat made some before BeginDrain, other than messages. Those may queue behind their own cause.
+	AbortsCalls bool // Drain.AbortsOwnCalls applies to some other calls.
 	AwaitsPeers bool // Accepted work waits for another vat.
 }
 
@@ -168,7 +191,8 @@ func (v *Core) Workload() Workload {
 		w.HasCalls = w.HasCalls || all > 0 || s.AwaitsResults()
 		w.AwaitsPeers = w.AwaitsPeers || s.hasQuestion((*question).isAccepted)
 		w.HasAccepted = w.HasAccepted || w.AwaitsPeers || all > incidental
-		w.LacksTokens = w.LacksTokens || s.hasQuestion((*question).lacksToken)
+		w.LacksTokens = w.LacksTokens || s.hasQuestion(func(q *question) bool { return q.lacksToken() && !q.isMessage })
+		w.AbortsCalls = w.AbortsCalls || v.drain.AbortsOwnCalls && s.hasQuestion((*question).isAborted)
 	}
 	return w
 }
