@@ -39,7 +39,7 @@ type Bench struct {
 // Benches has all benches, in the order of reports.
 var Benches = []Bench{
 	{"calls", "a call with 16 bytes each way", 70, setUpCalls},
-	{"deployed", "calls and messages on nodes: by name and by key, with metrics and with traces", 70, setUpDeployed},
+	{"deployed", "calls and messages on nodes: by name and to durable objects, with metrics and with traces", 70, setUpDeployed},
 	{"data", "calls with 64 KiB and 1 MiB each way, and a stream of 64 KiB pieces", 50, setUpData},
 	{"handoff", "a capability of a third vat arrives, is called once, and is released", 50, setUpHandoff},
 	{"scenario", "a promise, pipelined calls, a handoff under embargo, and every release", 15, setUpScenario},

@@ -71,7 +71,8 @@ func TestBatchesRespectAnswer(t *testing.T) {
 
 		caller := sim.Start("caller")
 		remote := vatwork.Find[ticker.Subscriber](caller, "guarded")
-		const messages = 1000
+		check(t, vatwork.Ready(t.Context(), remote)) // Messages that wait for a host are not batched.
+		const messages = 5000
 		for range messages {
 			check(t, remote.Update(vat.OneWay(t.Context()), 1))
 		}

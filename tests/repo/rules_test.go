@@ -27,7 +27,7 @@ var mayImport = map[string][]string{
 	"internal/api":                {"vat"},
 	"internal/sim":                {"saved", "transport", "internal"},
 	"internal/testutil":           {"vat", "internal"},
-	"internal/capability/follow":  {"internal/api", "internal"},
+	"internal/capability/follow":  {"internal/capability/builtin", "internal/api", "internal"},
 	"internal/capability/builtin": {"transport"},
 	"internal/node":               {"internal/api", "cluster", "vat/names", "vat", "transport", "actors", "internal"},
 	"internal/control":            {"internal/api", "internal/node", "cluster", "vat/names", "vat", "transport", "actors", "internal"},

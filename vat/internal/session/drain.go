@@ -178,7 +178,7 @@ func (v *Core) hasQuestion(is func(*question) bool) bool {
 type Workload struct {
 	HasCalls    bool // in either direction. A forwarded call counts until its caller and its callee have met.
 	HasAccepted bool // Some of them aren't incidental.
-	LacksTokens bool // This vat made some before BeginDrain, other than messages. Those may queue behind their own cause.
+	LacksTokens bool // This vat made some before BeginDrain.
 	AbortsCalls bool // Drain.AbortsOwnCalls applies to some other calls.
 	AwaitsPeers bool // Accepted work waits for another vat.
 }
@@ -191,7 +191,7 @@ func (v *Core) Workload() Workload {
 		w.HasCalls = w.HasCalls || all > 0 || s.AwaitsResults()
 		w.AwaitsPeers = w.AwaitsPeers || s.hasQuestion((*question).isAccepted)
 		w.HasAccepted = w.HasAccepted || w.AwaitsPeers || all > incidental
-		w.LacksTokens = w.LacksTokens || s.hasQuestion(func(q *question) bool { return q.lacksToken() && !q.isMessage })
+		w.LacksTokens = w.LacksTokens || s.hasQuestion((*question).lacksToken)
 		w.AbortsCalls = w.AbortsCalls || v.drain.AbortsOwnCalls && s.hasQuestion((*question).isAborted)
 	}
 	return w
