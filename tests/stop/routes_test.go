@@ -83,6 +83,10 @@ func TestCallbackRoutes(t *testing.T) {
 				return calling(vatwork.FindBalanced[greeting.Greeter](two, "group"))(ctx)
 			}
 		},
+		"Ready": func(_ stopTest, _, two *vatwork.Node) call {
+			g := find(two)
+			return func(ctx context.Context) error { return vatwork.Ready(ctx, g) }
+		},
 		"new Find": func(_ stopTest, _, two *vatwork.Node) call {
 			return func(ctx context.Context) error { return calling(find(two))(ctx) }
 		},

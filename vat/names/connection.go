@@ -11,7 +11,9 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
+	"github.com/vatwork/vatwork/internal/capability/follow"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/internal/callctx"
 	"github.com/vatwork/vatwork/vat/ref"
 )
 
@@ -34,17 +36,32 @@ func Ready[C ref.Kind](ctx context.Context, x C) error {
 		}
 		return errors.New("the reference is null, or was released")
 	}
+	waiting, reached := context.WithCancelCause(ctx)
+	defer reached(nil)
+	if callctx.IsValid(callctx.OptionsOf(ctx).Token) { // A stopping host takes the calls of this method, but is no connection.
+		c := vat.ToClient(nil, x)
+		go func() {
+			if follow.Reaches(waiting, c) {
+				reached(errReached)
+			}
+		}()
+	}
 	var now Connection
-	for now = range live.changes(ctx) {
+	for now = range live.changes(waiting) {
 		if now.Err == nil {
 			return nil
 		}
+	}
+	if context.Cause(waiting) == errReached {
+		return nil
 	}
 	if ctx.Err() != nil {
 		return fmt.Errorf("waiting for %q: %w (%w)", live.name, context.Cause(ctx), now.Err)
 	}
 	return fmt.Errorf("waiting for %q: %w", live.name, now.Err)
 }
+
+var errReached = errors.New("a call has reached the host")
 
 // Connections yields a reconnecting reference's connection state, initially and after each change, until ctx is done or
 // the reference breaks. A slow consumer gets only the latest state. Other references yield nothing.

@@ -80,6 +80,13 @@ func countBegun(ctx context.Context, object capnp.Client) (uint32, error) {
 	return results.Uint32(16), err
 }
 
+// Reaches reports whether a call with ctx reaches an object, however busy that is. It releases the client.
+func Reaches(ctx context.Context, object capnp.Client) bool {
+	defer object.Release()
+	_, err := countBegun(ctx, object)
+	return err == nil
+}
+
 // Arrived waits until all calls on an object have arrived, or ctx ends. It releases the client.
 func Arrived(ctx context.Context, last capnp.Client) {
 	// When the object refuses the method, all earlier calls have arrived.
