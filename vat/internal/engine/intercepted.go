@@ -78,7 +78,7 @@ type deputy struct {
 type deputyKey struct{}
 
 func (c *Call) withDeputy(ctx context.Context) context.Context {
-	if IncomingOf(ctx) == nil {
+	if m, _ := waiterOf(ctx); m == nil {
 		return ctx
 	}
 	d := &deputy{method: c.local.Method, outer: c.ctx, done: ctx.Done(), parcel: c.parcel}

@@ -42,14 +42,7 @@ var spareWaits = sync.Pool{New: func() any { return new(wait) }}
 // Finding out which goroutine waits takes longer than a whole local call. So the wait for a *Call does it only when a probe
 // asks: see wait.inspect. Then block returns early, and is called again.
 func waitFor(ctx context.Context, on awaited, block func()) (isFollowed bool) {
-	m := IncomingOf(ctx)
-	if m == nil {
-		m = spawnerOf(ctx)
-	}
-	isOfActor := m == nil
-	if isOfActor {
-		m = holderOf(ctx)
-	}
+	m, isOfActor := waiterOf(ctx)
 	g := unknownGoroutine
 	if _, isCall := on.(*Call); m != nil && !isCall {
 		g = currentGoroutine()
@@ -61,6 +54,17 @@ func waitFor(ctx context.Context, on awaited, block func()) (isFollowed bool) {
 			return isFollowed
 		}
 	}
+}
+
+// waiterOf returns the method that waits when code waits with ctx, or nil. isOfActor says that it is from holderOf.
+func waiterOf(ctx context.Context) (m *Incoming, isOfActor bool) {
+	if m = IncomingOf(ctx); m == nil {
+		m = spawnerOf(ctx)
+	}
+	if m != nil {
+		return m, false
+	}
+	return holderOf(ctx), true
 }
 
 // holderOf returns the method or callback that has the turn of the actor that ctx belongs to, or nil. A function of Actor.Do
@@ -124,7 +128,8 @@ func (c *Call) beginRawWait() {
 		d.parcel.sentAs.Store(c)
 	}
 	if !isStreaming(&c.local.Call) && !IsTail(c.ctx) {
-		c.wait = IncomingOf(c.ctx).beginWait(c.ctx, c, otherGoroutine, false)
+		m, isOfActor := waiterOf(c.ctx)
+		c.wait = m.beginWait(c.ctx, c, otherGoroutine, isOfActor)
 	}
 }
 
