@@ -96,6 +96,14 @@ func isTemporary(err error) bool {
 	return osutil.IsErrno(err, syscall.EMFILE, syscall.ENFILE, syscall.ENOBUFS, syscall.ENOMEM, syscall.ECONNABORTED)
 }
 
+// checkTwoParty is checkAccept for a two-party peer.
+func (ps *Peers) checkTwoParty(reserve int) error {
+	if ps.ctx.Err() == nil && ps.cfg.Core.IsRefusingTwoParty() {
+		return ErrShutdown
+	}
+	return ps.checkAccept(reserve)
+}
+
 // admit makes a session of an accepted connection, or refuses it with err. The peer is counted before
 // the handshake.
 func (ps *Peers) admit(c net.Conn, terms Listener, err error) {
@@ -108,7 +116,7 @@ func (ps *Peers) admit(c net.Conn, terms Listener, err error) {
 	ps.loop.Run(func() {
 		delete(ps.handshaking, c)
 		if err == nil {
-			err = ps.checkAccept(terms.reserve())
+			err = ps.checkTwoParty(terms.reserve())
 		}
 		if err != nil {
 			ps.twoParty--
@@ -200,7 +208,7 @@ func (ps *Peers) AttachTwoParty(ctx context.Context, c net.Conn) (d graph.Destin
 	t := transport.TwoParty(c, ps.cfg.TwoParty)
 	if err = handshake(ctx, c, t); err == nil {
 		ps.loop.Run(func() {
-			if err = ps.checkAccept(0); err == nil {
+			if err = ps.checkTwoParty(0); err == nil {
 				p := ps.attach(t, Listener{})
 				if isNode {
 					p.session.MarkOneWay()

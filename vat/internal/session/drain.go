@@ -68,6 +68,11 @@ func (v *Core) IsRefusing() bool {
 	return v.drain.phase == refusesSessions && !v.hasQuestion((*question).isWork)
 }
 
+// IsRefusingTwoParty is like IsRefusing, for peers that can't have a token, and so bring no work that the vat would serve.
+func (v *Core) IsRefusingTwoParty() bool {
+	return v.drain.phase >= refusesCalls && !v.hasQuestion((*question).isWork)
+}
+
 // marksFor returns the marks for a question that is sent now, with the context c.
 func (v *Core) marksFor(c *rpc.CallContext) drainMarks {
 	switch {
