@@ -11,6 +11,7 @@ import (
 	"github.com/vatwork/vatwork/internal/capability/builtin"
 	"github.com/vatwork/vatwork/internal/dormant"
 	"github.com/vatwork/vatwork/transport/vatnet"
+	"github.com/vatwork/vatwork/vat/internal/batch"
 	"github.com/vatwork/vatwork/vat/internal/driver"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/fault"
@@ -19,6 +20,7 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/session"
 	"github.com/vatwork/vatwork/vat/internal/turns"
+	"github.com/vatwork/vatwork/vat/internal/wire"
 )
 
 // relayHost is a Relay as the engine sees it. It keeps these methods out of the API.
@@ -51,7 +53,7 @@ func (h *relayHost) Deliver(c *session.Call) turns.Task {
 	switch answer := x.cfg.Answer[c.Method.Interface]; {
 	case c.Method.Interface == vatnet.Watched_TypeID && x.err == nil:
 		return x.answerWatch(c)
-	case c.Method.Interface == vatnet.Batch_TypeID: // The next object might not take batches.
+	case c.Method.Interface == vatnet.Batch_TypeID && !x.takesBatch(c):
 		c.Fail(&rpc.Exception{Type: rpc.NotImplemented, Reason: "a relay takes no batches"})
 	case answer != nil:
 		return x.answerBy(c, answer)
@@ -67,6 +69,22 @@ func (h *relayHost) Deliver(c *session.Call) turns.Task {
 		x.forward(c, to.Hold(), x.membrane)
 	}
 	return nil
+}
+
+// takesBatch reports whether x can forward a peer's batch as a whole. Only a durable object's relay knows that its next object
+// takes batches, too.
+func (x *Relay) takesBatch(c *session.Call) bool {
+	if x.actor == nil {
+		return false
+	}
+	content, _ := c.Content.(*wire.Content)
+	all, _, _ := batch.Read(content) // The object reports a malformed one.
+	for m := range all.All() {
+		if x.cfg.Answer[m.Interface] != nil {
+			return false
+		}
+	}
+	return true
 }
 
 // openSwitch lets calls go to x.to without Deliver, unless the relay has to check them. It runs in a turn.

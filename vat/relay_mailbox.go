@@ -6,4 +6,6 @@ import (
 )
 
 // DescribeMailbox implements session.MailboxHost.
-func (h *relayHost) DescribeMailbox(bool) *rpc.Mailbox { return flow.DescribeMailbox(h.object) }
+func (h *relayHost) DescribeMailbox(isIndirect bool) *rpc.Mailbox {
+	return flow.DescribeMailbox(h.object, isIndirect || h.actor == nil) // A durable object's relay is its own capability.
+}

@@ -6,8 +6,12 @@ import (
 	"testing"
 	"time"
 
+	"capnproto.org/go/capnp/v3"
+
+	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/api/ticker"
 	"github.com/vatwork/vatwork/internal/capability/follow"
+	"github.com/vatwork/vatwork/internal/dormant"
 	"github.com/vatwork/vatwork/nodetest"
 	"github.com/vatwork/vatwork/vat"
 )
@@ -47,5 +51,34 @@ func TestRelayMovesUnderLoad(t *testing.T) {
 		}
 		relay.End(vat.ErrClosed)
 		check(t, <-sent)
+	})
+}
+
+const subscriberID = 0xd305f2807103238c
+
+// A durable object's relay takes batches. They must not carry methods past it that it answers otherwise.
+func TestBatchesRespectAnswer(t *testing.T) {
+	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
+		host := sim.Start("host")
+		var passed atomic.Int64
+		refuse := func() capnp.Client { return capnp.ErrorClient(capnp.Unimplemented("not for callers")) }
+		x, relay := vat.NewRelayWith[ticker.Subscriber](host.Vat(), vat.RelayConfig{
+			Answer: map[uint64]func() capnp.Client{subscriberID: refuse},
+		})
+		dormant.SetActorBehind(relay, func() any { return nil })
+		relay.Connect(vat.ToClient(host.Vat(), ticker.SubscriberFunc(func(context.Context, uint32) error { passed.Add(1); return nil })))
+		check(t, vatwork.Publish(t.Context(), host, "guarded", x))
+
+		caller := sim.Start("caller")
+		remote := vatwork.Find[ticker.Subscriber](caller, "guarded")
+		check(t, vatwork.Ready(t.Context(), remote)) // Messages that wait for a host are not batched.
+		const messages = 5000
+		for range messages {
+			check(t, remote.Update(vat.OneWay(t.Context()), 1))
+		}
+		time.Sleep(time.Minute)
+		if n, dead := passed.Load(), caller.Vat().DeadLetters(); n != 0 || dead != messages {
+			t.Errorf("%d messages have passed, and %d are dead letters, want 0 and %d", n, dead, messages)
+		}
 	})
 }

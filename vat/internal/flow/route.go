@@ -67,9 +67,9 @@ func routeOf(d graph.Destination, isSending bool) Route {
 }
 
 // DescribeMailbox is session.MailboxHost.DescribeMailbox for the Forwarder at d.
-func DescribeMailbox(d graph.Destination) *rpc.Mailbox {
+func DescribeMailbox(d graph.Destination, isIndirect bool) *rpc.Mailbox {
 	if host, ok := hostAt(RouteOf(d).Receiver).(Receiver); ok {
-		return host.DescribeMailbox(true)
+		return host.DescribeMailbox(isIndirect)
 	}
 	return nil
 }
