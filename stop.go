@@ -56,7 +56,7 @@ func (n *Node) Run(ctx context.Context) error {
 
 // BeforeStop registers f to run when the node begins to stop, while it is still a cluster member and accepts calls, so
 // f can move work to other nodes. The functions run concurrently, and their time counts toward Config.Grace. f has to
-// return when ctx is done, which leaves time for the actors' Shutdown methods. If the node is already stopping, f runs immediately.
+// return when ctx is done: the stop goes on without it, and reports that. If the node is already stopping, f runs immediately.
 func (n *Node) BeforeStop(f func(ctx context.Context)) {
 	hook := func(ctx context.Context) { machine.Hook(n.log, nil, func() { f(ctx) })() }
 	n.mu.Lock()
@@ -70,7 +70,8 @@ func (n *Node) BeforeStop(f func(ctx context.Context)) {
 	}
 }
 
-// callBeforeStop calls all functions of BeforeStop at the same time.
+// callBeforeStop calls all functions of BeforeStop at the same time, and waits for them until ctx is done. Then they
+// have as long to return as the other goodbyes.
 func (n *Node) callBeforeStop(ctx context.Context) {
 	n.mu.Lock()
 	n.hasBegunStop = true
@@ -79,7 +80,20 @@ func (n *Node) callBeforeStop(ctx context.Context) {
 	for _, f := range n.beforeStop { // It no longer changes.
 		calls.Go(func() { f(ctx) })
 	}
-	calls.Wait()
+	returned := make(chan struct{})
+	go func() {
+		defer close(returned)
+		calls.Wait()
+	}()
+	select {
+	case <-returned:
+		return
+	case <-ctx.Done():
+	}
+	select {
+	case <-returned:
+	case <-time.After(stop.Goodbye):
+	}
 }
 
 // Close shuts the node down gracefully, within Config.Grace. It runs the functions of BeforeStop, leaves the cluster,

@@ -110,3 +110,29 @@ func (v *Vat) heldWork() (n engine.Count) {
 	}
 	return n
 }
+
+// answerDrainStatus implements session.Config.DrainStatus.
+func (v *Vat) answerDrainStatus(call *session.Call) {
+	held := engine.HeldCalls{}
+	for x := range v.relays {
+		if x.next == nil || x.onToken == nil {
+			continue
+		}
+		for _, c := range x.waitingCalls() {
+			held[c.Results] = func(t *rpc.Token) { x.lendToken(c, t) }
+		}
+	}
+	v.local.Unblock(call.From, held)
+	v.local.AnswerStatus(call)
+}
+
+// lendToken lets c, a waiting call, take the bypass. It runs in a turn.
+func (x *Relay) lendToken(c *session.Call, t *rpc.Token) {
+	if callctx.IsValid(c.Caller.DrainToken()) || !c.IsWaitingAt(x.next.Reference()) {
+		return
+	}
+	c.Caller = c.Caller.WithToken(t)
+	if to := x.bypassFor(c); to != nil {
+		c.Divert(to)
+	}
+}

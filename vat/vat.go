@@ -126,7 +126,7 @@ func (v *Vat) newCore(cfg *Config, early map[rpc.Method]*session.EarlyReturn) *s
 		Narrow:       v.answerNarrowing,
 		Followed:     builtin.Deadlocks.ID(),
 		Follow:       func(probe *session.Call, r *session.Response) { v.local.Follow(probe, r) },
-		DrainStatus:  func(call *session.Call) { v.local.AnswerStatus(call) },
+		DrainStatus:  v.answerDrainStatus,
 		Refused:      v.logRefusal,
 		Limited:      v.logLimited,
 		NameOf:       func(id rpc.VatID) string { return v.peers.NameOf(id) },

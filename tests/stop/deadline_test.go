@@ -111,3 +111,16 @@ func TestLateLookupTimesOut(t *testing.T) {
 		<-closed
 	})
 }
+
+// TestStuckBeforeStopKeepsDeadline registers a function that ignores its context.
+func TestStuckBeforeStopKeepsDeadline(t *testing.T) {
+	simulateStop(t, func(s stopTest) {
+		one, x := s.Start("one"), new(saver)
+		s.spawn(one, x)
+		one.BeforeStop(func(context.Context) { time.Sleep(time.Minute) })
+		if s.wantCutoff(one); !x.isSaved.Load() {
+			s.Error("the actor had no time to save")
+		}
+		time.Sleep(time.Minute)
+	})
+}

@@ -2,6 +2,8 @@ package stop_test
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -59,4 +61,69 @@ func TestWorkerStopsUnderFlood(t *testing.T) {
 			t.Errorf("the stopping worker has run %d of %d jobs", n, jobs)
 		}
 	})
+}
+
+// The same with the only worker. The coordinator's method waits for the next one, so the replies behind it can't run before
+// the stop has ended. They stay in the coordinator's mailbox.
+func TestOnlyWorkerStopsUnderFlood(t *testing.T) {
+	simulateStop(t, func(s stopTest) {
+		const jobs, badReply = 5000, 7
+		var worked, replies atomic.Int64
+		front := s.Start("front")
+		s.Deploy("worker", func(ctx context.Context, node *vatwork.Node) error {
+			coordinator := vatwork.Find[ticker.Subscriber](node, "coordinator")
+			return vatwork.Publish(ctx, node, "worker", ticker.SubscriberFunc(func(ctx context.Context, _ uint32) error {
+				time.Sleep(2 * time.Millisecond)
+				worked.Add(1)
+				return coordinator.Update(vat.OneWay(ctx), 0)
+			}))
+		})
+		worker := vatwork.Find[ticker.Subscriber](front, "worker")
+		coordinator := ticker.SubscriberFunc(func(ctx context.Context, n uint32) error {
+			if n == 0 && replies.Add(1) == badReply {
+				return errors.New("bad reply")
+			}
+			for range n {
+				s.must(worker.Update(vat.OneWay(ctx), 1))
+			}
+			return nil
+		})
+		s.must(vatwork.Publish(s.Context(), front, "coordinator", coordinator))
+		s.must(coordinator.Update(vat.OneWay(s.Context()), jobs))
+
+		time.Sleep(100 * time.Millisecond)
+		s.closeWithin(4*time.Second, s.Node("worker"))
+		s.Restart("worker")
+		time.Sleep(time.Minute)
+		if dead := front.Vat().DeadLetters(); worked.Load() != jobs || replies.Load() != jobs || dead != 1 {
+			s.Errorf("%d jobs, %d replies and %d dead letters, want %d, %[4]d and 1", worked.Load(), replies.Load(), dead, jobs)
+		}
+	})
+}
+
+// A method without a token holds its object's turn, and calls a name that only the stopping node has. Accepted work is queued
+// behind it, directly or after another node.
+func TestAcceptedCallWaitsBehindNewWork(t *testing.T) {
+	for hops := range 2 {
+		t.Run(fmt.Sprint(hops, " hops"), func(t *testing.T) {
+			simulateStop(t, func(s stopTest) {
+				one, two := s.Start("one"), s.Start("two")
+				s.serve(one, "prices", 0, nil)
+				price := s.found(two, "prices")
+				s.must(vatwork.Publish(s.Context(), two, "billing0", s.spawnFunc(two, func(ctx context.Context) error {
+					return errors.Join(price(ctx), price(ctx))
+				})))
+				if hops > 0 {
+					between := s.Start("between")
+					s.serve(between, "billing1", 0, s.found(between, "billing0"))
+				}
+				s.serve(one, "orders", 2*time.Second, s.found(one, fmt.Sprint("billing", hops)))
+				bill := s.found(two, "billing0")
+				order := s.begin(s.found(two, "orders"))
+				time.AfterFunc(time.Second, func() { _ = bill(s.Context()) })
+				s.closeWithin(4*time.Second, one)
+				s.must(<-order)
+			})
+		})
+	}
 }

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"encoding/binary"
+	"errors"
 
 	"capnproto.org/go/capnp/v3"
 
@@ -11,11 +12,12 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/wire"
 )
 
-// A stopping vat calls rpc.DrainStatus on its peers, for two reasons. It learns which of its calls are subscriptions, which
-// it must not wait for. And vats that stop at the same time stay for each other, because the accepted work of one may still
-// call another.
+// A stopping vat calls rpc.DrainStatus on its peers, for three reasons. It learns which of its calls are subscriptions, which
+// it must not wait for, and which haven't begun, and so get its token after all. The peers look for deadlocks with the stop
+// (unblock.go). And vats that stop at the same time stay for each other, because the accepted work of one may still call
+// another.
 //
-// The latter is termination detection by counting (Mattern, 1987). A vat asks all stopping peers in waves. If two waves in a
+// The last is termination detection by counting (Mattern, 1987). A vat asks all stopping peers in waves. If two waves in a
 // row find each of them idle, with the same count of admitted work, then all were idle at the same moment. No call can have
 // been in transit either, because its sender would not have been idle.
 
@@ -68,7 +70,7 @@ func (d *drain) ownCount() uint64 {
 
 // exchangeStatus records the result of a survey, and asks the peers that matter. It reports whether this vat and all stopping
 // peers are idle for good. It runs in a turn.
-func (e *Engine) exchangeStatus(isIdle bool) (isSettled bool) {
+func (e *Engine) exchangeStatus(isIdle, awaitsPeers bool) (isSettled bool) {
 	d, p := &e.drain, &e.drain.peers
 	p.isIdle, p.idleAt = isIdle, d.admitted.Load()
 	p.forgetClosed()
@@ -89,23 +91,25 @@ func (e *Engine) exchangeStatus(isIdle bool) (isSettled bool) {
 			continue
 		}
 		peer := p.of(s)
-		if !peer.isAsked && (!peer.isTold || peer.isStopping && isWaveOver || !peer.isStopping && s.AwaitsResults()) {
+		if !peer.isAsked && (!peer.isTold || peer.isStopping && isWaveOver || !peer.isStopping && (awaitsPeers || s.AwaitsResults())) {
 			e.askStatus(s, peer)
 		}
 	}
 	return false
 }
 
-var statusSize = capnp.ObjectSize{DataSize: 8, PointerCount: 1}
+var statusSize = capnp.ObjectSize{DataSize: 8, PointerCount: 2}
 
 func (e *Engine) askStatus(s *session.Session, peer *peerDrain) {
 	peer.isTold, peer.isAsked = true, true
 	e.Put(s.StatusTarget(), rpc.DrainStatus, nil, func(results capnp.Struct, err error) turns.Task {
 		count := results.Uint64(0) // After an error, the peer counts as idle.
 		peer.isAsked, peer.isStable, peer.count = false, count == peer.count && count != busy, count
-		list, _ := results.Ptr(0)
-		for ids := list.Data(); len(ids) >= 4; ids = ids[4:] {
-			s.MarkLongLived(binary.LittleEndian.Uint32(ids))
+		for field, mark := range []func(id uint32){s.MarkLongLived, s.MarkHasToken} {
+			list, _ := results.Ptr(uint16(field))
+			for ids := list.Data(); len(ids) >= 4; ids = ids[4:] {
+				mark(binary.LittleEndian.Uint32(ids))
+			}
 		}
 		return nil
 	})
@@ -114,13 +118,17 @@ func (e *Engine) askStatus(s *session.Session, peer *peerDrain) {
 // AnswerStatus implements session.Config.DrainStatus.
 func (e *Engine) AnswerStatus(call *session.Call) {
 	e.drain.peers.of(call.From).isStopping = true
-	var ids []byte
-	for _, id := range call.From.AnswersWhere(outlastsStop) {
-		ids = binary.LittleEndian.AppendUint32(ids, id)
+	var longLived, unbegun []byte
+	for id, r := range call.From.OpenAnswers() {
+		if at := placeOf(r); at.at.IsLongLived() {
+			longLived = binary.LittleEndian.AppendUint32(longLived, id)
+		} else if at.queuedAt() != nil && r.Place().Call.Caller.DrainToken() == nil {
+			unbegun = binary.LittleEndian.AppendUint32(unbegun, id)
+		}
 	}
-	content, results, err := wire.NewContentFor(statusSize, len(ids))
+	content, results, err := wire.NewContentFor(statusSize, len(longLived)+len(unbegun))
 	if err == nil {
-		err = results.SetData(0, ids)
+		err = errors.Join(results.SetData(0, longLived), results.SetData(1, unbegun))
 	}
 	if err != nil {
 		call.Results.Fail(err)
@@ -131,6 +139,3 @@ func (e *Engine) AnswerStatus(call *session.Call) {
 	}
 	call.Results.Return(content, content.Size(), nil)
 }
-
-// outlastsStop reports whether the caller's stop must not wait for a call.
-func outlastsStop(r *session.Response) bool { return placeOf(r).at.IsLongLived() }

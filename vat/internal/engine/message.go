@@ -105,6 +105,10 @@ func (s *series) takeNote(f *frame) {
 	}
 }
 
+func (s *series) hasToken() bool {
+	return s.caller.DrainToken() != nil || s.batch != nil && s.batch.call.From.StopToken() != nil
+}
+
 // isSameCaller reports whether messages with the two contexts can share one of them. Both may be nil.
 func isSameCaller(a, b *rpc.CallContext) bool {
 	return a == b || a != nil && b != nil && a.Stream == b.Stream && slices.Equal(a.Metadata, b.Metadata) &&
@@ -341,7 +345,7 @@ func (x *Message) Err() error {
 }
 
 func (x *Message) Value(key any) any {
-	if isCallOption(key) && x.loan.caller.DrainToken() == nil { // So a method can send messages without tying its call.
+	if isCallOption(key) && !x.loan.hasToken() { // So a method can send messages without tying its call.
 		return nil
 	}
 	if _, isSender := key.(senderKey); isSender {

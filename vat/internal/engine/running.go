@@ -138,8 +138,8 @@ func (r *Running) Err() error {
 
 // Value implements context.Context. The type that embeds r handles its own keys.
 func (r *Running) Value(key any) any {
-	if key == (callctx.Key{}) && r.call.Caller.DrainToken() != nil {
-		return &callctx.Options{Token: r.call.Caller.Token}
+	if key == (callctx.Key{}) && r.call.DrainToken() != nil {
+		return &callctx.Options{Token: r.call.DrainToken()}
 	}
 	if r.bound == nil && isCallOption(key) {
 		return nil

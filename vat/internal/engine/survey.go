@@ -75,7 +75,7 @@ func (e *Engine) Survey(s *actors.Supervisor, others func() Count) (now Survey) 
 		hasAny = d.anyWork.isRecent(hasAny, d.admitted.Load(), d.CallbackTime) && callbacks.All > 0 || hasAny
 		d.hasAccepted.Store(!isFinishing || hasAccepted)
 		now.IsIdle = isFinishing && !hasAny && !hasAccepted
-		now.IsSettled = e.exchangeStatus(now.IsIdle)
+		now.IsSettled = e.exchangeStatus(now.IsIdle, now.AwaitsPeers)
 	})
 	return now
 }
@@ -145,6 +145,9 @@ const (
 // roleOf returns the role of an entry, and the context of its call. It runs under the mailbox's lock.
 func roleOf(x *mailbox.Entry, place mailbox.Place) (*rpc.CallContext, role) {
 	if s := seriesOf(x.Work); s != nil {
+		if s.batch != nil && s.caller.Stream != 0 && s.batch.e.mayAbort(s.batch.call) {
+			return nil, noWork
+		}
 		if m, isRunning := x.Work.(*Message); isRunning && m.state.Load() == tied {
 			return s.caller, m.Params().role()
 		}
@@ -154,12 +157,17 @@ func roleOf(x *mailbox.Entry, place mailbox.Place) (*rpc.CallContext, role) {
 	switch {
 	case m == nil: // a chore
 		return nil, noWork
-	case m.call.From != nil && x.Kind.IsCall() && m.e.IsDraining() && m.e.drain.AbortsOwnCalls: // Its session knows whether the stop aborts it.
+	case m.e.mayAbort(m.call):
 		return nil, noWork
 	case x.Kind == mailbox.Callback && place == mailbox.Queued:
 		return m.call.Caller, isWork
 	}
 	return m.call.Caller, m.role()
+}
+
+// mayAbort reports whether c may be a callback of a call that the stop aborts. Its session knows, and counts it if it isn't.
+func (e *Engine) mayAbort(c *session.Call) bool {
+	return c.From != nil && e.IsDraining() && e.drain.AbortsOwnCalls && (!isStreaming(c) || c.Caller.Stream != 0)
 }
 
 func seriesOf(work any) *series {

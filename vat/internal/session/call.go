@@ -130,6 +130,9 @@ func (c *Call) IsMessage() bool {
 	return c.Caller != nil && c.Caller.IsStreaming || batched != 0 && c.Method.Interface == batched
 }
 
+// IsOneWay reports whether c is a one-way message or a batch of them.
+func (c *Call) IsOneWay() bool { return c.IsMessage() && (c.Caller == nil || c.Caller.Stream == 0) }
+
 // Fail implements graph.Message.
 func (c *Call) Fail(err error) {
 	c.Results.vat.CountRefusal(c.Method, err)

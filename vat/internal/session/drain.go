@@ -239,7 +239,7 @@ func (a *answer) isWork(callbacks []graph.Destination) bool {
 	case d.IsBackground(a.method), d.IsExcused(r), r.IsLongLived():
 		return false
 	}
-	return !r.isRunning() || r.call.IsMessage() || !slices.Contains(callbacks, graph.Destination(r.call.Object))
+	return !r.isRunning() || r.call.IsOneWay() || !slices.Contains(callbacks, graph.Destination(r.call.Object))
 }
 
 // abortedCallbacks returns the objects that this vat has passed to the peer in calls that the stop is going to abort. The
@@ -285,51 +285,6 @@ func (s *Session) InFlight() (sent, received []OpenCall) {
 		received = append(received, OpenCall{})
 	}
 	return sent, received
-}
-
-// TakesTokens reports whether the peer passes drain tokens on, and answers rpc.DrainStatus.
-func (s *Session) TakesTokens() bool { return s.IsOpen() && s.has(DrainTokens) }
-
-// StatusTarget returns the destination for a call of rpc.DrainStatus. It needs no release.
-func (s *Session) StatusTarget() graph.Destination {
-	// The peer ignores the target. This one is valid in any session, because it looks like an answer that has been closed.
-	return &remote{s: s, target: rpc.Target{OnAnswer: true, ID: rpc.FirstThirdPartyAnswer - 1}}
-}
-
-// AnswersWhere returns the ids of the peer's open calls for which is reports true.
-func (s *Session) AnswersWhere(is func(*Response) bool) (ids []uint32) {
-	s.answers.each(func(id uint32, a *answer) {
-		if !a.returned && a.response != nil && !a.isWatch && is(a.response) {
-			ids = append(ids, id)
-		}
-	})
-	return ids
-}
-
-// MarkLongLived records that the method behind a question runs for as long as its caller wants, as a subscription does.
-// The stop no longer waits for it.
-func (s *Session) MarkLongLived(id uint32) {
-	if q := s.questions.get(id); q != nil {
-		q.marks |= isLongLived
-	}
-}
-
-// IsLongLived reports whether the call of r has been sent to a peer, and marked by MarkLongLived.
-func (r *Response) IsLongLived() bool {
-	q := r.Place().question
-	return q != nil && q.marks&isLongLived != 0
-}
-
-// statusDesk is the destination of calls of rpc.DrainStatus.
-type statusDesk struct{}
-
-func (d statusDesk) Hold() graph.Destination { return d }
-func (statusDesk) Release()                  {}
-
-func (statusDesk) Put(msg graph.Message) {
-	call := msg.(*Call)
-	call.Results.vat.cfg.DrainStatus(call)
-	call.releaseParams()
 }
 
 // HasOpenSession reports whether peer can be called without a dial.

@@ -15,6 +15,8 @@ type Session struct {
 	// Owner and Link belong to the layers above, which also use them outside of turns.
 	Owner, Link atomic.Value
 
+	stopToken atomic.Pointer[rpc.Token] // see StopToken
+
 	vat      *Core
 	peer     rpc.VatID
 	state    sessionState

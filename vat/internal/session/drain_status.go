@@ -1,0 +1,104 @@
+package session
+
+import (
+	"iter"
+
+	"github.com/vatwork/vatwork/vat/internal/graph"
+	"github.com/vatwork/vatwork/vat/internal/rpc"
+)
+
+// This file has both sides of rpc.DrainStatus, by which a stopping vat asks its peers about its calls.
+
+// TakesTokens reports whether the peer passes drain tokens on, and answers rpc.DrainStatus.
+func (s *Session) TakesTokens() bool { return s.IsOpen() && s.has(DrainTokens) }
+
+// StatusTarget returns the destination for a call of rpc.DrainStatus. It needs no release.
+func (s *Session) StatusTarget() graph.Destination {
+	// The peer ignores the target. This one is valid in any session, because it looks like an answer that has been closed.
+	return &remote{s: s, target: rpc.Target{OnAnswer: true, ID: rpc.FirstThirdPartyAnswer - 1}}
+}
+
+// OpenAnswers yields the ids and results of the peer's calls that have not returned. The loop may return them.
+func (s *Session) OpenAnswers() iter.Seq2[uint32, *Response] {
+	var open []*answer
+	s.answers.each(func(_ uint32, a *answer) {
+		if !a.returned && a.response != nil && !a.isWatch {
+			open = append(open, a)
+		}
+	})
+	return func(yield func(uint32, *Response) bool) {
+		for _, a := range open {
+			if !yield(a.id, a.response) {
+				return
+			}
+		}
+	}
+}
+
+// Acknowledge sends empty results for r, a peer's one-way message that an object of this vat has got. The message still runs,
+// even if the session ends, and counts against the peer's limits until then. ended is called in a turn when it has.
+func (r *Response) Acknowledge(ended func()) {
+	a := r.answer
+	if a == nil || a.returned || a.kind != answersCall || !r.isRunning() {
+		return
+	}
+	r.Hold()
+	r.answer = nil
+	r.whenReturned(func() {
+		ended()
+		r.Release()
+	})
+	a.send(rpc.Message{Returns: rpc.Results})
+}
+
+// DrainToken returns the token that the method of c passes on, or nil. Once a peer has said that it is stopping, its earlier
+// calls have its token, too. Any goroutine may call DrainToken.
+func (c *Call) DrainToken() *rpc.Token {
+	if t := c.Caller.DrainToken(); t != nil {
+		return t
+	}
+	return c.From.StopToken()
+}
+
+// StopToken returns the peer's token if it is stopping, and otherwise nil. s may be nil. Any goroutine may call StopToken.
+func (s *Session) StopToken() *rpc.Token {
+	if s == nil {
+		return nil
+	}
+	return s.stopToken.Load()
+}
+
+// MarkHasToken records that the method behind a question is going to have this vat's token, because it had not begun when the
+// peer learned of the stop.
+func (s *Session) MarkHasToken(id uint32) {
+	if q := s.questions.get(id); q != nil {
+		q.marks |= hasToken
+	}
+}
+
+// MarkLongLived records that the method behind a question runs for as long as its caller wants, as a subscription does.
+// The stop no longer waits for it.
+func (s *Session) MarkLongLived(id uint32) {
+	if q := s.questions.get(id); q != nil {
+		q.marks |= isLongLived
+	}
+}
+
+// IsLongLived reports whether the call of r has been sent to a peer, and marked by MarkLongLived.
+func (r *Response) IsLongLived() bool {
+	q := r.Place().question
+	return q != nil && q.marks&isLongLived != 0
+}
+
+// statusDesk is the destination of calls of rpc.DrainStatus.
+type statusDesk struct{}
+
+func (d statusDesk) Hold() graph.Destination { return d }
+func (statusDesk) Release()                  {}
+
+func (statusDesk) Put(msg graph.Message) {
+	call := msg.(*Call)
+	call.From.stopToken.Store(call.Caller.DrainToken())
+	call.Results.vat.cfg.DrainStatus(call)
+	call.releaseParams()
+}
