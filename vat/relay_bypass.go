@@ -2,11 +2,9 @@ package vat
 
 import (
 	"context"
-	"errors"
 
 	"capnproto.org/go/capnp/v3"
 
-	"github.com/vatwork/vatwork/internal/stop"
 	"github.com/vatwork/vatwork/vat/internal/callctx"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/graph"
@@ -96,10 +94,7 @@ func (x *Relay) waitingCalls() []*session.Call { return session.WaitingAt(x.next
 // Sessions count the calls of peers, and the engine counts messages.
 func (v *Vat) heldWork() (n engine.Count) {
 	for x := range v.relays {
-		if x.next == nil || x.onToken == nil {
-			continue
-		}
-		if why := (*relayHost)(x).Waits(); why != nil && !errors.As(why, new(stop.Underway)) {
+		if x.next == nil || x.onToken == nil || (*relayHost)(x).lacksHost() {
 			continue
 		}
 		for _, c := range x.waitingCalls() {

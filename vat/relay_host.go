@@ -4,12 +4,14 @@ package vat
 
 import (
 	"context"
+	"errors"
 
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/internal/capability/builtin"
 	"github.com/vatwork/vatwork/internal/dormant"
+	"github.com/vatwork/vatwork/internal/stop"
 	"github.com/vatwork/vatwork/transport/vatnet"
 	"github.com/vatwork/vatwork/vat/internal/batch"
 	"github.com/vatwork/vatwork/vat/internal/driver"
@@ -219,7 +221,14 @@ func (h *relayHost) Forwards(isSending bool) flow.Forwarding {
 	case h.to != nil && !session.IsLost(h.to):
 		f.To = h.to
 	}
+	f.ExpectsHost = (f.Distributes && f.Name != "" || h.onToken != nil && !(*Relay)(h).isConnected()) && !h.lacksHost()
 	return f
+}
+
+// lacksHost reports whether calls wait for a service that nobody offers.
+func (h *relayHost) lacksHost() bool {
+	why := h.Waits()
+	return why != nil && !errors.As(why, new(stop.Underway))
 }
 
 // About implements driver.Known.

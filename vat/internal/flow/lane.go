@@ -34,7 +34,8 @@ type Lane struct {
 	own     mailbox.Credit
 	charges list.List // of *Charge, oldest first
 
-	peer *session.Session // where the messages probably leave this vat; may be nil
+	peer        *session.Session // where the messages probably leave this vat; may be nil
+	expectsHost bool             // The receiver's limit is going to be known soon.
 	remote
 }
 
@@ -99,6 +100,7 @@ func (l *Lane) Newest() any {
 
 // followPeer records where the messages on r leave this vat, and what that peer has told about their receiver.
 func (l *Lane) followPeer(r Route) {
+	l.expectsHost = r.expectsHost
 	if l.Local != nil || l.key.isShared || l.key.name != "" {
 		return
 	}
@@ -155,7 +157,7 @@ func (l *Lane) receiverLimit() mailbox.Amount {
 	switch {
 	case l.told != (mailbox.Amount{}):
 		n = l.told
-	case l.key.isShared, l.peer != nil && l.peer.TellsMailboxLimits():
+	case l.key.isShared, l.expectsHost, l.peer != nil && l.peer.TellsMailboxLimits():
 		n.Count = firstBurst
 	}
 	limits := l.lanes.Driver.Core.Limits()

@@ -27,6 +27,7 @@ type Forwarding struct {
 	To          graph.Destination // nil if that is unknown
 	IsPlain     bool              // All calls go there unchecked.
 	Distributes bool              // Each call may go to another object.
+	ExpectsHost bool              // It holds or distributes calls, and no host is known to be missing.
 	Name        string            // Forwarders with the same name lead to the same objects. It may be empty.
 }
 
@@ -41,6 +42,7 @@ type Route struct {
 	name        string // of the first forwarder that has one
 	isHolding   bool   // Receiver is a forwarder without a target.
 	distributes bool   // Receiver is a forwarder with several.
+	expectsHost bool   // of the last forwarder
 }
 
 // RouteOf returns the route from d, in a turn.
@@ -56,7 +58,7 @@ func routeOf(d graph.Destination, isSending bool) Route {
 			break
 		}
 		f := forwarder.Forwards(isSending)
-		r.name = cmp.Or(r.name, f.Name)
+		r.name, r.expectsHost = cmp.Or(r.name, f.Name), f.ExpectsHost
 		if f.To == nil {
 			r.isHolding, r.distributes = !f.Distributes, f.Distributes
 			break

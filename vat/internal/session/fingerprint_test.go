@@ -79,6 +79,9 @@ func (f *fingerprinter) encode(v reflect.Value) {
 			f.encode(v.Index(i))
 		}
 	case reflect.Struct:
+		if v.Type() == reflect.TypeFor[atomic.Pointer[rpc.Token]]() { // No vat in these worlds stops.
+			return
+		}
 		if v.Type() == reflect.TypeFor[atomic.Pointer[budget.Group]]() {
 			f.encode(reflect.ValueOf((*atomic.Pointer[budget.Group])(v.Addr().UnsafePointer()).Load()))
 			return
