@@ -200,6 +200,11 @@ type participant Service
 func (p *participant) Withdraw() { p.service.BeginStop() }
 
 func (p *participant) Stop(ctx context.Context) {
+	if !p.service.HasSuccessor() {
+		for kind := range p.kinds {
+			route.Of(p.node.Vat(), p.node.Directory).To(kind).ExpectNoHost()
+		}
+	}
 	p.service.EndStop(ctx)
 	closed, giveUp := context.WithCancel(context.Background())
 	go func() {

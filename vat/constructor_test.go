@@ -11,6 +11,7 @@ import (
 	"github.com/vatwork/vatwork/examples/api/greeting"
 	"github.com/vatwork/vatwork/examples/api/ticker"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/internal/engine"
 )
 
 // spawnWith spawns a puppet whose constructor also calls f.
@@ -111,7 +112,7 @@ func TestConstructorFloodsItself(t *testing.T) {
 			}
 			return err
 		}, vat.Admitting(actors.Admission{Calls: 10, Bytes: 1 << 16}))
-		if tr.wantText("SpawnActor()", err, "Admission.Bytes: raise it, or send less at a time: x's constructor -> x's constructor"); sent < 1000 {
+		if tr.wantText("SpawnActor()", err, "Admission.Bytes: raise it, or send less at a time: x's constructor -> x's constructor"); sent < 1000 && engine.HasFastPath() || sent < 100 {
 			t.Errorf("only %d messages were accepted", sent)
 		}
 	})

@@ -41,3 +41,10 @@ func (s *Service) EndStop(ctx context.Context) {
 	s.endHandover()
 	context.AfterFunc(ctx, s.endDeadline)
 }
+
+// HasSuccessor reports whether another node wants the slots.
+func (s *Service) HasSuccessor() bool {
+	s.slots.mu.Lock()
+	defer s.slots.mu.Unlock()
+	return s.slots.hasOthersLocked()
+}

@@ -3,6 +3,7 @@ package route
 import (
 	"context"
 	"errors"
+	"fmt"
 	"iter"
 	"sync"
 	"sync/atomic"
@@ -81,8 +82,15 @@ type Kind struct {
 	slots  [storeapi.Slots]*slot
 	owners owners
 
-	complained atomic.Int64 // when complain has logged something
+	complained    atomic.Int64 // when complain has logged something
+	expectsNoHost atomic.Bool
 }
+
+var errLastHost = fmt.Errorf("the last node that served the object is stopping: %w (%w)", vat.ErrClosed, vat.NotRun)
+
+// ExpectNoHost makes calls fail instead of waiting for a host. It is called when this node, the last host, deactivates its
+// objects. The next host is probably this node's next run, so a Shutdown method must not wait for it.
+func (k *Kind) ExpectNoHost() { k.expectsNoHost.Store(true) }
 
 // To returns the Kind with a name.
 func (r *Router) To(kind string) *Kind {

@@ -140,7 +140,9 @@ func (s *slot) run() {
 			move()
 			attempt, move = context.WithCancel(ctx)
 			session, err := s.begin(attempt, move, timeouts.Next())
-			if err != nil {
+			if err != nil && s.expectsNoHost.Load() {
+				return nil, &follow.Final{Err: errLastHost}
+			} else if err != nil {
 				return nil, err
 			}
 			timeouts.Reset()

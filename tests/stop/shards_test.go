@@ -1,0 +1,123 @@
+package stop_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/examples/billing/jobapi"
+	"github.com/vatwork/vatwork/saved"
+	"github.com/vatwork/vatwork/vat"
+)
+
+// TestMessagesWithoutHostAreReported stops a node whose messages wait for a kind that nobody serves.
+func TestMessagesWithoutHostAreReported(t *testing.T) {
+	simulateStop(t, func(s stopTest) {
+		one := s.Start("one")
+		for i := range 5 {
+			s.must(starting(one, fmt.Sprint(i), 0)(vat.OneWay(s.Context())))
+		}
+		s.wantCutoff(one)
+		time.Sleep(time.Second)
+		if n := one.Vat().DeadLetters(); n != 5 {
+			s.Errorf("%d dead letters, want 5", n)
+		}
+	})
+}
+
+// TestLastNodeStopsUnderMessages stops the only node while a goroutine keeps activating new objects.
+func TestLastNodeStopsUnderMessages(t *testing.T) {
+	simulateStop(t, func(s stopTest) {
+		one := s.Start("one")
+		var ran atomic.Int64
+		s.serveJobs(one, true, job{work: func(context.Context) error { ran.Add(1); return nil }})
+		sent := make(chan int64)
+		go func() {
+			var n int64
+			for ; starting(one, fmt.Sprint(n), 1)(vat.OneWay(s.Context())) == nil; n++ {
+				time.Sleep(5 * time.Millisecond)
+			}
+			sent <- n
+		}()
+		time.Sleep(time.Second)
+		s.closeWithin(time.Second, one)
+		if n := <-sent; n != ran.Load() {
+			s.Errorf("%d of %d accepted messages have run", ran.Load(), n)
+		}
+	})
+}
+
+// TestTwoHostsStopTogether stops two of three hosts under steady calls. No object runs on two nodes at once.
+func TestTwoHostsStopTogether(t *testing.T) {
+	simulateStop(t, func(s stopTest) {
+		var running sync.Map
+		work := job{work: func(ctx context.Context) error {
+			key := saved.Key(ctx)
+			if _, isRunning := running.Swap(key, true); isRunning {
+				return fmt.Errorf("%s runs twice", key)
+			}
+			defer running.Delete(key)
+			time.Sleep(2 * time.Second)
+			return nil
+		}}
+		nodes := []*vatwork.Node{s.Start("one"), s.Start("two"), s.Start("three")}
+		for _, n := range nodes {
+			s.serveJobs(n, true, work)
+		}
+		end := s.steadily(24, func(ctx context.Context, i int) error { return starting(nodes[2], fmt.Sprint(i/2), 1)(ctx) })
+		time.Sleep(10 * time.Second)
+		var stops sync.WaitGroup
+		for _, n := range nodes[:2] {
+			stops.Go(func() { s.closeWithin(6*time.Second, n) })
+		}
+		stops.Wait()
+		end()
+	})
+}
+
+// TestShutdownCallsDurableObject calls an object on the last node. The call fails at once, unless a durable object makes it
+// before the other shard has closed.
+func TestShutdownCallsDurableObject(t *testing.T) {
+	for _, kind := range []string{"actor", "durable"} {
+		t.Run(kind, func(t *testing.T) {
+			simulateStop(t, func(s stopTest) {
+				one, called := s.Start("one"), make(chan error, 1)
+				shutdown := func() { called <- starting(one, "other", 0)(context.Background()) }
+				if kind == "durable" {
+					s.serveSavingJobs(one, job{}, sync.OnceFunc(shutdown))
+					s.must(starting(one, "key", 0)(s.Context()))
+				} else {
+					s.serveJobs(one, true, job{})
+					x, err := vat.Spawn[jobapi.Job](one.Vat(), jobapi.JobMethods, func() jobapi.JobServer { return savingJob{new(job), shutdown} })
+					s.must(err)
+					defer x.Release()
+				}
+				s.closeWithin(time.Second, one)
+				if err := <-called; !errors.Is(err, vat.NotRun) && (err != nil || kind == "actor") {
+					s.Errorf("the call = %v, want NotRun", err)
+				}
+			})
+		})
+	}
+}
+
+// TestShutdownLosesMessage is the same with a one-way message, whose loss only Close can report.
+func TestShutdownLosesMessage(t *testing.T) {
+	simulateStop(t, func(s stopTest) {
+		one := s.Start("one")
+		s.serveJobs(one, true, job{})
+		x, err := vat.Spawn[jobapi.Job](one.Vat(), jobapi.JobMethods, func() jobapi.JobServer {
+			return savingJob{new(job), func() { _ = starting(one, "other", 0)(vat.OneWay(context.Background())) }}
+		})
+		s.must(err)
+		defer x.Release()
+		if err := one.Close(); !errors.Is(err, vatwork.ErrClosed) {
+			s.Errorf("Close() = %v, want an error for the message", err)
+		}
+	})
+}
