@@ -114,15 +114,15 @@ func (v *Vat) answerDrainStatus(call *session.Call) {
 			continue
 		}
 		for _, c := range x.waitingCalls() {
-			held[c.Results] = func(t *rpc.Token) { x.lendToken(c, t) }
+			held[c.Results] = func(t *rpc.Token) { x.inheritToken(c, t) }
 		}
 	}
 	v.local.Unblock(call.From, held)
 	v.local.AnswerStatus(call)
 }
 
-// lendToken lets c, a waiting call, take the bypass. It runs in a turn.
-func (x *Relay) lendToken(c *session.Call, t *rpc.Token) {
+// inheritToken lets c, a waiting call, take the bypass. It runs in a turn.
+func (x *Relay) inheritToken(c *session.Call, t *rpc.Token) {
 	if callctx.IsValid(c.Caller.DrainToken()) || !c.IsWaitingAt(x.next.Reference()) {
 		return
 	}

@@ -116,13 +116,13 @@ func (s *shutdown) retire(work context.Context) {
 // counts what is left when work is done.
 func (s *shutdown) finishWork(work context.Context) error {
 	s.local.Finish()
-	lending, cancel := withReserve(work)
+	early, cancel := withReserve(work)
 	defer cancel()
 	isDone := func(now engine.Survey) bool {
-		s.stop.updateLoans(now, lending.Err() == nil)
+		s.stop.updateLatePasses(now, early.Err() == nil)
 		return now.IsSettled && s.stop.passes(anyCalls) == 0
 	}
-	if !s.await(lending, nil, isDone) {
+	if !s.await(early, nil, isDone) {
 		s.await(work, nil, func(now engine.Survey) bool { return isDone(now) || now.IsIdle })
 	}
 	s.stop.recall(tokenCalls)

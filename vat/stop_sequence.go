@@ -18,7 +18,7 @@ import (
 // A stopSequence implements stop.Sequence. The vat's loop guards the fields that aren't atomic.
 //
 // It issues two classes of passes. Those for any calls are recalled in step 2 of the stop, and those for calls with a drain
-// token at the end of step 3. In between, a pass for any calls is a loan to a vat whose callbacks have lost their token.
+// token at the end of step 3. In between, a late pass for any calls goes to a vat whose callbacks have lost their token.
 type stopSequence struct {
 	vat          *Vat
 	participants map[*stop.Participant]struct{}
@@ -28,7 +28,7 @@ type stopSequence struct {
 	isOver    atomic.Bool // A Shutdown has come to its last step.
 	isAborted atomic.Bool // The vat was closed before that.
 
-	lends      bool      // Step 3 has time left for loans.
+	allowsLate bool      // Step 3 has time left for late passes.
 	progress   uint64    // see engine.Survey
 	progressAt time.Time // when it last changed
 }
@@ -83,8 +83,8 @@ func (q *stopSequence) ExcuseCaller() { q.vat.local.ExcuseCaller(q.vat.superviso
 // Relay implements stop.Sequence.
 func (q *stopSequence) Relay(relay any) stop.Relay { return (*relayDrain)(relay.(*Relay)) }
 
-// stallTime is how long accepted work has to make no call before a busy object is lent. Until then, calls on that object are
-// more likely to be new work than callbacks.
+// stallTime is how long accepted work has to make no call before a busy object gets a late pass. Until then, calls on
+// that object are more likely to be new work than callbacks.
 const stallTime = time.Second
 
 // Admit implements stop.Sequence.
@@ -100,9 +100,9 @@ func (q *stopSequence) Admit(a stop.Applicant) (pass *stop.Pass) {
 			pass = q.issue(&q.classes[tokenCalls], func() {})
 		case a.HasToken:
 		case !q.classes[anyCalls].isRecalled,
-			q.lends && q.vat.core.MayLend(rpc.VatID(a.Peer), object, time.Since(q.progressAt) >= stallTime):
-			q.vat.core.Lend()
-			pass = q.issue(&q.classes[anyCalls], q.vat.core.EndLoan)
+			q.allowsLate && q.vat.core.MayIssueLatePass(rpc.VatID(a.Peer), object, time.Since(q.progressAt) >= stallTime):
+			q.vat.core.BeginLatePass()
+			pass = q.issue(&q.classes[anyCalls], q.vat.core.EndLatePass)
 		}
 		if object != nil {
 			object.Release()
@@ -147,14 +147,14 @@ func (q *stopSequence) passes(class int) (n int) {
 	return n
 }
 
-// updateLoans allows loans while accepted work waits for other vats and there is time. Otherwise it recalls them.
-func (q *stopSequence) updateLoans(now engine.Survey, hasTime bool) {
+// updateLatePasses allows late passes while accepted work waits for other vats and there is time. Otherwise it recalls them.
+func (q *stopSequence) updateLatePasses(now engine.Survey, hasTime bool) {
 	q.vat.local.Loop.Run(func() {
 		if now.Progress != q.progress || q.progressAt.IsZero() {
 			q.progress, q.progressAt = now.Progress, time.Now()
 		}
-		q.lends = hasTime && now.AwaitsPeers
-		if !q.lends {
+		q.allowsLate = hasTime && now.AwaitsPeers
+		if !q.allowsLate {
 			q.classes[anyCalls].recall()
 		}
 	})

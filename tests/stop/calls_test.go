@@ -132,8 +132,8 @@ func TestStopLetsWorkCallBack(t *testing.T) {
 	}
 }
 
-// TestStopLendsBusyObject lets a request call back the object that runs it.
-func TestStopLendsBusyObject(t *testing.T) {
+// TestStopServesBusyObject lets a request call back the object that runs it.
+func TestStopServesBusyObject(t *testing.T) {
 	simulateStop(t, func(s stopTest) {
 		one, two := s.Start("one"), s.Start("two")
 		var calls atomic.Int32
@@ -154,9 +154,9 @@ func TestStopLendsBusyObject(t *testing.T) {
 	})
 }
 
-// TestStopRecallsLoansInTime lends a name while a stop is stuck. The borrower's calls move on before the grace period ends, so
+// TestStopRecallsPassesInTime calls a name while its host's stop is stuck. The calls move on before the grace period ends, so
 // only the stuck call is cut off.
-func TestStopRecallsLoansInTime(t *testing.T) {
+func TestStopRecallsPassesInTime(t *testing.T) {
 	simulateStop(t, func(s stopTest) {
 		two := s.Start("two")
 		s.serve(two, "stuck", time.Hour, nil)

@@ -79,7 +79,7 @@ func TestStopWaitsForLateHold(t *testing.T) {
 	})
 }
 
-// TestLateCallback calls back on a plain reference after the stop has recalled its loans.
+// TestLateCallback calls back on a plain reference after the stop has recalled its late passes.
 func TestLateCallback(t *testing.T) {
 	simulateStop(t, func(s stopTest) {
 		one, two := s.Start("one"), s.Start("two")

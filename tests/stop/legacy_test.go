@@ -95,7 +95,7 @@ func TestLegacyPeerCallsBack(t *testing.T) {
 }
 
 // TestLegacyTrafficDoesntProlongStop keeps a lent name busy with new calls, which look like callbacks. The stop still ends
-// with its accepted work, and recalls the loan without losing a call.
+// with its accepted work, and recalls the late pass without losing a call.
 func TestLegacyTrafficDoesntProlongStop(t *testing.T) {
 	simulateStop(t, func(s stopTest) {
 		var callBack call

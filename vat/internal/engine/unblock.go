@@ -18,7 +18,7 @@ import (
 // The method's vat sees the whole cycle, and breaks it whenever the stopping vat asks for its status:
 //
 //   - A one-way message is acknowledged. It stays in its mailbox, and runs when the method has returned.
-//   - A call lends its drain token to the calls that the method waits for, as in priority inheritance.
+//   - A call passes its drain token on to the calls that the method waits for, as in priority inheritance.
 
 // HeldCalls has the calls that wait for the next host of a reconnecting reference, by their results. Each function gives its
 // call a drain token.

@@ -26,8 +26,8 @@ type Drain struct {
 // draining is the part of a Core that belongs to its graceful stop.
 type draining struct {
 	Drain
-	phase drainPhase
-	loans int // see Lend
+	phase      drainPhase
+	latePasses int // see BeginLatePass
 
 	cutStreams map[uint32]bool // One of their calls was refused, so all later ones are.
 }
@@ -107,7 +107,7 @@ func (s *Session) admitInDrain(call *Call, msg *rpc.Message, to graph.Destinatio
 	case call.Caller != nil && d.cutStreams[call.Caller.Stream]:
 		return d.refuse(call, msg)
 	case call.Caller.DrainToken() != nil, d.phase == sendsTokens:
-	case d.loans > 0, s.isCallBack(msg.Target), v.hasQuestion((*question).lacksToken), v.mayCallBack(s, to, true):
+	case d.latePasses > 0, s.isCallBack(msg.Target), v.hasQuestion((*question).lacksToken), v.mayCallBack(s, to, true):
 		call.Caller = call.Caller.WithToken(d.Incidental)
 	default:
 		return d.refuse(call, msg)

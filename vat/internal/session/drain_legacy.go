@@ -32,14 +32,14 @@ func (v *Core) mayCallBack(from *Session, object graph.Destination, includesBusy
 	return true
 }
 
-// MayLend reports whether a stopping vat should take calls without a token from a peer's reconnecting reference again,
-// because they may be callbacks. A loan can't be refused call by call, so a busy object is lent only if isStalled.
-func (v *Core) MayLend(peer rpc.VatID, object graph.Destination, isStalled bool) bool {
+// MayIssueLatePass reports whether a stopping vat should take calls without a token from a peer's reconnecting reference
+// again, because they may be callbacks. They can't be refused one by one, so a busy object qualifies only if isStalled.
+func (v *Core) MayIssueLatePass(peer rpc.VatID, object graph.Destination, isStalled bool) bool {
 	return v.mayCallBack(v.sessions[peer], object, isStalled)
 }
 
-// Lend makes the vat serve all calls until EndLoan, because a reconnecting reference leads here and must lose none.
-func (v *Core) Lend() { v.drain.loans++ }
+// BeginLatePass makes the vat serve all calls until EndLatePass, because a reconnecting reference leads here and must lose none.
+func (v *Core) BeginLatePass() { v.drain.latePasses++ }
 
-// EndLoan undoes one Lend.
-func (v *Core) EndLoan() { v.drain.loans-- }
+// EndLatePass undoes one BeginLatePass.
+func (v *Core) EndLatePass() { v.drain.latePasses-- }
