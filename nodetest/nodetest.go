@@ -150,7 +150,8 @@ func (c *Cluster) start(name string, set []func(*vatwork.Config)) (_ *process, e
 func (c *Cluster) finish(p *process) {
 	switch err := p.node.Close(); {
 	case err == nil || p.machine.HasCrashed():
-	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled): // A test may leave calls open.
+	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled), errors.Is(err, vatwork.ErrClosed):
+		// A test may leave calls and messages open.
 		c.t.Logf("node %s: %v", p.name, err)
 	default:
 		c.t.Errorf("node %s: %v", p.name, err)
