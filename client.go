@@ -23,12 +23,12 @@ import (
 
 	"github.com/vatwork/vatwork/cluster"
 	"github.com/vatwork/vatwork/internal/control"
-	"github.com/vatwork/vatwork/internal/machine"
+	"github.com/vatwork/vatwork/internal/lifecycle/stop"
 	"github.com/vatwork/vatwork/internal/node/membership"
 	nodetelemetry "github.com/vatwork/vatwork/internal/node/telemetry"
-	"github.com/vatwork/vatwork/internal/once"
 	"github.com/vatwork/vatwork/internal/osutil"
-	"github.com/vatwork/vatwork/internal/stop"
+	"github.com/vatwork/vatwork/internal/osutil/machine"
+	"github.com/vatwork/vatwork/internal/syncutil"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/names"
@@ -128,7 +128,7 @@ func (n nodeAddress) String() string { return fmt.Sprintf("node %s at %s", n.id.
 // local node.
 func Dial(ctx context.Context, cfg ClientConfig) (_ *Client, err error) {
 	c := &Client{grace: cmp.Or(cfg.Grace, defaultGrace)}
-	c.close = once.Value(c.shutDown)
+	c.close = syncutil.OnceValue(c.shutDown)
 	cfg.Logger = cmp.Or(cfg.Logger, machine.DefaultLogger())
 	if c.nodes, err = cfg.nodes(); err != nil {
 		return nil, err

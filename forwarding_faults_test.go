@@ -10,7 +10,7 @@ import (
 
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/api/party"
-	"github.com/vatwork/vatwork/internal/redact"
+	"github.com/vatwork/vatwork/internal/errcode"
 	"github.com/vatwork/vatwork/nodetest"
 )
 
@@ -39,7 +39,7 @@ func TestForwardingWithoutRoute(t *testing.T) {
 				slow := party.CapBarFunc(func(ctx context.Context, text string) (string, error) {
 					d, err := time.ParseDuration(text)
 					if err != nil {
-						return "", redact.Error(errors.New("secret"))
+						return "", errcode.Private(errors.New("secret"))
 					}
 					return "", sleep(ctx, d)
 				})

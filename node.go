@@ -22,7 +22,6 @@ import (
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/internal/control"
 	"github.com/vatwork/vatwork/internal/control/benchmark"
-	"github.com/vatwork/vatwork/internal/control/greeting"
 	"github.com/vatwork/vatwork/internal/node/dashboard"
 	"github.com/vatwork/vatwork/internal/node/dashboard/insightapi"
 	"github.com/vatwork/vatwork/internal/node/datadir"
@@ -33,8 +32,7 @@ import (
 	"github.com/vatwork/vatwork/internal/node/setting"
 	"github.com/vatwork/vatwork/internal/node/telemetry"
 	"github.com/vatwork/vatwork/internal/node/webserver"
-	"github.com/vatwork/vatwork/internal/once"
-	"github.com/vatwork/vatwork/internal/startup"
+	"github.com/vatwork/vatwork/internal/syncutil"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/transport/vatnet"
 	"github.com/vatwork/vatwork/vat"
@@ -91,7 +89,7 @@ func Start(ctx context.Context, cfg Config) (_ *Node, err error) {
 		door:    guests.NewDoor(cmp.Or(cfg.Limits.Sessions, vat.DefaultLimits().Sessions)),
 		exposed: map[string]capnp.Client{}, forOutsiders: map[string]findFunc{},
 	}
-	n.close = once.Value(n.shutDown)
+	n.close = syncutil.OnceValue(n.shutDown)
 	if err := n.start(ctx, lists); err != nil {
 		n.twoParty.Close()
 		return nil, errors.Join(cfg.explain(err), n.tearDown())
@@ -176,7 +174,7 @@ func (n *Node) listen(epoch uint64, lists datadir.Lists) (err error) {
 
 // ownSchemas describe the node's own objects, and name its internal calls in the tree and in errors.
 var ownSchemas = []func(*schemas.Registry){
-	greeting.RegisterSchema, control.RegisterSchema, storeapi.RegisterSchema, insightapi.RegisterSchema, vatnet.RegisterSchema,
+	control.RegisterSchema, storeapi.RegisterSchema, insightapi.RegisterSchema, vatnet.RegisterSchema,
 }
 
 // startVat starts the vat on the network of the node.
@@ -204,7 +202,7 @@ func (n *Node) startVat() (err error) {
 	if n.vat, err = vat.New(cfg); err != nil {
 		return err
 	}
-	progress, running := startup.New(n.vat.Context())
+	progress, running := health.NewStartup(n.vat.Context())
 	n.ctx, n.stop = context.WithCancelCause(running)
 	context.AfterFunc(n.ctx, n.door.Give(n.vat))
 	n.member.Serve(n.vat)

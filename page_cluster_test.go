@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"github.com/vatwork/vatwork/examples/hello/greeting"
+	"github.com/vatwork/vatwork/internal/capability/capnpbugs"
 	"github.com/vatwork/vatwork/internal/node/dashboard/insightapi"
-	"github.com/vatwork/vatwork/internal/testutil/workarounds"
 	"github.com/vatwork/vatwork/vat"
 )
 
@@ -51,7 +51,7 @@ func follow(t *testing.T, n *Node, path string, want ...string) {
 // TestPageOfCluster shows what happens between two nodes on the page of a third. A fourth node
 // hides its activity.
 func TestPageOfCluster(t *testing.T) {
-	workarounds.Need(t)
+	capnpbugs.SkipIfOff(t)
 	alice, _ := start(t, configure(t, "alice", withPage))
 	bob, _ := start(t, configure(t, "bob", joining(alice)))
 	carol, _ := start(t, configure(t, "carol", joining(alice)))

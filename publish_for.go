@@ -14,8 +14,8 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/internal/api/storeapi"
+	"github.com/vatwork/vatwork/internal/errcode"
 	"github.com/vatwork/vatwork/internal/node/guests"
-	"github.com/vatwork/vatwork/internal/redact"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/names"
@@ -119,7 +119,7 @@ func (n *Node) admit(next func(context.Context, transport.VatID) error) func(con
 			return n.door.Admit(ctx, n, peer, guest)
 		}
 		if err := next(ctx, peer); err != nil {
-			return fmt.Errorf("%w; %s: %w", err, nothingPublished, redact.Error(unknown))
+			return fmt.Errorf("%w; %s: %w", err, nothingPublished, errcode.Private(unknown))
 		}
 		return nil
 	}
@@ -168,7 +168,7 @@ func (n *Node) directoryFor(peer transport.VatID) capnp.Client {
 			if err != nil {
 				n.log.Warn("a program outside the cluster does not find its object", "peer", peer, "name", name, "err", err)
 			}
-			return c, redact.Error(err)
+			return c, errcode.Private(err)
 		case isConfined && n.door.IsIntroduced(peer):
 			return capnp.Client{}, errors.New("a program that was only introduced to this node finds no names there")
 		case isConfined && store != nil:

@@ -12,7 +12,7 @@ import (
 
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/api/greeting"
-	"github.com/vatwork/vatwork/internal/redact"
+	"github.com/vatwork/vatwork/internal/errcode"
 	"github.com/vatwork/vatwork/nodetest"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
@@ -157,7 +157,7 @@ type failing struct{}
 var errDatabase = errors.New(`password authentication failed for user "admin" at db1.internal`)
 
 func (failing) Greet(context.Context, string) (string, error) {
-	return "", fmt.Errorf("the name cannot be read: %w", redact.Error(errDatabase))
+	return "", fmt.Errorf("the name cannot be read: %w", errcode.Private(errDatabase))
 }
 
 // TestPrivateErrors has a database that is down. Members of the cluster get the whole text of the error, also from another member. Programs outside the
@@ -181,7 +181,7 @@ func TestPrivateErrors(t *testing.T) {
 		return shared, nil
 	})
 	vatwork.PublishFor(two, "broken", func(context.Context, transport.VatID) (greeting.Greeter, error) {
-		return greeting.Greeter{}, fmt.Errorf("no device in db1.internal: %w", redact.Error(errDatabase))
+		return greeting.Greeter{}, fmt.Errorf("no device in db1.internal: %w", errcode.Private(errDatabase))
 	})
 	dial := func(file string) (*vatwork.Client, error) {
 		return vatwork.Dial(t.Context(), vatwork.ClientConfig{Nodes: []string{string(two.Vat().ID()) + "@" + two.Vat().Addrs()[0]}, Key: file})

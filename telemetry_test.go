@@ -19,7 +19,7 @@ import (
 	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/examples/hello/greeting"
 	stream "github.com/vatwork/vatwork/examples/stream/files"
-	"github.com/vatwork/vatwork/internal/testutil/workarounds"
+	"github.com/vatwork/vatwork/internal/capability/capnpbugs"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/ref"
 	"github.com/vatwork/vatwork/vat/telemetry"
@@ -113,7 +113,7 @@ func (drain) Write(context.Context, stream.Sink_write) error { return nil }
 
 // TestExportOfStream stops two nodes right after a stream. They still export all of its spans.
 func TestExportOfStream(t *testing.T) {
-	workarounds.Need(t)
+	capnpbugs.SkipIfOff(t)
 	got := collectorFor(t)
 	host, _ := start(t, configure(t, "host"))
 	if err := host.Publish(t.Context(), "drain", stream.Sink_ServerToClient(drain{})); err != nil {

@@ -12,7 +12,7 @@ import (
 
 	"github.com/vatwork/vatwork/examples/api/greeting"
 	"github.com/vatwork/vatwork/internal/control"
-	"github.com/vatwork/vatwork/internal/redact"
+	"github.com/vatwork/vatwork/internal/errcode"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 )
@@ -107,7 +107,7 @@ func TestServeTwoParty(t *testing.T) {
 	front, _ := start(t, configure(t, "front", beOpen, joining(host)))
 	err := Publish(t.Context(), host, "greeter", greeting.NewGreeter(greetFunc(func(name string) (string, error) {
 		if name == "" {
-			return "", fmt.Errorf("no database: %w", redact.Error(errors.New("db.internal:5432")))
+			return "", fmt.Errorf("no database: %w", errcode.Private(errors.New("db.internal:5432")))
 		}
 		return "hello, " + name, nil
 	})))

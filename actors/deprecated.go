@@ -1,6 +1,6 @@
 package actors
 
-import "github.com/vatwork/vatwork/internal/pool"
+import "github.com/vatwork/vatwork/internal/syncutil/pool"
 
 // Deprecated: These types were exported by mistake, and programs have no use for them.
 type (

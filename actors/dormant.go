@@ -6,10 +6,10 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
-	lazy "github.com/vatwork/vatwork/internal/dormant"
+	lazy "github.com/vatwork/vatwork/internal/lifecycle/dormant"
 )
 
-// This file has the transitions into and out of the state dormant. Package internal/dormant documents its methods.
+// This file has the transitions into and out of the state dormant. Package internal/lifecycle/dormant documents its methods.
 
 func init() {
 	lazy.Configure = func(cfg any, c *lazy.Config) { cfg.(*HostConfig).lazy = c }

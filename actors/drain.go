@@ -4,8 +4,8 @@ import (
 	"context"
 	"slices"
 
-	"github.com/vatwork/vatwork/internal/clock"
 	"github.com/vatwork/vatwork/internal/mailbox"
+	"github.com/vatwork/vatwork/internal/osutil/clock"
 )
 
 // A Drainer drains a vat's mailboxes during shutdown.

@@ -10,7 +10,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/server"
 
-	lazy "github.com/vatwork/vatwork/internal/dormant"
+	lazy "github.com/vatwork/vatwork/internal/lifecycle/dormant"
 	"github.com/vatwork/vatwork/internal/mailbox"
 )
 

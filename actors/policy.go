@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/clock"
+	"github.com/vatwork/vatwork/internal/osutil/clock"
 )
 
 // A Directive says what happens to an actor when it fails: when a method, a timer or the constructor panics, or a child

@@ -11,7 +11,6 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 
 	"github.com/vatwork/vatwork/internal/errcode"
-	"github.com/vatwork/vatwork/internal/gaveup"
 )
 
 // A Supervisor holds a vat's supervision tree, and restarts its hosts as their policies say. It is also the protoactor
@@ -288,7 +287,7 @@ func (h *Host) spendRestart(reason any) (backoff time.Duration, ok bool) {
 
 // giveUp stops an actor that has failed and must not restart, and escalates the failure if its policy says so.
 func (h *Host) giveUp(why string) {
-	err := errcode.Failed(gaveup.Mark(errors.New(h.Name()+" has stopped: "+why)), errcode.Stopped)
+	err := errcode.Failed(errcode.GaveUp(errors.New(h.Name()+" has stopped: "+why)), errcode.Stopped)
 	on := h.settings.policy.On
 	switch {
 	case h.Err() != nil: // It was stopped meanwhile.

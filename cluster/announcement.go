@@ -10,7 +10,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"github.com/vatwork/vatwork/internal/revision"
+	"github.com/vatwork/vatwork/internal/api/revision"
 	"github.com/vatwork/vatwork/transport"
 )
 

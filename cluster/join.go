@@ -14,8 +14,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/clock"
 	"github.com/vatwork/vatwork/internal/osutil"
+	"github.com/vatwork/vatwork/internal/osutil/clock"
 )
 
 // enter joins the cluster by the addresses of Join.

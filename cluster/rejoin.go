@@ -7,8 +7,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/clock"
 	"github.com/vatwork/vatwork/internal/osutil"
+	"github.com/vatwork/vatwork/internal/osutil/clock"
 )
 
 // askEvery is the shortest time between two exchanges that Admission asks for.

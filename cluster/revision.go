@@ -3,7 +3,7 @@ package cluster
 import (
 	"time"
 
-	"github.com/vatwork/vatwork/internal/revision"
+	"github.com/vatwork/vatwork/internal/api/revision"
 )
 
 // revisionHold is how long the revision of a failed member still counts. The member may only be slow or restarting, but

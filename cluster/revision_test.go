@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/revision"
+	"github.com/vatwork/vatwork/internal/api/revision"
 )
 
 // TestRevision lets a current member join, and then one that announces no revision, as released versions do.

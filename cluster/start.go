@@ -13,9 +13,9 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"github.com/vatwork/vatwork/internal/once"
+	"github.com/vatwork/vatwork/internal/api/revision"
 	"github.com/vatwork/vatwork/internal/osutil"
-	"github.com/vatwork/vatwork/internal/revision"
+	"github.com/vatwork/vatwork/internal/syncutil"
 )
 
 // Start creates a node and joins the cluster. When it returns, the node knows every member that the contacted members
@@ -40,7 +40,7 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 	if cfg.Admission != nil {
 		cfg.Admission.follow(n)
 	}
-	giveUp := once.Value(func() any { n.undoJoin(); return nil })
+	giveUp := syncutil.OnceValue(func() any { n.undoJoin(); return nil })
 	stop := context.AfterFunc(ctx, func() { giveUp() }) // memberlist takes no context.
 	err = n.enter(ctx)
 	if !stop() {
@@ -119,7 +119,7 @@ func newNode(cfg *Config, self *announcement, now time.Time) *Node {
 	}
 	n.leaving, n.beginLeave = context.WithCancel(context.Background())
 	n.closing, n.beginClose = context.WithCancel(context.Background())
-	n.close = once.Value(n.shutDown)
+	n.close = syncutil.OnceValue(n.shutDown)
 	n.broadcasts.RetransmitMult, n.broadcasts.NumNodes = retransmitMult, n.size
 	return n
 }

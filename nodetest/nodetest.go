@@ -16,8 +16,8 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork"
-	"github.com/vatwork/vatwork/internal/clock"
-	"github.com/vatwork/vatwork/internal/machine"
+	"github.com/vatwork/vatwork/internal/osutil/clock"
+	"github.com/vatwork/vatwork/internal/osutil/machine"
 	"github.com/vatwork/vatwork/internal/sim/simnet"
 )
 

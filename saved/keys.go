@@ -16,14 +16,14 @@ import (
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/cluster"
+	"github.com/vatwork/vatwork/internal/api/revision"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
-	"github.com/vatwork/vatwork/internal/capability/idempotency"
-	"github.com/vatwork/vatwork/internal/clock"
-	"github.com/vatwork/vatwork/internal/machine"
-	"github.com/vatwork/vatwork/internal/once"
-	"github.com/vatwork/vatwork/internal/revision"
-	"github.com/vatwork/vatwork/internal/startup"
-	"github.com/vatwork/vatwork/internal/stop"
+	"github.com/vatwork/vatwork/internal/capability"
+	"github.com/vatwork/vatwork/internal/lifecycle/stop"
+	"github.com/vatwork/vatwork/internal/node/health"
+	"github.com/vatwork/vatwork/internal/osutil/clock"
+	"github.com/vatwork/vatwork/internal/osutil/machine"
+	"github.com/vatwork/vatwork/internal/syncutil"
 	"github.com/vatwork/vatwork/saved/archive"
 	"github.com/vatwork/vatwork/saved/database"
 	"github.com/vatwork/vatwork/saved/internal/activation"
@@ -129,7 +129,7 @@ func Serve(ctx context.Context, node *vatwork.Node, o ServeOptions, kinds ...Any
 	if _, isServing := services.LoadOrStore(node, s); isServing {
 		return nil, fmt.Errorf("saved: node %s serves durable objects already: give all kinds to one call of Serve", node.Name())
 	}
-	ctx, end := startup.Begin(ctx, node.Context(), "saved.Serve")
+	ctx, end := health.BeginStep(ctx, node.Context(), "saved.Serve")
 	err := s.start(ctx, o, kinds)
 	end(err)
 	if err != nil {
@@ -175,7 +175,7 @@ func (s *Service) start(ctx context.Context, o ServeOptions, kinds []AnyKind) (e
 		return err
 	}
 	s.running, s.stop = context.WithCancel(context.Background())
-	s.closing = once.Value(s.close)
+	s.closing = syncutil.OnceValue(s.close)
 	if err := s.publish(ctx); err != nil {
 		return errors.Join(err, s.Close())
 	}
@@ -339,7 +339,7 @@ func Lookup[C ref.Kind](ctx context.Context, at vatwork.Finder, kind, key string
 
 // withoutKey removes the idempotency key from ctx, for calls that only find objects or read feeds, as within vat.RetryWithKey.
 func withoutKey(ctx context.Context) context.Context {
-	return vat.WithMetadata(ctx, idempotency.MetadataKey, "")
+	return vat.WithMetadata(ctx, capability.IdempotencyHeader, "")
 }
 
 // Keys yields the keys of a kind's objects that have persisted state, entries or reminders, or have emitted an event,

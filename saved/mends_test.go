@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/testutil/mutant"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 )
 
 var breakRules = flag.Bool("rules", false, "break each rule that keeps what was acknowledged, and expect TestSim to fail")
@@ -34,13 +34,13 @@ func TestRulesMatter(t *testing.T) {
 		{"a repeated call finds its receipt", "internal/keyed/receipt.go", "case value != nil:", "case value != nil && false:"},
 		{"only members are members", "postgres/tables.go", "isMember && memberID.MatchString(id)", "isMember"},
 		{"a failed Wake runs again", "internal/keyed/reminder.go", "if isRunning || isUnfinished && at.After(rem.at) {", "if false && isRunning && isUnfinished {"},
-		{"a reminder comes after a sleep", "../internal/clock/clock.go", "min(t.Sub(c.Now()), lookEvery)", "t.Sub(c.Now())"},
+		{"a reminder comes after a sleep", "../internal/osutil/clock/clock.go", "min(t.Sub(c.Now()), lookEvery)", "t.Sub(c.Now())"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			if mutant.Check(t, tt.file, tt.line); !*breakRules {
+			if longtests.CheckMutation(t, tt.file, tt.line); !*breakRules {
 				return
 			}
-			test := mutant.Break(t, tt.file, tt.line, tt.broken)
+			test := longtests.Mutate(t, tt.file, tt.line, tt.broken)
 			began := time.Now()
 			cmd := exec.Command(test, "-test.run", "^TestSim$", "-runs", "2000")
 			cmd.Env = append(cmd.Environ(), "GOMAXPROCS=1")

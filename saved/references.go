@@ -12,8 +12,8 @@ import (
 
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
-	"github.com/vatwork/vatwork/internal/capability/methods"
-	"github.com/vatwork/vatwork/internal/startup"
+	"github.com/vatwork/vatwork/internal/capability"
+	"github.com/vatwork/vatwork/internal/node/health"
 	"github.com/vatwork/vatwork/saved/database"
 	"github.com/vatwork/vatwork/saved/internal/references"
 	"github.com/vatwork/vatwork/saved/internal/storage"
@@ -81,7 +81,7 @@ func Open(ctx context.Context, node *vatwork.Node, o Options, kinds ...AnyKind) 
 	for i, k := range kinds {
 		all[i] = k.of()
 	}
-	ctx, end := startup.Begin(ctx, node.Context(), "saved.Open")
+	ctx, end := health.BeginStep(ctx, node.Context(), "saved.Open")
 	s, err := references.Open(ctx, node, references.Options(o), all)
 	end(err)
 	if err != nil {
@@ -225,7 +225,7 @@ func Expires(at time.Time) Term { return func(t *terms) { t.Expires = nanosecond
 // interface's methods. Initialize a computed list with []string{}.
 func Only[S any](generated func([]ref.Method, S) []ref.Method, names ...string) Term {
 	return func(t *terms) {
-		for _, m := range methods.Pick(generated, names) {
+		for _, m := range capability.PickMethods(generated, names) {
 			t.Methods = append(t.Methods, storeapi.Method{InterfaceID: m.InterfaceID, Ordinal: m.MethodID, Name: m.MethodName})
 		}
 	}

@@ -15,8 +15,8 @@ import (
 	"capnproto.org/go/capnp/v3/exc"
 
 	"github.com/vatwork/vatwork/examples/saved/chat"
-	"github.com/vatwork/vatwork/internal/sim/sqldb"
 	"github.com/vatwork/vatwork/saved"
+	"github.com/vatwork/vatwork/saved/internal/sqldb"
 	"github.com/vatwork/vatwork/vat"
 )
 

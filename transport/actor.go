@@ -10,7 +10,7 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 
 	"github.com/vatwork/vatwork/internal/limit/budget"
-	"github.com/vatwork/vatwork/internal/pool"
+	"github.com/vatwork/vatwork/internal/syncutil/pool"
 	"github.com/vatwork/vatwork/transport/internal/quick"
 )
 

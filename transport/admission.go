@@ -9,7 +9,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 	rpc "capnproto.org/go/capnp/v3/std/capnp/rpc"
 
-	"github.com/vatwork/vatwork/internal/redact"
+	"github.com/vatwork/vatwork/internal/errcode"
 )
 
 // A RefusedError reports that Config.Admit refused a peer.
@@ -76,7 +76,7 @@ func abortFrame(self VatID, cause error) ([]byte, error) {
 		return nil, err
 	}
 	abort.SetType(rpc.Exception_Type_failed)
-	if err := abort.SetReason(fmt.Sprintf("vat %s: %v", self, redact.Public(cause))); err != nil {
+	if err := abort.SetReason(fmt.Sprintf("vat %s: %v", self, errcode.PublicText(cause))); err != nil {
 		return nil, err
 	}
 	if err := setCode(abort, cause); err != nil {
@@ -95,7 +95,7 @@ func setCode(abort rpc.Exception, cause error) error {
 		return nil
 	}
 	id, data := detailed.Detail()
-	if id != redact.CodeID {
+	if id != errcode.CodeID {
 		return nil
 	}
 	details, err := abort.NewDetails(1)

@@ -13,7 +13,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 	rpc "capnproto.org/go/capnp/v3/std/capnp/rpc"
 
-	"github.com/vatwork/vatwork/internal/redact"
+	"github.com/vatwork/vatwork/internal/errcode"
 )
 
 var errStranger = errors.New("no member; ask to be let in")
@@ -81,7 +81,7 @@ func (e withDetail) Detail() (uint64, []byte) { return e.id, []byte("data") }
 
 // TestAbortHasOnlyCodes refuses a peer with errors that have details. A stranger gets none but a code.
 func TestAbortHasOnlyCodes(t *testing.T) {
-	for id, want := range map[uint64]bool{redact.CodeID: true, redact.ID: false, 7: false} {
+	for id, want := range map[uint64]bool{errcode.CodeID: true, errcode.PrivateID: false, 7: false} {
 		_, seg := capnp.NewSingleSegmentMessage(nil)
 		abort := must(rpc.NewException(seg))
 		if err := setCode(abort, withDetail{errStranger, id}); err != nil || abort.HasDetails() != want {

@@ -12,10 +12,10 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/clock"
-	"github.com/vatwork/vatwork/internal/limit/attempts"
-	"github.com/vatwork/vatwork/internal/machine"
 	"github.com/vatwork/vatwork/internal/osutil"
+	"github.com/vatwork/vatwork/internal/osutil/clock"
+	"github.com/vatwork/vatwork/internal/osutil/machine"
+	"github.com/vatwork/vatwork/internal/syncutil"
 	"github.com/vatwork/vatwork/transport/internal/quick"
 )
 
@@ -86,7 +86,7 @@ type target struct {
 func (n *socketNetwork) dialEach(ctx context.Context, peer VatID, targets []*target, try int) (_ Conn, again []*target) {
 	connect := func(ctx context.Context, i int) (socket, error) { return n.connect(ctx, peer, targets[i].addr) }
 	left := len(targets)
-	for to := range attempts.Each(ctx, len(targets), connectBeside, connect, func(s socket) { s.Close() }) {
+	for to := range syncutil.Attempts(ctx, len(targets), connectBeside, connect, func(s socket) { s.Close() }) {
 		t, conn, err := targets[to.Index], Conn(nil), to.Err
 		if err == nil {
 			conn, err = n.openDialed(ctx, to.Value, t.addr, peer, left)

@@ -11,7 +11,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/internal/limit/budget"
-	"github.com/vatwork/vatwork/internal/pool"
+	"github.com/vatwork/vatwork/internal/syncutil/pool"
 	"github.com/vatwork/vatwork/transport/internal/quick"
 )
 

@@ -7,7 +7,7 @@ import (
 	"sync"
 
 	"github.com/vatwork/vatwork/internal/limit/budget"
-	"github.com/vatwork/vatwork/internal/pool"
+	"github.com/vatwork/vatwork/internal/syncutil/pool"
 )
 
 // An outbox writes the frames of an Actor to the connection, in the order of add. Either flush writes, on the goroutine that calls it, or

@@ -6,8 +6,8 @@ import (
 	"net"
 	"strings"
 
-	"github.com/vatwork/vatwork/internal/machine"
 	"github.com/vatwork/vatwork/internal/osutil"
+	"github.com/vatwork/vatwork/internal/osutil/machine"
 )
 
 const (

@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/testutil/workarounds"
+	"github.com/vatwork/vatwork/internal/capability/capnpbugs"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/internal/testapi"
@@ -47,7 +47,7 @@ func TestLongMethodWithoutGo(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			if tt.name == "of go-capnp" {
-				workarounds.Need(t)
+				capnpbugs.SkipIfOff(t)
 			}
 			inWorld(t, func(w *world) {
 				var log bytes.Buffer

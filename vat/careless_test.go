@@ -10,7 +10,7 @@ import (
 	"capnproto.org/go/capnp/v3/exc"
 
 	capnpgo "github.com/vatwork/vatwork/examples/hello/greeting"
-	"github.com/vatwork/vatwork/internal/testutil/workarounds"
+	"github.com/vatwork/vatwork/internal/capability/capnpbugs"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/internal/testapi"
 )
@@ -46,7 +46,7 @@ func (careless) Pass(_ context.Context, call testapi.Probe_pass) error {
 // TestCallersCannotEndProcess passes null, or an object of the vat itself, to methods that do not expect it. Where go-capnp
 // panics, the call fails, and the object serves others as before.
 func TestCallersCannotEndProcess(t *testing.T) {
-	workarounds.Need(t)
+	capnpbugs.SkipIfOff(t)
 	const null, self = false, true
 	for _, tt := range []struct {
 		name   string

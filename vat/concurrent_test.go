@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vatwork/vatwork/internal/capability/capnpbugs"
 	"github.com/vatwork/vatwork/internal/testutil/longtests"
-	"github.com/vatwork/vatwork/internal/testutil/workarounds"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/internal/testapi"
 )
@@ -236,7 +236,7 @@ func (u *user) run(ctx context.Context, rounds int) {
 // TestConcurrentUsers runs several users in each of three vats. No call may fail, or overtake an earlier call on the same
 // reference.
 func TestConcurrentUsers(t *testing.T) {
-	workarounds.Need(t)
+	capnpbugs.SkipIfOff(t)
 	names := []string{"alice", "bob", "carol"}
 	inWorld(t, func(w *world) {
 		var makers []*maker

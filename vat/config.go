@@ -10,7 +10,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/schemas"
 
-	"github.com/vatwork/vatwork/internal/meter"
+	"github.com/vatwork/vatwork/internal/capability/meter"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat/ref"
 )

@@ -4,7 +4,6 @@ import (
 	"errors"
 
 	"github.com/vatwork/vatwork/internal/errcode"
-	"github.com/vatwork/vatwork/internal/redact"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/fault"
@@ -64,11 +63,11 @@ func (v *Vat) Deadlocks() uint64 { return v.local.Deadlocks() }
 func (c ErrorCode) Error() string { return string(c) }
 
 // Detail returns c as a vat sends it: see WithDetail.
-func (c ErrorCode) Detail() (id uint64, data []byte) { return redact.CodeID, []byte(c) }
+func (c ErrorCode) Detail() (id uint64, data []byte) { return errcode.CodeID, []byte(c) }
 
 // CodeOf returns the first ErrorCode of err, or "". Use errors.Is where you know the code.
 func CodeOf(err error) ErrorCode {
-	text, _ := DetailOf(err, redact.CodeID)
+	text, _ := DetailOf(err, errcode.CodeID)
 	return ErrorCode(text)
 }
 

@@ -11,7 +11,7 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
-	"github.com/vatwork/vatwork/internal/capability/builtin"
+	"github.com/vatwork/vatwork/internal/capability"
 	"github.com/vatwork/vatwork/internal/limit/budget"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/transport/vatnet"
@@ -105,7 +105,7 @@ func (g *guard) check(c *session.Call, isCallback bool) error {
 		return errExpired
 	}
 	g.vat.dropClients(c)
-	if isCallback || builtin.Of(c.Method.Interface).OnlyAsks() {
+	if isCallback || capability.BuiltinOf(c.Method.Interface).OnlyAsks() {
 		return nil
 	}
 	if err := g.only.check(c.Method); err != nil {
@@ -173,7 +173,7 @@ func (s methodSet) check(m rpc.Method) error {
 	switch {
 	case m.Interface == persistentID:
 		return errNoSaving
-	case s == nil, s[m], builtin.Of(m.Interface).OnlyAsks():
+	case s == nil, s[m], capability.BuiltinOf(m.Interface).OnlyAsks():
 		return nil
 	}
 	return errForbidden

@@ -5,7 +5,7 @@ import (
 	"context"
 	"crypto/rand"
 
-	"github.com/vatwork/vatwork/internal/capability/idempotency"
+	"github.com/vatwork/vatwork/internal/capability"
 )
 
 // Error codes of calls with an idempotency key: see [WithIdempotencyKey].
@@ -31,7 +31,7 @@ const (
 // Other objects, and older nodes without idempotency keys, never get such a call: it fails as [KeyUnsupported].
 // docs/keys.md lists what a method can't do when its call has a key.
 func WithIdempotencyKey(ctx context.Context, key string) context.Context {
-	return WithMetadata(ctx, idempotency.MetadataKey, cmp.Or(key, idempotency.EmptyKey))
+	return WithMetadata(ctx, capability.IdempotencyHeader, cmp.Or(key, capability.EmptyKey))
 }
 
 // RetryWithKey is like [Retry], for calls on durable objects that must not take effect twice. Each attempt gets a
@@ -42,7 +42,7 @@ func WithIdempotencyKey(ctx context.Context, key string) context.Context {
 // f may call each method of an object once, with the same arguments in every attempt: see [WithIdempotencyKey].
 // RetryWithKey gives up after at most five minutes. If it gives up, the call may have taken effect.
 func RetryWithKey(ctx context.Context, f func(ctx context.Context) error) error {
-	ctx, cancel := context.WithTimeout(WithIdempotencyKey(ctx, idempotency.RetryPrefix+rand.Text()), idempotency.RetryFor)
+	ctx, cancel := context.WithTimeout(WithIdempotencyKey(ctx, capability.RetryPrefix+rand.Text()), capability.RetryFor)
 	defer cancel()
 	return Retry(ctx, func() error { return f(ctx) })
 }

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/vatwork/vatwork/internal/testutil/workarounds"
+	"github.com/vatwork/vatwork/internal/capability/capnpbugs"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/internal/testapi"
 )
@@ -15,7 +15,7 @@ import (
 // TestKeptField keeps a capability from results that have not arrived yet, releases the results, and lets the context end. The call
 // continues until the capability is released, too.
 func TestKeptField(t *testing.T) {
-	workarounds.Need(t)
+	capnpbugs.SkipIfOff(t)
 	uses := []struct {
 		name string
 		use  func(w *world, p *probe, kept testapi.Probe) error
@@ -105,7 +105,7 @@ func TestKeptField(t *testing.T) {
 // TestKeptFieldMeanwhile releases results before they arrive, while another goroutine calls a capability from them, and releases it
 // as soon as the call is made.
 func TestKeptFieldMeanwhile(t *testing.T) {
-	workarounds.Need(t)
+	capnpbugs.SkipIfOff(t)
 	inWorld(t, func(w *world) {
 		bob := w.at("alice").connected("bob")
 		w.at("bob").object.keep(w.at("alice").local.AddRef())

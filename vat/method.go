@@ -3,7 +3,7 @@ package vat
 import (
 	"context"
 
-	"github.com/vatwork/vatwork/internal/dormant"
+	"github.com/vatwork/vatwork/internal/lifecycle/dormant"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/ref"
 )

@@ -8,7 +8,7 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
-	"github.com/vatwork/vatwork/internal/capability/methods"
+	"github.com/vatwork/vatwork/internal/capability"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/transport/vatnet"
 	"github.com/vatwork/vatwork/vat/internal/gocapnp"
@@ -72,7 +72,7 @@ type Grant struct {
 
 // begin narrows object at its host, or in the vat of g if the host can't. The caller must release the client.
 func (g *Grant) begin(ctx context.Context, object ref.Ref, t terms) (narrowed capnp.Client, err error) {
-	if err := errors.Join(t.err, methods.Check(t.methods)); err != nil {
+	if err := errors.Join(t.err, capability.CheckMethods(t.methods)); err != nil {
 		return narrowed, err
 	}
 	if err := object.Resolve(ctx); err != nil {

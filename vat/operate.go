@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork/actors"
-	"github.com/vatwork/vatwork/internal/dormant"
+	"github.com/vatwork/vatwork/internal/lifecycle/dormant"
 	"github.com/vatwork/vatwork/vat/internal/session"
 )
 

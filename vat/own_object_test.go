@@ -3,14 +3,14 @@ package vat_test
 import (
 	"testing"
 
-	"github.com/vatwork/vatwork/internal/testutil/workarounds"
+	"github.com/vatwork/vatwork/internal/capability/capnpbugs"
 	"github.com/vatwork/vatwork/vat/internal/testapi"
 )
 
 // TestOwnObjectComesBack passes a server of go-capnp to other objects, and gets it back in results and parameters. It is the same
 // as the program's own client.
 func TestOwnObjectComesBack(t *testing.T) {
-	workarounds.Need(t)
+	capnpbugs.SkipIfOff(t)
 	inWorld(t, func(w *world) {
 		alice, bob := w.at("alice"), w.at("bob")
 		object, own := newProbe()

@@ -9,7 +9,7 @@ import (
 
 	"capnproto.org/go/capnp/v3/exc"
 
-	"github.com/vatwork/vatwork/internal/testutil/workarounds"
+	"github.com/vatwork/vatwork/internal/capability/capnpbugs"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/internal/testapi"
@@ -143,7 +143,7 @@ func TestSetPipelineWithoutVat(t *testing.T) {
 // TestFieldOutlivesResults takes a capability from results before they arrive. Another goroutine uses it while the caller releases
 // the results.
 func TestFieldOutlivesResults(t *testing.T) {
-	workarounds.Need(t)
+	capnpbugs.SkipIfOff(t)
 	for _, isRemote := range []bool{false, true} {
 		for what, use := range map[string]func(w *world, field testapi.Probe) error{
 			"call": func(w *world, field testapi.Probe) error { return note(w.Context(), field, 1) },
@@ -210,7 +210,7 @@ func (p lateResult) Self(_ context.Context, call testapi.Probe_self) error {
 // TestFieldTakenTwice takes a capability from results three times before they arrive, and calls nothing in between. go-capnp alone
 // would then never release its lock.
 func TestFieldTakenTwice(t *testing.T) {
-	workarounds.Need(t)
+	capnpbugs.SkipIfOff(t)
 	network, err := transport.NewMemory().Vat("alice", transport.Config{})
 	if err != nil {
 		t.Fatal(err)

@@ -9,9 +9,9 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/actors"
-	"github.com/vatwork/vatwork/internal/capability/builtin"
-	"github.com/vatwork/vatwork/internal/dormant"
-	"github.com/vatwork/vatwork/internal/stop"
+	"github.com/vatwork/vatwork/internal/capability"
+	"github.com/vatwork/vatwork/internal/lifecycle/dormant"
+	"github.com/vatwork/vatwork/internal/lifecycle/stop"
 	"github.com/vatwork/vatwork/transport/vatnet"
 	"github.com/vatwork/vatwork/vat/internal/batch"
 	"github.com/vatwork/vatwork/vat/internal/driver"
@@ -95,7 +95,7 @@ func (x *Relay) openSwitch() {
 		return
 	}
 	answer := x.cfg.Answer
-	s := &engine.Switch{Pass: session.Pass{To: x.to, Takes: func(id uint64) bool { return builtin.Of(id) == builtin.None && answer[id] == nil }}}
+	s := &engine.Switch{Pass: session.Pass{To: x.to, Takes: func(id uint64) bool { return capability.BuiltinOf(id) == capability.NotBuiltin && answer[id] == nil }}}
 	x.object.Pass = &s.Pass
 	x.current.Store(s)
 }

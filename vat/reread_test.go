@@ -4,7 +4,7 @@ import (
 	"context"
 	"testing"
 
-	"github.com/vatwork/vatwork/internal/testutil/workarounds"
+	"github.com/vatwork/vatwork/internal/capability/capnpbugs"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/internal/testapi"
 )
@@ -33,7 +33,7 @@ func (x rereader) Echo(ctx context.Context, call testapi.Probe_echo) error {
 
 // TestRereads reads the parameters and the results of one call 1,000 times each: 200 MB in all.
 func TestRereads(t *testing.T) {
-	workarounds.Need(t)
+	capnpbugs.SkipIfOff(t)
 	inWorld(t, func(w *world) {
 		object, unused := newProbe()
 		unused.Release()

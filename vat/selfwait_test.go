@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/testutil/workarounds"
+	"github.com/vatwork/vatwork/internal/capability/capnpbugs"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/internal/testapi"
@@ -62,7 +62,7 @@ func TestObjectWaitsForItself(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			if tt.name == "server" || tt.name == "ring of both" {
-				workarounds.Need(t)
+				capnpbugs.SkipIfOff(t)
 			}
 			inWorld(t, func(w *world) {
 				var log bytes.Buffer

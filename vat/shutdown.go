@@ -9,8 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/capability/builtin"
-	"github.com/vatwork/vatwork/internal/stop"
+	"github.com/vatwork/vatwork/internal/capability"
+	"github.com/vatwork/vatwork/internal/lifecycle/stop"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/flow"
 	"github.com/vatwork/vatwork/vat/internal/peers"
@@ -299,7 +299,7 @@ func (s *shutdown) leftover(ctx context.Context) error {
 
 // isBackground reports whether calls of m are housekeeping, which a stop serves but doesn't wait for.
 func isBackground(m rpc.Method) bool {
-	return m.Interface == builtin.Watched.ID() || m == rpc.DrainStatus || m == flow.AskLimit || stop.IsBackground(m.Interface, m.Ordinal)
+	return m.Interface == capability.Watched.ID() || m == rpc.DrainStatus || m == flow.AskLimit || stop.IsBackground(m.Interface, m.Ordinal)
 }
 
 func isReminder(m rpc.Method) bool { return stop.IsReminder(m.Interface, m.Ordinal) }

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/vatwork/vatwork/actors"
-	"github.com/vatwork/vatwork/internal/dormant"
+	"github.com/vatwork/vatwork/internal/lifecycle/dormant"
 )
 
 // Tree returns all actors of the vat: its sessions with their entries, and the supervision trees of its objects. Use

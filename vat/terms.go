@@ -8,7 +8,7 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
-	"github.com/vatwork/vatwork/internal/capability/methods"
+	"github.com/vatwork/vatwork/internal/capability"
 	"github.com/vatwork/vatwork/transport/vatnet"
 	"github.com/vatwork/vatwork/vat/ref"
 )
@@ -34,7 +34,7 @@ type terms struct {
 // Narrow fails for an empty list of names. Go can't tell a nil list from no names at all, so that allows all methods of
 // the interface: start a computed list with []string{}.
 func Only[S any](generated func([]ref.Method, S) []ref.Method, names ...string) Term {
-	return func(t *terms) { t.methods = append(t.methods, methods.Pick(generated, names)...) }
+	return func(t *terms) { t.methods = append(t.methods, capability.PickMethods(generated, names)...) }
 }
 
 // Expires revokes the reference at the given time. The zero time means never.
@@ -84,11 +84,11 @@ func readTerms(p vatnet.Narrowing_narrow_Params) (t terms, err error) {
 		t.until = time.Now().Add(time.Duration(min(from.Timeout(), math.MaxInt64)))
 	}
 	list, err := from.Methods()
-	for i := 0; i < min(list.Len(), methods.Max+1) && err == nil; i++ {
+	for i := 0; i < min(list.Len(), capability.MaxMethods+1) && err == nil; i++ {
 		var name []byte
 		name, err = list.At(i).NameBytes()
-		name = name[:min(len(name), methods.MaxNameBytes+1)]
+		name = name[:min(len(name), capability.MaxMethodNameBytes+1)]
 		t.methods = append(t.methods, capnp.Method{InterfaceID: list.At(i).InterfaceId(), MethodID: list.At(i).Ordinal(), MethodName: string(name)})
 	}
-	return t, errors.Join(err, methods.Check(t.methods))
+	return t, errors.Join(err, capability.CheckMethods(t.methods))
 }

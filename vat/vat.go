@@ -13,8 +13,8 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 
 	"github.com/vatwork/vatwork/actors"
-	"github.com/vatwork/vatwork/internal/capability/builtin"
-	"github.com/vatwork/vatwork/internal/once"
+	"github.com/vatwork/vatwork/internal/capability"
+	"github.com/vatwork/vatwork/internal/syncutil"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat/internal/driver"
 	"github.com/vatwork/vatwork/vat/internal/engine"
@@ -83,7 +83,7 @@ func New(cfg Config) (*Vat, error) {
 		relays: map[*Relay]struct{}{}, relayNames: map[*Relay]string{}, guards: map[string]*guard{},
 	}
 	v.ctx, v.cancel = context.WithCancel(context.Background())
-	v.closing = once.Value(v.close)
+	v.closing = syncutil.OnceValue(v.close)
 	if err := v.startActors(); err != nil {
 		return nil, fmt.Errorf("vat: %w", err)
 	}
@@ -95,8 +95,8 @@ func New(cfg Config) (*Vat, error) {
 	v.onMethod = aroundMethod(cfg.ServerInterceptors)
 	scheduler, _ := cfg.Network.(turns.Scheduler)
 	v.local = gocapnp.New(gocapnp.Config{Config: engine.Config{
-		Driver:   driver.Config{Core: v.core, Connections: v.peers, Logger: v.log, Scheduler: scheduler, Checked: builtin.Serving.ID()},
-		Describe: v.describer(&cfg), Described: builtin.Described.ID(),
+		Driver:   driver.Config{Core: v.core, Connections: v.peers, Logger: v.log, Scheduler: scheduler, Checked: capability.Serving.ID()},
+		Describe: v.describer(&cfg), Described: capability.Described.ID(),
 		NameOf: v.schemas.nameOf, Meter: cfg.meter, AroundMethod: v.onMethod, OnCall: onCall(cfg.CallHooks), DeadLetter: v.deadLetter,
 		VatName: cmp.Or(cfg.Network.LocalName(), cfg.Network.LocalID().Short()), IsTrusted: peers.IsTrusted,
 	}, AroundSend: aroundSend(cfg.ClientInterceptors)})
@@ -119,12 +119,12 @@ func (v *Vat) newCore(cfg *Config, early map[rpc.Method]*session.EarlyReturn) *s
 		EarlyReturns: early,
 		ForwardCalls: cfg.ForwardCalls,
 		ProxyCalls:   cfg.ProxyCalls,
-		Watched:      builtin.Watched.ID(),
-		Checked:      builtin.Serving.ID(),
-		Narrowing:    builtin.Narrowing.ID(),
-		Batched:      builtin.Batch.ID(),
+		Watched:      capability.Watched.ID(),
+		Checked:      capability.Serving.ID(),
+		Narrowing:    capability.Narrowing.ID(),
+		Batched:      capability.Batch.ID(),
 		Narrow:       v.answerNarrowing,
-		Followed:     builtin.Deadlocks.ID(),
+		Followed:     capability.Deadlocks.ID(),
 		Follow:       func(probe *session.Call, r *session.Response) { v.local.Follow(probe, r) },
 		DrainStatus:  v.answerDrainStatus,
 		Refused:      v.logRefusal,

@@ -6,7 +6,7 @@ import (
 
 	"capnproto.org/go/capnp/v3/exc"
 
-	"github.com/vatwork/vatwork/internal/redact"
+	"github.com/vatwork/vatwork/internal/errcode"
 	"github.com/vatwork/vatwork/internal/schema/dynamic"
 	"github.com/vatwork/vatwork/vat"
 )
@@ -23,8 +23,8 @@ var errDisposed = errors.New("the page has disposed of the result before the cal
 // returned, and errorCode its vat.ErrorCode, if any.
 func appendError(b []byte, err error) []byte {
 	text, reason := err.Error(), vat.ReasonOf(err)
-	if mark, isPrivate := vat.DetailOf(err, redact.ID); isPrivate {
-		text, reason = redact.Cut(text, string(mark)), redact.Cut(reason, string(mark))
+	if mark, isPrivate := vat.DetailOf(err, errcode.PrivateID); isPrivate {
+		text, reason = errcode.CutPrivate(text, string(mark)), errcode.CutPrivate(reason, string(mark))
 	}
 	b = dynamic.AppendText(append(b, `["error","Error",`...), text)
 	b = append(b, `,null,{"code":`...)

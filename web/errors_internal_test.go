@@ -6,12 +6,12 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/vatwork/vatwork/internal/redact"
+	"github.com/vatwork/vatwork/internal/errcode"
 )
 
 // TestPrivateErrors writes an error for a page, which must not read where the database is.
 func TestPrivateErrors(t *testing.T) {
-	err := fmt.Errorf("the room cannot be read: %w", redact.Error(errors.New("no route to db1.internal")))
+	err := fmt.Errorf("the room cannot be read: %w", errcode.Private(errors.New("no route to db1.internal")))
 	if got := string(appendError(nil, err)); strings.Contains(got, "db1") || strings.Count(got, "the room cannot be read: (details withheld)") != 2 {
 		t.Errorf("a page reads %s", got)
 	}

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/vatwork/vatwork/internal/redact"
+	"github.com/vatwork/vatwork/internal/errcode"
 	"github.com/vatwork/vatwork/vat/ref"
 )
 
@@ -188,7 +188,7 @@ func (s *session) nextWaiting(x *result) func() {
 func (s *session) guard(f func()) {
 	defer func() {
 		if reason := recover(); reason != nil {
-			s.end(fmt.Errorf("panic: %w", redact.Error(fmt.Errorf("%v\n%s", reason, debug.Stack()))))
+			s.end(fmt.Errorf("panic: %w", errcode.Private(fmt.Errorf("%v\n%s", reason, debug.Stack()))))
 		}
 	}()
 	f()

@@ -9,9 +9,9 @@ import (
 
 	"capnproto.org/go/capnp/v3/exc"
 
-	"github.com/vatwork/vatwork/internal/pool"
-	"github.com/vatwork/vatwork/internal/redact"
+	"github.com/vatwork/vatwork/internal/errcode"
 	"github.com/vatwork/vatwork/internal/schema/dynamic"
+	"github.com/vatwork/vatwork/internal/syncutil/pool"
 )
 
 // A session is a connection with a page. Its methods may be called from any goroutine, but only one at a time may call handle. They lock mu
@@ -312,7 +312,7 @@ func (s *session) endIfIdleLocked() {
 func (s *session) close(err error) {
 	s.mu.Lock()
 	if err != nil {
-		lost := exc.New(exc.Disconnected, "", redact.Public(err)) // because all calls of the page get this error
+		lost := exc.New(exc.Disconnected, "", errcode.PublicText(err)) // because all calls of the page get this error
 		s.outbox.send(func(b []byte) []byte { return append(appendError(append(b, `["abort",`...), lost), ']') })
 	}
 	s.outbox.close()

@@ -118,11 +118,11 @@ import (
 	"os"
 	"strings"
 
+	"github.com/vatwork/vatwork/cmd/internal/version"
 	"github.com/vatwork/vatwork/cmd/vatgen/internal/code"
 	"github.com/vatwork/vatwork/cmd/vatgen/internal/source"
 	"github.com/vatwork/vatwork/cmd/vatgen/internal/typescript"
 	"github.com/vatwork/vatwork/compiler/syntax"
-	"github.com/vatwork/vatwork/internal/version"
 )
 
 const usage = `usage: vatgen [flags] greeting/greeting.capnp...  write Go code

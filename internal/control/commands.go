@@ -16,7 +16,6 @@ import (
 	"github.com/vatwork/vatwork/cluster"
 	"github.com/vatwork/vatwork/internal/api/directoryapi"
 	"github.com/vatwork/vatwork/internal/control/benchmark"
-	"github.com/vatwork/vatwork/internal/control/greeting"
 	"github.com/vatwork/vatwork/internal/node/health"
 	"github.com/vatwork/vatwork/internal/node/membership"
 	"github.com/vatwork/vatwork/internal/node/owners"
@@ -146,7 +145,7 @@ func (c *Commands) Host(ctx context.Context, name string, overwrite bool, role d
 		held.Release()
 		return exc.New(exc.Failed, "", "this node has published something under the name "+strconv.Quote(name)+" already: --overwrite replaces it")
 	}
-	g, err := greeting.Spawn(c.Vat, c.Name)
+	g, err := spawnGreeter(c.Vat, c.Name)
 	if err != nil {
 		return err
 	}

@@ -5,4 +5,4 @@
 // [Dial] returns a [*NotRunningError] if no node answers.
 package control
 
-//go:generate go run ../../cmd/vatgen control.capnp
+//go:generate go run ../../cmd/vatgen control.capnp greeting.capnp

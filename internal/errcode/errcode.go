@@ -2,8 +2,6 @@ package errcode
 
 import (
 	"capnproto.org/go/capnp/v3/exc"
-
-	"github.com/vatwork/vatwork/internal/redact"
 )
 
 // The texts of the codes that package vat exports. They are sent to other vats, so they must not change.
@@ -31,7 +29,7 @@ func (c coded) Unwrap() []error { return []error{c.error, c.code} }
 type code string
 
 func (c code) Error() string                    { return string(c) }
-func (c code) Detail() (id uint64, data []byte) { return redact.CodeID, []byte(c) }
+func (c code) Detail() (id uint64, data []byte) { return CodeID, []byte(c) }
 
 // Is matches the vat.ErrorCode with the same text.
 func (c code) Is(target error) bool {
@@ -40,5 +38,5 @@ func (c code) Is(target error) bool {
 		return false
 	}
 	id, data := other.Detail()
-	return id == redact.CodeID && string(data) == string(c)
+	return id == CodeID && string(data) == string(c)
 }

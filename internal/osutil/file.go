@@ -10,7 +10,7 @@ import (
 	"runtime"
 	"syscall"
 
-	"github.com/vatwork/vatwork/internal/machine"
+	"github.com/vatwork/vatwork/internal/osutil/machine"
 )
 
 // ErrIrregular is wrapped by the errors for a file that is a pipe, a device or a folder.

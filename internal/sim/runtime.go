@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/clock"
+	"github.com/vatwork/vatwork/internal/osutil/clock"
 )
 
 var tuning struct {

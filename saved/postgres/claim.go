@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/startup"
+	"github.com/vatwork/vatwork/internal/node/health"
 	"github.com/vatwork/vatwork/saved"
 )
 
@@ -27,7 +27,7 @@ func (d *Database) Hold(ctx context.Context, node string) (saved.Held, error) {
 	last, changed := claim{}, time.Now()
 	for {
 		current, err := d.readClaim(ctx)
-		startup.SetStandby(ctx, err == nil && !current.isSlot() && !current.isFreeFor(node))
+		health.SetStandby(ctx, err == nil && !current.isSlot() && !current.isFreeFor(node))
 		switch {
 		case isPermanent(err):
 			return nil, fmt.Errorf("saved: PostgreSQL: %w", err)

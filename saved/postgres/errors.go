@@ -13,7 +13,7 @@ import (
 
 	"capnproto.org/go/capnp/v3/exc"
 
-	"github.com/vatwork/vatwork/internal/redact"
+	"github.com/vatwork/vatwork/internal/errcode"
 )
 
 var (
@@ -129,9 +129,9 @@ func forCaller(err error) error {
 	case err == nil, errors.Is(err, errLost):
 		return err
 	case isOfConnection(err), stateOf(err) == tooManyConnections:
-		return &exc.Exception{Type: exc.Disconnected, Cause: fmt.Errorf("the database of saved objects is unavailable: %w", redact.Error(err))}
+		return &exc.Exception{Type: exc.Disconnected, Cause: fmt.Errorf("the database of saved objects is unavailable: %w", errcode.Private(err))}
 	}
-	return redact.Error(err)
+	return errcode.Private(err)
 }
 
 // isClosed reports whether err says only that an established connection has ended.

@@ -14,7 +14,7 @@ import (
 
 	"capnproto.org/go/capnp/v3/exc"
 
-	"github.com/vatwork/vatwork/internal/redact"
+	"github.com/vatwork/vatwork/internal/errcode"
 	"github.com/vatwork/vatwork/internal/testutil/pg"
 	"github.com/vatwork/vatwork/saved"
 )
@@ -153,7 +153,7 @@ func TestUnavailable(t *testing.T) {
 		if !exc.IsType(err, exc.Disconnected) || !strings.Contains(err.Error(), "the database of saved objects is unavailable: ") {
 			t.Errorf("%s() = %v, want that the database is unavailable", name, err)
 		}
-		if text := redact.Public(err); strings.Contains(text, string(address)) || !strings.Contains(err.Error(), string(address)) {
+		if text := errcode.PublicText(err); strings.Contains(text, string(address)) || !strings.Contains(err.Error(), string(address)) {
 			t.Errorf("after %s(), strangers read %q, and others %q: want the address only for the others", name, text, err)
 		}
 	}

@@ -24,7 +24,7 @@ import (
 	"github.com/vatwork/vatwork/cluster"
 	"github.com/vatwork/vatwork/examples/hello/greeting"
 	"github.com/vatwork/vatwork/examples/rooms/roomapi"
-	"github.com/vatwork/vatwork/internal/clock"
+	"github.com/vatwork/vatwork/internal/osutil/clock"
 	"github.com/vatwork/vatwork/internal/testutil/subprocess"
 	"github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/transport"

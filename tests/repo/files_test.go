@@ -16,7 +16,7 @@ import (
 func TestFiles(t *testing.T) {
 	all := sources(t)
 	for name, rule := range map[string]func(source) []string{
-		"imports": checkImports, "purity": checkPurity, "sizes": checkSizes, "prints": checkPrints,
+		"imports": checkImports, "layers": checkVatLayers, "purity": checkPurity, "sizes": checkSizes, "prints": checkPrints,
 	} {
 		t.Run(name, func(t *testing.T) {
 			for _, s := range all {
@@ -67,9 +67,9 @@ func TestPackageComments(t *testing.T) {
 // TestListedFoldersExist checks that the rules name no folder that has been removed.
 func TestListedFoldersExist(t *testing.T) {
 	root := repository(t)
-	for _, dir := range purePackages {
+	for _, dir := range slices.Concat(purePackages, vatLayers) {
 		if _, err := os.Stat(filepath.Join(root, dir)); err != nil {
-			t.Errorf("purePackages names %s: %v", dir, err)
+			t.Errorf("purePackages or vatLayers names %s: %v", dir, err)
 		}
 	}
 	for part := range mayImport {
@@ -97,6 +97,10 @@ func TestRules(t *testing.T) {
 		{"a root package that uses an example", "x.go", `package vatwork; import _ "` + module + `/examples/hello"`, checkImports, 1},
 		{"a command that uses the root package", "cmd/x.go", `package main; import _ "` + module + `"`, checkImports, 0},
 		{"a part that mayImport does not have", "util/x.go", `package util`, checkImports, 1},
+		{"a higher layer of the vat", "vat/internal/session/x.go", `package session; import _ "` + module + `/vat/internal/wire"`, checkVatLayers, 1},
+		{"a lower layer of the vat", "vat/internal/flow/x.go", `package flow; import _ "` + module + `/vat/internal/wire"`, checkVatLayers, 0},
+		{"test support in the vat", "vat/x.go", `package vat; import _ "` + module + `/vat/internal/testapi"`, checkVatLayers, 1},
+		{"a package that vatLayers does not have", "vat/internal/util/x.go", `package util`, checkVatLayers, 1},
 		{"a clock", "vat/internal/session/x.go", `package session; import "time"; var x = time.Now()`, checkPurity, 1},
 		{"a duration", "vat/internal/session/x.go", `package session; import "time"; const x = time.Second`, checkPurity, 0},
 		{"a socket", "vat/internal/graph/x.go", `package graph; import _ "net"`, checkPurity, 1},

@@ -6,6 +6,7 @@ import (
 	"go/ast"
 	"go/token"
 	"path"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -17,24 +18,25 @@ var mayImport = map[string][]string{
 	"actors":         {"internal"},
 	"compiler":       {"internal"},
 	"transport":      {"actors", "internal"},
-	"vat":            {"internal/capability/builtin", "transport", "actors", "internal"},
+	"vat":            {"internal/capability", "transport", "actors", "internal"},
 	"vat/names":      {"internal/api", "internal/capability/follow", "vat", "transport", "internal"},
-	"cluster":        {"transport", "actors", "internal"},
+	"cluster":        {"internal/api/revision", "transport", "actors", "internal"},
 	"saved/savedapi": {"internal/api"},
 	"web/client":     {},
 
-	"internal":                    {},
-	"internal/api":                {"vat"},
-	"internal/sim":                {"saved", "transport", "internal"},
-	"internal/testutil":           {"vat", "internal"},
-	"internal/capability/follow":  {"internal/capability/builtin", "internal/api", "internal"},
-	"internal/capability/builtin": {"transport"},
-	"internal/node":               {"internal/api", "cluster", "vat/names", "vat", "transport", "actors", "internal"},
-	"internal/control":            {"internal/api", "internal/node", "cluster", "vat/names", "vat", "transport", "actors", "internal"},
-	"internal/node/telemetry":     {"internal/control", "internal/api", "internal/node", "cluster", "vat/names", "vat", "transport", "internal"},
+	"internal":                   {},
+	"internal/api":               {"vat"},
+	"internal/sim":               {"saved", "internal/node", "transport", "internal"},
+	"internal/testutil":          {"vat", "internal"},
+	"internal/capability/follow": {"internal/capability", "internal/api", "internal"},
+	"internal/capability":        {"transport"},
+	"internal/api/revision":      {},
+	"internal/node":              {"internal/api", "cluster", "vat/names", "vat", "transport", "actors", "internal"},
+	"internal/control":           {"internal/api", "internal/node", "cluster", "vat/names", "vat", "transport", "actors", "internal"},
+	"internal/node/telemetry":    {"internal/capability", "internal/control", "internal/api", "internal/node", "cluster", "vat/names", "vat", "transport", "internal"},
 
 	".":        {"internal/control", "internal/node", "internal/node/telemetry", "internal/api", "cluster", "vat/names", "vat", "transport", "internal"},
-	"saved":    {".", "saved/savedapi", "internal/capability/follow", "internal/node", "internal/api", "vat/names", "vat", "cluster", "transport", "actors", "internal"},
+	"saved":    {".", "saved/savedapi", "internal/capability", "internal/capability/follow", "internal/api/revision", "internal/node", "internal/api", "vat/names", "vat", "cluster", "transport", "actors", "internal"},
 	"nodetest": {".", "saved", "vat", "cluster", "transport", "internal", "internal/node/telemetry", "internal/sim"},
 	"settings": {".", "vat", "internal"},
 	"web":      {".", "vat", "actors", "internal"},
@@ -42,7 +44,7 @@ var mayImport = map[string][]string{
 	"examples": {".", "saved", "settings", "web", "web/client", "vat", "cluster", "transport", "actors"},
 	"bench":    {".", "saved", "web", "vat", "cluster", "transport", "actors", "examples", "internal", "internal/testutil"},
 	"cmd": {".", "compiler", "saved", "internal/api", "settings", "vat/names", "vat", "cluster", "transport", "actors", "examples",
-		"internal", "internal/control", "internal/testutil"},
+		"internal", "internal/control", "internal/node", "internal/testutil"},
 }
 
 // partOf returns the part that a folder belongs to.
@@ -75,6 +77,39 @@ func checkImports(s source) []string {
 			continue
 		}
 		wrong = append(wrong, fmt.Sprintf("%s imports %s: %s may not use %s", s.path, p, part, to))
+	}
+	return wrong
+}
+
+// vatLayers lists the packages that a vat is built of, from the top down. Each may import only those after it.
+var vatLayers = []string{
+	"vat/names", "vat", "vat/ref",
+	"vat/internal/gocapnp", "vat/internal/engine", "vat/internal/deadlock", "vat/internal/flow",
+	"vat/internal/peers", "vat/internal/driver", "vat/internal/turns", "vat/internal/collector",
+	"vat/internal/batch", "vat/internal/wire", "vat/internal/callctx", "vat/internal/fault",
+	"vat/internal/session", "vat/internal/session/provision", "vat/internal/graph", "vat/internal/rpc",
+}
+
+// vatTestSupport matches the packages in vat/internal that only tests import.
+var vatTestSupport = regexp.MustCompile(`^vat/internal/(tests/|oldpeer$|\w+api$)`)
+
+// checkVatLayers checks the imports of a file in vat against vatLayers.
+func checkVatLayers(s source) []string {
+	from := slices.Index(vatLayers, s.dir())
+	switch {
+	case s.test() || vatTestSupport.MatchString(s.dir()):
+		return nil
+	case from < 0 && strings.HasPrefix(s.dir(), "vat/internal/"):
+		return []string{fmt.Sprintf("%s is in a package that vatLayers does not have", s.path)}
+	case from < 0:
+		return nil
+	}
+	var wrong []string
+	for _, p := range s.imports() {
+		to := strings.TrimPrefix(p, module+"/")
+		if slices.Contains(vatLayers[:from], to) || vatTestSupport.MatchString(to) {
+			wrong = append(wrong, fmt.Sprintf("%s imports %s, which is not below it in vatLayers", s.path, to))
+		}
 	}
 	return wrong
 }

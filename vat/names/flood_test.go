@@ -9,7 +9,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/exc"
 
-	"github.com/vatwork/vatwork/internal/testutil/workarounds"
+	"github.com/vatwork/vatwork/internal/capability/capnpbugs"
 )
 
 // waiting returns how many calls of other vats wait for members at a node.
@@ -126,7 +126,7 @@ func TestOneServerForEachVat(t *testing.T) {
 		defer r.mu.Unlock()
 		return len(r.servers) == 1
 	})
-	workarounds.Need(t) // Only they keep a server's own client alive while it passes through a vat.
+	capnpbugs.SkipIfOff(t) // Only they keep a server's own client alive while it passes through a vat.
 	d := tc.own("a")
 	one := tc.publish(d, "n", tc.nodes["a"].object(t))
 	if two := tc.publish(d, "n", tc.nodes["a"].object(t)); !capnp.Client(one).IsSame(capnp.Client(two)) {

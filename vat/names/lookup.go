@@ -12,7 +12,7 @@ import (
 
 	"github.com/vatwork/vatwork/internal/api/directoryapi"
 	"github.com/vatwork/vatwork/internal/errcode"
-	"github.com/vatwork/vatwork/internal/limit/attempts"
+	"github.com/vatwork/vatwork/internal/syncutil"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/ref"
@@ -185,7 +185,7 @@ const groupPatience = 500 * time.Millisecond
 func (r *Registry) getFirst(ctx context.Context, choices []Record, q query) (offer, error) {
 	get := func(ctx context.Context, i int) (offer, error) { return r.get(ctx, choices[i], q) }
 	var failure error // of the first one that failed
-	for x := range attempts.Each(ctx, len(choices), groupPatience, get, offer.release) {
+	for x := range syncutil.Attempts(ctx, len(choices), groupPatience, get, offer.release) {
 		found := choices[x.Index]
 		if x.Err == nil {
 			return offer{found, x.Value.cap, x.Value.host}, nil

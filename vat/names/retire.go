@@ -7,7 +7,7 @@ import (
 
 	"github.com/vatwork/vatwork/internal/api/directoryapi"
 	"github.com/vatwork/vatwork/internal/errcode"
-	"github.com/vatwork/vatwork/internal/stop"
+	"github.com/vatwork/vatwork/internal/lifecycle/stop"
 	"github.com/vatwork/vatwork/transport/vatnet"
 )
 

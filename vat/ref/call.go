@@ -5,7 +5,7 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
-	"github.com/vatwork/vatwork/internal/once"
+	"github.com/vatwork/vatwork/internal/syncutil"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 )
 
@@ -67,7 +67,7 @@ func Run(c *Call) error {
 // called.
 func Later(c *Call, read func(Reader)) (wait func() error) {
 	c.Start()
-	return once.Value(func() error {
+	return syncutil.OnceValue(func() error {
 		r := c.Wait()
 		defer c.End()
 		read(r)

@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/vatwork/vatwork/internal/version"
+	"github.com/vatwork/vatwork/cmd/internal/version"
 )
 
 // Run carries out a command line and returns the exit code. A signal ends the command gracefully. A

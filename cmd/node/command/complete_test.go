@@ -13,7 +13,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork"
-	"github.com/vatwork/vatwork/internal/testutil/workarounds"
+	"github.com/vatwork/vatwork/internal/capability/capnpbugs"
 	"github.com/vatwork/vatwork/nodetest"
 	"github.com/vatwork/vatwork/transport/vatnet"
 	"github.com/vatwork/vatwork/vat"
@@ -22,7 +22,7 @@ import (
 
 // TestCompletion requests the suggestions that the shell shows for a command line.
 func TestCompletion(t *testing.T) {
-	workarounds.Need(t)
+	capnpbugs.SkipIfOff(t)
 	v := newVillage(t)
 	node, err := vatwork.Start(t.Context(), vatwork.Config{Name: "store", Data: v.data("store"), Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {

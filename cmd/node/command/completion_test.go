@@ -14,7 +14,7 @@ import (
 	"testing"
 
 	"github.com/vatwork/vatwork"
-	"github.com/vatwork/vatwork/internal/testutil/workarounds"
+	"github.com/vatwork/vatwork/internal/capability/capnpbugs"
 	"github.com/vatwork/vatwork/vat/names/namesapi"
 )
 
@@ -46,7 +46,7 @@ const touch = "$(>$PWNED)"
 // TestShells completes command lines in real shells. Other vats try to run commands through the
 // names that they publish and their own names.
 func TestShells(t *testing.T) {
-	workarounds.Need(t)
+	capnpbugs.SkipIfOff(t)
 	v := newVillage(t)
 	node, err := vatwork.Start(t.Context(), vatwork.Config{Name: touch, Data: v.data("store"), Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {

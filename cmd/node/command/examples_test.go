@@ -18,12 +18,12 @@ import (
 	"capnproto.org/go/capnp/v3/schemas"
 
 	"github.com/vatwork/vatwork/examples/hello/greeting"
-	"github.com/vatwork/vatwork/internal/testutil/workarounds"
+	"github.com/vatwork/vatwork/internal/capability/capnpbugs"
 )
 
 // TestCallExamples calls the objects of all examples that run until they are stopped.
 func TestCallExamples(t *testing.T) {
-	workarounds.Need(t)
+	capnpbugs.SkipIfOff(t)
 	t.Parallel()
 	v := newVillage(t)
 	const examples = "github.com/vatwork/vatwork/examples/"

@@ -10,7 +10,7 @@ import (
 	"capnproto.org/go/capnp/v3/exc"
 	"github.com/spf13/pflag"
 
-	"github.com/vatwork/vatwork/internal/osutil/certfile"
+	"github.com/vatwork/vatwork/internal/node/setting"
 )
 
 // clientTLS holds the flags for a two-party server behind TLS.
@@ -36,7 +36,7 @@ func (t *clientTLS) load() (cfg *tls.Config, err error) {
 	}
 	cfg = &tls.Config{ServerName: t.serverName}
 	if t.ca != "" {
-		if cfg.RootCAs, err = certfile.Pool(t.ca); err != nil {
+		if cfg.RootCAs, err = setting.CertPool(t.ca); err != nil {
 			return nil, fmt.Errorf("--tls-ca: %w", err)
 		}
 	}

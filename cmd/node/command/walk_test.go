@@ -22,7 +22,7 @@ import (
 
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/hello/greeting"
-	"github.com/vatwork/vatwork/internal/testutil/workarounds"
+	"github.com/vatwork/vatwork/internal/capability/capnpbugs"
 	"github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/vat/names/namesapi"
 )
@@ -412,7 +412,7 @@ func (g savedGreeter) Greet(_ context.Context, call greeting.Greeter_greet) erro
 
 // TestCallAnything calls objects by the schemas that their program reveals, or by those in a file.
 func TestCallAnything(t *testing.T) {
-	workarounds.Need(t)
+	capnpbugs.SkipIfOff(t)
 	v := newVillage(t)
 	serve := func(name string, all ...func(*schemas.Registry)) {
 		node, err := vatwork.Start(t.Context(), vatwork.Config{

@@ -10,8 +10,8 @@ import (
 	"capnproto.org/go/capnp/v3/server"
 
 	"github.com/vatwork/vatwork/internal/api/directoryapi"
-	"github.com/vatwork/vatwork/internal/capability/builtin"
-	"github.com/vatwork/vatwork/internal/stop"
+	"github.com/vatwork/vatwork/internal/capability"
+	"github.com/vatwork/vatwork/internal/lifecycle/stop"
 )
 
 // A Final is an error after which there will be no host any more. It ends a live reference.
@@ -27,9 +27,9 @@ var missing = capnp.Method{InterfaceID: directoryapi.WatcherMethods(nil, nil)[0]
 var queued = capnp.Method{InterfaceID: missing.InterfaceID, MethodID: math.MaxUint16 - 1, MethodName: "queued"}
 
 // askLimit is flow.AskLimit, which a vat answers without waiting for the object.
-var askLimit = capnp.Method{InterfaceID: builtin.Serving.ID(), MethodID: 1}
+var askLimit = capnp.Method{InterfaceID: capability.Serving.ID(), MethodID: 1}
 
-var left = capnp.Method{InterfaceID: builtin.LeftID, MethodName: "left"}
+var left = capnp.Method{InterfaceID: capability.LeftID, MethodName: "left"}
 
 // An object that is busy must not delay the stop of its caller's vat.
 func init() {

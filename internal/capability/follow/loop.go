@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/clock"
+	"github.com/vatwork/vatwork/internal/osutil/clock"
 )
 
 // A Loop keeps references connected to their object's current host. All functions are required, and run on the goroutine

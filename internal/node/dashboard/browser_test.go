@@ -18,10 +18,10 @@ import (
 	"github.com/vatwork/vatwork/examples/threeparty"
 	"github.com/vatwork/vatwork/examples/threeparty/partyapi"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
+	"github.com/vatwork/vatwork/internal/capability/capnpbugs"
 	"github.com/vatwork/vatwork/internal/node/dashboard/insightapi"
 	"github.com/vatwork/vatwork/internal/testutil/browser"
 	_ "github.com/vatwork/vatwork/internal/testutil/lightactors"
-	"github.com/vatwork/vatwork/internal/testutil/workarounds"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/ref"
@@ -101,7 +101,7 @@ func (s *scene) insight(from, to transport.VatID) insightapi.Insight {
 // TestHandoffInBrowser shows the handoff of the README on the recipient's page, with the messages of all three vats: before, while
 // the link from the introducer to the host is held, and after.
 func TestHandoffInBrowser(t *testing.T) {
-	workarounds.Need(t)
+	capnpbugs.SkipIfOff(t)
 	w := browser.Open(t)
 	barArrived := make(chan struct{})
 	bob, bobAPI := threeparty.NewBob(func(context.Context, string) { <-barArrived }) // He answers foo when bar is there, as in the demo.

@@ -8,12 +8,12 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/examples/threeparty"
-	"github.com/vatwork/vatwork/internal/testutil/workarounds"
+	"github.com/vatwork/vatwork/internal/capability/capnpbugs"
 )
 
 // TestInsightFlood asks for references without pause. The vat collects them far less often.
 func TestInsightFlood(t *testing.T) {
-	workarounds.Need(t)
+	capnpbugs.SkipIfOff(t)
 	s := newScene(t, map[string]capnp.Client{"carol": capnp.Client(threeparty.NewCarol(nil))})
 	held := s.vats["bob"].Bootstrap(t.Context(), idOf("carol"))
 	defer held.Release()

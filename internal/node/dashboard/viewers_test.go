@@ -7,7 +7,7 @@ import (
 
 	"github.com/vatwork/vatwork/examples/threeparty"
 	"github.com/vatwork/vatwork/examples/threeparty/partyapi"
-	"github.com/vatwork/vatwork/internal/testutil/workarounds"
+	"github.com/vatwork/vatwork/internal/capability/capnpbugs"
 	"github.com/vatwork/vatwork/vat"
 )
 
@@ -46,7 +46,7 @@ func TestReports(t *testing.T) {
 
 // TestProgramObserves observes a vat as a program does, and then asks the page about handoffs as a member.
 func TestProgramObserves(t *testing.T) {
-	workarounds.Need(t)
+	capnpbugs.SkipIfOff(t)
 	s := newScene(t, map[string]capnp.Client{"carol": capnp.Client(threeparty.NewCarol(nil))})
 	called := make(chan vat.CallEvent, 1)
 	s.vats["carol"].Observe(vat.Observer{Called: func(e vat.CallEvent) { called <- e }})

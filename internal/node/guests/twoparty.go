@@ -13,7 +13,6 @@ import (
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/internal/node/setting"
 	"github.com/vatwork/vatwork/internal/osutil"
-	"github.com/vatwork/vatwork/internal/osutil/certfile"
 	"github.com/vatwork/vatwork/vat/names"
 )
 
@@ -108,13 +107,13 @@ func (c TwoParty) LoadTLS() (*tls.Config, error) {
 	if err != nil {
 		return nil, err
 	}
-	secure, err := certfile.Server(c.Cert, c.Key, c.Logger)
+	secure, err := setting.ServerTLS(c.Cert, c.Key, c.Logger)
 	if err != nil {
 		return nil, setting.Errorf("{TwoPartyCert} and {TwoPartyKey}: %w", err)
 	}
 	if c.ClientCA != "" {
 		secure.ClientAuth = tls.RequireAndVerifyClientCert
-		if secure.ClientCAs, err = certfile.Pool(c.ClientCA); err != nil {
+		if secure.ClientCAs, err = setting.CertPool(c.ClientCA); err != nil {
 			return nil, setting.Errorf("{TwoPartyClientCA}: %w", err)
 		}
 	}

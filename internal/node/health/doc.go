@@ -1,2 +1,2 @@
-// Package health checks whether a node serves, and whether objects take calls, also for web pages.
+// Package health checks whether a node has started and serves, and whether objects take calls, also for web pages.
 package health

@@ -9,7 +9,6 @@ import (
 	"capnproto.org/go/capnp/v3"
 	"golang.org/x/sync/singleflight"
 
-	"github.com/vatwork/vatwork/internal/startup"
 	"github.com/vatwork/vatwork/transport/vatnet"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/names"
@@ -24,7 +23,7 @@ type Checks struct {
 	Registry   *names.Registry
 	Accepted   func() error // returns why the other members refuse the node, or nil
 	IsStopping func() bool
-	Startup    *startup.Progress
+	Startup    *Startup
 
 	pulse    pulse // of Vat
 	services services

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/gaveup"
+	"github.com/vatwork/vatwork/internal/errcode"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/names"
 )
@@ -79,7 +79,7 @@ func failureOf(v *vat.Vat, registry *names.Registry, name string) error {
 		return nil
 	}
 	err := Answers(context.Background(), object)
-	if _, hasGivenUp := vat.DetailOf(err, gaveup.ID); !hasGivenUp {
+	if _, hasGivenUp := vat.DetailOf(err, errcode.GaveUpID); !hasGivenUp {
 		return nil
 	}
 	return err

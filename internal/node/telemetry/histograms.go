@@ -9,7 +9,7 @@ import (
 	"go.opentelemetry.io/otel/sdk/metric"
 	"go.opentelemetry.io/otel/sdk/metric/metricdata"
 
-	"github.com/vatwork/vatwork/internal/meter"
+	"github.com/vatwork/vatwork/internal/capability/meter"
 )
 
 // pageHistograms has the names that OpenTelemetry gives the histograms for Prometheus.

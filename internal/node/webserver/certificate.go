@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/vatwork/vatwork/internal/node/setting"
-	"github.com/vatwork/vatwork/internal/osutil/certfile"
 	"github.com/vatwork/vatwork/internal/osutil/textfile"
 )
 
@@ -56,14 +55,14 @@ func (a Access) LoadTLS() (*tls.Config, error) {
 	if err != nil {
 		return nil, err
 	}
-	cfg, err := certfile.Server(a.Cert, a.Key, a.Logger)
+	cfg, err := setting.ServerTLS(a.Cert, a.Key, a.Logger)
 	if err != nil {
 		return nil, setting.Errorf("{HTTPCert} and {HTTPKey}: %w", err)
 	}
 	if a.ClientCA == "" {
 		return cfg, nil
 	}
-	if cfg.ClientCAs, err = certfile.Pool(a.ClientCA); err != nil {
+	if cfg.ClientCAs, err = setting.CertPool(a.ClientCA); err != nil {
 		return nil, setting.Errorf("{HTTPClientCA}: %w", err)
 	}
 	cfg.ClientAuth = tls.VerifyClientCertIfGiven // Without one, the page asks for the token. Health checks need neither.

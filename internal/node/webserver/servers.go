@@ -11,9 +11,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/machine"
 	"github.com/vatwork/vatwork/internal/node/setting"
 	"github.com/vatwork/vatwork/internal/osutil"
+	"github.com/vatwork/vatwork/internal/osutil/machine"
 )
 
 // An Endpoint is a setting that says where to serve some pages.

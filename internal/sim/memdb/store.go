@@ -5,8 +5,8 @@ import (
 	"errors"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/clock"
-	"github.com/vatwork/vatwork/internal/startup"
+	"github.com/vatwork/vatwork/internal/node/health"
+	"github.com/vatwork/vatwork/internal/osutil/clock"
 	"github.com/vatwork/vatwork/saved/database"
 )
 
@@ -32,7 +32,7 @@ func (c *Client) Hold(ctx context.Context, node string) (database.Held, error) {
 			own.renewed = time.Now()
 			return store.take(own), nil
 		}})
-		startup.SetStandby(ctx, err == nil && epoch == 0)
+		health.SetStandby(ctx, err == nil && epoch == 0)
 		if err != nil {
 			watching = time.Now() // The holder may not have reached the database either.
 		} else if epoch != 0 {

@@ -7,9 +7,9 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/vatwork/vatwork/internal/capability/gate"
-	"github.com/vatwork/vatwork/internal/dormant"
-	"github.com/vatwork/vatwork/internal/machine"
+	"github.com/vatwork/vatwork/internal/capability"
+	"github.com/vatwork/vatwork/internal/lifecycle/dormant"
+	"github.com/vatwork/vatwork/internal/osutil/machine"
 	"github.com/vatwork/vatwork/saved/internal/commit"
 	"github.com/vatwork/vatwork/saved/internal/exception"
 	"github.com/vatwork/vatwork/saved/internal/lease"
@@ -177,7 +177,7 @@ func (c *methodContext) Err() error            { return c.now().Err() }
 
 func (c *methodContext) Value(key any) any {
 	switch key {
-	case methodKey{}, gate.Key{}:
+	case methodKey{}, capability.GateKey{}:
 		return c
 	}
 	if value := c.shutdown.Value(key); value != nil {

@@ -5,19 +5,19 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/capability/idempotency"
+	"github.com/vatwork/vatwork/internal/capability"
 	"github.com/vatwork/vatwork/saved/internal/commit"
 	"github.com/vatwork/vatwork/vat"
 )
 
 // A Deduplicator is a Backend that runs calls with an idempotency key at most once.
 type Deduplicator interface {
-	RunOnce(ctx context.Context, call idempotency.Call, method func(context.Context) error) error
+	RunOnce(ctx context.Context, call capability.KeyedCall, method func(context.Context) error) error
 }
 
 // invoke runs a method of the server, unless its call is a duplicate.
 func (a *Activation) invoke(ctx *methodContext, method func(context.Context, *Server) error) error {
-	if call := idempotency.Of(ctx.Context); call != nil { // The vat refuses such calls for other backends.
+	if call := capability.KeyedCallOf(ctx.Context); call != nil { // The vat refuses such calls for other backends.
 		return a.Object.Backend.(Deduplicator).RunOnce(ctx, call, func(ctx context.Context) error { return method(ctx, a.server) })
 	}
 	return method(ctx, a.server)

@@ -13,8 +13,8 @@ import (
 	"capnproto.org/go/capnp/v3/server"
 
 	"github.com/vatwork/vatwork/actors"
-	"github.com/vatwork/vatwork/internal/dormant"
-	"github.com/vatwork/vatwork/internal/machine"
+	"github.com/vatwork/vatwork/internal/lifecycle/dormant"
+	"github.com/vatwork/vatwork/internal/osutil/machine"
 	"github.com/vatwork/vatwork/saved/internal/exception"
 	"github.com/vatwork/vatwork/saved/internal/lease"
 	"github.com/vatwork/vatwork/saved/internal/lock"

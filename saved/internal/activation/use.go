@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/vatwork/vatwork/actors"
-	"github.com/vatwork/vatwork/internal/dormant"
+	"github.com/vatwork/vatwork/internal/lifecycle/dormant"
 	"github.com/vatwork/vatwork/internal/mailbox"
 )
 

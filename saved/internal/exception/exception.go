@@ -5,7 +5,7 @@ import (
 
 	"capnproto.org/go/capnp/v3/exc"
 
-	"github.com/vatwork/vatwork/internal/redact"
+	"github.com/vatwork/vatwork/internal/errcode"
 )
 
 // Failed returns an error that makes retries useless.
@@ -20,5 +20,5 @@ func Disconnected(format string, args ...any) error {
 
 // Unread returns the error of a call that needs an unreadable entry. Callers try again.
 func Unread(what string, err error) error {
-	return Disconnected("%s cannot be read: %w", what, redact.Error(err))
+	return Disconnected("%s cannot be read: %w", what, errcode.Private(err))
 }

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/clock"
+	"github.com/vatwork/vatwork/internal/osutil/clock"
 	"github.com/vatwork/vatwork/saved/internal/lease"
 	"github.com/vatwork/vatwork/saved/internal/lock"
 	"github.com/vatwork/vatwork/vat"

@@ -12,7 +12,7 @@ import (
 	"capnproto.org/go/capnp/v3/exc"
 
 	"github.com/vatwork/vatwork/internal/api/storeapi"
-	"github.com/vatwork/vatwork/internal/capability/gate"
+	"github.com/vatwork/vatwork/internal/capability"
 	"github.com/vatwork/vatwork/saved/database"
 	"github.com/vatwork/vatwork/saved/internal/activation"
 	"github.com/vatwork/vatwork/saved/internal/commit"
@@ -67,14 +67,14 @@ func synced(ctx context.Context) (*object, error) {
 	if _, _, isHolding := onceOf(ctx).pending(); isHolding {
 		return o, a.Sync() // The caller takes the held writes into account.
 	}
-	return o, gate.Pass(ctx)
+	return o, capability.PassGate(ctx)
 }
 
 func Sync(ctx context.Context) error {
 	if _, _, err := methodOf(ctx); err != nil {
 		return err
 	}
-	return gate.Pass(ctx)
+	return capability.PassGate(ctx)
 }
 
 func Get(ctx context.Context, key string) ([]byte, error) {

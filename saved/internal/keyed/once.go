@@ -13,7 +13,7 @@ import (
 
 	"capnproto.org/go/capnp/v3/exc"
 
-	"github.com/vatwork/vatwork/internal/capability/idempotency"
+	"github.com/vatwork/vatwork/internal/capability"
 	"github.com/vatwork/vatwork/saved/database"
 	"github.com/vatwork/vatwork/saved/internal/activation"
 	"github.com/vatwork/vatwork/saved/internal/commit"
@@ -25,7 +25,7 @@ import (
 // A onceCall is a running call with an idempotency key. Its method's writes are collected, and committed together with
 // its receipt when it returns.
 type onceCall struct {
-	idempotency.Call
+	capability.KeyedCall
 	object     *object
 	activation *activation.Activation
 	receipt    receipt
@@ -53,8 +53,8 @@ func onceOf(ctx context.Context) *onceCall {
 }
 
 // RunOnce implements activation.Deduplicator.
-func (o *object) RunOnce(ctx context.Context, call idempotency.Call, method func(context.Context) error) error {
-	c := &onceCall{Call: call, object: o, activation: activation.Of(ctx)}
+func (o *object) RunOnce(ctx context.Context, call capability.KeyedCall, method func(context.Context) error) error {
+	c := &onceCall{KeyedCall: call, object: o, activation: activation.Of(ctx)}
 	var err error
 	if c.receipt, err = newReceipt(o.id, call); err != nil {
 		return err
@@ -135,8 +135,8 @@ func (c *onceCall) commit(ctx context.Context, failure error) (isCommitting bool
 		return false, c.discard(ctx, activation.Unsupported(fmt.Sprintf("its results have %d bytes, and at most %d are stored", len(r.outcome), MaxOutcomeBytes)))
 	}
 	s, age := o.slot.service, o.slot.service.IdempotencyAge
-	if strings.HasPrefix(c.Key(), idempotency.RetryPrefix) {
-		age = 2 * idempotency.RetryFor // The rest allows for clocks that differ.
+	if strings.HasPrefix(c.Key(), capability.RetryPrefix) {
+		age = 2 * capability.RetryFor // The rest allows for clocks that differ.
 	}
 	r.expires = s.clock.Now().Add(age)
 	u := cmp.Or(held, &update{object: o})

@@ -10,7 +10,7 @@ import (
 
 	"capnproto.org/go/capnp/v3/exc"
 
-	"github.com/vatwork/vatwork/internal/capability/idempotency"
+	"github.com/vatwork/vatwork/internal/capability"
 	"github.com/vatwork/vatwork/saved/database"
 	"github.com/vatwork/vatwork/saved/internal/exception"
 	"github.com/vatwork/vatwork/saved/internal/storage"
@@ -44,9 +44,9 @@ type receipt struct {
 }
 
 // newReceipt returns the receipt for a call on the object with an id, without expiry and outcome.
-func newReceipt(id string, call idempotency.Call) (receipt, error) {
+func newReceipt(id string, call capability.KeyedCall) (receipt, error) {
 	key := call.Key()
-	if key == idempotency.EmptyKey {
+	if key == capability.EmptyKey {
 		key = ""
 	}
 	if key == "" || len(key) > MaxIdempotencyKeyBytes {

@@ -16,8 +16,8 @@ import (
 
 	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
-	"github.com/vatwork/vatwork/internal/clock"
-	"github.com/vatwork/vatwork/internal/redact"
+	"github.com/vatwork/vatwork/internal/errcode"
+	"github.com/vatwork/vatwork/internal/osutil/clock"
 	"github.com/vatwork/vatwork/saved/database"
 	"github.com/vatwork/vatwork/saved/internal/activation"
 	"github.com/vatwork/vatwork/saved/internal/commit"
@@ -241,7 +241,7 @@ func (s *Service) lacks(slot int) error {
 
 // unavailable tells callers why a node has no objects.
 func (s *Service) unavailable(err error) error {
-	return exception.Disconnected("node %s cannot use the database of durable objects: %w", s.Name, redact.Error(err))
+	return exception.Disconnected("node %s cannot use the database of durable objects: %w", s.Name, errcode.Private(err))
 }
 
 // Changed implements storeapi.HostServer.

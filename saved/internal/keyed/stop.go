@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 
 	"github.com/vatwork/vatwork/internal/api/storeapi"
-	"github.com/vatwork/vatwork/internal/stop"
+	"github.com/vatwork/vatwork/internal/lifecycle/stop"
 )
 
 func init() { stop.Reminders(storeapi.WakeMethod, storeapi.ReminderMethod) }

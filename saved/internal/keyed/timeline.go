@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/dormant"
-	"github.com/vatwork/vatwork/internal/machine"
+	"github.com/vatwork/vatwork/internal/lifecycle/dormant"
+	"github.com/vatwork/vatwork/internal/osutil/machine"
 	"github.com/vatwork/vatwork/saved/internal/commit"
 	"github.com/vatwork/vatwork/saved/internal/storage"
 )

@@ -16,8 +16,8 @@ import (
 	"github.com/vatwork/vatwork/cluster"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/internal/capability/follow"
+	"github.com/vatwork/vatwork/internal/errcode"
 	"github.com/vatwork/vatwork/internal/node/guests"
-	"github.com/vatwork/vatwork/internal/redact"
 	"github.com/vatwork/vatwork/saved/internal/exception"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
@@ -44,14 +44,14 @@ func (s forGuests) Invite(ctx context.Context, peer transport.VatID, proof strin
 	defer s.revoking.RUnlock()
 	l := s.database()
 	if err := l.Check(); err != nil {
-		return none, redact.Error(err)
+		return none, errcode.Private(err)
 	}
 	r, err := s.read(ctx, digest(proof))
 	if errors.Is(err, errNone) {
 		return none, refusedUnknown
 	}
 	if err != nil {
-		return none, redact.Error(err)
+		return none, errcode.Private(err)
 	}
 	if err := refuses(r.Terms, peer, time.Now()); err != nil {
 		s.Refused.Add(1) // The node logs the refusal.

@@ -18,9 +18,9 @@ import (
 
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
-	"github.com/vatwork/vatwork/internal/clock"
 	"github.com/vatwork/vatwork/internal/node/guests"
-	"github.com/vatwork/vatwork/internal/once"
+	"github.com/vatwork/vatwork/internal/osutil/clock"
+	"github.com/vatwork/vatwork/internal/syncutil"
 	"github.com/vatwork/vatwork/saved/archive"
 	"github.com/vatwork/vatwork/saved/database"
 	"github.com/vatwork/vatwork/saved/internal/activation"
@@ -75,7 +75,7 @@ func Open(ctx context.Context, node *vatwork.Node, o Options, kinds []*Kind) (*S
 	s := &Store{Options: o, Node: node, kinds: map[string]*Kind{}, removed: make(chan struct{}, 1)}
 	s.running, s.stop = context.WithCancelCause(context.Background())
 	s.shutdown = vat.WithShutdown(context.Background(), s.running)
-	s.closing = once.Value(s.close)
+	s.closing = syncutil.OnceValue(s.close)
 	s.inUse = newInUse(s)
 
 	db, err := lease.Acquire(ctx, node.Context(), s.openDatabase)

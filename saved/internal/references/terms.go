@@ -10,7 +10,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/internal/api/storeapi"
-	"github.com/vatwork/vatwork/internal/capability/methods"
+	"github.com/vatwork/vatwork/internal/capability"
 	"github.com/vatwork/vatwork/saved/internal/exception"
 	"github.com/vatwork/vatwork/saved/internal/storage"
 	"github.com/vatwork/vatwork/transport"
@@ -40,7 +40,7 @@ func checkTerms(t storeapi.Terms) error {
 	if t.Expires < 0 {
 		return fmt.Errorf("saved: a reference that expires before %d or after %d", storage.FirstTime.Year(), storage.LastTime.Year()-1)
 	}
-	if err := methods.Check(methodsOf(t)); err != nil {
+	if err := capability.CheckMethods(methodsOf(t)); err != nil {
 		return fmt.Errorf("saved: %w", err)
 	}
 	for _, id := range t.Recipients {

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork/internal/api/storeapi"
-	"github.com/vatwork/vatwork/internal/clock"
-	"github.com/vatwork/vatwork/internal/limit/attempts"
+	"github.com/vatwork/vatwork/internal/osutil/clock"
+	"github.com/vatwork/vatwork/internal/syncutil"
 	"github.com/vatwork/vatwork/saved/internal/exception"
 	"github.com/vatwork/vatwork/saved/internal/lock"
 	"github.com/vatwork/vatwork/vat"
@@ -126,7 +126,7 @@ func (k *Kind) ask(ctx context.Context, last answer, seen uint64) (now answer, e
 		all = append(all, storeapi.HostName(node))
 	}
 	try := func(ctx context.Context, i int) (answer, error) { return k.askOne(ctx, all[i], seen) }
-	for r := range attempts.Each(ctx, len(all), 0, try, func(answer) {}) {
+	for r := range syncutil.Attempts(ctx, len(all), 0, try, func(answer) {}) {
 		if now, err = r.Value, r.Err; err == nil {
 			break
 		}

@@ -21,10 +21,10 @@ import (
 	"go.etcd.io/bbolt"
 	bolterrors "go.etcd.io/bbolt/errors"
 
-	"github.com/vatwork/vatwork/internal/machine"
+	"github.com/vatwork/vatwork/internal/errcode"
 	"github.com/vatwork/vatwork/internal/osutil"
+	"github.com/vatwork/vatwork/internal/osutil/machine"
 	"github.com/vatwork/vatwork/internal/osutil/strict"
-	"github.com/vatwork/vatwork/internal/redact"
 	"github.com/vatwork/vatwork/saved/database"
 )
 
@@ -195,7 +195,7 @@ func (f *boltFile) Set(_ context.Context, entries ...database.Entry) error {
 			c.err = f.writeLocked(c) // On a full disk, some of the changes may still fit.
 		}
 	}
-	return redact.Error(c.err) // It can have the path of the file.
+	return errcode.Private(c.err) // It can have the path of the file.
 }
 
 // writeLocked makes all changes or none. The caller must hold writing.

@@ -5,7 +5,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"github.com/vatwork/vatwork/internal/redact"
+	"github.com/vatwork/vatwork/internal/errcode"
 )
 
 // Most failed commits, such as on a full disk, leave bbolt usable. Two don't, and make a boltFile stale:
@@ -33,7 +33,7 @@ func (f *boltFile) beginRead() (*bbolt.Tx, error) {
 	f.writing.Lock() // A commit that has just lost the map sets isStale first.
 	defer f.writing.Unlock()
 	if err := f.reopenLocked(); err != nil {
-		return nil, redact.Error(err)
+		return nil, errcode.Private(err)
 	}
 	return f.db.Load().Begin(false)
 }

@@ -10,7 +10,7 @@ import (
 	"capnproto.org/go/capnp/v3/exc"
 
 	"github.com/vatwork/vatwork/actors"
-	"github.com/vatwork/vatwork/internal/capability/builtin"
+	"github.com/vatwork/vatwork/internal/capability"
 	"github.com/vatwork/vatwork/internal/mailbox"
 	"github.com/vatwork/vatwork/transport/vatnet"
 	"github.com/vatwork/vatwork/vat/internal/session"
@@ -111,10 +111,10 @@ func (b *binding) Abandon(on *actors.Instance, err error) {
 type actor struct{ *actors.Host }
 
 func (a actor) aside(b *binding, c *session.Call) func(*Incoming) error {
-	switch builtin.Of(c.Method.Interface) {
-	case builtin.Watched:
+	switch capability.BuiltinOf(c.Method.Interface) {
+	case capability.Watched:
 		return func(m *Incoming) error { return m.Park(a.Broken(), a.Err) }
-	case builtin.Serving:
+	case capability.Serving:
 		return a.answerCheck
 	}
 	return b.describe(c)

@@ -10,8 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/capability/gate"
-	"github.com/vatwork/vatwork/internal/redact"
+	"github.com/vatwork/vatwork/internal/capability"
+	"github.com/vatwork/vatwork/internal/errcode"
 	"github.com/vatwork/vatwork/vat/internal/deadlock"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/session"
@@ -25,7 +25,7 @@ const Deadlock = "deadlock"
 type deadlockCode struct{}
 
 func (deadlockCode) Error() string                    { return Deadlock }
-func (deadlockCode) Detail() (id uint64, data []byte) { return redact.CodeID, []byte(Deadlock) }
+func (deadlockCode) Detail() (id uint64, data []byte) { return errcode.CodeID, []byte(Deadlock) }
 
 type detector struct {
 	deadlock.Detector
@@ -185,7 +185,7 @@ func (w probedWait) endsWithMethod(ctx context.Context) bool {
 	if ctx.Done() == w.method.Done() || ctx.Value(methodEndKey{}) == ctx.Done() {
 		return true
 	}
-	durable, ok := ctx.Value(gate.Key{}).(context.Context)
+	durable, ok := ctx.Value(capability.GateKey{}).(context.Context)
 	return ok && ctx.Done() == durable.Done()
 }
 
@@ -253,7 +253,7 @@ func (e *Engine) deadlockError(cycle string) error {
 	if e.Describe == nil && e.Connections != nil { // The vat hides its methods.
 		cycle = "the log of the object's vat has the cycle"
 	}
-	return fmt.Errorf("%w: %w", deadlockCode{}, redact.Error(errors.New(cycle)))
+	return fmt.Errorf("%w: %w", deadlockCode{}, errcode.Private(errors.New(cycle)))
 }
 
 // breakStream fails the other queued items of the victim's stream, if it has one, and returns err. They would fail in

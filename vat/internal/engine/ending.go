@@ -8,7 +8,7 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
-	"github.com/vatwork/vatwork/internal/capability/gate"
+	"github.com/vatwork/vatwork/internal/capability"
 	"github.com/vatwork/vatwork/vat/internal/callctx"
 	"github.com/vatwork/vatwork/vat/internal/session"
 	"github.com/vatwork/vatwork/vat/internal/turns"
@@ -129,7 +129,7 @@ func Early(ctx context.Context, refs []*Ref) error {
 		method := m.method()
 		return fmt.Errorf("vat.ReturnEarly got %d references, but the results of %v have %d", len(refs), &method, len(pointers))
 	}
-	if err := gate.Pass(ctx); err != nil {
+	if err := capability.PassGate(ctx); err != nil {
 		return err
 	}
 	content, results, err := wire.NewContentFor(capnp.ObjectSize{PointerCount: slices.Max(pointers) + 1}, 0)

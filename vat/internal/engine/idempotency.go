@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/vatwork/vatwork/internal/capability/idempotency"
+	"github.com/vatwork/vatwork/internal/capability"
 	"github.com/vatwork/vatwork/vat/internal/fault"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/wire"
@@ -27,9 +27,9 @@ func unsupported(why string) error { return fault.ErrorOf(rpc.KeyUnsupported(why
 // keyedCall is an Incoming as package saved sees it.
 type keyedCall Incoming
 
-var _ idempotency.Call = (*keyedCall)(nil)
+var _ capability.KeyedCall = (*keyedCall)(nil)
 
-// keyed returns the value of m for idempotency.CallKey.
+// keyed returns the value of m for capability.KeyedCallKey.
 func (m *Incoming) keyed() any {
 	if m.call == nil || m.call.Caller.IdempotencyKey() == "" {
 		return nil

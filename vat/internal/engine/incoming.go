@@ -13,9 +13,9 @@ import (
 	"capnproto.org/go/capnp/v3/server"
 
 	"github.com/vatwork/vatwork/actors"
-	"github.com/vatwork/vatwork/internal/capability/idempotency"
+	"github.com/vatwork/vatwork/internal/capability"
+	"github.com/vatwork/vatwork/internal/capability/meter"
 	"github.com/vatwork/vatwork/internal/mailbox"
-	"github.com/vatwork/vatwork/internal/meter"
 	"github.com/vatwork/vatwork/vat/internal/driver"
 	"github.com/vatwork/vatwork/vat/internal/fault"
 	"github.com/vatwork/vatwork/vat/internal/graph"
@@ -158,7 +158,7 @@ func (m *Incoming) Value(key any) any {
 			return x.Scope()
 		}
 		return nil
-	case idempotency.CallKey:
+	case capability.KeyedCallKey:
 		return m.keyed()
 	case meter.UntracedKey:
 		return valueIf(m.isUntraced)

@@ -1,14 +1,14 @@
 package engine
 
 import (
-	"github.com/vatwork/vatwork/internal/capability/builtin"
+	"github.com/vatwork/vatwork/internal/capability"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 )
 
 // This file ends the subscriptions of a reconnecting reference that has moved to another object: see follow.Unsubscribe.
 
 var (
-	leftMethod = rpc.Method{Interface: builtin.LeftID}
+	leftMethod = rpc.Method{Interface: capability.LeftID}
 
 	errLeft = &rpc.Exception{Type: rpc.Disconnected, Reason: "the name leads to another object now"}
 )

@@ -8,8 +8,8 @@ import (
 	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/server"
 
-	"github.com/vatwork/vatwork/internal/capability/builtin"
-	"github.com/vatwork/vatwork/internal/meter"
+	"github.com/vatwork/vatwork/internal/capability"
+	"github.com/vatwork/vatwork/internal/capability/meter"
 	"github.com/vatwork/vatwork/vat/internal/callctx"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/session"
@@ -72,7 +72,7 @@ func (e *Engine) IsObservingCalls() bool { return e.Meter != nil || e.OnCall != 
 
 // meterForCall returns the entry that counts sent calls of m, or nil. A health check that succeeds can look like a failed call.
 func (e *Engine) meterForCall(m *capnp.Method) *meter.Method {
-	if i := builtin.Of(m.InterfaceID); e.Meter == nil || i == builtin.Watched || i == builtin.Serving {
+	if i := capability.BuiltinOf(m.InterfaceID); e.Meter == nil || i == capability.Watched || i == capability.Serving {
 		return nil
 	}
 	return e.Meter.Method(m)
@@ -200,7 +200,7 @@ type methodFunc = func(context.Context, *server.Call) error
 
 // meterForMethod returns the entry that counts m, whose method is id, or nil.
 func (m *Incoming) meterForMethod(id *capnp.Method) *meter.Method {
-	if m.e.Meter == nil || builtin.Of(id.InterfaceID) == builtin.Watched {
+	if m.e.Meter == nil || capability.BuiltinOf(id.InterfaceID) == capability.Watched {
 		return nil
 	}
 	if d := m.direct(); d != nil && d.callback != nil || m.function().run != nil {

@@ -11,7 +11,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/actors"
-	"github.com/vatwork/vatwork/internal/capability/builtin"
+	"github.com/vatwork/vatwork/internal/capability"
 	"github.com/vatwork/vatwork/internal/mailbox"
 	"github.com/vatwork/vatwork/vat/internal/driver"
 	"github.com/vatwork/vatwork/vat/internal/flow"
@@ -207,7 +207,7 @@ func isStreaming(c *session.Call) bool { return c.Caller != nil && c.Caller.IsSt
 
 // Deliver implements driver.Host: it admits a call that comes from the loop.
 func (b *binding) Deliver(c *session.Call) turns.Task {
-	if i := builtin.Of(c.Method.Interface); i != builtin.None {
+	if i := capability.BuiltinOf(c.Method.Interface); i != capability.NotBuiltin {
 		if task, isAnswered := b.answerBuiltin(i, c); isAnswered {
 			return task
 		}
@@ -236,8 +236,8 @@ func (b *binding) reserve(c *session.Call) error {
 }
 
 // answerBuiltin answers a call of a built-in interface, unless it is for the object after all.
-func (b *binding) answerBuiltin(i builtin.Interface, c *session.Call) (_ turns.Task, isAnswered bool) {
-	if i == builtin.Batch {
+func (b *binding) answerBuiltin(i capability.Builtin, c *session.Call) (_ turns.Task, isAnswered bool) {
+	if i == capability.Batch {
 		return b.unpack(c), true
 	}
 	if c.Method == flow.AskLimit {
@@ -246,7 +246,7 @@ func (b *binding) answerBuiltin(i builtin.Interface, c *session.Call) (_ turns.T
 	}
 	if answer := b.aside(b, c); answer != nil {
 		m := b.take(c)
-		if m.isWeak = i == builtin.Watched; m.isWeak {
+		if m.isWeak = i == capability.Watched; m.isWeak {
 			c.Object.Release()
 		}
 		return m.answerBy(answer), true

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork/actors"
+	"github.com/vatwork/vatwork/internal/errcode"
 	"github.com/vatwork/vatwork/internal/mailbox"
-	"github.com/vatwork/vatwork/internal/redact"
 	"github.com/vatwork/vatwork/vat/internal/callctx"
 	"github.com/vatwork/vatwork/vat/internal/deadlock"
 	"github.com/vatwork/vatwork/vat/internal/fault"
@@ -206,7 +206,7 @@ func (w *roomWait) makeRoom(name string) error {
 	}
 	_, setting := w.doubled()
 	e := fault.ExceptionOf(fmt.Errorf("the mailboxes in a cycle of senders are full, and can't grow beyond %s: raise it, or send less at a time: %w",
-		setting, redact.Error(errors.New(cycle))))
+		setting, errcode.Private(errors.New(cycle))))
 	e.Type = rpc.Overloaded
 	return e
 }

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork/internal/mailbox"
-	"github.com/vatwork/vatwork/internal/pool"
+	"github.com/vatwork/vatwork/internal/syncutil/pool"
 	"github.com/vatwork/vatwork/vat/internal/turns"
 )
 

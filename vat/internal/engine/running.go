@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork/actors"
-	"github.com/vatwork/vatwork/internal/capability/gate"
-	"github.com/vatwork/vatwork/internal/meter"
+	"github.com/vatwork/vatwork/internal/capability"
+	"github.com/vatwork/vatwork/internal/capability/meter"
 	"github.com/vatwork/vatwork/vat/internal/callctx"
 	"github.com/vatwork/vatwork/vat/internal/fault"
 	"github.com/vatwork/vatwork/vat/internal/session"
@@ -150,7 +150,7 @@ func (r *Running) Value(key any) any {
 // isCallOption reports whether key is one that each call looks up in its context, and that a method's own context never has.
 func isCallOption(key any) bool {
 	switch key.(type) {
-	case callctx.Key, gate.Key, taskKey, deputyKey, actors.ConstructorKey:
+	case callctx.Key, capability.GateKey, taskKey, deputyKey, actors.ConstructorKey:
 		return true
 	}
 	return meter.IsSpanKey(key)

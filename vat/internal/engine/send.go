@@ -7,8 +7,7 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
-	"github.com/vatwork/vatwork/internal/capability/builtin"
-	"github.com/vatwork/vatwork/internal/capability/gate"
+	"github.com/vatwork/vatwork/internal/capability"
 	"github.com/vatwork/vatwork/internal/mailbox"
 	"github.com/vatwork/vatwork/vat/internal/batch"
 	"github.com/vatwork/vatwork/vat/internal/callctx"
@@ -155,7 +154,7 @@ func (c *Call) prepare() (err error) {
 	case c.ctx.Err() != nil && !IsForgotten(c.ctx):
 		return fault.CallerError(c.ctx)
 	}
-	if err := gate.Pass(c.ctx); err != nil {
+	if err := capability.PassGate(c.ctx); err != nil {
 		return err
 	}
 	c.to, c.e = c.to.forCall(c.ctx)
@@ -235,7 +234,7 @@ func (c *Call) localTarget() *binding {
 
 func (c *Call) maySkipLoop() bool {
 	switch {
-	case plainPath != "", c.raw != nil, c.isIntercepted(), builtin.Of(c.method.InterfaceID) != builtin.None:
+	case plainPath != "", c.raw != nil, c.isIntercepted(), capability.BuiltinOf(c.method.InterfaceID) != capability.NotBuiltin:
 		return false
 	case c.mode == streamed, c.follows, c.mode == unawaited && len(c.pipelined) == 0: // Only the loop cancels these.
 		return false

@@ -13,8 +13,8 @@ import (
 
 	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/internal/errcode"
-	"github.com/vatwork/vatwork/internal/machine"
 	"github.com/vatwork/vatwork/internal/mailbox"
+	"github.com/vatwork/vatwork/internal/osutil/machine"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/session"
 )

@@ -7,7 +7,7 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
-	"github.com/vatwork/vatwork/internal/capability/builtin"
+	"github.com/vatwork/vatwork/internal/capability"
 	"github.com/vatwork/vatwork/internal/mailbox"
 	"github.com/vatwork/vatwork/vat/internal/batch"
 	"github.com/vatwork/vatwork/vat/internal/graph"
@@ -31,7 +31,7 @@ type remote struct {
 }
 
 // AskLimit is the method of vatnet.Serving that returns the limit of a mailbox.
-var AskLimit = rpc.Method{Interface: builtin.Serving.ID(), Ordinal: 1}
+var AskLimit = rpc.Method{Interface: capability.Serving.ID(), Ordinal: 1}
 
 // ask asks for the limit of the receiver's mailbox, and whether it takes batches. An empty batch asks the latter.
 func (l *Lane) ask(receiver graph.Destination) {

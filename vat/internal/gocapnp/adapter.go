@@ -3,7 +3,7 @@ package gocapnp
 import (
 	"sync"
 
-	"github.com/vatwork/vatwork/internal/capnpbugs"
+	"github.com/vatwork/vatwork/internal/capability/capnpbugs"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 )
 

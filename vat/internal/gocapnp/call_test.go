@@ -8,7 +8,7 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
-	"github.com/vatwork/vatwork/internal/testutil/workarounds"
+	"github.com/vatwork/vatwork/internal/capability/capnpbugs"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/session"
 	"github.com/vatwork/vatwork/vat/internal/testapi"
@@ -158,7 +158,7 @@ func TestHandoff(t *testing.T) {
 
 // TestFieldTakenTwice makes calls on a field of results before the results are there, and takes the field again for each.
 func TestFieldTakenTwice(t *testing.T) {
-	workarounds.Need(t)
+	capnpbugs.SkipIfOff(t)
 	w := newWorld(t)
 	notes, service := newProbe()
 	w.vat("plain:bob", capnp.Client(service))

@@ -9,7 +9,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/server"
 
-	"github.com/vatwork/vatwork/internal/testutil/workarounds"
+	"github.com/vatwork/vatwork/internal/capability/capnpbugs"
 	"github.com/vatwork/vatwork/vat/internal/testapi"
 )
 
@@ -36,7 +36,7 @@ func isSame(t testing.TB, a, b testapi.Probe) bool {
 
 // TestClientSame sends a capability to a vat twice, and sends a vat's own capability back to it.
 func TestClientSame(t *testing.T) {
-	workarounds.Need(t)
+	capnpbugs.SkipIfOff(t)
 	w := newWorld(t)
 	atBob, service := newProbe()
 	defer atBob.release()
@@ -122,7 +122,7 @@ func TestClientOrder(t *testing.T) {
 
 // TestPromiseResolve waits for a promise of the vat. Then its client is the same as the object's.
 func TestPromiseResolve(t *testing.T) {
-	workarounds.Need(t)
+	capnpbugs.SkipIfOff(t)
 	alice := newWorld(t).vat("plain:alice", capnp.Client{})
 	c, promise := alice.NewPromise()
 	defer c.Release()

@@ -6,7 +6,7 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
-	"github.com/vatwork/vatwork/internal/capability/gate"
+	"github.com/vatwork/vatwork/internal/capability"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/session"
 	"github.com/vatwork/vatwork/vat/internal/wire"
@@ -41,7 +41,7 @@ func SetPipeline(ctx context.Context, results capnp.Struct) error {
 	case !m.NeedsPipeline():
 		return nil
 	}
-	if err := gate.Pass(ctx); err != nil {
+	if err := capability.PassGate(ctx); err != nil {
 		return err
 	}
 	// The method may still write to its results, so the core gets a copy.

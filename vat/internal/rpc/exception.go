@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/vatwork/vatwork/internal/redact"
+	"github.com/vatwork/vatwork/internal/errcode"
 )
 
 // An Exception says why a call failed or a session ended. The session takes and returns exceptions as
@@ -94,16 +94,16 @@ func (e *Exception) Lost(id VatID) *Exception {
 	return &lost
 }
 
-// ForStranger returns e without what package redact has marked.
+// ForStranger returns e without what errcode.Private has marked.
 func (e *Exception) ForStranger() *Exception {
-	isPrivate := func(d Detail) bool { return d.ID == redact.ID }
+	isPrivate := func(d Detail) bool { return d.ID == errcode.PrivateID }
 	if !slices.ContainsFunc(e.Details, isPrivate) {
 		return e
 	}
 	public := *e
 	for _, d := range e.Details {
 		if isPrivate(d) {
-			public.Reason, public.Trace = redact.Cut(public.Reason, d.Data), redact.Cut(public.Trace, d.Data)
+			public.Reason, public.Trace = errcode.CutPrivate(public.Reason, d.Data), errcode.CutPrivate(public.Trace, d.Data)
 		}
 	}
 	public.Details = slices.DeleteFunc(slices.Clone(e.Details), isPrivate)
@@ -113,7 +113,7 @@ func (e *Exception) ForStranger() *Exception {
 // LostConnection returns an exception of type Disconnected. Strangers don't get the text of err, because it can have addresses.
 func LostConnection(what string, err error) *Exception {
 	e := Disconnect("%s: %v", what, err)
-	mark, _ := DetailOf(redact.Error(err))
+	mark, _ := DetailOf(errcode.Private(err))
 	e.Details = []Detail{mark}
 	return e
 }

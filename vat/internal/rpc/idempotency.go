@@ -1,6 +1,6 @@
 package rpc
 
-// Both constants repeat what packages above this one declare: idempotency.MetadataKey and vat.KeyUnsupported.
+// Both constants repeat what packages above this one declare: capability.IdempotencyHeader and vat.KeyUnsupported.
 const (
 	idempotencyKey = "vatwork-idempotency-key"
 	keyUnsupported = "the call can't have an idempotency key"

@@ -4,13 +4,13 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/vatwork/vatwork/internal/redact"
+	"github.com/vatwork/vatwork/internal/errcode"
 )
 
 // NotRun is the error code of a call that was refused before its method began: see vat.NotRun.
 const NotRun = "not run"
 
-var notRun = Detail{redact.CodeID, NotRun}
+var notRun = Detail{errcode.CodeID, NotRun}
 
 // Refusing is like Closing, with the code NotRun.
 func Refusing(reason string) *Exception {

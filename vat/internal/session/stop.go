@@ -3,7 +3,7 @@ package session
 import (
 	"errors"
 
-	"github.com/vatwork/vatwork/internal/redact"
+	"github.com/vatwork/vatwork/internal/errcode"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 )
@@ -18,7 +18,7 @@ const Interrupted = "interrupted"
 type interruption struct{}
 
 func (interruption) Error() string                    { return Interrupted }
-func (interruption) Detail() (id uint64, data []byte) { return redact.CodeID, []byte(Interrupted) }
+func (interruption) Detail() (id uint64, data []byte) { return errcode.CodeID, []byte(Interrupted) }
 
 // Interrupt returns an exception with the code Interrupted.
 func Interrupt(reason string) *rpc.Exception {

@@ -14,7 +14,7 @@ import (
 	"capnproto.org/go/capnp/v3/flowcontrol"
 
 	"github.com/vatwork/vatwork/examples/threeparty/partyapi"
-	"github.com/vatwork/vatwork/internal/testutil/workarounds"
+	"github.com/vatwork/vatwork/internal/capability/capnpbugs"
 	"github.com/vatwork/vatwork/vat/internal/testapi"
 )
 
@@ -289,7 +289,7 @@ func caseCallBack(t *testing.T, p testapi.Probe) {
 // An object of ours that the peer keeps lives until the peer releases it, and is the same object
 // when the peer sends it back.
 func caseKept(t *testing.T, p testapi.Probe) {
-	workarounds.Need(t)
+	capnpbugs.SkipIfOff(t)
 	o, to := newObject(nil)
 	released := false
 	defer func() {

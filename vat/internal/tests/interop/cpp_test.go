@@ -9,7 +9,7 @@ import (
 
 	"capnproto.org/go/capnp/v3/exc"
 
-	"github.com/vatwork/vatwork/internal/testutil/workarounds"
+	"github.com/vatwork/vatwork/internal/capability/capnpbugs"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/internal/testapi"
 )
@@ -27,7 +27,7 @@ func TestCppCalls(t *testing.T) {
 	for _, name := range cppCases {
 		t.Run(name, func(t *testing.T) {
 			if name == "streaming" { // It expects an error before the results of a later call. Without the workarounds, each call returns by itself.
-				workarounds.Need(t)
+				capnpbugs.SkipIfOff(t)
 			}
 			v, _ := newVat(t, "vat", nil)
 			l := listen(t)

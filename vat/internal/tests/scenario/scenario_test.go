@@ -12,9 +12,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/capnpbugs"
+	"github.com/vatwork/vatwork/internal/capability/capnpbugs"
 	"github.com/vatwork/vatwork/internal/testutil/longtests"
-	"github.com/vatwork/vatwork/internal/testutil/workarounds"
 )
 
 var (
@@ -42,7 +41,7 @@ func TestScenarios(t *testing.T) {
 		name := strings.TrimSuffix(filepath.Base(file), ".txt")
 		t.Run(name, func(t *testing.T) {
 			if slices.Contains(needWorkarounds, name) {
-				workarounds.Need(t)
+				capnpbugs.SkipIfOff(t)
 			}
 			s := readScript(t, file)
 			variants := s.variants()

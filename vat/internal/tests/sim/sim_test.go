@@ -10,9 +10,9 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/vatwork/vatwork/internal/capability/capnpbugs"
 	_ "github.com/vatwork/vatwork/internal/testutil/lightactors"
 	"github.com/vatwork/vatwork/internal/testutil/longtests"
-	"github.com/vatwork/vatwork/internal/testutil/workarounds"
 )
 
 var (
@@ -36,7 +36,7 @@ func TestSim(t *testing.T) {
 
 // chosenSeeds returns the seeds that the flags ask for.
 func chosenSeeds(t *testing.T) []uint64 {
-	workarounds.Need(t)
+	capnpbugs.SkipIfOff(t)
 	from, n := *first, uint64(*seeds)
 	switch {
 	case *seed > 0:

@@ -1,0 +1,66 @@
+package capability
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"capnproto.org/go/capnp/v3"
+	"capnproto.org/go/capnp/v3/server"
+)
+
+// Limits of a list of methods.
+const (
+	MaxMethods         = 256 // methods that a narrowed reference allows; beyond: narrowing fails
+	MaxMethodNameBytes = 256 // bytes in such a method's qualified name; beyond: narrowing fails
+)
+
+// PickMethods returns the methods with the given names, or all if names is nil. generated is a function such as GreeterMethods. The
+// MethodName of each result includes its interface, as in "Greeter.greet".
+//
+// PickMethods reports no errors, because its callers are options. It returns methods without an InterfaceID instead, which CheckMethods refuses.
+func PickMethods[S any](generated func([]server.Method, S) []server.Method, names []string) (picked []capnp.Method) {
+	var all []server.Method
+	if generated != nil {
+		all = generated(nil, *new(S))
+	}
+	for _, m := range all {
+		if names == nil || slices.ContainsFunc(names, func(name string) bool { return isCalled(m, name) }) {
+			short := m.InterfaceName[strings.LastIndexByte(m.InterfaceName, ':')+1:]
+			picked = append(picked, capnp.Method{InterfaceID: m.InterfaceID, MethodID: m.MethodID, MethodName: short + "." + m.MethodName})
+		}
+	}
+	for _, name := range names {
+		if !slices.ContainsFunc(all, func(m server.Method) bool { return isCalled(m, name) }) {
+			picked = append(picked, capnp.Method{MethodName: name})
+		}
+	}
+	if len(picked) == 0 { // An empty list would allow everything.
+		picked = append(picked, capnp.Method{})
+	}
+	return picked
+}
+
+// isCalled reports whether m has this name in its schema, or in Go.
+func isCalled(m server.Method, name string) bool {
+	return name != "" && m.MethodName == strings.ToLower(name[:1])+name[1:]
+}
+
+// CheckMethods returns an error if a list of methods is beyond a limit, or PickMethods has found fault with it.
+func CheckMethods(all []capnp.Method) error {
+	if len(all) > MaxMethods {
+		return fmt.Errorf("a list of %d methods: at most %d are allowed", len(all), MaxMethods)
+	}
+	for _, m := range all {
+		switch {
+		case len(m.MethodName) > MaxMethodNameBytes:
+			return fmt.Errorf("a method name of %d bytes: at most %d are allowed", len(m.MethodName), MaxMethodNameBytes)
+		case m.InterfaceID == 0 && m.MethodName == "":
+			return errors.New("no method is given to Only: give it a generated function, such as GreeterMethods, of an interface with methods, and no empty list of names")
+		case m.InterfaceID == 0:
+			return fmt.Errorf("the interface that is given to Only has no method %q", m.MethodName)
+		}
+	}
+	return nil
+}
