@@ -58,6 +58,10 @@ func (x Ref) IsSame(y Object) bool { return x.inner().IsSame(engine.RefIn(y)) }
 
 // Resolve waits until x resolves to a known object. If it never will, for example because the call that should have
 // returned x failed, Resolve returns the error.
+//
+// If another vat has passed x on, Resolve also waits until the handoff is complete, so that x no longer needs that vat.
+// If the host is unreachable or refuses this vat, Resolve succeeds too, and calls are proxied. vat.HostOf then returns
+// the vat that proxies them.
 func (x Ref) Resolve(ctx context.Context) error { return x.inner().Resolve(ctx) }
 
 // WaitStreaming waits until all streaming calls on x have returned, and returns the error of the first one that failed.
