@@ -18,7 +18,7 @@ spec:
       protocol: UDP
 ---
 apiVersion: apps/v1
-kind: StatefulSet
+kind: StatefulSet # a node keeps its name and volume when its pod is replaced
 metadata:
   name: vatnode
 spec:
@@ -33,7 +33,7 @@ spec:
       labels:
         app: vatnode
     spec:
-      terminationGracePeriodSeconds: 30 # longer than --grace
+      terminationGracePeriodSeconds: 30 # a few seconds longer than --grace, at least
       securityContext:
         runAsNonRoot: true
         runAsUser: 1000
@@ -47,14 +47,14 @@ spec:
           args:
             - run
             - --name=$(POD_NAME)
-            - --listen=[$(POD_IP)]:4711
+            - --listen=[$(POD_IP)]:4711 # IPv6 needs the brackets, and IPv4 ignores them
             - --gossip=[$(POD_IP)]:7946
-            - --join=vatnode:7946
+            - --join=vatnode:7946 # only one pod has to respond
             - --gossip-key=/etc/vatnode/gossip.key
             - --health=[$(POD_IP)]:8080
-            - --metrics=[$(POD_IP)]:8080
+            - --metrics=[$(POD_IP)]:8080 # scrape /metrics on the port named health
             - --grace=20s
-            - --strict-modes=false # some volumes are world-writable
+            - --strict-modes=false # some volumes are world-writable; remove this if yours aren't
           env:
             - name: POD_NAME
               valueFrom:
@@ -109,8 +109,8 @@ spec:
         - name: gossip-key
           secret:
             secretName: vatnode
-            defaultMode: 0400
-  volumeClaimTemplates:
+            defaultMode: 0400 # a node refuses a key that other users can read
+  volumeClaimTemplates: # for the node's identity key, control socket and local stores
     - metadata:
         name: data
       spec:

@@ -12,8 +12,8 @@
 // # Where to start
 //
 //   - Start an actor with [SpawnActor], or with [SpawnPrivate] if only this program calls it and it has no schema.
-//     [Spawn] takes a simpler constructor, and [SpawnPool] starts several workers. An object that needs no supervision
-//     comes from a generated function such as NewGreeter.
+//     [SpawnPool] starts several workers. An object that needs no supervision comes from
+//     a generated function such as NewGreeter.
 //   - Inside an actor, [Actor] starts timers and children, and [Go] lets the next call begin.
 //   - Send without waiting with [OneWay], or [Tell] for a private actor. Broadcast with a [Topic].
 //   - Stop an actor with [Stop], or with [Actor.Stop] from inside. Learn of a stop with [Monitor] in an actor, and with
@@ -74,7 +74,7 @@
 //
 // You can pass a reference in parameters or results, or by resolving a promise to it. If the object is in a third vat,
 // the recipient connects to that vat directly, using an address from its Directory or from the introducer. Only the
-// named recipient can accept a handoff.
+// named recipient can accept a handoff. A reference's Resolve method waits until its handoff is complete.
 //
 // If the host is unreachable or refuses the recipient, calls are proxied through the introducer, in order. After a dial
 // timeout (Limits.Dial) or a refusal, handoffs avoid that host for Limits.Unreached. If the session with the host is

@@ -12,8 +12,8 @@ import (
 )
 
 // EarlyReturn names a method that may return before it runs. If a call of the method would have to
-// wait for a promise, the caller gets promises for the capabilities in the results at once. This
-// lets calls that are pipelined on them be handed off, too.
+// wait for a promise, the caller gets promises for the capabilities in the results at once.
+// Handoffs and forwarding don't need this, and nodes don't have it. It is unrelated to [ReturnEarly].
 //
 // Use it for methods that return capabilities and nothing else. If such a method fails, its caller
 // sees broken promises instead of an error. Canceling the call has no effect after the early

@@ -57,7 +57,9 @@ func ExampleActorOf() {
 	}
 	changed := make(chan int, 1)
 	server := start("server", func(v *vat.Vat) (ref.Object, error) {
-		return vat.Spawn[ticker.Ticker](v, ticker.TickerMethods, func() ticker.TickerServer { return &exchange{vat: v, changed: changed} })
+		return vat.SpawnActor[ticker.Ticker](v, ticker.TickerMethods, func(context.Context, vat.Actor) (ticker.TickerServer, error) {
+			return &exchange{vat: v, changed: changed}, nil
+		})
 	})
 	defer server.Close()
 

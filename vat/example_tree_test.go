@@ -38,7 +38,8 @@ func ExampleVat_Tree() {
 	}
 	h := slowHost{make(chan struct{}), make(chan struct{})}
 	bob := start("bob", func(v *vat.Vat) (ref.Object, error) {
-		return vat.Spawn[greeting.Greeter](v, greeting.GreeterMethods, func() greeting.GreeterServer { return h })
+		return vat.SpawnActor[greeting.Greeter](v, greeting.GreeterMethods,
+			func(context.Context, vat.Actor) (greeting.GreeterServer, error) { return h, nil })
 	})
 	defer bob.Close()
 	alice := start("alice", nil)

@@ -49,7 +49,7 @@ type Limits struct {
 	Kept      time.Duration // time results are kept for a vat that hasn't accepted them; beyond: the introducer accepts them. 1m0s
 	Results   time.Duration // time an Accept waits for a call's results while the host is alive; beyond: as for Handoff. 24h0m0s
 	Probe     time.Duration // time for a peer reported dead to answer a liveness probe; beyond: its session closes. 2s
-	Awaited   time.Duration // time a call that an earlier release has forwarded waits for its callee to announce the answer; beyond: disconnected. 30s
+	Awaited   time.Duration // time between the two messages that redirect a forwarded call; beyond: its results return through the forwarder, or with an earlier release it fails. 30s
 	Idle      time.Duration // time a session stays open without references or calls, other than canceled ones; beyond: it closes, and reopens on demand. 5m0s
 }
 

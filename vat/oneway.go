@@ -28,11 +28,15 @@ import (
 // affect later messages. Vat.Shutdown waits for accepted messages, so a method that runs indefinitely needs
 // [GoUntilShutdown].
 //
+// Remote messages of up to 1 KiB are batched while their metadata is the same, unless they carry references or the vat has
+// client interceptors.
+//
 // Methods with results fail with such a context. capnpc-go code ignores it.
 func OneWay(ctx context.Context) context.Context { return callctx.OneWay(ctx) }
 
 // A DeadLetter is a one-way message that has failed, or could not be delivered. It goes to Observer.DeadLetter and to
-// the log, and Vat.DeadLetters counts it. If Err is of type disconnected, the method may have run.
+// the log, and Vat.DeadLetters counts it. If Err is of type disconnected, the method may have run. It has neither the
+// message's target nor its arguments.
 type DeadLetter struct {
 	Method capnp.Method
 	Err    error

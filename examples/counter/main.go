@@ -25,9 +25,11 @@ func (c *counter) Add(_ context.Context, n int32) (int32, error) {
 	return c.total, nil
 }
 
-// carol hosts a supervised counter. After a panic, the constructor runs again.
+func newCounter(context.Context, vat.Actor) (CounterServer, error) { return new(counter), nil }
+
+// carol hosts a supervised counter. After a panic, newCounter runs again.
 func carol(ctx context.Context, node *vatwork.Node) error {
-	c, err := vat.Spawn[Counter](node.Vat(), CounterMethods, func() CounterServer { return new(counter) })
+	c, err := vat.SpawnActor[Counter](node.Vat(), CounterMethods, newCounter)
 	if err != nil {
 		return err
 	}
@@ -44,6 +46,9 @@ func bob(ctx context.Context, node *vatwork.Node) error {
 // alice gets the counter from Bob. After the handoff, her calls go straight to Carol.
 func alice(ctx context.Context, node *vatwork.Node) error {
 	c := vatwork.Find[Broker](node, "broker").Counter(ctx)
+	if err := c.Resolve(ctx); err != nil { // optional: waits until the handoff is complete
+		return err
+	}
 	for range 3 {
 		fmt.Println(c.Add(ctx, 1))
 		time.Sleep(time.Second)

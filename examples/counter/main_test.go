@@ -2,7 +2,6 @@ package main
 
 import (
 	"testing"
-	"time"
 
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/nodetest"
@@ -14,7 +13,7 @@ func TestBobCrashes(t *testing.T) {
 		sim.Deploy("bob", bob)
 		c := vatwork.Find[Broker](sim.Start("alice"), "broker").Counter(t.Context()) // doesn't wait
 		_, _ = c.Add(t.Context(), 1)                                                 // pipelined through Bob
-		time.Sleep(time.Second)
+		_ = c.Resolve(t.Context())                                                   // waits for the handoff
 		sim.Kill(sim.Node("bob"))
 		if total, err := c.Add(t.Context(), 1); total != 2 { // goes straight to Carol
 			t.Errorf("Add() = %d, %v, want 2", total, err)

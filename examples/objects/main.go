@@ -47,7 +47,8 @@ func (g *greeter) greetBoth(ctx context.Context, first, second string) (string, 
 // spawn starts a greeter. It restarts after a panic, and stops if it panics three times in a
 // minute.
 func spawn(v *vat.Vat) (greeting.Greeter, error) {
-	return vat.Spawn[greeting.Greeter](v, greeting.GreeterMethods, func() greeting.GreeterServer { return new(greeter) },
+	return vat.SpawnActor[greeting.Greeter](v, greeting.GreeterMethods,
+		func(context.Context, vat.Actor) (greeting.GreeterServer, error) { return new(greeter), nil },
 		vat.Named("greeter"),
 		vat.Supervised(actors.Policy{Restarts: 2, Within: time.Minute}),
 		vat.Admitting(actors.Admission{Calls: 100}))

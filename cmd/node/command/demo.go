@@ -17,7 +17,10 @@ func newDemoCommand() *cobra.Command {
 		Short: "Demonstrate a three-party handoff between three processes",
 		Long: `Starts three processes, alice, bob and carol, which form a cluster over TLS on loopback. Bob returns a promise to Alice,
 finds that the object lives on Carol's node, and hands the reference off. The command prints every message and then
-checks the outcome.`,
+checks the outcome.
+
+Rows 4, 9 and 11 appear because this Bob sets vat.Config.EarlyReturn. An ordinary node forwards the pipelined call instead,
+and Carol answers it directly. The outcome is the same.`,
 		Args: positional,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if opts.Hold < 0 || opts.Hold > demo.MaxHold {
