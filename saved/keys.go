@@ -412,7 +412,8 @@ func Write(ctx context.Context, changes ...Change) error { return keyed.Write(ct
 //
 // The object's next call starts when the method returns. But the method's results, later methods' results, and calls
 // made with a method's context wait until the changes are on disk. So do [Get], [Range] and Write. Call [Sync] before
-// any other side effect, such as an HTTP request.
+// any other side effect, such as an HTTP request. The next call of a stream also waits, because it must not run if this
+// one fails.
 //
 // If the write fails, the object is deactivated, its calls fail as disconnected, and its later writes are dropped. If
 // StartWrite itself returns an error, for example because a change is too large, the object is also deactivated, and

@@ -33,7 +33,11 @@ import (
 //	export    The peer's calls on the object fail. Other holders keep it.
 //	embargo   The held calls fail, and the reference breaks.
 //
-// A call that has returned, or whose results bypass this vat, is not affected. The name of an entry is never reused.
+// A call that has returned, or whose results bypass this vat, is not affected. A stopped entry stays listed until the peer
+// acknowledges it, and its name is never reused.
+//
+// Stopping an object is like [Stop], and protoactor's Poison runs its queued calls first. A pool's worker or a durable
+// object gets a new instance. Stopping the vat's actor closes the vat.
 type Inspect struct{}
 
 // Interrupted is the code of calls that fail because they were canceled from outside, or because an entry on their

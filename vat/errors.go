@@ -35,9 +35,18 @@ type ErrorCode string
 //
 //	deadlock: a.transfer (node one) -> b.transfer (node two) -> a
 //
-// Only a call that could not have finished fails, such as the one whose deadline comes first. If the cycle may dissolve
-// by itself, as when a method calls from another goroutine, it is only logged. To avoid the deadlock, one of the methods
-// has to call [Go] before it waits.
+// Peers outside the cluster get the code without the names. To avoid the deadlock, one of the methods has to call [Go]
+// before it waits.
+//
+// The detector sees a method wait for results, and in Resolve, [Narrow], WaitStreaming, [Topic.Subscribe] and the function
+// that [Start] returns. It fails only a call that could not have finished:
+//   - If all waits use their methods' own contexts, the call whose deadline comes first fails, or else any one.
+//   - If one method has added a timeout or a cancel function, its call fails, unless another deadline comes first.
+//   - If several have, or a wait is on another goroutine or in capnpc-go code, the cycle may dissolve by itself. It is only
+//     logged. The detector doesn't predict that a caller outside the cycle will cancel.
+//
+// A pool is deadlocked when each of its workers waits for a call that is queued at the pool, and none has called Go. If it
+// has several workers, and one has added a timeout or a cancel function, that is only logged, too.
 const Deadlock ErrorCode = engine.Deadlock
 
 // These codes mark failures that the runtime reports. Vats of releases that lack them send only the text.

@@ -28,6 +28,9 @@ const (
 // [KeyReused]. Keys have 1 to 256 bytes, and are kept for saved.ServeOptions.IdempotencyAge. All callers of an object
 // share them, so use keys that others can't guess if the results are confidential.
 //
+// A retry that arrives while the first call runs waits for its turn. If the first call has called [Go], the retry fails as
+// disconnected instead, so that the caller tries again. The method's own reads see its uncommitted writes.
+//
 // Other objects, and older nodes without idempotency keys, never get such a call: it fails as [KeyUnsupported].
 // docs/keys.md lists what a method can't do when its call has a key.
 func WithIdempotencyKey(ctx context.Context, key string) context.Context {

@@ -58,6 +58,7 @@
 //	receipt, err := wait()
 //
 // A streaming method such as add also gets a variant, AddAll, that sends an iter.Seq. For Data, use vat.StreamWriter.
+// A method that returns Data gets a variant, such as ReadInPlace, that lends the bytes to a function instead of copying them.
 //
 // A reference has the methods of the interfaces that it extends, and converts to them, as in Sink(upload).
 //

@@ -30,7 +30,8 @@ const (
 	tablesEnd   = "<!-- end of the tables -->\n"
 )
 
-// settable are the types whose fields programs set, with their defaults.
+// settable are the types whose fields programs set, with their defaults. The page has a table for the first, and links to the
+// others.
 var settable = []struct {
 	dir, setting string
 	defaults     any
@@ -47,8 +48,11 @@ var declaredLimit = regexp.MustCompile(`(?s)^(.+); beyond: (.+?)\n?$`)
 func TestLimits(t *testing.T) {
 	root, all := repository(t), sources(t)
 	var tables strings.Builder
-	for _, s := range settable {
-		tables.WriteString(settableTable(t, all, s.dir, s.setting, reflect.ValueOf(s.defaults)))
+	for i, s := range settable {
+		table := settableTable(t, all, s.dir, s.setting, reflect.ValueOf(s.defaults)) // also checks the comments
+		if i == 0 {
+			tables.WriteString(table)
+		}
 	}
 	tables.WriteString(constantsTable(t, all))
 	page := read(t, root, limitsPage)
@@ -72,7 +76,7 @@ func TestLimits(t *testing.T) {
 // settableTable returns the table for the struct Limits in dir. The last sentence of each comment has the default, for go doc.
 func settableTable(t *testing.T, all []source, dir, setting string, defaults reflect.Value) string {
 	path := dir + "/limits.go"
-	table := fmt.Sprintf("\n## `%s`\n\nDeclared in [%s](../%s).\n\n| Limit | Default | Applies to | When exceeded |\n| --- | --- | --- | --- |\n", setting, path, path)
+	table := fmt.Sprintf("\n## `%s`\n\n| Limit | Default | Applies to | When exceeded |\n| --- | --- | --- | --- |\n", setting)
 	i := slices.IndexFunc(all, func(s source) bool { return s.path == path })
 	fields := 0
 	ast.Inspect(all[i].file, func(n ast.Node) bool {
@@ -98,9 +102,12 @@ func settableTable(t *testing.T, all []source, dir, setting string, defaults ref
 
 var nanoseconds = strings.NewReplacer("time.Millisecond", "1e6", "time.Second", "1e9", "time.Minute", "60e9", "time.Hour", "3600e9")
 
-// constantsTable returns the table for all constants that are limits.
+// fails matches the outcomes of the limits that callers see as an error.
+var fails = regexp.MustCompile(`\bfails?\b|^an error$|^overloaded$|^Abort$|^its connection closes$|file is refused$`)
+
+// constantsTable returns the table for the constants whose limits make an operation fail.
 func constantsTable(t *testing.T, all []source) string {
-	table := "\n## Fixed limits\n\nThese limits are constants. Only the defaults among them can be overridden.\n\n| Limit | Value | Applies to | When exceeded |\n| --- | --- | --- | --- |\n"
+	table := "\n## Fixed limits\n\nBeyond one of these constants, the operation fails with an error.\n\n| Limit | Value | Applies to |\n| --- | --- | --- |\n"
 	for _, s := range all {
 		for _, d := range s.file.Decls {
 			group, ok := d.(*ast.GenDecl)
@@ -110,7 +117,7 @@ func constantsTable(t *testing.T, all []source) string {
 			for _, spec := range group.Specs {
 				c := spec.(*ast.ValueSpec)
 				m := declaredLimit.FindStringSubmatch(c.Comment.Text())
-				if m == nil {
+				if m == nil || !fails.MatchString(m[2]) {
 					continue
 				}
 				expr := types.ExprString(declaredValue(all, c.Values[0]))
@@ -123,7 +130,7 @@ func constantsTable(t *testing.T, all []source) string {
 				if strings.Contains(expr, "time.") {
 					text = written(reflect.ValueOf(time.Duration(n)))
 				}
-				table += fmt.Sprintf("| [`%s.%s`](../%s) | %s | %s | %s |\n", s.file.Name.Name, c.Names[0].Name, s.path, text, m[1], m[2])
+				table += fmt.Sprintf("| [`%s.%s`](../%s) | %s | %s |\n", s.file.Name.Name, c.Names[0].Name, s.path, text, m[1])
 			}
 		}
 	}
