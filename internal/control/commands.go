@@ -16,6 +16,7 @@ import (
 	"github.com/vatwork/vatwork/cluster"
 	"github.com/vatwork/vatwork/internal/api/directoryapi"
 	"github.com/vatwork/vatwork/internal/control/benchmark"
+	"github.com/vatwork/vatwork/internal/lifecycle/stop"
 	"github.com/vatwork/vatwork/internal/node/health"
 	"github.com/vatwork/vatwork/internal/node/membership"
 	"github.com/vatwork/vatwork/internal/node/owners"
@@ -44,6 +45,11 @@ type Commands struct {
 
 	// Expose returns what the program of the node exposes under name, or null. The caller must release it.
 	Expose func(name string) capnp.Client
+}
+
+// These commands show what a stopping node waits for, and end it.
+func init() {
+	stop.Background(ControlMethods(nil, nil), "status", "directory", "members", "tree", "subtree", "calls", "waiting", "health", "cancel")
 }
 
 // Client returns the bootstrap capability for a command.

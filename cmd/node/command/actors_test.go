@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/api/greeting"
@@ -80,4 +81,38 @@ func TestActorCommands(t *testing.T) {
 	v.want(exitOK, "", "shop", "stop", "object/desk")
 	v.want(exitNotFound, "no actor or call has the id", "shop", "tree", "object/desk")
 	v.want(exitUsage, "ID is missing", "shop", "stop")
+}
+
+// TestCommandsReachStoppingNode finds the call that holds up a stop, and cancels it.
+func TestCommandsReachStoppingNode(t *testing.T) {
+	v := newVillage(t)
+	shop, err := vatwork.Start(t.Context(), vatwork.Config{Name: "shop", Data: v.data("shop"), Grace: time.Hour, Logger: slog.New(slog.DiscardHandler)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	began, closed := make(stuckGreeter), make(chan error, 1)
+	desk, err := vat.Spawn[greeting.Greeter](shop.Vat(), greeting.GreeterMethods, func() greeting.GreeterServer { return began })
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer desk.Release()
+	go func() { _, _ = desk.Greet(t.Context(), "") }()
+	<-began
+	go func() { closed <- shop.Close() }()
+	for says := ""; !strings.Contains(says, "shutting down"); { // Other commands are refused.
+		var code int
+		if says, code = v.try("shop", "reload"); code == exitNotRunning {
+			t.Fatalf("vatnode reload: %s", says)
+		}
+	}
+
+	var calls []vat.RunningCall
+	if v.ask(&calls, "shop", "calls"); len(calls) != 1 {
+		t.Fatalf("vatnode calls lists %+v, want the stuck call", calls)
+	}
+	v.want(exitOK, calls[0].ID+" has run", "shop", "tree")
+	v.want(exitOK, "", "shop", "cancel", calls[0].ID)
+	if err := <-closed; err != nil {
+		t.Errorf("Close() = %v", err)
+	}
 }

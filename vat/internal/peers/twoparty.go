@@ -96,12 +96,12 @@ func isTemporary(err error) bool {
 	return osutil.IsErrno(err, syscall.EMFILE, syscall.ENFILE, syscall.ENOBUFS, syscall.ENOMEM, syscall.ECONNABORTED)
 }
 
-// checkTwoParty is checkAccept for a two-party peer.
-func (ps *Peers) checkTwoParty(reserve int) error {
-	if ps.ctx.Err() == nil && ps.cfg.Core.IsRefusingTwoParty() {
+// checkTwoParty is checkAccept for a two-party peer. An operator gets in during a stop, to see what it waits for.
+func (ps *Peers) checkTwoParty(terms Listener) error {
+	if ps.ctx.Err() == nil && !terms.IsTrusted && ps.cfg.Core.IsRefusingTwoParty() {
 		return ErrShutdown
 	}
-	return ps.checkAccept(reserve)
+	return ps.checkAccept(terms.reserve())
 }
 
 // admit makes a session of an accepted connection, or refuses it with err. The peer is counted before
@@ -116,7 +116,7 @@ func (ps *Peers) admit(c net.Conn, terms Listener, err error) {
 	ps.loop.Run(func() {
 		delete(ps.handshaking, c)
 		if err == nil {
-			err = ps.checkTwoParty(terms.reserve())
+			err = ps.checkTwoParty(terms)
 		}
 		if err != nil {
 			ps.twoParty--
@@ -208,7 +208,7 @@ func (ps *Peers) AttachTwoParty(ctx context.Context, c net.Conn) (d graph.Destin
 	t := transport.TwoParty(c, ps.cfg.TwoParty)
 	if err = handshake(ctx, c, t); err == nil {
 		ps.loop.Run(func() {
-			if err = ps.checkTwoParty(0); err == nil {
+			if err = ps.checkTwoParty(Listener{}); err == nil {
 				p := ps.attach(t, Listener{})
 				if isNode {
 					p.session.MarkOneWay()
