@@ -46,7 +46,7 @@ func bob(ctx context.Context, node *vatwork.Node) error {
 // alice gets the counter from Bob. After the handoff, her calls go straight to Carol.
 func alice(ctx context.Context, node *vatwork.Node) error {
 	c := vatwork.Find[Broker](node, "broker").Counter(ctx)
-	if err := c.Resolve(ctx); err != nil { // optional: waits until the handoff is complete
+	if err := c.Resolve(ctx); err != nil { // waits until the handoff is complete
 		return err
 	}
 	for range 3 {
