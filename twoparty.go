@@ -75,7 +75,7 @@ func (n *Node) findOffered(o guests.Offer) capnp.Client {
 			resolver.Reject(err)
 		case isName:
 			resolver.Fulfill(Find[capnp.Client](n, o.Object))
-		case guests.Saved.At == nil:
+		case guests.Saved == nil:
 			n.log.Error("two-party clients can't reach their object", "address", o.Address, "err", guests.ErrNoSaved)
 			resolver.Reject(guests.ErrNoSaved)
 		default:

@@ -4,23 +4,12 @@ import (
 	"context"
 	"time"
 
-	"capnproto.org/go/capnp/v3"
-
 	lazy "github.com/vatwork/vatwork/internal/lifecycle/dormant"
 )
 
 // This file has the transitions into and out of the state dormant. Package internal/lifecycle/dormant documents its methods.
 
-func init() {
-	lazy.Configure = func(cfg any, c *lazy.Config) { cfg.(*HostConfig).lazy = c }
-	lazy.InstanceOf = func(ctx context.Context) lazy.Instance { return (*lazyInstance)(ScopeOf(ctx)) }
-	lazy.ActorOf = func(host any) lazy.Actor {
-		if h := host.(*Host); h != nil && h.isLazy {
-			return (*lazyHost)(h)
-		}
-		return nil
-	}
-}
+type lazySlot = lazy.Slot // embedded under an unexported name
 
 const lazyShutdownLimit = 30 * time.Second // how long a call waits for a persisted object's Shutdown; beyond: the object is reactivated anyway
 
@@ -47,9 +36,8 @@ func (l *lazyInstance) Activate(caller, ctx context.Context) (lazy.Activation, e
 			return nil, lazy.ErrDeactivated
 		case h.state == dormant:
 			h.state = starting
-			open := h.extras.lazy.Open
 			h.mu.Unlock()
-			return l.construct(ctx, open)
+			return l.construct(ctx, lazy.ConfigOf(h).Open)
 		}
 		ready := h.readyLocked() // An interceptor has called Go, so another method got here first.
 		h.mu.Unlock()
@@ -180,12 +168,7 @@ func (l *lazyHost) Discard() <-chan struct{} {
 	return (*Host)(l).deactivateLocked(true)
 }
 
-func (l *lazyHost) Self() (capnp.Client, bool) {
-	if self := l.extras.lazy.Self; self != nil { // Neither field changes after the spawn.
-		return self(), true
-	}
-	return capnp.Client{}, false
-}
+func (l *lazyHost) Instance(ctx context.Context) lazy.Instance { return (*lazyInstance)(ScopeOf(ctx)) }
 
 // shareID reports whether h may join the tree although another actor has its id. A key can be any text, so the name of a
 // durable object may equal that of a child of another actor. It also equals that of the object's previous actor, which

@@ -10,7 +10,6 @@ import (
 	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/server"
 
-	lazy "github.com/vatwork/vatwork/internal/lifecycle/dormant"
 	"github.com/vatwork/vatwork/internal/mailbox"
 )
 
@@ -45,7 +44,7 @@ type HostConfig struct {
 	Owner   Owner       // may be nil
 	OnSpawn func(*Host) // called by vat.Spawn before the first instance is made; may be nil
 
-	lazy *lazy.Config // nil unless the actor can be dormant
+	lazySlot
 }
 
 // An Owner is notified about an actor. Its methods must not block.
@@ -69,6 +68,7 @@ type Host struct {
 	produce    func() ([]server.Method, func()) // guarded by mu; nil once the actor has stopped
 	settings   *settings
 	owner      Owner
+	lazySlot
 
 	parent       *Scope // nil for a top-level actor
 	older, newer *Host  // siblings; guarded by their family's mu
@@ -95,7 +95,6 @@ type extras struct {
 	stopped   chan struct{} // see Broken
 	budget    budget
 	history   History
-	lazy      *lazy.Config // see HostConfig
 
 	restartRequests chan struct{} // see Host.restartRequests
 }

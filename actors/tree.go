@@ -7,6 +7,8 @@ import (
 	"sync"
 	"sync/atomic"
 
+	lazy "github.com/vatwork/vatwork/internal/lifecycle/dormant"
+
 	"github.com/asynkron/protoactor-go/actor"
 )
 
@@ -27,8 +29,8 @@ func (s *Supervisor) Spawn(parent *actor.PID, cfg HostConfig) (*Host, error) {
 	if err != nil {
 		return nil, err
 	}
-	if cfg.lazy != nil && cfg.lazy.Path != "" {
-		cfg.Name = cfg.lazy.Path
+	if c := lazy.ConfigOf(h); c != nil && c.Path != "" {
+		cfg.Name = c.Path
 	}
 	h.process.id = parent.Id + "/" + cfg.Name
 	return s.add(h)
@@ -50,10 +52,10 @@ func (s *Scope) Spawn(cfg HostConfig) (*Host, error) {
 
 func (s *Supervisor) newHost(cfg *HostConfig, inherited *settings) (*Host, error) {
 	settings, err := newSettings(cfg, inherited)
-	h := &Host{supervisor: s, produce: cfg.Produce, settings: settings, owner: cfg.Owner}
+	h := &Host{supervisor: s, produce: cfg.Produce, settings: settings, owner: cfg.Owner, lazySlot: cfg.lazySlot}
 	h.process.host, h.isPermanent, h.cancelsOnFailure = h, cfg.IsPermanent, cfg.CancelsOnFailure
-	if cfg.lazy != nil {
-		h.isLazy, h.extras = true, &extras{budget: budget{policy: &settings.policy}, lazy: cfg.lazy}
+	if c := lazy.ConfigOf(h); c != nil {
+		h.isLazy, c.Actor = true, (*lazyHost)(h)
 	}
 	return h, err
 }

@@ -41,6 +41,7 @@ type Node struct {
 	list     *memberlist.Memberlist
 	socket   *socket             // the transport of list
 	keyring  *memberlist.Keyring // nil if the gossip is not encrypted
+	revisionSource
 
 	mu         sync.RWMutex // guards the fields below
 	self       *announcement

@@ -10,13 +10,12 @@ import (
 // one that is gone for good must not hold back the others forever.
 const revisionHold = 10 * time.Minute
 
-func init() {
-	revision.Lowest = func(node any) revision.Number {
-		n := node.(*Node)
-		n.mu.RLock()
-		defer n.mu.RUnlock()
-		return n.dir.lowestRevision(time.Now())
-	}
+type revisionSource = revision.Source // embedded under an unexported name
+
+func (n *Node) lowestRevision() revision.Number {
+	n.mu.RLock()
+	defer n.mu.RUnlock()
+	return n.dir.lowestRevision(time.Now())
 }
 
 func (d *directory) lowestRevision(now time.Time) revision.Number {

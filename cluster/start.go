@@ -119,6 +119,7 @@ func newNode(cfg *Config, self *announcement, now time.Time) *Node {
 	}
 	n.leaving, n.beginLeave = context.WithCancel(context.Background())
 	n.closing, n.beginClose = context.WithCancel(context.Background())
+	n.revisionSource = revision.NewSource(n.lowestRevision)
 	n.close = syncutil.OnceValue(n.shutDown)
 	n.broadcasts.RetransmitMult, n.broadcasts.NumNodes = retransmitMult, n.size
 	return n

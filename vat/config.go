@@ -95,10 +95,10 @@ type Config struct {
 	Serve        func(*Vat) (capnp.Client, error)
 	BootstrapFor func(peer transport.VatID) capnp.Client
 
-	meter *meter.Meter // of a node or client; may be nil
+	meterSlot // filled by nodes and clients
 }
 
-func init() { meter.Install = func(cfg any, m *meter.Meter) { cfg.(*Config).meter = m } }
+type meterSlot = meter.Slot // embedded under an unexported name
 
 func (c Config) validate() error {
 	if c.Network == nil && c.Directory != nil {

@@ -56,10 +56,10 @@ func ReturnEarly(ctx context.Context, refs ...ref.Object) error {
 func Self[C ref.Kind](ctx context.Context) C {
 	r := engine.Self(ctx)
 	h := r.HostOf()
-	if a := dormant.ActorOf(h); a != nil {
-		if c, ok := a.Self(); ok {
-			r.Release()
-			return FromClient[C](h.Owner().(*owner).vat, c)
+	if h != nil {
+		if c := dormant.ConfigOf(h); c != nil && c.Self != nil {
+			defer r.Release()
+			return FromClient[C](h.Owner().(*owner).vat, c.Self())
 		}
 	}
 	return engine.As[C](nil, r)

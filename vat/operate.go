@@ -106,7 +106,7 @@ func (v *Vat) hostAt(id string) *actors.Host {
 	}
 	h := v.supervisor.Lookup(v.root, dormant.Path(id))
 	for top := h; top != nil; top = top.Parent() {
-		if dormant.ActorOf(top) != nil {
+		if dormant.ConfigOf(top) != nil {
 			return h
 		}
 	}

@@ -35,18 +35,18 @@ var (
 	_ engine.Switcher = (*relayHost)(nil)
 )
 
-func init() {
-	dormant.SetActorBehind = func(relay any, host func() any) { relay.(*Relay).actor = host }
-}
+type actorFront = dormant.Front[*actors.Host] // embedded under an unexported name
+
+// isFront reports whether the relay stands for a durable object.
+func (x *relayHost) isFront() bool { return dormant.ActorBehind(&x.actorFront) != nil }
 
 // durableActorAt returns the actor of the durable object whose relay r leads to. It is nil if the object is evicted.
 func durableActorAt(r *engine.Ref) (h *actors.Host, isDurable bool) {
 	x, _ := r.ObjectHost().(*relayHost)
-	if x == nil || x.actor == nil {
+	if x == nil || !x.isFront() {
 		return nil, false
 	}
-	h, _ = x.actor().(*actors.Host)
-	return h, true
+	return dormant.ActorBehind(&x.actorFront)(), true
 }
 
 // Deliver implements driver.Host.
@@ -76,7 +76,7 @@ func (h *relayHost) Deliver(c *session.Call) turns.Task {
 // takesBatch reports whether x can forward a peer's batch as a whole. Only a durable object's relay knows that its next object
 // takes batches, too.
 func (x *Relay) takesBatch(c *session.Call) bool {
-	if x.actor == nil {
+	if !x.isFront() {
 		return false
 	}
 	content, _ := c.Content.(*wire.Content)

@@ -52,7 +52,7 @@ func (v *Vat) Subtree(id string, width int) (Node, error) {
 	}
 	durable := dormant.Path(id)
 	w.addObjects(&root, slices.DeleteFunc(v.supervisor.TopLevel(), func(h *actors.Host) bool {
-		return !strings.HasPrefix(h.Name(), id) && (dormant.ActorOf(h) == nil || !strings.HasPrefix(h.Name(), durable))
+		return !strings.HasPrefix(h.Name(), id) && (dormant.ConfigOf(h) == nil || !strings.HasPrefix(h.Name(), durable))
 	}))
 	if len(root.Children) == 0 {
 		return Node{}, unknownID(id)

@@ -10,6 +10,8 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/vatwork/vatwork/internal/capability/meter"
+
 	"github.com/asynkron/protoactor-go/actor"
 
 	"github.com/vatwork/vatwork/actors"
@@ -97,7 +99,7 @@ func New(cfg Config) (*Vat, error) {
 	v.local = gocapnp.New(gocapnp.Config{Config: engine.Config{
 		Driver:   driver.Config{Core: v.core, Connections: v.peers, Logger: v.log, Scheduler: scheduler, Checked: capability.Serving.ID()},
 		Describe: v.describer(&cfg), Described: capability.Described.ID(),
-		NameOf: v.schemas.nameOf, Meter: cfg.meter, AroundMethod: v.onMethod, OnCall: onCall(cfg.CallHooks), DeadLetter: v.deadLetter,
+		NameOf: v.schemas.nameOf, Meter: meter.In(cfg.meterSlot), AroundMethod: v.onMethod, OnCall: onCall(cfg.CallHooks), DeadLetter: v.deadLetter,
 		VatName: cmp.Or(cfg.Network.LocalName(), cfg.Network.LocalID().Short()), IsTrusted: peers.IsTrusted,
 	}, AroundSend: aroundSend(cfg.ClientInterceptors)})
 	v.stopping = v.stop.init(v)

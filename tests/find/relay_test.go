@@ -1,10 +1,14 @@
 package find_test
 
+//lint:file-ignore SA1019 These names are deprecated only for other modules.
+
 import (
 	"context"
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/vatwork/vatwork/actors"
 
 	"capnproto.org/go/capnp/v3"
 
@@ -65,7 +69,7 @@ func TestBatchesRespectAnswer(t *testing.T) {
 		x, relay := vat.NewRelayWith[ticker.Subscriber](host.Vat(), vat.RelayConfig{
 			Answer: map[uint64]func() capnp.Client{subscriberID: refuse},
 		})
-		dormant.SetActorBehind(relay, func() any { return nil })
+		dormant.SetActorBehind(relay, func() *actors.Host { return nil })
 		relay.Connect(vat.ToClient(host.Vat(), ticker.SubscriberFunc(func(context.Context, uint32) error { passed.Add(1); return nil })))
 		check(t, vatwork.Publish(t.Context(), host, "guarded", x))
 

@@ -13,6 +13,13 @@ const (
 	Current        = Stamps
 )
 
-// Lowest returns the lowest revision among the members that a *cluster.Node knows. Package cluster sets it, so that it
-// needn't export a method.
-var Lowest func(node any) Number
+// A Source knows the lowest revision in a cluster. cluster.Node embeds it.
+type Source struct{ lowest func() Number }
+
+// NewSource returns a Source that calls lowest.
+func NewSource(lowest func() Number) Source { return Source{lowest} }
+
+func (s *Source) source() *Source { return s }
+
+// Lowest returns the lowest revision among the members that a *cluster.Node knows.
+func Lowest(node interface{ source() *Source }) Number { return node.source().lowest() }

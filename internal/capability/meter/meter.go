@@ -57,8 +57,16 @@ type Meter struct {
 	series map[string]*series
 }
 
-// Install makes the vat that a *vat.Config configures report to m. Package vat sets it.
-var Install func(vatConfig any, m *Meter)
+// A Slot holds the Meter of a vat, if it has one. vat.Config embeds it.
+type Slot struct{ meter *Meter }
+
+func (s *Slot) slot() *Slot { return s }
+
+// Install makes the vat that a *vat.Config configures report to m.
+func Install(cfg interface{ slot() *Slot }, m *Meter) { cfg.slot().meter = m }
+
+// In returns the Meter that was installed in s, or nil.
+func In(s Slot) *Meter { return s.meter }
 
 // A peer can invent any number of methods.
 const maxMethods = 4096 // methods that telemetry reports by name; beyond: _OTHER

@@ -11,19 +11,32 @@ import (
 	"capnproto.org/go/capnp/v3/exc"
 )
 
-// Package actors sets these functions.
-var (
-	// Configure makes an *actors.HostConfig describe an actor that can be dormant. It must have no parent.
-	Configure func(cfg any, c *Config)
-	// ActorOf returns the Actor of an *actors.Host, or nil if the host can't be dormant.
-	ActorOf func(host any) Actor
-	// InstanceOf returns the instance whose method runs with ctx.
-	InstanceOf func(ctx context.Context) Instance
-)
+// A Slot holds the Config of an actor that can be dormant. actors.HostConfig and actors.Host embed it.
+type Slot struct{ config *Config }
 
-// SetActorBehind lets vat.Stop and vat.Restart accept references to a *vat.Relay, such as that of Config.Self. host returns
-// the *actors.Host that the relay stands for, which is nil while the object is evicted. Package vat sets this function.
-var SetActorBehind func(relay any, host func() any)
+func (s *Slot) slot() *Slot { return s }
+
+type hasSlot interface{ slot() *Slot }
+
+// Configure makes an *actors.HostConfig describe one actor that can be dormant. It must have no parent.
+func Configure(hostConfig hasSlot, c *Config) { hostConfig.slot().config = c }
+
+// ConfigOf returns the Config of an *actors.Host or *actors.HostConfig, or nil if the actor can't be dormant.
+func ConfigOf(x hasSlot) *Config { return x.slot().config }
+
+// A Front is embedded by a *vat.Relay. H is *actors.Host.
+type Front[H any] struct{ host func() H }
+
+func (f *Front[H]) front() *Front[H] { return f }
+
+// SetActorBehind lets vat.Stop and vat.Restart accept references to a relay, such as that of Config.Self. host returns
+// the actor that the relay stands for, or nil while the object is evicted.
+func SetActorBehind[H any](relay interface{ front() *Front[H] }, host func() H) {
+	relay.front().host = host
+}
+
+// ActorBehind returns the function that was passed to SetActorBehind. It is nil for most relays.
+func ActorBehind[H any](f *Front[H]) func() H { return f.host }
 
 // ErrDeactivated is the cause with which a deactivated instance ends.
 var ErrDeactivated error = exc.New(exc.Disconnected, "", "the object was deactivated")
@@ -38,6 +51,9 @@ type Config struct {
 
 	// Self returns the reference for vat.Self, which may outlast the actor. It may be nil.
 	Self func() capnp.Client
+
+	// Actor is set when the actor is spawned, before HostConfig.OnSpawn is called.
+	Actor Actor
 }
 
 // Path returns the name in the tree of a durable object, given as KIND/KEY. Bytes that are unsafe in a terminal are
@@ -83,8 +99,8 @@ type Actor interface {
 	Deactivate(inTurn bool) (Usage, <-chan struct{})
 	// Discard is like Deactivate, whatever the usage, but neither cancels running methods nor waits for them.
 	Discard() <-chan struct{}
-	// Self calls Config.Self. ok is false if that is nil.
-	Self() (c capnp.Client, ok bool)
+	// Instance returns the instance whose method runs with ctx.
+	Instance(ctx context.Context) Instance
 }
 
 // Usage says what an actor is doing.

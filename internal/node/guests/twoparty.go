@@ -13,16 +13,23 @@ import (
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/internal/node/setting"
 	"github.com/vatwork/vatwork/internal/osutil"
+	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/names"
 )
 
-// Saved reaches durable objects and saved references. Package saved sets it during initialization, because it depends on package vatwork.
-// It is zero in programs without that package. node is a *vatwork.Node.
-var Saved struct {
-	CheckURI    func(uri string) error
-	Live        func(node any, uri string) capnp.Client
-	At          func(node any, kind, key string) capnp.Client
-	MaxKeyBytes int
+// Saved reaches durable objects and saved references. It is nil in programs without package saved, which registers
+// itself like a database driver: it imports package vatwork, and programs that don't need it shouldn't link it.
+var Saved interface {
+	CheckURI(uri string) error
+	MaxKeyBytes() int
+	Live(n Node, uri string) capnp.Client
+	At(n Node, kind, key string) capnp.Client
+}
+
+// A Node is a vatwork.Finder.
+type Node interface {
+	Vat() *vat.Vat
+	Directory() names.Directory
 }
 
 // ErrNoSaved is the error for objects that need Saved.
@@ -54,11 +61,11 @@ func parseOffer(text string) (o Offer, err error) {
 	o.Network, o.Address, err = osutil.ParseStreamAddress(address)
 	switch kind, key, _ := strings.Cut(object, "/"); {
 	case err != nil:
-	case o.IsURI() && Saved.CheckURI == nil:
+	case o.IsURI() && Saved == nil:
 		err = ErrNoSaved
 	case o.IsURI():
 		err = Saved.CheckURI(object)
-	case key == "" || len(key) > Saved.MaxKeyBytes || names.CheckName(storeapi.GroupName(kind)) != nil:
+	case key == "" || Saved == nil || len(key) > Saved.MaxKeyBytes() || names.CheckName(storeapi.GroupName(kind)) != nil:
 		err = names.CheckName(object)
 	}
 	if err != nil {

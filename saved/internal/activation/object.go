@@ -71,7 +71,7 @@ func (o *Object) Start(v *vat.Vat, options Options) (err error) {
 	o.usedAt.Store(uses.Add(1))
 	virtual := func(c *actors.HostConfig) {
 		c.WithoutCall, c.IsPermanent = ref.IsOwn(o.Methods), true
-		c.OnSpawn = func(h *actors.Host) { o.host, o.actor = h, dormant.ActorOf(h) }
+		c.OnSpawn = func(h *actors.Host) { o.host, o.actor = h, dormant.ConfigOf(h).Actor }
 		c.Admission = options.Mailbox
 		_, c.Admission.IdempotencyKeys = o.Backend.(Deduplicator)
 		dormant.Configure(c, &dormant.Config{Open: o.open, Path: options.Path, Self: options.Self})
@@ -123,7 +123,7 @@ func (o *Object) run(caller context.Context, a *Activation, method func(context.
 	defer ctx.finish(vat.ErrReturned)
 	if a == nil {
 		o.noteCall()
-		active, err := dormant.InstanceOf(caller).Activate(caller, ctx)
+		active, err := o.actor.Instance(caller).Activate(caller, ctx)
 		if err != nil {
 			return err
 		}

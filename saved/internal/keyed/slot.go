@@ -97,7 +97,7 @@ func (x *slot) open(ctx context.Context, k *activation.Kind, key string) (c capn
 		}
 		var relay *vat.Relay
 		c, relay = vat.NewRelayWith[capnp.Client](x.service.vat, vat.RelayConfig{Answer: refuseWake, OnWait: func() { x.unpark(k, key, relay) }})
-		dormant.SetActorBehind(relay, func() any { return x.actorOf(k, key) })
+		dormant.SetActorBehind(relay, func() *actors.Host { return x.actorOf(k, key) })
 		relay.Connect(o.Client.AddRef())
 		o.relay = relay
 	})
