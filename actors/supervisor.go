@@ -287,7 +287,7 @@ func (h *Host) spendRestart(reason any) (backoff time.Duration, ok bool) {
 
 // giveUp stops an actor that has failed and must not restart, and escalates the failure if its policy says so.
 func (h *Host) giveUp(why string) {
-	err := errcode.Failed(errcode.GaveUp(errors.New(h.Name()+" has stopped: "+why)), errcode.Stopped)
+	err := errcode.Failed(errcode.WithDetail(errors.New(h.Name()+" has stopped: "+why), errcode.GaveUpID, nil), errcode.Stopped)
 	on := h.settings.policy.On
 	switch {
 	case h.Err() != nil: // It was stopped meanwhile.

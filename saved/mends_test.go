@@ -29,7 +29,7 @@ func TestRulesMatter(t *testing.T) {
 		{"reminders are read again after an unsure write", "internal/keyed/record.go", "		r.schedule = nil\n", ""},
 		{"events are dropped after a failed write", "internal/keyed/feed.go", "	w.After = append(w.After, f.latest)\n", ""},
 		{"a feed is read again after an unsure write", "internal/keyed/feed.go", "		f.isKnown = false\n", "		f.latest, f.planned = nil, f.onDisk\n"},
-		{"followers get only what is on disk", "internal/keyed/feed.go", "	f.lane.Add(w)\n", "	f.lane.Add(w)\n	f.ended(next, added, nil)\n	added = nil\n"},
+		{"followers get only what is on disk", "internal/keyed/feed.go", "	f.queue.Add(w)\n", "	f.queue.Add(w)\n	f.ended(next, added, nil)\n	added = nil\n"},
 		{"an object closes if a write cannot read", "internal/keyed/record.go", "lease.Unsure(unreadEntry(err))", "lease.Unsure(unreadEntry(err)).(*lease.UnsureError).Unwrap()"},
 		{"a repeated call finds its receipt", "internal/keyed/receipt.go", "case value != nil:", "case value != nil && false:"},
 		{"only members are members", "postgres/tables.go", "isMember && memberID.MatchString(id)", "isMember"},

@@ -147,7 +147,7 @@ type simNode struct {
 	vat     *vat.Vat
 	service *keyed.Service
 	pool    *sql.DB
-	link    *sqldb.Link
+	link    *sqldb.Connector
 	sockets *simnet.Process
 }
 
@@ -358,15 +358,15 @@ func (s *sim) injectFaults(d time.Duration) {
 			do()
 		})
 	}
-	allLinks := func(do func(*sqldb.Link, time.Duration), d time.Duration) {
+	allLinks := func(do func(*sqldb.Connector, time.Duration), d time.Duration) {
 		for _, n := range s.nodes {
 			do(n.link, d)
 		}
 	}
 	upTo4s := func() time.Duration { return s.upTo(4 * time.Second) }
 	join := fault("a node joins", s.join)
-	shake := fault("database connections break", func() { allLinks((*sqldb.Link).Shake, upTo4s()) })
-	fill := fault("the disk is nearly full", func() { allLinks((*sqldb.Link).Fill, upTo4s()) })
+	shake := fault("database connections break", func() { allLinks((*sqldb.Connector).Shake, upTo4s()) })
+	fill := fault("the disk is nearly full", func() { allLinks((*sqldb.Connector).Fill, upTo4s()) })
 	schedule.Run(s.Context(), d, join, join, shake, shake, fill, fill,
 		fault("a node leaves", func() { s.ending.Go(s.remove().stop) }),
 		fault("a node crashes", func() { s.kill(s.remove()) }),
@@ -378,10 +378,10 @@ func (s *sim) injectFaults(d time.Duration) {
 		}),
 		fault("a node hangs", func() { s.hang(s.any(), upTo4s()) }),
 		fault("statements of a node are late or lost", func() { s.any().link.Disturb(upTo4s()) }),
-		fault("all statements are late or lost", func() { allLinks((*sqldb.Link).Disturb, upTo4s()) }),
-		fault("the database is down", func() { allLinks((*sqldb.Link).BreakAll, schedule.Between(10*time.Millisecond, 5*time.Second)) }),
+		fault("all statements are late or lost", func() { allLinks((*sqldb.Connector).Disturb, upTo4s()) }),
+		fault("the database is down", func() { allLinks((*sqldb.Connector).BreakAll, schedule.Between(10*time.Millisecond, 5*time.Second)) }),
 		fault("replies to writes are lost", func() {
-			allLinks((*sqldb.Link).Mute, 2*time.Second)
+			allLinks((*sqldb.Connector).Mute, 2*time.Second)
 			time.Sleep(2 * time.Second)
 		}),
 		fault("the machines sleep", func() { s.sleep(s.upTo(2 * time.Hour)) }),

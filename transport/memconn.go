@@ -6,12 +6,12 @@ import (
 	"sync"
 )
 
-// memConn is one end of a connection in memory. Its frames go over the lane of its link to the
+// memConn is one end of a connection in memory. Its frames go over the pipe of its link to the
 // inbox of the other end.
 type memConn struct {
 	streamConn // reads from inbox
 	inbox      *inbox
-	lane       *lane
+	pipe       *pipe
 }
 
 // newMemConn makes the end of n for a connection to peer. It reads from in, and writes to out.
@@ -19,17 +19,17 @@ func newMemConn(n *memNetwork, peer Hello, in, out *inbox) *memConn {
 	return &memConn{
 		streamConn: streamConn{local: n.local, peer: peer, remote: memAddr(peer.ID), in: newFrameReader(in, n.cfg.Limits)},
 		inbox:      in,
-		lane:       n.memory.Link(n.local.ID, peer.ID).newLane(out),
+		pipe:       n.memory.Link(n.local.ID, peer.ID).newPipe(out),
 	}
 }
 
-func (c *memConn) WriteFrames(frames [][]byte) error { return c.lane.write(frames) }
-func (c *memConn) CloseWrite() error                 { return c.lane.closeWrite() }
+func (c *memConn) WriteFrames(frames [][]byte) error { return c.pipe.write(frames) }
+func (c *memConn) CloseWrite() error                 { return c.pipe.closeWrite() }
 
 // Close works as with TCP: frames that were written still arrive, and then the peer reads io.EOF.
 func (c *memConn) Close() error {
 	c.inbox.fail(net.ErrClosed)
-	_ = c.lane.closeWrite() // fails if the direction is closed already, or cut
+	_ = c.pipe.closeWrite() // fails if the direction is closed already, or cut
 	return nil
 }
 

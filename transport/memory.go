@@ -234,9 +234,9 @@ var ErrCut = errors.New("transport: the link was cut")
 func (l *Link) Cut() {
 	for _, link := range []*Link{l, l.memory.Link(l.direction.to, l.direction.from)} {
 		link.mu.Lock()
-		for _, lane := range slices.Clone(link.lanes) {
-			lane.breakOff(ErrCut)
-			lane.sink.(*inbox).fail(ErrCut)
+		for _, pipe := range slices.Clone(link.pipes) {
+			pipe.breakOff(ErrCut)
+			pipe.sink.(*inbox).fail(ErrCut)
 		}
 		link.mu.Unlock()
 	}

@@ -95,8 +95,8 @@ func TestLinkHoldAndFree(t *testing.T) {
 		if err := <-end; err != io.EOF {
 			t.Errorf("the end: %v, want io.EOF", err)
 		}
-		if n := len(link.lanes); n != 0 {
-			t.Errorf("the link remembers %d lanes and connections that are gone", n)
+		if n := len(link.pipes); n != 0 {
+			t.Errorf("the link remembers %d pipes and connections that are gone", n)
 		}
 	})
 }

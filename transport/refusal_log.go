@@ -5,19 +5,19 @@ import (
 	"log/slog"
 	"sync"
 	"time"
+
+	"github.com/vatwork/vatwork/internal/syncutil"
 )
 
 // refusalLines is how often a message is logged in a minute, at most.
 const refusalLines = 10
 
 // A refusalLog logs faults that any stranger can cause. It writes each message at most refusalLines
-// times a minute, so that they cannot fill the disk, and then logs how many it left out.
+// times a minute, so that they cannot fill the disk, and says in the next line how many it left out.
 type refusalLog struct {
 	logger *slog.Logger
 
-	mu    sync.Mutex
-	begun time.Time      // the current minute
-	lines map[string]int // messages since then
+	limits sync.Map // a *syncutil.LogLimit for each message
 }
 
 // log logs msg, which must be a constant.
@@ -26,17 +26,8 @@ func (l *refusalLog) log(level slog.Level, msg string, args ...any) {
 	if !l.logger.Enabled(ctx, level) {
 		return
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if now := time.Now(); now.Sub(l.begun) >= time.Minute {
-		for msg, lines := range l.lines {
-			if lines > refusalLines {
-				l.logger.Warn("messages left out of the log", "message", msg, "count", lines-refusalLines)
-			}
-		}
-		l.begun, l.lines = now, map[string]int{}
-	}
-	if l.lines[msg]++; l.lines[msg] <= refusalLines {
+	limit, _ := l.limits.LoadOrStore(msg, new(syncutil.LogLimit))
+	if args, ok := limit.(*syncutil.LogLimit).Allow(refusalLines, time.Minute, args...); ok {
 		l.logger.Log(ctx, level, msg, args...)
 	}
 }

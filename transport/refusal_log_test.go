@@ -24,7 +24,7 @@ func TestRefusalLog(t *testing.T) {
 		if lines := strings.Count(got, "msg=refused"); lines != refusalLines+1 {
 			t.Errorf("%d lines, want %d in one minute and 1 in the next", lines, refusalLines)
 		}
-		for _, want := range []string{"msg=another", "message=refused count=5"} {
+		for _, want := range []string{"msg=another", `msg=refused "earlier ones not logged"=5`} {
 			if !strings.Contains(got, want) {
 				t.Errorf("the log has no %q: %s", want, got)
 			}

@@ -16,7 +16,7 @@ import (
 // goroutine, but not from the valve's predicates.
 type Valve struct {
 	mu     sync.Mutex // guards what follows, and is held while a predicate runs
-	lanes  []*lane
+	pipes  []*pipe
 	held   bool                      // new frames are held back
 	holdIf func(*capnp.Message) bool // the predicate that sets held, or nil
 
@@ -32,20 +32,20 @@ func NewValve() *Valve { return &Valve{} }
 // frame is held or delayed, WriteFrames returns at once, and a later call returns the error of
 // writing it. Close drops the held frames.
 func (v *Valve) Wrap(c Conn) Conn {
-	return &valveConn{Conn: c, lane: v.newLane(c)}
+	return &valveConn{Conn: c, pipe: v.newPipe(c)}
 }
 
-func (v *Valve) newLane(s sink) *lane {
-	l := &lane{valve: v, sink: s}
+func (v *Valve) newPipe(s sink) *pipe {
+	l := &pipe{valve: v, sink: s}
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.lanes = append(v.lanes, l)
+	v.pipes = append(v.pipes, l)
 	return l
 }
 
-// forget removes a lane that has ended. The caller must hold v.mu.
-func (v *Valve) forget(l *lane) {
-	v.lanes = slices.DeleteFunc(v.lanes, func(other *lane) bool { return other == l })
+// forget removes a pipe that has ended. The caller must hold v.mu.
+func (v *Valve) forget(l *pipe) {
+	v.pipes = slices.DeleteFunc(v.pipes, func(other *pipe) bool { return other == l })
 }
 
 // Hold holds back all frames that are written from now on, until Free.
@@ -67,14 +67,14 @@ func (v *Valve) HoldIf(pred func(frame *capnp.Message) bool) {
 func (v *Valve) Free() {
 	v.mu.Lock()
 	v.held, v.holdIf = false, nil
-	lanes := slices.Clone(v.lanes)
-	for _, l := range lanes {
+	pipes := slices.Clone(v.pipes)
+	for _, l := range pipes {
 		for _, it := range l.queue {
 			it.held = false
 		}
 	}
 	v.mu.Unlock()
-	for _, l := range lanes {
+	for _, l := range pipes {
 		_ = l.drain() // The next write returns the error.
 	}
 }
@@ -84,7 +84,7 @@ func (v *Valve) Held() int {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	n := 0
-	for _, l := range v.lanes {
+	for _, l := range v.pipes {
 		for _, it := range l.queue {
 			if it.held && it.frame != nil {
 				n++
@@ -118,15 +118,15 @@ func (v *Valve) judgeLocked(frame []byte) {
 // valveConn is a connection whose writes go through a valve.
 type valveConn struct {
 	Conn
-	lane *lane
+	pipe *pipe
 }
 
-func (c *valveConn) WriteFrames(frames [][]byte) error { return c.lane.write(frames) }
-func (c *valveConn) CloseWrite() error                 { return c.lane.closeWrite() }
+func (c *valveConn) WriteFrames(frames [][]byte) error { return c.pipe.write(frames) }
+func (c *valveConn) CloseWrite() error                 { return c.pipe.closeWrite() }
 
 func (c *valveConn) Close() error {
-	c.lane.valve.mu.Lock()
-	c.lane.breakOff(net.ErrClosed)
-	c.lane.valve.mu.Unlock()
+	c.pipe.valve.mu.Lock()
+	c.pipe.breakOff(net.ErrClosed)
+	c.pipe.valve.mu.Unlock()
 	return c.Conn.Close()
 }

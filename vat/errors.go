@@ -99,17 +99,8 @@ func WithDetail(err error, id uint64, data []byte) error {
 	if err == nil {
 		return nil
 	}
-	return detailed{err, id, data}
+	return errcode.WithDetail(err, id, data)
 }
-
-type detailed struct {
-	error
-	id   uint64
-	data []byte
-}
-
-func (d detailed) Unwrap() error                    { return d.error }
-func (d detailed) Detail() (id uint64, data []byte) { return d.id, d.data }
 
 // DetailOf returns the data that WithDetail added to err, or to an error that it wraps. It reports false if there is
 // none with that id.

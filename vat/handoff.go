@@ -1,7 +1,6 @@
 package vat
 
 import (
-	"math/bits"
 	"time"
 
 	"github.com/vatwork/vatwork/transport"
@@ -72,26 +71,20 @@ func (v *Vat) IntroducersOf(peer transport.VatID) (all []transport.VatID) {
 	return all
 }
 
-// A logCount counts an event that a peer can repeat as often as it likes.
-type logCount uint
-
-// add counts the event, and reports whether to log it: the first 16 times, and then at each power of two.
-func (n *logCount) add() bool {
-	*n++
-	return *n <= 16 || bits.OnesCount(uint(*n)) == 1
-}
+// maxHandoffLines is how often per minute a vat logs a handoff problem that a peer can repeat at will.
+const maxHandoffLines = 16
 
 // logRefusal logs, in a turn, that a peer asked for a capability meant for another vat.
 func (v *Vat) logRefusal(peer, introducer rpc.VatID, err error) {
-	if v.refusals.add() {
-		v.log.Warn("handoff refused", "peer", peer, "introducer", introducer, "err", err, "count", uint(v.refusals))
+	if attrs, ok := v.refusals.Allow(maxHandoffLines, time.Minute, "peer", peer, "introducer", introducer, "err", err); ok {
+		v.log.Warn("handoff refused", attrs...)
 	}
 }
 
 // logLimited logs, in a turn, that handoffs to a peer have reached their limit.
 func (v *Vat) logLimited(recipient, host rpc.VatID) {
-	if v.limited.add() {
-		v.log.Warn("too many references wait to be picked up, so calls on new ones are proxied", "peer", v.peers.NameOf(recipient),
-			"host", v.peers.NameOf(host), "limit", "Limits.Provisions", "count", uint(v.limited))
+	if attrs, ok := v.limited.Allow(maxHandoffLines, time.Minute, "limit", "Limits.Provisions"); ok {
+		attrs = append([]any{"peer", v.peers.NameOf(recipient), "host", v.peers.NameOf(host)}, attrs...)
+		v.log.Warn("too many references wait to be picked up, so calls on new ones are proxied", attrs...)
 	}
 }

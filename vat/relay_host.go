@@ -76,7 +76,7 @@ func (h *relayHost) Deliver(c *session.Call) turns.Task {
 // takesBatch reports whether x can forward a peer's batch as a whole. Only a durable object's relay knows that its next object
 // takes batches, too.
 func (x *Relay) takesBatch(c *session.Call) bool {
-	if !x.isFront() {
+	if !(*relayHost)(x).isFront() {
 		return false
 	}
 	content, _ := c.Content.(*wire.Content)

@@ -7,5 +7,5 @@ import (
 
 // DescribeMailbox implements session.MailboxHost.
 func (h *relayHost) DescribeMailbox(isIndirect bool) *rpc.Mailbox {
-	return flow.DescribeMailbox(h.object, isIndirect || h.actor == nil) // A durable object's relay is its own capability.
+	return flow.DescribeMailbox(h.object, isIndirect || !h.isFront()) // A durable object's relay is its own capability.
 }

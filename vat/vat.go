@@ -30,7 +30,7 @@ import (
 // A Vat serves objects and calls the objects of other vats. All methods are safe for concurrent use.
 //
 // Internal packages do the work: session has the protocol, peers connects it to the network, and
-// calls and gocapnp to local code.
+// engine and gocapnp to local code.
 type Vat struct {
 	network transport.Network
 	log     *slog.Logger
@@ -44,7 +44,7 @@ type Vat struct {
 	holds     atomic.Int64 // see Hold
 	stop      stopSequence
 	dead      deadLetters
-	collected collectedLog
+	collected syncutil.LogLimit
 
 	system     *actor.ActorSystem
 	root       *actor.PID          // the actor of the vat, which supervises the sessions and the objects of Spawn
@@ -56,8 +56,8 @@ type Vat struct {
 	relays     map[*Relay]struct{} // in use
 	relayNames map[*Relay]string   // of the relays that Waiting counts
 	guards     map[string]*guard   // of the narrowed references that the vat checks, by their ids
-	refusals   logCount            // see logRefusal
-	limited    logCount            // see logLimited
+	refusals   syncutil.LogLimit   // see logRefusal
+	limited    syncutil.LogLimit   // see logLimited
 
 	ctx      context.Context // done when the vat closes
 	cancel   context.CancelFunc

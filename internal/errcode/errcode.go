@@ -1,38 +1,30 @@
 package errcode
 
-import (
-	"capnproto.org/go/capnp/v3/exc"
-)
+import "capnproto.org/go/capnp/v3/exc"
 
-// The texts of the codes that package vat exports. They are sent to other vats, so they must not change.
+// The IDs of exception details, and the texts of the codes that package vat exports. They are sent to other vats, so they
+// must not change.
 const (
+	// CodeID marks the detail that has the text of a Code. It is the only one that a refused stranger gets.
+	CodeID = 0xe1c5a0d2f7b3946b
+
+	// GaveUpID marks the error of an actor that has failed and will not restart, so that health checks can tell it from
+	// that of an actor that was stopped on purpose.
+	GaveUpID = 0xb7f04c1d93a6e258
+
 	Panicked   = "the method panicked"
 	Stopped    = "the actor has stopped"
 	NoSuchName = "no such name"
 )
 
-// With adds a code to err without changing its text. The codes that err already has come first.
-func With(err error, text string) error { return coded{err, code(text)} }
+// A Code is a vat.ErrorCode, for the packages that can't import that type or don't export their codes.
+type Code string
 
-// Failed is like With, and returns an exception of the type failed.
-func Failed(err error, text string) error {
-	return &exc.Exception{Type: exc.Failed, Cause: With(err, text)}
-}
-
-type coded struct {
-	error
-	code code
-}
-
-func (c coded) Unwrap() []error { return []error{c.error, c.code} }
-
-type code string
-
-func (c code) Error() string                    { return string(c) }
-func (c code) Detail() (id uint64, data []byte) { return CodeID, []byte(c) }
+func (c Code) Error() string                    { return string(c) }
+func (c Code) Detail() (id uint64, data []byte) { return CodeID, []byte(c) }
 
 // Is matches the vat.ErrorCode with the same text.
-func (c code) Is(target error) bool {
+func (c Code) Is(target error) bool {
 	other, ok := target.(interface{ Detail() (uint64, []byte) })
 	if !ok {
 		return false
@@ -40,3 +32,30 @@ func (c code) Is(target error) bool {
 	id, data := other.Detail()
 	return id == CodeID && string(data) == string(c)
 }
+
+// With adds a code to err without changing its text. The codes that err already has come first.
+func With(err error, code Code) error { return coded{err, code} }
+
+// Failed is like With, and returns an exception of the type failed.
+func Failed(err error, code Code) error {
+	return &exc.Exception{Type: exc.Failed, Cause: With(err, code)}
+}
+
+type coded struct {
+	error
+	code Code
+}
+
+func (c coded) Unwrap() []error { return []error{c.error, c.code} }
+
+// WithDetail implements vat.WithDetail, for an err that is not nil.
+func WithDetail(err error, id uint64, data []byte) error { return detailed{err, id, data} }
+
+type detailed struct {
+	error
+	id   uint64
+	data []byte
+}
+
+func (d detailed) Unwrap() error                    { return d.error }
+func (d detailed) Detail() (id uint64, data []byte) { return d.id, d.data }

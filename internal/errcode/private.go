@@ -8,9 +8,6 @@ import (
 // PrivateID marks the Detail of an exception that has the beginning of its private part. So a node that passes an exception on knows that part, too.
 const PrivateID = 0xd1c5be3f0a4e7296
 
-// CodeID marks the Detail that has the text of a vat.ErrorCode. It is the only one that a refused stranger gets.
-const CodeID = 0xe1c5a0d2f7b3946b
-
 // maxMark is enough to find the private part of a text. An exception has little room for details.
 const maxMark = 200
 

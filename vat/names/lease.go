@@ -5,15 +5,15 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
+	"github.com/vatwork/vatwork/internal/errcode"
 	"github.com/vatwork/vatwork/transport/vatnet"
-	"github.com/vatwork/vatwork/vat"
 )
 
 // This file tells reconnecting references that their name leads to another object. The former holder watches the name for
 // all of them, so a reference needs no watch of its own.
 
 // superseded is the code of the error with which a host reports that.
-const superseded vat.ErrorCode = "name was published again"
+const superseded errcode.Code = "name was published again"
 
 // A lease is the host capability in the offers of one published object. Registry.mu guards it.
 type lease struct {

@@ -8,6 +8,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/exc"
 
+	"github.com/vatwork/vatwork/internal/errcode"
 	"github.com/vatwork/vatwork/internal/lifecycle/stop"
 	"github.com/vatwork/vatwork/transport/vatnet"
 	"github.com/vatwork/vatwork/vat"
@@ -32,7 +33,7 @@ const (
 )
 
 // stillStopping is the code of a failed lookup whose former holder is still there, and may answer otherwise a moment later.
-const stillStopping vat.ErrorCode = "node is stopping"
+const stillStopping errcode.Code = "node is stopping"
 
 const (
 	// borrowPause is the longest pause between such lookups.
@@ -55,7 +56,7 @@ func (r *Registry) borrow(ctx context.Context, q query, missing offer, err error
 		}
 	}
 	if slices.ContainsFunc(holders, r.isConnected) {
-		err = &exc.Exception{Type: exc.Disconnected, Cause: codedError{err, stillStopping}}
+		err = &exc.Exception{Type: exc.Disconnected, Cause: errcode.With(err, stillStopping)}
 	}
 	return missing, err
 }
@@ -81,14 +82,6 @@ func (r *Registry) borrowFrom(ctx context.Context, held Record, q query) offer {
 	o, _ := r.getAt(ctx, held.Holder, q)
 	return o
 }
-
-// A codedError has a code that is not part of its text.
-type codedError struct {
-	error
-	code vat.ErrorCode
-}
-
-func (e codedError) Unwrap() []error { return []error{e.error, e.code} }
 
 // formerHolders returns the records of a name whose holders may be stopping: those that have left the cluster, and those that
 // the lookup has just asked in vain, because gossip may not have reported yet that they have.

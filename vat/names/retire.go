@@ -53,7 +53,7 @@ func (h *hostServer) UntilBroken(ctx context.Context, call vatnet.Watched_untilB
 	case <-h.stopping:
 		return disconnected("node %s is stopping", h.name)
 	case <-h.superseded:
-		return errcode.With(disconnected("the name has moved from an object at node %s", h.name), string(superseded))
+		return errcode.With(disconnected("the name has moved from an object at node %s", h.name), superseded)
 	case <-ctx.Done():
 		return ctx.Err()
 	}

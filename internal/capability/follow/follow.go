@@ -26,8 +26,7 @@ var missing = capnp.Method{InterfaceID: directoryapi.WatcherMethods(nil, nil)[0]
 // queued is another one. Vats answer missing on arrival, but this one waits in the mailbox.
 var queued = capnp.Method{InterfaceID: missing.InterfaceID, MethodID: math.MaxUint16 - 1, MethodName: "queued"}
 
-// askLimit is flow.AskLimit, which a vat answers without waiting for the object.
-var askLimit = capnp.Method{InterfaceID: capability.Serving.ID(), MethodID: 1}
+var askLimit = capnp.Method{InterfaceID: capability.Serving.ID(), MethodID: capability.LimitMethod}
 
 var left = capnp.Method{InterfaceID: capability.LeftID, MethodName: "left"}
 
@@ -77,7 +76,7 @@ func countBegun(ctx context.Context, object capnp.Client) (uint32, error) {
 	answer, release := object.SendCall(ctx, capnp.Send{Method: askLimit})
 	defer release()
 	results, err := answer.Struct()
-	return results.Uint32(16), err
+	return capability.ReadLimit(results).Begun, err
 }
 
 // Reaches reports whether a call with ctx reaches an object, however busy that is. It releases the client.

@@ -9,10 +9,10 @@ import (
 	"github.com/vatwork/vatwork/saved/database"
 )
 
-// A Write changes entries of one slot, all or none. Set its exported fields before Lane.Add.
+// A Write changes entries of one slot, all or none. Set its exported fields before SlotQueue.Add.
 type Write struct {
 	Entries []database.Entry
-	After   []*Write      // earlier writes in the same lane that this one depends on; may have nil elements
+	After   []*Write      // earlier writes in the same slot queue that this one depends on; may have nil elements
 	Ended   []func(error) // called before Wait returns; they must not block
 
 	size int
@@ -27,7 +27,7 @@ func Failed(err error) *Write {
 	return w
 }
 
-// Wait returns nil once w is on disk, or if w is nil. After an error, w may be there all the same. All earlier writes of its lane have ended, too.
+// Wait returns nil once w is on disk, or if w is nil. After an error, w may be there all the same. All earlier writes of its slot queue have ended, too.
 func (w *Write) Wait() error {
 	if w == nil {
 		return nil
@@ -64,13 +64,13 @@ func (w *Write) end(err error) {
 type Queue struct {
 	Group database.GroupWriter // nil if the database writes only one slot at a time
 
-	mu        sync.Mutex // guards the fields below, and those of the lanes
-	ready     []*Lane    // with waiting writes, and none on their way
-	hasSender bool       // see send
+	mu        sync.Mutex   // guards the fields below, and those of the slot queues
+	ready     []*SlotQueue // with waiting writes, and none on their way
+	hasSender bool         // see send
 }
 
-// A Lane has the writes of a slot.
-type Lane struct {
+// A SlotQueue has the writes of a slot.
+type SlotQueue struct {
 	Queue *Queue
 	Held  database.Held
 	Set   func(context.Context, ...database.Entry) error // calls Held.Set
@@ -83,7 +83,7 @@ type Lane struct {
 const overhead = 64
 
 // Add adds a write, and returns at once.
-func (l *Lane) Add(w *Write) {
+func (l *SlotQueue) Add(w *Write) {
 	w.done, w.size = make(chan struct{}), overhead
 	for _, e := range w.Entries {
 		w.size += overhead + len(e.Key) + len(e.Value)
@@ -96,7 +96,7 @@ func (l *Lane) Add(w *Write) {
 }
 
 // readyLocked lets the waiting writes go with one of the next statements.
-func (l *Lane) readyLocked() {
+func (l *SlotQueue) readyLocked() {
 	q := l.Queue
 	l.isBusy = true
 	q.ready = append(q.ready, l)
@@ -125,9 +125,9 @@ func (q *Queue) send() {
 	}
 }
 
-// A batch is the part of one lane in a group.
+// A batch is the part of one slot queue in a group.
 type batch struct {
-	lane   *Lane
+	queue  *SlotQueue
 	writes []*Write
 }
 
@@ -156,14 +156,14 @@ func (q *Queue) take() (group []batch) {
 func (q *Queue) write(group []batch) {
 	all := make([]database.SlotWrite, len(group))
 	for i, b := range group {
-		all[i] = database.SlotWrite{Slot: b.lane.Held, Entries: b.prepare()}
+		all[i] = database.SlotWrite{Slot: b.queue.Held, Entries: b.prepare()}
 	}
 	if len(group) > 1 && q.Group != nil {
 		q.Group.SetTogether(context.Background(), all)
 	}
 	var alone sync.WaitGroup
 	for i, b := range group {
-		set := func() { b.end(b.lane.Set(context.Background(), all[i].Entries...)) }
+		set := func() { b.end(b.queue.Set(context.Background(), all[i].Entries...)) }
 		switch {
 		case all[i].IsDone || len(all[i].Entries) == 0:
 			b.end(nil)
@@ -198,12 +198,12 @@ func (b batch) prepare() (entries []database.Entry) {
 	return entries
 }
 
-// end ends the writes in their order, dropped ones included, and lets the next ones of the lane go.
+// end ends the writes in their order, dropped ones included, and lets the next ones of the slot queue go.
 func (b batch) end(err error) {
 	for _, w := range b.writes {
 		w.end(cmp.Or(w.err, err))
 	}
-	l := b.lane
+	l := b.queue
 	l.Queue.mu.Lock()
 	defer l.Queue.mu.Unlock()
 	if l.isBusy = false; len(l.waiting) > 0 {

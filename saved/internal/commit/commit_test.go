@@ -18,8 +18,8 @@ type statement struct {
 	outcome chan error
 }
 
-func newLane(q *Queue, statements chan<- statement) *Lane {
-	return &Lane{Queue: q, Set: func(_ context.Context, entries ...database.Entry) error {
+func newSlotQueue(q *Queue, statements chan<- statement) *SlotQueue {
+	return &SlotQueue{Queue: q, Set: func(_ context.Context, entries ...database.Entry) error {
 		s := statement{outcome: make(chan error)}
 		for _, e := range entries {
 			s.keys += e.Key
@@ -29,7 +29,7 @@ func newLane(q *Queue, statements chan<- statement) *Lane {
 	}}
 }
 
-func add(l *Lane, key string, bytes int, after ...*Write) *Write {
+func add(l *SlotQueue, key string, bytes int, after ...*Write) *Write {
 	w := &Write{Entries: []database.Entry{{Key: key, Value: make([]byte, bytes)}}, After: after}
 	l.Add(w)
 	return w
@@ -40,7 +40,7 @@ func add(l *Lane, key string, bytes int, after ...*Write) *Write {
 func TestDropped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		statements := make(chan statement)
-		l := newLane(new(Queue), statements)
+		l := newSlotQueue(new(Queue), statements)
 		a := add(l, "a", 0)
 		first := <-statements
 		b := add(l, "b", 0)
@@ -63,7 +63,7 @@ func TestDropped(t *testing.T) {
 func TestLargeAndSlow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		statements, q := make(chan statement), new(Queue)
-		slow, other := newLane(q, statements), newLane(q, statements)
+		slow, other := newSlotQueue(q, statements), newSlotQueue(q, statements)
 		add(slow, "a", 0)
 		hanging := <-statements
 		add(slow, "b", 0)
@@ -89,7 +89,7 @@ func TestLargeAndSlow(t *testing.T) {
 // TestEachKeyOnce changes the same entries several times. A database gets only the last change of each, because it may apply them in any order.
 func TestEachKeyOnce(t *testing.T) {
 	var got []string
-	l := &Lane{Queue: new(Queue), Set: func(_ context.Context, entries ...database.Entry) error {
+	l := &SlotQueue{Queue: new(Queue), Set: func(_ context.Context, entries ...database.Entry) error {
 		for _, e := range entries {
 			got = append(got, e.Key+"="+string(e.Value))
 		}

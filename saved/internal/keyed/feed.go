@@ -26,7 +26,7 @@ const (
 type feed struct {
 	name  string
 	lease *lease.Lease
-	lane  *commit.Lane
+	queue *commit.SlotQueue
 
 	trimming lock.Lock // held by Trim and erase; guards oldest
 	oldest   int64     // the time of the first event, or an earlier one
@@ -43,9 +43,9 @@ type feed struct {
 	watchers    map[chan<- struct{}]bool
 }
 
-// newFeed returns a feed in the slot that has the lease and the lane.
-func newFeed(name string, l *lease.Lease, lane *commit.Lane) *feed {
-	return &feed{name: name, lease: l, lane: lane, trimming: lock.New(), writing: lock.New()}
+// newFeed returns a feed in the slot that has the lease and the write queue.
+func newFeed(name string, l *lease.Lease, queue *commit.SlotQueue) *feed {
+	return &feed{name: name, lease: l, queue: queue, trimming: lock.New(), writing: lock.New()}
 }
 
 func (f *feed) prefix() string { return events + f.name + "/" }
@@ -128,7 +128,7 @@ func (f *feed) look(ctx context.Context) (storeapi.Bounds, []storeapi.Event, err
 	}
 }
 
-// Append numbers the events, adds them to w, and adds w to the lane.
+// Append numbers the events, adds them to w, and adds w to the write queue.
 func (f *feed) Append(ctx context.Context, w *commit.Write, added []storeapi.Event) error {
 	return f.write(ctx, w, added, 0, 0)
 }
@@ -159,7 +159,7 @@ func (f *feed) write(ctx context.Context, w *commit.Write, added []storeapi.Even
 	}
 	w.After = append(w.After, f.latest)
 	w.Ended = append(w.Ended, func(err error) { f.ended(next, added, err) })
-	f.lane.Add(w)
+	f.queue.Add(w)
 	f.planned, f.latest = next, w
 	return nil
 }

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork/internal/osutil/clock"
+	"github.com/vatwork/vatwork/internal/syncutil"
 	"github.com/vatwork/vatwork/saved/internal/lease"
-	"github.com/vatwork/vatwork/saved/internal/lock"
 	"github.com/vatwork/vatwork/vat"
 )
 
@@ -142,7 +142,7 @@ func (s *Service) drain(all []*slot) {
 }
 
 // awaitCallers waits for the end of sessions whose callers have to leave. Then it ends the methods that last until a shutdown.
-func (x *slot) awaitCallers(ctx context.Context, sessions ...*lock.Counter) {
+func (x *slot) awaitCallers(ctx context.Context, sessions ...*syncutil.Counter) {
 	for _, open := range sessions {
 		if !open.AwaitIdle(ctx) && x.service.handover.Err() == nil {
 			x.service.Log.Warn("some callers have not noticed that their durable objects are moving", "slot", x.number)
@@ -176,7 +176,7 @@ func awaitOwnMethods(ctx context.Context, all []*slot) bool {
 			return false
 		}
 	}
-	var queued lock.Counter // objects with calls that have not begun
+	var queued syncutil.Counter // objects with calls that have not begun
 	for _, x := range all {
 		for _, o := range x.loaded() {
 			queued.Begin()

@@ -20,12 +20,12 @@ func (emptyDatabase) Get(context.Context, string) ([]byte, error) { return nil, 
 
 // TestTrimBusyFeed adds an event during each commit. Trim returns all the same: the other feeds of the node wait for that.
 func TestTrimBusyFeed(t *testing.T) {
-	lane := &commit.Lane{Queue: new(commit.Queue)}
-	f := newFeed("room", lease.New(emptyDatabase{}, nil), lane)
+	queue := &commit.SlotQueue{Queue: new(commit.Queue)}
+	f := newFeed("room", lease.New(emptyDatabase{}, nil), queue)
 	var isOver atomic.Bool
 	defer isOver.Store(true)
 	removals := 0
-	lane.Set = func(ctx context.Context, entries ...database.Entry) error {
+	queue.Set = func(ctx context.Context, entries ...database.Entry) error {
 		if slices.ContainsFunc(entries, func(e database.Entry) bool { return e.Value == nil }) {
 			removals++
 		}

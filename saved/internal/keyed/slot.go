@@ -16,6 +16,7 @@ import (
 	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/internal/lifecycle/dormant"
+	"github.com/vatwork/vatwork/internal/syncutil"
 	"github.com/vatwork/vatwork/saved/database"
 	"github.com/vatwork/vatwork/saved/internal/activation"
 	"github.com/vatwork/vatwork/saved/internal/commit"
@@ -31,14 +32,14 @@ type slot struct {
 	*lease.Lease
 	service *Service
 	number  int
-	writes  commit.Lane
+	writes  commit.SlotQueue
 	feeds   map[string]*feed  // by kind
 	alarms  map[string]*alarm // by queue
 
 	receipts receipts
 
-	remoteSessions lock.Counter // of callers from other vats
-	localSessions  lock.Counter
+	remoteSessions syncutil.Counter // of callers from other vats
+	localSessions  syncutil.Counter
 	shutdown       atomic.Pointer[shutdown] // replaced by serve
 
 	unhosted lock.Lock // record.updating of all objects that have a reminder, and cannot be hosted
@@ -56,7 +57,7 @@ func newSlot(s *Service, number int, held database.Held) *slot {
 		Lease: lease.New(held, s.member.Confirm), service: s, number: number, feeds: map[string]*feed{},
 		unhosted: lock.New(), advanced: make(chan struct{}), objects: map[string]*object{}, parked: map[string]*vat.Relay{},
 	}
-	x.writes = commit.Lane{Queue: &s.writes, Held: held, Set: x.Set}
+	x.writes = commit.SlotQueue{Queue: &s.writes, Held: held, Set: x.Set}
 	x.receipts = receipts{slot: x, unwritten: map[string]*receipt{}}
 	x.alarms = map[string]*alarm{wakeQueue: {slot: x, queue: wakeQueue}, namedQueue: {slot: x, queue: namedQueue}}
 	for kind := range s.Kinds {

@@ -11,8 +11,8 @@ import (
 
 	"capnproto.org/go/capnp/v3/exc"
 
+	"github.com/vatwork/vatwork/internal/syncutil"
 	"github.com/vatwork/vatwork/saved/database"
-	"github.com/vatwork/vatwork/saved/internal/lock"
 	"github.com/vatwork/vatwork/saved/internal/storage"
 )
 
@@ -31,10 +31,10 @@ type Lease struct {
 	// renewed waits until the lease is renewed if that is late, and returns nil if no other node has had it meanwhile; nil if it can't be renewed.
 	renewed func(context.Context) error
 
-	lock.Counter // of the methods of the objects, and of other work that has to end before the lease does
+	syncutil.Counter // of the methods of the objects, and of other work that has to end before the lease does
 
-	servers lock.Counter // that are open, or being opened
-	isOver  atomic.Bool  // see Finish
+	servers syncutil.Counter // that are open, or being opened
+	isOver  atomic.Bool      // see Finish
 }
 
 // New returns a lease of the entries in db, which lasts until its methods Lose and Finish are called. renewed is database.Membership.Confirm for

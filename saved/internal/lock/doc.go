@@ -1,2 +1,2 @@
-// Package lock has a mutex that can be held while a database or another node is asked, and other ways to wait for goroutines.
+// Package lock has mutexes that can be held while a database or another node is asked.
 package lock

@@ -1,7 +1,6 @@
 package lock
 
 import (
-	"context"
 	"sync"
 )
 
@@ -30,55 +29,6 @@ func Signal(c chan<- struct{}) {
 	case c <- struct{}{}:
 	default:
 	}
-}
-
-// A Counter counts things that run, from Begin to End. Unlike with a sync.WaitGroup, they may begin at any time, and a wait has a deadline.
-type Counter struct {
-	mu      sync.Mutex // guards the fields below
-	running int
-	idle    chan struct{} // closed when nothing runs; nil while nobody waits for that
-}
-
-func (c *Counter) Begin() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.running++
-}
-
-func (c *Counter) End() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.running--; c.running == 0 && c.idle != nil {
-		close(c.idle)
-		c.idle = nil
-	}
-}
-
-// IsBusy reports whether something runs.
-func (c *Counter) IsBusy() bool { return c.watch() != nil }
-
-// AwaitIdle waits for a moment in which nothing runs. It returns false if ctx is done first.
-func (c *Counter) AwaitIdle(ctx context.Context) bool {
-	idle := c.watch()
-	if idle == nil {
-		return true
-	}
-	select {
-	case <-idle:
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}
-
-// watch returns a channel that is closed when nothing runs any more, or nil if nothing does now.
-func (c *Counter) watch() <-chan struct{} {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.running > 0 && c.idle == nil {
-		c.idle = make(chan struct{})
-	}
-	return c.idle
 }
 
 // An RWLock is like a Lock, for a sync.RWMutex. The zero value is unlocked. A waiting writer keeps new readers out.

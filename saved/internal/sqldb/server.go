@@ -383,8 +383,8 @@ func (s *Server) HasNeighbor() bool {
 }
 
 // Connect returns a pool for one node.
-func (s *Server) Connect(seed uint64) (*sql.DB, *Link) {
-	l := &Link{server: s, rand: rand.New(rand.NewPCG(seed, 0)), latency: time.Millisecond, cut: make(chan struct{})}
+func (s *Server) Connect(seed uint64) (*sql.DB, *Connector) {
+	l := &Connector{server: s, rand: rand.New(rand.NewPCG(seed, 0)), latency: time.Millisecond, cut: make(chan struct{})}
 	if l.rand.IntN(4) == 0 {
 		l.latency = 100 * time.Millisecond
 	}

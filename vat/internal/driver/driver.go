@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/vatwork/vatwork/internal/syncutil"
 	"github.com/vatwork/vatwork/internal/syncutil/pool"
 	"github.com/vatwork/vatwork/vat/internal/collector"
 	"github.com/vatwork/vatwork/vat/internal/fault"
@@ -96,7 +97,7 @@ type Driver struct {
 	inBubble  bool        // see Drop
 	isClosed  atomic.Bool // Drop reads this instead of e.closed, which can't be used outside the bubble.
 	started   time.Time
-	shutdowns shutdowns
+	shutdowns syncutil.Counter // the running Shutdown methods of plain objects, and the releases that may lead to one
 
 	// These belong to the loop:
 	work      session.Work        // reused for the next TakeWork

@@ -7,7 +7,7 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/turns"
 )
 
-// IsInBubble reports whether the vat was made in such a test.
+// IsInBubble reports whether the vat was made in a testing/synctest bubble.
 func (e *Driver) IsInBubble() bool { return e.inBubble }
 
 // Drop handles x at some later time. The garbage collector calls it from outside any synctest bubble. If the vat lives in a bubble, x

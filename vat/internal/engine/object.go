@@ -318,14 +318,13 @@ func (m *Incoming) Park(ended <-chan struct{}, why func() error) error {
 
 // tellLimit answers flow.AskLimit, between turns.
 func (b *binding) tellLimit(c *session.Call) {
-	content, results, err := wire.NewContent(capnp.ObjectSize{DataSize: 24})
+	content, results, err := wire.NewContent(capability.LimitResultsSize)
 	if err != nil {
 		c.Fail(err)
 		return
 	}
-	results.SetUint64(0, uint64(b.box.Limit().Count))
-	results.SetUint64(8, uint64(b.box.Limit().Bytes))
-	results.SetUint32(16, b.box.Counts().Begun)
+	limit := b.box.Limit()
+	capability.LimitResults{Count: uint64(limit.Count), Bytes: uint64(limit.Bytes), Begun: b.box.Counts().Begun}.Write(results)
 	graph.ReleaseAll(c.Caps)
 	c.Results.Return(content, content.Size(), nil)
 }

@@ -31,7 +31,7 @@ type remote struct {
 }
 
 // AskLimit is the method of vatnet.Serving that returns the limit of a mailbox.
-var AskLimit = rpc.Method{Interface: capability.Serving.ID(), Ordinal: 1}
+var AskLimit = rpc.Method{Interface: capability.Serving.ID(), Ordinal: capability.LimitMethod}
 
 // ask asks for the limit of the receiver's mailbox, and whether it takes batches. An empty batch asks the latter.
 func (l *Lane) ask(receiver graph.Destination) {
@@ -39,8 +39,9 @@ func (l *Lane) ask(receiver graph.Destination) {
 	l.hasAsked = true
 	if l.peer == nil || l.peer.TellsMailboxLimits() {
 		e.Put(receiver, AskLimit, nil, func(results capnp.Struct, _ error) turns.Task {
-			l.tell(results.Uint64(0), results.Uint64(8))
-			l.begun.Store(results.Uint32(16))
+			limit := capability.ReadLimit(results)
+			l.tell(limit.Count, limit.Bytes)
+			l.begun.Store(limit.Begun)
 			l.updateLimit()
 			return nil
 		})
@@ -120,7 +121,7 @@ func (l *Lane) AskBegun(to func() graph.Destination) {
 		}
 		e.Put(r.Receiver, AskLimit, nil, func(results capnp.Struct, err error) turns.Task {
 			if err == nil {
-				l.begun.Store(results.Uint32(16))
+				l.begun.Store(capability.ReadLimit(results).Begun)
 			}
 			close(answered)
 			return nil

@@ -14,19 +14,13 @@ import (
 // Interrupted is the error code of everything that fails because an entry was stopped: see vat.Interrupted.
 const Interrupted = "interrupted"
 
-// interruption is the code as errors.Is looks for it, also in exceptions of other vats.
-type interruption struct{}
-
-func (interruption) Error() string                    { return Interrupted }
-func (interruption) Detail() (id uint64, data []byte) { return errcode.CodeID, []byte(Interrupted) }
-
 // Interrupt returns an exception with the code Interrupted.
 func Interrupt(reason string) *rpc.Exception {
-	code, _ := rpc.DetailOf(interruption{})
+	code, _ := rpc.DetailOf(errcode.Code(Interrupted))
 	return &rpc.Exception{Reason: Interrupted + ": " + reason, Details: []rpc.Detail{code}}
 }
 
-func isInterruption(err error) bool { return errors.Is(err, interruption{}) }
+func isInterruption(err error) bool { return errors.Is(err, errcode.Code(Interrupted)) }
 
 // Stop ends the entry of a, unless it has ended already.
 func (a *Actor) Stop() {

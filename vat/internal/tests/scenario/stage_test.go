@@ -181,15 +181,15 @@ func (st *stage) settle() {
 	for {
 		synctest.Wait()
 		st.observe()
-		lanes := st.wire.ready()
-		if len(lanes) == 0 {
+		pipes := st.wire.ready()
+		if len(pipes) == 0 {
 			return
 		}
-		counts := make([]int, len(lanes))
-		for i, l := range lanes {
+		counts := make([]int, len(pipes))
+		for i, l := range pipes {
 			counts[i] = l.waiting()
 		}
-		for i, l := range lanes {
+		for i, l := range pipes {
 			for range counts[i] {
 				l.step()
 				synctest.Wait()
@@ -207,16 +207,16 @@ func (st *stage) settleAtRandom() {
 			st.dice.stumble()
 		}
 		st.observe()
-		lanes := st.wire.ready()
-		if len(lanes) == 0 {
+		pipes := st.wire.ready()
+		if len(pipes) == 0 {
 			time.Sleep(10 * time.Millisecond) // package capnpbugs may have waited for a lock
 			synctest.Wait()
-			if lanes = st.wire.ready(); len(lanes) == 0 {
+			if pipes = st.wire.ready(); len(pipes) == 0 {
 				st.observe()
 				return
 			}
 		}
-		l := lanes[st.dice.below(len(lanes))]
+		l := pipes[st.dice.below(len(pipes))]
 		for range 1 + st.dice.below(3) {
 			l.step()
 		}

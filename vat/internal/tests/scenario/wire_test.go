@@ -18,7 +18,7 @@ func (l link) String() string { return l.from + ">" + l.to }
 // delivers it, one at a time.
 type wire struct {
 	mu     sync.Mutex
-	lanes  []*lane
+	pipes  []*pipe
 	held   map[link]bool
 	open   bool   // frames pass at once, at the end of a script
 	seq    int    // number of the last frame
@@ -39,8 +39,8 @@ type sent struct {
 
 func newWire() *wire { return &wire{held: map[link]bool{}} }
 
-// A lane is one direction of one connection. It is the transport.Conn of the vat that writes on it.
-type lane struct {
+// A pipe is one direction of one connection. It is the transport.Conn of the vat that writes on it.
+type pipe struct {
 	transport.Conn
 	wire *wire
 	link link
@@ -55,14 +55,14 @@ type lane struct {
 
 // wrap is the stage's transport.Config.Wrap.
 func (w *wire) wrap(c transport.Conn) transport.Conn {
-	l := &lane{Conn: c, wire: w, link: link{c.Local().Name, c.Peer().Name}}
+	l := &pipe{Conn: c, wire: w, link: link{c.Local().Name, c.Peer().Name}}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.lanes = append(w.lanes, l)
+	w.pipes = append(w.pipes, l)
 	return l
 }
 
-func (l *lane) WriteFrames(frames [][]byte) error {
+func (l *pipe) WriteFrames(frames [][]byte) error {
 	w := l.wire
 	w.mu.Lock()
 	if l.closed || l.closing {
@@ -83,7 +83,7 @@ func (l *lane) WriteFrames(frames [][]byte) error {
 	return nil
 }
 
-func (l *lane) CloseWrite() error {
+func (l *pipe) CloseWrite() error {
 	l.wire.mu.Lock()
 	l.closing = true
 	empty := len(l.queue) == 0
@@ -95,7 +95,7 @@ func (l *lane) CloseWrite() error {
 }
 
 // Close delivers the queue first. If the link is held, the queue is lost.
-func (l *lane) Close() error {
+func (l *pipe) Close() error {
 	l.wire.mu.Lock()
 	held := l.wire.held[l.link]
 	l.wire.mu.Unlock()
@@ -105,18 +105,18 @@ func (l *lane) Close() error {
 	l.wire.mu.Lock()
 	l.closed = true
 	l.queue = nil
-	l.wire.lanes = slices.DeleteFunc(l.wire.lanes, func(x *lane) bool { return x == l })
+	l.wire.pipes = slices.DeleteFunc(l.wire.pipes, func(x *pipe) bool { return x == l })
 	l.wire.mu.Unlock()
 	return l.Conn.Close()
 }
 
-func (l *lane) flush() {
+func (l *pipe) flush() {
 	for l.step() {
 	}
 }
 
 // step delivers the first frame that waits, and reports whether there was one.
-func (l *lane) step() bool {
+func (l *pipe) step() bool {
 	l.writing.Lock()
 	defer l.writing.Unlock()
 	l.wire.mu.Lock()
@@ -135,7 +135,7 @@ func (l *lane) step() bool {
 		forward, reply = corrupt(l.link, f)
 	}
 	if len(reply) > 0 {
-		if back := l.wire.lane(link{l.link.to, l.link.from}); back != nil {
+		if back := l.wire.pipe(link{l.link.to, l.link.from}); back != nil {
 			back.overtake(reply)
 		}
 	}
@@ -149,17 +149,17 @@ func (l *lane) step() bool {
 }
 
 // overtake puts frames in front of the queue.
-func (l *lane) overtake(frames [][]byte) {
+func (l *pipe) overtake(frames [][]byte) {
 	l.wire.mu.Lock()
 	defer l.wire.mu.Unlock()
 	l.queue = append(frames, l.queue...)
 }
 
-// lane returns the lane of the newest connection on a link, or nil.
-func (w *wire) lane(on link) *lane {
+// pipe returns the pipe of the newest connection on a link, or nil.
+func (w *wire) pipe(on link) *pipe {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for _, l := range slices.Backward(w.lanes) {
+	for _, l := range slices.Backward(w.pipes) {
 		if l.link == on {
 			return l
 		}
@@ -167,19 +167,19 @@ func (w *wire) lane(on link) *lane {
 	return nil
 }
 
-// ready returns the lanes with frames on links that are not held, ordered by the names of the
+// ready returns the pipes with frames on links that are not held, ordered by the names of the
 // links.
-func (w *wire) ready() []*lane {
+func (w *wire) ready() []*pipe {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	var lanes []*lane
-	for _, l := range w.lanes {
+	var pipes []*pipe
+	for _, l := range w.pipes {
 		if len(l.queue) > 0 && !w.held[l.link] {
-			lanes = append(lanes, l)
+			pipes = append(pipes, l)
 		}
 	}
-	slices.SortStableFunc(lanes, func(a, b *lane) int { return compareLinks(a.link, b.link) })
-	return lanes
+	slices.SortStableFunc(pipes, func(a, b *pipe) int { return compareLinks(a.link, b.link) })
+	return pipes
 }
 
 func compareLinks(a, b link) int {
@@ -187,7 +187,7 @@ func compareLinks(a, b link) int {
 }
 
 // waiting returns the number of frames in the queue.
-func (l *lane) waiting() int {
+func (l *pipe) waiting() int {
 	l.wire.mu.Lock()
 	defer l.wire.mu.Unlock()
 	return len(l.queue)
@@ -224,9 +224,9 @@ func (w *wire) openAll() {
 	w.mu.Lock()
 	w.open = true
 	clear(w.held)
-	lanes := slices.Clone(w.lanes)
+	pipes := slices.Clone(w.pipes)
 	w.mu.Unlock()
-	for _, l := range lanes {
+	for _, l := range pipes {
 		l.flush()
 	}
 }

@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// A Link connects one node to the server. It implements driver.Connector and driver.Driver.
-type Link struct {
+// A Connector connects one node to the server. It implements driver.Connector and driver.Driver.
+type Connector struct {
 	server *Server
 
 	mu      sync.Mutex // guards the fields below
@@ -27,7 +27,7 @@ type Link struct {
 	cut     chan struct{} // closed and replaced when all connections break
 }
 
-func (l *Link) Connect(context.Context) (driver.Conn, error) {
+func (l *Connector) Connect(context.Context) (driver.Conn, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if time.Now().Before(l.down) {
@@ -36,38 +36,38 @@ func (l *Link) Connect(context.Context) (driver.Conn, error) {
 	return &conn{l, l.cut}, nil
 }
 
-func (l *Link) Driver() driver.Driver            { return l }
-func (l *Link) Open(string) (driver.Conn, error) { return l.Connect(context.Background()) }
+func (l *Connector) Driver() driver.Driver            { return l }
+func (l *Connector) Open(string) (driver.Conn, error) { return l.Connect(context.Background()) }
 
-// Disturb makes the link lose and delay statements for a while.
-func (l *Link) Disturb(d time.Duration) {
+// Disturb makes the connector lose and delay statements for a while.
+func (l *Connector) Disturb(d time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.healthy = time.Now().Add(d)
 }
 
-// Hang makes the link pass nothing on for a while.
-func (l *Link) Hang(d time.Duration) {
+// Hang makes the connector pass nothing on for a while.
+func (l *Connector) Hang(d time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.silent = time.Now().Add(d)
 }
 
 // Shake makes connections break for a while, each at any moment of a statement. The server may go on with that.
-func (l *Link) Shake(d time.Duration) {
+func (l *Connector) Shake(d time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.shaky = time.Now().Add(d)
 }
 
 // Fill makes the server refuse half of all writes for a while, as if its disk were nearly full. The node keeps its slots, and later writes can succeed.
-func (l *Link) Fill(d time.Duration) {
+func (l *Connector) Fill(d time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.full = time.Now().Add(d)
 }
 
-func (l *Link) refuses(statement string) bool {
+func (l *Connector) refuses(statement string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return time.Now().Before(l.full) && isWrite(statement) && l.rand.IntN(2) == 0
@@ -78,7 +78,7 @@ func isWrite(statement string) bool {
 }
 
 // Mute breaks the connection of each write after its commit, for a while. The node keeps its slots, and never learns the outcome.
-func (l *Link) Mute(d time.Duration) {
+func (l *Connector) Mute(d time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.muted = time.Now().Add(d)
@@ -91,7 +91,7 @@ func (diskFull) Error() string    { return "no space left on device" }
 func (diskFull) SQLState() string { return "53100" }
 
 // BreakAll breaks all connections, and refuses new ones for a while. The server goes on with the statements that have arrived.
-func (l *Link) BreakAll(d time.Duration) {
+func (l *Connector) BreakAll(d time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.down = time.Now().Add(d)
@@ -100,7 +100,7 @@ func (l *Link) BreakAll(d time.Duration) {
 }
 
 // Kill drops all statements from now on, including those that are on their way.
-func (l *Link) Kill() {
+func (l *Connector) Kill() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.isDead = true
@@ -113,7 +113,7 @@ type fate struct {
 	isBroken              bool          // the client gets an error in place of the answer, half-way through work
 }
 
-func (l *Link) fate(statement string) (f fate) {
+func (l *Connector) fate(statement string) (f fate) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.isDead {
@@ -164,7 +164,7 @@ var ErrBroken = errors.New("the connection is broken")
 
 // A conn is a connection. Transactions and prepared statements are not needed.
 type conn struct {
-	*Link
+	*Connector
 	cut <-chan struct{} // closed when the connection breaks
 }
 

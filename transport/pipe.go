@@ -7,13 +7,13 @@ import (
 	"time"
 )
 
-// A lane is the queue of a Valve for one direction of one connection.
+// A pipe is the queue of a Valve for one direction of one connection.
 //
 // Whether an item is held is decided when it is written: Hold only affects later items. An item
 // leaves the queue when it is neither held nor delayed, and all items before it have left. One
 // goroutine at a time writes items to the sink, so they keep their order without a lock around the
 // writing.
-type lane struct {
+type pipe struct {
 	valve *Valve
 	sink  sink
 
@@ -24,7 +24,7 @@ type lane struct {
 	err      error // why nothing more is written to the sink
 }
 
-// A sink gets what leaves a lane.
+// A sink gets what leaves a pipe.
 type sink interface {
 	WriteFrames(frames [][]byte) error
 	CloseWrite() error
@@ -37,7 +37,7 @@ type item struct {
 }
 
 // write queues copies of frames, and drains the queue.
-func (l *lane) write(frames [][]byte) error {
+func (l *pipe) write(frames [][]byte) error {
 	for _, frame := range frames {
 		if len(frame) == 0 {
 			continue // nothing to write, and a nil frame would mean the end
@@ -51,7 +51,7 @@ func (l *lane) write(frames [][]byte) error {
 
 // closeWrite queues the end of writing. Hold and Delay treat the end like a frame, but their
 // predicates are not called for it.
-func (l *lane) closeWrite() error {
+func (l *pipe) closeWrite() error {
 	if err := l.push(nil); err != nil {
 		return err
 	}
@@ -59,7 +59,7 @@ func (l *lane) closeWrite() error {
 }
 
 // push adds an item to the queue.
-func (l *lane) push(frame []byte) error {
+func (l *pipe) push(frame []byte) error {
 	v := l.valve
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -85,9 +85,9 @@ func (l *lane) push(frame []byte) error {
 	return nil
 }
 
-// drain writes the items that may leave to the sink. It returns why the lane is broken, or nil. If
+// drain writes the items that may leave to the sink. It returns why the pipe is broken, or nil. If
 // another goroutine is draining already, it writes them.
-func (l *lane) drain() error {
+func (l *pipe) drain() error {
 	mu := &l.valve.mu
 	mu.Lock()
 	defer mu.Unlock()
@@ -121,7 +121,7 @@ func (l *lane) drain() error {
 
 // takeReady removes the first frames of the queue that may leave, or the end of writing if that
 // comes first.
-func (l *lane) takeReady() (frames [][]byte, end bool) {
+func (l *pipe) takeReady() (frames [][]byte, end bool) {
 	for _, it := range l.queue {
 		if it.held || it.delayed || it.frame == nil && frames != nil {
 			break
@@ -137,7 +137,7 @@ func (l *lane) takeReady() (frames [][]byte, end bool) {
 }
 
 // breakOff drops the queued items. Later writes fail with err. The caller must hold valve.mu.
-func (l *lane) breakOff(err error) {
+func (l *pipe) breakOff(err error) {
 	if l.err == nil {
 		l.err = err
 	}

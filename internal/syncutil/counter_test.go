@@ -1,4 +1,4 @@
-package lock
+package syncutil
 
 import (
 	"context"
