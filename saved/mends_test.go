@@ -22,7 +22,7 @@ func TestRulesMatter(t *testing.T) {
 		{"a new epoch after an unsure group", "postgres/write.go", "a.epoch.outdate(parts[i].Epoch) //", "//"},
 		{"a write holds up a new epoch", "postgres/write.go", "incarnation FOR KEY SHARE", "incarnation"},
 		{"results wait for the disk", "internal/activation/gate.go", "	return a.await(w)\n", "	return nil\n"},
-		{"calls wait for the disk", "../vat/internal/engine/send.go", "gate.Pass(c.ctx)", "gate.Pass(context.Background())"},
+		{"calls wait for the disk", "../vat/internal/engine/send.go", "capability.PassGate(c.ctx)", "capability.PassGate(context.Background())"},
 		{"a write is dropped after a failed one", "internal/keyed/record.go", ", After: []*commit.Write{r.latest}", ""},
 		{"a refused write fails its method", "internal/keyed/method.go", "if err != nil {\n			return nil, err\n		}\n		u.own", "if err != nil {\n			return nil, nil\n		}\n		u.own"},
 		{"an unsure write can set a time to wake", "internal/keyed/record.go", "func(error) { r.setAlarms(planned, u.reminders) }", "func(err error) {\nif err == nil { r.setAlarms(planned, u.reminders) } }"},
