@@ -2,8 +2,8 @@ package actors
 
 import (
 	"context"
-	"runtime"
-	"strings"
+
+	"github.com/vatwork/vatwork/internal/syncutil/pool"
 )
 
 // ConstructorKey is the context key of a *Scope whose constructor is running.
@@ -15,12 +15,11 @@ type ConstructorKey struct{}
 //
 // Deprecated: It is exported only for Vatwork's own packages.
 type Construction struct {
-	hosts    []*Host // the actor, and then the ancestors whose constructors are spawning it
-	inMethod bool    // a method is spawning the last of them
+	hosts []*Host // the actor, and then the ancestors whose constructors are spawning it
 }
 
 // ConstructionOf returns nil unless ctx belongs to a constructor, and the caller is that constructor itself. Goroutines
-// that it has started share its context, but may wait for the actor. Only the stack tells them apart.
+// that it has started share its context, but may wait for the actor.
 //
 // Deprecated: It is exported only for Vatwork's own packages.
 func ConstructionOf(ctx context.Context) *Construction {
@@ -29,15 +28,8 @@ func ConstructionOf(ctx context.Context) *Construction {
 		return nil
 	}
 	var c Construction
-	var callers [256]uintptr
-	frames := runtime.CallersFrames(callers[:runtime.Callers(2, callers[:])])
-	for f, more := frames.Next(); more; f, more = frames.Next() {
-		switch {
-		case strings.HasSuffix(f.Function, "/actors.(*Host).guard"):
-			c.inMethod = true
-		case strings.HasSuffix(f.Function, "/actors.(*Instance).construct") && s != nil && s.isConstructing():
-			c.hosts, s = append(c.hosts, s.Host()), s.Host().parent
-		}
+	for g := pool.CurrentGoroutine(); s != nil && s.isConstructing() && s.instance.constructor.Load() == uintptr(g); s = s.Host().parent {
+		c.hosts = append(c.hosts, s.Host())
 	}
 	if len(c.hosts) == 0 {
 		return nil
@@ -57,13 +49,8 @@ func (c *Construction) Blocks(h *Host) bool {
 	return h.parent == last.parent && last.strategy() != OneForOne && last.History().Restarts > 0 && h.stateNow() == restarting
 }
 
-// Spawner returns the actor whose method presumably waits for the constructor, or nil.
-func (c *Construction) Spawner() *Host {
-	if !c.inMethod {
-		return nil
-	}
-	return c.hosts[len(c.hosts)-1].Parent()
-}
+// Spawner returns the actor whose method may be waiting for the constructor, or nil.
+func (c *Construction) Spawner() *Host { return c.hosts[len(c.hosts)-1].Parent() }
 
 // isConstructing reports whether HostConfig.Produce is making the scope's instance.
 func (s *Scope) isConstructing() bool {

@@ -16,6 +16,8 @@ type Instance struct {
 	ending atomic.Pointer[ending] // nil until the instance is retired
 	isDown atomic.Bool            // see IsDown
 
+	constructor atomic.Uintptr // the pool.Goroutine that runs HostConfig.Produce, or has run it
+
 	// host.mu guards these.
 	methods  methods
 	shutdown func()  // nil once it has begun

@@ -10,6 +10,7 @@ import (
 	"capnproto.org/go/capnp/v3/exc"
 
 	"github.com/vatwork/vatwork/internal/errcode"
+	"github.com/vatwork/vatwork/internal/syncutil/pool"
 )
 
 // state is the state of a Host. This file and dormant.go make all transitions.
@@ -104,6 +105,7 @@ func (x *Instance) construct(failed func(reason any)) {
 	if hasReturned = produce == nil; hasReturned { // The actor has stopped meanwhile.
 		return
 	}
+	x.constructor.Store(uintptr(pool.CurrentGoroutine()))
 	methods, shutdown := produce()
 	hasReturned = true
 

@@ -346,6 +346,27 @@ func TestNoPhantomDeadlock(t *testing.T) {
 	}
 }
 
+// TestBorrowedContextIsNoDeadlock lets b call a with the context of a's running method. That method doesn't wait for the
+// call, although another method does.
+func TestBorrowedContextIsNoDeadlock(t *testing.T) {
+	inHall(t, func(h *hall) {
+		lent := make(chan context.Context)
+		a := h.spawn("one", "a", func(ctx context.Context, name string) (string, error) {
+			if name == "outer" {
+				lent <- context.WithoutCancel(ctx)
+				time.Sleep(5 * time.Second)
+			}
+			return "", nil
+		})
+		b := h.spawn("one", "b", func(context.Context, string) (string, error) { return a.Greet(<-lent, "inner") })
+		for _, result := range []<-chan error{greetLater(h.Context(), b, "outer"), greetLater(h.Context(), a, "outer")} {
+			if err := receive(h.world, "answer", result); err != nil {
+				h.Errorf("a call fails with %v", err)
+			}
+		}
+	}, "one")
+}
+
 // members is a directory that knows only some vats as members of its cluster.
 type members struct {
 	*transport.Memory

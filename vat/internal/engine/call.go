@@ -141,7 +141,7 @@ func (c *Call) makeDone() {
 		c.done, _ = spareDones.Get().(chan struct{})
 	}
 	if c.done == nil {
-		c.done = make(chan struct{}, 2) // see wait.inspect
+		c.done = make(chan struct{}, 1)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"fmt"
 
 	"github.com/vatwork/vatwork/actors"
+	"github.com/vatwork/vatwork/internal/syncutil/pool"
 )
 
 // This file finds the deadlocks of actors' constructors.
@@ -31,7 +32,9 @@ func (c *Call) checkConstructor() error {
 func spawnerOf(ctx context.Context) *Incoming {
 	if construction := actors.ConstructionOf(ctx); construction != nil {
 		if h := construction.Spawner(); h != nil {
-			return bindingOf(h).holder()
+			if m := bindingOf(h).holder(); m != nil && m.runsOn(pool.CurrentGoroutine()) {
+				return m
+			}
 		}
 	}
 	return nil

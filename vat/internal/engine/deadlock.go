@@ -126,10 +126,9 @@ func (p *probedMethod) Waits() (all []deadlock.Wait) {
 		}
 	}
 	for _, w := range waits {
-		// A goroutine waits in one place. If there are more, an interceptor hedges, or another method uses the context.
+		// A goroutine waits in one place. If there are more, an interceptor hedges.
 		if len(blocking) == 1 && w == blocking[0] {
-			_, isForRoom := w.on.(*roomWait)
-			all = slices.Insert(all, 0, deadlock.Wait(probedWait{w, isForRoom || !w.isOfActor}))
+			all = slices.Insert(all, 0, deadlock.Wait(probedWait{w, true}))
 		} else {
 			all = append(all, probedWait{w, false})
 		}

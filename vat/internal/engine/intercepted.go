@@ -5,6 +5,7 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
+	"github.com/vatwork/vatwork/internal/syncutil/pool"
 	"github.com/vatwork/vatwork/vat/internal/callctx"
 	"github.com/vatwork/vatwork/vat/internal/fault"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
@@ -70,7 +71,7 @@ type deputy struct {
 	method rpc.Method
 	outer  context.Context // of the Call
 	done   <-chan struct{} // of the context that the client has got
-	sender goroutine       // known only if it waits for the call
+	sender pool.Goroutine  // 0 unless it waits for the call
 	parcel *parcel         // may be nil
 }
 
@@ -83,7 +84,7 @@ func (c *Call) withDeputy(ctx context.Context) context.Context {
 	}
 	d := &deputy{method: c.local.Method, outer: c.ctx, done: ctx.Done(), parcel: c.parcel}
 	if c.mode == blocking {
-		d.sender = currentGoroutine()
+		d.sender = pool.CurrentGoroutine()
 	}
 	return context.WithValue(ctx, deputyKey{}, d)
 }

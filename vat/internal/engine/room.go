@@ -12,6 +12,7 @@ import (
 	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/internal/errcode"
 	"github.com/vatwork/vatwork/internal/mailbox"
+	"github.com/vatwork/vatwork/internal/syncutil/pool"
 	"github.com/vatwork/vatwork/vat/internal/callctx"
 	"github.com/vatwork/vatwork/vat/internal/deadlock"
 	"github.com/vatwork/vatwork/vat/internal/fault"
@@ -165,11 +166,12 @@ func (w *roomWait) patience(name string, holdsUp bool, seen uint32) mailbox.Pati
 func (w *roomWait) describeSender() (name string, holdsUp bool) {
 	m := IncomingOf(w.ctx)
 	if m == nil || m.binding == nil {
-		if currentGoroutine() != methodGoroutine {
+		own := runningOn.Of(pool.CurrentGoroutine())
+		if own == nil {
 			return "", false
 		}
-		if m = holderOf(w.ctx); m == nil { // The method uses an unrelated context, so only the stall rule can help it.
-			return "", true
+		if m = holderOf(w.ctx); m != own {
+			return "", true // The method uses an unrelated context, so only the stall rule can help it.
 		}
 	}
 	j := m.job.Load()

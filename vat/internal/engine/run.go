@@ -3,7 +3,7 @@ package engine
 import (
 	"context"
 	"errors"
-	"runtime"
+	"sync/atomic"
 	"time"
 
 	"github.com/vatwork/vatwork/internal/mailbox"
@@ -54,8 +54,15 @@ type run binding
 // Do implements pool.Job.
 func (job *run) Do() { job.Run(nil) }
 
+// runningOn has the call whose method a goroutine runs. Others may only compare it, because a Message may have borrowed it.
+var runningOn pool.Local[Incoming]
+
 // Run implements turns.Job.
 func (job *run) Run(r *turns.Reader) {
+	runningOn.With(func(current *atomic.Pointer[Incoming]) { job.takeTurns(r, current) })
+}
+
+func (job *run) takeTurns(r *turns.Reader, current *atomic.Pointer[Incoming]) {
 	var last *Message     // whose entry the next turn ends
 	var now time.Duration // by Engine.Uptime; 0 if it has to be read again
 	for n := 0; ; n++ {
@@ -81,7 +88,9 @@ func (job *run) Run(r *turns.Reader) {
 		var answer turns.Event
 		m, isNext := callFor(x.Work), true
 		if m != nil {
+			current.Store(m)
 			answer, isNext = job.runTimed(m, &now)
+			current.Store(nil)
 		}
 		if isNext && r != nil {
 			job.reader.Store(nil)
@@ -177,7 +186,6 @@ func (m *Incoming) runMethod() error {
 	var ctx context.Context = m
 	if d := m.direct(); d != nil && d.callback != nil {
 		d.callback(m)
-		runtime.KeepAlive(m)
 		return nil
 	} else if d != nil && d.message != nil {
 		ctx = d.message
@@ -195,9 +203,7 @@ func (m *Incoming) runMethod() error {
 	if err := m.e.Core.Streams().Failure(m.call.Caller); err != nil {
 		return err
 	}
-	err := m.at().run(ctx, m)
-	runtime.KeepAlive(m) // so that a stack trace shows it: see ExcuseCaller
-	return err
+	return m.at().run(ctx, m)
 }
 
 // run implements runner: the actor's current instance runs the method.

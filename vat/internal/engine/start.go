@@ -3,18 +3,20 @@ package engine
 import (
 	"context"
 	"sync"
-	"sync/atomic"
 
+	"github.com/vatwork/vatwork/internal/syncutil/pool"
 	"github.com/vatwork/vatwork/vat/internal/callctx"
 )
 
 // A task is a function that Start runs. Its waits block a method only while that waits for the task.
 type task struct {
-	outer  context.Context
-	waiter atomic.Int32 // the goroutine that waits for the task, once a probe has asked
-	asks   chan chan struct{}
-	done   chan struct{}
-	err    error
+	outer     context.Context
+	goroutine pool.Goroutine // runs the function
+	done      chan struct{}
+	err       error
+
+	mu      sync.Mutex
+	waiting []pool.Goroutine // in wait
 }
 
 // taskKey is the context key of the *task.
@@ -23,9 +25,6 @@ type taskKey struct{}
 // Start implements vat.Start.
 func Start(ctx context.Context, f func(context.Context) error) (wait func() error) {
 	t, sent := &task{outer: ctx, done: make(chan struct{})}, make(chan struct{})
-	if IncomingOf(ctx) != nil || actorOf(ctx) != nil {
-		t.asks = make(chan chan struct{})
-	}
 	go t.run(f, sent)
 	select {
 	case <-sent:
@@ -37,34 +36,31 @@ func Start(ctx context.Context, f func(context.Context) error) (wait func() erro
 
 func (t *task) run(f func(context.Context) error, sent chan struct{}) {
 	defer close(t.done)
+	t.goroutine = pool.CurrentGoroutine()
 	ctx := context.WithValue(t.outer, taskKey{}, t)
 	t.err = f(callctx.WithOptions(ctx, func(o *callctx.Options) { o.Sent = sync.OnceFunc(func() { close(sent) }) }))
 }
 
-// wait finds out which goroutine it is only when a probe asks, because that takes longer than a local call.
 func (t *task) wait() error {
-	for asks := t.asks; ; asks = nil {
-		select {
-		case <-t.done:
-			return t.err
-		case answered := <-asks:
-			if g := currentGoroutine(); g != otherGoroutine {
-				t.waiter.Store(int32(g))
-			}
-			close(answered)
-		}
+	select {
+	case <-t.done:
+	default:
+		t.mu.Lock()
+		t.waiting = append(t.waiting, pool.CurrentGoroutine())
+		t.mu.Unlock()
+		<-t.done
 	}
+	return t.err
 }
 
-// inspect returns the goroutine of a method or a task that waits for t, or unknownGoroutine. It may block briefly.
-func (t *task) inspect() goroutine {
-	for {
-		answered := make(chan struct{})
-		select {
-		case t.asks <- answered:
-			<-answered
-		default:
-			return goroutine(t.waiter.Load())
-		}
+// waiters returns the goroutines that wait for t.
+func (t *task) waiters() []pool.Goroutine {
+	select {
+	case <-t.done:
+		return nil
+	default:
 	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.waiting
 }

@@ -5,15 +5,14 @@ package engine
 import (
 	"cmp"
 	"fmt"
-	"runtime"
 	"slices"
-	"strings"
 	"time"
 
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/internal/mailbox"
+	"github.com/vatwork/vatwork/internal/syncutil/pool"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/session"
 )
@@ -221,32 +220,10 @@ func (m *Incoming) IsLongLived() bool { return m.lifetimeNow() != ordinary }
 
 // ExcuseCaller implements stop.Sequence.ExcuseCaller. The excused method gives up its turn, and so do the local methods that
 // have called it.
-//
-// Close has no context, so the goroutine's stack trace is all that identifies the method: it shows the receiver of
-// Incoming.runMethod. If that ever fails, the stop waits for the method until its deadline, and reports it.
 func (e *Engine) ExcuseCaller(s *actors.Supervisor) {
-	buffer := make([]byte, 64<<10)
-	stack := string(buffer[:runtime.Stack(buffer, false)])
-	if !strings.Contains(stack, "(*Incoming).runMethod(") {
-		return
-	}
-	boxes := e.mailboxes(s)
-	e.Loop.Run(func() {
-		for _, peer := range e.Core.Sessions() { // Plain objects that only peers call aren't listed.
-			for _, c := range peer.Running() {
-				if b := bindingAt(c.Object); b != nil {
-					boxes = append(boxes, &b.box)
-				}
-			}
-		}
-	})
-	for _, box := range boxes {
-		for _, work := range box.Running() {
-			if m := callOf(work); m != nil && strings.Contains(stack, fmt.Sprintf("(*Incoming).runMethod(%p", m)) {
-				m.Excuse()
-				return
-			}
-		}
+	m := runningOn.Of(pool.CurrentGoroutine())
+	if m != nil && (m.e == e || slices.Contains(e.mailboxes(s), &m.binding.box)) {
+		callOf(m.entry.Work).Excuse() // That ties a Message.
 	}
 }
 

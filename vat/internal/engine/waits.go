@@ -2,11 +2,11 @@ package engine
 
 import (
 	"context"
-	"runtime"
 	"slices"
-	"strings"
 	"sync"
 	"time"
+
+	"github.com/vatwork/vatwork/internal/syncutil/pool"
 )
 
 // This file records what methods wait for. Deadlock detection and Active.WaitsFor read the records, and awaited.go
@@ -16,21 +16,17 @@ const maxAwaited = 1024 // waits per method that deadlock detection follows; bey
 
 // A wait is the record of code that waits with a method's context.
 type wait struct {
-	method *Incoming
-	ctx    context.Context
-	on     awaited
-	job    *poolJob // that counts the wait; may be nil
-
-	// isOfActor says that ctx is that of the method's actor. The record counts only if some method's goroutine waits. That
-	// may still be another method, so no call fails because of it.
-	isOfActor bool
+	method    *Incoming
+	ctx       context.Context
+	on        awaited
+	goroutine pool.Goroutine // that waits; 0 if it is unknown
+	job       *poolJob       // that counts the wait; may be nil
+	isOfActor bool           // ctx is that of the method's actor, so the record counts only if it blocks the method.
 
 	// The method's mutex guards these:
 	next       *wait
-	goroutine  goroutine
-	inspected  chan struct{} // made by inspect, and closed once goroutine is known
-	inCycleAt  time.Time     // when a probe last found a cycle through the wait
-	isFollowed bool          // Others may refer to the record, and to what it waits for.
+	inCycleAt  time.Time // when a probe last found a cycle through the wait
+	isFollowed bool      // Others may refer to the record, and to what it waits for.
 	isOver     bool
 }
 
@@ -38,22 +34,13 @@ var spareWaits = sync.Pool{New: func() any { return new(wait) }}
 
 // waitFor is where methods wait: it calls block, and records meanwhile that the method of ctx, if any, waits for on. It
 // reports whether anybody has read the record, and so may still refer to on.
-//
-// Finding out which goroutine waits takes longer than a whole local call. So the wait for a *Call does it only when a probe
-// asks: see wait.inspect. Then block returns early, and is called again.
 func waitFor(ctx context.Context, on awaited, block func()) (isFollowed bool) {
-	m, isOfActor := waiterOf(ctx)
-	g := unknownGoroutine
-	if _, isCall := on.(*Call); m != nil && !isCall {
-		g = currentGoroutine()
+	var w *wait
+	if m, isOfActor := waiterOf(ctx); m != nil {
+		w = m.beginWait(ctx, on, pool.CurrentGoroutine(), isOfActor)
 	}
-	w := m.beginWait(ctx, on, g, isOfActor)
-	for {
-		block()
-		if isOver, isFollowed := w.end(); isOver {
-			return isFollowed
-		}
-	}
+	block()
+	return w.end()
 }
 
 // waiterOf returns the method that waits when code waits with ctx, or nil. isOfActor says that it is from holderOf.
@@ -77,7 +64,7 @@ func holderOf(ctx context.Context) *Incoming {
 }
 
 // beginWait adds a record to m, which may be nil. It may return nil. isOfActor says that m is from holderOf.
-func (m *Incoming) beginWait(ctx context.Context, on awaited, g goroutine, isOfActor bool) *wait {
+func (m *Incoming) beginWait(ctx context.Context, on awaited, g pool.Goroutine, isOfActor bool) *wait {
 	if m == nil {
 		return nil
 	}
@@ -94,19 +81,14 @@ func (m *Incoming) beginWait(ctx context.Context, on awaited, g goroutine, isOfA
 	return w
 }
 
-// end removes w, which may be nil, unless inspect has woken the goroutine.
-func (w *wait) end() (isOver, isFollowed bool) {
+// end removes w, which may be nil.
+func (w *wait) end() (isFollowed bool) {
 	if w == nil {
-		return true, false
+		return false
 	}
 	m := w.method
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if w.inspected != nil && w.goroutine == unknownGoroutine {
-		w.goroutine = currentGoroutine()
-		close(w.inspected)
-		return false, true
-	}
 	at := &m.waits
 	for *at != w {
 		at = &(*at).next
@@ -118,7 +100,7 @@ func (w *wait) end() (isOver, isFollowed bool) {
 		*w = wait{}
 		spareWaits.Put(w)
 	}
-	return true, isFollowed
+	return isFollowed
 }
 
 // beginRawWait records a call of capnpc-go's code. Such code waits inside go-capnp, if at all, so the record lasts as
@@ -129,7 +111,7 @@ func (c *Call) beginRawWait() {
 	}
 	if !isStreaming(&c.local.Call) && !IsTail(c.ctx) {
 		m, isOfActor := waiterOf(c.ctx)
-		c.wait = m.beginWait(c.ctx, c, otherGoroutine, isOfActor)
+		c.wait = m.beginWait(c.ctx, c, 0, isOfActor)
 	}
 }
 
@@ -140,7 +122,7 @@ func (m *Incoming) isWaiting() bool {
 	return m.waits != nil
 }
 
-// currentWaits returns the waits of m, oldest first. It may block briefly.
+// currentWaits returns the waits of m, oldest first.
 func (m *Incoming) currentWaits() []*wait {
 	return slices.DeleteFunc(m.records(), func(w *wait) bool { return w.isOfActor && !w.isBlocking() })
 }
@@ -166,70 +148,24 @@ func (w *wait) isActive() bool {
 	return !w.isOver
 }
 
-// isBlocking reports whether the method can't proceed during w. It may block briefly.
+// isBlocking reports whether the method can't proceed during w.
 func (w *wait) isBlocking() bool {
 	if c, isCall := w.on.(*Call); isCall && c.raw != nil {
 		d := c.deputy()
-		return d != nil && d.sender.blocksMethod(d.outer)
+		return d != nil && w.method.isBlockedBy(d.outer, d.sender)
 	}
-	g, inspected := w.inspect()
-	if inspected != nil {
-		<-inspected
-		g, _ = w.inspect()
-	}
-	return g.blocksMethod(w.ctx)
+	return w.method.isBlockedBy(w.ctx, w.goroutine)
 }
 
-// inspect returns the goroutine that waits. If that isn't known yet, it wakes the goroutine with an extra value in
-// Call.done, and returns a channel to wait for. It doesn't matter which of the two values the goroutine gets first.
-func (w *wait) inspect() (goroutine, <-chan struct{}) {
-	w.method.mu.Lock()
-	defer w.method.mu.Unlock()
-	if w.isOver || w.goroutine != unknownGoroutine {
-		return w.goroutine, nil
+// isBlockedBy reports whether the method of m is blocked while g waits with ctx: g runs the method, or a task that the
+// method waits for.
+func (m *Incoming) isBlockedBy(ctx context.Context, g pool.Goroutine) bool {
+	t, _ := ctx.Value(taskKey{}).(*task)
+	if t == nil {
+		return m.runsOn(g)
 	}
-	if w.inspected == nil {
-		c := w.on.(*Call)
-		w.inspected = make(chan struct{})
-		if c.done <- struct{}{}; c.reader != nil {
-			c.reader.Wake(c.done)
-		}
-	}
-	return unknownGoroutine, w.inspected
+	return g == t.goroutine && slices.ContainsFunc(t.waiters(), func(g pool.Goroutine) bool { return m.isBlockedBy(t.outer, g) })
 }
 
-// A goroutine is a kind of goroutine. All that a method starts share its context, so only the stack tells them apart.
-type goroutine int32
-
-const (
-	unknownGoroutine goroutine = iota
-	methodGoroutine            // runs a method
-	startGoroutine             // runs the function of Start
-	otherGoroutine
-)
-
-func currentGoroutine() goroutine {
-	var memory [64]uintptr
-	stack := memory[:]
-	n := runtime.Callers(2, stack)
-	for ; n == len(stack); n = runtime.Callers(2, stack) {
-		stack = make([]uintptr, 4*n)
-	}
-	for _, pc := range slices.Backward(stack[:n]) {
-		switch name := runtime.FuncForPC(pc - 1).Name(); {
-		case strings.HasSuffix(name, "/engine.(*Incoming).run"):
-			return methodGoroutine
-		case strings.HasSuffix(name, "/engine.(*task).run"):
-			return startGoroutine
-		}
-	}
-	return otherGoroutine
-}
-
-// blocksMethod reports whether the method of ctx is blocked while g waits with ctx. It may block briefly.
-func (g goroutine) blocksMethod(ctx context.Context) bool {
-	if t, _ := ctx.Value(taskKey{}).(*task); t != nil {
-		return g == startGoroutine && t.inspect().blocksMethod(t.outer)
-	}
-	return g == methodGoroutine
-}
+// runsOn reports whether g runs the method of m.
+func (m *Incoming) runsOn(g pool.Goroutine) bool { return runningOn.Of(g) == m }

@@ -1,0 +1,7 @@
+//go:build !purego
+
+#include "textflag.h"
+
+TEXT ·CurrentGoroutine(SB), NOSPLIT, $0-8
+	MOVD g, ret+0(FP)
+	RET
