@@ -57,7 +57,7 @@ func (e *Engine) ActiveOnPlain() (all []Active) {
 	})
 	seen := map[*object]bool{}
 	for b := range bindings {
-		if _, isPlain := b.runner.(*Server); isPlain && !seen[b.object] {
+		if b.isPlain() && !seen[b.object] {
 			seen[b.object], all = true, e.appendActive(all, b)
 		}
 	}
@@ -78,7 +78,7 @@ func (e *Engine) appendActive(all []Active, b *binding) []Active {
 
 // setBlocked records whether a method of b keeps calls waiting.
 func (d *detector) setBlocked(b *binding, isBlocked bool) {
-	if _, isPlain := b.runner.(*Server); !isPlain {
+	if !b.isPlain() {
 		return
 	}
 	d.mu.Lock()

@@ -3,6 +3,7 @@ package engine
 //lint:file-ignore SA1019 These names are deprecated only for other modules.
 
 import (
+	"context"
 	"math"
 	"strings"
 
@@ -18,7 +19,7 @@ import (
 
 // NewActor returns the first reference to an object of the vat that e runs, whose methods h runs. h closes when nothing refers to the
 // object any more.
-func NewActor(e *Engine, h *actors.Host) *Ref { return newHosted(e, h, actor{h}) }
+func NewActor(e *Engine, h *actors.Host) *Ref { return newHosted(e, h, actor{Host: h}) }
 
 func newHosted(e *Engine, h *actors.Host, r runner) *Ref {
 	limit := h.Admission()
@@ -55,9 +56,7 @@ func (r *Ref) HostOf() *actors.Host {
 		return nil
 	}
 	if o, isLocal := r.end().(*object); isLocal {
-		if a, isActor := o.runner.(hosted); isActor {
-			return a.host()
-		}
+		return o.host()
 	}
 	return nil
 }
@@ -108,7 +107,10 @@ func (b *binding) Abandon(on *actors.Instance, err error) {
 }
 
 // actor is the runner of a supervised object.
-type actor struct{ *actors.Host }
+type actor struct {
+	noWorkers
+	*actors.Host
+}
 
 func (a actor) aside(b *binding, c *session.Call) func(*Incoming) error {
 	switch capability.BuiltinOf(c.Method.Interface) {
@@ -137,10 +139,7 @@ func (a actor) answerCheck(m *Incoming) error {
 	return err
 }
 
-// A hosted is a runner with an actor: an actor, or a *Pool.
-type hosted interface {
-	host() *actors.Host
-}
+func (a actor) run(ctx context.Context, m *Incoming) error { return a.Call(ctx, idsOf(m.call)) }
 
 func (a actor) host() *actors.Host { return a.Host }
 

@@ -85,7 +85,7 @@ func (p place) queuedAt() *binding {
 // isQueued reports whether m waits for its object's turn, or for a worker.
 func (m *Incoming) isQueued() bool {
 	s := m.stage.load()
-	return s == waiting || s == mustBegin || m.binding.nextInPool() == m
+	return s == waiting || s == mustBegin || m.binding.unassigned() == m
 }
 
 // forProbe converts p for package deadlock.

@@ -179,14 +179,12 @@ func (e *Engine) warnBusy(msg string, args ...any) {
 
 func (b *busyObject) Look() (begun uint32, waits bool) {
 	w := b.watch.Load()
-	if begun, waits = b.box.Look(); !waits && b.nextInPool() != nil { // That call has left the queue.
+	if begun, waits = b.box.Look(); !waits && b.unassigned() != nil { // That call has left the queue.
 		waits = b.box.Watch() == mailbox.MustWatch
 	}
 	if !waits {
 		b.watch.CompareAndSwap(w, nil)
-		if p, isPool := b.runner.(*Pool); isPool {
-			p.isInCycle.Store(false)
-		}
+		b.caughtUp()
 	}
 	b.e.detector.setBlocked((*binding)(b), waits)
 	return begun, waits

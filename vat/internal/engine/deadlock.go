@@ -76,21 +76,13 @@ func (q *probedQueue) Holders() (all []deadlock.Method) {
 	if m := b.holder(); m != nil {
 		return append(all, (*probedMethod)(m))
 	}
-	if p, isPool := b.runner.(*Pool); isPool {
-		for _, m := range p.holders() {
-			all = append(all, (*probedMethod)(m))
-		}
+	for _, m := range b.occupants() {
+		all = append(all, (*probedMethod)(m))
 	}
 	return all
 }
 
-// Rank puts a pool above nearly all other queues.
-func (q *probedQueue) Rank() uint64 {
-	if _, isPool := q.object().runner.(*Pool); isPool {
-		return q.rank | 0xffff<<48
-	}
-	return q.rank
-}
+func (q *probedQueue) Rank() uint64 { return q.rank | q.object().rankBits() }
 
 func (q *probedQueue) Report(cycle string) {
 	if (*busyWatch)(q).recordCycle(cycle) {
@@ -214,8 +206,7 @@ func (p *probedMethod) Break(cycle string) bool {
 	m := (*Incoming)(p)
 	why := func() error { return m.binding.breakStream(m.call.Caller, m.binding.e.deadlockError(cycle)) }
 	if !m.claimQueued() {
-		pool, isPool := m.binding.runner.(*Pool)
-		return isPool && pool.refuse(m, why)
+		return m.binding.refuse(m, why)
 	}
 	m.drop(why())
 	return true

@@ -192,8 +192,8 @@ func (c *Call) maker() *Incoming {
 }
 
 func (o *object) hasStopped() bool {
-	a, isActor := o.runner.(hosted)
-	return isActor && a.host().Err() != nil
+	h := o.host()
+	return h != nil && h.Err() != nil
 }
 
 // continuesLoop reports whether c is a message that m, also a message, sends to its own object.

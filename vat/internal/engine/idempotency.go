@@ -16,7 +16,7 @@ func (m *Incoming) checkKey() error {
 	if m.call.Caller.IdempotencyKey() == "" {
 		return nil
 	}
-	if a, isActor := m.binding.runner.(actor); isActor && a.Admission().IdempotencyKeys {
+	if h := m.binding.host(); h != nil && h.Admission().IdempotencyKeys {
 		return nil
 	}
 	return unsupported("only durable objects deduplicate calls, see saved.At")

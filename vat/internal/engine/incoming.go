@@ -55,6 +55,8 @@ type Incoming struct {
 	turnAt   atomic.Uint32 // a stamp: when its turn came
 	serial   atomic.Uint32 // see Active.ID; 0 until the call is listed
 
+	isForwarded bool // A dispatcher has ended its turn, and it stays in the mailbox until it is done.
+
 	began time.Duration // when the object was given the call, by Engine.Uptime; 0 unless somebody observes the vat
 }
 

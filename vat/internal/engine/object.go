@@ -57,7 +57,36 @@ type runner interface {
 	Name() string                                     // for logs
 	withNames(e *Engine, m capnp.Method) capnp.Method // adds the names in the schema to m, if they are known
 	Interfaces() []uint64
+	host() *actors.Host // nil for a plain object
+
+	dispatcher
 }
+
+// A dispatcher is the part of a runner that passes calls on to workers.
+type dispatcher interface {
+	// forward is called in the turn of m, and reports whether a worker has taken m. Otherwise m runs in this turn.
+	forward(m *Incoming) bool
+	// unassigned returns the call that has left the queue and waits for a worker, or nil.
+	unassigned() *Incoming
+	// refuse fails m if it is that call, and reports whether it was. Only then does it call why.
+	refuse(m *Incoming, why func() error) bool
+	// occupants returns the calls that occupy the workers, oldest first. It returns nil unless each worker runs one.
+	occupants() []*Incoming
+	// caughtUp is called when a busyWatch finds that no call waits any more.
+	caughtUp()
+	// rankBits is added to the rank of the object's queue: see deadlock.Queue.
+	rankBits() uint64
+}
+
+// noWorkers is the dispatcher of an object that runs its calls itself.
+type noWorkers struct{}
+
+func (noWorkers) forward(*Incoming) bool              { return false }
+func (noWorkers) unassigned() *Incoming               { return nil }
+func (noWorkers) refuse(*Incoming, func() error) bool { return false }
+func (noWorkers) occupants() []*Incoming              { return nil }
+func (noWorkers) caughtUp()                           {}
+func (noWorkers) rankBits() uint64                    { return 0 }
 
 // A binding is an object in one vat. It is the Host of a session.Object.
 type binding struct {
@@ -87,6 +116,8 @@ func newObject(r runner, limit mailbox.Amount) *object {
 	o.box.Init(limit, o)
 	return o
 }
+
+func (o *object) isPlain() bool { return o.host() == nil }
 
 func (o *object) isForeign() bool {
 	s, isServer := o.runner.(*Server)
@@ -159,7 +190,7 @@ func (o *object) engine() *Engine {
 // Closed implements mailbox.Owner.
 func (o *object) Closed() {
 	e := o.engine()
-	if _, isPlain := o.runner.(*Server); isPlain && e != nil {
+	if o.isPlain() && e != nil {
 		o.mu.Lock()
 		o.first.unlist()
 		for _, b := range o.more {
@@ -194,10 +225,7 @@ func (b *binding) kindOf(c *session.Call) mailbox.Kind {
 	} else if isStreaming(c) {
 		return mailbox.Credited
 	}
-	if _, isPlain := b.runner.(*Server); isPlain {
-		return mailbox.UnlimitedCall
-	}
-	if b.isSubscribing(c) {
+	if b.isPlain() || b.isSubscribing(c) {
 		return mailbox.UnlimitedCall
 	}
 	return mailbox.Call
@@ -251,7 +279,7 @@ func (b *binding) answerBuiltin(i capability.Builtin, c *session.Call) (_ turns.
 		}
 		return m.answerBy(answer), true
 	}
-	if _, isPlain := b.runner.(*Server); isPlain && !b.isForeign() && b.e.AnswerCheck(c, b.Busy) {
+	if b.isPlain() && !b.isForeign() && b.e.AnswerCheck(c, b.Busy) {
 		graph.ReleaseAll(c.Caps)
 		return nil, true
 	}
@@ -270,15 +298,13 @@ func (b *binding) Unused(x *session.Object) turns.Task {
 
 // About implements driver.Known.
 func (b *binding) About() (own any, first capnp.Method) {
-	switch r := b.runner.(type) {
-	case hosted:
-		own = r.host()
-	case *Server:
-		if len(r.Methods) > 0 {
-			first = r.Methods[0].Method
-		}
+	if h := b.host(); h != nil {
+		return h, first
 	}
-	return own, first
+	if all := b.runner.(*Server).Methods; len(all) > 0 {
+		first = all[0].Method
+	}
+	return nil, first
 }
 
 // describe returns the function that answers c if c asks for the interfaces of the object, or nil.

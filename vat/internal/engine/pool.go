@@ -30,7 +30,7 @@ type Pool struct {
 
 // NewPool is like NewActor, for a pool of size workers.
 func NewPool(e *Engine, h *actors.Host, size int) (*Ref, *Pool) {
-	p := &Pool{actor: actor{h}, free: make(chan *binding, size), waiting: make(chan *Incoming)}
+	p := &Pool{actor: actor{Host: h}, free: make(chan *binding, size), waiting: make(chan *Incoming)}
 	p.refusals = make(chan func(*Incoming) error)
 	return newHosted(e, h, p), p
 }
@@ -56,7 +56,7 @@ func (p *Pool) offer(worker *binding) {
 		go func() {
 			select {
 			case p.free <- worker:
-			case <-worker.runner.(actor).Broken():
+			case <-worker.host().Broken():
 			}
 		}()
 	}
@@ -65,10 +65,10 @@ func (p *Pool) offer(worker *binding) {
 // offerInTurn offers a worker that runs a timer or restarts, once that is over. A call that waits then gets the very next turn,
 // so timers can't starve the pool.
 func (p *Pool) offerInTurn(worker *binding) {
-	worker.runner.(actor).InTurn(func() {
+	worker.host().InTurn(func() {
 		select {
 		case m := <-p.waiting:
-			worker.start(worker.box.PutFirst(assign(m, worker)))
+			worker.start(worker.box.PutFirst(p.assign(m, worker)))
 		default:
 			p.offer(worker)
 		}
@@ -84,6 +84,7 @@ func (p *Pool) forward(m *Incoming) bool {
 	} else if d != nil && d.message != nil {
 		d.message.tie()
 	}
+	m.isForwarded = true
 	m.binding.box.Detach(&m.entry)
 	for before := m.job.Load(); ; m.job.Store(before) {
 		var worker *binding
@@ -95,14 +96,14 @@ func (p *Pool) forward(m *Incoming) bool {
 				return isTaken
 			}
 		}
-		h := worker.runner.(actor)
+		h := worker.host()
 		switch {
 		case p.Err() != nil:
 			return false
 		case h.IsEnding():
 			continue
 		case h.IsServing():
-			if duty, isPut := worker.box.PutIfIdle(assign(m, worker)); isPut {
+			if duty, isPut := worker.box.PutIfIdle(p.assign(m, worker)); isPut {
 				worker.start(duty)
 				return true
 			}
@@ -138,15 +139,13 @@ func (p *Pool) awaitWorker(m *Incoming, hasTurn bool) (worker *binding, isTaken 
 	}
 }
 
-// nextInPool returns the call that waits for a worker ahead of the queue. It is nil if there is none, or o is no pool.
-func (o *object) nextInPool() *Incoming {
-	if p, isPool := o.runner.(*Pool); isPool {
-		return p.next.Load()
-	}
-	return nil
-}
+func (p *Pool) unassigned() *Incoming { return p.next.Load() }
 
-// refuse fails m if it is the call that waits for a worker, and reports whether it was. Only then does it call why.
+func (p *Pool) caughtUp() { p.isInCycle.Store(false) }
+
+// rankBits puts a pool above nearly all other queues.
+func (p *Pool) rankBits() uint64 { return 0xffff << 48 }
+
 func (p *Pool) refuse(m *Incoming, why func() error) bool {
 	isRefused := make(chan bool, 1)
 	select {
@@ -162,11 +161,10 @@ func (p *Pool) refuse(m *Incoming, why func() error) bool {
 	}
 }
 
-// holders returns the calls that occupy the workers, oldest first. It returns nil unless each worker runs one.
-func (p *Pool) holders() (all []*Incoming) {
+func (p *Pool) occupants() (all []*Incoming) {
 	for _, work := range bindingOf(p.Host).box.Running() {
 		if m := callOf(work); m != nil && m.stage.load() == running {
-			if j := m.job.Load(); j != nil && j.hasSlot() && j.worker.runner.(actor).IsServing() {
+			if j := m.job.Load(); j != nil && j.hasSlot() && j.worker.host().IsServing() {
 				all = append(all, m)
 			}
 		}
@@ -190,17 +188,6 @@ func (p *Pool) awaitCalls() {
 			}
 		}
 	}
-}
-
-// takeBack forwards m again if its worker has stopped before the method began, because the pool restarts. It blocks only
-// the mailbox of that worker. Later calls may overtake m.
-func (p *Pool) takeBack(m *Incoming) bool {
-	j := m.job.Load()
-	if j == nil || j.worker.runner.(actor).Err() == nil || m.instance.Load() != nil || m.Err() != nil {
-		return false
-	}
-	j.end()
-	return p.forward(m)
 }
 
 // run fails a call that forward has found no worker for.

@@ -18,6 +18,7 @@ import (
 // it. It takes the slot of the call that it has waited for, or else the next free one, ahead of the queue.
 type poolJob struct {
 	entry  mailbox.Entry
+	pool   *Pool
 	call   *Incoming
 	worker *binding // runs the method
 
@@ -27,15 +28,13 @@ type poolJob struct {
 	isExempt bool                    // The job needs no slot any more.
 }
 
-func assign(m *Incoming, worker *binding) *mailbox.Entry {
-	j := &poolJob{call: m, worker: worker}
+func (p *Pool) assign(m *Incoming, worker *binding) *mailbox.Entry {
+	j := &poolJob{pool: p, call: m, worker: worker}
 	j.entry = mailbox.Entry{Work: j, Kind: mailbox.Callback}
 	j.slot.Store(worker)
 	m.job.Store(j)
 	return &j.entry
 }
-
-func (j *poolJob) pool() *Pool { return j.call.binding.runner.(*Pool) }
 
 func (j *poolJob) hasSlot() bool { return j.slot.Load() != nil }
 
@@ -43,6 +42,16 @@ func (j *poolJob) hasSlot() bool { return j.slot.Load() != nil }
 func (j *poolJob) end() {
 	j.worker.box.Done(&j.entry)
 	j.exempt(j.caller())
+}
+
+// takeBack forwards the call again if its worker has stopped before the method began, because the pool restarts. It blocks
+// only the mailbox of that worker. Later calls may overtake the call. j may be nil.
+func (j *poolJob) takeBack() bool {
+	if j == nil || j.worker.host().Err() == nil || j.call.instance.Load() != nil || j.call.Err() != nil {
+		return false
+	}
+	j.end()
+	return j.pool.forward(j.call)
 }
 
 // caller returns the job of the same pool that has made the call, or nil.
@@ -57,7 +66,7 @@ func (j *poolJob) caller() *poolJob {
 
 // exempt frees the slot of j for good. If caller, which may be nil, has only waited for j, it gets the slot.
 func (j *poolJob) exempt(caller *poolJob) {
-	p := j.pool()
+	p := j.pool
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	j.isExempt = true
@@ -69,13 +78,13 @@ func (j *poolJob) exempt(caller *poolJob) {
 
 // freeSlotLocked passes the slot of j, if it has one, to a method that runs without one, or else to the next call.
 func (j *poolJob) freeSlotLocked() {
-	p := j.pool()
+	p := j.pool
 	switch slot := j.slot.Swap(nil); {
 	case slot == nil:
 		if i := slices.Index(p.resumed, j); i >= 0 {
 			p.resumed = slices.Delete(p.resumed, i, i+1)
 		}
-	case slot.runner.(actor).Err() != nil: // The pool's next instance has its own slots.
+	case slot.host().Err() != nil: // The pool's next instance has its own slots.
 	case len(p.resumed) > 0:
 		p.resumed[0].slot.Store(slot)
 		p.resumed = slices.Delete(p.resumed, 0, 1)
@@ -99,7 +108,7 @@ func (m *Incoming) beginJobWait(on awaited) *poolJob {
 	if j == nil || !m.wentOn.Load() {
 		return nil
 	}
-	p := j.pool()
+	p := j.pool
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	j.waits++
@@ -131,7 +140,7 @@ func (j *poolJob) endWait() {
 	if j == nil {
 		return
 	}
-	p := j.pool()
+	p := j.pool
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	j.waits--
@@ -150,10 +159,10 @@ func (j *poolJob) endWait() {
 // calls in the queue are likely to do the same, and each probe takes half a second. So until the queue is empty, all waits
 // after Go free their slots. j may be nil.
 func (j *poolJob) leaveCycle() {
-	if j == nil || j.call.binding.nextInPool() == nil {
+	if j == nil || j.pool.unassigned() == nil {
 		return
 	}
-	p := j.pool()
+	p := j.pool
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if j.waits > 0 {

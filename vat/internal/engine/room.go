@@ -303,9 +303,9 @@ type probedObject binding
 
 func (o *probedObject) Blockers() (all []deadlock.Method, areAllWaiting bool) {
 	b := (*binding)(o)
-	if a, isActor := b.runner.(hosted); isActor {
+	if h := b.host(); h != nil {
 		for c := range b.e.detector.constructors.Range {
-			if c := c.(*constructorWait); c.construction.Blocks(a.host()) {
+			if c := c.(*constructorWait); c.construction.Blocks(h) {
 				return append(all, c), true
 			}
 		}

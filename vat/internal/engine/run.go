@@ -164,8 +164,7 @@ func (m *Incoming) run() (answer turns.Event, isNext bool) {
 	if !m.stage.move(waiting, starting) && m.stage.load() == dropped {
 		return nil, true
 	}
-	p, isPool := m.binding.runner.(*Pool)
-	if isPool && m.job.Load() == nil && p.forward(m) {
+	if m.at().forward(m) {
 		return nil, true
 	}
 	hasReturned := false
@@ -175,7 +174,8 @@ func (m *Incoming) run() (answer turns.Event, isNext bool) {
 		}
 	}()
 	err := m.runMethod()
-	if hasReturned = true; err != nil && isPool && p.takeBack(m) {
+	hasReturned = true
+	if err != nil && m.job.Load().takeBack() {
 		return nil, true
 	}
 	return m.leave(err)
@@ -206,9 +206,6 @@ func (m *Incoming) runMethod() error {
 	return m.at().run(ctx, m)
 }
 
-// run implements runner: the actor's current instance runs the method.
-func (a actor) run(ctx context.Context, m *Incoming) error { return a.Call(ctx, idsOf(m.call)) }
-
 // leave ends the turn of a method that has returned err.
 func (m *Incoming) leave(err error) (answer turns.Event, isNext bool) {
 	box, x, d := &m.binding.box, &m.entry, m.direct()
@@ -223,7 +220,7 @@ func (m *Incoming) leave(err error) (answer turns.Event, isNext bool) {
 	}
 	answer = m.conclude(err)
 	isNext = !m.wentOn.Swap(true)
-	if _, isPool := m.binding.runner.(*Pool); !isNext || isPool {
+	if !isNext || m.isForwarded {
 		box.Done(x) // Otherwise the next turn does that, under the same lock.
 	}
 	return answer, isNext

@@ -28,6 +28,7 @@ func NewObject(methods []server.Method, x any) *Ref {
 
 // A Server has the methods of an object that is no actor. Package gocapnp sets the fields after Release, for objects that it makes.
 type Server struct {
+	noWorkers
 	Methods []server.Method
 	Value   any    // has the methods; for logs
 	Release func() // called when the vat does not refer to the object any more; may be nil
@@ -133,6 +134,8 @@ func (s *Server) shutdowner() server.Shutdowner {
 	}
 	return nil
 }
+
+func (s *Server) host() *actors.Host { return nil }
 
 func (s *Server) Holdup() string { return "" }
 
