@@ -3,9 +3,16 @@ package vatwork
 import (
 	"bytes"
 	"context"
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/pem"
 	"errors"
 	"io"
 	"log/slog"
+	"math/big"
 	"net"
 	"net/http"
 	"os"
@@ -15,7 +22,6 @@ import (
 	"testing"
 	"time"
 
-	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/exc"
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
@@ -276,47 +282,6 @@ func (s slow) Greet(ctx context.Context, call greeting.Greeter_greet) error {
 	return res.SetGreeting("done")
 }
 
-func TestCloseFinishesCalls(t *testing.T) {
-	host, _ := start(t, configure(t, "host", func(c *Config) { c.Grace = time.Minute }))
-	caller, _ := start(t, configure(t, "caller", joining(host)))
-	s := slow{make(chan struct{}), make(chan struct{})}
-	if err := host.registry.Publish(t.Context(), "slow", capnp.Client(greeting.Greeter_ServerToClient(s))); err != nil {
-		t.Fatal(err)
-	}
-	caller.wantState(t, "slow", names.Live) // the host may not have seen the caller when it published
-	c, _, err := caller.registry.Lookup(t.Context(), "slow")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer c.Release()
-	answer, release := greeting.Greeter(c).Greet(t.Context(), nil)
-	defer release()
-	<-s.entered
-	stopped := make(chan error, 1)
-	go func() { stopped <- host.Close() }()
-	for err := error(nil); err == nil || !strings.Contains(err.Error(), "shutting down"); {
-		d := names.Directory(caller.vat.Bootstrap(t.Context(), host.key.ID()))
-		err = membership.Identify(t.Context(), d)
-		d.Release()
-	}
-	close(s.goOn)
-	res, err := answer.Struct()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if text, err := res.Greeting(); err != nil || text != "done" {
-		t.Errorf("the call in flight returned %q, %v, want done", text, err)
-	}
-	if err := <-stopped; err != nil {
-		t.Error(err)
-	}
-	caller.wantState(t, "slow", names.Gone)
-	_, _, err = caller.registry.Lookup(t.Context(), "slow")
-	if err == nil || exc.TypeOf(err) != exc.Disconnected || !strings.Contains(err.Error(), "node host has left") {
-		t.Errorf("Lookup() after Close = %v, want disconnected, since the node has left", err)
-	}
-}
-
 // wantState waits until n sees the name in the state want.
 func (n *Node) wantState(t *testing.T, name string, want names.State) {
 	t.Helper()
@@ -488,4 +453,71 @@ func TestNeighboursFindEachOther(t *testing.T) {
 			}
 		}
 	}
+}
+
+// newCertificate writes a self-signed certificate and its key to files.
+func newCertificate(t *testing.T, name string) (certFile, keyFile string) {
+	t.Helper()
+	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	if err != nil {
+		t.Fatal(err)
+	}
+	template := &x509.Certificate{
+		SerialNumber: big.NewInt(1), NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour),
+		IsCA: true, BasicConstraintsValid: true, Subject: pkix.Name{CommonName: name}, IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)},
+	}
+	cert, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
+	if err != nil {
+		t.Fatal(err)
+	}
+	secret, err := x509.MarshalPKCS8PrivateKey(key)
+	if err != nil {
+		t.Fatal(err)
+	}
+	certFile, keyFile = filepath.Join(t.TempDir(), name+".crt"), filepath.Join(t.TempDir(), name+".key")
+	writeFile(t, certFile, string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert})))
+	writeFile(t, keyFile, string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: secret})))
+	return certFile, keyFile
+}
+
+// mustGet returns x, or ends the test binary if err is set.
+func mustGet[T any](x T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return x
+}
+
+// until polls until isDone returns true. The timeout of the test binary bounds the wait.
+func until(t *testing.T, isDone func() bool) {
+	t.Helper()
+	for deadline := time.Now().Add(time.Minute); !isDone(); time.Sleep(time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatal("the condition is still false after a minute")
+		}
+	}
+}
+
+// newClient returns a vat outside the cluster.
+func newClient(t *testing.T, key *transport.Identity) *vat.Vat {
+	t.Helper()
+	network, err := transport.ListenTLS("", key, transport.Config{Name: "client"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	v, err := vat.New(vat.Config{Network: network})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { v.Close() })
+	return v
+}
+
+func newKey(t *testing.T) *transport.Identity {
+	t.Helper()
+	key, err := transport.NewIdentity()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return key
 }

@@ -5,13 +5,18 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"os"
+	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	api "github.com/vatwork/vatwork/examples/api/greeting"
 	"github.com/vatwork/vatwork/examples/hello/greeting"
 	"github.com/vatwork/vatwork/internal/control"
+	"github.com/vatwork/vatwork/transport"
 )
 
 func newCounted() counted { return counted{&sync.Mutex{}, map[string]int{}} }
@@ -184,5 +189,117 @@ func TestExpose(t *testing.T) {
 	exposed := api.Greeter{Ref: c.Control.Exposed(t.Context(), "greeter")}
 	if _, err := exposed.Greet(t.Context(), "x"); err != nil {
 		t.Errorf("Greet() of the exposed object = %v", err)
+	}
+}
+
+// awaitGreeting looks up a name until its object says want.
+func awaitGreeting(t *testing.T, at *Node, name, want string) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	for {
+		var got string
+		g, err := Lookup[api.Greeter](ctx, at, name)
+		if err == nil {
+			got, err = g.Greet(ctx, "")
+			g.Release()
+		}
+		if got == want {
+			return
+		}
+		select {
+		case <-time.After(20 * time.Millisecond):
+		case <-ctx.Done():
+			t.Fatalf("%s says %q, %v, want %q", name, got, err, want)
+		}
+	}
+}
+
+// A clone of a node tells the others its names, under the same id and with a later epoch.
+func TestCopiedKeyKeepsNames(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		client, _ := start(t, configure(t, "client", beOpen))
+		first, _ := start(t, configure(t, "first", beOpen, joining(client)))
+		if err := Publish(t.Context(), first, "greeter", greeterSaying("first")); err != nil {
+			t.Fatal(err)
+		}
+		awaitGreeting(t, client, "greeter", "first")
+
+		cfg := configure(t, "copy", beOpen, joining(client))
+		key, err := os.ReadFile(filepath.Join(first.Data(), "key.pem"))
+		if err == nil {
+			err = os.Mkdir(cfg.Data, 0o700)
+		}
+		if err == nil {
+			err = os.WriteFile(filepath.Join(cfg.Data, "key.pem"), key, 0o600)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		clone, _ := start(t, cfg)
+		if err := Publish(t.Context(), clone, "other", greeterSaying("copy")); err != nil {
+			t.Fatal(err)
+		}
+		awaitGreeting(t, client, "greeter", "first")
+
+		for deadline := time.Now().Add(time.Minute); clone.checks.Ready() == nil; time.Sleep(time.Millisecond) {
+			if time.Now().After(deadline) {
+				t.Fatal("the copy stays ready, although it refuses all sessions")
+			}
+		}
+		if err := first.checks.Ready(); err != nil {
+			t.Errorf("the original is not ready: %v", err)
+		}
+
+		if err := clone.Close(); err != nil {
+			t.Fatal(err)
+		}
+		if err := Publish(t.Context(), first, "later", greeterSaying("first")); err != nil {
+			t.Fatal(err)
+		}
+		awaitGreeting(t, client, "later", "first")
+		awaitGreeting(t, client, "greeter", "first")
+	})
+}
+
+// TestOutsiderLosesObject takes the object from a device that has an open session. The device must not get the names of the
+// cluster then, unless the file of Config.Allow has its id.
+func TestOutsiderLosesObject(t *testing.T) {
+	n, _ := start(t, configure(t, "n"))
+	var isKnown, isAllowed bool
+	PublishFor(n, "device", func(context.Context, transport.VatID) (api.Greeter, error) {
+		if !isKnown {
+			return api.Greeter{}, errors.New("unknown device")
+		}
+		return api.NewGreeter(nil), nil
+	})
+	admit := n.admit(func(context.Context, transport.VatID) error {
+		if !isAllowed {
+			return errors.New("not in the file")
+		}
+		return nil
+	})
+	for _, step := range []struct {
+		isKnown, isAllowed bool
+		err                string
+	}{
+		{err: "not in the file; nothing is published for it: unknown device"},
+		{isKnown: true},
+		{err: "not in the file"},
+		{isAllowed: true},
+		{isKnown: true, isAllowed: true},
+	} {
+		isKnown, isAllowed = step.isKnown, step.isAllowed
+		n.member.Admission().Allow()
+		if isAllowed {
+			n.member.Admission().Allow("device")
+		}
+		err := admit(t.Context(), "device")
+		if (err == nil) != (step.err == "") || err != nil && !strings.Contains(err.Error(), step.err) {
+			t.Errorf("%+v: admit() = %v", step, err)
+		}
+		if n.isConfined("device") == isAllowed {
+			t.Errorf("%+v: the device finds the names of the cluster: %t", step, !isAllowed)
+		}
 	}
 }

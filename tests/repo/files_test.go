@@ -49,6 +49,11 @@ func TestRoot(t *testing.T) {
 	if len(checkRoot(tooMany)) != 1 || len(checkRoot(tooMany[1:])) != 0 {
 		t.Errorf("the rule for the root package does not notice %d files, or refuses %d", maxRoot+1, maxRoot)
 	}
+	for name, want := range map[string]int{"x0_test.go": 0, "example_x_test.go": 0, "scenario_test.go": 1} {
+		if got := checkRoot([]source{tooMany[0], parse(t, name, []byte("package vatwork"))}); len(got) != want {
+			t.Errorf("%s: found %q, want %d", name, got, want)
+		}
+	}
 }
 
 // TestPackageComments checks the package comment of every package.

@@ -117,18 +117,25 @@ func checkVatLayers(s source) []string {
 // maxRoot is the largest number of source files in the root package, which has the API and nothing else.
 const maxRoot = 10
 
-// checkRoot checks the number of source files in the root package.
-func checkRoot(all []source) []string {
-	var files []string
+// checkRoot checks the number of source files in the root package, and that its tests are examples or match a source file.
+func checkRoot(all []source) (wrong []string) {
+	var files, tests []string
 	for _, s := range all {
 		if s.dir() == "." && !s.test() {
 			files = append(files, s.path)
+		} else if s.dir() == "." && !strings.HasPrefix(s.path, "example_") {
+			tests = append(tests, s.path)
 		}
 	}
-	if len(files) <= maxRoot {
-		return nil
+	if len(files) > maxRoot {
+		wrong = append(wrong, fmt.Sprintf("the root package has %d source files, more than %d: %q. Move what is no API to internal", len(files), maxRoot, files))
 	}
-	return []string{fmt.Sprintf("the root package has %d source files, more than %d: %q. Move what is no API to internal", len(files), maxRoot, files)}
+	for _, test := range tests {
+		if !slices.Contains(files, strings.TrimSuffix(strings.TrimSuffix(test, "_test.go"), "_unix")+".go") {
+			wrong = append(wrong, test+" matches no source file. Move scenarios to tests/node")
+		}
+	}
+	return wrong
 }
 
 // findCycle returns a cycle of imports that begins at part or after it, or nil. path has the parts

@@ -1,4 +1,4 @@
-package vatwork
+package node
 
 import (
 	"bufio"
@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/hello/greeting"
 	"github.com/vatwork/vatwork/internal/capability/capnpbugs"
 	"github.com/vatwork/vatwork/internal/node/dashboard/insightapi"
@@ -14,11 +15,11 @@ import (
 )
 
 // follow reads the events of a live page until one of them has all texts.
-func follow(t *testing.T, n *Node, path string, want ...string) {
+func follow(t *testing.T, n *vatwork.Node, path string, want ...string) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, n.web.URLs()[0]+path, nil)
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, webURLs(n)[0]+path, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -55,16 +56,16 @@ func TestPageOfCluster(t *testing.T) {
 	alice, _ := start(t, configure(t, "alice", withPage))
 	bob, _ := start(t, configure(t, "bob", joining(alice)))
 	carol, _ := start(t, configure(t, "carol", joining(alice)))
-	dave, _ := start(t, configure(t, "dave", joining(alice), func(c *Config) { c.HideActivity = true }))
+	dave, _ := start(t, configure(t, "dave", joining(alice), func(c *vatwork.Config) { c.HideActivity = true }))
 	if err := alice.Member().WaitFor(t.Context(), bob.Vat().ID(), carol.Vat().ID(), dave.Vat().ID()); err != nil {
 		t.Fatal(err)
 	}
 	if err := carol.Publish(t.Context(), "greeter", greeting.Greeter_ServerToClient(panicking{})); err != nil {
 		t.Fatal(err)
 	}
-	g := Find[greeting.Greeter](bob, "greeter")
+	g := vatwork.Find[greeting.Greeter](bob, "greeter")
 	defer g.Release()
-	if err := Ready(t.Context(), g); err != nil {
+	if err := vatwork.Ready(t.Context(), g); err != nil {
 		t.Fatal(err)
 	}
 	follow(t, alice, "/", "<th>bob<th>carol", "says nothing about itself")
@@ -75,7 +76,7 @@ func TestPageOfCluster(t *testing.T) {
 // member.
 func TestInsightOfOutsider(t *testing.T) {
 	alice, _ := start(t, configure(t, "alice", beOpen))
-	client, err := Dial(t.Context(), ClientConfig{Nodes: []string{addressOf(alice)}})
+	client, err := vatwork.Dial(t.Context(), vatwork.ClientConfig{Nodes: []string{addressOf(alice)}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,4 +1,4 @@
-package vatwork_test
+package node
 
 import (
 	"context"
@@ -14,7 +14,7 @@ import (
 	"github.com/vatwork/vatwork/vat"
 )
 
-func greet(ctx context.Context, g greeting.Greeter) error {
+func greetOnce(ctx context.Context, g greeting.Greeter) error {
 	answer, release := g.Greet(ctx, nil)
 	defer release()
 	_, err := answer.Struct()
@@ -35,7 +35,7 @@ func TestCallAfterClose(t *testing.T) {
 	found, missing := vatwork.Find[greeting.Greeter](client, "greeter"), vatwork.Find[greeting.Greeter](client, "nobody")
 	defer found.Release()
 	defer missing.Release()
-	if err := greet(t.Context(), found); err != nil {
+	if err := greetOnce(t.Context(), found); err != nil {
 		t.Fatal(err)
 	}
 	waiting := make(chan error, 1)
@@ -59,7 +59,7 @@ func TestCallAfterClose(t *testing.T) {
 		t.Errorf("a call that waited for a host returns %v, want ErrClosed", err)
 	}
 	for name, g := range map[string]greeting.Greeter{"found": found, "missing": missing} {
-		if err := greet(t.Context(), g); !errors.Is(err, vatwork.ErrClosed) || exc.IsType(err, exc.Disconnected) {
+		if err := greetOnce(t.Context(), g); !errors.Is(err, vatwork.ErrClosed) || exc.IsType(err, exc.Disconnected) {
 			t.Errorf("Greet() of what was %s = %v, want ErrClosed, and not disconnected", name, err)
 		}
 	}
@@ -71,10 +71,10 @@ func TestCallAfterClose(t *testing.T) {
 	}
 }
 
-// A stuck greeter ignores its context, and has not called Go.
-type stuck struct{ began, end chan struct{} }
+// A neverReturning greeter ignores its context, and has not called Go.
+type neverReturning struct{ began, end chan struct{} }
 
-func (s stuck) Greet(context.Context, greeting.Greeter_greet) error {
+func (s neverReturning) Greet(context.Context, greeting.Greeter_greet) error {
 	s.began <- struct{}{}
 	<-s.end
 	return nil
@@ -85,7 +85,7 @@ func (s stuck) Greet(context.Context, greeting.Greeter_greet) error {
 func TestCloseAfterGivenUp(t *testing.T) {
 	nodes := nodetest.New(t)
 	host, client := nodes.Start("host"), nodes.Start("client", func(c *vatwork.Config) { c.Grace = time.Hour })
-	s := stuck{make(chan struct{}), make(chan struct{})}
+	s := neverReturning{make(chan struct{}), make(chan struct{})}
 	defer close(s.end)
 	if err := host.Publish(t.Context(), "greeter", greeting.Greeter_ServerToClient(s)); err != nil {
 		t.Fatal(err)
@@ -93,7 +93,7 @@ func TestCloseAfterGivenUp(t *testing.T) {
 	g := vatwork.Find[greeting.Greeter](client, "greeter")
 	ctx, cancel := context.WithCancel(t.Context())
 	givenUp := make(chan error, 1)
-	go func() { givenUp <- greet(ctx, g) }()
+	go func() { givenUp <- greetOnce(ctx, g) }()
 	<-s.began
 	cancel()
 	if err := <-givenUp; !errors.Is(err, context.Canceled) {

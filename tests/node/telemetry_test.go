@@ -1,4 +1,4 @@
-package vatwork
+package node
 
 import (
 	"context"
@@ -16,6 +16,7 @@ import (
 	"go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 
+	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/examples/hello/greeting"
 	stream "github.com/vatwork/vatwork/examples/stream/files"
@@ -55,14 +56,14 @@ func TestExport(t *testing.T) {
 		t.Fatal(err)
 	}
 	caller, _ := start(t, configure(t, "caller", joining(store)))
-	c := Find[greeting.Greeter](caller, "greeter")
+	c := vatwork.Find[greeting.Greeter](caller, "greeter")
 	defer c.Release()
 	if err := greet(t.Context(), c, "x"); err != nil {
 		t.Fatal(err)
 	}
 	// The caller has its results before its span ends.
 	wait(t, "the trace has the caller", func() bool { return strings.Contains(got("/v1/traces"), "caller") })
-	for _, n := range []*Node{caller, store} {
+	for _, n := range []*vatwork.Node{caller, store} {
 		if err := n.Close(); err != nil {
 			t.Error(err)
 		}
@@ -96,7 +97,7 @@ func TestMetricsWithoutTraces(t *testing.T) {
 	if err := node.Publish(t.Context(), "greeter", greeting.Greeter_ServerToClient(counted{&sync.Mutex{}, map[string]int{}})); err != nil {
 		t.Fatal(err)
 	}
-	c := Find[greeting.Greeter](node, "greeter")
+	c := vatwork.Find[greeting.Greeter](node, "greeter")
 	defer c.Release()
 	if err := errors.Join(greet(t.Context(), c, "x"), node.Close()); err != nil {
 		t.Fatal(err)
@@ -120,7 +121,7 @@ func TestExportOfStream(t *testing.T) {
 		t.Fatal(err)
 	}
 	writer, _ := start(t, configure(t, "writer", joining(host)))
-	to := Find[stream.Sink](writer, "drain")
+	to := vatwork.Find[stream.Sink](writer, "drain")
 	defer to.Release()
 	for range 100 {
 		if err := to.Write(t.Context(), func(p stream.Sink_write_Params) error { return p.SetData(make([]byte, 64<<10)) }); err != nil {
@@ -130,7 +131,7 @@ func TestExportOfStream(t *testing.T) {
 	if err := to.WaitStreaming(); err != nil {
 		t.Fatal(err)
 	}
-	for _, n := range []*Node{writer, host} {
+	for _, n := range []*vatwork.Node{writer, host} {
 		if err := n.Close(); err != nil {
 			t.Error(err)
 		}
@@ -148,11 +149,11 @@ func TestClientExport(t *testing.T) {
 	if err := host.Publish(t.Context(), "greeter", greeting.Greeter_ServerToClient(counted{&sync.Mutex{}, map[string]int{}})); err != nil {
 		t.Fatal(err)
 	}
-	client, err := Dial(t.Context(), ClientConfig{Nodes: []string{string(host.key.ID()) + "@" + host.network.Addrs()[0]}, Name: "tool"})
+	client, err := vatwork.Dial(t.Context(), vatwork.ClientConfig{Nodes: []string{string(host.Vat().ID()) + "@" + host.Vat().Addrs()[0]}, Name: "tool"})
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := Find[greeting.Greeter](client, "greeter")
+	c := vatwork.Find[greeting.Greeter](client, "greeter")
 	if err := greet(t.Context(), c, "x"); err != nil {
 		t.Error(err)
 	}
@@ -173,9 +174,9 @@ func (s sleeper) Greet(context.Context, greeting.Greeter_greet) error {
 
 // TestMethodMetrics counts a call that returns, and a call that a busy object refuses.
 func TestMethodMetrics(t *testing.T) {
-	n, _ := start(t, configure(t, "n", func(c *Config) { c.Metrics = "127.0.0.1:0" }))
+	n, _ := start(t, configure(t, "n", func(c *vatwork.Config) { c.Metrics = "127.0.0.1:0" }))
 	s := sleeper{make(chan struct{})}
-	g, err := vat.Spawn[greeting.Greeter](n.vat, greeting.Greeter_Methods, func() greeting.Greeter_Server { return s },
+	g, err := vat.Spawn[greeting.Greeter](n.Vat(), greeting.Greeter_Methods, func() greeting.Greeter_Server { return s },
 		vat.Admitting(actors.Admission{Calls: 1}))
 	if err != nil {
 		t.Fatal(err)
@@ -201,7 +202,7 @@ func TestMethodMetrics(t *testing.T) {
 }
 
 // callOnce makes a call of m on a local object, which doesn't have the method.
-func callOnce(t *testing.T, n *Node, m capnp.Method) {
+func callOnce(t *testing.T, n *vatwork.Node, m capnp.Method) {
 	g, err := vat.Spawn[capnp.Client](n.Vat(), func([]ref.Method, struct{}) []ref.Method { return nil }, func() struct{} { return struct{}{} })
 	if err != nil {
 		t.Fatal(err)
@@ -217,7 +218,7 @@ func TestMetricsOfManyMethods(t *testing.T) {
 	const methods = 2100
 	got := collectorFor(t)
 	t.Setenv("OTEL_METRIC_EXPORT_INTERVAL", "1000") // milliseconds. The last export, by Close, is too short for a busy machine.
-	n, _ := start(t, configure(t, "n", func(c *Config) { c.Metrics = "127.0.0.1:0" }))
+	n, _ := start(t, configure(t, "n", func(c *vatwork.Config) { c.Metrics = "127.0.0.1:0" }))
 	const prefix = "large.capnp:Large.method"
 	name := func(i int) string { return fmt.Sprintf("%s%04d", prefix, i) }
 	for i := range methods {
@@ -242,7 +243,7 @@ func TestMetricsOfManyMethods(t *testing.T) {
 // TestMetricsInUTF8 serves metrics of a method whose name is not UTF-8. Peers can send such names
 // in schemas.
 func TestMetricsInUTF8(t *testing.T) {
-	n, _ := start(t, configure(t, "n", func(c *Config) { c.Metrics = "127.0.0.1:0" }))
+	n, _ := start(t, configure(t, "n", func(c *vatwork.Config) { c.Metrics = "127.0.0.1:0" }))
 	m := capnp.Method{InterfaceID: 1, InterfaceName: "caf\xe9", MethodName: "greet"}
 	callOnce(t, n, m)
 	if text := pageAt(t, n, "/metrics"); !strings.Contains(text, "rpc_method=\"caf\uFFFD.greet\"") {
@@ -260,10 +261,10 @@ func wait(t *testing.T, what string, is func() bool) {
 	}
 }
 
-func pageAt(t *testing.T, n *Node, path string) string {
+func pageAt(t *testing.T, n *vatwork.Node, path string) string {
 	t.Helper()
 	defer http.DefaultClient.CloseIdleConnections()
-	res, err := http.Get(n.web.URLs()[0] + path)
+	res, err := http.Get(webURLs(n)[0] + path)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -284,8 +285,8 @@ func TestOwnTelemetry(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	n, _ := start(t, configure(t, "n", func(c *Config) { c.Telemetry = of }))
-	g, err := vat.Spawn[greeting.Greeter](n.vat, greeting.Greeter_Methods, func() greeting.Greeter_Server { return greeter{"n"} })
+	n, _ := start(t, configure(t, "n", func(c *vatwork.Config) { c.Telemetry = of }))
+	g, err := vat.Spawn[greeting.Greeter](n.Vat(), greeting.Greeter_Methods, func() greeting.Greeter_Server { return greeter{"n"} })
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -307,16 +308,16 @@ func TestServiceInstance(t *testing.T) {
 	got := collectorFor(t)
 	t.Setenv("OTEL_SERVICE_NAME", "chat")
 	for _, x := range []struct{ cluster, name string }{{"", "chat-0"}, {"", "chat-1"}, {"staging", "chat-1"}} {
-		n, _ := start(t, configure(t, x.name, beOpen, func(c *Config) { c.Cluster = x.cluster }))
-		if err := Publish(t.Context(), n, "greeter", greeterSaying("hello")); err != nil {
+		n, _ := start(t, configure(t, x.name, beOpen, func(c *vatwork.Config) { c.Cluster = x.cluster }))
+		if err := vatwork.Publish(t.Context(), n, "greeter", greeterSaying("hello")); err != nil {
 			t.Fatal(err)
 		}
 		for range 2 {
-			c, err := Dial(t.Context(), ClientConfig{Data: n.Data()})
+			c, err := vatwork.Dial(t.Context(), vatwork.ClientConfig{Data: n.Data()})
 			if err != nil {
 				t.Fatal(err)
 			}
-			g := Find[greeting.Greeter](c, "greeter")
+			g := vatwork.Find[greeting.Greeter](c, "greeter")
 			err = greet(t.Context(), g, "x")
 			g.Release()
 			if err := errors.Join(err, c.Close()); err != nil {
@@ -333,5 +334,23 @@ func TestServiceInstance(t *testing.T) {
 	}
 	if len(instances) != 9 || !instances["chat-0"] || !instances["staging/chat-1"] {
 		t.Errorf("got the instances %v, want those of three nodes and six clients", instances)
+	}
+}
+
+// TestWaitingMetric counts calls that wait for a service that is down.
+func TestWaitingMetric(t *testing.T) {
+	n, _ := start(t, configure(t, "n", func(c *vatwork.Config) { c.Metrics = "127.0.0.1:0" }))
+	store, odd := vatwork.Find[greeting.Greeter](n, "store"), vatwork.Find[greeting.Greeter](n, "\xff")
+	defer store.Release()
+	defer odd.Release()
+	for range 2 {
+		_, release := store.Greet(t.Context(), nil)
+		defer release()
+	}
+	want := `vatwork_waiting_calls{name="store"} 2`
+	for text := ""; !strings.Contains(text, want); { // The calls take a moment to reach the reference.
+		if _, text = get(t, n, "/metrics"); !strings.Contains(text, `vatwork_waiting_calls{name="store"}`) {
+			t.Fatalf("the metrics have no calls that wait for the store:\n%s", text)
+		}
 	}
 }

@@ -1,4 +1,4 @@
-package vatwork
+package node
 
 import (
 	"crypto/tls"
@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/transport"
 )
 
@@ -40,7 +41,7 @@ func TestChangeFolderAfterStart(t *testing.T) {
 			if err := errors.Join(os.Rename(cert, "page.crt"), os.Rename(key, "page.key")); err != nil {
 				t.Fatal(err)
 			}
-			n, _ := start(t, Config{
+			n, _ := start(t, vatwork.Config{
 				Name: "n", Data: "data/n", Listen: tt.listen, GossipKey: "gossip.key", Allow: "allow",
 				HTTP: "127.0.0.1:0", HTTPCert: "page.crt", HTTPKey: "page.key",
 			})
@@ -50,7 +51,7 @@ func TestChangeFolderAfterStart(t *testing.T) {
 			}
 			roots := x509.NewCertPool()
 			roots.AppendCertsFromPEM(ca)
-			page, err := tls.Dial("tcp", strings.TrimPrefix(n.web.URLs()[0], "https://"), &tls.Config{RootCAs: roots})
+			page, err := tls.Dial("tcp", strings.TrimPrefix(webURLs(n)[0], "https://"), &tls.Config{RootCAs: roots})
 			if err != nil {
 				t.Errorf("the certificate: %v", err)
 			} else {

@@ -1,9 +1,10 @@
-package vatwork
+package node
 
 import (
 	"context"
 	"testing"
 
+	"github.com/vatwork/vatwork"
 	api "github.com/vatwork/vatwork/examples/api/greeting"
 	"github.com/vatwork/vatwork/vat"
 )
@@ -20,9 +21,9 @@ func TestPassOn(t *testing.T) {
 		carol, _ := start(t, configure(t, "carol"))
 		alice, _ := start(t, configure(t, "alice"))
 		bob, _ := start(t, configure(t, "bob"))
-		publish := func(n *Node, name string, g api.Greeter) {
+		publish := func(n *vatwork.Node, name string, g api.Greeter) {
 			t.Helper()
-			if err := Publish(t.Context(), n, name, g); err != nil {
+			if err := vatwork.Publish(t.Context(), n, name, g); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -30,7 +31,7 @@ func TestPassOn(t *testing.T) {
 		get := func(name string, g api.Greeter) api.Greeter {
 			t.Helper()
 			publish(alice, name, g)
-			got, err := Lookup[api.Greeter](t.Context(), bob, name)
+			got, err := vatwork.Lookup[api.Greeter](t.Context(), bob, name)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -43,11 +44,11 @@ func TestPassOn(t *testing.T) {
 			}
 		}
 		publish(carol, "greeter", api.NewGreeter(named("carol")))
-		found, err := Lookup[api.Greeter](t.Context(), alice, "greeter")
+		found, err := vatwork.Lookup[api.Greeter](t.Context(), alice, "greeter")
 		if err != nil {
 			t.Fatal(err)
 		}
-		handedOff, live := get("found", found), get("live", Find[api.Greeter](alice, "greeter"))
+		handedOff, live := get("found", found), get("live", vatwork.Find[api.Greeter](alice, "greeter"))
 		wantGreeting(handedOff, "carol")
 		wantGreeting(live, "carol")
 		if at := vat.HostOf(bob.Vat(), handedOff); at != carol.Vat().ID() {
@@ -64,7 +65,7 @@ func TestPassOn(t *testing.T) {
 		}
 		wantGreeting(live, "next")
 
-		if found, err = Lookup[api.Greeter](t.Context(), alice, "greeter"); err != nil {
+		if found, err = vatwork.Lookup[api.Greeter](t.Context(), alice, "greeter"); err != nil {
 			t.Fatal(err)
 		}
 		handedOff = get("found", found)

@@ -1,4 +1,4 @@
-package vatwork
+package node
 
 import (
 	"context"
@@ -11,6 +11,7 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
+	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/examples/hello/greeting"
 	"github.com/vatwork/vatwork/internal/control"
@@ -20,9 +21,9 @@ import (
 )
 
 // get returns the status and the text of a page of n.
-func get(t *testing.T, n *Node, path string) (int, string) {
+func get(t *testing.T, n *vatwork.Node, path string) (int, string) {
 	t.Helper()
-	res, err := http.Get(n.web.URLs()[0] + path)
+	res, err := http.Get(webURLs(n)[0] + path)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -36,18 +37,18 @@ func get(t *testing.T, n *Node, path string) (int, string) {
 }
 
 func TestHealthPages(t *testing.T) {
-	n, _ := start(t, configure(t, "n", func(c *Config) {
+	n, _ := start(t, configure(t, "n", func(c *vatwork.Config) {
 		c.Metrics, c.Health, c.Grace = "127.0.0.1:0", "127.0.0.1:0", time.Minute
 	}))
 	caller, _ := start(t, configure(t, "caller"))
-	if urls := n.web.URLs(); len(urls) != 1 {
+	if urls := webURLs(n); len(urls) != 1 {
 		t.Fatalf("the node has web servers at %q, want one for both settings", urls)
 	}
 	busy := slow{make(chan struct{}), make(chan struct{})}
 	if err := n.Publish(t.Context(), "a/busy greeter", greeting.Greeter_ServerToClient(busy)); err != nil {
 		t.Fatal(err)
 	}
-	g := Find[greeting.Greeter](caller, "a/busy greeter")
+	g := vatwork.Find[greeting.Greeter](caller, "a/busy greeter")
 	defer g.Release()
 	answer, release := g.Greet(t.Context(), nil)
 	defer release()
@@ -88,7 +89,7 @@ func TestHealthPages(t *testing.T) {
 // TestHealthOfBusyObjects checks the health of objects that run a method without call.Go while other calls wait. A Kubernetes probe waits
 // only one second.
 func TestHealthOfBusyObjects(t *testing.T) {
-	n, _ := start(t, configure(t, "n", func(c *Config) { c.Health = "127.0.0.1:0" }))
+	n, _ := start(t, configure(t, "n", func(c *vatwork.Config) { c.Health = "127.0.0.1:0" }))
 	caller, _ := start(t, configure(t, "caller"))
 	for name, host := range map[string]func(stuck) greeting.Greeter{
 		"made by Spawn": func(s stuck) greeting.Greeter {
@@ -105,7 +106,7 @@ func TestHealthOfBusyObjects(t *testing.T) {
 			if err := n.Publish(t.Context(), name, host(busy)); err != nil {
 				t.Fatal(err)
 			}
-			g := Find[greeting.Greeter](caller, name)
+			g := vatwork.Find[greeting.Greeter](caller, name)
 			defer g.Release()
 			for range 3 {
 				_, release := g.Greet(t.Context(), nil)
@@ -155,7 +156,7 @@ func (broken) Greet(context.Context, greeting.Greeter_greet) error { panic("brok
 
 // Without Config.Metrics, the health server has no metrics.
 func TestHealthWithoutMetrics(t *testing.T) {
-	n, _ := start(t, configure(t, "n", func(c *Config) { c.Health = "127.0.0.1:0" }))
+	n, _ := start(t, configure(t, "n", func(c *vatwork.Config) { c.Health = "127.0.0.1:0" }))
 	for path, want := range map[string]int{"/livez": 200, "/metrics": 404} {
 		if got, _ := get(t, n, path); got != want {
 			t.Errorf("GET %s = %d, want %d", path, got, want)
@@ -170,8 +171,8 @@ func TestHealthOfNames(t *testing.T) {
 	if err := host.Publish(t.Context(), "greeter", greeting.Greeter_ServerToClient(slow{})); err != nil {
 		t.Fatal(err)
 	}
-	n.wantState(t, "greeter", names.Live) // host may not have seen n when it published
-	c, err := control.Dial(t.Context(), n.cfg.Data, 0)
+	wantState(t, n, "greeter", names.Live) // host may not have seen n when it published
+	c, err := control.Dial(t.Context(), n.Data(), 0)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -196,7 +197,7 @@ func TestHealthOfNames(t *testing.T) {
 
 // A function of BeforeStop may close the program's own listeners, so load balancers have to know of the stop by then.
 func TestUnreadyDuringBeforeStop(t *testing.T) {
-	n, _ := start(t, configure(t, "n", func(c *Config) { c.Health, c.Grace = "127.0.0.1:0", time.Minute }))
+	n, _ := start(t, configure(t, "n", func(c *vatwork.Config) { c.Health, c.Grace = "127.0.0.1:0", time.Minute }))
 	entered, resume, closed := make(chan struct{}), make(chan struct{}), make(chan error, 1)
 	n.BeforeStop(func(context.Context) {
 		close(entered)

@@ -1,4 +1,4 @@
-package vatwork_test
+package node
 
 import (
 	"context"
@@ -13,17 +13,17 @@ import (
 	"github.com/vatwork/vatwork/vat"
 )
 
-// A sleeper wakes soon after a call.
-type sleeper struct {
+// A durableSleeper wakes soon after a call.
+type durableSleeper struct {
 	roomapi.RoomServer
 	woken chan struct{}
 }
 
-func (x sleeper) Read(ctx context.Context, _ uint32) ([]string, error) {
+func (x durableSleeper) Read(ctx context.Context, _ uint32) ([]string, error) {
 	return nil, saved.WakeAt(ctx, time.Now())
 }
 
-func (x sleeper) Wake(context.Context) error {
+func (x durableSleeper) Wake(context.Context) error {
 	x.woken <- struct{}{}
 	return nil
 }
@@ -42,7 +42,7 @@ func TestKeysWithInterceptors(t *testing.T) {
 	host, client := nodes.Start("host", strict), nodes.Start("client", strict)
 	woken := make(chan struct{}, 1)
 	rooms := saved.KindOf("room", roomapi.RoomMethods, func(context.Context, roomapi.Recipe) (roomapi.RoomServer, error) {
-		return sleeper{woken: woken}, nil
+		return durableSleeper{woken: woken}, nil
 	})
 	service, err := saved.Serve(t.Context(), host, saved.ServeOptions{}, rooms)
 	if err != nil {

@@ -1,4 +1,4 @@
-package vatwork_test
+package node
 
 import (
 	"context"
@@ -89,7 +89,7 @@ func useAndClose(t *testing.T, use func(*vatwork.Node) (greeting.Greeter, error)
 		join = []string{nodes[i].Member().GossipAddr()}
 	}
 	host, user := nodes[0], nodes[1]
-	check(vatwork.Publish(t.Context(), host, "greeter", greeting.NewGreeter(greeter{})))
+	check(vatwork.Publish(t.Context(), host, "greeter", greeting.NewGreeter(helloGreeter{})))
 	object, err := use(user)
 	check(err)
 	check(vatwork.Publish(t.Context(), user, "front", object))

@@ -1,4 +1,4 @@
-package vatwork
+package node
 
 import (
 	"crypto/ecdsa"
@@ -9,7 +9,6 @@ import (
 	"crypto/x509/pkix"
 	"encoding/pem"
 	"io"
-	"log/slog"
 	"math/big"
 	"net"
 	"net/http"
@@ -19,6 +18,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/vatwork/vatwork"
 )
 
 // newCertificate writes a self-signed certificate and its key to files.
@@ -50,7 +51,7 @@ func newCertificate(t *testing.T, name string) (certFile, keyFile string) {
 func TestPageCertificates(t *testing.T) {
 	serverCert, serverKey := newCertificate(t, "server")
 	visitorCert, visitorKey := newCertificate(t, "visitor")
-	n, log := start(t, configure(t, "alice", withPage, func(c *Config) {
+	n, log := start(t, configure(t, "alice", withPage, func(c *vatwork.Config) {
 		c.HTTPCert, c.HTTPKey, c.HTTPClientCA = serverCert, serverKey, visitorCert
 	}))
 	ca, err := os.ReadFile(serverCert)
@@ -80,7 +81,7 @@ func TestPageCertificates(t *testing.T) {
 			show := func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &tt.cert, nil } // even if the server does not accept it
 			client := &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots, GetClientCertificate: show}}}
 			defer client.CloseIdleConnections()
-			response, err := client.Get(n.web.URLs()[0] + "/")
+			response, err := client.Get(webURLs(n)[0] + "/")
 			if tt.want == 0 && err != nil {
 				for !strings.Contains(log.String(), "unknown authority") { // The server writes that after it has answered.
 					runtime.Gosched()
@@ -102,51 +103,19 @@ func TestWrongCertificates(t *testing.T) {
 	cert, key := newCertificate(t, "server")
 	for _, tt := range []struct {
 		name string
-		set  func(*Config)
+		set  func(*vatwork.Config)
 		want string
 	}{
-		{"no key", func(c *Config) { c.HTTPCert = cert }, "Config.HTTPKey"},
-		{"only visitors", func(c *Config) { c.HTTPClientCA = cert }, "needs both"},
-		{"a key of another certificate", func(c *Config) { c.HTTPCert, _ = newCertificate(t, "other"); c.HTTPKey = key }, "does not match"},
-		{"no certificates of visitors", func(c *Config) { c.HTTPCert, c.HTTPKey, c.HTTPClientCA = cert, key, key }, "no certificate"},
-		{"no such token", func(c *Config) { c.HTTPToken = "no/such/file" }, "Config.HTTPToken"},
+		{"no key", func(c *vatwork.Config) { c.HTTPCert = cert }, "Config.HTTPKey"},
+		{"only visitors", func(c *vatwork.Config) { c.HTTPClientCA = cert }, "needs both"},
+		{"a key of another certificate", func(c *vatwork.Config) { c.HTTPCert, _ = newCertificate(t, "other"); c.HTTPKey = key }, "does not match"},
+		{"no certificates of visitors", func(c *vatwork.Config) { c.HTTPCert, c.HTTPKey, c.HTTPClientCA = cert, key, key }, "no certificate"},
+		{"no such token", func(c *vatwork.Config) { c.HTTPToken = "no/such/file" }, "Config.HTTPToken"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			if err := configure(t, "alice", withPage, tt.set).Validate(); err == nil || !strings.Contains(err.Error(), tt.want) {
 				t.Errorf("Validate() = %v, want that it says %q", err, tt.want)
 			}
 		})
-	}
-}
-
-// TestCertificateRenewed replaces a certificate, and its key a moment later. Meanwhile, visitors
-// get the old certificate.
-func TestCertificateRenewed(t *testing.T) {
-	cert, key := newCertificate(t, "server")
-	newCert, newKey := newCertificate(t, "renewed")
-	log := &journal{}
-	cfg, err := (&Config{HTTPCert: cert, HTTPKey: key, Logger: slog.New(slog.NewTextHandler(log, nil))}).pageAccess().LoadTLS()
-	if err != nil {
-		t.Fatal(err)
-	}
-	served := func() string {
-		t.Helper()
-		c, err := cfg.GetCertificate(nil)
-		if err != nil {
-			t.Fatalf("GetCertificate() = %v", err)
-		}
-		return c.Leaf.Subject.CommonName
-	}
-	for _, step := range []struct{ from, to, want string }{{newCert, cert, "server"}, {newKey, key, "renewed"}} {
-		if err := os.Rename(step.from, step.to); err != nil {
-			t.Fatal(err)
-		}
-		served()
-		if got := served(); got != step.want {
-			t.Errorf("GetCertificate() returns that of %q, want %q", got, step.want)
-		}
-	}
-	if n := strings.Count(log.String(), "keeping the former one"); n != 1 {
-		t.Errorf("the log has %d lines about the files, want 1:\n%s", n, log)
 	}
 }

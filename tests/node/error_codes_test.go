@@ -1,4 +1,4 @@
-package vatwork_test
+package node
 
 import (
 	"context"

@@ -1,4 +1,4 @@
-package vatwork
+package node
 
 import (
 	"context"
@@ -9,6 +9,7 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
+	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/hello/greeting"
 	"github.com/vatwork/vatwork/internal/control"
 	"github.com/vatwork/vatwork/vat"
@@ -27,15 +28,15 @@ func asTenant(ctx context.Context, _ vat.ClientCall, next vat.Sender) (*capnp.An
 
 // TestInterceptors refuses all calls of strangers, except the calls that find names.
 func TestInterceptors(t *testing.T) {
-	host, _ := start(t, configure(t, "host", beOpen, func(c *Config) {
+	host, _ := start(t, configure(t, "host", beOpen, func(c *vatwork.Config) {
 		c.ServerInterceptors = []vat.ServerInterceptor{refuseStrangers}
 	}))
 	stranger, _ := start(t, configure(t, "stranger", beOpen, joining(host)))
-	tenant, _ := start(t, configure(t, "tenant", beOpen, joining(host), func(c *Config) {
+	tenant, _ := start(t, configure(t, "tenant", beOpen, joining(host), func(c *vatwork.Config) {
 		c.ClientInterceptors = []vat.ClientInterceptor{asTenant}
 	}))
-	client, err := Dial(t.Context(), ClientConfig{
-		Nodes: []string{string(host.key.ID()) + "@" + host.network.Addrs()[0]}, Logger: slog.New(slog.DiscardHandler),
+	client, err := vatwork.Dial(t.Context(), vatwork.ClientConfig{
+		Nodes: []string{string(host.Vat().ID()) + "@" + host.Vat().Addrs()[0]}, Logger: slog.New(slog.DiscardHandler),
 		ClientInterceptors: []vat.ClientInterceptor{asTenant},
 	})
 	if err != nil {
@@ -49,16 +50,16 @@ func TestInterceptors(t *testing.T) {
 	}
 	for _, tt := range []struct {
 		name string
-		at   Finder
+		at   vatwork.Finder
 		want string
 	}{{"stranger", stranger, "no tenant"}, {"tenant", tenant, ""}, {"client", client, ""}} {
-		c := Find[greeting.Greeter](tt.at, "greeter")
+		c := vatwork.Find[greeting.Greeter](tt.at, "greeter")
 		defer c.Release()
 		if err := greet(t.Context(), c, "x"); (err == nil) != (tt.want == "") || err != nil && !strings.Contains(err.Error(), tt.want) {
 			t.Errorf("Greet() by the %s = %v, want %q", tt.name, err, tt.want)
 		}
 	}
-	c, err := control.Dial(t.Context(), host.cfg.Data, 0)
+	c, err := control.Dial(t.Context(), host.Data(), 0)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -77,7 +78,7 @@ func TestInterceptors(t *testing.T) {
 	if err := greet(t.Context(), byCommand, "x"); err != nil {
 		t.Errorf("Greet() by a command with metadata = %v", err)
 	}
-	if _, err := Start(t.Context(), configure(t, "none", func(c *Config) { c.ServerInterceptors = []vat.ServerInterceptor{nil} })); err == nil {
+	if _, err := vatwork.Start(t.Context(), configure(t, "none", func(c *vatwork.Config) { c.ServerInterceptors = []vat.ServerInterceptor{nil} })); err == nil {
 		t.Error("Start() with an interceptor that is nil = nil, want an error")
 	}
 }

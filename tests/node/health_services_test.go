@@ -1,10 +1,10 @@
-package vatwork
+package node
 
 import (
 	"strings"
 	"testing"
-	"time"
 
+	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/examples/hello/greeting"
 	"github.com/vatwork/vatwork/vat"
@@ -13,13 +13,13 @@ import (
 
 // A node is unhealthy while one of its own published actors has failed for good.
 func TestHealthOfFailedService(t *testing.T) {
-	n, _ := start(t, configure(t, "n", func(c *Config) { c.Health = "127.0.0.1:0" }))
-	other, _ := start(t, configure(t, "other"))
+	n, _ := start(t, configure(t, "n", func(c *vatwork.Config) { c.Health = "127.0.0.1:0" }))
+	other, _ := start(t, configure(t, "other", func(c *vatwork.Config) { c.Health = "127.0.0.1:0" }))
 	publish := func() greeting.Greeter {
 		g, err := vat.Spawn[greeting.Greeter](n.Vat(), greeting.Greeter_Methods, func() greeting.Greeter_Server { return broken{} },
 			vat.Supervised(actors.Policy{Restarts: -1}))
 		if err == nil {
-			err = Publish(t.Context(), n, "greeter", g)
+			err = vatwork.Publish(t.Context(), n, "greeter", g)
 		}
 		if err != nil {
 			t.Fatal(err)
@@ -27,15 +27,10 @@ func TestHealthOfFailedService(t *testing.T) {
 		t.Cleanup(g.Release)
 		return g
 	}
-	awaitGone := func(at *Node, name string) {
-		for at.registry.Describe(t.Context(), name).State != names.Gone {
-			time.Sleep(time.Millisecond)
-		}
-	}
 	fail := func(g greeting.Greeter) {
 		_, release := g.Greet(t.Context(), nil)
 		defer release()
-		awaitGone(n, "greeter")
+		wantState(t, n, "greeter", names.Gone)
 	}
 	want := func(when string, status int, says string) {
 		t.Helper()
@@ -49,12 +44,12 @@ func TestHealthOfFailedService(t *testing.T) {
 	if err := vat.Stop(t.Context(), n.Vat(), publish(), nil); err != nil {
 		t.Fatal(err)
 	}
-	awaitGone(n, "greeter")
+	wantState(t, n, "greeter", names.Gone)
 	want("stopped on purpose", 200, "ok")
 
 	g := publish()
-	other.wantState(t, "greeter", names.Live)
-	remote, err := Lookup[greeting.Greeter](t.Context(), other, "greeter")
+	wantState(t, other, "greeter", names.Live)
+	remote, err := vatwork.Lookup[greeting.Greeter](t.Context(), other, "greeter")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -63,9 +58,9 @@ func TestHealthOfFailedService(t *testing.T) {
 	}
 	fail(g)
 	want("failed", 503, `the service "greeter" has failed and will not restart`)
-	awaitGone(other, "alias")
-	if err := other.checks.Alive(); err != nil {
-		t.Errorf("a node that only passes the service on: %v", err)
+	wantState(t, other, "alias", names.Gone)
+	if status, text := get(t, other, "/livez"); status != 200 {
+		t.Errorf("a node that only passes the service on: GET /livez = %d %q", status, text)
 	}
 
 	g = publish()

@@ -1,4 +1,4 @@
-package vatwork
+package node
 
 import (
 	"errors"
@@ -8,19 +8,20 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/transport"
 )
 
 // Another user who can write to the data folder plants files there. The node must neither use nor
 // change them.
 func TestStartRefusesPlantedFiles(t *testing.T) {
-	open := func(t *testing.T, cfg *Config) {
+	open := func(t *testing.T, cfg *vatwork.Config) {
 		if err := errors.Join(os.MkdirAll(cfg.Data, 0o700), os.Chmod(cfg.Data, 0o777)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	plantLink := func(name string) func(*testing.T, *Config, string) {
-		return func(t *testing.T, cfg *Config, victim string) {
+	plantLink := func(name string) func(*testing.T, *vatwork.Config, string) {
+		return func(t *testing.T, cfg *vatwork.Config, victim string) {
 			open(t, cfg)
 			if err := os.Symlink(victim, filepath.Join(cfg.Data, name)); err != nil {
 				t.Fatal(err)
@@ -29,12 +30,12 @@ func TestStartRefusesPlantedFiles(t *testing.T) {
 	}
 	for _, tt := range []struct {
 		name  string
-		plant func(t *testing.T, cfg *Config, victim string)
+		plant func(t *testing.T, cfg *vatwork.Config, victim string)
 		says  string // with LooseModes; otherwise the folder is refused before
 	}{
 		{"lock", plantLink("lock"), "lock is a link"},
 		{"key link", plantLink("key.pem"), "is a symbolic link"},
-		{"key", func(t *testing.T, cfg *Config, _ string) {
+		{"key", func(t *testing.T, cfg *vatwork.Config, _ string) {
 			if os.Geteuid() != 0 {
 				t.Skip("only root gives files away")
 			}
@@ -60,7 +61,7 @@ func TestStartRefusesPlantedFiles(t *testing.T) {
 				if !loose {
 					says = "has mode 0777, so others than its owner could change the node's files; run: chmod go-w " + cfg.Data
 				}
-				n, err := Start(t.Context(), cfg)
+				n, err := vatwork.Start(t.Context(), cfg)
 				if err == nil {
 					t.Errorf("it started: %v", n.Close())
 				} else if !strings.Contains(err.Error(), says) {

@@ -1,4 +1,4 @@
-package vatwork
+package node
 
 import (
 	"bufio"
@@ -10,11 +10,12 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/hello/greeting"
 	"github.com/vatwork/vatwork/vat"
 )
 
-func withPage(c *Config) { c.HTTP = "127.0.0.1:0" }
+func withPage(c *vatwork.Config) { c.HTTP = "127.0.0.1:0" }
 
 // The page shows the node, and sends its changes as server-sent events.
 func TestPage(t *testing.T) {
@@ -35,7 +36,7 @@ func TestPage(t *testing.T) {
 	defer http.DefaultClient.CloseIdleConnections()
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, n.web.URLs()[0]+"/vat", nil)
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, webURLs(n)[0]+"/vat", nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -90,7 +91,7 @@ func TestPageRefusesOtherSites(t *testing.T) {
 		{"a form of a site", http.MethodPost, "", "http://evil.example", http.StatusForbidden},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			request, err := http.NewRequestWithContext(t.Context(), tt.method, n.web.URLs()[0]+"/", nil)
+			request, err := http.NewRequestWithContext(t.Context(), tt.method, webURLs(n)[0]+"/", nil)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -117,8 +118,8 @@ func TestPageToken(t *testing.T) {
 	const token = "correct horse battery"
 	file := filepath.Join(t.TempDir(), "token")
 	writeFile(t, file, token+"\n")
-	n, _ := start(t, configure(t, "alice", withPage, func(c *Config) { c.HTTPToken = file }))
-	url := n.web.URLs()[0]
+	n, _ := start(t, configure(t, "alice", withPage, func(c *vatwork.Config) { c.HTTPToken = file }))
+	url := webURLs(n)[0]
 	jar, err := cookiejar.New(nil)
 	if err != nil {
 		t.Fatal(err)
@@ -152,7 +153,7 @@ func TestPageToken(t *testing.T) {
 			}
 		})
 	}
-	beyond := configure(t, "alice", func(c *Config) { c.HTTP = "0.0.0.0:0" })
+	beyond := configure(t, "alice", func(c *vatwork.Config) { c.HTTP = "0.0.0.0:0" })
 	if err := beyond.Validate(); err == nil || !strings.Contains(err.Error(), "Config.HTTPToken") {
 		t.Errorf("Validate() = %v, want that a page beyond loopback needs a token", err)
 	}

@@ -1,4 +1,4 @@
-package vatwork
+package node
 
 import (
 	"bytes"
@@ -8,12 +8,26 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/internal/control"
 	"github.com/vatwork/vatwork/internal/node/membership"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/names"
 )
+
+// TestReloadLogsKeys reloads a gossip key file before and after its update has arrived. The log tells the two apart.
+func TestReloadLogsKeys(t *testing.T) {
+	file, first, second := filepath.Join(t.TempDir(), "key"), strings.Repeat("A", 43)+"=\n", strings.Repeat("B", 42)+"A=\n"
+	writeFile(t, file, first)
+	n, log := start(t, configure(t, "n", func(c *vatwork.Config) { c.GossipKey = file }))
+	for _, step := range []struct{ keys, want string }{{first, "fingerprints=[66687aad]"}, {first + second, `fingerprints="[66687aad `}} {
+		writeFile(t, file, step.keys)
+		if err := n.Reload(); err != nil || !strings.Contains(log.String(), step.want) {
+			t.Errorf("Reload() = %v, want %s in the log:\n%s", err, step.want, log)
+		}
+	}
+}
 
 // newClient returns a vat outside the cluster.
 func newClient(t *testing.T, key *transport.Identity) *vat.Vat {
@@ -45,7 +59,7 @@ func TestReloadEndsSessions(t *testing.T) {
 	n, _ := start(t, configure(t, "n", allowing(list)))
 	connect := func(key *transport.Identity) (*vat.Vat, names.Directory) {
 		v := newClient(t, key)
-		d := names.Directory(v.Bootstrap(t.Context(), n.key.ID(), n.network.Addrs()...))
+		d := names.Directory(v.Bootstrap(t.Context(), n.Vat().ID(), n.Vat().Addrs()...))
 		t.Cleanup(d.Release)
 		if err := membership.Identify(t.Context(), d); err != nil {
 			t.Fatal(err)
@@ -92,7 +106,7 @@ func TestExpelOutlastsCluster(t *testing.T) {
 	}
 	writeFile(t, filepath.Join(cfg.Data, "expulsions"), "none")
 	cfg.Logger = slog.New(slog.DiscardHandler)
-	if n, err := Start(t.Context(), cfg); err == nil {
+	if n, err := vatwork.Start(t.Context(), cfg); err == nil {
 		t.Errorf("Start() with a malformed file = nil, want an error; Close() = %v", n.Close())
 	} else if !strings.Contains(err.Error(), "remove the file") {
 		t.Errorf("Start() with a malformed file = %v, want an error that says what to do", err)
@@ -124,16 +138,16 @@ func TestExpelCommandSaves(t *testing.T) {
 func TestExpel(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		alice, _ := start(t, configure(t, "alice"))
-		join := func(name string) *Node {
+		join := func(name string) *vatwork.Node {
 			n, _ := start(t, configure(t, name, joining(alice)))
 			return n
 		}
 		bob, carol := join("bob"), join("carol")
-		if err := bob.Member().WaitFor(t.Context(), carol.key.ID()); err != nil {
+		if err := bob.Member().WaitFor(t.Context(), carol.Vat().ID()); err != nil {
 			t.Fatal(err)
 		}
-		reach := func(n *Node) names.Directory {
-			d := names.Directory(bob.vat.Bootstrap(t.Context(), n.key.ID(), n.network.Addrs()...))
+		reach := func(n *vatwork.Node) names.Directory {
+			d := names.Directory(bob.Vat().Bootstrap(t.Context(), n.Vat().ID(), n.Vat().Addrs()...))
 			t.Cleanup(d.Release)
 			return d
 		}
@@ -143,17 +157,17 @@ func TestExpel(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if err := alice.Member().Expel(bob.key.ID(), "stolen laptop"); err != nil {
+		if err := alice.Member().Expel(bob.Vat().ID(), "stolen laptop"); err != nil {
 			t.Fatal(err)
 		}
-		wantSessionEnd(t, bob.vat, atAlice, "expelled by alice: stolen laptop")
-		wantSessionEnd(t, bob.vat, atCarol, "expelled by alice: stolen laptop")
-		for _, n := range []*Node{alice, carol, join("dave")} {
+		wantSessionEnd(t, bob.Vat(), atAlice, "expelled by alice: stolen laptop")
+		wantSessionEnd(t, bob.Vat(), atCarol, "expelled by alice: stolen laptop")
+		for _, n := range []*vatwork.Node{alice, carol, join("dave")} {
 			if err := membership.Identify(t.Context(), reach(n)); err == nil || !strings.Contains(err.Error(), "expelled") {
-				t.Errorf("bob calls %s: %v, want an error that says that he is expelled", n.cfg.Name, err)
+				t.Errorf("bob calls %s: %v, want an error that says that he is expelled", n.Name(), err)
 			}
 		}
-		if err := carol.Member().Readmit(bob.key.ID()); err != nil {
+		if err := carol.Member().Readmit(bob.Vat().ID()); err != nil {
 			t.Fatal(err)
 		}
 		if err := membership.Identify(t.Context(), reach(carol)); err != nil {
@@ -167,7 +181,7 @@ func TestExpel(t *testing.T) {
 func TestReloadNamesSettings(t *testing.T) {
 	list := filepath.Join(t.TempDir(), "allow")
 	writeFile(t, list, "")
-	n, _ := start(t, configure(t, "n", allowing(list), func(c *Config) {
+	n, _ := start(t, configure(t, "n", allowing(list), func(c *vatwork.Config) {
 		c.SettingName = func(field string) string { return "--" + strings.ToLower(field) }
 	}))
 	writeFile(t, list, "nonsense\n")

@@ -1,4 +1,4 @@
-package vatwork
+package node
 
 import (
 	"context"
@@ -12,6 +12,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/std/capnp/rpc"
 
+	"github.com/vatwork/vatwork"
 	api "github.com/vatwork/vatwork/examples/api/greeting"
 	"github.com/vatwork/vatwork/examples/api/ticker"
 	"github.com/vatwork/vatwork/transport"
@@ -39,17 +40,17 @@ func until(t *testing.T, isDone func() bool) {
 }
 
 // startLobby starts a game node with a greeter, and a lobby that hands the greeter to any program as "seat".
-func startLobby(t *testing.T, change ...func(*Config)) (lobby, game *Node) {
+func startLobby(t *testing.T, change ...func(*vatwork.Config)) (lobby, game *vatwork.Node) {
 	lobby, _ = start(t, configure(t, "lobby", withPage))
 	game, _ = start(t, configure(t, "game", append(change, joining(lobby))...))
-	if err := Publish(t.Context(), game, "greeter", api.NewGreeter(named("game"))); err != nil {
+	if err := vatwork.Publish(t.Context(), game, "greeter", api.NewGreeter(named("game"))); err != nil {
 		t.Fatal(err)
 	}
-	if err := Ready(t.Context(), Find[api.Greeter](lobby, "greeter")); err != nil {
+	if err := vatwork.Ready(t.Context(), vatwork.Find[api.Greeter](lobby, "greeter")); err != nil {
 		t.Fatal(err)
 	}
-	seat := mustGet(Lookup[api.Greeter](t.Context(), lobby, "greeter"))
-	PublishFor(lobby, "seat", func(context.Context, transport.VatID) (api.Greeter, error) { return seat, seat.Resolve(t.Context()) })
+	seat := mustGet(vatwork.Lookup[api.Greeter](t.Context(), lobby, "greeter"))
+	vatwork.PublishFor(lobby, "seat", func(context.Context, transport.VatID) (api.Greeter, error) { return seat, seat.Resolve(t.Context()) })
 	return lobby, game
 }
 
@@ -80,7 +81,7 @@ func (c *sharedConn) WriteFrames(frames [][]byte) error {
 }
 
 // newPlayer starts a player that listens at address, which may be empty, and offers its seat to others.
-func newPlayer(t *testing.T, lobby *Node, address string) *player {
+func newPlayer(t *testing.T, lobby *vatwork.Node, address string) *player {
 	p := &player{key: mustGet(transport.NewIdentity()), answers: make(chan string, 10)}
 	network := mustGet(transport.ListenTLS(address, p.key, transport.Config{Wrap: func(c transport.Conn) transport.Conn {
 		p.mu.Lock()
@@ -190,12 +191,12 @@ func TestIntroducedGuest(t *testing.T) {
 // TestIntroducedAreProxied keeps the player out: by the setting, or because all places for guests are taken. The lobby shows why.
 func TestIntroducedAreProxied(t *testing.T) {
 	for name, tt := range map[string]struct {
-		change func(*Config)
+		change func(*vatwork.Config)
 		before int // players
 		why    string
 	}{
-		"RefuseIntroduced": {func(c *Config) { c.RefuseIntroduced = true }, 0, "neither a member"},
-		"no place":         {func(c *Config) { c.Limits.Sessions = 8 }, 2, "2 programs are connected by introduction"},
+		"RefuseIntroduced": {func(c *vatwork.Config) { c.RefuseIntroduced = true }, 0, "neither a member"},
+		"no place":         {func(c *vatwork.Config) { c.Limits.Sessions = 8 }, 2, "2 programs are connected by introduction"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			lobby, _ := startLobby(t, tt.change)
@@ -241,15 +242,15 @@ func TestOnlyMembersIntroduce(t *testing.T) {
 func TestCallbackGoesDirect(t *testing.T) {
 	lobby, game := startLobby(t)
 	got := make(chan ticker.Subscriber, 1)
-	if err := Publish(t.Context(), game, "ticker", ticker.TickerFunc(func(_ context.Context, s ticker.Subscriber) error { got <- s; return nil })); err != nil {
+	if err := vatwork.Publish(t.Context(), game, "ticker", ticker.TickerFunc(func(_ context.Context, s ticker.Subscriber) error { got <- s; return nil })); err != nil {
 		t.Fatal(err)
 	}
-	front := ticker.TickerFunc(Find[ticker.Ticker](lobby, "ticker").Subscribe)
-	PublishFor(lobby, "ticker", func(context.Context, transport.VatID) (ticker.Ticker, error) { return front, nil })
-	c := mustGet(Dial(t.Context(), ClientConfig{Nodes: []string{addressOf(lobby)}}))
+	front := ticker.TickerFunc(vatwork.Find[ticker.Ticker](lobby, "ticker").Subscribe)
+	vatwork.PublishFor(lobby, "ticker", func(context.Context, transport.VatID) (ticker.Ticker, error) { return front, nil })
+	c := mustGet(vatwork.Dial(t.Context(), vatwork.ClientConfig{Nodes: []string{addressOf(lobby)}}))
 	defer c.Close()
 	var prices []uint32
-	if err := Find[ticker.Ticker](c, "ticker").Subscribe(t.Context(), ticker.SubscriberFunc(func(_ context.Context, price uint32) error {
+	if err := vatwork.Find[ticker.Ticker](c, "ticker").Subscribe(t.Context(), ticker.SubscriberFunc(func(_ context.Context, price uint32) error {
 		prices = append(prices, price)
 		return nil
 	})); err != nil {
@@ -280,7 +281,7 @@ func TestRemovedIsNoGuest(t *testing.T) {
 	writeFile(t, list, string(key.ID())+"\n")
 	lobby, _ := start(t, configure(t, "lobby", allowing(list)))
 	game, _ := start(t, configure(t, "game", allowing(list), joining(lobby)))
-	if err := Publish(t.Context(), game, "greeter", api.NewGreeter(named("game"))); err != nil {
+	if err := vatwork.Publish(t.Context(), game, "greeter", api.NewGreeter(named("game"))); err != nil {
 		t.Fatal(err)
 	}
 	writeFile(t, list, string(newKey(t).ID())+"\n")
