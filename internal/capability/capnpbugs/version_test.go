@@ -24,7 +24,7 @@ func needsFields(t *testing.T) {
 
 // TestVersion reads go.mod, because a test binary does not list its modules.
 func TestVersion(t *testing.T) {
-	if mod, err := os.ReadFile("../../go.mod"); !strings.Contains(string(mod), capnpModule+" "+capnpVersion) {
+	if mod, err := os.ReadFile("../../../go.mod"); !strings.Contains(string(mod), capnpModule+" "+capnpVersion) {
 		t.Errorf("go.mod does not require go-capnp %s: check each workaround against the new version. Error: %v", capnpVersion, err)
 	}
 	for _, tt := range []struct {
