@@ -16,82 +16,25 @@ const (
 // Default is the limit of plain objects, and of actors that set none.
 var Default = Amount{DefaultCalls, DefaultBytes}
 
-// A Kind says how an entry is admitted. Calls and messages each have the whole limit. If they shared it, a flood of
-// messages would make calls fail, and long-running calls would block the messages that they wait for.
-type Kind uint8
-
-const (
-	Call          Kind = iota // is refused at the limit, because its caller can handle an error
-	Message                   // a one-way message or stream item, whose sender waits at the limit
-	Credited                  // such a message whose sender holds credit until it has run. Each vat has its own, so none can starve another.
-	UnlimitedCall             // a call that other limits bound
-	Callback                  // a timer, monitor or function of the object's actor
-	Chore                     // a step of the runtime itself, which nothing counts
-)
-
-// An Entry is a place in a mailbox. It belongs to one mailbox, and is put only once.
-type Entry struct {
-	Work any // what to run, for the mailbox's user
-
-	prev, next *Entry
-	Bytes      uint32
-	more       int32 // messages of a series beyond the first
-	isSeries   bool
-	Kind       Kind
-	place      place
-}
-
-func (x *Entry) amount() Amount { return Amount{1 + int(x.more), int(x.Bytes)} }
-
-// A place says where an entry is.
-type place uint8
-
-const (
-	outside  place = iota // not put yet, or done
-	queued                // waits for its turn
-	current               // has the turn
-	detached              // still runs, but has given up the turn
-)
-
-// A list links entries in both directions.
-type list struct{ head, tail *Entry }
-
-func (l *list) insert(x, prev, next *Entry) {
-	if x.prev, x.next = prev, next; prev == nil {
-		l.head = x
-	} else {
-		prev.next = x
-	}
-	if next == nil {
-		l.tail = x
-	} else {
-		next.prev = x
-	}
-}
-
-func (l *list) remove(x *Entry) {
-	if x.prev == nil {
-		l.head = x.next
-	} else {
-		x.prev.next = x.next
-	}
-	if x.next == nil {
-		l.tail = x.prev
-	} else {
-		x.next.prev = x.prev
-	}
-	x.prev, x.next = nil, nil
-}
-
 // An Owner is the object behind a mailbox.
 type Owner interface {
 	// Closed is called once, without locks, when the last hold has ended and the last call or message is done.
 	Closed()
 }
 
-// A Mailbox holds the entries of one object from their admission until they are done. They take turns in order.
+// A Mailbox holds the calls, messages and callbacks of one object, from their admission until they are done. It orders
+// and counts them, but runs nothing itself: the methods that add entries return a Duty.
+//
+// An entry is queued, then current, and may be detached to run beside later ones. At most one is current, and at most one
+// goroutine calls Next: the one that was told MustRun, until Next returns nil or it calls Leave. An entry counts toward
+// the limit of its Kind until it is done, and each message of a series counts by itself. The mailbox closes once, when it
+// has no holds, calls or messages. After that it admits only callbacks and chores.
+//
+// One mutex, that of the Credit, guards all fields but holds and owner, so a message takes its room and its place in one
+// step. Series.Split and the functions passed to Append, Again and Each run under it. Owner.Closed and the function of
+// WhenEmpty run after it is unlocked.
 type Mailbox struct {
-	messages Credit // Its mutex guards all fields but holds and owner.
+	messages Credit
 	calls    Amount
 
 	queue    list
@@ -105,10 +48,10 @@ type Mailbox struct {
 
 	holds     atomic.Int32 // negative once the mailbox is closed
 	owner     Owner
-	whenEmpty func() // see WhenEmpty; guarded by the mutex
+	whenEmpty func() // see WhenEmpty
 }
 
-// Init sets the limit, and the owner, which may be nil. Then the mailbox never closes.
+// Init sets the limit and the owner. If the owner is nil, the mailbox never closes.
 func (m *Mailbox) Init(limit Amount, owner Owner) { m.messages.limit, m.owner = limit, owner }
 
 // Limit returns the limit.
@@ -146,6 +89,21 @@ func (m *Mailbox) Put(x *Entry) (Duty, error) {
 		return Nothing, err
 	}
 	return m.enqueueLocked(x, m.queue.tail, nil), nil
+}
+
+// Append is like Put for a message, but lets it join the last entry. add gets that series under the mailbox's lock, and may
+// decline. If Append reports false, nothing has changed.
+func (m *Mailbox) Append(bytes int, s Sender, add func(work any) bool) (_ Duty, isAdded bool) {
+	m.messages.mu.Lock()
+	defer m.messages.mu.Unlock()
+	x := m.queue.tail
+	if x == nil || !x.isSeries || x.Kind != Message || x.Bytes > 1<<30 || !m.messages.hasRoomLocked(s) || !add(x.Work) {
+		return Nothing, false
+	}
+	m.messages.used.add(Amount{1, bytes})
+	m.direct++
+	x.more, x.Bytes, m.queued = x.more+1, x.Bytes+uint32(bytes), m.queued+1
+	return m.watchLocked(), true
 }
 
 // Wait is like Put for a message, but waits in line until there is room: see Credit.Take.
@@ -266,6 +224,38 @@ func (m *Mailbox) Next() *Entry {
 	return x
 }
 
+// Again is like Next if a series is next, but uses x, the entry whose message has just run, for its first message. split
+// gets the series under the mailbox's lock, and returns the bytes of that message, or declines with 0.
+func (m *Mailbox) Again(x *Entry, split func(work any) (bytes uint32)) bool {
+	m.messages.mu.Lock()
+	defer m.messages.mu.Unlock()
+	s := m.queue.head
+	if s == nil || !s.isSeries || m.current != x {
+		return false
+	}
+	bytes := split(s.Work)
+	if bytes == 0 {
+		return false
+	}
+	m.freeLocked(x.Kind, x.amount()) // s is left, so nothing has to happen afterwards.
+	x.Bytes = bytes
+	m.splitLocked(s, x)
+	m.queued--
+	m.begun++
+	return true
+}
+
+// splitLocked accounts for x, which was the first message of s.
+func (m *Mailbox) splitLocked(s, x *Entry) {
+	x.Kind, s.Bytes = s.Kind, s.Bytes-x.Bytes
+	if s.more == 0 {
+		m.queue.remove(s)
+		s.place = outside
+	} else {
+		s.more--
+	}
+}
+
 // Detach lets x, which has the turn, run beside the next entries. It is done when Done is called.
 func (m *Mailbox) Detach(x *Entry) {
 	m.messages.mu.Lock()
@@ -290,6 +280,18 @@ func (m *Mailbox) Done(x *Entry) {
 	after := m.finishLocked(x)
 	m.messages.mu.Unlock()
 	after.do()
+}
+
+// Withdraw is like Done for a series. It returns how many messages were left in it.
+func (m *Mailbox) Withdraw(s *Entry) (count int) {
+	m.messages.mu.Lock()
+	if s.place == queued {
+		count = s.amount().Count
+	}
+	after := m.finishLocked(s)
+	m.messages.mu.Unlock()
+	after.do()
+	return count
 }
 
 func (m *Mailbox) finishLocked(x *Entry) afterwards {
