@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/api/greeting"
 	"github.com/vatwork/vatwork/examples/api/ticker"
 	"github.com/vatwork/vatwork/examples/rooms/roomapi"
@@ -130,4 +131,47 @@ func TestTimersOfObjectByKey(t *testing.T) {
 			t.Errorf("the timer has saved %q, want a4501500", got)
 		}
 	})
+}
+
+// TestRemoveBetweenMessages removes an object in the middle of a batch. The later messages must get a new server.
+func TestRemoveBetweenMessages(t *testing.T) {
+	nodetest.Simulate(t, func(t *testing.T, nodes *nodetest.Simulation) {
+		const servers, each = 10, 300
+		host, caller := nodes.Start("host"), nodes.Start("caller")
+		counts := make(chan int, servers)
+		kind := saved.KindOf("count", ticker.SubscriberMethods, func(context.Context, roomapi.Recipe) (ticker.SubscriberServer, error) {
+			return &remover{counts: counts}, nil
+		})
+		if _, err := saved.Serve(t.Context(), host, saved.ServeOptions{}, kind); err != nil {
+			t.Fatal(err)
+		}
+		for _, node := range []*vatwork.Node{host, caller} {
+			x := saved.At[ticker.Subscriber](node, "count", "a")
+			for i := range servers * each {
+				if err := x.Update(vat.OneWay(t.Context()), uint32((i+1)%each)); err != nil {
+					t.Fatal(err)
+				}
+			}
+			for range servers {
+				if n := <-counts; n != each {
+					t.Fatalf("a server got %d messages, want %d", n, each)
+				}
+			}
+		}
+	})
+}
+
+// A remover counts its messages, and removes its object when it gets 0.
+type remover struct {
+	n      int
+	counts chan<- int
+}
+
+func (r *remover) Update(ctx context.Context, price uint32) error {
+	r.n++
+	if price > 0 {
+		return nil
+	}
+	r.counts <- r.n
+	return saved.Remove(ctx)
 }

@@ -29,7 +29,7 @@ type handler func(context.Context, *Incoming) error
 
 // serve is the Impl of all such methods. A vat calls it with a nil *server.Call, and a server of go-capnp with one of its own.
 func (run handler) serve(ctx context.Context, c *server.Call) error {
-	if message, ok := ctx.(*engine.Message); ok && c == nil {
+	if message := engine.MessageOf(ctx); message != nil && c == nil {
 		return run(ctx, (*Incoming)(message.Params()))
 	}
 	if in := engine.IncomingOf(ctx); in != nil && in.IsServedBy(c) {

@@ -51,7 +51,7 @@ func typeOf(err error) int {
 
 // A histogram counts durations without a lock. A reader may see a call in the sum before it is in its bucket.
 type histogram struct {
-	sum       atomic.Uint64 // seconds, as the bits of a float64: nanoseconds would overflow after 292 years of subscriptions
+	sum       atomic.Uint64 // nanoseconds, as the bits of a float64: an integer would overflow after 292 years of subscriptions
 	longest   atomic.Int64
 	shortest  atomic.Int64 // subtracted from math.MaxInt64, so that it only grows, too
 	buckets   [len(bounds) + 1]atomic.Uint64
@@ -66,7 +66,7 @@ type Exemplar struct {
 }
 
 func (h *histogram) add(took time.Duration, span trace.Span) {
-	for sum := h.sum.Load(); !h.sum.CompareAndSwap(sum, math.Float64bits(math.Float64frombits(sum)+float64(took)/1e9)); {
+	for sum := h.sum.Load(); !h.sum.CompareAndSwap(sum, math.Float64bits(math.Float64frombits(sum)+float64(took))); {
 		sum = h.sum.Load()
 	}
 	raise(&h.longest, int64(took))
@@ -126,6 +126,6 @@ func (h *histogram) read(p *Point) {
 			p.Exemplars = append(p.Exemplars, *x)
 		}
 	}
-	p.Sum = math.Float64frombits(h.sum.Load())
+	p.Sum = math.Float64frombits(h.sum.Load()) / 1e9
 	p.Min, p.Max = time.Duration(math.MaxInt64-h.shortest.Load()).Seconds(), time.Duration(h.longest.Load()).Seconds()
 }

@@ -61,12 +61,12 @@ func (s *slot) at(key string) capnp.Client {
 	}
 	x := s.references[key]
 	if x != nil {
-		if c := x.relay.Client(); c.IsValid() {
+		if !x.kept.IsValid() {
+			x.kept = x.relay.Client()
+		}
+		if x.kept.IsValid() {
 			x.isUsed = true
-			if !x.kept.IsValid() {
-				x.kept = c.AddRef()
-			}
-			return c
+			return x.kept.AddRef()
 		}
 		s.disconnect(x) // Nobody uses the old relay any more, but it still refers to the object.
 	}

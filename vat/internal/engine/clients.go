@@ -7,6 +7,7 @@ import (
 
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/session"
+	"github.com/vatwork/vatwork/vat/internal/turns"
 )
 
 // This file converts between references and the clients of go-capnp.
@@ -55,8 +56,19 @@ func FromClient(e *Engine, c capnp.Client) *Ref {
 	if !c.IsValid() {
 		return nil
 	}
-	r := NewRef(e, e.Clients.Find(c))
+	r := NewRef(e, nil)
 	r.client = c
+	source := e.Clients.RefOf(c)
+	if source == nil {
+		r.to = e.Clients.Find(c)
+		return r
+	}
+	// Programs convert a client for each call, as saved.At does. So don't wait for the turn: all uses of r queue behind it.
+	r.setHost(source.host.Load(), source.mayMove())
+	e.Loop.Callers.Do(turns.Func(func() {
+		r.to = source.DestinationFor(e)
+		source.updateHost()
+	}))
 	return r
 }
 

@@ -14,9 +14,14 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/turns"
 )
 
-// A direct is a call that has entered its mailbox without a turn of the loop, or a callback of an actor. If its method just
+// A direct is the receiver's half of a call that has entered its mailbox without a turn of the loop. If its method just
 // returns, the results go straight back. For anything else, the loop adopts the call, and treats it like all others: a
-// cancellation, a tail call, references that have not settled, or the use of a result before it is there.
+// cancellation, a tail call, references that have not settled, or the use of a result before it is there. An actor's
+// callbacks and the messages of a series use a direct, too, but have no caller, and are never adopted.
+//
+// The method's goroutine and the loop race to deliver the outcome, and exactly one does: state leaves pending once, under
+// Running.mu. If it becomes answered, the loop never touches the call, and the caller may reuse its Call at once. If it
+// becomes looped, only the loop answers the caller. The other fields are set before the call enters the mailbox.
 type direct struct {
 	Incoming
 	memory   session.Call

@@ -3,6 +3,7 @@ package engine
 //lint:file-ignore SA1019 These names are deprecated only for other modules.
 
 import (
+	"context"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -11,6 +12,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/actors"
+	"github.com/vatwork/vatwork/internal/capability"
 	"github.com/vatwork/vatwork/internal/capability/meter"
 	"github.com/vatwork/vatwork/internal/mailbox"
 	"github.com/vatwork/vatwork/vat/internal/batch"
@@ -30,6 +32,7 @@ type series struct {
 	method   *capnp.Method    // nil for a batch
 	batch    *peerBatch       // nil for local senders
 	caller   *rpc.CallContext // of all messages
+	meter    *meter.Method    // counts the sender's side of local messages; may be nil
 	messages batch.Messages
 	notes    *notes  // of local messages that need them; otherwise nil
 	refs     [2]*Ref // of the first message
@@ -38,11 +41,13 @@ type series struct {
 	inline [40]byte // memory for a short message
 }
 
-// A note is what a local message has besides its bytes. The messages of one method either all have one, or none has.
+// A note has the pointers that a local message needs besides its bytes. Most have none.
 type note struct {
-	receipt  receipt
+	onEnd    func(error) // see receipt
 	function function
 }
+
+func (c *Call) needsNote() bool { return c.receipt.onEnd != nil || c.hasFunction() }
 
 // The notes of a series. The first one is inline. Later ones share a pooled chunk, and the series ends when that is full.
 type notes struct {
@@ -63,7 +68,7 @@ func (n *notes) add(c *Call) bool {
 	} else if int(n.to) == len(n.chunk) {
 		return false
 	}
-	n.chunk[n.to] = note{c.receipt, c.function}
+	n.chunk[n.to] = note{c.receipt.onEnd, c.function}
 	n.to++
 	return true
 }
@@ -82,26 +87,50 @@ func (n *notes) take(x *note) {
 	}
 }
 
-// newSeries returns an empty series for messages like c. It has the note of c already.
-func newSeries(b *binding, c *Call) *series {
-	if !c.e.IsObservingCalls() && !c.hasFunction() {
-		return &series{binding: b, method: c.method, caller: c.local.Caller}
+// newSeries returns a series with the local message c.
+func newSeries(b *binding, c *Call) (s *series) {
+	if c.needsNote() {
+		x := &struct {
+			series
+			memory notes
+		}{memory: notes{first: note{c.receipt.onEnd, c.function}, hasFirst: true}}
+		s, x.notes = &x.series, &x.memory
+	} else {
+		s = new(series)
 	}
-	x := new(struct {
-		series
-		memory notes
-	})
-	x.binding, x.method, x.caller, x.notes = b, c.method, c.local.Caller, &x.memory
-	x.memory.first, x.memory.hasFirst = note{c.receipt, c.function}, true
-	return &x.series
+	s.binding, s.method, s.caller, s.meter = b, c.method, c.local.Caller, c.receipt.meter
+	s.entry = mailbox.NewSeries(s, mailbox.Message, mailbox.Amount{Count: 1, Bytes: c.local.Size})
+	s.messages = c.addTo(s.inline[:0])
+	copy(s.refs[:], c.params.Refs)
+	return s
 }
 
-// takeNote gives f what s knows about its first message, besides the bytes.
-func (s *series) takeNote(f *frame) {
+// addTo appends the local message c to those of a series. The series knows the method, so the header has the time of the
+// receipt in place of the interface ID. A second array would double the memory that the sender's core passes to the receiver's.
+func (c *Call) addTo(all batch.Messages) batch.Messages {
+	return all.Add(rpc.Method{Interface: uint64(c.receipt.began)}, c.paramContent().Segment())
+}
+
+// next returns the method of the first message.
+func (s *series) next() (m rpc.Method) {
+	if s.batch == nil {
+		return rpc.Method{Interface: s.method.InterfaceID, Ordinal: s.method.MethodID}
+	}
+	m, _, _ = s.messages.Cut()
+	return m
+}
+
+// moveTo moves the first message to f.
+func (s *series) moveTo(f *frame) {
+	var header rpc.Method
+	header, f.segment, s.messages = s.messages.Cut()
+	if s.batch != nil {
+		f.index = s.batch.begun.Add(1) - 1
+		return
+	}
+	f.sentAt = time.Duration(header.Interface)
 	if s.notes != nil {
 		s.notes.take(&f.note)
-	} else if s.batch != nil {
-		f.index = s.batch.begun.Add(1) - 1
 	}
 }
 
@@ -117,16 +146,16 @@ func isSameCaller(a, b *rpc.CallContext) bool {
 
 // add appends a local message without references, if s suits it.
 func (s *series) add(b *binding, c *Call) bool {
-	if s.binding != b || s.method != c.method || !isSameCaller(s.caller, c.local.Caller) {
+	if s.binding != b || s.method != c.method || s.meter != c.receipt.meter || !isSameCaller(s.caller, c.local.Caller) {
 		return false
 	}
-	if s.notes != nil && !s.notes.add(c) {
+	if (s.notes != nil) != c.needsNote() || s.notes != nil && !s.notes.add(c) {
 		return false
 	}
 	if need := batch.HeaderBytes + c.local.Size; cap(s.messages)-len(s.messages) < need {
 		s.messages = slices.Grow(s.messages, max(4*need, len(s.messages)))
 	}
-	s.messages = s.messages.Add(c.local.Method, c.paramContent().Segment())
+	s.messages = c.addTo(s.messages)
 	return true
 }
 
@@ -137,8 +166,9 @@ type frame struct {
 	segment  []byte
 	refs     [2]*Ref
 	note     note
-	index    int32 // of the message in its batch
-	isUntied bool  // Its message is finished, and nobody else refers to the frame.
+	sentAt   time.Duration // of a local message: see receipt
+	index    int32         // of the message in its batch
+	isUntied bool          // Its message is finished, and nobody else refers to the frame.
 }
 
 var frames = sync.Pool{New: func() any { return new(frame) }}
@@ -173,11 +203,9 @@ func (s *series) Split() *mailbox.Entry {
 		l = new(loan)
 	}
 	l.series, l.frame, l.first.loan = s, f, l
-	var m rpc.Method
-	m, f.segment, s.messages = s.messages.Cut()
+	s.describe(&f.direct, s.next())
+	s.moveTo(f)
 	f.refs, s.refs = s.refs, [2]*Ref{}
-	s.takeNote(f)
-	s.describe(&f.direct, m)
 	f.message, f.entry.Work, f.entry.Bytes = &l.first, &l.first, uint32(len(f.segment))
 	return &f.entry
 }
@@ -211,20 +239,16 @@ func (x *Message) Invoke(id capnp.Method, run methodFunc) error {
 	l, f := x.loan, x.loan.frame
 	var spare []Message
 	split := func(work any) uint32 {
-		if s, _ := work.(*series); s != l.series || l.instance != nil && l.instance.IsDown() {
+		if s, _ := work.(*series); s != l.series || s.next() != f.memory.Method || l.instance != nil && l.instance.IsDown() {
 			return 0
 		}
-		m, segment, rest := l.messages.Cut()
-		if m != f.memory.Method {
-			return 0
-		}
+		l.moveTo(f)
 		if len(spare) == 0 {
-			spare = make([]Message, min(len(l.messages)/(batch.HeaderBytes+len(segment)), 64))
+			spare = make([]Message, min(1+len(l.messages)/(batch.HeaderBytes+len(f.segment)), 64))
 		}
 		x, spare = &spare[0], spare[1:]
-		x.loan, f.message, f.entry.Work, f.segment, l.messages = l, x, x, segment, rest
-		l.takeNote(f)
-		return uint32(len(segment))
+		x.loan, f.message, f.entry.Work = l, x, x
+		return uint32(len(f.segment))
 	}
 	var now time.Duration
 	counter := f.meterForMethod(&id)
@@ -241,9 +265,7 @@ func (x *Message) Invoke(id capnp.Method, run methodFunc) error {
 		if err != nil || f.content != nil || f.began != 0 || f.refs[0] != nil || f.wentOn.Load() || x.Err() != nil {
 			return err
 		}
-		if f.note.receipt.isNeeded() {
-			f.note.receipt.report(now, nil)
-		}
+		l.report(now, nil)
 		if f.isUntied = x.state.CompareAndSwap(borrowing, finished); !f.isUntied || !l.binding.box.Again(&f.entry, split) {
 			return nil
 		}
@@ -251,8 +273,11 @@ func (x *Message) Invoke(id capnp.Method, run methodFunc) error {
 			l.batch.messagesEnded(1)
 		}
 		if isSlow || n%16 == 0 { // Reading the clock takes longer than the rest.
-			now := f.e.stampAt(f.e.Uptime())
-			isSlow = f.turnAt.Swap(now) != now
+			if counter == nil {
+				now = f.e.Uptime()
+			}
+			at := f.e.stampAt(now)
+			isSlow = f.turnAt.Swap(at) != at
 		}
 		_, err = f.view.Show(f.segment)
 		f.params = Table{Err: err}
@@ -278,11 +303,25 @@ func (x *Message) conclude() {
 	if f.err != nil {
 		err = fault.OfCall(l.method, "", f.err)
 	}
-	if f.note.receipt.isNeeded() {
-		f.note.receipt.report(f.e.Uptime(), err)
-	}
+	l.report(0, err)
 	if err != nil {
 		f.e.deadLetter(l.method, err)
+	}
+}
+
+// report tells the sender's meter and hooks how the frame's local message has ended, once. now is from Engine.Uptime, or 0.
+func (l *loan) report(now time.Duration, err error) {
+	f := l.frame
+	r := receipt{began: f.sentAt, onEnd: f.note.onEnd}
+	if r.began != 0 {
+		r.meter = l.meter
+	}
+	if r.meter != nil && now == 0 {
+		now = f.e.Uptime()
+	}
+	if r.isNeeded() {
+		f.sentAt, f.note.onEnd = 0, nil
+		r.report(now, err)
 	}
 }
 
@@ -303,6 +342,16 @@ func (x *Message) tie() *Incoming {
 		return &x.loan.frame.Incoming
 	}
 	return nil
+}
+
+// MessageOf returns the Message whose method got ctx, or nil. Unlike IncomingOf, it doesn't tie the frame, so it only looks
+// through the context of a durable object's method: any other might have been passed to another goroutine.
+func MessageOf(ctx context.Context) *Message {
+	if durable, ok := ctx.(interface{ CallContext() context.Context }); ok {
+		ctx = durable.CallContext()
+	}
+	x, _ := ctx.(*Message)
+	return x
 }
 
 // Params returns the call, for reading the parameters while the method runs.
@@ -350,6 +399,9 @@ func (x *Message) Value(key any) any {
 	}
 	if _, isSender := key.(senderKey); isSender {
 		return x.loan.binding.object
+	}
+	if _, isKey := key.(capability.KeyedCallKey); isKey { // A message with an idempotency key is never part of a series.
+		return nil
 	}
 	if _, isUntraced := key.(meter.UntracedKey); isUntraced {
 		return valueIf(x.isUntraced)

@@ -48,7 +48,7 @@ func (c *Call) report() {
 
 // report tells the meter and the hooks how each message of a batch has ended.
 func (p *parcel) report() {
-	if p.receipts == nil {
+	if len(p.receipts) == 0 {
 		return
 	}
 	c, now, i := p.call, p.call.e.Uptime(), 0

@@ -31,10 +31,9 @@ type parcel struct {
 	sentAs atomic.Pointer[Call] // the call that interceptors have made of it, or nil
 
 	// The mutex of the outbox guards these until the parcel's turn.
-	charge   flow.Charge
-	messages batch.Messages // nil until a second one has joined
-	methods  []*capnp.Method
-	receipts []receipt // one for each of messages, in a vat with a meter or hooks
+	charge  flow.Charge
+	methods []*capnp.Method
+	batchMemory
 
 	failures   []batch.Failure
 	passed     int          // items of a stream's batch that have succeeded before one failed
@@ -49,10 +48,24 @@ type outbox struct {
 	isPlain atomic.Bool // see flow.Route
 	isFixed atomic.Bool // No relay or promise is on the way, so the receiver stays the same.
 
-	mu        sync.Mutex // guards what follows
-	open      *parcel    // takes more messages, because it is the reference's latest event; may be nil
-	lastBytes int        // of the previous batch
-	lastCount int        // of its receipts
+	mu   sync.Mutex // guards what follows
+	open *parcel    // takes more messages, because it is the reference's latest event; may be nil
+}
+
+// A batchMemory has the buffers of a batch. Batches differ too much in size to allocate the right amount for each.
+type batchMemory struct {
+	messages batch.Messages // nil until a second one has joined
+	receipts []receipt      // one for each of messages, in a vat with a meter or hooks
+}
+
+var spareBatches = sync.Pool{New: func() any { return new(batchMemory) }}
+
+// recycle lets a later batch use the buffers. A batch may wait long, so buffers that were mostly unused are dropped.
+func (m batchMemory) recycle() {
+	if 16*len(m.messages) > cap(m.messages) {
+		clear(m.receipts)
+		spareBatches.Put(&batchMemory{m.messages[:0], m.receipts[:0]})
+	}
 }
 
 // needOutbox returns the outbox of r, whose calls go through e.
@@ -193,12 +206,13 @@ func (c *Call) join(o *outbox, l *flow.Lane) bool {
 		first.local.Size += batch.HeaderBytes + len(segment)
 	}
 	if p.messages == nil {
-		p.messages = make(batch.Messages, 0, o.lastBytes).Add(first.local.Method, first.paramContent().Segment())
+		p.batchMemory = *spareBatches.Get().(*batchMemory)
+		p.messages = p.messages.Add(first.local.Method, first.paramContent().Segment())
 		if c.e.IsObservingCalls() {
-			p.receipts, first.receipt = append(make([]receipt, 0, max(o.lastCount, 2)), first.receipt), receipt{}
+			p.receipts, first.receipt = append(p.receipts, first.receipt), receipt{}
 		}
 	}
-	if p.receipts != nil {
+	if len(p.receipts) > 0 {
 		p.receipts = append(p.receipts, c.receipt)
 	}
 	if c.method != first.method && !slices.Contains(p.methods, c.method) {
@@ -244,9 +258,6 @@ func (p *parcel) Handle() {
 	c := p.call
 	o := c.to.outbox.Load()
 	o.mu.Lock()
-	if p.messages != nil { // A single message between two batches, such as a traced one, says nothing about the next.
-		o.lastBytes, o.lastCount = len(p.messages), len(p.receipts)
-	}
 	if o.open == p {
 		o.open = nil
 	}
@@ -346,6 +357,7 @@ func (p *parcel) end() {
 			p.deadLetter(c.host, m, c.err)
 		}
 	}
+	p.recycle()
 	p.release()
 }
 

@@ -20,7 +20,15 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/turns"
 )
 
-// A Ref is a reference of the program to an object. The nil *Ref is null. The garbage collector releases a Ref, unless Release does.
+// A Ref is a program's reference to an object, and the unit of order: calls on one Ref begin in the order in which they were
+// made. The nil *Ref is null.
+//
+// Its destination, to, is its route through the vat's loop, which always works. local and shortcut are routes that skip the
+// loop. A call may take them only while detours is 0, or it would overtake an earlier one. Until it is released, a Ref keeps
+// its object alive through to, own or anchor. It is released once, by Release or by the garbage collector. If a turn may
+// refer to it (isInLoop), the release is an event, too, and so follows its calls.
+//
+// A Ref has no lock. Its fields are constant, belong to the loop, or are atomic.
 type Ref struct {
 	// These do not change after r was made, except for err if the call that returns r is refused:
 	err           error        // of a broken reference; otherwise nil
@@ -56,7 +64,7 @@ const (
 	isInLoop          // Events or turns may refer to r, so its release has to follow them.
 	isCounted         // Package collector counts r, because it may keep an object of another vat alive.
 	isFirst           // r was made with its object.
-	isRelayed         // host is beyond a relay.
+	isRelayed         // host is beyond a relay, or each call may have another one.
 	wasPassed         // Such a reference has been in a message.
 )
 
@@ -64,6 +72,25 @@ func (r *Ref) isReleased() bool { return r.state.Load()&isReleased != 0 }
 
 // mayMove reports whether the next call may go to another host than r.host, although that is still there.
 func (r *Ref) mayMove() bool { return r.state.Load()&isRelayed != 0 }
+
+// updateHost records where the next call on r probably goes, in a turn.
+func (r *Ref) updateHost() {
+	to := r.destination()
+	host, isPassed := session.HostBeyond(to)
+	r.setHost(host, host != nil && isPassed || host == nil && flow.Distributes(to))
+}
+
+// isRemote reports whether calls on r probably leave the vat, so that it pays to write several of them together.
+func (r *Ref) isRemote() bool { return r.host.Load() != nil || r.mayMove() }
+
+func (r *Ref) setHost(host *session.Session, mayMove bool) {
+	if mayMove && !r.mayMove() {
+		r.state.Or(isRelayed)
+	}
+	if host != r.host.Load() {
+		r.host.Store(host)
+	}
+}
 
 // ErrNull is the error of a call on null.
 var ErrNull = errors.New("call on a null reference")

@@ -273,9 +273,6 @@ func (c *Call) sendCopy(ctx context.Context, b *binding) error {
 		}
 	}
 	s := newSeries(b, c)
-	s.entry = mailbox.NewSeries(s, mailbox.Message, mailbox.Amount{Count: 1, Bytes: c.local.Size})
-	s.messages = batch.Messages(s.inline[:0]).Add(c.local.Method, c.paramContent().Segment())
-	copy(s.refs[:], c.params.Refs)
 	if err := b.admit(ctx, &s.entry, c.local.Relays == 0); err != nil {
 		c.params.ReleaseOthers()
 		return err
@@ -353,7 +350,7 @@ func (c *Call) sendByLoop(ctx context.Context, tail *Incoming) error {
 	switch {
 	case c.mayHoldLocks():
 		e.Loop.Post(event)
-	case host != nil:
+	case to.isRemote():
 		e.Loop.Callers.Do(event)
 	default:
 		e.Loop.Do(event)

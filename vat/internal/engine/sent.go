@@ -32,12 +32,7 @@ func (c *Call) putOn(to graph.Destination) {
 	if c.parcel != nil {
 		c.parcel.enterLane()
 	}
-	if host, isPassed := session.HostBeyond(c.to.destination()); host != c.to.host.Load() {
-		if isPassed {
-			c.to.state.Or(isRelayed)
-		}
-		c.to.host.Store(host)
-	}
+	c.to.updateHost()
 	c.follow()
 }
 
@@ -217,7 +212,7 @@ func (x *ended) Do() {
 	switch c.mode {
 	case started, blocking:
 		done, reader := c.done, c.reader // The caller may end c as soon as done has its value.
-		if c.isWoken = c.mode == blocking && c.to.host.Load() != nil; c.isWoken {
+		if c.isWoken = c.mode == blocking && c.to.isRemote(); c.isWoken {
 			c.e.Loop.Callers.Woke()
 		}
 		done <- struct{}{}

@@ -68,6 +68,12 @@ func routeOf(d graph.Destination, isSending bool) Route {
 	return r
 }
 
+// Distributes reports whether d leads to a Forwarder that chooses an object for each call, in a turn.
+func Distributes(d graph.Destination) bool {
+	f, ok := hostAt(graph.End(d)).(Forwarder)
+	return ok && f.Forwards(false).Distributes
+}
+
 // DescribeMailbox is session.MailboxHost.DescribeMailbox for the Forwarder at d.
 func DescribeMailbox(d graph.Destination, isIndirect bool) *rpc.Mailbox {
 	if host, ok := hostAt(RouteOf(d).Receiver).(Receiver); ok {

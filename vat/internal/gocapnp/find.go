@@ -17,6 +17,16 @@ func (a *Adapter) Find(c capnp.Client) (d graph.Destination) {
 	return d
 }
 
+// RefOf implements engine.Clients.
+func (a *Adapter) RefOf(c capnp.Client) *engine.Ref {
+	s := c.Snapshot()
+	defer s.Release()
+	if h := hookOf(s); h != nil && h.adapter == a && !s.IsPromise() {
+		return h.to
+	}
+	return nil
+}
+
 // Offer returns the destination of c in the core, in a turn, or nil if c is null. It takes ownership of c. The caller must release the
 // destination.
 func (a *Adapter) Offer(c capnp.Client) graph.Destination {
