@@ -5,6 +5,6 @@
 // than 4 MiB. Memory that stays unused for two garbage collections is freed, so a program that is idle for four minutes
 // has none left.
 //
-// [Runners] and [GoWarm] keep goroutines for functions that may block, such as the methods of objects. [CurrentGoroutine]
+// [Runners], [GoWarm] and [Queue] keep goroutines for functions that may block, such as the methods of objects. [CurrentGoroutine]
 // and [Local] tell goroutines apart.
 package pool

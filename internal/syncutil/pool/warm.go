@@ -1,75 +1,148 @@
 package pool
 
 import (
+	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 )
 
-// A Job is work for GoWarm.
+// A Job is work for GoWarm and Queue.
 type Job interface{ Do() }
 
-// warmTime is how often a goroutine of GoWarm looks whether it is still needed.
-const warmTime = 20 * time.Millisecond
-
-// A warm is a goroutine whose stack has grown already.
-type warm struct {
-	jobs   chan Job
-	state  atomic.Int32
-	expiry *time.Timer
-}
-
-// The states of a warm.
 const (
-	working int32 = iota
-	idle
-	stale // It was idle at the last look.
-	retired
+	// warmTime is how long a goroutine of a crew stays idle, at least, before it ends.
+	warmTime = 20 * time.Millisecond
+	// oldestEvery is how often a crew takes its oldest job, so that none starves. Otherwise it takes the newest: its data is
+	// in the cache, and a tree of jobs that is run depth first needs little memory.
+	oldestEvery = 32
 )
 
-// idleWarms may drop a goroutine, which then retires like any other that gets no work.
-var idleWarms sync.Pool
+// A crew is a queue of jobs, and the goroutines that run them, whose stacks have grown already.
+//
+// A job may block, so no job may have to wait for the end of another. Therefore, while jobs are queued, one goroutine has
+// been woken and has not taken a job yet: the relief. When it takes one, it wakes the next relief. A goroutine that ends a
+// job takes another without sleeping. So a burst of short jobs needs a few goroutines, and each blocking job gets its own.
+type crew struct {
+	mu        sync.Mutex
+	jobs      []Job // those from first on are queued, oldest first
+	first     int
+	takes     uint
+	hasRelief bool
 
-// GoWarm runs job on another goroutine. Unlike Runners, it takes no lock, and its goroutines end by themselves soon after
-// their last job. All callers share them, so don't call it in a synctest bubble.
+	idle       []chan Job // one for each idle goroutine, latest last. A nil job makes it the relief.
+	unneeded   int        // how many of them have been idle since the latest trim
+	isTrimming bool       // A timer is going to call trim.
+}
+
+// crews has about one crew for each processor, so processors rarely share a lock. A crew that it drops finishes its jobs.
+var crews = sync.Pool{New: func() any { return new(crew) }}
+
+func ownCrew() *crew {
+	c := crews.Get().(*crew)
+	crews.Put(c)
+	return c
+}
+
+// GoWarm runs job on another goroutine, which Go schedules next on the caller's thread. Use it if the caller is about to
+// wait for the job. All callers share the goroutines, so don't call it in a synctest bubble.
 func GoWarm(job Job) {
-	for {
-		w, ok := idleWarms.Get().(*warm)
-		if !ok {
-			w = &warm{jobs: make(chan Job, 1)}
-			go w.run(job)
-			return
+	c := ownCrew()
+	c.mu.Lock()
+	next := c.takeIdleLocked()
+	c.mu.Unlock()
+	c.wake(next, job)
+}
+
+// Queue is like GoWarm, for a caller that goes on. It wakes no goroutine if one is on its way already.
+func Queue(job Job) {
+	c := ownCrew()
+	c.mu.Lock()
+	if c.first > len(c.jobs)/2 {
+		c.jobs, c.first = slices.Delete(c.jobs, 0, c.first), 0
+	}
+	c.jobs = append(c.jobs, job)
+	relief, isNeeded := c.reliefLocked()
+	c.mu.Unlock()
+	if isNeeded {
+		c.wake(relief, nil)
+	}
+}
+
+// reliefLocked reports whether the caller must wake a relief.
+func (c *crew) reliefLocked() (relief chan Job, isNeeded bool) {
+	if c.hasRelief || c.first == len(c.jobs) {
+		return nil, false
+	}
+	c.hasRelief = true
+	return c.takeIdleLocked(), true
+}
+
+func (c *crew) takeIdleLocked() (next chan Job) {
+	if last := len(c.idle) - 1; last >= 0 {
+		next, c.idle[last] = c.idle[last], nil
+		c.idle, c.unneeded = c.idle[:last], min(c.unneeded, last)
+	}
+	return next
+}
+
+// wake gives job to the idle goroutine that reads next, or to a new one if next is nil.
+func (c *crew) wake(next chan Job, job Job) {
+	if next == nil {
+		go c.work(job)
+	} else {
+		next <- job
+	}
+}
+
+func (c *crew) work(job Job) {
+	next := make(chan Job, 1)
+	for more := true; more; job, more = <-next {
+		if job == nil {
+			job = c.take(next, true)
 		}
-		if w.state.CompareAndSwap(idle, working) || w.state.CompareAndSwap(stale, working) {
-			w.jobs <- job
-			return
+		for ; job != nil; job = c.take(next, false) {
+			job.Do()
 		}
 	}
 }
 
-func (w *warm) run(job Job) {
-	w.expiry = time.AfterFunc(time.Hour, w.look)
-	w.expiry.Reset(warmTime)     // only now, because look uses the field
-	defer w.state.Store(retired) // also if a job calls runtime.Goexit
-	for more := true; more; job, more = <-w.jobs {
-		job.Do()
-		job = nil
-		if !w.state.CompareAndSwap(working, idle) {
-			return
-		}
-		idleWarms.Put(w)
+// take returns a queued job. If there is none, it lists the goroutine that reads next as idle, and returns nil.
+func (c *crew) take(next chan Job, isRelief bool) (job Job) {
+	c.mu.Lock()
+	c.hasRelief = c.hasRelief && !isRelief
+	if last := len(c.jobs) - 1; last < c.first {
+		c.idle = append(c.idle, next)
+		c.trimLaterLocked()
+	} else if c.takes++; c.takes%oldestEvery == 0 {
+		job, c.jobs[c.first] = c.jobs[c.first], nil
+		c.first++
+	} else {
+		job, c.jobs[last] = c.jobs[last], nil
+		c.jobs = c.jobs[:last]
+	}
+	relief, isNeeded := c.reliefLocked()
+	c.mu.Unlock()
+	if isNeeded {
+		c.wake(relief, nil)
+	}
+	return job
+}
+
+func (c *crew) trimLaterLocked() {
+	if !c.isTrimming && len(c.idle) > 0 {
+		c.isTrimming = true
+		time.AfterFunc(warmTime, c.trim)
 	}
 }
 
-// look retires w if it has been idle since the previous look. If w is working, it retires after that job, so that blocked
-// jobs keep no timer going. A new goroutine every warmTime costs nothing to speak of.
-func (w *warm) look() {
-	switch {
-	case w.state.CompareAndSwap(stale, retired):
-		close(w.jobs)
-	case w.state.CompareAndSwap(idle, stale):
-		w.expiry.Reset(warmTime)
-	case !w.state.CompareAndSwap(working, retired) && w.state.Load() != retired: // It has just become idle.
-		w.expiry.Reset(warmTime)
+// trim ends the goroutines that have been idle since its last call.
+func (c *crew) trim() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, next := range c.idle[:c.unneeded] {
+		close(next)
 	}
+	c.idle = slices.Delete(c.idle, 0, c.unneeded)
+	c.unneeded, c.isTrimming = len(c.idle), false
+	c.trimLaterLocked()
 }

@@ -17,7 +17,7 @@ func TestGoWarm(t *testing.T) {
 	ran := make([]bool, 3000)
 	for i := range ran {
 		all.Add(1)
-		GoWarm(jobFunc(func() {
+		[]func(Job){GoWarm, Queue, Queue}[i%3](jobFunc(func() {
 			defer all.Done()
 			switch ran[i] = true; i % 100 {
 			case 0:
@@ -35,5 +35,35 @@ func TestGoWarm(t *testing.T) {
 		if !has {
 			t.Fatalf("job %d has not run", i)
 		}
+	}
+}
+
+// TestQueuedJobsMayBlock queues jobs that all wait for each other, so each needs a goroutine of its own.
+func TestQueuedJobsMayBlock(t *testing.T) {
+	const jobs = 500
+	var begun, ended sync.WaitGroup
+	begun.Add(jobs)
+	ended.Add(jobs)
+	for range jobs {
+		Queue(jobFunc(func() {
+			defer ended.Done()
+			begun.Done()
+			begun.Wait()
+			runtime.Goexit()
+		}))
+	}
+	ended.Wait()
+}
+
+// TestOldestJobDoesNotStarve keeps a crew busy with new jobs. No goroutine serves it, because it seems to have a relief.
+func TestOldestJobDoesNotStarve(t *testing.T) {
+	hasRun := false
+	c := &crew{hasRelief: true, jobs: []Job{jobFunc(func() { hasRun = true })}}
+	for range oldestEvery {
+		c.jobs = append(c.jobs, jobFunc(func() {}))
+		c.take(nil, false).Do()
+	}
+	if !hasRun {
+		t.Errorf("%d later jobs have run first", oldestEvery)
 	}
 }

@@ -24,15 +24,19 @@ const (
 	maxShort = 256
 )
 
-// start does the duty for new entries. Go runs a woken goroutine next on the same thread, so a caller that now waits, or a
-// method that returns, hands its thread over.
-func (b *binding) start(duty mailbox.Duty) {
+// start does the duty for new entries, when the caller goes on.
+func (b *binding) start(duty mailbox.Duty) { b.startWith(duty, pool.Queue) }
+
+// handOver is like start, when the caller is likely to wait for the entry. The run then takes over the caller's thread.
+func (b *binding) handOver(duty mailbox.Duty) { b.startWith(duty, pool.GoWarm) }
+
+func (b *binding) startWith(duty mailbox.Duty, schedule func(pool.Job)) {
 	switch {
 	case b.watchIf(duty)&mailbox.MustRun == 0:
 	case b.e.IsInBubble():
 		go (*run)(b).Do()
 	default:
-		pool.GoWarm((*run)(b))
+		schedule((*run)(b))
 	}
 }
 

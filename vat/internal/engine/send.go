@@ -284,6 +284,7 @@ func (c *Call) sendCopy(ctx context.Context, b *binding) error {
 // admit puts x into the mailbox, waits for room, or refuses x.
 func (b *binding) admit(ctx context.Context, x *mailbox.Entry, mayWait bool) error {
 	b.list()
+	isCall := x.Kind.IsCall()
 	duty, err := b.box.Put(x)
 	if err == mailbox.ErrFull && !mayWait {
 		return errNoShortcut
@@ -295,7 +296,11 @@ func (b *binding) admit(ctx context.Context, x *mailbox.Entry, mayWait bool) err
 	if err != nil {
 		return b.admissionError(err)
 	}
-	b.start(duty)
+	if isCall {
+		b.handOver(duty)
+	} else {
+		b.start(duty)
+	}
 	return nil
 }
 
