@@ -93,17 +93,30 @@ type extras struct {
 	hasFailed bool          // err is a failure, and not the reason for a requested stop
 	ready     chan struct{} // closed when calls need not wait for an instance any more; nil unless one waits
 	stopped   chan struct{} // see Broken
-	budget    budget
-	history   History
+	restarts  *restarts     // nil before the first failure or restart
 
 	restartRequests chan struct{} // see Host.restartRequests
 }
 
 func (h *Host) extrasLocked() *extras {
 	if h.extras == nil {
-		h.extras = &extras{budget: budget{policy: &h.settings.policy}}
+		h.extras = new(extras)
 	}
 	return h.extras
+}
+
+// restarts is apart from extras, which every actor needs to stop.
+type restarts struct {
+	budget  budget
+	history History
+}
+
+func (h *Host) restartsLocked() *restarts {
+	x := h.extrasLocked()
+	if x.restarts == nil {
+		x.restarts = &restarts{budget: budget{policy: &h.settings.policy}}
+	}
+	return x.restarts
 }
 
 // History records an actor's restarts.
@@ -119,10 +132,14 @@ type History struct {
 func (h *Host) History() History {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.extras == nil {
+	return h.historyLocked()
+}
+
+func (h *Host) historyLocked() History {
+	if h.extras == nil || h.extras.restarts == nil {
 		return History{}
 	}
-	return h.extras.history
+	return h.extras.restarts.history
 }
 
 // Name returns the actor's path below the vat, such as object/match/board.
@@ -194,7 +211,7 @@ func (h *Host) State() (state string, calls int) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	s := h.state
-	if s == starting && h.extras != nil && h.extras.history.Restarts > 0 {
+	if s == starting && h.historyLocked().Restarts > 0 {
 		s = restarting
 	}
 	return s.String(), calls

@@ -28,11 +28,10 @@ type Instance struct {
 // An ending belongs to a retired instance, on which no more methods begin.
 type ending struct {
 	cause error
-	done  chan struct{} // closed when the instance has ended
 
 	// host.mu guards these.
-	isDone    bool
-	isOverdue bool // methods outlast the instance, and the last one to return calls Shutdown
+	steps     counter // 1 until the instance has ended
+	isOverdue bool    // methods outlast the instance, and the last one to return calls Shutdown
 }
 
 // A counter counts running work. Its user guards it with a mutex.
@@ -91,7 +90,7 @@ func (x *Instance) retireLocked(cause error) bool {
 	if x.ending.Load() != nil {
 		return false
 	}
-	x.ending.Store(&ending{cause: cause, done: make(chan struct{})})
+	x.ending.Store(&ending{cause: cause, steps: counter{n: 1}})
 	x.isDown.Store(true)
 	return true
 }
@@ -159,10 +158,9 @@ func (x *Instance) end(sparesMethods bool) {
 	}
 
 	h.mu.Lock()
-	e.isDone = true
+	e.steps.done()
 	isLast := h.state == stopping
 	h.mu.Unlock()
-	close(e.done)
 	if isLast {
 		h.finish()
 	}

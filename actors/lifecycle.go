@@ -77,7 +77,7 @@ func (h *Host) nextInstance() *Instance {
 		return nil
 	}
 	if h.instance != nil && !h.instance.isDeactivated() {
-		h.extrasLocked().history.Restarts++
+		h.restartsLocked().history.Restarts++
 	}
 	h.state, h.instance = starting, &Instance{host: h, running: counter{n: 1}}
 	return h.instance
@@ -138,7 +138,7 @@ func (h *Host) pause(x *Instance, reason any) bool {
 	}
 	h.state = restarting
 	x.isDown.Store(true)
-	history := &h.extrasLocked().history
+	history := &h.restartsLocked().history
 	history.LastFailure, history.FailedAt = fmt.Sprint(reason), time.Now()
 	return true
 }
@@ -167,11 +167,15 @@ func (h *Host) suspend(why string, sparesMethods bool) {
 		h.state = restarting
 	}
 	mustEnd := x != nil && x.retireLocked(exc.New(exc.Disconnected, "", why+", and the actor restarts"))
+	var ended <-chan struct{}
+	if x != nil && !mustEnd {
+		ended = x.ending.Load().steps.idle()
+	}
 	h.mu.Unlock()
 	if mustEnd {
 		x.end(sparesMethods)
-	} else if x != nil {
-		<-x.ending.Load().done
+	} else if ended != nil {
+		<-ended
 	}
 }
 
@@ -250,7 +254,7 @@ func (h *Host) stop(err error, isFailure bool) {
 	}
 	x := h.instance
 	mustEnd := x != nil && x.retireLocked(err)
-	hasEnded := x == nil || x.ending.Load().isDone
+	hasEnded := x == nil || x.ending.Load().steps.n == 0
 	isQuick := mustEnd && x.isIdleLocked()
 	queue, _ := h.queue.(vatQueue)
 	h.mu.Unlock()

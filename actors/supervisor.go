@@ -267,7 +267,7 @@ func (h *Host) spendRestart(reason any) (backoff time.Duration, ok bool) {
 	// A top-level actor has no parent to restart it, and a constructor's error usually means that a dependency is down.
 	isRetry := h.parent == nil && !h.settings.hasOwnBudget && h.latest().startError() != nil
 	h.mu.Lock()
-	budget := &h.extrasLocked().budget
+	budget := &h.restartsLocked().budget
 	if isRetry {
 		backoff, ok = budget.retry()
 	} else {
