@@ -192,27 +192,28 @@ func (c *Call) noteFailure() {
 
 // awaitAsMethod is await, and records the wait if a method has made c.
 func (c *Call) awaitAsMethod() {
+	ctx := untied(c.ctx)
 	if c.viaClient != nil { // The client makes a call of its own.
-		c.await()
+		c.await(ctx)
 		return
 	}
-	c.isFollowed = waitFor(c.ctx, c, c.await)
+	c.isFollowed = waitFor(ctx, c, func() { c.await(ctx) })
 }
 
-// await waits for the results, or until the context ends.
-func (c *Call) await() {
+// await waits for the results, or until ctx ends, which stands for the context of c.
+func (c *Call) await(ctx context.Context) {
 	switch {
 	case c.viaClient != nil: // The client watches the context.
 	case c.reader != nil: // Handle watches the context.
 		c.reader.Await(c.done)
-	case c.ctx.Done() != nil:
-		c.awaitContext()
+	case ctx.Done() != nil:
+		c.awaitContext(ctx)
 		return
 	}
 	<-c.done // costs less than a select
 }
 
-func (c *Call) awaitContext() {
+func (c *Call) awaitContext(ctx context.Context) {
 	var long <-chan struct{}
 	if _, hasDeadline := c.ctx.Deadline(); hasDeadline && !c.isDirect && !c.isWatching { // giveUp can look at a local object itself.
 		long = c.e.Tick()
@@ -220,7 +221,7 @@ func (c *Call) awaitContext() {
 	select {
 	case <-c.done:
 		return
-	case <-c.ctx.Done():
+	case <-ctx.Done():
 		c.local.IsSole = false // because the loop may come to GiveUp after the results
 		c.e.Loop.Do(turns.Func(c.GiveUp))
 	case <-long:

@@ -43,6 +43,15 @@ func waitFor(ctx context.Context, on awaited, block func()) (isFollowed bool) {
 	return w.end()
 }
 
+// untied returns a context that stands for ctx while the caller waits. A method's own goroutine can use the frame of its
+// Message without tying it, because the frame is not reused before the method returns.
+func untied(ctx context.Context) context.Context {
+	if x, ok := ctx.(*Message); ok && x.state.Load() == borrowing && x.Params().runsOn(pool.CurrentGoroutine()) {
+		return x.Params()
+	}
+	return ctx
+}
+
 // waiterOf returns the method that waits when code waits with ctx, or nil. isOfActor says that it is from holderOf.
 func waiterOf(ctx context.Context) (m *Incoming, isOfActor bool) {
 	if m = IncomingOf(ctx); m == nil {
@@ -164,7 +173,7 @@ func (m *Incoming) isBlockedBy(ctx context.Context, g pool.Goroutine) bool {
 	if t == nil {
 		return m.runsOn(g)
 	}
-	return g == t.goroutine && slices.ContainsFunc(t.waiters(), func(g pool.Goroutine) bool { return m.isBlockedBy(t.outer, g) })
+	return g == t.goroutine && slices.ContainsFunc(t.waiters(), func(g pool.Goroutine) bool { return m.isBlockedBy(t.Context, g) })
 }
 
 // runsOn reports whether g runs the method of m.
