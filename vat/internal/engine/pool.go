@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 
 	"github.com/vatwork/vatwork/actors"
+	"github.com/vatwork/vatwork/vat/internal/session"
 )
 
 // A Pool is the runner of an actor whose children run its calls. The calls stay in the pool's own mailbox until they are done,
@@ -23,15 +24,16 @@ type Pool struct {
 	refusals chan func(*Incoming) error // unbuffered: gets next, and may return an error that fails it
 	refused  error                      // that error; belongs to the pool's turn
 
-	isInCycle atomic.Bool // see poolJob.leaveCycle
-	mu        sync.Mutex  // guards resumed, and the slots of jobs
-	resumed   []*poolJob  // that run without a slot, oldest first
+	isInCycle atomic.Bool                // see poolJob.leaveCycle
+	mu        sync.Mutex                 // guards what follows, and the slots of jobs
+	resumed   []*poolJob                 // that run without a slot, oldest first
+	awaiting  map[*session.Call]*poolJob // jobs by the calls through the loop that they wait for
 }
 
 // NewPool is like NewActor, for a pool of size workers.
 func NewPool(e *Engine, h *actors.Host, size int) (*Ref, *Pool) {
 	p := &Pool{actor: actor{Host: h}, free: make(chan *binding, size), waiting: make(chan *Incoming)}
-	p.refusals = make(chan func(*Incoming) error)
+	p.refusals, p.awaiting = make(chan func(*Incoming) error), map[*session.Call]*poolJob{}
 	return newHosted(e, h, p), p
 }
 

@@ -61,7 +61,9 @@ func (j *poolJob) caller() *poolJob {
 			return m.job.Load()
 		}
 	}
-	return nil
+	j.pool.mu.Lock()
+	defer j.pool.mu.Unlock()
+	return j.pool.awaiting[j.call.call]
 }
 
 // exempt frees the slot of j for good. If caller, which may be nil, has only waited for j, it gets the slot.
@@ -112,6 +114,9 @@ func (m *Incoming) beginJobWait(on awaited) *poolJob {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	j.waits++
+	if c, isCall := on.(*Call); isCall && !c.isDirect {
+		p.awaiting[&c.local.Call] = j
+	}
 	if p.isInCycle.Load() || awaitedObject(on) == m.binding.object {
 		j.freeSlotLocked()
 	}
@@ -136,7 +141,7 @@ func awaitedObject(on awaited) *object {
 }
 
 // endWait undoes beginJobWait. j may be nil.
-func (j *poolJob) endWait() {
+func (j *poolJob) endWait(on awaited) {
 	if j == nil {
 		return
 	}
@@ -144,6 +149,9 @@ func (j *poolJob) endWait() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	j.waits--
+	if c, isCall := on.(*Call); isCall {
+		delete(p.awaiting, &c.local.Call)
+	}
 	if j.waits > 0 || j.isExempt || j.hasSlot() {
 		return
 	}

@@ -104,7 +104,7 @@ func (w *wait) end() (isFollowed bool) {
 	}
 	*at, w.next, w.isOver = w.next, nil, true
 	m.waitCount--
-	w.job.endWait()
+	w.job.endWait(w.on)
 	if isFollowed = w.isFollowed; !isFollowed {
 		*w = wait{}
 		spareWaits.Put(w)
