@@ -3,11 +3,12 @@ package vat
 import (
 	"context"
 	"errors"
-	"sync"
+	"sync/atomic"
 	"time"
 
 	"capnproto.org/go/capnp/v3"
 
+	"github.com/vatwork/vatwork/internal/syncutil"
 	"github.com/vatwork/vatwork/vat/internal/callctx"
 )
 
@@ -45,41 +46,23 @@ type DeadLetter struct {
 
 // deadLetters counts the dead letters of a vat.
 type deadLetters struct {
-	mu       sync.Mutex
-	count    uint64
-	closed   uint64 // how many of them failed because the vat was closing
-	logged   uint64 // count at the last line of the log
-	loggedAt time.Time
+	count  atomic.Uint64
+	closed atomic.Uint64 // how many of them failed because the vat was closing
+	log    syncutil.LogLimit
 }
 
 // DeadLetters returns how many one-way messages of this vat have failed so far.
-func (v *Vat) DeadLetters() uint64 {
-	v.dead.mu.Lock()
-	defer v.dead.mu.Unlock()
-	return v.dead.count
-}
-
-func (d *deadLetters) ofClosedActors() uint64 {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return d.closed
-}
+func (v *Vat) DeadLetters() uint64 { return v.dead.count.Load() }
 
 // deadLetter reports a dead letter. The log gets at most one line a second, because a lost peer fails many at once.
 func (v *Vat) deadLetter(m capnp.Method, err error) {
-	d, now := &v.dead, time.Now()
-	d.mu.Lock()
-	d.count++
+	now := time.Now()
 	if errors.Is(err, ErrClosed) {
-		d.closed++
+		v.dead.closed.Add(1)
 	}
-	isLogged, unlogged := now.Sub(d.loggedAt) >= time.Second, d.count-d.logged-1
-	if isLogged {
-		d.logged, d.loggedAt = d.count, now
-	}
-	d.mu.Unlock()
-	if isLogged {
-		v.log.Warn("dead letter: a one-way message failed", "err", err, "earlier ones not logged", unlogged)
+	v.dead.count.Add(1)
+	if attrs, ok := v.dead.log.Allow(1, time.Second, "err", err); ok {
+		v.log.Warn("dead letter: a one-way message failed", attrs...)
 	}
 	for _, o := range v.observers.list() {
 		if o.DeadLetter != nil {

@@ -136,11 +136,11 @@ func (s *shutdown) finishWork(work context.Context) error {
 // Those come last, because a silent peer can use up ctx.
 func (s *shutdown) stopObjects(ctx, work context.Context, wasIdle bool) error {
 	s.local.Loop.Run(s.core.RefuseSessions)
-	dropped := s.dead.ofClosedActors()
+	dropped := s.dead.closed.Load()
 	deactivated, isLate := s.stopParticipants(ctx, work)
 	err := s.stopActors(ctx)
 	isDone := s.await(ctx, deactivated, func(now engine.Survey) bool { return now.IsIdle && !s.hasIntroductions() })
-	switch dropped = s.dead.ofClosedActors() - dropped; {
+	switch dropped = s.dead.closed.Load() - dropped; {
 	case !wasIdle: // The work that is left has been counted.
 	case !isDone:
 		err = errors.Join(err, s.leftover(ctx))

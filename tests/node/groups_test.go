@@ -18,7 +18,7 @@ func TestMembers(t *testing.T) {
 		if _, err := vatwork.Members[greeting.Greeter](ctx, asker, "group"); err == nil {
 			t.Error("Members() of an unknown name succeeded")
 		}
-		startInTempDir := func(name string, role vatwork.PublishOption) *vatwork.Node {
+		start := func(name string, role vatwork.PublishOption) *vatwork.Node {
 			n := nodes.Start(name)
 			x := greeting.GreeterFunc(func(context.Context, string) (string, error) { return name, nil })
 			for _, published := range []string{"grou", "group", "groups"} {
@@ -41,11 +41,11 @@ func TestMembers(t *testing.T) {
 				t.Errorf("Members() = %d members that answer as %q, %v, want %q", len(members), got, err, names)
 			}
 		}
-		startInTempDir("spare", vatwork.AsStandby())
+		start("spare", vatwork.AsStandby())
 		want("spare")
-		startInTempDir("c", vatwork.InGroup())
-		startInTempDir("a", vatwork.InGroup())
-		b := startInTempDir("b", vatwork.InGroup())
+		start("c", vatwork.InGroup())
+		start("a", vatwork.InGroup())
+		b := start("b", vatwork.InGroup())
 		want("a", "b", "c")
 		nodes.Kill(b)
 		want("a", "c")

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"log"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -58,15 +57,6 @@ func (c counted) Greet(_ context.Context, call greeting.Greeter_greet) error {
 	defer c.mu.Unlock()
 	c.names[name]++
 	return nil
-}
-
-func (c counted) total() (sum int) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for _, n := range c.names {
-		sum += n
-	}
-	return sum
 }
 
 func greet(ctx context.Context, g greeting.Greeter, name string) error {
@@ -225,17 +215,3 @@ func greeterSaying(text string) api.Greeter {
 type helloGreeter struct{}
 
 func (helloGreeter) Greet(context.Context, string) (string, error) { return "Hello!", nil }
-
-// startInTempDir starts a node with a data folder that end removes.
-func startInTempDir(cfg vatwork.Config) (node *vatwork.Node, end func()) {
-	folder, err := os.MkdirTemp("", "vw")
-	if err != nil {
-		log.Fatal(err)
-	}
-	cfg.Data, cfg.Logger = folder, slog.New(slog.DiscardHandler)
-	node, err = vatwork.Start(context.Background(), cfg)
-	if err != nil {
-		log.Fatal(err)
-	}
-	return node, func() { _ = errors.Join(node.Close(), os.RemoveAll(folder)) }
-}

@@ -5,7 +5,7 @@
 // has disappeared never comes back, so all of them existed at the moment when the probe closed the cycle.
 //
 // Every blocked queue sends probes. So that only one of a cycle acts, each has a random rank, and a probe ends at a queue
-// with a higher one. The highest gets a [Link] for each wait, and chooses the victim. If that is in another queue, a
+// with a higher one. The highest gets an [Edge] for each wait, and chooses the victim. If that is in another queue, a
 // second probe nominates the queue, which then confirms the cycle itself: a vat fails calls only in its own queues.
 //
 // A pool's queue is deadlocked only if all of its workers are. It sends a probe for each, and the probes of other queues

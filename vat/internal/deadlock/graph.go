@@ -14,9 +14,9 @@ type Method interface {
 type Wait interface {
 	// Detector returns the detector of the vat that the call goes through.
 	Detector() *Detector
-	// Locate returns the call's place, in a turn of that vat. The first link describes the wait itself. More follow if
+	// Locate returns the call's place, in a turn of that vat. The first edge describes the wait itself. More follow if
 	// it depends on calls with other contexts.
-	Locate() (Place, []Link)
+	Locate() (Place, []Edge)
 	// Room returns nil unless the method waits for room for a message or stream item.
 	Room() Room
 	// MarkCycle is called whenever a probe finds a cycle through the wait.

@@ -23,7 +23,7 @@ var (
 
 const (
 	maxStepBytes = 256     // bytes in a remote method's name in a deadlock error; beyond: it is truncated
-	maxLinks     = 1 << 12 // waits and pipelined calls in a peer's part of a deadlock cycle; beyond: it isn't detected
+	maxEdges     = 1 << 12 // waits and pipelined calls in a peer's part of a deadlock cycle; beyond: it isn't detected
 )
 
 // A hop is a probe that was sent to a peer. It implements driver.Caller.
@@ -101,7 +101,7 @@ func (d *Detector) Answer(call *session.Call, showsNames bool, locate func() Pla
 	}
 	answer := call.Results
 	isStarted := d.branch(func() {
-		found, _ := d.followCall(p, func() (Place, []Link) { return locate(), nil })
+		found, _ := d.followCall(p, func() (Place, []Edge) { return locate(), nil })
 		if found != nil && !showsNames && len(found.steps) > 0 {
 			found.steps = []string{"(details withheld)"}
 		}
@@ -143,18 +143,18 @@ func writeCycle(results vatnet.Deadlocks_follow_Results, found *cycle) error {
 			_ = steps.Set(i, step) // The deadlock is broken without the name, too.
 		}
 	}
-	waits, err := results.NewWaits(int32(len(found.links)))
+	waits, err := results.NewWaits(int32(len(found.edges)))
 	if err != nil {
 		return err
 	}
-	for i, l := range found.links {
+	for i, e := range found.edges {
 		w := waits.At(i)
-		w.SetIsBlocking(l.IsBlocking)
-		w.SetIsCancelable(l.IsCancelable)
-		w.SetIsInherited(l.IsInherited)
-		w.SetQueue(l.queue)
-		if !l.Deadline.IsZero() {
-			w.SetTimeout(uint64(max(time.Until(l.Deadline), 1)))
+		w.SetIsBlocking(e.IsBlocking)
+		w.SetIsCancelable(e.IsCancelable)
+		w.SetIsInherited(e.IsInherited)
+		w.SetQueue(e.queue)
+		if !e.Deadline.IsZero() {
+			w.SetTimeout(uint64(max(time.Until(e.Deadline), 1)))
 		}
 	}
 	return nil
@@ -162,7 +162,7 @@ func writeCycle(results vatnet.Deadlocks_follow_Results, found *cycle) error {
 
 func readCycle(results vatnet.Deadlocks_follow_Results) *cycle {
 	waits, err := results.Waits()
-	if err != nil || !results.IsCycle() || waits.Len() > maxLinks {
+	if err != nil || !results.IsCycle() || waits.Len() > maxEdges {
 		return nil
 	}
 	found := &cycle{victim: results.Victim(), queue: results.Queue(), hasTurn: results.HasTurn(), isLegacy: !results.IsComplete()}
@@ -175,11 +175,11 @@ func readCycle(results vatnet.Deadlocks_follow_Results) *cycle {
 	now := time.Now()
 	for i := range waits.Len() {
 		w := waits.At(i)
-		l := Link{IsBlocking: w.IsBlocking(), IsCancelable: w.IsCancelable(), IsInherited: w.IsInherited(), queue: w.Queue()}
+		e := Edge{IsBlocking: w.IsBlocking(), IsCancelable: w.IsCancelable(), IsInherited: w.IsInherited(), queue: w.Queue()}
 		if timeout := w.Timeout(); timeout != 0 {
-			l.Deadline = now.Add(time.Duration(min(timeout, math.MaxInt64)))
+			e.Deadline = now.Add(time.Duration(min(timeout, math.MaxInt64)))
 		}
-		found.links = append(found.links, l)
+		found.edges = append(found.edges, e)
 	}
 	return found
 }

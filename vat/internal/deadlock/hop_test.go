@@ -19,7 +19,7 @@ func TestResultsOfOldVat(t *testing.T) {
 	root.SetBit(0, true)
 	root.SetUint32(4, 7)
 	found := readCycle(vatnet.Deadlocks_follow_Results(root))
-	if found == nil || found.victim != 7 || !found.isLegacy || len(found.links) > 0 {
+	if found == nil || found.victim != 7 || !found.isLegacy || len(found.edges) > 0 {
 		t.Errorf("readCycle() = %+v, want a legacy cycle with the victim 7", found)
 	}
 }

@@ -85,12 +85,12 @@ func followRoom(p probe, w Wait, room Room) *cycle {
 
 // closeRoomCycle ends a probe that is back at its sender.
 func closeRoomCycle(p probe, w Wait) *cycle {
-	var links []Link
-	w.Detector().Driver.Loop.Run(func() { _, links = w.Locate() })
-	if len(links) == 0 {
+	var edges []Edge
+	w.Detector().Driver.Loop.Run(func() { _, edges = w.Locate() })
+	if len(edges) == 0 {
 		return nil
 	}
-	if isCertain := p.isBlocking && links[0].IsBlocking; p.fewest == cannotGrow && !isCertain {
+	if isCertain := p.isBlocking && edges[0].IsBlocking; p.fewest == cannotGrow && !isCertain {
 		return nil
 	}
 	return &cycle{fewest: p.fewest}

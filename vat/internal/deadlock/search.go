@@ -51,7 +51,7 @@ type probe struct {
 	// nominee is 0, or the rank of the victim's queue. Such a probe passes higher ranks, and follows only blocking waits.
 	nominee    uint64
 	isBlocking bool // so are all waits that it has passed
-	isLegacy   bool // It has passed a vat that drops the links, so any cycle may fail a call.
+	isLegacy   bool // It has passed a vat that drops the edges, so any cycle may fail a call.
 
 	fewest uint32 // of a probe for room: the size of the smallest room that it has passed
 }
@@ -59,12 +59,12 @@ type probe struct {
 // A cycle is the part of a cycle from some place to the prober's queue.
 type cycle struct {
 	steps  []string // the methods, for people
-	links  []Link   // last to first
+	edges  []Edge   // last to first
 	victim uint32   // index in Detector.reached
 
 	queue    uint64 // rank of the queue at that place, or 0
 	hasTurn  bool   // see Place.HasTurn
-	isLegacy bool   // A vat has dropped the later links.
+	isLegacy bool   // A vat has dropped the later edges.
 	fewest   uint32 // as in the probe that has closed the cycle, until a room has grown
 }
 
@@ -87,13 +87,13 @@ func check(q Queue, nominee uint64) (hasVictim bool) {
 	var victim uint64
 	switch {
 	case found.isLegacy:
-		if !slices.ContainsFunc(found.links, Link.mayDissolve) {
+		if !slices.ContainsFunc(found.edges, Edge.mayDissolve) {
 			victim = p.rank
 		}
 	case nominee != 0:
-		victim = chooseVictim(found.links, nomineeSlack+time.Since(began))
+		victim = chooseVictim(found.edges, nomineeSlack+time.Since(began))
 	default:
-		victim = chooseVictim(found.links, 0)
+		victim = chooseVictim(found.edges, 0)
 	}
 	switch {
 	case victim == p.rank && call != nil:
@@ -123,17 +123,17 @@ func checkPool(q Queue, holders []Method) (hasVictim bool) {
 			return false
 		}
 		var ends expiry
-		for _, l := range found.links {
-			ends.add(expiry{deadline: l.Deadline})
+		for _, e := range found.edges {
+			ends.add(expiry{deadline: e.Deadline})
 		}
-		isDoomed = isDoomed && !found.isLegacy && !slices.ContainsFunc(found.links, Link.mayDissolve)
+		isDoomed = isDoomed && !found.isLegacy && !slices.ContainsFunc(found.edges, Edge.mayDissolve)
 		if first == nil || isEarlier(ends.deadline, earliest) {
 			first, victim, earliest = found, call, ends.deadline
 		}
 	}
 	switch {
 	case !slices.Equal(q.Holders(), holders):
-	case isDoomed && victim != nil && chooseVictim(first.links, 0) == q.Rank():
+	case isDoomed && victim != nil && chooseVictim(first.edges, 0) == q.Rank():
 		return victim.Break(first.text(q))
 	default:
 		q.Report(first.text(q))
@@ -141,7 +141,7 @@ func checkPool(q Queue, holders []Method) (hasVictim bool) {
 	return false
 }
 
-// findCycle sends p from a holder of its queue. It returns the cycle, with its links from first to last, and the queued call
+// findCycle sends p from a holder of its queue. It returns the cycle, with its edges from first to last, and the queued call
 // that closes it. The cycle is nil if there is none.
 func (d *Detector) findCycle(p probe, holder Method) (*cycle, Call) {
 	d.begin(p.id)
@@ -150,7 +150,7 @@ func (d *Detector) findCycle(p probe, holder Method) (*cycle, Call) {
 	if found == nil || int64(found.victim) >= int64(len(reached)) {
 		return nil, nil
 	}
-	slices.Reverse(found.links)
+	slices.Reverse(found.edges)
 	return found, reached[found.victim]
 }
 
@@ -193,25 +193,25 @@ func followWait(p probe, w Wait) *cycle {
 	case room != nil: // The sender's own probe ends such a cycle, so there is nothing to fail or report.
 		return nil
 	}
-	found, links := w.Detector().followCall(p, w.Locate)
+	found, edges := w.Detector().followCall(p, w.Locate)
 	if found == nil || p.isForRoom() {
 		return found
 	}
 	w.MarkCycle()
-	links[len(links)-1].queue, found.queue, found.hasTurn = found.queue, 0, false
-	slices.Reverse(links)
-	found.links = append(found.links, links...)
+	edges[len(edges)-1].queue, found.queue, found.hasTurn = found.queue, 0, false
+	slices.Reverse(edges)
+	found.edges = append(found.edges, edges...)
 	return found
 }
 
 // followCall follows a call, which locate finds in a turn.
-func (d *Detector) followCall(p probe, locate func() (Place, []Link)) (found *cycle, links []Link) {
+func (d *Detector) followCall(p probe, locate func() (Place, []Edge)) (found *cycle, edges []Edge) {
 	var at, now Place
 	var hop *hop
 	d.Driver.Loop.Run(func() {
-		at, links = locate()
-		p.isBlocking = p.isBlocking && (len(links) == 0 || links[0].IsBlocking)
-		if p.nominee != 0 && !p.isBlocking || p.isLegacy && !p.isForRoom() && slices.ContainsFunc(links, Link.mayDissolve) {
+		at, edges = locate()
+		p.isBlocking = p.isBlocking && (len(edges) == 0 || edges[0].IsBlocking)
+		if p.nominee != 0 && !p.isBlocking || p.isLegacy && !p.isForRoom() && slices.ContainsFunc(edges, Edge.mayDissolve) {
 			at = Place{}
 		} else if at.Remote.CanFollow() {
 			hop = d.send(p, at.Remote)
@@ -235,7 +235,7 @@ func (d *Detector) followCall(p probe, locate func() (Place, []Link)) (found *cy
 	if d.Driver.Loop.Run(func() { now, _ = locate() }); now != at {
 		return nil, nil
 	}
-	return found, links
+	return found, edges
 }
 
 // followQueue follows a call that waits for its object's turn.

@@ -5,21 +5,21 @@ import (
 	"time"
 )
 
-// A Link says what could end one wait of a cycle, apart from the awaited call's result.
-type Link struct {
+// An Edge says what could end one wait of a cycle, apart from the awaited call's result.
+type Edge struct {
 	// IsBlocking is true if the method can't proceed during the wait. Otherwise the wait may be background work, or one of
 	// several alternatives.
 	IsBlocking bool
 	// IsCancelable is true if the context is not simply the method's, so the program may cancel it at any time.
 	IsCancelable bool
-	// IsInherited is true if the wait ends when the previous link's does.
+	// IsInherited is true if the wait ends when the previous edge's does.
 	IsInherited bool
 	Deadline    time.Time
 
 	queue uint64 // rank of the queue that holds the awaited call; 0 if the call is running
 }
 
-func (l Link) mayDissolve() bool { return !l.IsBlocking || l.IsCancelable }
+func (e Edge) mayDissolve() bool { return !e.IsBlocking || e.IsCancelable }
 
 // An expiry summarizes how soon the first of several waits can end.
 type expiry struct {
@@ -44,25 +44,25 @@ func isEarlier(a, b time.Time) bool { return !a.IsZero() && (b.IsZero() || a.Bef
 // call is doomed only if no other context can end before those that cancel it.
 //
 // Ties go to the last queue, which is the prober's own. Its deadline counts as earlier by slack.
-func chooseVictim(links []Link, slack time.Duration) (queue uint64) {
-	if slices.ContainsFunc(links, func(l Link) bool { return !l.IsBlocking }) {
+func chooseVictim(edges []Edge, slack time.Duration) (queue uint64) {
+	if slices.ContainsFunc(edges, func(e Edge) bool { return !e.IsBlocking }) {
 		return 0
 	}
 	var victim, others, chain expiry
-	for i, l := range links {
-		if !l.IsInherited {
+	for i, e := range edges {
+		if !e.IsInherited {
 			others.add(chain)
 			chain = expiry{}
 		}
-		chain.add(expiry{l.IsCancelable, l.Deadline})
-		if l.queue == 0 {
+		chain.add(expiry{e.IsCancelable, e.Deadline})
+		if e.queue == 0 {
 			continue
 		}
-		if i == len(links)-1 && !chain.deadline.IsZero() {
+		if i == len(edges)-1 && !chain.deadline.IsZero() {
 			chain.deadline = chain.deadline.Add(-slack)
 		}
 		if queue == 0 || chain.isCancelable || !victim.isCancelable && !isEarlier(victim.deadline, chain.deadline) {
-			queue, victim, chain = l.queue, chain, victim
+			queue, victim, chain = e.queue, chain, victim
 		}
 		others.add(chain)
 		chain = expiry{}

@@ -149,30 +149,11 @@ func (b *binding) watchIf(duty mailbox.Duty) mailbox.Duty {
 	return duty
 }
 
-// busyLog limits the warnings about blocked objects, because one cause can block thousands.
-type busyLog struct {
-	mu      sync.Mutex
-	since   time.Time
-	lines   int
-	skipped int
-}
-
 const maxBusyWarnings = 10 // warnings about blocked objects per vat and minute; beyond: the next warning counts them
 
+// warnBusy logs within a limit, because one cause can block thousands of objects.
 func (e *Engine) warnBusy(msg string, args ...any) {
-	l := &e.busyLog
-	l.mu.Lock()
-	if time.Since(l.since) >= time.Minute {
-		l.since, l.lines = time.Now(), 0
-	}
-	isLogged := l.lines < maxBusyWarnings
-	if !isLogged {
-		l.skipped++
-	} else if l.lines++; l.skipped > 0 {
-		args, l.skipped = append(args, "earlier ones not logged", l.skipped), 0
-	}
-	l.mu.Unlock()
-	if isLogged {
+	if args, ok := e.busyLog.Allow(maxBusyWarnings, time.Minute, args...); ok {
 		e.Logger.Warn(msg, args...)
 	}
 }

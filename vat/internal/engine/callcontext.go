@@ -118,10 +118,3 @@ func UntilShutdown(ctx context.Context) (context.Context, context.CancelFunc) {
 		cancel(nil)
 	}
 }
-
-// BeginsStream reports whether the method with the context ctx serves the first call of a Stream. It compares the method,
-// because a tail call passes the metadata on to other methods.
-func BeginsStream(ctx context.Context) bool {
-	_, c := Serving(ctx)
-	return c != nil && callctx.BeginsStream(c.Caller, c.Method)
-}

@@ -8,6 +8,7 @@ import (
 	"fmt"
 
 	"github.com/vatwork/vatwork/actors"
+	"github.com/vatwork/vatwork/internal/errcode"
 	"github.com/vatwork/vatwork/internal/syncutil/pool"
 )
 
@@ -24,7 +25,7 @@ func (c *Call) checkConstructor() error {
 		return nil
 	}
 	c.e.detector.found.Add(1)
-	return fmt.Errorf("%w: %w", deadlockCode{}, errors.New(h.Name()+
+	return fmt.Errorf("%w: %w", errcode.Code(Deadlock), errors.New(h.Name()+
 		" can't serve before the constructor that calls it has returned: use vat.OneWay, or call it in a timer"))
 }
 

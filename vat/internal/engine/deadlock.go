@@ -22,11 +22,6 @@ import (
 // Deadlock is the error code of the call that fails: see vat.Deadlock.
 const Deadlock = "deadlock"
 
-type deadlockCode struct{}
-
-func (deadlockCode) Error() string                    { return Deadlock }
-func (deadlockCode) Detail() (id uint64, data []byte) { return errcode.CodeID, []byte(Deadlock) }
-
 type detector struct {
 	deadlock.Detector
 	found        atomic.Uint64
@@ -141,7 +136,7 @@ func (w probedWait) Room() deadlock.Room {
 	return room
 }
 
-func (w probedWait) Locate() (deadlock.Place, []deadlock.Link) {
+func (w probedWait) Locate() (deadlock.Place, []deadlock.Edge) {
 	if !w.isActive() {
 		return deadlock.Place{}, nil
 	}
@@ -149,17 +144,17 @@ func (w probedWait) Locate() (deadlock.Place, []deadlock.Link) {
 	if c, isCall := w.on.(*Call); isCall {
 		ctx = c.programContext()
 	}
-	first := w.linkFor(ctx)
+	first := w.edgeFor(ctx)
 	deadline, hasDeadline := w.method.Deadline()
 	first.IsInherited = w.endsWithMethod(ctx) || hasDeadline && deadline.Equal(first.Deadline)
 	first.IsBlocking = w.blocks && !t.mayDissolve
-	links := []deadlock.Link{first}
+	edges := []deadlock.Edge{first}
 	for _, next := range t.contexts {
 		if next.Done() != ctx.Done() {
-			ctx, links = next, append(links, w.linkFor(next))
+			ctx, edges = next, append(edges, w.edgeFor(next))
 		}
 	}
-	return t.forProbe(), links
+	return t.forProbe(), edges
 }
 
 // methodEndKey is the context key of the Done channel that EndsWithMethod has vouched for.
@@ -180,8 +175,8 @@ func (w probedWait) endsWithMethod(ctx context.Context) bool {
 	return ok && ctx.Done() == durable.Done()
 }
 
-func (w probedWait) linkFor(ctx context.Context) deadlock.Link {
-	l := deadlock.Link{IsBlocking: true, IsCancelable: ctx.Done() != nil && !w.endsWithMethod(ctx)}
+func (w probedWait) edgeFor(ctx context.Context) deadlock.Edge {
+	l := deadlock.Edge{IsBlocking: true, IsCancelable: ctx.Done() != nil && !w.endsWithMethod(ctx)}
 	if deadline, ok := ctx.Deadline(); ok {
 		l.Deadline = deadline
 	}
@@ -243,7 +238,7 @@ func (e *Engine) deadlockError(cycle string) error {
 	if e.Describe == nil && e.Connections != nil { // The vat hides its methods.
 		cycle = "the log of the object's vat has the cycle"
 	}
-	return fmt.Errorf("%w: %w", deadlockCode{}, errcode.Private(errors.New(cycle)))
+	return fmt.Errorf("%w: %w", errcode.Code(Deadlock), errcode.Private(errors.New(cycle)))
 }
 
 // breakStream fails the other queued items of the victim's stream, if it has one, and returns err. They would fail in

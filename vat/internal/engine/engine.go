@@ -8,6 +8,7 @@ import (
 
 	"github.com/vatwork/vatwork/internal/capability/meter"
 	"github.com/vatwork/vatwork/internal/mailbox"
+	"github.com/vatwork/vatwork/internal/syncutil"
 	"github.com/vatwork/vatwork/vat/internal/driver"
 	"github.com/vatwork/vatwork/vat/internal/flow"
 	"github.com/vatwork/vatwork/vat/internal/graph"
@@ -64,7 +65,7 @@ type Engine struct {
 	lastCall atomic.Uint32 // see Active.ID
 	isAlone  bool          // see NewAlone
 	detector detector
-	busyLog  busyLog
+	busyLog  syncutil.LogLimit
 	plain    plainObjects
 	drain    drain
 	lanes    flow.Lanes

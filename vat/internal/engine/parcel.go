@@ -123,7 +123,7 @@ func (c *Call) admitToLane(ctx context.Context) (isJoined bool, err error) {
 	}
 	p := &parcel{call: c}
 	p.charge = flow.Charge{Owner: p, Paid: l, Amount: n}
-	if err := p.takeFromLink(ctx); err != nil {
+	if err := p.takeFromTrunk(ctx); err != nil {
 		p.charge.End()
 		return false, err
 	}
@@ -151,21 +151,21 @@ func (c *Call) takeFromLane(ctx context.Context, o *outbox, n mailbox.Amount) (*
 	}
 }
 
-// takeFromLink keeps p within the limits of the peer, if there is one.
-func (p *parcel) takeFromLink(ctx context.Context) error {
+// takeFromTrunk keeps p within the limits of the peer, if there is one.
+func (p *parcel) takeFromTrunk(ctx context.Context) error {
 	c, l := p.call, p.charge.Paid
-	link, n := l.Link(), mailbox.Amount{Count: 1, Bytes: c.cost()}
-	if link == nil {
+	trunk, n := l.Trunk(), mailbox.Amount{Count: 1, Bytes: c.cost()}
+	if trunk == nil {
 		return nil
 	}
-	if !link.Credit.TryTake(n, nil) {
+	if !trunk.Credit.TryTake(n, nil) {
 		w := c.to.waitOn(ctx, c.e, l, c.mode)
-		w.link = link
-		if err := link.Credit.Take(n, nil, w.await); err != nil {
+		w.trunk = trunk
+		if err := trunk.Credit.Take(n, nil, w.await); err != nil {
 			return err
 		}
 	}
-	p.charge.Link, p.charge.Cost = link, n.Bytes
+	p.charge.Trunk, p.charge.Cost = trunk, n.Bytes
 	return nil
 }
 

@@ -20,7 +20,7 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 )
 
-// A roomWait is the wait of a sender for room for a one-way message or stream item: in a mailbox, a lane, a link or a window.
+// A roomWait is the wait of a sender for room for a one-way message or stream item: in a mailbox, a lane, a trunk or a window.
 // All such waits go through its await. It implements awaited, deadlock.Wait and deadlock.Room.
 //
 // A wait that lasts is looked at now and then, on another goroutine. That finds out whether the reference has moved,
@@ -36,7 +36,7 @@ type roomWait struct {
 	lane  *flow.Lane // of to
 
 	// At most one of these is set. Otherwise the sender waits for the credit of local, or else of lane.
-	link   *flow.Link
+	trunk  *flow.Trunk
 	window *flow.Window
 }
 
@@ -82,8 +82,8 @@ func (r *Ref) waitOn(ctx context.Context, e *Engine, l *flow.Lane, m mode) *room
 // credit returns what w waits for, unless that is a window.
 func (w *roomWait) credit() *mailbox.Credit {
 	switch {
-	case w.link != nil:
-		return &w.link.Credit
+	case w.trunk != nil:
+		return &w.trunk.Credit
 	case w.local != nil:
 		return w.local.box.Credit()
 	}
@@ -94,8 +94,8 @@ func (w *roomWait) credit() *mailbox.Credit {
 func (w *roomWait) progress() (n uint32) {
 	if w.window != nil {
 		_, n = w.window.Progress()
-	} else if w.link != nil {
-		n = w.link.Credit.Progress()
+	} else if w.trunk != nil {
+		n = w.trunk.Credit.Progress()
 	}
 	if w.local != nil {
 		return n + w.local.box.Credit().Progress()
@@ -181,7 +181,7 @@ func (w *roomWait) describeSender() (name string, holdsUp bool) {
 
 // mayMove reports whether w waits for a lane that its reference may leave.
 func (w *roomWait) mayMove() bool {
-	if w.lane == nil || w.link != nil || w.window != nil {
+	if w.lane == nil || w.trunk != nil || w.window != nil {
 		return false
 	}
 	o := w.to.outbox.Load()
@@ -216,8 +216,8 @@ func (w *roomWait) makeRoom(name string) error {
 // doubled returns the count of messages that the credit of w can grant, and the setting that limits it.
 func (w *roomWait) doubled() (count int, setting string) {
 	switch {
-	case w.link != nil:
-		return 0, w.link.Setting()
+	case w.trunk != nil:
+		return 0, w.trunk.Setting()
 	case w.local != nil:
 		return w.local.box.Doubled(), "Admission.Bytes"
 	}
@@ -276,8 +276,8 @@ func (w *roomWait) Detector() *deadlock.Detector { return &w.e.detector.Detector
 func (w *roomWait) Room() deadlock.Room          { return w }
 func (w *roomWait) MarkCycle()                   {}
 
-func (w *roomWait) Locate() (deadlock.Place, []deadlock.Link) {
-	return w.trace().forProbe(), []deadlock.Link{{IsBlocking: true}}
+func (w *roomWait) Locate() (deadlock.Place, []deadlock.Edge) {
+	return w.trace().forProbe(), []deadlock.Edge{{IsBlocking: true}}
 }
 
 // A constructorWait is a constructor that waits for room. It holds up mailboxes like a method, and implements deadlock.Method.

@@ -16,7 +16,7 @@ func (r *Ref) Window() *flow.Window {
 	}
 	w := r.window.Load()
 	if host := r.host.Load(); host != nil && !r.mayMove() {
-		w.SetLink(flow.LinkTo(host))
+		w.SetTrunk(flow.TrunkTo(host))
 	}
 	return w
 }

@@ -14,8 +14,8 @@ type Charge struct {
 	Paid   *Lane          // whose credit the sender has taken
 	Amount mailbox.Amount // of that credit
 
-	Link *Link // whose credit the sender has taken, or nil
-	Cost int   // bytes of that credit
+	Trunk *Trunk // whose credit the sender has taken, or nil
+	Cost  int    // bytes of that credit
 
 	spare  int  // part of Cost that Extend has taken in advance
 	seat   seat // in the receiver's lane
@@ -24,11 +24,11 @@ type Charge struct {
 	isOver bool
 }
 
-// Extend takes the link's credit for another message in the batch, before Enter. It reports false if there is no room.
+// Extend takes the trunk's credit for another message in the batch, before Enter. It reports false if there is no room.
 func (c *Charge) Extend(bytes int) bool {
-	if c.Link != nil && c.spare < bytes {
-		more := max(bytes, c.Cost) // Most messages don't touch the link.
-		if !c.Link.Credit.TryTake(mailbox.Amount{Bytes: more}, nil) {
+	if c.Trunk != nil && c.spare < bytes {
+		more := max(bytes, c.Cost) // Most messages don't touch the trunk.
+		if !c.Trunk.Credit.TryTake(mailbox.Amount{Bytes: more}, nil) {
 			return false
 		}
 		c.Cost, c.spare = c.Cost+more, c.spare+more
@@ -40,8 +40,8 @@ func (c *Charge) Extend(bytes int) bool {
 // Enter moves c to the lane of its receiver, in the turn that sends it to d, and returns that lane and the route. cost is what
 // the call finally counts for at a peer.
 func (c *Charge) Enter(d graph.Destination, cost int) (*Lane, Route) {
-	if c.Link != nil {
-		c.Link.Credit.Overdraw(mailbox.Amount{Bytes: cost - c.Cost})
+	if c.Trunk != nil {
+		c.Trunk.Credit.Overdraw(mailbox.Amount{Bytes: cost - c.Cost})
 	}
 	c.Cost = cost
 	ls, r := c.Paid.lanes, routeOf(d, true)
@@ -52,7 +52,7 @@ func (c *Charge) Enter(d graph.Destination, cost int) (*Lane, Route) {
 		c.transfer(l, r)
 	}
 	l.refresh(r)
-	c.followLink()
+	c.followTrunk()
 	if l.takesBatches {
 		c.sent = departure{time.Now(), l.delivered}
 	}
@@ -97,22 +97,22 @@ func (c *Charge) moveTo(r Route) {
 		c.bond = seat{}
 	}
 	former.leave(c.Amount)
-	c.followLink()
+	c.followTrunk()
 }
 
-// followLink makes c count on the link of its lane.
-func (c *Charge) followLink() {
-	link, n := c.seat.lane.Link(), mailbox.Amount{Count: 1, Bytes: c.Cost}
-	if link == c.Link {
+// followTrunk makes c count on the trunk of its lane.
+func (c *Charge) followTrunk() {
+	trunk, n := c.seat.lane.Trunk(), mailbox.Amount{Count: 1, Bytes: c.Cost}
+	if trunk == c.Trunk {
 		return
 	}
-	if c.Link != nil {
-		c.Link.Credit.Give(n)
+	if c.Trunk != nil {
+		c.Trunk.Credit.Give(n)
 	}
-	if link != nil {
-		link.Credit.Overdraw(n)
+	if trunk != nil {
+		trunk.Credit.Overdraw(n)
 	}
-	c.Link = link
+	c.Trunk = trunk
 }
 
 // HasEntered reports whether Enter was called, in a turn.
@@ -124,8 +124,8 @@ func (c *Charge) End() {
 		return
 	}
 	c.isOver = true
-	if c.Link != nil {
-		c.Link.Credit.Give(mailbox.Amount{Count: 1, Bytes: c.Cost})
+	if c.Trunk != nil {
+		c.Trunk.Credit.Give(mailbox.Amount{Count: 1, Bytes: c.Cost})
 	}
 	if !c.HasEntered() {
 		c.Paid.Credit.Give(c.Amount)

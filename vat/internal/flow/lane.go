@@ -23,14 +23,14 @@ import (
 // shared lane, and keeps it if the receiver turns out to be full. Once that is used up, senders wait for their own promise
 // to resolve, and then for its receiver alone.
 //
-// Any goroutine may use Credit, Local, Link and BatchSize. All else belongs to the loop.
+// Any goroutine may use Credit, Local, Trunk and BatchSize. All else belongs to the loop.
 type Lane struct {
 	Credit *mailbox.Credit
 	Local  Receiver // nil unless the receiver is an object of this vat
 
 	lanes   *Lanes
 	key     key
-	link    atomic.Pointer[Link]
+	trunk   atomic.Pointer[Trunk]
 	own     mailbox.Credit
 	charges list.List // of *Charge, oldest first
 
@@ -87,8 +87,8 @@ func (l *Lane) IsSame(other *Lane) bool { return l.key == other.key }
 // IsShared reports whether l is for the first messages on promises. Any goroutine may call it.
 func (l *Lane) IsShared() bool { return l.key.isShared }
 
-// Link returns the link that the messages probably take, or nil.
-func (l *Lane) Link() *Link { return l.link.Load() }
+// Trunk returns the trunk that the messages probably take, or nil.
+func (l *Lane) Trunk() *Trunk { return l.trunk.Load() }
 
 // Newest returns the Owner of the latest charge, or nil. If any message of the lane waits for its turn, that one does.
 func (l *Lane) Newest() any {
@@ -109,13 +109,13 @@ func (l *Lane) followPeer(r Route) {
 		l.hasAsked = m.ID != 0 // Such a capability takes no batches.
 	}
 	peer := session.NextHostOf(r.Receiver)
-	link := LinkTo(peer)
-	if link != nil {
-		link.setLimit(peer, l.lanes.Driver.Core.Limits())
+	trunk := TrunkTo(peer)
+	if trunk != nil {
+		trunk.setLimit(peer, l.lanes.Driver.Core.Limits())
 	}
 	if peer != l.peer {
 		l.peer = peer
-		l.link.Store(link)
+		l.trunk.Store(trunk)
 	}
 }
 
@@ -145,7 +145,7 @@ func (l *Lane) updateLimit() {
 		l.batchSize.Store(int32(max(min(batch.MaxMessages, n.Count/4), 1)))
 	}
 	n.Count = max(n.Count, l.distanceWindow(n.Count))
-	if link := l.Link(); link != nil && link.isCrowded() {
+	if trunk := l.Trunk(); trunk != nil && trunk.isCrowded() {
 		n.Count = 1
 	}
 	l.Credit.SetLimit(n)
@@ -191,9 +191,9 @@ func (l *Lane) Doubled() (count int, setting string) {
 	if maxBytes == cmp.Or(l.told.Bytes, mailbox.DefaultBytes) {
 		setting = "Admission.Bytes"
 	}
-	if link := l.Link(); link != nil {
-		if most := footprint + link.roomToGrow(); most < maxBytes {
-			maxBytes, setting = most, link.Setting()
+	if trunk := l.Trunk(); trunk != nil {
+		if most := footprint + trunk.roomToGrow(); most < maxBytes {
+			maxBytes, setting = most, trunk.Setting()
 		}
 		if _, isImport := l.key.receiver.(graph.Wire); !isImport && l.key.mailbox == 0 { // The messages wait on a promise at the peer.
 			maxCount = limits.Pipelined / 2

@@ -7,7 +7,7 @@ import "time"
 // trip of one and a half times the shortest one: once per round trip, it times the call that fills the window, and scales
 // the window by the ratio of the two. The mutex of its Window guards it.
 type pace struct {
-	link  *Link
+	trunk *Trunk
 	limit int // bytes in flight
 	last  int // size of the latest call, which predicts the next
 
@@ -40,11 +40,11 @@ const (
 	lateSamples = 4
 )
 
-// moveTo makes p follow the link l.
-func (p *pace) moveTo(l *Link) {
+// moveTo makes p follow the trunk l.
+func (p *pace) moveTo(l *Trunk) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	p.link, p.limit, p.samples, p.late, p.sample = l, max(l.limit, firstWindow), 0, 0, sample{}
+	p.trunk, p.limit, p.samples, p.late, p.sample = l, max(l.limit, firstWindow), 0, 0, sample{}
 }
 
 // hasRoom reports whether another call fits beside those in flight, with spare bytes left over.
@@ -55,8 +55,8 @@ func (p *pace) hasRoom(bytes, calls, spare int) bool {
 // begin records a call of this size. bytes and calls are in flight, the new one included. isCapped says that another limit
 // allows no more.
 func (p *pace) begin(size, bytes, calls int, isCapped bool) {
-	if p.link == nil {
-		p.moveTo(new(Link))
+	if p.trunk == nil {
+		p.moveTo(new(Trunk))
 	}
 	p.last = size
 	if calls == 1 {
@@ -71,7 +71,7 @@ func (p *pace) begin(size, bytes, calls int, isCapped bool) {
 // end records the end of the oldest call.
 func (p *pace) end() {
 	if !p.aloneSince.IsZero() {
-		p.link.measured(time.Since(p.aloneSince))
+		p.trunk.measured(time.Since(p.aloneSince))
 		p.aloneSince = time.Time{}
 	}
 	if p.sample.left > 0 {
@@ -82,7 +82,7 @@ func (p *pace) end() {
 }
 
 // measured records a round trip.
-func (l *Link) measured(took time.Duration) {
+func (l *Trunk) measured(took time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.shortest == 0 || took < l.shortest {
@@ -92,7 +92,7 @@ func (l *Link) measured(took time.Duration) {
 
 // adapt sets the window by the sample, which has just ended.
 func (p *pace) adapt(now time.Time) {
-	l, s := p.link, p.sample
+	l, s := p.trunk, p.sample
 	took, previous := max(now.Sub(s.began), 1), p.previous
 	p.previous = took
 	p.samples++

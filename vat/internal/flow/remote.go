@@ -55,7 +55,7 @@ func (l *Lane) ask(receiver graph.Destination) {
 		if err == nil {
 			l.isExact.Store(batch.IsExact(results))
 			l.takesBatches = true
-			l.Link().measureDistance(time.Since(sentAt))
+			l.Trunk().measureDistance(time.Since(sentAt))
 			l.updateLimit()
 		}
 		return nil
@@ -74,7 +74,7 @@ type departure struct {
 	delivered int
 }
 
-// measure records that n messages have run. The rate during their trip, times the link's distance, is how many have to be
+// measure records that n messages have run. The rate during their trip, times the trunk's distance, is how many have to be
 // in flight. Three times as many let the window grow with each round trip until the receiver is the bottleneck.
 func (l *Lane) measure(n int, sent departure) {
 	l.delivered += n
@@ -82,9 +82,9 @@ func (l *Lane) measure(n int, sent departure) {
 		return
 	}
 	l.windowAt = time.Now()
-	took, link := max(l.windowAt.Sub(sent.at), 1), l.Link()
-	link.measureDistance(took)
-	l.window = int(3 * float64(l.delivered-sent.delivered) * float64(link.distance) / float64(took))
+	took, trunk := max(l.windowAt.Sub(sent.at), 1), l.Trunk()
+	trunk.measureDistance(took)
+	l.window = int(3 * float64(l.delivered-sent.delivered) * float64(trunk.distance) / float64(took))
 }
 
 // distanceWindow returns how many messages must be in flight to keep a distant receiver busy. That is far below the limit
@@ -93,7 +93,7 @@ func (l *Lane) distanceWindow(limit int) int {
 	if l.window <= limit || limit < mailbox.DefaultCalls {
 		return 0
 	}
-	if distance := l.Link().distance; distance < minDistance || time.Since(l.windowAt) > 4*distance {
+	if distance := l.Trunk().distance; distance < minDistance || time.Since(l.windowAt) > 4*distance {
 		return 0
 	}
 	return l.window

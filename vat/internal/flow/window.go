@@ -14,8 +14,8 @@ import (
 // A Window limits the streaming calls on one reference that have not returned. Their callers do not wait for results, so a caller that
 // is faster than the object would reach the limits of the host, and delay all other calls to it.
 type Window struct {
-	stream callctx.Stream       // says to interceptors and to the host which calls belong together
-	link   atomic.Pointer[Link] // to the host of the reference; nil until that is known
+	stream callctx.Stream        // says to interceptors and to the host which calls belong together
+	trunk  atomic.Pointer[Trunk] // to the host of the reference; nil until that is known
 
 	mu         sync.Mutex // guards what follows
 	pace       pace
@@ -44,10 +44,10 @@ func NewWindow() *Window {
 // Stream returns what marks the calls of w.
 func (w *Window) Stream() *callctx.Stream { return &w.stream }
 
-// SetLink says where the calls go.
-func (w *Window) SetLink(l *Link) {
-	if w.link.Load() != l {
-		w.link.Store(l)
+// SetTrunk says where the calls go.
+func (w *Window) SetTrunk(l *Trunk) {
+	if w.trunk.Load() != l {
+		w.trunk.Store(l)
 	}
 }
 
@@ -128,8 +128,8 @@ func (w *Window) isReadyLocked(l session.Limits) bool {
 func (w *Window) Begin(size int, l session.Limits) (number uint32) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if link := w.link.Load(); link != nil && link != w.pace.link {
-		w.pace.moveTo(link)
+	if trunk := w.trunk.Load(); trunk != nil && trunk != w.pace.trunk {
+		w.pace.moveTo(trunk)
 	}
 	w.add(size, 1, l)
 	w.pace.begin(size, w.bytes, w.calls, w.isCapped(l, 0))

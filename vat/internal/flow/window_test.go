@@ -13,7 +13,7 @@ import (
 
 // A modelLink sends bytes one after the other, in the fake time of synctest, and has an unbounded queue.
 type modelLink struct {
-	Link
+	Trunk
 
 	mu        sync.Mutex
 	rate      float64 // bytes per second
@@ -33,7 +33,7 @@ func (m *modelLink) send(size int) time.Duration {
 
 // stream sends pieces over m for a time, and returns the share of the link that it has used.
 func (m *modelLink) stream(w *Window, piece int, d time.Duration) float64 {
-	w.link.Store(&m.Link)
+	w.trunk.Store(&m.Trunk)
 	limits, sent := session.DefaultLimits(), 0
 	for end := time.Now().Add(d); time.Now().Before(end); sent += piece {
 		_ = w.Await(context.Background(), limits)
@@ -138,7 +138,7 @@ func TestWindowsStayWithinHostLimit(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			defer cancel()
 			w := new(Window)
-			w.link.Store(&m.Link)
+			w.trunk.Store(&m.Trunk)
 			for ; w.Await(ctx, limits) == nil; total += piece {
 				w.Begin(piece, limits)
 				defer w.End(piece, limits)

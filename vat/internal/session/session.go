@@ -12,8 +12,8 @@ import (
 // A Session is the state shared with one peer: the tables of rpc.capnp, and what features keep beside them. Each of the embedded types is in
 // the file of its feature.
 type Session struct {
-	// Owner and Link belong to the layers above, which also use them outside of turns.
-	Owner, Link atomic.Value
+	// Owner and Trunk belong to the layers above, which also use them outside of turns.
+	Owner, Trunk atomic.Value
 
 	stopToken atomic.Pointer[rpc.Token] // see StopToken
 
