@@ -64,7 +64,7 @@ func (p *peerBatch) place() place {
 		return place{}
 	}
 	for _, work := range p.series.binding.box.Running() {
-		if x, ok := work.(*Message); ok && x.loan.batch == p {
+		if x, ok := work.(*Message); ok && x.use.batch == p {
 			return place{at: x.tie()}
 		}
 	}

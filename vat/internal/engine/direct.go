@@ -28,7 +28,7 @@ type direct struct {
 	named    *capnp.Method         // nil for a peer's message
 	caller   *Call                 // nil for a callback or a Message
 	callback func(context.Context) // runs in place of a method; otherwise nil
-	message  *Message              // that has borrowed d, or nil
+	message  *Message              // whose frame d is, or nil
 	resolved chan struct{}         // closed when the caller's references from Call.Ref lead somewhere; nil if it has none
 	unwatch  func() bool           // stops watching the context of a caller that doesn't wait; may be nil
 

@@ -48,7 +48,7 @@ func BeginFunction(ctx context.Context, to *Ref, m *capnp.Method, f any, isOneWa
 func FunctionOf(ctx context.Context) (any, context.Context) {
 	var f function
 	if x, isMessage := ctx.(*Message); isMessage {
-		f = x.loan.frame.note.function
+		f = x.use.frame.note.function
 	} else if m := IncomingOf(ctx); m != nil {
 		f = m.function()
 	}
@@ -60,7 +60,7 @@ func (m *Incoming) function() function {
 	switch d := m.direct(); {
 	case d == nil:
 	case d.message != nil:
-		return d.message.loan.frame.note.function
+		return d.message.use.frame.note.function
 	case d.caller != nil:
 		return d.caller.function
 	}

@@ -178,7 +178,7 @@ func (m *Incoming) Args() capnp.Struct {
 	}
 	if m.args == nil {
 		if d := m.direct(); d != nil && d.message != nil {
-			return d.message.loan.frame.view.Root()
+			return d.message.use.frame.view.Root()
 		}
 		return capnp.Struct{}
 	}

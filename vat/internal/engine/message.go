@@ -21,8 +21,8 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/wire"
 )
 
-// This file is how a mailbox stores small one-way messages and stream items. They wait as bytes, and each borrows an Incoming
-// for its turn. Most such methods never look at their context, and then the next message can borrow the same one.
+// This file is how a mailbox stores small one-way messages and stream items. They wait as bytes, and each gets a pooled Incoming,
+// a frame, for its turn. Most such methods never look at their context, and then the next message can reuse the frame.
 
 // A series holds messages that follow each other in a mailbox: those of one local method, or a peer's batch. It implements
 // mailbox.Series, and the mailbox's lock guards what changes.
@@ -37,7 +37,7 @@ type series struct {
 	notes    *notes  // of local messages that need them; otherwise nil
 	refs     [2]*Ref // of the first message
 
-	first  loan     // memory for the first turn
+	first  frameUse // memory for the first turn
 	inline [40]byte // memory for a short message
 }
 
@@ -159,7 +159,7 @@ func (s *series) add(b *binding, c *Call) bool {
 	return true
 }
 
-// A frame is the Incoming that messages borrow.
+// A frame is the Incoming that messages of a series use in turn.
 type frame struct {
 	direct
 	view     wire.View
@@ -173,40 +173,40 @@ type frame struct {
 
 var frames = sync.Pool{New: func() any { return new(frame) }}
 
-// A loan is one use of a frame, by one or more messages of a series. Their contexts point to the loan even after
+// A frameUse is one use of a frame, by consecutive messages of a series. Their contexts keep pointing to it after
 // the frame is reused.
-type loan struct {
+type frameUse struct {
 	*series
 	frame    *frame
 	instance *actors.Instance // that runs the methods; may be nil
 	first    Message
 }
 
-// A Message is the context of a method that runs in a borrowed frame.
+// A Message is the context of a method that runs in a frame.
 type Message struct {
-	loan       *loan
+	use        *frameUse
 	state      atomic.Int32
 	isUntraced bool // as in Incoming
 }
 
 // The states of a Message.
 const (
-	borrowing int32 = iota // The message has its turn.
-	tied                   // Somebody refers to its frame, which is never used again.
-	finished               // It has given its frame back.
+	inTurn   int32 = iota // The message has its turn.
+	tied                  // Somebody refers to its frame, which is never used again.
+	finished              // It has given its frame back.
 )
 
 // Split implements mailbox.Series.
 func (s *series) Split() *mailbox.Entry {
-	f, l := frames.Get().(*frame), &s.first
-	if l.series != nil {
-		l = new(loan)
+	f, u := frames.Get().(*frame), &s.first
+	if u.series != nil {
+		u = new(frameUse)
 	}
-	l.series, l.frame, l.first.loan = s, f, l
+	u.series, u.frame, u.first.use = s, f, u
 	s.describe(&f.direct, s.next())
 	s.moveTo(f)
 	f.refs, s.refs = s.refs, [2]*Ref{}
-	f.message, f.entry.Work, f.entry.Bytes = &l.first, &l.first, uint32(len(f.segment))
+	f.message, f.entry.Work, f.entry.Bytes = &u.first, &u.first, uint32(len(f.segment))
 	return &f.entry
 }
 
@@ -221,7 +221,7 @@ func (s *series) describe(d *direct, m rpc.Method) {
 
 // begin returns the call for the turn of x.
 func (x *Message) begin() *Incoming {
-	f := x.loan.frame
+	f := x.use.frame
 	if f.e.IsObserved() {
 		f.began = f.e.Uptime()
 	}
@@ -236,18 +236,18 @@ func (x *Message) begin() *Incoming {
 // Invoke calls run, the method of x. While the series goes on with that method, and nothing has happened that the end of a turn
 // would have to handle, it calls run for the next message, too.
 func (x *Message) Invoke(id capnp.Method, run methodFunc) error {
-	l, f := x.loan, x.loan.frame
+	u, f := x.use, x.use.frame
 	var spare []Message
 	split := func(work any) uint32 {
-		if s, _ := work.(*series); s != l.series || s.next() != f.memory.Method || l.instance != nil && l.instance.IsDown() {
+		if s, _ := work.(*series); s != u.series || s.next() != f.memory.Method || u.instance != nil && u.instance.IsDown() {
 			return 0
 		}
-		l.moveTo(f)
+		u.moveTo(f)
 		if len(spare) == 0 {
-			spare = make([]Message, min(1+len(l.messages)/(batch.HeaderBytes+len(f.segment)), 64))
+			spare = make([]Message, min(1+len(u.messages)/(batch.HeaderBytes+len(f.segment)), 64))
 		}
 		x, spare = &spare[0], spare[1:]
-		x.loan, f.message, f.entry.Work = l, x, x
+		x.use, f.message, f.entry.Work = u, x, x
 		return uint32(len(f.segment))
 	}
 	var now time.Duration
@@ -265,12 +265,12 @@ func (x *Message) Invoke(id capnp.Method, run methodFunc) error {
 		if err != nil || f.content != nil || f.began != 0 || f.refs[0] != nil || f.wentOn.Load() || x.Err() != nil {
 			return err
 		}
-		l.report(now, nil)
-		if f.isUntied = x.state.CompareAndSwap(borrowing, finished); !f.isUntied || !l.binding.box.Again(&f.entry, split) {
+		u.report(now, nil)
+		if f.isUntied = x.state.CompareAndSwap(inTurn, finished); !f.isUntied || !u.binding.box.Again(&f.entry, split) {
 			return nil
 		}
-		if f.isUntied = false; l.batch != nil {
-			l.batch.messagesEnded(1)
+		if f.isUntied = false; u.batch != nil {
+			u.batch.messagesEnded(1)
 		}
 		if isSlow || n%16 == 0 { // Reading the clock takes longer than the rest.
 			if counter == nil {
@@ -286,7 +286,7 @@ func (x *Message) Invoke(id capnp.Method, run methodFunc) error {
 
 // conclude reports the outcome of the method.
 func (x *Message) conclude() {
-	l, f := x.loan, x.loan.frame
+	u, f := x.use, x.use.frame
 	if f.End(); f.content != nil {
 		f.content.Release()
 	}
@@ -294,27 +294,27 @@ func (x *Message) conclude() {
 		f.view.Release() // Code of capnpc-go may have put clients there.
 		f.refs = [2]*Ref{}
 	}
-	if l.batch != nil {
-		l.batch.failed(f.memory.Method, int(f.index), f.err)
-		l.batch.messagesEnded(1)
+	if u.batch != nil {
+		u.batch.failed(f.memory.Method, int(f.index), f.err)
+		u.batch.messagesEnded(1)
 		return
 	}
 	var err error
 	if f.err != nil {
-		err = fault.OfCall(l.method, "", f.err)
+		err = fault.OfCall(u.method, "", f.err)
 	}
-	l.report(0, err)
+	u.report(0, err)
 	if err != nil {
-		f.e.deadLetter(l.method, err)
+		f.e.deadLetter(u.method, err)
 	}
 }
 
 // report tells the sender's meter and hooks how the frame's local message has ended, once. now is from Engine.Uptime, or 0.
-func (l *loan) report(now time.Duration, err error) {
-	f := l.frame
+func (u *frameUse) report(now time.Duration, err error) {
+	f := u.frame
 	r := receipt{began: f.sentAt, onEnd: f.note.onEnd}
 	if r.began != 0 {
-		r.meter = l.meter
+		r.meter = u.meter
 	}
 	if r.meter != nil && now == 0 {
 		now = f.e.Uptime()
@@ -325,12 +325,12 @@ func (l *loan) report(now time.Duration, err error) {
 	}
 }
 
-// giveBack lets a later message borrow the frame of x, unless somebody refers to it. The mailbox must be done with its entry.
+// giveBack lets a later message use the frame of x, unless somebody refers to it. The mailbox must be done with its entry.
 func (x *Message) giveBack() {
 	if x.state.Load() == tied { // A pool's worker may still be using it.
 		return
 	}
-	if f := x.loan.frame; f.isUntied || f.message.state.CompareAndSwap(borrowing, finished) {
+	if f := x.use.frame; f.isUntied || f.message.state.CompareAndSwap(inTurn, finished) {
 		f.direct, f.segment, f.note, f.isUntied = direct{}, nil, note{}, false
 		frames.Put(f)
 	}
@@ -338,8 +338,8 @@ func (x *Message) giveBack() {
 
 // tie returns the call of x for others to keep. It returns nil if x has given it back.
 func (x *Message) tie() *Incoming {
-	if x.state.CompareAndSwap(borrowing, tied) || x.state.Load() == tied {
-		return &x.loan.frame.Incoming
+	if x.state.CompareAndSwap(inTurn, tied) || x.state.Load() == tied {
+		return &x.use.frame.Incoming
 	}
 	return nil
 }
@@ -355,7 +355,7 @@ func MessageOf(ctx context.Context) *Message {
 }
 
 // Params returns the call, for reading the parameters while the method runs.
-func (x *Message) Params() *Incoming { return &x.loan.frame.Incoming }
+func (x *Message) Params() *Incoming { return &x.use.frame.Incoming }
 
 // context returns the context that x stands for.
 func (x *Message) context() *Incoming {
@@ -363,21 +363,21 @@ func (x *Message) context() *Incoming {
 		return m
 	}
 	d := new(direct) // A goroutine has kept the context beyond the method. It gets that of a call which has returned.
-	x.loan.describe(d, rpc.Method{})
+	x.use.describe(d, rpc.Method{})
 	d.End()
-	d.instance.Store(x.loan.instance)
+	d.instance.Store(x.use.instance)
 	d.wentOn.Store(true)
 	return &d.Incoming
 }
 
 // Begins implements actors.Beginner.
 func (x *Message) Begins(on *actors.Instance) {
-	x.loan.instance = on
-	x.loan.frame.Begins(on)
+	x.use.instance = on
+	x.use.frame.Begins(on)
 }
 
 func (x *Message) Deadline() (deadline time.Time, ok bool) {
-	if b := x.loan.batch; b != nil {
+	if b := x.use.batch; b != nil {
 		deadline = b.caller.Deadline
 	}
 	return deadline, !deadline.IsZero()
@@ -387,18 +387,18 @@ func (x *Message) Done() <-chan struct{} { return x.context().Done() }
 
 func (x *Message) Err() error {
 	// Whoever cancels a message ties it.
-	if deadline, ok := x.Deadline(); x.state.Load() != borrowing || ok && !time.Now().Before(deadline) {
+	if deadline, ok := x.Deadline(); x.state.Load() != inTurn || ok && !time.Now().Before(deadline) {
 		return x.context().Err()
 	}
 	return nil
 }
 
 func (x *Message) Value(key any) any {
-	if isCallOption(key) && !x.loan.hasToken() { // So a method can send messages without tying its call.
+	if isCallOption(key) && !x.use.hasToken() { // So a method can send messages without tying its call.
 		return nil
 	}
 	if _, isSender := key.(senderKey); isSender {
-		return x.loan.binding.object
+		return x.use.binding.object
 	}
 	if _, isKey := key.(capability.KeyedCallKey); isKey { // A message with an idempotency key is never part of a series.
 		return nil
@@ -406,8 +406,8 @@ func (x *Message) Value(key any) any {
 	if _, isUntraced := key.(meter.UntracedKey); isUntraced {
 		return valueIf(x.isUntraced)
 	}
-	if _, isScope := key.(actors.ScopeKey); isScope && x.loan.instance != nil {
-		return x.loan.instance.Scope()
+	if _, isScope := key.(actors.ScopeKey); isScope && x.use.instance != nil {
+		return x.use.instance.Scope()
 	}
 	return x.context().Value(key)
 }

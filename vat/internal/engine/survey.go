@@ -171,7 +171,7 @@ func (e *Engine) mayAbort(c *session.Call) bool {
 
 func seriesOf(work any) *series {
 	if m, isMessage := work.(*Message); isMessage {
-		return m.loan.series
+		return m.use.series
 	}
 	s, _ := work.(*series)
 	return s

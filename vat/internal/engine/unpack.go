@@ -125,7 +125,7 @@ func (p *peerBatch) Canceled() {
 	b.box.Hold() // The object must not close between turns.
 	dropped := b.box.Withdraw(&p.series.entry)
 	for _, work := range b.box.Running() {
-		if x, ok := work.(*Message); ok && x.loan.batch == p {
+		if x, ok := work.(*Message); ok && x.use.batch == p {
 			if m := x.tie(); m != nil {
 				m.interrupt(cause)
 			}
