@@ -21,16 +21,6 @@ type Active struct {
 	at *binding // whose queue has run it
 }
 
-// A stamp is a coarse time that fits into an Incoming: it counts steps of 8 ms, and wraps after a year.
-type stamp = uint32
-
-const stampShift = 23
-
-// stampAt returns the stamp for a result of uptime.
-func (e *Engine) stampAt(uptime time.Duration) stamp {
-	return stamp((e.Started().UnixNano() + int64(uptime)) >> stampShift)
-}
-
 // ActiveOn returns the calls that run on an actor.
 func (e *Engine) ActiveOn(h *actors.Host) []Active {
 	if _, calls := h.State(); calls == 0 {

@@ -44,9 +44,6 @@ func Constructed(h *actors.Host) { bindingOf(h).firstRef.Store(nil) }
 // Shutdown is called when the actor stops. From then on, it doesn't matter whether its references are released.
 func (b *binding) Shutdown() { b.firstHold.end() }
 
-// bindingOf returns the binding of an actor that NewActor or NewPool has made.
-func bindingOf(h *actors.Host) *binding { return h.Queue().(*binding) }
-
 // Pin keeps the actor of h alive without a reference, until it is stopped.
 func Pin(h *actors.Host) { bindingOf(h).box.Hold() }
 

@@ -287,3 +287,19 @@ func (c *Call) isFree() bool {
 	}
 	return c.local.IsFree()
 }
+
+func (c *Call) paramContent() *wire.Content {
+	content, _ := c.local.Content.(*wire.Content)
+	return content
+}
+
+// detach frees a one-way message from the deadline and the cancellation of its context.
+func (c *Call) detach() {
+	if c.mode == posted && c.options.IsOneWay {
+		c.ctx = callctx.WithOptions(context.WithoutCancel(c.ctx), func(o *callctx.Options) { o.IsOneWay = false })
+		c.options = callctx.OptionsOf(c.ctx)
+	}
+}
+
+// isIntercepted reports whether interceptors surround the sending of c.
+func (c *Call) isIntercepted() bool { return c.raw == nil && (c.e.HasAroundSend || c.to.isIntercepted) }

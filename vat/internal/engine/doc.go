@@ -6,18 +6,29 @@
 // the protocol, mailbox orders and admits calls, flow limits those for other vats, callctx reads contexts, and fault
 // converts errors.
 //
-// # Files
+// # Reading order
 //
-//	references   ref.go; share.go copies them within a vat; resolve.go; box.go converts the types of programs; table.go has those of a message
-//	callers      call.go and send.go on the caller's goroutine, sent.go in the loop; stream.go; start.go; function.go for private actors
-//	messages     parcel.go sends one-way messages and stream items through the loop; unpack.go takes a peer's batch apart
-//	objects      object.go with the interface runner, which server.go, actor.go and pool.go implement; pooljob.go has a pool's slots;
-//	             subscribing.go exempts subscriptions from the limit; plain.go lists the plain ones
-//	methods      run.go; incoming.go, running.go and callcontext.go for their contexts; message.go for a small message's;
-//	             direct.go for a call that has skipped the loop; ending.go for tail calls and early returns; idempotency.go
-//	stopping     drain.go admits calls during a graceful stop, survey.go finds what is left, and drain_peers.go asks other vats
+// The first four groups are the path of an ordinary call. The others hook into it, and can be read in any order.
+//
+//  1. The types. engine.go is the vat. ref.go is a reference, call.go the caller's half of a call, and incoming.go the
+//     receiver's, with its context in running.go. object.go has the mailbox, and the interface runner, which server.go and
+//     actor.go implement.
+//  2. A local call. send.go prepares, routes and admits it, direct.go joins its two halves, and run.go runs it. table.go
+//     holds the references in its parameters and results, and share.go copies them.
+//  3. A call through the loop. sent.go is the caller's side, and resolve.go waits for a promise. shortcut.go leads past relays.
+//  4. One-way messages and stream items. message.go stores them in a mailbox, parcel.go sends them through the loop, and
+//     unpack.go takes a peer's batch apart. stream.go has the windows, and room.go the waits for room.
+//
+// The features:
+//
+//	methods      callcontext.go reads a method's context; ending.go has tail calls and early returns; idempotency.go;
+//	             start.go; function.go calls private actors; box.go converts the types of programs
+//	pools        pool.go is the third runner, and pooljob.go has its slots
+//	topics       subscribing.go exempts subscriptions from the mailbox's limit, and left.go ends those of a name that has moved
+//	deadlocks    waits.go records what methods wait for, awaited.go finds it, and deadlock.go serves that package; constructor.go
+//	stopping     drain.go admits calls during a graceful stop, survey.go finds what is left, and drain_peers.go asks other vats;
+//	             plain.go lists plain objects; unblock.go breaks cycles through a stopping peer
 //	operators    active.go lists and cancels running calls; busy.go reports methods that block a mailbox; hooks.go;
 //	             metered.go counts and traces calls
-//	deadlocks    waits.go records what methods wait for, awaited.go finds it, and deadlock.go serves that package; constructor.go
 //	go-capnp     clients.go converts references, intercepted.go sends calls through interceptors, gocapnp.go serves that package
 package engine

@@ -21,9 +21,6 @@ type clientCall struct {
 	cancel  context.CancelFunc
 }
 
-// isIntercepted reports whether interceptors surround the sending of c.
-func (c *Call) isIntercepted() bool { return c.raw == nil && (c.e.HasAroundSend || c.to.isIntercepted) }
-
 // Intercept makes the calls on r go through the client that FromClient has made r from, because that has interceptors.
 func (r *Ref) Intercept() { r.isIntercepted = true }
 
@@ -74,9 +71,6 @@ type deputy struct {
 	sender pool.Goroutine  // 0 unless it waits for the call
 	parcel *parcel         // may be nil
 }
-
-// deputyKey is the context key of the *deputy.
-type deputyKey struct{}
 
 func (c *Call) withDeputy(ctx context.Context) context.Context {
 	if m, _ := waiterOf(ctx); m == nil {

@@ -292,11 +292,3 @@ func startMethod(ctx context.Context, x *meter.Method, t meter.Trace, c *session
 	}
 	return t, span
 }
-
-// valueIf returns a context value that is nil unless is is true.
-func valueIf(is bool) any {
-	if is {
-		return true
-	}
-	return nil
-}

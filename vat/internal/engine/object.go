@@ -14,6 +14,7 @@ import (
 	"github.com/vatwork/vatwork/internal/capability"
 	"github.com/vatwork/vatwork/internal/mailbox"
 	"github.com/vatwork/vatwork/vat/internal/driver"
+	"github.com/vatwork/vatwork/vat/internal/fault"
 	"github.com/vatwork/vatwork/vat/internal/flow"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
@@ -367,4 +368,18 @@ func (b *binding) DescribeMailbox(isIndirect bool) *rpc.Mailbox {
 		m.ID = b.mailboxID.Load()
 	}
 	return m
+}
+
+// bindingOf returns the binding of an actor that NewActor or NewPool has made.
+func bindingOf(h *actors.Host) *binding { return h.Queue().(*binding) }
+
+// admissionError converts an error of package mailbox for the sender.
+func (b *binding) admissionError(err error) error {
+	if _, isRefusal := err.(*mailbox.Refusal); isRefusal {
+		return &rpc.Exception{Type: rpc.Overloaded, Reason: b.Name() + ": " + err.Error()}
+	}
+	if err == mailbox.ErrClosed {
+		return fault.ExceptionOf(errReleased)
+	}
+	return err
 }

@@ -202,3 +202,24 @@ func BoundOf(c *session.Call) context.Context {
 	b, _ := c.Owner.(Bound)
 	return b.Context
 }
+
+// deputyKey is the context key of the *deputy.
+type deputyKey struct{}
+
+// valueIf returns a context value that is nil unless is is true.
+func valueIf(is bool) any {
+	if is {
+		return true
+	}
+	return nil
+}
+
+// A stamp is a coarse time that fits into an Incoming: it counts steps of 8 ms, and wraps after a year.
+type stamp = uint32
+
+const stampShift = 23
+
+// stampAt returns the stamp for a result of uptime.
+func (e *Engine) stampAt(uptime time.Duration) stamp {
+	return stamp((e.Started().UnixNano() + int64(uptime)) >> stampShift)
+}

@@ -63,11 +63,6 @@ func begin(spare *sync.Pool, ctx context.Context, o *callctx.Options, to *Ref, m
 	return c
 }
 
-func (c *Call) paramContent() *wire.Content {
-	content, _ := c.local.Content.(*wire.Content)
-	return content
-}
-
 // recycle keeps the memory of c, whose parameters were copied into a series or a batch.
 func (c *Call) recycle() {
 	if c.mode == streamed {
@@ -184,14 +179,6 @@ func (c *Call) prepare() (err error) {
 	return c.addToken()
 }
 
-// detach frees a one-way message from the deadline and the cancellation of its context.
-func (c *Call) detach() {
-	if c.mode == posted && c.options.IsOneWay {
-		c.ctx = callctx.WithOptions(context.WithoutCancel(c.ctx), func(o *callctx.Options) { o.IsOneWay = false })
-		c.options = callctx.OptionsOf(c.ctx)
-	}
-}
-
 // route hands c to a mailbox, or to the vat's loop, which leads to sessions, promises, relays and membranes. This step
 // fixes the order. ctx bounds the wait for room.
 func (c *Call) route(ctx context.Context) error {
@@ -302,17 +289,6 @@ func (b *binding) admit(ctx context.Context, x *mailbox.Entry, mayWait bool) err
 		b.start(duty)
 	}
 	return nil
-}
-
-// admissionError converts an error of package mailbox for the sender.
-func (b *binding) admissionError(err error) error {
-	if _, isRefusal := err.(*mailbox.Refusal); isRefusal {
-		return &rpc.Exception{Type: rpc.Overloaded, Reason: b.Name() + ": " + err.Error()}
-	}
-	if err == mailbox.ErrClosed {
-		return fault.ExceptionOf(errReleased)
-	}
-	return err
 }
 
 // sendByLoop hands c to the vat's loop. tail is the method that c ends, or nil.
