@@ -66,20 +66,6 @@ func (e *Engine) appendActive(all []Active, b *binding) []Active {
 	return all
 }
 
-// setBlocked records whether a method of b keeps calls waiting.
-func (d *detector) setBlocked(b *binding, isBlocked bool) {
-	if !b.isPlain() {
-		return
-	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if isBlocked {
-		d.blocked[b] = struct{}{}
-	} else {
-		delete(d.blocked, b)
-	}
-}
-
 // ID returns the name of the call, which is unique in its vat.
 func (a Active) ID() string { return a.m.id() }
 

@@ -13,13 +13,6 @@ import (
 
 // This file has the things that a method can wait for, and finds the call that holds each of them up.
 
-// An awaited is a *Call, a *promised, a *backlog or a *roomWait.
-type awaited interface {
-	vat() *Engine
-	// trace finds the call, in a turn of the vat.
-	trace() trace
-}
-
 // A trace leads from a wait to a call.
 type trace struct {
 	place

@@ -190,3 +190,17 @@ func (b *binding) Busy() string {
 
 // Blocked implements actors.Queue.
 func (b *binding) Blocked() time.Duration { return b.watch.Load().Waited(b.box.Counts().Begun) }
+
+// setBlocked records whether a method of b keeps calls waiting.
+func (d *detector) setBlocked(b *binding, isBlocked bool) {
+	if !b.isPlain() {
+		return
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if isBlocked {
+		d.blocked[b] = struct{}{}
+	} else {
+		delete(d.blocked, b)
+	}
+}

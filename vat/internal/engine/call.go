@@ -3,6 +3,7 @@ package engine
 import (
 	"cmp"
 	"context"
+	"slices"
 	"sync"
 
 	"capnproto.org/go/capnp/v3"
@@ -303,3 +304,9 @@ func (c *Call) detach() {
 
 // isIntercepted reports whether interceptors surround the sending of c.
 func (c *Call) isIntercepted() bool { return c.raw == nil && (c.e.HasAroundSend || c.to.isIntercepted) }
+
+// isSameCaller reports whether messages with the two contexts can share one of them. Both may be nil.
+func isSameCaller(a, b *rpc.CallContext) bool {
+	return a == b || a != nil && b != nil && a.Stream == b.Stream && slices.Equal(a.Metadata, b.Metadata) &&
+		(a.Token == nil) == (b.Token == nil) && a.IsIncidental() == b.IsIncidental()
+}

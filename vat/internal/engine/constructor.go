@@ -3,13 +3,11 @@ package engine
 //lint:file-ignore SA1019 These names are deprecated only for other modules.
 
 import (
-	"context"
 	"errors"
 	"fmt"
 
 	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/internal/errcode"
-	"github.com/vatwork/vatwork/internal/syncutil/pool"
 )
 
 // This file finds the deadlocks of actors' constructors.
@@ -27,16 +25,4 @@ func (c *Call) checkConstructor() error {
 	c.e.detector.found.Add(1)
 	return fmt.Errorf("%w: %w", errcode.Code(Deadlock), errors.New(h.Name()+
 		" can't serve before the constructor that calls it has returned: use vat.OneWay, or call it in a timer"))
-}
-
-// spawnerOf returns the method that spawns the actor whose constructor got ctx and is the caller, or nil.
-func spawnerOf(ctx context.Context) *Incoming {
-	if construction := actors.ConstructionOf(ctx); construction != nil {
-		if h := construction.Spawner(); h != nil {
-			if m := bindingOf(h).holder(); m != nil && m.runsOn(pool.CurrentGoroutine()) {
-				return m
-			}
-		}
-	}
-	return nil
 }

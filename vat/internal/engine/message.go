@@ -138,12 +138,6 @@ func (s *series) hasToken() bool {
 	return s.caller.DrainToken() != nil || s.batch != nil && s.batch.call.From.StopToken() != nil
 }
 
-// isSameCaller reports whether messages with the two contexts can share one of them. Both may be nil.
-func isSameCaller(a, b *rpc.CallContext) bool {
-	return a == b || a != nil && b != nil && a.Stream == b.Stream && slices.Equal(a.Metadata, b.Metadata) &&
-		(a.Token == nil) == (b.Token == nil) && a.IsIncidental() == b.IsIncidental()
-}
-
 // add appends a local message without references, if s suits it.
 func (s *series) add(b *binding, c *Call) bool {
 	if s.binding != b || s.method != c.method || s.meter != c.receipt.meter || !isSameCaller(s.caller, c.local.Caller) {

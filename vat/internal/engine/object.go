@@ -383,3 +383,11 @@ func (b *binding) admissionError(err error) error {
 	}
 	return err
 }
+
+// actorOf returns the actor that ctx belongs to, or nil.
+func actorOf(ctx context.Context) (b *binding) {
+	if s := actors.ScopeOf(ctx); s != nil {
+		b, _ = s.Host().Queue().(*binding)
+	}
+	return b
+}

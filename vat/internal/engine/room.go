@@ -43,9 +43,6 @@ type roomWait struct {
 // errRerouted ends a wait for the lane of a receiver that the reference no longer leads to.
 var errRerouted = errors.New("the reference has another lane")
 
-// senderKey is the context key of the *object whose method got the context.
-type senderKey struct{}
-
 // senderOf returns the object whose method, callback or constructor got ctx, or nil.
 func senderOf(ctx context.Context) mailbox.Sender {
 	if o := ctx.Value(senderKey{}); o != nil {
@@ -63,14 +60,6 @@ func senderFor(ctx context.Context, c *mailbox.Credit) mailbox.Sender {
 		return senderOf(ctx)
 	}
 	return nil
-}
-
-// actorOf returns the actor that ctx belongs to, or nil.
-func actorOf(ctx context.Context) (b *binding) {
-	if s := actors.ScopeOf(ctx); s != nil {
-		b, _ = s.Host().Queue().(*binding)
-	}
-	return b
 }
 
 // waitOn returns a wait for l, the lane of r.

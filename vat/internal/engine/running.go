@@ -223,3 +223,6 @@ const stampShift = 23
 func (e *Engine) stampAt(uptime time.Duration) stamp {
 	return stamp((e.Started().UnixNano() + int64(uptime)) >> stampShift)
 }
+
+// senderKey is the context key of the *object whose method got the context.
+type senderKey struct{}

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/internal/syncutil/pool"
 )
 
@@ -178,3 +179,22 @@ func (m *Incoming) isBlockedBy(ctx context.Context, g pool.Goroutine) bool {
 
 // runsOn reports whether g runs the method of m.
 func (m *Incoming) runsOn(g pool.Goroutine) bool { return runningOn.Of(g) == m }
+
+// An awaited is a *Call, a *promised, a *backlog or a *roomWait.
+type awaited interface {
+	vat() *Engine
+	// trace finds the call, in a turn of the vat.
+	trace() trace
+}
+
+// spawnerOf returns the method that spawns the actor whose constructor got ctx and is the caller, or nil.
+func spawnerOf(ctx context.Context) *Incoming {
+	if construction := actors.ConstructionOf(ctx); construction != nil {
+		if h := construction.Spawner(); h != nil {
+			if m := bindingOf(h).holder(); m != nil && m.runsOn(pool.CurrentGoroutine()) {
+				return m
+			}
+		}
+	}
+	return nil
+}
