@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/vatwork/vatwork/internal/testutil/longtests"
+	"github.com/vatwork/vatwork/internal/testutil/mutant"
 )
 
 // An edit replaces the only occurrence of a text in a file.
@@ -51,15 +52,15 @@ func TestPlantedBugs(t *testing.T) {
 			t.Chdir("../examples/" + bug.example)
 			files := map[string]string{}
 			for _, e := range bug.edits {
-				if longtests.CheckMutation(t, e.file, e.old); files[e.file] == "" {
-					files[e.file] = longtests.ReadSource(t, e.file)
+				if mutant.Check(t, e.file, e.old); files[e.file] == "" {
+					files[e.file] = mutant.Read(t, e.file)
 				}
 				files[e.file] = strings.Replace(files[e.file], e.old, e.new, 1)
 			}
 			if !longtests.Enabled() {
 				return
 			}
-			test, symptom := longtests.BuildMutant(t, files), regexp.MustCompile(bug.symptom)
+			test, symptom := mutant.Build(t, files), regexp.MustCompile(bug.symptom)
 			run := func(flag string) []byte {
 				out, _ := exec.Command(test, "-test.run=^TestChaos$", flag).CombinedOutput() // The output shows the outcome.
 				return out

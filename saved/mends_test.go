@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/testutil/longtests"
+	"github.com/vatwork/vatwork/internal/testutil/mutant"
 )
 
 var breakRules = flag.Bool("rules", false, "break each rule that keeps what was acknowledged, and expect TestSim to fail")
@@ -37,10 +37,10 @@ func TestRulesMatter(t *testing.T) {
 		{"a reminder comes after a sleep", "../internal/osutil/clock/clock.go", "min(t.Sub(c.Now()), lookEvery)", "t.Sub(c.Now())"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			if longtests.CheckMutation(t, tt.file, tt.line); !*breakRules {
+			if mutant.Check(t, tt.file, tt.line); !*breakRules {
 				return
 			}
-			test := longtests.Mutate(t, tt.file, tt.line, tt.broken)
+			test := mutant.Break(t, tt.file, tt.line, tt.broken)
 			began := time.Now()
 			cmd := exec.Command(test, "-test.run", "^TestSim$", "-runs", "2000")
 			cmd.Env = append(cmd.Environ(), "GOMAXPROCS=1")

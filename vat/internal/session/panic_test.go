@@ -13,7 +13,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/vatwork/vatwork/internal/testutil/longtests"
+	"github.com/vatwork/vatwork/internal/testutil/mutant"
 )
 
 var injectPanics = flag.Bool("panics", false, "have turns panic at random statements")
@@ -53,11 +53,11 @@ func init() {
 		}
 		for _, name := range names {
 			if !strings.HasSuffix(name, "_test.go") && name != "turn.go" {
-				files[name] = withSteps(t, longtests.ReadSource(t, name))
+				files[name] = withSteps(t, mutant.Read(t, name))
 			}
 		}
 	}
-	test := longtests.BuildMutant(t, files)
+	test := mutant.Build(t, files)
 	out, err := exec.Command(test, "-test.run", "^TestRandom$/panics|^TestEachStatement$", "-test.v",
 		"-runs", fmt.Sprint(*runs), "-first", fmt.Sprint(*first), "-traced", fmt.Sprint(*traced)).CombinedOutput()
 	t.Logf("%s", out)

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/testutil/longtests"
+	"github.com/vatwork/vatwork/internal/testutil/mutant"
 )
 
 var breakRules = flag.Bool("rules", false, "break each rule of order, and expect random runs and searches to fail")
@@ -57,11 +57,11 @@ var rules = []struct {
 func TestRulesMatter(t *testing.T) {
 	for _, tt := range rules {
 		t.Run(tt.name, func(t *testing.T) {
-			if longtests.CheckMutation(t, tt.file, tt.line); !*breakRules { // The rest takes a minute.
+			if mutant.Check(t, tt.file, tt.line); !*breakRules { // The rest takes a minute.
 				return
 			}
 			t.Parallel()
-			test := longtests.Mutate(t, tt.file, tt.line, tt.broken)
+			test := mutant.Break(t, tt.file, tt.line, tt.broken)
 			t.Run("random runs", func(t *testing.T) {
 				if tt.world == "" {
 					t.Log("not checked by random runs")

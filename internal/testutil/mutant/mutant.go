@@ -1,4 +1,4 @@
-package longtests
+package mutant
 
 import (
 	"encoding/json"
@@ -10,24 +10,23 @@ import (
 	"testing"
 )
 
-// Mutate returns the test program of the package in the current folder, in which the only occurrence of line in a file is replaced.
-// Running it shows that random tests notice broken code.
-func Mutate(t *testing.T, file, line, replacement string) string {
+// Break returns the test program of the package in the current folder, in which the only occurrence of line in a file is replaced.
+func Break(t *testing.T, file, line, replacement string) string {
 	t.Helper()
-	CheckMutation(t, file, line)
-	return BuildMutant(t, map[string]string{file: strings.Replace(ReadSource(t, file), line, replacement, 1)})
+	Check(t, file, line)
+	return Build(t, map[string]string{file: strings.Replace(Read(t, file), line, replacement, 1)})
 }
 
-// CheckMutation fails t unless a file has line exactly once.
-func CheckMutation(t *testing.T, file, line string) {
+// Check fails t unless a file has line exactly once.
+func Check(t *testing.T, file, line string) {
 	t.Helper()
-	if n := strings.Count(ReadSource(t, file), line); n != 1 {
+	if n := strings.Count(Read(t, file), line); n != 1 {
 		t.Fatalf("%s has %q %d times, want once", file, line, n)
 	}
 }
 
-// ReadSource returns the text of a file.
-func ReadSource(t *testing.T, file string) string {
+// Read returns the text of a file.
+func Read(t *testing.T, file string) string {
 	t.Helper()
 	source, err := os.ReadFile(file)
 	if err != nil {
@@ -36,8 +35,8 @@ func ReadSource(t *testing.T, file string) string {
 	return string(source)
 }
 
-// BuildMutant returns the test program of the package in the current folder, with other texts for some files.
-func BuildMutant(t *testing.T, files map[string]string) string {
+// Build returns the test program of the package in the current folder, with other texts for some files.
+func Build(t *testing.T, files map[string]string) string {
 	t.Helper()
 	dir, replace := t.TempDir(), map[string]string{}
 	write := func(name string, text []byte) string {
