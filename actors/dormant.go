@@ -86,7 +86,7 @@ func (l *lazyInstance) Expire() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	x.isDown.Store(true)
-	if x.running.n == 0 {
+	if x.running.Len() == 0 {
 		x.endIfExpiredLocked()
 	}
 }
@@ -132,7 +132,7 @@ func (l *lazyHost) usageLocked(inTurn bool) lazy.Usage {
 		return lazy.Dormant
 	}
 	x := l.instance
-	others := x.running.n
+	others := x.running.Len()
 	if inTurn {
 		others--
 	}

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"capnproto.org/go/capnp/v3/exc"
+
+	"github.com/vatwork/vatwork/internal/syncutil"
 )
 
 // An Instance is the state of an actor from one call of its constructor until it restarts or stops.
@@ -20,9 +22,9 @@ type Instance struct {
 
 	// host.mu guards these.
 	methods  methods
-	shutdown func()  // nil once it has begun
-	running  counter // the constructor, methods and callbacks
-	scope    *Scope  // nil until somebody needs one
+	shutdown func()         // nil once it has begun
+	running  syncutil.Count // the constructor, methods and callbacks
+	scope    *Scope         // nil until somebody needs one
 }
 
 // An ending belongs to a retired instance, on which no more methods begin.
@@ -30,29 +32,8 @@ type ending struct {
 	cause error
 
 	// host.mu guards these.
-	steps     counter // 1 until the instance has ended
-	isOverdue bool    // methods outlast the instance, and the last one to return calls Shutdown
-}
-
-// A counter counts running work. Its user guards it with a mutex.
-type counter struct {
-	n    int32
-	zero chan struct{} // closed when n is 0; nil unless somebody waits
-}
-
-func (c *counter) done() {
-	if c.n--; c.n == 0 && c.zero != nil {
-		close(c.zero)
-		c.zero = nil
-	}
-}
-
-// idle returns a channel that is closed when the count is 0, or nil if it is 0 already.
-func (c *counter) idle() <-chan struct{} {
-	if c.n > 0 && c.zero == nil {
-		c.zero = make(chan struct{})
-	}
-	return c.zero
+	steps     syncutil.Count // 1 until the instance has ended
+	isOverdue bool           // methods outlast the instance, and the last one to return calls Shutdown
 }
 
 // await waits until done is closed, and reports false if that takes longer than limit. A nil channel counts as closed.
@@ -90,14 +71,16 @@ func (x *Instance) retireLocked(cause error) bool {
 	if x.ending.Load() != nil {
 		return false
 	}
-	x.ending.Store(&ending{cause: cause, steps: counter{n: 1}})
+	e := &ending{cause: cause}
+	e.steps.Begin()
+	x.ending.Store(e)
 	x.isDown.Store(true)
 	return true
 }
 
 // isIdleLocked reports whether end would neither wait nor run code of the program.
 func (x *Instance) isIdleLocked() bool {
-	return x.running.n == 0 && x.shutdown == nil && (x.scope == nil || x.scope.isIdleLocked())
+	return x.running.Len() == 0 && x.shutdown == nil && (x.scope == nil || x.scope.isIdleLocked())
 }
 
 // end ends a retired instance, in this order:
@@ -113,7 +96,7 @@ func (x *Instance) end(sparesMethods bool) {
 	h, e := x.host, x.ending.Load()
 	limit := h.settings.policy.StopTimeout
 	h.mu.Lock()
-	idle := x.running.idle()
+	idle := x.running.Idle()
 	awaitsSpared := x.shutdown != nil && !x.isDeactivated()
 	var scope *Scope
 	if x.scope != nil || !x.isIdleLocked() {
@@ -141,7 +124,7 @@ func (x *Instance) end(sparesMethods bool) {
 		}
 		limit = lazyShutdownLimit
 	}
-	e.isOverdue = x.running.n > 0
+	e.isOverdue = x.running.Len() > 0
 	var overdue <-chan struct{}            // closed when Shutdown returns; nil if it has
 	if later := x.shutdown; later != nil { // The last method to return runs it.
 		returned := make(chan struct{})
@@ -158,7 +141,7 @@ func (x *Instance) end(sparesMethods bool) {
 	}
 
 	h.mu.Lock()
-	e.steps.done()
+	e.steps.End()
 	isLast := h.state == stopping
 	h.mu.Unlock()
 	if isLast {
@@ -185,7 +168,7 @@ func (x *Instance) endMethods(scope *Scope, idle <-chan struct{}) {
 // takeShutdownLocked returns the instance's shutdown function once, when nothing runs on the instance any more. It also
 // drops the methods' functions, so that holders of a stopped actor don't keep its state in memory.
 func (x *Instance) takeShutdownLocked() (shutdown func()) {
-	if x.running.n > 0 {
+	if x.running.Len() > 0 {
 		return nil
 	}
 	for i := range x.methods {
@@ -220,7 +203,7 @@ func (h *Host) tryAcquire() (*Instance, <-chan struct{}, error) {
 	}
 	switch h.state {
 	case dormant, serving:
-		h.instance.running.n++
+		h.instance.running.Begin()
 		return h.instance, nil, nil
 	case stopping, stopped:
 		return nil, nil, h.extras.err
@@ -242,7 +225,8 @@ func (x *Instance) release() {
 	h := x.host
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if x.running.done(); x.running.n == 0 {
+	x.running.End()
+	if x.running.Len() == 0 {
 		x.endIfExpiredLocked()
 	}
 	if e := x.ending.Load(); e != nil && e.isOverdue {

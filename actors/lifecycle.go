@@ -79,7 +79,8 @@ func (h *Host) nextInstance() *Instance {
 	if h.instance != nil && !h.instance.isDeactivated() {
 		h.restartsLocked().history.Restarts++
 	}
-	h.state, h.instance = starting, &Instance{host: h, running: counter{n: 1}}
+	h.state, h.instance = starting, &Instance{host: h}
+	h.instance.running.Begin()
 	return h.instance
 }
 
@@ -169,7 +170,7 @@ func (h *Host) suspend(why string, sparesMethods bool) {
 	mustEnd := x != nil && x.retireLocked(exc.New(exc.Disconnected, "", why+", and the actor restarts"))
 	var ended <-chan struct{}
 	if x != nil && !mustEnd {
-		ended = x.ending.Load().steps.idle()
+		ended = x.ending.Load().steps.Idle()
 	}
 	h.mu.Unlock()
 	if mustEnd {
@@ -254,7 +255,7 @@ func (h *Host) stop(err error, isFailure bool) {
 	}
 	x := h.instance
 	mustEnd := x != nil && x.retireLocked(err)
-	hasEnded := x == nil || x.ending.Load().steps.n == 0
+	hasEnded := x == nil || x.ending.Load().steps.Len() == 0
 	isQuick := mustEnd && x.isIdleLocked()
 	queue, _ := h.queue.(vatQueue)
 	h.mu.Unlock()

@@ -22,8 +22,8 @@ func (c *Count) End() {
 	}
 }
 
-// Running returns the count.
-func (c *Count) Running() int32 { return c.n }
+// Len returns the count.
+func (c *Count) Len() int32 { return c.n }
 
 // Idle returns a channel that is closed when the count reaches 0, or nil if it is 0 already.
 func (c *Count) Idle() <-chan struct{} {
