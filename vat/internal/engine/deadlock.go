@@ -224,7 +224,7 @@ func (x *probedBatch) Break(cycle string) bool {
 func (p *peerBatch) dropQueued(why func() error) bool {
 	n := p.series.binding.box.Withdraw(&p.series.entry)
 	if n > 0 {
-		p.failed(p.call.Method, int(p.begun.Load()), why())
+		p.failed(p.call.Method, int(p.begun), why())
 		p.messagesEnded(n)
 	}
 	return n > 0

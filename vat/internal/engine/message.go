@@ -125,7 +125,8 @@ func (s *series) moveTo(f *frame) {
 	var header rpc.Method
 	header, f.segment, s.messages = s.messages.Cut()
 	if s.batch != nil {
-		f.index = s.batch.begun.Add(1) - 1
+		f.index = s.batch.begun
+		s.batch.begun++
 		return
 	}
 	f.sentAt = time.Duration(header.Interface)

@@ -60,9 +60,12 @@ type batchMemory struct {
 
 var spareBatches = sync.Pool{New: func() any { return new(batchMemory) }}
 
-// recycle lets a later batch use the buffers. A batch may wait long, so buffers that were mostly unused are dropped.
+// isSparse reports whether m is mostly unused. A batch may wait long for its receiver, so such a one gets a copy.
+func (m batchMemory) isSparse() bool { return 8*len(m.messages) < cap(m.messages) }
+
+// recycle lets a later batch use the buffers, unless they are too small to be worth it.
 func (m batchMemory) recycle() {
-	if 16*len(m.messages) > cap(m.messages) {
+	if cap(m.messages) > batch.FullBytes/8 {
 		clear(m.receipts)
 		spareBatches.Put(&batchMemory{m.messages[:0], m.receipts[:0]})
 	}
@@ -262,6 +265,10 @@ func (p *parcel) Handle() {
 		o.open = nil
 	}
 	o.mu.Unlock()
+	if m := p.batchMemory; m.isSparse() {
+		p.batchMemory = batchMemory{slices.Clone(m.messages), slices.Clone(m.receipts)}
+		m.recycle()
+	}
 	to := c.to.destination()
 	switch route := flow.RouteOf(to); {
 	case p.messages == nil:

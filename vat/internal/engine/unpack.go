@@ -25,7 +25,7 @@ type peerBatch struct {
 	params *wire.Content    // has their parameters
 	series series
 	left   atomic.Int32
-	begun  atomic.Int32 // messages that have left the series
+	begun  int32 // messages that have left the series; the mailbox's lock guards it until the series is withdrawn
 
 	mu       sync.Mutex // guards failures
 	failures []batch.Failure
