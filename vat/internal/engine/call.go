@@ -17,9 +17,15 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/wire"
 )
 
-// A Call is a call of local code. After Begin, the code writes the parameters, and then calls one of Wait, Start, Send, Then and Stream.
+// A Call is the caller's half of a call, one-way message or stream item. After Begin, the caller writes the parameters, and
+// calls one of Wait, Start, Send, Then, Stream and Post.
 //
-// The goroutine of the caller runs the methods in this file and in send.go. Once the call is sent, the loop of the vat runs those in sent.go.
+// A Call has no lock, because it has one owner at a time. The caller's goroutine owns it until route hands it over, and runs
+// the methods here and in send.go. Then the request is read-only, and the flight and the outcome belong to the vat's loop,
+// which runs sent.go, or to the call's direct. The outcome is set once, and done or callback hands it back.
+//
+// Calls are pooled. End reuses one only if nothing else can refer to it. A message that was copied into a series or a
+// batch gives its Call back at once, so the sender must not touch it after route.
 type Call struct {
 	request
 	flight
