@@ -13,13 +13,33 @@ type Goroutine uintptr
 
 // A Local is a variable that has a value for each goroutine. The zero value is ready for use.
 type Local[T any] struct {
-	slots sync.Map // from Goroutine to *atomic.Pointer[T]
+	slots  sync.Map                     // from Goroutine to *slot[T]
+	recent [509]atomic.Pointer[slot[T]] // caches slots, because each run of a mailbox needs one
+}
+
+type slot[T any] struct {
+	goroutine Goroutine
+	value     atomic.Pointer[T]
+}
+
+// find returns the slot of g, or nil.
+func (l *Local[T]) find(g Goroutine) *slot[T] {
+	cached := &l.recent[g%Goroutine(len(l.recent))]
+	if s := cached.Load(); s != nil && s.goroutine == g {
+		return s
+	}
+	found, _ := l.slots.Load(g)
+	s, _ := found.(*slot[T])
+	if s != nil && areGoroutinesReused {
+		cached.Store(s)
+	}
+	return s
 }
 
 // Of returns the value of g, or nil.
 func (l *Local[T]) Of(g Goroutine) *T {
-	if slot, ok := l.slots.Load(g); ok {
-		return slot.(*atomic.Pointer[T]).Load()
+	if s := l.find(g); s != nil {
+		return s.value.Load()
 	}
 	return nil
 }
@@ -27,15 +47,14 @@ func (l *Local[T]) Of(g Goroutine) *T {
 // With lets f set the value of the calling goroutine, and restores it afterwards.
 func (l *Local[T]) With(f func(value *atomic.Pointer[T])) {
 	g := CurrentGoroutine()
-	found, ok := l.slots.Load(g)
-	if !ok {
-		found = new(atomic.Pointer[T])
-		l.slots.Store(g, found)
+	s := l.find(g)
+	if s == nil {
+		s = &slot[T]{goroutine: g}
+		l.slots.Store(g, s)
 		if !areGoroutinesReused { // Otherwise the slot serves later goroutines. The runtime never frees their descriptors either.
 			defer l.slots.Delete(g)
 		}
 	}
-	slot := found.(*atomic.Pointer[T])
-	defer slot.Store(slot.Load())
-	f(slot)
+	defer s.value.Store(s.value.Load())
+	f(&s.value)
 }

@@ -12,8 +12,9 @@ type Job interface{ Do() }
 const (
 	// warmTime is how long a goroutine of a crew stays idle, at least, before it ends.
 	warmTime = 20 * time.Millisecond
-	// oldestEvery is how often a crew takes its oldest job, so that none starves. Otherwise it takes the newest: its data is
-	// in the cache, and a tree of jobs that is run depth first needs little memory.
+	// A crew takes its jobs in order until longQueue of them wait. Then it prefers the newest, because a tree of jobs that
+	// is run depth first needs little memory. It still takes the oldest every oldestEvery times, so none starves.
+	longQueue   = 256
 	oldestEvery = 32
 )
 
@@ -113,7 +114,7 @@ func (c *crew) take(next chan Job, isRelief bool) (job Job) {
 	if last := len(c.jobs) - 1; last < c.first {
 		c.idle = append(c.idle, next)
 		c.trimLaterLocked()
-	} else if c.takes++; c.takes%oldestEvery == 0 {
+	} else if c.takes++; last-c.first < longQueue || c.takes%oldestEvery == 0 {
 		job, c.jobs[c.first] = c.jobs[c.first], nil
 		c.first++
 	} else {

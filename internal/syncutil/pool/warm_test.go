@@ -59,6 +59,9 @@ func TestQueuedJobsMayBlock(t *testing.T) {
 func TestOldestJobDoesNotStarve(t *testing.T) {
 	hasRun := false
 	c := &crew{hasRelief: true, jobs: []Job{jobFunc(func() { hasRun = true })}}
+	for range 2 * longQueue {
+		c.jobs = append(c.jobs, jobFunc(func() {}))
+	}
 	for range oldestEvery {
 		c.jobs = append(c.jobs, jobFunc(func() {}))
 		c.take(nil, false).Do()
