@@ -32,6 +32,11 @@ func setUpDeployed(ctx context.Context, s *benchRun) {
 	}
 	s.deploy(ctx, systems.Vatwork.Name, false).addRows(ctx, s)
 	s.deploy(ctx, "vatwork-metrics", true).addRows(ctx, s)
+	other := must(keep(s, must(systems.Runtimes[systems.Protoactor]())).Spawn(ctx, ""))
+	s.addCallers(subject{
+		row:   Row{System: systems.Protoactor, Transport: "none", Case: "messages, local, Find", Processes: 1},
+		usage: ownUsage, per: deployedBurst, op: func(ctx context.Context) error { return systems.Burst(ctx, other, deployedBurst) },
+	}, 1)
 
 	collector := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { _, _ = io.Copy(io.Discard, r.Body) }))
 	s.atEnd(func() error { collector.Close(); return nil })
