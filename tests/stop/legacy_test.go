@@ -67,7 +67,7 @@ func TestLegacyPeerCallsBack(t *testing.T) {
 	} {
 		for _, target := range []string{"stock", "orders"} {
 			if name == "Find" && target == "orders" {
-				continue // A busy object is lent only to a member that the work waits for, and this peer isn't a member.
+				continue // A late pass for a busy object goes only to a member that the work waits for, and this peer isn't a member.
 			}
 			t.Run(fmt.Sprint(name, " ", target), func(t *testing.T) {
 				simulateStop(t, func(s stopTest) {
@@ -94,7 +94,7 @@ func TestLegacyPeerCallsBack(t *testing.T) {
 	}
 }
 
-// TestLegacyTrafficDoesntProlongStop keeps a lent name busy with new calls, which look like callbacks. The stop still ends
+// TestLegacyTrafficDoesntProlongStop keeps a name of the stopping node busy with new calls, which look like callbacks. The stop still ends
 // with its accepted work, and recalls the late pass without losing a call.
 func TestLegacyTrafficDoesntProlongStop(t *testing.T) {
 	simulateStop(t, func(s stopTest) {

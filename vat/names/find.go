@@ -99,11 +99,11 @@ type finder struct {
 	balancer   *balancer // that the finder is part of, or nil
 
 	// These belong to run.
-	tried     Record     // a live record whose host was not found, or was lost at once
-	mayBorrow bool       // the latest lookup has failed as stillStopping
-	isAbsent  bool       // it has failed otherwise
-	isLogged  bool       // the log says that the name is missing
-	level     slog.Level // of that line
+	tried          Record     // a live record whose host was not found, or was lost at once
+	isHostStopping bool       // the latest lookup has failed as stillStopping
+	isAbsent       bool       // it has failed otherwise
+	isLogged       bool       // the log says that the name is missing
+	level          slog.Level // of that line
 }
 
 func (f *finder) set(now Connection) {
@@ -163,8 +163,8 @@ func (f *finder) locate(ctx context.Context) (stay func() error, err error) {
 	default:
 	}
 	host, err := f.lookup(ctx)
-	f.mayBorrow = errors.Is(err, stillStopping)
-	f.isAbsent = err != nil && !f.mayBorrow
+	f.isHostStopping = errors.Is(err, stillStopping)
+	f.isAbsent = err != nil && !f.isHostStopping
 	if err != nil {
 		f.set(Connection{Err: err})
 		return nil, err
@@ -277,7 +277,7 @@ func (f *finder) untilLost(ctx context.Context, h *offer) (*offer, error) {
 	defer cancel()
 	stopping, lost := f.watchHost(ctx, h), f.vat.Watch(ctx, h.cap)
 	better := make(chan *offer)
-	if h.isShared() || h.State == Gone || stopping == nil { // A host that is gone has lent its object.
+	if h.isShared() || h.State == Gone || stopping == nil { // A host that is gone was the last resort.
 		go f.findBetter(ctx, h.Record, better)
 	}
 	var err error
@@ -345,8 +345,8 @@ func (f *finder) awaitBetter(ctx context.Context, now Record) *offer {
 // await waits for a pause. It returns true as soon as another host has published the name, or the node of the last host is back.
 // It also returns when the first call begins to wait, which a stopping host may be waiting for.
 func (f *finder) await(ctx context.Context, pause time.Duration) (hasChanged bool) {
-	if f.mayBorrow {
-		pause = min(pause, borrowPause)
+	if f.isHostStopping {
+		pause = min(pause, lastResortPause)
 	}
 	ctx, cancel := context.WithTimeout(ctx, pause)
 	defer cancel()

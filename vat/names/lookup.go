@@ -89,7 +89,7 @@ func (r *Registry) lookup(ctx context.Context, q query) (offer, error) {
 	}
 	o, err := r.lookupHost(ctx, q)
 	if err != nil && ctx.Err() == nil {
-		return r.borrow(ctx, q, o, err)
+		return r.askStopping(ctx, q, o, err)
 	}
 	return o, err
 }

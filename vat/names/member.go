@@ -79,7 +79,7 @@ func (s *directoryServer) Get(ctx context.Context, name string, live bool) (held
 	s.registry.mu.Unlock()
 	if use := vat.Metadata(ctx)[lastResort]; err != nil && use != "" {
 		q.hasToken = use == forTokenCalls
-		o, err = s.registry.lend(q)
+		o, err = s.registry.offerAsLastResort(q)
 	}
 	return o.cap.IsValid(), forResults[ref.Ref](ctx, o.cap), forResults[ref.Ref](ctx, o.host), err
 }

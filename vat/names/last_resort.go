@@ -36,21 +36,21 @@ const (
 const stillStopping errcode.Code = "node is stopping"
 
 const (
-	// borrowPause is the longest pause between such lookups.
-	borrowPause = 100 * time.Millisecond
+	// lastResortPause is the longest pause between such lookups.
+	lastResortPause = 100 * time.Millisecond
 
-	// borrowPatience is how long a lookup waits for a former holder.
-	borrowPatience = time.Second
+	// lastResortPatience is how long a lookup waits for a former holder.
+	lastResortPatience = time.Second
 )
 
-// borrow returns the offer of a stopping holder, after a lookup has failed with err. Its record is Gone.
-func (r *Registry) borrow(ctx context.Context, q query, missing offer, err error) (offer, error) {
+// askStopping returns the offer of a stopping holder, after a lookup has failed with err. Its record is Gone.
+func (r *Registry) askStopping(ctx context.Context, q query, missing offer, err error) (offer, error) {
 	if q.isLive && !q.isAwaited {
 		return missing, err
 	}
 	holders := r.formerHolders(q)
 	for _, held := range holders {
-		if o := r.borrowFrom(ctx, held, q); o.cap.IsValid() {
+		if o := r.askHolder(ctx, held, q); o.cap.IsValid() {
 			o.Record, o.State = held, Gone
 			return o, nil
 		}
@@ -61,16 +61,16 @@ func (r *Registry) borrow(ctx context.Context, q query, missing offer, err error
 	return missing, err
 }
 
-func (r *Registry) borrowFrom(ctx context.Context, held Record, q query) offer {
+func (r *Registry) askHolder(ctx context.Context, held Record, q query) offer {
 	if held.Holder == r.cfg.ID {
-		o, _ := r.lend(q)
+		o, _ := r.offerAsLastResort(q)
 		return o
 	}
 	use := forAnyCalls
 	if q.hasToken {
 		use = forTokenCalls
 	}
-	ctx, cancel := context.WithTimeout(vat.WithMetadata(ctx, lastResort, use), borrowPatience)
+	ctx, cancel := context.WithTimeout(vat.WithMetadata(ctx, lastResort, use), lastResortPatience)
 	defer cancel()
 	if !r.isConnected(held) {
 		addresses := r.adapter().Connections.(*peers.Peers).AddressesOfLeaver(rpc.VatID(held.Holder))
@@ -124,8 +124,8 @@ func (r *Registry) hasToken(ctx context.Context) bool {
 	}
 }
 
-// lend returns this node's offer for a lookup that has found no other host.
-func (r *Registry) lend(q query) (offer, error) {
+// offerAsLastResort returns this node's offer for a lookup that has found no other host.
+func (r *Registry) offerAsLastResort(q query) (offer, error) {
 	isDraining := r.adapter().IsDraining()
 	r.mu.Lock()
 	if r.host.IsValid() { // The node has not retired yet.
