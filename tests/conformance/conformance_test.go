@@ -4,10 +4,13 @@ import (
 	"context"
 	"flag"
 	"fmt"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
+
+	"golang.org/x/sync/errgroup"
 
 	_ "github.com/vatwork/vatwork/internal/testutil/lightactors"
 	"github.com/vatwork/vatwork/internal/testutil/longtests"
@@ -37,9 +40,8 @@ func TestGuarantees(t *testing.T) {
 	if *updateFlag {
 		t.Cleanup(func() { known.update(cover(3), failed).write(t) })
 	}
-	for _, cell := range selectCells(t, known) {
+	inParallel(selectCells(t, known), func(cell set) {
 		t.Run(strings.ReplaceAll(cell.String(), " ", ","), func(t *testing.T) {
-			t.Parallel()
 			defer func() {
 				if t.Failed() {
 					t.Logf("To run this cell alone:\n    go test ./tests/conformance -run TestGuarantees -cells '%v'", cell)
@@ -60,7 +62,18 @@ func TestGuarantees(t *testing.T) {
 			defer mu.Unlock()
 			failed[cell] = violations != ""
 		})
+	})
+}
+
+// inParallel calls run for each cell. With t.Parallel, the timelines of all cells would stay in memory until the end, and
+// slow down the garbage collections that each simulation forces.
+func inParallel(cells []set, run func(set)) {
+	var running errgroup.Group
+	running.SetLimit(runtime.GOMAXPROCS(0))
+	for _, cell := range cells {
+		running.Go(func() error { run(cell); return nil })
 	}
+	_ = running.Wait()
 }
 
 func selectCells(t *testing.T, known list) []set {

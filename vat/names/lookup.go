@@ -50,7 +50,7 @@ type query struct {
 	name      string
 	turn      uint16
 	isLive    bool // adds the host to the offer
-	isAwaited bool // calls wait for this live lookup: see borrow
+	isAwaited bool // calls wait for this live lookup: see askStopping
 	hasToken  bool // The client is going to send only calls with a drain token.
 	client    transport.VatID
 }
