@@ -87,7 +87,8 @@ enum Feature {
 
   drainTokens @14;
   # CallContext.drainTime. A method passes the token of its call on to the calls that it makes. A stopping vat serves calls
-  # with a token, and refuses others. The vat also answers method 2 of NoOp, whatever its target.
+  # with a token, and refuses others. The vat also answers method 2 of NoOp, whatever its target. From then on, the
+  # caller's earlier calls have the token of that one.
 }
 
 const abortIdle :Text = "idle";
