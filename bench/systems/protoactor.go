@@ -39,8 +39,11 @@ func newProtoRuntime() (Runtime, error) {
 
 func (r protoRuntime) Addr() string { return r.system.Address() }
 
-// Close does nothing, because protoactor-go does not stop all that it starts. Its runtimes get processes of their own.
-func (protoRuntime) Close() error { return nil }
+// Close stops the server. protoactor-go doesn't stop its connections, so runtimes that have any get processes of their own.
+func (r protoRuntime) Close() error {
+	r.remote.Shutdown(false)
+	return nil
+}
 
 func (r protoRuntime) Spawn(_ context.Context, addr string) (Counter, error) {
 	if addr == "" {
