@@ -118,6 +118,18 @@ func TestEndlessSourcesDontProlongStop(t *testing.T) {
 	}
 }
 
+func TestInterceptedLoopDoesntProlongStop(t *testing.T) {
+	simulateStop(t, func(s stopTest) {
+		one := s.Start("one", func(c *vatwork.Config) { c.ClientInterceptors = []vat.ClientInterceptor{passOn} })
+		loop := s.spawnSink(one, func(ctx context.Context) error {
+			time.Sleep(10 * time.Millisecond)
+			return vat.Self[ticker.Subscriber](ctx).Update(vat.OneWay(ctx), 0)
+		})
+		s.must(loop.Update(vat.OneWay(s.Context()), 0))
+		s.closeWithin(time.Second, one)
+	})
+}
+
 // TestAcceptedWorkKeepsItsHelpers stops a node whose calls depend on a timer, and on calls with an unrelated context.
 func TestAcceptedWorkKeepsItsHelpers(t *testing.T) {
 	simulateStop(t, func(s stopTest) {

@@ -164,6 +164,9 @@ func (c *Call) addToken() error {
 
 // classify decides whether c, a call after Finish, is accepted work, is incidental, or is refused.
 func (c *Call) classify() (isAccepted bool, refusal error) {
+	if of := c.deputy(); of != nil && of.isIncidental {
+		return false, nil
+	}
 	d := &c.e.drain
 	if m := c.maker(); m != nil && m.e == c.e && m.Err() == nil && m.role() != noWork && !c.continuesLoop(m) {
 		return !m.call.Caller.IsIncidental(), nil

@@ -63,20 +63,22 @@ func (c *Call) sendByClient() error {
 	return nil
 }
 
-// A deputy links the call that a client makes to the program's Call, for deadlock detection.
+// A deputy links the call that a client makes to the program's Call, for deadlock detection and graceful stops.
 type deputy struct {
 	method rpc.Method
 	outer  context.Context // of the Call
 	done   <-chan struct{} // of the context that the client has got
 	sender pool.Goroutine  // 0 unless it waits for the call
 	parcel *parcel         // may be nil
+
+	isIncidental bool // A stop has admitted the Call as incidental work.
 }
 
 func (c *Call) withDeputy(ctx context.Context) context.Context {
 	if m, _ := waiterOf(ctx); m == nil {
 		return ctx
 	}
-	d := &deputy{method: c.local.Method, outer: c.ctx, done: ctx.Done(), parcel: c.parcel}
+	d := &deputy{method: c.local.Method, outer: c.ctx, done: ctx.Done(), parcel: c.parcel, isIncidental: c.local.Caller.IsIncidental()}
 	if c.mode == blocking {
 		d.sender = pool.CurrentGoroutine()
 	}
