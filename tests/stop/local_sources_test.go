@@ -229,3 +229,21 @@ func TestMethodClosesItsNode(t *testing.T) {
 		})
 	}
 }
+
+// withAndWithoutInterceptor runs f twice. Intercepted messages take another route through the vat.
+func withAndWithoutInterceptor(t *testing.T, f func(s stopTest, interceptors []vat.ClientInterceptor)) {
+	for name, interceptors := range map[string][]vat.ClientInterceptor{"plain": nil, "intercepted": {passOn}} {
+		t.Run(name, func(t *testing.T) { simulateStop(t, func(s stopTest) { f(s, interceptors) }) })
+	}
+}
+
+// TestMessageClosesItsNode calls Close from a one-way message that the node has sent to one of its own names.
+func TestMessageClosesItsNode(t *testing.T) {
+	withAndWithoutInterceptor(t, func(s stopTest, interceptors []vat.ClientInterceptor) {
+		one, closed := s.Start("one", func(c *vatwork.Config) { c.ClientInterceptors = interceptors }), make(chan struct{})
+		admin := s.spawnSink(one, func(context.Context) error { defer close(closed); s.closeWithin(time.Second, one); return nil })
+		s.must(vatwork.Publish(s.Context(), one, "admin", admin))
+		s.must(vatwork.Find[ticker.Subscriber](one, "admin").Update(vat.OneWay(s.Context()), 0))
+		<-closed
+	})
+}

@@ -75,7 +75,7 @@ type deputy struct {
 }
 
 func (c *Call) withDeputy(ctx context.Context) context.Context {
-	if m, _ := waiterOf(ctx); m == nil {
+	if m, _ := waiterOf(ctx); m == nil && c.parcel == nil {
 		return ctx
 	}
 	d := &deputy{method: c.local.Method, outer: c.ctx, done: ctx.Done(), parcel: c.parcel, isIncidental: c.local.Caller.IsIncidental()}

@@ -125,11 +125,20 @@ func (e *Engine) mailboxes(s *actors.Supervisor) (all []*mailbox.Mailbox) {
 // unacknowledged returns the parcels that a stop waits for, in a turn.
 func (e *Engine) unacknowledged() (all []*parcel) {
 	for _, work := range e.outgoing.Running() {
-		if p := work.(*parcel); !p.charge.HasEntered() || !cmp.Or(p.sentAs.Load(), p.call).local.Results.IsLongLived() {
+		if p := work.(*parcel); !p.charge.HasEntered() || !p.outlastsStop() {
 			all = append(all, p)
 		}
 	}
 	return all
+}
+
+// outlastsStop reports whether the method of p is long-lived at a peer, or is waiting for this stop. It runs in a turn.
+func (p *parcel) outlastsStop() bool {
+	c := cmp.Or(p.sentAs.Load(), p.call)
+	if d := c.direct(); d != nil && d.lifetimeNow() == excused {
+		return true
+	}
+	return c.local.Results.IsLongLived() || placeOf(c.local.Results).at.lifetimeNow() == excused
 }
 
 // A role says what a mailbox entry is to a stop.
