@@ -3,12 +3,15 @@ package stop_test
 import (
 	"context"
 	"errors"
+	"fmt"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/examples/api/ticker"
 	"github.com/vatwork/vatwork/examples/billing/jobapi"
 	"github.com/vatwork/vatwork/nodetest"
 	"github.com/vatwork/vatwork/vat"
@@ -128,5 +131,28 @@ func TestNegativeGrace(t *testing.T) {
 		defer cancel()
 		s.must(starting(front, "key", 0)(ctx))
 		time.Sleep(time.Minute)
+	})
+}
+
+// closeInPartition sends five messages to a peer that is cut off, and returns the result of closing their sender.
+func (s stopTest) closeInPartition(grace time.Duration, interceptors []vat.ClientInterceptor) error {
+	one := s.Start("one", func(c *vatwork.Config) { c.Grace, c.ClientInterceptors = grace, interceptors })
+	two := s.Start("two")
+	s.must(vatwork.Publish(s.Context(), two, "log", s.spawnSink(two, func(context.Context) error { return nil })))
+	log := vatwork.Find[ticker.Subscriber](one, "log")
+	s.must(log.Update(s.Context(), 0))
+	s.Partition("two")
+	for range 5 {
+		s.must(log.Update(vat.OneWay(s.Context()), 0))
+	}
+	return one.Close()
+}
+
+func TestUnacknowledgedMessagesCountOnce(t *testing.T) {
+	withAndWithoutInterceptor(t, func(s stopTest, interceptors []vat.ClientInterceptor) {
+		text := fmt.Sprint(s.closeInPartition(2*time.Second, interceptors))
+		if !strings.Contains(text, "5 sent messages") || strings.Contains(text, "in flight") || strings.Contains(text, "lost") {
+			s.Errorf("Close() = %s, want 5 messages and nothing else", text)
+		}
 	})
 }

@@ -93,6 +93,14 @@ func (c *Call) deputy() *deputy {
 	return nil
 }
 
+// carriedParcel returns the parcel of c, or of the Call that a client has made c for, or nil.
+func (c *Call) carriedParcel() *parcel {
+	if d := c.deputy(); d != nil {
+		return d.parcel
+	}
+	return c.parcel
+}
+
 // programContext returns the context of c, without the cancellation that sendByClient adds.
 func (c *Call) programContext() context.Context {
 	if d := c.deputy(); d != nil && d.done == c.ctx.Done() {

@@ -310,7 +310,7 @@ func (p *parcel) hasArrived(boxes []*mailbox.Mailbox) bool {
 // DescribeCall implements peers.Config.DescribeCall.
 func DescribeCall(r *session.Response) (count int, method func() capnp.Method) {
 	if c, isOwn := r.Owner.(*Call); isOwn {
-		if c.parcel != nil { // Drain counts its messages.
+		if c.carriedParcel() != nil { // Leftover counts its messages.
 			return 0, nil
 		}
 		named := *c.method

@@ -2,6 +2,7 @@ package peers
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"capnproto.org/go/capnp/v3"
@@ -82,6 +83,8 @@ func (ps *Peers) groupCalls() (groups []*callGroup) {
 	}
 	for _, s := range ps.cfg.Core.Sessions() {
 		sent, _ := s.InFlight()
+		// The engine counts the messages of its batches. An empty batch only asks whether the peer takes them.
+		sent = slices.DeleteFunc(sent, func(c session.OpenCall) bool { return c.Method.Interface == vatnet.Batch_TypeID })
 		add(sent, " to "+ps.NameOf(s.Peer()))
 	}
 	return groups
