@@ -98,8 +98,8 @@ func (n *Node) callBeforeStop(ctx context.Context) {
 
 // Close shuts the node down gracefully, within Config.Grace. It runs the functions of BeforeStop, leaves the cluster,
 // moves reconnecting references to other hosts (see Find), and continues like [vat.Vat.Shutdown]. It returns nil only if
-// nothing was cut off. Otherwise the error counts the work, and wraps context.DeadlineExceeded. Close returns once the node
-// has fully stopped, and is idempotent. A method may close its own node.
+// nothing was cut off. Otherwise the error counts the work, and wraps context.DeadlineExceeded if the time ran out. Close
+// returns once the node has fully stopped, and is idempotent. A method may close its own node.
 func (n *Node) Close() error {
 	stop.SequenceOf(n.vat).ExcuseCaller()
 	return n.close()

@@ -15,6 +15,8 @@ import (
 	"testing"
 	"time"
 
+	"capnproto.org/go/capnp/v3/exc"
+
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/internal/osutil/clock"
 	"github.com/vatwork/vatwork/internal/osutil/machine"
@@ -150,7 +152,8 @@ func (c *Cluster) start(name string, set []func(*vatwork.Config)) (_ *process, e
 func (c *Cluster) finish(p *process) {
 	switch err := p.node.Close(); {
 	case err == nil || p.machine.HasCrashed():
-	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled), errors.Is(err, vatwork.ErrClosed):
+	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled), errors.Is(err, vatwork.ErrClosed),
+		exc.IsType(err, exc.Disconnected):
 		// A test may leave calls and messages open.
 		c.t.Logf("node %s: %v", p.name, err)
 	default:

@@ -12,6 +12,7 @@ import (
 	"github.com/vatwork/vatwork/internal/capability"
 	"github.com/vatwork/vatwork/internal/lifecycle/stop"
 	"github.com/vatwork/vatwork/vat/internal/engine"
+	"github.com/vatwork/vatwork/vat/internal/fault"
 	"github.com/vatwork/vatwork/vat/internal/flow"
 	"github.com/vatwork/vatwork/vat/internal/peers"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
@@ -23,8 +24,8 @@ import (
 // last Limits.Dial, closes the vat, and waits for the Shutdown methods of its objects.
 //
 // If ctx is done first, Shutdown closes the vat at once. If ctx has a deadline, the last tenth of the time, at most 5
-// seconds, is reserved for stopping the actors. The result is nil only if nothing was cut off. Otherwise the error wraps
-// the cause of ctx, and counts the work.
+// seconds, is reserved for stopping the actors. The result is nil only if nothing was cut off. Otherwise the error counts
+// the work, including one-way messages whose peer was lost. If the time ran out, it wraps the cause of ctx.
 //
 // New calls from peers fail with [NotRun]. Timers and the program's goroutines keep running and calling until the accepted
 // work is done, and their later calls fail with NotRun and [ErrClosed]. Shutdown does not wait for Watch, or for methods
@@ -38,7 +39,7 @@ func (v *Vat) Shutdown(ctx context.Context) error {
 	work, cancel := withReserve(ctx)
 	defer cancel()
 
-	wasAborted := v.stop.isAborted.Load()
+	wasAborted, hadTime := v.stop.isAborted.Load(), ctx.Err() == nil
 	s.withdraw(ctx, work)
 	s.retire(work)
 	unfinished := s.finishWork(work)
@@ -46,6 +47,10 @@ func (v *Vat) Shutdown(ctx context.Context) error {
 		unfinished = errAborted
 	}
 	unstopped := s.stopObjects(ctx, work, unfinished == nil)
+	if s.lost > 0 && hadTime {
+		lost := rpc.Disconnect("%d one-way messages may not have run, because their peers were lost", s.lost)
+		unfinished = errors.Join(unfinished, fault.ErrorOf(lost))
+	}
 	v.stop.isOver.Store(true)
 	closeErr := v.Close()
 	if ctx.Err() == nil {
@@ -66,6 +71,8 @@ type shutdown struct {
 	participants []stop.Participant
 	tasks        sync.WaitGroup // They end soon after the vat has closed.
 	withdrawn    error          // of Plan.Withdraw, which is one of them
+	lost         int            // see engine.Survey.Lost
+	isCounted    bool           // leftover has counted the work, including messages that are lost later.
 }
 
 // withdraw is step 1: it stops attracting work. The vat still serves all calls, and its own have a drain token.
@@ -244,6 +251,9 @@ func (s *shutdown) await(ctx context.Context, step <-chan struct{}, isDone func(
 	began, hasProbed := time.Now(), false
 	for {
 		now := s.local.Survey(s.supervisor, s.otherWork)
+		if !s.isCounted {
+			s.lost = now.Lost
+		}
 		if step == nil && isDone(now) || s.ctx.Err() != nil {
 			return true
 		}
@@ -294,6 +304,7 @@ func (s *shutdown) leftover(ctx context.Context) error {
 			errs = append(errs, fmt.Errorf("%s: %w", text, context.Cause(ctx)))
 		}
 	}
+	s.isCounted = len(errs) > 0
 	return errors.Join(errs...)
 }
 

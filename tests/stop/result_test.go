@@ -156,3 +156,12 @@ func TestUnacknowledgedMessagesCountOnce(t *testing.T) {
 		}
 	})
 }
+
+// TestMessagesToLostPeerAreReported gives the stop enough time to see the peer fail.
+func TestMessagesToLostPeerAreReported(t *testing.T) {
+	withAndWithoutInterceptor(t, func(s stopTest, interceptors []vat.ClientInterceptor) {
+		if err := s.closeInPartition(time.Minute, interceptors); !strings.Contains(fmt.Sprint(err), "5 one-way messages may not have run") {
+			s.Errorf("Close() = %v, want 5 lost messages", err)
+		}
+	})
+}

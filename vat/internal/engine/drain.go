@@ -46,6 +46,7 @@ type drain struct {
 	peers                 drainPeers
 	anyWork, acceptedWork activity
 	overdue               []<-chan struct{} // see OverdueShutdowns; each is closed when its method returns
+	lost                  int               // see Survey.Lost
 }
 
 type drainPhase = int32
@@ -83,7 +84,7 @@ func (e *Engine) BeginDrain(cfg DrainConfig) {
 		d.phase.Store(announced)
 		e.Core.BeginDrain(session.Drain{
 			Token: &rpc.Token{Expires: cfg.Deadline}, Incidental: d.incidental, Refusal: cfg.Refusal, AbortsOwnCalls: cfg.AbortsOwnCalls,
-			IsBackground: cfg.IsBackground, IsBusy: d.hasAccepted.Load, Admitted: d.admittedFromPeer,
+			IsBackground: cfg.IsBackground, IsBusy: d.hasAccepted.Load, Admitted: d.admittedFromPeer, Lost: d.countLost,
 			IsExcused: func(r *session.Response) bool { return placeOf(r).at.lifetimeNow() == excused },
 		})
 	})
@@ -138,6 +139,15 @@ func (d *drain) admittedFromPeer(isIncidental bool) {
 	d.count(isIncidental)
 	if !isIncidental {
 		d.hasAccepted.Store(true)
+	}
+}
+
+// countLost counts the one-way messages of a call whose session has ended, in a turn. Other calls fail to their callers.
+func (d *drain) countLost(r *session.Response) {
+	if c, isOwn := r.Owner.(*Call); isOwn {
+		if p := c.carriedParcel(); p != nil && p.call.mode == posted {
+			d.lost += p.count()
+		}
 	}
 }
 

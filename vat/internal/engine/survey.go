@@ -39,6 +39,7 @@ type Survey struct {
 	IsIdle    bool   // No work is in progress in this vat.
 	IsSettled bool   // Nor is any in the peers that are stopping, too.
 	Progress  uint64 // changes when accepted work makes a call
+	Lost      int    // one-way messages that the stop was waiting for when their sessions ended
 }
 
 // Survey finds out what work is left, and stops admitting incidental work if none of it is accepted. others counts the work
@@ -66,7 +67,7 @@ func (e *Engine) Survey(s *actors.Supervisor, others func() Count) (now Survey) 
 			n.Add(p.call.local.Caller, 1)
 		}
 		rest := others()
-		now.Workload, now.Progress = e.Core.Workload(), d.accepted.Load()
+		now.Workload, now.Progress, now.Lost = e.Core.Workload(), d.accepted.Load(), d.lost
 		hasAccepted := n.Accepted+rest.Accepted > 0 || now.HasAccepted || now.Progress != accepted
 		hasAccepted = hasAccepted || now.AbortsCalls && callbacks.Accepted > 0 // A client's timer may be waiting for them.
 		hasAny := n.All+rest.All > 0 || now.HasCalls || d.admitted.Load() != admitted

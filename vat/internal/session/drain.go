@@ -1,6 +1,7 @@
 package session
 
 import (
+	"errors"
 	"slices"
 
 	"github.com/vatwork/vatwork/vat/internal/graph"
@@ -21,6 +22,7 @@ type Drain struct {
 	IsExcused    func(*Response) bool  // The call's method waits for the stop, so the stop can't wait for it.
 	IsBusy       func() bool           // Accepted work is in progress.
 	Admitted     func(isIncidental bool)
+	Lost         func(*Response) // The stop was waiting for this call when its session ended.
 }
 
 // draining is the part of a Core that belongs to its graceful stop.
@@ -150,6 +152,13 @@ func (q *question) isWork() bool {
 		return q.isInFlight()
 	}
 	return q.marks&isLongLived == 0 && (q.isMessage || !d.AbortsOwnCalls) && !d.IsBackground(q.method())
+}
+
+// reportLoss tells a stop that q is about to fail with its session, unless the vat itself is closing.
+func (q *question) reportLoss() {
+	if d := &q.s.vat.drain; d.phase != notDraining && q.response != nil && q.isWork() && !errors.Is(q.s.err, rpc.ErrClosed) {
+		d.Lost(q.response)
+	}
 }
 
 // isAborted reports whether q is no work only because of Drain.AbortsOwnCalls.
