@@ -78,7 +78,7 @@ func (c *catalog) lock(ctx context.Context) (schemas *dynamic.Schemas, unlock fu
 				return request, nil
 			}
 		}
-		return nil, fmt.Errorf("%w: give --schema, or publish the object with its schema", err)
+		return nil, fmt.Errorf("%w: give --schema, or register the schema on the host with WithSchema or Config.Schemas", err)
 	}
 	return &c.schemas, func() { cancel(); c.mu.Unlock() }
 }
