@@ -37,12 +37,23 @@ var builtins = [...]struct {
 	NoOp:      {vatnet.NoOp_TypeID, false},
 }
 
-// BuiltinOf returns the built-in interface with an ID, or NotBuiltin.
+// BuiltinOf returns the built-in interface with an ID, or NotBuiltin. Every call needs it, so it doesn't search the table.
 func BuiltinOf(id uint64) Builtin {
-	for i := range builtins {
-		if builtins[i].id == id {
-			return Builtin(i)
-		}
+	switch id {
+	case vatnet.Watched_TypeID:
+		return Watched
+	case vatnet.Serving_TypeID:
+		return Serving
+	case vatnet.Described_TypeID:
+		return Described
+	case vatnet.Narrowing_TypeID:
+		return Narrowing
+	case vatnet.Batch_TypeID:
+		return Batch
+	case vatnet.Deadlocks_TypeID:
+		return Deadlocks
+	case vatnet.NoOp_TypeID:
+		return NoOp
 	}
 	return NotBuiltin
 }

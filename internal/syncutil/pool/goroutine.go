@@ -55,6 +55,11 @@ func (l *Local[T]) With(f func(value *atomic.Pointer[T])) {
 			defer l.slots.Delete(g)
 		}
 	}
-	defer s.value.Store(s.value.Load())
+	outer := s.value.Load()
+	defer func() {
+		if s.value.Load() != outer { // A load is much cheaper than a store.
+			s.value.Store(outer)
+		}
+	}()
 	f(&s.value)
 }

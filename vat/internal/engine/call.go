@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -178,7 +177,10 @@ func (c *Call) Wait() (root capnp.Struct, _ *Table) {
 			c.done = nil
 		}
 		root = c.resultStruct()
-		c.err = cmp.Or(c.streamFailure(), c.failure())
+		c.err = c.failure()
+		if err := c.streamFailure(); err != nil {
+			c.err = err
+		}
 	}
 	if c.err != nil {
 		c.noteFailure()

@@ -97,8 +97,10 @@ func (r *Running) updateLocked() contextState {
 		return r.state
 	}
 	var err error
-	if parent := cmp.Or(r.watched, r.bound); parent != nil {
-		err = parent.Err()
+	if r.watched != nil {
+		err = r.watched.Err()
+	} else if r.bound != nil {
+		err = r.bound.Err()
 	}
 	if err == context.Canceled {
 		r.state = canceled
