@@ -97,10 +97,11 @@ func selectCells(t *testing.T, known list) []set {
 
 // simulate runs a cell's workload, and returns its violations. They fail the test, unless mayFail is set.
 func simulate(t *testing.T, cell set, mayFail bool) (violations string) {
+	var w *world
 	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
-		w := newWorld(ctx, t, sim, cell)
+		w = newWorld(ctx, t, sim, cell)
 		workloads[cell&guarantee.all](w)
 		if violations = w.verdict(); violations != "" && !mayFail {
 			t.Error(violations)
@@ -108,5 +109,8 @@ func simulate(t *testing.T, cell set, mayFail bool) (violations string) {
 			t.Log(violations)
 		}
 	})
+	if w != nil && !t.Failed() { // A failed simulation may still be running.
+		w.forget()
+	}
 	return violations
 }

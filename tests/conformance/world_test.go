@@ -72,6 +72,18 @@ func newWorld(ctx context.Context, t *testing.T, sim *nodetest.Simulation, cell 
 	return w
 }
 
+// forget drops the references of a world whose simulation has ended. Its objects and observers point back to it, and Go
+// never frees a cycle through an unreleased reference. Thousands of cells would otherwise keep gigabytes.
+func (w *world) forget() {
+	for _, s := range w.senders {
+		*s = sender{}
+	}
+	for _, r := range w.runs {
+		clear(r.receivers)
+	}
+	*w = world{}
+}
+
 func (w *world) must(err error) {
 	w.t.Helper()
 	if err != nil {
