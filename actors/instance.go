@@ -166,13 +166,17 @@ func (x *Instance) endMethods(scope *Scope, idle <-chan struct{}) {
 }
 
 // takeShutdownLocked returns the instance's shutdown function once, when nothing runs on the instance any more. It also
-// drops the methods' functions, so that holders of a stopped actor don't keep its state in memory.
+// drops the program's state, so that references to a stopped actor or its children don't keep that in memory. The state
+// itself may have such a reference, and Go never frees a cycle with a finalizer.
 func (x *Instance) takeShutdownLocked() (shutdown func()) {
 	if x.running.Len() > 0 {
 		return nil
 	}
 	for i := range x.methods {
 		x.methods[i].run = nil
+	}
+	if x.scope != nil {
+		x.scope.activated = nil
 	}
 	shutdown, x.shutdown = x.shutdown, nil
 	return shutdown

@@ -27,7 +27,7 @@ type Scope struct {
 	dos       *doLimit   // nil before the first Do
 	step      string     // what the end of the scope waits for; see Host.Holdup
 	startErr  error      // see FailStart
-	activated *activated // nil unless a lazy constructor has returned
+	activated *activated // set from the return of a lazy constructor until the instance has ended
 }
 
 // ScopeKey is the context key of a *Scope, in the context of an actor's constructor, method or callback.

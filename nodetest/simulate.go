@@ -148,6 +148,13 @@ func (s *Simulation) end() {
 	s.tasks.Wait()
 	s.checkDeaths()
 	s.runHeldHooks()
+
+	// The test's functions may hold references, which lead back to s. Go never frees a cycle with a finalizer.
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, p := range s.programs {
+		p.setup, p.set = nil, nil
+	}
 }
 
 // Rand returns a source of random numbers that depends only on the seed. It is safe for concurrent use, but goroutines

@@ -13,8 +13,11 @@ import (
 
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/api/greeting"
+	"github.com/vatwork/vatwork/examples/billing/jobapi"
 	oldgreeting "github.com/vatwork/vatwork/examples/hello/greeting"
 	"github.com/vatwork/vatwork/internal/sim"
+	"github.com/vatwork/vatwork/nodetest"
+	"github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/vat"
 )
 
@@ -58,13 +61,8 @@ func TestClosedNodesAreFreed(t *testing.T) {
 			var vats [2]weak.Pointer[vat.Vat]
 			// Use virtual time: pending timers keep a closed node reachable for up to ten minutes.
 			sim.Run(t, 1, func(t *testing.T, _ *sim.World) { vats = useAndClose(t, use) })
-			for rounds := 0; vats[0].Value() != nil || vats[1].Value() != nil; rounds++ {
-				if rounds == 200 {
-					t.Fatalf("still in memory: the host %v, the user %v", vats[0].Value() != nil, vats[1].Value() != nil)
-				}
-				runtime.GC()
-				time.Sleep(10 * time.Millisecond) // for finalizers
-			}
+			awaitFreed(t, "the host", vats[0])
+			awaitFreed(t, "the user", vats[1])
 		})
 	}
 }
@@ -96,4 +94,57 @@ func useAndClose(t *testing.T, use func(*vatwork.Node) (greeting.Greeter, error)
 	_, err = vatwork.Find[greeting.Greeter](host, "front").Greet(t.Context(), "world")
 	check(err)
 	return [2]weak.Pointer[vat.Vat]{weak.Make(host.Vat()), weak.Make(user.Vat())}
+}
+
+// TestDeactivatedObjectsAreFreed checks that a running node frees the state of a durable object that holds a reference to
+// its child. The reference leads back to the parent.
+func TestDeactivatedObjectsAreFreed(t *testing.T) {
+	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
+		node, states := sim.Start("host"), make(chan weak.Pointer[forwarder], 1)
+		open := func(ctx context.Context, _ jobapi.Status) (greeting.GreeterServer, error) {
+			child, err := vat.SpawnActor[greeting.Greeter](vat.ActorOf(ctx), greeting.GreeterMethods,
+				func(context.Context, vat.Actor) (greeting.GreeterServer, error) { return helloGreeter{}, nil })
+			if err != nil {
+				return nil, err
+			}
+			state := &forwarder{child}
+			states <- weak.Make(state)
+			vat.ToClient(node.Vat(), child).Release() // Like passing it to a peer, this gives the reference a finalizer.
+			return state, nil
+		}
+		if _, err := saved.Serve(t.Context(), node, saved.ServeOptions{}, saved.KindOf("parent", greeting.GreeterMethods, open)); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := saved.At[greeting.Greeter](node, "parent", "key").Greet(t.Context(), "world"); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(10 * time.Minute) // The simulation collects garbage meanwhile.
+		if (<-states).Value() != nil {
+			t.Error("the object's state is still in memory")
+		}
+	})
+}
+
+// TestSimulationsAreFreed checks that a deployed function's references don't keep the nodes of a finished simulation.
+func TestSimulationsAreFreed(t *testing.T) {
+	var v weak.Pointer[vat.Vat]
+	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
+		state := new(forwarder)
+		sim.Deploy("user", func(_ context.Context, n *vatwork.Node) error {
+			state.next, v = vatwork.Find[greeting.Greeter](n, "greeter"), weak.Make(n.Vat())
+			return nil
+		})
+	})
+	awaitFreed(t, "the node", v)
+}
+
+func awaitFreed(t *testing.T, name string, v weak.Pointer[vat.Vat]) {
+	t.Helper()
+	for rounds := 0; v.Value() != nil; rounds++ {
+		if rounds == 200 {
+			t.Fatalf("%s is still in memory", name)
+		}
+		runtime.GC()
+		time.Sleep(10 * time.Millisecond) // for finalizers
+	}
 }
