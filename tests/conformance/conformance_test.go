@@ -65,6 +65,14 @@ func TestGuarantees(t *testing.T) {
 	})
 }
 
+// TestCanceledLookupsDontProlongStop runs a cell that no pair covers. Its client gives up lookups while a node is asking
+// the name's holder, which then waits for the release of the results. Most schedules have such a lookup.
+func TestCanceledLookupsDontProlongStop(t *testing.T) {
+	for range attempts {
+		simulate(t, kept|pool|balanced|fresh|message|do|client|instrumented|slow|allStop, false)
+	}
+}
+
 // inParallel calls run for each cell. With t.Parallel, the timelines of all cells would stay in memory until the end, and
 // slow down the garbage collections that each simulation forces.
 func inParallel(cells []set, run func(set)) {

@@ -52,6 +52,7 @@ func Lookup[C ref.Kind](ctx context.Context, directory Directory, name string) (
 	object, host, wait := d.Lookup(ctx, name, false, 0)
 	host.Release() // It is null.
 	if _, err := wait(); err != nil {
+		object.Release()
 		return found, err
 	}
 	return engine.As[C](e, engine.RefIn(object)), nil

@@ -224,6 +224,8 @@ func (r *Registry) getAt(ctx context.Context, holder transport.VatID, q query) (
 	defer p.Release()
 	object, host, wait := p.Get(ctx, q.name, q.isLive)
 	if held, err := wait(); err != nil || !held {
+		object.Release()
+		host.Release() // The results of a canceled call may still arrive, and the holder's stop waits for this reference.
 		return offer{}, err
 	}
 	return offer{cap: intoClient(object), host: intoClient(host)}, nil

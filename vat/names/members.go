@@ -46,10 +46,12 @@ func Members[C ref.Kind](ctx context.Context, directory Directory, name string) 
 			object, host, wait := d.Lookup(ctx, name, false, uint16(turn))
 			host.Release() // It is null.
 			entry, err := wait()
-			if err == nil {
-				found[turn] = Member[ref.Ref]{recordOf(entry), object}
+			if err != nil {
+				object.Release()
+				return err
 			}
-			return err
+			found[turn] = Member[ref.Ref]{recordOf(entry), object}
+			return nil
 		})
 	}
 	err = lookups.Wait()

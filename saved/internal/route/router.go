@@ -127,6 +127,7 @@ func (k *Kind) enter(ctx context.Context, slot int, patience time.Duration, trie
 		if err = s.Resolve(ctx); err == nil {
 			return s, nil
 		}
+		s.Release() // The session may still begin.
 		if isRefusal(ctx, err) {
 			err = &follow.Final{Err: err}
 		}
@@ -188,6 +189,7 @@ func (k *Kind) Lookup(ctx context.Context, key string) (c capnp.Client, err erro
 	}
 	err = k.atOwner(ctx, key, func(slot storeapi.Slot, _ string) error {
 		object := slot.Open(ctx, key)
+		defer object.Release()
 		if err := object.Resolve(ctx); err != nil {
 			return err
 		}
