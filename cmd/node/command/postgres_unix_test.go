@@ -27,7 +27,7 @@ func forwardTo(t *testing.T, server *pg.Server) string {
 			if out, err := net.Dial("unix", filepath.Join(server.Folder, ".s.PGSQL.5432")); err == nil {
 				t.Cleanup(func() { in.Close(); out.Close() })
 				go func() { io.Copy(in, out); in.Close() }()
-				go func() { io.Copy(out, in); out.Close() }()
+				go func() { io.Copy(out, in); out.(*net.UnixConn).CloseWrite() }() // The server's last message may be unread.
 			}
 		}
 	}()
@@ -96,9 +96,18 @@ func TestExportFromPostgres(t *testing.T) {
 		}
 	})
 	t.Run("terminated", func(t *testing.T) {
-		_, log := exportWhile(t, server.Address(), "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE state = 'idle in transaction'")
-		if !strings.Contains(log, "terminating connection due to administrator command") {
-			t.Errorf("the command says %q", log)
+		if _, err := admin.Exec("SELECT pg_terminate_backend(0, 1)"); err != nil {
+			t.Skip("needs PostgreSQL 14: ", err)
+		}
+		// This waits until the backend has exited. On a Unix socket, the next write then fails before the reason is read.
+		const terminate = "SELECT pg_terminate_backend(pid, 60000) FROM pg_stat_activity WHERE state = 'idle in transaction'"
+		for address, want := range map[string]string{
+			"postgres://vatwork@" + forwardTo(t, server) + "/postgres": "terminating connection due to administrator command",
+			server.Address(): "the log of the server or pooler says why",
+		} {
+			if _, log := exportWhile(t, address, terminate); !strings.Contains(log, want) {
+				t.Errorf("%s: the command says %q, want %q", address, log, want)
+			}
 		}
 	})
 	t.Run("standby", func(t *testing.T) {
