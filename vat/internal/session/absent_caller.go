@@ -138,7 +138,7 @@ func (a *answer) announceTo(caller *Session) {
 	a.stopAwaitingCaller()
 	a.response.Hold()
 	if caller != nil && caller.canAnnounce() {
-		caller.announce(a.response, a.introduction, a)
+		caller.announce(a.response, a.method, a.introduction, a)
 	} else {
 		a.relay(a.response, a.introduction)
 	}

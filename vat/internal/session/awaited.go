@@ -177,7 +177,7 @@ func (v *Core) match(at rpc.Introduction) {
 		return
 	}
 	if q := response.question; q != nil {
-		awaited.question.marks = q.marks
+		awaited.question.standInFor(q)
 	}
 	response.releaseQuestion()
 	answered, callee := awaited.answered, awaited.question.s

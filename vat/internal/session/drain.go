@@ -199,12 +199,15 @@ type Workload struct {
 
 // Workload returns the workload of all sessions.
 func (v *Core) Workload() Workload {
-	w := Workload{HasCalls: len(v.absent.answers) > 0}
+	var w Workload
+	for a := range v.absent.places {
+		w.HasCalls = w.HasCalls || a.response.state != responseOpen || a.isWork(nil) // Results may wait for a connection.
+	}
 	for _, s := range v.sessions {
-		all, incidental := s.receivedWork()
-		w.HasCalls = w.HasCalls || all > 0 || s.AwaitsResults()
+		n := s.receivedWork()
+		w.HasCalls = w.HasCalls || n.all > 0 || s.AwaitsResults()
 		w.AwaitsPeers = w.AwaitsPeers || s.hasQuestion((*question).isAccepted)
-		w.HasAccepted = w.HasAccepted || w.AwaitsPeers || all > incidental
+		w.HasAccepted = w.HasAccepted || w.AwaitsPeers || n.all > n.incidental
 		w.LacksTokens = w.LacksTokens || s.hasQuestion((*question).lacksToken)
 		w.AbortsCalls = w.AbortsCalls || v.drain.AbortsOwnCalls && s.hasQuestion((*question).isAborted)
 	}
@@ -212,31 +215,51 @@ func (v *Core) Workload() Workload {
 }
 
 // HasCalls is like Workload.HasCalls, for one peer.
-func (s *Session) HasCalls() bool {
-	all, _ := s.receivedWork()
-	return all > 0 || s.AwaitsResults()
-}
+func (s *Session) HasCalls() bool { return s.receivedWork().all > 0 || s.AwaitsResults() }
 
 // AwaitsResults reports whether the stop waits for a call to the peer.
 func (s *Session) AwaitsResults() bool { return s.hasQuestion((*question).isWork) }
 
-// receivedWork counts the peer's calls that the stop waits for.
-func (s *Session) receivedWork() (all, incidental int) {
-	all = s.calls - s.watches
-	if all == 0 {
-		return 0, 0
+// A workCount counts calls of a peer that the stop waits for.
+type workCount struct {
+	all, incidental int
+	announced       int // The peer has forwarded these, and only their callers' sessions still have an answer.
+}
+
+func (s *Session) receivedWork() workCount {
+	open := s.calls - s.watches
+	n := workCount{all: open}
+	if open == 0 {
+		return n
 	}
-	callbacks := s.abortedCallbacks()
-	s.answers.each(func(_ uint32, a *answer) {
-		switch r := a.response; {
-		case r == nil || r.charge == nil || r.charge.session != s || r.charge.isWatch:
-		case !a.isWork(callbacks):
-			all--
-		case r.charge.isIncidental:
-			incidental++
+	callbacks, isSeen := s.abortedCallbacks(), map[*Response]bool{}
+	count := func(_ uint32, a *answer) {
+		r := a.response
+		if r == nil || r.charge == nil || r.charge.session != s || r.charge.isWatch || isSeen[r] {
+			return
 		}
-	})
-	return all, incidental
+		isSeen[r] = true
+		if !a.isWork(callbacks) {
+			n.all--
+			return
+		}
+		if r.charge.isIncidental {
+			n.incidental++
+		}
+		if a.s != s {
+			n.announced++
+		}
+	}
+	s.answers.each(count)
+	for _, caller := range s.vat.sessions {
+		if len(isSeen) == open {
+			break
+		}
+		if caller.announced > 0 {
+			caller.answers.each(count)
+		}
+	}
+	return n
 }
 
 // isWork reports whether the stop waits for a, which has not returned. callbacks is the result of abortedCallbacks.
@@ -290,7 +313,7 @@ func (s *Session) InFlight() (sent, received []OpenCall) {
 			received = append(received, OpenCall{a.method, a.response})
 		}
 	})
-	for all, _ := s.receivedWork(); len(received) < all; {
+	for n := s.receivedWork(); len(received) < n.all-n.announced; {
 		received = append(received, OpenCall{})
 	}
 	return sent, received

@@ -148,13 +148,10 @@ func (s *Session) receiveResultsTo(a *answer, msg *rpc.Message) {
 	}
 }
 
-// announce tells the peer that response is the answer to its call. It takes ownership of a hold on response. relay is
+// announce tells the peer that response is the answer to its call of m. It takes ownership of a hold on response. relay is
 // the call of the vat in between, or nil. If the peer is lost before it has the results, they return through that call.
-func (s *Session) announce(response *Response, of rpc.Introduction, relay *answer) {
-	a := &answer{s: s, kind: answersForwarded, response: response, mayForward: true, introduction: of, relayed: relay}
-	if relay != nil {
-		a.method = relay.method
-	}
+func (s *Session) announce(response *Response, m rpc.Method, of rpc.Introduction, relay *answer) {
+	a := &answer{s: s, kind: answersForwarded, method: m, response: response, mayForward: true, introduction: of, relayed: relay}
 	s.answers.addFrom(rpc.FirstThirdPartyAnswer, a, &a.id)
 	s.announced++
 	if response.state == responseOpen {
@@ -186,7 +183,7 @@ func (a *answer) relay(response *Response, of rpc.Introduction) {
 		response.Release()
 		return
 	}
-	a.s.announce(response, of, nil)
+	a.s.announce(response, a.method, of, nil)
 }
 
 // relayAnswer handles the answer to a call that this vat has forwarded to the peer. The peer could not reach the caller
@@ -197,6 +194,7 @@ func (s *Session) relayAnswer(response *Response, of rpc.Introduction) {
 		response.Release()
 		return
 	}
+	response.question.standInFor(q)
 	delete(s.forwarded, of.Nonce)
 	s.countRelayed(q)
 	q.expectDial(false)

@@ -21,7 +21,7 @@ type question struct {
 	hasUnread      bool // the capabilities of the results were not read: the Finish releases them
 
 	holds       graph.Holds // of its response, its paths, and vines
-	interfaceID uint64      // of the method; 0 unless this is a call
+	interfaceID uint64      // of the method; 0 unless this is a call, or stands in for one
 
 	response *Response // gets the results; nil if nobody needs them
 	paths    []*remote
@@ -78,6 +78,11 @@ func (q *question) method() rpc.Method {
 	return rpc.Method{Interface: q.interfaceID, Ordinal: q.ordinal}
 }
 
+// standInFor makes q, a third-party answer, mean the same to a graceful stop as the call that it answers.
+func (q *question) standInFor(call *question) {
+	q.interfaceID, q.ordinal, q.marks = call.interfaceID, call.ordinal, call.marks
+}
+
 // isInFlight reports whether the peer has not returned a call whose results are needed, unless that only watches an object.
 func (q *question) isInFlight() bool {
 	isNeeded := q.response != nil || q.pipelined != nil && q.pipelined.Results.state == responseOpen
@@ -86,7 +91,7 @@ func (q *question) isInFlight() bool {
 
 // isAwaited reports whether q counts in Session.OpenCalls.
 func (q *question) isAwaited() bool {
-	return q.state == questionOpen && q.interfaceID != 0 && !q.isWatch
+	return q.state == questionOpen && q.interfaceID != 0 && !q.isWatch && !rpc.IsThirdPartyAnswer(q.id)
 }
 
 // count adds a new call to the counts of its session.
