@@ -2,10 +2,13 @@ package stop_test
 
 import (
 	"context"
+	"fmt"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/examples/api/ticker"
 	"github.com/vatwork/vatwork/internal/api/directoryapi"
 	api "github.com/vatwork/vatwork/tests/conformance/conformanceapi"
 	"github.com/vatwork/vatwork/vat"
@@ -31,14 +34,10 @@ func TestForwardedLongPollDoesntProlongStop(t *testing.T) {
 		for _, stopping := range []string{"caller", "introducer", "host"} {
 			t.Run(route+"/"+stopping, func(t *testing.T) {
 				simulateStop(t, func(s stopTest) {
-					ctx, host, introducer := s.Context(), s.Start("host"), s.Start("introducer")
+					ctx, host := s.Context(), s.Start("host")
 					poll := longPoll{begun: make(chan struct{})}
 					s.must(vatwork.Publish(ctx, host, "poll", directoryapi.NewPublication(poll)))
-					s.must(vatwork.Publish(ctx, introducer, "front", api.FrontFunc(func(ctx context.Context, name string) (api.Receiver, error) {
-						return vatwork.Lookup[api.Receiver](ctx, introducer, name)
-					})))
-					front, err := vatwork.Lookup[api.Front](ctx, s.Start("caller"), "front")
-					s.must(err)
+					front := s.introducerFor(s.Start("caller"))
 					if route == "unreachable" {
 						s.PartitionOneWay("host", "caller")
 						s.Reset("host")
@@ -52,4 +51,33 @@ func TestForwardedLongPollDoesntProlongStop(t *testing.T) {
 			})
 		}
 	}
+}
+
+// TestForwardedMessageCountsOnce stops the sender of a forwarded message whose host is cut off. Only the longer grace period
+// is enough to see the host fail.
+func TestForwardedMessageCountsOnce(t *testing.T) {
+	for grace, want := range map[time.Duration]string{2 * time.Second: "1 sent message", time.Minute: "1 one-way messages may not have run"} {
+		simulateStop(t, func(s stopTest) {
+			ctx, host := s.Context(), s.Start("host")
+			s.must(vatwork.Publish(ctx, host, "log", s.spawnSink(host, func(ctx context.Context) error { <-ctx.Done(); return nil })))
+			sender := s.Start("sender", func(c *vatwork.Config) { c.Grace = grace })
+			s.must(ticker.Subscriber(s.introducerFor(sender).Get(ctx, "log")).Update(vat.OneWay(ctx), 0))
+			time.Sleep(time.Second)
+			s.Partition("host")
+			if text := fmt.Sprint(sender.Close()); !strings.Contains(text, want) || strings.Contains(text, "in flight") {
+				s.Errorf("Close() = %s, want only %q", text, want)
+			}
+		})
+	}
+}
+
+// introducerFor starts a node that looks up names for caller, and so forwards the calls that caller pipelines on them.
+func (s stopTest) introducerFor(caller *vatwork.Node) api.Front {
+	introducer := s.Start("introducer")
+	s.must(vatwork.Publish(s.Context(), introducer, "front", api.FrontFunc(func(ctx context.Context, name string) (api.Receiver, error) {
+		return vatwork.Lookup[api.Receiver](ctx, introducer, name)
+	})))
+	front, err := vatwork.Lookup[api.Front](s.Context(), caller, "front")
+	s.must(err)
+	return front
 }

@@ -3,6 +3,7 @@ package engine
 //lint:file-ignore SA1019 These names are deprecated only for other modules.
 
 import (
+	"cmp"
 	"context"
 	"sync/atomic"
 	"time"
@@ -84,7 +85,7 @@ func (e *Engine) BeginDrain(cfg DrainConfig) {
 		d.phase.Store(announced)
 		e.Core.BeginDrain(session.Drain{
 			Token: &rpc.Token{Expires: cfg.Deadline}, Incidental: d.incidental, Refusal: cfg.Refusal, AbortsOwnCalls: cfg.AbortsOwnCalls,
-			IsBackground: cfg.IsBackground, IsBusy: d.hasAccepted.Load, Admitted: d.admittedFromPeer, Lost: d.countLost,
+			IsBackground: cfg.IsBackground, IsBusy: d.hasAccepted.Load, Admitted: d.admittedFromPeer, Lost: e.countLost,
 			IsExcused: func(r *session.Response) bool { return placeOf(r).at.lifetimeNow() == excused },
 		})
 	})
@@ -142,11 +143,12 @@ func (d *drain) admittedFromPeer(isIncidental bool) {
 	}
 }
 
-// countLost counts the one-way messages of a call whose session has ended, in a turn. Other calls fail to their callers.
-func (d *drain) countLost(r *session.Response) {
-	if c, isOwn := r.Owner.(*Call); isOwn {
-		if p := c.carriedParcel(); p != nil && p.call.mode == posted {
-			d.lost += p.count()
+// countLost counts the one-way messages to a peer whose session is ending, in a turn. Other calls fail to their callers.
+func (e *Engine) countLost(s *session.Session) {
+	for _, work := range e.outgoing.Running() {
+		p := work.(*parcel)
+		if p.charge.HasEntered() && p.call.mode == posted && s.Owes(cmp.Or(p.sentAs.Load(), p.call).local.Results) {
+			e.drain.lost += p.count()
 		}
 	}
 }

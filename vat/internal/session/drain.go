@@ -22,7 +22,7 @@ type Drain struct {
 	IsExcused    func(*Response) bool  // The call's method waits for the stop, so the stop can't wait for it.
 	IsBusy       func() bool           // Accepted work is in progress.
 	Admitted     func(isIncidental bool)
-	Lost         func(*Response) // The stop was waiting for this call when its session ended.
+	Lost         func(*Session) // The calls to this peer are about to fail.
 }
 
 // draining is the part of a Core that belongs to its graceful stop.
@@ -43,13 +43,14 @@ const (
 	refusesSessions            // see RefuseSessions
 )
 
-// drainMarks say what a question means to a graceful stop. A question from before BeginDrain has none.
+// drainMarks say what a question means to a graceful stop. A call from before BeginDrain has none.
 type drainMarks uint8
 
 const (
-	hasToken     drainMarks = 1 << iota // Its callbacks have a token, too, if the peer passes it on.
-	isIncidental                        // see rpc.Token
-	isLongLived                         // see MarkLongLived
+	hasToken       drainMarks = 1 << iota // Its callbacks have a token, too, if the peer passes it on.
+	isIncidental                          // see rpc.Token
+	isLongLived                           // see MarkLongLived
+	answersMessage                        // It is the third-party answer to a one-way or streaming call.
 )
 
 // BeginDrain begins a graceful stop. It refuses nothing yet. Only its first call has an effect.
@@ -151,14 +152,22 @@ func (q *question) isWork() bool {
 	if !q.isInFlight() || d.phase == notDraining {
 		return q.isInFlight()
 	}
-	return q.marks&isLongLived == 0 && (q.isMessage || !d.AbortsOwnCalls) && !d.IsBackground(q.method())
+	return q.marks&isLongLived == 0 && (q.isMessage || q.marks&answersMessage != 0 || !d.AbortsOwnCalls) && !d.IsBackground(q.method())
 }
 
-// reportLoss tells a stop that q is about to fail with its session, unless the vat itself is closing.
-func (q *question) reportLoss() {
-	if d := &q.s.vat.drain; d.phase != notDraining && q.response != nil && q.isWork() && !errors.Is(q.s.err, rpc.ErrClosed) {
-		d.Lost(q.response)
+// reportLoss tells a stop that the session is ending, unless the vat itself is closing.
+func (s *Session) reportLoss() {
+	if d := &s.vat.drain; d.phase != notDraining && !errors.Is(s.err, rpc.ErrClosed) {
+		d.Lost(s)
 	}
+}
+
+// Owes reports whether the stop waits for the peer to answer r, which another vat may have forwarded to it.
+func (s *Session) Owes(r *Response) bool {
+	for i := 0; i < maxPipeline && r.source != nil; i++ {
+		r = r.source
+	}
+	return r.question != nil && r.question.s == s && r.question.isWork()
 }
 
 // isAborted reports whether q is no work only because of Drain.AbortsOwnCalls.
@@ -303,7 +312,7 @@ type OpenCall struct {
 // its Return.
 func (s *Session) InFlight() (sent, received []OpenCall) {
 	s.questions.each(func(_ uint32, q *question) {
-		if q.isWork() {
+		if q.isWork() && q.marks&answersMessage == 0 { // The message itself is counted.
 			sent = append(sent, OpenCall{q.method(), q.response})
 		}
 	})

@@ -81,6 +81,9 @@ func (q *question) method() rpc.Method {
 // standInFor makes q, a third-party answer, mean the same to a graceful stop as the call that it answers.
 func (q *question) standInFor(call *question) {
 	q.interfaceID, q.ordinal, q.marks = call.interfaceID, call.ordinal, call.marks
+	if call.isMessage {
+		q.marks |= answersMessage
+	}
 }
 
 // isInFlight reports whether the peer has not returned a call whose results are needed, unless that only watches an object.

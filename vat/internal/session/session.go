@@ -238,10 +238,8 @@ func (s *Session) end() {
 	s.loseAwaited()
 	s.loseIntroductions()
 	s.vat.provisions.WithdrawAll(s.peer, s.lostIntroducer())
-	s.questions.each(func(_ uint32, q *question) {
-		q.reportLoss()
-		q.lose(s.err)
-	})
+	s.reportLoss()
+	s.questions.each(func(_ uint32, q *question) { q.lose(s.err) })
 	s.imports.each(func(id uint32, imported *remote) {
 		imported.changing()
 		s.imports.remove(id)
