@@ -57,7 +57,7 @@ func (w *world) checkBounded() {
 	w.happen()
 	if w.cell.has(stuck, move|failback, byName, oneWay|stream) && !w.cell.has(durable|subscriber) {
 		isAtSpare := func(r record) bool {
-			return r.isFinished && r.begins[0].node == "spare" && r.sent.After(w.began.Add(flood.eventAt))
+			return r.isFinished && r.begins[0].node == "spare" && r.sent.After(w.timeAt(flood.eventAt))
 		}
 		if !w.eventually(4*time.Second, func() bool { return slices.ContainsFunc(w.items(0, probeItem), isAtSpare) || isOver(scripts) }) {
 			w.violated("the stuck former host holds up the senders, although the name has moved")

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -33,7 +34,7 @@ type world struct {
 	ctx   context.Context // canceled when the verdict is in
 	cell  set
 	load  load
-	began time.Time // when the workload began
+	began atomic.Int64 // when the workload began, in Unix nanoseconds; 0 during the setup
 
 	// Set before the workload begins:
 	from    vatwork.Finder // where the senders are
@@ -120,7 +121,9 @@ func (w *world) eventually(d time.Duration, condition func() bool) bool {
 }
 
 // until returns the time that is left until the workload has run for d.
-func (w *world) until(d time.Duration) time.Duration { return time.Until(w.began.Add(d)) }
+func (w *world) until(d time.Duration) time.Duration { return time.Until(w.timeAt(d)) }
+
+func (w *world) timeAt(d time.Duration) time.Time { return time.Unix(0, w.began.Load()).Add(d) }
 
 func (w *world) key(name string) (key string) {
 	w.locked(func() { key = w.keys[name] })
@@ -160,7 +163,7 @@ func (w *world) start(l load) {
 		w.startIntroducer()
 	}
 	w.startSenders()
-	w.began = time.Now()
+	w.began.Store(time.Now().UnixNano())
 	if w.cell.has(held) {
 		for _, s := range w.senders {
 			var err error
