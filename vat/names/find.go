@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -99,7 +100,7 @@ type finder struct {
 	balancer   *balancer // that the finder is part of, or nil
 
 	// These belong to run.
-	tried          Record     // a live record whose host was not found, or was lost at once
+	tried          []Record   // live records whose hosts were not found, or were lost at once; one for each holder
 	isHostStopping bool       // the latest lookup has failed as stillStopping
 	isAbsent       bool       // it has failed otherwise
 	isLogged       bool       // the log says that the name is missing
@@ -175,7 +176,7 @@ func (f *finder) locate(ctx context.Context) (stay func() error, err error) {
 		why := f.use(ctx, host)
 		f.set(Connection{Err: why})
 		if time.Since(found) >= settled {
-			f.tried = Record{}
+			f.tried = nil
 		}
 		return why
 	}, nil
@@ -364,9 +365,9 @@ func (f *finder) await(ctx context.Context, pause time.Duration) (hasChanged boo
 			break
 		}
 		if r.State != Live {
-			f.tried = Record{} // If the name comes back, its host may be back, too.
-		} else if r != f.tried {
-			f.tried = r
+			f.tried = nil // If the name comes back, its host may be back, too.
+		} else if !slices.Contains(f.tried, r) { // A client may alternate between nodes that name different holders.
+			f.tried = append(slices.DeleteFunc(f.tried, func(x Record) bool { return x.Holder == r.Holder }), r)
 			return true
 		}
 	}
