@@ -33,6 +33,7 @@ import (
 	"github.com/vatwork/vatwork/internal/node/telemetry"
 	"github.com/vatwork/vatwork/internal/node/webserver"
 	"github.com/vatwork/vatwork/internal/syncutil"
+	"github.com/vatwork/vatwork/internal/syncutil/pool"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/transport/vatnet"
 	"github.com/vatwork/vatwork/vat"
@@ -71,9 +72,10 @@ type Node struct {
 
 	mu           sync.Mutex // guards the fields below. Turns of the vat take it, so nothing waits while it is held
 	beforeStop   []func(context.Context)
-	hasBegunStop bool                    // beforeStop is being called, or was
-	exposed      map[string]capnp.Client // see Expose
-	forOutsiders map[string]findFunc     // see PublishFor
+	hasBegunStop bool                      // beforeStop is being called, or was
+	runningHooks map[pool.Goroutine]func() // ends the stop's wait for each running function of beforeStop
+	exposed      map[string]capnp.Client   // see Expose
+	forOutsiders map[string]findFunc       // see PublishFor
 }
 
 // Start starts a node. ctx applies only to Start. The caller must close the node, with Run or Close.
@@ -87,7 +89,7 @@ func Start(ctx context.Context, cfg Config) (_ *Node, err error) {
 	n := &Node{
 		cfg: cfg, log: cfg.Logger, started: time.Now(), failed: make(chan error, 1), metrics: prometheus.NewRegistry(),
 		door:    guests.NewDoor(cmp.Or(cfg.Limits.Sessions, vat.DefaultLimits().Sessions)),
-		exposed: map[string]capnp.Client{}, forOutsiders: map[string]findFunc{},
+		exposed: map[string]capnp.Client{}, forOutsiders: map[string]findFunc{}, runningHooks: map[pool.Goroutine]func(){},
 	}
 	n.close = syncutil.OnceValue(n.shutDown)
 	if err := n.start(ctx, lists); err != nil {

@@ -15,6 +15,7 @@ import (
 	"github.com/vatwork/vatwork/internal/node/health"
 	"github.com/vatwork/vatwork/internal/osutil/clock"
 	"github.com/vatwork/vatwork/internal/osutil/machine"
+	"github.com/vatwork/vatwork/internal/syncutil/pool"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 )
@@ -78,7 +79,8 @@ func (n *Node) callBeforeStop(ctx context.Context) {
 	n.mu.Unlock()
 	var calls sync.WaitGroup
 	for _, f := range n.beforeStop { // It no longer changes.
-		calls.Go(func() { f(ctx) })
+		calls.Add(1)
+		go n.callHook(ctx, f, calls.Done)
 	}
 	returned := make(chan struct{})
 	go func() {
@@ -96,11 +98,32 @@ func (n *Node) callBeforeStop(ctx context.Context) {
 	}
 }
 
+// callHook runs a function of BeforeStop. It calls done when the function returns or calls Close, which waits for the stop.
+func (n *Node) callHook(ctx context.Context, f func(context.Context), done func()) {
+	g := pool.CurrentGoroutine()
+	n.mu.Lock()
+	n.runningHooks[g] = done
+	n.mu.Unlock()
+	defer n.excuseHook(g)
+	f(ctx)
+}
+
+// excuseHook ends the stop's wait for the function of BeforeStop that runs on g, if any.
+func (n *Node) excuseHook(g pool.Goroutine) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if done := n.runningHooks[g]; done != nil {
+		delete(n.runningHooks, g)
+		done()
+	}
+}
+
 // Close shuts the node down gracefully, within Config.Grace. It runs the functions of BeforeStop, leaves the cluster,
 // moves reconnecting references to other hosts (see Find), and continues like [vat.Vat.Shutdown]. It returns nil only if
 // nothing was cut off. Otherwise the error counts the work, and wraps context.DeadlineExceeded if the time ran out. Close
-// returns once the node has fully stopped, and is idempotent. A method may close its own node.
+// returns once the node has fully stopped, and is idempotent. A method or a function of BeforeStop may close its own node.
 func (n *Node) Close() error {
+	n.excuseHook(pool.CurrentGoroutine())
 	stop.SequenceOf(n.vat).ExcuseCaller()
 	return n.close()
 }

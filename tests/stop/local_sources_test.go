@@ -247,3 +247,19 @@ func TestMessageClosesItsNode(t *testing.T) {
 		<-closed
 	})
 }
+
+// TestBeforeStopClosesItsNode calls Close from a function of BeforeStop. The stop waits only for the other functions.
+func TestBeforeStopClosesItsNode(t *testing.T) {
+	simulateStop(t, func(s stopTest) {
+		one, closed := s.Start("one"), make(chan error)
+		one.BeforeStop(func(context.Context) { closed <- one.Close() })
+		one.BeforeStop(func(context.Context) {
+			time.Sleep(2 * time.Second)
+			if one.Context().Err() != nil {
+				s.Error("the stop didn't wait for the other function")
+			}
+		})
+		s.closeWithin(3*time.Second, one)
+		s.must(<-closed)
+	})
+}
