@@ -291,7 +291,7 @@ func (s *shutdown) leftover(ctx context.Context) error {
 	var held engine.Count
 	s.local.Loop.Run(func() { held = s.otherWork() })
 	holds := int(s.holds.Load())
-	texts := []string{s.peers.InFlight(), s.local.Leftover(s.supervisor)}
+	texts := append([]string{s.peers.InFlight()}, s.local.Leftover(s.supervisor)...)
 	if holds > 0 {
 		texts = append(texts, fmt.Sprintf("%d calls of browsers or of Vat.Hold are in flight", holds))
 	}

@@ -124,3 +124,34 @@ func TestStuckBeforeStopKeepsDeadline(t *testing.T) {
 		time.Sleep(time.Minute)
 	})
 }
+
+// TestDeadlineCountsCallbacks stops a node whose callbacks have more to do than fits into the grace period.
+func TestDeadlineCountsCallbacks(t *testing.T) {
+	const step = 700 * time.Millisecond
+	for name, begin := range map[string]func(stopTest, *vatwork.Node){
+		"queued functions": func(s stopTest, n *vatwork.Node) {
+			self := s.spawnSelf(n)
+			for range 30 {
+				self.Do(func() { time.Sleep(step) })
+			}
+		},
+		"timer that keeps calling": func(s stopTest, n *vatwork.Node) {
+			sink := s.spawnSink(n, func(context.Context) error { return nil })
+			_, err := s.spawnSelf(n).After(time.Millisecond, func(ctx context.Context) {
+				for sink.Update(ctx, 0) == nil {
+					time.Sleep(step)
+				}
+			})
+			s.must(err)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulateStop(t, func(s stopTest) {
+				one := s.Start("one")
+				begin(s, one)
+				time.Sleep(time.Second)
+				s.wantCutoff(one)
+			})
+		})
+	}
+}

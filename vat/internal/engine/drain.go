@@ -46,6 +46,7 @@ type drain struct {
 	// These belong to the loop.
 	peers                 drainPeers
 	anyWork, acceptedWork activity
+	awaitsCallbacks       bool              // The latest survey waited for running callbacks.
 	overdue               []<-chan struct{} // see OverdueShutdowns; each is closed when its method returns
 	lost                  int               // see Survey.Lost
 }

@@ -72,7 +72,8 @@ func (e *Engine) Survey(s *actors.Supervisor, others func() Count) (now Survey) 
 		hasAccepted = hasAccepted || now.AbortsCalls && callbacks.Accepted > 0 // A client's timer may be waiting for them.
 		hasAny := n.All+rest.All > 0 || now.HasCalls || d.admitted.Load() != admitted
 		hasAccepted = d.acceptedWork.isRecent(hasAccepted, now.Progress, d.CallbackTime) && callbacks.Accepted > 0 || hasAccepted
-		hasAny = d.anyWork.isRecent(hasAny, d.admitted.Load(), d.CallbackTime) && callbacks.All > 0 || hasAny
+		d.awaitsCallbacks = d.anyWork.isRecent(hasAny, d.admitted.Load(), d.CallbackTime) && callbacks.All > 0
+		hasAny = hasAny || d.awaitsCallbacks
 		d.hasAccepted.Store(!isFinishing || hasAccepted)
 		now.IsIdle = isFinishing && !hasAny && !hasAccepted
 		now.IsSettled = e.exchangeStatus(now.IsIdle, now.AwaitsPeers)
@@ -254,13 +255,15 @@ func (b *binding) AwaitsStop() bool {
 	return b.e.IsDraining() && slices.ContainsFunc(b.running(), func(m *Incoming) bool { return m.lifetimeNow() == excused })
 }
 
-// Leftover describes the work in mailboxes that a stop cuts off, or returns "". It leaves out the calls of peers whose
-// sessions have calls in flight, because those are counted, too.
-func (e *Engine) Leftover(s *actors.Supervisor) string {
+// Leftover describes the work in mailboxes that a stop cuts off: everything that Survey waits for. It leaves out the calls
+// of peers whose sessions have calls in flight, because those are counted, too.
+func (e *Engine) Leftover(s *actors.Supervisor) (texts []string) {
 	boxes := e.mailboxes(s)
-	var calls, messages, sent int
+	var calls, messages, callbacks, sent int
+	var awaitsCallbacks bool
 	isCounted := map[*session.Session]bool{}
 	e.Loop.Run(func() { // Open parcels close before this turn.
+		awaitsCallbacks = e.drain.awaitsCallbacks
 		for _, peer := range e.Core.Sessions() {
 			isCounted[peer] = peer.HasCalls()
 		}
@@ -273,7 +276,9 @@ func (e *Engine) Leftover(s *actors.Supervisor) string {
 	for _, box := range boxes {
 		box.Each(func(x *mailbox.Entry, count int, place mailbox.Place) {
 			switch _, role := roleOf(x, place); {
-			case role != isWork || x.Kind == mailbox.Callback || isCounted[sessionOf(x.Work)]:
+			case role == noWork || role == isCallback && !awaitsCallbacks || isCounted[sessionOf(x.Work)]:
+			case role == isCallback || x.Kind == mailbox.Callback:
+				callbacks += count
 			case x.Kind.IsCall():
 				calls += count
 			default:
@@ -281,11 +286,14 @@ func (e *Engine) Leftover(s *actors.Supervisor) string {
 			}
 		})
 	}
-	if calls+messages+sent == 0 {
-		return ""
+	if calls+messages+sent > 0 {
+		texts = append(texts, fmt.Sprintf(
+			"%d calls and %d one-way messages were left in mailboxes, and %d sent messages were not acknowledged", calls, messages, sent))
 	}
-	return fmt.Sprintf("%d calls and %d one-way messages were left in mailboxes, and %d sent messages were not acknowledged",
-		calls, messages, sent)
+	if callbacks > 0 {
+		texts = append(texts, fmt.Sprintf("%d runs of timers, monitors, reminders or Do had not finished", callbacks))
+	}
+	return texts
 }
 
 // sessionOf returns the session that the work of an entry has come by, or nil.
