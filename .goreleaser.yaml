@@ -33,7 +33,7 @@ archives:
     format_overrides:
       - goos: windows
         formats: [zip]
-    files: [LICENSE, README.md, completions/*, notices/**/*]
+    files: [LICENSE, README.md, completions/*, notices]
 
 checksum:
   name_template: checksums.txt
