@@ -23,7 +23,7 @@ import (
 // shared lane, and keeps it if the receiver turns out to be full. Once that is used up, senders wait for their own promise
 // to resolve, and then for its receiver alone.
 //
-// Any goroutine may use Credit, Local, Trunk and BatchSize. All else belongs to the loop.
+// Any goroutine may use Credit, Local, Trunk, BatchSize, IsShared, HasExactBatches and Begun. All else belongs to the loop.
 type Lane struct {
 	Credit *mailbox.Credit
 	Local  Receiver // nil unless the receiver is an object of this vat
