@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/vatwork/vatwork/internal/testutil/longtests"
 )
@@ -95,6 +96,14 @@ func TestHostsTwoHomes(t *testing.T) {
 	c.must(c.network.plug(1, true))
 	c.tell(c.nodes, order{Alive: 2})
 	for c.say(c.nodes[1], "together") != c.nodes[0].Name { // which was first
+	}
+	// Callers move as soon as the name does. The service closes itself after that, and only then can the node have another.
+	for end := time.Now().Add(keyPatience); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
+		if _, err := c.nodes[1].ask(order{Serve: ownFile}); err == nil {
+			t.Fatal("the second node serves ledgers again")
+		} else if !strings.Contains(err.Error(), "serves durable objects already") {
+			break
+		}
 	}
 	c.wantRefused(c.nodes[1], "two nodes have objects of the kind")
 }

@@ -225,19 +225,21 @@ func TestMetricsOfManyMethods(t *testing.T) {
 		m := capnp.Method{InterfaceID: 1, MethodID: uint16(i), InterfaceName: "large.capnp:Large", MethodName: fmt.Sprintf("method%04d", i)}
 		callOnce(t, n, m)
 	}
-	page := pageAt(t, n, "/metrics")
-	wait(t, "an export of the last method", func() bool { return strings.Contains(got("/v1/metrics"), name(methods-1)) })
-	for where, text := range map[string]string{"/metrics": page, "the collector": got("/v1/metrics")} {
+	hasAll := func(text string) bool {
 		found := map[string]bool{} // A search for each name would read the megabytes of text 2100 times.
 		for _, rest := range strings.Split(text, prefix) {
 			found[prefix+rest[:min(4, len(rest))]] = true
 		}
 		for i := range methods {
 			if !found[name(i)] {
-				t.Fatalf("%s does not have %s", where, name(i))
+				return false
 			}
 		}
+		return true
 	}
+	// Another goroutine may count a capnpc-go call after its answer is done, so the last method needn't be counted last.
+	wait(t, "/metrics has every method", func() bool { return hasAll(pageAt(t, n, "/metrics")) })
+	wait(t, "the collector has every method", func() bool { return hasAll(got("/v1/metrics")) })
 }
 
 // TestMetricsInUTF8 serves metrics of a method whose name is not UTF-8. Peers can send such names
