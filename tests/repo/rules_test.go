@@ -107,7 +107,9 @@ func checkVatLayers(s source) []string {
 	var wrong []string
 	for _, p := range s.imports() {
 		to := strings.TrimPrefix(p, module+"/")
-		if slices.Contains(vatLayers[:from], to) || vatTestSupport.MatchString(to) {
+		isUnlisted := strings.HasPrefix(to, "vat/") && !slices.Contains(vatLayers, to)
+		isAbove := slices.Contains(vatLayers[:from], to) || vatTestSupport.MatchString(to)
+		if isAbove || isUnlisted && strings.HasPrefix(s.dir(), "vat/internal/") {
 			wrong = append(wrong, fmt.Sprintf("%s imports %s, which is not below it in vatLayers", s.path, to))
 		}
 	}
