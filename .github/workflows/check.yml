@@ -19,7 +19,7 @@ concurrency:
 jobs:
   check:
     runs-on: ubuntu-latest
-    timeout-minutes: 120
+    timeout-minutes: 300 # The long checks take about three hours on two cores.
     container:
       image: golang:1.26-bookworm # ./check installs its tools from Debian's packages.
       # Tests make network namespaces, and configure them in /proc/sys.
