@@ -106,6 +106,7 @@ func TestRules(t *testing.T) {
 		{"a lower layer of the vat", "vat/internal/flow/x.go", `package flow; import _ "` + module + `/vat/internal/wire"`, checkVatLayers, 0},
 		{"test support in the vat", "vat/x.go", `package vat; import _ "` + module + `/vat/internal/testapi"`, checkVatLayers, 1},
 		{"a package that vatLayers does not have", "vat/internal/util/x.go", `package util`, checkVatLayers, 1},
+		{"an import from outside the layers", "vat/internal/graph/x.go", `package graph; import _ "` + module + `/vat/trace"`, checkVatLayers, 1},
 		{"a clock", "vat/internal/session/x.go", `package session; import "time"; var x = time.Now()`, checkPurity, 1},
 		{"a duration", "vat/internal/session/x.go", `package session; import "time"; const x = time.Second`, checkPurity, 0},
 		{"a socket", "vat/internal/graph/x.go", `package graph; import _ "net"`, checkPurity, 1},
