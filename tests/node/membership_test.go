@@ -1,31 +1,65 @@
 package node
 
 import (
+	"io"
+	"net"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/cluster"
 )
 
-// TestRefusedNode joins two clusters that both have a bob. The members keep the bob of their own cluster, so the other bob is
-// not ready, and says why.
+// lateSeed returns a gossip address that rejects connections until open is called. From then on, it forwards them to n.
+func lateSeed(t *testing.T, n *vatwork.Node) (address string, open func()) {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var isOpen atomic.Bool
+	var all sync.WaitGroup
+	t.Cleanup(func() { listener.Close(); all.Wait() })
+	forward := func(in net.Conn) {
+		defer in.Close()
+		if !isOpen.Load() {
+			return
+		}
+		if out, err := net.Dial("tcp", n.Member().GossipAddr()); err == nil {
+			all.Go(func() { io.Copy(out, in); out.Close() })
+			io.Copy(in, out)
+		}
+	}
+	all.Go(func() {
+		for in, err := listener.Accept(); err == nil; in, err = listener.Accept() {
+			all.Go(func() { forward(in) })
+		}
+	})
+	return listener.Addr().String(), func() { isOpen.Store(true) }
+}
+
+// TestRefusedNode lets a running node reach a cluster that already has its name. The node becomes unready, and says why.
+//
+// No node joins during the merge. It would keep whichever bob it met first, and then the members would disagree.
 func TestRefusedNode(t *testing.T) {
 	alice, _ := start(t, configure(t, "alice"))
 	bob, _ := start(t, configure(t, "bob", joining(alice), func(c *vatwork.Config) { c.Health = "127.0.0.1:0" }))
-	stranger, _ := start(t, configure(t, "stranger", beOpen)) // It has no gossip key, so joining it fails.
-	other, _ := start(t, configure(t, "bob", joining(stranger), func(c *vatwork.Config) { c.Health = "127.0.0.1:0" }))
+	if err := alice.Member().WaitFor(t.Context(), bob.Vat().ID()); err != nil {
+		t.Fatal(err)
+	}
+	seed, open := lateSeed(t, alice)
+	other, _ := start(t, configure(t, "bob", func(c *vatwork.Config) { c.Join, c.Health = []string{seed}, "127.0.0.1:0" }))
 	if status, text := get(t, other, "/readyz"); status != 200 {
 		t.Errorf("GET /readyz of a node that is alone = %d %q, want 200", status, text)
 	}
-	start(t, configure(t, "carol", joining(alice), func(c *vatwork.Config) { c.Join = append(c.Join, other.Member().GossipAddr()) }))
-	if err := other.Member().WaitFor(t.Context(), alice.Vat().ID()); err != nil {
-		t.Fatal(err)
-	}
-	status, text := 200, ""
-	for status == 200 {
+	open()
+	var status int
+	var text string
+	wait(t, "the other bob is unready", func() bool {
 		status, text = get(t, other, "/readyz")
-	}
+		return status != 200
+	})
 	if status != 503 || !strings.Contains(text, bob.Vat().ID().Short()) || !strings.Contains(text, "another name") {
 		t.Errorf("GET /readyz = %d %q, want 503, the vat that has the name, and what to do", status, text)
 	}
