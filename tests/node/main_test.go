@@ -22,7 +22,6 @@ import (
 	"github.com/vatwork/vatwork/vat/names"
 )
 
-// addressOf returns n in the format of ClientConfig.Nodes.
 func TestMain(m *testing.M) {
 	// Nodes without Config.GossipKey keep one there, and find each other.
 	folder, err := os.MkdirTemp("", "config")
@@ -38,6 +37,7 @@ func TestMain(m *testing.M) {
 	}))
 }
 
+// addressOf returns n in the format of ClientConfig.Nodes.
 func addressOf(n *vatwork.Node) string {
 	return string(n.Vat().ID()) + "@" + strings.TrimPrefix(n.Vat().Addrs()[0], "tcp!")
 }

@@ -248,9 +248,9 @@ func TestMetricsInUTF8(t *testing.T) {
 	n, _ := start(t, configure(t, "n", func(c *vatwork.Config) { c.Metrics = "127.0.0.1:0" }))
 	m := capnp.Method{InterfaceID: 1, InterfaceName: "caf\xe9", MethodName: "greet"}
 	callOnce(t, n, m)
-	if text := pageAt(t, n, "/metrics"); !strings.Contains(text, "rpc_method=\"caf\uFFFD.greet\"") {
-		t.Errorf("the metrics have no method called caf\uFFFD.greet:\n%s", text)
-	}
+	wait(t, "the metrics have a method called caf\uFFFD.greet", func() bool {
+		return strings.Contains(pageAt(t, n, "/metrics"), "rpc_method=\"caf\uFFFD.greet\"")
+	})
 }
 
 // wait waits until is returns true.
