@@ -139,6 +139,7 @@ func polite(_ context.Context, name string) (string, error) { return "Hello, " +
 
 // A pair is two vats, one of which serves a shop.
 type pair struct {
+	network        *transport.Memory
 	server, client *vat.Vat
 	shop           ref.Ref // the client's reference to it
 }
@@ -167,7 +168,7 @@ func forBoth(t *testing.T, run func(*testing.T, starter)) {
 
 func startPair(t *testing.T, cfg vat.Config) pair {
 	network := transport.NewMemory()
-	p := pair{server: startIn(t, network, "server", cfg)}
+	p := pair{network: network, server: startIn(t, network, "server", cfg)}
 	cfg.Offer, cfg.OfferBy = nil, nil
 	p.client = startIn(t, network, "client", cfg)
 	p.shop = vat.Bootstrap[anyShop](t.Context(), p.client, p.server.ID(), p.server.Addrs()...).Ref

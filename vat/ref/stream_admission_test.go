@@ -2,6 +2,7 @@ package ref_test
 
 import (
 	"context"
+	"fmt"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -29,8 +30,10 @@ func TestStreamsNeedNoAdmission(t *testing.T) {
 		}
 		greet := func(ctx context.Context) error { _, err := callGreet(ctx, p.shop, ""); return err }
 		begin(greet)
-		for range streams {
-			x := vat.Bootstrap[anyShop](t.Context(), p.client, p.server.ID(), p.server.Addrs()...).Ref
+		for i := range streams {
+			// References of one vat share their credit for the object. A second stream would wait for it, and so would Start.
+			writer := startIn(t, p.network, fmt.Sprint("writer", i), vat.Config{})
+			x := vat.Bootstrap[anyShop](t.Context(), writer, p.server.ID(), p.server.Addrs()...).Ref
 			begin(func(ctx context.Context) error {
 				for range calls {
 					if err := callWrite(ctx, x, nil); err != nil {
