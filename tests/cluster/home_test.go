@@ -97,7 +97,7 @@ func TestHostsTwoHomes(t *testing.T) {
 	c.tell(c.nodes, order{Alive: 2})
 	for c.say(c.nodes[1], "together") != c.nodes[0].Name { // which was first
 	}
-	// Callers move as soon as the name does. The service closes itself after that, and only then can the node have another.
+	// The losing service closes asynchronously, after callers have moved. Until then, the node can't start a new one.
 	for end := time.Now().Add(keyPatience); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
 		if _, err := c.nodes[1].ask(order{Serve: ownFile}); err == nil {
 			t.Fatal("the second node serves ledgers again")

@@ -41,7 +41,7 @@ func lateSeed(t *testing.T, n *vatwork.Node) (address string, open func()) {
 
 // TestRefusedNode lets a running node reach a cluster that already has its name. The node becomes unready, and says why.
 //
-// No node joins during the merge. It would keep whichever bob it met first, and then the members would disagree.
+// The cluster is complete before the second bob connects. A node that joined later could accept either bob.
 func TestRefusedNode(t *testing.T) {
 	alice, _ := start(t, configure(t, "alice"))
 	bob, _ := start(t, configure(t, "bob", joining(alice), func(c *vatwork.Config) { c.Health = "127.0.0.1:0" }))

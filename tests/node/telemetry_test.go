@@ -237,7 +237,7 @@ func TestMetricsOfManyMethods(t *testing.T) {
 		}
 		return true
 	}
-	// Another goroutine may count a capnpc-go call after its answer is done, so the last method needn't be counted last.
+	// Metrics of capnpc-go calls are recorded asynchronously, in any order, so wait for all of them.
 	wait(t, "/metrics has every method", func() bool { return hasAll(pageAt(t, n, "/metrics")) })
 	wait(t, "the collector has every method", func() bool { return hasAll(got("/v1/metrics")) })
 }

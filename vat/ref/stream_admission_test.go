@@ -31,7 +31,7 @@ func TestStreamsNeedNoAdmission(t *testing.T) {
 		greet := func(ctx context.Context) error { _, err := callGreet(ctx, p.shop, ""); return err }
 		begin(greet)
 		for i := range streams {
-			// References of one vat share their credit for the object. A second stream would wait for it, and so would Start.
+			// Each stream gets its own vat. Streams of one vat share a flow control limit, so Start could block on the second.
 			writer := startIn(t, p.network, fmt.Sprint("writer", i), vat.Config{})
 			x := vat.Bootstrap[anyShop](t.Context(), writer, p.server.ID(), p.server.Addrs()...).Ref
 			begin(func(ctx context.Context) error {
