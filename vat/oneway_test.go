@@ -133,6 +133,37 @@ func TestOneWayBackpressure(t *testing.T) {
 	}, vat.Admitting(actors.Admission{Calls: 10}))
 }
 
+// TestBackpressureBesideRelay alternates between a relay and a stuck actor, so that their messages reuse each other's memory. A message
+// through a relay must not wait in a mailbox, but the next one must.
+func TestBackpressureBesideRelay(t *testing.T) {
+	onStage(t, func(tr *troupe) {
+		stuck := tr.mustSpawn(role{name: "stuck"}, vat.Admitting(actors.Admission{Calls: 10}))
+		relayed, relay := vat.NewRelay[greeting.Greeter](tr.vat)
+		defer relay.End(gameOver)
+		defer relayed.Release()
+		relay.Connect(vat.ToClient(tr.vat, tr.mustSpawn(role{name: "other"})))
+		wait := tr.begin(stuck, "hang")
+		timeouts := 0
+		for sent := uint32(0); sent < 1000 && timeouts < 20; sent++ {
+			synctest.Wait()
+			send(tr, relayed, 1)
+			ctx, cancel := context.WithTimeout(tr.Context(), time.Second)
+			err := ticker.Subscriber(stuck).Update(vat.OneWay(ctx), 1)
+			cancel()
+			if errors.Is(err, context.DeadlineExceeded) {
+				timeouts++
+			} else if err != nil {
+				tr.Errorf("Update() = %v, want it to wait for room", err)
+				break
+			}
+		}
+		if timeouts < 20 {
+			tr.Errorf("the sender waited %d times, want 20", timeouts)
+		}
+		_, _ = wait()
+	})
+}
+
 // TestOneWayAfterGo lets later messages run beside one that has called Go, and keeps the actor alive for queued messages.
 func TestOneWayAfterGo(t *testing.T) {
 	byEachRoute(t, func(_ *testing.T, tr *troupe, _ *vat.Vat, x greeting.Greeter) {

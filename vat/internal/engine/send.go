@@ -71,14 +71,15 @@ func (c *Call) recycle() {
 		spareCalls.Put(c)
 		return
 	}
-	size := c.root.Size()
+	content, root, refs := c.local.Content, c.root, c.params.Refs
+	size := root.Size()
 	if c.local.Size > 8+int(size.DataSize)+8*int(size.PointerCount) { // It has text or lists.
 		c.paramContent().Release()
-		c.local.Content = nil
+		content, root = nil, capnp.Struct{}
 	}
-	clear(c.params.Refs)
-	c.receipt, c.function = receipt{}, function{}
-	c.to, c.ctx, c.e, c.mode, c.params.Refs, c.params.Spare = nil, nil, nil, unsent, c.params.Refs[:0], capnp.Struct{}
+	clear(refs)
+	*c = Call{}
+	c.local.Content, c.root, c.params.Refs = content, root, refs[:0]
 	spareMessagesFor(size).Put(c)
 }
 
