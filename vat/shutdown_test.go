@@ -120,6 +120,36 @@ func TestShutdownLetsCallsBackIn(t *testing.T) {
 	}, "alice", "bob")
 }
 
+// TestShutdownIgnoresBootstrap stops a vat whose Bootstrap has no answer. That is no work, but a call that is pipelined on it is.
+func TestShutdownIgnoresBootstrap(t *testing.T) {
+	inWorld(t, func(w *world) {
+		ask := func(name string) testapi.Probe {
+			w.at(name).connected("bob")
+			w.link(name, "bob").Hold()
+			p := testapi.Probe(w.at(name).Bootstrap(w.Context(), w.at("bob").ID()))
+			w.Cleanup(p.Release)
+			return p
+		}
+		ask("alice")
+		ctx, cancel := context.WithTimeout(w.Context(), 10*time.Second)
+		defer cancel()
+		if err := w.at("alice").Shutdown(ctx); err != nil || ctx.Err() != nil {
+			w.Errorf("Shutdown() = %v, want nil before its deadline", err)
+		}
+		w.link("alice", "bob").Free()
+
+		_, client := newProbe()
+		wait := callBack(w.Context(), ask("carol"), client, 1)
+		client.Release()
+		done := w.at("carol").shutDown(w.Context())
+		wantPending(w, done)
+		w.link("carol", "bob").Free()
+		if err := errors.Join(wait(), receive(w, "end of Shutdown", done)); err != nil {
+			w.Errorf("with a pipelined call: %v", err)
+		}
+	}, "alice", "bob", "carol")
+}
+
 // TestShutdownInTime shuts down a vat with a call that never ends, which takes until the deadline.
 // Then it shuts down a vat without calls, which takes no time.
 func TestShutdownInTime(t *testing.T) {

@@ -28,6 +28,7 @@ func (s *Session) askBootstrap(response *Response, err error) {
 		return
 	}
 	question := s.ask(nil)
+	question.marks |= isBootstrap
 	s.send(rpc.Message{Kind: rpc.Bootstrap, ID: question.id})
 	question.carry(response)
 }

@@ -51,6 +51,7 @@ const (
 	isIncidental                          // see rpc.Token
 	isLongLived                           // see MarkLongLived
 	answersMessage                        // It is the third-party answer to a one-way or streaming call.
+	isBootstrap                           // It runs no method. Calls on its result are questions of their own.
 )
 
 // BeginDrain begins a graceful stop. It refuses nothing yet. Only its first call has an effect.
@@ -152,7 +153,7 @@ func (q *question) isWork() bool {
 	if !q.isInFlight() || d.phase == notDraining {
 		return q.isInFlight()
 	}
-	return q.marks&isLongLived == 0 && (q.isMessage || q.marks&answersMessage != 0 || !d.AbortsOwnCalls) && !d.IsBackground(q.method())
+	return q.marks&(isLongLived|isBootstrap) == 0 && (q.isMessage || q.marks&answersMessage != 0 || !d.AbortsOwnCalls) && !d.IsBackground(q.method())
 }
 
 // reportLoss tells a stop that the session is ending, unless the vat itself is closing.
@@ -172,7 +173,7 @@ func (s *Session) Owes(r *Response) bool {
 
 // isAborted reports whether q is no work only because of Drain.AbortsOwnCalls.
 func (q *question) isAborted() bool {
-	return q.isInFlight() && !q.isWork() && q.marks&(isLongLived|isIncidental) == 0 && !q.s.vat.drain.IsBackground(q.method())
+	return q.isInFlight() && !q.isWork() && q.marks&(isLongLived|isIncidental|isBootstrap) == 0 && !q.s.vat.drain.IsBackground(q.method())
 }
 
 // lacksToken reports whether the stop waits for q although its callbacks have no token.
