@@ -30,7 +30,10 @@ func (r *Ref) Resolve(ctx context.Context) error {
 	r.enterLoop()
 	e.Loop.Do(turns.Func(w.check))
 	if err, ok := awaitPromise(ctx, r, w.done); ok {
-		return err
+		if err == nil || !isPastDeadline(ctx) || ctx.Done() == nil {
+			return err
+		}
+		<-ctx.Done() // The callee may have noticed the deadline first. As with a call, the caller gets the error of its own context.
 	}
 	e.Loop.Do(turns.Func(func() {
 		if w.promise != nil {

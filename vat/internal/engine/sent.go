@@ -83,9 +83,12 @@ func (c *Call) Returned() turns.Task {
 }
 
 // isOverdue reports whether the caller's deadline has passed, so the call is about to be given up.
-func (c *Call) isOverdue() bool {
-	d, ok := c.ctx.Deadline()
-	return ok && c.phase != kept && !time.Now().Before(d)
+func (c *Call) isOverdue() bool { return c.phase != kept && isPastDeadline(c.ctx) }
+
+// isPastDeadline reports whether the deadline of ctx has passed, even if its timer has not ended ctx yet.
+func isPastDeadline(ctx context.Context) bool {
+	d, ok := ctx.Deadline()
+	return ok && !time.Now().Before(d)
 }
 
 // takeResults takes the results, and returns the last phase of c.
