@@ -133,8 +133,8 @@ func TestOneWayBackpressure(t *testing.T) {
 	}, vat.Admitting(actors.Admission{Calls: 10}))
 }
 
-// TestBackpressureBesideRelay alternates between a relay and a stuck actor, so that their messages reuse each other's memory. A message
-// through a relay must not wait in a mailbox, but the next one must.
+// TestBackpressureBesideRelay checks that a send to a full mailbox waits for room, even right after a send through a relay. The two
+// sends reuse one pooled engine.Call, so the first must leave no state in it.
 func TestBackpressureBesideRelay(t *testing.T) {
 	onStage(t, func(tr *troupe) {
 		stuck := tr.mustSpawn(role{name: "stuck"}, vat.Admitting(actors.Admission{Calls: 10}))
@@ -144,7 +144,7 @@ func TestBackpressureBesideRelay(t *testing.T) {
 		relay.Connect(vat.ToClient(tr.vat, tr.mustSpawn(role{name: "other"})))
 		wait := tr.begin(stuck, "hang")
 		timeouts := 0
-		for sent := uint32(0); sent < 1000 && timeouts < 20; sent++ {
+		for sent := 0; sent < 1000 && timeouts < 20; sent++ {
 			synctest.Wait()
 			send(tr, relayed, 1)
 			ctx, cancel := context.WithTimeout(tr.Context(), time.Second)

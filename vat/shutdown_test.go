@@ -120,7 +120,8 @@ func TestShutdownLetsCallsBackIn(t *testing.T) {
 	}, "alice", "bob")
 }
 
-// TestShutdownIgnoresBootstrap stops a vat whose Bootstrap has no answer. That is no work, but a call that is pipelined on it is.
+// TestShutdownIgnoresBootstrap checks that Shutdown doesn't wait for an unanswered Bootstrap request, but does wait for a call that
+// is pipelined on one.
 func TestShutdownIgnoresBootstrap(t *testing.T) {
 	inWorld(t, func(w *world) {
 		ask := func(name string) testapi.Probe {

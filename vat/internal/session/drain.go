@@ -51,7 +51,7 @@ const (
 	isIncidental                          // see rpc.Token
 	isLongLived                           // see MarkLongLived
 	answersMessage                        // It is the third-party answer to a one-way or streaming call.
-	isBootstrap                           // It runs no method. Calls on its result are questions of their own.
+	isBootstrap                           // The stop doesn't wait for a Bootstrap, only for the calls that are pipelined on it.
 )
 
 // BeginDrain begins a graceful stop. It refuses nothing yet. Only its first call has an effect.
