@@ -83,7 +83,7 @@ func (s *shutdown) withdraw(ctx, work context.Context) {
 	}
 	s.local.BeginDrain(engine.DrainConfig{
 		Deadline: deadline, CallbackTime: min(time.Until(deadline)/4, maxCallbackTime), AbortsOwnCalls: s.plan.AbortsOwnCalls,
-		IsBackground: isBackground, IsReminder: isReminder, Refusal: peers.ErrShutdown,
+		IsBackground: isBackground, IsUrgent: isUrgent, IsReminder: isReminder, Refusal: peers.ErrShutdown,
 	})
 	s.participants = s.stop.begin()
 	for _, p := range s.participants {
@@ -312,6 +312,8 @@ func (s *shutdown) leftover(ctx context.Context) error {
 func isBackground(m rpc.Method) bool {
 	return m.Interface == capability.Watched.ID() || m == rpc.DrainStatus || m == flow.AskLimit || stop.IsBackground(m.Interface, m.Ordinal)
 }
+
+func isUrgent(m rpc.Method) bool { return stop.IsUrgent(m.Interface, m.Ordinal) }
 
 func isReminder(m rpc.Method) bool { return stop.IsReminder(m.Interface, m.Ordinal) }
 

@@ -49,7 +49,8 @@ type Commands struct {
 
 // These commands show what a stopping node waits for, and end it.
 func init() {
-	stop.Background(ControlMethods(nil, nil), "status", "directory", "members", "tree", "subtree", "calls", "waiting", "health", "cancel")
+	stop.Background(ControlMethods(nil, nil), "status", "directory", "members", "tree", "subtree", "calls", "waiting", "health")
+	stop.Urgent(ControlMethods(nil, nil), "cancel")
 }
 
 // Client returns the bootstrap capability for a command.

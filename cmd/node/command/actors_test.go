@@ -83,10 +83,26 @@ func TestActorCommands(t *testing.T) {
 	v.want(exitUsage, "ID is missing", "shop", "stop")
 }
 
-// TestCommandsReachStoppingNode finds the call that holds up a stop, and cancels it.
+// slowLog discards log lines. It delays the one between the effect of "vatnode cancel" and its reply, so that a stop that
+// doesn't wait for the reply can finish first.
+type slowLog struct{}
+
+func (slowLog) Enabled(context.Context, slog.Level) bool { return true }
+func (l slowLog) WithAttrs([]slog.Attr) slog.Handler     { return l }
+func (l slowLog) WithGroup(string) slog.Handler          { return l }
+
+func (slowLog) Handle(_ context.Context, r slog.Record) error {
+	if r.Message == "call canceled by a command" {
+		time.Sleep(500 * time.Millisecond)
+	}
+	return nil
+}
+
+// TestCommandsReachStoppingNode finds the call that holds up a stop, and cancels it. The node replies before it closes.
 func TestCommandsReachStoppingNode(t *testing.T) {
 	v := newVillage(t)
-	shop, err := vatwork.Start(t.Context(), vatwork.Config{Name: "shop", Data: v.data("shop"), Grace: time.Hour, Logger: slog.New(slog.DiscardHandler)})
+	log := slog.New(slowLog{})
+	shop, err := vatwork.Start(t.Context(), vatwork.Config{Name: "shop", Data: v.data("shop"), Grace: time.Hour, Logger: log})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -111,7 +127,9 @@ func TestCommandsReachStoppingNode(t *testing.T) {
 		t.Fatalf("vatnode calls lists %+v, want the stuck call", calls)
 	}
 	v.want(exitOK, calls[0].ID+" has run", "shop", "tree")
-	v.want(exitOK, "", "shop", "cancel", calls[0].ID)
+	if says, code := v.try("shop", "cancel", calls[0].ID); code != exitOK {
+		t.Errorf("vatnode cancel: exit code %d: %s", code, says)
+	}
 	if err := <-closed; err != nil {
 		t.Errorf("Close() = %v", err)
 	}

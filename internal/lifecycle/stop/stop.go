@@ -47,20 +47,31 @@ type method struct {
 }
 
 // These are written only during package initialization.
-var background, reminders = map[method]bool{}, map[method]bool{}
+var background, urgent, reminders = map[method]bool{}, map[method]bool{}, map[method]bool{}
 
 // Background declares that the named methods are housekeeping, such as long polls. They keep references working while a
 // vat stops, so it serves them, and doesn't wait for them. Call Background from init.
-func Background(methods []server.Method, names ...string) {
+func Background(methods []server.Method, names ...string) { declare(background, methods, names) }
+
+// Urgent declares that a stopping vat accepts peers' calls of the named methods, and finishes them like other work. Use it
+// instead of Background if the caller has to learn that its call took effect. Call Urgent from init.
+func Urgent(methods []server.Method, names ...string) { declare(urgent, methods, names) }
+
+func declare(set map[method]bool, methods []server.Method, names []string) {
 	for _, name := range names {
 		m := methods[slices.IndexFunc(methods, func(m server.Method) bool { return m.MethodName == name })]
-		background[method{m.InterfaceID, m.MethodID}] = true
+		set[method{m.InterfaceID, m.MethodID}] = true
 	}
 }
 
 // IsBackground reports whether a method was passed to Background.
 func IsBackground(interfaceID uint64, ordinal uint16) bool {
 	return background[method{interfaceID, ordinal}]
+}
+
+// IsUrgent reports whether a method was passed to Urgent.
+func IsUrgent(interfaceID uint64, ordinal uint16) bool {
+	return urgent[method{interfaceID, ordinal}]
 }
 
 // Reminders declares that the methods run reminders. Nobody waits for their results, and a stop may interrupt them. Call

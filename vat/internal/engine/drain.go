@@ -69,6 +69,7 @@ type DrainConfig struct {
 
 	AbortsOwnCalls bool // see session.Drain
 	IsBackground   func(rpc.Method) bool
+	IsUrgent       func(rpc.Method) bool
 	IsReminder     func(rpc.Method) bool
 	Refusal        *rpc.Exception // for peers
 }
@@ -86,7 +87,8 @@ func (e *Engine) BeginDrain(cfg DrainConfig) {
 		d.phase.Store(announced)
 		e.Core.BeginDrain(session.Drain{
 			Token: &rpc.Token{Expires: cfg.Deadline}, Incidental: d.incidental, Refusal: cfg.Refusal, AbortsOwnCalls: cfg.AbortsOwnCalls,
-			IsBackground: cfg.IsBackground, IsBusy: d.hasAccepted.Load, Admitted: d.admittedFromPeer, Lost: e.countLost,
+			IsBackground: cfg.IsBackground, IsUrgent: cfg.IsUrgent,
+			IsBusy: d.hasAccepted.Load, Admitted: d.admittedFromPeer, Lost: e.countLost,
 			IsExcused: func(r *session.Response) bool { return placeOf(r).at.lifetimeNow() == excused },
 		})
 	})

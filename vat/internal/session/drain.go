@@ -19,6 +19,7 @@ type Drain struct {
 	AbortsOwnCalls    bool           // The stop doesn't wait for this vat's calls, except one-way and streaming ones.
 
 	IsBackground func(rpc.Method) bool // Such calls are always served, and the stop doesn't wait for them.
+	IsUrgent     func(rpc.Method) bool // Such calls are always served, as incidental work.
 	IsExcused    func(*Response) bool  // The call's method waits for the stop, so the stop can't wait for it.
 	IsBusy       func() bool           // Accepted work is in progress.
 	Admitted     func(isIncidental bool)
@@ -111,7 +112,7 @@ func (s *Session) admitInDrain(call *Call, msg *rpc.Message, to graph.Destinatio
 	case call.Caller != nil && d.cutStreams[call.Caller.Stream]:
 		return d.refuse(call, msg)
 	case call.Caller.DrainToken() != nil, d.phase == sendsTokens:
-	case d.latePasses > 0, s.isCallBack(msg.Target), v.hasQuestion((*question).lacksToken), v.mayCallBack(s, to, true):
+	case d.latePasses > 0, d.IsUrgent(call.Method), s.isCallBack(msg.Target), v.hasQuestion((*question).lacksToken), v.mayCallBack(s, to, true):
 		call.Caller = call.Caller.WithToken(d.Incidental)
 	default:
 		return d.refuse(call, msg)
