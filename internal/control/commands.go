@@ -47,7 +47,8 @@ type Commands struct {
 	Expose func(name string) capnp.Client
 }
 
-// These commands show what a stopping node waits for, and end it.
+// A stopping node still serves the commands that inspect it, and cancel. A cancel can unblock the stop, so the stop has to
+// wait for its reply.
 func init() {
 	stop.Background(ControlMethods(nil, nil), "status", "directory", "members", "tree", "subtree", "calls", "waiting", "health")
 	stop.Urgent(ControlMethods(nil, nil), "cancel")

@@ -83,8 +83,8 @@ func TestActorCommands(t *testing.T) {
 	v.want(exitUsage, "ID is missing", "shop", "stop")
 }
 
-// slowLog discards log lines. It delays the one between the effect of "vatnode cancel" and its reply, so that a stop that
-// doesn't wait for the reply can finish first.
+// slowLog is a log handler that delays the reply to "vatnode cancel": the node logs after it cancels the call, and before it
+// replies. That exposes a stop that doesn't wait for the reply.
 type slowLog struct{}
 
 func (slowLog) Enabled(context.Context, slog.Level) bool { return true }
@@ -98,7 +98,8 @@ func (slowLog) Handle(_ context.Context, r slog.Record) error {
 	return nil
 }
 
-// TestCommandsReachStoppingNode finds the call that holds up a stop, and cancels it. The node replies before it closes.
+// TestCommandsReachStoppingNode lists and cancels the call that blocks a graceful stop. The cancel command must get its
+// reply before the node closes.
 func TestCommandsReachStoppingNode(t *testing.T) {
 	v := newVillage(t)
 	log := slog.New(slowLog{})

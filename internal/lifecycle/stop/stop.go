@@ -53,8 +53,8 @@ var background, urgent, reminders = map[method]bool{}, map[method]bool{}, map[me
 // vat stops, so it serves them, and doesn't wait for them. Call Background from init.
 func Background(methods []server.Method, names ...string) { declare(background, methods, names) }
 
-// Urgent declares that a stopping vat accepts peers' calls of the named methods, and finishes them like other work. Use it
-// instead of Background if the caller has to learn that its call took effect. Call Urgent from init.
+// Urgent marks methods that peers may still call during a graceful stop. Unlike with Background, the stop waits for these
+// calls, so their callers get a reply. Call Urgent from init.
 func Urgent(methods []server.Method, names ...string) { declare(urgent, methods, names) }
 
 func declare(set map[method]bool, methods []server.Method, names []string) {
