@@ -3,6 +3,7 @@ package actors
 import (
 	"cmp"
 	"fmt"
+	"math/rand/v2"
 	"time"
 
 	"github.com/vatwork/vatwork/internal/osutil/clock"
@@ -49,7 +50,8 @@ type Policy struct {
 	Within   time.Duration
 
 	// Backoff is the delay before the second restart within that interval. The first restart has none, and each further
-	// delay doubles, up to MaxBackoff. Calls wait meanwhile. If Backoff is set and exceeds MaxBackoff, it is the maximum.
+	// delay doubles. Random jitter adds up to half, but no delay exceeds MaxBackoff. Calls wait meanwhile.
+	// If Backoff is set and exceeds MaxBackoff, it is the maximum.
 	Backoff, MaxBackoff time.Duration
 
 	Children Strategy // which children restart when one of them fails
@@ -152,10 +154,12 @@ func (b *budget) retry() (wait time.Duration, ok bool) {
 	return b.policy.backoff(max(len(b.times), 1) + b.retries - 1), b.policy.On == Restart
 }
 
-// backoff returns the pause before a restart that follows n others.
+// backoff returns the pause before a restart that follows n others. Its jitter only lengthens the pause: with shorter
+// ones, an actor could use up its restarts during an outage that its policy was written to outlast.
 func (p *Policy) backoff(n int) time.Duration {
 	if n == 0 {
 		return 0
 	}
-	return clock.Backoff{First: p.Backoff, Max: p.MaxBackoff}.At(n - 1)
+	d := clock.Backoff{First: p.Backoff, Max: p.MaxBackoff, IsExact: true}.At(n - 1)
+	return d + rand.N(min(d/2, p.MaxBackoff-d)+1)
 }

@@ -52,8 +52,8 @@ func TestBudget(t *testing.T) {
 				if !ok {
 					wait = no
 				}
-				if wait != test.want[i] {
-					t.Errorf("failure %d, after %v: restart after %v, want %v (%v is never)", i, at, wait, test.want[i], no)
+				if want := test.want[i]; wait < want || wait > min(want+want/2, policy.MaxBackoff) {
+					t.Errorf("failure %d, after %v: restart after %v, want %v plus jitter (%v is never)", i, at, wait, test.want[i], no)
 				}
 			}
 			if n := len(b.times); n > max(policy.Restarts, 0) {
@@ -82,5 +82,16 @@ func TestPolicyIsChecked(t *testing.T) {
 func TestNegativeAdmission(t *testing.T) {
 	if _, err := newSettings(&HostConfig{Admission: Admission{Calls: -1}}, &defaultSettings); err == nil {
 		t.Error("newSettings() takes an Admission that allows no calls")
+	}
+}
+
+// TestRestartsHaveJitter shows that actors that fail together don't restart together.
+func TestRestartsHaveJitter(t *testing.T) {
+	policy, pauses := DefaultPolicy(), map[time.Duration]bool{}
+	for range 100 {
+		pauses[policy.backoff(3)] = true
+	}
+	if len(pauses) < 50 {
+		t.Errorf("100 actors have %d different pauses", len(pauses))
 	}
 }

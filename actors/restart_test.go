@@ -115,8 +115,8 @@ func TestBackoff(t *testing.T) {
 				}
 			}
 			wantNil(t, "the call after", <-next)
-			if took := time.Since(begin); took != want {
-				t.Errorf("it waited %v, want %v", took, want)
+			if took := time.Since(begin); took < want || took > want+want/2 {
+				t.Errorf("it waited %v, want %v and up to half more", took, want)
 			}
 		}
 	})

@@ -14,6 +14,7 @@ import (
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/internal/osutil/clock"
 	"github.com/vatwork/vatwork/saved/internal/home"
+	"github.com/vatwork/vatwork/saved/internal/keyed"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 )
@@ -131,6 +132,8 @@ func (w *workers) serve(t *testing.T, db Database) (at func(key string) chat.Roo
 // TestWakeRetried has Wake change its next time, and then fail or crash. In fake time, it runs again after a second, and its next time is kept.
 func TestWakeRetried(t *testing.T) {
 	const s, m = time.Second, time.Minute
+	keyed.ExactRetries = true
+	defer func() { keyed.ExactRetries = false }()
 	for _, c := range []struct {
 		name    string
 		runs    [][]step
@@ -188,6 +191,26 @@ func TestWakeRetried(t *testing.T) {
 			})
 		}
 	}
+}
+
+// TestWakeRetryHasJitter shows that retries come at a random time in the second half of their pause.
+func TestWakeRetryHasJitter(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		db := open(t, t.TempDir()+"/objects.db")
+		defer db.Close()
+		w := &workers{setWake: WakeAt, began: time.Now(), runs: slices.Repeat([][]step{{fail}}, 6)}
+		at, _, end := w.serve(t, db)
+		if _, err := at("daily").Say(t.Context(), ""); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(2 * time.Minute)
+		end()
+		synctest.Wait()
+		const full = 63 * time.Second
+		if len(w.woken) != 7 || w.woken[6] < full/2 || w.woken[6] >= full {
+			t.Errorf("woken after %v, want the last of 7 times between %v and %v", w.woken, full/2, full)
+		}
+	})
 }
 
 // TestWakeAfterSetting sets the clock of a machine, or lets the machine sleep, while an object waits. Timers don't notice. The object wakes a few

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"net"
 	"syscall"
 	"time"
@@ -64,7 +63,7 @@ func (n *socketNetwork) Dial(ctx context.Context, peer VatID, addrs []string) (C
 		if conn != nil {
 			return conn, nil
 		}
-		if len(again) == 0 || try > dialRetries || !pause(ctx, pauses.Next()) {
+		if len(again) == 0 || try > dialRetries || !pauses.Sleep(ctx) {
 			break
 		}
 		left = again
@@ -137,12 +136,6 @@ func (n *socketNetwork) checkDial(peer VatID, to place) error {
 		return checkLocal(to)
 	}
 	return nil
-}
-
-// pause waits for half of d or more, at random, so that dialers which were refused together do not
-// return together. It reports false if ctx ends first.
-func pause(ctx context.Context, d time.Duration) bool {
-	return clock.Sleep(ctx, d/2+rand.N(d/2))
 }
 
 // endedEarly reports whether err says that the peer ended the connection, or never took it off the

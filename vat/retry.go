@@ -14,8 +14,10 @@ import (
 const (
 	// retries is how often Retry calls a function that fails quickly each time. The pauses take about 16 seconds in all.
 	retries    = 10
-	firstPause = 50 * time.Millisecond
-	lastPause  = 5 * time.Second
+	firstPause = 65 * time.Millisecond
+	lastPause  = 6500 * time.Millisecond
+	// An attempt that lasts longer than steadyAttempt resets the count.
+	steadyAttempt = 5 * time.Second
 )
 
 // Retry runs f, which makes a call, and runs it again if that fails as disconnected:
@@ -30,14 +32,14 @@ const (
 // Retry backs off between attempts. It returns any other error at once. It gives up after 10 attempts in a row that
 // failed within 5 seconds, when ctx is done, or when the caller's vat has closed.
 func Retry(ctx context.Context, f func() error) error {
-	pauses := clock.Backoff{First: firstPause, Max: lastPause, Jitter: true}
+	pauses := clock.Backoff{First: firstPause, Max: lastPause}
 	for left := retries; ; left-- {
 		began := time.Now()
 		err := f()
 		if err == nil || !exc.IsType(err, exc.Disconnected) || errors.Is(err, ErrClosed) || ctx.Err() != nil {
 			return err
 		}
-		if time.Since(began) > lastPause { // a subscription, for example
+		if time.Since(began) > steadyAttempt { // a subscription, for example
 			left = retries
 			pauses.Reset()
 		}

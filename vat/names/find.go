@@ -153,7 +153,7 @@ func (f *finder) follow(ctx context.Context) error {
 	}
 	return follow.Loop{
 		Locate: f.locate, Bypass: f.bypass, Missing: f.logMissing, Await: f.await,
-		Pauses: clock.Backoff{First: firstPause, Max: longestPause, Jitter: true}, Steady: settled,
+		Pauses: clock.Backoff{First: firstPause, Max: longestPause}, Steady: settled,
 	}.Run(ctx)
 }
 

@@ -81,7 +81,7 @@ func (x *spanExporter) ExportSpans(ctx context.Context, spans []trace.ReadOnlySp
 		ctx, cancel = context.WithTimeout(ctx, x.timeout)
 		defer cancel()
 	}
-	pauses := clock.Backoff{First: firstRetry, Max: longestRetry, Jitter: true}
+	pauses := clock.Backoff{First: firstRetry, Max: longestRetry}
 	for giveUp := time.Now().Add(retryFor); ; {
 		err := x.post(ctx, body)
 		transient, ok := errors.AsType[transientError](err)

@@ -7,11 +7,12 @@ import (
 	"time"
 )
 
-// A Backoff yields the pauses between attempts, which double from First to Max. A copy continues on its own, so
-// a package variable can serve as a template.
+// A Backoff yields the pauses between attempts, which double from First to Max. Each pause is shortened by a random
+// amount of up to half, so that those who fail together don't retry together. A copy continues on its own, so a package
+// variable can serve as a template.
 type Backoff struct {
 	First, Max time.Duration
-	Jitter     bool // each pause varies by half, so that the clients of one server spread out
+	IsExact    bool // no jitter, for durations that must not be shorter, such as timeouts
 
 	next time.Duration // 0 means First
 }
@@ -40,10 +41,10 @@ func (b *Backoff) double(d time.Duration) time.Duration {
 }
 
 func (b *Backoff) vary(d time.Duration) time.Duration {
-	if b.Jitter {
-		return d/2 + rand.N(d)
+	if b.IsExact {
+		return d
 	}
-	return d
+	return d - rand.N(d/2+1)
 }
 
 // Sleep waits for the next pause. It returns false if ctx is done first.

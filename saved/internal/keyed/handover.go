@@ -75,7 +75,7 @@ func (x *slot) Leave() {
 	go x.loseEarly()
 	s, until := x.service, time.Now().Add(lease.Patience)
 	s.awaitMethods(quietPatience, x)
-	for patience := (clock.Backoff{First: methodsPatience, Max: lease.Patience}); s.handover.Err() == nil; {
+	for patience := (clock.Backoff{First: methodsPatience, Max: lease.Patience, IsExact: true}); s.handover.Err() == nil; {
 		x.dismissCallers()
 		if s.isStopping.Load() { // The methods may take long, and their callbacks must not have to wait as long.
 			patience.Reset()

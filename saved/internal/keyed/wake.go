@@ -18,6 +18,9 @@ const (
 	maxPauseUnhosted = time.Minute // if the object cannot be hosted
 )
 
+// ExactRetries turns off the jitter of retries, for tests that check a reminder's schedule.
+var ExactRetries bool
+
 // wake calls the method of an object for a reminder, and then sets its next time. It returns a name for logs. isOver is false if the entry of the
 // reminder may still be there.
 func (x *slot) wake(ctx context.Context, rem reminder) (name string, isOver bool) {
@@ -53,7 +56,7 @@ func (x *slot) wake(ctx context.Context, rem reminder) (name string, isOver bool
 	x.service.failures.note(rem, err)
 	next := func(old reminder) reminder { return old.movedTo(old.next) }
 	if err != nil {
-		pause := clock.Backoff{First: time.Second, Max: longest}.At(int(rem.attempts))
+		pause := clock.Backoff{First: time.Second, Max: longest, IsExact: ExactRetries}.At(int(rem.attempts))
 		next = func(old reminder) reminder { return old.retry(x.service.clock.Now(), pause) }
 		x.service.failedWakes.Add(1)
 		x.service.Log.Error("an object could not be woken, and is tried again", "object", name, "err", err, "pause", pause)

@@ -187,7 +187,7 @@ const (
 // watch tells the slots when another node has taken them, until ctx ends. The last owner may hang, and then it cannot tell them. While no slot
 // moves, watch only waits for answers.
 func (k *Kind) watch(ctx context.Context) {
-	timeouts := clock.Backoff{First: askPatience, Max: watchPatience}
+	timeouts := clock.Backoff{First: askPatience, Max: watchPatience, IsExact: true}
 	for seen := uint64(0); ctx.Err() == nil; {
 		patient, cancel := context.WithTimeout(ctx, timeouts.Next())
 		now, err := k.ask(patient, k.owners.last(), seen)

@@ -128,12 +128,12 @@ const (
 const firstPatience = 300 * time.Millisecond
 
 // pauses are those between two attempts to begin a session.
-var pauses = clock.Backoff{First: firstPause, Max: lastPause, Jitter: true}
+var pauses = clock.Backoff{First: firstPause, Max: lastPause}
 
 // run follows the slot until there are no more references, or the vat closes.
 func (s *slot) run() {
 	defer s.use()()
-	timeouts := clock.Backoff{First: firstPatience, Max: patience}
+	timeouts := clock.Backoff{First: firstPatience, Max: patience, IsExact: true}
 	attempt, move := s.ctx, func() {} // attempt ends when another node has the slot
 	err := follow.Loop{
 		Locate: func(ctx context.Context) (func() error, error) {

@@ -13,8 +13,8 @@ import (
 
 // Bounds for dialing again.
 const (
-	maxRedials  = 6 // 3 s in all: longer than it takes the peer to find that an old session is dead
-	redialAfter = 50 * time.Millisecond
+	maxRedials  = 6 // 3 to 6 s in all: longer than it takes the peer to find that an old session is dead
+	redialAfter = 100 * time.Millisecond
 )
 
 // redialPauses apply after a peer with a lower id has closed the connection.
