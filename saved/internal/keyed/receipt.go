@@ -83,14 +83,18 @@ type receipts struct {
 	count     int64               // on disk, or a few more; incomplete until the first trim
 	isCounted bool
 	next      time.Time // no receipt expires before this; zero if unknown
+	filter    receiptFilter
+	unscanned []uint64 // hashes of keys that the running rebuildFilter may miss; nil if none runs
 }
 
 // claim returns the receipt with a key. If there is none, the caller runs the method, and must call forget later.
 func (t *receipts) claim(ctx context.Context, key string) (earlier *receipt, err error) {
 	t.mu.Lock()
 	earlier, isKnown := t.unwritten[key]
+	mayBeStored := false
 	if !isKnown {
 		t.unwritten[key] = nil
+		mayBeStored = t.noteKeyLocked(key)
 	}
 	count := t.count + int64(len(t.unwritten))
 	t.mu.Unlock()
@@ -99,7 +103,10 @@ func (t *receipts) claim(ctx context.Context, key string) (earlier *receipt, err
 	} else if isKnown {
 		return earlier, nil
 	}
-	value, err := t.slot.Get(ctx, key)
+	var value []byte
+	if mayBeStored {
+		value, err = t.slot.Get(ctx, key)
+	}
 	switch most := t.slot.service.IdempotencyCount; {
 	case err != nil:
 		err = unreadEntry(err)

@@ -1,0 +1,116 @@
+package keyed
+
+import (
+	"context"
+	"encoding/binary"
+	"iter"
+	"time"
+
+	"github.com/vatwork/vatwork/internal/osutil/clock"
+	"github.com/vatwork/vatwork/saved/internal/storage"
+)
+
+// A receiptFilter is a Bloom filter of a slot's receipts. Nearly all idempotency keys are new, and the filter proves that
+// without a read, which would block the object for a round trip to the database. The slot's owner is the only writer, so
+// the filter misses no receipt. Expired receipts stay in it until it is full and gets rebuilt.
+//
+// The zero value has not been built, and may contain anything.
+type receiptFilter struct {
+	bits []uint64
+	room int // how many more receipts it is sized for
+}
+
+// With these, a full filter takes about one new key in 1,700 for a known one.
+const (
+	filterBitsPerKey = 16
+	filterProbes     = 8
+	minFilterRoom    = 1024
+)
+
+// newReceiptFilter returns a filter with the given hashes, and room for as many more.
+func newReceiptFilter(hashes []uint64) receiptFilter {
+	f := receiptFilter{room: 2*len(hashes) + minFilterRoom}
+	f.bits = make([]uint64, f.room*filterBitsPerKey/64)
+	for _, h := range hashes {
+		f.add(h)
+	}
+	return f
+}
+
+// hashReceipt hashes a receipt's key, or its key in the queue. Both end with the object's id and a digest, which are
+// uniformly distributed already.
+func hashReceipt(key string) uint64 {
+	var end [8 + len(digest{})]byte
+	copy(end[:], key[max(len(key)-len(end), 0):])
+	return binary.BigEndian.Uint64(end[:]) ^ binary.BigEndian.Uint64(end[8:])
+}
+
+// probes yields the words and masks of a hash's bits.
+func (f *receiptFilter) probes(hash uint64) iter.Seq2[*uint64, uint64] {
+	return func(yield func(*uint64, uint64) bool) {
+		for i := uint64(0); i < filterProbes && f.bits != nil; i++ {
+			bit := (hash + i*(hash>>32|1)) % uint64(64*len(f.bits))
+			if !yield(&f.bits[bit/64], 1<<(bit%64)) {
+				return
+			}
+		}
+	}
+}
+
+func (f *receiptFilter) add(hash uint64) {
+	f.room--
+	for word, mask := range f.probes(hash) {
+		*word |= mask
+	}
+}
+
+func (f *receiptFilter) mayContain(hash uint64) bool {
+	for word, mask := range f.probes(hash) {
+		if *word&mask == 0 {
+			return false
+		}
+	}
+	return true
+}
+
+// noteKeyLocked adds a claimed key to the filter, and reports whether its receipt may be on disk. If the filter is full
+// or missing, it starts to build the next one. The caller holds mu.
+func (t *receipts) noteKeyLocked(key string) (mayBeStored bool) {
+	hash := hashReceipt(key)
+	mayBeStored = t.filter.mayContain(hash)
+	t.filter.add(hash)
+	switch {
+	case t.unscanned != nil:
+		t.unscanned = append(t.unscanned, hash)
+	case t.filter.room <= 0:
+		for claimed := range t.unwritten { // includes key
+			t.unscanned = append(t.unscanned, hashReceipt(claimed))
+		}
+		go t.rebuildFilter(t.slot.Lost)
+	}
+	return mayBeStored
+}
+
+// rebuildFilter replaces the filter. It scans the queue, whose values are small. After a failure, a later claim tries again.
+func (t *receipts) rebuildFilter(ctx context.Context) {
+	var hashes []uint64
+	isComplete := true
+	for e, err := range t.slot.Range(ctx, receiptQueue, "") {
+		if err != nil && !storage.IsDamaged(err) {
+			isComplete = false
+			clock.Sleep(ctx, time.Second)
+			break
+		}
+		hashes = append(hashes, hashReceipt(e.Key))
+	}
+	next := newReceiptFilter(hashes)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, h := range t.unscanned {
+		next.add(h)
+	}
+	if isComplete {
+		t.filter = next
+	}
+	t.unscanned = nil
+}
