@@ -78,3 +78,53 @@ func TestAtAfterOverload(t *testing.T) {
 		callers.Wait()
 	})
 }
+
+// A rushedRoom sets a reminder at its first call.
+type rushedRoom struct {
+	waitingRoom
+	woken chan struct{}
+}
+
+func (x rushedRoom) Say(ctx context.Context, text string) (uint32, error) {
+	if text == "remind" {
+		return 0, WakeAt(ctx, Now(ctx).Add(time.Minute))
+	}
+	return x.waitingRoom.Say(ctx, text)
+}
+
+func (x rushedRoom) Wake(context.Context) error {
+	close(x.woken)
+	return nil
+}
+
+func TestReminderRunsInFullMailbox(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		host := start(t, configure(t, "host"))
+		outcomes, end, woken := make(chan error, 1), make(chan struct{}), make(chan struct{})
+		rooms := KindOf("room", chat.RoomMethods, func(context.Context, chat.Recipe) (chat.RoomServer, error) {
+			return rushedRoom{waitingRoom{begun: outcomes, end: end}, woken}, nil
+		})
+		if _, err := Serve(t.Context(), host, ServeOptions{}, rooms); err != nil {
+			t.Fatal(err)
+		}
+		room := At[chat.Room](host, "room", "busy")
+		if _, err := room.Say(t.Context(), "remind"); err != nil {
+			t.Fatal(err)
+		}
+		var callers sync.WaitGroup
+		defer callers.Wait()
+		defer close(end)
+		for refusal := error(nil); refusal == nil; refusal = <-outcomes {
+			callers.Go(func() {
+				if _, err := room.Say(t.Context(), ""); err != nil {
+					outcomes <- err
+				}
+			})
+		}
+		select {
+		case <-woken:
+		case <-time.After(2 * time.Minute):
+			t.Error("the reminder has not run")
+		}
+	})
+}

@@ -105,7 +105,7 @@ func (g *guard) check(c *session.Call, isCallback bool) error {
 		return errExpired
 	}
 	g.vat.dropClients(c)
-	if isCallback || capability.BuiltinOf(c.Method.Interface).OnlyAsks() {
+	if isCallback || isAlwaysAllowed(c) {
 		return nil
 	}
 	if err := g.only.check(c.Method); err != nil {
@@ -119,6 +119,18 @@ func (g *guard) check(c *session.Call, isCallback bool) error {
 	}
 	g.called++
 	return nil
+}
+
+// isAlwaysAllowed reports whether narrowed references pass c without counting it. Such calls run no method, and affect
+// only the caller's own calls.
+func isAlwaysAllowed(c *session.Call) bool {
+	switch c.Method {
+	case rpc.Method{Interface: capability.Barrier.InterfaceID, Ordinal: capability.Barrier.MethodID}:
+		return true
+	case rpc.Unsubscribe:
+		return c.Route != 0
+	}
+	return capability.BuiltinOf(c.Method.Interface).OnlyAsks()
 }
 
 // takeToken takes a token from a bucket that holds perSecond of them, and refills in a second. It reports false if the bucket is empty.
@@ -173,7 +185,7 @@ func (s methodSet) check(m rpc.Method) error {
 	switch {
 	case m.Interface == persistentID:
 		return errNoSaving
-	case s == nil, s[m], capability.BuiltinOf(m.Interface).OnlyAsks():
+	case s == nil, s[m]:
 		return nil
 	}
 	return errForbidden

@@ -171,7 +171,8 @@ func (x *Relay) forward(c *session.Call, d graph.Destination, m *session.Membran
 		return
 	}
 	next := &session.Call{
-		Method: c.Method, Content: c.Content, Size: c.Size, Caps: c.Caps, Caller: c.Caller, From: c.From, Relays: c.Relays + 1,
+		Method: c.Method, Content: c.Content, Size: c.Size, Caps: c.Caps, Caller: c.Caller, From: c.From,
+		Relays: c.Relays + 1, Route: c.Route,
 	}
 	next.Owner, c.Owner = c.Owner, nil // a Bound, or the memory for a method
 	engine.Bind(next, x.cfg.Context)
@@ -197,7 +198,7 @@ func (x *Relay) newMembrane() *session.Membrane {
 			return nil
 		}
 		x.vat.dropClients(c)
-		if isCallback {
+		if isCallback || isAlwaysAllowed(c) {
 			return nil
 		}
 		return only.check(c.Method)

@@ -24,6 +24,10 @@ const (
 // waits in the mailbox like any other call. See docs/wire.md.
 const LeftID = 0xd3b1f6c2a87e4951
 
+// Barrier is a method that no object has. It waits in the mailbox, so its answer shows that earlier calls have begun. Its
+// interface is Watcher of names.capnp.
+var Barrier = capnp.Method{InterfaceID: 0xcdca0995e4d2518c, MethodID: 1<<16 - 2, MethodName: "queued"}
+
 var builtins = [...]struct {
 	id       uint64
 	onlyAsks bool

@@ -75,6 +75,7 @@ func newFinder(v *vat.Vat, directory func() Directory, name string,
 	}})
 	f.relay, f.drain = relay, stop.SequenceOf(v).Relay(relay)
 	f.drain.OnToken(func() { signal(f.called) })
+	f.unsubscribe = tagCalls(c)
 	return f, c
 }
 
@@ -92,6 +93,8 @@ type finder struct {
 	get       func(context.Context, capnp.Client) (capnp.Client, error) // see FindBehind
 	relay     *vat.Relay
 	drain     stop.Relay
+
+	unsubscribe func(former capnp.Client) // see tagCalls
 
 	isAwaited atomic.Bool   // a call has waited since the last host
 	called    chan struct{} // signaled when the first one begins to
@@ -242,7 +245,7 @@ func (f *finder) use(ctx context.Context, host *offer) (why error) {
 		host, why = f.untilLost(ctx, host)
 		last := f.relay.Hold()
 		if errors.Is(why, superseded) || host != nil && (former.Role == Standby || !former.isShared()) && !host.cap.IsSame(former.cap) {
-			go follow.Unsubscribe(last.AddRef(), longestLeave)
+			f.unsubscribe(last)
 		}
 		f.depart(ctx, former, last)
 	}

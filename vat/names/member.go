@@ -2,7 +2,6 @@ package names
 
 import (
 	"context"
-	"time"
 
 	"github.com/vatwork/vatwork/internal/api/directoryapi"
 	"github.com/vatwork/vatwork/transport"
@@ -47,7 +46,7 @@ func (s *directoryServer) Claim(_ context.Context, name string, stamp uint64, sh
 	r := s.registry
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	free, reason = r.table.answerClaim(s.peer, claim, uint64(time.Now().UnixNano()))
+	free, reason = r.table.answerClaim(s.peer, claim, r.now())
 	return free, reason, nil
 }
 

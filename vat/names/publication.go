@@ -45,7 +45,7 @@ func (r *Registry) publish(ctx context.Context, name string, c capnp.Client, pub
 		r.mu.Unlock()
 		return nil, errClosing
 	}
-	o, err := r.table.begin(name, publisher, role, uint64(time.Now().UnixNano()))
+	o, err := r.table.begin(name, publisher, role, r.now())
 	if err != nil {
 		r.mu.Unlock()
 		return nil, err
@@ -273,7 +273,7 @@ func (r *Registry) hear(from transport.VatID, says directoryapi.News) error {
 		return err
 	}
 	r.mu.Lock()
-	changed, conflicts, err := r.table.merge(from, n, uint64(time.Now().UnixNano()))
+	changed, conflicts, err := r.table.merge(from, n, r.now())
 	r.changedLocked(changed...)
 	for _, c := range conflicts {
 		if !c.lost {

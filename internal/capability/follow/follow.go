@@ -24,7 +24,7 @@ func (e *Final) Unwrap() error { return e.Err }
 var missing = capnp.Method{InterfaceID: directoryapi.WatcherMethods(nil, nil)[0].InterfaceID, MethodID: math.MaxUint16}
 
 // queued is another one. Vats answer missing on arrival, but this one waits in the mailbox.
-var queued = capnp.Method{InterfaceID: missing.InterfaceID, MethodID: math.MaxUint16 - 1, MethodName: "queued"}
+var queued = capability.Barrier
 
 var askLimit = capnp.Method{InterfaceID: capability.Serving.ID(), MethodID: capability.LimitMethod}
 
@@ -93,15 +93,4 @@ func Arrived(ctx context.Context, last capnp.Client) {
 	<-answer.Done()
 	release()
 	last.Release()
-}
-
-// Unsubscribe fails this vat's earlier calls on an object that would otherwise run until its vat stops, such as subscriptions.
-// Other calls continue. It waits up to patience for the object, and releases the client. Earlier releases ignore it.
-func Unsubscribe(last capnp.Client, patience time.Duration) {
-	defer last.Release()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
-	defer cancel()
-	answer, release := last.SendCall(ctx, capnp.Send{Method: left})
-	defer release()
-	<-answer.Done()
 }

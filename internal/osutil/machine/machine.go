@@ -12,6 +12,7 @@ type Machine struct {
 	sockets    Sockets  // nil means real ones
 	timeline   Timeline // nil outside a simulation
 	hasCrashed atomic.Bool
+	skew       atomic.Int64 // see SkewClock
 
 	isFailureNoticed atomic.Bool
 

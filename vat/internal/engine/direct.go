@@ -71,7 +71,7 @@ func (c *Call) newDirect(b *binding) *direct {
 	d := &direct{caller: c, named: c.method}
 	d.init(b, c.local.Method)
 	d.memory.Size, d.memory.Caller, d.memory.Results = c.local.Size, c.local.Caller, c.local.Results
-	d.memory.Relays = c.local.Relays
+	d.memory.Relays, d.memory.Route = c.local.Relays, c.local.Route
 	d.entry = b.entryFor(&d.Incoming)
 	d.args, d.params.Refs = c.paramContent(), c.params.Refs
 	c.isDirect, c.local.Owner, c.local.Content, c.params.Refs = true, d, nil, nil

@@ -1,23 +1,16 @@
 package engine
 
-import (
-	"github.com/vatwork/vatwork/internal/capability"
-	"github.com/vatwork/vatwork/vat/internal/rpc"
-)
+import "github.com/vatwork/vatwork/vat/internal/rpc"
 
-// This file ends the subscriptions of a reconnecting reference that has moved to another object: see follow.Unsubscribe.
+// This file ends the subscriptions of a reconnecting reference that has moved to another object.
 
-var (
-	leftMethod = rpc.Method{Interface: capability.LeftID}
+var errLeft = &rpc.Exception{Type: rpc.Disconnected, Reason: "the name leads to another object now"}
 
-	errLeft = &rpc.Exception{Type: rpc.Disconnected, Reason: "the name leads to another object now"}
-)
-
-// leaveEarlier runs in place of leftMethod. Local calls count only if they came through a relay.
+// leaveEarlier serves rpc.Unsubscribe. It marks the reference's running calls, because they may subscribe only later.
 func (m *Incoming) leaveEarlier() {
 	for _, work := range m.binding.box.Running() {
 		x := callOf(work)
-		if x == nil || x == m || x.call.From != m.call.From || x.call.From == nil && x.call.Relays == 0 {
+		if x == nil || x == m || !m.call.Unsubscribes(x.call) {
 			continue
 		}
 		x.mu.Lock()

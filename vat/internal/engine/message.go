@@ -210,7 +210,7 @@ func (s *series) describe(d *direct, m rpc.Method) {
 	d.init(s.binding, m)
 	d.named, d.memory.Caller = s.method, s.caller
 	if s.batch != nil {
-		d.memory.From = s.batch.call.From
+		d.memory.From, d.memory.Route = s.batch.call.From, s.batch.call.Route
 	}
 }
 

@@ -226,7 +226,7 @@ func (b *binding) kindOf(c *session.Call) mailbox.Kind {
 	} else if isStreaming(c) {
 		return mailbox.Credited
 	}
-	if b.isPlain() || b.isSubscribing(c) {
+	if b.isPlain() || b.isSubscribing(c) || c.Method.IsRuntime() {
 		return mailbox.UnlimitedCall
 	}
 	return mailbox.Call
@@ -253,7 +253,7 @@ func (b *binding) Deliver(c *session.Call) turns.Task {
 }
 
 func (b *binding) reserve(c *session.Call) error {
-	if b.isForeign() && !isStreaming(c) {
+	if b.isForeign() && !isStreaming(c) && !c.Method.IsRuntime() {
 		if err := b.e.Core.CheckWaiting(b.box.Counts().Queued); err != nil {
 			return err
 		}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/vatwork/vatwork/internal/mailbox"
 	"github.com/vatwork/vatwork/internal/syncutil/pool"
+	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/turns"
 )
 
@@ -197,7 +198,7 @@ func (m *Incoming) runMethod() error {
 	if err := ctx.Err(); err != nil && !m.isForgotten.Load() {
 		return err
 	}
-	if m.call.Method == leftMethod {
+	if m.call.Method == rpc.Unsubscribe {
 		m.leaveEarlier()
 		return nil
 	}

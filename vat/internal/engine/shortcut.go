@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync"
@@ -47,6 +48,7 @@ func (s *Switch) CloseAndWait() {
 type shortcut struct {
 	switches [2]*Switch // nil at the end
 	binding  *binding
+	route    uint32 // see session.Object.Route
 }
 
 // shortcutOf returns the shortcut from d, in a turn. Its binding is nil if there is none.
@@ -57,6 +59,7 @@ func shortcutOf(d graph.Destination) (s shortcut) {
 			break
 		}
 		s.switches[i] = o.Host.(Switcher).Switch()
+		s.route = cmp.Or(o.Route, s.route)
 		d = o.Pass.To
 	}
 	if s.switches[0] != nil {
@@ -111,10 +114,10 @@ func (c *Call) sendByShortcut(ctx context.Context, s *shortcut) error {
 		return errNoShortcut
 	}
 	defer s.leave(len(s.switches))
-	c.local.Relays = 1
+	c.local.Relays, c.local.Route = 1, s.route
 	err := c.sendLocal(ctx, s.binding)
 	if err == errNoShortcut {
-		c.local.Relays = 0
+		c.local.Relays, c.local.Route = 0, 0
 	}
 	return err
 }

@@ -35,6 +35,9 @@ type Message struct {
 	Caller                  *CallContext // nil if the caller has none, or the peer does not understand it
 	MayLead                 bool         // see session.Call; not sent
 
+	// Route identifies the last reconnecting reference that a Call has passed, for Unsubscribe. 0 means none.
+	Route uint32
+
 	// Of a Return:
 	Returns          Returns
 	ReleaseParamCaps bool   // stands for a Release of each capability in the parameters

@@ -30,6 +30,8 @@ type Call struct {
 	memory     *question        // for the question that the call becomes, or nil
 	waitsAt    *graph.Reference // the latest reference that had the call in its queue
 
+	Route uint32 // see rpc.Message
+
 	// From is the session that the call has come from. It is nil for a call of local code.
 	From *Session
 
@@ -48,6 +50,9 @@ type Object struct {
 	watch *sharedWatch // the latest one; may be nil
 
 	listed int32 // calls in Work.Calls that Host has not been given yet
+
+	// Route becomes the route of the object's calls, unless it is 0: see rpc.Message.
+	Route uint32
 
 	// Host runs the calls. It belongs to the layer above.
 	Host any
@@ -74,6 +79,9 @@ func (o *Object) IsUsed() bool { return o.holds > 0 }
 
 func (o *Object) Put(msg graph.Message) {
 	call, ok := msg.(*Call)
+	if ok && o.Route != 0 {
+		call.Route = o.Route
+	}
 	switch {
 	case !ok:
 		msg.Fail(errStrayDisembargo)
@@ -154,13 +162,12 @@ func (c *Call) WaitAt(ref *graph.Reference) bool {
 		c.Fail(errUnknownMethod)
 		return false
 	}
-	if c.From != nil || !c.IsMessage() { // The sender of a local message has waited for credit.
-		if err := v.CheckWaiting(ref.Waiting()); err != nil {
-			c.Fail(err)
-			return false
-		}
+	hasCredit := c.From == nil && c.IsMessage() // The sender of a local message has waited for it.
+	if !hasCredit && c.isBeyond(ref.Waiting()+1, v.cfg.Limits.Pipelined, reservedCalls) {
+		c.Fail(v.CheckWaiting(ref.Waiting()))
+		return false
 	}
-	if limit := v.cfg.Limits.EmbargoBytes; ref.Waits+c.cost() > limit {
+	if limit := v.cfg.Limits.EmbargoBytes; c.isBeyond(ref.Waits+c.cost(), limit, reservedBytes) {
 		c.Fail(v.Overloaded("EmbargoBytes", limit, "parameters of calls that wait on one promise"))
 		return false
 	}
@@ -250,6 +257,9 @@ func (s *Session) sendCall(call *Call, to *remote) {
 			!s.vat.cfg.ProxyCalls && !to.failed.isRefused(),
 	}
 	msg.Caller = s.callerFor(call)
+	if s.has(CallContext) {
+		msg.Route = call.Route
+	}
 	if accept == nil {
 		s.chooseResultsTo(call, question, &msg)
 	}
@@ -286,6 +296,9 @@ func (s *Session) receiveCall(msg *rpc.Message) {
 	response.vat, response.holds = s.vat, 1
 	call.Method, call.Content, call.Size, call.Results = msg.Method, payload.Content, payload.Size, response
 	call.Caller, call.From = s.receiveCaller(msg.Caller), s
+	if s.has(CallContext) {
+		call.Route = msg.Route
+	}
 	// There is no answer msg.ID yet: a call must neither wait for itself nor hold its own results.
 	to := s.callTarget(msg)
 	refusal := s.checkBatch(msg.Method, to)

@@ -198,7 +198,7 @@ func (v *Core) partsFull() error {
 // A charge is what a call of a peer counts for in the load of its session, as long as it runs or waits.
 type charge struct {
 	session      *Session
-	bytes        int
+	bytes        uint32
 	isWatch      bool // the call is of Config.Watched
 	isMessage    bool // it counts in load.messages
 	isIncidental bool // see rpc.Token
@@ -207,16 +207,16 @@ type charge struct {
 // countCall counts a call of the peer until Response.uncount. It returns an exception if there are too many.
 func (s *Session) countCall(incoming *Incoming, payload *rpc.Payload) error {
 	limits, size := &s.vat.cfg.Limits, cost(payload.Size+incoming.Call.Caller.Size(), len(payload.Caps))
-	c := charge{session: s, bytes: size, isWatch: s.vat.isWatch(&incoming.Call), isIncidental: incoming.Call.Caller.IsIncidental()}
+	c := charge{session: s, bytes: uint32(size), isWatch: s.vat.isWatch(&incoming.Call), isIncidental: incoming.Call.Caller.IsIncidental()}
 	c.isMessage = !c.isWatch && s.has(MessageBudget) && incoming.Call.IsMessage()
 	switch {
 	case payload.IsUnread():
 		return s.unread(payload)
 	case c.isWatch && s.watchAnswers >= limits.Watches:
 		return s.vat.Overloaded("Watches", limits.Watches, "watches of one peer")
-	case !c.isWatch && !c.isMessage && s.calls-s.watches-s.messages >= limits.Calls:
+	case !c.isWatch && !c.isMessage && incoming.Call.isBeyond(s.calls-s.watches-s.messages+1, limits.Calls, reservedCalls):
 		return s.vat.Overloaded("Calls", limits.Calls, "calls of one peer")
-	case c.exceeds(limits.CallBytes):
+	case int(c.bytes) != size || c.exceeds(&incoming.Call, limits.CallBytes):
 		return s.vat.Overloaded("CallBytes", limits.CallBytes, "parameters of the calls of one peer")
 	case !s.share.Take(size):
 		return s.overShare("parameters of the calls")
@@ -235,11 +235,11 @@ func (s *Session) countCall(incoming *Incoming, payload *rpc.Payload) error {
 
 // exceeds reports whether c is beyond Limits.CallBytes. A message fits into any room that is left, because its sender
 // waits by the same rule.
-func (c *charge) exceeds(limit int) bool {
+func (c *charge) exceeds(call *Call, limit int) bool {
 	if c.isMessage {
-		return c.bytes > limit || *c.budget() >= limit
+		return int(c.bytes) > limit || *c.budget() >= limit
 	}
-	return *c.budget()+c.callBytes() > limit
+	return call.isBeyond(*c.budget()+c.callBytes(), limit, reservedBytes)
 }
 
 // budget returns the sum that c counts in for Limits.CallBytes.
@@ -253,9 +253,9 @@ func (c *charge) budget() *int {
 // callBytes returns what c counts for in Limits.CallBytes. Watches have a limit of their own, so only their parameters count.
 func (c *charge) callBytes() int {
 	if c.isWatch {
-		return c.bytes - cost(0, 0)
+		return int(c.bytes) - cost(0, 0)
 	}
-	return c.bytes
+	return int(c.bytes)
 }
 
 // uncount ends what countCall began.
@@ -268,7 +268,7 @@ func (r *Response) uncount() {
 	session := charge.session
 	session.calls--
 	*charge.budget() -= charge.callBytes()
-	session.share.Add(-charge.bytes)
+	session.share.Add(-int(charge.bytes))
 	if charge.isWatch {
 		session.watches--
 	} else if charge.isMessage {

@@ -125,6 +125,7 @@ func (x *coder) call(o object, m *rpc.Message) {
 	union(x, o, 6, &m.ResultsTo, rpc.ThirdParty, "sendResultsTo")
 	x.uint64(o, 8, &m.Method.Interface)
 	x.bool(o, 128, &m.AllowThirdPartyTailCall, false)
+	x.uint32(o, 20, &m.Route) // unused by rpc.capnp
 	if m.ResultsTo == rpc.ThirdParty && x.ofLevelOne {
 		*m = rpc.Message{} // Unknown
 		return
