@@ -79,7 +79,7 @@
 // # Order
 //
 // As long as a destination is held, the calls that are put on it are delivered in that order. Package
-// graph has the rules.
+// graph has the rules. Whoever is passed a destination calls it behind those earlier calls: see lateResolve.
 //
 // When a vat describes a destination to a peer, it fixes the route: messages to the descriptor go where the destination
 // leads in that turn, even if the destination resolves to something else later. Otherwise a Disembargo could overtake

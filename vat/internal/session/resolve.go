@@ -47,9 +47,33 @@ func (s *Session) sendResolve(export *entry) graph.Destination {
 		next := s.exports.get(id)
 		next.introducer = cmp.Or(export.introducer, next.introducer)
 	}
+	if sessionOf(at) == s && graph.Busy(export.to) != nil {
+		s.takePart()
+		s.vat.turn.resolves = append(s.vat.turn.resolves, lateResolve{export, desc})
+		return at
+	}
 	s.send(rpc.Message{Kind: rpc.Resolve, ID: export.id, Cap: desc})
 	s.sendBroken()
 	return at
+}
+
+// A lateResolve names a capability of the peer itself, for a promise whose queued calls have yet to be sent there. A peer
+// that hasn't called the promise takes no embargo, and calls its own object at once. So the Resolve follows those calls, at
+// the end of the turn. For a third vat's capability, the recipient always takes an embargo: see receiveResolve.
+type lateResolve struct {
+	export *entry
+	to     rpc.Descriptor
+}
+
+func (v *Core) sendLateResolves() {
+	t := &v.turn
+	for len(t.resolves) > 0 {
+		r := t.resolves[0]
+		if !r.export.isClosed() { // Otherwise nothing holds the capability.
+			r.export.s.send(rpc.Message{Kind: rpc.Resolve, ID: r.export.id, Cap: r.to})
+		}
+		t.resolves = t.resolves[1:]
+	}
 }
 
 // receiveResolve handles a Resolve: "Message type sent to indicate that a previously-sent promise
@@ -72,7 +96,7 @@ func (s *Session) receiveResolve(msg *rpc.Message) {
 	ref := imported.promise
 	ref.Hold()
 	if msg.Cap.Kind == rpc.ThirdPartyHosted {
-		ref.MarkUsed() // so that it is picked up at once: a program that has waited for a promise is going to call it
+		ref.MarkUsed() // for an embargo: the peer's own calls on the promise may still be on their way to the host
 	}
 	s.switchRoute(ref, msg.Cap)
 	if imported.introducer != "" {

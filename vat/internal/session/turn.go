@@ -20,6 +20,7 @@ type turn struct {
 	sessions  []*Session  // that have received or sent something in this turn
 	responses []*Response // that were about to return
 	ending    []*Session  // end with the turn
+	resolves  []lateResolve
 }
 
 // A Failure is a panic in a turn: a bug in this package.
@@ -47,11 +48,11 @@ func (v *Core) Turn(f func()) (failure *Failure) {
 		t := &v.turn // the turn is over, so its records are not needed any more
 		t.number++
 		clear(t.sessions)
-		t.sessions, t.ending = t.sessions[:0], nil
+		t.sessions, t.ending, t.resolves = t.sessions[:0], nil, nil
 		v.forgetChanging()
 	}()
 	f()
-	v.endSessions()
+	v.finishTurn()
 	return nil
 }
 
@@ -78,13 +79,14 @@ func (s *Session) Receive(msg *rpc.Message) *Failure {
 	})
 }
 
-// endSessions ends the sessions that End was called for.
-func (v *Core) endSessions() {
+// finishTurn ends the sessions that End was called for, and sends the messages that had to wait.
+func (v *Core) finishTurn() {
 	t := &v.turn
 	for len(t.ending) > 0 {
 		t.ending[0].end()
 		t.ending = t.ending[1:]
 	}
+	v.sendLateResolves()
 }
 
 // takePart records that s takes part in the turn. If the turn fails, s ends.
@@ -118,7 +120,7 @@ func (v *Core) rescue(f *Failure) {
 	}
 	for range maxAttempts {
 		v.breakChanging(err)
-		if attempt(v.endSessions) {
+		if attempt(v.finishTurn) {
 			break
 		}
 	}
