@@ -42,6 +42,8 @@ type Patience struct {
 	HasAdvanced func(waited time.Duration) bool
 	// Look is told for how long the receiver has made no progress, which may be 0. An error ends the wait. Look may be nil.
 	Look func(idle time.Duration) error
+	// Wake ends the pause before the next look. It may be nil.
+	Wake <-chan struct{}
 	// MayStall is true for a sender that the receiver may be waiting for. The stall limit applies to it.
 	MayStall bool
 }
@@ -72,7 +74,7 @@ func (p Patience) watch(over <-chan struct{}) error {
 	advancedAt := began.Add(-firstPause)
 	timer := time.NewTimer(firstPause)
 	defer timer.Stop()
-	for pause := firstPause; ; pause = min(2*pause, longestPause) {
+	for pause := firstPause; ; {
 		now := time.Now()
 		if p.HasAdvanced(now.Sub(began)) {
 			advancedAt = now
@@ -90,7 +92,9 @@ func (p Patience) watch(over <-chan struct{}) error {
 		select {
 		case <-over:
 			return nil
+		case <-p.Wake:
 		case <-timer.C:
+			pause = min(2*pause, longestPause)
 		}
 	}
 }

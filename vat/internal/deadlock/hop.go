@@ -96,7 +96,7 @@ func (d *Detector) Answer(call *session.Call, showsNames bool, locate func() Pla
 		params = vatnet.Deadlocks_follow_Params(root.Struct())
 	}
 	p := probe{
-		id: params.Probe(), rank: params.Rank(), depth: min(params.Depth(), maxCycle),
+		id: params.Probe(), rank: params.Rank(), depth: min(params.Depth(), maxRing),
 		nominee: params.Nominee(), isBlocking: params.IsBlocking(), isLegacy: !params.WantsWaits(), fewest: params.Fewest(),
 	}
 	answer := call.Results

@@ -4,12 +4,18 @@ import (
 	"math"
 	"math/rand/v2"
 	"strings"
+	"sync/atomic"
 )
 
 // Senders that wait for room in each other's mailboxes are in an artificial deadlock: more room ends it, and no call has to
 // fail (Parks, "Bounded Scheduling of Process Networks", 1995). So a sender whose receiver makes no progress sends a probe
 // of its own. It passes all queues, and has found a cycle when it is back at that sender. On its way home, it grows the room
-// with the fewest messages. Always growing the smallest keeps memory bounded whenever the program allows that.
+// with the fewest messages, and those of about that size. Always growing the smallest keeps memory bounded whenever the
+// program allows that. Growing only one of several would unwind a ring one sender at a time.
+//
+// One search serves a cycle. Each waiting sender has a random priority, and a probe ends at a sender with a higher one
+// (Chang and Roberts, 1979). So only the highest goes all the way around, and n senders cost about n log n steps together.
+// The highest may have waited long, and search seldom. So the first probe of a new wait wakes the sender at which it ends.
 
 // A Room is what one sender waits for in one place.
 type Room interface {
@@ -19,6 +25,43 @@ type Room interface {
 	Size() (count int, canGrow bool)
 	// Grow doubles the room, as far as its limit in bytes allows.
 	Grow()
+	// Seeker returns nil unless the sender searches regularly, so that others can leave their search to it.
+	Seeker() *Seeker
+}
+
+// A Seeker searches for cycles on behalf of one wait for room.
+type Seeker struct {
+	priority uint32
+	hasNews  atomic.Bool
+	wake     chan struct{}
+}
+
+// NewSeeker returns a seeker with a random priority.
+func NewSeeker() *Seeker { return &Seeker{priority: rand.Uint32(), wake: make(chan struct{}, 1)} }
+
+// Wake returns a channel that gets a value when there is news.
+func (s *Seeker) Wake() <-chan struct{} { return s.wake }
+
+// TakeNews reports whether a new wait has left its search to s since the last call. Then the caller must call MakeRoom.
+func (s *Seeker) TakeNews() bool { return s.hasNews.Swap(false) }
+
+// The id of a probe for room has its sender's priority in the upper half, and this bit if it is for a new wait. Earlier
+// releases pass the id on, but would drop new fields.
+const newsBit = 1
+
+// takesOver reports whether p ends at s, which may be nil.
+func (s *Seeker) takesOver(p probe) bool {
+	if s == nil || s.priority <= uint32(p.id>>32) {
+		return false
+	}
+	if p.id&newsBit != 0 {
+		s.hasNews.Store(true)
+		select {
+		case s.wake <- struct{}{}:
+		default:
+		}
+	}
+	return true
 }
 
 // An Object has a mailbox. Its implementation must be comparable.
@@ -35,7 +78,7 @@ const roomRank = math.MaxUint64
 const (
 	unknownSize = 0
 	cannotGrow  = math.MaxUint32 - 1
-	hasGrown    = math.MaxUint32
+	hasGrown    = math.MaxUint32 // from an earlier release, which grows only one room
 )
 
 func (p probe) isForRoom() bool { return p.rank == roomRank }
@@ -48,12 +91,21 @@ func sizeOf(room Room) uint32 {
 	return uint32(min(max(count, 1), math.MaxInt32))
 }
 
-// MakeRoom looks for a cycle through w, a wait for room of the method with this name, and grows one of its rooms. If all are
+// mustGrow reports whether a room of this size in the cycle is smaller than the smallest one will be after doubling.
+func (c *cycle) mustGrow(size uint32) bool {
+	return c.fewest < cannotGrow && size != cannotGrow && size/2 < c.fewest
+}
+
+// MakeRoom looks for a cycle through w, a wait for room of the method with this name, and grows its smallest rooms. If all are
 // at their limits and nothing else can end the cycle, it returns the cycle as text. It blocks until its probe is back.
-func MakeRoom(w Wait, name string) (fullCycle string) {
+// isNews says that a cycle may have just closed.
+func (s *Seeker) MakeRoom(w Wait, name string, isNews bool) (fullCycle string) {
 	d, room := w.Detector(), w.Room()
 	size := sizeOf(room)
-	p := probe{id: rand.Uint64(), rank: roomRank, isBlocking: true, fewest: size}
+	p := probe{id: uint64(s.priority)<<32 | uint64(rand.Uint32()&^newsBit), rank: roomRank, isBlocking: true, fewest: size}
+	if isNews {
+		p.id |= newsBit
+	}
 	d.seekers.Store(p.id, room.Key())
 	defer d.seekers.Delete(p.id)
 	found, _ := d.followCall(p, w.Locate)
@@ -61,7 +113,7 @@ func MakeRoom(w Wait, name string) (fullCycle string) {
 	case found == nil || found.fewest == hasGrown:
 	case found.fewest == cannotGrow:
 		return strings.Join(append([]string{name}, found.namedSteps()...), " -> ")
-	case size != cannotGrow:
+	case found.mustGrow(size), found.fewest == unknownSize && size != cannotGrow:
 		room.Grow()
 	}
 	return ""
@@ -73,12 +125,14 @@ func followRoom(p probe, w Wait, room Room) *cycle {
 	if key, _ := d.seekers.Load(p.id); key == room.Key() {
 		return closeRoomCycle(p, w)
 	}
+	if room.Seeker().takesOver(p) {
+		return nil
+	}
 	size := sizeOf(room)
 	p.fewest = min(p.fewest, size)
 	found, _ := d.followCall(p, w.Locate)
-	if found != nil && found.fewest == size && size != cannotGrow {
+	if found != nil && found.mustGrow(size) {
 		room.Grow()
-		found.fewest = hasGrown
 	}
 	return found
 }

@@ -13,6 +13,7 @@ import (
 
 const (
 	maxCycle    = 1024    // methods in a deadlock cycle; beyond: it isn't detected
+	maxRing     = 1 << 15 // methods in a cycle of senders that wait for room; beyond: it isn't detected
 	maxBranches = 1 << 12 // calls that a vat's deadlock probes follow at a time; beyond: the rest wait for a later probe
 	maxVisits   = 1 << 16 // methods that a vat remembers as visited by such a probe; beyond: the set is cleared
 	maxSteps    = 16      // methods named in a deadlock error; beyond: the rest are omitted
@@ -65,7 +66,7 @@ type cycle struct {
 	queue    uint64 // rank of the queue at that place, or 0
 	hasTurn  bool   // see Place.HasTurn
 	isLegacy bool   // A vat has dropped the later edges.
-	fewest   uint32 // as in the probe that has closed the cycle, until a room has grown
+	fewest   uint32 // as in the probe that has closed the cycle
 }
 
 // Check looks for a cycle through q. If there is one, it fails a call in it or reports it, and returns whether it has
@@ -167,8 +168,20 @@ func (c *cycle) namedSteps() []string {
 // cycle of blocking waits is never hidden by another one.
 func (d *Detector) followMethod(p probe, m Method) *cycle {
 	waits := m.Waits()
-	if p.depth++; len(waits) == 0 || p.depth > maxCycle || !d.visit(p, m) {
+	p.depth++
+	if len(waits) == 0 || p.depth > maxRing || p.depth > maxCycle && !p.isForRoom() || !d.visit(p, m) {
 		return nil
+	}
+	found := d.followWaits(p, waits)
+	if found != nil {
+		found.steps = slices.Concat([]string{m.Name()}, found.steps[:min(len(found.steps), maxSteps)])
+	}
+	return found
+}
+
+func (d *Detector) followWaits(p probe, waits []Wait) *cycle {
+	if len(waits) == 1 {
+		return followWait(p, waits[0])
 	}
 	results := make([]chan *cycle, len(waits))
 	for i, w := range waits {
@@ -179,7 +192,6 @@ func (d *Detector) followMethod(p probe, m Method) *cycle {
 	}
 	for _, result := range results {
 		if found := <-result; found != nil {
-			found.steps = slices.Concat([]string{m.Name()}, found.steps[:min(len(found.steps), maxSteps)])
 			return found
 		}
 	}
@@ -232,7 +244,11 @@ func (d *Detector) followCall(p probe, locate func() (Place, []Edge)) (found *cy
 	if found == nil {
 		return nil, nil
 	}
-	if d.Driver.Loop.Run(func() { now, _ = locate() }); now != at {
+	if p.isForRoom() && found.fewest != cannotGrow { // Nothing fails, and the rooms that have grown are ending the waits.
+		return found, edges
+	}
+	d.Driver.Loop.Run(func() { now, _ = locate() })
+	if now != at {
 		return nil, nil
 	}
 	return found, edges

@@ -17,7 +17,7 @@
 //     holds the references in its parameters and results, and share.go copies them.
 //  3. A call through the loop. sent.go is the caller's side, and resolve.go waits for a promise. shortcut.go leads past relays.
 //  4. One-way messages and stream items. message.go stores them in a mailbox, parcel.go sends them through the loop, and
-//     unpack.go takes a peer's batch apart. stream.go has the windows, and room.go the waits for room.
+//     unpack.go takes a peer's batch apart. admit.go takes their credit, stream.go has the windows, and room.go the waits.
 //
 // The features:
 //

@@ -76,7 +76,7 @@ type Engine struct {
 func New(cfg Config) *Engine {
 	e := &Engine{Driver: driver.New(cfg.Driver), Config: cfg}
 	e.detector.Driver, e.detector.blocked = e.Driver, map[*binding]struct{}{}
-	e.lanes.Driver = e.Driver
+	e.lanes.Init(e.Driver)
 	return e
 }
 

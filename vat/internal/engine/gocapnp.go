@@ -7,6 +7,7 @@ import (
 	"capnproto.org/go/capnp/v3/server"
 
 	"github.com/vatwork/vatwork/vat/internal/fault"
+	"github.com/vatwork/vatwork/vat/internal/flow"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/session"
@@ -22,7 +23,8 @@ type Raw struct {
 	Take     func(caps []graph.Destination)                  // gets those in the results, and must hold what it keeps
 	IsPosted bool                                            // The caller may hold locks, so the call must not wait or run a turn.
 
-	IsStreaming bool // The caller doesn't wait for the call.
+	IsStreaming bool         // The caller doesn't wait for the call.
+	Window      *flow.Window // of a streaming call that has yet to be admitted; otherwise nil
 }
 
 // BeginRaw is like Begin, for a call that interceptors surround already. Then sends it, and RawResults returns its results.
@@ -34,8 +36,14 @@ func BeginRaw(ctx context.Context, to *Ref, m *capnp.Method, size capnp.ObjectSi
 
 func (c *Call) mayHoldLocks() bool { return c.raw != nil && c.raw.IsPosted }
 
-// Size returns the size of the parameters.
-func (c *Call) Size() int { return c.paramContent().Size() }
+// AwaitWindow waits for room in Raw.Window, before c is sent.
+func (c *Call) AwaitWindow() error {
+	if c.to.err != nil {
+		return nil // Sending fails.
+	}
+	c.e = c.to.engineFor(c.ctx)
+	return c.awaitWindow(c.raw.Window)
+}
 
 // Refuse makes c fail with err instead of being sent.
 func (c *Call) Refuse(err error) { c.params.Fail(err) }

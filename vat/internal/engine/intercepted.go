@@ -27,7 +27,7 @@ func (r *Ref) Intercept() { r.isIntercepted = true }
 // sendByClient sends c through a client of go-capnp.
 func (c *Call) sendByClient() error {
 	if c.parcel != nil {
-		c.e.Loop.Run(c.parcel.enterLane)
+		c.e.Loop.Run(func() { c.parcel.enterLane(c.cost()) })
 	}
 	content := c.paramContent()
 	c.local.Content = nil
@@ -85,9 +85,20 @@ func (c *Call) withDeputy(ctx context.Context) context.Context {
 	return context.WithValue(ctx, deputyKey{}, d)
 }
 
+// KeepDeputy returns ctx, which an interceptor has passed on in place of original, with the link to the program's message.
+func KeepDeputy(ctx, original context.Context) context.Context {
+	if d, _ := original.Value(deputyKey{}).(*deputy); d != nil && d.parcel != nil && ctx.Value(deputyKey{}) == nil {
+		return context.WithValue(ctx, deputyKey{}, d)
+	}
+	return ctx
+}
+
 // deputy returns nil unless a client has made c for another Call.
 func (c *Call) deputy() *deputy {
-	if d, _ := c.ctx.Value(deputyKey{}).(*deputy); d != nil && c.raw != nil && d.method == (rpc.Method{Interface: c.method.InterfaceID, Ordinal: c.method.MethodID}) {
+	if c.raw == nil {
+		return nil
+	}
+	if d, _ := c.ctx.Value(deputyKey{}).(*deputy); d != nil && d.method == (rpc.Method{Interface: c.method.InterfaceID, Ordinal: c.method.MethodID}) {
 		return d
 	}
 	return nil

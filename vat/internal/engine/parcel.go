@@ -2,7 +2,6 @@ package engine
 
 import (
 	"cmp"
-	"context"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -112,77 +111,12 @@ func (r *Ref) seal() {
 	}
 }
 
-// admitToLane waits until the receiver has room for c. Then c has joined a batch, and has ended, or else it has a parcel.
-func (c *Call) admitToLane(ctx context.Context) (isJoined bool, err error) {
-	o := c.to.needOutbox(c.e)
-	n := mailbox.Amount{Count: 1, Bytes: c.local.Size}
-	l, err := c.takeFromLane(ctx, o, n)
-	if err != nil {
-		return false, err
-	}
-	if c.mayBatch(o, l) && c.join(o, l) {
-		c.recycle()
-		return true, nil
-	}
-	p := &parcel{call: c}
-	p.charge = flow.Charge{Owner: p, Paid: l, Amount: n}
-	if err := p.takeFromTrunk(ctx); err != nil {
-		p.charge.End()
-		return false, err
-	}
-	if c.parcel, p.entry.Work = p, p; c.mode == streamed {
-		p.done, c.number = c.ctx.Done(), c.to.Window().Begin(c.local.Size, c.e.Core.Limits())
-		if o := c.options.Streams; o != nil {
-			o.Began()
-		}
-	}
-	c.e.outgoing.Track(&p.entry)
-	return false, nil
-}
-
-// takeFromLane takes n from the credit of the receiver, and returns its lane.
-func (c *Call) takeFromLane(ctx context.Context, o *outbox, n mailbox.Amount) (*flow.Lane, error) {
-	for {
-		l := o.lane.Load()
-		if l.Credit.TryTake(n, senderFor(ctx, l.Credit)) {
-			return l, nil
-		}
-		w := c.to.waitOn(ctx, c.e, l, c.mode)
-		if err := l.Credit.Take(n, w.sender, w.await); err != errRerouted {
-			return l, err
-		}
-	}
-}
-
-// takeFromTrunk keeps p within the limits of the peer, if there is one.
-func (p *parcel) takeFromTrunk(ctx context.Context) error {
-	c, l := p.call, p.charge.Paid
-	trunk, n := l.Trunk(), mailbox.Amount{Count: 1, Bytes: c.cost()}
-	if trunk == nil {
-		return nil
-	}
-	if !trunk.Credit.TryTake(n, nil) {
-		w := c.to.waitOn(ctx, c.e, l, c.mode)
-		w.trunk = trunk
-		if err := trunk.Credit.Take(n, nil, w.await); err != nil {
-			return err
-		}
-	}
-	p.charge.Trunk, p.charge.Cost = trunk, n.Bytes
-	return nil
-}
-
-// cost returns the bytes that c counts for at a peer.
-func (c *Call) cost() int {
-	return session.Cost(c.local.Size, c.local.Caller, len(c.params.Refs))
-}
-
 // mayBatch reports whether c can be part of a batch. A stream's batch fails as a whole, so it can't be taken apart, and
 // needs a receiver that stays where it is.
 func (c *Call) mayBatch(o *outbox, l *flow.Lane) bool {
 	return plainPath == "" && l.BatchSize() > 1 && o.isPlain.Load() && c.isSmall(0) &&
 		(l.HasExactBatches() || !c.receipt.isNeeded() && c.local.Caller.Size() == 0) &&
-		!c.isIntercepted() && !c.to.isReleased() && (c.mode == posted || o.isFixed.Load())
+		c.raw == nil && !c.isIntercepted() && !c.to.isReleased() && (c.mode == posted || o.isFixed.Load())
 }
 
 // join adds c to the open parcel of its reference, if there is one that suits it.
@@ -319,10 +253,10 @@ func (p *parcel) sendApart(to graph.Destination) {
 	}
 }
 
-// enterLane moves p to the lane of its receiver, in the turn that sends it.
-func (p *parcel) enterLane() {
+// enterLane moves p to the lane of its receiver, in the turn that sends it. cost is that of its call.
+func (p *parcel) enterLane(cost int) {
 	r := p.call.to
-	l, route := p.charge.Enter(r.destination(), p.call.cost())
+	l, route := p.charge.Enter(r.destination(), cost)
 	r.outbox.Load().follow(r, l, route)
 }
 
@@ -351,7 +285,7 @@ func (p *parcel) end() {
 	}
 	p.report()
 	switch c := p.call; {
-	case c.mode == streamed:
+	case c.mode != posted:
 		c.leaveWindow()
 	case c.err == nil:
 		for _, f := range p.failures {
@@ -371,18 +305,10 @@ func (p *parcel) end() {
 // cancel ends a parcel that was not sent.
 func (p *parcel) cancel() {
 	p.call.e.Loop.Run(p.answered)
-	if c := p.call; c.mode == streamed {
+	if c := p.call; c.mode != posted {
 		c.leaveWindow()
 	}
 	p.release()
-}
-
-// leaveWindow counts the end of a streaming call.
-func (c *Call) leaveWindow() {
-	c.to.Window().End(c.local.Size, c.e.Core.Limits())
-	if o := c.options.Streams; o != nil {
-		o.Ended(c.failure())
-	}
 }
 
 func (p *parcel) release() {

@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/vatwork/vatwork/actors"
@@ -38,6 +39,8 @@ type roomWait struct {
 	// At most one of these is set. Otherwise the sender waits for the credit of local, or else of lane.
 	trunk  *flow.Trunk
 	window *flow.Window
+
+	seeker atomic.Pointer[deadlock.Seeker] // while a method waits, and looks for cycles
 }
 
 // errRerouted ends a wait for the lane of a receiver that the reference no longer leads to.
@@ -68,12 +71,9 @@ func (r *Ref) waitOn(ctx context.Context, e *Engine, l *flow.Lane, m mode) *room
 	return &roomWait{e: e, ctx: ctx, sender: senderOf(ctx), isOneWay: m == posted, local: local, to: r, lane: l}
 }
 
-// credit returns what w waits for, unless that is a window.
+// credit returns what w waits for, unless that is a window or a trunk.
 func (w *roomWait) credit() *mailbox.Credit {
-	switch {
-	case w.trunk != nil:
-		return &w.trunk.Credit
-	case w.local != nil:
+	if w.local != nil {
 		return w.local.box.Credit()
 	}
 	return w.lane.Credit
@@ -84,7 +84,7 @@ func (w *roomWait) progress() (n uint32) {
 	if w.window != nil {
 		_, n = w.window.Progress()
 	} else if w.trunk != nil {
-		n = w.trunk.Credit.Progress()
+		_, n = w.trunk.Progress()
 	}
 	if w.local != nil {
 		return n + w.local.box.Credit().Progress()
@@ -134,20 +134,27 @@ func (w *roomWait) patience(name string, holdsUp bool, seen uint32) mailbox.Pati
 		return seen != before
 	}
 	var probedAt time.Duration
+	seeker := deadlock.NewSeeker()
+	if name != "" && holdsUp {
+		w.seeker.Store(seeker)
+	}
 	look := func(idle time.Duration) error {
-		switch {
-		case w.hasMoved():
+		if w.mayMove() && w.to.hasLeft(w.e, w.lane, w.trunk) {
 			return errRerouted
-		case idle == 0 && observer != nil:
+		}
+		if idle == 0 && observer != nil {
 			observer.Advanced()
-		case idle > 0 && name != "" && (holdsUp || idle >= 2*probedAt): // Others are rarely in a cycle, and there may be thousands.
-			probedAt = idle
-			return w.makeRoom(name)
 		}
 		probedAt = min(probedAt, idle)
-		return nil
+		isNews := seeker.TakeNews() || idle > 0 && probedAt == 0
+		isDue := idle > 0 && (holdsUp || idle >= 2*probedAt) // Others are rarely in a cycle, and there may be thousands.
+		if name == "" || !isNews && !isDue {
+			return nil
+		}
+		probedAt = idle
+		return w.cycleError(seeker.MakeRoom(w, name, isNews))
 	}
-	return mailbox.Patience{HasAdvanced: hasAdvanced, Look: look, MayStall: mayStall}
+	return mailbox.Patience{HasAdvanced: hasAdvanced, Look: look, Wake: seeker.Wake(), MayStall: mayStall}
 }
 
 // describeSender names the method that waits, or returns "" if that is unknown. holdsUp reports whether it keeps its own
@@ -168,30 +175,11 @@ func (w *roomWait) describeSender() (name string, holdsUp bool) {
 	return (*probedMethod)(m).Name(), isOccupant || !m.wentOn.Load()
 }
 
-// mayMove reports whether w waits for a lane that its reference may leave.
-func (w *roomWait) mayMove() bool {
-	if w.lane == nil || w.trunk != nil || w.window != nil {
-		return false
-	}
-	o := w.to.outbox.Load()
-	return !o.isFixed.Load() || o.lane.Load() != w.lane
-}
+// mayMove reports whether w waits for a lane or trunk that its reference may leave.
+func (w *roomWait) mayMove() bool { return w.lane != nil && w.window == nil && w.to.mayLeave(w.lane) }
 
-// hasMoved reports whether w waits for a lane that the next message on its reference would no longer use.
-func (w *roomWait) hasMoved() (hasMoved bool) {
-	if !w.mayMove() {
-		return false
-	}
-	w.e.Loop.Run(func() {
-		now := w.to.outbox.Load().refresh(w.e, w.to, w.lane.IsShared())
-		hasMoved = now.Credit != w.lane.Credit && !now.IsSame(w.lane)
-	})
-	return hasMoved
-}
-
-// makeRoom grows a mailbox if w is part of a cycle. It returns an error if all of them have reached their limit in bytes.
-func (w *roomWait) makeRoom(name string) error {
-	cycle := deadlock.MakeRoom(w, name)
+// cycleError returns the error for a cycle whose mailboxes have all reached their limit in bytes, or nil if cycle is empty.
+func (w *roomWait) cycleError(cycle string) error {
 	if cycle == "" {
 		return nil
 	}
@@ -223,6 +211,9 @@ func (w *roomWait) Key() any {
 	if w.window != nil {
 		return key{w.window, w.sender}
 	}
+	if w.trunk != nil {
+		return key{w.trunk, w.sender}
+	}
 	return key{w.credit(), w.sender}
 }
 
@@ -231,6 +222,10 @@ func (w *roomWait) Size() (count int, canGrow bool) {
 	if w.window != nil {
 		count, _ = w.window.Progress()
 		return count, true
+	}
+	if w.trunk != nil {
+		count, _ = w.trunk.Progress()
+		return count, false
 	}
 	used, _ := w.credit().Usage()
 	most, _ := w.doubled()
@@ -246,6 +241,9 @@ func (w *roomWait) Grow() {
 	count, _ := w.doubled()
 	w.credit().Grant(w.sender, count)
 }
+
+// Seeker implements deadlock.Room.
+func (w *roomWait) Seeker() *deadlock.Seeker { return w.seeker.Load() }
 
 func (w *roomWait) vat() *Engine { return w.e }
 

@@ -192,7 +192,7 @@ func (c *Call) route(ctx context.Context) error {
 			return err
 		}
 	}
-	if c.mode.waitsForRoom() {
+	if c.needsCredit() {
 		if isJoined, err := c.admitToLane(ctx); err != nil || isJoined {
 			return err
 		}
@@ -295,11 +295,12 @@ func (b *binding) admit(ctx context.Context, x *mailbox.Entry, mayWait bool) err
 // sendByLoop hands c to the vat's loop. tail is the method that c ends, or nil.
 func (c *Call) sendByLoop(ctx context.Context, tail *Incoming) error {
 	e, to := c.e, c.to
-	host := to.host.Load()
-	if host != nil && !c.mayHoldLocks() && !to.mayMove() && e.Connections.AwaitRoom(ctx, host) != nil {
+	host, credit := to.host.Load(), c.carriedParcel()
+	hasWaited := credit != c.parcel // Interceptors have made c of a message that was admitted.
+	if host != nil && !hasWaited && !c.mayHoldLocks() && !to.mayMove() && e.Connections.AwaitRoom(ctx, host) != nil {
 		return fault.CallerError(ctx)
 	}
-	if err := e.CheckLoop(c.parcel != nil); err != nil {
+	if err := e.CheckLoop(credit != nil); err != nil {
 		return err
 	}
 	c.detach()

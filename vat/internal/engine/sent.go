@@ -26,11 +26,18 @@ func (c *Call) Handle() { c.putOn(c.to.destination()) }
 
 // putOn sends c to a destination: that of its reference, or the one beyond a relay.
 func (c *Call) putOn(to graph.Destination) {
+	cost := 0
+	if p := c.carriedParcel(); p != nil {
+		cost = c.cost()
+		if p != c.parcel { // Interceptors may have added metadata.
+			p.charge.SetCost(cost)
+		}
+	}
 	c.local.Caps = c.caps()
 	defer c.to.endDetour()
 	to.Put(&c.local.Call)
 	if c.parcel != nil {
-		c.parcel.enterLane()
+		c.parcel.enterLane(cost)
 	}
 	c.to.updateHost()
 	c.follow()
@@ -79,6 +86,9 @@ func (c *Call) Returned() turns.Task {
 		return c.end(err)
 	}
 	c.phase = c.takeResults(o)
+	if c.parcel != nil {
+		c.parcel.answered()
+	}
 	return (*ended)(c)
 }
 
@@ -224,6 +234,9 @@ func (x *ended) Do() {
 		}
 	case calledBack:
 		c.wait.end()
+		if c.parcel != nil {
+			c.parcel.end()
+		}
 		c.callback()
 	case streamed, posted:
 		if c.parcel != nil {

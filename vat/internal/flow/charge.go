@@ -28,7 +28,7 @@ type Charge struct {
 func (c *Charge) Extend(bytes int) bool {
 	if c.Trunk != nil && c.spare < bytes {
 		more := max(bytes, c.Cost) // Most messages don't touch the trunk.
-		if !c.Trunk.Credit.TryTake(mailbox.Amount{Bytes: more}, nil) {
+		if !c.Trunk.TryTake(mailbox.Amount{Bytes: more}) {
 			return false
 		}
 		c.Cost, c.spare = c.Cost+more, c.spare+more
@@ -40,10 +40,6 @@ func (c *Charge) Extend(bytes int) bool {
 // Enter moves c to the lane of its receiver, in the turn that sends it to d, and returns that lane and the route. cost is what
 // the call finally counts for at a peer.
 func (c *Charge) Enter(d graph.Destination, cost int) (*Lane, Route) {
-	if c.Trunk != nil {
-		c.Trunk.Credit.Overdraw(mailbox.Amount{Bytes: cost - c.Cost})
-	}
-	c.Cost = cost
 	ls, r := c.Paid.lanes, routeOf(d, true)
 	l := ls.get(r.key(), c.Paid)
 	if l.Credit == c.Paid.Credit {
@@ -52,7 +48,7 @@ func (c *Charge) Enter(d graph.Destination, cost int) (*Lane, Route) {
 		c.transfer(l, r)
 	}
 	l.refresh(r)
-	c.followTrunk()
+	ls.trunks.move(c, l.Trunk(), cost)
 	if l.takesBatches {
 		c.sent = departure{time.Now(), l.delivered}
 	}
@@ -97,23 +93,11 @@ func (c *Charge) moveTo(r Route) {
 		c.bond = seat{}
 	}
 	former.leave(c.Amount)
-	c.followTrunk()
+	l.lanes.trunks.move(c, l.Trunk(), c.Cost)
 }
 
-// followTrunk makes c count on the trunk of its lane.
-func (c *Charge) followTrunk() {
-	trunk, n := c.seat.lane.Trunk(), mailbox.Amount{Count: 1, Bytes: c.Cost}
-	if trunk == c.Trunk {
-		return
-	}
-	if c.Trunk != nil {
-		c.Trunk.Credit.Give(n)
-	}
-	if trunk != nil {
-		trunk.Credit.Overdraw(n)
-	}
-	c.Trunk = trunk
-}
+// SetCost corrects the cost of a charge that has entered, in a turn.
+func (c *Charge) SetCost(cost int) { c.Paid.lanes.trunks.move(c, c.Trunk, cost) }
 
 // HasEntered reports whether Enter was called, in a turn.
 func (c *Charge) HasEntered() bool { return c.seat.lane != nil }
@@ -124,9 +108,7 @@ func (c *Charge) End() {
 		return
 	}
 	c.isOver = true
-	if c.Trunk != nil {
-		c.Trunk.Credit.Give(mailbox.Amount{Count: 1, Bytes: c.Cost})
-	}
+	c.Paid.lanes.trunks.move(c, nil, 0)
 	if !c.HasEntered() {
 		c.Paid.Credit.Give(c.Amount)
 		return

@@ -39,13 +39,22 @@ type Lane struct {
 	remote
 }
 
-// Lanes has the lanes of a vat. Driver must be set before use.
+// Lanes has the lanes of a vat. Init must be called before use.
 type Lanes struct {
 	Driver *driver.Driver
 	busy   map[key]*Lane // those with charges, except for imports, which keep their own
+	trunks trunkSet
 }
 
-const firstBurst = 64 // one-way messages and stream items in flight before a peer has told the limit of their mailbox, and first ones on unresolved references; beyond: the sender waits for that
+// Init prepares ls for the vat of d.
+func (ls *Lanes) Init(d *driver.Driver) {
+	ls.Driver = d
+	ls.trunks.init(d.Core.Limits())
+}
+
+// IsTight reports whether so much is in flight that messages on the wrong trunk could exceed a peer's limit. Any goroutine
+// may call it.
+func (ls *Lanes) IsTight() bool { return ls.trunks.total.Load() > int64(ls.trunks.peerBytes/2) }
 
 // Find returns the lane whose credit the next message on r takes, in a turn.
 func (ls *Lanes) Find(r Route) *Lane {
@@ -87,7 +96,7 @@ func (l *Lane) IsSame(other *Lane) bool { return l.key == other.key }
 // IsShared reports whether l is for the first messages on promises. Any goroutine may call it.
 func (l *Lane) IsShared() bool { return l.key.isShared }
 
-// Trunk returns the trunk that the messages probably take, or nil.
+// Trunk returns the trunk that the messages probably take, or nil if they stay in this vat.
 func (l *Lane) Trunk() *Trunk { return l.trunk.Load() }
 
 // Newest returns the Owner of the latest charge, or nil. If any message of the lane waits for its turn, that one does.
@@ -101,20 +110,23 @@ func (l *Lane) Newest() any {
 // followPeer records where the messages on r leave this vat, and what that peer has told about their receiver.
 func (l *Lane) followPeer(r Route) {
 	l.expectsHost = r.expectsHost
-	if l.Local != nil || l.key.isShared || l.key.name != "" {
+	if _, isBroken := r.Receiver.(*graph.Broken); isBroken || l.Local != nil {
+		return
+	}
+	trunk := &l.lanes.trunks.unrouted
+	if l.key.isShared || l.key.name != "" {
+		l.trunk.Store(trunk)
 		return
 	}
 	if m := session.MailboxOf(r.Receiver); m != nil && l.told == (mailbox.Amount{}) {
 		l.tell(uint64(m.Count), uint64(m.Bytes))
 		l.hasAsked = m.ID != 0 // Such a capability takes no batches.
 	}
-	peer := session.NextHostOf(r.Receiver)
-	trunk := TrunkTo(peer)
-	if trunk != nil {
-		trunk.setLimit(peer, l.lanes.Driver.Core.Limits())
+	l.peer = session.NextHostOf(r.Receiver)
+	if promise := r.promise(); l.peer != nil && (promise == nil || promise.State() != graph.Held) {
+		trunk = l.lanes.trunks.to(l.peer, l.lanes.Driver.Core.Limits())
 	}
-	if peer != l.peer {
-		l.peer = peer
+	if trunk != l.Trunk() {
 		l.trunk.Store(trunk)
 	}
 }
@@ -145,7 +157,11 @@ func (l *Lane) updateLimit() {
 		l.batchSize.Store(int32(max(min(batch.MaxMessages, n.Count/4), 1)))
 	}
 	n.Count = max(n.Count, l.distanceWindow(n.Count))
-	if trunk := l.Trunk(); trunk != nil && trunk.isCrowded() {
+	switch trunk := l.Trunk(); {
+	case trunk == nil || !trunk.isCrowded():
+	case trunk.isUnrouted(): // A program may send a few messages to a promise before it fulfills it.
+		n.Bytes = min(n.Bytes, l.lanes.trunks.peerBytes/1024)
+	default:
 		n.Count = 1
 	}
 	l.Credit.SetLimit(n)
@@ -158,7 +174,7 @@ func (l *Lane) receiverLimit() mailbox.Amount {
 	case l.told != (mailbox.Amount{}):
 		n = l.told
 	case l.key.isShared, l.expectsHost, l.peer != nil && l.peer.TellsMailboxLimits():
-		n.Count = firstBurst
+		n.Count = session.FirstBurst
 	}
 	limits := l.lanes.Driver.Core.Limits()
 	n.Bytes = min(n.Bytes, limits.CallBytes/2)
@@ -195,7 +211,7 @@ func (l *Lane) Doubled() (count int, setting string) {
 		if most := footprint + trunk.roomToGrow(); most < maxBytes {
 			maxBytes, setting = most, trunk.Setting()
 		}
-		if _, isImport := l.key.receiver.(graph.Wire); !isImport && l.key.mailbox == 0 { // The messages wait on a promise at the peer.
+		if _, isImport := l.key.receiver.(graph.Wire); !isImport && l.peer != nil && l.key.mailbox == 0 { // The messages wait on a promise at the peer.
 			maxCount = limits.Pipelined / 2
 		}
 	}

@@ -40,11 +40,11 @@ const (
 	lateSamples = 4
 )
 
-// moveTo makes p follow the trunk l.
-func (p *pace) moveTo(l *Trunk) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	p.trunk, p.limit, p.samples, p.late, p.sample = l, max(l.limit, firstWindow), 0, 0, sample{}
+// moveTo makes p follow the trunk t.
+func (p *pace) moveTo(t *Trunk) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	p.trunk, p.limit, p.samples, p.late, p.sample = t, max(t.window, firstWindow), 0, 0, sample{}
 }
 
 // hasRoom reports whether another call fits beside those in flight, with spare bytes left over.
@@ -82,44 +82,44 @@ func (p *pace) end() {
 }
 
 // measured records a round trip.
-func (l *Trunk) measured(took time.Duration) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.shortest == 0 || took < l.shortest {
-		l.shortest = max(took, 1)
+func (t *Trunk) measured(took time.Duration) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.shortest == 0 || took < t.shortest {
+		t.shortest = max(took, 1)
 	}
 }
 
 // adapt sets the window by the sample, which has just ended.
 func (p *pace) adapt(now time.Time) {
-	l, s := p.trunk, p.sample
+	t, s := p.trunk, p.sample
 	took, previous := max(now.Sub(s.began), 1), p.previous
 	p.previous = took
 	p.samples++
-	l.measured(took)
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	queue := max(l.shortest/2, minQueueDelay)
-	aim := l.shortest + queue
+	t.measured(took)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	queue := max(t.shortest/2, minQueueDelay)
+	aim := t.shortest + queue
 	scaled := func(took time.Duration) int { return int(float64(s.bytes) * min(float64(aim)/float64(took), 2)) }
 	if took <= aim {
-		p.late, l.onTimeAt = 0, now
+		p.late, t.onTimeAt = 0, now
 	} else if p.late++; p.late == 1 {
 		p.lateSince = now
 	}
 	switch {
-	case s.calls <= minCalls && max(took, previous)-l.shortest <= queue/8:
+	case s.calls <= minCalls && max(took, previous)-t.shortest <= queue/8:
 		// Scaling would never reach the next whole call. One sample isn't enough: any pause of the sender empties so short a queue.
 		p.limit = max(p.limit, s.bytes+p.last)
-	case s.calls > minCalls && took-l.shortest <= queue/8:
+	case s.calls > minCalls && took-t.shortest <= queue/8:
 		p.limit = max(p.limit, 2*s.bytes)
 	case took <= aim:
 		p.limit = max(p.limit, scaled(took))
 	case p.late > 1: // A single late sample may be a pause of the garbage collector.
 		p.limit = max(scaled(min(took, previous)), s.bytes/2, minWindow)
 	}
-	if p.late >= lateSamples && l.onTimeAt.Before(p.lateSince) {
-		p.late, p.isDraining, l.shortest = 0, true, 0
+	if p.late >= lateSamples && t.onTimeAt.Before(p.lateSince) {
+		p.late, p.isDraining, t.shortest = 0, true, 0
 	}
-	l.limit = p.limit
+	t.window = p.limit
 }

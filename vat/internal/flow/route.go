@@ -79,7 +79,7 @@ func DescribeMailbox(d graph.Destination, isIndirect bool) *rpc.Mailbox {
 	if host, ok := hostAt(RouteOf(d).Receiver).(Receiver); ok {
 		return host.DescribeMailbox(isIndirect)
 	}
-	return nil
+	return session.UnknownMailbox()
 }
 
 // hostAt returns the driver.Host that d is the destination for, or nil.

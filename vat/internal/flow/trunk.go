@@ -1,8 +1,10 @@
 package flow
 
 import (
+	"container/list"
 	"math"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/vatwork/vatwork/internal/mailbox"
@@ -14,7 +16,12 @@ import (
 // Its credit keeps them within the peer's limits. Busy receivers may use two thirds of it. Beyond that, each lane gets one
 // call at a time, so stuck receivers leave room for all others.
 type Trunk struct {
-	Credit mailbox.Credit // counts calls, and their session.Cost
+	set *trunkSet // set in a turn, before any lane refers to the trunk
+
+	// The mutex of set guards the credit, which counts calls and their session.Cost.
+	used, limit mailbox.Amount
+	line        list.List // of *trunkWaiter, oldest first
+	returns     uint32
 
 	// distance is the shortest round trip of any lane, or 0. It belongs to the loop. A lane that begins while others are busy
 	// would take their queues for distance.
@@ -24,8 +31,34 @@ type Trunk struct {
 	// distance, and they would drive each other's delay up.
 	mu       sync.Mutex
 	shortest time.Duration // round trip; 0 if unknown
-	limit    int           // the latest window, with which new streams begin
+	window   int           // the latest one, with which new streams begin
 	onTimeAt time.Time     // of the latest sample within the aim
+}
+
+type trunkWaiter struct {
+	bytes    int
+	admitted chan struct{}
+}
+
+// A trunkSet has the trunks of a vat.
+//
+// Messages whose peer is unknown, such as those that wait for a promise or a host, use the trunk unrouted. They may all
+// leave for any one peer in a single turn, when it is too late to slow their senders down. So unrouted and any other trunk
+// together stay within peerBytes.
+type trunkSet struct {
+	unrouted  Trunk
+	peerBytes int // of messages that a peer accepts, assuming that its limits are those of this vat
+
+	mu      sync.Mutex
+	total   atomic.Int64        // bytes in use; written under mu
+	busy    map[*Trunk]struct{} // trunks with credit in use
+	awaited map[*Trunk]struct{} // trunks that may have waiters
+}
+
+func (s *trunkSet) init(limits session.Limits) {
+	s.peerBytes = min(limits.CallBytes, limits.PeerBytes/6)
+	s.busy, s.awaited = map[*Trunk]struct{}{}, map[*Trunk]struct{}{}
+	s.unrouted.set, s.unrouted.limit = s, mailbox.Amount{Count: math.MaxInt / 4, Bytes: s.peerBytes / 4 * 3}
 }
 
 // TrunkTo returns the trunk to the peer of s, or nil if s is nil.
@@ -39,29 +72,167 @@ func TrunkTo(s *session.Session) *Trunk {
 	return s.Trunk.Load().(*Trunk)
 }
 
-// setLimit sets the limit of the credit, in a turn. It assumes that the peer's limits are those of this vat.
-func (l *Trunk) setLimit(peer *session.Session, limits session.Limits) {
-	n := mailbox.Amount{Count: math.MaxInt / 4, Bytes: min(limits.CallBytes/4*3, limits.PeerBytes/8)}
+// to returns the trunk to a peer, and updates its limit, in a turn.
+func (s *trunkSet) to(peer *session.Session, limits session.Limits) *Trunk {
+	t, n := TrunkTo(peer), s.unrouted.limit
 	if !peer.HasMessageBudget() { // Calls need a part of the same limits.
 		n.Count, n.Bytes = min(limits.Calls, limits.Questions)/4*3, min(n.Bytes, limits.CallBytes/2)
 	}
-	l.Credit.SetLimit(n)
+	if t.set == nil {
+		t.set = s
+	}
+	if t.limit != n { // Only turns write it.
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		t.limit = n
+		s.admitLocked()
+	}
+	return t
 }
 
-func (l *Trunk) measureDistance(roundTrip time.Duration) {
-	if l.distance == 0 || roundTrip < l.distance {
-		l.distance = max(roundTrip, 1)
+func (t *Trunk) isUnrouted() bool { return t == &t.set.unrouted }
+
+// reservedLocked returns the most bytes on other trunks that may end up at the same peer as those of t.
+func (t *Trunk) reservedLocked() (bytes int) {
+	if !t.isUnrouted() {
+		return t.set.unrouted.used.Bytes
+	}
+	for other := range t.set.busy {
+		if other != t {
+			bytes = max(bytes, other.used.Bytes)
+		}
+	}
+	return bytes
+}
+
+// tryTakeLocked takes n if there is room. An idle peer always has room for one message.
+func (t *Trunk) tryTakeLocked(n mailbox.Amount) bool {
+	isIdle := t.used.Count == 0
+	if !isIdle && (t.used.Count >= t.limit.Count || t.used.Bytes >= t.limit.Bytes) {
+		return false
+	}
+	if s := t.set; int(s.total.Load())+n.Bytes > s.peerBytes && (!isIdle || t.isUnrouted()) {
+		reserved := t.reservedLocked()
+		if reserved > 0 && reserved+t.used.Bytes+n.Bytes > s.peerBytes {
+			return false
+		}
+	}
+	t.addLocked(n.Count, n.Bytes)
+	return true
+}
+
+func (t *Trunk) addLocked(count, bytes int) {
+	if t.used.Count == 0 {
+		t.set.busy[t] = struct{}{}
+	}
+	t.used.Count, t.used.Bytes = t.used.Count+count, t.used.Bytes+bytes
+	t.set.total.Add(int64(bytes))
+	if t.used.Count == 0 {
+		delete(t.set.busy, t)
 	}
 }
 
-func (l *Trunk) isCrowded() bool {
-	used, limit := l.Credit.Usage()
+// admitLocked wakes as many senders as fit, and takes their credit for them.
+func (s *trunkSet) admitLocked() {
+	for t := range s.awaited {
+		for e := t.line.Front(); e != nil; e = t.line.Front() {
+			w := e.Value.(*trunkWaiter)
+			if !t.tryTakeLocked(mailbox.Amount{Count: 1, Bytes: w.bytes}) {
+				break
+			}
+			t.line.Remove(e)
+			close(w.admitted)
+		}
+		if t.line.Len() == 0 {
+			delete(s.awaited, t)
+		}
+	}
+}
+
+// TryTake takes n if there is room.
+func (t *Trunk) TryTake(n mailbox.Amount) bool {
+	t.set.mu.Lock()
+	defer t.set.mu.Unlock()
+	return t.tryTakeLocked(n)
+}
+
+// Take waits in line for the credit for one call. It returns the error of await, unless it has got the credit after all.
+func (t *Trunk) Take(bytes int, await mailbox.Awaiter) error {
+	s, w := t.set, &trunkWaiter{bytes, make(chan struct{})}
+	s.mu.Lock()
+	place := t.line.PushBack(w)
+	s.awaited[t] = struct{}{}
+	s.admitLocked()
+	s.mu.Unlock()
+
+	err := await(w.admitted)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	select {
+	case <-w.admitted:
+		return nil
+	default:
+		t.line.Remove(place)
+		s.admitLocked()
+		return err
+	}
+}
+
+// move moves the credit of c to a trunk, which may be nil, and changes its cost, even if there is no room. It does so in
+// one step, or a waiter could take the room in between.
+func (s *trunkSet) move(c *Charge, to *Trunk, cost int) {
+	from, paid := c.Trunk, c.Cost
+	c.Trunk, c.Cost = to, cost
+	if from == to && (to == nil || paid == cost) {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if to != nil {
+		to.addLocked(1, cost)
+	}
+	if from != nil {
+		from.addLocked(-1, -paid)
+	}
+	if from != nil && from != to {
+		from.returns++
+	}
+	s.admitLocked()
+}
+
+// Progress returns how many calls hold credit, and a number that changes whenever one returns it.
+func (t *Trunk) Progress() (calls int, returns uint32) {
+	t.set.mu.Lock()
+	defer t.set.mu.Unlock()
+	return t.used.Count, t.returns
+}
+
+// usage returns the credit in use, and the limit that the other trunks leave.
+func (t *Trunk) usage() (used, limit mailbox.Amount) {
+	s := t.set
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	limit = t.limit
+	if int(s.total.Load())+limit.Bytes > s.peerBytes {
+		limit.Bytes = min(limit.Bytes, s.peerBytes-t.reservedLocked())
+	}
+	return t.used, limit
+}
+
+func (t *Trunk) measureDistance(roundTrip time.Duration) {
+	if t.distance == 0 || roundTrip < t.distance {
+		t.distance = max(roundTrip, 1)
+	}
+}
+
+func (t *Trunk) isCrowded() bool {
+	used, limit := t.usage()
 	return used.Count > limit.Count/3*2 || used.Bytes > limit.Bytes/3*2
 }
 
 // roomToGrow returns how many more bytes the lanes in a cycle may use. Some room stays for idle receivers.
-func (l *Trunk) roomToGrow() int {
-	used, limit := l.Credit.Usage()
+func (t *Trunk) roomToGrow() int {
+	used, limit := t.usage()
 	if used.Count >= limit.Count/8*7 {
 		return 0
 	}
@@ -69,8 +240,8 @@ func (l *Trunk) roomToGrow() int {
 }
 
 // Setting names the limit that the trunk is closest to.
-func (l *Trunk) Setting() string {
-	if used, limit := l.Credit.Usage(); used.Count >= limit.Count/8*7 {
+func (t *Trunk) Setting() string {
+	if used, limit := t.usage(); used.Count >= limit.Count/8*7 {
 		return "Limits.Calls"
 	}
 	return "Limits.CallBytes"

@@ -23,25 +23,25 @@ type call struct {
 	promise *capnpbugs.Promise
 	clients []capnp.Client // for the capabilities in the results
 
-	isReleased  atomic.Bool // by the caller
-	leaveWindow func(error) // nil unless the call is streaming
-	streams     sync.Map    // the *callctx.Stream of each field that has got streaming calls, by its rpc.Path
+	isReleased atomic.Bool // by the caller
+	streams    sync.Map    // the *callctx.Stream of each field that has got streaming calls, by its rpc.Path
 }
 
 // callKey is the key of the call in the metadata of its answer.
 type callKey struct{}
 
 // sendNow makes a call that has passed the interceptors.
-func (a *Adapter) sendNow(ctx context.Context, s capnp.Send, to target, isStreaming bool) (*capnp.Answer, capnp.ReleaseFunc) {
+func (a *Adapter) sendNow(ctx context.Context, s capnp.Send, to target, in streaming) (*capnp.Answer, capnp.ReleaseFunc) {
 	c := a.newCall(ctx, s.Method, s.ArgsSize, to, false)
-	c.raw.IsStreaming = isStreaming
+	c.raw.IsStreaming = in.isItem
 	var err error
 	if s.PlaceArgs != nil {
 		params, _ := c.Params()
 		err = s.PlaceArgs(params)
 	}
-	if err == nil && isStreaming {
-		err = c.enterWindow(ctx)
+	if err == nil && in.isItem && !in.isAdmitted {
+		c.raw.Window = to.window()
+		err = c.AwaitWindow()
 	}
 	return c.start(s.Method, err), c.release
 }
@@ -79,9 +79,6 @@ func (c *call) takeCaps(caps []graph.Destination) {
 // deliver gives local code the results, after the turn.
 func (c *call) deliver() {
 	results, err := c.RawResults()
-	if c.leaveWindow != nil {
-		c.leaveWindow(err)
-	}
 	if msg := results.Message(); msg != nil {
 		msg.CapTable().Reset(c.clients...) // releases what a method of this vat has put there
 	} else {

@@ -23,19 +23,19 @@ func (a *Adapter) send(ctx context.Context, s capnp.Send, to target, ofClient Ar
 		return capnp.ErrorAnswer(s.Method, engine.ErrNilContext), func() {}
 	}
 	kind := engine.CallKind{IsTail: engine.IsTail(ctx)}
-	stream, isStreaming := streamOf(ctx, s.Method, to)
-	if isStreaming {
-		kind.Stream = stream
+	in := streamingOf(ctx, s.Method, to)
+	if in.isItem {
+		kind.Stream = in.stream
 	}
 	next := func(derived context.Context) (*capnp.Answer, capnp.ReleaseFunc) {
 		if derived == nil {
 			return capnp.ErrorAnswer(s.Method, engine.ErrNilContext), func() {}
 		}
 		derived = engine.KeepTail(derived, ctx)
-		if stream != nil {
-			derived = callctx.WithStream(derived, methodOf(s.Method), stream, isStreaming)
+		if in.stream != nil {
+			derived = callctx.WithStream(engine.KeepDeputy(derived, ctx), methodOf(s.Method), in.stream, in.isItem)
 		}
-		return a.sendNow(derived, s, to, isStreaming)
+		return a.sendNow(derived, s, to, in)
 	}
 	for _, around := range []AroundSend{a.aroundSend, a.observe, ofClient} {
 		next = around.wrap(s.Method, kind, next)

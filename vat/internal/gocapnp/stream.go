@@ -10,37 +10,22 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 )
 
-// streamOf returns the Stream that a call belongs to or, if isStreaming is false, follows. It may be nil. Call streamOf before any
-// interceptor runs.
-func streamOf(ctx context.Context, m capnp.Method, to target) (s *callctx.Stream, isStreaming bool) {
-	if s, isStreaming = callctx.StreamOf(ctx, methodOf(m)); s != nil { // Package engine makes the call.
-		return s, isStreaming
-	}
-	if capnpbugs.IsStreaming(m) {
-		return to.stream(), true
-	}
-	return nil, false
+// A streaming describes how a call relates to a stream.
+type streaming struct {
+	stream     *callctx.Stream // that the call belongs to, or follows; may be nil
+	isItem     bool            // The call belongs to it.
+	isAdmitted bool            // Package engine makes the call, and has waited for room.
 }
 
-// enterWindow waits while too many streaming calls on the target of c are under way, and then counts c among them.
-func (c *call) enterWindow(ctx context.Context) error {
-	window, limits := c.to.window(), c.adapter.Core.Limits()
-	if err := window.Await(ctx, limits); err != nil {
-		return err
+// streamingOf describes a call of m. It must be called before any interceptor runs.
+func streamingOf(ctx context.Context, m capnp.Method, to target) streaming {
+	if s, isItem := callctx.StreamOf(ctx, methodOf(m)); s != nil {
+		return streaming{stream: s, isItem: isItem, isAdmitted: true}
 	}
-	size := c.Size()
-	window.Begin(size, limits)
-	observer := callctx.OptionsOf(ctx).Streams
-	if observer != nil {
-		observer.Began()
+	if capnpbugs.IsStreaming(m) {
+		return streaming{stream: to.stream(), isItem: true}
 	}
-	c.leaveWindow = func(err error) {
-		window.End(size, limits) // go-capnp keeps the error of the call.
-		if observer != nil {
-			observer.Ended(err)
-		}
-	}
-	return nil
+	return streaming{}
 }
 
 // passStreamsOn gives the clients in the results the streams that began on the fields of c, so that earlier and later calls belong to one

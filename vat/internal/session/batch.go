@@ -28,12 +28,26 @@ type MailboxHost interface {
 	DescribeMailbox(isIndirect bool) *rpc.Mailbox
 }
 
-// describeMailbox returns the Mailbox for a descriptor of dest, or nil.
+// FirstBurst stands in for the limit of a mailbox that isn't known yet.
+const FirstBurst = 64 // one-way messages and stream items in flight before a peer has told the limit of their mailbox, and first ones on unresolved references; beyond: the sender waits for that
+
+// UnknownMailbox describes a capability that leads to no mailbox of this vat. The sender asks for the real limit.
+func UnknownMailbox() *rpc.Mailbox { return &rpc.Mailbox{Count: FirstBurst} }
+
+// defaultMailbox is what a descriptor without a Mailbox stands for.
+var defaultMailbox = new(rpc.Mailbox)
+
+// describeMailbox returns the Mailbox for a descriptor of dest, or nil for the default.
 func (s *Session) describeMailbox(dest graph.Destination) *rpc.Mailbox {
-	if o, isObject := Behind(dest, nil).(*Object); isObject && s.has(MailboxLimits|MessageBudget) {
-		if host, ok := o.Host.(MailboxHost); ok {
-			return host.DescribeMailbox(graph.Destination(o) != dest)
-		}
+	if !s.has(MailboxLimits | MessageBudget) {
+		return nil
+	}
+	o, isObject := Behind(dest, nil).(*Object)
+	if !isObject {
+		return UnknownMailbox()
+	}
+	if host, ok := o.Host.(MailboxHost); ok {
+		return host.DescribeMailbox(graph.Destination(o) != dest)
 	}
 	return nil
 }

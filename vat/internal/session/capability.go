@@ -1,6 +1,8 @@
 package session
 
 import (
+	"cmp"
+
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 )
@@ -45,7 +47,7 @@ func (s *Session) receiveCap(desc rpc.Descriptor) graph.Destination {
 	case rpc.SenderHosted:
 		imported := s.importCap(desc.ID)
 		if imported.received == 1 && s.has(MessageBudget) {
-			imported.mailbox = desc.Mailbox
+			imported.mailbox = cmp.Or(desc.Mailbox, defaultMailbox)
 		}
 		return imported
 	case rpc.SenderPromise:

@@ -1,0 +1,128 @@
+package engine
+
+import (
+	"context"
+
+	"github.com/vatwork/vatwork/internal/mailbox"
+	"github.com/vatwork/vatwork/vat/internal/flow"
+	"github.com/vatwork/vatwork/vat/internal/session"
+)
+
+// This file admits the one-way messages and stream items that go through the loop. Each takes the credit of its lane and
+// of its trunk exactly once, on its sender's goroutine, whichever generator's code sends it and wherever it waits afterward.
+
+// needsCredit reports whether c has to be admitted. The call that interceptors make of a message uses that message's credit.
+func (c *Call) needsCredit() bool {
+	return c.mode.waitsForRoom() || c.raw != nil && c.raw.Window != nil
+}
+
+// admitToLane waits until the receiver has room for c. Then c has joined a batch, and has ended, or else it has a parcel.
+func (c *Call) admitToLane(ctx context.Context) (isJoined bool, err error) {
+	o := c.to.needOutbox(c.e)
+	for {
+		isJoined, err = c.admitTo(ctx, o, o.lane.Load())
+		if err != errRerouted {
+			return isJoined, err
+		}
+	}
+}
+
+// admitTo is admitToLane for one lane. If it fails, c holds no credit.
+func (c *Call) admitTo(ctx context.Context, o *outbox, l *flow.Lane) (isJoined bool, _ error) {
+	n := mailbox.Amount{Count: 1, Bytes: c.local.Size}
+	if !l.Credit.TryTake(n, senderFor(ctx, l.Credit)) {
+		w := c.to.waitOn(ctx, c.e, l, c.mode)
+		if err := l.Credit.Take(n, w.sender, w.await); err != nil {
+			return false, err
+		}
+	}
+	if c.mayBatch(o, l) && c.join(o, l) {
+		c.recycle()
+		return true, nil
+	}
+	p := &parcel{call: c}
+	p.charge = flow.Charge{Owner: p, Paid: l, Amount: n}
+	if err := p.takeFromTrunk(ctx); err != nil {
+		p.charge.End()
+		return false, err
+	}
+	c.parcel, p.entry.Work = p, p
+	if c.mode != posted {
+		p.done = c.ctx.Done()
+		c.enterWindow()
+	}
+	c.e.outgoing.Track(&p.entry)
+	return false, nil
+}
+
+// takeFromTrunk keeps p within the limits of the peer, unless its receiver is known to be in this vat.
+func (p *parcel) takeFromTrunk(ctx context.Context) error {
+	c, l := p.call, p.charge.Paid
+	trunk, cost := l.Trunk(), c.cost()
+	isTaken := trunk == nil || trunk.TryTake(mailbox.Amount{Count: 1, Bytes: cost})
+	if !isTaken {
+		w := c.to.waitOn(ctx, c.e, l, c.mode)
+		w.trunk = trunk
+		if err := trunk.Take(cost, w.await); err != nil {
+			return err
+		}
+	}
+	p.charge.Trunk, p.charge.Cost = trunk, cost
+	if c.e.lanes.IsTight() && c.to.hasLeft(c.e, l, trunk) { // The outbox has the route of the previous message.
+		return errRerouted
+	}
+	return nil
+}
+
+// mayLeave reports whether the next message on r may use another lane than l.
+func (r *Ref) mayLeave(l *flow.Lane) bool {
+	o := r.outbox.Load()
+	return !o.isFixed.Load() || o.lane.Load() != l
+}
+
+// hasLeft reports whether the next message on r would use another lane than l, or another trunk unless that is nil. It may
+// wait for a turn.
+func (r *Ref) hasLeft(e *Engine, l *flow.Lane, trunk *flow.Trunk) bool {
+	if !r.mayLeave(l) {
+		return false
+	}
+	hasLeft := false
+	e.Loop.Run(func() {
+		now := r.outbox.Load().refresh(e, r, l.IsShared())
+		hasLeft = now.Credit != l.Credit && !now.IsSame(l) || trunk != nil && now.Trunk() != trunk
+	})
+	return hasLeft
+}
+
+// cost returns the bytes that c counts for at a peer. It must be called before c is put on its destination.
+func (c *Call) cost() int {
+	caps := len(c.params.Refs)
+	if c.raw != nil {
+		caps = c.paramContent().Message().CapTable().Len()
+	}
+	return session.Cost(c.local.Size, c.local.Caller, caps)
+}
+
+// window returns the window of a streaming call.
+func (c *Call) window() *flow.Window {
+	if c.raw != nil {
+		return c.raw.Window
+	}
+	return c.to.Window()
+}
+
+// enterWindow counts the beginning of a streaming call.
+func (c *Call) enterWindow() {
+	c.number = c.window().Begin(c.local.Size, c.e.Core.Limits())
+	if o := c.options.Streams; o != nil {
+		o.Began()
+	}
+}
+
+// leaveWindow counts the end of a streaming call.
+func (c *Call) leaveWindow() {
+	c.window().End(c.local.Size, c.e.Core.Limits())
+	if o := c.options.Streams; o != nil {
+		o.Ended(c.failure())
+	}
+}
