@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"capnproto.org/go/capnp/v3"
@@ -33,7 +32,6 @@ import (
 	"github.com/vatwork/vatwork/internal/node/telemetry"
 	"github.com/vatwork/vatwork/internal/node/webserver"
 	"github.com/vatwork/vatwork/internal/syncutil"
-	"github.com/vatwork/vatwork/internal/syncutil/pool"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/transport/vatnet"
 	"github.com/vatwork/vatwork/vat"
@@ -63,19 +61,16 @@ type Node struct {
 	metrics  *prometheus.Registry
 	door     *guests.Door
 
-	ctx        context.Context
-	stop       context.CancelCauseFunc // ends ctx
-	isStopping atomic.Bool             // set after the functions of BeforeStop
-	tasks      sync.WaitGroup
-	failed     chan error   // gets the error of a part that has failed
-	close      func() error // shutDown, once
+	ctx    context.Context
+	stop   context.CancelCauseFunc // ends ctx
+	tasks  sync.WaitGroup
+	failed chan error   // gets the error of a part that has failed
+	close  func() error // shutDown, once
 
 	mu           sync.Mutex // guards the fields below. Turns of the vat take it, so nothing waits while it is held
 	beforeStop   []func(context.Context)
-	hasBegunStop bool                      // beforeStop is being called, or was
-	runningHooks map[pool.Goroutine]func() // ends the stop's wait for each running function of beforeStop
-	exposed      map[string]capnp.Client   // see Expose
-	forOutsiders map[string]findFunc       // see PublishFor
+	exposed      map[string]capnp.Client // see Expose
+	forOutsiders map[string]findFunc     // see PublishFor
 }
 
 // Start starts a node. ctx applies only to Start. The caller must close the node, with Run or Close.
@@ -89,7 +84,7 @@ func Start(ctx context.Context, cfg Config) (_ *Node, err error) {
 	n := &Node{
 		cfg: cfg, log: cfg.Logger, started: time.Now(), failed: make(chan error, 1), metrics: prometheus.NewRegistry(),
 		door:    guests.NewDoor(cmp.Or(cfg.Limits.Sessions, vat.DefaultLimits().Sessions)),
-		exposed: map[string]capnp.Client{}, forOutsiders: map[string]findFunc{}, runningHooks: map[pool.Goroutine]func(){},
+		exposed: map[string]capnp.Client{}, forOutsiders: map[string]findFunc{},
 	}
 	n.close = syncutil.OnceValue(n.shutDown)
 	if err := n.start(ctx, lists); err != nil {
@@ -300,10 +295,3 @@ func (n *Node) Metrics() prometheus.Registerer { return n.metrics }
 func (n *Node) Reload() error { return n.cfg.explain(n.reload()) }
 
 func (n *Node) reload() error { return n.member.Reload(n.cfg.readFiles) }
-
-// isClosing reports whether the stop has begun, even if the functions of BeforeStop are still running.
-func (n *Node) isClosing() bool {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.hasBegunStop
-}

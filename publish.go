@@ -83,7 +83,7 @@ func Expose[C ref.Kind](n *Node, name string, x C) {
 func (n *Node) Expose(name string, c capnp.ClientKind) {
 	unused := capnp.Client(c)
 	n.mu.Lock()
-	if !n.isStopping.Load() {
+	if n.ctx.Err() == nil {
 		unused, n.exposed[name] = n.exposed[name], capnp.Client(c)
 	}
 	n.mu.Unlock()

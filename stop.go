@@ -15,7 +15,6 @@ import (
 	"github.com/vatwork/vatwork/internal/node/health"
 	"github.com/vatwork/vatwork/internal/osutil/clock"
 	"github.com/vatwork/vatwork/internal/osutil/machine"
-	"github.com/vatwork/vatwork/internal/syncutil/pool"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 )
@@ -61,7 +60,7 @@ func (n *Node) Run(ctx context.Context) error {
 func (n *Node) BeforeStop(f func(ctx context.Context)) {
 	hook := func(ctx context.Context) { machine.Hook(n.log, nil, func() { f(ctx) })() }
 	n.mu.Lock()
-	isLate := n.hasBegunStop
+	isLate := n.isClosing()
 	if !isLate {
 		n.beforeStop = append(n.beforeStop, hook)
 	}
@@ -75,12 +74,12 @@ func (n *Node) BeforeStop(f func(ctx context.Context)) {
 // have as long to return as the other goodbyes.
 func (n *Node) callBeforeStop(ctx context.Context) {
 	n.mu.Lock()
-	n.hasBegunStop = true
+	hooks := n.beforeStop
 	n.mu.Unlock()
 	var calls sync.WaitGroup
-	for _, f := range n.beforeStop { // It no longer changes.
+	for _, f := range hooks {
 		calls.Add(1)
-		go n.callHook(ctx, f, calls.Done)
+		stop.SequenceOf(n.vat).Go(func() { f(ctx) }, calls.Done)
 	}
 	returned := make(chan struct{})
 	go func() {
@@ -98,32 +97,14 @@ func (n *Node) callBeforeStop(ctx context.Context) {
 	}
 }
 
-// callHook runs a function of BeforeStop. It calls done when the function returns or calls Close, which waits for the stop.
-func (n *Node) callHook(ctx context.Context, f func(context.Context), done func()) {
-	g := pool.CurrentGoroutine()
-	n.mu.Lock()
-	n.runningHooks[g] = done
-	n.mu.Unlock()
-	defer n.excuseHook(g)
-	f(ctx)
-}
-
-// excuseHook ends the stop's wait for the function of BeforeStop that runs on g, if any.
-func (n *Node) excuseHook(g pool.Goroutine) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if done := n.runningHooks[g]; done != nil {
-		delete(n.runningHooks, g)
-		done()
-	}
-}
+// isClosing reports whether the stop has begun, even if the functions of BeforeStop are still running.
+func (n *Node) isClosing() bool { return stop.SequenceOf(n.vat).Phase() != stop.Serving }
 
 // Close shuts the node down gracefully, within Config.Grace. It runs the functions of BeforeStop, leaves the cluster,
 // moves reconnecting references to other hosts (see Find), and continues like [vat.Vat.Shutdown]. It returns nil only if
 // nothing was cut off. Otherwise the error counts the work, and wraps context.DeadlineExceeded if the time ran out. Close
 // returns once the node has fully stopped, and is idempotent. A method or a function of BeforeStop may close its own node.
 func (n *Node) Close() error {
-	n.excuseHook(pool.CurrentGoroutine())
 	stop.SequenceOf(n.vat).ExcuseCaller()
 	return n.close()
 }
@@ -173,7 +154,6 @@ func (n *Node) withdraw(ctx context.Context, left chan<- error) (err error) {
 	if n.callBeforeStop(ctx); isInTime && ctx.Err() != nil {
 		err = fmt.Errorf("the functions of BeforeStop used up the time: %w", ctx.Err())
 	}
-	n.isStopping.Store(true)
 	n.stop(errEnded)
 	n.member.SaveExpulsions() // Readmissions by other members are not saved yet.
 	deadline, _ := ctx.Deadline()

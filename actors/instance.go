@@ -125,10 +125,12 @@ func (x *Instance) end(sparesMethods bool) {
 		limit = lazyShutdownLimit
 	}
 	e.isOverdue = x.running.Len() > 0
-	var overdue <-chan struct{}            // closed when Shutdown returns; nil if it has
+	var overdue <-chan struct{}            // closed when the methods and Shutdown have returned; nil if they have
 	if later := x.shutdown; later != nil { // The last method to return runs it.
 		returned := make(chan struct{})
 		x.shutdown, overdue = func() { defer close(returned); later() }, returned
+	} else if h.state == stopping {
+		overdue = x.running.Idle()
 	}
 	h.mu.Unlock()
 	if shutdown != nil {

@@ -25,8 +25,7 @@ type Admission struct {
 
 const defaultCalls, defaultBytes = mailbox.DefaultCalls, mailbox.DefaultBytes
 
-// A Queue runs the entries of a mailbox. The mailbox belongs to the [Host], not to an instance, so queued calls survive
-// a restart.
+// A Queue runs the entries of a mailbox. The mailbox outlasts an instance, so queued calls survive a restart.
 //
 // For each call, a Queue of another package than vat calls Host.Admit or Host.Stream when the call arrives, Host.Call
 // to run the method, and Host.Answered or Host.Streamed before the caller gets the results. If it has a Shutdown()
@@ -45,8 +44,8 @@ type vatQueue interface {
 	Mailbox() *mailbox.Mailbox
 	// DoNext runs f before the queued calls.
 	DoNext(f func())
-	// DoAs queues f as a callback, which gets a context like that of a method.
-	DoAs(m *capnp.Method, f func(context.Context))
+	// DoAs queues f as a callback, which gets a context like that of a method. isDo says that the program won't see it.
+	DoAs(m *capnp.Method, isDo bool, f func(context.Context))
 	// Interrupt cancels the contexts of the methods that run on an instance, or on any instance if on is nil.
 	Interrupt(on *Instance, cause error)
 	// Abandon fails the calls of these methods, and lets the next call begin.
@@ -55,7 +54,7 @@ type vatQueue interface {
 	AdmitsCallbacks() bool
 	// AwaitsStop reports whether one of the methods is waiting for the vat to stop.
 	AwaitsStop() bool
-	// NoteOverdue tells a stopping vat that the actor no longer waits for its Shutdown method.
+	// NoteOverdue tells a stopping vat that the actor no longer waits for its methods or its Shutdown.
 	NoteOverdue(returned <-chan struct{})
 }
 

@@ -90,7 +90,7 @@ func (h *Host) queueCallback(id *capnp.Method, s *Scope, f func(context.Context)
 	}
 	switch q := h.Queue().(type) {
 	case vatQueue:
-		q.DoAs(id, run)
+		q.DoAs(id, id == &doMethod, run)
 	default:
 		h.Stream()
 		q.Do(func() {

@@ -53,15 +53,22 @@ func (h *Host) HasTimers() bool {
 // cancel ends the alarm. Its callback does not begin afterwards, even if it is queued.
 func (a *alarm) cancel() {
 	a.mu.Lock()
+	a.isCanceled = true
+	a.mu.Unlock()
+	a.endWait()
+	a.scope.Host().mu.Lock()
+	defer a.scope.Host().mu.Unlock()
+	delete(a.scope.alarms, a)
+}
+
+func (a *alarm) endWait() {
+	a.mu.Lock()
 	stop := a.stopWait
-	a.isCanceled, a.stopWait = true, nil
+	a.stopWait = nil
 	a.mu.Unlock()
 	if stop != nil {
 		stop()
 	}
-	a.scope.Host().mu.Lock()
-	defer a.scope.Host().mu.Unlock()
-	delete(a.scope.alarms, a)
 }
 
 // wait calls begin, which starts to wait for the event, unless the alarm is canceled.
@@ -76,18 +83,22 @@ func (a *alarm) wait(begin func() (stop func())) {
 // retryAfter is the shortest time by which a stopping vat postpones a timer.
 const retryAfter = 10 * time.Millisecond
 
-// waitFor calls ring after d. While a stopping vat admits no callbacks, it tries again after each period.
+// waitFor calls ring after d, or when a stopping vat admits callbacks again.
 func (a *alarm) waitFor(d, period time.Duration, ring func()) {
 	a.wait(func() func() {
-		t := time.AfterFunc(d, func() {
-			if a.scope.Host().admitsCallbacks() {
-				ring()
-			} else {
-				a.waitFor(max(period, retryAfter), period, ring)
-			}
-		})
+		t := time.AfterFunc(d, func() { a.whenAdmitted(period, ring) })
 		return func() { t.Stop() }
 	})
+}
+
+// whenAdmitted calls ring. While a stopping vat admits no callbacks, it tries again after each period.
+func (a *alarm) whenAdmitted(period time.Duration, ring func()) {
+	if a.scope.Host().admitsCallbacks() {
+		ring()
+		return
+	}
+	a.endWait()
+	a.waitFor(max(period, retryAfter), period, ring)
 }
 
 // ring queues f.
@@ -148,7 +159,7 @@ func (s *Scope) Monitor(watch func(lost func(error)) (stop func()), f func(conte
 	}
 	a.wait(func() func() {
 		return watch(func(reason error) {
-			a.ringOnce(&monitorMethod, func(ctx context.Context) { f(ctx, reason) })
+			a.whenAdmitted(0, func() { a.ringOnce(&monitorMethod, func(ctx context.Context) { f(ctx, reason) }) })
 		})
 	})
 	return a.cancel, nil

@@ -31,9 +31,8 @@ var ErrExpelled = errors.New("cluster: the vat was expelled from this cluster")
 // Set transport.Config.Admit to its Admit method, and cluster.Config.Admission to the Admission. Until Start is called,
 // only the allowlist applies.
 //
-// A member is admitted while it is alive, and for [NameHold] after that: a leaving member finishes its
-// calls, and a member that was falsely reported as failed can refute that. All methods are safe for
-// concurrent use.
+// A member is admitted until it closes, so that it can finish its calls after it has left. It remains admitted
+// for [NameHold], so that it can refute a false report of its failure. All methods are safe for concurrent use.
 type Admission struct {
 	// Patience, if nonzero, overrides AdmissionPatience. Set it before the first connection.
 	Patience time.Duration

@@ -312,10 +312,10 @@ func (d *directory) nameOf(id transport.VatID) string {
 	return ""
 }
 
-// admissible reports whether the vat is a member, or was one less than NameHold ago: see Admission.
+// admissible reports whether the vat is a member, or a former one that ran less than NameHold ago: see Admission.
 func (d *directory) admissible(id transport.VatID, now time.Time) bool {
 	v := d.vats[id]
-	return v != nil && v.entry != nil && (v.entry.state == Alive || now.Sub(v.entry.since) < NameHold)
+	return v != nil && v.entry != nil && (v.entry.state == Alive || v.entry.absence(now) < NameHold)
 }
 
 // size returns the number of members that are Alive.

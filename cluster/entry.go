@@ -49,6 +49,8 @@ type entry struct {
 	since time.Time // when the state changed last, or holdName was called
 	end   ending
 
+	heard time.Time // when a vat that has left was last known to be running; may be zero
+
 	// isEarly is true while memberlist still has another address for the name: see Node.joinEarly.
 	isEarly bool
 
@@ -70,6 +72,9 @@ const (
 	foundEnded                // a visit has shown it
 	saidGoodbye               // the vat itself has signed it
 )
+
+// absence returns how long ago a vat that isn't Alive was last known to be running.
+func (e *entry) absence(now time.Time) time.Duration { return min(now.Sub(e.since), now.Sub(e.heard)) }
 
 // conclude reports whether the vat has ended, judging by what a visit has found.
 func (e *entry) conclude(found presence) (hasEnded bool) {

@@ -52,7 +52,10 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 	}
 	close(n.joined)
 	n.tasks.Go(n.rejoin)
-	n.tasks.Go(n.maintain)
+	n.tasks.Go(func() {
+		n.maintain()
+		n.stayInTouch()
+	})
 	if n.at != n.bound {
 		n.tasks.Go(n.checkAdvertised)
 	}

@@ -3,6 +3,7 @@ package vat
 import (
 	"context"
 
+	"github.com/vatwork/vatwork/internal/lifecycle/stop"
 	"github.com/vatwork/vatwork/internal/osutil/machine"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 )
@@ -14,7 +15,7 @@ var errClosing = rpc.Closing("the vat is closing")
 func (v *Vat) Close() error { return v.closing() }
 
 func (v *Vat) close() error {
-	v.stop.isAborted.Store(!v.stop.isOver.Load())
+	v.stop.isAborted.Store(v.stop.Phase() != stop.Stopped)
 	v.local.Stop()
 	err := v.peers.CloseAll()
 	v.end()

@@ -98,8 +98,8 @@ func (v *Vat) heldWork() (n engine.Count) {
 			continue
 		}
 		for _, c := range x.waitingCalls() {
-			if c.From == nil && !c.IsMessage() && !isBackground(c.Method) {
-				n.Add(c.Caller, 1)
+			if c.From == nil && !c.IsMessage() {
+				n[session.ClassOf(c.Method, c.Caller)]++
 			}
 		}
 	}

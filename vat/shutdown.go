@@ -1,20 +1,15 @@
 package vat
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"sync"
-	"sync/atomic"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/capability"
 	"github.com/vatwork/vatwork/internal/lifecycle/stop"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/fault"
-	"github.com/vatwork/vatwork/vat/internal/flow"
-	"github.com/vatwork/vatwork/vat/internal/peers"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 )
 
@@ -28,12 +23,10 @@ import (
 // the work, including one-way messages whose peer was lost. If the time ran out, it wraps the cause of ctx.
 //
 // New calls from peers fail with [NotRun]. Timers and the program's goroutines keep running and calling until the accepted
-// work is done, and their later calls fail with NotRun and [ErrClosed]. Shutdown does not wait for Watch, or for methods
-// that use [GoUntilShutdown] in other vats.
+// work is done. Then the goroutines' calls fail with NotRun and [ErrClosed], and running timers get a quarter of the time
+// before they are canceled. Shutdown does not wait for Watch, or for methods that use [GoUntilShutdown] in other vats.
 func (v *Vat) Shutdown(ctx context.Context) error {
-	if m := engine.IncomingOf(ctx); m != nil {
-		m.Excuse()
-	}
+	engine.IncomingOf(ctx).Excuse()
 	v.stop.ExcuseCaller()
 	s := &shutdown{Vat: v, plan: stop.PlanOf(ctx)} // Nodes and clients add their steps with the plan.
 	work, cancel := withReserve(ctx)
@@ -51,7 +44,7 @@ func (v *Vat) Shutdown(ctx context.Context) error {
 		lost := rpc.Disconnect("%d one-way messages may not have run, because their peers were lost", s.lost)
 		unfinished = errors.Join(unfinished, fault.ErrorOf(lost))
 	}
-	v.stop.isOver.Store(true)
+	v.stop.advance(stop.Stopped)
 	closeErr := v.Close()
 	if ctx.Err() == nil {
 		if late := v.local.AwaitShutdowns(ctx); late != nil {
@@ -71,6 +64,8 @@ type shutdown struct {
 	participants []stop.Participant
 	tasks        sync.WaitGroup // They end soon after the vat has closed.
 	withdrawn    error          // of Plan.Withdraw, which is one of them
+	callbackTime time.Duration  // how long callbacks may outlast the work
+	workedAt     time.Time      // when a survey last found work
 	lost         int            // see engine.Survey.Lost
 	isCounted    bool           // leftover has counted the work, including messages that are lost later.
 }
@@ -78,14 +73,11 @@ type shutdown struct {
 // withdraw is step 1: it stops attracting work. The vat still serves all calls, and its own have a drain token.
 func (s *shutdown) withdraw(ctx, work context.Context) {
 	deadline, hasDeadline := ctx.Deadline()
+	s.workedAt, s.callbackTime = time.Now(), time.Until(deadline)/4
 	if !hasDeadline {
-		deadline = time.Now().Add(tokenLife)
+		deadline, s.callbackTime = time.Now().Add(tokenLife), defaultCallbackTime
 	}
-	s.local.BeginDrain(engine.DrainConfig{
-		Deadline: deadline, CallbackTime: min(time.Until(deadline)/4, maxCallbackTime), AbortsOwnCalls: s.plan.AbortsOwnCalls,
-		IsBackground: isBackground, IsUrgent: isUrgent, IsReminder: isReminder, Refusal: peers.ErrShutdown,
-	})
-	s.participants = s.stop.begin()
+	s.participants = s.stop.begin(deadline, s.plan)
 	for _, p := range s.participants {
 		p.Withdraw()
 	}
@@ -93,11 +85,16 @@ func (s *shutdown) withdraw(ctx, work context.Context) {
 	if s.plan.Withdraw != nil {
 		steps = append(steps, func() { s.withdrawn = s.plan.Withdraw(work) })
 	}
+	waiting := work
 	if work.Err() != nil { // Even without a grace period, a node says goodbye before it closes.
-		work = context.WithoutCancel(work)
+		waiting = context.WithoutCancel(work)
 	}
-	s.await(work, s.start(steps...), func(engine.Survey) bool { return true })
+	s.await(waiting, s.start(steps...), anyState)
 }
+
+func anyState(engine.Survey) bool { return true }
+
+func isIdle(now engine.Survey) bool { return now.IsIdle }
 
 // retire is step 2: the vat serves all calls until those that it made without a token have returned, because their callbacks
 // have none either. Then reconnecting references move away.
@@ -110,118 +107,34 @@ func (s *shutdown) retire(work context.Context) {
 		}
 		return !now.LacksTokens
 	})
-	s.stop.recall(anyCalls)
+	s.stop.advance(stop.Retiring)
 	var steps []func()
 	if s.plan.Retire != nil {
 		steps = append(steps, func() { s.plan.Retire(work) })
 	}
-	s.await(work, s.start(steps...), func(engine.Survey) bool { return s.stop.passes(anyCalls) == 0 })
+	s.await(work, s.start(steps...), func(engine.Survey) bool { return s.stop.anyCalls.open.Load() == 0 })
 	s.local.Stop() // only now, so that subscribers try again at the next host
 }
 
 // finishWork is step 3: the vat finishes its accepted work, and stays for that of peers that are stopping, too. The error
 // counts what is left when work is done.
 func (s *shutdown) finishWork(work context.Context) error {
-	s.local.Finish()
+	s.stop.advance(stop.Finishing)
 	early, cancel := withReserve(work)
 	defer cancel()
 	isDone := func(now engine.Survey) bool {
 		s.stop.updateLatePasses(now, early.Err() == nil)
-		return now.IsSettled && s.stop.passes(anyCalls) == 0
+		return now.IsSettled && s.stop.anyCalls.open.Load() == 0
 	}
 	if !s.await(early, nil, isDone) {
 		s.await(work, nil, func(now engine.Survey) bool { return isDone(now) || now.IsIdle })
 	}
-	s.stop.recall(tokenCalls)
-	if s.await(work, nil, func(now engine.Survey) bool { return now.IsIdle && s.stop.passes(tokenCalls) == 0 }) {
+	s.stop.advance(stop.Recalling)
+	if s.await(work, nil, func(now engine.Survey) bool { return now.IsIdle && s.stop.tokenCalls.open.Load() == 0 }) {
 		return nil
 	}
+	defer s.local.Survey(s.supervisor, s.otherWork).CancelCallbacks()
 	return s.leftover(work)
-}
-
-// stopObjects is step 4: it stops the durable objects and the actors, delivers their last messages, and waits for handoffs.
-// Those come last, because a silent peer can use up ctx.
-func (s *shutdown) stopObjects(ctx, work context.Context, wasIdle bool) error {
-	s.local.Loop.Run(s.core.RefuseSessions)
-	dropped := s.dead.closed.Load()
-	deactivated, isLate := s.stopParticipants(ctx, work)
-	err := s.stopActors(ctx)
-	isDone := s.await(ctx, deactivated, func(now engine.Survey) bool { return now.IsIdle && !s.hasIntroductions() })
-	switch dropped = s.dead.closed.Load() - dropped; {
-	case !wasIdle: // The work that is left has been counted.
-	case !isDone:
-		err = errors.Join(err, s.leftover(ctx))
-	case dropped > 0:
-		err = errors.Join(err, fmt.Errorf("%d one-way messages were sent to actors that had stopped: %w", dropped, ErrClosed))
-	}
-	if err == nil && wasIdle && isLate() { // Otherwise the cause has been counted.
-		err = fmt.Errorf("durable objects were still waiting for their database: %w", context.Cause(ctx))
-	}
-	return err
-}
-
-// stopParticipants deactivates the durable objects. Their Shutdown methods may call actors, so it waits for them and their
-// messages, but not into the time that is reserved for the actors. isLate reports whether they have used up ctx.
-func (s *shutdown) stopParticipants(ctx, work context.Context) (done <-chan struct{}, isLate func() bool) {
-	var steps []func()
-	var inTime atomic.Int32
-	for _, p := range s.participants {
-		steps = append(steps, func() {
-			if p.Stop(ctx); ctx.Err() == nil {
-				inTime.Add(1)
-			}
-		})
-	}
-	hadTime := ctx.Err() == nil
-	if len(steps) > 0 {
-		s.local.AdmitShutdowns(true)
-		done = s.start(steps...)
-		s.await(work, done, func(engine.Survey) bool { return true })
-		s.local.AdmitShutdowns(false)
-		s.await(work, nil, func(now engine.Survey) bool { return now.IsIdle })
-	}
-	return done, func() bool { return hadTime && ctx.Err() != nil && int(inTime.Load()) < len(steps) }
-}
-
-// stopActors stops the actors, and releases the published objects. It waits for their Shutdown methods.
-func (s *shutdown) stopActors(ctx context.Context) error {
-	s.local.AdmitShutdowns(true)
-	defer s.local.AdmitShutdowns(false)
-	s.plan.Unpublish()
-	stopped := make(chan struct{})
-	s.supervisor.Close(errClosing, func() { close(stopped) })
-	isInTime := ctx.Err() == nil
-	select {
-	case <-stopped:
-		plain, cancel := withReserve(ctx)
-		defer cancel()
-		_ = s.local.AwaitShutdowns(plain) // Shutdown waits again, and reports them.
-		return s.awaitOverdue(ctx)
-	case <-ctx.Done():
-	}
-	left := s.supervisor.Hosts()
-	if len(left) == 0 || !isInTime {
-		return nil
-	}
-	last := left[len(left)-1]
-	return fmt.Errorf("%d actors have not stopped, such as %s: %w", len(left), cmp.Or(last.Holdup(), last.Name()), context.Cause(ctx))
-}
-
-// awaitOverdue waits for the Shutdown methods that their actors have given up on. Without a deadline, Policy.StopTimeout is
-// the only bound, so it just counts them.
-func (s *shutdown) awaitOverdue(ctx context.Context) error {
-	if _, hasDeadline := ctx.Deadline(); hasDeadline && s.local.OverdueShutdowns() > 0 {
-		s.await(ctx, nil, func(engine.Survey) bool { return s.local.OverdueShutdowns() == 0 })
-	}
-	if n := s.local.OverdueShutdowns(); n > 0 {
-		return fmt.Errorf("the Shutdown methods of %d actors have not returned: %w", n, cmp.Or(context.Cause(ctx), context.DeadlineExceeded))
-	}
-	return nil
-}
-
-func (s *shutdown) hasIntroductions() (has bool) {
-	s.local.Loop.Run(func() { has = s.core.HasIntroductions() })
-	return has
 }
 
 // start runs functions concurrently. The channel is closed when all have returned, and is nil if there are none.
@@ -254,6 +167,11 @@ func (s *shutdown) await(ctx context.Context, step <-chan struct{}, isDone func(
 		if !s.isCounted {
 			s.lost = now.Lost
 		}
+		if now.HasWork {
+			s.workedAt = time.Now()
+		} else if time.Since(s.workedAt) >= s.callbackTime && s.stop.Phase() < stop.StoppingObjects {
+			now.CancelCallbacks()
+		}
 		if step == nil && isDone(now) || s.ctx.Err() != nil {
 			return true
 		}
@@ -261,7 +179,7 @@ func (s *shutdown) await(ctx context.Context, step <-chan struct{}, isDone func(
 			return false
 		}
 		waited := time.Since(began)
-		if waited >= probeAfter && !hasProbed && s.stop.hasRecalled() {
+		if waited >= probeAfter && !hasProbed && s.stop.Phase() >= stop.Retiring {
 			hasProbed = true
 			s.local.Stop()
 			s.peers.ProbeIdle()
@@ -282,7 +200,7 @@ func (s *shutdown) otherWork() (n engine.Count) {
 	if !s.plan.AbortsOwnCalls {
 		n = s.heldWork()
 	}
-	n.Add(nil, int(s.holds.Load()))
+	n[stop.Work] += int(s.holds.Load())
 	return n
 }
 
@@ -295,8 +213,8 @@ func (s *shutdown) leftover(ctx context.Context) error {
 	if holds > 0 {
 		texts = append(texts, fmt.Sprintf("%d calls of browsers or of Vat.Hold are in flight", holds))
 	}
-	if held.All > holds {
-		texts = append(texts, fmt.Sprintf("%d calls were waiting for a host", held.All-holds))
+	if n := held[stop.Work] + held[stop.Incidental] - holds; n > 0 {
+		texts = append(texts, fmt.Sprintf("%d calls were waiting for a host", n))
 	}
 	var errs []error
 	for _, text := range texts {
@@ -308,19 +226,10 @@ func (s *shutdown) leftover(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// isBackground reports whether calls of m are housekeeping, which a stop serves but doesn't wait for.
-func isBackground(m rpc.Method) bool {
-	return m.Interface == capability.Watched.ID() || m == rpc.DrainStatus || m == flow.AskLimit || stop.IsBackground(m.Interface, m.Ordinal)
-}
-
-func isUrgent(m rpc.Method) bool { return stop.IsUrgent(m.Interface, m.Ordinal) }
-
-func isReminder(m rpc.Method) bool { return stop.IsReminder(m.Interface, m.Ordinal) }
-
 const (
-	maxCallbackTime = 30 * time.Second // how long a graceful stop waits for timers and reminders that run without making a call, at most a quarter of its time; beyond: they are canceled
-	maxStopReserve  = 5 * time.Second  // the part of a graceful stop's time that is kept for Shutdown methods, at most a tenth; beyond: they may not finish
-	tokenLife       = time.Hour        // how long a Shutdown without a deadline recognizes callbacks; beyond: they are refused
+	defaultCallbackTime = 30 * time.Second // how long timers and reminders may outlast the work in a Shutdown without a deadline; beyond: they are canceled
+	maxStopReserve      = 5 * time.Second  // the part of a graceful stop's time that is kept for Shutdown methods, at most a tenth; beyond: they may not finish
+	tokenLife           = time.Hour        // how long a Shutdown without a deadline recognizes callbacks; beyond: they are refused
 )
 
 // withReserve returns a context that ends a little before the deadline of ctx.

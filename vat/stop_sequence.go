@@ -2,8 +2,6 @@ package vat
 
 import (
 	"context"
-	"maps"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -17,32 +15,23 @@ import (
 
 // A stopSequence implements stop.Sequence. The vat's loop guards the fields that aren't atomic.
 //
-// It issues two classes of passes. Those for any calls are recalled in step 2 of the stop, and those for calls with a drain
-// token at the end of step 3. In between, a late pass for any calls goes to a vat whose callbacks have lost their token.
+// It issues two sets of passes. Those for any calls are recalled in the phase Retiring, and those for calls with a drain
+// token in Recalling. In between, a late pass for any calls goes to a vat whose callbacks have lost their token.
 type stopSequence struct {
-	vat          *Vat
-	participants map[*stop.Participant]struct{}
-	hasBegun     bool
-	classes      [2]passClass
+	vat                  *Vat
+	participants         map[*stop.Participant]struct{}
+	anyCalls, tokenCalls passSet
 
-	isOver    atomic.Bool // A Shutdown has come to its last step.
-	isAborted atomic.Bool // The vat was closed before that.
+	isAborted atomic.Bool // The vat was closed before the phase Stopped.
 
-	allowsLate bool      // Step 3 has time left for late passes.
+	allowsLate bool      // There is time left for late passes.
 	progress   uint64    // see engine.Survey
 	progressAt time.Time // when it last changed
 }
 
-// The classes of passes.
-const (
-	anyCalls = iota
-	tokenCalls
-)
-
-type passClass struct {
-	open       int
-	recalled   chan struct{} // of the passes since the last recall; nil if there are none
-	isRecalled bool
+type passSet struct {
+	open     atomic.Int32
+	recalled chan struct{} // of the passes since the last recall; nil if there are none
 }
 
 // init returns the context of Vat.Context, through which other packages find q.
@@ -55,24 +44,44 @@ func (q *stopSequence) init(v *Vat) context.Context {
 func (q *stopSequence) Join(p stop.Participant) (leave func(), ok bool) {
 	loop := q.vat.local.Loop
 	loop.Run(func() {
-		if ok = !q.hasBegun; ok {
+		ok = q.Phase() == stop.Serving
+		if ok {
 			q.participants[&p] = struct{}{}
 		}
 	})
 	return func() { loop.Run(func() { delete(q.participants, &p) }) }, ok
 }
 
-// begin returns the participants, once.
-func (q *stopSequence) begin() (all []stop.Participant) {
+// Phase implements stop.Sequence.
+func (q *stopSequence) Phase() stop.Phase { return q.vat.core.Drain.Phase() }
+
+// begin begins the stop, and returns the participants. Later calls do nothing.
+func (q *stopSequence) begin(deadline time.Time, plan stop.Plan) (all []stop.Participant) {
 	q.vat.local.Loop.Run(func() {
-		for _, p := range slices.Collect(maps.Keys(q.participants)) {
+		q.vat.local.BeginDrain(deadline, plan)
+		for p := range q.participants {
 			all = append(all, *p)
 		}
 		clear(q.participants)
-		q.hasBegun = true
 	})
 	return all
 }
+
+// advance begins a phase, and recalls the passes that end with it.
+func (q *stopSequence) advance(to stop.Phase) {
+	q.vat.local.Loop.Run(func() {
+		q.vat.core.Drain.Advance(to)
+		switch to {
+		case stop.Retiring:
+			q.anyCalls.recall()
+		case stop.Recalling:
+			q.tokenCalls.recall()
+		}
+	})
+}
+
+// Go implements stop.Sequence.
+func (q *stopSequence) Go(f, done func()) { q.vat.local.GoExcusable(f, done) }
 
 // HasToken implements stop.Sequence.
 func (q *stopSequence) HasToken(ctx context.Context) bool { return q.vat.local.HasToken(ctx) }
@@ -96,13 +105,13 @@ func (q *stopSequence) Admit(a stop.Applicant) (pass *stop.Pass) {
 	}
 	local.Loop.Run(func() {
 		switch {
-		case a.HasToken && !q.classes[tokenCalls].isRecalled:
-			pass = q.issue(&q.classes[tokenCalls], func() {})
+		case a.HasToken && q.Phase() < stop.Recalling:
+			pass = q.issue(&q.tokenCalls, func() {})
 		case a.HasToken:
-		case !q.classes[anyCalls].isRecalled,
+		case q.Phase() < stop.Retiring,
 			q.allowsLate && q.vat.core.MayIssueLatePass(rpc.VatID(a.Peer), object, time.Since(q.progressAt) >= stallTime):
 			q.vat.core.BeginLatePass()
-			pass = q.issue(&q.classes[anyCalls], q.vat.core.EndLatePass)
+			pass = q.issue(&q.anyCalls, q.vat.core.EndLatePass)
 		}
 		if object != nil {
 			object.Release()
@@ -112,39 +121,24 @@ func (q *stopSequence) Admit(a stop.Applicant) (pass *stop.Pass) {
 }
 
 // issue returns a new pass, in a turn. ended is called in a turn, too.
-func (q *stopSequence) issue(class *passClass, ended func()) *stop.Pass {
-	if class.recalled == nil {
-		class.recalled = make(chan struct{})
+func (q *stopSequence) issue(set *passSet, ended func()) *stop.Pass {
+	if set.recalled == nil {
+		set.recalled = make(chan struct{})
 	}
-	class.open++
-	return &stop.Pass{Recalled: class.recalled, End: sync.OnceFunc(func() {
+	set.open.Add(1)
+	return &stop.Pass{Recalled: set.recalled, End: sync.OnceFunc(func() {
 		q.vat.local.Loop.Post(turns.Func(func() {
-			class.open--
+			set.open.Add(-1)
 			ended()
 		}))
 	})}
 }
 
-// recall recalls the passes of a class, and ends their ordinary issue.
-func (q *stopSequence) recall(class int) { q.vat.local.Loop.Run(q.classes[class].recall) }
-
-func (c *passClass) recall() {
+func (c *passSet) recall() {
 	if c.recalled != nil {
 		close(c.recalled)
 	}
-	c.recalled, c.isRecalled = nil, true
-}
-
-// hasRecalled reports whether step 2 has begun to move references away.
-func (q *stopSequence) hasRecalled() (has bool) {
-	q.vat.local.Loop.Run(func() { has = q.classes[anyCalls].isRecalled })
-	return has
-}
-
-// passes returns how many passes of a class have not ended.
-func (q *stopSequence) passes(class int) (n int) {
-	q.vat.local.Loop.Run(func() { n = q.classes[class].open })
-	return n
+	c.recalled = nil
 }
 
 // updateLatePasses allows late passes while accepted work waits for other vats and there is time. Otherwise it recalls them.
@@ -155,7 +149,7 @@ func (q *stopSequence) updateLatePasses(now engine.Survey, hasTime bool) {
 		}
 		q.allowsLate = hasTime && now.AwaitsPeers
 		if !q.allowsLate {
-			q.classes[anyCalls].recall()
+			q.anyCalls.recall()
 		}
 	})
 }

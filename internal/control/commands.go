@@ -50,8 +50,8 @@ type Commands struct {
 // A stopping node still serves the commands that inspect it, and cancel. A cancel can unblock the stop, so the stop has to
 // wait for its reply.
 func init() {
-	stop.Background(ControlMethods(nil, nil), "status", "directory", "members", "tree", "subtree", "calls", "waiting", "health")
-	stop.Urgent(ControlMethods(nil, nil), "cancel")
+	stop.Declare(stop.Background, ControlMethods(nil, nil), "status", "directory", "members", "tree", "subtree", "calls", "waiting", "health")
+	stop.Declare(stop.Incidental, ControlMethods(nil, nil), "cancel")
 }
 
 // Client returns the bootstrap capability for a command.

@@ -59,16 +59,23 @@ var (
 	_            = settings.add("defaults")
 	instrumented = settings.add("instrumented") // metrics, traces and interceptors
 
+	gracePeriod = newDimension() // see world.grace
+	_           = gracePeriod.add("default-grace")
+	longGrace   = gracePeriod.add("long-grace")
+	noGrace     = gracePeriod.add("no-grace")
+
 	behavior = newDimension() // of the receiver: see receiver.handle
 	_        = behavior.add("prompt")
 	slow     = behavior.add("slow")
 	stuck    = behavior.add("stuck")
+	lengthy  = behavior.add("lengthy") // one item takes longer than any fixed wait of a stop or a move
 	replies  = behavior.add("replies")
 	panics   = behavior.add("panics")
 
 	event           = newDimension() // see world.happen
 	calm            = event.add("calm")
-	move            = event.add("move")     // the name is withdrawn and published elsewhere, or the shard is rebalanced
+	renamed         = event.add("move")     // the name is withdrawn and published elsewhere
+	join            = event.add("join")     // another node begins to serve the kind, so the shard moves for balance
 	failback        = event.add("failback") // the host is a standby, and an active member appears
 	hostStops       = event.add("host-stops")
 	senderStops     = event.add("sender-stops")
@@ -79,6 +86,8 @@ var (
 )
 
 var (
+	move         = renamed | join
+	anyStop      = hostStops | senderStops | introducerStops | allStop
 	durable      = file | shared | durableChild
 	inDatabase   = shared | durableChild
 	byName       = find | balanced
@@ -108,7 +117,11 @@ var rules = []rule{
 	exclude("a stream belongs to one reference", stream, fresh),
 	exclude("clients have no durable objects", reminder, client),
 
-	exclude("only names and shards move", move, receiverKind.except(inDatabase), referenceKind.except(byName)),
+	exclude("only a name can be published elsewhere", renamed, referenceKind.except(byName)|inDatabase),
+	exclude("a join moves only shards", join, receiverKind.except(inDatabase)),
+	exclude("only a stop has a grace period", longGrace|noGrace, event.except(anyStop)),
+	exclude("a stop without a grace period aborts work, and only once and kept allow for that", noGrace, order|direct|bounded),
+	exclude("only kept waits for a lengthy item", lengthy, guarantee.except(kept)),
 	exclude("a file has one host", move|failback, file),
 	exclude("a standby is found by name", failback, referenceKind.except(find)),
 	exclude("a durable object has no standby", failback, durable),

@@ -11,10 +11,22 @@ import (
 )
 
 const (
-	grace        = 10 * time.Second
+	defaultGrace = 10 * time.Second
+	lengthyWork  = 45 * time.Second
 	partitionFor = 20 * time.Second // long enough for both sides to give up on each other
 	recovery     = 20 * time.Second // from the end of a crash or a partition until all works again
 )
+
+// grace returns Config.Grace of all members.
+func (w *world) grace() time.Duration {
+	switch {
+	case w.cell.has(longGrace):
+		return 4 * time.Minute
+	case w.cell.has(noGrace):
+		return -1
+	}
+	return defaultGrace
+}
 
 // A stop is a graceful stop of a node or client.
 type stop struct {
@@ -28,7 +40,7 @@ type stop struct {
 func (w *world) happen() {
 	time.Sleep(w.until(w.load.eventAt))
 	switch w.cell & event.all {
-	case move:
+	case renamed, join:
 		w.move()
 	case failback:
 		spare := w.run("spare")
@@ -138,7 +150,7 @@ func (w *world) isSenderStopped() bool {
 }
 
 // isFaulty reports whether the event can lose calls in flight.
-func (w *world) isFaulty() bool { return w.cell.has(crash | partition) }
+func (w *world) isFaulty() bool { return w.cell.has(crash | partition | noGrace) }
 
 // mayRefuse reports whether items that are sent during or after the event may fail.
 func (w *world) mayRefuse() bool {

@@ -15,7 +15,10 @@ func (w *world) checkNothingLost() {
 	l := light
 	l.hops = 21
 	if w.cell.has(hostStops|allStop) || w.cell.has(subscriber, senderStops) {
-		l.stuckFor = 2 * grace
+		l.stuckFor = 2 * defaultGrace
+	}
+	if w.cell.has(lengthy) {
+		l.stuckFor = lengthyWork
 	}
 	w.start(l)
 	if w.cell.has(stuck) && !w.cell.has(durable|subscriber) { // The program waits for its stuck work, too.
@@ -54,7 +57,7 @@ func (w *world) checkNothingLost() {
 // startStandingWork gives the idle sender a reminder that runs until its node stops. A graceful stop is no failure, so the
 // reminder must fire again without a backoff.
 func (w *world) startStandingWork() (checkResumed func()) {
-	if !w.cell.has(reminder, local, hostStops) || w.cell.has(stuck|replies|inDatabase) {
+	if !w.cell.has(reminder, local, hostStops) || w.cell.has(stuck|lengthy|replies|inDatabase|noGrace) {
 		return func() {}
 	}
 	s, resumed := w.senders[1], make(chan struct{})
@@ -80,19 +83,19 @@ func (w *world) checkStops() {
 		work += (burst + trailing) * w.load.slowWork
 	case w.cell.has(replies):
 		work += (burst + trailing) / 4 * time.Duration(w.load.hops/2) * hopWork
-	case w.cell.has(stuck) && !w.cell.has(subscriber): // Subscriptions don't prolong a stop.
+	case w.cell.has(stuck|lengthy) && !w.cell.has(subscriber): // Subscriptions don't prolong a stop.
 		work += w.load.stuckFor
 	}
 	var stops []stop
 	w.locked(func() { stops = w.stops })
 	for _, s := range stops {
-		if limit := min(work, grace) + 2*time.Second; s.took > limit {
+		if limit := min(work, w.grace()) + 2*time.Second; s.took > limit {
 			w.violated("%s took %v to stop, want at most %v", s.name, s.took.Round(time.Millisecond), limit)
 		}
-		if s.err != nil && work < grace {
+		if s.err != nil && work < w.grace() {
 			w.violated("%s had time for its work, but Close failed: %v", s.name, s.err)
 		}
-		if !s.isBystanderDown {
+		if !s.isBystanderDown && !w.cell.has(noGrace) {
 			w.violated("%s didn't wait for the Shutdown method of an idle actor", s.name)
 		}
 	}
@@ -101,8 +104,8 @@ func (w *world) checkStops() {
 func (w *world) checkAccepted() {
 	all := w.items(0, probeItem)
 	streamErr := w.firstOf(&w.streamErrors)
-	// A stop that was cut off has reported its losses, and a crash takes the sender's dead letters with it.
-	if w.wasCutOff() || w.cell.has(local, crash) {
+	// A stop that was cut off has reported its losses, and a crash or an abort takes the sender's dead letters with it.
+	if w.wasCutOff() || w.cell.has(local, crash) || w.cell.has(noGrace) && w.isSenderStopped() {
 		return
 	}
 	lost := count(all, func(r record) bool { return r.succeeded() && !r.isFinished })
@@ -122,7 +125,7 @@ func (w *world) checkAccepted() {
 	for _, r := range all {
 		switch {
 		case r.isFinished && r.err == nil || w.cell.has(panics) && r.item == panicItem:
-		case r.item < burst && !w.cell.has(fresh, plain|narrowed, stuck):
+		case r.item < burst && !w.cell.has(fresh, plain|narrowed, stuck|lengthy):
 			w.violated("%v was sent before the event and didn't finish, but no stop reported that", r)
 		case !w.mayRefuse():
 			w.violated("%v failed during a graceful event", r)

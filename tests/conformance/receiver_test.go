@@ -100,6 +100,10 @@ func (r *receiver) handle(ctx context.Context, item uint32, replyTo api.Sender) 
 		}
 	case r.cell.has(stuck) && r.node != "spare":
 		r.sleep(r.until(r.load.stuckFor))
+	case r.cell.has(lengthy) && item == 0: // This one ends early if it is canceled.
+		if r.await(ctx.Done(), lengthyWork) {
+			return ctx.Err()
+		}
 	case r.cell.has(slow) && r.until(r.load.slowFrom) <= 0 && r.until(r.load.slowFor) > 0:
 		r.sleep(r.load.slowWork)
 	}

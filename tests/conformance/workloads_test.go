@@ -76,7 +76,7 @@ func (w *world) drain() {
 		pause := time.Second
 		if w.cell.has(slow) {
 			pause += w.load.slowWork
-		} else if w.cell.has(stuck) {
+		} else if w.cell.has(stuck | lengthy) {
 			pause += max(0, w.until(w.load.stuckFor))
 		} else if w.cell.has(replies) {
 			pause += light.replyTimeout

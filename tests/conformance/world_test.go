@@ -325,7 +325,7 @@ func (w *world) openStore(ctx context.Context, node *vatwork.Node) error {
 }
 
 func (w *world) configure(cfg *vatwork.Config) {
-	cfg.Grace = grace
+	cfg.Grace = w.grace()
 	if w.cell.has(instrumented) {
 		cfg.Metrics, cfg.Telemetry = "127.0.0.1:0", w.newTelemetry()
 		cfg.ServerInterceptors = slices.Concat(cfg.ServerInterceptors, []vat.ServerInterceptor{passIncoming})
@@ -334,7 +334,7 @@ func (w *world) configure(cfg *vatwork.Config) {
 }
 
 func (w *world) configureClient(cfg *vatwork.ClientConfig) {
-	cfg.Grace = grace
+	cfg.Grace = w.grace()
 	if w.cell.has(instrumented) {
 		cfg.Telemetry = w.newTelemetry()
 		cfg.ClientInterceptors = slices.Concat(cfg.ClientInterceptors, []vat.ClientInterceptor{passOutgoing})

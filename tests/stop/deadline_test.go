@@ -135,13 +135,8 @@ func TestDeadlineCountsCallbacks(t *testing.T) {
 				self.Do(func() { time.Sleep(step) })
 			}
 		},
-		"timer that keeps calling": func(s stopTest, n *vatwork.Node) {
-			sink := s.spawnSink(n, func(context.Context) error { return nil })
-			_, err := s.spawnSelf(n).After(time.Millisecond, func(ctx context.Context) {
-				for sink.Update(ctx, 0) == nil {
-					time.Sleep(step)
-				}
-			})
+		"timer that ignores its context": func(s stopTest, n *vatwork.Node) {
+			_, err := s.spawnSelf(n).After(time.Millisecond, func(context.Context) { time.Sleep(20 * time.Second) })
 			s.must(err)
 		},
 	} {
@@ -151,7 +146,20 @@ func TestDeadlineCountsCallbacks(t *testing.T) {
 				begin(s, one)
 				time.Sleep(time.Second)
 				s.wantCutoff(one)
+				time.Sleep(20 * time.Second)
 			})
 		})
 	}
+}
+
+func TestNoGraceEndsBeforeStop(t *testing.T) {
+	simulateStop(t, func(s stopTest) {
+		one := s.Start("one", func(c *vatwork.Config) { c.Grace = -1 })
+		one.BeforeStop(func(ctx context.Context) {
+			if ctx.Err() == nil {
+				s.Error("the context of BeforeStop isn't done")
+			}
+		})
+		s.closeWithin(time.Second, one)
+	})
 }

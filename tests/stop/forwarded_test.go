@@ -81,3 +81,19 @@ func (s stopTest) introducerFor(caller *vatwork.Node) api.Front {
 	s.must(err)
 	return front
 }
+
+// TestForwardedMessagesCallBack stops the sender of messages that an introducer has forwarded. They were sent before the
+// stop, and get its token all the same.
+func TestForwardedMessagesCallBack(t *testing.T) {
+	simulateStop(t, func(s stopTest) {
+		ctx, host, caller := s.Context(), s.Start("host"), s.Start("caller")
+		s.serve(caller, "progress", 30*time.Millisecond, nil)
+		s.must(vatwork.Publish(ctx, host, "worker", s.spawnSink(host, s.found(host, "progress"))))
+		worker := ticker.Subscriber(s.introducerFor(caller).Get(ctx, "worker"))
+		for range 30 {
+			s.must(worker.Update(vat.OneWay(ctx), 0))
+		}
+		time.Sleep(200 * time.Millisecond)
+		s.closeWithin(3*time.Second, caller)
+	})
+}

@@ -77,7 +77,7 @@ func TestEndlessSourcesDontProlongStop(t *testing.T) {
 			loop := s.spawnSink(n, func(ctx context.Context) error {
 				_ = send(ctx, sink)
 				time.Sleep(4 * time.Millisecond)
-				_ = vat.Self[ticker.Subscriber](ctx).Update(vat.OneWay(ctx), 0)
+				_ = vat.Self[ticker.Subscriber](ctx).Update(vat.OneWay(vat.ActorOf(ctx).Context()), 0)
 				return nil
 			})
 			_ = loop.Update(vat.OneWay(s.Context()), 0)
@@ -87,7 +87,7 @@ func TestEndlessSourcesDontProlongStop(t *testing.T) {
 			_ = vatwork.Publish(s.Context(), n, "loop", s.spawnSink(n, func(ctx context.Context) error {
 				_ = send(ctx, sink)
 				time.Sleep(4 * time.Millisecond)
-				_ = self.Update(vat.OneWay(ctx), 0)
+				_ = self.Update(vat.OneWay(vat.ActorOf(ctx).Context()), 0)
 				return nil
 			}))
 			_ = self.Update(vat.OneWay(s.Context()), 0)
@@ -123,7 +123,7 @@ func TestInterceptedLoopDoesntProlongStop(t *testing.T) {
 		one := s.Start("one", func(c *vatwork.Config) { c.ClientInterceptors = []vat.ClientInterceptor{passOn} })
 		loop := s.spawnSink(one, func(ctx context.Context) error {
 			time.Sleep(10 * time.Millisecond)
-			return vat.Self[ticker.Subscriber](ctx).Update(vat.OneWay(ctx), 0)
+			return vat.Self[ticker.Subscriber](ctx).Update(vat.OneWay(vat.ActorOf(ctx).Context()), 0)
 		})
 		s.must(loop.Update(vat.OneWay(s.Context()), 0))
 		s.closeWithin(time.Second, one)

@@ -65,7 +65,7 @@ func TestDurableSourcesDontProlongStop(t *testing.T) {
 	for name, work := range map[string]call{
 		"self": func(ctx context.Context) error {
 			time.Sleep(50 * time.Millisecond)
-			_ = vat.Self[jobapi.Job](ctx).Start(vat.OneWay(ctx), 1, 0)
+			_ = vat.Self[jobapi.Job](ctx).Start(vat.OneWay(vat.ActorOf(ctx).Context()), 1, 0)
 			return nil
 		},
 		"endless timer": func(ctx context.Context) error {

@@ -80,8 +80,7 @@ func TestTwoHostsStopTogether(t *testing.T) {
 	})
 }
 
-// TestShutdownCallsDurableObject calls an object on the last node. The call fails at once, unless a durable object makes it
-// before the other shard has closed.
+// TestShutdownCallsDurableObject calls an object on the last node.
 func TestShutdownCallsDurableObject(t *testing.T) {
 	for _, kind := range []string{"actor", "durable"} {
 		t.Run(kind, func(t *testing.T) {
@@ -98,24 +97,39 @@ func TestShutdownCallsDurableObject(t *testing.T) {
 					defer x.Release()
 				}
 				s.closeWithin(time.Second, one)
-				if err := <-called; !errors.Is(err, vat.NotRun) && (err != nil || kind == "actor") {
-					s.Errorf("the call = %v, want NotRun", err)
-				}
+				s.must(<-called)
 			})
 		})
 	}
 }
 
-// TestShutdownLosesMessage is the same with a one-way message, whose loss only Close can report.
-func TestShutdownLosesMessage(t *testing.T) {
+// TestShutdownSendsToDurableObject is the same with a one-way message.
+func TestShutdownSendsToDurableObject(t *testing.T) {
 	simulateStop(t, func(s stopTest) {
 		one := s.Start("one")
-		s.serveJobs(one, true, job{})
+		var ran atomic.Bool
+		s.serveJobs(one, false, job{work: func(context.Context) error { ran.Store(true); return nil }})
 		x, err := vat.Spawn[jobapi.Job](one.Vat(), jobapi.JobMethods, func() jobapi.JobServer {
-			return savingJob{new(job), func() { _ = starting(one, "other", 0)(vat.OneWay(context.Background())) }}
+			return savingJob{new(job), func() { _ = starting(one, "other", 1)(vat.OneWay(context.Background())) }}
 		})
 		s.must(err)
 		defer x.Release()
+		if err := one.Close(); err != nil || !ran.Load() {
+			s.Errorf("Close() = %v, and the message has run = %v", err, ran.Load())
+		}
+	})
+}
+
+// TestShutdownLosesMessage lets each deactivation activate another object. Only Close can report the loss of the last message.
+func TestShutdownLosesMessage(t *testing.T) {
+	simulateStop(t, func(s stopTest) {
+		one := s.Start("one")
+		var keys atomic.Int32
+		s.serveSavingJobs(one, job{}, func() {
+			time.Sleep(10 * time.Millisecond)
+			_ = starting(one, fmt.Sprint(keys.Add(1)), 0)(vat.OneWay(context.Background()))
+		})
+		s.must(starting(one, "key", 0)(s.Context()))
 		if err := one.Close(); !errors.Is(err, vatwork.ErrClosed) {
 			s.Errorf("Close() = %v, want an error for the message", err)
 		}

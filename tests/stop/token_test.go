@@ -104,3 +104,41 @@ func TestStuckHookLeavesTimeToSave(t *testing.T) {
 		}
 	})
 }
+
+// TestCallbackTakesEarlierCallsAlong lets an actor make a call that waits for the next host, and then a callback.
+func TestCallbackTakesEarlierCallsAlong(t *testing.T) {
+	for name, first := range map[string]func(context.Context) context.Context{
+		"tail call": vat.Tail,
+		"tail call with a timeout": func(ctx context.Context) context.Context {
+			ctx, cancel := context.WithTimeout(ctx, time.Minute)
+			context.AfterFunc(ctx, cancel)
+			return vat.Tail(ctx)
+		},
+		"actor's context": func(ctx context.Context) context.Context { return vat.OneWay(vat.ActorOf(ctx).Context()) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulateStop(t, func(s stopTest) {
+				one, two, got := s.Start("one"), s.Start("two"), make(chan uint32, 2)
+				s.must(vatwork.Publish(s.Context(), one, "log", ticker.SubscriberFunc(func(_ context.Context, n uint32) error { got <- n; return nil })))
+				log, sent := vatwork.Find[ticker.Subscriber](two, "log"), uint32(0)
+				logger := s.spawnSink(two, func(ctx context.Context) error {
+					sent++
+					if sent == 1 {
+						ctx = first(ctx)
+					}
+					return log.Update(ctx, sent)
+				})
+				s.must(errors.Join(vatwork.Publish(s.Context(), two, "logger", logger), vatwork.Ready(s.Context(), log)))
+				s.serve(one, "work", 3*time.Second, func(ctx context.Context) error { return vatwork.Find[ticker.Subscriber](one, "logger").Update(ctx, 0) })
+				work := s.begin(s.plain(two, "work"))
+				closed := s.begin(func(context.Context) error { return one.Close() })
+				time.Sleep(2 * time.Second)
+				s.begin(func(ctx context.Context) error { return logger.Update(ctx, 0) })
+				s.must(errors.Join(<-work, <-closed))
+				if n := <-got; n != 1 {
+					s.Errorf("call %d arrived first", n)
+				}
+			})
+		})
+	}
+}

@@ -32,9 +32,9 @@ func (r *Registry) Retire(ctx context.Context) {
 
 // These calls keep names working while a vat stops.
 func init() {
-	stop.Background(directoryapi.PeerMethods(nil, nil), "lookup", "describe", "watch", "claim", "tell", "get")
-	stop.Background(directoryapi.PublicationMethods(nil, nil), "ended")
-	stop.Background(directoryapi.WatcherMethods(nil, nil), "changed")
+	stop.Declare(stop.Background, directoryapi.PeerMethods(nil, nil), "lookup", "describe", "watch", "claim", "tell", "get")
+	stop.Declare(stop.Background, directoryapi.PublicationMethods(nil, nil), "ended")
+	stop.Declare(stop.Background, directoryapi.WatcherMethods(nil, nil), "changed")
 }
 
 // hostServer tells vats with live references that this node stops, or that their name has moved. It serves the capability that lookup in names.capnp

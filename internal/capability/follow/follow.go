@@ -32,7 +32,7 @@ var left = capnp.Method{InterfaceID: capability.LeftID, MethodName: "left"}
 
 // An object that is busy must not delay the stop of its caller's vat.
 func init() {
-	stop.Background([]server.Method{{Method: missing}, {Method: queued}, {Method: left}}, missing.MethodName, queued.MethodName, left.MethodName)
+	stop.Declare(stop.Background, []server.Method{{Method: missing}, {Method: queued}, {Method: left}}, missing.MethodName, queued.MethodName, left.MethodName)
 }
 
 // Begun returns a function that waits until the calls made on an object so far have begun, or ctx ends. It gives up on an

@@ -8,6 +8,9 @@ import (
 
 // A Sequence is a vat's stop sequence, for the parts of a node that host objects or route calls to them.
 type Sequence interface {
+	// Phase returns the current phase. It never blocks.
+	Phase() Phase
+
 	// Join adds a participant until leave is called. It reports false if the stop has begun.
 	Join(Participant) (leave func(), ok bool)
 
@@ -18,9 +21,12 @@ type Sequence interface {
 	// Admit returns a pass for the holder of a reconnecting reference, or nil if the vat would refuse its calls.
 	Admit(Applicant) *Pass
 
-	// ExcuseCaller is called before a goroutine waits for the stop. If that goroutine runs a method, the stop no longer
-	// waits for it.
+	// ExcuseCaller is called before a goroutine waits for the stop. If that goroutine runs a method or a function of Go,
+	// the stop no longer waits for it.
 	ExcuseCaller()
+
+	// Go runs f on another goroutine, and calls done when f has returned or is excused.
+	Go(f, done func())
 
 	// Relay returns the drain controls of relay, which is a *vat.Relay of this vat.
 	Relay(relay any) Relay

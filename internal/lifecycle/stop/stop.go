@@ -2,15 +2,24 @@ package stop
 
 import (
 	"context"
-	"slices"
 	"time"
-
-	"capnproto.org/go/capnp/v3"
-	"capnproto.org/go/capnp/v3/server"
 )
 
 // Goodbye is the time for telling the cluster and the database that a node leaves, even if its grace period is over.
 const Goodbye = time.Second
+
+// A Phase says how far a vat's stop has come. It only advances.
+type Phase int32
+
+const (
+	Serving         Phase = iota
+	Withdrawing           // The vat's calls carry a drain token. It still serves all calls.
+	Retiring              // Other vats' reconnecting references move away.
+	Finishing             // Peers' calls need a token, and local ones are served by their Class.
+	Recalling             // Reconnecting references no longer send calls with a token either.
+	StoppingObjects       // Shutdown methods run, and new sessions are refused.
+	Stopped               // Only closing the vat remains.
+)
 
 // A Plan is what a node or a client adds to Vat.Shutdown. All fields are optional.
 type Plan struct {
@@ -39,50 +48,4 @@ func PlanOf(ctx context.Context) Plan {
 		p.Unpublish = func() {}
 	}
 	return p
-}
-
-type method struct {
-	interfaceID uint64
-	ordinal     uint16
-}
-
-// These are written only during package initialization.
-var background, urgent, reminders = map[method]bool{}, map[method]bool{}, map[method]bool{}
-
-// Background declares that the named methods are housekeeping, such as long polls. They keep references working while a
-// vat stops, so it serves them, and doesn't wait for them. Call Background from init.
-func Background(methods []server.Method, names ...string) { declare(background, methods, names) }
-
-// Urgent marks methods that peers may still call during a graceful stop. Unlike with Background, the stop waits for these
-// calls, so their callers get a reply. Call Urgent from init.
-func Urgent(methods []server.Method, names ...string) { declare(urgent, methods, names) }
-
-func declare(set map[method]bool, methods []server.Method, names []string) {
-	for _, name := range names {
-		m := methods[slices.IndexFunc(methods, func(m server.Method) bool { return m.MethodName == name })]
-		set[method{m.InterfaceID, m.MethodID}] = true
-	}
-}
-
-// IsBackground reports whether a method was passed to Background.
-func IsBackground(interfaceID uint64, ordinal uint16) bool {
-	return background[method{interfaceID, ordinal}]
-}
-
-// IsUrgent reports whether a method was passed to Urgent.
-func IsUrgent(interfaceID uint64, ordinal uint16) bool {
-	return urgent[method{interfaceID, ordinal}]
-}
-
-// Reminders declares that the methods run reminders. Nobody waits for their results, and a stop may interrupt them. Call
-// Reminders from init.
-func Reminders(methods ...capnp.Method) {
-	for _, m := range methods {
-		reminders[method{m.InterfaceID, m.MethodID}] = true
-	}
-}
-
-// IsReminder reports whether a method was passed to Reminders.
-func IsReminder(interfaceID uint64, ordinal uint16) bool {
-	return reminders[method{interfaceID, ordinal}]
 }

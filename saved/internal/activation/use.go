@@ -30,6 +30,17 @@ func (o *Object) LastUse() (at uint64, isIdle bool) {
 	return o.usedAt.Load(), o.actor.Usage(false) != dormant.Busy && !o.HasBusyChild()
 }
 
+// HasCalls reports whether the object or a descendant has work that a deactivation would drop.
+func (o *Object) HasCalls() bool { return o.host != nil && isBusy(o.host) }
+
+// EndCallbacks begins to deactivate an object that has timers or callbacks, but no calls. Call it with AfterQueued, so that it
+// cancels only callbacks that have given up their turn.
+func (o *Object) EndCallbacks() {
+	if (o.host.HasTimers() || o.actor.Usage(false) == dormant.InCallback) && !o.HasCalls() {
+		o.actor.Deactivate(false)
+	}
+}
+
 // HasBusyChild reports whether a descendant of the object has work that a deactivation would drop.
 func (o *Object) HasBusyChild() bool {
 	return o.host != nil && slices.ContainsFunc(o.host.Children(), isBusy)

@@ -37,7 +37,7 @@ func (s *Service) keepWaking(ctx context.Context) {
 	for {
 		next := storage.LastTime
 		for _, x := range s.slots.Slots() {
-			if now, _ := x.watchPhase(); now != serving || s.isStopping.Load() {
+			if now, _ := x.watchPhase(); now != serving || s.isStopping() {
 				continue // The next node wakes the objects.
 			}
 			for _, a := range x.alarms {

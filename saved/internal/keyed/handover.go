@@ -13,15 +13,16 @@ import (
 	"github.com/vatwork/vatwork/vat"
 )
 
-// A slot can move to another node once its callers have left and its methods have returned. But a method may call another object in the same slot,
-// and that call waits for the move, which waits for the method. So if the methods don't return soon, Leave lets the callers back in, and tries again.
+// A slot can move to another node once its callers have left and its calls have returned. The callers hold their new calls
+// meanwhile. But a method may run for long, or may itself be waiting for a held call. So if the calls don't return soon, the
+// slot lets its callers back in, and tries again. A move for balance has no deadline.
 
-// A phase says how far a slot has come on its way to another node. Only Leave and drain go back to serving.
+// A phase says how far a slot has come on its way to another node. Only vacate goes back to serving.
 type phase int
 
 const (
 	serving   phase = iota // All callers may enter, and reminders come.
-	localOnly              // Callers from other vats have to leave: see drain.
+	localOnly              // Callers from other vats have to leave: see Service.Leave.
 	emptying               // All callers have to leave.
 	ended                  // The slot has no objects any more.
 )
@@ -38,8 +39,10 @@ type shutdown struct {
 
 // serve lets callers use the slot, at first or again.
 func (x *slot) serve() {
-	running, stop := context.WithCancelCause(context.Background())
-	x.shutdown.Store(&shutdown{vat.WithShutdown(context.Background(), running), running, stop})
+	if last := x.shutdown.Load(); last == nil || last.running.Err() != nil {
+		running, stop := context.WithCancelCause(context.Background())
+		x.shutdown.Store(&shutdown{vat.WithShutdown(context.Background(), running), running, stop})
+	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.phase = serving
@@ -63,142 +66,160 @@ func (x *slot) watchPhase() (phase, <-chan struct{}) {
 
 // How long a slot that moves waits for something.
 const (
-	quietPatience   = 100 * time.Millisecond // for a moment without methods, before its callers leave
+	quietPatience   = 100 * time.Millisecond // for a moment without calls, before its callers leave
 	callersPatience = 5 * time.Second        // for its callers to leave; lost ones are usually noticed sooner
-	methodsPatience = 200 * time.Millisecond // for its methods, when the callers have left for the first time; it doubles
-	returnPatience  = time.Second            // for its methods, while the callers are back
+	returnPatience  = time.Second            // for its calls, while the callers are back
+	mailboxPoll     = 10 * time.Millisecond  // between two looks at the mailboxes
 )
 
-// Leave implements ownedSlot. It gives up on the methods after lease.Patience, unless the node is stopping: then the stop
-// decides when their time is over.
-func (x *slot) Leave() {
-	go x.loseEarly()
-	s, until := x.service, time.Now().Add(lease.Patience)
-	s.awaitMethods(quietPatience, x)
-	for patience := (clock.Backoff{First: methodsPatience, Max: lease.Patience, IsExact: true}); s.handover.Err() == nil; {
-		x.dismissCallers()
-		if s.isStopping.Load() { // The methods may take long, and their callbacks must not have to wait as long.
-			patience.Reset()
-		}
-		if s.awaitMethods(patience.Next(), x) || x.Lost.Err() != nil || !s.isStopping.Load() && time.Until(until) <= lease.Patience/2 {
-			break
-		}
+// holdTimes are how long each attempt of a move waits for the accepted calls, while the callers hold new ones.
+var holdTimes = []time.Duration{200 * time.Millisecond, time.Second, 3 * time.Second}
+
+// Leave implements ownedSlot.
+func (x *slot) Leave() (hasLeft bool) {
+	s, returned := x.service, make(chan struct{})
+	defer close(returned)
+	go x.loseEarly(returned)
+	ctx, cancel := lease.Bind(s.handover, x.Lost)
+	defer cancel(nil)
+	if !s.vacate(ctx, emptying, x) && ctx.Err() == nil && !s.slots.MustLeave() {
+		s.Log.Info("a shard of durable objects is busy, and moves later", "slot", x.number)
 		x.serve()
-		s.awaitMethods(returnPatience, x)
+		return false
 	}
-	x.end(until)
+	x.end()
+	return true
 }
 
 // Abandon implements ownedSlot.
 func (x *slot) Abandon() {
 	x.Lose()
-	x.end(time.Now().Add(lease.Patience))
+	x.end()
 }
 
 // loseEarly ends the methods if the database is lost or the vat has closed: nobody would get their results.
-func (x *slot) loseEarly() {
+func (x *slot) loseEarly(until <-chan struct{}) {
 	select {
 	case <-x.service.vat.Done():
 	case <-x.Taken():
-	case <-x.Lost.Done():
+	case <-until:
+		return
 	}
 	x.Lose()
 }
 
-// dismissCallers makes all callers leave, who first send the calls that are still on their way.
-func (x *slot) dismissCallers() {
-	x.advance(emptying)
-	patience := callersPatience
-	if x.service.slots.IsAlone() { // Only callers at this node can still reach the objects.
-		patience /= 10
-	}
-	ctx, cancel := context.WithTimeout(x.service.handover, patience)
-	defer cancel()
-	x.awaitCallers(ctx, &x.remoteSessions, &x.localSessions)
-}
-
-// drain lets running methods end that call other objects of this node. It is needed when the service closes, and no other node
-// takes these objects over. Callers from other vats leave first, so that no more methods begin. As in Leave, they come back
-// for a while if the methods don't return, because those may be waiting for their callbacks.
-func (s *Service) drain(all []*slot) {
-	until := time.Now().Add(lease.Patience / 2)
-	for s.handover.Err() == nil && (s.isStopping.Load() || time.Now().Before(until)) {
-		ctx, cancel := context.WithTimeout(s.handover, callersPatience)
-		for _, x := range all {
-			x.advance(localOnly)
+// vacate brings slots to a phase, and reports whether their callers have left and their calls have returned. It makes a few
+// attempts. If the node is stopping, it makes short ones until ctx is done, because callbacks may be among the held calls.
+func (s *Service) vacate(ctx context.Context, to phase, all ...*slot) bool {
+	awaitCalls(ctx, quietPatience, all)
+	for attempt := 0; ctx.Err() == nil; attempt++ {
+		if s.isStopping() {
+			attempt = 0
 		}
-		for _, x := range all {
-			x.awaitCallers(ctx, &x.remoteSessions)
+		haveLeft := s.dismissCallers(ctx, to, all)
+		if haveLeft && s.finishCalls(ctx, holdTimes[attempt], all) {
+			return true
 		}
-		cancel()
-		if s.awaitMethods(methodsPatience, all...) {
-			return
+		if !s.isStopping() && (!haveLeft || attempt == len(holdTimes)-1) {
+			break
 		}
 		for _, x := range all {
 			x.serve()
 		}
-		s.awaitMethods(returnPatience, all...)
+		awaitCalls(ctx, returnPatience, all)
 	}
+	return false
 }
 
-// awaitCallers waits for the end of sessions whose callers have to leave. Then it ends the methods that last until a shutdown.
-func (x *slot) awaitCallers(ctx context.Context, sessions ...*syncutil.Counter) {
-	for _, open := range sessions {
-		if !open.AwaitIdle(ctx) && x.service.handover.Err() == nil {
-			x.service.Log.Warn("some callers have not noticed that their durable objects are moving", "slot", x.number)
+// dismissCallers asks the callers that a phase doesn't admit to leave, and reports whether they have. They first send the calls
+// that are still on their way.
+func (s *Service) dismissCallers(ctx context.Context, to phase, all []*slot) bool {
+	for _, x := range all {
+		x.advance(to)
+	}
+	ctx, cancel := context.WithTimeout(ctx, callersPatience)
+	defer cancel()
+	for _, x := range all {
+		isRemoteIdle := s.slots.IsAlone() || x.remoteSessions.AwaitIdle(ctx) // No caller can reach a node that is alone.
+		if !isRemoteIdle || to == emptying && !x.localSessions.AwaitIdle(ctx) {
+			if ctx.Err() == context.DeadlineExceeded {
+				s.Log.Warn("some callers have not noticed that their durable objects are moving", "slot", x.number)
+			}
+			return false
 		}
 	}
-	x.shutdown.Load().begin(lease.ErrElsewhere)
+	return true
 }
 
-// childPoll is the time between two looks at the mailboxes of the objects' children.
-const childPoll = 10 * time.Millisecond
-
-// awaitMethods waits until all calls on the slots have returned, and the objects' children have emptied their mailboxes. It
-// returns false if that takes longer than patience.
-func (s *Service) awaitMethods(patience time.Duration, all ...*slot) bool {
-	ctx, cancel := context.WithTimeout(s.handover, patience)
+// finishCalls reports whether all that runs in the slots ends in time. Long-lived methods and timers don't end by themselves,
+// so it ends them, but not while other calls could still postpone the move.
+func (s *Service) finishCalls(ctx context.Context, within time.Duration, all []*slot) bool {
+	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
-	for awaitOwnMethods(ctx, all) {
-		if !slices.ContainsFunc(all, (*slot).hasBusyChild) && !slices.ContainsFunc(all, (*slot).IsBusy) {
+	if !s.slots.MustLeave() && !awaitCalls(ctx, within, all) {
+		return false
+	}
+	for _, x := range all {
+		x.shutdown.Load().begin(lease.ErrElsewhere)
+	}
+	for awaitCalls(ctx, within, all) {
+		if !slices.ContainsFunc(all, (*slot).IsBusy) {
 			return true
 		}
-		if !clock.Sleep(ctx, childPoll) {
+		if !awaitTurns(ctx, all, (*object).EndCallbacks) || !clock.Sleep(ctx, mailboxPoll) {
 			break
 		}
 	}
 	return false
 }
 
-func awaitOwnMethods(ctx context.Context, all []*slot) bool {
-	for _, x := range all { // Only then does InTurn queue functions: a stop would wait for those behind a stuck timer.
-		if x.IsBusy() && !x.Counter.AwaitIdle(ctx) {
+// awaitCalls reports whether, within the given time, there is a moment at which the slots' objects and their children have no
+// calls, except long-lived ones, and the callbacks that were queued before have had their turns.
+func awaitCalls(ctx context.Context, within time.Duration, all []*slot) bool {
+	ctx, cancel := context.WithTimeout(ctx, within)
+	defer cancel()
+	for {
+		begun, isIdle := countCalls(all)
+		if isIdle && awaitTurns(ctx, all, func(*object) {}) {
+			if now, isIdle := countCalls(all); isIdle && now == begun { // Otherwise a message has moved past the scan.
+				return true
+			}
+		}
+		if !clock.Sleep(ctx, mailboxPoll) {
 			return false
 		}
 	}
-	var queued syncutil.Counter // objects with calls that have not begun
+}
+
+// countCalls returns how many calls the objects have begun, if none has a call now.
+func countCalls(all []*slot) (begun uint64, isIdle bool) {
+	for _, x := range all {
+		for _, o := range x.loaded() {
+			if o.HasCalls() {
+				return 0, false
+			}
+			begun += o.Calls()
+		}
+	}
+	return begun, true
+}
+
+// awaitTurns calls f for each object after all that is in its mailbox has had its turn, and waits for that.
+func awaitTurns(ctx context.Context, all []*slot, f func(*object)) bool {
+	var queued syncutil.Counter
 	for _, x := range all {
 		for _, o := range x.loaded() {
 			queued.Begin()
-			if !o.AfterQueued(queued.End) {
+			if !o.AfterQueued(func() { f(o); queued.End() }) {
 				queued.End()
 			}
 		}
 	}
-	for busy := &queued; busy.AwaitIdle(ctx); { // A method in one slot can call another slot that was idle before.
-		i := slices.IndexFunc(all, (*slot).IsBusy)
-		if i < 0 {
-			return true
-		}
-		busy = &all[i].Counter
-	}
-	return false
+	return queued.AwaitIdle(ctx)
 }
 
-func (x *slot) hasBusyChild() bool { return slices.ContainsFunc(x.loaded(), (*object).HasBusyChild) }
-
 // end shuts down the objects, waits for their methods, and gives up the slot.
-func (x *slot) end(until time.Time) {
+func (x *slot) end() {
 	x.Finish()
 	x.advance(ended)
 	x.shutdown.Load().begin(lease.ErrElsewhere)
@@ -216,8 +237,8 @@ func (x *slot) end(until time.Time) {
 		err = x.Close()
 	default:
 		ctx, cancel := x.service.deadline, func() {}
-		if !x.service.isStopping.Load() {
-			ctx, cancel = context.WithDeadline(ctx, until)
+		if !x.service.isStopping() {
+			ctx, cancel = context.WithTimeout(ctx, lease.Patience)
 		}
 		defer cancel()
 		err = x.GiveUp(ctx, x.service.Log)

@@ -17,7 +17,7 @@ import (
 // A ownedSlot is what a node has in a slot.
 type ownedSlot interface {
 	Taken() <-chan struct{} // closed when another node can take the slot, or soon after
-	Leave()                 // ends the slot when its methods have returned
+	Leave() (hasLeft bool)  // ends the slot if its calls return soon, or if slotManager.MustLeave
 	Abandon()               // ends the slot at once
 }
 
@@ -30,10 +30,12 @@ type slotConfig[S ownedSlot] struct {
 	Kinds   []string // that the node serves, in order
 	Missing []string // kinds for which the node stands by; guarded by slotManager.rebalancing
 
-	Begin    func(slot int, held database.Held) S   // begins a slot that the node has taken
-	Tell     func(ctx context.Context, node string) // tells another node that slots have become free
-	Failed   func() []string                        // returns all nodes that the cluster takes for failed
-	IsCutOff func() bool                            // pings other members of the cluster, and returns true if none answers; may be nil
+	Begin      func(slot int, held database.Held) S   // begins a slot that the node has taken
+	Resume     func()                                 // is called when the node serves a slot again that it could not leave
+	IsStopping func() bool                            // The node then leaves its slots whenever another node wants them.
+	Tell       func(ctx context.Context, node string) // tells another node that slots have become free
+	Failed     func() []string                        // returns all nodes that the cluster takes for failed
+	IsCutOff   func() bool                            // pings other members of the cluster, and returns true if none answers; may be nil
 }
 
 // A slotManager takes and leaves slots for a node, so that all nodes have equally many.
@@ -52,17 +54,26 @@ type slotManager[S ownedSlot] struct {
 	moved      chan struct{} // closed and replaced with the version of owners
 	slots      map[int]S     // of this node, without those that it is leaving
 	leaving    map[int]S
-	isResigned bool  // the node wants no more slots
-	isStopping bool  // see BeginStop
-	hasLeft    bool  // the node has left some slots since the last Renew
-	failed     error // of the last Renew
+	postponed  map[int]postponement // slots that were too busy to leave
+	isResigned bool                 // the node wants no more slots
+	isOutvoted bool                 // it is on the smaller side of a partition
+	hasLeft    bool                 // the node has left some slots since the last Renew
+	failed     error                // of the last Renew
 }
+
+// A postponement says when to try again to leave a busy slot. Each attempt holds up its callers, so the pauses grow.
+type postponement struct {
+	attempts int
+	until    time.Time
+}
+
+var movePauses = clock.Backoff{First: 5 * time.Second, Max: time.Minute}
 
 // newSlotManager returns a Manager that has no slots.
 func newSlotManager[S ownedSlot](c slotConfig[S]) *slotManager[S] {
 	return &slotManager[S]{
 		slotConfig: c, changed: make(chan struct{}, 1), rebalancing: lock.New(), lookout: lookout{failed: c.Failed},
-		moved: make(chan struct{}), slots: map[int]S{}, leaving: map[int]S{},
+		moved: make(chan struct{}), slots: map[int]S{}, leaving: map[int]S{}, postponed: map[int]postponement{},
 	}
 }
 
@@ -106,7 +117,8 @@ func (m *slotManager[S]) rebalance(ctx context.Context) (again time.Duration) {
 	m.rebalancing.Lock()
 	defer m.rebalancing.Unlock()
 	m.mu.Lock()
-	wantsNone, hasLeft := m.isResigned || m.isStopping, m.hasLeft
+	isStopping := m.IsStopping()
+	wantsNone, hasLeft := m.isResigned || isStopping, m.hasLeft
 	m.hasLeft = false
 	m.mu.Unlock()
 	owners, err := m.Member.Renew(ctx, database.Presence{
@@ -125,15 +137,17 @@ func (m *slotManager[S]) rebalance(ctx context.Context) (again time.Duration) {
 	}
 	m.lookout.look(owners.Nodes)
 	m.noteKinds(&owners)
+	wantsSlots := slices.Contains(owners.Nodes, m.Node)
 	owners.Nodes = connected(&owners)
 	m.mu.Lock()
+	m.isOutvoted = wantsSlots && !slices.Contains(owners.Nodes, m.Node)
 	m.setOwners(owners)
 	var take, leave []int
 	switch mine := slices.Sorted(maps.Keys(m.slots)); {
 	case m.isResigned: // LeaveAll leaves the slots.
-	case m.isStopping && m.hasOthersLocked():
+	case isStopping && m.hasOthersLocked():
 		leave = mine
-	case m.isStopping && m.Missing == nil: // All nodes are stopping, and their last calls may need any slot.
+	case isStopping && m.Missing == nil: // All nodes are stopping, and their last calls may need any slot.
 		for slot, owner := range owners.Owners {
 			if owner == "" {
 				take = append(take, slot)
@@ -143,7 +157,9 @@ func (m *slotManager[S]) rebalance(ctx context.Context) (again time.Duration) {
 		take, leave = share(&owners, m.Node, mine)
 	}
 	for _, i := range leave {
-		m.leaveLocked(i)
+		if m.mustLeaveLocked() || !time.Now().Before(m.postponed[i].until) {
+			m.leaveLocked(i)
+		}
 	}
 	m.mu.Unlock()
 	if len(take) > 0 {
@@ -177,13 +193,34 @@ func (m *slotManager[S]) leaveLocked(slot int) {
 	delete(m.slots, slot)
 	m.leaving[slot] = x
 	m.left.Go(func() {
-		x.Leave()
+		hasLeft := x.Leave()
 		m.mu.Lock()
+		defer m.mu.Unlock()
 		delete(m.leaving, slot)
-		m.hasLeft = true
-		m.mu.Unlock()
-		m.RebalanceSoon()
+		if hasLeft {
+			delete(m.postponed, slot)
+			m.hasLeft = true
+			m.RebalanceSoon()
+			return
+		}
+		attempts := m.postponed[slot].attempts
+		m.slots[slot], m.postponed[slot] = x, postponement{attempts + 1, time.Now().Add(movePauses.At(attempts))}
+		m.Resume()
+		if m.isResigned { // LeaveAll may have missed it.
+			m.leaveLocked(slot)
+		}
 	})
+}
+
+// MustLeave reports whether the node has to give up even its busy slots.
+func (m *slotManager[S]) MustLeave() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.mustLeaveLocked()
+}
+
+func (m *slotManager[S]) mustLeaveLocked() bool {
+	return m.isResigned || m.isOutvoted || m.IsStopping()
 }
 
 // abandonLost ends the slots that this node has lost.
@@ -242,11 +279,8 @@ func (m *slotManager[S]) TellOthers() {
 // watchAlone keeps isAlone up to date until ctx ends.
 func (m *slotManager[S]) watchAlone(ctx context.Context) {
 	for silent := 0; ctx.Err() == nil; clock.Sleep(ctx, time.Second) {
-		m.mu.Lock()
-		isStopping := m.isStopping // Then the node leaves the cluster, and gets no more answers.
-		m.mu.Unlock()
 		silent++
-		if isStopping || !m.IsCutOff() {
+		if m.IsStopping() || !m.IsCutOff() { // A node that has left the cluster gets no more answers.
 			silent = 0
 		}
 		m.isAlone.Store(silent >= aloneAfter)
@@ -319,14 +353,6 @@ func (m *slotManager[S]) Resign(ctx context.Context) (hasOthers bool) {
 
 func (m *slotManager[S]) hasOthersLocked() bool {
 	return slices.ContainsFunc(m.owners.Nodes, func(node string) bool { return node != m.Node })
-}
-
-// BeginStop makes the node leave its slots whenever another node wants them. While none does, it keeps them.
-func (m *slotManager[S]) BeginStop() {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.isStopping = true
-	m.RebalanceSoon()
 }
 
 // LeaveAll leaves all slots, after Resign, and waits for that.

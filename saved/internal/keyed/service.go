@@ -103,6 +103,7 @@ func Start(ctx context.Context, v *vat.Vat, c Config) (*Service, error) {
 	s.init(s.running)
 	s.slots = newSlotManager(slotConfig[*slot]{
 		Node: string(v.ID()), Member: member, Log: c.Log, Failed: c.Failed, IsCutOff: c.IsCutOff, Kinds: kinds, Missing: missing,
+		IsStopping: s.isStopping, Resume: func() { lock.Signal(s.alarmSet) },
 		Begin: func(number int, held database.Held) *slot {
 			lock.Signal(s.alarmSet)
 			return newSlot(s, number, held)
@@ -128,7 +129,7 @@ func Start(ctx context.Context, v *vat.Vat, c Config) (*Service, error) {
 // EndStop was called.
 func (s *Service) Leave() error {
 	if hasOthers := s.slots.Resign(s.running); !hasOthers && s.handover.Err() == nil {
-		s.drain(s.slots.Slots())
+		s.vacate(s.handover, localOnly, s.slots.Slots()...) // Running methods may call objects in any slot.
 	}
 	s.Withdraw()
 	s.slots.LeaveAll()
@@ -223,7 +224,7 @@ func (s *Service) admit(ctx context.Context, kind string) (*activation.Kind, err
 func (s *Service) admitCaller(ctx context.Context) error {
 	// Callers without an identity, such as vatnode, come through the control socket of a node.
 	if caller := vat.Caller(ctx); caller.IsProxy || caller.ID != s.vat.ID() && !caller.ID.IsTwoParty() && !s.IsMember(caller.ID) {
-		if s.isStopping.Load() { // The node no longer learns of new members.
+		if s.isStopping() { // A node that has left learns of new members late.
 			return exception.Disconnected("node %s is stopping", s.Name)
 		}
 		return exception.Failed("only members of the cluster reach durable objects: ask one for a reference")

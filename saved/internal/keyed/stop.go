@@ -2,18 +2,18 @@ package keyed
 
 import (
 	"context"
-	"sync/atomic"
 
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/internal/lifecycle/stop"
 )
 
-func init() { stop.Reminders(storeapi.WakeMethod, storeapi.ReminderMethod) }
+func init() {
+	stop.DeclareID(stop.Callback, storeapi.WakeMethod.InterfaceID, storeapi.WakeMethod.MethodID)
+	stop.DeclareID(stop.Callback, storeapi.ReminderMethod.InterfaceID, storeapi.ReminderMethod.MethodID)
+}
 
 // stopping is the part of a Service that belongs to its node's graceful stop.
 type stopping struct {
-	isStopping atomic.Bool
-
 	reminders context.Context // ends when running reminders are interrupted
 	handover  context.Context // ends when slots no longer wait for their callers and methods
 	deadline  context.Context // ends when they no longer wait for Shutdown methods either
@@ -29,10 +29,9 @@ func (s *stopping) init(running context.Context) {
 
 // BeginStop implements stop.Participant.Withdraw. From now on, no reminder begins, and each slot moves as soon as it is idle
 // and another node wants it.
-func (s *Service) BeginStop() {
-	s.isStopping.Store(true)
-	s.slots.BeginStop()
-}
+func (s *Service) BeginStop() { s.slots.RebalanceSoon() }
+
+func (s *Service) isStopping() bool { return stop.SequenceOf(s.vat).Phase() != stop.Serving }
 
 // EndStop makes Leave deactivate the objects at once, because the node has finished their calls or has run out of time.
 // Leave then waits for their Shutdown methods until ctx is done.

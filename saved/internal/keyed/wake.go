@@ -49,7 +49,7 @@ func (x *slot) wake(ctx context.Context, rem reminder) (name string, isOver bool
 		_, err = answer.Struct()
 		release()
 	}
-	isInterrupted := err != nil && (serving.Err() != nil || x.service.isStopping.Load())
+	isInterrupted := err != nil && (serving.Err() != nil || x.service.isStopping())
 	if isInterrupted || ctx.Err() != nil || err == lease.ErrElsewhere || x.Confirm(ctx) != nil { // The next node wakes the object.
 		return name, false
 	}

@@ -54,7 +54,7 @@ func HostOf(at vatwork.Finder) HostFunc {
 }
 
 // These calls keep such references working while a vat stops.
-func init() { stop.Background(storeapi.StoreMethods(nil, nil), "prove", "restore") }
+func init() { stop.Declare(stop.Background, storeapi.StoreMethods(nil, nil), "prove", "restore") }
 
 // Live returns a reference that restores a URI again whenever its store has another host. The caller must release it.
 func Live(at vatwork.Finder, uri string) capnp.Client {

@@ -38,8 +38,8 @@ type Router struct {
 
 // These calls keep references working while their vat stops.
 func init() {
-	stop.Background(storeapi.HostMethods(nil, nil), "owners", "enter", "changed")
-	stop.Background(storeapi.SlotMethods(nil, nil), "open", "leaving", "left")
+	stop.Declare(stop.Background, storeapi.HostMethods(nil, nil), "owners", "enter", "changed")
+	stop.Declare(stop.Background, storeapi.SlotMethods(nil, nil), "open", "leaving", "left")
 }
 
 // New returns a Router that finds nodes with find.

@@ -257,9 +257,6 @@ func (s *slot) end(err error) {
 	s.why, s.isRunning = err, false
 }
 
-// leavePatience is how long a session waits for calls that are on their way.
-const leavePatience = 5 * time.Second
-
 // leave makes calls wait for the next node. It ends the session when all earlier calls have arrived.
 func (s *slot) leave(last storeapi.Slot) {
 	s.mu.Lock()
@@ -275,14 +272,12 @@ func (s *slot) leave(last storeapi.Slot) {
 
 // endSession ends a session when all calls on its objects have arrived. It takes ownership of its arguments.
 func (s *slot) endSession(session storeapi.Slot, objects []capnp.Client) {
-	ctx, cancel := context.WithTimeout(s.ctx, leavePatience)
-	defer cancel()
 	var arriving sync.WaitGroup
 	for _, object := range objects {
-		arriving.Go(func() { follow.Arrived(ctx, object) })
+		arriving.Go(func() { follow.Arrived(s.ctx, object) })
 	}
 	arriving.Wait()
-	_ = session.Left(s.ctx) // If this message is lost, the node waits a few seconds.
+	_ = session.Left(s.ctx) // If this fails, the release ends the session.
 	session.Release()
 }
 

@@ -34,6 +34,7 @@ type direct struct {
 
 	state     atomic.Int32 // changes under Running.mu
 	isAdopted bool         // belongs to the loop
+	isDo      bool         // The callback is a function of Actor.Do.
 }
 
 // The states of a direct call. Only pending ever changes.
@@ -108,8 +109,8 @@ func (d *direct) undo(err error) {
 }
 
 // DoAs queues a callback of an actor, which gets a context like that of a method.
-func (b *binding) DoAs(m *capnp.Method, f func(context.Context)) {
-	d := &direct{callback: f, named: m}
+func (b *binding) DoAs(m *capnp.Method, isDo bool, f func(context.Context)) {
+	d := &direct{callback: f, named: m, isDo: isDo}
 	d.init(b, rpc.Method{Interface: m.InterfaceID, Ordinal: m.MethodID})
 	d.memory.Caller = b.e.countCallback()
 	d.entry = mailbox.Entry{Work: &d.Incoming, Kind: mailbox.Callback}

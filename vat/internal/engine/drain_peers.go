@@ -25,7 +25,7 @@ import (
 type drainPeers struct {
 	all    map[*session.Session]*peerDrain
 	isIdle bool   // by the latest survey
-	idleAt uint64 // drain.admitted at that time
+	idleAt uint64 // Drain.Admitted at that time
 	waveAt uint64 // the same when the latest wave began, or busy
 }
 
@@ -61,18 +61,18 @@ func (p *drainPeers) forgetClosed() {
 }
 
 // ownCount returns the count that this vat reports, in a turn.
-func (d *drain) ownCount() uint64 {
-	if !d.peers.isIdle || d.admitted.Load() != d.peers.idleAt {
-		return busy
+func (e *Engine) ownCount() uint64 {
+	if p := &e.drain.peers; p.isIdle && e.Core.Drain.Admitted.Load() == p.idleAt {
+		return p.idleAt
 	}
-	return d.peers.idleAt
+	return busy
 }
 
 // exchangeStatus records the result of a survey, and asks the peers that matter. It reports whether this vat and all stopping
 // peers are idle for good. It runs in a turn.
 func (e *Engine) exchangeStatus(isIdle, awaitsPeers bool) (isSettled bool) {
-	d, p := &e.drain, &e.drain.peers
-	p.isIdle, p.idleAt = isIdle, d.admitted.Load()
+	d, p := &e.Core.Drain, &e.drain.peers
+	p.isIdle, p.idleAt = isIdle, d.Admitted.Load()
 	p.forgetClosed()
 	hasStopping, isWaveOver, isStable := false, true, true
 	for _, peer := range p.all {
@@ -80,11 +80,11 @@ func (e *Engine) exchangeStatus(isIdle, awaitsPeers bool) (isSettled bool) {
 			hasStopping, isWaveOver, isStable = true, isWaveOver && !peer.isAsked, isStable && peer.isStable
 		}
 	}
-	if isIdle && (!hasStopping || isWaveOver && isStable && p.waveAt == d.ownCount()) {
+	if isIdle && (!hasStopping || isWaveOver && isStable && p.waveAt == e.ownCount()) {
 		return true
 	}
 	if isWaveOver {
-		p.waveAt = d.ownCount()
+		p.waveAt = e.ownCount()
 	}
 	for _, s := range e.Core.Sessions() {
 		if !s.TakesTokens() {
@@ -122,7 +122,7 @@ func (e *Engine) AnswerStatus(call *session.Call) {
 	for id, r := range call.From.OpenAnswers() {
 		if at := placeOf(r); at.at.IsLongLived() {
 			longLived = binary.LittleEndian.AppendUint32(longLived, id)
-		} else if at.queuedAt() != nil && r.Place().Call.Caller.DrainToken() == nil {
+		} else if c := r.Place().Call; at.queuedAt() != nil && c.DrainToken() != c.Caller.DrainToken() {
 			unbegun = binary.LittleEndian.AppendUint32(unbegun, id)
 		}
 	}
@@ -135,7 +135,7 @@ func (e *Engine) AnswerStatus(call *session.Call) {
 		return
 	}
 	if e.IsDraining() {
-		results.SetUint64(0, e.drain.ownCount())
+		results.SetUint64(0, e.ownCount())
 	}
 	call.Results.Return(content, content.Size(), nil)
 }

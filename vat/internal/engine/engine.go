@@ -77,6 +77,7 @@ func New(cfg Config) *Engine {
 	e := &Engine{Driver: driver.New(cfg.Driver), Config: cfg}
 	e.detector.Driver, e.detector.blocked = e.Driver, map[*binding]struct{}{}
 	e.lanes.Init(e.Driver)
+	e.drain.phase.e = e
 	return e
 }
 

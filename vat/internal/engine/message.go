@@ -136,7 +136,7 @@ func (s *series) moveTo(f *frame) {
 }
 
 func (s *series) hasToken() bool {
-	return s.caller.DrainToken() != nil || s.batch != nil && s.batch.call.From.StopToken() != nil
+	return s.caller.DrainToken() != nil || s.batch != nil && s.batch.call.DrainToken() != nil
 }
 
 // add appends a local message without references, if s suits it.

@@ -6,94 +6,80 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"time"
 
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/actors"
+	"github.com/vatwork/vatwork/internal/lifecycle/stop"
 	"github.com/vatwork/vatwork/internal/mailbox"
-	"github.com/vatwork/vatwork/internal/syncutil/pool"
+	"github.com/vatwork/vatwork/vat/internal/fault"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/session"
 )
 
 // A graceful stop looks at all mailboxes and sessions again and again. So calls pay nothing for it at other times.
 
-// A Count counts work in progress.
-type Count struct {
-	All      int
-	Accepted int // not incidental
-}
-
-// Add counts n calls or messages with the context c.
-func (x *Count) Add(c *rpc.CallContext, n int) {
-	x.All += n
-	if !c.IsIncidental() {
-		x.Accepted += n
-	}
-}
+// A Count counts the calls and messages of each stop.Class.
+type Count [stop.Background + 1]int
 
 // A Survey is the state of a stopping vat at one moment.
 type Survey struct {
 	session.Workload
-	IsIdle    bool   // No work is in progress in this vat.
-	IsSettled bool   // Nor is any in the peers that are stopping, too.
-	Progress  uint64 // changes when accepted work makes a call
-	Lost      int    // one-way messages that the stop was waiting for when their sessions ended
+	HasWork   bool        // of the class stop.Work
+	IsIdle    bool        // Nothing is in progress in this vat, except for callbacks that have been canceled.
+	IsSettled bool        // Nor is anything in the peers that are stopping, too.
+	Callbacks []*Incoming // that are running
+	Progress  uint64      // changes when work makes a call
+	Lost      int         // one-way messages that the stop was waiting for when their sessions ended
 }
 
-// Survey finds out what work is left, and stops admitting incidental work if none of it is accepted. others counts the work
-// outside of mailboxes and sessions, in a turn.
+// Survey finds out what is left, and updates Drain.HasWork. others counts the calls outside of mailboxes and sessions, in
+// a turn.
 func (e *Engine) Survey(s *actors.Supervisor, others func() Count) (now Survey) {
-	d := &e.drain
-	admitted, accepted := d.admitted.Load(), d.accepted.Load()
-	isFinishing := d.phase.Load() == finishing
-	var n, callbacks Count
+	d := &e.Core.Drain
+	admitted, admittedWork, isFinishing := d.Admitted.Load(), d.AdmittedWork.Load(), e.isFinishing()
+	var n Count
 	if isFinishing {
 		for _, box := range e.mailboxes(s) {
 			box.Each(func(x *mailbox.Entry, count int, place mailbox.Place) {
-				switch caller, role := roleOf(x, place); role {
-				case isWork:
-					n.Add(caller, count)
-					d.watched.Store(box)
-				case isCallback:
-					callbacks.Add(caller, count)
+				switch class := classAt(x, place); class {
+				case stop.Work, stop.Incidental:
+					n[class] += count
+					e.drain.watched.Store(box)
+				case stop.Callback:
+					now.Callbacks = append(now.Callbacks, callOf(x.Work))
 				}
 			})
 		}
 	}
+	hasCallbacks := slices.ContainsFunc(now.Callbacks, func(m *Incoming) bool { return m.Err() == nil })
 	e.Loop.RunAfter(func() {
 		for _, p := range e.unacknowledged() {
-			n.Add(p.call.local.Caller, 1)
+			n[session.ClassOf(p.call.local.Method, p.call.local.Caller)]++
 		}
 		rest := others()
-		now.Workload, now.Progress, now.Lost = e.Core.Workload(), d.accepted.Load(), d.lost
-		hasAccepted := n.Accepted+rest.Accepted > 0 || now.HasAccepted || now.Progress != accepted
-		hasAccepted = hasAccepted || now.AbortsCalls && callbacks.Accepted > 0 // A client's timer may be waiting for them.
-		hasAny := n.All+rest.All > 0 || now.HasCalls || d.admitted.Load() != admitted
-		hasAccepted = d.acceptedWork.isRecent(hasAccepted, now.Progress, d.CallbackTime) && callbacks.Accepted > 0 || hasAccepted
-		d.awaitsCallbacks = d.anyWork.isRecent(hasAny, d.admitted.Load(), d.CallbackTime) && callbacks.All > 0
-		hasAny = hasAny || d.awaitsCallbacks
-		d.hasAccepted.Store(!isFinishing || hasAccepted)
-		now.IsIdle = isFinishing && !hasAny && !hasAccepted
+		now.Workload, now.Progress, now.Lost = e.Core.Workload(), d.AdmittedWork.Load(), e.drain.lost
+		now.HasWork = !isFinishing || n[stop.Work]+rest[stop.Work] > 0 || now.HasAccepted || now.Progress != admittedWork
+		hasIncidental := n[stop.Incidental]+rest[stop.Incidental] > 0 || now.HasCalls || d.Admitted.Load() != admitted
+		d.HasWork.Store(now.HasWork)
+		now.IsIdle = !now.HasWork && !hasIncidental && !hasCallbacks
 		now.IsSettled = e.exchangeStatus(now.IsIdle, now.AwaitsPeers)
 	})
 	return now
 }
 
-// An activity records when surveys last saw work of some kind.
-type activity struct {
-	at    time.Time
-	count uint64 // of admissions
+// CancelCallbacks cancels the contexts of the running callbacks, and logs that.
+func (now Survey) CancelCallbacks() {
+	for _, m := range now.Callbacks {
+		if m.Err() == nil {
+			m.interrupt(fault.ErrorOf(errStopping.AfterRun())) // Its calls fail with this cause, and may have begun.
+			m.e.warnBusy("the stop has canceled a callback", "callback", m.Title())
+		}
+	}
 }
 
-// isRecent records the result of a survey, and reports whether there was work within the given time.
-func (a *activity) isRecent(hasWork bool, count uint64, within time.Duration) bool {
-	if hasWork || count != a.count {
-		a.at, a.count = time.Now(), count
-	}
-	return time.Since(a.at) < within
-}
+// Title names the method of m and its object.
+func (m *Incoming) Title() string { return new(m.method()).String() + " of " + m.binding.Name() }
 
 // Emptied returns a channel that gets a value when it is worth repeating the latest Survey early.
 func (e *Engine) Emptied() <-chan struct{} { return e.drain.emptied }
@@ -140,44 +126,33 @@ func (p *parcel) outlastsStop() bool {
 	if d := c.direct(); d != nil && d.lifetimeNow() == excused {
 		return true
 	}
-	return c.local.Results.IsLongLived() || placeOf(c.local.Results).at.lifetimeNow() == excused
+	return c.local.Results.IsLongLived() || c.e.IsExcused(c.local.Results)
 }
 
-// A role says what a mailbox entry is to a stop.
-type role uint8
-
-const (
-	noWork     role = iota
-	isWork          // The stop waits for it, or counts it as cut off.
-	isCallback      // see DrainConfig.CallbackTime
-)
-
-// roleOf returns the role of an entry, and the context of its call. It runs under the mailbox's lock.
-func roleOf(x *mailbox.Entry, place mailbox.Place) (*rpc.CallContext, role) {
+// classAt returns the class of an entry. It runs under the mailbox's lock.
+func classAt(x *mailbox.Entry, place mailbox.Place) stop.Class {
 	if s := seriesOf(x.Work); s != nil {
-		if s.batch != nil && s.caller.Stream != 0 && s.batch.e.mayAbort(s.batch.call) {
-			return nil, noWork
+		m, isRunning := x.Work.(*Message)
+		isExcused := isRunning && m.state.Load() == tied && m.Params().lifetimeNow() == excused
+		if isExcused || s.batch != nil && s.caller.Stream != 0 && s.batch.e.mayAbort(s.batch.call) {
+			return stop.Background
 		}
-		if m, isRunning := x.Work.(*Message); isRunning && m.state.Load() == tied {
-			return s.caller, m.Params().role()
-		}
-		return s.caller, isWork
+		return session.ClassOf(rpc.Method{}, s.caller)
 	}
-	m := callOf(x.Work)
-	switch {
-	case m == nil: // a chore
-		return nil, noWork
-	case m.e.mayAbort(m.call):
-		return nil, noWork
-	case x.Kind == mailbox.Callback && place == mailbox.Queued:
-		return m.call.Caller, isWork
+	m := callOf(x.Work) // nil for a chore
+	switch class := m.class(); {
+	case class == stop.Background || m.e.mayAbort(m.call):
+		return stop.Background
+	case class == stop.Callback && place == mailbox.Queued: // Whatever a mailbox has accepted runs or is counted.
+		return stop.Incidental
+	default:
+		return class
 	}
-	return m.call.Caller, m.role()
 }
 
 // mayAbort reports whether c may be a callback of a call that the stop aborts. Its session knows, and counts it if it isn't.
 func (e *Engine) mayAbort(c *session.Call) bool {
-	return c.From != nil && e.IsDraining() && e.drain.AbortsOwnCalls && (!isStreaming(c) || c.Caller.Stream != 0)
+	return c.From != nil && e.IsDraining() && e.Core.Drain.AbortsOwnCalls && (!isStreaming(c) || c.Caller.Stream != 0)
 }
 
 func seriesOf(work any) *series {
@@ -188,82 +163,14 @@ func seriesOf(work any) *series {
 	return s
 }
 
-// role returns the role of m, whose vat is stopping.
-func (m *Incoming) role() role {
-	if m.binding == nil || m.lifetimeNow() == excused {
-		return noWork
-	}
-	d, e := m.direct(), m.e
-	switch {
-	case d != nil && d.callback != nil && m.wentOn.Load(): // Like a goroutine, it may last as long as its actor.
-		return noWork
-	case d != nil && d.callback != nil:
-		return isCallback
-	case !e.IsDraining(): // The object serves several vats.
-		return isWork
-	case e.drain.IsBackground(m.call.Method):
-		return noWork
-	case e.drain.IsReminder(m.call.Method):
-		return isCallback
-	}
-	return isWork
-}
-
-// A lifetime says how long a method runs, as far as a graceful stop is concerned.
-type lifetime = uint32
-
-const (
-	ordinary  lifetime = iota
-	longLived          // until its caller gives up or the vat stops: see UntilShutdown
-	excused            // until the stop has ended: see ExcuseCaller
-)
-
-// lifetimeNow returns the lifetime of m, which may be nil.
-func (m *Incoming) lifetimeNow() lifetime {
-	if m == nil {
-		return ordinary
-	}
-	return m.lifetime.Load()
-}
-
-// IsLongLived reports whether the method of m may run for as long as its vat does.
-func (m *Incoming) IsLongLived() bool { return m.lifetimeNow() != ordinary }
-
-// ExcuseCaller implements stop.Sequence.ExcuseCaller. The excused method gives up its turn, and so do the local methods that
-// have called it.
-func (e *Engine) ExcuseCaller(s *actors.Supervisor) {
-	m := runningOn.Of(pool.CurrentGoroutine())
-	if m != nil && (m.e == e || slices.Contains(e.mailboxes(s), &m.binding.box)) {
-		callOf(m.entry.Work).Excuse() // That ties a Message.
-	}
-}
-
-// Excuse keeps a stop from waiting for m, which may be nil, and for the local methods that wait for m.
-func (m *Incoming) Excuse() {
-	for m != nil && m.binding != nil && m.lifetime.Swap(excused) != excused {
-		m.GoOn()
-		d := m.direct()
-		if d == nil || d.caller == nil || d.caller.mode != blocking {
-			return
-		}
-		m = IncomingOf(d.caller.ctx)
-	}
-}
-
-// AwaitsStop reports whether a method of the actor is excused, so that the actor can't wait for it when it stops.
-func (b *binding) AwaitsStop() bool {
-	return b.e.IsDraining() && slices.ContainsFunc(b.running(), func(m *Incoming) bool { return m.lifetimeNow() == excused })
-}
-
-// Leftover describes the work in mailboxes that a stop cuts off: everything that Survey waits for. It leaves out the calls
-// of peers whose sessions have calls in flight, because those are counted, too.
+// Leftover describes the work in mailboxes that a stop cuts off: everything that Survey waits for, except for running
+// callbacks. It leaves out the calls of peers whose sessions have calls in flight, because those are counted, too.
 func (e *Engine) Leftover(s *actors.Supervisor) (texts []string) {
+	admitted := e.Core.Drain.Admitted.Load() // A fast chain of messages can evade the scan.
 	boxes := e.mailboxes(s)
 	var calls, messages, callbacks, sent int
-	var awaitsCallbacks bool
 	isCounted := map[*session.Session]bool{}
 	e.Loop.Run(func() { // Open parcels close before this turn.
-		awaitsCallbacks = e.drain.awaitsCallbacks
 		for _, peer := range e.Core.Sessions() {
 			isCounted[peer] = peer.HasCalls()
 		}
@@ -275,9 +182,9 @@ func (e *Engine) Leftover(s *actors.Supervisor) (texts []string) {
 	})
 	for _, box := range boxes {
 		box.Each(func(x *mailbox.Entry, count int, place mailbox.Place) {
-			switch _, role := roleOf(x, place); {
-			case role == noWork || role == isCallback && !awaitsCallbacks || isCounted[sessionOf(x.Work)]:
-			case role == isCallback || x.Kind == mailbox.Callback:
+			switch {
+			case classAt(x, place) >= stop.Callback || isCounted[sessionOf(x.Work)]:
+			case x.Kind == mailbox.Callback:
 				callbacks += count
 			case x.Kind.IsCall():
 				calls += count
@@ -290,8 +197,12 @@ func (e *Engine) Leftover(s *actors.Supervisor) (texts []string) {
 		texts = append(texts, fmt.Sprintf(
 			"%d calls and %d one-way messages were left in mailboxes, and %d sent messages were not acknowledged", calls, messages, sent))
 	}
+	if m := e.drain.lastLink.Load(); m != nil && (messages+sent > 0 || e.Core.Drain.Admitted.Load() != admitted) {
+		texts = append(texts, m.Title()+" was sending further messages (if that chain is endless, send them with the actor's "+
+			"context, self.Context() or vat.ActorOf(ctx).Context(), so that it ends with the stop)")
+	}
 	if callbacks > 0 {
-		texts = append(texts, fmt.Sprintf("%d runs of timers, monitors, reminders or Do had not finished", callbacks))
+		texts = append(texts, fmt.Sprintf("%d runs of timers, monitors or Do had not finished", callbacks))
 	}
 	return texts
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
+	"github.com/vatwork/vatwork/vat/internal/session"
 	"github.com/vatwork/vatwork/vat/internal/turns"
 	"github.com/vatwork/vatwork/vat/internal/wire"
 )
@@ -114,7 +115,7 @@ func (ps *Peers) checkAccept(reserve int) error {
 	case ps.ctx.Err() != nil:
 		return ps.closing()
 	case ps.cfg.Core.IsRefusing():
-		return ErrShutdown
+		return session.ErrShutdown
 	case len(ps.live)-reserve >= ps.limits.Sessions:
 		return ps.cfg.Core.Overloaded("Sessions", ps.limits.Sessions, "sessions")
 	}
@@ -142,7 +143,7 @@ func (ps *Peers) refuse(c transport.Conn, err error) {
 		defer context.AfterFunc(ctx, func() { c.Close() })()
 		if err != nil {
 			level := slog.LevelWarn
-			if err == ErrShutdown || err == rpc.ErrClosed { // as in each restart
+			if err == session.ErrShutdown || err == rpc.ErrClosed { // as in each restart
 				level = slog.LevelDebug
 			}
 			ps.cfg.Logger.Log(ctx, level, "connection refused", "peer", c.Peer().ID, "from", c.RemoteAddr(), "err", err)

@@ -7,9 +7,6 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/turns"
 )
 
-// ErrShutdown is the error of calls and connections that a stopping vat refuses.
-var ErrShutdown = rpc.Refusing("the vat is shutting down")
-
 // closing returns the exception that ends sessions when the vat closes.
 func (ps *Peers) closing() *rpc.Exception {
 	return rpc.Closing(fmt.Sprintf("the vat %s is closing", ps.NameOf(ps.self)))

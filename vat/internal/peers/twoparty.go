@@ -17,6 +17,7 @@ import (
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
+	"github.com/vatwork/vatwork/vat/internal/session"
 )
 
 // A peer of level 1 has no identity, no Hello and no handoff. Its session has a made-up id and no
@@ -99,7 +100,7 @@ func isTemporary(err error) bool {
 // checkTwoParty is checkAccept for a two-party peer. An operator gets in during a stop, to see what it waits for.
 func (ps *Peers) checkTwoParty(terms Listener) error {
 	if ps.ctx.Err() == nil && !terms.IsTrusted && ps.cfg.Core.IsRefusingTwoParty() {
-		return ErrShutdown
+		return session.ErrShutdown
 	}
 	return ps.checkAccept(terms.reserve())
 }

@@ -16,5 +16,5 @@ func (m Method) IsRuntime() bool {
 	case capability.Watched, capability.Serving, capability.Deadlocks, capability.NoOp:
 		return true
 	}
-	return stop.IsBackground(m.Interface, m.Ordinal) || stop.IsUrgent(m.Interface, m.Ordinal) || stop.IsReminder(m.Interface, m.Ordinal)
+	return stop.Declared(m.Interface, m.Ordinal) != stop.Work
 }

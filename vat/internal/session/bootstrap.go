@@ -28,7 +28,7 @@ func (s *Session) askBootstrap(response *Response, err error) {
 		return
 	}
 	question := s.ask(nil)
-	question.marks |= isBootstrap
+	question.marks |= isUnawaited
 	s.send(rpc.Message{Kind: rpc.Bootstrap, ID: question.id})
 	question.carry(response)
 }
@@ -37,7 +37,7 @@ func (s *Session) askBootstrap(response *Response, err error) {
 func (s *Session) receiveBootstrap(msg *rpc.Message) {
 	response := s.newAnswer(msg.ID, answersCall).response
 	if s.vat.IsRefusing() { // Calls on the answer would not be refused.
-		response.Fail(s.vat.drain.Refusal)
+		response.Fail(ErrShutdown)
 	} else if dest := s.offer(); dest == nil {
 		response.Fail(errNoOffer)
 	} else {

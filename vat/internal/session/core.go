@@ -25,7 +25,7 @@ type Core struct {
 	refusedCalls map[rpc.Method]uint64 // see Refused
 
 	handoffs [handoffResults]uint64
-	drain    draining
+	Drain    Drain
 
 	provisions   *provision.Table
 	awaits       map[rpc.Introduction]*awaitedAnswer

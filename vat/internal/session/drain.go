@@ -3,85 +3,108 @@ package session
 import (
 	"errors"
 	"slices"
+	"sync/atomic"
+	"time"
 
+	"github.com/vatwork/vatwork/internal/lifecycle/stop"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 )
 
-// This file is a graceful stop as sessions see it. From BeginDrain on, every call that the vat sends has an rpc.Token.
-// From RefuseNewCalls on, it serves only calls with a token, and those that are known to belong to a call in flight.
+// This file is a graceful stop as sessions see it. Every call that a stopping vat sends has an rpc.Token. From
+// stop.Finishing on, the vat serves only calls with a token, and those that are known to belong to a call in flight.
 // drain_legacy.go has the exceptions for peers that don't pass tokens on.
 
-// Drain has the settings of a graceful stop. Its functions run in turns.
+// Drain is the state of a vat's graceful stop, and the only place that stores its phase. Any goroutine may use its atomic
+// fields, and may read the settings once the phase has left stop.Serving. The rest belongs to the loop.
 type Drain struct {
+	phase atomic.Int32
+
+	// The settings:
 	Token, Incidental *rpc.Token
-	Refusal           *rpc.Exception // the error of refused calls
-	AbortsOwnCalls    bool           // The stop doesn't wait for this vat's calls, except one-way and streaming ones.
+	AbortsOwnCalls    bool // see stop.Plan
+	local             Drainer
 
-	IsBackground func(rpc.Method) bool // Such calls are always served, and the stop doesn't wait for them.
-	IsUrgent     func(rpc.Method) bool // Such calls are always served, as incidental work.
-	IsExcused    func(*Response) bool  // The call's method waits for the stop, so the stop can't wait for it.
-	IsBusy       func() bool           // Accepted work is in progress.
-	Admitted     func(isIncidental bool)
-	Lost         func(*Session) // The calls to this peer are about to fail.
-}
+	HasWork atomic.Bool // Calls of the class stop.Work may be in progress. It changes in turns.
 
-// draining is the part of a Core that belongs to its graceful stop.
-type draining struct {
-	Drain
-	phase      drainPhase
-	latePasses int // see BeginLatePass
+	// These count the admitted calls: all, and those of the class stop.Work. A sender counts a call while it is still in its
+	// own mailbox, so a survey of the mailboxes notices work that has moved past it.
+	Admitted, AdmittedWork atomic.Uint64
 
+	latePasses int             // see BeginLatePass
 	cutStreams map[uint32]bool // One of their calls was refused, so all later ones are.
+
+	peerTokens atomic.Pointer[map[rpc.VatID]*rpc.Token] // of stopping peers; copied on write
 }
 
-type drainPhase uint8
+// A Drainer runs the methods of a stopping vat. It is called in turns.
+type Drainer interface {
+	IsExcused(*Response) bool // The call's method waits for the stop, so the stop can't wait for it.
+	CountLost(*Session)       // The calls to this peer are about to fail.
+}
 
-const (
-	notDraining     drainPhase = iota
-	sendsTokens                // see BeginDrain
-	refusesCalls               // see RefuseNewCalls
-	refusesSessions            // see RefuseSessions
-)
+// ErrShutdown is the error of calls and connections that a stopping vat refuses.
+var ErrShutdown = rpc.Refusing("the vat is shutting down")
 
-// drainMarks say what a question means to a graceful stop. A call from before BeginDrain has none.
+// Phase returns the phase of the stop.
+func (d *Drain) Phase() stop.Phase { return stop.Phase(d.phase.Load()) }
+
+// Begin begins the stop. It is called once, in a turn.
+func (d *Drain) Begin(local Drainer, deadline time.Time, abortsOwnCalls bool) {
+	d.Token, d.Incidental = &rpc.Token{Expires: deadline}, &rpc.Token{Expires: deadline, IsIncidental: true}
+	d.local, d.AbortsOwnCalls = local, abortsOwnCalls
+	d.HasWork.Store(true)
+	d.Advance(stop.Withdrawing)
+}
+
+// Advance begins a phase, in a turn, unless a concurrent stop has come further.
+func (d *Drain) Advance(to stop.Phase) { d.phase.Store(int32(max(d.Phase(), to))) }
+
+// Count counts an admitted call.
+func (d *Drain) Count(class stop.Class) {
+	if class != stop.Background {
+		d.Admitted.Add(1)
+	}
+	if class == stop.Work {
+		d.AdmittedWork.Add(1)
+	}
+}
+
+// ClassOf returns the class of a call of m that has been admitted with the context c, which may be nil.
+func ClassOf(m rpc.Method, c *rpc.CallContext) stop.Class {
+	class := stop.Declared(m.Interface, m.Ordinal)
+	if class == stop.Work && c.IsIncidental() {
+		return stop.Incidental
+	}
+	return class
+}
+
+func isBackground(m rpc.Method) bool { return ClassOf(m, nil) == stop.Background }
+
+// drainMarks are what a question remembers of its call for a graceful stop.
 type drainMarks uint8
 
 const (
 	hasToken       drainMarks = 1 << iota // Its callbacks have a token, too, if the peer passes it on.
 	isIncidental                          // see rpc.Token
-	isLongLived                           // see MarkLongLived
+	isUnawaited                           // It is a Bootstrap, or was passed to MarkLongLived.
 	answersMessage                        // It is the third-party answer to a one-way or streaming call.
-	isBootstrap                           // The stop doesn't wait for a Bootstrap, only for the calls that are pipelined on it.
 )
 
-// BeginDrain begins a graceful stop. It refuses nothing yet. Only its first call has an effect.
-func (v *Core) BeginDrain(d Drain) {
-	if v.drain.phase == notDraining {
-		v.drain.Drain, v.drain.phase = d, sendsTokens
-	}
-}
-
-// RefuseNewCalls makes the vat refuse the calls of peers that no work in progress has caused.
-func (v *Core) RefuseNewCalls() { v.drain.phase = max(v.drain.phase, refusesCalls) }
-
-// RefuseSessions makes the vat refuse new sessions while it has no call in flight that could need one for a callback.
-func (v *Core) RefuseSessions() { v.drain.phase = refusesSessions }
-
-// IsRefusing reports whether the vat refuses new sessions.
+// IsRefusing reports whether the vat refuses new sessions. A call in flight could need one for a callback.
 func (v *Core) IsRefusing() bool {
-	return v.drain.phase == refusesSessions && !v.hasQuestion((*question).isWork)
+	return v.Drain.Phase() >= stop.StoppingObjects && !v.hasQuestion((*question).isWork)
 }
 
 // IsRefusingTwoParty is like IsRefusing, for peers that can't have a token, and so bring no work that the vat would serve.
 func (v *Core) IsRefusingTwoParty() bool {
-	return v.drain.phase >= refusesCalls && !v.hasQuestion((*question).isWork)
+	return v.Drain.Phase() >= stop.Finishing && !v.hasQuestion((*question).isWork)
 }
 
 // marksFor returns the marks for a question that is sent now, with the context c.
 func (v *Core) marksFor(c *rpc.CallContext) drainMarks {
 	switch {
-	case v.drain.phase == notDraining:
+	case v.Drain.Phase() == stop.Serving:
 		return 0
 	case c.IsIncidental():
 		return hasToken | isIncidental
@@ -94,36 +117,41 @@ func (s *Session) withToken(c *rpc.CallContext) *rpc.CallContext {
 	switch {
 	case !s.has(DrainTokens):
 		return c.WithToken(nil)
-	case s.vat.drain.phase == notDraining:
+	case s.vat.Drain.Phase() == stop.Serving:
 		return c
 	case c.IsIncidental():
-		return c.WithToken(s.vat.drain.Incidental)
+		return c.WithToken(s.vat.Drain.Incidental)
 	}
-	return c.WithToken(s.vat.drain.Token)
+	return c.WithToken(s.vat.Drain.Token)
 }
 
 // admitInDrain returns the exception for a call that the stop refuses, or nil. to is the call's target.
 func (s *Session) admitInDrain(call *Call, msg *rpc.Message, to graph.Destination) error {
-	v, d := s.vat, &s.vat.drain
-	if d.phase == notDraining || v.isWatch(call) || call.isProbe() || d.IsBackground(call.Method) { // To a watcher, a refusal would be a loss.
+	v, d := s.vat, &s.vat.Drain
+	if d.Phase() == stop.Serving || call.isProbe() || isBackground(call.Method) {
 		return nil
 	}
 	switch {
 	case call.Caller != nil && d.cutStreams[call.Caller.Stream]:
 		return d.refuse(call, msg)
-	case call.Caller.DrainToken() != nil, d.phase == sendsTokens:
-	case d.latePasses > 0, d.IsUrgent(call.Method), s.isCallBack(msg.Target), v.hasQuestion((*question).lacksToken), v.mayCallBack(s, to, true):
+	case call.Caller.DrainToken() != nil, d.Phase() < stop.Finishing:
+	case d.latePasses > 0, ClassOf(call.Method, nil) == stop.Incidental, s.isCallBack(msg.Target),
+		v.hasQuestion((*question).lacksToken), v.mayCallBack(s, to, true):
 		call.Caller = call.Caller.WithToken(d.Incidental)
 	default:
 		return d.refuse(call, msg)
 	}
-	d.Admitted(call.Caller.IsIncidental())
+	class := ClassOf(call.Method, call.Caller)
+	d.Count(class)
+	if class == stop.Work {
+		d.HasWork.Store(true)
+	}
 	return nil
 }
 
 // refuse returns the exception for a call that the stop refuses. It takes the call out of its stream, whose earlier calls
 // have been accepted, and would be dropped by the failure.
-func (d *draining) refuse(call *Call, msg *rpc.Message) error {
+func (d *Drain) refuse(call *Call, msg *rpc.Message) error {
 	if c := call.Caller; c != nil && c.Stream != 0 {
 		if d.cutStreams == nil {
 			d.cutStreams = map[uint32]bool{}
@@ -131,9 +159,9 @@ func (d *draining) refuse(call *Call, msg *rpc.Message) error {
 		d.cutStreams[c.Stream], call.Caller = true, nil
 	}
 	if msg.ResultsTo != rpc.Caller { // If this is a tail call, the results go to the caller of a method that has run.
-		return d.Refusal.AfterRun()
+		return ErrShutdown.AfterRun()
 	}
-	return d.Refusal
+	return ErrShutdown
 }
 
 // isCallBack reports whether a call on target belongs to a call in flight: it is pipelined on one, one of ours has passed
@@ -141,26 +169,28 @@ func (d *draining) refuse(call *Call, msg *rpc.Message) error {
 func (s *Session) isCallBack(target rpc.Target) bool {
 	if target.OnAnswer { // A Bootstrap is no call, and a lookup is no work.
 		a := s.answers.get(target.ID)
-		return a == nil || a.kind != answersCall || a.method != rpc.Method{} && !s.vat.drain.IsBackground(a.method)
+		return a == nil || a.kind != answersCall || a.method != rpc.Method{} && !isBackground(a.method)
 	}
 	return s.isHandingOff(target.ID) || s.hasQuestion(func(q *question) bool {
-		return slices.Contains(q.params, target.ID) && (q.isWork() || s.vat.drain.IsBusy())
+		return slices.Contains(q.params, target.ID) && (q.isWork() || s.vat.Drain.HasWork.Load())
 	})
 }
 
 // isWork reports whether the stop waits for q.
 func (q *question) isWork() bool {
-	d := &q.s.vat.drain
-	if !q.isInFlight() || d.phase == notDraining {
+	d := &q.s.vat.Drain
+	if !q.isInFlight() || d.Phase() == stop.Serving {
 		return q.isInFlight()
 	}
-	return q.marks&(isLongLived|isBootstrap) == 0 && (q.isMessage || q.marks&answersMessage != 0 || !d.AbortsOwnCalls) && !d.IsBackground(q.method())
+	return q.marks&isUnawaited == 0 && (q.isMessage || q.marks&answersMessage != 0 || !d.AbortsOwnCalls) && !isBackground(q.method())
 }
 
 // reportLoss tells a stop that the session is ending, unless the vat itself is closing.
 func (s *Session) reportLoss() {
-	if d := &s.vat.drain; d.phase != notDraining && !errors.Is(s.err, rpc.ErrClosed) {
-		d.Lost(s)
+	d := &s.vat.Drain
+	d.setPeerToken(s.peer, nil)
+	if d.Phase() != stop.Serving && !errors.Is(s.err, rpc.ErrClosed) {
+		d.local.CountLost(s)
 	}
 }
 
@@ -170,11 +200,6 @@ func (s *Session) Owes(r *Response) bool {
 		r = r.source
 	}
 	return r.question != nil && r.question.s == s && r.question.isWork()
-}
-
-// isAborted reports whether q is no work only because of Drain.AbortsOwnCalls.
-func (q *question) isAborted() bool {
-	return q.isInFlight() && !q.isWork() && q.marks&(isLongLived|isIncidental|isBootstrap) == 0 && !q.s.vat.drain.IsBackground(q.method())
 }
 
 // lacksToken reports whether the stop waits for q although its callbacks have no token.
@@ -203,8 +228,7 @@ func (v *Core) hasQuestion(is func(*question) bool) bool {
 type Workload struct {
 	HasCalls    bool // in either direction. A forwarded call counts until its caller and its callee have met.
 	HasAccepted bool // Some of them aren't incidental.
-	LacksTokens bool // This vat made some before BeginDrain.
-	AbortsCalls bool // Drain.AbortsOwnCalls applies to some other calls.
+	LacksTokens bool // This vat made some before the stop.
 	AwaitsPeers bool // Accepted work waits for another vat.
 }
 
@@ -220,7 +244,6 @@ func (v *Core) Workload() Workload {
 		w.AwaitsPeers = w.AwaitsPeers || s.hasQuestion((*question).isAccepted)
 		w.HasAccepted = w.HasAccepted || w.AwaitsPeers || n.all > n.incidental
 		w.LacksTokens = w.LacksTokens || s.hasQuestion((*question).lacksToken)
-		w.AbortsCalls = w.AbortsCalls || v.drain.AbortsOwnCalls && s.hasQuestion((*question).isAborted)
 	}
 	return w
 }
@@ -275,11 +298,11 @@ func (s *Session) receivedWork() workCount {
 
 // isWork reports whether the stop waits for a, which has not returned. callbacks is the result of abortedCallbacks.
 func (a *answer) isWork(callbacks []graph.Destination) bool {
-	d, r := &a.s.vat.drain, a.response
+	d, r := &a.s.vat.Drain, a.response
 	switch {
-	case d.phase == notDraining:
+	case d.Phase() == stop.Serving:
 		return true
-	case d.IsBackground(a.method), d.IsExcused(r), r.IsLongLived():
+	case isBackground(a.method), d.local.IsExcused(r), r.IsLongLived():
 		return false
 	}
 	return !r.isRunning() || r.call.IsOneWay() || !slices.Contains(callbacks, graph.Destination(r.call.Object))
@@ -288,7 +311,7 @@ func (a *answer) isWork(callbacks []graph.Destination) bool {
 // abortedCallbacks returns the objects that this vat has passed to the peer in calls that the stop is going to abort. The
 // peer's calls on them are part of those calls.
 func (s *Session) abortedCallbacks() (objects []graph.Destination) {
-	if !s.vat.drain.AbortsOwnCalls {
+	if !s.vat.Drain.AbortsOwnCalls {
 		return nil
 	}
 	s.questions.each(func(_ uint32, q *question) {

@@ -39,7 +39,7 @@ func (v *Core) MayIssueLatePass(peer rpc.VatID, object graph.Destination, isStal
 }
 
 // BeginLatePass makes the vat serve all calls until EndLatePass, because a reconnecting reference leads here and must lose none.
-func (v *Core) BeginLatePass() { v.drain.latePasses++ }
+func (v *Core) BeginLatePass() { v.Drain.latePasses++ }
 
 // EndLatePass undoes one BeginLatePass.
-func (v *Core) EndLatePass() { v.drain.latePasses-- }
+func (v *Core) EndLatePass() { v.Drain.latePasses-- }

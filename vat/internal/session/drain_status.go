@@ -2,6 +2,7 @@ package session
 
 import (
 	"iter"
+	"maps"
 
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
@@ -52,20 +53,42 @@ func (r *Response) Acknowledge(ended func()) {
 }
 
 // DrainToken returns the token that the method of c passes on, or nil. Once a peer has said that it is stopping, its earlier
-// calls have its token, too. Any goroutine may call DrainToken.
+// calls have its token, too, even if another vat has passed them on. Any goroutine may call DrainToken.
 func (c *Call) DrainToken() *rpc.Token {
-	if t := c.Caller.DrainToken(); t != nil {
+	if t := c.Caller.DrainToken(); t != nil || c.From == nil {
 		return t
 	}
-	return c.From.StopToken()
+	d := &c.From.vat.Drain
+	if t := d.peerToken(c.From.peer); t != nil || c.Caller == nil || c.Caller.Originator == nil {
+		return t
+	}
+	return d.peerToken(c.Caller.Originator.ID)
 }
 
-// StopToken returns the peer's token if it is stopping, and otherwise nil. s may be nil. Any goroutine may call StopToken.
-func (s *Session) StopToken() *rpc.Token {
-	if s == nil {
-		return nil
+// EndsMethod reports whether c is a tail call, or a relay's copy of one.
+func (c *Call) EndsMethod() bool { return c.Results.hasRun }
+
+// peerToken returns the token of a peer that is stopping, and otherwise nil.
+func (d *Drain) peerToken(peer rpc.VatID) *rpc.Token {
+	if all := d.peerTokens.Load(); all != nil {
+		return (*all)[peer]
 	}
-	return s.stopToken.Load()
+	return nil
+}
+
+func (d *Drain) setPeerToken(peer rpc.VatID, t *rpc.Token) {
+	if d.peerToken(peer) == t {
+		return
+	}
+	next := map[rpc.VatID]*rpc.Token{}
+	if all := d.peerTokens.Load(); all != nil {
+		maps.Copy(next, *all)
+	}
+	next[peer] = t
+	if t == nil {
+		delete(next, peer)
+	}
+	d.peerTokens.Store(&next)
 }
 
 // MarkHasToken records that the method behind a question is going to have this vat's token, because it had not begun when the
@@ -80,14 +103,14 @@ func (s *Session) MarkHasToken(id uint32) {
 // The stop no longer waits for it.
 func (s *Session) MarkLongLived(id uint32) {
 	if q := s.questions.get(id); q != nil {
-		q.marks |= isLongLived
+		q.marks |= isUnawaited
 	}
 }
 
 // IsLongLived reports whether the call of r has been sent to a peer, and marked by MarkLongLived.
 func (r *Response) IsLongLived() bool {
 	q := r.Place().question
-	return q != nil && q.marks&isLongLived != 0
+	return q != nil && q.marks&isUnawaited != 0
 }
 
 // statusDesk is the destination of calls of rpc.DrainStatus.
@@ -98,7 +121,7 @@ func (statusDesk) Release()                  {}
 
 func (statusDesk) Put(msg graph.Message) {
 	call := msg.(*Call)
-	call.From.stopToken.Store(call.Caller.DrainToken())
+	call.From.vat.Drain.setPeerToken(call.From.peer, call.Caller.DrainToken())
 	call.Results.vat.cfg.DrainStatus(call)
 	call.releaseParams()
 }

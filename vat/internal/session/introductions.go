@@ -198,7 +198,7 @@ func (s *Session) isHandingOff(id uint32) bool {
 		return false
 	}
 	if ref.State() == graph.Held {
-		return s.vat.drain.IsBusy() // Accepted work may resolve it.
+		return s.vat.Drain.HasWork.Load() // Accepted work may resolve it.
 	}
 	at, _ := ref.Via().(*remote)
 	return at != nil && at.q != nil

@@ -15,8 +15,6 @@ type Session struct {
 	// Owner and Trunk belong to the layers above, which also use them outside of turns.
 	Owner, Trunk atomic.Value
 
-	stopToken atomic.Pointer[rpc.Token] // see StopToken
-
 	vat      *Core
 	peer     rpc.VatID
 	state    sessionState

@@ -1,0 +1,51 @@
+package stop
+
+import (
+	"slices"
+
+	"capnproto.org/go/capnp/v3/server"
+)
+
+// A Class says how a stop treats a call.
+type Class uint8
+
+const (
+	// Work was accepted before the phase Finishing, or was caused by other Work. The stop waits for it. While any remains,
+	// the vat serves all local calls and begins new callbacks, because the work may be waiting for them.
+	Work Class = iota
+
+	// Incidental calls were accepted later. The stop waits for them, but they don't keep other sources of calls running.
+	// Peers may call a method that is declared Incidental in any phase.
+	Incidental
+
+	// A Callback is a run of a timer, a monitor, a reminder, or a Do function that isn't Work. Nobody was promised its
+	// result, so the stop cancels it if it outlasts the work for too long. Its calls are Incidental.
+	Callback
+
+	// Background calls, such as long polls, don't delay the stop. A method that is declared Background is always served.
+	Background
+)
+
+type method struct {
+	interfaceID uint64
+	ordinal     uint16
+}
+
+// classes is written only during package initialization.
+var classes = map[method]Class{}
+
+// Declare sets the class of the named methods. Call it from init.
+func Declare(class Class, methods []server.Method, names ...string) {
+	for _, name := range names {
+		m := methods[slices.IndexFunc(methods, func(m server.Method) bool { return m.MethodName == name })]
+		DeclareID(class, m.InterfaceID, m.MethodID)
+	}
+}
+
+// DeclareID is like Declare, for a method without generated code.
+func DeclareID(class Class, interfaceID uint64, ordinal uint16) {
+	classes[method{interfaceID, ordinal}] = class
+}
+
+// Declared returns the class of a method, which is Work by default.
+func Declared(interfaceID uint64, ordinal uint16) Class { return classes[method{interfaceID, ordinal}] }

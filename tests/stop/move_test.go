@@ -1,0 +1,117 @@
+package stop_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/examples/billing/jobapi"
+	"github.com/vatwork/vatwork/internal/api/storeapi"
+	"github.com/vatwork/vatwork/saved"
+	"github.com/vatwork/vatwork/vat"
+)
+
+// movingKeys returns n keys of the last shard, which a node gives to the first one that joins it.
+func movingKeys(n int) (keys []string) {
+	for i := 0; len(keys) < n; i++ {
+		if key := fmt.Sprint(i); storeapi.SlotOf(storeapi.KeyID("job", key)) == storeapi.Slots-1 {
+			keys = append(keys, key)
+		}
+	}
+	return keys
+}
+
+func (s stopTest) wantHost(key string, want *vatwork.Node) {
+	s.Helper()
+	x, err := saved.Lookup[jobapi.Job](s.Context(), want, "job", key)
+	s.must(err)
+	defer x.Release()
+	if id, err := vatwork.HostOf(s.Context(), want, x); err != nil || id != want.Vat().ID() {
+		s.Errorf("object %s is not at node %s: %v", key, want.Name(), err)
+	}
+}
+
+// TestBusyShardMovesLater lets a node join during a long method. The shard's other objects keep their subscriptions, run
+// their reminders, and answer within seconds.
+func TestBusyShardMovesLater(t *testing.T) {
+	simulateStop(t, func(s stopTest) {
+		one, two, keys := s.Start("one"), s.Start("two"), movingKeys(3)
+		var wakes atomic.Int32
+		like := job{wake: func(context.Context) error { wakes.Add(1); return nil }, work: func(ctx context.Context) error {
+			switch saved.Key(ctx) {
+			case keys[0]:
+				time.Sleep(time.Minute)
+				return ctx.Err()
+			case keys[1]:
+				ctx = vat.GoUntilShutdown(ctx)
+				<-ctx.Done()
+				return context.Cause(ctx)
+			}
+			return saved.WakeAt(ctx, time.Now().Add(3*time.Second))
+		}}
+		s.serveJobs(one, true, like)
+		long, subscription := s.begin(starting(two, keys[0], 1)), s.begin(starting(two, keys[1], 1))
+		s.must(starting(two, keys[2], 1)(s.Context()))
+		s.serveJobs(two, true, like)
+		end := s.steadily(1, func(ctx context.Context, _ int) error {
+			time.Sleep(100 * time.Millisecond)
+			ctx, cancel := context.WithTimeout(ctx, 4*time.Second)
+			defer cancel()
+			return starting(two, keys[2], 0)(ctx)
+		})
+		time.Sleep(15 * time.Second)
+		if wakes.Load() != 1 || len(subscription) > 0 {
+			s.Errorf("%d reminders have run, and %d subscriptions have ended; want 1 and 0", wakes.Load(), len(subscription))
+		}
+		s.must(<-long)
+		time.Sleep(70 * time.Second)
+		end()
+		s.wantHost(keys[0], two)
+	})
+}
+
+// TestTimersDontKeepShard gives a shard timers that are never all idle.
+func TestTimersDontKeepShard(t *testing.T) {
+	simulateStop(t, func(s stopTest) {
+		one, two, keys := s.Start("one"), s.Start("two"), movingKeys(4)
+		s.serveJobs(one, true, job{work: func(ctx context.Context) error {
+			_, first := vat.ActorOf(ctx).After(0, func(ctx context.Context) { vat.Go(ctx); <-ctx.Done() })
+			_, second := vat.ActorOf(ctx).Every(70*time.Millisecond, func(ctx context.Context) {
+				time.Sleep(60 * time.Millisecond)
+				if ctx.Err() != nil {
+					s.Error("the move has canceled a short timer")
+				}
+			})
+			return errors.Join(first, second)
+		}})
+		for _, key := range keys {
+			s.must(<-s.begin(starting(two, key, 1)))
+		}
+		s.serveJobs(two, true, job{})
+		time.Sleep(5 * time.Second)
+		s.wantHost(keys[0], two)
+	})
+}
+
+// TestLongWorkReachesNewNodes replaces all other nodes during a long stop.
+func TestLongWorkReachesNewNodes(t *testing.T) {
+	simulateStop(t, func(s stopTest) {
+		seed := s.Start("seed")
+		one := s.Start("one", func(c *vatwork.Config) { c.Grace = 3 * time.Minute })
+		done := s.begin(calling(s.spawnFunc(one, func(ctx context.Context) error {
+			time.Sleep(2 * time.Minute)
+			return errors.Join(s.lookingUp(one, "results")(ctx), starting(one, "key", 0)(ctx))
+		})))
+		closed := s.begin(func(context.Context) error { return one.Close() })
+		time.Sleep(50 * time.Second)
+		s.serveJobs(s.Start("two"), true, job{})
+		time.Sleep(10 * time.Second)
+		s.must(seed.Close())
+		s.serve(s.Start("three"), "results", 0, nil)
+		s.must(errors.Join(<-done, <-closed))
+	})
+}
