@@ -28,8 +28,9 @@
 // members before publishing it. If two claims race, the earlier one wins.
 //
 // During a network partition, both sides keep working. Each sees the other's names as gone, and can publish them
-// itself. When the partition heals, the earlier holder keeps the name, and Publication.ended notifies the other
-// publisher.
+// itself. When the partition heals, a publication with a live host beats one without, and otherwise the earlier one
+// wins. Publication.ended notifies the loser. A publication by a node that knew of the other one counts as later, whatever
+// the clocks say.
 //
 // # Groups
 //
@@ -53,8 +54,8 @@
 //
 // Vats that aren't members can publish unused names, but can't change other vats' names or join a group.
 //
-// A member that has approved a claim or heard of a name can't take it over with a forged timestamp, because other
-// members keep the holder that they heard of first. Beyond that, members are trusted:
+// A member that has approved a claim or heard of a name can't take it from a live host with a forged timestamp: the
+// holder keeps it, and other members keep the holder that they heard of first. Beyond that, members are trusted:
 //   - Timestamps settle conflicts over names published while a member was cut off or before it joined. A member that
 //     ignores a claim, or joins with a new identity, can therefore take a name with a forged timestamp.
 //   - A member that starts later may hear of a false holder first.

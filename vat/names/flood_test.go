@@ -182,7 +182,7 @@ func TestManyWithdrawn(t *testing.T) {
 		withdrawn.records = append(withdrawn.records, Record{Name: fmt.Sprint(i), Holder: id("a"), Version: 1})
 	}
 	a.table.version = 1
-	if _, _, err := b.table.merge(id("a"), withdrawn, 0); err != nil {
+	if _, _, err := b.table.merge(id("a"), withdrawn); err != nil {
 		t.Fatal(err)
 	}
 	tc.publish(tc.own("a"), "n", tc.nodes["a"].object(t))

@@ -47,7 +47,7 @@ func TestGroupSpreads(t *testing.T) {
 		holder := id(fmt.Sprint("m", i))
 		at.joined(holder)
 		r := Record{Name: "g", State: Live, Holder: holder, Stamp: 1, Version: 1, Role: Active}
-		if _, _, err := at.merge(holder, news{epoch: 1, version: 1, records: []Record{r}}, 1); err != nil {
+		if _, _, err := at.merge(holder, news{epoch: 1, version: 1, records: []Record{r}}); err != nil {
 			t.Fatal(err)
 		}
 	}

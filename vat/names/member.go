@@ -46,7 +46,7 @@ func (s *directoryServer) Claim(_ context.Context, name string, stamp uint64, sh
 	r := s.registry
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	free, reason = r.table.answerClaim(s.peer, claim, r.now())
+	free, reason = r.table.answerClaim(s.peer, claim)
 	return free, reason, nil
 }
 

@@ -35,18 +35,9 @@ func (t *table) news(names map[string]bool, all bool) news {
 	return n
 }
 
-// A conflict is a name that is held here and at another node.
-type conflict struct {
-	own    *ownName
-	with   Record
-	lost   bool // the other node keeps the name
-	byHost bool // if lost: because its host is alive, and not because it has published the name earlier
-	forged bool // the other node claims an impossible date, for the first time
-}
-
 // merge adds the news of another node, unless t already has newer news of that node. It returns the names that have
 // changed, and the names that both nodes hold.
-func (t *table) merge(from transport.VatID, n news, now uint64) (changed []string, conflicts []conflict, err error) {
+func (t *table) merge(from transport.VatID, n news) (changed []string, conflicts []conflict, err error) {
 	x := t.others[from]
 	if x == nil || n.epoch < x.epoch || n.epoch == x.epoch && n.complete && n.version < x.completeAt {
 		return nil, nil, nil
@@ -62,16 +53,19 @@ func (t *table) merge(from transport.VatID, n news, now uint64) (changed []strin
 		x.state = nodeJoined
 	}
 	changed = append(t.store(x, n, fresh, dropped), dropped...)
+	isNew := make(map[string]bool, len(changed))
+	for _, name := range changed {
+		isNew[name] = true
+	}
 	for _, told := range n.records {
 		r, ok := x.records[told.Name]
 		if !ok {
 			continue
 		}
-		t.witness(r.Stamp, now)
 		if r.State == Live {
 			t.supersede(r.Record)
 		}
-		if c, ok := t.conflictWith(x, r.Record); ok {
+		if c, ok := t.conflictWith(x, r.Record, isNew[r.Name]); ok {
 			conflicts = append(conflicts, c)
 		}
 	}
@@ -155,42 +149,6 @@ func (t *table) newsFor(x *otherNode, names map[string]bool, all bool) news {
 		x.withdrawn = 0
 	}
 	return t.news(names, all)
-}
-
-// conflictWith compares a record of x with the name that this node holds. The older one wins. But x can only win if it
-// may have published the name while this node could not refuse: otherwise its date is forged, or its clock is wrong.
-func (t *table) conflictWith(x *otherNode, r Record) (conflict, bool) {
-	o := t.own[r.Name]
-	switch {
-	case o == nil || r.State == Absent || o.isCompatible(r):
-		return conflict{}, false
-	case !o.held:
-		o.beaten = t.taken(r).Error()
-		return conflict{}, false
-	}
-	c := conflict{own: o, with: r, lost: r.before(o.Record), byHost: r.State != o.State}
-	if c.lost && !x.contestable[r.Name] {
-		c.lost, c.forged = false, !x.forged
-		x.forged = true
-	}
-	if !c.lost {
-		delete(x.contestable, r.Name)
-	}
-	return c, true
-}
-
-// accepted records that a node knows these names of ours. If the node has no record of its own for a name, it can no
-// longer contest the name.
-func (t *table) accepted(by transport.VatID, records []Record) {
-	x := t.others[by]
-	if x == nil {
-		return
-	}
-	for _, r := range records {
-		if x.records[r.Name].State == Absent {
-			delete(x.contestable, r.Name)
-		}
-	}
 }
 
 // told returns n as a member is told it.

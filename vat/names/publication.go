@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/vatwork/vatwork/internal/api/directoryapi"
+	"github.com/vatwork/vatwork/internal/osutil/machine"
 	"github.com/vatwork/vatwork/transport"
 )
 
@@ -45,7 +46,7 @@ func (r *Registry) publish(ctx context.Context, name string, c capnp.Client, pub
 		r.mu.Unlock()
 		return nil, errClosing
 	}
-	o, err := r.table.begin(name, publisher, role, r.now())
+	o, err := r.table.begin(name, publisher, role, uint64(machine.Now(r.cfg.Logger).UnixNano()))
 	if err != nil {
 		r.mu.Unlock()
 		return nil, err
@@ -245,25 +246,37 @@ func (p *publication) withdraw(ctx context.Context) {
 
 // end gives up the name, and tells the publisher why. Later calls do nothing.
 func (p *publication) end(why string) {
+	p.registry.mu.Lock()
+	finish := p.endLocked(why)
+	p.registry.mu.Unlock()
+	finish()
+}
+
+// endLocked is like end. The caller must hold mu, and call the result after unlocking it.
+func (p *publication) endLocked(why string) (finish func()) {
 	r, o := p.registry, p.own
-	r.mu.Lock()
 	if r.table.own[o.Name] != o {
-		r.mu.Unlock()
-		return
+		return func() {}
 	}
 	r.table.end(o)
 	p.object.hasEnded = true
-	r.changedLocked(o.Name)
-	for _, id := range r.table.directories() {
-		r.tellLocked(id, o.Name)
-	}
+	r.announceLocked(o.Name)
 	p.stop()
 	published := p.published
 	p.published, p.why = capnp.Client{}, why
 	close(p.ended)
-	r.mu.Unlock()
-	published.Release()
-	r.cfg.Logger.Info("name withdrawn", "name", o.Name, "reason", why)
+	return func() {
+		published.Release()
+		r.cfg.Logger.Info("name withdrawn", "name", o.Name, "reason", why)
+	}
+}
+
+// announceLocked tells watchers and all members about a change, without waiting for them. The caller must hold mu.
+func (r *Registry) announceLocked(name string) {
+	r.changedLocked(name)
+	for _, id := range r.table.directories() {
+		r.tellLocked(id, name)
+	}
 }
 
 // hear records the news of a member. It ends the publications of names that the member keeps.
@@ -273,12 +286,11 @@ func (r *Registry) hear(from transport.VatID, says directoryapi.News) error {
 		return err
 	}
 	r.mu.Lock()
-	changed, conflicts, err := r.table.merge(from, n, r.now())
+	changed, conflicts, err := r.table.merge(from, n)
 	r.changedLocked(changed...)
+	var settled []func()
 	for _, c := range conflicts {
-		if !c.lost {
-			r.tellLocked(from, c.own.Name)
-		}
+		settled = append(settled, r.settleLocked(c))
 	}
 	// After a restart of the member, late news from its former run may arrive. The answer of the new run
 	// overrides them by its epoch.
@@ -286,27 +298,11 @@ func (r *Registry) hear(from transport.VatID, says directoryapi.News) error {
 		r.askLocked(from)
 	}
 	r.mu.Unlock()
-	for _, c := range conflicts {
-		r.settle(c)
+	for _, finish := range settled {
+		finish()
 	}
 	for _, told := range n.records {
 		r.reportPublished(told.Name)
 	}
 	return err
-}
-
-// settle ends a publication if the other node keeps the name.
-func (r *Registry) settle(c conflict) {
-	name, holder := c.own.Name, r.display(c.with.Holder)
-	switch {
-	case c.forged:
-		r.cfg.Logger.Error("member claims a name that it knew to be held here: keeping it; is the clock of the member wrong?",
-			"name", name, "member", holder, "published", c.with.Published())
-	case c.lost:
-		reason := "which published the name earlier"
-		if c.byHost {
-			reason = "whose host is alive"
-		}
-		c.own.pub.end(fmt.Sprintf("lost to %s, %s, at node %s", r.display(c.with.Publisher), reason, holder))
-	}
 }

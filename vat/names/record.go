@@ -50,7 +50,8 @@ type Record struct {
 	Role       Role
 }
 
-// Published returns when the name was first published, by the holder's clock.
+// Published returns when the name was first published, by the holder's clock. If that contradicts the known order of two
+// publications of the name, the time is adjusted to fit.
 func (r Record) Published() time.Time { return time.Unix(0, int64(r.Stamp)) }
 
 // before reports whether r keeps the name if two halves of a partition have published it.

@@ -12,7 +12,6 @@ import (
 	"capnproto.org/go/capnp/v3/server"
 
 	"github.com/vatwork/vatwork/internal/api/directoryapi"
-	"github.com/vatwork/vatwork/internal/osutil/machine"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/transport/vatnet"
 	"github.com/vatwork/vatwork/vat"
@@ -191,9 +190,6 @@ func (r *Registry) Renew(epoch uint64) {
 		r.fillLocked(id, (*outbox).addAll)
 	}
 }
-
-// now returns the time for stamps.
-func (r *Registry) now() uint64 { return uint64(machine.Now(r.cfg.Logger).UnixNano()) }
 
 // display returns the member name of a node, or a short form of its id.
 func (r *Registry) display(id transport.VatID) string { return cmp.Or(r.memberName(id), id.Short()) }

@@ -183,7 +183,7 @@ func TestMergeAllocationIsConstant(t *testing.T) {
 			next++
 			name := fmt.Sprint("name", next)
 			held(t, x[0], name, 1)
-			if _, _, err := x[1].merge(x[0].self, x[0].news(map[string]bool{name: true}, false), 1); err != nil {
+			if _, _, err := x[1].merge(x[0].self, x[0].news(map[string]bool{name: true}, false)); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -4,13 +4,9 @@ import (
 	"cmp"
 	"maps"
 	"slices"
-	"time"
 
 	"github.com/vatwork/vatwork/transport"
 )
-
-// maxSkew is how far the clock of another member may be ahead of ours. Later stamps do not advance our own.
-const maxSkew = uint64(time.Minute)
 
 // table has the names that this node holds and those of the other nodes, and decides which of two holders keeps a name.
 // It has no clock and no lock: the registry passes the time, and does the locking.
@@ -19,13 +15,12 @@ const maxSkew = uint64(time.Minute)
 //   - Other nodes hear of a name in own only while it is held.
 //   - version grows with each change of a name in own, and each record has the version of its last change.
 //   - Older news of another node never replace newer ones.
-//   - stamp is at least that of each claim that this node has approved, and of each record that it knows.
 type table struct {
 	self    transport.VatID
 	display func(transport.VatID) string // names a vat in errors
 	epoch   uint64
 	version uint64
-	stamp   uint64
+	stamp   uint64 // the clock at the latest claim; never goes back
 	learned uint64 // counts the records that were new to this node
 	own     map[string]*ownName
 	countOf map[transport.VatID]int // names in own, by publisher
@@ -40,6 +35,9 @@ type ownName struct {
 	held   bool
 	beaten string       // why another claim wins, or ""
 	pub    *publication // nil while claimed
+
+	firstVersion uint64 // tells its records from those of earlier publications
+	backdates    int    // see maxBackdates
 }
 
 func newTable(self transport.VatID, epoch uint64) *table {
@@ -77,8 +75,7 @@ func (t *table) begin(name string, publisher transport.VatID, role Role, now uin
 	if publisher != t.self && t.countOf[publisher] >= MaxNamesEach {
 		return nil, overloaded("%s has published %d names: MaxNamesEach allows no more", t.display(publisher), MaxNamesEach)
 	}
-	t.stamp = max(now, t.stamp+1)
-	wanted.Stamp = t.stamp
+	wanted.Stamp = t.stampAfterOthers(name, now)
 	o := &ownName{Record: wanted}
 	t.own[name] = o
 	t.countOf[publisher]++
@@ -96,20 +93,12 @@ func (t *table) taken(r Record) error {
 	return failed("the name %q is %s at node %s, published by %s: %s", r.Name, held, t.display(r.Holder), t.display(r.Publisher), advice)
 }
 
-// witness advances our stamp to that of another member, so that names published here later get a greater one.
-func (t *table) witness(stamp, now uint64) {
-	if stamp <= now+maxSkew {
-		t.stamp = max(t.stamp, stamp)
-	}
-}
-
 // answerClaim answers the claim of another node. If the name is not free, it returns the reason.
 //
 // If this node claims the same name at the same time, the earlier claim wins. Each of the two nodes asks the other one
 // before it holds the name, so at least one of them sees both claims here, and both come to the same result.
-func (t *table) answerClaim(from transport.VatID, claim Record, now uint64) (free bool, reason string) {
+func (t *table) answerClaim(from transport.VatID, claim Record) (free bool, reason string) {
 	name, stamp := claim.Name, claim.Stamp
-	t.witness(stamp, now)
 	o := t.own[name]
 	switch {
 	case o == nil || o.isCompatible(claim):
@@ -138,6 +127,7 @@ func (t *table) establish(o *ownName) error {
 	}
 	o.held = true
 	t.change(o)
+	o.firstVersion = o.Version
 	t.supersede(o.Record)
 	return nil
 }

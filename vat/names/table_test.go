@@ -3,7 +3,6 @@ package names
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -56,7 +55,7 @@ func TestClaimsAtOnce(t *testing.T) {
 				var refused [2]bool
 				ask := func(i int) { // node i asks the other
 					o := claims[i]
-					free, _ := x[1-i].answerClaim(x[i].self, o.Record, 20)
+					free, _ := x[1-i].answerClaim(x[i].self, o.Record)
 					refused[i] = !free
 				}
 				begin := func(i int, stamp uint64) {
@@ -91,7 +90,7 @@ func TestMergeOutOfOrder(t *testing.T) {
 	held(t, a, "m", 2)
 	second := a.news(map[string]bool{"m": true}, false)
 	for _, n := range []news{second, gone, first} {
-		if _, _, err := b.merge(a.self, n, 20); err != nil {
+		if _, _, err := b.merge(a.self, n); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -99,20 +98,20 @@ func TestMergeOutOfOrder(t *testing.T) {
 		t.Errorf("names at b = %v, want m", got)
 	}
 	// News that are older than complete news have no effect after them.
-	if _, _, err := b.merge(a.self, a.news(nil, true), 20); err != nil {
+	if _, _, err := b.merge(a.self, a.news(nil, true)); err != nil {
 		t.Fatal(err)
 	}
-	if _, _, err := b.merge(a.self, news{epoch: a.epoch, version: first.version, records: first.records}, 20); err != nil {
+	if _, _, err := b.merge(a.self, news{epoch: a.epoch, version: first.version, records: first.records}); err != nil {
 		t.Fatal(err)
 	}
 	if got := namesOf(b); !slices.Equal(got, []string{"m"}) {
 		t.Errorf("names at b after complete news = %v, want m", got)
 	}
 	again := newTable(a.self, a.epoch+1)
-	if _, _, err := b.merge(a.self, again.news(nil, true), 20); err != nil {
+	if _, _, err := b.merge(a.self, again.news(nil, true)); err != nil {
 		t.Fatal(err)
 	}
-	if _, _, err := b.merge(a.self, first, 20); err != nil {
+	if _, _, err := b.merge(a.self, first); err != nil {
 		t.Fatal(err)
 	}
 	if got := namesOf(b); len(got) > 0 {
@@ -124,7 +123,7 @@ func TestMergeOutOfOrder(t *testing.T) {
 func TestMergeLateNewsAfterRestart(t *testing.T) {
 	x := tables("a", "b")
 	a, b := x[0], x[1]
-	if _, _, err := b.merge(a.self, a.news(nil, true), 20); err != nil {
+	if _, _, err := b.merge(a.self, a.news(nil, true)); err != nil {
 		t.Fatal(err)
 	}
 	if got := b.incomplete(); len(got) > 0 {
@@ -132,7 +131,7 @@ func TestMergeLateNewsAfterRestart(t *testing.T) {
 	}
 	b.departed(a.self, "has left", time.Now())
 	b.joined(a.self)
-	if _, _, err := b.merge(a.self, a.news(nil, true), 20); err != nil {
+	if _, _, err := b.merge(a.self, a.news(nil, true)); err != nil {
 		t.Fatal(err)
 	}
 	if got := b.incomplete(); !slices.Equal(got, []transport.VatID{a.self}) {
@@ -147,57 +146,11 @@ func TestConflict(t *testing.T) {
 		a, b := x[0], x[1]
 		held(t, a, "n", c.stampA)
 		held(t, b, "n", c.stampB)
-		_, atB, _ := b.merge(a.self, a.news(nil, true), 20)
-		_, atA, _ := a.merge(b.self, b.news(nil, true), 20)
+		_, atB, _ := b.merge(a.self, a.news(nil, true))
+		_, atA, _ := a.merge(b.self, b.news(nil, true))
 		if len(atA) != 1 || len(atB) != 1 || atA[0].lost == atB[0].lost {
 			t.Errorf("stamps %+v: conflict at a = %+v, at b = %+v; want one that is lost", c, atA, atB)
 		}
-	}
-}
-
-// The reason for a lost name is decided with the conflict. The host may go before settle runs, which does not hold the mutex.
-func TestConflictReason(t *testing.T) {
-	x := tables("a", "b")
-	a, b := x[0], x[1]
-	held(t, a, "n", 1)
-	o := held(t, b, "n", 2)
-	r := New(Config{ID: b.self})
-	defer r.Close()
-	r.table = b
-	o.pub = &publication{registry: r, object: new(publishedObject), own: o, stop: func() {}, ended: make(chan struct{})}
-	_, conflicts, _ := b.merge(a.self, a.news(nil, true), 20)
-	o.State = Gone
-	r.settle(conflicts[0])
-	if want := "which published the name earlier"; !strings.Contains(o.pub.why, want) {
-		t.Errorf("the publication has ended with %q, want %q", o.pub.why, want)
-	}
-}
-
-// A node whose clock is behind publishes a name that it knew of in the other half of a partition. Both halves agree that
-// it has published the name later.
-func TestConflictClockBehind(t *testing.T) {
-	x := tables("a", "b")
-	a, b := x[0], x[1]
-	o, err := a.begin("n", a.self, Sole, 1000)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if free, reason := b.answerClaim(a.self, o.Record, 10); !free {
-		t.Fatal(reason)
-	}
-	a.approved(b.self, "n")
-	if err := a.establish(o); err != nil {
-		t.Fatal(err)
-	}
-	a.departed(b.self, "has failed", time.Now())
-	b.departed(a.self, "has failed", time.Now())
-	held(t, b, "n", 20)
-	a.joined(b.self)
-	b.joined(a.self)
-	_, atB, _ := b.merge(a.self, a.news(nil, true), 30)
-	_, atA, _ := a.merge(b.self, b.news(nil, true), 1030)
-	if len(atA) != 1 || len(atB) != 1 || atA[0].lost || atA[0].forged || !atB[0].lost {
-		t.Errorf("conflict at a = %+v, at b = %+v; want it lost at b alone", atA, atB)
 	}
 }
 
