@@ -70,6 +70,8 @@ type Actor struct {
 	loan   *quick.Loan   // lets callers read conn; nil if they cannot
 	outbox outbox
 
+	getsHeartbeats bool // set before reading begins
+
 	goroutines sync.WaitGroup // the two that read and write
 	done       chan struct{}  // see Done
 
@@ -77,6 +79,7 @@ type Actor struct {
 	state      actorState
 	directions int         // how many of reading and writing have not ended
 	deadline   *time.Timer // closes the connection if the peer does not; nil until the actor waits for that
+	heartbeat  *time.Timer // sends or checks heartbeats; nil if the connection has none
 	cause      error       // why the actor has closed the connection, if it has
 }
 
@@ -191,6 +194,7 @@ func (a *Actor) start() {
 		return // The actor was restarted.
 	}
 	a.state = actorOpen
+	a.startHeartbeatsLocked()
 	a.goroutines.Add(1)
 	go a.ReadOn()
 	a.goroutines.Go(func() { a.directionEnded(a.outbox.run()) })
@@ -257,6 +261,9 @@ func (a *Actor) closeLocked(cause error) {
 	a.outbox.close()
 	if a.deadline != nil {
 		a.deadline.Stop()
+	}
+	if a.heartbeat != nil {
+		a.heartbeat.Stop()
 	}
 	go func() {
 		a.conn.Close()

@@ -63,6 +63,9 @@ func (c Config) withDefaults(epoch uint64) (Config, error) {
 	c.Features = cmp.Or(c.Features, AllFeatures)
 	c.Epoch = cmp.Or(c.Epoch, epoch)
 	c.Limits = c.Limits.withDefaults()
+	if c.Limits.KeepAlive < 0 {
+		c.Features &^= featureHeartbeats
+	}
 	c.Logger = cmp.Or(c.Logger, slog.Default())
 	if c.Wrap == nil {
 		c.Wrap = func(conn Conn) Conn { return conn }

@@ -61,11 +61,14 @@ const (
 	featureMessageBudget Features = 1 << vatnet.Feature_messageBudget
 	// featureDrainTokens lets a stopping vat tell callbacks from new work.
 	featureDrainTokens Features = 1 << vatnet.Feature_drainTokens
+	// featureHeartbeats lets a vat that listens nowhere notice a hung peer.
+	featureHeartbeats Features = 1 << vatnet.Feature_heartbeats
 
 	// AllFeatures is every feature of this version.
 	AllFeatures = FeatureHandoff | FeatureKeptResults | FeatureForwardedContacts | FeatureCallForwarding |
 		FeatureResultsToYourself | FeatureOwnDialect | FeatureCallContext | FeatureDeadlockProbes | FeatureIdempotencyKeys |
-		FeatureWatches | FeatureBatches | FeatureDefaultForwarding | FeatureMailboxLimits | featureMessageBudget | featureDrainTokens
+		FeatureWatches | FeatureBatches | FeatureDefaultForwarding | FeatureMailboxLimits | featureMessageBudget | featureDrainTokens |
+		featureHeartbeats
 )
 
 // Has reports whether every feature of x is in f.

@@ -28,6 +28,9 @@ type Limits struct {
 	// dead machine is detected after four times KeepAlive. On Linux, a peer that accepts no data for that long is also
 	// disconnected. A negative value disables probes and keeps the system's timeouts. The maximum is nine hours; larger
 	// values are clamped.
+	//
+	// A vat that listens nowhere, such as a client, also gets heartbeats from its peers. It disconnects one that is silent
+	// for half of KeepAlive, but at least 7 seconds. A negative value on either side disables that, too.
 	KeepAlive time.Duration // idle time before each keepalive probe; beyond: the connection breaks after three unanswered probes. 15s
 }
 

@@ -81,7 +81,9 @@ func (a *Actor) readBatch() error {
 		if err != nil {
 			return err
 		}
-		a.up.Frame(msg)
+		if !a.getsHeartbeats || !isHeartbeat(msg) {
+			a.up.Frame(msg)
+		}
 		if a.stream == nil || !a.stream.in.isReady() || frames == maxBatch {
 			return nil
 		}

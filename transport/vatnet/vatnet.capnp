@@ -89,6 +89,10 @@ enum Feature {
   # CallContext.drainTime. A method passes the token of its call on to the calls that it makes. A stopping vat serves calls
   # with a token, and refuses others. The vat also answers method 2 of NoOp, whatever its target. From then on, the
   # caller's earlier calls have the token of that one.
+
+  heartbeats @15;
+  # If the peer's Hello has dialsOnly, the vat sends it something at least every three seconds. A heartbeat is a frame of
+  # one segment with only a null pointer, which the peer drops.
 }
 
 const abortIdle :Text = "idle";

@@ -32,7 +32,7 @@ func (c *conn) IsQuiet() bool { return c.load.Load() == quiet }
 func (c *conn) Queue() (mustHandle bool) {
 	a := c.arrival
 	c.arrival = nil
-	return c.peer.all.loop.Add(a)
+	return a != nil && c.peer.all.loop.Add(a) // The read may have had only a heartbeat.
 }
 
 // Handle implements transport.Lender. Unlike Pause, it runs no methods: they could delay the results of the caller.

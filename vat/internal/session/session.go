@@ -111,6 +111,8 @@ const (
 	MessageBudget
 	// DrainTokens means that the peer passes an rpc.Token on, and answers rpc.DrainStatus.
 	DrainTokens
+	// Heartbeats concerns only the transport.
+	Heartbeats
 
 	AllFeatures = 1<<iota - 1
 )

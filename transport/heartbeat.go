@@ -1,0 +1,74 @@
+package transport
+
+import (
+	"fmt"
+	"time"
+
+	"capnproto.org/go/capnp/v3"
+)
+
+// A vat that listens nowhere isn't a cluster member, so gossip doesn't tell it when a peer hangs. Nor does TCP, because the
+// peer's kernel still answers. So its peers send it heartbeats. Unlike answers to pings, they don't wait behind the vat's
+// own upload on a slow link.
+const (
+	heartbeatInterval = 3 * time.Second
+	minSilence        = 7 * time.Second // time that a client waits for any byte from a node, or half of KeepAlive if that is more; beyond: the connection closes
+	silenceTick       = time.Second
+)
+
+// heartbeatFrame has one segment with a null root pointer.
+var heartbeatFrame = [16]byte{4: 1}
+
+func isHeartbeat(msg *capnp.Message) bool {
+	first, err := msg.Segment(0)
+	return err == nil && msg.NumSegments() == 1 && string(first.Data()) == string(heartbeatFrame[8:])
+}
+
+// startHeartbeatsLocked starts to send or expect heartbeats, if the connection has them. The caller must hold a.mu.
+func (a *Actor) startHeartbeatsLocked() {
+	switch peer := a.conn.Peer(); {
+	case !peer.Features.Has(featureHeartbeats):
+	case peer.dialsOnly:
+		a.repeatLocked(heartbeatInterval, a.sendHeartbeat)
+	case a.conn.Local().dialsOnly:
+		a.getsHeartbeats = true
+		if a.stream != nil { // Otherwise a large frame that is still arriving would look like silence.
+			a.watchSilenceLocked(max(minSilence, a.conn.Limits().KeepAlive/2).Truncate(silenceTick))
+		}
+	}
+}
+
+func (a *Actor) sendHeartbeat() {
+	if frames, _ := a.Queued(); frames == 0 {
+		a.Queue(append(a.Buffer(len(heartbeatFrame)), heartbeatFrame[:]...))
+		a.Flush()
+	}
+}
+
+// watchSilenceLocked closes the connection when nothing has arrived for the limit. It counts ticks instead of reading the
+// clock, so a pause of this process doesn't count against the peer.
+func (a *Actor) watchSilenceLocked(limit time.Duration) {
+	var silence time.Duration
+	received := a.Received()
+	a.repeatLocked(silenceTick, func() {
+		silence += silenceTick
+		if now := a.Received(); now != received {
+			received, silence = now, 0
+		}
+		if silence >= limit {
+			a.close(fmt.Errorf("transport: no heartbeat for %v: the peer hangs, or the network is down", limit))
+		}
+	})
+}
+
+// repeatLocked calls f periodically while the actor is open. The caller must hold a.mu.
+func (a *Actor) repeatLocked(interval time.Duration, f func()) {
+	a.heartbeat = time.AfterFunc(interval, func() {
+		f()
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		if a.state == actorOpen {
+			a.heartbeat.Reset(interval)
+		}
+	})
+}
