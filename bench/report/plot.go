@@ -27,18 +27,22 @@ var colors = map[string]color.Color{
 
 func (x results) plotFile() string { return x.Name + ".svg" }
 
-// bars returns the rows that a plot can show, because they have a time.
-func (x results) bars() []suite.Row {
-	return slices.DeleteFunc(slices.Clone(x.rows), func(r suite.Row) bool { return r.Micros <= 0 })
+// plotted returns the rows that a plot can show, because they have a time or a rate.
+func (x results) plotted() []suite.Row {
+	return slices.DeleteFunc(slices.Clone(x.rows), func(r suite.Row) bool { return r.Micros <= 0 && (r.Offered == 0 || r.Error != "") })
 }
 
 // Plots draws one SVG file for each bench into folder, which must exist. Bars show the time for one operation.
 func Plots(folder string, rows []suite.Row) error {
 	for _, x := range byBench(rows) {
-		if len(x.bars()) == 0 {
+		if len(x.plotted()) == 0 {
 			continue
 		}
-		if err := x.draw(filepath.Join(folder, x.plotFile())); err != nil {
+		draw := x.draw
+		if hasOfferedLoad(x.rows) {
+			draw = x.drawLoad
+		}
+		if err := draw(filepath.Join(folder, x.plotFile())); err != nil {
 			return err
 		}
 	}
@@ -47,7 +51,7 @@ func Plots(folder string, rows []suite.Row) error {
 
 // draw draws one bar for each row, the first on top.
 func (x results) draw(path string) error {
-	rows := x.bars()
+	rows := x.plotted()
 	p := plot.New()
 	p.Title.Text = x.Name + ": " + x.What
 	p.X.Label.Text = "µs for one operation (less is better)"

@@ -58,6 +58,9 @@ func ratio(r suite.Row, to string) string {
 // cells returns the table of one bench, beginning with the heading. If a row has only an error, the size of an idle
 // thing, or the share of the busiest node, the third column shows it, and the later ones are empty.
 func cells(rows []suite.Row) [][]string {
+	if hasOfferedLoad(rows) {
+		return loadCells(rows)
+	}
 	var head []string
 	for _, c := range columns {
 		head = append(head, c.head)

@@ -71,7 +71,7 @@ func Markdown(page string, rows []suite.Row, machine, plots string) (string, err
 	fmt.Fprintf(&b, "%s%s\n\nMeasured on %s.\n", before, beginMark, machine)
 	for _, x := range byBench(rows) {
 		fmt.Fprintf(&b, "\n### %s: %s\n\n", x.Name, x.What)
-		if plots != "" && len(x.bars()) > 0 {
+		if plots != "" && len(x.plotted()) > 0 {
 			fmt.Fprintf(&b, "![%s](%s/%s)\n\n", x.Name, plots, x.plotFile())
 		}
 		writeTable(&b, cells(x.rows))

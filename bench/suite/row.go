@@ -31,6 +31,8 @@ type Row struct {
 	Rounds   int       `json:"rounds"`
 	Measured int       `json:"ops"` // operations in all rounds
 
+	// Offered is the rate of calls in the bench overload. Such a row has only Rate and the latencies, of answers in time.
+	Offered float64 `json:"offered_per_s,omitempty"`
 	// Ratios compares the row with the other systems in its group, by their names: see Over.
 	Ratios map[string]float64 `json:"ratios"`
 	// Error says why the subject failed. A failed subject has no numbers.

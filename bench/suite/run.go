@@ -40,6 +40,7 @@ type Bench struct {
 var Benches = []Bench{
 	{"calls", "a call with 16 bytes each way", 70, setUpCalls},
 	{"deployed", "calls and messages on nodes: by name and to durable objects, with metrics and with traces", 70, setUpDeployed},
+	{"overload", "calls that compute for 5 ms, one at a time, with a timeout of 250 ms", 60, setUpOverload},
 	{"data", "calls with 64 KiB and 1 MiB each way, and a stream of 64 KiB pieces", 50, setUpData},
 	{"handoff", "a capability of a third vat arrives, is called once, and is released", 50, setUpHandoff},
 	{"scenario", "a promise, pipelined calls, a handoff under embargo, and every release", 15, setUpScenario},
@@ -124,6 +125,10 @@ func (s *benchRun) rows() []Row {
 		if x.err != nil {
 			x.row.Error = x.err.Error()
 			rows = append(rows, x.row)
+			continue
+		}
+		if x.row.Offered > 0 {
+			rows = append(rows, summarizeOffered(x.row, x.rounds))
 			continue
 		}
 		rows = append(rows, summarize(x.row, x.rounds).per(max(x.per, 1)))

@@ -48,6 +48,9 @@ func checkRow(t *testing.T, r Row, all []Row) {
 		t.Errorf("%s %s %s: %s", r.Bench, r.System, r.Case, r.Error)
 		return
 	}
+	if r.Offered > 0 { // The round is shorter than a call: see TestOffer.
+		return
+	}
 	if r.Mode == "idle" {
 		if r.Bytes <= 0 && r.Busiest < 1 {
 			t.Errorf("row without memory: %+v", r)

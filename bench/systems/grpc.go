@@ -47,7 +47,7 @@ func takeAll(_ any, s grpc.ServerStream) error {
 const maxGRPCMessage = 64 << 20
 
 // grpcSystem is a variant of grpc-go.
-type grpcSystem struct{ hasMetrics bool }
+type grpcSystem struct{ hasMetrics, isBusy bool }
 
 // grpcMetrics returns the options for metrics that are kept in memory, ready to be scraped.
 func grpcMetrics() opentelemetry.Options {
@@ -65,7 +65,11 @@ func (g grpcSystem) serve(t Transport, _ string) (*Server, error) {
 		options = append(options, opentelemetry.ServerOption(grpcMetrics()))
 	}
 	s := grpc.NewServer(options...)
-	s.RegisterService(&echoService, new(any))
+	service := &echoService
+	if g.isBusy {
+		service = newBusyService()
+	}
+	s.RegisterService(service, new(any))
 	done := make(chan error, 1)
 	go func() { done <- s.Serve(l) }()
 	return &Server{l.Addr().String(), func() error { s.Stop(); return <-done }}, nil
