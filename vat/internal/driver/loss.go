@@ -144,7 +144,7 @@ func (w *lossWatch) retryLater(refusal error) {
 			w.e.Logger.Warn("a watch was refused, and waits for room", "err", refusal, "count", all.refusals)
 		}
 	}
-	w.left = clock.Backoff{First: watchRetry, Max: maxWatchPause}.At(w.retries)
+	w.left = clock.Backoff{First: watchRetry, Max: maxWatchPause, IsExact: true}.At(w.retries)
 	w.retries++
 	if len(all.paused) == 0 {
 		w.e.retryWatchesLater()
@@ -152,8 +152,10 @@ func (w *lossWatch) retryLater(refusal error) {
 	all.paused = append(all.paused, w)
 }
 
+// retryWatchesLater has the jitter for all watches of the vat, so that they keep their order.
 func (e *Driver) retryWatchesLater() {
-	time.AfterFunc(watchRetry, func() { e.Loop.Do(turns.Func(e.retryWatches)) })
+	pause := clock.Backoff{First: watchRetry, Max: watchRetry}.At(0)
+	time.AfterFunc(pause, func() { e.Loop.Do(turns.Func(e.retryWatches)) })
 }
 
 func (e *Driver) retryWatches() {
