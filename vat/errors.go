@@ -60,9 +60,11 @@ const (
 	NoSuchName ErrorCode = errcode.NoSuchName
 )
 
-// NotRun is the code of a call that a stopping vat refused, or that could not be sent because its peer was lost. The call also fails as
-// disconnected, but unlike other such calls, it can be retried even if it isn't idempotent. A method that returns such an
-// error doesn't pass the code on, because that method has run.
+// NotRun is the code of a call that the runtime refused before its method began, whatever the error's type: for example,
+// because a mailbox was full, the call was shed, or its vat was stopping. Such a call can be retried even if it isn't
+// idempotent. A method that returns such an error doesn't pass the code on, because that method has run.
+//
+// The code is about one call. If that was pipelined on other calls, or follows them in a stream, those may have run.
 const NotRun ErrorCode = rpc.NotRun
 
 // Deadlocks returns how many calls on the vat's objects have failed with [Deadlock].

@@ -77,7 +77,7 @@ func Ask[T, R any](ctx context.Context, p Private[T], f func(T, context.Context)
 	case hasReturned && results.Err == nil:
 		return q.result, nil
 	case hasReturned && q.err != nil && fault.IsFrom(results.Err, q.err):
-		return q.result, q.err
+		return q.result, fault.MayHaveRun(q.err)
 	case results.Err == nil:
 		return none, errNotRun
 	}

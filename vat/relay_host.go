@@ -60,7 +60,7 @@ func (h *relayHost) Deliver(c *session.Call) turns.Task {
 	case answer != nil:
 		return x.answerBy(c, answer)
 	case x.err != nil:
-		c.Fail(fault.ExceptionOf(x.err))
+		c.Refuse(fault.ExceptionOf(x.err))
 	case x.cfg.Distribute != nil:
 		x.forward(c, x.vat.local.Target(x.cfg.Distribute()), x.membrane)
 	default:
@@ -167,7 +167,7 @@ func (x *Relay) forward(c *session.Call, d graph.Destination, m *session.Membran
 		return
 	}
 	if c.Relays == session.MaxRelays {
-		c.Fail(session.ErrCircle)
+		c.Refuse(session.ErrCircle)
 		return
 	}
 	next := &session.Call{

@@ -9,6 +9,7 @@ import (
 	"capnproto.org/go/capnp/v3/exc"
 
 	"github.com/vatwork/vatwork/internal/osutil/clock"
+	"github.com/vatwork/vatwork/vat/internal/fault"
 )
 
 const (
@@ -30,12 +31,18 @@ const (
 // other references stay broken.
 //
 // Retry backs off between attempts. It returns any other error at once. It gives up after 10 attempts in a row that
-// failed within 5 seconds, when ctx is done, or when the caller's vat has closed.
+// failed within 5 seconds, when ctx is done, or when the caller's vat has closed. Its error is [NotRun] only if
+// that of every attempt was.
 func Retry(ctx context.Context, f func() error) error {
 	pauses := clock.Backoff{First: firstPause, Max: lastPause}
+	mayHaveRun := false
 	for left := retries; ; left-- {
 		began := time.Now()
 		err := f()
+		mayHaveRun = mayHaveRun || !errors.Is(err, NotRun)
+		if mayHaveRun {
+			err = fault.MayHaveRun(err)
+		}
 		if err == nil || !exc.IsType(err, exc.Disconnected) || errors.Is(err, ErrClosed) || ctx.Err() != nil {
 			return err
 		}

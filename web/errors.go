@@ -74,3 +74,8 @@ func withCode(err error, code vat.ErrorCode) error {
 func overloaded(limit string, n int) error {
 	return exc.New(exc.Overloaded, "", "Limits."+limit+" allows "+strconv.Itoa(n)+" for each connection")
 }
+
+// refused adds the code NotRun to the error of a call that the session doesn't send.
+func refused(err error) error {
+	return &exc.Exception{Type: exc.TypeOf(err), Cause: withCode(err, vat.NotRun)}
+}

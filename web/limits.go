@@ -30,11 +30,11 @@ func (s *session) reserve(bytes int, to *export) error {
 	case to.holds == 0:
 		return errDisposed
 	case s.isStopping && len(s.expected) == 0: // Otherwise a running call may wait for this one.
-		return errStopping
+		return refused(errStopping)
 	case s.calls >= s.limits.Calls:
-		return overloaded("Calls", s.limits.Calls)
+		return refused(overloaded("Calls", s.limits.Calls))
 	case !s.makeRoomLocked(bytes):
-		return overloaded("Bytes", s.limits.Bytes)
+		return refused(overloaded("Bytes", s.limits.Bytes))
 	}
 	s.calls++
 	s.bytes += bytes

@@ -12,6 +12,9 @@ const (
 	// that of an actor that was stopped on purpose.
 	GaveUpID = 0xb7f04c1d93a6e258
 
+	// TimeoutID marks an error that is context.DeadlineExceeded.
+	TimeoutID = 0xc4d81e6b2a97f035
+
 	Panicked   = "the method panicked"
 	Stopped    = "the actor has stopped"
 	NoSuchName = "no such name"

@@ -40,6 +40,7 @@ type Mailbox struct {
 	queue    list
 	current  *Entry
 	detached list
+	overload *overload // nil unless a call has been wasted since the mailbox was last empty
 
 	queued, direct, credited, unlimited, callbacks int32 // direct counts messages of the kind Message
 	begun                                          uint32
@@ -218,6 +219,8 @@ func (m *Mailbox) Next() *Entry {
 		m.begun++
 		m.messages.progress++
 		x.place, m.current = current, x
+	} else {
+		m.overload = nil
 	}
 	m.messages.mu.Unlock()
 	after.do()
@@ -271,6 +274,9 @@ func (m *Mailbox) Leave() (mustRun bool) {
 	m.messages.mu.Lock()
 	defer m.messages.mu.Unlock()
 	m.isRunning = m.queue.head != nil
+	if !m.isRunning {
+		m.overload = nil
+	}
 	return m.isRunning
 }
 

@@ -12,6 +12,8 @@ import (
 	"capnproto.org/go/capnp/v3/exc"
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/trace"
+
+	"github.com/vatwork/vatwork/internal/mailbox"
 )
 
 const ms = time.Millisecond
@@ -31,13 +33,15 @@ func Bounds() (all []float64) {
 }
 
 // errorTypes has the values of the attribute error.type.
-var errorTypes = [...]string{"", "timeout", "canceled", "overloaded", "disconnected", "unimplemented", "failed"}
+var errorTypes = [...]string{"", "timeout", "canceled", "shed", "overloaded", "disconnected", "unimplemented", "failed"}
 
 // typeOf returns the index in errorTypes for err, which may be nil.
 func typeOf(err error) int {
 	switch {
 	case err == nil:
 		return 0
+	case err == mailbox.ErrShed: // Only its mailbox sees it unwrapped. For callers it is a timeout.
+		return 3
 	case errors.Is(err, context.DeadlineExceeded):
 		return 1
 	case errors.Is(err, context.Canceled):

@@ -16,18 +16,20 @@ import (
 // Scope is the instrumentation scope of all spans and metrics. Programs can filter by it.
 const Scope = "github.com/vatwork/vatwork/vat/telemetry"
 
-// A Side is the caller's or the receiver's view of a call.
+// A Side is the caller's or the receiver's view of a call, or its wait for the receiver.
 type Side uint8
 
 const (
 	Client Side = iota
 	Server
+	Mailbox // The error is that of a call that never began. Messages and stream items aren't counted.
 )
 
 // Instruments has the name and the description of each side's histogram.
 var Instruments = [...]struct{ Name, Description string }{
-	Client: {"rpc.client.call.duration", "Measures the duration of an outgoing Remote Procedure Call (RPC)."},
-	Server: {"rpc.server.call.duration", "Measures the duration of an incoming Remote Procedure Call (RPC)."},
+	Client:  {"rpc.client.call.duration", "Measures the duration of an outgoing Remote Procedure Call (RPC)."},
+	Server:  {"rpc.server.call.duration", "Measures the duration of an incoming Remote Procedure Call (RPC)."},
+	Mailbox: {"vatwork.mailbox.wait", "Measures how long an incoming call waited in a mailbox, until it began or was dropped."},
 }
 
 // Config says where a Meter reports to.
@@ -45,8 +47,8 @@ type Config struct {
 // A Meter reports the calls of one or more vats. It is safe for concurrent use.
 type Meter struct {
 	cfg         Config
-	tracer      trace.Tracer               // may be nil
-	instruments [2]metric.Float64Histogram // by Side; nil without Config.Metrics
+	tracer      trace.Tracer                              // may be nil
+	instruments [len(Instruments)]metric.Float64Histogram // by Side; nil without Config.Metrics
 	streams     streams
 
 	methods [256]atomic.Pointer[Method] // hash table by ids; each list only grows, at its head
@@ -168,7 +170,7 @@ type series struct {
 type outcome struct {
 	attributes attribute.Set
 	options    []metric.RecordOption // the same
-	sides      [2]histogram
+	sides      [len(Instruments)]histogram
 }
 
 func (m *Meter) seriesLocked(name string) *series {

@@ -14,8 +14,9 @@ import (
 
 // pageHistograms has the names that OpenTelemetry gives the histograms for Prometheus.
 var pageHistograms = [...]struct{ name, help string }{
-	meter.Client: {"rpc_client_call_duration_seconds", "Duration of calls that this node has sent."},
-	meter.Server: {"rpc_server_call_duration_seconds", "Duration of calls that objects of this node have received."},
+	meter.Client:  {"rpc_client_call_duration_seconds", "Duration of calls that this node has sent."},
+	meter.Server:  {"rpc_server_call_duration_seconds", "Duration of calls that objects of this node have received."},
+	meter.Mailbox: {"vatwork_mailbox_wait_seconds", "Time that calls waited in mailboxes of this node. Those with an error_type never began."},
 }
 
 // collect sends the histograms to the page /metrics.

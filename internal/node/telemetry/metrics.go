@@ -93,7 +93,7 @@ func (s Sources) Collect(to chan<- prometheus.Metric) {
 	names := s.Names.Stats()
 	gauge("names", "kind", "Names that this node holds or knows.", map[string]int{"held": names.Held, "known": names.Known})
 	gauge("name_watches", "", "Watches of names that this node serves.", map[string]int{"": names.Watches})
-	gauge("waiting_calls", "name", "Calls on reconnecting references of this node that wait for a name to have a host.", waitingByName(s.Vat.Waiting()))
+	gauge("waiting_calls", "name", "Calls on reconnecting references of this node that wait for a name or a durable object to have a host.", waitingByName(s.Vat.Waiting()))
 	count("call_refusals_total", "rpc_method", "Calls refused because of a limit before they could run.", s.Calls.byName(s.Vat.Refused()))
 	s.Calls.collect(to)
 }

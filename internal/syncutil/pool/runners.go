@@ -39,6 +39,7 @@ func (p *Runners) Go(f func()) {
 }
 
 func (p *Runners) run(f func()) {
+	ClearLabels()
 	next := make(chan func(), 1)
 	for more := true; more; f, more = <-next {
 		f()

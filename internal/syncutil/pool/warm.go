@@ -96,6 +96,7 @@ func (c *crew) wake(next chan Job, job Job) {
 }
 
 func (c *crew) work(job Job) {
+	ClearLabels()
 	next := make(chan Job, 1)
 	for more := true; more; job, more = <-next {
 		if job == nil {

@@ -13,6 +13,7 @@ import (
 	"capnproto.org/go/capnp/v3/server"
 
 	"github.com/vatwork/vatwork/actors"
+	"github.com/vatwork/vatwork/internal/errcode"
 	"github.com/vatwork/vatwork/internal/lifecycle/dormant"
 	"github.com/vatwork/vatwork/internal/osutil/machine"
 	"github.com/vatwork/vatwork/saved/internal/exception"
@@ -114,10 +115,10 @@ var errForgotten = exception.Disconnected("the object was released")
 // run runs a callback of the activation a, or a call if a is nil.
 func (o *Object) run(caller context.Context, a *Activation, method func(context.Context, *Server) error) (err error) {
 	if err := o.Lease.Confirm(caller); err != nil {
-		return err
+		return errcode.Refused(err)
 	}
 	if o.isForgotten.Load() {
-		return errForgotten
+		return errcode.Refused(errForgotten)
 	}
 	ctx := &methodContext{Context: caller, shutdown: o.Backend.Shutdown(), lease: o.Lease}
 	defer ctx.finish(vat.ErrReturned)
@@ -125,7 +126,7 @@ func (o *Object) run(caller context.Context, a *Activation, method func(context.
 		o.noteCall()
 		active, err := o.actor.Instance(caller).Activate(caller, ctx)
 		if err != nil {
-			return err
+			return errcode.Refused(err)
 		}
 		a = active.(*Activation)
 	}

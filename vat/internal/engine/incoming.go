@@ -15,6 +15,7 @@ import (
 	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/internal/capability"
 	"github.com/vatwork/vatwork/internal/capability/meter"
+	"github.com/vatwork/vatwork/internal/errcode"
 	"github.com/vatwork/vatwork/internal/mailbox"
 	"github.com/vatwork/vatwork/vat/internal/driver"
 	"github.com/vatwork/vatwork/vat/internal/fault"
@@ -56,8 +57,9 @@ type Incoming struct {
 	serial   atomic.Uint32 // see Active.ID; 0 until the call is listed
 
 	isForwarded bool // A dispatcher has ended its turn, and it stays in the mailbox until it is done.
+	isRefused   bool // It has failed before its method began.
 
-	began time.Duration // when the object was given the call, by Engine.Uptime; 0 unless somebody observes the vat
+	began time.Duration // when the object was given the call, by Engine.Uptime; may be 0: see arrive
 }
 
 // A stage says how far an Incoming has come on the way to its method. The queue of the object moves it forward, while Canceled may
@@ -117,9 +119,6 @@ func (b *binding) take(c *session.Call) *Incoming {
 		m.params.Refs = append(m.params.Refs, newSettledRef(b.e, d))
 	}
 	c.Content, c.Caps = nil, nil
-	if b.e.IsObserved() {
-		m.began = b.e.Uptime()
-	}
 	return m
 }
 
@@ -266,6 +265,11 @@ func (m *Incoming) conclude(err error) turns.Event {
 	}
 	m.params.ReleaseOthers()
 	if err != nil && m.ending != tailCalled {
+		err, m.isRefused = errcode.CutRefused(err)
+		if m.stage.load() != running {
+			m.isRefused = e.Core.Streams().Failure(m.call.Caller) == nil // Otherwise err is that of an earlier call.
+			m.countDropped(err)
+		}
 		e.Core.Streams().Fail(m.call.Caller, err) // at once, because the next call may run before the next turn
 	}
 	if bound := m.Bound(); bound != nil {
@@ -278,7 +282,7 @@ func (m *Incoming) conclude(err error) turns.Event {
 	if m.ending != tailCalled { // Otherwise the tail call answers the caller.
 		m.err = err
 	}
-	if m.began != 0 {
+	if m.began != 0 && e.IsObserved() {
 		object, _ := m.binding.About()
 		e.Report(m.call, Observed{Object: object, Method: m.method(), Began: e.Started().Add(m.began), Err: m.err})
 	}
@@ -309,6 +313,8 @@ func (r *returned) Handle() {
 	m.End()
 	m.releaseObject()
 	switch {
+	case m.isRefused:
+		m.call.Results.Refuse(fault.ExceptionOf(m.err))
 	case m.err != nil:
 		m.call.Results.Fail(fault.ExceptionOf(m.err))
 		if m.content != nil {

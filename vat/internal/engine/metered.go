@@ -216,6 +216,9 @@ func (m *Incoming) Invoke(id capnp.Method, run methodFunc) error {
 		return run(m, nil)
 	}
 	now := m.e.Uptime()
+	if m.entry.Kind.IsCall() {
+		x.Count(meter.Mailbox, now-m.began, nil)
+	}
 	return m.measure(m, x, run, &now)
 }
 

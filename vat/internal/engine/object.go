@@ -217,6 +217,7 @@ func (b *binding) self() *Ref {
 
 // entryFor returns the mailbox entry for a call. Only actors refuse calls: the limits of their callers bound the others.
 func (b *binding) entryFor(m *Incoming) mailbox.Entry {
+	m.arrive(0)
 	return mailbox.Entry{Work: m, Kind: b.kindOf(m.call), Bytes: uint32(m.call.Size)}
 }
 
@@ -243,7 +244,7 @@ func (b *binding) Deliver(c *session.Call) turns.Task {
 	}
 	err := b.reserve(c)
 	if err != nil {
-		c.Fail(err)
+		c.Refuse(err)
 		return nil
 	}
 	if c.From == nil {

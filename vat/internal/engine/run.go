@@ -134,7 +134,7 @@ func (job *run) runTimed(m *Incoming, now *time.Duration) (answer turns.Event, i
 		began = job.e.Uptime()
 	}
 	m.turnAt.Store(job.e.stampAt(began))
-	answer, isNext = m.run()
+	answer, isNext = m.run(began)
 	if *now = 0; isOfPeer && isNext {
 		*now = job.e.Uptime()
 		mean := job.took.Load()
@@ -163,9 +163,9 @@ func (job *run) finish(m *Incoming, answer turns.Event, r *turns.Reader) (isRead
 	return isReading
 }
 
-// run runs m in its turn. It returns the event that answers the caller, or nil. isNext is false if the method has called Go,
+// run runs m in its turn, which has come now. It returns the event that answers the caller, or nil. isNext is false if the method has called Go,
 // so that another goroutine takes the next turns.
-func (m *Incoming) run() (answer turns.Event, isNext bool) {
+func (m *Incoming) run(now time.Duration) (answer turns.Event, isNext bool) {
 	if !m.stage.move(waiting, starting) && m.stage.load() == dropped {
 		return nil, true
 	}
@@ -178,7 +178,7 @@ func (m *Incoming) run() (answer turns.Event, isNext bool) {
 			m.exited()
 		}
 	}()
-	err := m.runMethod()
+	err := m.runMethod(now)
 	hasReturned = true
 	if err != nil && m.job.Load().takeBack() {
 		return nil, true
@@ -187,7 +187,7 @@ func (m *Incoming) run() (answer turns.Event, isNext bool) {
 }
 
 // runMethod runs the method, unless the caller has given up, or an earlier call of the same stream has failed.
-func (m *Incoming) runMethod() error {
+func (m *Incoming) runMethod(now time.Duration) error {
 	var ctx context.Context = m
 	if d := m.direct(); d != nil && d.callback != nil {
 		d.callback(m)
@@ -207,6 +207,11 @@ func (m *Incoming) runMethod() error {
 	}
 	if err := m.e.Core.Streams().Failure(m.call.Caller); err != nil {
 		return err
+	}
+	if m.began != 0 && now-m.began >= shortWait {
+		if b, ok := m.Budget(); ok {
+			return m.runOrShed(b, now)
+		}
 	}
 	return m.at().run(ctx, m)
 }

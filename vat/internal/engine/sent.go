@@ -193,7 +193,13 @@ func (c *Call) giveUp(err error) {
 	if c.ctx.Err() != nil && IsForgotten(c.ctx) {
 		c.local.Results.LetBegin()
 	}
-	c.local.Results.Forget()
+	// The call goes on if its references were passed on, as in a method's results. Then its real outcome is reported.
+	r, e := c.receipt, c.e
+	if r.isNeeded() && len(c.pipelined) > 0 && driver.Abandon(c.local.Results, func(err error) { r.report(e.Uptime(), err) }) {
+		c.receipt = receipt{}
+	} else {
+		c.local.Results.Forget()
+	}
 	c.e.After(ended)
 }
 

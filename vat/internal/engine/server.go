@@ -64,11 +64,11 @@ func (s *Server) aside(b *binding, c *session.Call) func(*Incoming) error {
 }
 
 func (s *Server) run(ctx context.Context, m *Incoming) (err error) {
-	m.Begins(nil)
 	x := s.find(idsOf(m.call))
 	if x == nil {
 		return capnp.Unimplemented("unimplemented")
 	}
+	m.Begins(nil)
 	e := m.binding.e
 	hasReturned := false
 	defer func() {

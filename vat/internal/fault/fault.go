@@ -7,10 +7,12 @@ import (
 	"fmt"
 	"io"
 	"reflect"
+	"slices"
 
 	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/exc"
 
+	"github.com/vatwork/vatwork/internal/errcode"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 )
 
@@ -23,7 +25,35 @@ func ExceptionOf(err error) *rpc.Exception {
 	if e, ok := withoutAnnotations(err).(*rpc.Exception); ok {
 		return e
 	}
-	return &rpc.Exception{Type: typeOf(err), Reason: err.Error(), Trace: TraceOf(err), Details: DetailsOf(err), Cause: err}
+	e := &rpc.Exception{Type: typeOf(err), Reason: err.Error(), Trace: TraceOf(err), Details: DetailsOf(err), Cause: err}
+	if errors.Is(err, context.DeadlineExceeded) && !slices.Contains(e.Details, rpc.Timeout) { // as in the timeouts of net/http
+		e.Details = append(e.Details, rpc.Timeout)
+	}
+	return e
+}
+
+// Outcome converts the error with which a call has ended at its object. It has the code NotRun only if the call was refused.
+func Outcome(err error, isRefused bool) *rpc.Exception {
+	if isRefused {
+		return ExceptionOf(err).BeforeRun()
+	}
+	return ExceptionOf(err).AfterRun()
+}
+
+// Unsent adds the code NotRun to the error of a call that was never sent, unless that is the error of an earlier call.
+func Unsent(err error) error {
+	if _, isOfCall := errors.Unwrap(err).(*CallError); isOfCall {
+		return err
+	}
+	return ExceptionOf(err).BeforeRun()
+}
+
+// MayHaveRun removes the code NotRun from err, and keeps its text. It returns other errors unchanged.
+func MayHaveRun(err error) error {
+	if !errors.Is(err, errcode.Code(rpc.NotRun)) {
+		return err
+	}
+	return ErrorOf(ExceptionOf(fmt.Errorf("%w", err)).AfterRun())
 }
 
 // annotation is the type of the errors in which go-capnp puts a method name before another text.
@@ -110,14 +140,18 @@ func DetailsOf(err error) []rpc.Detail {
 // CallerError returns the error of a call whose caller's context has ended. It wraps the error of the context and its cause, and has the
 // type of the cause. A cause that is disconnected, such as a shutdown, is not the choice of the caller, so the text does not blame it.
 func CallerError(ctx context.Context) error {
-	cause := cmp.Or(context.Cause(ctx), ctx.Err())
+	cause := MayHaveRun(cmp.Or(context.Cause(ctx), ctx.Err())) // In an errgroup, the cause is the error of another call.
 	if err := ctx.Err(); err != nil && !errors.Is(cause, err) {
 		cause = fmt.Errorf("%w (%w)", cause, err)
 	}
 	if typeOf(cause) == rpc.Disconnected {
 		return &exc.Exception{Type: exc.Disconnected, Cause: cause}
 	}
-	return &exc.Exception{Type: exc.Type(typeOf(cause)), Cause: fmt.Errorf("call canceled by its caller: %w", cause)}
+	what := "call canceled by its caller"
+	if ctx.Err() == context.DeadlineExceeded { // A method may return the error to a caller that has canceled nothing.
+		what = "call timed out"
+	}
+	return &exc.Exception{Type: exc.Type(typeOf(cause)), Cause: fmt.Errorf("%s: %w", what, cause)}
 }
 
 // OfCall returns the error of a call of m at a host, which is "" for this vat.

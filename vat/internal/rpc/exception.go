@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -52,8 +53,14 @@ const (
 	MaxDetailBytes = 16 << 10 // bytes in all of an exception's details; beyond: the rest are omitted
 )
 
+// Timeout is the detail of an exception that is context.DeadlineExceeded.
+var Timeout = Detail{ID: errcode.TimeoutID}
+
 // DetailOf returns the detail with which err is sent to a peer. It ignores the errors that err wraps.
 func DetailOf(err error) (d Detail, ok bool) {
+	if err == context.DeadlineExceeded {
+		return Timeout, true
+	}
 	x, ok := err.(interface {
 		Detail() (id uint64, data []byte)
 	})

@@ -26,6 +26,7 @@ func (e *Exception) BeforeRun() *Exception {
 	}
 	unrun := *e
 	unrun.Details = append(slices.Clip(e.Details), notRun)
+	unrun.Cause = e // errors.Is still finds a sentinel such as ErrClosed.
 	return &unrun
 }
 
@@ -41,6 +42,19 @@ func (e *Exception) AfterRun() *Exception {
 		ran.Cause = ranError{e.Cause}
 	}
 	return &ran
+}
+
+// ForOlderPeer returns e for a peer that knows NotRun only for the type Disconnected. Its methods and tail calls might pass
+// the code on although they have run. It doesn't know Timeout either, so a call that was shed is Overloaded there.
+func (e *Exception) ForOlderPeer() *Exception {
+	if e.Type == Disconnected || !slices.Contains(e.Details, notRun) {
+		return e
+	}
+	older := e.AfterRun()
+	if slices.Contains(e.Details, Timeout) {
+		older.Type = Overloaded
+	}
+	return older
 }
 
 // A ranError hides the code NotRun of its cause from errors.Is.

@@ -143,11 +143,12 @@ func (c *Call) IsOneWay() bool { return c.IsMessage() && (c.Caller == nil || c.C
 
 // Fail implements graph.Message.
 func (c *Call) Fail(err error) {
+	if c.wasSent || c.From == nil && exception(err).Type == rpc.Disconnected {
+		c.Refuse(err)
+		return
+	}
 	c.Results.vat.CountRefusal(c.Method, err)
 	c.joinStream()
-	if e := exception(err); e.Type == rpc.Disconnected && c.From == nil && !c.wasSent && !c.Results.vat.isWatch(c) {
-		err = e.BeforeRun()
-	}
 	c.Results.Fail(err)
 	c.releaseParams()
 }
@@ -164,11 +165,11 @@ func (c *Call) WaitAt(ref *graph.Reference) bool {
 	}
 	hasCredit := c.From == nil && c.IsMessage() // The sender of a local message has waited for it.
 	if !hasCredit && c.isBeyond(ref.Waiting()+1, v.cfg.Limits.Pipelined, reservedCalls) {
-		c.Fail(v.CheckWaiting(ref.Waiting()))
+		c.Refuse(v.CheckWaiting(ref.Waiting()))
 		return false
 	}
 	if limit := v.cfg.Limits.EmbargoBytes; c.isBeyond(ref.Waits+c.cost(), limit, reservedBytes) {
-		c.Fail(v.Overloaded("EmbargoBytes", limit, "parameters of calls that wait on one promise"))
+		c.Refuse(v.Overloaded("EmbargoBytes", limit, "parameters of calls that wait on one promise"))
 		return false
 	}
 	ref.Waits += c.cost()
@@ -234,7 +235,7 @@ func (s *Session) sendCall(call *Call, to *remote) {
 		return
 	}
 	if err := s.checkSend(call); err != nil {
-		call.Fail(err)
+		call.Refuse(err)
 		return
 	}
 	var accept *openAccept // of an Accept: the call may have to be sent again on another route
@@ -293,7 +294,7 @@ func (s *Session) receiveCall(msg *rpc.Message) {
 	s.callsReceived++
 	payload, incoming := takePayload(msg), s.vat.newIncoming()
 	a, response, call := &incoming.answer, &incoming.response, &incoming.Call
-	response.vat, response.holds = s.vat, 1
+	response.vat, response.holds, response.hasRun = s.vat, 1, s.isTailCall(msg)
 	call.Method, call.Content, call.Size, call.Results = msg.Method, payload.Content, payload.Size, response
 	call.Caller, call.From = s.receiveCaller(msg.Caller), s
 	if s.has(CallContext) {
@@ -328,7 +329,7 @@ func (s *Session) receiveCall(msg *rpc.Message) {
 		s.vat.CountProxied(call, to, to.proxied)
 	}
 	if refusal != nil {
-		call.Fail(refusal)
+		call.Refuse(refusal)
 		return
 	}
 	if msg.Method == rpc.Arrival && s.hasArrived(call, msg.Target, to) {

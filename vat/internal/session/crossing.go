@@ -49,7 +49,7 @@ func (m *Membrane) cross(call *Call, dest graph.Destination, isCallback bool) {
 		}
 	}
 	if err != nil {
-		call.Fail(err)
+		call.Refuse(err)
 		return
 	}
 	outer.enter()
@@ -143,7 +143,7 @@ func (c *crossing) cut(err error) {
 	}
 	c.cause, inner.mustBegin = err, false
 	inner.call.cancel()
-	inner.Fail(err)
+	inner.Fail(exception(err).AfterRun())
 }
 
 // crossing returns the crossing whose inner response is r, or nil. It has no field of its own, because every call would grow.

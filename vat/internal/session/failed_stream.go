@@ -33,7 +33,7 @@ func (c *Call) isOver() bool {
 			c.joinStream()
 			return false
 		}
-		response.Fail(err)
+		response.Fail(exception(err).AfterRun()) // It is the error of another call.
 	}
 	c.releaseParams()
 	return true

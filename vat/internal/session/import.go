@@ -34,7 +34,7 @@ func (r *remote) Put(msg graph.Message) {
 	case !isCall:
 		r.s.passDisembargo(msg.(*disembargo), r.target)
 	case r.stopped != nil:
-		call.Fail(r.stopped)
+		call.Refuse(r.stopped)
 	case r.q != nil && r.q.state == questionClosed:
 		call.Fail(errNull) // it was returned with noFinishNeeded, so there are no capabilities
 	default:

@@ -16,8 +16,8 @@ func (s *Session) send(msg rpc.Message) {
 	if s.state != sessionOpen {
 		return
 	}
-	if msg.Exception == rpc.ErrClosed { // ErrClosed is for callers in this vat
-		msg.Exception = rpc.Closing(rpc.ErrClosed.Reason)
+	if msg.Exception != nil {
+		msg.Exception = s.forPeer(msg.Exception)
 	}
 	s.takePart()
 	s.out = append(s.out, msg)

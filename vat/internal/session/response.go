@@ -36,7 +36,7 @@ type Response struct {
 	abandoned   bool     // Abandon: Owner has no hold, and gets one with the results
 	undescribed bool     // forward.go: an answer was returned without a description of the results
 	mustBegin   bool     // forgotten.go: a Finish asked that the call begin
-	hasRun      bool     // EndIn: a method has ended in a tail call
+	hasRun      bool     // refuse.go: a method has ended in a tail call
 	stream      uint32   // failed_stream.go: rpc.CallContext.Stream, if it is a streaming call; otherwise 0
 	charge      *charge  // limits.go: of a call of a peer that runs or waits; otherwise nil
 	cycleState           // cycle.go: of the entry that a peer called
@@ -258,14 +258,20 @@ func (r *Response) setResults(content rpc.Content, size int, caps []graph.Destin
 
 // Fail ends the call with an exception.
 func (r *Response) Fail(err error) {
+	e := exception(err)
+	if r.isRunning() {
+		e = e.AfterRun()
+	}
+	r.fail(e)
+}
+
+func (r *Response) fail(e *rpc.Exception) {
 	if r.state != responseOpen {
 		return
 	}
 	r.enter()
 	defer r.Release()
-	if r.failure = exception(err); r.hasRun || r.isRunning() {
-		r.failure = r.failure.AfterRun()
-	}
+	r.setFailure(e)
 	r.failStream(r.failure)
 	r.fixParts()
 	r.end()
@@ -329,6 +335,9 @@ func (r *Response) Abandon() bool {
 	r.Release()
 	return true
 }
+
+// IsUnneeded reports whether an abandoned call has ended because nobody needs its results any more.
+func (r *Response) IsUnneeded() bool { return r.state == responseClosed }
 
 // notify lists the response for the local caller.
 func (r *Response) notify() {

@@ -42,7 +42,7 @@ func (r *Response) take(other *Response) {
 	}
 	switch {
 	case other.failure != nil:
-		r.failure = other.failure
+		r.setFailure(other.failure)
 	case other.isBypassed(): // only a peer that breaks the protocol gets here
 		r.failure = errElsewhere
 	default:

@@ -1,0 +1,100 @@
+package mailbox
+
+import (
+	"context"
+	"fmt"
+	"time"
+)
+
+// This file decides which calls an overloaded mailbox sheds.
+//
+// In a queue that is longer than its callers' timeout, each call begins just before its deadline, and is wasted. The first
+// such call proves the overload, and shows how much time a call needs. From then on, a call whose turn comes with less time
+// left is shed, if newer entries can use that turn. The others keep their order. Nothing is measured or predicted before a
+// call has been wasted, so a burst that fits its deadlines loses no call.
+
+// ErrShed is the error of a call that was shed. Its caller was about to time out, and sees no new kind of error.
+var ErrShed = fmt.Errorf("the receiver is overloaded, and shed the call shortly before its deadline: %w", context.DeadlineExceeded)
+
+// A Budget is the time that a call has, from its arrival in the mailbox to its deadline.
+type Budget struct{ Arrival, Deadline time.Time }
+
+// Budgeted is the Work of an entry that may have a deadline.
+type Budgeted interface {
+	// Budget reports false for an entry that must never be shed. It may run under the mailbox's lock.
+	Budget() (_ Budget, ok bool)
+}
+
+func (b Budget) timeout() time.Duration { return b.Deadline.Sub(b.Arrival) }
+
+// IsNearlyOver reports whether a call that is canceled now has probably timed out. A remote caller's clock started before the
+// call arrived, so its cancellation can come before the deadline.
+func (b Budget) IsNearlyOver(now time.Time) bool { return b.Deadline.Sub(now) <= b.timeout()/8 }
+
+// An overload is what the wasted calls of a mailbox have shown. It ends when the mailbox is empty.
+type overload struct {
+	timeout time.Duration // their longest timeout
+	need    time.Duration // their longest run time, plus a quarter
+	until   time.Time     // the end for a mailbox that is never empty
+}
+
+const (
+	// overloadTimeouts is for how many timeouts a wasted call counts. If the overload lasts longer, another call is wasted.
+	overloadTimeouts = 10
+	// lookBack is how many of the newest entries ShouldShed examines.
+	lookBack = 32
+)
+
+// NoteWasted records that a call, whose turn came at began, was still running when its caller timed out.
+func (m *Mailbox) NoteWasted(b Budget, began, now time.Time) {
+	timeout := b.timeout()
+	if began.Sub(b.Arrival) < timeout/3 { // The method is to blame, not the queue. It may be a long poll.
+		return
+	}
+	m.messages.mu.Lock()
+	defer m.messages.mu.Unlock()
+	if !m.isRunning {
+		return
+	}
+	if m.overload == nil || now.After(m.overload.until) {
+		m.overload = new(overload)
+	}
+	o, ran := m.overload, min(now.Sub(began), timeout/3*2)
+	o.timeout, o.need = max(o.timeout, timeout), max(o.need, ran+ran/4)
+	o.until = now.Add(overloadTimeouts * timeout)
+}
+
+// ShouldShed reports whether a call whose turn has come should fail instead of running.
+func (m *Mailbox) ShouldShed(b Budget, now time.Time) bool {
+	m.messages.mu.Lock()
+	defer m.messages.mu.Unlock()
+	o := m.overload
+	if o == nil || now.After(o.until) || !o.isLate(b, now) {
+		return false
+	}
+	// Shedding must not leave the object idle while the call could still be answered.
+	timely := 0
+	for x, n := m.queue.tail, 0; x != nil && n < lookBack; x, n = x.prev, n+1 {
+		if !o.isLateEntry(x, now) {
+			timely++
+		}
+	}
+	return timely == lookBack || time.Duration(timely)*o.need > b.Deadline.Sub(now)
+}
+
+// isLate reports whether a call has too little time left. The margin is at least a quarter of the timeout, for the delays
+// that a receiver can't see: those of the network, and of the caller's scheduler. It is scaled down for shorter timeouts than
+// the wasted calls had, so a call that has hardly waited is never late.
+func (o *overload) isLate(b Budget, now time.Time) bool {
+	margin := float64(max(o.need, o.timeout/4)) * min(1, float64(b.timeout())/float64(o.timeout))
+	return float64(b.Deadline.Sub(now)) < margin
+}
+
+func (o *overload) isLateEntry(x *Entry, now time.Time) bool {
+	call, ok := x.Work.(Budgeted)
+	if !ok {
+		return false
+	}
+	b, ok := call.Budget()
+	return ok && o.isLate(b, now)
+}

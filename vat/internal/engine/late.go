@@ -1,0 +1,61 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/vatwork/vatwork/internal/capability/meter"
+	"github.com/vatwork/vatwork/internal/mailbox"
+)
+
+// This file connects calls that have waited in a mailbox with its shedding, and with the meter.
+
+// shortWait is the wait below which a call skips the checks for overload.
+const shortWait = 100 * time.Microsecond
+
+// arrive notes when m enters its mailbox, if anything needs that. now is from Engine.Uptime, or 0.
+func (m *Incoming) arrive(now time.Duration) {
+	m.began = now
+	if now != 0 {
+		return
+	}
+	if _, hasDeadline := m.Deadline(); hasDeadline || m.e.Meter != nil || m.e.IsObserved() {
+		m.began = m.e.Uptime()
+	}
+}
+
+// Budget implements mailbox.Budgeted.
+func (m *Incoming) Budget() (_ mailbox.Budget, ok bool) {
+	deadline, ok := m.Deadline()
+	if !ok || !m.entry.Kind.IsCall() || m.call.Caller.Stream != 0 || m.isForgotten.Load() || m.call.Method.IsRuntime() {
+		return mailbox.Budget{}, false
+	}
+	return mailbox.Budget{Arrival: m.e.Started().Add(m.began), Deadline: deadline}, true
+}
+
+// runOrShed runs the method of a call that has waited, unless its mailbox sheds it.
+func (m *Incoming) runOrShed(b mailbox.Budget, now time.Duration) error {
+	box, began := &m.binding.box, m.e.Started().Add(now)
+	if box.ShouldShed(b, began) {
+		return mailbox.ErrShed
+	}
+	err := m.at().run(m, m)
+	if m.ending != tailCalled && m.Err() != nil && b.IsNearlyOver(time.Now()) {
+		box.NoteWasted(b, began, time.Now())
+	}
+	return err
+}
+
+// countDropped reports a call that leaves its mailbox with err, and has not begun.
+func (m *Incoming) countDropped(err error) {
+	if m.e.Meter == nil || !m.entry.Kind.IsCall() {
+		return
+	}
+	if b, ok := m.Budget(); ok && errors.Is(err, context.Canceled) && b.IsNearlyOver(time.Now()) {
+		err = context.DeadlineExceeded
+	}
+	if x := m.meterForMethod(new(m.method())); x != nil {
+		x.Count(meter.Mailbox, m.e.Uptime()-m.began, err)
+	}
+}

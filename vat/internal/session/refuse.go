@@ -1,0 +1,58 @@
+package session
+
+import (
+	"errors"
+
+	"github.com/vatwork/vatwork/vat/internal/rpc"
+)
+
+// The code NotRun is a promise, so it is added only where a call is known not to have begun, and removed wherever an
+// exception becomes the outcome of a call that may have.
+
+// Refuse is like Fail, for a call that this vat declines to deliver. Fail is for errors that a call inherits, as from the
+// method that should have returned its target.
+func (c *Call) Refuse(err error) {
+	c.Results.vat.CountRefusal(c.Method, err)
+	c.joinStream()
+	if c.wasSent || c.Results.vat.isWatch(c) {
+		c.Results.Fail(exception(err).AfterRun())
+	} else {
+		c.Results.Refuse(err)
+	}
+	c.releaseParams()
+}
+
+// Refuse is like Fail, for a call whose method has not begun.
+func (r *Response) Refuse(err error) { r.fail(exception(err).BeforeRun()) }
+
+// setFailure sets the exception of r. After a tail call, it is also the outcome of the method that made that call.
+func (r *Response) setFailure(e *rpc.Exception) {
+	if r.hasRun {
+		e = e.AfterRun()
+	}
+	r.failure = e
+}
+
+// isTailCall reports whether the results of a peer's Call may go to the caller of a method that has run. The results of a
+// call that is only forwarded go to its originator.
+func (s *Session) isTailCall(msg *rpc.Message) bool {
+	switch {
+	case msg.ResultsTo == rpc.Caller:
+		return false
+	case msg.Caller == nil || msg.Caller.Originator == nil:
+		return true
+	case msg.ResultsTo == rpc.Yourself:
+		return msg.Caller.Originator.ID != s.vat.cfg.ID
+	}
+	return msg.Caller.Originator.ID != msg.Await.Recipient
+}
+
+// forPeer returns e as the peer gets it.
+func (s *Session) forPeer(e *rpc.Exception) *rpc.Exception {
+	if e.Type == rpc.Failed && e.Reason == rpc.ErrClosed.Reason && errors.Is(e, rpc.ErrClosed) { // It is for callers in this vat.
+		closing := rpc.Closing(e.Reason)
+		closing.Details = e.Details
+		return closing
+	}
+	return e.ForOlderPeer()
+}
