@@ -117,7 +117,9 @@ func (v *Vat) answerDrainStatus(call *session.Call) {
 			held[c.Results] = func(t *rpc.Token) { x.inheritToken(c, t) }
 		}
 	}
-	v.local.Unblock(call.From, held)
+	if call.Caller.DrainToken() != nil {
+		v.local.Unblock(call.From, held)
+	}
 	v.local.AnswerStatus(call)
 }
 

@@ -126,7 +126,9 @@ func (s *shutdown) finishWork(work context.Context) error {
 		s.stop.updateLatePasses(now, early.Err() == nil)
 		return now.IsSettled && s.stop.anyCalls.open.Load() == 0
 	}
-	if !s.await(early, nil, isDone) {
+	isSettled := s.await(early, nil, isDone)
+	admitted := s.core.Drain.Admitted.Load()
+	if !isSettled {
 		s.await(work, nil, func(now engine.Survey) bool { return isDone(now) || now.IsIdle })
 	}
 	s.stop.advance(stop.Recalling)
@@ -134,7 +136,7 @@ func (s *shutdown) finishWork(work context.Context) error {
 		return nil
 	}
 	defer s.local.Survey(s.supervisor, s.otherWork).CancelCallbacks()
-	return s.leftover(work)
+	return s.leftover(work, admitted)
 }
 
 // start runs functions concurrently. The channel is closed when all have returned, and is nil if there are none.
@@ -204,12 +206,13 @@ func (s *shutdown) otherWork() (n engine.Count) {
 	return n
 }
 
-// leftover returns an error that counts each unfinished call and message once, or nil if there is none.
-func (s *shutdown) leftover(ctx context.Context) error {
+// leftover returns an error that counts each unfinished call and message once, or nil if there is none. See
+// Engine.Leftover for admitted.
+func (s *shutdown) leftover(ctx context.Context, admitted uint64) error {
 	var held engine.Count
 	s.local.Loop.Run(func() { held = s.otherWork() })
 	holds := int(s.holds.Load())
-	texts := append([]string{s.peers.InFlight()}, s.local.Leftover(s.supervisor)...)
+	texts := append([]string{s.peers.InFlight()}, s.local.Leftover(s.supervisor, admitted)...)
 	if holds > 0 {
 		texts = append(texts, fmt.Sprintf("%d calls of browsers or of Vat.Hold are in flight", holds))
 	}

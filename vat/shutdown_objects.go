@@ -27,7 +27,7 @@ func (s *shutdown) stopObjects(ctx, work context.Context, wasIdle bool) error {
 	switch dropped = s.dead.closed.Load() - dropped; {
 	case !wasIdle: // The work that is left has been counted.
 	case !isDone:
-		err = errors.Join(err, s.leftover(ctx))
+		err = errors.Join(err, s.leftover(ctx, s.core.Drain.Admitted.Load()))
 	case dropped > 0:
 		err = errors.Join(err, fmt.Errorf("%d one-way messages were sent to actors that had stopped: %w", dropped, ErrClosed))
 	}

@@ -97,3 +97,37 @@ func TestForwardedMessagesCallBack(t *testing.T) {
 		s.closeWithin(3*time.Second, caller)
 	})
 }
+
+// TestIndirectSubscriptionsDontProlongStop stops a subscriber whose call takes a detour.
+func TestIndirectSubscriptionsDontProlongStop(t *testing.T) {
+	for _, route := range []string{"proxied", "reflected"} {
+		t.Run(route, func(t *testing.T) {
+			simulateStop(t, func(s stopTest) {
+				ctx, host, caller := s.Context(), s.Start("host"), s.Start("caller")
+				via := s.Start("via", func(c *vatwork.Config) { c.ProxyCalls = route == "proxied" })
+				var topic vat.Topic[uint32]
+				s.must(vatwork.Publish(ctx, host, "ticker", ticker.TickerFunc(func(ctx context.Context, to ticker.Subscriber) error {
+					return topic.Subscribe(ctx, to.Update)
+				})))
+				s.must(vatwork.Publish(ctx, caller, "back", api.FrontFunc(func(ctx context.Context, name string) (api.Receiver, error) {
+					return vatwork.Lookup[api.Receiver](ctx, caller, name)
+				})))
+				s.must(vatwork.Publish(ctx, via, "front", api.FrontFunc(func(ctx context.Context, name string) (api.Receiver, error) {
+					if route == "proxied" {
+						return vatwork.Find[api.Receiver](via, name), nil
+					}
+					return vatwork.Find[api.Front](via, "back").Get(context.WithoutCancel(ctx), name), nil
+				})))
+				feed := ticker.Ticker(vatwork.Find[api.Front](caller, "front").Get(ctx, "ticker"))
+				ended := s.begin(func(ctx context.Context) error {
+					return feed.Subscribe(ctx, ticker.SubscriberFunc(func(context.Context, uint32) error { return nil }))
+				})
+				time.Sleep(time.Second)
+				if len(ended) > 0 {
+					s.Fatal(<-ended)
+				}
+				s.closeWithin(time.Second, caller)
+			})
+		})
+	}
+}

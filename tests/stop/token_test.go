@@ -142,3 +142,17 @@ func TestCallbackTakesEarlierCallsAlong(t *testing.T) {
 		})
 	}
 }
+
+// TestCallbackFromNewNode calls a stopping node back by name from a node that has joined since, and never learned its names.
+func TestCallbackFromNewNode(t *testing.T) {
+	simulateStop(t, func(s stopTest) {
+		seed, one := s.Start("seed"), s.Start("one")
+		s.serve(one, "prices", 0, nil)
+		s.serve(one, "orders", 2*time.Second, s.lookingUp(one, "billing"))
+		done := s.begin(s.found(seed, "orders"))
+		closed := s.begin(func(context.Context) error { return one.Close() })
+		two := s.Start("two")
+		s.serve(two, "billing", 0, calling(vatwork.Find[greeting.Greeter](two, "prices")))
+		s.must(errors.Join(<-done, <-closed))
+	})
+}

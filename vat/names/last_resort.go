@@ -10,6 +10,7 @@ import (
 
 	"github.com/vatwork/vatwork/internal/errcode"
 	"github.com/vatwork/vatwork/internal/lifecycle/stop"
+	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/transport/vatnet"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/internal/gocapnp"
@@ -49,7 +50,11 @@ func (r *Registry) askStopping(ctx context.Context, q query, missing offer, err 
 		return missing, err
 	}
 	holders := r.formerHolders(q)
-	for _, held := range holders {
+	asked := holders
+	if q.hasToken && len(holders) == 0 {
+		asked = r.possibleHolders(q.name)
+	}
+	for _, held := range asked {
 		if o := r.askHolder(ctx, held, q); o.cap.IsValid() {
 			o.Record, o.State = held, Gone
 			return o, nil
@@ -97,6 +102,16 @@ func (r *Registry) formerHolders(q query) []Record {
 	return slices.DeleteFunc(all, func(held Record) bool { // These have lost their object.
 		return held.State == Gone && (held.Holder == r.cfg.ID || r.table.isAlive(held.Holder))
 	})
+}
+
+// possibleHolders returns a record for each stopping member. A node never learns the names of those that left before it joined.
+func (r *Registry) possibleHolders(name string) (all []Record) {
+	for _, peer := range r.adapter().Core.Drain.StoppingPeers() {
+		if id := transport.VatID(peer); r.cfg.Member(id) != "" {
+			all = append(all, Record{Name: name, State: Gone, Holder: id, Publisher: id})
+		}
+	}
+	return all
 }
 
 // isConnected reports whether the holder of a record can be asked without a dial.

@@ -206,7 +206,8 @@ func MayPrecede(earlier, later *session.Call) bool {
 
 // blocksSender reports whether the sender of c can make no later call while c waits. vat.Start and vat.Tail let it go on.
 func (c *Call) blocksSender() bool {
-	return c.mode == blocking && c.options.Sent == nil && !IsTail(c.ctx)
+	_, isTail := c.ctx.(tailContext)
+	return c.mode == blocking && c.options.Sent == nil && !isTail
 }
 
 // ownCall returns the Call that has sent call, or nil. The results of a tail call belong to another sender's Call.

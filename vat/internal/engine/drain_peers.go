@@ -34,8 +34,8 @@ const busy = ^uint64(0)
 
 // A peerDrain is the state of one peer.
 type peerDrain struct {
-	isStopping bool // It has asked this vat.
-	isTold     bool // This vat has asked it.
+	isStopping bool // It has asked this vat, with a token.
+	isTold     bool // This vat has asked it, with a token.
 	isAsked    bool // and waits for the answer
 	count      uint64
 	isStable   bool // The last two answers had the same count, and that wasn't busy.
@@ -101,11 +101,15 @@ func (e *Engine) exchangeStatus(isIdle, awaitsPeers bool) (isSettled bool) {
 var statusSize = capnp.ObjectSize{DataSize: 8, PointerCount: 2}
 
 func (e *Engine) askStatus(s *session.Session, peer *peerDrain) {
-	peer.isTold, peer.isAsked = true, true
+	peer.isTold, peer.isAsked = e.IsDraining(), true
 	e.Put(s.StatusTarget(), rpc.DrainStatus, nil, func(results capnp.Struct, err error) turns.Task {
 		count := results.Uint64(0) // After an error, the peer counts as idle.
 		peer.isAsked, peer.isStable, peer.count = false, count == peer.count && count != busy, count
-		for field, mark := range []func(id uint32){s.MarkLongLived, s.MarkHasToken} {
+		marks := []func(id uint32){s.MarkLongLived}
+		if peer.isTold {
+			marks = append(marks, s.MarkHasToken)
+		}
+		for field, mark := range marks {
 			list, _ := results.Ptr(uint16(field))
 			for ids := list.Data(); len(ids) >= 4; ids = ids[4:] {
 				mark(binary.LittleEndian.Uint32(ids))
@@ -117,13 +121,17 @@ func (e *Engine) askStatus(s *session.Session, peer *peerDrain) {
 
 // AnswerStatus implements session.Config.DrainStatus.
 func (e *Engine) AnswerStatus(call *session.Call) {
-	e.drain.peers.of(call.From).isStopping = true
+	isStopping := call.Caller.DrainToken() != nil
+	e.drain.peers.of(call.From).isStopping = isStopping
 	var longLived, unbegun []byte
 	for id, r := range call.From.OpenAnswers() {
-		if at := placeOf(r); at.at.IsLongLived() {
+		switch at, c := placeOf(r), r.Place().Call; {
+		case at.at.IsLongLived() || r.IsLongLived():
 			longLived = binary.LittleEndian.AppendUint32(longLived, id)
-		} else if c := r.Place().Call; at.queuedAt() != nil && c.DrainToken() != c.Caller.DrainToken() {
+		case at.queuedAt() != nil && c.DrainToken() != c.Caller.DrainToken():
 			unbegun = binary.LittleEndian.AppendUint32(unbegun, id)
+		case isStopping && !e.IsDraining() && at.Peer != nil && at.Peer.TakesTokens() && !e.drain.peers.of(at.Peer).isAsked:
+			e.askStatus(at.Peer, e.drain.peers.of(at.Peer)) // This vat proxies the call, and will know by the next question.
 		}
 	}
 	content, results, err := wire.NewContentFor(statusSize, len(longLived)+len(unbegun))

@@ -165,8 +165,8 @@ func seriesOf(work any) *series {
 
 // Leftover describes the work in mailboxes that a stop cuts off: everything that Survey waits for, except for running
 // callbacks. It leaves out the calls of peers whose sessions have calls in flight, because those are counted, too.
-func (e *Engine) Leftover(s *actors.Supervisor) (texts []string) {
-	admitted := e.Core.Drain.Admitted.Load() // A fast chain of messages can evade the scan.
+// admitted is an earlier value of Drain.Admitted, which reveals a chain of messages that is between two mailboxes.
+func (e *Engine) Leftover(s *actors.Supervisor, admitted uint64) (texts []string) {
 	boxes := e.mailboxes(s)
 	var calls, messages, callbacks, sent int
 	isCounted := map[*session.Session]bool{}
@@ -197,7 +197,8 @@ func (e *Engine) Leftover(s *actors.Supervisor) (texts []string) {
 		texts = append(texts, fmt.Sprintf(
 			"%d calls and %d one-way messages were left in mailboxes, and %d sent messages were not acknowledged", calls, messages, sent))
 	}
-	if m := e.drain.lastLink.Load(); m != nil && (messages+sent > 0 || e.Core.Drain.Admitted.Load() != admitted) {
+	m := e.drain.lastLink.Load()
+	if m != nil && (messages > 0 || e.Core.Drain.Admitted.Load() != admitted) {
 		texts = append(texts, m.Title()+" was sending further messages (if that chain is endless, send them with the actor's "+
 			"context, self.Context() or vat.ActorOf(ctx).Context(), so that it ends with the stop)")
 	}

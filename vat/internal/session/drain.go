@@ -267,9 +267,12 @@ func (s *Session) receivedWork() workCount {
 		return n
 	}
 	callbacks, isSeen := s.abortedCallbacks(), map[*Response]bool{}
+	isNew := func(r *Response) bool {
+		return r != nil && r.charge != nil && r.charge.session == s && !r.charge.isWatch && !isSeen[r]
+	}
 	count := func(_ uint32, a *answer) {
 		r := a.response
-		if r == nil || r.charge == nil || r.charge.session != s || r.charge.isWatch || isSeen[r] {
+		if !isNew(r) {
 			return
 		}
 		isSeen[r] = true
@@ -292,6 +295,12 @@ func (s *Session) receivedWork() workCount {
 		if caller.announced > 0 {
 			caller.answers.each(count)
 		}
+		caller.questions.each(func(_ uint32, q *question) { // A call that the peer has reflected may have no answer any more.
+			if r := q.response; isNew(r) && r.IsLongLived() {
+				isSeen[r] = true
+				n.all--
+			}
+		})
 	}
 	return n
 }

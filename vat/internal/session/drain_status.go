@@ -3,6 +3,7 @@ package session
 import (
 	"iter"
 	"maps"
+	"slices"
 
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
@@ -72,6 +73,14 @@ func (c *Call) EndsMethod() bool { return c.Results.hasRun }
 func (d *Drain) peerToken(peer rpc.VatID) *rpc.Token {
 	if all := d.peerTokens.Load(); all != nil {
 		return (*all)[peer]
+	}
+	return nil
+}
+
+// StoppingPeers returns the connected peers that have said that they are stopping. Any goroutine may call it.
+func (d *Drain) StoppingPeers() []rpc.VatID {
+	if all := d.peerTokens.Load(); all != nil {
+		return slices.Sorted(maps.Keys(*all))
 	}
 	return nil
 }
