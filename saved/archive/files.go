@@ -60,7 +60,15 @@ func (f Files) Put(ctx context.Context, rows []database.Row) error {
 	if db == nil {
 		return errors.New("the store has no database for these entries")
 	}
-	return db.Set(ctx, entries...)
+	if err := db.Set(ctx, entries...); err != nil {
+		return err
+	}
+	for _, kind := range storage.ReplacedKinds(rows) {
+		if err := storage.DeleteIndexes(ctx, db, kind); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // A Folder is the store in a stopped node's data directory.

@@ -26,7 +26,7 @@ const (
 	homePrefix   = "h" // then the kind; describes a node, and is not exported
 
 	// markPrefix and a kind are the key of an entry in slot 0 while the kind is incomplete. It sorts before all others.
-	markPrefix = "!"
+	markPrefix = storage.Incomplete
 	removing   = "removal" // the value of a mark; or importing, followed by what identifies the import
 	importing  = "import "
 )

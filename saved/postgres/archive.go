@@ -99,7 +99,11 @@ func (d *Database) readParts(first, last int, yield func(database.Row) bool, rea
 			return err
 		}
 		for _, e := range p.entries {
-			if after = e.Key; !yield(database.Row{Part: part, Entry: e}) {
+			after = e.Key
+			if part != database.References && isWitness(e.Key) {
+				continue
+			}
+			if !yield(database.Row{Part: part, Entry: e}) {
 				return nil
 			}
 		}
@@ -156,6 +160,18 @@ func (d *Database) hasTables(ctx context.Context) (has bool, err error) {
 
 // Put implements database.Archive. It creates the store if there is none.
 func (d *Database) Put(ctx context.Context, rows []database.Row) error {
+	if err := d.put(ctx, rows); err != nil {
+		return err
+	}
+	for _, kind := range storage.ReplacedKinds(rows) {
+		if err := d.deleteIndexes(ctx, kind); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (d *Database) put(ctx context.Context, rows []database.Row) error {
 	entries := map[string][]saved.Entry{}
 	var stores []fence
 	for _, r := range rows {

@@ -299,7 +299,7 @@ func TestCanceledByOthers(t *testing.T) {
 		}
 		return false
 	}
-	for isEarly := true; isEarly; isEarly = endsOrWaits("pg_cancel_backend(pid)", functionName) { // see TestUnreplicated
+	for isEarly := true; isEarly; isEarly = endsOrWaits("pg_cancel_backend(pid)", writeFunction.name) { // see TestUnreplicated
 		go func() { done <- h.Set(t.Context(), saved.Entry{Key: "x", Value: []byte("x")}) }()
 	}
 	if endsOrWaits("pid", "FOR KEY SHARE") {
@@ -329,7 +329,7 @@ func TestFunctionOfOthers(t *testing.T) {
 	t.Cleanup(func() { run(t, pool, `DROP OWNED BY stranger`, `DROP ROLE stranger`) })
 	hold(t, New(pool, Options{Takeover: time.Hour}), "a").Close()
 	for _, schema := range []string{"theirs", "ours"} {
-		function := schema + "." + functionName + "(text)"
+		function := schema + "." + writeFunction.name + "(text)"
 		run(t, pool, `DROP FUNCTION IF EXISTS `+function,
 			`CREATE FUNCTION `+function+` RETURNS int LANGUAGE sql AS 'SELECT 1/0'`, `ALTER FUNCTION `+function+` OWNER TO stranger`)
 		h := hold(t, New(openPool(t, running.Address()+" search_path=theirs,ours"), Options{Takeover: time.Hour}), "a")

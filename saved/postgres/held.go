@@ -14,6 +14,8 @@ type held struct {
 	lease   *lease
 	queries semaphore // shared by all who share the lease
 
+	indexStore string // see Database.indexStore; "" for saved references
+
 	lost context.Context // ends when another node can take over, or soon after
 	lose func()          // ends lost
 }

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/url"
+	"sync"
 	"sync/atomic"
 	"time"
 )
@@ -49,9 +50,9 @@ type Database struct {
 	// the new server, and their slots would otherwise move twice.
 	reconnectGrace time.Duration
 
-	ownLog       *slog.Logger                // Options.Logger
-	nodeLog      atomic.Pointer[slog.Logger] // see LogTo
-	callFunction atomic.Pointer[string]      // see findFunction
+	ownLog     *slog.Logger                // Options.Logger
+	nodeLog    atomic.Pointer[slog.Logger] // see LogTo
+	statements sync.Map                    // of *function: string; see findFunctions
 }
 
 // New returns a Database that uses the given pool. It does not connect yet. The caller owns the pool, and can close it
@@ -119,11 +120,9 @@ func (d *Database) prepare(ctx context.Context, c connection, rights string) err
 	if err := createTables(ctx, c, rights); err != nil {
 		return err
 	}
-	call, err := findFunction(ctx, c)
-	if err != nil {
+	if err := d.findFunctions(ctx, c, writeFunction); err != nil {
 		return err
 	}
-	d.callFunction.Store(call)
 	return c.exec(ctx, `INSERT INTO vatwork_stores VALUES ($1, 0, 0, '') ON CONFLICT DO NOTHING`, d.store)
 }
 

@@ -16,7 +16,7 @@ func (h *held) Get(ctx context.Context, key string) ([]byte, error) {
 		err = h.epoch.fenced(ctx, c, func(f fence) error {
 			var s server
 			err := c.queryRow(ctx, `SELECT `+serverColumns+`, (SELECT value FROM vatwork_entries WHERE store = $1 AND key = $2)`,
-				h.store, []byte(key)).Scan(&s.isReplica, &s.incarnation, &value)
+				h.storeOf(key), []byte(key)).Scan(&s.isReplica, &s.incarnation, &value)
 			return cmp.Or(err, s.check(f))
 		})
 		return value, err
@@ -86,7 +86,7 @@ func behind(prefix string) []byte {
 func (h *held) page(ctx context.Context, prefix, after string) (page, error) {
 	return runHeld(ctx, h, h.db.timeout, func(ctx context.Context, c connection) (p page, err error) {
 		err = h.epoch.fenced(ctx, c, func(f fence) (err error) {
-			p, err = readPage(ctx, c, f.Store, prefix, after, func(s server) error { return s.check(f) })
+			p, err = readPage(ctx, c, h.storeOf(prefix), prefix, after, func(s server) error { return s.check(f) })
 			return err
 		})
 		return p, err

@@ -77,7 +77,8 @@ func (m *members) Take(ctx context.Context, slots []int) (map[int]saved.Held, er
 	all := map[int]saved.Held{}
 	for _, f := range taken {
 		slot, _ := m.db.slotOf(f.Store)
-		h := &slotHeld{m.db.newHeld(f, m.lease, m.queries), m, slot}
+		h := &slotHeld{m.db.newHeld(f, m.lease, m.queries), m, slot, termOf(f.Incarnation, f.Epoch-1)}
+		h.indexStore = m.db.indexStore()
 		m.held[slot], all[slot] = h, h
 	}
 	return all, nil
@@ -86,8 +87,9 @@ func (m *members) Take(ctx context.Context, slots []int) (map[int]saved.Held, er
 // slotHeld gives access to the entries of a slot while it belongs to this node.
 type slotHeld struct {
 	*held
-	members *members
-	slot    int
+	members      *members
+	slot         int
+	previousTerm string // see indexapi.Held
 }
 
 // Close implements saved.Held. The next Renew frees the slot, together with others.

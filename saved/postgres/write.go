@@ -5,37 +5,56 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/saved/database"
 )
 
+var (
+	writeFunction        = writeParts("vatwork_write_4", "", "")
+	writeIndexedFunction = writeParts("vatwork_write_indexed_1", ", index_store text, index_keys text[], index_values text[]", `
+	UNION ALL SELECT index_store, decode(key, 'base64'), decode(value, 'base64') FROM held, unnest(index_keys, index_values) e (key, value)`)
+)
+
 // writeParts changes the entries of those stores and slots that still match the given fences, and returns them. It is a single statement, so that a
 // stalled process holds no lock. Statements of other holders wait for the lock on the row, and then see that the row has changed.
 //
 // ANY makes the server look up each entry that it removes. With a plain =, a plan that was made for a tiny table reads the whole index.
-var writeParts = `
+func writeParts(name, moreColumns, moreChanges string) *function {
+	return &function{
+		name:       name,
+		parameters: "text",
+		results:    "changed text, epoch bigint, txid bigint, has_standbys bool",
+		settings:   "SET enable_seqscan = off",
+		statement: `
 WITH held AS MATERIALIZED (
-	SELECT given.* FROM json_to_recordset($1::text::json) given (store text, term bigint, holder text, incarnation text, keys text[], "values" text[]),
+	SELECT given.* FROM json_to_recordset($1::text::json) given (store text, term bigint, holder text, incarnation text, keys text[], "values" text[]` + moreColumns + `),
 	LATERAL (
 		SELECT FROM vatwork_stores s
 		WHERE s.store = given.store AND s.term = given.term AND s.holder = given.holder AND ` + rowIncarnation + ` = given.incarnation FOR KEY SHARE
 	) s
 ),
-changes AS MATERIALIZED (SELECT store, decode(key, 'base64') AS key, decode(value, 'base64') AS value FROM held, unnest(keys, "values") e (key, value)),
+changes AS MATERIALIZED (SELECT store, decode(key, 'base64') AS key, decode(value, 'base64') AS value FROM held, unnest(keys, "values") e (key, value)` + moreChanges + `),
 removed AS (DELETE FROM vatwork_entries o USING changes c WHERE o.store = ANY (ARRAY[c.store]) AND o.key = c.key AND c.value IS NULL),
 written AS (
 	INSERT INTO vatwork_entries SELECT store, key, value FROM changes WHERE value IS NOT NULL
 	ON CONFLICT (store, key) DO UPDATE SET value = excluded.value
 )
-SELECT store, term, txid_current(), current_setting('synchronous_standby_names') <> '' FROM held WHERE ` + durably
+SELECT store, term, txid_current(), current_setting('synchronous_standby_names') <> '' FROM held WHERE ` + durably,
+	}
+}
 
 // A part is what writeParts changes in one store or slot.
 type part struct {
 	fence
 	Keys   [][]byte `json:"keys"`
 	Values [][]byte `json:"values"` // nil removes an entry
+
+	IndexStore  string   `json:"index_store,omitempty"`
+	IndexKeys   [][]byte `json:"index_keys,omitempty"`
+	IndexValues [][]byte `json:"index_values,omitempty"`
 }
 
 // newPart returns a part with the last value of each entry: a statement can change each row only once.
@@ -61,22 +80,18 @@ type commit struct {
 
 // write runs writeParts once.
 func (d *Database) write(ctx context.Context, c connection, parts ...part) (commit, error) {
-	statement, call := writeParts, d.callFunction.Load()
-	if call != nil {
-		statement = *call
+	function := writeFunction
+	if slices.ContainsFunc(parts, func(p part) bool { return p.IndexStore != "" }) {
+		function = writeIndexedFunction
 	}
 	result, found, began := commit{written: map[fence]bool{}}, map[fence]bool{}, time.Now()
-	err := c.query(ctx, func(rows *sql.Rows) error {
+	err := d.call(ctx, c, func(rows *sql.Rows) error {
 		var f fence
 		err := rows.Scan(&f.Store, &f.Epoch, &result.transaction, &result.hasStandbys)
 		found[f] = true
 		return err
-	}, statement, asJSON(parts))
-	switch state := stateOf(err); {
-	case call != nil && (state == undefinedFunction || state == insufficientPrivilege || state == invalidSchemaName):
-		d.callFunction.Store(nil) // Somebody has removed the function, or the right to call it.
-		return d.write(ctx, c, parts...)
-	case err != nil:
+	}, function, asJSON(parts))
+	if err != nil {
 		return commit{}, err
 	}
 	for _, p := range parts {
@@ -123,7 +138,7 @@ func (h *held) Set(ctx context.Context, entries ...saved.Entry) error {
 	timeout := h.db.timeout + time.Duration(size>>20)*h.db.timePerMiB
 	_, err := runHeld(context.WithoutCancel(ctx), h, timeout, withoutResult(func(ctx context.Context, c connection) error {
 		return h.epoch.fenced(ctx, c, func(f fence) error {
-			before, p := h.epoch.lastWrite.Load(), newPart(f, entries)
+			before, p := h.epoch.lastWrite.Load(), h.partOf(f, entries)
 			result, err := h.db.write(ctx, c, p)
 			switch {
 			case err == nil && !result.written[f]:
@@ -177,7 +192,7 @@ func (m *members) SetTogether(ctx context.Context, writes []database.SlotWrite) 
 		if h, ok := w.Slot.(*slotHeld); ok && h.lost.Err() == nil {
 			if f, next := h.epoch.peek(); next == 0 {
 				attempts = append(attempts, attempt{&writes[i], &h.epoch, h.epoch.lastWrite.Load()})
-				parts = append(parts, newPart(f, w.Entries))
+				parts = append(parts, h.partOf(f, w.Entries))
 			}
 		}
 	}

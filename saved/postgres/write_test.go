@@ -167,7 +167,7 @@ func TestFunction(t *testing.T) {
 // under an old name would make all writes of one version miss their fence.
 func TestFunctionNameFollowsDefinition(t *testing.T) {
 	const want = "vatwork_write_4 9224fd7a"
-	if got := fmt.Sprintf("%s %08x", functionName, crc32.ChecksumIEEE([]byte(functionDefinition))); got != want {
+	if got := fmt.Sprintf("%s %08x", writeFunction.name, crc32.ChecksumIEEE([]byte(writeFunction.definition()))); got != want {
 		t.Errorf("the function is %s, want %s: if its definition has changed, give it a new name", got, want)
 	}
 }

@@ -26,7 +26,7 @@ var mayImport = map[string][]string{
 
 	"internal":                   {},
 	"internal/api":               {"vat"},
-	"internal/sim":               {"saved", "internal/node", "transport", "internal"},
+	"internal/sim":               {"saved", "internal/api", "internal/node", "transport", "internal"},
 	"internal/testutil":          {"vat", "internal"},
 	"internal/capability/follow": {"internal/capability", "internal/api", "internal"},
 	"internal/capability":        {"transport"},

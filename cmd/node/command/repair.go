@@ -49,10 +49,14 @@ func (x *inspector) command(cmd *cobra.Command, run func(context.Context, []stri
 		}
 		return run(ctx, args)
 	})
+	x.addSchemaFlags(cmd)
+	return cmd
+}
+
+func (x *inspector) addSchemaFlags(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&x.file, "schema", "", "schema file for the state, if the program doesn't publish it")
 	cmd.Flags().StringArrayVarP(&x.imports, "import-path", "I", nil, "directory to search for absolute imports in --schema")
 	cmd.Flags().StringVar(&x.typeName, "type", "", "the state's struct in the schema, if its Go type has a different name")
-	return cmd
 }
 
 // atOwner calls f with the node that has the object, and again if the object moves.

@@ -13,10 +13,10 @@ import (
 	"github.com/vatwork/vatwork/settings"
 )
 
-// positional accepts the arguments in cmd.Use: NAME is required, [TEXT] is optional.
+// positional accepts the arguments in cmd.Use: NAME is required, [TEXT] is optional, and a final [PART...] can repeat.
 func positional(cmd *cobra.Command, args []string) error {
 	names := strings.Fields(cmd.Use)[1:]
-	if len(args) > len(names) {
+	if len(args) > len(names) && !strings.HasSuffix(cmd.Use, "...]") {
 		return fmt.Errorf("unexpected argument %q: want: %s %s", args[len(names)], cmd.Root().Name(), cmd.Use)
 	}
 	if len(args) < len(names) && !strings.HasPrefix(names[len(args)], "[") {

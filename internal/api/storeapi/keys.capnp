@@ -1,6 +1,8 @@
 @0xe1f3a6c29d4b7058;
 # How nodes reach objects by their keys. Keys fall into slots, and each slot belongs to one node at a time.
 
+using Indexes = import "index.capnp";
+
 interface Host {
   # What a node offers that serves objects by key. It is published twice: as "objects/KIND" for the group of all nodes that serve the kind, and as
   # "objects@NODE" for calls to this one, where NODE is its vat id. Only members of the cluster may call it.
@@ -31,6 +33,14 @@ interface Host {
   stuckReminders @7 (kind :Text, limit :UInt32) -> (reminders :List(StuckReminder), total :UInt64, slots :List(UInt16));
   # Returns the reminders in the node's slots that are overdue or have failed: those of a kind, or all if kind is empty. It lists up to limit of
   # them, and counts all. slots has the slots that it has read.
+
+  queryIndex @8 (request :Indexes.IndexRequest) -> (page :Indexes.IndexPage);
+  # Returns rows from all slots, whoever has them. It doesn't wait for an incomplete index.
+
+  listIndexes @9 (kind :Text) -> (indexes :List(Indexes.IndexStatus));
+
+  dropIndex @10 (kind :Text, name :Text, slot :UInt16) -> ();
+  # Removes an index that the node doesn't declare from one of its slots.
 }
 
 struct StuckReminder {

@@ -106,6 +106,34 @@ func (x Host) StuckReminders(ctx context.Context, kind string, limit uint32) (re
 	return reminders, total, slots, r.Err()
 }
 
+// Returns rows from all slots, whoever has them. It doesn't wait for an incomplete index.
+func (x Host) QueryIndex(ctx context.Context, request IndexRequest) (page IndexPage, err error) {
+	c := ref.Begin(ctx, x.Ref, &host_queryIndex, capnp.ObjectSize{PointerCount: 1}, 0)
+	c.Params().SetNested(0, request.CapnpSize(), request.WriteCapnp)
+	r := c.Wait()
+	defer c.End()
+	page.ReadCapnp(r.Struct(0))
+	return page, r.Err()
+}
+
+func (x Host) ListIndexes(ctx context.Context, kind string) (indexes []IndexStatus, err error) {
+	c := ref.Begin(ctx, x.Ref, &host_listIndexes, capnp.ObjectSize{PointerCount: 1}, len(kind))
+	c.Params().SetText(0, kind)
+	r := c.Wait()
+	defer c.End()
+	return ref.Structs[IndexStatus](r, 0), r.Err()
+}
+
+// Removes an index that the node doesn't declare from one of its slots.
+func (x Host) DropIndex(ctx context.Context, kind string, name string, slot uint16) error {
+	c := ref.Begin(ctx, x.Ref, &host_dropIndex, capnp.ObjectSize{DataSize: 8, PointerCount: 2}, len(kind)+len(name))
+	p := c.Params()
+	p.SetText(0, kind)
+	p.SetText(1, name)
+	p.SetUint16(0, slot)
+	return ref.Run(c)
+}
+
 // HostServer has the methods of an object. It must not keep the data that it gets, as with io.Writer.
 type HostServer interface {
 	// Returns who has the slots. slots has a value for each: the place of its node in nodes, counted from 1, or 0 if nobody has it. version grows when
@@ -127,6 +155,11 @@ type HostServer interface {
 	// Returns the reminders in the node's slots that are overdue or have failed: those of a kind, or all if kind is empty. It lists up to limit of
 	// them, and counts all. slots has the slots that it has read.
 	StuckReminders(ctx context.Context, kind string, limit uint32) (reminders []StuckReminder, total uint64, slots []uint16, err error)
+	// Returns rows from all slots, whoever has them. It doesn't wait for an incomplete index.
+	QueryIndex(ctx context.Context, request IndexRequest) (page IndexPage, err error)
+	ListIndexes(ctx context.Context, kind string) (indexes []IndexStatus, err error)
+	// Removes an index that the node doesn't declare from one of its slots.
+	DropIndex(ctx context.Context, kind string, name string, slot uint16) error
 }
 
 // NewHost returns a reference to a new object, which runs its calls one at a time.
@@ -246,6 +279,45 @@ func HostMethods(all []ref.Method, s HostServer) []ref.Method {
 			r.SetUint64(0, total)
 			ref.SetNumbers(r, 1, slots)
 			return r.Err()
+		}),
+		ref.Handle(&host_queryIndex, func(ctx context.Context, c *ref.Incoming) error {
+			p := c.Params()
+			var request IndexRequest
+			request.ReadCapnp(p.Struct(0))
+			if err := p.Err(); err != nil {
+				return err
+			}
+			page, err := s.QueryIndex(ctx, request)
+			if err != nil {
+				return err
+			}
+			r := c.Results(capnp.ObjectSize{PointerCount: 1}, 0)
+			r.SetNested(0, page.CapnpSize(), page.WriteCapnp)
+			return r.Err()
+		}),
+		ref.Handle(&host_listIndexes, func(ctx context.Context, c *ref.Incoming) error {
+			p := c.Params()
+			kind := p.Text(0)
+			if err := p.Err(); err != nil {
+				return err
+			}
+			indexes, err := s.ListIndexes(ctx, kind)
+			if err != nil {
+				return err
+			}
+			r := c.Results(capnp.ObjectSize{PointerCount: 1}, 0)
+			ref.SetStructs(r, 0, indexes)
+			return r.Err()
+		}),
+		ref.Handle(&host_dropIndex, func(ctx context.Context, c *ref.Incoming) error {
+			p := c.Params()
+			kind := p.Text(0)
+			name := p.Text(1)
+			slot := p.Uint16(0)
+			if err := p.Err(); err != nil {
+				return err
+			}
+			return s.DropIndex(ctx, kind, name, slot)
 		}),
 	)
 }
@@ -611,6 +683,9 @@ var (
 	host_replace        = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 5, InterfaceName: "keys.capnp:Host", MethodName: "replace"}
 	host_erase          = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 6, InterfaceName: "keys.capnp:Host", MethodName: "erase"}
 	host_stuckReminders = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 7, InterfaceName: "keys.capnp:Host", MethodName: "stuckReminders"}
+	host_queryIndex     = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 8, InterfaceName: "keys.capnp:Host", MethodName: "queryIndex"}
+	host_listIndexes    = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 9, InterfaceName: "keys.capnp:Host", MethodName: "listIndexes"}
+	host_dropIndex      = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 10, InterfaceName: "keys.capnp:Host", MethodName: "dropIndex"}
 	slot_open           = capnp.Method{InterfaceID: 0xf37f9ce9df456069, MethodID: 0, InterfaceName: "keys.capnp:Slot", MethodName: "open"}
 	slot_leaving        = capnp.Method{InterfaceID: 0xf37f9ce9df456069, MethodID: 1, InterfaceName: "keys.capnp:Slot", MethodName: "leaving"}
 	slot_left           = capnp.Method{InterfaceID: 0xf37f9ce9df456069, MethodID: 2, InterfaceName: "keys.capnp:Slot", MethodName: "left"}

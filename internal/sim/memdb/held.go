@@ -110,12 +110,12 @@ func query[T any](ctx context.Context, h *held, isWrite bool, f func() T) (none 
 }
 
 func (h *held) Get(ctx context.Context, key string) ([]byte, error) {
-	return query(ctx, h, false, func() []byte { return bytes.Clone(h.table.entries[key]) })
+	return query(ctx, h, false, func() []byte { return bytes.Clone(h.tableOf(key).entries[key]) })
 }
 
 func (h *held) Set(ctx context.Context, entries ...database.Entry) error {
 	entries = clone(entries)
-	_, err := query(ctx, h, true, func() any { h.table.set(entries); return nil })
+	_, err := query(ctx, h, true, func() any { h.set(entries); return nil })
 	return err
 }
 
@@ -127,11 +127,13 @@ func clone(entries []database.Entry) []database.Entry {
 	return all
 }
 
-func (t *table) set(entries []database.Entry) {
-	if t.entries == nil {
-		t.entries = map[string][]byte{}
-	}
+// set runs on the server.
+func (h *held) set(entries []database.Entry) {
 	for _, e := range entries {
+		t := h.tableOf(e.Key)
+		if t.entries == nil {
+			t.entries = map[string][]byte{}
+		}
 		if e.Value == nil {
 			delete(t.entries, e.Key)
 		} else {
@@ -143,7 +145,7 @@ func (t *table) set(entries []database.Entry) {
 func (h *held) Range(ctx context.Context, prefix, after string) iter.Seq2[database.Entry, error] {
 	return func(yield func(database.Entry, error) bool) {
 		found, err := query(ctx, h, false, func() (found []database.Entry) {
-			for key, value := range h.table.entries {
+			for key, value := range h.tableOf(prefix).entries {
 				if key > after && strings.HasPrefix(key, prefix) {
 					found = append(found, database.Entry{Key: key, Value: value})
 				}

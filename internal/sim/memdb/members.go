@@ -233,7 +233,7 @@ func (m *membership) SetTogether(ctx context.Context, writes []database.SlotWrit
 		isDone := make([]bool, len(parts))
 		for i, p := range parts {
 			if isDone[i] = p.held.lost.Err() == nil && p.held.admit(p.abandoned, true) == nil; isDone[i] {
-				p.held.table.set(p.entries)
+				p.held.set(p.entries)
 			}
 		}
 		return isDone, nil

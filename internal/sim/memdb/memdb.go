@@ -50,6 +50,7 @@ type Server struct {
 	slots   [database.Slots]table
 	members []*session
 	store   table // of saved references
+	indexes table // the index entries of all slots
 }
 
 // A table has the entries of a slot, or of the store.

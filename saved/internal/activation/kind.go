@@ -14,6 +14,7 @@ import (
 	"capnproto.org/go/capnp/v3/server"
 
 	"github.com/vatwork/vatwork/internal/api/storeapi"
+	"github.com/vatwork/vatwork/saved/internal/index"
 	"github.com/vatwork/vatwork/vat/ref"
 )
 
@@ -24,6 +25,7 @@ type Kind struct {
 	Open    func(ctx context.Context, recipe []byte) (*Server, error) // makes the server of an object; its last methods are those of WithWake
 	Recipes any                                                       // converts recipes for the program: see saved.Kind
 	Blank   func() ([]byte, error)                                    // returns a zero recipe
+	Indexes []index.Definition
 
 	StateType   reflect.Type        // R of saved.Kind
 	RecipeType  string              // the name of the Go type, for commands

@@ -56,7 +56,7 @@ func (r *record) erase(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := r.remove(ctx, &update{}); err != nil {
+	if err := r.remove(ctx, &update{isErasure: true}); err != nil {
 		return err
 	}
 	out := batch{slot: r.slot}

@@ -198,6 +198,7 @@ type Change func(*update) error
 type update struct {
 	object    *object
 	recipe    []byte // nil if it does not change
+	isErasure bool
 	entries   []database.Entry
 	events    []storeapi.Event
 	reminders []reschedule

@@ -10,6 +10,7 @@ import (
 	"github.com/vatwork/vatwork/saved/internal/activation"
 	"github.com/vatwork/vatwork/saved/internal/commit"
 	"github.com/vatwork/vatwork/saved/internal/exception"
+	"github.com/vatwork/vatwork/saved/internal/index"
 	"github.com/vatwork/vatwork/saved/internal/lease"
 	"github.com/vatwork/vatwork/saved/internal/lock"
 	"github.com/vatwork/vatwork/saved/internal/storage"
@@ -42,6 +43,7 @@ type record struct {
 	calls      map[string]wakeCall // by the name of the reminder
 	latest     *commit.Write       // nil if awaitWrites has seen the end of all writes
 	ahead      int                 // at least the bytes of the writes that have not ended
+	rows       index.Cache
 }
 
 // A recordState says what the entry for the recipe has.
@@ -56,6 +58,7 @@ const (
 // awaitWrites waits for all writes. The caller is no method: those of a server must not write again after a failure.
 func (r *record) awaitWrites() {
 	if r.latest.Wait() != nil {
+		r.rows = index.Cache{}
 		r.schedule = nil
 	}
 	r.latest = nil
@@ -128,7 +131,12 @@ func (r *record) start(ctx context.Context, u *update) (w *commit.Write, err err
 		}
 		u.entries = append(u.entries, e)
 	}
-	if w, err = r.submit(ctx, u); err == nil {
+	if u.recipe == nil || isImplicit {
+		w, err = r.submit(ctx, u)
+	} else {
+		w, err = r.submitState(ctx, u)
+	}
+	if err == nil {
 		r.state, r.isImplicit = present, isImplicit
 	}
 	return w, err
@@ -224,7 +232,7 @@ func (r *record) remove(ctx context.Context, u *update) error {
 	for name := range all {
 		u.reminders = append(u.reminders, reschedule{name, func(old reminder) reminder { return old.movedTo(time.Time{}) }})
 	}
-	if err := wait(r.submit(ctx, u)); err != nil {
+	if err := wait(r.submitState(ctx, u)); err != nil {
 		return err
 	}
 	for name, call := range r.calls { // A reminder that is set from now on is another one, even for the same time.

@@ -22,6 +22,7 @@ import (
 	"github.com/vatwork/vatwork/saved/internal/activation"
 	"github.com/vatwork/vatwork/saved/internal/commit"
 	"github.com/vatwork/vatwork/saved/internal/exception"
+	"github.com/vatwork/vatwork/saved/internal/index"
 	"github.com/vatwork/vatwork/saved/internal/lease"
 	"github.com/vatwork/vatwork/saved/internal/lock"
 	"github.com/vatwork/vatwork/transport"
@@ -70,6 +71,8 @@ type Service struct {
 	tasks    sync.WaitGroup
 	alarmSet chan struct{} // has a value if keepWaking should look soon
 
+	indexes map[string]*index.Keeper // by kind; empty if the database doesn't support indexes
+
 	residents residents
 	slowWakes atomic.Int64 // reminders that have been running for slowAfter
 
@@ -97,6 +100,9 @@ func Start(ctx context.Context, v *vat.Vat, c Config) (*Service, error) {
 		logStandby(c.Log, missing)
 	}
 	s := &Service{Config: c, vat: v, member: member, clock: clock.Of(v), alarmSet: make(chan struct{}, 1)}
+	if err := s.prepareIndexes(ctx); err != nil {
+		return nil, errors.Join(err, member.Close())
+	}
 	s.residents = residents{limit: c.MaxActive, crowded: make(chan struct{}, 1), all: map[*object]struct{}{}}
 	s.writes.Group, _ = member.(database.GroupWriter)
 	s.running, s.stop = context.WithCancelCause(context.Background())
@@ -116,6 +122,9 @@ func Start(ctx context.Context, v *vat.Vat, c Config) (*Service, error) {
 		},
 	})
 	s.slots.Start(s.running)
+	for _, k := range s.indexes {
+		s.tasks.Go(func() { k.Run(s.running) })
+	}
 	context.AfterFunc(s.running, s.clock.Serve(s))
 	s.tasks.Go(func() { s.keepWaking(s.reminders) })
 	s.tasks.Go(func() { s.keepEvicting(s.running) })
@@ -166,6 +175,7 @@ func (s *Service) Metrics() []prometheus.Collector {
 			return 1
 		}),
 		gauge("slots", "Shards of durable objects that the node owns. All nodes together own 256.", func() int { return len(s.slots.Slots()) }),
+		gauge("unindexed_slots", "Shards of the node in which an index is being built. Its queries wait for them.", s.unindexedSlots),
 		gauge("loaded", "Durable objects in the node's memory.", func() (n int) {
 			for _, x := range s.slots.Slots() {
 				n += len(x.loaded())

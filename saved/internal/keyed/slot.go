@@ -21,6 +21,7 @@ import (
 	"github.com/vatwork/vatwork/saved/internal/activation"
 	"github.com/vatwork/vatwork/saved/internal/commit"
 	"github.com/vatwork/vatwork/saved/internal/exception"
+	"github.com/vatwork/vatwork/saved/internal/index"
 	"github.com/vatwork/vatwork/saved/internal/lease"
 	"github.com/vatwork/vatwork/saved/internal/lock"
 	"github.com/vatwork/vatwork/saved/internal/storage"
@@ -35,6 +36,8 @@ type slot struct {
 	writes  commit.SlotQueue
 	feeds   map[string]*feed  // by kind
 	alarms  map[string]*alarm // by queue
+
+	indexes map[string]*index.Shard // by kind; empty if the database doesn't support indexes
 
 	receipts receipts
 
@@ -64,6 +67,7 @@ func newSlot(s *Service, number int, held database.Held) *slot {
 		x.feeds[kind] = newFeed(kind, x.Lease, &x.writes)
 		context.AfterFunc(x.Lost, x.feeds[kind].Notify) // Its followers go to the next node.
 	}
+	x.beginIndexes()
 	x.serve()
 	return x
 }

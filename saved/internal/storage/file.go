@@ -54,6 +54,8 @@ type boltFile struct {
 	db      atomic.Pointer[bbolt.DB] // replaced by reopenLocked
 	isStale atomic.Bool              // db must be reopened before it is used again
 
+	isStamping atomic.Bool // see FileIndexes
+
 	commit func(*bbolt.Tx) error // tests inject faults here
 	sync   func(*os.File) error
 
@@ -143,18 +145,33 @@ func guard(f func() error) (err error) {
 	return f()
 }
 
-func (f *boltFile) Get(_ context.Context, key string) (value []byte, err error) {
-	err = guard(func() error {
+// view calls read in a read transaction.
+func (f *boltFile) view(read func(*bbolt.Tx) error) error {
+	return guard(func() error {
 		tx, err := f.beginRead()
 		if err != nil {
 			return err
 		}
 		defer tx.Rollback()
-		v, err := unseal([]byte(key), tx.Bucket(bucket).Get([]byte(key)))
-		value = bytes.Clone(v)
+		return read(tx)
+	})
+}
+
+func (f *boltFile) Get(_ context.Context, key string) (value []byte, err error) {
+	err = f.view(func(tx *bbolt.Tx) (err error) {
+		value, err = get(tx, key)
 		return err
 	})
 	return value, err
+}
+
+func get(tx *bbolt.Tx, key string) ([]byte, error) {
+	b := tx.Bucket(bucketOf(key))
+	if b == nil && isIndexEntry(key) {
+		return nil, nil
+	}
+	value, err := unseal([]byte(key), b.Get([]byte(key)))
+	return bytes.Clone(value), err
 }
 
 // seal returns a value behind its checksum.
@@ -213,11 +230,16 @@ func (f *boltFile) writeLocked(all ...*change) error {
 		}
 		defer tx.Rollback()
 		for _, c := range all {
-			if err := put(tx.Bucket(bucket), c.entries); err != nil {
+			if err := put(tx, c.entries); err != nil {
 				return err
 			}
 		}
 		id := tx.ID()
+		if f.isStamping.Load() {
+			if err := tx.Bucket(bucket).SetSequence(uint64(id)); err != nil {
+				return err
+			}
+		}
 		if err = f.commit(tx); err != nil {
 			f.isStale.Store(!f.isBefore(id))
 		}
@@ -229,9 +251,15 @@ func (f *boltFile) writeLocked(all ...*change) error {
 	return err
 }
 
-func put(b *bbolt.Bucket, entries []database.Entry) error {
+func put(tx *bbolt.Tx, entries []database.Entry) error {
 	for _, e := range entries {
+		b := tx.Bucket(bucketOf(e.Key))
 		var err error
+		if b == nil && isIndexEntry(e.Key) {
+			if b, err = tx.CreateBucket(indexBucket); err != nil {
+				return err
+			}
+		}
 		if e.Value == nil {
 			err = b.Delete([]byte(e.Key))
 		} else {
@@ -257,7 +285,11 @@ func (f *boltFile) Range(_ context.Context, prefix, after string) iter.Seq2[data
 			if c != nil {
 				return c.Next()
 			}
-			c = tx.Bucket(bucket).Cursor()
+			b := tx.Bucket(bucketOf(prefix))
+			if b == nil && isIndexEntry(prefix) {
+				return nil, nil
+			}
+			c = b.Cursor()
 			return c.Seek([]byte(max(prefix, after)))
 		}
 		for {

@@ -1,0 +1,190 @@
+package index
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/vatwork/vatwork/internal/api/indexapi"
+	"github.com/vatwork/vatwork/internal/api/storeapi"
+	"github.com/vatwork/vatwork/saved/database"
+	"github.com/vatwork/vatwork/saved/internal/commit"
+	"github.com/vatwork/vatwork/saved/internal/exception"
+	"github.com/vatwork/vatwork/saved/internal/lease"
+	"github.com/vatwork/vatwork/saved/internal/lock"
+	"github.com/vatwork/vatwork/vat/ref"
+)
+
+// A Shard maintains one kind's indexes in one shard, for as long as the node owns it. Its locks are taken in the order
+// of their fields.
+type Shard struct {
+	keeper *Keeper
+	number int
+	lease  *lease.Lease
+	queue  *commit.SlotQueue
+
+	isLoaded  atomic.Bool                        // The previous owner's mark was read, and inherited is set.
+	inherited map[string]bool                    // declared indexes that the previous owner left complete
+	isChecked atomic.Bool                        // All objects were compared with their rows.
+	marked    atomic.Pointer[storeapi.IndexMark] // as stored; nil at first, and after a failed write
+
+	working    lock.Lock // held while a page is repaired or the mark is written; guards the fields below
+	checked    string    // the greatest ID that was compared; "" at the start and at the end
+	undeclared []storeapi.MarkedIndex
+
+	writing lock.RWLock // shared by objects' writes, and exclusive while a repair writes; guards repairs
+	repairs int         // invalidates all caches
+
+	mu      sync.Mutex
+	written map[string]*commit.Write // each object's last write since the current repairPage began; nil without one
+}
+
+// NewShard is called when the node has taken a shard. Config.Shard must return the result from now on.
+func (k *Keeper) NewShard(number int, l *lease.Lease, queue *commit.SlotQueue) *Shard {
+	lock.Signal(k.markSoon)
+	return &Shard{keeper: k, number: number, lease: l, queue: queue, working: lock.New()}
+}
+
+func (s *Shard) terms() (previous, current string) { return s.lease.Database.(indexapi.Held).Terms() }
+
+// decodeMark treats a damaged mark like a missing one.
+func decodeMark(value []byte) (mark storeapi.IndexMark) {
+	if value == nil || ref.Unmarshal(value, &mark) != nil {
+		return storeapi.IndexMark{}
+	}
+	return mark
+}
+
+// load takes over the previous owner's mark, once. marks must have been read after the node took the shard.
+func (s *Shard) load(marks *indexapi.Marks) {
+	s.working.Lock()
+	defer s.working.Unlock()
+	if s.isLoaded.Load() {
+		return
+	}
+	mark := decodeMark(marks.Shards[s.number].Mark)
+	previous, _ := s.terms()
+	s.inherited = map[string]bool{}
+	for _, d := range s.keeper.Definitions {
+		complete := storeapi.MarkedIndex{Name: d.Name, Version: d.Version, IsComplete: true}
+		s.inherited[d.Name] = mark.Term == previous && slices.Contains(mark.Indexes, complete)
+	}
+	for _, x := range mark.Indexes {
+		if !s.keeper.declares(x.Name) {
+			s.undeclared = append(s.undeclared, storeapi.MarkedIndex{Name: x.Name, Version: x.Version})
+		}
+	}
+	s.isLoaded.Store(true)
+}
+
+// wantedMark returns the mark for the declared indexes. The shard must be loaded.
+func (s *Shard) wantedMark() (mark storeapi.IndexMark) {
+	_, mark.Term = s.terms()
+	for _, d := range s.keeper.Definitions {
+		isComplete := s.isChecked.Load() || s.inherited[d.Name] && !s.keeper.isDistrusted[d.Name].Load()
+		mark.Indexes = append(mark.Indexes, storeapi.MarkedIndex{Name: d.Name, Version: d.Version, IsComplete: isComplete})
+	}
+	return mark
+}
+
+func (s *Shard) needsMark() bool {
+	stored := s.marked.Load()
+	if stored == nil {
+		return true
+	}
+	want := s.wantedMark()
+	return stored.Term != want.Term || !slices.Equal(stored.Indexes, want.Indexes)
+}
+
+// isReady reports whether the stored mark lets queries use all declared indexes.
+func (s *Shard) isReady() bool {
+	stored := s.marked.Load()
+	return stored != nil && !slices.ContainsFunc(stored.Indexes, func(x storeapi.MarkedIndex) bool { return !x.IsComplete })
+}
+
+// mark updates the stored mark, after checking at least one page.
+func (s *Shard) mark(ctx context.Context) error {
+	s.working.Lock()
+	defer s.working.Unlock()
+	if s.checked == "" {
+		if err := s.checkPageLocked(ctx); err != nil {
+			return err
+		}
+	}
+	return s.writeMarkLocked()
+}
+
+// writeMarkLocked writes the mark together with other entries. Nodes cache the marks until a term changes, so an
+// incomplete index also gets a notice, which every query reads.
+func (s *Shard) writeMarkLocked(entries ...database.Entry) (err error) {
+	kind, mark := s.keeper.Kind, s.wantedMark()
+	for _, x := range mark.Indexes {
+		notice := database.Entry{Key: kind.ShardNotice(x.Name, s.number)}
+		if !x.IsComplete {
+			notice.Value = []byte(indexapi.Building)
+		}
+		entries = append(entries, notice)
+	}
+	entry := database.Entry{Key: kind.Mark(s.number)}
+	if all := slices.Concat(mark.Indexes, s.undeclared); len(all) > 0 {
+		if entry.Value, err = ref.Marshal(&storeapi.IndexMark{Term: mark.Term, Indexes: all}); err != nil {
+			return err
+		}
+	}
+	if err := s.commit(append(entries, entry)); err != nil {
+		s.marked.Store(nil)
+		return err
+	}
+	s.marked.Store(&mark)
+	return nil
+}
+
+// checkPage repairs the next page, if there is one.
+func (s *Shard) checkPage(ctx context.Context) error {
+	s.working.Lock()
+	defer s.working.Unlock()
+	return s.checkPageLocked(ctx)
+}
+
+func (s *Shard) checkPageLocked(ctx context.Context) error {
+	if s.isChecked.Load() || ctx.Err() != nil {
+		return ctx.Err()
+	}
+	next, err := s.repairPage(ctx, s.checked, "")
+	if err == nil {
+		s.checked = next
+		s.isChecked.Store(next == "")
+	}
+	return err
+}
+
+// Drop removes an index that the program doesn't declare from the shard. It is idempotent.
+func (s *Shard) Drop(ctx context.Context, name string) error {
+	if s.keeper.declares(name) {
+		return exception.Failed("a node still declares the index %q: remove it from the program first", name)
+	}
+	if err := s.drop(ctx, name); err != nil {
+		return exception.Unread("the index", err)
+	}
+	return nil
+}
+
+func (s *Shard) drop(ctx context.Context, name string) error {
+	err := s.keeper.load(ctx, []*Shard{s})
+	for after := ""; err == nil; {
+		s.working.Lock()
+		after, err = s.repairPage(ctx, after, name)
+		s.working.Unlock()
+		if after == "" {
+			break
+		}
+	}
+	if err != nil {
+		return err
+	}
+	s.working.Lock()
+	defer s.working.Unlock()
+	s.undeclared = slices.DeleteFunc(s.undeclared, func(x storeapi.MarkedIndex) bool { return x.Name == name })
+	return s.writeMarkLocked(database.Entry{Key: s.keeper.Kind.ShardNotice(name, s.number)})
+}

@@ -1,0 +1,149 @@
+package storage
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"strings"
+
+	"go.etcd.io/bbolt"
+
+	"github.com/vatwork/vatwork/internal/api/indexapi"
+	"github.com/vatwork/vatwork/saved/database"
+)
+
+// IndexShard takes the place of the shard's number in the keys of a file's index entries. They have their own bucket, which
+// exports and earlier releases don't read. The first write creates it.
+const IndexShard = "\x00"
+
+var indexBucket = []byte("indexes")
+
+func isIndexEntry(key string) bool { return strings.HasPrefix(key, IndexShard+indexapi.Prefix) }
+
+func bucketOf(key string) []byte {
+	if isIndexEntry(key) {
+		return indexBucket
+	}
+	return bucket
+}
+
+// termKey is the entry with the latest term.
+const termKey = IndexShard + indexapi.Prefix
+
+// FileIndexes implements indexapi.Store and indexapi.Held for a file. Each run of a program with indexes is one term of all
+// shards. Such a program stamps each transaction with its ID, so a missing stamp shows that another program wrote last.
+type FileIndexes struct {
+	file              *boltFile
+	previous, current string
+}
+
+// IndexesOf returns the indexes of a database from OpenFile.
+func IndexesOf(db database.Database) *FileIndexes { return &FileIndexes{file: db.(*boltFile)} }
+
+func (x *FileIndexes) Terms() (previous, current string) { return x.previous, x.current }
+
+func (x *FileIndexes) Prepare(ctx context.Context) error {
+	err := x.file.view(func(tx *bbolt.Tx) error {
+		if tx.Bucket(bucket).Sequence() == uint64(tx.ID()) {
+			previous, _ := get(tx, termKey) // If it is damaged, the indexes are checked.
+			x.previous = string(previous)
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	x.current = rand.Text()
+	x.file.isStamping.Store(true)
+	return x.file.Set(ctx, database.Entry{Key: termKey, Value: []byte(x.current)})
+}
+
+func (x *FileIndexes) Marks(_ context.Context, kind indexapi.Layout) (*indexapi.Marks, error) {
+	marks := &indexapi.Marks{Generation: x.current}
+	return marks, x.file.view(func(tx *bbolt.Tx) error {
+		for i := range marks.Shards {
+			marks.Shards[i].Term = x.current
+			marks.Shards[i].Mark, _ = get(tx, IndexShard+kind.Mark(i)) // A damaged one counts as missing.
+		}
+		return nil
+	})
+}
+
+func (x *FileIndexes) Scan(_ context.Context, s indexapi.Scan) (found indexapi.Scanned, err error) {
+	found.Generation = x.current
+	from, to, notices := IndexShard+s.From, IndexShard+s.To, []byte(IndexShard+s.Notices)
+	err = x.file.view(func(tx *bbolt.Tx) error {
+		b := tx.Bucket(indexBucket)
+		if b == nil {
+			return nil
+		}
+		c := b.Cursor()
+		if key, sealed := c.Seek(notices); bytes.HasPrefix(key, notices) {
+			notice, err := unseal(key, sealed)
+			if err != nil {
+				notice = []byte(err.Error())
+			}
+			found.Notice = string(notice)
+		}
+		key, _ := c.Seek([]byte(from))
+		step := c.Next
+		if s.Descending {
+			key, step = seekBefore(c, to), c.Prev
+		}
+		for ; string(key) >= from && string(key) < to && !found.IsFull(s.Limit); key, _ = step() {
+			row := string(key[len(IndexShard):])
+			id := indexapi.IDOf(row)
+			object, _ := get(tx, id[:1]+Objects+id) // nil if it is damaged
+			found.Add(row, object)
+		}
+		return nil
+	})
+	return found, err
+}
+
+// seekBefore moves c to the greatest key that is less than end.
+func seekBefore(c *bbolt.Cursor, end string) []byte {
+	key, _ := c.Seek([]byte(end))
+	if key == nil {
+		key, _ = c.Last()
+	} else {
+		key, _ = c.Prev()
+	}
+	return key
+}
+
+// Incomplete and a kind are the key of an entry in shard 0 while the kind is being imported or removed.
+const Incomplete = "!"
+
+// ReplacedKinds returns the kinds whose import or removal begins with the given rows. That changes objects without a new
+// term, so an implementation of database.Archive must then delete the kinds' index entries.
+func ReplacedKinds(rows []database.Row) (kinds []indexapi.Layout) {
+	for _, r := range rows {
+		if kind, is := strings.CutPrefix(r.Key, Incomplete); is && r.Part == 0 && r.Value != nil {
+			kinds = append(kinds, indexapi.Layout(kind))
+		}
+	}
+	return kinds
+}
+
+// DeleteIndexes deletes a kind's index entries from a file.
+func DeleteIndexes(ctx context.Context, db database.Database, kind indexapi.Layout) error {
+	for {
+		var some []database.Entry
+		for e, err := range db.Range(ctx, IndexShard+kind.All(), "") {
+			if err != nil && !IsDamaged(err) {
+				return err
+			}
+			some = append(some, database.Entry{Key: e.Key})
+			if len(some) == 2000 {
+				break
+			}
+		}
+		if len(some) == 0 {
+			return nil
+		}
+		if err := db.Set(ctx, some...); err != nil {
+			return err
+		}
+	}
+}

@@ -1,0 +1,196 @@
+package postgres
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/vatwork/vatwork/internal/api/indexapi"
+	"github.com/vatwork/vatwork/saved"
+)
+
+// indexStore returns the value of the column store for all index entries. They share vatwork_entries with the objects, so
+// they need no further privileges, and no restore can separate the two.
+func (d *Database) indexStore() string { return d.slotPrefix() + "indexes" }
+
+// storeOf returns the value of the column store for a key or prefix.
+func (h *held) storeOf(key string) string {
+	if h.indexStore != "" && indexapi.IsEntry(key) {
+		return h.indexStore
+	}
+	return h.store
+}
+
+// witnessOf returns the key of an empty entry that is written to a slot with each mark of a kind. The mark counts only while
+// both are from the same transaction. The import of earlier releases begins no term and doesn't know of indexes. But it takes
+// this entry for a part of the kind's feed, so it can't change the kind's objects until the entry is deleted.
+func witnessOf(kind string) string { return "b" + kind + "/" }
+
+func isWitness(key string) bool { return strings.HasPrefix(key, "b") && strings.HasSuffix(key, "/") }
+
+// partOf is like newPart, and separates the index entries from the others.
+func (h *held) partOf(f fence, entries []saved.Entry) part {
+	if !slices.ContainsFunc(entries, func(e saved.Entry) bool { return h.storeOf(e.Key) != h.store }) {
+		return newPart(f, entries)
+	}
+	var own, indexed []saved.Entry
+	for _, e := range entries {
+		if !indexapi.IsEntry(e.Key) {
+			own = append(own, e)
+			continue
+		}
+		indexed = append(indexed, e)
+		if kind, isMark := indexapi.KindOfMark(e.Key); isMark {
+			own = append(own, saved.Entry{Key: witnessOf(kind), Value: e.Value[:0]}) // nil if the mark is deleted
+		}
+	}
+	p, other := newPart(f, own), newPart(f, indexed)
+	p.IndexStore, p.IndexKeys, p.IndexValues = h.indexStore, other.Keys, other.Values
+	return p
+}
+
+// termOf returns the term of a slot's epoch. Epochs can repeat after a table was restored, so the term includes the identity of
+// the tables. It leaves out the server's start time: a restart or failover loses marks together with their epochs.
+func termOf(incarnation string, epoch int64) string {
+	return incarnation[:strings.LastIndexByte(incarnation, ' ')+1] + strconv.FormatInt(epoch, 10)
+}
+
+// Terms implements indexapi.Held.
+func (h *slotHeld) Terms() (previous, current string) {
+	f, next := h.epoch.peek()
+	return h.previousTerm, termOf(f.Incarnation, cmp.Or(next, f.Epoch))
+}
+
+// indexes implements indexapi.Store.
+type indexes struct {
+	*Database
+	queries semaphore
+}
+
+// Indexes implements indexapi.Provider.
+func (m *members) Indexes() indexapi.Store { return indexes{m.db, m.queries} }
+
+// maxIndexedName is like maxName, and leaves room for the key of a row.
+const maxIndexedName = 1000
+
+func (x indexes) Prepare(ctx context.Context) error {
+	if len(x.store) > maxIndexedName {
+		return fmt.Errorf("saved: postgres.Options.Store has %d bytes: want up to %d for a store with indexes", len(x.store), maxIndexedName)
+	}
+	return x.setUp(ctx, func() error {
+		return x.do(ctx, func(ctx context.Context, c connection) error {
+			return x.findFunctions(ctx, c, writeIndexedFunction, scanUpFunction, scanDownFunction)
+		})
+	})
+}
+
+// readIndexes is like runHeld, for a read that needs no slot.
+func readIndexes[T any](ctx context.Context, x indexes, op operation[T]) (none T, _ error) {
+	select {
+	case x.queries <- struct{}{}:
+	case <-ctx.Done():
+		return none, context.Cause(ctx)
+	}
+	defer func() { <-x.queries }()
+	return runOn(ctx, x.Database, x.timeout, op)
+}
+
+// generation is SQL for the generation of the slots with the prefix $1. Within an incarnation, epochs only grow.
+var generation = `(SELECT concat(` + currentIncarnation + `, ' ', sum(term)) FROM vatwork_stores WHERE starts_with(store, $1))`
+
+// The subqueries keep the server from joining whole tables when its statistics are outdated.
+var readMarks = `
+SELECT one.*, i, (SELECT term FROM vatwork_stores WHERE store = $1::text || i), (
+	SELECT value FROM vatwork_entries m WHERE store = $2 AND key = $3::bytea || set_byte(decode('00', 'hex'), 0, i)
+	AND m.xmin = (SELECT w.xmin FROM vatwork_entries w WHERE w.store = $1::text || i AND w.key = $4)
+) FROM (SELECT ` + serverColumns + `, ` + generation + ` OFFSET 0) one, generate_series(0, ` + strconv.Itoa(saved.Slots-1) + `) i`
+
+func (x indexes) Marks(ctx context.Context, kind indexapi.Layout) (*indexapi.Marks, error) {
+	return readIndexes(ctx, x, func(ctx context.Context, c connection) (*indexapi.Marks, error) {
+		marks := &indexapi.Marks{}
+		return marks, c.query(ctx, func(rows *sql.Rows) error {
+			var s server
+			var slot int
+			var epoch sql.NullInt64
+			var mark []byte
+			err := rows.Scan(&s.isReplica, &s.incarnation, &marks.Generation, &slot, &epoch, &mark)
+			marks.Shards[slot].Term, marks.Shards[slot].Mark = termOf(s.incarnation, epoch.Int64), mark
+			return cmp.Or(err, onReplica(s.isReplica))
+		}, readMarks, x.slotPrefix(), x.indexStore(), []byte(kind.Marks()), []byte(witnessOf(string(kind))))
+	})
+}
+
+var (
+	scanUpFunction   = scanFunction("vatwork_scan_up_1", "ASC")
+	scanDownFunction = scanFunction("vatwork_scan_down_1", "DESC")
+)
+
+// scanFunction returns index rows with their objects' entries, and one row with the generation, the first notice and
+// whether the server is a replica. A row's key ends with the 16 bytes of its object's ID, the first of which is the slot.
+//
+// The lookup of an object is an ordered range, so that a plan that was made for a tiny table uses the primary key, too.
+func scanFunction(name, order string) *function {
+	return &function{
+		name:       name,
+		parameters: "text, text, bytea, bytea, bigint, bytea, bytea",
+		results:    "row_key bytea, row_value bytea, generation text, is_replica bool",
+		settings:   "SET plan_cache_mode = force_generic_plan SET enable_sort = off SET jit = off SET max_parallel_workers_per_gather = 0",
+		statement: `
+SELECT NULL::bytea, (SELECT value FROM vatwork_entries WHERE store = $2 AND key >= $6 AND key < $7 ORDER BY key LIMIT 1),
+	` + generation + `, pg_is_in_recovery()
+UNION ALL (
+	SELECT key, object, NULL, NULL FROM (
+		SELECT key, object, sum(octet_length(object)) OVER (ORDER BY key ` + order + ` ROWS UNBOUNDED PRECEDING) AS total FROM (
+			SELECT key, coalesce((
+				SELECT value FROM vatwork_entries o WHERE o.store = $1::text || get_byte(r.key, length(r.key) - 16)
+				AND o.key >= 'o'::bytea || substr(r.key, length(r.key) - 15) AND o.key <= 'o'::bytea || substr(r.key, length(r.key) - 15)
+				ORDER BY o.key LIMIT 1
+			), '') AS object
+			FROM vatwork_entries r WHERE store = $2 AND key >= $3 AND key < $4 ORDER BY key ` + order + ` LIMIT $5
+		) entries
+	) page WHERE total - octet_length(object) < ` + strconv.Itoa(indexapi.PageBytes) + ` ORDER BY key ` + order + `
+)`,
+	}
+}
+
+func (x indexes) Scan(ctx context.Context, s indexapi.Scan) (indexapi.Scanned, error) {
+	f := scanUpFunction
+	if s.Descending {
+		f = scanDownFunction
+	}
+	return readIndexes(ctx, x, func(ctx context.Context, c connection) (found indexapi.Scanned, err error) {
+		var key, value []byte
+		var generation sql.NullString
+		var isReplica sql.NullBool
+		err = x.call(ctx, c, func(rows *sql.Rows) error {
+			err := rows.Scan(&key, &value, &generation, &isReplica)
+			if generation.Valid {
+				found.Generation, found.Notice = generation.String, string(value)
+			} else {
+				found.Add(string(key), value)
+			}
+			return cmp.Or(err, onReplica(isReplica.Bool))
+		}, f, x.slotPrefix(), x.indexStore(), []byte(s.From), []byte(s.To), s.Limit, []byte(s.Notices), behind(s.Notices))
+		return found, err
+	})
+}
+
+// deleteIndexes deletes a kind's index entries and witnesses, in statements of bounded size.
+func (d *Database) deleteIndexes(ctx context.Context, kind indexapi.Layout) error {
+	err := d.do(ctx, func(ctx context.Context, c connection) error {
+		return c.exec(ctx, `DELETE FROM vatwork_entries WHERE store = ANY (ARRAY(SELECT $1::text || i FROM generate_series(0, $2 - 1) i)) AND key = $3`,
+			d.slotPrefix(), saved.Slots, []byte(witnessOf(string(kind))))
+	})
+	for hasMore := true; hasMore && err == nil; {
+		hasMore, err = runOn(ctx, d, d.timeout, func(ctx context.Context, c connection) (bool, error) {
+			return c.change(ctx, `DELETE FROM vatwork_entries WHERE store = $1 AND key = ANY (ARRAY(
+				SELECT key FROM vatwork_entries WHERE store = $1 AND key >= $2 AND key < $3 ORDER BY key LIMIT 5000))`,
+				d.indexStore(), []byte(kind.All()), behind(kind.All()))
+		})
+	}
+	return err
+}
