@@ -16,9 +16,13 @@ import (
 	"github.com/vatwork/vatwork/vat"
 )
 
+var (
+	jobKind = saved.KindOf("job", jobapi.JobMethods, func(_ context.Context, r jobapi.Status) (jobapi.JobServer, error) { return &job{r}, nil })
+	byState = saved.IndexOf(jobKind, "state", 1, func(j jobapi.Status) []saved.IndexKey { return []saved.IndexKey{{j.State}} })
+)
+
 func serve(ctx context.Context, node *vatwork.Node) (*saved.Service, error) {
-	return saved.Serve(ctx, node, saved.ServeOptions{},
-		saved.KindOf("job", jobapi.JobMethods, func(_ context.Context, r jobapi.Status) (jobapi.JobServer, error) { return &job{r}, nil }),
+	return saved.Serve(ctx, node, saved.ServeOptions{}, jobKind,
 		saved.KindOf("books", jobapi.BooksMethods, func(_ context.Context, r jobapi.Balance) (jobapi.BooksServer, error) { return &books{r}, nil }))
 }
 

@@ -13,22 +13,25 @@ import (
 // An office has the live list of all jobs and their feed, for pages and other programs.
 type office struct{ node vatwork.Finder }
 
-// Watch shows all jobs, and then each job that changes. A removed job has the state none.
+// Watch shows all jobs, running ones first, and then each change. It activates none. A removed job has the state none.
 func (o office) Watch(ctx context.Context, viewer jobapi.Viewer) error {
 	ctx = vat.GoUntilShutdown(ctx)
-	for key, err := range saved.WatchKeys(ctx, o.node, "job") {
+	cursor, err := saved.Latest(ctx, o.node, "job", "") // before the query, so that no change is missed
+	if err != nil {
+		return err
+	}
+	for job, err := range byState.Find(ctx, o.node, saved.Query{}) {
 		if err != nil {
 			return err
 		}
-		status, err := saved.At[jobapi.Job](o.node, "job", key).Read(ctx)
-		if err != nil {
-			return err
-		}
-		if err := viewer.Show(ctx, key, status); err != nil {
+		if err := viewer.Show(ctx, job.Key, job.State); err != nil {
 			return err
 		}
 	}
-	return nil
+	show := func(ctx context.Context, key string, job jobapi.Status, _ string) error {
+		return viewer.Show(ctx, key, job)
+	}
+	return o.Follow(ctx, cursor, jobapi.FollowerFunc(show))
 }
 
 // Follow forwards all job events after a cursor.

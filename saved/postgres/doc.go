@@ -76,7 +76,8 @@
 //	GRANT SELECT, INSERT, UPDATE, DELETE ON vatwork_stores, vatwork_entries TO chat;
 //
 // A node that can create tables also creates the function vatwork_write_4, whose query plans the server caches. Writes
-// work without it, but are planned each time unless the driver prepares statements, as pgx does.
+// work without it, but are planned each time unless the driver prepares statements, as pgx does. The same goes for three
+// more functions that a node with indexes creates. Indexes need no further tables or privileges.
 //
 // Nodes find the tables through search_path, so untrusted roles must not be able to create tables in those schemas.
 // Nodes call the function only if it is in the tables' schema and is owned by their own role or the tables' owner.

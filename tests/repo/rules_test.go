@@ -25,7 +25,7 @@ var mayImport = map[string][]string{
 	"web/client":     {},
 
 	"internal":                   {},
-	"internal/api":               {"vat"},
+	"internal/api":               {"vat", "internal"},
 	"internal/sim":               {"saved", "internal/api", "internal/node", "transport", "internal"},
 	"internal/testutil":          {"vat", "internal"},
 	"internal/capability/follow": {"internal/capability", "internal/api", "internal"},
