@@ -59,7 +59,7 @@ func TestIndexCommands(t *testing.T) {
 	v.want(exitFailed, `fails on the state of "job/free"`, "shop", "saved", "query", "job", "due", "1")
 	v.want(exitOK, "integer,time,bool  ready  256/256  shop", "shop", "saved", "indexes", "job")
 	v.want(exitOK, "", "shop", "saved", "erase", "job/free")
-	v.want(exitOK, `[1,"2020-01-01T00:00:00Z",true]  {"state":"running"`, "shop", "saved", "query", "job", "due", "1", "2020-01-01", "true",
+	v.want(exitOK, `[1,"2020-01-01T00:00:00Z",true]  {"state": "running"`, "shop", "saved", "query", "job", "due", "1", "2020-01-01", "true",
 		"--schema", "../../../examples/billing/jobapi/job.capnp")
 	query := func(want string, args ...string) (cursor string) {
 		t.Helper()
