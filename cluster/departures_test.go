@@ -44,7 +44,8 @@ func TestLearnDeparture(t *testing.T) {
 		"forged":        {told: departure{forged, 0}},
 		"long ago":      {told: departure{run(2), NameHold}},
 		"a later run":   {joined: run(1), hasLeft: true, told: departure{run(2), 0}, admittedTo: NameHold},
-		"the same run":  {joined: run(2), hasLeft: true, told: departure{run(2), 0}},
+		"the same run":  {joined: run(2), hasLeft: true, told: departure{run(2), time.Second}},
+		"still running": {joined: run(2), hasLeft: true, told: departure{run(2), 0}, admittedTo: NameHold},
 		"a former run":  {joined: run(3), hasLeft: true, told: departure{run(2), 0}},
 		"alive for now": {joined: run(1), told: departure{run(2), 0}, admittedTo: time.Hour},
 	} {

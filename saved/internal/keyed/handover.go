@@ -69,8 +69,10 @@ const (
 	quietPatience   = 100 * time.Millisecond // for a moment without calls, before its callers leave
 	callersPatience = 5 * time.Second        // for its callers to leave; lost ones are usually noticed sooner
 	returnPatience  = time.Second            // for its calls, while the callers are back
-	mailboxPoll     = 10 * time.Millisecond  // between two looks at the mailboxes
 )
+
+// pollPauses are the pauses between two looks at the mailboxes.
+var pollPauses = clock.Backoff{First: 200 * time.Microsecond, Max: 10 * time.Millisecond}
 
 // holdTimes are how long each attempt of a move waits for the accepted calls, while the callers hold new ones.
 var holdTimes = []time.Duration{200 * time.Millisecond, time.Second, 3 * time.Second}
@@ -162,11 +164,12 @@ func (s *Service) finishCalls(ctx context.Context, within time.Duration, all []*
 	for _, x := range all {
 		x.shutdown.Load().begin(lease.ErrElsewhere)
 	}
+	pauses := pollPauses
 	for awaitCalls(ctx, within, all) {
 		if !slices.ContainsFunc(all, (*slot).IsBusy) {
 			return true
 		}
-		if !awaitTurns(ctx, all, (*object).EndCallbacks) || !clock.Sleep(ctx, mailboxPoll) {
+		if !awaitTurns(ctx, all, (*object).EndCallbacks) || !pauses.Sleep(ctx) {
 			break
 		}
 	}
@@ -178,6 +181,7 @@ func (s *Service) finishCalls(ctx context.Context, within time.Duration, all []*
 func awaitCalls(ctx context.Context, within time.Duration, all []*slot) bool {
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
+	pauses := pollPauses
 	for {
 		begun, isIdle := countCalls(all)
 		if isIdle && awaitTurns(ctx, all, func(*object) {}) {
@@ -185,7 +189,7 @@ func awaitCalls(ctx context.Context, within time.Duration, all []*slot) bool {
 				return true
 			}
 		}
-		if !clock.Sleep(ctx, mailboxPoll) {
+		if !pauses.Sleep(ctx) {
 			return false
 		}
 	}

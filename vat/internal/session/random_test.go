@@ -18,7 +18,7 @@ var (
 	runs   = flag.Uint64("runs", 300, "random runs for each kind of world")
 	first  = flag.Uint64("first", 1, "the seed of the first one")
 	acts   = flag.Int("acts", 30, "acts of the applications in each")
-	stop   = flag.Int("stop", 5, "stop after so many failures")
+	enough = flag.Int("stop", 5, "stop after so many failures")
 	traced = flag.Uint64("traced", 0, "print the messages of the run with this seed")
 )
 
@@ -97,7 +97,7 @@ func TestRandom(t *testing.T) {
 					if *runs > 5000 {
 						fmt.Fprintf(os.Stderr, "%s, run %d: %s\n", tt.name, seed, w.failure)
 					}
-					if seen["failures"]++; seen["failures"] >= *stop {
+					if seen["failures"]++; seen["failures"] >= *enough {
 						t.FailNow()
 					}
 				}
