@@ -240,6 +240,7 @@ func (s *Service) config(o ServeOptions) keyed.Config {
 		Find: func(ctx context.Context, id string) (storeapi.Host, error) {
 			return vatwork.Lookup[storeapi.Host](ctx, s.node, storeapi.HostName(id))
 		},
+		Route:        func(kind string) *route.Kind { return kindAt(s.node, kind) },
 		IsMember:     func(id transport.VatID) bool { return member.NameOf(id) != "" },
 		IsCutOff:     member.IsAlone,
 		AllowsStamps: func() bool { return revision.Lowest(member) >= revision.Stamps },
@@ -426,7 +427,7 @@ func StartWrite(ctx context.Context, changes ...Change) error {
 // error, the in-memory state may include lost changes.
 func Sync(ctx context.Context) error { return keyed.Sync(ctx) }
 
-// A Change is one part of a [Write]: [Recipe], [Entries], [Emit], [Wake] or [Reminder].
+// A Change is one part of a [Write]: [Recipe], [Entries], [Emit], [Send], [Wake] or [Reminder].
 type Change = keyed.Change
 
 // Recipe replaces the persisted state, like [SetRecipe].

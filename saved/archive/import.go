@@ -21,7 +21,8 @@ type Options struct {
 	Only []string
 
 	// Rename maps kinds in the export to new names, in saved references too. The objects move to other shards, so their
-	// events are renumbered, and consumers must restart without a cursor.
+	// events are renumbered, and consumers must restart without a cursor. The export must have no undelivered messages
+	// from or to them.
 	Rename map[string]string
 
 	// SkipDamaged accepts an export with damaged entries, and skips them.
@@ -108,6 +109,7 @@ func (x *importer) scan(ctx context.Context) error {
 			stored[o.Kind] = true
 		case r.Part < database.References:
 			found[cmp.Or(ownerIn(r).kind, feedOf(r))] = true
+			refusal = cmp.Or(refusal, x.renamer.checkMessage(r))
 		}
 		return context.Cause(ctx)
 	})
@@ -216,8 +218,9 @@ func (x *importer) copySlots(ctx context.Context, p phase) error {
 	})
 }
 
-// RemoveKind deletes all durable objects of a kind, with their entries, reminders, events and idempotency keys, or the
-// remains of an unfinished import. If it is interrupted, run it again. It needs a temporary file as large as an export.
+// RemoveKind deletes all durable objects of a kind, with their entries, reminders, events, idempotency keys and the
+// undelivered messages that they have sent, or the remains of an unfinished import. If it is interrupted, run it again.
+// It needs a temporary file as large as an export.
 func RemoveKind(ctx context.Context, store database.Archive, kind string, o Options) (s Summary, err error) {
 	if err := cmp.Or(activation.AddKind(map[string]bool{}, kind, true), o.checkUnserved(kind)); err != nil {
 		return s, err

@@ -23,6 +23,8 @@ const (
 	expiryPrefix = "x" // the queue of idempotency keys; the value is their object's KIND/KEY
 	boundsPrefix = "b" // then the kind
 	eventsPrefix = "f" // then the kind, "/" and the number
+	outboxPrefix = "q" // then the sender's kind, and for a message "/" and its number
+	inboxPrefix  = "d" // then the receiver's kind, "/" and the senders' shard
 	homePrefix   = "h" // then the kind; describes a node, and is not exported
 
 	// markPrefix and a kind are the key of an entry in slot 0 while the kind is incomplete. It sorts before all others.
@@ -72,9 +74,9 @@ func ownerIn(r database.Row) owner {
 	return owner{}
 }
 
-// feedOf returns the kind whose feed a row belongs to, or "".
+// feedOf returns the kind whose feed, outbox or inbox a row belongs to, or "".
 func feedOf(r database.Row) string {
-	if r.Key[:1] != boundsPrefix && r.Key[:1] != eventsPrefix {
+	if !strings.Contains(boundsPrefix+eventsPrefix+outboxPrefix+inboxPrefix, r.Key[:1]) {
 		return ""
 	}
 	kind, _, _ := strings.Cut(r.Key[1:], "/")

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"context"
 	"encoding/binary"
+	"fmt"
+	"strings"
 
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/saved/database"
@@ -36,6 +38,20 @@ func (n *renamer) rename(it item) (r database.Row, isKept bool, err error) {
 	return r, true, err
 }
 
+// checkMessage returns an error if a row is a message from or to a renamed kind. Deduplication depends on the shards of
+// both ends, so the message could take effect twice.
+func (n *renamer) checkMessage(r database.Row) error {
+	var m storeapi.Message
+	if len(n.names) == 0 || r.Key[:1] != outboxPrefix || !strings.Contains(r.Key, "/") || ref.Unmarshal(r.Value, &m) != nil {
+		return nil
+	}
+	if n.names[feedOf(r)] == "" && n.names[m.Kind] == "" {
+		return nil
+	}
+	return fmt.Errorf(`the export has an undelivered message from %.100q to %.100q, so neither kind can be renamed: `+
+		`let the nodes deliver all messages, or drop them (see "vatnode saved messages"), and export again`, feedOf(r)+"/"+m.Sender, m.Kind+"/"+m.Key)
+}
+
 // replaceID changes the keys of other entries in a value. Ids have a fixed size, so a message stays valid.
 func replaceID(value []byte, oldID, id string) []byte {
 	return append([]byte{}, bytes.ReplaceAll(value, []byte(oldID), []byte(id))...) // never nil, which would remove the entry
@@ -44,7 +60,7 @@ func replaceID(value []byte, oldID, id string) []byte {
 // renumber appends an event to the feed of its object's new slot. Each object's events keep their order.
 func (n *renamer) renumber(kind string, old database.Row) (r database.Row, isKept bool, err error) {
 	var e storeapi.Event
-	if old.Key[:1] != eventsPrefix || ref.Unmarshal(old.Value, &e) != nil || e.Key == "" { // bounds, or a removed event
+	if old.Key[:1] != eventsPrefix || ref.Unmarshal(old.Value, &e) != nil || e.Key == "" { // bookkeeping, or a removed event
 		return old, false, nil
 	}
 	if n.last == nil {

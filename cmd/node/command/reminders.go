@@ -48,7 +48,9 @@ Nodes keep the last error in memory. After an object has moved, it appears again
 			return q.noKind(ctx, kind)
 		}
 		limit := cmp.Or(limit, math.MaxUint32)
-		all, total, incomplete := q.stuckReminders(ctx, kind, limit)
+		all, total, incomplete := askHosts(ctx, q, kind, "reminders", showStuck, func(host storeapi.Host) ([]storeapi.StuckReminder, uint64, []uint16, error) {
+			return host.StuckReminders(ctx, kind, limit)
+		})
 		if len(all) == 0 && incomplete != nil {
 			return incomplete
 		}
@@ -75,8 +77,11 @@ func (r stuckReminder) row() []string {
 	return []string{object, name, r.Node, r.State, due, strconv.Itoa(int(r.Failures)), r.LastError}
 }
 
-// stuckReminders asks all nodes that serve a kind, or any kind. If it returns an error, the list may be incomplete.
-func (q *query) stuckReminders(ctx context.Context, kind string, limit uint32) (all []stuckReminder, total uint64, err error) {
+// A hostQuery returns the beginning of a node's list, the list's length, and the shards that it covers.
+type hostQuery[T any] func(storeapi.Host) (list []T, total uint64, slots []uint16, err error)
+
+// askHosts asks all nodes that serve a kind, or any kind. If it returns an error, the list may be incomplete.
+func askHosts[T, Line any](ctx context.Context, q *query, kind, what string, show func(x T, node string) Line, ask hostQuery[T]) (all []Line, total uint64, err error) {
 	records, err := names.List(ctx, q.directory)
 	if err != nil {
 		return nil, 0, plain(err)
@@ -96,14 +101,14 @@ func (q *query) stuckReminders(ctx context.Context, kind string, limit uint32) (
 	read := map[string]map[uint16]bool{} // shards, by kind
 	for id, kinds := range kindsOf {
 		asking.Go(func() {
-			list, count, slots, failure := q.stuckAt(ctx, id, kind, limit)
+			list, count, slots, failure := askHost(ctx, q, id, ask)
 			mu.Lock()
 			defer mu.Unlock()
 			if failure != nil {
 				err = errors.Join(err, fmt.Errorf("node %s: %w", nameOf[id], explain(failure, tooOld)))
 			}
 			for _, r := range list {
-				all = append(all, showStuck(r, nameOf[id]))
+				all = append(all, show(r, nameOf[id]))
 			}
 			total += count
 			for _, kind := range kinds {
@@ -119,21 +124,21 @@ func (q *query) stuckReminders(ctx context.Context, kind string, limit uint32) (
 	asking.Wait()
 	for kind, slots := range read {
 		if err == nil && len(slots) < storeapi.Slots {
-			err = fmt.Errorf("%d shards of the kind %q have no node, or are moving, so reminders may be missing: try again", storeapi.Slots-len(slots), kind)
+			err = fmt.Errorf("%d shards of the kind %q have no node, or are moving, so %s may be missing: try again", storeapi.Slots-len(slots), kind, what)
 		}
 	}
 	return all, total, err
 }
 
-// stuckAt asks the node with a vat ID.
-func (q *query) stuckAt(ctx context.Context, id, kind string, limit uint32) ([]storeapi.StuckReminder, uint64, []uint16, error) {
+// askHost asks the node with a vat ID.
+func askHost[T any](ctx context.Context, q *query, id string, ask hostQuery[T]) ([]T, uint64, []uint16, error) {
 	c, err := names.Lookup[capnp.Client](ctx, q.directory, storeapi.HostName(id))
 	if err != nil {
 		return nil, 0, nil, err
 	}
 	host := vat.FromClient[storeapi.Host](q.vat, c)
 	defer host.Release()
-	return host.StuckReminders(ctx, kind, limit)
+	return ask(host)
 }
 
 func showStuck(r storeapi.StuckReminder, node string) stuckReminder {

@@ -37,12 +37,8 @@ type inspector struct {
 
 func (x *inspector) command(cmd *cobra.Command, run func(context.Context, []string) error) *cobra.Command {
 	newQuickQuery(cmd, func(ctx context.Context, q *query, args []string) error {
-		x.query = q
-		if x.kind, x.key, _ = strings.Cut(args[0], "/"); x.key == "" {
-			return fmt.Errorf("%q: want a kind and a key, as in room/plans", args[0])
-		}
-		if !saved.IsServed(ctx, q, x.kind) {
-			return q.noKind(ctx, x.kind)
+		if err := x.choose(ctx, q, args[0]); err != nil {
+			return err
 		}
 		if err := x.readFile(); err != nil {
 			return err
@@ -57,6 +53,18 @@ func (x *inspector) addSchemaFlags(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&x.file, "schema", "", "schema file for the state, if the program doesn't publish it")
 	cmd.Flags().StringArrayVarP(&x.imports, "import-path", "I", nil, "directory to search for absolute imports in --schema")
 	cmd.Flags().StringVar(&x.typeName, "type", "", "the state's struct in the schema, if its Go type has a different name")
+}
+
+// choose sets the object from an argument of the form KIND/KEY.
+func (x *inspector) choose(ctx context.Context, q *query, object string) error {
+	x.query = q
+	if x.kind, x.key, _ = strings.Cut(object, "/"); x.key == "" {
+		return fmt.Errorf("%q: want a kind and a key, as in room/plans", object)
+	}
+	if !saved.IsServed(ctx, q, x.kind) {
+		return q.noKind(ctx, x.kind)
+	}
+	return nil
 }
 
 // atOwner calls f with the node that has the object, and again if the object moves.

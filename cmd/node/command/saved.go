@@ -30,7 +30,7 @@ func newSavedCommand() *cobra.Command {
 	cmd.AddCommand(newSavedQueryCommand(), newSavedIndexesCommand(), newSavedDropIndexCommand())
 	cmd.AddCommand(newSavedListCommand(), newSavedRevokeCommand(), newSavedKeysCommand(), newSavedShowCommand(), newSavedReplaceCommand(),
 		newSavedExportCommand(), newSavedImportCommand(), newSavedRemoveKindCommand(), newSavedEraseCommand(), newSavedForgetOwnerCommand(),
-		newSavedRemindersCommand())
+		newSavedRemindersCommand(), newSavedMessagesCommand(), newSavedDropMessageCommand())
 	return cmd
 }
 

@@ -41,6 +41,72 @@ interface Host {
 
   dropIndex @10 (kind :Text, name :Text, slot :UInt16) -> ();
   # Removes an index that the node doesn't declare from one of its slots.
+
+  deliver @11 (kind :Text, key :Text, senderKind :Text, senderSlot :UInt16, batch :List(Envelope)) -> (result :Delivered);
+  # Runs the oldest undelivered messages from one object to another, in order, and skips those that have taken effect. Fails only if the
+  # receiver's slot can't take messages at this node, which an empty batch probes.
+
+  stuckMessages @12 (kind :Text, key :Text, limit :UInt32, retry :Bool) -> (messages :List(StuckMessage), total :UInt64, slots :List(UInt16));
+  # Like stuckReminders, for the first message of each sender and receiver. kind and key select either end, and may be empty. retry starts the
+  # next attempts now.
+
+  dropMessage @13 (kind :Text, key :Text, number :UInt64, andLater :Bool) -> (dropped :UInt32);
+  # Deletes such a first message from a sender's outbox, and optionally the later ones to the same receiver.
+}
+
+struct Message {
+  # An entry on disk. Its key has the sender's kind and the message's number.
+
+  sender @0 :Text;
+  # The sender's key.
+  kind @1 :Text;
+  key @2 :Text;
+  # The receiver.
+  sent @3 :Int64;
+  # In nanoseconds since 1970.
+  interfaceId @4 :UInt64;
+  ordinal @5 :UInt16;
+  method @6 :Text;
+  # For people, such as "Account.credit".
+  params @7 :Data;
+  # A message of one segment, without framing.
+  metadata @8 :List(Text);
+  # Alternating keys and values.
+}
+
+struct Envelope {
+  number @0 :UInt64;
+  previous @1 :UInt64;
+  # The next lower number among the undelivered messages from the sender's kind and slot to the receiver's kind and slot, or 0.
+  message @2 :Data;
+  # A Message.
+}
+
+struct Delivered {
+  count @0 :UInt32;
+  # This many messages of the batch have taken effect, now or earlier, and that is on disk.
+  failure @1 :Text;
+  # The error of the next one.
+  isRefused @2 :Bool;
+  # The error is the runtime's, and not the method's, so the sender retries soon.
+}
+
+struct StuckMessage {
+  senderKind @0 :Text;
+  sender @1 :Data;
+  kind @2 :Text;
+  key @3 :Data;
+  number @4 :UInt64;
+  method @5 :Text;
+  sent @6 :Int64;
+  queued @7 :UInt32;
+  # Messages from the sender to the receiver, including this one.
+  failures @8 :UInt32;
+  lastError @9 :Text;
+  # Both since the node has read the outbox.
+  retryAt @10 :Int64;
+  # 0 unless the message pauses after a failure of its method.
+  isRunning @11 :Bool;
 }
 
 struct StuckReminder {

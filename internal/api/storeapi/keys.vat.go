@@ -134,6 +134,52 @@ func (x Host) DropIndex(ctx context.Context, kind string, name string, slot uint
 	return ref.Run(c)
 }
 
+// Runs the oldest undelivered messages from one object to another, in order, and skips those that have taken effect. Fails only if the
+// receiver's slot can't take messages at this node, which an empty batch probes.
+func (x Host) Deliver(ctx context.Context, kind string, key string, senderKind string, senderSlot uint16, batch []Envelope) (result Delivered, err error) {
+	c := ref.Begin(ctx, x.Ref, &host_deliver, capnp.ObjectSize{DataSize: 8, PointerCount: 4}, len(kind)+len(key)+len(senderKind))
+	p := c.Params()
+	p.SetText(0, kind)
+	p.SetText(1, key)
+	p.SetText(2, senderKind)
+	p.SetUint16(0, senderSlot)
+	ref.SetStructs(p, 3, batch)
+	r := c.Wait()
+	defer c.End()
+	result.ReadCapnp(r.Struct(0))
+	return result, r.Err()
+}
+
+// Like stuckReminders, for the first message of each sender and receiver. kind and key select either end, and may be empty. retry starts the
+// next attempts now.
+func (x Host) StuckMessages(ctx context.Context, kind string, key string, limit uint32, retry bool) (messages []StuckMessage, total uint64, slots []uint16, err error) {
+	c := ref.Begin(ctx, x.Ref, &host_stuckMessages, capnp.ObjectSize{DataSize: 8, PointerCount: 2}, len(kind)+len(key))
+	p := c.Params()
+	p.SetText(0, kind)
+	p.SetText(1, key)
+	p.SetUint32(0, limit)
+	p.SetBool(32, retry)
+	r := c.Wait()
+	defer c.End()
+	messages = ref.Structs[StuckMessage](r, 0)
+	total = r.Uint64(0)
+	slots = ref.Numbers[uint16](r, 1)
+	return messages, total, slots, r.Err()
+}
+
+// Deletes such a first message from a sender's outbox, and optionally the later ones to the same receiver.
+func (x Host) DropMessage(ctx context.Context, kind string, key string, number uint64, andLater bool) (dropped uint32, err error) {
+	c := ref.Begin(ctx, x.Ref, &host_dropMessage, capnp.ObjectSize{DataSize: 16, PointerCount: 2}, len(kind)+len(key))
+	p := c.Params()
+	p.SetText(0, kind)
+	p.SetText(1, key)
+	p.SetUint64(0, number)
+	p.SetBool(64, andLater)
+	r := c.Wait()
+	defer c.End()
+	return r.Uint32(0), r.Err()
+}
+
 // HostServer has the methods of an object. It must not keep the data that it gets, as with io.Writer.
 type HostServer interface {
 	// Returns who has the slots. slots has a value for each: the place of its node in nodes, counted from 1, or 0 if nobody has it. version grows when
@@ -160,6 +206,14 @@ type HostServer interface {
 	ListIndexes(ctx context.Context, kind string) (indexes []IndexStatus, err error)
 	// Removes an index that the node doesn't declare from one of its slots.
 	DropIndex(ctx context.Context, kind string, name string, slot uint16) error
+	// Runs the oldest undelivered messages from one object to another, in order, and skips those that have taken effect. Fails only if the
+	// receiver's slot can't take messages at this node, which an empty batch probes.
+	Deliver(ctx context.Context, kind string, key string, senderKind string, senderSlot uint16, batch []Envelope) (result Delivered, err error)
+	// Like stuckReminders, for the first message of each sender and receiver. kind and key select either end, and may be empty. retry starts the
+	// next attempts now.
+	StuckMessages(ctx context.Context, kind string, key string, limit uint32, retry bool) (messages []StuckMessage, total uint64, slots []uint16, err error)
+	// Deletes such a first message from a sender's outbox, and optionally the later ones to the same receiver.
+	DropMessage(ctx context.Context, kind string, key string, number uint64, andLater bool) (dropped uint32, err error)
 }
 
 // NewHost returns a reference to a new object, which runs its calls one at a time.
@@ -319,7 +373,203 @@ func HostMethods(all []ref.Method, s HostServer) []ref.Method {
 			}
 			return s.DropIndex(ctx, kind, name, slot)
 		}),
+		ref.Handle(&host_deliver, func(ctx context.Context, c *ref.Incoming) error {
+			p := c.Params()
+			kind := p.Text(0)
+			key := p.Text(1)
+			senderKind := p.Text(2)
+			senderSlot := p.Uint16(0)
+			batch := ref.Structs[Envelope](p, 3)
+			if err := p.Err(); err != nil {
+				return err
+			}
+			result, err := s.Deliver(ctx, kind, key, senderKind, senderSlot, batch)
+			if err != nil {
+				return err
+			}
+			r := c.Results(capnp.ObjectSize{PointerCount: 1}, 0)
+			r.SetNested(0, result.CapnpSize(), result.WriteCapnp)
+			return r.Err()
+		}),
+		ref.Handle(&host_stuckMessages, func(ctx context.Context, c *ref.Incoming) error {
+			p := c.Params()
+			kind := p.Text(0)
+			key := p.Text(1)
+			limit := p.Uint32(0)
+			retry := p.Bool(32)
+			if err := p.Err(); err != nil {
+				return err
+			}
+			messages, total, slots, err := s.StuckMessages(ctx, kind, key, limit, retry)
+			if err != nil {
+				return err
+			}
+			r := c.Results(capnp.ObjectSize{DataSize: 8, PointerCount: 2}, 0)
+			ref.SetStructs(r, 0, messages)
+			r.SetUint64(0, total)
+			ref.SetNumbers(r, 1, slots)
+			return r.Err()
+		}),
+		ref.Handle(&host_dropMessage, func(ctx context.Context, c *ref.Incoming) error {
+			p := c.Params()
+			kind := p.Text(0)
+			key := p.Text(1)
+			number := p.Uint64(0)
+			andLater := p.Bool(64)
+			if err := p.Err(); err != nil {
+				return err
+			}
+			dropped, err := s.DropMessage(ctx, kind, key, number, andLater)
+			if err != nil {
+				return err
+			}
+			r := c.Results(capnp.ObjectSize{DataSize: 8}, 0)
+			r.SetUint32(0, dropped)
+			return r.Err()
+		}),
 	)
+}
+
+// An entry on disk. Its key has the sender's kind and the message's number.
+type Message struct {
+	// The sender's key.
+	Sender string
+	Kind   string
+	// The receiver.
+	Key string
+	// In nanoseconds since 1970.
+	Sent        int64
+	InterfaceID uint64
+	Ordinal     uint16
+	// For people, such as "Account.credit".
+	Method string
+	// A message of one segment, without framing.
+	Params []byte
+	// Alternating keys and values.
+	Metadata []string
+}
+
+func (*Message) CapnpSize() capnp.ObjectSize { return capnp.ObjectSize{DataSize: 24, PointerCount: 6} }
+
+func (x *Message) ReadCapnp(r ref.Reader) {
+	x.Sender = r.Text(0)
+	x.Kind = r.Text(1)
+	x.Key = r.Text(2)
+	x.Sent = r.Int64(0)
+	x.InterfaceID = r.Uint64(8)
+	x.Ordinal = r.Uint16(16)
+	x.Method = r.Text(3)
+	x.Params = r.Data(4)
+	x.Metadata = r.Texts(5)
+}
+
+func (x *Message) WriteCapnp(w ref.Writer) {
+	w.SetText(0, x.Sender)
+	w.SetText(1, x.Kind)
+	w.SetText(2, x.Key)
+	w.SetInt64(0, x.Sent)
+	w.SetUint64(8, x.InterfaceID)
+	w.SetUint16(16, x.Ordinal)
+	w.SetText(3, x.Method)
+	w.SetData(4, x.Params)
+	w.SetTexts(5, x.Metadata)
+}
+
+type Envelope struct {
+	Number uint64
+	// The next lower number among the undelivered messages from the sender's kind and slot to the receiver's kind and slot, or 0.
+	Previous uint64
+	// A Message.
+	Message []byte
+}
+
+func (*Envelope) CapnpSize() capnp.ObjectSize { return capnp.ObjectSize{DataSize: 16, PointerCount: 1} }
+
+func (x *Envelope) ReadCapnp(r ref.Reader) {
+	x.Number = r.Uint64(0)
+	x.Previous = r.Uint64(8)
+	x.Message = r.Data(0)
+}
+
+func (x *Envelope) WriteCapnp(w ref.Writer) {
+	w.SetUint64(0, x.Number)
+	w.SetUint64(8, x.Previous)
+	w.SetData(0, x.Message)
+}
+
+type Delivered struct {
+	// This many messages of the batch have taken effect, now or earlier, and that is on disk.
+	Count uint32
+	// The error of the next one.
+	Failure string
+	// The error is the runtime's, and not the method's, so the sender retries soon.
+	IsRefused bool
+}
+
+func (*Delivered) CapnpSize() capnp.ObjectSize { return capnp.ObjectSize{DataSize: 8, PointerCount: 1} }
+
+func (x *Delivered) ReadCapnp(r ref.Reader) {
+	x.Count = r.Uint32(0)
+	x.Failure = r.Text(0)
+	x.IsRefused = r.Bool(32)
+}
+
+func (x *Delivered) WriteCapnp(w ref.Writer) {
+	w.SetUint32(0, x.Count)
+	w.SetText(0, x.Failure)
+	w.SetBool(32, x.IsRefused)
+}
+
+type StuckMessage struct {
+	SenderKind string
+	Sender     []byte
+	Kind       string
+	Key        []byte
+	Number     uint64
+	Method     string
+	Sent       int64
+	// Messages from the sender to the receiver, including this one.
+	Queued   uint32
+	Failures uint32
+	// Both since the node has read the outbox.
+	LastError string
+	// 0 unless the message pauses after a failure of its method.
+	RetryAt   int64
+	IsRunning bool
+}
+
+func (*StuckMessage) CapnpSize() capnp.ObjectSize {
+	return capnp.ObjectSize{DataSize: 40, PointerCount: 6}
+}
+
+func (x *StuckMessage) ReadCapnp(r ref.Reader) {
+	x.SenderKind = r.Text(0)
+	x.Sender = r.Data(1)
+	x.Kind = r.Text(2)
+	x.Key = r.Data(3)
+	x.Number = r.Uint64(0)
+	x.Method = r.Text(4)
+	x.Sent = r.Int64(8)
+	x.Queued = r.Uint32(16)
+	x.Failures = r.Uint32(20)
+	x.LastError = r.Text(5)
+	x.RetryAt = r.Int64(24)
+	x.IsRunning = r.Bool(256)
+}
+
+func (x *StuckMessage) WriteCapnp(w ref.Writer) {
+	w.SetText(0, x.SenderKind)
+	w.SetData(1, x.Sender)
+	w.SetText(2, x.Kind)
+	w.SetData(3, x.Key)
+	w.SetUint64(0, x.Number)
+	w.SetText(4, x.Method)
+	w.SetInt64(8, x.Sent)
+	w.SetUint32(16, x.Queued)
+	w.SetUint32(20, x.Failures)
+	w.SetText(5, x.LastError)
+	w.SetInt64(24, x.RetryAt)
+	w.SetBool(256, x.IsRunning)
 }
 
 type StuckReminder struct {
@@ -686,6 +936,9 @@ var (
 	host_queryIndex     = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 8, InterfaceName: "keys.capnp:Host", MethodName: "queryIndex"}
 	host_listIndexes    = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 9, InterfaceName: "keys.capnp:Host", MethodName: "listIndexes"}
 	host_dropIndex      = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 10, InterfaceName: "keys.capnp:Host", MethodName: "dropIndex"}
+	host_deliver        = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 11, InterfaceName: "keys.capnp:Host", MethodName: "deliver"}
+	host_stuckMessages  = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 12, InterfaceName: "keys.capnp:Host", MethodName: "stuckMessages"}
+	host_dropMessage    = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 13, InterfaceName: "keys.capnp:Host", MethodName: "dropMessage"}
 	slot_open           = capnp.Method{InterfaceID: 0xf37f9ce9df456069, MethodID: 0, InterfaceName: "keys.capnp:Slot", MethodName: "open"}
 	slot_leaving        = capnp.Method{InterfaceID: 0xf37f9ce9df456069, MethodID: 1, InterfaceName: "keys.capnp:Slot", MethodName: "leaving"}
 	slot_left           = capnp.Method{InterfaceID: 0xf37f9ce9df456069, MethodID: 2, InterfaceName: "keys.capnp:Slot", MethodName: "left"}

@@ -188,6 +188,7 @@ func (s *Service) WakeDue(ctx context.Context) (first time.Time, shares map[stri
 		first = earlier(first, earlier(wake, named))
 		share += 1. / storeapi.Slots
 	}
+	first = earlier(first, s.courier.nextDue())
 	shares = map[string]float64{}
 	for kind := range s.Kinds {
 		shares[kind] = share

@@ -11,7 +11,6 @@ import (
 
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/saved/internal/exception"
-	"github.com/vatwork/vatwork/saved/internal/route"
 	"github.com/vatwork/vatwork/saved/internal/storage"
 	"github.com/vatwork/vatwork/vat"
 )
@@ -28,14 +27,9 @@ func revisionOf(recipe []byte) string {
 
 // objectFor returns an object of this node for an operator's command.
 func (s *Service) objectFor(ctx context.Context, kind, key string) (*object, error) {
-	k, err := s.admit(ctx, kind)
-	if err := cmp.Or(err, route.CheckKey(key)); err != nil {
+	k, x, err := s.slotFor(ctx, kind, key)
+	if err != nil {
 		return nil, err
-	}
-	number := storeapi.SlotOf(storeapi.KeyID(kind, key))
-	x, has := s.slots.At(number)
-	if !has {
-		return nil, s.lacks(number)
 	}
 	var found *object
 	err = x.withObject(ctx, k, key, func(o *object) { found = o })

@@ -142,11 +142,16 @@ func Write(ctx context.Context, changes ...Change) error {
 	if c := onceOf(ctx); c != nil {
 		return c.hold(ctx, changes)
 	}
-	u, err := o.collect(changes)
+	u, err := o.collect(ctx, changes)
 	if err != nil {
 		return err
 	}
-	return a.Write(ctx, func() error { return wait(o.start(ctx, u)) })
+	return a.Write(ctx, func() error {
+		if err := o.slot.outbox.checkRoom(ctx, u, false); err != nil {
+			return err
+		}
+		return wait(o.start(ctx, u))
+	})
 }
 
 func StartWrite(ctx context.Context, changes ...Change) error {
@@ -160,35 +165,48 @@ func StartWrite(ctx context.Context, changes ...Change) error {
 		}
 		return nil
 	}
+	u, err := o.collect(ctx, changes)
+	if err != nil {
+		return a.Refuse(ctx, err)
+	}
+	u.ownValues()
 	return a.StartWrite(ctx, func(ended func(error)) (*commit.Write, error) {
-		u, err := o.collect(changes)
-		if err != nil {
+		if err := o.slot.outbox.checkRoom(ctx, u, false); err != nil {
 			return nil, err
 		}
-		u.ownValues(0)
 		u.ended = ended
 		return o.start(ctx, u)
 	})
 }
 
-// collect returns the update that makes the changes, or an error if they exceed a limit.
-func (o *object) collect(changes []Change) (*update, error) {
-	return o.extend(&update{object: o}, changes)
-}
-
-// extend is like collect, but adds the changes to u.
-func (o *object) extend(u *update, changes []Change) (*update, error) {
+// collect returns the update that makes the changes, or an error if they exceed a limit. Changes can run the program's
+// code, so the caller must hold no lock.
+func (o *object) collect(ctx context.Context, changes []Change) (*update, error) {
+	u := &update{object: o, ctx: ctx}
 	for _, change := range changes {
 		if err := change(u); err != nil {
 			return nil, err
 		}
 	}
-	if db, ok := o.slot.service.member.(database.WriteLimiter); ok {
+	return u, u.checkLimits()
+}
+
+// checkLimits returns an error if u is too large for one write.
+func (u *update) checkLimits() error {
+	switch {
+	case len(u.entries) > MaxEntries:
+		return fmt.Errorf("saved: %d entries in one write: at most %d are allowed", len(u.entries), MaxEntries)
+	case len(u.events) > MaxEvents:
+		return fmt.Errorf("saved: too many events in one write: at most %d are allowed", MaxEvents)
+	case len(u.messages) > MaxMessages:
+		return errTooManyMessages
+	}
+	if db, ok := u.object.slot.service.member.(database.WriteLimiter); ok {
 		if size, most := u.size(), db.MaxWriteBytes(); size > most {
-			return nil, fmt.Errorf("saved: a write of %d bytes: the database takes at most %d, so split it into several", size, most)
+			return fmt.Errorf("saved: a write of %d bytes: the database takes at most %d, so split it into several", size, most)
 		}
 	}
-	return u, nil
+	return nil
 }
 
 // A Change is a part of a Write.
@@ -197,22 +215,34 @@ type Change func(*update) error
 // An update has the changes of one write.
 type update struct {
 	object    *object
-	recipe    []byte // nil if it does not change
 	isErasure bool
+	ctx       context.Context // of the method, for its changes
+	recipe    []byte          // nil if it does not change
 	entries   []database.Entry
 	events    []storeapi.Event
 	reminders []reschedule
+	messages  []outgoing
+	delivery  *delivery   // of the message whose effects these are; or nil
 	ended     func(error) // may be nil
 }
 
-// ownValues copies the values of the entries from an index on, because the method may use their memory again.
-func (u *update) ownValues(from int) {
-	for i := from; i < len(u.entries); i++ {
+// merge adds the changes of a later update.
+func (u *update) merge(later *update) {
+	if later.recipe != nil {
+		u.recipe = later.recipe
+	}
+	u.entries, u.events = append(u.entries, later.entries...), append(u.events, later.events...)
+	u.reminders, u.messages = append(u.reminders, later.reminders...), append(u.messages, later.messages...)
+}
+
+// ownValues copies the values of the entries, because the method may use their memory again.
+func (u *update) ownValues() {
+	for i := range u.entries {
 		u.entries[i].Value = bytes.Clone(u.entries[i].Value)
 	}
 }
 
-// size returns the bytes of the recipe, the entries and the events. Of entries with the same key, only the last one is written.
+// size returns the bytes of the recipe, entries, events and messages. Of entries with the same key, only the last one is written.
 func (u *update) size() int {
 	size, counted := len(u.recipe), map[string]bool{}
 	for _, e := range slices.Backward(u.entries) {
@@ -223,6 +253,9 @@ func (u *update) size() int {
 	}
 	for _, e := range u.events {
 		size += len(e.Data)
+	}
+	for _, m := range u.messages {
+		size += len(m.body)
 	}
 	return size
 }
@@ -246,9 +279,6 @@ func Recipe(encode func(*activation.Kind) ([]byte, error)) Change {
 
 func Entries(entries ...database.Entry) Change {
 	return func(u *update) error {
-		if n := len(u.entries) + len(entries); n > MaxEntries {
-			return fmt.Errorf("saved: %d entries in one write: at most %d are allowed", n, MaxEntries)
-		}
 		for _, e := range entries {
 			if len(e.Key) > MaxEntryKeyBytes || len(e.Value) > MaxEntryBytes {
 				return fmt.Errorf("saved: the entry %.80q has %d bytes: want a key of at most %d bytes, and a value of at most %d",
@@ -269,8 +299,6 @@ func Emit(encode func() ([]byte, error)) Change {
 			return err
 		case len(data) > MaxEventBytes:
 			return fmt.Errorf("saved: an event of %d bytes: at most %d are allowed", len(data), MaxEventBytes)
-		case len(u.events) == MaxEvents:
-			return fmt.Errorf("saved: too many events in one write: at most %d are allowed", MaxEvents)
 		}
 		u.events = append(u.events, storeapi.Event{Time: u.object.slot.service.clock.Now().UnixNano(), Key: u.object.key, Data: data})
 		return nil

@@ -22,13 +22,14 @@ import (
 	"github.com/vatwork/vatwork/vat"
 )
 
-// A onceCall is a running call with an idempotency key. Its method's writes are collected, and committed together with
-// its receipt when it returns.
+// A onceCall is a running call with an idempotency key, or a message. Its method's writes are collected, and committed
+// together with its receipt when it returns.
 type onceCall struct {
 	capability.KeyedCall
 	object     *object
 	activation *activation.Activation
 	receipt    receipt
+	delivery   *delivery // of a message, which has no receipt; otherwise nil
 
 	// Guarded by record.updating:
 	held    *update // nil before the first write
@@ -56,6 +57,12 @@ func onceOf(ctx context.Context) *onceCall {
 func (o *object) RunOnce(ctx context.Context, call capability.KeyedCall, method func(context.Context) error) error {
 	c := &onceCall{KeyedCall: call, object: o, activation: activation.Of(ctx)}
 	var err error
+	if c.delivery, err = o.slot.service.deliveryOf(ctx, call); err != nil {
+		return err
+	}
+	if c.delivery != nil {
+		return c.runMessage(ctx, method)
+	}
 	if c.receipt, err = newReceipt(o.id, call); err != nil {
 		return err
 	}
@@ -68,22 +75,33 @@ func (o *object) RunOnce(ctx context.Context, call capability.KeyedCall, method 
 	case earlier != nil: // If it is not on disk yet, the results wait for that like any others.
 		return call.Replay(earlier.outcome)
 	}
-	hasReturned, isCommitting := false, false
+	isCommitting := false
+	defer func() {
+		if !isCommitting {
+			o.slot.receipts.forget(c.receipt.key)
+		}
+	}()
+	return c.run(ctx, method, func(failure error) error {
+		if failure != nil && (ctx.Err() != nil || isTransient(failure)) { // The next attempt has to run the method.
+			return c.discard(ctx, failure)
+		}
+		isCommitting, err = c.commit(ctx, failure)
+		return cmp.Or(err, failure)
+	})
+}
+
+// run runs the method while holding its writes. conclude gets the method's error, and commits or discards them.
+func (c *onceCall) run(ctx context.Context, method func(context.Context) error, conclude func(failure error) error) error {
+	hasReturned := false
 	defer func() {
 		if !hasReturned {
 			_ = c.discard(ctx, errors.New("the method panicked"))
 		}
-		if c.activation.Release(ctx); !isCommitting {
-			o.slot.receipts.forget(c.receipt.key)
-		}
+		c.activation.Release(ctx)
 	}()
 	failure := method(context.WithValue(ctx, onceKey{}, c))
 	hasReturned = true
-	if failure != nil && (ctx.Err() != nil || isTransient(failure)) { // The next attempt has to run the method.
-		return c.discard(ctx, failure)
-	}
-	isCommitting, err = c.commit(ctx, failure)
-	return cmp.Or(err, failure)
+	return conclude(failure)
 }
 
 // isTransient reports whether a method has failed because of the runtime, and not by its own decision.
@@ -143,14 +161,7 @@ func (c *onceCall) commit(ctx context.Context, failure error) (isCommitting bool
 	u.entries = append(u.entries, r.entries(o.kind.Name, o.key)...)
 	if c.removes {
 		defer o.slot.receipts.added(r)
-		err := a.Remove(ctx, func() error {
-			a.Committing()
-			return o.remove(ctx, u)
-		})
-		if err != nil {
-			return false, c.discard(ctx, err)
-		}
-		return false, nil
+		return false, c.commitRemove(ctx, u)
 	}
 	err = a.StartWrite(ctx, func(ended func(error)) (*commit.Write, error) {
 		u.ended = func(err error) {
@@ -172,26 +183,44 @@ func (c *onceCall) commit(ctx context.Context, failure error) (isCommitting bool
 	return err == nil, err
 }
 
+// commitRemove removes the object, in one write with u.
+func (c *onceCall) commitRemove(ctx context.Context, u *update) error {
+	err := c.activation.Remove(ctx, func() error {
+		c.activation.Committing()
+		return c.object.remove(ctx, u)
+	})
+	if err != nil {
+		return c.discard(ctx, err)
+	}
+	return nil
+}
+
 var errReturned = errors.New("saved: nothing is written: the method has returned meanwhile")
 
 // hold adds changes to those that are committed when the method returns. The limits of one write apply to all of them.
 func (c *onceCall) hold(ctx context.Context, changes []Change) error {
+	u, err := c.object.collect(ctx, changes)
+	if err != nil {
+		return err
+	}
+	u.ownValues()
 	return c.change(ctx, func(held update) (*update, error) {
-		next, err := c.object.extend(&held, changes)
-		if err == nil {
-			next.ownValues(len(c.heldOrNone().entries))
-		} else if _, alone := c.object.collect(changes); alone == nil {
-			err = activation.Unsupported(fmt.Sprintf("the method's changes have to fit into one write together: %v", err))
+		held.merge(u)
+		if err := held.checkLimits(); err != nil {
+			return nil, activation.Unsupported(fmt.Sprintf("the method's changes have to fit into one write together: %v", err))
 		}
-		return next, err
+		if len(u.messages) == 0 {
+			return &held, nil
+		}
+		return &held, c.object.slot.outbox.checkRoom(ctx, &held, c.delivery != nil)
 	})
 }
 
-// holdRemove is like hold, for Remove. Of the earlier changes, only the events remain.
+// holdRemove is like hold, for Remove. Of the earlier changes, only events and messages remain.
 func (c *onceCall) holdRemove(ctx context.Context) error {
 	return c.change(ctx, func(held update) (*update, error) {
 		c.removes = true
-		return &update{object: c.object, events: held.events}, nil
+		return &update{object: c.object, events: held.events, messages: held.messages}, nil
 	})
 }
 

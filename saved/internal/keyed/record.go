@@ -110,6 +110,9 @@ func wait(w *commit.Write, err error) error { return cmp.Or(err, w.Wait()) }
 // start starts a write of a method. The first one also creates the object.
 func (r *record) start(ctx context.Context, u *update) (w *commit.Write, err error) {
 	ctx = context.WithoutCancel(ctx) // A caller who gives up stops no write.
+	if u.hasOnlyMessages() {         // They are not part of the object, so they don't create it.
+		return r.submit(ctx, u)
+	}
 	if err := r.finishRemoving(ctx); err != nil {
 		return nil, unreadForWrite(err)
 	}
@@ -189,14 +192,27 @@ func (r *record) submit(ctx context.Context, u *update) (*commit.Write, error) {
 		w.Ended = append(w.Ended, func(error) { r.setAlarms(planned, u.reminders) }) // also after an error: the changes may be on disk all the same
 	}
 	r.noteCommit(w, u, next)
-	if len(u.events) == 0 {
-		r.slot.writes.Add(w)
-	} else if err := r.slot.feeds[r.kind.Name].Append(ctx, w, u.events); err != nil {
-		return nil, unreadForWrite(err)
+	if err := r.enqueue(ctx, w, u); err != nil {
+		return nil, err
 	}
 	r.latest, r.schedule = w, next
 	r.ahead += w.Size()
 	return w, nil
+}
+
+// enqueue completes w with the parts of u that the slot's objects share, and adds it to the write queue. The inbox, the
+// outbox and the feed each stay locked until then, so that their writes are queued in the order in which they were planned.
+func (r *record) enqueue(ctx context.Context, w *commit.Write, u *update) error {
+	return r.slot.inbox.record(ctx, w, u.delivery, func() error {
+		return r.slot.outbox.append(ctx, w, u, func() error {
+			if len(u.events) == 0 {
+				r.slot.writes.Add(w)
+			} else if err := r.slot.feeds[r.kind.Name].Append(ctx, w, u.events); err != nil {
+				return unreadForWrite(err)
+			}
+			return nil
+		})
+	})
 }
 
 // unreadForWrite returns the error of a write that could not read what it needs. To the object, that is a failure of the database like any other.

@@ -25,6 +25,7 @@ import (
 	"github.com/vatwork/vatwork/saved/internal/index"
 	"github.com/vatwork/vatwork/saved/internal/lease"
 	"github.com/vatwork/vatwork/saved/internal/lock"
+	"github.com/vatwork/vatwork/saved/internal/route"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 )
@@ -47,6 +48,7 @@ type Config struct {
 	IdempotencyCount int64
 
 	Find     func(ctx context.Context, node string) (storeapi.Host, error) // returns the Host of another node
+	Route    func(kind string) *route.Kind                                 // finds the receivers of messages
 	IsMember func(transport.VatID) bool                                    // of the cluster
 	Failed   func() []string                                               // see slotConfig
 	IsCutOff func() bool                                                   // see slotConfig; may be nil
@@ -75,6 +77,10 @@ type Service struct {
 
 	residents residents
 	slowWakes atomic.Int64 // reminders that have been running for slowAfter
+
+	courier        *courier
+	deliveries     sync.Map // of a token: *delivery; see deliveryHeader
+	failedMessages atomic.Uint64
 
 	failures    failures
 	failedWakes atomic.Uint64 // reminders
@@ -107,6 +113,7 @@ func Start(ctx context.Context, v *vat.Vat, c Config) (*Service, error) {
 	s.writes.Group, _ = member.(database.GroupWriter)
 	s.running, s.stop = context.WithCancelCause(context.Background())
 	s.init(s.running)
+	s.courier = newCourier(s)
 	s.slots = newSlotManager(slotConfig[*slot]{
 		Node: string(v.ID()), Member: member, Log: c.Log, Failed: c.Failed, IsCutOff: c.IsCutOff, Kinds: kinds, Missing: missing,
 		IsStopping: s.isStopping, Resume: func() { lock.Signal(s.alarmSet) },
@@ -137,6 +144,7 @@ func Start(ctx context.Context, v *vat.Vat, c Config) (*Service, error) {
 // Leave leaves all slots to other nodes, and ends the membership. It waits a few seconds for running methods, unless
 // EndStop was called.
 func (s *Service) Leave() error {
+	s.courier.stop()
 	if hasOthers := s.slots.Resign(s.running); !hasOthers && s.handover.Err() == nil {
 		s.vacate(s.handover, localOnly, s.slots.Slots()...) // Running methods may call objects in any slot.
 	}
@@ -144,6 +152,7 @@ func (s *Service) Leave() error {
 	s.slots.LeaveAll()
 	s.stop(exception.Disconnected("node %s no longer serves durable objects", s.Name))
 	s.slots.Wait()
+	s.courier.close()
 	s.tasks.Wait()
 	err := s.member.Close()
 	s.slots.TellOthers()
@@ -166,7 +175,7 @@ func (s *Service) Metrics() []prometheus.Collector {
 	}
 	failed := prometheus.CounterOpts{Name: "vatwork_objects_failed_wakes_total", Help: "Reminders of durable objects that have failed, and were tried again.", ConstLabels: kinds}
 	evicted := prometheus.CounterOpts{Name: "vatwork_objects_evictions_total", Help: "Durable objects that were shut down to make room for others.", ConstLabels: kinds}
-	return []prometheus.Collector{
+	return append(s.messageMetrics(kinds),
 		prometheus.NewCounterFunc(evicted, func() float64 { return float64(s.evictions.Load()) }),
 		gauge("database_up", "1 if the node could use the database of its durable objects at the last attempt, otherwise 0.", func() int {
 			if s.slots.Err() != nil {
@@ -183,7 +192,7 @@ func (s *Service) Metrics() []prometheus.Collector {
 			return n
 		}),
 		prometheus.NewCounterFunc(failed, func() float64 { return float64(s.failedWakes.Load()) }),
-	}
+	)
 }
 
 // headStart is how long a node that can't use the database waits before it says who has the slots. Callers take the first answer of several nodes,

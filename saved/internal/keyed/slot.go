@@ -40,6 +40,8 @@ type slot struct {
 	indexes map[string]*index.Shard // by kind; empty if the database doesn't support indexes
 
 	receipts receipts
+	outbox   outbox
+	inbox    inbox
 
 	remoteSessions syncutil.Counter // of callers from other vats
 	localSessions  syncutil.Counter
@@ -68,7 +70,10 @@ func newSlot(s *Service, number int, held database.Held) *slot {
 		context.AfterFunc(x.Lost, x.feeds[kind].Notify) // Its followers go to the next node.
 	}
 	x.beginIndexes()
+	x.outbox = outbox{slot: x, writing: lock.New()}
+	x.inbox = inbox{slot: x, writing: lock.New(), running: map[messageID]bool{}}
 	x.serve()
+	s.courier.loadSoon(&x.outbox)
 	return x
 }
 
@@ -79,6 +84,8 @@ type object struct {
 	relay *vat.Relay // Others call the object through it; nil before the first one does. Guarded by the mutex of the slot.
 
 	eviction *eviction // nil unless one is under way; guarded by the mutex of the slot
+
+	queuedMessages chan struct{} // a semaphore for maxQueuedMessages; nil before the first one. Guarded by the mutex of the slot.
 }
 
 // Shutdown implements activation.Backend.

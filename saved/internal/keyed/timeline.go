@@ -62,5 +62,14 @@ func (r *record) describe(u *update, next schedule) string {
 	if len(u.events) > 0 {
 		changes = append(changes, fmt.Sprintf("events: %d", len(u.events)))
 	}
+	for _, m := range u.messages[:min(len(u.messages), most)] {
+		changes = append(changes, "a message to "+dormant.Path(m.to.String()))
+	}
+	if len(u.messages) > most {
+		changes = append(changes, fmt.Sprintf("%d more messages", len(u.messages)-most))
+	}
+	if u.delivery != nil {
+		changes = append(changes, "the receipt of a message")
+	}
 	return cmp.Or(strings.Join(changes, ", "), "only the outcome of a call")
 }

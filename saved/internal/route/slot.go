@@ -63,6 +63,7 @@ func (s *slot) at(key string) capnp.Client {
 	if x != nil {
 		if !x.kept.IsValid() {
 			x.kept = x.relay.Client()
+			Address{s.name, key}.attachTo(x.kept)
 		}
 		if x.kept.IsValid() {
 			x.isUsed = true
@@ -75,6 +76,7 @@ func (s *slot) at(key string) capnp.Client {
 	}
 	x = &reference{isUsed: true}
 	x.kept, x.relay = vat.NewRelayWith[capnp.Client](s.vat, vat.RelayConfig{HoldWhenLost: true})
+	Address{s.name, key}.attachTo(x.kept)
 	x.drain = s.sequence.Relay(x.relay)
 	x.drain.OnToken(func() { s.hasTokens.Store(true) })
 	x.relay.Explain(s.why)

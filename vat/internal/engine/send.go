@@ -106,7 +106,7 @@ func (c *Call) send(m mode) error {
 		}
 	}
 	if err != nil {
-		return c.refuse(err)
+		return c.recordOrRefuse(err)
 	}
 	if o.TellSent(); !m.waitsForRoom() {
 		freeObject(ctx)

@@ -1,0 +1,23 @@
+package capability
+
+import "capnproto.org/go/capnp/v3"
+
+// A Recorder is a Gate that never opens, and takes the calls of its context in place of their receivers: see saved.Send.
+// The context must also be one-way.
+type Recorder interface {
+	Gate
+	// Record returns the result for the caller. It must not retain the call's target or parameters.
+	Record(RecordedCall) error
+}
+
+// A RecordedCall is a call that was not sent.
+type RecordedCall struct {
+	Target   capnp.Client
+	Method   capnp.Method
+	Params   []byte   // a message of one segment, without framing
+	Metadata []string // alternating keys and values
+	Err      error    // of a broken target or invalid parameters
+
+	HasResults    bool // always false for capnpc-go code, which doesn't tell
+	HasReferences bool
+}

@@ -1,0 +1,158 @@
+package keyed
+
+import (
+	"cmp"
+	"context"
+	"encoding/binary"
+	"fmt"
+	"slices"
+	"sort"
+	"sync/atomic"
+
+	"github.com/vatwork/vatwork/saved/database"
+	"github.com/vatwork/vatwork/saved/internal/commit"
+	"github.com/vatwork/vatwork/saved/internal/exception"
+	"github.com/vatwork/vatwork/saved/internal/lock"
+	"github.com/vatwork/vatwork/saved/internal/storage"
+)
+
+// inboxEntries, the receiver's kind, "/", the sender's kind, "/" and the sender's slot are the key of a channel's intervals.
+const inboxEntries = "d"
+
+func channelEntry(kind string, from shard) string {
+	return inboxEntries + kind + "/" + from.kind + "/" + string([]byte{byte(from.slot)})
+}
+
+// An inbox deduplicates the messages for a slot's objects.
+//
+// For each channel, it stores the set of message numbers that must never run again, in the same write as a message's
+// effects. Each message names the previous one of its channel that was still in the outbox. The numbers in between are
+// delivered, dropped or unused, so they join the set, too. The set is therefore a single interval, except for gaps where a
+// message was overtaken by those of other pairs. It never expires, and doesn't grow with the number of objects or messages.
+//
+// Objects share these entries, so each write depends on the previous one, and the inbox is read again after a failure.
+type inbox struct {
+	slot    *slot
+	isKnown atomic.Bool // false at first, and after a write has failed
+
+	writing lock.Lock            // guards the fields below
+	done    map[string]intervals // by channelEntry; assumes that all writes succeed
+	running map[messageID]bool
+	latest  *commit.Write
+}
+
+type messageID struct {
+	channel string // see channelEntry
+	number  uint64
+}
+
+func (in *inbox) loadLocked(ctx context.Context) error {
+	if in.isKnown.Load() {
+		return nil
+	}
+	_ = in.latest.Wait() // The writes after a failed one are dropped.
+	in.latest, in.done = nil, map[string]intervals{}
+	for e, err := range in.slot.Range(ctx, inboxEntries, "") {
+		switch {
+		case err != nil && !storage.IsDamaged(err):
+			return unreadEntry(err)
+		case err != nil || len(e.Value)%intervalBytes != 0: // The channel's next message replaces it.
+			in.slot.service.Log.Error("a record of delivered messages is damaged, so unacknowledged ones may take effect again",
+				"slot", in.slot.number, "key", fmt.Sprintf("%q", e.Key), "err", err)
+		default:
+			in.done[e.Key] = e.Value
+		}
+	}
+	in.isKnown.Store(true)
+	return nil
+}
+
+var (
+	errMessageRunning = exception.Disconnected("an earlier attempt to deliver the message is still running")
+	errOutOfOrder     = exception.Disconnected("the write of the previous message has failed")
+)
+
+// checkLocked reports whether a message has yet to take effect. It fails if that would be out of order.
+func (in *inbox) checkLocked(ctx context.Context, d *delivery) (isNew bool, err error) {
+	if err := in.loadLocked(ctx); err != nil {
+		return false, err
+	}
+	done := in.done[d.channel]
+	if d.follows != 0 && !done.contains(d.follows) {
+		return false, errOutOfOrder
+	}
+	return !done.contains(d.number), nil
+}
+
+// claim reports whether a message's method has to run. If so, the caller must call release later.
+func (in *inbox) claim(ctx context.Context, d *delivery) (isNew bool, err error) {
+	in.writing.Lock()
+	defer in.writing.Unlock()
+	if in.running[d.messageID] {
+		return false, errMessageRunning
+	}
+	isNew, err = in.checkLocked(ctx, d)
+	if isNew {
+		in.running[d.messageID] = true
+	}
+	return isNew, err
+}
+
+func (in *inbox) release(d *delivery) {
+	in.writing.Lock()
+	defer in.writing.Unlock()
+	delete(in.running, d.messageID)
+}
+
+// record makes w mark a message as delivered, and calls enqueue, which adds w to the write queue or fails. d may be nil.
+func (in *inbox) record(ctx context.Context, w *commit.Write, d *delivery, enqueue func() error) error {
+	if d == nil {
+		return enqueue()
+	}
+	in.writing.Lock()
+	defer in.writing.Unlock()
+	if isNew, err := in.checkLocked(ctx, d); !isNew {
+		return cmp.Or[error](err, errMessageGone)
+	}
+	next := in.done[d.channel].with(d.previous+1, d.number)
+	w.Entries = append(w.Entries, database.Entry{Key: d.channel, Value: next})
+	w.After = append(w.After, in.latest)
+	w.Ended = append(w.Ended, func(err error) {
+		if err != nil {
+			in.isKnown.Store(false)
+		}
+	})
+	if err := enqueue(); err != nil {
+		return err
+	}
+	in.done[d.channel], in.latest = next, w
+	return nil
+}
+
+// intervals is an immutable set of numbers in its stored form: the first and last number of each interval, big-endian and
+// ascending. Intervals neither overlap nor touch.
+type intervals []byte
+
+const intervalBytes = 16
+
+func (s intervals) count() int         { return len(s) / intervalBytes }
+func (s intervals) first(i int) uint64 { return binary.BigEndian.Uint64(s[i*intervalBytes:]) }
+func (s intervals) last(i int) uint64  { return binary.BigEndian.Uint64(s[i*intervalBytes+8:]) }
+
+func (s intervals) contains(n uint64) bool {
+	i := sort.Search(s.count(), func(i int) bool { return s.last(i) >= n })
+	return i < s.count() && s.first(i) <= n
+}
+
+// with returns the union of s and an interval of positive numbers.
+func (s intervals) with(first, last uint64) intervals {
+	from := sort.Search(s.count(), func(i int) bool { return s.last(i) >= first-1 })
+	to := from
+	for ; to < s.count() && s.first(to)-1 <= last; to++ {
+		first, last = min(first, s.first(to)), max(last, s.last(to))
+	}
+	var merged [intervalBytes]byte
+	binary.BigEndian.PutUint64(merged[:], first)
+	binary.BigEndian.PutUint64(merged[8:], last)
+	return slices.Concat(s[:from*intervalBytes], merged[:], s[to*intervalBytes:])
+}

@@ -1,0 +1,35 @@
+package saved
+
+import (
+	"context"
+
+	"github.com/vatwork/vatwork/saved/internal/keyed"
+)
+
+// Limits on messages between durable objects. A method that handles a message may exceed the last two by as much again,
+// so that objects with full outboxes can still reply to each other.
+const (
+	MaxMessageBytes = keyed.MaxMessageBytes // bytes in the arguments of a message from Send; beyond: the write fails
+	MaxMessages     = keyed.MaxMessages     // messages per write; beyond: the write fails
+	MaxOutbox       = keyed.MaxOutbox       // undelivered messages from one object to another; beyond: the write fails as overloaded
+	MaxShardOutbox  = keyed.MaxShardOutbox  // undelivered messages from all objects of a shard; beyond: the write fails as overloaded
+)
+
+// Send adds messages for other durable objects to a [Write] or [StartWrite]:
+//
+//	to := saved.At[bank.Account](node, "account", id)
+//	return saved.Write(ctx, saved.Recipe(next), saved.Send(func(ctx context.Context) error { return to.Credit(ctx, cents) }))
+//
+// The write runs calls once. Each call made with that function's context is recorded instead of sent, and returns at once.
+// It must be on a reference from [At], to a method without results, and without references in its arguments. Otherwise,
+// or if calls returns an error or makes no call, the write fails and changes nothing.
+//
+// A message exists if and only if its write does. It takes effect once, after all earlier messages from the same sender to
+// the same receiver, even if the sender is removed or never called again. It carries its context's trace and metadata, but
+// no deadline.
+//
+// The receiving method's writes are committed together when it returns nil, as with vat.WithIdempotencyKey. After its
+// first write, it can reach other objects only with Send. If it fails, its writes are dropped, and it is retried with a
+// backoff from one second up to an hour. To refuse a message for good, send a reply and return nil. The method can run
+// more than once, so its other side effects must be idempotent.
+func Send(calls func(ctx context.Context) error) Change { return keyed.Send(calls) }

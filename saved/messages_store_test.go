@@ -1,0 +1,195 @@
+package saved_test
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/internal/api/storeapi"
+	"github.com/vatwork/vatwork/internal/testutil/walletapi"
+	"github.com/vatwork/vatwork/nodetest"
+	. "github.com/vatwork/vatwork/saved"
+	"github.com/vatwork/vatwork/saved/archive"
+	"github.com/vatwork/vatwork/saved/database"
+)
+
+// neighborOf returns another address of the same kind in the same shard.
+func neighborOf(address string) string {
+	kind, key, _ := strings.Cut(address, "/")
+	for i := 0; ; i++ {
+		if other := fmt.Sprint(key, i, "n"); storeapi.KeyID(kind, other)[0] == storeapi.KeyID(kind, key)[0] {
+			return kind + "/" + other
+		}
+	}
+}
+
+// wantStuck checks that a node lists one stuck message, with an error.
+func (p *post) wantStuck(node, want string) {
+	p.Helper()
+	host, err := vatwork.Lookup[storeapi.Host](p.Context(), p.front, storeapi.HostName(string(p.sim.Node(node).Vat().ID())))
+	p.check(err)
+	defer host.Release()
+	if list, _, _, err := host.StuckMessages(p.Context(), "", "", 10, false); len(list) != 1 || !strings.Contains(list[0].LastError, want) {
+		p.Errorf("the stuck messages are %+v, %v, want one with the error %q", list, err, want)
+	}
+}
+
+// TestMessagesWithLostReplies loses the replies to the commits of the sender, and then of the receiver.
+func TestMessagesWithLostReplies(t *testing.T) {
+	atPost(t, func(p *post) {
+		p.deploy("solo", "filed")
+		p.sim.BreakDatabase(nodetest.DatabaseLosesReplies)
+		if p.at("shared/a").Pay(p.Context(), "filed/a", 1) == nil {
+			p.Error("Pay() succeeds without a reply")
+		}
+		p.check(p.at("filed/b").Pay(p.Context(), "shared/b", 10))
+		time.Sleep(3 * time.Second)
+		p.sim.Heal()
+		p.awaitDelivery(10 * time.Second)
+		for address, want := range map[string]int64{"shared/a": -1, "filed/a": 1, "filed/b": -10, "shared/b": 10} {
+			p.wantCents(address, want)
+		}
+	})
+}
+
+// TestMessagesOutliveSender removes and erases a sender whose messages wait. They arrive before those of its successor.
+func TestMessagesOutliveSender(t *testing.T) {
+	atPost(t, func(p *post) {
+		credit := func(ctx context.Context, w *wallet, serial int64) error {
+			return Write(ctx, Recipe(w.Funds), Send(func(ctx context.Context) error { return w.At("filed/b").Credit(ctx, "a", 1, serial) }))
+		}
+		p.scripts["last words"] = func(ctx context.Context, w *wallet) error { return errors.Join(credit(ctx, w, 3), Remove(ctx)) }
+		p.check(p.in("shared/a", func(ctx context.Context, w *wallet) error { return errors.Join(credit(ctx, w, 1), Remove(ctx)) }))
+		p.check(p.in("shared/a", func(ctx context.Context, w *wallet) error { return credit(ctx, w, 2) }))
+		p.check(Erase(p.Context(), p.front, "shared", "a"))
+		p.check(p.tell("shared/a", "shared/a", "last words", 1))
+		time.Sleep(time.Second)
+		p.sim.Restart("one")
+		p.deploy("solo", "filed")
+		p.awaitDelivery(20 * time.Second)
+		p.wantCents("filed/b", 3)
+		for key, err := range Keys(p.Context(), p.front, "shared") {
+			p.Errorf("the object %q is left: %v", key, err)
+		}
+	})
+}
+
+// A filedStore is a node's store in a file, which a test can open while the node keeps running.
+type filedStore struct {
+	*post
+	node    *vatwork.Node
+	kind    string
+	folder  string
+	service *Service
+}
+
+func (p *post) newStore(kind string) *filedStore {
+	s := &filedStore{post: p, kind: kind}
+	s.node, p.hosts = p.sim.Start(kind, func(c *vatwork.Config) { s.folder = c.Data }), append(p.hosts, kind)
+	s.serve()
+	return s
+}
+
+func (s *filedStore) serve() {
+	var err error
+	s.service, err = Serve(s.Context(), s.node, ServeOptions{}, walletapi.Kind(s.node, s.kind, s.script))
+	s.check(err)
+}
+
+func (s *filedStore) offline(f func(*archive.Folder) error) error {
+	s.check(s.service.Close())
+	defer s.serve()
+	folder, err := archive.OpenFolder(s.folder)
+	s.check(err)
+	return errors.Join(f(folder), folder.Close())
+}
+
+func (s *filedStore) export() *bytes.Reader {
+	var file bytes.Buffer
+	s.check(s.offline(func(f *archive.Folder) error { _, err := archive.Export(s.Context(), f, &file, nil); return err }))
+	return bytes.NewReader(file.Bytes())
+}
+
+func (s *filedStore) restore(file *bytes.Reader) {
+	s.check(s.offline(func(f *archive.Folder) error {
+		_, removal := archive.RemoveKind(s.Context(), f, s.kind, archive.Options{})
+		_, err := archive.Import(s.Context(), f, file, archive.Options{Only: []string{s.kind}})
+		return errors.Join(removal, err)
+	}))
+}
+
+// TestMessagesAndRestores restores the stores of a sender and a receiver, together and alone.
+func TestMessagesAndRestores(t *testing.T) {
+	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
+		var isOpen atomic.Bool
+		p := newPost(t, sim, scripts{"add": func(ctx context.Context, w *wallet) error {
+			if !isOpen.Load() {
+				return errors.New("closed")
+			}
+			return addCent(ctx, w)
+		}})
+		from, to := p.newStore("from"), p.newStore("to")
+		want := func(cents int64) {
+			t.Helper()
+			p.awaitDelivery(time.Minute)
+			p.wantCents("to/b", cents)
+		}
+		p.check(p.at("to/b").Refund(t.Context(), 100))
+		p.check(p.tell("from/a", "to/b", "add", 1))
+		undelivered, unreceived := from.export(), to.export()
+		isOpen.Store(true)
+		p.check(p.tell("from/a", "to/b", "add", 5))
+		want(106)
+
+		to.restore(to.export())
+		from.restore(undelivered) // The old message is not repeated, and a new one is not taken for a duplicate.
+		p.check(p.tell("from/a", "to/b", "add", 2))
+		want(108)
+
+		p.check(Erase(t.Context(), p.front, "to", "b")) // Nor is it repeated for the receiver's successor.
+		from.restore(undelivered)
+		want(0)
+
+		to.restore(unreceived) // Alone, the receiver loses messages like any other write.
+		want(100)
+		from.restore(undelivered)
+		want(101)
+
+		err := from.offline(func(f *archive.Folder) error {
+			_, err := archive.Import(t.Context(), f, undelivered, archive.Options{Rename: map[string]string{"from": "other"}})
+			return err
+		})
+		if err == nil || !strings.Contains(err.Error(), `undelivered message from "from/a" to "to/b"`) {
+			t.Errorf("renaming a kind with a message returns %v", err)
+		}
+	})
+}
+
+// TestMessagesLeaveNoData sends messages between short-lived objects of two shards. Two small entries remain.
+func TestMessagesLeaveNoData(t *testing.T) {
+	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
+		p := newPost(t, sim, scripts{"leave": func(ctx context.Context, _ *wallet) error { return Remove(ctx) }})
+		s := p.newStore("filed")
+		for i, from, to := 0, "filed/a", "filed/b"; i < 20; i, from, to = i+1, neighborOf(from), neighborOf(to) {
+			p.check(p.tell(from, to, "leave", 3))
+		}
+		p.awaitDelivery(time.Minute)
+		entries, size := 0, 0
+		p.check(s.offline(func(f *archive.Folder) error {
+			for row, err := range f.Snapshot(t.Context(), 0, database.Slots-1) {
+				p.check(err)
+				entries, size = entries+1, size+len(row.Value)
+			}
+			return nil
+		}))
+		if entries != 2 || size != 24 {
+			t.Errorf("the store has %d entries with %d bytes, want one reservation and one interval", entries, size)
+		}
+	})
+}
