@@ -1,5 +1,5 @@
-// Command tickets sells the seats of a show. An order calls other objects and a bank, which fails at times. Whatever crashes in between, no seat is sold
-// twice, and nobody pays without getting one.
+// Command tickets sells the seats of a show. An order exchanges messages with the show, and calls a bank, which fails at times.
+// Whatever crashes in between, no seat is sold twice, and nobody pays without getting one.
 package main
 
 import (
@@ -17,9 +17,9 @@ import (
 )
 
 func serve(ctx context.Context, node *vatwork.Node, b bank) (*saved.Service, error) {
-	return saved.Serve(ctx, node, saved.ServeOptions{IdempotencyAge: 365 * 24 * time.Hour}, // longer than any order takes
+	return saved.Serve(ctx, node, saved.ServeOptions{},
 		saved.KindOf("show", ticketapi.ShowMethods, func(_ context.Context, r ticketapi.ShowRecipe) (ticketapi.ShowServer, error) {
-			return &show{r}, nil
+			return &show{r, node}, nil
 		}),
 		saved.KindOf("order", ticketapi.OrderMethods, func(_ context.Context, r ticketapi.OrderRecipe) (ticketapi.OrderServer, error) {
 			return newOrder(r, node, b), nil

@@ -89,5 +89,6 @@ func TestRefusals(t *testing.T) {
 		if step, err := saved.At[ticketapi.Order](node, "order", c.order).Buy(ctx, "hamlet", 7); step != c.want || err != nil {
 			t.Errorf("Buy() of order %q = %v, %v, want %v", c.order, step, err, c.want)
 		}
+		nodes.Advance(0) // delivers the order's last message
 	}
 }

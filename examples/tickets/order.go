@@ -27,23 +27,24 @@ type order struct {
 
 func newOrder(recipe ticketapi.OrderRecipe, node vatwork.Finder, b bank) *order {
 	o := &order{recipe, node, b, make(chan struct{})}
-	if hasEnded(o.Step) {
+	if o.Step == ticketapi.StepSold || o.Step == ticketapi.StepRefused {
 		close(o.ended)
 	}
 	return o
 }
 
-func hasEnded(s ticketapi.Step) bool { return s == ticketapi.StepSold || s == ticketapi.StepRefused }
+func (o *order) show() ticketapi.Show { return saved.At[ticketapi.Show](o.node, "show", o.Show) }
 
-// Buy writes the order down, makes Wake run now, and waits for the outcome.
+// Buy records the order, asks the show for the seat, and waits for the outcome.
 func (o *order) Buy(ctx context.Context, show string, seat uint32) (ticketapi.Step, error) {
 	if o.Step == ticketapi.StepNone {
 		o.OrderRecipe = ticketapi.OrderRecipe{Step: ticketapi.StepReserve, Show: show, Seat: seat}
-		if err := saved.StartWrite(ctx, saved.Recipe(o.OrderRecipe), saved.Wake(saved.Now(ctx))); err != nil {
+		reserve := saved.Send(func(ctx context.Context) error { return o.show().Reserve(ctx, saved.Key(ctx), seat) })
+		if err := saved.StartWrite(ctx, saved.Recipe(o.OrderRecipe), reserve); err != nil {
 			return 0, err
 		}
 	}
-	ctx = vat.GoUntilShutdown(ctx) // lets Wake run
+	ctx = vat.GoUntilShutdown(ctx) // lets Answer run
 	select {
 	case <-o.ended:
 		return o.Step, nil
@@ -52,33 +53,17 @@ func (o *order) Buy(ctx context.Context, show string, seat uint32) (ticketapi.St
 	}
 }
 
-// Wake runs the order, unless that has ended.
-func (o *order) Wake(ctx context.Context) error {
-	if hasEnded(o.Step) {
-		return nil
-	}
-	outcome, err := o.run(ctx)
-	if err != nil {
-		return err
+// Answer handles the show's reply. If the bank fails, so does the message, and it is retried.
+func (o *order) Answer(ctx context.Context, isReserved bool) error {
+	outcome, settle := ticketapi.StepRefused, o.show().Release
+	if isReserved {
+		if err := o.bank.charge(ctx, saved.Key(ctx)); err == nil {
+			outcome, settle = ticketapi.StepSold, o.show().Sell
+		} else if !errors.Is(err, declined) {
+			return err
+		}
 	}
 	defer close(o.ended)
 	o.Step = outcome
-	return saved.StartWrite(ctx, saved.Recipe(o.OrderRecipe))
-}
-
-// run starts over after an error or a crash. The order's key is the idempotency key, so no step takes effect twice.
-func (o *order) run(ctx context.Context) (ticketapi.Step, error) {
-	show, key := saved.At[ticketapi.Show](o.node, "show", o.Show), saved.Key(ctx)
-	ctx = vat.WithIdempotencyKey(ctx, key)
-	if err := show.Reserve(ctx, key, o.Seat); errors.Is(err, taken) {
-		return ticketapi.StepRefused, nil
-	} else if err != nil {
-		return 0, err
-	}
-	if err := o.bank.charge(ctx, key); errors.Is(err, declined) {
-		return ticketapi.StepRefused, show.Release(ctx, key)
-	} else if err != nil {
-		return 0, err
-	}
-	return ticketapi.StepSold, show.Sell(ctx, key)
+	return saved.StartWrite(ctx, saved.Recipe(o.OrderRecipe), saved.Send(func(ctx context.Context) error { return settle(ctx, saved.Key(ctx)) }))
 }

@@ -2,25 +2,26 @@ package main
 
 import (
 	"context"
-	"fmt"
 	"slices"
 
+	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/tickets/ticketapi"
 	"github.com/vatwork/vatwork/saved"
-	"github.com/vatwork/vatwork/vat"
 )
 
-const taken vat.ErrorCode = "the seat is taken"
-
 // A show keeps the seats that are reserved or sold.
-type show struct{ ticketapi.ShowRecipe }
+type show struct {
+	ticketapi.ShowRecipe
+	node vatwork.Finder
+}
 
 func (s *show) Reserve(ctx context.Context, order string, number uint32) error {
-	if slices.ContainsFunc(s.Seats, func(x ticketapi.Seat) bool { return x.Number == number }) {
-		return fmt.Errorf("seat %d: %w", number, taken)
+	isFree := !slices.ContainsFunc(s.Seats, func(x ticketapi.Seat) bool { return x.Number == number })
+	if isFree {
+		s.Seats = append(s.Seats, ticketapi.Seat{Number: number, Order: order})
 	}
-	s.Seats = append(s.Seats, ticketapi.Seat{Number: number, Order: order})
-	return saved.StartWrite(ctx, saved.Recipe(s.ShowRecipe))
+	to := saved.At[ticketapi.Order](s.node, "order", order)
+	return saved.StartWrite(ctx, saved.Recipe(s.ShowRecipe), saved.Send(func(ctx context.Context) error { return to.Answer(ctx, isFree) }))
 }
 
 func (s *show) Sell(ctx context.Context, order string) error {

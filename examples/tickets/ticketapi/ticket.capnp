@@ -3,6 +3,7 @@
 
 interface Show {
   reserve @0 (order :Text, seat :UInt32);
+  # Replies with Order.answer.
   sell @1 (order :Text);
   release @2 (order :Text);
 }
@@ -10,6 +11,8 @@ interface Show {
 interface Order {
   buy @0 (show :Text, seat :UInt32) -> (step :Step);
   # Returns when the seat is sold or refused. It can be called again.
+
+  answer @1 (isReserved :Bool);
 }
 
 enum Step {

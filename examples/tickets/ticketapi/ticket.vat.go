@@ -12,6 +12,7 @@ import (
 
 type Show struct{ ref.Ref }
 
+// Replies with Order.answer.
 func (x Show) Reserve(ctx context.Context, order string, seat uint32) error {
 	c := ref.Begin(ctx, x.Ref, &show_reserve, capnp.ObjectSize{DataSize: 8, PointerCount: 1}, len(order))
 	p := c.Params()
@@ -34,6 +35,7 @@ func (x Show) Release(ctx context.Context, order string) error {
 
 // ShowServer has the methods of an object.
 type ShowServer interface {
+	// Replies with Order.answer.
 	Reserve(ctx context.Context, order string, seat uint32) error
 	Sell(ctx context.Context, order string) error
 	Release(ctx context.Context, order string) error
@@ -88,26 +90,22 @@ func (x Order) Buy(ctx context.Context, show string, seat uint32) (step Step, er
 	return Step(r.Uint16(0)), r.Err()
 }
 
+func (x Order) Answer(ctx context.Context, isReserved bool) error {
+	c := ref.Begin(ctx, x.Ref, &order_answer, capnp.ObjectSize{DataSize: 8}, 0)
+	c.Params().SetBool(0, isReserved)
+	return ref.Run(c)
+}
+
 // OrderServer has the methods of an object.
 type OrderServer interface {
 	// Returns when the seat is sold or refused. It can be called again.
 	Buy(ctx context.Context, show string, seat uint32) (step Step, err error)
+	Answer(ctx context.Context, isReserved bool) error
 }
 
 // NewOrder returns a reference to a new object, which runs its calls one at a time.
 func NewOrder(s OrderServer) Order {
 	return Order{Ref: ref.New(OrderMethods(nil, s), s)}
-}
-
-// OrderFunc returns a new Order that calls f for Buy.
-func OrderFunc(f func(ctx context.Context, show string, seat uint32) (step Step, err error)) Order {
-	return NewOrder(order_func(f))
-}
-
-type order_func func(ctx context.Context, show string, seat uint32) (step Step, err error)
-
-func (f order_func) Buy(ctx context.Context, show string, seat uint32) (step Step, err error) {
-	return f(ctx, show, seat)
 }
 
 // OrderMethods adds the methods of s, for vat.Spawn and saved.KindOf.
@@ -127,6 +125,14 @@ func OrderMethods(all []ref.Method, s OrderServer) []ref.Method {
 			r := c.Results(capnp.ObjectSize{DataSize: 8}, 0)
 			r.SetUint16(0, uint16(step))
 			return r.Err()
+		}),
+		ref.Handle(&order_answer, func(ctx context.Context, c *ref.Incoming) error {
+			p := c.Params()
+			isReserved := p.Bool(0)
+			if err := p.Err(); err != nil {
+				return err
+			}
+			return s.Answer(ctx, isReserved)
 		}),
 	)
 }
@@ -214,6 +220,7 @@ var (
 	show_sell    = capnp.Method{InterfaceID: 0xa3230486d288418c, MethodID: 1, InterfaceName: "ticket.capnp:Show", MethodName: "sell"}
 	show_release = capnp.Method{InterfaceID: 0xa3230486d288418c, MethodID: 2, InterfaceName: "ticket.capnp:Show", MethodName: "release"}
 	order_buy    = capnp.Method{InterfaceID: 0xbf570ab8bc24c5a0, MethodID: 0, InterfaceName: "ticket.capnp:Order", MethodName: "buy"}
+	order_answer = capnp.Method{InterfaceID: 0xbf570ab8bc24c5a0, MethodID: 1, InterfaceName: "ticket.capnp:Order", MethodName: "answer"}
 )
 
 // RegisterSchema registers the schema. Pass it to vatwork.WithSchema.
@@ -222,16 +229,18 @@ func RegisterSchema(to *schemas.Registry) {
 }
 
 const capnp_schema = `
-eNqclV1oHFUUx8+5d2YntFnHm9niB4Y0TSLN0CRNq6BFTYxGjWiaScRqqR+z2avZupudzswaQx8WIkixFmqEgqLQakEQtCA+KLRWikXxwWKhSJA+tNIHfZKC
-L0Wccmd3PrK73ezmaWdnzsfvnvM/525/n4xKw8khGYjxkJzwHth77OrBTvVHQAWIdo3s146Q14F67z166OI7Us9nwJI0MgLUXqLL2iWiAGi/kZ+0CaoAeL+m
-lg4fH3v7AhgdiAAyKgA7V+gGBNQMugDo7S8d/iuV+PRzYB0IIInvV2gHguSll/5N7Fn66mT5i++q9UvXAbXLdATQ2/bd5jNnD379c+SpDUg3QPK6Lr7yYu8L
-2/6JOe48IPk5+yTh+d/vG9NXvz/0TSznouTnPH6+9/S3G/acrTncl9JHWtHPcUB6UvtQPHn7Tp47dub8vlNgaBgRyoLwhCTONtnz9+lX3y18UTHw3fPyDUCt
-WxYckxMvXxh6JPcxsCRZle2KvKxxWZib8ilA78jzf9y9sfT0UWBJjAzLCYcT57QV3/aSH/SJ6z1Ht04+dgKMJNYYX0ssa30J8dSdEIH//+GOTX/eO/xBXeNP
-lF+0y77xim/M3zLzVo470pCbnX2Du07l17SylafBWdOat8C4EzGmk349Vte+HbFjd+uxo3XujdhZpx6xsbvS6sxcYaFrt53htjrjcssT/6f5bBaoxdUZbrqe
-/3Gaz4KStbgX8IAqiJpG3+UnmkI02qkc0y8GMmXGGBA2riCG+sRAiOxBHQgbUJCEEsRAaqxb+G1SSjZ3uP0mH0XV4bncKJZsnuOmw0dxCjHERh9mZq6ACyF7
-Yi12gT5Yid87ZdqKmXeMNioBSAjA+ncAGL0Uje0EEVNCkWxABzC2UjTuI9hVEBXEdiDYDgLPdLENCLZBxEXrJjLzDsA6Oae5oxZzrtMoxTR3ijkXnRZTiAKH
-eIYUFiIpCtFG0UhVHzqEINVRuvww6wEI4W8Ve3rEt3BaLqCvm7DRLZ2P1o2zvj6W3Rv3MbRZ3cc1x7E88mIeJX8eg5WLwWplbAsQJitKurhYb4R22xnK7ebP
-5OcbTBcXI+HEJkhvPEGqM1dYaDxApDpLq8KKXINqxjuvR51XHZdbqEbbFhDVBiQ1MmxiV7rcEr25BwkAe1YXKdj4GAAS9vAWAKTsfvFSYgPipcz6xL8E6xwD
-UOcL8zzYhoplLvr7MNiGqlPIZUo2f63o8Ez1VnQ5Rhtdbkal4qagFi/rqGZMegl2iWY5eBvgFEW8PbqIAMXLkEBZFdLiEGCsXStuuuV7Jcg/vgvAGKVoPBOp
-aUIwPU7RmCLIyOZUubDC8CmKxnMER+aL+TS3A12tHu+RrDNTyGUQgSBCzW3CTXSbr1twn4rrtApcrwOux8ExFSoiAL+FHFsbmUrR4WYAAAD//84vLZ4=
+eNqcll9oHNUXx8+5d2ZnabO/+d3MFhs1pGkSaZYmbRoDJhCzjY1Y/6SZjVgNxTqbXM3WTXbdmTWGIsEUtViFEjEP4kOjBYlQS0XBQmulGLSKFvuSBwWh0gcL
+ghT6YBFH7uzOn2w2fzZPOzv3nHs+59zvuWd2/0riUlvkNxmIvk8O2Q8MzV4/Wqt+A6gA0brpEe0GeQGo/fbe49fekBo+AhahvhGg9gWd0VqoAqA102+1OfFk
+/xSdPnGq99hV0KsRAWRUANrbpE0IqM3TCUD7yNSJP6KhDz8GVo0AkljvlKoRJDs5fTt0cPrT04UVx1V7TboFqHVIPYD2zvPbLl46+tl3vqf2unQHJLvu2uFn
+Gp/e+VfAsf1KIearjuc/i5uT1786/nkg5s+FmKcWGi98uengpWXJtcjvaz86Ma5Ib2o1skju0OnLsxcXDp0FXfOS0+ZlQVgvi9z6G25eeO6tzCdFA8f9T/kO
+oDYnC46Fxa5zx/jse4H19o6QA3rDMTh8z94f6m8+tghMc9e7Qw5o//5nr+56MP0BsAhZegqhGa0zJCJ1hM4C2u889cvdm6cePQksgr5hgVVWLmtnHNv5kAj3
+8K2Gkzv6H5oDPYLLjM8rM9rfjvFtZ+N/v75ry+/3tb1b1vil8PfaOUU8nVGEMX/FGMumuSntslLDL3LLLP4a2VTxqXXYyI5nQd+KGJBYcyxwJE17AmnXxwKp
+1Q757Kw25rOxmqQ6OJqZqDuQG+E5ddDiWVv8T/DhFNAsVwe5YdnOYoIPg5LKctvlAVUQrRu9ywk0gKhXUTkgfXQVzvReIKxPQfSkja6GWWcMCGtRkHjqRVel
+rF74bVGmctzkuZd5HFWTp9NxnMrxNDdMHscBRA8bHZjB0QxOeOyhtdgFemtx/8YBI6cYY6YephKAhACseQ+A3khR300QMSrEylpiAPoOivr9BOsyooJYBQSr
+QOAZFoaBYBh8Llo2kDFmAmyQM8FNNZ+2zNVCJLiZT1toVhhCFNjD0yWvEBFRiDBFPVqatAdBSnepc7bZCIAHv9LeiR7Hwqy4gI5uvIOuKD9adp+NnWPBffVz
+9GyWnuOa7VhoedGPYacf3dsa3VuZtW0HwppEP7oXMboXLqvpAsIiipLMT8axxxg3J3iuXJ8dyI1Qnlt/4g5UazI/6asr0Gax1dtMNUczE6t3GSmNUqn6fFe3
+5EF5xHx5qKbFs6j6VzIgqquQVK7Vgm+h9uW0OgSgV1HUtxK0U2bC6XigfAQRCOIyyZZuV6Fkl7ivINlSmwol68wnodh7kQCwJ2KipqyvFwAJ694OgJR1iJcS
+axEvZdYk/oVYbS+AOp4Z5+6MULLGpDMl3Bmhmpn0yFSOP583+UjprLA4+nNOXk/vivlJs1ywlrk8GgnWCXWa+D/AAYr4f388A4qXHoGyZMssBxdj7VpxwypM
+Wzd+XxeAHqeoP+63z37BtI+iPkCQkW3RQmGF4SMU9ScJ9oznx5I85zbS0kuvJ2UOZtLLBVWsGzfQWn/d3K8M8ZFRAh4rAx4LgmPUU4QLvkL/VXZHFIsO/wUA
+AP//1KybaA==
 `
