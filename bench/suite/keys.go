@@ -27,14 +27,10 @@ const keyHosts = 3
 // where all of these objects sleep, for calls on them. The grains of protoactor-go get the same calls.
 func setUpKeys(ctx context.Context, s *benchRun) {
 	s.addGrains(ctx)
-	database, err := pg.NewServer()
-	if errors.Is(err, pg.ErrMissing) {
-		s.report("%v", err)
+	database := s.startPostgres()
+	if database == nil {
 		return
 	}
-	check(err)
-	s.atEnd(func() error { database.Remove(); return nil })
-	check(database.Create())
 	s.fillRooms(ctx, database.Address())
 	client := s.serveRooms(ctx, database.Address())
 	published, held := vatwork.Find[chat.Room](client, "room"), room(client, "held")
@@ -44,6 +40,19 @@ func setUpKeys(ctx context.Context, s *benchRun) {
 	var next atomic.Int64 // Objects beyond Config.Many are new ones, which take as long.
 	s.addOwn(firstCall, "tcp", func(ctx context.Context) error { return callRoom(ctx, room(client, roomKey(next.Add(1)))) }, 1)
 	s.addWrites(ctx, client, database.Address())
+}
+
+// startPostgres starts a server for the run. It returns nil if PostgreSQL is not installed.
+func (s *benchRun) startPostgres() *pg.Server {
+	database, err := pg.NewServer()
+	if errors.Is(err, pg.ErrMissing) {
+		s.report("%v", err)
+		return nil
+	}
+	check(err)
+	s.atEnd(func() error { database.Remove(); return nil })
+	check(database.Create())
+	return database
 }
 
 // Cases that Vatwork and protoactor-go have in common.

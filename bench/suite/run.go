@@ -52,6 +52,7 @@ var Benches = []Bench{
 	{"scale", "what it costs to have many", 30, setUpScale},
 	{"saved", "references that outlive their host are saved and restored", 30, setUpSaved},
 	{"keys", "calls on durable objects, which three nodes share in PostgreSQL", 60, setUpKeys},
+	{"transfers", "messages between durable objects in PostgreSQL, beside SQL transactions", 60, setUpTransfers},
 	{"web", "a call of a page, over one WebSocket", 30, setUpWeb},
 }
 

@@ -2,12 +2,14 @@ package suite
 
 import (
 	"context"
+	"crypto/rand"
 	"database/sql"
 	"sync/atomic"
 
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/saved/chat"
 	"github.com/vatwork/vatwork/saved"
+	"github.com/vatwork/vatwork/vat"
 )
 
 // A tally is an object by key that counts its calls on disk. The text of a call says how it writes.
@@ -55,6 +57,10 @@ func (s *benchRun) addWrites(ctx context.Context, client *vatwork.Node, database
 		for _, how := range []string{byStartWrite, byWrite} {
 			add(how, func(ctx context.Context, object int) error { _, err := tallies[object].Say(ctx, how); return err })
 		}
+		add("StartWrite with keys", func(ctx context.Context, object int) error {
+			_, err := tallies[object].Say(vat.WithIdempotencyKey(ctx, rand.Text()), byStartWrite)
+			return err
+		})
 		add("plain SQL", func(ctx context.Context, object int) error { _, err := update.ExecContext(ctx, object); return err })
 	}
 }
