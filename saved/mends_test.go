@@ -24,7 +24,7 @@ func TestRulesMatter(t *testing.T) {
 		{"results wait for the disk", "internal/activation/gate.go", "	return a.await(w)\n", "	return nil\n"},
 		{"calls wait for the disk", "../vat/internal/engine/send.go", "capability.PassGate(c.ctx)", "capability.PassGate(context.Background())"},
 		{"a write is dropped after a failed one", "internal/keyed/record.go", ", After: []*commit.Write{r.latest}", ""},
-		{"a refused write fails its method", "internal/keyed/method.go", "if err != nil {\n			return nil, err\n		}\n		u.own", "if err != nil {\n			return nil, nil\n		}\n		u.own"},
+		{"a refused write fails its method", "internal/keyed/method.go", "return a.Refuse(ctx, err)\n	}\n	u.own", "return nil\n	}\n	u.own"},
 		{"an unsure write can set a time to wake", "internal/keyed/record.go", "func(error) { r.setAlarms(planned, u.reminders) }", "func(err error) {\nif err == nil { r.setAlarms(planned, u.reminders) } }"},
 		{"reminders are read again after an unsure write", "internal/keyed/record.go", "		r.schedule = nil\n", ""},
 		{"events are dropped after a failed write", "internal/keyed/feed.go", "	w.After = append(w.After, f.latest)\n", ""},

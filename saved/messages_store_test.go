@@ -10,13 +10,18 @@ import (
 	"testing"
 	"time"
 
+	"go.opentelemetry.io/otel/sdk/trace"
+	"go.opentelemetry.io/otel/sdk/trace/tracetest"
+
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
+	"github.com/vatwork/vatwork/internal/osutil/clock"
 	"github.com/vatwork/vatwork/internal/testutil/walletapi"
 	"github.com/vatwork/vatwork/nodetest"
 	. "github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/saved/archive"
 	"github.com/vatwork/vatwork/saved/database"
+	"github.com/vatwork/vatwork/vat/telemetry"
 )
 
 // neighborOf returns another address of the same kind in the same shard.
@@ -76,6 +81,45 @@ func TestMessagesOutliveSender(t *testing.T) {
 		p.wantCents("filed/b", 3)
 		for key, err := range Keys(p.Context(), p.front, "shared") {
 			p.Errorf("the object %q is left: %v", key, err)
+		}
+	})
+}
+
+// TestMessagesAfterClockGoesBack restarts a sender with an earlier time. Its new message is not taken for an old one.
+func TestMessagesAfterClockGoesBack(t *testing.T) {
+	atPost(t, func(p *post) {
+		p.check(p.at("shared/a").Pay(p.Context(), "shared/b", 1))
+		p.awaitDelivery(0)
+		clock.Of(p.front.Vat()).Set(time.Now().Add(-time.Hour))
+		p.sim.Restart("one")
+		p.check(p.at("shared/a").Pay(p.Context(), "shared/b", 1))
+		p.awaitDelivery(0)
+		p.wantCents("shared/b", 2)
+	})
+}
+
+// TestTraceThroughMessages follows a payment and its refund, although the first message has waited on disk for a restart.
+func TestTraceThroughMessages(t *testing.T) {
+	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
+		p, spans := newPost(t, sim, nil), tracetest.NewSpanRecorder()
+		traced := func(c *vatwork.Config) {
+			var err error
+			c.Telemetry, err = telemetry.New(telemetry.Config{TracerProvider: trace.NewTracerProvider(trace.WithSpanProcessor(spans))})
+			p.check(err)
+		}
+		p.deploy("one", "shared", traced)
+		p.check(p.at("shared/a").Pay(t.Context(), "filed/7", 1))
+		sim.Restart("one")
+		p.deploy("solo", "filed", traced)
+		p.awaitDelivery(time.Minute)
+		traces := map[string]string{} // by method
+		for _, s := range spans.Ended() {
+			if _, method, is := strings.Cut(s.Name(), "Wallet."); is && s.SpanKind().String() == "server" {
+				traces[method] = s.SpanContext().TraceID().String()
+			}
+		}
+		if id := traces["pay"]; id == "" || traces["credit"] != id || traces["refund"] != id {
+			t.Errorf("the traces are %v, want the same for three methods", traces)
 		}
 	})
 }

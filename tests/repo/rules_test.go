@@ -35,6 +35,8 @@ var mayImport = map[string][]string{
 	"internal/control":           {"internal/api", "internal/node", "cluster", "vat/names", "vat", "transport", "actors", "internal"},
 	"internal/node/telemetry":    {"internal/capability", "internal/control", "internal/api", "internal/node", "cluster", "vat/names", "vat", "transport", "internal"},
 
+	"internal/testutil/walletapi": {".", "saved", "vat"},
+
 	".":        {"internal/control", "internal/node", "internal/node/telemetry", "internal/api", "cluster", "vat/names", "vat", "transport", "internal"},
 	"saved":    {".", "saved/savedapi", "internal/capability", "internal/capability/follow", "internal/api/revision", "internal/node", "internal/api", "vat/names", "vat", "cluster", "transport", "actors", "internal"},
 	"nodetest": {".", "saved", "vat", "cluster", "transport", "internal", "internal/node/telemetry", "internal/sim"},
@@ -42,7 +44,7 @@ var mayImport = map[string][]string{
 	"web":      {".", "vat", "actors", "internal"},
 	"tests":    {"vat"},
 	"examples": {".", "saved", "settings", "web", "web/client", "vat", "cluster", "transport", "actors"},
-	"bench":    {".", "saved", "web", "vat", "cluster", "transport", "actors", "examples", "internal", "internal/testutil"},
+	"bench":    {".", "saved", "web", "vat", "cluster", "transport", "actors", "examples", "internal", "internal/testutil", "internal/testutil/walletapi"},
 	"cmd": {".", "compiler", "saved", "internal/api", "settings", "vat/names", "vat", "cluster", "transport", "actors", "examples",
 		"internal", "internal/control", "internal/node", "internal/testutil"},
 }

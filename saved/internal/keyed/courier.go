@@ -3,6 +3,7 @@ package keyed
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
 	"time"
@@ -10,8 +11,10 @@ import (
 	"capnproto.org/go/capnp/v3/exc"
 
 	"github.com/vatwork/vatwork/internal/api/storeapi"
+	"github.com/vatwork/vatwork/internal/lifecycle/stop"
 	"github.com/vatwork/vatwork/internal/osutil/clock"
 	"github.com/vatwork/vatwork/saved/internal/route"
+	"github.com/vatwork/vatwork/vat"
 )
 
 // Like reminders, deliveries start a few at a time, and one that takes longer than slowAfter gives up its place.
@@ -25,6 +28,9 @@ var (
 	failurePauses = clock.Backoff{First: time.Second, Max: maxPause}
 	refusalPauses = clock.Backoff{First: 20 * time.Millisecond, Max: 5 * time.Second}
 )
+
+// A stopping node doesn't wait for its deliveries, because the next owner of the outbox repeats them.
+func init() { stop.Declare(stop.Background, storeapi.HostMethods(nil, nil), "deliver") }
 
 // A courier delivers the messages of a node's outboxes.
 //
@@ -258,7 +264,10 @@ func (c *courier) send(ctx context.Context, to route.Address, from shard, batch 
 		result, err = host.Deliver(ctx, to.Kind, to.Key, from.kind, uint16(from.slot), batch)
 		return err
 	})
-	if exc.IsType(err, exc.Unimplemented) {
+	switch {
+	case errors.Is(err, vat.NoSuchName):
+		err = fmt.Errorf("no node serves the receiver: %w", err)
+	case exc.IsType(err, exc.Unimplemented):
 		err = errors.New("the receiver is at a node of an earlier release, which can't take messages: update that node")
 	}
 	return result, err

@@ -58,7 +58,7 @@ func (in *inbox) loadLocked(ctx context.Context) error {
 			return unreadEntry(err)
 		case err != nil || len(e.Value)%intervalBytes != 0: // The channel's next message replaces it.
 			in.slot.service.Log.Error("a record of delivered messages is damaged, so unacknowledged ones may take effect again",
-				"slot", in.slot.number, "key", fmt.Sprintf("%q", e.Key), "err", err)
+				"shard", in.slot.number, "key", fmt.Sprintf("%q", e.Key), "err", err)
 		default:
 			in.done[e.Key] = e.Value
 		}

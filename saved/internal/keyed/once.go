@@ -200,11 +200,11 @@ var errReturned = errors.New("saved: nothing is written: the method has returned
 // hold adds changes to those that are committed when the method returns. The limits of one write apply to all of them.
 func (c *onceCall) hold(ctx context.Context, changes []Change) error {
 	u, err := c.object.collect(ctx, changes)
-	if err != nil {
-		return err
-	}
-	u.ownValues()
 	return c.change(ctx, func(held update) (*update, error) {
+		if err != nil {
+			return nil, err
+		}
+		u.ownValues()
 		held.merge(u)
 		if err := held.checkLimits(); err != nil {
 			return nil, activation.Unsupported(fmt.Sprintf("the method's changes have to fit into one write together: %v", err))

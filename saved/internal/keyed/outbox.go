@@ -75,7 +75,7 @@ func (o *outbox) loadLocked(ctx context.Context) (*backlog, error) {
 			o.last = max(o.last, n)
 			b.add(route.Address{Kind: kind, Key: m.Sender}, n, outgoing{route.Address{Kind: m.Kind, Key: m.Key}, m.Sent, e.Value})
 		default:
-			s.Log.Error("an entry of the outbox is damaged and was skipped", "slot", o.slot.number, "key", fmt.Sprintf("%q", e.Key), "err", err)
+			s.Log.Error("an entry of the outbox is damaged and was skipped", "shard", o.slot.number, "key", fmt.Sprintf("%q", e.Key), "err", err)
 		}
 	}
 	o.backlog = b
