@@ -25,12 +25,12 @@ func (h *Host) call(ctx context.Context, id capnp.Method, c *server.Call) error 
 		return err
 	}
 	defer x.release()
-	if b, ok := ctx.(Beginner); ok {
-		b.Begins(x)
-	}
 	m := x.methods.find(id)
 	if m == nil {
 		return capnp.Unimplemented(fmt.Sprintf("%s has no method %s", h.Name(), id.String()))
+	}
+	if b, ok := ctx.(Beginner); ok {
+		b.Begins(x)
 	}
 	err = h.guard(ctx, x, m, c)
 	if err != nil && x.Err() != nil && errors.Is(err, context.Canceled) {

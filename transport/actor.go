@@ -196,7 +196,10 @@ func (a *Actor) start() {
 	a.state = actorOpen
 	a.startHeartbeatsLocked()
 	a.goroutines.Add(1)
-	go a.ReadOn()
+	go func() {
+		pool.ClearLabels() // The connection outlives the call that caused it, and its reader runs methods.
+		a.ReadOn()
+	}()
 	a.goroutines.Go(func() { a.directionEnded(a.outbox.run()) })
 }
 

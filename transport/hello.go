@@ -63,12 +63,14 @@ const (
 	featureDrainTokens Features = 1 << vatnet.Feature_drainTokens
 	// featureHeartbeats lets a vat that listens nowhere notice a hung peer.
 	featureHeartbeats Features = 1 << vatnet.Feature_heartbeats
+	// featureRefusals lets exceptions of every type have the code NotRun.
+	featureRefusals Features = 1 << vatnet.Feature_refusals
 
 	// AllFeatures is every feature of this version.
 	AllFeatures = FeatureHandoff | FeatureKeptResults | FeatureForwardedContacts | FeatureCallForwarding |
 		FeatureResultsToYourself | FeatureOwnDialect | FeatureCallContext | FeatureDeadlockProbes | FeatureIdempotencyKeys |
 		FeatureWatches | FeatureBatches | FeatureDefaultForwarding | FeatureMailboxLimits | featureMessageBudget | featureDrainTokens |
-		featureHeartbeats
+		featureHeartbeats | featureRefusals
 )
 
 // Has reports whether every feature of x is in f.

@@ -93,6 +93,10 @@ enum Feature {
   heartbeats @15;
   # If the peer's Hello has dialsOnly, the vat sends it something at least every three seconds. A heartbeat is a frame of
   # one segment with only a null pointer, which the peer drops.
+
+  refusals @16;
+  # An exception of any type may have the error code "not run". The vat removes the code before it passes an exception on as
+  # the outcome of a method that has run, or of its tail call. Other peers get the code only with the type disconnected.
 }
 
 const abortIdle :Text = "idle";

@@ -76,9 +76,7 @@ func (c *Call) newDirect(b *binding) *direct {
 	d.entry = b.entryFor(&d.Incoming)
 	d.args, d.params.Refs = c.paramContent(), c.params.Refs
 	c.isDirect, c.local.Owner, c.local.Content, c.params.Refs = true, d, nil, nil
-	if b.e.IsObserved() {
-		d.began = b.e.Uptime()
-	}
+	d.arrive(c.receipt.began)
 	for _, p := range c.pipelined {
 		p.ref.e.Store(c.e)
 		p.ref.promisedBy.Store(d)
@@ -192,7 +190,7 @@ func (d *direct) answer() bool {
 
 	var err error
 	if d.err != nil {
-		err = fault.ExceptionOf(d.err).AfterRun()
+		err = fault.Outcome(d.err, d.isRefused)
 	}
 	if err == nil && c.mode.returnsResults() {
 		d.results.share(d.e)

@@ -119,6 +119,7 @@ func (b *binding) take(c *session.Call) *Incoming {
 		m.params.Refs = append(m.params.Refs, newSettledRef(b.e, d))
 	}
 	c.Content, c.Caps = nil, nil
+	m.arrive(0)
 	return m
 }
 

@@ -289,14 +289,17 @@ func (x *Message) conclude() {
 		f.view.Release() // Code of capnpc-go may have put clients there.
 		f.refs = [2]*Ref{}
 	}
+	var err error
+	if f.err != nil {
+		err = fault.Outcome(f.err, f.isRefused)
+	}
 	if u.batch != nil {
-		u.batch.failed(f.memory.Method, int(f.index), f.err)
+		u.batch.failed(f.memory.Method, int(f.index), err)
 		u.batch.messagesEnded(1)
 		return
 	}
-	var err error
-	if f.err != nil {
-		err = fault.OfCall(u.method, "", f.err)
+	if err != nil {
+		err = fault.OfCall(u.method, "", err)
 	}
 	u.report(0, err)
 	if err != nil {

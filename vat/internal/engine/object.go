@@ -217,7 +217,6 @@ func (b *binding) self() *Ref {
 
 // entryFor returns the mailbox entry for a call. Only actors refuse calls: the limits of their callers bound the others.
 func (b *binding) entryFor(m *Incoming) mailbox.Entry {
-	m.arrive(0)
 	return mailbox.Entry{Work: m, Kind: b.kindOf(m.call), Bytes: uint32(m.call.Size)}
 }
 

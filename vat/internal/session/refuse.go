@@ -54,5 +54,8 @@ func (s *Session) forPeer(e *rpc.Exception) *rpc.Exception {
 		closing.Details = e.Details
 		return closing
 	}
-	return e.ForOlderPeer()
+	if !s.has(Refusals) {
+		return e.ForOlderPeer()
+	}
+	return e
 }

@@ -77,7 +77,7 @@ const (
 
 // Features are what both ends of a session can do, beyond level 1. They have the same bits as
 // transport.Features.
-type Features uint16
+type Features uint32
 
 const (
 	// Handoff is level 3: Provide, Accept, and Disembargo with context.accept.
@@ -113,6 +113,8 @@ const (
 	DrainTokens
 	// Heartbeats concerns only the transport.
 	Heartbeats
+	// Refusals means that the peer never passes the code rpc.NotRun on as the outcome of a method that has run.
+	Refusals
 
 	AllFeatures = 1<<iota - 1
 )
