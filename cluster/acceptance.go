@@ -66,13 +66,13 @@ func (n *Node) noteAcceptance(peers []*memberlist.Node, now time.Time) (own *ann
 	return nil
 }
 
-// Accepted returns nil if other members accept this node, or if it is alone. Otherwise the error wraps a *[Refusal] and
-// identifies the vat that holds its name. The node keeps trying.
+// Accepted returns nil if other members accept this node, or if none answers. If another vat holds its name, the error wraps
+// a *[Refusal]. It also fails for a new node whose seeds have other gossip keys or another cluster name. The node keeps trying.
 func (n *Node) Accepted() error {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
 	if !n.acceptance.isRefused() {
-		return nil
+		return n.turnedAwayLocked()
 	}
 	return n.refusalLocked()
 }

@@ -112,7 +112,7 @@ func (n *Node) joinAny(ctx context.Context, addresses []string) (err error) {
 		if len(addresses) > 0 && ctx.Err() == nil {
 			address := addresses[0]
 			addresses, pending, next = addresses[1:], pending+1, time.After(n.cfg.Timing.ProbeTimeout/2)
-			n.spawnFor(results, func() error { return n.exchange(address) })
+			n.spawnFor(results, func() error { return n.exchangeWithSeed(address) })
 		}
 		select {
 		case err = <-results:
@@ -161,7 +161,6 @@ func (n *Node) resolve(ctx context.Context, seed string) ([]string, error) {
 }
 
 // explainJoin adds advice to an error about encryption, or about a connection that the other side closed.
-// It has to read the text, because memberlist's errors have no types.
 func explainJoin(err error) error {
 	if err == nil {
 		return nil
@@ -169,12 +168,11 @@ func explainJoin(err error) error {
 	if one := errors.Unwrap(err); one != nil { // memberlist returns a list, and its text has several lines.
 		err = one
 	}
-	has := func(text string) bool { return strings.Contains(err.Error(), text) }
 	switch {
-	case has("decrypt"), has("encrypt"):
+	case saysWrongKey(err):
 		return fmt.Errorf("that member has other gossip keys, which is the default for another user or machine: "+
 			"give all nodes the same keys: %w", err)
-	case has("EOF"), osutil.SaysErrno(err, syscall.ECONNRESET):
+	case saysClosed(err):
 		return fmt.Errorf("something listens there, but it is not the gossip of a member of this cluster: give the gossip address of a member, "+
 			"not the address of its vat, and all nodes the same name of the cluster: %w", err)
 	}

@@ -50,8 +50,9 @@ type Node struct {
 	refused    map[Cause]uint64
 	visits     map[*visit]bool // the visits in progress
 	acceptance acceptance
-	goodbye    *goodbye  // the goodbye of this node, or nil
-	asked      time.Time // see askMember
+	turnedAway map[string]error // by the address of a seed; nil once the node is established: see checkSeeds
+	goodbye    *goodbye         // the goodbye of this node, or nil
+	asked      time.Time        // see askMember
 
 	order      lock       // held from a change of dir until its events are queued, which keeps them in order
 	events     chan event // for the callbacks

@@ -51,6 +51,7 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 		return nil, errors.Join(err, n.Close())
 	}
 	close(n.joined)
+	n.tasks.Go(n.checkSeeds)
 	n.tasks.Go(n.rejoin)
 	n.tasks.Go(func() {
 		n.maintain()
@@ -104,21 +105,22 @@ func prepare(cfg Config) (*Node, error) {
 
 func newNode(cfg *Config, self *announcement, now time.Time) *Node {
 	n := &Node{
-		name:      self.name,
-		id:        self.id,
-		at:        self.gossip,
-		logger:    cfg.Logger,
-		cfg:       cfg,
-		events:    make(chan event, maxEvents),
-		order:     make(lock, 1),
-		updating:  make(lock, 1),
-		settling:  make(lock, 1),
-		dir:       newDirectory(self, maxVats, now),
-		changed:   make(chan struct{}),
-		refused:   make(map[Cause]uint64),
-		visits:    make(map[*visit]bool),
-		self:      self,
-		lifecycle: lifecycle{joined: make(chan struct{}), later: make(chan struct{}, maxTasks)},
+		name:       self.name,
+		id:         self.id,
+		at:         self.gossip,
+		logger:     cfg.Logger,
+		cfg:        cfg,
+		turnedAway: map[string]error{},
+		events:     make(chan event, maxEvents),
+		order:      make(lock, 1),
+		updating:   make(lock, 1),
+		settling:   make(lock, 1),
+		dir:        newDirectory(self, maxVats, now),
+		changed:    make(chan struct{}),
+		refused:    make(map[Cause]uint64),
+		visits:     make(map[*visit]bool),
+		self:       self,
+		lifecycle:  lifecycle{joined: make(chan struct{}), later: make(chan struct{}, maxTasks)},
 	}
 	n.leaving, n.beginLeave = context.WithCancel(context.Background())
 	n.closing, n.beginClose = context.WithCancel(context.Background())
