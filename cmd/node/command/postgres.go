@@ -10,7 +10,6 @@ import (
 	"sync"
 
 	"github.com/jackc/pgx/v5/pgconn"
-	"github.com/jackc/pgx/v5/stdlib"
 )
 
 // openPostgres returns a pool for the address of --postgres. The environment and service files can complete an
@@ -51,5 +50,5 @@ func openPostgres(address string, report func(database string)) (*sql.DB, error)
 		}
 		return nil
 	}
-	return stdlib.OpenDB(*cfg), nil
+	return sql.OpenDB(postgresConnector{cfg}), nil
 }
