@@ -10,6 +10,8 @@ const slowest = 16 // bytes in a millisecond, by the slowest line
 const stable = 5_000 // a connection that lived longer was a good one
 const patient = 10_000 // the longest pause between two attempts
 
+const noSuchObject = "there is no such object" // the text of the 404 of a web.Handler
+
 /** Returns the longest pause until the next attempt: a second, but a tenth of the time without a connection if that is longer. */
 function longestPause(away) {
   return Math.min(Math.max(1000, away / 10), patient)
@@ -122,7 +124,9 @@ export class Link {
     // If the origin of the page is refused, only a request without cookies gets an answer from another host.
     const response = await post("include").catch(() => post("omit")).catch(() => undefined)
     const reason = await response?.text().catch(() => "")
-    if ([401, 403, 404].includes(response?.status) && !this.#socket && !this.#isClosed) {
+    // A proxy may answer 404 while the server restarts. So once the page has been connected, only the server's own 404 counts.
+    const isMissing = response?.status === 404 && (this.#opened === 0 || reason.includes(noSuchObject))
+    if ((isMissing || [401, 403].includes(response?.status)) && !this.#socket && !this.#isClosed) {
       if (++this.#refusals < this.#urls.length) {
         this.#open()
         return

@@ -206,6 +206,27 @@ withStore("calls fail soon if the server refuses the page, and work after that",
   assert.ok(!Store.callsOf(store).includes("1"))
 })
 
+withStore("calls wait while a proxy answers 404, but not for a wrong URL or a missing object", async ({ server, reference, changes }) => {
+  await changes.reach(1)
+  const requests = Changes()
+  Object.assign(server, { refuses: true, refusal: { status: 404, text: "404 page not found" }, onRequest: requests.add })
+  server.cut()
+  await changes.reach(2)
+  const restart = requests.reach(2).then(() => { server.refuses = false })
+  assert.equal(await reference.read("1"), "text of 1")
+  await restart
+
+  server.refuses = true
+  const wrong = connect(server.url)
+  await assert.rejects(async () => await wrong.read("2"), { code: "refused" })
+  wrong[Symbol.dispose]()
+
+  server.refusal.text = "there is no such object"
+  server.cut()
+  await changes.reach(4)
+  await assert.rejects(async () => await reference.read("3"), { code: "refused" })
+})
+
 test("a reference that was disposed does not connect again", async () => {
   const server = await new Server(new Store()).start()
   server.refuses = true

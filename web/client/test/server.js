@@ -66,6 +66,8 @@ class File extends RpcTarget {
 /** A Server serves an object to all connections. It can go away, and come back at the same address. */
 export class Server {
   refuses = false // all connections, as a node does when nobody is logged in
+  refusal = { status: 403, text: "" }
+  onRequest = () => {} // for those that are no WebSocket
   #object
   #port = 0
   #http
@@ -80,7 +82,10 @@ export class Server {
   }
 
   async start() {
-    this.#http = createServer((_, response) => response.writeHead(this.refuses ? 403 : 200).end())
+    this.#http = createServer((_, response) => {
+      response.writeHead(this.refuses ? this.refusal.status : 200).end(this.refusal.text)
+      this.onRequest()
+    })
     this.#server = new WebSocketServer({ server: this.#http, verifyClient: () => !this.refuses })
     this.#server.on("connection", socket => newWebSocketRpcSession(socket, this.#object))
     this.#http.listen(this.#port, "127.0.0.1")
