@@ -141,7 +141,7 @@ func scanFunction(name, order string) *function {
 		settings:   "SET plan_cache_mode = force_generic_plan SET enable_sort = off SET jit = off SET max_parallel_workers_per_gather = 0",
 		statement: `
 SELECT NULL::bytea, (SELECT value FROM vatwork_entries WHERE store = $2 AND key >= $6 AND key < $7 ORDER BY key LIMIT 1),
-	` + generation + `, pg_is_in_recovery()
+	` + generation + `, ` + replicaColumn + `
 UNION ALL (
 	SELECT key, object, NULL, NULL FROM (
 		SELECT key, object, sum(octet_length(object)) OVER (ORDER BY key ` + order + ` ROWS UNBOUNDED PRECEDING) AS total FROM (

@@ -29,7 +29,12 @@ type server struct {
 	incarnation string
 }
 
-var serverColumns = `pg_is_in_recovery(), ` + currentIncarnation
+// replicaColumn is pg_is_in_recovery(), and has to be in the first row of each statement that returns bytea. It also selects
+// the hex format, the only text format that pgx can read. The setting ends with the transaction, because a pooler or the
+// program may share the session.
+const replicaColumn = `pg_is_in_recovery() = (set_config('bytea_output', 'hex', true) = 'hex')`
+
+var serverColumns = replicaColumn + `, ` + currentIncarnation
 
 // check returns an error if the server may lack writes of the holder.
 func (s server) check(f fence) error {
