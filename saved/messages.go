@@ -22,7 +22,8 @@ const (
 //
 // The write runs calls once. Each call made with that function's context is recorded instead of sent, and returns at once.
 // It must be on a reference from [At], to a method without results, and without references in its arguments. Otherwise,
-// or if calls returns an error or makes no call, the write fails and changes nothing.
+// or if calls returns an error or makes no call, the write fails and changes nothing. If the outbox is full, the method
+// fails as overloaded, and the object is deactivated, so that its memory matches the disk again.
 //
 // A message exists if and only if its write does. It takes effect once, after all earlier messages from the same sender to
 // the same receiver, even if the sender is removed or never called again. It carries its context's trace and metadata, but

@@ -248,6 +248,40 @@ func TestFailingMessage(t *testing.T) {
 	}
 }
 
+// TestMessageWithInvalidWrite retries a method that changes its memory, and whose Write then fails. The changes don't add up.
+func TestMessageWithInvalidWrite(t *testing.T) {
+	atPost(t, func(p *post) {
+		p.scripts["invalid"] = func(ctx context.Context, w *wallet) error {
+			w.Cents++
+			return Write(ctx, Recipe(w.Funds), sendScript(w.At("shared/"), "", 1))
+		}
+		p.check(p.tell("shared/a", "shared/b", "invalid", 1))
+		time.Sleep(5 * time.Second)
+		p.wantCents("shared/b", 0)
+		p.wantStuck("one", "valid kind and key")
+	})
+}
+
+// TestMessageToFullMailbox checks that a message takes its place in the queue while calls are refused.
+func TestMessageToFullMailbox(t *testing.T) {
+	atPost(t, func(p *post) {
+		open := make(chan struct{})
+		p.scripts["wait"] = func(context.Context, *wallet) error { <-open; return nil }
+		for range 1100 {
+			go p.at("shared/b").Run(p.Context(), "wait")
+		}
+		time.Sleep(time.Second)
+		if _, err := p.at("shared/b").Read(p.Context()); !exc.IsType(err, exc.Overloaded) {
+			p.Errorf("Read() = %v, want a full mailbox", err)
+		}
+		p.check(p.at("shared/a").Pay(p.Context(), "shared/b", 5))
+		time.Sleep(5 * time.Second)
+		close(open)
+		time.Sleep(time.Nanosecond)
+		p.wantCents("shared/b", 5)
+	})
+}
+
 // TestMessageWithTailCall refuses a tail call, whose target would run again with each retry.
 func TestMessageWithTailCall(t *testing.T) {
 	atPost(t, func(p *post) {
@@ -328,6 +362,10 @@ func TestFullOutboxes(t *testing.T) {
 		if err := p.at("shared/a").Pay(p.Context(), "shared/b", 1); !exc.IsType(err, exc.Overloaded) || !strings.Contains(err.Error(), "outbox is full") {
 			p.Errorf("Pay() = %v, want a full outbox", err)
 		}
+		_ = p.in("shared/a", func(ctx context.Context, w *wallet) error { // Its memory must not keep the debit.
+			w.Cents--
+			return Write(ctx, Recipe(w.Funds), sendScript(w.At("shared/b"), "add", 1))
+		})
 		p.check(p.tell("shared/a", "shared/c", "add", 1))
 		isOpen.Store(true)
 		p.awaitDelivery(3 * time.Second) // One commit for each message would take longer.

@@ -2,6 +2,10 @@ package capability
 
 import "capnproto.org/go/capnp/v3"
 
+// DeliveryHeader names the metadata of a local call that delivers a recorded one. Such a call also has the idempotency key
+// EmptyKey. Package saved bounds these calls, so a full mailbox admits them.
+const DeliveryHeader = "vatwork-delivery"
+
 // A Recorder is a Gate that never opens, and takes the calls of its context in place of their receivers: see saved.Send.
 // The context must also be one-way.
 type Recorder interface {

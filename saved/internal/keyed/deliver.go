@@ -27,7 +27,7 @@ import (
 // The receiver's node turns each message into an ordinary local call, so that metrics, traces and interceptors see it. The
 // call has the empty idempotency key, which takes it to RunOnce, and a single-use token that identifies its delivery there.
 // Every release refuses that key otherwise, so a call that is passed on, or begins after its delivery has ended, can't run.
-const deliveryHeader = "vatwork-delivery"
+const deliveryHeader = capability.DeliveryHeader
 
 const maxQueuedMessages = 16 // messages from Send in one object's mailbox; beyond: the others wait outside, and leave the room to calls
 
@@ -156,15 +156,17 @@ type target struct {
 }
 
 // openTarget hosts an object. The caller must release the target's reference.
-func (x *slot) openTarget(ctx context.Context, k *activation.Kind, key string) (to target, err error) {
-	err = x.withObject(ctx, k, key, func(o *object) {
+func (x *slot) openTarget(ctx context.Context, k *activation.Kind, key string) (target, error) {
+	var client capnp.Client
+	var queued chan struct{}
+	err := x.withObject(ctx, k, key, func(o *object) {
 		if o.queuedMessages == nil {
 			o.queuedMessages = make(chan struct{}, maxQueuedMessages)
 		}
 		// This bypasses the relay, as a reminder does. If the object is evicted meanwhile, the message is refused and retried.
-		to = target{x, k, vat.FromClient[ref.Ref](x.service.vat, o.Client.AddRef()), o.queuedMessages}
+		client, queued = o.Client.AddRef(), o.queuedMessages
 	})
-	return to, err
+	return target{x, k, vat.FromClient[ref.Ref](x.service.vat, client), queued}, err
 }
 
 // call calls a message's method. If it returns nil, the message has taken effect, and that is on disk.

@@ -146,12 +146,16 @@ func Write(ctx context.Context, changes ...Change) error {
 	if err != nil {
 		return err
 	}
-	return a.Write(ctx, func() error {
+	err = a.Write(ctx, func() error {
 		if err := o.slot.outbox.checkRoom(ctx, u, false); err != nil {
 			return err
 		}
 		return wait(o.start(ctx, u))
 	})
+	if isOutboxFull(err) { // Like a failure of the database, this can hit a correct method that has already changed its memory.
+		return a.Refuse(ctx, err)
+	}
+	return err
 }
 
 func StartWrite(ctx context.Context, changes ...Change) error {

@@ -248,7 +248,8 @@ func (c *onceCall) change(ctx context.Context, f func(held update) (*update, err
 		}
 		return err
 	})
-	if errors.Is(err, vat.KeyUnsupported) {
+	isRetried := isOutboxFull(err) || c.delivery != nil && err != nil && err != errReturned // The retry needs clean memory.
+	if isRetried || errors.Is(err, vat.KeyUnsupported) {
 		_ = c.activation.Refuse(ctx, err)
 	}
 	return err

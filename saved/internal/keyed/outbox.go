@@ -3,6 +3,7 @@ package keyed
 import (
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"strings"
 
@@ -83,6 +84,10 @@ func (o *outbox) loadLocked(ctx context.Context) (*backlog, error) {
 	return b, nil
 }
 
+var errOutboxFull = errors.New("saved: Send: the outbox is full")
+
+func isOutboxFull(err error) bool { return errors.Is(err, errOutboxFull) }
+
 // checkRoom returns an error if the outbox is too full for the messages of u.
 //
 // A method that handles a message gets twice the room. Otherwise two objects with full outboxes could never reply to each
@@ -101,8 +106,8 @@ func (o *outbox) checkRoom(ctx context.Context, u *update, isReply bool) error {
 		factor = 2
 	}
 	full := func(format string, args ...any) error {
-		return exc.New(exc.Overloaded, "", "saved: Send: the outbox is full: "+fmt.Sprintf(format, args...)+
-			`. Try again later, or see why they wait with "vatnode saved messages"`)
+		const advice = `Try again later, or see why they wait with "vatnode saved messages"`
+		return &exc.Exception{Type: exc.Overloaded, Cause: fmt.Errorf("%w: %s. %s", errOutboxFull, fmt.Sprintf(format, args...), advice)}
 	}
 	b.courier.mu.Lock()
 	defer b.courier.mu.Unlock()

@@ -226,7 +226,7 @@ func (b *binding) kindOf(c *session.Call) mailbox.Kind {
 	} else if isStreaming(c) {
 		return mailbox.Credited
 	}
-	if b.isPlain() || b.isSubscribing(c) || c.Method.IsRuntime() {
+	if b.isPlain() || b.isSubscribing(c) || c.Method.IsRuntime() || isDelivery(c) {
 		return mailbox.UnlimitedCall
 	}
 	return mailbox.Call

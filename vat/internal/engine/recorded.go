@@ -2,9 +2,16 @@ package engine
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/vatwork/vatwork/internal/capability"
+	"github.com/vatwork/vatwork/vat/internal/session"
 )
+
+// isDelivery reports whether c delivers a recorded call: see capability.DeliveryHeader.
+func isDelivery(c *session.Call) bool {
+	return c.From == nil && c.Caller.IdempotencyKey() == capability.EmptyKey && slices.Contains(c.Caller.Metadata, capability.DeliveryHeader)
+}
 
 // recordOrRefuse ends a call that could not be sent because of err. A Recorder's gate stops all calls, so looking for one
 // only here costs other calls nothing.
