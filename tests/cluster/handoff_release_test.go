@@ -21,7 +21,7 @@ func TestHostsHandoffWithReleases(t *testing.T) {
 	if out, err := exec.Command("go", "build", "-o", today, "./testdata/handoff").CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	for _, release := range []string{"c995e72", "7a80b8e", "af17e0dc", "72be20ea", "ec9d1115"} {
+	for _, release := range []string{"c995e72", "7a80b8e", "af17e0dc", "72be20ea", "ec9d1115", "f3336923"} {
 		t.Run(release, func(t *testing.T) {
 			folder := t.TempDir()
 			if out, err := exec.Command("git", "-C", "../..", "archive", "-o", folder+"/release.tar", release).CombinedOutput(); err != nil {
