@@ -98,19 +98,19 @@ func (m *Incoming) Canceled() { m.inner().Canceled() }
 func (m *Incoming) Cancel() { m.inner().Canceled() }
 
 // Deprecated: Only the vat may call it.
-func (c *Call) Ask() { c.inner().Ask() }
+func (c *Call) Ask() { engine.SentCall{Call: c.inner()}.Ask() }
 
 // Deprecated: Only the vat may call it.
-func (c *Call) Fail(err error) { c.inner().Fail(err) }
+func (c *Call) Fail(err error) { engine.SentCall{Call: c.inner()}.Fail(err) }
 
 // Deprecated: Only the vat may call it.
-func (c *Call) GiveUp() { c.inner().GiveUp() }
+func (c *Call) GiveUp() { engine.SentCall{Call: c.inner()}.GiveUp() }
 
 // Deprecated: Only the vat may call it.
-func (c *Call) Handle() { c.inner().Handle() }
+func (c *Call) Handle() { engine.SentCall{Call: c.inner()}.Handle() }
 
 // Deprecated: Only the vat may call it.
-func (c *Call) Returned() turns.Task { return c.inner().Returned() }
+func (c *Call) Returned() turns.Task { return engine.SentCall{Call: c.inner()}.Returned() }
 
 // Deprecated: Only the vat may call it.
-func (c *Call) Watched() *driver.Watched { return c.inner().Watched() }
+func (c *Call) Watched() *driver.Watched { return engine.SentCall{Call: c.inner()}.Watched() }

@@ -127,7 +127,7 @@ func (a Active) WaitsFor(max int, nameOf func(rpc.VatID) string) (all []string) 
 		var t trace
 		e := w.on.vat()
 		e.Loop.Run(func() {
-			if t = w.on.trace(); t.Peer != nil && e == a.m.binding.e {
+			if t = w.trace(); t.Peer != nil && e == a.m.binding.e {
 				t.what += " at " + nameOf(t.Peer.Peer())
 			}
 		})

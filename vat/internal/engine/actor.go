@@ -104,10 +104,7 @@ func (b *binding) Abandon(on *actors.Instance, err error) {
 }
 
 // actor is the runner of a supervised object.
-type actor struct {
-	noWorkers
-	*actors.Host
-}
+type actor struct{ *actors.Host }
 
 func (a actor) aside(b *binding, c *session.Call) func(*Incoming) error {
 	switch capability.BuiltinOf(c.Method.Interface) {
@@ -135,6 +132,8 @@ func (a actor) answerCheck(m *Incoming) error {
 	}
 	return err
 }
+
+func (actor) forward(*Incoming) bool { return false }
 
 func (a actor) run(ctx context.Context, m *Incoming) error { return a.Call(ctx, idsOf(m.call)) }
 

@@ -16,19 +16,26 @@ func (c *Call) needsCredit() bool {
 	return c.mode.waitsForRoom() || c.raw != nil && c.raw.Window != nil
 }
 
-// admitToLane waits until the receiver has room for c. Then c has joined a batch, and has ended, or else it has a parcel.
-func (c *Call) admitToLane(ctx context.Context) (isJoined bool, err error) {
-	o := c.to.needOutbox(c.e)
+// carriedParcel returns the parcel that has the credit for c, or nil.
+func (c *Call) carriedParcel() *parcel {
+	if c.raw != nil {
+		return RawCall{c}.outerParcel()
+	}
+	return c.parcel
+}
+
+// admit waits until the receiver has room for c. Then c has joined a batch, and has ended, or else it has a parcel.
+func (o *outbox) admit(ctx context.Context, c *Call) (isJoined bool, err error) {
 	for {
-		isJoined, err = c.admitTo(ctx, o, o.lane.Load())
+		isJoined, err = o.admitTo(ctx, c, o.lane.Load())
 		if err != errRerouted {
 			return isJoined, err
 		}
 	}
 }
 
-// admitTo is admitToLane for one lane. If it fails, c holds no credit.
-func (c *Call) admitTo(ctx context.Context, o *outbox, l *flow.Lane) (isJoined bool, _ error) {
+// admitTo is admit for one lane. If it fails, c holds no credit.
+func (o *outbox) admitTo(ctx context.Context, c *Call, l *flow.Lane) (isJoined bool, _ error) {
 	n := mailbox.Amount{Count: 1, Bytes: c.local.Size}
 	if !l.Credit.TryTake(n, senderFor(ctx, l.Credit)) {
 		w := c.to.waitOn(ctx, c.e, l, c.mode)
@@ -36,7 +43,7 @@ func (c *Call) admitTo(ctx context.Context, o *outbox, l *flow.Lane) (isJoined b
 			return false, err
 		}
 	}
-	if c.mayBatch(o, l) && c.join(o, l) {
+	if o.mayBatch(c, l) && o.join(c, l) {
 		c.recycle()
 		return true, nil
 	}
@@ -49,7 +56,7 @@ func (c *Call) admitTo(ctx context.Context, o *outbox, l *flow.Lane) (isJoined b
 	c.parcel, p.entry.Work = p, p
 	if c.mode != posted {
 		p.done = c.ctx.Done()
-		c.enterWindow()
+		p.enterWindow()
 	}
 	c.e.outgoing.Track(&p.entry)
 	return false, nil
@@ -104,7 +111,8 @@ func (c *Call) cost() int {
 }
 
 // window returns the window of a streaming call.
-func (c *Call) window() *flow.Window {
+func (p *parcel) window() *flow.Window {
+	c := p.call
 	if c.raw != nil {
 		return c.raw.Window
 	}
@@ -112,16 +120,18 @@ func (c *Call) window() *flow.Window {
 }
 
 // enterWindow counts the beginning of a streaming call.
-func (c *Call) enterWindow() {
-	c.number = c.window().Begin(c.local.Size, c.e.Core.Limits())
+func (p *parcel) enterWindow() {
+	c := p.call
+	c.number = p.window().Begin(c.local.Size, c.e.Core.Limits())
 	if o := c.options.Streams; o != nil {
 		o.Began()
 	}
 }
 
 // leaveWindow counts the end of a streaming call.
-func (c *Call) leaveWindow() {
-	c.window().End(c.local.Size, c.e.Core.Limits())
+func (p *parcel) leaveWindow() {
+	c := p.call
+	p.window().End(c.local.Size, c.e.Core.Limits())
 	if o := c.options.Streams; o != nil {
 		o.Ended(c.failure())
 	}

@@ -3,15 +3,17 @@ package engine
 import (
 	"cmp"
 	"context"
+	"slices"
 	"time"
 
+	"github.com/vatwork/vatwork/internal/syncutil/pool"
 	"github.com/vatwork/vatwork/vat/internal/callctx"
 	"github.com/vatwork/vatwork/vat/internal/deadlock"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/session"
 )
 
-// This file has the things that a method can wait for, and finds the call that holds each of them up.
+// This file reads the records of waits.go, and finds the call that holds up each wait.
 
 // A trace leads from a wait to a call.
 type trace struct {
@@ -23,6 +25,14 @@ type trace struct {
 
 	mayDissolve bool // The wait is part of no deadlock that failing the call would solve.
 }
+
+// A traceable is an awaited that can find its call. All of them can.
+type traceable interface{ trace() trace }
+
+var _ = []traceable{SentCall{}, (*promised)(nil), (*backlog)(nil), (*roomWait)(nil)}
+
+// trace finds the call that w waits for, in a turn of w.on.vat().
+func (w *wait) trace() trace { return w.on.(traceable).trace() }
 
 // A place is where a call is. The zero value means that it is over, or waits for something unknown.
 type place struct {
@@ -78,7 +88,7 @@ func (p place) queuedAt() *binding {
 // isQueued reports whether m waits for its object's turn, or for a worker.
 func (m *Incoming) isQueued() bool {
 	s := m.stage.load()
-	return s == waiting || s == mustBegin || m.binding.unassigned() == m
+	return s == waiting || s == mustBegin || m.binding.pool().unassigned() == m
 }
 
 // forProbe converts p for package deadlock.
@@ -97,15 +107,13 @@ func (p place) forProbe() (at deadlock.Place) {
 		at.Queued = (*probedMethod)(p.at)
 	}
 	at.Object = (*probedObject)(b)
-	if w := b.watch.Load(); w != nil {
+	if w := b.watch.latest.Load(); w != nil {
 		at.Queue = (*probedQueue)(w)
 	}
 	return at
 }
 
-func (c *Call) vat() *Engine { return c.e }
-
-func (c *Call) trace() trace {
+func (c SentCall) trace() trace {
 	t := trace{what: c.method.String(), contexts: []context.Context{c.programContext()}}
 	if d := c.direct(); d != nil {
 		if d.state.Load() == pending {
@@ -125,7 +133,7 @@ const maxOrigins = 16 // pipelined calls whose contexts deadlock detection compa
 // addOrigins adds the contexts of r's call and of the earlier ones that it is pipelined on. r may be nil.
 func (t *trace) addOrigins(r *session.Response) {
 	for n := 0; r != nil; n++ {
-		c, isKnown := r.Owner.(*Call)
+		c, isKnown := r.Owner.(SentCall)
 		if !isKnown { // Only its references keep the call going.
 			t.contexts = append(t.contexts, context.Background())
 			return
@@ -138,7 +146,7 @@ func (t *trace) addOrigins(r *session.Response) {
 }
 
 // origin returns the response that is going to yield c's target, in a turn, or nil.
-func (c *Call) origin() *session.Response {
+func (c SentCall) origin() *session.Response {
 	switch {
 	case c.isDirect || c.isOver():
 		return nil
@@ -159,30 +167,17 @@ func originOf(d graph.Destination) *session.Response {
 	return nil
 }
 
-// A promised is a reference that Resolve waits for.
-type promised Ref
-
-func (p *promised) vat() *Engine { return p.e.Load() }
-
 func (p *promised) trace() trace {
 	r := originOf((*Ref)(p).destination())
 	t := trace{what: "a reference", place: placeOf(r)}
 	if r != nil {
-		if c, ok := r.Owner.(*Call); ok {
+		if c, ok := r.Owner.(SentCall); ok {
 			t.what += " from " + c.method.String()
 		}
 	}
 	t.addOrigins(r)
 	return t
 }
-
-// A backlog is the stream items in flight that a sender waits for.
-type backlog struct {
-	e        *Engine
-	includes func(*Call) bool
-}
-
-func (b *backlog) vat() *Engine { return b.e }
 
 // trace follows the oldest item, because the others are behind it.
 func (b *backlog) trace() (t trace) {
@@ -196,16 +191,6 @@ func (b *backlog) trace() (t trace) {
 	return t
 }
 
-// finishStream is flow.Window.Finish for the window of r.
-func (r *Ref) finishStream(ctx context.Context) (err error) {
-	w := r.Window()
-	if r.outbox.Load() == nil {
-		return w.Finish(ctx)
-	}
-	waitFor(ctx, &backlog{r.e.Load(), func(c *Call) bool { return c.to == r }}, func() { err = w.Finish(ctx) })
-	return err
-}
-
 // AwaitStreams receives from wake, for a method that can't return before the streaming calls of o have ended.
 func AwaitStreams(ctx context.Context, o callctx.StreamObserver, wake <-chan struct{}) {
 	timer := time.NewTimer(busyPollInterval / 2) // Most waits are too short to be worth a record.
@@ -215,4 +200,59 @@ func AwaitStreams(ctx context.Context, o callctx.StreamObserver, wake <-chan str
 	case <-timer.C:
 		waitFor(ctx, &backlog{vatOf(ctx), func(c *Call) bool { return c.options.Streams == o }}, func() { <-wake })
 	}
+}
+
+// trace finds the call of p, in a turn.
+func (p *parcel) trace() trace { return p.sent().trace() }
+
+// isWaiting reports whether m has a wait.
+func (m *Incoming) isWaiting() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.waits != nil
+}
+
+// currentWaits returns the waits of m, oldest first.
+func (m *Incoming) currentWaits() []*wait {
+	return slices.DeleteFunc(m.records(), func(w *wait) bool { return w.isOfActor && !w.isBlocking() })
+}
+
+func (m *Incoming) records() (all []*wait) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for w := m.waits; w != nil; w = w.next {
+		w.isFollowed = true
+		all = append(all, w)
+	}
+	slices.Reverse(all)
+	return all
+}
+
+// isActive reports whether w goes on.
+func (w *wait) isActive() bool {
+	if w.ctx.Err() != nil {
+		return false
+	}
+	w.method.mu.Lock()
+	defer w.method.mu.Unlock()
+	return !w.isOver
+}
+
+// isBlocking reports whether the method can't proceed during w.
+func (w *wait) isBlocking() bool {
+	if c, isCall := w.on.(SentCall); isCall && c.raw != nil {
+		d := deputyOf(c.Call)
+		return d != nil && w.method.isBlockedBy(d.outer, d.sender)
+	}
+	return w.method.isBlockedBy(w.ctx, w.goroutine)
+}
+
+// isBlockedBy reports whether the method of m is blocked while g waits with ctx: g runs the method, or a task that the
+// method waits for.
+func (m *Incoming) isBlockedBy(ctx context.Context, g pool.Goroutine) bool {
+	t, _ := ctx.Value(taskKey{}).(*task)
+	if t == nil {
+		return m.runsOn(g)
+	}
+	return g == t.goroutine && slices.ContainsFunc(t.waiters(), func(g pool.Goroutine) bool { return m.isBlockedBy(t.Context, g) })
 }

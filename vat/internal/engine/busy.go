@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/vatwork/vatwork/internal/mailbox"
@@ -141,13 +142,16 @@ func (w *busyWatch) Text(begun uint32) string {
 // busyObject implements busyQueue for an object.
 type busyObject binding
 
-// watchIf starts a watch if duty asks for one. It returns duty.
-func (b *binding) watchIf(duty mailbox.Duty) mailbox.Duty {
-	if duty&mailbox.MustWatch != 0 {
-		b.watch.Store(watchBusy((*busyObject)(b), b.box.Counts().Begun, b.e.warnBusy))
-	}
-	return duty
+// A watchdog holds an object's busyWatch while calls wait in its mailbox.
+type watchdog struct{ latest atomic.Pointer[busyWatch] }
+
+func (d *watchdog) start(b *binding) {
+	d.latest.Store(watchBusy((*busyObject)(b), b.box.Counts().Begun, b.e.warnBusy))
 }
+
+func (d *watchdog) endEarly() { d.latest.Load().endEarly() }
+
+func (d *watchdog) describe(begun uint32) string { return d.latest.Load().Text(begun) }
 
 const maxBusyWarnings = 10 // warnings about blocked objects per vat and minute; beyond: the next warning counts them
 
@@ -159,13 +163,15 @@ func (e *Engine) warnBusy(msg string, args ...any) {
 }
 
 func (b *busyObject) Look() (begun uint32, waits bool) {
-	w := b.watch.Load()
-	if begun, waits = b.box.Look(); !waits && b.unassigned() != nil { // That call has left the queue.
+	w := b.watch.latest.Load()
+	if begun, waits = b.box.Look(); !waits && b.pool().unassigned() != nil { // That call has left the queue.
 		waits = b.box.Watch() == mailbox.MustWatch
 	}
 	if !waits {
-		b.watch.CompareAndSwap(w, nil)
-		b.caughtUp()
+		b.watch.latest.CompareAndSwap(w, nil)
+		if p := b.pool(); p != nil {
+			p.caughtUp()
+		}
 	}
 	b.e.detector.setBlocked((*binding)(b), waits)
 	return begun, waits
@@ -180,16 +186,8 @@ func (b *busyObject) Latest() (object, method, holdup string) {
 	return b.Name(), method, b.Holdup()
 }
 
-// Busy implements actors.Queue: it says what keeps calls waiting, or returns "" if nothing has for long.
-func (b *binding) Busy() string {
-	if holdup := b.Holdup(); holdup != "" {
-		return holdup
-	}
-	return b.watch.Load().Text(b.box.Counts().Begun)
-}
-
 // Blocked implements actors.Queue.
-func (b *binding) Blocked() time.Duration { return b.watch.Load().Waited(b.box.Counts().Begun) }
+func (b *binding) Blocked() time.Duration { return b.watch.latest.Load().Waited(b.box.Counts().Begun) }
 
 // setBlocked records whether a method of b keeps calls waiting.
 func (d *detector) setBlocked(b *binding, isBlocked bool) {

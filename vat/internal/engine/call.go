@@ -21,7 +21,7 @@ import (
 //
 // A Call has no lock, because it has one owner at a time. The caller's goroutine owns it until route hands it over, and runs
 // the methods here and in send.go. Then the request is read-only, and the flight and the outcome belong to the vat's loop,
-// which runs sent.go, or to the call's direct. The outcome is set once, and done or callback hands it back.
+// which sees a SentCall, or to the call's direct. The outcome is set once, and done or callback hands it back.
 //
 // Calls are pooled. End reuses one only if nothing else can refer to it. A message that was copied into a series or a
 // batch gives its Call back at once, so the sender must not touch it after route.
@@ -30,7 +30,7 @@ type Call struct {
 	flight
 	outcome
 
-	wait *wait // see beginRawWait; nil for other calls
+	wait *wait // see RawCall.beginWait; nil for other calls
 }
 
 // A request is what the program asks for. It does not change from Send to End.
@@ -75,6 +75,13 @@ type outcome struct {
 	results   Table
 	content   *wire.Content
 	viaClient *clientCall // nil unless interceptors surround the call
+}
+
+// A clientCall holds the results of a call that went through interceptors, and so through a client of go-capnp.
+type clientCall struct {
+	results capnp.Struct
+	release capnp.ReleaseFunc
+	cancel  context.CancelFunc
 }
 
 // A mode says how the program learns of the end of a call.
@@ -206,7 +213,7 @@ func (c *Call) awaitAsMethod() {
 		c.await(ctx)
 		return
 	}
-	c.isFollowed = waitFor(ctx, c, func() { c.await(ctx) })
+	c.isFollowed = waitFor(ctx, SentCall{c}, func() { c.await(ctx) })
 }
 
 // await waits for the results, or until ctx ends, which stands for the context of c.
@@ -232,10 +239,10 @@ func (c *Call) awaitContext(ctx context.Context) {
 		return
 	case <-ctx.Done():
 		c.local.IsSole = false // because the loop may come to GiveUp after the results
-		c.e.Loop.Do(turns.Func(c.GiveUp))
+		c.e.Loop.Do(turns.Func(SentCall{c}.GiveUp))
 	case <-long:
 		c.local.IsSole, c.isWatching = false, true
-		c.e.Loop.Do(turns.Func(c.watch))
+		c.e.Loop.Do(turns.Func(SentCall{c}.watch))
 	}
 	<-c.done
 }
@@ -259,7 +266,7 @@ func (c *Call) Cancel() {
 	case c.viaClient != nil:
 		c.viaClient.cancel()
 	case c.e != nil:
-		c.e.Loop.Post(turns.Func(c.canceled))
+		c.e.Loop.Post(turns.Func(SentCall{c}.canceled))
 	}
 }
 

@@ -1,19 +1,20 @@
 package engine
 
-//lint:file-ignore SA1019 These names are deprecated only for other modules.
-
 import (
 	"errors"
 	"fmt"
 
 	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/internal/errcode"
+	"github.com/vatwork/vatwork/vat/internal/deadlock"
 )
+
+//lint:file-ignore SA1019 These names are deprecated only for other modules.
 
 // This file finds the deadlocks of actors' constructors.
 
 // checkConstructor fails a call that a constructor would wait for forever, because its target starts only afterwards.
-func (c *Call) checkConstructor() error {
+func (d *detector) checkConstructor(c *Call) error {
 	construction := actors.ConstructionOf(c.ctx)
 	if construction == nil {
 		return nil
@@ -22,7 +23,18 @@ func (c *Call) checkConstructor() error {
 	if h == nil || !construction.Blocks(h) {
 		return nil
 	}
-	c.e.detector.found.Add(1)
+	d.found.Add(1)
 	return fmt.Errorf("%w: %w", errcode.Code(Deadlock), errors.New(h.Name()+
 		" can't serve before the constructor that calls it has returned: use vat.OneWay, or call it in a timer"))
 }
+
+// A constructorWait is a constructor that waits for room. It holds up mailboxes like a method, and implements deadlock.Method.
+type constructorWait struct {
+	construction *actors.Construction
+	wait         *roomWait
+	name         string
+}
+
+func (c *constructorWait) Name() string { return c.name }
+
+func (c *constructorWait) Waits() []deadlock.Wait { return []deadlock.Wait{c.wait} }

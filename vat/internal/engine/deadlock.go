@@ -13,6 +13,7 @@ import (
 	"github.com/vatwork/vatwork/internal/capability"
 	"github.com/vatwork/vatwork/internal/errcode"
 	"github.com/vatwork/vatwork/vat/internal/deadlock"
+	"github.com/vatwork/vatwork/vat/internal/driver"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/session"
 )
@@ -30,6 +31,8 @@ type detector struct {
 	mu      sync.Mutex
 	blocked map[*binding]struct{} // plain objects whose method keeps calls waiting: see ActiveOnPlain
 }
+
+func (d *detector) init(vat *driver.Driver) { d.Driver, d.blocked = vat, map[*binding]struct{}{} }
 
 // SkipsDeadlockChecks turns the search off in all vats, for tests that compare outcomes with and without it.
 var SkipsDeadlockChecks atomic.Bool
@@ -71,13 +74,20 @@ func (q *probedQueue) Holders() (all []deadlock.Method) {
 	if m := b.holder(); m != nil {
 		return append(all, (*probedMethod)(m))
 	}
-	for _, m := range b.occupants() {
-		all = append(all, (*probedMethod)(m))
+	if p := b.pool(); p != nil {
+		for _, m := range p.occupants() {
+			all = append(all, (*probedMethod)(m))
+		}
 	}
 	return all
 }
 
-func (q *probedQueue) Rank() uint64 { return q.rank | q.object().rankBits() }
+func (q *probedQueue) Rank() uint64 {
+	if q.object().pool() != nil { // A pool ranks above nearly all other queues.
+		return q.rank | 0xffff<<48
+	}
+	return q.rank
+}
 
 func (q *probedQueue) Report(cycle string) {
 	if (*busyWatch)(q).recordCycle(cycle) {
@@ -140,8 +150,8 @@ func (w probedWait) Locate() (deadlock.Place, []deadlock.Edge) {
 	if !w.isActive() {
 		return deadlock.Place{}, nil
 	}
-	t, ctx := w.on.trace(), w.ctx
-	if c, isCall := w.on.(*Call); isCall {
+	t, ctx := w.trace(), w.ctx
+	if c, isCall := w.on.(SentCall); isCall {
 		ctx = c.programContext()
 	}
 	first := w.edgeFor(ctx)
@@ -201,7 +211,8 @@ func (p *probedMethod) Break(cycle string) bool {
 	m := (*Incoming)(p)
 	why := func() error { return m.binding.breakStream(m.call.Caller, m.binding.e.deadlockError(cycle)) }
 	if !m.claimQueued() {
-		return m.binding.refuse(m, why)
+		p := m.binding.pool()
+		return p != nil && p.refuse(m, why)
 	}
 	m.drop(why())
 	return true

@@ -67,8 +67,8 @@ func (d *direct) init(b *binding, m rpc.Method) {
 }
 
 // newDirect returns the receiver's half of c, which takes over the parameters.
-func (c *Call) newDirect(b *binding) *direct {
-	c.e.Core.Begin(&c.local, c)
+func newDirect(b *binding, c *Call) *direct {
+	c.e.Core.Begin(&c.local, SentCall{c})
 	d := &direct{caller: c, named: c.method}
 	d.init(b, c.local.Method)
 	d.memory.Size, d.memory.Caller, d.memory.Results = c.local.Size, c.local.Caller, c.local.Results
@@ -110,7 +110,7 @@ func (d *direct) undo(err error) {
 func (b *binding) DoAs(m *capnp.Method, isDo bool, f func(context.Context)) {
 	d := &direct{callback: f, named: m, isDo: isDo}
 	d.init(b, rpc.Method{Interface: m.InterfaceID, Ordinal: m.MethodID})
-	d.memory.Caller = b.e.countCallback()
+	d.memory.Caller = b.e.drain.admitCallback(b.e)
 	d.entry = mailbox.Entry{Work: &d.Incoming, Kind: mailbox.Callback}
 	duty, _ := b.box.Put(&d.entry) // A callback is always admitted.
 	b.start(duty)
@@ -215,7 +215,7 @@ func (d *direct) adopt() bool {
 	if !d.isAdopted {
 		d.isAdopted = true
 		d.binding.object.in(d.e).Adopt(&d.memory) // releaseObject ends this hold.
-		d.caller.follow()
+		SentCall{d.caller}.follow()
 		if d.resolved != nil {
 			close(d.resolved)
 		}
@@ -236,10 +236,4 @@ func (m *Incoming) InLoop(f func(*session.Response)) {
 func (m *Incoming) NeedsPipeline() bool {
 	d := m.direct()
 	return d == nil || d.resolved != nil
-}
-
-// adopt is direct.adopt for any call. It reports false if c has its outcome, and the loop must not touch it.
-func (c *Call) adopt() bool {
-	d := c.direct()
-	return d == nil || d.adopt()
 }

@@ -6,29 +6,37 @@
 // the protocol, mailbox orders and admits calls, flow limits those for other vats, callctx reads contexts, and fault
 // converts errors.
 //
-// # Reading order
+// # Core
 //
-// The first four groups are the path of an ordinary call. The others hook into it, and can be read in any order.
+// The core is the path of a call. Read it in this order:
 //
-//  1. The types. engine.go is the vat. ref.go is a reference, call.go the caller's half of a call, and incoming.go the
-//     receiver's, with its context in running.go. object.go has the mailbox, and the interface runner, which server.go and
-//     actor.go implement.
-//  2. A local call. send.go prepares, routes and admits it, direct.go joins its two halves, and run.go runs it. table.go
-//     holds the references in its parameters and results, and share.go copies them.
+//  1. The types. engine.go is the vat, and hooks.go has the callbacks in its Config. ref.go is a reference, call.go the
+//     caller's half of a call, and incoming.go the receiver's, with its context in running.go. object.go has the mailbox,
+//     and the interface runner, which server.go and actor.go implement.
+//  2. A local call. send.go prepares, routes and admits it, and direct.go joins its two halves. run.go runs it, unless
+//     late.go sheds it. outcome.go and receipt.go report its end. table.go holds the references in its parameters and
+//     results, and share.go copies them.
 //  3. A call through the loop. sent.go is the caller's side, and resolve.go waits for a promise. shortcut.go leads past relays.
 //  4. One-way messages and stream items. message.go stores them in a mailbox, parcel.go sends them through the loop, and
 //     unpack.go takes a peer's batch apart. admit.go takes their credit, stream.go has the windows, and room.go the waits.
+//  5. Inside a method. callcontext.go reads its context, waits.go records its waits, and ending.go has tail calls and early
+//     returns. start.go makes concurrent calls, and function.go calls private actors.
+//  6. features.go lists the hooks through which the core calls the features. It uses nothing else that they declare.
 //
-// The features:
+// # Features
 //
-//	methods      callcontext.go reads a method's context; ending.go has tail calls and early returns; idempotency.go;
-//	             start.go; function.go calls private actors; box.go converts the types of programs
+// Features use the core freely, and keep a few fields in its structs. TestEngineCore in tests/repo reads both lists of files.
+//
 //	pools        pool.go is the third runner, and pooljob.go has its slots
 //	topics       subscribing.go exempts subscriptions from the mailbox's limit, and left.go ends those of a name that has moved
-//	deadlocks    waits.go records what methods wait for, awaited.go finds it, and deadlock.go serves that package; constructor.go
+//	deadlocks    awaited.go finds the call behind a wait; deadlock.go breaks cycles of calls, cycles.go those of senders that
+//	             wait for room, and constructor.go those through constructors
 //	stopping     drain.go admits calls during a graceful stop, survey.go finds what is left, and drain_peers.go asks other vats;
-//	             plain.go lists plain objects; unblock.go breaks cycles through a stopping peer
-//	operators    active.go lists and cancels running calls; busy.go reports methods that block a mailbox; hooks.go;
-//	             metered.go counts and traces calls
-//	go-capnp     clients.go converts references, intercepted.go sends calls through interceptors, gocapnp.go serves that package
+//	             plain.go lists plain objects; lifetime.go and excuse.go mark the methods that would outlast the stop;
+//	             unblock.go breaks cycles through a stopping peer
+//	operators    active.go lists and cancels running calls, and busy.go reports methods that block a mailbox
+//	metrics      metered.go counts and traces calls
+//	durability   idempotency.go stores and replays outcomes, and recorded.go captures the calls of saved.Send
+//	go-capnp     box.go and clients.go convert references, intercepted.go sends calls through interceptors, and gocapnp.go
+//	             serves that package
 package engine

@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"cmp"
 	"context"
 	"sync/atomic"
 	"time"
@@ -20,7 +19,7 @@ import (
 
 // drain is what an engine observes during a graceful stop.
 type drain struct {
-	phase     phaseView
+	plain     plainObjects
 	admitsAll atomic.Bool              // see AdmitShutdowns
 	lastLink  atomic.Pointer[Incoming] // the latest one-way message that has sent another, for Leftover
 
@@ -52,8 +51,6 @@ func (e *Engine) BeginDrain(deadline time.Time, plan stop.Plan) {
 // IsDraining reports whether a graceful stop has begun.
 func (e *Engine) IsDraining() bool { return e.Core.Drain.Phase() != stop.Serving }
 
-func (e *Engine) isFinishing() bool { return e.Core.Drain.Phase() >= stop.Finishing }
-
 // AdmitShutdowns admits all local calls while the actors stop, because a Shutdown method has no context.
 func (e *Engine) AdmitShutdowns(admits bool) { e.drain.admitsAll.Store(admits) }
 
@@ -83,7 +80,7 @@ func (b *binding) NoteOverdue(returned <-chan struct{}) {
 func (e *Engine) CountLost(s *session.Session) {
 	for _, work := range e.outgoing.Running() {
 		p := work.(*parcel)
-		if p.charge.HasEntered() && p.call.mode == posted && s.Owes(cmp.Or(p.sentAs.Load(), p.call).local.Results) {
+		if p.charge.HasEntered() && p.call.mode == posted && s.Owes(p.sent().local.Results) {
 			e.drain.lost += p.count()
 		}
 	}
@@ -91,8 +88,8 @@ func (e *Engine) CountLost(s *session.Session) {
 
 var errStopping = (&rpc.Exception{Type: rpc.Failed, Reason: "the vat is stopping", Cause: rpc.ErrClosed}).BeforeRun()
 
-// addToken gives c the drain token that it needs, or refuses it because its vat is stopping.
-func (c *Call) addToken() error {
+// admitCall gives c the drain token that it needs, or refuses it because its vat is stopping.
+func (d *drain) admitCall(c *Call) error {
 	e, token := c.e, c.options.Token
 	if !e.isFinishing() || session.ClassOf(c.local.Method, nil) == stop.Background {
 		if callctx.IsValid(token) {
@@ -105,11 +102,11 @@ func (c *Call) addToken() error {
 	switch class := maker.class(); {
 	case class == stop.Work:
 		token = nil // The session adds one.
-	case class == stop.Background && !c.isServedAnyway():
+	case class == stop.Background && !d.servesAnyway(c):
 		return errStopping
 	}
 	if maker != nil && c.mode == posted && isStreaming(maker.call) {
-		e.drain.lastLink.Store(maker)
+		d.lastLink.Store(maker)
 	}
 	c.local.Caller = c.local.Caller.WithToken(token)
 	return nil
@@ -148,12 +145,12 @@ func (m *Incoming) class() stop.Class {
 	return stop.Callback
 }
 
-// isServedAnyway reports whether the stop admits c, although it doesn't wait for whoever has made c.
-func (c *Call) isServedAnyway() bool {
-	if of := c.deputy(); of != nil && of.isIncidental {
+// servesAnyway reports whether the stop admits c, although it doesn't wait for whoever has made c.
+func (d *drain) servesAnyway(c *Call) bool {
+	if of := deputyOf(c); of != nil && of.isIncidental {
 		return true
 	}
-	if c.e.drain.admitsAll.Load() {
+	if d.admitsAll.Load() {
 		o := c.to.object()
 		return o == nil || o.isPlain() || o.host().Err() == nil
 	}
@@ -173,8 +170,8 @@ func (b *binding) AdmitsCallbacks() bool {
 	return isAwaited
 }
 
-// countCallback counts a callback that is about to be queued, and returns its context.
-func (e *Engine) countCallback() *rpc.CallContext {
+// admitCallback counts a callback that is about to be queued, and returns its context.
+func (*drain) admitCallback(e *Engine) *rpc.CallContext {
 	if !e.isFinishing() {
 		return nil
 	}
@@ -198,39 +195,23 @@ func MayPrecede(earlier, later *session.Call) bool {
 		return earlier.From == later.From && earlier.IsMessage()
 	}
 	first, second := ownCall(earlier), ownCall(later)
-	if first != nil && first.blocksSender() {
+	if first != nil && blocksSender(first) {
 		return false
 	}
 	return first == nil || second == nil || senderOf(first.ctx) == senderOf(second.ctx)
 }
 
 // blocksSender reports whether the sender of c can make no later call while c waits. vat.Start and vat.Tail let it go on.
-func (c *Call) blocksSender() bool {
+func blocksSender(c *Call) bool {
 	_, isTail := c.ctx.(tailContext)
 	return c.mode == blocking && c.options.Sent == nil && !isTail
 }
 
 // ownCall returns the Call that has sent call, or nil. The results of a tail call belong to another sender's Call.
-func ownCall(call *session.Call) (c *Call) {
-	if !call.EndsMethod() {
-		c, _ = call.Results.Owner.(*Call)
+func ownCall(call *session.Call) *Call {
+	if call.EndsMethod() {
+		return nil
 	}
-	return c
-}
-
-// A phaseView lets Call.send read the state of the stop.
-type phaseView struct{ e *Engine }
-
-const finishing = stop.Finishing
-
-func (v phaseView) Load() stop.Phase { return min(v.e.Core.Drain.Phase(), finishing) }
-
-func (*drain) IsBackground(m rpc.Method) bool { return session.ClassOf(m, nil) == stop.Background }
-
-func (d *drain) count(isIncidental bool) {
-	class := stop.Work
-	if isIncidental {
-		class = stop.Incidental
-	}
-	d.phase.e.Core.Drain.Count(class)
+	c, _ := call.Results.Owner.(SentCall)
+	return c.Call
 }

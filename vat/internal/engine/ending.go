@@ -73,8 +73,8 @@ func freeObject(ctx context.Context) {
 
 var errTailTwice = errors.New("the method has ended in a call already: use the context of vat.Tail for one call, and return its results")
 
-// endMethod ends method m with the tail call c. The method gets empty results, and its own return value is ignored.
-func (c *Call) endMethod(m *Incoming) error {
+// endWith ends method m with the tail call c. The method gets empty results, and its own return value is ignored.
+func (m *Incoming) endWith(c *Call) error {
 	if m.ending == tailCalled {
 		return errTailTwice
 	}
@@ -102,7 +102,7 @@ func (c *Call) endMethod(m *Incoming) error {
 		if d := m.direct(); d != nil {
 			d.adopt()
 		}
-		next.Caps = c.caps()
+		next.Caps = SentCall{c}.caps()
 		d := to.destination().Hold()
 		m.call.EndIn(next, d)
 		d.Release()
@@ -191,4 +191,19 @@ func (l *pointerList) all() []uint16 {
 		return *l.many
 	}
 	return l.few[:l.n]
+}
+
+// KeepTail returns ctx, which was derived from tail, as a context of Tail if tail is one.
+func KeepTail(ctx, tail context.Context) context.Context {
+	if t, isTail := tail.(tailContext); isTail {
+		t.Context = ctx
+		return t
+	}
+	return ctx
+}
+
+// IsTail reports whether ctx is a context of Tail whose method need not wait for the results.
+func IsTail(ctx context.Context) bool {
+	t, isTail := ctx.(tailContext)
+	return isTail && !t.hasTimeout
 }

@@ -7,6 +7,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/internal/capability/meter"
+	"github.com/vatwork/vatwork/internal/lifecycle/stop"
 	"github.com/vatwork/vatwork/internal/mailbox"
 	"github.com/vatwork/vatwork/internal/syncutil"
 	"github.com/vatwork/vatwork/vat/internal/driver"
@@ -66,7 +67,6 @@ type Engine struct {
 	isAlone  bool          // see NewAlone
 	detector detector
 	busyLog  syncutil.LogLimit
-	plain    plainObjects
 	drain    drain
 	lanes    flow.Lanes
 	outgoing mailbox.Mailbox // has a parcel for each one-way message and stream item that went through the loop, until it has run
@@ -75,9 +75,8 @@ type Engine struct {
 // New returns an engine. The caller must Close it.
 func New(cfg Config) *Engine {
 	e := &Engine{Driver: driver.New(cfg.Driver), Config: cfg}
-	e.detector.Driver, e.detector.blocked = e.Driver, map[*binding]struct{}{}
+	e.detector.init(e.Driver)
 	e.lanes.Init(e.Driver)
-	e.drain.phase.e = e
 	return e
 }
 
@@ -90,3 +89,6 @@ func NewAlone() *Engine {
 	e.Loop.Close()
 	return e
 }
+
+// isFinishing reports whether a graceful stop restricts and counts new calls.
+func (e *Engine) isFinishing() bool { return e.Core.Drain.Phase() >= stop.Finishing }

@@ -16,26 +16,6 @@ import (
 
 // Code that waits for a stop, as by calling Close, is excused: the stop can't wait for it in turn.
 
-// A lifetime says how long a method runs, as far as a graceful stop is concerned.
-type lifetime = uint32
-
-const (
-	ordinary  lifetime = iota
-	longLived          // until its caller gives up or the vat stops: see UntilShutdown
-	excused            // until the stop has ended: see ExcuseCaller
-)
-
-// lifetimeNow returns the lifetime of m, which may be nil.
-func (m *Incoming) lifetimeNow() lifetime {
-	if m == nil {
-		return ordinary
-	}
-	return m.lifetime.Load()
-}
-
-// IsLongLived reports whether the method of m may run for as long as its vat does.
-func (m *Incoming) IsLongLived() bool { return m.lifetimeNow() != ordinary }
-
 // IsExcused implements session.Drainer.
 func (e *Engine) IsExcused(r *session.Response) bool { return placeOf(r).at.lifetimeNow() == excused }
 

@@ -1,13 +1,13 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 
 	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/server"
 
 	"github.com/vatwork/vatwork/vat/internal/fault"
-	"github.com/vatwork/vatwork/vat/internal/flow"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/session"
@@ -16,28 +16,30 @@ import (
 
 // This file has what only package gocapnp needs.
 
-// A Raw belongs to a call whose messages have clients of go-capnp in place of a Table. Its functions are called in turns.
-type Raw struct {
-	Target   func() graph.Destination                        // returns the destination of the call, even if its reference is released already
-	Caps     func(params *capnp.Message) []graph.Destination // returns the capabilities in the parameters
-	Take     func(caps []graph.Destination)                  // gets those in the results, and must hold what it keeps
-	IsPosted bool                                            // The caller may hold locks, so the call must not wait or run a turn.
-
-	IsStreaming bool         // The caller doesn't wait for the call.
-	Window      *flow.Window // of a streaming call that has yet to be admitted; otherwise nil
-}
+// A RawCall is a Call that has a Raw.
+type RawCall struct{ *Call }
 
 // BeginRaw is like Begin, for a call that interceptors surround already. Then sends it, and RawResults returns its results.
-func BeginRaw(ctx context.Context, to *Ref, m *capnp.Method, size capnp.ObjectSize, raw *Raw) *Call {
+func BeginRaw(ctx context.Context, to *Ref, m *capnp.Method, size capnp.ObjectSize, raw *Raw) RawCall {
 	c := Begin(ctx, to, m, size, 0)
 	c.raw = raw
-	return c
+	return RawCall{c}
 }
 
-func (c *Call) mayHoldLocks() bool { return c.raw != nil && c.raw.IsPosted }
+// beginWait records a call of capnpc-go's code. Such code waits inside go-capnp, if at all, so the record lasts as
+// long as the call.
+func (c RawCall) beginWait() {
+	if d := deputyOf(c.Call); d != nil && d.parcel != nil {
+		d.parcel.sentAs.Store(c.Call)
+	}
+	if !isStreaming(&c.local.Call) && !IsTail(c.ctx) {
+		m, isOfActor := waiterOf(c.ctx)
+		c.wait = m.beginWait(c.ctx, SentCall(c), 0, isOfActor)
+	}
+}
 
 // AwaitWindow waits for room in Raw.Window, before c is sent.
-func (c *Call) AwaitWindow() error {
+func (c RawCall) AwaitWindow() error {
 	if c.to.err != nil {
 		return nil // Sending fails.
 	}
@@ -46,10 +48,10 @@ func (c *Call) AwaitWindow() error {
 }
 
 // Refuse makes c fail with err instead of being sent.
-func (c *Call) Refuse(err error) { c.params.Fail(err) }
+func (c RawCall) Refuse(err error) { c.params.Fail(err) }
 
 // RawResults returns the results of c, which has ended. They are valid until End.
-func (c *Call) RawResults() (capnp.Struct, error) {
+func (c RawCall) RawResults() (capnp.Struct, error) {
 	if c.err != nil {
 		return capnp.Struct{}, fault.ErrorOf(c.err)
 	}
@@ -57,7 +59,7 @@ func (c *Call) RawResults() (capnp.Struct, error) {
 }
 
 // RefAt returns the reference at path in the results of c, which was sent. The caller must release it. Otherwise it keeps c going.
-func (c *Call) RefAt(path rpc.Path) *Ref {
+func (c RawCall) RefAt(path rpc.Path) *Ref {
 	if c.e == nil {
 		return Broken(c.err)
 	}
@@ -67,7 +69,7 @@ func (c *Call) RefAt(path rpc.Path) *Ref {
 }
 
 // At is like RefAt, in a turn.
-func (c *Call) At(path rpc.Path) graph.Destination {
+func (c RawCall) At(path rpc.Path) graph.Destination {
 	switch {
 	case c.err != nil:
 		return &graph.Broken{Err: fault.ExceptionOf(c.err)}
@@ -78,37 +80,22 @@ func (c *Call) At(path rpc.Path) graph.Destination {
 }
 
 // Keep lets c go on when its context ends, in a turn. It reports false if c has ended already.
-func (c *Call) Keep() bool {
+func (c RawCall) Keep() bool {
 	if c.isOver() {
 		return false
 	}
 	c.phase = kept
-	c.e.After(c.e.Unwatch(c))
+	c.e.After(c.e.Unwatch(SentCall(c)))
 	return true
 }
 
 var errAbandoned = &rpc.Exception{Reason: "call canceled by its caller", Cause: context.Canceled}
 
 // Abandon gives c up, in a turn, unless a capability of its results is in use.
-func (c *Call) Abandon() {
+func (c RawCall) Abandon() {
 	if !c.isOver() && !c.local.Results.Abandon() {
-		c.giveUp(errAbandoned)
+		SentCall(c).giveUp(errAbandoned)
 	}
-}
-
-// KeepTail returns ctx, which was derived from tail, as a context of Tail if tail is one.
-func KeepTail(ctx, tail context.Context) context.Context {
-	if t, isTail := tail.(tailContext); isTail {
-		t.Context = ctx
-		return t
-	}
-	return ctx
-}
-
-// IsTail reports whether ctx is a context of Tail whose method need not wait for the results.
-func IsTail(ctx context.Context) bool {
-	t, isTail := ctx.(tailContext)
-	return isTail && !t.hasTimeout
 }
 
 // ServedBy tells that the method has a turn of a server of go-capnp, where its calls also wait. When the turn ends, GoOn has to be called.
@@ -120,4 +107,44 @@ func (m *Incoming) SetCaps(caps func(*capnp.Message) []graph.Destination) { m.ca
 // HasResults reports whether s belongs to the results of m.
 func (m *Incoming) HasResults(s capnp.Struct) bool {
 	return m.content != nil && m.content.Message() == s.Message()
+}
+
+// RunAlone runs a method that a server of go-capnp has called without a vat. ctx may belong to another method, which has made the call.
+// Only then can the parameters and results have references.
+func RunAlone(ctx context.Context, c *server.Call, run func(context.Context, *Incoming) error) (err error) {
+	e, _ := Serving(ctx)
+	in := &Incoming{served: c}
+	if in.params.Refs, err = RefsOf(e, c.Args()); err != nil {
+		return err
+	}
+	defer in.params.ReleaseOthers()
+	if err := run(aloneContext{ctx, in}, in); err != nil || in.results.Err != nil || in.content == nil {
+		return cmp.Or(err, in.results.Err)
+	}
+	defer in.content.Release()
+	root, err := in.content.Message().Root()
+	if err != nil {
+		return err
+	}
+	to, err := c.AllocResults(root.Struct().Size())
+	if err != nil {
+		return err
+	}
+	if err := AddClients(in.content.Message(), e, in.results.Refs); err != nil {
+		return err
+	}
+	return to.CopyFrom(root.Struct())
+}
+
+// aloneContext is the context of such a method.
+type aloneContext struct {
+	context.Context
+	in *Incoming
+}
+
+func (c aloneContext) Value(key any) any {
+	if key == (incomingKey{}) {
+		return c.in
+	}
+	return c.Context.Value(key)
 }

@@ -90,3 +90,6 @@ func (e *Engine) AnswerCheck(c *session.Call, busy func() string) bool {
 	c.Fail(&rpc.Exception{Type: rpc.NotImplemented, Reason: "the object has no health checks of its own"})
 	return true
 }
+
+// IsObservingCalls reports whether a meter or a hook sees the calls of local code.
+func (e *Engine) IsObservingCalls() bool { return e.Meter != nil || e.OnCall != nil }

@@ -11,30 +11,19 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/wire"
 )
 
-// checkKey refuses a call with an idempotency key, unless its object deduplicates calls.
-func (m *Incoming) checkKey() error {
-	if m.call.Caller.IdempotencyKey() == "" {
-		return nil
-	}
-	if h := m.binding.host(); h != nil && h.Admission().IdempotencyKeys {
-		return nil
-	}
-	return unsupported("only durable objects deduplicate calls, see saved.At")
-}
-
 func unsupported(why string) error { return fault.ErrorOf(rpc.KeyUnsupported(why)) }
 
-// keyedCall is an Incoming as package saved sees it.
+// keyedCall is an Incoming with an idempotency key, as package saved sees it.
 type keyedCall Incoming
 
 var _ capability.KeyedCall = (*keyedCall)(nil)
 
-// keyed returns the value of m for capability.KeyedCallKey.
-func (m *Incoming) keyed() any {
-	if m.call == nil || m.call.Caller.IdempotencyKey() == "" {
+// check refuses the call unless its object deduplicates calls.
+func (c *keyedCall) check() error {
+	if h := c.binding.host(); h != nil && h.Admission().IdempotencyKeys {
 		return nil
 	}
-	return (*keyedCall)(m)
+	return unsupported("only durable objects deduplicate calls, see saved.At")
 }
 
 func (c *keyedCall) Key() string { return c.call.Caller.IdempotencyKey() }

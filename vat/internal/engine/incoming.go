@@ -161,7 +161,10 @@ func (m *Incoming) Value(key any) any {
 		}
 		return nil
 	case capability.KeyedCallKey:
-		return m.keyed()
+		if m.call == nil || m.call.Caller.IdempotencyKey() == "" {
+			return nil
+		}
+		return (*keyedCall)(m)
 	case meter.UntracedKey:
 		return valueIf(m.isUntraced)
 	}
@@ -269,7 +272,7 @@ func (m *Incoming) conclude(err error) turns.Event {
 		err, m.isRefused = errcode.CutRefused(err)
 		if m.stage.load() != running {
 			m.isRefused = e.Core.Streams().Failure(m.call.Caller) == nil // Otherwise err is that of an earlier call.
-			m.countDropped(err)
+			meteredMethod{m}.countDropped(err)
 		}
 		e.Core.Streams().Fail(m.call.Caller, err) // at once, because the next call may run before the next turn
 	}

@@ -14,18 +14,14 @@ import (
 
 // Interceptors get a capnp.Answer for each call. So a vat with interceptors makes its calls through a client of go-capnp.
 
-// A clientCall is what a Call has in addition if a client makes it.
-type clientCall struct {
-	results capnp.Struct
-	release capnp.ReleaseFunc
-	cancel  context.CancelFunc
-}
-
 // Intercept makes the calls on r go through the client that FromClient has made r from, because that has interceptors.
 func (r *Ref) Intercept() { r.isIntercepted = true }
 
+// An interceptedCall is a Call that interceptors surround.
+type interceptedCall struct{ *Call }
+
 // sendByClient sends c through a client of go-capnp.
-func (c *Call) sendByClient() error {
+func (c interceptedCall) sendByClient() error {
 	if c.parcel != nil {
 		c.e.Loop.Run(func() { c.parcel.enterLane(c.cost()) })
 	}
@@ -74,7 +70,7 @@ type deputy struct {
 	isIncidental bool // A stop has admitted the Call as incidental work.
 }
 
-func (c *Call) withDeputy(ctx context.Context) context.Context {
+func (c interceptedCall) withDeputy(ctx context.Context) context.Context {
 	if m, _ := waiterOf(ctx); m == nil && c.parcel == nil {
 		return ctx
 	}
@@ -93,8 +89,8 @@ func KeepDeputy(ctx, original context.Context) context.Context {
 	return ctx
 }
 
-// deputy returns nil unless a client has made c for another Call.
-func (c *Call) deputy() *deputy {
+// deputyOf returns nil unless a client has made c for another Call.
+func deputyOf(c *Call) *deputy {
 	if c.raw == nil {
 		return nil
 	}
@@ -104,24 +100,24 @@ func (c *Call) deputy() *deputy {
 	return nil
 }
 
-// carriedParcel returns the parcel of c, or of the Call that a client has made c for, or nil.
-func (c *Call) carriedParcel() *parcel {
-	if d := c.deputy(); d != nil {
+// outerParcel returns the parcel of the Call that a client has made c for, or else that of c. It may return nil.
+func (c RawCall) outerParcel() *parcel {
+	if d := deputyOf(c.Call); d != nil {
 		return d.parcel
 	}
 	return c.parcel
 }
 
 // programContext returns the context of c, without the cancellation that sendByClient adds.
-func (c *Call) programContext() context.Context {
-	if d := c.deputy(); d != nil && d.done == c.ctx.Done() {
+func (c SentCall) programContext() context.Context {
+	if d := deputyOf(c.Call); d != nil && d.done == c.ctx.Done() {
 		return d.outer
 	}
 	return c.ctx
 }
 
 // awaitAnswer waits for the results of a call that was made by a client. The call must go on until its references have arrived.
-func (c *Call) awaitAnswer(answer *capnp.Answer) {
+func (c interceptedCall) awaitAnswer(answer *capnp.Answer) {
 	results, err := answer.Struct()
 	if err == nil && c.mode.returnsResults() {
 		c.results.Refs, err = RefsOf(c.e, results)

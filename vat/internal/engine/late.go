@@ -1,15 +1,12 @@
 package engine
 
 import (
-	"context"
-	"errors"
 	"time"
 
-	"github.com/vatwork/vatwork/internal/capability/meter"
 	"github.com/vatwork/vatwork/internal/mailbox"
 )
 
-// This file connects calls that have waited in a mailbox with its shedding, and with the meter.
+// This file connects calls that have waited in a mailbox with its shedding.
 
 // shortWait is the wait below which a call skips the checks for overload.
 const shortWait = 100 * time.Microsecond
@@ -45,17 +42,4 @@ func (m *Incoming) runOrShed(b mailbox.Budget, now time.Duration) error {
 		box.NoteWasted(b, began, time.Now())
 	}
 	return err
-}
-
-// countDropped reports a call that leaves its mailbox with err, and has not begun.
-func (m *Incoming) countDropped(err error) {
-	if m.e.Meter == nil || !m.entry.Kind.IsCall() {
-		return
-	}
-	if b, ok := m.Budget(); ok && errors.Is(err, context.Canceled) && b.IsNearlyOver(time.Now()) {
-		err = context.DeadlineExceeded
-	}
-	if x := m.meterForMethod(new(m.method())); x != nil {
-		x.Count(meter.Mailbox, m.e.Uptime()-m.began, err)
-	}
 }

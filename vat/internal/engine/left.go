@@ -6,8 +6,8 @@ import "github.com/vatwork/vatwork/vat/internal/rpc"
 
 var errLeft = &rpc.Exception{Type: rpc.Disconnected, Reason: "the name leads to another object now"}
 
-// leaveEarlier serves rpc.Unsubscribe. It marks the reference's running calls, because they may subscribe only later.
-func (m *Incoming) leaveEarlier() {
+// unsubscribe serves rpc.Unsubscribe. It marks the reference's running calls, because they may subscribe only later.
+func (*subscriptions) unsubscribe(m *Incoming) {
 	for _, work := range m.binding.box.Running() {
 		x := callOf(work)
 		if x == nil || x == m || !m.call.Unsubscribes(x.call) {

@@ -100,15 +100,16 @@ func newSeries(b *binding, c *Call) (s *series) {
 	}
 	s.binding, s.method, s.caller, s.meter = b, c.method, c.local.Caller, c.receipt.meter
 	s.entry = mailbox.NewSeries(s, mailbox.Message, mailbox.Amount{Count: 1, Bytes: c.local.Size})
-	s.messages = c.addTo(s.inline[:0])
+	s.messages = s.inline[:0]
+	s.copyIn(c)
 	copy(s.refs[:], c.params.Refs)
 	return s
 }
 
-// addTo appends the local message c to those of a series. The series knows the method, so the header has the time of the
+// copyIn appends the parameters of the local message c. The series knows the method, so the header has the time of the
 // receipt in place of the interface ID. A second array would double the memory that the sender's core passes to the receiver's.
-func (c *Call) addTo(all batch.Messages) batch.Messages {
-	return all.Add(rpc.Method{Interface: uint64(c.receipt.began)}, c.paramContent().Segment())
+func (s *series) copyIn(c *Call) {
+	s.messages = s.messages.Add(rpc.Method{Interface: uint64(c.receipt.began)}, c.paramContent().Segment())
 }
 
 // next returns the method of the first message.
@@ -150,7 +151,7 @@ func (s *series) add(b *binding, c *Call) bool {
 	if need := batch.HeaderBytes + c.local.Size; cap(s.messages)-len(s.messages) < need {
 		s.messages = slices.Grow(s.messages, max(4*need, len(s.messages)))
 	}
-	s.messages = c.addTo(s.messages)
+	s.copyIn(c)
 	return true
 }
 
@@ -246,7 +247,7 @@ func (x *Message) Invoke(id capnp.Method, run methodFunc) error {
 		return uint32(len(f.segment))
 	}
 	var now time.Duration
-	counter := f.meterForMethod(&id)
+	counter := meteredMethod{&f.Incoming}.counter(&id)
 	if counter != nil {
 		now = f.e.Uptime()
 	}
@@ -255,7 +256,7 @@ func (x *Message) Invoke(id capnp.Method, run methodFunc) error {
 		if counter == nil {
 			err = run(x, nil)
 		} else {
-			err = f.measure(x, counter, run, &now)
+			err = meteredMethod{&f.Incoming}.measure(x, counter, run, &now)
 		}
 		if err != nil || f.content != nil || f.began != 0 || f.refs[0] != nil || f.wentOn.Load() || x.Err() != nil {
 			return err

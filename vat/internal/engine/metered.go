@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"capnproto.org/go/capnp/v3"
-	"capnproto.org/go/capnp/v3/server"
 
 	"github.com/vatwork/vatwork/internal/capability"
 	"github.com/vatwork/vatwork/internal/capability/meter"
@@ -18,58 +17,6 @@ import (
 // This file reports calls to Config.Meter and Config.OnCall: the caller's side from prepare to return, and the receiver's
 // side around the method.
 
-// A receipt is what has to be told when a sent call ends. A series or batch keeps one for each message, in place of its Call.
-type receipt struct {
-	meter *meter.Method // nil if the call isn't counted, or if onEnd does that
-	began time.Duration // by Engine.Uptime
-	onEnd func(error)   // ends the span, and tells the hooks; may be nil
-}
-
-func (r *receipt) isNeeded() bool { return r.meter != nil || r.onEnd != nil }
-
-// report tells the outcome, once. now is from Engine.Uptime.
-func (r *receipt) report(now time.Duration, err error) {
-	x, tell := r.meter, r.onEnd
-	r.meter, r.onEnd = nil, nil
-	if tell != nil {
-		tell(err)
-	}
-	if x != nil {
-		x.Count(meter.Client, max(now-r.began, 0), err)
-	}
-}
-
-// report tells the meter and the hooks that c has ended, unless they know already.
-func (c *Call) report() {
-	if c.receipt.isNeeded() {
-		c.receipt.report(c.e.Uptime(), c.failure())
-	}
-}
-
-// report tells the meter and the hooks how each message of a batch has ended.
-func (p *parcel) report() {
-	if len(p.receipts) == 0 {
-		return
-	}
-	c, now, i := p.call, p.call.e.Uptime(), 0
-	for _, f := range p.failures {
-		if f.Index >= 0 && f.Index < len(p.receipts) {
-			p.receipts[f.Index].report(now, p.errorOf(c.host, f.Method, f.Exception))
-		}
-	}
-	for m := range p.messages.All() {
-		var err error
-		if i >= p.passed {
-			err = p.errorOf(c.host, m, c.err)
-		}
-		p.receipts[i].report(now, err)
-		i++
-	}
-}
-
-// IsObservingCalls reports whether a meter or a hook sees the calls of local code.
-func (e *Engine) IsObservingCalls() bool { return e.Meter != nil || e.OnCall != nil }
-
 // meterForCall returns the entry that counts sent calls of m, or nil. A health check that succeeds can look like a failed call.
 func (e *Engine) meterForCall(m *capnp.Method) *meter.Method {
 	if i := capability.BuiltinOf(m.InterfaceID); e.Meter == nil || i == capability.Watched || i == capability.Serving {
@@ -78,9 +25,12 @@ func (e *Engine) meterForCall(m *capnp.Method) *meter.Method {
 	return e.Meter.Method(m)
 }
 
+// A meteredCall is the caller's side of a call, as the meter and the hooks see it.
+type meteredCall struct{ *Call }
+
 // observe begins to measure c, and calls the hooks. Both may replace its context. It reports whether c needs the header of an
 // untraced call, which is cheaper to add without a new context.
-func (c *Call) observe() (isUntraced bool) {
+func (c meteredCall) observe() (isUntraced bool) {
 	kind := CallKind{IsTail: c.tailOf() != nil}
 	if c.mode == streamed {
 		kind.Stream = c.to.Window().Stream()
@@ -107,7 +57,7 @@ func (c *Call) observe() (isUntraced bool) {
 }
 
 // setContext replaces the context of c with one that was derived from it.
-func (c *Call) setContext(ctx context.Context) {
+func (c meteredCall) setContext(ctx context.Context) {
 	c.ctx, c.options = KeepTail(ctx, c.ctx), callctx.OptionsOf(ctx)
 }
 
@@ -180,8 +130,8 @@ var (
 	untracedMessage = &rpc.CallContext{Metadata: untracedHeaders, IsStreaming: true}
 )
 
-// markUntraced returns c, which may be nil, with the header of an untraced call, if it has room for that.
-func markUntraced(c *rpc.CallContext) *rpc.CallContext {
+// untraced returns c, which may be nil, with the header of an untraced call, if it has room for that.
+func untraced(c *rpc.CallContext) *rpc.CallContext {
 	switch {
 	case c == nil:
 		return untracedCall
@@ -195,11 +145,13 @@ func markUntraced(c *rpc.CallContext) *rpc.CallContext {
 	return &marked
 }
 
-// A methodFunc is the code of a method. The engine passes it a nil *server.Call.
-type methodFunc = func(context.Context, *server.Call) error
+func (c meteredCall) markUntraced() { c.local.Caller = untraced(c.local.Caller) }
 
-// meterForMethod returns the entry that counts m, whose method is id, or nil.
-func (m *Incoming) meterForMethod(id *capnp.Method) *meter.Method {
+// A meteredMethod is the receiver's side of a call, as the meter sees it.
+type meteredMethod struct{ *Incoming }
+
+// counter returns the entry that counts m, whose method is id, or nil.
+func (m meteredMethod) counter(id *capnp.Method) *meter.Method {
 	if m.e.Meter == nil || capability.BuiltinOf(id.InterfaceID) == capability.Watched {
 		return nil
 	}
@@ -209,24 +161,11 @@ func (m *Incoming) meterForMethod(id *capnp.Method) *meter.Method {
 	return m.e.Meter.Method(id)
 }
 
-// Invoke runs the method of m. It implements actors.invoker.
-func (m *Incoming) Invoke(id capnp.Method, run methodFunc) error {
-	x := m.meterForMethod(&id)
-	if x == nil {
-		return run(m, nil)
-	}
-	now := m.e.Uptime()
-	if m.entry.Kind.IsCall() {
-		x.Count(meter.Mailbox, now-m.began, nil)
-	}
-	return m.measure(m, x, run, &now)
-}
-
 var errPanic = errors.New("the method panicked")
 
 // measure runs a method with ctx, which is m or its Message, and reports it to x. It advances now, a result of Engine.Uptime,
 // from the beginning to the end.
-func (m *Incoming) measure(ctx context.Context, x *meter.Method, run methodFunc, now *time.Duration) (err error) {
+func (m meteredMethod) measure(ctx context.Context, x *meter.Method, run methodFunc, now *time.Duration) (err error) {
 	var t meter.Trace
 	var span meter.Span
 	if m.call.Caller.Size() > 0 || m.bound != nil { // Otherwise neither the call nor ctx has a trace.
@@ -248,6 +187,19 @@ func (m *Incoming) measure(ctx context.Context, x *meter.Method, run methodFunc,
 		x.End(meter.Server, span, *now-began, err)
 	}()
 	return run(ctx, nil)
+}
+
+// countDropped reports a call that leaves its mailbox with err, and has not begun.
+func (m meteredMethod) countDropped(err error) {
+	if m.e.Meter == nil || !m.entry.Kind.IsCall() {
+		return
+	}
+	if b, ok := m.Budget(); ok && errors.Is(err, context.Canceled) && b.IsNearlyOver(time.Now()) {
+		err = context.DeadlineExceeded
+	}
+	if x := m.counter(new(m.method())); x != nil {
+		x.Count(meter.Mailbox, m.e.Uptime()-m.began, err)
+	}
 }
 
 // MeterMethod reports a method to x, in the manner of an AroundMethod.

@@ -1,10 +1,9 @@
 package engine
 
-//lint:file-ignore SA1019 These names are deprecated only for other modules.
-
 import (
 	"context"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -23,19 +22,22 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/wire"
 )
 
+//lint:file-ignore SA1019 These names are deprecated only for other modules.
+
 // An object runs its methods one at a time. Each vat with a reference to the object has a binding.
 type object struct {
 	runner
 	box mailbox.Mailbox // Its holds are the program's references, and the bindings in use.
 
 	reader       atomic.Pointer[turns.Reader] // the reader that runs a method, or nil
-	watch        atomic.Pointer[busyWatch]    // the latest one; may be nil
 	firstRef     atomic.Pointer[Ref]          // of an actor, while its first constructor runs
 	firstHold    *hold                        // of that reference
-	subscribing  atomic.Pointer[[]entryPoint] // see subscribing.go; nil for most objects
 	mailboxID    atomic.Uint64                // see rpc.Mailbox.ID; 0 until it is needed
 	took         atomic.Int32                 // how long a peer's call takes on average, in nanoseconds
 	wasCollected atomic.Bool                  // The garbage collector has dropped the latest reference to go.
+
+	watch         watchdog
+	subscriptions subscriptions
 
 	mu    sync.Mutex // guards what follows, and the lists of bindings
 	first binding    // most objects are in one vat
@@ -47,6 +49,8 @@ type runner interface {
 	// aside returns a function that answers c in place of a method, without waiting for other calls, or nil. aside is called between
 	// turns, so it must not block, but the function may.
 	aside(b *binding, c *session.Call) func(*Incoming) error
+	// forward is called in the turn of m, and reports whether a worker has taken m. Otherwise m runs in this turn.
+	forward(m *Incoming) bool
 	// run runs the method of m, whose context is ctx.
 	run(ctx context.Context, m *Incoming) error
 	// close is called when nothing refers to the object any more. e is a vat that the object was in, or nil.
@@ -59,35 +63,7 @@ type runner interface {
 	withNames(e *Engine, m capnp.Method) capnp.Method // adds the names in the schema to m, if they are known
 	Interfaces() []uint64
 	host() *actors.Host // nil for a plain object
-
-	dispatcher
 }
-
-// A dispatcher is the part of a runner that passes calls on to workers.
-type dispatcher interface {
-	// forward is called in the turn of m, and reports whether a worker has taken m. Otherwise m runs in this turn.
-	forward(m *Incoming) bool
-	// unassigned returns the call that has left the queue and waits for a worker, or nil.
-	unassigned() *Incoming
-	// refuse fails m if it is that call, and reports whether it was. Only then does it call why.
-	refuse(m *Incoming, why func() error) bool
-	// occupants returns the calls that occupy the workers, oldest first. It returns nil unless each worker runs one.
-	occupants() []*Incoming
-	// caughtUp is called when a busyWatch finds that no call waits any more.
-	caughtUp()
-	// rankBits is added to the rank of the object's queue: see deadlock.Queue.
-	rankBits() uint64
-}
-
-// noWorkers is the dispatcher of an object that runs its calls itself.
-type noWorkers struct{}
-
-func (noWorkers) forward(*Incoming) bool              { return false }
-func (noWorkers) unassigned() *Incoming               { return nil }
-func (noWorkers) refuse(*Incoming, func() error) bool { return false }
-func (noWorkers) occupants() []*Incoming              { return nil }
-func (noWorkers) caughtUp()                           {}
-func (noWorkers) rankBits() uint64                    { return 0 }
 
 // A binding is an object in one vat. It is the Host of a session.Object.
 type binding struct {
@@ -193,13 +169,13 @@ func (o *object) Closed() {
 	e := o.engine()
 	if o.isPlain() && e != nil {
 		o.mu.Lock()
-		o.first.unlist()
+		o.first.e.drain.untrack(&o.first)
 		for _, b := range o.more {
-			b.unlist()
+			b.e.drain.untrack(b)
 		}
 		o.mu.Unlock()
 	}
-	o.watch.Load().endEarly()
+	o.watch.endEarly()
 	o.close(e, o.wasCollected.Load())
 }
 
@@ -226,13 +202,18 @@ func (b *binding) kindOf(c *session.Call) mailbox.Kind {
 	} else if isStreaming(c) {
 		return mailbox.Credited
 	}
-	if b.isPlain() || b.isSubscribing(c) || c.Method.IsRuntime() || isDelivery(c) {
+	if b.isPlain() || b.subscriptions.expects(b.object, c) || c.Method.IsRuntime() || isDelivery(c) {
 		return mailbox.UnlimitedCall
 	}
 	return mailbox.Call
 }
 
 func isStreaming(c *session.Call) bool { return c.Caller != nil && c.Caller.IsStreaming }
+
+// isDelivery reports whether c delivers a recorded call: see capability.DeliveryHeader.
+func isDelivery(c *session.Call) bool {
+	return c.From == nil && c.Caller.IdempotencyKey() == capability.EmptyKey && slices.Contains(c.Caller.Metadata, capability.DeliveryHeader)
+}
 
 // Deliver implements driver.Host: it admits a call that comes from the loop.
 func (b *binding) Deliver(c *session.Call) turns.Task {
@@ -247,7 +228,7 @@ func (b *binding) Deliver(c *session.Call) turns.Task {
 		return nil
 	}
 	if c.From == nil {
-		b.list()
+		b.e.drain.track(b)
 	}
 	return b.startLater(b.box.Enqueue(&b.take(c).entry))
 }
@@ -306,6 +287,14 @@ func (b *binding) About() (own any, first capnp.Method) {
 		first = all[0].Method
 	}
 	return nil, first
+}
+
+// Busy implements actors.Queue: it says what keeps calls waiting, or returns "" if nothing has for long.
+func (b *binding) Busy() string {
+	if holdup := b.Holdup(); holdup != "" {
+		return holdup
+	}
+	return b.watch.describe(b.box.Counts().Begun)
 }
 
 // describe returns the function that answers c if c asks for the interfaces of the object, or nil.

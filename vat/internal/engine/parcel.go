@@ -113,14 +113,14 @@ func (r *Ref) seal() {
 
 // mayBatch reports whether c can be part of a batch. A stream's batch fails as a whole, so it can't be taken apart, and
 // needs a receiver that stays where it is.
-func (c *Call) mayBatch(o *outbox, l *flow.Lane) bool {
+func (o *outbox) mayBatch(c *Call, l *flow.Lane) bool {
 	return plainPath == "" && l.BatchSize() > 1 && o.isPlain.Load() && c.isSmall(0) &&
 		(l.HasExactBatches() || !c.receipt.isNeeded() && c.local.Caller.Size() == 0) &&
 		c.raw == nil && !c.isIntercepted() && !c.to.isReleased() && (c.mode == posted || o.isFixed.Load())
 }
 
 // join adds c to the open parcel of its reference, if there is one that suits it.
-func (c *Call) join(o *outbox, l *flow.Lane) bool {
+func (o *outbox) join(c *Call, l *flow.Lane) bool {
 	var done <-chan struct{}
 	if c.mode == streamed {
 		done = c.ctx.Done()
@@ -171,7 +171,7 @@ func (p *parcel) open() bool {
 	c := p.call
 	o := c.to.outbox.Load()
 	used, _ := p.charge.Paid.Credit.Usage()
-	if !c.mayBatch(o, p.charge.Paid) || c.mode == streamed && used.Count < 2 {
+	if !o.mayBatch(c, p.charge.Paid) || c.mode == streamed && used.Count < 2 {
 		return false
 	}
 	o.mu.Lock() // The parcel must have its place in the loop before another sender can join it.
@@ -188,11 +188,11 @@ func (p *parcel) open() bool {
 func (*parcel) Follows() {}
 
 // Fail implements turns.Failer.
-func (p *parcel) Fail(err error) { p.call.Fail(err) }
+func (p *parcel) Fail(err error) { SentCall{p.call}.Fail(err) }
 
 // Handle implements turns.Event: an open parcel closes, and is sent.
 func (p *parcel) Handle() {
-	c := p.call
+	c := SentCall{p.call}
 	o := c.to.outbox.Load()
 	o.mu.Lock()
 	if o.open == p {
@@ -235,7 +235,7 @@ func (p *parcel) sendApart(to graph.Destination) {
 		}
 		if isFirst {
 			isFirst, p.call.receipt = false, r
-			p.call.putOn(to)
+			SentCall{p.call}.putOn(to)
 			continue
 		}
 		e.PutAs(caller, to, m, wire.CopySegment(segment), func(_ capnp.Struct, err error) turns.Task {
@@ -260,15 +260,15 @@ func (p *parcel) enterLane(cost int) {
 	r.outbox.Load().follow(r, l, route)
 }
 
+// sent returns the call that carries p through the loop.
+func (p *parcel) sent() SentCall { return SentCall{cmp.Or(p.sentAs.Load(), p.call)} }
+
 // answered returns the credit of p when its last call has ended, in a turn.
 func (p *parcel) answered() {
 	if p.unanswered--; p.unanswered < 0 {
 		p.charge.End()
 	}
 }
-
-// trace finds the call of p, in a turn.
-func (p *parcel) trace() trace { return cmp.Or(p.sentAs.Load(), p.call).trace() }
 
 // readFailures reads the results of a batch of one-way messages, between turns.
 func (p *parcel) readFailures(results rpc.Content) (err error) {
@@ -286,7 +286,7 @@ func (p *parcel) end() {
 	p.report()
 	switch c := p.call; {
 	case c.mode != posted:
-		c.leaveWindow()
+		p.leaveWindow()
 	case c.err == nil:
 		for _, f := range p.failures {
 			p.deadLetter(c.host, f.Method, f.Exception)
@@ -305,8 +305,8 @@ func (p *parcel) end() {
 // cancel ends a parcel that was not sent.
 func (p *parcel) cancel() {
 	p.call.e.Loop.Run(p.answered)
-	if c := p.call; c.mode != posted {
-		c.leaveWindow()
+	if p.call.mode != posted {
+		p.leaveWindow()
 	}
 	p.release()
 }

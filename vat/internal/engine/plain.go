@@ -10,12 +10,14 @@ type plainObjects struct {
 	isClosed bool
 }
 
-// list is called before b gets an entry from local code. The caller must hold the object.
-func (b *binding) list() {
-	if b.isListed.Load() {
-		return
+// track is called before b gets an entry from local code. The caller must hold the object.
+func (d *drain) track(b *binding) {
+	if !b.isListed.Load() {
+		d.plain.add(b)
 	}
-	r := &b.e.plain
+}
+
+func (r *plainObjects) add(b *binding) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.isClosed {
@@ -28,8 +30,9 @@ func (b *binding) list() {
 	b.isListed.Store(true)
 }
 
-func (b *binding) unlist() {
-	if r := &b.e.plain; b.isListed.Load() {
+func (d *drain) untrack(b *binding) {
+	r := &d.plain
+	if b.isListed.Load() {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		delete(r.all, b)
@@ -40,7 +43,7 @@ func (b *binding) unlist() {
 // and points back to e. Go never frees such a cycle, so the vat would leak.
 func (e *Engine) Close(last func()) {
 	e.Driver.Close(last)
-	e.plain.mu.Lock()
-	defer e.plain.mu.Unlock()
-	e.plain.all, e.plain.isClosed = nil, true
+	e.drain.plain.mu.Lock()
+	defer e.drain.plain.mu.Unlock()
+	e.drain.plain.all, e.drain.plain.isClosed = nil, true
 }

@@ -141,13 +141,24 @@ func (p *Pool) awaitWorker(m *Incoming, hasTurn bool) (worker *binding, isTaken 
 	}
 }
 
-func (p *Pool) unassigned() *Incoming { return p.next.Load() }
+// pool returns the runner of o if that is a Pool, or nil.
+func (o *object) pool() *Pool {
+	p, _ := o.runner.(*Pool)
+	return p
+}
 
+// unassigned returns the call that has left the queue and waits for a worker, or nil. p may be nil.
+func (p *Pool) unassigned() *Incoming {
+	if p == nil {
+		return nil
+	}
+	return p.next.Load()
+}
+
+// caughtUp is called when a busyWatch finds that no call waits any more.
 func (p *Pool) caughtUp() { p.isInCycle.Store(false) }
 
-// rankBits puts a pool above nearly all other queues.
-func (p *Pool) rankBits() uint64 { return 0xffff << 48 }
-
+// refuse fails m with the result of why if m is the unassigned call, and reports whether it was.
 func (p *Pool) refuse(m *Incoming, why func() error) bool {
 	isRefused := make(chan bool, 1)
 	select {
@@ -163,6 +174,7 @@ func (p *Pool) refuse(m *Incoming, why func() error) bool {
 	}
 }
 
+// occupants returns the calls that occupy the workers, oldest first. It returns nil unless each worker runs one.
 func (p *Pool) occupants() (all []*Incoming) {
 	for _, work := range bindingOf(p.Host).box.Running() {
 		if m := callOf(work); m != nil && m.stage.load() == running {

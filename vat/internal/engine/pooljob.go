@@ -36,6 +36,10 @@ func (p *Pool) assign(m *Incoming, worker *binding) *mailbox.Entry {
 	return &j.entry
 }
 
+func (j *poolJob) incoming() *Incoming { return j.call }
+
+func (j *poolJob) turn() (*binding, *mailbox.Entry) { return j.worker, &j.entry }
+
 func (j *poolJob) hasSlot() bool { return j.slot.Load() != nil }
 
 // end ends the job of a method that has returned.
@@ -104,29 +108,24 @@ func FreeWorker(ctx context.Context) {
 	}
 }
 
-// beginJobWait counts a wait of a pool's method that has called Go, and returns its job. For other methods, it returns nil.
-func (m *Incoming) beginJobWait(on awaited) *poolJob {
-	j := m.job.Load()
-	if j == nil || !m.wentOn.Load() {
-		return nil
-	}
+// beginWait counts a wait of a method that has called Go.
+func (j *poolJob) beginWait(on awaited) {
 	p := j.pool
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	j.waits++
-	if c, isCall := on.(*Call); isCall && !c.isDirect {
+	if c, isCall := on.(SentCall); isCall && !c.isDirect {
 		p.awaiting[&c.local.Call] = j
 	}
-	if p.isInCycle.Load() || awaitedObject(on) == m.binding.object {
+	if p.isInCycle.Load() || awaitedObject(on) == j.call.binding.object {
 		j.freeSlotLocked()
 	}
-	return j
 }
 
 // awaitedObject returns the local object that a wait is for, if that is known without a turn, or nil.
 func awaitedObject(on awaited) *object {
 	switch x := on.(type) {
-	case *Call:
+	case SentCall:
 		return x.to.object()
 	case *roomWait:
 		if x.local != nil {
@@ -140,7 +139,7 @@ func awaitedObject(on awaited) *object {
 	return nil
 }
 
-// endWait undoes beginJobWait. j may be nil.
+// endWait undoes beginWait. j may be nil.
 func (j *poolJob) endWait(on awaited) {
 	if j == nil {
 		return
@@ -149,7 +148,7 @@ func (j *poolJob) endWait(on awaited) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	j.waits--
-	if c, isCall := on.(*Call); isCall {
+	if c, isCall := on.(SentCall); isCall {
 		delete(p.awaiting, &c.local.Call)
 	}
 	if j.waits > 0 || j.isExempt || j.hasSlot() {

@@ -2,20 +2,16 @@ package engine
 
 import (
 	"cmp"
-	"slices"
 
 	"github.com/vatwork/vatwork/internal/capability"
-	"github.com/vatwork/vatwork/vat/internal/session"
 )
 
-// isDelivery reports whether c delivers a recorded call: see capability.DeliveryHeader.
-func isDelivery(c *session.Call) bool {
-	return c.From == nil && c.Caller.IdempotencyKey() == capability.EmptyKey && slices.Contains(c.Caller.Metadata, capability.DeliveryHeader)
-}
+// A recordedCall is a Call that a durable object may store in its outbox instead of sending it.
+type recordedCall struct{ *Call }
 
 // recordOrRefuse ends a call that could not be sent because of err. A Recorder's gate stops all calls, so looking for one
 // only here costs other calls nothing.
-func (c *Call) recordOrRefuse(err error) error {
+func (c recordedCall) recordOrRefuse(err error) error {
 	var recorder capability.Recorder
 	if c.ctx != nil {
 		recorder, _ = c.ctx.Value(capability.GateKey{}).(capability.Recorder)

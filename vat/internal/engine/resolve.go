@@ -96,3 +96,8 @@ func (w *waiter) end() {
 	w.promise = nil
 	w.of.waiters = slices.DeleteFunc(w.of.waiters, func(x *waiter) bool { return x == w })
 }
+
+// A promised is a reference that Resolve waits for.
+type promised Ref
+
+func (p *promised) vat() *Engine { return p.e.Load() }

@@ -6,6 +6,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"capnproto.org/go/capnp/v3"
+
+	"github.com/vatwork/vatwork/internal/capability/meter"
 	"github.com/vatwork/vatwork/internal/mailbox"
 	"github.com/vatwork/vatwork/internal/syncutil/pool"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
@@ -49,6 +52,14 @@ func (b *binding) startLater(duty mailbox.Duty) turns.Task {
 	return (*startRun)(b)
 }
 
+// watchIf starts the object's watchdog if duty asks for that. It returns duty.
+func (b *binding) watchIf(duty mailbox.Duty) mailbox.Duty {
+	if duty&mailbox.MustWatch != 0 {
+		b.watch.start(b)
+	}
+	return duty
+}
+
 type startRun binding
 
 func (s *startRun) Do() { s.e.Loop.Start((*run)(s), s.took.Load() < int32(shortMethod)) }
@@ -80,9 +91,9 @@ func (job *run) takeTurns(r *turns.Reader, current *atomic.Pointer[Incoming]) {
 			last.giveBack()
 		}
 		if x == nil {
-			(*binding)(job).noteEmptied()
+			job.e.drain.noteEmptied((*binding)(job))
 			if job.box.IsClosed() {
-				job.watch.Load().endEarly()
+				job.watch.endEarly()
 			}
 			return
 		}
@@ -120,7 +131,7 @@ func callFor(work any) *Incoming {
 	case *Incoming:
 		return x
 	case *poolJob:
-		return x.call
+		return x.incoming()
 	case func():
 		x()
 	}
@@ -199,11 +210,13 @@ func (m *Incoming) runMethod(now time.Duration) error {
 		return err
 	}
 	if m.call.Method == rpc.Unsubscribe {
-		m.leaveEarlier()
+		m.binding.subscriptions.unsubscribe(m)
 		return nil
 	}
-	if err := m.checkKey(); err != nil {
-		return err
+	if m.call.Caller.IdempotencyKey() != "" {
+		if err := (*keyedCall)(m).check(); err != nil {
+			return err
+		}
 	}
 	if err := m.e.Core.Streams().Failure(m.call.Caller); err != nil {
 		return err
@@ -216,14 +229,27 @@ func (m *Incoming) runMethod(now time.Duration) error {
 	return m.at().run(ctx, m)
 }
 
+// Invoke runs the method of m. It implements actors.invoker.
+func (m *Incoming) Invoke(id capnp.Method, run methodFunc) error {
+	x := meteredMethod{m}.counter(&id)
+	if x == nil {
+		return run(m, nil)
+	}
+	now := m.e.Uptime()
+	if m.entry.Kind.IsCall() {
+		x.Count(meter.Mailbox, now-m.began, nil)
+	}
+	return meteredMethod{m}.measure(m, x, run, &now)
+}
+
 // leave ends the turn of a method that has returned err.
 func (m *Incoming) leave(err error) (answer turns.Event, isNext bool) {
 	box, x, d := &m.binding.box, &m.entry, m.direct()
 	if j := m.job.Load(); j != nil {
 		j.end()
 	}
-	if err == nil {
-		m.checkSubscribed()
+	if err == nil && x.Kind == mailbox.UnlimitedCall {
+		m.binding.subscriptions.noteSuccess(m)
 	}
 	if d == nil || x.Kind == mailbox.Call || x.Kind == mailbox.UnlimitedCall {
 		box.Done(x) // first, because the caller may make its next call, or release the object, as soon as it has the answer
@@ -253,7 +279,7 @@ func (m *Incoming) GoOn() {
 	}
 	b, x := m.binding, &m.entry
 	if j := m.job.Load(); j != nil {
-		b, x = j.worker, &j.entry
+		b, x = j.turn()
 	}
 	b.box.Detach(x)
 	if r := b.reader.Swap(nil); r != nil {
@@ -267,7 +293,8 @@ func (m *Incoming) GoOn() {
 // at returns the binding whose turn runs the method: that of the object, or of a pool's worker.
 func (m *Incoming) at() *binding {
 	if j := m.job.Load(); j != nil {
-		return j.worker
+		worker, _ := j.turn()
+		return worker
 	}
 	return m.binding
 }
@@ -280,7 +307,7 @@ func callOf(work any) *Incoming {
 	case *Incoming:
 		return x
 	case *poolJob:
-		return x.call
+		return x.incoming()
 	}
 	return nil
 }

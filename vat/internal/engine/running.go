@@ -26,7 +26,7 @@ type Running struct {
 
 	mu        sync.Mutex // guards what follows
 	state     contextState
-	isLeft    bool // see leaveEarlier
+	isLeft    bool // see left.go
 	waitCount uint16
 	waits     *wait           // the newest one: see waits.go
 	watched   context.Context // ends with the method; nil until somebody waits for the end

@@ -13,6 +13,7 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/callctx"
 	"github.com/vatwork/vatwork/vat/internal/fault"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
+	"github.com/vatwork/vatwork/vat/internal/session"
 	"github.com/vatwork/vatwork/vat/internal/turns"
 	"github.com/vatwork/vatwork/vat/internal/wire"
 )
@@ -99,14 +100,14 @@ func (c *Call) send(m mode) error {
 		if m.isAwaited() {
 			c.makeDone()
 		}
-		e, isIncidental, method := c.e, c.local.Caller.IsIncidental(), c.local.Method
+		e, method, caller := c.e, c.local.Method, c.local.Caller
 		err = c.route(ctx)
-		if e.drain.phase.Load() == finishing && !e.drain.IsBackground(method) {
-			e.drain.count(isIncidental)
+		if e.isFinishing() {
+			e.Core.Drain.Count(session.ClassOf(method, caller))
 		}
 	}
 	if err != nil {
-		return c.recordOrRefuse(err)
+		return recordedCall{c}.recordOrRefuse(err)
 	}
 	if o.TellSent(); !m.waitsForRoom() {
 		freeObject(ctx)
@@ -158,7 +159,7 @@ func (c *Call) prepare() (err error) {
 		return err
 	}
 	if c.mode == blocking {
-		if err := c.checkConstructor(); err != nil {
+		if err := c.e.detector.checkConstructor(c); err != nil {
 			return err
 		}
 	}
@@ -167,7 +168,7 @@ func (c *Call) prepare() (err error) {
 	}
 	isUntraced := false
 	if c.e.IsObservingCalls() && c.raw == nil && !c.isIntercepted() && !c.hasFunction() {
-		isUntraced = c.observe()
+		isUntraced = meteredCall{c}.observe()
 	}
 	c.local.Method = rpc.Method{Interface: c.method.InterfaceID, Ordinal: c.method.MethodID}
 	c.local.Size = len(c.paramContent().Segment())
@@ -175,25 +176,52 @@ func (c *Call) prepare() (err error) {
 		return err
 	}
 	if isUntraced {
-		c.local.Caller = markUntraced(c.local.Caller)
+		meteredCall{c}.markUntraced()
 	}
-	return c.addToken()
+	return c.e.drain.admitCall(c)
+}
+
+// callContext returns what the host gets of the context of c.
+func (c *Call) callContext() (*rpc.CallContext, error) {
+	if c.mode == calledBack { // A page may have made the call: see ref.Stream.
+		if s, isStreaming := callctx.StreamOf(c.ctx, c.local.Method); s != nil {
+			return s.CallContextOf(c.ctx, c.local.Method, isStreaming)
+		}
+	}
+	if c.mode == posted && len(c.options.Metadata) == 0 {
+		return callctx.OneWayCaller, nil
+	}
+	if c.mode == posted {
+		caller, err := callctx.NewCallContext(context.Background(), c.options.Metadata)
+		return callctx.OneWayStream.Mark(caller, true), err
+	}
+	if f, isForwarded := c.ctx.(callctx.Forwarded); isForwarded {
+		return f.Caller, nil
+	}
+	if c.mode != streamed && !c.follows || c.isIntercepted() {
+		metadata := c.options.Metadata
+		if t, isTail := c.ctx.(tailContext); isTail {
+			metadata = callctx.Inherit(t.method.call.Caller, metadata)
+		}
+		return callctx.NewCallContext(c.ctx, metadata)
+	}
+	return c.to.Window().Stream().CallContextOf(c.ctx, c.local.Method, c.mode == streamed)
 }
 
 // route hands c to a mailbox, or to the vat's loop, which leads to sessions, promises, relays and membranes. This step
 // fixes the order. ctx bounds the wait for room.
 func (c *Call) route(ctx context.Context) error {
 	tail := c.tailOf()
-	if b := c.localTarget(); b != nil && tail == nil {
+	if b := c.to.settled(c.e); b != nil && (c.hasFunction() || c.maySkipLoop()) && tail == nil {
 		return c.sendLocal(ctx, b)
 	}
 	if s := c.to.shortcut.Load(); s != nil && tail == nil {
-		if err := c.sendByShortcut(ctx, s); err != errNoShortcut {
+		if err := s.send(ctx, c); err != errNoShortcut {
 			return err
 		}
 	}
 	if c.needsCredit() {
-		if isJoined, err := c.admitToLane(ctx); err != nil || isJoined {
+		if isJoined, err := c.to.needOutbox(c.e).admit(ctx, c); err != nil || isJoined {
 			return err
 		}
 	}
@@ -210,16 +238,8 @@ var plainPath string
 // HasFastPath reports whether calls may skip the loop, and share batches.
 func HasFastPath() bool { return plainPath == "" }
 
-// localTarget returns the object whose mailbox c can enter without a turn of the loop, or nil. That takes a target and
-// parameters that have settled on objects of this vat.
-func (c *Call) localTarget() *binding {
-	b := c.to.settled(c.e)
-	if b == nil || !c.hasFunction() && !c.maySkipLoop() {
-		return nil
-	}
-	return b
-}
-
+// maySkipLoop reports whether c can enter a local mailbox without a turn of the loop. The references in its parameters must
+// have settled on objects of this vat.
 func (c *Call) maySkipLoop() bool {
 	switch {
 	case plainPath != "", c.raw != nil, c.isIntercepted(), capability.BuiltinOf(c.method.InterfaceID) != capability.NotBuiltin:
@@ -242,7 +262,7 @@ func (c *Call) sendLocal(ctx context.Context, b *binding) error {
 		return c.sendCopy(ctx, b)
 	}
 	c.detach()
-	d := c.newDirect(b)
+	d := newDirect(b, c)
 	err := b.admit(ctx, &d.entry, true)
 	if err != nil {
 		d.undo(err)
@@ -271,7 +291,7 @@ func (c *Call) sendCopy(ctx context.Context, b *binding) error {
 
 // admit puts x into the mailbox, waits for room, or refuses x.
 func (b *binding) admit(ctx context.Context, x *mailbox.Entry, mayWait bool) error {
-	b.list()
+	b.e.drain.track(b)
 	isCall := x.Kind.IsCall()
 	duty, err := b.box.Put(x)
 	if err == mailbox.ErrFull && !mayWait {
@@ -294,10 +314,10 @@ func (b *binding) admit(ctx context.Context, x *mailbox.Entry, mayWait bool) err
 
 // sendByLoop hands c to the vat's loop. tail is the method that c ends, or nil.
 func (c *Call) sendByLoop(ctx context.Context, tail *Incoming) error {
-	e, to := c.e, c.to
+	e, to, mayHoldLocks := c.e, c.to, c.raw != nil && c.raw.IsPosted
 	host, credit := to.host.Load(), c.carriedParcel()
 	hasWaited := credit != c.parcel // Interceptors have made c of a message that was admitted.
-	if host != nil && !hasWaited && !c.mayHoldLocks() && !to.mayMove() && e.Connections.AwaitRoom(ctx, host) != nil {
+	if host != nil && !hasWaited && !mayHoldLocks && !to.mayMove() && e.Connections.AwaitRoom(ctx, host) != nil {
 		return fault.CallerError(ctx)
 	}
 	if err := e.CheckLoop(credit != nil); err != nil {
@@ -305,7 +325,7 @@ func (c *Call) sendByLoop(ctx context.Context, tail *Incoming) error {
 	}
 	c.detach()
 	c.params.bind(e)
-	e.Core.Begin(&c.local, c)
+	e.Core.Begin(&c.local, SentCall{c})
 	for _, p := range c.pipelined {
 		p.ref.e.Store(e)
 		p.ref.enterLoop()
@@ -313,11 +333,11 @@ func (c *Call) sendByLoop(ctx context.Context, tail *Incoming) error {
 	to.enterLoop()
 	switch {
 	case c.isIntercepted():
-		return c.sendByClient()
+		return interceptedCall{c}.sendByClient()
 	case tail != nil:
-		return c.endMethod(tail)
+		return tail.endWith(c)
 	case c.raw != nil:
-		c.beginRawWait()
+		RawCall{c}.beginWait()
 	}
 	if to.beginDetour(); c.parcel != nil && c.parcel.open() {
 		return nil
@@ -329,9 +349,9 @@ func (c *Call) sendByLoop(ctx context.Context, tail *Incoming) error {
 	if c.reader != nil { // Nothing else is open. To wait for more calls would wake a thread, which takes longer than a second write.
 		c.local.MayLead = false
 	}
-	var event turns.Event = c
+	var event turns.Event = SentCall{c}
 	switch {
-	case c.mayHoldLocks():
+	case mayHoldLocks:
 		e.Loop.Post(event)
 	case to.isRemote():
 		e.Loop.Callers.Do(event)

@@ -12,20 +12,26 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/batch"
 	"github.com/vatwork/vatwork/vat/internal/driver"
 	"github.com/vatwork/vatwork/vat/internal/fault"
-	"github.com/vatwork/vatwork/vat/internal/flow"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/session"
 	"github.com/vatwork/vatwork/vat/internal/turns"
 	"github.com/vatwork/vatwork/vat/internal/wire"
 )
 
-// The loop of the vat runs what follows, up to the end of a call.
+// A SentCall is a Call as the vat's loop sees it: an event, and then the Owner of its results. Only the loop may call its
+// methods, except for vat.
+type SentCall struct{ *Call }
+
+var (
+	_ driver.Caller = SentCall{}
+	_ turns.Failer  = SentCall{}
+)
 
 // Handle implements turns.Event: the call begins.
-func (c *Call) Handle() { c.putOn(c.to.destination()) }
+func (c SentCall) Handle() { c.putOn(c.to.destination()) }
 
 // putOn sends c to a destination: that of its reference, or the one beyond a relay.
-func (c *Call) putOn(to graph.Destination) {
+func (c SentCall) putOn(to graph.Destination) {
 	cost := 0
 	if p := c.carriedParcel(); p != nil {
 		cost = c.cost()
@@ -44,7 +50,7 @@ func (c *Call) putOn(to graph.Destination) {
 }
 
 // follow connects the references from Ref with the results, and watches the caller's context.
-func (c *Call) follow() {
+func (c SentCall) follow() {
 	results := c.local.Results
 	for _, p := range c.pipelined {
 		p.ref.enterLoop()
@@ -61,10 +67,10 @@ func (c *Call) follow() {
 }
 
 // Returned implements driver.Caller.
-func (c *Call) Returned() turns.Task {
+func (c SentCall) Returned() turns.Task {
 	o := c.local.Results
 	failure := o.Failure()
-	if c.isOver() || failure != nil && c.isOverdue() {
+	if c.isOver() || failure != nil && c.phase != kept && isPastDeadline(c.ctx) {
 		return nil // The caller gets the error of its own context.
 	}
 	c.e.EndInquiry(c)
@@ -89,11 +95,8 @@ func (c *Call) Returned() turns.Task {
 	if c.parcel != nil {
 		c.parcel.answered()
 	}
-	return (*ended)(c)
+	return (*ended)(c.Call)
 }
-
-// isOverdue reports whether the caller's deadline has passed, so the call is about to be given up.
-func (c *Call) isOverdue() bool { return c.phase != kept && isPastDeadline(c.ctx) }
 
 // isPastDeadline reports whether the deadline of ctx has passed, even if its timer has not ended ctx yet.
 func isPastDeadline(ctx context.Context) bool {
@@ -102,7 +105,7 @@ func isPastDeadline(ctx context.Context) bool {
 }
 
 // takeResults takes the results, and returns the last phase of c.
-func (c *Call) takeResults(o *session.Response) phase {
+func (c SentCall) takeResults(o *session.Response) phase {
 	take := o.TakeAll
 	if c.raw != nil {
 		c.raw.Take(o.Caps())
@@ -133,17 +136,17 @@ func (c *Call) takeResults(o *session.Response) phase {
 }
 
 // Watched implements driver.Waiter.
-func (c *Call) Watched() *driver.Watched { return &c.watched }
+func (c SentCall) Watched() *driver.Watched { return &c.watched }
 
 // watch makes c give up when its context ends, and ask what it waits for. Wait delays this, because most calls end sooner.
-func (c *Call) watch() {
+func (c SentCall) watch() {
 	if !c.isOver() {
 		c.e.After(c.e.Watch(c.ctx, c.ctx.Done(), c))
 	}
 }
 
 // Ask implements driver.Waiter.
-func (c *Call) Ask() {
+func (c SentCall) Ask() {
 	if c.isOver() {
 		return
 	}
@@ -156,7 +159,7 @@ func (c *Call) Ask() {
 }
 
 // GiveUp implements driver.Waiter: the context of the caller has ended.
-func (c *Call) GiveUp() {
+func (c SentCall) GiveUp() {
 	switch {
 	case !c.adopt() || c.isOver():
 	case (c.mode == streamed || c.raw != nil && c.raw.IsStreaming) && context.Cause(c.ctx) == ErrReturned:
@@ -170,14 +173,14 @@ func (c *Call) GiveUp() {
 var errCanceled = &exc.Exception{Cause: fmt.Errorf("call canceled by its caller: %w", context.Canceled)}
 
 // canceled is the event that Cancel was called.
-func (c *Call) canceled() {
+func (c SentCall) canceled() {
 	if c.adopt() && !c.isOver() {
 		c.e.After(c.e.Unwatch(c))
 		c.giveUp(errCanceled)
 	}
 }
 
-func (c *Call) giveUp(err error) {
+func (c SentCall) giveUp(err error) {
 	to := c.to.destination()
 	c.host = session.HostOf(to)
 	if d := c.direct(); d != nil && c.e.Describe != nil { // Without Describe, the vat hides its methods.
@@ -204,77 +207,24 @@ func (c *Call) giveUp(err error) {
 }
 
 // Fail implements turns.Failer and driver.Caller.
-func (c *Call) Fail(err error) {
+func (c SentCall) Fail(err error) {
 	if !c.isOver() {
 		c.e.After(c.end(fault.ExceptionOf(err)))
 	}
 }
 
-// end ends c with err, which may be nil. It returns the task that tells the program.
-func (c *Call) end(err error) turns.Task {
-	c.phase, c.err = over, err
-	if err != nil && c.mode == streamed {
-		c.to.Window().Fail(&flow.Failure{Number: c.number, Err: c.failure})
-	}
-	if c.parcel != nil && c.viaClient == nil {
-		c.parcel.answered()
-	}
-	return (*ended)(c)
+// adopt is direct.adopt for any call. It reports false if c has its outcome, and the loop must not touch it.
+func (c SentCall) adopt() bool {
+	d := c.direct()
+	return d == nil || d.adopt()
 }
 
-// ended is the task that tells the program that a call has ended.
-type ended Call
-
-func (x *ended) Do() {
-	c := (*Call)(x)
-	c.report()
-	switch c.mode {
-	case started, blocking:
-		done, reader := c.done, c.reader // The caller may end c as soon as done has its value.
-		if c.isWoken = c.mode == blocking && c.to.isRemote(); c.isWoken {
-			c.e.Loop.Callers.Woke()
-		}
-		done <- struct{}{}
-		if reader != nil {
-			reader.Wake(done)
-		}
-	case calledBack:
-		c.wait.end()
-		if c.parcel != nil {
-			c.parcel.end()
-		}
-		c.callback()
-	case streamed, posted:
-		if c.parcel != nil {
-			c.parcel.end()
-		} else if c.err != nil {
-			c.e.deadLetter(c.method, c.failure())
-		}
+// caps returns the capabilities in the parameters, in a turn.
+func (c SentCall) caps() []graph.Destination {
+	if c.raw != nil {
+		return c.raw.Caps(c.local.Content.(*wire.Content).Message())
 	}
+	return passAll(c.e, c.params.Refs)
 }
 
-// failure returns the error of c, which has ended, for the program, or nil.
-func (c *Call) failure() error {
-	if c.err == nil {
-		return nil
-	}
-	return c.explain(c.err)
-}
-
-// explain adds the method and its host to err. If the error already belongs to the earlier call that should have returned the reference, it
-// stays unchanged.
-func (c *Call) explain(err error) error {
-	if _, isOfCall := errors.Unwrap(err).(*fault.CallError); isOfCall { // A method can also return an error that wraps that of its own call.
-		return err
-	}
-	return fault.OfCall(c.method, c.e.nameOf(c.host), err)
-}
-
-// nameOf returns the name of a session's peer for errors, or "" if s is nil. It must not be called in a turn.
-func (e *Engine) nameOf(s *session.Session) string {
-	if s == nil {
-		return ""
-	}
-	id, name := e.Connections.PeerOf(s)
-	return cmp.Or(name, id.Short())
-}
+func (c SentCall) vat() *Engine { return c.e }

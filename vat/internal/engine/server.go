@@ -1,9 +1,6 @@
 package engine
 
-//lint:file-ignore SA1019 These names are deprecated only for other modules.
-
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -19,6 +16,8 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/session"
 )
 
+//lint:file-ignore SA1019 These names are deprecated only for other modules.
+
 // NewObject returns a reference to a new object. x has its methods, and may have a method Shutdown.
 func NewObject(methods []server.Method, x any) *Ref {
 	r := newObject(&Server{Methods: methods, Value: x, hasShutdown: true}, mailbox.Default).ref()
@@ -28,7 +27,6 @@ func NewObject(methods []server.Method, x any) *Ref {
 
 // A Server has the methods of an object that is no actor. Package gocapnp sets the fields after Release, for objects that it makes.
 type Server struct {
-	noWorkers
 	Methods []server.Method
 	Value   any    // has the methods; for logs
 	Release func() // called when the vat does not refer to the object any more; may be nil
@@ -62,6 +60,8 @@ func (s *Server) aside(b *binding, c *session.Call) func(*Incoming) error {
 	}
 	return b.describe(c)
 }
+
+func (*Server) forward(*Incoming) bool { return false }
 
 func (s *Server) run(ctx context.Context, m *Incoming) (err error) {
 	x := s.find(idsOf(m.call))
@@ -101,6 +101,9 @@ func (s *Server) run(ctx context.Context, m *Incoming) (err error) {
 type invoker interface {
 	Invoke(capnp.Method, methodFunc) error
 }
+
+// A methodFunc is the code of a method. The engine passes it a nil *server.Call.
+type methodFunc = func(context.Context, *server.Call) error
 
 func (s *Server) find(m capnp.Method) *server.Method {
 	for i := range s.Methods {
@@ -158,44 +161,4 @@ func (s *Server) Interfaces() (ids []uint64) {
 		}
 	}
 	return ids
-}
-
-// RunAlone runs a method that a server of go-capnp has called without a vat. ctx may belong to another method, which has made the call.
-// Only then can the parameters and results have references.
-func RunAlone(ctx context.Context, c *server.Call, run func(context.Context, *Incoming) error) (err error) {
-	e, _ := Serving(ctx)
-	in := &Incoming{served: c}
-	if in.params.Refs, err = RefsOf(e, c.Args()); err != nil {
-		return err
-	}
-	defer in.params.ReleaseOthers()
-	if err := run(aloneContext{ctx, in}, in); err != nil || in.results.Err != nil || in.content == nil {
-		return cmp.Or(err, in.results.Err)
-	}
-	defer in.content.Release()
-	root, err := in.content.Message().Root()
-	if err != nil {
-		return err
-	}
-	to, err := c.AllocResults(root.Struct().Size())
-	if err != nil {
-		return err
-	}
-	if err := AddClients(in.content.Message(), e, in.results.Refs); err != nil {
-		return err
-	}
-	return to.CopyFrom(root.Struct())
-}
-
-// aloneContext is the context of such a method.
-type aloneContext struct {
-	context.Context
-	in *Incoming
-}
-
-func (c aloneContext) Value(key any) any {
-	if key == (incomingKey{}) {
-		return c.in
-	}
-	return c.Context.Value(key)
 }

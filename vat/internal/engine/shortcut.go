@@ -106,9 +106,9 @@ func (s *shortcut) leave(n int) {
 // errNoShortcut says that a call has not been sent, and has to go through the loop.
 var errNoShortcut = errors.New("no shortcut")
 
-// sendByShortcut is sendLocal for a reference to a relay. A message doesn't wait for room here, because the route may change
+// send is Call.sendLocal for a reference to a relay. A message doesn't wait for room here, because the route may change
 // meanwhile. So only those qualify that are intact after a refusal.
-func (c *Call) sendByShortcut(ctx context.Context, s *shortcut) error {
+func (s *shortcut) send(ctx context.Context, c *Call) error {
 	if r := c.to; r.detours.Load() != 0 || r.isReleased() || r.isIntercepted || s.binding.e != c.e || c.hasFunction() ||
 		!c.maySkipLoop() || c.mode == posted && !c.isSmall(0) || !s.enter(c.method.InterfaceID) {
 		return errNoShortcut

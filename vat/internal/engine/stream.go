@@ -4,9 +4,7 @@ import (
 	"cmp"
 	"context"
 
-	"github.com/vatwork/vatwork/vat/internal/callctx"
 	"github.com/vatwork/vatwork/vat/internal/flow"
-	"github.com/vatwork/vatwork/vat/internal/rpc"
 )
 
 // Window returns the window for the streaming calls on r.
@@ -70,33 +68,6 @@ func (c *Call) streamFailure() error {
 	return w.FailureBefore(c.number)
 }
 
-// callContext returns what the host gets of the context of c.
-func (c *Call) callContext() (*rpc.CallContext, error) {
-	if c.mode == calledBack { // A page may have made the call: see ref.Stream.
-		if s, isStreaming := callctx.StreamOf(c.ctx, c.local.Method); s != nil {
-			return s.CallContextOf(c.ctx, c.local.Method, isStreaming)
-		}
-	}
-	if c.mode == posted && len(c.options.Metadata) == 0 {
-		return callctx.OneWayCaller, nil
-	}
-	if c.mode == posted {
-		caller, err := callctx.NewCallContext(context.Background(), c.options.Metadata)
-		return callctx.OneWayStream.Mark(caller, true), err
-	}
-	if f, isForwarded := c.ctx.(callctx.Forwarded); isForwarded {
-		return f.Caller, nil
-	}
-	if c.mode != streamed && !c.follows || c.isIntercepted() {
-		metadata := c.options.Metadata
-		if t, isTail := c.ctx.(tailContext); isTail {
-			metadata = callctx.Inherit(t.method.call.Caller, metadata)
-		}
-		return callctx.NewCallContext(c.ctx, metadata)
-	}
-	return c.to.Window().Stream().CallContextOf(c.ctx, c.local.Method, c.mode == streamed)
-}
-
 // WaitStreaming waits until all streaming calls on r have returned, and returns the error of the first one that failed. r may be null.
 func (r *Ref) WaitStreaming(ctx context.Context) error {
 	if r == nil {
@@ -109,4 +80,22 @@ func (r *Ref) WaitStreaming(ctx context.Context) error {
 		r.e.Load().Loop.Flush() // for an open batch
 	}
 	return r.finishStream(ctx)
+}
+
+// A backlog is the stream items in flight that a sender waits for.
+type backlog struct {
+	e        *Engine
+	includes func(*Call) bool
+}
+
+func (b *backlog) vat() *Engine { return b.e }
+
+// finishStream is flow.Window.Finish for the window of r.
+func (r *Ref) finishStream(ctx context.Context) (err error) {
+	w := r.Window()
+	if r.outbox.Load() == nil {
+		return w.Finish(ctx)
+	}
+	waitFor(ctx, &backlog{r.e.Load(), func(c *Call) bool { return c.to == r }}, func() { err = w.Finish(ctx) })
+	return err
 }

@@ -3,6 +3,7 @@ package engine
 import (
 	"context"
 	"slices"
+	"sync/atomic"
 
 	"github.com/vatwork/vatwork/internal/mailbox"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
@@ -15,6 +16,9 @@ import (
 // to subscribe. So an actor remembers the methods whose latest call has subscribed, and admits their calls beyond its limit.
 
 const maxSubscribing = 1 << 16 // calls queued at an actor, up to which those that subscribe to a topic are exempt from its limit; beyond: they count
+
+// subscriptions lists the entry points of an object whose latest call has subscribed. The object's mutex guards changes.
+type subscriptions struct{ entryPoints atomic.Pointer[[]entryPoint] }
 
 // An entryPoint identifies the code that a call runs.
 type entryPoint struct {
@@ -50,15 +54,15 @@ func LeaveMailbox(ctx context.Context) (undo func()) {
 	return m.binding.box.Exempt()
 }
 
-// isSubscribing reports whether c is expected to subscribe, and so is exempt from the limit.
-func (o *object) isSubscribing(c *session.Call) bool {
-	all := o.subscribing.Load()
+// expects reports whether c is expected to subscribe, and so is exempt from the limit.
+func (s *subscriptions) expects(o *object, c *session.Call) bool {
+	all := s.entryPoints.Load()
 	return all != nil && slices.Contains(*all, entryPointOf(c)) && o.box.Counts().Queued < maxSubscribing
 }
 
-// checkSubscribed ends the exemption of a method that has succeeded without subscribing.
-func (m *Incoming) checkSubscribed() {
-	if m.entry.Kind != mailbox.UnlimitedCall || m.binding.subscribing.Load() == nil {
+// noteSuccess ends the exemption of a method that has succeeded without subscribing.
+func (s *subscriptions) noteSuccess(m *Incoming) {
+	if s.entryPoints.Load() == nil {
 		return
 	}
 	m.mu.Lock()
@@ -73,11 +77,11 @@ func (o *object) setSubscribing(p entryPoint, is bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	var all []entryPoint
-	if old := o.subscribing.Load(); old != nil {
+	if old := o.subscriptions.entryPoints.Load(); old != nil {
 		all = slices.DeleteFunc(slices.Clone(*old), func(x entryPoint) bool { return x == p })
 	}
 	if is {
 		all = append(all, p)
 	}
-	o.subscribing.Store(&all)
+	o.subscriptions.entryPoints.Store(&all)
 }

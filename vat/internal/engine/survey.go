@@ -1,9 +1,6 @@
 package engine
 
-//lint:file-ignore SA1019 These names are deprecated only for other modules.
-
 import (
-	"cmp"
 	"fmt"
 	"slices"
 
@@ -16,6 +13,8 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/session"
 )
+
+//lint:file-ignore SA1019 These names are deprecated only for other modules.
 
 // A graceful stop looks at all mailboxes and sessions again and again. So calls pay nothing for it at other times.
 
@@ -85,8 +84,8 @@ func (m *Incoming) Title() string { return new(m.method()).String() + " of " + m
 func (e *Engine) Emptied() <-chan struct{} { return e.drain.emptied }
 
 // noteEmptied is called when the queue of b has run out.
-func (b *binding) noteEmptied() {
-	if d := &b.e.drain; d.watched.Load() == &b.box {
+func (d *drain) noteEmptied(b *binding) {
+	if d.watched.Load() == &b.box {
 		select {
 		case d.emptied <- struct{}{}:
 		default:
@@ -102,9 +101,9 @@ func (e *Engine) mailboxes(s *actors.Supervisor) (all []*mailbox.Mailbox) {
 			all = append(all, &b.box)
 		}
 	}
-	e.plain.mu.Lock()
-	defer e.plain.mu.Unlock()
-	for b := range e.plain.all {
+	e.drain.plain.mu.Lock()
+	defer e.drain.plain.mu.Unlock()
+	for b := range e.drain.plain.all {
 		all = append(all, &b.box)
 	}
 	return all
@@ -122,7 +121,7 @@ func (e *Engine) unacknowledged() (all []*parcel) {
 
 // outlastsStop reports whether the method of p is long-lived at a peer, or is waiting for this stop. It runs in a turn.
 func (p *parcel) outlastsStop() bool {
-	c := cmp.Or(p.sentAs.Load(), p.call)
+	c := p.sent()
 	if d := c.direct(); d != nil && d.lifetimeNow() == excused {
 		return true
 	}
@@ -230,7 +229,7 @@ func (p *parcel) hasArrived(boxes []*mailbox.Mailbox) bool {
 
 // DescribeCall implements peers.Config.DescribeCall.
 func DescribeCall(r *session.Response) (count int, method func() capnp.Method) {
-	if c, isOwn := r.Owner.(*Call); isOwn {
+	if c, isOwn := r.Owner.(SentCall); isOwn {
 		if c.carriedParcel() != nil { // Leftover counts its messages.
 			return 0, nil
 		}

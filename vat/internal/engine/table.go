@@ -7,7 +7,6 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/vat/internal/graph"
-	"github.com/vatwork/vatwork/vat/internal/wire"
 )
 
 // A Table holds the references in a message. The capability pointers of the message are indexes into the table. The capability table of
@@ -72,14 +71,6 @@ func (t *Table) Add(seg *capnp.Segment, r *Ref) capnp.Ptr {
 	r.notePassed()
 	t.Refs = append(t.Refs, r)
 	return capnp.NewInterface(seg, capnp.CapabilityID(len(t.Refs)-1)).ToPtr()
-}
-
-// caps returns the capabilities in the parameters, in a turn.
-func (c *Call) caps() []graph.Destination {
-	if c.raw != nil {
-		return c.raw.Caps(c.local.Content.(*wire.Content).Message())
-	}
-	return passAll(c.e, c.params.Refs)
 }
 
 // passAll returns the destinations of refs for a message, in a turn.

@@ -1,8 +1,6 @@
 package engine
 
 import (
-	"cmp"
-
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/vat/internal/batch"
@@ -112,7 +110,7 @@ func (s heldSearch) awaitedBy(m *Incoming) []*session.Response {
 		if r := resultsOf(w.on); s.held[r] != nil {
 			all = append(all, r)
 		} else {
-			all = append(all, s.behind(w.on.trace().place)...)
+			all = append(all, s.behind(w.trace().place)...)
 		}
 	}
 	s.found[m] = all
@@ -123,12 +121,12 @@ func (s heldSearch) awaitedBy(m *Incoming) []*session.Response {
 // return nil.
 func resultsOf(on awaited) *session.Response {
 	switch on := on.(type) {
-	case *Call:
+	case SentCall:
 		return on.local.Results
 	case *roomWait:
 		if on.local == nil && on.lane.Newest() != nil {
 			p := on.lane.Newest().(*parcel)
-			return cmp.Or(p.sentAs.Load(), p.call).local.Results
+			return p.sent().local.Results
 		}
 	}
 	return nil

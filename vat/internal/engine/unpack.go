@@ -44,7 +44,7 @@ func (b *binding) unpack(c *session.Call) turns.Task {
 	all, count, err := batch.Read(p.params)
 	n := mailbox.Amount{Count: count, Bytes: len(all) - count*batch.HeaderBytes}
 	if err == nil && c.Caller.IdempotencyKey() != "" {
-		err = unsupported("all messages of a batch would have the same key")
+		err = fault.ErrorOf(rpc.KeyUnsupported("all messages of a batch would have the same key"))
 	}
 	if err == nil {
 		err = b.box.Reserve(mailbox.Credited, n)

@@ -1,16 +1,15 @@
 package engine
 
-//lint:file-ignore SA1019 These names are deprecated only for other modules.
-
 import (
 	"context"
-	"slices"
 	"sync"
 	"time"
 
 	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/internal/syncutil/pool"
 )
+
+//lint:file-ignore SA1019 These names are deprecated only for other modules.
 
 // This file records what methods wait for. Deadlock detection and Active.WaitsFor read the records, and awaited.go
 // finds the calls behind them.
@@ -86,8 +85,11 @@ func (m *Incoming) beginWait(ctx context.Context, on awaited, g pool.Goroutine, 
 		return nil
 	}
 	w := spareWaits.Get().(*wait)
-	w.method, w.ctx, w.on, w.goroutine, w.job = m, ctx, on, g, m.beginJobWait(on)
-	w.isOfActor = isOfActor
+	w.method, w.ctx, w.on, w.goroutine, w.isOfActor = m, ctx, on, g, isOfActor
+	if j := m.job.Load(); j != nil && m.wentOn.Load() {
+		w.job = j
+		j.beginWait(on)
+	}
 	w.next, m.waits = m.waits, w
 	m.waitCount++
 	return w
@@ -115,79 +117,11 @@ func (w *wait) end() (isFollowed bool) {
 	return isFollowed
 }
 
-// beginRawWait records a call of capnpc-go's code. Such code waits inside go-capnp, if at all, so the record lasts as
-// long as the call.
-func (c *Call) beginRawWait() {
-	if d := c.deputy(); d != nil && d.parcel != nil {
-		d.parcel.sentAs.Store(c)
-	}
-	if !isStreaming(&c.local.Call) && !IsTail(c.ctx) {
-		m, isOfActor := waiterOf(c.ctx)
-		c.wait = m.beginWait(c.ctx, c, 0, isOfActor)
-	}
-}
-
-// isWaiting reports whether m has a wait.
-func (m *Incoming) isWaiting() bool {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.waits != nil
-}
-
-// currentWaits returns the waits of m, oldest first.
-func (m *Incoming) currentWaits() []*wait {
-	return slices.DeleteFunc(m.records(), func(w *wait) bool { return w.isOfActor && !w.isBlocking() })
-}
-
-func (m *Incoming) records() (all []*wait) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	for w := m.waits; w != nil; w = w.next {
-		w.isFollowed = true
-		all = append(all, w)
-	}
-	slices.Reverse(all)
-	return all
-}
-
-// isActive reports whether w goes on.
-func (w *wait) isActive() bool {
-	if w.ctx.Err() != nil {
-		return false
-	}
-	w.method.mu.Lock()
-	defer w.method.mu.Unlock()
-	return !w.isOver
-}
-
-// isBlocking reports whether the method can't proceed during w.
-func (w *wait) isBlocking() bool {
-	if c, isCall := w.on.(*Call); isCall && c.raw != nil {
-		d := c.deputy()
-		return d != nil && w.method.isBlockedBy(d.outer, d.sender)
-	}
-	return w.method.isBlockedBy(w.ctx, w.goroutine)
-}
-
-// isBlockedBy reports whether the method of m is blocked while g waits with ctx: g runs the method, or a task that the
-// method waits for.
-func (m *Incoming) isBlockedBy(ctx context.Context, g pool.Goroutine) bool {
-	t, _ := ctx.Value(taskKey{}).(*task)
-	if t == nil {
-		return m.runsOn(g)
-	}
-	return g == t.goroutine && slices.ContainsFunc(t.waiters(), func(g pool.Goroutine) bool { return m.isBlockedBy(t.Context, g) })
-}
-
 // runsOn reports whether g runs the method of m.
 func (m *Incoming) runsOn(g pool.Goroutine) bool { return runningOn.Of(g) == m }
 
-// An awaited is a *Call, a *promised, a *backlog or a *roomWait.
-type awaited interface {
-	vat() *Engine
-	// trace finds the call, in a turn of the vat.
-	trace() trace
-}
+// An awaited is a SentCall, a *promised, a *backlog or a *roomWait.
+type awaited interface{ vat() *Engine }
 
 // spawnerOf returns the method that spawns the actor whose constructor got ctx and is the caller, or nil.
 func spawnerOf(ctx context.Context) *Incoming {

@@ -15,7 +15,7 @@ import (
 
 // A call is a call of local code, together with the answer that the code gets. It implements capnpbugs.Call.
 type call struct {
-	*engine.Call
+	engine.RawCall
 	raw     engine.Raw
 	adapter *Adapter
 	to      target
@@ -50,7 +50,7 @@ func (a *Adapter) sendNow(ctx context.Context, s capnp.Send, to target, in strea
 func (a *Adapter) newCall(ctx context.Context, m capnp.Method, size capnp.ObjectSize, to target, mayHoldLocks bool) *call {
 	c := &call{adapter: a, to: to, toRef: to.ref()}
 	c.raw = engine.Raw{Target: to.destination, Caps: a.Targets, Take: c.takeCaps, IsPosted: mayHoldLocks}
-	c.Call = engine.BeginRaw(ctx, c.toRef, &m, size, &c.raw)
+	c.RawCall = engine.BeginRaw(ctx, c.toRef, &m, size, &c.raw)
 	return c
 }
 

@@ -1,0 +1,122 @@
+package engine
+
+import (
+	"context"
+	"time"
+
+	"capnproto.org/go/capnp/v3"
+
+	"github.com/vatwork/vatwork/actors"
+	"github.com/vatwork/vatwork/internal/capability/meter"
+	"github.com/vatwork/vatwork/internal/mailbox"
+	"github.com/vatwork/vatwork/vat/internal/driver"
+	"github.com/vatwork/vatwork/vat/internal/flow"
+	"github.com/vatwork/vatwork/vat/internal/graph"
+	"github.com/vatwork/vatwork/vat/internal/rpc"
+	"github.com/vatwork/vatwork/vat/internal/session"
+)
+
+// This file lists everything that the core may use of the features: the types below, and of each only the methods of its
+// interface. TestEngineCore in tests/repo enforces that. The core holds the concrete types, so the calls are static, and can
+// be inlined.
+var (
+	_ stopHooks        = (*drain)(nil)
+	_ deadlockHooks    = (*detector)(nil)
+	_ cycleHooks       = (*cycleSearch)(nil)
+	_ watchdogHooks    = (*watchdog)(nil)
+	_ poolHooks        = (*poolJob)(nil)
+	_ topicHooks       = (*subscriptions)(nil)
+	_ callMeterHooks   = meteredCall{}
+	_ methodMeterHooks = meteredMethod{}
+	_ idempotencyHooks = (*keyedCall)(nil)
+	_ recorderHooks    = recordedCall{}
+	_ interceptorHooks = interceptedCall{}
+	_ rawHooks         = RawCall{}
+)
+
+// stopHooks let a graceful stop find the work in a vat, and refuse new work.
+type stopHooks interface {
+	admitCall(*Call) error                  // at the end of prepare
+	admitCallback(*Engine) *rpc.CallContext // before a timer, monitor or Do function is queued
+	track(*binding)                         // before local code adds to a mailbox
+	untrack(*binding)                       // when a plain object closes
+	noteEmptied(*binding)                   // when a mailbox has run out of work
+}
+
+// deadlockHooks are the checks that a sender starts. The watchdog starts all others.
+type deadlockHooks interface {
+	init(*driver.Driver)
+	checkConstructor(*Call) error // before a blocking call is sent
+	beginSearch(w *roomWait, m *Incoming, c *actors.Construction, holdsUp bool) *cycleSearch
+}
+
+// cycleHooks drive the search for a cycle while a sender waits for room.
+type cycleHooks interface {
+	look(idle time.Duration) error // An error ends the wait.
+	due() <-chan struct{}
+	end()
+}
+
+// watchdogHooks watch an object for methods that block its mailbox.
+type watchdogHooks interface {
+	start(*binding)               // when a call has to wait
+	endEarly()                    // when the object closes
+	describe(begun uint32) string // names the blocking method, or returns ""
+}
+
+// poolHooks follow a call that runner.forward has given to a worker.
+type poolHooks interface {
+	incoming() *Incoming
+	turn() (worker *binding, _ *mailbox.Entry)
+	hasSlot() bool
+	beginWait(awaited) // only after Go
+	endWait(awaited)
+	takeBack() bool // after an error; true if another worker gets the call
+	end()
+}
+
+// topicHooks exempt subscriptions from a mailbox's limit, and end them.
+type topicHooks interface {
+	expects(*object, *session.Call) bool // before a call is admitted; true if it is exempt
+	noteSuccess(*Incoming)               // when an exempt call has succeeded
+	unsubscribe(*Incoming)               // in place of the method rpc.Unsubscribe
+}
+
+// callMeterHooks measure and trace the caller's side. They run in prepare, and fill in the call's receipt.
+type callMeterHooks interface {
+	observe() (isUntraced bool)
+	markUntraced()
+}
+
+// methodMeterHooks measure and trace the receiver's side.
+type methodMeterHooks interface {
+	counter(*capnp.Method) *meter.Method // nil if the method isn't measured
+	measure(ctx context.Context, counter *meter.Method, run methodFunc, now *time.Duration) error
+	countDropped(error) // when a call fails before its method begins
+}
+
+// idempotencyHooks run before the method of a call with an idempotency key.
+type idempotencyHooks interface{ check() error }
+
+// recorderHooks end a call that could not be sent.
+type recorderHooks interface{ recordOrRefuse(error) error }
+
+// interceptorHooks send a call through interceptors instead of handing it to the loop.
+type interceptorHooks interface{ sendByClient() error }
+
+// rawHooks link a call of capnpc-go's code to the method or message that it was made for.
+type rawHooks interface {
+	beginWait()
+	outerParcel() *parcel
+}
+
+// A Raw belongs to a call whose messages have clients of go-capnp in place of a Table. Its functions are called in turns.
+type Raw struct {
+	Target   func() graph.Destination                        // returns the destination of the call, even if its reference is released already
+	Caps     func(params *capnp.Message) []graph.Destination // returns the capabilities in the parameters
+	Take     func(caps []graph.Destination)                  // gets those in the results, and must hold what it keeps
+	IsPosted bool                                            // The caller may hold locks, so the call must not wait or run a turn.
+
+	IsStreaming bool         // The caller doesn't wait for the call.
+	Window      *flow.Window // of a streaming call that has yet to be admitted; otherwise nil
+}

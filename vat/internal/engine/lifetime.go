@@ -1,0 +1,60 @@
+package engine
+
+import "context"
+
+// A lifetime says how long a method runs, as far as a graceful stop is concerned.
+type lifetime = uint32
+
+const (
+	ordinary  lifetime = iota
+	longLived          // until its caller gives up or the vat stops: see UntilShutdown
+	excused            // until the stop has ended: see ExcuseCaller
+)
+
+// lifetimeNow returns the lifetime of m, which may be nil.
+func (m *Incoming) lifetimeNow() lifetime {
+	if m == nil {
+		return ordinary
+	}
+	return m.lifetime.Load()
+}
+
+// IsLongLived reports whether the method of m may run for as long as its vat does.
+func (m *Incoming) IsLongLived() bool { return m.lifetimeNow() != ordinary }
+
+// stoppingKey is the context key for the second argument of WithShutdown.
+type stoppingKey struct{}
+
+// WithShutdown returns a context for which UntilShutdown also watches stopping.
+func WithShutdown(ctx, stopping context.Context) context.Context {
+	return context.WithValue(ctx, stoppingKey{}, stopping)
+}
+
+// UntilShutdown returns a context that also ends when the vat begins to shut down, when the context of WithShutdown ends, or when the
+// object is replaced because a method has panicked. ctx is the context of a method, which identifies the vat and the object.
+func UntilShutdown(ctx context.Context) (context.Context, context.CancelFunc) {
+	until, cancel := context.WithCancelCause(ctx)
+	var ends []func() bool
+	endWith := func(other context.Context) {
+		if other != nil {
+			ends = append(ends, context.AfterFunc(other, func() { cancel(context.Cause(other)) }))
+		}
+	}
+	stopping, _ := ctx.Value(stoppingKey{}).(context.Context)
+	endWith(stopping)
+	if m := IncomingOf(ctx); m != nil {
+		m.lifetime.CompareAndSwap(ordinary, longLived)
+		m.endIfLeft()
+	}
+	if m, ok := ctx.Value(MethodKey{}).(Method); ok {
+		e, _ := m.Serving()
+		endWith(e.Stopping())
+		endWith(m.Life())
+	}
+	return until, func() {
+		for _, stop := range ends {
+			stop()
+		}
+		cancel(nil)
+	}
+}

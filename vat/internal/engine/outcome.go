@@ -1,0 +1,82 @@
+package engine
+
+import (
+	"cmp"
+	"errors"
+
+	"github.com/vatwork/vatwork/vat/internal/fault"
+	"github.com/vatwork/vatwork/vat/internal/flow"
+	"github.com/vatwork/vatwork/vat/internal/session"
+	"github.com/vatwork/vatwork/vat/internal/turns"
+)
+
+// This file tells the caller how a call has ended, whichever route it took.
+
+// end ends c with err, which may be nil. It returns the task that tells the program.
+func (c *Call) end(err error) turns.Task {
+	c.phase, c.err = over, err
+	if err != nil && c.mode == streamed {
+		c.to.Window().Fail(&flow.Failure{Number: c.number, Err: c.failure})
+	}
+	if c.parcel != nil && c.viaClient == nil {
+		c.parcel.answered()
+	}
+	return (*ended)(c)
+}
+
+// ended is the task that tells the program that a call has ended.
+type ended Call
+
+func (x *ended) Do() {
+	c := (*Call)(x)
+	c.report()
+	switch c.mode {
+	case started, blocking:
+		done, reader := c.done, c.reader // The caller may end c as soon as done has its value.
+		if c.isWoken = c.mode == blocking && c.to.isRemote(); c.isWoken {
+			c.e.Loop.Callers.Woke()
+		}
+		done <- struct{}{}
+		if reader != nil {
+			reader.Wake(done)
+		}
+	case calledBack:
+		c.wait.end()
+		if c.parcel != nil {
+			c.parcel.end()
+		}
+		c.callback()
+	case streamed, posted:
+		if c.parcel != nil {
+			c.parcel.end()
+		} else if c.err != nil {
+			c.e.deadLetter(c.method, c.failure())
+		}
+	}
+}
+
+// failure returns the error of c, which has ended, for the program, or nil.
+func (c *Call) failure() error {
+	if c.err == nil {
+		return nil
+	}
+	return c.explain(c.err)
+}
+
+// explain adds the method and its host to err. If the error already belongs to the earlier call that should have returned the reference, it
+// stays unchanged.
+func (c *Call) explain(err error) error {
+	if _, isOfCall := errors.Unwrap(err).(*fault.CallError); isOfCall { // A method can also return an error that wraps that of its own call.
+		return err
+	}
+	return fault.OfCall(c.method, c.e.nameOf(c.host), err)
+}
+
+// nameOf returns the name of a session's peer for errors, or "" if s is nil. It must not be called in a turn.
+func (e *Engine) nameOf(s *session.Session) string {
+	if s == nil {
+		return ""
+	}
+	id, name := e.Connections.PeerOf(s)
+	return cmp.Or(name, id.Short())
+}
