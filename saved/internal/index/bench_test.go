@@ -50,13 +50,14 @@ func BenchmarkPostgres(b *testing.B) {
 
 	p := newProgram(nodetest.New(b).Start("host"), 1, func(u chat.Recipe) []saved.IndexKey { return []saved.IndexKey{{u.Lines[0]}} })
 	plain := saved.KindOf("plain", chat.RoomMethods, func(_ context.Context, r chat.Recipe) (chat.RoomServer, error) { return &user{r, p}, nil })
-	began := time.Now()
-	heap := peakHeap(func() {
-		_, err = saved.Serve(b.Context(), p.node, saved.ServeOptions{Shared: db}, p.kind, plain)
+	serve := func() {
+		p.service, err = saved.Serve(b.Context(), p.node, saved.ServeOptions{Shared: db}, p.kind, plain)
 		check(b, err)
 		_, err = p.find(b.Context(), saved.Query{Limit: 1})
 		check(b, err)
-	})
+	}
+	began := time.Now()
+	heap := peakHeap(serve)
 	fmt.Printf("built the index of %d objects in %v, with a live heap of up to %d MiB\n", *objectsFlag, time.Since(began).Round(time.Second), heap>>20)
 	execute(b, pool, `VACUUM ANALYZE`, `CHECKPOINT`)
 
@@ -94,6 +95,10 @@ func BenchmarkPostgres(b *testing.B) {
 			})
 		}
 	}
+	check(b, p.service.Close())
+	began = time.Now()
+	serve()
+	fmt.Printf("answered the first query %v after taking all shards again\n", time.Since(began).Round(time.Millisecond))
 }
 
 // fill stores users with random tags, as objects and in a plain table.

@@ -3,11 +3,14 @@ package index_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"path/filepath"
 	"slices"
 	"testing"
 	"time"
 
+	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/examples/billing/jobapi"
 	"github.com/vatwork/vatwork/examples/saved/chat"
 	"github.com/vatwork/vatwork/internal/api/indexapi"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
@@ -15,6 +18,7 @@ import (
 	"github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/saved/internal/home"
 	"github.com/vatwork/vatwork/saved/internal/storage"
+	"github.com/vatwork/vatwork/saved/savedapi"
 )
 
 // wantWait checks that a query waits, and reports its progress.
@@ -75,6 +79,95 @@ func TestFailedWritesDuringBuild(t *testing.T) {
 	})
 }
 
+// TestLostWritesDuringBuild breaks the database at each step of a write that the build would otherwise rely on.
+func TestLostWritesDuringBuild(t *testing.T) {
+	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
+		s, keys, g := simulatedSite(sim), crowd(21), newGate(t)
+		p := s.run(t, 0, nil)
+		p.say(t, "set a", keys[:20]...)
+		p.say(t, "set gate", keys[20])
+		p = s.run(t, 1, g.byTag)
+		<-g.reached.Done()
+		for i, key := range keys[:20] {
+			time.AfterFunc(time.Duration(i)*150*time.Microsecond, func() { sim.BreakDatabase(nodetest.DatabaseDown) })
+			_, _ = p.user(key).Say(t.Context(), "set a")
+			time.Sleep(5 * time.Millisecond)
+			sim.Heal()
+		}
+		g.open()
+		if rows := p.rows(t, tagged("a")); len(rows) != 20 {
+			t.Errorf("found %d of 20 users", len(rows))
+		}
+	})
+}
+
+// A relayedJob stores its price, and passes a cent less on to the next job.
+type relayedJob struct {
+	jobapi.JobServer
+	node *vatwork.Node
+}
+
+func (j relayedJob) Start(ctx context.Context, cents uint64, _ float64) error {
+	if cents == 0 {
+		return saved.Remove(ctx)
+	}
+	next := saved.At[jobapi.Job](j.node, "job", fmt.Sprint((cents-1)%3))
+	return saved.Write(ctx, saved.Recipe(jobapi.Status{Cents: cents}), saved.Send(func(ctx context.Context) error { return next.Start(ctx, cents-1, 0) }))
+}
+
+// TestMessages indexes the writes of senders and receivers of saved.Send.
+func TestMessages(t *testing.T) {
+	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
+		node := sim.Start("host")
+		jobs := saved.KindOf("job", jobapi.JobMethods, func(context.Context, jobapi.Status) (jobapi.JobServer, error) { return relayedJob{node: node}, nil })
+		byPrice := saved.IndexOf(jobs, "price", 1, func(j jobapi.Status) []saved.IndexKey { return []saved.IndexKey{{j.Cents}} })
+		_, err := saved.Serve(t.Context(), node, saved.ServeOptions{Shared: sim.Database(node)}, jobs)
+		check(t, err)
+		check(t, saved.At[jobapi.Job](node, "job", "0").Start(t.Context(), 9, 0))
+		time.Sleep(time.Minute)
+		var prices []uint64
+		for row, err := range byPrice.Find(t.Context(), node, saved.Query{}) {
+			check(t, err)
+			prices = append(prices, row.State.Cents)
+		}
+		if !slices.Equal(prices, []uint64{1, 2}) {
+			t.Errorf("found the prices %v, want 1 and 2", prices)
+		}
+	})
+}
+
+// A note has a state from capnpc-go.
+type note struct{ chat.RoomServer }
+
+func (note) Say(ctx context.Context, text string) (uint32, error) {
+	return 0, saved.Update(ctx, func(state savedapi.Terms) error { return state.SetLabel(text) })
+}
+
+func TestNewKind(t *testing.T) {
+	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
+		notes := saved.NewKind("note", chat.RoomMethods, savedapi.NewRootTerms, func(context.Context, savedapi.Terms) (chat.RoomServer, error) {
+			return note{}, nil
+		})
+		byLabel := saved.IndexOf(notes, "label", 1, func(state savedapi.Terms) []saved.IndexKey {
+			label, _ := state.Label()
+			return []saved.IndexKey{{label}}
+		})
+		node := sim.Start("host")
+		_, err := saved.Serve(t.Context(), node, saved.ServeOptions{}, notes)
+		check(t, err)
+		_, err = saved.At[chat.Room](node, "note", "a").Say(t.Context(), "hello")
+		check(t, err)
+		label := ""
+		for row, err := range byLabel.Find(t.Context(), node, saved.Query{Prefix: "he"}) {
+			check(t, err)
+			label, _ = row.State.Label()
+		}
+		if label != "hello" {
+			t.Errorf("found the label %q", label)
+		}
+	})
+}
+
 // TestForgottenVersion changes the function and keeps its version.
 func TestForgottenVersion(t *testing.T) {
 	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
@@ -91,10 +184,17 @@ func TestForgottenVersion(t *testing.T) {
 		p.say(t, "set a", keys[700], keys[1098])
 		p.say(t, "set gate", keys[1099])
 		p.want(t, tagged("a"))
-		g := newGate(t)
-		p = s.run(t, 1, g.byTag)
+		p.say(t, "set PAUSE", keys[300])
+		pause, g := newGate(t), newGate(t)
+		p = s.run(t, 1, func(u chat.Recipe) []saved.IndexKey {
+			if u.Lines[0] == "PAUSE" {
+				<-pause.opened.Done()
+			}
+			return g.byTag(u)
+		})
 		p.want(t, saved.Query{Equal: saved.IndexKey{"SAME"}, Limit: 1}, keys[0]) // The node caches the marks.
-		<-g.reached.Done()                                                       // The scrub has found a difference.
+		pause.open()
+		<-g.reached.Done() // The scrub has found a difference.
 		p.wantWait(t, "ready in 255 of 256 shards")
 		g.open()
 		p.want(t, tagged("a"), keys[700], keys[1098])

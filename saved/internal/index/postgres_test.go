@@ -152,7 +152,7 @@ func TestProcesses(t *testing.T) {
 		version int
 	}
 	running := map[string]process{}
-	c := &campaign{reader: newProgram(node, 1, byTag), random: rand.New(rand.NewPCG(1, 1)), pause: 200 * time.Millisecond}
+	c := &campaign{reader: newProgram(node, 1, byTag), random: rand.New(rand.NewPCG(1, 1)), pause: 400 * time.Millisecond}
 	c.deploy = func(host string, version int) {
 		if old, isRunning := running[host]; isRunning {
 			old.input.Close()
@@ -174,6 +174,7 @@ func TestProcesses(t *testing.T) {
 		running[host] = process{cmd, input, version}
 	}
 	c.disturb = func() {
+		time.Sleep(3 * time.Second)
 		host := hosts[c.random.IntN(len(hosts))]
 		check(t, running[host].Process.Kill())
 		time.Sleep(2 * time.Second)
