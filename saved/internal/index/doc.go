@@ -9,7 +9,7 @@
 // all marks have their shards' current terms. A new owner inherits the indexes if the mark has the term before its own.
 // Otherwise another program may have written objects, so the owner repairs the shard first.
 //
-// Inherited indexes are scrubbed, because a program may have changed a function and kept its version. The owner checks
-// one page before it marks the shard, and the rest slowly. After one difference, it stops trusting that index in all
+// Inherited indexes are scrubbed, because a program may have changed a function and kept its version. A node checks
+// a sample before it marks its shards, and the rest slowly. After one difference, it stops trusting that index in all
 // shards that it hasn't checked to the end.
 package index

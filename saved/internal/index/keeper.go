@@ -30,6 +30,7 @@ type Config struct {
 type Keeper struct {
 	Config
 	isDistrusted        map[string]*atomic.Bool // by declared index
+	sampled             atomic.Int64            // objects read by repairs
 	markSoon, checkSoon chan struct{}
 
 	mu    sync.Mutex
@@ -54,6 +55,9 @@ const (
 	builders   = 4 // shards that are built at once
 	scrubPause = 100 * time.Millisecond
 )
+
+// sampleObjects bounds how long queries wait for a node to check the indexes that it inherits.
+const sampleObjects = 10_000
 
 // Run keeps the declared indexes complete until ctx is done. Marking has its own goroutine, because queries of the other
 // indexes wait for it, and a build can take long.

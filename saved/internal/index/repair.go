@@ -113,6 +113,7 @@ func (s *Shard) readObjects(ctx context.Context, p *page, after string) error {
 			break
 		}
 	}
+	k.sampled.Add(int64(objects))
 	return nil
 }
 

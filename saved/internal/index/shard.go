@@ -103,11 +103,11 @@ func (s *Shard) isReady() bool {
 	return stored != nil && !slices.ContainsFunc(stored.Indexes, func(x storeapi.MarkedIndex) bool { return !x.IsComplete })
 }
 
-// mark updates the stored mark, after checking at least one page.
+// mark updates the stored mark. Until the node has read sampleObjects, it first checks a page.
 func (s *Shard) mark(ctx context.Context) error {
 	s.working.Lock()
 	defer s.working.Unlock()
-	if s.checked == "" {
+	if s.checked == "" && s.keeper.sampled.Load() < sampleObjects {
 		if err := s.checkPageLocked(ctx); err != nil {
 			return err
 		}
