@@ -23,7 +23,7 @@ import (
 type shownIndex struct {
 	Name        string   `json:"name"`
 	Version     int64    `json:"version"`
-	Key         []string `json:"key"`   // the types of its parts; empty while the index is
+	Key         []string `json:"key"`   // the types of its parts; unknown for an empty index
 	State       string   `json:"state"` // ready, building or undeclared
 	ReadyShards uint16   `json:"readyShards"`
 	DeclaredBy  []string `json:"declaredBy"`
