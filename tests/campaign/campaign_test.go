@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -35,7 +36,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// A campaign is one run. Its deployed nodes serve and call, while the node "front", a client and a guest only call, and never stop.
+// A campaign is one run. Its deployed nodes serve and call, while the node "front", a client and a guest mostly call, and never stop.
 type campaign struct {
 	*ledger
 	sim      *nodetest.Simulation
@@ -43,6 +44,8 @@ type campaign struct {
 	pace     time.Duration // average pause of a worker
 	callers  []*caller     // that never stop
 	over     chan struct{}
+	isCalm   atomic.Bool // the last fault is over
+	front    *host
 	guest    *vatwork.Client
 	runs     sync.Map // the latest *caller of each deployed node, by name
 
@@ -59,11 +62,12 @@ func TestSim(t *testing.T) {
 			restarting: map[string]int{}}
 		length := time.Duration(5+r.IntN(45)) * time.Second
 		c.pace = length / 100 // Short runs are busy, and long ones leave time for timeouts.
+		front := sim.Start("front", randomSettings(r).ofNode)
+		c.front = &host{ledger: c.ledger, node: front, run: "front"}
 		for _, name := range c.deployed {
-			sim.Deploy(name, c.serve)
+			c.deploy(name, randomSettings(r))
 		}
-		front := sim.Start("front")
-		c.callers = []*caller{c.newCaller("front", front, true), c.newCaller("client", sim.Dial("client"), true)}
+		c.callers = []*caller{c.newCaller("front", front, true), c.newCaller("client", sim.Dial("client", randomSettings(r).ofClient), true)}
 		for _, from := range c.callers {
 			c.startWorkers(t.Context(), from)
 		}
@@ -73,70 +77,25 @@ func TestSim(t *testing.T) {
 		if c.isGraceful {
 			c.restartNodes(r, length)
 		} else {
+			time.Sleep(length / 10)
+			c.pileUp(r)
 			sim.Chaos(length)
 		}
 		close(c.over)
 		recovered := time.Now()
 		c.eventually("progress", c.openOperations)
 		t.Logf("the last operation returned %v after the recovery", time.Since(recovered))
+		if !c.isGraceful && r.IntN(2) == 0 {
+			c.isolate(c.deployed[r.IntN(len(c.deployed))])
+		}
+		c.isCalm.Store(true)
 		c.checkProgress(r, guest)
 		c.checkJournals(front)
+		c.checkQuiet()
+		c.checkOneHolder()
 		c.checkLeaks()
 		t.Logf("%d messages ran, and these operations succeeded: %v", len(c.ran), c.successes)
 	})
-}
-
-// restartNodes restarts nodes gracefully, at times several at once.
-func (c *campaign) restartNodes(r *rand.Rand, d time.Duration) {
-	c.sim.Degrade(0, time.Duration(r.IntN(3))*25*time.Millisecond) // widens the races
-	defer c.sim.Heal()
-	var restarts sync.WaitGroup
-	for end := time.Now().Add(d / 2); time.Now().Before(end); time.Sleep(time.Duration(r.Int64N(int64(10*time.Millisecond) << r.IntN(11)))) {
-		name := c.deployed[r.IntN(len(c.deployed))]
-		restarts.Go(func() { c.restart(name) })
-		if r.IntN(4) == 0 {
-			c.runJob()
-		}
-		if r.IntN(3) != 0 {
-			restarts.Wait()
-		}
-	}
-	restarts.Wait()
-}
-
-func (c *campaign) restart(name string) {
-	c.locked(func() { c.restarting[name]++ })
-	stopping, began := c.sim.Node(name), time.Now()
-	c.sim.Restart(name)
-	if err := stopping.Close(); err != nil && !c.wasOutageSince(began) {
-		c.fail("graceful stop", "%s: %v", name, err)
-	}
-	c.locked(func() {
-		if len(c.restarting) == len(c.deployed) {
-			c.outageEnd = time.Now()
-		}
-		if c.restarting[name]--; c.restarting[name] == 0 {
-			delete(c.restarting, name)
-		}
-	})
-}
-
-// wasOutageSince reports whether all deployed nodes were restarting at once, at some time after began.
-func (c *campaign) wasOutageSince(began time.Time) (was bool) {
-	c.locked(func() { was = len(c.restarting) == len(c.deployed) || !c.outageEnd.Before(began) })
-	return was
-}
-
-// runJob runs a client that sends messages and closes.
-func (c *campaign) runJob() {
-	name := strings.ReplaceAll(c.unique("job"), " ", "")
-	client := c.sim.Dial(name, func(cfg *vatwork.ClientConfig) { cfg.Grace = patience })
-	job := c.newCaller(name, client, false)
-	c.locked(func() { c.allRuns = append(c.allRuns, job) })
-	job.sendLastMessages()
-	if err := client.Close(); err != nil {
-		c.fail("graceful stop", "%s: %v", name, err)
-	}
 }
 
 // startGuest starts a program that has only the link to a journal, and returns its operation.
@@ -216,21 +175,25 @@ func (c *campaign) checkProgress(r *rand.Rand, guest func(context.Context) error
 		})
 	}
 	succeeds("guest", guest)
-	callers := slices.Clone(c.callers)
-	for _, name := range c.deployed {
-		from, _ := c.runs.Load(name)
-		callers = append(callers, from.(*caller))
-	}
-	for _, from := range callers {
+	for _, from := range c.runningCallers() {
 		succeeds("names at "+from.name, func(ctx context.Context) error { return c.checkNames(ctx, from.at) })
 		for _, op := range operations {
-			if op.name != "topic" && op.name != "panic" && (from.isMember() || !op.isForMembers) {
+			if op.name != "topic" && op.rarity == 0 && (from.isMember() || !op.isForMembers) {
 				succeeds(op.name+" from "+from.name, func(ctx context.Context) error { return op.run(from, ctx, r) })
 			}
 		}
 		from.keep(api.Receiver{})
 	}
 	succeeds("topic", func(ctx context.Context) error { return c.callers[0].subscribe(ctx, r) })
+}
+
+func (c *campaign) runningCallers() []*caller {
+	callers := slices.Clone(c.callers)
+	for _, name := range c.deployed {
+		from, _ := c.runs.Load(name)
+		callers = append(callers, from.(*caller))
+	}
+	return callers
 }
 
 func (c *campaign) checkNames(ctx context.Context, at vatwork.Finder) error {

@@ -90,6 +90,11 @@ func (l *ledger) run(node string, m message) {
 	l.latest[place] = m.number
 }
 
+// accept records that the send of a one-way message has returned nil.
+func (l *ledger) accept(sender string, m message) {
+	l.locked(func() { l.accepted[sender] = append(l.accepted[sender], m) })
+}
+
 // acknowledge records that the sender was told that the given messages of a sequence have run.
 func (l *ledger) acknowledge(sequence string, first, last uint32) {
 	l.mu.Lock()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"sync/atomic"
 	"time"
 
@@ -44,6 +45,16 @@ func (r *receiver) Call(ctx context.Context, sequence string, number uint32) (ui
 	err := r.Tell(ctx, sequence, number)
 	time.Sleep(r.work)
 	return number, err
+}
+
+func (r *receiver) Store(ctx context.Context, sequence string, number uint32, _ []byte) error {
+	_, err := r.Call(ctx, sequence, number)
+	return err
+}
+
+func (r *receiver) Echo(ctx context.Context, to api.Receiver, sequence string, number uint32, data []byte) error {
+	defer to.Release()
+	return r.checkSend(to.Store(vat.OneWay(ctx), unordered+sequence, number, data)) // Each job has its own reference.
 }
 
 func (r *receiver) Shutdown() {
@@ -106,6 +117,9 @@ func (s *service) Elsewhere(ctx context.Context, node string) (api.Receiver, err
 func (s *service) Forward(ctx context.Context, to api.Receiver, sequence string, number uint32) error {
 	vat.Go(ctx)
 	defer to.Release()
+	if number%2 == 0 { // A promise that wasn't called resolves without an embargo.
+		_ = to.Resolve(ctx) // The call has the same error.
+	}
 	_, err := to.Call(ctx, sequence, number)
 	return err
 }
@@ -161,13 +175,17 @@ func (c *campaign) serve(ctx context.Context, node *vatwork.Node) error {
 		return err
 	}
 	defer s.Release()
-	_, err = saved.Serve(ctx, node, saved.ServeOptions{Shared: c.sim.Database(node), Idle: 3 * time.Second}, journals)
+	sinks := saved.KindOf("sink", api.ReceiverMethods, func(context.Context, api.JournalState) (api.ReceiverServer, error) {
+		return &receiver{host: h, work: 5 * time.Millisecond}, nil
+	})
+	_, err = saved.Serve(ctx, node, saved.ServeOptions{Shared: c.sim.Database(node), Idle: 3 * time.Second}, journals, sinks)
 	err = errors.Join(err, vatwork.Publish(ctx, node, "service-"+node.Name(), s), vatwork.Publish(ctx, node, "service", s, vatwork.InGroup()))
 	if err == nil {
 		from := c.newCaller(h.run, node, false)
 		c.runs.Store(node.Name(), from)
 		c.locked(func() { c.allRuns = append(c.allRuns, from) })
 		c.startWorkers(node.Context(), from)
+		go c.compete(h, rand.New(rand.NewPCG(c.sim.Rand().Uint64(), 0)))
 		if c.isGraceful {
 			release := node.Vat().Hold()
 			context.AfterFunc(node.Context(), func() {

@@ -32,6 +32,7 @@ type caller struct {
 }
 
 func (c *campaign) newCaller(name string, at vatwork.Finder, isLasting bool) *caller {
+	c.watchDeadLetters(name, at.Vat())
 	return &caller{
 		campaign: c, name: name, at: at, isLasting: isLasting,
 		service: vatwork.Find[api.Service](at, "service"), balanced: vatwork.FindBalanced[api.Service](at, "service"),
@@ -49,6 +50,7 @@ type operation struct {
 	run          func(c *caller, ctx context.Context, r *rand.Rand) error
 	isForMembers bool
 	isLossless   bool // graceful restarts don't make it fail
+	rarity       int  // how often a costly or disruptive operation is skipped for each time that it runs
 }
 
 var operations = []operation{
@@ -62,7 +64,12 @@ var operations = []operation{
 	{name: "pool", run: (*caller).viaPool},
 	{name: "stream", run: (*caller).stream},
 	{name: "topic", run: (*caller).subscribe},
-	{name: "panic", run: (*caller).restartTree},
+	{name: "panic", run: (*caller).restartTree, rarity: 3},
+	{name: "mixed", run: (*caller).mixed},
+	{name: "pass on", run: (*caller).passOn},
+	{name: "bulk", run: (*caller).bulk, isForMembers: true, rarity: 9},
+	{name: "cycle", run: (*caller).cycle, rarity: 2},
+	{name: "move", run: (*caller).move, rarity: 1},
 	{name: "append", run: (*caller).append, isForMembers: true, isLossless: true},
 	{name: "keyed", run: (*caller).appendWithKey, isForMembers: true, isLossless: true},
 	{name: "remind", run: (*caller).remind, isForMembers: true, isLossless: true},
@@ -76,7 +83,7 @@ func (c *campaign) startWorkers(ctx context.Context, from *caller) {
 		r := rand.New(rand.NewPCG(c.sim.Rand().Uint64(), 0))
 		c.work(ctx, r, func() {
 			op := operations[r.IntN(len(operations))]
-			if op.isForMembers && !from.isMember() {
+			if op.isForMembers && !from.isMember() || r.IntN(1+op.rarity) != 0 {
 				return
 			}
 			ctx, isCanceled := ctx, r.IntN(10) == 0 && !c.isGraceful
@@ -155,13 +162,13 @@ func (c *caller) burst(ctx context.Context, r *rand.Rand, to api.Receiver, kind 
 	for number := uint32(1); number <= last; number++ {
 		if number < last && r.IntN(callEvery) != 0 {
 			if to.Tell(vat.OneWay(ctx), sequence, number) == nil {
-				c.locked(func() { c.accepted[c.name] = append(c.accepted[c.name], message{sequence, number}) })
+				c.accept(c.name, message{sequence, number})
 			}
 		} else {
 			waits = append(waits, vat.Start(ctx, func(ctx context.Context) error { return c.call(ctx, to, sequence, number) }))
 		}
 		if r.IntN(callEvery) == 0 {
-			time.Sleep(time.Duration(r.Int64N(int64(time.Millisecond) << r.IntN(8))))
+			time.Sleep(pause(r))
 		}
 	}
 	var errs []error
@@ -189,7 +196,7 @@ func (c *caller) sendLastMessages() {
 	const count = 3
 	for number := range uint32(count) {
 		if c.service.Tell(vat.OneWay(ctx), sequence, number) == nil {
-			c.locked(func() { c.accepted[c.name] = append(c.accepted[c.name], message{sequence, number}) })
+			c.accept(c.name, message{sequence, number})
 		}
 	}
 }
@@ -218,7 +225,7 @@ func (c *caller) flood(ctx context.Context, r *rand.Rand) error {
 	}
 	for number := uint32(2); number < last; number++ {
 		if child.Tell(vat.OneWay(ctx), sequence, number) == nil {
-			c.locked(func() { c.accepted[c.name] = append(c.accepted[c.name], message{sequence, number}) })
+			c.accept(c.name, message{sequence, number})
 		}
 	}
 	return c.call(ctx, child, sequence, last)
@@ -278,7 +285,7 @@ func (c *caller) stream(ctx context.Context, r *rand.Rand) error {
 			return err
 		}
 		if r.IntN(10) == 0 {
-			time.Sleep(time.Duration(r.Int64N(int64(time.Millisecond) << r.IntN(8))))
+			time.Sleep(pause(r))
 		}
 	}
 	err := c.call(ctx, child, sequence, last)
@@ -314,11 +321,8 @@ func (c *caller) subscribe(ctx context.Context, _ *rand.Rand) error {
 	}
 }
 
-// restartTree sometimes makes a service panic. A watch on one of its children must then fire.
-func (c *caller) restartTree(ctx context.Context, r *rand.Rand) error {
-	if r.IntN(4) != 0 {
-		return nil
-	}
+// restartTree makes a service panic. A watch on one of its children must then fire.
+func (c *caller) restartTree(ctx context.Context, _ *rand.Rand) error {
 	service, err := vatwork.Lookup[api.Service](ctx, c.at, "service")
 	if err != nil {
 		return err

@@ -5,6 +5,17 @@ interface Receiver {
   call @0 (sequence :Text, number :UInt32) -> (number :UInt32);
   tell @1 (sequence :Text, number :UInt32) -> ();
   item @2 (sequence :Text, number :UInt32) -> stream;
+  store @3 (sequence :Text, number :UInt32, data :Data) -> ();
+
+  echo @4 (to :Receiver, sequence :Text, number :UInt32, data :Data) -> ();
+  # Sends the data back with a one-way message.
+}
+
+interface Desk extends(Receiver) {
+  # A slow actor with a small mailbox, whose name moves.
+
+  host @0 () -> (node :Text);
+  subscribe @1 (listener :Listener) -> ();
 }
 
 interface Service extends(Receiver) {

@@ -38,11 +38,34 @@ func (x Receiver) Item(ctx context.Context, sequence string, number uint32) erro
 	return c.Stream()
 }
 
-// ReceiverServer has the methods of an object.
+func (x Receiver) Store(ctx context.Context, sequence string, number uint32, data []byte) error {
+	c := ref.Begin(ctx, x.Ref, &receiver_store, capnp.ObjectSize{DataSize: 8, PointerCount: 2}, len(sequence)+len(data))
+	p := c.Params()
+	p.SetText(0, sequence)
+	p.SetUint32(0, number)
+	p.SetData(1, data)
+	return ref.Run(c)
+}
+
+// Sends the data back with a one-way message.
+func (x Receiver) Echo(ctx context.Context, to Receiver, sequence string, number uint32, data []byte) error {
+	c := ref.Begin(ctx, x.Ref, &receiver_echo, capnp.ObjectSize{DataSize: 8, PointerCount: 3}, len(sequence)+len(data))
+	p := c.Params()
+	p.SetRef(0, to.Ref)
+	p.SetText(1, sequence)
+	p.SetUint32(0, number)
+	p.SetData(2, data)
+	return ref.Run(c)
+}
+
+// ReceiverServer has the methods of an object. It must not keep the data that it gets, as with io.Writer.
 type ReceiverServer interface {
 	Call(ctx context.Context, sequence string, number uint32) (numberResult uint32, err error)
 	Tell(ctx context.Context, sequence string, number uint32) error
 	Item(ctx context.Context, sequence string, number uint32) error
+	Store(ctx context.Context, sequence string, number uint32, data []byte) error
+	// Sends the data back with a one-way message.
+	Echo(ctx context.Context, to Receiver, sequence string, number uint32, data []byte) error
 }
 
 // NewReceiver returns a reference to a new object, which runs its calls one at a time.
@@ -85,6 +108,100 @@ func ReceiverMethods(all []ref.Method, s ReceiverServer) []ref.Method {
 				return err
 			}
 			return s.Item(ctx, sequence, number)
+		}),
+		ref.Handle(&receiver_store, func(ctx context.Context, c *ref.Incoming) error {
+			p := c.Params()
+			sequence := p.Text(0)
+			number := p.Uint32(0)
+			data := p.BorrowData(1)
+			if err := p.Err(); err != nil {
+				return err
+			}
+			return s.Store(ctx, sequence, number, data)
+		}),
+		ref.Handle(&receiver_echo, func(ctx context.Context, c *ref.Incoming) error {
+			p := c.Params()
+			to := Receiver{Ref: p.Ref(0)}
+			sequence := p.Text(1)
+			number := p.Uint32(0)
+			data := p.BorrowData(2)
+			if err := p.Err(); err != nil {
+				return err
+			}
+			return s.Echo(ctx, to, sequence, number, data)
+		}),
+	)
+}
+
+// A slow actor with a small mailbox, whose name moves.
+type Desk struct{ ref.Ref }
+
+func (x Desk) Host(ctx context.Context) (node string, err error) {
+	c := ref.Begin(ctx, x.Ref, &desk_host, capnp.ObjectSize{}, 0)
+	r := c.Wait()
+	defer c.End()
+	return r.Text(0), r.Err()
+}
+
+func (x Desk) Subscribe(ctx context.Context, listener Listener) error {
+	c := ref.Begin(ctx, x.Ref, &desk_subscribe, capnp.ObjectSize{PointerCount: 1}, 0)
+	c.Params().SetRef(0, listener.Ref)
+	return ref.Run(c)
+}
+
+func (x Desk) Call(ctx context.Context, sequence string, number uint32) (numberResult uint32, err error) {
+	return Receiver(x).Call(ctx, sequence, number)
+}
+
+func (x Desk) Tell(ctx context.Context, sequence string, number uint32) error {
+	return Receiver(x).Tell(ctx, sequence, number)
+}
+
+func (x Desk) Item(ctx context.Context, sequence string, number uint32) error {
+	return Receiver(x).Item(ctx, sequence, number)
+}
+
+func (x Desk) Store(ctx context.Context, sequence string, number uint32, data []byte) error {
+	return Receiver(x).Store(ctx, sequence, number, data)
+}
+
+// Sends the data back with a one-way message.
+func (x Desk) Echo(ctx context.Context, to Receiver, sequence string, number uint32, data []byte) error {
+	return Receiver(x).Echo(ctx, to, sequence, number, data)
+}
+
+// DeskServer has the methods of an object.
+type DeskServer interface {
+	ReceiverServer
+	Host(ctx context.Context) (node string, err error)
+	Subscribe(ctx context.Context, listener Listener) error
+}
+
+// NewDesk returns a reference to a new object, which runs its calls one at a time.
+func NewDesk(s DeskServer) Desk {
+	return Desk{Ref: ref.New(DeskMethods(nil, s), s)}
+}
+
+// DeskMethods adds the methods of s, for vat.Spawn and saved.KindOf.
+func DeskMethods(all []ref.Method, s DeskServer) []ref.Method {
+	all = ReceiverMethods(all, s)
+	return append(all,
+		ref.Handle(&desk_host, func(ctx context.Context, c *ref.Incoming) error {
+			node, err := s.Host(ctx)
+			if err != nil {
+				return err
+			}
+			r := c.Results(capnp.ObjectSize{PointerCount: 1}, len(node))
+			r.SetText(0, node)
+			return r.Err()
+		}),
+		ref.Handle(&desk_subscribe, func(ctx context.Context, c *ref.Incoming) error {
+			p := c.Params()
+			listener := Listener{Ref: p.Ref(0)}
+			if err := p.Err(); err != nil {
+				return err
+			}
+			return s.Subscribe(ctx, listener)
 		}),
 	)
 }
@@ -149,6 +266,15 @@ func (x Service) Tell(ctx context.Context, sequence string, number uint32) error
 
 func (x Service) Item(ctx context.Context, sequence string, number uint32) error {
 	return Receiver(x).Item(ctx, sequence, number)
+}
+
+func (x Service) Store(ctx context.Context, sequence string, number uint32, data []byte) error {
+	return Receiver(x).Store(ctx, sequence, number, data)
+}
+
+// Sends the data back with a one-way message.
+func (x Service) Echo(ctx context.Context, to Receiver, sequence string, number uint32, data []byte) error {
+	return Receiver(x).Echo(ctx, to, sequence, number, data)
 }
 
 // ServiceServer has the methods of an object.
@@ -391,6 +517,10 @@ var (
 	receiver_call     = capnp.Method{InterfaceID: 0x925ccc8555e530ca, MethodID: 0, InterfaceName: "campaign.capnp:Receiver", MethodName: "call"}
 	receiver_tell     = capnp.Method{InterfaceID: 0x925ccc8555e530ca, MethodID: 1, InterfaceName: "campaign.capnp:Receiver", MethodName: "tell"}
 	receiver_item     = capnp.Method{InterfaceID: 0x925ccc8555e530ca, MethodID: 2, InterfaceName: "campaign.capnp:Receiver", MethodName: "item"}
+	receiver_store    = capnp.Method{InterfaceID: 0x925ccc8555e530ca, MethodID: 3, InterfaceName: "campaign.capnp:Receiver", MethodName: "store"}
+	receiver_echo     = capnp.Method{InterfaceID: 0x925ccc8555e530ca, MethodID: 4, InterfaceName: "campaign.capnp:Receiver", MethodName: "echo"}
+	desk_host         = capnp.Method{InterfaceID: 0xf89376001d54ee1e, MethodID: 0, InterfaceName: "campaign.capnp:Desk", MethodName: "host"}
+	desk_subscribe    = capnp.Method{InterfaceID: 0xf89376001d54ee1e, MethodID: 1, InterfaceName: "campaign.capnp:Desk", MethodName: "subscribe"}
 	service_child     = capnp.Method{InterfaceID: 0x91b49a43433a77e0, MethodID: 0, InterfaceName: "campaign.capnp:Service", MethodName: "child"}
 	service_pool      = capnp.Method{InterfaceID: 0x91b49a43433a77e0, MethodID: 1, InterfaceName: "campaign.capnp:Service", MethodName: "pool"}
 	service_elsewhere = capnp.Method{InterfaceID: 0x91b49a43433a77e0, MethodID: 2, InterfaceName: "campaign.capnp:Service", MethodName: "elsewhere"}
@@ -409,25 +539,30 @@ func RegisterSchema(to *schemas.Registry) {
 }
 
 const capnp_schema = `
-eNq8WGtsHFcVvmdmd8frfXWYuHELyHLk0MbCbuoQVC+ku3Yx4FWKPDatGkQVJuvreNrZR3fGNYli0lKlLVRpsUUI7p8qESEQlIAjAiQkgjghhjxQjJQICwIJ
-IoCQiUAgEArJoHtn7zy83rV3K+XXjmbO/c7zfuecXbvGn/Q9GhFCiJNf8gfMhuFPze3/4T/OIAgiTrrm3y6N+bci3jy/9uZTuy5+dgKJMd4RQiBtCkxLs34B
-IemSf0bqCQgImYl9q9/bGbxzFMmNAAj5QUBo3VxgFSCQngyMIjA3/+jYO/qRiy8VJXxEoFloJQJXAgkEZv+HP/ODyMMzZz0Q3xYoxPsFAvHme+47avzs73eQ
-2MgQpgiCz8w9PvXn0EjsFc/Zzjp69jA9e300/sQTb39/vMSb3uAJqbOOyK+vew2ktuBKhMwLj/ePHunWXkfiSqapN7iKaGp968avv/y9WwetL5ai8SB1oydI
-3Hjfoa833f9a/Irr6GTwQXL09hv37d2lX/yi++iNILVxDz3a8PT0NwMdk39yC7TVdxOBG1RgoqHz1Y+NX9/rFthWnyICbfVEILb38k8e+t38DJJX0jhwRKIn
-1EEkxuq/i8D8zuz8xPO/vzXlMk8OxYl52w599Vff8j3n0b4vRLXLIQL+wrXffKD5zM5drqOHQyly9PNjH/3nulVv/cX15XiI+rx9Pj/0yo4r/3J9OR2igfz5
-jzedvasNfKMkIf8NTUunQ6S8ToU+Id0kT+a54Eekj3/h+v/cxdMZpqH7G7VtYmhuw+vzN6+6SqMrTEvjWXXzX5+5G79QoucX4RNSV5jo2RCekY6RJ/PqV07O
-PrDj3y+7YxCM0OyeChM93NTTDb/0bz9QDDBVtClC4xuMEIHGuf0P5M7uuO1yWIlQh08FWlrun9D2uLGPW9jP0qPvHFy/59Ujj11iyaMSG6JU4liEFHH48vnZ
-cS19zl2W0Q4C/kd1/9jJz4lvIDkG4LhJRKTx6B+k3ih56okSPf9JPSR+bfdv31wgS/VJDbFpaTcV/lKUqDSwbuiPpBVfJq+oW7OPpBXrQcmr9nN7WslnIU9y
-42KNNSnXpVvT7Ur46pQrK6u7HePF5ucc68TmlNmP01h9ERcQQjsHcOFFNY3Njapu4Kz1LpUbKWQVzSz+DqCYoRjY7MrncXYQDyKETGYkSlAz87ZH/qU8ysct
-9Twu9AHIYd7vIjpgfCbKrYgTewRwGAwYUYmd5FubAJzNUJCd+unourc3T4rN5FuDEEsrmpaEmIHpj2rgTBL6AGzDgx5jcAExB5ZrPy60Ex0tiT6loGR0uY73
-IeQDRFKEkPwwD/KHOABYQapOfDSOkPxBHuTHODB1/MIIzqYxQgjCiIMwgkR2JLMFF6AOcVCHHDP5RXX2KQVByeh20IVqje7H+ohm6Ej22VZHiIV1PMgruCqt
-6cd6jKDZ5gSqMIck6F7HkOpcGMNQtUazGC4lVHtsSNXe69hQnQtjs4xLbfEIYHKnG+mdZt0eWHMXpzoQJx4gd5q1c2DdW5wk93Y3udOsXwPry+LL/YgTtwnA
-250YWMMVM92IExUBnE4LrKOKT5FzTwrgt1spsM4pdhF964Wm9LCqDSYhls/ltCSYWNPx6DAuIMBJ2DmUK4wqhcEkmPrIFj1dULfQ97EhRdWSIPvczOwiRWAx
-SRTJtYrkF/m4ndrFkl+SLq9UDXTgBViMDjocOrCCBKLLWQBxkSoqQa269hkCSUdLX1Nl7y0hpaDwmdqV9Ccs592+tzq+08KownULE+sjgtvzKjLCKhAzz8oZ
-ls0NYna9bXPCFdEyehVtrhSCuVVrmfgqIpMCRLVErHhLmYdIDtvm9TyIkJzkQd7Igci4spfw5yd5kD/NAXArgENIlAl/buRBfoYD3sgt4kQNpFpiYLGe34WP
-VqBAX1IXK+talDGyW7QEUzTAIDdyYGrO0AiiM4ouSHu4InxNNelA2FetXJF5Rb1FVgVXEMpfkpAsodoJiZ63M1dRSwnFLKNHWzN+cfD20SbNVkBgq54oksbo
-F2KGmn5+8ZHZXhWWnzd2pJ2g2iNNbcOnF6uGMc4LUGaMKxHytrJlRNvankBzthy2BwPbdwntFLcctuECW2jFzg625bAVFtimKjbH6ZaTUOhKloQmTc1iPQmJ
-As6o5IU7b2wcSSWKe10VlFBcAdstRezClmtJxIqSlsSXg4pVS4YLEOz7XI6e8jldNdRcltBTuWoqwWzSq51ZGATNQdmRzStVw8jmBag0srVwxYKAKII+HmhK
-ohWctyFj1bYMhmDVnV0frmWF1EcLD/JaZ1lpizsLjKdmEhlV01R9yWTZ2mouoSKC0xKWUFVSF8smgIQ2YCgGtih3Ub7TcHarMVziNOe1ZMAQFANXo9/6v4bH
-g0T3EhlJOeuj9xZXukOcRxEeRP8PAAD//03jTU8=
+eNq8WH1wFOUZf5/dO/YuueTuzSaKVpqBCVXTEiEUR9LiHQhaM9DJJuBIB4culxdzsvfB7YYIA6XUCTg6aIECjdOOI2OqtZU2jv0YhWmLVDoCHXEGW6ZflCna
+6VBqbK11LF7neffe3b1ccskeHf/KTfZ5fs/3x/vMPTotEZhX11xPJO3p4LRCU98Xzx36yegrBMJEUvuVLWpYGSBy4bW5F1cNnlqzl9Co7BIRUBeHjqkpRSFk
+PlPuAnVOSCGkEH9q9icWhq+8QLTpAIQEAb//IjQLCKgLQgMECmt/+qMnzcOnvlqkCCBBONyKBEdDcQKF7lu/9OO6m04cL4HYE+YQwTBCPNYQe8H65TtXCJ0u
+EIYQIVDI3j7ydm1/9KES3pk1nHc/5/3WgQ+Co+vafyMoJKS4WMPlz6j5AYHCyjfeO9l74cCQB320ph3RN9Sukb9f9+nTglfm32o5+t9r3iZQaDwbYu++BS96
+eD+oRc3+8cnLK2ds2vefsU7UI4fU92oVQtTR2l3qssi1hBSUne8M5ZuOXCC0UYDoEQkVONHTc+fqU7fut7/Y1g1HalD+6gj6bvu3Hxlc8Ozwu16C0Qg37ikk
+eH/f88b6FctedpGvRLhp5wc67rjjiRf3lEW5rv4l9UqEGxLZBepoHWp48vbugcNLjIcJvVbg1NXPQpzWx//820d+ePkZ+4utwKp6rkC4HjW84blvNl+zq+Os
+h/W++uuR9cNHYwcHzVNf87IO13PnruasTfcc+8609qG3vASj9UuQYJgT7G1auHPpnvMHvQSLop1IMMoJogdf/9mNf7x0gmjXusEPx9qRYnEUg/+9M5f2bvjT
+5RGPek2xDlRv83PfeOPZwAMl0lmMS2+KIfjGP/zuUzNf2T7oYd0Y60TWB7d9/p/zZz3+V8+XbTFu85ZLufUPbT37L8+XwRh35K9eXn38I6Pn6bKAHI0dUwdj
+mDE7Ynep38VfhVfDn1Pv/Mr5/3pr6kqMu26E67Z3/blFD1+6+KYnL4OUV8x9qbV/u/ejjpNlcnbTl9QgRTlAT6ib8Vfhza8fOXPd1n/v8PrgNOXR3UFRjjRy
+T9Ovg1uGiw7mgmY0cP+e5gTTzx26Lnt864ceg2c3cIOPTmtpuWavsd+Lva2BY89sQNYnn1mwf+fh206L4HEKUDnF5gas7cjrr53ZYyRf9aalytP7L6lD2458
+mT5KtCiAayaSqKvUC2qdir/CKsp5v/NGemD37x8bQ8vlqefUY6rGiVeoKNJipmXektQD6Zyeuj9zS1K3f+i5lPO7LannMpDTbgDwdNN5nU5PmNfqqb85Szyx
+v7nTE6Cbl7h20NkPuIrS2Z2FbpZkqU0sTwiJLmXmhu09LL8plWSF5SnTYhn+YXtntj+f0Y1C8W8PiVq6xQqLczmW6WW9hJCCUJrEudo5x8LgZBbmOmwdZJbv
+AtAa5aBnHoBo+3RPK5HooAJuowfRz+lm/JZWQHIaOWRGfj4w/4m1Q1THb6sUkJ0WDqJT07vbiUQXKeC2aBCdmM5DvtlKNKkbRgKiFuN/UhZLJ6DZtLJ5loAo
+S/ZlE9AF4NgfLrGJ5Ynww1TdwPJtKLIl3qXn9bSpheQAIQEgGFRCtJtk0D4rAUAjJjOd10GI9hkZtNskKJhsYz/LJBkhBCJEggiBeKY/vY7lIUQkCBFXTXlc
+mV16XtHTphM7xa/S3czsNyyTaAFH6zrUMCSD1ij51KabmVFEc9SZ5kMdjNfH7UMuc6wPa/0qLXw4GVH1vsEk/rh9w2VeTX7xkmuxlSZaxNF6GWq9VAaty9V6
+BWr9BRm0lRJQCRpBIoRqrYRoy2XQ7p2SKdFe3dKhjkhQV8kuoVY0f3WGiaiTyUR1s2az6shjv3IiH3N8qF9PiLZGBq1PAiqcyNCxvTJoOQlAsn2YRsf2yaBZ
+ElBZagSZELoRHWvIoD0ogWxlgbrTigBQ8n/0Ntf/aiqMA0xWYYKotMImHdXxXAdOUBxiIT7ExEIOYv8WQwXcjRv2PW8Qvlpf100kSpVoX9a0ElAw+9eZyXxq
+HQGWAC3g3QE8SQJF3ZcqzNzgJyVQ0zYUxUtKTpsOZM24FGnTxyRzWdHVimGZ3oHQ6g6EaCbby0RKlIW9FMauDh8VxtmFG93W4dEEMzwigzZdgoLh7jtA3VWq
+mMHjqubF9l3/YxAmrv8ywjH1P4UFy97pgGFqTuepKV5iIB5edAR3oWFMTfHUAvGyokOYtrtxvxJvKRBvJroD03Yz7lfilQTiMUTTS4hEddyvxCsIxGuHrkK+
+FQoEnWcOiFcNXYzyFijNyb6U0ZuAaC6bNRJQYIbJBvpYnpfE9vXZ/ICe7x1bKtH1esqYQsX0xIuLro+iKe7GbVwv0UfLAlZKVcXMKwUYb6dqd0vIdtI4Tbey
+WtUsEAIBw9HS1VzZepuo2FuqFdIdt42fqH0gkQ/TbcxiS6omIiIDmbDMV1+LVETz1WHLIcbrtH7SJFAR2XfzFTDFKhUWlmxuuHUkZNCWe7aOuzvd1U1sHVqH
+u7lVu2BMmBOOgsV8vgobbUeBOakskdbVCCsdaGNS0P9Ai1SEryonS4caL7WJkmy8+VdFr8CWP2lDsomqb0ic34lcRSllLWYKM9q+txSPIAE+pMV5DsQZjlIc
+jEElaqWSG8a/Ozhnm6nHTbC0IarzOqjuBV+KVcWmXgowwaZeRhT1uxHZlyww0NkR7mxxowRxi8S2I9FluBGJ6yOIYyNdiNvSHNyIxHkRxBWRzkS+JiWu8/NY
+ApqNVIaZCYjnWTqF//DGTawjnfHijc1HSyie49psQeMtuN6RhFpMuGqXQfneZ8cgOPU8UXvKZc2UlcpmsD1NlE1lmP6fvgKCx2DCla2UqoqVrRSg0srWIhUT
+AuoJdMnAQ1JfwXgHMup3ZAgEO++c/PBcfDA/WmTQ5rq3kzkd7hWoJGfi6ZRhpMxJg+VIqzqFiggTP4nKCP0/iWyIuNFj6RazW+64/c5gmfutvjKjpVJNeixF
+t5gf+fbtXGa99rmgYkQ63RtcaRVXqiGpRBDrJf8LAAD//z0UXqU=
 `
