@@ -18,9 +18,7 @@ type Reference struct {
 	used  bool
 	queue []Message // only in Held
 
-	// Waits is the total cost of the messages in the queue, for their limit. The layer above counts it:
-	// a message adds its cost in WaitAt, and the caller of Withdraw subtracts it.
-	Waits int
+	Load Load // of queue
 
 	contact Contact // only in AtContact
 	// eager is true if a contact is picked up at once: see PickUpEagerly.
@@ -35,6 +33,13 @@ type Reference struct {
 	moving        []Message // the queue, while it follows r to another destination
 	notifying     []Watcher // watchers that are being notified, for Abandon
 	abandoned     bool      // by Abandon
+}
+
+// A Load is what the messages in a queue count for in limits. The layer above counts it: a message adds itself in WaitAt,
+// and the caller of Withdraw subtracts it.
+type Load struct {
+	Credited, CreditedBytes int // messages whose senders have waited for credit
+	Bytes                   int // of all others
 }
 
 // State is the state of a reference. The table has the functions and events that end each state.
@@ -268,7 +273,7 @@ func (r *Reference) moveTo(d Destination, state State) {
 	r.leave()
 	old := r.via
 	// All at once: if the turn fails, no message may be missing.
-	r.via, r.state, r.used, r.moving, r.queue, r.Waits = d, state, false, r.queue, nil, 0
+	r.via, r.state, r.used, r.moving, r.queue, r.Load = d, state, false, r.queue, nil, Load{}
 	if state == Fixed {
 		if r.eager {
 			PickUpEagerly(r)

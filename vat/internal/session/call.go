@@ -27,6 +27,7 @@ type Call struct {
 	isTail     bool             // a method of this vat returns the results of this call: see EndIn
 	wasSent    bool             // to a peer, which may have run it even if it is put on another route
 	isCanceled bool             // Work.Canceled has listed it, although it is not over: see forget
+	isCredited bool             // it waits in a queue as a message with credit: see enterQueue
 	memory     *question        // for the question that the call becomes, or nil
 	waitsAt    *graph.Reference // the latest reference that had the call in its queue
 
@@ -163,16 +164,10 @@ func (c *Call) WaitAt(ref *graph.Reference) bool {
 		c.Fail(errUnknownMethod)
 		return false
 	}
-	hasCredit := c.From == nil && c.IsMessage() // The sender of a local message has waited for it.
-	if !hasCredit && c.isBeyond(ref.Waiting()+1, v.cfg.Limits.Pipelined, reservedCalls) {
-		c.Refuse(v.CheckWaiting(ref.Waiting()))
+	if err := c.enterQueue(ref); err != nil {
+		c.Refuse(err)
 		return false
 	}
-	if limit := v.cfg.Limits.EmbargoBytes; c.isBeyond(ref.Waits+c.cost(), limit, reservedBytes) {
-		c.Refuse(v.Overloaded("EmbargoBytes", limit, "parameters of calls that wait on one promise"))
-		return false
-	}
-	ref.Waits += c.cost()
 	c.waitsAt, c.Results.call = ref, c
 	return true
 }
@@ -188,7 +183,7 @@ func (c *Call) cancel() {
 	case c.Object != nil:
 		c.Object.vat.work.Canceled = append(c.Object.vat.work.Canceled, c)
 	case c.waitsAt.Withdraw(c):
-		c.waitsAt.Waits -= c.cost()
+		c.addTo(&c.waitsAt.Load, -1)
 		c.releaseParams()
 	}
 }

@@ -34,7 +34,7 @@ func (m *disembargo) Fail(err error) {
 // promise that has resolved to a capability of its own, and such a promise leads there at once. If a
 // SenderLoopback waited, it could keep alive a call that nobody needs.
 func (m *disembargo) WaitAt(ref *graph.Reference) bool {
-	if m.context == rpc.SenderLoopback || m.from.vat.CheckWaiting(ref.Waiting()-reservedCalls) != nil {
+	if m.context == rpc.SenderLoopback || m.from.vat.CheckWaiting(callsAt(ref)-reservedCalls) != nil {
 		m.Fail(errStrayDisembargo)
 		return false
 	}

@@ -27,7 +27,7 @@ func (c *Call) IsWaitingAt(ref *graph.Reference) bool {
 // Divert takes c out of the queue that it waits in, and sends it to another destination.
 func (c *Call) Divert(to graph.Destination) {
 	if c.waitsAt.Withdraw(c) {
-		c.waitsAt.Waits -= c.cost()
+		c.addTo(&c.waitsAt.Load, -1)
 		to.Put(c)
 	}
 }

@@ -201,6 +201,7 @@ type charge struct {
 	bytes        uint32
 	isWatch      bool // the call is of Config.Watched
 	isMessage    bool // it counts in load.messages
+	isForwarded  bool // such a message that a member has passed on: see callBytes
 	isIncidental bool // see rpc.Token
 }
 
@@ -209,6 +210,7 @@ func (s *Session) countCall(incoming *Incoming, payload *rpc.Payload) error {
 	limits, size := &s.vat.cfg.Limits, cost(payload.Size+incoming.Call.Caller.Size(), len(payload.Caps))
 	c := charge{session: s, bytes: uint32(size), isWatch: s.vat.isWatch(&incoming.Call), isIncidental: incoming.Call.Caller.IsIncidental()}
 	c.isMessage = !c.isWatch && s.has(MessageBudget) && incoming.Call.IsMessage()
+	c.isForwarded = c.isMessage && s.isListed && incoming.Call.Caller != nil && incoming.Call.Caller.Originator != nil
 	switch {
 	case payload.IsUnread():
 		return s.unread(payload)
@@ -237,7 +239,7 @@ func (s *Session) countCall(incoming *Incoming, payload *rpc.Payload) error {
 // waits by the same rule.
 func (c *charge) exceeds(call *Call, limit int) bool {
 	if c.isMessage {
-		return int(c.bytes) > limit || *c.budget() >= limit
+		return int(c.bytes) > limit || *c.budget() >= limit && !c.isForwarded
 	}
 	return call.isBeyond(*c.budget()+c.callBytes(), limit, reservedBytes)
 }
@@ -251,7 +253,12 @@ func (c *charge) budget() *int {
 }
 
 // callBytes returns what c counts for in Limits.CallBytes. Watches have a limit of their own, so only their parameters count.
+// A forwarded message has taken its credit on the sender's own link, and the forwarder can't hold it back. Only the peer's share
+// of Limits.PeerBytes bounds such messages.
 func (c *charge) callBytes() int {
+	if c.isForwarded {
+		return 0
+	}
 	if c.isWatch {
 		return int(c.bytes) - cost(0, 0)
 	}
