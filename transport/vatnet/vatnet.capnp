@@ -125,7 +125,7 @@ struct CallContext {
 
 struct Mailbox {
   # The mailbox that a capability leads to. It is the pointer of a CapDescriptor with senderHosted, which rpc.capnp leaves unused.
-  # Null: unknown, or the object's own capability and the default limits.
+  # Null: the object's own capability and the default limits. A vat that doesn't know the mailbox sends a small count.
   id @0 :UInt64;
   # Equal for all capabilities of this vat that lead to the mailbox indirectly, such as narrowed ones. They share its limits.
   # 0: this is the object's own capability.
@@ -313,9 +313,10 @@ interface Deadlocks {
   # that holds the answer's call, or 0 if the call runs. hasTurn says that it runs, and keeps later calls on its object waiting.
   #
   # A probe with the highest possible rank comes from a sender that waits for room in a mailbox, and has found a cycle when it is
-  # back at that sender. No call fails. Instead, the waiting sender with the fewest messages in flight may send more. In the
-  # parameters, fewest is the minimum so far. In the results, it is that of the whole cycle, or 0xffffffff once a vat has made room.
-  # 0 means unknown, and then the prober makes room itself.
+  # back at that sender. No call fails. Instead, the waiting senders with the fewest messages in flight may send more. In the
+  # parameters, fewest is the minimum so far. In the results, it is that of the whole cycle, or 0xffffffff if no more room is needed.
+  # 0 means unknown, and then the prober makes room itself. The upper half of such a probe's id is its sender's priority. It may
+  # end at a waiting sender with a higher one, which then probes at once if the lowest bit of the id is set.
 
   struct Wait {
     isBlocking @0 :Bool;    # The method can't proceed meanwhile.
