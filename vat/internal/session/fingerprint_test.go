@@ -79,7 +79,7 @@ func (f *fingerprinter) encode(v reflect.Value) {
 			f.encode(v.Index(i))
 		}
 	case reflect.Struct:
-		if v.Type() == reflect.TypeFor[atomic.Pointer[rpc.Token]]() { // No vat in these worlds stops.
+		if v.Type() == reflect.TypeFor[Drain]() { // No vat in these worlds stops.
 			return
 		}
 		if v.Type() == reflect.TypeFor[atomic.Pointer[budget.Group]]() {
