@@ -115,3 +115,28 @@ func TestLongWorkReachesNewNodes(t *testing.T) {
 		s.must(errors.Join(<-done, <-closed))
 	})
 }
+
+// TestTimersMessagesDontKeepShard gives a shard overlapping timers that each send their object a message.
+func TestTimersMessagesDontKeepShard(t *testing.T) {
+	simulateStop(t, func(s stopTest) {
+		one, two, keys := s.Start("one"), s.Start("two"), movingKeys(3)
+		s.serveJobs(one, true, job{work: func(ctx context.Context) error {
+			_, err := vat.ActorOf(ctx).Every(70*time.Millisecond, func(ctx context.Context) {
+				time.Sleep(60 * time.Millisecond)
+				if err := vat.Self[jobapi.Job](ctx).Start(vat.OneWay(ctx), 0, 0); err != nil {
+					s.Errorf("a timer's message = %v", err)
+				}
+			})
+			return err
+		}})
+		for _, key := range keys {
+			s.must(<-s.begin(starting(two, key, 1)))
+		}
+		s.serveJobs(two, true, job{})
+		time.Sleep(5 * time.Second)
+		s.wantHost(keys[0], two)
+		if n := one.Vat().DeadLetters(); n > 0 {
+			s.Errorf("%d messages were lost", n)
+		}
+	})
+}

@@ -164,35 +164,40 @@ func (s *Service) finishCalls(ctx context.Context, within time.Duration, all []*
 	for _, x := range all {
 		x.shutdown.Load().begin(lease.ErrElsewhere)
 	}
-	pauses := pollPauses
-	for awaitCalls(ctx, within, all) {
-		if !slices.ContainsFunc(all, (*slot).IsBusy) {
+	for pauses := pollPauses; ; {
+		begun, wasIdle := countCalls(all)
+		if !awaitCalls(ctx, within, all) {
+			return false
+		}
+		if wasIdle && isStillIdle(all, begun) && !slices.ContainsFunc(all, (*slot).IsBusy) {
 			return true
 		}
 		if !awaitTurns(ctx, all, (*object).EndCallbacks) || !pauses.Sleep(ctx) {
-			break
+			return false
 		}
 	}
-	return false
 }
 
 // awaitCalls reports whether, within the given time, there is a moment at which the slots' objects and their children have no
-// calls, except long-lived ones, and the callbacks that were queued before have had their turns.
+// calls, except long-lived ones, and the callbacks that were queued before have had their turns. Those may make new calls.
 func awaitCalls(ctx context.Context, within time.Duration, all []*slot) bool {
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
-	pauses := pollPauses
-	for {
+	for pauses := pollPauses; ; {
 		begun, isIdle := countCalls(all)
-		if isIdle && awaitTurns(ctx, all, func(*object) {}) {
-			if now, isIdle := countCalls(all); isIdle && now == begun { // Otherwise a message has moved past the scan.
-				return true
-			}
+		if isIdle && isStillIdle(all, begun) { // A message can move past a single scan.
+			return awaitTurns(ctx, all, func(*object) {})
 		}
 		if !pauses.Sleep(ctx) {
 			return false
 		}
 	}
+}
+
+// isStillIdle reports whether the objects have had no call since countCalls returned begun.
+func isStillIdle(all []*slot, begun uint64) bool {
+	now, isIdle := countCalls(all)
+	return isIdle && now == begun
 }
 
 // countCalls returns how many calls the objects have begun, if none has a call now.
