@@ -96,6 +96,11 @@ func anyState(engine.Survey) bool { return true }
 
 func isIdle(now engine.Survey) bool { return now.IsIdle }
 
+// isRecalled reports whether the vat is idle, and no reconnecting reference can send it another call.
+func (s *shutdown) isRecalled(now engine.Survey) bool {
+	return now.IsIdle && s.stop.tokenCalls.open.Load() == 0
+}
+
 // retire is step 2: the vat serves all calls until those that it made without a token have returned, because their callbacks
 // have none either. Then reconnecting references move away.
 func (s *shutdown) retire(work context.Context) {
@@ -132,7 +137,7 @@ func (s *shutdown) finishWork(work context.Context) error {
 		s.await(work, nil, func(now engine.Survey) bool { return isDone(now) || now.IsIdle })
 	}
 	s.stop.advance(stop.Recalling)
-	if s.await(work, nil, func(now engine.Survey) bool { return now.IsIdle && s.stop.tokenCalls.open.Load() == 0 }) {
+	if s.await(work, nil, s.isRecalled) {
 		return nil
 	}
 	defer s.local.Survey(s.supervisor, s.otherWork).CancelCallbacks()

@@ -21,8 +21,10 @@ import (
 func (s *shutdown) stopObjects(ctx, work context.Context, wasIdle bool) error {
 	s.stop.advance(stop.StoppingObjects)
 	dropped := s.dead.closed.Load()
+	err := s.stopUsers(ctx, work, wasIdle)
+	wasIdle = wasIdle && err == nil
 	deactivated, isLate := s.stopParticipants(ctx, work)
-	err := s.stopActors(ctx)
+	err = errors.Join(err, s.stopActors(ctx))
 	isDone := s.await(ctx, deactivated, func(now engine.Survey) bool { return now.IsIdle && !s.hasIntroductions() })
 	switch dropped = s.dead.closed.Load() - dropped; {
 	case !wasIdle: // The work that is left has been counted.
@@ -37,9 +39,32 @@ func (s *shutdown) stopObjects(ctx, work context.Context, wasIdle bool) error {
 	return err
 }
 
-// stopParticipants gives up the durable objects. Their Shutdown methods may call actors, and those of actors may call them.
-// So it deactivates them first, then stops the other actors, and only then gives up the shards. isLate reports whether the
-// participants have used up ctx.
+// stopUsers runs the Shutdown methods that may need durable objects, while the node still has its shards. It deactivates the
+// objects first, because they may call actors, and then stops the other actors. It leaves half of the reserved time to the
+// later steps. The error counts the unfinished calls and messages, unless the work was cut off earlier.
+func (s *shutdown) stopUsers(ctx, work context.Context, wasIdle bool) error {
+	if len(s.participants) == 0 {
+		return nil
+	}
+	if deadline, ok := ctx.Deadline(); ok {
+		reserved, _ := work.Deadline()
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithDeadline(ctx, deadline.Add(-deadline.Sub(reserved)/2))
+		defer cancel()
+	}
+	if wasIdle {
+		s.stop.serveOnly(s.core.Drain.StoppingPeers())
+	}
+	s.runShutdowns(work, work, func() { s.endActors(work, deactivate) })
+	s.runShutdowns(ctx, work, func() { s.endActors(ctx, stopUnlessDurable) })
+	s.stop.serveOnly(nil)
+	if !wasIdle || s.await(ctx, nil, s.isRecalled) {
+		return nil
+	}
+	return s.leftover(ctx, s.core.Drain.Admitted.Load())
+}
+
+// stopParticipants gives up the shards. isLate reports whether the participants have used up ctx.
 func (s *shutdown) stopParticipants(ctx, work context.Context) (done <-chan struct{}, isLate func() bool) {
 	var steps []func()
 	var inTime atomic.Int32
@@ -52,11 +77,7 @@ func (s *shutdown) stopParticipants(ctx, work context.Context) (done <-chan stru
 	}
 	hadTime := ctx.Err() == nil
 	if len(steps) > 0 {
-		stopping, cancel := withReserve(ctx)
-		defer cancel()
-		s.runShutdowns(work, work, func() { s.endActors(work, deactivate) })
-		s.runShutdowns(stopping, work, func() { s.endActors(stopping, stopUnlessDurable) })
-		done = s.runShutdowns(stopping, work, steps...)
+		done = s.runShutdowns(work, work, steps...)
 	}
 	return done, func() bool { return hadTime && ctx.Err() != nil && int(inTime.Load()) < len(steps) }
 }
@@ -66,6 +87,7 @@ func (s *shutdown) runShutdowns(ctx, work context.Context, steps ...func()) (don
 	s.local.AdmitShutdowns(true)
 	done = s.start(steps...)
 	s.await(ctx, done, anyState)
+	_ = s.awaitOverdue(ctx) // stopActors reports them.
 	s.local.AdmitShutdowns(false)
 	s.await(work, nil, isIdle)
 	return done

@@ -2,6 +2,7 @@ package vat
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -21,6 +22,7 @@ type stopSequence struct {
 	vat                  *Vat
 	participants         map[*stop.Participant]struct{}
 	anyCalls, tokenCalls passSet
+	lastPeers            []rpc.VatID // see serveOnly
 
 	isAborted atomic.Bool // The vat was closed before the phase Stopped.
 
@@ -80,6 +82,15 @@ func (q *stopSequence) advance(to stop.Phase) {
 	})
 }
 
+// serveOnly recalls the passes for calls with a token, and issues further ones only to peers. Nodes that stop together need
+// them while their actors stop. Otherwise the Shutdown methods on each node would wait for the other node's shards.
+func (q *stopSequence) serveOnly(peers []rpc.VatID) {
+	q.vat.local.Loop.Run(func() {
+		q.lastPeers = peers
+		q.tokenCalls.recall()
+	})
+}
+
 // Go implements stop.Sequence.
 func (q *stopSequence) Go(f, done func()) { q.vat.local.GoExcusable(f, done) }
 
@@ -105,7 +116,7 @@ func (q *stopSequence) Admit(a stop.Applicant) (pass *stop.Pass) {
 	}
 	local.Loop.Run(func() {
 		switch {
-		case a.HasToken && q.Phase() < stop.Recalling:
+		case a.HasToken && (q.Phase() < stop.Recalling || slices.Contains(q.lastPeers, rpc.VatID(a.Peer))):
 			pass = q.issue(&q.tokenCalls, func() {})
 		case a.HasToken:
 		case q.Phase() < stop.Retiring,

@@ -36,7 +36,8 @@ func (s *Session) askBootstrap(response *Response, err error) {
 // receiveBootstrap handles a Bootstrap: "Get the bootstrap interface exported by the remote vat."
 func (s *Session) receiveBootstrap(msg *rpc.Message) {
 	response := s.newAnswer(msg.ID, answersCall).response
-	if s.vat.IsRefusing() { // Calls on the answer would not be refused.
+	// Calls on the answer would not be refused. But the Shutdown methods of a stopping peer may have to look up a shard.
+	if s.vat.IsRefusing() && s.vat.Drain.peerToken(s.peer) == nil {
 		response.Fail(ErrShutdown)
 	} else if dest := s.offer(); dest == nil {
 		response.Fail(errNoOffer)

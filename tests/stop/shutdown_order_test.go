@@ -1,0 +1,117 @@
+package stop_test
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/examples/billing/jobapi"
+	"github.com/vatwork/vatwork/vat"
+)
+
+// onShutdown spawns an actor whose Shutdown method calls f. The channel gets the result.
+func (s stopTest) onShutdown(n *vatwork.Node, f call) <-chan error {
+	done := make(chan error, 1)
+	x, err := vat.Spawn[jobapi.Job](n.Vat(), jobapi.JobMethods, func() jobapi.JobServer {
+		return savingJob{new(job), func() { done <- f(context.Background()) }}
+	})
+	s.must(err)
+	s.Cleanup(x.Release)
+	return done
+}
+
+func untilCanceled(ctx context.Context) error {
+	<-ctx.Done()
+	return ctx.Err()
+}
+
+// TestShutdownsSaveWhileAllHostsStop lets an actor on each node save to objects on all nodes.
+func TestShutdownsSaveWhileAllHostsStop(t *testing.T) {
+	simulateStop(t, func(s stopTest) {
+		nodes := []*vatwork.Node{s.Start("one"), s.Start("two"), s.Start("three")}
+		var saves []<-chan error
+		for i, n := range nodes {
+			s.serveJobs(n, true, job{})
+			saves = append(saves, s.onShutdown(n, func(ctx context.Context) (err error) {
+				time.Sleep(time.Duration(i) * 100 * time.Millisecond)
+				for key := 0; key < 8 && err == nil; key++ {
+					err = starting(n, fmt.Sprint(key), 0)(ctx)
+				}
+				return err
+			}))
+		}
+		time.Sleep(5 * time.Second)
+		var stops sync.WaitGroup
+		for _, n := range nodes {
+			stops.Go(func() { s.closeWithin(5*time.Second, n) })
+		}
+		stops.Wait()
+		for _, done := range saves {
+			s.must(<-done)
+		}
+	})
+}
+
+// TestSlowShutdownSaves has a Shutdown method that outlasts Policy.StopTimeout, but not Grace.
+func TestSlowShutdownSaves(t *testing.T) {
+	simulateStop(t, func(s stopTest) {
+		one := s.Start("one", func(c *vatwork.Config) { c.Grace = time.Minute })
+		s.serveJobs(one, true, job{})
+		done := s.onShutdown(one, func(ctx context.Context) error {
+			time.Sleep(20 * time.Second)
+			return starting(one, "key", 0)(ctx)
+		})
+		s.closeWithin(22*time.Second, one)
+		s.must(<-done)
+	})
+}
+
+// TestCanceledMessageOfShutdownIsReported sends a message that is still running when the durable objects have to stop.
+func TestCanceledMessageOfShutdownIsReported(t *testing.T) {
+	simulateStop(t, func(s stopTest) {
+		one := s.Start("one")
+		s.serveJobs(one, true, job{work: func(ctx context.Context) error { <-ctx.Done(); return nil }})
+		s.onShutdown(one, func(ctx context.Context) error { return starting(one, "key", 1)(vat.OneWay(ctx)) })
+		s.wantCutoff(one)
+	})
+}
+
+// TestShutdownSendsInReservedTime stops a node whose work ends just in time.
+func TestShutdownSendsInReservedTime(t *testing.T) {
+	simulateStop(t, func(s stopTest) {
+		one := s.Start("one")
+		s.serveJobs(one, true, job{work: func(ctx context.Context) error {
+			time.Sleep(50 * time.Millisecond)
+			return starting(one, "total", 0)(ctx)
+		}})
+		s.onShutdown(one, func(ctx context.Context) error {
+			time.Sleep(300 * time.Millisecond)
+			return starting(one, "key", 1)(vat.OneWay(ctx))
+		})
+		s.serve(one, "work", 8900*time.Millisecond, nil)
+		s.begin(s.plain(one, "work"))
+		s.must(one.Close())
+	})
+}
+
+// TestCutOffObjectHasTimeForShutdown cuts off a durable object's method, with and without an actor that fails to stop.
+func TestCutOffObjectHasTimeForShutdown(t *testing.T) {
+	for actorTakes, objectTakes := range map[time.Duration]time.Duration{0: 800 * time.Millisecond, 2 * time.Second: 300 * time.Millisecond} {
+		simulateStop(t, func(s stopTest) {
+			one := s.Start("one")
+			var hasShutDown atomic.Bool
+			s.serveSavingJobs(one, job{work: untilCanceled}, func() { time.Sleep(objectTakes); hasShutDown.Store(true) })
+			done := s.onShutdown(one, func(context.Context) error { time.Sleep(actorTakes); return nil })
+			s.begin(starting(one, "key", 1))
+			s.wantCutoff(one)
+			if !hasShutDown.Load() {
+				s.Errorf("a Shutdown of %v has not finished", objectTakes)
+			}
+			<-done
+		})
+	}
+}
