@@ -14,6 +14,7 @@ import (
 	"capnproto.org/go/capnp/v3/exc"
 
 	"github.com/vatwork/vatwork/internal/capability"
+	"github.com/vatwork/vatwork/internal/errcode"
 	"github.com/vatwork/vatwork/saved/database"
 	"github.com/vatwork/vatwork/saved/internal/activation"
 	"github.com/vatwork/vatwork/saved/internal/commit"
@@ -58,7 +59,7 @@ func (o *object) RunOnce(ctx context.Context, call capability.KeyedCall, method 
 	c := &onceCall{KeyedCall: call, object: o, activation: activation.Of(ctx)}
 	var err error
 	if c.delivery, err = o.slot.service.deliveryOf(ctx, call); err != nil {
-		return err
+		return errcode.Refused(err)
 	}
 	if c.delivery != nil {
 		return c.runMessage(ctx, method)
@@ -69,9 +70,9 @@ func (o *object) RunOnce(ctx context.Context, call capability.KeyedCall, method 
 	earlier, err := o.slot.receipts.claim(ctx, c.receipt.key)
 	switch {
 	case err != nil:
-		return err
+		return errcode.Refused(err)
 	case earlier != nil && earlier.arguments != c.receipt.arguments:
-		return vat.KeyReused
+		return errcode.Refused(vat.KeyReused)
 	case earlier != nil: // If it is not on disk yet, the results wait for that like any others.
 		return call.Replay(earlier.outcome)
 	}
@@ -114,7 +115,7 @@ func isTransient(err error) bool {
 			return true
 		}
 	}
-	// Only the text of these errors crosses the network. A false match is safe, because the method's writes are dropped.
+	// Older nodes send only the text of these errors. A false match is safe, because the method's writes are dropped.
 	for _, end := range []error{context.DeadlineExceeded, context.Canceled, os.ErrDeadlineExceeded} {
 		if errors.Is(err, end) || strings.Contains(err.Error(), end.Error()) {
 			return true

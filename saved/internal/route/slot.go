@@ -79,6 +79,8 @@ func (s *slot) at(key string) capnp.Client {
 	Address{s.name, key}.attachTo(x.kept)
 	x.drain = s.sequence.Relay(x.relay)
 	x.drain.OnToken(func() { s.hasTokens.Store(true) })
+	//lint:ignore SA1019 With RelayConfig.Name, the messages to all objects of the kind would share one limit.
+	x.relay.Report(storeapi.GroupName(s.name))
 	x.relay.Explain(s.why)
 	s.references[key] = x
 	if s.session.IsValid() {

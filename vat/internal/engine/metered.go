@@ -197,7 +197,11 @@ func (m meteredMethod) countDropped(err error) {
 	if b, ok := m.Budget(); ok && errors.Is(err, context.Canceled) && b.IsNearlyOver(time.Now()) {
 		err = context.DeadlineExceeded
 	}
-	if x := m.counter(new(m.method())); x != nil {
+	id := m.method()
+	if id.MethodName == "" { // The object has no such method. Peers could use up the meter's names with those.
+		return
+	}
+	if x := m.counter(&id); x != nil {
 		x.Count(meter.Mailbox, m.e.Uptime()-m.began, err)
 	}
 }

@@ -159,6 +159,10 @@ func (job *run) finish(m *Incoming, answer turns.Event, r *turns.Reader) (isRead
 	if answer == nil {
 		return r.End()
 	}
+	if m.isRefused { // Another goroutine writes refusals, several at a time: an overloaded object has no time for that.
+		m.e.Loop.Post(answer)
+		return r.End()
+	}
 	if m.e != job.e || m.call.From == nil {
 		m.e.Loop.Do(answer)
 		return r.End()

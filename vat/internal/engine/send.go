@@ -119,7 +119,7 @@ func (c *Call) refuse(err error) error {
 	if content := c.paramContent(); content != nil {
 		go content.Release() // It may run a hook of the program, which may block.
 	}
-	c.mode, c.phase, c.err = refused, over, c.explain(err)
+	c.mode, c.phase, c.err = refused, over, c.explain(fault.Unsent(err))
 	for _, p := range c.pipelined {
 		p.ref.err = c.err
 	}
