@@ -219,9 +219,10 @@ type streamProbe struct {
 
 func (p streamProbe) Write(ctx context.Context, _ testapi.Probe_write) error { return p.write(ctx) }
 
-// A method streams with capnpc-go's code to a worker that calls it back for each item.
+// A method streams with capnpc-go's code to a worker that answers each item with a message. The worker's host
+// would refuse items beyond its limit, so only the coordinator's mailbox may grow.
 func TestCycleThroughCapnpcStream(t *testing.T) {
-	const items = 1500
+	const items = 100
 	inHall(t, func(h *hall) {
 		var worker testapi.Probe
 		var replies atomic.Int32
@@ -237,7 +238,7 @@ func TestCycleThroughCapnpcStream(t *testing.T) {
 		}), "one", "two")
 		own, _ := vat.Spawn[greeting.Greeter](h.at("two").Vat, testapi.Probe_Methods, func() testapi.Probe_Server {
 			return streamProbe{write: func(ctx context.Context) error { return post(ctx, coordinator, replyValue) }}
-		})
+		}, vat.Admitting(actors.Admission{Calls: 4}))
 		worker = testapi.Probe(vat.ToClient(h.at("one").Vat, h.give(h.keep(own), "two", "one")))
 		defer worker.Release()
 		_ = post(h.Context(), coordinator, beginValue)

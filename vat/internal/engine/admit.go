@@ -39,6 +39,9 @@ func (o *outbox) admitTo(ctx context.Context, c *Call, l *flow.Lane) (isJoined b
 	n := mailbox.Amount{Count: 1, Bytes: c.local.Size}
 	if !l.Credit.TryTake(n, senderFor(ctx, l.Credit)) {
 		w := c.to.waitOn(ctx, c.e, l, c.mode)
+		if c.raw != nil { // To the host, capnpc-go's items are calls, which it refuses beyond its limit. So they get no grant.
+			w.sender = nil
+		}
 		if err := l.Credit.Take(n, w.sender, w.await); err != nil {
 			return false, err
 		}
