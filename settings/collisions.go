@@ -43,7 +43,8 @@ func addFlags(program, node *pflag.FlagSet) {
 }
 
 // isAddingFlag reports whether pflag has called a normalization function to add a flag, as opposed to looking one up.
-// Only the call stack tells these apart.
+// Only the call stack tells these apart: AddFlagSet calls the same Lookup as a program does. Adding the node's flags at parse
+// time instead would hide them from Lookup, Set and FlagUsages until then. TestProgramKeepsItsFlag detects a change in pflag.
 func isAddingFlag() bool {
 	var callers [16]uintptr
 	frames := runtime.CallersFrames(callers[:runtime.Callers(3, callers[:])])

@@ -30,29 +30,12 @@ type Sampling struct {
 // UntracedKey is the context key of a value that is not nil if calls with the context are untraced, unless it has a span.
 type UntracedKey struct{}
 
-// spanKey is the context key of package trace.
-var spanKey = func() any {
-	c := new(keySpy)
-	trace.SpanFromContext(c)
-	return c.key
-}()
-
-type keySpy struct {
-	context.Context
-	key any
-}
-
-func (c *keySpy) Value(key any) any {
-	c.key = key
-	return nil
-}
-
-// IsSpanKey reports whether key is the context key of a span. A context that never has one can answer that quickly.
-func IsSpanKey(key any) bool { return key == spanKey }
+// noSpan is the span of a context without one. Comparing with it is cheaper than copying out its SpanContext.
+var noSpan = trace.SpanFromContext(context.Background())
 
 // validSpan returns the span of ctx if it belongs to a trace, or nil.
 func validSpan(ctx context.Context) trace.Span {
-	if span, _ := ctx.Value(spanKey).(trace.Span); span != nil && span.SpanContext().IsValid() {
+	if span := trace.SpanFromContext(ctx); span != noSpan && span.SpanContext().IsValid() {
 		return span
 	}
 	return nil

@@ -1,7 +1,5 @@
 package engine
 
-//lint:file-ignore SA1019 These names are deprecated only for other modules.
-
 import (
 	"context"
 	"slices"
@@ -16,10 +14,13 @@ import (
 	"github.com/vatwork/vatwork/internal/capability/meter"
 	"github.com/vatwork/vatwork/internal/mailbox"
 	"github.com/vatwork/vatwork/vat/internal/batch"
+	"github.com/vatwork/vatwork/vat/internal/callctx"
 	"github.com/vatwork/vatwork/vat/internal/fault"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/wire"
 )
+
+//lint:file-ignore SA1019 These names are deprecated only for other modules.
 
 // This file is how a mailbox stores small one-way messages and stream items. They wait as bytes, and each gets a pooled Incoming,
 // a frame, for its turn. Most such methods never look at their context, and then the next message can reuse the frame.
@@ -392,21 +393,28 @@ func (x *Message) Err() error {
 	return nil
 }
 
+// Value ties the frame only for the keys that need the call, so a method can send messages without tying it.
 func (x *Message) Value(key any) any {
-	if isCallOption(key) && !x.use.hasToken() { // So a method can send messages without tying its call.
-		return nil
-	}
-	if _, isSender := key.(senderKey); isSender {
+	switch key.(type) {
+	case incomingKey, MethodKey:
+		return x.context()
+	case callctx.Key:
+		if x.use.hasToken() {
+			return x.context().Value(key)
+		}
+	case senderKey:
 		return x.use.binding.object
-	}
-	if _, isKey := key.(capability.KeyedCallKey); isKey { // A message with an idempotency key is never part of a series.
-		return nil
-	}
-	if _, isUntraced := key.(meter.UntracedKey); isUntraced {
+	case meter.UntracedKey:
 		return valueIf(x.isUntraced)
+	case actors.ScopeKey:
+		if x.use.instance != nil {
+			return x.use.instance.Scope()
+		}
+	case capability.KeyedCallKey: // A message with an idempotency key is never part of a series.
+	default:
+		if x.state.Load() != inTurn && !isCallOption(key) { // Done and any cancellation tie it.
+			return x.context().Value(key)
+		}
 	}
-	if _, isScope := key.(actors.ScopeKey); isScope && x.use.instance != nil {
-		return x.use.instance.Scope()
-	}
-	return x.context().Value(key)
+	return nil
 }

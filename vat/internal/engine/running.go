@@ -1,7 +1,5 @@
 package engine
 
-//lint:file-ignore SA1019 These names are deprecated only for other modules.
-
 import (
 	"cmp"
 	"context"
@@ -11,11 +9,12 @@ import (
 
 	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/internal/capability"
-	"github.com/vatwork/vatwork/internal/capability/meter"
 	"github.com/vatwork/vatwork/vat/internal/callctx"
 	"github.com/vatwork/vatwork/vat/internal/fault"
 	"github.com/vatwork/vatwork/vat/internal/session"
 )
+
+//lint:file-ignore SA1019 These names are deprecated only for other modules.
 
 // Running is the context of a method. It ends when the method has returned, or when nobody needs the results any more. Most methods do
 // not wait for the end, so memory for that is allocated only when one does.
@@ -24,13 +23,14 @@ type Running struct {
 	call  *session.Call
 	bound context.Context // see Bound; nil for most calls
 
-	mu        sync.Mutex // guards what follows
-	state     contextState
-	isLeft    bool // see left.go
-	waitCount uint16
-	waits     *wait           // the newest one: see waits.go
-	watched   context.Context // ends with the method; nil until somebody waits for the end
-	end       context.CancelCauseFunc
+	mu          sync.Mutex // guards what follows
+	state       contextState
+	isLeft      bool // see left.go
+	hasReturned bool // End has ended the context before it was watched.
+	waitCount   uint16
+	waits       *wait           // the newest one: see waits.go
+	watched     context.Context // ends with the method; nil until somebody waits for the end
+	end         context.CancelCauseFunc
 }
 
 // A contextState says whether a context has ended, and with which error. It leaves live once, so Err never changes.
@@ -64,7 +64,7 @@ func (r *Running) End() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.watched == nil && r.state == live { // Nobody has seen an error, so the clock doesn't matter.
-		r.state = canceled
+		r.state, r.hasReturned = canceled, true
 	} else {
 		r.cancelLocked(ErrReturned)
 	}
@@ -143,10 +143,17 @@ func (r *Running) Value(key any) any {
 	if key == (callctx.Key{}) && r.call.DrainToken() != nil {
 		return &callctx.Options{Token: r.call.DrainToken()}
 	}
-	if r.bound == nil && isCallOption(key) {
+	if r.bound == nil && (isCallOption(key) || r.isUntouched()) {
 		return nil
 	}
 	return r.watch().Value(key) // for the keys of package context itself
+}
+
+// isUntouched reports whether r has neither a Done channel nor a cause, so that package context has nothing to look up.
+func (r *Running) isUntouched() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.watched == nil && !r.hasReturned
 }
 
 // isCallOption reports whether key is one that each call looks up in its context, and that a method's own context never has.
@@ -155,7 +162,7 @@ func isCallOption(key any) bool {
 	case callctx.Key, capability.GateKey, taskKey, deputyKey, actors.ConstructorKey:
 		return true
 	}
-	return meter.IsSpanKey(key)
+	return false
 }
 
 func (r *Running) watch() context.Context {
@@ -183,7 +190,9 @@ func (r *Running) watchLocked() context.Context {
 		return watched
 	}
 	r.watched, r.end = context.WithCancelCause(ctx)
-	if state == canceled {
+	if r.hasReturned {
+		r.end(ErrReturned)
+	} else if state == canceled {
 		r.end(nil)
 	}
 	return r.watched
