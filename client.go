@@ -23,6 +23,7 @@ import (
 
 	"github.com/vatwork/vatwork/cluster"
 	"github.com/vatwork/vatwork/internal/control"
+	"github.com/vatwork/vatwork/internal/lifecycle/parts"
 	"github.com/vatwork/vatwork/internal/lifecycle/stop"
 	"github.com/vatwork/vatwork/internal/node/membership"
 	nodetelemetry "github.com/vatwork/vatwork/internal/node/telemetry"
@@ -333,7 +334,7 @@ func (c *Client) Vat() *vat.Vat { return c.vat }
 // wait for the results of the client's own calls, which fail. If the grace period cuts work off, the error counts it, and
 // wraps context.DeadlineExceeded. Close is idempotent.
 func (c *Client) Close() error {
-	stop.SequenceOf(c.vat).ExcuseCaller()
+	parts.Of(c.vat).Stop.ExcuseCaller()
 	return c.close()
 }
 

@@ -11,6 +11,7 @@ import (
 	"capnproto.org/go/capnp/v3/exc"
 
 	"github.com/vatwork/vatwork/cluster"
+	"github.com/vatwork/vatwork/internal/lifecycle/parts"
 	"github.com/vatwork/vatwork/internal/lifecycle/stop"
 	"github.com/vatwork/vatwork/internal/node/health"
 	"github.com/vatwork/vatwork/internal/osutil/clock"
@@ -79,7 +80,7 @@ func (n *Node) callBeforeStop(ctx context.Context) {
 	var calls sync.WaitGroup
 	for _, f := range hooks {
 		calls.Add(1)
-		stop.SequenceOf(n.vat).Go(func() { f(ctx) }, calls.Done)
+		parts.Of(n.vat).Stop.Go(func() { f(ctx) }, calls.Done)
 	}
 	returned := make(chan struct{})
 	go func() {
@@ -98,14 +99,14 @@ func (n *Node) callBeforeStop(ctx context.Context) {
 }
 
 // isClosing reports whether the stop has begun, even if the functions of BeforeStop are still running.
-func (n *Node) isClosing() bool { return stop.SequenceOf(n.vat).Phase() != stop.Serving }
+func (n *Node) isClosing() bool { return parts.Of(n.vat).Stop.Phase() != stop.Serving }
 
 // Close shuts the node down gracefully, within Config.Grace. It runs the functions of BeforeStop, leaves the cluster,
 // moves reconnecting references to other hosts (see Find), and continues like [vat.Vat.Shutdown]. It returns nil only if
 // nothing was cut off. Otherwise the error counts the work, and wraps context.DeadlineExceeded if the time ran out. Close
 // returns once the node has fully stopped, and is idempotent. A method or a function of BeforeStop may close its own node.
 func (n *Node) Close() error {
-	stop.SequenceOf(n.vat).ExcuseCaller()
+	parts.Of(n.vat).Stop.ExcuseCaller()
 	return n.close()
 }
 
@@ -136,7 +137,7 @@ func shutDown(v *vat.Vat, grace time.Duration, plan stop.Plan) error {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), grace)
 	defer cancel()
-	err := v.Shutdown(stop.With(ctx, plan))
+	err := parts.Of(v).Stop.Run(ctx, plan)
 	switch {
 	case !errors.Is(err, context.DeadlineExceeded):
 		return err

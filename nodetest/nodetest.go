@@ -18,6 +18,7 @@ import (
 	"capnproto.org/go/capnp/v3/exc"
 
 	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/internal/lifecycle/parts"
 	"github.com/vatwork/vatwork/internal/osutil/clock"
 	"github.com/vatwork/vatwork/internal/osutil/machine"
 	"github.com/vatwork/vatwork/internal/sim/simnet"
@@ -133,11 +134,10 @@ func (c *Cluster) start(name string, set []func(*vatwork.Config)) (_ *process, e
 		w.observe(p.node.Vat())
 	}
 	p.ctx, p.cancel = context.WithCancel(context.Background())
-	takeClock := c.clock.Give(p.node.Vat())
+	parts.Of(p.node.Vat()).Clock.Store(c.clock)
 	go func() {
 		<-p.node.Vat().Done()
 		p.cancel()
-		takeClock()
 		if c.sim != nil && !p.machine.HasCrashed() {
 			_ = p.node.Close() // as Node.Run does if an actor's failure has closed the vat
 		}

@@ -11,7 +11,7 @@ import (
 
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/saved/chat"
-	"github.com/vatwork/vatwork/internal/osutil/clock"
+	"github.com/vatwork/vatwork/internal/lifecycle/parts"
 	"github.com/vatwork/vatwork/nodetest"
 	"github.com/vatwork/vatwork/saved"
 )
@@ -107,7 +107,7 @@ func TestAdvanceRealTime(t *testing.T) {
 			t.Fatal(err)
 		}
 		// nodes.Advance would fail the test with this error.
-		err := clock.Of(node.Vat()).Advance(t.Context(), 48*time.Hour)
+		err := parts.Of(node.Vat()).Clock.Load().Advance(t.Context(), 48*time.Hour)
 		if want := "reporter/daily was woken"; !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("Advance() = %v, want %q", err, want)
 		}

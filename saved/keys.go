@@ -19,6 +19,7 @@ import (
 	"github.com/vatwork/vatwork/internal/api/revision"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/internal/capability"
+	"github.com/vatwork/vatwork/internal/lifecycle/parts"
 	"github.com/vatwork/vatwork/internal/lifecycle/stop"
 	"github.com/vatwork/vatwork/internal/node/health"
 	"github.com/vatwork/vatwork/internal/osutil/clock"
@@ -126,21 +127,18 @@ type Service struct {
 // over to other nodes. If there are none, it serves them until the node has finished its work.
 func Serve(ctx context.Context, node *vatwork.Node, o ServeOptions, kinds ...AnyKind) (*Service, error) {
 	s := &Service{node: node}
-	if _, isServing := services.LoadOrStore(node, s); isServing {
+	if !parts.Of(node.Vat()).Service.Claim(s) { // Callers find it by the node's name, so a second one would hide the first.
 		return nil, fmt.Errorf("saved: node %s serves durable objects already: give all kinds to one call of Serve", node.Name())
 	}
 	ctx, end := health.BeginStep(ctx, node.Context(), "saved.Serve")
 	err := s.start(ctx, o, kinds)
 	end(err)
 	if err != nil {
-		services.CompareAndDelete(node, s)
+		parts.Of(node.Vat()).Service.Clear(s)
 		return nil, err
 	}
 	return s, nil
 }
-
-// services has the service of each node. Callers find it under the name of the node, so a second one would hide the first.
-var services sync.Map // of *vatwork.Node: *Service
 
 func (s *Service) start(ctx context.Context, o ServeOptions, kinds []AnyKind) (err error) {
 	node := s.node
@@ -185,7 +183,7 @@ func (s *Service) start(ctx context.Context, o ServeOptions, kinds []AnyKind) (e
 		}
 	}
 	archive.Expose(node, archive.ObjectsName, store)
-	if leave, ok := stop.SequenceOf(node.Vat()).Join((*participant)(s)); ok {
+	if leave, ok := parts.Of(node.Vat()).Stop.Join((*participant)(s)); ok {
 		context.AfterFunc(s.running, leave)
 	} else {
 		_ = s.Close()
@@ -288,7 +286,7 @@ func (s *Service) publish(ctx context.Context) error {
 func (s *Service) Close() error { return s.closing() }
 
 func (s *Service) close() error {
-	defer services.CompareAndDelete(s.node, s)
+	defer parts.Of(s.node.Vat()).Service.Clear(s)
 	for _, m := range s.service.Metrics() {
 		s.node.Metrics().Unregister(m)
 	}

@@ -15,7 +15,7 @@ import (
 
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
-	"github.com/vatwork/vatwork/internal/osutil/clock"
+	"github.com/vatwork/vatwork/internal/lifecycle/parts"
 	"github.com/vatwork/vatwork/internal/testutil/walletapi"
 	"github.com/vatwork/vatwork/nodetest"
 	. "github.com/vatwork/vatwork/saved"
@@ -90,7 +90,7 @@ func TestMessagesAfterClockGoesBack(t *testing.T) {
 	atPost(t, func(p *post) {
 		p.check(p.at("shared/a").Pay(p.Context(), "shared/b", 1))
 		p.awaitDelivery(0)
-		clock.Of(p.front.Vat()).Set(time.Now().Add(-time.Hour))
+		parts.Of(p.front.Vat()).Clock.Load().Set(time.Now().Add(-time.Hour))
 		p.sim.Restart("one")
 		p.check(p.at("shared/a").Pay(p.Context(), "shared/b", 1))
 		p.awaitDelivery(0)

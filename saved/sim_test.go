@@ -17,6 +17,7 @@ import (
 
 	"github.com/vatwork/vatwork/examples/saved/chat"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
+	"github.com/vatwork/vatwork/internal/lifecycle/parts"
 	"github.com/vatwork/vatwork/internal/osutil/clock"
 	simulator "github.com/vatwork/vatwork/internal/sim"
 	"github.com/vatwork/vatwork/internal/sim/simnet"
@@ -227,7 +228,7 @@ func (s *sim) start(name string) {
 		s.mu.Lock()
 		s.starting = string(v.ID())
 		s.mu.Unlock()
-		context.AfterFunc(v.Context(), s.clock.Give(v))
+		parts.Of(v).Clock.Store(s.clock)
 		guide := s.guideOf(v)
 		rooms := saved.KindOf("room", chat.RoomMethods, func(_ context.Context, r chat.Recipe) (chat.RoomServer, error) {
 			return &simRoom{r, s, guide}, nil

@@ -12,6 +12,7 @@ import (
 
 	"github.com/vatwork/vatwork/examples/saved/chat"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
+	"github.com/vatwork/vatwork/internal/lifecycle/parts"
 	"github.com/vatwork/vatwork/internal/osutil/clock"
 	"github.com/vatwork/vatwork/saved/internal/home"
 	"github.com/vatwork/vatwork/saved/internal/keyed"
@@ -109,7 +110,7 @@ func (w *workers) serve(t *testing.T, db Database) (at func(key string) chat.Roo
 		t.Fatal(err)
 	}
 	if w.clock != nil {
-		w.clock.Give(v)
+		parts.Of(v).Clock.Store(w.clock)
 	}
 	d = &disk{Database: db}
 	kind := KindOf("worker", chat.RoomMethods, func(context.Context, chat.Recipe) (chat.RoomServer, error) {

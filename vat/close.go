@@ -39,7 +39,7 @@ func (v *Vat) end() {
 
 // Context returns a context that is canceled when Shutdown or Close begins, for goroutines that belong to v. errors.Is
 // finds ErrClosed in its cause. Methods that run as long as their clients want use GoUntilShutdown.
-func (v *Vat) Context() context.Context { return v.stopping }
+func (v *Vat) Context() context.Context { return v.local.Stopping() }
 
 // Done returns a channel that is closed when the vat closes, even if an object's failure closed it.
 func (v *Vat) Done() <-chan struct{} { return v.ctx.Done() }

@@ -25,10 +25,17 @@ import (
 // New calls from peers fail with [NotRun]. Timers and the program's goroutines keep running and calling until the accepted
 // work is done. Then the goroutines' calls fail with NotRun and [ErrClosed], and running timers get a quarter of the time
 // before they are canceled. Shutdown does not wait for Watch, or for methods that use [GoUntilShutdown] in other vats.
-func (v *Vat) Shutdown(ctx context.Context) error {
+func (v *Vat) Shutdown(ctx context.Context) error { return v.stop.Run(ctx, stop.Plan{}) }
+
+// Run implements stop.Sequence.
+func (q *stopSequence) Run(ctx context.Context, plan stop.Plan) error {
+	v := q.vat
 	engine.IncomingOf(ctx).Excuse()
 	v.stop.ExcuseCaller()
-	s := &shutdown{Vat: v, plan: stop.PlanOf(ctx)} // Nodes and clients add their steps with the plan.
+	if plan.Unpublish == nil {
+		plan.Unpublish = func() {}
+	}
+	s := &shutdown{Vat: v, plan: plan}
 	work, cancel := withReserve(ctx)
 	defer cancel()
 

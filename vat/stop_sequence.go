@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/vatwork/vatwork/internal/lifecycle/parts"
 	"github.com/vatwork/vatwork/internal/lifecycle/stop"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/graph"
@@ -36,10 +37,9 @@ type passSet struct {
 	recalled chan struct{} // of the passes since the last recall; nil if there are none
 }
 
-// init returns the context of Vat.Context, through which other packages find q.
-func (q *stopSequence) init(v *Vat) context.Context {
+func (q *stopSequence) init(v *Vat) {
 	q.vat, q.participants = v, map[*stop.Participant]struct{}{}
-	return context.WithValue(v.local.Stopping(), stop.SequenceKey{}, q)
+	parts.Of(v).Stop = q
 }
 
 // Join implements stop.Sequence.

@@ -10,12 +10,12 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/vatwork/vatwork/internal/capability/meter"
-
 	"github.com/asynkron/protoactor-go/actor"
 
 	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/internal/capability"
+	"github.com/vatwork/vatwork/internal/capability/meter"
+	"github.com/vatwork/vatwork/internal/lifecycle/parts"
 	"github.com/vatwork/vatwork/internal/syncutil"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat/internal/driver"
@@ -32,6 +32,8 @@ import (
 // Internal packages do the work: session has the protocol, peers connects it to the network, and
 // engine and gocapnp to local code.
 type Vat struct {
+	partsHolder
+
 	network transport.Network
 	log     *slog.Logger
 	core    *session.Core
@@ -59,14 +61,15 @@ type Vat struct {
 	refusals   syncutil.LogLimit   // see logRefusal
 	limited    syncutil.LogLimit   // see logLimited
 
-	ctx      context.Context // done when the vat closes
-	cancel   context.CancelFunc
-	stopping context.Context // see Context
-	closing  func() error    // see Close
+	ctx     context.Context // done when the vat closes
+	cancel  context.CancelFunc
+	closing func() error // see Close
 
 	mu      sync.Mutex // guards failure
 	failure error      // escalated by an object
 }
+
+type partsHolder = parts.Holder // embedded under an unexported name
 
 // New starts a vat. The vat serves peers until Close.
 func New(cfg Config) (*Vat, error) {
@@ -102,7 +105,7 @@ func New(cfg Config) (*Vat, error) {
 		NameOf: v.schemas.nameOf, Meter: meter.In(cfg.meterSlot), AroundMethod: v.onMethod, OnCall: onCall(cfg.CallHooks), DeadLetter: v.deadLetter,
 		VatName: cmp.Or(cfg.Network.LocalName(), cfg.Network.LocalID().Short()), IsTrusted: peers.IsTrusted,
 	}, AroundSend: aroundSend(cfg.ClientInterceptors)})
-	v.stopping = v.stop.init(v)
+	v.stop.init(v)
 	v.peers.SetLoop(v.local.Loop)
 	v.Observe(Observer{Tap: cfg.Tap})
 	if v.offer, err = v.newOffer(&cfg); err != nil {

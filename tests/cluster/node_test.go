@@ -24,6 +24,7 @@ import (
 	"github.com/vatwork/vatwork/cluster"
 	"github.com/vatwork/vatwork/examples/hello/greeting"
 	"github.com/vatwork/vatwork/examples/rooms/roomapi"
+	"github.com/vatwork/vatwork/internal/lifecycle/parts"
 	"github.com/vatwork/vatwork/internal/osutil/clock"
 	"github.com/vatwork/vatwork/internal/testutil/subprocess"
 	"github.com/vatwork/vatwork/saved"
@@ -173,7 +174,7 @@ func startNode(s setup) (*party, error) {
 	})
 	if err == nil {
 		c := clock.New()
-		c.Give(p.node.Vat())
+		parts.Of(p.node.Vat()).Clock.Store(c)
 		go p.followClock(c)
 	}
 	return p, err

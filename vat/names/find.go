@@ -16,6 +16,7 @@ import (
 
 	"github.com/vatwork/vatwork/internal/api/directoryapi"
 	"github.com/vatwork/vatwork/internal/capability/follow"
+	"github.com/vatwork/vatwork/internal/lifecycle/parts"
 	"github.com/vatwork/vatwork/internal/lifecycle/stop"
 	"github.com/vatwork/vatwork/internal/osutil/clock"
 	"github.com/vatwork/vatwork/vat"
@@ -73,7 +74,7 @@ func newFinder(v *vat.Vat, directory func() Directory, name string,
 		f.isAwaited.Store(true)
 		signal(f.called)
 	}})
-	f.relay, f.drain = relay, stop.SequenceOf(v).Relay(relay)
+	f.relay, f.drain = relay, parts.Of(v).Stop.Relay(relay)
 	f.drain.OnToken(func() { signal(f.called) })
 	f.unsubscribe = tagCalls(c)
 	return f, c

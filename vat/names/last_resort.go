@@ -9,6 +9,7 @@ import (
 	"capnproto.org/go/capnp/v3/exc"
 
 	"github.com/vatwork/vatwork/internal/errcode"
+	"github.com/vatwork/vatwork/internal/lifecycle/parts"
 	"github.com/vatwork/vatwork/internal/lifecycle/stop"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/transport/vatnet"
@@ -133,7 +134,7 @@ func (r *Registry) adapter() *gocapnp.Adapter {
 func (r *Registry) hasToken(ctx context.Context) bool {
 	select {
 	case <-r.ready:
-		return stop.SequenceOf(r.vat).HasToken(ctx)
+		return parts.Of(r.vat).Stop.HasToken(ctx)
 	default:
 		return false
 	}
@@ -159,7 +160,7 @@ func (r *Registry) offerAsLastResort(q query) (offer, error) {
 	if q.isLive { // Otherwise the vat judges each call.
 		applicant.Object = o.cap
 	}
-	pass := stop.SequenceOf(r.vat).Admit(applicant)
+	pass := parts.Of(r.vat).Stop.Admit(applicant)
 	switch {
 	case pass == nil:
 		o.release()

@@ -8,6 +8,9 @@ import (
 
 // A Sequence is a vat's stop sequence, for the parts of a node that host objects or route calls to them.
 type Sequence interface {
+	// Run is Vat.Shutdown with the additional steps of a node or a client.
+	Run(context.Context, Plan) error
+
 	// Phase returns the current phase. It never blocks.
 	Phase() Phase
 
@@ -30,14 +33,6 @@ type Sequence interface {
 
 	// Relay returns the drain controls of relay, which is a *vat.Relay of this vat.
 	Relay(relay any) Relay
-}
-
-// SequenceKey is the key of the Sequence in the context of Vat.Context.
-type SequenceKey struct{}
-
-// SequenceOf returns the stop sequence of a *vat.Vat.
-func SequenceOf(v interface{ Context() context.Context }) Sequence {
-	return v.Context().Value(SequenceKey{}).(Sequence)
 }
 
 // A Participant hosts objects that can move to other nodes. It has no deadline of its own.

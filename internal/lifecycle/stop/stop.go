@@ -35,17 +35,3 @@ type Plan struct {
 	// AbortsOwnCalls says not to wait for the results of this vat's calls, except one-way and streaming ones.
 	AbortsOwnCalls bool
 }
-
-type planKey struct{}
-
-// With returns a context for Vat.Shutdown that carries p.
-func With(ctx context.Context, p Plan) context.Context { return context.WithValue(ctx, planKey{}, p) }
-
-// PlanOf returns the plan of ctx. Its Unpublish is never nil.
-func PlanOf(ctx context.Context) Plan {
-	p, _ := ctx.Value(planKey{}).(Plan)
-	if p.Unpublish == nil {
-		p.Unpublish = func() {}
-	}
-	return p
-}

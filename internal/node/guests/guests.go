@@ -10,6 +10,7 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
+	"github.com/vatwork/vatwork/internal/lifecycle/parts"
 	"github.com/vatwork/vatwork/internal/limit/budget"
 	"github.com/vatwork/vatwork/transport"
 )
@@ -69,21 +70,18 @@ func NewDoor(sessions int) *Door {
 	}
 }
 
-var doors sync.Map // of a vat: *Door
-
 // Give makes d the door of a vat, until the returned function is called.
 func (d *Door) Give(vat Host) (end func()) {
-	doors.Store(vat, d)
+	parts.Of(vat).Door.Claim(d)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.host = vat
-	return func() { doors.Delete(vat) }
+	return func() { parts.Of(vat).Door.Clear(d) }
 }
 
 // Invite lets the guests of a store into the node of a vat, until the returned function is called.
-func Invite(vat any, name string, s Store) (end func()) {
-	found, _ := doors.Load(vat)
-	d, _ := found.(*Door)
+func Invite(vat parts.Vat, name string, s Store) (end func()) {
+	d, _ := parts.Of(vat).Door.Load().(*Door)
 	if d == nil { // The node has closed.
 		return func() {}
 	}

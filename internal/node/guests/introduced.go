@@ -7,11 +7,14 @@ import (
 	"slices"
 	"time"
 
+	"github.com/vatwork/vatwork/internal/lifecycle/parts"
 	"github.com/vatwork/vatwork/transport"
 )
 
 // A Host is the vat of a node.
 type Host interface {
+	parts.Vat
+
 	// IntroducersOf returns the vats that have introduced peer to an object which it has yet to pick up.
 	IntroducersOf(peer transport.VatID) []transport.VatID
 }

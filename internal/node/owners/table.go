@@ -12,6 +12,7 @@ import (
 
 	"github.com/vatwork/vatwork/cluster"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
+	"github.com/vatwork/vatwork/internal/lifecycle/parts"
 	"github.com/vatwork/vatwork/internal/node/datadir"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
@@ -70,20 +71,16 @@ func Open(cfg Config) *Table {
 	return t
 }
 
-// tables lets package saved find a node's table without an exported method of vatwork.Node.
-var tables sync.Map // of *vat.Vat: *Table
-
 // Of returns the table of the node with this vat, or nil if the node is closed.
 func Of(v *vat.Vat) *Table {
-	found, _ := tables.Load(v)
-	t, _ := found.(*Table)
+	t, _ := parts.Of(v).Owners.Load().(*Table)
 	return t
 }
 
 // Start lets the table call other members.
 func (t *Table) Start(v *vat.Vat, member *cluster.Node, registry *names.Registry) {
 	t.vat, t.member, t.registry = v, member, registry
-	tables.Store(v, t)
+	parts.Of(v).Owners.Claim(t)
 	close(t.ready)
 }
 
@@ -93,7 +90,9 @@ func (t *Table) Close() {
 	t.stop()
 	t.mu.Unlock()
 	t.tasks.Wait()
-	tables.Delete(t.vat)
+	if t.vat != nil { // Otherwise the node failed before Start.
+		parts.Of(t.vat).Owners.Clear(t)
+	}
 }
 
 // Published records the holder of a name as an owner, if the name is that of a file-backed kind.

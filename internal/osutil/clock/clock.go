@@ -30,24 +30,9 @@ type Service interface {
 // maxWakes is how often an object may be woken before a Clock that advances is set again.
 const maxWakes = 1000
 
-var clocks sync.Map // of a vat: *Clock
-
-// Of returns the clock of a vat. It is nil if the vat has none.
-func Of(vat any) *Clock {
-	c, _ := clocks.Load(vat)
-	clock, _ := c.(*Clock)
-	return clock
-}
-
 // New returns a clock that has the real time at first.
 func New() *Clock {
 	return &Clock{services: map[Service]bool{}, woken: map[string]int{}, changed: make(chan struct{}, 1)}
-}
-
-// Give makes c the clock of a vat, until the returned function is called.
-func (c *Clock) Give(vat any) (end func()) {
-	clocks.Store(vat, c)
-	return func() { clocks.Delete(vat) }
 }
 
 // Now returns the time of day. It has no monotonic reading: this would stop while the machine sleeps.

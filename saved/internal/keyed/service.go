@@ -17,6 +17,7 @@ import (
 	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/internal/errcode"
+	"github.com/vatwork/vatwork/internal/lifecycle/parts"
 	"github.com/vatwork/vatwork/internal/osutil/clock"
 	"github.com/vatwork/vatwork/saved/database"
 	"github.com/vatwork/vatwork/saved/internal/activation"
@@ -105,7 +106,7 @@ func Start(ctx context.Context, v *vat.Vat, c Config) (*Service, error) {
 	} else if missing != nil {
 		logStandby(c.Log, missing)
 	}
-	s := &Service{Config: c, vat: v, member: member, clock: clock.Of(v), alarmSet: make(chan struct{}, 1)}
+	s := &Service{Config: c, vat: v, member: member, clock: parts.Of(v).Clock.Load(), alarmSet: make(chan struct{}, 1)}
 	if err := s.prepareIndexes(ctx); err != nil {
 		return nil, errors.Join(err, member.Close())
 	}

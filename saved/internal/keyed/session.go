@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"github.com/vatwork/vatwork/internal/api/storeapi"
+	"github.com/vatwork/vatwork/internal/lifecycle/parts"
 	"github.com/vatwork/vatwork/internal/lifecycle/stop"
 	"github.com/vatwork/vatwork/internal/osutil/machine"
 	"github.com/vatwork/vatwork/saved/internal/activation"
@@ -46,7 +47,7 @@ func (s *Service) Enter(ctx context.Context, kind string, number uint16) (storea
 	}
 	pass := &stop.Pass{End: func() {}} // The stop itself limits local calls.
 	if !isLocal {
-		sequence := stop.SequenceOf(s.vat)
+		sequence := parts.Of(s.vat).Stop
 		if pass = sequence.Admit(stop.Applicant{Peer: string(vat.Caller(ctx).ID), HasToken: sequence.HasToken(ctx)}); pass == nil {
 			open.End()
 			return storeapi.Slot{}, s.lacks(x.number)

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/vatwork/vatwork/internal/api/storeapi"
+	"github.com/vatwork/vatwork/internal/lifecycle/parts"
 	"github.com/vatwork/vatwork/internal/lifecycle/stop"
 )
 
@@ -34,7 +35,7 @@ func (s *Service) BeginStop() {
 	s.slots.RebalanceSoon()
 }
 
-func (s *Service) isStopping() bool { return stop.SequenceOf(s.vat).Phase() != stop.Serving }
+func (s *Service) isStopping() bool { return parts.Of(s.vat).Stop.Phase() != stop.Serving }
 
 // EndStop makes Leave deactivate the objects at once, because the node has finished their calls or has run out of time.
 // Leave then waits for their Shutdown methods until ctx is done.

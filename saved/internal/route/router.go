@@ -15,6 +15,7 @@ import (
 
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/internal/capability/follow"
+	"github.com/vatwork/vatwork/internal/lifecycle/parts"
 	"github.com/vatwork/vatwork/internal/lifecycle/stop"
 	"github.com/vatwork/vatwork/saved/internal/exception"
 	"github.com/vatwork/vatwork/saved/internal/lock"
@@ -49,18 +50,16 @@ func New(v *vat.Vat, find FindFunc) *Router {
 		<-v.Done()
 		cancel()
 	}()
-	return &Router{vat: v, sequence: stop.SequenceOf(v), find: find, ctx: ctx, kinds: map[string]*Kind{}}
+	return &Router{vat: v, sequence: parts.Of(v).Stop, find: find, ctx: ctx, kinds: map[string]*Kind{}}
 }
-
-// routers has the results of Of.
-var routers sync.Map // of *vat.Vat: *Router
 
 // Of returns the Router of a vat, which finds nodes in a directory of names.
 func Of(v *vat.Vat, directory func() names.Directory) *Router {
-	if r, found := routers.Load(v); found {
-		return r.(*Router)
+	router := &parts.Of(v).Router
+	if r, ok := router.Load().(*Router); ok {
+		return r
 	}
-	r, isLate := routers.LoadOrStore(v, New(v, func(ctx context.Context, name string) (storeapi.Host, error) {
+	r := New(v, func(ctx context.Context, name string) (storeapi.Host, error) {
 		d := directory()
 		defer d.Release()
 		c, err := names.Lookup[capnp.Client](ctx, d, name)
@@ -68,11 +67,12 @@ func Of(v *vat.Vat, directory func() names.Directory) *Router {
 			err = &follow.Final{Err: err}
 		}
 		return vat.FromClient[storeapi.Host](v, c), err
-	}))
-	if !isLate {
-		context.AfterFunc(r.(*Router).ctx, func() { routers.Delete(v) })
+	})
+	if !router.Claim(r) { // Another goroutine was first.
+		return Of(v, directory)
 	}
-	return r.(*Router)
+	context.AfterFunc(r.ctx, func() { router.Clear(r) })
+	return r
 }
 
 // A Kind finds the objects of a kind.

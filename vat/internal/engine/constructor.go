@@ -1,5 +1,7 @@
 package engine
 
+//lint:file-ignore SA1019 These names are deprecated only for other modules.
+
 import (
 	"errors"
 	"fmt"
@@ -8,8 +10,6 @@ import (
 	"github.com/vatwork/vatwork/internal/errcode"
 	"github.com/vatwork/vatwork/vat/internal/deadlock"
 )
-
-//lint:file-ignore SA1019 These names are deprecated only for other modules.
 
 // This file finds the deadlocks of actors' constructors.
 

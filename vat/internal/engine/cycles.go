@@ -1,5 +1,7 @@
 package engine
 
+//lint:file-ignore SA1019 These names are deprecated only for other modules.
+
 import (
 	"cmp"
 	"errors"
@@ -13,8 +15,6 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/fault"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 )
-
-//lint:file-ignore SA1019 These names are deprecated only for other modules.
 
 // This file finds cycles of senders that wait for room in each other's mailboxes. Here a roomWait implements deadlock.Wait
 // and deadlock.Room.

@@ -1,5 +1,7 @@
 package engine
 
+//lint:file-ignore SA1019 These names are deprecated only for other modules.
+
 import (
 	"context"
 	"slices"
@@ -19,8 +21,6 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/wire"
 )
-
-//lint:file-ignore SA1019 These names are deprecated only for other modules.
 
 // This file is how a mailbox stores small one-way messages and stream items. They wait as bytes, and each gets a pooled Incoming,
 // a frame, for its turn. Most such methods never look at their context, and then the next message can reuse the frame.

@@ -1,5 +1,7 @@
 package engine
 
+//lint:file-ignore SA1019 These names are deprecated only for other modules.
+
 import (
 	"context"
 	"math/rand/v2"
@@ -21,8 +23,6 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/turns"
 	"github.com/vatwork/vatwork/vat/internal/wire"
 )
-
-//lint:file-ignore SA1019 These names are deprecated only for other modules.
 
 // An object runs its methods one at a time. Each vat with a reference to the object has a binding.
 type object struct {

@@ -1,5 +1,7 @@
 package engine
 
+//lint:file-ignore SA1019 These names are deprecated only for other modules.
+
 import (
 	"context"
 	"errors"
@@ -14,8 +16,6 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/flow"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 )
-
-//lint:file-ignore SA1019 These names are deprecated only for other modules.
 
 // A roomWait is the wait of a sender for room for a one-way message or stream item: in a mailbox, a lane, a trunk or a window.
 // All such waits go through its await.

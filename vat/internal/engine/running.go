@@ -1,5 +1,7 @@
 package engine
 
+//lint:file-ignore SA1019 These names are deprecated only for other modules.
+
 import (
 	"cmp"
 	"context"
@@ -13,8 +15,6 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/fault"
 	"github.com/vatwork/vatwork/vat/internal/session"
 )
-
-//lint:file-ignore SA1019 These names are deprecated only for other modules.
 
 // Running is the context of a method. It ends when the method has returned, or when nobody needs the results any more. Most methods do
 // not wait for the end, so memory for that is allocated only when one does.

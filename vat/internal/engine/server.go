@@ -1,5 +1,7 @@
 package engine
 
+//lint:file-ignore SA1019 These names are deprecated only for other modules.
+
 import (
 	"context"
 	"fmt"
@@ -15,8 +17,6 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/session"
 )
-
-//lint:file-ignore SA1019 These names are deprecated only for other modules.
 
 // NewObject returns a reference to a new object. x has its methods, and may have a method Shutdown.
 func NewObject(methods []server.Method, x any) *Ref {

@@ -1,5 +1,7 @@
 package engine
 
+//lint:file-ignore SA1019 These names are deprecated only for other modules.
+
 import (
 	"fmt"
 	"slices"
@@ -13,8 +15,6 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/session"
 )
-
-//lint:file-ignore SA1019 These names are deprecated only for other modules.
 
 // A graceful stop looks at all mailboxes and sessions again and again. So calls pay nothing for it at other times.
 

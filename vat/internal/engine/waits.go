@@ -1,5 +1,7 @@
 package engine
 
+//lint:file-ignore SA1019 These names are deprecated only for other modules.
+
 import (
 	"context"
 	"sync"
@@ -8,8 +10,6 @@ import (
 	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/internal/syncutil/pool"
 )
-
-//lint:file-ignore SA1019 These names are deprecated only for other modules.
 
 // This file records what methods wait for. Deadlock detection and Active.WaitsFor read the records, and awaited.go
 // finds the calls behind them.

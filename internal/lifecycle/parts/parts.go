@@ -1,0 +1,54 @@
+package parts
+
+import (
+	"sync/atomic"
+
+	"github.com/vatwork/vatwork/internal/lifecycle/stop"
+	"github.com/vatwork/vatwork/internal/osutil/clock"
+)
+
+// Parts has the components of one vat. A vat without a node has only Stop at first.
+type Parts struct {
+	Stop  stop.Sequence               // set by vat.New
+	Clock atomic.Pointer[clock.Clock] // for durable objects; nil, the real time, except in tests
+
+	Door    Slot // *guests.Door
+	Owners  Slot // *owners.Table
+	Router  Slot // *route.Router
+	Service Slot // *saved.Service
+}
+
+// A Holder holds the Parts of the vat.Vat that embeds it. It has no exported fields or methods to promote.
+type Holder struct{ all Parts }
+
+func (h *Holder) parts() *Parts { return &h.all }
+
+// A Vat is a *vat.Vat.
+type Vat interface{ parts() *Parts }
+
+// Of returns the parts of v.
+func Of(v Vat) *Parts { return v.parts() }
+
+// A Slot holds a component whose type can't be named here, because its package imports vat. Only that package uses the slot.
+//
+// The component must call Clear when it closes. Its references have finalizers and point back to the vat, and Go never frees
+// such a cycle.
+type Slot struct{ value atomic.Pointer[any] }
+
+// Load returns the component, or nil.
+func (s *Slot) Load() any {
+	if p := s.value.Load(); p != nil {
+		return *p
+	}
+	return nil
+}
+
+// Claim stores x if the slot is empty, and reports whether it was.
+func (s *Slot) Claim(x any) bool { return s.value.CompareAndSwap(nil, &x) }
+
+// Clear empties the slot if it holds x.
+func (s *Slot) Clear(x any) {
+	if p := s.value.Load(); p != nil && *p == x {
+		s.value.CompareAndSwap(p, nil)
+	}
+}
