@@ -249,7 +249,7 @@ func (m *Incoming) Begins(on *actors.Instance) {
 		}
 	}
 	if m.stage.swap(running) == mustBegin {
-		m.End()
+		m.interrupt(nil)
 	}
 }
 
