@@ -7,7 +7,7 @@ import (
 )
 
 // Limits on messages between durable objects. A method that handles a message may exceed the last two by as much again,
-// so that objects with full outboxes can still reply to each other.
+// and its replies have room for another MaxOutbox, so that objects with full outboxes can still reply to each other.
 const (
 	MaxMessageBytes = keyed.MaxMessageBytes // bytes in the arguments of a message from Send; beyond: the write fails
 	MaxMessages     = keyed.MaxMessages     // messages per write; beyond: the write fails

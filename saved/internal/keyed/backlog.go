@@ -55,7 +55,8 @@ type pair struct {
 	messages []*message
 
 	state   pairState
-	retry   *time.Timer // while paused
+	cancel  context.CancelFunc // while running
+	retry   *time.Timer        // while paused
 	retryAt time.Time
 
 	// These describe the attempts to deliver the first message.

@@ -189,7 +189,8 @@ func (c *courier) startLocked(r *receiver, p *pair) {
 		p.state = pairIdle
 		return
 	}
-	p.state = pairRunning
+	ctx, cancel := context.WithCancel(p.backlog.ctx)
+	p.state, p.cancel = pairRunning, cancel
 	r.running++
 	c.running++
 	counter := &c.running // nil once the attempt has ended
@@ -202,7 +203,8 @@ func (c *courier) startLocked(r *receiver, p *pair) {
 		}
 	})
 	c.tasks.Go(func() {
-		result := c.attempt(p, batch)
+		result := c.attempt(ctx, p, batch)
+		cancel()
 		late.Stop()
 		c.mu.Lock()
 		*counter--
@@ -223,8 +225,8 @@ func (c *courier) startLocked(r *receiver, p *pair) {
 }
 
 // attempt sends a batch to the pair's receiver.
-func (c *courier) attempt(p *pair, batch []storeapi.Envelope) storeapi.Delivered {
-	ctx, o := p.backlog.ctx, p.backlog.outbox
+func (c *courier) attempt(ctx context.Context, p *pair, batch []storeapi.Envelope) storeapi.Delivered {
+	o := p.backlog.outbox
 	for i := range batch {
 		var err error
 		if batch[i].Message == nil {

@@ -34,8 +34,9 @@ const maxQueuedMessages = 16 // messages from Send in one object's mailbox; beyo
 // A delivery is one attempt to run a message's method.
 type delivery struct {
 	messageID
-	previous uint64 // see storeapi.Envelope
-	follows  uint64 // the message before it in its batch, or 0
+	previous uint64        // see storeapi.Envelope
+	follows  uint64        // the message before it in its batch, or 0
+	sender   route.Address // The key is set when the message has been parsed.
 
 	dequeued func()        // frees its place among maxQueuedMessages; idempotent
 	hasRun   atomic.Bool   // The method has begun.
@@ -102,7 +103,7 @@ func (x *slot) deliver(ctx context.Context, k *activation.Kind, key string, from
 	var calls sync.WaitGroup
 	for i, e := range batch {
 		d := &delivery{
-			messageID: messageID{channelEntry(k.Name, from), e.Number}, previous: e.Previous,
+			messageID: messageID{channelEntry(k.Name, from), e.Number}, previous: e.Previous, sender: route.Address{Kind: from.kind},
 			accepted: make(chan struct{}), ended: make(chan struct{}),
 		}
 		if i > 0 {
@@ -175,6 +176,7 @@ func (to target) call(ctx context.Context, d *delivery, body []byte) error {
 	if err != nil {
 		return exception.Failed("the message is damaged: %v", err)
 	}
+	d.sender.Key = m.Sender
 	method := findMethod(to.kind, m.InterfaceID, m.Ordinal)
 	if method == nil {
 		return exception.Failed("the kind %q has no method %s at node %s", to.kind.Name, m.Method, to.slot.service.Name)

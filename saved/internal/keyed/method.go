@@ -147,7 +147,7 @@ func Write(ctx context.Context, changes ...Change) error {
 		return err
 	}
 	err = a.Write(ctx, func() error {
-		if err := o.slot.outbox.checkRoom(ctx, u, false); err != nil {
+		if err := o.slot.outbox.checkRoom(ctx, u, nil); err != nil {
 			return err
 		}
 		return wait(o.start(ctx, u))
@@ -175,7 +175,7 @@ func StartWrite(ctx context.Context, changes ...Change) error {
 	}
 	u.ownValues()
 	return a.StartWrite(ctx, func(ended func(error)) (*commit.Write, error) {
-		if err := o.slot.outbox.checkRoom(ctx, u, false); err != nil {
+		if err := o.slot.outbox.checkRoom(ctx, u, nil); err != nil {
 			return nil, err
 		}
 		u.ended = ended

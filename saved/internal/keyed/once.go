@@ -159,6 +159,7 @@ func (c *onceCall) commit(ctx context.Context, failure error) (isCommitting bool
 	}
 	r.expires = s.clock.Now().Add(age)
 	u := cmp.Or(held, &update{object: o})
+	isUnchanged := held == nil || held.hasOnlyMessages()
 	u.entries = append(u.entries, r.entries(o.kind.Name, o.key)...)
 	if c.removes {
 		defer o.slot.receipts.added(r)
@@ -172,10 +173,11 @@ func (c *onceCall) commit(ctx context.Context, failure error) (isCommitting bool
 		}
 		a.Committing()
 		o.slot.receipts.publish(r.key, r)
-		if held == nil { // A receipt alone doesn't create the object.
-			return o.submit(ctx, u)
+		start := o.start
+		if isUnchanged { // A receipt doesn't create the object.
+			start = o.submit
 		}
-		w, err := o.start(ctx, u)
+		w, err := start(context.WithoutCancel(ctx), u)
 		if err != nil { // The next server must not replay it.
 			o.slot.receipts.publish(r.key, nil)
 		}
@@ -213,7 +215,7 @@ func (c *onceCall) hold(ctx context.Context, changes []Change) error {
 		if len(u.messages) == 0 {
 			return &held, nil
 		}
-		return &held, c.object.slot.outbox.checkRoom(ctx, &held, c.delivery != nil)
+		return &held, c.object.slot.outbox.checkRoom(ctx, &held, c.delivery)
 	})
 }
 

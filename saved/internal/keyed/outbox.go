@@ -88,11 +88,13 @@ var errOutboxFull = errors.New("saved: Send: the outbox is full")
 
 func isOutboxFull(err error) bool { return errors.Is(err, errOutboxFull) }
 
-// checkRoom returns an error if the outbox is too full for the messages of u.
+// checkRoom returns an error if the outbox is too full for the messages of u. handled is the message whose method sends
+// them, or nil.
 //
-// A method that handles a message gets twice the room. Otherwise two objects with full outboxes could never reply to each
-// other, and so never make room.
-func (o *outbox) checkRoom(ctx context.Context, u *update, isReply bool) error {
+// Such a method gets twice the room, because a message leaves its outbox only when its method has succeeded. Messages from
+// third objects can use up that room, too, so replies have a further reserve. Otherwise two objects could wait for each other
+// forever, or one for itself.
+func (o *outbox) checkRoom(ctx context.Context, u *update, handled *delivery) error {
 	if len(u.messages) == 0 {
 		return nil
 	}
@@ -102,7 +104,7 @@ func (o *outbox) checkRoom(ctx context.Context, u *update, isReply bool) error {
 		return unreadForWrite(err)
 	}
 	factor := 1
-	if isReply {
+	if handled != nil {
 		factor = 2
 	}
 	full := func(format string, args ...any) error {
@@ -114,11 +116,18 @@ func (o *outbox) checkRoom(ctx context.Context, u *update, isReply bool) error {
 	if b.count+len(messages) > factor*MaxShardOutbox {
 		return full("the objects of shard %d have %d undelivered messages", o.slot.number, b.count)
 	}
+	if b.count+len(messages) <= factor*MaxOutbox { // No pair can be full.
+		return nil
+	}
 	added := map[*pair]int{}
 	for _, m := range messages {
 		p := b.pairs[pairKey{from, m.to}]
 		added[p]++
-		if p != nil && len(p.messages)+added[p] > factor*MaxOutbox {
+		room := factor * MaxOutbox
+		if handled != nil && m.to == handled.sender {
+			room += MaxOutbox
+		}
+		if p != nil && len(p.messages)+added[p] > room {
 			return full("%.100q has %d undelivered messages for %.100q", from, len(p.messages), m.to)
 		}
 	}

@@ -179,6 +179,9 @@ func (s *Service) DropMessage(ctx context.Context, kind, key string, number uint
 	s.Log.Warn("an operator has dropped messages", "from", p.from.String(), "to", p.to.String(), "first", number, "count", len(dropped))
 	s.courier.mu.Lock()
 	defer s.courier.mu.Unlock()
+	if p.state == pairRunning { // Its method may hang, and its batch may have more of the dropped messages.
+		p.cancel()
+	}
 	p.removeLocked(dropped[len(dropped)-1].number)
 	s.courier.pruneLocked(p.to)
 	return uint32(len(dropped)), nil
