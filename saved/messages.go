@@ -23,14 +23,15 @@ const (
 // The write runs calls once. Each call made with that function's context is recorded instead of sent, and returns at once.
 // It must be on a reference from [At], to a method without results, and without references in its arguments. Otherwise,
 // or if calls returns an error or makes no call, the write fails and changes nothing. If the outbox is full, the method
-// fails as overloaded, and the object is deactivated, so that its memory matches the disk again.
+// fails as overloaded, and the object is deactivated, so that its memory matches the disk again. Calls that the function
+// makes with the method's own context fail, because they would bypass the outbox.
 //
 // A message exists if and only if its write does. It takes effect once, after all earlier messages from the same sender to
 // the same receiver, even if the sender is removed or never called again. It carries its context's trace and metadata, but
 // no deadline.
 //
 // The receiving method's writes are committed together when it returns nil, as with vat.WithIdempotencyKey. After its
-// first write, it can reach other objects only with Send. If it fails, its writes are dropped, and it is retried with a
-// backoff from one second up to an hour. To refuse a message for good, send a reply and return nil. The method can run
-// more than once, so its other side effects must be idempotent.
+// first write, it can reach other objects only with Send. If it fails, its writes are dropped, the object is deactivated,
+// and the message is retried with a backoff from one second up to an hour. To refuse a message for good, send a reply and
+// return nil. The method can run more than once, so its other side effects must be idempotent.
 func Send(calls func(ctx context.Context) error) Change { return keyed.Send(calls) }

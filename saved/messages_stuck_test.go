@@ -3,6 +3,7 @@ package saved_test
 import (
 	"context"
 	"errors"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -95,5 +96,41 @@ func TestSendWithKeyCreatesNoObject(t *testing.T) {
 			}
 			return nil
 		}))
+	})
+}
+
+// TestMessageFailsBeforeWrite retries a method that changes its memory, and fails before it writes. It takes effect once.
+func TestMessageFailsBeforeWrite(t *testing.T) {
+	atPost(t, func(p *post) {
+		var runs atomic.Int64
+		p.scripts["flaky"] = func(ctx context.Context, w *wallet) error {
+			w.Cents++
+			if runs.Add(1) < 3 {
+				return errors.New("not yet")
+			}
+			return StartWrite(ctx, Recipe(w.Funds))
+		}
+		p.check(p.tell("shared/a", "shared/b", "flaky", 1))
+		p.awaitDelivery(time.Minute)
+		p.wantCents("shared/b", 1)
+	})
+}
+
+// TestSendWithOuterContext refuses a call that would bypass the outbox, but not one that another goroutine makes meanwhile.
+func TestSendWithOuterContext(t *testing.T) {
+	atPost(t, func(p *post) {
+		err := p.in("shared/a", func(outer context.Context, w *wallet) error {
+			return Write(outer, Send(func(ctx context.Context) error {
+				other := make(chan error)
+				go func() { other <- w.At("shared/c").Refund(outer, 1) }()
+				return errors.Join(<-other, w.At("shared/b").Refund(ctx, 1), w.At("shared/b").Refund(outer, 10))
+			}))
+		})
+		if err == nil || !strings.Contains(err.Error(), "the method's context") {
+			p.Errorf("the write returns %v", err)
+		}
+		p.awaitDelivery(0)
+		p.wantCents("shared/b", 0)
+		p.wantCents("shared/c", 1)
 	})
 }

@@ -114,7 +114,8 @@ type methodContext struct {
 	lease           *lease.Lease
 	activation      *Activation // set before anybody else has the context
 
-	refusal atomic.Pointer[error] // the first error of StartWrite
+	refusal    atomic.Pointer[error] // the first error of StartWrite
+	recordings atomic.Int32          // running calls of Recording
 
 	mu    sync.Mutex // guards the fields below
 	bound context.Context

@@ -96,6 +96,9 @@ func (a *Activation) lockFor(ctx context.Context) {
 
 // Sync implements gate.Gate. It waits until all that the method may have seen is on disk.
 func (c *methodContext) Sync() error {
+	if c.isRecording() {
+		return errOuterContext
+	}
 	a := c.activation
 	if h := a.hold.Load(); h != nil && h.owner == c {
 		err := Unsupported("its writes are held until the method returns, so it can't make calls or wait for the disk after the first one")

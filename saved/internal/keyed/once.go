@@ -134,7 +134,8 @@ func (c *onceCall) finish() *update {
 
 // discard drops the held writes, together with the server that has their changes in memory. It returns err.
 func (c *onceCall) discard(ctx context.Context, err error) error {
-	if c.finish() != nil {
+	// A message may have changed the memory before its first write, too, and its retries must not add up.
+	if c.finish() != nil || c.delivery != nil {
 		_ = c.activation.Refuse(ctx, err)
 	}
 	return err

@@ -53,7 +53,8 @@ func Send(calls func(context.Context) error) Change {
 			return errors.New("saved: Send: the function is nil")
 		}
 		r := &recorder{sender: u.object, trace: meter.TraceOf(u.ctx)}
-		err := calls(vat.OneWay(context.WithValue(u.ctx, capability.GateKey{}, r)))
+		ctx := vat.OneWay(context.WithValue(u.ctx, capability.GateKey{}, r))
+		err := activation.Recording(u.ctx, func() error { return calls(ctx) })
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		err, r.err = cmp.Or(r.err, err), errors.New("saved: Send: the function has returned, so its context records no more calls")
