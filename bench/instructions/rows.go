@@ -1,0 +1,138 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/vatwork/vatwork/bench/wire"
+	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/ref"
+)
+
+// A row is one kind of operation. run sets up its vats, does n operations, and checks their results.
+type row struct {
+	name string
+	n    int
+	run  func(ctx context.Context, w *world, n int) error
+}
+
+var rows = []row{
+	{"local call", 4000, func(ctx context.Context, w *world, n int) error { return call(ctx, local(w), n) }},
+	{"local message", 20_000, func(ctx context.Context, w *world, n int) error { return send(ctx, local(w), n) }},
+	{"ring hop", 6000, ring},
+	{"topic delivery", 4000, topic},
+	{"spawn", 2000, spawnAndStop},
+	{"remote call", 1000, func(ctx context.Context, w *world, n int) error { return call(ctx, remote(ctx, w), n) }},
+	{"remote message", 20_000, func(ctx context.Context, w *world, n int) error { return send(ctx, remote(ctx, w), n) }},
+	{"tail call", 400, tailCall},
+	{"handoff", 400, handoff},
+}
+
+func local(w *world) wire.Counter { return must(spawn(w.start(nil), new(counter))) }
+
+func remote(ctx context.Context, w *world) wire.Counter {
+	return connect[wire.Counter](ctx, w.start(nil), w.start(offerCounter))
+}
+
+// expect makes one call, and checks that x has counted to want.
+func expect(ctx context.Context, x wire.Counter, want int) error {
+	got, err := x.Total(ctx, 1)
+	if err == nil && int(got) != want+1 {
+		err = fmt.Errorf("the counter returned %d, want %d", got, want+1)
+	}
+	return err
+}
+
+func repeat(n int, f func() error) error {
+	for range n {
+		if err := f(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func call(ctx context.Context, x wire.Counter, n int) error {
+	return repeat(n, func() error { return expect(ctx, x, 0) })
+}
+
+func send(ctx context.Context, x wire.Counter, n int) error {
+	oneWay := vat.OneWay(ctx)
+	return errors.Join(expect(ctx, x, 0), repeat(n, func() error { return x.Add(oneWay, 1) }), expect(ctx, x, n))
+}
+
+// ring sends one message around a ring of 1,000 actors.
+func ring(ctx context.Context, w *world, hops int) error {
+	v, all, done := w.start(nil), make([]counter, 1000), make(chan struct{})
+	for i := range all {
+		all[i].next, all[i].done = must(spawn(v, &all[(i+1)%len(all)])), done
+	}
+	if err := all[0].next.Pass(vat.OneWay(ctx), uint32(hops)); err != nil {
+		return err
+	}
+	<-done
+	return nil
+}
+
+// topic delivers values to 100 local actors.
+func topic(ctx context.Context, w *world, deliveries int) error {
+	const subscribers = 100
+	v, values, ended := w.start(nil), deliveries/subscribers, make(chan error, subscribers)
+	t := vat.Topic[uint32]{Keep: values}
+	for range subscribers {
+		x := must(spawn(v, new(counter)))
+		go func() { ended <- errors.Join(t.Subscribe(ctx, x.Add), expect(ctx, x, values)) }()
+	}
+	for range values {
+		t.Publish(1)
+	}
+	t.Close(nil)
+	return repeat(subscribers, func() error { return <-ended })
+}
+
+// spawnAndStop starts an actor, calls it once, and stops it.
+func spawnAndStop(ctx context.Context, w *world, n int) error {
+	v := w.start(nil)
+	return repeat(n, func() error {
+		x, err := spawn(v, new(counter))
+		if err != nil {
+			return err
+		}
+		defer x.Release()
+		return errors.Join(expect(ctx, x, 0), vat.Stop(ctx, v, x, nil))
+	})
+}
+
+// viaBroker starts a caller, a broker and a host, all connected. offer gets the broker's reference to the host's counter,
+// and returns the broker's object. use gets the caller's reference to that object.
+func viaBroker[C ref.Kind](ctx context.Context, w *world, offer func(wire.Counter) ref.Object, use func(C) error) error {
+	caller, host := w.start(nil), w.start(offerCounter)
+	broker := w.start(func(v *vat.Vat) (ref.Object, error) {
+		x := connect[wire.Counter](ctx, v, host)
+		return offer(x), x.Resolve(ctx)
+	})
+	direct := connect[wire.Counter](ctx, caller, host) // keeps their session open
+	defer direct.Release()
+	return errors.Join(direct.Resolve(ctx), use(connect[C](ctx, caller, broker)))
+}
+
+// tailCall calls a broker, which forwards the call to the host.
+func tailCall(ctx context.Context, w *world, n int) error {
+	offer := func(x wire.Counter) ref.Object { return wire.NewCounter(&forwarder{counter{next: x}}) }
+	return viaBroker(ctx, w, offer, func(x wire.Counter) error { return call(ctx, x, n) })
+}
+
+// handoff gets the host's counter from a broker, calls it once, and releases it.
+func handoff(ctx context.Context, w *world, n int) error {
+	offer := func(x wire.Counter) ref.Object {
+		return wire.CountersFunc(func(context.Context) (wire.Counter, error) { return x, nil })
+	}
+	return viaBroker(ctx, w, offer, func(broker wire.Counters) error {
+		return repeat(n, func() error {
+			x := broker.Spawn(ctx)
+			defer x.Release()
+			return errors.Join(x.Resolve(ctx), expect(ctx, x, 0))
+		})
+	})
+}
