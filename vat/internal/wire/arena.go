@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"cmp"
 	"errors"
 	"math"
 	"sync"
@@ -22,7 +23,36 @@ type arena struct {
 	self                        capnp.Arena  // the growing that this is part of
 	memory                      []byte       // from package pool: frameRoom bytes, and then the segment. nil while the segment is in small
 	holds                       atomic.Int32 // the content counts as one, and a frame that shares memory as another
+	root                        rootStruct
 	small                       [1 << 10]byte
+}
+
+// A rootStruct describes the struct that follows an arena's root pointer. A capnp.Struct is only a position in a segment, so
+// it stays valid for the arena's next content of the same size. Having go-capnp make them anew would add a sixth to the
+// instructions of a local call (bench/instructions).
+type rootStruct struct {
+	pointer         pointer      // 0 if the structs are zero
+	toWrite, toRead capnp.Struct // Only toRead has the message's depth limit.
+}
+
+// addRoot adds an empty root struct to a new arena.
+func (a *arena) addRoot(size capnp.ObjectSize) error {
+	if r := &a.root; r.pointer != 0 && r.toWrite.Size() == size {
+		fields, err := a.extend(int64(size.DataSize) + int64(size.PointerCount)*word)
+		clear(fields)
+		r.pointer.writeAt(a.Segment(0).Data(), 0)
+		return err
+	}
+	s, err := capnp.NewStruct(a.Segment(0), size)
+	if err != nil {
+		return err
+	}
+	// The struct is the first object, so its pointer has the offset 0. This is faster than SetRoot.
+	p := cmp.Or(structOf(int(s.Size().DataSize)/word, int(size.PointerCount)), emptyStruct)
+	p.writeAt(a.Segment(0).Data(), 0)
+	root, err := a.msg.Root()
+	a.root = rootStruct{p, s, root.Struct()}
+	return err
 }
 
 var errTooLarge = errors.New("a message of more than 4 GiB")
@@ -36,6 +66,7 @@ func poolFor[Address ~uint32](func(*capnp.ReadOnlySingleSegment, capnp.Size, *ca
 	return &sync.Pool{New: func() any {
 		g := new(growing[Address])
 		g.self = any(g).(capnp.Arena) // The compiler cannot know that Address is the right type.
+		g.Segment(0).BindTo(&g.msg)
 		return &g.arena
 	}}
 }
@@ -69,7 +100,9 @@ func newArena(bytes int) *arena {
 	} else {
 		a.ReplaceData(a.small[:word])
 	}
-	clear(a.Segment(0).Data())
+	pointer(0).writeAt(a.Segment(0).Data(), 0)
+	a.msg.Arena, a.msg.TraverseLimit, a.msg.DepthLimit = a.self, unlimited, 0
+	a.msg.ResetReadLimit(unlimited) // This vat writes it, so no peer can make it expensive to read.
 	return a
 }
 
@@ -137,7 +170,9 @@ func (a *arena) Written() { a.unhold() }
 
 // release ends the use of the content.
 func (a *arena) release() {
-	a.msg.Release()
+	releaseClients(&a.msg)
+	a.ReadOnlySingleSegment.Release()
+	a.msg.Arena = nil
 	a.unhold()
 }
 

@@ -31,3 +31,34 @@ func TestSetData(t *testing.T) {
 		c.Release()
 	}
 }
+
+// Content in a reused arena starts empty, and Struct agrees with go-capnp, whatever the arena held before.
+func TestReusedRoot(t *testing.T) {
+	checkStruct := func(c *Content) {
+		t.Helper()
+		got, err := c.Struct()
+		want, wantErr := c.Message().Root()
+		if got != want.Struct() || (err == nil) != (wantErr == nil) {
+			t.Fatalf("Struct() = %v, %v; want %v, %v", got, err, want.Struct(), wantErr)
+		}
+	}
+	for _, size := range []capnp.ObjectSize{{}, {DataSize: 8}, {DataSize: 3}, {PointerCount: 1}, {DataSize: 4096, PointerCount: 2}} {
+		_, want := capnp.NewSingleSegmentMessage(nil)
+		must(capnp.NewRootStruct(want, size))
+		for range 3 {
+			c, _, err := NewContent(size)
+			check(err)
+			if !bytes.Equal(c.Segment(), want.Data()) {
+				t.Fatalf("new content of size %v is %x, want %x", size, c.Segment(), want.Data())
+			}
+			checkStruct(c)
+			copy(c.Segment()[word:], bytes.Repeat([]byte{0xff}, c.Size()))
+			must(capnp.NewRootStruct(c.Arena.Segment(0), capnp.ObjectSize{DataSize: 16}))
+			checkStruct(c)
+			c.Release()
+		}
+		truncated := CopySegment(want.Data()[:word])
+		checkStruct(truncated)
+		truncated.Release()
+	}
+}

@@ -4,7 +4,6 @@ package wire
 
 import (
 	"errors"
-	"math"
 
 	"capnproto.org/go/capnp/v3"
 
@@ -32,22 +31,19 @@ func NewContentFor(size capnp.ObjectSize, bytes int) (*Content, capnp.Struct, er
 		bytes += int(size.DataSize) + int(size.PointerCount)*2*word // for the ends of texts and whole words, too
 	}
 	a := newArena(bytes)
-	a.msg.TraverseLimit, a.msg.DepthLimit = math.MaxUint64, 0 // This vat writes it, so no peer can make it expensive to read.
-	seg, err := a.msg.Reset(a.self)
-	if err != nil {
+	if err := a.addRoot(size); err != nil {
 		return nil, capnp.Struct{}, err
 	}
-	s, err := capnp.NewStruct(seg, size)
-	if err != nil {
-		return nil, s, err
+	return (*Content)(&a.msg), a.root.toWrite, nil
+}
+
+// Struct returns the root of c, or an invalid struct if that is something else.
+func (c *Content) Struct() (capnp.Struct, error) {
+	if a := arenaOf(c); a != nil && a.root.pointer == pointerAt(a.Segment(0).Data(), 0) {
+		return a.root.toRead, nil
 	}
-	// The struct is the first object, so its pointer has the offset 0. This is faster than SetRoot.
-	root := structOf(int(size.DataSize+word-1)/word, int(size.PointerCount))
-	if root == 0 {
-		root = emptyStruct
-	}
-	root.writeAt(seg.Data(), 0)
-	return (*Content)(&a.msg), s, nil
+	root, err := c.Message().Root()
+	return root.Struct(), err
 }
 
 // Message returns the message that c is the root of.

@@ -11,8 +11,7 @@ func CopySegment(segment []byte) *Content {
 	body, _ := a.extend(int64(len(segment) - word)) // newArena has made room.
 	copy(body, segment[word:])
 	copy(a.Segment(0).Data(), segment[:word])
-	a.msg.TraverseLimit, a.msg.DepthLimit = unlimited, 0
-	_, _ = a.msg.Reset(a.self) // fails only without a segment
+	a.root = rootStruct{} // The segment may be too short for it.
 	return (*Content)(&a.msg)
 }
 
@@ -23,27 +22,27 @@ type View struct {
 	arena capnp.ReadOnlySingleSegment
 	msg   capnp.Message
 	root  capnp.Struct
-	shape pointer // the root pointer, if root has no pointers; otherwise 0
+	shape pointer // the root pointer, if it leads straight to root; otherwise 0
 	size  int
 }
 
 // Show makes v read segment, which has at least one word and may come from a peer. It returns the root.
 func (v *View) Show(segment []byte) (capnp.Struct, error) {
-	v.arena.Release()
+	v.Release()
+	v.arena.ReplaceData(segment)
 	p := pointerAt(segment, 0)
-	if p != 0 && p == v.shape && len(segment) == v.size { // The struct is in the same place, and nothing else can be read.
-		v.arena.ReplaceData(segment)
+	if p != 0 && p == v.shape && len(segment) == v.size { // The struct is in the same place.
+		if p.pointers() > 0 {
+			v.msg.ResetReadLimit(viewLimit)
+		}
 		return v.root, nil
 	}
-	v.msg.Release()
-	v.arena.ReplaceData(segment)
 	v.shape, v.size = 0, len(segment)
-	v.msg.TraverseLimit = viewLimit
-	if _, err := v.msg.Reset(&v.arena); err != nil {
-		return capnp.Struct{}, err
-	}
+	v.msg.Arena = &v.arena
+	v.msg.ResetReadLimit(viewLimit)
 	root, err := v.msg.Root()
-	if v.root = root.Struct(); err == nil && v.root.IsValid() && v.root.Size().PointerCount == 0 {
+	v.root = root.Struct()
+	if err == nil && p.isStruct() {
 		v.shape = p
 	}
 	return v.root, err
@@ -55,8 +54,15 @@ const viewLimit = 1 << 20
 // Root returns the result of the latest Show.
 func (v *View) Root() capnp.Struct { return v.root }
 
-// Release releases the clients in the capability table of the latest message.
+// Release ends the use of the latest message, and releases the clients in its capability table.
 func (v *View) Release() {
-	v.msg.Release()
-	v.shape = 0
+	releaseClients(&v.msg)
+	v.arena.Release()
+}
+
+// releaseClients empties the capability table of msg, which only code of capnpc-go fills.
+func releaseClients(msg *capnp.Message) {
+	if caps := msg.CapTable(); caps.Len() > 0 {
+		caps.Reset()
+	}
 }
