@@ -185,17 +185,15 @@ func (e *Driver) Refused() uint64 { return e.refused.Load() }
 // collect appends the tasks that the turns have left. Delivering a call can leave more work, so it repeats until there is
 // none.
 func (e *Driver) collect(tasks turns.Tasks) turns.Tasks {
-	for {
-		w := e.Core.TakeWork(e.work)
-		e.work = w
-		if w.IsEmpty() && len(e.tasks) == 0 {
-			return tasks
-		}
-		e.list(&w)
-		tasks = append(tasks, e.tasks...)
-		clear(e.tasks)
-		e.tasks = e.tasks[:0]
+	for e.Core.HasWork() {
+		e.work = e.Core.TakeWork(e.work)
+		e.list(&e.work)
+		e.work.Clear()
 	}
+	tasks = append(tasks, e.tasks...)
+	clear(e.tasks)
+	e.tasks = e.tasks[:0]
+	return tasks
 }
 
 // list does the part of w that must happen between turns, and adds tasks for the rest. The order is that of the fields of w:

@@ -23,6 +23,7 @@ func (p *pair) flow() (returned int) {
 	for again := true; again; {
 		again = false
 		for i, s := range p.at {
+			p.work.Clear()
 			p.work = s.vat.TakeWork(p.work)
 			for _, c := range p.work.Calls {
 				again = true

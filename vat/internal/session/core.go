@@ -161,24 +161,36 @@ type Work struct {
 	Released []rpc.Content // content that is not needed any more
 }
 
-// TakeWork returns the work of all turns since the last call. It reuses the slices of spare, which
-// an earlier call returned.
-func (v *Core) TakeWork(spare Work) Work {
-	work := v.work
-	v.work = Work{
-		emptied(spare.Connect), emptied(spare.Send), emptied(spare.Calls), emptied(spare.Canceled),
-		emptied(spare.Returned), emptied(spare.Unused), emptied(spare.Closed), emptied(spare.Released),
-	}
+// HasWork reports whether TakeWork would return any.
+func (v *Core) HasWork() bool { return !v.work.IsEmpty() }
+
+// TakeWork returns the work of all turns since the last call. Later turns use the slices of spare, which must be empty.
+func (v *Core) TakeWork(spare Work) (work Work) {
+	work = v.work
+	v.work = spare
 	for _, session := range work.Send {
 		session.listed = false
 	}
 	return work
 }
 
-// emptied returns the memory of s for new elements. It forgets the old ones, such as a session that has ended.
-func emptied[T any](s []T) []T {
-	clear(s)
-	return s[:0]
+// Clear empties w and keeps its memory. It forgets the elements, such as a session that has ended.
+func (w *Work) Clear() {
+	truncate(&w.Connect)
+	truncate(&w.Send)
+	truncate(&w.Calls)
+	truncate(&w.Canceled)
+	truncate(&w.Returned)
+	truncate(&w.Unused)
+	truncate(&w.Closed)
+	truncate(&w.Released)
+}
+
+func truncate[T any](s *[]T) {
+	if len(*s) > 0 {
+		clear(*s)
+		*s = (*s)[:0]
+	}
 }
 
 // IsEmpty reports whether there is nothing to do.

@@ -47,8 +47,8 @@ func (v *Core) Turn(f func()) (failure *Failure) {
 		}
 		t := &v.turn // the turn is over, so its records are not needed any more
 		t.number++
-		clear(t.sessions)
-		t.sessions, t.ending, t.resolves = t.sessions[:0], nil, nil
+		truncate(&t.sessions)
+		t.ending, t.resolves = nil, nil
 		v.forgetChanging()
 	}()
 	f()
@@ -156,9 +156,8 @@ func (v *Core) breakChanging(err *rpc.Exception) {
 }
 
 func (v *Core) forgetChanging() {
-	clear(v.turn.responses)
-	clear(v.graph.Changed)
-	v.turn.responses, v.graph.Changed = v.turn.responses[:0], v.graph.Changed[:0]
+	truncate(&v.turn.responses)
+	truncate(&v.graph.Changed)
 }
 
 // attempt runs f, and reports whether it returned without a panic.
