@@ -28,9 +28,9 @@ func (x *Instance) setMethods(all []server.Method, shutdown func()) {
 }
 
 // find returns a method, or nil if the instance does not have it.
-func (all methods) find(id capnp.Method) *method {
+func (all methods) find(interfaceID uint64, ordinal uint16) *method {
 	for i := range all {
-		if x := all[i].id.Value(); x.InterfaceID == id.InterfaceID && x.MethodID == id.MethodID {
+		if x := all[i].id; x.Value().MethodID == ordinal && x.Value().InterfaceID == interfaceID {
 			return &all[i]
 		}
 	}
@@ -50,7 +50,7 @@ func (h *Host) methods() methods {
 // Find returns the method with the ids of m, including its names in the schema. ok is false if the object does not have
 // the method, or has no instance at the moment.
 func (h *Host) Find(m capnp.Method) (found capnp.Method, ok bool) {
-	x := h.methods().find(m)
+	x := h.methods().find(m.InterfaceID, m.MethodID)
 	if x == nil {
 		return m, false
 	}

@@ -25,9 +25,9 @@ func (h *Host) call(ctx context.Context, id capnp.Method, c *server.Call) error 
 		return err
 	}
 	defer x.release()
-	m := x.methods.find(id)
+	m := x.methods.find(id.InterfaceID, id.MethodID)
 	if m == nil {
-		return capnp.Unimplemented(fmt.Sprintf("%s has no method %s", h.Name(), id.String()))
+		return h.unimplemented(id)
 	}
 	if b, ok := ctx.(Beginner); ok {
 		b.Begins(x)
@@ -37,6 +37,10 @@ func (h *Host) call(ctx context.Context, id capnp.Method, c *server.Call) error 
 		return x.Err() // The caller should learn why the method was canceled.
 	}
 	return err
+}
+
+func (h *Host) unimplemented(id capnp.Method) error {
+	return capnp.Unimplemented(fmt.Sprintf("%s has no method %s", h.Name(), id.String()))
 }
 
 // InTurn runs f like a call: after the calls that were accepted before, and not at the same time as a method, unless

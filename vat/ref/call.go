@@ -118,9 +118,10 @@ func (run handler) serve(ctx context.Context, c *server.Call) error {
 //
 // Deprecated: It is exported only for Vatwork's own packages.
 func IsOwn(methods []Method) bool {
-	serve := reflect.ValueOf(handler(nil).serve).Pointer()
-	return !slices.ContainsFunc(methods, func(m Method) bool { return reflect.ValueOf(m.Impl).Pointer() != serve })
+	return !slices.ContainsFunc(methods, func(m Method) bool { return reflect.ValueOf(m.Impl).Pointer() != serveAddress })
 }
+
+var serveAddress = reflect.ValueOf(handler(nil).serve).Pointer()
 
 // An Incoming is a call that an object runs.
 type Incoming engine.Incoming
