@@ -110,7 +110,8 @@ func (run handler) serve(ctx context.Context, c *server.Call) error {
 	return engine.RunAlone(ctx, c, func(ctx context.Context, in *engine.Incoming) error { return run(ctx, (*Incoming)(in)) })
 }
 
-// IsOwn reports whether Handle made all methods. Others need a *server.Call, which makes their calls slower.
+// IsOwn reports whether Handle made all methods. Others need a *server.Call, which makes their calls slower:
+// see the local call in bench/instructions.
 //
 // Such a method is marked by its Impl, because Method is a go-capnp struct with no spare field, and capnpc-go code
 // gives its methods the same ids and names. A program that wraps Impl removes the mark, as it should: its function may

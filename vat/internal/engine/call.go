@@ -3,7 +3,6 @@ package engine
 import (
 	"context"
 	"slices"
-	"sync"
 
 	"capnproto.org/go/capnp/v3"
 
@@ -146,18 +145,6 @@ func (c *Call) Start() {
 	_ = c.send(started) // Wait returns the error.
 }
 
-// spareDones has empty channels for Call.done. A synctest bubble can't share channels with other goroutines.
-var spareDones sync.Pool
-
-func (c *Call) makeDone() {
-	if !c.e.IsInBubble() {
-		c.done, _ = spareDones.Get().(chan struct{})
-	}
-	if c.done == nil {
-		c.done = make(chan struct{}, 1)
-	}
-}
-
 // Then sends c, and calls f once it has ended. f must not block.
 func (c *Call) Then(f func()) {
 	c.local.MayLead = true
@@ -177,9 +164,6 @@ func (c *Call) Wait() (root capnp.Struct, _ *Table) {
 		if c.done != nil {
 			if c.awaitAsMethod(); c.isWoken {
 				c.e.Loop.Callers.Resumed()
-			}
-			if !c.isFollowed && c.reader == nil && c.viaClient == nil && !c.e.IsInBubble() { // Nobody else uses it again.
-				spareDones.Put(c.done)
 			}
 			c.done = nil
 		}
@@ -255,9 +239,9 @@ func (c *Call) resultStruct() capnp.Struct {
 	case c.content == nil:
 		return capnp.Struct{}
 	}
-	root, err := c.content.Message().Root()
+	root, err := c.content.Struct()
 	c.results.Fail(err)
-	return root.Struct()
+	return root
 }
 
 // Cancel gives c up, as if its context had ended. It may be called after Then has returned, and also after the end of c.

@@ -185,9 +185,9 @@ func (m *Incoming) Args() capnp.Struct {
 		}
 		return capnp.Struct{}
 	}
-	root, err := m.args.Message().Root()
+	root, err := m.args.Struct()
 	m.params.Fail(err)
-	return root.Struct()
+	return root
 }
 
 var errResultsTwice = errors.New("the results were written twice")

@@ -24,6 +24,7 @@ import (
 
 // This file is how a mailbox stores small one-way messages and stream items. They wait as bytes, and each gets a pooled Incoming,
 // a frame, for its turn. Most such methods never look at their context, and then the next message can reuse the frame.
+// In `bench actors`, fork-join needs the series, and the ring needs the pool of frames.
 
 // A series holds messages that follow each other in a mailbox: those of one local method, or a peer's batch. It implements
 // mailbox.Series, and the mailbox's lock guards what changes.
@@ -60,6 +61,7 @@ type notes struct {
 
 type noteChunk [64]note
 
+// noteChunks pays off for vat.Tell in `bench deployed`.
 var noteChunks = sync.Pool{New: func() any { return new(noteChunk) }}
 
 // add appends the note of c, and reports whether it had room.

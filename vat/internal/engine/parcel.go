@@ -57,6 +57,7 @@ type batchMemory struct {
 	receipts []receipt      // one for each of messages, in a vat with a meter or hooks
 }
 
+// spareBatches pays off for the remote messages of `bench deployed`.
 var spareBatches = sync.Pool{New: func() any { return new(batchMemory) }}
 
 // isSparse reports whether m is mostly unused. A batch may wait long for its receiver, so such a one gets a copy.

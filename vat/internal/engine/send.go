@@ -23,6 +23,7 @@ import (
 
 // These keep the memory of calls that have ended. A call takes a kilobyte, and a busy program makes millions a second.
 // Those of one-way messages also keep their parameter struct, so they are sorted by its size.
+// The local calls of `bench deployed` need the first pool, and fork-join in `bench actors` the others.
 var (
 	spareCalls    sync.Pool
 	spareMessages [16]sync.Pool
@@ -79,7 +80,9 @@ func (c *Call) recycle() {
 		content, root = nil, capnp.Struct{}
 	}
 	clear(refs)
-	*c = Call{}
+	c.request = request{}
+	c.local.Call = session.Call{}
+	c.e = nil // The rest is still zero: only the loop and a direct write it.
 	c.local.Content, c.root, c.params.Refs = content, root, refs[:0]
 	spareMessagesFor(size).Put(c)
 }
@@ -98,7 +101,7 @@ func (c *Call) send(m mode) error {
 	err := c.prepare()
 	if err == nil {
 		if m.isAwaited() {
-			c.makeDone()
+			c.done = make(chan struct{}, 1)
 		}
 		e, method, caller := c.e, c.local.Method, c.local.Caller
 		err = c.route(ctx)

@@ -13,6 +13,7 @@ import (
 
 // This file lets calls through relays enter a local mailbox without the loop, like those on a reference that has settled.
 // Unlike that, the route can change, so a sender keeps it open while it enters the mailbox.
+// It pays off for local calls and messages by Find in `bench deployed`.
 
 // A Switch stands for the time that a relay has one session.Pass.
 type Switch struct {

@@ -4,7 +4,6 @@ package engine
 
 import (
 	"context"
-	"sync"
 	"time"
 
 	"github.com/vatwork/vatwork/actors"
@@ -31,8 +30,6 @@ type wait struct {
 	isFollowed bool      // Others may refer to the record, and to what it waits for.
 	isOver     bool
 }
-
-var spareWaits = sync.Pool{New: func() any { return new(wait) }}
 
 // waitFor is where methods wait: it calls block, and records meanwhile that the method of ctx, if any, waits for on. It
 // reports whether anybody has read the record, and so may still refer to on.
@@ -84,7 +81,7 @@ func (m *Incoming) beginWait(ctx context.Context, on awaited, g pool.Goroutine, 
 	if m.waitCount == maxAwaited {
 		return nil
 	}
-	w := spareWaits.Get().(*wait)
+	w := new(wait)
 	w.method, w.ctx, w.on, w.goroutine, w.isOfActor = m, ctx, on, g, isOfActor
 	if j := m.job.Load(); j != nil && m.wentOn.Load() {
 		w.job = j
@@ -110,11 +107,7 @@ func (w *wait) end() (isFollowed bool) {
 	*at, w.next, w.isOver = w.next, nil, true
 	m.waitCount--
 	w.job.endWait(w.on)
-	if isFollowed = w.isFollowed; !isFollowed {
-		*w = wait{}
-		spareWaits.Put(w)
-	}
-	return isFollowed
+	return w.isFollowed
 }
 
 // runsOn reports whether g runs the method of m.
