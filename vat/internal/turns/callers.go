@@ -3,7 +3,7 @@ package turns
 import "sync/atomic"
 
 // Callers batches the calls of local goroutines. Those that get their results together tend to call again at once, so a call is deferred
-// while woken callers have yet to run.
+// while woken callers have yet to run. It pays off for the remote calls of `bench deployed`.
 type Callers struct {
 	loop  *Loop
 	woken atomic.Int32 // callers between Woke and Resumed
