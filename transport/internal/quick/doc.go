@@ -8,4 +8,5 @@
 //
 // On other systems, and in programs with the build tag plainsockets, New returns the socket of package net, which cannot be lent. Everything
 // works the same then, but a serial call between two processes takes up to 1.7 times as long.
+// The serial rows of `bench calls` measure that.
 package quick
