@@ -114,8 +114,8 @@ type methodContext struct {
 	lease           *lease.Lease
 	activation      *Activation // set before anybody else has the context
 
-	refusal    atomic.Pointer[error] // the first error of StartWrite
-	recordings atomic.Int32          // running calls of Recording
+	refusal  atomic.Pointer[error] // the first error of StartWrite
+	recorder atomic.Uintptr        // the pool.Goroutine that is inside Recording, or 0
 
 	mu    sync.Mutex // guards the fields below
 	bound context.Context

@@ -3,8 +3,8 @@ package activation
 import (
 	"context"
 	"errors"
-	"reflect"
-	"runtime"
+
+	"github.com/vatwork/vatwork/internal/syncutil/pool"
 )
 
 var errOuterContext = errors.New("saved: Send: its function has used the method's context: use the one that the function is given")
@@ -13,22 +13,14 @@ var errOuterContext = errors.New("saved: Send: its function has used the method'
 // take effect at once, with or without the write.
 func Recording(ctx context.Context, f func() error) error {
 	c := methodOf(ctx)
-	c.recordings.Add(1)
-	defer c.recordings.Add(-1)
+	c.recorder.Store(uintptr(pool.CurrentGoroutine()))
+	defer c.recorder.Store(0)
 	return f()
 }
 
 // isRecording reports whether the calling goroutine is inside Recording. The method's other goroutines may use the same
-// context meanwhile, and only the stack tells them apart.
+// context meanwhile.
 func (c *methodContext) isRecording() bool {
-	if c.recordings.Load() == 0 {
-		return false
-	}
-	name, stack := runtime.FuncForPC(reflect.ValueOf(Recording).Pointer()).Name(), make([]uintptr, 256)
-	for frames := runtime.CallersFrames(stack[:runtime.Callers(0, stack)]); ; {
-		frame, hasMore := frames.Next()
-		if frame.Function == name || !hasMore {
-			return frame.Function == name
-		}
-	}
+	g := pool.Goroutine(c.recorder.Load())
+	return g != 0 && g == pool.CurrentGoroutine()
 }
