@@ -1,6 +1,10 @@
 package errcode
 
-import "capnproto.org/go/capnp/v3/exc"
+import (
+	"context"
+
+	"capnproto.org/go/capnp/v3/exc"
+)
 
 // The IDs of exception details, and the texts of the codes that package vat exports. They are sent to other vats, so they
 // must not change.
@@ -19,6 +23,9 @@ const (
 	Stopped    = "the actor has stopped"
 	NoSuchName = "no such name"
 )
+
+// IsTimeout reports whether err itself, and not an error that it wraps, is marked with TimeoutID.
+func IsTimeout(err error) bool { return err == context.DeadlineExceeded }
 
 // A Code is a vat.ErrorCode, for the packages that can't import that type or don't export their codes.
 type Code string

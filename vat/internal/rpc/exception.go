@@ -1,7 +1,6 @@
 package rpc
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -58,7 +57,7 @@ var Timeout = Detail{ID: errcode.TimeoutID}
 
 // DetailOf returns the detail with which err is sent to a peer. It ignores the errors that err wraps.
 func DetailOf(err error) (d Detail, ok bool) {
-	if err == context.DeadlineExceeded {
+	if errcode.IsTimeout(err) {
 		return Timeout, true
 	}
 	x, ok := err.(interface {
