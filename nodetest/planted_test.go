@@ -20,13 +20,11 @@ var plantedBugs = []struct {
 	edits                  []edit
 }{
 	{"saving only in Shutdown", "tickets", `seat \d+: sold = true for both orders`, []edit{
-		{"main.go", "return &show{r}, nil", "return openShow(node.Data() + `/seats.json`), nil"},
+		{"main.go", "return &show{r, node}, nil", "return openShow(node, node.Data()+`/seats.json`), nil"},
 		{"show.go", `"slices"`, `"slices"; "encoding/json"; "os"`},
-		{"show.go", "Order: order})\n\treturn saved.StartWrite(ctx, saved.Recipe(s.ShowRecipe))", "Order: order})\n\treturn nil"},
-		{"show.go", "type show struct{ ticketapi.ShowRecipe }", `
-			type show struct{ ticketapi.ShowRecipe; file string }
-			func openShow(file string) *show {
-				s := &show{file: file}
+		{"show.go", "node vatwork.Finder\n}", `node vatwork.Finder; file string }
+			func openShow(node vatwork.Finder, file string) *show {
+				s := &show{node: node, file: file}
 				data, _ := os.ReadFile(file)
 				json.Unmarshal(data, &s.Seats)
 				return s
@@ -36,8 +34,8 @@ var plantedBugs = []struct {
 				os.WriteFile(s.file, data, 0o600)
 			}`},
 	}},
-	{"a retry without an idempotency key", "tickets", `order \d+: paid = true, but sold = false`, []edit{
-		{"order.go", "ctx = vat.WithIdempotencyKey(ctx, key)", ""},
+	{"an order that ends with a crash", "tickets", `order \d+: paid = true, but sold = false`, []edit{
+		{"order.go", "o.Step == ticketapi.StepSold || o.Step == ticketapi.StepRefused", "o.Step != ticketapi.StepNone"},
 	}},
 	{"a missing monitor", "game", `\w+ never wins`, []edit{
 		{"lobby.go", "_, err = vat.Monitor(l.self, m, func(context.Context, error) { delete(l.matches, name) })", ""},
