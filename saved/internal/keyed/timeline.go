@@ -25,7 +25,7 @@ func (r *record) noteActivation(recipe []byte) {
 // noteCommit puts the outcome of w on the timeline of a simulation. next is the object's schedule after w.
 func (r *record) noteCommit(w *commit.Write, u *update, next schedule) {
 	timeline := machine.TimelineOf(r.slot.service.vat.Logger())
-	if timeline == nil {
+	if timeline == nil || r.kind == nil { // slot.wake also postpones the reminders of objects that the node can't host.
 		return
 	}
 	object, changes := r.path(), r.describe(u, next)
