@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"sync/atomic"
 	"time"
 
@@ -38,12 +39,18 @@ func (l *ledger) Wake(ctx context.Context) error {
 // follow writes the totals together with the cursor, so each booking counts once.
 func (l *ledger) follow(ctx context.Context) error {
 	for event, err := range saved.Follow(ctx, l.node, "account", l.totals.Load().Cursor) {
-		var booking bankapi.Booking
-		if err := cmp.Or(err, event.Read(&booking)); err != nil {
-			return err
+		next := *l.totals.Load()
+		next.Cursor = event.Cursor
+		if errors.Is(err, saved.Missed) { // Store the cursor past the gap, or every restart would meet it again.
+			l.node.Logger().Error("the totals lack some bookings", "err", err)
+		} else {
+			var booking bankapi.Booking
+			if err := cmp.Or(err, event.Read(&booking)); err != nil {
+				return err
+			}
+			next.Bookings++
+			next.Cents += booking.Cents
 		}
-		last := l.totals.Load()
-		next := bankapi.Totals{Bookings: last.Bookings + 1, Cents: last.Cents + booking.Cents, Cursor: event.Cursor}
 		if err := saved.SetRecipe(ctx, next); err != nil {
 			return err
 		}

@@ -130,6 +130,35 @@ func TestLedgerOutlivesItsHost(t *testing.T) {
 	}
 }
 
+// TestLedgerAfterMissedEvents lets a booking expire while no node serves the ledger, which then counts later ones.
+func TestLedgerAfterMissedEvents(t *testing.T) {
+	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
+		hasLedger := true
+		sim.Deploy("a", func(ctx context.Context, node *vatwork.Node) error {
+			if hasLedger {
+				return serve(ctx, node, saved.ServeOptions{}, release2("a"))
+			}
+			_, err := saved.Serve(ctx, node, saved.ServeOptions{EventAge: time.Second, Idle: time.Second}, release2("a"))
+			return err
+		})
+		deposit := func(cents int64) {
+			if _, err := saved.At[bankapi.Account](sim.Node("a"), "account", "alice").Add(t.Context(), cents); err != nil {
+				t.Fatal(err)
+			}
+		}
+		deposit(1)
+		wantTotals(t, sim.Node("a"), 1, 1)
+		hasLedger = false
+		sim.Restart("a")
+		deposit(10)
+		time.Sleep(10 * time.Second)
+		hasLedger = true
+		sim.Restart("a")
+		deposit(100)
+		wantTotals(t, sim.Node("a"), 2, 101)
+	})
+}
+
 // An oldAccount is the account of release 1.
 type oldAccount struct{ bankapi.OldBalance }
 

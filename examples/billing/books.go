@@ -3,6 +3,8 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
+	"log/slog"
 
 	"capnproto.org/go/capnp/v3/exc"
 
@@ -20,7 +22,9 @@ func bill(ctx context.Context, node vatwork.Finder) error {
 	}
 	for event, err := range saved.Follow(ctx, node, "job", balance.Cursor) {
 		var job jobapi.Status
-		if err := cmp.Or(err, event.Read(&job)); err != nil {
+		if errors.Is(err, saved.Missed) {
+			slog.Error("some jobs were not billed", "err", err) // With an empty job, Add stores only the cursor.
+		} else if err := cmp.Or(err, event.Read(&job)); err != nil {
 			return err
 		}
 		if err := books.Add(ctx, job, balance.Cursor, event.Cursor); err != nil {

@@ -80,3 +80,42 @@ func TestLiveList(t *testing.T) {
 	stop()
 	_ = wait()
 }
+
+// TestBillAfterMissedEvents lets a job's events expire unread. bill stores the cursor past the gap, and bills later jobs.
+func TestBillAfterMissedEvents(t *testing.T) {
+	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
+		node := sim.Start("host")
+		if _, err := serve(t.Context(), node); err != nil {
+			t.Fatal(err)
+		}
+		runJob := func(cents uint64) {
+			if err := saved.At[jobapi.Job](node, "job", fmt.Sprint(cents)).Start(t.Context(), cents, 0); err != nil {
+				t.Fatal(err)
+			}
+		}
+		catchUp := func() jobapi.Balance {
+			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+			defer cancel()
+			if err := bill(ctx, node); ctx.Err() == nil {
+				t.Fatalf("bill stopped early: %v", err)
+			}
+			balance, err := awaitJobs(t.Context(), node, 0)
+			if err != nil {
+				t.Fatal(err)
+			}
+			return balance
+		}
+		runJob(1)
+		before := catchUp()
+		runJob(10)
+		sim.Advance(10 * 24 * time.Hour)
+		time.Sleep(3 * time.Minute) // The node deletes the old events.
+		if catchUp().Cursor == before.Cursor {
+			t.Error("the books still have the cursor from before the gap")
+		}
+		runJob(100)
+		if got := catchUp(); got.Jobs != 2 || got.Cents != 101 {
+			t.Errorf("the books have %d jobs for %d cents, want 2 for 101", got.Jobs, got.Cents)
+		}
+	})
+}
