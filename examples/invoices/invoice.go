@@ -1,0 +1,46 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/saved"
+)
+
+type invoice struct {
+	InvoiceState
+	node *vatwork.Node
+}
+
+func (i *invoice) Issue(ctx context.Context, customer string, cents int64, dueInSeconds uint32) error {
+	if i.Customer != "" {
+		return errors.New("the invoice is already issued")
+	}
+	if customer == "" {
+		return errors.New("an invoice needs a customer")
+	}
+	i.Customer, i.Cents = customer, cents
+	due := saved.Now(ctx).Add(time.Duration(dueInSeconds) * time.Second)
+	return saved.StartWrite(ctx, saved.Recipe(i.InvoiceState), saved.Reminder("due", due))
+}
+
+// OnReminder runs when the invoice is due. The state and the message commit together, so the customer is charged once.
+func (i *invoice) OnReminder(ctx context.Context, _ string) error {
+	if i.IsCharged { // A reminder can fire twice.
+		return nil
+	}
+	i.IsCharged = true
+	to := saved.At[Account](i.node, "account", i.Customer)
+	charge := saved.Send(func(ctx context.Context) error { return to.Charge(ctx, i.Cents) })
+	return saved.StartWrite(ctx, saved.Recipe(i.InvoiceState), charge)
+}
+
+// pendingKeys indexes an invoice by its customer until it is charged.
+func pendingKeys(s InvoiceState) []saved.IndexKey {
+	if s.IsCharged {
+		return nil
+	}
+	return []saved.IndexKey{{s.Customer}}
+}
