@@ -17,8 +17,8 @@ import (
 
 var (
 	// quoted matches a block of quoted code, with a comment before it that names the file, and the
-	// function if only one is quoted.
-	quoted = regexp.MustCompile("(?ms)(<!-- source: ([^ ]+)(?: ([A-Za-z]+))? -->\n```[a-z]*\n)(.*?)(^```[a-z]*)")
+	// functions and types, separated by commas, if only those are quoted.
+	quoted = regexp.MustCompile("(?ms)(<!-- source: ([^ ]+)(?: ([A-Za-z,]+))? -->\n```[a-z]*\n)(.*?)(^```[a-z]*)")
 	block  = regexp.MustCompile("(?ms)^```.*?^```$")
 	span   = regexp.MustCompile("`[^`\n]+`")
 	// link matches a link to a file, or to a heading. Links to other sites have a colon.
@@ -65,7 +65,7 @@ func TestDocumentsQuoteTheSource(t *testing.T) {
 			src := read(t, root, m[2])
 			if m[3] != "" {
 				var err error
-				if src, err = function(src, m[3]); err != nil {
+				if src, err = declarations(src, strings.Split(m[3], ",")); err != nil {
 					t.Errorf("%s quotes %s: %v", name, m[2], err)
 				}
 			}
@@ -197,21 +197,37 @@ func read(t *testing.T, root, name string) string {
 	return string(b)
 }
 
-// function returns the text of the function called name in src, with its comment.
-func function(src, name string) (string, error) {
+// declarations returns the text of the named functions and types of src, with their comments.
+func declarations(src string, names []string) (string, error) {
 	set := token.NewFileSet()
 	f, err := parser.ParseFile(set, "", src, parser.ParseComments)
 	if err != nil {
 		return "", err
 	}
-	for _, d := range f.Decls {
-		if fn, ok := d.(*ast.FuncDecl); ok && fn.Name.Name == name {
-			from := fn.Pos()
-			if fn.Doc != nil {
-				from = fn.Doc.Pos()
+	byName := map[string]string{}
+	for _, d := range slices.Backward(f.Decls) { // Of methods with the same name, the first wins.
+		var name string
+		var doc *ast.CommentGroup
+		switch d := d.(type) {
+		case *ast.FuncDecl:
+			name, doc = d.Name.Name, d.Doc
+		case *ast.GenDecl:
+			if d.Tok == token.TYPE && len(d.Specs) == 1 {
+				name, doc = d.Specs[0].(*ast.TypeSpec).Name.Name, d.Doc
 			}
-			return src[set.Position(from).Offset:set.Position(fn.End()).Offset], nil
 		}
+		from := d.Pos()
+		if doc != nil {
+			from = doc.Pos()
+		}
+		byName[name] = src[set.Position(from).Offset:set.Position(d.End()).Offset]
 	}
-	return "", fmt.Errorf("the file has no function %s", name)
+	var texts []string
+	for _, name := range names {
+		if byName[name] == "" {
+			return "", fmt.Errorf("the file has no function or type %s", name)
+		}
+		texts = append(texts, byName[name])
+	}
+	return strings.Join(texts, "\n\n"), nil
 }
