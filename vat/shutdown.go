@@ -19,7 +19,7 @@ import (
 // last Limits.Dial, closes the vat, and waits for the Shutdown methods of its objects.
 //
 // If ctx is done first, Shutdown closes the vat at once. If ctx has a deadline, the last tenth of the time, at most 5
-// seconds, is reserved for stopping the actors. The result is nil only if nothing was cut off. Otherwise the error counts
+// seconds, is reserved for stopping the actors. The result is nil only if all work has finished. Otherwise the error counts
 // the work, including one-way messages whose peer was lost. If the time ran out, it wraps the cause of ctx.
 //
 // New calls from peers fail with [NotRun]. Timers and the program's goroutines keep running and calling until the accepted

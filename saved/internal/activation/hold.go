@@ -101,7 +101,7 @@ func (c *methodContext) Sync() error {
 	}
 	a := c.activation
 	if h := a.hold.Load(); h != nil && h.owner == c {
-		err := Unsupported("its writes are held until the method returns, so it can't make calls or wait for the disk after the first one")
+		err := Unsupported("its writes are held until the method returns, so it can't make calls or wait for the disk after its first write: call before writing, or use saved.Send")
 		_ = a.Refuse(c, err)
 		return err
 	}
