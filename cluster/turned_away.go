@@ -57,7 +57,9 @@ func (n *Node) askSeeds(addresses []string) {
 	var asking sync.WaitGroup
 	for _, address := range addresses {
 		asking.Go(func() {
-			if err := n.exchangeWithSeed(address); saysClosed(err) && !n.awaitsInput(address) {
+			began := time.Now()
+			err := n.exchangeWithSeed(address)
+			if saysClosed(err) && !n.awaitsInput(address, time.Since(began)) {
 				n.noteSeed(address, nil)
 			}
 		})
@@ -82,9 +84,10 @@ func (n *Node) noteSeed(address string, err error) {
 }
 
 // awaitsInput reports whether a connection to an address stays open while nothing is sent. A member of another cluster
-// closes it only after it has read the cluster's name, but a proxy without a backend closes it at once.
-func (n *Node) awaitsInput(address string) bool {
-	timeout := n.cfg.Timing.ProbeTimeout
+// closes it only after it has read the cluster's name, but a proxy without a backend closes it regardless. It may retry
+// first, so the wait is longer than closedAfter, the duration of the failed exchange.
+func (n *Node) awaitsInput(address string, closedAfter time.Duration) bool {
+	timeout := n.cfg.Timing.ProbeTimeout + 2*closedAfter
 	conn, err := n.socket.DialAddressTimeout(memberlist.Address{Addr: address}, timeout)
 	if err != nil {
 		return false

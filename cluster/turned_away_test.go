@@ -59,8 +59,14 @@ func TestMisconfiguredNodesAreNotAccepted(t *testing.T) {
 	}
 }
 
-// The first node's seed is a load balancer, which has no backend until that node is ready.
+// The first node's seed is a load balancer, which has no backend until that node is ready. Some retry before they give up.
 func TestProxyWithoutBackendIsNoRefusal(t *testing.T) {
+	for _, delay := range []time.Duration{0, time.Second} {
+		t.Run(delay.String(), func(t *testing.T) { testProxyWithoutBackend(t, delay) })
+	}
+}
+
+func testProxyWithoutBackend(t *testing.T, delay time.Duration) {
 	sim.Run(t, 1, func(t *testing.T, world *sim.World) {
 		proxy := world.Network.Boot("proxy")
 		seed := netip.AddrPortFrom(proxy.IP(), 7946).String()
@@ -71,11 +77,14 @@ func TestProxyWithoutBackendIsNoRefusal(t *testing.T) {
 		defer l.Close()
 		go func() {
 			for conn, err := l.Accept(); err == nil; conn, err = l.Accept() {
-				conn.Close()
+				time.AfterFunc(delay, func() { conn.Close() })
 			}
 		}()
 		alice := startWithSeeds(t, "alice", nil, seed)
-		time.Sleep(time.Second)
-		wantAccepted(t, true, alice)
+		time.Sleep(5 * time.Second)
+		for i := 0; i < 50 && !t.Failed(); i++ {
+			wantAccepted(t, true, alice)
+			time.Sleep(100 * time.Millisecond)
+		}
 	})
 }
