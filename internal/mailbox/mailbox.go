@@ -40,7 +40,7 @@ type Mailbox struct {
 	queue    list
 	current  *Entry
 	detached list
-	overload *overload // nil unless a call has been wasted since the mailbox was last empty
+	overload *overload // nil unless a call has waited long since the mailbox was last empty
 
 	queued, direct, credited, unlimited, callbacks int32 // direct counts messages of the kind Message
 	begun                                          uint32

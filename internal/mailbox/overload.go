@@ -10,8 +10,8 @@ import (
 //
 // In a queue that is longer than its callers' timeout, each call begins just before its deadline, and is wasted. The first
 // such call proves the overload, and shows how much time a call needs. From then on, a call whose turn comes with less time
-// left is shed, if newer entries can use that turn. The others keep their order. Nothing is measured or predicted before a
-// call has been wasted, so a burst that fits its deadlines loses no call.
+// left is shed, if newer entries can use that turn. The others keep their order. Nothing is shed before a call has been wasted,
+// so a burst that fits its deadlines loses no call. A call that times out although it had ample time proves nothing.
 
 // ErrShed is the error of a call that was shed. Its caller was about to time out, and sees no new kind of error.
 var ErrShed = fmt.Errorf("the receiver is overloaded, and shed the call shortly before its deadline: %w", context.DeadlineExceeded)
@@ -31,11 +31,14 @@ func (b Budget) timeout() time.Duration { return b.Deadline.Sub(b.Arrival) }
 // call arrived, so its cancellation can come before the deadline.
 func (b Budget) IsNearlyOver(now time.Time) bool { return b.Deadline.Sub(now) <= b.timeout()/8 }
 
-// An overload is what the wasted calls of a mailbox have shown. It ends when the mailbox is empty.
+// An overload is what the calls in a long queue have shown. It ends when the mailbox is empty.
 type overload struct {
-	timeout time.Duration // their longest timeout
-	need    time.Duration // their longest run time, plus a quarter
-	until   time.Time     // the end for a mailbox that is never empty
+	mean time.Duration // moving average of their run times
+	runs int           // how many it covers, up to meanRuns
+
+	timeout time.Duration // the longest timeout of the wasted calls
+	need    time.Duration // their longest run time plus a quarter, but no more than is ample
+	until   time.Time     // when shedding ends if the mailbox is never empty; zero until a call is wasted
 }
 
 const (
@@ -43,24 +46,42 @@ const (
 	overloadTimeouts = 10
 	// lookBack is how many of the newest entries ShouldShed examines.
 	lookBack = 32
+	// meanRuns is about how many calls the mean run time covers.
+	meanRuns = 32
+	// ampleRuns is how many mean run times are ample for a call.
+	ampleRuns = 5
 )
 
-// NoteWasted records that a call, whose turn came at began, was still running when its caller timed out.
-func (m *Mailbox) NoteWasted(b Budget, began, now time.Time) {
+// NoteRun records a call whose turn came at began, and whose method has just returned. isCanceled says that its context is done.
+func (m *Mailbox) NoteRun(b Budget, began time.Time, isCanceled bool) {
 	timeout := b.timeout()
-	if began.Sub(b.Arrival) < timeout/3 { // The method is to blame, not the queue. It may be a long poll.
+	if began.Sub(b.Arrival) < timeout/3 { // The queue is too short to waste calls.
 		return
 	}
+	now := time.Now()
 	m.messages.mu.Lock()
 	defer m.messages.mu.Unlock()
 	if !m.isRunning {
 		return
 	}
-	if m.overload == nil || now.After(m.overload.until) {
-		m.overload = new(overload)
+	ran := min(now.Sub(began), timeout/3*2)
+	if m.overload == nil {
+		m.overload = &overload{mean: ran}
 	}
-	o, ran := m.overload, min(now.Sub(began), timeout/3*2)
-	o.timeout, o.need = max(o.timeout, timeout), max(o.need, ran+ran/4)
+	o := m.overload
+	ample := ampleRuns * o.mean
+	o.runs = min(o.runs+1, meanRuns)
+	o.mean += (ran - o.mean) / time.Duration(o.runs)
+	if !isCanceled || !b.IsNearlyOver(now) {
+		return
+	}
+	if min(ran, b.Deadline.Sub(began)) > ample { // The method is to blame, not the queue. It may be a long poll.
+		return
+	}
+	if now.After(o.until) {
+		o.timeout, o.need = 0, 0
+	}
+	o.timeout, o.need = max(o.timeout, timeout), max(o.need, min(ran+ran/4, ample))
 	o.until = now.Add(overloadTimeouts * timeout)
 }
 

@@ -38,8 +38,6 @@ func (m *Incoming) runOrShed(b mailbox.Budget, now time.Duration) error {
 		return mailbox.ErrShed
 	}
 	err := m.at().run(m, m)
-	if m.ending != tailCalled && m.Err() != nil && b.IsNearlyOver(time.Now()) {
-		box.NoteWasted(b, began, time.Now())
-	}
+	box.NoteRun(b, began, m.ending != tailCalled && m.Err() != nil)
 	return err
 }
