@@ -159,6 +159,29 @@ func TestNotRunIsNotPassedOn(t *testing.T) {
 	})
 }
 
+// TestResolveTellsWhetherItsCallRan calls methods that return only a reference, so their callers get errors from Resolve.
+func TestResolveTellsWhetherItsCallRan(t *testing.T) {
+	simulateRefusals(t, func(r *refusalTest) {
+		ctx := r.Context()
+		r.check(vatwork.Publish(ctx, r.host, "full", r.full))
+		for _, at := range []*vatwork.Node{r.host, r.middle} {
+			full := party.CapBla(r.pass(r.full, r.host, at))
+			r.want("a refused call of "+at.Name(), full.Bar(ctx, "").Resolve(ctx), true)
+			found := party.CapBla(vatwork.Find[greeting.Greeter](at, "full"))
+			r.want("a refused call by name of "+at.Name(), found.Bar(ctx, "").Resolve(ctx), true)
+			for name, method := range map[string]func(context.Context, string) (party.CapBar, error){
+				"returned": func(ctx context.Context, _ string) (party.CapBar, error) { return full.Bar(ctx, ""), nil },
+				"tail":     func(ctx context.Context, _ string) (party.CapBar, error) { return full.Bar(vat.Tail(ctx), ""), nil },
+			} {
+				for _, caller := range []*vatwork.Node{r.host, r.middle, r.front} {
+					bla := party.CapBla(r.pass(greeting.Greeter(party.CapBlaFunc(method)), at, caller))
+					r.want(fmt.Sprintf("%s at %s, called by %s", name, at.Name(), caller.Name()), bla.Bar(ctx, "").Resolve(ctx), false)
+				}
+			}
+		}
+	})
+}
+
 // TestMethodsOwnTimeout returns the error of a nested call that has timed out, to callers without a deadline.
 func TestMethodsOwnTimeout(t *testing.T) {
 	simulateRefusals(t, func(r *refusalTest) {

@@ -89,6 +89,9 @@ func (w *waiter) check() {
 	if b, ok := end.(*graph.Broken); ok {
 		err = fault.ErrorOf(b.Err)
 	}
+	if promise, ok := w.of.destination().(*graph.Reference); ok && !promise.IsRefused {
+		err = fault.MayHaveRun(err) // A method may have run, and returned the result of a refused call.
+	}
 	w.done <- err
 }
 

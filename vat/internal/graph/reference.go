@@ -24,6 +24,9 @@ type Reference struct {
 	// eager is true if a contact is picked up at once: see PickUpEagerly.
 	eager bool
 
+	// IsRefused is true if the call that should have returned r never began. The layer above sets it.
+	IsRefused bool
+
 	origin any // see Graph.OriginOf
 
 	watchers []Watcher // until Fixed

@@ -19,9 +19,12 @@ func Refusing(reason string) *Exception {
 	return e
 }
 
+// IsNotRun reports whether e has the code NotRun.
+func (e *Exception) IsNotRun() bool { return slices.Contains(e.Details, notRun) }
+
 // BeforeRun returns e as the outcome of a call that has not reached its object.
 func (e *Exception) BeforeRun() *Exception {
-	if slices.Contains(e.Details, notRun) {
+	if e.IsNotRun() {
 		return e
 	}
 	unrun := *e
@@ -33,7 +36,7 @@ func (e *Exception) BeforeRun() *Exception {
 // AfterRun returns e as the outcome of a method that has run. The code NotRun is removed, because it was about a call
 // that the method made.
 func (e *Exception) AfterRun() *Exception {
-	if !slices.Contains(e.Details, notRun) {
+	if !e.IsNotRun() {
 		return e
 	}
 	ran := *e
@@ -47,7 +50,7 @@ func (e *Exception) AfterRun() *Exception {
 // ForOlderPeer returns e for a peer that knows NotRun only for the type Disconnected. Its methods and tail calls might pass
 // the code on although they have run. It doesn't know Timeout either, so a call that was shed is Overloaded there.
 func (e *Exception) ForOlderPeer() *Exception {
-	if e.Type == Disconnected || !slices.Contains(e.Details, notRun) {
+	if e.Type == Disconnected || !e.IsNotRun() {
 		return e
 	}
 	older := e.AfterRun()

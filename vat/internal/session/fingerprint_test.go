@@ -10,6 +10,7 @@ import (
 	"unsafe"
 
 	"github.com/vatwork/vatwork/internal/limit/budget"
+	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/session/provision"
 )
@@ -23,6 +24,7 @@ var ignoredFields = map[reflect.Type][]string{
 	reflect.TypeFor[Core]():            {"cfg", "turn", "work", "exceeded", "handoffs", "proxied"},
 	reflect.TypeFor[Session]():         {"callsSent", "callsReceived"},
 	reflect.TypeFor[rpc.Exception]():   {"Reason", "Details", "Cause"},
+	reflect.TypeFor[graph.Reference](): {"IsRefused"},
 	reflect.TypeFor[provision.Table](): {"spare"},
 	reflect.TypeFor[outbox]():          {"turn", "committed"},
 	reflect.TypeFor[introductions]():   {"spare"},

@@ -31,6 +31,9 @@ func (r *Response) setFailure(e *rpc.Exception) {
 		e = e.AfterRun()
 	}
 	r.failure = e
+	for _, p := range r.parts {
+		p.ref.IsRefused = e.IsNotRun()
+	}
 }
 
 // isTailCall reports whether the results of a peer's Call may go to the caller of a method that has run. The results of a
