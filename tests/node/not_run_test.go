@@ -199,3 +199,15 @@ func TestMethodsOwnTimeout(t *testing.T) {
 		}
 	})
 }
+
+// TestRefusedReferenceKeepsItsError returns the reference from a refused call, from an object outside of that call's vat.
+func TestRefusedReferenceKeepsItsError(t *testing.T) {
+	simulateRefusals(t, func(r *refusalTest) {
+		bla := party.CapBlaFunc(func(ctx context.Context, _ string) (party.CapBar, error) {
+			return party.CapBla(r.full).Bar(ctx, ""), nil
+		})
+		if err := bla.Bar(r.Context(), "").Resolve(r.Context()); !exc.IsType(err, exc.Overloaded) {
+			r.Errorf("Resolve = %v, want overloaded", err)
+		}
+	})
+}

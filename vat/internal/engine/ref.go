@@ -358,7 +358,7 @@ func (r *Ref) Offered(e *Engine) graph.Destination {
 // localize replaces references that lead through another vat of this program with references that lead through e.
 func localize(e *Engine, refs []*Ref) {
 	for i, r := range refs {
-		if from := r.e.Load(); from != nil && from != e && r.own == nil {
+		if from := r.e.Load(); from != nil && from != e && r.own == nil && r.err == nil {
 			refs[i] = convert(from, e, r)
 		}
 	}
