@@ -32,6 +32,7 @@ import (
 // Internal packages do the work: session has the protocol, peers connects it to the network, and
 // engine and gocapnp to local code.
 type Vat struct {
+	//lint:ignore U1000 Package parts reaches it through an unexported method.
 	partsHolder
 
 	network transport.Network

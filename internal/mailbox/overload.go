@@ -1,8 +1,6 @@
 package mailbox
 
 import (
-	"context"
-	"fmt"
 	"time"
 )
 
@@ -12,9 +10,6 @@ import (
 // such call proves the overload, and shows how much time a call needs. From then on, a call whose turn comes with less time
 // left is shed, if newer entries can use that turn. The others keep their order. Nothing is shed before a call has been wasted,
 // so a burst that fits its deadlines loses no call. A call that times out although it had ample time proves nothing.
-
-// ErrShed is the error of a call that was shed. Its caller was about to time out, and sees no new kind of error.
-var ErrShed = fmt.Errorf("the receiver is overloaded, and shed the call shortly before its deadline: %w", context.DeadlineExceeded)
 
 // A Budget is the time that a call has, from its arrival in the mailbox to its deadline.
 type Budget struct{ Arrival, Deadline time.Time }

@@ -3,6 +3,7 @@ package meter
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"math"
 	"slices"
@@ -12,8 +13,6 @@ import (
 	"capnproto.org/go/capnp/v3/exc"
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/trace"
-
-	"github.com/vatwork/vatwork/internal/mailbox"
 )
 
 const ms = time.Millisecond
@@ -32,6 +31,9 @@ func Bounds() (all []float64) {
 	return all
 }
 
+// ErrShed is the error of a call that was shed. Its caller was about to time out, and sees no new kind of error.
+var ErrShed = fmt.Errorf("the receiver is overloaded, and shed the call shortly before its deadline: %w", context.DeadlineExceeded)
+
 // errorTypes has the values of the attribute error.type.
 var errorTypes = [...]string{"", "timeout", "canceled", "shed", "overloaded", "disconnected", "unimplemented", "failed"}
 
@@ -40,7 +42,7 @@ func typeOf(err error) int {
 	switch {
 	case err == nil:
 		return 0
-	case err == mailbox.ErrShed: // Only its mailbox sees it unwrapped. For callers it is a timeout.
+	case err == ErrShed: // Only its mailbox sees it unwrapped. For callers it is a timeout.
 		return 3
 	case errors.Is(err, context.DeadlineExceeded):
 		return 1

@@ -3,6 +3,7 @@ package engine
 import (
 	"time"
 
+	"github.com/vatwork/vatwork/internal/capability/meter"
 	"github.com/vatwork/vatwork/internal/mailbox"
 )
 
@@ -35,7 +36,7 @@ func (m *Incoming) Budget() (_ mailbox.Budget, ok bool) {
 func (m *Incoming) runOrShed(b mailbox.Budget, now time.Duration) error {
 	box, began := &m.binding.box, m.e.Started().Add(now)
 	if box.ShouldShed(b, began) {
-		return mailbox.ErrShed
+		return meter.ErrShed
 	}
 	err := m.at().run(m, m)
 	box.NoteRun(b, began, m.ending != tailCalled && m.Err() != nil)
