@@ -52,7 +52,7 @@ type Database struct {
 
 	ownLog     *slog.Logger                // Options.Logger
 	nodeLog    atomic.Pointer[slog.Logger] // see LogTo
-	statements sync.Map                    // of *function: string; see findFunctions
+	statements *sync.Map                   // of *function: string; see findFunctions
 }
 
 // New returns a Database that uses the given pool. It does not connect yet. The caller owns the pool, and can close it
@@ -60,6 +60,7 @@ type Database struct {
 // by default a pool keeps only two idle connections, and opening one takes longer than a statement.
 func New(pool *sql.DB, o Options) *Database {
 	d := &Database{
+		statements:      new(sync.Map),
 		allowFsyncOff:   o.AllowFsyncOff,
 		snapshotReplica: o.SnapshotReplica,
 		store:           cmp.Or(o.Store, "saved"),
