@@ -111,7 +111,8 @@ func (s *Simulation) latest(name string) *process {
 // returns when the setup from Deploy has succeeded. If that takes more than ten minutes, the test fails.
 func (s *Simulation) Restart(name string) {
 	s.t.Helper()
-	s.latest(name)
+	called := s.latest(name)
+	hadCrashed := called.machine.HasCrashed()
 	all := s.allPrograms()
 	prog := all[slices.IndexFunc(all, func(p *program) bool { return p.name == name })]
 	select {
@@ -120,7 +121,11 @@ func (s *Simulation) Restart(name string) {
 	case <-s.t.Context().Done():
 		return
 	}
-	s.stop(s.latest(name))
+	latest := s.latest(name)
+	if hadCrashed && latest != called && latest.isRunning() { // A concurrent restart has replaced the crashed run.
+		return
+	}
+	s.stop(latest)
 	s.revive(prog)
 }
 
