@@ -22,7 +22,7 @@ type Credit struct {
 	used      Amount
 	line      *waiter // the first one, in a ring; nil if nobody waits. Those with a grant come first.
 	grants    *grants // nil unless a sender has a higher limit
-	progress  uint32  // changes whenever the receiver begins or finishes something
+	progress  uint32  // see Progress
 	hasGrants atomic.Bool
 }
 
@@ -58,7 +58,7 @@ func (c *Credit) Usage() (used, limit Amount) {
 	return c.used, c.limit
 }
 
-// Progress returns a number that changes whenever the receiver makes progress.
+// Progress returns a number that changes whenever the receiver finishes a message.
 func (c *Credit) Progress() uint32 {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -217,7 +217,6 @@ func (m *Mailbox) Next() *Entry {
 		}
 		m.queued--
 		m.begun++
-		m.messages.progress++
 		x.place, m.current = current, x
 	} else {
 		m.overload = nil

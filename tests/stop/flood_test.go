@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/examples/api/ticker"
 	"github.com/vatwork/vatwork/nodetest"
 	"github.com/vatwork/vatwork/vat"
@@ -124,6 +125,48 @@ func TestAcceptedCallWaitsBehindNewWork(t *testing.T) {
 				s.closeWithin(4*time.Second, one)
 				s.must(<-order)
 			})
+		})
+	}
+}
+
+type updateFunc func(context.Context, uint32) error
+
+func (f updateFunc) Update(ctx context.Context, n uint32) error { return f(ctx, n) }
+
+// TestCycleWithBusyReceiver fills a mailbox with messages whose methods call their sender, which waits for room. Other calls
+// keep beginning at the receiver, but free no room, so they must not hide the cycle.
+func TestCycleWithBusyReceiver(t *testing.T) {
+	for _, place := range []string{"one", "two"} {
+		simulateStop(t, func(s stopTest) {
+			one := s.Start("one")
+			s.Start("two")
+			host := s.Node(place)
+			worker, back := vatwork.Find[ticker.Subscriber](one, "worker"), vatwork.Find[ticker.Subscriber](host, "sender")
+			work := updateFunc(func(ctx context.Context, isJob uint32) error {
+				if isJob == 0 {
+					return nil
+				}
+				vat.Go(ctx)
+				time.Sleep(2 * time.Second)
+				return back.Update(ctx, 0)
+			})
+			x, err := vat.Spawn[ticker.Subscriber](host.Vat(), ticker.SubscriberMethods, func() ticker.SubscriberServer { return work },
+				vat.Admitting(actors.Admission{Calls: 4}))
+			s.must(errors.Join(err, vatwork.Publish(s.Context(), host, "worker", x)))
+			s.must(vatwork.Publish(s.Context(), one, "sender", ticker.SubscriberFunc(func(ctx context.Context, jobs uint32) (err error) {
+				for ; jobs > 0 && err == nil; jobs-- {
+					time.Sleep(10 * time.Millisecond)
+					err = worker.Update(vat.OneWay(ctx), 1)
+				}
+				return err
+			})))
+			end := s.steadily(1, func(ctx context.Context, _ int) error { time.Sleep(20 * time.Millisecond); return x.Update(ctx, 0) })
+			defer end()
+			ctx, cancel := context.WithTimeout(s.Context(), time.Minute)
+			defer cancel()
+			if err := back.Update(ctx, 100); err != nil {
+				s.Errorf("with the receiver on node %s: %v", place, err)
+			}
 		})
 	}
 }

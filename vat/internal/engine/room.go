@@ -76,16 +76,21 @@ func (w *roomWait) credit() *mailbox.Credit {
 }
 
 // progress returns a number that changes when the receiver is known to have made progress.
-func (w *roomWait) progress() (n uint32) {
+func (w *roomWait) progress() uint32 {
+	if w.local != nil {
+		return w.finished() + w.local.box.Counts().Begun
+	}
+	return w.finished() + w.lane.Begun()
+}
+
+// finished is like progress, but counts only what frees room. Calls can keep beginning while all messages are in a cycle.
+func (w *roomWait) finished() (n uint32) {
 	if w.window != nil {
 		_, n = w.window.Progress()
 	} else if w.trunk != nil {
 		_, n = w.trunk.Progress()
 	}
-	if w.local != nil {
-		return n + w.local.box.Credit().Progress()
-	}
-	return n + w.lane.Credit.Progress() + w.lane.Begun()
+	return n + w.credit().Progress()
 }
 
 // askAfter is how long a sender waits before it asks a remote receiver about its progress.
@@ -129,12 +134,19 @@ func (w *roomWait) patience(search *cycleSearch, holdsUp bool, seen uint32) mail
 		seen = w.progress()
 		return seen != before
 	}
+	finished, finishedAt := w.finished(), time.Now()
 	look := func(idle time.Duration) error {
 		if w.mayMove() && w.to.hasLeft(w.e, w.lane, w.trunk) {
 			return errRerouted
 		}
 		if idle == 0 && observer != nil {
 			observer.Advanced()
+		}
+		if now := w.finished(); now != finished {
+			finished, finishedAt = now, time.Now()
+		}
+		if full := time.Since(finishedAt); full >= askAfter {
+			idle = max(idle, full)
 		}
 		return search.look(idle)
 	}
