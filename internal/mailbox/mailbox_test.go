@@ -28,10 +28,10 @@ func put(t *testing.T, m *Mailbox, k Kind) *Entry {
 }
 
 func awaiter(ctx context.Context, m *Mailbox, mayStall bool) Awaiter {
-	seen := m.Credit().Progress()
+	seen := m.Credit().Progress() + m.Counts().Begun
 	p := Patience{MayStall: mayStall, HasAdvanced: func(time.Duration) bool {
 		before := seen
-		seen = m.Credit().Progress()
+		seen = m.Credit().Progress() + m.Counts().Begun
 		return seen != before
 	}}
 	return func(ready <-chan struct{}) error { return p.Await(ctx, ready) }
