@@ -55,7 +55,7 @@ func (c *caller) promiseFor(x api.Receiver, delay time.Duration) (_ api.Receiver
 // upload sends the one-way messages 1 to last of a sequence, with size bytes each.
 func (c *caller) upload(ctx context.Context, to api.Receiver, sequence string, last uint32, size int) {
 	for number := uint32(1); number <= last; number++ {
-		if to.Store(vat.OneWay(ctx), sequence, number, padding[:size]) == nil {
+		if api.Depot(to).Store(vat.OneWay(ctx), sequence, number, padding[:size]) == nil {
 			c.accept(c.name, message{sequence, number})
 		}
 	}
@@ -90,7 +90,7 @@ func (c *caller) mixed(ctx context.Context, r *rand.Rand) error {
 	return inParallel(r, 3, func(_ int, r *rand.Rand) error {
 		to, kind := child, "mixed"
 		if r.IntN(3) == 0 {
-			narrowed, grant, err := vat.Narrow(ctx, v, to, vat.Only(api.ReceiverMethods))
+			narrowed, grant, err := vat.Narrow(ctx, v, to, vat.Only(api.DepotMethods))
 			if err != nil {
 				return err
 			}
@@ -149,11 +149,11 @@ func (c *caller) cycle(ctx context.Context, _ *rand.Rand) error {
 		self := vat.Self[api.Receiver](ctx)
 		defer self.Release()
 		for number := uint32(1); number <= jobs && err == nil; number++ {
-			err = worker.Echo(vat.OneWay(ctx), self, sequence, number, padding[:size])
+			err = api.Depot(worker).Echo(vat.OneWay(ctx), self, sequence, number, padding[:size])
 		}
 		return c.checkSend(err)
 	}
-	x, err := vat.Spawn[api.Receiver](c.at.Vat(), api.ReceiverMethods, func() api.ReceiverServer {
+	x, err := vat.Spawn[api.Receiver](c.at.Vat(), api.DepotMethods, func() api.DepotServer {
 		return coordinator{&receiver{host: &host{ledger: c.ledger, run: c.name}}, sendJobs}
 	}, vat.Admitting(actors.Admission{Calls: deskMailbox}))
 	if err != nil {

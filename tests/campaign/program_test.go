@@ -54,7 +54,7 @@ func (r *receiver) Store(ctx context.Context, sequence string, number uint32, _ 
 
 func (r *receiver) Echo(ctx context.Context, to api.Receiver, sequence string, number uint32, data []byte) error {
 	defer to.Release()
-	return r.checkSend(to.Store(vat.OneWay(ctx), unordered+sequence, number, data)) // Each job has its own reference.
+	return r.checkSend(api.Depot(to).Store(vat.OneWay(ctx), unordered+sequence, number, data)) // Each job has its own reference.
 }
 
 func (r *receiver) Shutdown() {
@@ -74,7 +74,7 @@ type service struct {
 
 func (h *host) newService(_ context.Context, self vat.Actor) (_ api.ServiceServer, err error) {
 	s := &service{receiver: &receiver{host: h, work: time.Millisecond}, self: self}
-	s.pool, err = vat.SpawnPool[api.Receiver](self, 3, api.ReceiverMethods, func(context.Context, vat.Actor) (api.ReceiverServer, error) {
+	s.pool, err = vat.SpawnPool[api.Receiver](self, 3, api.DepotMethods, func(context.Context, vat.Actor) (api.DepotServer, error) {
 		return &receiver{host: h, work: 20 * time.Millisecond}, nil
 	})
 	if err != nil {
@@ -95,7 +95,7 @@ func (h *host) newService(_ context.Context, self vat.Actor) (_ api.ServiceServe
 const childMailbox = 32
 
 func (s *service) Child(context.Context) (api.Receiver, error) {
-	return vat.SpawnActor[api.Receiver](s.self, api.ReceiverMethods, func(context.Context, vat.Actor) (api.ReceiverServer, error) {
+	return vat.SpawnActor[api.Receiver](s.self, api.DepotMethods, func(context.Context, vat.Actor) (api.DepotServer, error) {
 		child := &receiver{host: s.host, work: time.Millisecond}
 		s.locked(func() { s.actors[child] = true })
 		return child, nil
@@ -175,7 +175,7 @@ func (c *campaign) serve(ctx context.Context, node *vatwork.Node) error {
 		return err
 	}
 	defer s.Release()
-	sinks := saved.KindOf("sink", api.ReceiverMethods, func(context.Context, api.JournalState) (api.ReceiverServer, error) {
+	sinks := saved.KindOf("sink", api.DepotMethods, func(context.Context, api.JournalState) (api.DepotServer, error) {
 		return &receiver{host: h, work: 5 * time.Millisecond}, nil
 	})
 	_, err = saved.Serve(ctx, node, saved.ServeOptions{Shared: c.sim.Database(node), Idle: 3 * time.Second}, journals, sinks)

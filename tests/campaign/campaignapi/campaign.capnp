@@ -5,13 +5,18 @@ interface Receiver {
   call @0 (sequence :Text, number :UInt32) -> (number :UInt32);
   tell @1 (sequence :Text, number :UInt32) -> ();
   item @2 (sequence :Text, number :UInt32) -> stream;
-  store @3 (sequence :Text, number :UInt32, data :Data) -> ();
+}
 
-  echo @4 (to :Receiver, sequence :Text, number :UInt32, data :Data) -> ();
+interface Depot extends(Receiver) {
+  # Every receiver but a Service also takes large messages.
+
+  store @0 (sequence :Text, number :UInt32, data :Data) -> ();
+
+  echo @1 (to :Receiver, sequence :Text, number :UInt32, data :Data) -> ();
   # Sends the data back with a one-way message.
 }
 
-interface Desk extends(Receiver) {
+interface Desk extends(Depot) {
   # A slow actor with a small mailbox, whose name moves.
 
   host @0 () -> (node :Text);

@@ -38,34 +38,11 @@ func (x Receiver) Item(ctx context.Context, sequence string, number uint32) erro
 	return c.Stream()
 }
 
-func (x Receiver) Store(ctx context.Context, sequence string, number uint32, data []byte) error {
-	c := ref.Begin(ctx, x.Ref, &receiver_store, capnp.ObjectSize{DataSize: 8, PointerCount: 2}, len(sequence)+len(data))
-	p := c.Params()
-	p.SetText(0, sequence)
-	p.SetUint32(0, number)
-	p.SetData(1, data)
-	return ref.Run(c)
-}
-
-// Sends the data back with a one-way message.
-func (x Receiver) Echo(ctx context.Context, to Receiver, sequence string, number uint32, data []byte) error {
-	c := ref.Begin(ctx, x.Ref, &receiver_echo, capnp.ObjectSize{DataSize: 8, PointerCount: 3}, len(sequence)+len(data))
-	p := c.Params()
-	p.SetRef(0, to.Ref)
-	p.SetText(1, sequence)
-	p.SetUint32(0, number)
-	p.SetData(2, data)
-	return ref.Run(c)
-}
-
-// ReceiverServer has the methods of an object. It must not keep the data that it gets, as with io.Writer.
+// ReceiverServer has the methods of an object.
 type ReceiverServer interface {
 	Call(ctx context.Context, sequence string, number uint32) (numberResult uint32, err error)
 	Tell(ctx context.Context, sequence string, number uint32) error
 	Item(ctx context.Context, sequence string, number uint32) error
-	Store(ctx context.Context, sequence string, number uint32, data []byte) error
-	// Sends the data back with a one-way message.
-	Echo(ctx context.Context, to Receiver, sequence string, number uint32, data []byte) error
 }
 
 // NewReceiver returns a reference to a new object, which runs its calls one at a time.
@@ -109,7 +86,62 @@ func ReceiverMethods(all []ref.Method, s ReceiverServer) []ref.Method {
 			}
 			return s.Item(ctx, sequence, number)
 		}),
-		ref.Handle(&receiver_store, func(ctx context.Context, c *ref.Incoming) error {
+	)
+}
+
+// Every receiver but a Service also takes large messages.
+type Depot struct{ ref.Ref }
+
+func (x Depot) Store(ctx context.Context, sequence string, number uint32, data []byte) error {
+	c := ref.Begin(ctx, x.Ref, &depot_store, capnp.ObjectSize{DataSize: 8, PointerCount: 2}, len(sequence)+len(data))
+	p := c.Params()
+	p.SetText(0, sequence)
+	p.SetUint32(0, number)
+	p.SetData(1, data)
+	return ref.Run(c)
+}
+
+// Sends the data back with a one-way message.
+func (x Depot) Echo(ctx context.Context, to Receiver, sequence string, number uint32, data []byte) error {
+	c := ref.Begin(ctx, x.Ref, &depot_echo, capnp.ObjectSize{DataSize: 8, PointerCount: 3}, len(sequence)+len(data))
+	p := c.Params()
+	p.SetRef(0, to.Ref)
+	p.SetText(1, sequence)
+	p.SetUint32(0, number)
+	p.SetData(2, data)
+	return ref.Run(c)
+}
+
+func (x Depot) Call(ctx context.Context, sequence string, number uint32) (numberResult uint32, err error) {
+	return Receiver(x).Call(ctx, sequence, number)
+}
+
+func (x Depot) Tell(ctx context.Context, sequence string, number uint32) error {
+	return Receiver(x).Tell(ctx, sequence, number)
+}
+
+func (x Depot) Item(ctx context.Context, sequence string, number uint32) error {
+	return Receiver(x).Item(ctx, sequence, number)
+}
+
+// DepotServer has the methods of an object. It must not keep the data that it gets, as with io.Writer.
+type DepotServer interface {
+	ReceiverServer
+	Store(ctx context.Context, sequence string, number uint32, data []byte) error
+	// Sends the data back with a one-way message.
+	Echo(ctx context.Context, to Receiver, sequence string, number uint32, data []byte) error
+}
+
+// NewDepot returns a reference to a new object, which runs its calls one at a time.
+func NewDepot(s DepotServer) Depot {
+	return Depot{Ref: ref.New(DepotMethods(nil, s), s)}
+}
+
+// DepotMethods adds the methods of s, for vat.Spawn and saved.KindOf.
+func DepotMethods(all []ref.Method, s DepotServer) []ref.Method {
+	all = ReceiverMethods(all, s)
+	return append(all,
+		ref.Handle(&depot_store, func(ctx context.Context, c *ref.Incoming) error {
 			p := c.Params()
 			sequence := p.Text(0)
 			number := p.Uint32(0)
@@ -119,7 +151,7 @@ func ReceiverMethods(all []ref.Method, s ReceiverServer) []ref.Method {
 			}
 			return s.Store(ctx, sequence, number, data)
 		}),
-		ref.Handle(&receiver_echo, func(ctx context.Context, c *ref.Incoming) error {
+		ref.Handle(&depot_echo, func(ctx context.Context, c *ref.Incoming) error {
 			p := c.Params()
 			to := Receiver{Ref: p.Ref(0)}
 			sequence := p.Text(1)
@@ -149,6 +181,15 @@ func (x Desk) Subscribe(ctx context.Context, listener Listener) error {
 	return ref.Run(c)
 }
 
+func (x Desk) Store(ctx context.Context, sequence string, number uint32, data []byte) error {
+	return Depot(x).Store(ctx, sequence, number, data)
+}
+
+// Sends the data back with a one-way message.
+func (x Desk) Echo(ctx context.Context, to Receiver, sequence string, number uint32, data []byte) error {
+	return Depot(x).Echo(ctx, to, sequence, number, data)
+}
+
 func (x Desk) Call(ctx context.Context, sequence string, number uint32) (numberResult uint32, err error) {
 	return Receiver(x).Call(ctx, sequence, number)
 }
@@ -161,18 +202,9 @@ func (x Desk) Item(ctx context.Context, sequence string, number uint32) error {
 	return Receiver(x).Item(ctx, sequence, number)
 }
 
-func (x Desk) Store(ctx context.Context, sequence string, number uint32, data []byte) error {
-	return Receiver(x).Store(ctx, sequence, number, data)
-}
-
-// Sends the data back with a one-way message.
-func (x Desk) Echo(ctx context.Context, to Receiver, sequence string, number uint32, data []byte) error {
-	return Receiver(x).Echo(ctx, to, sequence, number, data)
-}
-
 // DeskServer has the methods of an object.
 type DeskServer interface {
-	ReceiverServer
+	DepotServer
 	Host(ctx context.Context) (node string, err error)
 	Subscribe(ctx context.Context, listener Listener) error
 }
@@ -184,7 +216,7 @@ func NewDesk(s DeskServer) Desk {
 
 // DeskMethods adds the methods of s, for vat.Spawn and saved.KindOf.
 func DeskMethods(all []ref.Method, s DeskServer) []ref.Method {
-	all = ReceiverMethods(all, s)
+	all = DepotMethods(all, s)
 	return append(all,
 		ref.Handle(&desk_host, func(ctx context.Context, c *ref.Incoming) error {
 			node, err := s.Host(ctx)
@@ -266,15 +298,6 @@ func (x Service) Tell(ctx context.Context, sequence string, number uint32) error
 
 func (x Service) Item(ctx context.Context, sequence string, number uint32) error {
 	return Receiver(x).Item(ctx, sequence, number)
-}
-
-func (x Service) Store(ctx context.Context, sequence string, number uint32, data []byte) error {
-	return Receiver(x).Store(ctx, sequence, number, data)
-}
-
-// Sends the data back with a one-way message.
-func (x Service) Echo(ctx context.Context, to Receiver, sequence string, number uint32, data []byte) error {
-	return Receiver(x).Echo(ctx, to, sequence, number, data)
 }
 
 // ServiceServer has the methods of an object.
@@ -517,8 +540,8 @@ var (
 	receiver_call     = capnp.Method{InterfaceID: 0x925ccc8555e530ca, MethodID: 0, InterfaceName: "campaign.capnp:Receiver", MethodName: "call"}
 	receiver_tell     = capnp.Method{InterfaceID: 0x925ccc8555e530ca, MethodID: 1, InterfaceName: "campaign.capnp:Receiver", MethodName: "tell"}
 	receiver_item     = capnp.Method{InterfaceID: 0x925ccc8555e530ca, MethodID: 2, InterfaceName: "campaign.capnp:Receiver", MethodName: "item"}
-	receiver_store    = capnp.Method{InterfaceID: 0x925ccc8555e530ca, MethodID: 3, InterfaceName: "campaign.capnp:Receiver", MethodName: "store"}
-	receiver_echo     = capnp.Method{InterfaceID: 0x925ccc8555e530ca, MethodID: 4, InterfaceName: "campaign.capnp:Receiver", MethodName: "echo"}
+	depot_store       = capnp.Method{InterfaceID: 0xb5d462d346773515, MethodID: 0, InterfaceName: "campaign.capnp:Depot", MethodName: "store"}
+	depot_echo        = capnp.Method{InterfaceID: 0xb5d462d346773515, MethodID: 1, InterfaceName: "campaign.capnp:Depot", MethodName: "echo"}
 	desk_host         = capnp.Method{InterfaceID: 0xf89376001d54ee1e, MethodID: 0, InterfaceName: "campaign.capnp:Desk", MethodName: "host"}
 	desk_subscribe    = capnp.Method{InterfaceID: 0xf89376001d54ee1e, MethodID: 1, InterfaceName: "campaign.capnp:Desk", MethodName: "subscribe"}
 	service_child     = capnp.Method{InterfaceID: 0x91b49a43433a77e0, MethodID: 0, InterfaceName: "campaign.capnp:Service", MethodName: "child"}
@@ -539,30 +562,31 @@ func RegisterSchema(to *schemas.Registry) {
 }
 
 const capnp_schema = `
-eNq8WH1wFOUZf5/dO/YuueTuzSaKVpqBCVXTEiEUR9LiHQhaM9DJJuBIB4culxdzsvfB7YYIA6XUCTg6aIECjdOOI2OqtZU2jv0YhWmLVDoCHXEGW6ZflCna
-6VBqbK11LF7neffe3b1ccskeHf/KTfZ5fs/3x/vMPTotEZhX11xPJO3p4LRCU98Xzx36yegrBMJEUvuVLWpYGSBy4bW5F1cNnlqzl9Co7BIRUBeHjqkpRSFk
-PlPuAnVOSCGkEH9q9icWhq+8QLTpAIQEAb//IjQLCKgLQgMECmt/+qMnzcOnvlqkCCBBONyKBEdDcQKF7lu/9OO6m04cL4HYE+YQwTBCPNYQe8H65TtXCJ0u
-EIYQIVDI3j7ydm1/9KES3pk1nHc/5/3WgQ+Co+vafyMoJKS4WMPlz6j5AYHCyjfeO9l74cCQB320ph3RN9Sukb9f9+nTglfm32o5+t9r3iZQaDwbYu++BS96
-eD+oRc3+8cnLK2ds2vefsU7UI4fU92oVQtTR2l3qssi1hBSUne8M5ZuOXCC0UYDoEQkVONHTc+fqU7fut7/Y1g1HalD+6gj6bvu3Hxlc8Ozwu16C0Qg37ikk
-eH/f88b6FctedpGvRLhp5wc67rjjiRf3lEW5rv4l9UqEGxLZBepoHWp48vbugcNLjIcJvVbg1NXPQpzWx//820d+ePkZ+4utwKp6rkC4HjW84blvNl+zq+Os
-h/W++uuR9cNHYwcHzVNf87IO13PnruasTfcc+8609qG3vASj9UuQYJgT7G1auHPpnvMHvQSLop1IMMoJogdf/9mNf7x0gmjXusEPx9qRYnEUg/+9M5f2bvjT
-5RGPek2xDlRv83PfeOPZwAMl0lmMS2+KIfjGP/zuUzNf2T7oYd0Y60TWB7d9/p/zZz3+V8+XbTFu85ZLufUPbT37L8+XwRh35K9eXn38I6Pn6bKAHI0dUwdj
-mDE7Ynep38VfhVfDn1Pv/Mr5/3pr6kqMu26E67Z3/blFD1+6+KYnL4OUV8x9qbV/u/ejjpNlcnbTl9QgRTlAT6ib8Vfhza8fOXPd1n/v8PrgNOXR3UFRjjRy
-T9Ovg1uGiw7mgmY0cP+e5gTTzx26Lnt864ceg2c3cIOPTmtpuWavsd+Lva2BY89sQNYnn1mwf+fh206L4HEKUDnF5gas7cjrr53ZYyRf9aalytP7L6lD2458
-mT5KtCiAayaSqKvUC2qdir/CKsp5v/NGemD37x8bQ8vlqefUY6rGiVeoKNJipmXektQD6Zyeuj9zS1K3f+i5lPO7LannMpDTbgDwdNN5nU5PmNfqqb85Szyx
-v7nTE6Cbl7h20NkPuIrS2Z2FbpZkqU0sTwiJLmXmhu09LL8plWSF5SnTYhn+YXtntj+f0Y1C8W8PiVq6xQqLczmW6WW9hJCCUJrEudo5x8LgZBbmOmwdZJbv
-AtAa5aBnHoBo+3RPK5HooAJuowfRz+lm/JZWQHIaOWRGfj4w/4m1Q1THb6sUkJ0WDqJT07vbiUQXKeC2aBCdmM5DvtlKNKkbRgKiFuN/UhZLJ6DZtLJ5loAo
-S/ZlE9AF4NgfLrGJ5Ynww1TdwPJtKLIl3qXn9bSpheQAIQEgGFRCtJtk0D4rAUAjJjOd10GI9hkZtNskKJhsYz/LJBkhBCJEggiBeKY/vY7lIUQkCBFXTXlc
-mV16XtHTphM7xa/S3czsNyyTaAFH6zrUMCSD1ij51KabmVFEc9SZ5kMdjNfH7UMuc6wPa/0qLXw4GVH1vsEk/rh9w2VeTX7xkmuxlSZaxNF6GWq9VAaty9V6
-BWr9BRm0lRJQCRpBIoRqrYRoy2XQ7p2SKdFe3dKhjkhQV8kuoVY0f3WGiaiTyUR1s2az6shjv3IiH3N8qF9PiLZGBq1PAiqcyNCxvTJoOQlAsn2YRsf2yaBZ
-ElBZagSZELoRHWvIoD0ogWxlgbrTigBQ8n/0Ntf/aiqMA0xWYYKotMImHdXxXAdOUBxiIT7ExEIOYv8WQwXcjRv2PW8Qvlpf100kSpVoX9a0ElAw+9eZyXxq
-HQGWAC3g3QE8SQJF3ZcqzNzgJyVQ0zYUxUtKTpsOZM24FGnTxyRzWdHVimGZ3oHQ6g6EaCbby0RKlIW9FMauDh8VxtmFG93W4dEEMzwigzZdgoLh7jtA3VWq
-mMHjqubF9l3/YxAmrv8ywjH1P4UFy97pgGFqTuepKV5iIB5edAR3oWFMTfHUAvGyokOYtrtxvxJvKRBvJroD03Yz7lfilQTiMUTTS4hEddyvxCsIxGuHrkK+
-FQoEnWcOiFcNXYzyFijNyb6U0ZuAaC6bNRJQYIbJBvpYnpfE9vXZ/ICe7x1bKtH1esqYQsX0xIuLro+iKe7GbVwv0UfLAlZKVcXMKwUYb6dqd0vIdtI4Tbey
-WtUsEAIBw9HS1VzZepuo2FuqFdIdt42fqH0gkQ/TbcxiS6omIiIDmbDMV1+LVETz1WHLIcbrtH7SJFAR2XfzFTDFKhUWlmxuuHUkZNCWe7aOuzvd1U1sHVqH
-u7lVu2BMmBOOgsV8vgobbUeBOakskdbVCCsdaGNS0P9Ai1SEryonS4caL7WJkmy8+VdFr8CWP2lDsomqb0ic34lcRSllLWYKM9q+txSPIAE+pMV5DsQZjlIc
-jEElaqWSG8a/Ozhnm6nHTbC0IarzOqjuBV+KVcWmXgowwaZeRhT1uxHZlyww0NkR7mxxowRxi8S2I9FluBGJ6yOIYyNdiNvSHNyIxHkRxBWRzkS+JiWu8/NY
-ApqNVIaZCYjnWTqF//DGTawjnfHijc1HSyie49psQeMtuN6RhFpMuGqXQfneZ8cgOPU8UXvKZc2UlcpmsD1NlE1lmP6fvgKCx2DCla2UqoqVrRSg0srWIhUT
-AuoJdMnAQ1JfwXgHMup3ZAgEO++c/PBcfDA/WmTQ5rq3kzkd7hWoJGfi6ZRhpMxJg+VIqzqFiggTP4nKCP0/iWyIuNFj6RazW+64/c5gmfutvjKjpVJNeixF
-t5gf+fbtXGa99rmgYkQ63RtcaRVXqiGpRBDrJf8LAAD//z0UXqU=
+eNq8WH1sFMcVn7d79trmznvjtQMkTV2QaYJbHM7UUeyW3EGAFgtXXjtESUVEl/MQX7z3we0aBwQhNOJDiUgKlFJHQhGoNJQWWkdN2ySgNgRCRUgV2iYK/SSo
+btqIUmjaphIhW83sze6e73z2Xqr85ZP3zXu/93sf8+bNfasyFoiEhmqRoB6qqLQa+r98/sBPrr6MoBoJyhFpvdImbUOidWbu6PItZ1fsQlgWXSEEyuyqE8p+
+SUJI2SedVhqqJISs6P5ZN7VXX38WqdMAEKoACaF5362aCQiUm6uGEFgrf/rc08bRs4/kJAJU4GpVMxU4WBVFYPXc/pUfh249fTJPxbpqpuLvTMUTdeFnzVNX
+riM8jWvYXN0MKGCl7xx5Z8qg/Gje2eoadnZjNT3b0Da05NerfvNcgTfJmsNKRQ31Bmq2KWrNVISsd1dcOlN/cc1vkdrA1AlU3ewpdVSdVvMDBNZnrjzy8MpZ
+vdcQbuBQIlNupFCUy9EP1v17+3v8rMi+BWvo2TlT3kFgWaM3rPz+xZsOeM62B+sABf7xyct337x293/HQtwfPKC0BSnESHCbsiVIIUpbrwxnG45dRLieK9kf
+FCiA0729S+47e/se+4tNxahtfzhIid6077EtbYcO/tMrEAmxSLxNBd7ffURf3bX4RVfz/FAr1XxhqOOuu5760c4CDrtqX1Dmh5gjoW2gRGopwlfv7Bk6ulDf
+jvBUrqerdibV0/zk22899sPLz9hfbAB7ahmApbUU4ScOf6vxhm0db3iO7qtl7F57PLx3i3H2a96jo7UszsPsaMM9J75T2Tr8F69ARF5IBUaZwK6G9q2Ldl7Y
+6xXYKHdSgYhMBeS9r//slj9eOo3UqW7wl4ZbqcRmmQb/e+cu7Rr40+URD7zl4Q4Kb93hb/zqUODBPOsHw8z68jBVvuYPv/v0jJc3bfEcHQl30qMPbfzCe/Nm
+PvlXz5fjYebz+kuZ1Y9ueONfni+nwozIX7x438kP9d5vFwTkeviEcipMM+al8BeVv9Ff1ivVn1eWPHzhA28BzseMuqsM267V5+dvvzT6pqe8FmNWXvcnVr57
+74cdrxbYeQ2/oCzG1M4CfFp5nv6y3vz6sXPTN/xns5eDUB2L7kuY2hFG7mn4ZcX6gzmCmaH76xi/oToqMO38genpkxuueRwmdczh45VNTTfs0vd4dR+3dWvs
+6NPPtO3ZevSO13jwmMQChUk8X0cbQfD1M+d26vFXvGmpsPT+c+LAxmNfxY8jVQZw3aQiyh7lotKl0F9LFWrn/c5b8Dd3/P6JMbLMnjK9/oSykwnvUKhJkxim
+cVtcCyQzWuKB1G1xzf6hZRLO75a4lklBRv0UgKfztnd6Gld7q9Mg2po9xRhZ6EmEOZ2eaM1Z6DqFZz/oosazO60eEieJtSSLEGpcRDJpU15EjIFNvSS7NhEn
+1rKEYZIU+7ypMz2YTWm6lfvbi2RTM4m1IJMhqT7ShxCyuB8oyjzJOE5XTOR0psNGIpJsN4AaFCs89wnwawOrzUjAiyVwLwrg9wFup9/mSCA4FwGkRn4+NO+p
+lcN4Bv3WIMlxTddjIJuE/UmYJBmDbgAHeHUeGJJF3IHJ4ifZFmqjKdqtZbWkoVaJAYQCgCjZCKm3iqB+TgCAepqYONKBkPpZEdQ7BLAMsmaQpOIEIQRBJEAQ
+QTQ1mFxFslCFBKhCLkyxqM1uLStpScMhXfILuocYg7ppIDXgoA5RhFUiqPWCTzQ9xJCpNgdOpQ84NEAfN4fM5lgOp/gFzTmcSKh8bmjWftzcMJtjuZlEUbOW
+gmhFV7GK5jMV8NEJR1qRgGfRiuYzE/DRCE+nVRuSGg0znSUxkEm8Px0DNeDtjp6uA9yoTK364ZbBbGFmmro1mTEbdJhdTJldJILa7TLbRZn9kgjq3QJgAepB
+QIh2J6QuE0G9d1J0y32aqUEICRAqwn0+pqyWBKNcl3pII0vKkjZY4opmGUZoWHhyqGGHNu1GhNQVIqj9AmDOG6Fc9omgZgQAwaYtSbnsF0E1BcCiUA8iQngN
+5VIXQX1IANFMA/aEHACj/xfBHLyWNBAq03ennEuYsPuCJ4YTzgFRet4YcIuHT/vAh3scaebFw8d52H1ER2xun96DBIwluT9tmDGwjMFVRjybWIWA5ErImSmK
+lZBEjAF/bBgDLdQU41JMulzUFJVIGj6uVvcoZVHSTcN7QzW7N5ScSvcRngxFouFVQ5s08nNXsuOcRsK98CKhuR0UQZ0mgKW7kxNgdzTL5W5RaF7drAd9BHSu
+hxOYcnqDj65uT4dAaGpOY6nJn3nAX3V4hPb1gzQ1+TsO+LMND9O03UEnNf5QA/4gw5tp2q6TQHSeYMBfWji5EAlYk8B9YgF/SuHl9FyXBBXOGwr4kwkvoPba
+pMZ4f0Lvi4GcSaf1GFhEN8hQP8mykti0Op0d0rJ9Y0tFXq0l9ElcOr3R3Mjso2hyU3YLw8Wv9IKA5UuVMeTlKyg25LW6JWSTVKTdloZVzkTDNdBwNHU3lvbe
+Fsr1lnKN9ERt58drH1TIh+u2zlxLKiciPAMJ98xXXwuW1OarwxaqKNZp/aRJoKRm382Xq8lVqXNje8c0Om/ERFCXeeaNpZ3unMbnDbXDHdPKHS3GzQkHYC6f
+P4KPzsgwkS2e1uUYy7/QxqSg/wstWFJ9WTmZf6lJ3jkrUFI0P8l89Ara8idsSLZQ+Q2JnXciV9JKQYuZxB1tb25y65QAu6T57g/4jg9jejFWSLKZiA8UX4Q4
+C6DJx40faaFanYdqeSuFfF1lPM7zFYzzOC8Qkv1ORPZODHR3d8UXoMAXnbTt5HZXfLUJfJOJ21v57orvLoGvKPGMDra7imps0RaDRj2RIkYMolmSTNB/eOPG
+x5HOaG5b56Ml5BZ7LbahYgOu90qiKMYdtQtU+Z5nx2hw6nm89pRJGwkzkU7R9jReNhXoHDP6Vk4eFovBuCNbvlQZI1u+glIjW5OQSwioRdAtAgtJbQnnHZWy
+3yuDa7DzzskPzwqK5keTCOpcd1Eyp8NdS+XlTDSZ0PWEMWGwHGtlp1BOw/hPogJB/08iW0VU7zU1k9gtt2i/00nqAbO/wGkhH0mvKWkm8WPf3sKLpM9eF5SM
+SKe7FMyv4lI1JOQZIn3ofwEAAP//Y2eP9A==
 `
