@@ -40,6 +40,7 @@ func TestRulesMatter(t *testing.T) {
 			if mutant.Check(t, tt.file, tt.line); !*breakRules {
 				return
 			}
+			t.Parallel()
 			test := mutant.Break(t, tt.file, tt.line, tt.broken)
 			began := time.Now()
 			cmd := exec.Command(test, "-test.run", "^TestSim$", "-runs", "2000")

@@ -19,7 +19,7 @@ concurrency:
 jobs:
   check:
     runs-on: ubuntu-latest
-    timeout-minutes: 300 # The long checks take about three hours on two cores.
+    timeout-minutes: 360 # With SCALE=5, the long checks take hours on two cores.
     container:
       image: golang:1.26-bookworm # ./check installs its tools from Debian's packages.
       # Tests make network namespaces, and configure them in /proc/sys.
@@ -45,4 +45,4 @@ jobs:
         run: ./check
       - name: Long checks
         if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
-        run: ./check long
+        run: SCALE=5 ./check long

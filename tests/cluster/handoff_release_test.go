@@ -27,7 +27,7 @@ func TestHostsHandoffWithReleases(t *testing.T) {
 			if out, err := exec.Command("git", "-C", "../..", "archive", "-o", folder+"/release.tar", release).CombinedOutput(); err != nil {
 				t.Skipf("the release is not in this clone: %v: %s", err, out)
 			}
-			build := exec.Command("sh", "-c", `cp -r testdata/handoff "$0/role" && cd "$0" && tar -xf release.tar && GOWORK=off go build -o old ./role`, folder)
+			build := exec.Command("sh", "-c", `cp -r testdata/handoff "$0/role" && cd "$0" && tar -xf release.tar && GOWORK=off go build -trimpath -o old ./role`, folder)
 			if out, err := build.CombinedOutput(); err != nil {
 				t.Fatalf("%v: %s", err, out)
 			}

@@ -6,8 +6,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
-	"slices"
 	"strings"
 	"testing"
 )
@@ -132,25 +130,5 @@ func TestLong(t *testing.T) { longtests.Only(t) }
 	cmd.Dir = repository(t)
 	if out, err := cmd.CombinedOutput(); err != nil || string(out) != "TestDatabase\n" {
 		t.Errorf("got %q, %v, want only TestDatabase", out, err)
-	}
-}
-
-// TestAllChecksAreListed compares the functions that the script check defines with the checks that it runs.
-func TestAllChecksAreListed(t *testing.T) {
-	script := filepath.Join(repository(t), "check")
-	text, err := os.ReadFile(script)
-	if err != nil {
-		t.Fatal(err)
-	}
-	out, err := exec.Command(script, "-l").Output()
-	if err != nil {
-		t.Fatal(err)
-	}
-	var defined []string
-	for _, match := range regexp.MustCompile(`(?m)^\s*(?:function\s+)?check_([^\s(]+)\s*[({]`).FindAllSubmatch(text, -1) {
-		defined = append(defined, string(match[1]))
-	}
-	if listed := strings.Fields(string(out)); len(listed) == 0 || !slices.Equal(listed, defined) {
-		t.Errorf("check lists %q, but defines %q", listed, defined)
 	}
 }

@@ -1,0 +1,174 @@
+# The long checks, which ./check sources. Each can find what no quick one does, by chance or by time.
+#
+# A check may take 15 minutes on two 2 GHz cores. A longer one is split into pieces with a common prefix, which selects them all.
+# The piece that ends in _rest runs whatever the others don't, including new tests.
+
+# Runs go test with the long sizes.
+test_long() { LONG_TESTS=1 go test -count=1 -timeout "$time_limit" "$@"; }
+
+# These filter a list of packages by patterns such as ./vat/...
+among() { grep -xF "$(go list "$@")"; }
+except() { grep -vxF "$(go list "$@")"; }
+
+# Floods reach the default limits, random tests run many more seeds, and every fault is tried in every phase.
+check_long_test_vat() { long_variants among ./vat/...; }
+check_long_test_saved() { long_variants among ./saved/...; }
+check_long_test_commands() { long_variants among ./cmd/...; }
+check_long_test_rest() { long_variants except ./vat/... ./saved/... ./cmd/... ./tests/conformance; }
+
+# Tests the packages that have long variants and pass the filter $@. It skips the tests that have checks of their own.
+long_variants() {
+	local selected
+	selected=$(go list -test -f '{{.ImportPath}}{{range .Deps}} {{.}}{{end}}' "${packages[@]}" |
+		grep -F " $vatwork/internal/testutil/longtests" | sed -n 's/^\([^ ]*\)\.test .*/\1/p' | "$@") &&
+		test_long $selected -v -skip '^TestHosts|^TestMessagesUnderChaos$' | summarize
+}
+
+# The five guarantees for all triples of features. The quick tests cover all pairs.
+check_long_conformance() { test_long ./tests/conformance; }
+
+# The programs of the later releases, too.
+check_long_released_programs_early() { for_releases test_programs "${releases[@]:1:3}"; }
+check_long_released_programs_rest() { for_releases test_programs "${releases[@]:4}"; }
+
+# Clusters of processes, most of them in network namespaces. Their nodes probe each other in real time, so they need idle cores.
+readonly hosts_faults='^TestHosts(ServeKeys|KeepWrites)$'
+readonly hosts_outages='^TestHosts(FailOver|LeaveKeys|KeepKeysWithoutUDP|.*Homes?)$'
+readonly hosts_upgrades='^TestHosts(Update|MoveOldData|OldConsumer|MessagesWait|HandoffWithReleases)$'
+check_long_hosts_faults() { hosts -run "$hosts_faults"; }
+check_long_hosts_outages() { hosts -run "$hosts_outages"; }
+check_long_hosts_upgrades() { hosts -run "$hosts_upgrades"; }
+check_long_hosts_rest() { hosts -run '^TestHosts' -skip "$hosts_faults|$hosts_outages|$hosts_upgrades"; }
+
+hosts() {
+	test_long ./tests/cluster -v "$@" | tee "$scratch/hosts" || return
+	if grep -q '^--- SKIP' "$scratch/hosts"; then return 77; fi
+}
+
+# Code of capnpc-go with the public functions of go-capnp alone, as with a version that package capnpbugs does not know.
+check_long_public() {
+	local users
+	users=$(users_of_capnpc_go) &&
+		go test -ldflags "-X $vatwork/internal/capability/capnpbugs.publicOnly=yes" ./internal/capability/capnpbugs $users
+}
+
+# Packages that call or serve interfaces of capnpc-go's code, themselves or in tests, or work around its faults.
+users_of_capnpc_go() {
+	local interfaces
+	interfaces=$(grep -rlF --include='*.capnp.go' '"capnproto.org/go/capnp/v3/server"' . | xargs -n 1 dirname | sort -u | sed "s|^\.|$vatwork|") &&
+		go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}:{{range .Imports}} {{.}} {{end}}{{range .TestImports}} {{.}} {{end}}{{range .XTestImports}} {{.}} {{end}}{{end}}' ./... |
+		grep -F "$(printf ' %s \n' "$vatwork/internal/capability/capnpbugs" $interfaces)" | cut -d : -f 1
+}
+
+# The quick tests only, without the benchmarks, the examples and the generator: the race detector makes them several
+# times slower. Package interop is left out, too: its peer, go-capnp's rpc, has data races of its own.
+check_long_race_vat() { race_of among ./vat/...; }
+check_long_race_saved() { race_of among ./saved/...; }
+check_long_race_suites() { race_of among ./tests/...; }
+check_long_race_rest() { race_of except ./vat/... ./saved/... ./tests/...; }
+
+race_of() {
+	local selected
+	selected=$(go list ./... | grep -vE '/(compiler|vatgen|repo|web/client|examples|interop)(/|$)' | except "${race_quick[@]}" | "$@") &&
+		race $selected
+}
+
+# Local calls and one-way messages without their fast paths.
+check_long_plain_path() { go test -ldflags "-X $vatwork/vat/internal/engine.plainPath=yes" ./vat ./vat/ref ./vat/names ./vat/internal/tests/sim; }
+
+# The scenarios once more, under many schedules: some faults show in one schedule only.
+check_long_scenarios() {
+	go test -count="$repeat" ./examples/threeparty/... && go test ./vat/internal/tests/scenario -count=1 -schedules="$repeat"
+}
+
+# Random vats under some thousands of schedules, compared with an oracle.
+check_long_sim() { in_halves ./vat/internal/tests/sim TestSim -sim.first 1 -sim.seeds "$seeds"; }
+
+# Each day has random runs of its own. So whoever looks into a failure gets the same ones.
+seeds_of_today() { date -u +%Y%m%d0000; }
+
+# Package session, the core of a vat, under some 50,000 random runs. Their first seed is printed, and -first repeats them.
+check_long_core() {
+	echo "the first seed is $(seeds_of_today)"
+	go test ./vat/internal/session -run '^TestRandom$' -count=1 -v -timeout "$time_limit" -first "$(seeds_of_today)" -runs $((7000 * scale))
+}
+
+# Every order of the messages in small worlds of that core.
+readonly orders_tribble='^TestEveryOrder$/^Tribble' orders_chains='^TestEveryOrder$/^(chain|forwarded)'
+check_long_orders_tribble() { orders -run "$orders_tribble"; }
+check_long_orders_chains() { orders -run "$orders_chains"; }
+check_long_orders_rest() { orders -run '^Test(EveryOrder|ReductionsMissNothing)$' -skip "$orders_tribble|$orders_chains"; }
+
+orders() { go test ./vat/internal/session -count=1 -v -timeout "$time_limit" "$@" -orders; }
+
+# Breaks each rule that keeps order in that core, or data in PostgreSQL. Random runs have to notice.
+readonly rules_unsure='^TestRulesMatter$/(unsure|epoch)'
+check_long_rules_protocol() { rules ./vat/internal/session -run '^TestRulesMatter$'; }
+check_long_rules_unsure_writes() { rules ./saved -run "$rules_unsure"; }
+check_long_rules_rest() { rules ./saved -run '^TestRulesMatter$' -skip "$rules_unsure"; }
+
+rules() { go test -count=1 -v -timeout "$time_limit" "$@" -rules; }
+
+# Objects by key while nodes join, crash, hang and lose their database: in fake time, and with a database in memory.
+check_long_keys() { GOMAXPROCS=1 in_halves ./saved TestSim -first "$(seeds_of_today)" -runs $((400 * scale)); }
+
+# Indexes under faults, rolling upgrades and rollbacks.
+check_long_indexes() { chaos ./saved/internal/index TestChaos 80; }
+
+# Transfers between durable objects under random faults.
+check_long_messages() { LONG_TESTS=1 chaos ./saved TestMessagesUnderChaos 80; }
+
+check_long_campaign() { chaos ./tests/campaign TestSim 200; }
+
+# Runs the simulation $2 of package $1 with $3 of today's seeds.
+chaos() { in_halves "$1" "$2" -nodetest.seed "$(seeds_of_today)" -nodetest.runs $(($3 * scale)); }
+
+# Has turns of the protocol core panic at random statements.
+check_long_panics() {
+	go test ./vat/internal/session -run '^TestPanics$' -count=1 -v -timeout "$time_limit" -panics -first "$(seeds_of_today)" -runs $((5000 * scale))
+}
+
+# With an int of 32 bits, large ids and sizes from a peer can become negative.
+check_long_32_bits() {
+	[[ $(go env GOOS)/$(go env GOARCH) = linux/amd64 ]] || return 77
+	GOARCH=386 LONG_TESTS= go test ./vat/internal/tests/flood ./vat/internal/wire ./transport
+}
+
+# Each fuzz target for a short while, on the inputs in testdata and on new ones.
+check_long_fuzz() {
+	local package target found=0
+	for package in $(packages_with Fuzz); do
+		for target in $(grep -hoE '^func Fuzz\w*' "$package"/*_test.go | cut -d' ' -f2); do
+			found=1
+			echo "$package $target"
+			fuzz "$target" "$package" || return
+		done
+	done
+	[[ $found = 1 ]] || { echo "no fuzz target found"; return 1; }
+}
+
+# Packages with a test function whose name begins with $1. Only they are built, and not each package to ask for its list.
+packages_with() { grep -rlE --include='*_test.go' "^func $1" . | xargs -n 1 dirname | sort -u; }
+
+# On a busy machine Go sometimes fails with "context deadline exceeded" when the time is up. That says nothing about the
+# target: an input that fails is written to a file.
+fuzz() {
+	go test -run '^$' -fuzz "^$1\$" -fuzztime "$fuzztime" "$2" 2>&1 | tee "$scratch/fuzz" && return
+	grep -q '^    context deadline exceeded$' "$scratch/fuzz" && ! grep -q 'Failing input' "$scratch/fuzz"
+}
+
+# With the tag nodashboard, nothing looks up methods by name, so the linker drops the unused ones.
+check_long_nodashboard() {
+	go build -tags nodashboard -ldflags -dumpdep -o /dev/null ./examples/service 2>"$scratch/linked" && ! grep -F '<ReflectMethod>' "$scratch/linked"
+}
+
+# Benchmarks have to run. Their numbers do not matter here.
+check_long_benchmarks() { go test -run '^$' -bench . -benchtime 1x $(packages_with Benchmark); }
+
+# The command bench, with all its benches, as briefly as possible.
+check_long_bench_command() {
+	go build -o "$scratch/bench" ./bench && printf '<!-- results -->\n<!-- end of results -->\n' >"$scratch/bench.md" &&
+		timeout 240 "$scratch/bench" all --rounds 1 --for 5ms --many 1000 --json "$scratch/bench.json" --readme "$scratch/bench.md" ||
+		return
+	! grep '"error"' "$scratch/bench.json"
+}
