@@ -29,6 +29,27 @@ func TestLaterMembersKnowWhoLeft(t *testing.T) {
 	}
 }
 
+// A node that has left gets no gossip, so it has to ask when a new member connects.
+func TestLeaverAsksAboutNewMember(t *testing.T) {
+	admission := NewAdmission()
+	admission.Patience = NameHold / 8 // ends before the first round of stayInTouch
+	alice, bob, _ := three(t, func(c *Config) {
+		unprobed(c)
+		c.Timing.PushPullInterval = time.Hour
+		if c.Name == "alice" {
+			c.Admission = admission
+		}
+	})
+	if err := alice.Leave(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	cfg := configOf("dave")
+	cfg.Join = []string{bob.GossipAddr()}
+	if err := admission.Admit(t.Context(), start(t, cfg).id); err != nil {
+		t.Error(err)
+	}
+}
+
 func TestLearnDeparture(t *testing.T) {
 	bob, now := newTestIdentity("bob"), time.Now()
 	run := func(seq uint64) *announcement { return bob.says("bob", loopback, seq) }

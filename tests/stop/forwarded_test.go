@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -130,4 +131,31 @@ func TestIndirectSubscriptionsDontProlongStop(t *testing.T) {
 			})
 		})
 	}
+}
+
+// TestLeaverIsIntroducedToNewMember hands a stopping node an object of a node that has joined after it left. Neither has
+// the other in its directory, and the stop learns only from the host that its call is a subscription.
+func TestLeaverIsIntroducedToNewMember(t *testing.T) {
+	simulateStop(t, func(s stopTest) {
+		ctx, caller := s.Context(), s.Start("caller")
+		front := s.introducerFor(caller)
+		s.serve(caller, "slow", 500*time.Millisecond, nil)
+		s.begin(s.found(caller, "slow"))
+		var stop sync.WaitGroup
+		defer stop.Wait()
+		stop.Go(func() { s.closeWithin(600*time.Millisecond, caller) }) // A probe would bring the news after 900 ms.
+		time.Sleep(100 * time.Millisecond)
+
+		var topic vat.Topic[uint32]
+		seed := s.Node("introducer").Member().GossipAddr()
+		host := s.Start("host", func(c *vatwork.Config) { c.Join = []string{seed} })
+		s.must(vatwork.Publish(ctx, host, "ticker", ticker.TickerFunc(func(ctx context.Context, to ticker.Subscriber) error {
+			return topic.Subscribe(ctx, to.Update)
+		})))
+		go ticker.Ticker(front.Get(ctx, "ticker")).Subscribe(ctx, ticker.SubscriberFunc(func(context.Context, uint32) error { return nil }))
+		time.Sleep(200 * time.Millisecond)
+		if topic.Subscribers() != 1 {
+			s.Error("the stopping node has not subscribed")
+		}
+	})
 }

@@ -45,12 +45,15 @@ func (s *Session) IsListed() bool { return s.isListed }
 
 // hasDirectory reports whether the peer can look up all vats that the directory of this vat knows. A peer of another implementation may
 // have no directory.
-func (s *Session) hasDirectory() bool { return s.isListed && s.has(OwnDialect) }
+func (s *Session) hasDirectory() bool { return s.isMember() && s.has(OwnDialect) }
+
+// isMember reports whether the peer is in the cluster's directories, and gets their updates. A stopping one has left.
+func (s *Session) isMember() bool { return s.isListed && s.vat.Drain.peerToken(s.peer) == nil }
 
 // addressesFor returns the addresses of the peer of s that this vat tells to peer. There are none if peer can ask its directory.
 func (s *Session) addressesFor(peer *Session) []string {
 	switch {
-	case s.isListed && peer.hasDirectory():
+	case s.isMember() && peer.hasDirectory():
 		return nil
 	case peer.isNear:
 		all := s.Addresses()
