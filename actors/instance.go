@@ -98,12 +98,20 @@ func (x *Instance) end(sparesMethods bool) {
 	h.mu.Lock()
 	idle := x.running.Idle()
 	awaitsSpared := x.shutdown != nil && !x.isDeactivated()
+	needsCleanup := x.shutdown != nil || idle != nil
 	var scope *Scope
 	if x.scope != nil || !x.isIdleLocked() {
 		scope = x.scopeLocked()
 	}
 	h.mu.Unlock()
 
+	var queue vatQueue
+	if needsCleanup {
+		queue, _ = h.Queue().(vatQueue)
+	}
+	if queue != nil {
+		queue.BeginCleanup()
+	}
 	if scope != nil {
 		scope.cancel(e.cause)
 		switch {
@@ -136,10 +144,8 @@ func (x *Instance) end(sparesMethods bool) {
 	if shutdown != nil {
 		overdue = scope.shutDown(shutdown, limit)
 	}
-	if overdue != nil {
-		if queue, isOfVat := h.Queue().(vatQueue); isOfVat {
-			queue.NoteOverdue(overdue)
-		}
+	if queue != nil {
+		queue.EndCleanup(overdue)
 	}
 
 	h.mu.Lock()

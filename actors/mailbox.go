@@ -54,8 +54,10 @@ type vatQueue interface {
 	AdmitsCallbacks() bool
 	// AwaitsStop reports whether one of the methods is waiting for the vat to stop.
 	AwaitsStop() bool
-	// NoteOverdue tells a stopping vat that the actor no longer waits for its methods or its Shutdown.
-	NoteOverdue(returned <-chan struct{})
+	// BeginCleanup says that an instance has been retired, and that its methods or its Shutdown have yet to return.
+	BeginCleanup()
+	// EndCleanup follows BeginCleanup when the actor stops waiting for them. If some still run, overdue is closed when they return.
+	EndCleanup(overdue <-chan struct{})
 }
 
 func (h *Host) admitsCallbacks() bool {

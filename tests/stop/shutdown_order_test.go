@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/examples/api/ticker"
 	"github.com/vatwork/vatwork/examples/billing/jobapi"
 	"github.com/vatwork/vatwork/vat"
 )
@@ -112,6 +113,43 @@ func TestCutOffObjectHasTimeForShutdown(t *testing.T) {
 				s.Errorf("a Shutdown of %v has not finished", objectTakes)
 			}
 			<-done
+		})
+	}
+}
+
+// TestGoroutineIsRefusedAfterActorsStop keeps sending to an actor of the stopping node, while that gives up its shards or
+// runs another actor's Shutdown. Each message must either be refused or run.
+func TestGoroutineIsRefusedAfterActorsStop(t *testing.T) {
+	for _, step := range []string{"shards", "Shutdown"} {
+		t.Run(step, func(t *testing.T) {
+			simulateStop(t, func(s stopTest) {
+				ctx, one := s.Context(), s.Start("one")
+				s.serveJobs(one, true, job{})
+				s.serveJobs(s.Start("two"), true, job{})
+				var pending atomic.Int32
+				sink := s.spawnSink(one, func(context.Context) error { pending.Add(-1); return nil })
+				s.must(vatwork.Publish(ctx, one, "sink", sink))
+				target := func() ticker.Subscriber { return vatwork.Find[ticker.Subscriber](one, "sink") }
+				if step == "Shutdown" {
+					narrowed, _, err := vat.Narrow(ctx, one.Vat(), sink)
+					s.must(err)
+					target = func() ticker.Subscriber { return narrowed }
+					s.onShutdown(one, func(context.Context) error { time.Sleep(100 * time.Millisecond); return nil })
+				}
+				time.Sleep(5 * time.Second)
+				end := s.steadily(1, func(ctx context.Context, _ int) error {
+					time.Sleep(1013 * time.Microsecond)
+					if target().Update(vat.OneWay(ctx), 0) == nil {
+						pending.Add(1)
+					}
+					return nil
+				})
+				s.closeWithin(2*time.Second, one)
+				end()
+				if n := pending.Load(); n != 0 {
+					s.Errorf("%d accepted messages have not run", n)
+				}
+			})
 		})
 	}
 }

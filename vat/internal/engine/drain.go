@@ -21,6 +21,8 @@ import (
 type drain struct {
 	plain     plainObjects
 	admitsAll atomic.Bool              // see AdmitShutdowns
+	cleanups  atomic.Int32             // retired instances whose methods or Shutdown have not returned
+	overdue   atomic.Int32             // see OverdueShutdowns
 	lastLink  atomic.Pointer[Incoming] // the latest one-way message that has sent another, for Leftover
 
 	// The latest survey has picked one busy mailbox. When that runs out of work, the next survey is due at once.
@@ -28,9 +30,8 @@ type drain struct {
 	emptied chan struct{}
 
 	// These belong to the loop.
-	peers   drainPeers
-	overdue []<-chan struct{} // see OverdueShutdowns; each is closed when its method returns
-	lost    int               // see Survey.Lost
+	peers drainPeers
+	lost  int // see Survey.Lost
 }
 
 func init() {
@@ -51,29 +52,29 @@ func (e *Engine) BeginDrain(deadline time.Time, plan stop.Plan) {
 // IsDraining reports whether a graceful stop has begun.
 func (e *Engine) IsDraining() bool { return e.Core.Drain.Phase() != stop.Serving }
 
-// AdmitShutdowns admits all local calls while the actors stop, because a Shutdown method has no context.
+// AdmitShutdowns admits all local calls whenever a Shutdown method is due or running, because that has no context.
 func (e *Engine) AdmitShutdowns(admits bool) { e.drain.admitsAll.Store(admits) }
 
 // OverdueShutdowns returns the number of Shutdown methods that have outlasted Policy.StopTimeout during the stop, and have
 // not returned. Some may not have begun, because a method of their actor ignores its context.
-func (e *Engine) OverdueShutdowns() (n int) {
-	e.Loop.Run(func() {
-		for _, returned := range e.drain.overdue {
-			select {
-			case <-returned:
-			default:
-				n++
-			}
-		}
-	})
-	return n
-}
+func (e *Engine) OverdueShutdowns() int { return int(e.drain.overdue.Load()) }
 
-// NoteOverdue records such a method.
-func (b *binding) NoteOverdue(returned <-chan struct{}) {
-	if d := &b.e.drain; b.e.IsDraining() && !b.AwaitsStop() {
-		b.e.Loop.Run(func() { d.overdue = append(d.overdue, returned) })
+// BeginCleanup implements actors.vatQueue.
+func (b *binding) BeginCleanup() { b.e.drain.cleanups.Add(1) }
+
+// EndCleanup implements actors.vatQueue.
+func (b *binding) EndCleanup(overdue <-chan struct{}) {
+	d := &b.e.drain
+	if overdue == nil || !b.e.IsDraining() || b.AwaitsStop() {
+		d.cleanups.Add(-1)
+		return
 	}
+	d.overdue.Add(1)
+	go func() {
+		<-overdue
+		d.cleanups.Add(-1)
+		d.overdue.Add(-1)
+	}()
 }
 
 // CountLost counts the one-way messages to a peer whose session is ending, in a turn. Other calls fail to their callers.
@@ -150,11 +151,26 @@ func (d *drain) servesAnyway(c *Call) bool {
 	if of := deputyOf(c); of != nil && of.isIncidental {
 		return true
 	}
-	if d.admitsAll.Load() {
-		o := c.to.object()
-		return o == nil || o.isPlain() || o.host().Err() == nil
+	hasWork := c.e.Core.Drain.HasWork.Load()
+	if c.e.Core.Drain.Phase() < stop.StoppingObjects {
+		return hasWork
 	}
-	return c.e.Core.Drain.HasWork.Load()
+	mayBeShutdown := d.admitsAll.Load() && (d.cleanups.Load() > 0 || c.e.HasShutdowns())
+	return (hasWork || mayBeShutdown) && !hasStoppedReceiver(c)
+}
+
+// hasStoppedReceiver reports whether c is known to lead to an actor of its vat that has stopped. It follows relays and
+// membranes only for messages, because other calls return that error anyway.
+func hasStoppedReceiver(c *Call) bool {
+	o := c.to.object()
+	if o == nil && c.needsCredit() {
+		c.e.Loop.Run(func() {
+			if b := bindingAt(flow.RouteOf(c.to.destination()).Receiver); b != nil {
+				o = b.object
+			}
+		})
+	}
+	return o != nil && !o.isPlain() && o.host().Err() != nil
 }
 
 // AdmitsCallbacks reports whether a callback of the actor may be queued. During a stop, it may while work remains, or while
