@@ -34,7 +34,10 @@ func (c *Call) Params() Writer { return newWriter(c.inner().Params()) }
 func (c *Call) Ref(path ...uint16) Ref { return newRef(c.inner().Ref(path...)) }
 
 // Wait waits for the results, and sends c first unless Start did. The results are valid until End.
-func (c *Call) Wait() Reader { return newReader(c.inner().Wait()) }
+func (c *Call) Wait() (r Reader) {
+	r.t = c.inner().Wait(&r.s)
+	return r
+}
 
 // Start sends the call. Wait returns the results later.
 func (c *Call) Start() { c.inner().Start() }
@@ -133,12 +136,16 @@ func (m *Incoming) inner() *engine.Incoming { return (*engine.Incoming)(m) }
 func IncomingOf(ctx context.Context) *Incoming { return (*Incoming)(engine.IncomingOf(ctx)) }
 
 // Params returns the parameters. They are valid until the method returns.
-func (m *Incoming) Params() Reader { return newReader(m.inner().Params()) }
+func (m *Incoming) Params() (r Reader) {
+	r.t = m.inner().Params(&r.s)
+	return r
+}
 
 // Results returns the writer for the results. size is that of the result struct. bytes estimates how much text and data
 // it will hold.
-func (m *Incoming) Results(size capnp.ObjectSize, bytes int) Writer {
-	return newWriter(m.inner().Results(size, bytes))
+func (m *Incoming) Results(size capnp.ObjectSize, bytes int) (w Writer) {
+	w.t = m.inner().Results(&w.s, size, bytes)
+	return w
 }
 
 // ResultRefs says which pointers in the results are references, for vat.ReturnEarly.

@@ -29,6 +29,11 @@ type Call struct {
 	flight
 	outcome
 
+	// A pooled Call keeps the memory of these:
+	root   capnp.Struct // of the parameters
+	params OutTable
+	done   chan struct{} // gets a value when Wait may go on
+
 	wait *wait // see RawCall.beginWait; nil for other calls
 }
 
@@ -37,14 +42,11 @@ type request struct {
 	to        *Ref
 	ctx       context.Context
 	method    *capnp.Method
-	root      capnp.Struct // of the parameters
-	params    OutTable
 	pipelined []pipelined
 	raw       *Raw // see BeginRaw; otherwise nil
 	options   *callctx.Options
 	parcel    *parcel       // of a one-way message or stream item that goes through the loop
 	callback  func()        // of Then
-	done      chan struct{} // gets a value when Wait may go on; nil if it need not wait
 	reader    driver.Reader // the connection that the caller may read, or nil
 	receipt   receipt
 	function  function
@@ -63,6 +65,7 @@ type flight struct {
 	isWoken bool // the loop counts the caller: see turns.Callers
 
 	// These belong to the goroutine that waits:
+	mustWait   bool // Wait has yet to receive from done.
 	isFollowed bool // A deadlock probe may refer to the call.
 	isWatching bool // The loop was asked to watch the context.
 }
@@ -154,20 +157,21 @@ func (c *Call) Then(f func()) {
 	}
 }
 
-// Wait waits for the results, and sends c first unless Start did. The results are valid until End. Their table has the error.
-func (c *Call) Wait() (root capnp.Struct, _ *Table) {
+// Wait waits for the results, and sends c first unless Start did. It sets root, which must be zero, to the results. They
+// are valid until End. Their table has the error.
+func (c *Call) Wait(root *capnp.Struct) *Table {
 	if c.mode == unsent {
 		c.local.IsSole = true
 		_ = c.send(blocking) // c.err has it.
 	}
 	if c.mode.returnsResults() {
-		if c.done != nil {
+		if c.mustWait {
 			if c.awaitAsMethod(); c.isWoken {
 				c.e.Loop.Callers.Resumed()
 			}
-			c.done = nil
+			c.mustWait = false
 		}
-		root = c.resultStruct()
+		c.readResults(root)
 		c.err = c.failure()
 		if err := c.streamFailure(); err != nil {
 			c.err = err
@@ -177,7 +181,7 @@ func (c *Call) Wait() (root capnp.Struct, _ *Table) {
 		c.noteFailure()
 	}
 	c.results.Fail(c.err)
-	return root, &c.results
+	return &c.results
 }
 
 // noteFailure puts c's error on the timeline of a simulation.
@@ -231,17 +235,13 @@ func (c *Call) awaitContext(ctx context.Context) {
 	<-c.done
 }
 
-// resultStruct returns the results, which have arrived.
-func (c *Call) resultStruct() capnp.Struct {
-	switch {
-	case c.viaClient != nil:
-		return c.viaClient.results
-	case c.content == nil:
-		return capnp.Struct{}
+// readResults sets root to the results, which have arrived.
+func (c *Call) readResults(root *capnp.Struct) {
+	if c.viaClient != nil {
+		*root = c.viaClient.results
+	} else if c.content != nil {
+		c.results.Fail(c.content.ReadRoot(root))
 	}
-	root, err := c.content.Struct()
-	c.results.Fail(err)
-	return root
 }
 
 // Cancel gives c up, as if its context had ended. It may be called after Then has returned, and also after the end of c.
@@ -277,7 +277,12 @@ func (c *Call) reuse() {
 	if c.err != nil || c.phase == holding || len(c.pipelined) > 0 || c.receipt.isNeeded() || c.isFollowed || !c.isFree() {
 		return
 	}
+	if c.reader != nil || c.e.IsInBubble() { // The reader may still have the channel, and a bubble's can't be used outside.
+		c.done = nil
+	}
+	done := c.done
 	*c = Call{}
+	c.done = done
 	spareCalls.Put(c)
 }
 

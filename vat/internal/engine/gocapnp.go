@@ -55,7 +55,9 @@ func (c RawCall) RawResults() (capnp.Struct, error) {
 	if c.err != nil {
 		return capnp.Struct{}, fault.ErrorOf(c.err)
 	}
-	return c.resultStruct(), c.results.Err
+	var root capnp.Struct
+	c.readResults(&root)
+	return root, c.results.Err
 }
 
 // RefAt returns the reference at path in the results of c, which was sent. The caller must release it. Otherwise it keeps c going.

@@ -171,43 +171,41 @@ func (m *Incoming) Value(key any) any {
 	return m.Running.Value(key)
 }
 
-// Params returns the parameters, and their table. They are valid until the method returns.
-func (m *Incoming) Params() (capnp.Struct, *Table) { return m.Args(), &m.params }
+// Params sets root, which must be zero, to the parameters, and returns their table. They are valid until the method returns.
+func (m *Incoming) Params(root *capnp.Struct) *Table {
+	if m.binding == nil { // see RunAlone
+		*root = m.served.Args()
+	} else if m.args != nil {
+		m.params.Fail(m.args.ReadRoot(root))
+	} else if d := m.direct(); d != nil && d.message != nil {
+		*root = d.message.use.frame.view.Root()
+	}
+	return &m.params
+}
 
 // Args implements engine.Served.
-func (m *Incoming) Args() capnp.Struct {
-	if m.binding == nil { // see RunAlone
-		return m.served.Args()
-	}
-	if m.args == nil {
-		if d := m.direct(); d != nil && d.message != nil {
-			return d.message.use.frame.view.Root()
-		}
-		return capnp.Struct{}
-	}
-	root, err := m.args.Struct()
-	m.params.Fail(err)
+func (m *Incoming) Args() (root capnp.Struct) {
+	m.Params(&root)
 	return root
 }
 
 var errResultsTwice = errors.New("the results were written twice")
 
-// Results returns the result struct, and the table for its references. bytes is an estimate of its text and data.
-func (m *Incoming) Results(size capnp.ObjectSize, bytes int) (capnp.Struct, *OutTable) {
-	if m.content != nil {
-		m.results.Fail(errResultsTwice)
-		return capnp.Struct{}, &m.results
+// Results sets root to the result struct, and returns the table for its references. bytes is an estimate of its text and data.
+func (m *Incoming) Results(root *capnp.Struct, size capnp.ObjectSize, bytes int) *OutTable {
+	err := errResultsTwice
+	if m.content == nil {
+		m.content, err = wire.NewRoot(root, size, bytes)
 	}
-	content, s, err := wire.NewContentFor(size, bytes)
 	m.results.Fail(err)
-	m.content = content
-	return s, &m.results
+	return &m.results
 }
 
 // AllocResults returns the result struct, for code that puts no Ref into it.
 func (m *Incoming) AllocResults(size capnp.ObjectSize) (capnp.Struct, error) {
-	s, t := m.Results(size, 0)
-	return s, t.Err
+	var root capnp.Struct
+	t := m.Results(&root, size, 0)
+	return root, t.Err
 }
 
 // drop fails a call that has entered the stage dropped, and takes it out of the mailbox.

@@ -224,7 +224,8 @@ func (x *Message) begin() *Incoming {
 	if f.e.IsObserved() {
 		f.began = f.e.Uptime()
 	}
-	if _, f.params.Err = f.view.Show(f.segment); f.refs[1] != nil {
+	f.params.Err = f.view.Show(f.segment)
+	if f.refs[1] != nil {
 		f.params.Refs = f.refs[:]
 	} else if f.refs[0] != nil {
 		f.params.Refs = f.refs[:1]
@@ -278,8 +279,7 @@ func (x *Message) Invoke(id capnp.Method, run methodFunc) error {
 			at := f.e.stampAt(now)
 			isSlow = f.turnAt.Swap(at) != at
 		}
-		_, err = f.view.Show(f.segment)
-		f.params = Table{Err: err}
+		f.params = Table{Err: f.view.Show(f.segment)}
 	}
 }
 

@@ -54,14 +54,14 @@ func begin(spare *sync.Pool, ctx context.Context, o *callctx.Options, to *Ref, m
 			return c
 		}
 		content.Release()
-		c.local.Content = nil
+		c.local.Content, c.root = nil, capnp.Struct{}
 	}
-	content, root, err := wire.NewContentFor(size, bytes)
+	content, err := wire.NewRoot(&c.root, size, bytes)
 	if err != nil {
 		c.params.Fail(err)
 		return c
 	}
-	c.local.Content, c.root = content, root
+	c.local.Content = content
 	return c
 }
 
@@ -73,17 +73,15 @@ func (c *Call) recycle() {
 		spareCalls.Put(c)
 		return
 	}
-	content, root, refs := c.local.Content, c.root, c.params.Refs
-	size := root.Size()
+	size := c.root.Size()
 	if c.local.Size > 8+int(size.DataSize)+8*int(size.PointerCount) { // It has text or lists.
 		c.paramContent().Release()
-		content, root = nil, capnp.Struct{}
+		c.local.Content, c.root, c.params.Spare = nil, capnp.Struct{}, capnp.Struct{}
 	}
-	clear(refs)
+	clear(c.params.Refs)
+	c.params.Table = Table{Refs: c.params.Refs[:0]}
 	c.request = request{}
-	c.local.Call = session.Call{}
-	c.e = nil // The rest is still zero: only the loop and a direct write it.
-	c.local.Content, c.root, c.params.Refs = content, root, refs[:0]
+	c.e, c.local.Caller, c.local.Relays, c.local.Route = nil, nil, 0, 0 // prepare sets or nobody has written the rest.
 	spareMessagesFor(size).Put(c)
 }
 
@@ -100,7 +98,8 @@ func (c *Call) send(m mode) error {
 	ctx, o := c.ctx, c.options // prepare may replace them, and c may have ended when route returns.
 	err := c.prepare()
 	if err == nil {
-		if m.isAwaited() {
+		c.mustWait = m.isAwaited()
+		if c.mustWait && (c.done == nil || c.e.IsInBubble()) {
 			c.done = make(chan struct{}, 1)
 		}
 		e, method, caller := c.e, c.local.Method, c.local.Caller

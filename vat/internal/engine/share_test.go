@@ -31,13 +31,15 @@ func newBox(e *Engine) (*Ref, *box) {
 	b := &box{isShut: make(chan struct{})}
 	r := NewObject([]server.Method{
 		{Method: setMethod, Impl: func(ctx context.Context, _ *server.Call) error {
-			params, table := IncomingOf(ctx).Params()
+			var params capnp.Struct
+			table := IncomingOf(ctx).Params(&params)
 			p, err := params.Ptr(0)
 			b.held = table.At(p)
 			return err
 		}},
 		{Method: getMethod, Impl: func(ctx context.Context, _ *server.Call) error {
-			results, table := IncomingOf(ctx).Results(oneRef, 0)
+			var results capnp.Struct
+			table := IncomingOf(ctx).Results(&results, oneRef, 0)
 			return results.SetPtr(0, table.Add(results.Segment(), b.held))
 		}},
 	}, b)

@@ -79,7 +79,8 @@ func enqueue(s *capnpbugs.Server, r capnp.Recv, methods []server.Method) {
 // Args returns the parameters of c, with clients for the capabilities in them.
 func Args(c engine.Served) capnp.Struct {
 	in := c.(*engine.Incoming)
-	args, table := in.Params()
+	var args capnp.Struct
+	table := in.Params(&args)
 	if msg := args.Message(); msg != nil && msg.CapTable().Len() == 0 {
 		e, _ := in.Serving()
 		_ = engine.AddClients(msg, e, table.Refs) // fails only without a vat

@@ -36,10 +36,11 @@ func TestSetData(t *testing.T) {
 func TestReusedRoot(t *testing.T) {
 	checkStruct := func(c *Content) {
 		t.Helper()
-		got, err := c.Struct()
+		var got capnp.Struct
+		err := c.ReadRoot(&got)
 		want, wantErr := c.Message().Root()
 		if got != want.Struct() || (err == nil) != (wantErr == nil) {
-			t.Fatalf("Struct() = %v, %v; want %v, %v", got, err, want.Struct(), wantErr)
+			t.Fatalf("ReadRoot() gives %v, %v; want %v, %v", got, err, want.Struct(), wantErr)
 		}
 	}
 	for _, size := range []capnp.ObjectSize{{}, {DataSize: 8}, {DataSize: 3}, {PointerCount: 1}, {DataSize: 4096, PointerCount: 2}} {

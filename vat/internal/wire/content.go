@@ -26,24 +26,34 @@ func NewContent(size capnp.ObjectSize) (*Content, capnp.Struct, error) { return 
 
 // NewContentFor is like NewContent, for a struct whose text and data take about the given number of bytes. Then a large segment
 // need not grow.
-func NewContentFor(size capnp.ObjectSize, bytes int) (*Content, capnp.Struct, error) {
+func NewContentFor(size capnp.ObjectSize, bytes int) (c *Content, root capnp.Struct, err error) {
+	c, err = NewRoot(&root, size, bytes)
+	return c, root, err
+}
+
+// NewRoot is like NewContentFor, but stores the struct in root. The path of a call passes structs this way: a capnp.Struct
+// has too many fields to stay in registers, so each function that returns one copies it several times.
+func NewRoot(root *capnp.Struct, size capnp.ObjectSize, bytes int) (*Content, error) {
 	if bytes > 0 {
 		bytes += int(size.DataSize) + int(size.PointerCount)*2*word // for the ends of texts and whole words, too
 	}
 	a := newArena(bytes)
 	if err := a.addRoot(size); err != nil {
-		return nil, capnp.Struct{}, err
+		return nil, err
 	}
-	return (*Content)(&a.msg), a.root.toWrite, nil
+	*root = a.root.toWrite
+	return (*Content)(&a.msg), nil
 }
 
-// Struct returns the root of c, or an invalid struct if that is something else.
-func (c *Content) Struct() (capnp.Struct, error) {
+// ReadRoot sets root to that of c, or to an invalid struct if that is something else.
+func (c *Content) ReadRoot(root *capnp.Struct) error {
 	if a := arenaOf(c); a != nil && a.root.pointer == pointerAt(a.Segment(0).Data(), 0) {
-		return a.root.toRead, nil
+		*root = a.root.toRead
+		return nil
 	}
-	root, err := c.Message().Root()
-	return root.Struct(), err
+	p, err := c.Message().Root()
+	*root = p.Struct()
+	return err
 }
 
 // Message returns the message that c is the root of.

@@ -26,8 +26,8 @@ type View struct {
 	size  int
 }
 
-// Show makes v read segment, which has at least one word and may come from a peer. It returns the root.
-func (v *View) Show(segment []byte) (capnp.Struct, error) {
+// Show makes v read segment, which has at least one word and may come from a peer.
+func (v *View) Show(segment []byte) error {
 	v.Release()
 	v.arena.ReplaceData(segment)
 	p := pointerAt(segment, 0)
@@ -35,7 +35,7 @@ func (v *View) Show(segment []byte) (capnp.Struct, error) {
 		if p.pointers() > 0 {
 			v.msg.ResetReadLimit(viewLimit)
 		}
-		return v.root, nil
+		return nil
 	}
 	v.shape, v.size = 0, len(segment)
 	v.msg.Arena = &v.arena
@@ -45,13 +45,13 @@ func (v *View) Show(segment []byte) (capnp.Struct, error) {
 	if err == nil && p.isStruct() {
 		v.shape = p
 	}
-	return v.root, err
+	return err
 }
 
 // viewLimit is how many bytes may be read through the pointers of a message in a View. Such messages are small.
 const viewLimit = 1 << 20
 
-// Root returns the result of the latest Show.
+// Root returns the root of the latest message.
 func (v *View) Root() capnp.Struct { return v.root }
 
 // Release ends the use of the latest message, and releases the clients in its capability table.

@@ -17,13 +17,14 @@ func TestViewOfSimilarMessages(t *testing.T) {
 		_, seg := capnp.NewSingleSegmentMessage(nil)
 		check(must(capnp.NewRootStruct(seg, capnp.ObjectSize{PointerCount: 1})).SetData(0, want))
 		segment = seg.Data()
-		got, err := must(v.Show(segment)).Ptr(0)
+		check(v.Show(segment))
+		got, err := v.Root().Ptr(0)
 		if err != nil || !bytes.Equal(got.Data(), want) {
 			t.Fatalf("message %d has the wrong data, or the error %v", i, err)
 		}
 	}
 	for range 2 {
-		if _, err := v.Show(segment[:word]); err == nil {
+		if err := v.Show(segment[:word]); err == nil {
 			t.Error("Show accepted a truncated message")
 		}
 	}
