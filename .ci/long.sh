@@ -14,7 +14,7 @@ except() { grep -vxF "$(go list "$@")"; }
 check_long_test_vat() { long_variants among ./vat/...; }
 check_long_test_saved() { long_variants among ./saved/...; }
 check_long_test_commands() { long_variants among ./cmd/...; }
-check_long_test_rest() { long_variants except ./vat/... ./saved/... ./cmd/... ./tests/conformance; }
+check_long_test_rest() { long_variants except ./vat/... ./saved/... ./cmd/... ./tests/conformance ./tests/campaign; }
 
 # Tests the packages that have long variants and pass the filter $@. It skips the tests that have checks of their own.
 long_variants() {
@@ -24,7 +24,7 @@ long_variants() {
 		test_long $selected -v -skip '^TestHosts|^TestMessagesUnderChaos$' | summarize
 }
 
-# The five guarantees for all triples of features. The quick tests cover all pairs.
+# The five guarantees for all triples of features. The quick checks cover all pairs.
 check_long_conformance() { test_long ./tests/conformance; }
 
 # The programs of the later releases, too.

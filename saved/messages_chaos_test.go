@@ -16,6 +16,7 @@ import (
 // TestMessagesUnderChaos makes random transfers among 100 accounts, a tenth of which refund them. 80 accounts are in a shared
 // store, and 20 in a node's file. In the end, each message has taken effect once and in order, and no money is missing.
 func TestMessagesUnderChaos(t *testing.T) {
+	longtests.QuickSeeds(t, 2)
 	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
 		p := newPost(t, sim, nil)
 		p.deploy("one", "shared")

@@ -10,6 +10,7 @@ import (
 	"capnproto.org/go/capnp/v3/exc"
 
 	"github.com/vatwork/vatwork/internal/capability/capnpbugs"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/internal/testapi"
@@ -171,7 +172,7 @@ func TestFieldOutlivesResults(t *testing.T) {
 					} else {
 						w.at("bob").object.keep(w.at("bob").local.AddRef())
 					}
-					for range 2000 {
+					for range longtests.Pick(300, 2000) {
 						kept, release := host.Kept(w.Context(), nil)
 						field := kept.Probe().AddRef()
 						used := make(chan error, 1)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/nodetest"
 	"github.com/vatwork/vatwork/vat"
 )
@@ -17,6 +18,7 @@ func ask(t *testing.T, at vatwork.Finder, broker string) Counter {
 
 // TestResolveCompletesHandoff crashes all introducers as soon as Resolve has returned, on a network with random delays.
 func TestResolveCompletesHandoff(t *testing.T) {
+	longtests.QuickSeeds(t, 2)
 	add := func(c Counter) func(context.Context) error {
 		return func(ctx context.Context) error { _, err := c.Add(ctx, 1); return err }
 	}

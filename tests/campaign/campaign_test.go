@@ -2,11 +2,9 @@ package campaign
 
 import (
 	"context"
-	"flag"
 	"fmt"
 	"maps"
 	"math/rand/v2"
-	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -16,6 +14,7 @@ import (
 
 	"github.com/vatwork/vatwork"
 	_ "github.com/vatwork/vatwork/internal/testutil/lightactors"
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/nodetest"
 	"github.com/vatwork/vatwork/saved"
 	api "github.com/vatwork/vatwork/tests/campaign/campaignapi"
@@ -24,17 +23,6 @@ import (
 
 // patience bounds the wait for anything that should happen after the faults have ended.
 const patience = 3 * time.Minute
-
-// TestMain keeps a plain go test short. ./check runs more seeds.
-func TestMain(m *testing.M) {
-	flag.Parse()
-	isSet := false
-	flag.Visit(func(f *flag.Flag) { isSet = isSet || strings.HasPrefix(f.Name, "nodetest.") })
-	if !isSet {
-		_ = flag.Set("nodetest.runs", "3")
-	}
-	os.Exit(m.Run())
-}
 
 // A campaign is one run. Its deployed nodes serve and call, while the node "front", a client and a guest mostly call, and never stop.
 type campaign struct {
@@ -56,6 +44,7 @@ type campaign struct {
 }
 
 func TestSim(t *testing.T) {
+	longtests.QuickSeeds(t, 1) // ./check campaign runs more.
 	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
 		r := rand.New(rand.NewPCG(sim.Rand().Uint64(), 0))
 		c := &campaign{ledger: newLedger(t, r.IntN(4) == 0), sim: sim, deployed: []string{"a", "b", "c", "d"}[:2+r.IntN(3)], over: make(chan struct{}),

@@ -55,6 +55,9 @@ func (s set) matches(cell set) bool { return cell&^s == 0 }
 
 func (s set) size() int { return bits.OnesCount64(uint64(s)) }
 
+// bit returns the position of a single value.
+func (s set) bit() int { return bits.TrailingZeros64(uint64(s)) }
+
 func (s set) values() iter.Seq[set] {
 	return func(yield func(set) bool) {
 		for rest := s; rest != 0 && yield(rest&-rest); rest &= rest - 1 {
@@ -68,7 +71,7 @@ func (s set) String() string {
 	for _, d := range dimensions {
 		var names []string
 		for value := range (s & d.all).values() {
-			names = append(names, valueNames[bits.TrailingZeros64(uint64(value))])
+			names = append(names, valueNames[value.bit()])
 		}
 		if len(names) > 0 && len(names) < d.all.size() {
 			words = append(words, strings.Join(names, "|"))
@@ -127,6 +130,30 @@ func cover(n int) (cells []set) {
 		cells = append(cells, c.cells...)
 	}
 	return cells
+}
+
+// thin returns a few of the cells that together have the same pairs of values. Here, a guarantee counts as a value like any other.
+func thin(cells []set) (chosen []set) {
+	var partners [64]set // by a value's bit
+	for {
+		best, most := set(0), 0
+		for _, cell := range cells {
+			gain := 0
+			for value := range cell.values() {
+				gain += (cell &^ partners[value.bit()]).size()
+			}
+			if gain > most {
+				best, most = cell, gain
+			}
+		}
+		if most == 0 {
+			return chosen
+		}
+		chosen = append(chosen, best)
+		for value := range best.values() {
+			partners[value.bit()] |= best
+		}
+	}
 }
 
 // A covering is a covering array under construction.
@@ -257,4 +284,17 @@ func TestCoverHasAllPairs(t *testing.T) {
 			t.Errorf("the cells combine %v with %b, want %b", values, got[values], want)
 		}
 	}
+}
+
+func TestThinKeepsAllPairs(t *testing.T) {
+	all := cover(2)
+	few := thin(all)
+	for _, cell := range all {
+		subsets(cell, 2, 0, func(pair set) {
+			if !slices.ContainsFunc(few, func(c set) bool { return c&pair == pair }) {
+				t.Fatalf("no cell has %v", pair)
+			}
+		})
+	}
+	t.Logf("%d of %d cells", len(few), len(all))
 }

@@ -20,6 +20,7 @@ import (
 var (
 	cellsFlag  = flag.String("cells", "", "run only the cells that have these `values`, such as 'kept file|shared host-stops'")
 	everyFlag  = flag.Bool("every", false, "run every cell that -cells matches, instead of those that cover pairs or triples")
+	pairsFlag  = flag.Bool("pairs", false, "cover each pair of values for each guarantee, instead of for one of them")
 	listedFlag = flag.Bool("listed", false, "run only the cells that failing.txt lists")
 	whyFlag    = flag.Bool("why", false, "print the violations of listed cells, too")
 	updateFlag = flag.Bool("update", false, "make failing.txt agree with the cells that run")
@@ -94,6 +95,8 @@ func selectCells(t *testing.T, known list) []set {
 		t.Fatal("-cells: the cell is excluded, because ", exclusion(pattern))
 	} else if isCell || *everyFlag {
 		cells = product(pattern)
+	} else if !longtests.Enabled() && !*pairsFlag && !*listedFlag && *cellsFlag == "" {
+		cells = thin(cover(2))
 	} else {
 		cells = slices.DeleteFunc(cover(longtests.Pick(2, 3)), func(cell set) bool { return !pattern.matches(cell) })
 	}

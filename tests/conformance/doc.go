@@ -3,7 +3,8 @@
 // and so on.
 //
 //	go test ./tests/conformance                              cells that cover all pairs of values
-//	LONG_TESTS=1 go test ./tests/conformance                 all triples
+//	go test ./tests/conformance -pairs                       all pairs for each guarantee
+//	LONG_TESTS=1 go test ./tests/conformance                 all triples for each guarantee
 //	go test ./tests/conformance -cells 'file|shared crash'   those of the cells that have these values
 //
 // The file failing.txt lists the cells that are known to fail. See tests/README.md.

@@ -1,2 +1,2 @@
-// Package evolution tests that programs with two versions of a schema can call each other. The code for each version is in a folder below.
+// Package evolution has two versions of a schema in its subdirectories. Package codegen tests that their programs can call each other.
 package evolution

@@ -14,8 +14,8 @@ import (
 	"github.com/vatwork/vatwork/vat"
 )
 
-// follow reads the events of a live page until one of them has all texts.
-func follow(t *testing.T, n *vatwork.Node, path string, want ...string) {
+// followPage reads the events of a live page until one of them has all texts.
+func followPage(t *testing.T, n *vatwork.Node, path string, want ...string) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
@@ -68,8 +68,8 @@ func TestPageOfCluster(t *testing.T) {
 	if err := vatwork.Ready(t.Context(), g); err != nil {
 		t.Fatal(err)
 	}
-	follow(t, alice, "/", "<th>bob<th>carol", "says nothing about itself")
-	follow(t, alice, "/references", "carol: Greeter", "<th>bob")
+	followPage(t, alice, "/", "<th>bob<th>carol", "says nothing about itself")
+	followPage(t, alice, "/references", "carol: Greeter", "<th>bob")
 }
 
 // TestInsightOfOutsider asks a node about its sessions from a vat that may connect but is not a

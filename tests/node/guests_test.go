@@ -213,7 +213,7 @@ func TestIntroducedAreProxied(t *testing.T) {
 					t.Errorf("the player has counted %+v", x)
 				}
 			}
-			follow(t, lobby, "/handoffs", "Proxied calls", "could not connect to the host", "→ lobby → game")
+			followPage(t, lobby, "/handoffs", "Proxied calls", "could not connect to the host", "→ lobby → game")
 		})
 	}
 }

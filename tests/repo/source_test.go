@@ -8,6 +8,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -58,8 +59,18 @@ func parse(t *testing.T, name string, src []byte) source {
 	}
 }
 
-// sources parses all Go files of the repository, except those in folders named testdata.
+var parsedSources []source
+
+// sources returns all Go files of the repository, except those in folders named testdata. Tests share the syntax trees.
 func sources(t *testing.T) []source {
+	t.Helper()
+	if parsedSources == nil {
+		parsedSources = parseSources(t)
+	}
+	return slices.Clone(parsedSources)
+}
+
+func parseSources(t *testing.T) []source {
 	t.Helper()
 	root := repository(t)
 	var all []source

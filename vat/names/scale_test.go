@@ -200,6 +200,7 @@ func TestMergeAllocationIsConstant(t *testing.T) {
 // TestMergeDoesNotScan runs the test above with coverage counters, because a scan of all names needn't allocate. With
 // one, some statement would run about a thousand times per name.
 func TestMergeDoesNotScan(t *testing.T) {
+	longtests.Only(t) // It builds the package again.
 	profile := filepath.Join(t.TempDir(), "profile")
 	cmd := exec.Command("go", "test", "-run=^TestMergeAllocationIsConstant$", "-count=1", "-covermode=count", "-coverprofile="+profile)
 	if out, err := cmd.CombinedOutput(); err != nil {

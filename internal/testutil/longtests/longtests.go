@@ -1,7 +1,9 @@
 package longtests
 
 import (
+	"flag"
 	"os"
+	"strconv"
 	"testing"
 )
 
@@ -26,6 +28,19 @@ func Only(t testing.TB) {
 	if !Enabled() {
 		t.Skip("long test: it runs with " + Switch + "=1")
 	}
+}
+
+// QuickSeeds makes t's simulations run n seeds instead of nodetest's default, unless long tests are on or the command line
+// selects seeds. It sets a flag until t ends, so t must not be parallel.
+func QuickSeeds(t testing.TB, n int) {
+	runs, seed := flag.Lookup("nodetest.runs"), flag.Lookup("nodetest.seed")
+	if Enabled() || runs.Value.String() != runs.DefValue || seed.Value.String() != seed.DefValue {
+		return
+	}
+	if err := runs.Value.Set(strconv.Itoa(n)); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = runs.Value.Set(runs.DefValue) })
 }
 
 // Collector is the function that forces garbage collections, for goleak to ignore. A collection can't be interrupted,

@@ -1,5 +1,4 @@
-// Package find_test checks that references from Find follow their names.
-package find_test
+package node
 
 import (
 	"context"

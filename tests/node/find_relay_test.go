@@ -1,4 +1,4 @@
-package find_test
+package node
 
 //lint:file-ignore SA1019 These names are deprecated only for other modules.
 

@@ -1,4 +1,4 @@
-package find_test
+package node
 
 import (
 	"context"

@@ -1,4 +1,4 @@
-package evolution
+package codegen
 
 import (
 	"context"
