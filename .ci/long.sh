@@ -94,20 +94,13 @@ check_long_core() {
 }
 
 # Every order of the messages in small worlds of that core.
-readonly orders_tribble='^TestEveryOrder$/^Tribble' orders_chains='^TestEveryOrder$/^(chain|forwarded)'
-check_long_orders_tribble() { orders -run "$orders_tribble"; }
-check_long_orders_chains() { orders -run "$orders_chains"; }
-check_long_orders_rest() { orders -run '^Test(EveryOrder|ReductionsMissNothing)$' -skip "$orders_tribble|$orders_chains"; }
-
-orders() { go test ./vat/internal/session -count=1 -v -timeout "$time_limit" "$@" -orders; }
+check_long_orders() { go test ./vat/internal/session -run '^Test(EveryOrder|ReductionsMissNothing)$' -count=1 -v -timeout "$time_limit" -orders; }
 
 # Breaks each rule that keeps order in that core, or data in PostgreSQL. Random runs have to notice.
-readonly rules_unsure='^TestRulesMatter$/(unsure|epoch)'
-check_long_rules_protocol() { rules ./vat/internal/session -run '^TestRulesMatter$'; }
-check_long_rules_unsure_writes() { rules ./saved -run "$rules_unsure"; }
-check_long_rules_rest() { rules ./saved -run '^TestRulesMatter$' -skip "$rules_unsure"; }
+check_long_rules_protocol() { rules ./vat/internal/session; }
+check_long_rules_saved() { rules ./saved; }
 
-rules() { go test -count=1 -v -timeout "$time_limit" "$@" -rules; }
+rules() { go test "$1" -run '^TestRulesMatter$' -count=1 -v -timeout "$time_limit" -rules; }
 
 # Objects by key while nodes join, crash, hang and lose their database: in fake time, and with a database in memory.
 check_long_keys() { GOMAXPROCS=1 in_halves ./saved TestSim -first "$(seeds_of_today)" -runs $((400 * scale)); }
