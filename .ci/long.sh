@@ -63,9 +63,9 @@ users_of_capnpc_go() {
 # The quick tests only, without the benchmarks, the examples and the generator: the race detector makes them several
 # times slower. Package interop is left out, too: its peer, go-capnp's rpc, has data races of its own.
 check_long_race_vat() { race_of among ./vat/...; }
-check_long_race_saved() { race_of among ./saved/...; }
+check_long_race_saved() { race_of among ./saved ./saved/postgres; }
 check_long_race_suites() { race_of among ./tests/...; }
-check_long_race_rest() { race_of except ./vat/... ./saved/... ./tests/...; }
+check_long_race_rest() { race_of except ./vat/... ./saved ./saved/postgres ./tests/...; }
 
 race_of() {
 	local selected
