@@ -29,6 +29,7 @@ func echoSystems(over systems.Transport, processes int) []*systems.System {
 
 // setUpCalls adds small calls of each system over each transport.
 func setUpCalls(ctx context.Context, s *benchRun) {
+	s.addMeteredCalls(ctx)
 	for _, at := range []struct {
 		transport systems.Transport
 		processes int

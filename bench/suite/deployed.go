@@ -25,11 +25,7 @@ const (
 
 // setUpDeployed adds calls and messages as production programs make them: by name and by key, with metrics and with traces.
 func setUpDeployed(ctx context.Context, s *benchRun) {
-	for _, x := range []struct{ system, shownAs *systems.System }{{systems.VatworkNode, systems.Vatwork}, {systems.GRPCMetrics, systems.GRPC}} {
-		c := s.connect(ctx, role{System: x.system.Name, Transport: systems.TLS}, 2)
-		c.row.Case, c.row.System = "a call by name, with metrics", x.shownAs.Name
-		s.addCallers(c.subject, 1, 64)
-	}
+	s.addMeteredCalls(ctx)
 	s.deploy(ctx, systems.Vatwork.Name, false).addRows(ctx, s)
 	s.deploy(ctx, "vatwork-metrics", true).addRows(ctx, s)
 	other := must(keep(s, must(systems.Runtimes[systems.Protoactor]())).Spawn(ctx, ""))
@@ -51,6 +47,15 @@ func setUpDeployed(ctx context.Context, s *benchRun) {
 		check(os.Setenv(name, value))
 	}
 	s.deploy(ctx, "vatwork-traces", true).addRows(ctx, s)
+}
+
+// addMeteredCalls adds small calls between two processes that have metrics.
+func (s *benchRun) addMeteredCalls(ctx context.Context) {
+	for _, x := range []struct{ system, shownAs *systems.System }{{systems.VatworkNode, systems.Vatwork}, {systems.GRPCMetrics, systems.GRPC}} {
+		c := s.connect(ctx, role{System: x.system.Name, Transport: systems.TLS}, 2)
+		c.row.Case, c.row.System = "a call by name, with metrics", x.shownAs.Name
+		s.addCallers(c.subject, 1, 64)
+	}
 }
 
 // A deployment is a host and a caller in this process. All its counters share one total.
