@@ -123,27 +123,7 @@ func (x *Instance) end(sparesMethods bool) {
 		}
 		scope.stopChildren(e.cause)
 	}
-
-	h.mu.Lock()
-	shutdown := x.takeShutdownLocked()
-	if h.isLazy && h.state != stopping { // Its successor reads the state that it has stored.
-		if shutdown == nil {
-			shutdown, x.shutdown = x.shutdown, nil
-		}
-		limit = lazyShutdownLimit
-	}
-	e.isOverdue = x.running.Len() > 0
-	var overdue <-chan struct{}            // closed when the methods and Shutdown have returned; nil if they have
-	if later := x.shutdown; later != nil { // The last method to return runs it.
-		returned := make(chan struct{})
-		x.shutdown, overdue = func() { defer close(returned); later() }, returned
-	} else if h.state == stopping {
-		overdue = x.running.Idle()
-	}
-	h.mu.Unlock()
-	if shutdown != nil {
-		overdue = scope.shutDown(shutdown, limit)
-	}
+	overdue := x.shutDown(scope, limit)
 	if queue != nil {
 		queue.EndCleanup(overdue)
 	}
@@ -155,6 +135,31 @@ func (x *Instance) end(sparesMethods bool) {
 	if isLast {
 		h.finish()
 	}
+}
+
+// shutDown is step 4 of end. overdue is closed when the methods and Shutdown have returned, and is nil if they have.
+func (x *Instance) shutDown(scope *Scope, limit time.Duration) (overdue <-chan struct{}) {
+	h := x.host
+	h.mu.Lock()
+	shutdown := x.takeShutdownLocked()
+	if h.isLazy && h.state != stopping { // Its successor reads the state that it has stored.
+		if shutdown == nil {
+			shutdown, x.shutdown = x.shutdown, nil
+		}
+		limit = lazyShutdownLimit
+	}
+	x.ending.Load().isOverdue = x.running.Len() > 0
+	if later := x.shutdown; later != nil { // The last method to return runs it.
+		returned := make(chan struct{})
+		x.shutdown, overdue = func() { defer close(returned); later() }, returned
+	} else if h.state == stopping {
+		overdue = x.running.Idle()
+	}
+	h.mu.Unlock()
+	if shutdown != nil {
+		overdue = scope.shutDown(shutdown, limit)
+	}
+	return overdue
 }
 
 const spareLimit = time.Second // how long a vat.Spawn restart delays Shutdown for methods that have called Go; beyond: Shutdown runs when they have returned
