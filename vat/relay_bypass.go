@@ -92,18 +92,22 @@ func (x *Relay) waitingCalls() []*session.Call { return session.WaitingAt(x.next
 
 // heldWork counts the calls of local code that wait at relays for a host that is about to be there. It runs in a turn.
 // Sessions count the calls of peers, and the engine counts messages.
-func (v *Vat) heldWork() (n engine.Count) {
+func (v *Vat) heldWork() engine.Held {
+	held := engine.Held{Hostless: map[*session.Response]bool{}}
 	for x := range v.relays {
-		if x.next == nil || x.onToken == nil || (*relayHost)(x).lacksHost() {
+		if x.next == nil || x.onToken == nil {
 			continue
 		}
+		lacksHost := (*relayHost)(x).lacksHost()
 		for _, c := range x.waitingCalls() {
-			if c.From == nil && !c.IsMessage() {
-				n[session.ClassOf(c.Method, c.Caller)]++
+			if lacksHost {
+				held.Hostless[c.Results] = true
+			} else if c.From == nil && !c.IsMessage() {
+				held.Count[session.ClassOf(c.Method, c.Caller)]++
 			}
 		}
 	}
-	return n
+	return held
 }
 
 // answerDrainStatus implements session.Config.DrainStatus.

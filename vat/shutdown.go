@@ -210,19 +210,19 @@ func (s *shutdown) await(ctx context.Context, step <-chan struct{}, isDone func(
 }
 
 // otherWork counts the work that neither mailboxes nor sessions have, in a turn.
-func (s *shutdown) otherWork() (n engine.Count) {
+func (s *shutdown) otherWork() (held engine.Held) {
 	if !s.plan.AbortsOwnCalls {
-		n = s.heldWork()
+		held = s.heldWork()
 	}
-	n[stop.Work] += int(s.holds.Load())
-	return n
+	held.Count[stop.Work] += int(s.holds.Load())
+	return held
 }
 
 // leftover returns an error that counts each unfinished call and message once, or nil if there is none. See
 // Engine.Leftover for admitted.
 func (s *shutdown) leftover(ctx context.Context, admitted uint64) error {
 	var held engine.Count
-	s.local.Loop.Run(func() { held = s.otherWork() })
+	s.local.Loop.Run(func() { held = s.otherWork().Count })
 	holds := int(s.holds.Load())
 	texts := append([]string{s.peers.InFlight()}, s.local.Leftover(s.supervisor, admitted)...)
 	if holds > 0 {

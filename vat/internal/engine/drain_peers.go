@@ -24,7 +24,7 @@ import (
 // drainPeers is what a vat knows about the stops of its peers, and what it tells them.
 type drainPeers struct {
 	all    map[*session.Session]*peerDrain
-	isIdle bool   // by the latest survey
+	isIdle bool   // The latest survey has found nothing that could call a peer.
 	idleAt uint64 // Drain.Admitted at that time
 	waveAt uint64 // the same when the latest wave began, or busy
 }
@@ -72,7 +72,7 @@ func (e *Engine) ownCount() uint64 {
 // peers are idle for good. It runs in a turn.
 func (e *Engine) exchangeStatus(isIdle, awaitsPeers bool) (isSettled bool) {
 	d, p := &e.Core.Drain, &e.drain.peers
-	p.isIdle, p.idleAt = isIdle, d.Admitted.Load()
+	p.idleAt = d.Admitted.Load()
 	p.forgetClosed()
 	hasStopping, isWaveOver, isStable := false, true, true
 	for _, peer := range p.all {

@@ -32,9 +32,16 @@ type Survey struct {
 	Lost      int         // one-way messages that the stop was waiting for when their sessions ended
 }
 
-// Survey finds out what is left, and updates Drain.HasWork. others counts the calls outside of mailboxes and sessions, in
-// a turn.
-func (e *Engine) Survey(s *actors.Supervisor, others func() Count) (now Survey) {
+// Held describes the calls that are outside of mailboxes.
+type Held struct {
+	Count                               // of those that neither sessions nor parcels count
+	Hostless map[*session.Response]bool // those that wait for a name or kind that no node offers
+}
+
+// Survey finds out what is left, and updates Drain.HasWork. It calls others in a turn.
+//
+// Stopping peers don't stay for hostless calls: they can't serve them, but their next run may.
+func (e *Engine) Survey(s *actors.Supervisor, others func() Held) (now Survey) {
 	d := &e.Core.Drain
 	admitted, admittedWork, isFinishing := d.Admitted.Load(), d.AdmittedWork.Load(), e.isFinishing()
 	var n Count
@@ -53,15 +60,21 @@ func (e *Engine) Survey(s *actors.Supervisor, others func() Count) (now Survey) 
 	}
 	hasCallbacks := slices.ContainsFunc(now.Callbacks, func(m *Incoming) bool { return m.Err() == nil })
 	e.Loop.RunAfter(func() {
+		held := others()
+		n[stop.Work] += held.Count[stop.Work]
+		n[stop.Incidental] += held.Count[stop.Incidental]
+		isActive := n[stop.Work]+n[stop.Incidental] > 0 || hasCallbacks || !isFinishing || d.Admitted.Load() != admitted
 		for _, p := range e.unacknowledged() {
 			n[session.ClassOf(p.call.local.Method, p.call.local.Caller)]++
+			isActive = isActive || !p.charge.HasEntered() || !held.Hostless[p.sent().local.Results]
 		}
-		rest := others()
 		now.Workload, now.Progress, now.Lost = e.Core.Workload(), d.AdmittedWork.Load(), e.drain.lost
-		now.HasWork = !isFinishing || n[stop.Work]+rest[stop.Work] > 0 || now.HasAccepted || now.Progress != admittedWork
-		hasIncidental := n[stop.Incidental]+rest[stop.Incidental] > 0 || now.HasCalls || d.Admitted.Load() != admitted
+		now.HasWork = !isFinishing || n[stop.Work] > 0 || now.HasAccepted || now.Progress != admittedWork
+		hasIncidental := n[stop.Incidental] > 0 || now.HasCalls || d.Admitted.Load() != admitted
 		d.HasWork.Store(now.HasWork)
 		now.IsIdle = !now.HasWork && !hasIncidental && !hasCallbacks
+		isOnlyHostless := len(held.Hostless) > 0 && !isActive && !e.Core.HasCallsBesides(held.Hostless)
+		e.drain.peers.isIdle = now.IsIdle || isOnlyHostless
 		now.IsSettled = e.exchangeStatus(now.IsIdle, now.AwaitsPeers)
 	})
 	return now

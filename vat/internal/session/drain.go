@@ -248,6 +248,17 @@ func (v *Core) Workload() Workload {
 	return w
 }
 
+// HasCallsBesides is like Workload.HasCalls, but ignores the peers' calls with the given results.
+func (v *Core) HasCallsBesides(ignored map[*Response]bool) bool {
+	for _, s := range v.sessions {
+		_, received := s.InFlight()
+		if s.AwaitsResults() || slices.ContainsFunc(received, func(c OpenCall) bool { return !ignored[c.Results] }) {
+			return true
+		}
+	}
+	return len(v.absent.places) > 0
+}
+
 // HasCalls is like Workload.HasCalls, for one peer.
 func (s *Session) HasCalls() bool { return s.receivedWork().all > 0 || s.AwaitsResults() }
 
