@@ -52,7 +52,8 @@ func (e *Engine) BeginDrain(deadline time.Time, plan stop.Plan) {
 // IsDraining reports whether a graceful stop has begun.
 func (e *Engine) IsDraining() bool { return e.Core.Drain.Phase() != stop.Serving }
 
-// AdmitShutdowns admits all local calls whenever a Shutdown method is due or running, because that has no context.
+// AdmitShutdowns admits all local calls while objects stop, because cleanup code has no context. Messages could be lost, so
+// they are admitted only while a Shutdown method is known to be due or running.
 func (e *Engine) AdmitShutdowns(admits bool) { e.drain.admitsAll.Store(admits) }
 
 // OverdueShutdowns returns the number of Shutdown methods that have outlasted Policy.StopTimeout during the stop, and have
@@ -155,7 +156,7 @@ func (d *drain) servesAnyway(c *Call) bool {
 	if c.e.Core.Drain.Phase() < stop.StoppingObjects {
 		return hasWork
 	}
-	mayBeShutdown := d.admitsAll.Load() && (d.cleanups.Load() > 0 || c.e.HasShutdowns())
+	mayBeShutdown := d.admitsAll.Load() && (!c.needsCredit() || d.cleanups.Load() > 0 || c.e.HasShutdowns())
 	return (hasWork || mayBeShutdown) && !hasStoppedReceiver(c)
 }
 
