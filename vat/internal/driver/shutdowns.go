@@ -27,9 +27,6 @@ func (e *Driver) GoShutdown(object string, shutdown func()) {
 	})
 }
 
-// HasShutdowns reports whether the Shutdown method of a plain object is running, or may be about to.
-func (e *Driver) HasShutdowns() bool { return e.shutdowns.IsBusy() }
-
 // AwaitShutdowns waits for the Shutdown methods of the plain objects that were released so far.
 func (e *Driver) AwaitShutdowns(ctx context.Context) error {
 	e.Loop.Run(func() {}) // handles the releases

@@ -21,7 +21,7 @@ import (
 type drain struct {
 	plain     plainObjects
 	admitsAll atomic.Bool              // see AdmitShutdowns
-	cleanups  atomic.Int32             // retired instances whose methods or Shutdown have not returned
+	cleanups  atomic.Int32             // retired instances and plain objects whose methods or Shutdown have not returned
 	overdue   atomic.Int32             // see OverdueShutdowns
 	lastLink  atomic.Pointer[Incoming] // the latest one-way message that has sent another, for Leftover
 
@@ -59,6 +59,15 @@ func (e *Engine) AdmitShutdowns(admits bool) { e.drain.admitsAll.Store(admits) }
 // OverdueShutdowns returns the number of Shutdown methods that have outlasted Policy.StopTimeout during the stop, and have
 // not returned. Some may not have begun, because a method of their actor ignores its context.
 func (e *Engine) OverdueShutdowns() int { return int(e.drain.overdue.Load()) }
+
+// countShutdown returns the Shutdown method of a plain object, wrapped so that it counts as a cleanup.
+func (d *drain) countShutdown(shutdown func()) func() {
+	return func() {
+		d.cleanups.Add(1)
+		defer d.cleanups.Add(-1)
+		shutdown()
+	}
+}
 
 // BeginCleanup implements actors.vatQueue.
 func (b *binding) BeginCleanup() { b.e.drain.cleanups.Add(1) }
@@ -156,7 +165,7 @@ func (d *drain) servesAnyway(c *Call) bool {
 	if c.e.Core.Drain.Phase() < stop.StoppingObjects {
 		return hasWork
 	}
-	mayBeShutdown := d.admitsAll.Load() && (!c.needsCredit() || d.cleanups.Load() > 0 || c.e.HasShutdowns())
+	mayBeShutdown := d.admitsAll.Load() && (!c.needsCredit() || d.cleanups.Load() > 0)
 	return (hasWork || mayBeShutdown) && !hasStoppedReceiver(c)
 }
 

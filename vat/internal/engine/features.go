@@ -42,6 +42,7 @@ type stopHooks interface {
 	admitCallback(*Engine) *rpc.CallContext // before a timer, monitor or Do function is queued
 	track(*binding)                         // before local code adds to a mailbox
 	untrack(*binding)                       // when a plain object closes
+	countShutdown(func()) func()            // around its Shutdown method
 	noteEmptied(*binding)                   // when a mailbox has run out of work
 }
 
