@@ -186,13 +186,6 @@ func (w *Work) Clear() {
 	truncate(&w.Released)
 }
 
-func truncate[T any](s *[]T) {
-	if len(*s) > 0 {
-		clear(*s)
-		*s = (*s)[:0]
-	}
-}
-
 // IsEmpty reports whether there is nothing to do.
 func (w *Work) IsEmpty() bool {
 	return len(w.Connect)+len(w.Send)+len(w.Calls)+len(w.Canceled)+len(w.Returned)+len(w.Unused)+len(w.Closed)+len(w.Released) == 0

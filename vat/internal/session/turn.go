@@ -166,3 +166,11 @@ func attempt(f func()) (ok bool) {
 	f()
 	return true
 }
+
+// truncate empties a list, and keeps its memory. It runs after Turn has recovered, so it must not panic.
+func truncate[T any](s *[]T) {
+	if len(*s) > 0 {
+		clear(*s)
+		*s = (*s)[:0]
+	}
+}
