@@ -33,6 +33,7 @@ type post struct {
 	front   *vatwork.Node
 	hosts   []string
 	scripts scripts
+	own     func(context.Context, *wallet) error // see in; apart from scripts, which messages read meanwhile
 }
 
 func newPost(t *testing.T, sim *nodetest.Simulation, s scripts) *post {
@@ -61,6 +62,9 @@ func (p *post) deploy(name, kind string, set ...func(*vatwork.Config)) {
 }
 
 func (p *post) script(ctx context.Context, w *wallet, name string) error {
+	if name == "in" {
+		return p.own(ctx, w)
+	}
 	return p.scripts[name](ctx, w)
 }
 
@@ -68,7 +72,7 @@ func (p *post) at(address string) walletapi.Wallet { return walletapi.At(p.front
 
 // in runs f as a method of a wallet.
 func (p *post) in(address string, f func(context.Context, *wallet) error) error {
-	p.scripts["in"] = f
+	p.own = f
 	return p.at(address).Run(p.Context(), "in")
 }
 

@@ -139,11 +139,14 @@ func TestCursorsDuringUpdate(t *testing.T) {
 		next, stop := iter.Pull2(s.guide.Follow(ctx, "tally", "", ""))
 		for i, isOld := range []bool{true, false, true, false} {
 			hasOldMember.Store(isOld)
+			before := len(s.lines(tallyKeys[0]))
 			if err := s.addLine(tallyKeys[0], fmt.Sprint("line ", i)); err != nil {
 				t.Error(err)
 			}
-			if event, err, _ := next(); err != nil || strings.Contains(event.Cursor, ".") == isOld {
-				t.Errorf("cursor %d is %q, %v, want stamps: %v", i, event.Cursor, err, !isOld)
+			for range max(1, len(s.lines(tallyKeys[0]))-before) { // A tally that panics after its write gets the line again.
+				if event, err, _ := next(); err != nil || strings.Contains(event.Cursor, ".") == isOld {
+					t.Errorf("cursor %d is %q, %v, want stamps: %v", i, event.Cursor, err, !isOld)
+				}
 			}
 		}
 		stop()
