@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/examples/api/greeting"
 	"github.com/vatwork/vatwork/examples/api/ticker"
 	"github.com/vatwork/vatwork/vat"
 )
@@ -43,4 +44,19 @@ func TestIdleNodeDoesntStayForHostlessWork(t *testing.T) {
 			})
 		})
 	}
+}
+
+// TestCallToOwnWithdrawnNameDoesntProlongStop lets a goroutine call a name of its own node while a Shutdown method runs.
+// The other member still sees the stopping holder, but that has withdrawn the name for good.
+func TestCallToOwnWithdrawnNameDoesntProlongStop(t *testing.T) {
+	simulateStop(t, func(s stopTest) {
+		one, _ := s.Start("one"), s.Start("two")
+		s.serve(one, "own", 0, nil)
+		s.onShutdown(one, func(context.Context) error {
+			s.begin(calling(vatwork.Find[greeting.Greeter](one, "own")))
+			return nil
+		})
+		time.Sleep(time.Second)
+		s.closeWithin(time.Second, one)
+	})
 }

@@ -61,7 +61,10 @@ func (r *Registry) askStopping(ctx context.Context, q query, missing offer, err 
 			return o, nil
 		}
 	}
-	if slices.ContainsFunc(holders, r.isConnected) {
+	mayAnswerLater := func(held Record) bool { // A holder that asks another member knows best about itself.
+		return (held.Holder != q.client || q.client == r.cfg.ID) && r.isConnected(held)
+	}
+	if slices.ContainsFunc(holders, mayAnswerLater) {
 		err = &exc.Exception{Type: exc.Disconnected, Cause: errcode.With(err, stillStopping)}
 	}
 	return missing, err
