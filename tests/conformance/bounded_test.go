@@ -94,7 +94,9 @@ func (w *world) checkBacklog(limit int) {
 		return
 	}
 	all := w.items(0, probeItem)
-	if n := count(all, func(r record) bool { return r.succeeded() && len(r.begins) == 0 }); n > limit {
+	n := count(all, func(r record) bool { return r.succeeded() && len(r.begins) == 0 })
+	w.locked(func() { n -= w.deadLetters }) // They take no room. checkFlood decides whether they may be lost.
+	if n > limit {
 		w.violated("unbounded: %d items were accepted and haven't begun, want at most %d", n, limit)
 	}
 	isRefused := func(r record) bool { return exc.TypeOf(r.err) == exc.Overloaded }
@@ -142,6 +144,14 @@ func (w *world) probeNeighbor(patience time.Duration) {
 	}
 }
 
+// isTimerStreamCanceled reports whether a stop has canceled a timer that had used up its quarter of the grace period, and
+// the timer's stream has returned that error.
+func (w *world) isTimerStreamCanceled() bool {
+	var hadTime bool
+	w.locked(func() { hadTime = slices.ContainsFunc(w.stops, func(s stop) bool { return s.took >= w.grace()/4 }) })
+	return w.cell.has(timer, stream) && w.isSenderStopped() && hadTime && errors.Is(w.firstOf(&w.streamErrors), context.Canceled)
+}
+
 func (w *world) checkFlood() {
 	isExcused := w.mayRefuse() || w.cell.has(panics, stream|subscriber) || w.cell.has(subscriber) && !w.cell.has(calm|introducerStops)
 	for _, r := range w.items(0, probeItem) {
@@ -152,6 +162,7 @@ func (w *world) checkFlood() {
 		case isRefused || errors.Is(r.err, vat.Deadlock):
 			w.violated("%v was refused instead of waiting", r)
 		case isExcused || w.cell.has(panics) && r.item == panicItem:
+		case !r.isFinished && w.isTimerStreamCanceled():
 		case !r.isFinished:
 			w.violated("%v is lost; the first error of a stream or subscription: %v", r, w.firstOf(&w.streamErrors))
 		}
