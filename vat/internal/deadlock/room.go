@@ -10,7 +10,7 @@ import (
 // Senders that wait for room in each other's mailboxes are in an artificial deadlock: more room ends it, and no call has to
 // fail (Parks, "Bounded Scheduling of Process Networks", 1995). So a sender whose receiver makes no progress sends a probe
 // of its own. It passes all queues, and has found a cycle when it is back at that sender. On its way home, it grows the room
-// with the fewest messages, and those of about that size. Always growing the smallest keeps memory bounded whenever the
+// with the fewest messages, and all others of that size. Always growing the smallest keeps memory bounded whenever the
 // program allows that. Growing only one of several would unwind a ring one sender at a time.
 //
 // One search serves a cycle. Each waiting sender has a random priority, and a probe ends at a sender with a higher one
@@ -91,9 +91,9 @@ func sizeOf(room Room) uint32 {
 	return uint32(min(max(count, 1), math.MaxInt32))
 }
 
-// mustGrow reports whether a room of this size in the cycle is smaller than the smallest one will be after doubling.
+// mustGrow reports whether a room of this size in the cycle is one of its smallest.
 func (c *cycle) mustGrow(size uint32) bool {
-	return c.fewest < cannotGrow && size != cannotGrow && size/2 < c.fewest
+	return c.fewest < cannotGrow && size != cannotGrow && size <= c.fewest
 }
 
 // MakeRoom looks for a cycle through w, a wait for room of the method with this name, and grows its smallest rooms. If all are
