@@ -75,7 +75,7 @@ func (n *Node) contactLost(seeds []string, attempt int) {
 }
 
 // askMember asks a live member for all others, because Admission has met an unknown vat. Gossip can miss a member, and the
-// next full exchange may be a minute away. A node that has left gets no gossip at all. The caller must hold mu.
+// next full exchange may be a minute away. Nobody gossips to a node that has left. The caller must hold mu.
 func (n *Node) askMember(now time.Time) {
 	if now.Sub(n.asked) >= askEvery {
 		n.asked = now

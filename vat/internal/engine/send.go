@@ -81,7 +81,7 @@ func (c *Call) recycle() {
 	clear(c.params.Refs)
 	c.params.Table = Table{Refs: c.params.Refs[:0]}
 	c.request = request{}
-	c.e, c.local.Caller, c.local.Relays, c.local.Route = nil, nil, 0, 0 // prepare sets or nobody has written the rest.
+	c.e, c.local.Caller, c.local.Relays, c.local.Route = nil, nil, 0, 0 // The other fields are still zero, or prepare sets them.
 	spareMessagesFor(size).Put(c)
 }
 

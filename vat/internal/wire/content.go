@@ -45,7 +45,7 @@ func NewRoot(root *capnp.Struct, size capnp.ObjectSize, bytes int) (*Content, er
 	return (*Content)(&a.msg), nil
 }
 
-// ReadRoot sets root to that of c, or to an invalid struct if that is something else.
+// ReadRoot stores the root struct of c in root. The struct is invalid if the root pointer is not a struct pointer.
 func (c *Content) ReadRoot(root *capnp.Struct) error {
 	if a := arenaOf(c); a != nil && a.root.pointer == pointerAt(a.Segment(0).Data(), 0) {
 		*root = a.root.toRead
