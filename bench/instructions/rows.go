@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
+	"time"
 
 	"github.com/vatwork/vatwork/bench/wire"
 	"github.com/vatwork/vatwork/vat"
@@ -20,6 +22,8 @@ type row struct {
 var rows = []row{
 	{"local call", 4000, func(ctx context.Context, w *world, n int) error { return call(ctx, local(w), n) }},
 	{"local message", 20_000, func(ctx context.Context, w *world, n int) error { return send(ctx, local(w), n) }},
+	{"local message with text", 20_000, sendText},
+	{"nested call with a deadline", 4000, nestedCall},
 	{"ring hop", 6000, ring},
 	{"topic delivery", 4000, topic},
 	{"spawn", 2000, spawnAndStop},
@@ -60,6 +64,21 @@ func call(ctx context.Context, x wire.Counter, n int) error {
 func send(ctx context.Context, x wire.Counter, n int) error {
 	oneWay := vat.OneWay(ctx)
 	return errors.Join(expect(ctx, x, 0), repeat(n, func() error { return x.Add(oneWay, 1) }), expect(ctx, x, n))
+}
+
+// sendText sends messages with 40 bytes of text.
+func sendText(ctx context.Context, w *world, n int) error {
+	line, oneWay := strings.Repeat("x", 40), vat.OneWay(ctx)
+	x := must(vat.Spawn[wire.Log](w.start(nil), wire.LogMethods, func() wire.LogServer { return new(counter) }))
+	return errors.Join(repeat(n, func() error { return x.Write(oneWay, line) }), expect(ctx, wire.Counter(x), n*len(line)))
+}
+
+// nestedCall calls an actor whose method calls another, under one deadline. An operation is both calls.
+func nestedCall(ctx context.Context, w *world, n int) error {
+	v := w.start(nil)
+	ctx, cancel := context.WithTimeout(ctx, time.Hour)
+	defer cancel()
+	return call(ctx, must(spawn(v, &middleman{counter{next: must(spawn(v, new(counter)))}})), n)
 }
 
 // ring sends one message around a ring of 1,000 actors.

@@ -70,6 +70,18 @@ func (c *counter) Pass(ctx context.Context, hops uint32) error {
 	return nil
 }
 
+func (c *counter) Write(_ context.Context, line string) error {
+	c.total += uint32(len(line))
+	return nil
+}
+
+// A middleman answers Total with an ordinary call to next.
+type middleman struct{ counter }
+
+func (m *middleman) Total(ctx context.Context, plus uint32) (uint32, error) {
+	return m.next.Total(ctx, plus)
+}
+
 // A forwarder answers Total with a tail call to next.
 type forwarder struct{ counter }
 

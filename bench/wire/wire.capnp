@@ -56,6 +56,11 @@ interface Counter {
   # Sends the message on to the next actor of a ring, until no hops are left.
 }
 
+interface Log extends(Counter) {
+  write @0 (line :Text) -> ();
+  # Adds the length of line to the total.
+}
+
 interface Counters {
   spawn @0 () -> (counter :Counter);
 }

@@ -431,6 +431,55 @@ func CounterMethods(all []ref.Method, s CounterServer) []ref.Method {
 	)
 }
 
+type Log struct{ ref.Ref }
+
+// Adds the length of line to the total.
+func (x Log) Write(ctx context.Context, line string) error {
+	c := ref.Begin(ctx, x.Ref, &log_write, capnp.ObjectSize{PointerCount: 1}, len(line))
+	c.Params().SetText(0, line)
+	return ref.Run(c)
+}
+
+func (x Log) Add(ctx context.Context, n uint32) error {
+	return Counter(x).Add(ctx, n)
+}
+
+func (x Log) Total(ctx context.Context, plus uint32) (total uint32, err error) {
+	return Counter(x).Total(ctx, plus)
+}
+
+// Sends the message on to the next actor of a ring, until no hops are left.
+func (x Log) Pass(ctx context.Context, hops uint32) error {
+	return Counter(x).Pass(ctx, hops)
+}
+
+// LogServer has the methods of an object.
+type LogServer interface {
+	CounterServer
+	// Adds the length of line to the total.
+	Write(ctx context.Context, line string) error
+}
+
+// NewLog returns a reference to a new object, which runs its calls one at a time.
+func NewLog(s LogServer) Log {
+	return Log{Ref: ref.New(LogMethods(nil, s), s)}
+}
+
+// LogMethods adds the methods of s, for vat.Spawn and saved.KindOf.
+func LogMethods(all []ref.Method, s LogServer) []ref.Method {
+	all = CounterMethods(all, s)
+	return append(all,
+		ref.Handle(&log_write, func(ctx context.Context, c *ref.Incoming) error {
+			p := c.Params()
+			line := p.Text(0)
+			if err := p.Err(); err != nil {
+				return err
+			}
+			return s.Write(ctx, line)
+		}),
+	)
+}
+
 type Counters struct{ ref.Ref }
 
 func (x Counters) Spawn(ctx context.Context) (counter Counter) {
@@ -490,6 +539,7 @@ var (
 	counter_add    = capnp.Method{InterfaceID: 0xfd048595bc628a33, MethodID: 0, InterfaceName: "wire.capnp:Counter", MethodName: "add"}
 	counter_total  = capnp.Method{InterfaceID: 0xfd048595bc628a33, MethodID: 1, InterfaceName: "wire.capnp:Counter", MethodName: "total"}
 	counter_pass   = capnp.Method{InterfaceID: 0xfd048595bc628a33, MethodID: 2, InterfaceName: "wire.capnp:Counter", MethodName: "pass"}
+	log_write      = capnp.Method{InterfaceID: 0xa96c64b192b67652, MethodID: 0, InterfaceName: "wire.capnp:Log", MethodName: "write"}
 	counters_spawn = capnp.Method{InterfaceID: 0xaed590ffc99ff390, MethodID: 0, InterfaceName: "wire.capnp:Counters", MethodName: "spawn"}
 )
 
@@ -499,24 +549,26 @@ func RegisterSchema(to *schemas.Registry) {
 }
 
 const capnp_schema = `
-eNqkV39sW1cVPuc9O88/Epy7l2gLWhRi2olExDQJAcVjs5upKika5GXiDyak8ey8NqaObd6zlTVjRAuMQVhRthGJBaqtgWoDNFilBmhF0Yo0bUOa0GiBFSkT
-q0CwkYqSNEgNpA/da1+/a/u9BtS/Evmce75zv3Pud87bM+tL+vpbHgiDpH3F32R/bO1LR/Kbe5cA/SCp1/z3q0/7p0G2nzo/Gd24+80rQMKy4wSoGk1z6qpf
-AVAv+l9RtSYFwB7/YPKxyz+5dAFIKwL4kVoXmy4BqqNNCUD7wJ3G8lrr7b8S7a83vQuoPsLs/r5/v/qt38wsiHa/Qs+fZva/fmp9s/X0Q2+A1ooI4KP2vcoW
-oPpPZn/PSye2nrvYd7V8npoHhxUJwWfLL7757muhwN8arrGqzKm7FerZrSionlNuBbBf/uUn3/pmd/SqiBMM/BFQPatQHEn5u67PB69X7OVEHw7QRDeVaUD7
-0pXV9Kvti4+JAVYC9KKZAA3QFjx30joTf9xJVH0hsA4++9TzGyvXpbu+IR58myEvsoPtvz5yXL3j7AmRoY4gBX6d2Uftnx/KpP8yL57XgpQhf5Da1793dsrq
-+OJ5gaHRIGPoIbW1b8/zz/4ISFiqYeiJ4JPqUJAG6g/OAtoX5zqOPvdO6scNVJ4MzqhHmGMpuF89Rv+zbzt8/ocXFr98FEikmu9q8LcsLM3n6mnj4xd+MPMn
-0U5C9L4vM/tn73nkxObvR7cbwIZCM+o2A7sW3K92hyjYR1ef+MR/7jgzJwYzQpScjhANNnD/2s++vTXzVdF+LESrojH74HzqF4uP+hrBSHhJ/TqFUB8NvaJu
-M7CPnIoeT+3q/BpoapXpfeF1QPUaC3Zm8sXo2srDzwJRufmu8Bb47D/337d094NPbggHB0thCQHVnjA9mXrvM+cef/8f5kWHF8Ih6qAzh6PHl5s//d1T2yL0
-O2Fa5GPU/o/3/TSxPBhdqgIPvh1mJV7YeOY1e+F3jZULNi+rb4TZawzvVzfpf/bnelZi3/n+5r+AtPEw2zQJn33vW3dmnjpw60LZwmgcHG6+heZ3meU3nTGN
-D01nTDRiab2QK4B2O6KgJP29wnvs6xVarycutNfuqFD+7qhQns4R4S4dByL70pP5yJhhmIn78iUzbSgjWV0Z0c3Ze/KlXNEw7cpfCwBYdjQvkHOFhlTjLNYY
-otYs+wVFQy5dROsFiexT0FErzJ18aXpw6YGnyTC19SkoVZUKuSSR7hGQSLsSMdKT+SRGCiVrMomz6fxUoVQ0kjiGWM3MnyvEaRrAs+PJ0R9jNMCuMd3UpywA
-zSf7AHwIQFp6AbSAjFqbhJEJvahjC0jYAk5cqT6Eok9ZVQrkRpRxwypli2jdBMq4YUVK2aIXDKXhJi/DQ9zgMhWWuZeI83kArVlG7TYJ7alM2sxbRhoi+dyE
-hQGQMOCGyMMlyonvAFrDgFhe0YM6NJSbtTTtxVbWi3wqIR8/5AtRkIhBe5EPHOSThXxmACRyL+1FPlOQDw+yl54bUlCuzgvkg4H00D7tVJRDRjGJXVYxnz6c
-RCWV1ZM4e7CUPZjJZpOo+cQHLTwqejeadcNd6I+xQ0aRF1usQdypdcJiDxgjjigAYqSuCjXBZLcKVD04txSBA/bQ5tolo7ZHQsQ2qqGkj/72ARm1D0vI3igS
-4YKIBDCSNQ4WXbuiBk1x7XbmwtgsM1D7qAYcBrrSVKu8YXiMiHvrCT7s6rLQeFK9vcsqeSebyuo7FStXmkoZpneuPIR3iaiHUyIBJurA0OZD4gyGcjXc0XYo
-QKWB3YTg/7kXD+MpADVergJQ7+EqAJVxRiWgDSUAMhRlt+8bAECJ7O4FQJl0xgHQR9oHAJScMV1+s5HJvFVMpPOFjGF1FfVM1oHHXCHOAqPROP/o6KR4PiY5
-fH1DvqcRQqXDrygp3awdWpDIFeIjWb0aUuIhR7J6LKWbnC0vlS8aDxaxGSRsrqOcn6+8m0a2uQOn0bOPdBOJs1O49FFNJFloI4Ef3XT44Rsn8tWSkAHGT1fa
-NIzDbgzppssFdDPGDuw4Cr1JEkO4j0LHZae5/j+gNMz1arkruxY4SxRflZHvxESL8iWKb8PIt14yPMCXKL7nIl1ogW603b1siVL0iYkkdhXzRT1Ldyndsmqp
-Rp6HbLjQXckwpk9McHkSmbjFYQJzriJQE6DLQwNEpxpZcosynjA8tJh7scty3fcqXCFbatxbFJcorMvq5abWiY8HrznFvBrAZJc4FXn3vhstoJsmi1ebzBes
-GxaDBfFU5BqvBkVucvFwVWTnQ8IRAf6lhPzDqCoCVkGfznl0pmKY3mlaMXa0prnq2K26VBRjx1i8xUSCRxyCZ9NldyTOh1adQrqgcyX5bwAAAP//bluGqA==
+eNqkV31sHFcRn9k9e+9jzfl1bbVBWK6PpCIWdyQ2AcUlvYurKCQ0kHPVP1oRwd55Yx+5r+ze4cYFLBuVkFAjk2KJGlDrQNSGIKiluJCIogYRtUGqUEgKNVKr
+JgIBIRUliZEItIveu3u3b327NVX+O93Mm4/fzPxmdsNSIBXY2DaigpSeaWm1P3H1KwdKy1vnAFtA0g61PqR1tR4E2X78wmjs+j2vvgUkIjtKgNpy65RWaFUA
+tFzri9ol+sse+nDq4Js/vXwRSDsCtCCVrlMuA2pLrUlAe+fdxtGr7R/4lSjfo1wB1IhC5S3x/7z07d+Oz4jyWfZ+B5P/5TPXlttPPXIe0u2IAAEqP6/cBNQm
+mfx9Lxy7+fRS/EbtPRX3n1MkhIAtP/vqlXPh4F+b0igEp7RFhWouKApq6eDtAPbZX3769W/2xG6Ifp4I/hFQ2xWkfiTl77p+OPROXV4LtC1EA300OAZoX37r
+texLnbMHRQPbQjTRfzMDHaEzC9bpgcecQLUtoWsQsE8+c33xHWnLN8SH+0PU87oQfdj5mwPz2l3PHxMROs4c72HyHfbPR3LZPx8W318KUYRmmfzaD54vWGu+
+dEFAaCnEEHpEa49veOapE0AikguhnvAR7WyIGjoTmgC0l6bWTD/9t8xPmqDcGh7XQmGq2BLersXpL/uOfRd+dHH2q9NAoo14C+HfMbM0nhunjE9ePD7+hiif
+D9N8H2Dyz947eWz59zvebnJ2NjyuTTNnh8LbtQXm7OOvfetT/73r9JRobDlMwTnOjPU9dPVn37k5/jVRHo/Qqlxi8v7DmV/MPhpodjYfmdPWRKh6Z+RFbZr+
+sj92MjafWdv1dUhrDaRfiVwD1A5FqLHTo8/Gri5++SkgGhe/HLkJAftPG++fu+fhI9eFh/0tqoSA2in2MvP+J8889sE/HBYVtqhhqvBPpjA9f1R94Hsn3xZd
+H1BpkeNqEvAfdz6XPNofm2s47t+vshIPffG5IwvD+eNN+X1fHdf2qNTMg+p2bVKlM/DG5ImRkzNTLrBeVimYkyrL79exE6GS/uOanMVwVr0CAXvm+pPn7JlX
+mvvjTfWotsi8LKjbtSX6y/78+sXEd3+4/C8gHTzYSzTVgL3r9btzj++8faYmYf77u9puoyicZwGM5UzjI2M5E41EVi8Xy5C+E1Hgq829wtRv6hUafOOA0MTx
+mNBk62NCE6wbFBDriQmJde2MbsuOlqK7DcNM3l+qmllDGczryqBuTtxbqhYrhqncVxqx678tAGDh0kBBLpabYh9g9nYjplW5RSBS5IxJ0r0gkW0KOiSJxYUX
+xvrnPvcE2UxlcQWlBkEiZ0LSMwgS6VSiRna0lMJouWqNpnAiWyqUqxUjhbsRG5G1FMsDNAzg0fHg6J8JamDtbt3UCxZAOiAHAAIIQNp6AdJBGdMdEkaH9YqO
+bSBhGzh2pZUmFL1gNSCQm70MGVY1X0HrFrwMGVa0mq/4uaEw3GIy3MS7JFNHmWuJfr4AkFZlTN8hoV3IZc2SZWQhWioOWxgECYNeHrm5ZC3wVZy6EBDLK2pQ
+haZys7amvdjOepEvQ+Rbj+yPgUQM2ot8zyFfaOTBPpDILtqLfJUh31lkK323SUG5saaQ7yOynvZpl6KMGJUUdluVUnZfCpVMXk/hxN5qfm8un09hOiBOuDBU
+NDcadVMu9M/EiFHhxRZrMODUOmmxIcaowxKAGF1RBZcx2asCDQ2OLfXAHa6nzbVWxvQGCRE7KHWTOP3vQzKmPyohm1EkQoKIBDCaN/ZWPLvC5U3x7HamwtCs
+IeAeqj4Hge4s5Sp/N9xG1Lv1BB2Wuiw0nrRS3m1V/YPN5PXVilWsFjKG6R8rN+FfIqrhlEhwE3Pc0OZD4myKWjW8va1SgHoDexHBe8mLm/ElAJeWJwGs1PAk
+gPpKoxTQgRIA2RRj2cf7AFAi63oBUCZdAwAYIJ19AErRGKvNbHS0ZFWS2VI5Z1jdFT2Xd9xjsTzADKPRvP/o+qT+Aoxy+NWI/DwkhFJHi6JkdNO9tCBZLA8M
+5vWGSYmbHMzriYxucrT8WL5iPFxBFSRUV0DO39fnphltrsBh9O0j3UTiHBkefeSyJAttJOCjmw4+/NBFftES0sfw6c6ahrHPCyHd9EhANxPswaqr0B8k0YT3
+KnRUVtvr/4eXpr3eKHf91gLniOIXOvJTnKRj/IjiRzjyY5ts7uNHFD+vkd7RQA/pnl52RCn68HAKuyulip6nt5RuWW6okcchGx5w1yNM6MPDnJ5EJG5zkMCi
+Jwm4DHT7cICo5KIlLytDScOHi7kWS5bzvl/hyvlq892ieFhhXbaSbtxKfD347Smm1eRM9rBTp3f/3GgBvThZTG20VLbetRjMiC8ju7Q8GXmlhicj068JZ/z5
+pxnyb7DG+I+ZOXrVszup8SEjfnxQLqBfJk2B3lcaSbDXq3JBPlc0PKfUZcKbCxwVzgU+FladcwvAAYR/RSL/aGwAYpX1saLPkCqG6V8xK8GeuuZsRaM1VOqA
+rWqLT5uI7KCD7ES2po5EqJ17WXh450D+LwAA//8ZtABe
 `
