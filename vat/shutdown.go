@@ -51,6 +51,9 @@ func (q *stopSequence) Run(ctx context.Context, plan stop.Plan) error {
 		lost := rpc.Disconnect("%d one-way messages may not have run, because their peers were lost", s.lost)
 		unfinished = errors.Join(unfinished, fault.ErrorOf(lost))
 	}
+	if hadTime {
+		unfinished = errors.Join(unfinished, v.local.Losses())
+	}
 	v.stop.advance(stop.Stopped)
 	closeErr := v.Close()
 	if ctx.Err() == nil {

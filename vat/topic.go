@@ -114,7 +114,8 @@ func (t *Topic[T]) Subscribers() int {
 // Subscribe returns why the subscription ended: the topic was closed, ctx was done, the actor or its vat stopped,
 // deliver failed, or the subscriber was too slow. It returns nil only after Close(nil), when every value has been
 // delivered, also by streaming calls. When ctx is done, it first delivers the backlog, for up to a second, so that the last values of a stopping
-// actor are not lost. If the topic is closed, a graceful stop waits for the whole backlog.
+// actor are not lost. A graceful stop reports the values that this drops. If the topic is closed, the stop waits for the
+// whole backlog.
 func (t *Topic[T]) Subscribe(ctx context.Context, deliver func(context.Context, T) error) error {
 	delivery, drop := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer drop(ErrReturned)
@@ -144,6 +145,7 @@ func (t *Topic[T]) Subscribe(ctx context.Context, deliver func(context.Context, 
 			case <-delivery.Done():
 			}
 		}
+		engine.CountDropped(own, t.undelivered(s))
 		drop(context.Cause(ctx))
 		t.remove(s)
 	})()
@@ -166,6 +168,20 @@ func (t *Topic[T]) Subscribe(ctx context.Context, deliver func(context.Context, 
 			return cmp.Or(context.Cause(delivery), context.Cause(ctx))
 		}
 	}
+}
+
+// undelivered returns how many values s, which is leaving, has yet to get. That includes those being delivered.
+func (t *Topic[T]) undelivered(s *subscriber) int {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if s.isRemoved {
+		return 0
+	}
+	n := int(s.last-s.next) + s.streaming
+	if !s.isIdle {
+		n++
+	}
+	return n
 }
 
 func (t *Topic[T]) hasClosed() bool {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/examples/api/ticker"
 	"github.com/vatwork/vatwork/examples/printing"
 	"github.com/vatwork/vatwork/examples/stream/files"
 	"github.com/vatwork/vatwork/vat"
@@ -103,5 +104,53 @@ func TestTopicAwaitsStream(t *testing.T) {
 				})
 			})
 		}
+	}
+}
+
+// TestDroppedBacklogIsReported stops a publisher whose subscriber is 30 values behind.
+func TestDroppedBacklogIsReported(t *testing.T) {
+	for name, tt := range map[string]struct {
+		each                       time.Duration
+		isFound, isClosed, cancels bool
+		want                       string
+	}{
+		"fast":     {each: 10 * time.Millisecond},
+		"slow":     {each: 95 * time.Millisecond, want: "20 values"},
+		"found":    {each: 95 * time.Millisecond, isFound: true, want: "20 values"},
+		"closed":   {each: 95 * time.Millisecond, isFound: true, isClosed: true},
+		"canceled": {each: 95 * time.Millisecond, cancels: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulateStop(t, func(s stopTest) {
+				var topic vat.Topic[uint32]
+				var got atomic.Int32
+				one, two := s.Start("one"), s.Start("two")
+				s.must(vatwork.Publish(s.Context(), one, "ticker", ticker.TickerFunc(func(ctx context.Context, to ticker.Subscriber) error {
+					return topic.Subscribe(ctx, to.Update)
+				})))
+				feed, err := vatwork.Lookup[ticker.Ticker](s.Context(), two, "ticker")
+				s.must(err)
+				if tt.isFound {
+					feed = vatwork.Find[ticker.Ticker](two, "ticker")
+				}
+				ctx, cancel := context.WithCancel(s.Context())
+				defer cancel()
+				sink := s.spawnSink(two, func(context.Context) error { time.Sleep(tt.each); got.Add(1); return nil })
+				s.begin(func(context.Context) error { return feed.Subscribe(ctx, sink) })
+				for range 30 {
+					topic.Publish(1)
+				}
+				if tt.isClosed {
+					topic.Close(nil)
+				}
+				if tt.cancels {
+					cancel()
+				}
+				err = one.Close()
+				if (err != nil) != (tt.want != "") || !strings.Contains(fmt.Sprint(err), tt.want) || err == nil && !tt.cancels && got.Load() != 30 {
+					s.Errorf("Close() = %v with %d values delivered, want an error with %q", err, got.Load(), tt.want)
+				}
+			})
+		})
 	}
 }

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"context"
+	"fmt"
 	"sync/atomic"
 	"time"
 
@@ -23,6 +24,7 @@ type drain struct {
 	admitsAll atomic.Bool              // see AdmitShutdowns
 	cleanups  atomic.Int32             // retired instances and plain objects whose methods or Shutdown have not returned
 	overdue   atomic.Int32             // see OverdueShutdowns
+	dropped   atomic.Int64             // see CountDropped
 	lastLink  atomic.Pointer[Incoming] // the latest one-way message that has sent another, for Leftover
 
 	// The latest survey has picked one busy mailbox. When that runs out of work, the next survey is due at once.
@@ -95,6 +97,29 @@ func (e *Engine) CountLost(s *session.Session) {
 			e.drain.lost += p.count()
 		}
 	}
+}
+
+// CountDropped counts values that the subscription with ctx is about to drop, if a graceful stop has ended it. They are
+// no loss if the subscriber has canceled, or is gone.
+func CountDropped(ctx context.Context, values int) {
+	m := IncomingOf(ctx)
+	if m == nil || !m.e.IsDraining() {
+		return
+	}
+	m.mu.Lock()
+	isLeft := m.isLeft // A reconnecting reference leaves a stopping host.
+	m.mu.Unlock()
+	if isLeft || m.Err() == nil {
+		m.e.drain.dropped.Add(int64(values))
+	}
+}
+
+// Losses describes the work that the stop has dropped, other than at its deadline. It may return nil.
+func (e *Engine) Losses() error {
+	if n := e.drain.dropped.Load(); n > 0 {
+		return fmt.Errorf("%d values of topics were dropped (a stop waits for slow subscribers only after Topic.Close): %w", n, rpc.ErrClosed)
+	}
+	return nil
 }
 
 var errStopping = (&rpc.Exception{Type: rpc.Failed, Reason: "the vat is stopping", Cause: rpc.ErrClosed}).BeforeRun()
