@@ -59,9 +59,10 @@ type boltFile struct {
 	commit func(*bbolt.Tx) error // tests inject faults here
 	sync   func(*os.File) error
 
-	writing sync.Mutex // held by Set and Close while they use db; guards the fields below
-	file    *os.File   // the file of db
-	broken  error      // after bbolt has panicked while it wrote
+	writing  sync.Mutex // held by Set and Close while they use db; guards the fields below
+	file     *os.File   // the file of db
+	broken   error      // after bbolt has panicked while it wrote
+	owesList bool       // The last commit has left out the free list: see freelist.go.
 
 	mu      sync.Mutex // guards waiting
 	waiting []*change
@@ -94,8 +95,12 @@ func openBolt(path string) (*boltFile, error) {
 // open sets db and file. create is os.O_CREATE or 0.
 func (f *boltFile) open(create int) error {
 	return guard(func() error {
+		if err := checkBeforeScan(f.path); err != nil {
+			return err
+		}
 		db, err := bbolt.Open(f.path, 0o600, &bbolt.Options{
 			Timeout: time.Second, FreelistType: bbolt.FreelistMapType, NoSync: machine.IsSimulated(),
+			NoFreelistSync: true, // Each commit decides. Otherwise Open may commit, which FileIndexes would take for another program.
 			OpenFile: func(name string, flag int, mode os.FileMode) (_ *os.File, err error) {
 				if f.file, err = osutil.OpenRegular(name, flag&^os.O_CREATE|create, mode); err == nil {
 					strict.Reclaim(f.file) // The file has the private key of the store.
@@ -127,6 +132,7 @@ func (f *boltFile) check() error {
 	if err != nil || !isNew {
 		return err
 	}
+	f.db.Load().NoFreelistSync = false
 	err = f.db.Load().Update(func(tx *bbolt.Tx) error {
 		_, err := tx.CreateBucket(bucket)
 		return err
@@ -223,7 +229,13 @@ func (f *boltFile) writeLocked(all ...*change) error {
 	if err := f.reopenLocked(); err != nil {
 		return err
 	}
+	return f.commitLocked(hasLongFreeList(f.db.Load()), all...)
+}
+
+// commitLocked is writeLocked for a usable file.
+func (f *boltFile) commitLocked(omitsList bool, all ...*change) error {
 	err := guard(func() error {
+		f.db.Load().NoFreelistSync = omitsList
 		tx, err := f.db.Load().Begin(true)
 		if err != nil {
 			return err
@@ -242,8 +254,10 @@ func (f *boltFile) writeLocked(all ...*change) error {
 		}
 		if err = f.commit(tx); err != nil {
 			f.isStale.Store(!f.isBefore(id))
+			return err
 		}
-		return err
+		f.owesList = omitsList
+		return nil
 	})
 	if errors.Is(err, errDamaged) {
 		f.broken = err
@@ -318,6 +332,9 @@ func (f *boltFile) Range(_ context.Context, prefix, after string) iter.Seq2[data
 func (f *boltFile) Close() error {
 	f.writing.Lock()
 	defer f.writing.Unlock()
+	if f.owesList && f.broken == nil && !f.isStale.Load() {
+		_ = f.commitLocked(false) // It only makes the next start faster.
+	}
 	if f.broken != nil {
 		return f.abandon()
 	}
