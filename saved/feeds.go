@@ -71,7 +71,7 @@ const Diverged = storeapi.Diverged
 // Follow waits out object moves and node or database failures. After a [Missed] error, whose Event has only a cursor,
 // the loop can continue. Any other error, such as [Diverged], ends the iteration. Only cluster members may call Follow.
 func Follow(ctx context.Context, at vatwork.Finder, kind, cursor string) iter.Seq2[Event, error] {
-	return events(kindAt(at, kind).Follow(withoutKey(ctx), "", cursor))
+	return follow(ctx, at, kind, "", cursor)
 }
 
 // FollowKey is like [Follow], for one object. Its cursors are valid only for this key. [Missed] may also refer to other
@@ -80,7 +80,7 @@ func FollowKey(ctx context.Context, at vatwork.Finder, kind, key, cursor string)
 	if err := route.CheckKey(key); err != nil {
 		return func(yield func(Event, error) bool) { yield(Event{}, err) }
 	}
-	return events(kindAt(at, kind).Follow(withoutKey(ctx), key, cursor))
+	return follow(ctx, at, kind, key, cursor)
 }
 
 // Latest returns a cursor positioned after all of a kind's acknowledged events: for [Follow] if key is "", and
@@ -95,7 +95,13 @@ func Latest(ctx context.Context, at vatwork.Finder, kind, key string) (cursor st
 //
 // An object should emit an event before it calls [Remove]. Any error ends the iteration; start over with an empty list.
 func WatchKeys(ctx context.Context, at vatwork.Finder, kind string) iter.Seq2[string, error] {
-	return kindAt(at, kind).WatchKeys(withoutKey(ctx))
+	return loop(ctx, kindAt(at, kind).WatchKeys)
+}
+
+func follow(ctx context.Context, at vatwork.Finder, kind, key, cursor string) iter.Seq2[Event, error] {
+	return events(loop(ctx, func(ctx context.Context) iter.Seq2[route.Event, error] {
+		return kindAt(at, kind).Follow(ctx, key, cursor)
+	}))
 }
 
 func events(all iter.Seq2[route.Event, error]) iter.Seq2[Event, error] {

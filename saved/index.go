@@ -9,6 +9,7 @@ import (
 
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/internal/api/indexapi"
+	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/saved/internal/index"
 )
 
@@ -83,7 +84,7 @@ func (x *Index[R]) encodedKeys(recipe []byte) (encoded []string, err error) {
 	}
 	keys := x.keys(state)
 	if len(keys) > maxIndexKeys {
-		return nil, fmt.Errorf("its function returned %d keys: at most %d are allowed", len(keys), maxIndexKeys)
+		return nil, storeapi.Refuse(storeapi.LimitExceeded, "its function returned %d keys: at most %d are allowed", len(keys), maxIndexKeys)
 	}
 	encoded = make([]string, len(keys))
 	for i, key := range keys {
@@ -135,40 +136,32 @@ const Unindexed = indexapi.Unindexed
 //	}
 //
 // An object appears once for each distinct key that matches. Rows with equal keys have an arbitrary but fixed order. Find
-// reads in pages, so an object whose keys change during the loop may appear twice or not at all.
+// reads in pages, so an object whose keys change during the loop may be missed. It is not repeated, so the loop can update
+// its rows. For that, Find remembers the first million objects, which takes about 40 bytes each.
 //
 // Find waits out node and database failures, and waits while the index is being built or a node without it hosts objects.
 // If ctx is done first, the error says how far the index is. After an [Unindexed] error, the loop can continue. Any other
 // error ends the iteration. Only cluster members may call Find, but they need not serve the kind.
 func (x *Index[R]) Find(ctx context.Context, at vatwork.Finder, q Query) iter.Seq2[Row[R], error] {
 	query := indexapi.Query{
-		Kind: x.kind.of().Name, Index: x.name, Version: x.version,
+		Kind: x.kind.of().Name, Index: x.name, Version: x.version, Keys: x.encodedKeys,
 		Equal: q.Equal, From: q.From, To: q.To, Prefix: q.Prefix, Descending: q.Descending, Limit: q.Limit, After: q.After,
 	}
+	rows := loop(ctx, func(ctx context.Context) iter.Seq2[indexapi.Row, error] {
+		return query.Rows(ctx, kindAt(at, query.Kind).QueryIndex)
+	})
 	return func(yield func(Row[R], error) bool) {
-		for found, err := range query.Rows(withoutKey(ctx), kindAt(at, query.Kind).QueryIndex) {
+		for found, err := range rows {
 			if err != nil {
 				if !yield(Row[R]{}, err) {
 					return
 				}
 				continue
 			}
-			row, err := x.rowOf(found)
-			if !yield(row, err) || err != nil {
+			state, err := x.kind.decode(found.Recipe)
+			if !yield(Row[R]{Key: string(found.Key), State: state, Cursor: found.Cursor}, err) || err != nil {
 				return
 			}
 		}
 	}
-}
-
-// rowOf decodes a row, and checks that this program's function agrees with the one that wrote it.
-func (x *Index[R]) rowOf(found indexapi.Row) (Row[R], error) {
-	position := string(found.Position)
-	keys, _ := x.encodedKeys(found.Recipe) // A failure is a disagreement, too.
-	if !slices.ContainsFunc(keys, func(key string) bool { return indexapi.Position(key, indexapi.IDOf(position)) == position }) {
-		return Row[R]{}, fmt.Errorf("saved: the index %q has a key for %q that its function doesn't return: "+
-			"raise its version when you change the function, which must depend only on the state", x.name, x.kind.of().Name+"/"+string(found.Key))
-	}
-	state, err := x.kind.decode(found.Recipe)
-	return Row[R]{Key: string(found.Key), State: state, Cursor: found.Cursor}, err
 }

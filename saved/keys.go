@@ -163,7 +163,7 @@ func (s *Service) start(ctx context.Context, o ServeOptions, kinds []AnyKind) (e
 	if store != nil {
 		c.CheckData = func(ctx context.Context, member database.Membership) error {
 			if pager, ok := member.(storage.Pager); ok {
-				return archive.CheckComplete(ctx, pager.Paged(), kindNames)
+				return archive.CheckComplete(ctx, pager.Paged(storage.Incomplete), kindNames)
 			}
 			return archive.CheckComplete(ctx, store, kindNames)
 		}
@@ -344,7 +344,7 @@ func withoutKey(ctx context.Context) context.Context {
 // Keys yields the keys of a kind's objects that have persisted state, entries or reminders, or have emitted an event,
 // in no particular order. It may omit objects created meanwhile. Any error ends the iteration.
 func Keys(ctx context.Context, at vatwork.Finder, kind string) iter.Seq2[string, error] {
-	return kindAt(at, kind).Keys(withoutKey(ctx))
+	return loop(ctx, kindAt(at, kind).Keys)
 }
 
 // IsServed reports whether any node currently serves the kind.

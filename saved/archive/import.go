@@ -12,6 +12,7 @@ import (
 
 	"github.com/vatwork/vatwork/saved/database"
 	"github.com/vatwork/vatwork/saved/internal/activation"
+	"github.com/vatwork/vatwork/saved/internal/storage"
 )
 
 // Options configures [Import]. [RemoveKind] uses IsServed and Progress.
@@ -159,6 +160,10 @@ func (x *importer) checkSlots(ctx context.Context) error {
 			return err
 		}
 	}
+	if len(x.kinds) == 0 {
+		return nil
+	}
+	ctx = storage.WithKinds(ctx, slices.Collect(maps.Keys(x.kinds)))
 	resumed := map[string]bool{}
 	return each(x.to.Snapshot(ctx, 0, database.Slots-1), func(r database.Row, _ error) error {
 		switch kind := cmp.Or(ownerIn(r).kind, feedOf(r)); {
@@ -220,7 +225,7 @@ func (x *importer) copySlots(ctx context.Context, p phase) error {
 
 // RemoveKind deletes all durable objects of a kind, with their entries, reminders, events, idempotency keys and the
 // undelivered messages that they have sent, or the remains of an unfinished import. If it is interrupted, run it again.
-// It needs a temporary file as large as an export.
+// It needs a temporary file as large as an export of the kind, or with files, of the store.
 func RemoveKind(ctx context.Context, store database.Archive, kind string, o Options) (s Summary, err error) {
 	if err := cmp.Or(activation.AddKind(map[string]bool{}, kind, true), o.checkUnserved(kind)); err != nil {
 		return s, err
@@ -238,7 +243,7 @@ func RemoveKind(ctx context.Context, store database.Archive, kind string, o Opti
 			})
 		}
 	}
-	if file, err = newSpool(ctx, "", store, 0, database.Slots-1); err != nil {
+	if file, err = newSpool(storage.WithKinds(ctx, []string{kind}), "", store, 0, database.Slots-1); err != nil {
 		return s, err
 	}
 	defer file.Close()

@@ -14,6 +14,7 @@ import (
 
 // This package knows few types of entries. Any other entry in a slot belongs to the object whose id follows its first
 // byte, either directly, or after a time if the entry is in a queue. Entries without an owner are copied unchanged.
+// The filter for storage.WithKinds in package postgres relies on the same rules.
 const (
 	idBytes   = 16
 	idDirect  = 1

@@ -10,6 +10,7 @@ import (
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/saved/database"
+	"github.com/vatwork/vatwork/saved/internal/storage"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/ref"
 )
@@ -36,8 +37,8 @@ type server struct {
 
 var errUnsupported = errors.New("the node's database does not implement database.Archive")
 
-func (s server) Export(ctx context.Context, first, last uint16, to storeapi.Sink) error {
-	ctx = vat.GoUntilShutdown(ctx)
+func (s server) Export(ctx context.Context, first, last uint16, to storeapi.Sink, kinds []string) error {
+	ctx = storage.WithKinds(vat.GoUntilShutdown(ctx), kinds)
 	if s.store == nil {
 		return errUnsupported
 	}
@@ -102,7 +103,7 @@ func download(ctx context.Context, from ref.Ref, first, last int, yield func(dat
 	go func() {
 		sink := storeapi.NewSink(pipeSink{out})
 		defer sink.Release()
-		out.CloseWithError(storeapi.Archive{Ref: from}.Export(ctx, uint16(first), uint16(last), sink))
+		out.CloseWithError(storeapi.Archive{Ref: from}.Export(ctx, uint16(first), uint16(last), sink, storage.KindsOf(ctx)))
 	}()
 	for r, err := range decode(in) {
 		if !yield(r, err) {

@@ -7,6 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/vatwork/vatwork/saved"
@@ -69,14 +71,21 @@ func (d *Database) snapshot(ctx context.Context, first, last int, yield func(dat
 		d.log().Warn("reading from a replica, which may lack the latest writes")
 		check = func(server) error { return nil } // The transaction keeps its snapshot, even if the server is promoted.
 	}
-	err = d.readParts(first, last, yield, func(store, after string) (page, error) {
-		var p page
+	var selection storage.Selection
+	var ofKinds filter
+	if kinds := storage.KindsOf(ctx); len(kinds) > 0 && last < database.References {
+		selection.Limit, ofKinds = storage.ScanSize, kindFilter(kinds) // Each statement looks up the shard's objects again.
+	}
+	err = d.readParts(first, last, yield, func(store, after string) (storage.Page, error) {
+		var p storage.Page
+		next := selection
+		next.After = after
 		err := step(func(ctx context.Context, c connection) (err error) {
-			p, err = readPage(ctx, c, store, "", after, check)
+			p, err = readFiltered(ctx, c, store, next, ofKinds, check)
 			return err
 		})
 		if err != nil {
-			return page{}, err // The statement may still be running, and writing to p.
+			return storage.Page{}, err // The statement may still be running, and writing to p.
 		}
 		return p, nil
 	})
@@ -86,28 +95,53 @@ func (d *Database) snapshot(ctx context.Context, first, last int, yield func(dat
 	return explain(err)
 }
 
+// kindFilter keeps the entries of a shard that can belong to the given kinds: those whose key has the kind behind its first
+// byte, and those whose key has the ID of one of its objects there, or behind a time. An object's ID is in the key of its own
+// entry, and in the queue of idempotency keys, whose values begin with the kind.
+//
+// The comparison with 1 makes the planner expect few objects. Otherwise it may search a list of IDs instead of a hash table.
+func kindFilter(kinds []string) (f filter) {
+	var isNamed, isObject, isExpiry []string
+	for i, kind := range kinds {
+		name := "$" + strconv.Itoa(7+i) + "::bytea"
+		begins := func(text string) string {
+			return `substring(` + text + ` FOR octet_length(` + name + `) + 1) = ` + name + ` || '/'::bytea`
+		}
+		isNamed, isExpiry = append(isNamed, begins(`substring(key FROM 2) || '/'::bytea`)), append(isExpiry, begins(`value`))
+		isObject = append(isObject, isOwner(`(`+name+` || decode('00', 'hex'))`))
+		f.args = append(f.args, []byte(kind))
+	}
+	ids := `(
+		SELECT substring(key FROM 2) FROM vatwork_entries
+		WHERE store = $1 AND key >= 'o' AND key < 'p' AND (` + strings.Join(isObject, " OR ") + `)::int = 1
+		UNION ALL SELECT substring(key FROM 10 FOR 16) FROM vatwork_entries
+		WHERE store = $1 AND key >= 'x' AND key < 'y' AND (` + strings.Join(isExpiry, " OR ") + `))`
+	f.condition = `(` + strings.Join(isNamed, " OR ") + ` OR substring(key FROM 2 FOR 16) IN ` + ids + ` OR substring(key FROM 10 FOR 16) IN ` + ids + `)`
+	return f
+}
+
 // withoutTimeouts turns the server's time limits off for one transaction, which lasts as long as the reader of a snapshot needs.
 // Older servers lack some of these settings.
 const withoutTimeouts = `SELECT set_config(name, '0', true) FROM pg_settings
 	WHERE name IN ('idle_in_transaction_session_timeout', 'transaction_timeout', 'statement_timeout', 'lock_timeout')`
 
 // readParts yields the rows of the parts first to last. read returns a store's next page.
-func (d *Database) readParts(first, last int, yield func(database.Row) bool, read func(store, after string) (page, error)) error {
+func (d *Database) readParts(first, last int, yield func(database.Row) bool, read func(store, after string) (storage.Page, error)) error {
 	for part, after := first, ""; part <= last; {
 		p, err := read(d.storeOf(part), after)
 		if err != nil {
 			return err
 		}
-		for _, e := range p.entries {
-			after = e.Key
+		for _, e := range p.Entries {
 			if part != database.References && isWitness(e.Key) {
 				continue
 			}
-			if !yield(database.Row{Part: part, Entry: e}) {
+			if !yield(database.Row{Part: part, Entry: e.Entry}) {
 				return nil
 			}
 		}
-		if !p.hasMore {
+		after = p.Last
+		if !p.HasMore {
 			part, after = part+1, ""
 		}
 	}
@@ -117,20 +151,23 @@ func (d *Database) readParts(first, last int, yield func(database.Row) bool, rea
 var _ storage.Pager = (*members)(nil)
 
 // Paged implements storage.Pager.
-func (m *members) Paged() database.Archive { return pagedArchive{m.db} }
+func (m *members) Paged(prefix string) database.Archive { return pagedArchive{m.db, prefix} }
 
-// A pagedArchive reads a store without a transaction.
-type pagedArchive struct{ *Database }
+// A pagedArchive reads some entries of a store without a transaction.
+type pagedArchive struct {
+	*Database
+	prefix string
+}
 
 func (a pagedArchive) Snapshot(ctx context.Context, first, last int) iter.Seq2[database.Row, error] {
-	read := func(store, after string) (p page, err error) {
+	read := func(store, after string) (p storage.Page, err error) {
 		err = a.setUp(ctx, func() (err error) {
-			p, err = runOn(ctx, a.Database, a.timeout, func(ctx context.Context, c connection) (page, error) {
+			p, err = runOn(ctx, a.Database, a.timeout, func(ctx context.Context, c connection) (storage.Page, error) {
 				f := fence{Store: store}
 				if err := c.queryRow(ctx, `SELECT `+currentIncarnation).Scan(&f.Incarnation); err != nil {
-					return page{}, err
+					return storage.Page{}, err
 				}
-				return readPage(ctx, c, store, "", after, func(s server) error { return s.check(f) })
+				return readPage(ctx, c, store, storage.Selection{Prefix: a.prefix, After: after}, func(s server) error { return s.check(f) })
 			})
 			return err
 		})

@@ -4,7 +4,6 @@ import (
 	"context"
 	"database/sql"
 	"errors"
-	"math/rand/v2"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -57,6 +56,7 @@ const durably = `CASE WHEN current_setting('synchronous_commit') IN ('on', 'remo
 // If a connection ends before the server has answered a write, the write may still happen, after later writes. So the
 // holder then takes a new number before it continues.
 type epoch struct {
+	stride    int64                   // see indexapi.Stride
 	lastWrite atomic.Pointer[receipt] // nil before the first one
 
 	mu    sync.Mutex // guards the fields below; never held during a statement, which may hang
@@ -75,8 +75,7 @@ func (e *epoch) outdate(number int64) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.fence.Epoch == number && e.next == 0 {
-		// Only this holder can have set a number that is so far away. It recognizes that if the answer gets lost.
-		e.next = number + 1<<20 + rand.Int64N(1<<32)
+		e.next = number + e.stride // No later claim of the same holder has this number: see nextEpoch.
 	}
 }
 

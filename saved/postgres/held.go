@@ -22,7 +22,7 @@ type held struct {
 
 func (d *Database) newHeld(taken fence, l *lease, queries semaphore) *held {
 	h := &held{db: d, store: taken.Store, lease: l, queries: queries}
-	h.epoch.fence = taken
+	h.epoch.fence, h.epoch.stride = taken, 1
 	h.lost, h.lose = context.WithCancel(context.Background())
 	return h
 }

@@ -68,21 +68,28 @@ func (h *slotHeld) Terms() (previous, current string) {
 // indexes implements indexapi.Store.
 type indexes struct {
 	*Database
-	queries semaphore
+	members *members
+	reads   semaphore // half of members.queries, so that a crowd of queries leaves room for the objects
 }
 
 // Indexes implements indexapi.Provider.
-func (m *members) Indexes() indexapi.Store { return indexes{m.db, m.queries} }
+func (m *members) Indexes() indexapi.Store {
+	return indexes{m.db, m, make(semaphore, (cap(m.queries)+1)/2)}
+}
 
 // maxIndexedName is like maxName, and leaves room for the key of a row.
 const maxIndexedName = 1000
 
-func (x indexes) Prepare(ctx context.Context) error {
+func (x indexes) Prepare(ctx context.Context, stride indexapi.Stride) error {
 	if len(x.store) > maxIndexedName {
 		return fmt.Errorf("saved: postgres.Options.Store has %d bytes: want up to %d for a store with indexes", len(x.store), maxIndexedName)
 	}
+	x.members.stride = int64(stride)
 	return x.setUp(ctx, func() error {
 		return x.do(ctx, func(ctx context.Context, c connection) error {
+			if err := c.exec(ctx, `INSERT INTO vatwork_stores VALUES ($1, 0, 0, '') ON CONFLICT DO NOTHING`, x.indexStore()); err != nil { // see tables
+				return err
+			}
 			return x.findFunctions(ctx, c, writeIndexedFunction, scanUpFunction, scanDownFunction)
 		})
 	})
@@ -90,57 +97,114 @@ func (x indexes) Prepare(ctx context.Context) error {
 
 // readIndexes is like runHeld, for a read that needs no slot.
 func readIndexes[T any](ctx context.Context, x indexes, op operation[T]) (none T, _ error) {
-	select {
-	case x.queries <- struct{}{}:
-	case <-ctx.Done():
-		return none, context.Cause(ctx)
+	for _, places := range []semaphore{x.reads, x.members.queries} {
+		select {
+		case places <- struct{}{}:
+			defer func() { <-places }()
+		case <-ctx.Done():
+			return none, context.Cause(ctx)
+		}
 	}
-	defer func() { <-x.queries }()
 	return runOn(ctx, x.Database, x.timeout, op)
 }
 
 // generation is SQL for the generation of the slots with the prefix $1. Within an incarnation, epochs only grow.
-var generation = `(SELECT concat(` + currentIncarnation + `, ' ', sum(term)) FROM vatwork_stores WHERE starts_with(store, $1))`
+//
+// The range lets the server find the slots by the primary key, because a long transaction bloats the table with versions of
+// the members' rows. Any collation puts the numbers from 0 to 255 between these bounds, whether it compares digits or numbers.
+var generation = `(SELECT concat(` + currentIncarnation + `, ' ', sum(term)) FROM vatwork_stores
+	WHERE store >= $1::text || '0' AND store <= $1::text || '999' AND starts_with(store, $1))`
 
-// The subqueries keep the server from joining whole tables when its statistics are outdated.
+// tables is SQL for indexapi.Marks.Tables. VACUUM FULL and CLUSTER keep the OIDs of the tables, and the transaction of each row.
+// A restore of vatwork_stores doesn't keep that of the row $2, which nothing ever updates.
+const tables = `(SELECT concat_ws(' ', 'vatwork_entries'::regclass::oid, tableoid, xmin) FROM vatwork_stores WHERE store = $2)`
+
+// readMarks returns a row about the server, and one for each slot. The subqueries keep the server from joining whole tables when
+// its statistics are outdated.
 var readMarks = `
-SELECT one.*, i, (SELECT term FROM vatwork_stores WHERE store = $1::text || i), (
+SELECT ` + serverColumns + `, ` + generation + `, ` + tables + `, NULL::int, NULL::bigint, NULL::bytea
+UNION ALL SELECT NULL, NULL, NULL, NULL, i, (SELECT term FROM vatwork_stores WHERE store = $1::text || i), (
 	SELECT value FROM vatwork_entries m WHERE store = $2 AND key = $3::bytea || set_byte(decode('00', 'hex'), 0, i)
 	AND m.xmin = (SELECT w.xmin FROM vatwork_entries w WHERE w.store = $1::text || i AND w.key = $4)
-) FROM (SELECT ` + serverColumns + `, ` + generation + ` OFFSET 0) one, generate_series(0, ` + strconv.Itoa(saved.Slots-1) + `) i`
+) FROM generate_series(0, ` + strconv.Itoa(saved.Slots-1) + `) i`
 
 func (x indexes) Marks(ctx context.Context, kind indexapi.Layout) (*indexapi.Marks, error) {
 	return readIndexes(ctx, x, func(ctx context.Context, c connection) (*indexapi.Marks, error) {
-		marks := &indexapi.Marks{}
+		marks, origin := &indexapi.Marks{}, ""
 		return marks, c.query(ctx, func(rows *sql.Rows) error {
-			var s server
-			var slot int
-			var epoch sql.NullInt64
+			var isReplica sql.NullBool
+			var incarnation, generation, tables sql.NullString
+			var slot, epoch sql.NullInt64
 			var mark []byte
-			err := rows.Scan(&s.isReplica, &s.incarnation, &marks.Generation, &slot, &epoch, &mark)
-			marks.Shards[slot].Term, marks.Shards[slot].Mark = termOf(s.incarnation, epoch.Int64), mark
-			return cmp.Or(err, onReplica(s.isReplica))
+			err := rows.Scan(&isReplica, &incarnation, &generation, &tables, &slot, &epoch, &mark)
+			if slot.Valid {
+				marks.Shards[slot.Int64].Term, marks.Shards[slot.Int64].Mark = termOf(origin, epoch.Int64), mark
+			} else {
+				origin, marks.Generation, marks.Tables = incarnation.String, generation.String, tables.String
+			}
+			return cmp.Or(err, onReplica(isReplica.Bool))
 		}, readMarks, x.slotPrefix(), x.indexStore(), []byte(kind.Marks()), []byte(witnessOf(string(kind))))
 	})
 }
 
+// readSample is indexapi.SampleOf in SQL, after a row that tells whether the server is a replica.
+var readSample = fmt.Sprintf(`
+SELECT %[1]s, NULL::bytea, NULL::bytea, NULL::bytea
+UNION ALL SELECT NULL, id, object, list FROM (
+	SELECT *, sum(octet_length(object) + coalesce(octet_length(list), 0)) OVER (ORDER BY place, i ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING) AS before
+	FROM (
+		SELECT i, id, place, (SELECT value FROM vatwork_entries WHERE store = $1::text || i AND key = 'o'::bytea || id) AS object,
+			(SELECT value FROM vatwork_entries WHERE store = $2 AND key = $3::bytea || id) AS list
+		FROM (
+			SELECT i, id, row_number() OVER (PARTITION BY i ORDER BY id) AS place FROM generate_series(0, %[2]d) i, LATERAL (
+				(
+					SELECT substring(key FROM octet_length($3::bytea) + 1) AS id FROM vatwork_entries
+					WHERE store = $2 AND key >= $3::bytea || set_byte(decode('00', 'hex'), 0, i)
+					AND key < $3::bytea || set_byte(decode(repeat('ff', 18), 'hex'), 0, i) ORDER BY key LIMIT %[3]d
+				)
+				UNION SELECT substring(key FROM 2) FROM (
+					SELECT key, value FROM vatwork_entries WHERE store = $1::text || i AND key >= 'o' AND key < 'p' ORDER BY key LIMIT %[3]d
+				) objects WHERE %[4]s
+			) ids ORDER BY place, i LIMIT %[5]d
+		) chosen
+	) found
+) sized WHERE coalesce(before, 0) < %[6]d`,
+	replicaColumn, saved.Slots-1, indexapi.SampleDepth, isOwner(`$4::bytea`), indexapi.SampleObjects, indexapi.PageBytes)
+
+func (x indexes) Sample(ctx context.Context, kind indexapi.Layout) ([]indexapi.Sampled, error) {
+	return readIndexes(ctx, x, func(ctx context.Context, c connection) (all []indexapi.Sampled, err error) {
+		err = c.query(ctx, func(rows *sql.Rows) error {
+			var isReplica sql.NullBool
+			var id, object, list []byte
+			err := rows.Scan(&isReplica, &id, &object, &list)
+			if id != nil {
+				all = append(all, indexapi.Sampled{ID: string(id), Object: object, List: list})
+			}
+			return cmp.Or(err, onReplica(isReplica.Bool))
+		}, readSample, x.slotPrefix(), x.indexStore(), []byte(kind.Lists()), []byte(kind+"\x00"))
+		return all, err
+	})
+}
+
 var (
-	scanUpFunction   = scanFunction("vatwork_scan_up_1", "ASC")
-	scanDownFunction = scanFunction("vatwork_scan_down_1", "DESC")
+	scanUpFunction   = scanFunction("vatwork_scan_up_2", "ASC")
+	scanDownFunction = scanFunction("vatwork_scan_down_2", "DESC")
 )
 
-// scanFunction returns index rows with their objects' entries, and one row with the generation, the first notice and
-// whether the server is a replica. A row's key ends with the 16 bytes of its object's ID, the first of which is the slot.
+// scanFunction returns index rows with their objects' entries, and one row with the generation, the first notice, the
+// first key from $8 to $9, and whether the server is a replica.
+// A row's key ends with the 16 bytes of its object's ID, the first of which is the slot.
 //
 // The lookup of an object is an ordered range, so that a plan that was made for a tiny table uses the primary key, too.
 func scanFunction(name, order string) *function {
 	return &function{
 		name:       name,
-		parameters: "text, text, bytea, bytea, bigint, bytea, bytea",
+		parameters: "text, text, bytea, bytea, bigint, bytea, bytea, bytea, bytea",
 		results:    "row_key bytea, row_value bytea, generation text, is_replica bool",
-		settings:   "SET plan_cache_mode = force_generic_plan SET enable_sort = off SET jit = off SET max_parallel_workers_per_gather = 0",
+		settings:   "SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_sort = off SET jit = off SET max_parallel_workers_per_gather = 0",
 		statement: `
-SELECT NULL::bytea, (SELECT value FROM vatwork_entries WHERE store = $2 AND key >= $6 AND key < $7 ORDER BY key LIMIT 1),
+SELECT (SELECT key FROM vatwork_entries WHERE store = $2 AND key >= $8 AND key < $9 ORDER BY key LIMIT 1),
+	(SELECT value FROM vatwork_entries WHERE store = $2 AND key >= $6 AND key < $7 ORDER BY key LIMIT 1),
 	` + generation + `, ` + replicaColumn + `
 UNION ALL (
 	SELECT key, object, NULL, NULL FROM (
@@ -162,6 +226,10 @@ func (x indexes) Scan(ctx context.Context, s indexapi.Scan) (indexapi.Scanned, e
 	if s.Descending {
 		f = scanDownFunction
 	}
+	afterFirst := []byte{}
+	if s.First != "" {
+		afterFirst = behind(s.First)
+	}
 	return readIndexes(ctx, x, func(ctx context.Context, c connection) (found indexapi.Scanned, err error) {
 		var key, value []byte
 		var generation sql.NullString
@@ -169,12 +237,12 @@ func (x indexes) Scan(ctx context.Context, s indexapi.Scan) (indexapi.Scanned, e
 		err = x.call(ctx, c, func(rows *sql.Rows) error {
 			err := rows.Scan(&key, &value, &generation, &isReplica)
 			if generation.Valid {
-				found.Generation, found.Notice = generation.String, string(value)
+				found.Generation, found.First, found.Notice = generation.String, string(key), string(value)
 			} else {
 				found.Add(string(key), value)
 			}
 			return cmp.Or(err, onReplica(isReplica.Bool))
-		}, f, x.slotPrefix(), x.indexStore(), []byte(s.From), []byte(s.To), s.Limit, []byte(s.Notices), behind(s.Notices))
+		}, f, x.slotPrefix(), x.indexStore(), []byte(s.From), []byte(s.To), s.Limit, []byte(s.Notices), behind(s.Notices), []byte(s.First), afterFirst)
 		return found, err
 	})
 }

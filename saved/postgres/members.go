@@ -20,6 +20,7 @@ type members struct {
 	node    string
 	lease   *lease
 	queries semaphore // of all slots
+	stride  int64     // see indexapi.Stride; set before the first Take
 
 	// Only Renew, Take and Close use these fields, and never their operations, which may outlive them.
 	id          string              // of this membership: the node, "/" and a random text
@@ -30,6 +31,7 @@ type members struct {
 	reentered   time.Time           // when the node noticed a new incarnation: see Database.reconnectGrace
 	epochs      [saved.Slots]int64  // of the slots, as Renew has read them
 	highest     [saved.Slots]int64  // the highest epochs that Renew has ever read
+	slots       slotRows            // as Renew has last received them
 
 	mu      sync.Mutex // guards the fields below
 	held    map[int]*slotHeld
@@ -46,7 +48,7 @@ type sighting struct {
 // Join implements saved.SlotDatabase. It fails if the database stays unusable for Options.Takeover.
 func (d *Database) Join(ctx context.Context, node string) (saved.Membership, error) {
 	m := &members{
-		db: d, node: node, lease: &lease{takeover: d.slotTakeover, canLapse: true}, queries: d.newSemaphore(),
+		db: d, node: node, lease: &lease{takeover: d.slotTakeover, canLapse: true}, queries: d.newSemaphore(), stride: 1,
 		seen: map[string]sighting{}, held: map[int]*slotHeld{}, renewed: make(chan struct{}),
 	}
 	err := d.setUp(ctx, func() error {
@@ -137,50 +139,62 @@ func (m *members) renew(ctx context.Context, p saved.Presence) (saved.Ownership,
 		m.loseAll()
 		return saved.Ownership{Again: time.Millisecond}, m.enter(ctx)
 	}
-	m.beats++
+	m.beats, m.slots = m.beats+1, rows.slots
+	slots := slices.Clone(rows.slots.all)
 	m.extend(sent)
 	alive, again, err := m.removeDead(ctx, rows.members)
 	if err != nil {
 		return saved.Ownership{}, err
 	}
-	if err := m.reconcile(ctx, rows.slots); err != nil {
+	if err := m.reconcile(ctx, slots); err != nil {
 		return saved.Ownership{}, err
 	}
-	o := ownership(alive, rows.slots)
+	o := ownership(alive, slots)
 	o.HasFreed, o.Again = len(alive) < len(rows.members), again
 	return o, nil
 }
 
 // A snapshot has the rows of all slots and members.
 type snapshot struct {
-	slots     []slotRow
+	slots     slotRows
 	members   []memberRow
 	isRenewed bool // false if other nodes have removed this one's row, or the database may have lost writes
 }
 
+// slotRows has the rows of all slots, and the server's digest of them.
+type slotRows struct {
+	all    []slotRow
+	digest string
+}
+
+// renewMember leaves out the rows of the slots if they still have the digest $7, as they nearly always do.
 var renewMember = `
 WITH own AS (
 	UPDATE vatwork_stores s SET beat = beat + 1, holder = $2
 	WHERE store = $1 AND beat >= $5 AND ` + rowIncarnation + ` = $6 AND ` + durably + ` RETURNING 1
+),
+seen AS MATERIALIZED (SELECT *, starts_with(store, $3) AS is_shard FROM vatwork_stores WHERE starts_with(store, $3) OR starts_with(store, $4)),
+hashed AS MATERIALIZED (
+	SELECT left(encode(sha256(convert_to(concat(string_agg(concat_ws(' ', store, term, holder), ' ')), 'UTF8')), 'base64'), 16) AS digest FROM seen WHERE is_shard
 )
-SELECT store, term, beat, holder, EXISTS (SELECT 1 FROM own) FROM vatwork_stores WHERE starts_with(store, $3) OR starts_with(store, $4)`
+SELECT store, term, beat, holder, EXISTS (SELECT 1 FROM own), digest FROM seen, hashed WHERE NOT is_shard OR digest <> $7`
 
 // beat renews the row of this node, and reads all rows with the same statement.
 func (m *members) beat(ctx context.Context, p saved.Presence) (snapshot, error) {
-	own, presence := m.db.memberStore(m.id), formatPresence(m.lease.takeover, p)
-	args := []any{own, presence, m.db.slotPrefix(), m.db.memberPrefix(), m.beats, m.incarnation}
+	own, presence, known := m.db.memberStore(m.id), formatPresence(m.lease.takeover, p), m.slots
+	args := []any{own, presence, m.db.slotPrefix(), m.db.memberPrefix(), m.beats, m.incarnation, known.digest}
 	return runOn(ctx, m.db, m.lease.takeover, func(ctx context.Context, c connection) (all snapshot, err error) {
 		err = c.query(ctx, func(rows *sql.Rows) error {
 			var store, holder string
 			var epoch, beat int64
-			if err := rows.Scan(&store, &epoch, &beat, &holder, &all.isRenewed); err != nil {
+			if err := rows.Scan(&store, &epoch, &beat, &holder, &all.isRenewed, &all.slots.digest); err != nil {
 				return err
 			}
 			if store == own {
 				holder = presence // The statement sees the row as it was before.
 			}
 			if number, isSlot := m.db.slotOf(store); isSlot {
-				all.slots = append(all.slots, slotRow{number, epoch, holder})
+				all.slots.all = append(all.slots.all, slotRow{number, epoch, holder})
 			} else if id, isMember := m.db.memberOf(store); isMember {
 				row := memberRow{id: id, beat: beat}
 				row.takeover, row.presence = parsePresence(holder)
@@ -188,6 +202,9 @@ func (m *members) beat(ctx context.Context, p saved.Presence) (snapshot, error) 
 			}
 			return nil
 		}, renewMember, args...)
+		if all.slots.digest == known.digest {
+			all.slots = known
+		}
 		return all, err
 	})
 }

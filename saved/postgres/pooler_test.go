@@ -20,6 +20,7 @@ import (
 	"github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/saved/archive"
 	"github.com/vatwork/vatwork/saved/database"
+	"github.com/vatwork/vatwork/saved/internal/storage"
 )
 
 // startPooler starts PgBouncer in front of the shared server, and returns its address. Each transaction of a client can get a different one of a
@@ -97,7 +98,7 @@ func TestStatementPooler(t *testing.T) {
 	d := New(openPool(t, address), Options{Store: t.Name(), Takeover: time.Minute})
 	mark := func(value []byte) { // The kind's mark is on the second page.
 		var rows []database.Row
-		for i := range pageSize {
+		for i := range storage.PageSize {
 			rows = append(rows, database.Row{Entry: saved.Entry{Key: fmt.Sprint("!a", i), Value: value}})
 		}
 		if err := d.Put(ctx, append(rows, database.Row{Entry: saved.Entry{Key: "!counter", Value: value}})); err != nil {

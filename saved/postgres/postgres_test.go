@@ -19,6 +19,7 @@ import (
 
 	"github.com/vatwork/vatwork/internal/testutil/pg"
 	"github.com/vatwork/vatwork/saved"
+	"github.com/vatwork/vatwork/saved/internal/storage"
 )
 
 // hold takes a database for a node.
@@ -65,7 +66,7 @@ func TestEntries(t *testing.T) {
 
 func testEntries(t *testing.T, db saved.Database) {
 	want := map[string]string{"a\xff": "1", "a\xff\xff\x00": "2", "b": "3", "\xff\xff": "4", "a": ""}
-	for i := range 2 * pageSize {
+	for i := range 2 * storage.PageSize {
 		want[fmt.Sprintf("many\x00%04d", i)] = strings.Repeat("\x00\xff'\\", i)
 	}
 	entries := []saved.Entry{{Key: "b", Value: []byte("first")}, {Key: "none"}}
@@ -116,8 +117,8 @@ func TestLargePage(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if p, err := h.page(t.Context(), "", ""); err != nil || len(p.entries) != pageBytes>>20 || !p.hasMore {
-		t.Errorf("a page has %d entries, %v, want %d and more", len(p.entries), err, pageBytes>>20)
+	if p, err := h.Select(t.Context(), storage.Selection{}); err != nil || len(p.Entries) != storage.PageBytes>>20 || !p.HasMore {
+		t.Errorf("a page has %d entries, %v, want %d and more", len(p.Entries), err, storage.PageBytes>>20)
 	}
 	n := 0
 	for e, err := range h.Range(t.Context(), "", "") {

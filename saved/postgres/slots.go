@@ -37,24 +37,31 @@ func (d *Database) createSlots(ctx context.Context, c connection) error {
 // takeSlots makes a member the holder of the slots whose epochs are still the same. It leaves out slots to which the last holder still writes: one slow write
 // must not keep the node from taking the others, and from renewing its membership.
 var takeSlots = `
-WITH wanted AS (SELECT * FROM json_to_recordset($1::text::json) bid (store text, term bigint, highest bigint)),
-old AS MATERIALIZED (SELECT s.store, highest FROM vatwork_stores s JOIN wanted w ON s.store = w.store AND s.term = w.term FOR UPDATE OF s SKIP LOCKED)
-UPDATE vatwork_stores s SET term = greatest(term, highest) + 1, holder = $2 FROM old WHERE s.store = old.store AND ` + durably + `
+WITH wanted AS (SELECT * FROM json_to_recordset($1::text::json) bid (store text, term bigint, next bigint)),
+old AS MATERIALIZED (SELECT s.store, next FROM vatwork_stores s JOIN wanted w ON s.store = w.store AND s.term = w.term FOR UPDATE OF s SKIP LOCKED)
+UPDATE vatwork_stores s SET term = next, holder = $2 FROM old WHERE s.store = old.store AND ` + durably + `
 RETURNING s.store, s.term, s.holder, ` + rowIncarnation
 
-// A bid asks for a slot that still has the given epoch. The new epoch is above Highest, so that Ownership.Version keeps
-// growing when the database has gone back.
+// A bid asks for a slot that still has the given epoch.
 type bid struct {
-	Store   string `json:"store"`
-	Epoch   int64  `json:"term"`
-	Highest int64  `json:"highest"`
+	Store string `json:"store"`
+	Epoch int64  `json:"term"`
+	Next  int64  `json:"next"`
+}
+
+// nextEpoch returns the epoch with which the node takes a slot. It is above the highest one that the node has seen, so that
+// Ownership.Version keeps growing when the database has gone back. A step is two strides, because a late statement of the
+// node's earlier claim may still have the epoch in between: see epoch.outdate.
+func (m *members) nextEpoch(slot int) int64 {
+	step := 2 * m.stride
+	return m.epochs[slot] + ((m.highest[slot]-m.epochs[slot])/step+1)*step
 }
 
 // Take implements saved.Membership.
 func (m *members) Take(ctx context.Context, slots []int) (map[int]saved.Held, error) {
 	bids, id := make([]bid, len(slots)), m.id
 	for i, slot := range slots {
-		bids[i] = bid{m.db.slotStore(slot), m.epochs[slot], m.highest[slot]}
+		bids[i] = bid{m.db.slotStore(slot), m.epochs[slot], m.nextEpoch(slot)}
 	}
 	// No renewal can happen meanwhile, so a silent connection must not hold it up for longer than the lease.
 	taken, err := runOn(ctx, m.db, m.lease.takeover, func(ctx context.Context, c connection) (taken []fence, err error) {
@@ -77,8 +84,8 @@ func (m *members) Take(ctx context.Context, slots []int) (map[int]saved.Held, er
 	all := map[int]saved.Held{}
 	for _, f := range taken {
 		slot, _ := m.db.slotOf(f.Store)
-		h := &slotHeld{m.db.newHeld(f, m.lease, m.queries), m, slot, termOf(f.Incarnation, f.Epoch-1)}
-		h.indexStore = m.db.indexStore()
+		h := &slotHeld{m.db.newHeld(f, m.lease, m.queries), m, slot, termOf(f.Incarnation, m.epochs[slot])}
+		h.indexStore, h.epoch.stride = m.db.indexStore(), m.stride
 		m.held[slot], all[slot] = h, h
 	}
 	return all, nil

@@ -17,6 +17,8 @@ import (
 //	a slot      STORE#NUMBER        a part of the objects by key, with entries and epochs like a store
 //	a member    STORE@NODE/RANDOM   a node that shares the slots. It renews only this row, and not its slots
 //
+// A store with indexes also has the row STORE#indexes, which never changes: see tables.
+//
 // The column term has the epoch, and beat counts renewals.
 //
 // Members have no table of their own, because nodes of several versions work together during an update, and find each other by these rows. For the same

@@ -55,7 +55,7 @@ func TestSetTogether(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer taking.Rollback()
-	if _, err := taking.Exec(takeSlots, asJSON([]bid{{Store: m.db.slotStore(1), Epoch: 1}}), "b"); err != nil {
+	if _, err := taking.Exec(takeSlots, asJSON([]bid{{Store: m.db.slotStore(1), Epoch: 2, Next: 4}}), "b"); err != nil {
 		t.Fatal(err)
 	}
 	var writing sync.WaitGroup

@@ -3,6 +3,8 @@ package command
 import (
 	"cmp"
 	"context"
+	"crypto/ed25519"
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"io"
@@ -185,7 +187,7 @@ earlier export and the new one succeeds. The export contains the store's secrets
 		}
 		x.summarize("exported", s)
 		if x.IsServed != nil {
-			x.warnOfOtherStores(ctx, s)
+			x.warnOfOtherStores(ctx, store, s)
 		}
 		if s.Damaged > 0 {
 			return fmt.Errorf("%d entries are damaged in the store: the export has all others, and its import needs --skip-damaged", s.Damaged)
@@ -195,9 +197,16 @@ earlier export and the new one succeeds. The export contains the store's secrets
 }
 
 // warnOfOtherStores names what other nodes serve and the export lacks: it may be in a store of their own.
-func (x *storeCommand) warnOfOtherStores(ctx context.Context, s archive.Summary) {
+func (x *storeCommand) warnOfOtherStores(ctx context.Context, store database.Archive, s archive.Summary) {
 	records, _ := names.List(ctx, x.directory) // The export is complete without this hint.
 	status, _ := x.node.Status(ctx)
+	isExported := map[string]bool{} // All nodes that publish such a name have the same store, even if it has nothing for it yet.
+	for _, r := range records {
+		isExported[r.Name] = isExported[r.Name] || r.State == names.Live && r.HolderName == status.Name
+	}
+	if s.References == 0 {
+		isExported[nameOfReferences(ctx, store)] = true
+	}
 	for _, r := range records {
 		what := "saved references"
 		kind, isKind := strings.CutPrefix(r.Name, storeapi.GroupName(""))
@@ -205,11 +214,21 @@ func (x *storeCommand) warnOfOtherStores(ctx context.Context, s archive.Summary)
 			what = fmt.Sprintf("objects of the kind %q", kind)
 		}
 		isLacking := isKind && s.Objects[kind] == 0 || strings.HasPrefix(r.Name, "saved/") && s.References == 0
-		if isLacking && r.State == names.Live && r.HolderName != status.Name {
+		if isLacking && r.State == names.Live && !isExported[r.Name] {
 			fmt.Fprintf(x.log, "vatnode: node %s serves %s, and the export has none: if its store is another one, export that, too\n",
 				visible(r.HolderName), what)
 		}
 	}
+}
+
+// nameOfReferences returns the name under which a store's saved references are published, or "" if it is unknown.
+func nameOfReferences(ctx context.Context, store database.Archive) string {
+	for r, err := range store.Snapshot(ctx, database.References, database.References) {
+		if err == nil && r.Key == "key" && len(r.Value) == ed25519.SeedSize {
+			return storeapi.StorePrefix + base64.RawURLEncoding.EncodeToString(ed25519.NewKeyFromSeed(r.Value).Public().(ed25519.PublicKey))
+		}
+	}
+	return ""
 }
 
 func newSavedImportCommand() *cobra.Command {

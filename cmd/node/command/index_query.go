@@ -156,20 +156,28 @@ func (x *inspector) printRows(ctx context.Context, search indexapi.Query) (incom
 	return errors.Join(printTable(x.query, all, "KEY\tINDEX KEY\tSTATE", shownRow.row), incomplete)
 }
 
+// fetchRows is an indexapi.Fetch.
 func (q *query) fetchRows(ctx context.Context, request storeapi.IndexRequest) (page storeapi.IndexPage, err error) {
-	err = vat.Retry(ctx, func() error {
-		return q.atHost(ctx, storeapi.GroupName(request.Kind), func(ctx context.Context, host storeapi.Host) (err error) {
-			page, err = host.QueryIndex(ctx, request)
-			return err
+	for {
+		err = vat.Retry(ctx, func() error {
+			return q.atHost(ctx, storeapi.GroupName(request.Kind), func(ctx context.Context, host storeapi.Host) (err error) {
+				page, err = host.QueryIndex(ctx, request)
+				return err
+			})
 		})
-	})
-	return page, explain(err, tooOld)
+		if err != nil || page.ReadyShards == storeapi.Slots {
+			return page, explain(err, tooOld)
+		}
+		if !clock.Sleep(ctx, 200*time.Millisecond) {
+			return page, indexapi.Unready(context.Cause(ctx), request.Version, page.ReadyShards)
+		}
+	}
 }
 
 // stateType returns the struct of the object's state.
 func (x *inspector) stateType(ctx context.Context) (of schema.Node, err error) {
 	err = x.atOwner(ctx, func(host storeapi.Host, object capnp.Client) error {
-		found, err := host.Inspect(ctx, x.kind, x.key, nil)
+		found, err := host.Inspect(ctx, x.kind, x.key, afterAllEntries)
 		if err == nil {
 			of, err = x.recipeType(ctx, object, found)
 		}

@@ -1,6 +1,7 @@
 package command
 
 import (
+	"bytes"
 	"context"
 	"encoding/hex"
 	"encoding/json"
@@ -9,6 +10,7 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 	"unicode/utf8"
 
@@ -17,6 +19,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/vatwork/vatwork/internal/api/storeapi"
+	"github.com/vatwork/vatwork/internal/osutil/clock"
 	"github.com/vatwork/vatwork/internal/osutil/textfile"
 	"github.com/vatwork/vatwork/internal/schema/jsontree"
 	"github.com/vatwork/vatwork/internal/schema/types"
@@ -94,10 +97,34 @@ func (x *inspector) atOwner(ctx context.Context, f func(host storeapi.Host, obje
 func (x *inspector) isAbsent(ctx context.Context) bool {
 	var found storeapi.Inspected
 	err := x.atOwner(ctx, func(host storeapi.Host, _ capnp.Client) (err error) {
-		found, err = host.Inspect(ctx, x.kind, x.key, nil)
+		found, err = host.Inspect(ctx, x.kind, x.key, afterAllEntries)
 		return err
 	})
 	return err == nil && !found.Exists
+}
+
+// afterAllEntries makes Inspect leave out an object's entries.
+var afterAllEntries = bytes.Repeat([]byte{0xff}, saved.MaxEntryKeyBytes)
+
+// whileResponding returns a context for work that takes as long as the object is large. It ends when no node has responded for
+// the object within --timeout. A node that can't use its database gives up its objects, so that counts, too.
+func (x *inspector) whileResponding(ctx context.Context) (_ context.Context, stop func()) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	var watching sync.WaitGroup
+	watching.Go(func() {
+		silence := time.AfterFunc(x.timeout, func() { cancel(late(fmt.Sprintf("no answer within %v: --timeout allows more", x.timeout))) })
+		defer silence.Stop()
+		for clock.Sleep(ctx, x.timeout/10) {
+			if object, err := saved.Lookup[capnp.Client](ctx, x, x.kind, x.key); err == nil {
+				object.Release()
+				silence.Reset(x.timeout)
+			}
+		}
+	})
+	return ctx, func() {
+		cancel(nil)
+		watching.Wait()
+	}
 }
 
 // recipeType finds the recipe's struct by the name of its Go type, in --schema and in the files of the object's

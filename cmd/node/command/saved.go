@@ -72,11 +72,12 @@ func quoteIfUnclear(key string) string {
 }
 
 func newSavedEraseCommand() *cobra.Command {
-	return newQuickQuery(&cobra.Command{
+	return newQuery(&cobra.Command{
 		Use:   "erase KIND/KEY",
 		Short: "Erase a durable object with its events and links",
 		Long: `Removes an object's state, entries, reminders and events, and revokes all links to it. This can't be undone. The data can
-remain in exports, backups and the database's free pages. After an error, run the command again.
+remain in exports, backups and the database's free pages. The command waits for as long as the object's node responds within
+--timeout. After an error, run it again.
 
 If the object has no stored state, the command still erases its events and links, and then exits with status 3.`,
 		Example: "  vatnode saved erase customer/1234 --data data/one",
@@ -85,14 +86,23 @@ If the object has no stored state, the command still erases its events and links
 		if key == "" {
 			return fmt.Errorf("%q: want a kind and a key, as in room/plans", args[0])
 		}
-		if !saved.IsServed(ctx, q, kind) {
-			return q.noKind(ctx, kind)
+		quick, cancel := q.bounded(ctx)
+		defer cancel()
+		if !saved.IsServed(quick, q, kind) {
+			return q.noKind(quick, kind)
 		}
 		x := inspector{kind: kind, key: key}
 		x.query = q
-		q.announceStore(ctx)
-		wasAbsent := x.isAbsent(ctx)
-		return orMissing(!wasAbsent, saved.Erase(ctx, q, kind, key), &notFound{fmt.Sprintf(
+		q.announceStore(quick)
+		wasAbsent := x.isAbsent(quick)
+		ctx, stop := x.whileResponding(ctx)
+		defer stop()
+		defer q.sayIfSlow("erasing %q", args[0])()
+		err := saved.Erase(ctx, q, kind, key)
+		if err != nil && ctx.Err() != nil {
+			err = context.Cause(ctx)
+		}
+		return orMissing(!wasAbsent, err, &notFound{fmt.Sprintf(
 			"%q has no stored state: check the key. Any events and links under it are erased", args[0])})
 	})
 }

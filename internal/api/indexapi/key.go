@@ -2,10 +2,11 @@ package indexapi
 
 import (
 	"encoding/binary"
-	"fmt"
 	"reflect"
 	"strings"
 	"time"
+
+	"github.com/vatwork/vatwork/internal/api/storeapi"
 )
 
 // A Type is the type of a key's part, and the first byte of its encoding.
@@ -46,11 +47,11 @@ func Encode(parts []any) (string, error) {
 		case v.Kind() == reflect.String:
 			b = append(b, beginString(v.String())+endOfString...)
 		default:
-			return "", fmt.Errorf("part %d of a key has the type %T: want a string, an integer, a bool or a time.Time", i+1, part)
+			return "", storeapi.Refuse(storeapi.InvalidArgument, "part %d of a key has the type %T: want a string, an integer, a bool or a time.Time", i+1, part)
 		}
 	}
 	if len(b) > maxKeyBytes {
-		return "", fmt.Errorf("a key has %d bytes: at most %d are allowed", len(b), maxKeyBytes)
+		return "", storeapi.Refuse(storeapi.LimitExceeded, "a key has %d bytes: at most %d are allowed", len(b), maxKeyBytes)
 	}
 	return string(b), nil
 }

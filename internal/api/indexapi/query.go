@@ -9,10 +9,8 @@ import (
 	"fmt"
 	"hash/crc32"
 	"iter"
-	"time"
 
 	"github.com/vatwork/vatwork/internal/api/storeapi"
-	"github.com/vatwork/vatwork/internal/osutil/clock"
 	"github.com/vatwork/vatwork/vat"
 )
 
@@ -27,6 +25,9 @@ type Query struct {
 	Kind, Index string
 	Version     int64
 
+	// Keys is the index function, and returns encoded keys. Without it, rows are not checked, and can repeat.
+	Keys func(recipe []byte) ([]string, error)
+
 	Equal, From, To []any
 	Prefix          string
 	Descending      bool
@@ -40,8 +41,14 @@ type Row struct {
 	Cursor string
 }
 
-// A Fetch sends a request to a node that serves the kind.
+// A Fetch sends a request to a node that serves the kind, and waits until the index is complete.
 type Fetch func(context.Context, storeapi.IndexRequest) (storeapi.IndexPage, error)
+
+// Unready adds the progress of an index to the error of a Fetch that has waited for it.
+func Unready(err error, version int64, readyShards uint16) error {
+	return fmt.Errorf("version %d is ready in %d of %d shards: the others are being built, or belong to nodes that don't declare it: %w",
+		version, readyShards, storeapi.Slots, err)
+}
 
 // Rows runs the query. Any error but Unindexed ends the iteration.
 func (q Query) Rows(ctx context.Context, fetch Fetch) iter.Seq2[Row, error] {
@@ -54,17 +61,10 @@ func (q Query) Rows(ctx context.Context, fetch Fetch) iter.Seq2[Row, error] {
 			fail(err)
 			return
 		}
-		seed, hasWarned := q.seed(), false
+		l, seed, hasWarned := loop{Query: q, bounds: bounds, fetch: fetch}, q.seed(), false
 		for count := 0; q.Limit == 0 || count < q.Limit; {
-			request := storeapi.IndexRequest{
-				Kind: q.Kind, Index: q.Index, Version: q.Version,
-				From: []byte(bounds.from), To: []byte(bounds.to), Descending: q.Descending, Limit: PageRows,
-			}
-			if q.Limit > 0 {
-				request.Limit = uint16(min(PageRows, q.Limit-count))
-			}
-			page, err := awaitPage(ctx, request, fetch)
-			if err := cmp.Or(err, bounds.checkTypes(string(page.Sample))); err != nil {
+			page, err := l.nextPage(ctx, count)
+			if err != nil {
 				fail(err)
 				return
 			}
@@ -75,15 +75,15 @@ func (q Query) Rows(ctx context.Context, fetch Fetch) iter.Seq2[Row, error] {
 				}
 			}
 			for _, row := range page.Rows {
-				bounds.skip(string(row.Position), q.Descending)
-				if len(row.Key) == 0 {
-					if !fail(fmt.Errorf("%w: the entry of object %s is damaged", Unindexed, storeapi.ObjectName(IDOf(string(row.Position))))) {
-						return
-					}
+				isNew, err := l.visit(row, page.HasMore)
+				if err != nil && (!fail(err) || !errors.Is(err, Unindexed)) {
+					return
+				}
+				if !isNew {
 					continue
 				}
 				count++
-				if !yield(Row{row, cursorOf(seed, row.Position)}, nil) {
+				if !yield(Row{row, cursorOf(seed, row.Position)}, nil) || count == q.Limit {
 					return
 				}
 			}
@@ -92,25 +92,6 @@ func (q Query) Rows(ctx context.Context, fetch Fetch) iter.Seq2[Row, error] {
 			}
 		}
 	}
-}
-
-// awaitPage repeats a request until the index is complete.
-func awaitPage(ctx context.Context, request storeapi.IndexRequest, fetch Fetch) (storeapi.IndexPage, error) {
-	pauses := clock.Backoff{First: 5 * time.Millisecond, Max: 500 * time.Millisecond}
-	page, err := fetch(ctx, request)
-	for err == nil && page.ReadyShards < storeapi.Slots {
-		ready := page.ReadyShards
-		if pauses.Sleep(ctx) {
-			page, err = fetch(ctx, request)
-		} else {
-			err = context.Cause(ctx)
-		}
-		if err != nil {
-			err = fmt.Errorf("version %d is ready in %d of %d shards: the others are being built, or belong to nodes that don't declare it: %w",
-				request.Version, ready, storeapi.Slots, err)
-		}
-	}
-	return page, err
 }
 
 // bounds selects the positions that are at least from and less than to.
@@ -128,7 +109,7 @@ func (q Query) bounds() (bounds, error) {
 		return bounds{}, err
 	}
 	if q.Limit < 0 {
-		return bounds{}, fmt.Errorf("the limit is %d: want a positive number, or 0 for all rows", q.Limit)
+		return bounds{}, storeapi.Refuse(storeapi.InvalidArgument, "the limit is %d: want a positive number, or 0 for all rows", q.Limit)
 	}
 	prefix := equal
 	if q.Prefix != "" {
@@ -141,7 +122,7 @@ func (q Query) bounds() (bounds, error) {
 	if q.After != "" {
 		raw, _ := base64.RawURLEncoding.DecodeString(q.After)
 		if len(raw) <= crc32.Size || cursorOf(q.seed(), raw[crc32.Size:]) != q.After {
-			return bounds{}, errors.New("the cursor is damaged, or belongs to another index or version: start again without it")
+			return bounds{}, storeapi.Refuse(storeapi.InvalidCursor, "the cursor is damaged, or belongs to another index or version: start again without it")
 		}
 		b.skip(string(raw[crc32.Size:]), q.Descending)
 	}
@@ -165,7 +146,7 @@ func (b *bounds) checkTypes(sample string) error {
 		_, got := Decode(key)
 		for i := range min(len(got), len(want)) {
 			if got[i] != want[i] {
-				return fmt.Errorf("part %d has the type %v in the query, and %v in the index: a part must have the same type in all keys", i+1, got[i], want[i])
+				return storeapi.Refuse(storeapi.InvalidArgument, "part %d has the type %v in the query, and %v in the index: a part must have the same type in all keys", i+1, got[i], want[i])
 			}
 		}
 	}

@@ -13,16 +13,15 @@ type Provider interface {
 }
 
 // A Store reads the index entries of all shards, whoever owns them. It is safe for concurrent use.
-//
-// A term identifies a period in which only one process can have written a shard's objects. Programs that know nothing of
-// indexes begin new terms, too. A generation identifies the terms of all shards together.
 type Store interface {
-	// Prepare is called by a program that declares indexes, before it takes shards.
-	Prepare(ctx context.Context) error
+	// Prepare is called by a program that declares indexes, before it takes shards. Its terms then advance by the stride.
+	Prepare(ctx context.Context, stride Stride) error
 	// Marks returns a consistent snapshot of a kind's marks, and of the terms.
 	Marks(ctx context.Context, kind Layout) (*Marks, error)
 	// Scan returns a consistent snapshot of some rows, which includes all acknowledged writes.
 	Scan(ctx context.Context, s Scan) (Scanned, error)
+	// Sample returns a consistent snapshot of a few objects of a kind: see SampleOf.
+	Sample(ctx context.Context, kind Layout) ([]Sampled, error)
 }
 
 // Held is a shard that this node owns.
@@ -35,6 +34,7 @@ type Held interface {
 // Marks is the result of Store.Marks.
 type Marks struct {
 	Generation string
+	Tables     string // identifies the tables even after they were rewritten, which changes the origin of terms; optional
 	Shards     [storeapi.Slots]struct {
 		Term string
 		Mark []byte // nil if there is none
@@ -50,12 +50,14 @@ type Scan struct {
 	Descending bool
 	Limit      int
 	Notices    string // the prefix of the index's notices
+	First      string // a prefix of which the first key is wanted; optional
 }
 
 // Scanned is the result of Store.Scan.
 type Scanned struct {
 	Generation string
 	Notice     string // the value of the first notice, or ""
+	First      string // see Scan.First; "" if there is none
 	Rows       []ScannedRow
 	bytes      int
 }

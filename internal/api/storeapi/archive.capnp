@@ -2,8 +2,8 @@
 # How vatnode exports and imports through a running node. Only the control socket offers this.
 
 interface Archive {
-  export @0 (first :UInt16, last :UInt16, to :Sink) -> ();
-  # Writes a snapshot of some parts, in the format of package archive.
+  export @0 (first :UInt16, last :UInt16, to :Sink, kinds :List(Text)) -> ();
+  # Writes a snapshot of some parts, in the format of package archive. If kinds is not empty, it may lack the rows of other kinds.
 
   put @1 (rows :List(Row)) -> ();
 }

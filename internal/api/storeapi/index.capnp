@@ -45,6 +45,10 @@ struct IndexMark {
 
   term @0 :Text;
   indexes @1 :List(MarkedIndex);
+  stride @2 :Int64;
+  # Of the program that wrote the mark, or 0.
+  tables @3 :Text;
+  # See indexapi.Marks.
 }
 
 struct MarkedIndex {

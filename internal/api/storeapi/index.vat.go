@@ -128,18 +128,26 @@ func (x *IndexStatus) WriteCapnp(w ref.Writer) {
 type IndexMark struct {
 	Term    string
 	Indexes []MarkedIndex
+	// Of the program that wrote the mark, or 0.
+	Stride int64
+	// See indexapi.Marks.
+	Tables string
 }
 
-func (*IndexMark) CapnpSize() capnp.ObjectSize { return capnp.ObjectSize{PointerCount: 2} }
+func (*IndexMark) CapnpSize() capnp.ObjectSize { return capnp.ObjectSize{DataSize: 8, PointerCount: 3} }
 
 func (x *IndexMark) ReadCapnp(r ref.Reader) {
 	x.Term = r.Text(0)
 	x.Indexes = ref.Structs[MarkedIndex](r, 1)
+	x.Stride = r.Int64(0)
+	x.Tables = r.Text(2)
 }
 
 func (x *IndexMark) WriteCapnp(w ref.Writer) {
 	w.SetText(0, x.Term)
 	ref.SetStructs(w, 1, x.Indexes)
+	w.SetInt64(0, x.Stride)
+	w.SetText(2, x.Tables)
 }
 
 type MarkedIndex struct {

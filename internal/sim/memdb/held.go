@@ -35,6 +35,8 @@ type held struct {
 	lost   context.Context
 	lose   func()
 
+	previous uint64 // the epoch at which the node took a slot
+
 	// abandoned counts writes whose outcome is unknown. Each statement carries the count, and the server refuses one with a lower
 	// count than it has seen. So a late write can't overtake a later read or write.
 	abandoned atomic.Uint64
@@ -47,9 +49,9 @@ func (c *Client) newHeld(t *table, epoch uint64, l *lease) *held {
 }
 
 // take gives t to a session, and returns the new epoch.
-func (t *table) take(s *session) uint64 {
+func (t *table) take(s *session, stride uint64) uint64 {
 	t.holder, t.fence = s, 0
-	t.epoch++
+	t.epoch += stride
 	return t.epoch
 }
 

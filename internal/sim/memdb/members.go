@@ -18,6 +18,7 @@ type membership struct {
 	client *Client
 	node   string
 	lease  lease
+	stride uint64 // see indexapi.Stride
 
 	// Only Renew, Take and Close use these fields, and never their statements, which may outlive them.
 	session  *session
@@ -32,7 +33,7 @@ type membership struct {
 
 // Join implements database.SlotDatabase.
 func (c *Client) Join(ctx context.Context, node string) (database.Membership, error) {
-	m := &membership{client: c, node: node, lease: lease{takeover: slotTakeover}, renewed: make(chan struct{})}
+	m := &membership{client: c, node: node, stride: 1, lease: lease{takeover: slotTakeover}, renewed: make(chan struct{})}
 	if err := retry(ctx, storeTakeover, func() error { return m.enter(ctx) }); err != nil {
 		return nil, err
 	}
@@ -205,7 +206,7 @@ func (m *membership) Take(ctx context.Context, slots []int) (map[int]database.He
 		epochs := map[int]uint64{}
 		for _, i := range slots {
 			if tables[i].holder == nil {
-				epochs[i] = tables[i].take(own)
+				epochs[i] = tables[i].take(own, m.stride)
 			}
 		}
 		return epochs
@@ -213,6 +214,7 @@ func (m *membership) Take(ctx context.Context, slots []int) (map[int]database.He
 	taken := map[int]database.Held{}
 	for i, epoch := range epochs {
 		m.held[i] = m.client.newHeld(&tables[i], epoch, &m.lease)
+		m.held[i].previous = epoch - m.stride
 		taken[i] = m.held[i]
 	}
 	return taken, err

@@ -57,7 +57,7 @@ type Server struct {
 type table struct {
 	entries map[string][]byte
 	holder  *session // nil if it is free
-	epoch   uint64   // counts holders
+	epoch   uint64   // grows with each holder
 	fence   uint64   // see held.abandoned
 }
 

@@ -30,7 +30,7 @@ func (c *Client) Hold(ctx context.Context, node string) (database.Held, error) {
 				return 0, nil
 			}
 			own.renewed = time.Now()
-			return store.take(own), nil
+			return store.take(own, 1), nil
 		}})
 		health.SetStandby(ctx, err == nil && epoch == 0)
 		if err != nil {

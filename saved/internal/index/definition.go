@@ -1,6 +1,7 @@
 package index
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -18,6 +19,18 @@ type Definition struct {
 	Keys    func(recipe []byte) ([]string, error) // returns encoded keys, and doesn't panic
 }
 
+// StrideOf returns the stride of a program with the given indexes, by kind.
+func StrideOf(declared map[string][]Definition) indexapi.Stride {
+	var names []string
+	for kind, all := range declared {
+		for _, d := range all {
+			names = append(names, fmt.Sprintf("%s/%s/%d", kind, d.Name, d.Version))
+		}
+	}
+	slices.Sort(names)
+	return indexapi.StrideOf(strings.Join(names, "/"))
+}
+
 // rows maps the keys of one object's rows and notices to their values. Only new notices have a value.
 type rows map[string]string
 
@@ -26,20 +39,43 @@ type rows map[string]string
 func (k *Keeper) rowsOf(id, key string, recipe []byte) (all rows, err error) {
 	all = rows{}
 	for _, d := range k.Definitions {
-		keys, failure := d.Keys(recipe)
-		if failure != nil {
-			err = fmt.Errorf("the index %q fails on the state of %q: %w", d.Name, string(k.Kind)+"/"+key, failure)
-			all[k.Kind.ObjectNotice(d.Name, id)] = strings.ToValidUTF8(fmt.Sprintf("%.3000s", err), "\uFFFD")
-		}
-		for _, encoded := range keys {
-			all[k.Kind.Rows(d.Name)+indexapi.Position(encoded, id)] = ""
-		}
+		err = cmp.Or(k.addRows(all, d, id, key, recipe), err)
 	}
 	return all, err
 }
 
+// addRows is like rowsOf, for one index.
+func (k *Keeper) addRows(to rows, d Definition, id, key string, recipe []byte) error {
+	keys, err := d.Keys(recipe)
+	if err != nil {
+		err = fmt.Errorf("the index %q fails on the state of %q: %w", d.Name, string(k.Kind)+"/"+key, err)
+		to[k.Kind.ObjectNotice(d.Name, id)] = strings.ToValidUTF8(fmt.Sprintf("%.3000s", err), "\uFFFD")
+	}
+	for _, encoded := range keys {
+		to[k.Kind.Rows(d.Name)+indexapi.Position(encoded, id)] = ""
+	}
+	return err
+}
+
 func (k *Keeper) declares(name string) bool {
 	return slices.ContainsFunc(k.Definitions, func(d Definition) bool { return d.Name == name })
+}
+
+func (k *Keeper) declaresVersion(name string, version int64) bool {
+	return slices.ContainsFunc(k.Definitions, func(d Definition) bool { return d.Name == name && d.Version == version })
+}
+
+// listed returns the rows in an object's list, which is nil if it has none.
+func (k *Keeper) listed(id string, value []byte) (found rows, isIntact bool) {
+	var list storeapi.RowList
+	if value != nil && ref.Unmarshal(value, &list) != nil {
+		return nil, false
+	}
+	found = rows{}
+	for _, key := range list.Keys {
+		found[k.Kind.All()+string(key)+id] = ""
+	}
+	return found, true
 }
 
 // changes returns the entries that replace an object's rows and update its list, or none if the rows are the same.

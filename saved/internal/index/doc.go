@@ -5,11 +5,12 @@
 // Shard.repairPage, compares the lists with the states and writes the differences. It builds, repairs, scrubs and drops
 // indexes.
 //
-// A shard's mark names the indexes that are complete in it, and a term (see indexapi.Store). A query is answered only if
-// all marks have their shards' current terms. A new owner inherits the indexes if the mark has the term before its own.
-// Otherwise another program may have written objects, so the owner repairs the shard first.
+// A shard's mark names the indexes that are complete in it, as of a term. They are still complete if all later terms belong
+// to programs that maintain them, which their strides show (see indexapi.Stride). A query is answered only if that holds for
+// all shards. Otherwise another program may have written objects, so the owner repairs the shard. Each owner writes the mark
+// again, but no query waits for that: earlier releases need it, because they accept only the current term.
 //
-// Inherited indexes are scrubbed, because a program may have changed a function and kept its version. A node checks
-// a sample before it marks its shards, and the rest slowly. After one difference, it stops trusting that index in all
-// shards that it hasn't checked to the end.
+// Inherited indexes are checked, because a program may have changed a function and kept its version. A node checks a sample
+// before it takes shards, and scrubs the rest slowly. After one difference, it stops trusting that index in all shards that it
+// hasn't checked to the end.
 package index

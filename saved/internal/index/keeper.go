@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/singleflight"
 
 	"github.com/vatwork/vatwork/internal/api/indexapi"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
@@ -19,7 +20,8 @@ import (
 // Config configures a Keeper.
 type Config struct {
 	Kind        indexapi.Layout
-	Definitions []Definition // may be empty
+	Definitions []Definition    // may be empty
+	Stride      indexapi.Stride // of the program
 	Store       indexapi.Store
 	Log         *slog.Logger
 	Shard       func(number int) *Shard // returns nil unless the node owns the shard
@@ -30,17 +32,17 @@ type Config struct {
 type Keeper struct {
 	Config
 	isDistrusted        map[string]*atomic.Bool // by declared index
-	sampled             atomic.Int64            // objects read by repairs
 	markSoon, checkSoon chan struct{}
 
-	mu    sync.Mutex
-	ready map[string]readiness // by index
+	surveying singleflight.Group
+	latest    atomic.Pointer[survey] // nil before the first query
+	samples   sync.Map               // of a version: []byte, the position of any row; missing while the index is empty
 }
 
 // NewKeeper returns a Keeper without shards.
 func NewKeeper(c Config) *Keeper {
 	k := &Keeper{
-		Config: c, isDistrusted: map[string]*atomic.Bool{}, ready: map[string]readiness{},
+		Config: c, isDistrusted: map[string]*atomic.Bool{},
 		markSoon: make(chan struct{}, 1), checkSoon: make(chan struct{}, 1),
 	}
 	for _, d := range c.Definitions {
@@ -49,18 +51,16 @@ func NewKeeper(c Config) *Keeper {
 	return k
 }
 
-// These bound the memory of a build, and its share of the database.
+// builders is how many shards are built at once. It bounds the memory of a build, and its share of the database.
+const builders = 4
+
+// The scrub reads at most this much per second, and pauses for at least as long as it has worked.
 const (
-	markers    = 8 // shards that are marked at once
-	builders   = 4 // shards that are built at once
-	scrubPause = 100 * time.Millisecond
+	scrubObjects = 2560
+	scrubBytes   = 1 << 20
 )
 
-// sampleObjects bounds how long queries wait for a node to check the indexes that it inherits.
-const sampleObjects = 10_000
-
-// Run keeps the declared indexes complete until ctx is done. Marking has its own goroutine, because queries of the other
-// indexes wait for it, and a build can take long.
+// Run keeps the declared indexes complete until ctx is done. Marking has its own goroutine, because a build can take long.
 func (k *Keeper) Run(ctx context.Context) {
 	if len(k.Definitions) == 0 {
 		return
@@ -135,7 +135,7 @@ func (k *Keeper) markShards(ctx context.Context) error {
 		return err
 	}
 	defer lock.Signal(k.checkSoon)
-	return forEach(shards, markers, func(s *Shard) error { return s.mark(ctx) })
+	return forEach(shards, len(shards), (*Shard).mark) // The marks share commits.
 }
 
 // checkShards builds the shards that queries are waiting for, and scrubs the others.
@@ -149,9 +149,7 @@ func (k *Keeper) checkShards(ctx context.Context) error {
 		if urgent := slices.DeleteFunc(slices.Clone(unchecked), (*Shard).isReady); len(urgent) > 0 {
 			err = k.build(ctx, urgent)
 		} else {
-			err = unchecked[0].checkPage(ctx)
-			lock.Signal(k.markSoon) // The index may have been distrusted during the shard's last page.
-			clock.Sleep(ctx, scrubPause)
+			err = k.scrub(ctx, unchecked[0])
 		}
 		if err != nil {
 			return err
@@ -159,11 +157,25 @@ func (k *Keeper) checkShards(ctx context.Context) error {
 	}
 }
 
+// scrub checks one page, and pauses.
+func (k *Keeper) scrub(ctx context.Context, s *Shard) error {
+	began := time.Now()
+	p, err := s.checkPage(ctx)
+	if err != nil {
+		return err
+	}
+	if s.needsMark() { // The index was distrusted during the shard's last page.
+		lock.Signal(k.markSoon)
+	}
+	clock.Sleep(ctx, max(time.Since(began), time.Duration(p.objects)*time.Second/scrubObjects, time.Duration(p.bytes)*time.Second/scrubBytes))
+	return nil
+}
+
 func (k *Keeper) build(ctx context.Context, shards []*Shard) error {
 	began := time.Now()
 	err := forEach(shards, builders, func(s *Shard) (err error) {
 		for err == nil && !s.isChecked.Load() {
-			err = s.checkPage(ctx)
+			_, err = s.checkPage(ctx)
 		}
 		lock.Signal(k.markSoon)
 		return err

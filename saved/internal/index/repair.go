@@ -1,45 +1,47 @@
 package index
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/vatwork/vatwork/saved/database"
 	"github.com/vatwork/vatwork/saved/internal/commit"
-	"github.com/vatwork/vatwork/saved/internal/lease"
 	"github.com/vatwork/vatwork/saved/internal/storage"
 )
 
-// A page ends after lease.PageSize objects, or when it has this many rows or bytes of state.
+// A page ends after storage.PageSize objects, or when it has this many rows or bytes of state.
 const (
 	pageRows  = 2048
-	pageBytes = 4 << 20
+	pageBytes = 1 << 20
 )
 
 // A page has the stored and the wanted rows of consecutive objects, by their IDs.
 type page struct {
 	have, want map[string]rows // want is nil for a damaged object
 	last       string          // the greatest ID that the page covers; "" if it reaches the end of the shard
+
+	objects, bytes int // that were read
 }
 
 func (p *page) covers(id string) bool { return p.last == "" || id <= p.last }
 
 // repairPage makes the rows of the objects after an ID agree with their states, and removes their rows from the index
-// drop, if any. It returns the ID after which the next page begins, or "" at the end. The caller holds working.
+// drop, if any. The next page begins after p.last. The caller holds working.
 //
 // Objects keep writing while the page is read, which may give a torn view of them. But such a write sets the object's
 // rows itself, so the page leaves the object out.
-func (s *Shard) repairPage(ctx context.Context, after, drop string) (next string, err error) {
+func (s *Shard) repairPage(ctx context.Context, after, drop string) (p *page, err error) {
 	written := map[string]*commit.Write{}
 	s.trackWrites(written)
 	defer s.trackWrites(nil)
 	_ = s.commit(nil) // waits for the writes that were queued before, whatever their outcome
 
-	p := &page{have: map[string]rows{}, want: map[string]rows{}}
+	p = &page{have: map[string]rows{}, want: map[string]rows{}}
 	if err := s.readObjects(ctx, p, after); err != nil {
-		return "", err
+		return nil, err
 	}
 	if err := s.readLists(ctx, p, after, drop); err != nil {
-		return "", err
+		return nil, err
 	}
 
 	s.writing.Lock()
@@ -50,7 +52,7 @@ func (s *Shard) repairPage(ctx context.Context, after, drop string) (next string
 			continue
 		}
 		if err := w.Wait(); err != nil {
-			return "", err
+			return nil, err
 		}
 		delete(p.want, id)
 	}
@@ -60,12 +62,12 @@ func (s *Shard) repairPage(ctx context.Context, after, drop string) (next string
 		}
 		changes, err := s.keeper.changes(id, p.have[id], want)
 		if err != nil {
-			return "", err
+			return nil, err
 		}
 		entries = append(entries, changes...)
 	}
 	if len(entries) == 0 {
-		return p.last, nil
+		return p, nil
 	}
 	for _, e := range entries {
 		if name := s.keeper.Kind.IndexOf(e.Key); s.inherited[name] {
@@ -73,7 +75,7 @@ func (s *Shard) repairPage(ctx context.Context, after, drop string) (next string
 		}
 	}
 	s.repairs++
-	return p.last, s.commit(entries)
+	return p, s.commit(entries)
 }
 
 func (s *Shard) trackWrites(in map[string]*commit.Write) {
@@ -91,43 +93,47 @@ func (s *Shard) commit(entries []database.Entry) error {
 
 // readObjects sets p.want and p.last.
 func (s *Shard) readObjects(ctx context.Context, p *page, after string) error {
-	k, objects, count, size := s.keeper, 0, 0, 0
-	for e, err := range s.lease.Range(ctx, storage.Objects, storage.Objects+after) {
-		if err != nil && !storage.IsDamaged(err) {
-			return err
+	k, count := s.keeper, 0
+	found, err := s.lease.Select(ctx, storage.Selection{Prefix: storage.Objects, After: storage.Objects + after, Owner: string(k.Kind), Bytes: pageBytes})
+	if err != nil {
+		return err
+	}
+	if found.HasMore {
+		p.last = found.Last[len(storage.Objects):]
+	}
+	for _, e := range found.Entries {
+		p.objects, p.bytes = p.objects+1, p.bytes+len(e.Value)
+		if count >= pageRows {
+			continue
 		}
 		id := e.Key[len(storage.Objects):]
-		var o *storage.Object
-		if err == nil {
-			o, err = storage.ReadObject(id, e.Value)
-		}
-		if err != nil { // Its kind is unknown. If it has rows, it keeps them, and queries report it.
+		o, err := storage.ReadObject(id, e.Value)
+		if err = cmp.Or(e.Damage, err); err != nil { // Its kind is unknown. If it has rows, it keeps them, and queries report it.
 			storage.LogDamaged(k.Log, id, err)
 			p.want[id] = nil
 		} else if o.Kind == string(k.Kind) && !o.IsImplicit {
 			p.want[id], _ = k.rowsOf(id, o.Key, o.Recipe) // Queries report a failure.
 		}
-		objects, count, size = objects+1, count+len(p.want[id]), size+len(e.Value)
-		if objects == lease.PageSize || count >= pageRows || size >= pageBytes {
+		if count += len(p.want[id]); count >= pageRows {
 			p.last = id
-			break
 		}
 	}
-	k.sampled.Add(int64(objects))
 	return nil
 }
 
 // readLists sets p.have, and completes p.want. It may shorten the page.
 func (s *Shard) readLists(ctx context.Context, p *page, after, drop string) error {
 	k, lists, count := s.keeper, s.keeper.Kind.Lists(), 0
-	for e, err := range s.lease.Range(ctx, lists+string([]byte{byte(s.number)}), lists+after) {
+	covered := storage.Selection{Prefix: lists + string([]byte{byte(s.number)}), After: lists + after, Bytes: pageBytes}
+	if p.last != "" {
+		covered.Before = lists + p.last + "\x00"
+	}
+	for e, err := range storage.Entries(ctx, s.lease, covered) {
 		if err != nil && !storage.IsDamaged(err) {
 			return err
 		}
 		id := e.Key[len(lists):]
-		if !p.covers(id) {
-			break
-		}
+		p.bytes += len(e.Value)
 		if p.have[id], err = s.decodeList(ctx, id, e.Value, err); err != nil {
 			return err
 		}

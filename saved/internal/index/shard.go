@@ -24,7 +24,8 @@ type Shard struct {
 	lease  *lease.Lease
 	queue  *commit.SlotQueue
 
-	isLoaded  atomic.Bool                        // The previous owner's mark was read, and inherited is set.
+	isLoaded  atomic.Bool                        // The previous owner's mark was read, and the next two fields are set.
+	tables    string                             // see indexapi.Marks
 	inherited map[string]bool                    // declared indexes that the previous owner left complete
 	isChecked atomic.Bool                        // All objects were compared with their rows.
 	marked    atomic.Pointer[storeapi.IndexMark] // as stored; nil at first, and after a failed write
@@ -48,14 +49,6 @@ func (k *Keeper) NewShard(number int, l *lease.Lease, queue *commit.SlotQueue) *
 
 func (s *Shard) terms() (previous, current string) { return s.lease.Database.(indexapi.Held).Terms() }
 
-// decodeMark treats a damaged mark like a missing one.
-func decodeMark(value []byte) (mark storeapi.IndexMark) {
-	if value == nil || ref.Unmarshal(value, &mark) != nil {
-		return storeapi.IndexMark{}
-	}
-	return mark
-}
-
 // load takes over the previous owner's mark, once. marks must have been read after the node took the shard.
 func (s *Shard) load(marks *indexapi.Marks) {
 	s.working.Lock()
@@ -65,10 +58,9 @@ func (s *Shard) load(marks *indexapi.Marks) {
 	}
 	mark := decodeMark(marks.Shards[s.number].Mark)
 	previous, _ := s.terms()
-	s.inherited = map[string]bool{}
+	s.tables, s.inherited = marks.Tables, map[string]bool{}
 	for _, d := range s.keeper.Definitions {
-		complete := storeapi.MarkedIndex{Name: d.Name, Version: d.Version, IsComplete: true}
-		s.inherited[d.Name] = mark.Term == previous && slices.Contains(mark.Indexes, complete)
+		s.inherited[d.Name] = s.keeper.isComplete(mark, d.Name, d.Version, previous, marks.Tables)
 	}
 	for _, x := range mark.Indexes {
 		if !s.keeper.declares(x.Name) {
@@ -81,6 +73,7 @@ func (s *Shard) load(marks *indexapi.Marks) {
 // wantedMark returns the mark for the declared indexes. The shard must be loaded.
 func (s *Shard) wantedMark() (mark storeapi.IndexMark) {
 	_, mark.Term = s.terms()
+	mark.Stride, mark.Tables = int64(s.keeper.Stride), s.tables
 	for _, d := range s.keeper.Definitions {
 		isComplete := s.isChecked.Load() || s.inherited[d.Name] && !s.keeper.isDistrusted[d.Name].Load()
 		mark.Indexes = append(mark.Indexes, storeapi.MarkedIndex{Name: d.Name, Version: d.Version, IsComplete: isComplete})
@@ -97,21 +90,16 @@ func (s *Shard) needsMark() bool {
 	return stored.Term != want.Term || !slices.Equal(stored.Indexes, want.Indexes)
 }
 
-// isReady reports whether the stored mark lets queries use all declared indexes.
+// isReady reports whether this owner has marked all declared indexes as complete.
 func (s *Shard) isReady() bool {
 	stored := s.marked.Load()
 	return stored != nil && !slices.ContainsFunc(stored.Indexes, func(x storeapi.MarkedIndex) bool { return !x.IsComplete })
 }
 
-// mark updates the stored mark. Until the node has read sampleObjects, it first checks a page.
-func (s *Shard) mark(ctx context.Context) error {
+// mark updates the stored mark.
+func (s *Shard) mark() error {
 	s.working.Lock()
 	defer s.working.Unlock()
-	if s.checked == "" && s.keeper.sampled.Load() < sampleObjects {
-		if err := s.checkPageLocked(ctx); err != nil {
-			return err
-		}
-	}
 	return s.writeMarkLocked()
 }
 
@@ -127,8 +115,10 @@ func (s *Shard) writeMarkLocked(entries ...database.Entry) (err error) {
 		entries = append(entries, notice)
 	}
 	entry := database.Entry{Key: kind.Mark(s.number)}
-	if all := slices.Concat(mark.Indexes, s.undeclared); len(all) > 0 {
-		if entry.Value, err = ref.Marshal(&storeapi.IndexMark{Term: mark.Term, Indexes: all}); err != nil {
+	stored := mark
+	stored.Indexes = slices.Concat(mark.Indexes, s.undeclared)
+	if len(stored.Indexes) > 0 {
+		if entry.Value, err = ref.Marshal(&stored); err != nil {
 			return err
 		}
 	}
@@ -140,23 +130,19 @@ func (s *Shard) writeMarkLocked(entries ...database.Entry) (err error) {
 	return nil
 }
 
-// checkPage repairs the next page, if there is one.
-func (s *Shard) checkPage(ctx context.Context) error {
+// checkPage repairs the next page of a shard that is not checked yet.
+func (s *Shard) checkPage(ctx context.Context) (*page, error) {
 	s.working.Lock()
 	defer s.working.Unlock()
-	return s.checkPageLocked(ctx)
-}
-
-func (s *Shard) checkPageLocked(ctx context.Context) error {
-	if s.isChecked.Load() || ctx.Err() != nil {
-		return ctx.Err()
+	if ctx.Err() != nil {
+		return nil, ctx.Err()
 	}
-	next, err := s.repairPage(ctx, s.checked, "")
+	p, err := s.repairPage(ctx, s.checked, "")
 	if err == nil {
-		s.checked = next
-		s.isChecked.Store(next == "")
+		s.checked = p.last
+		s.isChecked.Store(p.last == "")
 	}
-	return err
+	return p, err
 }
 
 // Drop removes an index that the program doesn't declare from the shard. It is idempotent.
@@ -171,17 +157,17 @@ func (s *Shard) Drop(ctx context.Context, name string) error {
 }
 
 func (s *Shard) drop(ctx context.Context, name string) error {
-	err := s.keeper.load(ctx, []*Shard{s})
-	for after := ""; err == nil; {
-		s.working.Lock()
-		after, err = s.repairPage(ctx, after, name)
-		s.working.Unlock()
-		if after == "" {
-			break
-		}
-	}
-	if err != nil {
+	if err := s.keeper.load(ctx, []*Shard{s}); err != nil {
 		return err
+	}
+	for after, hasMore := "", true; hasMore; hasMore = after != "" {
+		s.working.Lock()
+		p, err := s.repairPage(ctx, after, name)
+		s.working.Unlock()
+		if err != nil {
+			return err
+		}
+		after = p.last
 	}
 	s.working.Lock()
 	defer s.working.Unlock()

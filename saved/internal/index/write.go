@@ -5,13 +5,11 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/saved/database"
 	"github.com/vatwork/vatwork/saved/internal/commit"
 	"github.com/vatwork/vatwork/saved/internal/exception"
 	"github.com/vatwork/vatwork/saved/internal/lease"
 	"github.com/vatwork/vatwork/saved/internal/storage"
-	"github.com/vatwork/vatwork/vat/ref"
 )
 
 // A Cache has the rows of an active object, assuming that its pending writes succeed. Zero it after one has failed.
@@ -75,13 +73,9 @@ func (s *Shard) currentRows(ctx context.Context, u Update) (rows, error) {
 
 // decodeList returns an object's rows from the result of reading its list.
 func (s *Shard) decodeList(ctx context.Context, id string, value []byte, err error) (rows, error) {
-	var list storeapi.RowList
-	if storage.IsDamaged(err) || err == nil && value != nil && ref.Unmarshal(value, &list) != nil {
+	found, isIntact := s.keeper.listed(id, value)
+	if storage.IsDamaged(err) || !isIntact {
 		return s.searchRows(ctx, id)
-	}
-	found := rows{}
-	for _, key := range list.Keys {
-		found[s.keeper.Kind.All()+string(key)+id] = ""
 	}
 	return found, err
 }
@@ -90,7 +84,7 @@ func (s *Shard) decodeList(ctx context.Context, id string, value []byte, err err
 // includes the list's own key, so that it differs from any wanted rows, and the list is written again.
 func (s *Shard) searchRows(ctx context.Context, id string) (rows, error) {
 	found := rows{}
-	for e, err := range s.lease.Range(ctx, s.keeper.Kind.All(), "") {
+	for e, err := range storage.Entries(ctx, s.lease, storage.Selection{Prefix: s.keeper.Kind.All(), Want: storage.Keys}) {
 		if err != nil && !storage.IsDamaged(err) {
 			return nil, err
 		}

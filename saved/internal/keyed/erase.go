@@ -21,17 +21,24 @@ func (s *Service) Erase(ctx context.Context, kind, key string) error {
 	if err != nil {
 		return err
 	}
-	f := o.slot.feeds[kind]
-	var written storeapi.Bounds // Later events are those of the next object with the key.
-	err = o.WhileClosed(ctx, func() (err error) {
+	f, erased := o.slot.feeds[kind], make(chan error, 1)
+	err = o.WhileClosed(ctx, func() error {
+		ctx := o.slot.Lost // A caller who gives up from now on leaves no object half erased.
 		if err := o.erase(ctx); err != nil {
 			return err
 		}
-		written, _, err = f.look(ctx)
+		written, _, err := f.look(ctx) // Later events are those of the next object with the key.
+		if err == nil {
+			go func() { erased <- f.erase(ctx, key, written.Last) }()
+		}
 		return err
 	})
 	if err == nil {
-		err = f.erase(ctx, key, written.Last)
+		select {
+		case err = <-erased:
+		case <-ctx.Done():
+			err = context.Cause(ctx)
+		}
 	}
 	if err != nil && !storage.IsDamaged(err) && !exc.IsType(err, exc.Overloaded) {
 		return exception.Unread("the object, which is not completely erased yet,", err)
@@ -95,7 +102,7 @@ func (f *feed) erase(ctx context.Context, key string, last int64) error {
 	}
 	f.mu.Unlock()
 	out := batch{slot: f.lease}
-	for e, err := range f.between(ctx, min(onDisk.Removed, last), last, nil) {
+	for e, err := range f.between(ctx, min(onDisk.Removed, last), last, nil, storage.Selection{Owner: key}) {
 		if err != nil {
 			return err
 		}

@@ -89,7 +89,7 @@ func (f *feed) readBounds(ctx context.Context) (stored storeapi.Bounds, err erro
 }
 
 func (f *feed) countEvents(ctx context.Context) (counted storeapi.Bounds, _ error) {
-	for entry, err := range f.lease.Range(ctx, f.prefix(), "") {
+	for entry, err := range storage.Entries(ctx, f.lease, storage.Selection{Prefix: f.prefix(), Want: storage.Keys}) {
 		if err != nil && !storage.IsDamaged(err) {
 			return counted, err
 		}

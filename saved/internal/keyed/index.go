@@ -20,16 +20,21 @@ func (s *Service) prepareIndexes(ctx context.Context) error {
 		store = provider.Indexes()
 	}
 	s.indexes = map[string]*index.Keeper{}
-	isDeclared := false
+	declared := map[string][]index.Definition{}
 	for name, k := range s.Kinds {
-		isDeclared = isDeclared || len(k.Indexes) > 0
-		if store == nil && isDeclared {
+		if len(k.Indexes) > 0 {
+			declared[name] = k.Indexes
+		}
+	}
+	stride := index.StrideOf(declared)
+	for name, k := range s.Kinds {
+		if store == nil && len(k.Indexes) > 0 {
 			return fmt.Errorf("saved: the kind %q has indexes, which the database %T doesn't support: use package postgres, or the node's file", name, s.Database)
 		} else if store == nil {
 			continue
 		}
 		s.indexes[name] = index.NewKeeper(index.Config{
-			Kind: indexapi.Layout(name), Definitions: k.Indexes, Store: store, Log: s.Log, Interval: s.member.Interval(),
+			Kind: indexapi.Layout(name), Definitions: k.Indexes, Stride: stride, Store: store, Log: s.Log, Interval: s.member.Interval(),
 			Shard: func(number int) *index.Shard {
 				if x, has := s.slots.At(number); has {
 					return x.indexes[name]
@@ -38,10 +43,16 @@ func (s *Service) prepareIndexes(ctx context.Context) error {
 			},
 		})
 	}
-	if !isDeclared {
+	if len(declared) == 0 {
 		return nil
 	}
-	return store.Prepare(ctx)
+	if err := store.Prepare(ctx, stride); err != nil {
+		return err
+	}
+	for _, k := range s.indexes {
+		k.CheckSample(ctx)
+	}
+	return nil
 }
 
 func (x *slot) beginIndexes() {

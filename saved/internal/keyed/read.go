@@ -12,7 +12,6 @@ import (
 	"github.com/vatwork/vatwork/saved/database"
 	"github.com/vatwork/vatwork/saved/internal/commit"
 	"github.com/vatwork/vatwork/saved/internal/exception"
-	"github.com/vatwork/vatwork/saved/internal/lease"
 	"github.com/vatwork/vatwork/saved/internal/storage"
 	"github.com/vatwork/vatwork/vat/ref"
 )
@@ -55,8 +54,17 @@ func (f *feed) Read(ctx context.Context, key string, from storeapi.Position) (st
 	if start == from.After && from.Stamp != 0 && stamp != 0 && stamp != from.Stamp {
 		return part, f.diverged(ctx, "the feed has another event in its place")
 	}
+	if key != "" && onDisk.Last-start > int64(len(recent)) {
+		own, isWhole, err := f.readOwn(ctx, key, start, onDisk, recent)
+		if err != nil {
+			return part, exception.Unread("the feed", err)
+		}
+		if own.Slot, own.AfterStamp = from.Slot, stamp; isWhole {
+			return own, nil
+		}
+	}
 	size, count := 0, 0
-	for e, err := range f.between(ctx, start, onDisk.Last, recent) {
+	for e, err := range f.between(ctx, start, onDisk.Last, recent, storage.Selection{Bytes: partBytes}) {
 		if err != nil {
 			return part, exception.Unread("the feed", err)
 		}
@@ -71,7 +79,7 @@ func (f *feed) Read(ctx context.Context, key string, from storeapi.Position) (st
 		if e.Key != "" && (key == "" || key == e.Key) { // An erased event has no key.
 			part.Events, size = append(part.Events, e), size+sizeOf(e)
 		}
-		if count++; count == lease.PageSize || size >= partBytes {
+		if count++; count == storage.PageSize || size >= partBytes {
 			break
 		}
 	}
@@ -79,6 +87,27 @@ func (f *feed) Read(ctx context.Context, key string, from storeapi.Position) (st
 		part.After, part.AfterStamp, part.Last, part.LastStamp = onDisk.Last, onDisk.LastStamp, onDisk.Last, onDisk.LastStamp
 	}
 	return part, nil
+}
+
+// readOwn returns the next events of one object, and lets the database skip those of its neighbors. isWhole is false if the
+// numbers have a gap, because events are damaged or have just been removed. Only reading all events tells where it is.
+func (f *feed) readOwn(ctx context.Context, key string, after int64, onDisk storeapi.Bounds, recent []storeapi.Event) (part storeapi.Part, isWhole bool, _ error) {
+	page, err := f.lease.Select(ctx, f.narrow(storage.Selection{Owner: key, Bytes: partBytes}, after, onDisk.Last))
+	part = storeapi.Part{After: after, Last: after + int64(page.Examined)}
+	if err != nil || page.Last != f.key(part.Last) {
+		return part, false, err
+	}
+	for _, entry := range page.Entries {
+		e, isIntact := f.decode(entry.Entry, entry.Damage)
+		if !isIntact {
+			return part, false, nil
+		}
+		if e.Key == key {
+			part.Events = append(part.Events, e)
+		}
+	}
+	part.LastStamp, err = f.stampOf(ctx, part.Last, onDisk, recent)
+	return part, true, err
 }
 
 // isTrimmedBeyond reports whether Trim may have removed events after a number. It waits for pending writes, because the
@@ -126,8 +155,21 @@ func (f *feed) readStamp(ctx context.Context, number int64) (uint32, error) {
 	return storeapi.StampOf(e.Time), nil
 }
 
+// narrow limits a selection to the events after a number, up to the last one.
+func (f *feed) narrow(s storage.Selection, after, last int64) storage.Selection {
+	s.Prefix, s.After, s.Before = f.prefix(), f.key(after), f.key(last+1)
+	return s
+}
+
+// decode returns a stored event, unless it is damaged, or Trim has left only its key.
+func (f *feed) decode(entry database.Entry, damage error) (e storeapi.Event, isIntact bool) {
+	isIntact = damage == nil && ref.Unmarshal(entry.Value, &e) == nil && entry.Key == f.key(e.Number)
+	return e, isIntact
+}
+
 // between yields the events after a number, up to the last one. It leaves out those that are damaged, or that Trim has just removed.
-func (f *feed) between(ctx context.Context, after, last int64, recent []storeapi.Event) iter.Seq2[storeapi.Event, error] {
+// s says how to read those that are not recent.
+func (f *feed) between(ctx context.Context, after, last int64, recent []storeapi.Event, s storage.Selection) iter.Seq2[storeapi.Event, error] {
 	return func(yield func(storeapi.Event, error) bool) {
 		if missing := int(last - after); missing <= len(recent) {
 			for _, e := range recent[len(recent)-missing:] {
@@ -137,16 +179,12 @@ func (f *feed) between(ctx context.Context, after, last int64, recent []storeapi
 			}
 			return
 		}
-		for entry, err := range f.lease.Range(ctx, f.prefix(), f.key(after)) {
+		for entry, err := range storage.Entries(ctx, f.lease, f.narrow(s, after, last)) {
 			if err != nil && !storage.IsDamaged(err) {
 				yield(storeapi.Event{}, err)
 				return
 			}
-			var e storeapi.Event
-			if err != nil || ref.Unmarshal(entry.Value, &e) != nil || entry.Key != f.key(e.Number) {
-				continue
-			}
-			if e.Number > last || !yield(e, nil) {
+			if e, isIntact := f.decode(entry, err); isIntact && !yield(e, nil) {
 				return
 			}
 		}
@@ -197,7 +235,7 @@ func (f *feed) Trim(ctx context.Context, before time.Time, keep int64) error {
 
 // lastBefore returns the number of the last event from before a time, as far as one write can remove them.
 func (f *feed) lastBefore(ctx context.Context, before time.Time, onDisk storeapi.Bounds) (int64, error) {
-	for e, err := range f.between(ctx, onDisk.Removed, onDisk.Last, nil) {
+	for e, err := range f.between(ctx, onDisk.Removed, onDisk.Last, nil, storage.Selection{Limit: 1}) {
 		if err != nil {
 			return 0, err
 		}

@@ -10,9 +10,9 @@ import (
 
 	"capnproto.org/go/capnp/v3/exc"
 
+	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/internal/capability"
 	"github.com/vatwork/vatwork/saved/database"
-	"github.com/vatwork/vatwork/saved/internal/exception"
 	"github.com/vatwork/vatwork/saved/internal/storage"
 )
 
@@ -50,7 +50,7 @@ func newReceipt(id string, call capability.KeyedCall) (receipt, error) {
 		key = ""
 	}
 	if key == "" || len(key) > MaxIdempotencyKeyBytes {
-		return receipt{}, exception.Failed("an idempotency key of %d bytes: want 1 to %d", len(key), MaxIdempotencyKeyBytes)
+		return receipt{}, storeapi.Refuse(storeapi.InvalidArgument, "an idempotency key of %d bytes: want 1 to %d", len(key), MaxIdempotencyKeyBytes)
 	}
 	arguments, err := call.Arguments()
 	interfaceID, ordinal := call.Method()
@@ -84,6 +84,7 @@ type receipts struct {
 	isCounted bool
 	next      time.Time // no receipt expires before this; zero if unknown
 	filter    receiptFilter
+	claims    int      // since the node took the slot
 	unscanned []uint64 // hashes of keys that the running rebuildFilter may miss; nil if none runs
 }
 
@@ -178,24 +179,27 @@ func (t *receipts) trim(ctx context.Context, now time.Time) (err error) {
 // removeExpired returns how many receipts it has removed, and when the next one expires. left counts the others, but
 // stops at 1 unless countsAll is set.
 func (t *receipts) removeExpired(ctx context.Context, now time.Time, countsAll bool) (removed, left int64, next time.Time, _ error) {
-	expired := batch{slot: t.slot}
-	next = storage.LastTime
-	for e, err := range t.slot.Range(ctx, receiptQueue, "") {
-		if err != nil && !storage.IsDamaged(err) {
-			return expired.written / 2, left, next, err
+	expired, end := batch{slot: t.slot}, receiptQueue+string(timeBytes(now.Add(1)))
+	for e, err := range storage.Entries(ctx, t.slot, storage.Selection{Prefix: receiptQueue, Before: end, Want: storage.Keys}) {
+		if err == nil || storage.IsDamaged(err) {
+			err = expired.add(ctx, database.Entry{Key: e.Key}, database.Entry{Key: receiptEntries + e.Key[1+8:]})
 		}
-		if at := readTime([]byte(e.Key[1:])); at.After(now) {
-			if left, next = left+1, earlier(next, at); !countsAll {
-				break
-			}
-			continue
-		}
-		if err := expired.add(ctx, database.Entry{Key: e.Key}, database.Entry{Key: receiptEntries + e.Key[1+8:]}); err != nil {
-			return expired.written / 2, left, next, err
+		if err != nil {
+			return expired.written / 2, 0, next, err
 		}
 	}
-	err := expired.flush(ctx)
-	return expired.written / 2, left, next, err
+	if err := expired.flush(ctx); err != nil {
+		return expired.written / 2, 0, next, err
+	}
+	rest := storage.Selection{Prefix: receiptQueue, After: end, Want: storage.Keys, Limit: 1}
+	first, err := t.slot.Select(ctx, rest)
+	if len(first.Entries) == 0 {
+		return expired.written / 2, 0, storage.LastTime, err
+	}
+	if left = 1; countsAll {
+		left, err = storage.CountEntries(ctx, t.slot, rest)
+	}
+	return expired.written / 2, left, readTime([]byte(first.Last[1:])), err
 }
 
 // trimReceipts removes expired receipts. Like trimFeeds, it logs only the first failure.

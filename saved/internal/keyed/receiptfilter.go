@@ -14,7 +14,7 @@ import (
 // without a read, which would block the object for a round trip to the database. The slot's owner is the only writer, so
 // the filter misses no receipt. Expired receipts stay in it until it is full and gets rebuilt.
 //
-// The zero value has not been built, and may contain anything.
+// A filter without bits has not been built, and may contain anything.
 type receiptFilter struct {
 	bits []uint64
 	room int // how many more receipts it is sized for
@@ -79,6 +79,7 @@ func (t *receipts) noteKeyLocked(key string) (mayBeStored bool) {
 	hash := hashReceipt(key)
 	mayBeStored = t.filter.mayContain(hash)
 	t.filter.add(hash)
+	t.claims++
 	switch {
 	case t.unscanned != nil:
 		t.unscanned = append(t.unscanned, hash)
@@ -86,31 +87,49 @@ func (t *receipts) noteKeyLocked(key string) (mayBeStored bool) {
 		for claimed := range t.unwritten { // includes key
 			t.unscanned = append(t.unscanned, hashReceipt(claimed))
 		}
-		go t.rebuildFilter(t.slot.Lost)
+		go t.rebuildFilter(t.slot.Lost, t.claims)
 	}
 	return mayBeStored
 }
 
-// rebuildFilter replaces the filter. It scans the queue, whose values are small. After a failure, a later claim tries again.
-func (t *receipts) rebuildFilter(ctx context.Context) {
-	var hashes []uint64
-	isComplete := true
-	for e, err := range t.slot.Range(ctx, receiptQueue, "") {
-		if err != nil && !storage.IsDamaged(err) {
-			isComplete = false
-			clock.Sleep(ctx, time.Second)
-			break
-		}
-		hashes = append(hashes, hashReceipt(e.Key))
+// scannedPerClaim is how many receipts each claim pays for, which makes the first filter about as expensive as the reads
+// that claims have made without it.
+const scannedPerClaim = 8
+
+// rebuildFilter replaces the filter. After a failure, a later claim tries again.
+func (t *receipts) rebuildFilter(ctx context.Context, claims int) {
+	next, err := t.scan(ctx, claims)
+	if err != nil {
+		clock.Sleep(ctx, time.Second)
 	}
-	next := newReceiptFilter(hashes)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, h := range t.unscanned {
 		next.add(h)
 	}
-	if isComplete {
+	if err == nil {
 		t.filter = next
 	}
 	t.unscanned = nil
+}
+
+// scan returns a filter of the stored receipts. If the slot has had too few claims to be worth it, the result is a filter
+// that has not been built, with room for that many.
+func (t *receipts) scan(ctx context.Context, claims int) (receiptFilter, error) {
+	queue := storage.Selection{Prefix: receiptQueue, Want: storage.Keys}
+	count, err := storage.CountEntries(ctx, t.slot, queue)
+	if err != nil || count == 0 {
+		return newReceiptFilter(nil), err
+	}
+	if missing := int(count/scannedPerClaim) - claims; missing > 0 {
+		return receiptFilter{room: missing}, nil
+	}
+	var hashes []uint64
+	for e, err := range storage.Entries(ctx, t.slot, queue) {
+		if err != nil && !storage.IsDamaged(err) {
+			return receiptFilter{}, err
+		}
+		hashes = append(hashes, hashReceipt(e.Key))
+	}
+	return newReceiptFilter(hashes), nil
 }

@@ -1,7 +1,6 @@
 package lease
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"iter"
@@ -148,37 +147,13 @@ func Unsure(err error) error { return &UnsureError{err} }
 
 func (e *UnsureError) Unwrap() error { return e.error }
 
-// Bounds of what Range reads at once.
-const (
-	PageSize  = 256
-	pageBytes = 4 << 20 // more by up to one entry
-)
-
 // Range yields the entries whose keys begin with prefix and are greater than after, in order. No database is being read while the caller handles an
 // entry, so the caller may change entries meanwhile.
 func (l *Lease) Range(ctx context.Context, prefix, after string) iter.Seq2[database.Entry, error] {
-	type found struct {
-		database.Entry
-		err error
-	}
-	return func(yield func(database.Entry, error) bool) {
-		for isFull := true; isFull; {
-			var page []found
-			size := 0
-			isFull = false
-			for e, err := range l.Database.Range(ctx, prefix, after) {
-				page = append(page, found{database.Entry{Key: e.Key, Value: bytes.Clone(e.Value)}, err})
-				size += len(e.Value)
-				if isFull = len(page) == PageSize || size >= pageBytes; isFull {
-					break
-				}
-			}
-			for _, e := range page {
-				if !yield(e.Entry, e.err) || e.err != nil && !storage.IsDamaged(e.err) {
-					return
-				}
-				after = e.Key
-			}
-		}
-	}
+	return storage.Entries(ctx, l.Database, storage.Selection{Prefix: prefix, After: after})
+}
+
+// Select implements storage.Selector.
+func (l *Lease) Select(ctx context.Context, s storage.Selection) (storage.Page, error) {
+	return storage.Select(ctx, l.Database, s)
 }

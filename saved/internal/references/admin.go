@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/vatwork/vatwork/internal/api/storeapi"
-	"github.com/vatwork/vatwork/saved/internal/exception"
 	"github.com/vatwork/vatwork/saved/internal/storage"
 	"github.com/vatwork/vatwork/vat"
 )
@@ -80,14 +79,14 @@ func (s *Store) find(ctx context.Context, id string) (digest, error) {
 	prefix, err := hex.DecodeString(id)
 	if err != nil || len(prefix) < 4 {
 		// The error leaves out the text, which may have a secret.
-		return "", exception.Failed("a text of %d bytes is no saved reference: want its URI, or the id that the list shows", len(id))
+		return "", storeapi.Refuse(storeapi.InvalidArgument, "a text of %d bytes is no saved reference: want its URI, or the id that the list shows", len(id))
 	}
 	found, err := s.digestsAt(ctx, byDigest+string(prefix))
 	switch {
 	case err != nil || len(found) == 0:
 		return "", err
 	case len(found) > 1:
-		return "", exception.Failed("%d references begin with %s: give more digits", len(found), id)
+		return "", storeapi.Refuse(storeapi.InvalidArgument, "%d references begin with %s: give more digits", len(found), id)
 	}
 	return digest(prefix) + found[0], nil
 }
@@ -98,7 +97,7 @@ func (s *Store) findURI(ctx context.Context, uri string) (digest, error) {
 		return "", err
 	}
 	if !key.Equal(s.public()) {
-		return "", exception.Failed("the saved reference is one of another store")
+		return "", storeapi.Refuse(storeapi.InvalidArgument, "the saved reference is one of another store")
 	}
 	switch _, err := s.read(ctx, secret.digest()); {
 	case errors.Is(err, errNone):

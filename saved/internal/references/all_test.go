@@ -18,7 +18,6 @@ import (
 	chat "github.com/vatwork/vatwork/examples/saved/chat/capnpgo"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	. "github.com/vatwork/vatwork/saved"
-	"github.com/vatwork/vatwork/saved/internal/lease"
 	"github.com/vatwork/vatwork/saved/internal/references"
 	"github.com/vatwork/vatwork/saved/internal/storage"
 )
@@ -49,7 +48,7 @@ func TestAll(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		cfg := configure(t, "host")
 		h := serve(t, cfg, Options{})
-		const rooms = lease.PageSize + 10 // more than All reads at a time
+		const rooms = storage.PageSize + 10 // more than All reads at a time
 		uris := map[string]string{}
 		for i := range rooms {
 			title := fmt.Sprint("room ", i)
@@ -112,7 +111,7 @@ func TestAll(t *testing.T) {
 func TestAllChanges(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		h := serve(t, configure(t, "host"), Options{})
-		uris := make([]string, 3*lease.PageSize)
+		uris := make([]string, 3*storage.PageSize)
 		for i := range uris {
 			uris[i] = h.save(t, fmt.Sprint(i))
 		}

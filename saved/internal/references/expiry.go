@@ -55,11 +55,11 @@ func (s *Store) revokeExpired(ctx context.Context, now time.Time) error {
 // expired returns up to most references that end before now and are still in the database.
 func (s *Store) expired(ctx context.Context, now time.Time, most int) (all []digest, err error) {
 	end := expiryKey(now.UnixNano())
-	for e, err := range s.database().Range(ctx, byExpiry, "") {
+	for e, err := range storage.Entries(ctx, s.database(), storage.Selection{Prefix: byExpiry, Before: end}) {
 		if err != nil && !storage.IsDamaged(err) {
 			return nil, err
 		}
-		if e.Key >= end || len(all) == most {
+		if len(all) == most {
 			break
 		}
 		all = append(all, digest(e.Key[len(end):]))

@@ -76,7 +76,7 @@ func Dial(ctx context.Context, uri string, cfg vatwork.ClientConfig) (capnp.Clie
 		cfg.Nodes = append(Nodes(uri), nodesAfter(localMark, uri)...)
 	}
 	if len(cfg.Nodes) == 0 {
-		return capnp.Client{}, nil, errors.New("saved: the URI names no node to connect to: it was cut off after its secret, or its host gave none in Options.Nodes")
+		return capnp.Client{}, nil, storeapi.Refuse(storeapi.InvalidArgument, "saved: the URI names no node to connect to: it was cut off after its secret, or its host gave none in Options.Nodes")
 	}
 	cfg.Ticket = guests.Ticket(published(key), string(s.digest()))
 	client, err := vatwork.Dial(ctx, cfg)
@@ -130,7 +130,7 @@ func explainDial(err error) error {
 	case !isRefused || strings.Contains(reason, "\n"): // With several nodes, the error has a line for each.
 		return err
 	case errors.Is(err, refusedVat):
-		return exception.Failed("saved: %s: connect with the key of one of its recipients", reason)
+		return errcode.Failed(fmt.Errorf("saved: %s: connect with the key of one of its recipients", reason), errcode.Code(refusedVat))
 	case strings.Contains(reason, cluster.ErrNotAdmitted.Error()): // Nodes that ignore tickets send no code. This can go with the last of them.
 		return exception.Failed("saved: the node is too old to let a program in by a URI alone: it needs the id of the program in the file of --allow")
 	}

@@ -79,7 +79,7 @@ func (s *Store) saveForHolder(ctx context.Context, held digest, t storeapi.Terms
 		return "", err
 	}
 	if len(all) >= MaxSaved {
-		return "", exception.Failed("holders have saved %d references by one: at most that many are allowed, until some are revoked or expire", len(all))
+		return "", storeapi.Refuse(storeapi.LimitExceeded, "holders have saved %d references by one: at most that many are allowed, until some are revoked or expire", len(all))
 	}
 	s.revoking.RLock()
 	defer s.revoking.RUnlock()
@@ -128,6 +128,6 @@ func (s *Store) newOrigin(held digest) storeapi.Origin {
 				return s.revokeAndWait(context.WithoutCancel(ctx), given)
 			}
 		}
-		return exception.Failed("the URI was not saved by this reference: only its host can revoke it")
+		return storeapi.Refuse(storeapi.InvalidArgument, "the URI was not saved by this reference: only its host can revoke it")
 	})
 }

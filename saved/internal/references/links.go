@@ -67,7 +67,7 @@ func (l linksServer) Revoke(ctx context.Context, text []byte) error {
 		return err
 	}
 	if t, err := l.store.readTarget(ctx, string(r.Object)); err == nil && t.byKey == nil {
-		return exception.Failed("the URI is not a link to a durable object: only its store's node can revoke it")
+		return storeapi.Refuse(storeapi.InvalidArgument, "the URI is not a link to a durable object: only its store's node can revoke it")
 	} else if err != nil && !errors.Is(err, errNone) {
 		return err
 	}

@@ -1,7 +1,6 @@
 package references
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -11,7 +10,6 @@ import (
 
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/internal/capability"
-	"github.com/vatwork/vatwork/saved/internal/exception"
 	"github.com/vatwork/vatwork/saved/internal/storage"
 	"github.com/vatwork/vatwork/transport"
 )
@@ -29,23 +27,23 @@ const Nobody = "(empty list)"
 // checkTerms returns an error if no reference can have the terms.
 func checkTerms(t storeapi.Terms) error {
 	if len(t.Recipients) > MaxRecipients {
-		return fmt.Errorf("saved: a reference for %d vats: at most %d are allowed", len(t.Recipients), MaxRecipients)
+		return storeapi.Refuse(storeapi.LimitExceeded, "saved: a reference for %d vats: at most %d are allowed", len(t.Recipients), MaxRecipients)
 	}
 	if slices.Contains(t.Recipients, Nobody) {
-		return errors.New("saved: no vat is given to For: give it at least one, or leave it out to admit everybody who has the URI")
+		return storeapi.Refuse(storeapi.InvalidArgument, "saved: no vat is given to For: give it at least one, or leave it out to admit everybody who has the URI")
 	}
 	if len(t.Label) > MaxLabelBytes {
-		return fmt.Errorf("saved: a label of %d bytes: at most %d are allowed", len(t.Label), MaxLabelBytes)
+		return storeapi.Refuse(storeapi.LimitExceeded, "saved: a label of %d bytes: at most %d are allowed", len(t.Label), MaxLabelBytes)
 	}
 	if t.Expires < 0 {
-		return fmt.Errorf("saved: a reference that expires before %d or after %d", storage.FirstTime.Year(), storage.LastTime.Year()-1)
+		return storeapi.Refuse(storeapi.InvalidArgument, "saved: a reference that expires before %d or after %d", storage.FirstTime.Year(), storage.LastTime.Year()-1)
 	}
 	if err := capability.CheckMethods(methodsOf(t)); err != nil {
-		return fmt.Errorf("saved: %w", err)
+		return storeapi.Refuse(storeapi.InvalidArgument, "saved: %w", err)
 	}
 	for _, id := range t.Recipients {
 		if _, err := transport.ParseVatID(id); err != nil {
-			return err
+			return storeapi.Refuse(storeapi.InvalidArgument, "%w", err)
 		}
 	}
 	return nil
@@ -85,7 +83,7 @@ func within(allowed, wanted []storeapi.Method) ([]storeapi.Method, error) {
 		})
 	})
 	if len(both) == 0 {
-		return nil, exception.Failed("the saved reference allows none of the methods that are given to Only")
+		return nil, storeapi.Refuse(storeapi.InvalidArgument, "the saved reference allows none of the methods that are given to Only")
 	}
 	return both, nil
 }

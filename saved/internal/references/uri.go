@@ -70,7 +70,7 @@ func parse(uri string) (key ed25519.PublicKey, s secret, err error) {
 	text, secretErr := strictly.DecodeString(second)
 	if !isURI || keyErr != nil || secretErr != nil || len(key) != ed25519.PublicKeySize || len(text) != len(s) {
 		// The error leaves out the text, which may have a secret: errors get into logs.
-		return nil, s, fmt.Errorf("saved: a text of %d bytes is no saved reference, or was not copied as it is: want %sKEY/SECRET with 43 and 22 characters", len(uri), Scheme)
+		return nil, s, storeapi.Refuse(storeapi.InvalidArgument, "saved: a text of %d bytes is no saved reference, or was not copied as it is: want %sKEY/SECRET with 43 and 22 characters", len(uri), Scheme)
 	}
 	return key, secret(text), nil
 }

@@ -3,9 +3,10 @@ package route
 import (
 	"encoding/base64"
 	"encoding/binary"
-	"fmt"
 	"hash/crc32"
 	"strings"
+
+	"github.com/vatwork/vatwork/internal/api/storeapi"
 )
 
 // A cursor is NUMBERS or NUMBERS.STAMPS, both in base64. NUMBERS is a checksum of the kind and the key, and then the last
@@ -45,7 +46,7 @@ func (f *follower) parse(cursor string) error {
 		}
 	}
 	if f.cursor() != cursor {
-		return fmt.Errorf("saved: %.20q is no cursor of this feed: use one from an event of the same kind and key, or an empty one", cursor)
+		return storeapi.Refuse(storeapi.InvalidCursor, "saved: %.20q is no cursor of this feed: use one from an event of the same kind and key, or an empty one", cursor)
 	}
 	return nil
 }

@@ -6,20 +6,97 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"capnproto.org/go/capnp/v3/exc"
 
+	"github.com/vatwork/vatwork/internal/api/indexapi"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
-	"github.com/vatwork/vatwork/internal/capability"
 	"github.com/vatwork/vatwork/internal/capability/follow"
 	"github.com/vatwork/vatwork/internal/osutil/clock"
 	"github.com/vatwork/vatwork/vat"
 )
 
-// QueryIndex is an indexapi.Fetch. Any node that serves the kind can answer, so it tries one after the other until ctx is
-// done.
-func (k *Kind) QueryIndex(ctx context.Context, request storeapi.IndexRequest) (storeapi.IndexPage, error) {
+// QueryIndex is an indexapi.Fetch. While an index is incomplete, its queries share one indexWait, and send nothing themselves.
+func (k *Kind) QueryIndex(ctx context.Context, request storeapi.IndexRequest) (page storeapi.IndexPage, err error) {
+	for w := k.joinWait(request, nil); ; w = k.joinWait(request, &page) {
+		if w != nil {
+			err = k.await(ctx, w)
+		}
+		if err == nil {
+			page, err = k.queryAny(ctx, request)
+		}
+		if err != nil && w != nil {
+			return page, indexapi.Unready(err, request.Version, uint16(w.readyShards.Load()))
+		}
+		if err != nil || page.ReadyShards == storeapi.Slots {
+			return page, err
+		}
+	}
+}
+
+// An indexWait polls an incomplete index, for as long as queries wait for it.
+type indexWait struct {
+	version     indexVersion
+	readyShards atomic.Uint32
+	polling     context.Context // ends when the queries should try by themselves
+	stop        func()
+	waiters     int // guarded by Router.mu
+}
+
+type indexVersion struct {
+	name   string
+	number int64
+}
+
+// joinWait returns the wait for a request's index, which the caller must pass to await. If there is none, it begins one if the
+// caller has got an incomplete page, or else returns nil.
+func (k *Kind) joinWait(request storeapi.IndexRequest, incomplete *storeapi.IndexPage) *indexWait {
+	version := indexVersion{request.Index, request.Version}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	w := k.indexWaits[version]
+	if w == nil || w.polling.Err() != nil {
+		if incomplete == nil {
+			return nil
+		}
+		w = &indexWait{version: version}
+		w.readyShards.Store(uint32(incomplete.ReadyShards))
+		w.polling, w.stop = context.WithCancel(k.ctx)
+		k.indexWaits[version] = w
+		go k.poll(w)
+	}
+	w.waiters++
+	return w
+}
+
+func (k *Kind) poll(w *indexWait) {
+	defer w.stop()
+	for pauses := (clock.Backoff{First: 5 * time.Millisecond, Max: 250 * time.Millisecond}); pauses.Sleep(w.polling); {
+		page, err := k.queryAny(w.polling, storeapi.IndexRequest{Kind: k.name, Index: w.version.name, Version: w.version.number}) // selects no rows
+		if err != nil || page.ReadyShards == storeapi.Slots {
+			return
+		}
+		w.readyShards.Store(uint32(page.ReadyShards))
+	}
+}
+
+func (k *Kind) await(ctx context.Context, w *indexWait) error {
+	select {
+	case <-w.polling.Done():
+	case <-ctx.Done():
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if w.waiters--; w.waiters == 0 {
+		w.stop()
+	}
+	return context.Cause(ctx)
+}
+
+// queryAny sends a request. Any node that serves the kind can answer, so it tries one after the other until ctx is done.
+func (k *Kind) queryAny(ctx context.Context, request storeapi.IndexRequest) (storeapi.IndexPage, error) {
 	timeouts, began := clock.Backoff{First: 2 * time.Second, Max: time.Hour}, time.Now()
 	timeout := timeouts.Next()
 	for pauses, isFirst := pauses, true; ; isFirst = false {
@@ -47,10 +124,6 @@ func (k *Kind) QueryIndex(ctx context.Context, request storeapi.IndexRequest) (s
 
 // queryOnce asks one node. If retries are useless, the error is a *follow.Final.
 func (k *Kind) queryOnce(ctx context.Context, request storeapi.IndexRequest, timeout time.Duration, prefersOwn bool) (page storeapi.IndexPage, err error) {
-	// A query sees the calling method's writes. It fails if they fail, or are held until the method returns.
-	if err := capability.PassGate(ctx); err != nil {
-		return page, &follow.Final{Err: err}
-	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	slot, node := rand.N(storeapi.Slots), string(k.vat.ID())

@@ -82,6 +82,8 @@ type Kind struct {
 	slots  [storeapi.Slots]*slot
 	owners owners
 
+	indexWaits map[indexVersion]*indexWait // the latest of each; guarded by Router.mu
+
 	complained    atomic.Int64 // when complain has logged something
 	expectsNoHost atomic.Bool
 }
@@ -98,7 +100,7 @@ func (r *Router) To(kind string) *Kind {
 	defer r.mu.Unlock()
 	k := r.kinds[kind]
 	if k == nil {
-		k = &Kind{Router: r, name: kind, owners: owners{asking: lock.New()}}
+		k = &Kind{Router: r, name: kind, owners: owners{asking: lock.New()}, indexWaits: map[indexVersion]*indexWait{}}
 		for i := range k.slots {
 			k.slots[i] = &slot{Kind: k, number: i, references: map[string]*reference{}}
 		}
@@ -161,7 +163,7 @@ const MaxKeyBytes = 512
 // CheckKey returns an error if no object can have the key.
 func CheckKey(key string) error {
 	if key == "" || len(key) > MaxKeyBytes {
-		return exception.Failed("a key of %d bytes: want 1 to %d", len(key), MaxKeyBytes)
+		return storeapi.Refuse(storeapi.InvalidArgument, "a key of %d bytes: want 1 to %d", len(key), MaxKeyBytes)
 	}
 	return nil
 }
@@ -169,7 +171,7 @@ func CheckKey(key string) error {
 // check returns an error if no object of k can have the key, also because no node can serve a kind with that name.
 func (k *Kind) check(key string) error {
 	if err := names.CheckName(storeapi.GroupName(k.name)); err != nil {
-		return exception.Failed("no node can serve the kind %.100q: %v", k.name, err)
+		return storeapi.Refuse(storeapi.InvalidArgument, "no node can serve the kind %.100q: %v", k.name, err)
 	}
 	return CheckKey(key)
 }

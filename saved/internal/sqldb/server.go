@@ -5,6 +5,7 @@ import (
 	"database/sql/driver"
 	"encoding/json"
 	"fmt"
+	"hash/maphash"
 	"io"
 	"maps"
 	"math/rand/v2"
@@ -117,7 +118,7 @@ func (s *Server) run(statement string, args []driver.NamedValue, work time.Durat
 type part struct {
 	Store        string
 	Holder       string
-	Term         int64
+	Term, Next   int64 // Only a bid has Next.
 	Keys, Values [][]byte
 }
 
@@ -223,7 +224,7 @@ func (s *Server) answer(statement string, args []driver.NamedValue) result {
 		delete(s.stores, text(0))
 		return result{}
 	case is("WITH own AS"):
-		return s.renew(text(0), text(1), text(2), text(3))
+		return s.renew(text(0), text(1), text(2), text(3), text(6))
 	case is("SET holder = '' FROM json_to_recordset"):
 		for _, x := range s.atTerm(text(0)) {
 			if x.holder == decode[[]part](text(0))[0].Holder {
@@ -246,7 +247,7 @@ func (s *Server) answer(statement string, args []driver.NamedValue) result {
 		}
 		return row(false, incarnation, nil)
 	case is("count(*) OVER ()"):
-		return s.page(text(0), text(1), text(2), text(3), number(4))
+		return s.page(text(0), text(1), text(2), text(3), number(4), is("false AS is_match"))
 	}
 	panic("the simulation does not know the statement " + statement)
 }
@@ -266,12 +267,25 @@ func (s *Server) add(name, holder string) bool {
 	return true
 }
 
+type namedRow struct {
+	name string
+	storeRow
+}
+
+var digests = maphash.MakeSeed()
+
 // renew is the statement of members.beat. Like PostgreSQL, it returns the rows as they were before.
-func (s *Server) renew(own, holder, slots, members string) (a result) {
-	x := s.stores[own]
+func (s *Server) renew(own, holder, slots, members, known string) (a result) {
+	x, sum := s.stores[own], uint64(0)
 	for name, r := range s.stores {
-		if strings.HasPrefix(name, slots) || strings.HasPrefix(name, members) {
-			a.rows = append(a.rows, []driver.Value{name, r.term, r.beat, r.holder, x != nil})
+		if strings.HasPrefix(name, slots) {
+			sum += maphash.Comparable(digests, namedRow{name, *r})
+		}
+	}
+	digest := strconv.FormatUint(sum, 36)
+	for name, r := range s.stores {
+		if strings.HasPrefix(name, slots) && digest != known || strings.HasPrefix(name, members) {
+			a.rows = append(a.rows, []driver.Value{name, r.term, r.beat, r.holder, x != nil, digest})
 		}
 	}
 	if x != nil {
@@ -286,10 +300,11 @@ func (s *Server) take(wanted, holder string) (a result) {
 	for w := range s.writing {
 		delete(free, w.store)
 	}
-	for name, x := range free {
-		x.term++
-		x.holder = holder
-		a.rows = append(a.rows, []driver.Value{name, x.term, holder, incarnation})
+	for _, w := range decode[[]part](wanted) {
+		if x := free[w.Store]; x != nil {
+			x.term, x.holder = w.Next, holder
+			a.rows = append(a.rows, []driver.Value{w.Store, x.term, holder, incarnation})
+		}
 	}
 	return a
 }
@@ -324,16 +339,20 @@ func (s *Server) set(p part) {
 	}
 }
 
-func (s *Server) page(store, prefix, after, behind string, most int64) (a result) {
+// page ignores the conditions that only make a page smaller. For a count, it returns only the last entry, without a value.
+func (s *Server) page(store, prefix, after, behind string, most int64, isCount bool) (a result) {
 	all := s.entries[store]
 	keys := slices.Sorted(maps.Keys(all))
 	keys = slices.DeleteFunc(keys, func(k string) bool { return k < prefix || k <= after || k >= behind })
+	if len(keys) == 0 {
+		return row(false, incarnation, nil, nil, nil, nil)
+	}
+	if isCount {
+		return row(false, incarnation, []byte(keys[len(keys)-1]), nil, int64(1), int64(len(keys)))
+	}
 	keys = keys[:min(len(keys), int(most))]
 	for _, k := range keys {
-		a.rows = append(a.rows, []driver.Value{false, incarnation, []byte(k), slices.Clone(all[k]), int64(len(keys))})
-	}
-	if len(keys) == 0 {
-		return row(false, incarnation, nil, nil, nil)
+		a.rows = append(a.rows, []driver.Value{false, incarnation, []byte(k), append([]byte{}, all[k]...), int64(len(keys)), nil})
 	}
 	return a
 }

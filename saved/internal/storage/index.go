@@ -2,8 +2,10 @@ package storage
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
+	"iter"
 	"strings"
 
 	"go.etcd.io/bbolt"
@@ -42,7 +44,7 @@ func IndexesOf(db database.Database) *FileIndexes { return &FileIndexes{file: db
 
 func (x *FileIndexes) Terms() (previous, current string) { return x.previous, x.current }
 
-func (x *FileIndexes) Prepare(ctx context.Context) error {
+func (x *FileIndexes) Prepare(ctx context.Context, stride indexapi.Stride) error {
 	err := x.file.view(func(tx *bbolt.Tx) error {
 		if tx.Bucket(bucket).Sequence() == uint64(tx.ID()) {
 			previous, _ := get(tx, termKey) // If it is damaged, the indexes are checked.
@@ -53,7 +55,7 @@ func (x *FileIndexes) Prepare(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	x.current = rand.Text()
+	x.current = stride.Next(cmp.Or(x.previous, rand.Text()))
 	x.file.isStamping.Store(true)
 	return x.file.Set(ctx, database.Entry{Key: termKey, Value: []byte(x.current)})
 }
@@ -85,6 +87,9 @@ func (x *FileIndexes) Scan(_ context.Context, s indexapi.Scan) (found indexapi.S
 			}
 			found.Notice = string(notice)
 		}
+		if key, _ := c.Seek([]byte(IndexShard + s.First)); s.First != "" && bytes.HasPrefix(key, []byte(IndexShard+s.First)) {
+			found.First = string(key[len(IndexShard):])
+		}
 		key, _ := c.Seek([]byte(from))
 		step := c.Next
 		if s.Descending {
@@ -99,6 +104,35 @@ func (x *FileIndexes) Scan(_ context.Context, s indexapi.Scan) (found indexapi.S
 		return nil
 	})
 	return found, err
+}
+
+func (x *FileIndexes) Sample(_ context.Context, kind indexapi.Layout) (all []indexapi.Sampled, err error) {
+	err = x.file.view(func(tx *bbolt.Tx) error {
+		all = indexapi.SampleOf(kind, func(shard int, prefix string) iter.Seq2[string, []byte] {
+			prefix = string([]byte{byte(shard)}) + prefix
+			if indexapi.IsEntry(prefix[1:]) {
+				prefix = IndexShard + prefix[1:]
+			}
+			return func(yield func(string, []byte) bool) {
+				b := tx.Bucket(bucketOf(prefix))
+				if b == nil {
+					return
+				}
+				c := b.Cursor()
+				for key, sealed := c.Seek([]byte(prefix)); bytes.HasPrefix(key, []byte(prefix)); key, sealed = c.Next() {
+					value, err := unseal(key, sealed)
+					if err != nil {
+						value = []byte{} // which nothing can decode
+					}
+					if !yield(string(key[1:]), value) {
+						return
+					}
+				}
+			}
+		})
+		return nil
+	})
+	return all, err
 }
 
 // seekBefore moves c to the greatest key that is less than end.

@@ -2,7 +2,6 @@ package storage
 
 import (
 	"context"
-	"fmt"
 	"iter"
 	"log/slog"
 	"time"
@@ -27,7 +26,7 @@ type Object struct {
 // ObjectEntry returns the entry of an object.
 func ObjectEntry(id string, o storeapi.Object) (database.Entry, error) {
 	if len(o.Recipe) > MaxRecipeBytes {
-		return database.Entry{}, fmt.Errorf("saved: the persisted state has %d bytes: at most %d are allowed", len(o.Recipe), MaxRecipeBytes)
+		return database.Entry{}, storeapi.Refuse(storeapi.LimitExceeded, "saved: the persisted state has %d bytes: at most %d are allowed", len(o.Recipe), MaxRecipeBytes)
 	}
 	value, err := ref.Marshal(&o)
 	return database.Entry{Key: Objects + id, Value: value}, err
@@ -55,7 +54,7 @@ func GetObject(ctx context.Context, db database.Database, id string) (*Object, e
 // entries, and skips them.
 func ReadObjects(ctx context.Context, db database.Database, log *slog.Logger, prefix, after, kind string) iter.Seq2[*Object, error] {
 	return func(yield func(*Object, error) bool) {
-		for e, err := range db.Range(ctx, prefix, prefix+after) {
+		for e, err := range Entries(ctx, db, Selection{Prefix: prefix, After: prefix + after, Owner: kind}) {
 			if err != nil && !IsDamaged(err) {
 				yield(nil, err)
 				return

@@ -1,0 +1,21 @@
+package storeapi
+
+import (
+	"fmt"
+
+	"github.com/vatwork/vatwork/internal/errcode"
+	"github.com/vatwork/vatwork/vat"
+)
+
+// The codes of refusals that a program's users can cause. Package saved exports and describes them. Their texts travel between
+// nodes, so they can't change.
+const (
+	InvalidArgument vat.ErrorCode = "invalid argument"
+	InvalidCursor   vat.ErrorCode = "invalid cursor"
+	LimitExceeded   vat.ErrorCode = "limit exceeded"
+)
+
+// Refuse returns an error of the type failed, with a code that doesn't appear in its text.
+func Refuse(code vat.ErrorCode, format string, args ...any) error {
+	return errcode.Failed(fmt.Errorf(format, args...), errcode.Code(code))
+}
