@@ -6,6 +6,13 @@ import "capnproto.org/go/capnp/v3"
 // EmptyKey. Package saved bounds these calls, so a full mailbox admits them.
 const DeliveryHeader = "vatwork-delivery"
 
+// Delivery is the Gate of such a call. Hooks and client interceptors don't see the call, because they saw it when it was
+// recorded.
+type Delivery struct{}
+
+// Sync implements Gate.
+func (Delivery) Sync() error { return nil }
+
 // A Recorder is a Gate that never opens, and takes the calls of its context in place of their receivers: see saved.Send.
 // The context must also be one-way.
 type Recorder interface {

@@ -54,6 +54,8 @@ type request struct {
 	mode      mode
 	isDirect  bool // see direct.go
 	follows   bool // streaming calls on the reference were under way when c was made
+
+	isDelivery bool // see capability.Delivery
 }
 
 // A flight is the part of a sent call that belongs to the loop of e.
@@ -307,7 +309,9 @@ func (c *Call) detach() {
 }
 
 // isIntercepted reports whether interceptors surround the sending of c.
-func (c *Call) isIntercepted() bool { return c.raw == nil && (c.e.HasAroundSend || c.to.isIntercepted) }
+func (c *Call) isIntercepted() bool {
+	return c.raw == nil && (c.e.HasAroundSend || c.to.isIntercepted) && !c.isDelivery
+}
 
 // isSameCaller reports whether messages with the two contexts can share one of them. Both may be nil.
 func isSameCaller(a, b *rpc.CallContext) bool {

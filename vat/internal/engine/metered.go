@@ -47,7 +47,7 @@ func (c meteredCall) observe() (isUntraced bool) {
 			c.receipt.meter, c.receipt.began = x, c.e.Uptime()
 		}
 	}
-	if c.e.OnCall != nil {
+	if c.e.OnCall != nil && !c.isDelivery {
 		c.detach()
 		ctx, onEnd := c.e.OnCall(c.ctx, *c.method, kind)
 		c.setContext(ctx)

@@ -2,20 +2,35 @@ package engine
 
 import (
 	"cmp"
+	"context"
+
+	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/internal/capability"
+	"github.com/vatwork/vatwork/vat/internal/callctx"
 )
 
 // A recordedCall is a Call that a durable object may store in its outbox instead of sending it.
 type recordedCall struct{ *Call }
 
+// RecorderOf returns the recorder that takes the calls of ctx, or nil. ctx may be nil.
+func RecorderOf(ctx context.Context) (r capability.Recorder) {
+	if ctx != nil {
+		r, _ = ctx.Value(capability.GateKey{}).(capability.Recorder)
+	}
+	return r
+}
+
+// WithoutRecorder returns the context that hooks and interceptors get for a recorded call. Its calls are ordinary ones.
+func WithoutRecorder(ctx context.Context) context.Context {
+	ctx = context.WithValue(ctx, capability.GateKey{}, nil)
+	return callctx.WithOptions(ctx, func(o *callctx.Options) { o.IsOneWay, o.Sent = false, nil })
+}
+
 // recordOrRefuse ends a call that could not be sent because of err. A Recorder's gate stops all calls, so looking for one
 // only here costs other calls nothing.
 func (c recordedCall) recordOrRefuse(err error) error {
-	var recorder capability.Recorder
-	if c.ctx != nil {
-		recorder, _ = c.ctx.Value(capability.GateKey{}).(capability.Recorder)
-	}
+	recorder := RecorderOf(c.ctx)
 	if recorder == nil {
 		return c.refuse(err)
 	}
@@ -32,7 +47,7 @@ func (c recordedCall) recordOrRefuse(err error) error {
 		call.HasReferences = len(c.params.Refs) > 0 || content.Message().CapTable().Len() > 0
 		call.Params, call.Err = content.Flat()
 	}
-	if err := recorder.Record(call); err != nil {
+	if err := c.record(recorder, call); err != nil {
 		return c.refuse(err)
 	}
 	content.Release()
@@ -42,4 +57,33 @@ func (c recordedCall) recordOrRefuse(err error) error {
 		c.callback()
 	}
 	return nil
+}
+
+// record passes a call through the vat's hooks and interceptors to the recorder.
+func (c recordedCall) record(recorder capability.Recorder, call capability.RecordedCall) error {
+	var e *Engine
+	if c.to != nil {
+		e = c.to.e.Load()
+	}
+	switch {
+	case c.raw != nil: // Its client has run them.
+	case e == nil || call.Err != nil || call.HasResults || call.HasReferences: // The recorder refuses it.
+	case e.HasAroundSend || c.to.isIntercepted:
+		answer, release := call.Target.SendCall(callctx.WithoutStart(c.ctx), capnp.Send{
+			Method: call.Method, ArgsSize: c.root.Size(),
+			PlaceArgs: func(s capnp.Struct) error { return s.CopyFrom(c.root) },
+		})
+		defer release()
+		_, err := answer.Future().Ptr()
+		return err
+	case e.OnCall != nil:
+		ctx, onEnd := e.OnCall(WithoutRecorder(c.ctx), call.Method, CallKind{})
+		call.Metadata = callctx.OptionsOf(ctx).Metadata
+		err := recorder.Record(call)
+		if onEnd != nil {
+			onEnd(err)
+		}
+		return err
+	}
+	return recorder.Record(call)
 }

@@ -153,8 +153,11 @@ func (c *Call) prepare() (err error) {
 	case c.ctx.Err() != nil && !IsForgotten(c.ctx):
 		return fault.CallerError(c.ctx)
 	}
-	if err := capability.PassGate(c.ctx); err != nil {
-		return err
+	if gate, has := c.ctx.Value(capability.GateKey{}).(capability.Gate); has {
+		if err := gate.Sync(); err != nil {
+			return err
+		}
+		_, c.isDelivery = gate.(capability.Delivery)
 	}
 	c.to, c.e = c.to.forCall(c.ctx)
 	if err := c.followStream(); err != nil {

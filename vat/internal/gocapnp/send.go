@@ -6,6 +6,7 @@ import (
 
 	"capnproto.org/go/capnp/v3"
 
+	"github.com/vatwork/vatwork/internal/capability"
 	"github.com/vatwork/vatwork/vat/internal/callctx"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 )
@@ -37,10 +38,39 @@ func (a *Adapter) send(ctx context.Context, s capnp.Send, to target, ofClient Ar
 		}
 		return a.sendNow(derived, s, to, in)
 	}
+	if recorder := engine.RecorderOf(ctx); recorder != nil {
+		return a.record(ctx, recorder, s.Method, ofClient, next)
+	}
 	for _, around := range []AroundSend{a.aroundSend, a.observe, ofClient} {
 		next = around.wrap(s.Method, kind, next)
 	}
 	return next(ctx)
+}
+
+// record is the rest of send for a call that a recorder takes. The meter counts such a call when it is delivered.
+//
+// Hooks and interceptors get a context without the recorder, so they can make calls of their own, and whichever context
+// they pass on, the call is recorded. record waits for them, so that their refusal fails the write.
+func (a *Adapter) record(ctx context.Context, recorder capability.Recorder, m capnp.Method, ofClient AroundSend, send Sender) (*capnp.Answer, capnp.ReleaseFunc) {
+	next := func(derived context.Context) (*capnp.Answer, capnp.ReleaseFunc) {
+		if derived != nil {
+			derived = context.WithValue(derived, capability.GateKey{}, recorder)
+		}
+		return send(derived)
+	}
+	var hooks AroundSend
+	if a.OnCall != nil {
+		hooks = asInterceptor(a.OnCall)
+	}
+	for _, around := range []AroundSend{a.aroundSend, hooks, ofClient} {
+		next = around.wrap(m, engine.CallKind{}, next)
+	}
+	answer, release := next(engine.WithoutRecorder(ctx))
+	if _, err := answer.Future().Ptr(); err != nil {
+		_ = recorder.Record(capability.RecordedCall{Method: m, Err: err})
+	}
+	callctx.OptionsOf(ctx).TellSent()
+	return answer, release
 }
 
 var errNoAnswer = errors.New("an interceptor has returned no answer")
