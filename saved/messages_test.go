@@ -157,7 +157,6 @@ func TestSendMistakes(t *testing.T) {
 				}
 				return nil
 			},
-			"has made no call": func(context.Context, *wallet) error { return nil },
 		}) {
 			for _, write := range []func(context.Context, ...Change) error{Write, StartWrite} {
 				err := p.in("shared/a", func(ctx context.Context, w *wallet) error {
@@ -187,7 +186,7 @@ func TestSendContext(t *testing.T) {
 			return addCent(ctx, w)
 		}
 		p.check(p.in("shared/a", func(ctx context.Context, w *wallet) error {
-			ctx, cancel := context.WithTimeout(vat.WithIdempotencyKey(ctx, "ignored"), 0)
+			ctx, cancel := context.WithTimeout(vat.WithIdempotencyKey(ctx, "the write's"), 0)
 			defer cancel()
 			var kept context.Context
 			err := Write(ctx, Send(func(ctx context.Context) error {

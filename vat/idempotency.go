@@ -34,6 +34,7 @@ const (
 // Other objects, and older nodes without idempotency keys, never get such a call: it fails as [KeyUnsupported].
 // docs/keys.md lists what a method can't do when its call has a key.
 func WithIdempotencyKey(ctx context.Context, key string) context.Context {
+	ctx = context.WithValue(ctx, capability.OutgoingKey{}, key)
 	return WithMetadata(ctx, capability.IdempotencyHeader, cmp.Or(key, capability.EmptyKey))
 }
 

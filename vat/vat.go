@@ -107,6 +107,8 @@ func New(cfg Config) (*Vat, error) {
 		VatName: cmp.Or(cfg.Network.LocalName(), cfg.Network.LocalID().Short()), IsTrusted: peers.IsTrusted,
 	}, AroundSend: aroundSend(cfg.ClientInterceptors)})
 	v.stop.init(v)
+	of, defaults := parts.Of(v), DefaultLimits()
+	of.Calls, of.CallBytes = cmp.Or(cfg.Limits.Calls, defaults.Calls), cmp.Or(cfg.Limits.CallBytes, defaults.CallBytes)
 	v.peers.SetLoop(v.local.Loop)
 	v.Observe(Observer{Tap: cfg.Tap})
 	if v.offer, err = v.newOffer(&cfg); err != nil {

@@ -8,6 +8,9 @@ import (
 // IdempotencyHeader names the metadata that holds a call's idempotency key. An empty value means that the call has none.
 const IdempotencyHeader = "vatwork-idempotency-key"
 
+// MaxKeyBytes bounds an idempotency key.
+const MaxKeyBytes = 256
+
 const (
 	// EmptyKey stands for an empty key, so that the host refuses the call instead of running it without a key.
 	EmptyKey = "vatwork-empty"
@@ -16,6 +19,9 @@ const (
 	RetryPrefix = "vatwork-retry-"
 	RetryFor    = 5 * time.Minute
 )
+
+// OutgoingKey is the key of the string that vat.WithIdempotencyKey was given, in the context that it returns.
+type OutgoingKey struct{}
 
 // A KeyedCall is a running call with an idempotency key. The vat carries the key, and package saved stores the outcome.
 type KeyedCall interface {

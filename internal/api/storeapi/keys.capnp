@@ -52,6 +52,12 @@ interface Host {
 
   dropMessage @13 (kind :Text, key :Text, number :UInt64, andLater :Bool) -> (dropped :UInt32);
   # Deletes such a first message from a sender's outbox, and optionally the later ones to the same receiver.
+
+  selectMessages @14 (filter :MessageFilter, action :MessageAction) -> (groups :List(MessageGroup), slots :List(UInt16), now :Int64);
+  # Counts the undelivered messages in the node's slots that match, and retries or drops them. now is the node's time.
+
+  filteredMessages @15 (filter :MessageFilter, limit :UInt32) -> (messages :List(StuckMessage), total :UInt64, slots :List(UInt16));
+  # Like stuckMessages, for the first messages that match a filter.
 }
 
 struct Message {
@@ -72,6 +78,8 @@ struct Message {
   # A message of one segment, without framing.
   metadata @8 :List(Text);
   # Alternating keys and values.
+  hasPassedHooks @9 :Bool;
+  # Whether the sender's hooks and client interceptors have seen the call. Otherwise those of the receiver's node do.
 }
 
 struct Envelope {
@@ -80,6 +88,28 @@ struct Envelope {
   # The next lower number among the undelivered messages from the sender's kind and slot to the receiver's kind and slot, or 0.
   message @2 :Data;
   # A Message.
+  history @3 :Data;
+  # From the result of the last attempt to deliver it, if any.
+}
+
+struct History {
+  # What a receiver's node needs to know about earlier attempts. The sender's node keeps it, and doesn't read it.
+
+  failures @0 :UInt32;
+  interruptions @1 :UInt32;
+  demand @2 :Demand;
+  # Zero unless the last attempt lacked room in the receiver's outbox.
+}
+
+struct Demand {
+  # The room that a write needs in an outbox: in the shard, and optionally for one receiver.
+
+  messages @0 :UInt32;
+  shardLimit @1 :UInt32;
+  kind @2 :Text;
+  key @3 :Text;
+  pairMessages @4 :UInt32;
+  pairLimit @5 :UInt32;
 }
 
 struct Delivered {
@@ -89,6 +119,46 @@ struct Delivered {
   # The error of the next one.
   isRefused @2 :Bool;
   # The error is the runtime's, and not the method's, so the sender retries soon.
+  lacksRoom @3 :Bool;
+  # It was refused because the receiver's outbox is full.
+  history @4 :Data;
+  # A History.
+  generation @5 :UInt64;
+  # Changes when the node restarts or loses a slot, so that its objects may have a new host. Set after a failure, and for an empty batch.
+  places @6 :UInt32;
+  bytes @7 :UInt64;
+  # How many calls of deliver, with how many bytes, the node takes from the caller at a time. Set for an empty batch.
+}
+
+struct MessageFilter {
+  # Empty fields match all messages.
+
+  from @0 :ObjectFilter;
+  to @1 :ObjectFilter;
+  either @2 :ObjectFilter;
+  method @3 :Text;
+  sentBy @4 :Int64;
+}
+
+struct ObjectFilter {
+  kind @0 :Text;
+  key @1 :Data;
+}
+
+enum MessageAction {
+  count @0;
+  retry @1;
+  drop @2;
+}
+
+struct MessageGroup {
+  senderKind @0 :Text;
+  kind @1 :Text;
+  method @2 :Text;
+  count @3 :UInt64;
+  oldest @4 :Int64;
+  lastError @5 :Text;
+  # Of any one of the messages.
 }
 
 struct StuckMessage {

@@ -180,6 +180,34 @@ func (x Host) DropMessage(ctx context.Context, kind string, key string, number u
 	return r.Uint32(0), r.Err()
 }
 
+// Counts the undelivered messages in the node's slots that match, and retries or drops them. now is the node's time.
+func (x Host) SelectMessages(ctx context.Context, filter MessageFilter, action MessageAction) (groups []MessageGroup, slots []uint16, now int64, err error) {
+	c := ref.Begin(ctx, x.Ref, &host_selectMessages, capnp.ObjectSize{DataSize: 8, PointerCount: 1}, 0)
+	p := c.Params()
+	p.SetNested(0, filter.CapnpSize(), filter.WriteCapnp)
+	p.SetUint16(0, uint16(action))
+	r := c.Wait()
+	defer c.End()
+	groups = ref.Structs[MessageGroup](r, 0)
+	slots = ref.Numbers[uint16](r, 1)
+	now = r.Int64(0)
+	return groups, slots, now, r.Err()
+}
+
+// Like stuckMessages, for the first messages that match a filter.
+func (x Host) FilteredMessages(ctx context.Context, filter MessageFilter, limit uint32) (messages []StuckMessage, total uint64, slots []uint16, err error) {
+	c := ref.Begin(ctx, x.Ref, &host_filteredMessages, capnp.ObjectSize{DataSize: 8, PointerCount: 1}, 0)
+	p := c.Params()
+	p.SetNested(0, filter.CapnpSize(), filter.WriteCapnp)
+	p.SetUint32(0, limit)
+	r := c.Wait()
+	defer c.End()
+	messages = ref.Structs[StuckMessage](r, 0)
+	total = r.Uint64(0)
+	slots = ref.Numbers[uint16](r, 1)
+	return messages, total, slots, r.Err()
+}
+
 // HostServer has the methods of an object. It must not keep the data that it gets, as with io.Writer.
 type HostServer interface {
 	// Returns who has the slots. slots has a value for each: the place of its node in nodes, counted from 1, or 0 if nobody has it. version grows when
@@ -214,6 +242,10 @@ type HostServer interface {
 	StuckMessages(ctx context.Context, kind string, key string, limit uint32, retry bool) (messages []StuckMessage, total uint64, slots []uint16, err error)
 	// Deletes such a first message from a sender's outbox, and optionally the later ones to the same receiver.
 	DropMessage(ctx context.Context, kind string, key string, number uint64, andLater bool) (dropped uint32, err error)
+	// Counts the undelivered messages in the node's slots that match, and retries or drops them. now is the node's time.
+	SelectMessages(ctx context.Context, filter MessageFilter, action MessageAction) (groups []MessageGroup, slots []uint16, now int64, err error)
+	// Like stuckMessages, for the first messages that match a filter.
+	FilteredMessages(ctx context.Context, filter MessageFilter, limit uint32) (messages []StuckMessage, total uint64, slots []uint16, err error)
 }
 
 // NewHost returns a reference to a new object, which runs its calls one at a time.
@@ -427,6 +459,42 @@ func HostMethods(all []ref.Method, s HostServer) []ref.Method {
 			r.SetUint32(0, dropped)
 			return r.Err()
 		}),
+		ref.Handle(&host_selectMessages, func(ctx context.Context, c *ref.Incoming) error {
+			p := c.Params()
+			var filter MessageFilter
+			filter.ReadCapnp(p.Struct(0))
+			action := MessageAction(p.Uint16(0))
+			if err := p.Err(); err != nil {
+				return err
+			}
+			groups, slots, now, err := s.SelectMessages(ctx, filter, action)
+			if err != nil {
+				return err
+			}
+			r := c.Results(capnp.ObjectSize{DataSize: 8, PointerCount: 2}, 0)
+			ref.SetStructs(r, 0, groups)
+			ref.SetNumbers(r, 1, slots)
+			r.SetInt64(0, now)
+			return r.Err()
+		}),
+		ref.Handle(&host_filteredMessages, func(ctx context.Context, c *ref.Incoming) error {
+			p := c.Params()
+			var filter MessageFilter
+			filter.ReadCapnp(p.Struct(0))
+			limit := p.Uint32(0)
+			if err := p.Err(); err != nil {
+				return err
+			}
+			messages, total, slots, err := s.FilteredMessages(ctx, filter, limit)
+			if err != nil {
+				return err
+			}
+			r := c.Results(capnp.ObjectSize{DataSize: 8, PointerCount: 2}, 0)
+			ref.SetStructs(r, 0, messages)
+			r.SetUint64(0, total)
+			ref.SetNumbers(r, 1, slots)
+			return r.Err()
+		}),
 	)
 }
 
@@ -447,6 +515,8 @@ type Message struct {
 	Params []byte
 	// Alternating keys and values.
 	Metadata []string
+	// Whether the sender's hooks and client interceptors have seen the call. Otherwise those of the receiver's node do.
+	HasPassedHooks bool
 }
 
 func (*Message) CapnpSize() capnp.ObjectSize { return capnp.ObjectSize{DataSize: 24, PointerCount: 6} }
@@ -461,6 +531,7 @@ func (x *Message) ReadCapnp(r ref.Reader) {
 	x.Method = r.Text(3)
 	x.Params = r.Data(4)
 	x.Metadata = r.Texts(5)
+	x.HasPassedHooks = r.Bool(144)
 }
 
 func (x *Message) WriteCapnp(w ref.Writer) {
@@ -473,6 +544,7 @@ func (x *Message) WriteCapnp(w ref.Writer) {
 	w.SetText(3, x.Method)
 	w.SetData(4, x.Params)
 	w.SetTexts(5, x.Metadata)
+	w.SetBool(144, x.HasPassedHooks)
 }
 
 type Envelope struct {
@@ -481,20 +553,76 @@ type Envelope struct {
 	Previous uint64
 	// A Message.
 	Message []byte
+	// From the result of the last attempt to deliver it, if any.
+	History []byte
 }
 
-func (*Envelope) CapnpSize() capnp.ObjectSize { return capnp.ObjectSize{DataSize: 16, PointerCount: 1} }
+func (*Envelope) CapnpSize() capnp.ObjectSize { return capnp.ObjectSize{DataSize: 16, PointerCount: 2} }
 
 func (x *Envelope) ReadCapnp(r ref.Reader) {
 	x.Number = r.Uint64(0)
 	x.Previous = r.Uint64(8)
 	x.Message = r.Data(0)
+	x.History = r.Data(1)
 }
 
 func (x *Envelope) WriteCapnp(w ref.Writer) {
 	w.SetUint64(0, x.Number)
 	w.SetUint64(8, x.Previous)
 	w.SetData(0, x.Message)
+	w.SetData(1, x.History)
+}
+
+// What a receiver's node needs to know about earlier attempts. The sender's node keeps it, and doesn't read it.
+type History struct {
+	Failures      uint32
+	Interruptions uint32
+	// Zero unless the last attempt lacked room in the receiver's outbox.
+	Demand Demand
+}
+
+func (*History) CapnpSize() capnp.ObjectSize { return capnp.ObjectSize{DataSize: 8, PointerCount: 1} }
+
+func (x *History) ReadCapnp(r ref.Reader) {
+	x.Failures = r.Uint32(0)
+	x.Interruptions = r.Uint32(4)
+	x.Demand.ReadCapnp(r.Struct(0))
+}
+
+func (x *History) WriteCapnp(w ref.Writer) {
+	w.SetUint32(0, x.Failures)
+	w.SetUint32(4, x.Interruptions)
+	w.SetNested(0, x.Demand.CapnpSize(), x.Demand.WriteCapnp)
+}
+
+// The room that a write needs in an outbox: in the shard, and optionally for one receiver.
+type Demand struct {
+	Messages     uint32
+	ShardLimit   uint32
+	Kind         string
+	Key          string
+	PairMessages uint32
+	PairLimit    uint32
+}
+
+func (*Demand) CapnpSize() capnp.ObjectSize { return capnp.ObjectSize{DataSize: 16, PointerCount: 2} }
+
+func (x *Demand) ReadCapnp(r ref.Reader) {
+	x.Messages = r.Uint32(0)
+	x.ShardLimit = r.Uint32(4)
+	x.Kind = r.Text(0)
+	x.Key = r.Text(1)
+	x.PairMessages = r.Uint32(8)
+	x.PairLimit = r.Uint32(12)
+}
+
+func (x *Demand) WriteCapnp(w ref.Writer) {
+	w.SetUint32(0, x.Messages)
+	w.SetUint32(4, x.ShardLimit)
+	w.SetText(0, x.Kind)
+	w.SetText(1, x.Key)
+	w.SetUint32(8, x.PairMessages)
+	w.SetUint32(12, x.PairLimit)
 }
 
 type Delivered struct {
@@ -504,20 +632,138 @@ type Delivered struct {
 	Failure string
 	// The error is the runtime's, and not the method's, so the sender retries soon.
 	IsRefused bool
+	// It was refused because the receiver's outbox is full.
+	LacksRoom bool
+	// A History.
+	History []byte
+	// Changes when the node restarts or loses a slot, so that its objects may have a new host. Set after a failure, and for an empty batch.
+	Generation uint64
+	Places     uint32
+	// How many calls of deliver, with how many bytes, the node takes from the caller at a time. Set for an empty batch.
+	Bytes uint64
 }
 
-func (*Delivered) CapnpSize() capnp.ObjectSize { return capnp.ObjectSize{DataSize: 8, PointerCount: 1} }
+func (*Delivered) CapnpSize() capnp.ObjectSize {
+	return capnp.ObjectSize{DataSize: 32, PointerCount: 2}
+}
 
 func (x *Delivered) ReadCapnp(r ref.Reader) {
 	x.Count = r.Uint32(0)
 	x.Failure = r.Text(0)
 	x.IsRefused = r.Bool(32)
+	x.LacksRoom = r.Bool(33)
+	x.History = r.Data(1)
+	x.Generation = r.Uint64(8)
+	x.Places = r.Uint32(16)
+	x.Bytes = r.Uint64(24)
 }
 
 func (x *Delivered) WriteCapnp(w ref.Writer) {
 	w.SetUint32(0, x.Count)
 	w.SetText(0, x.Failure)
 	w.SetBool(32, x.IsRefused)
+	w.SetBool(33, x.LacksRoom)
+	w.SetData(1, x.History)
+	w.SetUint64(8, x.Generation)
+	w.SetUint32(16, x.Places)
+	w.SetUint64(24, x.Bytes)
+}
+
+// Empty fields match all messages.
+type MessageFilter struct {
+	From   ObjectFilter
+	To     ObjectFilter
+	Either ObjectFilter
+	Method string
+	SentBy int64
+}
+
+func (*MessageFilter) CapnpSize() capnp.ObjectSize {
+	return capnp.ObjectSize{DataSize: 8, PointerCount: 4}
+}
+
+func (x *MessageFilter) ReadCapnp(r ref.Reader) {
+	x.From.ReadCapnp(r.Struct(0))
+	x.To.ReadCapnp(r.Struct(1))
+	x.Either.ReadCapnp(r.Struct(2))
+	x.Method = r.Text(3)
+	x.SentBy = r.Int64(0)
+}
+
+func (x *MessageFilter) WriteCapnp(w ref.Writer) {
+	w.SetNested(0, x.From.CapnpSize(), x.From.WriteCapnp)
+	w.SetNested(1, x.To.CapnpSize(), x.To.WriteCapnp)
+	w.SetNested(2, x.Either.CapnpSize(), x.Either.WriteCapnp)
+	w.SetText(3, x.Method)
+	w.SetInt64(0, x.SentBy)
+}
+
+type ObjectFilter struct {
+	Kind string
+	Key  []byte
+}
+
+func (*ObjectFilter) CapnpSize() capnp.ObjectSize { return capnp.ObjectSize{PointerCount: 2} }
+
+func (x *ObjectFilter) ReadCapnp(r ref.Reader) {
+	x.Kind = r.Text(0)
+	x.Key = r.Data(1)
+}
+
+func (x *ObjectFilter) WriteCapnp(w ref.Writer) {
+	w.SetText(0, x.Kind)
+	w.SetData(1, x.Key)
+}
+
+type MessageAction uint16
+
+const (
+	MessageActionCount MessageAction = iota
+	MessageActionRetry
+	MessageActionDrop
+)
+
+var messageAction_names = []string{"count", "retry", "drop"}
+
+// String returns the name in the schema, or the number of a value that only a newer schema has.
+func (x MessageAction) String() string { return ref.EnumName(messageAction_names, x) }
+
+func (x MessageAction) MarshalText() ([]byte, error) { return []byte(x.String()), nil }
+
+func (x *MessageAction) UnmarshalText(text []byte) error {
+	return ref.ParseEnum(messageAction_names, text, x)
+}
+
+type MessageGroup struct {
+	SenderKind string
+	Kind       string
+	Method     string
+	Count      uint64
+	Oldest     int64
+	// Of any one of the messages.
+	LastError string
+}
+
+func (*MessageGroup) CapnpSize() capnp.ObjectSize {
+	return capnp.ObjectSize{DataSize: 16, PointerCount: 4}
+}
+
+func (x *MessageGroup) ReadCapnp(r ref.Reader) {
+	x.SenderKind = r.Text(0)
+	x.Kind = r.Text(1)
+	x.Method = r.Text(2)
+	x.Count = r.Uint64(0)
+	x.Oldest = r.Int64(8)
+	x.LastError = r.Text(3)
+}
+
+func (x *MessageGroup) WriteCapnp(w ref.Writer) {
+	w.SetText(0, x.SenderKind)
+	w.SetText(1, x.Kind)
+	w.SetText(2, x.Method)
+	w.SetUint64(0, x.Count)
+	w.SetInt64(8, x.Oldest)
+	w.SetText(3, x.LastError)
 }
 
 type StuckMessage struct {
@@ -925,22 +1171,24 @@ func (x *Reminder) WriteCapnp(w ref.Writer) {
 }
 
 var (
-	host_owners         = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 0, InterfaceName: "keys.capnp:Host", MethodName: "owners"}
-	host_enter          = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 1, InterfaceName: "keys.capnp:Host", MethodName: "enter"}
-	host_changed        = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 2, InterfaceName: "keys.capnp:Host", MethodName: "changed"}
-	host_events         = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 3, InterfaceName: "keys.capnp:Host", MethodName: "events"}
-	host_inspect        = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 4, InterfaceName: "keys.capnp:Host", MethodName: "inspect"}
-	host_replace        = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 5, InterfaceName: "keys.capnp:Host", MethodName: "replace"}
-	host_erase          = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 6, InterfaceName: "keys.capnp:Host", MethodName: "erase"}
-	host_stuckReminders = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 7, InterfaceName: "keys.capnp:Host", MethodName: "stuckReminders"}
-	host_queryIndex     = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 8, InterfaceName: "keys.capnp:Host", MethodName: "queryIndex"}
-	host_listIndexes    = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 9, InterfaceName: "keys.capnp:Host", MethodName: "listIndexes"}
-	host_dropIndex      = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 10, InterfaceName: "keys.capnp:Host", MethodName: "dropIndex"}
-	host_deliver        = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 11, InterfaceName: "keys.capnp:Host", MethodName: "deliver"}
-	host_stuckMessages  = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 12, InterfaceName: "keys.capnp:Host", MethodName: "stuckMessages"}
-	host_dropMessage    = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 13, InterfaceName: "keys.capnp:Host", MethodName: "dropMessage"}
-	slot_open           = capnp.Method{InterfaceID: 0xf37f9ce9df456069, MethodID: 0, InterfaceName: "keys.capnp:Slot", MethodName: "open"}
-	slot_leaving        = capnp.Method{InterfaceID: 0xf37f9ce9df456069, MethodID: 1, InterfaceName: "keys.capnp:Slot", MethodName: "leaving"}
-	slot_left           = capnp.Method{InterfaceID: 0xf37f9ce9df456069, MethodID: 2, InterfaceName: "keys.capnp:Slot", MethodName: "left"}
-	slot_keys           = capnp.Method{InterfaceID: 0xf37f9ce9df456069, MethodID: 3, InterfaceName: "keys.capnp:Slot", MethodName: "keys"}
+	host_owners           = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 0, InterfaceName: "keys.capnp:Host", MethodName: "owners"}
+	host_enter            = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 1, InterfaceName: "keys.capnp:Host", MethodName: "enter"}
+	host_changed          = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 2, InterfaceName: "keys.capnp:Host", MethodName: "changed"}
+	host_events           = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 3, InterfaceName: "keys.capnp:Host", MethodName: "events"}
+	host_inspect          = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 4, InterfaceName: "keys.capnp:Host", MethodName: "inspect"}
+	host_replace          = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 5, InterfaceName: "keys.capnp:Host", MethodName: "replace"}
+	host_erase            = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 6, InterfaceName: "keys.capnp:Host", MethodName: "erase"}
+	host_stuckReminders   = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 7, InterfaceName: "keys.capnp:Host", MethodName: "stuckReminders"}
+	host_queryIndex       = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 8, InterfaceName: "keys.capnp:Host", MethodName: "queryIndex"}
+	host_listIndexes      = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 9, InterfaceName: "keys.capnp:Host", MethodName: "listIndexes"}
+	host_dropIndex        = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 10, InterfaceName: "keys.capnp:Host", MethodName: "dropIndex"}
+	host_deliver          = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 11, InterfaceName: "keys.capnp:Host", MethodName: "deliver"}
+	host_stuckMessages    = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 12, InterfaceName: "keys.capnp:Host", MethodName: "stuckMessages"}
+	host_dropMessage      = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 13, InterfaceName: "keys.capnp:Host", MethodName: "dropMessage"}
+	host_selectMessages   = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 14, InterfaceName: "keys.capnp:Host", MethodName: "selectMessages"}
+	host_filteredMessages = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 15, InterfaceName: "keys.capnp:Host", MethodName: "filteredMessages"}
+	slot_open             = capnp.Method{InterfaceID: 0xf37f9ce9df456069, MethodID: 0, InterfaceName: "keys.capnp:Slot", MethodName: "open"}
+	slot_leaving          = capnp.Method{InterfaceID: 0xf37f9ce9df456069, MethodID: 1, InterfaceName: "keys.capnp:Slot", MethodName: "leaving"}
+	slot_left             = capnp.Method{InterfaceID: 0xf37f9ce9df456069, MethodID: 2, InterfaceName: "keys.capnp:Slot", MethodName: "left"}
+	slot_keys             = capnp.Method{InterfaceID: 0xf37f9ce9df456069, MethodID: 3, InterfaceName: "keys.capnp:Slot", MethodName: "keys"}
 )

@@ -12,6 +12,8 @@ type Parts struct {
 	Stop  stop.Sequence               // set by vat.New
 	Clock atomic.Pointer[clock.Clock] // for durable objects; nil, the real time, except in tests
 
+	Calls, CallBytes int // of the vat's Limits, with defaults; set by vat.New
+
 	Door    Slot // *guests.Door
 	Owners  Slot // *owners.Table
 	Router  Slot // *route.Router

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -18,6 +19,8 @@ type Clock struct {
 	services map[Service]bool
 	woken    map[string]int // how often objects were woken since Advance has set the clock
 	changed  chan struct{}  // has a value if an object was woken
+
+	deliveries atomic.Uint64
 }
 
 // A Service wakes objects at their times.
@@ -96,6 +99,21 @@ func (c *Clock) Woke(object string) {
 	case c.changed <- struct{}{}:
 	default:
 	}
+}
+
+// NoteDelivery tells c that a message between durable objects was delivered, which may have made room for another.
+func (c *Clock) NoteDelivery() {
+	if c != nil {
+		c.deliveries.Add(1)
+	}
+}
+
+// Deliveries counts the calls of NoteDelivery.
+func (c *Clock) Deliveries() uint64 {
+	if c == nil {
+		return 0
+	}
+	return c.deliveries.Load()
 }
 
 // Advance moves the clock forward by d. It stops at each time at which objects have to be woken, and waits for them.

@@ -27,8 +27,9 @@ type Activation struct {
 
 	reminders reminderCheck
 
-	isOver  bool           // guarded by Object.Updating, like remover
+	isOver  bool           // guarded by Object.Updating, like the next two
 	remover *methodContext // of the method that has called Remove; nil before
+	culprit *methodContext // of the method whose failure has broken the activation, or nil
 
 	latest atomic.Pointer[commit.Write] // of StartWrite; nil before the first one
 	hold   atomic.Pointer[hold]         // changes with Object.Updating locked

@@ -35,8 +35,18 @@ func (a *Activation) StartWrite(ctx context.Context, f func(ended func(error)) (
 func (a *Activation) refuseLocked(method *methodContext, err error) {
 	method.refusal.CompareAndSwap(nil, &err)
 	_ = a.Sync() // Otherwise end would not wait for the earlier writes.
+	if a.broken.Err() == nil && !a.isOver && (a.remover == nil || a.remover == method) {
+		a.culprit = method
+	}
 	a.fail(exception.Disconnected("the object was closed, because a write was refused: %v", err))
 	a.latest.Store(commit.Failed(err))
+}
+
+// HasInterrupted reports whether the activation has ended under the method with ctx, and not because of it.
+func (a *Activation) HasInterrupted(ctx context.Context) bool {
+	a.Object.Updating.Lock()
+	defer a.Object.Updating.Unlock()
+	return a.mayWrite(ctx) != nil && a.culprit != methodOf(ctx)
 }
 
 // Sync waits until all writes that have started are on disk.

@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
+	"math"
 	"sync/atomic"
 	"time"
 
@@ -54,9 +55,9 @@ type Object struct {
 	mu          lock.Lock                  // held while a server is opened, or must not be
 }
 
-// Policy restarts an object after up to 1,000 panics in a minute, with pauses of up to a second. With the default of ten,
-// a caller who can make a method panic could stop the object for everybody.
-var Policy = actors.Policy{Restarts: 1000, MaxBackoff: time.Second}
+// Policy restarts an object after any number of panics, without a pause. A restart only makes it dormant, so a pause would
+// protect nothing, and would let one caller or message that makes a method panic hold up all others.
+var Policy = actors.Policy{Restarts: math.MaxInt32, Within: time.Nanosecond, Backoff: time.Nanosecond, MaxBackoff: time.Nanosecond}
 
 // Options has the settings of an object's actor.
 type Options struct {
@@ -64,6 +65,7 @@ type Options struct {
 	Path    string // see dormant.Config
 	Mailbox actors.Admission
 	Self    func() capnp.Client // see dormant.Config
+	Log     *slog.Logger        // see dormant.Config
 }
 
 // Start starts the actor of o.
@@ -75,7 +77,7 @@ func (o *Object) Start(v *vat.Vat, options Options) (err error) {
 		c.OnSpawn = func(h *actors.Host) { o.host, o.actor = h, dormant.ConfigOf(h).Actor }
 		c.Admission = options.Mailbox
 		_, c.Admission.IdempotencyKeys = o.Backend.(Deduplicator)
-		dormant.Configure(c, &dormant.Config{Open: o.open, Path: options.Path, Self: options.Self})
+		dormant.Configure(c, &dormant.Config{Open: o.open, Path: options.Path, Self: options.Self, Log: options.Log})
 	}
 	produce := func() *Object { return o }
 	o.Client, err = vat.Spawn[capnp.Client](v, addMethods, produce, vat.Named(options.Name), vat.Supervised(Policy), virtual)

@@ -1,35 +1,66 @@
 package keyed
 
 import (
+	"cmp"
 	"context"
-	"slices"
-	"sync"
 	"time"
 
 	"github.com/vatwork/vatwork/internal/api/storeapi"
+	"github.com/vatwork/vatwork/saved/internal/fair"
 	"github.com/vatwork/vatwork/saved/internal/lock"
 	"github.com/vatwork/vatwork/saved/internal/storage"
 )
 
-// Reminders start a few at a time, so that a backlog doesn't overload the database. One that is still running after
-// slowAfter gives up its place, so that it doesn't hold up the others.
+// Objects with due reminders take turns in the node's scheduler, which leaves most of MaxActive to calls.
 const (
-	maxWaking      = 16     // reminders that start together in one shard, counting named and unnamed ones separately; beyond: the next ones wait up to 250 ms
-	maxWakingOfOne = 4      // such reminders per object; beyond: its next ones wait up to 250 ms
-	maxSlowWaking  = 10_000 // reminders per node that have been running for over 250 ms; beyond: further slow ones delay the others in their shard
+	maxRunning = 1 << 15 // reminders that run on a node at a time, or a quarter of MaxActive; beyond: objects take turns
+	wakeBurst  = 2048    // reminders that a node starts together, or four times as many for objects with few; beyond: the next ones wait up to 250 ms
 
-	slowAfter = 250 * time.Millisecond
+	maxWaiting      = 512 // due reminders that one queue of a shard keeps in memory; beyond: it reads the others later
+	maxWaitingOfOne = 4   // such reminders per object; beyond: it reads the others later
 )
 
-// An alarm makes the reminders come that are in one of the two queues of a slot.
+func (s *Service) newWakeScheduler() *fair.Scheduler {
+	return fair.New(fair.Config{
+		Lock: &s.waking, Places: max(min(maxRunning, s.MaxActive/4), 4), Burst: wakeBurst,
+		MayStart: func() bool { return !s.isStopping() && s.reminders.Err() == nil },
+	})
+}
+
+// An alarm runs the reminders in one of the two queues of a slot. Service.waking guards it.
+//
+// Every entry of the queue before next either has a wakeTask, or is covered by a time in skipped. So the alarm reads only
+// what has changed, however many reminders are running.
 type alarm struct {
 	slot  *slot
 	queue string // the prefix of its entries
 
-	mu      sync.Mutex // guards the fields below
-	next    time.Time  // when to read the queue again; zero: now
-	running []reminder
-	slow    map[reminder]bool // those of them that have given up their places
+	next    time.Time // when, and from where, to read the queue again; zero: now, from the start
+	retryAt time.Time // not before this, after an error
+	objects map[string]*sleeper
+	waiting int       // tasks
+	skipped time.Time // the first entry that maxWaiting has kept out, or zero
+}
+
+// A sleeper is an object with tasks in an alarm.
+type sleeper struct {
+	tasks            map[string]*wakeTask // by the name of the reminder
+	waiting, running int
+	skipped          time.Time // its first entry that maxWaitingOfOne has kept out, or zero
+}
+
+// A wakeTask runs a reminder, or makes a paused one due.
+type wakeTask struct {
+	reminder
+	alarm     *alarm
+	ticket    fair.Ticket
+	hastens   bool
+	isRunning bool
+	skipped   time.Time // the reminder's first entry that the alarm has met meanwhile, or zero
+}
+
+func newAlarm(x *slot, queue string) *alarm {
+	return &alarm{slot: x, queue: queue, objects: map[string]*sleeper{}}
 }
 
 // keepWaking wakes objects at their times, until ctx ends.
@@ -60,119 +91,188 @@ func earlier(a, b time.Time) time.Time {
 	return b
 }
 
-// set makes the alarm read its queue at the given time, or before.
+func later(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
+	}
+	return b
+}
+
+// set makes the alarm read the entries at the given time, when that has come.
 func (a *alarm) set(at time.Time) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.next = earlier(a.next, at)
-	lock.Signal(a.slot.service.alarmSet)
+	s := a.slot.service
+	s.waking.Lock()
+	defer s.waking.Unlock()
+	a.rereadLocked(&at)
 }
 
-// ring starts the reminders whose time has come, and returns when to ring again.
+// rereadLocked is set for a time that may be zero, which it clears.
+func (a *alarm) rereadLocked(at *time.Time) {
+	if !at.IsZero() {
+		a.next, *at = earlier(a.next, *at), time.Time{}
+		lock.Signal(a.slot.service.alarmSet)
+	}
+}
+
+// ring queues the reminders whose time has come, and returns when to ring again.
 func (a *alarm) ring(ctx context.Context) time.Time {
-	now := a.slot.service.clock.Now()
-	a.mu.Lock()
-	isDue, room := !a.next.After(now), maxWaking-len(a.running)+len(a.slow)
-	if isDue {
-		a.next = storage.LastTime // Others may set an earlier time while the queue is read.
+	s := a.slot.service
+	now := s.clock.Now()
+	s.waking.Lock()
+	from := a.next
+	if from.After(now) || now.Before(a.retryAt) {
+		defer s.waking.Unlock()
+		return later(from, a.retryAt)
 	}
-	a.mu.Unlock()
-	next := storage.LastTime
-	if isDue {
-		next = a.startDue(ctx, now, room)
+	a.next = storage.LastTime // Others may set an earlier time while the queue is read.
+	s.waking.Unlock()
+	next, err := a.queueDue(ctx, from, now)
+	s.waking.Lock()
+	defer s.waking.Unlock()
+	if a.next, a.retryAt = earlier(a.next, next), (time.Time{}); err != nil {
+		a.retryAt = now.Add(time.Second)
 	}
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.next = earlier(a.next, next)
-	return a.next
+	return later(a.next, a.retryAt)
 }
 
-// startDue starts up to room reminders that are due, and returns when to read the queue again.
-func (a *alarm) startDue(ctx context.Context, now time.Time, room int) time.Time {
-	for e, err := range a.slot.Range(ctx, a.queue, "") {
+// queueDue queues the reminders between two times, and returns from where to read the queue again.
+func (a *alarm) queueDue(ctx context.Context, from, now time.Time) (time.Time, error) {
+	after := ""
+	if !from.IsZero() {
+		after = a.queue + string(timeBytes(from))
+	}
+	for e, err := range a.slot.Range(ctx, a.queue, after) {
 		if err != nil && !storage.IsDamaged(err) {
-			return now.Add(time.Second)
+			return from, err
 		}
 		rem := parseReminder(e)
 		if rem.at.After(now) {
-			return rem.at
+			return rem.at, nil
 		}
-		if room == 0 { // The alarm rings again when a reminder has ended.
+		if !a.admit(rem) {
 			break
 		}
-		if a.admit(rem) {
-			room--
-			a.slot.service.tasks.Go(func() { a.run(ctx, rem) })
-		}
 	}
-	return storage.LastTime
+	return storage.LastTime, nil
 }
 
-// admit counts a reminder as running, unless it runs already or has to wait for others of its object.
+// admit queues a due reminder, unless it is known or has to wait for others of its object. It reports false if the alarm is full.
 func (a *alarm) admit(rem reminder) bool {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	ofSame := 0
-	for _, other := range a.running {
-		if other.id != rem.id {
-			continue
-		}
-		if !a.slow[other] {
-			ofSame++
-		}
-		if other.name == rem.name || ofSame == maxWakingOfOne {
-			return false
-		}
+	s := a.slot.service
+	s.waking.Lock()
+	defer s.waking.Unlock()
+	skip := func(first *time.Time) { *first = earlier(cmp.Or(*first, rem.at), rem.at) }
+	o := a.objects[rem.id]
+	switch {
+	case o != nil && o.tasks[rem.name] != nil: // The method may set the same time again.
+		skip(&o.tasks[rem.name].skipped)
+	case o != nil && o.waiting >= maxWaitingOfOne:
+		skip(&o.skipped)
+	case a.waiting >= maxWaiting:
+		skip(&a.skipped)
+		return false
+	default:
+		a.addLocked(&wakeTask{reminder: rem})
 	}
-	a.running = append(a.running, rem)
 	return true
+}
+
+// hasten queues a task that makes a paused reminder due.
+func (a *alarm) hasten(rem reminder) {
+	s := a.slot.service
+	s.waking.Lock()
+	defer s.waking.Unlock()
+	if o := a.objects[rem.id]; o != nil && o.tasks[rem.name] != nil {
+		return
+	}
+	a.addLocked(&wakeTask{reminder: rem, hastens: true})
+}
+
+func (a *alarm) addLocked(t *wakeTask) {
+	o := a.objects[t.id]
+	if o == nil {
+		o = &sleeper{tasks: map[string]*wakeTask{}}
+		a.objects[t.id] = o
+	}
+	t.alarm, o.tasks[t.name] = a, t
+	o.waiting++
+	a.waiting++
+	a.slot.service.wakes.Add(&t.ticket, fair.Party{Key: t.id}, t)
+}
+
+// Start implements fair.Task.
+func (t *wakeTask) Start(bool) (places int) {
+	a := t.alarm
+	o := a.objects[t.id]
+	t.isRunning = true
+	o.running++
+	if o.waiting--; o.waiting == 0 {
+		a.rereadLocked(&o.skipped)
+	}
+	if a.waiting--; a.waiting <= maxWaiting/2 {
+		a.rereadLocked(&a.skipped)
+	}
+	a.slot.service.tasks.Go(t.run)
+	return 1
+}
+
+// run wakes the object, and then makes room for the next task.
+func (t *wakeTask) run() {
+	a, x, s := t.alarm, t.alarm.slot, t.alarm.slot.service
+	x.Begin() // If the slot is left meanwhile, it waits until the next time is on disk, too.
+	name, isOver := "", t.hastens
+	switch now, _ := x.watchPhase(); {
+	case now != serving: // The next node wakes the object.
+	case t.hastens:
+		x.hasten(s.reminders, t.reminder)
+	default:
+		name, isOver = x.wake(s.reminders, t.reminder)
+	}
+	x.End()
+	s.waking.Lock()
+	t.isRunning = false
+	a.objects[t.id].running--
+	s.wakes.Done(&t.ticket)
+	s.waking.Unlock()
+	if isOver {
+		t.end(time.Time{})
+	} else {
+		time.AfterFunc(time.Second, func() { t.end(t.at) })
+	}
+	if name != "" {
+		s.clock.Woke(name)
+	}
+}
+
+// end forgets the task. Unless again is zero, the alarm reads its entries at that time again.
+func (t *wakeTask) end(again time.Time) {
+	a := t.alarm
+	a.slot.service.waking.Lock()
+	defer a.slot.service.waking.Unlock()
+	o := a.objects[t.id]
+	if delete(o.tasks, t.name); len(o.tasks) == 0 {
+		delete(a.objects, t.id)
+	}
+	a.rereadLocked(&again)
+	a.rereadLocked(&t.skipped)
 }
 
 // isWaking reports whether a reminder of the object with an id runs.
 func (a *alarm) isWaking(id string) bool {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return slices.ContainsFunc(a.running, func(rem reminder) bool { return rem.id == id })
+	s := a.slot.service
+	s.waking.Lock()
+	defer s.waking.Unlock()
+	o := a.objects[id]
+	return o != nil && o.running > 0
 }
 
-// run wakes an object, and then makes room for the next one.
-func (a *alarm) run(ctx context.Context, rem reminder) {
+// isRunning reports whether a reminder runs, for any time.
+func (a *alarm) isRunning(rem reminder) bool {
 	s := a.slot.service
-	a.slot.Begin() // If the slot is left meanwhile, it waits until the next time is on disk, too.
-	late := time.AfterFunc(slowAfter, func() { a.markSlow(rem) })
-	name, isOver := a.slot.wake(ctx, rem)
-	late.Stop()
-	a.slot.End()
-	var again time.Time
-	if !isOver {
-		again = s.clock.Now().Add(time.Second)
-	}
-	a.mu.Lock()
-	a.running = slices.DeleteFunc(a.running, func(other reminder) bool { return other == rem })
-	if a.slow[rem] {
-		delete(a.slow, rem)
-		s.slowWakes.Add(-1)
-	}
-	a.next = again
-	a.mu.Unlock()
-	lock.Signal(s.alarmSet)
-	s.clock.Woke(name)
-}
-
-// markSlow gives the place of a running reminder to the next one.
-func (a *alarm) markSlow(rem reminder) {
-	s := a.slot.service
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if !slices.Contains(a.running, rem) || a.slow[rem] || s.slowWakes.Load() >= maxSlowWaking {
-		return
-	}
-	if a.slow == nil {
-		a.slow = map[reminder]bool{}
-	}
-	s.slowWakes.Add(1)
-	a.slow[rem], a.next = true, time.Time{}
-	lock.Signal(s.alarmSet)
+	s.waking.Lock()
+	defer s.waking.Unlock()
+	o := a.objects[rem.id]
+	return o != nil && o.tasks[rem.name] != nil && o.tasks[rem.name].isRunning
 }
 
 // WakeDue implements clock.Service.
@@ -188,7 +288,7 @@ func (s *Service) WakeDue(ctx context.Context) (first time.Time, shares map[stri
 		first = earlier(first, earlier(wake, named))
 		share += 1. / storeapi.Slots
 	}
-	first = earlier(first, s.courier.nextDue())
+	first = earlier(first, s.courier.NextDue())
 	shares = map[string]float64{}
 	for kind := range s.Kinds {
 		shares[kind] = share

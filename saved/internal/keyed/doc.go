@@ -13,7 +13,5 @@
 // gaps, in the writes that add them. Followers get only what is on disk, so a number stands for two events only after the database
 // has gone back. Followers notice that by the events' stamps: see storeapi.StampOf.
 //
-// A message from one object to another is recorded (send.go), and stored in the outbox of the sender's slot by the sender's write. The
-// node's courier takes it to the receiver's node, which calls the method (deliver.go), and commits the method's writes together with
-// a record in that slot's inbox. Then the courier deletes it.
+// Each slot also has an outbox and an inbox of package messages, whose entries join the writes of its objects (messages.go).
 package keyed

@@ -121,7 +121,7 @@ func TestWakeBehindUnknown(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for i := range maxWaking {
+	for i := range 16 {
 		id := string([]byte{byte(slot)}) + fmt.Sprintf("%015d", i)
 		own, err := storage.ObjectEntry(id, storeapi.Object{Kind: "hall", Recipe: []byte("recipe"), Key: "key"})
 		if err != nil {

@@ -17,6 +17,7 @@ import (
 	"github.com/vatwork/vatwork/saved/internal/activation"
 	"github.com/vatwork/vatwork/saved/internal/commit"
 	"github.com/vatwork/vatwork/saved/internal/exception"
+	"github.com/vatwork/vatwork/saved/internal/messages"
 	"github.com/vatwork/vatwork/saved/internal/storage"
 )
 
@@ -90,7 +91,7 @@ func Get(ctx context.Context, key string) ([]byte, error) {
 		return nil, nil
 	}
 	value, err := o.slot.Get(ctx, key)
-	return value, unreadEntry(err)
+	return value, onceOf(ctx).noteUnread(err)
 }
 
 // unreadEntry returns the error of a method that cannot read an entry. Unless the entry is damaged, the caller should try again.
@@ -112,11 +113,12 @@ func Range(ctx context.Context, prefix, after string) iter.Seq2[database.Entry, 
 		if after != "" {
 			after = own + after
 		}
-		for e, err := range onceOf(ctx).overlay(o.slot.Range(ctx, own+prefix, after), own+prefix, after) {
+		c := onceOf(ctx)
+		for e, err := range c.overlay(o.slot.Range(ctx, own+prefix, after), own+prefix, after) {
 			if len(e.Key) >= len(own) {
 				e.Key = e.Key[len(own):]
 			}
-			if !yield(e, unreadEntry(err)) {
+			if !yield(e, c.noteUnread(err)) {
 				return
 			}
 		}
@@ -147,12 +149,12 @@ func Write(ctx context.Context, changes ...Change) error {
 		return err
 	}
 	err = a.Write(ctx, func() error {
-		if err := o.slot.outbox.checkRoom(ctx, u, nil); err != nil {
+		if err := o.checkRoom(ctx, u, nil); err != nil {
 			return err
 		}
 		return wait(o.start(ctx, u))
 	})
-	if isOutboxFull(err) { // Like a failure of the database, this can hit a correct method that has already changed its memory.
+	if messages.LackOf(err) != nil { // Like a failure of the database, this can hit a correct method that has already changed its memory.
 		return a.Refuse(ctx, err)
 	}
 	return err
@@ -175,7 +177,7 @@ func StartWrite(ctx context.Context, changes ...Change) error {
 	}
 	u.ownValues()
 	return a.StartWrite(ctx, func(ended func(error)) (*commit.Write, error) {
-		if err := o.slot.outbox.checkRoom(ctx, u, nil); err != nil {
+		if err := o.checkRoom(ctx, u, nil); err != nil {
 			return nil, err
 		}
 		u.ended = ended
@@ -202,8 +204,8 @@ func (u *update) checkLimits() error {
 		return fmt.Errorf("saved: %d entries in one write: at most %d are allowed", len(u.entries), MaxEntries)
 	case len(u.events) > MaxEvents:
 		return fmt.Errorf("saved: too many events in one write: at most %d are allowed", MaxEvents)
-	case len(u.messages) > MaxMessages:
-		return errTooManyMessages
+	case len(u.messages) > messages.MaxPerWrite:
+		return messages.ErrTooMany
 	}
 	if db, ok := u.object.slot.service.member.(database.WriteLimiter); ok {
 		if size, most := u.size(), db.MaxWriteBytes(); size > most {
@@ -225,9 +227,10 @@ type update struct {
 	entries   []database.Entry
 	events    []storeapi.Event
 	reminders []reschedule
-	messages  []outgoing
-	delivery  *delivery   // of the message whose effects these are; or nil
-	ended     func(error) // may be nil
+	messages  []messages.Outgoing
+	hasSend   bool               // even if it has recorded nothing
+	delivery  *messages.Delivery // of the message whose effects these are; or nil
+	ended     func(error)        // may be nil
 }
 
 // merge adds the changes of a later update.
@@ -237,6 +240,7 @@ func (u *update) merge(later *update) {
 	}
 	u.entries, u.events = append(u.entries, later.entries...), append(u.events, later.events...)
 	u.reminders, u.messages = append(u.reminders, later.reminders...), append(u.messages, later.messages...)
+	u.hasSend = u.hasSend || later.hasSend
 }
 
 // ownValues copies the values of the entries, because the method may use their memory again.
@@ -259,7 +263,7 @@ func (u *update) size() int {
 		size += len(e.Data)
 	}
 	for _, m := range u.messages {
-		size += len(m.body)
+		size += len(m.Body)
 	}
 	return size
 }

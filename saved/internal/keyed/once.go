@@ -19,6 +19,7 @@ import (
 	"github.com/vatwork/vatwork/saved/internal/activation"
 	"github.com/vatwork/vatwork/saved/internal/commit"
 	"github.com/vatwork/vatwork/saved/internal/exception"
+	"github.com/vatwork/vatwork/saved/internal/messages"
 	"github.com/vatwork/vatwork/saved/internal/storage"
 	"github.com/vatwork/vatwork/vat"
 )
@@ -30,7 +31,7 @@ type onceCall struct {
 	object     *object
 	activation *activation.Activation
 	receipt    receipt
-	delivery   *delivery // of a message, which has no receipt; otherwise nil
+	delivery   *messages.Delivery // of a message, which has a receipt only if it has a key; otherwise nil
 
 	// Guarded by record.updating:
 	held    *update // nil before the first write
@@ -58,11 +59,11 @@ func onceOf(ctx context.Context) *onceCall {
 func (o *object) RunOnce(ctx context.Context, call capability.KeyedCall, method func(context.Context) error) error {
 	c := &onceCall{KeyedCall: call, object: o, activation: activation.Of(ctx)}
 	var err error
-	if c.delivery, err = o.slot.service.deliveryOf(ctx, call); err != nil {
+	if c.delivery, err = o.slot.service.courier.DeliveryOf(ctx, call); err != nil {
 		return errcode.Refused(err)
 	}
 	if c.delivery != nil {
-		return c.runMessage(ctx, method)
+		return c.delivery.Run(ctx, func() error { return c.runMessage(ctx, method) })
 	}
 	if c.receipt, err = newReceipt(o.id, call); err != nil {
 		return err
@@ -158,8 +159,9 @@ func (c *onceCall) commit(ctx context.Context, failure error) (isCommitting bool
 	if strings.HasPrefix(c.Key(), capability.RetryPrefix) {
 		age = 2 * capability.RetryFor // The rest allows for clocks that differ.
 	}
-	r.expires = s.clock.Now().Add(age)
+	r.expires = cmp.Or(r.expires, s.clock.Now().Add(age))
 	u := cmp.Or(held, &update{object: o})
+	u.delivery = c.delivery
 	isUnchanged := held == nil || held.hasOnlyMessages()
 	u.entries = append(u.entries, r.entries(o.kind.Name, o.key)...)
 	if c.removes {
@@ -216,7 +218,7 @@ func (c *onceCall) hold(ctx context.Context, changes []Change) error {
 		if len(u.messages) == 0 {
 			return &held, nil
 		}
-		return &held, c.object.slot.outbox.checkRoom(ctx, &held, c.delivery)
+		return &held, c.object.checkRoom(ctx, &held, c.delivery)
 	})
 }
 
@@ -224,7 +226,7 @@ func (c *onceCall) hold(ctx context.Context, changes []Change) error {
 func (c *onceCall) holdRemove(ctx context.Context) error {
 	return c.change(ctx, func(held update) (*update, error) {
 		c.removes = true
-		return &update{object: c.object, events: held.events, messages: held.messages}, nil
+		return &update{object: c.object, events: held.events, messages: held.messages, hasSend: held.hasSend}, nil
 	})
 }
 
@@ -252,7 +254,8 @@ func (c *onceCall) change(ctx context.Context, f func(held update) (*update, err
 		}
 		return err
 	})
-	isRetried := isOutboxFull(err) || c.delivery != nil && err != nil && err != errReturned // The retry needs clean memory.
+	c.noteWriteError(ctx, err)
+	isRetried := messages.LackOf(err) != nil || c.delivery != nil && err != nil && err != errReturned // The retry needs clean memory.
 	if isRetried || errors.Is(err, vat.KeyUnsupported) {
 		_ = c.activation.Refuse(ctx, err)
 	}

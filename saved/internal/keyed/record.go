@@ -203,8 +203,8 @@ func (r *record) submit(ctx context.Context, u *update) (*commit.Write, error) {
 // enqueue completes w with the parts of u that the slot's objects share, and adds it to the write queue. The inbox, the
 // outbox and the feed each stay locked until then, so that their writes are queued in the order in which they were planned.
 func (r *record) enqueue(ctx context.Context, w *commit.Write, u *update) error {
-	return r.slot.inbox.record(ctx, w, u.delivery, func() error {
-		return r.slot.outbox.append(ctx, w, u, func() error {
+	return r.slot.inbox.Record(ctx, w, u.delivery, func() error {
+		return r.slot.outbox.Append(w, r.address(), u.messages, func() error {
 			if len(u.events) == 0 {
 				r.slot.writes.Add(w)
 			} else if err := r.slot.feeds[r.kind.Name].Append(ctx, w, u.events); err != nil {
@@ -252,7 +252,7 @@ func (r *record) remove(ctx context.Context, u *update) error {
 		return err
 	}
 	for name, call := range r.calls { // A reminder that is set from now on is another one, even for the same time.
-		r.calls[name] = wakeCall{call.at, dropped}
+		r.calls[name] = wakeCall{call.at, dropped, call.leave}
 	}
 	r.state = removing
 	return r.finishRemoving(ctx)

@@ -19,13 +19,16 @@ import (
 	"github.com/vatwork/vatwork/internal/errcode"
 	"github.com/vatwork/vatwork/internal/lifecycle/parts"
 	"github.com/vatwork/vatwork/internal/osutil/clock"
+	"github.com/vatwork/vatwork/internal/syncutil"
 	"github.com/vatwork/vatwork/saved/database"
 	"github.com/vatwork/vatwork/saved/internal/activation"
 	"github.com/vatwork/vatwork/saved/internal/commit"
 	"github.com/vatwork/vatwork/saved/internal/exception"
+	"github.com/vatwork/vatwork/saved/internal/fair"
 	"github.com/vatwork/vatwork/saved/internal/index"
 	"github.com/vatwork/vatwork/saved/internal/lease"
 	"github.com/vatwork/vatwork/saved/internal/lock"
+	"github.com/vatwork/vatwork/saved/internal/messages"
 	"github.com/vatwork/vatwork/saved/internal/route"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
@@ -77,11 +80,12 @@ type Service struct {
 	indexes map[string]*index.Keeper // by kind; empty if the database doesn't support indexes
 
 	residents residents
-	slowWakes atomic.Int64 // reminders that have been running for slowAfter
+	courier   *messages.Courier
+	repeatLog *slog.Logger // for events that a backlog can repeat many times
+	panicLog  *slog.Logger // the same, for the vat's logger
 
-	courier        *courier
-	deliveries     sync.Map // of a token: *delivery; see deliveryHeader
-	failedMessages atomic.Uint64
+	waking sync.Mutex // guards wakes and all alarms; locked after the mutex of a slot
+	wakes  *fair.Scheduler
 
 	failures    failures
 	failedWakes atomic.Uint64 // reminders
@@ -114,7 +118,8 @@ func Start(ctx context.Context, v *vat.Vat, c Config) (*Service, error) {
 	s.writes.Group, _ = member.(database.GroupWriter)
 	s.running, s.stop = context.WithCancelCause(context.Background())
 	s.init(s.running)
-	s.courier = newCourier(s)
+	s.repeatLog, s.panicLog = syncutil.LimitRepeats(c.Log), syncutil.LimitRepeats(v.Logger())
+	s.courier, s.wakes = s.newCourier(), s.newWakeScheduler()
 	s.slots = newSlotManager(slotConfig[*slot]{
 		Node: string(v.ID()), Member: member, Log: c.Log, Failed: c.Failed, IsCutOff: c.IsCutOff, Kinds: kinds, Missing: missing,
 		IsStopping: s.isStopping, Resume: func() { lock.Signal(s.alarmSet) },
@@ -135,6 +140,7 @@ func Start(ctx context.Context, v *vat.Vat, c Config) (*Service, error) {
 	}
 	context.AfterFunc(s.running, s.clock.Serve(s))
 	s.tasks.Go(func() { s.keepWaking(s.reminders) })
+	s.tasks.Go(func() { s.every(roomCheckPause, s.hastenReminders) })
 	s.tasks.Go(func() { s.keepEvicting(s.running) })
 	s.tasks.Go(func() { s.every(s.Idle, s.sweep) })
 	s.tasks.Go(func() { s.every(min(s.Idle, time.Minute), s.trimFeeds) })
@@ -145,7 +151,7 @@ func Start(ctx context.Context, v *vat.Vat, c Config) (*Service, error) {
 // Leave leaves all slots to other nodes, and ends the membership. It waits a few seconds for running methods, unless
 // EndStop was called.
 func (s *Service) Leave() error {
-	s.courier.stop()
+	s.courier.Stop()
 	if hasOthers := s.slots.Resign(s.running); !hasOthers && s.handover.Err() == nil {
 		s.vacate(s.handover, localOnly, s.slots.Slots()...) // Running methods may call objects in any slot.
 	}
@@ -153,7 +159,7 @@ func (s *Service) Leave() error {
 	s.slots.LeaveAll()
 	s.stop(exception.Disconnected("node %s no longer serves durable objects", s.Name))
 	s.slots.Wait()
-	s.courier.close()
+	s.courier.Close()
 	s.tasks.Wait()
 	err := s.member.Close()
 	s.slots.TellOthers()
@@ -176,7 +182,7 @@ func (s *Service) Metrics() []prometheus.Collector {
 	}
 	failed := prometheus.CounterOpts{Name: "vatwork_objects_failed_wakes_total", Help: "Reminders of durable objects that have failed, and were tried again.", ConstLabels: kinds}
 	evicted := prometheus.CounterOpts{Name: "vatwork_objects_evictions_total", Help: "Durable objects that were shut down to make room for others.", ConstLabels: kinds}
-	return append(s.messageMetrics(kinds),
+	return append(s.courier.Metrics(kinds),
 		prometheus.NewCounterFunc(evicted, func() float64 { return float64(s.evictions.Load()) }),
 		gauge("database_up", "1 if the node could use the database of its durable objects at the last attempt, otherwise 0.", func() int {
 			if s.slots.Err() != nil {

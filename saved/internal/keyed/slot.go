@@ -24,6 +24,7 @@ import (
 	"github.com/vatwork/vatwork/saved/internal/index"
 	"github.com/vatwork/vatwork/saved/internal/lease"
 	"github.com/vatwork/vatwork/saved/internal/lock"
+	"github.com/vatwork/vatwork/saved/internal/messages"
 	"github.com/vatwork/vatwork/saved/internal/storage"
 	"github.com/vatwork/vatwork/vat"
 )
@@ -40,8 +41,8 @@ type slot struct {
 	indexes map[string]*index.Shard // by kind; empty if the database doesn't support indexes
 
 	receipts receipts
-	outbox   outbox
-	inbox    inbox
+	outbox   *messages.Outbox
+	inbox    *messages.Inbox
 
 	remoteSessions syncutil.Counter // of callers from other vats
 	localSessions  syncutil.Counter
@@ -64,16 +65,15 @@ func newSlot(s *Service, number int, held database.Held) *slot {
 	}
 	x.writes = commit.SlotQueue{Queue: &s.writes, Held: held, Set: x.Set}
 	x.receipts = receipts{slot: x, unwritten: map[string]*receipt{}}
-	x.alarms = map[string]*alarm{wakeQueue: {slot: x, queue: wakeQueue}, namedQueue: {slot: x, queue: namedQueue}}
+	x.alarms = map[string]*alarm{wakeQueue: newAlarm(x, wakeQueue), namedQueue: newAlarm(x, namedQueue)}
 	for kind := range s.Kinds {
 		x.feeds[kind] = newFeed(kind, x.Lease, &x.writes)
 		context.AfterFunc(x.Lost, x.feeds[kind].Notify) // Its followers go to the next node.
 	}
 	x.beginIndexes()
-	x.outbox = outbox{slot: x, writing: lock.New()}
-	x.inbox = inbox{slot: x, writing: lock.New(), running: map[messageID]bool{}}
 	x.serve()
-	s.courier.loadSoon(&x.outbox)
+	x.outbox = s.courier.NewOutbox(number, x.Lease, &x.writes)
+	x.inbox = messages.NewInbox(x.outbox, (*receivers)(x))
 	return x
 }
 
@@ -85,7 +85,9 @@ type object struct {
 
 	eviction *eviction // nil unless one is under way; guarded by the mutex of the slot
 
-	queuedMessages chan struct{} // a semaphore for maxQueuedMessages; nil before the first one. Guarded by the mutex of the slot.
+	door            messages.Door
+	queuedReminders chan struct{}                 // a semaphore for maxQueuedReminders; nil before the first one. Guarded by updating.
+	lack            atomic.Pointer[messages.Lack] // of the last write that didn't fit into the outbox
 }
 
 // Shutdown implements activation.Backend.
@@ -158,7 +160,7 @@ func (x *slot) hostLocked(k *activation.Kind, key string) (*object, error) {
 	if full := x.service.residents.room(); full != nil { // Looking first saves an actor.
 		return nil, x.service.errFull(full)
 	}
-	options := activation.Options{Name: k.Name, Path: o.path(), Mailbox: x.service.Admission, Self: o.self}
+	options := activation.Options{Name: k.Name, Path: o.path(), Mailbox: x.service.Admission, Self: o.self, Log: x.service.panicLog}
 	if err := o.Start(x.service.vat, options); err != nil {
 		return nil, err
 	}

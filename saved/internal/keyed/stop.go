@@ -31,7 +31,7 @@ func (s *stopping) init(running context.Context) {
 // BeginStop implements stop.Participant.Withdraw. From now on, no reminder or delivery begins, and each slot moves as soon
 // as it is idle and another node wants it.
 func (s *Service) BeginStop() {
-	s.courier.stop()
+	s.courier.Stop()
 	s.slots.RebalanceSoon()
 }
 

@@ -4,13 +4,13 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/saved/internal/exception"
+	"github.com/vatwork/vatwork/saved/internal/messages"
 	"github.com/vatwork/vatwork/saved/internal/storage"
 	"github.com/vatwork/vatwork/vat"
 )
@@ -25,7 +25,8 @@ const (
 // erase them.
 type failures struct {
 	mu     sync.Mutex
-	errors map[string]failure // by the object's id and the reminder's name
+	errors map[string]failure        // by the object's id and the reminder's name
+	lacks  map[string]*messages.Lack // of those among them that have failed on a full outbox
 }
 
 type failure struct {
@@ -33,24 +34,42 @@ type failure struct {
 	text     string
 }
 
-// note records the result of an attempt.
-func (f *failures) note(rem reminder, err error) {
+// note records the result of an attempt. lack may be nil.
+func (f *failures) note(rem reminder, err error, lack *messages.Lack) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	delete(f.errors, rem.id+rem.name)
+	delete(f.lacks, rem.id+rem.name)
 	if err == nil {
 		return
 	}
 	if f.errors == nil {
-		f.errors = map[string]failure{}
+		f.errors, f.lacks = map[string]failure{}, map[string]*messages.Lack{}
 	}
 	if len(f.errors) >= maxFailures {
 		for key := range f.errors {
 			delete(f.errors, key)
+			delete(f.lacks, key)
 			break
 		}
 	}
 	f.errors[rem.id+rem.name] = failure{min(rem.attempts, 254) + 1, strings.ToValidUTF8(fmt.Sprintf("%.300s", err), "\uFFFD")}
+	if lack != nil {
+		f.lacks[rem.id+rem.name] = lack
+	}
+}
+
+// takeWithRoom returns, once, the reminders whose outboxes have room again. They lack their times.
+func (f *failures) takeWithRoom() (all []reminder) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for key, lack := range f.lacks {
+		if !lack.Lasts() {
+			all = append(all, reminder{id: key[:idBytes], name: key[idBytes:], attempts: f.errors[key].attempts})
+			delete(f.lacks, key)
+		}
+	}
+	return all
 }
 
 // last returns the last error of a reminder, or "".
@@ -121,9 +140,7 @@ func (a *alarm) stuck(ctx context.Context) (all []reminder, err error) {
 // describe adds the object and the state of a reminder. It doesn't activate the object.
 func (a *alarm) describe(ctx context.Context, rem reminder) (storeapi.StuckReminder, error) {
 	found := storeapi.StuckReminder{Key: []byte(storeapi.ObjectName(rem.id)), Reminder: a.slot.service.inspectReminder(rem)}
-	a.mu.Lock()
-	found.IsRunning = slices.ContainsFunc(a.running, func(other reminder) bool { return other.id == rem.id && other.name == rem.name })
-	a.mu.Unlock()
+	found.IsRunning = a.isRunning(rem)
 	o, err := storage.GetObject(ctx, a.slot, rem.id)
 	if err != nil && !storage.IsDamaged(err) {
 		return found, err

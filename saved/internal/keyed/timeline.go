@@ -63,7 +63,7 @@ func (r *record) describe(u *update, next schedule) string {
 		changes = append(changes, fmt.Sprintf("events: %d", len(u.events)))
 	}
 	for _, m := range u.messages[:min(len(u.messages), most)] {
-		changes = append(changes, "a message to "+dormant.Path(m.to.String()))
+		changes = append(changes, "a message to "+dormant.Path(m.To.String()))
 	}
 	if len(u.messages) > most {
 		changes = append(changes, fmt.Sprintf("%d more messages", len(u.messages)-most))

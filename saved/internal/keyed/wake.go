@@ -2,14 +2,17 @@ package keyed
 
 import (
 	"context"
+	"sync"
 	"time"
 
 	"capnproto.org/go/capnp/v3"
+	"capnproto.org/go/capnp/v3/exc"
 
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/internal/osutil/clock"
 	"github.com/vatwork/vatwork/saved/database"
 	"github.com/vatwork/vatwork/saved/internal/lease"
+	"github.com/vatwork/vatwork/saved/internal/messages"
 )
 
 // The longest time between a failure of a reminder and the next attempt.
@@ -33,45 +36,107 @@ func (x *slot) wake(ctx context.Context, rem reminder) (name string, isOver bool
 	}
 	// Perhaps only another version of the program serves the kind. Then the reminder moves back in its queue: other objects must not wait for it.
 	r, longest, name := &record{slot: x, id: rem.id, updating: x.unhosted}, maxPauseUnhosted, storeapi.ObjectName(rem.id)
+	var lack *messages.Lack
 	if err == nil {
 		r, longest, name = &o.record, maxPause, o.kind.Name+"/"+o.key
 		method := storeapi.WakeMethod
 		if rem.name != "" {
 			name, method = name+" for "+rem.name, storeapi.ReminderMethod
 		}
-		if isSet, err := r.prepareCall(ctx, rem); !isSet {
+		leave, isAdmitted := o.admitReminder(ctx)
+		if !isAdmitted {
+			return name, false
+		}
+		defer leave()
+		if isSet, err := r.prepareCall(ctx, rem, leave); !isSet {
 			return name, err == nil
 		}
+		earlier := o.lack.Load()
 		answer, release := o.Client.SendCall(ctx, capnp.Send{
 			Method: method, ArgsSize: capnp.ObjectSize{PointerCount: 1},
 			PlaceArgs: func(s capnp.Struct) error { return s.SetData(0, []byte(rem.name)) },
 		})
 		_, err = answer.Struct()
 		release()
+		if last := o.lack.Load(); last != earlier && exc.IsType(err, exc.Overloaded) {
+			lack = last
+		}
 	}
 	isInterrupted := err != nil && (serving.Err() != nil || x.service.isStopping())
 	if isInterrupted || ctx.Err() != nil || err == lease.ErrElsewhere || x.Confirm(ctx) != nil { // The next node wakes the object.
 		return name, false
 	}
-	x.service.failures.note(rem, err)
+	x.service.failures.note(rem, err, lack)
 	next := func(old reminder) reminder { return old.movedTo(old.next) }
 	if err != nil {
 		pause := clock.Backoff{First: time.Second, Max: longest, IsExact: ExactRetries}.At(int(rem.attempts))
 		next = func(old reminder) reminder { return old.retry(x.service.clock.Now(), pause) }
 		x.service.failedWakes.Add(1)
-		x.service.Log.Error("an object could not be woken, and is tried again", "object", name, "err", err, "pause", pause)
+		x.service.repeatLog.Error("an object could not be woken, and is tried again", "object", name, "err", err, "pause", pause)
 	}
 	if err := r.finishCall(ctx, rem, next); err != nil {
-		x.service.Log.Error("an object may be woken again", "object", name, "err", err)
+		x.service.repeatLog.Error("an object may be woken again", "object", name, "err", err)
 		return name, false
 	}
 	return name, true
+}
+
+const maxQueuedReminders = 4 // reminders in one object's mailbox; beyond: the others wait outside, and leave the room to calls
+
+// admitReminder waits for room in the mailbox, or until ctx is done.
+func (o *object) admitReminder(ctx context.Context) (leave func(), isAdmitted bool) {
+	o.updating.Lock()
+	if o.queuedReminders == nil {
+		o.queuedReminders = make(chan struct{}, maxQueuedReminders)
+	}
+	room := o.queuedReminders
+	o.updating.Unlock()
+	select {
+	case room <- struct{}{}:
+		return sync.OnceFunc(func() { <-room }), true
+	case <-ctx.Done():
+		return nil, false
+	}
+}
+
+// roomCheckPause is the time between two calls of hastenReminders.
+const roomCheckPause = 2 * time.Second
+
+// hastenReminders ends the pauses of reminders that have failed on a full outbox, if that has room now.
+func (s *Service) hastenReminders(context.Context) {
+	for _, rem := range s.failures.takeWithRoom() {
+		if x, has := s.slots.At(storeapi.SlotOf(rem.id)); has {
+			x.alarms[rem.queue()].hasten(rem)
+		}
+	}
+}
+
+// hasten makes a reminder due, unless it has run or was set again since it has failed. After an error, it keeps its time.
+func (x *slot) hasten(ctx context.Context, rem reminder) {
+	o, err := x.hostByID(ctx, rem.id)
+	if err != nil {
+		return
+	}
+	o.updating.Lock()
+	defer o.updating.Unlock()
+	o.awaitWrites()
+	defer o.awaitWrites()
+	all, err := o.readSchedule(ctx)
+	now := x.service.clock.Now()
+	if err != nil || all[rem.name].attempts != rem.attempts || !all[rem.name].at.After(now) {
+		return
+	}
+	_, _ = o.submit(ctx, &update{reminders: []reschedule{{rem.name, func(old reminder) reminder {
+		old.at = now
+		return old
+	}}}})
 }
 
 // A wakeCall is the call of an object for a reminder. Its steps are prepareCall, BeginReminder and finishCall.
 type wakeCall struct {
 	at    time.Time // of the reminder
 	state callState
+	leave func() // frees its place among maxQueuedReminders; idempotent
 }
 
 type callState int
@@ -83,7 +148,7 @@ const (
 )
 
 // prepareCall records for which time a reminder runs. It returns false if isCurrent does.
-func (r *record) prepareCall(ctx context.Context, rem reminder) (isSet bool, err error) {
+func (r *record) prepareCall(ctx context.Context, rem reminder, leave func()) (isSet bool, err error) {
 	r.updating.Lock()
 	defer r.updating.Unlock()
 	r.awaitWrites()
@@ -91,7 +156,7 @@ func (r *record) prepareCall(ctx context.Context, rem reminder) (isSet bool, err
 		if r.calls == nil {
 			r.calls = map[string]wakeCall{}
 		}
-		r.calls[rem.name] = wakeCall{rem.at, waiting}
+		r.calls[rem.name] = wakeCall{rem.at, waiting, leave}
 	}
 	return isSet, err
 }
@@ -101,6 +166,9 @@ func (r *record) BeginReminder(ctx context.Context, name string) (isSet bool, er
 	r.updating.Lock()
 	defer r.updating.Unlock()
 	call, isCalled := r.calls[name]
+	if isCalled {
+		call.leave()
+	}
 	now, err := r.readSchedule(ctx)
 	if err != nil || !isCalled {
 		return false, err

@@ -17,7 +17,6 @@ import (
 	"github.com/vatwork/vatwork"
 	chat "github.com/vatwork/vatwork/examples/saved/chat/capnpgo"
 	. "github.com/vatwork/vatwork/saved"
-	"github.com/vatwork/vatwork/saved/internal/activation"
 	"github.com/vatwork/vatwork/saved/internal/references"
 )
 
@@ -161,9 +160,6 @@ func TestRestoreAtOnce(t *testing.T) {
 
 // TestManyPanics makes an object panic more often than an actor may by default.
 func TestManyPanics(t *testing.T) {
-	before := activation.Policy
-	activation.Policy.MaxBackoff = time.Millisecond
-	defer func() { activation.Policy = before }()
 	h := serve(t, configure(t, "host"), Options{})
 	r := restore(t, h.node, h.save(t, "a"))
 	for range 11 {

@@ -14,10 +14,10 @@ type Hosts struct {
 }
 
 // Call calls f once with the node that probably owns a slot of k. After an error, the next call looks for the owner again.
-func (h *Hosts) Call(ctx context.Context, k *Kind, slot int, f func(storeapi.Host) error) error {
+func (h *Hosts) Call(ctx context.Context, k *Kind, slot int, f func(node string, host storeapi.Host) error) error {
 	node, host, err := h.find(ctx, k, slot)
 	if err == nil {
-		err = f(host)
+		err = f(node, host)
 	}
 	if err != nil && ctx.Err() == nil {
 		k.owners.doubt(slot, node)

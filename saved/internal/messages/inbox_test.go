@@ -1,4 +1,4 @@
-package keyed
+package messages
 
 import (
 	"math/rand/v2"

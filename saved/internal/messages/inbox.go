@@ -1,4 +1,4 @@
-package keyed
+package messages
 
 import (
 	"cmp"
@@ -9,9 +9,13 @@ import (
 	"sort"
 	"sync/atomic"
 
+	"capnproto.org/go/capnp/v3"
+
 	"github.com/vatwork/vatwork/saved/database"
+	"github.com/vatwork/vatwork/saved/internal/activation"
 	"github.com/vatwork/vatwork/saved/internal/commit"
 	"github.com/vatwork/vatwork/saved/internal/exception"
+	"github.com/vatwork/vatwork/saved/internal/lease"
 	"github.com/vatwork/vatwork/saved/internal/lock"
 	"github.com/vatwork/vatwork/saved/internal/storage"
 )
@@ -19,11 +23,11 @@ import (
 // inboxEntries, the receiver's kind, "/", the sender's kind, "/" and the sender's slot are the key of a channel's intervals.
 const inboxEntries = "d"
 
-func channelEntry(kind string, from shard) string {
-	return inboxEntries + kind + "/" + from.kind + "/" + string([]byte{byte(from.slot)})
+func channelEntry(kind string, from Shard) string {
+	return inboxEntries + kind + "/" + from.Kind + "/" + string([]byte{byte(from.Slot)})
 }
 
-// An inbox deduplicates the messages for a slot's objects.
+// An Inbox deduplicates the messages for a slot's objects.
 //
 // For each channel, it stores the set of message numbers that must never run again, in the same write as a message's
 // effects. Each message names the previous one of its channel that was still in the outbox. The numbers in between are
@@ -31,8 +35,10 @@ func channelEntry(kind string, from shard) string {
 // message was overtaken by those of other pairs. It never expires, and doesn't grow with the number of objects or messages.
 //
 // Objects share these entries, so each write depends on the previous one, and the inbox is read again after a failure.
-type inbox struct {
-	slot    *slot
+type Inbox struct {
+	outbox  *Outbox // of the same slot
+	lease   *lease.Lease
+	objects Objects
 	isKnown atomic.Bool // false at first, and after a write has failed
 
 	writing lock.Lock            // guards the fields below
@@ -41,24 +47,38 @@ type inbox struct {
 	latest  *commit.Write
 }
 
+// Objects are those of an inbox's slot.
+type Objects interface {
+	// Admit returns an error if messages have to wait for the slot's next owner.
+	Admit() error
+	// Open hosts an object. The caller must release the client.
+	Open(ctx context.Context, k *activation.Kind, key string) (capnp.Client, *Door, error)
+}
+
+// NewInbox returns the inbox of the slot that o belongs to.
+func NewInbox(o *Outbox, objects Objects) *Inbox {
+	context.AfterFunc(o.lease.Lost, func() { o.courier.generation.Add(1) })
+	return &Inbox{outbox: o, lease: o.lease, objects: objects, writing: lock.New(), running: map[messageID]bool{}}
+}
+
 type messageID struct {
 	channel string // see channelEntry
 	number  uint64
 }
 
-func (in *inbox) loadLocked(ctx context.Context) error {
+func (in *Inbox) loadLocked(ctx context.Context) error {
 	if in.isKnown.Load() {
 		return nil
 	}
 	_ = in.latest.Wait() // The writes after a failed one are dropped.
 	in.latest, in.done = nil, map[string]intervals{}
-	for e, err := range in.slot.Range(ctx, inboxEntries, "") {
+	for e, err := range in.lease.Range(ctx, inboxEntries, "") {
 		switch {
 		case err != nil && !storage.IsDamaged(err):
-			return unreadEntry(err)
+			return unread(err)
 		case err != nil || len(e.Value)%intervalBytes != 0: // The channel's next message replaces it.
-			in.slot.service.Log.Error("a record of delivered messages is damaged, so unacknowledged ones may take effect again",
-				"shard", in.slot.number, "key", fmt.Sprintf("%q", e.Key), "err", err)
+			in.outbox.courier.Log.Error("a record of delivered messages is damaged, so unacknowledged ones may take effect again",
+				"shard", in.outbox.number, "key", fmt.Sprintf("%q", e.Key), "err", err)
 		default:
 			in.done[e.Key] = e.Value
 		}
@@ -73,7 +93,7 @@ var (
 )
 
 // checkLocked reports whether a message has yet to take effect. It fails if that would be out of order.
-func (in *inbox) checkLocked(ctx context.Context, d *delivery) (isNew bool, err error) {
+func (in *Inbox) checkLocked(ctx context.Context, d *Delivery) (isNew bool, err error) {
 	if err := in.loadLocked(ctx); err != nil {
 		return false, err
 	}
@@ -85,7 +105,7 @@ func (in *inbox) checkLocked(ctx context.Context, d *delivery) (isNew bool, err 
 }
 
 // claim reports whether a message's method has to run. If so, the caller must call release later.
-func (in *inbox) claim(ctx context.Context, d *delivery) (isNew bool, err error) {
+func (in *Inbox) claim(ctx context.Context, d *Delivery) (isNew bool, err error) {
 	in.writing.Lock()
 	defer in.writing.Unlock()
 	if in.running[d.messageID] {
@@ -98,21 +118,22 @@ func (in *inbox) claim(ctx context.Context, d *delivery) (isNew bool, err error)
 	return isNew, err
 }
 
-func (in *inbox) release(d *delivery) {
+func (in *Inbox) release(d *Delivery) {
 	in.writing.Lock()
 	defer in.writing.Unlock()
 	delete(in.running, d.messageID)
 }
 
-// record makes w mark a message as delivered, and calls enqueue, which adds w to the write queue or fails. d may be nil.
-func (in *inbox) record(ctx context.Context, w *commit.Write, d *delivery, enqueue func() error) error {
+// Record makes w mark a message as delivered, and calls enqueue, which adds w to the write queue or fails. d may be nil.
+func (in *Inbox) Record(ctx context.Context, w *commit.Write, d *Delivery, enqueue func() error) error {
 	if d == nil {
 		return enqueue()
 	}
 	in.writing.Lock()
 	defer in.writing.Unlock()
 	if isNew, err := in.checkLocked(ctx, d); !isNew {
-		return cmp.Or[error](err, errMessageGone)
+		d.Excuse(Unavailable)
+		return cmp.Or[error](err, errGone)
 	}
 	next := in.done[d.channel].with(d.previous+1, d.number)
 	w.Entries = append(w.Entries, database.Entry{Key: d.channel, Value: next})

@@ -1,0 +1,78 @@
+package syncutil
+
+import (
+	"context"
+	"log/slog"
+	"maps"
+	"sync"
+	"time"
+)
+
+// Bounds of what LimitRepeats logs.
+const (
+	repeatLines  = 2 // for each cause and period
+	repeatPeriod = 10 * time.Second
+	maxCauses    = 8
+)
+
+// LimitRepeats returns a logger that reports each cause a few times, with a count of its other events. A cause is a record's
+// message with its attributes "method", and "err" or "panic". If many errors differ, as with a key in their text, the rest
+// count by their method alone.
+func LimitRepeats(log *slog.Logger) *slog.Logger {
+	return slog.New(repeatHandler{log.Handler(), &causes{byKey: map[cause]*repeats{}}})
+}
+
+type repeatHandler struct {
+	slog.Handler
+	causes *causes
+}
+
+type cause struct{ message, method, err string }
+
+type repeats struct {
+	LogLimit
+	last time.Time
+}
+
+type causes struct {
+	mu    sync.Mutex
+	byKey map[cause]*repeats
+}
+
+func (h repeatHandler) Handle(ctx context.Context, r slog.Record) error {
+	key := cause{message: r.Message}
+	for a := range r.Attrs {
+		switch a.Key {
+		case "method":
+			key.method = a.Value.String()
+		case "err", "panic":
+			key.err = a.Value.String()
+		}
+	}
+	count, isAllowed := h.causes.limitOf(key).Allow(repeatLines, repeatPeriod)
+	if !isAllowed {
+		return nil
+	}
+	r = r.Clone()
+	r.Add(count...)
+	return h.Handler.Handle(ctx, r)
+}
+
+func (c *causes) limitOf(key cause) *LogLimit {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	now := time.Now()
+	if c.byKey[key] == nil && len(c.byKey) >= maxCauses {
+		maps.DeleteFunc(c.byKey, func(_ cause, r *repeats) bool { return now.Sub(r.last) > time.Minute })
+		if len(c.byKey) >= maxCauses {
+			key.err = ""
+		}
+	}
+	r := c.byKey[key]
+	if r == nil {
+		r = new(repeats)
+		c.byKey[key] = r
+	}
+	r.last = now
+	return &r.LogLimit
+}

@@ -1,0 +1,316 @@
+package messages
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"capnproto.org/go/capnp/v3"
+	"capnproto.org/go/capnp/v3/exc"
+
+	"github.com/vatwork/vatwork/internal/api/storeapi"
+	"github.com/vatwork/vatwork/internal/capability"
+	"github.com/vatwork/vatwork/internal/capability/meter"
+	"github.com/vatwork/vatwork/internal/lifecycle/stop"
+	"github.com/vatwork/vatwork/saved/internal/activation"
+	"github.com/vatwork/vatwork/saved/internal/exception"
+	"github.com/vatwork/vatwork/saved/internal/route"
+	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/ref"
+)
+
+// The receiver's node turns each message into an ordinary local call, so that metrics, traces and server interceptors see it.
+// The call has the empty idempotency key, which takes it to RunOnce, and a single-use token that identifies its delivery
+// there. Every release refuses that key otherwise, so a call that is passed on, or begins after its delivery has ended, can't
+// run.
+
+// A stopping node doesn't wait for its deliveries, because the next owner of the outbox repeats them.
+func init() { stop.Declare(stop.Background, storeapi.HostMethods(nil, nil), "deliver") }
+
+// A Delivery is one attempt to run a message's method.
+type Delivery struct {
+	Key string // the message's idempotency key, or ""
+
+	messageID
+	to       *target
+	previous uint64        // see storeapi.Envelope
+	follows  uint64        // the message before it in its batch, or 0
+	sender   route.Address // The key is set when the message has been parsed.
+	history  storeapi.History
+	began    time.Time // see Door
+
+	room     <-chan struct{} // its place in the mailbox
+	hasLeft  atomic.Bool     // that place
+	hasRun   atomic.Bool     // The method has begun.
+	lack     atomic.Pointer[Lack]
+	excuse   atomic.Int32
+	accepted chan struct{} // closed when the message is a duplicate, or its write has started
+	ended    chan struct{} // closed when the call has returned
+	err      error         // of the call; set before ended is closed
+}
+
+// An Excuse is a reason for a failure that is not the method's own.
+type Excuse int32
+
+const (
+	Unavailable Excuse = iota + 1 // The database has failed, or an idempotency key can't be checked yet.
+	Interrupted                   // The object was deactivated under the method.
+)
+
+// Excuse keeps a failure of the attempt from counting against the message.
+func (d *Delivery) Excuse(why Excuse) { d.excuse.CompareAndSwap(0, int32(why)) }
+
+func (d *Delivery) isAccepted() bool {
+	select {
+	case <-d.accepted:
+		return true
+	default:
+		return false
+	}
+}
+
+func (d *Delivery) leaveMailbox() {
+	if !d.hasLeft.Swap(true) {
+		<-d.room
+	}
+}
+
+// A target is the receiver of a batch.
+type target struct {
+	route.Address
+	inbox *Inbox
+	kind  *activation.Kind
+	ref   ref.Ref
+	door  *Door
+}
+
+// Deliver runs a pair's messages in order, up to the first failure. Each begins as soon as the previous one's write has
+// started, so they share commits. An error means that the slot can't take messages.
+func (in *Inbox) Deliver(ctx context.Context, k *activation.Kind, key string, from Shard, batch []storeapi.Envelope) (storeapi.Delivered, error) {
+	in.lease.Begin() // before Admit, so that a slot that moves now waits
+	defer in.lease.End()
+	c := in.outbox.courier
+	if err := in.objects.Admit(); err != nil {
+		return storeapi.Delivered{}, err
+	} else if len(batch) == 0 {
+		return c.offer(false), nil
+	}
+	generation := c.generation.Load()
+	client, door, err := in.objects.Open(ctx, k, key)
+	if err != nil {
+		return undelivered(0, err, true), nil
+	}
+	to := &target{route.Address{Kind: k.Name, Key: key}, in, k, vat.FromClient[ref.Ref](c.Vat, client), door}
+	defer to.ref.Release()
+	var all []*Delivery
+	var calls sync.WaitGroup
+	for i, e := range batch {
+		d := &Delivery{
+			messageID: messageID{channelEntry(k.Name, from), e.Number}, to: to, previous: e.Previous, sender: route.Address{Kind: from.Kind},
+			accepted: make(chan struct{}), ended: make(chan struct{}),
+		}
+		if i > 0 {
+			d.follows = batch[i-1].Number
+		}
+		all = append(all, d)
+		call := func() {
+			d.err = d.call(ctx, e)
+			close(d.ended)
+		}
+		if i == len(batch)-1 {
+			call()
+			break
+		}
+		calls.Go(call)
+		select {
+		case <-d.accepted:
+		case <-d.ended:
+		}
+		if !d.isAccepted() {
+			break
+		}
+	}
+	calls.Wait()
+	for i, d := range all {
+		if d.err != nil {
+			result := d.setback(i, ctx.Err() != nil || in.objects.Admit() != nil)
+			result.Generation = generation
+			return result, nil
+		}
+	}
+	return storeapi.Delivered{Count: uint32(len(all))}, nil
+}
+
+// setback returns the result of a batch in which d, with an index, has failed.
+func (d *Delivery) setback(index int, isCanceled bool) storeapi.Delivered {
+	lack, excuse := d.lack.Load(), Excuse(d.excuse.Load())
+	result := undelivered(index, d.err, true)
+	h := storeapi.History{Failures: d.history.Failures, Interruptions: d.history.Interruptions}
+	switch {
+	case isCanceled, d.isAccepted(), excuse == Unavailable:
+	case lack != nil:
+		h.Demand, result.LacksRoom = lack.demand, true
+	case excuse == Interrupted:
+		h.Interruptions++
+	case d.hasRun.Load() || !isRefusal(d.err):
+		h.Failures, result.IsRefused = h.Failures+1, false
+	}
+	result.History, _ = ref.Marshal(&h) // It has no references.
+	return result
+}
+
+func isRefusal(err error) bool {
+	return exc.IsType(err, exc.Disconnected) || exc.IsType(err, exc.Overloaded)
+}
+
+// undelivered returns the result of a batch in which err has stopped the message with an index.
+func undelivered(index int, err error, isRefused bool) storeapi.Delivered {
+	text := strings.ToValidUTF8(fmt.Sprintf("%.500s", err), "\uFFFD")
+	text = strings.Replace(text, string(vat.KeyUnsupported), "the method can't handle a message", 1) // The same rules apply to both.
+	return storeapi.Delivered{Count: uint32(index), Failure: text, IsRefused: isRefused}
+}
+
+// call calls a message's method. If it returns nil, the message has taken effect, and that is on disk.
+func (d *Delivery) call(ctx context.Context, e storeapi.Envelope) error {
+	to, c := d.to, d.to.inbox.outbox.courier
+	m, params, err := parseMessage(e.Message)
+	if err == nil && e.History != nil {
+		err = ref.Unmarshal(e.History, &d.history)
+	}
+	if err != nil {
+		return exception.Failed("the message is damaged: %v", err)
+	}
+	d.sender.Key = m.Sender
+	method := findMethod(to.kind, m.InterfaceID, m.Ordinal)
+	if method == nil {
+		return exception.Failed("the kind %q has no method %s at node %s", to.Kind, m.Method, c.Name)
+	}
+	run := func(ctx context.Context) error {
+		call := ref.Begin(ctx, to.ref, method, params.Size(), len(m.Params))
+		if params.IsValid() {
+			if err := call.Params().Raw().CopyFrom(params); err != nil {
+				return exception.Failed("the message is damaged: %v", err)
+			}
+		}
+		return ref.Run(call)
+	}
+	if err := d.checkDemand(); err != nil {
+		return err
+	}
+	ctx = meter.TraceIn(m.Metadata).AddTo(ctx)
+	metadata := m.Metadata
+	if !m.HasPassedHooks { // A server interceptor may require what a hook adds.
+		var hooked hookRecorder
+		if err := run(withRecorder(withMetadata(ctx, metadata), &hooked)); err != nil {
+			return err
+		}
+		metadata = hooked.metadata
+	}
+	metadata, key := splitKey(metadata)
+	if m.HasPassedHooks { // An earlier release ignored the key, so several of its messages may share one.
+		d.Key = key
+	}
+
+	if d.room, err = to.door.enter(ctx, d); err != nil {
+		return err
+	}
+	defer d.leaveMailbox()
+	if err := to.inbox.objects.Admit(); err != nil {
+		return err
+	}
+	token := strconv.FormatUint(rand.Uint64(), 32)
+	c.deliveries.Store(token, d)
+	defer c.deliveries.Delete(token)
+	ctx = withMetadata(ctx, append(metadata, capability.IdempotencyHeader, capability.EmptyKey, capability.DeliveryHeader, token))
+	if err := run(context.WithValue(ctx, capability.GateKey{}, capability.Delivery{})); err != nil || d.isAccepted() {
+		return err
+	}
+	return errors.New("an interceptor has skipped the method, or hidden its error")
+}
+
+// checkDemand keeps a method from running again while the outbox still lacks the room that it needed.
+func (d *Delivery) checkDemand() error {
+	if d.history.Demand.Messages == 0 {
+		return nil
+	}
+	o := d.to.inbox.outbox
+	o.courier.mu.Lock()
+	defer o.courier.mu.Unlock()
+	err := o.checkLocked(d.to.Address, d.history.Demand)
+	d.lack.Store(LackOf(err))
+	return err
+}
+
+func withMetadata(ctx context.Context, pairs []string) context.Context {
+	for i := 0; i+1 < len(pairs); i += 2 {
+		ctx = vat.WithMetadata(ctx, pairs[i], pairs[i+1])
+	}
+	return ctx
+}
+
+// A hookRecorder takes the metadata that hooks give to a message of an earlier release, which didn't run them in Send.
+type hookRecorder struct{ metadata []string }
+
+func (r *hookRecorder) Sync() error { return errInSend }
+
+func (r *hookRecorder) Record(call capability.RecordedCall) error {
+	r.metadata = call.Metadata
+	return call.Err
+}
+
+func parseMessage(body []byte) (m storeapi.Message, params capnp.Struct, err error) {
+	if err := ref.Unmarshal(body, &m); err != nil {
+		return m, params, err
+	}
+	msg, _, err := capnp.NewMessage(capnp.SingleSegment(m.Params))
+	if err != nil {
+		return m, params, err
+	}
+	root, err := msg.Root()
+	return m, root.Struct(), err
+}
+
+// ErrTail is the error of a message whose method makes a tail call.
+var ErrTail = errors.New("a message can't be passed on with a tail call: use saved.Send")
+
+// DeliveryOf returns the delivery that has made the call with ctx, or nil if the call is not a message.
+func (c *Courier) DeliveryOf(ctx context.Context, call capability.KeyedCall) (*Delivery, error) {
+	if call.Key() != capability.EmptyKey {
+		return nil, nil
+	}
+	token, isMessage := vat.Metadata(ctx)[capability.DeliveryHeader]
+	if !isMessage {
+		return nil, nil
+	}
+	if d, isCurrent := c.deliveries.LoadAndDelete(token); isCurrent {
+		return d.(*Delivery), nil
+	}
+	return nil, ErrTail // Or the delivery was canceled, and nobody sees the error.
+}
+
+// Run is called in the receiver's turn. Unless the message is a duplicate, it calls handle, which runs the method and starts
+// a write with Inbox.Record.
+func (d *Delivery) Run(ctx context.Context, handle func() error) error {
+	d.leaveMailbox()
+	in := d.to.inbox
+	isNew, err := in.claim(ctx, d)
+	if isNew {
+		defer in.release(d)
+		if err := d.to.door.begin(d); err != nil {
+			return err
+		}
+		defer d.to.door.end(d)
+		d.hasRun.Store(true)
+		err = handle()
+	}
+	if err == nil { // If a duplicate's first write is not on disk yet, the call waits for that like any other.
+		close(d.accepted)
+	}
+	return err
+}

@@ -1,0 +1,200 @@
+package messages
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+
+	"capnproto.org/go/capnp/v3"
+
+	"github.com/vatwork/vatwork/internal/api/storeapi"
+	"github.com/vatwork/vatwork/internal/capability"
+	"github.com/vatwork/vatwork/internal/capability/meter"
+	"github.com/vatwork/vatwork/saved/internal/activation"
+	"github.com/vatwork/vatwork/saved/internal/route"
+	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/ref"
+)
+
+// Bounds of messages. Package saved exports the first two.
+const (
+	MaxBytes    = 64 << 10
+	MaxPerWrite = 10_000
+
+	// These are half of what a call allows, which leaves room for the trace and the idempotency key.
+	maxMetadata      = 32      // metadata keys of a message from Send; beyond: the write fails
+	maxMetadataBytes = 4 << 10 // bytes in them and their values; beyond: the write fails
+)
+
+// ErrTooMany is the error of a write with more than MaxPerWrite messages.
+var ErrTooMany = fmt.Errorf("saved: too many messages in one write: at most %d are allowed, so split it into several", MaxPerWrite)
+
+// An Outgoing message is part of a write.
+type Outgoing struct {
+	To   route.Address
+	Body []byte // a storeapi.Message
+
+	method string
+	sent   int64
+}
+
+// Record runs the function of a Send in the method with ctx, and appends its calls to the messages of the same write.
+func (c *Courier) Record(ctx context.Context, sender string, earlier []Outgoing, calls func(context.Context) error) ([]Outgoing, error) {
+	r := &Recorder{courier: c, sender: sender, trace: meter.TraceOf(ctx), messages: earlier}
+	r.outerKey, _ = ctx.Value(capability.OutgoingKey{}).(string)
+	err := activation.Recording(ctx, func() error { return calls(withRecorder(ctx, r)) })
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	err, r.err = cmp.Or(r.err, err), errors.New("saved: Send: the function has returned, so its context records no more calls")
+	return r.messages, err
+}
+
+func withRecorder(ctx context.Context, r capability.Recorder) context.Context {
+	return vat.OneWay(context.WithValue(ctx, capability.GateKey{}, r))
+}
+
+// A Recorder turns calls into messages. It implements capability.Recorder.
+type Recorder struct {
+	courier *Courier
+	sender  string // its key
+	trace   meter.Trace
+
+	// outerKey is the idempotency key of the write's own context. It identifies the write, so messages that inherit it are
+	// duplicates of those of an earlier write, and not of each other.
+	outerKey string
+
+	mu       sync.Mutex // guards the fields below
+	messages []Outgoing
+	err      error                 // The first error fails the write, even if the program ignores it.
+	counts   map[route.Address]int // of the first messages, by receiver; see deriveKeyLocked
+	counted  int
+}
+
+var errInSend = errors.New("saved: Send: its function can only record calls: read entries before the write")
+
+func (r *Recorder) Sync() error { return errInSend }
+
+func (r *Recorder) Record(call capability.RecordedCall) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	m, err := r.encodeLocked(call)
+	switch {
+	case r.err != nil:
+	case err != nil:
+		r.err = fmt.Errorf("saved: Send: %s: %w", nameOf(call.Method), err)
+	case len(r.messages) == MaxPerWrite:
+		r.err = ErrTooMany
+	default:
+		r.messages = append(r.messages, m)
+	}
+	return r.err
+}
+
+func (r *Recorder) encodeLocked(call capability.RecordedCall) (Outgoing, error) {
+	to, isDurable := route.AddressOf(call.Target)
+	metadata, key := splitKey(call.Metadata)
+	if key != "" && key == r.outerKey {
+		key = r.deriveKeyLocked(to)
+	}
+	metadata, err := r.complete(metadata, key)
+	switch kind := r.courier.Kinds[to.Kind]; {
+	case call.Err != nil:
+		err = call.Err
+	case !isDurable:
+		err = errors.New("the receiver is not a durable object: get it from saved.At, with a valid kind and key, or make an ordinary call from a reminder")
+	case call.HasResults:
+		err = errors.New("the method has results: use one without, and let it reply with a Send of its own")
+	case call.HasReferences:
+		err = errors.New("references in the arguments can't be stored: pass an object's key, or the URI of a saved reference")
+	case len(call.Params) > MaxBytes:
+		err = fmt.Errorf("the arguments have %d bytes: at most %d are allowed, so split them into several messages", len(call.Params), MaxBytes)
+	case kind != nil && findMethod(kind, call.Method.InterfaceID, call.Method.MethodID) == nil:
+		err = fmt.Errorf("the kind %q has no such method: check the kind and the type given to saved.At", to.Kind)
+	}
+	if err != nil {
+		return Outgoing{}, err
+	}
+	m := Outgoing{To: to, method: nameOf(call.Method), sent: r.courier.Clock.Now().UnixNano()}
+	m.Body, err = ref.Marshal(&storeapi.Message{
+		Sender: r.sender, Kind: to.Kind, Key: to.Key, Sent: m.sent,
+		InterfaceID: call.Method.InterfaceID, Ordinal: call.Method.MethodID, Method: m.method,
+		Params: call.Params, Metadata: metadata, HasPassedHooks: true,
+	})
+	return m, err
+}
+
+// deriveKeyLocked returns the key of the write's next message to an object.
+func (r *Recorder) deriveKeyLocked(to route.Address) string {
+	if r.counts == nil {
+		r.counts = map[route.Address]int{}
+	}
+	for ; r.counted < len(r.messages); r.counted++ {
+		r.counts[r.messages[r.counted].To]++
+	}
+	if n := r.counts[to]; n > 0 {
+		return fmt.Sprint(r.outerKey, "#", n)
+	}
+	return r.outerKey
+}
+
+// complete adds an idempotency key, which may be "", and the sender's trace to a message's metadata.
+func (r *Recorder) complete(kept []string, key string) ([]string, error) {
+	size := 0
+	for _, text := range kept {
+		size += len(text)
+	}
+	if len(kept) > 2*maxMetadata || size > maxMetadataBytes {
+		return nil, fmt.Errorf("too much metadata: a message can have %d keys, and %d bytes in all", maxMetadata, maxMetadataBytes)
+	}
+	if len(key) > capability.MaxKeyBytes {
+		key = fmt.Sprintf("%x", sha256.Sum256([]byte(key)))
+	}
+	if key != "" {
+		kept = append(kept, capability.IdempotencyHeader, key)
+	}
+	switch {
+	case r.trace.HasIDs():
+		kept = append(kept, r.trace.Headers()...)
+	case r.trace.IsUntraced:
+		kept = append(kept, meter.UntracedHeader, "")
+	}
+	return kept, nil
+}
+
+// splitKey separates the idempotency key, or "", from the other metadata. It also drops the header of a delivery, which
+// a hook may have copied from the sender's own message.
+func splitKey(pairs []string) (others []string, key string) {
+	for i := 0; i+1 < len(pairs); i += 2 {
+		switch pairs[i] {
+		case capability.DeliveryHeader:
+		case capability.IdempotencyHeader:
+			key = pairs[i+1]
+		default:
+			others = append(others, pairs[i], pairs[i+1])
+		}
+	}
+	if key == capability.EmptyKey {
+		key = ""
+	}
+	return others, key
+}
+
+// nameOf returns a name such as "Account.credit".
+func nameOf(m capnp.Method) string {
+	name := m.String()
+	return name[strings.LastIndexByte(name, ':')+1:]
+}
+
+// findMethod returns one of the program's methods of a kind, or nil.
+func findMethod(k *activation.Kind, interfaceID uint64, ordinal uint16) *capnp.Method {
+	for i := range k.Methods {
+		if m := &k.Methods[i].Method; m.InterfaceID == interfaceID && m.MethodID == ordinal {
+			return m
+		}
+	}
+	return nil
+}
