@@ -113,6 +113,9 @@ check_long_messages() { LONG_TESTS=1 chaos ./saved TestMessagesUnderChaos 80; }
 
 check_long_campaign() { chaos ./tests/campaign TestSim 200; }
 
+# A small job's delay and errors while others are in trouble.
+check_long_bystander() { LONG_TESTS=1 chaos ./tests/campaign TestBystander 20; }
+
 # Runs the simulation $2 of package $1 with $3 of today's seeds.
 chaos() { in_halves "$1" "$2" -nodetest.seed "$(seeds_of_today)" -nodetest.runs $(($3 * scale)); }
 

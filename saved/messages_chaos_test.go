@@ -8,20 +8,27 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/internal/testutil/longtests"
 	"github.com/vatwork/vatwork/internal/testutil/walletapi"
 	"github.com/vatwork/vatwork/nodetest"
+	"github.com/vatwork/vatwork/saved/internal/messages"
+	"github.com/vatwork/vatwork/vat"
 )
 
 // TestMessagesUnderChaos makes random transfers among 100 accounts, a tenth of which refund them. 80 accounts are in a shared
 // store, and 20 in a node's file. In the end, each message has taken effect once and in order, and no money is missing.
+// Some nodes have hooks or interceptors, and in half of the runs only a few messages fit into memory.
 func TestMessagesUnderChaos(t *testing.T) {
 	longtests.QuickSeeds(t, 2)
 	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
 		p := newPost(t, sim, nil)
-		p.deploy("one", "shared")
-		p.deploy("two", "shared")
-		p.deploy("solo", "filed")
+		r := sim.Rand()
+		limitMemory(t, []int{messages.IndexBytes, 4 << 10}[r.IntN(2)])
+		for _, node := range [][2]string{{"one", "shared"}, {"two", "shared"}, {"solo", "filed"}} {
+			hooks, interceptors := []vat.CallHook{keyHook}[:r.IntN(2)], []vat.ClientInterceptor{tenantInterceptor}[:r.IntN(2)]
+			p.deploy(node[0], node[1], func(c *vatwork.Config) { c.CallHooks, c.ClientInterceptors = hooks, interceptors })
+		}
 		var accounts []string
 		for i := range 100 {
 			accounts = append(accounts, fmt.Sprint([]string{"shared/", "filed/"}[i/80], i))

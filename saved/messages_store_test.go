@@ -25,22 +25,29 @@ import (
 )
 
 // neighborOf returns another address of the same kind in the same shard.
-func neighborOf(address string) string {
+func neighborOf(address string) string { return nthNeighborOf(address, 0) }
+
+func nthNeighborOf(address string, n int) string {
 	kind, key, _ := strings.Cut(address, "/")
 	for i := 0; ; i++ {
-		if other := fmt.Sprint(key, i, "n"); storeapi.KeyID(kind, other)[0] == storeapi.KeyID(kind, key)[0] {
+		if other := fmt.Sprint(key, i, "n", n); storeapi.KeyID(kind, other)[0] == storeapi.KeyID(kind, key)[0] {
 			return kind + "/" + other
 		}
 	}
 }
 
-// wantStuck checks that a node lists one stuck message, with an error.
-func (p *post) wantStuck(node, want string) {
+func (p *post) host(node string) storeapi.Host {
 	p.Helper()
 	host, err := vatwork.Lookup[storeapi.Host](p.Context(), p.front, storeapi.HostName(string(p.sim.Node(node).Vat().ID())))
 	p.check(err)
-	defer host.Release()
-	if list, _, _, err := host.StuckMessages(p.Context(), "", "", 10, false); len(list) != 1 || !strings.Contains(list[0].LastError, want) {
+	p.Cleanup(host.Release)
+	return host
+}
+
+// wantStuck checks that a node lists one stuck message, with an error.
+func (p *post) wantStuck(node, want string) {
+	p.Helper()
+	if list, _, _, err := p.host(node).StuckMessages(p.Context(), "", "", 10, false); len(list) != 1 || !strings.Contains(list[0].LastError, want) {
 		p.Errorf("the stuck messages are %+v, %v, want one with the error %q", list, err, want)
 	}
 }

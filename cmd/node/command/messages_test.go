@@ -78,3 +78,47 @@ func TestStuckMessages(t *testing.T) {
 		t.Errorf("after the drop, the receiver has %+v, %v, want the next message's 5 cents", f, err)
 	}
 }
+
+// TestDropManyMessages counts, retries and drops the messages of one method, which hold up those of another.
+func TestDropManyMessages(t *testing.T) {
+	v := newVillage(t)
+	node, err := vatwork.Start(t.Context(), vatwork.Config{Name: "bank", Data: v.data("bank"), Logger: slog.New(slog.DiscardHandler)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer node.Close()
+	script := func(ctx context.Context, a *walletapi.Account, text string) error {
+		if text == "fail" {
+			return errors.New("a bug")
+		}
+		return saved.Write(ctx, saved.Send(func(ctx context.Context) (err error) {
+			for _, key := range []string{"b", "c", "b"} {
+				err = errors.Join(err, a.At("wallet/"+key).Run(ctx, "fail"), a.At("wallet/"+key).Refund(ctx, 5))
+			}
+			return err
+		}))
+	}
+	if _, err := saved.Serve(t.Context(), node, saved.ServeOptions{}, walletapi.Kind(node, "wallet", script)); err != nil {
+		t.Fatal(err)
+	}
+	if err := walletapi.At(node, "wallet/a").Run(t.Context(), "send"); err != nil {
+		t.Fatal(err)
+	}
+	if out, _ := v.try("bank", "saved", "messages"); !strings.HasPrefix(out, "undelivered messages: 6\n") || !strings.Contains(out, "Wallet.refund  3") {
+		t.Errorf("the summary is %q", out)
+	}
+	v.want(exitOK, "retrying messages: 2", "bank", "saved", "messages", "--to", "wallet/b", "--method", "run", "--retry")
+	v.want(exitUsage, "want a sender and an ID", "bank", "saved", "drop-message", "wallet/a")
+	v.want(exitUsage, "is empty", "bank", "saved", "drop-message", "wallet/", "--all")
+	v.want(exitOK, "undelivered messages: 0", "bank", "saved", "drop-message", "wallet/b", "--all")
+	v.want(exitOK, "undelivered messages: 3", "bank", "saved", "drop-message", "wallet", "--method", "Wallet.run", "--dry-run")
+	v.want(exitOK, "dropped messages: 3", "bank", "saved", "drop-message", "wallet", "--method", "Wallet.run")
+	for began := time.Now(); ; time.Sleep(10 * time.Millisecond) {
+		f, err := walletapi.At(node, "wallet/b").Read(t.Context())
+		if f.Cents == 10 {
+			break
+		} else if time.Since(began) > time.Minute {
+			t.Fatalf("after the drop, the receiver has %+v, %v, want 10 cents", f, err)
+		}
+	}
+}

@@ -30,8 +30,13 @@ type Script func(ctx context.Context, a *Account, text string) error
 // Kind returns a kind of accounts. script may be nil if nobody calls Run.
 func Kind(node vatwork.Finder, name string, script Script) saved.AnyKind {
 	return saved.KindOf(name, WalletMethods, func(ctx context.Context, f Funds) (WalletServer, error) {
-		return &Account{f, node, name + "/" + saved.Key(ctx), script}, nil
+		return Open(node, name+"/"+saved.Key(ctx), f, script), nil
 	})
+}
+
+// Open returns the account with an address.
+func Open(node vatwork.Finder, address string, f Funds, script Script) *Account {
+	return &Account{f, node, address, script}
 }
 
 // At returns another wallet.

@@ -1,0 +1,190 @@
+package saved_test
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"capnproto.org/go/capnp/v3"
+
+	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/internal/api/storeapi"
+	"github.com/vatwork/vatwork/internal/testutil/walletapi"
+	"github.com/vatwork/vatwork/nodetest"
+	. "github.com/vatwork/vatwork/saved"
+	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/ref"
+)
+
+// keyHook gives each call on a wallet a new idempotency key.
+func keyHook(ctx context.Context, call vat.ClientCall) (context.Context, func(error)) {
+	if strings.HasSuffix(call.Method.InterfaceName, "Wallet") {
+		ctx = vat.WithIdempotencyKey(ctx, rand.Text())
+	}
+	return ctx, nil
+}
+
+// tenantInterceptor passes on a context that has only its own metadata.
+func tenantInterceptor(_ context.Context, _ vat.ClientCall, next vat.Sender) (*capnp.Answer, capnp.ReleaseFunc) {
+	return next(vat.WithMetadata(context.Background(), "tenant", "7"))
+}
+
+// TestHooksSeeMessageOnce has a message fail twice on a node with a hook, an interceptor or both. They see it only when it is
+// recorded, and the receiver gets their metadata.
+func TestHooksSeeMessageOnce(t *testing.T) {
+	for _, has := range []string{"hook", "interceptor", "hook and interceptor"} {
+		t.Run(has, func(t *testing.T) {
+			nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
+				var seen, ended, runs atomic.Int64
+				p := newPost(t, sim, scripts{"flaky": func(ctx context.Context, w *wallet) error {
+					if runs.Add(1) < 3 || vat.Metadata(ctx)["tenant"] != "7" {
+						return errors.New("not yet")
+					}
+					return addCent(ctx, w)
+				}})
+				p.deploy("one", "shared", func(c *vatwork.Config) {
+					if strings.Contains(has, "hook") {
+						c.CallHooks = append(c.CallHooks, keyHook, func(ctx context.Context, _ vat.ClientCall) (context.Context, func(error)) {
+							seen.Add(1)
+							return vat.WithMetadata(ctx, "tenant", "7"), func(error) { ended.Add(1) }
+						})
+					}
+					if strings.Contains(has, "interceptor") {
+						c.ClientInterceptors = append(c.ClientInterceptors, func(ctx context.Context, call vat.ClientCall, next vat.Sender) (*capnp.Answer, capnp.ReleaseFunc) {
+							seen.Add(1)
+							defer ended.Add(1)
+							return tenantInterceptor(ctx, call, next)
+						})
+					}
+				})
+				p.check(p.tell("shared/a", "shared/b", "flaky", 1))
+				p.awaitDelivery(time.Minute)
+				p.wantCents("shared/b", 1)
+				if want := int64(1 + strings.Count(has, "and")); seen.Load() != want || ended.Load() != want || runs.Load() != 3 {
+					t.Errorf("the message was seen %d times and ended %d times, want %d; it ran %d times", seen.Load(), ended.Load(), want, runs.Load())
+				}
+			})
+		})
+	}
+}
+
+// TestInterceptorRefusesMessage has an interceptor make a call of its own, and refuse a message. That fails the write, even
+// though the program ignores the error.
+func TestInterceptorRefusesMessage(t *testing.T) {
+	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
+		p := newPost(t, sim, scripts{})
+		p.deploy("one", "shared", func(c *vatwork.Config) {
+			c.ClientInterceptors = append(c.ClientInterceptors, func(ctx context.Context, call vat.ClientCall, next vat.Sender) (*capnp.Answer, capnp.ReleaseFunc) {
+				if call.Method.MethodName != "refund" {
+					return next(ctx)
+				}
+				_, err := walletapi.At(sim.Node("one"), "shared/policy").Read(ctx)
+				return capnp.ErrorAnswer(call.Method, errors.Join(err, errors.New("the policy says no"))), nil
+			})
+		})
+		err := p.in("shared/a", func(ctx context.Context, w *wallet) error {
+			return Write(ctx, Recipe(walletapi.Funds{Cents: -1}), Send(func(ctx context.Context) error {
+				_ = w.At("shared/b").Refund(ctx, 1)
+				return nil
+			}))
+		})
+		if err == nil || !strings.HasSuffix(err.Error(), "Wallet.refund: the policy says no") {
+			t.Errorf("the write returns %v", err)
+		}
+		p.awaitDelivery(0)
+		p.wantCents("shared/a", 0)
+		p.wantCents("shared/b", 0)
+	})
+}
+
+// TestHooksForEarlierRelease delivers a message whose sender hasn't run hooks. Those of the receiver's node add their metadata,
+// and their key doesn't make it run twice.
+func TestHooksForEarlierRelease(t *testing.T) {
+	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
+		p := newPost(t, sim, scripts{"": func(ctx context.Context, w *wallet) error {
+			if vat.Metadata(ctx)["tenant"] != "7" {
+				return errors.New("no tenant")
+			}
+			return addCent(ctx, w)
+		}})
+		p.deploy("one", "shared", func(c *vatwork.Config) {
+			c.CallHooks = []vat.CallHook{keyHook, func(ctx context.Context, _ vat.ClientCall) (context.Context, func(error)) {
+				return vat.WithMetadata(ctx, "tenant", "7"), nil
+			}}
+		})
+		run := walletapi.WalletMethods(nil, nil)[4].Method
+		body, err := ref.Marshal(&storeapi.Message{Sender: "a", Kind: "shared", Key: "b", InterfaceID: run.InterfaceID, Ordinal: run.MethodID, Params: make([]byte, 8)})
+		p.check(err)
+		for range 2 {
+			result, err := p.host("one").Deliver(p.Context(), "shared", "b", "old", 0, []storeapi.Envelope{{Number: 1, Message: body}})
+			if result.Count != 1 {
+				t.Errorf("Deliver() = %+v, %v", result, err)
+			}
+		}
+		p.wantCents("shared/b", 1)
+	})
+}
+
+// TestMessagesWithKeys sends messages with idempotency keys, some of which repeat.
+func TestMessagesWithKeys(t *testing.T) {
+	atPost(t, func(p *post) {
+		var runs atomic.Int64
+		p.scripts["flaky"] = func(ctx context.Context, w *wallet) error {
+			if runs.Add(1) < 3 {
+				return errors.New("not yet")
+			}
+			return addCent(ctx, w)
+		}
+		p.scripts["add"] = addCent
+		send := func(from, key, script string, want int64) {
+			t.Helper()
+			p.check(p.in(from, func(ctx context.Context, w *wallet) error {
+				return Write(ctx, Send(func(ctx context.Context) error { return w.At("shared/b").Run(vat.WithIdempotencyKey(ctx, key), script) }))
+			}))
+			p.awaitDelivery(time.Minute)
+			p.wantCents("shared/b", want)
+		}
+		if p.at("shared/b").Run(vat.WithIdempotencyKey(p.Context(), "k"), "flaky") == nil {
+			t.Error("the first call has succeeded")
+		}
+		send("shared/a", "k", "flaky", 1) // Neither the call's error nor its own counts.
+		send("shared/c", "k", "add", 1)
+		p.sim.Restart("one")
+		send("shared/a", "k", "flaky", 1)
+		long := strings.Repeat("k", 10_000)
+		send("shared/a", long, "add", 2)
+		send("shared/a", long, "add", 2)
+		send("shared/a", "", "add", 3)
+		send("shared/a", "", "add", 4)
+		for range 2 { // The key of a whole write
+			p.check(p.in("shared/a", func(ctx context.Context, w *wallet) error {
+				return Write(vat.WithIdempotencyKey(ctx, "write"), sendScript(w.At("shared/b"), "add", 2), sendScript(w.At("shared/b"), "add", 1))
+			}))
+		}
+		p.awaitDelivery(time.Minute)
+		p.wantCents("shared/b", 7)
+	})
+}
+
+// TestSendToNobody checks that a Send without calls is an empty change, which doesn't create its object.
+func TestSendToNobody(t *testing.T) {
+	atPost(t, func(p *post) {
+		p.scripts["nobody"] = func(ctx context.Context, w *wallet) error {
+			w.Cents++
+			return Write(ctx, Recipe(w.Funds), sendScript(w.At("shared/x"), "", 0))
+		}
+		p.check(p.tell("shared/a", "shared/b", "nobody", 2))
+		p.check(p.tell("shared/a", "shared/b", "", 0))
+		p.awaitDelivery(0)
+		p.wantCents("shared/b", 2)
+		for key, err := range Keys(p.Context(), p.front, "shared") {
+			if key != "b" {
+				t.Errorf("the object %q exists: %v", key, err)
+			}
+		}
+	})
+}
