@@ -1,6 +1,9 @@
 package engine
 
 import (
+	"context"
+	"errors"
+	"os"
 	"time"
 
 	"github.com/vatwork/vatwork/internal/capability/meter"
@@ -39,6 +42,22 @@ func (m *Incoming) runOrShed(b mailbox.Budget, now time.Duration) error {
 		return meter.ErrShed
 	}
 	err := m.at().run(m, m)
-	box.NoteRun(b, began, m.ending != tailCalled && m.Err() != nil)
+	j := m.job.Load()
+	box.NoteRun(mailbox.Run{Budget: b, Began: began, Outcome: m.outcomeOf(err), IsDetached: m.wentOn.Load() && (j == nil || !j.hasSlot()), Workers: j.workers()})
 	return err
+}
+
+// outcomeOf classifies the end of the method of m, which has returned err.
+func (m *Incoming) outcomeOf(err error) mailbox.Outcome {
+	switch {
+	case m.ending == tailCalled:
+		return mailbox.Succeeded
+	case m.Err() != nil:
+		return mailbox.Canceled
+	case err == nil:
+		return mailbox.Succeeded
+	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, os.ErrDeadlineExceeded):
+		return mailbox.TimedOut
+	}
+	return mailbox.Failed
 }

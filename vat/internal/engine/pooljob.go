@@ -42,6 +42,14 @@ func (j *poolJob) turn() (*binding, *mailbox.Entry) { return j.worker, &j.entry 
 
 func (j *poolJob) hasSlot() bool { return j.slot.Load() != nil }
 
+// workers returns the size of the pool, or 1 if j is nil.
+func (j *poolJob) workers() int {
+	if j == nil {
+		return 1
+	}
+	return cap(j.pool.free)
+}
+
 // end ends the job of a method that has returned.
 func (j *poolJob) end() {
 	j.worker.box.Done(&j.entry)
