@@ -10,10 +10,13 @@ import (
 // A vat that listens nowhere isn't a cluster member, so gossip doesn't tell it when a peer hangs. Nor does TCP, because the
 // peer's kernel still answers. So its peers send it heartbeats. Unlike answers to pings, they don't wait behind the vat's
 // own upload on a slow link.
+//
+// An outage of 10 seconds can cause 14 of silence: it may begin just before a heartbeat, and TCP resends only every maxResend.
+// With one more tick, a hung peer is noticed within 15 seconds.
 const (
-	heartbeatInterval = 3 * time.Second
-	minSilence        = 7 * time.Second // time that a client waits for any byte from a node, or half of KeepAlive if that is more; beyond: the connection closes
-	silenceTick       = time.Second
+	heartbeatInterval = 2 * time.Second
+	minSilence        = 14500 * time.Millisecond // time that a client waits for any byte from a node, or half of KeepAlive if that is more; beyond: the connection closes
+	silenceTick       = 500 * time.Millisecond
 )
 
 // heartbeatFrame has one segment with a null root pointer.

@@ -30,7 +30,7 @@ type Limits struct {
 	// values are clamped.
 	//
 	// A vat that listens nowhere, such as a client, also gets heartbeats from its peers. It disconnects one that is silent
-	// for half of KeepAlive, but at least 7 seconds. A negative value on either side disables that, too.
+	// for half of KeepAlive, but at least about 15 seconds. A negative value on either side disables that, too.
 	KeepAlive time.Duration // idle time before each keepalive probe; beyond: the connection breaks after three unanswered probes. 15s
 }
 

@@ -1,6 +1,10 @@
 package node
 
 import (
+	"fmt"
+	"maps"
+	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -72,13 +76,35 @@ func TestClientLeavesASilentMember(t *testing.T) {
 
 		sim.Partition("active")
 		began := time.Now()
-		time.Sleep(9 * time.Second)
+		time.Sleep(15*time.Second + time.Millisecond)
 		if subscription.Load() == nil {
 			t.Error("the subscription is still open")
 		}
 		wantGreeting(t, ledger, "standby")
 		if took := time.Since(began); took > 20*time.Second {
 			t.Errorf("the failover took %v", took)
+		}
+	})
+}
+
+// Wherever an outage of ten seconds falls between two heartbeats, a client keeps its connection.
+func TestClientsOutlastOutage(t *testing.T) {
+	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
+		check(t, vatwork.Publish(t.Context(), sim.Start("server"), "prices", offer(new(vat.Topic[uint32]))))
+		subscriptions := map[string]*atomic.Pointer[error]{}
+		for i := range 8 {
+			name := fmt.Sprint("client", i)
+			subscriptions[name] = subscribe(t, vatwork.Find[ticker.Ticker](sim.Dial(name), "prices"))
+			time.Sleep(370 * time.Millisecond)
+		}
+		sim.Partition(slices.Collect(maps.Keys(subscriptions))...)
+		time.Sleep(10 * time.Second)
+		sim.Heal()
+		time.Sleep(time.Minute)
+		for name, ended := range subscriptions {
+			if err := ended.Load(); err != nil {
+				t.Errorf("the subscription of %s has ended: %v", name, *err)
+			}
 		}
 	})
 }
