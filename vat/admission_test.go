@@ -113,6 +113,24 @@ func TestMovedRelaysDontOverrunPeer(t *testing.T) {
 	}, "one", "two")
 }
 
+// Idle references move from one peer to another, whose link other references fill at the same time.
+func TestRelaysMovedBetweenPeersDontOverrunPeer(t *testing.T) {
+	withSmallLinks(t, func(h *hall) {
+		v := h.at("one").Vat
+		var all []files.Sink
+		for range 100 {
+			x, relay := h.relayAt("one")
+			relay.Connect(vat.ToClient(v, h.sinkAt("three", "one", slowWrite)))
+			h.postChunks(1, x)
+			relay.Hold().Release()
+			relay.Connect(vat.ToClient(v, h.sinkAt("two", "one", slowWrite)))
+			all = append(all, x, h.sinkAt("two", "one", slowWrite))
+		}
+		time.Sleep(time.Minute)
+		h.postChunks(2, all...)
+	}, "one", "two", "three")
+}
+
 // Several vats send through another one, which first holds their messages, and then forwards them over one link.
 func TestSendersDontOverrunForwarder(t *testing.T) {
 	withSmallLinks(t, func(h *hall) {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/fault"
+	"github.com/vatwork/vatwork/vat/internal/flow"
 	"github.com/vatwork/vatwork/vat/internal/gocapnp"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
@@ -41,6 +42,7 @@ type Relay struct {
 	object     *session.Object
 	to         graph.Destination // held; nil if there is no object, and no call waits
 	next       *gocapnp.Promise  // the promise that to refers to while calls wait for Connect; otherwise nil
+	group      *flow.Group       // see SetGroup; usually nil
 	bypass     graph.Destination // held; see stop.Relay; usually nil
 	promises   int               // that calls may still wait on
 	isReleased bool              // nothing refers to the relay any more

@@ -62,7 +62,7 @@ func (h *relayHost) Deliver(c *session.Call) turns.Task {
 	case x.err != nil:
 		c.Refuse(fault.ExceptionOf(x.err))
 	case x.cfg.Distribute != nil:
-		x.forward(c, x.vat.local.Target(x.cfg.Distribute()), x.membrane)
+		x.forward(c, x.vat.local.Target(x.distribute(c)), x.membrane)
 	default:
 		to := x.bypassFor(c)
 		if to == nil {
@@ -72,6 +72,19 @@ func (h *relayHost) Deliver(c *session.Call) turns.Task {
 	}
 	return nil
 }
+
+// distribute returns the object for c. The relay borrows it.
+func (x *Relay) distribute(c *session.Call) capnp.Client {
+	slot := c.Slot
+	c.Slot = 0 // The object may be another group.
+	if x.group == nil || slot == 0 {
+		return x.cfg.Distribute()
+	}
+	return x.group.At(slot)
+}
+
+// SetGroup makes a relay with RelayConfig.Distribute send each message to a member that has room. It is called in a turn.
+func (h *relayHost) SetGroup(g *flow.Group) { h.group = g }
 
 // takesBatch reports whether x can forward a peer's batch as a whole. Only a durable object's relay knows that its next object
 // takes batches, too.
@@ -102,6 +115,7 @@ func (x *Relay) openSwitch() {
 
 // closeSwitch is called in a turn, before x.to changes.
 func (x *Relay) closeSwitch() {
+	x.vat.local.NoteRelayChange()
 	x.object.Pass = nil
 	x.current.Swap(nil).Close()
 }
@@ -172,7 +186,7 @@ func (x *Relay) forward(c *session.Call, d graph.Destination, m *session.Membran
 	}
 	next := &session.Call{
 		Method: c.Method, Content: c.Content, Size: c.Size, Caps: c.Caps, Caller: c.Caller, From: c.From,
-		Relays: c.Relays + 1, Route: c.Route,
+		Relays: c.Relays + 1, Slot: c.Slot, Route: c.Route,
 	}
 	next.Owner, c.Owner = c.Owner, nil // a Bound, or the memory for a method
 	engine.Bind(next, x.cfg.Context)
@@ -216,7 +230,9 @@ func (x *Relay) newMembrane() *session.Membrane {
 func (h *relayHost) Forwards(isSending bool) flow.Forwarding {
 	f := flow.Forwarding{Name: h.cfg.Name, IsPlain: h.membrane == nil && h.cfg.Answer == nil, Distributes: h.cfg.Distribute != nil}
 	switch {
-	case f.Distributes || h.err != nil:
+	case h.err != nil:
+	case f.Distributes:
+		f.Group = h.group
 	case isSending && !h.isReleased:
 		f.To = (*Relay)(h).destination()
 	case h.to != nil && !session.IsLost(h.to):

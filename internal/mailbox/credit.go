@@ -93,6 +93,17 @@ func (c *Credit) Grant(s Sender, count int) {
 	c.admitLocked()
 }
 
+// CancelGrants takes back what Grant has allowed and is still unused. A sender in a cycle has to ask again.
+func (c *Credit) CancelGrants() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.grants != nil {
+		for s := range c.grants.counts {
+			c.grants.counts[s] = 1
+		}
+	}
+}
+
 func (c *Credit) grantLocked(s Sender) int {
 	if c.grants == nil || s == nil {
 		return 0

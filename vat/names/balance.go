@@ -8,6 +8,8 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/internal/flow"
+	"github.com/vatwork/vatwork/vat/internal/session"
 	"github.com/vatwork/vatwork/vat/ref"
 )
 
@@ -17,7 +19,7 @@ const balancedOver = 12
 
 // FindBalanced is like [Find], but spreads calls round-robin over a group's active members. Each vat uses up to 12
 // members, and different vats use different ones. Calls are unordered. An object returned by a call stays on the member
-// that returned it.
+// that returned it. One-way messages skip members that have used up their share of the mailbox limit.
 func FindBalanced[C ref.Kind](v *vat.Vat, directory func() Directory, name string) C {
 	if CheckName(name) != nil {
 		return Find[C](v, directory, name) // whose calls fail
@@ -30,6 +32,8 @@ func FindBalanced[C ref.Kind](v *vat.Vat, directory func() Directory, name strin
 		f.turn, f.balancer = uint16(i), b
 		b.finders[i], b.clients[i] = f, c
 	}
+	b.group.At = func(slot uint8) capnp.Client { return b.clients[slot-1] }
+	withObject(c, func(o *session.Object) { o.Host.(interface{ SetGroup(*flow.Group) }).SetGroup(&b.group) })
 	b.connection.attach(c)
 	for _, f := range b.finders {
 		go f.run()
@@ -46,6 +50,7 @@ type balancer struct {
 	finders    [balancedOver]*finder
 	clients    [balancedOver]capnp.Client // of finders; owned
 	last       atomic.Uint32              // counts calls
+	group      flow.Group                 // chooses the members for this vat's one-way messages and stream items
 
 	updating sync.Mutex // held by update, so that an older state never replaces a newer one
 }
@@ -68,7 +73,12 @@ func (b *balancer) update() {
 	b.updating.Lock()
 	defer b.updating.Unlock()
 	var all Connection
-	for _, f := range b.finders {
+	var members []flow.Member
+	for i, f := range b.finders {
+		id := f.member.Load()
+		if id != nil && !slices.ContainsFunc(members, func(m flow.Member) bool { return m.ID == *id }) {
+			members = append(members, flow.Member{ID: *id, Slot: uint8(i + 1)})
+		}
 		now, _ := f.connection.get()
 		all.Nodes = append(all.Nodes, now.Nodes...)
 		all.Err = now.Err
@@ -77,6 +87,7 @@ func (b *balancer) update() {
 	if all.Nodes = slices.Compact(all.Nodes); len(all.Nodes) > 0 {
 		all.Err = nil
 	}
+	b.group.SetMembers(members)
 	b.relay.Explain(all.Err)
 	b.connection.set(all)
 }

@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"slices"
 	"sync/atomic"
@@ -101,7 +102,8 @@ type finder struct {
 	called    chan struct{} // signaled when the first one begins to
 
 	connection *connection
-	balancer   *balancer // that the finder is part of, or nil
+	balancer   *balancer              // that the finder is part of, or nil
+	member     atomic.Pointer[string] // identifies the connected object for the balancer; nil without one
 
 	// These belong to run.
 	tried          []Record   // live records whose hosts were not found, or were lost at once; one for each holder
@@ -115,6 +117,9 @@ func (f *finder) set(now Connection) {
 	why := now.Err
 	if why != nil && !f.isAbsent {
 		why = stop.Underway{Err: why}
+	}
+	if why != nil {
+		f.member.Store(nil)
 	}
 	f.relay.Explain(why)
 	f.connection.set(now)
@@ -239,6 +244,7 @@ func (f *finder) lookup(ctx context.Context) (*offer, error) {
 // calls, and returns the reason. It takes ownership of host.
 func (f *finder) use(ctx context.Context, host *offer) (why error) {
 	for host != nil {
+		f.member.Store(new(fmt.Sprint(host.Holder, " ", host.Stamp, " ", host.Version)))
 		f.set(Connection{Nodes: []string{host.HolderName}}) // before the host gets a call
 		f.isAwaited.Store(false)
 		f.relay.Connect(host.cap.AddRef())

@@ -16,13 +16,7 @@ import (
 func tagCalls(relay capnp.Client) (unsubscribe func(former capnp.Client)) {
 	local := gocapnp.AdapterOf(relay)
 	route := 1 + rand.Uint32N(math.MaxUint32) // Random, because a proxy sends the calls of many vats on one session.
-	local.Loop.Run(func() {
-		to := local.Target(relay)
-		defer to.Release()
-		if object, isOpen := to.(*session.Object); isOpen {
-			object.Route = route
-		}
-	})
+	withObject(relay, func(o *session.Object) { o.Route = route })
 	return func(former capnp.Client) {
 		local.Loop.Run(func() {
 			to := local.Target(former)
@@ -30,4 +24,16 @@ func tagCalls(relay capnp.Client) (unsubscribe func(former capnp.Client)) {
 			local.Core.Unsubscribe(to, route)
 		})
 	}
+}
+
+// withObject calls f with the object of a new relay, in a turn, unless the vat has closed.
+func withObject(relay capnp.Client, f func(*session.Object)) {
+	local := gocapnp.AdapterOf(relay)
+	local.Loop.Run(func() {
+		to := local.Target(relay)
+		defer to.Release()
+		if object, isOpen := to.(*session.Object); isOpen {
+			f(object)
+		}
+	})
 }

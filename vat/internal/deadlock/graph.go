@@ -8,6 +8,9 @@ type Method interface {
 	Name() string
 	// Waits returns the method's outgoing edges. If one is blocking, it comes first. Waits may block briefly.
 	Waits() []Wait
+	// Skipped returns an edge to each full receiver that the method passes over, because others in its group have room. Such a
+	// receiver may be waiting for room at the method's object, and would get none until the method ends.
+	Skipped() []Wait
 }
 
 // A Wait is an edge from a method to a call.

@@ -168,6 +168,9 @@ func (c *cycle) namedSteps() []string {
 // cycle of blocking waits is never hidden by another one.
 func (d *Detector) followMethod(p probe, m Method) *cycle {
 	waits := m.Waits()
+	if p.isForRoom() {
+		waits = append(waits, m.Skipped()...)
+	}
 	p.depth++
 	if len(waits) == 0 || p.depth > maxRing || p.depth > maxCycle && !p.isForRoom() || !d.visit(p, m) {
 		return nil

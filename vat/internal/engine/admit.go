@@ -51,6 +51,9 @@ func (o *outbox) admitTo(ctx context.Context, c *Call, l *flow.Lane) (isJoined b
 		return true, nil
 	}
 	p := &parcel{call: c}
+	if l.IsOfGroup() {
+		p.sender, _ = waiterOf(ctx)
+	}
 	p.charge = flow.Charge{Owner: p, Paid: l, Amount: n}
 	if err := p.takeFromTrunk(ctx); err != nil {
 		p.charge.End()
@@ -65,7 +68,7 @@ func (o *outbox) admitTo(ctx context.Context, c *Call, l *flow.Lane) (isJoined b
 	return false, nil
 }
 
-// takeFromTrunk keeps p within the limits of the peer, unless its receiver is known to be in this vat.
+// takeFromTrunk keeps p within the limits of the peer. A message for a receiver in this vat doesn't wait for that.
 func (p *parcel) takeFromTrunk(ctx context.Context) error {
 	c, l := p.call, p.charge.Paid
 	trunk, cost := l.Trunk(), c.cost()
@@ -78,10 +81,23 @@ func (p *parcel) takeFromTrunk(ctx context.Context) error {
 		}
 	}
 	p.charge.Trunk, p.charge.Cost = trunk, cost
-	if c.e.lanes.IsTight() && c.to.hasLeft(c.e, l, trunk) { // The outbox has the route of the previous message.
+	if trunk == nil && c.to.mayLeave(l) { // Until its turn shows where it goes, IsTight has to count it.
+		p.charge.CountAsUnrouted()
+	}
+	if c.e.lanes.IsTight() && !p.isOnRoute(trunk) {
 		return errRerouted
 	}
 	return nil
+}
+
+// isOnRoute reports whether p has the credit for the route that it is going to take. The outbox has that of the previous
+// message. It avoids a turn where it can, because any turn closes the open batches of all references.
+func (p *parcel) isOnRoute(trunk *flow.Trunk) bool {
+	c, l := p.call, p.charge.Paid
+	if o := c.to.outbox.Load(); o.isCurrent(c.e) && o.lane.Load() == l && l.Trunk() == trunk {
+		return true
+	}
+	return !c.to.hasLeft(c.e, l, trunk)
 }
 
 // mayLeave reports whether the next message on r may use another lane than l.

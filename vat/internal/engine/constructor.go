@@ -38,3 +38,5 @@ type constructorWait struct {
 func (c *constructorWait) Name() string { return c.name }
 
 func (c *constructorWait) Waits() []deadlock.Wait { return []deadlock.Wait{c.wait} }
+
+func (*constructorWait) Skipped() []deadlock.Wait { return nil }

@@ -170,6 +170,36 @@ func (w *roomWait) Locate() (deadlock.Place, []deadlock.Edge) {
 	return w.trace().forProbe(), []deadlock.Edge{{IsBlocking: true}}
 }
 
+// Skipped implements deadlock.Method.
+func (p *probedMethod) Skipped() (all []deadlock.Wait) {
+	m := (*Incoming)(p)
+	if e := m.binding.e; e.lanes.HasGroups() {
+		e.Loop.Run(func() {
+			for _, x := range e.lanes.AtFullMembers(func(owner any) bool { return owner.(*parcel).sender == m }) {
+				all = append(all, skipped{e, x.(*parcel)})
+			}
+		})
+	}
+	return all
+}
+
+// skipped implements deadlock.Wait for a method's latest message to a full member of a group.
+type skipped struct {
+	e       *Engine
+	message *parcel
+}
+
+func (s skipped) Detector() *deadlock.Detector { return &s.e.detector.Detector }
+func (s skipped) Room() deadlock.Room          { return nil }
+func (s skipped) MarkCycle()                   {}
+
+func (s skipped) Locate() (deadlock.Place, []deadlock.Edge) {
+	if s.message.charge.IsOver() {
+		return deadlock.Place{}, nil
+	}
+	return s.message.trace().forProbe(), []deadlock.Edge{{IsBlocking: false}}
+}
+
 const maxBlockers = 16 // concurrent methods of an object that a sender's search for a cycle follows; beyond: later ones are ignored
 
 // probedObject implements deadlock.Object.

@@ -62,14 +62,15 @@ type Engine struct {
 	// HasAroundSend is true if local code must make its calls through Clients, because interceptors surround them.
 	HasAroundSend bool
 
-	observer atomic.Pointer[func(Observed)]
-	lastCall atomic.Uint32 // see Active.ID
-	isAlone  bool          // see NewAlone
-	detector detector
-	busyLog  syncutil.LogLimit
-	drain    drain
-	lanes    flow.Lanes
-	outgoing mailbox.Mailbox // has a parcel for each one-way message and stream item that went through the loop, until it has run
+	observer     atomic.Pointer[func(Observed)]
+	lastCall     atomic.Uint32 // see Active.ID
+	isAlone      bool          // see NewAlone
+	detector     detector
+	busyLog      syncutil.LogLimit
+	drain        drain
+	lanes        flow.Lanes
+	relayChanges atomic.Uint64   // see outbox.isCurrent
+	outgoing     mailbox.Mailbox // has a parcel for each one-way message and stream item that went through the loop, until it has run
 }
 
 // New returns an engine. The caller must Close it.

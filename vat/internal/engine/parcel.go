@@ -23,9 +23,10 @@ import (
 // for its turn, later small ones of its reference can join it, and it becomes a batch. So batches grow with the load, and
 // no message waits for a later one.
 type parcel struct {
-	entry mailbox.Entry   // in Engine.outgoing
-	call  *Call           // of the first message
-	done  <-chan struct{} // of the context that all items of a stream's batch have
+	entry  mailbox.Entry   // in Engine.outgoing
+	call   *Call           // of the first message
+	done   <-chan struct{} // of the context that all items of a stream's batch have
+	sender *Incoming       // set only for a message to a group, if a method has sent it
 
 	sentAs atomic.Pointer[Call] // the call that interceptors have made of it, or nil
 
@@ -46,6 +47,8 @@ type outbox struct {
 	lane    atomic.Pointer[flow.Lane]
 	isPlain atomic.Bool // see flow.Route
 	isFixed atomic.Bool // No relay or promise is on the way, so the receiver stays the same.
+	// validFor is Engine.relayChanges plus one if only a relay can change the route, and otherwise 0.
+	validFor atomic.Uint64
 
 	mu   sync.Mutex // guards what follows
 	open *parcel    // takes more messages, because it is the reference's latest event; may be nil
@@ -88,19 +91,32 @@ func (o *outbox) refresh(e *Engine, r *Ref, isWaiting bool) *flow.Lane {
 	}
 	route := flow.RouteOf(r.destination())
 	l := e.lanes.Find(route)
-	o.follow(r, l, route)
+	o.follow(e, r, l, route)
 	return l
 }
 
 // follow records the route of r, in a turn.
-func (o *outbox) follow(r *Ref, l *flow.Lane, route flow.Route) {
+func (o *outbox) follow(e *Engine, r *Ref, l *flow.Lane, route flow.Route) {
 	isFixed := route.IsFinal() && route.Receiver == graph.End(r.destination())
 	if o.lane.Load() != l || o.isPlain.Load() != route.IsPlain || o.isFixed.Load() != isFixed { // Loads are cheaper than stores.
 		o.isFixed.Store(isFixed)
 		o.isPlain.Store(route.IsPlain)
 		o.lane.Store(l)
 	}
+	validFor := uint64(0)
+	if route.IsFinal() {
+		validFor = e.relayChanges.Load() + 1
+	}
+	if o.validFor.Load() != validFor {
+		o.validFor.Store(validFor)
+	}
 }
+
+// isCurrent reports whether the route is known to be what follow has recorded.
+func (o *outbox) isCurrent(e *Engine) bool { return o.validFor.Load() == e.relayChanges.Load()+1 }
+
+// NoteRelayChange is called in a turn that may change where a relay leads.
+func (e *Engine) NoteRelayChange() { e.relayChanges.Add(1) }
 
 // seal closes the open parcel of r, because a message that joined it would overtake a call that was just queued. It must
 // be called after the call is in the loop's queue: until then, another goroutine can open a parcel ahead of the call.
@@ -258,7 +274,7 @@ func (p *parcel) sendApart(to graph.Destination) {
 func (p *parcel) enterLane(cost int) {
 	r := p.call.to
 	l, route := p.charge.Enter(r.destination(), cost)
-	r.outbox.Load().follow(r, l, route)
+	r.outbox.Load().follow(p.call.e, r, l, route)
 }
 
 // sent returns the call that carries p through the loop.

@@ -32,17 +32,21 @@ func (c SentCall) Handle() { c.putOn(c.to.destination()) }
 
 // putOn sends c to a destination: that of its reference, or the one beyond a relay.
 func (c SentCall) putOn(to graph.Destination) {
-	cost := 0
+	cost, mustEnter := 0, c.parcel != nil
 	if p := c.carriedParcel(); p != nil {
 		cost = c.cost()
 		if p != c.parcel { // Interceptors may have added metadata.
 			p.charge.SetCost(cost)
+		} else if p.charge.Paid.IsOfGroup() { // That chooses the member.
+			p.enterLane(cost)
+			mustEnter = false
 		}
+		c.local.Slot = p.charge.Slot
 	}
 	c.local.Caps = c.caps()
 	defer c.to.endDetour()
 	to.Put(&c.local.Call)
-	if c.parcel != nil {
+	if mustEnter {
 		c.parcel.enterLane(cost)
 	}
 	c.to.updateHost()

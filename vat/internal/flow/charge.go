@@ -17,6 +17,8 @@ type Charge struct {
 	Trunk *Trunk // whose credit the sender has taken, or nil
 	Cost  int    // bytes of that credit
 
+	Slot uint8 // of the member of a group that Enter has chosen, or 0
+
 	spare  int  // part of Cost that Extend has taken in advance
 	seat   seat // in the receiver's lane
 	bond   seat // in a shared lane; zero for most charges
@@ -38,9 +40,12 @@ func (c *Charge) Extend(bytes int) bool {
 }
 
 // Enter moves c to the lane of its receiver, in the turn that sends it to d, and returns that lane and the route. cost is what
-// the call finally counts for at a peer.
+// the call finally counts for at a peer. If Paid is the lane of a group, Enter must precede the call, which has to carry Slot.
 func (c *Charge) Enter(d graph.Destination, cost int) (*Lane, Route) {
 	ls, r := c.Paid.lanes, routeOf(d, true)
+	if !c.Paid.IsOfGroup() {
+		r.members = nil // It is too late to choose one.
+	}
 	l := ls.get(r.key(), c.Paid)
 	if l.Credit == c.Paid.Credit {
 		c.seat = l.add(c)
@@ -48,9 +53,16 @@ func (c *Charge) Enter(d graph.Destination, cost int) (*Lane, Route) {
 		c.transfer(l, r)
 	}
 	l.refresh(r)
+	if l.shares != nil {
+		m := l.shares.choose(r.group)
+		c.Slot, c.seat.member = m.Slot, m.ID
+		l.shares.add(m.ID, c.Amount.Count, c.Amount.Bytes)
+		l.updateLimit()
+	}
 	ls.trunks.move(c, l.Trunk(), cost)
+	c.sent.delivered = l.delivered
 	if l.takesBatches {
-		c.sent = departure{time.Now(), l.delivered}
+		c.sent.at = time.Now()
 	}
 	return l, r
 }
@@ -93,7 +105,14 @@ func (c *Charge) moveTo(r Route) {
 		c.bond = seat{}
 	}
 	former.leave(c.Amount)
+	c.sent = departure{delivered: l.delivered}
 	l.lanes.trunks.move(c, l.Trunk(), c.Cost)
+}
+
+// CountAsUnrouted counts c against every peer until Enter, even if there is no room.
+func (c *Charge) CountAsUnrouted() {
+	trunks := &c.Paid.lanes.trunks
+	trunks.move(c, &trunks.unrouted, c.Cost)
 }
 
 // SetCost corrects the cost of a charge that has entered, in a turn.
@@ -102,18 +121,22 @@ func (c *Charge) SetCost(cost int) { c.Paid.lanes.trunks.move(c, c.Trunk, cost) 
 // HasEntered reports whether Enter was called, in a turn.
 func (c *Charge) HasEntered() bool { return c.seat.lane != nil }
 
+// IsOver reports whether End was called, in a turn.
+func (c *Charge) IsOver() bool { return c.isOver }
+
 // End returns all credit. It is idempotent. If c has entered, End must be called in a turn.
 func (c *Charge) End() {
 	if c.isOver {
 		return
 	}
 	c.isOver = true
+	cost := c.Cost
 	c.Paid.lanes.trunks.move(c, nil, 0)
 	if !c.HasEntered() {
 		c.Paid.Credit.Give(c.Amount)
 		return
 	}
-	c.seat.lane.measure(c.Amount.Count, c.sent)
+	c.seat.lane.measure(c.Amount.Count, cost, c.sent)
 	c.bond.leave(c.Amount)
 	c.seat.leave(c.Amount)
 }

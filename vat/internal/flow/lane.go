@@ -36,6 +36,7 @@ type Lane struct {
 
 	peer        *session.Session // where the messages probably leave this vat; may be nil
 	expectsHost bool             // The receiver's limit is going to be known soon.
+	shares      *shares          // nil unless the lane is for the members of a group
 	remote
 }
 
@@ -44,17 +45,20 @@ type Lanes struct {
 	Driver *driver.Driver
 	busy   map[key]*Lane // those with charges, except for imports, which keep their own
 	trunks trunkSet
+
+	groups     map[*Lane]struct{} // the busy ones that have shares
+	groupCount atomic.Int32       // their number
 }
 
 // Init prepares ls for the vat of d.
 func (ls *Lanes) Init(d *driver.Driver) {
-	ls.Driver = d
+	ls.Driver, ls.groups = d, map[*Lane]struct{}{}
 	ls.trunks.init(d.Core.Limits())
 }
 
-// IsTight reports whether so much is in flight that messages on the wrong trunk could exceed a peer's limit. Any goroutine
-// may call it.
-func (ls *Lanes) IsTight() bool { return ls.trunks.total.Load() > int64(ls.trunks.peerBytes/2) }
+// IsTight reports whether so much is in flight that messages on the wrong trunk could exceed a peer's limit. They come
+// on top of that peer's own trunk, which may have three quarters of it. Any goroutine may call IsTight.
+func (ls *Lanes) IsTight() bool { return ls.trunks.total.Load() > int64(ls.trunks.peerBytes/4) }
 
 // Find returns the lane whose credit the next message on r takes, in a turn.
 func (ls *Lanes) Find(r Route) *Lane {
@@ -81,6 +85,9 @@ func (ls *Lanes) get(k key, spare *Lane) *Lane {
 	}
 	l := &Lane{lanes: ls, key: k}
 	l.Credit = &l.own
+	if k.hasMembers {
+		l.shares = &shares{used: map[string]mailbox.Amount{}}
+	}
 	if local, ok := hostAt(k.receiver).(Receiver); ok {
 		l.Local, l.Credit = local, local.Mailbox().Credit()
 	}
@@ -96,6 +103,9 @@ func (l *Lane) IsSame(other *Lane) bool { return l.key == other.key }
 // IsShared reports whether l is for the first messages on promises. Any goroutine may call it.
 func (l *Lane) IsShared() bool { return l.key.isShared }
 
+// IsOfGroup reports whether l is for a Forwarder that distributes calls, and has a name.
+func (l *Lane) IsOfGroup() bool { return l.key.name != "" && !l.key.isShared }
+
 // Trunk returns the trunk that the messages probably take, or nil if they stay in this vat.
 func (l *Lane) Trunk() *Trunk { return l.trunk.Load() }
 
@@ -110,6 +120,9 @@ func (l *Lane) Newest() any {
 // followPeer records where the messages on r leave this vat, and what that peer has told about their receiver.
 func (l *Lane) followPeer(r Route) {
 	l.expectsHost = r.expectsHost
+	if l.shares != nil {
+		l.shares.members = r.members
+	}
 	if _, isBroken := r.Receiver.(*graph.Broken); isBroken || l.Local != nil {
 		return
 	}
@@ -161,8 +174,14 @@ func (l *Lane) updateLimit() {
 	case trunk == nil || !trunk.isCrowded():
 	case trunk.isUnrouted(): // A program may send a few messages to a promise before it fulfills it.
 		n.Bytes = min(n.Bytes, l.lanes.trunks.peerBytes/1024)
-	default:
-		n.Count = 1
+	default: // A receiver that keeps up may double what it has in flight with each round trip. A stuck one gets one message.
+		n.Count = max(min(n.Count, 2*l.lastTrip, trunk.spareBytes()/2/max(l.lastCost, 1)), 1)
+		if l.Credit.HasGrants() && trunk.roomToGrow() == 0 { // Several lanes may have been granted the same room.
+			l.Credit.CancelGrants()
+		}
+	}
+	if l.shares != nil {
+		n = l.shares.divide(n)
 	}
 	l.Credit.SetLimit(n)
 }
@@ -227,7 +246,7 @@ func (l *Lane) add(c *Charge) seat {
 	if l.charges.Len() == 0 {
 		l.open()
 	}
-	return seat{l, l.charges.PushBack(c)}
+	return seat{lane: l, element: l.charges.PushBack(c)}
 }
 
 func (l *Lane) open() {
@@ -237,6 +256,10 @@ func (l *Lane) open() {
 			l.lanes.busy = map[key]*Lane{}
 		}
 		l.lanes.busy[l.key] = l
+	}
+	if l.shares != nil {
+		l.lanes.groups[l] = struct{}{}
+		l.lanes.groupCount.Add(1)
 	}
 	if receiver != nil {
 		receiver.Hold()
@@ -250,6 +273,7 @@ func (l *Lane) open() {
 type seat struct {
 	lane    *Lane
 	element *list.Element
+	member  string // Member.ID; empty unless one was chosen
 }
 
 // leave takes the charge out of the lane, and returns n to its credit.
@@ -259,12 +283,19 @@ func (s seat) leave(n mailbox.Amount) {
 		return
 	}
 	l.charges.Remove(s.element)
+	if s.member != "" {
+		l.shares.add(s.member, -n.Count, -n.Bytes)
+	}
 	l.updateLimit()
 	l.Credit.Give(n)
 	if l.charges.Len() > 0 {
 		return
 	}
 	delete(l.lanes.busy, l.key)
+	if l.shares != nil {
+		delete(l.lanes.groups, l)
+		l.lanes.groupCount.Add(-1)
+	}
 	if promise, ok := l.key.receiver.(*graph.Reference); ok {
 		promise.Unwatch(l)
 	}
@@ -276,6 +307,7 @@ func (s seat) leave(n mailbox.Amount) {
 // Moved implements graph.Watcher: the lane's promise has resolved, and its messages count for their receiver from now on.
 func (l *Lane) Moved(promise *graph.Reference) {
 	r := RouteOf(promise)
+	r.members = nil // It is too late to choose one.
 	if r.key() == l.key {
 		promise.Watch(l)
 		return

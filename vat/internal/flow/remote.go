@@ -26,6 +26,8 @@ type remote struct {
 	begun        atomic.Uint32  // turns of the receiver, by its latest answer
 
 	delivered int       // messages that have run so far
+	lastTrip  int       // how many of them ran while the latest one was in flight, including itself
+	lastCost  int       // what that one counted for on the trunk
 	window    int       // see distanceWindow
 	windowAt  time.Time // when that was measured
 }
@@ -68,23 +70,24 @@ func (r *remote) tell(count, bytes uint64) {
 	r.told.Bytes = cmp.Or(int(min(bytes, 1<<30)), mailbox.DefaultBytes)
 }
 
-// A departure is the state of a lane when a message was sent. It is zero unless the lane takes batches.
+// A departure is the state of a lane when a message was sent.
 type departure struct {
-	at        time.Time
+	at        time.Time // zero unless the lane takes batches
 	delivered int
 }
 
 // measure records that n messages have run. The rate during their trip, times the trunk's distance, is how many have to be
 // in flight. Three times as many let the window grow with each round trip until the receiver is the bottleneck.
-func (l *Lane) measure(n int, sent departure) {
+func (l *Lane) measure(n, cost int, sent departure) {
 	l.delivered += n
+	l.lastTrip, l.lastCost = l.delivered-sent.delivered, cost/n
 	if sent.at.IsZero() {
 		return
 	}
 	l.windowAt = time.Now()
 	took, trunk := max(l.windowAt.Sub(sent.at), 1), l.Trunk()
 	trunk.measureDistance(took)
-	l.window = int(3 * float64(l.delivered-sent.delivered) * float64(trunk.distance) / float64(took))
+	l.window = int(3 * float64(l.lastTrip) * float64(trunk.distance) / float64(took))
 }
 
 // distanceWindow returns how many messages must be in flight to keep a distant receiver busy. That is far below the limit

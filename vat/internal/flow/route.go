@@ -27,6 +27,7 @@ type Forwarding struct {
 	To          graph.Destination // nil if that is unknown
 	IsPlain     bool              // All calls go there unchecked.
 	Distributes bool              // Each call may go to another object.
+	Group       *Group            // lists those objects; nil if the forwarder alone knows them
 	ExpectsHost bool              // It holds or distributes calls, and no host is known to be missing.
 	Name        string            // Forwarders with the same name lead to the same objects. It may be empty.
 }
@@ -39,10 +40,12 @@ type Route struct {
 	// IsPlain says that nothing on the way checks calls, so a batch may go straight to Receiver.
 	IsPlain bool
 
-	name        string // of the first forwarder that has one
-	isHolding   bool   // Receiver is a forwarder without a target.
-	distributes bool   // Receiver is a forwarder with several.
-	expectsHost bool   // of the last forwarder
+	name        string   // of the first forwarder that has one
+	isHolding   bool     // Receiver is a forwarder without a target.
+	distributes bool     // Receiver is a forwarder with several.
+	expectsHost bool     // of the last forwarder
+	group       *Group   // of Receiver; may be nil
+	members     []Member // of group
 }
 
 // RouteOf returns the route from d, in a turn.
@@ -61,6 +64,7 @@ func routeOf(d graph.Destination, isSending bool) Route {
 		r.name, r.expectsHost = cmp.Or(r.name, f.Name), f.ExpectsHost
 		if f.To == nil {
 			r.isHolding, r.distributes = !f.Distributes, f.Distributes
+			r.group, r.members = f.Group, f.Group.list()
 			break
 		}
 		d, r.IsPlain = f.To, r.IsPlain && f.IsPlain
@@ -104,16 +108,17 @@ type key struct {
 	receiver graph.Destination
 
 	// These are set in place of receiver, for a lane that references to different destinations share.
-	isShared bool // see sharedKey
-	name     string
-	peer     *session.Session
-	mailbox  uint64 // see rpc.Mailbox.ID
+	isShared   bool // see sharedKey
+	hasMembers bool // see Group
+	name       string
+	peer       *session.Session
+	mailbox    uint64 // see rpc.Mailbox.ID
 }
 
 // key returns the key of the receiver's own lane.
 func (r Route) key() key {
 	if r.distributes && r.name != "" {
-		return key{name: r.name}
+		return key{name: r.name, hasMembers: len(r.members) > 0}
 	}
 	if m := session.MailboxOf(r.Receiver); m != nil && m.ID != 0 {
 		return key{peer: session.HostOf(r.Receiver), mailbox: m.ID}

@@ -13,8 +13,8 @@ import (
 
 // A Trunk has what all lanes and streams to one peer share.
 //
-// Its credit keeps them within the peer's limits. Busy receivers may use two thirds of it. Beyond that, each lane gets one
-// call at a time, so stuck receivers leave room for all others.
+// Its credit keeps them within the peer's limits. Busy receivers may use two thirds of it. Beyond that, a lane gets more than
+// one call at a time only as its receiver finishes them, so stuck receivers leave room for all others.
 type Trunk struct {
 	set *trunkSet // set in a turn, before any lane refers to the trunk
 
@@ -230,13 +230,19 @@ func (t *Trunk) isCrowded() bool {
 	return used.Count > limit.Count/3*2 || used.Bytes > limit.Bytes/3*2
 }
 
-// roomToGrow returns how many more bytes the lanes in a cycle may use. Some room stays for idle receivers.
-func (t *Trunk) roomToGrow() int {
+// roomToGrow returns how many more bytes the lanes in a cycle may use. Some room stays for receivers that keep up.
+func (t *Trunk) roomToGrow() int { return t.roomUpTo(14) }
+
+// spareBytes returns how many more bytes the receivers that keep up may use. Some room stays for idle ones.
+func (t *Trunk) spareBytes() int { return t.roomUpTo(15) }
+
+// roomUpTo returns the bytes that are left until so many sixteenths of the limit are in use.
+func (t *Trunk) roomUpTo(sixteenths int) int {
 	used, limit := t.usage()
-	if used.Count >= limit.Count/8*7 {
+	if used.Count >= limit.Count/4*sixteenths/4 {
 		return 0
 	}
-	return max(limit.Bytes/8*7-used.Bytes, 0)
+	return max(limit.Bytes/16*sixteenths-used.Bytes, 0)
 }
 
 // Setting names the limit that the trunk is closest to.

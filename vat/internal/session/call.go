@@ -21,6 +21,9 @@ type Call struct {
 	// Relays counts the gates, and the objects of the layer above, that have forwarded the call, one after the other.
 	Relays uint8
 
+	// Slot tells a relay that distributes calls which member has room for this message. 0 leaves the choice to the relay.
+	Slot uint8
+
 	// IsSole says that the layer above won't refer to a LocalCall after it has taken the results: see IsFree.
 	IsSole bool
 

@@ -58,7 +58,7 @@ func (m *Membrane) cross(call *Call, dest graph.Destination, isCallback bool) {
 	c.share, c.isWatching = share, m.vat.isWatch(call) && HostOf(Behind(dest, nil)) == nil
 	c.call = Call{
 		Method: call.Method, Content: call.Content, Size: call.Size, Caps: call.Caps, Results: &c.inner, Caller: call.Caller,
-		MayLead: call.MayLead, Relays: call.Relays + 1, Route: call.Route, From: call.From, Owner: call.Owner,
+		MayLead: call.MayLead, Relays: call.Relays + 1, Slot: call.Slot, Route: call.Route, From: call.From, Owner: call.Owner,
 	}
 	call.Content, call.Caps, call.Owner = nil, nil, nil
 	for i, param := range c.call.Caps {
