@@ -42,7 +42,7 @@ func postTo(ctx context.Context, n, bytes int, next func(i int) files.Sink) erro
 // TestStuckMemberHoldsUpNoSender sends many times as many jobs as a mailbox holds to a group with a member that hangs.
 func TestStuckMemberHoldsUpNoSender(t *testing.T) {
 	const mailbox, jobs = 90, 600
-	for _, route := range []string{"plain", "narrowed", "intercepted", "local member", "replaced member"} {
+	for _, route := range []string{"plain", "stream", "narrowed", "intercepted", "local member", "replaced member"} {
 		t.Run(route, func(t *testing.T) {
 			nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
 				front := sim.Start("front", func(c *vatwork.Config) {
@@ -70,8 +70,15 @@ func TestStuckMemberHoldsUpNoSender(t *testing.T) {
 					workers, _, _ = vat.Narrow(t.Context(), front.Vat(), workers)
 				}
 				time.Sleep(time.Second)
-				if err := postTo(within(t, 20*time.Second), jobs, 0, func(int) files.Sink { return workers }); err != nil {
-					t.Error(err)
+				ctx, job := vat.OneWay(within(t, time.Minute)), []byte(nil)
+				if route == "stream" {
+					ctx, job = within(t, time.Minute), make([]byte, 8<<10)
+				}
+				for i := range jobs {
+					if err := workers.Write(ctx, job); err != nil {
+						t.Errorf("job %d: %v", i, err)
+						break
+					}
 				}
 				if waiting := jobs - done.Load(); waiting > 2*mailbox {
 					t.Errorf("the sender is %d jobs ahead", waiting)

@@ -76,6 +76,7 @@ type poolHooks interface {
 	endWait(awaited)
 	takeBack() bool // after an error; true if another worker gets the call
 	end()
+	workers() int // the size of the pool, for shedding
 }
 
 // topicHooks exempt subscriptions from a mailbox's limit, and end them.

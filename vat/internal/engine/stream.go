@@ -42,7 +42,11 @@ func (c *Call) awaitWindow(window *flow.Window) error {
 	if isReady, err := window.TryAwait(limits); isReady {
 		return err
 	}
-	w := c.to.waitOn(c.ctx, c.e, c.to.needOutbox(c.e).lane.Load(), streamed)
+	l := c.to.needOutbox(c.e).lane.Load()
+	if l.IsOfGroup() { // A window needs items that end in order, and a stuck member would fill it. The lane bounds them.
+		return nil
+	}
+	w := c.to.waitOn(c.ctx, c.e, l, streamed)
 	w.window = window
 	return window.AwaitWith(limits, w.await)
 }
