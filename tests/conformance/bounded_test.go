@@ -59,7 +59,12 @@ func (w *world) checkBounded() {
 		isAtSpare := func(r record) bool {
 			return r.isFinished && r.begins[0].node == "spare" && r.sent.After(w.timeAt(flood.eventAt))
 		}
-		if !w.eventually(4*time.Second, func() bool { return slices.ContainsFunc(w.items(0, probeItem), isAtSpare) || isOver(scripts) }) {
+		hasGoneOn := func() bool {
+			all := w.items(0, probeItem)
+			// A stream's script waits for its items to end, including those that the former host has accepted.
+			return slices.ContainsFunc(all, isAtSpare) || count(all, record.succeeded) == 2*int(n) || isOver(scripts)
+		}
+		if !w.eventually(4*time.Second, hasGoneOn) {
 			w.violated("the stuck former host holds up the senders, although the name has moved")
 		}
 	}
