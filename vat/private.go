@@ -71,7 +71,7 @@ func Ask[T, R any](ctx context.Context, p Private[T], f func(T, context.Context)
 	if err != nil {
 		return none, err
 	}
-	results := c.Wait(new(capnp.Struct))
+	results, _ := c.Wait(new(capnp.Struct))
 	defer c.End()
 	switch hasReturned := q.hasReturned.Load(); {
 	case hasReturned && results.Err == nil:

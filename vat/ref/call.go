@@ -11,6 +11,7 @@ import (
 
 	"github.com/vatwork/vatwork/internal/syncutil"
 	"github.com/vatwork/vatwork/vat/internal/engine"
+	"github.com/vatwork/vatwork/vat/internal/wire"
 )
 
 // This file has both ends of a call for generated code: Call for stubs, and Incoming for methods.
@@ -27,7 +28,11 @@ func Begin(ctx context.Context, x Ref, m *capnp.Method, size capnp.ObjectSize, b
 }
 
 // Params returns the writer for the parameters.
-func (c *Call) Params() Writer { return newWriter(c.inner().Params()) }
+func (c *Call) Params() (w Writer) {
+	w.s, w.t = c.inner().Params()
+	w.at = wire.Root
+	return w
+}
 
 // Ref returns the reference in a field of the results, before they arrive. path leads to the field, through the structs
 // around it. Ref must be called before the call is sent.
@@ -35,7 +40,7 @@ func (c *Call) Ref(path ...uint16) Ref { return newRef(c.inner().Ref(path...)) }
 
 // Wait waits for the results, and sends c first unless Start did. The results are valid until End.
 func (c *Call) Wait() (r Reader) {
-	r.t = c.inner().Wait(&r.s)
+	r.t, r.at = c.inner().Wait(&r.s)
 	return r
 }
 
@@ -137,14 +142,14 @@ func IncomingOf(ctx context.Context) *Incoming { return (*Incoming)(engine.Incom
 
 // Params returns the parameters. They are valid until the method returns.
 func (m *Incoming) Params() (r Reader) {
-	r.t = m.inner().Params(&r.s)
+	r.t, r.at = m.inner().Params(&r.s)
 	return r
 }
 
 // Results returns the writer for the results. size is that of the result struct. bytes estimates how much text and data
 // it will hold.
 func (m *Incoming) Results(size capnp.ObjectSize, bytes int) (w Writer) {
-	w.t = m.inner().Results(&w.s, size, bytes)
+	w.t, w.at = m.inner().Results(&w.s, size, bytes), wire.Root
 	return w
 }
 

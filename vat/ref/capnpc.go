@@ -20,7 +20,7 @@ func ReadStruct(e *engine.Engine, from capnp.Struct, x Struct) error {
 		return err
 	}
 	t := &engine.Table{Refs: refs}
-	x.ReadCapnp(Reader{from, t})
+	x.ReadCapnp(newReader(from, t))
 	t.ReleaseOthers()
 	return t.Err
 }
@@ -44,7 +44,7 @@ func WriteStruct(e *engine.Engine, x Struct, to capnp.Struct) error {
 	}
 	others := to.Message().CapTable().Len()
 	t := &engine.OutTable{Table: engine.Table{Refs: make([]*engine.Ref, others)}}
-	x.WriteCapnp(Writer{to, t})
+	x.WriteCapnp(newWriter(to, t))
 	if t.Err != nil {
 		return t.Err
 	}

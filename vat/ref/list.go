@@ -5,6 +5,8 @@ import (
 	"reflect"
 
 	"capnproto.org/go/capnp/v3"
+
+	"github.com/vatwork/vatwork/vat/internal/wire"
 )
 
 // A Number is an element of a list of numbers or enumerants.
@@ -20,14 +22,17 @@ func Structs[T any, P interface {
 	*T
 	Struct
 }](r Reader, i uint16) []T {
-	l := r.list(r.ptr(i))
+	p := r.ptr(i)
+	l := r.list(p)
 	s := newSlice[T](r, l)
 	if s != nil && isBits(l) {
 		r.mismatch("a list of structs")
 		return nil
 	}
+	at, step := r.follow(p, i)
 	for j := range s {
-		P(&s[j]).ReadCapnp(Reader{l.Struct(j), r.t})
+		P(&s[j]).ReadCapnp(Reader{l.Struct(j), r.t, at})
+		at += step
 	}
 	return s
 }
@@ -74,11 +79,16 @@ func (r Reader) bools(p capnp.Ptr) []bool {
 	return s
 }
 
-func (r Reader) texts(p capnp.Ptr) []string {
+// texts reads the list p. at is its place, which may be unknown.
+func (r Reader) texts(p capnp.Ptr, at wire.Place) []string {
 	l := r.list(p)
 	s := newSlice[string](r, l)
 	for i := range s {
-		s[i] = r.text(r.element(l, i))
+		if b, ok := at.Text(l.Segment(), i); ok && r.t.SpendFree(len(b)) {
+			s[i] = string(b)
+		} else {
+			s[i] = r.text(r.element(l, i))
+		}
 	}
 	return s
 }
@@ -160,13 +170,16 @@ func SetStructs[T any, P interface {
 	if v == nil || !w.s.IsValid() {
 		return
 	}
-	l, err := capnp.NewCompositeList(w.s.Segment(), P(nil).CapnpSize(), int32(len(v)))
+	size := P(nil).CapnpSize()
+	l, err := capnp.NewCompositeList(w.s.Segment(), size, int32(len(v)))
 	if err != nil {
 		w.t.Fail(err)
 		return
 	}
+	last := wire.LastPlace(l.Segment(), int(size.PointerCount))
+	step := int(size.DataSize+wordLength-1)/wordLength + int(size.PointerCount)
 	for j := range v {
-		P(&v[j]).WriteCapnp(Writer{l.Struct(j), w.t})
+		P(&v[j]).WriteCapnp(Writer{l.Struct(j), w.t, last - wire.Place((len(v)-1-j)*step)})
 	}
 	w.setPtr(i, l.ToPtr())
 }
@@ -193,8 +206,12 @@ func (w Writer) texts(v []string) capnp.Ptr {
 		return capnp.Ptr{}
 	}
 	l, err := capnp.NewTextList(w.s.Segment(), int32(len(v)))
+	seg := capnp.List(l).Segment()
+	at := wire.LastPlace(seg, len(v))
 	for i := range capnp.List(l).Len() {
-		w.t.Fail(l.Set(i, v[i]))
+		if v[i] != "" && !at.SetText(seg, i, v[i]) {
+			w.t.Fail(l.Set(i, v[i]))
+		}
 	}
 	return w.newList(capnp.List(l), err)
 }

@@ -9,6 +9,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/vat/internal/engine"
+	"github.com/vatwork/vatwork/vat/internal/wire"
 )
 
 // Marshal encodes x as a message, in the format of the capnp command and other languages.
@@ -27,7 +28,7 @@ func marshal(x Struct, encode func(*capnp.Message) ([]byte, error)) ([]byte, err
 		return nil, err
 	}
 	t := new(engine.OutTable)
-	x.WriteCapnp(Writer{s, t})
+	x.WriteCapnp(newWriter(s, t))
 	if len(t.Refs) > 0 {
 		t.Fail(errStored)
 	}
@@ -69,6 +70,7 @@ func readMessage(msg *capnp.Message, x Struct, size int) error {
 		return err
 	}
 	r := newReader(capnp.Struct{}, new(engine.Table)).structOf(root)
+	r.at = wire.Root
 	x.ReadCapnp(r)
 	return r.Err()
 }

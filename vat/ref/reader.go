@@ -8,6 +8,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/vat/internal/engine"
+	"github.com/vatwork/vatwork/vat/internal/wire"
 )
 
 // A Reader copies values out of a struct in a message. Numbers are found by their offset in bytes, bits by their offset in bits, and
@@ -15,11 +16,12 @@ import (
 //
 // Values that cannot be read are zero. All readers of a message share the first error.
 type Reader struct {
-	s capnp.Struct
-	t *engine.Table
+	s  capnp.Struct
+	t  *engine.Table
+	at wire.Place // of the pointers of s; may be unknown
 }
 
-func newReader(s capnp.Struct, t *engine.Table) Reader { return Reader{s, t} }
+func newReader(s capnp.Struct, t *engine.Table) Reader { return Reader{s: s, t: t} }
 
 // Err returns the first error in reading the message.
 func (r Reader) Err() error { return r.t.Err }
@@ -38,14 +40,44 @@ func (r Reader) Uint32(at uint32) uint32    { return r.s.Uint32(capnp.DataOffset
 func (r Reader) Uint64(at uint32) uint64    { return r.s.Uint64(capnp.DataOffset(at)) }
 func (r Reader) Float32(at uint32) float32  { return math.Float32frombits(r.Uint32(at)) }
 func (r Reader) Float64(at uint32) float64  { return math.Float64frombits(r.Uint64(at)) }
-func (r Reader) Text(i uint16) string       { return r.text(r.ptr(i)) }
 func (r Reader) Data(i uint16) []byte       { return r.data(r.ptr(i)) }
-func (r Reader) Texts(i uint16) []string    { return r.texts(r.ptr(i)) }
 func (r Reader) Bools(i uint16) []bool      { return r.bools(r.ptr(i)) }
-func (r Reader) Struct(i uint16) Reader     { return r.structOf(r.ptr(i)) }
 func (r Reader) Ref(i uint16) Ref           { return r.ref(r.ptr(i)) }
 func (r Reader) Any(i uint16) Any           { return r.any(r.ptr(i)) }
 func (r Reader) BorrowData(i uint16) []byte { return r.bytes(r.ptr(i)) }
+
+func (r Reader) Text(i uint16) string {
+	if i < r.s.Size().PointerCount {
+		if b, ok := r.at.Text(r.s.Segment(), int(i)); ok && r.t.SpendFree(len(b)) {
+			return string(b)
+		}
+	}
+	return r.text(r.ptr(i))
+}
+
+func (r Reader) Texts(i uint16) []string {
+	p := r.ptr(i)
+	at, step := r.follow(p, i)
+	if step != 1 { // The list has become one of larger structs.
+		at = 0
+	}
+	return r.texts(p, at)
+}
+
+func (r Reader) Struct(i uint16) Reader {
+	p := r.ptr(i)
+	s := r.structOf(p)
+	s.at, _ = r.follow(p, i)
+	return s
+}
+
+// follow is wire.Place.Follow for p, which is pointer i.
+func (r Reader) follow(p capnp.Ptr, i uint16) (first, step wire.Place) {
+	if !p.IsValid() {
+		return 0, 0
+	}
+	return r.at.Follow(r.s.Segment(), int(i))
+}
 
 // Raw returns the struct that r reads. Use RawRef for its references.
 func (r Reader) Raw() capnp.Struct { return r.s }
@@ -111,7 +143,7 @@ func (r Reader) structOf(p capnp.Ptr) Reader {
 	if p.IsValid() && !s.IsValid() {
 		r.mismatch("a struct")
 	}
-	return Reader{s, r.t}
+	return newReader(s, r.t)
 }
 
 func (r Reader) ref(p capnp.Ptr) Ref {

@@ -72,7 +72,7 @@ func (r Reader) getElements(l capnp.List, v reflect.Value) {
 	for i := range l.Len() {
 		switch x := v.Index(i); e.kind {
 		case structElement:
-			x.Addr().Interface().(Struct).ReadCapnp(Reader{l.Struct(i), r.t})
+			x.Addr().Interface().(Struct).ReadCapnp(newReader(l.Struct(i), r.t))
 		case numberElement:
 			getNumber(x, l.Struct(i))
 		case pointerElement:
@@ -134,7 +134,7 @@ func (w Writer) putOther(v reflect.Value) capnp.Ptr {
 	for i := range l.Len() {
 		switch x := v.Index(i).Addr().Interface(); e.kind {
 		case structElement:
-			x.(Struct).WriteCapnp(Writer{l.Struct(i), w.t})
+			x.(Struct).WriteCapnp(newWriter(l.Struct(i), w.t))
 		case pointerElement:
 			w.t.Fail(capnp.PointerList(l).Set(i, w.put(x)))
 		}

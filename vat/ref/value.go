@@ -61,7 +61,7 @@ func (r Reader) get(p capnp.Ptr, v any) {
 	case *[]bool:
 		*v = r.bools(p)
 	case *[]string:
-		*v = r.texts(p)
+		*v = r.texts(p, 0)
 	default:
 		r.getOther(p, reflect.ValueOf(v).Elem())
 	}

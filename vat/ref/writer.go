@@ -14,11 +14,12 @@ import (
 //
 // After an error, the message is incomplete. All writers of a message share the first error.
 type Writer struct {
-	s capnp.Struct
-	t *engine.OutTable
+	s  capnp.Struct
+	t  *engine.OutTable
+	at wire.Place // of the pointers of s; may be unknown
 }
 
-func newWriter(s capnp.Struct, t *engine.OutTable) Writer { return Writer{s, t} }
+func newWriter(s capnp.Struct, t *engine.OutTable) Writer { return Writer{s: s, t: t} }
 
 // Err returns the first error in writing the message.
 func (w Writer) Err() error { return w.t.Err }
@@ -75,6 +76,9 @@ func (w Writer) SetText(i uint16, v string) {
 
 // SetNewText writes a string, even "", for a field with a non-empty default.
 func (w Writer) SetNewText(i uint16, v string) {
+	if i < w.s.Size().PointerCount && w.at.SetText(w.s.Segment(), int(i), v) {
+		return
+	}
 	if w.s.IsValid() {
 		w.t.Fail(w.s.SetNewText(i, v))
 	}
@@ -125,11 +129,11 @@ func (w Writer) newStruct(size capnp.ObjectSize) Writer {
 	}
 	if spare := w.t.Spare; spare.IsValid() && fits(size, spare.Size()) {
 		w.t.Spare = capnp.Struct{}
-		return Writer{spare, w.t}
+		return newWriter(spare, w.t)
 	}
 	s, err := capnp.NewStruct(w.s.Segment(), size)
 	w.t.Fail(err)
-	return Writer{s, w.t}
+	return Writer{s, w.t, wire.LastPlace(s.Segment(), int(size.PointerCount))}
 }
 
 func fits(small, large capnp.ObjectSize) bool {

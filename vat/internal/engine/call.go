@@ -161,7 +161,7 @@ func (c *Call) Then(f func()) {
 
 // Wait waits for the results, and sends c first unless Start did. It sets root, which must be zero, to the results. They
 // are valid until End. Their table has the error.
-func (c *Call) Wait(root *capnp.Struct) *Table {
+func (c *Call) Wait(root *capnp.Struct) (*Table, wire.Place) {
 	if c.mode == unsent {
 		c.local.IsSole = true
 		_ = c.send(blocking) // c.err has it.
@@ -183,7 +183,10 @@ func (c *Call) Wait(root *capnp.Struct) *Table {
 		c.noteFailure()
 	}
 	c.results.Fail(c.err)
-	return &c.results
+	if c.viaClient != nil { // An interceptor's results need not be the root of their message.
+		return &c.results, 0
+	}
+	return &c.results, wire.Root
 }
 
 // noteFailure puts c's error on the timeline of a simulation.

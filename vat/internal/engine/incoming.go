@@ -172,15 +172,17 @@ func (m *Incoming) Value(key any) any {
 }
 
 // Params sets root, which must be zero, to the parameters, and returns their table. They are valid until the method returns.
-func (m *Incoming) Params(root *capnp.Struct) *Table {
+func (m *Incoming) Params(root *capnp.Struct) (*Table, wire.Place) {
 	if m.binding == nil { // see RunAlone
 		*root = m.served.Args()
-	} else if m.args != nil {
+		return &m.params, 0 // The struct need not be the root of its message.
+	}
+	if m.args != nil {
 		m.params.Fail(m.args.ReadRoot(root))
 	} else if d := m.direct(); d != nil && d.message != nil {
 		*root = d.message.use.frame.view.Root()
 	}
-	return &m.params
+	return &m.params, wire.Root
 }
 
 // Args implements engine.Served.

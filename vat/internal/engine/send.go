@@ -74,9 +74,12 @@ func (c *Call) recycle() {
 		return
 	}
 	size := c.root.Size()
-	if c.local.Size > 8+int(size.DataSize)+8*int(size.PointerCount) { // It has text or lists.
-		c.paramContent().Release()
-		c.local.Content, c.root, c.params.Spare = nil, capnp.Struct{}, capnp.Struct{}
+	if bare := 8 + int(size.DataSize) + 8*int(size.PointerCount); c.local.Size > bare { // It has text or lists.
+		c.params.Spare = capnp.Struct{}
+		if content := c.paramContent(); !content.Truncate(bare) {
+			content.Release()
+			c.local.Content, c.root = nil, capnp.Struct{}
+		}
 	}
 	clear(c.params.Refs)
 	c.params.Table = Table{Refs: c.params.Refs[:0]}

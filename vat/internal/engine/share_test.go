@@ -32,7 +32,7 @@ func newBox(e *Engine) (*Ref, *box) {
 	r := NewObject([]server.Method{
 		{Method: setMethod, Impl: func(ctx context.Context, _ *server.Call) error {
 			var params capnp.Struct
-			table := IncomingOf(ctx).Params(&params)
+			table, _ := IncomingOf(ctx).Params(&params)
 			p, err := params.Ptr(0)
 			b.held = table.At(p)
 			return err

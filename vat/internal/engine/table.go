@@ -113,6 +113,16 @@ func (t *Table) Spend(msg *capnp.Message, bytes int) bool {
 	return true
 }
 
+// SpendFree is like Spend, but takes only from the part of the budget that any message has. Beyond that it records no
+// error: the caller must then read through go-capnp, so that the traversal limit applies, too.
+func (t *Table) SpendFree(bytes int) bool {
+	isFree := t.used+bytes <= freeBytes
+	if isFree {
+		t.used += bytes
+	}
+	return isFree
+}
+
 // Fail records err, which may be nil, if it is the first error.
 func (t *Table) Fail(err error) {
 	if t.Err == nil {

@@ -80,7 +80,7 @@ func enqueue(s *capnpbugs.Server, r capnp.Recv, methods []server.Method) {
 func Args(c engine.Served) capnp.Struct {
 	in := c.(*engine.Incoming)
 	var args capnp.Struct
-	table := in.Params(&args)
+	table, _ := in.Params(&args)
 	if msg := args.Message(); msg != nil && msg.CapTable().Len() == 0 {
 		e, _ := in.Serving()
 		_ = engine.AddClients(msg, e, table.Refs) // fails only without a vat

@@ -18,7 +18,7 @@
 // # Where things are
 //
 // codec.go has the [Codec]. message.go and handoff.go describe the messages, and each description both reads and writes: see
-// coder. Objects are read in place: see pointer.go. Nearly all messages of a busy session have numbers and content only, so plain.go writes
+// coder. Objects are read in place: see pointer.go and text.go. Nearly all messages of a busy session have numbers and content only, so plain.go writes
 // them into a copy of a prepared frame.
 //
 // Parameters and results are built once, in memory that is used again: see content.go and arena.go. They are a message of their own, and all

@@ -5,6 +5,18 @@ import "capnproto.org/go/capnp/v3"
 // Segment returns the bytes of content that was made here. They are valid until it changes or is released.
 func (c *Content) Segment() []byte { return c.Arena.Segment(0).Data() }
 
+// Truncate keeps only the first bytes of content that was made here, so that it can be written again. It reports false
+// if the content has memory that Release should return to its pool.
+func (c *Content) Truncate(bytes int) bool {
+	a := arenaOf(c)
+	if a.memory != nil {
+		return false
+	}
+	a.ReadOnlySingleSegment.Release()
+	a.ReplaceData(a.small[:bytes])
+	return true
+}
+
 // CopySegment returns content with a copy of what Content.Segment has returned.
 func CopySegment(segment []byte) *Content {
 	a := newArena(len(segment))
