@@ -8,6 +8,7 @@ import (
 	"io"
 	"strings"
 
+	"github.com/vatwork/vatwork/examples/api/ticker"
 	"github.com/vatwork/vatwork/examples/game/gameapi"
 	"github.com/vatwork/vatwork/vat"
 )
@@ -35,4 +36,39 @@ func ExampleTopic() {
 	// compiling
 	// linking
 	// exit status 1
+}
+
+// mirror copies a remote topic to a local one, and then closes that with the reason why its subscription has ended.
+func mirror(ctx context.Context, remote ticker.Ticker, local *vat.Topic[uint32]) {
+	feed := ticker.SubscriberFunc(func(_ context.Context, price uint32) error {
+		local.Publish(price)
+		return nil
+	})
+	defer feed.Release()
+	local.Close(remote.Subscribe(ctx, feed))
+}
+
+// A node with many subscribers mirrors the topic, so that each value crosses the network once.
+func ExampleTopic_SubscribeOneWay() {
+	// On the publisher's node:
+	prices := &vat.Topic[uint32]{Keep: 2}
+	exchange := ticker.TickerFunc(func(ctx context.Context, s ticker.Subscriber) error {
+		return prices.SubscribeOneWay(ctx, s.Update)
+	})
+	prices.Publish(100)
+	prices.Publish(101)
+	prices.Close(nil)
+
+	// On each node with subscribers:
+	ctx, local := context.Background(), &vat.Topic[uint32]{Keep: 2}
+	go mirror(ctx, exchange, local)
+	display := ticker.SubscriberFunc(func(_ context.Context, price uint32) error {
+		fmt.Println(price)
+		return nil
+	})
+	fmt.Println(local.SubscribeOneWay(ctx, display.Update))
+	// Output:
+	// 100
+	// 101
+	// <nil>
 }

@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"capnproto.org/go/capnp/v3/exc"
@@ -37,7 +39,7 @@ type Topic[T any] struct {
 
 	mu          sync.Mutex
 	log         topicLog[T]
-	subscribers map[*subscriber]struct{}
+	subscribers []*subscriber
 	leaving     int       // subscribers that only drain their backlog
 	idle        int       // subscribers that wait for a value
 	checkedAt   time.Time // of the latest check for stalled subscribers
@@ -66,9 +68,21 @@ type subscriber struct {
 	isLeaving bool
 	isRemoved bool
 	isIdle    bool
-	isStalled bool          // it was far behind at the latest check, and has taken no value since
-	wake      chan struct{} // gets an element when isIdle ends
-	drop      context.CancelCauseFunc
+	isDone    bool // it has taken its last value, and delivered it
+	isStalled bool // it was far behind at the latest check, and has taken no value since
+	index     int  // in Topic.subscribers
+
+	// These need no lock. When isIdle ends, sender is queued, or else wake gets an element.
+	isDropped atomic.Bool
+	sender    interface{ queue() }
+	wake      chan struct{}
+	cancel    context.CancelCauseFunc // of the deliveries' context
+}
+
+// drop cancels the deliveries of s.
+func (s *subscriber) drop(cause error) {
+	s.isDropped.Store(true)
+	s.cancel(cause)
 }
 
 // Publish passes value to all current subscribers. It never waits. They share the value, so don't change it afterwards.
@@ -117,9 +131,35 @@ func (t *Topic[T]) Subscribers() int {
 // actor are not lost. A graceful stop reports the values that this drops. If the topic is closed, the stop waits for the
 // whole backlog.
 func (t *Topic[T]) Subscribe(ctx context.Context, deliver func(context.Context, T) error) error {
-	delivery, drop := context.WithCancelCause(context.WithoutCancel(ctx))
-	defer drop(ErrReturned)
-	s := &subscriber{wake: make(chan struct{}, 1), drop: drop}
+	s := &subscriber{wake: make(chan struct{}, 1)}
+	return t.subscribe(ctx, s, func(ctx, delivery context.Context) error {
+		stream := topicStream[T]{t, s}
+		calls := callctx.WithOptions(engine.EndsWithMethod(delivery), func(o *callctx.Options) { o.Streams = stream })
+		for {
+			switch value, step := t.next(s); step {
+			case deliverValue:
+				if err := deliver(calls, value); err != nil {
+					return cmp.Or(context.Cause(delivery), err)
+				}
+			case awaitValue:
+				<-s.wake
+			case awaitValueOrStream:
+				engine.AwaitStreams(calls, stream, s.wake)
+			case topicClosed:
+				return t.reason // It no longer changes.
+			case subscriberLeft:
+				return cmp.Or(context.Cause(delivery), context.Cause(ctx))
+			}
+		}
+	})
+}
+
+// subscribe adds s for as long as run delivers its values. The ctx that run gets is done when the subscriber
+// should leave after its backlog, and delivery when it must stop at once.
+func (t *Topic[T]) subscribe(ctx context.Context, s *subscriber, run func(ctx, delivery context.Context) error) error {
+	var delivery context.Context
+	delivery, s.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
+	defer s.drop(ErrReturned)
 	if !t.add(s) {
 		return exc.New(exc.Overloaded, "", fmt.Sprintf("the topic has %d subscribers, and allows no more", maxSubscribers))
 	}
@@ -146,35 +186,17 @@ func (t *Topic[T]) Subscribe(ctx context.Context, deliver func(context.Context, 
 			}
 		}
 		engine.CountDropped(own, t.undelivered(s))
-		drop(context.Cause(ctx))
+		s.drop(context.Cause(ctx))
 		t.remove(s)
 	})()
-
-	stream := topicStream[T]{t, s}
-	calls := callctx.WithOptions(engine.EndsWithMethod(delivery), func(o *callctx.Options) { o.Streams = stream })
-	for {
-		switch value, step := t.next(s); step {
-		case deliverValue:
-			if err := deliver(calls, value); err != nil {
-				return cmp.Or(context.Cause(delivery), err)
-			}
-		case awaitValue:
-			<-s.wake
-		case awaitValueOrStream:
-			engine.AwaitStreams(calls, stream, s.wake)
-		case topicClosed:
-			return t.reason // It no longer changes.
-		case subscriberLeft:
-			return cmp.Or(context.Cause(delivery), context.Cause(ctx))
-		}
-	}
+	return run(ctx, delivery)
 }
 
 // undelivered returns how many values s, which is leaving, has yet to get. That includes those being delivered.
 func (t *Topic[T]) undelivered(s *subscriber) int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if s.isRemoved {
+	if s.isRemoved || s.isDone {
 		return 0
 	}
 	n := int(s.last-s.next) + s.streaming
@@ -209,8 +231,10 @@ func (t *Topic[T]) next(s *subscriber) (value T, _ subscriberStep) {
 	case s.isRemoved:
 		return value, subscriberLeft
 	case isAtEnd && t.isClosed && s.streaming == 0:
+		s.isDone = true
 		return value, topicClosed
 	case isAtLast && s.streaming == 0:
+		s.isDone = true
 		return value, subscriberLeft
 	case isAtEnd, isAtLast:
 		s.isIdle = true
@@ -261,13 +285,10 @@ func (x topicStream[T]) Ended(err error) {
 func (t *Topic[T]) add(s *subscriber) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.subscribers == nil {
-		t.subscribers = map[*subscriber]struct{}{}
-	}
 	if len(t.subscribers)-t.leaving == maxSubscribers {
 		return false
 	}
-	t.subscribers[s] = struct{}{}
+	s.index, t.subscribers = len(t.subscribers), append(t.subscribers, s)
 	s.next, s.joined = t.log.join(t.Keep), t.log.end()
 	return true
 }
@@ -296,7 +317,10 @@ func (t *Topic[T]) removeLocked(s *subscriber) {
 	if s.isRemoved = true; s.isLeaving {
 		t.leaving--
 	}
-	delete(t.subscribers, s)
+	last := len(t.subscribers) - 1
+	t.subscribers[last].index = s.index
+	t.subscribers[s.index], t.subscribers[last] = t.subscribers[last], nil
+	t.subscribers = t.subscribers[:last]
 	t.log.leave(s.next)
 	t.log.trim(t.Keep)
 	t.wakeLocked(s)
@@ -311,7 +335,7 @@ func (t *Topic[T]) dropSlowLocked() {
 	} else if stored < limit && t.log.bytesFrom(t.log.first) < backlogBytes {
 		return
 	}
-	for s := range t.subscribers {
+	for _, s := range slices.Backward(t.subscribers) { // Removing one moves the last to its place.
 		from := max(s.next, s.joined)
 		switch behind, bytes := t.log.end()-from, t.log.bytesFrom(from); {
 		case behind >= limit || checksStalls && s.isStalled:
@@ -328,16 +352,21 @@ func (t *Topic[T]) dropSlowLocked() {
 
 func (t *Topic[T]) wakeAllLocked() {
 	if t.idle > 0 {
-		for s := range t.subscribers {
+		for _, s := range t.subscribers {
 			t.wakeLocked(s)
 		}
 	}
 }
 
 func (t *Topic[T]) wakeLocked(s *subscriber) {
-	if s.isIdle {
-		s.isIdle = false
-		t.idle--
+	if !s.isIdle {
+		return
+	}
+	s.isIdle = false
+	t.idle--
+	if s.sender != nil {
+		s.sender.queue()
+	} else {
 		s.wake <- struct{}{}
 	}
 }

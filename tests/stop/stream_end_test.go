@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/examples/api/ticker"
 	"github.com/vatwork/vatwork/examples/printing"
 	"github.com/vatwork/vatwork/examples/stream/files"
@@ -149,6 +150,53 @@ func TestDroppedBacklogIsReported(t *testing.T) {
 				err = one.Close()
 				if (err != nil) != (tt.want != "") || !strings.Contains(fmt.Sprint(err), tt.want) || err == nil && !tt.cancels && got.Load() != 30 {
 					s.Errorf("Close() = %v with %d values delivered, want an error with %q", err, got.Load(), tt.want)
+				}
+			})
+		})
+	}
+}
+
+// TestOneWayBacklogIsDeliveredOrReported is like TestDroppedBacklogIsReported. The messages that were sent are accepted work.
+func TestOneWayBacklogIsDeliveredOrReported(t *testing.T) {
+	for name, tt := range map[string]struct {
+		at                  string
+		mailbox             int
+		isClosed, isDropped bool
+	}{
+		"local, all sent":  {at: "one", mailbox: 1000},
+		"remote, all sent": {at: "two", mailbox: 1000},
+		"local, full":      {at: "one", mailbox: 8, isDropped: true},
+		"remote, full":     {at: "two", mailbox: 8, isDropped: true},
+		"local, closed":    {at: "one", mailbox: 8, isClosed: true},
+		"remote, closed":   {at: "two", mailbox: 8, isClosed: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulateStop(t, func(s stopTest) {
+				const values = 100
+				var topic vat.Topic[uint32]
+				var got atomic.Int32
+				nodes := map[string]*vatwork.Node{"one": s.Start("one"), "two": s.Start("two")}
+				s.must(vatwork.Publish(s.Context(), nodes["one"], "ticker", ticker.TickerFunc(func(ctx context.Context, to ticker.Subscriber) error {
+					return topic.SubscribeOneWay(ctx, to.Update)
+				})))
+				sink, err := vat.Spawn[ticker.Subscriber](nodes[tt.at].Vat(), ticker.SubscriberMethods, func() ticker.SubscriberServer {
+					return funcActor(func(context.Context) error { time.Sleep(45 * time.Millisecond); got.Add(1); return nil })
+				}, vat.Admitting(actors.Admission{Calls: tt.mailbox}))
+				s.must(err)
+				defer sink.Release()
+				feed, err := vatwork.Lookup[ticker.Ticker](s.Context(), nodes[tt.at], "ticker")
+				s.must(err)
+				s.begin(func(context.Context) error { return feed.Subscribe(s.Context(), sink) })
+				for range values {
+					topic.Publish(1)
+				}
+				if tt.isClosed {
+					topic.Close(nil)
+				}
+				err = nodes["one"].Close()
+				dropped := values - got.Load()
+				if (err != nil) != tt.isDropped || (dropped > 0) != tt.isDropped || tt.isDropped && !strings.Contains(err.Error(), fmt.Sprint(dropped, " values")) {
+					s.Errorf("Close() = %v with %d values undelivered", err, dropped)
 				}
 			})
 		})

@@ -29,7 +29,7 @@ type trace struct {
 // A traceable is an awaited that can find its call. All of them can.
 type traceable interface{ trace() trace }
 
-var _ = []traceable{SentCall{}, (*promised)(nil), (*backlog)(nil), (*roomWait)(nil)}
+var _ = []traceable{SentCall{}, (*promised)(nil), (*backlog)(nil), (*subscription)(nil), (*roomWait)(nil)}
 
 // trace finds the call that w waits for, in a turn of w.on.vat().
 func (w *wait) trace() trace { return w.on.(traceable).trace() }
@@ -40,6 +40,8 @@ type place struct {
 	at    *Incoming  // in this process
 	batch *peerBatch // in this process, and queued
 	full  *binding   // has no room for it yet
+
+	subscription *subscription // whose messages are queued at full
 }
 
 // placeOf returns where the call of r is, in a turn. r may be nil.
@@ -105,6 +107,8 @@ func (p place) forProbe() (at deadlock.Place) {
 		at.Queued = (*probedBatch)(p.batch)
 	case p.at != nil:
 		at.Queued = (*probedMethod)(p.at)
+	case p.subscription != nil:
+		at.Queued = p.subscription
 	}
 	at.Object = (*probedObject)(b)
 	if w := b.watch.latest.Load(); w != nil {

@@ -28,7 +28,8 @@
 // Features use the core freely, and keep a few fields in its structs. TestEngineCore in tests/repo reads both lists of files.
 //
 //	pools        pool.go is the third runner, and pooljob.go has its slots
-//	topics       subscribing.go exempts subscriptions from the mailbox's limit, and left.go ends those of a name that has moved
+//	topics       subscribing.go exempts subscriptions from the mailbox's limit, and left.go ends those of a name that has moved;
+//	             tally.go follows their one-way messages
 //	deadlocks    awaited.go finds the call behind a wait; deadlock.go breaks cycles of calls, cycles.go those of senders that
 //	             wait for room, and constructor.go those through constructors
 //	stopping     drain.go admits calls during a graceful stop, survey.go finds what is left, and drain_peers.go asks other vats;

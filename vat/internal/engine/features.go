@@ -28,6 +28,7 @@ var (
 	_ watchdogHooks    = (*watchdog)(nil)
 	_ poolHooks        = (*poolJob)(nil)
 	_ topicHooks       = (*subscriptions)(nil)
+	_ tallyHooks       = (*Tally)(nil)
 	_ callMeterHooks   = meteredCall{}
 	_ methodMeterHooks = meteredMethod{}
 	_ idempotencyHooks = (*keyedCall)(nil)
@@ -84,6 +85,14 @@ type topicHooks interface {
 	expects(*object, *session.Call) bool // before a call is admitted; true if it is exempt
 	noteSuccess(*Incoming)               // when an exempt call has succeeded
 	unsubscribe(*Incoming)               // in place of the method rpc.Unsubscribe
+}
+
+// tallyHooks follow the one-way messages of a subscription.
+type tallyHooks interface {
+	sent()            // before a message is routed
+	entered(*binding) // before it enters a mailbox without the loop
+	abandoned(error)  // when its method is given up while it runs
+	finished(error)
 }
 
 // callMeterHooks measure and trace the caller's side. They run in prepare, and fill in the call's receipt.

@@ -218,6 +218,9 @@ func (m *Incoming) drop(err error) {
 
 // failEarly gives the caller err while the method still runs. The method's own results are discarded.
 func (m *Incoming) failEarly(err error) {
+	if d := m.direct(); d != nil && d.message != nil {
+		d.message.use.tally.abandoned(err)
+	}
 	m.InLoop(func(results *session.Response) { results.Fail(fault.ExceptionOf(err)) })
 }
 

@@ -35,6 +35,7 @@ type series struct {
 	batch    *peerBatch       // nil for local senders
 	caller   *rpc.CallContext // of all messages
 	meter    *meter.Method    // counts the sender's side of local messages; may be nil
+	tally    *Tally           // of all local messages; may be nil
 	messages batch.Messages
 	notes    *notes  // of local messages that need them; otherwise nil
 	refs     [2]*Ref // of the first message
@@ -101,7 +102,7 @@ func newSeries(b *binding, c *Call) (s *series) {
 	} else {
 		s = new(series)
 	}
-	s.binding, s.method, s.caller, s.meter = b, c.method, c.local.Caller, c.receipt.meter
+	s.binding, s.method, s.caller, s.meter, s.tally = b, c.method, c.local.Caller, c.receipt.meter, c.receipt.tally
 	s.entry = mailbox.NewSeries(s, mailbox.Message, mailbox.Amount{Count: 1, Bytes: c.local.Size})
 	s.messages = s.inline[:0]
 	s.copyIn(c)
@@ -133,7 +134,7 @@ func (s *series) moveTo(f *frame) {
 		s.batch.begun++
 		return
 	}
-	f.sentAt = time.Duration(header.Interface)
+	f.sentAt, f.isTallied = time.Duration(header.Interface), s.tally != nil
 	if s.notes != nil {
 		s.notes.take(&f.note)
 	}
@@ -145,7 +146,8 @@ func (s *series) hasToken() bool {
 
 // add appends a local message without references, if s suits it.
 func (s *series) add(b *binding, c *Call) bool {
-	if s.binding != b || s.method != c.method || s.meter != c.receipt.meter || !isSameCaller(s.caller, c.local.Caller) {
+	if s.binding != b || s.method != c.method || s.meter != c.receipt.meter || s.tally != c.receipt.tally ||
+		!isSameCaller(s.caller, c.local.Caller) {
 		return false
 	}
 	if (s.notes != nil) != c.needsNote() || s.notes != nil && !s.notes.add(c) {
@@ -168,6 +170,8 @@ type frame struct {
 	sentAt   time.Duration // of a local message: see receipt
 	index    int32         // of the message in its batch
 	isUntied bool          // Its message is finished, and nobody else refers to the frame.
+
+	isTallied bool // The tally of its series has yet to learn that the message has ended.
 }
 
 var frames = sync.Pool{New: func() any { return new(frame) }}
@@ -324,6 +328,10 @@ func (u *frameUse) report(now time.Duration, err error) {
 	if r.isNeeded() {
 		f.sentAt, f.note.onEnd = 0, nil
 		r.report(now, err)
+	}
+	if f.isTallied {
+		f.isTallied = false
+		u.tally.finished(err)
 	}
 }
 

@@ -57,7 +57,7 @@ type outbox struct {
 // A batchMemory has the buffers of a batch. Batches differ too much in size to allocate the right amount for each.
 type batchMemory struct {
 	messages batch.Messages // nil until a second one has joined
-	receipts []receipt      // one for each of messages, in a vat with a meter or hooks
+	receipts []receipt      // one for each of messages, in a vat with a meter or hooks, or if the first has a tally
 }
 
 // spareBatches pays off for the remote messages of `bench deployed`.
@@ -150,6 +150,10 @@ func (o *outbox) join(c *Call, l *flow.Lane) bool {
 		return false
 	}
 	first := p.call
+	hasReceipts := len(p.receipts) > 0 || p.messages == nil && (c.e.IsObservingCalls() || first.receipt.tally != nil)
+	if c.receipt.tally != nil && !hasReceipts {
+		return false
+	}
 	if !isSameCaller(first.local.Caller, c.local.Caller) || !p.charge.Extend(batch.HeaderBytes+len(segment)) {
 		return false
 	}
@@ -162,7 +166,7 @@ func (o *outbox) join(c *Call, l *flow.Lane) bool {
 	if p.messages == nil {
 		p.batchMemory = *spareBatches.Get().(*batchMemory)
 		p.messages = p.messages.Add(first.local.Method, first.paramContent().Segment())
-		if c.e.IsObservingCalls() {
+		if hasReceipts {
 			p.receipts, first.receipt = append(p.receipts, first.receipt), receipt{}
 		}
 	}

@@ -11,19 +11,23 @@ type receipt struct {
 	meter *meter.Method // nil if the call isn't counted, or if onEnd does that
 	began time.Duration // by Engine.Uptime
 	onEnd func(error)   // ends the span, and tells the hooks; may be nil
+	tally *Tally        // of a subscription's one-way message; otherwise nil
 }
 
-func (r *receipt) isNeeded() bool { return r.meter != nil || r.onEnd != nil }
+func (r *receipt) isNeeded() bool { return r.meter != nil || r.onEnd != nil || r.tally != nil }
 
 // report tells the outcome, once. now is from Engine.Uptime.
 func (r *receipt) report(now time.Duration, err error) {
-	x, tell := r.meter, r.onEnd
-	r.meter, r.onEnd = nil, nil
+	x, tell, tally := r.meter, r.onEnd, r.tally
+	r.meter, r.onEnd, r.tally = nil, nil, nil
 	if tell != nil {
 		tell(err)
 	}
 	if x != nil {
 		x.Count(meter.Client, max(now-r.began, 0), err)
+	}
+	if tally != nil {
+		tally.finished(err)
 	}
 }
 

@@ -105,6 +105,10 @@ func (c *Call) send(m mode) error {
 		if c.mustWait && (c.done == nil || c.e.IsInBubble()) {
 			c.done = make(chan struct{}, 1)
 		}
+		if t, ok := o.Streams.(*Tally); ok && m == posted {
+			c.receipt.tally = t
+			t.sent()
+		}
 		e, method, caller := c.e, c.local.Method, c.local.Caller
 		err = c.route(ctx)
 		if e.isFinishing() {
@@ -112,6 +116,10 @@ func (c *Call) send(m mode) error {
 		}
 	}
 	if err != nil {
+		if t := c.receipt.tally; t != nil { // The sender gets this error, and decides what it means for the subscription.
+			c.receipt.tally = nil
+			t.finished(nil)
+		}
 		return recordedCall{c}.recordOrRefuse(err)
 	}
 	if o.TellSent(); !m.waitsForRoom() {
@@ -266,6 +274,7 @@ func (c *Call) isSmall(maxRefs int) bool {
 // sendLocal puts c into the mailbox of b.
 func (c *Call) sendLocal(ctx context.Context, b *binding) error {
 	c.params.share(c.e)
+	c.receipt.tally.entered(b)
 	if c.mode == posted && (c.isSmall(len(series{}.refs)) || c.hasFunction()) {
 		return c.sendCopy(ctx, b)
 	}

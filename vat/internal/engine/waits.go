@@ -113,7 +113,7 @@ func (w *wait) end() (isFollowed bool) {
 // runsOn reports whether g runs the method of m.
 func (m *Incoming) runsOn(g pool.Goroutine) bool { return runningOn.Of(g) == m }
 
-// An awaited is a SentCall, a *promised, a *backlog or a *roomWait.
+// An awaited is a SentCall, a *promised, a *backlog, a *subscription or a *roomWait.
 type awaited interface{ vat() *Engine }
 
 // spawnerOf returns the method that spawns the actor whose constructor got ctx and is the caller, or nil.

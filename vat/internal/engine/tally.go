@@ -1,0 +1,154 @@
+package engine
+
+import (
+	"context"
+	"log/slog"
+	"runtime/debug"
+	"sync/atomic"
+
+	"github.com/vatwork/vatwork/internal/mailbox"
+	"github.com/vatwork/vatwork/vat/internal/callctx"
+)
+
+// A Tally counts the unfinished one-way messages of a subscription, and reports their failures. Messages find it as the
+// callctx.StreamObserver of their context. Counting takes no lock, and wakes a goroutine only after Seal.
+type Tally struct {
+	TallyOwner
+	pending atomic.Int64            // plus unsealed, until Seal
+	local   atomic.Pointer[binding] // the latest receiver whose mailbox a message has entered without the loop
+	done    chan struct{}           // is closed when pending reaches 0
+}
+
+const unsealed = 1 << 48
+
+// A TallyOwner is the subscription behind a Tally.
+type TallyOwner interface {
+	callctx.StreamObserver
+	// Failed is called outside of turns when a one-way message has failed. It must not block.
+	Failed(error)
+}
+
+// Init prepares t for use.
+func (t *Tally) Init(owner TallyOwner) {
+	t.TallyOwner, t.done = owner, make(chan struct{})
+	t.pending.Store(unsealed)
+}
+
+func (t *Tally) sent() { t.pending.Add(1) }
+
+func (t *Tally) finished(err error) {
+	if err != nil {
+		t.Failed(err)
+	}
+	t.subtract(1)
+}
+
+// Seal says that the subscription sends no more. It must be called once.
+func (t *Tally) Seal() { t.subtract(unsealed) }
+
+func (t *Tally) subtract(n int64) {
+	if t.pending.Add(-n) == 0 && t.pending.CompareAndSwap(0, unsealed) { // The program may still send with the context.
+		close(t.done)
+	}
+}
+
+// Done returns a channel that is closed when t is sealed, and all messages have ended.
+func (t *Tally) Done() <-chan struct{} { return t.done }
+
+// entered records the local receiver of a message.
+func (t *Tally) entered(b *binding) {
+	if t != nil && t.local.Load() != b {
+		t.local.Store(b)
+	}
+}
+
+// abandoned ends the subscription of t, which may be nil, without waiting for a method that may never return.
+func (t *Tally) abandoned(err error) {
+	if t != nil {
+		t.Failed(err)
+	}
+}
+
+// WaitFor calls block, and records meanwhile that the method of ctx waits for the messages of t. So a method that subscribes
+// its own actor without calling Go gets a deadlock error.
+func (t *Tally) WaitFor(ctx context.Context, block func()) {
+	if m := IncomingOf(ctx); m != nil && m.binding != nil {
+		waitFor(ctx, &subscription{m.e, t}, block)
+	} else {
+		block()
+	}
+}
+
+// A subscription is the wait of a method for the messages of a Tally.
+type subscription struct {
+	e *Engine
+	*Tally
+}
+
+func (s *subscription) vat() *Engine { return s.e }
+
+// trace follows the oldest message, because the others are behind it.
+func (s *subscription) trace() trace {
+	t := trace{what: "the topic's next value"}
+	if s.pending.Load()%unsealed == 0 {
+		return t
+	}
+	t.what = "the topic's messages"
+	if b := s.local.Load(); b != nil {
+		t.place = s.placeIn(b)
+	}
+	if t.place == (place{}) {
+		for _, work := range s.e.outgoing.Running() {
+			if p := work.(*parcel); p.charge.HasEntered() && p.call.tally() == s.Tally {
+				t.place = p.trace().place
+				break
+			}
+		}
+	}
+	return t
+}
+
+// placeIn returns where the oldest message of s is in the mailbox of b, unless a turn has put it there.
+func (s *subscription) placeIn(b *binding) (p place) {
+	b.box.Each(func(x *mailbox.Entry, _ int, _ mailbox.Place) {
+		if p != (place{}) || x.Kind != mailbox.Message {
+			return
+		}
+		switch x := x.Work.(type) {
+		case *series:
+			if x.tally == s.Tally {
+				p = place{full: b, subscription: s}
+			}
+		case *Message:
+			if x.use.tally == s.Tally {
+				p.at = x.tie()
+			}
+		case *Incoming:
+			if d := x.direct(); d != nil && d.caller != nil && d.caller.tally() == s.Tally {
+				p.at = x
+			}
+		}
+	})
+	return p
+}
+
+// tally returns the Tally in the context of c, or nil.
+func (c *Call) tally() *Tally {
+	t, _ := c.options.Streams.(*Tally)
+	return t
+}
+
+// LogPanic logs a panic with its stack, for a deferred function that passes the panic on to another goroutine.
+func LogPanic(ctx context.Context, msg string, reason any) {
+	logger := slog.Default()
+	if e := vatOf(ctx); e != nil {
+		logger = e.Logger
+	}
+	logger.Error(msg, "panic", reason, "stack", string(debug.Stack()))
+}
+
+// Break implements deadlock.Call. The messages stay in their mailbox, and run when the subscriber's method has returned.
+func (s *subscription) Break(cycle string) bool {
+	s.Failed(s.e.deadlockError(cycle))
+	return true
+}

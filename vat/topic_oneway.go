@@ -1,0 +1,157 @@
+package vat
+
+import (
+	"cmp"
+	"context"
+	"runtime"
+	"sync/atomic"
+
+	"github.com/vatwork/vatwork/internal/capability"
+	goroutines "github.com/vatwork/vatwork/internal/syncutil/pool"
+	"github.com/vatwork/vatwork/vat/internal/callctx"
+	"github.com/vatwork/vatwork/vat/internal/collector"
+	"github.com/vatwork/vatwork/vat/internal/engine"
+)
+
+// SubscribeOneWay is like [Topic.Subscribe], but delivers the values as one-way messages: deliver gets a context from
+// [OneWay], and is usually a subscriber's method without results. That is several times faster if the topic has many
+// subscribers, and a remote subscriber isn't limited to one value per round trip.
+//
+//	func (m *match) Spectate(ctx context.Context, s game.Spectator) error {
+//		return m.moves.SubscribeOneWay(ctx, s.Moved)
+//	}
+//
+// Values wait in the subscriber's mailbox first. While that or its connection is full, they wait in the topic and count
+// toward Topic.Backlog. Other subscribers are not delayed, even if deliver itself blocks.
+//
+// The subscription ends for the same reasons as that of Subscribe, and returns the reason given to Close only when all
+// its messages have run. A message that fails, because the method returns an error or the subscriber is gone, ends it with
+// that error, and is also a [DeadLetter]. Unlike with Subscribe, messages that were already sent still run after an error.
+//
+// deliver is called for one value at a time, but on other goroutines than the caller's. It is not called after
+// SubscribeOneWay has returned.
+func (t *Topic[T]) SubscribeOneWay(ctx context.Context, deliver func(context.Context, T) error) error {
+	x := &topicSender[T]{deliver: deliver, isInBubble: collector.InBubble(), stopped: make(chan struct{})}
+	x.topicStream, x.own.sender = topicStream[T]{t, &x.own}, x
+	return t.subscribe(ctx, &x.own, x.run)
+}
+
+// A topicSender sends the values of one subscription as one-way messages. It is a job for the goroutines that also run
+// mailboxes, and is queued whenever its subscriber has values. So a few goroutines serve all subscribers without sleeping
+// in between. A job that waits for room keeps its goroutine, and another one takes over the queue: see pool.Queue.
+//
+// At most one goroutine runs the job, because only the end of subscriber.isIdle queues it.
+//
+// With thousands of subscribers, a delivery's time goes into cache misses. So all that it reads is in this one struct.
+type topicSender[T any] struct {
+	topicStream[T]
+	own        subscriber
+	deliver    func(context.Context, T) error
+	calls      deliveryContext
+	tally      engine.Tally
+	isInBubble bool // of synctest, which can't share goroutines
+
+	stopped chan struct{} // is closed when the job has run for the last time, and has set these:
+	step    subscriberStep
+	err     error  // of deliver
+	abort   func() // repeats a panic or runtime.Goexit of deliver; otherwise nil
+}
+
+// run is the rest of SubscribeOneWay. The arguments are those of Topic.subscribe.
+func (x *topicSender[T]) run(ctx, delivery context.Context) error {
+	x.tally.Init(x)
+	x.calls = deliveryContext{engine.EndsWithMethod(delivery), &x.isDropped, ctx.Value(capability.GateKey{}), *callctx.OptionsOf(ctx)}
+	x.calls.options.IsOneWay, x.calls.options.Streams = true, &x.tally
+	x.queue()
+	x.tally.WaitFor(&x.calls, func() {
+		if <-x.stopped; x.step != deliverValue {
+			x.tally.Seal()
+			select {
+			case <-x.tally.Done():
+			case <-delivery.Done():
+			}
+		}
+	})
+	switch {
+	case x.abort != nil:
+		x.abort()
+	case x.step == topicClosed:
+		return cmp.Or(context.Cause(delivery), x.topic.reason)
+	}
+	return cmp.Or(context.Cause(delivery), x.err, context.Cause(ctx))
+}
+
+func (x *topicSender[T]) queue() {
+	if x.isInBubble {
+		go x.Do()
+	} else {
+		goroutines.Queue(x)
+	}
+}
+
+// Do implements pool.Job. It sends values until the subscriber has caught up.
+func (x *topicSender[T]) Do() {
+	hasReturned := false
+	defer func() {
+		if hasReturned {
+			return
+		}
+		x.abort = runtime.Goexit
+		if reason := recover(); reason != nil {
+			engine.LogPanic(&x.calls, "a topic's delivery panicked", reason)
+			x.abort = func() { panic(reason) }
+		}
+		close(x.stopped)
+	}()
+	x.send()
+	hasReturned = true
+}
+
+func (x *topicSender[T]) send() {
+	for {
+		value, step := x.topic.next(x.subscriber)
+		if step == awaitValue || step == awaitValueOrStream {
+			return // Another goroutine may already be running the job.
+		}
+		var err error
+		if step == deliverValue {
+			err = x.deliver(&x.calls, value)
+		}
+		if step != deliverValue || err != nil {
+			x.step, x.err = step, err
+			close(x.stopped)
+			return
+		}
+	}
+}
+
+// Failed implements engine.TallyOwner.
+func (x *topicSender[T]) Failed(err error) {
+	x.drop(err)
+	x.topic.remove(x.subscriber)
+}
+
+// A deliveryContext is the context of a topicSender's messages. It answers what each of them asks without its parents.
+type deliveryContext struct {
+	context.Context
+	isDropped *atomic.Bool // is set before Context ends
+	gate      any          // the value of capability.GateKey
+	options   callctx.Options
+}
+
+func (c *deliveryContext) Err() error {
+	if !c.isDropped.Load() {
+		return nil
+	}
+	return c.Context.Err()
+}
+
+func (c *deliveryContext) Value(key any) any {
+	switch key.(type) {
+	case callctx.Key:
+		return &c.options
+	case capability.GateKey:
+		return c.gate
+	}
+	return c.Context.Value(key)
+}
