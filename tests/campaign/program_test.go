@@ -70,6 +70,8 @@ type service struct {
 	self  vat.Actor
 	pool  api.Receiver
 	ticks vat.Topic[uint32]
+
+	subscriptions atomic.Uint32 // Every second one gets one-way messages.
 }
 
 func (h *host) newService(_ context.Context, self vat.Actor) (_ api.ServiceServer, err error) {
@@ -126,6 +128,9 @@ func (s *service) Forward(ctx context.Context, to api.Receiver, sequence string,
 
 func (s *service) Subscribe(ctx context.Context, l api.Listener) error {
 	defer l.Release()
+	if s.subscriptions.Add(1)%2 == 0 {
+		return s.ticks.SubscribeOneWay(ctx, l.Tick)
+	}
 	return s.ticks.Subscribe(ctx, l.Tick)
 }
 

@@ -19,7 +19,8 @@ var (
 	file         = receiverKind.add("file")   // a durable object in the host's file
 	shared       = receiverKind.add("shared") // a durable object in the shared database
 	durableChild = receiverKind.add("durable-child")
-	subscriber   = receiverKind.add("subscriber") // of a topic on the host, which publishes the items
+	byCalls      = receiverKind.add("subscriber")         // of a topic on the host, which publishes the items
+	byMessages   = receiverKind.add("one-way-subscriber") // the same, with SubscribeOneWay
 
 	referenceKind = newDimension() // see sender.connect
 	plain         = referenceKind.add("plain")
@@ -89,6 +90,7 @@ var (
 	move         = renamed | join
 	anyStop      = hostStops | senderStops | introducerStops | allStop
 	durable      = file | shared | durableChild
+	subscriber   = byCalls | byMessages
 	inDatabase   = shared | durableChild
 	byName       = find | balanced
 	reconnecting = byName | savedAt | savedURI

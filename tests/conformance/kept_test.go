@@ -83,7 +83,7 @@ func (w *world) checkStops() {
 		work += (burst + trailing) * w.load.slowWork
 	case w.cell.has(replies):
 		work += (burst + trailing) / 4 * time.Duration(w.load.hops/2) * hopWork
-	case w.cell.has(stuck|lengthy) && !w.cell.has(subscriber): // Subscriptions don't prolong a stop.
+	case w.cell.has(stuck|lengthy) && !w.cell.has(byCalls): // Subscriptions don't prolong a stop, but their one-way messages do.
 		work += w.load.stuckFor
 	}
 	var stops []stop

@@ -164,7 +164,11 @@ func (r *receiver) Child(ctx context.Context) (_ api.Receiver, err error) {
 }
 
 func (r *receiver) Subscribe(ctx context.Context, s api.Receiver) error {
-	return r.topic.Subscribe(ctx, func(ctx context.Context, item uint32) error {
+	subscribe := r.topic.Subscribe
+	if r.cell.has(byMessages) {
+		subscribe = r.topic.SubscribeOneWay
+	}
+	return subscribe(ctx, func(ctx context.Context, item uint32) error {
 		if r.cell.has(stream) {
 			return s.Stream(ctx, item, api.Sender{})
 		}
