@@ -72,7 +72,7 @@ func TestCommandWritesResults(t *testing.T) {
 
 func TestCommandWritesProfiles(t *testing.T) {
 	folder := filepath.Join(t.TempDir(), "profiles")
-	code, stdout, stderr := bench(t, "actors", "--only", "topic.*tcp.* vatwork", "--rounds", "1", "--many", "1000", "--profile", folder)
+	code, stdout, stderr := bench(t, "actors", "--only", "^topic.*tcp.* vatwork", "--rounds", "1", "--many", "1000", "--profile", folder)
 	if code != exitOK || strings.Count(stdout, "\n") != 3 || strings.Contains(stdout, "failed") {
 		t.Fatalf("exit code %d, want one row\n%s%s", code, stdout, stderr)
 	}

@@ -25,7 +25,8 @@ var rows = []row{
 	{"local message with text", 20_000, sendText},
 	{"nested call with a deadline", 4000, nestedCall},
 	{"ring hop", 6000, ring},
-	{"topic delivery", 4000, topic},
+	{"topic delivery", 4000, topic((*vat.Topic[uint32]).Subscribe)},
+	{"one-way topic delivery", 20_000, topic((*vat.Topic[uint32]).SubscribeOneWay)},
 	{"spawn", 2000, spawnAndStop},
 	{"remote call", 1000, func(ctx context.Context, w *world, n int) error { return call(ctx, remote(ctx, w), n) }},
 	{"remote message", 20_000, func(ctx context.Context, w *world, n int) error { return send(ctx, remote(ctx, w), n) }},
@@ -95,19 +96,21 @@ func ring(ctx context.Context, w *world, hops int) error {
 }
 
 // topic delivers values to 100 local actors.
-func topic(ctx context.Context, w *world, deliveries int) error {
-	const subscribers = 100
-	v, values, ended := w.start(nil), deliveries/subscribers, make(chan error, subscribers)
-	t := vat.Topic[uint32]{Keep: values}
-	for range subscribers {
-		x := must(spawn(v, new(counter)))
-		go func() { ended <- errors.Join(t.Subscribe(ctx, x.Add), expect(ctx, x, values)) }()
+func topic(subscribe func(*vat.Topic[uint32], context.Context, func(context.Context, uint32) error) error) func(context.Context, *world, int) error {
+	return func(ctx context.Context, w *world, deliveries int) error {
+		const subscribers = 100
+		v, values, ended := w.start(nil), deliveries/subscribers, make(chan error, subscribers)
+		t := vat.Topic[uint32]{Keep: values}
+		for range subscribers {
+			x := must(spawn(v, new(counter)))
+			go func() { ended <- errors.Join(subscribe(&t, ctx, x.Add), expect(ctx, x, values)) }()
+		}
+		for range values {
+			t.Publish(1)
+		}
+		t.Close(nil)
+		return repeat(subscribers, func() error { return <-ended })
 	}
-	for range values {
-		t.Publish(1)
-	}
-	t.Close(nil)
-	return repeat(subscribers, func() error { return <-ended })
 }
 
 // spawnAndStop starts an actor, calls it once, and stops it.

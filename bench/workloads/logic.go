@@ -1,14 +1,22 @@
 package workloads
 
+import "sync"
+
 // This file has the logic that is the same for all runtimes. The type parameters are the types of their references.
 
 // A tally adds up the values 1, 2, 3 and so on, and checks their order.
-type tally struct{ want, count, sum int64 }
+type tally struct {
+	want, count, sum int64
+	arrivals         *sync.WaitGroup // is told of each value; may be nil
+}
 
 func (t *tally) add(value int64) {
 	t.count, t.sum = t.count+1, t.sum+value
 	if assert(value == t.count, "a value is out of order"); t.count == t.want {
 		finish(t.sum)
+	}
+	if t.arrivals != nil {
+		t.arrivals.Done()
 	}
 }
 

@@ -268,16 +268,16 @@ func (s *protoSink) Receive(ctx actor.Context) {
 	}
 }
 
-func (s proto) sinks(n, values int) []*actor.PID {
+func (s proto) sinks(n int, each tally) []*actor.PID {
 	all := make([]*actor.PID, n)
 	for i := range all {
-		all[i] = s.spawn(&protoSink{tally{want: int64(values)}})
+		all[i] = s.spawn(&protoSink{each})
 	}
 	return all
 }
 
 func (s proto) forkJoin(workers, messages int) {
-	all := s.sinks(workers, messages)
+	all := s.sinks(workers, tally{want: int64(messages)})
 	for i := range int64(messages) {
 		m := wrapperspb.Int64(i + 1)
 		for _, w := range all {
@@ -308,14 +308,19 @@ func (s proto) topic() (string, func(int64)) {
 }
 
 func (s proto) subscribe(address string, subscribers, values int) {
+	s.subscribeOneWay(address, subscribers, tally{want: int64(values)})
+}
+
+func (s proto) subscribeOneWay(address string, subscribers int, each tally) func(int64) {
 	f := s.feed
 	if address != "" {
 		f = actor.NewPID(address, "feed")
 	}
-	for _, sub := range s.sinks(subscribers, values) {
+	for _, sub := range s.sinks(subscribers, each) {
 		s.Send(f, sub)
 	}
 	s.ask(f, new(emptypb.Empty))
+	return func(value int64) { s.Send(f, wrapperspb.Int64(value)) }
 }
 
 // References in calls

@@ -253,16 +253,16 @@ type sink struct{ tally }
 
 func (s *sink) Receive(_ context.Context, value int64) error { s.add(value); return nil }
 
-func (s *vatwork) sinks(n, values int) []api.Sink {
+func (s *vatwork) sinks(n int, each tally) []api.Sink {
 	all := make([]api.Sink, n)
 	for i := range all {
-		all[i] = must(vat.Spawn[api.Sink](s.vat, api.SinkMethods, func() api.SinkServer { return &sink{tally{want: int64(values)}} }))
+		all[i] = must(vat.Spawn[api.Sink](s.vat, api.SinkMethods, func() api.SinkServer { return &sink{each} }))
 	}
 	return all
 }
 
 func (s *vatwork) forkJoin(workers, messages int) {
-	all := s.sinks(workers, messages)
+	all := s.sinks(workers, tally{want: int64(messages)})
 	for i := range int64(messages) {
 		for _, w := range all {
 			check(w.Receive(oneWay, i+1))
@@ -278,25 +278,49 @@ func (f *feed) Subscribe(ctx context.Context, s api.Sink) error {
 	return f.topic.Subscribe(ctx, s.Receive)
 }
 
+func (f *feed) SubscribeOneWay(ctx context.Context, s api.Sink) error {
+	return f.topic.SubscribeOneWay(ctx, s.Receive)
+}
+
+func (f *feed) Publish(_ context.Context, value int64) error { f.topic.Publish(value); return nil }
+
 func (f *feed) Count(context.Context) (int64, error) { return int64(f.topic.Subscribers()), nil }
 
 func (s *vatwork) topic() (string, func(int64)) {
 	return string(s.vat.ID()) + " " + s.vat.Addrs()[0], s.news.topic.Publish
 }
 
-func (s *vatwork) subscribe(address string, subscribers, values int) {
-	f := api.Feed(s.offer)
+func (s *vatwork) feedAt(address string) api.Feed {
 	if id, at, ok := strings.Cut(address, " "); ok {
-		f = vat.Bootstrap[api.Feed](background, s.vat, transport.VatID(id), at)
+		return vat.Bootstrap[api.Feed](background, s.vat, transport.VatID(id), at)
 	}
-	for _, sub := range s.sinks(subscribers, values) {
+	return api.Feed(s.offer)
+}
+
+func (s *vatwork) subscribe(address string, subscribers, values int) {
+	join(s.feedAt(address), api.Feed.Subscribe, s.sinks(subscribers, tally{want: int64(values)}))
+}
+
+// subscribeOneWay follows the manual: a process has one subscription to a remote topic, which fills a local one.
+func (s *vatwork) subscribeOneWay(address string, subscribers int, each tally) func(int64) {
+	source := s.feedAt(address)
+	if address != "" {
+		join(source, api.Feed.SubscribeOneWay, []api.Sink{api.SinkFunc(s.news.Publish)})
+	}
+	join(api.Feed(s.offer), api.Feed.SubscribeOneWay, s.sinks(subscribers, each))
+	return func(value int64) { check(source.Publish(oneWay, value)) }
+}
+
+// join returns when all sinks have subscribed to f.
+func join(f api.Feed, subscribe func(api.Feed, context.Context, api.Sink) error, all []api.Sink) {
+	for _, sub := range all {
 		vat.Start(background, func(ctx context.Context) error {
-			err := f.Subscribe(ctx, sub)
+			err := subscribe(f, ctx, sub)
 			assert(exc.IsType(err, exc.Disconnected), err.Error())
 			return nil
 		})
 	}
-	assert(must(f.Count(background)) == int64(subscribers), "subscribers are missing") // Subscribe doesn't confirm.
+	assert(must(f.Count(background)) == int64(len(all)), "subscribers are missing") // Subscribe doesn't confirm.
 }
 
 // References in calls

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"strconv"
+	"sync"
 
 	"github.com/vatwork/vatwork/bench/systems"
 )
@@ -18,7 +19,8 @@ type system interface {
 	boundedBuffer(slots, pairs, items int)
 	forkJoin(workers, messages int)
 	topic() (address string, publish func(int64))
-	subscribe(address string, subscribers, values int)     // to the topic of this process if address is ""
+	subscribe(address string, subscribers, values int) // to the topic of this process if address is ""
+	subscribeOneWay(address string, subscribers int, each tally) (publish func(int64))
 	coordinator(address string, jobs int64) (start func()) // with workers in this process if address is ""
 	passReference(n int)
 	returnReference(n int)
@@ -71,6 +73,8 @@ func All(size int) []Workload {
 		simple("fork-join, a message", 60*messages, 60, 60*sumTo(messages), func(s system) { s.forkJoin(60, messages) }),
 		topicOf(scaled(10_000), 20, false),
 		topicOf(scaled(10_000), 20, true),
+		broadcastOf(scaled(10_000), 20, inBurst, false), broadcastOf(scaled(10_000), 20, oneByOne, false),
+		broadcastOf(scaled(10_000), 20, inBurst, true), broadcastOf(scaled(10_000), 20, oneByOne, true),
 		simple("a call that passes a reference", size, 1, size, func(s system) { s.passReference(size) }),
 		simple("a call that returns a reference", size, 1, size, func(s system) { s.returnReference(size) }),
 		jobsOf(size, false), jobsOf(10*size, false),
@@ -142,6 +146,41 @@ func topicOf(subscribers, values int, isRemote bool) Workload {
 		addr, publish := s.topic()
 		return Part{addr, func() {
 			for i := range int64(values) {
+				publish(i + 1)
+			}
+			results()
+		}}
+	}}
+}
+
+// A pace says when the values of a topic are published.
+type pace string
+
+const (
+	inBurst  pace = "a burst"
+	oneByOne pace = "single values" // Each value waits until all subscribers have the previous one.
+)
+
+// broadcastOf is like topicOf, with one-way messages. The subscribers' process asks for each value, because only it knows
+// when the previous one has arrived.
+func broadcastOf(subscribers, values int, p pace, isRemote bool) Workload {
+	name := fmt.Sprintf("one-way topic with %s subscribers and %s, a delivery", withCommas(subscribers), p)
+	return Workload{Name: name, Units: subscribers * values, IsRemote: isRemote, prepare: func(s system, host string) Part {
+		if isRemote && host == "" {
+			addr, _ := s.topic()
+			return Part{addr, func() {}}
+		}
+		each, results := tally{want: int64(values)}, expect(subscribers, subscribers*sumTo(values))
+		if p == oneByOne {
+			each.arrivals = new(sync.WaitGroup)
+		}
+		publish := s.subscribeOneWay(host, subscribers, each)
+		return Part{run: func() {
+			for i := range int64(values) {
+				if p == oneByOne {
+					each.arrivals.Wait()
+					each.arrivals.Add(subscribers)
+				}
 				publish(i + 1)
 			}
 			results()

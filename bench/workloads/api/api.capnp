@@ -45,6 +45,8 @@ interface Sink {
 interface Feed {
   subscribe @0 (subscriber :Sink) -> ();
   count @1 () -> (subscribers :Int64);
+  subscribeOneWay @2 (subscriber :Sink) -> ();
+  publish @3 (value :Int64) -> ();
 }
 
 interface Holder {

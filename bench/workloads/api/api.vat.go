@@ -438,10 +438,24 @@ func (x Feed) Count(ctx context.Context) (subscribers int64, err error) {
 	return r.Int64(0), r.Err()
 }
 
+func (x Feed) SubscribeOneWay(ctx context.Context, subscriber Sink) error {
+	c := ref.Begin(ctx, x.Ref, &feed_subscribeOneWay, capnp.ObjectSize{PointerCount: 1}, 0)
+	c.Params().SetRef(0, subscriber.Ref)
+	return ref.Run(c)
+}
+
+func (x Feed) Publish(ctx context.Context, value int64) error {
+	c := ref.Begin(ctx, x.Ref, &feed_publish, capnp.ObjectSize{DataSize: 8}, 0)
+	c.Params().SetInt64(0, value)
+	return ref.Run(c)
+}
+
 // FeedServer has the methods of an object.
 type FeedServer interface {
 	Subscribe(ctx context.Context, subscriber Sink) error
 	Count(ctx context.Context) (subscribers int64, err error)
+	SubscribeOneWay(ctx context.Context, subscriber Sink) error
+	Publish(ctx context.Context, value int64) error
 }
 
 // NewFeed returns a reference to a new object, which runs its calls one at a time.
@@ -468,6 +482,22 @@ func FeedMethods(all []ref.Method, s FeedServer) []ref.Method {
 			r := c.Results(capnp.ObjectSize{DataSize: 8}, 0)
 			r.SetInt64(0, subscribers)
 			return r.Err()
+		}),
+		ref.Handle(&feed_subscribeOneWay, func(ctx context.Context, c *ref.Incoming) error {
+			p := c.Params()
+			subscriber := Sink{Ref: p.Ref(0)}
+			if err := p.Err(); err != nil {
+				return err
+			}
+			return s.SubscribeOneWay(ctx, subscriber)
+		}),
+		ref.Handle(&feed_publish, func(ctx context.Context, c *ref.Incoming) error {
+			p := c.Params()
+			value := p.Int64(0)
+			if err := p.Err(); err != nil {
+				return err
+			}
+			return s.Publish(ctx, value)
 		}),
 	)
 }
@@ -572,6 +602,14 @@ func (x Host) Count(ctx context.Context) (subscribers int64, err error) {
 	return Feed(x).Count(ctx)
 }
 
+func (x Host) SubscribeOneWay(ctx context.Context, subscriber Sink) error {
+	return Feed(x).SubscribeOneWay(ctx, subscriber)
+}
+
+func (x Host) Publish(ctx context.Context, value int64) error {
+	return Feed(x).Publish(ctx, value)
+}
+
 // HostServer has the methods of an object.
 type HostServer interface {
 	FeedServer
@@ -606,26 +644,28 @@ func HostMethods(all []ref.Method, s HostServer) []ref.Method {
 }
 
 var (
-	skynet_run        = capnp.Method{InterfaceID: 0x833c8e3d65d11957, MethodID: 0, InterfaceName: "api.capnp:Skynet", MethodName: "run"}
-	skynet_add        = capnp.Method{InterfaceID: 0x833c8e3d65d11957, MethodID: 1, InterfaceName: "api.capnp:Skynet", MethodName: "add"}
-	fibonacci_compute = capnp.Method{InterfaceID: 0xad1ad078e00f0b0f, MethodID: 0, InterfaceName: "api.capnp:Fibonacci", MethodName: "compute"}
-	peer_ping         = capnp.Method{InterfaceID: 0xeda371562788b6d1, MethodID: 0, InterfaceName: "api.capnp:Peer", MethodName: "ping"}
-	peer_pong         = capnp.Method{InterfaceID: 0xeda371562788b6d1, MethodID: 1, InterfaceName: "api.capnp:Peer", MethodName: "pong"}
-	waiter_hungry     = capnp.Method{InterfaceID: 0xb2026f9c52c550fa, MethodID: 0, InterfaceName: "api.capnp:Waiter", MethodName: "hungry"}
-	waiter_done       = capnp.Method{InterfaceID: 0xb2026f9c52c550fa, MethodID: 1, InterfaceName: "api.capnp:Waiter", MethodName: "done"}
-	philosopher_eat   = capnp.Method{InterfaceID: 0xe161d00f63b81b73, MethodID: 0, InterfaceName: "api.capnp:Philosopher", MethodName: "eat"}
-	account_transfer  = capnp.Method{InterfaceID: 0xdb15528f1d837800, MethodID: 0, InterfaceName: "api.capnp:Account", MethodName: "transfer"}
-	account_deposit   = capnp.Method{InterfaceID: 0xdb15528f1d837800, MethodID: 1, InterfaceName: "api.capnp:Account", MethodName: "deposit"}
-	buffer_put        = capnp.Method{InterfaceID: 0xb3a0516c95f50f85, MethodID: 0, InterfaceName: "api.capnp:Buffer", MethodName: "put"}
-	buffer_take       = capnp.Method{InterfaceID: 0xb3a0516c95f50f85, MethodID: 1, InterfaceName: "api.capnp:Buffer", MethodName: "take"}
-	producer_produce  = capnp.Method{InterfaceID: 0xa4de9d899c584bc4, MethodID: 0, InterfaceName: "api.capnp:Producer", MethodName: "produce"}
-	sink_receive      = capnp.Method{InterfaceID: 0xd9b4bea401cde01f, MethodID: 0, InterfaceName: "api.capnp:Sink", MethodName: "receive"}
-	feed_subscribe    = capnp.Method{InterfaceID: 0xf54fd0d36810e6d1, MethodID: 0, InterfaceName: "api.capnp:Feed", MethodName: "subscribe"}
-	feed_count        = capnp.Method{InterfaceID: 0xf54fd0d36810e6d1, MethodID: 1, InterfaceName: "api.capnp:Feed", MethodName: "count"}
-	holder_set        = capnp.Method{InterfaceID: 0x95b819a27c9bb781, MethodID: 0, InterfaceName: "api.capnp:Holder", MethodName: "set"}
-	holder_get        = capnp.Method{InterfaceID: 0x95b819a27c9bb781, MethodID: 1, InterfaceName: "api.capnp:Holder", MethodName: "get"}
-	coordinator_run   = capnp.Method{InterfaceID: 0x90e98757cd7e20a5, MethodID: 0, InterfaceName: "api.capnp:Coordinator", MethodName: "run"}
-	host_hire         = capnp.Method{InterfaceID: 0xc646530f2b9f914c, MethodID: 0, InterfaceName: "api.capnp:Host", MethodName: "hire"}
+	skynet_run           = capnp.Method{InterfaceID: 0x833c8e3d65d11957, MethodID: 0, InterfaceName: "api.capnp:Skynet", MethodName: "run"}
+	skynet_add           = capnp.Method{InterfaceID: 0x833c8e3d65d11957, MethodID: 1, InterfaceName: "api.capnp:Skynet", MethodName: "add"}
+	fibonacci_compute    = capnp.Method{InterfaceID: 0xad1ad078e00f0b0f, MethodID: 0, InterfaceName: "api.capnp:Fibonacci", MethodName: "compute"}
+	peer_ping            = capnp.Method{InterfaceID: 0xeda371562788b6d1, MethodID: 0, InterfaceName: "api.capnp:Peer", MethodName: "ping"}
+	peer_pong            = capnp.Method{InterfaceID: 0xeda371562788b6d1, MethodID: 1, InterfaceName: "api.capnp:Peer", MethodName: "pong"}
+	waiter_hungry        = capnp.Method{InterfaceID: 0xb2026f9c52c550fa, MethodID: 0, InterfaceName: "api.capnp:Waiter", MethodName: "hungry"}
+	waiter_done          = capnp.Method{InterfaceID: 0xb2026f9c52c550fa, MethodID: 1, InterfaceName: "api.capnp:Waiter", MethodName: "done"}
+	philosopher_eat      = capnp.Method{InterfaceID: 0xe161d00f63b81b73, MethodID: 0, InterfaceName: "api.capnp:Philosopher", MethodName: "eat"}
+	account_transfer     = capnp.Method{InterfaceID: 0xdb15528f1d837800, MethodID: 0, InterfaceName: "api.capnp:Account", MethodName: "transfer"}
+	account_deposit      = capnp.Method{InterfaceID: 0xdb15528f1d837800, MethodID: 1, InterfaceName: "api.capnp:Account", MethodName: "deposit"}
+	buffer_put           = capnp.Method{InterfaceID: 0xb3a0516c95f50f85, MethodID: 0, InterfaceName: "api.capnp:Buffer", MethodName: "put"}
+	buffer_take          = capnp.Method{InterfaceID: 0xb3a0516c95f50f85, MethodID: 1, InterfaceName: "api.capnp:Buffer", MethodName: "take"}
+	producer_produce     = capnp.Method{InterfaceID: 0xa4de9d899c584bc4, MethodID: 0, InterfaceName: "api.capnp:Producer", MethodName: "produce"}
+	sink_receive         = capnp.Method{InterfaceID: 0xd9b4bea401cde01f, MethodID: 0, InterfaceName: "api.capnp:Sink", MethodName: "receive"}
+	feed_subscribe       = capnp.Method{InterfaceID: 0xf54fd0d36810e6d1, MethodID: 0, InterfaceName: "api.capnp:Feed", MethodName: "subscribe"}
+	feed_count           = capnp.Method{InterfaceID: 0xf54fd0d36810e6d1, MethodID: 1, InterfaceName: "api.capnp:Feed", MethodName: "count"}
+	feed_subscribeOneWay = capnp.Method{InterfaceID: 0xf54fd0d36810e6d1, MethodID: 2, InterfaceName: "api.capnp:Feed", MethodName: "subscribeOneWay"}
+	feed_publish         = capnp.Method{InterfaceID: 0xf54fd0d36810e6d1, MethodID: 3, InterfaceName: "api.capnp:Feed", MethodName: "publish"}
+	holder_set           = capnp.Method{InterfaceID: 0x95b819a27c9bb781, MethodID: 0, InterfaceName: "api.capnp:Holder", MethodName: "set"}
+	holder_get           = capnp.Method{InterfaceID: 0x95b819a27c9bb781, MethodID: 1, InterfaceName: "api.capnp:Holder", MethodName: "get"}
+	coordinator_run      = capnp.Method{InterfaceID: 0x90e98757cd7e20a5, MethodID: 0, InterfaceName: "api.capnp:Coordinator", MethodName: "run"}
+	host_hire            = capnp.Method{InterfaceID: 0xc646530f2b9f914c, MethodID: 0, InterfaceName: "api.capnp:Host", MethodName: "hire"}
 )
 
 // RegisterSchema registers the schema. Pass it to vatwork.WithSchema.
@@ -634,34 +674,36 @@ func RegisterSchema(to *schemas.Registry) {
 }
 
 const capnp_schema = `
-eNqcWH9wVNX1v2d345JkNy83j+g3fCcTTcVqqqvhx1QzxU3oSAw2YzYMxbbQzsvuI3lDsm957y0/MgbKWBoJM2IKKAJpkUKptcwIlDZOizN0GmvUOGQoY8FS
-Anao0OKANFViYTv3vr3v3c17uxv7B8PCOe9zzv2cH/fc89A/b6v31QZfLEOeyJ8LbkuNPXH//A+bt+1E4EMe8Uphq/hI4fvIm1pSMSrPe+5rzyBc5LWVEIhz
-i/rEU4V+hMTRwl7xriI/QqnkjTv//uJ/PjqCIhg8CPmI9JWiCwjEu4pWI0iB/tzu0+9c24UwhrR4f9Fl5Ev99shgc+dLn28lHzLJefrh9qIwglTvxz0fHXvt
-lze5D8/SD4ViYWzNiRkHHe4VFu8VR4lT4khRozhO3evY/NX6U6vP/B5FpjMrsx8rngEIxBvUzLzy2q0NV5r28wqbiquJwrxiojD662e//M2VP73iMHe2uFvs
-KSbm1hb3isPkV+qzqx+/OQhvv4KwAAgVAJHiwBkE4hAFO/bO2/hnt/37fVNODxUMXEC+1PSeXWXJZRducYLCwBnkSz04UFn+hlS5jRMU0C8mWoZad6ueww6/
-Fgf6xHHq17XiXrEhQPw6uBSf6vvxvlfTZJuOjQQmEIgNARKmoc0zz/SdHvyLzfbs4YAHkC/18KNbPY++q1zk41QQvIxAfD1AjrQ58KfjM/eIz3JxguAnyJfS
-/38wKpyQzjscfCB4WBwPUAcDjWJFkDh4aKDnXxO7l32K8O3M/sxgEbG/5twvjnx/x6VzGZIyQL5ba56p3NJa/sFk+J7gj0xQsTzYKyoUvviDkeYX8NggipRZ
-5599jcCAqAQJAZcCO44fFeeMIVzGzIwHZxAH+mt+96XW68d2pr+lorklReTTS0HCwKq7Wh4SrwtjvEKyhGLfV0IUNgrj2zsje444mBgu6ROVEuKqXNIrHi2h
-KVTV1D9z+z03M0LVIJDCOFpCPH3rj+s/3XP2hyc5wucJpDDWJStKXvjbrHOmwPywRyCRekAgbozfs3KwuH7LAPfhWoFE6g9PPLV708Bf9zn82y/sFLsEoqgI
-jWI/+ZV6rz96oam851WERXbYAaGMZgps80xsPHSQk7wsUAqrxkZg3xu/Ou0wMCJ0i9upgX6hUXydGqg+oszoDmi7UUSwEg5KPyHnp8e4/fk7h5uWXv45VxE3
-hQnkS41eLO04eeLJcYeVSGm3eIVauST0ivNKiZVZ4pbwHReHr3KVOntTqYcE7ZFSYqZ9zo412wKJfbaZ2RtLaUZ27+0aWTr4g885BzaWkpJcua77jreK+l7j
-PR8qJQFIUsgNv9n19N6Kwe0OB8txn3iUuCUeKu0VARMHrx+I9QhPNt7io9mMSRoAJmDH//HohukHv/shF80mTNKg+fbRysF7b/CCxzBx72qi4ErJ0wd6ecQN
-mLg3lyLuv3PdyJLeS8873DuKD4tJ4pS4EjeKL+E7EEpN7L3xnXevzj3AleVBTOnpX/LU6aFROJkhoQnyjf6ffEVYtOBNh4HzuFt8mRoYwI3iEDUw1nvPZ/dr
-pRv5VlpRRlrpMPX2e2svDlZvfu88L19cRvgpLCPy1aq2olOVYh79QSmhkD+hqJSIJ1BkDgB3x0l13I2yrJXr98tquCb7rTquoS1us5rP4vlceUfquFpqXsjl
-fXMNl55NNVwqPFbHEd/QxpHUUBNetGJtXDZSC5Q2NS5FowgUoUWWtfASSTFkLdXSoXSquppA/g5ZW98QjarJuBGen1y+nAg1NZaMyhpCSFikxFcIC2Q5Fn5c
-7YzJWurrqqrFlLiE/IaqCY+rupFiDCFIZCWvLu1RC0BkmreAu/+BXfS4thp58Ew/gHXFA7vLcQWRBf1+LRmvB78Ui9VDC4BlGhJ1Jj5Clgu+yS6YGiEtGb+7
-RdKkLtAj07w+hHyAEL5vFkKRu70QecgDGIDe6fiBGoQi93ohMscDVcsVTTegAHmgAIGgK90y+4flhmeyEb/UpU/JoVZZT3Z6DT0LVKusC8lOIz+WFItZh/NZ
-hwtWIxSZ5oXIdA/49WRXDsfTAFNynOjmcDwtznTcOxmLpSgoJDd8NDfY8AVsyMJ4PvLgAv/6qNqVSBqyI/omij8aVSxLBdksKaE0ismUjhBPVZlNFcQdRHmz
-wXg5vqZgmdJmZAZplm25apXUmZSnZp1A+XmKHbVHS9+uPDZrAhsqcW0Nqzw2TgIbH3FFDa08IaHE2+tBSKjkL559FE7UEQPZ04VIQ+R7V8Lr7GOHdTkekzXA
-djNFADgzUTPRvLny1FZlfLsDOSjMgqRyR3AiqVN3Sc3pkurmkrOjmr3cjiub1YHN5Li2jsWVDePApm4W13BHMt6ura0HIabGnXVl2sjVVU2NkAlzd4skEHr4
-xtpm91DWV2tJX73fC5GHPZBK8HcRYPu2NEMv6LJkuDWsTMNhMy5T9bNVrtJpX2IK05waVAExwCx4hDUWdT6ra+yszneCNIQwJf+pspUcWcCs02XtumwAIJzb
-fZc9poC9nTCupn3XL0uGIzdMjCo10ZGz+NOWOmQtJEuGFSiup01WsUqMgRbmA2XByqcBOShJT0HILij2+AP2xsO1C5EH30cKij3ugD3icCW5orA/ZWhSXF9O
-x6d6WB+TE6quOMkzrYGR/dJI+xNieIwWvrZm2EOLNbPU2fXmNVTAbOI0yyksdRFUt6vF3SDoX8BFFgeUE9eaGbImDfskzR5LmmzXRv4zMSBHahXkM82OxNue
-b9te3yZ1SvGoPBXjjhx09nRzBOfu6vSjHtjjnZuS2bMd2Puc9XR/ImnUg2BIK5wN3TSQq6GbGqFE0nAbkxfm6+b24wGw/ahJ93LFkF2Hz0ybuYdPTtdt+MwU
-55ma08qEKbcmTg4b8ELk/zyQiqpxPdnFDmY90JzzSSZmnq7OK7t19Ux53q5ukW/3dLZ2AbZlsWbpdKicfZ3+v5dr6oXZDIXSGKyu8mnkaiaOL1ybibuWN+f4
-Sx6xNiFsTQRsH2QRoslRWVklO8dbApDjNaTEV4TS37L0/WJzvWcySFWeYSZD20rzbHCtYTkzcZwUkSe+3XXYjgvYLgvXtrKLjy2xgC2tcOUs8+LTk216VFPa
-EMj1UEVbn5NKYij7uYg0xHAsHngyv82VpGXQSwfHbDU5zYlrZmu20W6StkUf/wybpGKlau6jUVKsUuDilSnN3QA5XZb8PENtbgz5ZU13S7tMLCF3lqR3QHae
-sFUjsJ0idzuxbSKw7aG1w9Flox787bJzKDLxc7FoaoR02XBbc/AzQQfVBGxvzJytOhMtN+ucrtu1kynOc+2kldtl11zIlE7Jq3bZPRf+R0La3U7huG3YKtBv
-qNwbgu13ga1zrTcE3d1FfABcpSI+/CZgVVwy1BwPCmbWUDW6G3N5UExWyf+gmPyF80HhrpFrmKPbUZsYtpcGtoDGuIYSI3Qompxmxtr1csyQtkkXrTmyQDdC
-BMV1wdKWMcVw69vcc0wmqDd3FjJVt70Wn4QEQp6yYTYR/TcAAP//17HKLg==
+eNqcWX1wVNUVv2d340Kym7d3L0hDh4miWImyGsBRM8UkdDCizZiNQ9FW2nnZfSRvSPYt+94qyRgptTQSxo9UtIqkVQq1VumI1DZOizN0xIqKQ8YyDlhqxEqF
+Dg6oVInF17n37X3vvry3u9E/GF5yz/2dc3/n4557cmVfuClUH/2MoEDyw4rzzLGbLl/8fuumzQhCKECGK9vJ8alvo6C5vGZUWXT/t+9BuDLoCCEgH1QOkvWV
+YYTIusoBMkq/zPzZC/79i/99uAslMQQQCtHV26qOIiCjlXciMEG/f8uh108/jjCGwvKyqhMoZP5510hr92NfPEQ38pUhtnFJVSMCc+Cj/g93P/fsOWHjfWyj
+VCWNrTkwc4fHvBertpJ1VVSwv6qFbKdfZtfGq5sO3nn4ryg5jWtZcKZqJiAgTzM1i6bXP9R8cul2UeDayGwqcJIJjP7x3m99b/WvT3rU3RfpI/MiVN3cyADp
+pV/m56c+emUEXnsaYQkQqgC6uidyGAHJRyjY7tdfw785779vW+vsULsjR1HInNb/eDy/4uiXwsKLkcMoZF4xPGv6S/KsTcLCC2zHeNve9i1a4HmPXRXRQbKd
+2fVkZICcZnbtuB0fHPzltmcKZFuG9UfHEZDTEeqmvRvnHB48NPIPh+0FvdEAoJB5zXUPBa57Qz0m+umF6AkERI3SI22M/H3PnCfIvYKfdkY/RiFT/+ZISjog
+v+cx8Ej0ebI9ygyMtpB99MvcOdz/6fiWFZ8hfD7XfzBaSfWvefd3u3786PF3XStxQKEv19wz64H26e9MhJ9X/XMLlOyNDpCaagpf9c7+1kfw2AhKxu3zL3iy
+Ok7dXFNNCTgeeXTPC2ThGMJxrmZ79UxqwFDdXy5q/2T35sJetvRBdSXd+lg1ZeCOC9uuJJ9IY6LAHIlhH2IC66UzD3cnn9jlYaJXGiQ1EjV1ujRAFImFUO3S
+oTkPX3LO5arTEk0MRaKWvvq3tZ89ceRnbwmEn5RoYtydr6l+5F/z37UWrI3zYtRTRyRqxplLVo9UNT0wLGycG6OeevmmW7dsGP7nNo99y2KbyawYFayJtZBm
++mW+OZQ6unR6/zMIE37Y1licRQpsCoyv37lDWEnGGIW1Y/th20t/OORR0B/rI0uYguZYC1GZgtm71Jl9kdwWlJTsgNsZ+5ieP0aPcf6DF+xbevuJ3woZsSM2
+jkLm6LFY11sHbj7jPQbuI8MUe8FjsTCQZkzVzCcPNM44tu+UkKoL7sMB6rVFmOrpXPjomk2R7DZHz4INmIVk39ae/beP/PQLwYINmObk6rv7ZrxaOficaPo+
+TD3QyyAPXHbr2t9v2fiKqDMan0917mYCczef3Hbu2RmfCjpxvIHqfHnHwFFlqPmMCJ2MU1Yq4nTn1de8feDERUPrBZta45SVdX96/K6tNSMPe1gZjg+SRXEq
+eG18gGygX+YnT6X7pZtbvhRD6GCcxt4GpmXPf65bN23HD98XQmg0TmOv9fzRWSOXnhUX9scpJaeyFSer73pqQEScSigluxni9gvu3r984PiDHvMWkefJOWbe
+2XgLuZDMQMgc33r2B2+cuuopoRZcRZhLhpbfemjvKLzlWmFR+d2hX10m3XL9Kx4FKukjcwlVMIe0kFamYGzgks8vz8XWi/X7SULrd5JQa3/Ue2xk9sY33xPX
+jxDKzxBbv1PLrerW5HRAv0LOqvRfIiVnM1mUXAggXKxyg3CNrWgXLpkVdUJlv61BqKLLOuyKt2yxUFOSDUICt94oJFtrnZATS+uEUFjSIBDf3CGQ1FzXeMuq
+3oximNerHVpGTqUQqFKbouQal8uqoeTMti61W9O1LAp3Kbm1zamUls8YjYvzK1fSxZyWzqeUHEJIukXNrJKuV5R04w1ad1rJmd/RtFxazcgobGg56QZNN0zO
+EIJsUfIaCha1ASSnBCuEpgN4d4HrZ6MAnhMGsPsK4A0ErqFr0XA4l880QVhOp5ugDcBWDdkGCx8h24TQRBMsiUQun7m4Tc7JPaAnpwRDCIUAITx3PkLJi4OQ
+vDIAGIA1EnheHULJS4OQXBiA2pVqTjegAgWgAoGkq30K/8E2IzBRSVju0SdlULui57uDhl4Eql3RpXy3UR5LTqftw4Xsw0VnI5ScEoTktACE9XxPCcMLAJMy
+nMqWMLyw7DY8OBGLhyioNDZCLDZ4xwe8s8N4MQrgivDalNaTzRuKx/sWSjiVUm1NFcU0qYkCisWUjpBIVdyhCjIeooLFYIICX5PQzGgz3E6a72iuvUPuziuT
+006hwiLFntxjqe9kHm9wgXeyuL6OZx7vYYH3rLimjmWelFUznU0gZTX6n8g+asw2UAXFw4WuJuh+X8IbnGM36komreQAO8UUAWB3oLrRgqXi1BHlfPsDeSgs
+gqQJR/AiaZM3SStpkuZnkreiWrXc8St/IAB/COD6Bu5X/gIA3upzvzZ25TOdud4mkNJaxptXlo5SVdWSSFgwF7fJEqVHLKwdTg3ldbWe1tXLg5C8JgBmVryL
+ADu3peV6SVdkw69guRU3Wn6ZrJ3tSq3O6hIXmOKVYAKIAxbBo6xxr4tRXedEdbkTFCCkSdnPhO3gKAJmn65o1eUNAOXcqbv8BQf8wYbxbFZ3w4pseGLDwqjV
+sl0lk7+gqUvJJRTZsB0l1LSJInaKcdCp5UC5s8pJQAlKCl0QchKKvziBPyxx/Y0ogOfShOIvSuAvRzyLXlE4bBo5OaOvZO1TE6xNK1lNV73kWdrAKH5pFOxJ
+cDxOi5hbM52mxe5ZGpx8CxoaYN5xWunUKPdQVL+rxV8h6F/BRO4HVBLX7hmKBg3fUmCPB02xa6P8mTiQJ7QqyqnmRxJ1L3Z0r+2Qu+VMSpmMck8Memu61YIL
+d3VhkgB8YiB0yXxWAHwowGt6OJs3mkAy5FXegm4pKFXQLYlENm/4tck3lqvmzuMBsPOoKdRy1VB8m0+3ztLNpyDr13y6l8t0zQVhypRfEaeHjQQh+Y0AmCkt
+o+d7+MHsB5q3P3FjlqnqorBfVXevl63qNvlOTeezHuCjHbuXLrjKW9fZ74NCUZ9aTFGigMHzqpxEqWLi2eFbTPylgiXbX/qIdQjhsyngQyibkJySUtQ7FG97
+SwFKvIbUzKpEYS8P36/W1wcmgtSWaWZc0naYF4Nrb1TcgeOliD7xKUUxRhGfqwGfn+HV7SiAVVp1+OAM+KAMr5iPAjgZhoA9GwM+A8NLfoICeFEYgvbwC/iU
+C9cvZpXM1PMdeiqndiBQmqCWlcwmsH8Lys0ZZbncSy/TbL6jW9W7vA6i5hdni64mOJ7Nruii7wuJbpsTZO1osUyf4sW1cqBYwzhB2naK+LibIGInQOmjMcrs
+BBOiwL1auqwKsjylRIY6/BgKKzndL5jdWO4aXFGaF8vZfmn0NXwULIY+Ib8mZ5Mnz4rBe/LNn+xCNH/tkuEGKVcyXNJ+JcMtULZkFAaCTqvC587AB8xCq8JH
+y8BHyfZAT1eMJgh3Kt4O2cIvFfyWREJXDL+Zl9ggdjFJwM741Htvu9FKJ4sg69eDuJfL9CAF4U7FN4Xdq5OyqlPxT+GvSUin3yk8rQefC4cNTXhQ8mE/8Nm+
+/aBkg9xkCEBIXiS63wKszciGVuJ1ydUaWo4NSn1elxNFyr8uJ+7wvi79JUp19mxU7hDD/0gB/K8RGNcxYqQuNacUmLEH/wIz9LZjU/cSUaAbCYriO23rcLW0
+wiy/dFPrBg2WjkIu6jfkFIOQQiiTVszb4/8HAAD//+/BoT4=
 `
