@@ -75,6 +75,7 @@ type subscriber struct {
 	// These need no lock. When isIdle ends, sender is queued, or else wake gets an element.
 	isDropped atomic.Bool
 	sender    interface{ queue() }
+	nextWoken *subscriber // belongs to whoever has ended isIdle
 	wake      chan struct{}
 	cancel    context.CancelCauseFunc // of the deliveries' context
 }
@@ -92,26 +93,28 @@ func (t *Topic[T]) Publish(value T) {
 	if t.Backlog <= 0 {
 		size = sizeOf(value)
 	}
+	var woken *subscriber
 	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.isClosed {
-		return
+	if !t.isClosed {
+		t.dropSlowLocked()
+		t.log.add(value, size)
+		t.log.trim(t.Keep)
+		woken = t.takeIdleLocked()
 	}
-	t.dropSlowLocked()
-	t.log.add(value, size)
-	t.log.trim(t.Keep)
-	t.wakeAllLocked()
+	t.mu.Unlock()
+	woken.resumeAll()
 }
 
 // Close ends the topic. Subscribers get the rest of their backlog, and then Subscribe returns reason, which may be nil.
 // Later subscribers get the kept values and the same reason. Close doesn't wait, and only its first call has an effect.
 func (t *Topic[T]) Close(reason error) {
 	t.mu.Lock()
-	defer t.mu.Unlock()
 	if !t.isClosed {
 		t.isClosed, t.reason = true, reason
-		t.wakeAllLocked()
 	}
+	woken := t.takeIdleLocked()
+	t.mu.Unlock()
+	woken.resumeAll()
 }
 
 // Subscribers returns the number of subscribers.
@@ -350,20 +353,37 @@ func (t *Topic[T]) dropSlowLocked() {
 	}
 }
 
-func (t *Topic[T]) wakeAllLocked() {
-	if t.idle > 0 {
-		for _, s := range t.subscribers {
-			t.wakeLocked(s)
+// takeIdleLocked returns a list of the idle subscribers, which the caller must resume after unlocking. Otherwise each would
+// block on the mutex at once, and one-way subscribers would then take a new goroutine each.
+func (t *Topic[T]) takeIdleLocked() (first *subscriber) {
+	for i := len(t.subscribers) - 1; t.idle > 0; i-- {
+		if s := t.subscribers[i]; s.isIdle {
+			s.isIdle, s.nextWoken, first = false, first, s
+			t.idle--
 		}
 	}
+	return first
 }
 
 func (t *Topic[T]) wakeLocked(s *subscriber) {
-	if !s.isIdle {
-		return
+	if s.isIdle {
+		s.isIdle = false
+		t.idle--
+		s.resume()
 	}
-	s.isIdle = false
-	t.idle--
+}
+
+// resumeAll resumes a list of subscribers, which may be nil.
+func (s *subscriber) resumeAll() {
+	for s != nil {
+		next := s.nextWoken
+		s.nextWoken = nil
+		s.resume()
+		s = next
+	}
+}
+
+func (s *subscriber) resume() {
 	if s.sender != nil {
 		s.sender.queue()
 	} else {
