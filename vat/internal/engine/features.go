@@ -91,7 +91,8 @@ type topicHooks interface {
 type tallyHooks interface {
 	sent()            // before a message is routed
 	entered(*binding) // before it enters a mailbox without the loop
-	abandoned(error)  // when its method is given up while it runs
+	seriesFor(*binding, *Call) *series
+	abandoned(error) // when its method is given up while it runs
 	finished(error)
 }
 

@@ -93,6 +93,9 @@ func (n *notes) take(x *note) {
 
 // newSeries returns a series with the local message c.
 func newSeries(b *binding, c *Call) (s *series) {
+	if t := c.receipt.tally; t != nil && !c.needsNote() && len(c.params.Refs) == 0 { // Only Split moves references.
+		return t.seriesFor(b, c)
+	}
 	if c.needsNote() {
 		x := &struct {
 			series
@@ -102,12 +105,28 @@ func newSeries(b *binding, c *Call) (s *series) {
 	} else {
 		s = new(series)
 	}
+	s.init(b, c)
+	s.begin(c)
+	return s
+}
+
+// init sets the fields that all local messages of s share.
+func (s *series) init(b *binding, c *Call) {
 	s.binding, s.method, s.caller, s.meter, s.tally = b, c.method, c.local.Caller, c.receipt.meter, c.receipt.tally
+}
+
+// suits reports whether init would change nothing that matters.
+func (s *series) suits(b *binding, c *Call) bool {
+	return s.binding == b && s.method == c.method && s.meter == c.receipt.meter && s.tally == c.receipt.tally &&
+		isSameCaller(s.caller, c.local.Caller)
+}
+
+// begin makes c the only message of s.
+func (s *series) begin(c *Call) {
 	s.entry = mailbox.NewSeries(s, mailbox.Message, mailbox.Amount{Count: 1, Bytes: c.local.Size})
 	s.messages = s.inline[:0]
 	s.copyIn(c)
 	copy(s.refs[:], c.params.Refs)
-	return s
 }
 
 // copyIn appends the parameters of the local message c. The series knows the method, so the header has the time of the
@@ -135,6 +154,9 @@ func (s *series) moveTo(f *frame) {
 		return
 	}
 	f.sentAt, f.isTallied = time.Duration(header.Interface), s.tally != nil
+	if f.isTallied && len(s.messages) == 0 {
+		s.messages = nil // The tally may keep s for long.
+	}
 	if s.notes != nil {
 		s.notes.take(&f.note)
 	}
@@ -146,8 +168,7 @@ func (s *series) hasToken() bool {
 
 // add appends a local message without references, if s suits it.
 func (s *series) add(b *binding, c *Call) bool {
-	if s.binding != b || s.method != c.method || s.meter != c.receipt.meter || s.tally != c.receipt.tally ||
-		!isSameCaller(s.caller, c.local.Caller) {
+	if !s.suits(b, c) {
 		return false
 	}
 	if (s.notes != nil) != c.needsNote() || s.notes != nil && !s.notes.add(c) {
@@ -163,15 +184,14 @@ func (s *series) add(b *binding, c *Call) bool {
 // A frame is the Incoming that messages of a series use in turn.
 type frame struct {
 	direct
-	view     wire.View
-	segment  []byte
-	refs     [2]*Ref
-	note     note
-	sentAt   time.Duration // of a local message: see receipt
-	index    int32         // of the message in its batch
-	isUntied bool          // Its message is finished, and nobody else refers to the frame.
-
-	isTallied bool // The tally of its series has yet to learn that the message has ended.
+	view      wire.View
+	segment   []byte
+	refs      [2]*Ref
+	note      note
+	sentAt    time.Duration // of a local message: see receipt
+	index     int32         // of the message in its batch
+	isUntied  bool          // Its message is finished, and nobody else refers to the frame.
+	isTallied bool          // The tally of its series has yet to learn that the message has ended.
 }
 
 var frames = sync.Pool{New: func() any { return new(frame) }}

@@ -16,6 +16,7 @@ type Tally struct {
 	TallyOwner
 	pending atomic.Int64            // plus unsealed, until Seal
 	local   atomic.Pointer[binding] // the latest receiver whose mailbox a message has entered without the loop
+	spare   atomic.Pointer[series]  // of the latest messages: see seriesFor
 	done    chan struct{}           // is closed when pending reaches 0
 }
 
@@ -60,6 +61,20 @@ func (t *Tally) entered(b *binding) {
 	if t != nil && t.local.Load() != b {
 		t.local.Store(b)
 	}
+}
+
+// seriesFor is newSeries for a message of t. A subscriber that keeps up needs a series for each value, which would be a
+// fifth of its cost. So the previous one is reused once all other messages have ended. The contexts of those may still
+// refer to it, but read only the fields that series.init has set.
+func (t *Tally) seriesFor(b *binding, c *Call) *series {
+	s := t.spare.Load() // first, because another sender may replace it after the check
+	if s == nil || t.pending.Load() != unsealed+1 || !s.suits(b, c) {
+		s = new(series)
+		s.init(b, c)
+		t.spare.Store(s)
+	}
+	s.begin(c)
+	return s
 }
 
 // abandoned ends the subscription of t, which may be nil, without waiting for a method that may never return.
