@@ -22,7 +22,7 @@ func TestRulesMatter(t *testing.T) {
 		{"a new epoch after an unsure group", "postgres/write.go", "a.epoch.outdate(parts[i].Epoch) //", "//"},
 		{"a write holds up a new epoch", "postgres/write.go", "incarnation FOR KEY SHARE", "incarnation"},
 		{"results wait for the disk", "internal/activation/gate.go", "	return a.await(w)\n", "	return nil\n"},
-		{"calls wait for the disk", "../vat/internal/engine/send.go", "capability.PassGate(c.ctx)", "capability.PassGate(context.Background())"},
+		{"calls wait for the disk", "../vat/internal/engine/send.go", "err := gate.Sync(); err != nil", "err := error(nil); gate == nil"},
 		{"a write is dropped after a failed one", "internal/keyed/record.go", ", After: []*commit.Write{r.latest}", ""},
 		{"a refused write fails its method", "internal/keyed/method.go", "return a.Refuse(ctx, err)\n	}\n	u.own", "return nil\n	}\n	u.own"},
 		{"an unsure write can set a time to wake", "internal/keyed/record.go", "func(error) { r.setAlarms(planned, u.reminders) }", "func(err error) {\nif err == nil { r.setAlarms(planned, u.reminders) } }"},
