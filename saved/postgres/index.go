@@ -112,8 +112,9 @@ func readIndexes[T any](ctx context.Context, x indexes, op operation[T]) (none T
 //
 // The range lets the server find the slots by the primary key, because a long transaction bloats the table with versions of
 // the members' rows. Any collation puts the numbers from 0 to 255 between these bounds, whether it compares digits or numbers.
+// The subqueries hide from the planner that nearly all live rows are in the range.
 var generation = `(SELECT concat(` + currentIncarnation + `, ' ', sum(term)) FROM vatwork_stores
-	WHERE store >= $1::text || '0' AND store <= $1::text || '999' AND starts_with(store, $1))`
+	WHERE store >= (SELECT $1::text || '0') AND store <= (SELECT $1::text || '999') AND starts_with(store, $1))`
 
 // tables is SQL for indexapi.Marks.Tables. VACUUM FULL and CLUSTER keep the OIDs of the tables, and the transaction of each row.
 // A restore of vatwork_stores doesn't keep that of the row $2, which nothing ever updates.

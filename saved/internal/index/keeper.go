@@ -3,6 +3,7 @@ package index
 import (
 	"context"
 	"log/slog"
+	"math/rand/v2"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -54,7 +55,7 @@ func NewKeeper(c Config) *Keeper {
 // builders is how many shards are built at once. It bounds the memory of a build, and its share of the database.
 const builders = 4
 
-// The scrub reads at most this much per second, and pauses for at least as long as it has worked.
+// The scrub reads at most this much per second, and works for at most a quarter of the time.
 const (
 	scrubObjects = 2560
 	scrubBytes   = 1 << 20
@@ -135,7 +136,11 @@ func (k *Keeper) markShards(ctx context.Context) error {
 		return err
 	}
 	defer lock.Signal(k.checkSoon)
-	return forEach(shards, len(shards), (*Shard).mark) // The marks share commits.
+	rand.Shuffle(len(shards), func(i, j int) { shards[i], shards[j] = shards[j], shards[i] })
+	if err := shards[0].mark(); err != nil { // While the database refuses writes, one attempt is enough.
+		return err
+	}
+	return forEach(shards[1:], len(shards), (*Shard).mark) // These share commits.
 }
 
 // checkShards builds the shards that queries are waiting for, and scrubs the others.
@@ -167,7 +172,7 @@ func (k *Keeper) scrub(ctx context.Context, s *Shard) error {
 	if s.needsMark() { // The index was distrusted during the shard's last page.
 		lock.Signal(k.markSoon)
 	}
-	clock.Sleep(ctx, max(time.Since(began), time.Duration(p.objects)*time.Second/scrubObjects, time.Duration(p.bytes)*time.Second/scrubBytes))
+	clock.Sleep(ctx, max(3*time.Since(began), time.Duration(p.objects)*time.Second/scrubObjects, time.Duration(p.bytes)*time.Second/scrubBytes))
 	return nil
 }
 

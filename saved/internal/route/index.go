@@ -124,27 +124,72 @@ func (k *Kind) queryAny(ctx context.Context, request storeapi.IndexRequest) (sto
 
 // queryOnce asks one node. If retries are useless, the error is a *follow.Final.
 func (k *Kind) queryOnce(ctx context.Context, request storeapi.IndexRequest, timeout time.Duration, prefersOwn bool) (page storeapi.IndexPage, err error) {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	finding, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	slot, node := rand.N(storeapi.Slots), string(k.vat.ID())
 	if !prefersOwn || !slices.Contains(k.owners.last().nodes, node) {
-		if node, err = k.owner(ctx, slot); err != nil {
+		if node, err = k.owner(finding, slot); err != nil {
 			return page, err
 		}
 	}
-	host, err := k.find(ctx, storeapi.HostName(node))
+	host, err := k.find(finding, storeapi.HostName(node))
 	if err == nil {
 		defer host.Release()
-		page, err = host.QueryIndex(ctx, request)
+		asking, end := k.whileAnswering(ctx, node, timeout)
+		page, err = host.QueryIndex(asking, request)
+		isRefused := isRefusal(asking, err)
+		end(err == nil)
 		switch {
 		case err == nil:
 			return page, nil
 		case exc.IsType(err, exc.Unimplemented):
 			err = errors.New("some shards belong to a node of a release without indexes")
-		case isRefusal(ctx, err), errors.Is(err, vat.ErrClosed):
+		case isRefused, errors.Is(err, vat.ErrClosed):
 			err = &follow.Final{Err: err}
 		}
 	}
 	k.owners.doubt(slot, node)
 	return page, err
+}
+
+// A queriedNode is a node with running queries. Router.mu guards its fields.
+type queriedNode struct {
+	queries  int
+	answered time.Time // last
+}
+
+// whileAnswering returns the context for a query, which ends when a node has answered no query for the timeout. After an outage,
+// a node works through a backlog. If each query had its own timeout, it would give up just as its turn came, and the backlog would stay.
+func (k *Kind) whileAnswering(ctx context.Context, node string, timeout time.Duration) (_ context.Context, end func(isAnswered bool)) {
+	ctx, cancel := context.WithTimeout(ctx, time.Hour) // isRefusal needs a deadline.
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	n := k.queried[node]
+	if n == nil {
+		n = &queriedNode{}
+		k.queried[node] = n
+	}
+	n.queries++
+	var silence *time.Timer
+	silence = time.AfterFunc(timeout, func() {
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		if left := timeout - time.Since(n.answered); left > 0 && ctx.Err() == nil {
+			silence.Reset(left)
+		} else {
+			cancel()
+		}
+	})
+	return ctx, func(isAnswered bool) {
+		cancel()
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		silence.Stop()
+		if isAnswered {
+			n.answered = time.Now()
+		}
+		if n.queries--; n.queries == 0 {
+			delete(k.queried, node)
+		}
+	}
 }
