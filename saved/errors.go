@@ -3,7 +3,7 @@ package saved
 import "github.com/vatwork/vatwork/internal/api/storeapi"
 
 // Error codes for input that this package refuses. A program that passes its users' input on can tell their mistakes from
-// its own failures by these. Repeating the call with the same input doesn't help.
+// its own failures by these.
 const (
 	// InvalidArgument is the error code for a malformed or out-of-range argument, such as an empty or overlong key, a time
 	// that no reminder can have, or a text that is no saved reference.
@@ -13,7 +13,7 @@ const (
 	// index. Start again without it.
 	InvalidCursor = storeapi.InvalidCursor
 
-	// LimitExceeded is the error code for data that is too large or too numerous, such as a state of more than a mebibyte,
-	// or an object's 101st reminder.
+	// LimitExceeded is the error code for data that is too large or too numerous, such as a state of more than 1 MiB or an
+	// object's 101st reminder. For a full outbox, the error has the type overloaded, and a later attempt can succeed.
 	LimitExceeded = storeapi.LimitExceeded
 )

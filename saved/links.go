@@ -34,6 +34,8 @@ func RevokeLink(ctx context.Context, at vatwork.Finder, uri string) error {
 //
 // Erase does not overwrite anything. Old data can remain in the free pages of objects.db until they are reused, in
 // PostgreSQL's dead rows and log, and in exports and backups.
+//
+// Once it has begun, the object's node finishes an erasure even if ctx is done.
 func Erase(ctx context.Context, at vatwork.Finder, kind, key string) error {
 	if err := route.CheckKey(key); err != nil {
 		return err

@@ -12,6 +12,9 @@ import (
 
 // checkReferences decides whether to copy the export's saved references, and whether the store's own need renaming.
 func (x *importer) checkReferences(ctx context.Context) error {
+	if len(x.Rename) == 0 && (x.Only != nil || x.version == nil) {
+		return nil
+	}
 	var key, version []byte
 	isUsed := false
 	err := each(x.to.Snapshot(ctx, database.References, database.References), func(r database.Row, _ error) error {

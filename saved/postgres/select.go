@@ -64,10 +64,13 @@ var ownerCondition = isOwner(`$7::bytea`)
 // readPage reads the first page of a selection from a store. check judges the server that has answered.
 func readPage(ctx context.Context, c connection, store string, s storage.Selection, check func(server) error) (storage.Page, error) {
 	var f filter
-	if s.Want == storage.Count {
+	switch {
+	case s.Want == storage.Count:
 		f.condition = `false`
-	} else if s.Owner != "" {
+	case s.Owner != "":
 		f = filter{ownerCondition, []any{[]byte(s.Owner + "\x00")}}
+	case s.SkipsZeroFrom != "":
+		f = filter{`(key < $7 OR substring(value FOR 1) <> decode('00', 'hex'))`, []any{[]byte(s.SkipsZeroFrom)}}
 	}
 	return readFiltered(ctx, c, store, s, f, check)
 }

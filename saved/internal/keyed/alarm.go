@@ -141,7 +141,7 @@ func (a *alarm) queueDue(ctx context.Context, from, now time.Time) (time.Time, e
 	if !from.IsZero() {
 		after = a.queue + string(timeBytes(from))
 	}
-	for e, err := range a.slot.Range(ctx, a.queue, after) {
+	for e, err := range storage.Entries(ctx, a.slot, storage.Selection{Prefix: a.queue, After: after, Limit: 4}) {
 		if err != nil && !storage.IsDamaged(err) {
 			return from, err
 		}
@@ -298,7 +298,7 @@ func (s *Service) WakeDue(ctx context.Context) (first time.Time, shares map[stri
 
 // first returns the time of the first reminder in the queue.
 func (a *alarm) first(ctx context.Context) (time.Time, error) {
-	for e, err := range a.slot.Range(ctx, a.queue, "") {
+	for e, err := range storage.Entries(ctx, a.slot, storage.Selection{Prefix: a.queue, Limit: 1}) {
 		if err != nil && !storage.IsDamaged(err) {
 			return time.Time{}, err
 		}

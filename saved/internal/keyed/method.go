@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"fmt"
 	"iter"
 	"slices"
 	"time"
@@ -201,15 +200,15 @@ func (o *object) collect(ctx context.Context, changes []Change) (*update, error)
 func (u *update) checkLimits() error {
 	switch {
 	case len(u.entries) > MaxEntries:
-		return fmt.Errorf("saved: %d entries in one write: at most %d are allowed", len(u.entries), MaxEntries)
+		return storeapi.Refuse(storeapi.LimitExceeded, "saved: %d entries in one write: at most %d are allowed", len(u.entries), MaxEntries)
 	case len(u.events) > MaxEvents:
-		return fmt.Errorf("saved: too many events in one write: at most %d are allowed", MaxEvents)
+		return storeapi.Refuse(storeapi.LimitExceeded, "saved: too many events in one write: at most %d are allowed", MaxEvents)
 	case len(u.messages) > messages.MaxPerWrite:
 		return messages.ErrTooMany
 	}
 	if db, ok := u.object.slot.service.member.(database.WriteLimiter); ok {
 		if size, most := u.size(), db.MaxWriteBytes(); size > most {
-			return fmt.Errorf("saved: a write of %d bytes: the database takes at most %d, so split it into several", size, most)
+			return storeapi.Refuse(storeapi.LimitExceeded, "saved: a write of %d bytes: the database takes at most %d, so split it into several", size, most)
 		}
 	}
 	return nil
@@ -289,7 +288,7 @@ func Entries(entries ...database.Entry) Change {
 	return func(u *update) error {
 		for _, e := range entries {
 			if len(e.Key) > MaxEntryKeyBytes || len(e.Value) > MaxEntryBytes {
-				return fmt.Errorf("saved: the entry %.80q has %d bytes: want a key of at most %d bytes, and a value of at most %d",
+				return storeapi.Refuse(storeapi.LimitExceeded, "saved: the entry %.80q has %d bytes: want a key of at most %d bytes, and a value of at most %d",
 					e.Key, len(e.Value), MaxEntryKeyBytes, MaxEntryBytes)
 			}
 			u.entries = append(u.entries, database.Entry{Key: ownEntries + u.object.id + e.Key, Value: e.Value})
@@ -306,7 +305,7 @@ func Emit(encode func() ([]byte, error)) Change {
 		case err != nil:
 			return err
 		case len(data) > MaxEventBytes:
-			return fmt.Errorf("saved: an event of %d bytes: at most %d are allowed", len(data), MaxEventBytes)
+			return storeapi.Refuse(storeapi.LimitExceeded, "saved: an event of %d bytes: at most %d are allowed", len(data), MaxEventBytes)
 		}
 		u.events = append(u.events, storeapi.Event{Time: u.object.slot.service.clock.Now().UnixNano(), Key: u.object.key, Data: data})
 		return nil
@@ -317,7 +316,7 @@ func Emit(encode func() ([]byte, error)) Change {
 func Reminder(name string, at time.Time) Change {
 	if name == "" || len(name) > MaxReminderNameBytes {
 		return func(*update) error {
-			return fmt.Errorf("saved: the reminder %.80q: want a name of 1 to %d bytes", name, MaxReminderNameBytes)
+			return storeapi.Refuse(storeapi.InvalidArgument, "saved: the reminder %.80q: want a name of 1 to %d bytes", name, MaxReminderNameBytes)
 		}
 	}
 	return remind(name, at)
@@ -328,7 +327,7 @@ func Wake(at time.Time) Change { return remind("", at) }
 func remind(name string, at time.Time) Change {
 	return func(u *update) error {
 		if !at.IsZero() && (at.Before(storage.FirstTime) || at.After(storage.LastTime)) {
-			return fmt.Errorf("saved: a time to wake of %v: want a time from 1971 to 2261", at)
+			return storeapi.Refuse(storeapi.InvalidArgument, "saved: a time to wake of %v: want a time from 1971 to 2261", at)
 		}
 		if !at.IsZero() {
 			if err := u.object.CheckReminder(name); err != nil {

@@ -148,10 +148,8 @@ func (r *record) start(ctx context.Context, u *update) (w *commit.Write, err err
 // hasOwnData reports whether the object with an id has entries or reminders.
 func (x *slot) hasOwnData(ctx context.Context, id string) (bool, error) {
 	for _, prefix := range []string{ownEntries, wakeTimes, reminderLists} {
-		for _, err := range x.Database.Range(ctx, prefix+id, "") {
-			if storage.IsDamaged(err) {
-				err = nil
-			}
+		first, err := x.Select(ctx, storage.Selection{Prefix: prefix + id, Want: storage.Keys, Limit: 1})
+		if len(first.Entries) > 0 || err != nil {
 			return err == nil, err
 		}
 	}
@@ -260,17 +258,17 @@ func (r *record) remove(ctx context.Context, u *update) error {
 
 // finishRemoving removes the entries of an object that is marked as removed, and the mark after them.
 func (r *record) finishRemoving(ctx context.Context) error {
-	for r.state == removing {
-		var some []database.Entry
-		for e, err := range r.slot.Range(ctx, ownEntries+r.id, "") {
-			if err != nil && !storage.IsDamaged(err) {
-				return err
-			}
-			if some = append(some, database.Entry{Key: e.Key}); len(some) == MaxEntries {
-				break
-			}
+	for own := (storage.Selection{Prefix: ownEntries + r.id, Want: storage.Keys, Limit: MaxEntries}); r.state == removing; {
+		page, err := r.slot.Select(ctx, own)
+		if err != nil {
+			return err
 		}
-		isLast := len(some) < MaxEntries
+		var some []database.Entry
+		for _, e := range page.Entries {
+			some = append(some, database.Entry{Key: e.Key})
+		}
+		own.After = page.Last // The database would otherwise pass over the removed entries again.
+		isLast := !page.HasMore
 		if isLast {
 			some = append(some, database.Entry{Key: storage.Objects + r.id})
 		}

@@ -3,7 +3,6 @@ package keyed
 import (
 	"context"
 	"encoding/binary"
-	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -184,7 +183,7 @@ func (s schedule) list() ([]byte, error) {
 		return nil, nil
 	}
 	if len(named.All) > MaxReminders {
-		return nil, fmt.Errorf("saved: %d reminders of one object: at most %d are allowed", len(named.All), MaxReminders)
+		return nil, storeapi.Refuse(storeapi.LimitExceeded, "saved: %d reminders of one object: at most %d are allowed", len(named.All), MaxReminders)
 	}
 	return ref.Marshal(&named)
 }

@@ -122,15 +122,12 @@ func (s *Service) StuckReminders(ctx context.Context, kind string, limit uint32)
 // stuck returns the reminders in the queue that are overdue or have failed.
 func (a *alarm) stuck(ctx context.Context) (all []reminder, err error) {
 	now := a.slot.service.clock.Now()
-	for e, err := range a.slot.Range(ctx, a.queue, "") {
+	overdue, latest := a.queue+string(timeBytes(now.Add(-overdueAfter))), a.queue+string(timeBytes(now.Add(maxPause+1))) // No retry is later.
+	for e, err := range storage.Entries(ctx, a.slot, storage.Selection{Prefix: a.queue, Before: latest, SkipsZeroFrom: overdue}) {
 		if err != nil && !storage.IsDamaged(err) {
 			return nil, err
 		}
-		rem := parseReminder(e)
-		if rem.at.Sub(now) > maxPause { // No retry is that late.
-			break
-		}
-		if rem.attempts > 0 || now.Sub(rem.at) > overdueAfter {
+		if rem := parseReminder(e); rem.attempts > 0 || e.Key < overdue {
 			all = append(all, rem)
 		}
 	}

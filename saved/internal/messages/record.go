@@ -31,7 +31,7 @@ const (
 )
 
 // ErrTooMany is the error of a write with more than MaxPerWrite messages.
-var ErrTooMany = fmt.Errorf("saved: too many messages in one write: at most %d are allowed, so split it into several", MaxPerWrite)
+var ErrTooMany = storeapi.Refuse(storeapi.LimitExceeded, "saved: too many messages in one write: at most %d are allowed, so split it into several", MaxPerWrite)
 
 // An Outgoing message is part of a write.
 type Outgoing struct {
@@ -105,13 +105,13 @@ func (r *Recorder) encodeLocked(call capability.RecordedCall) (Outgoing, error) 
 	case call.Err != nil:
 		err = call.Err
 	case !isDurable:
-		err = errors.New("the receiver is not a durable object: get it from saved.At, with a valid kind and key, or make an ordinary call from a reminder")
+		err = storeapi.Refuse(storeapi.InvalidArgument, "the receiver is not a durable object: get it from saved.At, with a valid kind and key, or make an ordinary call from a reminder")
 	case call.HasResults:
 		err = errors.New("the method has results: use one without, and let it reply with a Send of its own")
 	case call.HasReferences:
 		err = errors.New("references in the arguments can't be stored: pass an object's key, or the URI of a saved reference")
 	case len(call.Params) > MaxBytes:
-		err = fmt.Errorf("the arguments have %d bytes: at most %d are allowed, so split them into several messages", len(call.Params), MaxBytes)
+		err = storeapi.Refuse(storeapi.LimitExceeded, "the arguments have %d bytes: at most %d are allowed, so split them into several messages", len(call.Params), MaxBytes)
 	case kind != nil && findMethod(kind, call.Method.InterfaceID, call.Method.MethodID) == nil:
 		err = fmt.Errorf("the kind %q has no such method: check the kind and the type given to saved.At", to.Kind)
 	}
@@ -148,7 +148,7 @@ func (r *Recorder) complete(kept []string, key string) ([]string, error) {
 		size += len(text)
 	}
 	if len(kept) > 2*maxMetadata || size > maxMetadataBytes {
-		return nil, fmt.Errorf("too much metadata: a message can have %d keys, and %d bytes in all", maxMetadata, maxMetadataBytes)
+		return nil, storeapi.Refuse(storeapi.LimitExceeded, "too much metadata: a message can have %d keys, and %d bytes in all", maxMetadata, maxMetadataBytes)
 	}
 	if len(key) > capability.MaxKeyBytes {
 		key = fmt.Sprintf("%x", sha256.Sum256([]byte(key)))

@@ -7,6 +7,7 @@ import (
 	"capnproto.org/go/capnp/v3/exc"
 
 	"github.com/vatwork/vatwork/internal/api/storeapi"
+	"github.com/vatwork/vatwork/internal/errcode"
 	"github.com/vatwork/vatwork/saved/internal/route"
 )
 
@@ -84,7 +85,7 @@ func (o *Outbox) CheckRoom(from route.Address, all []Outgoing, handled *Delivery
 
 func (o *Outbox) checkLocked(from route.Address, d storeapi.Demand) error {
 	full := func(format string, args ...any) error {
-		return &exc.Exception{Type: exc.Overloaded, Cause: &Lack{o, from, d, fmt.Sprintf(format, args...)}}
+		return &exc.Exception{Type: exc.Overloaded, Cause: errcode.With(&Lack{o, from, d, fmt.Sprintf(format, args...)}, errcode.Code(storeapi.LimitExceeded))}
 	}
 	count, own, added, limit := o.undeliveredLocked(), o.senders[from]+o.evicted.sentBy(from), int(d.Messages), int(d.ShardLimit)
 	switch {

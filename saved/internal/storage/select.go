@@ -27,10 +27,21 @@ type Selection struct {
 	// Owner, if set, leaves out objects of other kinds, or events of other objects: see storeapi.IsOwner. The reader
 	// must still check each entry that it gets.
 	Owner string
-	Want  Want
+	// SkipsZeroFrom, if set, leaves out the entries from this key on whose values begin with a zero, which are the reminders that
+	// have not failed. It can't be combined with Owner.
+	SkipsZeroFrom string
+
+	Want Want
 
 	Limit int // entries in a page; 0 means PageSize
 	Bytes int // a page ends with the entry that reaches this size; 0 means PageBytes
+}
+
+func (s *Selection) matches(e database.Entry) bool {
+	if s.Owner != "" {
+		return storeapi.IsOwner(s.Owner, e.Value)
+	}
+	return s.SkipsZeroFrom == "" || e.Key < s.SkipsZeroFrom || !bytes.HasPrefix(e.Value, []byte{0})
 }
 
 // Want says which parts of the selected entries a page has.
@@ -81,7 +92,7 @@ func Select(ctx context.Context, db Ranger, s Selection) (p Page, _ error) {
 			break
 		}
 		p.Last, p.Examined = e.Key, p.Examined+1
-		if s.Want != Count && (s.Owner == "" || err != nil || storeapi.IsOwner(s.Owner, e.Value)) {
+		if s.Want != Count && (err != nil || s.matches(e)) {
 			if s.Want == Keys {
 				e.Value = []byte{}
 			}
