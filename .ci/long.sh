@@ -21,7 +21,7 @@ long_variants() {
 	local selected
 	selected=$(go list -test -f '{{.ImportPath}}{{range .Deps}} {{.}}{{end}}' "${packages[@]}" |
 		grep -F " $vatwork/internal/testutil/longtests" | sed -n 's/^\([^ ]*\)\.test .*/\1/p' | "$@") &&
-		test_long $selected -v -skip '^TestHosts|^TestMessagesUnderChaos$' | summarize
+		test_long $selected -v -skip '^TestHosts|^TestMessagesUnderChaos$|^TestRestartsUnderLoad$' | summarize
 }
 
 # The five guarantees for all triples of features. The quick checks cover all pairs.
@@ -106,7 +106,13 @@ rules() { go test "$1" -run '^TestRulesMatter$' -count=1 -v -timeout "$time_limi
 check_long_keys() { GOMAXPROCS=1 in_halves ./saved TestSim -first "$(seeds_of_today)" -runs $((400 * scale)); }
 
 # Indexes under faults, rolling upgrades and rollbacks.
-check_long_indexes() { chaos ./saved/internal/index TestChaos 80; }
+check_long_indexes_chaos() { chaos ./saved/internal/index TestChaos 80; }
+
+# Index queries at a steady rate, while processes restart and PostgreSQL is maintained. It needs idle cores.
+check_long_indexes_restarts() {
+	test_long ./saved/internal/index -v -run '^TestRestartsUnderLoad$' >"$scratch/restarts" || { tail -n 100 "$scratch/restarts"; return 1; }
+	grep -F 'the slowest of' "$scratch/restarts" || return 77
+}
 
 # Transfers between durable objects under random faults.
 check_long_messages() { LONG_TESTS=1 chaos ./saved TestMessagesUnderChaos 80; }

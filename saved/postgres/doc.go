@@ -38,9 +38,9 @@
 //
 // After a restart, failover or restore, the database may be missing acknowledged writes. Nodes detect this before their
 // next write and reload their objects. That includes switching to a copy of the database, and restoring only one of the
-// tables, with pg_restore --clean or after TRUNCATE. VACUUM FULL also causes a reload. To restore while nodes are
-// running, use --single-transaction, or calls see empty tables meanwhile. Stop the nodes before you change entries with
-// DELETE, UPDATE or INSERT.
+// tables, with pg_restore --clean or after TRUNCATE. VACUUM FULL also causes a reload, but no rebuild of indexes. To
+// restore while nodes are running, use --single-transaction, or calls see empty tables meanwhile. Stop the nodes before you
+// change entries with DELETE, UPDATE or INSERT.
 //
 // Give the store its own pool if the program changes session settings such as search_path.
 //

@@ -12,10 +12,13 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	_ "github.com/lib/pq"
 
 	"github.com/vatwork/vatwork/internal/testutil/pg"
+	"github.com/vatwork/vatwork/saved"
+	"github.com/vatwork/vatwork/saved/postgres"
 )
 
 // forwardTo returns a loopback address that leads to the socket of a server, which has no TLS.
@@ -65,6 +68,16 @@ func TestExportFromPostgres(t *testing.T) {
 		return out.String(), said.String()
 	}
 
+	t.Run("a node of a shared store", func(t *testing.T) { // A kind without objects is no sign of another store, nor is a store without references.
+		db := postgres.New(admin, postgres.Options{Store: "shared", Takeover: time.Minute})
+		other := must(openHouse(t, shortFolder(t), db, "room")).nodes.Start("other")
+		must(saved.Serve(t.Context(), other, saved.ServeOptions{Shared: db}, storedRooms("room", nil)))
+		check(t, saved.RevokeLink(t.Context(), other, must(saved.SaveLink(t.Context(), other, "room", "a")))) // The node now knows the host's names.
+		var log bytes.Buffer
+		if code := execute(t.Context(), []string{"saved", "export", "-", "--data", other.Data()}, io.Discard, &log); code != exitOK || strings.Contains(log.String(), "has none") {
+			t.Errorf("exit code %d:\n%s", code, &log)
+		}
+	})
 	t.Run("addresses", func(t *testing.T) {
 		t.Setenv("HOME", t.TempDir())
 		at := forwardTo(t, server)

@@ -38,6 +38,10 @@ func (x *storedRoom) Say(ctx context.Context, text string) (uint32, string, erro
 		<-ctx.Done()
 		return 0, "", saved.SetRecipe(context.WithoutCancel(ctx), x.Recipe)
 	}
+	if text == "sleep" {
+		x.waiting <- struct{}{}
+		time.Sleep(3 * time.Second)
+	}
 	if text == "remove" {
 		return x.Said, "", saved.Remove(ctx)
 	}
@@ -232,6 +236,18 @@ func TestEraseMissing(t *testing.T) {
 	if strings.Contains(exportOf(t, "--data", path), "secret") {
 		t.Error("an event is still in the store")
 	}
+}
+
+// TestSlowErase shows that --timeout bounds the node's silence, and not the whole erasure.
+func TestSlowErase(t *testing.T) {
+	t.Parallel()
+	node, waiting := nodetest.New(t).Start("host"), make(chan struct{})
+	must(saved.Serve(t.Context(), node, saved.ServeOptions{}, storedRooms("room", waiting)))
+	room := saved.At[roomapi.Room](node, "room", "a")
+	say(t, room, "secret")
+	check(t, room.Remind(t.Context(), "sleep", 0))
+	<-waiting
+	runSaved(t, exitOK, `erasing "room/a"`, "erase", "room/a", "--timeout", "2s", "--data", node.Data())
 }
 
 // TestFindWithKey uses the functions that only look at objects within vat.RetryWithKey.

@@ -29,7 +29,8 @@ import (
 )
 
 var (
-	objectsFlag = flag.Int("objects", 100_000, "objects in BenchmarkPostgres")
+	objectsFlag = flag.Int("objects", 100_000, "objects in BenchmarkPostgres and TestRestartsUnderLoad")
+	waitingFlag = flag.Int("waiting", 1, "queries that wait for the build in BenchmarkPostgres")
 	driverFlag  = flag.String("driver", "postgres", "driver for BenchmarkPostgres: postgres (lib/pq) or pgx")
 )
 
@@ -46,19 +47,41 @@ func BenchmarkPostgres(b *testing.B) {
 	check(b, server.Create())
 	pool := openPool(b, *driverFlag, server.Address())
 	db := postgres.New(pool, postgres.Options{Takeover: time.Minute})
-	fill(b, pool, db)
+	recipe := fill(b, db)
+	execute(b, pool, fmt.Sprintf(`CREATE TABLE users AS SELECT i::text AS key, to_char(random() * 99999999, 'FM00000000') AS tag,
+		'\x%x'::bytea AS state FROM generate_series(1, %d) i`, recipe, *objectsFlag), `CREATE INDEX ON users (tag, key)`, `ANALYZE`)
 
 	p := newProgram(nodetest.New(b).Start("host"), 1, func(u chat.Recipe) []saved.IndexKey { return []saved.IndexKey{{u.Lines[0]}} })
 	plain := saved.KindOf("plain", chat.RoomMethods, func(_ context.Context, r chat.Recipe) (chat.RoomServer, error) { return &user{r, p}, nil })
 	serve := func() {
 		p.service, err = saved.Serve(b.Context(), p.node, saved.ServeOptions{Shared: db}, p.kind, plain)
 		check(b, err)
-		_, err = p.find(b.Context(), saved.Query{Limit: 1})
-		check(b, err)
+	}
+	query := func() error {
+		_, err := p.find(b.Context(), saved.Query{Limit: 1})
+		return err
 	}
 	began := time.Now()
-	heap := peakHeap(serve)
-	fmt.Printf("built the index of %d objects in %v, with a live heap of up to %d MiB\n", *objectsFlag, time.Since(began).Round(time.Second), heap>>20)
+	var writes []time.Duration
+	heap := peakHeap(func() {
+		serve()
+		queries, waiting := errgroup.WithContext(b.Context())
+		for range *waitingFlag {
+			queries.Go(query)
+		}
+		go queries.Wait() // ends waiting
+		for clock.Sleep(waiting, 50*time.Millisecond) {
+			began := time.Now()
+			_, err := saved.At[chat.Room](p.node, "plain", "0").Say(b.Context(), "set a")
+			check(b, err)
+			writes = append(writes, time.Since(began))
+		}
+		check(b, queries.Wait())
+	})
+	fmt.Printf("built the index of %d objects in %v, with a live heap of up to %d MiB\n", *objectsFlag, time.Since(began).Round(100*time.Millisecond), heap>>20)
+	if slices.Sort(writes); len(writes) > 0 {
+		fmt.Printf("meanwhile, %d queries waited, and a write to another kind took %v\n", *waitingFlag, writes[len(writes)/2])
+	}
 	execute(b, pool, `VACUUM ANALYZE`, `CHECKPOINT`)
 
 	compareTimes(b, "page", func(isIndexed bool) error {
@@ -98,13 +121,13 @@ func BenchmarkPostgres(b *testing.B) {
 	check(b, p.service.Close())
 	began = time.Now()
 	serve()
+	check(b, query())
 	fmt.Printf("answered the first query %v after taking all shards again\n", time.Since(began).Round(time.Millisecond))
 }
 
-// fill stores users with random tags, as objects and in a plain table.
-func fill(b *testing.B, pool *sql.DB, db *postgres.Database) {
+// fill stores users with random tags, and returns the state of one.
+func fill(b testing.TB, db *postgres.Database) (recipe []byte) {
 	var rows []database.Row
-	var recipe []byte
 	for i := range *objectsFlag {
 		key := fmt.Sprint(i)
 		id := storeapi.KeyID("user", key)
@@ -117,8 +140,7 @@ func fill(b *testing.B, pool *sql.DB, db *postgres.Database) {
 			rows = nil
 		}
 	}
-	execute(b, pool, fmt.Sprintf(`CREATE TABLE users AS SELECT i::text AS key, to_char(random() * 99999999, 'FM00000000') AS tag,
-		'\x%x'::bytea AS state FROM generate_series(1, %d) i`, recipe, *objectsFlag), `CREATE INDEX ON users (tag, key)`, `ANALYZE`)
+	return recipe
 }
 
 func readPlainPage(b *testing.B, pool *sql.DB, from string) (count int) {

@@ -44,7 +44,7 @@ var hosts = []string{"one", "two", "three"}
 
 // run expects hosts with version 0.
 func (c *campaign) run(t *testing.T) {
-	keys := crowd(280) // The last ones are beyond the page that a new owner checks first.
+	keys := crowd(280) // The last ones are beyond the sample, and the page that a new owner checks first.
 	c.reader.say(t, "set IDLE", keys[:270]...)
 	keys = keys[270:]
 	for i := range 10 {

@@ -3,17 +3,10 @@
 package index_test
 
 import (
-	"bufio"
 	"context"
 	"database/sql"
 	"fmt"
-	"io"
 	"iter"
-	"math/rand/v2"
-	"os"
-	"os/exec"
-	"path/filepath"
-	"strconv"
 	"testing"
 	"time"
 
@@ -70,6 +63,9 @@ func TestPostgres(t *testing.T) {
 		run(name, "postgres", "", test)
 	}
 	run("pgx", "pgx", "", testQueries)
+	if longtests.Enabled() {
+		run("sample with pgx", "pgx", "", testSample)
+	}
 	run("escaped bytes", "postgres", " options='-c bytea_output=escape'", testQueries)
 	t.Run("import", func(t *testing.T) {
 		s, db := postgresSite(t, "postgres", address)
@@ -79,15 +75,28 @@ func TestPostgres(t *testing.T) {
 		testImport(t, s, func(_ string, use func(database.Archive)) { use(rawArchive{t, admin}) })
 	})
 	run("restore of the terms", "postgres", "", func(t *testing.T, s *site) {
-		keys, p := crowd(1100), s.run(t, 1, byTag)
+		keys, p := crowd(520), s.run(t, 1, byTag)
 		p.say(t, "set a", keys...)
 		p.want(t, tagged("b"))
 		s.stop(t)
 		execute(t, admin, `CREATE TABLE backup AS TABLE vatwork_stores`)
-		s.run(t, 0, nil).say(t, "set b", keys[1099])
+		s.run(t, 0, nil).say(t, "set b", keys[519])
 		s.stop(t)
 		execute(t, admin, `TRUNCATE vatwork_stores`, `INSERT INTO vatwork_stores TABLE backup`)
-		s.run(t, 1, byTag).want(t, tagged("b"), keys[1099])
+		s.run(t, 1, byTag).want(t, tagged("b"), keys[519])
+	})
+	run("VACUUM FULL", "postgres", "", func(t *testing.T, s *site) {
+		keys := s.fillBehindGate(t)
+		s.stop(t)
+		execute(t, admin, `VACUUM FULL vatwork_stores, vatwork_entries`)
+		s.runWithoutBuild(t).want(t, tagged("a"), keys...)
+	})
+	run("refused writes", "postgres", "", func(t *testing.T, s *site) {
+		keys := s.fillBehindGate(t)
+		execute(t, admin, `ALTER TABLE vatwork_entries ADD CONSTRAINT refused CHECK (false) NOT VALID`)
+		defer execute(t, admin, `ALTER TABLE vatwork_entries DROP CONSTRAINT refused`)
+		s.run(t, 1, byTag) // Its marks fail together, which gives their shards new epochs.
+		s.runWithoutBuild(t).want(t, tagged("a"), keys...)
 	})
 	for _, driver := range []string{"postgres", "pgx"} {
 		run("without functions/"+driver, driver, " user=plain_"+driver, func(t *testing.T, s *site) {
@@ -135,72 +144,4 @@ func (a rawArchive) Put(_ context.Context, rows []database.Row) error {
 	}
 	_, err := a.pool.Exec(statements)
 	return err
-}
-
-// TestProcesses is TestChaos with PostgreSQL and real processes, which are killed.
-func TestProcesses(t *testing.T) {
-	if os.Getenv("INDEX_HOST") != "" {
-		runHost(t)
-		return
-	}
-	longtests.Only(t)
-	server, folder := startServer(t), ""
-	node := nodetest.New(t).Start("reader", func(c *vatwork.Config) { folder = filepath.Dir(c.GossipKey) })
-	type process struct {
-		*exec.Cmd
-		input   io.Closer
-		version int
-	}
-	running := map[string]process{}
-	c := &campaign{reader: newProgram(node, 1, byTag), random: rand.New(rand.NewPCG(1, 1)), pause: 400 * time.Millisecond}
-	c.deploy = func(host string, version int) {
-		if old, isRunning := running[host]; isRunning {
-			old.input.Close()
-			_ = old.Wait() // It may have been killed.
-		}
-		cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestProcesses$")
-		cmd.Env = append(os.Environ(), "INDEX_HOST="+filepath.Join(folder, host), "INDEX_VERSION="+strconv.Itoa(version),
-			"INDEX_JOIN="+node.Member().GossipAddr(), "INDEX_DATABASE="+server.Address())
-		cmd.Stderr = t.Output()
-		input, err := cmd.StdinPipe()
-		check(t, err)
-		output, err := cmd.StdoutPipe()
-		check(t, err)
-		check(t, cmd.Start())
-		t.Cleanup(func() { _ = cmd.Wait() })
-		if line, err := bufio.NewReader(output).ReadString('\n'); line != "serving\n" {
-			t.Fatalf("host %s prints %q: %v", host, line, err)
-		}
-		running[host] = process{cmd, input, version}
-	}
-	c.disturb = func() {
-		time.Sleep(3 * time.Second)
-		host := hosts[c.random.IntN(len(hosts))]
-		check(t, running[host].Process.Kill())
-		time.Sleep(2 * time.Second)
-		c.deploy(host, running[host].version)
-		check(t, server.Crash())
-		check(t, server.Start())
-	}
-	for _, host := range hosts {
-		c.deploy(host, 0)
-	}
-	c.run(t)
-}
-
-// runHost serves users until its standard input is closed.
-func runHost(t *testing.T) {
-	data := os.Getenv("INDEX_HOST")
-	version, err := strconv.Atoi(os.Getenv("INDEX_VERSION"))
-	check(t, err)
-	node, err := vatwork.Start(t.Context(), vatwork.Config{
-		Name: filepath.Base(data), Data: data, GossipKey: filepath.Join(filepath.Dir(data), "gossip.key"), Join: []string{os.Getenv("INDEX_JOIN")},
-	})
-	check(t, err)
-	defer node.Close()
-	db := postgres.New(openPool(t, "postgres", os.Getenv("INDEX_DATABASE")), postgres.Options{})
-	_, err = saved.Serve(t.Context(), node, saved.ServeOptions{Shared: db}, newProgram(node, version, releases[version]).kind)
-	check(t, err)
-	fmt.Println("serving")
-	_, _ = io.Copy(io.Discard, os.Stdin)
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"net/url"
 	"slices"
 	"strings"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork/examples/saved/chat"
+	"github.com/vatwork/vatwork/internal/api/indexapi"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/nodetest"
 	"github.com/vatwork/vatwork/saved"
@@ -23,7 +25,7 @@ import (
 // storeTests run on each kind of store.
 var storeTests = map[string]func(*testing.T, *site){
 	"queries": testQueries, "pages": testPages, "writes": testWrites, "failures": testFailures,
-	"upgrades": testUpgrades, "restart": testRestart, "drop": testDrop,
+	"upgrades": testUpgrades, "restart": testRestart, "drop": testDrop, "sample": testSample,
 }
 
 func TestFile(t *testing.T) {
@@ -174,11 +176,11 @@ func testFailures(t *testing.T, s *site) {
 
 // testUpgrades changes objects at the end of a large shard, where the scrub would find them too late.
 func testUpgrades(t *testing.T, s *site) {
-	keys := crowd(1100)
-	same, changed, removed, added := keys[:1097], keys[1097], keys[1098], keys[1099]
-	s.run(t, 0, nil).say(t, "set A", keys[:1099]...)
+	keys := crowd(520)
+	same, changed, removed, added := keys[:517], keys[517], keys[518], keys[519]
+	s.run(t, 0, nil).say(t, "set A", keys[:519]...)
 	p := s.run(t, 1, byTag)
-	p.want(t, tagged("A"), keys[:1099]...)
+	p.want(t, tagged("A"), keys[:519]...)
 	cursor := p.rows(t, saved.Query{Limit: 1})[0].Cursor
 
 	p = s.run(t, 0, nil)
@@ -220,13 +222,40 @@ func (g *gate) byTag(u chat.Recipe) []saved.IndexKey {
 	return byTag(u)
 }
 
-// testRestart shows that queries don't wait for a rebuild after an ordinary restart.
+// fillBehindGate stores users, of which the last one is beyond any sample.
+func (s *site) fillBehindGate(t *testing.T) (tagged []string) {
+	keys, p := crowd(20), s.run(t, 1, byTag)
+	p.say(t, "set a", keys[:19]...)
+	p.say(t, "set gate", keys[19])
+	p.want(t, saved.Query{}, keys...)
+	return keys[:19]
+}
+
+// runWithoutBuild starts a program whose build would never end.
+func (s *site) runWithoutBuild(t *testing.T) *program { return s.run(t, 1, newGate(t).byTag) }
+
+// testRestart shows that queries don't wait for a rebuild after ordinary restarts, however short the runs in between are.
 func testRestart(t *testing.T, s *site) {
-	keys, p := crowd(300), s.run(t, 1, byTag)
-	p.say(t, "set a", keys[:299]...)
-	p.say(t, "set gate", keys[299])
-	p.want(t, tagged("a"), keys[:299]...)
-	s.run(t, 1, newGate(t).byTag).want(t, tagged("a"), keys[:299]...)
+	keys := s.fillBehindGate(t)
+	s.run(t, 1, byTag)
+	s.runWithoutBuild(t).want(t, tagged("a"), keys...)
+}
+
+// testSample changes a function and keeps its version. The first query is right, although the function had returned no keys, or
+// although other kinds' objects hide the only one of its own.
+func testSample(t *testing.T, s *site) {
+	s.run(t, 1, func(chat.Recipe) []saved.IndexKey { return nil }).say(t, "set a", "ann")
+	s.running.want(t, saved.Query{})
+	p := s.run(t, 1, byTag)
+	p.want(t, tagged("a"), "ann")
+	for i, others := 0, 0; others < indexapi.SampleDepth; i++ {
+		if id, own := storeapi.KeyID("guest", fmt.Sprint(i)), storeapi.KeyID("user", "ann"); id[0] == own[0] && id < own {
+			_, err := saved.At[chat.Room](p.node, "guest", fmt.Sprint(i)).Say(t.Context(), "set a")
+			check(t, err)
+			others++
+		}
+	}
+	s.run(t, 1, func(u chat.Recipe) []saved.IndexKey { return append(byTag(u), saved.IndexKey{"any"}) }).want(t, tagged("any"), "ann")
 }
 
 func testDrop(t *testing.T, s *site) {
@@ -262,9 +291,9 @@ func testDrop(t *testing.T, s *site) {
 
 // testImport goes back to an export. open calls its argument with the store of the stopped site.
 func testImport(t *testing.T, s *site, open func(data string, use func(database.Archive))) {
-	keys, p := crowd(1100), s.run(t, 1, byTag)
-	last, data := keys[1099], p.node.Data()
-	p.say(t, "set a", keys[:1099]...)
+	keys, p := crowd(520), s.run(t, 1, byTag)
+	last, data := keys[519], p.node.Data()
+	p.say(t, "set a", keys[:519]...)
 	p.say(t, "set before", last)
 	p.want(t, tagged("before"), last)
 	if s.shared == nil { // A database is exported within the term that the import goes back from.

@@ -195,7 +195,8 @@ func (s *site) run(t *testing.T, version int, keys func(chat.Recipe) []saved.Ind
 		options.Shared = s.shared(p.node)
 	}
 	var err error
-	p.service, err = saved.Serve(t.Context(), p.node, options, p.kind)
+	guests := saved.KindOf("guest", chat.RoomMethods, func(_ context.Context, r chat.Recipe) (chat.RoomServer, error) { return &user{r, p}, nil })
+	p.service, err = saved.Serve(t.Context(), p.node, options, p.kind, guests)
 	check(t, err)
 	s.running = p
 	return p
