@@ -14,8 +14,9 @@ import (
 )
 
 // SubscribeOneWay is like [Topic.Subscribe], but delivers the values as one-way messages: deliver gets a context from
-// [OneWay], and is usually a subscriber's method without results. That is several times faster if the topic has many
-// subscribers, and a remote subscriber isn't limited to one value per round trip.
+// [OneWay], and is usually a subscriber's method without results. That is several times faster for local
+// subscribers, and a remote one isn't limited to one value per round trip. Many subscribers on another node should share
+// one subscription, as in the example.
 //
 //	func (m *match) Spectate(ctx context.Context, s game.Spectator) error {
 //		return m.moves.SubscribeOneWay(ctx, s.Moved)
