@@ -367,3 +367,23 @@ func TestFailuresAreCountedInLog(t *testing.T) {
 		}
 	})
 }
+
+// TestEvictionRightAfterOutageBegins evicts the only message that has found its receiver's shard unreachable. The node still
+// notices when the shard is back.
+func TestEvictionRightAfterOutageBegins(t *testing.T) {
+	limitMemory(t, 1)
+	atPost(t, func(p *post) {
+		s := p.newStore("filed")
+		for cents := int64(0); cents < 3; cents++ { // Only once the route is known does the message pause.
+			p.check(s.offline(func(*archive.Folder) error {
+				p.check(p.at("shared/a").Pay(p.Context(), "filed/b", 1))
+				for range 5 {
+					p.check(p.at("shared/a").Pay(p.Context(), "nobody/x", 0))
+				}
+				return nil
+			}))
+			time.Sleep(30 * time.Second)
+			p.wantCents("filed/b", cents+1)
+		}
+	})
+}

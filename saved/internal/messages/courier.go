@@ -278,6 +278,7 @@ func (c *Courier) conclude(p *pair, a outcome) {
 	n := min(int(a.Count), len(batch))
 	if r := p.channel.route; r.destination == at && (a.unreachable != nil || a.isSent && a.node != at.node) {
 		r.isKnown, r.err = false, a.unreachable
+		c.probeLocked(r) // The pair may be evicted before it needs the route again.
 	}
 	if n > 0 {
 		p.removeLocked(batch[:n], false)
