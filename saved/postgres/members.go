@@ -20,7 +20,8 @@ type members struct {
 	node    string
 	lease   *lease
 	queries semaphore // of all slots
-	stride  int64     // see indexapi.Stride; set before the first Take
+	reads   readQueue
+	stride  int64 // see indexapi.Stride; set before the first Take
 
 	// Only Renew, Take and Close use these fields, and never their operations, which may outlive them.
 	id          string              // of this membership: the node, "/" and a random text

@@ -15,6 +15,9 @@ func (d *Database) prepareSlots(ctx context.Context) error {
 		if err := d.prepare(ctx, c, allRights); err != nil {
 			return err
 		}
+		if err := d.findFunctions(ctx, c, readFunction); err != nil {
+			return err
+		}
 		return d.createSlots(ctx, c)
 	})
 }

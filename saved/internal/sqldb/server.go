@@ -122,6 +122,12 @@ type part struct {
 	Keys, Values [][]byte
 }
 
+// A wanted entry is one of several that a statement reads.
+type wanted struct {
+	Store string
+	Key   []byte
+}
+
 // lockOf returns which lock a statement has on the rows of vatwork_stores that it reads or changes.
 func lockOf(statement string) string {
 	switch {
@@ -241,6 +247,14 @@ func (s *Server) answer(statement string, args []driver.NamedValue) result {
 		}
 		x.term = number(2)
 		return changed(true)
+	case is("WITH ORDINALITY"):
+		found := row(int64(0), nil, false, incarnation)
+		for i, w := range decode[[]wanted](text(0)) {
+			if value, has := s.entries[w.Store][string(w.Key)]; has {
+				found.rows = append(found.rows, []driver.Value{int64(i + 1), slices.Clone(value), nil, nil})
+			}
+		}
+		return found
 	case is("(SELECT value FROM vatwork_entries"):
 		if value, has := s.entries[text(0)][text(1)]; has {
 			return row(false, incarnation, slices.Clone(value))

@@ -1,0 +1,156 @@
+package postgres
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"strconv"
+	"sync"
+	"time"
+)
+
+// Bounds of a statement that reads for several callers. They keep one caller's data from delaying the others.
+const (
+	maxSharedReads = 256
+	maxSharedBytes = 16 << 10 // of a value; a larger one gets a statement of its own
+
+	// readPatience is how long reads wait for a running statement. The longer they do, the more of them share the next one.
+	readPatience = 10 * time.Millisecond
+)
+
+// readFunction returns one row that describes the server, and one for each of the wanted entries that exists, with its
+// position. The value is null if it is too large. As in scanFunction, the lookup is an ordered range.
+var readFunction = &function{
+	name:       "vatwork_read_1",
+	parameters: "text",
+	results:    "place bigint, found bytea, is_replica bool, server text",
+	settings:   "SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_sort = off SET jit = off",
+	statement: `
+SELECT 0::bigint, NULL::bytea, ` + serverColumns + `
+UNION ALL SELECT n, CASE WHEN octet_length(value) <= ` + strconv.Itoa(maxSharedBytes) + ` THEN value END, NULL, NULL FROM (
+	SELECT n, store, decode(key, 'base64') AS key
+	FROM ROWS FROM (json_to_recordset($1::text::json) AS (store text, key text)) WITH ORDINALITY given (store, key, n) OFFSET 0
+) w, LATERAL (SELECT value FROM vatwork_entries e WHERE e.store = w.store AND e.key >= w.key AND e.key <= w.key ORDER BY e.key LIMIT 1) e`,
+}
+
+// A wanted entry is an argument of readFunction.
+type wanted struct {
+	Store string `json:"store"`
+	Key   []byte `json:"key"`
+}
+
+// A sharedRead is a Get that may share its statement.
+type sharedRead struct {
+	slot  *held
+	key   string
+	ended chan struct{}
+
+	// These are set before ended is closed:
+	value  []byte
+	isDone bool // Otherwise the caller has to read by itself.
+}
+
+// readQueue lets the reads of a node's slots share statements, as package commit does for writes. A read that finds no
+// statement running starts at once.
+type readQueue struct {
+	mu        sync.Mutex
+	waiting   []*sharedRead
+	hasSender bool
+}
+
+// Get implements saved.Database.
+func (h *slotHeld) Get(ctx context.Context, key string) ([]byte, error) {
+	r, q := &sharedRead{slot: h.held, key: key, ended: make(chan struct{})}, &h.members.reads
+	q.mu.Lock()
+	if q.waiting = append(q.waiting, r); !q.hasSender {
+		q.hasSender = true
+		go h.members.sendReads()
+	}
+	q.mu.Unlock()
+	select {
+	case <-r.ended:
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	case <-h.lost.Done():
+		return nil, errLost
+	}
+	if r.isDone && h.lost.Err() == nil {
+		return r.value, nil
+	}
+	return h.held.Get(ctx, key)
+}
+
+// sendReads runs one statement after the other, until no read waits. If one takes long, another goroutine goes on.
+func (m *members) sendReads() {
+	for q := &m.reads; ; {
+		q.mu.Lock()
+		n := min(len(q.waiting), maxSharedReads)
+		all := q.waiting[:n:n]
+		if q.waiting, q.hasSender = q.waiting[n:], n > 0; len(q.waiting) == 0 {
+			q.waiting = nil
+		}
+		q.mu.Unlock()
+		if n == 0 {
+			return
+		}
+		relief := time.AfterFunc(readPatience, m.sendReads)
+		m.readTogether(all)
+		for _, r := range all {
+			close(r.ended)
+		}
+		if !relief.Stop() {
+			return
+		}
+	}
+}
+
+// readTogether makes a single attempt, and leaves everything unusual to held.Get, as SetTogether does.
+func (m *members) readTogether(all []*sharedRead) {
+	m.queries <- struct{}{}
+	defer func() { <-m.queries }()
+	var reads []*sharedRead
+	var fences []fence
+	var keys []wanted
+	for _, r := range all {
+		if f, next := r.slot.epoch.peek(); next == 0 && r.slot.lost.Err() == nil { // Otherwise a failed write may still happen.
+			reads, fences, keys = append(reads, r), append(fences, f), append(keys, wanted{r.slot.storeOf(r.key), []byte(r.key)})
+		}
+	}
+	if len(reads) == 0 {
+		return
+	}
+	found, err := await(context.Background(), m.db, m.lease.takeover, nil, func(ctx context.Context) (foundEntries, error) {
+		found, _, err := once(ctx, m.db, func(ctx context.Context, c connection) (foundEntries, error) { return m.db.readEntries(ctx, c, keys) })
+		return found, err
+	})
+	if err != nil {
+		return
+	}
+	for i, r := range reads {
+		r.value, r.isDone = found.values[i], !found.isTooLarge[i] && found.check(fences[i]) == nil
+	}
+}
+
+// foundEntries is the result of readFunction.
+type foundEntries struct {
+	server
+	values     [][]byte
+	isTooLarge []bool
+}
+
+func (d *Database) readEntries(ctx context.Context, c connection, keys []wanted) (foundEntries, error) {
+	found := foundEntries{values: make([][]byte, len(keys)), isTooLarge: make([]bool, len(keys))}
+	var place int64
+	var value []byte
+	var isReplica sql.NullBool
+	var incarnation sql.NullString
+	err := d.call(ctx, c, func(rows *sql.Rows) error {
+		if err := rows.Scan(&place, &value, &isReplica, &incarnation); err != nil || place == 0 {
+			found.server = server{isReplica.Bool, incarnation.String}
+			return cmp.Or(err, onReplica(isReplica.Bool))
+		}
+		found.values[place-1], found.isTooLarge[place-1] = value, value == nil
+		return nil
+	}, readFunction, asJSON(keys))
+	return found, err
+}
