@@ -20,7 +20,7 @@ func TestRulesMatter(t *testing.T) {
 		{"a new epoch after an unsure write", "postgres/write.go", "				h.epoch.outdate(f.Epoch)\n", ""},
 		{"a new epoch waits for running writes", "postgres/fence.go", "holder = $4 FOR UPDATE)", "holder = $4)"},
 		{"a new epoch after an unsure group", "postgres/write.go", "a.epoch.outdate(parts[i].Epoch) //", "//"},
-		{"a write holds up a new epoch", "postgres/write.go", "incarnation FOR KEY SHARE", "incarnation"},
+		{"a write holds up a new epoch", "postgres/parts.go", "incarnation FOR KEY SHARE", "incarnation"},
 		{"results wait for the disk", "internal/activation/gate.go", "	return a.await(w)\n", "	return nil\n"},
 		{"calls wait for the disk", "../vat/internal/engine/send.go", "err := gate.Sync(); err != nil", "err := error(nil); gate == nil"},
 		{"a write is dropped after a failed one", "internal/keyed/record.go", ", After: []*commit.Write{r.latest}", ""},

@@ -59,7 +59,7 @@ func (c connection) exec(ctx context.Context, statement string, args ...any) err
 }
 
 // asJSON returns rows as an argument for json_to_recordset. Drivers have no common way to send arrays.
-func asJSON[T fence | part | bid | wanted](rows []T) string {
+func asJSON[T fence | bid](rows []T) string {
 	text, _ := json.Marshal(rows) // It never fails for these types.
 	return string(text)
 }

@@ -75,12 +75,12 @@
 //
 //	GRANT SELECT, INSERT, UPDATE, DELETE ON vatwork_stores, vatwork_entries TO chat;
 //
-// A node that can create tables also creates the function vatwork_write_4, whose query plans the server caches. Writes
-// work without it, but are planned each time unless the driver prepares statements, as pgx does. The same goes for three
-// more functions that a node with indexes creates. Indexes need no further tables or privileges.
+// A node that can create tables also creates the functions vatwork_write_5 and vatwork_read_1, whose query plans the server
+// caches. Nodes work without them, but their statements are planned each time unless the driver prepares them, as pgx does.
+// The same goes for two more functions that a node with indexes creates. Indexes need no further tables or privileges.
 //
 // Nodes find the tables through search_path, so untrusted roles must not be able to create tables in those schemas.
-// Nodes call the function only if it is in the tables' schema and is owned by their own role or the tables' owner.
+// Nodes call a function only if it is in the tables' schema and is owned by their own role or the tables' owner.
 //
 // The tables contain the objects' state and the store's private key. Read access doesn't reveal any URIs, but it does
 // allow running a node that collects them from callers. With lib/pq, the server's log also contains the data of failed

@@ -329,7 +329,7 @@ func TestFunctionOfOthers(t *testing.T) {
 	t.Cleanup(func() { run(t, pool, `DROP OWNED BY stranger`, `DROP ROLE stranger`) })
 	hold(t, New(pool, Options{Takeover: time.Hour}), "a").Close()
 	for _, schema := range []string{"theirs", "ours"} {
-		function := schema + "." + writeFunction.name + "(text)"
+		function := schema + "." + writeFunction.name + "(" + writeFunction.parameters + ")"
 		run(t, pool, `DROP FUNCTION IF EXISTS `+function,
 			`CREATE FUNCTION `+function+` RETURNS int LANGUAGE sql AS 'SELECT 1/0'`, `ALTER FUNCTION `+function+` OWNER TO stranger`)
 		h := hold(t, New(openPool(t, running.Address()+" search_path=theirs,ours"), Options{Takeover: time.Hour}), "a")

@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -159,9 +160,10 @@ func (e *epoch) resume(ctx context.Context, c connection, old fence) (fence, err
 // order of their commits is unknown.
 func (e *epoch) noteWrite(before *receipt, p part, transaction int64) {
 	r := &receipt{}
-	for i, value := range p.Values {
-		if value != nil {
-			*r = receipt{p.Keys[i], transaction}
+	for _, e := range slices.Backward(p.entries) {
+		if e.Value != nil {
+			*r = receipt{[]byte(e.Key), transaction}
+			break
 		}
 	}
 	if !e.lastWrite.CompareAndSwap(before, r) {

@@ -48,8 +48,8 @@ func (h *held) partOf(f fence, entries []saved.Entry) part {
 			own = append(own, saved.Entry{Key: witnessOf(kind), Value: e.Value[:0]}) // nil if the mark is deleted
 		}
 	}
-	p, other := newPart(f, own), newPart(f, indexed)
-	p.IndexStore, p.IndexKeys, p.IndexValues = h.indexStore, other.Keys, other.Values
+	p := newPart(f, own)
+	p.indexStore, p.indexEntries = h.indexStore, newPart(f, indexed).entries
 	return p
 }
 
@@ -90,7 +90,7 @@ func (x indexes) Prepare(ctx context.Context, stride indexapi.Stride) error {
 			if err := c.exec(ctx, `INSERT INTO vatwork_stores VALUES ($1, 0, 0, '') ON CONFLICT DO NOTHING`, x.indexStore()); err != nil { // see tables
 				return err
 			}
-			return x.findFunctions(ctx, c, writeIndexedFunction, scanUpFunction, scanDownFunction)
+			return x.findFunctions(ctx, c, scanUpFunction, scanDownFunction)
 		})
 	})
 }

@@ -101,9 +101,9 @@ func TestRemoveIndexedKind(t *testing.T) {
 
 func TestIndexFunctionNames(t *testing.T) {
 	for f, want := range map[*function]string{
-		writeIndexedFunction: "vatwork_write_indexed_1 180ea0b3",
-		scanUpFunction:       "vatwork_scan_up_2 c1532382",
-		scanDownFunction:     "vatwork_scan_down_2 370c2345",
+		readFunction:     "vatwork_read_1 b9e1d496",
+		scanUpFunction:   "vatwork_scan_up_2 c1532382",
+		scanDownFunction: "vatwork_scan_down_2 370c2345",
 	} {
 		if got := fmt.Sprintf("%s %08x", f.name, crc32.ChecksumIEEE([]byte(f.definition()))); got != want {
 			t.Errorf("got %q, want %q: a changed function needs a new name", got, want)

@@ -196,7 +196,7 @@ func TestLostAnswers(t *testing.T) {
 	h := hold(t, New(pool, Options{Store: t.Name(), Takeover: time.Hour}), "a")
 	var lost sync.Map
 	w.Handle(func(r *pg.Request) {
-		for _, part := range []string{"vatwork_write_4", "SET term ="} {
+		for _, part := range []string{"vatwork_write_5", "SET term ="} {
 			if strings.Contains(r.Text(), part) {
 				if _, again := lost.LoadOrStore(part, true); !again {
 					r.Run()

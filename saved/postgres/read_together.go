@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"database/sql"
+	"encoding/base64"
 	"strconv"
 	"sync"
 	"time"
@@ -20,23 +21,19 @@ const (
 
 // readFunction returns one row that describes the server, and one for each of the wanted entries that exists, with its
 // position. The value is null if it is too large. As in scanFunction, the lookup is an ordered range.
+//
+// Its arguments are like those of writeFunction. The first has STORE:KEY for each entry, separated by spaces.
 var readFunction = &function{
 	name:       "vatwork_read_1",
-	parameters: "text",
+	parameters: "text, text",
 	results:    "place bigint, found bytea, is_replica bool, server text",
 	settings:   "SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_sort = off SET jit = off",
 	statement: `
 SELECT 0::bigint, NULL::bytea, ` + serverColumns + `
 UNION ALL SELECT n, CASE WHEN octet_length(value) <= ` + strconv.Itoa(maxSharedBytes) + ` THEN value END, NULL, NULL FROM (
-	SELECT n, store, decode(key, 'base64') AS key
-	FROM ROWS FROM (json_to_recordset($1::text::json) AS (store text, key text)) WITH ORDINALITY given (store, key, n) OFFSET 0
+	SELECT n, (SELECT $2::text::text[])[split_part(entry, ':', 1)::int] AS store, decode(split_part(entry, ':', 2), 'base64') AS key
+	FROM unnest(string_to_array($1::text, ' ')) WITH ORDINALITY given (entry, n) OFFSET 0
 ) w, LATERAL (SELECT value FROM vatwork_entries e WHERE e.store = w.store AND e.key >= w.key AND e.key <= w.key ORDER BY e.key LIMIT 1) e`,
-}
-
-// A wanted entry is an argument of readFunction.
-type wanted struct {
-	Store string `json:"store"`
-	Key   []byte `json:"key"`
 }
 
 // A sharedRead is a Get that may share its statement.
@@ -110,17 +107,16 @@ func (m *members) readTogether(all []*sharedRead) {
 	defer func() { <-m.queries }()
 	var reads []*sharedRead
 	var fences []fence
-	var keys []wanted
 	for _, r := range all {
 		if f, next := r.slot.epoch.peek(); next == 0 && r.slot.lost.Err() == nil { // Otherwise a failed write may still happen.
-			reads, fences, keys = append(reads, r), append(fences, f), append(keys, wanted{r.slot.storeOf(r.key), []byte(r.key)})
+			reads, fences = append(reads, r), append(fences, f)
 		}
 	}
 	if len(reads) == 0 {
 		return
 	}
 	found, err := await(context.Background(), m.db, m.lease.takeover, nil, func(ctx context.Context) (foundEntries, error) {
-		found, _, err := once(ctx, m.db, func(ctx context.Context, c connection) (foundEntries, error) { return m.db.readEntries(ctx, c, keys) })
+		found, _, err := once(ctx, m.db, func(ctx context.Context, c connection) (foundEntries, error) { return m.db.readEntries(ctx, c, reads) })
 		return found, err
 	})
 	if err != nil {
@@ -138,8 +134,14 @@ type foundEntries struct {
 	isTooLarge []bool
 }
 
-func (d *Database) readEntries(ctx context.Context, c connection, keys []wanted) (foundEntries, error) {
-	found := foundEntries{values: make([][]byte, len(keys)), isTooLarge: make([]bool, len(keys))}
+func (d *Database) readEntries(ctx context.Context, c connection, reads []*sharedRead) (foundEntries, error) {
+	var stores nameArray
+	text := make([]byte, 0, 32*len(reads))
+	for _, r := range reads {
+		text = append(strconv.AppendInt(append(text, ' '), stores.add(r.slot.storeOf(r.key)), 10), ':')
+		text = base64.StdEncoding.AppendEncode(text, []byte(r.key))
+	}
+	found := foundEntries{values: make([][]byte, len(reads)), isTooLarge: make([]bool, len(reads))}
 	var place int64
 	var value []byte
 	var isReplica sql.NullBool
@@ -151,6 +153,6 @@ func (d *Database) readEntries(ctx context.Context, c connection, keys []wanted)
 		}
 		found.values[place-1], found.isTooLarge[place-1] = value, value == nil
 		return nil
-	}, readFunction, asJSON(keys))
+	}, readFunction, string(text[1:]), stores.String())
 	return found, err
 }

@@ -5,92 +5,29 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/saved/database"
 )
 
-var (
-	writeFunction        = writeParts("vatwork_write_4", "", "")
-	writeIndexedFunction = writeParts("vatwork_write_indexed_1", ", index_store text, index_keys text[], index_values text[]", `
-	UNION ALL SELECT index_store, decode(key, 'base64'), decode(value, 'base64') FROM held, unnest(index_keys, index_values) e (key, value)`)
-)
-
-// writeParts changes the entries of those stores and slots that still match the given fences, and returns them. It is a single statement, so that a
-// stalled process holds no lock. Statements of other holders wait for the lock on the row, and then see that the row has changed.
-//
-// ANY makes the server look up each entry that it removes. With a plain =, a plan that was made for a tiny table reads the whole index.
-func writeParts(name, moreColumns, moreChanges string) *function {
-	return &function{
-		name:       name,
-		parameters: "text",
-		results:    "changed text, epoch bigint, txid bigint, has_standbys bool",
-		settings:   "SET enable_seqscan = off",
-		statement: `
-WITH held AS MATERIALIZED (
-	SELECT given.* FROM json_to_recordset($1::text::json) given (store text, term bigint, holder text, incarnation text, keys text[], "values" text[]` + moreColumns + `),
-	LATERAL (
-		SELECT FROM vatwork_stores s
-		WHERE s.store = given.store AND s.term = given.term AND s.holder = given.holder AND ` + rowIncarnation + ` = given.incarnation FOR KEY SHARE
-	) s
-),
-changes AS MATERIALIZED (SELECT store, decode(key, 'base64') AS key, decode(value, 'base64') AS value FROM held, unnest(keys, "values") e (key, value)` + moreChanges + `),
-removed AS (DELETE FROM vatwork_entries o USING changes c WHERE o.store = ANY (ARRAY[c.store]) AND o.key = c.key AND c.value IS NULL),
-written AS (
-	INSERT INTO vatwork_entries SELECT store, key, value FROM changes WHERE value IS NOT NULL
-	ON CONFLICT (store, key) DO UPDATE SET value = excluded.value
-)
-SELECT store, term, txid_current(), current_setting('synchronous_standby_names') <> '' FROM held WHERE ` + durably,
-	}
-}
-
-// A part is what writeParts changes in one store or slot.
-type part struct {
-	fence
-	Keys   [][]byte `json:"keys"`
-	Values [][]byte `json:"values"` // nil removes an entry
-
-	IndexStore  string   `json:"index_store,omitempty"`
-	IndexKeys   [][]byte `json:"index_keys,omitempty"`
-	IndexValues [][]byte `json:"index_values,omitempty"`
-}
-
-// newPart returns a part with the last value of each entry: a statement can change each row only once.
-func newPart(f fence, entries []saved.Entry) part {
-	p, places := part{fence: f}, map[string]int{}
-	for _, e := range entries {
-		if i, isThere := places[e.Key]; isThere {
-			p.Values[i] = e.Value
-		} else {
-			places[e.Key] = len(p.Keys)
-			p.Keys, p.Values = append(p.Keys, []byte(e.Key)), append(p.Values, e.Value)
-		}
-	}
-	return p
-}
-
-// A commit is the result of writeParts.
+// A commit is the result of writeFunction.
 type commit struct {
 	written     map[fence]bool
 	transaction int64
 	hasStandbys bool
 }
 
-// write runs writeParts once.
+// write runs writeFunction once.
 func (d *Database) write(ctx context.Context, c connection, parts ...part) (commit, error) {
-	function := writeFunction
-	if slices.ContainsFunc(parts, func(p part) bool { return p.IndexStore != "" }) {
-		function = writeIndexedFunction
-	}
+	text, names := encodeParts(parts)
 	result, found, began := commit{written: map[fence]bool{}}, map[fence]bool{}, time.Now()
 	err := d.call(ctx, c, func(rows *sql.Rows) error {
 		var f fence
 		err := rows.Scan(&f.Store, &f.Epoch, &result.transaction, &result.hasStandbys)
 		found[f] = true
 		return err
-	}, function, asJSON(parts))
+	}, writeFunction, text, names)
 	if err != nil {
 		return commit{}, err
 	}
@@ -157,7 +94,7 @@ func (h *held) Set(ctx context.Context, entries ...saved.Entry) error {
 	return err
 }
 
-// The server takes up to 1 GiB in an argument, but only 512 MiB in a literal. base64 needs four bytes for three, and the JSON around it some more.
+// The server takes up to 1 GiB in an argument, but only 512 MiB in a literal. base64 needs four bytes for three, and the separators some more.
 const (
 	maxWriteBytes  = 750 << 20 // bytes in one write to PostgreSQL; beyond: the write fails
 	maxInlineBytes = 375 << 20 // bytes in one write with lib/pq; beyond: the write fails

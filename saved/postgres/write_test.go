@@ -141,7 +141,7 @@ func TestFunction(t *testing.T) {
 	run(t, admin, `REVOKE CREATE ON SCHEMA public FROM PUBLIC`, `GRANT ALL ON vatwork_stores, vatwork_entries TO guest`,
 		`CREATE TABLE commits (is_by_function bool, setting text)`, `GRANT ALL ON commits TO guest`,
 		`CREATE FUNCTION note() RETURNS trigger LANGUAGE plpgsql AS
-			$$ BEGIN INSERT INTO commits VALUES (current_query() LIKE '%vatwork_write_4%', current_setting('synchronous_commit')); RETURN NULL; END $$`,
+			$$ BEGIN INSERT INTO commits VALUES (current_query() LIKE '%vatwork_write_5%', current_setting('synchronous_commit')); RETURN NULL; END $$`,
 		`CREATE CONSTRAINT TRIGGER note AFTER INSERT OR UPDATE ON vatwork_entries INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION note()`)
 	check := func(h saved.Held, value, want string) {
 		t.Helper()
@@ -155,9 +155,9 @@ func TestFunction(t *testing.T) {
 	}
 	check(owner, "first", "function: true, synchronous: on")
 	early := hold(t, New(openPool(t, address+" user=guest"), Options{Store: "early", Takeover: time.Hour}), "a")
-	run(t, admin, `REVOKE EXECUTE ON FUNCTION vatwork_write_4 FROM PUBLIC`)
+	run(t, admin, `REVOKE EXECUTE ON FUNCTION vatwork_write_5 FROM PUBLIC`)
 	check(early, "early guest's", "function: false, synchronous: on")
-	run(t, admin, `DROP FUNCTION vatwork_write_4`)
+	run(t, admin, `DROP FUNCTION vatwork_write_5`)
 	check(owner, "second", "function: false, synchronous: on")
 	guest := hold(t, New(openPool(t, address+" user=guest"), Options{Store: "guest", Takeover: time.Hour}), "a")
 	check(guest, "guest's", "function: false, synchronous: on")
@@ -166,7 +166,7 @@ func TestFunction(t *testing.T) {
 // Nodes of several versions share a database, and each calls the function that it finds under its name. A new definition
 // under an old name would make all writes of one version miss their fence.
 func TestFunctionNameFollowsDefinition(t *testing.T) {
-	const want = "vatwork_write_4 9224fd7a"
+	const want = "vatwork_write_5 edd5958c"
 	if got := fmt.Sprintf("%s %08x", writeFunction.name, crc32.ChecksumIEEE([]byte(writeFunction.definition()))); got != want {
 		t.Errorf("the function is %s, want %s: if its definition has changed, give it a new name", got, want)
 	}

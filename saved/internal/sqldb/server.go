@@ -89,7 +89,7 @@ func (s *Server) run(statement string, args []driver.NamedValue, work time.Durat
 	if !isWrite(statement) {
 		return s.answer(statement, args)
 	}
-	parts := decode[[]part](args[0].Value.(string))
+	parts := decodeParts(args[0].Value.(string), args[1].Value.(string))
 	parts = slices.DeleteFunc(parts, func(p part) bool {
 		x := s.stores[p.Store]
 		return x == nil || x.term != p.Term || x.holder != p.Holder
@@ -120,12 +120,6 @@ type part struct {
 	Holder       string
 	Term, Next   int64 // Only a bid has Next.
 	Keys, Values [][]byte
-}
-
-// A wanted entry is one of several that a statement reads.
-type wanted struct {
-	Store string
-	Key   []byte
 }
 
 // lockOf returns which lock a statement has on the rows of vatwork_stores that it reads or changes.
@@ -249,8 +243,10 @@ func (s *Server) answer(statement string, args []driver.NamedValue) result {
 		return changed(true)
 	case is("WITH ORDINALITY"):
 		found := row(int64(0), nil, false, incarnation)
-		for i, w := range decode[[]wanted](text(0)) {
-			if value, has := s.entries[w.Store][string(w.Key)]; has {
+		stores := decodeNames(text(1))
+		for i, entry := range strings.Fields(text(0)) {
+			store, key, _ := strings.Cut(entry, ":")
+			if value, has := s.entries[stores[store]][string(decodeBytes(key))]; has {
 				found.rows = append(found.rows, []driver.Value{int64(i + 1), slices.Clone(value), nil, nil})
 			}
 		}

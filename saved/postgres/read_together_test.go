@@ -1,0 +1,46 @@
+//go:build unix
+
+package postgres
+
+import (
+	"bytes"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/vatwork/vatwork/saved"
+)
+
+// TestReadTogether reads from three slots with one statement, in a store whose name has the separators of the arguments. It leaves
+// large values to their readers, and so it does with a slot whose last write may still happen, or whose tables were replaced.
+func TestReadTogether(t *testing.T) {
+	pool, _ := connect(t)
+	m, held := takeThree(t, New(pool, Options{Store: `a "b\ c,d;e:{é}'`, Takeover: time.Hour}))
+	entries := []saved.Entry{
+		{Key: "\x00 :;,*", Value: []byte("-")}, {Key: "empty", Value: []byte{}}, {Key: "none"},
+		{Key: "large", Value: []byte(strings.Repeat("x", maxSharedBytes+1))},
+	}
+	if done := setTogether(t, m, held, entries...); done != [3]bool{true, true, true} {
+		t.Fatalf("done: %v, want all", done)
+	}
+	unsure, replaced := &held[1].(*slotHeld).epoch, &held[2].(*slotHeld).epoch
+	unsure.outdate(unsure.fence.Epoch)
+	replaced.fence.Incarnation += " earlier"
+	var all []*sharedRead
+	for slot := range 3 {
+		for _, e := range entries {
+			all = append(all, &sharedRead{slot: held[slot].(*slotHeld).held, key: e.Key})
+		}
+	}
+	m.readTogether(all)
+	for i, r := range all {
+		slot, want := i/len(entries), entries[i%len(entries)]
+		isRight := func(value []byte) bool { return bytes.Equal(value, want.Value) && (value == nil) == (want.Value == nil) }
+		if r.isDone != (slot == 0 && want.Key != "large") || r.isDone && !isRight(r.value) {
+			t.Errorf("the shared read of %q in slot %d is done: %v, with %.20q", want.Key, slot, r.isDone, r.value)
+		}
+		if value, err := held[slot].Get(t.Context(), want.Key); slot < 2 && (err != nil || !isRight(value)) {
+			t.Errorf("Get(%q) in slot %d = %.20q, %v", want.Key, slot, value, err)
+		}
+	}
+}
