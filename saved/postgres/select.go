@@ -79,10 +79,14 @@ func readPage(ctx context.Context, c connection, store string, s storage.Selecti
 // rows, because the next page begins there. Its value is null unless it matches.
 //
 // The size of the scan is a subquery, so that the planner expects an early end. Otherwise it may sort the whole range.
-func pageStatement(want storage.Want, condition string) string {
-	const inRange = `FROM vatwork_entries WHERE store = $1 AND key >= $2 AND key > $3 AND key < $4 ORDER BY key`
+func pageStatement(s storage.Selection, condition string) string {
+	order := `ORDER BY key`
+	if s.Descending {
+		order += ` DESC`
+	}
+	inRange := `FROM vatwork_entries WHERE store = $1 AND key >= $2 AND key > $3 AND key < $4 ` + order
 	value := `value`
-	if want != storage.Values {
+	if s.Want != storage.Values {
 		value = `''::bytea`
 	}
 	entries := `SELECT key, ` + value + ` AS value, NULL::bigint AS examined ` + inRange
@@ -96,9 +100,9 @@ func pageStatement(want storage.Want, condition string) string {
 	}
 	return `
 		SELECT one.*, key, value, found, examined FROM (SELECT ` + serverColumns + ` OFFSET 0) one LEFT JOIN (
-			SELECT *, count(*) OVER () AS found, sum(octet_length(value)) OVER (ORDER BY key ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING) AS before
+			SELECT *, count(*) OVER () AS found, sum(octet_length(value)) OVER (` + order + ` ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING) AS before
 			FROM (` + entries + ` LIMIT $5) entries
-		) page ON coalesce(before, 0) < $6 ORDER BY key`
+		) page ON coalesce(before, 0) < $6 ` + order
 }
 
 // readFiltered is like readPage, with any filter.
@@ -123,7 +127,7 @@ func readFiltered(ctx context.Context, c connection, store string, s storage.Sel
 			p.Entries = append(p.Entries, storage.Found{Entry: saved.Entry{Key: p.Last, Value: value.V}})
 		}
 		return nil
-	}, pageStatement(s.Want, f.condition),
+	}, pageStatement(s, f.condition),
 		append([]any{store, []byte(s.Prefix), []byte(s.After), end, limit, cmp.Or(s.Bytes, storage.PageBytes)}, f.args...)...)
 	p.HasMore = len(p.Entries) == limit || int(found.Int64) > received || p.Examined == storage.ScanSize
 	return p, err

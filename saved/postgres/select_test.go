@@ -87,6 +87,8 @@ func TestSelect(t *testing.T) {
 		{Prefix: "a", After: "a0100", Before: "a0500", Limit: 1}, {Prefix: "a", Want: storage.Keys}, {Prefix: "a", Owner: "user", Bytes: 15_000},
 		{Prefix: "a", Owner: "user", Want: storage.Keys, Limit: 7}, {Prefix: "b", Owner: "user"}, {Prefix: "c", Owner: "user"},
 		{Prefix: "a", SkipsZeroFrom: "a0100"},
+		{Prefix: "a", Descending: true}, {Prefix: "a", After: "a0100", Before: "a0500", Descending: true, Bytes: 15_000}, {Prefix: "c", Descending: true},
+		{Prefix: "b", Descending: true, Total: 1}, {Prefix: "b", Descending: true, Total: 1001}, {Prefix: "b", Total: 1001},
 	}
 	for _, owner := range owners {
 		selections = append(selections, storage.Selection{Prefix: "a", Owner: owner})
@@ -98,7 +100,12 @@ func TestSelect(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			count, err := storage.CountEntries(t.Context(), db, s)
+			if s.Total > 0 && len(entries) != s.Total || len(entries) > 1 && (entries[0].Key > entries[1].Key) != s.Descending {
+				t.Errorf("%+.20v: got %d entries, beginning with %q", s, len(entries), entries[0].Key)
+			}
+			ascending := s
+			ascending.Descending = false
+			count, err := storage.CountEntries(t.Context(), db, ascending)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -145,10 +145,20 @@ func (h *held) set(entries []database.Entry) {
 }
 
 func (h *held) Range(ctx context.Context, prefix, after string) iter.Seq2[database.Entry, error] {
+	return h.read(ctx, prefix, 1, func(key string) bool { return key > after })
+}
+
+// Descend implements Descender of package saved/internal/storage.
+func (h *held) Descend(ctx context.Context, prefix, after, before string) iter.Seq2[database.Entry, error] {
+	return h.read(ctx, prefix, -1, func(key string) bool { return key > after && key < before })
+}
+
+// read yields the matching entries with a prefix: in ascending order if direction is 1, and in descending order if it is -1.
+func (h *held) read(ctx context.Context, prefix string, direction int, matches func(key string) bool) iter.Seq2[database.Entry, error] {
 	return func(yield func(database.Entry, error) bool) {
 		found, err := query(ctx, h, false, func() (found []database.Entry) {
 			for key, value := range h.tableOf(prefix).entries {
-				if key > after && strings.HasPrefix(key, prefix) {
+				if strings.HasPrefix(key, prefix) && matches(key) {
 					found = append(found, database.Entry{Key: key, Value: value})
 				}
 			}
@@ -158,7 +168,7 @@ func (h *held) Range(ctx context.Context, prefix, after string) iter.Seq2[databa
 			yield(database.Entry{}, err)
 			return
 		}
-		slices.SortFunc(found, func(a, b database.Entry) int { return strings.Compare(a.Key, b.Key) })
+		slices.SortFunc(found, func(a, b database.Entry) int { return direction * strings.Compare(a.Key, b.Key) })
 		for _, e := range found {
 			if e.Value = bytes.Clone(e.Value); !yield(e, nil) {
 				return

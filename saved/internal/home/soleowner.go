@@ -88,8 +88,21 @@ func (s fileSlot) Set(ctx context.Context, entries ...database.Entry) error {
 }
 
 func (s fileSlot) Range(ctx context.Context, prefix, after string) iter.Seq2[database.Entry, error] {
+	return s.withoutPrefix(s.db.Range(ctx, s.prefixOf(prefix)+prefix, s.prefixOf(prefix)+after))
+}
+
+// Descend implements storage.Descender.
+func (s fileSlot) Descend(ctx context.Context, prefix, after, before string) iter.Seq2[database.Entry, error] {
+	db := s.db
+	if f, ok := db.(*File); ok {
+		db = f.Database
+	}
+	return s.withoutPrefix(storage.Descend(ctx, db, s.prefix+prefix, s.prefix+after, s.prefix+before))
+}
+
+func (s fileSlot) withoutPrefix(all iter.Seq2[database.Entry, error]) iter.Seq2[database.Entry, error] {
 	return func(yield func(database.Entry, error) bool) {
-		for e, err := range s.db.Range(ctx, s.prefixOf(prefix)+prefix, s.prefixOf(prefix)+after) {
+		for e, err := range all {
 			if e.Key != "" {
 				e.Key = e.Key[len(s.prefix):]
 			}

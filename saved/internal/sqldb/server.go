@@ -257,7 +257,7 @@ func (s *Server) answer(statement string, args []driver.NamedValue) result {
 		}
 		return row(false, incarnation, nil)
 	case is("count(*) OVER ()"):
-		return s.page(text(0), text(1), text(2), text(3), number(4), is("false AS is_match"))
+		return s.page(text(0), text(1), text(2), text(3), number(4), is("false AS is_match"), is("key DESC"))
 	}
 	panic("the simulation does not know the statement " + statement)
 }
@@ -350,7 +350,7 @@ func (s *Server) set(p part) {
 }
 
 // page ignores the conditions that only make a page smaller. For a count, it returns only the last entry, without a value.
-func (s *Server) page(store, prefix, after, behind string, most int64, isCount bool) (a result) {
+func (s *Server) page(store, prefix, after, behind string, most int64, isCount, isDescending bool) (a result) {
 	all := s.entries[store]
 	keys := slices.Sorted(maps.Keys(all))
 	keys = slices.DeleteFunc(keys, func(k string) bool { return k < prefix || k <= after || k >= behind })
@@ -359,6 +359,9 @@ func (s *Server) page(store, prefix, after, behind string, most int64, isCount b
 	}
 	if isCount {
 		return row(false, incarnation, []byte(keys[len(keys)-1]), nil, int64(1), int64(len(keys)))
+	}
+	if isDescending {
+		slices.Reverse(keys)
 	}
 	keys = keys[:min(len(keys), int(most))]
 	for _, k := range keys {

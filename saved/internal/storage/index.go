@@ -93,7 +93,8 @@ func (x *FileIndexes) Scan(_ context.Context, s indexapi.Scan) (found indexapi.S
 		key, _ := c.Seek([]byte(from))
 		step := c.Next
 		if s.Descending {
-			key, step = seekBefore(c, to), c.Prev
+			key, _ = seekBefore(c, to)
+			step = c.Prev
 		}
 		for ; string(key) >= from && string(key) < to && !found.IsFull(s.Limit); key, _ = step() {
 			row := string(key[len(IndexShard):])
@@ -136,14 +137,11 @@ func (x *FileIndexes) Sample(_ context.Context, kind indexapi.Layout) (all []ind
 }
 
 // seekBefore moves c to the greatest key that is less than end.
-func seekBefore(c *bbolt.Cursor, end string) []byte {
-	key, _ := c.Seek([]byte(end))
-	if key == nil {
-		key, _ = c.Last()
-	} else {
-		key, _ = c.Prev()
+func seekBefore(c *bbolt.Cursor, end string) (key, sealed []byte) {
+	if key, _ := c.Seek([]byte(end)); key == nil {
+		return c.Last()
 	}
-	return key
+	return c.Prev()
 }
 
 // Incomplete and a kind are the key of an entry in shard 0 while the kind is being imported or removed.

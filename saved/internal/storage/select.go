@@ -6,15 +6,17 @@ import (
 	"context"
 	"iter"
 
+	"github.com/vatwork/vatwork/internal/api/indexapi"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/saved/database"
 )
 
 // Bounds of one page of a Selection.
 const (
-	PageSize  = 256
-	PageBytes = 4 << 20 // of values; more by up to one entry
-	ScanSize  = 16_384  // entries that a database examines, including those that it leaves out
+	PageSize    = 256
+	MaxPageSize = 1000    // for a Selection with a Total
+	PageBytes   = 4 << 20 // of values; more by up to one entry
+	ScanSize    = 16_384  // entries that a database examines, including those that it leaves out
 )
 
 // A Selection is a range of entries, together with what the reader needs of them. Objects of all kinds share one range,
@@ -32,7 +34,11 @@ type Selection struct {
 	SkipsZeroFrom string
 
 	Want Want
+	// Descending reverses the order, so that pages begin at Before. It needs a Prefix, and can't be combined with the filters
+	// or with Count.
+	Descending bool
 
+	Total int // entries that Entries yields at most; 0 means all
 	Limit int // entries in a page; 0 means PageSize
 	Bytes int // a page ends with the entry that reaches this size; 0 means PageBytes
 }
@@ -56,7 +62,7 @@ const (
 // A Page is the beginning of a Selection.
 type Page struct {
 	Entries  []Found // The values belong to the reader.
-	Last     string  // the greatest key that was examined, after which the next page begins
+	Last     string  // the last key that was examined, after which the next page begins
 	Examined int     // entries up to Last, including those that were left out
 	HasMore  bool    // More entries may follow Last. The page may be empty all the same.
 }
@@ -83,8 +89,15 @@ func Select(ctx context.Context, db Ranger, s Selection) (p Page, _ error) {
 	if selector, ok := db.(Selector); ok {
 		return selector.Select(ctx, s)
 	}
+	var all iter.Seq2[database.Entry, error]
+	if s.Descending {
+		end := indexapi.End(s.Prefix)
+		all = Descend(ctx, db, s.Prefix, s.After, min(cmp.Or(s.Before, end), end))
+	} else {
+		all = db.Range(ctx, s.Prefix, s.After)
+	}
 	size := 0
-	for e, err := range db.Range(ctx, s.Prefix, s.After) {
+	for e, err := range all {
 		if err != nil && !IsDamaged(err) {
 			return Page{}, err
 		}
@@ -115,6 +128,9 @@ func Select(ctx context.Context, db Ranger, s Selection) (p Page, _ error) {
 func Entries(ctx context.Context, db Ranger, s Selection) iter.Seq2[database.Entry, error] {
 	return func(yield func(database.Entry, error) bool) {
 		for s := s; ; {
+			if s.Total > 0 {
+				s.Limit = min(s.Total, MaxPageSize)
+			}
 			p, err := Select(ctx, db, s)
 			if err != nil {
 				yield(database.Entry{}, err)
@@ -125,10 +141,15 @@ func Entries(ctx context.Context, db Ranger, s Selection) iter.Seq2[database.Ent
 					return
 				}
 			}
-			if !p.HasMore {
+			if !p.HasMore || s.Total > 0 && len(p.Entries) == s.Total {
 				return
 			}
-			s.After, s.Limit = p.Last, max(s.Limit, min(4*s.Limit, PageSize))
+			if s.Descending {
+				s.Before = p.Last
+			} else {
+				s.After = p.Last
+			}
+			s.Total, s.Limit = max(0, s.Total-len(p.Entries)), max(s.Limit, min(4*s.Limit, PageSize))
 		}
 	}
 }
