@@ -57,6 +57,8 @@ func TestFailing(t *testing.T) {
 		nodetest.Simulate(t, loseLine)
 	case "incidents":
 		nodetest.Simulate(t, provokeIncidents)
+	case "failures":
+		nodetest.Simulate(t, leaveFailures)
 	case "nested":
 		synctest.Test(t, func(t *testing.T) { nodetest.Simulate(t, nil) })
 	}
@@ -78,7 +80,7 @@ func runFailing(t *testing.T, env, args []string, want ...string) string {
 
 // A failure has the seed, its command, and a timeline. The command gives the same faults at the same times.
 func TestReport(t *testing.T) {
-	first := runFailing(t, []string{"FAILURE=chaos"}, nil, "an order is lost", `s a: INFO msg="node started"`,
+	first := runFailing(t, []string{"FAILURE=chaos"}, []string{"-nodetest.verbose"}, "an order is lost", `s a: INFO msg="node started"`,
 		"go test github.com/vatwork/vatwork/nodetest -run '^TestFailing$' -nodetest.seed=3\n")
 	again := runFailing(t, []string{"FAILURE=chaos", "AT_ONCE=1"}, []string{"-nodetest.seed=3"}, "seed=3")
 	faults := regexp.MustCompile(`[0-9.]+s == (partition|drop|lose|reset|crash|power|stop|heal).*`)

@@ -25,8 +25,9 @@ var (
 	seedFlag = flag.Uint64("nodetest.seed", 0, "run each simulation with this `seed`, or begin with it if -nodetest.runs is set")
 	runsFlag = flag.Uint64("nodetest.runs", 0, "run each simulation that uses Chaos or Rand with this `number` of seeds (default 10)")
 
-	objectFlag = flag.String("nodetest.object", "", "show only faults and the events of the object with this `name`, such as room/plans")
-	quietFlag  = flag.Bool("nodetest.quiet", false, "don't list the panics and dead letters of simulations that pass")
+	objectFlag  = flag.String("nodetest.object", "", "show only faults and the events of the object with this `name`, such as room/plans")
+	quietFlag   = flag.Bool("nodetest.quiet", false, "don't list the panics, dead letters, and failing messages and reminders of simulations that pass")
+	verboseFlag = flag.Bool("nodetest.verbose", false, "show the whole timeline, with each commit, failed call and log line")
 )
 
 const defaultRuns = 10
@@ -55,13 +56,17 @@ type Simulation struct {
 // quiet minute takes a fraction of a second.
 //
 // f runs as a subtest. If it uses [Simulation.Chaos] or [Simulation.Rand], it runs once for each of the seeds 1 to 10, up to
-// the first failure. The test flags -nodetest.seed and -nodetest.runs select other seeds. A failure prints a timeline of
-// faults and logs, and the command that repeats its seed. A seed fixes the faults and their times, but not the
-// scheduling of goroutines, so a rare failure may take several runs. The timeline also has failed calls, and the
-// activations, moves and commits of durable objects. The flag -nodetest.object filters it by an object's name.
+// the first failure. The test flags -nodetest.seed and -nodetest.runs select other seeds. A failure prints a timeline, and
+// the command that repeats its seed. A seed fixes the faults and their times, but not the scheduling of goroutines, so a
+// rare failure may take several runs.
+//
+// The timeline has the faults, what the program logs with a node's logger, and the first failed call or warning of each kind
+// after each fault. The flag -nodetest.verbose adds all others, Vatwork's routine log, and the activations, moves and commits of
+// durable objects. -nodetest.object shows all of that for one object.
 //
 // The test fails if a node dies of an escalated failure, unless the test gets that error from Node.Run or Vat.Err. Other
-// panics and dead letters don't fail it, but are listed when it ends.
+// panics and dead letters don't fail it, but are listed when f returns. So are the messages and reminders of durable objects
+// that are still failing then.
 //
 // Virtual time stands still while a goroutine waits for a mutex, a real socket or a channel from outside of f. The test then
 // fails with that goroutine's stack. It also fails if f waits in one place for an hour without time.Sleep, or leaves
@@ -83,9 +88,6 @@ func Simulate(t *testing.T, f func(t *testing.T, sim *Simulation)) {
 			defer func() {
 				if sub.Failed() {
 					fmt.Fprintf(sub.Output(), "The simulation failed with seed %d. To run it again:\n    %s\n", seed, command(t, seed))
-					if *objectFlag == "" {
-						fmt.Fprintln(sub.Output(), "To follow one object, add -nodetest.object=NAME.")
-					}
 				}
 			}()
 			folder := makeFolder(sub)
@@ -115,6 +117,8 @@ func simulate(t *testing.T, w *sim.World, folder string, isRandom *atomic.Bool, 
 	}
 	if *objectFlag != "" {
 		w.Select(*objectFlag)
+	} else if !*verboseFlag {
+		w.SetBrief()
 	}
 	s.Cluster.sim = s
 	t.Cleanup(s.end)
@@ -127,7 +131,10 @@ func simulate(t *testing.T, w *sim.World, folder string, isRandom *atomic.Bool, 
 		}
 		time.Sleep(time.Nanosecond) // lets the local messages that are under way run
 		w.Notef("the test has ended")
-		s.history.listIncidents(t)
+		s.history.report(t)
+		if n := w.Omitted(); n > 0 {
+			fmt.Fprintf(t.Output(), "The timeline omits %d routine or repeated lines. To follow one object, add -nodetest.object=NAME; for all lines, -nodetest.verbose.\n", n)
+		}
 		if t.Failed() {
 			w.Mute() // The failure stays at the end of the timeline.
 		}

@@ -25,6 +25,9 @@ type history struct {
 	served    map[uint64]bool   // the interfaces of the object that -nodetest.object selects
 	incidents []incident        // in the order of their first occurrence
 	index     map[string]int    // of incidents, by kind
+
+	reminders map[string]machine.Failure // that await a retry
+	outboxes  map[*machine.Machine]func() []machine.Failure
 }
 
 // An incident is a panic or dead letter, which doesn't fail a test by itself.
@@ -33,11 +36,14 @@ type incident struct {
 	count         int
 }
 
-// maxIncidents is how many kinds of panics and dead letters a simulation lists.
+// maxIncidents is how many lines each list at the end of a simulation has.
 const maxIncidents = 10
 
 func newHistory() *history {
-	return &history{hosts: map[string]string{}, served: map[uint64]bool{}, index: map[string]int{}}
+	return &history{
+		hosts: map[string]string{}, served: map[uint64]bool{}, index: map[string]int{},
+		reminders: map[string]machine.Failure{}, outboxes: map[*machine.Machine]func() []machine.Failure{},
+	}
 }
 
 func (h *history) addIncident(kind, example string) {
@@ -51,27 +57,31 @@ func (h *history) addIncident(kind, example string) {
 	h.incidents[i].count++
 }
 
-// listIncidents prints the panics and dead letters so far.
-func (h *history) listIncidents(t *testing.T) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
+// report prints the panics and dead letters so far, and the messages and reminders that are failing.
+func (h *history) report(t *testing.T) {
 	var out io.Writer = os.Stdout // The log of a passing test isn't shown.
 	if t.Failed() || testing.Verbose() {
 		out = t.Output()
 	} else if *quietFlag {
 		return
 	}
-	if len(h.incidents) == 0 {
-		return
+	var incidents []string
+	h.mu.Lock()
+	for _, x := range h.incidents {
+		incidents = append(incidents, fmt.Sprintf("%d x %s: %.300s", x.count, x.kind, x.example))
 	}
-	text := fmt.Sprintf("%s had panics or dead letters:\n", t.Name())
-	for _, x := range h.incidents[:min(len(h.incidents), maxIncidents)] {
-		text += fmt.Sprintf("    %d x %s: %.300s\n", x.count, x.kind, x.example)
+	h.mu.Unlock()
+	printList(out, t.Name()+" had panics or dead letters", incidents)
+	printList(out, t.Name()+" has ended with messages or reminders that are still failing", h.failing())
+}
+
+func printList(out io.Writer, title string, lines []string) {
+	if more := len(lines) - maxIncidents; more > 0 {
+		lines = append(lines[:maxIncidents], fmt.Sprintf("and %d other kinds", more))
 	}
-	if more := len(h.incidents) - maxIncidents; more > 0 {
-		text += fmt.Sprintf("    and %d other kinds\n", more)
+	if len(lines) > 0 {
+		fmt.Fprintf(out, "%s:\n    %s\n", title, strings.Join(lines, "\n    "))
 	}
-	fmt.Fprint(out, text)
 }
 
 // A witness puts the events of one run of a node or client on the timeline.
@@ -88,8 +98,9 @@ func (s *Simulation) watch(host string, m *machine.Machine, log *slog.Logger) (w
 	return w, m.Logger(slog.New(panicWatcher{log.Handler(), w}))
 }
 
+// notef adds a routine event to the timeline.
 func (w witness) notef(format string, args ...any) {
-	if !w.machine.HasCrashed() {
+	if !w.machine.HasCrashed() && w.world.Shows("", "") {
 		w.world.Logf(w.host, format, args...)
 	}
 }
@@ -112,9 +123,9 @@ func (w witness) Deactivated(object string) { w.notef("%s deactivated", object) 
 
 // Committed also reports the writes of a crashed node, because the database may have taken them just before.
 func (w witness) Committed(object, changes string, err error) {
-	if err == nil {
+	if err == nil && w.world.Shows("", "") {
 		w.world.Logf(w.host, "%s committed %s", object, changes)
-	} else {
+	} else if err != nil && w.world.Shows("commit", err.Error()) {
 		w.world.Logf(w.host, "%s may not have committed %s: %v", object, changes, err)
 	}
 }
@@ -129,8 +140,8 @@ func (w witness) CallFailed(interfaceID uint64, methodID uint16, err error) {
 	// Callers don't know their target's name. Unless the error has one, any call with the object's interface may be meant.
 	if isServed && !strings.Contains(err.Error(), "object/") {
 		w.world.LogAlways(w.host, "call failed: "+err.Error())
-	} else {
-		w.notef("call failed: %v", err)
+	} else if w.world.Shows(fmt.Sprint(interfaceID, methodID), err.Error()) {
+		w.world.Logf(w.host, "call failed: %v", err)
 	}
 }
 

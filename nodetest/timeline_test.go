@@ -40,13 +40,17 @@ func loseLine(t *testing.T, sim *nodetest.Simulation) {
 	sim.Deploy("b", serve)
 	_, _ = plans.Read(t.Context(), 0)
 	sim.Restart("b")
+	for i := range 100 {
+		_, _ = saved.At[roomapi.Room](front, "room", strings.Repeat("x", 600+i)).Read(t.Context(), 0)
+	}
+	front.Logger().Info("the program's own line")
 	t.Error("a line is lost")
 }
 
 func TestTimelineOfObject(t *testing.T) {
 	story := regexp.MustCompile(`(?s)a: object/room/plans activated with state .*a: object/room/plans committed [^\n]*first` +
 		`.*== crash a.*front: call failed: [^\n]*Room.say.*b: object/room/plans moved here from a.*b: object/room/plans deactivated`)
-	all := runFailing(t, []string{"FAILURE=lost line"}, nil, "plans2", "node started", "-nodetest.object=NAME")
+	all := runFailing(t, []string{"FAILURE=lost line"}, []string{"-nodetest.verbose"}, "plans2", "node started")
 	one := runFailing(t, []string{"FAILURE=lost line"}, []string{"-nodetest.object=room/plans"}, "a: object/room/plans ran say")
 	for _, out := range []string{all, one} {
 		if !story.MatchString(out) {
@@ -55,6 +59,15 @@ func TestTimelineOfObject(t *testing.T) {
 	}
 	if strings.Contains(one, "plans2") || strings.Contains(one, "node started") {
 		t.Errorf("the filtered timeline has other lines:\n%s", one)
+	}
+}
+
+// By default, the timeline has only the faults, the program's own log, and one line for each kind of trouble.
+func TestBriefTimeline(t *testing.T) {
+	out := runFailing(t, []string{"FAILURE=lost line"}, nil, "== crash a", "Room.say", "the program's own line", "a line is lost",
+		"-nodetest.object=NAME", "-nodetest.verbose")
+	if strings.Count(out, "a key of") != 1 || strings.Contains(out, "node started") || strings.Contains(out, "activated") || strings.Count(out, "\n") > 30 {
+		t.Errorf("the timeline has routine or repeated lines:\n%s", out)
 	}
 }
 

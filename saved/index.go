@@ -23,14 +23,14 @@ type Index[R any] struct {
 
 // An IndexKey is a list of strings, integers, booleans and [time.Time] values, including named types such as enums. Keys
 // are ordered by their first part, then by their second, and so on. Strings are compared bytewise, and integers of all
-// sizes by value. Within an index, each part must always have the same of these four types.
+// sizes by value. Within an index or a collection, each part must always have the same of these four types.
 type IndexKey []any
 
 const maxIndexKeys = 1000 // keys of one object in one index; beyond: the write fails
 
-// A kindWith is a *Kind[R] or a *PlainKind[R].
+// A kindWith is a declaredKind whose persisted state has the type R.
 type kindWith[R any] interface {
-	AnyKind
+	declaredKind
 	decode(recipe []byte) (R, error)
 }
 
@@ -43,7 +43,7 @@ func (k *PlainKind[R]) decode(recipe []byte) (R, error) {
 
 var indexName = regexp.MustCompile(`^[A-Za-z0-9._-]{1,40}$`)
 
-// IndexOf adds an index to a kind from [KindOf] or [NewKind]. Call it before [Serve]:
+// IndexOf adds an index to a kind from [Declare], [KindOf] or [NewKind]. Call it before [Serve]:
 //
 //	var byDue = saved.IndexOf(jobs, "due", 1, func(j farm.Job) []saved.IndexKey {
 //		return []saved.IndexKey{{j.Status, time.Unix(j.Due, 0)}}
@@ -55,7 +55,7 @@ var indexName = regexp.MustCompile(`^[A-Za-z0-9._-]{1,40}$`)
 // Change version whenever keys changes its results. The nodes build a new index or version in the background, and repair
 // it after a program without it has served the kind.
 func IndexOf[R any](kind kindWith[R], name string, version int, keys func(state R) []IndexKey) *Index[R] {
-	k := kind.of()
+	k := kind.declaration()
 	switch {
 	case keys == nil:
 		panic("saved: IndexOf: keys is nil")
@@ -95,7 +95,7 @@ func (x *Index[R]) encodedKeys(recipe []byte) (encoded []string, err error) {
 	return encoded, nil
 }
 
-// A Query selects rows of an [Index]. The zero value selects all, and each field narrows the selection.
+// A Query selects rows of an [Index], or values of a [Collection]. The zero value selects all, and each field narrows the selection.
 type Query struct {
 	// Equal selects the keys that begin with these parts.
 	Equal IndexKey
@@ -108,8 +108,16 @@ type Query struct {
 	Descending bool
 	// Limit is the maximum number of rows. 0 means all.
 	Limit int
-	// After is a Row.Cursor. The query resumes after that row, in its own direction.
+	// After is a Row.Cursor, or a cursor from Collection.List. The query resumes after that row, in its own direction.
 	After string
+}
+
+// of returns q for an index or a collection.
+func (q Query) of(kind, name string) indexapi.Query {
+	return indexapi.Query{
+		Kind: kind, Index: name,
+		Equal: q.Equal, From: q.From, To: q.To, Prefix: q.Prefix, Descending: q.Descending, Limit: q.Limit, After: q.After,
+	}
 }
 
 // A Row is one key of one object in an [Index].
@@ -143,10 +151,8 @@ const Unindexed = indexapi.Unindexed
 // If ctx is done first, the error says how far the index is. After an [Unindexed] error, the loop can continue. Any other
 // error ends the iteration. Only cluster members may call Find, but they need not serve the kind.
 func (x *Index[R]) Find(ctx context.Context, at vatwork.Finder, q Query) iter.Seq2[Row[R], error] {
-	query := indexapi.Query{
-		Kind: x.kind.of().Name, Index: x.name, Version: x.version, Keys: x.encodedKeys,
-		Equal: q.Equal, From: q.From, To: q.To, Prefix: q.Prefix, Descending: q.Descending, Limit: q.Limit, After: q.After,
-	}
+	query := q.of(x.kind.declaration().Name, x.name)
+	query.Version, query.Keys = x.version, x.encodedKeys
 	rows := loop(ctx, func(ctx context.Context) iter.Seq2[indexapi.Row, error] {
 		return query.Rows(ctx, kindAt(at, query.Kind).QueryIndex)
 	})

@@ -56,6 +56,21 @@ type ReminderHandler interface {
 // nodetest.Cluster.Advance.
 func Now(ctx context.Context) time.Time { return keyed.Now(ctx) }
 
+// Due returns since when the running message or reminder has been due: the time of the message's [Send], by the sender's
+// clock, or the time that the reminder was set for. In any other call, it is [Now].
+//
+// It stays the same across retries, restarts and moves, so a method that keeps failing can give up:
+//
+//	err := mailer.Deliver(ctx, text)
+//	if err != nil && saved.Now(ctx).Sub(saved.Due(ctx)) > 24*time.Hour {
+//		return saved.StartWrite(ctx, saved.Send(reportFailure)) // Returning nil ends the retries.
+//	}
+//	return err
+//
+// Try before you give up: after an outage, even the first attempt is late. If a node of a release without Due takes over an
+// object, the time of a failing reminder can start over from its next retry.
+func Due(ctx context.Context) time.Time { return keyed.Due(ctx) }
+
 // handlers finds the methods of a server that handle reminders. The reminder without a name is for Wake.
 type handlers struct {
 	kind   string

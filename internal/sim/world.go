@@ -27,27 +27,33 @@ type World struct {
 	addresses sync.Map // of plain vats, by ID
 
 	mu       sync.Mutex
-	out      io.Writer      // of the timeline
-	selected *regexp.Regexp // see Select; nil selects all lines
+	out      io.Writer       // of the timeline
+	selected *regexp.Regexp  // see Select; nil selects all lines
+	troubles map[string]bool // the kinds that were shown since the last fault; nil unless the timeline is brief
+	omitted  int
 }
 
 // Boot starts a process on the named host. Code that gets the logger uses the process's sockets, and logs to the timeline.
 func (w *World) Boot(host string) (*simnet.Process, *machine.Machine, *slog.Logger) {
 	p := w.Network.Boot(host)
 	m := machine.New(p)
-	return p, m, m.Logger(slog.New(slog.NewTextHandler(hostLog{w, host}, &slog.HandlerOptions{
+	text := slog.NewTextHandler(hostLog{w, host}, &slog.HandlerOptions{
 		ReplaceAttr: func(groups []string, a slog.Attr) slog.Attr {
 			if len(groups) == 0 && a.Key == slog.TimeKey && a.Value.Kind() == slog.KindTime {
 				return slog.Attr{}
 			}
 			return a
 		},
-	})))
+	})
+	return p, m, m.Logger(slog.New(briefHandler{text, w}))
 }
 
 // Notef adds a line to the timeline.
 func (w *World) Notef(format string, args ...any) {
 	w.notes.Add(1)
+	w.mu.Lock()
+	clear(w.troubles)
+	w.mu.Unlock()
 	w.write("==", fmt.Sprintf(format, args...))
 }
 

@@ -151,12 +151,19 @@ func (x *storeCommand) progress() archive.Progress {
 func (x *storeCommand) summarize(verb string, s archive.Summary) {
 	var parts []string
 	for _, kind := range slices.Sorted(maps.Keys(s.Objects)) {
-		parts = append(parts, fmt.Sprintf("%d objects of the kind %q", s.Objects[kind], kind))
+		parts = append(parts, fmt.Sprintf("%s of the kind %q", counted(s.Objects[kind], "object", "objects"), kind))
 	}
 	if s.References > 0 || len(parts) == 0 {
-		parts = append(parts, fmt.Sprintf("%d saved references", s.References))
+		parts = append(parts, counted(s.References, "saved reference", "saved references"))
 	}
-	fmt.Fprintf(x.log, "vatnode: %s %s (%d entries)\n", verb, strings.Join(parts, ", "), s.Entries)
+	fmt.Fprintf(x.log, "vatnode: %s %s (%s)\n", verb, strings.Join(parts, ", "), counted(s.Entries, "entry", "entries"))
+}
+
+func counted(n int64, one, several string) string {
+	if n == 1 {
+		return "1 " + one
+	}
+	return fmt.Sprint(n, " ", several)
 }
 
 func newSavedExportCommand() *cobra.Command {

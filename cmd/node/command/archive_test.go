@@ -130,7 +130,7 @@ func TestBackUpAndRestore(t *testing.T) {
 	from, to, file := shortFolder(t), filepath.Join(shortFolder(t), "new"), filepath.Join(t.TempDir(), "backup")
 	h := startHouse(t, from, "room", "hall")
 	link, cursor := h.furnish()
-	runSaved(t, exitOK, `1 objects of the kind "hall", 12 objects of the kind "room", 1 saved references`, "export", file, "--data", from)
+	runSaved(t, exitOK, `1 object of the kind "hall", 12 objects of the kind "room", 1 saved reference (`, "export", file, "--data", from)
 	runSaved(t, exitFailed, "a node serves the kind", "import", file, "--data", from)
 	other := h.nodes.Start("other")
 	links, err := saved.Open(t.Context(), other, saved.Options{})
@@ -174,7 +174,7 @@ func TestRenameKind(t *testing.T) {
 	rename := []string{"import", file, "--only", "room", "--rename", "room=chat", "--data", folder}
 	runSaved(t, exitFailed, "stop the nodes first", rename...)
 	runSaved(t, exitFailed, `a node serves the kind "room"`, "remove-kind", "room", "--data", folder)
-	runSaved(t, exitOK, `1 objects of the kind "lobby"`, "import", file, "--only", "hall", "--rename", "hall=lobby", "--data", folder) // It has no links.
+	runSaved(t, exitOK, `1 object of the kind "lobby"`, "import", file, "--only", "hall", "--rename", "hall=lobby", "--data", folder) // It has no links.
 	h.stop()
 	runSaved(t, exitFailed, `no durable objects of the kind "rom"`, "import", file, "--only", "rom", "--data", folder)
 	runSaved(t, exitFailed, "list of kinds to import is empty", "import", file, "--only", "", "--data", folder)

@@ -48,7 +48,7 @@ func TestMoveToPostgres(t *testing.T) {
 	}
 	direct := []string{"--postgres", address, "--store", "house"}
 	runSaved(t, exitOK, "", "export", file, "--data", folder)
-	runSaved(t, exitOK, "1 saved references", append([]string{"import", file}, direct...)...)
+	runSaved(t, exitOK, "1 saved reference (", append([]string{"import", file}, direct...)...)
 	want := exportOf(t, "--data", folder)
 	check(t, os.Remove(filepath.Join(folder, "objects.db")))
 	check(t, os.Remove(filepath.Join(folder, "saved.db")))
@@ -59,7 +59,7 @@ func TestMoveToPostgres(t *testing.T) {
 		t.Error("the exports differ")
 	}
 	runSaved(t, exitFailed, "nodes use the store", append([]string{"remove-kind", "room"}, direct...)...)
-	runSaved(t, exitOK, `removed 1 objects of the kind "hall"`, "remove-kind", "hall", "--data", folder)
+	runSaved(t, exitOK, `removed 1 object of the kind "hall"`, "remove-kind", "hall", "--data", folder)
 	h.inspect("room", link, cursor)
 }
 

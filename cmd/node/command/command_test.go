@@ -101,7 +101,7 @@ func TestWrongCommandLines(t *testing.T) {
 		{"no callers", []string{"bench", "handoff", "--callers", "0"}, "--callers 0: want 1 to 1024"},
 		{"endless benchmark", []string{"bench", "handoff", "--for", "1h"}, "at most 1m"},
 		{"unknown subcommand", []string{"saved", "lst"}, "did you mean list? (vatnode saved --help"},
-		{"no subcommand", []string{"saved"}, "a command is missing: vatnode saved drop-index or drop-message or erase or export or "},
+		{"no subcommand", []string{"saved"}, "a command is missing: vatnode saved drop-index or drop-message or dump or erase or export or "},
 		{"help for an unknown command", []string{"help", "rn"}, `unknown command "rn"; did you mean id or run?`},
 		{"help for an unknown subcommand", []string{"help", "saved", "lst"}, "did you mean list?"},
 		{"help for too much", []string{"help", "run", "fast"}, `unexpected argument "fast": want: vatnode help run`},

@@ -31,7 +31,7 @@ type shownRow struct {
 }
 
 func (r shownRow) row() []string {
-	indexKey, _ := json.Marshal(r.IndexKey) // It never fails for the types of showRow.
+	indexKey, _ := json.Marshal(r.IndexKey) // It never fails for the types of showParts.
 	state := cmp.Or(string(r.State), base64.StdEncoding.EncodeToString(r.StateBase64))
 	return []string{quoteIfUnclear(string(r.Key)), string(indexKey), state}
 }
@@ -186,9 +186,9 @@ func (x *inspector) stateType(ctx context.Context) (of schema.Node, err error) {
 	return of, err
 }
 
-func (x *inspector) showRow(ctx context.Context, row indexapi.Row, stateType schema.Node) shownRow {
-	shown := shownRow{Key: row.Key, IndexKey: []any{}, Cursor: row.Cursor}
-	parts, _ := indexapi.Decode(string(row.Position))
+// showParts returns the parts of a key in a form that always has JSON.
+func showParts(parts []any) []any {
+	shown := []any{}
 	for _, part := range parts {
 		switch value := part.(type) {
 		case string:
@@ -196,8 +196,14 @@ func (x *inspector) showRow(ctx context.Context, row indexapi.Row, stateType sch
 		case time.Time: // Its own MarshalJSON refuses distant years.
 			part = value.Format(time.RFC3339Nano)
 		}
-		shown.IndexKey = append(shown.IndexKey, part)
+		shown = append(shown, part)
 	}
+	return shown
+}
+
+func (x *inspector) showRow(ctx context.Context, row indexapi.Row, stateType schema.Node) shownRow {
+	parts, _ := indexapi.Decode(string(row.Position))
+	shown := shownRow{Key: row.Key, IndexKey: showParts(parts), Cursor: row.Cursor}
 	isExact := false
 	if stateType.IsValid() {
 		shown.State, isExact, _ = x.decodeState(ctx, stateType, row.Recipe)

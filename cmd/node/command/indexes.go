@@ -159,7 +159,8 @@ the index again rebuilds it. --timeout applies to each shard. After an error, ru
 		}
 		defer q.sayIfSlow("dropping the index %q", name)()
 		for slot := range uint16(storeapi.Slots) {
-			if err := vat.Retry(ctx, func() error { return q.dropIndexIn(ctx, kind, name, slot) }); err != nil {
+			drop := func(ctx context.Context, owner storeapi.Host) error { return owner.DropIndex(ctx, kind, name, slot) }
+			if err := vat.Retry(ctx, func() error { return q.atSlotOwner(ctx, kind, slot, drop) }); err != nil {
 				return fmt.Errorf("the index is dropped from %d of %d shards: %w", slot, storeapi.Slots, explain(err, tooOld))
 			}
 		}
@@ -167,7 +168,8 @@ the index again rebuilds it. --timeout applies to each shard. After an error, ru
 	})
 }
 
-func (q *query) dropIndexIn(ctx context.Context, kind, name string, slot uint16) error {
+// atSlotOwner calls f with the node that has a slot of a kind.
+func (q *query) atSlotOwner(ctx context.Context, kind string, slot uint16, f func(context.Context, storeapi.Host) error) error {
 	return q.atHost(ctx, storeapi.GroupName(kind), func(ctx context.Context, host storeapi.Host) error {
 		nodes, places, _, err := host.Owners(ctx, 0)
 		if err != nil {
@@ -176,8 +178,6 @@ func (q *query) dropIndexIn(ctx context.Context, kind, name string, slot uint16)
 		if len(places) != storeapi.Slots || places[slot] == 0 || int(places[slot]) > len(nodes) {
 			return capnp.Disconnected("the next shard has no owner")
 		}
-		return q.atHost(ctx, storeapi.HostName(nodes[places[slot]-1]), func(ctx context.Context, owner storeapi.Host) error {
-			return owner.DropIndex(ctx, kind, name, slot)
-		})
+		return q.atHost(ctx, storeapi.HostName(nodes[places[slot]-1]), f)
 	})
 }

@@ -18,7 +18,7 @@ func TestImportReleasedExport(t *testing.T) {
 	link, err := os.ReadFile("testdata/72be20ea.link")
 	check(t, err)
 	folder := shortFolder(t)
-	runSaved(t, exitOK, `12 objects of the kind "room", 1 saved references`, "import", file, "--data", folder)
+	runSaved(t, exitOK, `12 objects of the kind "room", 1 saved reference (`, "import", file, "--data", folder)
 	if exportOf(t, "--data", folder) != string(export) {
 		t.Error("the exports differ")
 	}

@@ -127,9 +127,19 @@ func (x *inspector) whileResponding(ctx context.Context) (_ context.Context, sto
 	}
 }
 
-// recipeType finds the recipe's struct by the name of its Go type, in --schema and in the files of the object's
-// interfaces.
+// recipeType finds the recipe's struct.
 func (x *inspector) recipeType(ctx context.Context, object capnp.Client, of storeapi.Inspected) (schema.Node, error) {
+	found := x.structsLike(ctx, object, of.TypeName, of.Blank, x.typeName)
+	if len(found) != 1 {
+		return schema.Node{}, fmt.Errorf("%d structs in the schemas match the program's state type %s: give --schema, and --type if its name differs there",
+			len(found), of.TypeName)
+	}
+	return found[0], nil
+}
+
+// structsLike returns the structs that match a Go type and its zero value, or else those with the chosen name. It searches
+// --schema and the files of the object's interfaces.
+func (x *inspector) structsLike(ctx context.Context, object capnp.Client, goType string, zero []byte, chosen string) (found []schema.Node) {
 	interfaces, _ := x.identify(ctx, object) // --schema may be enough.
 	schemas, unlock := x.lock(ctx)
 	defer unlock()
@@ -137,23 +147,18 @@ func (x *inspector) recipeType(ctx context.Context, object capnp.Client, of stor
 		_, _ = schemas.Methods(interfaces) // That fetches their files.
 	}
 	fold := func(name string) string { return strings.ToLower(strings.NewReplacer(".", "", "_", "").Replace(name)) }
-	var found []schema.Node
 	for n := range schemas.All() {
-		if n.Which() == schema.Node_Which_structNode && (types.ScopedName(n) == x.typeName || x.typeName == "" && fold(types.ScopedName(n)) == fold(of.TypeName)) {
+		if n.Which() == schema.Node_Which_structNode && (types.ScopedName(n) == chosen || chosen == "" && fold(types.ScopedName(n)) == fold(goType)) {
 			found = append(found, n)
 		}
 	}
-	if x.typeName == "" { // A struct of another file can have the same name.
-		blank, err := rootOf(of.Blank)
-		found = slices.DeleteFunc(found, func(n schema.Node) bool {
-			return err != nil || blank.Size() != capnp.ObjectSize{DataSize: capnp.Size(n.StructNode().DataWordCount()) * 8, PointerCount: n.StructNode().PointerCount()}
-		})
+	if chosen != "" {
+		return found
 	}
-	if len(found) != 1 {
-		return schema.Node{}, fmt.Errorf("%d structs in the schemas match the program's state type %s: give --schema, and --type if its name differs there",
-			len(found), of.TypeName)
-	}
-	return found[0], nil
+	blank, err := rootOf(zero) // A struct of another file can have the same name.
+	return slices.DeleteFunc(found, func(n schema.Node) bool {
+		return err != nil || blank.Size() != capnp.ObjectSize{DataSize: capnp.Size(n.StructNode().DataWordCount()) * 8, PointerCount: n.StructNode().PointerCount()}
+	})
 }
 
 // A shownObject is the output of "vatnode saved show".
@@ -180,12 +185,6 @@ func showReminder(r storeapi.InspectedReminder) shownReminder {
 	return shownReminder{r.Name, storeapi.Time(r.At), r.Failures, storeapi.Time(r.Next), r.LastError}
 }
 
-type shownEntry struct {
-	Key     textOrBytes `json:"key"`
-	Value   textOrBytes `json:"value"`
-	Damaged bool        `json:"damaged,omitempty"`
-}
-
 // textOrBytes is a JSON string if it is text, and otherwise an object with its bytes.
 type textOrBytes []byte
 
@@ -202,9 +201,9 @@ func newSavedShowCommand() *cobra.Command {
 	cmd := x.command(&cobra.Command{
 		Use:   "show KIND/KEY",
 		Short: "Print a durable object's stored data",
-		Long: `Prints an object's persisted state, reminders and entries as JSON, without calling the object. Binary keys and values,
-and text that isn't valid UTF-8, appear as {"base64": "..."}. If there are more entries, pass the value of "more" to
---after.`,
+		Long: `Prints an object's persisted state, reminders and entries as JSON, without calling the object. The values of its collections
+are among the entries. Binary keys and values, and text that isn't valid UTF-8, appear as {"base64": "..."}. If there are
+more entries, pass the value of "more" to --after.`,
 		Example: "  vatnode saved show room/plans --data data/one",
 	}, func(ctx context.Context, _ []string) error {
 		return x.atOwner(ctx, func(host storeapi.Host, object capnp.Client) error {
@@ -213,6 +212,7 @@ and text that isn't valid UTF-8, appear as {"base64": "..."}. If there are more 
 				return err
 			}
 			shown := showStored(found)
+			shown.Entries = x.showEntries(ctx, object, found)
 			var isExact bool
 			of, err := x.recipeType(ctx, object, found)
 			if err == nil {
@@ -235,12 +235,9 @@ and text that isn't valid UTF-8, appear as {"base64": "..."}. If there are more 
 }
 
 func showStored(found storeapi.Inspected) shownObject {
-	shown := shownObject{Exists: found.Exists, Revision: found.Revision, Reminders: []shownReminder{}, Entries: []shownEntry{}}
+	shown := shownObject{Exists: found.Exists, Revision: found.Revision, Reminders: []shownReminder{}}
 	for _, r := range found.Reminders {
 		shown.Reminders = append(shown.Reminders, showReminder(r))
-	}
-	for _, e := range found.Entries {
-		shown.Entries = append(shown.Entries, shownEntry{e.Key, e.Value, e.IsDamaged})
 	}
 	if found.HasMore && len(found.Entries) > 0 {
 		shown.More = fmt.Sprintf("%x", found.Entries[len(found.Entries)-1].Key)

@@ -27,7 +27,7 @@ func newSavedCommand() *cobra.Command {
 		Long:  `Lists and revokes saved references, inspects and repairs durable objects, and exports and imports both.`,
 	}
 	group(cmd)
-	cmd.AddCommand(newSavedQueryCommand(), newSavedIndexesCommand(), newSavedDropIndexCommand())
+	cmd.AddCommand(newSavedDumpCommand(), newSavedQueryCommand(), newSavedIndexesCommand(), newSavedDropIndexCommand())
 	cmd.AddCommand(newSavedListCommand(), newSavedRevokeCommand(), newSavedKeysCommand(), newSavedShowCommand(), newSavedReplaceCommand(),
 		newSavedExportCommand(), newSavedImportCommand(), newSavedRemoveKindCommand(), newSavedEraseCommand(), newSavedForgetOwnerCommand(),
 		newSavedRemindersCommand(), newSavedMessagesCommand(), newSavedDropMessageCommand())

@@ -58,6 +58,22 @@ interface Host {
 
   filteredMessages @15 (filter :MessageFilter, limit :UInt32) -> (messages :List(StuckMessage), total :UInt64, slots :List(UInt16));
   # Like stuckMessages, for the first messages that match a filter.
+
+  states @16 (kind :Text, slot :UInt16, after :Data) -> (page :StatePage);
+  # Returns the next states of a kind's objects in one of the node's slots. after is empty, or from the previous page.
+}
+
+struct StatePage {
+  states @0 :List(StoredState);
+  damaged @1 :UInt32;
+  # Objects that were skipped, which may be of any kind.
+  next @2 :Data;
+  # Empty after the last page.
+}
+
+struct StoredState {
+  key @0 :Data;
+  recipe @1 :Data;
 }
 
 struct Message {
@@ -198,6 +214,15 @@ struct Inspected {
   reminders @5 :List(InspectedReminder);
   entries @6 :List(InspectedEntry);
   hasMore @7 :Bool;
+  collections @8 :List(InspectedCollection);
+  # Those that the node declares for the kind.
+}
+
+struct InspectedCollection {
+  name @0 :Text;
+  typeName @1 :Text;
+  blank @2 :Data;
+  # As in Inspected, for its values.
 }
 
 struct InspectedReminder {

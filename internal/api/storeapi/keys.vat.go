@@ -208,6 +208,19 @@ func (x Host) FilteredMessages(ctx context.Context, filter MessageFilter, limit 
 	return messages, total, slots, r.Err()
 }
 
+// Returns the next states of a kind's objects in one of the node's slots. after is empty, or from the previous page.
+func (x Host) States(ctx context.Context, kind string, slot uint16, after []byte) (page StatePage, err error) {
+	c := ref.Begin(ctx, x.Ref, &host_states, capnp.ObjectSize{DataSize: 8, PointerCount: 2}, len(kind)+len(after))
+	p := c.Params()
+	p.SetText(0, kind)
+	p.SetUint16(0, slot)
+	p.SetData(1, after)
+	r := c.Wait()
+	defer c.End()
+	page.ReadCapnp(r.Struct(0))
+	return page, r.Err()
+}
+
 // HostServer has the methods of an object. It must not keep the data that it gets, as with io.Writer.
 type HostServer interface {
 	// Returns who has the slots. slots has a value for each: the place of its node in nodes, counted from 1, or 0 if nobody has it. version grows when
@@ -246,6 +259,8 @@ type HostServer interface {
 	SelectMessages(ctx context.Context, filter MessageFilter, action MessageAction) (groups []MessageGroup, slots []uint16, now int64, err error)
 	// Like stuckMessages, for the first messages that match a filter.
 	FilteredMessages(ctx context.Context, filter MessageFilter, limit uint32) (messages []StuckMessage, total uint64, slots []uint16, err error)
+	// Returns the next states of a kind's objects in one of the node's slots. after is empty, or from the previous page.
+	States(ctx context.Context, kind string, slot uint16, after []byte) (page StatePage, err error)
 }
 
 // NewHost returns a reference to a new object, which runs its calls one at a time.
@@ -495,7 +510,62 @@ func HostMethods(all []ref.Method, s HostServer) []ref.Method {
 			ref.SetNumbers(r, 1, slots)
 			return r.Err()
 		}),
+		ref.Handle(&host_states, func(ctx context.Context, c *ref.Incoming) error {
+			p := c.Params()
+			kind := p.Text(0)
+			slot := p.Uint16(0)
+			after := p.BorrowData(1)
+			if err := p.Err(); err != nil {
+				return err
+			}
+			page, err := s.States(ctx, kind, slot, after)
+			if err != nil {
+				return err
+			}
+			r := c.Results(capnp.ObjectSize{PointerCount: 1}, 0)
+			r.SetNested(0, page.CapnpSize(), page.WriteCapnp)
+			return r.Err()
+		}),
 	)
+}
+
+type StatePage struct {
+	States []StoredState
+	// Objects that were skipped, which may be of any kind.
+	Damaged uint32
+	// Empty after the last page.
+	Next []byte
+}
+
+func (*StatePage) CapnpSize() capnp.ObjectSize { return capnp.ObjectSize{DataSize: 8, PointerCount: 2} }
+
+func (x *StatePage) ReadCapnp(r ref.Reader) {
+	x.States = ref.Structs[StoredState](r, 0)
+	x.Damaged = r.Uint32(0)
+	x.Next = r.Data(1)
+}
+
+func (x *StatePage) WriteCapnp(w ref.Writer) {
+	ref.SetStructs(w, 0, x.States)
+	w.SetUint32(0, x.Damaged)
+	w.SetData(1, x.Next)
+}
+
+type StoredState struct {
+	Key    []byte
+	Recipe []byte
+}
+
+func (*StoredState) CapnpSize() capnp.ObjectSize { return capnp.ObjectSize{PointerCount: 2} }
+
+func (x *StoredState) ReadCapnp(r ref.Reader) {
+	x.Key = r.Data(0)
+	x.Recipe = r.Data(1)
+}
+
+func (x *StoredState) WriteCapnp(w ref.Writer) {
+	w.SetData(0, x.Key)
+	w.SetData(1, x.Recipe)
 }
 
 // An entry on disk. Its key has the sender's kind and the message's number.
@@ -855,9 +925,11 @@ type Inspected struct {
 	Reminders []InspectedReminder
 	Entries   []InspectedEntry
 	HasMore   bool
+	// Those that the node declares for the kind.
+	Collections []InspectedCollection
 }
 
-func (*Inspected) CapnpSize() capnp.ObjectSize { return capnp.ObjectSize{DataSize: 8, PointerCount: 6} }
+func (*Inspected) CapnpSize() capnp.ObjectSize { return capnp.ObjectSize{DataSize: 8, PointerCount: 7} }
 
 func (x *Inspected) ReadCapnp(r ref.Reader) {
 	x.Exists = r.Bool(0)
@@ -868,6 +940,7 @@ func (x *Inspected) ReadCapnp(r ref.Reader) {
 	x.Reminders = ref.Structs[InspectedReminder](r, 4)
 	x.Entries = ref.Structs[InspectedEntry](r, 5)
 	x.HasMore = r.Bool(1)
+	x.Collections = ref.Structs[InspectedCollection](r, 6)
 }
 
 func (x *Inspected) WriteCapnp(w ref.Writer) {
@@ -879,6 +952,28 @@ func (x *Inspected) WriteCapnp(w ref.Writer) {
 	ref.SetStructs(w, 4, x.Reminders)
 	ref.SetStructs(w, 5, x.Entries)
 	w.SetBool(1, x.HasMore)
+	ref.SetStructs(w, 6, x.Collections)
+}
+
+type InspectedCollection struct {
+	Name     string
+	TypeName string
+	// As in Inspected, for its values.
+	Blank []byte
+}
+
+func (*InspectedCollection) CapnpSize() capnp.ObjectSize { return capnp.ObjectSize{PointerCount: 3} }
+
+func (x *InspectedCollection) ReadCapnp(r ref.Reader) {
+	x.Name = r.Text(0)
+	x.TypeName = r.Text(1)
+	x.Blank = r.Data(2)
+}
+
+func (x *InspectedCollection) WriteCapnp(w ref.Writer) {
+	w.SetText(0, x.Name)
+	w.SetText(1, x.TypeName)
+	w.SetData(2, x.Blank)
 }
 
 type InspectedReminder struct {
@@ -1187,6 +1282,7 @@ var (
 	host_dropMessage      = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 13, InterfaceName: "keys.capnp:Host", MethodName: "dropMessage"}
 	host_selectMessages   = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 14, InterfaceName: "keys.capnp:Host", MethodName: "selectMessages"}
 	host_filteredMessages = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 15, InterfaceName: "keys.capnp:Host", MethodName: "filteredMessages"}
+	host_states           = capnp.Method{InterfaceID: 0x939318177c65475c, MethodID: 16, InterfaceName: "keys.capnp:Host", MethodName: "states"}
 	slot_open             = capnp.Method{InterfaceID: 0xf37f9ce9df456069, MethodID: 0, InterfaceName: "keys.capnp:Slot", MethodName: "open"}
 	slot_leaving          = capnp.Method{InterfaceID: 0xf37f9ce9df456069, MethodID: 1, InterfaceName: "keys.capnp:Slot", MethodName: "leaving"}
 	slot_left             = capnp.Method{InterfaceID: 0xf37f9ce9df456069, MethodID: 2, InterfaceName: "keys.capnp:Slot", MethodName: "left"}

@@ -11,6 +11,19 @@ type Timeline interface {
 
 	// CallFailed reports the error that a caller has got. The IDs are those of the method.
 	CallFailed(interfaceID uint64, methodID uint16, err error)
+
+	// Rescheduled reports a committed change of a reminder, which has a unique name here. failure is nil unless it awaits a retry.
+	Rescheduled(reminder string, failure *Failure)
+	// WatchMessages lets the timeline ask for the machine's failing messages, until end is called. failing must not block.
+	WatchMessages(failing func() []Failure) (end func())
+}
+
+// A Failure describes a message or a reminder that awaits a retry.
+type Failure struct {
+	Kind     string // such as "message Account.credit to the kind account"
+	Name     string // such as "from account/ada to account/bob"
+	Attempts int    // in which its method has failed
+	Err      string
 }
 
 // SetTimeline sets m's timeline. Call it before m's program starts.

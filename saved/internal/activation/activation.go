@@ -26,6 +26,7 @@ type Activation struct {
 	instance dormant.Instance // of the actor; it ends with the activation
 
 	reminders reminderCheck
+	unknown   unknownFields
 
 	isOver  bool           // guarded by Object.Updating, like the next two
 	remover *methodContext // of the method that has called Remove; nil before

@@ -10,9 +10,11 @@ import (
 	"regexp"
 	"slices"
 	"sync"
+	"time"
 
 	"capnproto.org/go/capnp/v3/server"
 
+	"github.com/vatwork/vatwork/internal/api/indexapi"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/saved/internal/index"
 	"github.com/vatwork/vatwork/vat/ref"
@@ -27,10 +29,20 @@ type Kind struct {
 	Blank   func() ([]byte, error)                                    // returns a zero recipe
 	Indexes []index.Definition
 
+	Collections []Collection
+
 	StateType   reflect.Type        // R of saved.Kind
 	RecipeType  string              // the name of the Go type, for commands
 	CheckRecipe func([]byte) error  // reports whether a recipe can be decoded
 	Describe    func([]byte) string // formats a recipe for the timeline of a simulation
+}
+
+// A Collection describes the values of a saved.Collection, for commands and the timeline of a simulation.
+type Collection struct {
+	Name     indexapi.Collection
+	TypeName string
+	Blank    func() ([]byte, error)
+	Describe func([]byte) string
 }
 
 // A Server implements the methods of an object.
@@ -44,16 +56,25 @@ type Server struct {
 // A reminderBackend is the Backend of an object by key.
 type reminderBackend interface {
 	// BeginReminder reports whether a reminder is still set, now that its call has reached the server.
-	BeginReminder(ctx context.Context, name string) (bool, error)
+	BeginReminder(ctx context.Context, name string) (due time.Time, isSet bool, err error)
+}
+
+type dueKey struct{}
+
+// ReminderDue returns since when the reminder whose method runs with ctx has been due.
+func ReminderDue(ctx context.Context) (due time.Time, isReminder bool) {
+	due, isReminder = ctx.Value(dueKey{}).(time.Time)
+	return due, isReminder
 }
 
 // WithWake adds the methods that deliver a durable object's reminders.
 func WithWake(methods []server.Method, handle func(ctx context.Context, reminder string) error) []server.Method {
 	wake := func(ctx context.Context, reminder string) error {
-		if isSet, err := Of(ctx).Object.Backend.(reminderBackend).BeginReminder(ctx, reminder); !isSet {
+		due, isSet, err := Of(ctx).Object.Backend.(reminderBackend).BeginReminder(ctx, reminder)
+		if !isSet {
 			return err
 		}
-		return handle(ctx, reminder)
+		return handle(context.WithValue(ctx, dueKey{}, due), reminder)
 	}
 	m := server.Method{Method: storeapi.WakeMethod, Impl: func(ctx context.Context, call *server.Call) error {
 		name, err := call.Args().Ptr(0)
@@ -115,10 +136,18 @@ func (s *Server) checkReminder(name string) error {
 // kindName matches names that fit the name of an actor.
 var kindName = regexp.MustCompile(`^[A-Za-z0-9._-]{1,40}$`)
 
-// AddKind adds a kind to those of a program, by its name.
-func AddKind[K any](kinds map[string]K, name string, k K) error {
+// CheckKindName returns an error if no kind can have the name.
+func CheckKindName(name string) error {
 	if !kindName.MatchString(name) {
 		return fmt.Errorf("saved: the kind %.50q: want a name of 1 to 40 letters, digits, dots, hyphens or underscores", name)
+	}
+	return nil
+}
+
+// AddKind adds a kind to those of a program, by its name.
+func AddKind[K any](kinds map[string]K, name string, k K) error {
+	if err := CheckKindName(name); err != nil {
+		return err
 	}
 	if _, isThere := kinds[name]; isThere {
 		return fmt.Errorf("saved: the kind %q was given twice", name)

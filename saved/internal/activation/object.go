@@ -13,6 +13,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/server"
 
+	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/internal/errcode"
 	"github.com/vatwork/vatwork/internal/lifecycle/dormant"
@@ -31,6 +32,8 @@ type Backend interface {
 	WriteRecipe(ctx context.Context, recipe []byte) error
 	// Shutdown returns a context with the value of vat.WithShutdown: methods with vat.GoUntilShutdown end when the backend begins to stop.
 	Shutdown() context.Context
+	// Node returns the node that hosts the object.
+	Node() *vatwork.Node
 }
 
 // An Object is an actor that is dormant unless it is being called. Set the exported fields before Start.

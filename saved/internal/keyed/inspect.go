@@ -51,6 +51,13 @@ func (s *Service) Inspect(ctx context.Context, kind, key string, after []byte) (
 	if x.Blank, err = r.kind.Blank(); err != nil {
 		return x, err
 	}
+	for _, c := range r.kind.Collections {
+		blank, err := c.Blank()
+		if err != nil {
+			return x, err
+		}
+		x.Collections = append(x.Collections, storeapi.InspectedCollection{Name: string(c.Name), TypeName: c.TypeName, Blank: blank})
+	}
 	switch found, err := storage.GetObject(ctx, r.slot, r.id); {
 	case storage.IsDamaged(err):
 		x.Exists, x.Revision = true, storeapi.DamagedRevision

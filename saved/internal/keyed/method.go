@@ -4,12 +4,12 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"iter"
 	"slices"
 	"time"
 
 	"capnproto.org/go/capnp/v3/exc"
 
+	"github.com/vatwork/vatwork/internal/api/indexapi"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/internal/capability"
 	"github.com/vatwork/vatwork/saved/database"
@@ -58,6 +58,16 @@ func Now(ctx context.Context) time.Time {
 	return time.Now()
 }
 
+func Due(ctx context.Context) time.Time {
+	if c, _ := ctx.Value(onceKey{}).(*onceCall); c != nil && c.delivery != nil {
+		return c.delivery.Sent
+	}
+	if due, isReminder := activation.ReminderDue(ctx); isReminder {
+		return due
+	}
+	return Now(ctx)
+}
+
 // synced returns the object whose method runs with ctx, once the writes that it has started are on disk.
 func synced(ctx context.Context) (*object, error) {
 	a, o, err := methodOf(ctx)
@@ -99,29 +109,6 @@ func unreadEntry(err error) error {
 		return err
 	}
 	return exception.Unread("the object", err)
-}
-
-func Range(ctx context.Context, prefix, after string) iter.Seq2[database.Entry, error] {
-	return func(yield func(database.Entry, error) bool) {
-		o, err := synced(ctx)
-		if err != nil {
-			yield(database.Entry{}, err)
-			return
-		}
-		own := ownEntries + o.id
-		if after != "" {
-			after = own + after
-		}
-		c := onceOf(ctx)
-		for e, err := range c.overlay(o.slot.Range(ctx, own+prefix, after), own+prefix, after) {
-			if len(e.Key) >= len(own) {
-				e.Key = e.Key[len(own):]
-			}
-			if !yield(e, c.noteUnread(err)) {
-				return
-			}
-		}
-	}
 }
 
 func Remove(ctx context.Context) error {
@@ -290,6 +277,9 @@ func Entries(entries ...database.Entry) Change {
 			if len(e.Key) > MaxEntryKeyBytes || len(e.Value) > MaxEntryBytes {
 				return storeapi.Refuse(storeapi.LimitExceeded, "saved: the entry %.80q has %d bytes: want a key of at most %d bytes, and a value of at most %d",
 					e.Key, len(e.Value), MaxEntryKeyBytes, MaxEntryBytes)
+			}
+			if c, _, isInCollection := indexapi.ParseEntry(e.Key); isInCollection {
+				return storeapi.Refuse(storeapi.InvalidArgument, "saved: the entry %q: its key is reserved for the collection %q", e.Key, c)
 			}
 			u.entries = append(u.entries, database.Entry{Key: ownEntries + u.object.id + e.Key, Value: e.Value})
 		}

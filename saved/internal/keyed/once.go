@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"math"
 	"os"
 	"slices"
 	"strings"
@@ -275,15 +276,26 @@ func (c *onceCall) pending() (entries []database.Entry, removes, isHolding bool)
 	return entries, c.removes, c.held != nil
 }
 
-// overlay applies the held changes to stored, which yields the entries on disk for prefix and after. c may be nil.
-func (c *onceCall) overlay(stored iter.Seq2[database.Entry, error], prefix, after string) iter.Seq2[database.Entry, error] {
+// overlay yields the entries of a selection, with the held changes applied. c may be nil.
+func (c *onceCall) overlay(ctx context.Context, db storage.Ranger, s storage.Selection) iter.Seq2[database.Entry, error] {
 	held, removes, isHolding := c.pending()
 	if !isHolding {
-		return stored
+		return storage.Entries(ctx, db, s)
 	}
-	held = slices.DeleteFunc(held, func(e database.Entry) bool { return !strings.HasPrefix(e.Key, prefix) || e.Key <= after })
-	slices.SortStableFunc(held, func(a, b database.Entry) int { return strings.Compare(a.Key, b.Key) })
+	compare := strings.Compare
+	if s.Descending {
+		compare = func(a, b string) int { return strings.Compare(b, a) }
+	}
+	held = slices.DeleteFunc(held, func(e database.Entry) bool {
+		return !strings.HasPrefix(e.Key, s.Prefix) || e.Key <= s.After || s.Before != "" && e.Key >= s.Before
+	})
+	slices.SortStableFunc(held, func(a, b database.Entry) int { return compare(a.Key, b.Key) })
 	held = slices.CompactFunc(held, func(a, b database.Entry) bool { return a.Key == b.Key }) // keeps the latest change
+	for _, e := range held {
+		if e.Value == nil && s.Total > 0 && s.Total < math.MaxInt { // It may hide a stored entry.
+			s.Total++
+		}
+	}
 	return func(yield func(database.Entry, error) bool) {
 		if removes { // Nothing can be written after that.
 			return
@@ -294,13 +306,13 @@ func (c *onceCall) overlay(stored iter.Seq2[database.Entry, error], prefix, afte
 			rest = rest[1:]
 			return e.Value == nil || yield(database.Entry{Key: e.Key, Value: bytes.Clone(e.Value)}, nil)
 		}
-		for e, err := range stored {
+		for e, err := range storage.Entries(ctx, db, s) {
 			if err != nil && !storage.IsDamaged(err) {
 				yield(e, err)
 				return
 			}
 			isChanged := false
-			for len(rest) > 0 && rest[0].Key <= e.Key {
+			for len(rest) > 0 && compare(rest[0].Key, e.Key) <= 0 {
 				if isChanged = rest[0].Key == e.Key; !yieldHeld() {
 					return
 				}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/saved/database"
 	"github.com/vatwork/vatwork/saved/internal/activation"
@@ -104,6 +105,9 @@ func (r *record) WriteRecipe(ctx context.Context, recipe []byte) error {
 	return wait(r.start(ctx, &update{recipe: recipe}))
 }
 
+// Node implements activation.Backend.
+func (r *record) Node() *vatwork.Node { return r.slot.service.Node }
+
 // wait waits until a write is on disk, unless it could not be started.
 func wait(w *commit.Write, err error) error { return cmp.Or(err, w.Wait()) }
 
@@ -141,6 +145,7 @@ func (r *record) start(ctx context.Context, u *update) (w *commit.Write, err err
 	}
 	if err == nil {
 		r.state, r.isImplicit = present, isImplicit
+		r.reportDrops(ctx, u)
 	}
 	return w, err
 }

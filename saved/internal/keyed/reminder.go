@@ -13,15 +13,43 @@ import (
 	"github.com/vatwork/vatwork/vat/ref"
 )
 
-// A reminder makes an object wake: it is the one for Wake, or has a name. Each has an entry in a queue of the slot, in the order of time. The value is
-// the number of failed attempts, and then next if there is one. Earlier versions read only the number. They find the object, and lose next if Wake
-// succeeds there without setting it again. They would remove entries with a name, so these have a queue of their own.
+// A reminder makes an object wake: it is the one for Wake, or has a name. Each has an entry in a queue of the slot, in the order of
+// time. Releases without named reminders would remove those entries, so they have a queue of their own.
+//
+// The value is the number of failed attempts, then 8 bytes for next if there is one, and then 7 bytes for the delay if there
+// is one. Earlier releases read the number, and next if 8 bytes follow. They drop the rest when they rewrite the entry.
 type reminder struct {
 	id       string
-	name     string    // "" for Wake
-	at       time.Time // zero if the reminder is not set
-	attempts byte      // that have failed
-	next     time.Time // replaces at when the method has succeeded
+	name     string        // "" for Wake
+	at       time.Time     // zero if the reminder is not set
+	attempts byte          // that have failed
+	next     time.Time     // replaces at when the method has succeeded
+	delay    time.Duration // by which retries have moved at
+}
+
+// due returns the time that the object has set.
+func (rem reminder) due() time.Time { return rem.at.Add(-rem.delay) }
+
+// A stored delay is in nanoseconds. One that is longer than inMicroseconds, about a year, has that bit and the coarser unit.
+const (
+	delayBytes     = 7
+	inMicroseconds = 1 << (8*delayBytes - 1)
+)
+
+func appendDelay(b []byte, d time.Duration) []byte {
+	n := uint64(d)
+	if n >= inMicroseconds {
+		n = uint64(d.Microseconds()) | inMicroseconds
+	}
+	return append(b, binary.BigEndian.AppendUint64(nil, n)[8-delayBytes:]...)
+}
+
+func readDelay(b []byte) time.Duration {
+	n := binary.BigEndian.Uint64(append([]byte{0}, b...))
+	if n >= inMicroseconds {
+		return time.Duration(n-inMicroseconds) * time.Microsecond
+	}
+	return time.Duration(n)
 }
 
 const idBytes = 16 // see storeapi.KeyID
@@ -40,10 +68,14 @@ func (rem reminder) queue() string {
 func (rem reminder) key() string { return rem.queue() + string(timeBytes(rem.at)) + rem.id + rem.name }
 
 func (rem reminder) value() []byte {
-	if rem.next.IsZero() {
-		return []byte{rem.attempts}
+	value := []byte{rem.attempts}
+	if !rem.next.IsZero() {
+		value = append(value, timeBytes(rem.next)...)
 	}
-	return append([]byte{rem.attempts}, timeBytes(rem.next)...)
+	if rem.delay > 0 {
+		value = appendDelay(value, rem.delay)
+	}
+	return value
 }
 
 // parseReminder reads an entry of a queue.
@@ -55,6 +87,9 @@ func parseReminder(e database.Entry) reminder {
 	}
 	if len(e.Value) > 8 {
 		rem.next = readTime(e.Value[1:])
+	}
+	if n := len(e.Value); n == 1+delayBytes || n == 1+8+delayBytes {
+		rem.delay = readDelay(e.Value[n-delayBytes:])
 	}
 	return rem
 }
@@ -85,6 +120,7 @@ func (rem reminder) retry(now time.Time, pause time.Duration) reminder {
 			again.at = rem.next
 		}
 	}
+	again.delay = again.at.Sub(rem.due())
 	return again
 }
 

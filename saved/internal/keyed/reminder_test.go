@@ -1,14 +1,29 @@
 package keyed
 
 import (
+	"strings"
 	"testing"
 	"time"
+
+	"github.com/vatwork/vatwork/saved/database"
 )
 
-// TestSetAfterDroppedCall moves a reminder that has the time of a call from before Remove. The old time is gone: that call is not its own.
-func TestSetAfterDroppedCall(t *testing.T) {
-	first, second := time.Unix(1e9, 0), time.Unix(2e9, 0)
-	if got := (reminder{at: first}).set(second, wakeCall{at: first, state: dropped}); !got.at.Equal(second) || !got.next.IsZero() {
-		t.Errorf("the reminder comes at %v and then at %v, want only at %v", got.at, got.next, second)
+// TestReminderFormat fails if other releases would misread a reminder. They take the first byte for the attempts, and the next
+// eight for next, if there are as many.
+func TestReminderFormat(t *testing.T) {
+	const next = "\x00\x00\x00\x00\x00\x00\x00\x09"
+	for want, rem := range map[string]reminder{
+		"\x00":                             {},
+		"\x02" + next:                      {attempts: 2, next: time.Unix(0, 9)},
+		"\x02\x00\x00\x00\x00\x00\x01\x05": {attempts: 2, delay: 0x105},
+		"\x02" + next + "\x81\x00\x00\x00\x00\x00\x00": {attempts: 2, next: time.Unix(0, 9), delay: 1 << 48 * time.Microsecond},
+	} {
+		rem.id, rem.at = strings.Repeat("i", idBytes), time.Unix(5, 0)
+		if got := rem.value(); string(got) != want {
+			t.Errorf("%+v is stored as %q, want %q", rem, got, want)
+		}
+		if got := parseReminder(database.Entry{Key: rem.key(), Value: []byte(want)}); got != rem {
+			t.Errorf("%q is read as %+v, want %+v", want, got, rem)
+		}
 	}
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/internal/errcode"
@@ -36,7 +37,8 @@ import (
 
 // Config has the settings of a Service, and what it has to know of other nodes.
 type Config struct {
-	Name     string // of the node
+	Node     *vatwork.Node // for saved.Node
+	Name     string        // of the node
 	Database database.SlotDatabase
 	Kinds    map[string]*activation.Kind
 	Idle     time.Duration // without calls, after which an object is shut down
@@ -87,9 +89,11 @@ type Service struct {
 	waking sync.Mutex // guards wakes and all alarms; locked after the mutex of a slot
 	wakes  *fair.Scheduler
 
-	failures    failures
-	failedWakes atomic.Uint64 // reminders
-	evictions   atomic.Uint64
+	failures     failures
+	failedWakes  atomic.Uint64 // reminders
+	evictions    atomic.Uint64
+	drops        *prometheus.CounterVec
+	dropWarnings activation.DropWarnings
 }
 
 // Start joins the nodes that share the slots, and takes some. The caller must call Leave.
@@ -119,7 +123,7 @@ func Start(ctx context.Context, v *vat.Vat, c Config) (*Service, error) {
 	s.running, s.stop = context.WithCancelCause(context.Background())
 	s.init(s.running)
 	s.repeatLog, s.panicLog = syncutil.LimitRepeats(c.Log), syncutil.LimitRepeats(v.Logger())
-	s.courier, s.wakes = s.newCourier(), s.newWakeScheduler()
+	s.courier, s.wakes, s.drops = s.newCourier(), s.newWakeScheduler(), s.newDropCounter()
 	s.slots = newSlotManager(slotConfig[*slot]{
 		Node: string(v.ID()), Member: member, Log: c.Log, Failed: c.Failed, IsCutOff: c.IsCutOff, Kinds: kinds, Missing: missing,
 		IsStopping: s.isStopping, Resume: func() { lock.Signal(s.alarmSet) },
@@ -139,6 +143,7 @@ func Start(ctx context.Context, v *vat.Vat, c Config) (*Service, error) {
 		s.tasks.Go(func() { k.Run(s.running) })
 	}
 	context.AfterFunc(s.running, s.clock.Serve(s))
+	s.showMessages()
 	s.tasks.Go(func() { s.keepWaking(s.reminders) })
 	s.tasks.Go(func() { s.every(roomCheckPause, s.hastenReminders) })
 	s.tasks.Go(func() { s.keepEvicting(s.running) })
@@ -173,9 +178,13 @@ func (s *Service) every(pause time.Duration, f func(context.Context)) {
 	}
 }
 
+func (s *Service) metricLabels() prometheus.Labels {
+	return prometheus.Labels{"kinds": strings.Join(slices.Sorted(maps.Keys(s.Kinds)), ",")}
+}
+
 // Metrics returns what a service reports on the page /metrics of its node.
 func (s *Service) Metrics() []prometheus.Collector {
-	kinds := prometheus.Labels{"kinds": strings.Join(slices.Sorted(maps.Keys(s.Kinds)), ",")}
+	kinds := s.metricLabels()
 	gauge := func(name, help string, value func() int) prometheus.Collector {
 		o := prometheus.GaugeOpts{Name: "vatwork_objects_" + name, Help: help, ConstLabels: kinds}
 		return prometheus.NewGaugeFunc(o, func() float64 { return float64(value()) })
@@ -183,6 +192,7 @@ func (s *Service) Metrics() []prometheus.Collector {
 	failed := prometheus.CounterOpts{Name: "vatwork_objects_failed_wakes_total", Help: "Reminders of durable objects that have failed, and were tried again.", ConstLabels: kinds}
 	evicted := prometheus.CounterOpts{Name: "vatwork_objects_evictions_total", Help: "Durable objects that were shut down to make room for others.", ConstLabels: kinds}
 	return append(s.courier.Metrics(kinds),
+		s.drops,
 		prometheus.NewCounterFunc(evicted, func() float64 { return float64(s.evictions.Load()) }),
 		gauge("database_up", "1 if the node could use the database of its durable objects at the last attempt, otherwise 0.", func() int {
 			if s.slots.Err() != nil {

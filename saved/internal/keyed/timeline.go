@@ -2,10 +2,12 @@ package keyed
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"strings"
 	"time"
 
+	"github.com/vatwork/vatwork/internal/api/indexapi"
 	"github.com/vatwork/vatwork/internal/lifecycle/dormant"
 	"github.com/vatwork/vatwork/internal/osutil/machine"
 	"github.com/vatwork/vatwork/saved/internal/commit"
@@ -29,7 +31,31 @@ func (r *record) noteCommit(w *commit.Write, u *update, next schedule) {
 		return
 	}
 	object, changes := r.path(), r.describe(u, next)
-	w.Ended = append(w.Ended, func(err error) { timeline.Committed(object, changes, err) })
+	failures := map[string]*machine.Failure{}
+	for _, change := range u.reminders {
+		name := fmt.Sprintf("%q of %s", cmp.Or(change.name, "Wake"), r.address())
+		failures[r.id+change.name] = nil
+		if rem := next[change.name]; rem.attempts > 0 {
+			failures[r.id+change.name] = &machine.Failure{
+				Kind: "reminder of the kind " + r.kind.Name, Name: name, Attempts: int(rem.attempts), Err: r.slot.service.failures.last(rem),
+			}
+		}
+	}
+	w.Ended = append(w.Ended, func(err error) {
+		timeline.Committed(object, changes, err)
+		for reminder, failure := range failures {
+			if err == nil || failure == nil { // In doubt, a reminder isn't blamed.
+				timeline.Rescheduled(reminder, failure)
+			}
+		}
+	})
+}
+
+// showMessages lets the timeline of a simulation ask for failing messages, while the service runs.
+func (s *Service) showMessages() {
+	if timeline := machine.TimelineOf(s.vat.Logger()); timeline != nil {
+		context.AfterFunc(s.running, timeline.WatchMessages(s.courier.Failing))
+	}
 }
 
 func (r *record) describe(u *update, next schedule) string {
@@ -39,10 +65,8 @@ func (r *record) describe(u *update, next schedule) string {
 	}
 	for _, e := range u.entries {
 		switch key, isOwn := strings.CutPrefix(e.Key, ownEntries+r.id); {
-		case isOwn && len(e.Value) == 0:
-			changes = append(changes, fmt.Sprintf("no entry %q", key))
 		case isOwn:
-			changes = append(changes, fmt.Sprintf("entry %q = %.40q", key, e.Value))
+			changes = append(changes, r.describeEntry(key, e.Value))
 		case e.Key == storage.Objects+r.id && u.recipe == nil:
 			changes = append(changes, "its removal")
 		}
@@ -72,4 +96,21 @@ func (r *record) describe(u *update, next schedule) string {
 		changes = append(changes, "the receipt of a message")
 	}
 	return cmp.Or(strings.Join(changes, ", "), "only the outcome of a call")
+}
+
+func (r *record) describeEntry(key string, value []byte) string {
+	name, parts, isInCollection := indexapi.ParseEntry(key)
+	for _, c := range r.kind.Collections {
+		switch {
+		case !isInCollection || c.Name != name:
+		case value == nil:
+			return fmt.Sprintf("no %s%v", name, parts)
+		default:
+			return fmt.Sprintf("%s%v = %s", name, parts, c.Describe(value))
+		}
+	}
+	if len(value) == 0 {
+		return fmt.Sprintf("no entry %q", key)
+	}
+	return fmt.Sprintf("entry %q = %.40q", key, value)
 }

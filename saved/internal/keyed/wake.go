@@ -127,7 +127,7 @@ func (x *slot) hasten(ctx context.Context, rem reminder) {
 		return
 	}
 	_, _ = o.submit(ctx, &update{reminders: []reschedule{{rem.name, func(old reminder) reminder {
-		old.at = now
+		old.at, old.delay = now, now.Sub(old.due())
 		return old
 	}}}})
 }
@@ -162,7 +162,7 @@ func (r *record) prepareCall(ctx context.Context, rem reminder, leave func()) (i
 }
 
 // BeginReminder is for activation.WithWake. An object without an entry has no reminders: a node of an earlier version has left them behind.
-func (r *record) BeginReminder(ctx context.Context, name string) (isSet bool, err error) {
+func (r *record) BeginReminder(ctx context.Context, name string) (due time.Time, isSet bool, err error) {
 	r.updating.Lock()
 	defer r.updating.Unlock()
 	call, isCalled := r.calls[name]
@@ -171,14 +171,14 @@ func (r *record) BeginReminder(ctx context.Context, name string) (isSet bool, er
 	}
 	now, err := r.readSchedule(ctx)
 	if err != nil || !isCalled {
-		return false, err
+		return due, false, err
 	}
 	call.state = dropped
 	if now[name].at.Equal(call.at) {
 		call.state = begun
 	}
 	r.calls[name] = call
-	return call.state == begun && r.state == present, nil
+	return now[name].due(), call.state == begun && r.state == present, nil
 }
 
 // finishCall changes a reminder after its method has run, unless the object was removed meanwhile.

@@ -35,7 +35,8 @@ func init() { stop.Declare(stop.Background, storeapi.HostMethods(nil, nil), "del
 
 // A Delivery is one attempt to run a message's method.
 type Delivery struct {
-	Key string // the message's idempotency key, or ""
+	Key  string    // the message's idempotency key, or ""
+	Sent time.Time // by the sender's clock
 
 	messageID
 	to       *target
@@ -186,7 +187,7 @@ func (d *Delivery) call(ctx context.Context, e storeapi.Envelope) error {
 	if err != nil {
 		return exception.Failed("the message is damaged: %v", err)
 	}
-	d.sender.Key = m.Sender
+	d.sender.Key, d.Sent = m.Sender, time.Unix(0, m.Sent)
 	method := findMethod(to.kind, m.InterfaceID, m.Ordinal)
 	if method == nil {
 		return exception.Failed("the kind %q has no method %s at node %s", to.Kind, m.Method, c.Name)

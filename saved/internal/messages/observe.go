@@ -1,16 +1,20 @@
 package messages
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"math"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/vatwork/vatwork/internal/api/storeapi"
+	"github.com/vatwork/vatwork/internal/osutil/machine"
 	"github.com/vatwork/vatwork/saved/internal/storage"
 )
 
-// This file tells metrics and the clock of a test about undelivered messages.
+// This file tells metrics and tests about undelivered messages.
 
 // Metrics returns the metrics of the node's messages.
 func (c *Courier) Metrics(labels prometheus.Labels) []prometheus.Collector {
@@ -97,4 +101,26 @@ func (c *Courier) NextDue() time.Time {
 		}
 	}
 	return next
+}
+
+// Failing returns the first message of each pair in memory, if its method has failed, or another error has made it overdue.
+func (c *Courier) Failing() (all []machine.Failure) {
+	now := c.Clock.Now()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for o := range c.outboxes {
+		for _, p := range o.pairs {
+			if len(p.messages) == 0 || p.lastError() == "" {
+				continue
+			}
+			first, failures := p.messages[0], cmp.Or(p.setback, &setback{}).failures
+			if failures > 0 || now.Sub(storeapi.Time(first.sent)) > overdueAfter {
+				all = append(all, machine.Failure{
+					Kind: fmt.Sprintf("message %s to the kind %s", first.method.Value(), p.to.Kind),
+					Name: fmt.Sprintf("from %s to %s", p.from, p.to), Attempts: failures, Err: p.lastError(),
+				})
+			}
+		}
+	}
+	return all
 }

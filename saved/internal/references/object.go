@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/saved/internal/activation"
 	"github.com/vatwork/vatwork/saved/internal/exception"
@@ -78,7 +79,9 @@ func (u *inUse) hostLocked(id string, t target) (*object, error) {
 	return o, o.Start(s.Node.Vat(), activation.Options{Name: name})
 }
 
-// Shutdown, ReadRecipe and WriteRecipe implement activation.Backend.
+// Node, Shutdown, ReadRecipe and WriteRecipe implement activation.Backend.
+func (o *object) Node() *vatwork.Node { return o.store.Node }
+
 func (o *object) Shutdown() context.Context { return o.store.shutdown }
 
 func (o *object) ReadRecipe(ctx context.Context) ([]byte, error) {
@@ -96,6 +99,9 @@ func (o *object) WriteRecipe(ctx context.Context, recipe []byte) error {
 	e, err := storage.ObjectEntry(o.id, storeapi.Object{Kind: o.Kind.Name, Recipe: recipe})
 	if err != nil {
 		return err
+	}
+	if activation.Of(ctx).DroppedBy(recipe, nil) > 0 {
+		s.dropWarnings.Warn(s.Logger, o.Kind.Name, storeapi.ObjectName(o.id))
 	}
 	return o.Lease.Set(ctx, e) // not the store's lease: that may be a later one, with another server of the object
 }

@@ -57,6 +57,8 @@ type Store struct {
 	closing  func() error            // close, once
 	tasks    sync.WaitGroup
 
+	dropWarnings activation.DropWarnings
+
 	// The locks are taken in this order.
 	counting [64]lock.RWLock // see saveForHolder
 	revoking lock.RWLock     // Writers lock it for reading, so that no entry that they depend on is revoked meanwhile.

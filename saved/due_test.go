@@ -1,0 +1,78 @@
+package saved_test
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	. "github.com/vatwork/vatwork/saved"
+)
+
+// TestDue lets a message and a reminder fail across a restart and a crash, until they give up after an hour.
+func TestDue(t *testing.T) {
+	for _, how := range []string{"message", "reminder"} {
+		atShelf(t, "shared", func(s *shelf) {
+			s.as("keyed call", func(ctx context.Context) error {
+				time.Sleep(time.Second)
+				if due := Due(ctx); !due.Equal(Now(ctx)) {
+					t.Errorf("an ordinary call has been due for %v", Now(ctx).Sub(due))
+				}
+				return nil
+			})
+			var dues []time.Time
+			gaveUp, began := 0, time.Now()
+			s.trigger(how, func(ctx context.Context) error {
+				if dues = append(dues, Due(ctx)); Now(ctx).Sub(Due(ctx)) > time.Hour {
+					gaveUp++
+					return nil
+				}
+				return errors.New("the mail server is down")
+			})
+			s.sim.Advance(time.Minute)
+			s.sim.Restart("host")
+			s.sim.Advance(time.Minute)
+			s.sim.Kill(s.sim.Node("host"))
+			s.sim.Restart("host")
+			s.sim.Advance(5 * time.Hour)
+			if len(dues) < 10 || gaveUp != 1 || dues[0].Sub(began).Abs() > 100*time.Millisecond {
+				t.Fatalf("a %s from %v has given up %d times after attempts that were due at %v", how, began, gaveUp, dues)
+			}
+			for i, due := range dues {
+				if !due.Equal(dues[0]) {
+					t.Errorf("attempt %d of a %s was due %v after the first", i, how, due.Sub(dues[0]))
+				}
+			}
+		})
+	}
+}
+
+// TestDueOfRepeatedReminder sets the next time before each failure. Every run gets its own time, however long the previous one
+// has failed, and whether the time is recent or decades ago.
+func TestDueOfRepeatedReminder(t *testing.T) {
+	for _, period := range []time.Duration{10 * time.Second, 24 * time.Hour, 9 * 365 * 24 * time.Hour} {
+		atShelf(t, "file", func(s *shelf) {
+			first, attempts := time.Now().Add(-period), 0
+			var runs []time.Duration
+			s.in("a", func(ctx context.Context) error {
+				s.run = func(ctx context.Context) error {
+					if len(runs) < 1 {
+						if err := Write(ctx, Reminder("run", Due(ctx).Add(period))); err != nil {
+							return err
+						}
+					}
+					if attempts++; attempts%6 != 0 {
+						return errors.New("not yet")
+					}
+					runs = append(runs, Due(ctx).Sub(first).Round(time.Millisecond))
+					return nil
+				}
+				return Write(ctx, Reminder("run", first))
+			})
+			s.sim.Advance(time.Hour)
+			if len(runs) != 2 || runs[0] != 0 || runs[1] != period {
+				t.Errorf("with the period %v, the runs were due after %v", period, runs)
+			}
+		})
+	}
+}
