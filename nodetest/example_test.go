@@ -19,11 +19,11 @@ func TestChaos(t *testing.T) {
 	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
 		for _, name := range []string{"a", "b"} {
 			sim.Deploy(name, func(ctx context.Context, node *vatwork.Node) error {
-				_, err := saved.Serve(ctx, node, saved.ServeOptions{Shared: sim.Database(node)}, rooms)
+				_, err := saved.Serve(ctx, node, saved.ServeOptions{Shared: sim.Database(node)}, saved.Implement(rooms, roomapi.RoomMethods, openRoom))
 				return err
 			})
 		}
-		room := saved.At[roomapi.Room](sim.Start("frontend"), "room", "plans")
+		room := rooms.At(sim.Start("frontend"), "plans")
 		var said []string
 		done := make(chan struct{})
 		go func() {

@@ -20,11 +20,11 @@ var plantedBugs = []struct {
 	edits                  []edit
 }{
 	{"saving only in Shutdown", "tickets", `seat \d+: sold = true for both orders`, []edit{
-		{"main.go", "return &show{r, node}, nil", "return openShow(node, node.Data()+`/seats.json`), nil"},
+		{"main.go", "return &show{r}, nil", "return openShow(node.Data()+`/seats.json`), nil"},
 		{"show.go", `"slices"`, `"slices"; "encoding/json"; "os"`},
-		{"show.go", "node vatwork.Finder\n}", `node vatwork.Finder; file string }
-			func openShow(node vatwork.Finder, file string) *show {
-				s := &show{node: node, file: file}
+		{"show.go", "ticketapi.ShowRecipe }", `ticketapi.ShowRecipe; file string }
+			func openShow(file string) *show {
+				s := &show{file: file}
 				data, _ := os.ReadFile(file)
 				json.Unmarshal(data, &s.Seats)
 				return s

@@ -63,14 +63,17 @@ func (r *room) Wake(ctx context.Context) error {
 	return err
 }
 
-var rooms = saved.KindOf("room", roomapi.RoomMethods, func(_ context.Context, r roomapi.Recipe) (roomapi.RoomServer, error) {
-	return &room{r}, nil
-})
+func openRoom(_ context.Context, r roomapi.Recipe) (roomapi.RoomServer, error) { return &room{r}, nil }
+
+var (
+	rooms    = saved.Declare[roomapi.Room, roomapi.Recipe]("room")
+	roomKind = saved.Implement(rooms, roomapi.RoomMethods, openRoom)
+)
 
 func deployRooms(sim *nodetest.Simulation, names ...string) {
 	for _, name := range names {
 		sim.Deploy(name, func(ctx context.Context, node *vatwork.Node) error {
-			_, err := saved.Serve(ctx, node, saved.ServeOptions{Shared: sim.Database(node)}, rooms)
+			_, err := saved.Serve(ctx, node, saved.ServeOptions{Shared: sim.Database(node)}, roomKind)
 			return err
 		})
 	}
@@ -138,7 +141,7 @@ func TestCrashLosesLateWrites(t *testing.T) {
 	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
 		sim.Deploy("a", func(ctx context.Context, node *vatwork.Node) error {
 			context.AfterFunc(ctx, func() { os.WriteFile(filepath.Join(node.Data(), "late"), nil, 0o600) })
-			_, err := saved.Serve(ctx, node, saved.ServeOptions{}, rooms)
+			_, err := saved.Serve(ctx, node, saved.ServeOptions{}, roomKind)
 			return err
 		})
 		r := saved.At[roomapi.Room](sim.Start("front"), "room", "x")
@@ -267,7 +270,7 @@ func TestConcurrentClose(t *testing.T) {
 func TestBesideOtherTests(t *testing.T) {
 	use := func(t *testing.T, nodes *nodetest.Cluster) {
 		host, front := nodes.Start("host"), nodes.Start("front")
-		_, err := saved.Serve(t.Context(), host, saved.ServeOptions{}, rooms)
+		_, err := saved.Serve(t.Context(), host, saved.ServeOptions{}, roomKind)
 		check(t, err)
 		check(t, publishName(t.Context(), host))
 		for range 200 {

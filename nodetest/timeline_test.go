@@ -23,7 +23,7 @@ import (
 // loseLine fails after the room "plans" has moved, in a crash during one of its calls.
 func loseLine(t *testing.T, sim *nodetest.Simulation) {
 	serve := func(ctx context.Context, node *vatwork.Node) error {
-		_, err := saved.Serve(ctx, node, saved.ServeOptions{Shared: sim.Database(node)}, rooms)
+		_, err := saved.Serve(ctx, node, saved.ServeOptions{Shared: sim.Database(node)}, roomKind)
 		return err
 	}
 	sim.Deploy("a", serve)

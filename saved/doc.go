@@ -3,25 +3,29 @@
 //
 // # Durable objects
 //
-// A durable object is a virtual actor. [KindOf] defines a kind of object, and [Serve] hosts it:
+// A durable object is a virtual actor. [Declare] declares a kind of object, and [Serve] hosts an implementation of it:
 //
-//	rooms := saved.KindOf("room", chat.RoomMethods, func(_ context.Context, state chat.Recipe) (chat.RoomServer, error) {
-//		return &room{state}, nil
-//	})
-//	service, err := saved.Serve(ctx, node, saved.ServeOptions{}, rooms)
-//	if err != nil { … }
-//	defer service.Close()
+//	var rooms = saved.Declare[chat.Room, chat.RoomState]("room")
 //
-// On any node, [At] returns a reference to an object, and the first call activates it:
+//	func openRoom(_ context.Context, state chat.RoomState) (chat.RoomServer, error) { return &room{state}, nil }
 //
-//	number, err := saved.At[chat.Room](node, "room", "plans").Say(ctx, "hello")
+//	_, err := saved.Serve(ctx, node, saved.ServeOptions{}, saved.Implement(rooms, chat.RoomMethods, openRoom))
 //
-// A method persists its changes with [Write] before it returns. The API calls the persisted state a recipe:
+// On any node, [DurableKind.At] returns a reference to an object, and the first call activates it:
 //
-//	err := saved.Write(ctx, saved.Recipe(next), saved.Reminder("expire", end))
+//	number, err := rooms.At(node, "plans").Say(ctx, "hello")
 //
-// [SetRecipe], [Set] and [WakeAt] each write one kind of change, and [StartWrite] lets calls share a commit. [Follow]
-// consumes the events that objects [Emit]. See docs/keys.md.
+// A method persists its changes with [StartWrite], and its caller gets the result once they are on disk. The API calls the
+// persisted state a recipe:
+//
+//	return saved.StartWrite(ctx, saved.Recipe(r.RoomState), saved.Reminder("expire", end))
+//
+// Besides the state, one atomic write can include values of a [Collection], a [Reminder], messages to other objects
+// ([Send]), and events ([Emit], [Follow]). [IndexOf] finds objects by their state. A method's context tells it the
+// object's [Key] and [Node], the time ([Now]), and since when a message or reminder is [Due]. See docs/keys.md.
+//
+// Lower-level forms work with the same data: [KindOf] and [At] take a kind's name as a string, [Set], [Get] and [Range] store
+// bytes, [SetRecipe] writes only the state, and [WakeAt] sets one reminder without a name.
 //
 // # Saved references
 //
@@ -49,7 +53,7 @@
 //
 //	room, client, err := saved.Dial[chat.Room](ctx, uri)
 //
-// # Object lifetime
+// # Lifetime of a store's objects
 //
 // All references to an object share one instance, which is an actor: calls run one at a time, and a panic replaces the
 // instance. An instance is deactivated after Options.Idle without calls, even if references to it remain, and the next
@@ -88,7 +92,7 @@
 // A holder can derive more URIs with [Save]. They are revoked along with the original, or individually by [Revoke].
 // URIs from Kind.Save and Store.Share are independent of each other.
 //
-// # Failover
+// # Failover of a store
 //
 // By default, a store is a file on one node. With Options.Shared and package postgres, several nodes serve the same
 // references: one hosts the objects, and another takes over if it fails. Options.OnHost is called when a node becomes

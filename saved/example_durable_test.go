@@ -12,6 +12,8 @@ import (
 	"github.com/vatwork/vatwork/saved"
 )
 
+var rovers = saved.Declare[robotapi.Robot, robotapi.Recipe]("rover")
+
 // A rover is a durable object whose persisted state is its position.
 type rover struct {
 	robotapi.RobotServer // the methods that this example leaves out
@@ -25,12 +27,8 @@ func openRover(_ context.Context, state robotapi.Recipe) (robotapi.RobotServer, 
 func (r *rover) Position(context.Context) (int32, error) { return r.state.Meters, nil }
 
 func (r *rover) Move(ctx context.Context, meters int32) error {
-	next := robotapi.Recipe{Meters: r.state.Meters + meters}
-	if err := saved.Write(ctx, saved.Recipe(next)); err != nil {
-		return err
-	}
-	r.state = next
-	return nil
+	r.state.Meters += meters
+	return saved.StartWrite(ctx, saved.Recipe(r.state))
 }
 
 // A durable object keeps its state when its node restarts.
@@ -48,13 +46,11 @@ func Example() {
 			log.Fatal(err)
 		}
 		defer node.Close()
-		service, err := saved.Serve(ctx, node, saved.ServeOptions{}, saved.KindOf("rover", robotapi.RobotMethods, openRover))
-		if err != nil {
+		if _, err := saved.Serve(ctx, node, saved.ServeOptions{}, saved.Implement(rovers, robotapi.RobotMethods, openRover)); err != nil {
 			log.Fatal(err)
 		}
-		defer service.Close()
 
-		robot := saved.At[robotapi.Robot](node, "rover", "spirit")
+		robot := rovers.At(node, "spirit")
 		if err := robot.Move(ctx, 5); err != nil {
 			log.Fatal(err)
 		}

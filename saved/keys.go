@@ -118,13 +118,13 @@ type Service struct {
 }
 
 // Serve hosts durable objects of the given kinds on a node, together with all other nodes that use the same database.
-// [At] returns references to the objects.
+// Each kind is usually from [Implement]. [DurableKind.At] returns references to the objects.
 //
 // Give all nodes the same kinds. A node that lacks some hosts no objects while nodes with more kinds run, as in a
 // rolling upgrade. Serve fails if this node and another each have a kind that the other lacks.
 //
-// A node has one service at a time, which the caller must close. When the node stops, the service hands its objects
-// over to other nodes. If there are none, it serves them until the node has finished its work.
+// A node has one service at a time, which closes when the node stops. It then hands its objects over to other nodes. If
+// there are none, it serves them until the node has finished its work.
 func Serve(ctx context.Context, node *vatwork.Node, o ServeOptions, kinds ...AnyKind) (*Service, error) {
 	s := &Service{node: node}
 	if !parts.Of(node.Vat()).Service.Claim(s) { // Callers find it by the node's name, so a second one would hide the first.
@@ -317,7 +317,8 @@ func kindAt(at vatwork.Finder, kind string) *route.Kind {
 	return route.Of(at.Vat(), at.Directory).To(kind)
 }
 
-// At returns a reconnecting reference to the durable object with the given kind and key, wherever it is:
+// At returns a reconnecting reference to the durable object with the given kind and key, wherever it is. For a kind
+// from [Declare], use [DurableKind.At], which can't mismatch the name and the type.
 //
 //	room := saved.At[chat.Room](node, "room", "plans")
 //	number, err := room.Say(ctx, "hello")
@@ -362,11 +363,11 @@ func IsServed(ctx context.Context, at vatwork.Finder, kind string) bool {
 	return err == nil && r.State == names.Live
 }
 
-// Limits on an object's entries.
+// Limits on an object's entries, and on the values of its collections.
 const (
-	MaxEntryKeyBytes = keyed.MaxEntryKeyBytes // bytes in an entry's key; beyond: Set fails
-	MaxEntryBytes    = keyed.MaxEntryBytes    // bytes in an entry's value; beyond: Set fails
-	MaxEntries       = keyed.MaxEntries       // entries per call to Set; beyond: Set fails
+	MaxEntryKeyBytes = keyed.MaxEntryKeyBytes // bytes in the key of an entry, or of a collection's value; beyond: the write fails
+	MaxEntryBytes    = keyed.MaxEntryBytes    // bytes in an entry, or in a collection's value; beyond: the write fails
+	MaxEntries       = keyed.MaxEntries       // entries and collection values per write; beyond: the write fails
 )
 
 // Limits on calls with vat.WithIdempotencyKey.
@@ -381,8 +382,9 @@ func Key(ctx context.Context) string { return keyed.Key(ctx) }
 
 // Get returns the value of an entry, or nil if there is none. ctx must come from one of the object's methods.
 //
-// A durable object can have any number of entries besides its persisted state (recipe). Use them for data that is too
-// large to rewrite on each change, such as a chat room's messages.
+// A durable object can have any number of entries besides its persisted state (recipe). Their values are bytes; for
+// structs, use a [Collection]. To move entries into one, [Range] over them, and delete each with [Entries] in the write that
+// puts its value. ref.Unmarshal decodes a struct that was stored with ref.Marshal.
 func Get(ctx context.Context, key string) ([]byte, error) { return keyed.Get(ctx, key) }
 
 // Set atomically writes entries of the object whose method runs with ctx. A nil value deletes the entry. When Set
@@ -390,12 +392,12 @@ func Get(ctx context.Context, key string) ([]byte, error) { return keyed.Get(ctx
 func Set(ctx context.Context, entries ...Entry) error { return Write(ctx, Entries(entries...)) }
 
 // Range yields, in key order, the entries whose keys begin with prefix and are greater than after. ctx must come from
-// one of the object's methods. Each value is valid until the next iteration.
+// one of the object's methods. Each value is valid until the next iteration. The values of a [Collection] are not among them.
 func Range(ctx context.Context, prefix, after string) iter.Seq2[Entry, error] {
 	return keyed.Range(ctx, prefix, after)
 }
 
-// Remove deletes the object whose method runs with ctx: its persisted state, entries and reminders. The next call gets
+// Remove deletes the object whose method runs with ctx: its persisted state, collections, entries and reminders. The next call gets
 // a new object, and methods still running can't write to the old one. If Remove fails, the object may still be deleted
 // later.
 func Remove(ctx context.Context) error { return keyed.Remove(ctx) }
@@ -403,7 +405,7 @@ func Remove(ctx context.Context) error { return keyed.Remove(ctx) }
 // Write applies several changes to the durable object whose method runs with ctx. It is atomic, even if the node
 // crashes, and faster than separate writes.
 //
-//	err := saved.Write(ctx, saved.Recipe(next), saved.Entries(line), saved.Wake(end))
+//	err := saved.Write(ctx, saved.Recipe(next), history.Put(line), saved.Reminder("expire", end))
 //
 // If the call has an idempotency key, its writes are buffered and committed when the method returns; see
 // vat.WithIdempotencyKey. Otherwise, when Write returns nil, the changes are on disk, even if ctx is done. If the
@@ -417,7 +419,7 @@ func Write(ctx context.Context, changes ...Change) error { return keyed.Write(ct
 //	return x.Count, saved.StartWrite(ctx, saved.Recipe(x.Recipe))
 //
 // The object's next call starts when the method returns. But the method's results, later methods' results, and calls
-// made with a method's context wait until the changes are on disk. So do [Get], [Range] and Write. Call [Sync] before
+// made with a method's context wait until the changes are on disk. So do reads, and Write. Call [Sync] before
 // any other side effect, such as an HTTP request. The next call of a stream also waits, because it must not run if this
 // one fails.
 //
@@ -432,7 +434,8 @@ func StartWrite(ctx context.Context, changes ...Change) error {
 // error, the in-memory state may include lost changes.
 func Sync(ctx context.Context) error { return keyed.Sync(ctx) }
 
-// A Change is one part of a [Write]: [Recipe], [Entries], [Emit], [Send], [Wake] or [Reminder].
+// A Change is one part of a [Write]: [Recipe], [Collection.Put], [Collection.Delete], [Reminder], [Send], [Emit], [Entries]
+// or [Wake].
 type Change = keyed.Change
 
 // Recipe replaces the persisted state, like [SetRecipe].

@@ -330,7 +330,7 @@ func (k *Kind[R]) OnRemove(f func(ctx context.Context, removed Object[R]) error)
 // active object sees the new state only at its next activation, so call Migrate soon after Open.
 //
 // Migrate doesn't rewrite durable objects, and returns an error if it finds that the kind has any. Migrate those
-// lazily, in the open function passed to KindOf, which may call [SetRecipe]. See docs/patterns.md.
+// lazily, in the kind's open function, which may call [SetRecipe]. See docs/patterns.md.
 func (k *Kind[R]) Migrate(ctx context.Context, set func(to, from R) (bool, error)) (written int, err error) {
 	if k.kind.Store == nil && k.kind.IsServed.Load() {
 		return 0, errDurable(k.kind.Name)

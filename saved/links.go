@@ -26,8 +26,8 @@ func RevokeLink(ctx context.Context, at vatwork.Finder, uri string) error {
 // idempotency records. Its running methods fail as disconnected, and consumers silently skip its events. The next call
 // on the key gets a new object. After an error, call Erase again.
 //
-// Erase waits for the object's turn, so it refuses a context from one of that object's methods. It fails as overloaded
-// if one method blocks it for five seconds.
+// Erase waits for the object's turn, and fails as overloaded if one method blocks it for five seconds. So an object can't erase
+// itself: it sends a message to another one that does, as in docs/patterns.md.
 //
 // Erase covers all stores known to the cluster. It fails if one of them is down, but a store that has been down for ten
 // minutes is forgotten, and keeps its saved references.
@@ -41,7 +41,7 @@ func Erase(ctx context.Context, at vatwork.Finder, kind, key string) error {
 		return err
 	}
 	if keyed.IsMethodOf(ctx, kind, key) {
-		return errors.New("saved: Erase: an object can't erase itself: use Remove, or call Erase in a new goroutine with a new context")
+		return errors.New("saved: Erase: an object can't erase itself: use Remove, or send a message to another object that calls Erase")
 	}
 	ctx = withoutKey(ctx)
 	if err := references.RevokeLinks(ctx, at, kind, key); err != nil { // first, so that no holder writes the object again

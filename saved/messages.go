@@ -19,11 +19,11 @@ const (
 
 // Send adds messages for other durable objects to a [Write] or [StartWrite]:
 //
-//	to := saved.At[bank.Account](node, "account", id)
+//	to := accounts.At(saved.Node(ctx), id)
 //	return saved.Write(ctx, saved.Recipe(next), saved.Send(func(ctx context.Context) error { return to.Credit(ctx, cents) }))
 //
 // The write runs calls once. Each call made with that function's context is recorded instead of sent, and returns at once.
-// It must be on a reference from [At], to a method without results, and without references in its arguments. Otherwise,
+// It must be on a reference from [DurableKind.At] or [At], to a method without results, and without references in its arguments. Otherwise,
 // or if calls returns an error, the write fails and changes nothing. calls may make no call. If the outbox is full, the method
 // fails as overloaded, and the object is deactivated, so that its memory matches the disk again. Calls that the function
 // makes with the method's own context fail, because they would bypass the outbox.
@@ -37,5 +37,5 @@ const (
 // The receiving method's writes are committed together when it returns nil, as with vat.WithIdempotencyKey. After its
 // first write, it can reach other objects only with Send. If it fails, its writes are dropped, the object is deactivated,
 // and the message is retried with a backoff from one second up to an hour. To refuse a message for good, send a reply and
-// return nil. The method can run more than once, so its other side effects must be idempotent.
+// return nil; [Due] tells for how long it has been waiting. The method can run more than once, so its other side effects must be idempotent.
 func Send(calls func(ctx context.Context) error) Change { return keyed.Send(calls) }

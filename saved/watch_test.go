@@ -23,10 +23,12 @@ type job struct {
 	lost       chan<- error
 }
 
-func (j *job) Greet(ctx context.Context, _ string) (string, error) { return "", j.Wake(ctx) }
+func (j *job) Greet(ctx context.Context, _ string) (string, error) {
+	return "", j.OnReminder(ctx, "watch")
+}
 
-// Wake watches the job's worker, and runs again in ten minutes.
-func (j *job) Wake(ctx context.Context) error {
+// OnReminder watches the job's worker, and runs again in ten minutes.
+func (j *job) OnReminder(ctx context.Context, _ string) error {
 	if !j.isWatching {
 		worker, err := vatwork.Lookup[greeting.Greeter](ctx, j.node, saved.Key(ctx))
 		if err == nil {
@@ -38,12 +40,12 @@ func (j *job) Wake(ctx context.Context) error {
 		}
 		j.isWatching = true
 	}
-	return saved.WakeAt(ctx, saved.Now(ctx).Add(10*time.Minute))
+	return saved.Write(ctx, saved.Reminder("watch", saved.Now(ctx).Add(10*time.Minute)))
 }
 
 func (j *job) workerLost(ctx context.Context, _ error) {
 	j.isWatching = false
-	j.lost <- saved.WakeAt(ctx, time.Time{})
+	j.lost <- saved.Write(ctx, saved.Reminder("watch", time.Time{}))
 }
 
 // A funcGreeter runs a function for each call.

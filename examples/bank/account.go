@@ -17,6 +17,8 @@ const (
 
 const maxCents = 1e12
 
+var accounts = saved.Declare[bankapi.Account, bankapi.Balance]("account")
+
 type account struct{ cents int64 }
 
 // openAccount reads the state of either release. Release 1 drops hasCents whenever it writes.

@@ -10,7 +10,6 @@ import (
 	"capnproto.org/go/capnp/v3/exc"
 
 	"github.com/vatwork/vatwork"
-	"github.com/vatwork/vatwork/examples/bank/bankapi"
 	"github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/vat"
 )
@@ -38,7 +37,7 @@ func (a api) book(w http.ResponseWriter, r *http.Request) {
 	defer cancel()
 	var balance int64
 	if err := vat.Retry(ctx, func() (err error) {
-		balance, err = saved.At[bankapi.Account](a.node, "account", id).Add(ctx, body.Cents)
+		balance, err = accounts.At(a.node, id).Add(ctx, body.Cents)
 		return err
 	}); err != nil {
 		a.fail(w, err)
@@ -63,7 +62,7 @@ func (a api) fail(w http.ResponseWriter, err error) {
 func (a api) totals(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithTimeout(r.Context(), 5*time.Second)
 	defer cancel()
-	totals, err := saved.At[bankapi.Ledger](a.node, "ledger", "all").Read(ctx)
+	totals, err := ledgers.At(a.node, "all").Read(ctx)
 	if err != nil {
 		a.fail(w, err)
 		return

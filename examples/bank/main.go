@@ -50,6 +50,7 @@ func run(ctx context.Context, cfg vatwork.Config, address, database string) erro
 			return err
 		}
 		defer pool.Close()
+		pool.SetMaxIdleConns(17) // Avoid reconnecting under load.
 		options.Shared = postgres.New(pool, postgres.Options{Store: "bank"})
 	}
 	listener, err := net.Listen("tcp", address)
@@ -61,7 +62,7 @@ func run(ctx context.Context, cfg vatwork.Config, address, database string) erro
 	if err != nil {
 		return err
 	}
-	if err := serve(ctx, node, options, saved.KindOf("account", bankapi.AccountMethods, openAccount)); err != nil {
+	if err := serve(ctx, node, options, saved.Implement(accounts, bankapi.AccountMethods, openAccount)); err != nil {
 		return errors.Join(err, node.Close())
 	}
 	server := &http.Server{Handler: api{node}.handler(), ReadTimeout: 10 * time.Second}
@@ -70,16 +71,11 @@ func run(ctx context.Context, cfg vatwork.Config, address, database string) erro
 	return node.Run(ctx)
 }
 
-// serve hosts the accounts and the ledger until the node stops. Every node starts the ledger, but only one hosts it.
-func serve(ctx context.Context, node *vatwork.Node, options saved.ServeOptions, accounts saved.AnyKind) error {
-	ledgers := saved.KindOf("ledger", bankapi.LedgerMethods, func(_ context.Context, totals bankapi.Totals) (bankapi.LedgerServer, error) {
-		l := &ledger{node: node}
-		l.totals.Store(&totals)
-		return l, nil
-	})
-	if _, err := saved.Serve(ctx, node, options, accounts, ledgers); err != nil {
+// serve hosts a release of the accounts, and the ledger. Every node starts the ledger, but only one hosts it.
+func serve(ctx context.Context, node *vatwork.Node, options saved.ServeOptions, release saved.AnyKind) error {
+	if _, err := saved.Serve(ctx, node, options, release, saved.Implement(ledgers, bankapi.LedgerMethods, openLedger)); err != nil {
 		return err
 	}
-	go vat.Retry(node.Context(), func() error { return saved.At[bankapi.Ledger](node, "ledger", "all").Start(node.Context()) })
+	go vat.Retry(node.Context(), func() error { return ledgers.At(node, "all").Start(node.Context()) })
 	return nil
 }

@@ -29,7 +29,7 @@ func deploy(sim *nodetest.Simulation, accounts func(node string) saved.AnyKind) 
 }
 
 func release2(string) saved.AnyKind {
-	return saved.KindOf("account", bankapi.AccountMethods, openAccount)
+	return saved.Implement(accounts, bankapi.AccountMethods, openAccount)
 }
 
 // post makes a request without a socket, and returns the status and the body.
@@ -102,7 +102,7 @@ func wantTotals(t *testing.T, node *vatwork.Node, bookings uint64, cents int64) 
 	var err error
 	for range 20 {
 		time.Sleep(3 * time.Second)
-		if got, err = saved.At[bankapi.Ledger](node, "ledger", "all").Read(t.Context()); got.Bookings >= bookings {
+		if got, err = ledgers.At(node, "all").Read(t.Context()); got.Bookings >= bookings {
 			break
 		}
 	}
@@ -142,7 +142,7 @@ func TestLedgerAfterMissedEvents(t *testing.T) {
 			return err
 		})
 		deposit := func(cents int64) {
-			if _, err := saved.At[bankapi.Account](sim.Node("a"), "account", "alice").Add(t.Context(), cents); err != nil {
+			if _, err := accounts.At(sim.Node("a"), "alice").Add(t.Context(), cents); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -176,7 +176,8 @@ func TestRollingUpgrade(t *testing.T) {
 			if isUpgraded[node].Load() {
 				return release2(node)
 			}
-			return saved.KindOf("account", bankapi.AccountMethods, func(_ context.Context, state bankapi.OldBalance) (bankapi.AccountServer, error) {
+			oldAccounts := saved.Declare[bankapi.Account, bankapi.OldBalance]("account")
+			return saved.Implement(oldAccounts, bankapi.AccountMethods, func(_ context.Context, state bankapi.OldBalance) (bankapi.AccountServer, error) {
 				return &oldAccount{state}, nil
 			})
 		})

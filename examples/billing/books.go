@@ -15,12 +15,12 @@ import (
 
 // bill adds each finished job to the books. After an error, run it again to resume from the stored cursor.
 func bill(ctx context.Context, node vatwork.Finder) error {
-	books := saved.At[jobapi.Books](node, "books", "all")
+	books := ledgers.At(node, "all")
 	balance, err := books.Read(ctx)
 	if err != nil {
 		return err
 	}
-	for event, err := range saved.Follow(ctx, node, "job", balance.Cursor) {
+	for event, err := range saved.Follow(ctx, node, jobs.Name(), balance.Cursor) {
 		var job jobapi.Status
 		if errors.Is(err, saved.Missed) {
 			slog.Error("some jobs were not billed", "err", err) // With an empty job, Add stores only the cursor.
@@ -37,6 +37,10 @@ func bill(ctx context.Context, node vatwork.Finder) error {
 
 // books keep the sums and the cursor in one recipe. So each job counts once, whatever crashes, and however many nodes run bill.
 type books struct{ jobapi.Balance }
+
+func openBooks(_ context.Context, b jobapi.Balance) (jobapi.BooksServer, error) {
+	return &books{b}, nil
+}
 
 func (b *books) Read(context.Context) (jobapi.Balance, error) { return b.Balance, nil }
 

@@ -12,6 +12,8 @@ import (
 // A job knows nothing of billing. It only emits its status when that changes.
 type job struct{ jobapi.Status }
 
+func openJob(_ context.Context, s jobapi.Status) (jobapi.JobServer, error) { return &job{s}, nil }
+
 func (j *job) Read(context.Context) (jobapi.Status, error) { return j.Status, nil }
 
 func (j *job) Start(ctx context.Context, cents uint64, seconds float64) error {
@@ -33,7 +35,8 @@ func (j *job) OnReminder(ctx context.Context, name string) error {
 	case name == "forget" && j.State == jobapi.StateRunning:
 		return errors.New("the job has not finished yet") // After a long outage, both are due and can fire in any order.
 	case name == "forget":
-		if err := saved.Write(ctx, saved.Emit(jobapi.Status{})); err != nil {
+		j.Status = jobapi.Status{}
+		if err := saved.StartWrite(ctx, saved.Recipe(j.Status), saved.Emit(j.Status)); err != nil {
 			return err
 		}
 		return saved.Remove(ctx)

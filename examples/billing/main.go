@@ -1,14 +1,18 @@
 // Command billing runs some jobs, and follows their feed to bill each one that has finished. Whatever crashes in between, no job is left out, and none is
-// billed twice.
+// billed twice. With -report, it also keeps a SQL table of the jobs current (report.go).
 package main
 
 import (
 	"context"
 	"crypto/rand"
+	"database/sql"
 	"errors"
+	"flag"
 	"fmt"
 	"log"
 	"time"
+
+	_ "github.com/lib/pq"
 
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/billing/jobapi"
@@ -17,32 +21,33 @@ import (
 )
 
 var (
-	jobKind = saved.KindOf("job", jobapi.JobMethods, func(_ context.Context, r jobapi.Status) (jobapi.JobServer, error) { return &job{r}, nil })
-	byState = saved.IndexOf(jobKind, "state", 1, func(j jobapi.Status) []saved.IndexKey { return []saved.IndexKey{{j.State}} })
+	jobs    = saved.Declare[jobapi.Job, jobapi.Status]("job")
+	ledgers = saved.Declare[jobapi.Books, jobapi.Balance]("books")
+	byState = saved.IndexOf(jobs, "state", 1, func(j jobapi.Status) []saved.IndexKey { return []saved.IndexKey{{j.State}} })
 )
 
 func serve(ctx context.Context, node *vatwork.Node) (*saved.Service, error) {
-	return saved.Serve(ctx, node, saved.ServeOptions{}, jobKind,
-		saved.KindOf("books", jobapi.BooksMethods, func(_ context.Context, r jobapi.Balance) (jobapi.BooksServer, error) { return &books{r}, nil }))
+	return saved.Serve(ctx, node, saved.ServeOptions{},
+		saved.Implement(jobs, jobapi.JobMethods, openJob), saved.Implement(ledgers, jobapi.BooksMethods, openBooks))
 }
 
 func main() {
-	if err := run(context.Background()); err != nil {
+	database := flag.String("report", "", "a PostgreSQL address; keep running, and keep its table jobs current")
+	flag.Parse()
+	if err := run(context.Background(), *database); err != nil {
 		log.Fatal(err)
 	}
 }
 
-func run(ctx context.Context) (err error) {
+func run(ctx context.Context, database string) (err error) {
 	node, err := vatwork.Start(ctx, vatwork.Config{Name: "billing", Data: "data/billing"})
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, node.Close()) }()
-	service, err := serve(ctx, node)
-	if err != nil {
+	if _, err := serve(ctx, node); err != nil {
 		return err
 	}
-	defer service.Close()
 	if err := vatwork.Publish(ctx, node, "office", jobapi.NewOffice(office{node})); err != nil {
 		return err
 	}
@@ -51,7 +56,7 @@ func run(ctx context.Context) (err error) {
 		return err
 	}
 	for i := range uint64(3) {
-		if err := saved.At[jobapi.Job](node, "job", rand.Text()).Start(ctx, 100*(i+1), 0.1); err != nil {
+		if err := jobs.At(node, rand.Text()).Start(ctx, 100*(i+1), 0.1); err != nil {
 			return err
 		}
 	}
@@ -63,15 +68,23 @@ func run(ctx context.Context) (err error) {
 		return errors.Join(err, context.Cause(ctx))
 	}
 	fmt.Printf("billed %d jobs for %d cents\n", after.Jobs-before.Jobs, after.Cents-before.Cents)
-	return nil
+	if database == "" {
+		return nil
+	}
+	db, err := sql.Open("postgres", database)
+	if err != nil {
+		return err
+	}
+	defer db.Close()
+	return report(ctx, node, db)
 }
 
 // awaitJobs returns the balance when the books have a number of jobs.
-func awaitJobs(ctx context.Context, node vatwork.Finder, jobs uint64) (balance jobapi.Balance, err error) {
-	books := saved.At[jobapi.Books](node, "books", "all")
+func awaitJobs(ctx context.Context, node vatwork.Finder, count uint64) (balance jobapi.Balance, err error) {
+	books := ledgers.At(node, "all")
 	for {
 		err = vat.Retry(ctx, func() (err error) { balance, err = books.Read(ctx); return err })
-		if err != nil || balance.Jobs >= jobs {
+		if err != nil || balance.Jobs >= count {
 			return balance, err
 		}
 		time.Sleep(10 * time.Millisecond)

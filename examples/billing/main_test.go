@@ -9,7 +9,6 @@ import (
 
 	"github.com/vatwork/vatwork/examples/billing/jobapi"
 	"github.com/vatwork/vatwork/nodetest"
-	"github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/vat"
 )
 
@@ -28,9 +27,9 @@ func TestCrashWhileBilling(t *testing.T) {
 	for range 2 {
 		billing.Go(func() { _ = vat.Retry(ctx, func() error { return bill(ctx, client) }) }) // The slower one may give up.
 	}
-	const jobs = 20
-	for i := range jobs {
-		if i == jobs/2 {
+	const count = 20
+	for i := range count {
+		if i == count/2 {
 			if _, err := awaitJobs(ctx, client, 1); err != nil {
 				t.Fatal(err)
 			}
@@ -41,13 +40,13 @@ func TestCrashWhileBilling(t *testing.T) {
 			}
 			defer service.Close()
 		}
-		job := saved.At[jobapi.Job](client, "job", fmt.Sprint(i))
+		job := jobs.At(client, fmt.Sprint(i))
 		if err := vat.Retry(ctx, func() error { return job.Start(ctx, 1<<i, 0) }); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if got, err := awaitJobs(ctx, client, jobs); got.Jobs != jobs || got.Cents != 1<<jobs-1 || err != nil {
-		t.Errorf("the books have %d jobs for %b cents, want a one for each of %d: %v", got.Jobs, got.Cents, jobs, err)
+	if got, err := awaitJobs(ctx, client, count); got.Jobs != count || got.Cents != 1<<count-1 || err != nil {
+		t.Errorf("the books have %d jobs for %b cents, want a one for each of %d: %v", got.Jobs, got.Cents, count, err)
 	}
 }
 
@@ -60,7 +59,7 @@ func TestLiveList(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer service.Close()
-	if err := saved.At[jobapi.Job](node, "job", "a").Start(t.Context(), 100, time.Hour.Seconds()); err != nil {
+	if err := jobs.At(node, "a").Start(t.Context(), 100, time.Hour.Seconds()); err != nil {
 		t.Fatal(err)
 	}
 	shown := make(chan jobapi.State, 10)
@@ -89,7 +88,7 @@ func TestBillAfterMissedEvents(t *testing.T) {
 			t.Fatal(err)
 		}
 		runJob := func(cents uint64) {
-			if err := saved.At[jobapi.Job](node, "job", fmt.Sprint(cents)).Start(t.Context(), cents, 0); err != nil {
+			if err := jobs.At(node, fmt.Sprint(cents)).Start(t.Context(), cents, 0); err != nil {
 				t.Fatal(err)
 			}
 		}

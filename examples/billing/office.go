@@ -16,7 +16,7 @@ type office struct{ node vatwork.Finder }
 // Watch shows all jobs, running ones first, and then each change. It activates none. A removed job has the state none.
 func (o office) Watch(ctx context.Context, viewer jobapi.Viewer) error {
 	ctx = vat.GoUntilShutdown(ctx)
-	cursor, err := saved.Latest(ctx, o.node, "job", "") // before the query, so that no change is missed
+	cursor, err := saved.Latest(ctx, o.node, jobs.Name(), "") // before the query, so that no change is missed
 	if err != nil {
 		return err
 	}
@@ -37,7 +37,7 @@ func (o office) Watch(ctx context.Context, viewer jobapi.Viewer) error {
 // Follow forwards all job events after a cursor.
 func (o office) Follow(ctx context.Context, cursor string, to jobapi.Follower) error {
 	ctx = vat.GoUntilShutdown(ctx)
-	for event, err := range saved.Follow(ctx, o.node, "job", cursor) {
+	for event, err := range saved.Follow(ctx, o.node, jobs.Name(), cursor) {
 		var job jobapi.Status
 		if err := cmp.Or(err, event.Read(&job)); err != nil {
 			return err

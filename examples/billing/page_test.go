@@ -57,7 +57,7 @@ func TestPageMissesEvents(t *testing.T) {
 	ctx, nodes := t.Context(), nodetest.New(t)
 	node := nodes.Start("host")
 	service, err := saved.Serve(ctx, node, saved.ServeOptions{EventCount: 1, Idle: 50 * time.Millisecond},
-		saved.KindOf("job", jobapi.JobMethods, func(_ context.Context, r jobapi.Status) (jobapi.JobServer, error) { return &job{r}, nil }))
+		saved.Implement(jobs, jobapi.JobMethods, openJob))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -77,7 +77,7 @@ func TestPageMissesEvents(t *testing.T) {
 	defer server.Close()
 	defer window.Close()
 
-	if err := saved.At[jobapi.Job](node, "job", "a").Start(ctx, 100, time.Hour.Seconds()); err != nil {
+	if err := jobs.At(node, "a").Start(ctx, 100, time.Hour.Seconds()); err != nil {
 		t.Fatal(err)
 	}
 	window.Do(chromedp.Navigate(server.URL))

@@ -6,6 +6,8 @@ import (
 	"github.com/vatwork/vatwork/saved"
 )
 
+var accounts = saved.Declare[Account, AccountState]("account")
+
 type account struct{ AccountState }
 
 func openAccount(_ context.Context, s AccountState) (AccountServer, error) { return &account{s}, nil }

@@ -5,21 +5,21 @@ import (
 	"errors"
 	"time"
 
-	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/saved"
 )
 
-type invoice struct {
-	InvoiceState
-	node *vatwork.Node
-}
+var (
+	invoices = saved.Declare[Invoice, InvoiceState]("invoice")
+	pending  = saved.IndexOf(invoices, "pending", 1, pendingKeys)
+)
+
+type invoice struct{ InvoiceState }
+
+func openInvoice(_ context.Context, s InvoiceState) (InvoiceServer, error) { return &invoice{s}, nil }
 
 func (i *invoice) Issue(ctx context.Context, customer string, cents int64, dueInSeconds uint32) error {
-	if i.Customer != "" {
-		return errors.New("the invoice is already issued")
-	}
-	if customer == "" {
-		return errors.New("an invoice needs a customer")
+	if i.Customer != "" || customer == "" {
+		return errors.New("an invoice is issued once, and needs a customer")
 	}
 	i.Customer, i.Cents = customer, cents
 	due := saved.Now(ctx).Add(time.Duration(dueInSeconds) * time.Second)
@@ -32,7 +32,7 @@ func (i *invoice) OnReminder(ctx context.Context, _ string) error {
 		return nil
 	}
 	i.IsCharged = true
-	to := saved.At[Account](i.node, "account", i.Customer)
+	to := accounts.At(saved.Node(ctx), i.Customer)
 	charge := saved.Send(func(ctx context.Context) error { return to.Charge(ctx, i.Cents) })
 	return saved.StartWrite(ctx, saved.Recipe(i.InvoiceState), charge)
 }

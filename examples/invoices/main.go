@@ -16,15 +16,9 @@ import (
 	"github.com/vatwork/vatwork/saved/postgres"
 )
 
-// serve hosts accounts and invoices until the node stops, and returns the index of pending invoices.
-func serve(ctx context.Context, node *vatwork.Node, options saved.ServeOptions) (*saved.Index[InvoiceState], error) {
-	accounts := saved.KindOf("account", AccountMethods, openAccount)
-	invoices := saved.KindOf("invoice", InvoiceMethods, func(_ context.Context, s InvoiceState) (InvoiceServer, error) {
-		return &invoice{s, node}, nil
-	})
-	pending := saved.IndexOf(invoices, "pending", 1, pendingKeys)
-	_, err := saved.Serve(ctx, node, options, accounts, invoices)
-	return pending, err
+var kinds = []saved.AnyKind{
+	saved.Implement(accounts, AccountMethods, openAccount),
+	saved.Implement(invoices, InvoiceMethods, openInvoice),
 }
 
 func main() {
@@ -37,6 +31,7 @@ func main() {
 		if err != nil {
 			log.Fatal(err)
 		}
+		pool.SetMaxIdleConns(17) // Avoid reconnecting under load.
 		options.Shared = postgres.New(pool, postgres.Options{Store: "invoices"})
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
@@ -47,7 +42,7 @@ func main() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	if _, err := serve(ctx, node, options); err != nil {
+	if _, err := saved.Serve(ctx, node, options, kinds...); err != nil {
 		log.Fatal(err)
 	}
 	if err := node.Run(ctx); err != nil {

@@ -14,23 +14,22 @@ import (
 // TestNodeCrashes kills one of two nodes while 20 invoices come due. Each is charged exactly once.
 func TestNodeCrashes(t *testing.T) {
 	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
-		var pending *saved.Index[InvoiceState]
 		for _, name := range []string{"a", "b"} {
-			sim.Deploy(name, func(ctx context.Context, node *vatwork.Node) (err error) {
-				pending, err = serve(ctx, node, saved.ServeOptions{Shared: sim.Database(node)})
+			sim.Deploy(name, func(ctx context.Context, node *vatwork.Node) error {
+				_, err := saved.Serve(ctx, node, saved.ServeOptions{Shared: sim.Database(node)}, kinds...)
 				return err
 			})
 		}
 		ctx, b := t.Context(), sim.Node("b")
 		for i := range uint32(20) {
-			if err := saved.At[Invoice](b, "invoice", fmt.Sprint(i)).Issue(ctx, "ada", 100, i); err != nil {
+			if err := invoices.At(b, fmt.Sprint(i)).Issue(ctx, "ada", 100, i); err != nil {
 				t.Fatal(err)
 			}
 		}
 		time.Sleep(10 * time.Second) // virtual time
 		sim.Kill(sim.Node("a"))
 		time.Sleep(time.Minute)
-		if cents, err := saved.At[Account](b, "account", "ada").Owed(ctx); cents != 2000 {
+		if cents, err := accounts.At(b, "ada").Owed(ctx); cents != 2000 {
 			t.Errorf("Owed() = %d, %v, want 2000", cents, err)
 		}
 		for row, err := range pending.Find(ctx, b, saved.Query{Equal: saved.IndexKey{"ada"}}) {

@@ -13,7 +13,6 @@ import (
 
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/rooms/roomapi"
-	"github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/vat"
 )
 
@@ -65,7 +64,7 @@ func demo(ctx context.Context, folder, database string) (err error) {
 	}
 	defer func() { err = errors.Join(err, client.Close()) }()
 
-	plans := saved.At[roomapi.Room](client, "room", "plans") // Nobody has to create it.
+	plans := rooms.At(client, "plans") // Nobody has to create it.
 	before, host, err := plans.Say(ctx, "hello")
 	if err != nil {
 		return err

@@ -58,12 +58,8 @@ func serve(ctx context.Context, name, folder, database string) error {
 		pool.SetMaxIdleConns(17) // Avoid reconnecting under load.
 		options.Shared = postgres.New(pool, postgres.Options{Store: "rooms"})
 	}
-	rooms := saved.KindOf("room", roomapi.RoomMethods, func(_ context.Context, r roomapi.Recipe) (roomapi.RoomServer, error) {
-		return &room{r, name}, nil
-	})
-	service, err := saved.Serve(ctx, node, options, rooms)
-	if err != nil {
+	if _, err := saved.Serve(ctx, node, options, saved.Implement(rooms, roomapi.RoomMethods, openRoom)); err != nil {
 		return errors.Join(err, node.Close())
 	}
-	return errors.Join(node.Run(ctx), service.Close())
+	return node.Run(ctx)
 }

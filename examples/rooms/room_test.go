@@ -1,7 +1,6 @@
 package main
 
 import (
-	"context"
 	"slices"
 	"testing"
 	"time"
@@ -15,13 +14,10 @@ import (
 func TestRemind(t *testing.T) {
 	nodes := nodetest.New(t)
 	node := nodes.Start("host")
-	rooms := saved.KindOf("room", roomapi.RoomMethods, func(_ context.Context, r roomapi.Recipe) (roomapi.RoomServer, error) {
-		return &room{r, "host"}, nil
-	})
-	if _, err := saved.Serve(t.Context(), node, saved.ServeOptions{}, rooms); err != nil {
+	if _, err := saved.Serve(t.Context(), node, saved.ServeOptions{}, saved.Implement(rooms, roomapi.RoomMethods, openRoom)); err != nil {
 		t.Fatal(err)
 	}
-	plans := saved.At[roomapi.Room](node, "room", "plans")
+	plans := rooms.At(node, "plans")
 	if err := plans.Remind(t.Context(), "call Bob", (24 * time.Hour).Seconds()); err != nil {
 		t.Fatal(err)
 	}

@@ -10,7 +10,6 @@ import (
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/tickets/ticketapi"
 	"github.com/vatwork/vatwork/nodetest"
-	"github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/vat"
 )
 
@@ -35,7 +34,7 @@ func TestChaos(t *testing.T) {
 		for i := range isSold {
 			customers.Go(func() {
 				time.Sleep(time.Duration(i) * time.Second)
-				order := saved.At[ticketapi.Order](shop, "order", fmt.Sprint(i))
+				order := orders.At(shop, fmt.Sprint(i))
 				if err := vat.Retry(t.Context(), func() error {
 					step, err := order.Buy(t.Context(), "hamlet", uint32(i%seats))
 					isSold[i] = step == ticketapi.StepSold

@@ -18,11 +18,11 @@ import (
 
 func serve(ctx context.Context, node *vatwork.Node, b bank) (*saved.Service, error) {
 	return saved.Serve(ctx, node, saved.ServeOptions{},
-		saved.KindOf("show", ticketapi.ShowMethods, func(_ context.Context, r ticketapi.ShowRecipe) (ticketapi.ShowServer, error) {
-			return &show{r, node}, nil
+		saved.Implement(shows, ticketapi.ShowMethods, func(_ context.Context, r ticketapi.ShowRecipe) (ticketapi.ShowServer, error) {
+			return &show{r}, nil
 		}),
-		saved.KindOf("order", ticketapi.OrderMethods, func(_ context.Context, r ticketapi.OrderRecipe) (ticketapi.OrderServer, error) {
-			return newOrder(r, node, b), nil
+		saved.Implement(orders, ticketapi.OrderMethods, func(_ context.Context, r ticketapi.OrderRecipe) (ticketapi.OrderServer, error) {
+			return newOrder(r, b), nil
 		}))
 }
 
@@ -58,15 +58,13 @@ func run(ctx context.Context) (err error) {
 	}
 	defer func() { err = errors.Join(err, node.Close()) }()
 	b := &lazyBank{charged: map[string]bool{}}
-	service, err := serve(ctx, node, b)
-	if err != nil {
+	if _, err := serve(ctx, node, b); err != nil {
 		return err
 	}
-	defer service.Close()
 	evening := time.Now().Format(time.DateTime) // Objects stay when the program ends, so each run has a show of its own.
 	for seat, customer := range []string{"Alice", "Bob", "Carol"} {
 		seat = min(seat, 1) // Carol wants the seat that Bob has.
-		step, err := saved.At[ticketapi.Order](node, "order", evening+" "+customer).Buy(ctx, evening, uint32(seat))
+		step, err := orders.At(node, evening+" "+customer).Buy(ctx, evening, uint32(seat))
 		if err != nil {
 			return err
 		}

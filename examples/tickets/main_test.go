@@ -39,7 +39,7 @@ func TestCrashWhilePaying(t *testing.T) {
 		return errors.New("the answer came too late")
 	}))
 	client := nodes.Start("client")
-	order := saved.At[ticketapi.Order](client, "order", "1")
+	order := orders.At(client, "1")
 	buy := func(ctx context.Context) error {
 		return vat.Retry(ctx, func() error {
 			step, err := order.Buy(ctx, "hamlet", 7)
@@ -86,7 +86,7 @@ func TestRefusals(t *testing.T) {
 	}{{"poor", ticketapi.StepRefused}, {"first", ticketapi.StepSold}, {"late", ticketapi.StepRefused}, {"first", ticketapi.StepSold}} {
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 		defer cancel()
-		if step, err := saved.At[ticketapi.Order](node, "order", c.order).Buy(ctx, "hamlet", 7); step != c.want || err != nil {
+		if step, err := orders.At(node, c.order).Buy(ctx, "hamlet", 7); step != c.want || err != nil {
 			t.Errorf("Buy() of order %q = %v, %v, want %v", c.order, step, err, c.want)
 		}
 		nodes.Advance(0) // delivers the order's last message

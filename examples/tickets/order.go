@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 
-	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/tickets/ticketapi"
 	"github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/vat"
@@ -17,29 +16,30 @@ type bank interface {
 
 const declined vat.ErrorCode = "the payment was declined"
 
+var orders = saved.Declare[ticketapi.Order, ticketapi.OrderRecipe]("order")
+
 // An order buys a seat. Its recipe says which one, and how that has ended.
 type order struct {
 	ticketapi.OrderRecipe
-	node  vatwork.Finder
 	bank  bank
 	ended chan struct{}
 }
 
-func newOrder(recipe ticketapi.OrderRecipe, node vatwork.Finder, b bank) *order {
-	o := &order{recipe, node, b, make(chan struct{})}
+func newOrder(recipe ticketapi.OrderRecipe, b bank) *order {
+	o := &order{recipe, b, make(chan struct{})}
 	if o.Step == ticketapi.StepSold || o.Step == ticketapi.StepRefused {
 		close(o.ended)
 	}
 	return o
 }
 
-func (o *order) show() ticketapi.Show { return saved.At[ticketapi.Show](o.node, "show", o.Show) }
-
 // Buy records the order, asks the show for the seat, and waits for the outcome.
 func (o *order) Buy(ctx context.Context, show string, seat uint32) (ticketapi.Step, error) {
 	if o.Step == ticketapi.StepNone {
 		o.OrderRecipe = ticketapi.OrderRecipe{Step: ticketapi.StepReserve, Show: show, Seat: seat}
-		reserve := saved.Send(func(ctx context.Context) error { return o.show().Reserve(ctx, saved.Key(ctx), seat) })
+		reserve := saved.Send(func(ctx context.Context) error {
+			return shows.At(saved.Node(ctx), show).Reserve(ctx, saved.Key(ctx), seat)
+		})
 		if err := saved.StartWrite(ctx, saved.Recipe(o.OrderRecipe), reserve); err != nil {
 			return 0, err
 		}
@@ -55,10 +55,11 @@ func (o *order) Buy(ctx context.Context, show string, seat uint32) (ticketapi.St
 
 // Answer handles the show's reply. If the bank fails, so does the message, and it is retried.
 func (o *order) Answer(ctx context.Context, isReserved bool) error {
-	outcome, settle := ticketapi.StepRefused, o.show().Release
+	show := shows.At(saved.Node(ctx), o.Show)
+	outcome, settle := ticketapi.StepRefused, show.Release
 	if isReserved {
 		if err := o.bank.charge(ctx, saved.Key(ctx)); err == nil {
-			outcome, settle = ticketapi.StepSold, o.show().Sell
+			outcome, settle = ticketapi.StepSold, show.Sell
 		} else if !errors.Is(err, declined) {
 			return err
 		}

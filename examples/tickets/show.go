@@ -4,23 +4,21 @@ import (
 	"context"
 	"slices"
 
-	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/tickets/ticketapi"
 	"github.com/vatwork/vatwork/saved"
 )
 
+var shows = saved.Declare[ticketapi.Show, ticketapi.ShowRecipe]("show")
+
 // A show keeps the seats that are reserved or sold.
-type show struct {
-	ticketapi.ShowRecipe
-	node vatwork.Finder
-}
+type show struct{ ticketapi.ShowRecipe }
 
 func (s *show) Reserve(ctx context.Context, order string, number uint32) error {
 	isFree := !slices.ContainsFunc(s.Seats, func(x ticketapi.Seat) bool { return x.Number == number })
 	if isFree {
 		s.Seats = append(s.Seats, ticketapi.Seat{Number: number, Order: order})
 	}
-	to := saved.At[ticketapi.Order](s.node, "order", order)
+	to := orders.At(saved.Node(ctx), order)
 	return saved.StartWrite(ctx, saved.Recipe(s.ShowRecipe), saved.Send(func(ctx context.Context) error { return to.Answer(ctx, isFree) }))
 }
 

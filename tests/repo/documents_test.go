@@ -214,6 +214,8 @@ func declarations(src string, names []string) (string, error) {
 		case *ast.GenDecl:
 			if d.Tok == token.TYPE && len(d.Specs) == 1 {
 				name, doc = d.Specs[0].(*ast.TypeSpec).Name.Name, d.Doc
+			} else if d.Tok == token.VAR && len(d.Specs) == 1 {
+				name, doc = d.Specs[0].(*ast.ValueSpec).Names[0].Name, d.Doc
 			}
 		}
 		from := d.Pos()
@@ -225,7 +227,7 @@ func declarations(src string, names []string) (string, error) {
 	var texts []string
 	for _, name := range names {
 		if byName[name] == "" {
-			return "", fmt.Errorf("the file has no function or type %s", name)
+			return "", fmt.Errorf("the file has no function, type or variable %s", name)
 		}
 		texts = append(texts, byName[name])
 	}

@@ -1,5 +1,5 @@
 @0xf2c81d5b6a3e9074;
-# The interface of the rooms example, and what its servers keep of a room beside its lines.
+# The interface of the rooms example, and what its servers keep of a room.
 
 interface Room {
   say @0 (text :Text) -> (number :UInt32, node :Text);
@@ -22,5 +22,10 @@ struct Reminder {
   at @0 :Int64;
   # In nanoseconds since 1970.
 
+  text @1 :Text;
+}
+
+struct Line {
+  number @0 :UInt32;
   text @1 :Text;
 }

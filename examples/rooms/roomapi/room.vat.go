@@ -134,6 +134,23 @@ func (x *Reminder) WriteCapnp(w ref.Writer) {
 	w.SetText(0, x.Text)
 }
 
+type Line struct {
+	Number uint32
+	Text   string
+}
+
+func (*Line) CapnpSize() capnp.ObjectSize { return capnp.ObjectSize{DataSize: 8, PointerCount: 1} }
+
+func (x *Line) ReadCapnp(r ref.Reader) {
+	x.Number = r.Uint32(0)
+	x.Text = r.Text(0)
+}
+
+func (x *Line) WriteCapnp(w ref.Writer) {
+	w.SetUint32(0, x.Number)
+	w.SetText(0, x.Text)
+}
+
 var (
 	room_say    = capnp.Method{InterfaceID: 0xd1b2b10e23fbb3a1, MethodID: 0, InterfaceName: "room.capnp:Room", MethodName: "say"}
 	room_read   = capnp.Method{InterfaceID: 0xd1b2b10e23fbb3a1, MethodID: 1, InterfaceName: "room.capnp:Room", MethodName: "read"}
@@ -146,13 +163,13 @@ func RegisterSchema(to *schemas.Registry) {
 }
 
 const capnp_schema = `
-eNqUVU1oE1sY/b57J29S8jtMu3mlhPYFXl94rVUEMUWTSkXrKjPFjSI4NlcayUyGmSltFyJ2VRcFEbrorg24UBSs4qIr3fkDiu7EjejChRuhFReKHbmTTiap
-SX82yeI7nHO+c+69M7SGeeFgbJoCUfpDf7nOzeNXzvc8XwcMAZE/4jl5FY8AdVce/fwnvvrwLUgRGoAA5bNkTn6FIoD8Ap/JI0QEcK+eGh2e71u7D1ISAULe
-dIG8B5RHSA7Q7R7vnXPKd9+AksQ6oIN+ApSvk2lA1+peXq7OpTa2AAKfj3nzXx7B/L3q1/Do6zuNAkv0C6B8jPL55rvoWF/y4vcmgS5hHVBeoFzgw+QD69+n
-i59rBEJt/AME91sVX24MP14BJYIYLFpjuC3ckmMeuEPgLObmjcnxC/EnLcE9oaq85IEXPTCb0XSzzGx6wKpUdNv71cyS9z84oZkGmkoUsSFpKRPYkWLZQE7q
-OJNQKxU9p7KJkslcleklo8gsAHB9OqCGubtmzsxyogKiEqWhhurQ70hS+oBIJ0UMWkE/fuloBog0ICKpJ45+slJvFojUJYq2NpvHhMW0Yh5zluc0jwVOt2VC
-NGomwHfbzmwNNmhrs+mCZmk62opABQABAaRYBkAJU1Q6CSYcNuNgFAhGIdAh2wmobtcTCu1BVGX2VJk6thKuq/6XBVDSFJUhgoid/LBJA9xJP0XlMMGcMaVf
-YhaGgWAYMGFUimxnY1xELDt7d8aT9ddpzONQkEdKu+wEJv7U9SlETd+nru+2lXCaYKpcMpiNccACRW/veFt9ldmJqf0tzs9SuqAlLE1vKiXTopQTQSlNx+Oa
-zSYqRtHGCBCMtHZX00nxM7dveypL2d5a7XjVHLOb9hZ2IPbuOwC/r7vsqwIo/1NUThNM2FqpGLTvPxZYLyYZPC2ATRWhL4psb/44N2XWNoN/73xLqObwzw2G
-oM3VRZ9bLDLrdwAAAP//1bvtcg==
+eNqUlU9oI1Ucx3+/92acQNJMhmmRWiS0BtTQ1ip6MAWTSkv9C5kpXhTBsXnSSGYyzExocxAxp3oQpOC9zU1R8A8eetJL0V32X2/LQlnYwx4Wdhfa3T3sQmd5
+k04m6SZtckkC78v3+/m973svc/ewILw+cpUC0abF53zvx3e+/uzF/w8BRSDqOPlUPcBloP7OX09eSv7x5z4ocRqJANUfSEMViQSgIvlPrfNf/jfLi/ObU7u/
+gZJCABH56h65AajWSR7Qn1iZbHiVX66BlsK2YIHeAlR3yTqg70xsbzcb6aMTgcDXvwvW36LcYPPX5v3Y4pWfOwP26R1AtRasH19PvD+V+uJRV8DHwiGgukd5
+wM21352X//3pdstAaC0/BsF/0MSLR/N/74AWR4wGbTkcCFvqUiBeELiLffz92srnyX96ij8Rm+p+IL4ciJ0Pn7+0vvXwbk/xBbGhLomBs8jFbMMw7Qpz6WtO
+tWq6wadhl4Pv2VXDttDmo3XUMp6N2JWxXMSmKB9E2YqSlfVq1czrbLVsM19nZtkqMQcA5I/KFvPDAKCWfT5F3s5xtyKilqBiR/MYVqxoU0CUJQmjUjFsT3k7
+C0SZkZC0C8OwGGUyB0QZkyTXqBdQdphRKmDeCXALWOR2JxCS1YKAkLYfbEs26xr1TNFwDBNdTaACgIAAykgWQItR1EYJyh7b8DABBBMQ5ZDTBtR02zskDhCq
+M7dWoZ6rxdqpr+YAtAxFbY4g4ig/q8oMJ3mFovYmwbxVM79kDsaAYAxQtqoldjYYD5Eq3uBkfGfDcTr3441oP9LGV14E8WxuaCEZ5pC5IW2v4AzBdKVsMReT
+gEWKwdzJvvk6c+XacIPzs5QpGrJjmF2lZHuU8m5UStfx+NZlq1Wr5GIcCMZ707Vy0vzMDY2ns7QbjNXPV88zt2tu4Qzj4NID8Pt6zrw6gDZNUXuPoOwa5VLU
+fvhiYLuYVPTYAHZVhGEossH4uDdlzinAF86+JdTw+L8VitDn6mLoLZWYM9Crxt/CUxBDXtW+INwangYAAP//zokjYg==
 `
