@@ -21,6 +21,7 @@ import (
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/internal/control"
 	"github.com/vatwork/vatwork/internal/control/benchmark"
+	"github.com/vatwork/vatwork/internal/lifecycle/parts"
 	"github.com/vatwork/vatwork/internal/node/dashboard"
 	"github.com/vatwork/vatwork/internal/node/dashboard/insightapi"
 	"github.com/vatwork/vatwork/internal/node/datadir"
@@ -199,6 +200,7 @@ func (n *Node) startVat() (err error) {
 	if n.vat, err = vat.New(cfg); err != nil {
 		return err
 	}
+	parts.Of(n.vat).Grace = n.cfg.Grace
 	progress, running := health.NewStartup(n.vat.Context())
 	n.ctx, n.stop = context.WithCancelCause(running)
 	context.AfterFunc(n.ctx, n.door.Give(n.vat))

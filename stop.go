@@ -103,8 +103,9 @@ func (n *Node) isClosing() bool { return parts.Of(n.vat).Stop.Phase() != stop.Se
 
 // Close shuts the node down gracefully, within Config.Grace. It runs the functions of BeforeStop, leaves the cluster,
 // moves reconnecting references to other hosts (see Find), and continues like [vat.Vat.Shutdown]. It returns nil only if
-// all work has finished. Otherwise the error counts the rest, and wraps context.DeadlineExceeded if the time ran out. Close
-// returns once the node has fully stopped, and is idempotent. A method or a function of BeforeStop may close its own node.
+// all work has finished. Otherwise the error counts the rest, and wraps context.DeadlineExceeded if the time ran out. With a
+// negative Grace, it aborts all work, and doesn't report that. Close returns once the node has fully stopped, and is
+// idempotent. A method or a function of BeforeStop may close its own node.
 func (n *Node) Close() error {
 	parts.Of(n.vat).Stop.ExcuseCaller()
 	return n.close()

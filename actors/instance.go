@@ -105,12 +105,11 @@ func (x *Instance) end(sparesMethods bool) {
 	}
 	h.mu.Unlock()
 
-	var queue vatQueue
+	endCleanup := func(<-chan struct{}) {}
 	if needsCleanup {
-		queue, _ = h.Queue().(vatQueue)
-	}
-	if queue != nil {
-		queue.BeginCleanup()
+		if queue, ok := h.Queue().(vatQueue); ok {
+			endCleanup = queue.BeginCleanup()
+		}
 	}
 	if scope != nil {
 		scope.cancel(e.cause)
@@ -123,10 +122,7 @@ func (x *Instance) end(sparesMethods bool) {
 		}
 		scope.stopChildren(e.cause)
 	}
-	overdue := x.shutDown(scope, limit)
-	if queue != nil {
-		queue.EndCleanup(overdue)
-	}
+	endCleanup(x.shutDown(scope, limit))
 
 	h.mu.Lock()
 	e.steps.End()
@@ -248,7 +244,7 @@ func (x *Instance) release() {
 	}
 	if e := x.ending.Load(); e != nil && e.isOverdue {
 		if shutdown := x.takeShutdownLocked(); shutdown != nil {
-			go RunShutdown(h.supervisor.logger, h.Name(), shutdown)
+			go h.runShutdown(shutdown)
 		}
 	}
 }

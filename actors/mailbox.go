@@ -54,10 +54,11 @@ type vatQueue interface {
 	AdmitsCallbacks() bool
 	// AwaitsStop reports whether one of the methods is waiting for the vat to stop.
 	AwaitsStop() bool
-	// BeginCleanup says that an instance has been retired, and that its methods or its Shutdown have yet to return.
-	BeginCleanup()
-	// EndCleanup follows BeginCleanup when the actor stops waiting for them. If some still run, overdue is closed when they return.
-	EndCleanup(overdue <-chan struct{})
+	// BeginCleanup says that an instance has been retired, and that its methods or its Shutdown have yet to return. end is
+	// called when the actor stops waiting for them. If some still run, overdue is closed when they return.
+	BeginCleanup() (end func(overdue <-chan struct{}))
+	// AsShutdown calls a Shutdown method, so that the vat can attribute the calls that it makes.
+	AsShutdown(shutdown func())
 }
 
 func (h *Host) admitsCallbacks() bool {

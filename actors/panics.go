@@ -89,3 +89,12 @@ func isOfRuntime(function string) bool {
 	}
 	return false
 }
+
+func (h *Host) runShutdown(shutdown func()) {
+	run := func() { RunShutdown(h.supervisor.logger, h.Name(), shutdown) }
+	if q, ok := h.Queue().(vatQueue); ok {
+		q.AsShutdown(run)
+	} else {
+		run()
+	}
+}

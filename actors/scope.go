@@ -223,7 +223,7 @@ func (s *Scope) shutDown(shutdown func(), limit time.Duration) (overdue <-chan s
 	h, done := s.Host(), make(chan struct{})
 	go func() {
 		defer close(done)
-		RunShutdown(h.supervisor.logger, h.Name(), shutdown)
+		h.runShutdown(shutdown)
 	}()
 	if s.await(done, limit, "the Shutdown of its last instance") {
 		return nil

@@ -62,7 +62,7 @@ func (s *Settings) nodeFlags() *pflag.FlagSet {
 	flags.StringVar(&c.Allow, "allow", c.Allow, "file of vat IDs (see vatnode id) that may connect in addition to members, one per line")
 	flags.BoolVar(&c.Open, "open", c.Open, "let any vat connect, and allow non-loopback addresses without --gossip-key")
 	flags.BoolVar(&s.strictModes, "strict-modes", !c.LooseModes, "refuse files and directories that other users can modify, and keys that they can read")
-	flags.DurationVar(&c.Grace, "grace", max(cmp.Or(c.Grace, 10*time.Second), 0), "how long calls in flight get to finish during shutdown")
+	flags.DurationVar(&c.Grace, "grace", max(cmp.Or(c.Grace, 10*time.Second), 0), "how long calls in flight get to finish during shutdown; 0 aborts them")
 	flags.Var((*size)(&c.Limits.PeerBytes), "peer-memory", "total memory that peers may use, such as 512MiB or 4GiB; requests beyond a peer's share are refused")
 	flags.IntVar(&c.Limits.Sessions, "max-sessions", cmp.Or(c.Limits.Sessions, vat.DefaultLimits().Sessions),
 		"maximum number of connected members and clients")

@@ -85,6 +85,8 @@ var errNoCallback = errors.New("vat: the function of a timer or monitor is nil")
 
 // After runs f after d, like a method of the actor. Once cancel has returned, f does not begin, even if it is already
 // queued. After fails if the instance has ended. Timers don't keep an actor alive: see [KeepAlive].
+//
+// A graceful stop waits for f once it has begun, so an endless f should call [GoUntilShutdown].
 func (a Actor) After(d time.Duration, f func(ctx context.Context)) (cancel func(), err error) {
 	switch {
 	case a.scope == nil:

@@ -44,6 +44,7 @@ type Relay struct {
 	next       *gocapnp.Promise  // the promise that to refers to while calls wait for Connect; otherwise nil
 	group      *flow.Group       // see SetGroup; usually nil
 	bypass     graph.Destination // held; see stop.Relay; usually nil
+	isFiltered bool              // only callbacks take the bypass
 	promises   int               // that calls may still wait on
 	isReleased bool              // nothing refers to the relay any more
 	err        error             // of End; nil before

@@ -19,12 +19,12 @@ type relayDrain Relay
 func (x *relayDrain) OnToken(f func()) { x.onToken = f }
 
 // WithToken implements stop.Relay.
-func (x *relayDrain) WithToken(ctx context.Context) (_ context.Context, isWaiting bool) {
+func (x *relayDrain) WithToken(ctx context.Context, onlyCallbacks bool) (_ context.Context, isWaiting bool) {
 	var token *rpc.Token
 	x.vat.local.Loop.Run(func() {
 		for _, c := range (*Relay)(x).waitingCalls() {
-			if t := c.Caller.DrainToken(); callctx.IsValid(t) {
-				token = t
+			if mayBypass(c, onlyCallbacks) {
+				token = c.Caller.Token
 			}
 		}
 	})
@@ -35,7 +35,7 @@ func (x *relayDrain) WithToken(ctx context.Context) (_ context.Context, isWaitin
 }
 
 // Bypass implements stop.Relay.
-func (x *relayDrain) Bypass(c capnp.Client) (previous capnp.Client) {
+func (x *relayDrain) Bypass(c capnp.Client, onlyCallbacks bool) (previous capnp.Client) {
 	local, relay := x.vat.local, (*Relay)(x)
 	to := local.Find(c)
 	c.Release()
@@ -47,9 +47,9 @@ func (x *relayDrain) Bypass(c capnp.Client) (previous capnp.Client) {
 			to.Release()
 			return
 		}
-		x.bypass = to
+		x.bypass, x.isFiltered = to, onlyCallbacks
 		for _, c := range relay.waitingCalls() {
-			if callctx.IsValid(c.Caller.DrainToken()) && c.IsWaitingAt(x.next.Reference()) {
+			if mayBypass(c, onlyCallbacks) && c.IsWaitingAt(x.next.Reference()) {
 				relay.promoteEarlier(c)
 				c.Divert(to)
 			}
@@ -58,12 +58,16 @@ func (x *relayDrain) Bypass(c capnp.Client) (previous capnp.Client) {
 	return previous
 }
 
+func mayBypass(c *session.Call, onlyCallbacks bool) bool {
+	return callctx.IsValid(c.Caller.DrainToken()) && (!onlyCallbacks || c.Caller.IsCallback())
+}
+
 // bypassFor returns the bypass if c, a new call, has to take it. Otherwise it returns nil. It runs between turns.
 func (x *Relay) bypassFor(c *session.Call) graph.Destination {
 	if x.onToken == nil || !callctx.IsValid(c.Caller.DrainToken()) || x.isConnected() {
 		return nil
 	}
-	if x.bypass == nil || session.IsLost(x.bypass) {
+	if x.bypass == nil || session.IsLost(x.bypass) || !mayBypass(c, x.isFiltered) {
 		x.onToken()
 		return nil
 	}

@@ -22,9 +22,10 @@ import (
 // seconds, is reserved for stopping the actors. The result is nil only if all work has finished. Otherwise the error counts
 // the work, including one-way messages whose peer was lost. If the time ran out, it wraps the cause of ctx.
 //
-// New calls from peers fail with [NotRun]. Timers and the program's goroutines keep running and calling until the accepted
-// work is done. Then the goroutines' calls fail with NotRun and [ErrClosed], and running timers get a quarter of the time
-// before they are canceled. Shutdown does not wait for Watch, or for methods that use [GoUntilShutdown] in other vats.
+// New calls from peers fail with [NotRun]. Timers begin until the accepted work is done, and one that has begun is work, too,
+// as is a Shutdown method. After that, the calls of the program's goroutines fail with NotRun and [ErrClosed]. If ctx has no
+// deadline, timers are canceled and reported 30 seconds after the accepted work. Shutdown does not wait for Watch, or for
+// methods that use [GoUntilShutdown] in other vats.
 func (v *Vat) Shutdown(ctx context.Context) error { return v.stop.Run(ctx, stop.Plan{}) }
 
 // Run implements stop.Sequence.
@@ -52,7 +53,7 @@ func (q *stopSequence) Run(ctx context.Context, plan stop.Plan) error {
 		unfinished = errors.Join(unfinished, fault.ErrorOf(lost))
 	}
 	if hadTime {
-		unfinished = errors.Join(unfinished, v.local.Losses())
+		unfinished = errors.Join(unfinished, s.canceled, v.local.Losses())
 	}
 	v.stop.advance(stop.Stopped)
 	closeErr := v.Close()
@@ -74,18 +75,19 @@ type shutdown struct {
 	participants []stop.Participant
 	tasks        sync.WaitGroup // They end soon after the vat has closed.
 	withdrawn    error          // of Plan.Withdraw, which is one of them
-	callbackTime time.Duration  // how long callbacks may outlast the work
-	workedAt     time.Time      // when a survey last found work
-	lost         int            // see engine.Survey.Lost
-	isCounted    bool           // leftover has counted the work, including messages that are lost later.
+	hasDeadline  bool
+	workedAt     time.Time // when a survey last found accepted work
+	canceled     error     // describes the callbacks that outlasted callbackTime
+	lost         int       // see engine.Survey.Lost
+	isCounted    bool      // leftover has counted the work, including messages that are lost later.
 }
 
 // withdraw is step 1: it stops attracting work. The vat still serves all calls, and its own have a drain token.
 func (s *shutdown) withdraw(ctx, work context.Context) {
 	deadline, hasDeadline := ctx.Deadline()
-	s.workedAt, s.callbackTime = time.Now(), time.Until(deadline)/4
+	s.workedAt, s.hasDeadline = time.Now(), hasDeadline
 	if !hasDeadline {
-		deadline, s.callbackTime = time.Now().Add(tokenLife), defaultCallbackTime
+		deadline = time.Now().Add(tokenLife)
 	}
 	s.participants = s.stop.begin(deadline, s.plan)
 	for _, p := range s.participants {
@@ -150,7 +152,7 @@ func (s *shutdown) finishWork(work context.Context) error {
 	if s.await(work, nil, s.isRecalled) {
 		return nil
 	}
-	defer s.local.Survey(s.supervisor, s.otherWork).CancelCallbacks()
+	defer s.local.Survey(s.supervisor, s.otherWork).CancelCallbacks() // so that their actors' Shutdown methods can run
 	return s.leftover(work, admitted)
 }
 
@@ -186,7 +188,8 @@ func (s *shutdown) await(ctx context.Context, step <-chan struct{}, isDone func(
 		}
 		if now.HasWork {
 			s.workedAt = time.Now()
-		} else if time.Since(s.workedAt) >= s.callbackTime && s.stop.Phase() < stop.StoppingObjects {
+		} else if !s.hasDeadline && len(now.Callbacks) > 0 && time.Since(s.workedAt) >= callbackTime {
+			s.canceled = fmt.Errorf("%v after the accepted work, %s: %w", callbackTime, now.DescribeCallbacks(), context.DeadlineExceeded)
 			now.CancelCallbacks()
 		}
 		if step == nil && isDone(now) || s.ctx.Err() != nil {
@@ -228,10 +231,11 @@ func (s *shutdown) leftover(ctx context.Context, admitted uint64) error {
 	s.local.Loop.Run(func() { held = s.otherWork().Count })
 	holds := int(s.holds.Load())
 	texts := append([]string{s.peers.InFlight()}, s.local.Leftover(s.supervisor, admitted)...)
+	texts = append(texts, s.local.Survey(s.supervisor, s.otherWork).DescribeCallbacks())
 	if holds > 0 {
 		texts = append(texts, fmt.Sprintf("%d calls of browsers or of Vat.Hold are in flight", holds))
 	}
-	if n := held[stop.Work] + held[stop.Incidental] - holds; n > 0 {
+	if n := held.Awaited() - holds; n > 0 {
 		texts = append(texts, fmt.Sprintf("%d calls were waiting for a host", n))
 	}
 	var errs []error
@@ -245,9 +249,9 @@ func (s *shutdown) leftover(ctx context.Context, admitted uint64) error {
 }
 
 const (
-	defaultCallbackTime = 30 * time.Second // how long timers and reminders may outlast the work in a Shutdown without a deadline; beyond: they are canceled
-	maxStopReserve      = 5 * time.Second  // the part of a graceful stop's time that is kept for Shutdown methods, at most a tenth; beyond: they may not finish
-	tokenLife           = time.Hour        // how long a Shutdown without a deadline recognizes callbacks; beyond: they are refused
+	callbackTime   = 30 * time.Second // how long timers and reminders may outlast the work in a Shutdown without a deadline; beyond: they are canceled
+	maxStopReserve = 5 * time.Second  // the part of a graceful stop's time that is kept for Shutdown methods, at most a tenth; beyond: they may not finish
+	tokenLife      = time.Hour        // how long a Shutdown without a deadline recognizes callbacks; beyond: they are refused
 )
 
 // withReserve returns a context that ends a little before the deadline of ctx.

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/internal/lifecycle/dormant"
@@ -40,28 +41,42 @@ func (s *shutdown) stopObjects(ctx, work context.Context, wasIdle bool) error {
 }
 
 // stopUsers runs the Shutdown methods that may need durable objects, while the node still has its shards. It deactivates the
-// objects first, because they may call actors, and then stops the other actors. It leaves half of the reserved time to the
-// later steps. The error counts the unfinished calls and messages, unless the work was cut off earlier.
+// objects first, because they may call actors, and then stops the other actors. The error counts the unfinished calls and
+// messages, unless the work was cut off earlier.
 func (s *shutdown) stopUsers(ctx, work context.Context, wasIdle bool) error {
 	if len(s.participants) == 0 {
 		return nil
 	}
-	if deadline, ok := ctx.Deadline(); ok {
-		reserved, _ := work.Deadline()
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithDeadline(ctx, deadline.Add(-deadline.Sub(reserved)/2))
-		defer cancel()
-	}
 	if wasIdle {
 		s.stop.serveOnly(s.core.Drain.StoppingPeers())
 	}
-	s.runShutdowns(work, work, func() { s.endActors(work, deactivate) })
-	s.runShutdowns(ctx, work, func() { s.endActors(ctx, stopUnlessDurable) })
+	objects, cancel := withHalfReserve(ctx, work)
+	defer cancel()
+	for _, isRepeat := range []bool{false, true} { // Shutdown methods and goroutines activate some objects again.
+		s.local.KeepDormant(isRepeat)
+		s.runShutdowns(objects, func() { s.endActors(objects, deactivate) })
+		s.await(objects, nil, func(now engine.Survey) bool { return now.IsIdle || !wasIdle && s.local.AwaitedShutdowns() == 0 })
+	}
+	s.local.KeepDormant(false)
+	ctx, cancel = withHalfReserve(ctx, work)
+	defer cancel()
+	s.runShutdowns(ctx, func() { s.endActors(ctx, stopUnlessDurable) })
+	s.await(work, nil, isIdle)
 	s.stop.serveOnly(nil)
 	if !wasIdle || s.await(ctx, nil, s.isRecalled) {
 		return nil
 	}
 	return s.leftover(ctx, s.core.Drain.Admitted.Load())
+}
+
+// withHalfReserve returns a context that leaves half of the remaining reserve, the time between work and ctx, to later steps.
+func withHalfReserve(ctx, work context.Context) (context.Context, context.CancelFunc) {
+	deadline, ok := ctx.Deadline()
+	if !ok {
+		return context.WithCancel(ctx)
+	}
+	reserved, _ := work.Deadline()
+	return context.WithDeadline(ctx, deadline.Add(-min(deadline.Sub(reserved), time.Until(deadline))/2))
 }
 
 // stopParticipants gives up the shards. isLate reports whether the participants have used up ctx.
@@ -77,19 +92,19 @@ func (s *shutdown) stopParticipants(ctx, work context.Context) (done <-chan stru
 	}
 	hadTime := ctx.Err() == nil
 	if len(steps) > 0 {
-		done = s.runShutdowns(work, work, steps...)
+		done = s.runShutdowns(work, steps...)
+		s.await(work, nil, isIdle)
 	}
 	return done, func() bool { return hadTime && ctx.Err() != nil && int(inTime.Load()) < len(steps) }
 }
 
-// runShutdowns runs steps that call Shutdown methods. It waits for them until ctx is done, and for their messages until work is.
-func (s *shutdown) runShutdowns(ctx, work context.Context, steps ...func()) (done <-chan struct{}) {
+// runShutdowns runs steps that call Shutdown methods. It waits for them until ctx is done.
+func (s *shutdown) runShutdowns(ctx context.Context, steps ...func()) (done <-chan struct{}) {
 	s.local.AdmitShutdowns(true)
 	done = s.start(steps...)
 	s.await(ctx, done, anyState)
 	_ = s.awaitOverdue(ctx) // stopActors reports them.
 	s.local.AdmitShutdowns(false)
-	s.await(work, nil, isIdle)
 	return done
 }
 

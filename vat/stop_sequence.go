@@ -100,6 +100,9 @@ func (q *stopSequence) HasToken(ctx context.Context) bool { return q.vat.local.H
 // ExcuseCaller implements stop.Sequence.
 func (q *stopSequence) ExcuseCaller() { q.vat.local.ExcuseCaller(q.vat.supervisor) }
 
+// BeginHandover implements stop.Sequence.
+func (q *stopSequence) BeginHandover() (end func()) { return q.vat.local.BeginHandover() }
+
 // Relay implements stop.Sequence.
 func (q *stopSequence) Relay(relay any) stop.Relay { return (*relayDrain)(relay.(*Relay)) }
 

@@ -85,31 +85,6 @@ func TestOwnGoroutinesAreNoWork(t *testing.T) {
 	})
 }
 
-// TestTimerGetsQuarterOfGrace lets a timer poll another node. Its time begins when the work is done.
-func TestTimerGetsQuarterOfGrace(t *testing.T) {
-	for _, grace := range []time.Duration{10 * time.Second, 3 * time.Minute} {
-		simulateStop(t, func(s stopTest) {
-			one, ended := s.Start("one", func(c *vatwork.Config) { c.Grace = grace }), make(chan time.Time, 1)
-			s.serve(s.Start("two"), "status", 500*time.Millisecond, nil)
-			s.serve(one, "work", 3*time.Second, nil)
-			poll := s.found(one, "status")
-			_, err := s.spawnSelf(one).After(0, func(ctx context.Context) {
-				for poll(ctx) == nil {
-					time.Sleep(time.Millisecond)
-				}
-				ended <- time.Now()
-			})
-			s.must(err)
-			began := time.Now()
-			s.begin(s.plain(one, "work"))
-			s.closeWithin(grace/4+5*time.Second, one)
-			if d := (<-ended).Sub(began); d < grace/4+2500*time.Millisecond {
-				s.Errorf("with a Grace of %v, the timer was canceled after %v", grace, d)
-			}
-		})
-	}
-}
-
 // TestMonitorsDontProlongStop monitors a broken reference again whenever its monitor fires.
 func TestMonitorsDontProlongStop(t *testing.T) {
 	simulateStop(t, func(s stopTest) {

@@ -180,8 +180,8 @@ func TestChildrenFinishTheirMessages(t *testing.T) {
 	}
 }
 
-// TestReminderDoesNotHoldUpHandover stops a node whose reminder hangs, while another node waits for the shard.
-func TestReminderDoesNotHoldUpHandover(t *testing.T) {
+// TestHungReminderMovesOn stops a node whose reminder hangs, while another node waits for the shard.
+func TestHungReminderMovesOn(t *testing.T) {
 	simulateStop(t, func(s stopTest) {
 		hosts := make(chan *vatwork.Node, 10)
 		for _, name := range []string{"one", "two"} {
@@ -201,15 +201,15 @@ func TestReminderDoesNotHoldUpHandover(t *testing.T) {
 			s.Fatal(err)
 		}
 		first := <-hosts
-		s.closeWithin(3*time.Second, first)
+		s.wantCutoff(first)
 		if <-hosts == first {
 			s.Error("the reminder ran again on the node that was stopping")
 		}
 	})
 }
 
-// TestInterruptedReminderIsNoFailure restarts a node again and again while a reminder runs. The reminder neither delays the
-// stop for long nor backs off.
+// TestInterruptedReminderIsNoFailure restarts a node again and again while a reminder runs. The reminder doesn't back off,
+// whether it has asked to be canceled or is cut off.
 func TestInterruptedReminderIsNoFailure(t *testing.T) {
 	for name, until := range map[string]func(context.Context) context.Context{
 		"GoUntilShutdown": vat.GoUntilShutdown,
@@ -235,7 +235,11 @@ func TestInterruptedReminderIsNoFailure(t *testing.T) {
 				}
 				<-begins
 				for range 4 {
-					s.closeWithin(3*time.Second, s.Node("host"))
+					if name == "plain" {
+						s.wantCutoff(s.Node("host"))
+					} else {
+						s.closeWithin(3*time.Second, s.Node("host"))
+					}
 					s.Restart("host")
 					began := time.Now()
 					<-begins

@@ -140,3 +140,28 @@ func TestTimersMessagesDontKeepShard(t *testing.T) {
 		}
 	})
 }
+
+// TestLongPollsHoldNoCalls lets a node join while a shard always has a long poll. It moves once they have ended.
+func TestLongPollsHoldNoCalls(t *testing.T) {
+	for _, poll := range []time.Duration{4 * time.Second, 20 * time.Second} {
+		simulateStop(t, func(s stopTest) {
+			one, two, keys := s.Start("one"), s.Start("two"), movingKeys(2)
+			like := job{work: func(ctx context.Context) error { vat.Go(ctx); time.Sleep(poll); return nil }}
+			s.serveJobs(one, true, like)
+			endPolls := s.steadily(1, func(ctx context.Context, _ int) error { return starting(two, keys[0], 1)(ctx) })
+			time.Sleep(poll - time.Second) // The first attempt sees this poll return.
+			s.serveJobs(two, true, like)
+			end := s.steadily(1, func(ctx context.Context, _ int) error {
+				time.Sleep(200 * time.Millisecond)
+				ctx, cancel := context.WithTimeout(ctx, 800*time.Millisecond)
+				defer cancel()
+				return starting(two, keys[1], 0)(ctx)
+			})
+			time.Sleep(40 * time.Second)
+			end()
+			endPolls()
+			time.Sleep(70 * time.Second)
+			s.wantHost(keys[0], two)
+		})
+	}
+}

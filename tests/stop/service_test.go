@@ -69,7 +69,7 @@ func TestDurableSourcesDontProlongStop(t *testing.T) {
 			return nil
 		},
 		"endless timer": func(ctx context.Context) error {
-			_, err := vat.ActorOf(ctx).After(0, func(ctx context.Context) { <-ctx.Done() })
+			_, err := vat.ActorOf(ctx).After(0, func(ctx context.Context) { <-vat.GoUntilShutdown(ctx).Done() })
 			return err
 		},
 	} {
@@ -140,5 +140,17 @@ func TestSuccessorStartsDuringStop(t *testing.T) {
 		s.must(<-done)
 		s.must(<-closed)
 		end()
+	})
+}
+
+// TestServiceCloseWaitsForGrace closes the service before its node, as a deferred Close does.
+func TestServiceCloseWaitsForGrace(t *testing.T) {
+	withAndWithoutSuccessor(t, func(s stopTest, _, front *vatwork.Node, offer func()) {
+		patient := s.Start("patient", func(c *vatwork.Config) { c.Grace = time.Minute })
+		service := s.serveSavingJobs(patient, job{work: func(context.Context) error { time.Sleep(50 * time.Second); return nil }}, func() {})
+		done := s.begin(starting(front, "key", 1))
+		offer()
+		s.closeWithin(53*time.Second, service)
+		s.must(<-done)
 	})
 }

@@ -118,9 +118,10 @@ struct CallContext {
   originator @4 :Originator;
   # Who made the call, if the sender only passes it on. Null: the sender.
 
-  # Two more fields are not declared, and hold the drain token. drainTime is the UInt64 at byte 16: the work of a stopping
+  # Three more fields are not declared, and hold the drain token. drainTime is the UInt64 at byte 16: the work of a stopping
   # vat has caused the call, and its stop lasts for this many nanoseconds at most. 0: no token. isIncidental is bit 97: that
-  # work was admitted only because accepted work might have been waiting for it.
+  # work was admitted only because accepted work might have been waiting for it. isCallback is bit 98, and is set only
+  # with isIncidental: a timer, a reminder or a Shutdown method has caused the call.
 }
 
 struct Mailbox {

@@ -193,7 +193,7 @@ func (f *finder) locate(ctx context.Context) (stay func() error, err error) {
 
 // bypass implements follow.Loop.Bypass.
 func (f *finder) bypass(ctx context.Context) (stay func(context.Context)) {
-	withToken, isNeeded := f.drain.WithToken(ctx)
+	withToken, isNeeded := f.drain.WithToken(ctx, false)
 	if !isNeeded {
 		return nil
 	}
@@ -202,14 +202,14 @@ func (f *finder) bypass(ctx context.Context) (stay func(context.Context)) {
 		return nil
 	}
 	return func(until context.Context) {
-		f.drain.Bypass(host.cap.AddRef()).Release()
+		f.drain.Bypass(host.cap.AddRef(), false).Release()
 		watching, cancel := context.WithCancel(until)
 		defer cancel()
 		select {
 		case <-f.watchHost(watching, host):
 		case <-f.vat.Watch(watching, host.cap):
 		}
-		f.depart(ctx, host, f.drain.Bypass(capnp.Client{}))
+		f.depart(ctx, host, f.drain.Bypass(capnp.Client{}, false))
 	}
 }
 

@@ -22,6 +22,10 @@ func SlotOf(id string) int { return int(id[0]) % Slots }
 // DamagedRevision is the Inspected.Revision of a recipe that can't be read.
 const DamagedRevision = "damaged"
 
+// ClosingHeader names the metadata of a Host.enter whose session brings only the calls of Shutdown methods and other
+// callbacks. Only a slot that is deactivating its objects for a move admits it.
+const ClosingHeader = "vatwork-closing"
+
 // GroupName returns the name under which all nodes publish their Host that serve a kind.
 func GroupName(kind string) string { return "objects/" + kind }
 

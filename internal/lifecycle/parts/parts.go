@@ -2,6 +2,7 @@ package parts
 
 import (
 	"sync/atomic"
+	"time"
 
 	"github.com/vatwork/vatwork/internal/lifecycle/stop"
 	"github.com/vatwork/vatwork/internal/osutil/clock"
@@ -11,6 +12,7 @@ import (
 type Parts struct {
 	Stop  stop.Sequence               // set by vat.New
 	Clock atomic.Pointer[clock.Clock] // for durable objects; nil, the real time, except in tests
+	Grace time.Duration               // of its node
 
 	Calls, CallBytes int // of the vat's Limits, with defaults; set by vat.New
 

@@ -31,6 +31,10 @@ type Sequence interface {
 	// Go runs f on another goroutine, and calls done when f has returned or is excused.
 	Go(f, done func())
 
+	// BeginHandover says that objects are moving to another node, until end is called. Meanwhile the calls of Shutdown
+	// methods have the token of a Callback, even if the vat isn't stopping, so that they can take a bypass.
+	BeginHandover() (end func())
+
 	// Relay returns the drain controls of relay, which is a *vat.Relay of this vat.
 	Relay(relay any) Relay
 }
@@ -66,12 +70,13 @@ type Relay interface {
 	// OnToken sets a function that is called when such a call begins to wait. It must not block.
 	OnToken(func())
 
-	// WithToken returns ctx with the token of a call that waits. It reports false if none does.
-	WithToken(ctx context.Context) (context.Context, bool)
+	// WithToken returns ctx with the token of a call that waits. It reports false if none does. With onlyCallbacks, it
+	// looks only at calls of the class Callback.
+	WithToken(ctx context.Context, onlyCallbacks bool) (context.Context, bool)
 
 	// Bypass sends such calls to c, which may be null, while the relay has no object. It takes ownership of c, and returns
 	// the previous bypass, which the caller must release.
-	Bypass(c capnp.Client) (previous capnp.Client)
+	Bypass(c capnp.Client, onlyCallbacks bool) (previous capnp.Client)
 }
 
 // Underway marks the reason why a relay's calls wait as temporary: the object has a host, or is moving to one. A stop waits

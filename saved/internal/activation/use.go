@@ -5,6 +5,7 @@ package activation
 import (
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/internal/lifecycle/dormant"
@@ -36,9 +37,57 @@ func (o *Object) HasCalls() bool { return o.host != nil && isBusy(o.host) }
 // EndCallbacks begins to deactivate an object that has timers or callbacks, but no calls. Call it with AfterQueued, so that it
 // cancels only callbacks that have given up their turn.
 func (o *Object) EndCallbacks() {
-	if (o.host.HasTimers() || o.actor.Usage(false) == dormant.InCallback) && !o.HasCalls() {
+	if o.host.HasTimers() || o.actor.Usage(false) == dormant.InCallback {
+		o.DeactivateIfIdle()
+	}
+}
+
+// DeactivateIfIdle begins to deactivate an object without calls. Call it with AfterQueued, like EndCallbacks.
+func (o *Object) DeactivateIfIdle() {
+	if !o.HasCalls() {
 		o.actor.Deactivate(false)
 	}
+}
+
+// IsWorking reports whether the object has calls, or is being activated or deactivated.
+func (o *Object) IsWorking() bool { return o.actor.Usage(false) == dormant.Busy || o.HasCalls() }
+
+// HasShutdown reports whether the object may have to wait for a Shutdown method, its own or a child's.
+func (o *Object) HasShutdown() bool {
+	if !o.mu.TryLock() { // A server is being opened.
+		return true
+	}
+	defer o.mu.Unlock()
+	a := o.latest.Load()
+	return a != nil && a.server != nil && a.server.Shutdown != nil || o.IsWorking() || len(o.host.Children()) > 0
+}
+
+// HasChildCallbacks reports whether a descendant of the object is running a timer or a monitor.
+func (o *Object) HasChildCallbacks() bool {
+	return o.host != nil && slices.ContainsFunc(o.host.Children(), hasCallbacks)
+}
+
+func hasCallbacks(h *actors.Host) (has bool) {
+	if q, ok := h.Queue().(interface{ Mailbox() *mailbox.Mailbox }); ok {
+		q.Mailbox().Each(func(x *mailbox.Entry, _ int, at mailbox.Place) {
+			has = has || x.Kind == mailbox.Callback && at != mailbox.Detached
+		})
+	}
+	return has || slices.ContainsFunc(h.Children(), hasCallbacks)
+}
+
+// LongestRun returns for how long the oldest method or timer of the object or a descendant has been running. It leaves out
+// those that a deactivation ends.
+func (o *Object) LongestRun() time.Duration { return longestRun(o.host) }
+
+func longestRun(h *actors.Host) (age time.Duration) {
+	if q, ok := h.Queue().(interface{ LongestRun() time.Duration }); ok {
+		age = q.LongestRun()
+	}
+	for _, child := range h.Children() {
+		age = max(age, longestRun(child))
+	}
+	return age
 }
 
 // HasBusyChild reports whether a descendant of the object has work that a deactivation would drop.

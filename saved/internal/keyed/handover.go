@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/vatwork/vatwork/internal/lifecycle/parts"
 	"github.com/vatwork/vatwork/internal/osutil/clock"
 	"github.com/vatwork/vatwork/internal/syncutil"
 	"github.com/vatwork/vatwork/saved/internal/lease"
@@ -16,19 +17,36 @@ import (
 // A slot can move to another node once its callers have left and its calls have returned. The callers hold their new calls
 // meanwhile. But a method may run for long, or may itself be waiting for a held call. So if the calls don't return soon, the
 // slot lets its callers back in, and tries again. A move for balance has no deadline.
+//
+// Then the slot closes: it deactivates its objects, and meanwhile serves only the calls of Shutdown methods.
 
-// A phase says how far a slot has come on its way to another node. Only vacate goes back to serving.
+// A phase says how far a slot has come on its way to another node. Only reopen goes back.
 type phase int
 
 const (
 	serving   phase = iota // All callers may enter, and reminders come.
 	localOnly              // Callers from other vats have to leave: see Service.Leave.
+	closing                // Only Shutdown methods may enter, from any vat.
 	emptying               // All callers have to leave.
 	ended                  // The slot has no objects any more.
 )
 
-// admits reports whether a caller may use the slot. isLocal is true for one in the slot's own vat.
-func (p phase) admits(isLocal bool) bool { return p == serving || p == localOnly && isLocal }
+// A caller is the kind of calls that a session brings.
+type caller int
+
+const (
+	remoteCaller   caller = iota
+	localCaller           // in the slot's own vat
+	shutdownCaller        // see storeapi.ClosingHeader
+)
+
+// admits reports whether a caller may use the slot.
+func (p phase) admits(c caller) bool {
+	if c == shutdownCaller {
+		return p == closing
+	}
+	return p == serving || p == localOnly && c == localCaller
+}
 
 // A shutdown ends methods with vat.GoUntilShutdown when their slot moves: see activation.Backend.
 type shutdown struct {
@@ -43,9 +61,15 @@ func (x *slot) serve() {
 		running, stop := context.WithCancelCause(context.Background())
 		x.shutdown.Store(&shutdown{vat.WithShutdown(context.Background(), running), running, stop})
 	}
+	x.reopen(serving)
+}
+
+// reopen begins a phase, even if the slot has come further.
+func (x *slot) reopen(to phase) {
 	x.mu.Lock()
-	defer x.mu.Unlock()
-	x.phase = serving
+	x.phase = to
+	x.mu.Unlock()
+	x.advance(to)
 }
 
 // advance begins a phase, unless the slot has come further already.
@@ -82,6 +106,7 @@ func (x *slot) Leave() (hasLeft bool) {
 	s, returned := x.service, make(chan struct{})
 	defer close(returned)
 	go x.loseEarly(returned)
+	defer parts.Of(s.vat).Stop.BeginHandover()()
 	ctx, cancel := lease.Bind(s.handover, x.Lost)
 	defer cancel(nil)
 	if !s.vacate(ctx, emptying, x) && ctx.Err() == nil && !s.slots.MustLeave() {
@@ -111,18 +136,23 @@ func (x *slot) loseEarly(until <-chan struct{}) {
 }
 
 // vacate brings slots to a phase, and reports whether their callers have left and their calls have returned. It makes a few
-// attempts. If the node is stopping, it makes short ones until ctx is done, because callbacks may be among the held calls.
+// attempts. While isDraining, it makes short ones until ctx is done, because callbacks may be among the held calls.
 func (s *Service) vacate(ctx context.Context, to phase, all ...*slot) bool {
 	awaitCalls(ctx, quietPatience, all)
 	for attempt := 0; ctx.Err() == nil; attempt++ {
-		if s.isStopping() {
+		if s.isDraining() {
 			attempt = 0
+		}
+		if !s.slots.MustLeave() && !awaitShortCalls(ctx, all) {
+			if attempt > 0 || !awaitCalls(ctx, slices.Max(holdTimes), all) { // The long call may be the last one.
+				break
+			}
 		}
 		haveLeft := s.dismissCallers(ctx, to, all)
 		if haveLeft && s.finishCalls(ctx, holdTimes[attempt], all) {
 			return true
 		}
-		if !s.isStopping() && (!haveLeft || attempt == len(holdTimes)-1) {
+		if !s.isDraining() && (!haveLeft || attempt == len(holdTimes)-1) {
 			break
 		}
 		for _, x := range all {
@@ -131,6 +161,34 @@ func (s *Service) vacate(ctx context.Context, to phase, all ...*slot) bool {
 		awaitCalls(ctx, returnPatience, all)
 	}
 	return false
+}
+
+// isDraining reports whether the node is stopping, or the service is closing and its methods haven't had the node's Grace yet.
+// The end of a slot waits for the last lease.Patience of that.
+func (s *Service) isDraining() bool {
+	return s.isStopping() || s.vat.Context().Err() == nil && s.slots.HasResignedWithin(parts.Of(s.vat).Grace-lease.Patience)
+}
+
+// awaitShortCalls reports whether the calls that the slots have now return within the longest hold time. The callers aren't
+// held meanwhile, so a move that would fail costs them nothing.
+func awaitShortCalls(ctx context.Context, all []*slot) bool {
+	limit, began := slices.Max(holdTimes), time.Now()
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	for pauses := pollPauses; ; {
+		var longest time.Duration
+		for _, x := range all {
+			for _, o := range x.loaded() {
+				longest = max(longest, o.LongestRun())
+			}
+		}
+		if longest <= time.Since(began) {
+			return awaitTurns(ctx, all, func(*object) {})
+		}
+		if longest > limit || !pauses.Sleep(ctx) {
+			return false
+		}
+	}
 }
 
 // dismissCallers asks the callers that a phase doesn't admit to leave, and reports whether they have. They first send the calls
@@ -204,7 +262,7 @@ func isStillIdle(all []*slot, begun uint64) bool {
 func countCalls(all []*slot) (begun uint64, isIdle bool) {
 	for _, x := range all {
 		for _, o := range x.loaded() {
-			if o.HasCalls() {
+			if o.HasCalls() || x.service.isStopping() && o.HasChildCallbacks() {
 				return 0, false
 			}
 			begun += o.Calls()
@@ -227,8 +285,36 @@ func awaitTurns(ctx context.Context, all []*slot, f func(*object)) bool {
 	return queued.AwaitIdle(ctx)
 }
 
+// deactivate shuts down the objects while the slot can still serve their Shutdown methods. Those that are activated again by
+// that shut down once more. It leaves a slot with calls alone, because the stop is about to cut those off.
+func (x *slot) deactivate(ctx context.Context) {
+	all := []*slot{x}
+	if _, isIdle := countCalls(all); !isIdle || x.IsBusy() || !slices.ContainsFunc(x.loaded(), (*object).HasShutdown) {
+		return
+	}
+	ctx, cancel := lease.Bind(ctx, x.Lost)
+	defer cancel(nil)
+	x.reopen(closing)
+	for range 2 {
+		awaitTurns(ctx, all, (*object).DeactivateIfIdle)
+		for pauses := pollPauses; slices.ContainsFunc(x.loaded(), (*object).IsWorking) && pauses.Sleep(ctx); {
+		}
+	}
+	if x.service.dismissCallers(ctx, emptying, all) {
+		awaitCalls(ctx, lease.Patience, all)
+	}
+}
+
 // end shuts down the objects, waits for their methods, and gives up the slot.
 func (x *slot) end() {
+	ctx, cancel := x.service.deadline, func() {}
+	if !x.service.isStopping() {
+		ctx, cancel = context.WithTimeout(ctx, lease.Patience)
+	}
+	defer cancel()
+	if x.Lost.Err() == nil {
+		x.deactivate(ctx)
+	}
 	x.Finish()
 	x.advance(ended)
 	x.shutdown.Load().begin(lease.ErrElsewhere)
@@ -245,11 +331,6 @@ func (x *slot) end() {
 		x.Lose()
 		err = x.Close()
 	default:
-		ctx, cancel := x.service.deadline, func() {}
-		if !x.service.isStopping() {
-			ctx, cancel = context.WithTimeout(ctx, lease.Patience)
-		}
-		defer cancel()
 		err = x.GiveUp(ctx, x.service.Log)
 	}
 	if err != nil {

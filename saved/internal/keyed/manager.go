@@ -56,9 +56,10 @@ type slotManager[S ownedSlot] struct {
 	leaving    map[int]S
 	postponed  map[int]postponement // slots that were too busy to leave
 	isResigned bool                 // the node wants no more slots
-	isOutvoted bool                 // it is on the smaller side of a partition
-	hasLeft    bool                 // the node has left some slots since the last Renew
-	failed     error                // of the last Renew
+	resignedAt time.Time
+	isOutvoted bool  // it is on the smaller side of a partition
+	hasLeft    bool  // the node has left some slots since the last Renew
+	failed     error // of the last Renew
 }
 
 // A postponement says when to try again to leave a busy slot. Each attempt holds up its callers, so the pauses grow.
@@ -343,12 +344,19 @@ func (m *slotManager[S]) Owners(ctx context.Context, seen uint64) (database.Owne
 // Resign tells the others that the node wants no more slots, so that they take those that it leaves. It returns false if there are no others.
 func (m *slotManager[S]) Resign(ctx context.Context) (hasOthers bool) {
 	m.mu.Lock()
-	m.isResigned = true
+	m.isResigned, m.resignedAt = true, time.Now()
 	m.mu.Unlock()
 	m.rebalance(ctx)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.hasOthersLocked()
+}
+
+// HasResignedWithin reports whether Resign was called less than d ago.
+func (m *slotManager[S]) HasResignedWithin(d time.Duration) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.isResigned && time.Since(m.resignedAt) < d
 }
 
 func (m *slotManager[S]) hasOthersLocked() bool {

@@ -21,8 +21,8 @@ type session struct {
 	machine.Unheld
 	slot     *slot
 	kind     *activation.Kind
-	isLocal  bool            // The caller is in the slot's own vat.
-	recalled <-chan struct{} // closed when the node stops serving the caller; nil if isLocal
+	caller   caller
+	recalled <-chan struct{} // closed when the node stops serving the caller; nil if the slot alone decides
 	end      func()          // once
 }
 
@@ -36,17 +36,20 @@ func (s *Service) Enter(ctx context.Context, kind string, number uint16) (storea
 	if !has {
 		return storeapi.Slot{}, s.lacks(int(number))
 	}
-	open, isLocal := &x.remoteSessions, vat.Caller(ctx).ID == s.vat.ID()
-	if isLocal {
-		open = &x.localSessions
+	open, from := &x.remoteSessions, remoteCaller
+	if vat.Caller(ctx).ID == s.vat.ID() {
+		open, from = &x.localSessions, localCaller
+	}
+	if vat.Metadata(ctx)[storeapi.ClosingHeader] != "" {
+		from = shutdownCaller
 	}
 	open.Begin() // before the look at the phase, so that a slot that advances now waits for the session
-	if now, _ := x.watchPhase(); !now.admits(isLocal) {
+	if now, _ := x.watchPhase(); !now.admits(from) {
 		open.End()
 		return storeapi.Slot{}, s.lacks(x.number)
 	}
 	pass := &stop.Pass{End: func() {}} // The stop itself limits local calls.
-	if !isLocal {
+	if from == remoteCaller {
 		sequence := parts.Of(s.vat).Stop
 		if pass = sequence.Admit(stop.Applicant{Peer: string(vat.Caller(ctx).ID), HasToken: sequence.HasToken(ctx)}); pass == nil {
 			open.End()
@@ -57,7 +60,7 @@ func (s *Service) Enter(ctx context.Context, kind string, number uint16) (storea
 		open.End()
 		pass.End()
 	})
-	slot := storeapi.NewSlot(&session{slot: x, kind: k, isLocal: isLocal, recalled: pass.Recalled, end: end})
+	slot := storeapi.NewSlot(&session{slot: x, kind: k, caller: from, recalled: pass.Recalled, end: end})
 	context.AfterFunc(ctx, func() { // The caller may be gone already. Then the session would last until the next garbage collection.
 		vat.ToClient(s.vat, slot).Release() // waits for the turn that ends ctx, and returns the slot to the caller
 		slot.Release()
@@ -106,7 +109,7 @@ func (s *session) Leaving(ctx context.Context) error {
 	vat.Go(ctx)
 	for {
 		now, advanced := s.slot.watchPhase()
-		if !now.admits(s.isLocal) {
+		if !now.admits(s.caller) {
 			return nil
 		}
 		select {

@@ -227,6 +227,9 @@ func (x *slot) loaded() []*object {
 
 // sweep shuts down the servers of idle objects, and forgets those that nobody refers to.
 func (s *Service) sweep(context.Context) {
+	if s.isStopping() { // A deactivation would cancel the timers that the stop waits for.
+		return
+	}
 	s.residents.prune()
 	for _, x := range s.slots.Slots() {
 		x.mu.Lock()

@@ -11,33 +11,42 @@ import (
 
 // A stopping node keeps a slot until its accepted work is done, and that work may call back one of the slot's objects.
 // Such calls have a drain token. They get a session of their own, while all others wait for the next node.
+//
+// A slot that is closing waits for its objects' Shutdown methods, which may call it, too. It serves only their calls, because
+// others would activate its objects again and again.
 
 // beginBypass implements follow.Loop.Bypass.
 func (s *slot) beginBypass(ctx context.Context) (stay func(context.Context)) {
-	ctx, isNeeded := s.withToken(ctx)
-	if !isNeeded {
+	if !s.hasTokens.Swap(false) {
 		return nil
 	}
-	session, err := s.enter(ctx, s.number, firstPatience, func(string) {})
-	if err != nil {
-		return nil
+	for _, isClosing := range []bool{false, true} {
+		ctx, isNeeded := s.withToken(ctx, isClosing)
+		if !isNeeded {
+			break
+		}
+		if isClosing {
+			ctx = vat.WithMetadata(ctx, storeapi.ClosingHeader, "true")
+		}
+		session, err := s.enter(ctx, s.number, firstPatience, func(string) {})
+		if err != nil {
+			continue
+		}
+		return func(ctx context.Context) {
+			s.setBypass(session, isClosing)
+			_ = session.Leaving(ctx) // An error means that the node is lost, or that there is an ordinary session now.
+			s.endSession(session, s.setBypass(storeapi.Slot{}, false))
+		}
 	}
-	return func(ctx context.Context) {
-		s.setBypass(session)
-		_ = session.Leaving(ctx) // An error means that the node is lost, or that there is an ordinary session now.
-		s.endSession(session, s.setBypass(storeapi.Slot{}))
-	}
+	return nil
 }
 
 // withToken returns ctx with the drain token of a waiting call. It reports false if there is none.
-func (s *slot) withToken(ctx context.Context) (context.Context, bool) {
-	if !s.hasTokens.Swap(false) {
-		return ctx, false
-	}
+func (s *slot) withToken(ctx context.Context, onlyCallbacks bool) (context.Context, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, x := range s.references {
-		if ctx, isWaiting := x.drain.WithToken(ctx); isWaiting {
+		if ctx, isWaiting := x.drain.WithToken(ctx, onlyCallbacks); isWaiting {
 			s.hasTokens.Store(true)
 			return ctx, true
 		}
@@ -46,15 +55,15 @@ func (s *slot) withToken(ctx context.Context) (context.Context, bool) {
 }
 
 // setBypass sends the calls with a drain token to a session, which may be null. It returns the objects that they went to before.
-func (s *slot) setBypass(session storeapi.Slot) (objects []capnp.Client) {
+func (s *slot) setBypass(session storeapi.Slot, isClosing bool) (objects []capnp.Client) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.bypass = session
+	s.bypass, s.isClosing = session, isClosing
 	for key, x := range s.references {
 		if session.IsValid() {
 			s.connectBypass(key, x)
 		} else {
-			objects = append(objects, x.drain.Bypass(capnp.Client{}))
+			objects = append(objects, x.drain.Bypass(capnp.Client{}, false))
 		}
 	}
 	return objects
@@ -64,5 +73,5 @@ func (s *slot) setBypass(session storeapi.Slot) (objects []capnp.Client) {
 func (s *slot) connectBypass(key string, x *reference) {
 	object := s.bypass.Open(s.ctx, key)
 	defer object.Release()
-	x.drain.Bypass(vat.ToClient(s.vat, object)).Release()
+	x.drain.Bypass(vat.ToClient(s.vat, object), s.isClosing).Release()
 }

@@ -28,6 +28,7 @@ type slot struct {
 	references map[string]*reference
 	session    storeapi.Slot // null while there is none
 	bypass     storeapi.Slot // a session for calls with a drain token, while there is no other; usually null
+	isClosing  bool          // The bypass leads to a slot that is closing, and so serves only callbacks.
 	tried      string        // the node of the session, or of the last attempt to begin one
 	move       func()        // ends the session, or the attempt to begin one; nil before the first one
 	why        error         // why there is none
@@ -118,7 +119,7 @@ func (s *slot) connect(key string, x *reference) {
 func (s *slot) disconnect(x *reference) {
 	x.relay.Hold().Release()
 	if s.bypass.IsValid() {
-		x.drain.Bypass(capnp.Client{}).Release()
+		x.drain.Bypass(capnp.Client{}, false).Release()
 	}
 }
 

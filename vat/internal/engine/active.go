@@ -10,6 +10,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/actors"
+	"github.com/vatwork/vatwork/internal/lifecycle/stop"
 	"github.com/vatwork/vatwork/vat/internal/fault"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/session"
@@ -102,6 +103,17 @@ func (a Active) Age(now time.Time) time.Duration {
 		return 0
 	}
 	return time.Duration(steps) << stampShift
+}
+
+// LongestRun returns the greatest Age of the actor's methods and callbacks. It leaves out those that may last as long as the
+// actor does.
+func (b *binding) LongestRun() (age time.Duration) {
+	for _, m := range b.running() {
+		if !m.IsLongLived() && m.class() != stop.Background {
+			age = max(age, Active{m, b}.Age(time.Now()))
+		}
+	}
+	return age
 }
 
 // Queued returns how many calls wait because this one has the turn.

@@ -319,5 +319,5 @@ func (c *Call) isIntercepted() bool {
 // isSameCaller reports whether messages with the two contexts can share one of them. Both may be nil.
 func isSameCaller(a, b *rpc.CallContext) bool {
 	return a == b || a != nil && b != nil && a.Stream == b.Stream && slices.Equal(a.Metadata, b.Metadata) &&
-		(a.Token == nil) == (b.Token == nil) && a.IsIncidental() == b.IsIncidental()
+		(a.Token == nil) == (b.Token == nil) && a.IsIncidental() == b.IsIncidental() && a.IsCallback() == b.IsCallback()
 }

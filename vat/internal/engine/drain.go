@@ -1,14 +1,20 @@
 package engine
 
+//lint:file-ignore SA1019 These names are deprecated only for other modules.
+
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync/atomic"
 	"time"
 
+	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/internal/capability"
+	"github.com/vatwork/vatwork/internal/lifecycle/dormant"
 	"github.com/vatwork/vatwork/internal/lifecycle/stop"
 	"github.com/vatwork/vatwork/internal/mailbox"
+	"github.com/vatwork/vatwork/internal/syncutil/pool"
 	"github.com/vatwork/vatwork/vat/internal/callctx"
 	"github.com/vatwork/vatwork/vat/internal/flow"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
@@ -20,12 +26,11 @@ import (
 
 // drain is what an engine observes during a graceful stop.
 type drain struct {
-	plain     plainObjects
-	admitsAll atomic.Bool              // see AdmitShutdowns
-	cleanups  atomic.Int32             // retired instances and plain objects whose methods or Shutdown have not returned
-	overdue   atomic.Int32             // see OverdueShutdowns
-	dropped   atomic.Int64             // see CountDropped
-	lastLink  atomic.Pointer[Incoming] // the latest one-way message that has sent another, for Leftover
+	plain plainObjects
+	cleanups
+	dropped  atomic.Int64             // see CountDropped
+	refusal  atomic.Pointer[error]    // the first one of a callback's call
+	lastLink atomic.Pointer[Incoming] // the latest one-way message that has sent another, for Leftover
 
 	// The latest survey has picked one busy mailbox. When that runs out of work, the next survey is due at once.
 	watched atomic.Pointer[mailbox.Mailbox]
@@ -54,40 +59,8 @@ func (e *Engine) BeginDrain(deadline time.Time, plan stop.Plan) {
 // IsDraining reports whether a graceful stop has begun.
 func (e *Engine) IsDraining() bool { return e.Core.Drain.Phase() != stop.Serving }
 
-// AdmitShutdowns admits all local calls while objects stop, because cleanup code has no context. Messages could be lost, so
-// they are admitted only while a Shutdown method is known to be due or running.
-func (e *Engine) AdmitShutdowns(admits bool) { e.drain.admitsAll.Store(admits) }
-
-// OverdueShutdowns returns the number of Shutdown methods that have outlasted Policy.StopTimeout during the stop, and have
-// not returned. Some may not have begun, because a method of their actor ignores its context.
-func (e *Engine) OverdueShutdowns() int { return int(e.drain.overdue.Load()) }
-
-// countShutdown returns the Shutdown method of a plain object, wrapped so that it counts as a cleanup.
-func (d *drain) countShutdown(shutdown func()) func() {
-	return func() {
-		d.cleanups.Add(1)
-		defer d.cleanups.Add(-1)
-		shutdown()
-	}
-}
-
-// BeginCleanup implements actors.vatQueue.
-func (b *binding) BeginCleanup() { b.e.drain.cleanups.Add(1) }
-
-// EndCleanup implements actors.vatQueue.
-func (b *binding) EndCleanup(overdue <-chan struct{}) {
-	d := &b.e.drain
-	if overdue == nil || !b.e.IsDraining() || b.AwaitsStop() {
-		d.cleanups.Add(-1)
-		return
-	}
-	d.overdue.Add(1)
-	go func() {
-		<-overdue
-		d.cleanups.Add(-1)
-		d.overdue.Add(-1)
-	}()
-}
+// hasAccepted reports whether calls of the class stop.Work may be in progress.
+func (e *Engine) hasAccepted() bool { return !e.isFinishing() || e.Core.Drain.HasAccepted.Load() }
 
 // CountLost counts the one-way messages to a peer whose session is ending, in a turn. Other calls fail to their callers.
 func (e *Engine) CountLost(s *session.Session) {
@@ -114,12 +87,22 @@ func CountDropped(ctx context.Context, values int) {
 	}
 }
 
-// Losses describes the work that the stop has dropped, other than at its deadline. It may return nil.
-func (e *Engine) Losses() error {
-	if n := e.drain.dropped.Load(); n > 0 {
-		return fmt.Errorf("%d values of topics were dropped (a stop waits for slow subscribers only after Topic.Close): %w", n, rpc.ErrClosed)
+// noteError remembers that the stop has refused a call of a callback or a Shutdown method. err is the error of c.
+func (d *drain) noteError(c *Call, err error) {
+	if c.local.Caller.IsCallback() && c.e.IsDraining() && errors.Is(err, rpc.ErrClosed) {
+		d.refusal.CompareAndSwap(nil, new(err))
 	}
-	return nil
+}
+
+// Losses describes the work that the stop has dropped or refused, other than at its deadline. It may return nil.
+func (e *Engine) Losses() (err error) {
+	if n := e.drain.dropped.Load(); n > 0 {
+		err = fmt.Errorf("%d values of topics were dropped (a stop waits for slow subscribers only after Topic.Close): %w", n, rpc.ErrClosed)
+	}
+	if first := e.drain.refusal.Load(); first != nil {
+		err = errors.Join(err, fmt.Errorf("calls of Shutdown methods or callbacks were refused, such as %v: %w", *first, rpc.ErrClosed))
+	}
+	return err
 }
 
 var errStopping = (&rpc.Exception{Type: rpc.Failed, Reason: "the vat is stopping", Cause: rpc.ErrClosed}).BeforeRun()
@@ -128,17 +111,32 @@ var errStopping = (&rpc.Exception{Type: rpc.Failed, Reason: "the vat is stopping
 func (d *drain) admitCall(c *Call) error {
 	e, token := c.e, c.options.Token
 	if !e.isFinishing() || session.ClassOf(c.local.Method, nil) == stop.Background {
+		if !e.isFinishing() && d.handovers.Load() > 0 && d.isInShutdown() {
+			token = &rpc.Token{Expires: time.Now().Add(handoverTokenLife), IsIncidental: true, IsCallback: true}
+		}
 		if callctx.IsValid(token) {
 			c.local.Caller = c.local.Caller.WithToken(token)
 		}
 		return nil
 	}
 	maker := e.makerOf(c.ctx)
-	token = e.Core.Drain.Incidental
-	switch class := maker.class(); {
-	case class == stop.Work:
+	class := maker.class()
+	if class == stop.Background && d.isInShutdown() {
+		class = d.shutdownClass()
+		if errors.Is(stoppedBy(receiverOf(c)), rpc.ErrClosed) {
+			c.local.Caller = c.local.Caller.WithToken(e.Core.Drain.Callback) // for noteError
+			return errStopping
+		}
+	}
+	switch class {
+	case stop.Work:
 		token = nil // The session adds one.
-	case class == stop.Background && !d.servesAnyway(c):
+	case stop.Callback:
+		token = e.Core.Drain.Callback
+	default:
+		token = e.Core.Drain.Incidental
+	}
+	if class == stop.Background && !d.servesAnyway(c) {
 		return errStopping
 	}
 	if maker != nil && c.mode == posted && isStreaming(maker.call) {
@@ -149,12 +147,14 @@ func (d *drain) admitCall(c *Call) error {
 }
 
 // makerOf returns the running method or callback of this vat that ctx belongs to, or nil. A Do function has no context of
-// its own, so its actor's context belongs to it while it runs.
+// its own, so its actor's context belongs to it while it runs. A callback also makes the calls of its own goroutine.
 func (e *Engine) makerOf(ctx context.Context) *Incoming {
 	m := IncomingOf(ctx)
 	if m == nil || m.Err() != nil {
-		m = holderOf(ctx)
-		if m == nil || m.direct() == nil || !m.direct().isDo {
+		if m = holderOf(ctx); !m.isCallback() || !m.direct().isDo {
+			m = runningOn.Of(pool.CurrentGoroutine())
+		}
+		if !m.isCallback() {
 			return nil
 		}
 	}
@@ -170,15 +170,19 @@ func (m *Incoming) class() stop.Class {
 		return stop.Background
 	}
 	class := session.ClassOf(m.call.Method, m.call.Caller)
-	switch d := m.direct(); {
-	case d == nil || d.callback == nil:
-		return class
+	switch {
+	case !m.isCallback():
 	case m.wentOn.Load(): // It has become a goroutine, which may last as long as its actor.
 		return stop.Background
-	case d.isDo && class == stop.Work:
-		return stop.Work
+	case class == stop.Work && !m.direct().isDo:
+		return stop.Callback
 	}
-	return stop.Callback
+	return class
+}
+
+// isCallback reports whether m, which may be nil, is a timer, a monitor or a Do function.
+func (m *Incoming) isCallback() bool {
+	return m != nil && m.direct() != nil && m.direct().callback != nil
 }
 
 // servesAnyway reports whether the stop admits c, although it doesn't wait for whoever has made c.
@@ -186,32 +190,48 @@ func (d *drain) servesAnyway(c *Call) bool {
 	if of := deputyOf(c); of != nil && of.isIncidental {
 		return true
 	}
-	hasWork := c.e.Core.Drain.HasWork.Load()
-	if c.e.Core.Drain.Phase() < stop.StoppingObjects {
+	state := &c.e.Core.Drain
+	hasWork := state.HasWork.Load() || d.awaited.Load() > 0
+	if state.Phase() < stop.StoppingObjects {
 		return hasWork
 	}
-	mayBeShutdown := d.admitsAll.Load() && (!c.needsCredit() || d.cleanups.Load() > 0)
-	return (hasWork || mayBeShutdown) && !hasStoppedReceiver(c)
+	mayBeShutdown := d.admitsAll.Load() && (!c.needsCredit() || d.open.Load() > 0)
+	if !hasWork && !mayBeShutdown {
+		return false
+	}
+	h := receiverOf(c)
+	reactivates := h != nil && dormant.ConfigOf(h) != nil && d.keepsDormant.Load() && !state.HasAccepted.Load()
+	return stoppedBy(h) == nil && !reactivates
 }
 
-// hasStoppedReceiver reports whether c is known to lead to an actor of its vat that has stopped. It follows relays and
-// membranes only for messages, because other calls return that error anyway.
-func hasStoppedReceiver(c *Call) bool {
+// receiverOf returns the actor of its own vat that c is known to lead to, or nil.
+func receiverOf(c *Call) *actors.Host {
 	o := c.to.object()
-	if o == nil && c.needsCredit() {
+	if o == nil && (c.needsCredit() || c.e.drain.keepsDormant.Load()) { // A stopped actor refuses other calls anyway.
 		c.e.Loop.Run(func() {
 			if b := bindingAt(flow.RouteOf(c.to.destination()).Receiver); b != nil {
 				o = b.object
 			}
 		})
 	}
-	return o != nil && !o.isPlain() && o.host().Err() != nil
+	if o == nil || o.isPlain() {
+		return nil
+	}
+	return o.host()
 }
 
-// AdmitsCallbacks reports whether a callback of the actor may be queued. During a stop, it may while work remains, or while
-// an incidental call on this actor has given up its turn, because that may be waiting for a timer.
+// stoppedBy returns why an actor has stopped, or nil. h may be nil.
+func stoppedBy(h *actors.Host) error {
+	if h == nil {
+		return nil
+	}
+	return h.Err()
+}
+
+// AdmitsCallbacks reports whether a callback of the actor may be queued. During a stop, it may while accepted work remains,
+// or while another call on this actor has given up its turn, because that may be waiting for a timer.
 func (b *binding) AdmitsCallbacks() bool {
-	if !b.e.isFinishing() || b.e.Core.Drain.HasWork.Load() {
+	if b.e.hasAccepted() {
 		return true
 	}
 	isAwaited := false
@@ -221,13 +241,19 @@ func (b *binding) AdmitsCallbacks() bool {
 	return isAwaited
 }
 
-// admitCallback counts a callback that is about to be queued, and returns its context.
+// admitCallback counts a callback that is about to be queued, and returns its context. After the accepted work, it is only
+// incidental. Otherwise it would admit further calls that wait for the next callback.
 func (*drain) admitCallback(e *Engine) *rpc.CallContext {
 	if !e.isFinishing() {
 		return nil
 	}
-	e.Core.Drain.Count(stop.Callback)
-	return &rpc.CallContext{Token: e.Core.Drain.Incidental}
+	state := &e.Core.Drain
+	c := &rpc.CallContext{Token: state.Incidental}
+	if state.HasAccepted.Load() {
+		c.Token = state.Callback
+	}
+	state.Count(session.ClassOf(rpc.Method{}, c))
+	return c
 }
 
 // HasToken implements stop.Sequence.HasToken.

@@ -43,7 +43,8 @@ type stopHooks interface {
 	admitCallback(*Engine) *rpc.CallContext // before a timer, monitor or Do function is queued
 	track(*binding)                         // before local code adds to a mailbox
 	untrack(*binding)                       // when a plain object closes
-	countShutdown(func()) func()            // around its Shutdown method
+	noteError(*Call, error)                 // when a call has failed
+	countShutdown(*Engine, func()) func()   // around its Shutdown method
 	noteEmptied(*binding)                   // when a mailbox has run out of work
 }
 

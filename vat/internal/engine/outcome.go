@@ -69,7 +69,11 @@ func (c *Call) explain(err error) error {
 	if _, isOfCall := errors.Unwrap(err).(*fault.CallError); isOfCall { // A method can also return an error that wraps that of its own call.
 		return err
 	}
-	return fault.OfCall(c.method, c.e.nameOf(c.host), err)
+	err = fault.OfCall(c.method, c.e.nameOf(c.host), err)
+	if c.e != nil {
+		c.e.drain.noteError(c, err)
+	}
+	return err
 }
 
 // nameOf returns the name of a session's peer for errors, or "" if s is nil. It must not be called in a turn.

@@ -21,13 +21,16 @@ import (
 // A Count counts the calls and messages of each stop.Class.
 type Count [stop.Background + 1]int
 
+// Awaited returns the number of those that a stop waits for.
+func (n Count) Awaited() int { return n[stop.Work] + n[stop.Incidental] + n[stop.Callback] }
+
 // A Survey is the state of a stopping vat at one moment.
 type Survey struct {
 	session.Workload
 	HasWork   bool        // of the class stop.Work
 	IsIdle    bool        // Nothing is in progress in this vat, except for callbacks that have been canceled.
 	IsSettled bool        // Nor is anything in the peers that are stopping, too.
-	Callbacks []*Incoming // that are running
+	Callbacks []*Incoming // timers, monitors and reminders that are running, and haven't been canceled
 	Progress  uint64      // changes when work makes a call
 	Lost      int         // one-way messages that the stop was waiting for when their sessions ended
 }
@@ -38,41 +41,45 @@ type Held struct {
 	Hostless map[*session.Response]bool // those that wait for a name or kind that no node offers
 }
 
-// Survey finds out what is left, and updates Drain.HasWork. It calls others in a turn.
+// Survey finds out what is left, and updates Drain.HasWork and Drain.HasAccepted. It calls others in a turn.
 //
 // Stopping peers don't stay for hostless calls: they can't serve them, but their next run may.
 func (e *Engine) Survey(s *actors.Supervisor, others func() Held) (now Survey) {
 	d := &e.Core.Drain
 	admitted, admittedWork, isFinishing := d.Admitted.Load(), d.AdmittedWork.Load(), e.isFinishing()
+	admittedCallbacks, hasShutdowns := d.AdmittedCallbacks.Load(), e.AwaitedShutdowns() > 0
 	var n Count
 	if isFinishing {
 		for _, box := range e.mailboxes(s) {
 			box.Each(func(x *mailbox.Entry, count int, place mailbox.Place) {
-				switch class := classAt(x, place); class {
-				case stop.Work, stop.Incidental:
-					n[class] += count
-					e.drain.watched.Store(box)
-				case stop.Callback:
-					now.Callbacks = append(now.Callbacks, callOf(x.Work))
+				class, m := classAt(x), callbackAt(x, place)
+				if class == stop.Background || m != nil && m.Err() != nil {
+					return
+				}
+				n[class] += count
+				e.drain.watched.Store(box)
+				if m != nil {
+					now.Callbacks = append(now.Callbacks, m)
 				}
 			})
 		}
 	}
-	hasCallbacks := slices.ContainsFunc(now.Callbacks, func(m *Incoming) bool { return m.Err() == nil })
 	e.Loop.RunAfter(func() {
 		held := others()
-		n[stop.Work] += held.Count[stop.Work]
-		n[stop.Incidental] += held.Count[stop.Incidental]
-		isActive := n[stop.Work]+n[stop.Incidental] > 0 || hasCallbacks || !isFinishing || d.Admitted.Load() != admitted
+		for class, count := range held.Count {
+			n[class] += count
+		}
+		hasShutdowns = hasShutdowns || e.AwaitedShutdowns() > 0
+		isActive := n.Awaited() > 0 || hasShutdowns || !isFinishing || d.Admitted.Load() != admitted
 		for _, p := range e.unacknowledged() {
 			n[session.ClassOf(p.call.local.Method, p.call.local.Caller)]++
 			isActive = isActive || !p.charge.HasEntered() || !held.Hostless[p.sent().local.Results]
 		}
 		now.Workload, now.Progress, now.Lost = e.Core.Workload(), d.AdmittedWork.Load(), e.drain.lost
 		now.HasWork = !isFinishing || n[stop.Work] > 0 || now.HasAccepted || now.Progress != admittedWork
-		hasIncidental := n[stop.Incidental] > 0 || now.HasCalls || d.Admitted.Load() != admitted
-		d.HasWork.Store(now.HasWork)
-		now.IsIdle = !now.HasWork && !hasIncidental && !hasCallbacks
+		d.HasAccepted.Store(now.HasWork)
+		d.HasWork.Store(now.HasWork || n[stop.Callback] > 0 || d.AdmittedCallbacks.Load() != admittedCallbacks)
+		now.IsIdle = !now.HasWork && n.Awaited() == 0 && !hasShutdowns && !now.HasCalls && d.Admitted.Load() == admitted
 		isOnlyHostless := len(held.Hostless) > 0 && !isActive && !e.Core.HasCallsBesides(held.Hostless)
 		e.drain.peers.isIdle = now.IsIdle || isOnlyHostless
 		now.IsSettled = e.exchangeStatus(now.IsIdle, now.AwaitsPeers)
@@ -80,14 +87,20 @@ func (e *Engine) Survey(s *actors.Supervisor, others func() Held) (now Survey) {
 	return now
 }
 
-// CancelCallbacks cancels the contexts of the running callbacks, and logs that.
+// CancelCallbacks cancels the contexts of the running callbacks.
 func (now Survey) CancelCallbacks() {
 	for _, m := range now.Callbacks {
-		if m.Err() == nil {
-			m.interrupt(fault.ErrorOf(errStopping.AfterRun())) // Its calls fail with this cause, and may have begun.
-			m.e.warnBusy("the stop has canceled a callback", "callback", m.Title())
-		}
+		m.interrupt(fault.ErrorOf(errStopping.AfterRun())) // Its calls fail with this cause, and may have begun.
 	}
+}
+
+// DescribeCallbacks describes the running callbacks for an error, or returns "" if there are none.
+func (now Survey) DescribeCallbacks() string {
+	if len(now.Callbacks) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%d callbacks were still running, such as %s (if it is endless, let it call vat.GoUntilShutdown, so that it "+
+		"ends with the stop)", len(now.Callbacks), now.Callbacks[0].Title())
 }
 
 // Title names the method of m and its object.
@@ -142,7 +155,7 @@ func (p *parcel) outlastsStop() bool {
 }
 
 // classAt returns the class of an entry. It runs under the mailbox's lock.
-func classAt(x *mailbox.Entry, place mailbox.Place) stop.Class {
+func classAt(x *mailbox.Entry) stop.Class {
 	if s := seriesOf(x.Work); s != nil {
 		m, isRunning := x.Work.(*Message)
 		isExcused := isRunning && m.state.Load() == tied && m.Params().lifetimeNow() == excused
@@ -152,14 +165,23 @@ func classAt(x *mailbox.Entry, place mailbox.Place) stop.Class {
 		return session.ClassOf(rpc.Method{}, s.caller)
 	}
 	m := callOf(x.Work) // nil for a chore
-	switch class := m.class(); {
-	case class == stop.Background || m.e.mayAbort(m.call):
-		return stop.Background
-	case class == stop.Callback && place == mailbox.Queued: // Whatever a mailbox has accepted runs or is counted.
-		return stop.Incidental
-	default:
+	if class := m.class(); class != stop.Background && !m.e.mayAbort(m.call) {
 		return class
 	}
+	return stop.Background
+}
+
+// callbackAt returns the running timer, monitor, reminder or later Do function of an entry, or nil. It runs under the
+// mailbox's lock.
+func callbackAt(x *mailbox.Entry, place mailbox.Place) *Incoming {
+	if place == mailbox.Queued || seriesOf(x.Work) != nil {
+		return nil
+	}
+	m := callOf(x.Work)
+	if m != nil && (m.isCallback() && m.class() != stop.Work || session.ClassOf(m.call.Method, nil) == stop.Callback) {
+		return m
+	}
+	return nil
 }
 
 // mayAbort reports whether c may be a callback of a call that the stop aborts. Its session knows, and counts it if it isn't.
@@ -195,7 +217,7 @@ func (e *Engine) Leftover(s *actors.Supervisor, admitted uint64) (texts []string
 	for _, box := range boxes {
 		box.Each(func(x *mailbox.Entry, count int, place mailbox.Place) {
 			switch {
-			case classAt(x, place) >= stop.Callback || isCounted[sessionOf(x.Work)]:
+			case classAt(x) == stop.Background || callbackAt(x, place) != nil || isCounted[sessionOf(x.Work)]:
 			case x.Kind == mailbox.Callback:
 				callbacks += count
 			case x.Kind.IsCall():

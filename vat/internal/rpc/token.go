@@ -10,9 +10,12 @@ type Token struct {
 	// token forever.
 	Expires time.Time
 
-	// IsIncidental is false for the work that a vat accepted before its stop refused new calls. It is true for work
-	// that was admitted later because accepted work might have been waiting for it, such as a timer's calls.
+	// IsIncidental is false for the work that a vat accepted before its stop refused new calls. It is true for calls
+	// that were admitted later because work might have been waiting for them, such as a goroutine's.
 	IsIncidental bool
+
+	// IsCallback narrows IsIncidental to the class stop.Callback: a timer or a Shutdown method has caused the call.
+	IsCallback bool
 }
 
 // DrainToken returns the token of c. Both may be nil.
@@ -25,6 +28,9 @@ func (c *CallContext) DrainToken() *Token {
 
 // IsIncidental reports whether c, which may be nil, has an incidental token.
 func (c *CallContext) IsIncidental() bool { return c != nil && c.Token != nil && c.Token.IsIncidental }
+
+// IsCallback reports whether c, which may be nil, has the token of a callback.
+func (c *CallContext) IsCallback() bool { return c.IsIncidental() && c.Token.IsCallback }
 
 // WithToken returns c with another token. c, t and the result may be nil.
 func (c *CallContext) WithToken(t *Token) *CallContext {

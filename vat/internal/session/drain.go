@@ -21,15 +21,17 @@ type Drain struct {
 	phase atomic.Int32
 
 	// The settings:
-	Token, Incidental *rpc.Token
-	AbortsOwnCalls    bool // see stop.Plan
-	local             Drainer
+	Token, Callback, Incidental *rpc.Token
+	AbortsOwnCalls              bool // see stop.Plan
+	local                       Drainer
 
-	HasWork atomic.Bool // Calls of the class stop.Work may be in progress. It changes in turns.
+	// These say what may be in progress. Only a survey clears them.
+	HasAccepted atomic.Bool // calls of the class stop.Work
+	HasWork     atomic.Bool // those, or calls of the class stop.Callback
 
-	// These count the admitted calls: all, and those of the class stop.Work. A sender counts a call while it is still in its
-	// own mailbox, so a survey of the mailboxes notices work that has moved past it.
-	Admitted, AdmittedWork atomic.Uint64
+	// These count the admitted calls: all, and those of the classes stop.Work and stop.Callback. A sender counts a call
+	// while it is still in its own mailbox, so a survey of the mailboxes notices work that has moved past it.
+	Admitted, AdmittedWork, AdmittedCallbacks atomic.Uint64
 
 	latePasses int             // see BeginLatePass
 	cutStreams map[uint32]bool // One of their calls was refused, so all later ones are.
@@ -52,7 +54,9 @@ func (d *Drain) Phase() stop.Phase { return stop.Phase(d.phase.Load()) }
 // Begin begins the stop. It is called once, in a turn.
 func (d *Drain) Begin(local Drainer, deadline time.Time, abortsOwnCalls bool) {
 	d.Token, d.Incidental = &rpc.Token{Expires: deadline}, &rpc.Token{Expires: deadline, IsIncidental: true}
+	d.Callback = &rpc.Token{Expires: deadline, IsIncidental: true, IsCallback: true}
 	d.local, d.AbortsOwnCalls = local, abortsOwnCalls
+	d.HasAccepted.Store(true)
 	d.HasWork.Store(true)
 	d.Advance(stop.Withdrawing)
 }
@@ -65,18 +69,25 @@ func (d *Drain) Count(class stop.Class) {
 	if class != stop.Background {
 		d.Admitted.Add(1)
 	}
-	if class == stop.Work {
+	switch class {
+	case stop.Work:
 		d.AdmittedWork.Add(1)
+	case stop.Callback:
+		d.AdmittedCallbacks.Add(1)
+		d.HasWork.Store(true)
 	}
 }
 
 // ClassOf returns the class of a call of m that has been admitted with the context c, which may be nil.
 func ClassOf(m rpc.Method, c *rpc.CallContext) stop.Class {
 	class := stop.Declared(m.Interface, m.Ordinal)
-	if class == stop.Work && c.IsIncidental() {
-		return stop.Incidental
+	switch {
+	case class != stop.Work || !c.IsIncidental():
+		return class
+	case c.IsCallback():
+		return stop.Callback
 	}
-	return class
+	return stop.Incidental
 }
 
 func isBackground(m rpc.Method) bool { return ClassOf(m, nil) == stop.Background }
@@ -119,6 +130,8 @@ func (s *Session) withToken(c *rpc.CallContext) *rpc.CallContext {
 		return c.WithToken(nil)
 	case s.vat.Drain.Phase() == stop.Serving:
 		return c
+	case c.IsCallback():
+		return c.WithToken(s.vat.Drain.Callback)
 	case c.IsIncidental():
 		return c.WithToken(s.vat.Drain.Incidental)
 	}
@@ -144,6 +157,7 @@ func (s *Session) admitInDrain(call *Call, msg *rpc.Message, to graph.Destinatio
 	class := ClassOf(call.Method, call.Caller)
 	d.Count(class)
 	if class == stop.Work {
+		d.HasAccepted.Store(true)
 		d.HasWork.Store(true)
 	}
 	return nil

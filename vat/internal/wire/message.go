@@ -192,14 +192,15 @@ func (x *coder) caller(m *rpc.Message) {
 // token reads or writes the drain token in a CallContext.
 func (x *coder) token(o object, token **rpc.Token) {
 	var left uint64
-	var isIncidental bool
+	var isIncidental, isCallback bool
 	if t := *token; t != nil {
-		left, isIncidental = uint64(max(t.Expires.Sub(x.now()), 1)), t.IsIncidental
+		left, isIncidental, isCallback = uint64(max(t.Expires.Sub(x.now()), 1)), t.IsIncidental, t.IsCallback
 	}
 	x.uint64(o, 16, &left)
 	x.bool(o, 97, &isIncidental, false)
+	x.bool(o, 98, &isCallback, false)
 	if d := time.Duration(left); !x.writes && d > 0 {
-		*token = &rpc.Token{Expires: x.now().Add(d), IsIncidental: isIncidental}
+		*token = &rpc.Token{Expires: x.now().Add(d), IsIncidental: isIncidental, IsCallback: isCallback}
 	}
 }
 

@@ -1,0 +1,127 @@
+package engine
+
+import (
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/vatwork/vatwork/internal/lifecycle/dormant"
+	"github.com/vatwork/vatwork/internal/lifecycle/stop"
+	"github.com/vatwork/vatwork/internal/syncutil/pool"
+)
+
+// cleanups tracks Shutdown methods for a graceful stop. They are in no mailbox, and have no context.
+//
+// A cleanup lasts from the retirement of an instance until its methods and its Shutdown have returned. The stop awaits it
+// like a callback, and serves all local calls meanwhile, if it began while accepted work remained, or if the stop or a
+// handover began it. Others may be caused by goroutines, which must not keep the stop going. Only their own calls are served.
+type cleanups struct {
+	open      atomic.Int32
+	awaited   atomic.Int32
+	overdue   atomic.Int32 // see OverdueShutdowns
+	handovers atomic.Int32 // see BeginHandover
+
+	admitsAll    atomic.Bool // see AdmitShutdowns
+	keepsDormant atomic.Bool // see KeepDormant
+
+	goroutines sync.Map // has the pool.GoroutineID of each running Shutdown method
+	running    atomic.Int32
+}
+
+// handoverTokenLife is far longer than a handover waits for a Shutdown method.
+const handoverTokenLife = time.Minute
+
+// AdmitShutdowns says whether the stop is ending instances. Meanwhile it admits all local calls, because goroutines may clean up
+// when their actor's context ends. Messages could be lost, so they are admitted only during a cleanup.
+func (e *Engine) AdmitShutdowns(admits bool) { e.drain.admitsAll.Store(admits) }
+
+// KeepDormant refuses the calls of goroutines to the durable objects of this vat, so that they don't activate them again.
+func (e *Engine) KeepDormant(keeps bool) { e.drain.keepsDormant.Store(keeps) }
+
+// AwaitedShutdowns returns the number of cleanups that the stop awaits.
+func (e *Engine) AwaitedShutdowns() int { return int(e.drain.awaited.Load()) }
+
+// OverdueShutdowns returns the number of Shutdown methods that have outlasted Policy.StopTimeout during the stop, and have
+// not returned. Some may not have begun, because a method of their actor ignores its context.
+func (e *Engine) OverdueShutdowns() int { return int(e.drain.overdue.Load()) }
+
+// BeginHandover implements stop.Sequence.BeginHandover.
+func (e *Engine) BeginHandover() (end func()) {
+	e.drain.handovers.Add(1)
+	return func() { e.drain.handovers.Add(-1) }
+}
+
+// BeginCleanup implements actors.vatQueue.
+func (b *binding) BeginCleanup() (end func(overdue <-chan struct{})) {
+	d := &b.e.drain
+	isMoving := d.handovers.Load() > 0 && dormant.ConfigOf(b.host()) != nil
+	endWait := d.awaitIf(b.e.hasAccepted() || d.admitsAll.Load() || isMoving)
+	d.open.Add(1)
+	return func(overdue <-chan struct{}) {
+		defer endWait()
+		if overdue == nil || !b.e.IsDraining() || b.AwaitsStop() {
+			d.open.Add(-1)
+			return
+		}
+		d.overdue.Add(1)
+		go func() {
+			<-overdue
+			d.open.Add(-1)
+			d.overdue.Add(-1)
+		}()
+	}
+}
+
+// countShutdown returns the Shutdown method of a plain object, wrapped so that it counts as a cleanup.
+func (d *drain) countShutdown(e *Engine, shutdown func()) func() {
+	return func() {
+		defer d.awaitIf(e.hasAccepted())()
+		d.open.Add(1)
+		defer d.open.Add(-1)
+		if e.isFinishing() {
+			d.asShutdown(shutdown)
+		} else { // That saves microseconds for each object.
+			shutdown()
+		}
+	}
+}
+
+func (d *cleanups) awaitIf(isAwaited bool) (end func()) {
+	if !isAwaited {
+		return func() {}
+	}
+	d.awaited.Add(1)
+	return func() { d.awaited.Add(-1) }
+}
+
+// AsShutdown implements actors.vatQueue.
+func (b *binding) AsShutdown(shutdown func()) { b.e.drain.asShutdown(shutdown) }
+
+func (d *cleanups) asShutdown(shutdown func()) {
+	id := pool.GoroutineID()
+	d.goroutines.Store(id, nil)
+	defer d.goroutines.Delete(id)
+	d.running.Add(1)
+	defer d.running.Add(-1)
+	shutdown()
+}
+
+// isInShutdown reports whether the calling goroutine runs a Shutdown method, or was started by one that is still running.
+// It takes microseconds while any runs, so it is only for stops and handovers.
+func (d *cleanups) isInShutdown() bool {
+	if d.running.Load() == 0 || runningOn.Of(pool.CurrentGoroutine()) != nil { // A call may have started a mailbox's goroutine.
+		return false
+	}
+	own, creator := pool.Lineage()
+	_, isOwn := d.goroutines.Load(own)
+	_, isHelper := d.goroutines.Load(creator)
+	return isOwn || isHelper
+}
+
+// shutdownClass returns the class of the calls that Shutdown methods make now.
+func (d *cleanups) shutdownClass() stop.Class {
+	if d.awaited.Load() > 0 || d.handovers.Load() > 0 || d.admitsAll.Load() {
+		return stop.Callback
+	}
+	return stop.Incidental
+}
