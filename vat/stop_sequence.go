@@ -9,6 +9,7 @@ import (
 
 	"github.com/vatwork/vatwork/internal/lifecycle/parts"
 	"github.com/vatwork/vatwork/internal/lifecycle/stop"
+	"github.com/vatwork/vatwork/vat/internal/callctx"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
@@ -96,6 +97,15 @@ func (q *stopSequence) Go(f, done func()) { q.vat.local.GoExcusable(f, done) }
 
 // HasToken implements stop.Sequence.
 func (q *stopSequence) HasToken(ctx context.Context) bool { return q.vat.local.HasToken(ctx) }
+
+// WithToken implements stop.Sequence.
+func (q *stopSequence) WithToken(ctx context.Context) context.Context {
+	token := &rpc.Token{Expires: time.Now().Add(tokenLife), IsIncidental: true}
+	return callctx.WithOptions(ctx, func(o *callctx.Options) { o.Token = token })
+}
+
+// AdmitsDeliveries implements stop.Sequence.
+func (q *stopSequence) AdmitsDeliveries() bool { return q.vat.local.AdmitsDeliveries() }
 
 // ExcuseCaller implements stop.Sequence.
 func (q *stopSequence) ExcuseCaller() { q.vat.local.ExcuseCaller(q.vat.supervisor) }

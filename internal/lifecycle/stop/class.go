@@ -18,9 +18,9 @@ const (
 	// Peers may call a method that is declared Incidental in any phase.
 	Incidental
 
-	// A Callback is a run of a timer, a monitor, a reminder or a Shutdown method, a Do function that isn't Work, or a call
-	// that one of these has caused. It is served like Work, but no new callbacks begin for its sake. Otherwise two timers
-	// could keep each other going.
+	// A Callback is a run of a timer, a monitor, a reminder, a durable message or a Shutdown method, a Do function that isn't
+	// Work, or a call that one of these has caused. It is served like Work, but no new callbacks begin for its sake.
+	// Otherwise two timers could keep each other going.
 	Callback
 
 	// Background calls, such as long polls, don't delay the stop. A method that is declared Background is always served.

@@ -21,6 +21,13 @@ type Sequence interface {
 	// this vat while it stops.
 	HasToken(ctx context.Context) bool
 
+	// WithToken returns ctx with an incidental drain token, for a lookup that has to find stopping hosts, too.
+	WithToken(ctx context.Context) context.Context
+
+	// AdmitsDeliveries reports whether durable messages may begin. During a stop, they may while this vat, or one that stops
+	// with it, has accepted calls or BeforeStop functions, because those may be waiting for a reply. It never blocks.
+	AdmitsDeliveries() bool
+
 	// Admit returns a pass for the holder of a reconnecting reference, or nil if the vat would refuse its calls.
 	Admit(Applicant) *Pass
 

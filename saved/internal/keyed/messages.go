@@ -77,7 +77,7 @@ type receivers slot
 
 func (r *receivers) Admit() error {
 	x := (*slot)(r)
-	if now, _ := x.watchPhase(); now != serving || x.service.isStopping() || x.Check() != nil {
+	if now, _ := x.watchPhase(); now != serving || !parts.Of(x.service.vat).Stop.AdmitsDeliveries() || x.Check() != nil {
 		return x.service.lacks(x.number)
 	}
 	return nil

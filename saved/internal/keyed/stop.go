@@ -28,12 +28,9 @@ func (s *stopping) init(running context.Context) {
 	s.deadline, s.endDeadline = context.WithCancel(context.Background())
 }
 
-// BeginStop implements stop.Participant.Withdraw. From now on, no reminder or delivery begins, and each slot moves as soon
-// as it is idle and another node wants it.
-func (s *Service) BeginStop() {
-	s.courier.Stop()
-	s.slots.RebalanceSoon()
-}
+// BeginStop implements stop.Participant.Withdraw. From now on, no reminder begins, and each slot moves as soon as it is
+// idle and another node wants it.
+func (s *Service) BeginStop() { s.slots.RebalanceSoon() }
 
 func (s *Service) isStopping() bool { return parts.Of(s.vat).Stop.Phase() != stop.Serving }
 

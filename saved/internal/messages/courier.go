@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork/internal/api/storeapi"
+	"github.com/vatwork/vatwork/internal/lifecycle/parts"
+	"github.com/vatwork/vatwork/internal/lifecycle/stop"
 	"github.com/vatwork/vatwork/internal/osutil/clock"
 	"github.com/vatwork/vatwork/internal/syncutil"
 	"github.com/vatwork/vatwork/saved/internal/activation"
@@ -56,6 +58,7 @@ type Courier struct {
 	mu        sync.Mutex // guards the fields below, and all backlogs; never held during I/O
 	isStopped bool
 	isClosed  bool
+	isPaused  bool // see mayStartLocked
 	tick      uint64
 	outboxes  map[*Outbox]bool
 	receivers map[route.Address]*receiver
@@ -93,7 +96,31 @@ func (c *Courier) Stop() {
 	c.isStopped = true
 }
 
-func (c *Courier) mayStartLocked() bool { return !c.isStopped }
+func (c *Courier) sequence() stop.Sequence { return parts.Of(c.Vat).Stop }
+
+// stopPause is how often a stopping node checks whether it delivers again, because new work has come from another one.
+const stopPause = 20 * time.Millisecond
+
+func (c *Courier) mayStartLocked() bool {
+	if c.isStopped || c.isPaused {
+		return false
+	}
+	if c.sequence().AdmitsDeliveries() {
+		return true
+	}
+	c.isPaused = true
+	time.AfterFunc(stopPause, func() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.isPaused = false
+		for _, r := range c.routes {
+			if r.destination != nil {
+				r.destination.scheduler.Dispatch()
+			}
+		}
+	})
+	return false
+}
 
 // Close waits for the running attempts, which end when their slots are lost.
 func (c *Courier) Close() {

@@ -17,9 +17,12 @@ import (
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/internal/capability"
 	"github.com/vatwork/vatwork/internal/capability/meter"
+	"github.com/vatwork/vatwork/internal/lifecycle/parts"
 	"github.com/vatwork/vatwork/internal/lifecycle/stop"
+	"github.com/vatwork/vatwork/internal/osutil/clock"
 	"github.com/vatwork/vatwork/saved/internal/activation"
 	"github.com/vatwork/vatwork/saved/internal/exception"
+	"github.com/vatwork/vatwork/saved/internal/lease"
 	"github.com/vatwork/vatwork/saved/internal/route"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/ref"
@@ -30,7 +33,7 @@ import (
 // there. Every release refuses that key otherwise, so a call that is passed on, or begins after its delivery has ended, can't
 // run.
 
-// A stopping node doesn't wait for its deliveries, because the next owner of the outbox repeats them.
+// A stopping node waits for the methods that it runs, but not for its deliveries to other nodes: see outliveSender.
 func init() { stop.Declare(stop.Background, storeapi.HostMethods(nil, nil), "deliver") }
 
 // A Delivery is one attempt to run a message's method.
@@ -140,7 +143,7 @@ func (in *Inbox) Deliver(ctx context.Context, k *activation.Kind, key string, fr
 	calls.Wait()
 	for i, d := range all {
 		if d.err != nil {
-			result := d.setback(i, ctx.Err() != nil || in.objects.Admit() != nil)
+			result := d.setback(i, ctx.Err() != nil || in.objects.Admit() != nil || c.sequence().Phase() != stop.Serving)
 			result.Generation = generation
 			return result, nil
 		}
@@ -225,6 +228,8 @@ func (d *Delivery) call(ctx context.Context, e storeapi.Envelope) error {
 	if err := to.inbox.objects.Admit(); err != nil {
 		return err
 	}
+	ctx, end := to.inbox.outliveSender(ctx)
+	defer end()
 	token := strconv.FormatUint(rand.Uint64(), 32)
 	c.deliveries.Store(token, d)
 	defer c.deliveries.Delete(token)
@@ -233,6 +238,25 @@ func (d *Delivery) call(ctx context.Context, e storeapi.Envelope) error {
 		return err
 	}
 	return errors.New("an interceptor has skipped the method, or hidden its error")
+}
+
+// outliveSender returns the context for a message's method. If the delivery ends because its node is stopping, the method gets
+// the grace period to finish. The next owner of the outbox repeats the delivery, and finds it a duplicate.
+func (in *Inbox) outliveSender(delivery context.Context) (_ context.Context, end func()) {
+	c := in.outbox.courier
+	ctx, cancel := context.WithCancelCause(context.WithoutCancel(delivery))
+	unwatch := context.AfterFunc(delivery, func() {
+		if c.sequence().HasToken(delivery) {
+			patience, stop := lease.Bind(ctx, in.lease.Lost)
+			defer stop(nil)
+			clock.Sleep(patience, parts.Of(c.Vat).Grace)
+		}
+		cancel(context.Cause(delivery))
+	})
+	return ctx, func() {
+		unwatch()
+		cancel(nil)
+	}
 }
 
 // checkDemand keeps a method from running again while the outbox still lacks the room that it needed.
@@ -295,6 +319,8 @@ func (c *Courier) DeliveryOf(ctx context.Context, call capability.KeyedCall) (*D
 	return nil, ErrTail // Or the delivery was canceled, and nobody sees the error.
 }
 
+var errStopping = exception.Disconnected("the receiver's node is stopping")
+
 // Run is called in the receiver's turn. Unless the message is a duplicate, it calls handle, which runs the method and starts
 // a write with Inbox.Record.
 func (d *Delivery) Run(ctx context.Context, handle func() error) error {
@@ -303,6 +329,9 @@ func (d *Delivery) Run(ctx context.Context, handle func() error) error {
 	isNew, err := in.claim(ctx, d)
 	if isNew {
 		defer in.release(d)
+		if !in.outbox.courier.sequence().AdmitsDeliveries() { // It has waited in the mailbox since before the stop.
+			return errStopping
+		}
 		if err := d.to.door.begin(d); err != nil {
 			return err
 		}

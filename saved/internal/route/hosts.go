@@ -32,7 +32,8 @@ func (h *Hosts) Call(ctx context.Context, k *Kind, slot int, f func(node string,
 }
 
 func (h *Hosts) find(ctx context.Context, k *Kind, slot int) (node string, host storeapi.Host, err error) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	// The owner may be stopping, and have work that waits for this call.
+	ctx, cancel := context.WithTimeout(k.sequence.WithToken(ctx), patience)
 	defer cancel()
 	if node, err = k.owner(ctx, slot); err != nil {
 		return node, host, err

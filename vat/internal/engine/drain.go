@@ -32,6 +32,8 @@ type drain struct {
 	refusal  atomic.Pointer[error]    // the first one of a callback's call
 	lastLink atomic.Pointer[Incoming] // the latest one-way message that has sent another, for Leftover
 
+	peersHaveAccepted atomic.Bool // A peer that is stopping, too, has calls of the class stop.Work.
+
 	// The latest survey has picked one busy mailbox. When that runs out of work, the next survey is due at once.
 	watched atomic.Pointer[mailbox.Mailbox]
 	emptied chan struct{}
@@ -61,6 +63,11 @@ func (e *Engine) IsDraining() bool { return e.Core.Drain.Phase() != stop.Serving
 
 // hasAccepted reports whether calls of the class stop.Work may be in progress.
 func (e *Engine) hasAccepted() bool { return !e.isFinishing() || e.Core.Drain.HasAccepted.Load() }
+
+// AdmitsDeliveries implements stop.Sequence.AdmitsDeliveries.
+func (e *Engine) AdmitsDeliveries() bool {
+	return e.Core.Drain.Phase() < stop.StoppingObjects && (e.hasAccepted() || e.drain.peersHaveAccepted.Load())
+}
 
 // CountLost counts the one-way messages to a peer whose session is ending, in a turn. Other calls fail to their callers.
 func (e *Engine) CountLost(s *session.Session) {
@@ -115,13 +122,18 @@ func (d *drain) admitCall(c *Call) error {
 			token = &rpc.Token{Expires: time.Now().Add(handoverTokenLife), IsIncidental: true, IsCallback: true}
 		}
 		if callctx.IsValid(token) {
+			if isDelivery(&c.local.Call) { // The token is that of the stopping vat that delivers it.
+				token = &rpc.Token{Expires: token.Expires, IsIncidental: true, IsCallback: true}
+			}
 			c.local.Caller = c.local.Caller.WithToken(token)
 		}
 		return nil
 	}
 	maker := e.makerOf(c.ctx)
 	class := maker.class()
-	if class == stop.Background && d.isInShutdown() {
+	if isDelivery(&c.local.Call) {
+		class = stop.Callback
+	} else if class == stop.Background && d.isInShutdown() {
 		class = d.shutdownClass()
 		if errors.Is(stoppedBy(receiverOf(c)), rpc.ErrClosed) {
 			c.local.Caller = c.local.Caller.WithToken(e.Core.Drain.Callback) // for noteError
@@ -171,6 +183,8 @@ func (m *Incoming) class() stop.Class {
 	}
 	class := session.ClassOf(m.call.Method, m.call.Caller)
 	switch {
+	case isDelivery(m.call):
+		return stop.Callback
 	case !m.isCallback():
 	case m.wentOn.Load(): // It has become a goroutine, which may last as long as its actor.
 		return stop.Background

@@ -34,11 +34,12 @@ const busy = ^uint64(0)
 
 // A peerDrain is the state of one peer.
 type peerDrain struct {
-	isStopping bool // It has asked this vat, with a token.
-	isTold     bool // This vat has asked it, with a token.
-	isAsked    bool // and waits for the answer
-	count      uint64
-	isStable   bool // The last two answers had the same count, and that wasn't busy.
+	isStopping  bool // It has asked this vat, with a token.
+	isTold      bool // This vat has asked it, with a token.
+	isAsked     bool // and waits for the answer
+	count       uint64
+	hasAccepted bool // It has calls of the class stop.Work.
+	isStable    bool // The last two answers had the same count, and that wasn't busy.
 }
 
 func (p *drainPeers) of(s *session.Session) *peerDrain {
@@ -74,12 +75,14 @@ func (e *Engine) exchangeStatus(isIdle, awaitsPeers bool) (isSettled bool) {
 	d, p := &e.Core.Drain, &e.drain.peers
 	p.idleAt = d.Admitted.Load()
 	p.forgetClosed()
-	hasStopping, isWaveOver, isStable := false, true, true
+	hasStopping, hasAccepted, isWaveOver, isStable := false, false, true, true
 	for _, peer := range p.all {
 		if peer.isStopping && !d.AbortsOwnCalls { // Nobody depends on a client.
 			hasStopping, isWaveOver, isStable = true, isWaveOver && !peer.isAsked, isStable && peer.isStable
+			hasAccepted = hasAccepted || peer.hasAccepted
 		}
 	}
+	e.drain.peersHaveAccepted.Store(hasAccepted)
 	if isIdle && (!hasStopping || isWaveOver && isStable && p.waveAt == e.ownCount()) {
 		return true
 	}
@@ -98,13 +101,16 @@ func (e *Engine) exchangeStatus(isIdle, awaitsPeers bool) (isSettled bool) {
 	return false
 }
 
-var statusSize = capnp.ObjectSize{DataSize: 8, PointerCount: 2}
+const statusHasAccepted = 64 // a bit of the results
+
+var statusSize = capnp.ObjectSize{DataSize: 16, PointerCount: 2}
 
 func (e *Engine) askStatus(s *session.Session, peer *peerDrain) {
 	peer.isTold, peer.isAsked = e.IsDraining(), true
 	e.Put(s.StatusTarget(), rpc.DrainStatus, nil, func(results capnp.Struct, err error) turns.Task {
 		count := results.Uint64(0) // After an error, the peer counts as idle.
 		peer.isAsked, peer.isStable, peer.count = false, count == peer.count && count != busy, count
+		peer.hasAccepted = results.Bit(statusHasAccepted)
 		marks := []func(id uint32){s.MarkLongLived}
 		if peer.isTold {
 			marks = append(marks, s.MarkHasToken)
@@ -144,6 +150,7 @@ func (e *Engine) AnswerStatus(call *session.Call) {
 	}
 	if e.IsDraining() {
 		results.SetUint64(0, e.ownCount())
+		results.SetBit(statusHasAccepted, e.hasAccepted() && !e.Core.Drain.AbortsOwnCalls)
 	}
 	call.Results.Return(content, content.Size(), nil)
 }
