@@ -63,6 +63,7 @@ func (s *shutdown) stopUsers(ctx, work context.Context, wasIdle bool) error {
 	s.runShutdowns(ctx, func() { s.endActors(ctx, stopUnlessDurable) })
 	s.await(work, nil, isIdle)
 	s.stop.serveOnly(nil)
+	defer s.local.KeepDormant(true)
 	if !wasIdle || s.await(ctx, nil, s.isRecalled) {
 		return nil
 	}

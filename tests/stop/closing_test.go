@@ -142,7 +142,9 @@ func TestReactivatedObjectsLoseNothing(t *testing.T) {
 			one := s.Start("one")
 			var pending atomic.Int32
 			upload := calling(s.spawnFunc(one, func(context.Context) error { time.Sleep(50 * time.Millisecond); return nil }))
-			s.onShutdown(one, func(context.Context) error { time.Sleep(actorTakes); return nil })
+			if actorTakes > 0 {
+				s.onShutdown(one, func(context.Context) error { time.Sleep(actorTakes); return nil })
+			}
 			s.serveKeyed(one, func(_ string, calls int) {
 				if upload(context.Background()) == nil {
 					pending.Add(-int32(calls))
@@ -191,6 +193,46 @@ func TestRefusedShutdownCallIsReported(t *testing.T) {
 				})
 				if err := one.Close(); !errors.Is(err, vatwork.ErrClosed) || !strings.Contains(err.Error(), "Subscriber.update") {
 					s.Errorf("Close() = %v, want an error that names the call", err)
+				}
+			})
+		})
+	}
+}
+
+// TestShutdownMissesStoppedService lets an actor's Shutdown call a service that has stopped. That is the stop's loss unless the
+// service was gone before.
+func TestShutdownMissesStoppedService(t *testing.T) {
+	for _, service := range []string{"own name", "private", "stops too", "found, stops too", "gone"} {
+		t.Run(service, func(t *testing.T) {
+			simulateStop(t, func(s stopTest) {
+				one, two := s.Start("one"), s.Start("two")
+				s.must(vatwork.Publish(s.Context(), one, "own", s.spawnFunc(one, func(context.Context) error { return nil })))
+				s.serve(two, "other", 0, nil)
+				private, err := vat.SpawnPrivate(one.Vat(), func(context.Context, vat.Actor) (int, error) { return 0, nil })
+				s.must(err)
+				report := map[string]call{
+					"own name": s.found(one, "own"), "stops too": s.plain(one, "other"), "found, stops too": s.found(one, "other"),
+					"gone": s.plain(one, "other"),
+					"private": func(ctx context.Context) error {
+						return vat.Tell(ctx, private, func(int, context.Context) error { return nil })
+					},
+				}[service]
+				done := s.onShutdown(one, func(ctx context.Context) error {
+					time.Sleep(500 * time.Millisecond)
+					ctx, cancel := context.WithTimeout(ctx, time.Second)
+					defer cancel()
+					return report(ctx)
+				})
+				if service == "gone" {
+					s.must(two.Close())
+					time.Sleep(time.Second)
+				}
+				var stops sync.WaitGroup
+				stops.Go(func() { s.must(two.Close()) })
+				err = one.Close()
+				stops.Wait()
+				if failure := <-done; failure == nil || (err == nil) != (service == "gone") {
+					s.Errorf("Close() = %v, and the call = %v", err, failure)
 				}
 			})
 		})

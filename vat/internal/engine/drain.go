@@ -5,7 +5,6 @@ package engine
 import (
 	"context"
 	"errors"
-	"fmt"
 	"sync/atomic"
 	"time"
 
@@ -28,8 +27,7 @@ import (
 type drain struct {
 	plain plainObjects
 	cleanups
-	dropped  atomic.Int64             // see CountDropped
-	refusal  atomic.Pointer[error]    // the first one of a callback's call
+	losses
 	lastLink atomic.Pointer[Incoming] // the latest one-way message that has sent another, for Leftover
 
 	peersHaveAccepted atomic.Bool // A peer that is stopping, too, has calls of the class stop.Work.
@@ -77,39 +75,6 @@ func (e *Engine) CountLost(s *session.Session) {
 			e.drain.lost += p.count()
 		}
 	}
-}
-
-// CountDropped counts values that the subscription with ctx is about to drop, if a graceful stop has ended it. They are
-// no loss if the subscriber has canceled, or is gone.
-func CountDropped(ctx context.Context, values int) {
-	m := IncomingOf(ctx)
-	if m == nil || !m.e.IsDraining() {
-		return
-	}
-	m.mu.Lock()
-	isLeft := m.isLeft // A reconnecting reference leaves a stopping host.
-	m.mu.Unlock()
-	if isLeft || m.Err() == nil {
-		m.e.drain.dropped.Add(int64(values))
-	}
-}
-
-// noteError remembers that the stop has refused a call of a callback or a Shutdown method. err is the error of c.
-func (d *drain) noteError(c *Call, err error) {
-	if c.local.Caller.IsCallback() && c.e.IsDraining() && errors.Is(err, rpc.ErrClosed) {
-		d.refusal.CompareAndSwap(nil, new(err))
-	}
-}
-
-// Losses describes the work that the stop has dropped or refused, other than at its deadline. It may return nil.
-func (e *Engine) Losses() (err error) {
-	if n := e.drain.dropped.Load(); n > 0 {
-		err = fmt.Errorf("%d values of topics were dropped (a stop waits for slow subscribers only after Topic.Close): %w", n, rpc.ErrClosed)
-	}
-	if first := e.drain.refusal.Load(); first != nil {
-		err = errors.Join(err, fmt.Errorf("calls of Shutdown methods or callbacks were refused, such as %v: %w", *first, rpc.ErrClosed))
-	}
-	return err
 }
 
 var errStopping = (&rpc.Exception{Type: rpc.Failed, Reason: "the vat is stopping", Cause: rpc.ErrClosed}).BeforeRun()
@@ -209,19 +174,21 @@ func (d *drain) servesAnyway(c *Call) bool {
 	if state.Phase() < stop.StoppingObjects {
 		return hasWork
 	}
-	mayBeShutdown := d.admitsAll.Load() && (!c.needsCredit() || d.open.Load() > 0)
-	if !hasWork && !mayBeShutdown {
+	hasWork = hasWork || d.admitsAll.Load() && d.open.Load() > 0
+	if !hasWork && (!d.admitsAll.Load() || c.needsCredit()) {
 		return false
 	}
 	h := receiverOf(c)
-	reactivates := h != nil && dormant.ConfigOf(h) != nil && d.keepsDormant.Load() && !state.HasAccepted.Load()
-	return stoppedBy(h) == nil && !reactivates
+	if h != nil && dormant.ConfigOf(h) != nil && !state.HasAccepted.Load() && (!hasWork || d.keepsDormant.Load()) {
+		return false // It would be activated again.
+	}
+	return stoppedBy(h) == nil
 }
 
 // receiverOf returns the actor of its own vat that c is known to lead to, or nil.
 func receiverOf(c *Call) *actors.Host {
 	o := c.to.object()
-	if o == nil && (c.needsCredit() || c.e.drain.keepsDormant.Load()) { // A stopped actor refuses other calls anyway.
+	if o == nil && (c.raw == nil || c.needsCredit()) { // The caller of a raw call may hold locks that a turn needs.
 		c.e.Loop.Run(func() {
 			if b := bindingAt(flow.RouteOf(c.to.destination()).Receiver); b != nil {
 				o = b.object
@@ -276,7 +243,10 @@ func (e *Engine) HasToken(ctx context.Context) bool {
 		return true
 	}
 	_, call := Serving(ctx)
-	return e.IsDraining() && (call == nil || call.From == nil)
+	if call != nil && call.From != nil {
+		return call.From.HasBegunStop()
+	}
+	return e.IsDraining()
 }
 
 // MayPrecede reports whether two calls on one reference may have the same sender, so that earlier has to begin first. It

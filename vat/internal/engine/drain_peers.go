@@ -76,7 +76,10 @@ func (e *Engine) exchangeStatus(isIdle, awaitsPeers bool) (isSettled bool) {
 	p.idleAt = d.Admitted.Load()
 	p.forgetClosed()
 	hasStopping, hasAccepted, isWaveOver, isStable := false, false, true, true
-	for _, peer := range p.all {
+	for s, peer := range p.all {
+		if peer.isStopping {
+			e.drain.companions.Store(s, nil)
+		}
 		if peer.isStopping && !d.AbortsOwnCalls { // Nobody depends on a client.
 			hasStopping, isWaveOver, isStable = true, isWaveOver && !peer.isAsked, isStable && peer.isStable
 			hasAccepted = hasAccepted || peer.hasAccepted

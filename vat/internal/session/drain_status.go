@@ -14,6 +14,9 @@ import (
 // TakesTokens reports whether the peer passes drain tokens on, and answers rpc.DrainStatus.
 func (s *Session) TakesTokens() bool { return s.IsOpen() && s.has(DrainTokens) }
 
+// HasBegunStop reports whether the peer has said that it is stopping. Any goroutine may call it, also after the session's end.
+func (s *Session) HasBegunStop() bool { return s.hasStopped.Load() }
+
 // StatusTarget returns the destination for a call of rpc.DrainStatus. It needs no release.
 func (s *Session) StatusTarget() graph.Destination {
 	// The peer ignores the target. This one is valid in any session, because it looks like an answer that has been closed.
@@ -131,6 +134,7 @@ func (statusDesk) Release()                  {}
 func (statusDesk) Put(msg graph.Message) {
 	call := msg.(*Call)
 	call.From.vat.Drain.setPeerToken(call.From.peer, call.Caller.DrainToken())
+	call.From.hasStopped.Store(call.Caller.DrainToken() != nil)
 	call.Results.vat.cfg.DrainStatus(call)
 	call.releaseParams()
 }

@@ -46,6 +46,8 @@ type Session struct {
 
 	departures map[*question]departure // open questions whose calls have crossed a membrane
 
+	hasStopped atomic.Bool // see HasBegunStop
+
 	isHeard      bool              // the peer has sent a message
 	isIntroduced bool              // this vat has been introduced to the peer
 	accepting    map[rpc.VatID]int // open Accepts for contacts from the peer, by host

@@ -1,0 +1,69 @@
+package engine
+
+//lint:file-ignore SA1019 These names are deprecated only for other modules.
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+
+	"capnproto.org/go/capnp/v3/exc"
+
+	"github.com/vatwork/vatwork/actors"
+	"github.com/vatwork/vatwork/internal/lifecycle/stop"
+	"github.com/vatwork/vatwork/vat/internal/rpc"
+)
+
+// losses records the work that a graceful stop drops or refuses before its deadline, for its result.
+type losses struct {
+	dropped    atomic.Int64          // see CountDropped
+	refusal    atomic.Pointer[error] // the first one of a callback's call
+	companions sync.Map              // has the *session.Session of each peer that has been stopping at the same time
+}
+
+// CountDropped counts values that the subscription with ctx is about to drop, if a graceful stop has ended it. They are
+// no loss if the subscriber has canceled, or is gone.
+func CountDropped(ctx context.Context, values int) {
+	m := IncomingOf(ctx)
+	if m == nil || !m.e.IsDraining() {
+		return
+	}
+	m.mu.Lock()
+	isLeft := m.isLeft // A reconnecting reference leaves a stopping host.
+	m.mu.Unlock()
+	if isLeft || m.Err() == nil {
+		m.e.drain.dropped.Add(int64(values))
+	}
+}
+
+// noteError records err, the error of c, if the stop has kept a callback's call from its receiver: that has stopped, with this
+// vat or with a peer, or the call has waited in vain for a next host.
+func (l *losses) noteError(c *Call, err error) {
+	if !c.local.Caller.IsCallback() || c.e.Core.Drain.Phase() < stop.StoppingObjects {
+		return
+	}
+	_, isCompanion := l.companions.Load(c.host)
+	if errors.Is(err, rpc.ErrClosed) || isCompanion && exc.IsType(err, exc.Disconnected) || c.host == nil && errors.Is(err, context.DeadlineExceeded) {
+		l.refusal.CompareAndSwap(nil, new(err))
+	}
+}
+
+// NoteRefusal is like noteError, for a function that isn't sent because its private actor has stopped with err.
+func NoteRefusal(h *actors.Host, err error) {
+	if e := bindingOf(h).e; e.IsDraining() && errors.Is(err, rpc.ErrClosed) && e.drain.isInShutdown() {
+		e.drain.refusal.CompareAndSwap(nil, new(fmt.Errorf("a function for %s: %w", h.Name(), err)))
+	}
+}
+
+// Losses describes the recorded losses, or returns nil.
+func (e *Engine) Losses() (err error) {
+	if n := e.drain.dropped.Load(); n > 0 {
+		err = fmt.Errorf("%d values of topics were dropped (a stop waits for slow subscribers only after Topic.Close): %w", n, rpc.ErrClosed)
+	}
+	if first := e.drain.refusal.Load(); first != nil {
+		err = errors.Join(err, fmt.Errorf("calls of Shutdown methods or callbacks were refused, such as %v: %w", *first, rpc.ErrClosed))
+	}
+	return err
+}
