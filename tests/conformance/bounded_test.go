@@ -149,14 +149,6 @@ func (w *world) probeNeighbor(patience time.Duration) {
 	}
 }
 
-// isTimerStreamCanceled reports whether a stop has canceled a timer that had used up its quarter of the grace period, and
-// the timer's stream has returned that error.
-func (w *world) isTimerStreamCanceled() bool {
-	var hadTime bool
-	w.locked(func() { hadTime = slices.ContainsFunc(w.stops, func(s stop) bool { return s.took >= w.grace()/4 }) })
-	return w.cell.has(timer, stream) && w.isSenderStopped() && hadTime && errors.Is(w.firstOf(&w.streamErrors), context.Canceled)
-}
-
 func (w *world) checkFlood() {
 	isExcused := w.mayRefuse() || w.cell.has(panics, stream|subscriber) || w.cell.has(subscriber) && !w.cell.has(calm|introducerStops)
 	for _, r := range w.items(0, probeItem) {
@@ -167,7 +159,6 @@ func (w *world) checkFlood() {
 		case isRefused || errors.Is(r.err, vat.Deadlock):
 			w.violated("%v was refused instead of waiting", r)
 		case isExcused || w.cell.has(panics) && r.item == panicItem:
-		case !r.isFinished && w.isTimerStreamCanceled():
 		case !r.isFinished:
 			w.violated("%v is lost; the first error of a stream or subscription: %v", r, w.firstOf(&w.streamErrors))
 		}

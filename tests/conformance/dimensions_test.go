@@ -44,12 +44,15 @@ var (
 	ask      = sendKind.add("ask")
 	tell     = sendKind.add("tell")
 
-	senderKind = newDimension() // see senderActor.Run
-	goroutine  = senderKind.add("goroutine")
-	method     = senderKind.add("method")
-	timer      = senderKind.add("timer")
-	do         = senderKind.add("do")
-	reminder   = senderKind.add("reminder")
+	senderKind     = newDimension() // see senderActor.Run
+	goroutine      = senderKind.add("goroutine")
+	method         = senderKind.add("method")
+	timer          = senderKind.add("timer")
+	do             = senderKind.add("do")
+	reminder       = senderKind.add("reminder")
+	handler        = senderKind.add("handler") // of a durable message
+	actorShutdown  = senderKind.add("actor-shutdown")
+	objectShutdown = senderKind.add("object-shutdown") // of a durable object
 
 	senderPlace = newDimension()
 	local       = senderPlace.add("local")
@@ -87,16 +90,17 @@ var (
 )
 
 var (
-	move         = renamed | join
-	anyStop      = hostStops | senderStops | introducerStops | allStop
-	durable      = file | shared | durableChild
-	subscriber   = byCalls | byMessages
-	inDatabase   = shared | durableChild
-	byName       = find | balanced
-	reconnecting = byName | savedAt | savedURI
-	oneWay       = message | tell
-	awaited      = call | tailCall | ask
-	running      = method | timer | do // senders whose script is accepted work for a graceful stop
+	move          = renamed | join
+	anyStop       = hostStops | senderStops | introducerStops | allStop
+	durable       = file | shared | durableChild
+	subscriber    = byCalls | byMessages
+	inDatabase    = shared | durableChild
+	byName        = find | balanced
+	reconnecting  = byName | savedAt | savedURI
+	oneWay        = message | tell
+	awaited       = call | tailCall | ask
+	shutdown      = actorShutdown | objectShutdown
+	durableSender = reminder | handler | objectShutdown
 )
 
 // A rule excludes the cells that have a value from each of its sets.
@@ -117,7 +121,8 @@ var rules = []rule{
 	exclude("a durable object's child ends with each activation, so it can't keep a name", durableChild, byName),
 	exclude("a subscription is with one member of a group", subscriber, balanced),
 	exclude("a stream belongs to one reference", stream, fresh),
-	exclude("clients have no durable objects", reminder, client),
+	exclude("clients have no durable objects", durableSender, client),
+	exclude("these senders differ from a method only in how a stop or a move treats them", handler|shutdown, direct|bounded),
 
 	exclude("only a name can be published elsewhere", renamed, referenceKind.except(byName)|inDatabase),
 	exclude("a join moves only shards", join, receiverKind.except(inDatabase)),

@@ -158,7 +158,7 @@ func (w *world) mayRefuse() bool {
 	case w.isFaulty() || w.cell.has(allStop):
 		return true
 	case w.isSenderStopped():
-		return !w.cell.has(running)
+		return w.cell.has(goroutine)
 	case w.cell.has(hostStops) || w.cell.has(move, inDatabase):
 		return !w.cell.has(reconnecting)
 	}

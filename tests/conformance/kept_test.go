@@ -24,7 +24,7 @@ func (w *world) checkNothingLost() {
 	if w.cell.has(stuck) && !w.cell.has(durable|subscriber) { // The program waits for its stuck work, too.
 		w.sim.Node("host").BeforeStop(func(ctx context.Context) { w.await(ctx.Done(), w.until(l.stuckFor)) })
 	}
-	checkResumed := w.startStandingWork()
+	checkResumed, checkFarewell := w.startStandingWork(), w.prepareFarewell()
 	s, happened := w.senders[0], make(chan struct{})
 	done := s.start(func(ctx context.Context) {
 		s.sendAll(ctx, 0, burst, 0)
@@ -49,6 +49,7 @@ func (w *world) checkNothingLost() {
 	w.drain()
 	w.checkStops()
 	w.checkAccepted()
+	checkFarewell()
 	if w.cell.has(file|shared, awaited) {
 		w.checkWrites()
 	}
@@ -75,6 +76,45 @@ func (w *world) startStandingWork() (checkResumed func()) {
 	}
 }
 
+// prepareFarewell gives the idle sender a script for the Shutdown method that its node's stop runs. Its items arrive, unless
+// their receiver has stopped, too. Then a stop has to report that.
+func (w *world) prepareFarewell() (check func()) {
+	if !w.hasFarewell() {
+		return func() {}
+	}
+	const items = 3
+	s := w.senders[1]
+	_, err := s.self.Bounce(w.ctx, 0, 0, api.Echo{}) // activates a durable object
+	w.must(err)
+	done := s.prepare(func(ctx context.Context) {
+		ctx, cancel := context.WithTimeout(ctx, time.Second)
+		defer cancel()
+		s.sendAll(ctx, probeItem, items, pace)
+		s.flush(ctx)
+	})
+	return func() {
+		if !w.await(done, time.Second) && !w.wasCutOff() {
+			w.violated("the stop didn't wait for the sender's Shutdown method")
+		}
+		for _, r := range w.items(probeItem, probeItem+items) {
+			if !r.isFinished && !w.wasCutOff() {
+				w.violated("%v of a Shutdown method is lost, but no stop reported that", r)
+			}
+		}
+	}
+}
+
+func (w *world) hasFarewell() bool {
+	return w.cell.has(shutdown) && w.isSenderStopped() && !w.cell.has(noGrace|subscriber|replies)
+}
+
+// mayReportLoss reports whether a stop may fail although it has time: actors stop together, nodes don't stay for the actors of
+// others, and subscribers get only a second.
+func (w *world) mayReportLoss() bool {
+	return w.hasFarewell() && (w.cell.has(allStop, remote|client) || w.cell.has(actorShutdown, local) && !w.cell.has(file|shared)) ||
+		w.cell.has(subscriber, slow|stuck|lengthy|replies, hostStops|allStop)
+}
+
 // checkStops checks that each stop took as long as its work, and reported an error only if the work outlasted the grace period.
 func (w *world) checkStops() {
 	work := (burst+trailing)*w.load.work + trailing*pace + shutdownWork
@@ -89,10 +129,14 @@ func (w *world) checkStops() {
 	var stops []stop
 	w.locked(func() { stops = w.stops })
 	for _, s := range stops {
-		if limit := min(work, w.grace()) + 2*time.Second; s.took > limit {
+		limit := min(work, w.grace()) + 2*time.Second
+		if w.hasFarewell() && w.mayReportLoss() && w.cell.has(reconnecting) { // Its items wait for a next host.
+			limit = w.grace() + 2*time.Second
+		}
+		if s.took > limit {
 			w.violated("%s took %v to stop, want at most %v", s.name, s.took.Round(time.Millisecond), limit)
 		}
-		if s.err != nil && work < w.grace() {
+		if s.err != nil && work < w.grace() && !w.mayReportLoss() {
 			w.violated("%s had time for its work, but Close failed: %v", s.name, s.err)
 		}
 		if !s.isBystanderDown && !w.cell.has(noGrace) {
@@ -116,11 +160,15 @@ func (w *world) checkAccepted() {
 		w.violated("%d items were accepted and didn't run, but the sender learned of fewer", lost)
 	}
 
-	// A subscription may end with an error at any event. A stop interrupts reminders, and a client doesn't wait for its
-	// goroutines' calls.
-	if w.isFaulty() || w.cell.has(panics, stream|subscriber) || w.cell.has(subscriber) && !w.cell.has(introducerStops) ||
-		w.isSenderStopped() && !w.cell.has(oneWay) && (w.cell.has(reminder) || w.cell.has(goroutine, client)) {
+	// A client's goroutines are no work.
+	if w.isFaulty() || w.cell.has(panics, stream|subscriber) || w.isSenderStopped() && w.cell.has(goroutine, client) && !w.cell.has(oneWay) {
 		return
+	}
+	if w.cell.has(subscriber) && !w.cell.has(introducerStops) { // The event may end the subscription.
+		if !w.cell.has(hostStops) || w.isSenderStopped() { // The subscriber's own stop cancels it.
+			return
+		}
+		all = w.items(0, burst) // the backlog
 	}
 	for _, r := range all {
 		switch {

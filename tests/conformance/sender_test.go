@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/vatwork/vatwork"
@@ -24,7 +25,8 @@ type sender struct {
 	held    api.Receiver
 	tail    api.Receiver // a local object that makes the tail calls
 	scripts chan func(context.Context) error
-	waits   []func() error // of calls in flight
+	waits   []func() error            // of calls in flight
+	actor   atomic.Pointer[vat.Actor] // that runs the script; nil for a goroutine
 }
 
 var senderNames = [2]string{"first", "second"}
@@ -44,12 +46,12 @@ func (s *sender) spawn(ctx context.Context) (err error) {
 	if s.front, err = vatwork.Lookup[api.Front](ctx, s.from, front); err != nil {
 		return err
 	}
-	if s.cell.has(reminder) {
+	if s.cell.has(durableSender) {
 		s.self, err = saved.Lookup[api.Sender](ctx, s.from, "sender", s.key(s.name))
 		return err
 	}
-	s.self, err = vat.SpawnActor[api.Sender](s.from.Vat(), api.SenderMethods, func(context.Context, vat.Actor) (api.SenderServer, error) {
-		return senderActor{s}, nil
+	s.self, err = vat.SpawnActor[api.Sender](s.from.Vat(), api.SenderMethods, func(_ context.Context, self vat.Actor) (api.SenderServer, error) {
+		return s.newActor(self), nil
 	}, vat.Admitting(s.admission()))
 	if err == nil && s.repliesByName() {
 		err = vatwork.Publish(ctx, s.from.(*vatwork.Node), s.name, s.self)
@@ -61,7 +63,7 @@ func (s *sender) spawn(ctx context.Context) (err error) {
 func (w *world) repliesByName() bool { return w.cell.has(replies, reconnecting, local|remote) }
 
 func (s *sender) lookUp(at vatwork.Finder) api.Sender {
-	if s.cell.has(reminder) {
+	if s.cell.has(durableSender) {
 		return saved.At[api.Sender](at, "sender", s.key(s.name))
 	}
 	return vatwork.Find[api.Sender](at, s.name)
@@ -118,6 +120,7 @@ func (s *sender) sendAs(ctx context.Context, kind set, item uint32) {
 		s.waits = s.waits[1:]
 	}
 	s.update(item, func(r *record) { r.sent = time.Now() })
+	ctx = s.contextFor(ctx, item)
 	x, release := s.tail, func() {}
 	if kind != tailCall {
 		var err error
@@ -136,6 +139,19 @@ func (s *sender) sendAs(ctx context.Context, kind set, item uint32) {
 	} else {
 		_ = deliver(ctx)
 	}
+}
+
+// contextFor varies the context of a script's calls: its own, its actor's, or an unrelated one. Only the first keeps the order.
+func (s *sender) contextFor(own context.Context, item uint32) context.Context {
+	switch actor := s.actor.Load(); {
+	case !s.cell.has(kept) || actor == nil || item%3 == 0:
+		return own
+	case item%3 == 1 && s.cell.has(shutdown):
+		return context.WithoutCancel(actor.Context())
+	case item%3 == 1:
+		return actor.Context()
+	}
+	return s.ctx
 }
 
 func (s *sender) deliver(ctx context.Context, kind set, x api.Receiver, item uint32) (err error) {
@@ -181,23 +197,28 @@ func (s *sender) sendAll(ctx context.Context, first, n uint32, pause time.Durati
 
 // start runs a script as the cell's kind of sender. The channel is closed when the script and its calls have returned.
 func (s *sender) start(script func(context.Context)) <-chan struct{} {
+	done := s.prepare(script)
+	if s.cell.has(goroutine) {
+		go func() { _ = s.runScript(s.ctx) }()
+		return done
+	}
+	self := s.self
+	if s.cell.has(durableSender) {
+		self = s.lookUp(s.from)
+	}
+	go func() { _ = self.Run(s.ctx) }() // If the script doesn't start, the workload reports that it hasn't finished.
+	return done
+}
+
+// prepare sets the next script, and returns the channel for start.
+func (s *sender) prepare(script func(context.Context)) <-chan struct{} {
 	done := make(chan struct{})
-	run := func(ctx context.Context) error {
+	s.scripts <- func(ctx context.Context) error {
 		defer close(done)
 		script(ctx)
 		s.flush(ctx)
 		return nil
 	}
-	if s.cell.has(goroutine) {
-		go func() { _ = run(s.ctx) }()
-		return done
-	}
-	s.scripts <- run
-	self := s.self
-	if s.cell.has(reminder) {
-		self = s.lookUp(s.from)
-	}
-	go func() { _ = self.Run(s.ctx) }() // If the script doesn't start, the workload reports that it hasn't finished.
 	return done
 }
 
@@ -232,25 +253,57 @@ func (s *sender) subscribe(ctx context.Context) error {
 }
 
 // A senderActor is a sender's actor or durable object.
-type senderActor struct{ *sender }
+type senderActor struct {
+	*sender
+	instance vat.Actor
+}
+
+// A shutdownActor runs its script in Shutdown.
+type shutdownActor struct{ senderActor }
+
+func (s shutdownActor) Shutdown() { _ = s.run(s.ctx) }
+
+func (s *sender) newActor(self vat.Actor) api.SenderServer {
+	if s.cell.has(shutdown) {
+		return shutdownActor{senderActor{s, self}}
+	}
+	return senderActor{s, self}
+}
+
+func (s senderActor) run(ctx context.Context) error {
+	s.actor.Store(&s.instance)
+	return s.runScript(ctx)
+}
+
+// scriptItem is the item of the durable message that runs a script.
+const scriptItem = 1 << 30
 
 func (s senderActor) Run(ctx context.Context) (err error) {
 	switch self := vat.ActorOf(ctx); {
 	case s.cell.has(method):
-		err = s.runScript(ctx)
+		err = s.run(ctx)
 	case s.cell.has(timer):
-		_, err = self.After(0, func(ctx context.Context) { _ = s.runScript(ctx) })
+		_, err = self.After(0, func(ctx context.Context) { _ = s.run(ctx) })
 	case s.cell.has(do):
-		self.Do(func() { _ = s.runScript(self.Context()) })
+		self.Do(func() { _ = s.run(self.Context()) })
 	case s.cell.has(reminder):
 		err = saved.WakeAt(ctx, saved.Now(ctx))
+	case s.cell.has(handler):
+		to := s.lookUp(s.from)
+		err = saved.Write(ctx, saved.Send(func(ctx context.Context) error { return to.Reply(ctx, scriptItem) }))
+	case s.cell.has(shutdown):
+		x := vat.Self[api.Sender](ctx)
+		go func() { _ = vat.Restart(s.ctx, self.Vat(), x); x.Release() }()
 	}
 	return err
 }
 
-func (s senderActor) Wake(ctx context.Context) error { return s.runScript(ctx) }
+func (s senderActor) Wake(ctx context.Context) error { return s.run(ctx) }
 
-func (s senderActor) Reply(_ context.Context, item uint32) error {
+func (s senderActor) Reply(ctx context.Context, item uint32) error {
+	if item == scriptItem {
+		return s.run(ctx)
+	}
 	s.update(item, func(r *record) { r.isReplied = true })
 	return nil
 }
@@ -268,14 +321,14 @@ func (s senderActor) Bounce(ctx context.Context, item, hops uint32, _ api.Echo) 
 	return x.Bounce(s.hop(ctx, item), item, hops-1, api.Echo(s.replyTo()))
 }
 
-// senderKind returns the kind of the senders that have reminders.
+// senderKind returns the kind of the senders that are durable objects.
 func (w *world) senderKind() saved.AnyKind {
 	return saved.KindOf("sender", api.SenderMethods, func(ctx context.Context, _ api.Empty) (api.SenderServer, error) {
 		i := 0
 		if saved.Key(ctx) == w.key(senderNames[1]) {
 			i = 1
 		}
-		return senderActor{w.senders[i]}, nil
+		return w.senders[i].newActor(vat.ActorOf(ctx)), nil
 	})
 }
 

@@ -182,7 +182,7 @@ func (w *world) startSenders() {
 		if w.cell.has(remote) {
 			node = w.sim.Start("sender", w.configure)
 		}
-		if w.cell.has(remote, reminder) {
+		if w.cell.has(remote, durableSender) {
 			service, err := saved.Serve(w.ctx, node, saved.ServeOptions{Admission: w.admission()}, w.senderKind())
 			w.must(err)
 			w.t.Cleanup(func() { _ = service.Close() })
@@ -231,7 +231,7 @@ func (w *world) serveKinds(r *run) (err error) {
 	if w.cell.has(durable) {
 		kinds = append(kinds, w.receiverKind(r.node))
 	}
-	if w.cell.has(local, reminder) {
+	if w.cell.has(local, durableSender) {
 		kinds = append(kinds, w.senderKind())
 	}
 	options := saved.ServeOptions{Admission: w.admission()}
@@ -265,7 +265,7 @@ func (w *world) placeObjects() {
 		}
 	}
 	choose("receiver", neighbor, "host")
-	if w.cell.has(local, reminder) {
+	if w.cell.has(local, durableSender) {
 		choose("sender", senderNames[0], "host")
 		choose("sender", senderNames[1], "host")
 	}
