@@ -11,6 +11,7 @@ import (
 
 	"capnproto.org/go/capnp/v3/exc"
 
+	"github.com/vatwork/vatwork/internal/osutil/clock"
 	"github.com/vatwork/vatwork/vat/internal/callctx"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 )
@@ -56,7 +57,7 @@ const (
 	stalledBacklog = 1024             // values that a stalled subscriber of a Topic may fall behind; beyond: its subscription ends
 	topicStall     = 10 * time.Second // how long a subscriber may take no value before it counts as stalled; beyond: stalledBacklog applies
 	maxSubscribers = 1 << 16          // subscribers per Topic; beyond: overloaded
-	topicFlush     = time.Second      // how long a subscriber has to drain its backlog when the publisher stops; beyond: its subscription ends
+	topicFlush     = time.Second      // how long a subscriber has to drain its backlog when the publisher stops, or to take the next value in a graceful stop; beyond: its subscription ends
 )
 
 // A subscriber is a reader of a topic's log. Topic.mu guards its fields. The numbers are positions in the log.
@@ -131,8 +132,8 @@ func (t *Topic[T]) Subscribers() int {
 // Subscribe returns why the subscription ended: the topic was closed, ctx was done, the actor or its vat stopped,
 // deliver failed, or the subscriber was too slow. It returns nil only after Close(nil), when every value has been
 // delivered, also by streaming calls. When ctx is done, it first delivers the backlog, for up to a second, so that the last values of a stopping
-// actor are not lost. A graceful stop reports the values that this drops. If the topic is closed, the stop waits for the
-// whole backlog.
+// actor are not lost. A graceful stop waits longer while the subscriber takes a value each second, or if the topic is
+// closed, and reports the values that it drops.
 func (t *Topic[T]) Subscribe(ctx context.Context, deliver func(context.Context, T) error) error {
 	s := &subscriber{wake: make(chan struct{}, 1)}
 	return t.subscribe(ctx, s, func(ctx, delivery context.Context) error {
@@ -175,12 +176,15 @@ func (t *Topic[T]) subscribe(ctx context.Context, s *subscriber, run func(ctx, d
 	defer cancel()
 	defer context.AfterFunc(ctx, func() {
 		t.leave(s)
-		flush := time.NewTimer(topicFlush)
-		defer flush.Stop()
-		select {
-		case <-flush.C:
-		case <-delivery.Done():
-			return
+		for backlog := t.undelivered(s); ; {
+			if !clock.Sleep(delivery, topicFlush) {
+				return
+			}
+			left := t.undelivered(s)
+			if left >= backlog || !engine.IsEndedByStop(own) { // A graceful stop waits as long as the subscriber makes progress.
+				break
+			}
+			backlog = left
 		}
 		if t.hasClosed() { // The backlog is finite, so it is accepted work, which a graceful stop finishes.
 			select {

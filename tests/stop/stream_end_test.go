@@ -115,17 +115,19 @@ func TestDroppedBacklogIsReported(t *testing.T) {
 		isFound, isClosed, cancels bool
 		want                       string
 	}{
-		"fast":     {each: 10 * time.Millisecond},
-		"slow":     {each: 95 * time.Millisecond, want: "20 values"},
-		"found":    {each: 95 * time.Millisecond, isFound: true, want: "20 values"},
-		"closed":   {each: 95 * time.Millisecond, isFound: true, isClosed: true},
-		"canceled": {each: 95 * time.Millisecond, cancels: true},
+		"fast":           {each: 10 * time.Millisecond},
+		"slow":           {each: 95 * time.Millisecond},
+		"slow, found":    {each: 95 * time.Millisecond, isFound: true},
+		"stalled":        {each: 3 * time.Second, want: "30 values"},
+		"stalled, found": {each: 3 * time.Second, isFound: true, want: "30 values"},
+		"closed":         {each: 1100 * time.Millisecond, isFound: true, isClosed: true},
+		"canceled":       {each: 3 * time.Second, cancels: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			simulateStop(t, func(s stopTest) {
 				var topic vat.Topic[uint32]
 				var got atomic.Int32
-				one, two := s.Start("one"), s.Start("two")
+				one, two := s.Start("one", func(c *vatwork.Config) { c.Grace = time.Minute }), s.Start("two")
 				s.must(vatwork.Publish(s.Context(), one, "ticker", ticker.TickerFunc(func(ctx context.Context, to ticker.Subscriber) error {
 					return topic.Subscribe(ctx, to.Update)
 				})))
@@ -165,8 +167,10 @@ func TestOneWayBacklogIsDeliveredOrReported(t *testing.T) {
 	}{
 		"local, all sent":  {at: "one", mailbox: 1000},
 		"remote, all sent": {at: "two", mailbox: 1000},
-		"local, full":      {at: "one", mailbox: 8, isDropped: true},
-		"remote, full":     {at: "two", mailbox: 8, isDropped: true},
+		"local, full":      {at: "one", mailbox: 8},
+		"remote, full":     {at: "two", mailbox: 8},
+		"local, stalled":   {at: "one", mailbox: 8, isDropped: true},
+		"remote, stalled":  {at: "two", mailbox: 8, isDropped: true},
 		"local, closed":    {at: "one", mailbox: 8, isClosed: true},
 		"remote, closed":   {at: "two", mailbox: 8, isClosed: true},
 	} {
@@ -180,7 +184,14 @@ func TestOneWayBacklogIsDeliveredOrReported(t *testing.T) {
 					return topic.SubscribeOneWay(ctx, to.Update)
 				})))
 				sink, err := vat.Spawn[ticker.Subscriber](nodes[tt.at].Vat(), ticker.SubscriberMethods, func() ticker.SubscriberServer {
-					return funcActor(func(context.Context) error { time.Sleep(45 * time.Millisecond); got.Add(1); return nil })
+					return funcActor(func(context.Context) error {
+						if tt.isDropped && got.Load() == 0 {
+							time.Sleep(3 * time.Second)
+						}
+						time.Sleep(45 * time.Millisecond)
+						got.Add(1)
+						return nil
+					})
 				}, vat.Admitting(actors.Admission{Calls: tt.mailbox}))
 				s.must(err)
 				defer sink.Release()

@@ -23,18 +23,22 @@ type losses struct {
 	companions sync.Map              // has the *session.Session of each peer that has been stopping at the same time
 }
 
-// CountDropped counts values that the subscription with ctx is about to drop, if a graceful stop has ended it. They are
-// no loss if the subscriber has canceled, or is gone.
-func CountDropped(ctx context.Context, values int) {
+// IsEndedByStop reports whether a graceful stop is ending the subscription with ctx, and the subscriber still wants its values.
+func IsEndedByStop(ctx context.Context) bool {
 	m := IncomingOf(ctx)
 	if m == nil || !m.e.IsDraining() {
-		return
+		return false
 	}
 	m.mu.Lock()
 	isLeft := m.isLeft // A reconnecting reference leaves a stopping host.
 	m.mu.Unlock()
-	if isLeft || m.Err() == nil {
-		m.e.drain.dropped.Add(int64(values))
+	return isLeft || m.Err() == nil
+}
+
+// CountDropped counts values that the subscription with ctx is about to drop, if IsEndedByStop.
+func CountDropped(ctx context.Context, values int) {
+	if IsEndedByStop(ctx) {
+		IncomingOf(ctx).e.drain.dropped.Add(int64(values))
 	}
 }
 
@@ -60,7 +64,7 @@ func NoteRefusal(h *actors.Host, err error) {
 // Losses describes the recorded losses, or returns nil.
 func (e *Engine) Losses() (err error) {
 	if n := e.drain.dropped.Load(); n > 0 {
-		err = fmt.Errorf("%d values of topics were dropped (a stop waits for slow subscribers only after Topic.Close): %w", n, rpc.ErrClosed)
+		err = fmt.Errorf("%d values of topics were dropped, because their subscribers had stalled: %w", n, rpc.ErrClosed)
 	}
 	if first := e.drain.refusal.Load(); first != nil {
 		err = errors.Join(err, fmt.Errorf("calls of Shutdown methods or callbacks were refused, such as %v: %w", *first, rpc.ErrClosed))
