@@ -89,7 +89,7 @@ func (s *shutdown) withdraw(ctx, work context.Context) {
 	if !hasDeadline {
 		deadline = time.Now().Add(tokenLife)
 	}
-	s.participants = s.stop.begin(deadline, s.plan)
+	s.participants = s.stop.begin(deadline, hasDeadline, s.plan)
 	for _, p := range s.participants {
 		p.Withdraw()
 	}

@@ -59,9 +59,9 @@ func (q *stopSequence) Join(p stop.Participant) (leave func(), ok bool) {
 func (q *stopSequence) Phase() stop.Phase { return q.vat.core.Drain.Phase() }
 
 // begin begins the stop, and returns the participants. Later calls do nothing.
-func (q *stopSequence) begin(deadline time.Time, plan stop.Plan) (all []stop.Participant) {
+func (q *stopSequence) begin(deadline time.Time, isDeadlineSet bool, plan stop.Plan) (all []stop.Participant) {
 	q.vat.local.Loop.Run(func() {
-		q.vat.local.BeginDrain(deadline, plan)
+		q.vat.local.BeginDrain(deadline, isDeadlineSet, plan)
 		for p := range q.participants {
 			all = append(all, *p)
 		}

@@ -40,16 +40,20 @@ func keyIn(shard int, prefix string) string {
 
 // TestShutdownIsWork lets a Shutdown method that the stop didn't begin report through a goroutine that was there before.
 func TestShutdownIsWork(t *testing.T) {
-	for _, cause := range []string{"vat.Stop", "move", "late stop"} {
+	for _, cause := range []string{"vat.Stop", "slow vat.Stop", "move", "late stop"} {
 		t.Run(cause, func(t *testing.T) {
 			simulateStop(t, func(s stopTest) {
 				one, two := s.Start("one"), s.Start("two")
 				report := calling(s.spawnFunc(one, func(context.Context) error { return nil }))
 				due, reported := make(chan struct{}), make(chan error, 1)
 				go func() { <-due; reported <- report(context.Background()); due <- struct{}{} }()
-				shutdown := func() { time.Sleep(300 * time.Millisecond); due <- struct{}{}; <-due }
+				takes := 300 * time.Millisecond
+				if cause == "slow vat.Stop" { // longer than Policy.StopTimeout
+					takes = 7 * time.Second
+				}
+				shutdown := func() { time.Sleep(takes); due <- struct{}{}; <-due }
 				work := 200 * time.Millisecond
-				if cause == "vat.Stop" {
+				if strings.HasSuffix(cause, "vat.Stop") {
 					x, err := vat.Spawn[jobapi.Job](one.Vat(), jobapi.JobMethods, func() jobapi.JobServer { return savingJob{new(job), shutdown} })
 					s.must(err)
 					s.begin(func(ctx context.Context) error { return vat.Stop(ctx, one.Vat(), x, nil) })

@@ -21,6 +21,8 @@ type cleanups struct {
 	overdue   atomic.Int32 // see OverdueShutdowns
 	handovers atomic.Int32 // see BeginHandover
 
+	awaitsOverdue bool // Without a deadline, Policy.StopTimeout is the only bound. It is set before the stop begins.
+
 	admitsAll    atomic.Bool // see AdmitShutdowns
 	keepsDormant atomic.Bool // see KeepDormant
 
@@ -58,13 +60,17 @@ func (b *binding) BeginCleanup() (end func(overdue <-chan struct{})) {
 	endWait := d.awaitIf(b.e.hasAccepted() || d.admitsAll.Load() || isMoving)
 	d.open.Add(1)
 	return func(overdue <-chan struct{}) {
-		defer endWait()
 		if overdue == nil || !b.e.IsDraining() || b.AwaitsStop() {
 			d.open.Add(-1)
+			endWait()
 			return
 		}
 		d.overdue.Add(1)
 		go func() {
+			if d.awaitsOverdue {
+				<-overdue
+			}
+			endWait()
 			<-overdue
 			d.open.Add(-1)
 			d.overdue.Add(-1)

@@ -49,9 +49,9 @@ func init() {
 }
 
 // BeginDrain begins a graceful stop, in a turn, unless one has begun.
-func (e *Engine) BeginDrain(deadline time.Time, plan stop.Plan) {
+func (e *Engine) BeginDrain(deadline time.Time, isDeadlineSet bool, plan stop.Plan) {
 	if !e.IsDraining() {
-		e.drain.emptied = make(chan struct{}, 1)
+		e.drain.emptied, e.drain.awaitsOverdue = make(chan struct{}, 1), isDeadlineSet
 		e.Core.Drain.Begin(e, deadline, plan.AbortsOwnCalls)
 	}
 }
