@@ -74,6 +74,25 @@ func TestCanceledLookupsDontProlongStop(t *testing.T) {
 	}
 }
 
+// TestStopServesEachSender stops the node of each kind of sender while that is at work. The pairs mostly combine the two with
+// a stuck receiver or no grace period, where the stop may report a loss.
+func TestStopServesEachSender(t *testing.T) {
+	for kind := range senderKind.except(goroutine).values() {
+		for _, rest := range []string{
+			"actor find held call remote prompt sender-stops",
+			"actor plain held call local prompt host-stops",
+			"shared at fresh message local prompt host-stops",
+		} {
+			pattern, err := parsePattern("kept defaults default-grace " + rest)
+			if err != nil {
+				t.Fatal(err)
+			}
+			cell := pattern &^ senderKind.except(kind)
+			t.Run(strings.ReplaceAll(cell.String(), " ", ","), func(t *testing.T) { simulate(t, cell, false) })
+		}
+	}
+}
+
 // inParallel calls run for each cell. With t.Parallel, the timelines of all cells would stay in memory until the end, and
 // slow down the garbage collections that each simulation forces.
 func inParallel(cells []set, run func(set)) {

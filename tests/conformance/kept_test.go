@@ -33,6 +33,11 @@ func (w *world) checkNothingLost() {
 		}
 		w.sleep(w.until(l.eventAt - pace))
 		s.sendAll(ctx, burst, trailing, pace)
+		if w.hasLateItems() { // Nothing but the script itself keeps the stop going.
+			s.flush(ctx)
+			w.sleep(latePause)
+			s.sendAll(ctx, burst+trailing, lateItems, pace)
+		}
 		// New calls must not prolong a stop. The window keeps the accepted ones within the grace period.
 		for item := uint32(burst + trailing); item < 100 && w.cell.has(awaited, hostStops, remote|client); item++ {
 			if s.send(ctx, item); w.await(happened, pace) {
@@ -53,6 +58,17 @@ func (w *world) checkNothingLost() {
 	if w.cell.has(file|shared, awaited) {
 		w.checkWrites()
 	}
+}
+
+const (
+	latePause = 3 * time.Second
+	lateItems = 3 // one for each kind of context
+)
+
+// hasLateItems reports whether the script is work of a stopping vat, and its reference outlasts a pause.
+func (w *world) hasLateItems() bool {
+	mayMove := w.cell.has(local, inDatabase) && !w.cell.has(reconnecting)
+	return w.isSenderStopped() && !mayMove && !w.cell.has(goroutine|allStop|noGrace|stuck|lengthy|subscriber)
 }
 
 // startStandingWork gives the idle sender a reminder that runs until its node stops. A graceful stop is no failure, so the
@@ -126,6 +142,9 @@ func (w *world) checkStops() {
 	case w.cell.has(stuck|lengthy) && !w.cell.has(byCalls): // Subscriptions don't prolong a stop, but their one-way messages do.
 		work += w.load.stuckFor
 	}
+	if w.hasLateItems() {
+		work += latePause + lateItems*(pace+w.load.work+w.load.slowWork)
+	}
 	var stops []stop
 	w.locked(func() { stops = w.stops })
 	for _, s := range stops {
@@ -151,6 +170,9 @@ func (w *world) checkAccepted() {
 	// A stop that was cut off has reported its losses, and a crash or an abort takes the sender's dead letters with it.
 	if w.wasCutOff() || w.cell.has(local, crash) || w.cell.has(noGrace) && w.isSenderStopped() {
 		return
+	}
+	if w.hasLateItems() && len(all) < burst+trailing+lateItems {
+		w.violated("the script was canceled after %d items, but no stop reported that", len(all))
 	}
 	lost := count(all, func(r record) bool { return r.succeeded() && !r.isFinished })
 	if w.cell.has(subscriber|stream) && streamErr != nil {
