@@ -35,7 +35,9 @@ func TestReadTogether(t *testing.T) {
 	m.readTogether(all)
 	for i, r := range all {
 		slot, want := i/len(entries), entries[i%len(entries)]
-		isRight := func(value []byte) bool { return bytes.Equal(value, want.Value) && (value == nil) == (want.Value == nil) }
+		isRight := func(value []byte) bool {
+			return bytes.Equal(value, want.Value) && (value == nil) == (want.Value == nil)
+		}
 		if r.isDone != (slot == 0 && want.Key != "large") || r.isDone && !isRight(r.value) {
 			t.Errorf("the shared read of %q in slot %d is done: %v, with %.20q", want.Key, slot, r.isDone, r.value)
 		}

@@ -91,6 +91,31 @@ func TestWaitingQueries(t *testing.T) {
 	})
 }
 
+// TestQueriesInOutage shows that queries which pile up while the database is down don't all keep trying, and end soon after it.
+func TestQueriesInOutage(t *testing.T) {
+	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
+		s, reads := watchedSite(sim)
+		p := s.run(t, 1, byTag)
+		p.want(t, saved.Query{})
+		sim.BreakDatabase(nodetest.DatabaseDown)
+		var queries sync.WaitGroup
+		for range 200 {
+			queries.Go(func() { p.want(t, saved.Query{}) })
+			time.Sleep(25 * time.Millisecond)
+		}
+		before := reads.Load()
+		time.Sleep(5 * time.Second)
+		if n := reads.Load() - before; n > 300 {
+			t.Errorf("200 queries have tried %d times in five seconds", n)
+		}
+		healed := time.Now()
+		sim.Heal()
+		if queries.Wait(); time.Since(healed) > 3500*time.Millisecond { // Their scans take two seconds.
+			t.Errorf("the last query ended %v after the outage", time.Since(healed))
+		}
+	})
+}
+
 // TestEmptyIndex shows that a query takes one read, and notices a part of the wrong type as soon as the index has a row.
 func TestEmptyIndex(t *testing.T) {
 	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {

@@ -18,6 +18,16 @@ import (
 	"github.com/vatwork/vatwork/vat"
 )
 
+// indexQueries is what the queries of a Kind share.
+type indexQueries struct {
+	pausedQueries atomic.Int64
+
+	// Router.mu guards these:
+	indexWaits    map[indexVersion]*indexWait // the latest of each
+	queried       map[string]*queriedNode     // by ID
+	queryAnswered chan struct{}               // closed by the next answer; nil unless a query has paused since the last one
+}
+
 // QueryIndex is an indexapi.Fetch. While an index is incomplete, its queries share one indexWait, and send nothing themselves.
 func (k *Kind) QueryIndex(ctx context.Context, request storeapi.IndexRequest) (page storeapi.IndexPage, err error) {
 	for w := k.joinWait(request, nil); ; w = k.joinWait(request, &page) {
@@ -116,18 +126,47 @@ func (k *Kind) queryAny(ctx context.Context, request storeapi.IndexRequest) (sto
 		if time.Since(began) > complainAfter {
 			k.complain(err)
 		}
-		if !pauses.Sleep(ctx) {
+		if !k.pauseQuery(ctx, pauses.Next()) {
 			return page, fmt.Errorf("no node has answered (%v): %w", err, context.Cause(ctx))
 		}
 	}
 }
 
+// fastRetriers is how many failed queries of a kind retry at the usual pace.
+const fastRetriers = 8
+
+// pauseQuery waits before a retry, and reports whether ctx is still live. Queries pile up in an outage, so the pause grows with
+// their number, and ends early when one of them is answered.
+func (k *Kind) pauseQuery(ctx context.Context, pause time.Duration) bool {
+	k.mu.Lock()
+	if k.queryAnswered == nil {
+		k.queryAnswered = make(chan struct{})
+	}
+	answered := k.queryAnswered
+	k.mu.Unlock()
+	others := k.pausedQueries.Add(1) - 1
+	defer k.pausedQueries.Add(-1)
+	if clock.Sleep(ctx, pause) && others >= fastRetriers {
+		select {
+		case <-time.After(rand.N(2 * lastPause * time.Duration(others/fastRetriers))):
+		case <-answered:
+		case <-k.ctx.Done():
+		case <-ctx.Done():
+		}
+	}
+	return ctx.Err() == nil
+}
+
 // queryOnce asks one node. If retries are useless, the error is a *follow.Final.
-func (k *Kind) queryOnce(ctx context.Context, request storeapi.IndexRequest, timeout time.Duration, prefersOwn bool) (page storeapi.IndexPage, err error) {
+func (k *Kind) queryOnce(ctx context.Context, request storeapi.IndexRequest, timeout time.Duration, isFirst bool) (page storeapi.IndexPage, err error) {
 	finding, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	slot, node := rand.N(storeapi.Slots), string(k.vat.ID())
-	if !prefersOwn || !slices.Contains(k.owners.last().nodes, node) {
+	switch known := k.owners.last(); {
+	case isFirst && slices.Contains(known.nodes, node):
+	case isFirst && known.slots == nil && len(known.nodes) > 0: // Another query has failed, and is asking for the owners.
+		node = known.nodes[rand.N(len(known.nodes))]
+	default:
 		if node, err = k.owner(finding, slot); err != nil {
 			return page, err
 		}
@@ -187,6 +226,10 @@ func (k *Kind) whileAnswering(ctx context.Context, node string, timeout time.Dur
 		silence.Stop()
 		if isAnswered {
 			n.answered = time.Now()
+		}
+		if isAnswered && k.queryAnswered != nil {
+			close(k.queryAnswered)
+			k.queryAnswered = nil
 		}
 		if n.queries--; n.queries == 0 {
 			delete(k.queried, node)

@@ -82,8 +82,7 @@ type Kind struct {
 	slots  [storeapi.Slots]*slot
 	owners owners
 
-	indexWaits map[indexVersion]*indexWait // the latest of each; guarded by Router.mu
-	queried    map[string]*queriedNode     // by ID; guarded by Router.mu
+	indexQueries
 
 	complained    atomic.Int64 // when complain has logged something
 	expectsNoHost atomic.Bool
@@ -101,7 +100,8 @@ func (r *Router) To(kind string) *Kind {
 	defer r.mu.Unlock()
 	k := r.kinds[kind]
 	if k == nil {
-		k = &Kind{Router: r, name: kind, owners: owners{asking: lock.New()}, indexWaits: map[indexVersion]*indexWait{}, queried: map[string]*queriedNode{}}
+		k = &Kind{Router: r, name: kind, owners: owners{asking: lock.New()}}
+		k.indexWaits, k.queried = map[indexVersion]*indexWait{}, map[string]*queriedNode{}
 		for i := range k.slots {
 			k.slots[i] = &slot{Kind: k, number: i, references: map[string]*reference{}}
 		}
