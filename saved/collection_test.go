@@ -14,6 +14,8 @@ import (
 	"testing"
 	"time"
 
+	"capnproto.org/go/capnp/v3"
+
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/rooms/roomapi"
 	"github.com/vatwork/vatwork/internal/api/indexapi"
@@ -72,8 +74,24 @@ func atShelf(t *testing.T, store string, f func(*shelf)) {
 				return diary{run: &s.run}, nil
 			}))
 			return err
+		}, func(c *vatwork.Config) {
+			if store == "shared" {
+				intercept(c)
+			}
 		})
 		f(s)
+	})
+}
+
+// intercept adds interceptors that derive contexts of their own.
+func intercept(c *vatwork.Config) {
+	c.ServerInterceptors = append(c.ServerInterceptors, func(ctx context.Context, _ vat.ServerCall, next func(context.Context) error) error {
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		return next(ctx)
+	})
+	c.ClientInterceptors = append(c.ClientInterceptors, func(ctx context.Context, _ vat.ClientCall, next vat.Sender) (*capnp.Answer, capnp.ReleaseFunc) {
+		return next(vat.WithMetadata(ctx, "tenant", "acme"))
 	})
 }
 

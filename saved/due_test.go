@@ -20,6 +20,15 @@ func TestDue(t *testing.T) {
 				}
 				return nil
 			})
+			s.as(how, func(ctx context.Context) error {
+				time.Sleep(time.Second / 2)
+				return s.try(ctx, "b", func(ctx context.Context) error {
+					if due := Due(ctx); !due.Equal(Now(ctx)) {
+						t.Errorf("a call from a %s has been due for %v", how, Now(ctx).Sub(due))
+					}
+					return nil
+				})
+			})
 			var dues []time.Time
 			gaveUp, began := 0, time.Now()
 			s.trigger(how, func(ctx context.Context) error {

@@ -67,6 +67,7 @@ type costSite struct {
 	links      *saved.Store
 	notes      [2]*saved.PlainKind[roomapi.Recipe] // of saved references: a fixed kind and a growing one
 	bySaid     *saved.Index[roomapi.Recipe]
+	lines      *saved.Collection[roomapi.Line] // of rooms; it grows, too
 	lastScript atomic.Int64
 	scripts    sync.Map // of a text: func(context.Context) error
 
@@ -136,6 +137,9 @@ func (s *costSite) restart(indexed string, idle time.Duration) {
 		kind := kindOf(name)
 		if kinds = append(kinds, kind); name == indexed {
 			s.bySaid = saved.IndexOf(kind, "said", 1, func(r roomapi.Recipe) []saved.IndexKey { return []saved.IndexKey{{r.Said}} })
+		}
+		if name == "room" {
+			s.lines = saved.CollectionOf(kind, "lines", func(l roomapi.Line) saved.IndexKey { return saved.IndexKey{l.Number} })
 		}
 		if name == "room" && indexed == "hall" {
 			saved.IndexOf(kind, "former", 1, func(r roomapi.Recipe) []saved.IndexKey { return []saved.IndexKey{{r.Said}} })
@@ -207,7 +211,7 @@ func (s *costSite) fill(rooms, halls []string) {
 			return errors.Join(saveErr,
 				s.write(vat.WithIdempotencyKey(ctx, "key"), "hall", key, saved.Recipe(largeState(i)), entry(0), event, saved.Reminder("later", later)),
 				s.write(ctx, kind, neighbors(kind, 1)[0], entry(i), event),
-				s.write(ctx, "room", rooms[0], event), // a busy neighbor in the feed
+				s.write(ctx, "room", rooms[0], event, s.lines.Put(roomapi.Line{Number: uint32(i), Text: strings.Repeat("x", 2000)})), // a busy neighbor in the feed
 			)
 		})
 	}
@@ -257,6 +261,12 @@ func (s *costSite) measureObjects(rooms []string) {
 	})
 	inRoom("Get", func(ctx context.Context) error { _, err := saved.Get(ctx, "0"); return err })
 	inRoom("Range", func(ctx context.Context) error { return consume(saved.Range(ctx, "", ""), -1) })
+	inBusyRoom := func(name string, f func(context.Context) error) { s.record(name, s.in(ctx, "room", rooms[0], f)) }
+	inBusyRoom("Collection.Put, after an activation", func(ctx context.Context) error { return saved.Write(ctx, s.lines.Put(roomapi.Line{})) })
+	inBusyRoom("Collection.Get", func(ctx context.Context) error { _, _, err := s.lines.Get(ctx, 3); return err })
+	for _, q := range []saved.Query{{Limit: 5}, {Limit: 5, Descending: true}} {
+		inBusyRoom(fmt.Sprint("Collection.List of 5, descending ", q.Descending), func(ctx context.Context) error { _, _, err := s.lines.List(ctx, q); return err })
+	}
 	call := s.script(func(context.Context) error { return nil })
 	for _, name := range []string{"a call with a new idempotency key", "a repeated call"} {
 		_, _, err := saved.At[roomapi.Room](s.node, "room", key).Say(vat.WithIdempotencyKey(ctx, "once"), call)
@@ -310,6 +320,7 @@ func (s *costSite) measureReferences(key string) {
 func (s *costSite) measureCommands(rooms []string) {
 	file := filepath.Join(s.TempDir(), "export")
 	s.command("keys", "room")
+	s.command("dump", "room")
 	_, shown, _ := strings.Cut(s.command("show", "room/"+rooms[6]), `"revision": "`)
 	s.command("replace", "room/"+rooms[6], `{"said": 7}`, "--revision", shown[:16])
 	s.command("erase", "room/"+rooms[7])
