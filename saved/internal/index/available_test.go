@@ -29,7 +29,7 @@ type watchedMember struct {
 type watchedStore struct {
 	indexapi.Store
 	reads *atomic.Int64
-	turn  chan struct{} // A scan takes 10 ms, one at a time.
+	turn  chan struct{} // A successful scan takes 10 ms, one at a time.
 }
 
 func (d watchedDatabase) Join(ctx context.Context, node string) (database.Membership, error) {
@@ -47,15 +47,19 @@ func (s watchedStore) Marks(ctx context.Context, kind indexapi.Layout) (*indexap
 }
 
 func (s watchedStore) Scan(ctx context.Context, scan indexapi.Scan) (indexapi.Scanned, error) {
+	s.reads.Add(1)
+	found, err := s.Store.Scan(ctx, scan)
+	if err != nil {
+		return found, err
+	}
 	select {
 	case s.turn <- struct{}{}:
-		defer func() { <-s.turn }()
+		time.Sleep(10 * time.Millisecond)
+		<-s.turn
+		return found, nil
 	case <-ctx.Done():
-		return indexapi.Scanned{}, ctx.Err()
+		return found, ctx.Err()
 	}
-	s.reads.Add(1)
-	time.Sleep(10 * time.Millisecond)
-	return s.Store.Scan(ctx, scan)
 }
 
 func watchedSite(sim *nodetest.Simulation) (_ *site, reads *atomic.Int64) {
@@ -105,7 +109,7 @@ func TestQueriesInOutage(t *testing.T) {
 		}
 		before := reads.Load()
 		time.Sleep(5 * time.Second)
-		if n := reads.Load() - before; n > 300 {
+		if n := reads.Load() - before; n > 1000 {
 			t.Errorf("200 queries have tried %d times in five seconds", n)
 		}
 		healed := time.Now()

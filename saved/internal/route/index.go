@@ -172,6 +172,10 @@ func (k *Kind) queryOnce(ctx context.Context, request storeapi.IndexRequest, tim
 		}
 	}
 	host, err := k.find(finding, storeapi.HostName(node))
+	if deadline, _ := finding.Deadline(); err == nil && !time.Now().Before(deadline) { // A lookup that ends late can return a broken reference.
+		host.Release()
+		err = context.DeadlineExceeded
+	}
 	if err == nil {
 		defer host.Release()
 		asking, end := k.whileAnswering(ctx, node, timeout)
