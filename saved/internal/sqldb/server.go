@@ -235,22 +235,9 @@ func (s *Server) answer(statement string, args []driver.NamedValue) result {
 	case is("WITH wanted AS"):
 		return s.take(text(0), text(1))
 	case is("SET term = $3"):
-		x := s.stores[text(0)]
-		if x == nil || x.term != number(1) && x.term != number(2) || x.holder != text(3) {
-			return changed(false)
-		}
-		x.term = number(2)
-		return changed(true)
+		return s.renumber(text(0), number(1), number(2), text(3))
 	case is("WITH ORDINALITY"):
-		found := row(int64(0), nil, false, incarnation)
-		stores := decodeNames(text(1))
-		for i, entry := range strings.Fields(text(0)) {
-			store, key, _ := strings.Cut(entry, ":")
-			if value, has := s.entries[stores[store]][string(decodeBytes(key))]; has {
-				found.rows = append(found.rows, []driver.Value{int64(i + 1), slices.Clone(value), nil, nil})
-			}
-		}
-		return found
+		return s.getAll(text(0), text(1))
 	case is("(SELECT value FROM vatwork_entries"):
 		if value, has := s.entries[text(0)][text(1)]; has {
 			return row(false, incarnation, slices.Clone(value))
@@ -260,6 +247,26 @@ func (s *Server) answer(statement string, args []driver.NamedValue) result {
 		return s.page(text(0), text(1), text(2), text(3), number(4), is("false AS is_match"), is("key DESC"))
 	}
 	panic("the simulation does not know the statement " + statement)
+}
+
+func (s *Server) renumber(store string, old, next int64, holder string) result {
+	x := s.stores[store]
+	if x == nil || x.term != old && x.term != next || x.holder != holder {
+		return changed(false)
+	}
+	x.term = next
+	return changed(true)
+}
+
+func (s *Server) getAll(entries, names string) result {
+	found, stores := row(int64(0), nil, false, incarnation), decodeNames(names)
+	for i, entry := range strings.Fields(entries) {
+		store, key, _ := strings.Cut(entry, ":")
+		if value, has := s.entries[stores[store]][string(decodeBytes(key))]; has {
+			found.rows = append(found.rows, []driver.Value{int64(i + 1), slices.Clone(value), nil, nil})
+		}
+	}
+	return found
 }
 
 func decode[T any](text string) (x T) {
