@@ -48,6 +48,9 @@ func TestCosts(t *testing.T) {
 		a, b := small.costs[name], large.costs[name]
 		// The margins allow for writes that happen to share a commit, and for longer numbers and names.
 		grows := b.statements > a.statements+3+a.statements/10 || b.rows > a.rows+3+a.rows/50 || b.bytes > a.bytes*5/4+1000
+		if name == "Latest" { // It reads one entry in each shard, and chance decides how many of those reads share a statement.
+			grows = b.statements > saved.Slots || b.rows > 2*saved.Slots
+		}
 		if table += fmt.Sprintf("%-48s %v   %v   %s\n", name, a, b, mustGrow[name]); grows != (mustGrow[name] != "") {
 			t.Errorf("%s: the cost is %v in the small store, and %v in the large one", name, a, b)
 		}
