@@ -111,6 +111,7 @@ func (w *world) checkAtMostOnce() {
 		case w.cell.has(local, crash): // The sender is dead, whatever its goroutines still see.
 		case r.succeeded() && !r.isFinished && w.cell.has(awaited) && !w.cell.has(subscriber):
 			w.violated("%v succeeded without running", r)
+		case w.cell.has(noGrace) && errors.Is(r.err, vat.ErrClosed) && !errors.Is(r.err, vat.NotRun): // An abort cuts running calls off.
 		case r.err != nil && len(r.begins) > 0 && !mayHaveRun(r.err):
 			w.violated("%v ran, although its error says that it didn't", r)
 		}
