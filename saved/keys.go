@@ -241,7 +241,7 @@ func (s *Service) config(o ServeOptions) keyed.Config {
 		Find: func(ctx context.Context, id string) (storeapi.Host, error) {
 			return vatwork.Lookup[storeapi.Host](ctx, s.node, storeapi.HostName(id))
 		},
-		Route:        func(kind string) *route.Kind { return kindAt(s.node, kind) },
+		Router:       route.Of(s.node.Vat(), s.node.Directory),
 		IsMember:     func(id transport.VatID) bool { return member.NameOf(id) != "" },
 		IsCutOff:     member.IsAlone,
 		AllowsStamps: func() bool { return revision.Lowest(member) >= revision.Stamps },

@@ -26,6 +26,8 @@ type OutgoingKey struct{}
 // A KeyedCall is a running call with an idempotency key. The vat carries the key, and package saved stores the outcome.
 type KeyedCall interface {
 	Key() string
+	// Delivery returns the value of DeliveryHeader, or "".
+	Delivery() string
 	// Method returns the ids of the interface and of the method.
 	Method() (uint64, uint16)
 	// Arguments returns the arguments in a form that depends on neither the route nor the version of the caller's

@@ -11,6 +11,7 @@ import (
 
 	"github.com/vatwork/vatwork/internal/api/indexapi"
 	"github.com/vatwork/vatwork/saved"
+	"github.com/vatwork/vatwork/saved/internal/storage"
 )
 
 // indexStore returns the value of the column store for all index entries. They share vatwork_entries with the objects, so
@@ -49,7 +50,7 @@ func (h *held) partOf(f fence, entries []saved.Entry) part {
 		}
 	}
 	p := newPart(f, own)
-	p.indexStore, p.indexEntries = h.indexStore, newPart(f, indexed).entries
+	p.indexStore, p.indexEntries = h.indexStore, storage.LastChanges(indexed)
 	return p
 }
 

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/vatwork/vatwork/saved"
+	"github.com/vatwork/vatwork/saved/internal/storage"
 )
 
 // writeFunction changes the entries of those stores and slots that still match the given fences, and returns them. It is a
@@ -58,15 +59,7 @@ type part struct {
 
 // newPart returns a part with the last value of each entry: a statement can change each row only once.
 func newPart(f fence, entries []saved.Entry) part {
-	p, places := part{fence: f, entries: make([]saved.Entry, 0, len(entries))}, map[string]int{}
-	for _, e := range entries {
-		if i, isThere := places[e.Key]; isThere {
-			p.entries[i] = e
-		} else {
-			places[e.Key], p.entries = len(p.entries), append(p.entries, e)
-		}
-	}
-	return p
+	return part{fence: f, entries: storage.LastChanges(entries)}
 }
 
 // encodeParts returns the arguments of writeFunction. The server splits plain text much faster than it parses JSON.
@@ -130,7 +123,7 @@ func (a *nameArray) add(name string) int64 {
 		return position
 	}
 	if a.positions == nil {
-		a.positions, a.literal = map[string]int64{}, make([]byte, 0, 512)
+		a.positions, a.literal = map[string]int64{}, make([]byte, 0, 256)
 	}
 	a.positions[name] = int64(len(a.positions) + 1)
 	a.literal = append(a.literal, `,"`...)

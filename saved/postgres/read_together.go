@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"sync"
 	"time"
+
+	"github.com/vatwork/vatwork/internal/syncutil"
 )
 
 // Bounds of a statement that reads for several callers. They keep one caller's data from delaying the others.
@@ -55,6 +57,12 @@ type readQueue struct {
 	hasSender bool
 }
 
+func (q *readQueue) count() int {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return len(q.waiting)
+}
+
 // Get implements saved.Database.
 func (h *slotHeld) Get(ctx context.Context, key string) ([]byte, error) {
 	r, q := &sharedRead{slot: h.held, key: key, ended: make(chan struct{})}, &h.members.reads
@@ -80,6 +88,7 @@ func (h *slotHeld) Get(ctx context.Context, key string) ([]byte, error) {
 // sendReads runs one statement after the other, until no read waits. If one takes long, another goroutine goes on.
 func (m *members) sendReads() {
 	for q := &m.reads; ; {
+		syncutil.Gather(q.count)
 		q.mu.Lock()
 		n := min(len(q.waiting), maxSharedReads)
 		all := q.waiting[:n:n]

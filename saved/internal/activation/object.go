@@ -7,6 +7,7 @@ import (
 	"context"
 	"log/slog"
 	"math"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -44,7 +45,9 @@ type Object struct {
 	Methods  []server.Method // They are only descriptions. Calls go to those of the server.
 	Updating lock.Lock       // orders writes of the object's entries; locked after mu
 
-	Client capnp.Client  // set by Start
+	Ref    ref.Ref       // set by Start; Forget and Close release it
+	target capnp.Client  // set by Forward
+	vat    *vat.Vat      // set by Start
 	host   *actors.Host  // set by Start
 	actor  dormant.Actor // set by Start or Forward
 	log    *slog.Logger  // set by Start
@@ -55,7 +58,8 @@ type Object struct {
 
 	latest      atomic.Pointer[Activation] // nil once its writes have ended
 	isForgotten atomic.Bool                // the owner may host the object again, so this one must not open it
-	mu          lock.Lock                  // held while a server is opened, or must not be
+	isClosed    atomic.Bool
+	mu          lock.Lock // held while a server is opened, or must not be
 }
 
 // Policy restarts an object after any number of panics, without a pause. A restart only makes it dormant, so a pause would
@@ -73,7 +77,7 @@ type Options struct {
 
 // Start starts the actor of o.
 func (o *Object) Start(v *vat.Vat, options Options) (err error) {
-	o.mu, o.log = lock.New(), v.Logger()
+	o.mu, o.vat, o.log = lock.New(), v, v.Logger()
 	o.usedAt.Store(uses.Add(1))
 	virtual := func(c *actors.HostConfig) {
 		c.WithoutCall, c.IsPermanent = ref.IsOwn(o.Methods), true
@@ -83,7 +87,7 @@ func (o *Object) Start(v *vat.Vat, options Options) (err error) {
 		dormant.Configure(c, &dormant.Config{Open: o.open, Path: options.Path, Self: options.Self, Log: options.Log})
 	}
 	produce := func() *Object { return o }
-	o.Client, err = vat.Spawn[capnp.Client](v, addMethods, produce, vat.Named(options.Name), vat.Supervised(Policy), virtual)
+	o.Ref, err = vat.Spawn[ref.Ref](v, addMethods, produce, vat.Named(options.Name), vat.Supervised(Policy), virtual)
 	return err
 }
 
@@ -91,7 +95,23 @@ func (o *Object) Start(v *vat.Vat, options Options) (err error) {
 func (o *Object) Host() *actors.Host { return o.host }
 
 // Forward is called in place of Start, for an object that has no server: its calls go to c.
-func (o *Object) Forward(c capnp.Client) { o.mu, o.Client, o.actor = lock.New(), c, noActor{} }
+func (o *Object) Forward(c capnp.Client) { o.mu, o.target, o.actor = lock.New(), c, noActor{} }
+
+// Client returns a new client for the object. The caller must release it.
+func (o *Object) Client() capnp.Client {
+	if o.host == nil {
+		return o.target.AddRef()
+	}
+	return vat.ToClient(o.vat, o.Ref)
+}
+
+func (o *Object) release() {
+	o.Ref.Release()
+	o.target.Release()
+}
+
+// IsForgotten reports whether the object refuses calls, because its owner may host it again.
+func (o *Object) IsForgotten() bool { return o.isForgotten.Load() || o.isClosed.Load() }
 
 // noActor is the actor of an object that forwards its calls.
 type noActor struct{ dormant.Actor }
@@ -101,6 +121,7 @@ func (noActor) Deactivate(bool) (dormant.Usage, <-chan struct{}) { return dorman
 
 // addMethods adds methods that forward calls to the server of o.
 func addMethods(methods []server.Method, o *Object) []server.Method {
+	methods = slices.Grow(methods, len(o.Methods))
 	for i, m := range o.Methods {
 		m.Impl = func(ctx context.Context, call *server.Call) error {
 			return o.run(ctx, nil, func(ctx context.Context, s *Server) error { return s.Methods[i].Impl(ctx, call) })
@@ -178,7 +199,7 @@ func (o *Object) open(ctx context.Context, instance dormant.Instance) (dormant.A
 		}
 	}()
 	methodOf(ctx).setActivation(a)
-	recipe, err := o.Backend.ReadRecipe(ctx)
+	recipe, err := o.Backend.ReadRecipe(methodOf(ctx).Context) // Watching ctx itself takes longer than the read.
 	if err != nil {
 		return nil, err
 	}
@@ -258,7 +279,7 @@ func (o *Object) Forget(inTurn bool) bool {
 		return false
 	}
 	o.isForgotten.Store(true)
-	o.Client.Release()
+	o.release()
 	return true
 }
 
@@ -273,13 +294,14 @@ func (o *Object) Retire() bool {
 
 // Close ends the actor. Its server shuts down once all waiting calls have run, even if somebody still holds a reference.
 func (o *Object) Close() {
+	o.isClosed.Store(true)
 	o.InTurn(func() {
 		o.isForgotten.Store(true)
 		if a := o.latest.Load(); a != nil {
 			a.instance.Expire()
 		}
 	})
-	o.Client.Release()
+	o.release()
 }
 
 // InTurn runs f after the calls that wait for the object. It reports false if the object has no actor, or has ended.

@@ -6,7 +6,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/vatwork/vatwork/internal/syncutil"
 	"github.com/vatwork/vatwork/saved/database"
+	"github.com/vatwork/vatwork/saved/internal/storage"
 )
 
 // A Write changes entries of one slot, all or none. Set its exported fields before SlotQueue.Add.
@@ -84,18 +86,40 @@ const overhead = 64
 
 // Add adds a write, and returns at once.
 func (l *SlotQueue) Add(w *Write) {
+	l.add(w)
+	l.Flush()
+}
+
+// lazyPatience is how long a write from AddLazily waits for another one of its slot.
+const lazyPatience = 50 * time.Millisecond
+
+// AddLazily is like Add for a write that nobody waits for. If it can, it goes with the slot's next write, which saves a fence.
+func (l *SlotQueue) AddLazily(w *Write) {
+	if isFirst := l.add(w); isFirst {
+		time.AfterFunc(lazyPatience, l.Flush)
+	}
+}
+
+// Flush lets the waiting writes go with one of the next statements.
+func (l *SlotQueue) Flush() {
+	l.Queue.mu.Lock()
+	defer l.Queue.mu.Unlock()
+	if len(l.waiting) > 0 && !l.isBusy {
+		l.readyLocked()
+	}
+}
+
+func (l *SlotQueue) add(w *Write) (isFirst bool) {
 	w.done, w.size = make(chan struct{}), overhead
 	for _, e := range w.Entries {
 		w.size += overhead + len(e.Key) + len(e.Value)
 	}
 	l.Queue.mu.Lock()
 	defer l.Queue.mu.Unlock()
-	if l.waiting = append(l.waiting, w); !l.isBusy {
-		l.readyLocked()
-	}
+	l.waiting = append(l.waiting, w)
+	return len(l.waiting) == 1 && !l.isBusy
 }
 
-// readyLocked lets the waiting writes go with one of the next statements.
 func (l *SlotQueue) readyLocked() {
 	q := l.Queue
 	l.isBusy = true
@@ -116,13 +140,24 @@ const (
 
 // send writes one group after the other, until no write waits. If a group takes long, another goroutine goes on with the next one.
 func (q *Queue) send() {
-	for group := q.take(); len(group) > 0; group = q.take() {
+	for {
+		syncutil.Gather(q.countReady)
+		group := q.take()
+		if len(group) == 0 {
+			return
+		}
 		relief := time.AfterFunc(patience, q.send)
 		q.write(group)
 		if !relief.Stop() {
 			return
 		}
 	}
+}
+
+func (q *Queue) countReady() int {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return len(q.ready)
 }
 
 // A batch is the part of one slot queue in a group.
@@ -177,8 +212,12 @@ func (q *Queue) write(group []batch) {
 }
 
 // prepare drops the writes that depend on a failed one, and returns the last change of each entry in the others.
-func (b batch) prepare() (entries []database.Entry) {
-	places := map[string]int{} // in entries, by key
+func (b batch) prepare() []database.Entry {
+	count := 0
+	for _, w := range b.writes {
+		count += len(w.Entries)
+	}
+	entries := make([]database.Entry, 0, count)
 	for _, w := range b.writes {
 		for _, earlier := range w.After { // If it is in this batch and was not dropped, it shares the fate of w.
 			if earlier != nil {
@@ -186,16 +225,10 @@ func (b batch) prepare() (entries []database.Entry) {
 			}
 		}
 		if w.err == nil {
-			for _, e := range w.Entries {
-				if i, isThere := places[e.Key]; isThere {
-					entries[i] = e
-				} else {
-					places[e.Key], entries = len(entries), append(entries, e)
-				}
-			}
+			entries = append(entries, w.Entries...)
 		}
 	}
-	return entries
+	return storage.LastChanges(entries)
 }
 
 // end ends the writes in their order, dropped ones included, and lets the next ones of the slot queue go.

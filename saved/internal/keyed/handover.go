@@ -331,6 +331,7 @@ func (x *slot) end() {
 		x.Lose()
 		err = x.Close()
 	default:
+		x.outbox.Flush(ctx)
 		err = x.GiveUp(ctx, x.service.Log)
 	}
 	if err != nil {

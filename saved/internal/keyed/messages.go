@@ -6,8 +6,6 @@ import (
 	"errors"
 	"slices"
 
-	"capnproto.org/go/capnp/v3"
-
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/internal/lifecycle/parts"
 	"github.com/vatwork/vatwork/saved/internal/activation"
@@ -21,7 +19,7 @@ import (
 func (s *Service) newCourier() *messages.Courier {
 	of := parts.Of(s.vat)
 	return messages.NewCourier(messages.Config{
-		Name: s.Name, Vat: s.vat, Kinds: s.Kinds, Clock: s.clock, Log: s.Log, RepeatLog: s.repeatLog, Route: s.Route,
+		Name: s.Name, Vat: s.vat, Kinds: s.Kinds, Clock: s.clock, Log: s.Log, RepeatLog: s.repeatLog, Router: s.Router,
 		MaxActive: s.MaxActive, Calls: of.Calls, CallBytes: of.CallBytes,
 		Inbox: func(number int) *messages.Inbox {
 			if x, has := s.slots.At(number); has {
@@ -83,10 +81,10 @@ func (r *receivers) Admit() error {
 	return nil
 }
 
-func (r *receivers) Open(ctx context.Context, k *activation.Kind, key string) (client capnp.Client, door *messages.Door, err error) {
+func (r *receivers) Open(ctx context.Context, k *activation.Kind, key string) (to *activation.Object, door *messages.Door, err error) {
 	// This bypasses the relay, as a reminder does. If the object is evicted meanwhile, the message is refused and retried.
-	err = (*slot)(r).withObject(ctx, k, key, func(o *object) { client, door = o.Client.AddRef(), &o.door })
-	return client, door, err
+	err = (*slot)(r).withObject(ctx, k, key, func(o *object) { to, door = &o.Object, &o.door })
+	return to, door, err
 }
 
 // Deliver implements storeapi.HostServer.

@@ -60,7 +60,7 @@ func onceOf(ctx context.Context) *onceCall {
 func (o *object) RunOnce(ctx context.Context, call capability.KeyedCall, method func(context.Context) error) error {
 	c := &onceCall{KeyedCall: call, object: o, activation: activation.Of(ctx)}
 	var err error
-	if c.delivery, err = o.slot.service.courier.DeliveryOf(ctx, call); err != nil {
+	if c.delivery, err = o.slot.service.courier.DeliveryOf(call); err != nil {
 		return errcode.Refused(err)
 	}
 	if c.delivery != nil {

@@ -33,6 +33,7 @@ import (
 	"github.com/vatwork/vatwork/saved/internal/route"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/ref"
 )
 
 // Config has the settings of a Service, and what it has to know of other nodes.
@@ -54,7 +55,7 @@ type Config struct {
 	IdempotencyCount int64
 
 	Find     func(ctx context.Context, node string) (storeapi.Host, error) // returns the Host of another node
-	Route    func(kind string) *route.Kind                                 // finds the receivers of messages
+	Router   *route.Router                                                 // finds the receivers of messages
 	IsMember func(transport.VatID) bool                                    // of the cluster
 	Failed   func() []string                                               // see slotConfig
 	IsCutOff func() bool                                                   // see slotConfig; may be nil
@@ -79,6 +80,7 @@ type Service struct {
 	tasks    sync.WaitGroup
 	alarmSet chan struct{} // has a value if keepWaking should look soon
 
+	methods map[string][]ref.Method  // by kind, including those for reminders
 	indexes map[string]*index.Keeper // by kind; empty if the database doesn't support indexes
 
 	residents residents
@@ -117,6 +119,10 @@ func Start(ctx context.Context, v *vat.Vat, c Config) (*Service, error) {
 	s := &Service{Config: c, vat: v, member: member, clock: parts.Of(v).Clock.Load(), alarmSet: make(chan struct{}, 1)}
 	if err := s.prepareIndexes(ctx); err != nil {
 		return nil, errors.Join(err, member.Close())
+	}
+	s.methods = map[string][]ref.Method{}
+	for name, k := range c.Kinds {
+		s.methods[name] = activation.WithWake(k.Methods, nil)
 	}
 	s.residents = residents{limit: c.MaxActive, crowded: make(chan struct{}, 1), all: map[*object]struct{}{}}
 	s.writes.Group, _ = member.(database.GroupWriter)

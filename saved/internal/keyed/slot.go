@@ -112,7 +112,7 @@ func (x *slot) open(ctx context.Context, k *activation.Kind, key string) (c capn
 		var relay *vat.Relay
 		c, relay = vat.NewRelayWith[capnp.Client](x.service.vat, vat.RelayConfig{Answer: refuseWake, OnWait: func() { x.unpark(k, key, relay) }})
 		dormant.SetActorBehind(relay, func() *actors.Host { return x.actorOf(k, key) })
-		relay.Connect(o.Client.AddRef())
+		relay.Connect(o.Client())
 		o.relay = relay
 	})
 	return c, err
@@ -155,7 +155,7 @@ func (x *slot) hostLocked(k *activation.Kind, key string) (*object, error) {
 	}
 	o := &object{record: record{slot: x, kind: k, id: id, key: key, updating: lock.New()}}
 	o.Object = activation.Object{
-		Backend: o, Kind: k, Lease: x.Lease, Methods: activation.WithWake(k.Methods, nil), Updating: o.updating,
+		Backend: o, Kind: k, Lease: x.Lease, Methods: x.service.methods[k.Name], Updating: o.updating,
 	}
 	if full := x.service.residents.room(); full != nil { // Looking first saves an actor.
 		return nil, x.service.errFull(full)
@@ -165,12 +165,12 @@ func (x *slot) hostLocked(k *activation.Kind, key string) (*object, error) {
 		return nil, err
 	}
 	if full := x.service.residents.add(o); full != nil {
-		o.Client.Release()
+		o.Ref.Release()
 		return nil, x.service.errFull(full)
 	}
 	if o.relay = x.parked[id]; o.relay != nil {
 		delete(x.parked, id)
-		o.relay.Connect(o.Client.AddRef())
+		o.relay.Connect(o.Client())
 	}
 	x.objects[id] = o
 	return o, nil

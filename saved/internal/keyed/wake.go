@@ -52,7 +52,9 @@ func (x *slot) wake(ctx context.Context, rem reminder) (name string, isOver bool
 			return name, err == nil
 		}
 		earlier := o.lack.Load()
-		answer, release := o.Client.SendCall(ctx, capnp.Send{
+		client := o.Client()
+		defer client.Release()
+		answer, release := client.SendCall(ctx, capnp.Send{
 			Method: method, ArgsSize: capnp.ObjectSize{PointerCount: 1},
 			PlaceArgs: func(s capnp.Struct) error { return s.SetData(0, []byte(rem.name)) },
 		})
@@ -63,7 +65,7 @@ func (x *slot) wake(ctx context.Context, rem reminder) (name string, isOver bool
 		}
 	}
 	isInterrupted := err != nil && (serving.Err() != nil || x.service.isStopping())
-	if isInterrupted || ctx.Err() != nil || err == lease.ErrElsewhere || x.Confirm(ctx) != nil { // The next node wakes the object.
+	if isInterrupted || ctx.Err() != nil || err == lease.ErrElsewhere || err != nil && o != nil && o.IsForgotten() || x.Confirm(ctx) != nil { // The next node wakes the object.
 		return name, false
 	}
 	x.service.failures.note(rem, err, lack)

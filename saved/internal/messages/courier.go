@@ -14,6 +14,7 @@ import (
 	"github.com/vatwork/vatwork/internal/lifecycle/stop"
 	"github.com/vatwork/vatwork/internal/osutil/clock"
 	"github.com/vatwork/vatwork/internal/syncutil"
+	"github.com/vatwork/vatwork/internal/syncutil/pool"
 	"github.com/vatwork/vatwork/saved/internal/activation"
 	"github.com/vatwork/vatwork/saved/internal/fair"
 	"github.com/vatwork/vatwork/saved/internal/route"
@@ -32,8 +33,8 @@ type Config struct {
 	MaxActive        int // objects
 	Calls, CallBytes int // of the vat's Limits
 
-	Route func(kind string) *route.Kind
-	Inbox func(slot int) *Inbox // returns nil if the node lacks the slot
+	Router *route.Router
+	Inbox  func(slot int) *Inbox // returns nil if the node lacks the slot
 }
 
 // A Courier delivers the messages of a node's outboxes.
@@ -49,6 +50,7 @@ type Courier struct {
 	cancel   context.CancelFunc
 	tasks    sync.WaitGroup   // Add only with mu held, and before isClosed.
 	unloaded syncutil.Counter // outboxes that have never been read
+	runners  pool.Runners     // A new goroutine would grow its stack several times in an attempt.
 	hasRoom  chan struct{}    // wakes rotate
 
 	deliveries sync.Map      // of a token: *Delivery; see deliver.go
@@ -129,6 +131,7 @@ func (c *Courier) Close() {
 	c.mu.Unlock()
 	c.cancel()
 	c.tasks.Wait()
+	c.runners.End()
 	c.hosts.Release()
 }
 
@@ -246,7 +249,9 @@ func (p *pair) Start(isCrowded bool) (places int) {
 	ctx, cancel := context.WithCancel(p.outbox.lease.Lost)
 	p.state, p.cancel = running, cancel
 	batch, deliveries := p.batch, c.Clock.Deliveries()
-	c.tasks.Go(func() {
+	c.tasks.Add(1)
+	c.runners.Go(func() {
+		defer c.tasks.Done()
 		a := c.attempt(ctx, p, batch, envelopes)
 		cancel()
 		a.deliveries = deliveries

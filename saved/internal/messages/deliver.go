@@ -23,6 +23,7 @@ import (
 	"github.com/vatwork/vatwork/saved/internal/activation"
 	"github.com/vatwork/vatwork/saved/internal/exception"
 	"github.com/vatwork/vatwork/saved/internal/lease"
+	"github.com/vatwork/vatwork/saved/internal/lock"
 	"github.com/vatwork/vatwork/saved/internal/route"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/ref"
@@ -49,14 +50,15 @@ type Delivery struct {
 	history  storeapi.History
 	began    time.Time // see Door
 
-	room     <-chan struct{} // its place in the mailbox
-	hasLeft  atomic.Bool     // that place
-	hasRun   atomic.Bool     // The method has begun.
-	lack     atomic.Pointer[Lack]
-	excuse   atomic.Int32
-	accepted chan struct{} // closed when the message is a duplicate, or its write has started
-	ended    chan struct{} // closed when the call has returned
-	err      error         // of the call; set before ended is closed
+	room    <-chan struct{} // its place in the mailbox
+	hasLeft atomic.Bool     // that place
+	hasRun  atomic.Bool     // The method has begun.
+	lack    atomic.Pointer[Lack]
+	excuse  atomic.Int32
+
+	isAccepted atomic.Bool   // The message is a duplicate, or its write has started.
+	decided    chan struct{} // gets a value then, or when the call has returned; nil for the last message of a batch
+	err        error         // of the call
 }
 
 // An Excuse is a reason for a failure that is not the method's own.
@@ -70,15 +72,6 @@ const (
 // Excuse keeps a failure of the attempt from counting against the message.
 func (d *Delivery) Excuse(why Excuse) { d.excuse.CompareAndSwap(0, int32(why)) }
 
-func (d *Delivery) isAccepted() bool {
-	select {
-	case <-d.accepted:
-		return true
-	default:
-		return false
-	}
-}
-
 func (d *Delivery) leaveMailbox() {
 	if !d.hasLeft.Swap(true) {
 		<-d.room
@@ -88,10 +81,10 @@ func (d *Delivery) leaveMailbox() {
 // A target is the receiver of a batch.
 type target struct {
 	route.Address
-	inbox *Inbox
-	kind  *activation.Kind
-	ref   ref.Ref
-	door  *Door
+	inbox  *Inbox
+	kind   *activation.Kind
+	object *activation.Object
+	door   *Door
 }
 
 // Deliver runs a pair's messages in order, up to the first failure. Each begins as soon as the previous one's write has
@@ -106,44 +99,39 @@ func (in *Inbox) Deliver(ctx context.Context, k *activation.Kind, key string, fr
 		return c.offer(false), nil
 	}
 	generation := c.generation.Load()
-	client, door, err := in.objects.Open(ctx, k, key)
+	object, door, err := in.objects.Open(ctx, k, key)
 	if err != nil {
 		return undelivered(0, err, true), nil
 	}
-	to := &target{route.Address{Kind: k.Name, Key: key}, in, k, vat.FromClient[ref.Ref](c.Vat, client), door}
-	defer to.ref.Release()
-	var all []*Delivery
+	to, channel := &target{route.Address{Kind: k.Name, Key: key}, in, k, object, door}, channelEntry(k.Name, from)
+	all := make([]Delivery, len(batch))
 	var calls sync.WaitGroup
 	for i, e := range batch {
-		d := &Delivery{
-			messageID: messageID{channelEntry(k.Name, from), e.Number}, to: to, previous: e.Previous, sender: route.Address{Kind: from.Kind},
-			accepted: make(chan struct{}), ended: make(chan struct{}),
-		}
+		d := &all[i]
+		d.messageID, d.to, d.previous, d.sender.Kind = messageID{channel, e.Number}, to, e.Previous, from.Kind
 		if i > 0 {
 			d.follows = batch[i-1].Number
 		}
-		all = append(all, d)
-		call := func() {
-			d.err = d.call(ctx, e)
-			close(d.ended)
-		}
 		if i == len(batch)-1 {
-			call()
+			d.err = d.call(ctx, e)
 			break
 		}
-		calls.Go(call)
-		select {
-		case <-d.accepted:
-		case <-d.ended:
-		}
-		if !d.isAccepted() {
+		d.decided = make(chan struct{}, 1)
+		calls.Add(1)
+		c.runners.Go(func() {
+			defer calls.Done()
+			d.err = d.call(ctx, e)
+			lock.Signal(d.decided)
+		})
+		if <-d.decided; !d.isAccepted.Load() {
 			break
 		}
 	}
 	calls.Wait()
-	for i, d := range all {
-		if d.err != nil {
-			result := d.setback(i, ctx.Err() != nil || in.objects.Admit() != nil || c.sequence().Phase() != stop.Serving)
+	for i := range all {
+		if d := &all[i]; d.err != nil {
+			isCanceled := ctx.Err() != nil || in.objects.Admit() != nil || object.IsForgotten() || c.sequence().Phase() != stop.Serving
+			result := d.setback(i, isCanceled)
 			result.Generation = generation
 			return result, nil
 		}
@@ -157,7 +145,7 @@ func (d *Delivery) setback(index int, isCanceled bool) storeapi.Delivered {
 	result := undelivered(index, d.err, true)
 	h := storeapi.History{Failures: d.history.Failures, Interruptions: d.history.Interruptions}
 	switch {
-	case isCanceled, d.isAccepted(), excuse == Unavailable:
+	case isCanceled, d.isAccepted.Load(), excuse == Unavailable:
 	case lack != nil:
 		h.Demand, result.LacksRoom = lack.demand, true
 	case excuse == Interrupted:
@@ -196,7 +184,7 @@ func (d *Delivery) call(ctx context.Context, e storeapi.Envelope) error {
 		return exception.Failed("the kind %q has no method %s at node %s", to.Kind, m.Method, c.Name)
 	}
 	run := func(ctx context.Context) error {
-		call := ref.Begin(ctx, to.ref, method, params.Size(), len(m.Params))
+		call := ref.Begin(ctx, to.object.Ref, method, params.Size(), len(m.Params))
 		if params.IsValid() {
 			if err := call.Params().Raw().CopyFrom(params); err != nil {
 				return exception.Failed("the message is damaged: %v", err)
@@ -234,7 +222,7 @@ func (d *Delivery) call(ctx context.Context, e storeapi.Envelope) error {
 	c.deliveries.Store(token, d)
 	defer c.deliveries.Delete(token)
 	ctx = withMetadata(ctx, append(metadata, capability.IdempotencyHeader, capability.EmptyKey, capability.DeliveryHeader, token))
-	if err := run(context.WithValue(ctx, capability.GateKey{}, capability.Delivery{})); err != nil || d.isAccepted() {
+	if err := run(context.WithValue(ctx, capability.GateKey{}, capability.Delivery{})); err != nil || d.isAccepted.Load() {
 		return err
 	}
 	return errors.New("an interceptor has skipped the method, or hidden its error")
@@ -304,13 +292,13 @@ func parseMessage(body []byte) (m storeapi.Message, params capnp.Struct, err err
 // ErrTail is the error of a message whose method makes a tail call.
 var ErrTail = errors.New("a message can't be passed on with a tail call: use saved.Send")
 
-// DeliveryOf returns the delivery that has made the call with ctx, or nil if the call is not a message.
-func (c *Courier) DeliveryOf(ctx context.Context, call capability.KeyedCall) (*Delivery, error) {
+// DeliveryOf returns the delivery that has made a call, or nil if the call is not a message.
+func (c *Courier) DeliveryOf(call capability.KeyedCall) (*Delivery, error) {
 	if call.Key() != capability.EmptyKey {
 		return nil, nil
 	}
-	token, isMessage := vat.Metadata(ctx)[capability.DeliveryHeader]
-	if !isMessage {
+	token := call.Delivery()
+	if token == "" {
 		return nil, nil
 	}
 	if d, isCurrent := c.deliveries.LoadAndDelete(token); isCurrent {
@@ -340,7 +328,8 @@ func (d *Delivery) Run(ctx context.Context, handle func() error) error {
 		err = handle()
 	}
 	if err == nil { // If a duplicate's first write is not on disk yet, the call waits for that like any other.
-		close(d.accepted)
+		d.isAccepted.Store(true)
+		lock.Signal(d.decided)
 	}
 	return err
 }

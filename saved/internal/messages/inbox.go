@@ -9,8 +9,6 @@ import (
 	"sort"
 	"sync/atomic"
 
-	"capnproto.org/go/capnp/v3"
-
 	"github.com/vatwork/vatwork/saved/database"
 	"github.com/vatwork/vatwork/saved/internal/activation"
 	"github.com/vatwork/vatwork/saved/internal/commit"
@@ -51,8 +49,8 @@ type Inbox struct {
 type Objects interface {
 	// Admit returns an error if messages have to wait for the slot's next owner.
 	Admit() error
-	// Open hosts an object. The caller must release the client.
-	Open(ctx context.Context, k *activation.Kind, key string) (capnp.Client, *Door, error)
+	// Open hosts an object.
+	Open(ctx context.Context, k *activation.Kind, key string) (*activation.Object, *Door, error)
 }
 
 // NewInbox returns the inbox of the slot that o belongs to.

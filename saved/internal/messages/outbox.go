@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"capnproto.org/go/capnp/v3/exc"
 
@@ -75,6 +76,21 @@ func (c *Courier) NewOutbox(number int, l *lease.Lease, writes *commit.SlotQueue
 	c.queueLoadLocked(o)
 	context.AfterFunc(l.Lost, o.close)
 	return o
+}
+
+// flushPatience bounds Flush. The next owner finds the messages that are left to be duplicates.
+const flushPatience = time.Second
+
+// Flush waits until the delivered messages are deleted, before the node gives up the slot.
+func (o *Outbox) Flush(ctx context.Context) {
+	ended := make(chan struct{})
+	o.writes.Add(&commit.Write{Ended: []func(error){func(error) { close(ended) }}})
+	select {
+	case <-ended:
+	case <-ctx.Done():
+	case <-o.lease.Lost.Done():
+	case <-time.After(flushPatience):
+	}
 }
 
 // close takes the messages of a lost slot from the courier.
@@ -200,7 +216,7 @@ func (o *Outbox) delete(all []*message) *commit.Write {
 	for i, m := range all {
 		w.Entries[i].Key = messageKey(m.pair.from.Kind, m.number)
 	}
-	o.writes.Add(w)
+	o.writes.AddLazily(w)
 	return w
 }
 

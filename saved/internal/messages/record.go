@@ -46,7 +46,9 @@ type Outgoing struct {
 func (c *Courier) Record(ctx context.Context, sender string, earlier []Outgoing, calls func(context.Context) error) ([]Outgoing, error) {
 	r := &Recorder{courier: c, sender: sender, trace: meter.TraceOf(ctx), messages: earlier}
 	r.outerKey, _ = ctx.Value(capability.OutgoingKey{}).(string)
-	err := activation.Recording(ctx, func() error { return calls(withRecorder(ctx, r)) })
+	err := c.Router.Recording(func() error {
+		return activation.Recording(ctx, func() error { return calls(withRecorder(ctx, r)) })
+	})
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	err, r.err = cmp.Or(r.err, err), errors.New("saved: Send: the function has returned, so its context records no more calls")

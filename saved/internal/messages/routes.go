@@ -79,7 +79,7 @@ func (c *Courier) send(ctx context.Context, to route.Address, slot int, from Sha
 		result, err = in.Deliver(ctx, c.Kinds[to.Kind], to.Key, from, batch)
 		return result, "", err
 	}
-	err = c.hosts.Call(ctx, c.Route(to.Kind), slot, func(owner string, host storeapi.Host) (err error) {
+	err = c.hosts.Call(ctx, c.Router.To(to.Kind), slot, func(owner string, host storeapi.Host) (err error) {
 		node = owner
 		result, err = host.Deliver(ctx, to.Kind, to.Key, from.Kind, uint16(from.Slot), batch)
 		return err

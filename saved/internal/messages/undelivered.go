@@ -151,7 +151,9 @@ func (o *Outbox) pin(ctx context.Context, needsAll bool) (unpin func(), err erro
 func (o *Outbox) drop(all []*message) error {
 	c := o.courier
 	for some := range slices.Chunk(all, MaxPerWrite) {
-		if err := o.delete(some).Wait(); err != nil {
+		w := o.delete(some)
+		o.writes.Flush()
+		if err := w.Wait(); err != nil {
 			return exception.Unread("the messages", err)
 		}
 		c.RepeatLog.Warn("an operator has dropped messages", "count", len(some), "first", some[0].number,

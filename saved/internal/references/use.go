@@ -110,7 +110,7 @@ func (u *inUse) client(r *reference, t target) (capnp.Client, error) {
 		u.objects[id] = o
 	}
 	c, relay := u.newRelayLocked(r, t)
-	relay.Connect(o.Client.AddRef())
+	relay.Connect(o.Client())
 	o.uses++
 	o.isSpare = false
 	u.references[r.digest] = &usedReference{relay, o}

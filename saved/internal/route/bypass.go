@@ -60,9 +60,11 @@ func (s *slot) setBypass(session storeapi.Slot, isClosing bool) (objects []capnp
 	defer s.mu.Unlock()
 	s.bypass, s.isClosing = session, isClosing
 	for key, x := range s.references {
-		if session.IsValid() {
+		switch {
+		case x.isLazy:
+		case session.IsValid():
 			s.connectBypass(key, x)
-		} else {
+		default:
 			objects = append(objects, x.drain.Bypass(capnp.Client{}, false))
 		}
 	}

@@ -32,6 +32,14 @@ func (h *Hosts) Call(ctx context.Context, k *Kind, slot int, f func(node string,
 }
 
 func (h *Hosts) find(ctx context.Context, k *Kind, slot int) (node string, host storeapi.Host, err error) {
+	if known := k.owners.last(); known.slots != nil {
+		h.mu.Lock()
+		node, host = known.slots[slot], h.byNode[known.slots[slot]]
+		h.mu.Unlock()
+		if host.IsValid() {
+			return node, host, nil
+		}
+	}
 	// The owner may be stopping, and have work that waits for this call.
 	ctx, cancel := context.WithTimeout(k.sequence.WithToken(ctx), patience)
 	defer cancel()

@@ -17,6 +17,7 @@ import (
 	"github.com/vatwork/vatwork/internal/capability/follow"
 	"github.com/vatwork/vatwork/internal/lifecycle/parts"
 	"github.com/vatwork/vatwork/internal/lifecycle/stop"
+	"github.com/vatwork/vatwork/internal/syncutil/pool"
 	"github.com/vatwork/vatwork/saved/internal/exception"
 	"github.com/vatwork/vatwork/saved/internal/lock"
 	"github.com/vatwork/vatwork/vat"
@@ -35,6 +36,23 @@ type Router struct {
 
 	mu    sync.Mutex
 	kinds map[string]*Kind
+
+	recorders sync.Map // of pool.Goroutine: true; see Recording
+}
+
+// Recording runs the function of a Send. The references that it gets from At are probably only addresses of messages, so they
+// don't open their objects unless they are called.
+func (r *Router) Recording(f func() error) error {
+	if g := pool.CurrentGoroutine(); g != 0 {
+		r.recorders.Store(g, true)
+		defer r.recorders.Delete(g)
+	}
+	return f()
+}
+
+func (r *Router) isRecording() bool {
+	_, is := r.recorders.Load(pool.CurrentGoroutine())
+	return is
 }
 
 // These calls keep references working while their vat stops.

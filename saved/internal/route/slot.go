@@ -44,6 +44,9 @@ type reference struct {
 	drain  stop.Relay
 	kept   capnp.Client // keeps the reference for the next call of at; null when it was not used for idle
 	isUsed bool         // since the last sweep
+
+	// isLazy is true for a reference that was made for a message, and hasn't been called. It needs no connection.
+	isLazy bool
 }
 
 // idle is how long a slot keeps a reference that At has returned. This way, programs that call At for each call reuse the reference.
@@ -68,6 +71,9 @@ func (s *slot) at(key string) capnp.Client {
 		}
 		if x.kept.IsValid() {
 			x.isUsed = true
+			if x.isLazy && !s.isRecording() {
+				s.wakeLocked(key, x)
+			}
 			return x.kept.AddRef()
 		}
 		s.disconnect(x) // Nobody uses the old relay any more, but it still refers to the object.
@@ -75,8 +81,12 @@ func (s *slot) at(key string) capnp.Client {
 	if s.added++; s.added > max(sweepEvery, len(s.references)/8) {
 		s.sweepLocked()
 	}
-	x = &reference{isUsed: true}
-	x.kept, x.relay = vat.NewRelayWith[capnp.Client](s.vat, vat.RelayConfig{HoldWhenLost: true})
+	x = &reference{isUsed: true, isLazy: s.isRecording()}
+	config := vat.RelayConfig{HoldWhenLost: true}
+	if x.isLazy {
+		config.OnWait = func() { go s.wake(key, x) }
+	}
+	x.kept, x.relay = vat.NewRelayWith[capnp.Client](s.vat, config)
 	Address{s.name, key}.attachTo(x.kept)
 	x.drain = s.sequence.Relay(x.relay)
 	x.drain.OnToken(func() { s.hasTokens.Store(true) })
@@ -84,16 +94,33 @@ func (s *slot) at(key string) capnp.Client {
 	x.relay.Report(storeapi.GroupName(s.name))
 	x.relay.Explain(s.why)
 	s.references[key] = x
-	if s.session.IsValid() {
-		s.connect(key, x)
-	} else if s.bypass.IsValid() {
-		s.connectBypass(key, x)
+	if !x.isLazy {
+		s.wakeLocked(key, x)
 	}
 	if !s.isRunning {
 		s.isRunning = true
 		go s.run()
 	}
 	return x.kept.AddRef()
+}
+
+// wake connects a lazy reference, because a call waits for that.
+func (s *slot) wake(key string, x *reference) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if x.isLazy && s.references[key] == x {
+		s.wakeLocked(key, x)
+	}
+}
+
+// wakeLocked connects a reference to the current session, if there is one, and to later ones.
+func (s *slot) wakeLocked(key string, x *reference) {
+	x.isLazy = false
+	if s.session.IsValid() {
+		s.connect(key, x)
+	} else if s.bypass.IsValid() {
+		s.connectBypass(key, x)
+	}
 }
 
 // connect sends the calls of a reference to the object. The first calls are pipelined on the request for the object. The caller holds mu.
@@ -117,6 +144,9 @@ func (s *slot) connect(key string, x *reference) {
 
 // disconnect releases the object of a reference that nobody uses. The caller holds mu.
 func (s *slot) disconnect(x *reference) {
+	if x.isLazy {
+		return
+	}
 	x.relay.Hold().Release()
 	if s.bypass.IsValid() {
 		x.drain.Bypass(capnp.Client{}, false).Release()
@@ -202,8 +232,9 @@ func (s *slot) stay(ctx context.Context, with storeapi.Slot) bool {
 	s.mu.Lock()
 	s.session, s.why = with, nil
 	for key, x := range s.references {
-		x.relay.Explain(nil)
-		s.connect(key, x)
+		if x.relay.Explain(nil); !x.isLazy {
+			s.connect(key, x)
+		}
 	}
 	s.mu.Unlock()
 	left := make(chan struct{})
@@ -269,8 +300,9 @@ func (s *slot) leave(last storeapi.Slot) {
 	s.session, s.why = storeapi.Slot{}, errMoving
 	var objects []capnp.Client
 	for _, x := range s.references {
-		x.relay.Explain(errMoving)
-		objects = append(objects, x.relay.Hold())
+		if x.relay.Explain(errMoving); !x.isLazy {
+			objects = append(objects, x.relay.Hold())
+		}
 	}
 	go s.endSession(last, objects)
 }

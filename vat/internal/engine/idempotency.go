@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/vatwork/vatwork/internal/capability"
 	"github.com/vatwork/vatwork/vat/internal/fault"
@@ -27,6 +28,15 @@ func (c *keyedCall) check() error {
 }
 
 func (c *keyedCall) Key() string { return c.call.Caller.IdempotencyKey() }
+
+func (c *keyedCall) Delivery() string {
+	for pair := range slices.Chunk(c.call.Caller.Metadata, 2) {
+		if pair[0] == capability.DeliveryHeader {
+			return pair[len(pair)-1]
+		}
+	}
+	return ""
+}
 
 func (c *keyedCall) Method() (uint64, uint16) { return c.call.Method.Interface, c.call.Method.Ordinal }
 
