@@ -88,6 +88,13 @@ func runSaved(t *testing.T, code int, says string, args ...string) string {
 	return out.String()
 }
 
+func must[T any](x T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return x
+}
+
 func check(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {

@@ -27,13 +27,6 @@ import (
 	"github.com/vatwork/vatwork/vat"
 )
 
-func must[T any](x T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return x
-}
-
 // namedGreeter is a greeter that says its own name.
 type namedGreeter string
 
