@@ -24,12 +24,17 @@ import (
 	"github.com/vatwork/vatwork/vat/ref"
 )
 
+// An Entry is a key and its bytes, for [Entries], [Set] and [Range]. For structs, use a [Collection]. It has these fields:
+//
+//	Key   string
+//	Value []byte // nil deletes the entry
+type Entry = database.Entry
+
 // Package [database] documents these storage types.
 type (
 	Database       = database.Database
 	SharedDatabase = database.SharedDatabase
 	Held           = database.Held
-	Entry          = database.Entry
 	DamagedError   = database.DamagedError
 
 	SlotDatabase = database.SlotDatabase
