@@ -5,7 +5,6 @@ package cluster
 import (
 	"cmp"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"math"
@@ -74,6 +73,8 @@ var models = map[string]model{
 	},
 	"account": addsAmounts,
 	"wallet":  addsAmounts,
+	"pair":    deliversInOrder,
+	"shelf":   findsValues,
 }
 
 // addsAmounts is the model of an object that adds an amount, which can be negative, and returns its balance.
@@ -124,32 +125,41 @@ func checkHistory(calls []call) string {
 	return text
 }
 
-// checkHistories reads the calls that nodes have recorded in their folders, and returns their number and what is wrong with them.
-func checkHistories(folders []string) (count int, wrong []string, err error) {
-	histories := map[string][]call{}
+// readHistories returns the calls that nodes have recorded in their folders.
+func readHistories(folders []string) (all []call, _ error) {
 	for _, folder := range folders {
 		file, err := os.Open(filepath.Join(folder, "calls"))
-		if errors.Is(err, os.ErrNotExist) {
-			continue
-		}
 		if err != nil {
-			return 0, nil, err
+			return nil, err
 		}
 		defer file.Close()
-		for recorded := json.NewDecoder(file); ; count++ {
+		for recorded := json.NewDecoder(file); ; {
 			var c call
 			if err := recorded.Decode(&c); err == io.EOF {
 				break
 			} else if err != nil {
-				return 0, nil, fmt.Errorf("%s: %w", file.Name(), err)
+				return nil, fmt.Errorf("%s: %w", file.Name(), err)
 			}
-			histories[c.Object] = append(histories[c.Object], c)
+			all = append(all, c)
 		}
 	}
+	return all, nil
+}
+
+// checkHistories returns what is wrong with the calls on any objects.
+func checkHistories(calls []call) (wrong []string) {
+	histories := map[string][]call{}
+	for _, c := range calls {
+		histories[c.Object] = append(histories[c.Object], c)
+	}
+	wrong = checkBalances(histories)
 	var mu sync.Mutex
 	var all sync.WaitGroup
 	running := make(chan struct{}, runtime.NumCPU())
-	for _, history := range histories {
+	for object, history := range histories {
+		if strings.HasPrefix(object, "purse/") {
+			continue
+		}
 		running <- struct{}{}
 		all.Go(func() {
 			defer func() { <-running }()
@@ -162,7 +172,16 @@ func checkHistories(folders []string) (count int, wrong []string, err error) {
 		})
 	}
 	all.Wait()
-	return count, wrong, nil
+	return wrong
+}
+
+// expectViolation expects one violation that contains want, or none if that is "".
+func expectViolation(t *testing.T, calls []call, want string) {
+	t.Helper()
+	got := checkHistories(calls)
+	if want == "" && len(got) > 0 || want != "" && (len(got) != 1 || !strings.Contains(got[0], want)) {
+		t.Errorf("checkHistories() = %q, want %q", got, want)
+	}
 }
 
 // TestCheckHistory checks histories with different faults.

@@ -41,7 +41,7 @@ func (p *party) serveKeys(ctx context.Context, database string) error {
 		pool.SetMaxIdleConns(17) // as many as it uses at a time
 		options.Shared = postgres.New(pool, postgres.Options{Store: "ledgers", Takeover: p.Takeover})
 	}
-	_, err := saved.Serve(ctx, p.node, options,
+	_, err := saved.Serve(ctx, p.node, options, purses(p.node), cardKind(p.node, !p.LacksIndex),
 		saved.KindOf("ledger", roomapi.RoomMethods, p.openLedger),
 		saved.KindOf("meter", roomapi.RoomMethods, func(_ context.Context, r roomapi.Recipe) (roomapi.RoomServer, error) {
 			return &meter{Recipe: r}, nil

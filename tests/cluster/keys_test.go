@@ -34,15 +34,16 @@ const (
 	keyServers = 4
 	keyCallers = 2 // nodes that only call, one in each half of the network
 	ledgers    = 6
-	witnesses  = 28 // at each node that calls
+	witnesses  = 36 // at each node that calls
 )
 
 // TestHostsServeKeys calls objects by key while random faults hit their nodes, the network and the database server. No line and no reminder that was
 // acknowledged may be lost, no call may run twice, no server may write after the next one has begun, each history has to be linearizable, followers have
-// to get each event once and in order, no method may begin after its link was revoked, and each object has to answer in the end.
+// to get each event once and in order, no method may begin after its link was revoked, and each object has to answer in the end. Each message has to
+// take effect once and in order, and each index query has to see all acknowledged writes.
 func TestHostsServeKeys(t *testing.T) {
 	c := newCampaign(t, 0)
-	ofServers, ofAll := slices.Concat(processFaults, databaseFaults, writeFaults), commonFaults
+	ofServers, ofAll := slices.Concat(processFaults, databaseFaults, writeFaults, []fault{{"rollback", rollback}}), commonFaults
 	if c.network != nil {
 		ofServers, ofAll = append(ofServers, networkFaults...), append(ofAll, split)
 	}
@@ -161,10 +162,25 @@ type campaign struct {
 	began    time.Time
 	slept    time.Duration // by all machines so far
 
+	violations atomic.Int64
+
 	mu     sync.Mutex // guards the fields below
 	counts map[string]int
 	kills  []kill
 	past   []pastFault
+}
+
+// Errorf reports a failed check, and counts it for the totals.
+func (c *campaign) Errorf(format string, args ...any) {
+	c.Helper()
+	c.violations.Add(1)
+	c.T.Errorf(format, args...)
+}
+
+// Error is like Errorf.
+func (c *campaign) Error(text string) {
+	c.Helper()
+	c.Errorf("%s", text)
 }
 
 // A keyServer is a node that serves ledgers.
@@ -218,14 +234,11 @@ func (c *campaign) checkCalls() {
 	numbers, failures := map[string]uint32{}, map[string]int{}
 	var reminders, recoveries []time.Duration
 	var slowest time.Duration
-	over := time.Now()
+	over, overAt := time.Now(), monotonic()
 	for _, n := range c.callers {
 		r, err := n.ask(order{Rest: true})
 		c.must(err)
 		c.Logf("%s had all answers %v after the last fault", n.Name, time.Since(over).Round(time.Millisecond))
-		for _, w := range r.Calls.Wrong {
-			c.Errorf("%s: %s", n.Name, w)
-		}
 		c.Logf("%s has followed %d events, among them those of its %d acknowledged calls", n.Name, r.Calls.Events, r.Calls.Emitting)
 		c.Logf("%s has made %d transfers with idempotency keys, and repeated their calls %d times", n.Name, r.Calls.Halves/2, r.Calls.Repeated)
 		maps.Copy(numbers, r.Calls.Numbers)
@@ -237,7 +250,7 @@ func (c *campaign) checkCalls() {
 		slowest = max(slowest, r.Calls.Slowest)
 		c.describe(r.Calls.Slow)
 	}
-	c.checkHistories()
+	calls, transfers, queries := c.checkHistories(overAt)
 	c.checkRevocations()
 	began, count := time.Now(), 0
 	for i := range ledgers {
@@ -255,26 +268,53 @@ func (c *campaign) checkCalls() {
 	for _, text := range slices.Sorted(maps.Keys(failures)) {
 		c.Logf("%d times %s", failures[text], text)
 	}
-	if len(numbers) == 0 || len(reminders) == 0 {
-		c.Error("no line or no reminder was acknowledged")
+	if len(numbers) == 0 || len(reminders) == 0 || transfers == 0 || queries == 0 {
+		c.Error("no line, reminder or transfer was acknowledged, or no query was answered")
 	}
+	c.Logf("totals: %d faults, %d calls, %d transfers, %d queries, %d violations", len(c.past), calls, transfers, queries, c.violations.Load())
 }
 
-// checkHistories checks what the witnesses have recorded.
-func (c *campaign) checkHistories() {
+// checkHistories ends the witnesses' record, and checks it. It counts what they did before the last fault was over. The
+// transfers and queries are among the calls.
+func (c *campaign) checkHistories(over int64) (calls, transfers, queries int) {
 	var folders []string
 	for _, n := range c.callers {
-		_, err := n.ask(order{Look: true})
+		r, err := n.ask(order{Look: true})
+		if r.Calls != nil {
+			for _, w := range r.Calls.Wrong {
+				c.Errorf("%s: %s", n.Name, w)
+			}
+		}
 		c.must(err)
 		folders = append(folders, n.Folder)
 	}
 	began := time.Now()
-	count, wrong, err := checkHistories(folders)
+	all, err := readHistories(folders)
 	c.must(err)
+	wrong := checkHistories(all)
 	for _, w := range wrong {
 		c.Error(w)
 	}
-	c.Logf("%d calls were recorded, and checked in %v: %d objects have a wrong history", count, time.Since(began).Round(time.Millisecond), len(wrong))
+	c.Logf("%d calls were recorded, and checked in %v: %d objects have a wrong history", len(all), time.Since(began).Round(time.Millisecond), len(wrong))
+	answers := []int64{over}
+	for _, x := range all {
+		if x.Began > over {
+			continue
+		}
+		calls++
+		if isPayment(x) {
+			transfers++
+		} else if isQuery(x) {
+			queries, answers = queries+1, append(answers, x.Ended)
+		}
+	}
+	slices.Sort(answers)
+	var longest int64
+	for i := range answers[1:] {
+		longest = max(longest, answers[i+1]-answers[i])
+	}
+	c.Logf("the longest time without an answer to a query was %v", time.Duration(longest).Round(time.Millisecond))
+	return calls, transfers, queries
 }
 
 // recoveries returns how long objects did not answer after their node was killed, for callers that called them immediately.

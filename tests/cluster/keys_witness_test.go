@@ -25,14 +25,14 @@ import (
 // newObjects is after how long witnesses go on to new objects, so that each history stays short. Most outages are shorter.
 const newObjects = 8 * time.Second
 
-// A witness calls lists, registers, accounts or wallets, and records its calls. At each node that calls, there is one with the same number, which calls the same
-// objects.
+// A witness calls lists, registers, accounts, wallets, banks or shelves, and records its calls. At each node that calls, there is one with the same
+// number, which calls the same objects.
 type witness struct {
 	keyCaller
 	number   int
 	party    *party
 	recorder *recorder
-	value    map[string]string // of registers, as this caller saw them last
+	value    map[string]string // of registers, as this caller saw them last; see also pursesOf
 }
 
 // A recorder writes calls into a file. The witnesses of a node share it.
@@ -59,6 +59,13 @@ func (r *recorder) add(c call) {
 	_, _ = r.buffer.Write(append(text, '\n')) // close returns the error.
 }
 
+// addBank makes lookAgain audit a bank.
+func (r *recorder) addBank(bank string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.objects["bank/"+bank] = true
+}
+
 func (r *recorder) close() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -69,7 +76,7 @@ func (r *recorder) close() error {
 }
 
 func (w *witness) run() {
-	kinds := []func(key string){w.callList, w.callRegister, w.callAccount, w.callWallet}
+	kinds := []func(key string){w.callList, w.callRegister, w.callAccount, w.callWallet, w.callBank, w.callShelf}
 	for {
 		select {
 		case <-w.stop:
@@ -82,7 +89,12 @@ func (w *witness) run() {
 
 // ask repeats a call until it is answered, and records it.
 func (w *witness) ask(object, do string, f func(context.Context, roomapi.Room) (string, error)) string {
-	kind, key, _ := strings.Cut(object, "/")
+	return w.askAt(object, object, do, f)
+}
+
+// askAt is like ask, for a history that has calls on several objects. target is the kind and key to call.
+func (w *witness) askAt(target, object, do string, f func(context.Context, roomapi.Room) (string, error)) string {
+	kind, key, _ := strings.Cut(target, "/")
 	room := saved.At[roomapi.Room](w.party.node, kind, key)
 	defer room.Release()
 	c := call{Object: object, Do: do, Began: monotonic(), Ended: never}
@@ -104,7 +116,7 @@ func (w *witness) ask(object, do string, f func(context.Context, roomapi.Room) (
 		return ""
 	}
 	c.Ended = monotonic()
-	// A list, an account or a wallet returns the same again for a repeated call. All others return the result of the last attempt. Earlier attempts to
+	// Reads and registers return the result of the last attempt, and all others the same again for a repeated call. Earlier attempts to
 	// change a register are calls of their own: they can't change it after this one has ended.
 	if kind == "register" && do != "" && last > c.Began {
 		w.recorder.add(call{object, do, unknown, c.Began, c.Ended})
@@ -218,9 +230,19 @@ func (w *witness) callWallet(key string) {
 
 // lookAgain records the states of all objects that the witnesses of a node have called.
 func (p *party) lookAgain() error {
-	w := p.newWitness(0)
+	w, deadline := p.newWitness(0), time.Now().Add(keyPatience)
 	for object := range maps.Clone(p.recorder.objects) {
-		w.read(object)
+		switch kind, key, _ := strings.Cut(object, "/"); kind {
+		case "pair": // Its bank is among the objects.
+		case "bank":
+			w.audit(key, deadline)
+		case "shelf":
+			if !w.query(key, "", keyPatience) {
+				return fmt.Errorf("the shelf %s can't be queried within %v", key, keyPatience)
+			}
+		default:
+			w.read(object)
+		}
 	}
 	return p.recorder.close()
 }

@@ -45,6 +45,8 @@ type setup struct {
 	Takeover  time.Duration // see postgres.Options
 	Idle      time.Duration // see saved.ServeOptions; 0 means that objects soon sleep
 	Driver    string        // for database/sql; "" means lib/pq
+
+	LacksIndex bool // The node serves cards without their index.
 }
 
 // An order is a line of JSON for a node. It has one field.
@@ -210,6 +212,7 @@ func (p *party) obey(o order) (r report, err error) {
 	case o.Probe:
 		p.probe()
 	case o.Look:
+		r.Calls = p.keyCalls
 		return r, p.lookAgain()
 	case o.Remind != "":
 		return r, p.setReminder(o.Remind)
