@@ -24,7 +24,7 @@ func (e *RefusedError) Error() string {
 
 func (e *RefusedError) Unwrap() error { return e.Reason }
 
-// notAdmitted returns the text in the Abort for a vat that Config.Admit refuses: see docs/wire.md.
+// notAdmitted returns the text in the Abort for a vat that Config.Admit refuses: see docs/contributing/wire.md.
 func notAdmitted(id VatID) string { return fmt.Sprintf("vat %s is not admitted", id) }
 
 // IsRefusal reports whether an Abort's reason means that the peer's Config.Admit refused the vat self. If the Abort is

@@ -6,7 +6,7 @@
 //	network, err := transport.ListenTLS("127.0.0.1:0", key, transport.Config{Name: "alice"})
 //
 // [NewMemory] connects vats within one process, and [ListenPlain] creates an unencrypted network for a single machine.
-// docs/wire.md and vatnet.capnp specify the protocol.
+// docs/contributing/wire.md and vatnet.capnp specify the protocol.
 //
 // # Identity
 //

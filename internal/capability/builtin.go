@@ -21,7 +21,7 @@ const (
 )
 
 // LeftID is the ID of an interface whose only method ends the caller's subscriptions at an object. Unlike those above, it
-// waits in the mailbox like any other call. See docs/wire.md.
+// waits in the mailbox like any other call. See docs/contributing/wire.md.
 const LeftID = 0xd3b1f6c2a87e4951
 
 // Barrier is a method that no object has. It waits in the mailbox, so its answer shows that earlier calls have begun. Its

@@ -123,14 +123,13 @@ func TestCommands(t *testing.T) {
 	}
 	t.Cleanup(func() { os.RemoveAll(home) })
 	env := append(published(t, root), "HOME="+home, "XDG_CONFIG_HOME="+home+"/.config", "GOBIN="+home+"/go/bin")
-	pages, err := filepath.Glob(filepath.Join(root, "docs", "*.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
 	t.Run("README.md", func(t *testing.T) { pasteAll(t, read(t, root, "README.md"), home, env) })
 	clone := filepath.Join(home, path.Base(module))
-	for _, page := range pages {
-		name := filepath.Base(page)
+	for _, page := range documents(t) {
+		name, isInDocs := strings.CutPrefix(page, "docs/")
+		if !isInDocs {
+			continue
+		}
 		t.Run(name, func(t *testing.T) {
 			all := chapters(read(t, root, "docs/"+name))
 			if len(all) == 0 {

@@ -1,5 +1,5 @@
 // Package vatnet contains the generated code for vatnet.capnp, the schema of Vatwork's network layer. See package
-// transport and docs/wire.md.
+// transport and docs/contributing/wire.md.
 //
 // The vatnet.capnp in this directory is also generated. It is a copy of the one in package transport, with Go
 // annotations added.

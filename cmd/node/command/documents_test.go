@@ -16,6 +16,8 @@ func TestDocumentedCommands(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	forContributors, _ := filepath.Glob("../../../docs/contributing/*.md") // the pattern is valid
+	pages = append(pages, forContributors...)
 	var found [][]string
 	for _, page := range append(pages, "../../../README.md") {
 		text, err := os.ReadFile(page)

@@ -42,7 +42,7 @@ func (ps *Peers) doWithConn(id rpc.VatID, c transport.Conn, f func()) {
 }
 
 // accepted handles a connection that a peer has made, in a turn. listed are the addresses of the peer
-// in the directory. If there is a session already, docs/wire.md has the rules: One session per pair of vats.
+// in the directory. If there is a session already, docs/contributing/wire.md has the rules: One session per pair of vats.
 func (ps *Peers) accepted(c transport.Conn, listed []string) {
 	if ps.ctx.Err() != nil {
 		c.Close()

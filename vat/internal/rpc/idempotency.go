@@ -20,6 +20,6 @@ func (c *CallContext) IdempotencyKey() string {
 
 // KeyUnsupported returns the error of a call whose idempotency key can't be honored.
 func KeyUnsupported(why string) *Exception {
-	const codeID = 0xe1c5a0d2f7b3946b // of error codes: see docs/wire.md
+	const codeID = 0xe1c5a0d2f7b3946b // of error codes: see docs/contributing/wire.md
 	return &Exception{Reason: keyUnsupported + ": " + why, Details: []Detail{{ID: codeID, Data: keyUnsupported}}}
 }

@@ -11,7 +11,7 @@ import (
 )
 
 // The raw peers of these tests follow rpc.capnp to the letter, like version 2 of the C++ library, where
-// vats differ from it: see docs/wire.md.
+// vats differ from it: see docs/contributing/wire.md.
 const standard = transport.FeatureHandoff
 
 // TestStandardIntroducer lets a peer introduce a vat to another peer. "disembargo … must be sent to the
