@@ -2,6 +2,7 @@ package vat_test
 
 import (
 	"context"
+	"errors"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -9,6 +10,8 @@ import (
 
 	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/examples/api/files"
+	"github.com/vatwork/vatwork/examples/api/greeting"
+	"github.com/vatwork/vatwork/internal/testutil/vaultapi"
 	"github.com/vatwork/vatwork/vat"
 )
 
@@ -127,4 +130,40 @@ func TestRefusedCallsLeaveTheirContext(t *testing.T) {
 			t.Errorf("%d calls are still attached to the context", ctx.hooks.Load())
 		}
 	})
+}
+
+// A lender returns a new object, and releases it when the method's context ends. It returns only after its deadline.
+type lender struct {
+	vaultapi.WindowServer
+}
+
+func (lender) Itself(ctx context.Context) (vaultapi.Window, error) {
+	lent := vaultapi.NewWindow(new(vault))
+	context.AfterFunc(ctx, lent.Release)
+	time.Sleep(2 * time.Second)
+	return lent, nil
+}
+
+// slowTimer is a context whose deadline passes before its timer fires.
+type slowTimer struct {
+	context.Context
+	deadline time.Time
+}
+
+func (c slowTimer) Deadline() (time.Time, bool) { return c.deadline, true }
+
+// A call must not succeed with a reference that the end of the method's context has released.
+func TestDeadlineReleasesResult(t *testing.T) {
+	for _, caller := range []string{"alice", "bob"} {
+		inHall(t, func(h *hall) {
+			object := vaultapi.NewWindow(lender{})
+			defer object.Release()
+			x := vaultapi.Window(h.give(greeting.Greeter(object), "alice", caller))
+			lent := x.Itself(slowTimer{h.Context(), time.Now().Add(time.Second)})
+			defer lent.Release()
+			if _, err := lent.Look(h.Context(), 1); !errors.Is(err, context.DeadlineExceeded) {
+				t.Errorf("caller %s: %v, want a timeout", caller, err)
+			}
+		}, "alice", "bob")
+	}
 }

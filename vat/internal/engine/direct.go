@@ -153,6 +153,8 @@ func (d *direct) canAnswer() bool {
 		return len(c.pipelined) == 0 && !errors.Is(d.Err(), context.DeadlineExceeded)
 	case d.caps != nil, !d.results.isSettled(d.e):
 		return false
+	case len(d.results.Refs) > 0 && !d.isUntouched(): // The end of the context may release them.
+		return false
 	}
 	for _, p := range c.pipelined {
 		if d.resultAt(p.path) == nil {

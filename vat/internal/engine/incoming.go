@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -316,6 +317,9 @@ func (r *returned) Handle() {
 	m, e := (*Incoming)(r), r.binding.e
 	if d := m.direct(); d != nil {
 		d.adopt()
+	}
+	if m.err == nil && slices.ContainsFunc(m.results.Refs, (*Ref).isLost) {
+		m.err = m.Err() // If the context ended early, that has released what the method meant to release after its return.
 	}
 	m.End()
 	m.releaseObject()

@@ -63,6 +63,11 @@ func (t *Table) bind(e *Engine) {
 	}
 }
 
+// isLost reports whether r, which is bound, was released before its message could hold the object. It runs in a turn.
+func (r *Ref) isLost() bool {
+	return r.to == releasedTarget || r.err == nil && r.state.Load()&(isReleased|isInLoop) == isReleased
+}
+
 // Add returns the pointer for r.
 func (t *Table) Add(seg *capnp.Segment, r *Ref) capnp.Ptr {
 	if r == nil {
