@@ -32,30 +32,41 @@ func setUpOverload(ctx context.Context, s *benchRun) {
 	}
 }
 
-// offer calls op at random times, whether or not earlier calls have returned. The round has the calls that were answered
-// in time during d, after the warm-up.
-func offer(ctx context.Context, op func(context.Context) error, perSecond float64, warmUp, d time.Duration) round {
+// offer calls op at random times, whether or not earlier calls have returned. The round has those of the calls during d that were
+// answered in time. The same load goes on for margin before and after them.
+func offer(ctx context.Context, op func(context.Context) error, perSecond float64, margin, d time.Duration) round {
 	var calls sync.WaitGroup
 	var mu sync.Mutex
-	r, next := round{Wall: d}, time.Now()
-	from, to := next.Add(warmUp), next.Add(warmUp+d)
-	for next.Before(to) && ctx.Err() == nil {
-		due := next // If this process is late, that counts against the call.
+	r, from := round{Wall: d}, time.Now().Add(margin)
+	for _, at := range slices.Concat(arrivals(perSecond, -margin, margin), arrivals(perSecond, 0, d), arrivals(perSecond, d, min(margin, overloadTimeout))) {
+		if ctx.Err() != nil {
+			break
+		}
+		due := from.Add(at) // If this process is late, that counts against the call.
 		time.Sleep(time.Until(due))
 		calls.Go(func() {
 			ctx, cancel := context.WithDeadline(ctx, due.Add(overloadTimeout))
 			defer cancel()
 			err := op(ctx)
-			if now := time.Now(); err == nil && now.Sub(due) <= overloadTimeout && now.After(from) && now.Before(to) {
+			if took := time.Since(due); err == nil && took <= overloadTimeout && at >= 0 && at < d {
 				mu.Lock()
 				defer mu.Unlock()
-				r.Latencies = append(r.Latencies, now.Sub(due))
+				r.Latencies = append(r.Latencies, took)
 			}
 		})
-		next = next.Add(time.Duration(rand.ExpFloat64() / perSecond * float64(time.Second)))
 	}
 	calls.Wait()
 	return r
+}
+
+// arrivals returns sorted random times in the span that begins at from. Their number isn't random, so that all systems get the same.
+func arrivals(perSecond float64, from, span time.Duration) []time.Duration {
+	times := make([]time.Duration, int(perSecond*span.Seconds()))
+	for i := range times {
+		times[i] = from + rand.N(span)
+	}
+	slices.Sort(times)
+	return times
 }
 
 // summarizeOffered is like summarize for rounds of offer, which may be empty. The latencies are those of all rounds.

@@ -3,7 +3,6 @@ package suite
 import (
 	"context"
 	"errors"
-	"math"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -23,7 +22,7 @@ func TestOffer(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			op := func(context.Context) error { time.Sleep(c.takes); return c.err }
 			row := summarizeOffered(Row{}, []round{offer(t.Context(), op, 1000, 2*time.Second, 5*time.Second)})
-			if math.Abs(row.Rate-c.want) > c.want/10 {
+			if row.Rate != c.want {
 				t.Errorf("calls that take %v and return %v: %.0f a second, want %.0f", c.takes, c.err, row.Rate, c.want)
 			}
 		})

@@ -53,6 +53,7 @@ var Benches = []Bench{
 	{"saved", "references that outlive their host are saved and restored", 30, setUpSaved},
 	{"keys", "calls on durable objects, which three nodes share in PostgreSQL", 60, setUpKeys},
 	{"transfers", "messages between durable objects in PostgreSQL, beside SQL transactions", 60, setUpTransfers},
+	{"idle", "writes and fan-outs to idle and to active durable objects, beside plain SQL", 60, setUpIdle},
 	{"web", "a call of a page, over one WebSocket", 30, setUpWeb},
 }
 

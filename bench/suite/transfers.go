@@ -6,15 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"strconv"
-	"sync"
-	"time"
-
-	"github.com/vatwork/vatwork"
-	"github.com/vatwork/vatwork/bench/systems"
-	"github.com/vatwork/vatwork/internal/testutil/walletapi"
-	"github.com/vatwork/vatwork/saved"
-	"github.com/vatwork/vatwork/saved/postgres"
 )
 
 const (
@@ -32,7 +23,9 @@ func setUpTransfers(ctx context.Context, s *benchRun) {
 	if database == nil {
 		return
 	}
-	one, three := s.newBank(ctx, database.Address(), 1), s.newBank(ctx, database.Address(), keyHosts)
+	one, three := s.newBank(ctx, database.Address(), 1, 0), s.newBank(ctx, database.Address(), keyHosts, 0)
+	one.activate(ctx)
+	three.activate(ctx)
 	transaction, statement := s.transfersInSQL(ctx, database.Address())
 	for _, load := range []struct {
 		what      string
@@ -79,96 +72,4 @@ func (s *benchRun) transfersInSQL(ctx context.Context, database string) (transac
 		return tx.Commit()
 	}
 	return transaction, func(_ context.Context, _, from, to int) error { _, err := both.Exec(to, from); return err }
-}
-
-// A bank is a cluster that serves accounts. Each caller always transfers its own number as the amount.
-type bank struct {
-	kind     string
-	nodes    []*vatwork.Node
-	credited [bankCallers]chan struct{} // by amount
-	closed   sync.RWMutex               // locked while a backlog builds up
-}
-
-func (s *benchRun) newBank(ctx context.Context, database string, hosts int) *bank {
-	store := fmt.Sprint("bank", hosts)
-	b := &bank{kind: store}
-	for i := range b.credited {
-		b.credited[i] = make(chan struct{}, s.cfg.Many+bankAccounts)
-	}
-	var join []string
-	for i := range hosts {
-		pool := keep(s, must(sql.Open("postgres", database)))
-		pool.SetMaxIdleConns(17) // as many as it uses at a time
-		node := s.node(ctx, fmt.Sprint(store, "-", i), join...)
-		b.nodes, join = append(b.nodes, node), []string{node.Member().GossipAddr()}
-		open := func(_ context.Context, f walletapi.Funds) (walletapi.WalletServer, error) {
-			return &bankAccount{Funds: f, bank: b, node: node}, nil
-		}
-		shared := postgres.New(pool, postgres.Options{Store: store, Takeover: 10 * time.Second, Logger: quiet})
-		keep(s, must(saved.Serve(ctx, node, saved.ServeOptions{Shared: shared, Logger: quiet}, saved.KindOf(store, walletapi.WalletMethods, open))))
-		s.atEnd(node.Close) // before its service
-		for isEven := false; !isEven; time.Sleep(10 * time.Millisecond) {
-			const query = `SELECT count(*) = $2 FROM (SELECT FROM vatwork_stores WHERE starts_with(store, $1) AND holder <> ''
-				GROUP BY holder HAVING count(*) >= $3) owners`
-			check(pool.QueryRowContext(ctx, query, store+"#", i+1, saved.Slots/(i+1)).Scan(&isEven))
-		}
-	}
-	must(systems.Repeat(hosts*bankAccounts, bankCallers, func(i int) (bool, error) { // activates all accounts
-		return true, b.transfer(ctx, i/bankAccounts, i%bankAccounts, (i+1)%bankAccounts)
-	}))
-	return b
-}
-
-func (b *bank) pay(ctx context.Context, caller, from, to int) error {
-	return saved.At[walletapi.Wallet](b.nodes[caller%len(b.nodes)], b.kind, strconv.Itoa(from)).Pay(ctx, strconv.Itoa(to), int64(caller))
-}
-
-func (b *bank) awaitCredit(ctx context.Context, caller int) error {
-	select {
-	case <-b.credited[caller]:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
-
-func (b *bank) transfer(ctx context.Context, caller, from, to int) error {
-	if err := b.pay(ctx, caller, from, to); err != nil {
-		return err
-	}
-	return b.awaitCredit(ctx, caller)
-}
-
-// drain blocks ten accounts while the others send them n messages, and measures the time until all have taken effect.
-func (b *bank) drain(ctx context.Context, n int) (round, error) {
-	b.closed.Lock()
-	_, err := systems.Repeat(n, 4*bankCallers, func(i int) (bool, error) { return true, b.pay(ctx, 0, 10+i%(bankAccounts-10), i%10) })
-	began := time.Now()
-	b.closed.Unlock()
-	for i := 0; i < n && err == nil; i++ {
-		err = b.awaitCredit(ctx, 0)
-	}
-	took := time.Since(began)
-	return round{Wall: took, Latencies: []time.Duration{took}}, err
-}
-
-type bankAccount struct {
-	walletapi.WalletServer // The other methods are not called.
-	walletapi.Funds
-	bank *bank
-	node *vatwork.Node
-}
-
-func (a *bankAccount) Pay(ctx context.Context, key string, cents int64) error {
-	a.Cents -= cents
-	to := saved.At[walletapi.Wallet](a.node, a.bank.kind, key)
-	return saved.StartWrite(ctx, saved.Recipe(a.Funds), saved.Send(func(ctx context.Context) error { return to.Credit(ctx, "", cents, 0) }))
-}
-
-func (a *bankAccount) Credit(ctx context.Context, _ string, cents, _ int64) error {
-	a.bank.closed.RLock()
-	defer a.bank.closed.RUnlock()
-	a.Cents += cents
-	context.AfterFunc(ctx, func() { a.bank.credited[cents] <- struct{}{} }) // A method's context ends after its commit.
-	return saved.StartWrite(ctx, saved.Recipe(a.Funds))
 }

@@ -1,14 +1,18 @@
 package suite
 
 import (
+	"bytes"
 	"fmt"
 	"os"
+	"path/filepath"
 	"runtime"
+	"strconv"
 	"strings"
 	"syscall"
 	"time"
 
 	"github.com/vatwork/vatwork/bench/systems"
+	"github.com/vatwork/vatwork/internal/testutil/pg"
 )
 
 // usage is what processes have used: since their start, or for some operations.
@@ -27,6 +31,27 @@ func ownUsage() (usage, error) {
 	var r syscall.Rusage
 	err := syscall.Getrusage(syscall.RUSAGE_SELF, &r)
 	return usage{m.Mallocs, time.Duration(r.Utime.Nano() + r.Stime.Nano())}, err
+}
+
+// usageWith returns the usage of this process, plus the CPU time of the database if /proc has it.
+func usageWith(database *pg.Server) (usage, error) {
+	u, err := ownUsage()
+	lockFile, _ := os.ReadFile(filepath.Join(database.Data(), "postmaster.pid"))
+	postmaster, _, _ := strings.Cut(string(lockFile), "\n")
+	processes, _ := filepath.Glob("/proc/[0-9]*/stat")
+	for _, file := range processes {
+		stat, _ := os.ReadFile(file) // The process may have ended.
+		pid, _, _ := strings.Cut(string(stat), " ")
+		fields := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:]))
+		if len(fields) < 15 || pid != postmaster && fields[1] != postmaster {
+			continue
+		}
+		for _, field := range fields[11:15] { // user and system time, of the process and of its children that have ended
+			ticks, _ := strconv.Atoi(field)
+			u.CPU += time.Duration(ticks) * 10 * time.Millisecond
+		}
+	}
+	return u, err
 }
 
 // ownPeak returns the most resident memory that this process has had, in bytes, or 0 if that is unknown. Getrusage can't
