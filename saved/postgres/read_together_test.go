@@ -4,10 +4,14 @@ package postgres
 
 import (
 	"bytes"
+	"strconv"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/vatwork/vatwork/internal/testutil/pg"
 	"github.com/vatwork/vatwork/saved"
 )
 
@@ -44,5 +48,41 @@ func TestReadTogether(t *testing.T) {
 		if value, err := held[slot].Get(t.Context(), want.Key); slot < 2 && (err != nil || !isRight(value)) {
 			t.Errorf("Get(%q) in slot %d = %.20q, %v", want.Key, slot, value, err)
 		}
+	}
+}
+
+// Reads that arrive while a statement runs share the next one.
+func TestWaitingReadsShareStatement(t *testing.T) {
+	w := newWire(t)
+	m, held := takeThree(t, New(openPool(t, w.Address()), Options{Store: t.Name(), Takeover: time.Hour}))
+	var entries []saved.Entry
+	for i := range 100 {
+		entries = append(entries, saved.Entry{Key: strconv.Itoa(i), Value: []byte{byte(i)}})
+	}
+	setTogether(t, m, held, entries...)
+	var shared, single atomic.Int64
+	w.Handle(func(r *pg.Request) {
+		if strings.Contains(r.Text(), readFunction.name) {
+			shared.Add(1)
+		} else if strings.Contains(r.Text(), "FROM vatwork_entries") {
+			single.Add(1)
+		}
+	})
+	m.reads.hasSender = true
+	var readers sync.WaitGroup
+	for i, e := range entries {
+		readers.Go(func() {
+			if value, err := held[i%3].Get(t.Context(), e.Key); err != nil || !bytes.Equal(value, e.Value) {
+				t.Errorf("Get(%q) = %v, %v, want %v", e.Key, value, err, e.Value)
+			}
+		})
+	}
+	for m.reads.count()+int(single.Load()) < len(entries) {
+		time.Sleep(time.Millisecond)
+	}
+	m.sendReads()
+	readers.Wait()
+	if shared.Load() != 1 || single.Load() != 0 {
+		t.Errorf("%d shared and %d single statements, want one shared", shared.Load(), single.Load())
 	}
 }
