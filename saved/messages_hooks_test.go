@@ -170,6 +170,34 @@ func TestMessagesWithKeys(t *testing.T) {
 	})
 }
 
+// TestForwardedMetadataIsNoKey has a hook pass on all metadata of calls that have an idempotency key. Only a key that the sender
+// sets itself drops messages.
+func TestForwardedMetadataIsNoKey(t *testing.T) {
+	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
+		p := newPost(t, sim, scripts{"add": addCent})
+		p.deploy("one", "shared", func(c *vatwork.Config) {
+			c.CallHooks = append(c.CallHooks, func(ctx context.Context, _ vat.ClientCall) (context.Context, func(error)) {
+				for key, value := range vat.Metadata(ctx) {
+					ctx = vat.WithMetadata(ctx, key, value)
+				}
+				return ctx, nil
+			})
+		})
+		p.scripts["pay"] = func(ctx context.Context, w *wallet) error {
+			return Write(ctx, sendScript(w.At("shared/b"), "add", 2), Send(func(ctx context.Context) error {
+				return errors.Join(w.At("shared/c").Refund(vat.WithIdempotencyKey(ctx, "order"), 1), w.At("shared/c").Refund(vat.WithIdempotencyKey(ctx, "own"), 10))
+			}))
+		}
+		for _, sender := range []string{"shared/x", "shared/y"} {
+			p.check(p.at(sender).Run(vat.WithIdempotencyKey(p.Context(), "order"), "pay"))
+		}
+		p.check(p.tell("shared/a", "shared/z", "pay", 1))
+		p.awaitDelivery(time.Minute)
+		p.wantCents("shared/b", 6)
+		p.wantCents("shared/c", 11)
+	})
+}
+
 // TestSendToNobody checks that a Send without calls is an empty change, which doesn't create its object.
 func TestSendToNobody(t *testing.T) {
 	atPost(t, func(p *post) {

@@ -44,7 +44,7 @@ type Outgoing struct {
 
 // Record runs the function of a Send in the method with ctx, and appends its calls to the messages of the same write.
 func (c *Courier) Record(ctx context.Context, sender string, earlier []Outgoing, calls func(context.Context) error) ([]Outgoing, error) {
-	r := &Recorder{courier: c, sender: sender, trace: meter.TraceOf(ctx), messages: earlier}
+	r := &Recorder{courier: c, ctx: ctx, sender: sender, trace: meter.TraceOf(ctx), messages: earlier}
 	r.outerKey, _ = ctx.Value(capability.OutgoingKey{}).(string)
 	err := c.Router.Recording(func() error {
 		return activation.Recording(ctx, func() error { return calls(withRecorder(ctx, r)) })
@@ -62,7 +62,8 @@ func withRecorder(ctx context.Context, r capability.Recorder) context.Context {
 // A Recorder turns calls into messages. It implements capability.Recorder.
 type Recorder struct {
 	courier *Courier
-	sender  string // its key
+	ctx     context.Context // of the sender's method
+	sender  string          // its key
 	trace   meter.Trace
 
 	// outerKey is the idempotency key of the write's own context. It identifies the write, so messages that inherit it are
@@ -99,6 +100,10 @@ func (r *Recorder) Record(call capability.RecordedCall) error {
 func (r *Recorder) encodeLocked(call capability.RecordedCall) (Outgoing, error) {
 	to, isDurable := route.AddressOf(call.Target)
 	metadata, key := splitKey(call.Metadata)
+	if key != call.Key && (key == "" || key == vat.Metadata(r.ctx)[capability.IdempotencyHeader]) {
+		// The program passes on all metadata of the sender's own call. That key doesn't make its messages duplicates.
+		key = call.Key
+	}
 	if key != "" && key == r.outerKey {
 		key = r.deriveKeyLocked(to)
 	}

@@ -39,6 +39,7 @@ func (c recordedCall) recordOrRefuse(err error) error {
 		HasResults: c.mode != posted && c.raw == nil,
 	}
 	defer call.Target.Release()
+	call.Key, _ = c.ctx.Value(capability.OutgoingKey{}).(string)
 	if c.to != nil {
 		call.Err = cmp.Or(call.Err, c.to.err)
 	}
@@ -79,6 +80,7 @@ func (c recordedCall) record(recorder capability.Recorder, call capability.Recor
 	case e.OnCall != nil:
 		ctx, onEnd := e.OnCall(WithoutRecorder(c.ctx), call.Method, CallKind{})
 		call.Metadata = callctx.OptionsOf(ctx).Metadata
+		call.Key, _ = ctx.Value(capability.OutgoingKey{}).(string)
 		err := recorder.Record(call)
 		if onEnd != nil {
 			onEnd(err)
