@@ -20,12 +20,34 @@
 //
 //	return saved.StartWrite(ctx, saved.Recipe(r.RoomState), saved.Reminder("expire", end))
 //
-// Besides the state, one atomic write can include values of a [Collection], a [Reminder], messages to other objects
-// ([Send]), and events ([Emit], [Follow]). [IndexOf] finds objects by their state. A method's context tells it the
-// object's [Key] and [Node], the time ([Now]), and since when a message or reminder is [Due]. See docs/keys.md.
+// Besides the state, one atomic write can include values of a [Collection], a [Reminder], and events ([Emit], [Follow]). A
+// method's context tells it the object's [Key] and [Node], the time ([Now]), and since when a message or reminder is [Due].
+// See docs/keys.md.
 //
 // Lower-level forms work with the same data: [KindOf] and [At] take a kind's name as a string, [Set], [Get] and [Range] store
 // bytes, [SetRecipe] writes only the state, and [WakeAt] sets one reminder without a name.
+//
+// # Messages
+//
+// A write covers one object. To change another, add a message with [Send]. It exists if and only if the write does, and takes
+// effect exactly once, in order for each sender and receiver:
+//
+//	to := accounts.At(saved.Node(ctx), payee)
+//	credit := saved.Send(func(ctx context.Context) error { return to.Credit(ctx, cents) })
+//	return saved.StartWrite(ctx, saved.Recipe(a.Balance), credit)
+//
+// The receiver is an ordinary method without results, which is retried until it returns nil. See docs/messages.md.
+//
+// # Indexes
+//
+// [IndexOf] declares an index over a kind's state. [Index.Find] queries it from any member, sees every acknowledged write, and
+// activates no object:
+//
+//	var byOwner = saved.IndexOf(rooms, "owner", 1, func(s chat.RoomState) []saved.IndexKey { return []saved.IndexKey{{s.Owner}} })
+//
+//	for row, err := range byOwner.Find(ctx, node, saved.Query{Equal: saved.IndexKey{"ada"}}) { … }
+//
+// Nodes build a new index in the background. See docs/indexes.md.
 //
 // # Saved references
 //
@@ -53,12 +75,12 @@
 //
 //	room, client, err := saved.Dial[chat.Room](ctx, uri)
 //
-// # Lifetime of a store's objects
+// # Lifetime of saved references' objects
 //
 // All references to an object share one instance, which is an actor: calls run one at a time, and a panic replaces the
 // instance. An instance is deactivated after Options.Idle without calls, even if references to it remain, and the next
 // call reactivates it. An object must therefore persist its state, usually with [SetRecipe]. [Kind.Migrate] rewrites
-// the recipes of a kind in the store, for example after a schema change.
+// the recipes of a kind in the store, for example after a schema change. It refuses durable objects.
 //
 // An instance stays active while any of its methods is running, but not for goroutines that outlive their methods. So
 // implement a subscription as one long call with vat.GoUntilShutdown, which also stops it when the reference is revoked
@@ -76,7 +98,7 @@
 // After a restart, use [Kind.All] to find the objects and resume their work. [Kind.OnRemove] lets you clean up when an
 // object's last reference is gone.
 //
-// # Access
+// # Access to saved references
 //
 // Anyone with the URI can restore the reference, unless [For] restricts it to certain vats. [Only] restricts its
 // methods. Refusals are logged, and [Store.Refused] counts them. The store keeps only a digest of the URI's secret, and
@@ -92,7 +114,7 @@
 // A holder can derive more URIs with [Save]. They are revoked along with the original, or individually by [Revoke].
 // URIs from Kind.Save and Store.Share are independent of each other.
 //
-// # Failover of a store
+// # Failover of saved references
 //
 // By default, a store is a file on one node. With Options.Shared and package postgres, several nodes serve the same
 // references: one hosts the objects, and another takes over if it fails. Options.OnHost is called when a node becomes

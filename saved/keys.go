@@ -284,8 +284,9 @@ func (s *Service) publish(ctx context.Context) error {
 	return nil
 }
 
-// Close hands the objects over to other nodes, and waits a few seconds for running methods. Methods that use
-// vat.GoUntilShutdown are canceled at once. A second Close waits for the first and returns the same error.
+// Close hands the objects over to other nodes, and waits for running methods for the node's Grace, or at least ten
+// seconds. Methods that use vat.GoUntilShutdown are canceled at once. A node closes its service when it stops, so most
+// programs need not. A second Close waits for the first and returns the same error.
 func (s *Service) Close() error { return s.closing() }
 
 func (s *Service) close() error {

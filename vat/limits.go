@@ -29,7 +29,7 @@ type Limits struct {
 	Exports      int // capabilities that the peer holds; beyond: overloaded, or a broken promise. 131,072
 	Imports      int // the peer's capabilities that this vat holds; beyond: Abort. 131,072
 	Capabilities int // capabilities in one incoming message; beyond: the call or the result fails. 4,096
-	EmbargoBytes int // bytes of those calls, counted as in CallBytes; beyond: overloaded. 64 MiB
+	EmbargoBytes int // bytes of the calls that Pipelined limits, counted as in CallBytes; beyond: overloaded. 64 MiB
 	QueueBytes   int // bytes waiting to be written; beyond: local callers wait. 8 MiB
 	MessageBytes int // bytes in one outgoing message; beyond: the call or the result fails. 64 MiB
 
@@ -49,7 +49,7 @@ type Limits struct {
 	Kept      time.Duration // time results are kept for a vat that hasn't accepted them; beyond: the introducer accepts them. 1m0s
 	Results   time.Duration // time an Accept waits for a call's results while the host is alive; beyond: as for Handoff. 24h0m0s
 	Probe     time.Duration // time for a peer reported dead to answer a liveness probe; beyond: its session closes. 2s
-	Awaited   time.Duration // time between the two messages that redirect a forwarded call; beyond: its results return through the forwarder, or with an earlier release it fails. 30s
+	Awaited   time.Duration // time between the two messages that redirect a forwarded call; beyond: its results return through the forwarder. 30s
 	Idle      time.Duration // time a session stays open without references or calls, other than canceled ones; beyond: it closes, and reopens on demand. 5m0s
 }
 
