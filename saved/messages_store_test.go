@@ -70,6 +70,39 @@ func TestMessagesWithLostReplies(t *testing.T) {
 	})
 }
 
+// TestOrderAfterFailedWrite fails the write of a batch's first message, while the second one waits in the mailbox behind a call.
+// The second one then finds a new activation, and must not overtake the first.
+func TestOrderAfterFailedWrite(t *testing.T) {
+	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
+		var attempts atomic.Int64
+		addDigit := func(ctx context.Context, w *wallet, digit int64, note string) error {
+			w.Cents = 10*w.Cents + digit
+			return StartWrite(ctx, Recipe(w.Funds), Entries(Entry{Key: "note", Value: []byte(note)}))
+		}
+		p := newPost(t, sim, scripts{
+			"first": func(ctx context.Context, w *wallet) error {
+				if attempts.Add(1) > 1 {
+					return addDigit(ctx, w, 1, "written")
+				}
+				time.Sleep(2 * time.Second)
+				return addDigit(ctx, w, 1, "refused later")
+			},
+			"call":   func(context.Context, *wallet) error { time.Sleep(2 * time.Second); return nil },
+			"second": func(ctx context.Context, w *wallet) error { return addDigit(ctx, w, 2, "written") },
+		})
+		p.deployRefusing("one")
+		p.check(p.in("shared/a", func(ctx context.Context, w *wallet) error {
+			return Write(ctx, sendScript(w.At("shared/b"), "first", 1), sendScript(w.At("shared/b"), "second", 1))
+		}))
+		time.Sleep(time.Second)
+		_ = p.at("shared/b").Run(p.Context(), "call") // It fails with the write.
+		p.awaitDelivery(10 * time.Second)
+		if got, err := p.at("shared/b").Read(p.Context()); got.Cents != 12 || attempts.Load() != 2 || err != nil {
+			p.Errorf("the messages took effect in the order %d, %v, with %d attempts of the first; want 12, with two", got.Cents, err, attempts.Load())
+		}
+	})
+}
+
 // TestMessagesOutliveSender removes and erases a sender whose messages wait. They arrive before those of its successor.
 func TestMessagesOutliveSender(t *testing.T) {
 	atPost(t, func(p *post) {

@@ -222,6 +222,9 @@ type refusingSlot struct{ database.Held }
 
 func (s refusingSlot) Set(ctx context.Context, entries ...database.Entry) error {
 	for _, e := range entries {
+		if string(e.Value) == "refused later" {
+			time.Sleep(time.Second)
+		}
 		if strings.Contains(string(e.Value), "refused") {
 			return errors.New("on purpose")
 		} else if strings.Contains(string(e.Value), "unanswered") {
@@ -229,6 +232,15 @@ func (s refusingSlot) Set(ctx context.Context, entries ...database.Entry) error 
 		}
 	}
 	return s.Held.Set(ctx, entries...)
+}
+
+// deployRefusing starts a host of the kind "shared" with a refusingDatabase.
+func (p *post) deployRefusing(name string) {
+	p.hosts = append(p.hosts, name)
+	p.sim.Deploy(name, func(ctx context.Context, node *vatwork.Node) error {
+		_, err := Serve(ctx, node, ServeOptions{Shared: refusingDatabase{SlotDatabase: p.sim.Database(node)}}, walletapi.Kind(node, "shared", p.script))
+		return err
+	})
 }
 
 // TestFailedWriteSparesOtherMessages fails writes in a shard, one of which is on disk all the same. A running message of that shard
@@ -242,11 +254,7 @@ func TestFailedWriteSparesOtherMessages(t *testing.T) {
 			time.Sleep(10 * time.Second)
 			return errors.Join(ctx.Err(), addCent(ctx, w))
 		}
-		p.hosts = append(p.hosts, "one")
-		sim.Deploy("one", func(ctx context.Context, node *vatwork.Node) error {
-			_, err := Serve(ctx, node, ServeOptions{Shared: refusingDatabase{SlotDatabase: sim.Database(node)}}, walletapi.Kind(node, "shared", p.script))
-			return err
-		})
+		p.deployRefusing("one")
 		p.check(p.tell("shared/a", "shared/stuck", "fail", 1))
 		sim.Advance(time.Hour)
 		_, _, _, err := p.host("one").StuckMessages(p.Context(), "", "", 1, true) // The next pause is long.

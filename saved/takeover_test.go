@@ -1,10 +1,13 @@
 package saved_test
 
 import (
+	"context"
 	"flag"
 	"fmt"
 	"slices"
+	"strconv"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -58,4 +61,62 @@ func TestTakeover(t *testing.T) {
 	if most > 2*time.Second || longest > 3*time.Second {
 		t.Error("want 9 of 10 within two seconds, and all within three")
 	}
+}
+
+// TestNoStaleReads cuts a node off from the database and all other vats, while its own callers keep reading its active objects.
+// Only its lease keeps it from answering after the next owner has acknowledged a write.
+func TestNoStaleReads(t *testing.T) {
+	runSim(t, 1, func(t *testing.T, s *sim) {
+		s.join()
+		s.join()
+		s.awaitEven()
+		cutOff := s.nodes[0]
+		guide, other := s.guideOf(cutOff.vat), s.guideOf(s.nodes[1].vat)
+		write := func(key string) int64 {
+			for began := time.Now(); time.Since(began) < 9*time.Second; time.Sleep(10 * time.Millisecond) {
+				ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
+				number, err := chat.Room{Ref: other.At("tally", key)}.Say(ctx, key)
+				if cancel(); err == nil {
+					return int64(number)
+				}
+			}
+			t.Errorf("%s has no owner", key)
+			return 0
+		}
+		var callers sync.WaitGroup
+		var answered atomic.Int64
+		isCut := make(chan struct{})
+		for i := range 16 {
+			key := fmt.Sprint("key", i)
+			local, acknowledged := chat.Room{Ref: guide.At("tally", key)}, new(atomic.Int64)
+			acknowledged.Store(write(key))
+			if _, _, err := local.Read(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			callers.Go(func() { <-isCut; acknowledged.Store(write(key)) })
+			callers.Go(func() {
+				<-isCut
+				for range 100 {
+					ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+					want := acknowledged.Load()
+					if _, lines, err := local.Read(ctx); err == nil {
+						answered.Add(1)
+						if got, _ := strconv.ParseInt(lines[0], 10, 64); got < want {
+							t.Errorf("stale read: %s has %d lines after %d were acknowledged", key, got, want)
+						}
+					}
+					<-ctx.Done()
+					cancel()
+				}
+			})
+		}
+		s.split(s.nodes[:1], false, 10*time.Second)
+		cutOff.link.Hang(10 * time.Second)
+		close(isCut)
+		callers.Wait()
+		if answered.Load() == 0 {
+			t.Error("the node has answered no read while its lease lasted")
+		}
+		s.end()
+	})
 }
