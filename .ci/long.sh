@@ -102,6 +102,12 @@ check_long_rules_saved() { rules ./saved; }
 
 rules() { go test "$1" -run '^TestRulesMatter$' -count=1 -v -timeout "$time_limit" -rules; }
 
+# Plants a bug in each mechanism that a guarantee rests on. A named test has to catch it, and to pass without it.
+check_long_plants() {
+	go test ./saved ./vat/internal/session -run '^TestMechanismsMatter$' -count=1 -v -timeout "$time_limit" -rules | tee "$scratch/plants" || return
+	if grep -q -- '--- SKIP' "$scratch/plants"; then return 77; fi
+}
+
 # Objects by key while nodes join, crash, hang and lose their database: in fake time, and with a database in memory.
 check_long_keys() { GOMAXPROCS=1 in_halves ./saved TestSim -first "$(seeds_of_today)" -runs $((400 * scale)); }
 

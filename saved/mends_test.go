@@ -10,7 +10,7 @@ import (
 	"github.com/vatwork/vatwork/internal/testutil/mutant"
 )
 
-var breakRules = flag.Bool("rules", false, "break each rule that keeps what was acknowledged, and expect TestSim to fail")
+var breakRules = flag.Bool("rules", false, "break each rule that keeps what was acknowledged, and expect a test to fail")
 
 // TestRulesMatter breaks one rule at a time, without which acknowledged data or reminders are lost. TestSim has to notice.
 // That takes minutes, so without -rules it only checks that the code still has the lines to break.
@@ -54,6 +54,44 @@ func TestRulesMatter(t *testing.T) {
 				t.Fatalf("%v: %s", err, out)
 			}
 			t.Logf("after %v, with %s: %s", time.Since(began).Round(time.Millisecond), failure[1], failure[2])
+		})
+	}
+}
+
+// TestMechanismsMatter is like TestRulesMatter, for each mechanism that a guarantee of durable objects rests on. Each has its
+// own test, which also has to pass without the bug. docs/correctness.md lists them.
+func TestMechanismsMatter(t *testing.T) {
+	seeds := []string{"-nodetest.seed=1", "-nodetest.runs=6"}
+	for _, tt := range []struct {
+		name, folder string
+		mutant.Plant
+	}{
+		{"fence", "postgres", mutant.Plant{
+			File: "parts.go", Line: " AND s.term = split_part(part, ',', 2)::bigint\n\t\t\tAND s.holder = names[split_part(part, ',', 3)::int]",
+			Test: "^TestFencing$", Symptom: `Get\(\) = "late".*`,
+		}},
+		{"lease", ".", mutant.Plant{
+			File: "postgres/held.go", Line: "|| h.lease.isOver() {", Broken: "{",
+			Test: "^TestNoStaleReads$", Symptom: `stale read: .*`,
+		}},
+		{"deduplication", ".", mutant.Plant{
+			File: "internal/messages/inbox.go", Line: "return !done.contains(d.number), nil", Broken: "return true, nil",
+			Test: "^TestMessagesUnderChaos$", Flags: seeds, Symptom: `the wallets add up to .*`,
+		}},
+		{"order of a pair", ".", mutant.Plant{
+			File: "internal/messages/inbox.go", Line: "d.follows != 0 && !done.contains(d.follows)", Broken: "false",
+			Test: "^TestOrderAfterFailedWrite$", Symptom: `the messages took effect in the order 21`,
+		}},
+		{"index marks", "internal/index", mutant.Plant{
+			File: "marks.go", Line: "return indexapi.Stride(mark.Stride).Connects(", Broken: "return true || indexapi.Stride(mark.Stride).Connects(",
+			Test: "^TestChaos$", Flags: seeds, Symptom: `\S+ has \d+ rows for the tags .*`,
+		}},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			t.Chdir(tt.folder)
+			if mutant.Check(t, tt.File, tt.Line); *breakRules {
+				tt.Try(t)
+			}
 		})
 	}
 }

@@ -1,11 +1,13 @@
 package mutant
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 )
@@ -15,6 +17,35 @@ func Break(t *testing.T, file, line, replacement string) string {
 	t.Helper()
 	Check(t, file, line)
 	return Build(t, map[string]string{file: strings.Replace(Read(t, file), line, replacement, 1)})
+}
+
+// A Plant is a bug, and the test that has to catch it.
+type Plant struct {
+	File, Line, Broken string   // see Break
+	Test               string   // for -run, in the package in the current folder
+	Flags              []string // of the test program
+	Symptom            string   // matches the test's report of this bug
+}
+
+// Try expects the test to pass without the bug, and to fail with it. It skips t if the test is skipped.
+func (p Plant) Try(t *testing.T) {
+	t.Helper()
+	run := func(program string) ([]byte, error) {
+		return exec.Command(program, append([]string{"-test.v", "-test.timeout=10m", "-test.run=" + p.Test}, p.Flags...)...).CombinedOutput()
+	}
+	out, err := run(Build(t, nil))
+	if bytes.Contains(out, []byte("\n--- SKIP")) {
+		t.Skipf("%s", out)
+	}
+	if err != nil {
+		t.Fatalf("%s fails without the bug: %v\n%s", p.Test, err, out)
+	}
+	out, err = run(Break(t, p.File, p.Line, p.Broken))
+	symptom := regexp.MustCompile(p.Symptom).Find(out)
+	if err == nil || symptom == nil {
+		t.Fatalf("with the bug, %s doesn't fail with %q: %v\n%s", p.Test, p.Symptom, err, out)
+	}
+	t.Logf("%s passes without the bug, and catches it: %s", p.Test, symptom)
 }
 
 // Check fails t unless a file has line exactly once.

@@ -3,6 +3,7 @@ package session
 import (
 	"flag"
 	"os/exec"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -74,11 +75,28 @@ func TestRulesMatter(t *testing.T) {
 					t.Log("beyond the bounds of the plans")
 					return
 				}
-				expectFailure(t, ": "+brokenRule, test, "-test.run", "^TestEveryOrder$/^"+strings.ReplaceAll(tt.plan, "/", "$/"), "-orders")
+				expectFailure(t, ": "+brokenRule, test, "-test.run", searchFor(tt.plan), "-orders")
 			})
 		})
 	}
 }
+
+// TestMechanismsMatter breaks the first two rules, which are the embargoes. Their searches also have to pass without the bug.
+// Package saved has a test of this name for the other mechanisms that docs/correctness.md lists.
+func TestMechanismsMatter(t *testing.T) {
+	if !*breakRules {
+		return // TestRulesMatter checks that the code still has the lines.
+	}
+	for _, tt := range rules[:2] {
+		t.Run(tt.name, mutant.Plant{
+			File: tt.file, Line: tt.line, Broken: tt.broken,
+			Test: searchFor(tt.plan), Flags: []string{"-orders"}, Symptom: regexp.QuoteMeta(brokenRule) + ".*",
+		}.Try)
+	}
+}
+
+// searchFor returns the pattern that selects a plan of TestEveryOrder.
+func searchFor(plan string) string { return "^TestEveryOrder$/^" + strings.ReplaceAll(plan, "/", "$/") }
 
 // expectFailure runs a test program, and logs the rest of the line in which it reports a failure after marker.
 func expectFailure(t *testing.T, marker, test string, args ...string) {
