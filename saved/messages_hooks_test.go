@@ -101,6 +101,43 @@ func TestInterceptorRefusesMessage(t *testing.T) {
 	})
 }
 
+// TestHooksAddLargeMetadata has a hook or an interceptor add more metadata than a sender may set itself. A message gets nearly
+// as much as a call. Beyond that its write fails, because it could never be delivered.
+func TestHooksAddLargeMetadata(t *testing.T) {
+	var token string
+	add := func(ctx context.Context, call vat.ClientCall) context.Context {
+		if call.Method.MethodName != "credit" {
+			return ctx
+		}
+		return vat.WithIdempotencyKey(vat.WithMetadata(ctx, "token", token), rand.Text()+strings.Repeat("k", 200))
+	}
+	for _, set := range []func(*vatwork.Config){
+		func(c *vatwork.Config) {
+			c.CallHooks = append(c.CallHooks, func(ctx context.Context, call vat.ClientCall) (context.Context, func(error)) {
+				return add(ctx, call), nil
+			})
+		},
+		func(c *vatwork.Config) {
+			c.ClientInterceptors = append(c.ClientInterceptors, func(ctx context.Context, call vat.ClientCall, next vat.Sender) (*capnp.Answer, capnp.ReleaseFunc) {
+				return next(add(ctx, call))
+			})
+		},
+	} {
+		nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
+			p := newPost(t, sim, nil)
+			p.deploy("one", "shared", set)
+			token = strings.Repeat("x", 7900)
+			p.check(p.at("shared/a").Pay(p.Context(), "shared/b", 1))
+			token = strings.Repeat("x", 8000)
+			if err := p.at("shared/a").Pay(p.Context(), "shared/b", 1); !errors.Is(err, LimitExceeded) {
+				t.Errorf("with a token that is too large, the write returns %v", err)
+			}
+			p.awaitDelivery(0)
+			p.wantCents("shared/b", 1)
+		})
+	}
+}
+
 // TestHooksForEarlierRelease delivers a message whose sender hasn't run hooks. Those of the receiver's node add their metadata,
 // and their key doesn't make it run twice.
 func TestHooksForEarlierRelease(t *testing.T) {

@@ -27,6 +27,7 @@ type RecordedCall struct {
 	Method   capnp.Method
 	Params   []byte   // a message of one segment, without framing
 	Metadata []string // alternating keys and values
+	Own      []string // the metadata before hooks and interceptors have seen the call
 	Key      string   // the value of OutgoingKey in the call's context, or ""
 	Err      error    // of a broken target or invalid parameters
 

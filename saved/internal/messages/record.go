@@ -25,9 +25,12 @@ const (
 	MaxBytes    = 64 << 10
 	MaxPerWrite = 10_000
 
-	// These are half of what a call allows, which leaves room for the trace and the idempotency key.
+	// These are half of what a call allows, which leaves room for the trace and for what hooks add.
 	maxMetadata      = 32      // metadata keys of a message from Send; beyond: the write fails
 	maxMetadataBytes = 4 << 10 // bytes in them and their values; beyond: the write fails
+
+	// With those, a message can have what a call allows, less the headers that its delivery adds.
+	maxWithHooks, maxBytesWithHooks = 60, 8<<10 - 256
 )
 
 // ErrTooMany is the error of a write with more than MaxPerWrite messages.
@@ -107,7 +110,7 @@ func (r *Recorder) encodeLocked(call capability.RecordedCall) (Outgoing, error) 
 	if key != "" && key == r.outerKey {
 		key = r.deriveKeyLocked(to)
 	}
-	metadata, err := r.complete(metadata, key)
+	metadata, err := r.complete(call.Own, metadata, key)
 	switch kind := r.courier.Kinds[to.Kind]; {
 	case call.Err != nil:
 		err = call.Err
@@ -148,28 +151,34 @@ func (r *Recorder) deriveKeyLocked(to route.Address) string {
 	return r.outerKey
 }
 
-// complete adds an idempotency key, which may be "", and the sender's trace to a message's metadata.
-func (r *Recorder) complete(kept []string, key string) ([]string, error) {
-	size := 0
-	for _, text := range kept {
-		size += len(text)
+// complete adds the sender's trace and an idempotency key, which may be "", to a message's metadata. own is the part that
+// hooks haven't added.
+func (r *Recorder) complete(own, all []string, key string) ([]string, error) {
+	switch {
+	case r.trace.HasIDs():
+		all = append(all, r.trace.Headers()...)
+	case r.trace.IsUntraced:
+		all = append(all, meter.UntracedHeader, "")
 	}
-	if len(kept) > 2*maxMetadata || size > maxMetadataBytes {
-		return nil, storeapi.Refuse(storeapi.LimitExceeded, "too much metadata: a message can have %d keys, and %d bytes in all", maxMetadata, maxMetadataBytes)
+	own, _ = splitKey(own)
+	if !fits(own, maxMetadata, maxMetadataBytes) || !fits(all, maxWithHooks, maxBytesWithHooks) {
+		return nil, storeapi.Refuse(storeapi.LimitExceeded, "too much metadata: a message can have %d keys and %d bytes, or %d and %d with its trace and what hooks add",
+			maxMetadata, maxMetadataBytes, maxWithHooks, maxBytesWithHooks)
 	}
 	if len(key) > capability.MaxKeyBytes {
 		key = fmt.Sprintf("%x", sha256.Sum256([]byte(key)))
 	}
 	if key != "" {
-		kept = append(kept, capability.IdempotencyHeader, key)
+		all = append(all, capability.IdempotencyHeader, key)
 	}
-	switch {
-	case r.trace.HasIDs():
-		kept = append(kept, r.trace.Headers()...)
-	case r.trace.IsUntraced:
-		kept = append(kept, meter.UntracedHeader, "")
+	return all, nil
+}
+
+func fits(pairs []string, keys, bytes int) bool {
+	for _, text := range pairs {
+		bytes -= len(text)
 	}
-	return kept, nil
+	return len(pairs) <= 2*keys && bytes >= 0
 }
 
 // splitKey separates the idempotency key, or "", from the other metadata. It also drops the header of a delivery, which

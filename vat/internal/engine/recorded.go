@@ -35,7 +35,7 @@ func (c recordedCall) recordOrRefuse(err error) error {
 		return c.refuse(err)
 	}
 	call := capability.RecordedCall{
-		Target: c.to.Client(nil), Method: *c.method, Metadata: c.options.Metadata, Err: c.params.Err,
+		Target: c.to.Client(nil), Method: *c.method, Metadata: c.options.Metadata, Own: c.options.Metadata, Err: c.params.Err,
 		HasResults: c.mode != posted && c.raw == nil,
 	}
 	defer call.Target.Release()

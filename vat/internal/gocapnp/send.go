@@ -52,6 +52,7 @@ func (a *Adapter) send(ctx context.Context, s capnp.Send, to target, ofClient Ar
 // Hooks and interceptors get a context without the recorder, so they can make calls of their own, and whichever context
 // they pass on, the call is recorded. record waits for them, so that their refusal fails the write.
 func (a *Adapter) record(ctx context.Context, recorder capability.Recorder, m capnp.Method, ofClient AroundSend, send Sender) (*capnp.Answer, capnp.ReleaseFunc) {
+	recorder = afterHooks{recorder, callctx.OptionsOf(ctx).Metadata}
 	next := func(derived context.Context) (*capnp.Answer, capnp.ReleaseFunc) {
 		if derived != nil {
 			derived = context.WithValue(derived, capability.GateKey{}, recorder)
@@ -71,6 +72,17 @@ func (a *Adapter) record(ctx context.Context, recorder capability.Recorder, m ca
 	}
 	callctx.OptionsOf(ctx).TellSent()
 	return answer, release
+}
+
+// afterHooks tells a recorder which metadata a call had before its hooks and interceptors.
+type afterHooks struct {
+	capability.Recorder
+	own []string
+}
+
+func (r afterHooks) Record(call capability.RecordedCall) error {
+	call.Own = r.own
+	return r.Recorder.Record(call)
 }
 
 var errNoAnswer = errors.New("an interceptor has returned no answer")
