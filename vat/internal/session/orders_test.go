@@ -22,7 +22,7 @@ func faultsToTry(quick, long string) []string {
 	return strings.Fields(quick)
 }
 
-// TestEveryOrder checks the plans in every order of their steps. With -v it prints the numbers of docs/handoff.md.
+// TestEveryOrder checks the plans in every order of their steps. With -v it prints the numbers of docs/contributing/handoff-messages.md.
 func TestEveryOrder(t *testing.T) {
 	for _, p := range plans {
 		for _, fault := range faultsToTry(p.quick, p.long) {

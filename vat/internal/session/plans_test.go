@@ -18,7 +18,7 @@ var plans = []plan{
 		arrive:  []string{"b: get", "c: first second"},
 	},
 	{
-		// The exchange of docs/handoff.md.
+		// The exchange of docs/contributing/handoff-messages.md.
 		name: "early return", long: "none",
 		knows: "ab bc", connected: "ac",
 		script:  []string{"a: x = b.foo(); y = x.bar()", "b: resolve p c", "a: y.creek(); x.second()"},
