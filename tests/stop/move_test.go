@@ -74,6 +74,22 @@ func TestBusyShardMovesLater(t *testing.T) {
 	})
 }
 
+// TestSteadyCallsDontKeepShard lets a node join while an object runs one call after the other, each a little shorter than a
+// move waits for it.
+func TestSteadyCallsDontKeepShard(t *testing.T) {
+	simulateStop(t, func(s stopTest) {
+		one, two, key := s.Start("one"), s.Start("two"), movingKeys(1)[0]
+		like := job{work: func(ctx context.Context) error { time.Sleep(2700 * time.Millisecond); return ctx.Err() }}
+		s.serveJobs(one, true, like)
+		end := s.steadily(1, func(ctx context.Context, _ int) error { return starting(two, key, 1)(ctx) })
+		defer end()
+		time.Sleep(time.Second)
+		s.serveJobs(two, true, like)
+		time.Sleep(20 * time.Second)
+		s.wantHost(key, two)
+	})
+}
+
 // TestTimersDontKeepShard gives a shard timers that are never all idle.
 func TestTimersDontKeepShard(t *testing.T) {
 	simulateStop(t, func(s stopTest) {

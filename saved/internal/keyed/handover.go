@@ -175,20 +175,29 @@ func awaitShortCalls(ctx context.Context, all []*slot) bool {
 	limit, began := slices.Max(holdTimes), time.Now()
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
+	// The turns come first. Later, they would also wait for calls that have arrived meanwhile.
+	if longestRun(all) > limit || !awaitTurns(ctx, all, func(*object) {}) {
+		return false
+	}
 	for pauses := pollPauses; ; {
-		var longest time.Duration
-		for _, x := range all {
-			for _, o := range x.loaded() {
-				longest = max(longest, o.LongestRun())
-			}
-		}
+		longest := longestRun(all)
 		if longest <= time.Since(began) {
-			return awaitTurns(ctx, all, func(*object) {})
+			return true
 		}
 		if longest > limit || !pauses.Sleep(ctx) {
 			return false
 		}
 	}
+}
+
+// longestRun returns for how long the oldest method or timer in the slots has been running.
+func longestRun(all []*slot) (longest time.Duration) {
+	for _, x := range all {
+		for _, o := range x.loaded() {
+			longest = max(longest, o.LongestRun())
+		}
+	}
+	return longest
 }
 
 // dismissCallers asks the callers that a phase doesn't admit to leave, and reports whether they have. They first send the calls
