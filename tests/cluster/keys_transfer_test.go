@@ -127,7 +127,9 @@ func checkBalances(histories map[string][]call) (wrong []string) {
 		}
 		from, to, _ := strings.Cut(strings.TrimPrefix(object, "pair/"), ">")
 		for _, c := range history {
-			if isPayment(c) {
+			// If its caller gave up, a payment counts only if it has arrived.
+			arrived := func(read call) bool { return read.Do == final && slices.Contains(strings.Fields(read.Got), c.Do) }
+			if isPayment(c) && (c.Ended != never || slices.ContainsFunc(history, arrived)) {
 				want["purse/"+from] -= amountOf(c.Do)
 				want["purse/"+to] += amountOf(c.Do)
 			}
@@ -158,6 +160,9 @@ func TestCheckTransfers(t *testing.T) {
 		{"late credits", []call{read("", "", 7), read("", "x:5", 9), read(final, "x:5 y:7", 11)}, right, ""},
 		{"a credit before its acknowledgment", []call{{pair, "z:0", "3", 7, 12}, read("", "x:5 y:7 z:0", 9)}, right, ""},
 		{"concurrent payments", []call{{pair, "v:0", "4", 7, 12}, {pair, "z:0", "3", 8, 9}, read(final, "x:5 y:7 z:0 v:0", 13)}, right, ""},
+		{"an abandoned payment", []call{{pair, "z:1", unknown, 7, never}, read(final, "x:5 y:7", 9)}, right, ""},
+		{"one that has arrived", []call{{pair, "z:1", unknown, 7, never}, read(final, "x:5 y:7 z:1", 9)}, balances("-13", "13"), ""},
+		{"its debit alone", []call{{pair, "z:1", unknown, 7, never}, read(final, "x:5 y:7", 9)}, balances("-13", "12"), "purse/a: the final balance is -13"},
 		{"a lost message", []call{read(final, "x:5", 7)}, right, "no order explains"},
 		{"a skipped message", []call{read("", "y:7", 7)}, right, "no order explains"},
 		{"a doubled message", []call{read("", "x:5 x:5", 7)}, right, "no order explains"},
