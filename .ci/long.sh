@@ -27,6 +27,9 @@ long_variants() {
 # The five guarantees for all triples of features. The quick checks cover all pairs.
 check_long_conformance() { test_long ./tests/conformance; }
 
+# The packages of the releases between the first and the latest.
+check_long_released_packages() { compare_all_packages "${releases[@]:1:${#releases[@]}-2}"; }
+
 # The programs of the later releases, too.
 check_long_released_programs_early() { for_releases test_programs "${releases[@]:1:3}"; }
 check_long_released_programs_rest() { for_releases test_programs "${releases[@]:4}"; }
