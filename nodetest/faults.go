@@ -63,7 +63,8 @@ func (s *Simulation) Reset(name string) {
 	s.world.Network.Reset(name)
 }
 
-// A DatabaseFault is a way in which the shared database fails: see [Simulation.BreakDatabase].
+// A DatabaseFault is a way in which [Simulation.BreakDatabase] makes the shared database fail: [DatabaseDown],
+// [DatabaseHangs] or [DatabaseLosesReplies].
 type DatabaseFault int
 
 const (
