@@ -207,6 +207,9 @@ Senders are not told. A message that is running, or whose acknowledgment was los
 		if kind := by.From.Kind; found.count == 0 && kind != "" && !saved.IsServed(ctx, q, kind) {
 			return q.noKind(ctx, kind)
 		}
+		if found.count == 0 && incomplete == nil && !all {
+			defer fmt.Fprintln(q.log, `vatnode: no message matches: "vatnode saved messages" shows the kinds and methods that have some`)
+		}
 		if err := found.print(q); err != nil || isDryRun || found.count == 0 {
 			return errors.Join(err, incomplete)
 		}

@@ -111,6 +111,7 @@ func TestDropManyMessages(t *testing.T) {
 	v.want(exitUsage, "want a sender and an ID", "bank", "saved", "drop-message", "wallet/a")
 	v.want(exitUsage, "is empty", "bank", "saved", "drop-message", "wallet/", "--all")
 	v.want(exitOK, "undelivered messages: 0", "bank", "saved", "drop-message", "wallet/b", "--all")
+	v.want(exitOK, "no message matches", "bank", "saved", "drop-message", "wallet", "--method", "Wallet.rnu")
 	v.want(exitOK, "undelivered messages: 3", "bank", "saved", "drop-message", "wallet", "--method", "Wallet.run", "--dry-run")
 	v.want(exitOK, "dropped messages: 3", "bank", "saved", "drop-message", "wallet", "--method", "Wallet.run")
 	for began := time.Now(); ; time.Sleep(10 * time.Millisecond) {

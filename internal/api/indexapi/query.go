@@ -122,7 +122,7 @@ func (q Query) bounds() (bounds, error) {
 	if q.After != "" {
 		raw, _ := base64.RawURLEncoding.DecodeString(q.After)
 		if len(raw) <= crc32.Size || cursorOf(q.seed(), raw[crc32.Size:]) != q.After {
-			return bounds{}, storeapi.Refuse(storeapi.InvalidCursor, "the cursor is damaged, or belongs to another index or version: start again without it")
+			return bounds{}, storeapi.Refuse(storeapi.InvalidCursor, "the cursor is damaged, or belongs to another index or version, or another collection: start again without it")
 		}
 		b.skip(string(raw[crc32.Size:]), q.Descending)
 	}

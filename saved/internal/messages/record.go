@@ -115,7 +115,7 @@ func (r *Recorder) encodeLocked(call capability.RecordedCall) (Outgoing, error) 
 	case call.Err != nil:
 		err = call.Err
 	case !isDurable:
-		err = storeapi.Refuse(storeapi.InvalidArgument, "the receiver is not a durable object: get it from saved.At, with a valid kind and key, or make an ordinary call from a reminder")
+		err = storeapi.Refuse(storeapi.InvalidArgument, "the receiver is not a durable object: get it from saved.At, with a valid kind and key (1 to %d bytes), or make an ordinary call from a reminder", route.MaxKeyBytes)
 	case call.HasResults:
 		err = errors.New("the method has results: use one without, and let it reply with a Send of its own")
 	case call.HasReferences:
