@@ -38,10 +38,12 @@ check_long_released_programs_rest() { for_releases test_programs "${releases[@]:
 readonly hosts_faults='^TestHosts(ServeKeys|KeepWrites)$'
 readonly hosts_outages='^TestHosts(FailOver|LeaveKeys|KeepKeysWithoutUDP|.*Homes?)$'
 readonly hosts_upgrades='^TestHosts(Update|MoveOldData|OldConsumer|MessagesWait|HandoffWithReleases)$'
+readonly hosts_mixed='^TestHostsMixReleases$'
 check_long_hosts_faults() { hosts -run "$hosts_faults"; }
 check_long_hosts_outages() { hosts -run "$hosts_outages"; }
 check_long_hosts_upgrades() { hosts -run "$hosts_upgrades"; }
-check_long_hosts_rest() { hosts -run '^TestHosts' -skip "$hosts_faults|$hosts_outages|$hosts_upgrades"; }
+check_long_hosts_mixed() { hosts -run "$hosts_mixed"; }
+check_long_hosts_rest() { hosts -run '^TestHosts' -skip "$hosts_faults|$hosts_outages|$hosts_upgrades|$hosts_mixed"; }
 
 hosts() {
 	test_long ./tests/cluster -v "$@" | tee "$scratch/hosts" || return

@@ -21,13 +21,10 @@ func TestHostsHandoffWithReleases(t *testing.T) {
 	if out, err := exec.Command("go", "build", "-o", today, "./testdata/handoff").CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	for _, release := range []string{"c995e72", "7a80b8e", "af17e0dc", "72be20ea", "ec9d1115", "f3336923"} {
+	for _, release := range releases {
 		t.Run(release, func(t *testing.T) {
-			folder := t.TempDir()
-			if out, err := exec.Command("git", "-C", "../..", "archive", "-o", folder+"/release.tar", release).CombinedOutput(); err != nil {
-				t.Skipf("the release is not in this clone: %v: %s", err, out)
-			}
-			build := exec.Command("sh", "-c", `cp -r testdata/handoff "$0/role" && cd "$0" && tar -xf release.tar && GOWORK=off go build -trimpath -o old ./role`, folder)
+			folder := extractRelease(t, release)
+			build := exec.Command("sh", "-c", `cp -r testdata/handoff "$0/role" && cd "$0" && GOWORK=off go build -trimpath -o old ./role`, folder)
 			if out, err := build.CombinedOutput(); err != nil {
 				t.Fatalf("%v: %s", err, out)
 			}

@@ -27,7 +27,7 @@ import (
 // release adds to them, and back to a file, from which a node of today serves them.
 func TestHostsMoveOldData(t *testing.T) {
 	longtests.Only(t)
-	for _, release := range []string{keysRelease, "af17e0dc", "72be20ea", "ec9d1115", "f3336923"} {
+	for _, release := range releases[slices.Index(releases, keysRelease):] {
 		t.Run(release, func(t *testing.T) { moveOldData(t, buildOldRooms(t, release)) })
 	}
 }

@@ -25,6 +25,9 @@ import (
 	"github.com/vatwork/vatwork/vat"
 )
 
+// releases are the commits whose nodes and data have to keep working, oldest first. The script check has the same list.
+var releases = []string{"c995e72", keysRelease, "af17e0dc", "72be20ea", "ec9d1115", "f3336923", messagesRelease}
+
 // keysRelease is the first release with objects by key. It has no StartWrite, feeds or reminders with names.
 const keysRelease = "7a80b8e"
 
@@ -33,14 +36,21 @@ func buildOldRooms(t *testing.T, release string) string {
 	return buildOld(t, release, "./examples/rooms")
 }
 
-// buildOld builds a package or Go file within the module of a release, and returns the program's path.
-func buildOld(t *testing.T, release, source string) string {
+// extractRelease returns a new folder with the source of a release.
+func extractRelease(t *testing.T, release string) string {
 	folder := t.TempDir()
 	if out, err := exec.Command("git", "-C", "../..", "archive", "-o", folder+"/release.tar", release).CombinedOutput(); err != nil {
 		t.Skipf("the release is not in this clone: %v: %s", err, out)
 	}
-	build := exec.Command("sh", "-c", "tar -xf release.tar && GOWORK=off go build -trimpath -o program \"$0\"", source)
-	build.Dir = folder
+	require(t, exec.Command("tar", "-C", folder, "-xf", folder+"/release.tar").Run())
+	return folder
+}
+
+// buildOld builds a package or Go file within the module of a release, and returns the program's path.
+func buildOld(t *testing.T, release, source string) string {
+	folder := extractRelease(t, release)
+	build := exec.Command("go", "build", "-trimpath", "-o", "program", source)
+	build.Dir, build.Env = folder, append(os.Environ(), "GOWORK=off")
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
@@ -76,7 +86,7 @@ type update struct {
 	hosts   map[string]int      // how many lines each node has acknowledged
 }
 
-// TestHostsUpdate replaces a node of the last release by one of today, goes back, and forth again, while people talk. With PostgreSQL, both versions serve
+// TestHostsUpdate replaces a node of keysRelease by one of today, goes back, and forth again, while people talk. With PostgreSQL, both versions serve
 // rooms at the same time. No line and no event may be lost.
 func TestHostsUpdate(t *testing.T) {
 	longtests.Only(t)

@@ -1,0 +1,47 @@
+//go:build linux
+
+package cluster
+
+import (
+	"errors"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/vatwork/vatwork/internal/testutil/longtests"
+)
+
+// messagesRelease is the first release with saved.Send and indexes.
+const messagesRelease = "e613751a"
+
+// TestHostsMixReleases has the calls and checks of TestHostsServeKeys. Its servers switch between a release and today's code,
+// and crash, so messages, deduplication entries, index rows and queries cross in both directions.
+func TestHostsMixReleases(t *testing.T) {
+	longtests.Only(t)
+	old := buildOldNode(t, messagesRelease)
+	c := newCampaign(t, 0)
+	toggle := func(_ *campaign, s *keyServer, _ time.Duration) error {
+		s.program = map[string]string{"": old}[s.program]
+		return errors.Join(s.stop(), s.begin())
+	}
+	for _, s := range c.servers[:keyServers/2] {
+		c.must(toggle(c, s, 0))
+	}
+	switches := slices.Repeat([]fault{{"other release", toggle}}, len(processFaults))
+	c.run(*faults, slices.Concat(switches, processFaults, writeFaults), nil)
+}
+
+// buildOldNode builds this package's tests as a release has them, with today's purses and cards.
+func buildOldNode(t *testing.T, release string) string {
+	folder := extractRelease(t, release)
+	build := exec.Command("sh", "-ec", `
+		cp keys_purse_test.go "$0/tests/cluster" && cd "$0/tests/cluster"
+		sed -i 's/saved.KindOf("ledger"/purses(p.node), cardKind(p.node, true), &/' keys_node_test.go
+		GOWORK=off go test -c -trimpath -vet=off -o "$0/node"`, folder)
+	if out, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	return filepath.Join(folder, "node")
+}
