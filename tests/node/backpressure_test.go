@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"fmt"
+	"runtime"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -159,7 +160,11 @@ func TestCrowdedLinkServesHealthyReceiver(t *testing.T) {
 
 // A coordinator's jobs and their replies are a cycle that crowds the link. It finishes in a few hundred round trips, or, if it
 // needs more than the link holds, fails with the error that says so.
+//
+// A batch takes less of the link than single messages. With several processors, the sizes of batches depend on scheduling, and the
+// link holds from 8,000 to 17,000 jobs. With one, it holds about 16,000.
 func TestCycleOnCrowdedLink(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	for jobs, mayFail := range map[int]bool{12000: false, 40000: true} {
 		nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
 			near, far := startDistantPair(sim)
