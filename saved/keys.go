@@ -118,7 +118,7 @@ type Service struct {
 }
 
 // Serve hosts durable objects of the given kinds on a node, together with all other nodes that use the same database.
-// Each kind is usually from [Implement]. [DurableKind.At] returns references to the objects.
+// The kinds usually come from [Implement]. [DurableKind.At] returns references to the objects.
 //
 // Give all nodes the same kinds. A node that lacks some hosts no objects while nodes with more kinds run, as in a
 // rolling upgrade. Serve fails if this node and another each have a kind that the other lacks.

@@ -102,7 +102,7 @@ func isPayment(c call) bool {
 }
 
 // deliversInOrder is the model of a pair: a queue. Its state is the payments that were seen to arrive, "|" and the others.
-// A payment returns its number. A read returns the first payments, at least as many as before.
+// A payment returns its sequence number. A read returns a prefix of the payments, which never gets shorter.
 func deliversInOrder(state, do, got string) (bool, string) {
 	before, after, _ := strings.Cut(state, "|")
 	arrived := strings.Fields(before)

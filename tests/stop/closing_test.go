@@ -203,8 +203,8 @@ func TestRefusedShutdownCallIsReported(t *testing.T) {
 	}
 }
 
-// TestShutdownMissesStoppedService lets an actor's Shutdown call a service that has stopped. That is the stop's loss unless the
-// service was gone before.
+// TestShutdownMissesStoppedService lets an actor's Shutdown call a service that has stopped. The stop reports that as lost work,
+// unless the service was gone before the stop began.
 func TestShutdownMissesStoppedService(t *testing.T) {
 	for _, service := range []string{"own name", "private", "stops too", "found, stops too", "gone"} {
 		t.Run(service, func(t *testing.T) {

@@ -33,7 +33,7 @@ type cleanups struct {
 // handoverTokenLife is far longer than a handover waits for a Shutdown method.
 const handoverTokenLife = time.Minute
 
-// AdmitShutdowns says whether the stop is ending instances. Meanwhile it admits all local calls, because goroutines may clean up
+// AdmitShutdowns sets whether the stop admits all local calls. It does while it shuts actors down, because goroutines may clean up
 // when their actor's context ends. Messages could be lost, so they are admitted only during a cleanup.
 func (e *Engine) AdmitShutdowns(admits bool) { e.drain.admitsAll.Store(admits) }
 
