@@ -58,7 +58,13 @@ func (e *Driver) Watch(ctx context.Context, done <-chan struct{}, c Waiter) turn
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	w, isKnown := ws.all[done]
-	if !isKnown {
+	switch {
+	case isKnown:
+	case isClosed(done):
+		// Contexts that end before their first Done all return the same channel. The watch of an earlier one would give c up
+		// too soon: before the events that were added while ctx was live, such as a tail call on the results of c.
+		w = &watch{e: e, ctx: ctx}
+	default:
 		w = &watch{e: e, ctx: ctx}
 		ws.all[done] = w
 		if _, hasDeadline := ctx.Deadline(); hasDeadline {
@@ -75,6 +81,15 @@ func (e *Driver) Watch(ctx context.Context, done <-chan struct{}, c Waiter) turn
 		return nil
 	}
 	return w
+}
+
+func isClosed(done <-chan struct{}) bool {
+	select {
+	case <-done:
+		return true
+	default:
+		return false
+	}
 }
 
 // Unwatch removes a call that has ended from its watch. It returns a task that ends the watch of another
