@@ -74,6 +74,14 @@ func TestCanceledLookupsDontProlongStop(t *testing.T) {
 	}
 }
 
+// TestJointStopEndsWithItsWork runs a cell in which nodes wait for each other so long that they survey their work only once a
+// second. Agreeing that all are idle takes several rounds, which must not wait that long.
+func TestJointStopEndsWithItsWork(t *testing.T) {
+	for range 2 * attempts {
+		simulate(t, kept|actor|balanced|held|call|method|remote|instrumented|longGrace|lengthy|allStop, false)
+	}
+}
+
 // TestStopServesEachSender stops the node of each kind of sender while that is at work. The pairs mostly combine the two with
 // a stuck receiver or no grace period, where the stop may report a loss.
 func TestStopServesEachSender(t *testing.T) {

@@ -27,6 +27,8 @@ type drainPeers struct {
 	isIdle bool   // The latest survey has found nothing that could call a peer.
 	idleAt uint64 // Drain.Admitted at that time
 	waveAt uint64 // the same when the latest wave began, or busy
+
+	awaitsOnlyPeers bool // At the latest survey, nothing but its peers kept this vat from finishing.
 }
 
 // busy stands in for the count of a vat that has work in progress.
@@ -61,6 +63,16 @@ func (p *drainPeers) forgetClosed() {
 	}
 }
 
+// hasFoundAllIdle reports whether a wave is over, and has found no work.
+func (p *drainPeers) hasFoundAllIdle() bool {
+	for _, peer := range p.all {
+		if peer.isStopping && (peer.isAsked || peer.count == busy) {
+			return false
+		}
+	}
+	return p.awaitsOnlyPeers
+}
+
 // ownCount returns the count that this vat reports, in a turn.
 func (e *Engine) ownCount() uint64 {
 	if p := &e.drain.peers; p.isIdle && e.Core.Drain.Admitted.Load() == p.idleAt {
@@ -73,7 +85,7 @@ func (e *Engine) ownCount() uint64 {
 // peers are idle for good. It runs in a turn.
 func (e *Engine) exchangeStatus(isIdle, awaitsPeers bool) (isSettled bool) {
 	d, p := &e.Core.Drain, &e.drain.peers
-	p.idleAt = d.Admitted.Load()
+	p.idleAt, p.awaitsOnlyPeers = d.Admitted.Load(), isIdle
 	p.forgetClosed()
 	hasStopping, hasAccepted, isWaveOver, isStable := false, false, true, true
 	for s, peer := range p.all {
@@ -123,6 +135,9 @@ func (e *Engine) askStatus(s *session.Session, peer *peerDrain) {
 			for ids := list.Data(); len(ids) >= 4; ids = ids[4:] {
 				mark(binary.LittleEndian.Uint32(ids))
 			}
+		}
+		if peer.isStopping && e.drain.peers.hasFoundAllIdle() { // The wave that confirms it needs no pause.
+			e.drain.surveySoon()
 		}
 		return nil
 	})

@@ -112,10 +112,14 @@ func (e *Engine) Emptied() <-chan struct{} { return e.drain.emptied }
 // noteEmptied is called when the queue of b has run out.
 func (d *drain) noteEmptied(b *binding) {
 	if d.watched.Load() == &b.box {
-		select {
-		case d.emptied <- struct{}{}:
-		default:
-		}
+		d.surveySoon()
+	}
+}
+
+func (d *drain) surveySoon() {
+	select {
+	case d.emptied <- struct{}{}:
+	default:
 	}
 }
 
