@@ -2,6 +2,7 @@ package gocapnp
 
 import (
 	"testing"
+	"time"
 
 	"capnproto.org/go/capnp/v3"
 
@@ -23,7 +24,14 @@ func TestLateCallOnResult(t *testing.T) {
 		t.Fatalf("Kept() = %v", err)
 	}
 	release()
-	late, release := lookUp[*call](answer.Metadata(), callKey{}).PipelineSend(t.Context(), []capnp.PipelineOp{{}}, capnp.Send{Method: kept})
+	released := lookUp[*call](answer.Metadata(), callKey{})
+	// If the goroutine that resolves the answer is still at work, that one finishes the release.
+	for deadline := time.Now().Add(time.Minute); released.clients[0].IsValid(); time.Sleep(time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatal("the results aren't released")
+		}
+	}
+	late, release := released.PipelineSend(t.Context(), []capnp.PipelineOp{{}}, capnp.Send{Method: kept})
 	defer release()
 	if _, err := late.Struct(); err == nil {
 		t.Error("a call on released results returns no error")
