@@ -244,6 +244,7 @@ type hostFront struct {
 	*world
 	node      *vatwork.Node
 	receivers map[string]api.Receiver
+	asking    chan struct{} // has an element for each call of Child, so that the parent's mailbox refuses none
 }
 
 func (f hostFront) Get(ctx context.Context, name string) (api.Receiver, error) {
@@ -256,6 +257,8 @@ func (f hostFront) Get(ctx context.Context, name string) (api.Receiver, error) {
 	}
 	switch {
 	case f.cell.has(durableChild):
+		f.asking <- struct{}{}
+		defer func() { <-f.asking }()
 		x := f.receivers[name].Child(ctx)
 		return x, x.Resolve(ctx)
 	case f.cell.has(durable):

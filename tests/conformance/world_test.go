@@ -307,7 +307,8 @@ func (w *world) offer(r *run) (err error) {
 	_, err = vat.SpawnPrivate(r.node.Vat(), func(context.Context, vat.Actor) (bystander, error) {
 		return bystander{w, &r.isBystanderDown}, nil
 	})
-	return errors.Join(err, vatwork.Publish(ctx, r.node, "host", api.NewFront(hostFront{w, r.node, r.receivers})))
+	front := hostFront{w, r.node, r.receivers, make(chan struct{}, mailboxLimit/2)}
+	return errors.Join(err, vatwork.Publish(ctx, r.node, "host", api.NewFront(front)))
 }
 
 func (w *world) openStore(ctx context.Context, node *vatwork.Node) error {
