@@ -157,3 +157,20 @@ func testStreams(t *testing.T, newPair starter) {
 		}
 	}
 }
+
+// TestResolveAfterInterceptedFailure waits for the result of a call that has failed before the interceptors return.
+func TestResolveAfterInterceptedFailure(t *testing.T) {
+	forBoth(t, func(t *testing.T, newPair starter) {
+		refusal := errors.New("not today")
+		p := newPair(t, &shop{greet: polite}, vat.Config{
+			ClientInterceptors: []vat.ClientInterceptor{func(_ context.Context, call vat.ClientCall, _ vat.Sender) (*capnp.Answer, capnp.ReleaseFunc) {
+				return capnp.ErrorAnswer(call.Method, refusal), func() {}
+			}},
+		})
+		opened := callOpen(t.Context(), p.shop)
+		defer opened.Release()
+		if err := opened.Resolve(t.Context()); !errors.Is(err, refusal) {
+			t.Errorf("Resolve() = %v, want %v", err, refusal)
+		}
+	})
+}

@@ -6,6 +6,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/vat/internal/engine"
+	"github.com/vatwork/vatwork/vat/internal/fault"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/session"
 	"github.com/vatwork/vatwork/vat/internal/turns"
@@ -72,6 +73,9 @@ func (a *Adapter) Target(c capnp.Client) graph.Destination {
 	}
 	if f, ok := a.fieldOf(s); ok {
 		return f.destination()
+	}
+	if err, ok := s.Brand().Value.(error); ok { // of capnp.ErrorClient, such as a field of an answer that has failed
+		return &graph.Broken{Err: fault.ExceptionOf(err)}
 	}
 	if a.isForeign(s) {
 		return a.follow(c.AddRef(), s.AddRef())
