@@ -129,10 +129,13 @@ func (l *lazyHost) Usage(inTurn bool) lazy.Usage {
 }
 
 func (l *lazyHost) usageLocked(inTurn bool) lazy.Usage {
-	if l.state == stopped {
-		return lazy.Dormant
-	}
 	x := l.instance
+	switch {
+	case l.state == stopped:
+		return lazy.Dormant
+	case x == nil: // The actor has joined the tree, and is about to begin.
+		return lazy.Busy
+	}
 	others := x.running.Len()
 	if inTurn {
 		others--

@@ -250,9 +250,7 @@ func (h *Host) stop(err error, isFailure bool) {
 	extras := h.extrasLocked()
 	h.state, extras.err, extras.hasFailed = stopping, err, isFailure
 	h.wakeLocked()
-	if q, ok := h.queue.(interface{ Shutdown() }); ok {
-		q.Shutdown()
-	}
+	h.shutDownQueueLocked()
 	x := h.instance
 	mustEnd := x != nil && x.retireLocked(err)
 	hasEnded := x == nil || x.ending.Load().steps.Len() == 0

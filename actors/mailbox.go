@@ -76,6 +76,12 @@ func (h *Host) QueueIn(q Queue) {
 	}
 }
 
+func (h *Host) shutDownQueueLocked() {
+	if q, ok := h.queue.(interface{ Shutdown() }); ok {
+		q.Shutdown()
+	}
+}
+
 // mailbox returns the actor's mailbox. Outside of a vat, it only counts.
 func (h *Host) mailbox() *mailbox.Mailbox {
 	if h.box.Load() == nil {

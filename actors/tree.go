@@ -62,9 +62,18 @@ func (s *Supervisor) newHost(cfg *HostConfig, inherited *settings) (*Host, error
 
 var errNameTaken = fmt.Errorf("another actor has that name (%w)", actor.ErrNameExists)
 
+// A queueOwner is an Owner that provides the actor's Queue. It has to do so before the actor joins the tree, where anybody can find it.
+type queueOwner interface {
+	// AttachQueue calls h.QueueIn.
+	AttachQueue(h *Host)
+}
+
 // add adds h to the tree. If an actor that is stopping has the name, add waits for it: its callers learn of the stop at
 // once, and may want to replace it.
 func (s *Supervisor) add(h *Host) (*Host, error) {
+	if o, ok := h.owner.(queueOwner); ok {
+		o.AttachQueue(h)
+	}
 	err := s.register(h)
 	if errors.Is(err, errNameTaken) {
 		if other := s.lookup(h.process.id); other != nil && other.Err() != nil {
@@ -73,6 +82,7 @@ func (s *Supervisor) add(h *Host) (*Host, error) {
 		err = s.register(h)
 	}
 	if err != nil {
+		h.shutDownQueueLocked() // Nobody else has h.
 		return nil, err
 	}
 	return h, nil

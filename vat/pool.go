@@ -34,7 +34,7 @@ func SpawnPool[C ref.Kind, S any](parent Parent, size int, methods func([]server
 	case construct == nil:
 		return x, errors.New("vat: SpawnPool: construct is nil: give it a function that makes a worker")
 	}
-	p := &pool[S]{owner: new(owner), size: size, worker: producer[S]{methods: methods, construct: construct}, opts: opts}
+	p := &pool[S]{owner: &owner{poolSize: int32(size)}, worker: producer[S]{methods: methods, construct: construct}, opts: opts}
 	cfg, err := configure(p.instance, opts)
 	if err != nil {
 		return x, err
@@ -42,8 +42,7 @@ func SpawnPool[C ref.Kind, S any](parent Parent, size int, methods func([]server
 	if err := p.register(parent, cfg); err != nil {
 		return x, err
 	}
-	var r *engine.Ref
-	r, p.workers = engine.NewPool(p.vat.local.Engine, p.host, size)
+	r := engine.FirstRef(p.host)
 	if err := p.start(parent, r); err != nil {
 		return x, err
 	}
@@ -53,16 +52,14 @@ func SpawnPool[C ref.Kind, S any](parent Parent, size int, methods func([]server
 // A pool makes the instances of a pool's actor.
 type pool[S any] struct {
 	*owner
-	size    int
-	worker  producer[S] // is copied for each worker
-	opts    []SpawnOption
-	workers *engine.Pool
+	worker producer[S] // is copied for each worker
+	opts   []SpawnOption
 }
 
 // instance implements actors.HostConfig.Produce: it spawns the workers. The pool's methods only describe theirs.
 func (p *pool[S]) instance() ([]server.Method, func()) {
 	scope := p.host.Scope()
-	hosts := make([]*actors.Host, p.size)
+	hosts := make([]*actors.Host, p.poolSize)
 	for i := range hosts {
 		asWorker := func(cfg *actors.HostConfig) { // The interceptors of the pool stay.
 			cfg.Name, cfg.Policy, cfg.IsPermanent = strconv.Itoa(i+1), actors.Policy{}, true
@@ -76,6 +73,6 @@ func (p *pool[S]) instance() ([]server.Method, func()) {
 		r.Release()
 		hosts[i] = w.host
 	}
-	p.workers.SetWorkers(hosts)
+	engine.PoolOf(p.host).SetWorkers(hosts)
 	return hosts[0].Describe(), nil
 }

@@ -141,7 +141,7 @@ func (p *producer[S]) spawn(parent Parent, opts []SpawnOption) (*engine.Ref, err
 	if err := p.register(parent, cfg); err != nil {
 		return nil, err
 	}
-	r := engine.NewActor(p.vat.local.Engine, p.host)
+	r := engine.FirstRef(p.host)
 	if cfg.OnSpawn != nil {
 		cfg.OnSpawn(p.host)
 	}
@@ -202,7 +202,18 @@ type owner struct {
 	host   *actors.Host
 	target atomic.Pointer[engine.Ref] // of a private actor's calls; nil before the first one
 
+	poolSize int32 // 0 unless the actor is a pool
+
 	isNamed, isPermanent, isPrivate, keepsAlive bool
+}
+
+// AttachQueue gives the actor its mailbox, before it joins the tree.
+func (o *owner) AttachQueue(h *actors.Host) {
+	if o.host = h; o.poolSize > 0 {
+		engine.AttachPool(o.vat.local.Engine, h, int(o.poolSize))
+	} else {
+		engine.AttachActor(o.vat.local.Engine, h)
+	}
 }
 
 // register adds the actor to the supervision tree.
@@ -225,10 +236,10 @@ func (o *owner) register(parent Parent, cfg *actors.HostConfig) (err error) {
 		}
 		if scope == nil {
 			cfg.Name = "object/" + name
-			o.host, err = v.supervisor.Spawn(v.root, *cfg)
+			_, err = v.supervisor.Spawn(v.root, *cfg)
 		} else {
 			cfg.Name = name
-			o.host, err = scope.Spawn(*cfg)
+			_, err = scope.Spawn(*cfg)
 		}
 		switch {
 		case err == nil:

@@ -17,11 +17,11 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/session"
 )
 
-// NewActor returns the first reference to an object of the vat that e runs, whose methods h runs. h closes when nothing refers to the
+// AttachActor makes an object of the vat that e runs, whose methods h runs, and its [FirstRef]. h closes when nothing refers to the
 // object any more.
-func NewActor(e *Engine, h *actors.Host) *Ref { return newHosted(e, h, actor{Host: h}) }
+func AttachActor(e *Engine, h *actors.Host) { attach(e, h, actor{Host: h}) }
 
-func newHosted(e *Engine, h *actors.Host, r runner) *Ref {
+func attach(e *Engine, h *actors.Host, r runner) {
 	limit := h.Admission()
 	o := newObject(r, mailbox.Amount{Count: limit.Calls, Bytes: int(min(limit.Bytes, math.MaxInt))})
 	o.first.object, o.first.e = o, e
@@ -34,8 +34,10 @@ func newHosted(e *Engine, h *actors.Host, r runner) *Ref {
 	ref.local.Store(&o.first)
 	ref.anchor.Store(a)
 	o.firstRef.Store(ref)
-	return ref
 }
+
+// FirstRef returns the first reference to an actor. The spawner takes it once, before Constructed, and must release it.
+func FirstRef(h *actors.Host) *Ref { return bindingOf(h).firstRef.Load() }
 
 // Constructed must be called when the first constructor of an actor has returned. Until then, Self makes copies of the first
 // reference, which are cheaper than new ones.

@@ -359,7 +359,7 @@ func (b *binding) DescribeMailbox(isIndirect bool) *rpc.Mailbox {
 	return m
 }
 
-// bindingOf returns the binding of an actor that NewActor or NewPool has made.
+// bindingOf returns the binding of an actor that AttachActor or AttachPool has made.
 func bindingOf(h *actors.Host) *binding { return h.Queue().(*binding) }
 
 // admissionError converts an error of package mailbox for the sender.

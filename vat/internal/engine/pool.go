@@ -30,12 +30,15 @@ type Pool struct {
 	awaiting  map[*session.Call]*poolJob // jobs by the calls through the loop that they wait for
 }
 
-// NewPool is like NewActor, for a pool of size workers.
-func NewPool(e *Engine, h *actors.Host, size int) (*Ref, *Pool) {
+// AttachPool is like AttachActor, for a pool of size workers.
+func AttachPool(e *Engine, h *actors.Host, size int) {
 	p := &Pool{actor: actor{Host: h}, free: make(chan *binding, size), waiting: make(chan *Incoming)}
 	p.refusals, p.awaiting = make(chan func(*Incoming) error), map[*session.Call]*poolJob{}
-	return newHosted(e, h, p), p
+	attach(e, h, p)
 }
+
+// PoolOf returns the pool that AttachPool has made for h.
+func PoolOf(h *actors.Host) *Pool { return bindingOf(h).runner.(*Pool) }
 
 // SetWorkers replaces the workers. The pool's constructor calls it, so the earlier workers have stopped.
 func (p *Pool) SetWorkers(workers []*actors.Host) {
