@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/examples/api/greeting"
 	"github.com/vatwork/vatwork/examples/billing/jobapi"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/saved"
@@ -241,6 +242,26 @@ func TestShutdownMissesStoppedService(t *testing.T) {
 			})
 		})
 	}
+}
+
+// TestRetriedLookupIsNoLoss lets an actor's Shutdown wait for a service. A stopping node refuses the first lookups, but the call
+// then arrives elsewhere, so the stop has nothing to report.
+func TestRetriedLookupIsNoLoss(t *testing.T) {
+	simulateStop(t, func(s stopTest) {
+		one, two, three := s.Start("one"), s.Start("two"), s.Start("three")
+		s.serve(two, "other", 0, nil)
+		s.plain(one, "other") // opens a session
+		report := calling(vatwork.Find[greeting.Greeter](one, "late"))
+		s.onShutdown(two, func(context.Context) error { time.Sleep(2 * time.Second); return nil })
+		done := s.onShutdown(one, report)
+		var stops sync.WaitGroup
+		stops.Go(func() { s.closeWithin(5*time.Second, one) })
+		stops.Go(func() { s.closeWithin(5*time.Second, two) })
+		time.Sleep(time.Second)
+		s.serve(three, "late", 0, nil)
+		stops.Wait()
+		s.must(<-done)
+	})
 }
 
 // TestGoroutinesShutdownsDontProlongStop has goroutines that use one actor for each request, so that a Shutdown always runs.

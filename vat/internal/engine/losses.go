@@ -14,6 +14,7 @@ import (
 	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/internal/lifecycle/stop"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
+	"github.com/vatwork/vatwork/vat/internal/session"
 )
 
 // losses records the work that a graceful stop drops or refuses before its deadline, for its result.
@@ -43,9 +44,10 @@ func CountDropped(ctx context.Context, values int) {
 }
 
 // noteError records err, the error of c, if the stop has kept a callback's call from its receiver: that has stopped, with this
-// vat or with a peer, or the call has waited in vain for a next host.
+// vat or with a peer, or the call has waited in vain for a next host. Background calls that are made on its behalf, such as
+// lookups, don't count: the next attempt may succeed.
 func (l *losses) noteError(c *Call, err error) {
-	if !c.local.Caller.IsCallback() || c.e.Core.Drain.Phase() < stop.StoppingObjects {
+	if !c.local.Caller.IsCallback() || c.e.Core.Drain.Phase() < stop.StoppingObjects || session.ClassOf(c.local.Method, nil) == stop.Background {
 		return
 	}
 	_, isCompanion := l.companions.Load(c.host)
