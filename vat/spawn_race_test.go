@@ -93,7 +93,10 @@ func TestRefusedSpawnLeavesNothing(t *testing.T) {
 	defer first.Release()
 	collected, state := make(chan struct{}), new([64]byte)
 	runtime.AddCleanup(state, func(c chan struct{}) { close(c) }, collected)
-	construct := func(context.Context, vat.Actor) (greeting.GreeterServer, error) { state[0]++; return plainGreeter{}, nil }
+	construct := func(context.Context, vat.Actor) (greeting.GreeterServer, error) {
+		state[0]++
+		return plainGreeter{}, nil
+	}
 	if _, err := vat.SpawnActor[greeting.Greeter](v, greeting.GreeterMethods, construct, vat.Named("x")); !errors.Is(err, actor.ErrNameExists) {
 		t.Fatalf("SpawnActor() = %v, want %v", err, actor.ErrNameExists)
 	}
