@@ -82,7 +82,7 @@ func (s *Supervisor) add(h *Host) (*Host, error) {
 		err = s.register(h)
 	}
 	if err != nil {
-		h.shutDownQueueLocked() // Nobody else has h.
+		h.shutDownQueueLocked() // No lock is needed: h was never shared.
 		return nil, err
 	}
 	return h, nil

@@ -19,7 +19,7 @@ import (
 	"github.com/vatwork/vatwork/vat"
 )
 
-// An actor joins the tree before it has an instance. These tests find it there in between.
+// An actor joins the tree before it has an instance. These tests access it between those two steps.
 
 type plainGreeter struct{}
 

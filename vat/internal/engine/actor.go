@@ -17,8 +17,8 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/session"
 )
 
-// AttachActor makes an object of the vat that e runs, whose methods h runs, and its [FirstRef]. h closes when nothing refers to the
-// object any more.
+// AttachActor gives the actor h its mailbox in the vat of e, and creates its first reference: see [FirstRef]. h closes when no
+// reference to it is left.
 func AttachActor(e *Engine, h *actors.Host) { attach(e, h, actor{Host: h}) }
 
 func attach(e *Engine, h *actors.Host, r runner) {
