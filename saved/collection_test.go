@@ -377,7 +377,7 @@ func TestCollectionMistakes(t *testing.T) {
 				InvalidCursor: {list(Query{After: cursor}), list(Query{After: "x"})},
 				LimitExceeded: {
 					Write(ctx, notes.Put(note{Text: strings.Repeat("x", 52)})), Write(ctx, drafts.Put(note{Text: strings.Repeat("x", MaxEntryBytes)})),
-					Write(ctx, slices.Repeat([]Change{notes.Put(note{})}, MaxEntries+1)...),
+					Write(ctx, putNotes(MaxEntries+1, MaxEntries+1)...),
 				},
 			} {
 				for i, err := range errs {

@@ -3,10 +3,15 @@ package saved_test
 import (
 	"context"
 	"errors"
+	"slices"
 	"testing"
 	"time"
 
+	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/internal/testutil/walletapi"
+	"github.com/vatwork/vatwork/nodetest"
 	. "github.com/vatwork/vatwork/saved"
+	"github.com/vatwork/vatwork/vat"
 )
 
 // TestDue lets a message and a reminder fail across a restart and a crash, until they give up after an hour.
@@ -84,4 +89,85 @@ func TestDueOfRepeatedReminder(t *testing.T) {
 			}
 		})
 	}
+}
+
+// TestRescheduledReminder moves a daily job while it is failing or running. The job sets its next time from Due, which must
+// not undo that.
+func TestRescheduledReminder(t *testing.T) {
+	const h, day = time.Hour, 24 * time.Hour
+	for name, c := range map[string]struct {
+		isRunning bool
+		to        time.Duration // after the first time; 0 cancels
+		want      []time.Duration
+	}{
+		"to after the outage":    {false, 9 * h, []time.Duration{0, 9 * h, day + 9*h}},
+		"to during the outage":   {false, h, []time.Duration{h, day + h}},
+		"canceled in the outage": {false, 0, nil},
+		"while it runs":          {true, 9 * h, []time.Duration{0, 9 * h, day + 9*h}},
+		"canceled while it runs": {true, 0, []time.Duration{0}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			atShelf(t, "file", func(s *shelf) {
+				first, moved := time.Now().Add(time.Second), make(chan struct{})
+				var runs []time.Duration
+				job := func(ctx context.Context) error {
+					if c.isRunning {
+						vat.Go(ctx)
+						<-moved
+					} else if Now(ctx).Sub(first) < 2*h {
+						return errors.New("the mail server is down")
+					}
+					runs = append(runs, Due(ctx).Sub(first))
+					return Write(ctx, Reminder("run", Due(ctx).Add(day)))
+				}
+				set := func(at time.Time) {
+					s.in("a", func(ctx context.Context) error {
+						s.run = job
+						return Write(ctx, Reminder("run", at))
+					})
+				}
+				set(first)
+				time.Sleep(10 * time.Second)
+				if c.to == 0 {
+					set(time.Time{})
+				} else {
+					set(first.Add(c.to))
+				}
+				close(moved)
+				s.sim.Restart("host")
+				s.sim.Advance(day + 12*h)
+				if !slices.Equal(runs, c.want) {
+					t.Errorf("the job ran for %v, want %v", runs, c.want)
+				}
+			})
+		})
+	}
+}
+
+// TestReminderOverridesOpen lets the open function set a default time, which the reminder that caused the activation replaces.
+func TestReminderOverridesOpen(t *testing.T) {
+	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
+		runs := 0
+		run := func(ctx context.Context) error {
+			runs++
+			return Write(ctx, Reminder("run", Now(ctx).Add(time.Hour)))
+		}
+		kind := Implement(diaries, walletapi.WalletMethods, func(ctx context.Context, _ walletapi.Funds) (walletapi.WalletServer, error) {
+			return diary{run: &run}, Write(ctx, Reminder("run", Now(ctx).Add(24*time.Hour)))
+		})
+		sim.Deploy("host", func(ctx context.Context, node *vatwork.Node) error {
+			_, err := Serve(ctx, node, ServeOptions{}, kind)
+			return err
+		})
+		if err := diaries.At(sim.Node("host"), "a").Run(t.Context(), ""); err != nil {
+			t.Fatal(err)
+		}
+		for range 3 {
+			sim.Restart("host")
+			sim.Advance(time.Hour + time.Second)
+		}
+		if runs != 4 {
+			t.Errorf("a call and three hourly reminders have made %d runs", runs)
+		}
+	})
 }

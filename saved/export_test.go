@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"iter"
+	"strconv"
 
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/saved/internal/keyed"
@@ -65,4 +66,13 @@ func (g Guide) Keys(ctx context.Context, kind string) iter.Seq2[string, error] {
 func (g Guide) Lookup(ctx context.Context, kind, key string) (ref.Ref, error) {
 	c, err := g.router.To(kind).Lookup(ctx, key)
 	return vat.FromClient[ref.Ref](g.vat, c), err
+}
+
+// DistinctEntries returns n entries with different keys.
+func DistinctEntries(n int) []Entry {
+	all := make([]Entry, n)
+	for i := range all {
+		all[i].Key = "entry " + strconv.Itoa(i)
+	}
+	return all
 }

@@ -226,8 +226,8 @@ func TestIdempotencyDiscards(t *testing.T) {
 			"the bank is busy":   func(context.Context) error { return exc.New(exc.Overloaded, "", "the bank is busy") },
 			"the bank is gone":   func(context.Context) error { return capnp.Disconnected("the bank is gone") },
 			"can't write after":  func(ctx context.Context) error { return errors.Join(Remove(ctx), WakeAt(ctx, Now(ctx))) },
-			"one write together": func(ctx context.Context) error { return Set(ctx, make([]Entry, MaxEntries)...) },
-			"at most 1000":       func(ctx context.Context) error { return StartWrite(ctx, Entries(make([]Entry, MaxEntries)...)) },
+			"one write together": func(ctx context.Context) error { return Set(ctx, DistinctEntries(MaxEntries)...) },
+			"at most 1000":       func(ctx context.Context) error { return StartWrite(ctx, Entries(DistinctEntries(MaxEntries)...)) },
 			"write after Remove": func(ctx context.Context) error { return errors.Join(Remove(ctx), StartWrite(ctx, Wake(Now(ctx)))) },
 		} {
 			s.scripts[want] = script

@@ -90,7 +90,7 @@ func TestRefusalsHaveCodes(t *testing.T) {
 		refused(saved.InvalidArgument, "a reminder without a name", saved.Reminder("", later))
 		refused(saved.InvalidArgument, "a distant reminder", saved.Reminder("a", later.AddDate(500, 0, 0)))
 		refused(saved.LimitExceeded, "a large entry", saved.Entries(saved.Entry{Value: []byte(long)}))
-		refused(saved.LimitExceeded, "many entries", saved.Entries(make([]saved.Entry, saved.MaxEntries+1)...))
+		refused(saved.LimitExceeded, "many entries", saved.Entries(saved.DistinctEntries(saved.MaxEntries+1)...))
 		refused(saved.LimitExceeded, "a large event", saved.EmitBytes([]byte(long)))
 		refused(saved.LimitExceeded, "many events", slices.Repeat([]saved.Change{saved.EmitBytes(nil)}, saved.MaxEvents+1)...)
 		send := func(key, text string, count int) saved.Change {

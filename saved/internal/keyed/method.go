@@ -62,8 +62,8 @@ func Due(ctx context.Context) time.Time {
 	if c, _ := ctx.Value(onceKey{}).(*onceCall); c != nil && c.delivery != nil {
 		return c.delivery.Sent
 	}
-	if due, isReminder := activation.ReminderDue(ctx); isReminder {
-		return due
+	if rem, isReminder := activation.ReminderOf(ctx); isReminder {
+		return rem.Due
 	}
 	return Now(ctx)
 }
@@ -183,8 +183,11 @@ func (o *object) collect(ctx context.Context, changes []Change) (*update, error)
 	return u, u.checkLimits()
 }
 
-// checkLimits returns an error if u is too large for one write.
+// checkLimits returns an error if u is too large for one write. Several changes of an entry count as one.
 func (u *update) checkLimits() error {
+	if len(u.entries) > MaxEntries {
+		u.entries = lastOfEach(u.entries)
+	}
 	switch {
 	case len(u.entries) > MaxEntries:
 		return storeapi.Refuse(storeapi.LimitExceeded, "saved: %d entries in one write: at most %d are allowed", len(u.entries), MaxEntries)
@@ -236,14 +239,24 @@ func (u *update) ownValues() {
 	}
 }
 
-// size returns the bytes of the recipe, entries, events and messages. Of entries with the same key, only the last one is written.
-func (u *update) size() int {
-	size, counted := len(u.recipe), map[string]bool{}
-	for _, e := range slices.Backward(u.entries) {
-		if !counted[e.Key] {
-			counted[e.Key] = true
-			size += len(e.Key) + len(e.Value)
+// lastOfEach returns a new slice with the last entry for each key, which is the one that a write stores.
+func lastOfEach(entries []database.Entry) []database.Entry {
+	last, seen := make([]database.Entry, 0, len(entries)), map[string]bool{}
+	for _, e := range slices.Backward(entries) {
+		if !seen[e.Key] {
+			seen[e.Key] = true
+			last = append(last, e)
 		}
+	}
+	slices.Reverse(last)
+	return last
+}
+
+// size returns the bytes of the recipe, entries, events and messages.
+func (u *update) size() int {
+	size := len(u.recipe)
+	for _, e := range lastOfEach(u.entries) {
+		size += len(e.Key) + len(e.Value)
 	}
 	for _, e := range u.events {
 		size += len(e.Data)
@@ -324,7 +337,8 @@ func remind(name string, at time.Time) Change {
 				return err
 			}
 		}
-		u.reminders = append(u.reminders, reschedule{name, func(old reminder) reminder { return old.set(at.Round(0), u.object.calls[name]) }})
+		by := setterOf(u.ctx, name)
+		u.reminders = append(u.reminders, reschedule{name, func(old reminder) reminder { return old.set(at.Round(0), by, u.object.calls[name]) }})
 		return nil
 	}
 }

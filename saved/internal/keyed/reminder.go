@@ -9,6 +9,7 @@ import (
 
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/saved/database"
+	"github.com/vatwork/vatwork/saved/internal/activation"
 	"github.com/vatwork/vatwork/saved/internal/storage"
 	"github.com/vatwork/vatwork/vat/ref"
 )
@@ -18,6 +19,7 @@ import (
 //
 // The value is the number of failed attempts, then 8 bytes for next if there is one, and then 7 bytes for the delay if there
 // is one. Earlier releases read the number, and next if 8 bytes follow. They drop the rest when they rewrite the entry.
+// If isFixed, the value is the number, then both next and the delay unless next is zero, and then one more byte.
 type reminder struct {
 	id       string
 	name     string        // "" for Wake
@@ -25,6 +27,7 @@ type reminder struct {
 	attempts byte          // that have failed
 	next     time.Time     // replaces at when the method has succeeded
 	delay    time.Duration // by which retries have moved at
+	isFixed  bool          // Another method has set next, even to zero, so the reminder's own method can't replace it.
 }
 
 // due returns the time that the object has set.
@@ -72,7 +75,12 @@ func (rem reminder) value() []byte {
 	if !rem.next.IsZero() {
 		value = append(value, timeBytes(rem.next)...)
 	}
-	if rem.delay > 0 {
+	switch {
+	case rem.isFixed && rem.next.IsZero(): // With the delay, earlier releases would take the 8 bytes for next.
+		value = append(value, 1)
+	case rem.isFixed:
+		value = append(appendDelay(value, max(rem.delay, 0)), 1)
+	case rem.delay > 0:
 		value = appendDelay(value, rem.delay)
 	}
 	return value
@@ -82,6 +90,9 @@ func (rem reminder) value() []byte {
 func parseReminder(e database.Entry) reminder {
 	rest := e.Key[1:]
 	rem := reminder{at: readTime([]byte(rest)), id: rest[8 : 8+idBytes], name: rest[8+idBytes:]}
+	if n := len(e.Value); n == 1+1 || n == 1+8+delayBytes+1 {
+		rem.isFixed, e.Value = true, e.Value[:n-1]
+	}
 	if len(e.Value) > 0 {
 		rem.attempts = e.Value[0]
 	}
@@ -99,12 +110,36 @@ func (rem reminder) movedTo(at time.Time) reminder {
 	return reminder{id: rem.id, name: rem.name, at: at}
 }
 
-// set returns the reminder after the object has set a time, or has removed it with the zero time.
-func (rem reminder) set(at time.Time, call wakeCall) reminder {
+// A setter is the code that sets a reminder.
+type setter int
+
+const (
+	ownMethod    setter = iota // the one that runs for this reminder
+	openFunction               // It may be opening the object for that method.
+	otherMethod
+)
+
+// setterOf returns who sets the reminder with a name, if it is set with ctx.
+func setterOf(ctx context.Context, name string) setter {
+	if rem, isReminder := activation.ReminderOf(ctx); isReminder && rem.Name == name {
+		return ownMethod
+	}
+	if activation.Of(ctx).IsOpening() {
+		return openFunction
+	}
+	return otherMethod
+}
+
+// set returns the reminder after the object has set a time, or has removed it with the zero time. A time that another
+// method sets while the reminder is due is newer than whatever that run sets, however late the run succeeds.
+func (rem reminder) set(at time.Time, by setter, call wakeCall) reminder {
+	if rem.isFixed && by == ownMethod {
+		return rem
+	}
 	isRunning := !rem.at.IsZero() && rem.at.Equal(call.at) && (call.state == begun || call.state == waiting && !at.IsZero())
-	isUnfinished := rem.attempts > 0 || !rem.next.IsZero() // The method has begun, and has not succeeded yet.
+	isUnfinished := rem.attempts > 0 || !rem.next.IsZero() || rem.isFixed // The method has begun, and has not succeeded yet.
 	if isRunning || isUnfinished && at.After(rem.at) {
-		rem.next = at
+		rem.next, rem.isFixed = at, by == otherMethod
 		return rem
 	}
 	return rem.movedTo(at)
@@ -113,14 +148,18 @@ func (rem reminder) set(at time.Time, call wakeCall) reminder {
 // retry returns the reminder after a failure of the method.
 func (rem reminder) retry(now time.Time, pause time.Duration) reminder {
 	again := rem.movedTo(now.Add(pause))
-	again.attempts, again.next = min(rem.attempts, 254)+1, rem.next
-	if !rem.next.After(again.at) { // One call is enough for both.
-		again.next = time.Time{}
+	again.attempts, again.next, again.isFixed = min(rem.attempts, 254)+1, rem.next, rem.isFixed
+	due := rem.due()
+	if !rem.next.IsZero() && !rem.next.After(again.at) { // One call is enough for both.
+		again.next, again.isFixed = time.Time{}, false
 		if rem.next.After(now) {
 			again.at = rem.next
 		}
+		if rem.isFixed { // The method may compute its next time from Due.
+			due = rem.next
+		}
 	}
-	again.delay = again.at.Sub(rem.due())
+	again.delay = again.at.Sub(due)
 	return again
 }
 

@@ -17,6 +17,8 @@ func TestReminderFormat(t *testing.T) {
 		"\x02" + next:                      {attempts: 2, next: time.Unix(0, 9)},
 		"\x02\x00\x00\x00\x00\x00\x01\x05": {attempts: 2, delay: 0x105},
 		"\x02" + next + "\x81\x00\x00\x00\x00\x00\x00": {attempts: 2, next: time.Unix(0, 9), delay: 1 << 48 * time.Microsecond},
+		"\x02\x01": {attempts: 2, isFixed: true},
+		"\x02" + next + "\x00\x00\x00\x00\x00\x01\x05\x01": {attempts: 2, next: time.Unix(0, 9), delay: 0x105, isFixed: true},
 	} {
 		rem.id, rem.at = strings.Repeat("i", idBytes), time.Unix(5, 0)
 		if got := rem.value(); string(got) != want {
