@@ -95,7 +95,7 @@ func openBolt(path string) (*boltFile, error) {
 // open sets db and file. create is os.O_CREATE or 0.
 func (f *boltFile) open(create int) error {
 	return guard(func() error {
-		if err := checkBeforeScan(f.path); err != nil {
+		if err := restoreFreeList(f.path); err != nil {
 			return err
 		}
 		db, err := bbolt.Open(f.path, 0o600, &bbolt.Options{

@@ -3,9 +3,12 @@ package storage
 import (
 	"bytes"
 	"cmp"
+	"fmt"
 	"os"
 	"path/filepath"
 	"testing"
+
+	"go.etcd.io/bbolt"
 
 	"github.com/vatwork/vatwork/internal/api/indexapi"
 	"github.com/vatwork/vatwork/saved/database"
@@ -44,7 +47,7 @@ func TestLongFreeList(t *testing.T) {
 	check(cmp.Or(err, db.Close(), os.WriteFile(filepath.Join(folder, "crashed"), crashed, 0o600)))
 
 	for name, lacksList := range map[string]bool{"file": false, "crashed": true} {
-		if mayLackFreeList(filepath.Join(folder, name)) != lacksList {
+		if lacksFreeList(t, filepath.Join(folder, name)) != lacksList {
 			t.Errorf("%s: want a missing free list only after a crash", name)
 		}
 		db := open(t, filepath.Join(folder, name))
@@ -55,12 +58,93 @@ func TestLongFreeList(t *testing.T) {
 			t.Errorf("%s has %d of %d entries, and the term %q instead of %q", name, len(found), len(keys), next.previous, indexes.current)
 		}
 	}
+}
 
-	for at := 2 * pageSize; at < len(crashed); at += pageSize {
-		if page := crashed[at : at+pageSize]; bytes.Contains(page, []byte(keys[9]+"\x00")) {
-			copy(page, bytes.Repeat([]byte{0xee}, pageSize))
+func lacksFreeList(t *testing.T, path string) bool {
+	f, err := os.Open(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	return metaWithoutList(f) != nil
+}
+
+// TestDamageAfterCrash flips one bit in a file without a free list. The file opens, and loses no more than with a list, even
+// after further writes have reused its free pages.
+func TestDamageAfterCrash(t *testing.T) {
+	ctx, path := t.Context(), filepath.Join(t.TempDir(), "file")
+	check := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
 		}
 	}
-	check(os.WriteFile(filepath.Join(folder, "damaged"), crashed, 0o600))
-	wantFileError(t, filepath.Join(folder, "damaged"), "put a copy in its place")
+	f := open(t, path).(*boltFile)
+	var all []database.Entry
+	for i := range 300 {
+		all = append(all, database.Entry{Key: fmt.Sprintf("key%05d", i), Value: make([]byte, 200+i/299*20_000)})
+	}
+	check(f.Set(ctx, database.Entry{Key: "backlog", Value: make([]byte, 100_000)}))
+	check(f.Set(ctx, all...))
+	check(f.commitLocked(true, &change{entries: []database.Entry{{Key: "backlog"}}}))
+	check(f.commitLocked(true))
+	pageSize := f.db.Load().Info().PageSize
+	crashed, err := os.ReadFile(path)
+	check(cmp.Or(err, f.Close()))
+	key := bytes.Index(crashed, []byte(all[150].Key+string(seal(all[150].Key, all[150].Value))))
+	large := bytes.Index(crashed, []byte(all[299].Key+string(seal(all[299].Key, all[299].Value))))
+
+	for name, c := range map[string]struct {
+		at, lost int
+		isLeaky  bool
+	}{
+		"no damage":        {at: -1},
+		"a key":            {at: key + 5, lost: 1},
+		"a value":          {at: key + 50, lost: 1},
+		"first meta page":  {at: metaPageSize},
+		"second meta page": {at: pageSize + metaRoot},
+		"a page's type":    {at: key/pageSize*pageSize + 8, lost: pageSize / 200, isLeaky: true},
+		"a page's span":    {at: large/pageSize*pageSize + 12, isLeaky: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			damaged, path := bytes.Clone(crashed), filepath.Join(t.TempDir(), "file")
+			if c.at >= 0 {
+				damaged[c.at] ^= 4
+			}
+			if err := os.WriteFile(path, damaged, 0o600); err != nil {
+				t.Fatal(err)
+			}
+			db := open(t, path)
+			defer db.Close()
+			bolt := db.(*boltFile).db.Load()
+			if free := bolt.Stats().FreePageN; lacksFreeList(t, path) || (free == 0) != c.isLeaky {
+				t.Errorf("the file has %d free pages, or still no list", free)
+			}
+			for i := range 3 {
+				if err := db.Set(ctx, database.Entry{Key: fmt.Sprint("a", i), Value: bytes.Repeat([]byte{1}, 10*pageSize)}); err != nil {
+					t.Fatal(err)
+				}
+			}
+			isIntact := map[string]bool{} // A damaged key can mislead the search for its neighbors, and a damaged page ends a range.
+			for e, err := range db.Range(ctx, "key", "") {
+				isIntact[e.Key] = isIntact[e.Key] || err == nil
+			}
+			lost := 0
+			for _, e := range all {
+				if value, _ := db.Get(ctx, e.Key); !isIntact[e.Key] && !bytes.Equal(value, e.Value) {
+					lost++
+				}
+			}
+			if lost > c.lost {
+				t.Errorf("%d entries are lost, want at most %d", lost, c.lost)
+			}
+			if name == "no damage" {
+				check(bolt.View(func(tx *bbolt.Tx) (last error) {
+					for last = range tx.Check() {
+					}
+					return last
+				}))
+			}
+		})
+	}
 }
