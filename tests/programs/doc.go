@@ -1,0 +1,11 @@
+// Package programs finds ordinary programs that are worse off than on an earlier release.
+//
+// Each seed stands for a small application, and for something that happens to its cluster. TestCompare runs it in
+// simulation on this tree and on another commit, and compares delays, failures and stops:
+//
+//	go test ./tests/programs -v -timeout 0 -run Compare -against a6802420 -seeds 1..200
+//
+// ../README.md has the flags and the verdicts, and seeds.txt the seeds that have found something.
+package programs
+
+//go:generate go run ../../cmd/vatgen programs.capnp
