@@ -152,7 +152,13 @@ func TestCommentRule(t *testing.T) {
 
 var privateKey = regexp.MustCompile(`(?m)^-----BEGIN [A-Z ]*PRIVATE KEY-----\r?$`)
 
-// TestNoStrayFiles finds programs and nodes' data directories that were committed by mistake.
+// topLevel lists what may stand in the root of the repository, apart from the root package's Go files, which TestRoot checks.
+var topLevel = strings.Fields(`
+	.ci .github .gitignore .goreleaser.yaml Dockerfile check go.mod go.sum go.work go.work.sum
+	CHANGELOG.md CONTRIBUTING.md LICENSE README.md SECURITY.md
+	actors bench cluster cmd compiler docs examples internal nodetest saved settings tests transport vat web`)
+
+// TestNoStrayFiles finds notes, programs and nodes' data directories that were committed by mistake.
 func TestNoStrayFiles(t *testing.T) {
 	root := repository(t)
 	list := exec.Command("git", "ls-files", "-z")
@@ -163,6 +169,9 @@ func TestNoStrayFiles(t *testing.T) {
 	}
 	const most = 1 << 20
 	for name := range strings.SplitSeq(strings.Trim(string(out), "\x00"), "\x00") {
+		if top, _, _ := strings.Cut(name, "/"); !slices.Contains(topLevel, top) && filepath.Ext(top) != ".go" {
+			t.Errorf("%s: topLevel doesn't list %s", name, top)
+		}
 		if info, err := os.Lstat(filepath.Join(root, name)); err == nil && info.Size() > most {
 			t.Errorf("%s has %d bytes, more than %d: is it a program?", name, info.Size(), most)
 		}
