@@ -63,6 +63,9 @@ type CallerInfo struct {
 // Directory, such as cluster members, are believed: for any other, IsProxy is set. A tail call is a call of the vat
 // whose method makes it.
 //
+// For a web page's call, ID is the node that serves the page, and IsProxy is set. For a message from saved.Send, ID is the
+// node that hosts the sending object at the time of delivery.
+//
 // Use Caller for logs and quotas, and prefer references for authorization: anyone who holds the capability may call,
 // and two-party peers and earlier releases pass calls on without saying so.
 func Caller(ctx context.Context) CallerInfo {

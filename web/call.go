@@ -1,10 +1,12 @@
 package web
 
 import (
+	"context"
 	"errors"
 
 	"capnproto.org/go/capnp/v3"
 
+	"github.com/vatwork/vatwork/internal/capability"
 	"github.com/vatwork/vatwork/internal/schema/dynamic"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/ref"
@@ -47,6 +49,7 @@ func (s *session) call(on *export, name string, arguments value, to *export) (pa
 	if err != nil {
 		return 0, err
 	}
+	ctx = context.WithValue(ctx, capability.GateKey{}, capability.PageCall{InterfaceID: m.InterfaceID, MethodID: m.MethodID})
 	x := &running{s: s, on: on.object, method: m, to: to, bytes: len(arguments.Raw())}
 	x.call = ref.Begin(ctx, on.ref, &m.Method, m.params.Node.Size, x.bytes)
 	params := x.call.Params()

@@ -8,7 +8,10 @@ const DeliveryHeader = "vatwork-delivery"
 
 // Delivery is the Gate of such a call. Hooks and client interceptors don't see the call, because they saw it when it was
 // recorded.
-type Delivery struct{}
+type Delivery struct {
+	// The vat that hosts the sender, as vat.Caller reports it. Both are empty if that is the receiver's vat.
+	SenderID, SenderName string
+}
 
 // Sync implements Gate.
 func (Delivery) Sync() error { return nil }

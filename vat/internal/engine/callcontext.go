@@ -4,6 +4,9 @@ import (
 	"context"
 	"errors"
 
+	"capnproto.org/go/capnp/v3"
+
+	"github.com/vatwork/vatwork/internal/capability"
 	"github.com/vatwork/vatwork/vat/internal/callctx"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/session"
@@ -65,14 +68,14 @@ func SetPeerMetadata(ctx context.Context, pairs []string) error {
 }
 
 // CallerOf returns the vat that made the call whose method got ctx, and the one that delivered it if that is another. It
-// returns zero if the method was not called through a vat.
+// returns no ID if the method was not called through a vat.
 func CallerOf(ctx context.Context) (by rpc.Originator, via rpc.VatID) {
 	e, c := Serving(ctx)
+	if c != nil && c.Caller != nil && c.Caller.Originator != nil {
+		by = *c.Caller.Originator
+	}
 	if c == nil || e.Connections == nil {
 		return by, ""
-	}
-	if c.Caller != nil && c.Caller.Originator != nil {
-		by = *c.Caller.Originator
 	}
 	if by.ID == "" {
 		by.ID, by.Name = e.Connections.PeerOf(c.From)
@@ -80,4 +83,22 @@ func CallerOf(ctx context.Context) (by rpc.Originator, via rpc.VatID) {
 		via = c.From.Peer()
 	}
 	return by, via
+}
+
+// unknownCaller marks a call that this vat passes on for a caller that is no vat.
+var unknownCaller = &rpc.Originator{IsProxy: true}
+
+// originatorOf returns for whom local code calls m through gate, or nil if the call is this vat's own.
+func originatorOf(gate capability.Gate, m *capnp.Method) *rpc.Originator {
+	switch g := gate.(type) {
+	case capability.Delivery:
+		if g.SenderID != "" {
+			return &rpc.Originator{ID: rpc.VatID(g.SenderID), Name: g.SenderName}
+		}
+	case capability.PageCall:
+		if g.InterfaceID == m.InterfaceID && g.MethodID == m.MethodID {
+			return unknownCaller
+		}
+	}
+	return nil
 }

@@ -164,11 +164,13 @@ func (c *Call) prepare() (err error) {
 	case c.ctx.Err() != nil && !IsForgotten(c.ctx):
 		return fault.CallerError(c.ctx)
 	}
+	var by *rpc.Originator
 	if gate, has := c.ctx.Value(capability.GateKey{}).(capability.Gate); has {
 		if err := gate.Sync(); err != nil {
 			return err
 		}
 		_, c.isDelivery = gate.(capability.Delivery)
+		by = originatorOf(gate, c.method)
 	}
 	c.to, c.e = c.to.forCall(c.ctx)
 	if err := c.followStream(); err != nil {
@@ -190,6 +192,9 @@ func (c *Call) prepare() (err error) {
 	c.local.Size = len(c.paramContent().Segment())
 	if c.local.Caller, err = c.callContext(); err != nil {
 		return err
+	}
+	if by != nil {
+		c.local.Caller = c.local.Caller.With(by)
 	}
 	if isUntraced {
 		meteredCall{c}.markUntraced()

@@ -33,6 +33,9 @@ func (a *Adapter) send(ctx context.Context, s capnp.Send, to target, ofClient Ar
 			return capnp.ErrorAnswer(s.Method, engine.ErrNilContext), func() {}
 		}
 		derived = engine.KeepTail(derived, ctx)
+		if page, isOfPage := ctx.Value(capability.GateKey{}).(capability.PageCall); isOfPage {
+			derived = context.WithValue(derived, capability.GateKey{}, page) // An interceptor may have replaced the context.
+		}
 		if in.stream != nil {
 			derived = callctx.WithStream(engine.KeepDeputy(derived, ctx), methodOf(s.Method), in.stream, in.isItem)
 		}

@@ -27,5 +27,5 @@ func (c *Call) Unsubscribes(earlier *Call) bool {
 	case c.Caller == nil || c.Caller.Originator == nil:
 		return true
 	}
-	return earlier.Caller != nil && earlier.Caller.Originator != nil && *earlier.Caller.Originator == *c.Caller.Originator
+	return earlier.Caller != nil && earlier.Caller.Originator != nil && earlier.Caller.Originator.ID == c.Caller.Originator.ID
 }
