@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/binary"
 	"math/rand/v2"
+	"strings"
 	"time"
 
 	"go.opentelemetry.io/otel/attribute"
@@ -76,7 +77,31 @@ func (t Trace) IsSampled() bool { return t.span != nil && t.span.SpanContext().I
 func (t Trace) Headers() []string {
 	pairs := make(carrier, 0, 4)
 	propagation.TraceContext{}.Inject(t.AddTo(context.Background()), &pairs)
+	for i := 0; i < len(pairs); i += 2 {
+		if pairs[i] == "tracestate" {
+			pairs[i+1] = cutTraceState(pairs[i+1])
+		}
+	}
 	return pairs
+}
+
+// A caller chooses its trace state, and that must not use up the room for metadata in the calls and messages that it causes. W3C
+// Trace Context asks for at least this much.
+const maxTraceState = 512 // bytes of a tracestate header that a method's calls and messages pass on; beyond: entries are dropped
+
+// cutTraceState drops the entries that don't fit into maxTraceState. The first ones are the most recent.
+func cutTraceState(state string) string {
+	if len(state) <= maxTraceState {
+		return state
+	}
+	var kept []string
+	room := maxTraceState + len(",")
+	for entry := range strings.SplitSeq(state, ",") {
+		if size := len(entry) + len(","); size <= room {
+			kept, room = append(kept, entry), room-size
+		}
+	}
+	return strings.Join(kept, ",")
 }
 
 // TraceIn returns the tracing state of a call with the given metadata.
