@@ -17,7 +17,8 @@ func SaveLink(ctx context.Context, at vatwork.Finder, kind, key string, all ...T
 	return references.SaveLink(withoutKey(ctx), at, kind, key, termsOf(all))
 }
 
-// RevokeLink is like [Store.Revoke], for any cluster member. uri must refer to a durable object.
+// RevokeLink is like [Store.Revoke], for any cluster member. uri must refer to a durable object. It waits up to five seconds
+// for a node that has the store, and then fails as disconnected. To outlast a failover, call it in [vat.Retry].
 func RevokeLink(ctx context.Context, at vatwork.Finder, uri string) error {
 	return references.RevokeLink(withoutKey(ctx), at, uri)
 }

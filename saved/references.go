@@ -120,8 +120,9 @@ func (s *Store) Share(ctx context.Context, id string, all ...Term) (uri string, 
 // running calls. id is the URI, Listed.ID, or a prefix of the ID with at least 8 digits. Revoke also succeeds if there
 // is no such reference.
 //
-// After Revoke returns nil, no method starts through those references. For a durable object, Revoke therefore waits
-// until the object's node has canceled its in-flight calls, and fails if that node does not respond.
+// After Revoke returns nil, no method starts through those references, and their subscriptions get no value that is
+// published later. For a durable object, Revoke therefore waits until the object's node has canceled its in-flight calls.
+// If that node or the database does not respond, it fails as disconnected, so that [vat.Retry] repeats it.
 func (s *Store) Revoke(ctx context.Context, id string) error {
 	_, err := s.store.Revoke(ctx, id)
 	return err

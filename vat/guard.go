@@ -270,11 +270,12 @@ func (v *Vat) revokeGuard(id string, settled func(error)) (found bool) {
 	return found
 }
 
-// awaitSettled runs revoke in a turn, and waits until it has called settled.
+// awaitSettled runs revoke in a turn, and waits until it has called settled, and the contexts of the revoked calls have ended.
 func (v *Vat) awaitSettled(ctx context.Context, revoke func(settled func(error))) error {
 	done := make(chan error, 1)
 	v.local.Loop.Run(func() { revoke(func(err error) { done <- err }) })
-	if len(done) > 0 { // even if ctx has ended
+	v.local.Loop.RunAfter(func() {}) // This vat's methods are canceled after that turn, and not in it.
+	if len(done) > 0 {               // even if ctx has ended
 		return unconfirmed(<-done)
 	}
 	select {

@@ -44,6 +44,7 @@ type Topic[T any] struct {
 	leaving     int       // subscribers that only drain their backlog
 	idle        int       // subscribers that wait for a value
 	checkedAt   time.Time // of the latest check for stalled subscribers
+	cancels     uint64    // engine.CanceledSubscriptions at the latest check for canceled subscribers
 	isClosed    bool
 	reason      error // of Close
 }
@@ -78,6 +79,7 @@ type subscriber struct {
 	sender    interface{ queue() }
 	nextWoken *subscriber // belongs to whoever has ended isIdle
 	wake      chan struct{}
+	ctx       context.Context         // of Subscribe
 	cancel    context.CancelCauseFunc // of the deliveries' context
 }
 
@@ -97,6 +99,7 @@ func (t *Topic[T]) Publish(value T) {
 	var woken *subscriber
 	t.mu.Lock()
 	if !t.isClosed {
+		t.leaveCanceledLocked()
 		t.dropSlowLocked()
 		t.log.add(value, size)
 		t.log.trim(t.Keep)
@@ -133,7 +136,8 @@ func (t *Topic[T]) Subscribers() int {
 // deliver failed, or the subscriber was too slow. It returns nil only after Close(nil), when every value has been
 // delivered, also by streaming calls. When ctx is done, it first delivers the backlog, for up to a second, so that the last values of a stopping
 // actor are not lost. A graceful stop waits longer while the subscriber takes a value each second, or if the topic is
-// closed, and reports the values that it drops.
+// closed, and reports the values that it drops. Values that are published after the method's call was canceled or revoked
+// are never delivered.
 func (t *Topic[T]) Subscribe(ctx context.Context, deliver func(context.Context, T) error) error {
 	s := &subscriber{wake: make(chan struct{}, 1)}
 	return t.subscribe(ctx, s, func(ctx, delivery context.Context) error {
@@ -162,6 +166,7 @@ func (t *Topic[T]) Subscribe(ctx context.Context, deliver func(context.Context, 
 // should leave after its backlog, and delivery when it must stop at once.
 func (t *Topic[T]) subscribe(ctx context.Context, s *subscriber, run func(ctx, delivery context.Context) error) error {
 	var delivery context.Context
+	s.ctx = ctx
 	delivery, s.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
 	defer s.drop(ErrReturned)
 	if !t.add(s) {
@@ -169,6 +174,9 @@ func (t *Topic[T]) subscribe(ctx context.Context, s *subscriber, run func(ctx, d
 	}
 	defer t.remove(s)
 	defer engine.LeaveMailbox(ctx)() // Otherwise subscribers would lock out all other callers.
+	if m := engine.IncomingOf(ctx); m != nil && m.Err() != nil && ctx.Err() != nil {
+		return context.Cause(ctx) // The call may have been revoked before the kept values were published.
+	}
 
 	Go(ctx) // only now, so that the subscriber gets all that later calls publish
 	own := ctx
@@ -304,10 +312,29 @@ func (t *Topic[T]) add(s *subscriber) bool {
 func (t *Topic[T]) leave(s *subscriber) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if !s.isRemoved {
+	t.leaveLocked(s)
+}
+
+func (t *Topic[T]) leaveLocked(s *subscriber) {
+	if !s.isRemoved && !s.isLeaving {
 		s.isLeaving, s.last = true, t.log.end()
 		t.leaving++
 		t.wakeLocked(s)
+	}
+}
+
+// leaveCanceledLocked keeps the next value from subscribers whose call was canceled. They leave by themselves, too, but on
+// another goroutine, which may run only after Revoke has returned.
+func (t *Topic[T]) leaveCanceledLocked() {
+	cancels := engine.CanceledSubscriptions()
+	if cancels == t.cancels {
+		return
+	}
+	t.cancels = cancels
+	for _, s := range t.subscribers {
+		if s.ctx.Err() != nil {
+			t.leaveLocked(s)
+		}
 	}
 }
 

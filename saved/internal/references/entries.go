@@ -167,7 +167,7 @@ func (s *Store) readAll(ctx context.Context, d digest) (*reference, []string, er
 func (s *Store) digestsAt(ctx context.Context, index string) (all []digest, err error) {
 	for e, err := range s.database().Range(ctx, index, "") {
 		if err != nil && !storage.IsDamaged(err) { // Only the key matters.
-			return nil, err
+			return nil, exception.Unread("the store of saved references", err)
 		}
 		all = append(all, digest(e.Key[len(index):]))
 	}

@@ -81,7 +81,7 @@ func (l linksServer) RevokeAll(ctx context.Context, kind, key string) error {
 	for { // Holders may save further links meanwhile, and Share makes independent ones.
 		all, err := l.store.digestsAt(ctx, byObject+storeapi.KeyID(kind, key))
 		if err != nil {
-			return exception.Unread("the store of saved references", err)
+			return err
 		}
 		if err := l.store.revokeAndWait(ctx, all...); err != nil || len(all) == 0 {
 			return err
@@ -89,20 +89,31 @@ func (l linksServer) RevokeAll(ctx context.Context, kind, key string) error {
 	}
 }
 
-// atStore calls f with the store that is published under a name, and again while the store moves to another node.
+// atStore calls f with the store that is published under a name, and again while the store moves to another node. If no node
+// has the store for a while, a failover may be under way, or the store may not exist. So the error is disconnected, and the caller
+// decides how long to retry.
 func atStore(ctx context.Context, at vatwork.Finder, name string, f func(storeapi.Links) error) error {
-	return vat.Retry(ctx, func() error {
+	var missing error // ends the retries
+	err := vat.Retry(ctx, func() error {
 		var links storeapi.Links
-		err := retry(ctx, func(ctx context.Context) (err error) {
+		missing = retry(ctx, func(ctx context.Context) (err error) {
 			links, err = vatwork.Lookup[storeapi.Links](ctx, at, name)
 			return err
 		})
-		if err != nil {
-			return exception.Failed("saved: no node of this release has the store of saved references, see saved.Open: %v", err)
+		if missing != nil {
+			return nil
 		}
 		defer links.Release()
 		return f(links)
 	})
+	if missing == nil {
+		return err
+	}
+	fail := exception.Disconnected
+	if errors.Is(missing, vat.Forbidden) || errors.Is(missing, vat.ErrClosed) {
+		fail = exception.Failed
+	}
+	return fail("saved: no node of this release has the store of saved references, see saved.Open: %v", missing)
 }
 
 // SaveLink saves a reference to an object by key, in any store of the cluster.

@@ -54,7 +54,7 @@ func (s *Store) revoke(ctx context.Context, why error, digests ...digest) (ended
 	if err != nil {
 		// A remote database may have done it anyway, so users of the references must restore them again.
 		why = exception.Disconnected("the saved reference may have been revoked")
-		err = fmt.Errorf("saved: not revoked: %w", err)
+		err = exception.Disconnected("saved: not revoked: %w", err)
 	}
 	for d := range r.references {
 		s.inUse.end(d, why)

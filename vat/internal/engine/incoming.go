@@ -375,6 +375,9 @@ func (m *Incoming) cancel(mustRun bool, cause error) (isDropped bool) {
 		}
 	}
 	m.interrupt(cause)
+	if m.isSubscription() {
+		canceledSubscriptions.Add(1)
+	}
 	return m.stage.move(waiting, dropped)
 }
 

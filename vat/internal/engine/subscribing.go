@@ -62,16 +62,23 @@ func (s *subscriptions) expects(o *object, c *session.Call) bool {
 
 // noteSuccess ends the exemption of a method that has succeeded without subscribing.
 func (s *subscriptions) noteSuccess(m *Incoming) {
-	if s.entryPoints.Load() == nil {
-		return
-	}
-	m.mu.Lock()
-	hasSubscribed := m.hasSubscribed
-	m.mu.Unlock()
-	if !hasSubscribed {
+	if s.entryPoints.Load() != nil && !m.isSubscription() {
 		m.binding.setSubscribing(entryPointOf(m.call), false)
 	}
 }
+
+func (m *Incoming) isSubscription() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.hasSubscribed
+}
+
+var canceledSubscriptions atomic.Uint64
+
+// CanceledSubscriptions counts the calls in this process that were canceled or revoked after LeaveMailbox. A call is counted
+// after its context has ended, and before its revocation is confirmed. So a topic has to check its subscribers' contexts only
+// when the count has changed, and not for each value.
+func CanceledSubscriptions() uint64 { return canceledSubscriptions.Load() }
 
 func (o *object) setSubscribing(p entryPoint, is bool) {
 	o.mu.Lock()

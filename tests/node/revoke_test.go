@@ -1,0 +1,124 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/nodetest"
+	"github.com/vatwork/vatwork/saved"
+	api "github.com/vatwork/vatwork/tests/conformance/conformanceapi"
+	"github.com/vatwork/vatwork/vat"
+)
+
+// TestRevokeEndsSubscription publishes a value as soon as Revoke has returned, which no subscriber with that link may get.
+func TestRevokeEndsSubscription(t *testing.T) {
+	for _, isOneWay := range []bool{false, true} {
+		for _, storeNode := range []string{"host", "other"} {
+			t.Run(fmt.Sprintf("one-way=%v/store=%s", isOneWay, storeNode), func(t *testing.T) {
+				nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
+					ctx, hall := t.Context(), &room{isOneWay: isOneWay}
+					host := sim.Start("host")
+					sim.Start("other")
+					noError(t, serveRooms(ctx, host, "room", saved.ServeOptions{}, func() *room { return hall }))
+					store := openLinks(t, sim.Node(storeNode))
+					for range 8 {
+						uri, err := store.SaveKey(ctx, "room", "hall")
+						noError(t, err)
+						guest, heard := dialLink(t, uri), new(hearer)
+						go guest.Subscribe(ctx, api.NewReceiver(heard))
+						time.Sleep(time.Second)
+						hall.news.Publish(1)
+						noError(t, store.Revoke(ctx, uri))
+						hall.news.Publish(2)
+						time.Sleep(2 * time.Second)
+						if got := heard.latest.Load(); got != 1 {
+							t.Fatalf("the guest's latest value is %d, want the one from before Revoke", got)
+						}
+					}
+				})
+			})
+		}
+	}
+}
+
+// TestRevokeBeforeSubscribe revokes a link while its method has yet to subscribe, so a kept value is newer than the revocation.
+func TestRevokeBeforeSubscribe(t *testing.T) {
+	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
+		ctx, node := t.Context(), sim.Start("host")
+		hall := &room{onSubscribe: func() { time.Sleep(2 * time.Second) }, news: vat.Topic[uint32]{Keep: 1}}
+		noError(t, serveRooms(ctx, node, "room", saved.ServeOptions{}, func() *room { return hall }))
+		store := openLinks(t, node)
+		uri, err := store.SaveKey(ctx, "room", "hall")
+		noError(t, err)
+		holder, heard := saved.Live[api.Receiver](sim.Start("app"), uri), new(hearer)
+		go holder.Subscribe(ctx, api.NewReceiver(heard))
+		time.Sleep(time.Second)
+		noError(t, store.Revoke(ctx, uri))
+		hall.news.Publish(1)
+		time.Sleep(5 * time.Second)
+		if heard.latest.Load() != 0 {
+			t.Error("the holder got a value that was published after Revoke")
+		}
+	})
+}
+
+// TestRevokeLinkDuringFailover takes a link back while a part of the cluster fails. vat.Retry outlasts that, and afterward the
+// link neither works nor gets new values.
+func TestRevokeLinkDuringFailover(t *testing.T) {
+	heal := func(sim *nodetest.Simulation) { time.AfterFunc(40*time.Second, sim.Heal) }
+	for name, fault := range map[string]func(*nodetest.Simulation){
+		"the store's host crashes": func(sim *nodetest.Simulation) { sim.Kill(sim.Node("store")) },
+		"the store's host stops":   func(sim *nodetest.Simulation) { go sim.Node("store").Close() },
+		"the store's host loses power": func(sim *nodetest.Simulation) {
+			sim.Partition("store")
+			sim.Kill(sim.Node("store"))
+		},
+		"the object's host is cut off": func(sim *nodetest.Simulation) { sim.Partition("host"); heal(sim) },
+		"the database is down":         func(sim *nodetest.Simulation) { sim.BreakDatabase(nodetest.DatabaseDown); heal(sim) },
+		"the database hangs":           func(sim *nodetest.Simulation) { sim.BreakDatabase(nodetest.DatabaseHangs); heal(sim) },
+		"the database loses replies":   func(sim *nodetest.Simulation) { sim.BreakDatabase(nodetest.DatabaseLosesReplies); heal(sim) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
+				for _, name := range []string{"store", "standby"} {
+					sim.Deploy(name, func(_ context.Context, node *vatwork.Node) error {
+						go func() { // On the standby, Open waits.
+							if store, err := saved.Open(node.Context(), node, saved.Options{Shared: sim.Database(node)}); err == nil {
+								<-node.Vat().Done()
+								store.Close()
+							}
+						}()
+						return nil
+					})
+					time.Sleep(2 * time.Second)
+				}
+				ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+				defer cancel()
+				app, hall, heard := sim.Start("app"), new(room), new(hearer)
+				noError(t, serveRooms(ctx, sim.Start("host"), "room", saved.ServeOptions{}, func() *room { return hall }))
+				uri, err := saved.SaveLink(ctx, app, "room", "hall")
+				noError(t, err)
+				holder := saved.Live[api.Receiver](app, uri)
+				go holder.Subscribe(ctx, api.NewReceiver(heard))
+				time.Sleep(time.Second)
+				hall.news.Publish(1)
+				time.Sleep(time.Second)
+
+				fault(sim)
+				noError(t, vat.Retry(ctx, func() error { return saved.RevokeLink(ctx, app, uri) }))
+				hall.news.Publish(2)
+				if err := vat.Retry(ctx, func() error { return holder.Tell(ctx, 3, api.Sender{}) }); !errors.Is(err, saved.Gone) {
+					t.Errorf("a call on the link returns %v, want %v", err, saved.Gone)
+				}
+				time.Sleep(45 * time.Second)
+				if got := heard.latest.Load(); got != 1 {
+					t.Errorf("the holder's latest value is %d, want the one from before RevokeLink", got)
+				}
+			})
+		})
+	}
+}
