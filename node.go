@@ -44,6 +44,7 @@ import (
 type Node struct {
 	cfg     Config
 	log     *slog.Logger
+	repeats *slog.Logger // for events that outsiders can repeat at will
 	started time.Time
 
 	folder   *datadir.Folder
@@ -87,6 +88,7 @@ func Start(ctx context.Context, cfg Config) (_ *Node, err error) {
 		door:    guests.NewDoor(cmp.Or(cfg.Limits.Sessions, vat.DefaultLimits().Sessions)),
 		exposed: map[string]capnp.Client{}, forOutsiders: map[string]findFunc{},
 	}
+	n.repeats = syncutil.LimitRepeats(n.log)
 	n.close = syncutil.OnceValue(n.shutDown)
 	if err := n.start(ctx, lists); err != nil {
 		n.twoParty.Close()

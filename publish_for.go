@@ -46,7 +46,7 @@ func PublishFor[C ref.Object](n *Node, name string, find func(ctx context.Contex
 	n.forOutsiders[name] = func(ctx context.Context, program transport.VatID) (_ capnp.Client, err error) {
 		defer func() { // A program that nobody knows must not be able to end the process.
 			if p := recover(); p != nil {
-				n.log.Error("the function for PublishFor panicked", "peer", program, "name", name, "panic", p, "stack", string(debug.Stack()))
+				n.repeats.Error("the function for PublishFor panicked", "peer", program, "name", name, "panic", p, "stack", string(debug.Stack()))
 				err = fmt.Errorf("the function for %q panicked: %v", name, p)
 			}
 		}()
@@ -166,7 +166,7 @@ func (n *Node) directoryFor(peer transport.VatID) capnp.Client {
 		case find != nil:
 			c, err := find(ctx, peer)
 			if err != nil {
-				n.log.Warn("a program outside the cluster does not find its object", "peer", peer, "name", name, "err", err)
+				n.repeats.Warn("a program outside the cluster does not find its object", "peer", peer, "name", name, "err", err)
 			}
 			return c, errcode.Private(err)
 		case isConfined && n.door.IsIntroduced(peer):

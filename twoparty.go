@@ -112,7 +112,7 @@ var errNoTwoPartyOffer = errors.New("this node offers no object on this connecti
 // if the program has used Vat.ServeTwoParty or Vat.DialTwoParty, and gets nothing.
 func (n *Node) bootstrapFor(peer transport.VatID) capnp.Client {
 	if peer.IsTwoParty() {
-		n.log.Warn("a two-party peer has asked for the bootstrap capability", "peer", peer, "err", errNoTwoPartyOffer)
+		n.repeats.Warn("a two-party peer has asked for the bootstrap capability", "peer", peer, "err", errNoTwoPartyOffer)
 		return capnp.ErrorClient(errNoTwoPartyOffer)
 	}
 	return n.directoryFor(peer)

@@ -1,6 +1,7 @@
 package actors
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -11,6 +12,7 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 
 	"github.com/vatwork/vatwork/internal/errcode"
+	"github.com/vatwork/vatwork/internal/syncutil"
 )
 
 // A Supervisor holds a vat's supervision tree, and restarts its hosts as their policies say. It is also the protoactor
@@ -20,8 +22,8 @@ import (
 type Supervisor struct {
 	others  actor.SupervisorStrategy // for children that are not hosts
 	system  *actor.ActorSystem
-	allPIDs pidTable // nil unless the registry has only one part, as that of NewSystem does
-	logger  *slog.Logger
+	allPIDs pidTable     // nil unless the registry has only one part, as that of NewSystem does
+	logger  *slog.Logger // It limits repeats, because callers can make methods panic at will.
 
 	closed    atomic.Pointer[error] // see Close
 	count     atomic.Int64
@@ -34,7 +36,7 @@ type Supervisor struct {
 //
 // Deprecated: It is exported only for Vatwork's own packages.
 func NewSupervisor(system *actor.ActorSystem, logger *slog.Logger, failed func(child *actor.PID, reason any)) *Supervisor {
-	s := &Supervisor{others: StopOnFailure(failed), system: system, logger: logger}
+	s := &Supervisor{others: StopOnFailure(failed), system: system, logger: syncutil.LimitRepeats(cmp.Or(logger, slog.Default()))}
 	if parts := system.ProcessRegistry.LocalPIDs.LocalPIDs; len(parts) == 1 {
 		s.allPIDs = parts[0]
 	}

@@ -284,7 +284,7 @@ func (o *owner) Panicked(m capnp.Method, reason any) {
 func (o *owner) Stopped(err error) {
 	if err != nil && err != errClosing && o.vat.ctx.Err() == nil { // not worth reporting if the vat ends, too
 		o.vat.observers.reportPanic(PanicEvent{Object: o.host.Name(), Reason: err, HasEnded: true, At: time.Now()})
-		o.vat.log.Error("object stopped", "object", o.host.Name(), "err", err)
+		o.vat.local.Repeats.Error("object stopped", "object", o.host.Name(), "err", err)
 	}
 }
 

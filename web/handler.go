@@ -16,6 +16,7 @@ import (
 	"capnproto.org/go/capnp/v3/schemas"
 
 	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/internal/syncutil"
 	"github.com/vatwork/vatwork/vat"
 	"github.com/vatwork/vatwork/vat/ref"
 )
@@ -39,7 +40,7 @@ type Options struct {
 	// Limits caps the number of connections and each one's resource use.
 	Limits Limits
 
-	// Logger logs why requests were rejected and connections closed. nil means the node's logger.
+	// Logger logs why requests were rejected and connections closed, and counts repeats. nil means the node's logger.
 	Logger *slog.Logger
 }
 
@@ -56,7 +57,7 @@ type Handler struct {
 // NewHandler returns an empty handler. When the node stops, calls in flight have Config.Grace to finish.
 func NewHandler(node *vatwork.Node, options Options) *Handler {
 	options.Limits = options.Limits.withDefaults()
-	options.Logger = cmp.Or(options.Logger, node.Logger())
+	options.Logger = syncutil.LimitRepeats(cmp.Or(options.Logger, node.Logger()))
 	return &Handler{node: node, options: options, objects: map[string]func(*http.Request) (*export, error){}}
 }
 

@@ -16,8 +16,8 @@ const (
 )
 
 // LimitRepeats returns a logger that reports each cause a few times, with a count of its other events. A cause is a record's
-// message with its attributes "method", and "err" or "panic". If many errors differ, as with a key in their text, the rest
-// count by their method alone.
+// message with its attributes "method", and "err", "panic" or "cycle". If many errors differ, as with a key in their text,
+// the rest count by their method alone. Use it for every event that a caller can cause at will. Messages must be constants.
 func LimitRepeats(log *slog.Logger) *slog.Logger {
 	return slog.New(repeatHandler{log.Handler(), &causes{byKey: map[cause]*repeats{}}})
 }
@@ -45,7 +45,7 @@ func (h repeatHandler) Handle(ctx context.Context, r slog.Record) error {
 		switch a.Key {
 		case "method":
 			key.method = a.Value.String()
-		case "err", "panic":
+		case "err", "panic", "cycle":
 			key.err = a.Value.String()
 		}
 	}

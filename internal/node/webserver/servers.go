@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"log"
 	"log/slog"
 	"net"
 	"net/http"
@@ -14,6 +15,7 @@ import (
 	"github.com/vatwork/vatwork/internal/node/setting"
 	"github.com/vatwork/vatwork/internal/osutil"
 	"github.com/vatwork/vatwork/internal/osutil/machine"
+	"github.com/vatwork/vatwork/internal/syncutil"
 )
 
 // An Endpoint is a setting that says where to serve some pages.
@@ -89,9 +91,17 @@ func (s *Servers) newServer(l net.Listener) *server {
 	one.Server = http.Server{
 		Handler: http.HandlerFunc(serve), BaseContext: func(net.Listener) context.Context { return s.ctx },
 		ReadHeaderTimeout: 10 * time.Second, ReadTimeout: time.Minute, WriteTimeout: time.Minute, IdleTimeout: 2 * time.Minute,
-		MaxHeaderBytes: 16 << 10, ErrorLog: slog.NewLogLogger(s.log.Handler(), slog.LevelWarn),
+		MaxHeaderBytes: 16 << 10, ErrorLog: log.New(errorLog{syncutil.LimitRepeats(s.log)}, "", 0),
 	}
 	return one
+}
+
+// An errorLog logs the errors of an http.Server, such as failed TLS handshakes. Any stranger can cause those.
+type errorLog struct{ repeats *slog.Logger }
+
+func (l errorLog) Write(line []byte) (int, error) {
+	l.repeats.Warn("web request failed", "err", strings.TrimSpace(string(line)))
+	return len(line), nil
 }
 
 // Handle adds a page to the server of a setting. pattern is as for http.ServeMux. Without an address for the

@@ -157,7 +157,7 @@ func (s *Store) restore(ctx context.Context, d digest, caller transport.VatID) (
 	}
 	if err := refuses(r.Terms, caller, time.Now()); err != nil {
 		s.Refused.Add(1)
-		s.Logger.Warn("saved reference refused", "reference", d.String(), "label", r.Terms.Label, "peer", string(caller), "err", err)
+		s.repeats.Warn("saved reference refused", "reference", d.String(), "label", r.Terms.Label, "peer", string(caller), "err", err)
 		return capnp.Client{}, err
 	}
 	t, err := s.readTarget(ctx, string(r.Object))

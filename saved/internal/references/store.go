@@ -58,6 +58,7 @@ type Store struct {
 	tasks    sync.WaitGroup
 
 	dropWarnings activation.DropWarnings
+	repeats      *slog.Logger // for events that holders can repeat at will
 
 	// The locks are taken in this order.
 	counting [64]lock.RWLock // see saveForHolder
@@ -75,6 +76,7 @@ func Open(ctx context.Context, node *vatwork.Node, o Options, kinds []*Kind) (*S
 	o.Logger, o.Idle = cmp.Or(o.Logger, node.Logger()), cmp.Or(o.Idle, time.Minute)
 	storage.LogTo(o.Logger, o.Shared)
 	s := &Store{Options: o, Node: node, kinds: map[string]*Kind{}, removed: make(chan struct{}, 1)}
+	s.repeats = syncutil.LimitRepeats(o.Logger)
 	s.running, s.stop = context.WithCancelCause(context.Background())
 	s.shutdown = vat.WithShutdown(context.Background(), s.running)
 	s.closing = syncutil.OnceValue(s.close)

@@ -1,6 +1,7 @@
 package driver
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"fmt"
@@ -85,6 +86,7 @@ type Config struct {
 type Driver struct {
 	Loop    *turns.Loop
 	Runners pool.Runners // run code of users, which may block
+	Repeats *slog.Logger // for events that callers can repeat at will
 	Config
 
 	closed    context.Context
@@ -119,6 +121,7 @@ func NewCore(cfg session.Config) *session.Core {
 // New returns a driver. The caller must Close it.
 func New(cfg Config) *Driver {
 	e := &Driver{Config: cfg, inBubble: collector.InBubble(), started: time.Now(), inquiries: map[Waiter]*inquiry{}}
+	e.Repeats = syncutil.LimitRepeats(cmp.Or(cfg.Logger, slog.Default()))
 	e.watches.all = map[<-chan struct{}]*watch{}
 	e.closed, e.close = context.WithCancelCause(context.Background())
 	e.stopping, e.stop = context.WithCancelCause(e.closed)
@@ -262,7 +265,7 @@ func (e *Driver) protect(do func(), fail func(error)) {
 	if f == nil {
 		return
 	}
-	e.Logger.Error("turn failed", "panic", f.Panic, "stack", string(f.Stack))
+	e.Repeats.Error("turn failed", "panic", f.Panic, "stack", string(f.Stack))
 	if fail != nil {
 		e.Core.Turn(func() { fail(&rpc.Exception{Reason: f.Error(), Cause: f}) })
 	}

@@ -23,7 +23,7 @@ func (e *Driver) GoShutdown(object string, shutdown func()) {
 	e.shutdowns.Begin()
 	e.Runners.Go(func() {
 		defer e.shutdowns.End()
-		actors.RunShutdown(e.Logger, object, shutdown)
+		actors.RunShutdown(e.Repeats, object, shutdown)
 	})
 }
 

@@ -244,7 +244,7 @@ func (p *peerBatch) dropQueued(why func() error) bool {
 // deadlockError counts and logs a deadlock, and returns the victim's error.
 func (e *Engine) deadlockError(cycle string) error {
 	e.detector.found.Add(1)
-	e.Logger.Warn("deadlock: one call of the cycle fails. A method must call Go before it waits for a call that can lead back to its object",
+	e.Repeats.Warn("deadlock: one call of the cycle fails. A method must call Go before it waits for a call that can lead back to its object",
 		"cycle", cycle)
 	if e.Describe == nil && e.Connections != nil { // The vat hides its methods.
 		cycle = "the log of the object's vat has the cycle"

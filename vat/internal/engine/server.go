@@ -74,7 +74,7 @@ func (s *Server) run(ctx context.Context, m *Incoming) (err error) {
 	defer func() {
 		if !hasReturned {
 			var reason any
-			if reason, err = actors.Recovered(e.Logger, recover(), "method", "method", x.String()); err == nil {
+			if reason, err = actors.Recovered(e.Repeats, recover(), "method", "method", x.String()); err == nil {
 				err = errcode.With(fmt.Errorf("the method panicked: %v", reason), errcode.Panicked)
 			}
 		}

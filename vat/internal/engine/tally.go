@@ -157,7 +157,7 @@ func (c *Call) tally() *Tally {
 func LogPanic(ctx context.Context, msg string, reason any) {
 	logger := slog.Default()
 	if e := vatOf(ctx); e != nil {
-		logger = e.Logger
+		logger = e.Repeats
 	}
 	logger.Error(msg, "panic", reason, "stack", string(debug.Stack()))
 }

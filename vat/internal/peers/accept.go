@@ -146,7 +146,7 @@ func (ps *Peers) refuse(c transport.Conn, err error) {
 			if err == session.ErrShutdown || err == rpc.ErrClosed { // as in each restart
 				level = slog.LevelDebug
 			}
-			ps.cfg.Logger.Log(ctx, level, "connection refused", "peer", c.Peer().ID, "from", c.RemoteAddr(), "err", err)
+			ps.repeats.Log(ctx, level, "connection refused", "peer", c.Peer().ID, "from", c.RemoteAddr(), "err", err)
 			if c.WriteFrames([][]byte{abortFrame(err)}) != nil {
 				return
 			}

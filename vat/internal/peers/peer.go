@@ -159,7 +159,7 @@ func (p *peer) receive(m *rpc.Message) {
 	p.received++
 	p.redials, p.unread = 0, unread{}
 	if f := p.session.Receive(m); f != nil {
-		p.all.cfg.Logger.Error("turn failed", "peer", p.id, "panic", f.Panic, "stack", string(f.Stack))
+		p.all.repeats.Error("turn failed", "peer", p.id, "panic", f.Panic, "stack", string(f.Stack))
 	}
 }
 
@@ -201,7 +201,7 @@ func (p *peer) end() {
 	ps := p.all
 	err := p.session.Err()
 	if _, isFault := errors.AsType[*rpc.Fault](err); isFault {
-		ps.cfg.Logger.Warn("session aborted: the peer broke the protocol", "peer", p.id, "err", err)
+		ps.repeats.Warn("session aborted: the peer broke the protocol", "peer", p.id, "err", err)
 	} else {
 		ps.cfg.Logger.Debug("session ended", "peer", p.id, "err", err)
 	}

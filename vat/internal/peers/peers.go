@@ -1,6 +1,7 @@
 package peers
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -12,6 +13,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 	"github.com/asynkron/protoactor-go/actor"
 
+	"github.com/vatwork/vatwork/internal/syncutil"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat/internal/collector"
 	"github.com/vatwork/vatwork/vat/internal/graph"
@@ -54,6 +56,7 @@ type Config struct {
 // Peers are the vats at the other ends of all sessions. They implement engine.Connections.
 type Peers struct {
 	cfg        Config
+	repeats    *slog.Logger // for events that peers can repeat at will
 	limits     session.Limits
 	self       rpc.VatID
 	isInBubble bool // of synctest
@@ -84,6 +87,7 @@ func New(cfg Config) *Peers {
 		live: map[rpc.VatID]*peer{}, leaving: map[rpc.VatID]*conn{}, unreached: map[rpc.VatID]unreached{},
 		handshaking: map[net.Conn]bool{}, isInBubble: collector.InBubble(),
 	}
+	ps.repeats = syncutil.LimitRepeats(cmp.Or(cfg.Logger, slog.Default()))
 	ps.ctx, ps.cancel = context.WithCancelCause(context.Background())
 	return ps
 }
