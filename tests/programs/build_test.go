@@ -18,7 +18,7 @@ import (
 )
 
 // playerFiles are compiled with the other commit, so they may use only the API that the compared releases have.
-var playerFiles = []string{"doc.go", "programs.capnp", "plan_test.go", "world_test.go", "jobs_test.go", "features_test.go"}
+var playerFiles = []string{"programs.capnp", "plan_test.go", "world_test.go", "jobs_test.go", "features_test.go"}
 
 // A build plays plans with one version of Vatwork. Its results are cached, since a release's are needed again and again.
 type build struct {
@@ -116,7 +116,7 @@ func compile(commit, program string) error {
 	for _, args := range [][]string{
 		{"git", "-C", "../..", "archive", "-o", filepath.Join(tree, "tree.tar"), commit},
 		{"tar", "-C", tree, "-xf", filepath.Join(tree, "tree.tar")},
-		{"go", "-C", dir, "generate"},
+		{"go", "-C", dir, "run", "../../cmd/vatgen", "programs.capnp"},
 		{"go", "-C", dir, "test", "-c", "-vet=off", "-o", "player.exe"},
 	} {
 		cmd := exec.Command(args[0], args[1:]...)

@@ -72,7 +72,7 @@ func TestCompare(t *testing.T) {
 			return nil
 		})
 	}
-	_ = all.Wait()
+	_ = all.Wait() // The seeds report their own errors.
 
 	t.Logf("%d seeds on %s against %s; %d new runs took %.0f CPU seconds", len(seeds), c.this.name, c.other.name,
 		runs.Load(), time.Duration(cpuTime.Load()).Seconds())

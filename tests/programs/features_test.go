@@ -81,8 +81,10 @@ type reporter struct {
 	node *vatwork.Node
 }
 
+func (w *world) hasReporters() bool { return w.Reports == "timer" || w.Reports == "actor-shutdown" }
+
 func (w *world) spawnReporter(node *vatwork.Node) error {
-	if w.Reports != "timer" && w.Reports != "actor-shutdown" {
+	if !w.hasReporters() {
 		return nil
 	}
 	_, err := vat.SpawnPrivate(node.Vat(), func(_ context.Context, self vat.Actor) (*reporter, error) {
@@ -100,7 +102,12 @@ func (r *reporter) flush(ctx context.Context) {
 	r.report(ctx, r.node, saved.At[Ledger](r.node, "ledger", r.node.Name()))
 }
 
-func (r *reporter) Shutdown() { r.flush(context.Background()) }
+func (r *reporter) Shutdown() {
+	r.flush(context.Background())
+	if r.Event != "crash" {
+		r.add("reports.missed", -1)
+	}
+}
 
 // Shutdown reports to the front end whenever an object is deactivated.
 func (o *worker) Shutdown() {

@@ -18,7 +18,7 @@ var dimensions = []struct{ name, values string }{
 	{"shape", "fan-in fan-out pairs chain self-loop rounds reminders burst requests"},
 	{"lanes", "4 20 60 160 500"},
 	{"steps", "1 4 12"},
-	{"takes", "0s 2ms 20ms 200ms 2.5s 4s 7s"},
+	{"takes", "0s 2ms 20ms 200ms 2.5s 5s 7s"},
 	{"bytes", "0 0 2000 60000"},
 	{"spread", "0s 0s 5s"},
 	{"go", "no no no yes"},
@@ -47,19 +47,22 @@ var dimensions = []struct{ name, values string }{
 // coincidences for pairs or chance to produce it often.
 var themes = []cell{
 	// A busy hub
-	{"shape": "rounds", "lanes": "160", "steps": "12", "takes": "20ms", "go": "no", "trouble": "hiccups", "nodes": "1 1 1 2"},
+	{"shape": "rounds", "lanes": "160", "steps": "12", "takes": "20ms", "go": "no", "trouble": "hiccups", "one-in": "100",
+		"nodes": "1", "max-active": "0", "event": "none"},
 	// A large backlog
 	{"shape": "fan-in fan-in fan-in fan-out", "lanes": "500", "bytes": "60000", "store": "file file shared", "trouble": "hang", "nodes": "1 1 2"},
 	// An outage during a deployment
-	{"shape": "pairs fan-out", "lanes": "20 60", "store": "file file shared", "trouble": "outage", "lasts": "20s 60s", "nodes": "3 4", "event": "deployment"},
+	{"shape": "pairs fan-out", "lanes": "20 60", "store": "file file shared", "trouble": "outage", "lasts": "20s 60s",
+		"nodes": "3 4", "event": "deployment"},
 	// Little room for slow work
-	{"shape": "reminders reminders pairs", "lanes": "60 60 160", "takes": "4s 7s", "trouble": "none hang", "nodes": "1 1 2", "max-active": "200"},
+	{"shape": "reminders reminders pairs", "lanes": "60 60 160", "takes": "5s 7s", "trouble": "none hang", "nodes": "1 1 2", "max-active": "200"},
 	// A node that joins to help
-	{"shape": "self-loop self-loop pairs", "lanes": "60", "steps": "12", "takes": "4s", "spread": "5s", "trouble": "none hiccups", "event": "join"},
+	{"shape": "self-loop self-loop pairs", "lanes": "60", "steps": "12", "takes": "5s", "spread": "5s", "trouble": "none hiccups", "event": "join"},
 	// A rush
 	{"shape": "burst", "lanes": "160 500", "go": "no", "trouble": "hiccups refusals refusals"},
 	// A stop amid slow work
-	{"shape": "pairs pairs self-loop reminders", "lanes": "20 60", "steps": "4 12", "takes": "2.5s 4s 4s", "trouble": "none", "slow-calls": "yes", "event": "stop deployment"},
+	{"shape": "pairs pairs self-loop reminders", "lanes": "20 60", "steps": "4 12", "takes": "2.5s 5s 5s", "trouble": "none",
+		"slow-calls": "yes", "event": "stop deployment"},
 }
 
 // A cell has a value for each dimension that matters to its program.

@@ -17,13 +17,13 @@ type rule struct {
 var rules = map[string]rule{
 	"done":         {"the job was done after %.1f s", 2, 1, 5},
 	"wait":         {"an item took %.1f s", 2, 1, 5},
-	"overtaken":    {"an item was overtaken %.1f times by each lane", 2, 2, 0},
+	"overtaken":    {"an item was overtaken %.1f times by each lane", 2, 1, 0},
 	"runs":         {"the method ran %.1f times for each item", 2, 0.5, 0},
 	"failed-calls": {"%.0f calls failed", 2, 3, 0},
-	"missed":       {"subscribers missed %.0f values", 2, 3, 0},
+	"missed":       {"%.0f never arrived", 2, 3, 0},
 	"close":        {"a Close took %.1f s", 2, 1, 3},
 	"close-errors": {"%.0f Close calls failed", 1, 0, 0},
-	"share":        {"the new node got %.0f%% of the work that began over 20 s after its join", 2, 5, 0}, // Less is worse.
+	"share":        {"the new node got %.0f%% of the work that began over 20 s after its join", 1.5, 5, 0}, // Less is worse.
 }
 
 type verdict string
@@ -55,6 +55,10 @@ func span(runs []result, measure string) (low, high float64, ok bool) {
 // judge returns the findings that hold between each of these runs and each of the others.
 func judge(p plan, these, others []result) (found []finding) {
 	bounds, _, _ := p.ideal()
+	_, _, hasValues := span(others, "topic.wait")
+	if hasValues && !slices.ContainsFunc(these, func(r result) bool { return r.Measures["topic.wait"] > 0 }) {
+		found = append(found, finding{worse, "topic.missed", "no value arrived"})
+	}
 	for _, measure := range slices.Sorted(maps.Keys(these[0].Measures)) {
 		owner, name, _ := strings.Cut(measure, ".")
 		r := rules[name]

@@ -1,6 +1,7 @@
 package programs
 
 import (
+	"errors"
 	"fmt"
 	"path"
 	"slices"
@@ -38,7 +39,7 @@ func parseEntry(line string) (entry, error) {
 	head, reason, _ := strings.Cut(line, ": ")
 	words := strings.Fields(head)
 	if len(words) < 4 || reason == "" || !slices.Contains([]string{"found", "intended", "fault"}, words[0]) {
-		return entry{}, fmt.Errorf("want found|intended|fault SEED RELEASE MEASURES [DIMENSION=VALUES...]: REASON")
+		return entry{}, errors.New("want found|intended|fault SEED RELEASE MEASURES [DIMENSION=VALUES...]: REASON")
 	}
 	seed, err := strconv.ParseUint(words[1], 10, 64)
 	if err != nil || seed == 0 {

@@ -166,6 +166,9 @@ func (w *world) happen() {
 }
 
 func (w *world) stop(name string) {
+	if w.hasReporters() {
+		w.add("reports.missed", 1) // until Shutdown has run
+	}
 	began := time.Now()
 	err := w.sim.Node(name).Close()
 	w.locked(func() { w.noteLocked("Close of %s took %v", name, time.Since(began)) })
