@@ -84,6 +84,10 @@ func (c connection) bind(statement string, args []any) (string, []any) {
 	}), nil
 }
 
+// escapes mean the same with any settings of the server. convert_from would, too, but its result has the collation "C", with
+// which no index can be used.
+var escapes = strings.NewReplacer(`'`, `\x27`, `\`, `\x5c`, "\x00", `\x00`)
+
 // literal returns an argument in SQL.
 func literal(arg any) string {
 	switch x := arg.(type) {
@@ -94,8 +98,8 @@ func literal(arg any) string {
 	case []byte:
 		return "decode('" + hex.EncodeToString(x) + "', 'hex')"
 	case string:
-		if strings.ContainsAny(x, "'\\\x00") { // Their meaning in a literal depends on the settings of the server.
-			return "convert_from(" + literal([]byte(x)) + ", 'UTF8')"
+		if strings.ContainsAny(x, "'\\\x00") {
+			return "E'" + escapes.Replace(x) + "'::text"
 		}
 		return "'" + x + "'::text"
 	}

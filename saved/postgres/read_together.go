@@ -5,8 +5,10 @@ import (
 	"context"
 	"database/sql"
 	"encoding/base64"
+	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/vatwork/vatwork/internal/syncutil"
@@ -44,6 +46,8 @@ type sharedRead struct {
 	key   string
 	ended chan struct{}
 
+	isAbandoned atomic.Bool // Its caller has left.
+
 	// These are set before ended is closed:
 	value  []byte
 	isDone bool // Otherwise the caller has to read by itself.
@@ -65,6 +69,9 @@ func (q *readQueue) count() int {
 
 // Get implements saved.Database.
 func (h *slotHeld) Get(ctx context.Context, key string) ([]byte, error) {
+	if ctx.Err() != nil {
+		return nil, context.Cause(ctx)
+	}
 	r, q := &sharedRead{slot: h.held, key: key, ended: make(chan struct{})}, &h.members.reads
 	q.mu.Lock()
 	if q.waiting = append(q.waiting, r); !q.hasSender {
@@ -75,6 +82,7 @@ func (h *slotHeld) Get(ctx context.Context, key string) ([]byte, error) {
 	select {
 	case <-r.ended:
 	case <-ctx.Done():
+		r.isAbandoned.Store(true)
 		return nil, context.Cause(ctx)
 	case <-h.lost.Done():
 		return nil, errLost
@@ -117,6 +125,9 @@ func (m *members) readTogether(all []*sharedRead) {
 	var reads []*sharedRead
 	var fences []fence
 	for _, r := range all {
+		if r.isAbandoned.Load() {
+			continue
+		}
 		if f, next := r.slot.epoch.peek(); next == 0 && r.slot.lost.Err() == nil { // Otherwise a failed write may still happen.
 			reads, fences = append(reads, r), append(fences, f)
 		}
@@ -125,7 +136,12 @@ func (m *members) readTogether(all []*sharedRead) {
 		return
 	}
 	found, err := await(context.Background(), m.db, m.lease.takeover, nil, func(ctx context.Context) (foundEntries, error) {
-		found, _, err := once(ctx, m.db, func(ctx context.Context, c connection) (foundEntries, error) { return m.db.readEntries(ctx, c, reads) })
+		found, _, err := once(ctx, m.db, func(ctx context.Context, c connection) (foundEntries, error) {
+			if !slices.ContainsFunc(reads, func(r *sharedRead) bool { return !r.isAbandoned.Load() }) {
+				return foundEntries{}, sql.ErrNoRows // They left during the wait for a connection, which this error keeps open.
+			}
+			return m.db.readEntries(ctx, c, reads)
+		})
 		return found, err
 	})
 	if err != nil {

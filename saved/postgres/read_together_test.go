@@ -4,6 +4,7 @@ package postgres
 
 import (
 	"bytes"
+	"context"
 	"strconv"
 	"strings"
 	"sync"
@@ -84,5 +85,58 @@ func TestWaitingReadsShareStatement(t *testing.T) {
 	readers.Wait()
 	if shared.Load() != 1 || single.Load() != 0 {
 		t.Errorf("%d shared and %d single statements, want one shared", shared.Load(), single.Load())
+	}
+}
+
+// A shared read isn't sent if its callers leave while it waits for its turn or for a connection.
+func TestAbandonedReadIsNotSent(t *testing.T) {
+	w := newWire(t)
+	pool := openPool(t, w.Address())
+	m, held := takeThree(t, New(pool, Options{Store: t.Name(), Takeover: time.Hour}))
+	var sent atomic.Int64
+	w.Handle(func(r *pg.Request) {
+		if strings.Contains(r.Text(), readFunction.name) {
+			sent.Add(1)
+		}
+	})
+	// queue leaves a read in the queue, whose caller has left when leave returns.
+	queue := func() (leave func()) {
+		ctx, cancel := context.WithCancel(t.Context())
+		var reader sync.WaitGroup
+		m.reads.mu.Lock()
+		m.reads.hasSender = true
+		m.reads.mu.Unlock()
+		reader.Go(func() { _, _ = held[0].Get(ctx, "key") })
+		for m.reads.count() == 0 {
+			time.Sleep(time.Millisecond)
+		}
+		return func() { cancel(); reader.Wait() }
+	}
+	take := func() []*sharedRead {
+		m.reads.mu.Lock()
+		defer m.reads.mu.Unlock()
+		all := m.reads.waiting
+		m.reads.waiting = nil
+		return all
+	}
+	queue()()
+	m.readTogether(take())
+
+	pool.SetMaxOpenConns(1)
+	busy, err := pool.Conn(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	leave, waits := queue(), pool.Stats().WaitCount
+	var sender sync.WaitGroup
+	sender.Go(func() { m.readTogether(take()) })
+	for pool.Stats().WaitCount == waits {
+		time.Sleep(time.Millisecond)
+	}
+	leave()
+	busy.Close()
+	sender.Wait()
+	if sent.Load() != 0 {
+		t.Errorf("%d statements were sent for callers that had left", sent.Load())
 	}
 }
