@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"reflect"
+	"runtime"
 	"strings"
 
 	"capnproto.org/go/capnp/v3"
@@ -88,9 +89,17 @@ func Implement[C ref.Kind, R, S any](kind *DurableKind[C, R], methods func([]ser
 	}
 	byPointer := func(ctx context.Context, state *R) (S, error) { return open(ctx, *state) }
 	x := &implementation{AnyKind: newKind(kind.Name(), methods, byPointer, kind.recipes), declared: &kind.kind}
-	if client := reflect.TypeFor[C](); !isServedBy(client, reflect.TypeFor[S](), x.of().Methods) {
+	client, serverType := reflect.TypeFor[C](), reflect.TypeFor[S]()
+	need := 1
+	if isNamesake(client, serverType, runtime.FuncForPC(reflect.ValueOf(methods).Pointer()).Name()) {
+		need = 2 // the server's own interface, and the one that it extends
+	}
+	if !isServedBy(client, serverType, x.of().Methods, need) {
 		x.err = fmt.Errorf("saved: the kind %q is declared with the interface %v, but implemented with the methods of %v",
-			kind.Name(), client, reflect.TypeFor[S]())
+			kind.Name(), client, serverType)
+		if need == 2 {
+			x.err = fmt.Errorf("%w, which is in the package %s instead of %s", x.err, serverType.PkgPath(), client.PkgPath())
+		}
 	}
 	return x
 }
@@ -120,8 +129,8 @@ func forServing(k AnyKind) (*activation.Kind, error) {
 
 // isServedBy reports whether a server has the interface of a reference type. Generated code links the two only by name: the
 // type is named like the server's, or like one of the interfaces that its methods come from. Comparing method sets would make
-// the linker keep all methods of all types.
-func isServedBy(client, serverType reflect.Type, methods []server.Method) bool {
+// the linker keep all methods of all types. need is the number of interfaces that must have the name.
+func isServedBy(client, serverType reflect.Type, methods []server.Method, need int) bool {
 	if client == reflect.TypeFor[ref.Ref]() || client == reflect.TypeFor[capnp.Client]() {
 		return true
 	}
@@ -129,13 +138,25 @@ func isServedBy(client, serverType reflect.Type, methods []server.Method) bool {
 		name, _, _ = strings.Cut(name, "[") // type arguments
 		return strings.ToLower(strings.NewReplacer(".", "", "_", "").Replace(name))
 	}
-	name := fold(client.Name())
+	name, found := fold(client.Name()), map[uint64]bool{}
 	for _, m := range methods {
 		if fold(m.InterfaceName[strings.LastIndexByte(m.InterfaceName, ':')+1:]) == name {
-			return true
+			found[m.InterfaceID] = true
 		}
 	}
-	return fold(serverType.Name()) == name+"server"
+	return len(found) >= need || need == 1 && fold(serverType.Name()) == name+"server"
+}
+
+// isNamesake reports whether a server's type and the function with its methods were generated for an interface that is named
+// like a reference type, but is in another package. A schema's vatgen and capnpc-go code may be in different packages, so it
+// compares only code of the same generator.
+func isNamesake(client, serverType reflect.Type, function string) bool {
+	prefix, _, _ := strings.Cut(client.Name(), "[")
+	if client.ConvertibleTo(reflect.TypeFor[capnp.Client]()) {
+		prefix += "_"
+	}
+	serverName, _, _ := strings.Cut(serverType.Name(), "[")
+	return client.PkgPath() != serverType.PkgPath() && serverName == prefix+"Server" && strings.HasSuffix(function, "."+prefix+"Methods")
 }
 
 // Node returns the node that hosts an object. ctx must come from one of the object's methods, its open function or the

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"capnproto.org/go/capnp/v3"
+
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/robot/robotapi"
 	"github.com/vatwork/vatwork/examples/rooms/roomapi"
@@ -92,16 +94,29 @@ func TestDeclaredKinds(t *testing.T) {
 	})
 }
 
+// RoomServer and RoomMethods are like the generated code of a later Room, which extends chat.Room.
+type RoomServer interface{ chat.RoomServer }
+
+func RoomMethods(all []ref.Method, s RoomServer) []ref.Method {
+	return append(chat.RoomMethods(all, s), ref.Handle(&capnp.Method{InterfaceID: 2, InterfaceName: "later.capnp:Room", MethodName: "leave"}, nil))
+}
+
 func TestDeclaredInterface(t *testing.T) {
 	wantPanic(t, func() { Declare[chat.Room, chat.Recipe]("no room") }, "1 to 40 letters")
 	open := func(context.Context, chat.Recipe) (robotapi.RobotServer, error) { return nil, nil }
 	ownMethods := func(all []ref.Method, _ *trader) []ref.Method { return robotapi.RobotMethods(all, nil) }
 	openOwn := func(context.Context, chat.Recipe) (*trader, error) { return nil, nil }
+	openChat := func(context.Context, chat.Recipe) (chat.RoomServer, error) { return nil, nil }
+	openLater := func(context.Context, chat.Recipe) (RoomServer, error) { return nil, nil }
 	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
 		node := sim.Start("a")
 		_, err := Serve(t.Context(), node, ServeOptions{}, Implement(Declare[roomapi.Room, chat.Recipe]("room"), robotapi.RobotMethods, open))
 		wantError(t, err, `the kind "room" is declared with the interface roomapi.Room, but implemented with the methods of robotapi.RobotServer`)
+		_, err = Serve(t.Context(), node, ServeOptions{}, Implement(Declare[roomapi.Room, chat.Recipe]("room"), chat.RoomMethods, openChat))
+		wantError(t, err, "methods of chat.RoomServer, which is in the package")
 		if _, err := Serve(t.Context(), node, ServeOptions{},
+			Implement(Declare[chat.Room, chat.Recipe]("extended"), RoomMethods, openLater),
+			Implement(Declare[chat.Room, chat.Recipe]("embedded"), func(all []ref.Method, s RoomServer) []ref.Method { return chat.RoomMethods(all, s) }, openLater),
 			Implement(Declare[robotapi.Robot, chat.Recipe]("same"), robotapi.RobotMethods, open),
 			Implement(Declare[robotapi.View, chat.Recipe]("base"), robotapi.RobotMethods, open),
 			Implement(Declare[ref.Ref, chat.Recipe]("untyped"), robotapi.RobotMethods, open),
