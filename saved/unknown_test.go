@@ -2,6 +2,7 @@ package saved_test
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"log/slog"
 	"strings"
@@ -65,7 +66,8 @@ func TestDroppedFields(t *testing.T) {
 		})
 		drops := map[string]float64{"none": 0, "empty text": 0, "padding": 1, "data": 1, "nested": 1, "text": 1}
 		for field := range drops {
-			s.write(field, Recipe(newStruct{1, field}), newValues.Put(newStruct{1, field}), newValues.Put(newStruct{2, field}))
+			s.write(field, Recipe(newStruct{1, field}), newValues.Put(newStruct{1, field}), newValues.Put(newStruct{2, field}),
+				newValues.Put(newStruct{4, field}), newValues.Put(newStruct{5, field}))
 		}
 		s.write("open", Recipe(newStruct{1, "text"}))
 		kind = Implement(olds, walletapi.WalletMethods, func(ctx context.Context, x oldStruct) (_ walletapi.WalletServer, err error) {
@@ -86,8 +88,15 @@ func TestDroppedFields(t *testing.T) {
 		}
 		for field, count := range drops {
 			s.in(field, func(ctx context.Context) error { _, _, err := oldValues.List(ctx, Query{}); return err })
-			s.write(field, oldValues.Delete(2), oldValues.Put(oldStruct{number: 3}))
+			s.write(field, oldValues.Delete(2), Entries(Entry{Key: "other", Value: []byte{1}}))
+			s.write(field, oldValues.Put(oldStruct{number: 3}))
 			want("reading, deleting and adding", 0)
+			s.write(field, oldValues.Delete(4), oldValues.Put(oldStruct{number: 40}))
+			want("a new key", count)
+			s.in(field, func(ctx context.Context) error {
+				return cmp.Or(Write(ctx, oldValues.Put(oldStruct{number: 50})), Write(ctx, oldValues.Delete(5)))
+			})
+			want("a new key in two writes", count)
 			if err := s.try(vat.WithIdempotencyKey(t.Context(), "1"), field, func(ctx context.Context) error { return SetRecipe(ctx, oldStruct{}) }); err != nil {
 				t.Fatal(err)
 			}

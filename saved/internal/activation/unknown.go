@@ -1,6 +1,7 @@
 package activation
 
 import (
+	"context"
 	"log/slog"
 	"sync"
 
@@ -16,6 +17,10 @@ const maxUnknown = 10_000 // values with unknown fields that an active object re
 type unknownFields struct {
 	inRecipe  bool
 	inEntries map[string]bool
+
+	// A method changes a value's key by deleting the value and putting another, in any order and any number of writes.
+	writer         *methodContext // the last method that has written
+	deleted, added int            // its values that don't make up such a pair yet; only deleted ones have unknown fields
 }
 
 // NoteUnknownFields records that an entry, or the recipe if key is "", has fields that the program doesn't know.
@@ -33,9 +38,10 @@ func (a *Activation) NoteUnknownFields(key string) {
 	u.inEntries[key] = true
 }
 
-// DroppedBy returns how many of the recipe and the entries lose such fields in a write. a may be nil. The caller holds
-// Object.Updating.
-func (a *Activation) DroppedBy(recipe []byte, entries []database.Entry) (count int) {
+// DroppedBy returns how many of the recipe and the entries lose such fields in a write of the method with ctx. isValue
+// tells the keys of collections from others. The caller holds Object.Updating.
+func DroppedBy(ctx context.Context, recipe []byte, entries []database.Entry, isValue func(key string) bool) (count int) {
+	a := Of(ctx)
 	if a == nil {
 		return 0
 	}
@@ -43,13 +49,26 @@ func (a *Activation) DroppedBy(recipe []byte, entries []database.Entry) (count i
 	if u.inRecipe && recipe != nil {
 		u.inRecipe, count = false, 1
 	}
+	if u.inEntries == nil {
+		return count
+	}
+	if method := methodOf(ctx); u.writer != method {
+		u.writer, u.deleted, u.added = method, 0, 0
+	}
 	for _, e := range entries {
-		if u.inEntries[e.Key] && e.Value != nil {
+		switch isUnknown := u.inEntries[e.Key]; {
+		case isUnknown && e.Value != nil:
 			count++
+		case isUnknown:
+			u.deleted++
+		case e.Value != nil && isValue(e.Key):
+			u.added++
 		}
 		delete(u.inEntries, e.Key)
 	}
-	return count
+	moved := min(u.deleted, u.added)
+	u.deleted, u.added = u.deleted-moved, u.added-moved
+	return count + moved
 }
 
 // DropWarnings warns of dropped fields, once for each kind.

@@ -2,9 +2,11 @@ package keyed
 
 import (
 	"context"
+	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/vatwork/vatwork/internal/api/indexapi"
 	"github.com/vatwork/vatwork/saved/internal/activation"
 )
 
@@ -28,7 +30,12 @@ func (s *Service) newDropCounter() *prometheus.CounterVec {
 
 // reportDrops reports the unknown fields that a write of the method with ctx drops.
 func (r *record) reportDrops(ctx context.Context, u *update) {
-	if count := activation.Of(ctx).DroppedBy(u.recipe, u.entries); count > 0 {
+	isValue := func(key string) bool {
+		key, isOwn := strings.CutPrefix(key, ownEntries+r.id)
+		_, _, isInCollection := indexapi.ParseEntry(key)
+		return isOwn && isInCollection
+	}
+	if count := activation.DroppedBy(ctx, u.recipe, u.entries, isValue); count > 0 {
 		s := r.slot.service
 		s.drops.WithLabelValues(r.kind.Name).Add(float64(count))
 		s.dropWarnings.Warn(s.Log, r.kind.Name, r.kind.Name+"/"+r.key)

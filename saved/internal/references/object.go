@@ -100,7 +100,7 @@ func (o *object) WriteRecipe(ctx context.Context, recipe []byte) error {
 	if err != nil {
 		return err
 	}
-	if activation.Of(ctx).DroppedBy(recipe, nil) > 0 {
+	if activation.DroppedBy(ctx, recipe, nil, nil) > 0 {
 		s.dropWarnings.Warn(s.Logger, o.Kind.Name, storeapi.ObjectName(o.id))
 	}
 	return o.Lease.Set(ctx, e) // not the store's lease: that may be a later one, with another server of the object
