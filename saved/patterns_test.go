@@ -42,20 +42,32 @@ func (e *email) Claim(ctx context.Context, user string) error {
 	if e.User != "" && e.User != user {
 		return taken
 	}
+	number, err := users.At(saved.Node(ctx), user).NextNumber(ctx)
+	if err != nil {
+		return err
+	}
 	e.User, e.Token = user, rand.Text()
 	return saved.StartWrite(ctx, saved.Recipe(e.EmailState), saved.Send(func(ctx context.Context) error {
-		return users.At(saved.Node(ctx), user).SetEmail(ctx, saved.Key(ctx), e.Token)
+		return users.At(saved.Node(ctx), user).SetEmail(ctx, saved.Key(ctx), e.Token, number)
 	}))
 }
 
-func (u *user) SetEmail(ctx context.Context, address, token string) error {
-	old := u.UserState
-	u.Email, u.Token = address, token
+func (u *user) NextNumber(ctx context.Context) (uint64, error) {
+	u.Claims++
+	return u.Claims, saved.StartWrite(ctx, saved.Recipe(u.UserState))
+}
+
+func (u *user) SetEmail(ctx context.Context, address, token string, number uint64) error {
+	unused := userapi.UserState{Email: address, Token: token}
+	if number > u.Number { // Otherwise a later claim has overtaken this one.
+		unused = u.UserState
+		u.Email, u.Token, u.Number = address, token, number
+	}
 	return saved.StartWrite(ctx, saved.Recipe(u.UserState), saved.Send(func(ctx context.Context) error {
-		if old.Email == "" {
+		if unused.Email == "" {
 			return nil
 		}
-		return emails.At(saved.Node(ctx), old.Email).Release(ctx, old.Token)
+		return emails.At(saved.Node(ctx), unused.Email).Release(ctx, unused.Token)
 	}))
 }
 
@@ -173,11 +185,42 @@ func TestUniqueValue(t *testing.T) {
 	})
 }
 
+// TestLaterClaimWins lets users correct their address while messages to a crashed node wait, and so arrive in any order.
+func TestLaterClaimWins(t *testing.T) {
+	atSite(t, []string{"a", "b", "c"}, nil, func(s site) {
+		const count = 40
+		time.Sleep(10 * time.Second)
+		s.sim.Kill(s.sim.Node("a"))
+		var all sync.WaitGroup
+		for id := range count {
+			all.Go(func() {
+				for _, address := range []string{"typo", "right"} {
+					s.must(func(ctx context.Context) error {
+						return emails.At(s.front, fmt.Sprint(address, id)).Claim(ctx, fmt.Sprint(id))
+					})
+				}
+			})
+		}
+		all.Wait()
+		// This user's first claim has been overtaken.
+		s.must(func(ctx context.Context) error { return users.At(s.front, "0").SetEmail(ctx, "typo0", "", 1) })
+		time.Sleep(20 * time.Second)
+		for id := range count {
+			if state, err := users.At(s.front, fmt.Sprint(id)).Read(s.Context()); state.Email != fmt.Sprint("right", id) || err != nil {
+				s.Errorf("user %d has %q, %v", id, state.Email, err)
+			}
+		}
+		if taken := s.keys("email"); len(taken) != count {
+			s.Errorf("%q are taken, want only the corrected addresses", taken)
+		}
+	})
+}
+
 // TestSelfErasure crashes the host right after it has acknowledged the deletion.
 func TestSelfErasure(t *testing.T) {
 	atSite(t, []string{"a"}, nil, func(s site) {
 		for _, id := range []string{"ada", "bob"} {
-			s.must(func(ctx context.Context) error { return users.At(s.front, id).SetEmail(ctx, id+"@example.com", "") })
+			s.must(func(ctx context.Context) error { return users.At(s.front, id).SetEmail(ctx, id+"@example.com", "", 1) })
 		}
 		s.must(users.At(s.front, "ada").Delete)
 		s.crash("a")

@@ -2,13 +2,16 @@
 
 interface User {
   read @0 () -> (state :UserState);
-  setEmail @1 (address :Text, token :Text);
+  setEmail @1 (address :Text, token :Text, number :UInt64);
   delete @2 ();
+  nextNumber @3 () -> (number :UInt64);
 }
 
 struct UserState {
   email @0 :Text;
   token @1 :Text;
+  number @2 :UInt64; # of the claim for email
+  claims @3 :UInt64;
 }
 
 interface Email {

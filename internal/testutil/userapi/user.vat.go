@@ -20,11 +20,12 @@ func (x User) Read(ctx context.Context) (state UserState, err error) {
 	return state, r.Err()
 }
 
-func (x User) SetEmail(ctx context.Context, address string, token string) error {
-	c := ref.Begin(ctx, x.Ref, &user_setEmail, capnp.ObjectSize{PointerCount: 2}, len(address)+len(token))
+func (x User) SetEmail(ctx context.Context, address string, token string, number uint64) error {
+	c := ref.Begin(ctx, x.Ref, &user_setEmail, capnp.ObjectSize{DataSize: 8, PointerCount: 2}, len(address)+len(token))
 	p := c.Params()
 	p.SetText(0, address)
 	p.SetText(1, token)
+	p.SetUint64(0, number)
 	return ref.Run(c)
 }
 
@@ -33,11 +34,19 @@ func (x User) Delete(ctx context.Context) error {
 	return ref.Run(c)
 }
 
+func (x User) NextNumber(ctx context.Context) (number uint64, err error) {
+	c := ref.Begin(ctx, x.Ref, &user_nextNumber, capnp.ObjectSize{}, 0)
+	r := c.Wait()
+	defer c.End()
+	return r.Uint64(0), r.Err()
+}
+
 // UserServer has the methods of an object.
 type UserServer interface {
 	Read(ctx context.Context) (state UserState, err error)
-	SetEmail(ctx context.Context, address string, token string) error
+	SetEmail(ctx context.Context, address string, token string, number uint64) error
 	Delete(ctx context.Context) error
+	NextNumber(ctx context.Context) (number uint64, err error)
 }
 
 // NewUser returns a reference to a new object, which runs its calls one at a time.
@@ -61,13 +70,23 @@ func UserMethods(all []ref.Method, s UserServer) []ref.Method {
 			p := c.Params()
 			address := p.Text(0)
 			token := p.Text(1)
+			number := p.Uint64(0)
 			if err := p.Err(); err != nil {
 				return err
 			}
-			return s.SetEmail(ctx, address, token)
+			return s.SetEmail(ctx, address, token, number)
 		}),
 		ref.Handle(&user_delete, func(ctx context.Context, _ *ref.Incoming) error {
 			return s.Delete(ctx)
+		}),
+		ref.Handle(&user_nextNumber, func(ctx context.Context, c *ref.Incoming) error {
+			number, err := s.NextNumber(ctx)
+			if err != nil {
+				return err
+			}
+			r := c.Results(capnp.ObjectSize{DataSize: 8}, 0)
+			r.SetUint64(0, number)
+			return r.Err()
 		}),
 	)
 }
@@ -75,18 +94,27 @@ func UserMethods(all []ref.Method, s UserServer) []ref.Method {
 type UserState struct {
 	Email string
 	Token string
+	// of the claim for email
+	Number uint64
+	Claims uint64
 }
 
-func (*UserState) CapnpSize() capnp.ObjectSize { return capnp.ObjectSize{PointerCount: 2} }
+func (*UserState) CapnpSize() capnp.ObjectSize {
+	return capnp.ObjectSize{DataSize: 16, PointerCount: 2}
+}
 
 func (x *UserState) ReadCapnp(r ref.Reader) {
 	x.Email = r.Text(0)
 	x.Token = r.Text(1)
+	x.Number = r.Uint64(0)
+	x.Claims = r.Uint64(8)
 }
 
 func (x *UserState) WriteCapnp(w ref.Writer) {
 	w.SetText(0, x.Email)
 	w.SetText(1, x.Token)
+	w.SetUint64(0, x.Number)
+	w.SetUint64(8, x.Claims)
 }
 
 type Email struct{ ref.Ref }
@@ -292,14 +320,15 @@ func DigestMethods(all []ref.Method, s DigestServer) []ref.Method {
 }
 
 var (
-	user_read     = capnp.Method{InterfaceID: 0xe6b729aec644cf47, MethodID: 0, InterfaceName: "user.capnp:User", MethodName: "read"}
-	user_setEmail = capnp.Method{InterfaceID: 0xe6b729aec644cf47, MethodID: 1, InterfaceName: "user.capnp:User", MethodName: "setEmail"}
-	user_delete   = capnp.Method{InterfaceID: 0xe6b729aec644cf47, MethodID: 2, InterfaceName: "user.capnp:User", MethodName: "delete"}
-	email_claim   = capnp.Method{InterfaceID: 0xaff53fb749ce7c98, MethodID: 0, InterfaceName: "user.capnp:Email", MethodName: "claim"}
-	email_release = capnp.Method{InterfaceID: 0xaff53fb749ce7c98, MethodID: 1, InterfaceName: "user.capnp:Email", MethodName: "release"}
-	eraser_erase  = capnp.Method{InterfaceID: 0xc22b7b8d7c44a4ee, MethodID: 0, InterfaceName: "user.capnp:Eraser", MethodName: "erase"}
-	session_touch = capnp.Method{InterfaceID: 0xe12197fc3819a906, MethodID: 0, InterfaceName: "user.capnp:Session", MethodName: "touch"}
-	digest_start  = capnp.Method{InterfaceID: 0xd0a741abf5369361, MethodID: 0, InterfaceName: "user.capnp:Digest", MethodName: "start"}
+	user_read       = capnp.Method{InterfaceID: 0xe6b729aec644cf47, MethodID: 0, InterfaceName: "user.capnp:User", MethodName: "read"}
+	user_setEmail   = capnp.Method{InterfaceID: 0xe6b729aec644cf47, MethodID: 1, InterfaceName: "user.capnp:User", MethodName: "setEmail"}
+	user_delete     = capnp.Method{InterfaceID: 0xe6b729aec644cf47, MethodID: 2, InterfaceName: "user.capnp:User", MethodName: "delete"}
+	user_nextNumber = capnp.Method{InterfaceID: 0xe6b729aec644cf47, MethodID: 3, InterfaceName: "user.capnp:User", MethodName: "nextNumber"}
+	email_claim     = capnp.Method{InterfaceID: 0xaff53fb749ce7c98, MethodID: 0, InterfaceName: "user.capnp:Email", MethodName: "claim"}
+	email_release   = capnp.Method{InterfaceID: 0xaff53fb749ce7c98, MethodID: 1, InterfaceName: "user.capnp:Email", MethodName: "release"}
+	eraser_erase    = capnp.Method{InterfaceID: 0xc22b7b8d7c44a4ee, MethodID: 0, InterfaceName: "user.capnp:Eraser", MethodName: "erase"}
+	session_touch   = capnp.Method{InterfaceID: 0xe12197fc3819a906, MethodID: 0, InterfaceName: "user.capnp:Session", MethodName: "touch"}
+	digest_start    = capnp.Method{InterfaceID: 0xd0a741abf5369361, MethodID: 0, InterfaceName: "user.capnp:Digest", MethodName: "start"}
 )
 
 // RegisterSchema registers the schema. Pass it to vatwork.WithSchema.
@@ -308,20 +337,23 @@ func RegisterSchema(to *schemas.Registry) {
 }
 
 const capnp_schema = `
-eNqUV32IVFUUP+d9zHurK+vzCakoo+Fau7Kru5vlbMjsLrsMFti+HaTU/nns3tbRmdnxvbuIZUixUtoHoeIXCElZa6KmREYUhYkhSCXBGoSQJVpmiZKZlry4
-d+Z9zMc6M//MjN7z8Tvn/H73nl24VuyQWibdVkEwVsshZ/bYX9OeX/XLGUAZBP2GtFJfJ+0C0Yl92336SMOJy6BNFH0jQD0lv6xflBQA/YL0tb5CVgCcxJcX
-Vo2M7nkVtMkIwA+J/DNIzo73pBNrN24Zyx7IyE4OyFcB9RVyFNAZOCXOaL+z7FDuXFAA2upDAgLq++T1gM7St2fVrIs9dteP3NYQmoAgOcu++Cd2sqX2cCBn
-U+gmSM65/W9tP/JT47bAQUvoLkjOM7/NFFceG/wVtInol8ST6odDH+gNIfarPsTy7t74zdIT0VtHi8pHZau+nxvuC72i/8F+OafqGxdnGqa9CZrmVblEuQmo
-3wixKj+5Pv/si39HbmfPOaJOhSHaY7w24/xXnx0OOLZtVnj5EYV5vjPv/OuPX1n3r+/ZtkXh5Z86e/Tgzg9rSxZTox7XNyvs10sKK+bPd7s3vvHC/JNFxSxS
-t+n3uOEdJabPUVkxez9ddW32R+vHQJvigl2kMrDpj5WLM2Y+fdw/aIuoAsMyOPuBzh9So5vzsXDXiLpVb1EVEJ3QwemL/9s152IRCKLu1ZtYar1BjekGB3H5
-9EMj865c/x403c1Fsrm2/75m7FLXvNHASULlHbk0erV/xwi5BsZELIRxTD2pJ3gOorK+mtsfvXWo8/3visBcULfpB7jhfjWmn+Fgnorviz1778lbYExBtyWz
-au4C6ud4sM9TO39cPrJwd6Axc2o42ESaEittJsUFlNh0mCaSC4ZtYpmZBP9u7q8zM+mMMRcxoLfOxgBTl/QFqLikNTD2yMrAXCPtgSEsag00u6XLb4zWtCZQ
-eVN73XKbWA77iFOTApJwT8pMJB3+GacmiJREeyzTJla4J5WhGzbFiW0nhtJO7jsOddSkJNqdGCQ2dbI1mRkQ0xmvdmm82lnp7cttglYvolEryoGLBN2LQzMa
-QdB6FPTvCnTvBC3yBAhai4KCdxmgK36tvh0EbbpSZxFzoAMdm1BeFQB0YHSAJAklHdiL6IFWsmgscIGXw201s9hze8OmZaZsL46Qf2paCjt1g8oVRu2LEns4
-SW1DEiUACQG0Sa0AhiqiMVXAsM36jpN9pgDiZMBxUPQRu45F82CEysNwO8ZKMFNoG6qHpKELwJgrorFQQA1xKlOF1sTgPSyi8YiAm8yBAYvYNtaCgLWAYTq0
-lqTdf3kgJ5TOZVcxAs+zj/VLpP4cxNIm1GY0y8WvKZ8gSxUX2HinOQ5U0d6cp4+paHKuRY4JlQsqyuVMmKoCM2stM7MwYU0qMzHMgYtz3VcIqSdliolkFo4c
-eC7RfRe1llYQtHomcvdFRPfl06Z3gaBNUsL9STOR6sBNFkkS0y4QL2bTMH1XOARu3cyDusMNaq3R11od8yrqhFAYoyoKBD1LUyDPopAClQTP9cmT7zgXyfjK
-LBGmQmXme5ZUZgmTPGXK5RNwkkMByxvLsDxvmPchOc8QjlfDcstUbMLfMonT3F2k0F2cNI3RXFbCxCpNYPbfaFU6Zf4uN/NY7nQKKBS0iPZWxc+ga3Y66A9Q
-LW1RMTsyIt1QrN4M3RAgwP2bHSd2HVtA/G67GyO6C6LXbTo03L+6uNt8hRGH0hV2JLfxNPNorqjy9FLCosKO5HuW1EsJkyr04q5r1KRIsj3zLoMH/ctAIekB
-9mcgypC/FwX8SWUldScGFWJTfz7uEo3utuzNx6amRYvnw3dKpBWOJ7uBNvNYnhrGu/OeS1g2LSpUKAxTnWTyXIskI5a2sOH/AAAA//+9mxxn
+eNqcV2tsE9kVPmeu7fGYRM4wkQoRlaECSoISSFJakgo5RInS9EEzcVFL4EeH+DYYbMfMTETTpkKtgij0oRYQL6lqqz5IioCC2tJWjVooRUJC3V2tFHa1QlqW
+N0sWhd3sg93VrO615+HY2dj7x574nnPud875zpcza2+TNl9j5SkJBDXjD1hLJ99a9L2tt68B+kFQuv19yjXfMSBW13MdV8/WXrwH8gLiGgEq0/4fKS1+EaB5
+nV9E5SZ7tBL/ubl1dOzEj0GuQgCfCKA89L8GPuvIH30Xd40cmMwe+JGd1AYeAXOMAlrxK6Sm9b1Np0GtQmYgsMB3AwICKssC5wCt7t98Wtrd9YVnbujmh4EQ
+gs/a9O93uy43VpzxXDoVeAo+64Xf/uLw2VfrDnkOpgPPwGetevOuFvbtf+CJNRNYyGL9euZuXJVHJnI4+NEGsYbBmA4woN96uIT0nR94AOoCFNyCcMDKuuCf
+lBaRP4n3Aa3jI//vvhidOVdQvAPBg0ptkBmuCO5XhtiTdWVF3fpM7aKfgyw7Jfpf8CmgMhxkN//9yerrP3i75Z3sOc/mWpBlc0L9Sc2N//7rjMexuVLipbvE
+PX+38sZPv3h/9/uuZ7Ms8dJduX5u/OifKx6AvABnJ/NL6YJSKbEnSdoDaL3x+46Rn31/9eWCZCakQ8o+bvhDqUsZZ0/WyX9ufbz0L3smQV5og52QGNj038Rb
+NUu+ecE9aL7EsPqsgaWf2vhSamxfPhbuekk6qPxDEoFYgfHF6z84tuxWAYgp6aTyVw7ivNSlvMxB3Lv62dGV95+8CLJi3zWVvevw6zsn77SvHPOcTGcrcmfs
+Uf+RUfqY9Xc2jJbQZWWa3zElsbpqhz8/c3rjqecLwNDQIaU+xDke6lJU9mR9Pfarrm0ffmUG1IU2s5Q/hJ4BKltCLNhE6ugrm0fXHvcUZjzEwSbSJtXTWpKs
+MalhDpmJ5Johg+paJsG/G/rDWiadUZcjeqZ1Y51LVXlDr4eKG5o8bW/p8/S1pdXThHVNnmI3truFket3ejKvbw1vNqhusY+YqZmANNKZ0hJJi3/GTA2ISaOd
+umZQPdKZypjDe2PUMBKDaSv3HYOwqZk02pEYoIZpZXPSMkDSGSd331y5s9RbNxsU9R5EtYr4PSqEturIu+tAkKmIrtCgrSfyli+DIKsiCo6QoC0ccmcrCHKL
+iMSRDLQVQq7vA0FeIYZ1qsXb0DKoyTMGgDaMxmmSmrQNrTT9rrlpKLUdCNXbsAfRyU/MAtfBznG+FPUGdtXynoimaynDiSPkn2q6yE7toP4So/ZGqTGUNA3V
+R3wAPgSQK5sA1CBBtVrAiMFahFUuqQCxCnAOFL3UCLNoDozA/DDsArIUtBQaaoWDpLMdQG0jqH5VQBmxmg2Q3M3gdRBUewREoRoFAPlrrQDqlwiq3xBwrxaP
+69QwsAIErACMmIO7aNr+K5oeSm2nOkogoOTJI1QcjlFGlxzPXlZSYrqtIsVNTIORNhdfmv+CLLlsYHOd5mhSRgdyni6mgubaFjmylBPcHgSqOxwtKEu+DSPB
+J7zB5p+Xza0um+dqPikeKtvEkqUoyoWQZvXIvl5jbN1GUN3hoTBlP36boJp0KZxgOOME1YyAMsFqJAByiv24g6BqChihjDklsTran9QSKaMgT8zlGePCW2Jm
+nSmNJJIsqyBXWXtfQXsxkRubuCIiOisJ2quHvLgdBLlSjHBEbbhXp0mqGTRfEjF7DRPREhvPrRt4UHsevD2vc3seZl52nfKYnRejrKnxehafmjyL8qYm65qr
+kyOKc8hzHgvyxKxImBLFLN+zqJgVMckTM//8F/BZgSyt7NRqWd+WE1TXeoalnuW7iqD6uVnNnCN5h0yRWDks1zXRoHyZ8HGa25ss2purLDOa+8UI1YsTmP2M
+eqld5otRA49ld2cWhbwW0Z6y+Ol1zXYH3QYGi1uUzI4MMYcLpzdjDnsI8PHFjlEjzDZAt9r2yo72hu5U2xwc6t9RWG2+Q5LBdIkVya2cDTya80/GOy9FLEqs
+SL5n0XkpYlLGvNj7sqmZSLM1c8TgM64YiDQdZ2/x6If8bdPjT0tLqSMxIFLDdPtjv8Wg/bri9McwNd0s7A9f6tEssT3ZV4AGHsuZhrk07zsJ3TALEhVmhylv
+ZPJcC0aGFLcw4KMAAAD//3bNpB0=
 `
