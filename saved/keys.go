@@ -400,7 +400,7 @@ func Range(ctx context.Context, prefix, after string) iter.Seq2[Entry, error] {
 
 // Remove deletes the object whose method runs with ctx: its persisted state, collections, entries and reminders. The next call gets
 // a new object, and methods still running can't write to the old one. If Remove fails, the object may still be deleted
-// later.
+// later. A removal that is interrupted finishes in the background.
 func Remove(ctx context.Context) error { return keyed.Remove(ctx) }
 
 // Write applies several changes to the durable object whose method runs with ctx. It is atomic, even if the node

@@ -232,10 +232,12 @@ func RemoveKind(ctx context.Context, store database.Archive, kind string, o Opti
 	}
 	b := &batch{to: store}
 	var file spool
+	// An orphan may be of this kind. If nodes run, they delete it, and may be creating another object with its key.
+	isTarget := func(it item) bool { return it.kind == kind || it.isOrphan() && o.IsServed == nil }
 	remove := func(owners bool) func() error {
 		return func() error {
 			return walk(ctx, file, func(it item) error {
-				if it.kind != kind || it.namesOwner() != owners {
+				if !isTarget(it) || it.namesOwner() != owners {
 					return nil
 				}
 				s.count(it.Row, false, o.Progress)
@@ -249,7 +251,7 @@ func RemoveKind(ctx context.Context, store database.Archive, kind string, o Opti
 	defer file.Close()
 	isFound := false
 	err = walk(ctx, file, func(it item) error {
-		isFound = isFound || it.kind == kind || isMark(it.Row) && it.Key[1:] == kind
+		isFound = isFound || isTarget(it) || isMark(it.Row) && it.Key[1:] == kind
 		return nil
 	})
 	if err != nil || !isFound {

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/saved/database"
 	"github.com/vatwork/vatwork/saved/internal/storage"
 )
@@ -20,13 +21,14 @@ const (
 	idDirect  = 1
 	idInQueue = 1 + 8
 
-	ownPrefix    = "e" // The value is the program's data.
-	expiryPrefix = "x" // the queue of idempotency keys; the value is their object's KIND/KEY
-	boundsPrefix = "b" // then the kind
-	eventsPrefix = "f" // then the kind, "/" and the number
-	outboxPrefix = "q" // then the sender's kind, and for a message "/" and its number
-	inboxPrefix  = "d" // then the receiver's kind, "/" and the senders' shard
-	homePrefix   = "h" // then the kind; describes a node, and is not exported
+	ownPrefix     = "e" // The value is the program's data.
+	expiryPrefix  = "x" // the queue of idempotency keys; the value is their object's KIND/KEY
+	removalPrefix = "u" // of an object whose removal has not finished; the value is its KIND/KEY
+	boundsPrefix  = "b" // then the kind
+	eventsPrefix  = "f" // then the kind, "/" and the number
+	outboxPrefix  = "q" // then the sender's kind, and for a message "/" and its number
+	inboxPrefix   = "d" // then the receiver's kind, "/" and the senders' shard
+	homePrefix    = "h" // then the kind; describes a node, and is not exported
 
 	// markPrefix and a kind are the key of an entry in slot 0 while the kind is incomplete. It sorts before all others.
 	markPrefix = storage.Incomplete
@@ -62,10 +64,16 @@ func objectIn(r database.Row) *storage.Object {
 type owner struct{ id, kind, key string }
 
 // ownerIn returns the object that a row of a slot names, or a zero owner. An object's other rows have only its id.
-// Idempotency keys name it, too, because they exist even if it has stored nothing or was removed.
+// Idempotency keys and unfinished removals name it, too, because they exist without its state. The mark of a removal gives only the id.
 func ownerIn(r database.Row) owner {
-	if o := objectIn(r); o != nil && o.Kind != "" {
+	if o := objectIn(r); o != nil {
 		return owner{o.ID, o.Kind, o.Key}
+	}
+	if id, is := strings.CutPrefix(r.Key, removalPrefix); is {
+		// An earlier release that renames a kind keeps the old name here.
+		if kind, key, ok := strings.Cut(string(r.Value), "/"); ok && storeapi.KeyID(kind, key) == id {
+			return owner{id, kind, key}
+		}
 	}
 	if r.Key[:1] == expiryPrefix {
 		if kind, key, ok := strings.Cut(string(r.Value), "/"); ok {
@@ -102,6 +110,9 @@ type item struct {
 // removed last, so that RemoveKind finds everything after an interruption.
 func (it item) namesOwner() bool { return ownerIn(it.Row).kind != "" }
 
+// isOrphan reports whether the row belongs to a removed object of an unknown kind, which an earlier release has left behind.
+func (it item) isOrphan() bool { return it.idOffset != 0 && it.kind == "" }
+
 // walk calls f for the rows of all slots in an export. It keeps the keys of one slot's objects in memory: a second
 // reader is ahead to find them.
 func walk(ctx context.Context, file io.ReaderAt, f func(item) error) error {
@@ -119,7 +130,7 @@ func walk(ctx context.Context, file io.ReaderAt, f func(item) error) error {
 				if aheadErr != nil && !storage.IsDamaged(aheadErr) {
 					return aheadErr
 				}
-				if o := ownerIn(ahead); o.kind != "" {
+				if o := ownerIn(ahead); o.id != "" {
 					owners[o.id] = o
 				}
 			}

@@ -30,7 +30,7 @@ func (n *renamer) rename(it item) (r database.Row, isKept bool, err error) {
 	if o := objectIn(it.Row); o != nil && o.Kind != "" { // An object that is being removed has no kind.
 		o.Kind = kind
 		r.Entry, err = storage.ObjectEntry(id, o.Object)
-	} else if it.Key[:1] == expiryPrefix {
+	} else if it.Key[:1] == expiryPrefix || it.Key[:1] == removalPrefix {
 		r.Value = []byte(kind + "/" + it.key)
 	} else if it.Key[:1] != ownPrefix {
 		r.Value = replaceID(r.Value, oldID, id)

@@ -97,7 +97,8 @@ func (d *Database) snapshot(ctx context.Context, first, last int, yield func(dat
 
 // kindFilter keeps the entries of a shard that can belong to the given kinds: those whose key has the kind behind its first
 // byte, and those whose key has the ID of one of its objects there, or behind a time. An object's ID is in the key of its own
-// entry, and in the queue of idempotency keys, whose values begin with the kind.
+// entry, and in the queue of idempotency keys, whose values begin with the kind. Objects that are being removed may have no
+// known kind, so all of them count.
 //
 // The comparison with 1 makes the planner expect few objects. Otherwise it may search a list of IDs instead of a hash table.
 func kindFilter(kinds []string) (f filter) {
@@ -113,7 +114,9 @@ func kindFilter(kinds []string) (f filter) {
 	}
 	ids := `(
 		SELECT substring(key FROM 2) FROM vatwork_entries
-		WHERE store = $1 AND key >= 'o' AND key < 'p' AND (` + strings.Join(isObject, " OR ") + `)::int = 1
+		WHERE store = $1 AND key >= 'o' AND key < 'p' AND (octet_length(value) <= ` + strconv.Itoa(storage.MaxMarkBytes) + `
+			OR ` + strings.Join(isObject, " OR ") + `)::int = 1
+		UNION ALL SELECT substring(key FROM 2) FROM vatwork_entries WHERE store = $1 AND key > 'u' AND key < 'v'
 		UNION ALL SELECT substring(key FROM 10 FOR 16) FROM vatwork_entries
 		WHERE store = $1 AND key >= 'x' AND key < 'y' AND (` + strings.Join(isExpiry, " OR ") + `))`
 	f.condition = `(` + strings.Join(isNamed, " OR ") + ` OR substring(key FROM 2 FOR 16) IN ` + ids + ` OR substring(key FROM 10 FOR 16) IN ` + ids + `)`

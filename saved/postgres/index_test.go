@@ -3,6 +3,7 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"hash/crc32"
@@ -11,9 +12,12 @@ import (
 	"time"
 
 	"github.com/vatwork/vatwork/examples/saved/chat"
+	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/internal/testutil/pg"
 	"github.com/vatwork/vatwork/saved"
 	"github.com/vatwork/vatwork/saved/archive"
+	"github.com/vatwork/vatwork/saved/database"
+	"github.com/vatwork/vatwork/saved/internal/storage"
 )
 
 // The tests that all stores share are in package saved/internal/index.
@@ -90,8 +94,20 @@ func TestRemoveIndexedKind(t *testing.T) {
 	x := serveIndexed(t, db)
 	x.count(t)
 	x.stop(t)
-	if removed, err := archive.RemoveKind(t.Context(), db, "counter", archive.Options{}); removed.Entries != 1 || err != nil {
-		t.Errorf("RemoveKind() = %+v, %v, want one entry", removed, err)
+	// Two removals were interrupted, the first in an earlier release.
+	for _, key := range []string{"earlier", "listed"} {
+		id := storeapi.KeyID("counter", key)
+		mark, err := storage.ObjectEntry(id, storeapi.Object{})
+		rows := []database.Row{{Entry: mark}, {Entry: saved.Entry{Key: "e" + id + "1", Value: []byte{1}}}}
+		if key == "listed" {
+			rows = append(rows, database.Row{Entry: saved.Entry{Key: "u" + id, Value: []byte("counter/" + key)}})
+		}
+		if err := cmp.Or(err, db.Put(t.Context(), rows)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if removed, err := archive.RemoveKind(t.Context(), db, "counter", archive.Options{}); removed.Entries != 6 || err != nil {
+		t.Errorf("RemoveKind() = %+v, %v, want six entries", removed, err)
 	}
 	var left int
 	if err := pool.QueryRow(`SELECT count(*) FROM vatwork_entries WHERE starts_with(store, $1)`, t.Name()).Scan(&left); left > 0 || err != nil {

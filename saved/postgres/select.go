@@ -69,6 +69,8 @@ func readPage(ctx context.Context, c connection, store string, s storage.Selecti
 		f.condition = `false`
 	case s.Owner != "":
 		f = filter{ownerCondition, []any{[]byte(s.Owner + "\x00")}}
+	case s.MaxValueBytes > 0:
+		f = filter{`octet_length(value) <= $7::bigint`, []any{s.MaxValueBytes}}
 	case s.SkipsZeroFrom != "":
 		f = filter{`(key < $7 OR substring(value FOR 1) <> decode('00', 'hex'))`, []any{[]byte(s.SkipsZeroFrom)}}
 	}

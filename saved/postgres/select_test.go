@@ -86,7 +86,7 @@ func TestSelect(t *testing.T) {
 	selections := []storage.Selection{
 		{Prefix: "a", After: "a0100", Before: "a0500", Limit: 1}, {Prefix: "a", Want: storage.Keys}, {Prefix: "a", Owner: "user", Bytes: 15_000},
 		{Prefix: "a", Owner: "user", Want: storage.Keys, Limit: 7}, {Prefix: "b", Owner: "user"}, {Prefix: "c", Owner: "user"},
-		{Prefix: "a", SkipsZeroFrom: "a0100"},
+		{Prefix: "a", SkipsZeroFrom: "a0100"}, {Prefix: "a", MaxValueBytes: storage.MaxMarkBytes},
 		{Prefix: "a", Descending: true}, {Prefix: "a", After: "a0100", Before: "a0500", Descending: true, Bytes: 15_000}, {Prefix: "c", Descending: true},
 		{Prefix: "b", Descending: true, Total: 1}, {Prefix: "b", Descending: true, Total: 1001}, {Prefix: "b", Total: 1001},
 	}

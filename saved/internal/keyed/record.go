@@ -3,7 +3,6 @@ package keyed
 import (
 	"cmp"
 	"context"
-	"time"
 
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
@@ -17,7 +16,7 @@ import (
 	"github.com/vatwork/vatwork/saved/internal/storage"
 )
 
-// Prefixes of entries in a slot, besides storage.Objects and those of feed.go. The id of the object follows.
+// Prefixes of entries in a slot, besides storage.Objects and those of feed.go and remove.go. The id of the object follows.
 const (
 	ownEntries    = "e" // then its key
 	wakeTimes     = "t" // when Wake is called
@@ -233,56 +232,4 @@ func (r *record) setAlarms(now schedule, changes []reschedule) {
 			r.slot.alarms[rem.queue()].set(rem.at)
 		}
 	}
-}
-
-// remove removes the object. The number of its entries is not bounded. So the first write only marks the object as removed: its entry names no kind
-// any more. The others follow, after a crash when the object is opened next. u has what else the first write changes.
-func (r *record) remove(ctx context.Context, u *update) error {
-	ctx = context.WithoutCancel(ctx) // as in start
-	mark, err := storage.ObjectEntry(r.id, storeapi.Object{})
-	if err != nil {
-		return err
-	}
-	all, err := r.readSchedule(ctx)
-	if err != nil {
-		return err
-	}
-	u.entries = append(u.entries, mark)
-	for name := range all {
-		u.reminders = append(u.reminders, reschedule{name, func(old reminder) reminder { return old.movedTo(time.Time{}) }})
-	}
-	if err := wait(r.submitState(ctx, u)); err != nil {
-		return err
-	}
-	for name, call := range r.calls { // A reminder that is set from now on is another one, even for the same time.
-		r.calls[name] = wakeCall{call.at, dropped, call.leave}
-	}
-	r.state = removing
-	return r.finishRemoving(ctx)
-}
-
-// finishRemoving removes the entries of an object that is marked as removed, and the mark after them.
-func (r *record) finishRemoving(ctx context.Context) error {
-	for own := (storage.Selection{Prefix: ownEntries + r.id, Want: storage.Keys, Limit: MaxEntries}); r.state == removing; {
-		page, err := r.slot.Select(ctx, own)
-		if err != nil {
-			return err
-		}
-		var some []database.Entry
-		for _, e := range page.Entries {
-			some = append(some, database.Entry{Key: e.Key})
-		}
-		own.After = page.Last // The database would otherwise pass over the removed entries again.
-		isLast := !page.HasMore
-		if isLast {
-			some = append(some, database.Entry{Key: storage.Objects + r.id})
-		}
-		if err := r.slot.Set(ctx, some...); err != nil {
-			return err
-		}
-		if isLast {
-			r.state = absent
-		}
-	}
-	return nil
 }

@@ -156,6 +156,7 @@ func Start(ctx context.Context, v *vat.Vat, c Config) (*Service, error) {
 	s.tasks.Go(func() { s.every(s.Idle, s.sweep) })
 	s.tasks.Go(func() { s.every(min(s.Idle, time.Minute), s.trimFeeds) })
 	s.tasks.Go(func() { s.every(min(s.Idle, time.Minute), s.trimReceipts) })
+	s.tasks.Go(func() { s.every(min(s.Idle, time.Minute), s.finishRemovals) })
 	return s, nil
 }
 

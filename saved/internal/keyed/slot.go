@@ -41,6 +41,7 @@ type slot struct {
 	indexes map[string]*index.Shard // by kind; empty if the database doesn't support indexes
 
 	receipts receipts
+	removals removals
 	outbox   *messages.Outbox
 	inbox    *messages.Inbox
 
@@ -65,6 +66,7 @@ func newSlot(s *Service, number int, held database.Held) *slot {
 	}
 	x.writes = commit.SlotQueue{Queue: &s.writes, Held: held, Set: x.Set}
 	x.receipts = receipts{slot: x, unwritten: map[string]*receipt{}}
+	x.removals.running = map[string]chan struct{}{}
 	x.alarms = map[string]*alarm{wakeQueue: newAlarm(x, wakeQueue), namedQueue: newAlarm(x, namedQueue)}
 	for kind := range s.Kinds {
 		x.feeds[kind] = newFeed(kind, x.Lease, &x.writes)

@@ -41,6 +41,15 @@ func ReadObject(id string, value []byte) (*Object, error) {
 	return o, nil
 }
 
+// MaxMarkBytes is the size of the largest value for which IsMark holds, in any release.
+const MaxMarkBytes = 48
+
+// IsMark reports whether the value of an object's entry marks the object as removed, while its other entries are being deleted.
+func IsMark(value []byte) bool {
+	var o storeapi.Object
+	return len(value) > 0 && len(value) <= MaxMarkBytes && ref.Unmarshal(value, &o) == nil && o.Kind == ""
+}
+
 // GetObject returns the entry of an object, or nil if there is none.
 func GetObject(ctx context.Context, db database.Database, id string) (*Object, error) {
 	value, err := db.Get(ctx, Objects+id)

@@ -32,6 +32,8 @@ type Selection struct {
 	// SkipsZeroFrom, if set, leaves out the entries from this key on whose values begin with a zero, which are the reminders that
 	// have not failed. It can't be combined with Owner.
 	SkipsZeroFrom string
+	// MaxValueBytes, if set, leaves out larger values. It can't be combined with the other filters.
+	MaxValueBytes int
 
 	Want Want
 	// Descending reverses the order, so that pages begin at Before. It needs a Prefix, and can't be combined with the filters
@@ -46,6 +48,9 @@ type Selection struct {
 func (s *Selection) matches(e database.Entry) bool {
 	if s.Owner != "" {
 		return storeapi.IsOwner(s.Owner, e.Value)
+	}
+	if s.MaxValueBytes > 0 {
+		return len(e.Value) <= s.MaxValueBytes
 	}
 	return s.SkipsZeroFrom == "" || e.Key < s.SkipsZeroFrom || !bytes.HasPrefix(e.Value, []byte{0})
 }
