@@ -144,7 +144,7 @@ func (s *Service) finishRemovals(ctx context.Context) {
 		}
 		if err := x.finishRemovals(ctx); err != nil && !hasFailed && ctx.Err() == nil && x.Check() == nil {
 			hasFailed = true
-			s.Log.Warn("the entries of removed objects are deleted later", "slot", x.number, "err", err)
+			s.Log.Warn("the entries of removed objects are deleted later", "shard", x.number, "err", err)
 		}
 	}
 }
