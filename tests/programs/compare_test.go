@@ -80,6 +80,11 @@ func TestCompare(t *testing.T) {
 		slices.Sort(seedsWith[v])
 		t.Logf("%s: %d %v", v, len(seedsWith[v]), seedsWith[v])
 	}
+	for _, e := range c.list {
+		if e.kind == "fault" && e.isAbout(c.other.name) && slices.Contains(seeds, e.seed) && !slices.Contains(seedsWith[listed], e.seed) {
+			t.Logf("Seed %d didn't show its listed fault. If that is fixed, change its line in seeds.txt to \"found\".", e.seed)
+		}
+	}
 	if bad := seedsWith[worse]; len(bad) > 0 {
 		t.Errorf("Fix what is worse, or list it in seeds.txt. For details:\n"+
 			"go test ./tests/programs -v -run Compare -measures -commit=%s -against=%s -seeds=%d", *commitFlag, *againstFlag, bad[0])

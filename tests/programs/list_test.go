@@ -57,10 +57,14 @@ func parseEntry(line string) (entry, error) {
 	return e, nil
 }
 
+// isAbout accepts longer and shorter abbreviations of the commit.
+func (e entry) isAbout(release string) bool {
+	return strings.HasPrefix(release, e.release) || strings.HasPrefix(e.release, release)
+}
+
 // excuses reports whether the entry allows a seed's measure to be worse than on a release.
 func (e entry) excuses(seed uint64, release, measure string) bool {
-	isSameRelease := strings.HasPrefix(release, e.release) || strings.HasPrefix(e.release, release)
-	if e.kind == "found" || !isSameRelease || len(e.values) == 0 && seed != e.seed {
+	if e.kind == "found" || !e.isAbout(release) || len(e.values) == 0 && seed != e.seed {
 		return false
 	}
 	c := cellOf(seed)
