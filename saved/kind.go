@@ -54,12 +54,8 @@ func NewKind[S any, R ~capnp.StructKind](name string, methods func([]server.Meth
 	}
 	return newKind(name, methods, open, recipeForm[R]{
 		read: func(message []byte) (R, error) {
-			msg, err := capnp.Unmarshal(message)
-			if err != nil {
-				return R{}, err
-			}
-			root, err := msg.Root()
-			return R(root.Struct()), err
+			root, err := storeapi.RootOf(message)
+			return R(root), err
 		},
 		write: func(set func(R) error) ([]byte, error) { return marshal(newRecipe, set) },
 		copy:  func(to, from R) error { return capnp.Struct(to).CopyFrom(capnp.Struct(from)) },
@@ -174,7 +170,14 @@ func marshal[R ~capnp.StructKind](newRoot func(*capnp.Segment) (R, error), set f
 	if msg.CapTable().Len() > 0 {
 		return nil, errors.New("saved: the persisted state contains a capability: save that, and store its URI instead")
 	}
-	return msg.Marshal()
+	message, err := msg.Marshal()
+	if err != nil {
+		return nil, err
+	}
+	if _, err := storeapi.RootOf(message); err != nil { // go-capnp lets a struct point to itself.
+		return nil, fmt.Errorf("saved: the persisted state could not be loaded again: %w", err)
+	}
+	return message, nil
 }
 
 // A PlainKind is a [Kind] whose persisted state is a plain Go struct from vatgen.

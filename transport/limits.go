@@ -11,7 +11,7 @@ type Limits struct {
 	MaxMessageBytes int    // bytes in a frame, including its header; beyond: a *FrameError, before anything is allocated. 64 MiB
 	MaxSegments     int    // segments of a frame; beyond: a *FrameError. 512
 	TraverseBytes   uint64 // bytes read from one message; beyond: reading fails. 64 MiB
-	MaxDepth        uint   // pointer nesting depth (capnp.Message.DepthLimit); beyond: reading fails. 64
+	MaxDepth        uint   // pointer nesting depth of parameters and results; beyond: the call or the result fails. 4,096
 
 	HandshakeTimeout time.Duration // time from connecting to the end of the hello, per dialed address; beyond: the connection is closed. 10s
 
@@ -39,12 +39,15 @@ type Limits struct {
 // TraverseBytes prevents amplification attacks, in which a small message's pointers all lead to the same bytes. For a
 // message larger than a quarter of TraverseBytes, the limit is four times its size. Call parameters and results have no
 // limit unless reading them once traverses more than four times their size.
+//
+// MaxDepth counts each pointer to a struct or a list as one level. Values above 131,072 are clamped. A vat also applies it to
+// local calls and durable messages, but allows those at least 64 levels.
 func DefaultLimits() Limits {
 	return Limits{
 		MaxMessageBytes:  64 << 20,
 		MaxSegments:      512,
 		TraverseBytes:    64 << 20,
-		MaxDepth:         64,
+		MaxDepth:         4096,
 		HandshakeTimeout: 10 * time.Second,
 		MaxHandshakes:    1024,
 		MaxQueuedBytes:   256 << 20,

@@ -96,6 +96,7 @@ type memNetwork struct {
 
 func (n *memNetwork) LocalID() VatID     { return n.local.ID }
 func (n *memNetwork) LocalName() string  { return n.local.Name }
+func (n *memNetwork) Limits() Limits     { return n.cfg.Limits }
 func (n *memNetwork) Sign([]byte) []byte { return nil }
 func (n *memNetwork) Addrs() []string    { return []string{memAddr(n.local.ID)} }
 

@@ -81,6 +81,9 @@ func startSockets(addr string, id VatID, key *Identity, cfg Config) (Network, er
 func (n *socketNetwork) LocalID() VatID    { return n.local.ID }
 func (n *socketNetwork) LocalName() string { return n.local.Name }
 
+// Limits lets the vat apply MaxDepth to its own calls.
+func (n *socketNetwork) Limits() Limits { return n.cfg.Limits }
+
 func (n *socketNetwork) Sign(message []byte) []byte {
 	if n.key == nil {
 		return nil

@@ -7,6 +7,7 @@ import (
 
 	"github.com/vatwork/vatwork/vat/internal/engine"
 	"github.com/vatwork/vatwork/vat/internal/gocapnp"
+	"github.com/vatwork/vatwork/vat/internal/wire"
 	"github.com/vatwork/vatwork/vat/ref"
 )
 
@@ -109,6 +110,9 @@ func TailCall[C ~capnp.ClientKind, P any, R ~capnp.StructKind, F interface{ Stru
 		c.Go()
 	}
 	got, err := answer.Struct()
+	if err == nil {
+		err = wire.CheckForeign(capnp.Struct(got), wire.MaxDepth)
+	}
 	if err != nil {
 		return err
 	}

@@ -104,7 +104,7 @@ func New(cfg Config) (*Vat, error) {
 		Driver:   driver.Config{Core: v.core, Connections: v.peers, Logger: v.log, Scheduler: scheduler, Checked: capability.Serving.ID()},
 		Describe: v.describer(&cfg), Described: capability.Described.ID(),
 		NameOf: v.schemas.nameOf, Meter: meter.In(cfg.meterSlot), AroundMethod: v.onMethod, OnCall: onCall(cfg.CallHooks), DeadLetter: v.deadLetter,
-		VatName: cmp.Or(cfg.Network.LocalName(), cfg.Network.LocalID().Short()), IsTrusted: peers.IsTrusted,
+		VatName: cmp.Or(cfg.Network.LocalName(), cfg.Network.LocalID().Short()), IsTrusted: peers.IsTrusted, MaxDepth: maxDepth(&cfg),
 	}, AroundSend: aroundSend(cfg.ClientInterceptors)})
 	v.stop.init(v)
 	of, defaults := parts.Of(v), DefaultLimits()
@@ -117,6 +117,15 @@ func New(cfg Config) (*Vat, error) {
 	}
 	v.peers.Start()
 	return v, nil
+}
+
+// maxDepth returns the highest setting of transport.Limits.MaxDepth for the vat's connections.
+func maxDepth(cfg *Config) uint {
+	limits := transport.DefaultLimits()
+	if n, ok := cfg.Network.(interface{ Limits() transport.Limits }); ok {
+		limits = n.Limits()
+	}
+	return max(limits.MaxDepth, cfg.TwoParty.Limits.MaxDepth)
 }
 
 // newCore returns the protocol core, whose hooks lead back to v.

@@ -7,6 +7,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/vat/internal/engine"
+	"github.com/vatwork/vatwork/vat/internal/wire"
 )
 
 // An Any is a value of any type: AnyPointer in a schema. The zero Any is null. An Any never changes, so copies may share its value.
@@ -26,6 +27,9 @@ func NewAny[T any](v T) (Any, error) {
 	}
 	w := newWriter(s, new(engine.OutTable))
 	w.setPtr(0, w.put(&v))
+	if err := checkWritten(s.Message(), w.t); err != nil {
+		return Any{}, err
+	}
 	a := newReader(s, &w.t.Table).Any(0)
 	return a, w.Err()
 }
@@ -57,6 +61,7 @@ func (r Reader) any(p capnp.Ptr) Any {
 	}
 	msg.CapTable().Reset()
 	msg.ResetReadLimit(math.MaxUint64) // The copy is a tree, and copying already counted against the limit of the original.
+	wire.LiftDepthLimit(msg)
 	root, err := msg.Root()
 	r.t.Fail(err)
 	return Any{&anyValue{root, r.refsIn(nil, p)}}
@@ -111,6 +116,7 @@ func (w Writer) any(v Any) capnp.Ptr {
 	for caps.Len() < len(w.t.Refs) {
 		caps.Add(capnp.Client{})
 	}
+	w.t.MayBeDeep = true
 	holder := w.newStruct(capnp.ObjectSize{PointerCount: 1})
 	holder.setPtr(0, v.v.p)
 	caps.Reset()

@@ -6,6 +6,7 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/vat/internal/engine"
+	"github.com/vatwork/vatwork/vat/internal/wire"
 )
 
 // This file copies structs between the code of vatgen and that of capnpc-go. Programs use the functions of package vat, which call
@@ -15,6 +16,9 @@ import (
 //
 // Deprecated: Use vat.ReadStruct.
 func ReadStruct(e *engine.Engine, from capnp.Struct, x Struct) error {
+	if err := wire.CheckForeign(from, wire.MaxDepth); err != nil {
+		return err
+	}
 	refs, err := engine.RefsOf(e, from)
 	if err != nil {
 		return err

@@ -93,11 +93,14 @@ func (r Reader) texts(p capnp.Ptr, at wire.Place) []string {
 	return s
 }
 
-// element returns an element of a list of pointers.
+// element returns an element of a list of pointers. If the list has become one of structs, that is a struct's first pointer.
+// PointerList.At would follow its first data word instead, to objects whose depth nobody has measured.
 func (r Reader) element(l capnp.List, i int) capnp.Ptr {
-	p, err := capnp.PointerList(l).At(i)
-	r.t.Fail(err)
-	return p
+	s := l.Struct(i)
+	if s.Size().PointerCount == 0 {
+		r.mismatch("a list of pointers")
+	}
+	return newReader(s, r.t).ptr(0)
 }
 
 func numbers[T Number](r Reader, p capnp.Ptr) []T {
@@ -167,7 +170,7 @@ func SetStructs[T any, P interface {
 	*T
 	Struct
 }](w Writer, i uint16, v []T) {
-	if v == nil || !w.s.IsValid() {
+	if v == nil || !w.s.IsValid() || !w.mayNest() {
 		return
 	}
 	size := P(nil).CapnpSize()
@@ -179,7 +182,7 @@ func SetStructs[T any, P interface {
 	last := wire.LastPlace(l.Segment(), int(size.PointerCount))
 	step := int(size.DataSize+wordLength-1)/wordLength + int(size.PointerCount)
 	for j := range v {
-		P(&v[j]).WriteCapnp(Writer{l.Struct(j), w.t, last - wire.Place((len(v)-1-j)*step)})
+		P(&v[j]).WriteCapnp(Writer{l.Struct(j), w.t, last - wire.Place((len(v)-1-j)*step), w.depth + 1})
 	}
 	w.setPtr(i, l.ToPtr())
 }

@@ -32,10 +32,18 @@ func marshal(x Struct, encode func(*capnp.Message) ([]byte, error)) ([]byte, err
 	if len(t.Refs) > 0 {
 		t.Fail(errStored)
 	}
-	if t.Err != nil {
-		return nil, t.Err
+	if err := checkWritten(msg, t); err != nil {
+		return nil, err
 	}
 	return encode(msg)
+}
+
+// checkWritten returns the error in writing msg. It also refuses a message that is too deep to be read again.
+func checkWritten(msg *capnp.Message, t *engine.OutTable) error {
+	if t.Err != nil || !t.MayBeDeep {
+		return t.Err
+	}
+	return (*wire.Content)(msg).CheckDepth(wire.MaxDepth)
 }
 
 // Unmarshal decodes a message written by Marshal into x, which must be zero.
@@ -65,7 +73,11 @@ const leastRead = 64 << 20
 
 func readMessage(msg *capnp.Message, x Struct, size int) error {
 	msg.ResetReadLimit(max(leastRead, 4*uint64(size)))
+	wire.LiftDepthLimit(msg)
 	root, err := msg.Root()
+	if err == nil {
+		err = (*wire.Content)(msg).CheckDepth(wire.MaxDepth)
+	}
 	if err != nil {
 		return err
 	}
@@ -82,5 +94,6 @@ func readGenerated(packed io.Reader) (capnp.Ptr, error) {
 		return capnp.Ptr{}, err
 	}
 	msg.ResetReadLimit(math.MaxUint64)
+	wire.LiftDepthLimit(msg)
 	return msg.Root()
 }

@@ -111,11 +111,12 @@ func (w Writer) putOther(v reflect.Value) capnp.Ptr {
 	case v.Kind() != reflect.Pointer && v.Kind() != reflect.Slice:
 		w.t.Fail(unknownType(v))
 		return capnp.Ptr{}
-	case v.IsNil():
+	case v.IsNil(), !w.mayNest():
 		return capnp.Ptr{}
 	case v.Kind() == reflect.Pointer:
 		return w.put(v.Interface())
 	}
+	w.depth++
 	e, seg, n := elementOf(v.Type().Elem()), w.s.Segment(), int32(v.Len())
 	var l capnp.List
 	var err error
@@ -134,7 +135,7 @@ func (w Writer) putOther(v reflect.Value) capnp.Ptr {
 	for i := range l.Len() {
 		switch x := v.Index(i).Addr().Interface(); e.kind {
 		case structElement:
-			x.(Struct).WriteCapnp(newWriter(l.Struct(i), w.t))
+			x.(Struct).WriteCapnp(Writer{l.Struct(i), w.t, 0, w.depth})
 		case pointerElement:
 			w.t.Fail(capnp.PointerList(l).Set(i, w.put(x)))
 		}

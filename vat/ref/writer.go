@@ -14,9 +14,10 @@ import (
 //
 // After an error, the message is incomplete. All writers of a message share the first error.
 type Writer struct {
-	s  capnp.Struct
-	t  *engine.OutTable
-	at wire.Place // of the pointers of s; may be unknown
+	s     capnp.Struct
+	t     *engine.OutTable
+	at    wire.Place // of the pointers of s; may be unknown
+	depth uint32     // pointers between the first struct and s
 }
 
 func newWriter(s capnp.Struct, t *engine.OutTable) Writer { return Writer{s: s, t: t} }
@@ -25,7 +26,10 @@ func newWriter(s capnp.Struct, t *engine.OutTable) Writer { return Writer{s: s, 
 func (w Writer) Err() error { return w.t.Err }
 
 // Raw returns the struct that w writes. Its pointers to references come from RawRef.
-func (w Writer) Raw() capnp.Struct { return w.s }
+func (w Writer) Raw() capnp.Struct {
+	w.t.MayBeDeep = true
+	return w.s
+}
 
 // RawRef returns a pointer for x.
 func (w Writer) RawRef(x Ref) capnp.Ptr { return w.t.Add(w.s.Segment(), x.inner()) }
@@ -124,17 +128,31 @@ func (w Writer) SetNested(i uint16, size capnp.ObjectSize, write func(Writer)) {
 
 // newStruct returns a new struct that no field points to yet, or an invalid struct after an error.
 func (w Writer) newStruct(size capnp.ObjectSize) Writer {
-	if !w.s.IsValid() {
-		return w
+	if !w.s.IsValid() || !w.mayNest() {
+		return Writer{t: w.t}
 	}
 	if spare := w.t.Spare; spare.IsValid() && fits(size, spare.Size()) {
 		w.t.Spare = capnp.Struct{}
-		return newWriter(spare, w.t)
+		return Writer{spare, w.t, 0, w.depth + 1}
 	}
 	s, err := capnp.NewStruct(w.s.Segment(), size)
 	w.t.Fail(err)
-	return Writer{s, w.t, wire.LastPlace(s.Segment(), int(size.PointerCount))}
+	return Writer{s, w.t, wire.LastPlace(s.Segment(), int(size.PointerCount)), w.depth + 1}
 }
+
+// mayNest reports whether to write an object with pointers below w.s. It ends the recursion over a Go value that is too deep, or
+// contains itself. The exact depth is measured later, and only for messages that may be near a limit.
+func (w *Writer) mayNest() bool {
+	if w.depth >= engine.LeastDepth/2 {
+		w.t.MayBeDeep = true
+		if w.depth >= wire.MaxDepth {
+			w.t.Fail(errTooDeep)
+		}
+	}
+	return w.t.Err == nil
+}
+
+var errTooDeep = wire.TooDeep(wire.MaxDepth)
 
 func fits(small, large capnp.ObjectSize) bool {
 	return small.DataSize <= large.DataSize && small.PointerCount <= large.PointerCount

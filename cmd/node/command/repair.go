@@ -155,7 +155,7 @@ func (x *inspector) structsLike(ctx context.Context, object capnp.Client, goType
 	if chosen != "" {
 		return found
 	}
-	blank, err := rootOf(zero) // A struct of another file can have the same name.
+	blank, err := storeapi.RootOf(zero) // A struct of another file can have the same name.
 	return slices.DeleteFunc(found, func(n schema.Node) bool {
 		return err != nil || blank.Size() != capnp.ObjectSize{DataSize: capnp.Size(n.StructNode().DataWordCount()) * 8, PointerCount: n.StructNode().PointerCount()}
 	})

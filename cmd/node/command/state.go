@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 
-	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/std/capnp/schema"
 
 	"github.com/vatwork/vatwork/internal/api/storeapi"
@@ -17,7 +16,7 @@ const lossyState = "the stored state has data that its JSON lacks, such as field
 
 // decodeState returns an object's state as JSON. isExact reports whether encodeState restores all of its data from that JSON.
 func (x *inspector) decodeState(ctx context.Context, of schema.Node, recipe []byte) (_ json.RawMessage, isExact bool, _ error) {
-	root, err := rootOf(recipe)
+	root, err := storeapi.RootOf(recipe)
 	if err != nil {
 		return nil, false, fmt.Errorf("it is damaged: %w", err)
 	}
@@ -42,13 +41,4 @@ func (x *inspector) encodeState(ctx context.Context, of schema.Node, state strin
 	}
 	defer root.Message().Release()
 	return root.Message().Marshal()
-}
-
-func rootOf(message []byte) (capnp.Struct, error) {
-	msg, err := capnp.Unmarshal(message)
-	if err != nil {
-		return capnp.Struct{}, err
-	}
-	root, err := msg.Root()
-	return root.Struct(), err
 }

@@ -13,17 +13,9 @@ func IsKept(stored, again []byte) bool {
 	if bytes.Equal(stored, again) {
 		return true
 	}
-	var roots [2]capnp.Ptr
-	for i, message := range [][]byte{stored, again} {
-		msg, err := capnp.Unmarshal(message)
-		if err == nil {
-			roots[i], err = msg.Root()
-		}
-		if err != nil {
-			return false
-		}
-	}
-	return isKept(roots[0], roots[1])
+	from, fromErr := RootOf(stored)
+	to, toErr := RootOf(again)
+	return fromErr == nil && toErr == nil && isStructKept(from, to)
 }
 
 func isKept(stored, again capnp.Ptr) bool {

@@ -17,11 +17,15 @@ import (
 var CapnWeb = Dialect{
 	rules: capnWeb{}, comma: ",", colon: ":", list: [2]string{"[[", "]]"}, long: [2]string{`["bigint","`, `"]`},
 	nan: `["nan"]`, inf: `["inf"]`, minusInf: `["-inf"]`, hasDoubles: true, allowsHalves: true, maxText: MaxPage, maxExpansion: maxExpansion,
+	maxNesting: maxPageDepth,
 }
 
 const (
 	MaxPage      = 31 << 20 // bytes of JSON in a result or a callback's parameters (capnweb's limit is 32 MiB); beyond: the call fails
 	maxExpansion = 64 << 20 // bytes of decoded structs and lists in a browser's call; beyond: the call fails
+
+	// capnweb closes the session if it gets a value with 256 levels, of which a call's arguments and the innermost value take one each.
+	maxPageDepth = 254 // nested structs and lists in a result or a callback's parameters; beyond: the call fails
 )
 
 // ErrLong is the error for a value with more text than MaxPage.

@@ -27,6 +27,7 @@ type Dialect struct {
 	hasDoubles   bool // numbers are those of JavaScript: long ones are rounded, and too large ones are infinite
 	allowsHalves bool // a string may have half of a surrogate pair
 
+	maxNesting   int // objects and lists that a Writer nests
 	maxText      int // bytes of JSON that a Writer writes
 	maxExpansion int // bytes of structs and lists that a Reader makes
 }
@@ -54,6 +55,14 @@ func (d *Dialect) checkLength(n int) error {
 		return nil
 	}
 	return fmt.Errorf("the value has more than %d MiB of JSON", d.maxText>>20)
+}
+
+// nest counts an object or a list that w begins.
+func (w *Writer) nest() error {
+	if w.nesting++; w.nesting > w.dialect.maxNesting {
+		return fmt.Errorf("depth limit reached: the value has more than %d levels of JSON", w.dialect.maxNesting)
+	}
+	return nil
 }
 
 // appendInteger appends a whole number of type t.

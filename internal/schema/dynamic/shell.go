@@ -24,6 +24,7 @@ import (
 var Shell = Dialect{
 	rules: shell{}, comma: ", ", colon: ": ", list: [2]string{"[", "]"}, long: [2]string{`"`, `"`},
 	nan: `"NaN"`, inf: `"Infinity"`, minusInf: `"-Infinity"`, hasNotes: true, omitsNull: true, maxText: maxResults, maxExpansion: math.MaxInt,
+	maxNesting: maxNesting,
 }
 
 const maxResults = 64 << 20 // bytes of JSON

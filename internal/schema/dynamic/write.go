@@ -26,6 +26,7 @@ type Writer struct {
 
 	exactText bool // see Schemas.ExactText
 	depth     int  // of the struct that Struct is writing
+	nesting   int  // objects and lists that are open
 	structs   int  // so far
 }
 
@@ -45,10 +46,14 @@ func (w *Writer) Struct(t *Type, from capnp.Struct) error {
 	if t.isJSON() && w.dialect.hasNotes {
 		return w.json(jsonapi.Value(from))
 	}
+	if err := w.nest(); err != nil {
+		return err
+	}
 	w.Text = append(w.Text, '{')
 	if err := w.members(t, "", from); err != nil {
 		return err
 	}
+	w.nesting--
 	w.Text = append(w.Text, '}')
 	return nil
 }
@@ -213,6 +218,9 @@ func (w *Writer) enumerant(of *Node, number uint64) error {
 }
 
 func (w *Writer) list(t *Type, l capnp.List) error {
+	if err := w.nest(); err != nil {
+		return err
+	}
 	w.Text = append(w.Text, w.dialect.list[0]...)
 	for i := range l.Len() {
 		if i > 0 {
@@ -225,9 +233,9 @@ func (w *Writer) list(t *Type, l capnp.List) error {
 		case t.Kind == types.Struct:
 			err = w.Struct(t, l.Struct(i))
 		default:
-			var p capnp.Ptr
-			if p, err = capnp.PointerList(l).At(i); err == nil {
-				err = w.pointer(t, p)
+			var v types.Value
+			if v, err = t.Element(l, i); err == nil {
+				err = w.pointer(t, v.Ptr)
 			}
 		}
 		if err == nil {
@@ -237,6 +245,7 @@ func (w *Writer) list(t *Type, l capnp.List) error {
 			return fmt.Errorf("[%d]: %w", i, err)
 		}
 	}
+	w.nesting--
 	w.Text = append(w.Text, w.dialect.list[1]...)
 	return nil
 }

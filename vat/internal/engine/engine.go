@@ -14,6 +14,7 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/flow"
 	"github.com/vatwork/vatwork/vat/internal/graph"
 	"github.com/vatwork/vatwork/vat/internal/session"
+	"github.com/vatwork/vatwork/vat/internal/wire"
 )
 
 // Clients convert between destinations and the clients that code of capnpc-go uses.
@@ -40,6 +41,8 @@ type Config struct {
 	// NameOf returns m with the names of its schema, or m itself if the vat does not have the schema.
 	NameOf func(m capnp.Method) capnp.Method
 
+	MaxDepth uint // the setting in transport.Limits; may be 0
+
 	VatName string // for the errors of deadlocks
 	// IsTrusted reports whether the peer of a session may learn the names of objects, in a turn. Follow needs it.
 	IsTrusted func(*session.Session) bool
@@ -65,6 +68,7 @@ type Engine struct {
 	observer     atomic.Pointer[func(Observed)]
 	lastCall     atomic.Uint32 // see Active.ID
 	isAlone      bool          // see NewAlone
+	depthLimit   int           // see DepthLimit
 	detector     detector
 	busyLog      syncutil.LogLimit
 	drain        drain
@@ -75,7 +79,7 @@ type Engine struct {
 
 // New returns an engine. The caller must Close it.
 func New(cfg Config) *Engine {
-	e := &Engine{Driver: driver.New(cfg.Driver), Config: cfg}
+	e := &Engine{Driver: driver.New(cfg.Driver), Config: cfg, depthLimit: max(wire.DepthLimit(cfg.MaxDepth), LeastDepth)}
 	e.detector.init(e.Driver)
 	e.lanes.Init(e.Driver)
 	return e

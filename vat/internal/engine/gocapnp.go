@@ -12,6 +12,7 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/session"
 	"github.com/vatwork/vatwork/vat/internal/turns"
+	"github.com/vatwork/vatwork/vat/internal/wire"
 )
 
 // This file has what only package gocapnp needs.
@@ -22,7 +23,7 @@ type RawCall struct{ *Call }
 // BeginRaw is like Begin, for a call that interceptors surround already. Then sends it, and RawResults returns its results.
 func BeginRaw(ctx context.Context, to *Ref, m *capnp.Method, size capnp.ObjectSize, raw *Raw) RawCall {
 	c := Begin(ctx, to, m, size, 0)
-	c.raw = raw
+	c.raw, c.params.MayBeDeep = raw, true
 	return RawCall{c}
 }
 
@@ -115,6 +116,9 @@ func (m *Incoming) HasResults(s capnp.Struct) bool {
 // Only then can the parameters and results have references.
 func RunAlone(ctx context.Context, c *server.Call, run func(context.Context, *Incoming) error) (err error) {
 	e, _ := Serving(ctx)
+	if err := wire.CheckForeign(c.Args(), e.DepthLimit()); err != nil {
+		return err
+	}
 	in := &Incoming{served: c}
 	if in.params.Refs, err = RefsOf(e, c.Args()); err != nil {
 		return err

@@ -208,6 +208,7 @@ func (m *Incoming) Results(root *capnp.Struct, size capnp.ObjectSize, bytes int)
 func (m *Incoming) AllocResults(size capnp.ObjectSize) (capnp.Struct, error) {
 	var root capnp.Struct
 	t := m.Results(&root, size, 0)
+	t.MayBeDeep = true
 	return root, t.Err
 }
 
@@ -286,6 +287,9 @@ func (m *Incoming) conclude(err error) turns.Event {
 	}
 	if err == nil {
 		err = m.results.Err
+	}
+	if err == nil && m.results.MayBeDeep && m.content != nil {
+		err = m.content.CheckDepth(e.depthLimit)
 	}
 	if m.ending != tailCalled { // Otherwise the tail call answers the caller.
 		m.err = err

@@ -248,7 +248,7 @@ func (x *Message) begin() *Incoming {
 	if f.e.IsObserved() {
 		f.began = f.e.Uptime()
 	}
-	f.params.Err = f.view.Show(f.segment)
+	f.params.Err = f.show(x.use.batch != nil)
 	if f.refs[1] != nil {
 		f.params.Refs = f.refs[:]
 	} else if f.refs[0] != nil {
@@ -280,10 +280,10 @@ func (x *Message) Invoke(id capnp.Method, run methodFunc) error {
 		now = f.e.Uptime()
 	}
 	for n, isSlow := 1, true; ; n++ {
-		var err error
-		if counter == nil {
+		err := f.params.Err
+		if err == nil && counter == nil {
 			err = run(x, nil)
-		} else {
+		} else if err == nil {
 			err = meteredMethod{&f.Incoming}.measure(x, counter, run, &now)
 		}
 		if err != nil || f.content != nil || f.began != 0 || f.refs[0] != nil || f.wentOn.Load() || x.Err() != nil {
@@ -303,7 +303,7 @@ func (x *Message) Invoke(id capnp.Method, run methodFunc) error {
 			at := f.e.stampAt(now)
 			isSlow = f.turnAt.Swap(at) != at
 		}
-		f.params = Table{Err: f.view.Show(f.segment)}
+		f.params = Table{Err: f.show(u.batch != nil)}
 	}
 }
 

@@ -40,15 +40,19 @@ func (c recordedCall) recordOrRefuse(err error) error {
 	}
 	defer call.Target.Release()
 	call.Key, _ = c.ctx.Value(capability.OutgoingKey{}).(string)
+	var e *Engine
 	if c.to != nil {
-		call.Err = cmp.Or(call.Err, c.to.err)
+		e, call.Err = c.to.e.Load(), cmp.Or(call.Err, c.to.err)
 	}
 	content := c.paramContent()
+	if call.Err == nil && c.params.MayBeDeep {
+		call.Err = content.CheckDepth(e.DepthLimit())
+	}
 	if call.Err == nil {
 		call.HasReferences = len(c.params.Refs) > 0 || content.Message().CapTable().Len() > 0
 		call.Params, call.Err = content.Flat()
 	}
-	if err := c.record(recorder, call); err != nil {
+	if err := c.record(e, recorder, call); err != nil {
 		return c.refuse(err)
 	}
 	content.Release()
@@ -60,12 +64,8 @@ func (c recordedCall) recordOrRefuse(err error) error {
 	return nil
 }
 
-// record passes a call through the vat's hooks and interceptors to the recorder.
-func (c recordedCall) record(recorder capability.Recorder, call capability.RecordedCall) error {
-	var e *Engine
-	if c.to != nil {
-		e = c.to.e.Load()
-	}
+// record passes a call through the vat's hooks and interceptors to the recorder. e may be nil.
+func (c recordedCall) record(e *Engine, recorder capability.Recorder, call capability.RecordedCall) error {
 	switch {
 	case c.raw != nil: // Its client has run them.
 	case e == nil || call.Err != nil || call.HasResults || call.HasReferences: // The recorder refuses it.

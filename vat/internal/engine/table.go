@@ -2,7 +2,6 @@ package engine
 
 import (
 	"errors"
-	"math"
 
 	"capnproto.org/go/capnp/v3"
 
@@ -16,10 +15,13 @@ type Table struct {
 	Err   error
 	taken uint32 // a bit for each of the first 32 references, set when the program gets it
 
+	// MayBeDeep is set by writers that can't rule out more than LeastDepth levels. Only such messages are measured.
+	MayBeDeep bool
+
 	// The budget limits the memory for values read from a message. A list of a million empty structs takes a few bytes in a
 	// message, and any number of pointers may lead to the same text.
-	size uint32 // of the message, or 0 before it is needed
-	used int
+	isExtended bool // used has been reduced by the share that depends on the message's size
+	used       int64
 }
 
 // An OutTable is the table of a message that is being written.
@@ -102,16 +104,16 @@ var errExpansion = errors.New("the values of a message need more than 4 MiB and 
 // Spend takes bytes of memory for values of msg from the budget. If the budget is exceeded, it records the error and
 // reports false.
 func (t *Table) Spend(msg *capnp.Message, bytes int) bool {
-	t.used += bytes
+	t.used += int64(bytes)
 	if t.used <= freeBytes {
 		return true
 	}
-	if t.size == 0 && msg != nil {
+	if !t.isExtended && msg != nil {
 		size, err := msg.TotalSize()
 		t.Fail(err)
-		t.size = uint32(min(size, math.MaxUint32))
+		t.isExtended, t.used = true, t.used-int64(size)*expansion
 	}
-	if int64(t.used-freeBytes) > int64(t.size)*expansion {
+	if t.used > freeBytes {
 		t.Fail(errExpansion)
 		return false
 	}
@@ -121,9 +123,9 @@ func (t *Table) Spend(msg *capnp.Message, bytes int) bool {
 // SpendFree is like Spend, but takes only from the part of the budget that any message has. Beyond that it records no
 // error: the caller must then read through go-capnp, so that the traversal limit applies, too.
 func (t *Table) SpendFree(bytes int) bool {
-	isFree := t.used+bytes <= freeBytes
+	isFree := !t.isExtended && t.used+int64(bytes) <= freeBytes
 	if isFree {
-		t.used += bytes
+		t.used += int64(bytes)
 	}
 	return isFree
 }

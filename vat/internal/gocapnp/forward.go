@@ -8,13 +8,17 @@ import (
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/vat/internal/fault"
+	"github.com/vatwork/vatwork/vat/internal/wire"
 )
 
 // forward makes a call that go-capnp passes on. It only adds an event, because go-capnp holds locks. Parameters and results are copied.
 func (a *Adapter) forward(ctx context.Context, r capnp.Recv, to target) capnp.PipelineCaller {
 	c := a.newCall(ctx, r.Method, r.Args.Size(), to, true)
 	params, _ := c.Params()
-	err := copyArgs(params, r.Args)
+	err := wire.CheckForeign(r.Args, a.DepthLimit())
+	if err == nil {
+		err = copyArgs(params, r.Args)
+	}
 	r.ReleaseArgs()
 	answer := c.start(r.Method, err)
 	a.Runners.Go(func() {

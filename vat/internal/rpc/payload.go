@@ -1,5 +1,7 @@
 package rpc
 
+import "fmt"
+
 // A Payload is the parameters or the results of a call.
 type Payload struct {
 	Content Content      // nil for a null pointer
@@ -7,12 +9,23 @@ type Payload struct {
 	TooMany int          // the size of a peer's table that is larger than Limits.Capabilities; Caps is empty then
 	IsCut   bool         // there was no memory for the payload of a peer, which is empty then
 
+	IsTangled bool   // TooDeep is set because measuring Content has reached the traversal limit
+	TooDeep   uint32 // the depth limit that a peer's Content exceeds, or 0; Caps is empty then
+
 	// Size is the memory that Content takes, in bytes. It counts for the limits in bytes.
 	Size int
 }
 
 // IsUnread reports whether this vat has not read the payload of a peer.
-func (p *Payload) IsUnread() bool { return p.TooMany > 0 || p.IsCut }
+func (p *Payload) IsUnread() bool { return p.TooMany > 0 || p.IsCut || p.TooDeep > 0 }
+
+// TooTangled is the reason for refusing a value whose depth can't be measured.
+const TooTangled = "read traversal limit reached: the pointers of the value lead to the same objects too often"
+
+// TooDeep returns the reason for refusing a value with more than limit levels.
+func TooDeep(limit int) string {
+	return fmt.Sprintf("depth limit reached: the value is nested more than %d pointers deep (see MaxDepth), or contains itself", limit)
+}
 
 // Content is the content of a payload. Only the codec and the layer above the session can read it.
 //

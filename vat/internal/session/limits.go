@@ -166,8 +166,13 @@ func (s *Session) countEntries() error {
 // unread returns the exception for a call or results of the peer that were not read: they have too many capabilities, or the peer may not
 // take so much memory at the moment.
 func (s *Session) unread(payload *rpc.Payload) *rpc.Exception {
-	if payload.IsCut {
+	switch {
+	case payload.IsCut:
 		return s.overShare("a large message")
+	case payload.IsTangled:
+		return &rpc.Exception{Type: rpc.Failed, Reason: rpc.TooTangled}
+	case payload.TooDeep > 0:
+		return &rpc.Exception{Type: rpc.Failed, Reason: rpc.TooDeep(int(payload.TooDeep))}
 	}
 	exc := s.vat.Overloaded("Capabilities", s.vat.cfg.Limits.Capabilities, "capabilities in one message")
 	exc.Type = rpc.Failed // there would be too many again later

@@ -18,7 +18,7 @@ func (s *Session) receiveReturn(msg *rpc.Message) error {
 		return fault("results of question %d before the Accept that it was pipelined on has returned", msg.ID)
 	}
 	if q.state == questionFinished {
-		msg.Payload.Caps, msg.Payload.TooMany, msg.Payload.IsCut = nil, 0, false // the Finish has released them
+		msg.Payload = rpc.Payload{Content: msg.Payload.Content, Size: msg.Payload.Size} // the Finish has released the capabilities
 	}
 	if msg.Payload.IsUnread() {
 		q.hasUnread, msg.Returns, msg.Exception = true, rpc.Failure, s.unread(&msg.Payload)

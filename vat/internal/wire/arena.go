@@ -101,7 +101,7 @@ func newArena(bytes int) *arena {
 		a.ReplaceData(a.small[:word])
 	}
 	pointer(0).writeAt(a.Segment(0).Data(), 0)
-	a.msg.Arena, a.msg.TraverseLimit, a.msg.DepthLimit = a.self, unlimited, 0
+	a.msg.Arena, a.msg.TraverseLimit, a.msg.DepthLimit = a.self, unlimited, measuredLimit
 	a.msg.ResetReadLimit(unlimited) // This vat writes it, so no peer can make it expensive to read.
 	return a
 }

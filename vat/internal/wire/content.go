@@ -4,6 +4,7 @@ package wire
 
 import (
 	"errors"
+	"math"
 
 	"capnproto.org/go/capnp/v3"
 
@@ -117,12 +118,31 @@ func (x *coder) takeContent(frame *capnp.Message, m *rpc.Message) {
 			p = pointer(x.payloadOf.seg.ID())<<32 | pointer(at/word)<<3 | farPointer
 		}
 		p.writeAt(c.Arena.Segment(0).Data(), 0)
-		c.allowRereads()
+		c.admit(&m.Payload)
 	default:
 		return
 	}
 	m.Payload.Content, m.Payload.Size = c, c.Size()
 }
+
+// admit measures c, which came from a peer, and sets go-capnp's limits for it. If c is refused, p counts as unread.
+//
+// go-capnp bounds how many bytes can be read from a message in all. So a small message whose pointers all lead to the
+// same large list costs little. But a program also reaches that bound if it reads one text again and again, so it is
+// lifted unless c is more expensive to read than its size suggests.
+func (c *Content) admit(p *rpc.Payload) {
+	limit := DepthLimit(c.DepthLimit)
+	if c.isTree(limit) {
+		c.Message().ResetReadLimit(math.MaxUint64)
+	} else if err := c.measure(limit); err != nil {
+		p.Caps, p.TooDeep, p.IsTangled = nil, uint32(limit), err == errTraversal
+		return
+	}
+	LiftDepthLimit(c.Message())
+}
+
+// echoDepth is how many levels of an unknown message are sent back. It wasn't measured, and deeper objects become null.
+const echoDepth = 64
 
 // appendContent appends the content of m to the frame, and sets the pointer at contentAt.
 func (x *coder) appendContent(m *rpc.Message) error {
@@ -140,8 +160,11 @@ func (x *coder) appendContent(m *rpc.Message) error {
 			p = x.appendWhole(seg.Data())
 		} else {
 			root, _ := follow(seg, 0)
-			copied := copier{x.b, c.Size()}
-			p = copied.copy(root, x.contentAt, maxDepth)
+			copied, depth := copier{x.b, c.Size()}, MaxDepth
+			if c.DepthLimit != measuredLimit {
+				depth = echoDepth
+			}
+			p = copied.copy(root, x.contentAt, depth)
 			x.b = copied.b
 		}
 	default:

@@ -31,7 +31,7 @@
 // # Errors
 //
 // Decode returns a [*rpc.Fault] for everything that the codec must refuse, according to package
-// rpc. Its text names the message and the field. Decode does not look into the content. A method
+// rpc. Its text names the message and the field. Decode only measures the content's depth: see depth.go. A method
 // that reads an unreadable pointer there gets an error from go-capnp. In content that is passed on,
 // such a pointer becomes null.
 //

@@ -17,11 +17,11 @@ func (c *Content) Flat() ([]byte, error) {
 	}
 	copied.room = maxShared * c.Size()
 	root, ok := follow(c.Arena.Segment(0), 0)
-	if left := allowance(copied.room + 1<<20); !ok || !left.read(root, maxDepth) { // copy would leave parts out.
+	if left := allowance(copied.room + 1<<20); !ok || !left.read(root, MaxDepth) { // copy would leave parts out.
 		return nil, errUnreadable
 	}
 	if copied.room += 1 << 20; root.size > 0 {
-		p := copied.copy(root, 0, maxDepth)
+		p := copied.copy(root, 0, MaxDepth)
 		p.writeAt(copied.b, 0)
 	}
 	return copied.b, nil
@@ -34,7 +34,7 @@ func (c *Content) Fingerprint() ([]byte, error) {
 		return appendValue(nil, object{}), nil
 	}
 	root, ok := follow(c.Arena.Segment(0), 0)
-	if left := allowance(maxShared*c.Size() + 1<<20); !ok || !left.read(root, maxDepth) {
+	if left := allowance(maxShared*c.Size() + 1<<20); !ok || !left.read(root, MaxDepth) {
 		return nil, errUnreadable
 	}
 	return appendValue(nil, root), nil
@@ -77,8 +77,12 @@ func FromFlat(flat []byte) (*Content, error) {
 	if err != nil {
 		return nil, err
 	}
+	LiftDepthLimit(msg)
 	root, err := msg.Root()
 	if err != nil || !root.IsValid() {
+		return nil, err
+	}
+	if err := (*Content)(msg).CheckDepth(MaxDepth); err != nil {
 		return nil, err
 	}
 	c, s, err := NewContentFor(root.Struct().Size(), len(flat))

@@ -112,7 +112,7 @@ func isDelivered(b []byte) bool {
 
 // isSent reports whether a vat can send m, which has arrived.
 func isSent(m *rpc.Message) bool {
-	if m.Payload.TooMany > 0 {
+	if m.Payload.IsUnread() {
 		return false
 	}
 	for _, d := range append(m.Payload.Caps, m.Cap) {

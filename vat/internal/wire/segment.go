@@ -38,7 +38,7 @@ type View struct {
 	size  int
 }
 
-// Show makes v read segment, which has at least one word and may come from a peer.
+// Show makes v read segment, which has at least one word. If it comes from a peer, call CheckDepth next.
 func (v *View) Show(segment []byte) error {
 	v.Release()
 	v.arena.ReplaceData(segment)
@@ -50,7 +50,7 @@ func (v *View) Show(segment []byte) error {
 		return nil
 	}
 	v.shape, v.size = 0, len(segment)
-	v.msg.Arena = &v.arena
+	v.msg.Arena, v.msg.DepthLimit = &v.arena, measuredLimit
 	v.msg.ResetReadLimit(viewLimit)
 	root, err := v.msg.Root()
 	v.root = root.Struct()

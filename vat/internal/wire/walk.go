@@ -1,12 +1,7 @@
 package wire
 
-import "math"
-
 // Two functions walk through all objects in the content of a peer: one copies them for another peer, and one counts what it costs to read
 // them.
-
-// maxDepth is how deep objects of a peer may nest. Deeper ones are read as null.
-const maxDepth = 64
 
 // A copier copies objects that came from a peer. It leaves out everything that no pointer leads to.
 // A pointer that cannot be read becomes null, as a reader would take it.
@@ -43,21 +38,9 @@ func (c *copier) copy(o object, at, depth int) pointer {
 	return o.moved((start-at-word)/word - o.offset())
 }
 
-// maxShared is how often the pointers of a message may lead to each byte, on average, for allowRereads. Encoders write each object
+// maxShared is how often the pointers of a message may lead to each byte, on average, for isTree. Encoders write each object
 // once. But if a method sets a list in several fields, go-capnp writes the list only once.
 const maxShared = 4
-
-// allowRereads lifts the bound for reading c, which came from a peer, unless c is more expensive to read than its size
-// suggests.
-//
-// go-capnp bounds how many bytes can be read from a message in all. So a small message whose pointers all lead to the
-// same large list costs little. But a program also reaches that bound if it reads one text again and again.
-func (c *Content) allowRereads() {
-	left := allowance(maxShared * c.Size())
-	if root, ok := follow(c.Arena.Segment(0), 0); ok && left.read(root, maxDepth) {
-		c.Message().ResetReadLimit(math.MaxUint64)
-	}
-}
 
 // An allowance is how many bytes may still be read.
 type allowance int64

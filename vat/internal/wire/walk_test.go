@@ -108,3 +108,55 @@ func TestFingerprint(t *testing.T) {
 		t.Error("no content differs from a struct with only defaults")
 	}
 }
+
+// TestDepthOfSharedObjects decodes calls whose depth a plain walk can't find in time, or would miss.
+func TestDepthOfSharedObjects(t *testing.T) {
+	const limit = 100
+	two := capnp.ObjectSize{PointerCount: 2}
+	doubling := func(s capnp.Struct, levels int) capnp.Struct { // 2^levels paths
+		for range levels {
+			next := must(capnp.NewStruct(s.Segment(), two))
+			check(s.SetPtr(0, next.ToPtr()))
+			check(s.SetPtr(1, next.ToPtr()))
+			s = next
+		}
+		return s
+	}
+	for _, tt := range []struct {
+		name      string
+		write     func(capnp.Struct)
+		isRefused bool
+	}{
+		{"at the limit", func(s capnp.Struct) { doubling(s, limit-1) }, false},
+		{"beyond it", func(s capnp.Struct) { doubling(s, limit) }, true},
+		{"only on the second path", func(s capnp.Struct) {
+			doubling(s, 60)
+			first := must(s.Ptr(0))
+			longer := must(capnp.NewStruct(s.Segment(), two))
+			check(s.SetPtr(1, longer.ToPtr()))
+			check(doubling(longer, 50).SetPtr(0, first))
+		}, true},
+		{"behind an unreadable pointer", func(s capnp.Struct) {
+			doubling(s, limit)
+			pointer(1<<20|listPointer).writeAt(s.Segment().Data(), word)
+		}, true},
+		{"in a list that is longer than its pointer says", func(s capnp.Struct) {
+			l := must(capnp.NewCompositeList(s.Segment(), two, 1))
+			check(s.SetPtr(0, l.ToPtr()))
+			check(l.Struct(0).SetPtr(0, l.ToPtr()))
+			(pointerAt(s.Segment().Data(), word) & (1<<35 - 1)).writeAt(s.Segment().Data(), word)
+		}, true},
+	} {
+		content, params, err := NewContent(two)
+		check(err)
+		tt.write(params)
+		sent := rpc.Payload{Content: content, Caps: []rpc.Descriptor{{Kind: rpc.SenderHosted}}}
+		frame := newFrame(t, must(codecOf('a').Append(nil, &rpc.Message{Kind: rpc.Call, Payload: sent})))
+		frame.DepthLimit = limit
+		var got rpc.Message
+		check(codecOf('b').Decode(frame, &got))
+		if p := got.Payload; p.IsUnread() != tt.isRefused || p.IsTangled || (p.Caps == nil) != tt.isRefused {
+			t.Errorf("%s: got %+v, want it refused: %v", tt.name, p, tt.isRefused)
+		}
+	}
+}

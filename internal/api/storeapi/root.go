@@ -1,0 +1,23 @@
+package storeapi
+
+import (
+	"capnproto.org/go/capnp/v3"
+
+	"github.com/vatwork/vatwork/vat/ref"
+)
+
+// RootOf returns the root struct of a stored message, which it reads in place. Use it instead of capnp.Unmarshal: the struct can
+// be read at any depth, and is safe to recurse over.
+func RootOf(message []byte) (capnp.Struct, error) {
+	var root rawStruct
+	err := ref.Unmarshal(message, &root)
+	return root.s, err
+}
+
+// A rawStruct is a ref.Struct that keeps the struct instead of copying its fields. It is never written.
+type rawStruct struct {
+	ref.Struct
+	s capnp.Struct
+}
+
+func (x *rawStruct) ReadCapnp(r ref.Reader) { x.s = r.Raw() }
