@@ -3,14 +3,11 @@ package vat
 import (
 	"context"
 	"errors"
-	"fmt"
 	"sync"
 	"time"
 
 	"github.com/vatwork/vatwork/internal/lifecycle/stop"
 	"github.com/vatwork/vatwork/vat/internal/engine"
-	"github.com/vatwork/vatwork/vat/internal/fault"
-	"github.com/vatwork/vatwork/vat/internal/rpc"
 )
 
 // Shutdown stops the vat gracefully. It finishes the work that the vat has accepted: the calls in flight, in both
@@ -28,225 +25,89 @@ import (
 // methods that use [GoUntilShutdown] in other vats.
 func (v *Vat) Shutdown(ctx context.Context) error { return v.stop.Run(ctx, stop.Plan{}) }
 
-// Run implements stop.Sequence.
-func (q *stopSequence) Run(ctx context.Context, plan stop.Plan) error {
-	v := q.vat
-	engine.IncomingOf(ctx).Excuse()
-	v.stop.ExcuseCaller()
-	if plan.Unpublish == nil {
-		plan.Unpublish = func() {}
-	}
-	s := &shutdown{Vat: v, plan: plan}
-	work, cancel := withReserve(ctx)
-	defer cancel()
+// stages returns the stop sequence. shutdown_work.go has the functions of steps 1 and 2, and shutdown_objects.go those of
+// steps 3 and 4. These invariants hold throughout:
+//
+//   - Code that a stage waits for is served, and isn't canceled before the deadline forWork. stop.Class says which code that is.
+//   - Every stage runs, even after its deadline. It then acts without waiting, so an aborted stop takes the same path.
+//   - The result is nil only if no work was canceled or refused. Unfinished work is counted once: see shutdown.isCutOff.
+//   - A pass is recalled, and its calls have arrived, before the vat refuses what the pass has allowed.
+//   - The phase only advances, so several stops may run at the same time.
+func (s *shutdown) stages() []stage {
+	return []stage{
+		// Step 1: stop attracting work.
 
-	wasAborted, hadTime := v.stop.isAborted.Load(), ctx.Err() == nil
-	s.withdraw(ctx, work)
-	s.retire(work)
-	unfinished := s.finishWork(work)
-	if unfinished == nil && !wasAborted && v.stop.isAborted.Load() {
-		unfinished = errAborted
-	}
-	unstopped := s.stopObjects(ctx, work, unfinished == nil)
-	if s.lost > 0 && hadTime {
-		lost := rpc.Disconnect("%d one-way messages may not have run, because their peers were lost", s.lost)
-		unfinished = errors.Join(unfinished, fault.ErrorOf(lost))
-	}
-	if hadTime {
-		unfinished = errors.Join(unfinished, s.canceled, v.local.Losses())
-	}
-	v.stop.advance(stop.Stopped)
-	closeErr := v.Close()
-	if ctx.Err() == nil {
-		if late := v.local.AwaitShutdowns(ctx); late != nil {
-			unstopped = errors.Join(unstopped, fmt.Errorf("the Shutdown method of an object still runs: %w", late))
-		}
-	}
-	s.tasks.Wait()
-	return errors.Join(s.withdrawn, unfinished, unstopped, closeErr)
-}
+		// The vat still serves all calls, and its own carry a drain token. BeforeStop runs, and names and shards begin to move.
+		{phase: stop.Withdrawing, start: s.withdraw, until: always, by: forGoodbye},
+		// The calls that it made earlier return. They have no token, so their callbacks would be refused later.
+		{until: s.hasOnlyTokenCalls, by: forTokenless},
+		// Reconnecting references move away. Subscriptions end only then, so that their callers try again at the next host.
+		{phase: stop.Retiring, start: s.retire, until: s.hasRetired, by: forWork, finish: s.endSubscriptions},
 
-var errAborted = fmt.Errorf("the vat was closed before it had finished its work: %w", context.Canceled)
+		// Step 2: finish the work.
 
-// A shutdown is one run of the stop sequence.
-type shutdown struct {
-	*Vat
-	plan         stop.Plan
-	participants []stop.Participant
-	tasks        sync.WaitGroup // They end soon after the vat has closed.
-	withdrawn    error          // of Plan.Withdraw, which is one of them
-	hasDeadline  bool
-	workedAt     time.Time // when a survey last found accepted work
-	canceled     error     // describes the callbacks that outlasted callbackTime
-	lost         int       // see engine.Survey.Lost
-	isCounted    bool      // leftover has counted the work, including messages that are lost later.
-}
+		// Peers' calls need a token. The vat finishes its work, and stays for that of peers that are stopping, too.
+		{phase: stop.Finishing, until: s.isSettled, by: forPeers, finish: s.noteSettled},
+		// If time is short, it finishes only its own.
+		{onlyIf: s.isUnsettled, until: s.isSettledOrIdle, by: forWork},
+		// The bypasses close, and their last calls run. Whatever is left after that is cut off.
+		{phase: stop.Recalling, until: s.isRecalled, by: forWork, finish: s.cutOffWork},
 
-// withdraw is step 1: it stops attracting work. The vat still serves all calls, and its own have a drain token.
-func (s *shutdown) withdraw(ctx, work context.Context) {
-	deadline, hasDeadline := ctx.Deadline()
-	s.workedAt, s.hasDeadline = time.Now(), hasDeadline
-	if !hasDeadline {
-		deadline = time.Now().Add(tokenLife)
-	}
-	s.participants = s.stop.begin(deadline, hasDeadline, s.plan)
-	for _, p := range s.participants {
-		p.Withdraw()
-	}
-	var steps []func()
-	if s.plan.Withdraw != nil {
-		steps = append(steps, func() { s.withdrawn = s.plan.Withdraw(work) })
-	}
-	waiting := work
-	if work.Err() != nil { // Even without a grace period, a node says goodbye before it closes.
-		waiting = context.WithoutCancel(work)
-	}
-	s.await(waiting, s.start(steps...), anyState)
-}
+		// Step 3: deactivate the durable objects, and stop the actors.
 
-func anyState(engine.Survey) bool { return true }
+		// New sessions are refused. Only peers that are stopping, too, get a bypass, for their Shutdown methods.
+		{phase: stop.StoppingObjects, start: s.serveStoppingPeers},
+		// Durable objects go first, because their Shutdown methods may call actors.
+		{onlyIf: s.hasShards, start: s.deactivateObjects, until: s.hasRunShutdowns, by: forObjects},
+		// Those that were activated again shut down once more. Meanwhile goroutines can't activate any.
+		{onlyIf: s.hasShards, start: s.deactivateAgain, until: s.hasRunShutdowns, by: forObjects},
+		// Actors stop while the node still has its shards, because their Shutdown methods may call durable objects.
+		{onlyIf: s.hasShards, start: s.stopShardUsers, by: forActors},
+		// Their last messages are delivered.
+		{onlyIf: s.hasShards, until: isIdle, by: forWork},
+		// The last bypasses close.
+		{onlyIf: s.hasShards, start: s.serveNoPeers, until: s.isRecalledOrCutOff, by: forActors, finish: s.cutOffShardUsers},
+		// The node gives up its shards, which deactivates the objects that actors have activated. That may outlast the stage.
+		{onlyIf: s.hasShards, start: s.releaseShards, until: isIdle, by: forWork},
+		// Published objects are released, and the remaining actors stop: all of them, if there are no shards.
+		{start: s.stopActors, by: forAll},
+		// The shards are released, the last messages delivered, and handoffs accepted. A silent peer can use up the time.
+		{start: s.shardsReleased, until: s.isDone, by: forAll, finish: s.countLosses},
 
-func isIdle(now engine.Survey) bool { return now.IsIdle }
-
-// isRecalled reports whether the vat is idle, and no reconnecting reference can send it another call.
-func (s *shutdown) isRecalled(now engine.Survey) bool {
-	return now.IsIdle && s.stop.tokenCalls.open.Load() == 0
-}
-
-// retire is step 2: the vat serves all calls until those that it made without a token have returned, because their callbacks
-// have none either. Then reconnecting references move away.
-func (s *shutdown) retire(work context.Context) {
-	serving, cancel := withReserve(work) // The references need time to leave, or they would lose calls.
-	defer cancel()
-	s.await(serving, nil, func(now engine.Survey) bool {
-		if now.LacksTokens {
-			s.local.Stop() // Methods that run until a shutdown may have made those calls.
-		}
-		return !now.LacksTokens
-	})
-	s.stop.advance(stop.Retiring)
-	var steps []func()
-	if s.plan.Retire != nil {
-		steps = append(steps, func() { s.plan.Retire(work) })
-	}
-	s.await(work, s.start(steps...), func(engine.Survey) bool { return s.stop.anyCalls.open.Load() == 0 })
-	s.local.Stop() // only now, so that subscribers try again at the next host
-}
-
-// finishWork is step 3: the vat finishes its accepted work, and stays for that of peers that are stopping, too. The error
-// counts what is left when work is done.
-func (s *shutdown) finishWork(work context.Context) error {
-	s.stop.advance(stop.Finishing)
-	early, cancel := withReserve(work)
-	defer cancel()
-	isDone := func(now engine.Survey) bool {
-		s.stop.updateLatePasses(now, early.Err() == nil)
-		return now.IsSettled && s.stop.anyCalls.open.Load() == 0
-	}
-	isSettled := s.await(early, nil, isDone)
-	admitted := s.core.Drain.Admitted.Load()
-	if !isSettled {
-		s.await(work, nil, func(now engine.Survey) bool { return isDone(now) || now.IsIdle })
-	}
-	s.stop.advance(stop.Recalling)
-	if s.await(work, nil, s.isRecalled) {
-		return nil
-	}
-	defer s.local.Survey(s.supervisor, s.otherWork).CancelCallbacks() // so that their actors' Shutdown methods can run
-	return s.leftover(work, admitted)
-}
-
-// start runs functions concurrently. The channel is closed when all have returned, and is nil if there are none.
-func (s *shutdown) start(steps ...func()) <-chan struct{} {
-	if len(steps) == 0 {
-		return nil
-	}
-	done := make(chan struct{})
-	s.tasks.Go(func() {
-		defer close(done)
-		var all sync.WaitGroup
-		for _, step := range steps {
-			all.Go(step)
-		}
-		all.Wait()
-	})
-	return done
-}
-
-// probeAfter is how long a step waits before it looks for the two causes that would last: a long-lived method that blocks
-// its object, and a peer that hangs.
-const probeAfter = time.Second
-
-// await surveys the vat until step, which may be nil, is closed and isDone returns true, or until the vat has closed. It
-// reports false if ctx is done first. The pause between surveys is a twentieth of the time so far.
-func (s *shutdown) await(ctx context.Context, step <-chan struct{}, isDone func(engine.Survey) bool) bool {
-	began, hasProbed := time.Now(), false
-	for {
-		now := s.local.Survey(s.supervisor, s.otherWork)
-		if !s.isCounted {
-			s.lost = now.Lost
-		}
-		if now.HasWork {
-			s.workedAt = time.Now()
-		} else if !s.hasDeadline && len(now.Callbacks) > 0 && time.Since(s.workedAt) >= callbackTime {
-			s.canceled = fmt.Errorf("%v after the accepted work, %s: %w", callbackTime, now.DescribeCallbacks(), context.DeadlineExceeded)
-			now.CancelCallbacks()
-		}
-		if step == nil && isDone(now) || s.ctx.Err() != nil {
-			return true
-		}
-		if ctx.Err() != nil {
-			return false
-		}
-		waited := time.Since(began)
-		if waited >= probeAfter && !hasProbed && s.stop.Phase() >= stop.Retiring {
-			hasProbed = true
-			s.local.Stop()
-			s.peers.ProbeIdle()
-		}
-		select {
-		case <-step:
-			step = nil
-		case <-s.local.Emptied():
-		case <-time.After(min(max(waited/20, time.Millisecond), probeAfter)):
-		case <-ctx.Done():
-		case <-s.ctx.Done():
-		}
+		// Step 4: close the sessions, and wait for the Shutdown methods of plain objects.
+		{phase: stop.Stopped, start: s.closeVat, by: forAll},
 	}
 }
 
-// otherWork counts the work that neither mailboxes nor sessions have, in a turn.
-func (s *shutdown) otherWork() (held engine.Held) {
-	if !s.plan.AbortsOwnCalls {
-		held = s.heldWork()
-	}
-	held.Count[stop.Work] += int(s.holds.Load())
-	return held
+// A stage is one row of the stop sequence. Its fields apply in this order, and all are optional.
+type stage struct {
+	onlyIf func() bool
+	phase  stop.Phase // that begins with the stage
+
+	// start acts. It may block until ctx is done, and may return a channel for tasks that it has left running.
+	start func(ctx context.Context) (tasks <-chan struct{})
+
+	until  func(engine.Survey) bool // The stage waits for this condition, and for the tasks.
+	by     deadline                 // bounds start and the wait
+	finish func(isInTime bool)
 }
 
-// leftover returns an error that counts each unfinished call and message once, or nil if there is none. See
-// Engine.Leftover for admitted.
-func (s *shutdown) leftover(ctx context.Context, admitted uint64) error {
-	var held engine.Count
-	s.local.Loop.Run(func() { held = s.otherWork().Count })
-	holds := int(s.holds.Load())
-	texts := append([]string{s.peers.InFlight()}, s.local.Leftover(s.supervisor, admitted)...)
-	texts = append(texts, s.local.Survey(s.supervisor, s.otherWork).DescribeCallbacks())
-	if holds > 0 {
-		texts = append(texts, fmt.Sprintf("%d calls of browsers or of Vat.Hold are in flight", holds))
-	}
-	if n := held.Awaited() - holds; n > 0 {
-		texts = append(texts, fmt.Sprintf("%d calls were waiting for a host", n))
-	}
-	var errs []error
-	for _, text := range texts {
-		if text != "" {
-			errs = append(errs, fmt.Errorf("%s: %w", text, context.Cause(ctx)))
-		}
-	}
-	s.isCounted = len(errs) > 0
-	return errors.Join(errs...)
-}
+// A deadline bounds a stage. Each leaves a part of the remaining time to later stages. It is computed once, when the first
+// stage needs it, so that a slow stage shortens the later ones instead of leaving them no time. The examples are for a stop
+// of 10 seconds whose earlier stages were quick.
+type deadline int
+
+const (
+	forAll       deadline = iota // 10 s: the context of Shutdown
+	forWork                      // 9 s: leaves a reserve for step 3
+	forGoodbye                   // 9 s: like forWork, but even a node without any time says goodbye, which stop.Goodbye bounds
+	forTokenless                 // 8.1 s: leaves reconnecting references time to move, or they would lose calls
+	forPeers                     // 8.1 s: leaves the vat time to recall its late passes and bypasses
+	forObjects                   // 9.5 s: leaves half of the remaining reserve to the actors
+	forActors                    // 9.5 s: leaves half of the remaining reserve for releasing the shards
+	forPlain                     // 9 s: for plain objects' Shutdown methods in stopActors; leaves time for their messages
+	numDeadlines
+)
 
 const (
 	callbackTime   = 30 * time.Second // how long timers and reminders may outlast the work in a Shutdown without a deadline; beyond: they are canceled
@@ -254,11 +115,111 @@ const (
 	tokenLife      = time.Hour        // how long a Shutdown without a deadline recognizes callbacks; beyond: they are refused
 )
 
-// withReserve returns a context that ends a little before the deadline of ctx.
-func withReserve(ctx context.Context) (context.Context, context.CancelFunc) {
-	deadline, ok := ctx.Deadline()
-	if !ok {
-		return context.WithCancel(ctx)
+// by returns the context that ends at d. Only the goroutine that runs the stages may call it.
+func (s *shutdown) by(d deadline) context.Context {
+	if s.deadlines[d] != nil {
+		return s.deadlines[d]
 	}
-	return context.WithDeadline(ctx, deadline.Add(-min(time.Until(deadline)/10, maxStopReserve)))
+	tenth := func(end time.Time) time.Duration { return min(time.Until(end)/10, maxStopReserve) }
+	halfReserve := func(end time.Time) time.Duration {
+		work, _ := s.by(forWork).Deadline()
+		return min(end.Sub(work), time.Until(end)) / 2
+	}
+	var ctx context.Context
+	switch d {
+	case forWork, forPlain:
+		ctx = s.before(forAll, tenth)
+	case forTokenless, forPeers:
+		ctx = s.before(forWork, tenth)
+	case forObjects, forActors:
+		ctx = s.before(forAll, halfReserve)
+	case forGoodbye:
+		ctx = s.by(forWork)
+		if ctx.Err() != nil {
+			ctx = context.WithoutCancel(ctx)
+		}
+	}
+	s.deadlines[d] = ctx
+	return ctx
+}
+
+// before returns a context that ends earlier than d by a margin.
+func (s *shutdown) before(d deadline, margin func(end time.Time) time.Duration) context.Context {
+	end, ok := s.by(d).Deadline()
+	if !ok {
+		return s.by(d)
+	}
+	ctx, cancel := context.WithDeadline(s.by(d), end.Add(-margin(end)))
+	s.cancels = append(s.cancels, cancel)
+	return ctx
+}
+
+// A shutdown is one run of the stop sequence.
+type shutdown struct {
+	*Vat
+	plan         stop.Plan
+	participants []stop.Participant
+	tasks        sync.WaitGroup // They end soon after the vat has closed.
+
+	deadlines   [numDeadlines]context.Context
+	cancels     []context.CancelFunc
+	hasDeadline bool
+	hadTime     bool // The context wasn't done at the start. Otherwise the program has asked for an abort.
+	wasAborted  bool // The vat was closed before the start.
+
+	// Stages leave these for later ones.
+	workedAt   time.Time // when a survey last found accepted work
+	hasSettled bool      // before the deadline forPeers
+	admitted   uint64    // Drain.Admitted at that time: see Engine.Leftover
+	dropped    uint64    // the messages to stopped actors before step 3
+	release    release
+
+	// These make up the result.
+	isCutOff   bool  // A stage has given up on the work. Later ones neither wait for it nor count it again.
+	isCounted  bool  // leftover has counted some work, including messages that are lost later.
+	lost       int   // see engine.Survey.Lost
+	withdrawn  error // of Plan.Withdraw, which is one of the tasks
+	canceled   error // describes the callbacks that outlasted callbackTime
+	unfinished error // of step 2
+	unstopped  error // of steps 3 and 4
+}
+
+// Run implements stop.Sequence.
+func (q *stopSequence) Run(ctx context.Context, plan stop.Plan) error {
+	engine.IncomingOf(ctx).Excuse()
+	q.ExcuseCaller()
+	s := &shutdown{Vat: q.vat, plan: plan, hadTime: ctx.Err() == nil, wasAborted: q.isAborted.Load(), workedAt: time.Now()}
+	s.deadlines[forAll] = ctx
+	expires, hasDeadline := ctx.Deadline()
+	if !hasDeadline {
+		expires = time.Now().Add(tokenLife)
+	}
+	s.hasDeadline, s.participants = hasDeadline, q.begin(expires, hasDeadline, plan)
+
+	for _, stage := range s.stages() {
+		s.runStage(stage)
+	}
+	s.tasks.Wait()
+	for _, cancel := range s.cancels {
+		cancel()
+	}
+	return errors.Join(s.withdrawn, s.unfinished, s.unstopped)
+}
+
+func (s *shutdown) runStage(x stage) {
+	if x.onlyIf != nil && !x.onlyIf() {
+		return
+	}
+	if x.phase != stop.Serving {
+		s.stop.advance(x.phase)
+	}
+	ctx := s.by(x.by)
+	var tasks <-chan struct{}
+	if x.start != nil {
+		tasks = x.start(ctx)
+	}
+	isInTime := x.until == nil || s.await(ctx, tasks, x.until)
+	if x.finish != nil {
+		x.finish(isInTime)
+	}
 }

@@ -9,103 +9,165 @@ import (
 	"fmt"
 	"slices"
 	"sync/atomic"
-	"time"
 
 	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/internal/lifecycle/dormant"
-	"github.com/vatwork/vatwork/internal/lifecycle/stop"
 	"github.com/vatwork/vatwork/vat/internal/engine"
+	"github.com/vatwork/vatwork/vat/internal/fault"
+	"github.com/vatwork/vatwork/vat/internal/rpc"
 )
 
-// stopObjects is step 4: it stops the durable objects and the actors, delivers their last messages, and waits for handoffs.
-// Those come last, because a silent peer can use up ctx.
-func (s *shutdown) stopObjects(ctx, work context.Context, wasIdle bool) error {
-	s.stop.advance(stop.StoppingObjects)
-	dropped := s.dead.closed.Load()
-	err := s.stopUsers(ctx, work, wasIdle)
-	wasIdle = wasIdle && err == nil
-	deactivated, isLate := s.stopParticipants(ctx, work)
-	err = errors.Join(err, s.stopActors(ctx))
-	isDone := s.await(ctx, deactivated, func(now engine.Survey) bool { return now.IsIdle && !s.hasIntroductions() })
-	switch dropped = s.dead.closed.Load() - dropped; {
-	case !wasIdle: // The work that is left has been counted.
-	case !isDone:
-		err = errors.Join(err, s.leftover(ctx, s.core.Drain.Admitted.Load()))
-	case dropped > 0:
-		err = errors.Join(err, fmt.Errorf("%d one-way messages were sent to actors that had stopped: %w", dropped, ErrClosed))
-	}
-	if err == nil && wasIdle && isLate() { // Otherwise the cause has been counted.
-		err = fmt.Errorf("durable objects were still waiting for their database: %w", context.Cause(ctx))
-	}
-	return err
-}
+// This file has steps 3 and 4 of the stop sequence in shutdown.go, in the order of its stages.
 
-// stopUsers runs the Shutdown methods that may need durable objects, while the node still has its shards. It deactivates the
-// objects first, because they may call actors, and then stops the other actors. The error counts the unfinished calls and
-// messages, unless the work was cut off earlier.
-func (s *shutdown) stopUsers(ctx, work context.Context, wasIdle bool) error {
-	if len(s.participants) == 0 {
-		return nil
-	}
-	if wasIdle {
+func (s *shutdown) hasShards() bool { return len(s.participants) > 0 }
+
+func (s *shutdown) serveStoppingPeers(context.Context) <-chan struct{} {
+	s.dropped = s.dead.closed.Load()
+	if s.hasShards() && !s.isCutOff {
 		s.stop.serveOnly(s.core.Drain.StoppingPeers())
 	}
-	objects, cancel := withHalfReserve(ctx, work)
-	defer cancel()
-	for _, isRepeat := range []bool{false, true} { // Shutdown methods and goroutines activate some objects again.
-		s.local.KeepDormant(isRepeat)
-		s.runShutdowns(objects, func() { s.endActors(objects, deactivate) })
-		s.await(objects, nil, func(now engine.Survey) bool { return now.IsIdle || !wasIdle && s.local.AwaitedShutdowns() == 0 })
-	}
+	return nil
+}
+
+func (s *shutdown) deactivateObjects(ctx context.Context) <-chan struct{} {
 	s.local.KeepDormant(false)
-	ctx, cancel = withHalfReserve(ctx, work)
-	defer cancel()
+	s.runShutdowns(ctx, func() { s.endActors(ctx, deactivate) })
+	return nil
+}
+
+func (s *shutdown) deactivateAgain(ctx context.Context) <-chan struct{} {
+	s.local.KeepDormant(true)
+	s.runShutdowns(ctx, func() { s.endActors(ctx, deactivate) })
+	return nil
+}
+
+// hasRunShutdowns reports whether the Shutdown methods have returned and, unless the work was cut off, the vat is idle.
+func (s *shutdown) hasRunShutdowns(now engine.Survey) bool {
+	return now.IsIdle || s.isCutOff && s.local.AwaitedShutdowns() == 0
+}
+
+func (s *shutdown) stopShardUsers(ctx context.Context) <-chan struct{} {
+	s.local.KeepDormant(false)
 	s.runShutdowns(ctx, func() { s.endActors(ctx, stopUnlessDurable) })
-	s.await(work, nil, isIdle)
+	return nil
+}
+
+func (s *shutdown) serveNoPeers(context.Context) <-chan struct{} {
 	s.stop.serveOnly(nil)
-	defer s.local.KeepDormant(true)
-	if !wasIdle || s.await(ctx, nil, s.isRecalled) {
-		return nil
-	}
-	return s.leftover(ctx, s.core.Drain.Admitted.Load())
+	return nil
 }
 
-// withHalfReserve returns a context that leaves half of the remaining reserve, the time between work and ctx, to later steps.
-func withHalfReserve(ctx, work context.Context) (context.Context, context.CancelFunc) {
-	deadline, ok := ctx.Deadline()
-	if !ok {
-		return context.WithCancel(ctx)
+func (s *shutdown) isRecalledOrCutOff(now engine.Survey) bool { return s.isCutOff || s.isRecalled(now) }
+
+// cutOffShardUsers counts the calls and messages that Shutdown methods have left. From now on, goroutines activate no objects.
+func (s *shutdown) cutOffShardUsers(isInTime bool) {
+	if !isInTime {
+		s.unstopped = s.leftover(s.by(forActors), s.core.Drain.Admitted.Load())
+		s.isCutOff = s.unstopped != nil
 	}
-	reserved, _ := work.Deadline()
-	return context.WithDeadline(ctx, deadline.Add(-min(deadline.Sub(reserved), time.Until(deadline))/2))
+	s.local.KeepDormant(true)
 }
 
-// stopParticipants gives up the shards. isLate reports whether the participants have used up ctx.
-func (s *shutdown) stopParticipants(ctx, work context.Context) (done <-chan struct{}, isLate func() bool) {
-	var steps []func()
-	var inTime atomic.Int32
+// A release is the task of giving up the shards.
+type release struct {
+	done    <-chan struct{}
+	hadTime bool         // when it began
+	inTime  atomic.Int32 // the participants that have finished in time
+}
+
+// releaseShards gives the participants all of the remaining time, but waits for them only until ctx is done.
+func (s *shutdown) releaseShards(ctx context.Context) <-chan struct{} {
+	all := s.by(forAll)
+	var tasks []func()
 	for _, p := range s.participants {
-		steps = append(steps, func() {
-			if p.Stop(ctx); ctx.Err() == nil {
-				inTime.Add(1)
+		tasks = append(tasks, func() {
+			p.Stop(all)
+			if all.Err() == nil {
+				s.release.inTime.Add(1)
 			}
 		})
 	}
-	hadTime := ctx.Err() == nil
-	if len(steps) > 0 {
-		done = s.runShutdowns(work, steps...)
-		s.await(work, nil, isIdle)
-	}
-	return done, func() bool { return hadTime && ctx.Err() != nil && int(inTime.Load()) < len(steps) }
+	s.release.hadTime = all.Err() == nil
+	s.release.done = s.runShutdowns(ctx, tasks...)
+	return nil
 }
 
-// runShutdowns runs steps that call Shutdown methods. It waits for them until ctx is done.
-func (s *shutdown) runShutdowns(ctx context.Context, steps ...func()) (done <-chan struct{}) {
+// stopActors stops the remaining actors, and releases the published objects. It waits for their Shutdown methods.
+func (s *shutdown) stopActors(ctx context.Context) <-chan struct{} {
 	s.local.AdmitShutdowns(true)
-	done = s.start(steps...)
-	s.await(ctx, done, anyState)
+	defer s.local.AdmitShutdowns(false)
+	if s.plan.Unpublish != nil {
+		s.plan.Unpublish()
+	}
+	stopped := make(chan struct{})
+	s.supervisor.Close(errClosing, func() { close(stopped) })
+	hadTime := ctx.Err() == nil
+	select {
+	case <-stopped:
+		_ = s.local.AwaitShutdowns(s.by(forPlain)) // closeVat waits again, and reports them.
+		s.unstopped = errors.Join(s.unstopped, s.awaitOverdue(ctx))
+	case <-ctx.Done():
+		if left := s.supervisor.Hosts(); len(left) > 0 && hadTime {
+			last := left[len(left)-1]
+			err := fmt.Errorf("%d actors have not stopped, such as %s: %w", len(left), cmp.Or(last.Holdup(), last.Name()), context.Cause(ctx))
+			s.unstopped = errors.Join(s.unstopped, err)
+		}
+	}
+	return nil
+}
+
+func (s *shutdown) shardsReleased(context.Context) <-chan struct{} { return s.release.done }
+
+// isDone reports whether the vat is idle, and peers have accepted its handoffs.
+func (s *shutdown) isDone(now engine.Survey) (is bool) {
+	if now.IsIdle {
+		s.local.Loop.Run(func() { is = !s.core.HasIntroductions() })
+	}
+	return is
+}
+
+// countLosses completes the result before the vat closes, which would add further failures.
+func (s *shutdown) countLosses(isInTime bool) {
+	ctx := s.by(forAll)
+	switch dropped := s.dead.closed.Load() - s.dropped; {
+	case s.isCutOff:
+	case !isInTime:
+		s.unstopped = errors.Join(s.unstopped, s.leftover(ctx, s.core.Drain.Admitted.Load()))
+	case dropped > 0:
+		s.unstopped = errors.Join(s.unstopped, fmt.Errorf("%d one-way messages were sent to actors that had stopped: %w", dropped, ErrClosed))
+	}
+	isReleaseLate := s.release.hadTime && ctx.Err() != nil && int(s.release.inTime.Load()) < len(s.participants)
+	if isReleaseLate && s.unstopped == nil && !s.isCutOff { // Otherwise the cause has been counted.
+		s.unstopped = fmt.Errorf("durable objects were still waiting for their database: %w", context.Cause(ctx))
+	}
+	if !s.hadTime {
+		return
+	}
+	if s.lost > 0 {
+		lost := rpc.Disconnect("%d one-way messages may not have run, because their peers were lost", s.lost)
+		s.unfinished = errors.Join(s.unfinished, fault.ErrorOf(lost))
+	}
+	s.unfinished = errors.Join(s.unfinished, s.canceled, s.local.Losses())
+}
+
+func (s *shutdown) closeVat(ctx context.Context) <-chan struct{} {
+	err := s.Close()
+	if ctx.Err() == nil {
+		if late := s.local.AwaitShutdowns(ctx); late != nil {
+			s.unstopped = errors.Join(s.unstopped, fmt.Errorf("the Shutdown method of an object still runs: %w", late))
+		}
+	}
+	s.unstopped = errors.Join(s.unstopped, err)
+	return nil
+}
+
+// runShutdowns runs tasks that call Shutdown methods, and admits all local calls meanwhile. It waits until ctx is done.
+func (s *shutdown) runShutdowns(ctx context.Context, tasks ...func()) (done <-chan struct{}) {
+	s.local.AdmitShutdowns(true)
+	defer s.local.AdmitShutdowns(false)
+	done = s.startTasks(tasks...)
+	s.await(ctx, done, always)
 	_ = s.awaitOverdue(ctx) // stopActors reports them.
-	s.local.AdmitShutdowns(false)
 	return done
 }
 
@@ -140,30 +202,6 @@ func stopUnlessDurable(h *actors.Host) (ended <-chan struct{}) {
 	return h.Broken()
 }
 
-// stopActors stops the remaining actors, and releases the published objects. It waits for their Shutdown methods.
-func (s *shutdown) stopActors(ctx context.Context) error {
-	s.local.AdmitShutdowns(true)
-	defer s.local.AdmitShutdowns(false)
-	s.plan.Unpublish()
-	stopped := make(chan struct{})
-	s.supervisor.Close(errClosing, func() { close(stopped) })
-	isInTime := ctx.Err() == nil
-	select {
-	case <-stopped:
-		plain, cancel := withReserve(ctx)
-		defer cancel()
-		_ = s.local.AwaitShutdowns(plain) // Shutdown waits again, and reports them.
-		return s.awaitOverdue(ctx)
-	case <-ctx.Done():
-	}
-	left := s.supervisor.Hosts()
-	if len(left) == 0 || !isInTime {
-		return nil
-	}
-	last := left[len(left)-1]
-	return fmt.Errorf("%d actors have not stopped, such as %s: %w", len(left), cmp.Or(last.Holdup(), last.Name()), context.Cause(ctx))
-}
-
 // awaitOverdue waits for the Shutdown methods and canceled callbacks that their actors have given up on. Without a deadline,
 // Policy.StopTimeout is the only bound, so it just counts them.
 func (s *shutdown) awaitOverdue(ctx context.Context) error {
@@ -177,9 +215,4 @@ func (s *shutdown) awaitOverdue(ctx context.Context) error {
 		return fmt.Errorf("the callbacks or Shutdown methods of %d actors have not returned: %w", n, cmp.Or(context.Cause(ctx), context.DeadlineExceeded))
 	}
 	return nil
-}
-
-func (s *shutdown) hasIntroductions() (has bool) {
-	s.local.Loop.Run(func() { has = s.core.HasIntroductions() })
-	return has
 }
