@@ -41,7 +41,7 @@ var mayImport = map[string][]string{
 	"saved":    {".", "saved/savedapi", "internal/capability", "internal/capability/follow", "internal/api/revision", "internal/node", "internal/api", "vat/names", "vat", "cluster", "transport", "actors", "internal"},
 	"nodetest": {".", "saved", "vat", "cluster", "transport", "internal", "internal/node/telemetry", "internal/sim"},
 	"settings": {".", "vat", "internal"},
-	"web":      {".", "vat", "actors", "internal"},
+	"web":      {".", "vat", "actors", "internal/capability", "internal"},
 	"tests":    {"vat"},
 	"examples": {".", "saved", "settings", "web", "web/client", "vat", "cluster", "transport", "actors"},
 	"bench":    {".", "saved", "web", "vat", "cluster", "transport", "actors", "examples", "internal", "internal/testutil", "internal/testutil/walletapi"},

@@ -385,6 +385,19 @@ func (m *Incoming) cancel(mustRun bool, cause error) (isDropped bool) {
 	return m.stage.move(waiting, dropped)
 }
 
+func (m *Incoming) isSubscription() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.hasSubscribed
+}
+
+var canceledSubscriptions atomic.Uint64
+
+// CanceledSubscriptions counts the calls in this process that were canceled or revoked after LeaveMailbox. A call is counted
+// after its context has ended, and before its revocation is confirmed. So a topic has to check its subscribers' contexts only
+// when the count has changed, and not for each value.
+func CanceledSubscriptions() uint64 { return canceledSubscriptions.Load() }
+
 // Go implements engine.Served: it lets the next call on the object begin.
 func (m *Incoming) Go() {
 	if m.served != nil {

@@ -67,19 +67,6 @@ func (s *subscriptions) noteSuccess(m *Incoming) {
 	}
 }
 
-func (m *Incoming) isSubscription() bool {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.hasSubscribed
-}
-
-var canceledSubscriptions atomic.Uint64
-
-// CanceledSubscriptions counts the calls in this process that were canceled or revoked after LeaveMailbox. A call is counted
-// after its context has ended, and before its revocation is confirmed. So a topic has to check its subscribers' contexts only
-// when the count has changed, and not for each value.
-func CanceledSubscriptions() uint64 { return canceledSubscriptions.Load() }
-
 func (o *object) setSubscribing(p entryPoint, is bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
