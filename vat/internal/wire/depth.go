@@ -44,14 +44,6 @@ func (c *Content) CheckDepth(limit int) error {
 	return c.measure(limit)
 }
 
-// CheckDepth is Content.CheckDepth for the latest message.
-func (v *View) CheckDepth(limit int) error {
-	if isFlat(v.arena.Segment(0).Data()) {
-		return nil
-	}
-	return (*Content)(&v.msg).CheckDepth(limit)
-}
-
 // isFlat reports whether a first segment's root is a struct that points to nothing but texts, numbers and capabilities.
 func isFlat(segment []byte) bool {
 	root := pointerAt(segment, 0)

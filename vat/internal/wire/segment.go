@@ -38,16 +38,20 @@ type View struct {
 	size  int
 }
 
-// Show makes v read segment, which has at least one word. If it comes from a peer, call CheckDepth next.
-func (v *View) Show(segment []byte) error {
+// Show makes v read segment, which has at least one word. A segment from a peer may have at most maxDepth levels.
+func (v *View) Show(segment []byte, isOfPeer bool, maxDepth int) error {
 	v.Release()
 	v.arena.ReplaceData(segment)
 	p := pointerAt(segment, 0)
 	if p != 0 && p == v.shape && len(segment) == v.size { // The struct is in the same place.
-		if p.pointers() > 0 {
-			v.msg.ResetReadLimit(viewLimit)
+		if p.pointers() == 0 {
+			return nil
 		}
-		return nil
+		v.msg.ResetReadLimit(viewLimit)
+		if !isOfPeer || isFlat(segment) {
+			return nil
+		}
+		return (*Content)(&v.msg).CheckDepth(maxDepth)
 	}
 	v.shape, v.size = 0, len(segment)
 	v.msg.Arena, v.msg.DepthLimit = &v.arena, measuredLimit
@@ -56,6 +60,9 @@ func (v *View) Show(segment []byte) error {
 	v.root = root.Struct()
 	if err == nil && p.isStruct() {
 		v.shape = p
+	}
+	if err == nil && isOfPeer {
+		err = (*Content)(&v.msg).CheckDepth(maxDepth)
 	}
 	return err
 }

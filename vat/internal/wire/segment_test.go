@@ -17,14 +17,14 @@ func TestViewOfSimilarMessages(t *testing.T) {
 		_, seg := capnp.NewSingleSegmentMessage(nil)
 		check(must(capnp.NewRootStruct(seg, capnp.ObjectSize{PointerCount: 1})).SetData(0, want))
 		segment = seg.Data()
-		check(v.Show(segment))
+		check(v.Show(segment, true, MaxDepth))
 		got, err := v.Root().Ptr(0)
 		if err != nil || !bytes.Equal(got.Data(), want) {
 			t.Fatalf("message %d has the wrong data, or the error %v", i, err)
 		}
 	}
 	for range 2 {
-		if err := v.Show(segment[:word]); err == nil {
+		if err := v.Show(segment[:word], true, MaxDepth); err == nil {
 			t.Error("Show accepted a truncated message")
 		}
 	}
