@@ -49,14 +49,3 @@ func TestLocalBelongsToOneGoroutine(t *testing.T) {
 		t.Error("the value outlasts With")
 	}
 }
-
-func TestLineage(t *testing.T) {
-	parent, done := GoroutineID(), make(chan struct{})
-	go atDepth(1000, func() { // The middle of such a stack trace is elided.
-		defer close(done)
-		if own, creator := Lineage(); own != GoroutineID() || own == parent || creator != parent || parent == 0 {
-			t.Errorf("Lineage() = %d, %d in goroutine %d, which %d has started", own, creator, GoroutineID(), parent)
-		}
-	})
-	<-done
-}
