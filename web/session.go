@@ -9,6 +9,7 @@ import (
 
 	"capnproto.org/go/capnp/v3/exc"
 
+	"github.com/vatwork/vatwork/internal/capability"
 	"github.com/vatwork/vatwork/internal/errcode"
 	"github.com/vatwork/vatwork/internal/schema/dynamic"
 	"github.com/vatwork/vatwork/internal/syncutil/pool"
@@ -46,7 +47,8 @@ type session struct {
 
 func newSession(ctx context.Context, limits Limits, main *export) *session {
 	s := &session{free: func() {}, limits: limits.withDefaults(), message: document{IsLent: true}, exports: map[int]*export{0: main}, expected: map[int]*export{}}
-	s.ctx, s.end = context.WithCancelCause(ctx)
+	ctx, s.end = context.WithCancelCause(ctx)
+	s.ctx = context.WithValue(ctx, capability.PageKey{}, capability.Page(ctx.Done()))
 	s.outbox = newOutbox(s.limits.UnreadBytes, s.end)
 	return s
 }
@@ -300,6 +302,9 @@ func (s *session) stop() {
 	s.outbox.send(func(b []byte) []byte { return b })
 	s.endIfIdleLocked()
 }
+
+// BelongsToPage implements capability.PageObject, so that a page that doesn't answer can't hold up a stop.
+func (*callback) BelongsToPage() {}
 
 // endIfIdleLocked ends a session that is stopping if no call of the page runs.
 func (s *session) endIfIdleLocked() {

@@ -83,6 +83,16 @@ func (e *Driver) Watch(ctx context.Context, done <-chan struct{}, c Waiter) turn
 	return w
 }
 
+// Waiters returns the calls whose contexts are watched, in a turn.
+func (e *Driver) Waiters() (all []Waiter) {
+	e.watches.mu.Lock()
+	defer e.watches.mu.Unlock()
+	for _, w := range e.watches.all {
+		all = append(all, w.calls...)
+	}
+	return all
+}
+
 func isClosed(done <-chan struct{}) bool {
 	select {
 	case <-done:

@@ -34,8 +34,8 @@
 //	             wait for room, and constructor.go those through constructors
 //	stopping     drain.go admits calls during a graceful stop, survey.go finds what is left, and drain_peers.go asks other vats;
 //	             plain.go lists plain objects; lifetime.go and excuse.go mark the methods that would outlast the stop;
-//	             cleanup.go tracks Shutdown methods, losses.go records what is lost, and unblock.go breaks cycles through a
-//	             stopping peer
+//	             cleanup.go tracks Shutdown methods, losses.go records what is lost, unblock.go breaks cycles through a
+//	             stopping peer, and pages.go ends the subscriptions of web pages
 //	operators    active.go lists and cancels running calls, and busy.go reports methods that block a mailbox
 //	metrics      metered.go counts and traces calls
 //	durability   idempotency.go stores and replays outcomes, and recorded.go captures the calls of saved.Send

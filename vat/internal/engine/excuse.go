@@ -17,7 +17,10 @@ import (
 // Code that waits for a stop, as by calling Close, is excused: the stop can't wait for it in turn.
 
 // IsExcused implements session.Drainer.
-func (e *Engine) IsExcused(r *session.Response) bool { return placeOf(r).at.lifetimeNow() == excused }
+func (e *Engine) IsExcused(r *session.Response) bool {
+	p := placeOf(r)
+	return p.at.lifetimeNow() == excused || p.Call != nil && e.LeadsToPage(p.Call.Object)
+}
 
 // ExcuseCaller implements stop.Sequence.ExcuseCaller. It also excuses the local methods that wait for the calling one.
 func (e *Engine) ExcuseCaller(s *actors.Supervisor) {

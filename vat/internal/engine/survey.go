@@ -42,6 +42,7 @@ type Held struct {
 }
 
 // Survey finds out what is left, and updates Drain.HasWork and Drain.HasAccepted. It calls others in a turn.
+// If only the subscriptions of pages are left, it ends them.
 //
 // Stopping peers don't stay for hostless calls: they can't serve them, but their next run may.
 func (e *Engine) Survey(s *actors.Supervisor, others func() Held) (now Survey) {
@@ -66,6 +67,12 @@ func (e *Engine) Survey(s *actors.Supervisor, others func() Held) (now Survey) {
 	}
 	e.Loop.RunAfter(func() {
 		held := others()
+		var subscriptions []SentCall
+		pages := 0
+		if isFinishing && held.Count[stop.Work] > 0 {
+			subscriptions, pages = e.pageSubscriptions()
+		}
+		n[stop.Work], n[stop.Incidental] = n[stop.Work]-pages, n[stop.Incidental]+pages // for their holds
 		for class, count := range held.Count {
 			n[class] += count
 		}
@@ -78,7 +85,11 @@ func (e *Engine) Survey(s *actors.Supervisor, others func() Held) (now Survey) {
 		now.Workload, now.Progress, now.Lost = e.Core.Workload(), d.AdmittedWork.Load(), e.drain.lost
 		now.HasWork = !isFinishing || n[stop.Work] > 0 || now.HasAccepted || now.Progress != admittedWork
 		d.HasAccepted.Store(now.HasWork)
-		d.HasWork.Store(now.HasWork || n[stop.Callback] > 0 || d.AdmittedCallbacks.Load() != admittedCallbacks)
+		hasWork := now.HasWork || n[stop.Callback] > 0 || d.AdmittedCallbacks.Load() != admittedCallbacks
+		d.HasWork.Store(hasWork || pages > 0)
+		if !hasWork && !hasShutdowns {
+			e.endSubscriptions(subscriptions)
+		}
 		now.IsIdle = !now.HasWork && n.Awaited() == 0 && !hasShutdowns && !now.HasCalls && d.Admitted.Load() == admitted
 		isOnlyHostless := len(held.Hostless) > 0 && !isActive && !e.Core.HasCallsBesides(held.Hostless)
 		e.drain.peers.isIdle = now.IsIdle || isOnlyHostless
@@ -134,7 +145,9 @@ func (e *Engine) mailboxes(s *actors.Supervisor) (all []*mailbox.Mailbox) {
 	e.drain.plain.mu.Lock()
 	defer e.drain.plain.mu.Unlock()
 	for b := range e.drain.plain.all {
-		all = append(all, &b.box)
+		if !b.belongsToPage() { // see session.Drainer
+			all = append(all, &b.box)
+		}
 	}
 	return all
 }

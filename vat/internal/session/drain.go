@@ -41,8 +41,12 @@ type Drain struct {
 
 // A Drainer runs the methods of a stopping vat. It is called in turns.
 type Drainer interface {
-	IsExcused(*Response) bool // The call's method waits for the stop, so the stop can't wait for it.
+	IsExcused(*Response) bool // The call's method waits for the stop, so the stop can't wait for it. Or it LeadsToPage.
 	CountLost(*Session)       // The calls to this peer are about to fail.
+
+	// LeadsToPage reports whether a destination is an object of a web page. Calls on it are no work of their own: they end
+	// with the page's connection, which the stop waits for while the page has calls.
+	LeadsToPage(graph.Destination) bool
 }
 
 // ErrShutdown is the error of calls and connections that a stopping vat refuses.
@@ -153,6 +157,9 @@ func (s *Session) admitInDrain(call *Call, msg *rpc.Message, to graph.Destinatio
 		call.Caller = call.Caller.WithToken(d.Incidental)
 	default:
 		return d.refuse(call, msg)
+	}
+	if d.local.LeadsToPage(to) {
+		return nil
 	}
 	class := ClassOf(call.Method, call.Caller)
 	d.Count(class)

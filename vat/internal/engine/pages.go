@@ -1,0 +1,61 @@
+package engine
+
+import (
+	"github.com/vatwork/vatwork/internal/capability"
+	"github.com/vatwork/vatwork/vat/internal/graph"
+)
+
+// The connection with a web page holds up a stop until the page's calls have returned. A method at another vat that has called
+// GoUntilShutdown never would, because its own vat isn't stopping. So Survey cancels such a call when the other work has ended.
+// Calls that peers have made through this vat are left alone: they may have been handed off, and then outlast it.
+
+// pageSubscriptions returns the calls of the pages that wait only for such methods, and the number of those pages. It runs in
+// a turn.
+func (e *Engine) pageSubscriptions() (calls []SentCall, pages int) {
+	byPage, isWorking := map[capability.Page][]SentCall{}, map[capability.Page]bool{}
+	for _, w := range e.Waiters() {
+		c, isCall := w.(SentCall)
+		if !isCall || c.isOver() || c.local.Caller == nil || c.local.Caller.Originator != unknownCaller {
+			continue
+		}
+		if page, isOfPage := c.ctx.Value(capability.PageKey{}).(capability.Page); isOfPage {
+			byPage[page] = append(byPage[page], c)
+			isWorking[page] = isWorking[page] || !c.local.Results.IsLongLived()
+		}
+	}
+	for page, own := range byPage {
+		select {
+		case <-page: // Its calls are being canceled, and its hold may be gone.
+		default:
+			if !isWorking[page] {
+				calls, pages = append(calls, own...), pages+1
+			}
+		}
+	}
+	return calls, pages
+}
+
+// endSubscriptions fails the calls of pageSubscriptions, in the same turn. The pages subscribe again at another node.
+func (e *Engine) endSubscriptions(calls []SentCall) {
+	for _, c := range calls {
+		if !c.isOver() { // It may have been pipelined on an earlier one.
+			e.After(e.Unwatch(c))
+			c.giveUp(errStopping.AfterRun())
+		}
+	}
+}
+
+// LeadsToPage implements session.Drainer.
+func (e *Engine) LeadsToPage(d graph.Destination) bool {
+	b := bindingAt(graph.End(d))
+	return b != nil && b.belongsToPage()
+}
+
+func (b *binding) belongsToPage() bool {
+	s, isPlain := b.runner.(*Server)
+	if !isPlain {
+		return false
+	}
+	_, is := s.Value.(capability.PageObject)
+	return is
+}
