@@ -11,7 +11,10 @@ import (
 
 	"github.com/vatwork/vatwork/examples/saved/chat"
 	. "github.com/vatwork/vatwork/saved"
+	"github.com/vatwork/vatwork/transport"
+	"github.com/vatwork/vatwork/transport/vatnet"
 	"github.com/vatwork/vatwork/vat"
+	"github.com/vatwork/vatwork/vat/ref"
 )
 
 // TestKeyStoresOnlyDecisions lets a method pass on each kind of runtime failure from another object. The retry with the
@@ -22,11 +25,18 @@ func TestKeyStoresOnlyDecisions(t *testing.T) {
 		s.scripts["panic"] = func(context.Context) error { panic("oops") }
 		s.scripts["hang"] = func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() }
 		s.scripts["own timeout"] = func(context.Context) error { return context.DeadlineExceeded }
+		s.scripts["own cancellation"] = func(context.Context) error { return context.Canceled }
+		s.scripts["socket"] = func(context.Context) error { return fmt.Errorf("read: %w", os.ErrDeadlineExceeded) }
+		s.scripts["quote"] = func(context.Context) error { return fmt.Errorf("%w: %v", declined, os.ErrDeadlineExceeded) }
 		call := func(ctx context.Context, text string) error { _, err := s.room("b").Say(ctx, text); return err }
 		failures := map[string]func(context.Context) error{
-			"panic":          func(ctx context.Context) error { return call(ctx, "panic") },
-			"remote timeout": func(ctx context.Context) error { return call(ctx, "own timeout") },
-			"deadlock":       func(ctx context.Context) error { _, err := vat.Self[chat.Room](ctx).Say(ctx, ""); return err },
+			"panic":               func(ctx context.Context) error { return call(ctx, "panic") },
+			"remote timeout":      func(ctx context.Context) error { return call(ctx, "own timeout") },
+			"remote cancellation": func(ctx context.Context) error { return call(ctx, "own cancellation") },
+			"remote socket":       func(ctx context.Context) error { return call(ctx, "socket") },
+			"remote decision":     func(ctx context.Context) error { return call(ctx, "quote") },
+			"quoting decision":    func(ctx context.Context) error { return fmt.Errorf("%w: %v", declined, call(ctx, "own timeout")) },
+			"deadlock":            func(ctx context.Context) error { _, err := vat.Self[chat.Room](ctx).Say(ctx, ""); return err },
 			"timeout": func(ctx context.Context) error {
 				ctx, cancel := context.WithTimeout(ctx, time.Second)
 				defer cancel()
@@ -46,11 +56,39 @@ func TestKeyStoresOnlyDecisions(t *testing.T) {
 				s.Fatalf("%s: the first attempt has succeeded", name)
 			}
 			s.onRead = nil
-			if _, _, err := s.room("a").Read(ctx); name == "decision" != errors.Is(err, declined) || name != "decision" && err != nil {
+			isFinal := strings.HasSuffix(name, "decision")
+			if _, _, err := s.room("a").Read(ctx); isFinal != errors.Is(err, declined) || !isFinal && err != nil {
 				s.Errorf("%s: the retry = %v", name, err)
 			}
 		}
 	})
+}
+
+// TestTimeoutOfOlderNode passes on an error that is a timeout only by its text. That counts if its sender has no other way.
+func TestTimeoutOfOlderNode(t *testing.T) {
+	for name, features := range map[string]transport.Features{
+		"older": transport.AllFeatures &^ (1 << vatnet.Feature_refusals), "current": transport.AllFeatures,
+	} {
+		onStage(t, ServeOptions{}, 0, func(s *stage) {
+			bank := s.newVat("bank", features, func(*vat.Vat) (ref.Object, error) {
+				fail := func(context.Context) error { return errors.New("context deadline exceeded") }
+				return chat.NewRoom(&scriptedRoom{stage: &stage{onRead: fail}}), nil
+			})
+			defer bank.Close()
+			teller := s.newVat("teller", 0, nil)
+			defer teller.Close()
+			account := vat.Bootstrap[chat.Room](s.Context(), teller, bank.ID())
+			defer account.Release()
+			s.onRead = func(ctx context.Context) error { _, _, err := account.Read(ctx); return err }
+			ctx := vat.WithIdempotencyKey(s.Context(), "key")
+			_, _, err := s.room("a").Read(ctx)
+			s.wantError(err, "deadline exceeded")
+			s.onRead = nil
+			if _, _, err := s.room("a").Read(ctx); (err == nil) != (name == "older") {
+				s.Errorf("%s node: the retry = %v", name, err)
+			}
+		})
+	}
 }
 
 // TestRangeWithKey makes the same changes with and without an idempotency key. Range yields the same entries.

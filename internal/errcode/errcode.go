@@ -2,6 +2,9 @@ package errcode
 
 import (
 	"context"
+	"errors"
+	"os"
+	"strings"
 
 	"capnproto.org/go/capnp/v3/exc"
 )
@@ -19,6 +22,10 @@ const (
 	// TimeoutID marks an error that is context.DeadlineExceeded.
 	TimeoutID = 0xc4d81e6b2a97f035
 
+	// AbortedID marks an error that wraps context.Canceled or os.ErrDeadlineExceeded. errors.Is doesn't find those in
+	// other vats, where they would be mistaken for the caller's own.
+	AbortedID = 0xd92f6a41c8e3b570
+
 	Panicked   = "the method panicked"
 	Stopped    = "the actor has stopped"
 	NoSuchName = "no such name"
@@ -26,6 +33,22 @@ const (
 
 // IsTimeout reports whether err itself, and not an error that it wraps, is marked with TimeoutID.
 func IsTimeout(err error) bool { return err == context.DeadlineExceeded }
+
+// IsAborted reports whether err, an error of this vat, is marked with AbortedID.
+func IsAborted(err error) bool {
+	return errors.Is(err, context.Canceled) || errors.Is(err, os.ErrDeadlineExceeded)
+}
+
+// SaysAborted reports whether text quotes a timeout or a cancellation. It is only for nodes that send neither TimeoutID
+// nor AbortedID.
+func SaysAborted(text string) bool {
+	for _, err := range []error{context.DeadlineExceeded, context.Canceled, os.ErrDeadlineExceeded} {
+		if strings.Contains(text, err.Error()) {
+			return true
+		}
+	}
+	return false
+}
 
 // A Code is a vat.ErrorCode, for the packages that can't import that type or don't export their codes.
 type Code string

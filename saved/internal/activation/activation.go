@@ -88,14 +88,22 @@ func (a *Activation) breakIfUnsure(err error) {
 // Remove calls f, which removes the object. The next call opens a new server, and other methods that still run can't write the object again.
 func (a *Activation) Remove(ctx context.Context, f func() error) error {
 	return a.Write(ctx, func() error {
-		a.instance.Expire()
-		a.remover = methodOf(ctx)
+		a.Removing(ctx)
 		return f()
 	})
 }
 
+// Removing turns a Write into a Remove. Call it within the Write, before the object is removed.
+func (a *Activation) Removing(ctx context.Context) {
+	a.instance.Expire()
+	a.remover = methodOf(ctx)
+}
+
 // end keeps methods that still run from writing, and waits for the writes that have started: the next server reads the disk.
 func (a *Activation) end() {
+	if h := a.hold.Load(); h != nil && h.flush != nil {
+		h.flush()
+	}
 	a.Object.Updating.Lock()
 	defer a.Object.Updating.Unlock()
 	_, isDurable := a.Object.Backend.(reminderBackend)

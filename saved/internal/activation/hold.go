@@ -26,7 +26,10 @@ func (a *Activation) invoke(ctx *methodContext, method func(context.Context, *Se
 // A hold lasts from the first write of a method with an idempotency key until it returns. Meanwhile the server's memory
 // has changes that may never be committed, so other methods that run beside it can't write, call or return.
 type hold struct {
-	owner    *methodContext
+	owner *methodContext
+	// flush, if set, commits the held writes early and releases the hold, unless the method has returned. Such a hold gives
+	// way to whatever it would refuse or delay. Object.Updating must not be locked.
+	flush    func()
 	released chan struct{}
 	timeout  *time.Timer // nil once the writes are being committed; guarded by Object.Updating
 }
@@ -38,12 +41,17 @@ const maxHold = 10 * time.Second
 func Unsupported(why string) error { return fmt.Errorf("%w: %s", vat.KeyUnsupported, why) }
 
 // Hold begins a hold for the method with ctx, unless it has one. Call it within Write, and call Release later.
-func (a *Activation) Hold(ctx context.Context) {
+// flush may be nil: see hold.
+func (a *Activation) Hold(ctx context.Context, flush func()) {
 	if a.hold.Load() != nil {
 		return
 	}
-	h := &hold{owner: methodOf(ctx), released: make(chan struct{})}
+	h := &hold{owner: methodOf(ctx), flush: flush, released: make(chan struct{})}
 	h.timeout = time.AfterFunc(maxHold, func() {
+		if flush != nil {
+			flush()
+			return
+		}
 		a.Object.Updating.Lock()
 		defer a.Object.Updating.Unlock()
 		if h.timeout != nil {
@@ -90,7 +98,7 @@ func (a *Activation) lockFor(ctx context.Context) {
 			return
 		}
 		a.Object.Updating.Unlock()
-		<-h.released
+		h.await()
 	}
 }
 
@@ -100,7 +108,7 @@ func (c *methodContext) Sync() error {
 		return errOuterContext
 	}
 	a := c.activation
-	if h := a.hold.Load(); h != nil && h.owner == c {
+	if h := a.hold.Load(); h != nil && h.owner == c && h.flush == nil {
 		err := Unsupported("its writes are held until the method returns, so it can't make calls or wait for the disk after its first write: call before writing, or use saved.Send")
 		_ = a.Refuse(c, err)
 		return err
@@ -111,6 +119,13 @@ func (c *methodContext) Sync() error {
 
 func (a *Activation) awaitHold() {
 	if h := a.hold.Load(); h != nil {
-		<-h.released
+		h.await()
 	}
+}
+
+func (h *hold) await() {
+	if h.flush != nil {
+		h.flush()
+	}
+	<-h.released
 }

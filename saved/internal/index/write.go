@@ -58,6 +58,14 @@ func (s *Shard) Write(ctx context.Context, u Update, submit func([]database.Entr
 	return w, nil
 }
 
+// Check returns the error with which Write would refuse a state.
+func (s *Shard) Check(id, key string, recipe []byte) error {
+	if _, err := s.keeper.rowsOf(id, key, recipe); err != nil {
+		return fmt.Errorf("saved: nothing is written: %w", err)
+	}
+	return nil
+}
+
 // currentRows returns the rows that an object has after its pending writes. The caller holds writing.
 func (s *Shard) currentRows(ctx context.Context, u Update) (rows, error) {
 	switch {

@@ -116,8 +116,8 @@ func Remove(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if c := onceOf(ctx); c != nil {
-		return c.holdRemove(ctx)
+	if isHeld, err := onceOf(ctx).holdRemove(ctx); isHeld {
+		return err
 	}
 	return a.Remove(ctx, func() error { return o.remove(ctx, &update{}) })
 }
@@ -127,10 +127,11 @@ func Write(ctx context.Context, changes ...Change) error {
 	if err != nil {
 		return err
 	}
-	if c := onceOf(ctx); c != nil {
-		return c.hold(ctx, changes)
-	}
+	c := onceOf(ctx)
 	u, err := o.collect(ctx, changes)
+	if isHeld, err := c.hold(ctx, u, err); isHeld {
+		return err
+	}
 	if err != nil {
 		return err
 	}
@@ -151,13 +152,14 @@ func StartWrite(ctx context.Context, changes ...Change) error {
 	if err != nil {
 		return err
 	}
-	if c := onceOf(ctx); c != nil {
-		if err := c.hold(ctx, changes); err != nil {
+	c := onceOf(ctx)
+	u, err := o.collect(ctx, changes)
+	if isHeld, err := c.hold(ctx, u, err); isHeld {
+		if err != nil {
 			return a.Refuse(ctx, err)
 		}
 		return nil
 	}
-	u, err := o.collect(ctx, changes)
 	if err != nil {
 		return a.Refuse(ctx, err)
 	}
@@ -273,7 +275,8 @@ func HoldRecipe(ctx context.Context, recipe []byte) (isHeld bool, err error) {
 	if c == nil {
 		return false, nil
 	}
-	return true, c.hold(ctx, []Change{Recipe(func(*activation.Kind) ([]byte, error) { return recipe, nil })})
+	u := &update{object: c.object, ctx: ctx, recipe: recipe}
+	return c.hold(ctx, u, u.checkLimits())
 }
 
 // Recipe replaces the recipe by the result of encode.

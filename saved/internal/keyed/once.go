@@ -8,9 +8,9 @@ import (
 	"fmt"
 	"iter"
 	"math"
-	"os"
 	"slices"
 	"strings"
+	"time"
 
 	"capnproto.org/go/capnp/v3/exc"
 
@@ -26,21 +26,24 @@ import (
 )
 
 // A onceCall is a running call with an idempotency key, or a message. Its method's writes are collected, and committed
-// together with its receipt when it returns.
+// together with its receipt when it returns. For an outsider's key, that can happen earlier: see outsider.go.
 type onceCall struct {
 	capability.KeyedCall
 	object     *object
 	activation *activation.Activation
 	receipt    receipt
 	delivery   *messages.Delivery // of a message, which has a receipt only if it has a key; otherwise nil
+	flush      func()             // see flushEarly; nil unless the key is an outsider's
 
 	// Guarded by record.updating:
-	held    *update // nil before the first write
-	removes bool    // The method has called Remove.
-	isOver  bool
+	held      *update // nil before the first write
+	removes   bool    // The method has called Remove.
+	isOver    bool    // Writes are no longer held.
+	isFlushed bool    // flushEarly has committed the held writes.
 }
 
-type onceKey struct{}
+// onceKey is the context key of the onceCall.
+type onceKey = capability.KeyScopeKey
 
 // onceOf returns the call with an idempotency key whose method runs with ctx, or nil.
 func onceOf(ctx context.Context) *onceCall {
@@ -78,6 +81,12 @@ func (o *object) RunOnce(ctx context.Context, call capability.KeyedCall, method 
 	case earlier != nil: // If it is not on disk yet, the results wait for that like any others.
 		return call.Replay(earlier.outcome)
 	}
+	conclude := c.commitIfDecided
+	if call.IsOutsiders() {
+		conclude = c.commitForOutsider
+		c.flush = func() { c.flushEarly(ctx) }
+		c.receipt.outcome, _ = call.Outcome(errNoOutcome) // Encoding an error can't fail.
+	}
 	isCommitting := false
 	defer func() {
 		if !isCommitting {
@@ -85,19 +94,29 @@ func (o *object) RunOnce(ctx context.Context, call capability.KeyedCall, method 
 		}
 	}()
 	return c.run(ctx, method, func(failure error) error {
-		if failure != nil && (ctx.Err() != nil || isTransient(failure)) { // The next attempt has to run the method.
-			return c.discard(ctx, failure)
-		}
-		isCommitting, err = c.commit(ctx, failure)
+		isCommitting, err = conclude(ctx, failure)
 		return cmp.Or(err, failure)
 	})
+}
+
+// commitIfDecided is commit for a member's call. If the method has decided nothing, the next attempt has to run it again.
+func (c *onceCall) commitIfDecided(ctx context.Context, failure error) (isCommitting bool, err error) {
+	if failure != nil && (ctx.Err() != nil || isTransient(failure)) {
+		return false, c.discard(ctx, failure)
+	}
+	return c.commit(ctx, failure)
 }
 
 // run runs the method while holding its writes. conclude gets the method's error, and commits or discards them.
 func (c *onceCall) run(ctx context.Context, method func(context.Context) error, conclude func(failure error) error) error {
 	hasReturned := false
 	defer func() {
-		if !hasReturned {
+		switch {
+		case hasReturned:
+		case c.flush != nil:
+			c.flush()
+			c.finish()
+		default:
 			_ = c.discard(ctx, errors.New("the method panicked"))
 		}
 		c.activation.Release(ctx)
@@ -117,13 +136,8 @@ func isTransient(err error) bool {
 			return true
 		}
 	}
-	// Older nodes send only the text of these errors. A false match is safe, because the method's writes are dropped.
-	for _, end := range []error{context.DeadlineExceeded, context.Canceled, os.ErrDeadlineExceeded} {
-		if errors.Is(err, end) || strings.Contains(err.Error(), end.Error()) {
-			return true
-		}
-	}
-	return false
+	_, isAborted := vat.DetailOf(err, errcode.AbortedID) // in another vat
+	return isAborted || errcode.IsAborted(err) || errors.Is(err, context.DeadlineExceeded)
 }
 
 // finish stops collecting writes, and returns them.
@@ -145,45 +159,71 @@ func (c *onceCall) discard(ctx context.Context, err error) error {
 
 // commit starts one write with the held changes and the receipt. If isCommitting is true, its end forgets the receipt.
 func (c *onceCall) commit(ctx context.Context, failure error) (isCommitting bool, err error) {
-	o, a, r, held := c.object, c.activation, &c.receipt, c.finish()
-	switch r.outcome, err = c.Outcome(failure); {
+	held := c.finish()
+	switch c.receipt.outcome, err = c.encodeOutcome(failure); {
 	case err != nil:
 		return false, c.discard(ctx, err)
-	case r.outcome == nil && held == nil:
+	case c.receipt.outcome == nil && held == nil:
 		return false, nil
-	case r.outcome == nil:
+	case c.receipt.outcome == nil:
 		return false, c.discard(ctx, activation.Unsupported("the method has both written and made a tail call"))
-	case len(r.outcome) > MaxOutcomeBytes:
-		return false, c.discard(ctx, activation.Unsupported(fmt.Sprintf("its results have %d bytes, and at most %d are stored", len(r.outcome), MaxOutcomeBytes)))
 	}
-	s, age := o.slot.service, o.slot.service.IdempotencyAge
+	return c.store(ctx, held)
+}
+
+// encodeOutcome is like Outcome, and also fails if that is too large.
+func (c *onceCall) encodeOutcome(failure error) ([]byte, error) {
+	outcome, err := c.Outcome(failure)
+	switch {
+	case err != nil:
+		return nil, err
+	case len(outcome) > MaxOutcomeBytes:
+		return nil, activation.Unsupported(fmt.Sprintf("its results have %d bytes, and at most %d are stored", len(outcome), MaxOutcomeBytes))
+	}
+	return outcome, nil
+}
+
+// retention returns how long the call's receipt is kept.
+func (c *onceCall) retention() time.Duration {
 	if strings.HasPrefix(c.Key(), capability.RetryPrefix) {
-		age = 2 * capability.RetryFor // The rest allows for clocks that differ.
+		return 2 * capability.RetryFor // The rest allows for clocks that differ.
 	}
-	r.expires = cmp.Or(r.expires, s.clock.Now().Add(age))
-	u := cmp.Or(held, &update{object: o})
+	return c.object.slot.service.IdempotencyAge
+}
+
+// withReceipt adds the receipt to the held changes, which may be nil. It returns them, and the function that starts their write.
+func (c *onceCall) withReceipt(held *update) (u *update, start func(context.Context, *update) (*commit.Write, error)) {
+	o, r := c.object, &c.receipt
+	if start = o.start; held == nil || held.hasOnlyMessages() { // A receipt doesn't create the object.
+		start = o.submit
+	}
+	r.expires = cmp.Or(r.expires, o.slot.service.clock.Now().Add(c.retention()))
+	u = cmp.Or(held, &update{object: o})
 	u.delivery = c.delivery
-	isUnchanged := held == nil || held.hasOnlyMessages()
 	u.entries = append(u.entries, r.entries(o.kind.Name, o.key)...)
+	return u, start
+}
+
+// store is the rest of commit, once the receipt has its outcome. It adds extra to the write.
+func (c *onceCall) store(ctx context.Context, held *update, extra ...database.Entry) (isCommitting bool, err error) {
+	receipts, a, r := &c.object.slot.receipts, c.activation, &c.receipt
+	u, start := c.withReceipt(held)
+	u.entries = append(u.entries, extra...)
 	if c.removes {
-		defer o.slot.receipts.added(r)
+		defer receipts.added(r, true)
 		return false, c.commitRemove(ctx, u)
 	}
 	err = a.StartWrite(ctx, func(ended func(error)) (*commit.Write, error) {
 		u.ended = func(err error) {
 			ended(err)
-			o.slot.receipts.added(r) // also after an error: it may be on disk all the same
-			o.slot.receipts.forget(r.key)
+			receipts.added(r, !c.isFlushed) // also after an error: it may be on disk all the same
+			receipts.forget(r.key)
 		}
 		a.Committing()
-		o.slot.receipts.publish(r.key, r)
-		start := o.start
-		if isUnchanged { // A receipt doesn't create the object.
-			start = o.submit
-		}
+		receipts.publish(r.key, r)
 		w, err := start(context.WithoutCancel(ctx), u)
 		if err != nil { // The next server must not replay it.
-			o.slot.receipts.publish(r.key, nil)
+			receipts.publish(r.key, nil)
 		}
 		return w, err
 	})
@@ -204,9 +244,9 @@ func (c *onceCall) commitRemove(ctx context.Context, u *update) error {
 
 var errReturned = errors.New("saved: nothing is written: the method has returned meanwhile")
 
-// hold adds changes to those that are committed when the method returns. The limits of one write apply to all of them.
-func (c *onceCall) hold(ctx context.Context, changes []Change) error {
-	u, err := c.object.collect(ctx, changes)
+// hold adds u to the changes that are committed when the method returns. The limits of one write apply to all of them.
+// u and err are the results of collect. If isHeld is false, the caller makes an ordinary write. c may be nil.
+func (c *onceCall) hold(ctx context.Context, u *update, err error) (isHeld bool, _ error) {
 	return c.change(ctx, func(held update) (*update, error) {
 		if err != nil {
 			return nil, err
@@ -216,6 +256,11 @@ func (c *onceCall) hold(ctx context.Context, changes []Change) error {
 		if err := held.checkLimits(); err != nil {
 			return nil, activation.Unsupported(fmt.Sprintf("the method's changes have to fit into one write together: %v", err))
 		}
+		if c.flush != nil {
+			if err := c.object.checkCommit(ctx, u, &held); err != nil {
+				return nil, err
+			}
+		}
 		if len(u.messages) == 0 {
 			return &held, nil
 		}
@@ -224,7 +269,7 @@ func (c *onceCall) hold(ctx context.Context, changes []Change) error {
 }
 
 // holdRemove is like hold, for Remove. Of the earlier changes, only events and messages remain.
-func (c *onceCall) holdRemove(ctx context.Context) error {
+func (c *onceCall) holdRemove(ctx context.Context) (isHeld bool, _ error) {
 	return c.change(ctx, func(held update) (*update, error) {
 		c.removes = true
 		return &update{object: c.object, events: held.events, messages: held.messages, hasSend: held.hasSend}, nil
@@ -239,9 +284,15 @@ func (c *onceCall) heldOrNone() update {
 }
 
 // change replaces the held writes by the result of f, unless that fails. If it fails only because the call has a key,
-// the earlier writes are dropped, too: half of a method must not be committed.
-func (c *onceCall) change(ctx context.Context, f func(held update) (*update, error)) error {
+// the earlier writes are dropped, too: half of a method must not be committed. An outsider's are flushed instead, and the
+// caller tries its change on its own.
+func (c *onceCall) change(ctx context.Context, f func(held update) (*update, error)) (isHeld bool, _ error) {
+	if c == nil {
+		return false, nil
+	}
+	isFirst := false
 	err := c.activation.Write(ctx, func() error {
+		isFirst = c.held == nil && !c.isOver
 		switch {
 		case c.isOver:
 			return errReturned
@@ -251,16 +302,20 @@ func (c *onceCall) change(ctx context.Context, f func(held update) (*update, err
 		next, err := f(c.heldOrNone())
 		if err == nil {
 			c.held = next
-			c.activation.Hold(ctx)
+			c.activation.Hold(ctx, c.flush)
 		}
 		return err
 	})
+	if err != nil && c.flush != nil && !isFirst {
+		c.flush()
+		return false, nil
+	}
 	c.noteWriteError(ctx, err)
 	isRetried := messages.LackOf(err) != nil || c.delivery != nil && err != nil && err != errReturned // The retry needs clean memory.
 	if isRetried || errors.Is(err, vat.KeyUnsupported) {
 		_ = c.activation.Refuse(ctx, err)
 	}
-	return err
+	return true, err
 }
 
 // pending returns the held changes of entries, latest first. isHolding is false before the method's first write, and

@@ -82,6 +82,7 @@ type receipts struct {
 	unwritten map[string]*receipt // by key; nil while the method runs
 	count     int64               // on disk, or a few more; incomplete until the first trim
 	isCounted bool
+	inherited *int64    // a stand-in for what count lacks until then: see isHalfFull; nil if unknown
 	next      time.Time // no receipt expires before this; zero if unknown
 	filter    receiptFilter
 	claims    int      // since the node took the slot
@@ -136,11 +137,13 @@ func (t *receipts) forget(key string) {
 	delete(t.unwritten, key)
 }
 
-// added counts a receipt whose write has ended.
-func (t *receipts) added(r *receipt) {
+// added notes a receipt whose write has ended. isNew is false if it has replaced one that was counted.
+func (t *receipts) added(r *receipt, isNew bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.count++
+	if isNew {
+		t.count++
+	}
 	t.next = earlier(t.next, r.expires)
 }
 

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"capnproto.org/go/capnp/v3"
 	"capnproto.org/go/capnp/v3/exc"
@@ -90,6 +91,7 @@ type object struct {
 	door            messages.Door
 	queuedReminders chan struct{}                 // a semaphore for maxQueuedReminders; nil before the first one. Guarded by updating.
 	lack            atomic.Pointer[messages.Lack] // of the last write that didn't fit into the outbox
+	quotas          map[time.Duration]*quota      // by the retention of the receipts; nil before the first one. Guarded by updating.
 }
 
 // Shutdown implements activation.Backend.

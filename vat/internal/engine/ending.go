@@ -79,6 +79,9 @@ func (m *Incoming) endWith(c *Call) error {
 		return errTailTwice
 	}
 	caller, err := callctx.CallContextFor(c.ctx, m.call.Caller)
+	if err == nil {
+		caller, err = (*keyedCall)(m).passOn(c.ctx, caller)
+	}
 	if err != nil {
 		return err
 	}

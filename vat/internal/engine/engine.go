@@ -13,6 +13,7 @@ import (
 	"github.com/vatwork/vatwork/vat/internal/driver"
 	"github.com/vatwork/vatwork/vat/internal/flow"
 	"github.com/vatwork/vatwork/vat/internal/graph"
+	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/session"
 	"github.com/vatwork/vatwork/vat/internal/wire"
 )
@@ -46,6 +47,8 @@ type Config struct {
 	VatName string // for the errors of deadlocks
 	// IsTrusted reports whether the peer of a session may learn the names of objects, in a turn. Follow needs it.
 	IsTrusted func(*session.Session) bool
+	// IsMember reports whether a vat is this one or belongs to its cluster. It needs no turn. nil means that all do.
+	IsMember func(rpc.VatID) bool
 
 	Meter        *meter.Meter // counts and traces calls, outside of AroundMethod and OnCall; may be nil
 	AroundMethod AroundMethod // for the methods of all objects; nil for none

@@ -110,8 +110,11 @@ type methodMeterHooks interface {
 	countDropped(error) // when a call fails before its method begins
 }
 
-// idempotencyHooks run before the method of a call with an idempotency key.
-type idempotencyHooks interface{ check() error }
+// idempotencyHooks follow the method of a call with an idempotency key.
+type idempotencyHooks interface {
+	check() error                                                       // before it begins
+	passOn(context.Context, *rpc.CallContext) (*rpc.CallContext, error) // when it makes a call with a key
+}
 
 // recorderHooks end a call that could not be sent.
 type recorderHooks interface{ recordOrRefuse(error) error }

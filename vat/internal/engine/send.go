@@ -193,6 +193,11 @@ func (c *Call) prepare() (err error) {
 	if c.local.Caller, err = c.callContext(); err != nil {
 		return err
 	}
+	if c.local.Caller.IdempotencyKey() != "" {
+		if c.local.Caller, err = (*keyedCall)(IncomingOf(c.ctx)).passOn(c.ctx, c.local.Caller); err != nil {
+			return err
+		}
+	}
 	if by != nil {
 		c.local.Caller = c.local.Caller.With(by)
 	}

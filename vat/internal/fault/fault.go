@@ -29,6 +29,9 @@ func ExceptionOf(err error) *rpc.Exception {
 	if errors.Is(err, context.DeadlineExceeded) && !slices.Contains(e.Details, rpc.Timeout) { // as in the timeouts of net/http
 		e.Details = append(e.Details, rpc.Timeout)
 	}
+	if errcode.IsAborted(err) && !slices.Contains(e.Details, rpc.Aborted) {
+		e.Details = append(e.Details, rpc.Aborted)
+	}
 	return e
 }
 

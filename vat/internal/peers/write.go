@@ -47,6 +47,14 @@ func (p *peer) isTrusted() bool {
 	return !isCluster || p.listener.IsTrusted || members.NameOf(transport.VatID(p.id)) != ""
 }
 
+// IsMember reports whether id is this vat or a member of its cluster. Without a cluster, only two-party peers are not.
+func (ps *Peers) IsMember(id rpc.VatID) bool {
+	if members, isCluster := ps.cfg.Directory.(namer); isCluster {
+		return id == ps.self || members.NameOf(transport.VatID(id)) != ""
+	}
+	return !transport.VatID(id).IsTwoParty()
+}
+
 // encode queues the first message of out for the connection, and keeps it if the peer may never read it there.
 func (p *peer) encode(out []rpc.Message) error {
 	m := &out[0]

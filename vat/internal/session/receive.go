@@ -23,6 +23,9 @@ func (s *Session) receive(msg *rpc.Message) error {
 	if err := s.check(msg); err != nil {
 		return err
 	}
+	if msg.Exception != nil && s.has(OwnDialect) && !s.has(Refusals) {
+		msg.Exception = msg.Exception.FromOlderNode()
+	}
 	switch msg.Kind {
 	case rpc.Call:
 		s.receiveCall(msg)

@@ -1,0 +1,183 @@
+package keyed
+
+import (
+	"context"
+	"encoding/binary"
+	"fmt"
+	"time"
+
+	"github.com/vatwork/vatwork/internal/api/storeapi"
+	"github.com/vatwork/vatwork/saved/database"
+	"github.com/vatwork/vatwork/saved/internal/exception"
+	"github.com/vatwork/vatwork/saved/internal/storage"
+)
+
+// An outsider chooses whether its call has an idempotency key, so the key must not change what the method does. Its
+// writes are held like a member's, so that they normally commit together with the outcome. But wherever a member's would
+// be dropped, they are committed with a receipt that has errNoOutcome. The real outcome replaces that if there is one.
+
+var errNoOutcome = exception.Failed("an earlier call with this idempotency key has made changes and has no stored outcome: check its effect before you use a new key")
+
+// KeyScope implements capability.KeyScope.
+func (c *onceCall) KeyScope() string {
+	o := c.object
+	o.updating.Lock()
+	defer o.updating.Unlock()
+	if c.held != nil || c.isFlushed {
+		return ""
+	}
+	return o.kind.Name + "/" + o.key
+}
+
+// checkCommit returns the error with which the commit would refuse held, now that u is a part of it. The method has to get
+// that from its write, as without a key, and its earlier writes must not fail with it. The caller holds updating.
+func (r *record) checkCommit(ctx context.Context, u, held *update) error {
+	if len(u.recipe) > storage.MaxRecipeBytes {
+		_, err := storage.ObjectEntry(r.id, storeapi.Object{Recipe: u.recipe})
+		return err
+	}
+	if u.recipe != nil && len(r.kind.Indexes) > 0 {
+		if err := r.slot.indexes[r.kind.Name].Check(r.id, r.key, u.recipe); err != nil {
+			return err
+		}
+	}
+	if len(u.reminders) == 0 {
+		return nil
+	}
+	_, _, err := r.plan(context.WithoutCancel(ctx), held.reminders)
+	return err
+}
+
+// flushEarly commits the held writes while the method with ctx still runs. Its later writes are ordinary ones. Any
+// goroutine may call it. It keeps updating locked until the write has ended, so the method reads either the held changes or
+// the new disk.
+func (c *onceCall) flushEarly(ctx context.Context) {
+	a, isFlushing := c.activation, false
+	err := a.Write(ctx, func() error {
+		if c.isOver || c.held == nil {
+			return nil
+		}
+		u, start := c.withReceipt(c.held)
+		removes := c.removes
+		c.held, c.removes, c.isOver, c.isFlushed, isFlushing = nil, false, true, true, true
+		defer c.object.slot.receipts.added(&c.receipt, true)
+		if removes {
+			a.Removing(ctx)
+			return c.object.remove(ctx, u)
+		}
+		return wait(start(context.WithoutCancel(ctx), u))
+	})
+	if err != nil {
+		_ = a.Refuse(ctx, err)
+	}
+	if isFlushing || err != nil {
+		a.Release(ctx)
+	}
+}
+
+// commitForOutsider is commit for an outsider's call.
+func (c *onceCall) commitForOutsider(ctx context.Context, failure error) (isCommitting bool, err error) {
+	held := c.finish()
+	hasWritten := held != nil || c.isFlushed
+	var outcome []byte
+	if failure == nil || !isTransient(failure) && (hasWritten || ctx.Err() == nil) {
+		outcome, err = c.encodeOutcome(failure)
+	}
+	if outcome != nil {
+		c.receipt.outcome = outcome
+	}
+	switch {
+	case held != nil, hasWritten && outcome != nil:
+		return c.store(ctx, held)
+	case hasWritten:
+		return false, nil
+	case outcome == nil:
+		return false, err
+	}
+	if usage := c.object.charge(context.WithoutCancel(ctx), c.retention(), len(outcome)); usage != nil {
+		return c.store(ctx, nil, usage...)
+	}
+	return false, nil
+}
+
+const (
+	maxQuotaBytes   = 2 << 20 // bytes that outsiders' calls without writes store for an object, per retention period of their keys; beyond: they store nothing
+	receiptOverhead = 128     // about the bytes of a receipt's entries, besides its outcome and its object's key
+)
+
+// A quota counts the bytes of the receipts that outsiders' calls without writes have added to an object in one period. A
+// period is as long as their retention, so at most two periods' receipts exist at a time.
+//
+// It is stored as a receipt whose outcome is the count. So every release expires, erases and exports it like the others.
+type quota struct {
+	receipt
+	used uint64
+}
+
+// charge counts a receipt against the object's quota, and returns the entries to write with it. It returns nil if the
+// receipt must not be stored. That includes a failure of the database, which shouldn't fail a call that has run.
+func (o *object) charge(ctx context.Context, retention time.Duration, outcomeBytes int) []database.Entry {
+	o.updating.Lock()
+	defer o.updating.Unlock()
+	q, err := o.currentQuota(ctx, retention)
+	if err != nil {
+		return nil
+	}
+	used, isNew := q.used+uint64(outcomeBytes+len(o.key)+receiptOverhead), q.used == 0
+	if used > maxQuotaBytes || o.slot.receipts.isHalfFull(ctx, isNew) {
+		return nil
+	}
+	q.used, q.outcome = used, binary.BigEndian.AppendUint64(nil, used)
+	o.slot.receipts.added(&q.receipt, isNew)
+	return q.entries(o.kind.Name, o.key)
+}
+
+// currentQuota returns the quota for receipts with a retention. The caller holds updating.
+func (o *object) currentQuota(ctx context.Context, retention time.Duration) (*quota, error) {
+	end := o.slot.service.clock.Now().Truncate(retention).Add(retention)
+	if q := o.quotas[retention]; q != nil && q.expires.Equal(end) {
+		return q, nil
+	}
+	name := digestOf(fmt.Appendf(nil, "quota %d until %d", retention, end.UnixNano()))
+	q := &quota{receipt: receipt{key: receiptEntries + o.id + string(name[:]), expires: end}}
+	value, err := o.slot.Get(ctx, q.key)
+	if err != nil && !storage.IsDamaged(err) {
+		return nil, err
+	}
+	if stored, err := parseReceipt(q.key, value); err == nil && len(stored.outcome) == 8 {
+		q.used = binary.BigEndian.Uint64(stored.outcome)
+	}
+	if o.quotas == nil {
+		o.quotas = map[time.Duration]*quota{}
+	}
+	o.quotas[retention] = q
+	return q, nil
+}
+
+// isHalfFull reports whether the claimed receipts, and a new quota, would take the slot beyond half of IdempotencyCount.
+// Until the first trim has counted the stored ones, it goes by their first page.
+func (t *receipts) isHalfFull(ctx context.Context, addsQuota bool) bool {
+	t.mu.Lock()
+	isUnknown, added := !t.isCounted && t.inherited == nil, t.count
+	t.mu.Unlock()
+	var first storage.Page
+	if isUnknown {
+		var err error
+		if first, err = t.slot.Select(ctx, storage.Selection{Prefix: receiptQueue, Want: storage.Count}); err != nil {
+			return true
+		}
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if isUnknown {
+		t.inherited = new(max(int64(first.Examined)-added, 0))
+	}
+	count := t.count + int64(len(t.unwritten))
+	if !t.isCounted {
+		count += *t.inherited
+	}
+	if addsQuota {
+		count++
+	}
+	return count > t.slot.service.IdempotencyCount/2
+}
