@@ -47,6 +47,7 @@ func (s *shutdown) stages() []stage {
 		// Step 2: finish the work.
 
 		// Peers' calls need a token. The vat finishes its work, and stays for that of peers that are stopping, too.
+		// Pages' subscriptions at other vats end last.
 		{phase: stop.Finishing, until: s.isSettled, by: forPeers, finish: s.noteSettled},
 		// If time is short, it finishes only its own.
 		{onlyIf: s.isUnsettled, until: s.isSettledOrIdle, by: forWork},
@@ -168,11 +169,12 @@ type shutdown struct {
 	wasAborted  bool // The vat was closed before the start.
 
 	// Stages leave these for later ones.
-	workedAt   time.Time // when a survey last found accepted work
-	hasSettled bool      // before the deadline forPeers
-	admitted   uint64    // Drain.Admitted at that time: see Engine.Leftover
-	dropped    uint64    // the messages to stopped actors before step 3
-	release    release
+	workedAt    time.Time // when a survey last found accepted work
+	onlyPagesAt time.Time // when one first found only the subscriptions of pages
+	hasSettled  bool      // before the deadline forPeers
+	admitted    uint64    // Drain.Admitted at that time: see Engine.Leftover
+	dropped     uint64    // the messages to stopped actors before step 3
+	release     release
 
 	// These make up the result.
 	isCutOff   bool  // A stage has given up on the work. Later ones neither wait for it nor count it again.

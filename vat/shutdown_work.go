@@ -3,6 +3,7 @@ package vat
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/vatwork/vatwork/vat/internal/engine"
 )
@@ -41,10 +42,26 @@ func (s *shutdown) hasRetired(engine.Survey) bool { return s.stop.anyCalls.open.
 
 func (s *shutdown) endSubscriptions(bool) { s.local.Stop() }
 
-// isSettled reports whether this vat and all stopping peers are idle for good. It also allows or recalls late passes.
+// isSettled reports whether this vat and all stopping peers are idle for good. It also updates the late passes, and ends
+// pages' subscriptions.
 func (s *shutdown) isSettled(now engine.Survey) bool {
-	s.stop.updateLatePasses(now, s.by(forPeers).Err() == nil)
+	hasTime := s.by(forPeers).Err() == nil
+	s.stop.updateLatePasses(now, hasTime)
+	if now.AwaitsOnlyPages {
+		s.endPageSubscriptions(hasTime)
+	}
 	return now.IsSettled && s.hasRetired(now)
+}
+
+// endPageSubscriptions ends the subscriptions that pages have at other vats. Their topics may still hold values that the work
+// has published, so they first get the time that a topic gives any leaving subscriber for its backlog.
+func (s *shutdown) endPageSubscriptions(hasTime bool) {
+	if s.onlyPagesAt.IsZero() {
+		s.onlyPagesAt = time.Now()
+	}
+	if !hasTime || time.Since(s.onlyPagesAt) >= topicFlush {
+		s.local.EndPageSubscriptions()
+	}
 }
 
 func (s *shutdown) noteSettled(isInTime bool) {

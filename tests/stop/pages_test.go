@@ -96,12 +96,12 @@ func (s stopTest) wantSeen(p *page, texts ...string) {
 	}
 }
 
-// publishOften publishes a value each millisecond until the result is called.
+// publishOften publishes a value every 5 ms until the result is called.
 func publishOften(topic *vat.Topic[uint32]) (end func()) {
 	var isOver atomic.Bool
 	var running sync.WaitGroup
 	running.Go(func() {
-		for ; !isOver.Load(); time.Sleep(time.Millisecond) {
+		for ; !isOver.Load(); time.Sleep(5 * time.Millisecond) {
 			topic.Publish(1)
 		}
 	})
@@ -175,7 +175,7 @@ func TestBusyPagesDontProlongStop(t *testing.T) {
 				}
 				frozen.isFrozen.Store(true)
 				time.Sleep(100 * time.Millisecond)
-				s.closeWithin(2*time.Second, front)
+				s.closeWithin(3*time.Second, front)
 				s.wantSeen(busy, toldToRetry)
 				s.wantSeen(frozen, toldToRetry)
 			})
@@ -183,7 +183,7 @@ func TestBusyPagesDontProlongStop(t *testing.T) {
 	}
 }
 
-// TestPageSubscriptionOutlastsWork lets each kind of work publish a last value three seconds into the stop.
+// TestPageSubscriptionOutlastsWork lets each kind of work publish a backlog three seconds into the stop.
 func TestPageSubscriptionOutlastsWork(t *testing.T) {
 	for _, kind := range []string{"BeforeStop", "call", "timer", "Hold", "the page's own call", "the page's call for a new name"} {
 		t.Run(kind, func(t *testing.T) {
@@ -191,8 +191,9 @@ func TestPageSubscriptionOutlastsWork(t *testing.T) {
 				host, front, topic := s.Start("host"), s.Start("front"), new(vat.Topic[uint32])
 				work := func(context.Context) error {
 					time.Sleep(3 * time.Second)
-					topic.Publish(77)
-					time.Sleep(100 * time.Millisecond)
+					for n := range uint32(78) {
+						topic.Publish(n)
+					}
 					return nil
 				}
 				var calls atomic.Int32
@@ -233,6 +234,17 @@ func TestPageSubscriptionOutlastsWork(t *testing.T) {
 			})
 		})
 	}
+}
+
+// TestPageSubscriptionEndsInShortGrace leaves no time for the backlog.
+func TestPageSubscriptionEndsInShortGrace(t *testing.T) {
+	simulateStop(t, func(s stopTest) {
+		host, front := s.Start("host"), s.Start("front", func(c *vatwork.Config) { c.Grace = time.Second })
+		s.must(vatwork.Publish(s.Context(), host, "ticker", ticker.NewTicker(room{new(vat.Topic[uint32])})))
+		p := s.openPage(front, vatwork.Find[ticker.Ticker](front, "ticker"), 1)
+		s.closeWithin(time.Second, front)
+		s.wantSeen(p, toldToRetry)
+	})
 }
 
 // TestHandedOffSubscriptionOutlastsPages stops a node that has a page's subscription, and has handed off that of a member.

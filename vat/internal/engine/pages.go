@@ -6,7 +6,7 @@ import (
 )
 
 // The connection with a web page holds up a stop until the page's calls have returned. A method at another vat that has called
-// GoUntilShutdown never would, because its own vat isn't stopping. So Survey cancels such a call when the other work has ended.
+// GoUntilShutdown never would, because its own vat isn't stopping. So the stop cancels such a call when the other work has ended.
 // Calls that peers have made through this vat are left alone: they may have been handed off, and then outlast it.
 
 // pageSubscriptions returns the calls of the pages that wait only for such methods, and the number of those pages. It runs in
@@ -35,14 +35,17 @@ func (e *Engine) pageSubscriptions() (calls []SentCall, pages int) {
 	return calls, pages
 }
 
-// endSubscriptions fails the calls of pageSubscriptions, in the same turn. The pages subscribe again at another node.
-func (e *Engine) endSubscriptions(calls []SentCall) {
-	for _, c := range calls {
-		if !c.isOver() { // It may have been pipelined on an earlier one.
-			e.After(e.Unwatch(c))
-			c.giveUp(errStopping.AfterRun())
+// EndPageSubscriptions fails the calls of pageSubscriptions. The pages subscribe again at another node.
+func (e *Engine) EndPageSubscriptions() {
+	e.Loop.Run(func() {
+		calls, _ := e.pageSubscriptions()
+		for _, c := range calls {
+			if !c.isOver() { // It may have been pipelined on an earlier one.
+				e.After(e.Unwatch(c))
+				c.giveUp(errStopping.AfterRun())
+			}
 		}
-	}
+	})
 }
 
 // LeadsToPage implements session.Drainer.

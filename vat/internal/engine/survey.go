@@ -33,6 +33,8 @@ type Survey struct {
 	Callbacks []*Incoming // timers, monitors and reminders that are running, and haven't been canceled
 	Progress  uint64      // changes when work makes a call
 	Lost      int         // one-way messages that the stop was waiting for when their sessions ended
+
+	AwaitsOnlyPages bool // All work has ended, except for the calls that EndPageSubscriptions would end.
 }
 
 // Held describes the calls that are outside of mailboxes.
@@ -42,7 +44,6 @@ type Held struct {
 }
 
 // Survey finds out what is left, and updates Drain.HasWork and Drain.HasAccepted. It calls others in a turn.
-// If only the subscriptions of pages are left, it ends them.
 //
 // Stopping peers don't stay for hostless calls: they can't serve them, but their next run may.
 func (e *Engine) Survey(s *actors.Supervisor, others func() Held) (now Survey) {
@@ -67,10 +68,9 @@ func (e *Engine) Survey(s *actors.Supervisor, others func() Held) (now Survey) {
 	}
 	e.Loop.RunAfter(func() {
 		held := others()
-		var subscriptions []SentCall
 		pages := 0
 		if isFinishing && held.Count[stop.Work] > 0 {
-			subscriptions, pages = e.pageSubscriptions()
+			_, pages = e.pageSubscriptions()
 		}
 		n[stop.Work], n[stop.Incidental] = n[stop.Work]-pages, n[stop.Incidental]+pages // for their holds
 		for class, count := range held.Count {
@@ -87,9 +87,7 @@ func (e *Engine) Survey(s *actors.Supervisor, others func() Held) (now Survey) {
 		d.HasAccepted.Store(now.HasWork)
 		hasWork := now.HasWork || n[stop.Callback] > 0 || d.AdmittedCallbacks.Load() != admittedCallbacks
 		d.HasWork.Store(hasWork || pages > 0)
-		if !hasWork && !hasShutdowns {
-			e.endSubscriptions(subscriptions)
-		}
+		now.AwaitsOnlyPages = pages > 0 && !hasWork && !hasShutdowns
 		now.IsIdle = !now.HasWork && n.Awaited() == 0 && !hasShutdowns && !now.HasCalls && d.Admitted.Load() == admitted
 		isOnlyHostless := len(held.Hostless) > 0 && !isActive && !e.Core.HasCallsBesides(held.Hostless)
 		e.drain.peers.isIdle = now.IsIdle || isOnlyHostless
