@@ -52,9 +52,6 @@ type overload struct {
 	mean time.Duration // moving average of their run times
 	runs int           // how many it covers, up to meanRuns
 
-	hasSucceeded bool
-	failures     int // consecutive calls that have failed in the last third of their timeout
-
 	// These say how much of the receiver's time the calls take, as opposed to messages and more patient calls.
 	since        time.Time
 	served, shed time.Duration // the run times of both kinds of calls since then; estimated for shed ones
@@ -74,8 +71,6 @@ const (
 	meanRuns = 32
 	// ampleRuns is how many mean run times are ample for a call.
 	ampleRuns = 5
-	// lateFailures is how many consecutive failures near the deadline count as giving up, whatever their errors are.
-	lateFailures = 32
 )
 
 // NoteRun learns from a call that has run.
@@ -104,15 +99,10 @@ func (m *Mailbox) NoteRun(r Run) {
 	}
 
 	unused := max(r.Deadline.Sub(now), 0)
-	o.hasSucceeded = o.hasSucceeded || r.Outcome == Succeeded
-	o.failures++
-	if r.Outcome == Succeeded || unused > timeout/3 {
-		o.failures = 0
-	}
-	isWasted := r.Outcome >= TimedOut && r.IsNearlyOver(now) || o.hasSucceeded && o.failures >= lateFailures
+	isWasted := r.Outcome >= TimedOut && r.IsNearlyOver(now) // Other errors may be ordinary answers.
 	ample := cmp.Or(ampleRuns*o.mean, timeout/4)
 	hadAmple := min(ran, r.Deadline.Sub(r.Began)) > ample // Then the method is to blame, not the queue.
-	if o.failures > 0 {
+	if r.Outcome != Succeeded && unused <= timeout/3 {
 		ran = max(ran, o.mean) // It may have been cut short.
 	}
 	o.runs = min(o.runs+1, meanRuns)

@@ -21,12 +21,10 @@ import (
 func TestSheddingForMethodsThatGiveUp(t *testing.T) {
 	for name, c := range map[string]struct {
 		reserve     time.Duration
-		hidesCause  bool
 		hasFastPath bool // Every other call succeeds at once.
 	}{
 		"short reserve":      {reserve: 3 * time.Millisecond},
 		"long reserve":       {reserve: 260 * time.Millisecond},
-		"error of its own":   {reserve: 20 * time.Millisecond, hidesCause: true},
 		"some calls succeed": {reserve: 20 * time.Millisecond, hasFastPath: true},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -39,12 +37,9 @@ func TestSheddingForMethodsThatGiveUp(t *testing.T) {
 					deadline, _ := ctx.Deadline()
 					ctx, cancel := context.WithDeadline(ctx, deadline.Add(-c.reserve))
 					defer cancel()
-					switch {
-					case clock.Sleep(ctx, 20*time.Millisecond):
+					if clock.Sleep(ctx, 20*time.Millisecond) {
 						queries++
 						return nil
-					case c.hidesCause:
-						return errors.New("the query was interrupted")
 					}
 					return fmt.Errorf("query: %w", ctx.Err())
 				})
@@ -60,12 +55,16 @@ func TestSheddingForMethodsThatGiveUp(t *testing.T) {
 
 // Errors near the deadline are no sign of overload if they are the method's ordinary answers.
 func TestOrdinaryErrorsDontStartShedding(t *testing.T) {
-	for _, every := range []int{1, 2} {
+	for name, fails := range map[string]func(call int) bool{
+		"all calls":       func(int) bool { return true },
+		"every other":     func(call int) bool { return call%2 == 0 },
+		"the later calls": func(call int) bool { return call > 170 }, // as when a show is sold out
+	} {
 		nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
 			host, calls := sim.Start("host"), 0
 			x := serveAs(t, sim, "actor", host, host, func(context.Context, string) error {
 				time.Sleep(4 * time.Millisecond)
-				if calls++; calls%every == 0 {
+				if calls++; fails(calls) {
 					return errors.New("no such user")
 				}
 				return nil
@@ -75,7 +74,7 @@ func TestOrdinaryErrorsDontStartShedding(t *testing.T) {
 				go greet(within(t, time.Second))
 			}
 			if sent, _ := callAtRandom(t, 150, 2*time.Second, greet); calls != 240+sent {
-				t.Errorf("with an error for one call in %d, %d of %d calls have run", every, calls, 240+sent)
+				t.Errorf("with errors for %s, %d of %d calls have run", name, calls, 240+sent)
 			}
 		})
 	}
