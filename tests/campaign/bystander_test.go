@@ -72,6 +72,21 @@ var troubles = map[string]func(*town){
 			w.run(w.neighbor(), "send foreigner/receiver hang 1")
 		}
 	},
+	"a fan-in of large messages hangs": func(w *town) {
+		for range 40 * w.scale {
+			w.run(w.neighbor(), "send foreigner/hub hang"+strings.Repeat("-", 50_000)+" 1")
+		}
+	},
+	"a fan-in keeps its hub busy": func(w *town) {
+		for range 140 * w.scale {
+			w.run(w.neighbor(), "send citizen/hub work 3")
+		}
+	},
+	"a fan-in fails at the job's receiver": func(w *town) {
+		for range 200 * w.scale {
+			w.run(w.neighbor(), "send citizen/receiver fail 1")
+		}
+	},
 	"messages panic at the job's receiver": func(w *town) {
 		for range 30 * w.scale {
 			w.run(w.neighbor(), "send citizen/receiver panic 1")
@@ -211,6 +226,8 @@ func (c *citizen) Run(ctx context.Context, script string) error {
 	switch strings.TrimRight(words[0], "-") {
 	case "arrive":
 		c.town.arrived <- script
+	case "work":
+		time.Sleep(200 * time.Millisecond)
 	case "fail":
 		return errors.New("on purpose")
 	case "panic":

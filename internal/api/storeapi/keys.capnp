@@ -144,6 +144,10 @@ struct Delivered {
   places @6 :UInt32;
   bytes @7 :UInt64;
   # How many calls of deliver, with how many bytes, the node takes from the caller at a time. Set for an empty batch.
+  isIntercepted @8 :Bool;
+  # A server interceptor has refused the message, so the sender's hooks run again before the retry.
+  interfaceName @9 :Text;
+  # For those hooks, because the sender's node may lack the schema.
 }
 
 struct MessageFilter {

@@ -711,10 +711,14 @@ type Delivered struct {
 	Places     uint32
 	// How many calls of deliver, with how many bytes, the node takes from the caller at a time. Set for an empty batch.
 	Bytes uint64
+	// A server interceptor has refused the message, so the sender's hooks run again before the retry.
+	IsIntercepted bool
+	// For those hooks, because the sender's node may lack the schema.
+	InterfaceName string
 }
 
 func (*Delivered) CapnpSize() capnp.ObjectSize {
-	return capnp.ObjectSize{DataSize: 32, PointerCount: 2}
+	return capnp.ObjectSize{DataSize: 32, PointerCount: 3}
 }
 
 func (x *Delivered) ReadCapnp(r ref.Reader) {
@@ -726,6 +730,8 @@ func (x *Delivered) ReadCapnp(r ref.Reader) {
 	x.Generation = r.Uint64(8)
 	x.Places = r.Uint32(16)
 	x.Bytes = r.Uint64(24)
+	x.IsIntercepted = r.Bool(34)
+	x.InterfaceName = r.Text(2)
 }
 
 func (x *Delivered) WriteCapnp(w ref.Writer) {
@@ -737,6 +743,8 @@ func (x *Delivered) WriteCapnp(w ref.Writer) {
 	w.SetUint64(8, x.Generation)
 	w.SetUint32(16, x.Places)
 	w.SetUint64(24, x.Bytes)
+	w.SetBool(34, x.IsIntercepted)
+	w.SetText(2, x.InterfaceName)
 }
 
 // Empty fields match all messages.

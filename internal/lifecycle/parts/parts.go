@@ -1,8 +1,11 @@
 package parts
 
 import (
+	"context"
 	"sync/atomic"
 	"time"
+
+	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/internal/lifecycle/stop"
 	"github.com/vatwork/vatwork/internal/osutil/clock"
@@ -15,6 +18,9 @@ type Parts struct {
 	Grace time.Duration               // of its node
 
 	Calls, CallBytes int // of the vat's Limits, with defaults; set by vat.New
+
+	// RunHooks returns the metadata of a stored call after Config.CallHooks have seen it again. It is nil if the vat has none.
+	RunHooks func(ctx context.Context, m capnp.Method, stored []string) []string
 
 	Door    Slot // *guests.Door
 	Owners  Slot // *owners.Table

@@ -55,8 +55,8 @@ type Server struct {
 
 // A reminderBackend is the Backend of an object by key.
 type reminderBackend interface {
-	// BeginReminder reports whether a reminder is still set, now that its call has reached the server.
-	BeginReminder(ctx context.Context, name string) (due time.Time, isSet bool, err error)
+	// BeginReminder is called when a reminder's call has reached the server. end is nil unless the method is to run now.
+	BeginReminder(ctx context.Context, name string) (due time.Time, end func(), err error)
 }
 
 // A Reminder is one whose method is running.
@@ -76,10 +76,11 @@ func ReminderOf(ctx context.Context) (rem Reminder, isReminder bool) {
 // WithWake adds the methods that deliver a durable object's reminders.
 func WithWake(methods []server.Method, handle func(ctx context.Context, reminder string) error) []server.Method {
 	wake := func(ctx context.Context, reminder string) error {
-		due, isSet, err := Of(ctx).Object.Backend.(reminderBackend).BeginReminder(ctx, reminder)
-		if !isSet {
+		due, end, err := Of(ctx).Object.Backend.(reminderBackend).BeginReminder(ctx, reminder)
+		if end == nil {
 			return err
 		}
+		defer end()
 		return handle(context.WithValue(ctx, reminderKey{}, Reminder{reminder, due}), reminder)
 	}
 	m := server.Method{Method: storeapi.WakeMethod, Impl: func(ctx context.Context, call *server.Call) error {

@@ -16,9 +16,11 @@ import (
 
 // A ownedSlot is what a node has in a slot.
 type ownedSlot interface {
-	Taken() <-chan struct{} // closed when another node can take the slot, or soon after
-	Leave() (hasLeft bool)  // ends the slot if its calls return soon, or if slotManager.MustLeave
-	Abandon()               // ends the slot at once
+	Taken() <-chan struct{}      // closed when another node can take the slot, or soon after
+	PrepareMove() (isReady bool) // holds back slow messages and reminders, until CancelMove; is called again until they have ended
+	CancelMove()
+	Leave() (hasLeft bool) // ends the slot if its calls return soon, or if slotManager.MustLeave
+	Abandon()              // ends the slot at once
 }
 
 // slotConfig says how a slotManager reaches others.
@@ -157,17 +159,32 @@ func (m *slotManager[S]) rebalance(ctx context.Context) (again time.Duration) {
 	case len(owners.Nodes) > 0: // Otherwise nobody would take the slots.
 		take, leave = share(&owners, m.Node, mine)
 	}
-	for _, i := range leave {
-		if m.mustLeaveLocked() || !time.Now().Before(m.postponed[i].until) {
-			m.leaveLocked(i)
-		}
-	}
+	m.moveLocked(leave)
 	m.mu.Unlock()
 	if len(take) > 0 {
 		err = m.take(ctx, take)
 	}
 	m.logError(err)
 	return owners.Again
+}
+
+// moveLocked leaves those of some slots, in ascending order, that are ready for it. The others need not move any more.
+func (m *slotManager[S]) moveLocked(leave []int) {
+	mustLeave := m.mustLeaveLocked()
+	for i, x := range m.slots {
+		_, shouldLeave := slices.BinarySearch(leave, i)
+		if !shouldLeave || mustLeave {
+			x.CancelMove()
+		}
+		if shouldLeave && (mustLeave || !time.Now().Before(m.postponed[i].until) && x.PrepareMove()) {
+			m.leaveLocked(i)
+		}
+	}
+	if mustLeave { // Their last calls may wait for messages.
+		for _, x := range m.leaving {
+			x.CancelMove()
+		}
+	}
 }
 
 // take takes slots that are free.
@@ -204,6 +221,7 @@ func (m *slotManager[S]) leaveLocked(slot int) {
 			m.RebalanceSoon()
 			return
 		}
+		x.CancelMove()
 		attempts := m.postponed[slot].attempts
 		m.slots[slot], m.postponed[slot] = x, postponement{attempts + 1, time.Now().Add(movePauses.At(attempts))}
 		m.Resume()

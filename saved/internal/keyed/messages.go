@@ -9,6 +9,7 @@ import (
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/internal/lifecycle/parts"
 	"github.com/vatwork/vatwork/saved/internal/activation"
+	"github.com/vatwork/vatwork/saved/internal/fair"
 	"github.com/vatwork/vatwork/saved/internal/messages"
 	"github.com/vatwork/vatwork/saved/internal/route"
 	"github.com/vatwork/vatwork/vat"
@@ -20,7 +21,7 @@ func (s *Service) newCourier() *messages.Courier {
 	of := parts.Of(s.vat)
 	return messages.NewCourier(messages.Config{
 		Name: s.Name, Vat: s.vat, Kinds: s.Kinds, Clock: s.clock, Log: s.Log, RepeatLog: s.repeatLog, Router: s.Router,
-		MaxActive: s.MaxActive, Calls: of.Calls, CallBytes: of.CallBytes,
+		Calls: of.Calls, CallBytes: of.CallBytes,
 		Inbox: func(number int) *messages.Inbox {
 			if x, has := s.slots.At(number); has {
 				return x.inbox
@@ -79,6 +80,10 @@ func (r *receivers) Admit() error {
 		return x.service.lacks(x.number)
 	}
 	return nil
+}
+
+func (r *receivers) AwaitTurn(ctx context.Context, from, to route.Address) (messages.Turn, error) {
+	return (*slot)(r).awaitTurn(ctx, fair.Party{Kind: from.Kind, Key: from.Key}, to.Kind, storeapi.KeyID(to.Kind, to.Key))
 }
 
 func (r *receivers) Open(ctx context.Context, k *activation.Kind, key string) (to *activation.Object, door *messages.Door, err error) {

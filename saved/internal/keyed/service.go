@@ -84,6 +84,7 @@ type Service struct {
 	indexes map[string]*index.Keeper // by kind; empty if the database doesn't support indexes
 
 	residents residents
+	gate      *fair.Gate
 	courier   *messages.Courier
 	repeatLog *slog.Logger // for events that a backlog can repeat many times
 	panicLog  *slog.Logger // the same, for the vat's logger
@@ -129,7 +130,7 @@ func Start(ctx context.Context, v *vat.Vat, c Config) (*Service, error) {
 	s.running, s.stop = context.WithCancelCause(context.Background())
 	s.init(s.running)
 	s.repeatLog, s.panicLog = syncutil.LimitRepeats(c.Log), syncutil.LimitRepeats(v.Logger())
-	s.courier, s.wakes, s.drops = s.newCourier(), s.newWakeScheduler(), s.newDropCounter()
+	s.gate, s.courier, s.wakes, s.drops = newGate(c.MaxActive), s.newCourier(), s.newWakeScheduler(), s.newDropCounter()
 	s.slots = newSlotManager(slotConfig[*slot]{
 		Node: string(v.ID()), Member: member, Log: c.Log, Failed: c.Failed, IsCutOff: c.IsCutOff, Kinds: kinds, Missing: missing,
 		IsStopping: s.isStopping, Resume: func() { lock.Signal(s.alarmSet) },

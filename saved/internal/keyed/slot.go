@@ -46,6 +46,8 @@ type slot struct {
 	outbox   *messages.Outbox
 	inbox    *messages.Inbox
 
+	background background
+
 	remoteSessions syncutil.Counter // of callers from other vats
 	localSessions  syncutil.Counter
 	shutdown       atomic.Pointer[shutdown] // replaced by serve
@@ -88,10 +90,9 @@ type object struct {
 
 	eviction *eviction // nil unless one is under way; guarded by the mutex of the slot
 
-	door            messages.Door
-	queuedReminders chan struct{}                 // a semaphore for maxQueuedReminders; nil before the first one. Guarded by updating.
-	lack            atomic.Pointer[messages.Lack] // of the last write that didn't fit into the outbox
-	quotas          map[time.Duration]*quota      // by the retention of the receipts; nil before the first one. Guarded by updating.
+	door   messages.Door
+	lack   atomic.Pointer[messages.Lack] // of the last write that didn't fit into the outbox
+	quotas map[time.Duration]*quota      // by the retention of the receipts; nil before the first one. Guarded by updating.
 }
 
 // Shutdown implements activation.Backend.

@@ -2,7 +2,7 @@ package keyed
 
 import (
 	"context"
-	"sync"
+	"sync/atomic"
 	"time"
 
 	"capnproto.org/go/capnp/v3"
@@ -25,8 +25,8 @@ const (
 var ExactRetries bool
 
 // wake calls the method of an object for a reminder, and then sets its next time. It returns a name for logs. isOver is false if the entry of the
-// reminder may still be there.
-func (x *slot) wake(ctx context.Context, rem reminder) (name string, isOver bool) {
+// reminder may still be there. begin is like messages.Turn.Begin.
+func (x *slot) wake(ctx context.Context, rem reminder, begin func() (end func())) (name string, isOver bool) {
 	ctx, end := lease.Bind(ctx, x.Lost)
 	defer end(nil)
 	serving := x.shutdown.Load().running
@@ -43,12 +43,13 @@ func (x *slot) wake(ctx context.Context, rem reminder) (name string, isOver bool
 		if rem.name != "" {
 			name, method = name+" for "+rem.name, storeapi.ReminderMethod
 		}
-		leave, isAdmitted := o.admitReminder(ctx)
-		if !isAdmitted {
-			return name, false
+		var isPostponed atomic.Bool
+		beginOrPostpone := func() (end func()) {
+			end = begin()
+			isPostponed.Store(end == nil)
+			return end
 		}
-		defer leave()
-		if isSet, err := r.prepareCall(ctx, rem, leave); !isSet {
+		if isSet, err := r.prepareCall(ctx, rem, beginOrPostpone); !isSet {
 			return name, err == nil
 		}
 		earlier := o.lack.Load()
@@ -60,6 +61,9 @@ func (x *slot) wake(ctx context.Context, rem reminder) (name string, isOver bool
 		})
 		_, err = answer.Struct()
 		release()
+		if isPostponed.Load() {
+			return name, false
+		}
 		if last := o.lack.Load(); last != earlier && exc.IsType(err, exc.Overloaded) {
 			lack = last
 		}
@@ -81,24 +85,6 @@ func (x *slot) wake(ctx context.Context, rem reminder) (name string, isOver bool
 		return name, false
 	}
 	return name, true
-}
-
-const maxQueuedReminders = 4 // reminders in one object's mailbox; beyond: the others wait outside, and leave the room to calls
-
-// admitReminder waits for room in the mailbox, or until ctx is done.
-func (o *object) admitReminder(ctx context.Context) (leave func(), isAdmitted bool) {
-	o.updating.Lock()
-	if o.queuedReminders == nil {
-		o.queuedReminders = make(chan struct{}, maxQueuedReminders)
-	}
-	room := o.queuedReminders
-	o.updating.Unlock()
-	select {
-	case room <- struct{}{}:
-		return sync.OnceFunc(func() { <-room }), true
-	case <-ctx.Done():
-		return nil, false
-	}
 }
 
 // roomCheckPause is the time between two calls of hastenReminders.
@@ -138,7 +124,7 @@ func (x *slot) hasten(ctx context.Context, rem reminder) {
 type wakeCall struct {
 	at    time.Time // of the reminder
 	state callState
-	leave func() // frees its place among maxQueuedReminders; idempotent
+	begin func() (end func()) // returns nil if the method has to wait
 }
 
 type callState int
@@ -150,7 +136,7 @@ const (
 )
 
 // prepareCall records for which time a reminder runs. It returns false if isCurrent does.
-func (r *record) prepareCall(ctx context.Context, rem reminder, leave func()) (isSet bool, err error) {
+func (r *record) prepareCall(ctx context.Context, rem reminder, begin func() (end func())) (isSet bool, err error) {
 	r.updating.Lock()
 	defer r.updating.Unlock()
 	r.awaitWrites()
@@ -158,29 +144,33 @@ func (r *record) prepareCall(ctx context.Context, rem reminder, leave func()) (i
 		if r.calls == nil {
 			r.calls = map[string]wakeCall{}
 		}
-		r.calls[rem.name] = wakeCall{rem.at, waiting, leave}
+		r.calls[rem.name] = wakeCall{rem.at, waiting, begin}
 	}
 	return isSet, err
 }
 
 // BeginReminder is for activation.WithWake. An object without an entry has no reminders: a node of an earlier version has left them behind.
-func (r *record) BeginReminder(ctx context.Context, name string) (due time.Time, isSet bool, err error) {
+func (r *record) BeginReminder(ctx context.Context, name string) (due time.Time, end func(), err error) {
 	r.updating.Lock()
 	defer r.updating.Unlock()
 	call, isCalled := r.calls[name]
-	if isCalled {
-		call.leave()
-	}
 	now, err := r.readSchedule(ctx)
 	if err != nil || !isCalled {
-		return due, false, err
+		return due, nil, err
 	}
 	call.state = dropped
 	if now[name].at.Equal(call.at) {
 		call.state = begun
 	}
+	if call.state == begun && r.state == present {
+		end = call.begin()
+		if end == nil {
+			delete(r.calls, name)
+			return due, nil, nil
+		}
+	}
 	r.calls[name] = call
-	return now[name].due(), call.state == begun && r.state == present, nil
+	return now[name].due(), end, nil
 }
 
 // finishCall changes a reminder after its method has run, unless the object was removed meanwhile.

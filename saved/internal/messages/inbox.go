@@ -15,6 +15,7 @@ import (
 	"github.com/vatwork/vatwork/saved/internal/exception"
 	"github.com/vatwork/vatwork/saved/internal/lease"
 	"github.com/vatwork/vatwork/saved/internal/lock"
+	"github.com/vatwork/vatwork/saved/internal/route"
 	"github.com/vatwork/vatwork/saved/internal/storage"
 )
 
@@ -49,8 +50,20 @@ type Inbox struct {
 type Objects interface {
 	// Admit returns an error if messages have to wait for the slot's next owner.
 	Admit() error
+	// AwaitTurn waits until a batch may activate its receiver. It fails if ctx ends, or the slot is lost.
+	AwaitTurn(ctx context.Context, from, to route.Address) (Turn, error)
 	// Open hosts an object.
 	Open(ctx context.Context, k *activation.Kind, key string) (*activation.Object, *Door, error)
+}
+
+// A Turn lets a batch run at its receiver.
+type Turn interface {
+	// Begin is called before each method, and its result after it. It returns nil if the message has to wait for another turn.
+	Begin() (end func())
+	// IsOver reports whether the rest of the batch has to wait for another turn.
+	IsOver() bool
+	// Leave ends the turn.
+	Leave()
 }
 
 // NewInbox returns the inbox of the slot that o belongs to.

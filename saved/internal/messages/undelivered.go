@@ -116,7 +116,7 @@ func (o *Outbox) selectInto(ctx context.Context, groups map[groupKey]*group, f *
 	}
 	for _, m := range selected {
 		if action == storeapi.MessageActionRetry && m.pair.state == paused {
-			c.resumeLocked(m.pair)
+			c.retryEarlyLocked(m.pair)
 		}
 	}
 	c.mu.Unlock()
@@ -213,7 +213,7 @@ func (o *Outbox) Stuck(ctx context.Context, by storeapi.MessageFilter, retry boo
 			continue
 		}
 		if retry && p.state == paused {
-			c.resumeLocked(p)
+			c.retryEarlyLocked(p)
 		}
 		m := storeapi.StuckMessage{
 			SenderKind: p.from.Kind, Sender: []byte(p.from.Key), Kind: p.to.Kind, Key: []byte(p.to.Key), Number: first.number,

@@ -1,0 +1,171 @@
+package keyed
+
+import (
+	"container/list"
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/vatwork/vatwork/saved/internal/fair"
+)
+
+// Messages from all nodes and reminders share one gate, which leaves room in MaxActive for calls. Unlike calls, they can wait on
+// disk. So a slot that is to move for balance holds them back, until none of their slow methods is running.
+
+func newGate(maxActive int) *fair.Gate { return fair.NewGate(max(maxActive-maxActive/8, 4)) }
+
+const (
+	slowMethod  = time.Second      // A move fits between shorter methods anyway: see holdTimes.
+	maxHoldBack = time.Minute      // how long a shard that moves holds back messages and reminders at a time; beyond: they resume
+	gapPatience = 10 * time.Second // how long a move waits for a gap between the slow methods of different objects
+)
+
+// background tracks the methods of a slot's messages and reminders.
+//
+// A method is slow if it has run or queued for long. While the slot is to move, an object whose slow method ends gets no new ones
+// for twice that method's time. That lets the slot's other slow methods end, too, and costs its quick objects nothing. Only if slow
+// methods keep starting at new objects is the whole slot held back in the same way. Nothing is held back for a method that has
+// already run for longer, because it may hang.
+type background struct {
+	mu      sync.Mutex
+	running list.List // of time.Time: when each method began, oldest first
+	move    *move     // nil unless the slot is to move
+}
+
+// A move is an attempt to get a slot's slow methods out of the way.
+type move struct {
+	ctx    context.Context // ends with the attempt
+	cancel context.CancelFunc
+
+	holds       map[string]time.Time // until when; by the object's id, or "" for the whole slot
+	waitingFrom time.Time            // for a gap
+	slowAt      time.Time            // when a slow method was last seen
+}
+
+// oldestLocked returns for how long the oldest method has been running.
+func (b *background) oldestLocked() time.Duration {
+	if first := b.running.Front(); first != nil {
+		return time.Since(first.Value.(time.Time))
+	}
+	return 0
+}
+
+// isOutlasted reports whether a call in x has run for long, and for longer than the methods of b, if there are any.
+func (b *background) isOutlasted(x *slot) bool {
+	b.mu.Lock()
+	oldest := b.oldestLocked()
+	b.mu.Unlock()
+	return oldest > 0 && longestRun([]*slot{x}) > max(oldest+slowMethod, slices.Max(holdTimes))
+}
+
+// PrepareMove implements ownedSlot.
+func (x *slot) PrepareMove() (isReady bool) {
+	b, now := &x.background, time.Now()
+	if b.isOutlasted(x) { // The call may be waiting for a message. It keeps the slot here anyway, unless it is about to return.
+		x.CancelMove()
+		return true
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.move == nil {
+		b.move = &move{holds: map[string]time.Time{}, waitingFrom: now, slowAt: now}
+		b.move.ctx, b.move.cancel = context.WithCancel(x.Lost)
+	}
+	if b.oldestLocked() >= slowMethod {
+		b.move.slowAt = now
+	}
+	return b.running.Len() == 0 || now.Sub(b.move.slowAt) > slowMethod
+}
+
+// CancelMove implements ownedSlot.
+func (x *slot) CancelMove() {
+	b := &x.background
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.move != nil {
+		b.move.cancel()
+		b.move = nil
+	}
+}
+
+// holdOf returns for how long an object is held back, and a context that ends that early. The context is nil if it isn't held.
+func (b *background) holdOf(id string) (time.Duration, context.Context) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if m := b.move; m != nil {
+		if left := time.Until(later(m.holds[id], m.holds[""])); left > 0 {
+			return left, m.ctx
+		}
+	}
+	return 0, nil
+}
+
+// A turn lets a reminder, or a batch of messages, run at an object. It implements messages.Turn.
+type turn struct {
+	*fair.Pass
+	slot *slot
+	id   string
+
+	queuedAt time.Time // of its next method; guarded by background.mu
+}
+
+// awaitTurn waits until an object may get a message or a reminder. After a success, the caller must call Leave.
+func (x *slot) awaitTurn(ctx context.Context, from fair.Party, group, id string) (*turn, error) {
+	if left, move := x.background.holdOf(id); move != nil {
+		select {
+		case <-time.After(left):
+		case <-move.Done():
+		case <-ctx.Done():
+			return nil, context.Cause(ctx)
+		}
+	}
+	pass, err := x.service.gate.Enter(ctx, x.Lost, from, group, id)
+	if err != nil {
+		return nil, err
+	}
+	return &turn{pass, x, id, time.Now()}, nil
+}
+
+func (t *turn) isHeldBack() bool {
+	_, move := t.slot.background.holdOf(t.id)
+	return move != nil
+}
+
+func (t *turn) IsOver() bool { return t.isHeldBack() || t.ShouldYield() }
+
+func (t *turn) Begin() (end func()) {
+	if t.isHeldBack() {
+		return nil
+	}
+	b := &t.slot.background
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	method := b.running.PushBack(time.Now())
+	return func() { t.end(method) }
+}
+
+func (t *turn) end(method *list.Element) {
+	b := &t.slot.background
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	now, began, m := time.Now(), b.running.Remove(method).(time.Time), b.move
+	isSlow := now.Sub(t.queuedAt) >= slowMethod
+	t.queuedAt = now
+	if m == nil || !isSlow {
+		return
+	}
+	took := max(now.Sub(began), slowMethod)
+	hold := min(2*took, maxHoldBack)
+	m.slowAt = now
+	if b.oldestLocked() >= 2*took || m.holds[t.id].After(now) || m.holds[""].After(now) {
+		return
+	}
+	maps.DeleteFunc(m.holds, func(_ string, until time.Time) bool { return !until.After(now) })
+	if now.Sub(m.waitingFrom) > gapPatience+3*took {
+		m.holds[""], m.waitingFrom = now.Add(hold), now.Add(hold)
+	} else {
+		m.holds[t.id] = now.Add(hold)
+	}
+}

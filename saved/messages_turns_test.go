@@ -1,0 +1,237 @@
+package saved_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/internal/osutil/clock"
+	"github.com/vatwork/vatwork/internal/testutil/walletapi"
+	"github.com/vatwork/vatwork/nodetest"
+	. "github.com/vatwork/vatwork/saved"
+	"github.com/vatwork/vatwork/vat"
+)
+
+// These tests are about how messages and reminders share their receivers' node.
+
+// A remindedWallet runs the script "reminder" for each of its reminders.
+type remindedWallet struct {
+	*wallet
+	post *post
+}
+
+func (w remindedWallet) OnReminder(ctx context.Context, _ string) error {
+	return w.post.scripts["reminder"](ctx, w.wallet)
+}
+
+// deployWith starts a host of the kind "shared" whose wallets have reminders.
+func (p *post) deployWith(name string, o ServeOptions) {
+	p.hosts = append(p.hosts, name)
+	p.sim.Deploy(name, func(ctx context.Context, node *vatwork.Node) error {
+		o.Shared = p.sim.Database(node)
+		_, err := Serve(ctx, node, o, KindOf("shared", walletapi.WalletMethods, func(ctx context.Context, f walletapi.Funds) (walletapi.WalletServer, error) {
+			return remindedWallet{walletapi.Open(node, "shared/"+Key(ctx), f, p.script), p}, nil
+		}))
+		return err
+	})
+}
+
+func (p *post) remind(address string, n int) error {
+	return p.in(address, func(ctx context.Context, _ *wallet) error {
+		var all []Change
+		for i := range n {
+			all = append(all, Reminder(fmt.Sprint(i), Now(ctx)))
+		}
+		return Write(ctx, all...)
+	})
+}
+
+// hangUntil returns a script that counts its runs, and waits for the end of ctx.
+func hangUntil(over context.Context, runs *atomic.Int64) func(context.Context, *wallet) error {
+	return func(ctx context.Context, _ *wallet) error {
+		runs.Add(1)
+		vat.Go(ctx)
+		select {
+		case <-over.Done():
+		case <-ctx.Done():
+		}
+		return ctx.Err()
+	}
+}
+
+// TestBackgroundLeavesRoomForCalls lets reminders, and messages from three nodes, hang at more objects than may be active.
+func TestBackgroundLeavesRoomForCalls(t *testing.T) {
+	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
+		over, end := context.WithCancel(t.Context())
+		defer end()
+		var runs, calls atomic.Int64
+		p := newPost(t, sim, scripts{"hang": hangUntil(over, &runs), "reminder": hangUntil(over, &runs), "call": hangUntil(over, &calls)})
+		p.deployWith("one", ServeOptions{MaxActive: 64})
+		p.deploy("two", "left")
+		p.deploy("three", "right")
+		for i := range 120 {
+			kind := []string{"shared", "left", "right"}[i%3]
+			if i%4 == 3 {
+				p.check(p.remind(fmt.Sprint("shared/r", i), 1))
+			} else {
+				p.check(p.tell(fmt.Sprint(kind, "/s", i), fmt.Sprint("shared/r", i), "hang", 1))
+			}
+		}
+		var callers sync.WaitGroup
+		for i := range 8 {
+			callers.Go(func() { _ = p.at(fmt.Sprint("shared/c", i)).Run(t.Context(), "call") })
+		}
+		if time.Sleep(time.Second); runs.Load() < 52 || calls.Load() != 8 {
+			t.Errorf("%d messages and reminders are running, and %d of 8 calls", runs.Load(), calls.Load())
+		}
+		end()
+		callers.Wait()
+		if p.awaitDelivery(5 * time.Second); runs.Load() != 120 {
+			t.Errorf("120 messages and reminders have run %d times", runs.Load())
+		}
+	})
+}
+
+// TestOneObjectTakesOnePlace has more messages and reminders hang at an object than its mailbox or MaxActive allow calls or
+// objects. Half of the messages are retries. They all run, and so do calls and other messages.
+func TestOneObjectTakesOnePlace(t *testing.T) {
+	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
+		over, end := context.WithCancel(t.Context())
+		defer end()
+		var runs atomic.Int64
+		hang := hangUntil(over, &runs)
+		p := newPost(t, sim, scripts{"hang": hang, "reminder": hang, "add": addCent})
+		p.scripts["flaky"] = func(ctx context.Context, w *wallet) error {
+			if Now(ctx).Sub(Due(ctx)) < 400*time.Millisecond {
+				return fail(ctx, w)
+			}
+			return hang(ctx, w)
+		}
+		o := ServeOptions{MaxActive: 16}
+		o.Admission.Calls = 8
+		p.deployWith("one", o)
+		for i := range 40 {
+			p.check(p.tell(fmt.Sprint("shared/", i), "shared/hub", []string{"flaky", "hang"}[i/20], 1))
+			if i == 19 {
+				time.Sleep(2 * time.Second)
+			}
+		}
+		p.check(p.remind("shared/hub", 20))
+		p.check(errors.Join(p.tell("shared/a", "shared/hub", "add", 1), p.tell("shared/a", "shared/b", "add", 1)))
+		if time.Sleep(time.Second); runs.Load() != 60 {
+			t.Errorf("%d of 60 messages and reminders are running", runs.Load())
+		}
+		p.wantCents("shared/hub", 1)
+		p.wantCents("shared/b", 1)
+	})
+}
+
+// TestBacklogsYieldOnFullNode fills a node with objects that each have a minute of messages or reminders.
+func TestBacklogsYieldOnFullNode(t *testing.T) {
+	for _, work := range []string{"messages", "reminders"} {
+		nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
+			var runs atomic.Int64
+			slow := func(ctx context.Context, _ *wallet) error { runs.Add(1); clock.Sleep(ctx, time.Second); return nil }
+			p := newPost(t, sim, scripts{"slow": slow, "reminder": slow, "add": addCent})
+			p.deployWith("one", ServeOptions{MaxActive: 8})
+			for i := range 7 {
+				if work == "messages" {
+					p.check(p.tell(fmt.Sprint("shared/s", i), fmt.Sprint("shared/r", i), "slow", 60))
+				} else {
+					p.check(p.remind(fmt.Sprint("shared/r", i), 60))
+				}
+			}
+			p.check(p.tell("shared/a", "shared/b", "add", 1))
+			time.Sleep(6 * time.Second)
+			p.wantCents("shared/b", 1)
+			if time.Sleep(time.Minute); runs.Load() != 7*60 || p.metric("failed_messages_total")+p.metric("failed_wakes_total") > 0 {
+				t.Errorf("%d %s have run %d times, or some have failed", 7*60, work, runs.Load())
+			}
+		})
+	}
+}
+
+// TestFailureAfterGo fails a message that has changed a field, alone or beside a slow one.
+func TestFailureAfterGo(t *testing.T) {
+	for _, c := range []struct{ hasCompany, callsGo, writes, reloads bool }{
+		{hasCompany: true, callsGo: true},
+		{hasCompany: true, callsGo: true, writes: true, reloads: true},
+		{hasCompany: true, reloads: true},
+		{callsGo: true, reloads: true},
+	} {
+		atPost(t, func(p *post) {
+			var slowRuns atomic.Int64
+			var instances []*wallet
+			p.scripts["slow"] = func(ctx context.Context, w *wallet) error {
+				slowRuns.Add(1)
+				vat.Go(ctx)
+				clock.Sleep(ctx, 5*time.Second)
+				return ctx.Err()
+			}
+			p.scripts["flaky"] = func(ctx context.Context, w *wallet) error {
+				if instances = append(instances, w); len(instances) > 1 {
+					return nil
+				}
+				if c.callsGo {
+					vat.Go(ctx)
+				}
+				if c.writes {
+					_ = addCent(ctx, w)
+				}
+				return fail(ctx, w)
+			}
+			if c.hasCompany {
+				p.check(p.tell("shared/a", "shared/worker", "slow", 1))
+				time.Sleep(time.Second)
+			}
+			p.check(p.tell("shared/b", "shared/worker", "flaky", 1))
+			p.awaitDelivery(time.Minute)
+			p.wantCents("shared/worker", 0)
+			if len(instances) != 2 || instances[0] != instances[1] != c.reloads || slowRuns.Load() > 1 != (c.hasCompany && c.reloads) {
+				t.Errorf("%+v: the instances are %v, and the slow message has run %d times", c, instances, slowRuns.Load())
+			}
+		})
+	}
+}
+
+// TestExpiredToken has a backlog wait for longer than the token that a hook has given its messages. The sender's node doesn't serve
+// the receiver's kind.
+func TestExpiredToken(t *testing.T) {
+	withTokens := func(c *vatwork.Config) {
+		c.CallHooks = append(c.CallHooks, keyHook, func(ctx context.Context, call vat.ClientCall) (context.Context, func(error)) {
+			if call.Method.String() != walletapi.WalletMethods(nil, nil)[4].Method.String() {
+				return ctx, nil
+			}
+			ctx = vat.WithMetadata(ctx, "signed", vat.Metadata(ctx)["tenant"])
+			return vat.WithMetadata(ctx, "expires", fmt.Sprint(time.Now().Add(time.Minute).Unix())), nil
+		})
+		c.ServerInterceptors = append(c.ServerInterceptors, func(ctx context.Context, _ vat.ServerCall, next func(context.Context) error) error {
+			if expires, err := strconv.ParseInt(vat.Metadata(ctx)["expires"], 10, 64); err == nil && expires < time.Now().Unix() {
+				return errors.New("the token has expired")
+			}
+			return next(ctx)
+		})
+	}
+	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
+		p := newPost(t, sim, scripts{"add": func(ctx context.Context, w *wallet) error {
+			if m := vat.Metadata(ctx); m["tenant"] != "7" || m["signed"] != "7" {
+				t.Errorf("the message has the metadata %v", m)
+			}
+			return addCent(ctx, w)
+		}})
+		p.deploy("one", "shared", withTokens)
+		p.check(p.in("shared/a", func(ctx context.Context, w *wallet) error {
+			return Write(vat.WithMetadata(ctx, "tenant", "7"), sendScript(w.At("filed/b"), "add", 50))
+		}))
+		time.Sleep(70 * time.Second)
+		p.deploy("solo", "filed", withTokens)
+		p.awaitDelivery(10 * time.Second)
+		p.wantCents("filed/b", 50)
+	})
+}
