@@ -93,14 +93,11 @@ func (r Reader) texts(p capnp.Ptr, at wire.Place) []string {
 	return s
 }
 
-// element returns an element of a list of pointers. If the list has become one of structs, that is a struct's first pointer.
-// PointerList.At would follow its first data word instead, to objects whose depth nobody has measured.
+// element returns an element of a list of pointers.
 func (r Reader) element(l capnp.List, i int) capnp.Ptr {
-	s := l.Struct(i)
-	if s.Size().PointerCount == 0 {
-		r.mismatch("a list of pointers")
-	}
-	return newReader(s, r.t).ptr(0)
+	p, err := capnp.PointerList(l).At(i)
+	r.t.Fail(err)
+	return p
 }
 
 func numbers[T Number](r Reader, p capnp.Ptr) []T {

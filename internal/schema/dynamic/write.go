@@ -233,9 +233,9 @@ func (w *Writer) list(t *Type, l capnp.List) error {
 		case t.Kind == types.Struct:
 			err = w.Struct(t, l.Struct(i))
 		default:
-			var v types.Value
-			if v, err = t.Element(l, i); err == nil {
-				err = w.pointer(t, v.Ptr)
+			var p capnp.Ptr
+			if p, err = capnp.PointerList(l).At(i); err == nil {
+				err = w.pointer(t, p)
 			}
 		}
 		if err == nil {

@@ -102,8 +102,6 @@ func (t *Type) Element(l capnp.List, i int) (v Value, err error) {
 	switch {
 	case t.Kind == Struct:
 		v.Ptr = l.Struct(i).ToPtr()
-	case t.IsPointer() && l.Struct(i).Size().DataSize > 0 && l.Struct(i).Size().PointerCount > 0:
-		v.Ptr, err = l.Struct(i).Ptr(0) // The list has become one of structs. PointerList.At would follow their first data word.
 	case t.IsPointer():
 		v.Ptr, err = capnp.PointerList(l).At(i)
 	default:
