@@ -181,6 +181,11 @@ func (c *Call) prepare() (err error) {
 			return err
 		}
 	}
+	if c.params.MayBeDeep && !c.isDelivery { // A stored message is delivered, even if the limit is lower now.
+		if err := c.paramContent().CheckDepth(c.e.depthLimit); err != nil {
+			return err
+		}
+	}
 	if c.e.Closed().Err() != nil {
 		return rpc.ErrClosed
 	}

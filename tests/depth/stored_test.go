@@ -1,0 +1,200 @@
+package depth
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"capnproto.org/go/capnp/v3"
+	"capnproto.org/go/capnp/v3/schemas"
+
+	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/internal/api/storeapi"
+	"github.com/vatwork/vatwork/internal/schema/dynamic"
+	"github.com/vatwork/vatwork/internal/schema/types"
+	"github.com/vatwork/vatwork/nodetest"
+	"github.com/vatwork/vatwork/saved"
+	"github.com/vatwork/vatwork/saved/archive"
+	"github.com/vatwork/vatwork/vat/ref"
+)
+
+// A keeper is a durable object that stores each value as its state, and in a collection.
+type keeper struct {
+	TreeServer
+	*keepers
+	state Node
+}
+
+// keepers serves them on one node.
+type keepers struct {
+	node     *vatwork.Node
+	elements *saved.Collection[Node]
+	isClosed bool // Messages fail, and stay in their outboxes.
+}
+
+func (k *keepers) serve(ctx context.Context, node *vatwork.Node) *saved.Service {
+	kind := saved.KindOf("keeper", TreeMethods, func(_ context.Context, state Node) (TreeServer, error) { return &keeper{keepers: k, state: state}, nil })
+	k.node, k.elements = node, saved.CollectionOf(kind, "elements", func(Node) saved.IndexKey { return saved.IndexKey{"only"} })
+	return must(saved.Serve(ctx, node, saved.ServeOptions{}, kind))
+}
+
+func (k *keepers) at(key string) Tree { return saved.At[Tree](k.node, "keeper", key) }
+
+func (k *keeper) Take(ctx context.Context, value Node) error {
+	if k.isClosed {
+		return errors.New("closed")
+	}
+	return saved.Write(ctx, saved.Recipe(value), k.elements.Put(value))
+}
+
+func (k *keeper) Keep(ctx context.Context, p Plan) error { return k.Take(ctx, p.value()) }
+
+func (k *keeper) Post(ctx context.Context, to string, p Plan) error {
+	return saved.Write(ctx, saved.Recipe(Node{Label: "sent"}), saved.Send(func(ctx context.Context) error { return k.at(to).Take(ctx, p.value()) }))
+}
+
+// Digests describes the state that was loaded, not the one that was written.
+func (k *keeper) Digests(ctx context.Context) (string, string, error) {
+	element, _, err := k.elements.Get(ctx, "only")
+	return digest(k.state), digest(element), err
+}
+
+func wantLoaded(t *testing.T, x Tree, p Plan, want Node) {
+	t.Helper()
+	if state, element, err := x.Digests(t.Context()); err != nil || state != digest(want) || element != state {
+		t.Errorf("after %+v, the object loads the right state: %v, and the right element: %v, with the error %.300v", p, state == digest(want), element == digest(want), err)
+	}
+}
+
+// TestStates writes deep states and values. Only their size limits them, and they load again from an export.
+func TestStates(t *testing.T) {
+	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
+		ctx, random, k := t.Context(), rand.New(rand.NewPCG(3, 0)), new(keepers)
+		var from, to string
+		service := k.serve(ctx, sim.Start("from", func(c *vatwork.Config) { from = c.Data }, maxDepth(16)))
+		all := plans(random, 33, 65, 60+random.IntN(80), limit+1, 14_000)
+		for i, p := range all {
+			wantOutcome(t, "keep", p, true, k.at(fmt.Sprint(i)).Keep(ctx, p))
+		}
+		if err := k.at("0").Keep(ctx, Plan{Shape: byChildren, Levels: 20_000}); err == nil {
+			t.Error("a state of more than 1 MiB was acknowledged")
+		}
+		check(service.Close())
+
+		var export bytes.Buffer
+		source := must(archive.OpenFolder(from))
+		must(archive.Export(ctx, source, &export, nil))
+		check(errors.Join(source.Close(), k.node.Close()))
+		node := sim.Start("to", func(c *vatwork.Config) { to = c.Data })
+		target := must(archive.OpenFolder(to))
+		must(archive.Import(ctx, target, bytes.NewReader(export.Bytes()), archive.Options{}))
+		check(target.Close())
+		k.serve(ctx, node)
+		for i, p := range all {
+			wantLoaded(t, k.at(fmt.Sprint(i)), p, p.value())
+		}
+	})
+}
+
+// TestSend sends deep messages. One beyond the limit fails its whole write. One that was stored is delivered, although the
+// limit is lower by then.
+func TestSend(t *testing.T) {
+	const setting = 500
+	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
+		ctx, random, k := t.Context(), rand.New(rand.NewPCG(4, 0)), &keepers{isClosed: true}
+		k.serve(ctx, sim.Start("a", maxDepth(setting)))
+		all := plans(random, 33, 60+random.IntN(80), setting-1, setting, limit+1)
+		for i, p := range all {
+			wantOutcome(t, "post", p, p.fits(setting), k.at(fmt.Sprint("from", i)).Post(ctx, fmt.Sprint("to", i), p))
+		}
+		check(k.node.Close())
+
+		k = new(keepers)
+		k.serve(ctx, sim.Start("a", maxDepth(16)))
+		time.Sleep(10 * time.Minute)
+		for i, p := range all {
+			if p.fits(setting) {
+				wantLoaded(t, k.at(fmt.Sprint("to", i)), p, p.value())
+			} else {
+				wantLoaded(t, k.at(fmt.Sprint("from", i)), p, Node{})
+				wantLoaded(t, k.at(fmt.Sprint("to", i)), p, Node{})
+			}
+		}
+	})
+}
+
+// TestRawStates stores states as the code of capnpc-go does, which can make them cyclic.
+func TestRawStates(t *testing.T) {
+	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
+		ctx, node := t.Context(), sim.Start("a")
+		newRoot := func(seg *capnp.Segment) (capnp.Struct, error) { return capnp.NewRootStruct(seg, nodeSize) }
+		kind := saved.NewKind("raw", TreeMethods, newRoot, func(_ context.Context, state capnp.Struct) (TreeServer, error) {
+			msg, _ := capnp.NewSingleSegmentMessage(nil)
+			var value Node
+			err := errors.Join(msg.SetRoot(state.ToPtr()), ref.Unmarshal(must(msg.Marshal()), &value))
+			return &sink{last: digest(value)}, err
+		})
+		store := must(saved.Open(ctx, node, saved.Options{}, kind))
+		t.Cleanup(func() { store.Close() })
+		for _, p := range append(plans(rand.New(rand.NewPCG(5, 0)), 70, limit+1), Plan{Shape: cyclic}) {
+			uri, err := kind.Save(ctx, func(s capnp.Struct) error { p.fill(s); return nil })
+			if wantOutcome(t, "Save", p, p.fits(ceiling), err) && lastDigest(t, must(saved.Restore[Tree](ctx, node, uri))) != digest(p.value()) {
+				t.Errorf("the state differs from %+v", p)
+			}
+		}
+	})
+}
+
+// TestCeiling checks that Marshal and Unmarshal agree on the deepest value, which is larger than any state.
+func TestCeiling(t *testing.T) {
+	data, err := ref.Marshal(chain(ceiling))
+	if err != nil || len(data) <= saved.MaxRecipeBytes {
+		t.Fatalf("Marshal returned %d bytes, %v", len(data), err)
+	}
+	var got Link
+	if err := ref.Unmarshal(data, &got); err != nil || !bytes.Equal(must(ref.Marshal(&got)), data) {
+		t.Errorf("Unmarshal returned another value, %v", err)
+	}
+	_, err = ref.Marshal(&Link{Next: &got})
+	wantOutcome(t, "Marshal", Plan{Levels: ceiling + 1}, false, err)
+	p := Plan{Shape: cyclic}
+	got.Next = &got
+	_, err = ref.Marshal(&got)
+	wantOutcome(t, "Marshal", p, false, err)
+	wantOutcome(t, "Unmarshal", p, false, ref.Unmarshal(must(p.root().Message().Marshal()), new(Node)))
+}
+
+// TestJSON converts states to JSON and back, as "vatnode saved dump" does. It prints base64 if that fails or loses data.
+func TestJSON(t *testing.T) {
+	var s dynamic.Schemas
+	must(s.Add(ref.CollectSchemas(new(schemas.Registry), RegisterSchema)[0]))
+	var node types.Branded
+	for n := range s.All() {
+		if types.Name(n) == "Node" {
+			node.ID = n.Id()
+		}
+	}
+	for shape := uint8(byNext); shape <= cyclic; shape++ {
+		for _, levels := range []uint32{200, limit} {
+			p := Plan{Shape: shape, Seed: 6, Levels: levels}
+			stored := must(p.root().Message().Marshal())
+			root, err := storeapi.RootOf(stored)
+			var text []byte
+			if err == nil {
+				text, err = s.Results(types.Method{Results: node}, root)
+			}
+			isExact := false
+			if err == nil {
+				again, err := s.Params(types.Method{Params: node}, string(text), nil)
+				isExact = err == nil && storeapi.IsKept(stored, must(again.Message().Marshal()))
+			}
+			if want := levels == 200 && shape != byAny && shape != cyclic; isExact != want {
+				t.Errorf("the JSON of %+v is exact: %v, with the error %.200v", p, isExact, err)
+			}
+		}
+	}
+}
