@@ -316,11 +316,12 @@ func TestOutsidersKeyTravelsQualified(t *testing.T) {
 // TestOutsidersReadsAreBounded lets guests make calls with keys that write nothing. Those beyond the object's bytes, or
 // beyond half of the shard's keys, run again when they are repeated. A restart gives no more room, but time does.
 func TestOutsidersReadsAreBounded(t *testing.T) {
+	const age = 30 * time.Second
 	for name, tt := range map[string]struct {
 		count       int64
 		bytes, want int
 	}{"bytes": {0, 300_000, 6}, "keys": {10, 0, 4}} {
-		atVenue(t, ServeOptions{IdempotencyCount: tt.count, IdempotencyAge: time.Hour}, func(v *venue) {
+		atVenue(t, ServeOptions{IdempotencyCount: tt.count, IdempotencyAge: age, Idle: 10 * time.Second}, func(v *venue) {
 			const declined vat.ErrorCode = "declined"
 			v.say = func(ctx context.Context, b *booth, text string) (uint32, error) {
 				if text == "write" {
@@ -341,7 +342,7 @@ func TestOutsidersReadsAreBounded(t *testing.T) {
 					v.Errorf("%s, %s: %d outcomes were stored, want %d", name, round, got, want)
 				}
 			}
-			time.Sleep(time.Until(time.Now().Truncate(time.Hour).Add(time.Hour)))
+			time.Sleep(time.Until(time.Now().Truncate(age).Add(age)))
 			wantStored("first", tt.want)
 			v.sim.Restart("host")
 			wantStored("restarted", 0)
@@ -350,7 +351,7 @@ func TestOutsidersReadsAreBounded(t *testing.T) {
 					v.Errorf("%s: a call that writes = %v, and the count is %s", name, err, v.stored("a"))
 				}
 			}
-			time.Sleep(65 * time.Minute)
+			time.Sleep(age + 15*time.Second)
 			wantStored("later", tt.want)
 		})
 	}
@@ -379,7 +380,7 @@ func TestOutsidersRetryGetsOutcome(t *testing.T) {
 			if got != want || err != nil {
 				v.Errorf("Say() = %d, %v, want %d", got, err, want)
 			}
-			time.Sleep(time.Minute)
+			time.Sleep(5 * time.Second)
 		}
 		if attempts == 3 {
 			v.Error("no call was repeated")
