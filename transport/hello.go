@@ -65,12 +65,14 @@ const (
 	featureHeartbeats Features = 1 << vatnet.Feature_heartbeats
 	// featureRefusals lets exceptions of every type have the code NotRun.
 	featureRefusals Features = 1 << vatnet.Feature_refusals
+	// featureLateForwarding lets a vat forward a call that it has begun to proxy.
+	featureLateForwarding Features = 1 << vatnet.Feature_lateForwarding
 
 	// AllFeatures is every feature of this version.
 	AllFeatures = FeatureHandoff | FeatureKeptResults | FeatureForwardedContacts | FeatureCallForwarding |
 		FeatureResultsToYourself | FeatureOwnDialect | FeatureCallContext | FeatureDeadlockProbes | FeatureIdempotencyKeys |
 		FeatureWatches | FeatureBatches | FeatureDefaultForwarding | FeatureMailboxLimits | featureMessageBudget | featureDrainTokens |
-		featureHeartbeats | featureRefusals
+		featureHeartbeats | featureRefusals | featureLateForwarding
 )
 
 // Has reports whether every feature of x is in f.

@@ -97,6 +97,9 @@ enum Feature {
   refusals @16;
   # An exception of any type may have the error code "not run". The vat removes the code before it passes an exception on as
   # the outcome of a method that has run, or of its tail call. Other peers get the code only with the type disconnected.
+
+  lateForwarding @17;
+  # The vat answers method 3 of NoOp.
 }
 
 const abortIdle :Text = "idle";
@@ -369,6 +372,11 @@ interface NoOp {
   # Method 2, drainStatus, says that the caller is stopping. It returns at once with a UInt64 and a Data. The number is
   # 0xffffffffffffffff if the callee is stopping, too, and has work left. Otherwise it changes whenever a stopping callee admits work. The
   # data lists the caller's questions whose methods run until it cancels them, each as a little-endian UInt32.
+  #
+  # Method 3, redirect, has an open answer as its target, and sendResultsTo.thirdParty with isHeld. It returns at once, without
+  # results. Its sendResultsTo then applies to the target's call, unless that has returned: the callee returns that call with
+  # resultsSentElsewhere, and announces it to the third party. If that call's Finish has releaseResultCaps, it has crossed this
+  # Return. The third party then knows nothing of the announcement, so the callee cancels the call.
 }
 
 # What follows is for the Go code only.

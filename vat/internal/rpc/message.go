@@ -188,3 +188,6 @@ var NoOp = Method{Interface: 0xd28bd23d7b60111a}
 // Arrival is the method vatnet.NoOp.arrival. It is like NoOp, but follows the calls that were pipelined on a forwarded
 // call only as far as the vat that runs that call.
 var Arrival = Method{Interface: NoOp.Interface, Ordinal: 1}
+
+// Redirect is the method vatnet.NoOp.redirect. It asks that the results of an earlier call go to a third vat.
+var Redirect = Method{Interface: NoOp.Interface, Ordinal: 3}

@@ -139,6 +139,7 @@ func (a *answer) announceTo(caller *Session) {
 	a.response.Hold()
 	if caller != nil && caller.canAnnounce() {
 		caller.announce(a.response, a.method, a.introduction, a)
+		a.response.forwardLater()
 	} else {
 		a.relay(a.response, a.introduction)
 	}

@@ -18,6 +18,7 @@ type answer struct {
 	isWatch        bool // it counts in Session.watchAnswers
 	mayForward     bool // the Return may be awaitFromThirdParty
 	isUnannounced  bool // the call was forwarded to this vat, and waits for a session with its caller
+	isRedirected   bool // rpc.Redirect has sent its results to a third vat
 	isProxied      bool // the call is counted in Core.Proxied
 	releasesParams bool // the Return releases the capabilities of the parameters, which were not read
 
@@ -197,6 +198,9 @@ func (s *Session) receiveFinish(msg *rpc.Message) error {
 		answer.response.LetBegin()
 	}
 	answer.finish()
+	if answer.isRedirected && msg.ReleaseResultCaps && !msg.LetBegin {
+		answer.cancelRedirected()
+	}
 	if msg.ReleaseResultCaps {
 		return s.releaseAll(exports)
 	}

@@ -63,6 +63,7 @@
 //	kept.go              early returns: a method returns promises before it gets the call, and results are kept for a third vat
 //	forward.go           forwarded and tail calls: results do not return by the route of the call
 //	absent_caller.go     such a call while its caller has no session with its callee
+//	late_forward.go      a call that is proxied at first, and forwarded while it runs
 //	awaited.go, take.go  how the caller gets such results
 //	arrival.go           how calls that were pipelined on such a call leave the forwarder
 //	originator.go        who made a call that was passed on

@@ -14,8 +14,6 @@ import (
 // chooseResultsTo decides who gets the results of call, which s sends as question q.
 func (s *Session) chooseResultsTo(call *Call, q *question, msg *rpc.Message) {
 	response, answer := call.Results, call.Results.answer
-	isNeededHere := len(response.waiters) > 0 || response.pipeline != nil ||
-		response.stream != 0 // The error of a streaming call is: see failStream.
 	switch {
 	case call.isProbe(), q.isWatch: // It must come back on its own route.
 	case answer == nil:
@@ -23,7 +21,7 @@ func (s *Session) chooseResultsTo(call *Call, q *question, msg *rpc.Message) {
 			s.countNotForwarded(call, ProxiedResults)
 		}
 	case answer.s.hasEnded(): // No peer waits for the results.
-	case isNeededHere:
+	case response.isNeededHere():
 		s.countNotForwarded(call, ProxiedResults)
 	case answer.kind == answersEarly:
 		if answer.s != s && s.has(KeptResults|Handoff) && s.isKnownTo(answer.s) && s.mayProvide(len(answer.early.Paths)) {
@@ -31,47 +29,60 @@ func (s *Session) chooseResultsTo(call *Call, q *question, msg *rpc.Message) {
 		}
 	case answer.isUnannounced:
 		s.countNotForwarded(call, ProxiedNoRoute)
+		if s.has(LateForwarding) { // A peer that has forwarded the results to this vat can't redirect them.
+			msg.AllowThirdPartyTailCall = false
+		}
 	case answer.returned:
 	case answer.s == s:
-		if s.has(TailToCaller|Handoff) && !s.vat.cfg.ProxyCalls && s.isForwardingSafe(call) { // see retrieve
+		if s.has(TailToCaller|Handoff) && !s.vat.cfg.ProxyCalls && s.isForwardingSafe(answer, call.isTail) { // see retrieve
 			msg.ResultsTo = rpc.Yourself
 		}
 	default:
-		if why := s.whyProxied(call); why != 0 {
+		if why := s.whyProxied(answer, call.isTail); why != 0 {
 			s.countNotForwarded(call, why)
 			return
 		}
-		q.await = &rpc.Await{
-			Recipient: answer.s.peer, Nonce: s.vat.cfg.NewNonce(), Addresses: answer.s.addressesFor(s),
-			IsHeld: s.has(DefaultForwarding) && answer.s.has(DefaultForwarding),
-		}
+		q.await = s.awaitFor(answer.s)
 		msg.ResultsTo, msg.Await = rpc.ThirdParty, q.await
 	}
 }
 
-// whyProxied returns why the peer can't answer call to the vat that it came from, or 0.
-func (s *Session) whyProxied(call *Call) ProxyReason {
-	answer := call.Results.answer
+// isNeededHere reports whether this vat has to see the results.
+func (r *Response) isNeededHere() bool {
+	return len(r.waiters) > 0 || r.pipeline != nil ||
+		r.stream != 0 // The error of a streaming call is: see failStream.
+}
+
+// awaitFor returns what tells the peer to send results to caller.
+func (s *Session) awaitFor(caller *Session) *rpc.Await {
+	return &rpc.Await{
+		Recipient: caller.peer, Nonce: s.vat.cfg.NewNonce(), Addresses: caller.addressesFor(s),
+		IsHeld: s.has(DefaultForwarding) && caller.has(DefaultForwarding),
+	}
+}
+
+// whyProxied returns why the peer can't send the results of answer to the vat that waits for them, or 0.
+func (s *Session) whyProxied(answer *answer, isTail bool) ProxyReason {
 	caller := answer.s
 	switch {
 	case s.vat.cfg.ProxyCalls:
 		return ProxiedDisabled
-	case !s.has(TailToThird) || !caller.has(TailToThird) || !s.isForwardingSafe(call):
+	case !s.has(TailToThird) || !caller.has(TailToThird) || !s.isForwardingSafe(answer, isTail):
 		return ProxiedUnsupported
 	case !answer.mayForward:
 		return ProxiedDisabled
 	case !caller.isKnownTo(s):
 		return ProxiedNoRoute
 	// A call on a promise comes with a handoff, so the two vats are about to try to connect anyway.
-	case (call.isTail || answer.isProxied || !s.has(DefaultForwarding) || !caller.has(DefaultForwarding)) && s.isUnreachable(caller.peer):
+	case (isTail || answer.isProxied || !s.has(DefaultForwarding) || !caller.has(DefaultForwarding)) && s.isUnreachable(caller.peer):
 		return ProxiedNoRoute
 	}
 	return 0
 }
 
-// isForwardingSafe reports whether the program has asked to forward call, or forwarding can't make it fail.
-func (s *Session) isForwardingSafe(call *Call) bool {
-	return call.isTail || s.vat.cfg.ForwardCalls || s.has(DefaultForwarding) && call.Results.answer.s.has(DefaultForwarding)
+// isForwardingSafe reports whether the program has asked to forward the call a, or forwarding can't make it fail.
+func (s *Session) isForwardingSafe(a *answer, isTail bool) bool {
+	return isTail || s.vat.cfg.ForwardCalls || s.has(DefaultForwarding) && a.s.has(DefaultForwarding)
 }
 
 // redirectResults ends response: q was sent with msg, and its results bypass this vat. Calls that
@@ -83,23 +94,33 @@ func (q *question) redirectResults(response *Response, msg *rpc.Message) {
 	case msg.ResultsTo == rpc.Yourself:
 		response.answer.send(rpc.Message{Returns: rpc.TakeFromOtherQuestion, OtherQuestion: q.id})
 	case q.isForwarded():
-		await := &rpc.Await{Recipient: q.s.peer, Nonce: q.await.Nonce, IsHeld: q.await.IsHeld}
-		if caller := response.answer.s; await.IsHeld && !caller.hasAddress() {
-			await.Addresses = q.s.addressesFor(caller)
-		}
-		response.answer.send(rpc.Message{Returns: rpc.AwaitFromThirdParty, Await: await})
+		q.nameCallee(response.answer)
 	}
 	q.hold()
-	if q.bypassFor = response.answer; q.isForwarded() {
-		q.s.forwarded[q.await.Nonce] = q
-		q.expectDial(q.await.IsHeld && !response.answer.s.hasAddress())
-	}
+	q.bypass(response.answer)
 	response.question = q
 	for _, part := range response.parts {
 		part.ref.MoveTo(q.at(part.path))
 		part.ref.Notify()
 	}
 	response.end()
+}
+
+// nameCallee returns the call a, which was forwarded as q, by telling its caller who answers.
+func (q *question) nameCallee(a *answer) {
+	await := &rpc.Await{Recipient: q.s.peer, Nonce: q.await.Nonce, IsHeld: q.await.IsHeld}
+	if await.IsHeld && !a.s.hasAddress() {
+		await.Addresses = q.s.addressesFor(a.s)
+	}
+	a.send(rpc.Message{Returns: rpc.AwaitFromThirdParty, Await: await})
+}
+
+// bypass records that the results of q belong to a, and don't come to this vat.
+func (q *question) bypass(a *answer) {
+	if q.bypassFor = a; q.isForwarded() {
+		q.s.forwarded[q.await.Nonce] = q
+		q.expectDial(q.await.IsHeld && !a.s.hasAddress())
+	}
 }
 
 // isForwarded reports whether the peer sends the results to a third vat, and keeps none.
@@ -172,8 +193,12 @@ func (a *answer) fallback() *Response {
 	}
 	v := a.s.vat
 	failed := v.NewResponse(nil)
-	failed.Fail(rpc.Disconnect("%s forwarded the call again, but could not tell %s", v.cfg.NameOf(v.cfg.ID), a.s.name()))
+	failed.Fail(v.errUntold(a.s.peer))
 	return failed
+}
+
+func (v *Core) errUntold(caller rpc.VatID) *rpc.Exception {
+	return rpc.Disconnect("%s forwarded the call again, but could not tell %s", v.cfg.NameOf(v.cfg.ID), v.cfg.NameOf(caller))
 }
 
 // relay announces response to the peer that made the call a, if a is still open: this vat cannot reach the original

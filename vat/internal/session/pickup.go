@@ -20,6 +20,9 @@ type pickups struct {
 
 	// Forwarded calls whose callee this vat has to dial. Most end too soon for that to pay.
 	answers, agedAnswers []rpc.Introduction
+
+	// Proxied calls that can be forwarded now: see forwardLater. They aren't held, and may have ended since.
+	proxied, agedProxied []*question
 }
 
 // A pickupQueue holds the due contacts of one introducer for one host, so a slow pair delays no other.
@@ -39,7 +42,8 @@ type route struct {
 // intervals, and AdvanceHandoffs after that and after messages have arrived.
 func (v *Core) HasHandoffs() bool {
 	p := &v.pickups
-	return len(v.graph.Contacts)+len(p.aged)+len(p.due)+len(p.failed)+len(p.answers)+len(p.agedAnswers)+len(v.introductions.backlogs) > 0
+	return len(v.graph.Contacts)+len(p.aged)+len(p.due)+len(p.failed)+len(p.answers)+len(p.agedAnswers)+
+		len(p.proxied)+len(p.agedProxied)+len(v.introductions.backlogs) > 0
 }
 
 // AgeContacts queues the contacts that have been here for a whole interval.
@@ -68,6 +72,11 @@ func (v *Core) AgeContacts() {
 		v.dialCallee(at)
 	}
 	p.agedAnswers, p.answers = p.answers, nil
+	due := p.agedProxied
+	p.agedProxied, p.proxied = p.proxied, nil
+	for _, q := range due {
+		q.requestRedirect()
+	}
 }
 
 // reportFailedPickups calls the vines that nobody else has called, which tells their introducers not to wait for a pickup.

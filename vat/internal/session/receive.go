@@ -28,8 +28,15 @@ func (s *Session) receive(msg *rpc.Message) error {
 	}
 	switch msg.Kind {
 	case rpc.Call:
-		s.receiveCall(msg)
+		if msg.Method == rpc.Redirect && s.has(LateForwarding) {
+			s.receiveRedirectRequest(msg)
+		} else {
+			s.receiveCall(msg)
+		}
 	case rpc.Return:
+		if msg.Returns == rpc.ResultsSentElsewhere {
+			s.questions.get(msg.ID).completeRedirect()
+		}
 		return s.receiveReturn(msg)
 	case rpc.Finish:
 		return s.receiveFinish(msg)

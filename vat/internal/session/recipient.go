@@ -144,6 +144,7 @@ func (q *question) decide(msg *rpc.Message) {
 			sent.pipelined.Results.Fail(sent.failed)
 		} else {
 			sent.carry(sent.pipelined.Results)
+			sent.pipelined.Results.forwardLater()
 		}
 		sent.pipelined = nil
 		sent.release()

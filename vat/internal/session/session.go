@@ -117,6 +117,8 @@ const (
 	Heartbeats
 	// Refusals means that the peer never passes the code rpc.NotRun on as the outcome of a method that has run.
 	Refusals
+	// LateForwarding means that the peer answers rpc.Redirect.
+	LateForwarding
 
 	AllFeatures = 1<<iota - 1
 )
