@@ -2,7 +2,6 @@ package vat
 
 import (
 	"context"
-	"errors"
 	"iter"
 
 	"github.com/vatwork/vatwork/vat/ref"
@@ -53,7 +52,8 @@ type receiver[T any] struct {
 	stopped chan struct{} // closed when the loop has ended
 }
 
-var errStopped = errors.New("the receiver has ended the stream")
+// errStopped refuses the values that arrive after the loop has ended.
+const errStopped ErrorCode = "the receiver has ended the stream"
 
 // take hands v to the loop, and returns when the body has ended.
 func (r *receiver[T]) take(_ context.Context, v T) error {

@@ -11,7 +11,6 @@ import (
 
 	"capnproto.org/go/capnp/v3/exc"
 
-	"github.com/vatwork/vatwork/internal/osutil/clock"
 	"github.com/vatwork/vatwork/vat/internal/callctx"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 )
@@ -76,8 +75,8 @@ type subscriber struct {
 
 	// These need no lock. When isIdle ends, sender is queued, or else wake gets an element.
 	isDropped atomic.Bool
-	sender    interface{ queue() }
-	nextWoken *subscriber // belongs to whoever has ended isIdle
+	sender    oneWaySender // nil for Subscribe
+	nextWoken *subscriber  // belongs to whoever has ended isIdle
 	wake      chan struct{}
 	ctx       context.Context         // of Subscribe
 	cancel    context.CancelCauseFunc // of the deliveries' context
@@ -138,8 +137,12 @@ func (t *Topic[T]) Subscribers() int {
 // actor are not lost. A graceful stop waits longer while the subscriber takes a value each second, or if the topic is
 // closed, and reports the values that it drops. Values that are published after the method's call was canceled or revoked
 // are never delivered.
+//
+// In a durable object, deliver gets a value only when the writes that were started before its Publish have committed. The calls of
+// deliver don't wait for later writes, so if it sends other state of the object, it must call saved.Sync after reading that.
 func (t *Topic[T]) Subscribe(ctx context.Context, deliver func(context.Context, T) error) error {
 	s := &subscriber{wake: make(chan struct{}, 1)}
+	ctx, deliver = t.afterCommit(ctx, s, deliver)
 	return t.subscribe(ctx, s, func(ctx, delivery context.Context) error {
 		stream := topicStream[T]{t, s}
 		calls := callctx.WithOptions(engine.EndsWithMethod(delivery), func(o *callctx.Options) { o.Streams = stream })
@@ -179,52 +182,17 @@ func (t *Topic[T]) subscribe(ctx context.Context, s *subscriber, run func(ctx, d
 	}
 
 	Go(ctx) // only now, so that the subscriber gets all that later calls publish
-	own := ctx
 	ctx, cancel := UntilShutdown(ctx)
 	defer cancel()
 	defer context.AfterFunc(ctx, func() {
 		t.leave(s)
-		for backlog := t.undelivered(s); ; {
-			if !clock.Sleep(delivery, topicFlush) {
-				return
-			}
-			left := t.undelivered(s)
-			if left >= backlog || !engine.IsEndedByStop(own) { // A graceful stop waits as long as the subscriber makes progress.
-				break
-			}
-			backlog = left
+		if t.awaitBacklog(s, delivery) {
+			engine.CountDropped(s.ctx, t.undelivered(s))
+			s.drop(context.Cause(ctx))
+			t.remove(s)
 		}
-		if t.hasClosed() { // The backlog is finite, so it is accepted work, which a graceful stop finishes.
-			select {
-			case <-own.Done():
-			case <-delivery.Done():
-			}
-		}
-		engine.CountDropped(own, t.undelivered(s))
-		s.drop(context.Cause(ctx))
-		t.remove(s)
 	})()
 	return run(ctx, delivery)
-}
-
-// undelivered returns how many values s, which is leaving, has yet to get. That includes those being delivered.
-func (t *Topic[T]) undelivered(s *subscriber) int {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if s.isRemoved || s.isDone {
-		return 0
-	}
-	n := int(s.last-s.next) + s.streaming
-	if !s.isIdle {
-		n++
-	}
-	return n
-}
-
-func (t *Topic[T]) hasClosed() bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.isClosed
 }
 
 // A subscriberStep is what a subscriber does next.

@@ -3,8 +3,11 @@ package vat
 import (
 	"cmp"
 	"context"
+	"errors"
 	"runtime"
 	"sync/atomic"
+
+	"capnproto.org/go/capnp/v3/exc"
 
 	"github.com/vatwork/vatwork/internal/capability"
 	goroutines "github.com/vatwork/vatwork/internal/syncutil/pool"
@@ -27,14 +30,22 @@ import (
 //
 // The subscription ends for the same reasons as that of Subscribe, and returns the reason given to Close only when all
 // its messages have run. A message that fails, because the method returns an error or the subscriber is gone, ends it with
-// that error, and is also a [DeadLetter]. Unlike with Subscribe, messages that were already sent still run after an error.
+// that error. It is also a [DeadLetter], unless the subscriber has left: it has canceled the subscription, or is disconnected.
+// Canceling also cancels the messages that haven't run within a second. After any other error they still run, unlike with Subscribe.
 //
 // deliver is called for one value at a time, but on other goroutines than the caller's. It is not called after
 // SubscribeOneWay has returned.
 func (t *Topic[T]) SubscribeOneWay(ctx context.Context, deliver func(context.Context, T) error) error {
-	x := &topicSender[T]{deliver: deliver, isInBubble: collector.InBubble(), stopped: make(chan struct{})}
+	x := &topicSender[T]{isInBubble: collector.InBubble(), stopped: make(chan struct{})}
 	x.topicStream, x.own.sender = topicStream[T]{t, &x.own}, x
+	ctx, x.deliver = t.afterCommit(ctx, &x.own, deliver)
 	return t.subscribe(ctx, &x.own, x.run)
+}
+
+// A oneWaySender is a topicSender of any type.
+type oneWaySender interface {
+	queue()
+	progress() uint64
 }
 
 // A topicSender sends the values of one subscription as one-way messages. It is a job for the goroutines that also run
@@ -46,11 +57,12 @@ func (t *Topic[T]) SubscribeOneWay(ctx context.Context, deliver func(context.Con
 // With thousands of subscribers, a delivery's time goes into cache misses. So all that it reads is in this one struct.
 type topicSender[T any] struct {
 	topicStream[T]
-	own        subscriber
-	deliver    func(context.Context, T) error
-	calls      deliveryContext
-	tally      engine.Tally
-	isInBubble bool // of synctest, which can't share goroutines
+	own         subscriber
+	deliver     func(context.Context, T) error
+	calls       deliveryContext
+	tally       engine.Tally
+	isInBubble  bool        // of synctest, which can't share goroutines
+	hasReturned atomic.Bool // of run
 
 	stopped chan struct{} // is closed when the job has run for the last time, and has set these:
 	step    subscriberStep
@@ -73,6 +85,12 @@ func (x *topicSender[T]) run(ctx, delivery context.Context) error {
 			}
 		}
 	})
+	if x.isCanceled() || errors.Is(context.Cause(delivery), errStopped) {
+		x.tally.Withdraw()
+	} else if ctx.Err() != nil {
+		x.tally.CutOff(x.ctx)
+	}
+	x.hasReturned.Store(true)
 	switch {
 	case x.abort != nil:
 		x.abort()
@@ -89,6 +107,8 @@ func (x *topicSender[T]) queue() {
 		goroutines.Queue(x)
 	}
 }
+
+func (x *topicSender[T]) progress() uint64 { return x.tally.Progress() }
 
 // Do implements pool.Job. It sends values until the subscriber has caught up.
 func (x *topicSender[T]) Do() {
@@ -130,6 +150,18 @@ func (x *topicSender[T]) send() {
 func (x *topicSender[T]) Failed(err error) {
 	x.drop(err)
 	x.topic.remove(x.subscriber)
+}
+
+// HasLeft implements engine.TallyOwner. A message's error can overtake the cancellation, so it may be the only sign.
+func (x *topicSender[T]) HasLeft(err error) bool {
+	return errors.Is(err, errStopped) || errors.Is(err, Revoked) || exc.IsType(err, exc.Disconnected) ||
+		x.isCanceled() && !x.hasReturned.Load() // Afterward, the context ends with its method.
+}
+
+// isCanceled reports whether the subscriber has ended the subscription, as opposed to the publisher's actor or vat.
+func (x *topicSender[T]) isCanceled() bool {
+	cause := context.Cause(x.ctx)
+	return errors.Is(cause, context.Canceled) || errors.Is(cause, context.DeadlineExceeded)
 }
 
 // A deliveryContext is the context of a topicSender's messages. It answers what each of them asks without its parents.

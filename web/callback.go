@@ -3,12 +3,14 @@ package web
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
 
 	"capnproto.org/go/capnp/v3/exc"
 
+	"github.com/vatwork/vatwork/internal/mailbox"
 	"github.com/vatwork/vatwork/internal/schema/dynamic"
 	"github.com/vatwork/vatwork/vat/ref"
 )
@@ -27,6 +29,28 @@ type callback struct {
 	isWritable bool    // a WritableStream: a method with one parameter writes, and a method without any closes
 	by         *export // the result of the call that x was passed to; nil if x is the result of a callback
 	isClosed   atomic.Bool
+
+	unanswered chan struct{} // has an element for each one-way message that the page has; nil unless x has a streaming method
+}
+
+// Each message that a page hasn't answered has a goroutine, and the page may be frozen.
+const (
+	callbackMessages = 128       // one-way messages that an object of a page hasn't answered; beyond: the sender waits
+	callbackBytes    = 256 << 10 // bytes of those messages; beyond: the sender waits
+)
+
+// MailboxLimit tells package ref the size of the mailbox. Streams need the default to fill their link, and their window adapts to
+// the page. So if x has any, it holds one-way messages back in its mailbox instead: see run.
+func (x *callback) MailboxLimit() mailbox.Amount {
+	if x.unanswered != nil {
+		return mailbox.Default
+	}
+	return mailbox.Amount{Count: callbackMessages, Bytes: callbackBytes}
+}
+
+func isOneWay(in *ref.Incoming) bool {
+	_, call := in.Serving()
+	return call != nil && call.Caller != nil && call.Caller.IsStreaming && call.Caller.Stream == 0
 }
 
 // A kind says how to call an object of the page.
@@ -52,6 +76,9 @@ func (s *session) importObject(v value, of *interfaceType, by *export) (ref.Ref,
 	if of != nil {
 		if err := of.load(); err != nil {
 			return ref.Ref{}, err
+		}
+		if slices.ContainsFunc(of.methods, func(m *method) bool { return m.isStreaming }) {
+			x.unanswered = make(chan struct{}, callbackMessages)
 		}
 		for _, m := range of.methods {
 			methods = append(methods, ref.Handle(&m.Method, func(ctx context.Context, in *ref.Incoming) error { return x.run(ctx, m, in) }))
@@ -98,6 +125,14 @@ func (x *callback) run(ctx context.Context, m *method, in *ref.Incoming) error {
 	}
 	if err := x.awaitPieces(ctx, m, in.Stream()); err != nil {
 		return err
+	}
+	if x.unanswered != nil && isOneWay(in) {
+		select {
+		case x.unanswered <- struct{}{}:
+			defer func() { <-x.unanswered }()
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
 	}
 	answer := x.ask(property, e.Document)
 	if m.isStreaming {

@@ -75,7 +75,7 @@ const LimitMethod = 1
 // for Begun.
 type LimitResults struct {
 	Count, Bytes uint64 // the limit of the mailbox; 0 means the default
-	Begun        uint32 // changes when the object begins a call
+	Begun        uint32 // changes when the object begins a call, or finishes a message
 }
 
 // LimitResultsSize is the size of the struct that LimitResults.Write needs.

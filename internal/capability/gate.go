@@ -22,9 +22,26 @@ type PageCall struct {
 // Sync implements Gate.
 func (PageCall) Sync() error { return nil }
 
-// PassGate waits for the Gate of ctx, if there is one.
+// A MethodGate is the Gate of one method of a durable object. Its Sync waits for the writes of all methods.
+type MethodGate interface {
+	Gate
+	// SyncOwn is like Sync, but waits only for the writes that this method has started.
+	SyncOwn() error
+}
+
+// A TopicGate is the Gate for the deliveries of a topic, which has already waited for the write behind each value. Waiting
+// for the object's later writes, too, would limit a subscriber to one value per commit.
+type TopicGate struct{ Method MethodGate }
+
+// Sync implements Gate.
+func (g TopicGate) Sync() error { return g.Method.SyncOwn() }
+
+// PassGate waits for all writes of the object that ctx belongs to, if there is one.
 func PassGate(ctx context.Context) error {
-	if g, has := ctx.Value(GateKey{}).(Gate); has {
+	switch g := ctx.Value(GateKey{}).(type) {
+	case TopicGate:
+		return g.Method.Sync()
+	case Gate:
 		return g.Sync()
 	}
 	return nil

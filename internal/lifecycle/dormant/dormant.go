@@ -42,6 +42,10 @@ func ActorBehind[H any](f *Front[H]) func() H { return f.host }
 // ErrDeactivated is the cause with which a deactivated instance ends.
 var ErrDeactivated error = exc.New(exc.Disconnected, "", "the object was deactivated")
 
+// ExpiryKey is the key of a context in that of a method. It ends when the method's instance has expired, and takes the
+// contexts of vat.UntilShutdown with it.
+type ExpiryKey struct{}
+
 // Config describes an actor that can be dormant.
 type Config struct {
 	// Open is the lazy constructor. It gets the context of Instance.Activate. Its error is not a failure of the actor.

@@ -34,6 +34,7 @@ type Activation struct {
 
 	latest atomic.Pointer[commit.Write] // of StartWrite; nil before the first one
 	hold   atomic.Pointer[hold]         // changes with Object.Updating locked
+	expiry atomic.Pointer[expiry]       // nil until it is needed
 
 	broken context.Context         // ends when the activation is broken
 	cancel context.CancelCauseFunc // ends broken
@@ -86,6 +87,7 @@ func (a *Activation) breakIfUnsure(err error) {
 }
 
 // Remove calls f, which removes the object. The next call opens a new server, and other methods that still run can't write the object again.
+// Subscriptions end when the method with ctx does, so they get what it publishes.
 func (a *Activation) Remove(ctx context.Context, f func() error) error {
 	return a.Write(ctx, func() error {
 		a.Removing(ctx)
@@ -97,6 +99,24 @@ func (a *Activation) Remove(ctx context.Context, f func() error) error {
 func (a *Activation) Removing(ctx context.Context) {
 	a.instance.Expire()
 	a.remover = methodOf(ctx)
+	context.AfterFunc(a.remover, func() { a.needExpiry().end(errRemoved) })
+}
+
+var errRemoved = exception.Disconnected("the object was removed")
+
+// An expiry ends the methods that run until shutdown. An expired instance waits for its methods, and these would never return.
+type expiry struct {
+	ctx context.Context
+	end context.CancelCauseFunc
+}
+
+func (a *Activation) needExpiry() *expiry {
+	if a.expiry.Load() == nil {
+		x := new(expiry)
+		x.ctx, x.end = context.WithCancelCause(context.Background())
+		a.expiry.CompareAndSwap(nil, x)
+	}
+	return a.expiry.Load()
 }
 
 // end keeps methods that still run from writing, and waits for the writes that have started: the next server reads the disk.
@@ -124,8 +144,9 @@ type methodContext struct {
 	lease           *lease.Lease
 	activation      *Activation // set before anybody else has the context
 
-	refusal  atomic.Pointer[error] // the first error of StartWrite
-	recorder atomic.Uintptr        // the pool.Goroutine that is inside Recording, or 0
+	refusal  atomic.Pointer[error]        // the first error of StartWrite
+	started  atomic.Pointer[commit.Write] // its latest write
+	recorder atomic.Uintptr               // the pool.Goroutine that is inside Recording, or 0
 
 	mu    sync.Mutex // guards the fields below
 	bound context.Context
@@ -193,6 +214,8 @@ func (c *methodContext) Value(key any) any {
 	switch key {
 	case methodKey{}, capability.GateKey{}:
 		return c
+	case dormant.ExpiryKey{}:
+		return c.activation.needExpiry().ctx
 	}
 	if value := c.shutdown.Value(key); value != nil {
 		return value

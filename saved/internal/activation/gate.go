@@ -28,6 +28,7 @@ func (a *Activation) StartWrite(ctx context.Context, f func(ended func(error)) (
 		return err
 	}
 	a.latest.Store(w)
+	methodOf(ctx).started.Store(w)
 	return nil
 }
 

@@ -104,6 +104,26 @@ func (a *Activation) lockFor(ctx context.Context) {
 
 // Sync implements gate.Gate. It waits until all that the method may have seen is on disk.
 func (c *methodContext) Sync() error {
+	if err := c.checkSend(); err != nil {
+		return err
+	}
+	c.activation.awaitHold()
+	return c.activation.Sync()
+}
+
+// SyncOwn implements capability.MethodGate.
+func (c *methodContext) SyncOwn() error {
+	if err := c.checkSend(); err != nil {
+		return err
+	}
+	if c.refusal.Load() != nil {
+		return c.activation.Sync()
+	}
+	return c.activation.await(c.started.Load())
+}
+
+// checkSend returns an error if the method must not send anything now.
+func (c *methodContext) checkSend() error {
 	if c.isRecording() {
 		return errOuterContext
 	}
@@ -113,8 +133,7 @@ func (c *methodContext) Sync() error {
 		_ = a.Refuse(c, err)
 		return err
 	}
-	a.awaitHold()
-	return a.Sync()
+	return nil
 }
 
 func (a *Activation) awaitHold() {

@@ -299,6 +299,7 @@ func (o *Object) Close() {
 		o.isForgotten.Store(true)
 		if a := o.latest.Load(); a != nil {
 			a.instance.Expire()
+			a.needExpiry().end(errForgotten)
 		}
 	})
 	o.release()

@@ -303,10 +303,10 @@ func (c *Call) paramContent() *wire.Content {
 	return content
 }
 
-// detach frees a one-way message from the deadline and the cancellation of its context.
+// detach frees a one-way message from the deadline and the cancellation of its context. Only a subscription can withdraw its own.
 func (c *Call) detach() {
 	if c.mode == posted && c.options.IsOneWay {
-		c.ctx = callctx.WithOptions(context.WithoutCancel(c.ctx), func(o *callctx.Options) { o.IsOneWay = false })
+		c.ctx = callctx.WithOptions(c.receipt.tally.bind(context.WithoutCancel(c.ctx)), func(o *callctx.Options) { o.IsOneWay = false })
 		c.options = callctx.OptionsOf(c.ctx)
 	}
 }

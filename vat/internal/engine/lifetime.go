@@ -1,6 +1,10 @@
 package engine
 
-import "context"
+import (
+	"context"
+
+	"github.com/vatwork/vatwork/internal/lifecycle/dormant"
+)
 
 // A lifetime says how long a method runs, as far as a graceful stop is concerned.
 type lifetime = uint32
@@ -31,7 +35,7 @@ func WithShutdown(ctx, stopping context.Context) context.Context {
 }
 
 // UntilShutdown returns a context that also ends when the vat begins to shut down, when the context of WithShutdown ends, or when the
-// object is replaced because a method has panicked. ctx is the context of a method, which identifies the vat and the object.
+// object is removed or replaced. ctx is the context of a method, which identifies the vat and the object.
 func UntilShutdown(ctx context.Context) (context.Context, context.CancelFunc) {
 	until, cancel := context.WithCancelCause(ctx)
 	var ends []func() bool
@@ -42,6 +46,8 @@ func UntilShutdown(ctx context.Context) (context.Context, context.CancelFunc) {
 	}
 	stopping, _ := ctx.Value(stoppingKey{}).(context.Context)
 	endWith(stopping)
+	expiry, _ := ctx.Value(dormant.ExpiryKey{}).(context.Context)
+	endWith(expiry)
 	if m := IncomingOf(ctx); m != nil {
 		m.lifetime.CompareAndSwap(ordinary, longLived)
 		m.endIfLeft()

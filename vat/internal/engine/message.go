@@ -286,7 +286,7 @@ func (x *Message) Invoke(id capnp.Method, run methodFunc) error {
 		} else if err == nil {
 			err = meteredMethod{&f.Incoming}.measure(x, counter, run, &now)
 		}
-		if err != nil || f.content != nil || f.began != 0 || f.refs[0] != nil || f.wentOn.Load() || x.Err() != nil {
+		if err != nil || f.content != nil || f.began != 0 || f.refs[0] != nil || f.wentOn.Load() || x.Err() != nil || u.tally.isUnwanted() {
 			return err
 		}
 		u.report(now, nil)
@@ -329,10 +329,10 @@ func (x *Message) conclude() {
 	if err != nil {
 		err = fault.OfCall(u.method, "", err)
 	}
-	u.report(0, err)
-	if err != nil {
+	if err != nil && u.tally.isDeadLetter(err) {
 		f.e.deadLetter(u.method, err)
 	}
+	u.report(0, err)
 }
 
 // report tells the sender's meter and hooks how the frame's local message has ended, once. now is from Engine.Uptime, or 0.

@@ -340,7 +340,8 @@ func (b *binding) tellLimit(c *session.Call) {
 		return
 	}
 	limit := b.box.Limit()
-	capability.LimitResults{Count: uint64(limit.Count), Bytes: uint64(limit.Bytes), Begun: b.box.Counts().Begun}.Write(results)
+	progress := b.box.Counts().Begun + b.box.Credit().Progress() // Methods that call Go all begin at once.
+	capability.LimitResults{Count: uint64(limit.Count), Bytes: uint64(limit.Bytes), Begun: progress}.Write(results)
 	graph.ReleaseAll(c.Caps)
 	c.Results.Return(content, content.Size(), nil)
 }

@@ -29,6 +29,9 @@ type ended Call
 
 func (x *ended) Do() {
 	c := (*Call)(x)
+	if c.mode == posted && c.err != nil && (c.parcel == nil || c.parcel.messages == nil) && c.receipt.tally.isDeadLetter(c.failure()) {
+		c.e.deadLetter(c.method, c.failure())
+	}
 	c.report()
 	switch c.mode {
 	case started, blocking:
@@ -49,8 +52,6 @@ func (x *ended) Do() {
 	case streamed, posted:
 		if c.parcel != nil {
 			c.parcel.end()
-		} else if c.err != nil {
-			c.e.deadLetter(c.method, c.failure())
 		}
 	}
 }

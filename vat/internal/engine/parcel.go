@@ -177,6 +177,7 @@ func (o *outbox) join(c *Call, l *flow.Lane) bool {
 		p.methods = append(p.methods, c.method)
 	}
 	p.messages = p.messages.Add(c.local.Method, segment)
+	c.receipt.tally.joined(c.to)
 	n := &p.charge.Amount
 	n.Count, n.Bytes = n.Count+1, n.Bytes+c.local.Size
 	if n.Count >= l.BatchSize() || len(p.messages) >= batch.FullBytes {
@@ -262,11 +263,11 @@ func (p *parcel) sendApart(to graph.Destination) {
 		e.PutAs(caller, to, m, wire.CopySegment(segment), func(_ capnp.Struct, err error) turns.Task {
 			p.answered()
 			return turns.Func(func() {
+				if err != nil {
+					p.deadLetter(r.tally, nil, m, err)
+				}
 				if r.isNeeded() {
 					r.report(e.Uptime(), p.errorOf(nil, m, err))
-				}
-				if err != nil {
-					p.deadLetter(nil, m, err)
 				}
 				p.release()
 			})
@@ -299,28 +300,44 @@ func (p *parcel) readFailures(results rpc.Content) (err error) {
 	return err
 }
 
-// end reports the dead letters of p, whose call has ended.
+// end is called when the call of p has ended. It reports the dead letters of a batch.
 func (p *parcel) end() {
 	if p.call.viaClient != nil { // It has ended outside of the loop.
 		p.call.e.Loop.Run(p.answered)
 	}
-	p.report()
 	switch c := p.call; {
 	case c.mode != posted:
-		p.leaveWindow()
 	case c.err == nil:
 		for _, f := range p.failures {
-			p.deadLetter(c.host, f.Method, f.Exception)
+			p.deadLetter(p.tallyAt(f.Index), c.host, f.Method, f.Exception)
 		}
-	case p.messages == nil:
-		c.e.deadLetter(c.method, c.failure())
 	default:
+		i := 0
 		for m := range p.messages.All() {
-			p.deadLetter(c.host, m, c.err)
+			p.deadLetter(p.tallyAt(i), c.host, m, c.err)
+			i++
 		}
+	}
+	p.report()
+	if p.call.mode != posted {
+		p.leaveWindow()
 	}
 	p.recycle()
 	p.release()
+}
+
+// tallyAt returns the Tally of a message in the batch, or nil.
+func (p *parcel) tallyAt(index int) *Tally {
+	if index < 0 || index >= len(p.receipts) {
+		return nil
+	}
+	return p.receipts[index].tally
+}
+
+// isWanted reports whether p is a batch with a one-way message that hasn't been withdrawn, in a turn. Several senders can share
+// a reference.
+func (p *parcel) isWanted() bool {
+	return p.call.mode == posted && slices.ContainsFunc(p.receipts, func(r receipt) bool { return !r.tally.isUnwanted() })
 }
 
 // cancel ends a parcel that was not sent.
@@ -338,8 +355,10 @@ func (p *parcel) release() {
 	}
 }
 
-func (p *parcel) deadLetter(host *session.Session, id rpc.Method, err error) {
-	p.call.e.deadLetter(p.methodOf(id), p.errorOf(host, id, err))
+func (p *parcel) deadLetter(t *Tally, host *session.Session, id rpc.Method, err error) {
+	if err := p.errorOf(host, id, err); t.isDeadLetter(err) {
+		p.call.e.deadLetter(p.methodOf(id), err)
+	}
 }
 
 // errorOf returns the program's error for a message of p, or nil if err is nil.

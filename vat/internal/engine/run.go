@@ -208,6 +208,9 @@ func (m *Incoming) runMethod(now time.Duration) error {
 		d.callback(m)
 		return nil
 	} else if d != nil && d.message != nil {
+		if d.message.use.tally.isUnwanted() {
+			return context.Canceled
+		}
 		ctx = d.message
 	}
 	if err := ctx.Err(); err != nil && !m.isForgotten.Load() {

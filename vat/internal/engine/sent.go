@@ -168,6 +168,7 @@ func (c SentCall) GiveUp() {
 	case !c.adopt() || c.isOver():
 	case (c.mode == streamed || c.raw != nil && c.raw.IsStreaming) && context.Cause(c.ctx) == ErrReturned:
 		c.phase = kept // The method that made the call has returned without waiting for it.
+	case c.parcel != nil && c.parcel.isWanted():
 	default:
 		c.giveUp(fault.CallerError(c.ctx))
 	}

@@ -20,7 +20,11 @@ import (
 
 // NewObject returns a reference to a new object. x has its methods, and may have a method Shutdown.
 func NewObject(methods []server.Method, x any) *Ref {
-	r := newObject(&Server{Methods: methods, Value: x, hasShutdown: true}, mailbox.Default).ref()
+	limit := mailbox.Default
+	if own, ok := x.(interface{ MailboxLimit() mailbox.Amount }); ok { // Only this module can name the type.
+		limit = own.MailboxLimit()
+	}
+	r := newObject(&Server{Methods: methods, Value: x, hasShutdown: true}, limit).ref()
 	r.state.Or(isFirst)
 	return r
 }

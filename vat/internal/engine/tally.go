@@ -18,6 +18,12 @@ type Tally struct {
 	local   atomic.Pointer[binding] // the latest receiver whose mailbox a message has entered without the loop
 	spare   atomic.Pointer[series]  // of the latest messages: see seriesFor
 	done    chan struct{}           // is closed when pending reaches 0
+	batched atomic.Pointer[Ref]     // of the latest message that has joined a batch
+
+	wanted      context.Context // ends with Withdraw
+	withdraw    context.CancelFunc
+	isWithdrawn atomic.Bool
+	cutOffBy    atomic.Pointer[Engine] // see CutOff
 }
 
 const unsealed = 1 << 48
@@ -27,11 +33,14 @@ type TallyOwner interface {
 	callctx.StreamObserver
 	// Failed is called outside of turns when a one-way message has failed. It must not block.
 	Failed(error)
+	// HasLeft reports whether a message has failed with err only because its subscriber has left. It is called outside of turns.
+	HasLeft(err error) bool
 }
 
 // Init prepares t for use.
 func (t *Tally) Init(owner TallyOwner) {
 	t.TallyOwner, t.done = owner, make(chan struct{})
+	t.wanted, t.withdraw = context.WithCancel(context.Background())
 	t.pending.Store(unsealed)
 }
 
@@ -40,8 +49,83 @@ func (t *Tally) sent() { t.pending.Add(1) }
 func (t *Tally) finished(err error) {
 	if err != nil {
 		t.Failed(err)
+		if e := t.cutOffBy.Load(); e != nil {
+			e.drain.dropped.Add(1)
+		}
 	}
 	t.subtract(1)
+}
+
+// isDeadLetter reports whether a message that has failed with err is a dead letter. t may be nil.
+func (t *Tally) isDeadLetter(err error) bool {
+	return t == nil || !t.isWithdrawn.Load() && !t.HasLeft(err)
+}
+
+// Withdraw cancels the messages that haven't ended, because their subscriber has left. No more may be sent.
+func (t *Tally) Withdraw() {
+	t.isWithdrawn.Store(true)
+	t.withdraw()
+	b := t.local.Load()
+	if b == nil || t.pending.Load()%unsealed == 0 {
+		return
+	}
+	for _, work := range b.box.Running() { // Those that wait in a series are skipped in their turn.
+		if x, ok := work.(*Message); ok && x.use.tally == t {
+			if m := x.tie(); m != nil {
+				m.interrupt(nil)
+			}
+		}
+	}
+}
+
+// isUnwanted reports whether Withdraw was called. t may be nil.
+func (t *Tally) isUnwanted() bool { return t != nil && t.isWithdrawn.Load() }
+
+// bind returns ctx, which never ends, as the context of a message that Withdraw cancels. t may be nil.
+func (t *Tally) bind(ctx context.Context) context.Context {
+	if t == nil {
+		return ctx
+	}
+	return &withdrawable{t.wanted, ctx}
+}
+
+// A withdrawable has the cancellation of one context, and the values of another.
+type withdrawable struct {
+	context.Context
+	values context.Context
+}
+
+func (c *withdrawable) Value(key any) any {
+	if value := c.values.Value(key); value != nil {
+		return value
+	}
+	return c.Context.Value(key)
+}
+
+// CutOff is called when the subscription with ctx has ended. If a graceful stop has ended it, the messages that fail from now
+// on count as dropped by that.
+func (t *Tally) CutOff(ctx context.Context) {
+	if IsEndedByStop(ctx) {
+		t.cutOffBy.Store(IncomingOf(ctx).e)
+	}
+}
+
+// joined records that a message on r is part of a batch. t may be nil.
+func (t *Tally) joined(r *Ref) {
+	if t != nil && t.batched.Load() != r {
+		t.batched.Store(r)
+	}
+}
+
+// Progress returns a number that changes when the subscriber takes a message. A batch ends only as a whole, so Progress may
+// wait for the subscriber's vat to tell.
+func (t *Tally) Progress() (n uint64) {
+	if r := t.batched.Load(); r != nil && t.pending.Load()%unsealed != 0 {
+		l := r.outbox.Load().lane.Load()
+		l.AskBegun(r.destination)
+		n = uint64(l.Begun()) << 32
+	}
+	return n + uint64(t.pending.Load()%unsealed)
 }
 
 // Seal says that the subscription sends no more. It must be called once.

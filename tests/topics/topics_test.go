@@ -1,0 +1,185 @@
+package topics
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/vatwork/vatwork"
+	"github.com/vatwork/vatwork/examples/api/ticker"
+	"github.com/vatwork/vatwork/vat"
+)
+
+var errGameOver = errors.New("game over")
+
+func (s *scene) wantEnd(r *reader, text string) {
+	s.Helper()
+	if err := r.wait(); err == nil || !strings.Contains(err.Error(), text) {
+		s.Errorf("the subscription has ended with %v, want %q", err, text)
+	}
+}
+
+// stopHost begins a graceful stop of the publisher's node.
+func (s *scene) stopHost() (wait func() error) {
+	closed := make(chan error, 1)
+	go func() { closed <- s.host.Close() }()
+	return func() error { return <-closed }
+}
+
+// A subscriber gets the kept values, the later ones, and only then the reason of Close.
+func TestKeepsAndCloses(t *testing.T) {
+	inScenes(t, func(s *scene) {
+		topic, values := &vat.Topic[uint32]{Keep: 50}, countTo(300)
+		s.offer(topic)
+		publish(topic, values[:100])
+		r := s.subscribe(taking(time.Millisecond))
+		publish(topic, values[100:])
+		topic.Close(errGameOver)
+		s.wantEnd(r, "game over")
+		s.wantValues(r, values[50:])
+		s.wantDeadLetters(0)
+	})
+}
+
+// A subscriber's error ends its subscription. Only a one-way message is also a dead letter.
+func TestFailingSubscriber(t *testing.T) {
+	inScenes(t, func(s *scene) {
+		topic := new(vat.Topic[uint32])
+		s.offer(topic)
+		r := s.subscribe(func(_ context.Context, value uint32) error {
+			if value == 99 {
+				return errGameOver
+			}
+			return nil
+		})
+		publish(topic, countTo(100))
+		s.wantEnd(r, "game over")
+		s.wantValues(r, countTo(99))
+		if s.isOneWay {
+			s.wantDeadLetters(1)
+		} else {
+			s.wantDeadLetters(0)
+		}
+	})
+}
+
+// A stuck subscriber is dropped, and delays no other.
+func TestStuckSubscriber(t *testing.T) {
+	inScenes(t, func(s *scene) {
+		topic, values := &vat.Topic[uint32]{Backlog: 100}, countTo(1200)
+		s.offer(topic)
+		never := make(chan struct{})
+		defer close(never)
+		stuck, bystander := s.subscribe(func(context.Context, uint32) error { <-never; return nil }), s.subscribe(nil)
+		for i := 0; i < len(values); i += 50 {
+			publish(topic, values[i:i+50])
+			time.Sleep(100 * time.Millisecond)
+			s.wantValues(bystander, values[:i+50])
+		}
+		s.wantEnd(stuck, vat.ErrSlowSubscriber.Error())
+	})
+}
+
+// Canceling a subscription ends its deliveries after about a second, whatever its backlog, and makes no dead letters.
+func TestUnsubscribe(t *testing.T) {
+	inScenes(t, func(s *scene) {
+		topic := new(vat.Topic[uint32])
+		s.offer(topic)
+		r := s.subscribe(taking(50 * time.Millisecond))
+		publish(topic, countTo(2000))
+		time.Sleep(time.Second)
+		r.cancel()
+		s.wantEnd(r, "canceled")
+		most := len(r.values()) + 25
+		if s.isPage() && s.isOneWay {
+			most += 128 // The page has these already.
+		}
+		time.Sleep(20 * time.Second)
+		if n := len(r.values()); n > most || topic.Subscribers() != 0 {
+			s.Errorf("the subscriber has %d values, want at most %d; %d subscribers are left", n, most, topic.Subscribers())
+		}
+		s.wantDeadLetters(0)
+	})
+}
+
+// A subscriber's node, client or page goes away with a backlog.
+func TestSubscriberVanishes(t *testing.T) {
+	inScenesAt(t, places[1:], func(s *scene) {
+		topic := new(vat.Topic[uint32])
+		s.offer(topic)
+		r := s.subscribe(taking(50 * time.Millisecond))
+		publish(topic, countTo(2000))
+		time.Sleep(time.Second)
+		r.vanish()
+		time.Sleep(3 * time.Second)
+		if n := topic.Subscribers(); n != 0 {
+			s.Errorf("%d subscribers are left", n)
+		}
+		s.wantDeadLetters(0)
+	})
+}
+
+// Breaking out of the loop of Receive refuses the values that are on their way.
+func TestBreakOutOfReceive(t *testing.T) {
+	inScenesAt(t, places[:3], func(s *scene) {
+		topic := &vat.Topic[uint32]{Keep: 500}
+		s.offer(topic)
+		publish(topic, countTo(500))
+		for value, err := range vat.Receive(s.Context(), vatwork.Find[ticker.Ticker](s.from, "prices").Subscribe, ticker.SubscriberFunc) {
+			if s.must(err); value == 9 {
+				break
+			}
+		}
+		time.Sleep(3 * time.Second)
+		s.wantDeadLetters(0)
+	})
+}
+
+// A stop waits for a subscriber that takes a value each second, although a batch of messages takes far longer. The
+// subscription ends only after its last value.
+func TestStopDeliversSteadyBacklog(t *testing.T) {
+	inScenes(t, func(s *scene) {
+		topic, values := new(vat.Topic[uint32]), countTo(1400)
+		s.offer(topic)
+		r := s.subscribe(func(ctx context.Context, value uint32) error {
+			if value%40 != 0 {
+				return nil
+			}
+			return taking(700*time.Millisecond)(ctx, value)
+		})
+		publish(topic, values[:40]) // Later values travel in batches.
+		time.Sleep(2 * time.Second)
+		publish(topic, values[40:])
+		closed := s.stopHost()
+		if err := r.wait(); err == nil {
+			s.Error("the subscription has ended without an error")
+		}
+		s.wantValues(r, values)
+		s.must(closed())
+		s.wantDeadLetters(0)
+	})
+}
+
+// A stop reports the values that a stalled subscriber doesn't get, also if they were sent before its loop ended.
+func TestStopReportsStalledSubscriber(t *testing.T) {
+	inScenesAt(t, places[:3], func(s *scene) {
+		topic := &vat.Topic[uint32]{Keep: 20}
+		s.offer(topic)
+		publish(topic, countTo(20))
+		var closed func() error
+		for _, err := range vat.Receive(s.Context(), vatwork.Find[ticker.Ticker](s.from, "prices").Subscribe, ticker.SubscriberFunc) {
+			if closed == nil {
+				s.must(err)
+				closed = s.stopHost()
+				time.Sleep(10 * time.Second)
+			} else {
+				break
+			}
+		}
+		if err := closed(); err == nil || !strings.Contains(err.Error(), "values of topics were dropped") {
+			s.Errorf("Close has returned %v", err)
+		}
+	})
+}
