@@ -146,8 +146,8 @@ var (
 	errOneWayResults = errors.New("the method has results, so it can't be called with a context of vat.OneWay")
 )
 
-// prepare checks all preconditions, and reads the context.
-func (c *Call) prepare() (err error) {
+// checkRequest checks the preconditions that need no vat.
+func (c *Call) checkRequest() error {
 	switch {
 	case c.ctx == nil:
 		return ErrNilContext
@@ -163,6 +163,14 @@ func (c *Call) prepare() (err error) {
 		return errReleased
 	case c.ctx.Err() != nil && !IsForgotten(c.ctx):
 		return fault.CallerError(c.ctx)
+	}
+	return nil
+}
+
+// prepare checks all preconditions, and reads the context.
+func (c *Call) prepare() (err error) {
+	if err := c.checkRequest(); err != nil {
+		return err
 	}
 	var by *rpc.Originator
 	if gate, has := c.ctx.Value(capability.GateKey{}).(capability.Gate); has {
