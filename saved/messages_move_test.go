@@ -11,6 +11,7 @@ import (
 	"github.com/vatwork/vatwork/internal/osutil/clock"
 	"github.com/vatwork/vatwork/nodetest"
 	. "github.com/vatwork/vatwork/saved"
+	"github.com/vatwork/vatwork/vat"
 )
 
 // lastShard returns the addresses of objects in the last shard, which moves when a second node joins.
@@ -23,8 +24,8 @@ func lastShard(n int) (all []string) {
 	return all
 }
 
-// TestBusyShardMoves keeps a shard busy with methods that always overlap, and adds a node. The shard moves unless a method hangs.
-// No method is cut off, and the shard's calls and other messages wait for a bounded time.
+// TestBusyShardMoves keeps a shard busy with methods that always overlap, and adds a node. The shard moves unless a method hangs
+// without vat.GoUntilShutdown. No step is cut off, and the shard's calls and other messages wait for a bounded time.
 func TestBusyShardMoves(t *testing.T) {
 	const second = time.Second
 	objects := lastShard(60)
@@ -60,6 +61,7 @@ func TestBusyShardMoves(t *testing.T) {
 					return over.Err() == nil
 				}
 				p := newPost(t, sim, scripts{"hang": hangUntil(over, &hung)})
+				p.scripts["wait"] = func(ctx context.Context, w *wallet) error { return p.scripts["hang"](vat.GoUntilShutdown(ctx), w) }
 				p.scripts["quick"] = func(context.Context, *wallet) error { arrived <- struct{}{}; return nil }
 				p.scripts["reminder"] = func(ctx context.Context, _ *wallet) error {
 					if !work(ctx) {
@@ -82,6 +84,7 @@ func TestBusyShardMoves(t *testing.T) {
 				}
 				p.deployWith("one", ServeOptions{})
 				p.deploy("solo", "filed")
+				p.check(p.tell("filed/a", objects[57], "wait", 1))
 				if c.hangs {
 					p.check(p.tell("filed/a", objects[58], "hang", 1))
 				}

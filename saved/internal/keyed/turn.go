@@ -30,8 +30,14 @@ const (
 // already run for longer, because it may hang.
 type background struct {
 	mu      sync.Mutex
-	running list.List // of time.Time: when each method began, oldest first
+	running list.List // of method, oldest first
 	move    *move     // nil unless the slot is to move
+}
+
+// A method is a running message or reminder.
+type method struct {
+	id    string // of its object
+	began time.Time
 }
 
 // A move is an attempt to get a slot's slow methods out of the way.
@@ -44,39 +50,48 @@ type move struct {
 	slowAt      time.Time            // when a slow method was last seen
 }
 
-// oldestLocked returns for how long the oldest method has been running.
-func (b *background) oldestLocked() time.Duration {
-	if first := b.running.Front(); first != nil {
-		return time.Since(first.Value.(time.Time))
-	}
-	return 0
+// isLongLived reports whether m has let its slot move, with vat.GoUntilShutdown. Then its object doesn't count its age.
+func (x *slot) isLongLived(m method) bool {
+	x.mu.Lock()
+	o := x.objects[m.id]
+	x.mu.Unlock()
+	return o == nil || time.Since(m.began) > o.LongestRun()+slowMethod/2
 }
 
-// isOutlasted reports whether a call in x has run for long, and for longer than the methods of b, if there are any.
-func (b *background) isOutlasted(x *slot) bool {
-	b.mu.Lock()
-	oldest := b.oldestLocked()
-	b.mu.Unlock()
-	return oldest > 0 && longestRun([]*slot{x}) > max(oldest+slowMethod, slices.Max(holdTimes))
+// oldestMethod returns the age of the oldest message or reminder that keeps the slot from moving, if there is one.
+func (x *slot) oldestMethod() (age time.Duration, isRunning bool) {
+	var all []method
+	x.background.mu.Lock()
+	for e := x.background.running.Front(); e != nil; e = e.Next() {
+		all = append(all, e.Value.(method))
+	}
+	x.background.mu.Unlock()
+	for _, m := range all {
+		if !x.isLongLived(m) {
+			return time.Since(m.began), true
+		}
+	}
+	return 0, false
 }
 
 // PrepareMove implements ownedSlot.
 func (x *slot) PrepareMove() (isReady bool) {
-	b, now := &x.background, time.Now()
-	if b.isOutlasted(x) { // The call may be waiting for a message. It keeps the slot here anyway, unless it is about to return.
-		x.CancelMove()
+	oldest, isRunning := x.oldestMethod()
+	if isRunning && longestRun([]*slot{x}) > max(oldest+slowMethod, slices.Max(holdTimes)) {
+		x.CancelMove() // A long call keeps the slot here anyway, unless it is about to return. It may be waiting for a message.
 		return true
 	}
+	b, now := &x.background, time.Now()
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.move == nil {
 		b.move = &move{holds: map[string]time.Time{}, waitingFrom: now, slowAt: now}
 		b.move.ctx, b.move.cancel = context.WithCancel(x.Lost)
 	}
-	if b.oldestLocked() >= slowMethod {
+	if oldest >= slowMethod {
 		b.move.slowAt = now
 	}
-	return b.running.Len() == 0 || now.Sub(b.move.slowAt) > slowMethod
+	return !isRunning || now.Sub(b.move.slowAt) > slowMethod
 }
 
 // CancelMove implements ownedSlot.
@@ -142,30 +157,34 @@ func (t *turn) Begin() (end func()) {
 	b := &t.slot.background
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	method := b.running.PushBack(time.Now())
-	return func() { t.end(method) }
+	e := b.running.PushBack(method{t.id, time.Now()})
+	return func() { t.end(e) }
 }
 
-func (t *turn) end(method *list.Element) {
-	b := &t.slot.background
+func (t *turn) end(e *list.Element) {
+	b, now := &t.slot.background, time.Now()
 	b.mu.Lock()
-	defer b.mu.Unlock()
-	now, began, m := time.Now(), b.running.Remove(method).(time.Time), b.move
-	isSlow := now.Sub(t.queuedAt) >= slowMethod
+	ended, isSlow, m := b.running.Remove(e).(method), now.Sub(t.queuedAt) >= slowMethod, b.move
 	t.queuedAt = now
-	if m == nil || !isSlow {
-		return
+	b.mu.Unlock()
+	if m != nil && isSlow && !t.slot.isLongLived(ended) {
+		t.slot.holdBack(m, t.id, max(now.Sub(ended.began), slowMethod))
 	}
-	took := max(now.Sub(began), slowMethod)
-	hold := min(2*took, maxHoldBack)
+}
+
+// holdBack is called during a move when a slow method of the object with an id has ended.
+func (x *slot) holdBack(m *move, id string, took time.Duration) {
+	oldest, _ := x.oldestMethod()
+	now, hold := time.Now(), min(2*took, maxHoldBack)
+	x.background.mu.Lock()
+	defer x.background.mu.Unlock()
 	m.slowAt = now
-	if b.oldestLocked() >= 2*took || m.holds[t.id].After(now) || m.holds[""].After(now) {
+	if oldest >= 2*took || m.holds[id].After(now) || m.holds[""].After(now) {
 		return
 	}
 	maps.DeleteFunc(m.holds, func(_ string, until time.Time) bool { return !until.After(now) })
-	if now.Sub(m.waitingFrom) > gapPatience+3*took {
-		m.holds[""], m.waitingFrom = now.Add(hold), now.Add(hold)
-	} else {
-		m.holds[t.id] = now.Add(hold)
+	if now.Sub(m.waitingFrom) > gapPatience+3*took && hold < maxHoldBack {
+		id, m.waitingFrom = "", now.Add(hold)
 	}
+	m.holds[id] = now.Add(hold)
 }
