@@ -74,7 +74,7 @@ func (w *worker) Say(ctx context.Context, text string) (uint32, error) {
 }
 
 func (w *worker) Wake(ctx context.Context) error {
-	w.woken = append(w.woken, time.Since(w.began).Round(10*time.Millisecond))
+	w.woken = append(w.woken, time.Since(w.began))
 	if n := len(w.woken); n <= len(w.runs) {
 		return w.take(ctx, w.runs[n-1])
 	}
@@ -185,7 +185,8 @@ func TestWakeRetried(t *testing.T) {
 					}
 					end()
 					synctest.Wait()
-					if !slices.Equal(w.woken, c.want) {
+					// Under a seeded schedule, computing takes time. The possible answers are at least s/4 apart.
+					if !slices.EqualFunc(w.woken, c.want, func(got, want time.Duration) bool { return (got - want).Abs() < s/10 }) {
 						t.Errorf("woken after %v, want %v", w.woken, c.want)
 					}
 				})

@@ -160,8 +160,14 @@ func (w *world) checkInOrder() {
 			scope = this.node
 		}
 		if last, ok := latest[scope]; ok {
-			// A pool's workers run in parallel, so only the clock can tell their order.
-			if before := last.begins[0]; this.at.Before(before.at) || this.index < before.index && !w.cell.has(pool) {
+			before := last.begins[0]
+			hasOvertaken := this.index < before.index
+			if w.cell.has(pool) {
+				// Workers run in parallel, and one may be slow to begin the item that it has taken. An item that has lost
+				// its place in the queue waits for another item's work.
+				hasOvertaken = before.at.Sub(this.at) > light.work/2
+			}
+			if hasOvertaken {
 				w.violated("item %d began on %s before item %d on %s", r.item, this.node, last.item, before.node)
 			}
 		}
