@@ -51,6 +51,9 @@ type result struct {
 	hash               string // of all steps, with their goroutines and virtual times
 }
 
+// isRealTime reports whether the test has ended without starting a bubble.
+func (r result) isRealTime() bool { return r.hash != "" && r.simulations == 0 }
+
 func newBinary(pkg string, flags []string, timeout time.Duration) (*binary, error) {
 	list := exec.Command("go", "list", "-f", "{{.Dir}}", pkg)
 	list.Stderr = os.Stderr

@@ -5,7 +5,8 @@
 //	go run ./internal/testutil/schedules -run TestSim ./tests/campaign -nodetest.seed={}
 //
 // It builds the package's tests with a patched copy of Go's runtime, which takes minutes the first time. Each test then
-// runs once for each seed, in a process of its own. In the test's flags, {} stands for the seed.
+// runs once for each seed, in a process of its own. In the test's flags, {} stands for the seed. Tests inherit only
+// the variable LONG_TESTS, so those that need other programs, such as PostgreSQL, are skipped.
 //
 // The patched runtime runs one goroutine at a time. Each channel operation, select, go statement, mutex operation and typed
 // atomic is a step, at which the seed may delay the goroutine behind others. It may also stall the goroutine: put it to
@@ -73,7 +74,7 @@ func parse(args []string) (*options, error) {
 	o, flags := &options{}, flag.NewFlagSet("schedules", flag.ContinueOnError)
 	flags.StringVar(&o.run, "run", "^Test", "run the tests that match this `pattern`, as go test does")
 	flags.StringVar(&o.skip, "skip", "^$", "skip the top-level tests that match this `pattern`")
-	flags.BoolVar(&o.onlySimulated, "simulations", false, "leave a test after its first schedule if it starts no synctest bubble")
+	flags.BoolVar(&o.onlySimulated, "simulations", false, "skip a test if its first run starts no synctest bubble")
 	flags.IntVar(&o.count, "n", 20, "the `number` of schedules for each test, up to its first failure")
 	flags.DurationVar(&o.cpu, "cpu", 0, "leave a test once its runs have used this much CPU time (default: no limit)")
 	flags.Uint64Var(&o.first.seed, "seed", 1, "the first seed")

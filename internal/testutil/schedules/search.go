@@ -35,6 +35,9 @@ func (s *search) try(workers int) (report string, ok bool, err error) {
 			return report, false, err
 		}
 		for _, r := range results {
+			if s.onlySimulated && r.isRealTime() {
+				return report + fmt.Sprintf("skip\t%s\tno simulation\n", s.name), true, nil
+			}
 			if !r.ok {
 				failure, err := s.explain(s.schedule(done), r)
 				return report + failure + fmt.Sprintf("FAIL\t%s\tin schedule %d\n", s.name, done+1), false, err
@@ -44,9 +47,6 @@ func (s *search) try(workers int) (report string, ok bool, err error) {
 			}
 			if strings.Contains(r.output, "testing: warning: no tests to run") {
 				return report, false, fmt.Errorf("no subtest matches %s", s.pattern)
-			}
-			if s.onlySimulated && r.simulations == 0 {
-				return report + fmt.Sprintf("skip\t%s\tno simulation\n", s.name), true, nil
 			}
 			done++
 			cpu += r.cpu
@@ -64,7 +64,7 @@ func (s *search) schedule(i int) schedule {
 // explain returns the output of a failed run, and the command that repeats it.
 func (s *search) explain(failing schedule, r result) (string, error) {
 	report := r.output + fmt.Sprintf("To repeat this schedule:\n    %s\n", s.command(failing))
-	if r.hash != "" && r.simulations == 0 {
+	if r.isRealTime() {
 		return report + "The test runs in real time, so that may take several runs.\n", nil
 	}
 	if !s.shrink {
@@ -74,7 +74,7 @@ func (s *search) explain(failing schedule, r result) (string, error) {
 	// Without its later delays, the run passes. Bisect for a step at which that changes.
 	passes, fails := uint64(0), r.steps
 	if r.hash == "" {
-		fails = 1 << 32
+		fails = 1 << 40
 	}
 	for fails-passes > 1 {
 		failing.until = (passes + fails) / 2
