@@ -27,7 +27,7 @@ func (n *Node) recognize(peer *memberlist.Node, answered transport.VatID) {
 // examineSoon examines e after a random time, because all nodes hear of a claim at about the same time. It does nothing
 // within examinePause of the last examination. The caller must hold mu.
 func (n *Node) examineSoon(e *entry, now time.Time) {
-	delay := rand.N(min(time.Duration(len(n.dir.names))*checkPause, NameHold/3))
+	delay := rand.N(min(time.Duration(n.dir.size()+1)*checkPause, NameHold/3))
 	if e.scheduleExamination(delay, now) {
 		time.AfterFunc(delay, func() { n.runLater(func() { n.examine(e) }) })
 	}

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"net"
 	"net/netip"
 	"slices"
@@ -33,7 +34,7 @@ func contactEvery(live int, atMost time.Duration) time.Duration {
 	return min(max(time.Duration(live)*contactPause, minContactPause), atMost)
 }
 
-// rejoin contacts lost members, one after the other, until the node leaves or closes. memberlist
+// rejoin contacts lost members, a few at a time, until the node leaves or closes. memberlist
 // sends gossip to dead members only for a while, so two halves of a network that was split for longer
 // would never meet again.
 func (n *Node) rejoin() {
@@ -69,9 +70,29 @@ func (n *Node) maintain() {
 	}
 }
 
-// contactLost contacts one lost member in the background, because a dead one can take the StreamTimeout.
+// recentLosses is the number of failed members, after the latest one, that take turns apart from all earlier ones.
+const recentLosses = 4
+
+// contactLost contacts a seed and some failed members in the background, because a dead one can take the StreamTimeout.
+// A partition has usually caused the latest losses, so those are tried most often, however many members were lost before.
 func (n *Node) contactLost(seeds []string, attempt int) {
-	n.runLater(func() { n.contactOne(n.lost(seeds), attempt) })
+	failed := n.failed()
+	latest, recent := min(1, len(failed)), min(1+recentLosses, len(failed))
+	var chosen []string
+	for _, group := range [][]string{failed[:latest], failed[latest:recent], failed[recent:]} {
+		if len(group) > 0 {
+			address := group[attempt%len(group)]
+			chosen = append(chosen, address)
+			n.runLater(func() { n.contactOne([]string{address}, 0) })
+		}
+	}
+	if len(seeds) > 0 {
+		n.runLater(func() {
+			if silent := n.silentSeeds(seeds); len(silent) > 0 && !slices.Contains(chosen, silent[attempt%len(silent)]) {
+				n.contactOne(silent, attempt)
+			}
+		})
+	}
 }
 
 // askMember asks a live member for all others, because Admission has met an unknown vat. Gossip can miss a member, and the
@@ -159,30 +180,46 @@ func (n *Node) size() int {
 	return n.dir.size()
 }
 
-// lost returns the last gossip addresses of failed members, and the addresses of seeds without a live member.
-// They are sorted, so that contactOne reaches each of them.
+// lost returns the addresses of failed and silentSeeds, each once.
 func (n *Node) lost(seeds []string) []string {
-	var candidates []string
+	return slices.Compact(slices.Sorted(slices.Values(append(n.failed(), n.silentSeeds(seeds)...))))
+}
+
+// failed returns the last gossip addresses of failed members, the most recently lost first. It includes those that Members no
+// longer lists.
+func (n *Node) failed() (addresses []string) {
+	n.mu.RLock()
+	defer n.mu.RUnlock()
+	var failed []*entry
+	for _, e := range n.dir.names {
+		if e.state == Failed && !n.dir.expelled(e.id) {
+			failed = append(failed, e)
+		}
+	}
+	slices.SortFunc(failed, func(a, b *entry) int { return cmp.Or(b.since.Compare(a.since), a.gossip.Compare(b.gossip)) })
+	isSkipped := n.dir.liveAddresses()
+	for _, e := range failed {
+		if address := e.gossip.String(); !isSkipped[address] {
+			addresses, isSkipped[address] = append(addresses, address), true
+		}
+	}
+	return addresses
+}
+
+// silentSeeds returns the addresses of seeds without a live member. They are sorted, so that contactOne reaches each of them.
+func (n *Node) silentSeeds(seeds []string) (all []string) {
 	for _, seed := range seeds {
 		addresses, err := n.resolve(n.closing, seed)
 		if err != nil {
 			n.logger.Debug("cluster: cannot resolve an address to join", "err", err)
 		}
-		candidates = append(candidates, addresses...)
+		all = append(all, addresses...)
 	}
+	slices.Sort(all)
 	n.mu.RLock()
 	defer n.mu.RUnlock()
-	live := make(map[string]bool)
-	for _, e := range n.dir.names {
-		if e.state == Alive {
-			live[e.gossip.String()] = true
-		} else if e.state == Failed && !n.dir.expelled(e.id) {
-			candidates = append(candidates, e.gossip.String())
-		}
-	}
-	lost := slices.DeleteFunc(candidates, func(address string) bool { return live[address] })
-	slices.Sort(lost)
-	return slices.Compact(lost)
+	live := n.dir.liveAddresses()
+	return slices.DeleteFunc(slices.Compact(all), func(address string) bool { return live[address] })
 }
 
 // warnAlone warns if the node has seeds and is still alone.
