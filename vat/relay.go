@@ -33,6 +33,7 @@ type Relay struct {
 	why      atomic.Pointer[error]         // see Explain
 	current  atomic.Pointer[engine.Switch] // while calls go to the object unchecked, and otherwise nil; set in turns
 	onToken  func()                        // see stop.Relay; nil for most relays
+	onCall   func()                        // the same
 	actorFront
 
 	inUse  context.Context // see Unused. Unlike a channel, it takes little memory until somebody waits

@@ -18,6 +18,15 @@ type relayDrain Relay
 // OnToken implements stop.Relay. It is called before the relay gets its first call.
 func (x *relayDrain) OnToken(f func()) { x.onToken = f }
 
+// OnCall implements stop.Relay. It is called before the relay gets its first call.
+func (x *relayDrain) OnCall(f func()) { x.onCall = f }
+
+// HasCalls implements stop.Relay.
+func (x *relayDrain) HasCalls() (has bool) {
+	x.vat.local.Loop.Run(func() { has = x.next != nil && x.next.Waiting() > 0 })
+	return has
+}
+
 // WithToken implements stop.Relay.
 func (x *relayDrain) WithToken(ctx context.Context, onlyCallbacks bool) (_ context.Context, isWaiting bool) {
 	var token *rpc.Token

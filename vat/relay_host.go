@@ -168,6 +168,9 @@ func (x *Relay) destination() graph.Destination {
 			x.cfg.OnWait()
 		}
 	}
+	if x.next != nil && x.onCall != nil {
+		x.onCall()
+	}
 	return x.to
 }
 

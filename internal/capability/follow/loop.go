@@ -8,8 +8,8 @@ import (
 	"github.com/vatwork/vatwork/internal/osutil/clock"
 )
 
-// A Loop keeps references connected to their object's current host. All functions are required, and run on the goroutine
-// of Run.
+// A Loop keeps references connected to their object's current host. All functions but Rest are required, and run on the
+// goroutine of Run.
 type Loop struct {
 	// Locate finds the host. stay sends calls there until the host stops or is lost, makes them wait again, and returns
 	// the reason. A *Final from either of them ends the loop.
@@ -25,6 +25,10 @@ type Loop struct {
 
 	// Await waits for a pause. It returns true, as early as it can, if there is news of another host.
 	Await func(ctx context.Context, pause time.Duration) (hasNews bool)
+
+	// Rest is called before Locate is tried again, unless a bypass lasts. It may block while nobody needs a host. waited is
+	// as for Missing. A *Final ends the loop.
+	Rest func(waited time.Duration) *Final
 
 	Pauses clock.Backoff
 
@@ -59,6 +63,11 @@ func (l Loop) Run(ctx context.Context) error {
 		}
 		if l.Await(ctx, l.Pauses.Next()) {
 			l.Pauses.Reset() // The first attempt may still use the old session.
+		}
+		if stay == nil && l.Rest != nil && !bypass.isRunning() {
+			if final := l.Rest(time.Since(lost)); final != nil {
+				return final.Err
+			}
 		}
 	}
 	return ctx.Err()

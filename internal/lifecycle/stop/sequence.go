@@ -77,6 +77,12 @@ type Relay interface {
 	// OnToken sets a function that is called when such a call begins to wait. It must not block.
 	OnToken(func())
 
+	// OnCall sets a function that is called whenever any call begins to wait. It must not block.
+	OnCall(func())
+
+	// HasCalls reports whether calls wait now.
+	HasCalls() bool
+
 	// WithToken returns ctx with the token of a call that waits. It reports false if none does. With onlyCallbacks, it
 	// looks only at calls of the class Callback.
 	WithToken(ctx context.Context, onlyCallbacks bool) (context.Context, bool)

@@ -15,11 +15,13 @@ import (
 	"github.com/vatwork/vatwork/internal/capability/follow"
 	"github.com/vatwork/vatwork/internal/lifecycle/stop"
 	"github.com/vatwork/vatwork/internal/osutil/clock"
+	"github.com/vatwork/vatwork/saved/internal/lock"
 	"github.com/vatwork/vatwork/transport"
 	"github.com/vatwork/vatwork/vat"
 )
 
 // A slot has the references to the objects of one kind in one slot. One goroutine follows the slot from node to node, as long as there are references.
+// If it finds no node, it keeps looking only while calls wait.
 type slot struct {
 	*Kind
 	number int
@@ -36,6 +38,8 @@ type slot struct {
 	added      int // references since the last sweep
 
 	hasTokens atomic.Bool // A call with a drain token may be waiting.
+
+	called chan struct{} // signaled when a call begins to wait; set with the first reference
 }
 
 // A reference is a live reference to an object.
@@ -89,6 +93,10 @@ func (s *slot) at(key string) capnp.Client {
 	x.kept, x.relay = vat.NewRelayWith[capnp.Client](s.vat, config)
 	Address{s.name, key}.attachTo(x.kept)
 	x.drain = s.sequence.Relay(x.relay)
+	if s.called == nil {
+		s.called = make(chan struct{}, 1)
+	}
+	x.drain.OnCall(func() { lock.Signal(s.called) })
 	x.drain.OnToken(func() { s.hasTokens.Store(true) })
 	//lint:ignore SA1019 With RelayConfig.Name, the messages to all objects of the kind would share one limit.
 	x.relay.Report(storeapi.GroupName(s.name))
@@ -167,7 +175,8 @@ var pauses = clock.Backoff{First: firstPause, Max: lastPause}
 
 // run follows the slot until there are no more references, or the vat closes.
 func (s *slot) run() {
-	defer s.use()()
+	endUse := s.use()
+	defer func() { endUse() }()
 	timeouts := clock.Backoff{First: firstPatience, Max: patience, IsExact: true}
 	attempt, move := s.ctx, func() {} // attempt ends when another node has the slot
 	err := follow.Loop{
@@ -203,6 +212,15 @@ func (s *slot) run() {
 			}
 			return hasMoved
 		},
+		Rest: func(waited time.Duration) (final *follow.Final) {
+			if waited >= patience && !s.isAwaited() { // During a failover, idle references reconnect before their next call.
+				endUse()
+				final = s.awaitCall()
+				endUse = s.use()
+				timeouts.Reset()
+			}
+			return final
+		},
 		Pauses: pauses, Steady: firstPause, // A host whose vat is stopping dismisses its callers at once.
 	}.Run(s.ctx)
 	move()
@@ -212,6 +230,40 @@ func (s *slot) run() {
 		s.end(vat.ErrClosed)
 	default:
 		s.end(err)
+	}
+}
+
+// isAwaited reports whether a call waits, or has begun to since the last time.
+func (s *slot) isAwaited() bool {
+	select {
+	case <-s.called:
+		return true
+	default:
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, x := range s.references {
+		if x.drain.HasCalls() {
+			return true
+		}
+	}
+	return false
+}
+
+// awaitCall waits until a call needs a node, or the vat closes. It returns a Final if there are no more references.
+func (s *slot) awaitCall() *follow.Final {
+	s.explain(nil) // By then, the kind may be served again.
+	for {
+		select {
+		case <-s.called:
+			return nil
+		case <-s.ctx.Done():
+			return nil
+		case <-time.After(idle):
+			if !s.sweep() {
+				return &follow.Final{}
+			}
+		}
 	}
 }
 
@@ -272,7 +324,7 @@ func (s *slot) check(owner string) {
 func (s *slot) explain(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.tried != "" || errors.Is(err, errNoOwner) { // Some node serves the kind.
+	if err != nil && (s.tried != "" || errors.Is(err, errNoOwner)) { // Some node serves the kind.
 		err = stop.Underway{Err: err}
 	}
 	s.why = err
