@@ -93,8 +93,9 @@ type Driver struct {
 	close     context.CancelCauseFunc
 	stopping  context.Context // ends when the vat begins to shut down
 	stop      context.CancelCauseFunc
-	refused   atomic.Uint64                 // local calls that were refused because the loop was full
-	ticking   atomic.Pointer[chan struct{}] // see Tick
+	refused   atomic.Uint64        // local calls that were refused because the loop was full
+	ticking   atomic.Pointer[tick] // the next one, or nil
+	early     earlyBudget
 	watches   watches
 	inBubble  bool        // see Drop
 	isClosed  atomic.Bool // Drop reads this instead of e.closed, which can't be used outside the bubble.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"runtime/debug"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"capnproto.org/go/capnp/v3"
@@ -77,53 +78,93 @@ func (e *Driver) EndInquiry(w Waiter) (why error) {
 	return x.why
 }
 
-// beforeDeadline is how long before a deadline the host is asked.
+// beforeDeadline is how long before a deadline the host is asked, if there is time for that.
 const beforeDeadline = 200 * time.Millisecond
 
-// Tick returns a channel that is closed within a second. A call can use it to notice that it has waited for long, without a timer of its
-// own.
-func (e *Driver) Tick() <-chan struct{} {
-	if c := e.ticking.Load(); c != nil {
-		return *c
-	}
-	c := make(chan struct{})
-	if !e.ticking.CompareAndSwap(nil, &c) {
-		return e.Tick()
-	}
-	time.AfterFunc(time.Second, func() {
-		e.ticking.Store(nil)
-		close(c)
-		if e.watches.schedule() && e.closed.Err() == nil {
-			e.Tick()
-		}
-	})
-	return c
+// The time until the next tick.
+const minTick, maxTick = 10 * time.Millisecond, time.Second
+
+// A tick is a moment at which the vat looks for calls that are about to time out.
+type tick struct {
+	at   time.Time
+	done chan struct{}
 }
 
-// schedule makes calls ask if their deadline comes before the next tick. It reports whether other calls have a later deadline.
-func (ws *watches) schedule() (more bool) {
+// Tick returns a channel that is closed within a second, and normally before half of the time until deadline has passed. A call can
+// use it to notice that it has waited for long, without a timer of its own.
+func (e *Driver) Tick(deadline time.Time) <-chan struct{} {
+	now, last := time.Now(), e.ticking.Load()
+	wait := min(max(deadline.Sub(now)/2, minTick), maxTick)
+	if last != nil && !now.Add(wait).Before(last.at) {
+		return last.done
+	}
+	if wait < maxTick && !e.early.take(now) {
+		if last != nil {
+			return last.done
+		}
+		wait = maxTick
+	}
+	next := &tick{now.Add(wait), make(chan struct{})}
+	if last != nil {
+		next.done = last.done
+	}
+	if !e.ticking.CompareAndSwap(last, next) {
+		return e.Tick(deadline)
+	}
+	time.AfterFunc(wait, func() {
+		if !e.ticking.CompareAndSwap(next, nil) { // An earlier tick has replaced it.
+			return
+		}
+		close(next.done)
+		if now := time.Now(); e.watches.schedule(now) && e.closed.Err() == nil {
+			e.Tick(now.Add(time.Hour))
+		}
+	})
+	return next.done
+}
+
+// In an overload, most calls with short deadlines nearly time out, and an inquiry for each would make it worse.
+const maxEarly = 64 // ticks and inquiries per vat and second for calls with deadlines of a second or two; beyond: their errors don't say what they waited for
+
+// An earlyBudget enforces maxEarly, roughly.
+type earlyBudget struct{ second, used atomic.Int64 }
+
+func (b *earlyBudget) take(now time.Time) bool {
+	if second := now.Unix(); b.second.Swap(second) != second {
+		b.used.Store(0)
+	}
+	return b.used.Add(1) <= maxEarly
+}
+
+// schedule makes calls ask if their deadline may come before the next tick. It reports whether other calls have a later deadline.
+func (ws *watches) schedule(now time.Time) (more bool) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	for _, w := range ws.all {
-		more = w.schedule() || more
+		more = w.schedule(now) || more
 	}
 	return more
 }
 
-// schedule makes the calls of w ask if their deadline comes before the next tick. It reports whether the deadline is later. The caller must
-// hold watches.mu.
-func (w *watch) schedule() (isLater bool) {
-	deadline, ok := w.ctx.Deadline()
-	if !ok || w.hasAsked || len(w.calls) == 0 {
+// schedule makes the calls of w ask if their deadline may come before the next tick. It reports whether the deadline is later. The caller
+// must hold watches.mu.
+func (w *watch) schedule(now time.Time) (isLater bool) {
+	if w.hasAsked || len(w.calls) == 0 {
 		return false
 	}
-	left := time.Until(deadline) - beforeDeadline
-	if !w.isOld || left > time.Second { // Most calls are over before they are old.
-		w.isOld = true
+	deadline, ok := w.ctx.Deadline()
+	if !ok {
+		return false
+	}
+	w.seen = cmp.Or(w.seen, now.UnixNano())
+	left := deadline.Sub(now)
+	if left > maxTick+2*beforeDeadline {
 		return true
 	}
 	w.hasAsked = true
-	time.AfterFunc(left, func() { w.e.Loop.Do(turns.Func(w.ask)) })
+	if isOld := time.Duration(now.UnixNano()-w.seen) >= maxTick; isOld || w.e.early.take(now) {
+		time.AfterFunc(left-min(beforeDeadline, left/2), func() { w.e.Loop.Do(turns.Func(w.ask)) })
+	}
 	return false
 }
 

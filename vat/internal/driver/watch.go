@@ -42,7 +42,7 @@ type watch struct {
 	isOver atomic.Bool     // the context is not watched any more
 
 	// These fields decide when to ask the hosts why the calls take so long. They are guarded by watches.mu.
-	isOld    bool // a tick has seen w
+	seen     int64 // when a tick first saw w, in Unix nanoseconds
 	hasAsked bool
 
 	mu   sync.Mutex // guards what follows
@@ -67,8 +67,8 @@ func (e *Driver) Watch(ctx context.Context, done <-chan struct{}, c Waiter) turn
 	default:
 		w = &watch{e: e, ctx: ctx}
 		ws.all[done] = w
-		if _, hasDeadline := ctx.Deadline(); hasDeadline {
-			e.Tick()
+		if deadline, ok := ctx.Deadline(); ok {
+			e.Tick(deadline)
 		}
 	}
 	if ws.idle == w {

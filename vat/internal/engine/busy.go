@@ -24,11 +24,16 @@ type busyQueue interface {
 	// Latest returns the names of the object and of the method that has the turn. If that method has not begun, holdup says
 	// what it waits for.
 	Latest() (object, method, holdup string)
+	// Age returns how long that method has had the turn, or 0 if that is unknown.
+	Age() time.Duration
+	// End is called after the last look. If isKept is true, the queue passes the watch to the next one.
+	End(_ *busyWatch, isKept bool)
 	// BreakDeadlocks is called when one method has kept calls waiting since the previous look. It may block.
 	BreakDeadlocks(*busyWatch)
 }
 
-// A busyWatch looks at a Queue as long as calls wait there.
+// A busyWatch looks at a Queue as long as calls wait there. Callers with short deadlines may all have left between two looks, so
+// it judges a method by its age, and not by how long the watch has lasted.
 type busyWatch struct {
 	q    busyQueue
 	warn func(msg string, args ...any)
@@ -39,17 +44,28 @@ type busyWatch struct {
 	begun      uint32    // how many methods had begun at the last look
 	since      time.Time // when that was seen first
 	isReported bool
+	isOver     bool
 	cycle      string // the latest one that was logged since then
 }
 
-// watchBusy watches q, where a call waits. begun is from q.Look. warn is called once for each method that keeps others
-// waiting for busyWarnAfter.
-func watchBusy(q busyQueue, begun uint32, warn func(string, ...any)) *busyWatch {
-	w := &busyWatch{q: q, warn: warn, rank: rand.Uint64() | 1, begun: begun, since: time.Now()}
+// watchBusy watches q, where a call waits. begun is from q.Look. warn is called once for each method that has run for busyWarnAfter
+// and keeps others waiting. last is the previous watch of q, or nil.
+func watchBusy(q busyQueue, begun uint32, warn func(string, ...any), last *busyWatch) *busyWatch {
+	w := &busyWatch{q: q, warn: warn, rank: rand.Uint64() | 1, begun: begun, since: time.Now(), isReported: last.hasReported(begun)}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.timer = time.AfterFunc(busyPollInterval, w.look)
 	return w
+}
+
+// hasReported reports whether the method with the number begun is in the log. w may be nil.
+func (w *busyWatch) hasReported(begun uint32) bool {
+	if w == nil {
+		return false
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.isReported && w.begun == begun
 }
 
 func (w *busyWatch) lookLater() {
@@ -71,15 +87,14 @@ func (w *busyWatch) endEarly() {
 	}
 	if _, waits := w.q.Look(); waits {
 		w.lookLater()
+	} else {
+		w.q.End(w, false)
 	}
 }
 
 func (w *busyWatch) look() {
 	begun, waits := w.q.Look()
-	if !waits {
-		return
-	}
-	isStuck, isOverdue := w.record(begun)
+	isStuck, isOverdue := w.record(begun, waits, w.q.Age())
 	if isOverdue {
 		if object, method, holdup := w.q.Latest(); holdup != "" {
 			w.warn("calls on an object wait", "object", object, "reason", holdup, "for", busyWarnAfter)
@@ -88,6 +103,10 @@ func (w *busyWatch) look() {
 				"object", object, "method", method, "for", busyWarnAfter)
 		}
 	}
+	if !waits {
+		w.q.End(w, w.hasReported(begun))
+		return
+	}
 	w.lookLater()
 	if isStuck {
 		w.q.BreakDeadlocks(w)
@@ -95,15 +114,16 @@ func (w *busyWatch) look() {
 }
 
 // record records the result of a look. isStuck is true if no method has begun since the previous one. isOverdue is true
-// once for each method that keeps others waiting for busyWarnAfter.
-func (w *busyWatch) record(begun uint32) (isStuck, isOverdue bool) {
+// once for each method that has run for busyWarnAfter, and has kept others waiting since the previous look.
+func (w *busyWatch) record(begun uint32, waits bool, age time.Duration) (isStuck, isOverdue bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	w.isOver = !waits
 	if begun != w.begun {
 		w.begun, w.since, w.isReported, w.cycle = begun, time.Now(), false, ""
 		return false, false
 	}
-	isOverdue = !w.isReported && time.Since(w.since) >= busyWarnAfter
+	isOverdue = !w.isReported && (age >= busyWarnAfter || waits && time.Since(w.since) >= busyWarnAfter)
 	w.isReported = w.isReported || isOverdue
 	return true, isOverdue
 }
@@ -116,37 +136,41 @@ func (w *busyWatch) recordCycle(cycle string) (isNew bool) {
 	return isNew
 }
 
-// Waited returns how long the latest method has kept calls waiting, in whole seconds. begun is how many methods have begun. w may be nil.
-func (w *busyWatch) Waited(begun uint32) time.Duration {
+// Waited returns how long the latest method has kept calls waiting. begun is how many methods have begun. w may be nil.
+func (w *busyWatch) Waited(begun uint32) (_ time.Duration, waits bool) {
 	if w == nil {
-		return 0
+		return 0, false
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if begun != w.begun {
-		return 0
+	if w.isOver || begun != w.begun {
+		return 0, false
 	}
-	return time.Since(w.since).Truncate(time.Second)
+	return time.Since(w.since), true
 }
 
-// Text says what the calls wait for, or "" if none has to wait for long. w may be nil.
+// Text says what the calls wait for, or "" if that hasn't run for long. w may be nil.
 func (w *busyWatch) Text(begun uint32) string {
-	waited := w.Waited(begun)
-	if waited == 0 {
+	waited, waits := w.Waited(begun)
+	if !waits {
+		return ""
+	}
+	age := max(waited, w.q.Age()).Truncate(time.Second)
+	if age == 0 {
 		return ""
 	}
 	object, method, _ := w.q.Latest()
-	return fmt.Sprintf("%s has run %s for %v without a call of Go", object, method, waited)
+	return fmt.Sprintf("%s has run %s for %v without a call of Go", object, method, age)
 }
 
 // busyObject implements busyQueue for an object.
 type busyObject binding
 
-// A watchdog holds an object's busyWatch while calls wait in its mailbox.
+// A watchdog holds an object's busyWatch while calls wait in its mailbox. One that has reported a method stays until the next one.
 type watchdog struct{ latest atomic.Pointer[busyWatch] }
 
 func (d *watchdog) start(b *binding) {
-	d.latest.Store(watchBusy((*busyObject)(b), b.box.Counts().Begun, b.e.warnBusy))
+	d.latest.Store(watchBusy((*busyObject)(b), b.box.Counts().Begun, b.e.warnBusy, d.latest.Load()))
 }
 
 func (d *watchdog) endEarly() { d.latest.Load().endEarly() }
@@ -163,18 +187,27 @@ func (e *Engine) warnBusy(msg string, args ...any) {
 }
 
 func (b *busyObject) Look() (begun uint32, waits bool) {
-	w := b.watch.latest.Load()
 	if begun, waits = b.box.Look(); !waits && b.pool().unassigned() != nil { // That call has left the queue.
 		waits = b.box.Watch() == mailbox.MustWatch
 	}
-	if !waits {
-		b.watch.latest.CompareAndSwap(w, nil)
-		if p := b.pool(); p != nil {
-			p.caughtUp()
-		}
+	if p := b.pool(); p != nil && !waits {
+		p.caughtUp()
 	}
 	b.e.detector.setBlocked((*binding)(b), waits)
 	return begun, waits
+}
+
+func (b *busyObject) End(w *busyWatch, isKept bool) {
+	if !isKept {
+		b.watch.latest.CompareAndSwap(w, nil)
+	}
+}
+
+func (b *busyObject) Age() time.Duration {
+	if m := b.holder(); m != nil && m.turnAt.Load() != 0 { // Otherwise its turn is just beginning.
+		return Active{m, (*binding)(b)}.Age(time.Now())
+	}
+	return 0
 }
 
 func (b *busyObject) Latest() (object, method, holdup string) {
@@ -187,7 +220,10 @@ func (b *busyObject) Latest() (object, method, holdup string) {
 }
 
 // Blocked implements actors.Queue.
-func (b *binding) Blocked() time.Duration { return b.watch.latest.Load().Waited(b.box.Counts().Begun) }
+func (b *binding) Blocked() time.Duration {
+	waited, _ := b.watch.latest.Load().Waited(b.box.Counts().Begun)
+	return waited.Truncate(time.Second)
+}
 
 // setBlocked records whether a method of b keeps calls waiting.
 func (d *detector) setBlocked(b *binding, isBlocked bool) {

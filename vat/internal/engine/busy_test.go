@@ -25,6 +25,10 @@ func (l *line) Look() (begun uint32, waits bool) {
 
 func (l *line) Latest() (object, method, holdup string) { return "shelf", "find", "" }
 
+func (l *line) Age() time.Duration { return 0 }
+
+func (l *line) End(*busyWatch, bool) {}
+
 func (l *line) BreakDeadlocks(*busyWatch) {}
 
 // Write takes a warning.
@@ -47,7 +51,7 @@ func (l *line) next() (begun uint32) {
 func TestWatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &line{}
-		w := watchBusy(l, 0, slog.New(slog.NewTextHandler(l, nil)).Warn)
+		w := watchBusy(l, 0, slog.New(slog.NewTextHandler(l, nil)).Warn, nil)
 		for _, takes := range []time.Duration{time.Second / 2, 4 * time.Second, 20 * time.Second, time.Second, 7 * time.Second} {
 			begun := l.next()
 			time.Sleep(takes - time.Millisecond)

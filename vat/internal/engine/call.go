@@ -224,8 +224,8 @@ func (c *Call) await(ctx context.Context) {
 
 func (c *Call) awaitContext(ctx context.Context) {
 	var long <-chan struct{}
-	if _, hasDeadline := c.ctx.Deadline(); hasDeadline && !c.isDirect && !c.isWatching { // giveUp can look at a local object itself.
-		long = c.e.Tick()
+	if deadline, ok := c.ctx.Deadline(); ok && !c.isDirect && !c.isWatching { // giveUp can look at a local object itself.
+		long = c.e.Tick(deadline)
 	}
 	select {
 	case <-c.done:
