@@ -111,6 +111,7 @@ func New(cfg Config) (*Vat, error) {
 	of, defaults := parts.Of(v), DefaultLimits()
 	of.Calls, of.CallBytes = cmp.Or(cfg.Limits.Calls, defaults.Calls), cmp.Or(cfg.Limits.CallBytes, defaults.CallBytes)
 	of.RunHooks = runHooks(v.local.OnCall)
+	of.ExpectCalls = v.local.Meter.Expect
 	v.peers.SetLoop(v.local.Loop)
 	v.Observe(Observer{Tap: cfg.Tap})
 	if v.offer, err = v.newOffer(&cfg); err != nil {

@@ -351,8 +351,8 @@ func TestWaitingMetric(t *testing.T) {
 	}
 	want := `vatwork_waiting_calls{name="store"} 2`
 	for text := ""; !strings.Contains(text, want); { // The calls take a moment to reach the reference.
-		if _, text = get(t, n, "/metrics"); !strings.Contains(text, `vatwork_waiting_calls{name="store"}`) {
-			t.Fatalf("the metrics have no calls that wait for the store:\n%s", text)
+		if _, text = get(t, n, "/metrics"); strings.Contains(text, `vatwork_waiting_calls{name="an invalid name"}`) {
+			t.Fatalf("the metrics have a name for which no call waits:\n%s", text)
 		}
 	}
 }

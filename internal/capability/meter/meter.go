@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"capnproto.org/go/capnp/v3"
+	"capnproto.org/go/capnp/v3/server"
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 	"go.opentelemetry.io/otel/trace"
@@ -82,6 +83,7 @@ type Method struct {
 	span     string      // the name of its spans
 	isTraced bool        // It has spans of its own.
 	isStream atomic.Bool // A caller has said that its calls are streaming.
+	isServed atomic.Bool
 }
 
 // New returns a Meter.
@@ -137,6 +139,41 @@ func (m *Meter) Method(id *capnp.Method) *Method {
 	m.known.Add(1)
 	return x
 }
+
+// Methods returns all entries that Method has returned.
+func (m *Meter) Methods() (all []*Method) {
+	for i := range m.methods {
+		for x := m.methods[i].Load(); x != nil; x = x.next {
+			all = append(all, x)
+		}
+	}
+	return all
+}
+
+// Expect records that an object serves these methods, before their first call. m may be nil.
+func (m *Meter) Expect(methods []server.Method) {
+	if m == nil || !m.cfg.Counts {
+		return
+	}
+	for i := range methods {
+		m.Method(&methods[i].Method).markServed()
+	}
+}
+
+func (x *Method) markServed() {
+	if !x.isServed.Load() {
+		x.isServed.Store(true)
+	}
+}
+
+// IsServed reports whether an object serves the method. It needs Config.Counts.
+func (x *Method) IsServed() bool { return x.isServed.Load() }
+
+// ID returns the ids of the method, and its names if they are known.
+func (x *Method) ID() capnp.Method { return x.id }
+
+// Name returns the name under which the method is reported.
+func (x *Method) Name() string { return x.name }
 
 // NameOf returns the name under which a method is reported. id needs no names if m has reported a call of the method.
 func (m *Meter) NameOf(id capnp.Method) string {
@@ -207,6 +244,9 @@ func (x *Method) count(side Side, took time.Duration, err error, span trace.Span
 	o := x.outcomeOf(err)
 	if x.meter.cfg.Counts {
 		o.sides[side].add(took, span)
+		if side == Mailbox {
+			x.markServed()
+		}
 	}
 	if instrument := x.meter.instruments[side]; instrument != nil {
 		ctx := context.Background()

@@ -228,6 +228,34 @@ func fail(span trace.Span, err error) {
 	}
 }
 
+// SetKind adds the kind of a durable object to the span of the method with ctx. Its key may be personal data.
+func SetKind(ctx context.Context, kind string) {
+	if span := trace.SpanFromContext(ctx); span.IsRecording() {
+		span.SetAttributes(attribute.String("vatwork.object.kind", kind))
+	}
+}
+
+// A Step is a span for work that the runtime does on behalf of a method.
+type Step struct{ span trace.Span }
+
+// BeginStep begins a child of the span of the method with ctx. It returns nil unless that span is recorded.
+func BeginStep(ctx context.Context, name string) *Step {
+	parent := trace.SpanFromContext(ctx)
+	if !parent.IsRecording() {
+		return nil
+	}
+	_, span := parent.TracerProvider().Tracer(Scope).Start(trace.ContextWithSpan(context.Background(), parent), name)
+	return &Step{span}
+}
+
+// End ends the step. s and err may be nil.
+func (s *Step) End(at time.Time, err error) {
+	if s != nil {
+		fail(s.span, err)
+		s.span.End(trace.WithTimestamp(at))
+	}
+}
+
 // A Handoff is an attempt to accept a capability from a third vat.
 type Handoff struct {
 	Host, Introducer string

@@ -5,6 +5,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"capnproto.org/go/capnp/v3/server"
+
 	"capnproto.org/go/capnp/v3"
 
 	"github.com/vatwork/vatwork/internal/lifecycle/stop"
@@ -21,6 +23,8 @@ type Parts struct {
 
 	// RunHooks returns the metadata of a stored call after Config.CallHooks have seen it again. It is nil if the vat has none.
 	RunHooks func(ctx context.Context, m capnp.Method, stored []string) []string
+
+	ExpectCalls func([]server.Method) // see meter.Meter.Expect; set by vat.New
 
 	Door    Slot // *guests.Door
 	Owners  Slot // *owners.Table

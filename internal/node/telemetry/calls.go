@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
@@ -43,7 +44,7 @@ func NewCalls(name, instance string, custom *telemetry.Telemetry, hasPage bool, 
 	if err != nil { // about still has the other attributes.
 		logger.Warn("telemetry lacks attributes of OTEL_RESOURCE_ATTRIBUTES", "err", err)
 	}
-	c, cfg := new(Calls), meter.Config{Counts: hasPage, IsUntraced: IsInternal}
+	c, cfg := new(Calls), meter.Config{Counts: hasPage, IsUntraced: isUntraced}
 	if spans != nil {
 		cfg.Sampling = samplingOfEnvironment()
 		tracer := trace.NewTracerProvider(trace.WithResource(about), trace.WithBatcher(spans),
@@ -74,6 +75,9 @@ func NewCalls(name, instance string, custom *telemetry.Telemetry, hasPage bool, 
 	}
 	return c, nil
 }
+
+// isUntraced selects the internal calls, except for reminders, which run the program's code.
+func isUntraced(m capnp.Method) bool { return IsInternal(m) && IsHidden(m) }
 
 // AddTo lets a vat report its calls, including those that interceptors refuse.
 func (c *Calls) AddTo(cfg *vat.Config) {
@@ -106,10 +110,14 @@ func (c *Calls) Close() error {
 	return errors.Join(errs...)
 }
 
-// byName returns the counts of methods, of which only the ids may be known, by the values of rpc_method. Two versions of an interface can have the same names, and
-// Prometheus refuses a page that has a counter twice.
-func (c *Calls) byName(counts map[capnp.Method]uint64) map[string]uint64 {
+// refusals returns the counts of methods, of which only the ids may be known, by the values of rpc_method. Two versions of an
+// interface can have the same names, and Prometheus refuses a page that has a counter twice. The program's other methods get a zero,
+// because a rate misses the events before a series' first sample.
+func (c *Calls) refusals(counts map[capnp.Method]uint64) map[string]uint64 {
 	sums := map[string]uint64{}
+	for _, x := range c.programMethods() {
+		sums[x.Name()] = 0
+	}
 	for m, n := range counts {
 		name := otherNames
 		if m != (capnp.Method{}) {
@@ -118,4 +126,12 @@ func (c *Calls) byName(counts map[capnp.Method]uint64) map[string]uint64 {
 		sums[name] += n
 	}
 	return sums
+}
+
+// programMethods returns the methods that the vat has called or serves, apart from Vatwork's own.
+func (c *Calls) programMethods() []*meter.Method {
+	if c == nil {
+		return nil
+	}
+	return slices.DeleteFunc(c.meter.Methods(), func(x *meter.Method) bool { return IsHidden(x.ID()) || IsInternal(x.ID()) })
 }

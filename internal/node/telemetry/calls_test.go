@@ -24,7 +24,7 @@ func TestMetricsOfVersions(t *testing.T) {
 		r.meter.Method(&m).Count(meter.Client, 0, errors.New("refused"))
 		refused[capnp.Method{InterfaceID: m.InterfaceID}] = 3
 	}
-	if got, want := r.byName(refused), map[string]uint64{"store.capnp:Store.get": 6}; !maps.Equal(got, want) {
-		t.Errorf("byName(%v) = %v, want %v", refused, got, want)
+	if got, want := r.refusals(refused), map[string]uint64{"store.capnp:Store.get": 6}; !maps.Equal(got, want) {
+		t.Errorf("refusals(%v) = %v, want %v", refused, got, want)
 	}
 }

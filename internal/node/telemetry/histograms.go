@@ -27,7 +27,13 @@ func (c *Calls) collect(to chan<- prometheus.Metric) {
 	bounds := meter.Bounds()
 	for side, h := range pageHistograms {
 		d := prometheus.NewDesc(h.name, h.help, []string{"rpc_method", "error_type"}, nil)
-		for _, p := range c.meter.Points(meter.Side(side)) {
+		points := c.meter.Points(meter.Side(side))
+		if meter.Side(side) == meter.Mailbox {
+			for _, labels := range c.unusedDrops(points) {
+				to <- prometheus.MustNewConstHistogram(d, 0, 0, nil, labels[:]...)
+			}
+		}
+		for _, p := range points {
 			buckets, sum := make(map[float64]uint64, len(bounds)), uint64(0)
 			for i, bound := range bounds {
 				sum += p.Buckets[i]
@@ -36,6 +42,23 @@ func (c *Calls) collect(to chan<- prometheus.Metric) {
 			to <- prometheus.MustNewConstHistogram(d, p.Count, p.Sum, buckets, p.Method, p.ErrorType)
 		}
 	}
+}
+
+// unusedDrops returns the labels of the mailbox histograms that alerts use, and that points lacks. They are reported as empty,
+// because a rate misses the events before a series' first sample. Without buckets, each takes only three series.
+func (c *Calls) unusedDrops(points []meter.Point) (all [][2]string) {
+	isReported := map[[2]string]bool{}
+	for _, p := range points {
+		isReported[[2]string{p.Method, p.ErrorType}] = true
+	}
+	for _, x := range c.programMethods() {
+		for _, errorType := range []string{"shed", "timeout"} {
+			if labels := [2]string{x.Name(), errorType}; x.IsServed() && !isReported[labels] {
+				all, isReported[labels] = append(all, labels), true
+			}
+		}
+	}
+	return all
 }
 
 // takesTotals reports whether x wants histograms as the Meter keeps them. The SDK computes deltas and exponential buckets.

@@ -94,7 +94,7 @@ func (s Sources) Collect(to chan<- prometheus.Metric) {
 	gauge("names", "kind", "Names that this node holds or knows.", map[string]int{"held": names.Held, "known": names.Known})
 	gauge("name_watches", "", "Watches of names that this node serves.", map[string]int{"": names.Watches})
 	gauge("waiting_calls", "name", "Calls on reconnecting references of this node that wait for a name or a durable object to have a host.", waitingByName(s.Vat.Waiting()))
-	count("call_refusals_total", "rpc_method", "Calls refused because of a limit before they could run.", s.Calls.byName(s.Vat.Refused()))
+	count("call_refusals_total", "rpc_method", "Calls refused because of a limit before they could run.", s.Calls.refusals(s.Vat.Refused()))
 	s.Calls.collect(to)
 }
 
@@ -113,11 +113,14 @@ const maxWaitingNames = 64
 // otherNames is the value of a label for all other names.
 const otherNames = "_OTHER"
 
-// waitingByName returns the values of the metric by name. Prometheus refuses texts that are not UTF-8.
+// waitingByName returns the values of the metric, for the names that calls wait for. Prometheus refuses texts that are not UTF-8.
 func waitingByName(all []vat.Waiting) map[string]int {
 	slices.SortStableFunc(all, func(a, b vat.Waiting) int { return cmp.Compare(b.Calls, a.Calls) })
 	calls := map[string]int{}
 	for _, w := range all {
+		if w.Calls == 0 {
+			break
+		}
 		name := w.Name
 		if len(calls) >= maxWaitingNames || len(name) > names.MaxNameBytes || !utf8.ValidString(name) {
 			name = otherNames

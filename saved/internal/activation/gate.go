@@ -3,7 +3,9 @@ package activation
 import (
 	"cmp"
 	"context"
+	"time"
 
+	"github.com/vatwork/vatwork/internal/capability/meter"
 	"github.com/vatwork/vatwork/saved/internal/commit"
 	"github.com/vatwork/vatwork/saved/internal/exception"
 	"github.com/vatwork/vatwork/vat/ref"
@@ -77,6 +79,10 @@ func (c *methodContext) awaitDisk() error {
 	w := a.latest.Load()
 	if w.IsPending() {
 		c.goOn()
+		if w != c.started.Load() { // The method's own writes have spans.
+			step := meter.BeginStep(c.Context, "await commit")
+			defer func() { step.End(time.Now(), nil) }()
+		}
 	}
 	return a.await(w)
 }

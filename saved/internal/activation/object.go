@@ -16,6 +16,7 @@ import (
 
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/actors"
+	"github.com/vatwork/vatwork/internal/capability/meter"
 	"github.com/vatwork/vatwork/internal/errcode"
 	"github.com/vatwork/vatwork/internal/lifecycle/dormant"
 	"github.com/vatwork/vatwork/internal/osutil/machine"
@@ -150,6 +151,7 @@ func (o *Object) run(caller context.Context, a *Activation, method func(context.
 	defer ctx.finish(vat.ErrReturned)
 	if a == nil {
 		o.noteCall()
+		meter.SetKind(caller, o.Kind.Name)
 		active, err := o.actor.Instance(caller).Activate(caller, ctx)
 		if err != nil {
 			return errcode.Refused(err)
@@ -178,7 +180,10 @@ func (o *Object) run(caller context.Context, a *Activation, method func(context.
 }
 
 // open is the actor's lazy constructor. It opens a server for the method with ctx.
-func (o *Object) open(ctx context.Context, instance dormant.Instance) (dormant.Activation, error) {
+func (o *Object) open(ctx context.Context, instance dormant.Instance) (_ dormant.Activation, err error) {
+	if step := meter.BeginStep(methodOf(ctx).Context, "activate"); step != nil {
+		defer func() { step.End(time.Now(), err) }()
+	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.endWrites()

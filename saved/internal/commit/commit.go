@@ -66,6 +66,8 @@ func (w *Write) end(err error) {
 type Queue struct {
 	Group database.GroupWriter // nil if the database writes only one slot at a time
 
+	Observe func(seconds float64) // gets the duration of each group's commit; may be nil
+
 	mu        sync.Mutex   // guards the fields below, and those of the slot queues
 	ready     []*SlotQueue // with waiting writes, and none on their way
 	hasSender bool         // see send
@@ -147,7 +149,11 @@ func (q *Queue) send() {
 			return
 		}
 		relief := time.AfterFunc(patience, q.send)
+		began := time.Now()
 		q.write(group)
+		if q.Observe != nil {
+			q.Observe(time.Since(began).Seconds())
+		}
 		if !relief.Stop() {
 			return
 		}

@@ -3,9 +3,11 @@ package keyed
 import (
 	"cmp"
 	"context"
+	"time"
 
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
+	"github.com/vatwork/vatwork/internal/capability/meter"
 	"github.com/vatwork/vatwork/saved/database"
 	"github.com/vatwork/vatwork/saved/internal/activation"
 	"github.com/vatwork/vatwork/saved/internal/commit"
@@ -194,7 +196,12 @@ func (r *record) submit(ctx context.Context, u *update) (*commit.Write, error) {
 		w.Ended = append(w.Ended, func(error) { r.setAlarms(planned, u.reminders) }) // also after an error: the changes may be on disk all the same
 	}
 	r.noteCommit(w, u, next)
+	step := meter.BeginStep(ctx, "commit")
+	if step != nil { // A span processor may block, and the queue must not.
+		w.Ended = append(w.Ended, func(err error) { go step.End(time.Now(), err) })
+	}
 	if err := r.enqueue(ctx, w, u); err != nil {
+		step.End(time.Now(), err)
 		return nil, err
 	}
 	r.latest, r.schedule = w, next
@@ -230,6 +237,7 @@ func (r *record) setAlarms(now schedule, changes []reschedule) {
 	for _, c := range changes {
 		if rem, isSet := now[c.name]; isSet {
 			r.slot.alarms[rem.queue()].set(rem.at)
+			r.slot.alarms[rem.queue()].failing.note(rem)
 		}
 	}
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/actors"
 	"github.com/vatwork/vatwork/internal/api/storeapi"
+	"github.com/vatwork/vatwork/internal/capability/meter"
 	"github.com/vatwork/vatwork/internal/errcode"
 	"github.com/vatwork/vatwork/internal/lifecycle/parts"
 	"github.com/vatwork/vatwork/internal/osutil/clock"
@@ -96,6 +97,7 @@ type Service struct {
 	failedWakes  atomic.Uint64 // reminders
 	evictions    atomic.Uint64
 	drops        *prometheus.CounterVec
+	commits      prometheus.Histogram
 	dropWarnings activation.DropWarnings
 }
 
@@ -117,11 +119,10 @@ func Start(ctx context.Context, v *vat.Vat, c Config) (*Service, error) {
 	} else if missing != nil {
 		logStandby(c.Log, missing)
 	}
-	s := &Service{Config: c, vat: v, member: member, clock: parts.Of(v).Clock.Load(), alarmSet: make(chan struct{}, 1)}
+	s := &Service{Config: c, vat: v, member: member, clock: parts.Of(v).Clock.Load(), alarmSet: make(chan struct{}, 1), methods: map[string][]ref.Method{}}
 	if err := s.prepareIndexes(ctx); err != nil {
 		return nil, errors.Join(err, member.Close())
 	}
-	s.methods = map[string][]ref.Method{}
 	for name, k := range c.Kinds {
 		s.methods[name] = activation.WithWake(k.Methods, nil)
 	}
@@ -130,7 +131,8 @@ func Start(ctx context.Context, v *vat.Vat, c Config) (*Service, error) {
 	s.running, s.stop = context.WithCancelCause(context.Background())
 	s.init(s.running)
 	s.repeatLog, s.panicLog = syncutil.LimitRepeats(c.Log), syncutil.LimitRepeats(v.Logger())
-	s.gate, s.courier, s.wakes, s.drops = newGate(c.MaxActive), s.newCourier(), s.newWakeScheduler(), s.newDropCounter()
+	s.gate, s.courier, s.wakes = newGate(c.MaxActive), s.newCourier(), s.newWakeScheduler()
+	s.initMetrics()
 	s.slots = newSlotManager(slotConfig[*slot]{
 		Node: string(v.ID()), Member: member, Log: c.Log, Failed: c.Failed, IsCutOff: c.IsCutOff, Kinds: kinds, Missing: missing,
 		IsStopping: s.isStopping, Resume: func() { lock.Signal(s.alarmSet) },
@@ -190,6 +192,18 @@ func (s *Service) metricLabels() prometheus.Labels {
 	return prometheus.Labels{"kinds": strings.Join(slices.Sorted(maps.Keys(s.Kinds)), ",")}
 }
 
+func (s *Service) initMetrics() {
+	s.drops = s.newDropCounter()
+	s.commits = prometheus.NewHistogram(prometheus.HistogramOpts{
+		Name: "vatwork_objects_commit_seconds", ConstLabels: s.metricLabels(), Buckets: meter.Bounds(),
+		Help: "Duration of commits of durable objects' writes, including failed ones. Concurrent writes share a commit.",
+	})
+	s.writes.Observe = s.commits.Observe
+	for _, k := range s.Kinds {
+		parts.Of(s.vat).ExpectCalls(k.Methods)
+	}
+}
+
 // Metrics returns what a service reports on the page /metrics of its node.
 func (s *Service) Metrics() []prometheus.Collector {
 	kinds := s.metricLabels()
@@ -200,7 +214,7 @@ func (s *Service) Metrics() []prometheus.Collector {
 	failed := prometheus.CounterOpts{Name: "vatwork_objects_failed_wakes_total", Help: "Reminders of durable objects that have failed, and were tried again.", ConstLabels: kinds}
 	evicted := prometheus.CounterOpts{Name: "vatwork_objects_evictions_total", Help: "Durable objects that were shut down to make room for others.", ConstLabels: kinds}
 	return append(s.courier.Metrics(kinds),
-		s.drops,
+		s.drops, s.commits, s.newOverdueGauge(),
 		prometheus.NewCounterFunc(evicted, func() float64 { return float64(s.evictions.Load()) }),
 		gauge("database_up", "1 if the node could use the database of its durable objects at the last attempt, otherwise 0.", func() int {
 			if s.slots.Err() != nil {

@@ -123,6 +123,9 @@ func (o *object) in(e *Engine) *session.Object {
 	}
 	o.box.Hold()
 	b.in = e.Core.NewObject(b)
+	if s, isPlain := o.runner.(*Server); isPlain { // Actors do this when they are constructed.
+		e.Meter.Expect(s.Methods)
+	}
 	return b.in
 }
 
