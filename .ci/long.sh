@@ -21,7 +21,7 @@ long_variants() {
 	local selected
 	selected=$(go list -test -f '{{.ImportPath}}{{range .Deps}} {{.}}{{end}}' "${packages[@]}" |
 		grep -F " $vatwork/internal/testutil/longtests" | sed -n 's/^\([^ ]*\)\.test .*/\1/p' | "$@") &&
-		test_long $selected -v -skip '^TestHosts|^TestMessagesUnderChaos$|^TestRestartsUnderLoad$' | summarize
+		test_long $selected -v -skip '^TestHosts|^TestMessagesUnderChaos$|^TestRestartsUnderLoad$|^TestAlerts$|^TestNoAlert' | summarize
 }
 
 # The five guarantees for all triples of features. The quick checks cover all pairs.
@@ -123,6 +123,12 @@ check_long_indexes_chaos() { chaos ./saved/internal/index TestChaos 80; }
 check_long_indexes_restarts() {
 	test_long ./saved/internal/index -v -run '^TestRestartsUnderLoad$' >"$scratch/restarts" || { tail -n 100 "$scratch/restarts"; return 1; }
 	grep -F 'the slowest of' "$scratch/restarts" || return 77
+}
+
+# A real Prometheus fires and clears each alert, and fires none in a rolling restart. It needs idle cores.
+check_long_alerts() {
+	test_long ./tests/ops -v -parallel 4 -run '^TestAlerts$|^TestNoAlert' >"$scratch/alerts" || { summarize <"$scratch/alerts"; return 1; }
+	grep -E '^ *--- ' "$scratch/alerts" && ! grep -q -- '--- SKIP' "$scratch/alerts" || return 77
 }
 
 # Transfers between durable objects under random faults.
