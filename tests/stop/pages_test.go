@@ -183,18 +183,21 @@ func TestBusyPagesDontProlongStop(t *testing.T) {
 	}
 }
 
-// TestPageSubscriptionOutlastsWork lets each kind of work publish a backlog three seconds into the stop.
+// TestPageSubscriptionOutlastsWork lets each kind of work publish a backlog well into the stop.
 func TestPageSubscriptionOutlastsWork(t *testing.T) {
-	for _, kind := range []string{"BeforeStop", "call", "timer", "Hold", "the page's own call", "the page's call for a new name"} {
+	for _, kind := range []string{"BeforeStop", "call", "timer", "Hold", "the page's own call", "another page's call for a new name"} {
 		t.Run(kind, func(t *testing.T) {
 			simulateStop(t, func(s stopTest) {
 				host, front, topic := s.Start("host"), s.Start("front"), new(vat.Topic[uint32])
-				work := func(context.Context) error {
-					time.Sleep(3 * time.Second)
+				publish := func(context.Context, ticker.Subscriber) error {
 					for n := range uint32(78) {
 						topic.Publish(n)
 					}
 					return nil
+				}
+				work := func(ctx context.Context) error {
+					time.Sleep(3 * time.Second)
+					return publish(ctx, ticker.Subscriber{})
 				}
 				var calls atomic.Int32
 				s.must(vatwork.Publish(s.Context(), host, "ticker", ticker.TickerFunc(func(ctx context.Context, to ticker.Subscriber) error {
@@ -221,12 +224,11 @@ func TestPageSubscriptionOutlastsWork(t *testing.T) {
 				case "Hold":
 					release := front.Vat().Hold()
 					s.begin(func(ctx context.Context) error { defer release(); return work(ctx) })
-				case "the page's call for a new name":
+				case "another page's call for a new name":
 					other := s.openPage(front, vatwork.Find[ticker.Ticker](front, "late"), 1)
 					defer s.wantSeen(other, `["resolve",1`)
-					time.AfterFunc(time.Second, func() {
-						late := ticker.TickerFunc(func(ctx context.Context, _ ticker.Subscriber) error { return work(ctx) })
-						s.must(vatwork.Publish(s.Context(), host, "late", late))
+					time.AfterFunc(1500*time.Millisecond, func() { // The call finds the name at its next attempt.
+						s.must(vatwork.Publish(s.Context(), host, "late", ticker.TickerFunc(publish)))
 					})
 				}
 				s.closeWithin(7*time.Second, front)
