@@ -193,7 +193,10 @@ func (q *stopSequence) Run(ctx context.Context, plan stop.Plan) error {
 	s := &shutdown{Vat: q.vat, plan: plan, hadTime: ctx.Err() == nil, wasAborted: q.isAborted.Load(), workedAt: time.Now()}
 	s.deadlines[forAll] = ctx
 	expires, hasDeadline := ctx.Deadline()
-	if !hasDeadline {
+	if hasDeadline {
+		workEnds, _ := s.by(forWork).Deadline()
+		q.workEnds.CompareAndSwap(nil, &workEnds)
+	} else {
 		expires = time.Now().Add(tokenLife)
 	}
 	s.hasDeadline, s.participants = hasDeadline, q.begin(expires, hasDeadline, plan)

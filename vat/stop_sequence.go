@@ -26,7 +26,8 @@ type stopSequence struct {
 	anyCalls, tokenCalls passSet
 	lastPeers            []rpc.VatID // see serveOnly
 
-	isAborted atomic.Bool // The vat was closed before the phase Stopped.
+	isAborted atomic.Bool               // The vat was closed before the phase Stopped.
+	workEnds  atomic.Pointer[time.Time] // the deadline forWork of the first stop that has one
 
 	allowsLate bool      // There is time left for late passes.
 	progress   uint64    // see engine.Survey
@@ -106,6 +107,12 @@ func (q *stopSequence) WithToken(ctx context.Context) context.Context {
 
 // AdmitsDeliveries implements stop.Sequence.
 func (q *stopSequence) AdmitsDeliveries() bool { return q.vat.local.AdmitsDeliveries() }
+
+// HasTimeFor implements stop.Sequence.
+func (q *stopSequence) HasTimeFor(d time.Duration) bool {
+	end := q.workEnds.Load()
+	return end == nil || d < time.Until(*end)
+}
 
 // ExcuseCaller implements stop.Sequence.
 func (q *stopSequence) ExcuseCaller() { q.vat.local.ExcuseCaller(q.vat.supervisor) }

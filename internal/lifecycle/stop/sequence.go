@@ -2,6 +2,7 @@ package stop
 
 import (
 	"context"
+	"time"
 
 	"capnproto.org/go/capnp/v3"
 )
@@ -27,6 +28,9 @@ type Sequence interface {
 	// AdmitsDeliveries reports whether durable messages may begin. During a stop, they may while this vat, or one that stops
 	// with it, has accepted calls or BeforeStop functions, because those may be waiting for a reply. It never blocks.
 	AdmitsDeliveries() bool
+
+	// HasTimeFor reports whether work that begins now and takes d would end before a stop cuts it off. It never blocks.
+	HasTimeFor(d time.Duration) bool
 
 	// Admit returns a pass for the holder of a reconnecting reference, or nil if the vat would refuse its calls.
 	Admit(Applicant) *Pass

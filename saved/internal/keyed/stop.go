@@ -6,6 +6,7 @@ import (
 	"github.com/vatwork/vatwork/internal/api/storeapi"
 	"github.com/vatwork/vatwork/internal/lifecycle/parts"
 	"github.com/vatwork/vatwork/internal/lifecycle/stop"
+	"github.com/vatwork/vatwork/internal/syncutil"
 )
 
 func init() {
@@ -20,6 +21,8 @@ type stopping struct {
 	deadline  context.Context // ends when they no longer wait for Shutdown methods either
 
 	endReminders, endHandover, endDeadline context.CancelFunc
+
+	unrecorded syncutil.Counter // reminders whose methods have returned, and whose next times aren't on disk yet
 }
 
 func (s *stopping) init(running context.Context) {
@@ -34,9 +37,29 @@ func (s *Service) BeginStop() { s.slots.RebalanceSoon() }
 
 func (s *Service) isStopping() bool { return parts.Of(s.vat).Stop.Phase() != stop.Serving }
 
+// beginUnlessLeaving is called when a reminder has its object's turn. It returns nil if the reminder has to wait for the next
+// host, and otherwise the result of begin. waking must end when the run has been recorded.
+func (x *slot) beginUnlessLeaving(waking context.Context, begin func() (end func())) (end func()) {
+	s := x.service
+	if now, _ := x.watchPhase(); now != serving || s.slots.MustLeave() {
+		return nil
+	}
+	endTurn := begin()
+	if endTurn == nil {
+		return nil
+	}
+	return func() { // The stop waits for the mailbox until this has returned, and then in EndStop.
+		s.unrecorded.Begin()
+		context.AfterFunc(waking, s.unrecorded.End)
+		endTurn()
+	}
+}
+
 // EndStop makes Leave deactivate the objects at once, because the node has finished their calls or has run out of time.
-// Leave then waits for their Shutdown methods until ctx is done.
+// Leave then waits for their Shutdown methods until ctx is done. EndStop first lets finished reminders be recorded, or the next
+// host would repeat them.
 func (s *Service) EndStop(ctx context.Context) {
+	s.unrecorded.AwaitIdle(ctx)
 	s.endReminders()
 	s.endHandover()
 	context.AfterFunc(ctx, s.endDeadline)

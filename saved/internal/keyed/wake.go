@@ -45,7 +45,7 @@ func (x *slot) wake(ctx context.Context, rem reminder, begin func() (end func())
 		}
 		var isPostponed atomic.Bool
 		beginOrPostpone := func() (end func()) {
-			end = begin()
+			end = x.beginUnlessLeaving(ctx, begin)
 			isPostponed.Store(end == nil)
 			return end
 		}
