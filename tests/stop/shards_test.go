@@ -52,6 +52,31 @@ func TestLastNodeStopsUnderMessages(t *testing.T) {
 	})
 }
 
+// TestLastNodeRefusesLateMessages has a goroutine send to durable objects while a Shutdown method runs, after the only node has
+// given up its shards. The messages could never run, so the goroutine must get errors.
+func TestLastNodeRefusesLateMessages(t *testing.T) {
+	simulateStop(t, func(s stopTest) {
+		one := s.Start("one")
+		s.serveJobs(one, true, job{})
+		held := saved.At[jobapi.Job](one, "job", "held")
+		s.must(held.Start(s.Context(), 0, 0))
+		isLate, sent := make(chan struct{}), make(chan struct{})
+		plain := jobapi.NewJob(savingJob{shutdown: func() { close(isLate); <-sent }})
+		s.must(vatwork.Publish(s.Context(), one, "plain", plain))
+		plain.Release()
+		go func() {
+			defer close(sent)
+			<-isLate
+			for name, to := range map[string]jobapi.Job{"held": held, "new": saved.At[jobapi.Job](one, "job", "new")} {
+				if err := to.Start(vat.OneWay(s.Context()), 0, 0); !errors.Is(err, vat.ErrClosed) {
+					s.Errorf("a message on a %s reference returned %v, want ErrClosed", name, err)
+				}
+			}
+		}()
+		s.closeWithin(time.Second, one)
+	})
+}
+
 // TestTwoHostsStopTogether stops two of three hosts under steady calls. No object runs on two nodes at once.
 func TestTwoHostsStopTogether(t *testing.T) {
 	simulateStop(t, func(s stopTest) {

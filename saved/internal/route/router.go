@@ -106,11 +106,25 @@ type Kind struct {
 	expectsNoHost atomic.Bool
 }
 
-var errLastHost = fmt.Errorf("the last node that served the object is stopping: %w (%w)", vat.ErrClosed, vat.NotRun)
+var errLastHost = fmt.Errorf("%w: %w (%w)", stop.ErrLastHost, vat.ErrClosed, vat.NotRun)
 
 // ExpectNoHost makes calls fail instead of waiting for a host. It is called when this node, the last host, deactivates its
 // objects. The next host is probably this node's next run, so a Shutdown method must not wait for it.
-func (k *Kind) ExpectNoHost() { k.expectsNoHost.Store(true) }
+func (k *Kind) ExpectNoHost() {
+	k.expectsNoHost.Store(true)
+	for _, s := range k.slots {
+		s.explain(errLastHost)
+	}
+}
+
+// reason returns why calls wait while a slot has no session. After ExpectNoHost, that makes the stop refuse new messages of
+// goroutines.
+func (k *Kind) reason(why error) error {
+	if k.expectsNoHost.Load() {
+		return stop.Underway{Err: errLastHost} // The stop waits for the calls to fail, and counts them.
+	}
+	return why
+}
 
 // To returns the Kind with a name.
 func (r *Router) To(kind string) *Kind {

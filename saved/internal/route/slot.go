@@ -100,7 +100,7 @@ func (s *slot) at(key string) capnp.Client {
 	x.drain.OnToken(func() { s.hasTokens.Store(true) })
 	//lint:ignore SA1019 With RelayConfig.Name, the messages to all objects of the kind would share one limit.
 	x.relay.Report(storeapi.GroupName(s.name))
-	x.relay.Explain(s.why)
+	x.relay.Explain(s.reason(s.why))
 	s.references[key] = x
 	if !x.isLazy {
 		s.wakeLocked(key, x)
@@ -329,7 +329,7 @@ func (s *slot) explain(err error) {
 	}
 	s.why = err
 	for _, x := range s.references {
-		x.relay.Explain(err)
+		x.relay.Explain(s.reason(err))
 	}
 }
 
@@ -352,7 +352,7 @@ func (s *slot) leave(last storeapi.Slot) {
 	s.session, s.why = storeapi.Slot{}, errMoving
 	var objects []capnp.Client
 	for _, x := range s.references {
-		if x.relay.Explain(errMoving); !x.isLazy {
+		if x.relay.Explain(s.reason(errMoving)); !x.isLazy {
 			objects = append(objects, x.relay.Hold())
 		}
 	}

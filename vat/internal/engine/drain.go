@@ -15,6 +15,7 @@ import (
 	"github.com/vatwork/vatwork/internal/mailbox"
 	"github.com/vatwork/vatwork/internal/syncutil/pool"
 	"github.com/vatwork/vatwork/vat/internal/callctx"
+	"github.com/vatwork/vatwork/vat/internal/driver"
 	"github.com/vatwork/vatwork/vat/internal/flow"
 	"github.com/vatwork/vatwork/vat/internal/rpc"
 	"github.com/vatwork/vatwork/vat/internal/session"
@@ -182,7 +183,18 @@ func (d *drain) servesAnyway(c *Call) bool {
 	if h != nil && dormant.ConfigOf(h) != nil && !state.HasAccepted.Load() && (!hasWork || d.keepsDormant.Load()) {
 		return false // It would be activated again.
 	}
-	return stoppedBy(h) == nil
+	return stoppedBy(h) == nil && !(h == nil && c.needsCredit() && waitsInVain(c))
+}
+
+// waitsInVain reports whether c would wait for a host that won't come. A message would be accepted, and then be lost.
+func waitsInVain(c *Call) (is bool) {
+	c.e.Loop.Run(func() {
+		if o, isObject := flow.RouteOf(c.to.destination()).Receiver.(*session.Object); isObject {
+			relay, isRelay := o.Host.(driver.Holder)
+			is = isRelay && errors.Is(relay.Waits(), stop.ErrLastHost)
+		}
+	})
+	return is
 }
 
 // receiverOf returns the actor of its own vat that c is known to lead to, or nil.
