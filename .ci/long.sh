@@ -14,7 +14,7 @@ except() { grep -vxF "$(go list "$@")"; }
 check_long_test_vat() { long_variants among ./vat/...; }
 check_long_test_saved() { long_variants among ./saved/...; }
 check_long_test_commands() { long_variants among ./cmd/...; }
-check_long_test_rest() { long_variants except ./vat/... ./saved/... ./cmd/... ./tests/conformance ./tests/campaign; }
+check_long_test_rest() { long_variants except ./vat/... ./saved/... ./cmd/... ./tests/conformance ./tests/campaign ./internal/testutil/schedules; }
 
 # Tests the packages that have long variants and pass the filter $@. It skips the tests that have checks of their own.
 long_variants() {
@@ -151,6 +151,34 @@ compare_first_programs() { compare_programs "$1" 1..100; }
 
 # Runs the simulation $2 of package $1 with $3 of today's seeds.
 chaos() { in_halves "$1" "$2" -nodetest.seed "$(seeds_of_today)" -nodetest.runs $(($3 * scale)); }
+
+# Simulations under today's goroutine schedules. The first of these checks to run also compiles everything for the patched runtime.
+check_long_schedules_stop() { schedules 4 ./tests/stop; }
+check_long_schedules_guarantees() { schedules 480 -run '^TestGuarantees$' ./tests/conformance; }
+check_long_schedules_conformance() { schedules 60 -simulations -skip '^TestGuarantees$' ./tests/conformance; }
+check_long_schedules_campaign() { schedules 480 -run '^TestSim$' ./tests/campaign '-nodetest.seed={}'; }
+check_long_schedules_saved() { schedules 3 -simulations ./saved; }
+
+# A seed repeats its schedule exactly.
+check_long_schedules_replay() {
+	test_long ./internal/testutil/schedules -v | tee "$scratch/replay" || return
+	if grep -q '^--- SKIP' "$scratch/replay"; then return 77; fi
+}
+
+# Tests on the real clock, for the paths that simulations skip (IsInBubble), such as the pools of goroutines.
+readonly real_time='^Test(Order|Restarts|ObjectRestarts|ObjectsCall|ConcurrentUsers|DirectResults|TailCallOnFastPath|TreeAccess|NoCallStarts|RandomGraphs|PoolCannot|PoolSize)'
+check_long_schedules_real_time() { schedules 2 ./internal/syncutil/pool && schedules 20 -run "$real_time" ./vat; }
+
+# The same with Go's scheduler, more threads than cores, and frequent collections.
+check_long_stress() { stress ./internal/syncutil/pool && stress ./vat -run "$real_time"; }
+
+stress() { GOMAXPROCS=8 GOGC=10 go test -count=$((10 * scale)) -timeout "$time_limit" "$@"; }
+
+# Gives each test $1 seconds of CPU time for today's schedules. It is built, because go run would hide the exit status 77.
+schedules() {
+	go build -o "$scratch/schedules" ./internal/testutil/schedules &&
+		"$scratch/schedules" -seed "$(seeds_of_today)" -n 10000 -cpu "$(($1 * scale))s" "${@:2}"
+}
 
 # Has turns of the protocol core panic at random statements.
 check_long_panics() {
