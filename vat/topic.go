@@ -75,8 +75,9 @@ type subscriber struct {
 
 	// These need no lock. When isIdle ends, sender is queued, or else wake gets an element.
 	isDropped atomic.Bool
-	sender    oneWaySender // nil for Subscribe
-	nextWoken *subscriber  // belongs to whoever has ended isIdle
+	batched   atomic.Pointer[engine.Ref] // of the latest delivery that was part of a batch
+	sender    oneWaySender               // nil for Subscribe
+	nextWoken *subscriber                // belongs to whoever has ended isIdle
 	wake      chan struct{}
 	ctx       context.Context         // of Subscribe
 	cancel    context.CancelCauseFunc // of the deliveries' context
@@ -251,6 +252,13 @@ func (x topicStream[T]) Advanced() {
 	x.topic.mu.Lock()
 	defer x.topic.mu.Unlock()
 	x.isStalled = false
+}
+
+// Batched records the reference whose receiver a stop has to ask for its progress.
+func (x topicStream[T]) Batched(r *engine.Ref) {
+	if x.batched.Load() != r {
+		x.batched.Store(r)
+	}
 }
 
 // Ended implements callctx.StreamObserver.

@@ -39,12 +39,16 @@ func (t *Topic[T]) awaitBacklog(s *subscriber, delivery context.Context) (isUp b
 // A topicProgress changes when a subscriber that is leaving takes a value.
 type topicProgress struct {
 	undelivered int
-	messages    uint64 // of SubscribeOneWay, which sends many values ahead
+	messages    int    // one-way messages that were sent, and haven't ended
+	taken       uint32 // as the receiver of batches tells
 }
 
 func (t *Topic[T]) progress(s *subscriber) (p topicProgress) {
+	if r := s.batched.Load(); r != nil {
+		p.taken = r.AskProgress()
+	}
 	if s.sender != nil {
-		p.messages = s.sender.progress()
+		p.messages = s.sender.pending()
 	}
 	p.undelivered = t.undelivered(s)
 	return p

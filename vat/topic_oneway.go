@@ -45,7 +45,7 @@ func (t *Topic[T]) SubscribeOneWay(ctx context.Context, deliver func(context.Con
 // A oneWaySender is a topicSender of any type.
 type oneWaySender interface {
 	queue()
-	progress() uint64
+	pending() int
 }
 
 // A topicSender sends the values of one subscription as one-way messages. It is a job for the goroutines that also run
@@ -108,7 +108,7 @@ func (x *topicSender[T]) queue() {
 	}
 }
 
-func (x *topicSender[T]) progress() uint64 { return x.tally.Progress() }
+func (x *topicSender[T]) pending() int { return x.tally.Pending() }
 
 // Do implements pool.Job. It sends values until the subscriber has caught up.
 func (x *topicSender[T]) Do() {

@@ -108,11 +108,16 @@ func (s *scene) openPage(r *reader, x ref.Object, register func(*schemas.Registr
 type streamFeed struct {
 	api.ReceiverServer
 	*scene
-	topic *vat.Topic[uint32]
+	topic       *vat.Topic[uint32]
+	isStreaming bool // It uses that method.
 }
 
 func (f streamFeed) Subscribe(ctx context.Context, to api.Receiver) error {
-	return f.serve(ctx, f.topic, func(ctx context.Context, value uint32) error { return to.Tell(ctx, value, api.Sender{}) })
+	send := to.Tell
+	if f.isStreaming {
+		send = to.Stream
+	}
+	return f.serve(ctx, f.topic, func(ctx context.Context, value uint32) error { return send(ctx, value, api.Sender{}) })
 }
 
 // A frozen page takes a bounded number of goroutines, and gets all its values when it thaws.

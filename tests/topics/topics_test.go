@@ -9,6 +9,7 @@ import (
 
 	"github.com/vatwork/vatwork"
 	"github.com/vatwork/vatwork/examples/api/ticker"
+	api "github.com/vatwork/vatwork/tests/conformance/conformanceapi"
 	"github.com/vatwork/vatwork/vat"
 )
 
@@ -159,6 +160,37 @@ func TestStopDeliversSteadyBacklog(t *testing.T) {
 		s.wantValues(r, values)
 		s.must(closed())
 		s.wantDeadLetters(0)
+	})
+}
+
+// A streamReader takes the values of a streaming method.
+type streamReader struct {
+	api.ReceiverServer
+	*reader
+}
+
+func (r streamReader) Stream(ctx context.Context, value uint32, _ api.Sender) error {
+	return r.Update(ctx, value)
+}
+
+// The same holds if the deliveries are streaming calls, which travel in batches, too.
+func TestStopDeliversSteadyStream(t *testing.T) {
+	inScenesAt(t, places[:3], func(s *scene) {
+		topic, values := new(vat.Topic[uint32]), countTo(600)
+		r := &reader{before: taking(20 * time.Millisecond)}
+		to := api.NewReceiver(streamReader{reader: r})
+		s.must(vatwork.Publish(s.Context(), s.host, "prices", api.NewReceiver(streamFeed{scene: s, topic: topic, isStreaming: true})))
+		wait := vat.Start(s.Context(), func(ctx context.Context) error {
+			return vatwork.Find[api.Receiver](s.from, "prices").Subscribe(ctx, to)
+		})
+		time.Sleep(time.Second)
+		publish(topic, values[:40])
+		time.Sleep(2 * time.Second)
+		publish(topic, values[40:])
+		closed := s.stopHost()
+		_ = wait()
+		s.wantValues(r, values)
+		s.must(closed())
 	})
 }
 

@@ -92,7 +92,6 @@ type topicHooks interface {
 type tallyHooks interface {
 	sent()                                // before a message is routed
 	entered(*binding)                     // before it enters a mailbox without the loop
-	joined(*Ref)                          // when it joins a batch
 	bind(context.Context) context.Context // when it is detached from its sender's context
 	isUnwanted() bool                     // before it runs, or is canceled
 	isDeadLetter(error) bool              // when it has failed

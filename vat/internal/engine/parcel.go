@@ -136,6 +136,9 @@ func (o *outbox) mayBatch(c *Call, l *flow.Lane) bool {
 		c.raw == nil && !c.isIntercepted() && !c.to.isReleased() && (c.mode == posted || o.isFixed.Load())
 }
 
+// A batchObserver is a callctx.StreamObserver that learns when a message on a reference joins a batch. It must not block.
+type batchObserver interface{ Batched(*Ref) }
+
 // join adds c to the open parcel of its reference, if there is one that suits it.
 func (o *outbox) join(c *Call, l *flow.Lane) bool {
 	var done <-chan struct{}
@@ -177,7 +180,9 @@ func (o *outbox) join(c *Call, l *flow.Lane) bool {
 		p.methods = append(p.methods, c.method)
 	}
 	p.messages = p.messages.Add(c.local.Method, segment)
-	c.receipt.tally.joined(c.to)
+	if observer, ok := c.options.Streams.(batchObserver); ok {
+		observer.Batched(c.to)
+	}
 	n := &p.charge.Amount
 	n.Count, n.Bytes = n.Count+1, n.Bytes+c.local.Size
 	if n.Count >= l.BatchSize() || len(p.messages) >= batch.FullBytes {

@@ -18,7 +18,6 @@ type Tally struct {
 	local   atomic.Pointer[binding] // the latest receiver whose mailbox a message has entered without the loop
 	spare   atomic.Pointer[series]  // of the latest messages: see seriesFor
 	done    chan struct{}           // is closed when pending reaches 0
-	batched atomic.Pointer[Ref]     // of the latest message that has joined a batch
 
 	wanted      context.Context // ends with Withdraw
 	withdraw    context.CancelFunc
@@ -31,6 +30,7 @@ const unsealed = 1 << 48
 // A TallyOwner is the subscription behind a Tally.
 type TallyOwner interface {
 	callctx.StreamObserver
+	batchObserver
 	// Failed is called outside of turns when a one-way message has failed. It must not block.
 	Failed(error)
 	// HasLeft reports whether a message has failed with err only because its subscriber has left. It is called outside of turns.
@@ -110,22 +110,15 @@ func (t *Tally) CutOff(ctx context.Context) {
 	}
 }
 
-// joined records that a message on r is part of a batch. t may be nil.
-func (t *Tally) joined(r *Ref) {
-	if t != nil && t.batched.Load() != r {
-		t.batched.Store(r)
-	}
-}
+// Pending returns how many messages haven't ended.
+func (t *Tally) Pending() int { return int(t.pending.Load() % unsealed) }
 
-// Progress returns a number that changes when the subscriber takes a message. A batch ends only as a whole, so Progress may
-// wait for the subscriber's vat to tell.
-func (t *Tally) Progress() (n uint64) {
-	if r := t.batched.Load(); r != nil && t.pending.Load()%unsealed != 0 {
-		l := r.outbox.Load().lane.Load()
-		l.AskBegun(r.destination)
-		n = uint64(l.Begun()) << 32
-	}
-	return n + uint64(t.pending.Load()%unsealed)
+// AskProgress returns a number that changes when the receiver of r, which has got a batch, takes a message. A batch ends only as
+// a whole, so this waits for the receiver's vat to tell.
+func (r *Ref) AskProgress() uint32 {
+	l := r.outbox.Load().lane.Load()
+	l.AskBegun(r.destination)
+	return l.Begun()
 }
 
 // Seal says that the subscription sends no more. It must be called once.
