@@ -158,13 +158,12 @@ func (x *coder) appendContent(m *rpc.Message) error {
 	case *Content:
 		if seg := c.Arena.Segment(0); arenaOf(c) != nil {
 			p = x.appendWhole(seg.Data())
+		} else if c.DepthLimit == measuredLimit {
+			x.b, p = c.appendForwarded(x.b, x.contentAt)
 		} else {
 			root, _ := follow(seg, 0)
-			copied, depth := copier{x.b, c.Size()}, MaxDepth
-			if c.DepthLimit != measuredLimit {
-				depth = echoDepth
-			}
-			p = copied.copy(root, x.contentAt, depth)
+			copied := copier{b: x.b, room: c.Size()}
+			p = copied.copy(root, x.contentAt, echoDepth)
 			x.b = copied.b
 		}
 	default:

@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"strings"
 	"testing"
 
 	"capnproto.org/go/capnp/v3"
@@ -158,5 +159,53 @@ func TestDepthOfSharedObjects(t *testing.T) {
 		if p := got.Payload; p.IsUnread() != tt.isRefused || p.IsTangled || (p.Caps == nil) != tt.isRefused {
 			t.Errorf("%s: got %+v, want it refused: %v", tt.name, p, tt.isRefused)
 		}
+	}
+}
+
+// TestForwardSharedObjects forwards parameters whose copy as a tree would be larger than their frame. No field may become null.
+func TestForwardSharedObjects(t *testing.T) {
+	const fields = 4
+	forward := func(write func(capnp.Struct)) capnp.Struct {
+		content, params, err := NewContent(capnp.ObjectSize{PointerCount: fields})
+		check(err)
+		write(params)
+		m := rpc.Message{Kind: rpc.Call, Payload: rpc.Payload{Content: content}}
+		for range 2 {
+			sent := rpc.Message{Kind: rpc.Call, Payload: m.Payload}
+			m = rpc.Message{}
+			check(codecOf('b').Decode(newFrame(t, must(codecOf('a').Append(nil, &sent))), &m))
+			if m.Payload.Size > sent.Payload.Size+content.Size()+frameRoom {
+				t.Errorf("the frame has grown to %d bytes", m.Payload.Size)
+			}
+		}
+		return must(m.Payload.Content.(*Content).Message().Root()).Struct()
+	}
+	text := strings.Repeat("shared", 200)
+
+	got := forward(func(s capnp.Struct) {
+		for range 40 { // 4^40 paths
+			next := must(capnp.NewStruct(s.Segment(), s.Size()))
+			for i := range uint16(fields) {
+				check(s.SetPtr(i, next.ToPtr()))
+			}
+			s = next
+		}
+		check(s.SetText(0, text))
+		check(s.SetPtr(fields-1, must(s.Ptr(0))))
+	})
+	for range 40 {
+		got = must(got.Ptr(fields - 1)).Struct()
+	}
+	if last := must(got.Ptr(fields - 1)).Text(); last != text {
+		t.Errorf("the last path leads to %.20q, want the shared text", last)
+	}
+
+	got = forward(func(s capnp.Struct) { // Lists that overlap can't be shared, and no encoder writes them.
+		check(s.SetText(0, text))
+		shorter := pointerAt(s.Segment().Data(), word) - 1<<35
+		shorter.moved(-1).writeAt(s.Segment().Data(), 2*word)
+	})
+	if p, err := got.Ptr(1); err == nil && len(p.Data()) != len(text) {
+		t.Errorf("an overlapping list arrives with %d bytes, want %d or an error", len(p.Data()), len(text))
 	}
 }
