@@ -193,8 +193,10 @@ func TestBatch(t *testing.T) {
 		host, sender := sim.Start("host", maxDepth(70)), sim.Start("sender")
 		check(vatwork.Publish(t.Context(), host, "sink", NewTree(new(sink))))
 		x, want := must(vatwork.Lookup[Tree](t.Context(), sender, "sink")), ""
-		check(x.Take(vat.OneWay(t.Context()), Node{}))
-		time.Sleep(time.Second) // The sender learns that the host takes batches.
+		for range 50 { // With several messages in flight, the sender asks whether the host takes batches.
+			check(x.Take(vat.OneWay(t.Context()), Node{}))
+		}
+		time.Sleep(time.Second)
 		for i := range 200 {
 			levels, label := 66+i%5, string(rune('a'+i%26))
 			if 2+levels <= 70 {
