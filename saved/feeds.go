@@ -48,7 +48,7 @@ type Event struct {
 }
 
 // Read decodes an event from [Emit] into a struct of the same type.
-func (e Event) Read(into ref.Struct) error { return ref.Unmarshal(e.Data, into) }
+func (e Event) Read(into ref.Struct) error { return storeapi.Unmarshal(e.Data, into) }
 
 // Missed is the error code that tells a consumer that events were deleted before it read them. See [ServeOptions].
 const Missed = route.Missed

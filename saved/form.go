@@ -23,7 +23,7 @@ func plainForm[R any, P interface {
 	return recipeForm[*R]{
 		read: func(message []byte) (*R, error) {
 			x := new(R)
-			return x, ref.Unmarshal(message, P(x))
+			return x, storeapi.Unmarshal(message, P(x))
 		},
 		write: func(set func(*R) error) ([]byte, error) {
 			x := new(R)

@@ -198,3 +198,77 @@ func TestJSON(t *testing.T) {
 		}
 	}
 }
+
+// A table has rows that take one word in a message and 1 KiB in memory, like structs with a large nested struct or union.
+type table struct{ rows []row }
+
+type row struct{ cells [64]string }
+
+func (*table) CapnpSize() capnp.ObjectSize { return capnp.ObjectSize{PointerCount: 1} }
+func (x *table) ReadCapnp(r ref.Reader)    { x.rows = ref.Structs[row](r, 0) }
+func (x *table) WriteCapnp(w ref.Writer)   { ref.SetStructs(w, 0, x.rows) }
+func (*row) CapnpSize() capnp.ObjectSize   { return capnp.ObjectSize{PointerCount: 1} }
+func (x *row) ReadCapnp(r ref.Reader)      { x.cells[0] = r.Text(0) }
+func (x *row) WriteCapnp(w ref.Writer)     { w.SetText(0, x.cells[0]) }
+
+type tableKeeper struct {
+	TreeServer
+	state  table
+	tables *saved.Collection[table]
+}
+
+const tableRows = 8000
+
+func (k *tableKeeper) Keep(ctx context.Context, _ Plan) error {
+	value := table{make([]row, tableRows)}
+	return saved.Write(ctx, saved.Recipe(value), k.tables.Put(value), saved.Emit(value))
+}
+
+func (k *tableKeeper) Digests(ctx context.Context) (string, string, error) {
+	element, _, err := k.tables.Get(ctx, "only")
+	return fmt.Sprint(len(k.state.rows)), fmt.Sprint(len(element.rows)), err
+}
+
+// TestSparseValues stores values that exceed the decoding budget for a peer's message. They load again.
+func TestSparseValues(t *testing.T) {
+	if err := ref.Unmarshal(must(ref.Marshal(&table{make([]row, tableRows)})), new(table)); err == nil {
+		t.Fatal("the value is within the budget")
+	}
+	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
+		var tables *saved.Collection[table]
+		kind := saved.KindOf("table", TreeMethods, func(_ context.Context, state table) (TreeServer, error) {
+			return &tableKeeper{state: state, tables: tables}, nil
+		})
+		tables = saved.CollectionOf(kind, "tables", func(table) saved.IndexKey { return saved.IndexKey{"only"} })
+		sim.Deploy("a", func(ctx context.Context, node *vatwork.Node) error {
+			_, err := saved.Serve(ctx, node, saved.ServeOptions{}, kind)
+			return err
+		})
+		ctx, want := t.Context(), fmt.Sprint(tableRows)
+		check(saved.At[Tree](sim.Node("a"), "table", "x").Keep(ctx, Plan{}))
+		sim.Restart("a")
+		if state, element, err := saved.At[Tree](sim.Node("a"), "table", "x").Digests(ctx); err != nil || state != want || element != want {
+			t.Errorf("the state has %q rows and the element %q, with the error %v", state, element, err)
+		}
+		for event, err := range saved.Follow(ctx, sim.Node("a"), "table", "") {
+			var got table
+			if err := errors.Join(err, event.Read(&got)); err != nil || len(got.rows) != tableRows {
+				t.Errorf("the event has %d rows, with the error %v", len(got.rows), err)
+			}
+			break
+		}
+	})
+}
+
+// TestEmptyElements stores what a few calls can pass in an AnyPointer: lists that take no space, and that together exceed
+// go-capnp's traversal limit.
+func TestEmptyElements(t *testing.T) {
+	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
+		ctx, k := t.Context(), new(keepers)
+		k.serve(ctx, sim.Start("a"))
+		check(k.at("x").Keep(ctx, Plan{Shape: empties}))
+		check(k.node.Close())
+		k.serve(ctx, sim.Start("a"))
+		wantLoaded(t, k.at("x"), Plan{Shape: empties}, Plan{Shape: empties}.value())
+	})
+}

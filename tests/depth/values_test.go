@@ -28,7 +28,8 @@ const (
 	byAny
 	byUnion
 	mixed
-	cyclic // mixed, and the last node leads back to the first list
+	cyclic  // mixed, and the last node leads back to the first list
+	empties // not deep, but with millions of empty elements
 )
 
 var nodeSize = (*Node)(nil).CapnpSize()
@@ -115,6 +116,10 @@ func (p Plan) root() capnp.Struct {
 
 // value returns the value for generated code.
 func (p Plan) value() (node Node) {
+	if p.Shape == empties {
+		child := Node{Any: must(ref.NewAny(Box[[]struct{}]{make([]struct{}, 3_000_000)}))}
+		return Node{Children: []Node{child, child, child}}
+	}
 	if p.Shape == cyclic {
 		node.Children = make([]Node, 2)
 		node.Children[0], node.Children[1] = node, node

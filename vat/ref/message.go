@@ -71,8 +71,16 @@ func UnmarshalPacked(data []byte, x Struct) error {
 // leastRead is how many bytes may be read through the pointers of any message, as in package transport.
 const leastRead = 64 << 20
 
+// A stored is a Struct that storeapi.Unmarshal reads. The limits for untrusted input don't apply, because no write checks them.
+type stored interface{ IsStoredByVatwork() }
+
 func readMessage(msg *capnp.Message, x Struct, size int) error {
-	msg.ResetReadLimit(max(leastRead, 4*uint64(size)))
+	t, readLimit := new(engine.Table), max(leastRead, 4*uint64(size))
+	if _, isStored := x.(stored); isStored {
+		t.LiftBudget()
+		readLimit = math.MaxUint64
+	}
+	msg.ResetReadLimit(readLimit)
 	wire.LiftDepthLimit(msg)
 	root, err := msg.Root()
 	if err == nil {
@@ -81,7 +89,7 @@ func readMessage(msg *capnp.Message, x Struct, size int) error {
 	if err != nil {
 		return err
 	}
-	r := newReader(capnp.Struct{}, new(engine.Table)).structOf(root)
+	r := newReader(capnp.Struct{}, t).structOf(root)
 	r.at = wire.Root
 	x.ReadCapnp(r)
 	return r.Err()

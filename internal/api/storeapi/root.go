@@ -6,6 +6,15 @@ import (
 	"github.com/vatwork/vatwork/vat/ref"
 )
 
+// Unmarshal is like ref.Unmarshal, for a state, value or event that an acknowledged write has stored. It has no limits on memory
+// and traversal, so it reads whatever ref.Marshal has accepted.
+func Unmarshal(message []byte, x ref.Struct) error { return ref.Unmarshal(message, storedStruct{x}) }
+
+type storedStruct struct{ ref.Struct }
+
+// IsStoredByVatwork is the marker that package ref looks for.
+func (storedStruct) IsStoredByVatwork() {}
+
 // RootOf returns the root struct of a stored message, which it reads in place. Use it instead of capnp.Unmarshal: the struct can
 // be read at any depth, and is safe to recurse over.
 func RootOf(message []byte) (capnp.Struct, error) {

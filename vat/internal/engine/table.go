@@ -2,6 +2,7 @@ package engine
 
 import (
 	"errors"
+	"math"
 
 	"capnproto.org/go/capnp/v3"
 
@@ -100,6 +101,9 @@ const (
 )
 
 var errExpansion = errors.New("the values of a message need more than 4 MiB and 32 times its size: it was made to exhaust memory")
+
+// LiftBudget is for messages that the program itself has written: their values have been in memory before.
+func (t *Table) LiftBudget() { t.used = math.MinInt64 }
 
 // Spend takes bytes of memory for values of msg from the budget. If the budget is exceeded, it records the error and
 // reports false.
