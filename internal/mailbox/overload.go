@@ -52,6 +52,9 @@ type overload struct {
 	mean time.Duration // moving average of their run times
 	runs int           // how many it covers, up to meanRuns
 
+	hasSucceeded bool
+	timeouts     int // consecutive calls that have timed out in the last third of their time
+
 	// These say how much of the receiver's time the calls take, as opposed to messages and more patient calls.
 	since        time.Time
 	served, shed time.Duration // the run times of both kinds of calls since then; estimated for shed ones
@@ -71,6 +74,9 @@ const (
 	meanRuns = 32
 	// ampleRuns is how many mean run times are ample for a call.
 	ampleRuns = 5
+	// earlyTimeouts is how many consecutive timeout errors show that a method keeps much of its time in reserve. A single one may
+	// come from a backend.
+	earlyTimeouts = 32
 )
 
 // NoteRun learns from a call that has run.
@@ -99,7 +105,12 @@ func (m *Mailbox) NoteRun(r Run) {
 	}
 
 	unused := max(r.Deadline.Sub(now), 0)
-	isWasted := r.Outcome >= TimedOut && r.IsNearlyOver(now) // Other errors may be ordinary answers.
+	o.hasSucceeded = o.hasSucceeded || r.Outcome == Succeeded
+	o.timeouts++
+	if r.Outcome < TimedOut || unused > timeout/3 { // Other errors may be ordinary answers.
+		o.timeouts = 0
+	}
+	isWasted := o.timeouts > 0 && r.IsNearlyOver(now) || o.hasSucceeded && o.timeouts >= earlyTimeouts
 	ample := cmp.Or(ampleRuns*o.mean, timeout/4)
 	hadAmple := min(ran, r.Deadline.Sub(r.Began)) > ample // Then the method is to blame, not the queue.
 	if r.Outcome != Succeeded && unused <= timeout/3 {
