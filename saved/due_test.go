@@ -144,6 +144,45 @@ func TestRescheduledReminder(t *testing.T) {
 	}
 }
 
+// TestReminderOverridesOtherMethod has a job queue with one reminder. Its run doesn't use Due, so the time that it sets
+// replaces the one that another method has set meanwhile.
+func TestReminderOverridesOtherMethod(t *testing.T) {
+	for name, to := range map[string]time.Duration{"postponed": 24 * time.Hour, "canceled": 0} {
+		t.Run(name, func(t *testing.T) {
+			atShelf(t, "file", func(s *shelf) {
+				first, runs := time.Now().Add(time.Second), 0
+				moved := make(chan struct{})
+				job := func(ctx context.Context) error {
+					if runs++; runs > 1 {
+						return nil
+					}
+					vat.Go(ctx)
+					<-moved
+					return Write(ctx, Reminder("run", Now(ctx).Add(time.Minute)))
+				}
+				set := func(at time.Time) {
+					s.in("a", func(ctx context.Context) error {
+						s.run = job
+						return Write(ctx, Reminder("run", at))
+					})
+				}
+				set(first)
+				time.Sleep(10 * time.Second)
+				if to == 0 {
+					set(time.Time{})
+				} else {
+					set(first.Add(to))
+				}
+				close(moved)
+				time.Sleep(2 * time.Minute)
+				if runs != 2 {
+					t.Errorf("the reminder has run %d times, want once more at the time that it set last", runs)
+				}
+			})
+		})
+	}
+}
+
 // TestReminderOverridesOpen lets the open function set a default time, which the reminder that caused the activation replaces.
 func TestReminderOverridesOpen(t *testing.T) {
 	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {

@@ -27,7 +27,8 @@ type Waker interface {
 // the next node. A waiting object uses no memory.
 //
 // A time set while Wake is running or awaiting a retry takes effect once Wake succeeds. So Wake can schedule its next
-// run first, and then do work that may fail. If another method has set the time meanwhile, that run of Wake can't replace it.
+// run first, and then do work that may fail. If another method has set the time meanwhile, a run that has called [Due] can't
+// replace it.
 func WakeAt(ctx context.Context, at time.Time) error { return Write(ctx, Wake(at)) }
 
 // Limits on an object's reminders.

@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"capnproto.org/go/capnp/v3/server"
@@ -63,13 +64,15 @@ type reminderBackend interface {
 type Reminder struct {
 	Name string // "" for Wake
 	Due  time.Time
+
+	HasReadDue atomic.Bool // The method may compute its next time from Due.
 }
 
 type reminderKey struct{}
 
 // ReminderOf returns the reminder whose method runs with ctx.
-func ReminderOf(ctx context.Context) (rem Reminder, isReminder bool) {
-	rem, isReminder = ctx.Value(reminderKey{}).(Reminder)
+func ReminderOf(ctx context.Context) (rem *Reminder, isReminder bool) {
+	rem, isReminder = ctx.Value(reminderKey{}).(*Reminder)
 	return rem, isReminder
 }
 
@@ -81,7 +84,7 @@ func WithWake(methods []server.Method, handle func(ctx context.Context, reminder
 			return err
 		}
 		defer end()
-		return handle(context.WithValue(ctx, reminderKey{}, Reminder{reminder, due}), reminder)
+		return handle(context.WithValue(ctx, reminderKey{}, &Reminder{Name: reminder, Due: due}), reminder)
 	}
 	m := server.Method{Method: storeapi.WakeMethod, Impl: func(ctx context.Context, call *server.Call) error {
 		name, err := call.Args().Ptr(0)

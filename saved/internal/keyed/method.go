@@ -63,6 +63,7 @@ func Due(ctx context.Context) time.Time {
 		return c.delivery.Sent
 	}
 	if rem, isReminder := activation.ReminderOf(ctx); isReminder {
+		rem.HasReadDue.Store(true)
 		return rem.Due
 	}
 	return Now(ctx)

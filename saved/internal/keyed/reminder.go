@@ -27,7 +27,7 @@ type reminder struct {
 	attempts byte          // that have failed
 	next     time.Time     // replaces at when the method has succeeded
 	delay    time.Duration // by which retries have moved at
-	isFixed  bool          // Another method has set next, even to zero, so the reminder's own method can't replace it.
+	isFixed  bool          // Another method has set next, even to zero, so a run that has read Due can't replace it.
 }
 
 // due returns the time that the object has set.
@@ -114,26 +114,27 @@ func (rem reminder) movedTo(at time.Time) reminder {
 type setter int
 
 const (
-	ownMethod    setter = iota // the one that runs for this reminder
-	openFunction               // It may be opening the object for that method.
+	ownMethod   setter = iota // the one that runs for this reminder, or an open function, which may be opening the object for it
+	ownAfterDue               // that method, once it has read Due, which another method's time has outdated
 	otherMethod
 )
 
 // setterOf returns who sets the reminder with a name, if it is set with ctx.
 func setterOf(ctx context.Context, name string) setter {
-	if rem, isReminder := activation.ReminderOf(ctx); isReminder && rem.Name == name {
+	rem, isReminder := activation.ReminderOf(ctx)
+	switch isOwn := isReminder && rem.Name == name; {
+	case isOwn && rem.HasReadDue.Load():
+		return ownAfterDue
+	case isOwn, activation.Of(ctx).IsOpening():
 		return ownMethod
-	}
-	if activation.Of(ctx).IsOpening() {
-		return openFunction
 	}
 	return otherMethod
 }
 
-// set returns the reminder after the object has set a time, or has removed it with the zero time. A time that another
-// method sets while the reminder is due is newer than whatever that run sets, however late the run succeeds.
+// set returns the reminder after the object has set a time, or has removed it with the zero time. The latest write counts,
+// unless it may be based on an outdated Due: a time that another method sets while the reminder is due is newer than that.
 func (rem reminder) set(at time.Time, by setter, call wakeCall) reminder {
-	if rem.isFixed && by == ownMethod {
+	if rem.isFixed && by == ownAfterDue {
 		return rem
 	}
 	isRunning := !rem.at.IsZero() && rem.at.Equal(call.at) && (call.state == begun || call.state == waiting && !at.IsZero())
