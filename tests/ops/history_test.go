@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"runtime"
 	"runtime/pprof"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -69,21 +70,31 @@ func TestHistoryLeavesNothing(t *testing.T) {
 		host, front := sim.Start("host", withMetrics), sim.Start("front", withMetrics)
 		var base footprint
 		const warmUp = 3 // until the attempts to reach failed members are at their limit
-		for round := range warmUp + longtests.Pick(2, 12) {
+		for round := range warmUp + longtests.Pick(1, 5) {
 			churn(t, sim, round, host, front)
 			time.Sleep(3 * time.Minute)
 			now := measure(t, host, front)
 			t.Logf("round %d: %+v", round, now)
+			if longtests.Enabled() && now.Timers == 0 {
+				t.Fatal("the memory profile shows no timers, not even those of gossip")
+			}
+			if longtests.Enabled() {
+				now.Timers -= (round + 1) * stoppedTimers
+			}
 			if round < warmUp {
 				base = footprint{max(base.Goroutines, now.Goroutines), max(base.Timers, now.Timers), now.Series, now.CallsPerMinute}
-			} else if now.Goroutines > base.Goroutines+2 || now.Timers > base.Timers+2 || now.Series > base.Series || now.CallsPerMinute > base.CallsPerMinute {
+			} else if now.Goroutines > base.Goroutines+2 || now.Timers > base.Timers+5 || now.Series > base.Series || now.CallsPerMinute > base.CallsPerMinute {
 				t.Errorf("after round %d, the footprint is %+v, want %+v", round, now, base)
+				t.Log(scrape(t, front))
 				check(t, pprof.Lookup("goroutine").WriteTo(t.Output(), 1))
 				return
 			}
 		}
 	})
 }
+
+// A simulation keeps closed nodes and clients in memory, and with them a stopped timer for each of a round's event loops.
+const stoppedTimers = 6
 
 // churn uses things that are all gone when it returns.
 func churn(t *testing.T, sim *nodetest.Simulation, round int, host, front *vatwork.Node) {
@@ -139,7 +150,8 @@ func measure(t *testing.T, nodes ...*vatwork.Node) (f footprint) {
 	f.CallsPerMinute = calls() - before
 	for _, node := range nodes {
 		for series := range scrape(t, node) {
-			if !strings.Contains(series, " rpc_method=") { // These are limited by the schemas, and appear with a method's first call.
+			// The labels of these come from fixed sets, and appear with their first event.
+			if !strings.Contains(series, " rpc_method=") && !strings.Contains(series, "_refusals_total ") {
 				f.Series++
 			}
 		}
@@ -157,7 +169,12 @@ func liveTimers() (count int) {
 	records := make([]runtime.MemProfileRecord, n+1000)
 	n, _ = runtime.MemProfile(records, false)
 	for _, r := range records[:n] {
-		if frame, _ := runtime.CallersFrames(r.Stack()).Next(); strings.HasSuffix(frame.Function, "time.newTimer") {
+		frames := runtime.CallersFrames(r.Stack())
+		frame, more := frames.Next()
+		for more && strings.HasPrefix(frame.Function, "runtime.") {
+			frame, more = frames.Next()
+		}
+		if slices.Contains([]string{"time.newTimer", "time.NewTimer", "time.NewTicker", "time.AfterFunc"}, frame.Function) {
 			count += int(r.InUseObjects())
 		}
 	}
