@@ -12,7 +12,7 @@ groups:
           runbook_url: https://github.com/vatwork/vatwork/blob/main/docs/troubleshooting.md#a-member-has-failed
 
       - alert: VatworkCallsWaiting
-        # Calls wait at most scrapes. They also wait briefly whenever a service or a shard moves.
+        # Fires if more than half of the scrapes find waiting calls, because calls also wait briefly when a service or a shard moves.
         expr: count_over_time(vatwork_waiting_calls[5m]) / ignoring (name) group_left () count_over_time(up[5m]) > 0.5
         for: 3m
         labels:
