@@ -13,20 +13,23 @@ import (
 	"github.com/vatwork/vatwork/internal/testutil/longtests"
 )
 
-// messagesRelease is the first release with saved.Send and indexes.
-const messagesRelease = "e613751a"
+const (
+	messagesRelease = "e613751a" // the first with saved.Send and indexes
+	turnsRelease    = "a6802420" // the first whose nodes tell each other how many deliveries they take
+)
 
-// TestHostsMixReleases has the calls and checks of TestHostsServeKeys. Its servers switch between a release and today's code,
-// and crash, so messages, deduplication entries, index rows and queries cross in both directions.
+// TestHostsMixReleases has the calls and checks of TestHostsServeKeys. Its servers switch between two releases and today's code,
+// and crash, so messages, deduplication entries, index rows and queries cross in all directions.
 func TestHostsMixReleases(t *testing.T) {
 	longtests.Only(t)
-	old := buildOldNode(t, messagesRelease)
+	programs := []string{"", buildOldNode(t, messagesRelease), buildOldNode(t, turnsRelease)}
 	c := newCampaign(t, 0)
 	toggle := func(_ *campaign, s *keyServer, _ time.Duration) error {
-		s.program = map[string]string{"": old}[s.program]
+		s.program = programs[(slices.Index(programs, s.program)+1)%len(programs)]
 		return errors.Join(s.stop(), s.begin())
 	}
-	for _, s := range c.servers[:keyServers/2] {
+	for i, s := range c.servers[:len(programs)-1] {
+		s.program = programs[i]
 		c.must(toggle(c, s, 0))
 	}
 	switches := slices.Repeat([]fault{{"other release", toggle}}, len(processFaults))
@@ -38,7 +41,7 @@ func buildOldNode(t *testing.T, release string) string {
 	folder := extractRelease(t, release)
 	build := exec.Command("sh", "-ec", `
 		cp keys_purse_test.go "$0/tests/cluster" && cd "$0/tests/cluster"
-		sed -i 's/saved.KindOf("ledger"/purses(p.node), cardKind(p.node, true), &/' keys_node_test.go
+		grep -q 'purses(' keys_node_test.go || sed -i 's/saved.KindOf("ledger"/purses(p.node), cardKind(p.node, true), &/' keys_node_test.go
 		GOWORK=off go test -c -trimpath -vet=off -o "$0/node"`, folder)
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
