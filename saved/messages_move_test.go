@@ -115,3 +115,31 @@ func TestBusyShardMoves(t *testing.T) {
 		})
 	}
 }
+
+// TestSoleNodeKeepsItsShare adds a node to one that has had no other member for a while. The first must not take itself for cut off:
+// it would give away all its idle shards, and then keep the busy ones as its share.
+func TestSoleNodeKeepsItsShare(t *testing.T) {
+	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
+		var moved atomic.Int64
+		p := &post{T: t, sim: sim, scripts: scripts{"where": func(ctx context.Context, _ *wallet) error {
+			if Node(ctx).Name() != "one" {
+				moved.Add(1)
+			}
+			return nil
+		}}}
+		started := time.Now()
+		p.deployWith("one", ServeOptions{})
+		p.front = sim.Node("one")
+		time.Sleep(time.Until(started.Add(10100 * time.Millisecond))) // just after it has looked for other members
+		p.deployWith("two", ServeOptions{})
+		for i := range 200 {
+			if key := fmt.Sprint(i); storeapi.SlotOf(storeapi.KeyID("shared", key)) < storeapi.Slots/2 {
+				p.check(p.at("shared/"+key).Run(t.Context(), "where"))
+				time.Sleep(30 * time.Millisecond)
+			}
+		}
+		if moved.Load() > 0 {
+			t.Errorf("%d objects of the first node's share have moved", moved.Load())
+		}
+	})
+}

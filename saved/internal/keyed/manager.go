@@ -46,7 +46,9 @@ type slotManager[S ownedSlot] struct {
 	tasks   sync.WaitGroup
 	left    sync.WaitGroup // calls of Slot.Leave
 	changed chan struct{}  // has a value if rebalance should run soon
-	isAlone atomic.Bool    // see watchAlone
+
+	isAlone, saysAlone atomic.Bool // see watchAlone
+	hasCompany         atomic.Bool // Another node wanted slots at the last Renew.
 
 	rebalancing lock.Lock // held by rebalance; locked before mu; guards lookout
 	lookout     lookout
@@ -125,7 +127,7 @@ func (m *slotManager[S]) rebalance(ctx context.Context) (again time.Duration) {
 	m.hasLeft = false
 	m.mu.Unlock()
 	owners, err := m.Member.Renew(ctx, database.Presence{
-		WantsNone: wantsNone || m.Missing != nil, Lost: m.lookout.lost, IsAlone: m.isAlone.Load(), Kinds: m.Kinds,
+		WantsNone: wantsNone || m.Missing != nil, Lost: m.lookout.lost, IsAlone: m.saysAlone.Load(), Kinds: m.Kinds,
 	})
 	if ctx.Err() != nil {
 		return 0
@@ -141,6 +143,7 @@ func (m *slotManager[S]) rebalance(ctx context.Context) (again time.Duration) {
 	m.lookout.look(owners.Nodes)
 	m.noteKinds(&owners)
 	wantsSlots := slices.Contains(owners.Nodes, m.Node)
+	m.hasCompany.Store(slices.ContainsFunc(owners.Nodes, func(node string) bool { return node != m.Node }))
 	owners.Nodes = connected(&owners)
 	m.mu.Lock()
 	m.isOutvoted = wantsSlots && !slices.Contains(owners.Nodes, m.Node)
@@ -295,14 +298,17 @@ func (m *slotManager[S]) TellOthers() {
 	telling.Wait()
 }
 
-// watchAlone keeps isAlone up to date until ctx ends.
+// watchAlone keeps isAlone up to date until ctx ends. The node tells the others only after it has failed to reach them since they
+// came. Otherwise a sole node would leave all its slots to the first one that joins.
 func (m *slotManager[S]) watchAlone(ctx context.Context) {
 	for silent := 0; ctx.Err() == nil; clock.Sleep(ctx, time.Second) {
 		silent++
+		hadCompany := m.hasCompany.Load()
 		if m.IsStopping() || !m.IsCutOff() { // A node that has left the cluster gets no more answers.
 			silent = 0
 		}
 		m.isAlone.Store(silent >= aloneAfter)
+		m.saysAlone.Store(silent >= aloneAfter && hadCompany)
 	}
 }
 
