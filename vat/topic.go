@@ -136,8 +136,8 @@ func (t *Topic[T]) Subscribers() int {
 // deliver failed, or the subscriber was too slow. It returns nil only after Close(nil), when every value has been
 // delivered, also by streaming calls. When ctx is done, it first delivers the backlog, for up to a second, so that the last values of a stopping
 // actor are not lost. A graceful stop waits longer while the subscriber takes a value each second, or if the topic is
-// closed, and reports the values that it drops. Values that are published after the method's call was canceled or revoked
-// are never delivered.
+// closed, and reports the values that it drops. The removal of a durable object waits in the same way. Values that are published
+// after the method's call was canceled or revoked are never delivered.
 //
 // In a durable object, deliver gets a value only when the writes that were started before its Publish have committed. The calls of
 // deliver don't wait for later writes, so if it sends other state of the object, it must call saved.Sync after reading that.

@@ -3,6 +3,7 @@ package vat
 import (
 	"context"
 
+	"github.com/vatwork/vatwork/internal/lifecycle/dormant"
 	"github.com/vatwork/vatwork/internal/osutil/clock"
 	"github.com/vatwork/vatwork/vat/internal/engine"
 )
@@ -11,18 +12,18 @@ import (
 // deliveries have ended before.
 func (t *Topic[T]) awaitBacklog(s *subscriber, delivery context.Context) (isUp bool) {
 	var before topicProgress
-	if engine.IsEndedByStop(s.ctx) {
+	if s.mayFinish() {
 		before = t.progress(s)
 	}
 	for {
 		if !clock.Sleep(delivery, topicFlush) {
 			return false
 		}
-		if !engine.IsEndedByStop(s.ctx) {
+		if !s.mayFinish() {
 			break
 		}
 		now := t.progress(s)
-		if now == before { // A graceful stop waits as long as the subscriber makes progress.
+		if now == before {
 			break
 		}
 		before = now
@@ -34,6 +35,13 @@ func (t *Topic[T]) awaitBacklog(s *subscriber, delivery context.Context) (isUp b
 		}
 	}
 	return delivery.Err() == nil
+}
+
+// mayFinish reports whether s, which is leaving, may take its backlog for as long as it makes progress. That holds in a graceful
+// stop, and if its durable object was removed.
+func (s *subscriber) mayFinish() bool {
+	expiry, _ := s.ctx.Value(dormant.ExpiryKey{}).(context.Context)
+	return engine.IsEndedByStop(s.ctx) || expiry != nil && expiry.Err() != nil && s.ctx.Err() == nil
 }
 
 // A topicProgress changes when a subscriber that is leaving takes a value.

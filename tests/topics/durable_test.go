@@ -113,3 +113,27 @@ func TestRemovedObject(t *testing.T) {
 		s.wantValues(r, []uint32{1, lastPrice})
 	})
 }
+
+// A subscriber that is behind when its object is removed still gets all values. That doesn't delay the next call for the key.
+func TestRemovedObjectWithBacklog(t *testing.T) {
+	inScenes(t, func(s *scene) {
+		x := s.offerExchange()
+		values := append(countTo(20), lastPrice)
+		for _, isCalledAgain := range []bool{false, true} {
+			r := s.subscribe(taking(200 * time.Millisecond))
+			for _, price := range values {
+				s.must(x.Update(s.Context(), price))
+			}
+			if isCalledAgain {
+				began := time.Now()
+				if s.must(x.Update(s.Context(), 1)); time.Since(began) > 1500*time.Millisecond {
+					s.Errorf("the next call took %v", time.Since(began))
+				}
+				r.cancel()
+			} else {
+				s.wantEnd(r, "the object was removed")
+				s.wantValues(r, values)
+			}
+		}
+	})
+}
