@@ -2,7 +2,6 @@ package actors
 
 import (
 	"context"
-	"log/slog"
 	"time"
 
 	lazy "github.com/vatwork/vatwork/internal/lifecycle/dormant"
@@ -173,13 +172,6 @@ func (l *lazyHost) Discard() <-chan struct{} {
 }
 
 func (l *lazyHost) Instance(ctx context.Context) lazy.Instance { return (*lazyInstance)(ScopeOf(ctx)) }
-
-func (h *Host) panicLogger() *slog.Logger {
-	if c := lazy.ConfigOf(h); c != nil && c.Log != nil {
-		return c.Log
-	}
-	return h.supervisor.logger
-}
 
 // shareID reports whether h may join the tree although another actor has its id. A key can be any text, so the name of a
 // durable object may equal that of a child of another actor. It also equals that of the object's previous actor, which

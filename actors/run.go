@@ -120,7 +120,7 @@ func (h *Host) guard(ctx context.Context, x *Instance, m *method, c *server.Call
 		}
 		id := m.id.Value()
 		var reason any
-		if reason, err = Recovered(h.panicLogger(), recover(), "method", "object", h.Name(), "method", id.String()); err != nil {
+		if reason, err = Recovered(h.supervisor.logger, recover(), "method", "object", h.Name(), "method", id.String()); err != nil {
 			return
 		}
 		err = h.panicError(reason)

@@ -180,23 +180,31 @@ func (p panicWatcher) Enabled(ctx context.Context, level slog.Level) bool {
 }
 
 func (p panicWatcher) Handle(ctx context.Context, r slog.Record) error {
-	if strings.HasSuffix(r.Message, " panicked") {
-		var details []string
-		r.Attrs(func(a slog.Attr) bool {
-			if a.Key != "stack" {
-				details = append(details, a.String())
-			}
-			return true
-		})
-		if len(details) > 0 { // The last one is the reason. It's left out of the kind, since it may differ each time.
-			kind := strings.Join(append([]string{r.Message, "at", p.witness.host}, details[:len(details)-1]...), " ")
-			p.witness.history.addIncident(kind, details[len(details)-1])
-		}
-	}
+	p.count(r)
 	if !p.Handler.Enabled(ctx, r.Level) {
 		return nil
 	}
 	return p.Handler.Handle(ctx, r)
+}
+
+// Skipped gets the records that syncutil.LimitRepeats keeps out of the log.
+func (p panicWatcher) Skipped(r slog.Record) { p.count(r) }
+
+func (p panicWatcher) count(r slog.Record) {
+	if !strings.HasSuffix(r.Message, " panicked") {
+		return
+	}
+	var details []string
+	for a := range r.Attrs {
+		if a.Key == "stack" { // Only the log's count of repeats follows.
+			break
+		}
+		details = append(details, a.String())
+	}
+	if len(details) > 0 { // The last one is the reason. It's left out of the kind, since it may differ each time.
+		kind := strings.Join(append([]string{r.Message, "at", p.witness.host}, details[:len(details)-1]...), " ")
+		p.witness.history.addIncident(kind, details[len(details)-1])
+	}
 }
 
 func (p panicWatcher) WithAttrs(attrs []slog.Attr) slog.Handler {

@@ -51,6 +51,9 @@ func (h repeatHandler) Handle(ctx context.Context, r slog.Record) error {
 	}
 	count, isAllowed := h.causes.limitOf(key).Allow(repeatLines, repeatPeriod)
 	if !isAllowed {
+		if counter, ok := h.Handler.(interface{ Skipped(slog.Record) }); ok { // A simulation counts all panics.
+			counter.Skipped(r)
+		}
 		return nil
 	}
 	r = r.Clone()

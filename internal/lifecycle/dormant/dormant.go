@@ -2,7 +2,6 @@ package dormant
 
 import (
 	"context"
-	"log/slog"
 	"net/url"
 	"strings"
 	"unicode"
@@ -56,9 +55,6 @@ type Config struct {
 
 	// Self returns the reference for vat.Self, which may outlast the actor. It may be nil.
 	Self func() capnp.Client
-
-	// Log reports panics in place of the vat's logger, unless it is nil.
-	Log *slog.Logger
 
 	// Actor is set when the actor is spawned, before HostConfig.OnSpawn is called.
 	Actor Actor

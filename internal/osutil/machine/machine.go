@@ -52,6 +52,13 @@ func (h handler) Enabled(ctx context.Context, level slog.Level) bool {
 	return !h.machine.hasCrashed.Load() && h.Handler.Enabled(ctx, level)
 }
 
+// Skipped passes on a record that syncutil.LimitRepeats has left out.
+func (h handler) Skipped(r slog.Record) {
+	if counter, ok := h.Handler.(interface{ Skipped(slog.Record) }); ok {
+		counter.Skipped(r)
+	}
+}
+
 func (h handler) WithAttrs(attrs []slog.Attr) slog.Handler {
 	return handler{h.Handler.WithAttrs(attrs), h.machine}
 }

@@ -73,7 +73,6 @@ type Options struct {
 	Path    string // see dormant.Config
 	Mailbox actors.Admission
 	Self    func() capnp.Client // see dormant.Config
-	Log     *slog.Logger        // see dormant.Config
 }
 
 // Start starts the actor of o.
@@ -85,7 +84,7 @@ func (o *Object) Start(v *vat.Vat, options Options) (err error) {
 		c.OnSpawn = func(h *actors.Host) { o.host, o.actor = h, dormant.ConfigOf(h).Actor }
 		c.Admission = options.Mailbox
 		_, c.Admission.IdempotencyKeys = o.Backend.(Deduplicator)
-		dormant.Configure(c, &dormant.Config{Open: o.open, Path: options.Path, Self: options.Self, Log: options.Log})
+		dormant.Configure(c, &dormant.Config{Open: o.open, Path: options.Path, Self: options.Self})
 	}
 	produce := func() *Object { return o }
 	o.Ref, err = vat.Spawn[ref.Ref](v, addMethods, produce, vat.Named(options.Name), vat.Supervised(Policy), virtual)

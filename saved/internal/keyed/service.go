@@ -88,7 +88,6 @@ type Service struct {
 	gate      *fair.Gate
 	courier   *messages.Courier
 	repeatLog *slog.Logger // for events that a backlog can repeat many times
-	panicLog  *slog.Logger // the same, for the vat's logger
 
 	waking sync.Mutex // guards wakes and all alarms; locked after the mutex of a slot
 	wakes  *fair.Scheduler
@@ -130,7 +129,7 @@ func Start(ctx context.Context, v *vat.Vat, c Config) (*Service, error) {
 	s.writes.Group, _ = member.(database.GroupWriter)
 	s.running, s.stop = context.WithCancelCause(context.Background())
 	s.init(s.running)
-	s.repeatLog, s.panicLog = syncutil.LimitRepeats(c.Log), syncutil.LimitRepeats(v.Logger())
+	s.repeatLog = syncutil.LimitRepeats(c.Log)
 	s.gate, s.courier, s.wakes = newGate(c.MaxActive), s.newCourier(), s.newWakeScheduler()
 	s.initMetrics()
 	s.slots = newSlotManager(slotConfig[*slot]{

@@ -165,7 +165,7 @@ func (x *slot) hostLocked(k *activation.Kind, key string) (*object, error) {
 	if full := x.service.residents.room(); full != nil { // Looking first saves an actor.
 		return nil, x.service.errFull(full)
 	}
-	options := activation.Options{Name: k.Name, Path: o.path(), Mailbox: x.service.Admission, Self: o.self, Log: x.service.panicLog}
+	options := activation.Options{Name: k.Name, Path: o.path(), Mailbox: x.service.Admission, Self: o.self}
 	if err := o.Start(x.service.vat, options); err != nil {
 		return nil, err
 	}

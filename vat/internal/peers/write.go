@@ -23,7 +23,7 @@ func (p *peer) send() turns.Task {
 	}
 	for i := range out {
 		if err := p.encode(out[i:]); err != nil {
-			p.all.cfg.Logger.Error("message cannot be sent", "peer", p.id, "err", err)
+			p.all.repeats.Error("message cannot be sent", "peer", p.id, "err", err)
 			p.session.End(err)
 			break
 		}
