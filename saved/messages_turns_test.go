@@ -87,7 +87,7 @@ func TestBackgroundLeavesRoomForCalls(t *testing.T) {
 		for i := range 8 {
 			callers.Go(func() { _ = p.at(fmt.Sprint("shared/c", i)).Run(t.Context(), "call") })
 		}
-		if time.Sleep(time.Second); runs.Load() < 52 || calls.Load() != 8 {
+		if time.Sleep(time.Second); runs.Load() < 32 || calls.Load() != 8 {
 			t.Errorf("%d messages and reminders are running, and %d of 8 calls", runs.Load(), calls.Load())
 		}
 		end()
@@ -95,6 +95,53 @@ func TestBackgroundLeavesRoomForCalls(t *testing.T) {
 		if p.awaitDelivery(5 * time.Second); runs.Load() != 120 {
 			t.Errorf("120 messages and reminders have run %d times", runs.Load())
 		}
+	})
+}
+
+// TestNestedCallsLeaveRoom has more slow messages or reminders than may run, and each waits for another object. Calls still get in.
+func TestNestedCallsLeaveRoom(t *testing.T) {
+	for _, work := range []string{"messages", "reminders"} {
+		nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
+			over, end := context.WithCancel(t.Context())
+			defer end()
+			var runs atomic.Int64
+			p := newPost(t, sim, scripts{"hang": hangUntil(over, &runs), "add": addCent})
+			nested := func(ctx context.Context, _ *wallet) error { return p.at("shared/behind "+Key(ctx)).Run(ctx, "hang") }
+			p.scripts["nested"], p.scripts["reminder"] = nested, nested
+			p.deployWith("one", ServeOptions{MaxActive: 64})
+			for i := range 64 {
+				if work == "messages" {
+					p.check(p.tell(fmt.Sprint("shared/s", i), fmt.Sprint("shared/r", i), "nested", 1))
+				} else {
+					p.check(p.remind(fmt.Sprint("shared/r", i), 1))
+				}
+			}
+			time.Sleep(time.Second)
+			p.check(p.at("shared/bystander").Run(t.Context(), "add"))
+			if runs.Load() < 28 {
+				t.Errorf("only %d %s are running", runs.Load(), work)
+			}
+			end()
+			time.Sleep(5 * time.Second)
+		})
+	}
+}
+
+// TestOneSenderUsesIdleRoom sends 600 messages of 10 seconds, which need two rounds with a MaxActive of 1,000.
+func TestOneSenderUsesIdleRoom(t *testing.T) {
+	nodetest.Simulate(t, func(t *testing.T, sim *nodetest.Simulation) {
+		slow := func(ctx context.Context, _ *wallet) error { clock.Sleep(ctx, 10*time.Second); return nil }
+		p := newPost(t, sim, scripts{"slow": slow})
+		p.deployWith("one", ServeOptions{MaxActive: 1000})
+		p.check(p.in("shared/sender", func(ctx context.Context, _ *wallet) error {
+			return Write(ctx, Send(func(ctx context.Context) (err error) {
+				for i := 0; i < 600 && err == nil; i++ {
+					err = At[walletapi.Wallet](sim.Node("one"), "shared", fmt.Sprint(i)).Run(ctx, "slow")
+				}
+				return err
+			}))
+		}))
+		p.awaitDelivery(23 * time.Second)
 	})
 }
 
@@ -139,7 +186,7 @@ func TestBacklogsYieldOnFullNode(t *testing.T) {
 			var runs atomic.Int64
 			slow := func(ctx context.Context, _ *wallet) error { runs.Add(1); clock.Sleep(ctx, time.Second); return nil }
 			p := newPost(t, sim, scripts{"slow": slow, "reminder": slow, "add": addCent})
-			p.deployWith("one", ServeOptions{MaxActive: 8})
+			p.deployWith("one", ServeOptions{MaxActive: 14})
 			for i := range 7 {
 				if work == "messages" {
 					p.check(p.tell(fmt.Sprint("shared/s", i), fmt.Sprint("shared/r", i), "slow", 60))

@@ -22,10 +22,13 @@ type place struct {
 	tasks int
 }
 
-// NewGate returns a gate for a number of objects.
+// NewGate returns a gate for a number of objects. One group gets at most five eighths of them.
 func NewGate(objects int) *Gate {
 	g := &Gate{objects: map[string]*place{}}
-	g.scheduler = New(Config{Lock: &g.mu, Places: objects, Burst: math.MaxInt, MayStart: func() bool { return true }})
+	g.scheduler = New(Config{
+		Lock: &g.mu, Places: objects, SendersLeave: objects / 5, GroupLeaves: objects * 3 / 8,
+		Burst: math.MaxInt, MayStart: func() bool { return true },
+	})
 	return g
 }
 

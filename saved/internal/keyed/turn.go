@@ -14,7 +14,9 @@ import (
 // Messages from all nodes and reminders share one gate, which leaves room in MaxActive for calls. Unlike calls, they can wait on
 // disk. So a slot that is to move for balance holds them back, until none of their slow methods is running.
 
-func newGate(maxActive int) *fair.Gate { return fair.NewGate(max(maxActive-maxActive/8, 4)) }
+// newGate gives one kind's messages, or the reminders, just under half of maxActive. So calls still find room while each of
+// those methods waits for another object.
+func newGate(maxActive int) *fair.Gate { return fair.NewGate(max(maxActive-maxActive/4, 4)) }
 
 const (
 	slowMethod  = time.Second      // A move fits between shorter methods anyway: see holdTimes.
