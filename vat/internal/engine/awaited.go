@@ -159,7 +159,19 @@ func (c SentCall) origin() *session.Response {
 		defer to.Release()
 		return originOf(to)
 	}
-	return originOf(c.to.destination())
+	return c.to.origin()
+}
+
+// origin returns the response that is going to yield r, in a turn, or nil. A wait is recorded before its events are handled, so
+// unlike the uses of r, this turn may precede the one that gives r its destination.
+func (r *Ref) origin() *session.Response {
+	if d := r.promisedBy.Load(); d != nil && r.to == nil {
+		d.adopt()
+	}
+	if r.to == nil {
+		return nil
+	}
+	return originOf(r.to)
 }
 
 func originOf(d graph.Destination) *session.Response {
@@ -172,7 +184,7 @@ func originOf(d graph.Destination) *session.Response {
 }
 
 func (p *promised) trace() trace {
-	r := originOf((*Ref)(p).destination())
+	r := (*Ref)(p).origin()
 	t := trace{what: "a reference", place: placeOf(r)}
 	if r != nil {
 		if c, ok := r.Owner.(SentCall); ok {

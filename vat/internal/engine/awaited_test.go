@@ -1,0 +1,24 @@
+package engine
+
+import "testing"
+
+// TestTraceBeforeDestination traces waits on a reference whose destination a queued event has yet to set, as after FromClient.
+func TestTraceBeforeDestination(t *testing.T) {
+	e := NewAlone()
+	defer e.Close(func() {})
+	r := NewRef(e, nil)
+	e.Loop.Run(func() {
+		defer func() {
+			if reason := recover(); reason != nil {
+				t.Errorf("the trace has panicked: %v", reason)
+			}
+		}()
+		if origin := (SentCall{&Call{request: request{to: r}}}).origin(); origin != nil {
+			t.Errorf("the call's origin is %v, want none", origin)
+		}
+		if at := (*promised)(r).trace().place; at.Call != nil {
+			t.Errorf("the reference waits at %v, want nowhere", at)
+		}
+	})
+	r.Release()
+}
