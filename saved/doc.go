@@ -22,7 +22,7 @@
 //
 // Besides the state, one atomic write can include values of a [Collection], a [Reminder], and events ([Emit], [Follow]). A
 // method's context tells it the object's [Key] and [Node], the time ([Now]), and since when a message or reminder is [Due].
-// See docs/keys.md.
+// See docs/durable-objects.md.
 //
 // Lower-level forms work with the same data: [KindOf] and [At] take a kind's name as a string, [Set], [Get] and [Range] store
 // bytes, [SetRecipe] writes only the state, and [WakeAt] sets one reminder without a name.

@@ -57,7 +57,7 @@
 //
 // Calls on one reference are delivered at most once and in order, even while the reference resolves to an object in
 // another vat. There is no ordering between different references or concurrent goroutines. [Start] lets one goroutine
-// have several calls in flight. docs/failures.md has the exceptions, such as balanced calls.
+// have several calls in flight. docs/guarantees.md has the exceptions, such as balanced calls.
 //
 // An object runs one call at a time until a method calls [Go]. A method that blocks other calls for 5 seconds is named
 // in the log, and in the errors of callers that time out. In a deadlock, one call fails with [Deadlock]. Calls

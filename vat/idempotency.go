@@ -35,7 +35,7 @@ const (
 // outcome, the write stays and retries fail. Only a limited number of such callers' outcomes are stored without a write.
 //
 // Other objects, and older nodes without idempotency keys, never get such a call: it fails as [KeyUnsupported].
-// docs/keys.md lists what a method can't do when its call has a key.
+// docs/durable-objects.md lists what a method can't do when its call has a key.
 func WithIdempotencyKey(ctx context.Context, key string) context.Context {
 	ctx = context.WithValue(ctx, capability.OutgoingKey{}, key)
 	return WithMetadata(ctx, capability.IdempotencyHeader, cmp.Or(key, capability.EmptyKey))

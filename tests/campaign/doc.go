@@ -1,5 +1,5 @@
 // Package campaign uses all features together on three to five simulated nodes, under random faults, and checks the
-// guarantees of docs/failures.md. For more seeds:
+// guarantees of docs/guarantees.md. For more seeds:
 //
 //	go test ./tests/campaign -nodetest.seed=1000 -nodetest.runs=200
 package campaign

@@ -14,7 +14,7 @@ import (
 	"github.com/vatwork/vatwork/vat"
 )
 
-// These objects are written as docs/keys.md advises: memory is ahead of the disk only with StartWrite, and what callers repeat does no harm. The models
+// These objects are written as docs/durable-objects.md advises: memory is ahead of the disk only with StartWrite, and what callers repeat does no harm. The models
 // of history_test.go say what they do. All have the interface of a room: Say changes them, and Read returns their state.
 
 // A list keeps each line in its own entry, and takes a line once, however often it is said.
