@@ -20,7 +20,7 @@
 // errors only here:
 //   - an integer wider than 64 bits, which capnp truncates
 //   - arguments to a generic parameter, as in T(Text), which capnp ignores
-//   - input beyond the limits in docs/limits.md
+//   - input beyond the limits in docs/contributing/limits.md
 //
 // These are errors only in capnp:
 //   - UTF-16, or bare carriage returns as line endings (positions are UTF-8 offsets)

@@ -26,6 +26,7 @@ var update = flag.Bool("update", false, "copy quoted code into the documents aga
 
 const (
 	limitsPage  = "docs/limits.md"
+	innerPage   = "docs/contributing/limits.md" // has the constants that aren't part of the API
 	tablesBegin = "<!-- The tables come from the declarations: go test ./tests/repo -run TestLimits -update -->\n"
 	tablesEnd   = "<!-- end of the tables -->\n"
 )
@@ -44,7 +45,7 @@ var settable = []struct {
 // declaredLimit matches the comment of a limit: what it counts, and what happens beyond it.
 var declaredLimit = regexp.MustCompile(`(?s)^(.+); beyond: (.+?)\n?$`)
 
-// TestLimits compares the tables of limitsPage with the declarations.
+// TestLimits compares the tables of limitsPage and innerPage with the declarations.
 func TestLimits(t *testing.T) {
 	root, all := repository(t), sources(t)
 	var tables strings.Builder
@@ -54,21 +55,27 @@ func TestLimits(t *testing.T) {
 			tables.WriteString(table)
 		}
 	}
-	tables.WriteString(constantsTable(t, all))
-	page := read(t, root, limitsPage)
+	tables.WriteString("\n## Fixed limits\n" + constantsTable(t, all, true, "../"))
+	compareTables(t, root, limitsPage, tables.String())
+	compareTables(t, root, innerPage, constantsTable(t, all, false, "../../"))
+}
+
+// compareTables checks that a page has the given tables, or writes them with -update.
+func compareTables(t *testing.T, root, name, tables string) {
+	page := read(t, root, name)
 	before, rest, hasBegin := strings.Cut(page, tablesBegin)
 	_, after, hasEnd := strings.Cut(rest, tablesEnd)
 	if !hasBegin || !hasEnd {
-		t.Fatalf("%s has no place for the tables", limitsPage)
+		t.Fatalf("%s has no place for the tables", name)
 	}
-	want := before + tablesBegin + tables.String() + tablesEnd + after
+	want := before + tablesBegin + tables + tablesEnd + after
 	if page == want {
 		return
 	}
 	if !*update {
-		t.Fatalf("%s differs from the declarations: run go test ./tests/repo -run TestLimits -update", limitsPage)
+		t.Fatalf("%s differs from the declarations: run go test ./tests/repo -run TestLimits -update", name)
 	}
-	if err := os.WriteFile(filepath.Join(root, limitsPage), []byte(want), 0o644); err != nil {
+	if err := os.WriteFile(filepath.Join(root, name), []byte(want), 0o644); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -105,9 +112,10 @@ var nanoseconds = strings.NewReplacer("time.Millisecond", "1e6", "time.Second", 
 // fails matches the outcomes of the limits that callers see as an error.
 var fails = regexp.MustCompile(`\bfails?\b|^an error$|^overloaded$|^Abort$|^its connection closes$|file is refused$`)
 
-// constantsTable returns the table for the constants whose limits make an operation fail.
-func constantsTable(t *testing.T, all []source) string {
-	table := "\n## Fixed limits\n\nBeyond one of these constants, the operation fails with an error.\n\n| Limit | Value | Applies to |\n| --- | --- | --- |\n"
+// constantsTable returns the table for the constants whose limits make an operation fail: those of the API, or the others.
+// toRoot leads from the table's page to the root of the repository.
+func constantsTable(t *testing.T, all []source, inAPI bool, toRoot string) string {
+	table := "\nBeyond one of these constants, the operation fails with an error.\n\n| Limit | Value | Applies to |\n| --- | --- | --- |\n"
 	for _, s := range all {
 		for _, d := range s.file.Decls {
 			group, ok := d.(*ast.GenDecl)
@@ -117,7 +125,8 @@ func constantsTable(t *testing.T, all []source) string {
 			for _, spec := range group.Specs {
 				c := spec.(*ast.ValueSpec)
 				m := declaredLimit.FindStringSubmatch(c.Comment.Text())
-				if m == nil || !fails.MatchString(m[2]) {
+				isInAPI := c.Names[0].IsExported() && !strings.Contains("/"+s.path, "/internal/")
+				if m == nil || !fails.MatchString(m[2]) || isInAPI != inAPI {
 					continue
 				}
 				expr := types.ExprString(declaredValue(all, c.Values[0]))
@@ -130,7 +139,7 @@ func constantsTable(t *testing.T, all []source) string {
 				if strings.Contains(expr, "time.") {
 					text = written(reflect.ValueOf(time.Duration(n)))
 				}
-				table += fmt.Sprintf("| [`%s.%s`](../%s) | %s | %s |\n", s.file.Name.Name, c.Names[0].Name, s.path, text, m[1])
+				table += fmt.Sprintf("| [`%s.%s`](%s) | %s | %s |\n", s.file.Name.Name, c.Names[0].Name, toRoot+s.path, text, m[1])
 			}
 		}
 	}
